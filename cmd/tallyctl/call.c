@@ -25,6 +25,12 @@ void ctl_message(const char *format, ...)
 	fprintf(stderr, "tallyctl: %s\n", text);
 }
 
+int ctl_usage(const struct ctl_options *o)
+{
+	fprintf(stderr, "tallyctl: %s", o->usage);
+	return CTL_USAGE;
+}
+
 int ctl_report_failure(struct ctl *ctl, const struct client_call *call)
 {
 	if (call->error == -EACCES) {

@@ -14,45 +14,6 @@
 /* The exit statuses of tallyctl. */
 enum ctl_exit { CTL_DONE = 0, CTL_REFUSED = 1, CTL_USAGE = 2, CTL_NO_ANSWER = 3 };
 
-/* A bit for each command-line option that only some tallyctl commands accept. */
-enum ctl_given {
-	GIVEN_PREFIX = 1 << 0,
-	GIVEN_REV = 1 << 1,
-	GIVEN_CONSISTENCY = 1 << 2,
-	GIVEN_LIMIT = 1 << 3,
-	GIVEN_KEYS_ONLY = 1 << 4,
-	GIVEN_COUNT_ONLY = 1 << 5,
-	GIVEN_LEARNER = 1 << 6,
-	GIVEN_ONCE = 1 << 7,
-	GIVEN_TTL = 1 << 8,
-	GIVEN_RECURSIVE = 1 << 9,
-	GIVEN_SINCE = 1 << 10,
-	GIVEN_DRY_RUN = 1 << 11,
-	GIVEN_PUBLISH = 1 << 12, /* This bit is set for any of --confirm, --chown and --chmod. */
-	GIVEN_EXCLUDE = 1 << 13,
-	GIVEN_WATCH = 1 << 14,
-	GIVEN_MISSING = 1 << 15,
-	/* This bit is set for any of --settle, --initial, --test, --verify, --rolling and
-	 * --max-time. */
-	GIVEN_TEST = 1 << 16,
-	GIVEN_ADDRESS = 1 << 17,
-	GIVEN_FORCE = 1 << 18,
-	GIVEN_FROM = 1 << 19,
-	GIVEN_WAIT = 1 << 20,
-	GIVEN_MIRROR = 1 << 21,
-	GIVEN_ONLY = 1 << 22,
-	GIVEN_PATCH = 1 << 23,
-	GIVEN_ALL = 1 << 24,
-	/* This bit is set for any of --name, --data, --config and -o. */
-	GIVEN_SETUP = 1 << 25,
-	GIVEN_NO_SERVICE = 1 << 26,
-	GIVEN_REPLACE = 1 << 27,
-	GIVEN_WITNESS = 1 << 28,
-	GIVEN_FOREGROUND = 1 << 29,
-	GIVEN_ETCD_ROOT = 1 << 30, /* This bit is set for --etcd-root and for --quota. */
-};
-#define GIVEN_BEFORE (1u << 31) /* An enum constant must fit into an int. */
-
 #define CTL_EXCLUDES_MAX 64
 #define CTL_ONLY_MAX 128
 
@@ -65,7 +26,25 @@ struct ctl_options {
 	bool json;
 	bool help;
 	bool version;
-	unsigned given;  /* The options that the user has given, as bits of enum ctl_given. */
+	unsigned own_count; /* The number of given options that not all commands take. */
+	bool foreign;       /* True if an option of another command was given. */
+	bool all;
+	bool count_only;
+	bool dry_run;
+	bool force;
+	bool foreground;
+	bool keys_only;
+	bool learner;
+	bool missing;
+	bool no_service;
+	bool once;
+	bool patch;
+	bool prefix;
+	bool recursive;
+	bool wait;
+	bool watch;
+	bool witness;
+	bool consistency_given;
 	const char *rev; /* The revision or time in --rev. It is "0" without that option. */
 	uint64_t limit;
 	uint64_t before; /* The value of --before, or 0. */
@@ -99,15 +78,9 @@ struct ctl_options {
 	char mount_options[2048]; /* The values of all -o options, joined by commas. */
 	char **args; /* The command name and its arguments. The array ends with NULL. */
 	int args_count;
-	char wrong[160]; /* The first error in the command line, or an empty string. */
+	char usage[1024]; /* The usage of the command, for ctl_usage. */
+	char wrong[160];  /* The first error in the command line, or an empty string. */
 };
-
-/*
- * Parses the command line, and reorders argv. Options may precede or follow the command name. For
- * `on-change`, all words from COMMAND on belong to the child process. Always fills *out, and
- * reports an error in out->wrong.
- */
-void ctl_options_parse(int argc, char **argv, struct ctl_options *out);
 
 struct ctl {
 	const struct ctl_options *options;
@@ -221,6 +194,8 @@ void ctl_pause(int64_t ms);
 bool ctl_key_reserved(struct span key);
 /* Parses a decimal number. Signs, blanks and suffixes are rejected. */
 bool ctl_number_parse(const char *text, uint64_t *out);
+/* Prints the usage of the command on stderr, and returns CTL_USAGE. */
+int ctl_usage(const struct ctl_options *o);
 /* Prints one line on stderr, prefixed with "tallyctl: ". Control characters are replaced. */
 void ctl_message(const char *format, ...) __attribute__((format(printf, 1, 2)));
 

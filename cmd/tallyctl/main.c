@@ -2,7 +2,8 @@
  * The main function of tallyctl, the command-line client for keys and for cluster administration.
  */
 #include "base/error.h"
-#include "cmd/tallyctl/commands.h"
+#include "cmd/tallyctl/cli/help.h"
+#include "cmd/tallyctl/cli/options.h"
 #include "cmd/tallyctl/doctor/doctor.h"
 #include "store/store.h"
 
@@ -29,8 +30,8 @@ static const struct ctl_command *find_command(const struct ctl_options *o)
 		return NULL;
 	}
 	if (!o->help && (o->args_count - 1 < e->arguments_min ||
-			 o->args_count - 1 > e->arguments_max || (o->given & ~e->takes))) {
-		ctl_message("usage: tallyctl %s %s", e->name, e->arguments);
+			 o->args_count - 1 > e->arguments_max || o->foreign)) {
+		ctl_usage(o);
 		return NULL;
 	}
 	return e;

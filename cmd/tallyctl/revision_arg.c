@@ -5,6 +5,8 @@
 #include "fs/inode/path.h"
 #include "store/machine/command/command.h"
 
+#include <errno.h>
+#include <stdlib.h>
 #include <stdio.h>
 #include <string.h>
 
@@ -74,4 +76,18 @@ int ctl_tree_path(const char *text, struct span *out)
 		    "everything",
 		    text);
 	return CTL_REFUSED;
+}
+
+bool ctl_number_parse(const char *text, uint64_t *out)
+{
+	char *end;
+
+	if (text[0] < '0' || text[0] > '9')
+		return false;
+	errno = 0;
+	unsigned long long n = strtoull(text, &end, 10);
+	if (errno || *end)
+		return false;
+	*out = n;
+	return true;
 }

@@ -66,13 +66,14 @@ HELP = run("tallyctl", "--help").stdout
 COMMON = long_options(HELP)
 COMMANDS = {name: run("tallyctl", name, "--help").stdout
             for name in find(r"^  ([a-z][a-z-]*) ", HELP)}
-USAGE = {name: text.split("\n")[0].split(" ", 3)[3] for name, text in COMMANDS.items()}
-PARSED = {"--" + name
-          for name in find(r'\{"([a-z-]+)", \w+_argument', read("cmd/tallyctl/options.c"))}
+USAGE = {name: " | ".join(" ".join(form.split()[2:])
+                          for form in re.split(r"usage:| or:", text.split("\n\n")[0])[1:])
+         for name, text in COMMANDS.items()}
+ROWS = find(r'\{"([a-z-]+)",\s+(NULL|"[^"]+"),[\s\\]+"', read("cmd/tallyctl/cli/commands.c"))
+PARSED = {"--" + name for name, _ in ROWS}
 # Each command is run with each option. A sanitized program starts slowly, so it gets a tenth.
 TRIED = set(sorted(PARSED - COMMON)[::10 if "ASAN_OPTIONS" in os.environ else 1])
-WITH_VALUE = {"--" + name
-              for name in find(r'\{"([a-z-]+)", required_', read("cmd/tallyctl/options.c"))}
+WITH_VALUE = {"--" + name for name, value in ROWS if value != "NULL"}
 MOUNT_HELP = run("tallyfs", "-h").stdout
 MOUNT_OPTIONS = find(r'\{"(\w+)", set_', read("cmd/tallyfs/option_table.c"))
 MOUNT_FLAGS = find(r"(?:^  |   )(-\w)  ", MOUNT_HELP) | {"-o", "--help", "--version"}
@@ -170,7 +171,7 @@ def messages():
     """The string constants of the programs, without the help texts of tallyctl."""
     for layer in "base", "raft", "store", "fs", "cmd":
         for name in glob.glob(layer + "/**/*.[ch]", recursive=True):
-            if name == "cmd/tallyctl/commands.c":
+            if name == "cmd/tallyctl/cli/commands.c":
                 continue
             for parts in find(r"(?s:/\*.*?\*/)|'(?:\\.|[^'])'"
                               r'|((?:"(?:\\.|[^"\\])*"(?:[\s\\]|PRI\w+)*)+)', read(name)):

@@ -1,7 +1,7 @@
 /* Finds the links of adopt that something has replaced or removed, or whose target is gone. */
 #include "base/path_trust.h"
 #include "cmd/tallyctl/doctor/checks.h"
-#include "cmd/tallyctl/listing.h"
+#include "cmd/tallyctl/tree/listing.h"
 #include "cmd/tallyctl/setup/adopted.h"
 #include "cmd/tallyctl/setup/links.h"
 

@@ -3,7 +3,7 @@
 #include "cmd/tallyctl/locate/mount_table.h"
 #include "cmd/tallyctl/setup/adopted.h"
 #include "cmd/tallyctl/setup/links.h"
-#include "cmd/tallyctl/setup/owners.h"
+#include "cmd/tallyctl/tree/owners.h"
 #include "cmd/tallyctl/setup/packages.h"
 
 #include <stdio.h>

@@ -4,7 +4,7 @@
 
 #include "cmd/tallyctl/ctl.h"
 #include "cmd/tallyctl/doctor/findings.h"
-#include "cmd/tallyctl/doctor/node_config.h"
+#include "cmd/tallyctl/service/node_config.h"
 #include "store/node/monitor/report.h"
 
 /* Checks the key file and the mount point of a local node. `answers` tells whether it runs. */

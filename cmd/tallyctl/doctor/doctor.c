@@ -3,7 +3,7 @@
 
 #include "cmd/tallyctl/doctor/checks.h"
 #include "cmd/tallyctl/locate/local_nodes.h"
-#include "cmd/tallyctl/setup/service.h"
+#include "cmd/tallyctl/service/service.h"
 #include "fs/keep/keeper.h"
 #include "store/wire/rpc/address.h"
 

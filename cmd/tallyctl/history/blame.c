@@ -3,7 +3,7 @@
  * with the previous one, newest first, until all lines are accounted for.
  */
 #include "base/alloc.h"
-#include "cmd/tallyctl/diff.h"
+#include "cmd/tallyctl/tree/diff.h"
 #include "cmd/tallyctl/history/changes.h"
 #include "cmd/tallyctl/revision_arg.h"
 

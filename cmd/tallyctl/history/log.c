@@ -1,6 +1,6 @@
 /* tallyctl log and show: list what changed below a path, with the time, node and user. */
 #include "base/clock.h"
-#include "cmd/tallyctl/diff.h"
+#include "cmd/tallyctl/tree/diff.h"
 #include "cmd/tallyctl/history/changes.h"
 #include "cmd/tallyctl/revision_arg.h"
 
@@ -168,7 +168,7 @@ static int log_revisions(struct log_output *out, struct span path, const struct 
 int ctl_log(struct ctl *ctl)
 {
 	const struct ctl_options *o = ctl->options;
-	bool all = o->given & GIVEN_ALL;
+	bool all = o->all;
 	struct revision_arg since = {0};
 	struct changes page = {0};
 	int status = ctl_tree_path(ctl->args_count > 0 ? ctl->args[0] : "/", &page.path);
@@ -179,7 +179,7 @@ int ctl_log(struct ctl *ctl)
 	    since.time_ns == 0)
 		since.time_ns = clock_wall_ns();
 	page.query = (struct change_query){ASK_LOG, 0, since.revision, since.time_ns};
-	struct log_output out = log_begin(ctl, o->given & GIVEN_PATCH);
+	struct log_output out = log_begin(ctl, o->patch);
 	status = all ? log_revisions(&out, page.path, &since) : log_saves(&out, &page);
 	if (status == CTL_DONE && out.lines == 0 && page.path.size > 0 && !o->since) {
 		ctl_message("%s: no change of it is in the history%s", ctl->args[0],

@@ -1,10 +1,10 @@
 /* tallyctl undo: asks the node which paths the last run of revisions (a save) has changed, and
  * restores them in one revision. */
 #include "base/alloc.h"
-#include "cmd/tallyctl/diff.h"
+#include "cmd/tallyctl/tree/diff.h"
 #include "cmd/tallyctl/history/changes.h"
 #include "cmd/tallyctl/locate/locate.h"
-#include "cmd/tallyctl/publish.h"
+#include "cmd/tallyctl/tree/publish.h"
 #include "cmd/tallyctl/revision_arg.h"
 
 #include <inttypes.h>
@@ -210,7 +210,7 @@ static int undo_run(struct ctl *ctl, struct changes *plan)
 
 	if (status == CTL_DONE)
 		status = undo_check_link(ctl, plan, &newest);
-	if (status == CTL_DONE && !(ctl->options->given & GIVEN_DRY_RUN) &&
+	if (status == CTL_DONE && !ctl->options->dry_run &&
 	    (status = undo_confirm(&newest)) == CTL_DONE &&
 	    (status = undo_commit(ctl, plan, &done)) == CTL_DONE &&
 	    done.outcome.added + done.outcome.changed + done.outcome.deleted == 0) {

@@ -1,7 +1,7 @@
 /* tallyctl mirror: the table of its subcommands. */
 #include "cmd/tallyctl/mirror/mirror.h"
 
-#include "cmd/tallyctl/commands.h"
+#include "cmd/tallyctl/locate/locate.h"
 #include "cmd/tallyctl/mirror/list.h"
 
 #include <stdio.h>
@@ -10,28 +10,27 @@
 
 static const struct subcommand {
 	const char *name;
-	int arguments;  /* The number of arguments after the name. */
-	unsigned takes; /* The options that the subcommand accepts, as bits of enum ctl_given. */
+	int arguments;   /* The number of arguments after the name. */
+	bool takes_only; /* True if it takes --only. */
 	int (*run)(struct ctl *ctl);
 } subcommands[] = {
-	{"key", 1, GIVEN_ONLY, ctl_mirror_key}, {"list", 0, 0, ctl_mirror_list},
-	{"revoke", 1, 0, ctl_mirror_revoke},    {"forget", 1, 0, ctl_mirror_forget},
-	{"reset", 0, 0, ctl_mirror_reset},
+	{"key", 1, true, ctl_mirror_key},        {"list", 0, false, ctl_mirror_list},
+	{"revoke", 1, false, ctl_mirror_revoke}, {"forget", 1, false, ctl_mirror_forget},
+	{"reset", 0, false, ctl_mirror_reset},
 };
 
 int ctl_mirror(struct ctl *ctl)
 {
-	if (strcmp(ctl->args[0], "forget") == 0 && ctl->args_count == 1 &&
-	    ctl->options->given == GIVEN_MISSING)
+	if (strcmp(ctl->args[0], "forget") == 0 && ctl->args_count == 1 && ctl->options->missing &&
+	    !ctl->options->only_count)
 		return ctl_mirror_forget(ctl);
 	for (size_t i = 0; i < sizeof(subcommands) / sizeof(*subcommands); i++) {
 		const struct subcommand *s = &subcommands[i];
 		if (strcmp(ctl->args[0], s->name) == 0 && ctl->args_count == 1 + s->arguments &&
-		    !(ctl->options->given & ~s->takes))
+		    !ctl->options->missing && (s->takes_only || !ctl->options->only_count))
 			return s->run(ctl);
 	}
-	ctl_message("usage: tallyctl mirror %s", ctl_command_find("mirror")->arguments);
-	return CTL_USAGE;
+	return ctl_usage(ctl->options);
 }
 
 bool mirror_owns_data(const char *data)

@@ -19,8 +19,8 @@
 #include "cmd/tallyctl/setup/adopt_check.h"
 #include "cmd/tallyctl/setup/adopted.h"
 #include "cmd/tallyctl/setup/links.h"
-#include "cmd/tallyctl/setup/owners.h"
-#include "cmd/tallyctl/setup/service_conf.h"
+#include "cmd/tallyctl/tree/owners.h"
+#include "cmd/tallyctl/service/service_conf.h"
 #include "cmd/tallyctl/setup/setup.h"
 
 #include <errno.h>
@@ -230,7 +230,7 @@ static int check_shared(const struct adoption *a, const struct listing *shared, 
 
 static int check_packages(const struct adoption *a)
 {
-	return a->ctl->options->given & GIVEN_FORCE ? CTL_DONE : adopt_check_packages(a->directory);
+	return a->ctl->options->force ? CTL_DONE : adopt_check_packages(a->directory);
 }
 
 /* Checks that the tree which the cluster has may take the place of the local directory. */
@@ -239,7 +239,7 @@ static int check_replacement(const struct adoption *a, const struct import *i)
 	int status = check_shared(a, &i->shared, i->local.items[0].entry.uid);
 
 	/* An empty directory in the cluster gets the local owners. */
-	if (status != CTL_DONE || import_key_is_vacant(i) || (a->ctl->options->given & GIVEN_FORCE))
+	if (status != CTL_DONE || import_key_is_vacant(i) || a->ctl->options->force)
 		return status;
 	return adopt_check_owners(i);
 }
@@ -422,7 +422,7 @@ static int adopt_again(struct adoption *a, bool dry_run)
 int ctl_adopt(struct ctl *ctl)
 {
 	struct adoption a = {.ctl = ctl};
-	bool dry_run = ctl->options->given & GIVEN_DRY_RUN;
+	bool dry_run = ctl->options->dry_run;
 	struct mount_table mounts;
 
 	mount_table_read(&mounts);

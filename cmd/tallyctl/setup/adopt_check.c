@@ -3,7 +3,7 @@
 
 #include "cmd/tallyctl/locate/local_nodes.h"
 #include "cmd/tallyctl/locate/mount_table.h"
-#include "cmd/tallyctl/setup/owners.h"
+#include "cmd/tallyctl/tree/owners.h"
 #include "cmd/tallyctl/setup/packages.h"
 
 #include <dirent.h>

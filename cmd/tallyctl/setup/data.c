@@ -3,7 +3,7 @@
 
 #include "base/dir_sync.h"
 #include "cmd/tallyctl/ctl.h"
-#include "cmd/tallyctl/etcd_snapshot.h"
+#include "cmd/tallyctl/backup/etcd_snapshot.h"
 #include "fs/keep/keeper.h"
 #include "store/datadir.h"
 #include "store/machine/bolt/read.h"

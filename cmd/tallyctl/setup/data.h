@@ -2,7 +2,7 @@
 #ifndef TALLY_CMD_TALLYCTL_SETUP_DATA_H
 #define TALLY_CMD_TALLYCTL_SETUP_DATA_H
 
-#include "cmd/tallyctl/setup/service_conf.h"
+#include "cmd/tallyctl/service/service_conf.h"
 
 #include <limits.h>
 

@@ -16,7 +16,7 @@ void setup_say(const struct ctl *ctl, const char *format, ...)
 	vsnprintf(text, sizeof(text), format, args);
 	va_end(args);
 	escape_message(text);
-	const bool logs = ctl->options->json || ctl->options->given & GIVEN_FOREGROUND;
+	const bool logs = ctl->options->json || ctl->options->foreground;
 	fprintf(logs ? stderr : stdout, "%s\n", text);
 }
 

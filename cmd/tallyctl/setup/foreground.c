@@ -3,7 +3,7 @@
 
 #include "cmd/lib/pidfile.h"
 #include "cmd/tallyctl/mirror/sighting.h"
-#include "cmd/tallyctl/setup/service.h"
+#include "cmd/tallyctl/service/service.h"
 #include "cmd/tallyctl/setup/setup.h"
 
 #include <errno.h>
@@ -18,7 +18,7 @@
 
 bool setup_in_foreground(const struct setup *s)
 {
-	return s->options.given & GIVEN_FOREGROUND;
+	return s->options.foreground;
 }
 
 int setup_take_over(const struct setup *s)

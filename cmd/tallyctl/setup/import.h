@@ -6,7 +6,7 @@
 #ifndef TALLY_CMD_TALLYCTL_SETUP_IMPORT_H
 #define TALLY_CMD_TALLYCTL_SETUP_IMPORT_H
 
-#include "cmd/tallyctl/publish.h"
+#include "cmd/tallyctl/tree/publish.h"
 
 #include <limits.h>
 

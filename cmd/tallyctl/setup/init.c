@@ -1,7 +1,7 @@
 /* tallyctl init: makes this machine a new cluster of one, empty or from a backup. */
-#include "cmd/tallyctl/backup.h"
+#include "cmd/tallyctl/backup/backup.h"
 #include "cmd/tallyctl/setup/import.h"
-#include "cmd/tallyctl/setup/service.h"
+#include "cmd/tallyctl/service/service.h"
 #include "cmd/tallyctl/setup/setup.h"
 #include "store/machine/bolt/read.h"
 #include "store/serve/join/token.h"

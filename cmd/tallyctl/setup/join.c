@@ -3,7 +3,7 @@
 #include "base/error.h"
 #include "cmd/lib/cluster_option.h"
 #include "cmd/tallyctl/doctor/checks.h"
-#include "cmd/tallyctl/setup/service.h"
+#include "cmd/tallyctl/service/service.h"
 #include "cmd/tallyctl/setup/setup.h"
 #include "store/node/cluster/identity.h"
 #include "store/serve/join/client.h"
@@ -124,7 +124,7 @@ static void drop_stray_key(const struct joining *j)
 static int choose_place(struct joining *j, const char *mountpoint)
 {
 	struct setup *s = &j->setup;
-	bool witness = s->options.given & GIVEN_WITNESS;
+	bool witness = s->options.witness;
 	int status = CTL_DONE;
 
 	s->config.mountpoint[0] = '\0';
@@ -175,7 +175,7 @@ static int install_admitted(struct joining *j)
 	struct setup *s = &j->setup;
 	const struct admit_reply *a = &j->reply;
 	char own[JOIN_OPTIONS_BYTES + PATH_MAX + 256], client[SETUP_CLIENT_BYTES] = "";
-	bool witness = (s->options.given & GIVEN_WITNESS) && !j->configured;
+	bool witness = s->options.witness && !j->configured;
 	int status = j->mountpoint || j->configured ? CTL_DONE : choose_place(j, a->mountpoint);
 
 	if (!j->configured)
@@ -302,7 +302,7 @@ static int check_arguments(const struct joining *j)
 {
 	const struct ctl_options *o = &j->setup.options;
 
-	if ((o->given & GIVEN_WITNESS) && j->mountpoint)
+	if (o->witness && j->mountpoint)
 		ctl_message("a witness has no mount point");
 	else if (o->replace && !cluster_option_name(o->replace))
 		ctl_message("--replace: '%s' is not the name of a node", o->replace);

@@ -4,7 +4,7 @@
 #include "cmd/lib/pidfile.h"
 #include "cmd/tallyctl/mirror/mirror.h"
 #include "cmd/tallyctl/mirror/sighting.h"
-#include "cmd/tallyctl/setup/service.h"
+#include "cmd/tallyctl/service/service.h"
 #include "cmd/tallyctl/setup/setup.h"
 #include "store/mirroring/feed/keyring.h"
 #include "store/serve/join/mirror.h"
@@ -286,13 +286,12 @@ static void report_mirror(struct mirror_join *j, bool configured, bool renewed)
 static int check_arguments(struct mirror_join *j, const char *mountpoint)
 {
 	const struct setup *s = j->setup;
-	const unsigned given = s->options.given;
 	int status = s->options.data ? setup_path(s, s->options.data, j->data) : CTL_DONE;
 
-	if (given & (GIVEN_REPLACE | GIVEN_WITNESS) || s->options.address) {
+	if (s->options.replace || s->options.witness || s->options.address) {
 		ctl_message("this token makes a mirror, which %s",
-			    given & GIVEN_REPLACE ? "replaces no member: leave out --replace"
-			    : given & GIVEN_WITNESS
+			    s->options.replace ? "replaces no member: leave out --replace"
+			    : s->options.witness
 				    ? "does not vote: leave out --witness; -o nomount makes it "
 				      "mount nothing"
 				    : "needs no address: leave out --address; -o client=HOST:PORT "

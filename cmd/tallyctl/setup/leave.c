@@ -1,11 +1,11 @@
 /* tallyctl leave: takes this machine out of its cluster, and stops its node. */
 #include "base/error.h"
 #include "base/path_trust.h"
-#include "cmd/tallyctl/doctor/node_config.h"
+#include "cmd/tallyctl/service/node_config.h"
 #include "cmd/tallyctl/mirror/mirror.h"
 #include "cmd/tallyctl/setup/data.h"
 #include "cmd/tallyctl/setup/links.h"
-#include "cmd/tallyctl/setup/service.h"
+#include "cmd/tallyctl/service/service.h"
 #include "cmd/tallyctl/setup/setup.h"
 #include "store/datadir.h"
 

@@ -1,7 +1,7 @@
 /* Compares the arguments of `init` or `join` with a node that is set up, and applies new ones. */
 #include "cmd/lib/cluster_option.h"
 #include "cmd/tallyctl/mirror/sighting.h"
-#include "cmd/tallyctl/setup/service.h"
+#include "cmd/tallyctl/service/service.h"
 #include "cmd/tallyctl/setup/setup.h"
 
 #include <stdio.h>
@@ -56,8 +56,8 @@ int setup_merge(struct setup *s, const char *mountpoint)
 {
 	const struct service_conf before = s->config;
 	char value[PATH_MAX];
-	const bool unmounted = s->options.given & GIVEN_WITNESS ||
-			       option_list_get(s->options.mount_options, "nomount", value);
+	const bool unmounted =
+		s->options.witness || option_list_get(s->options.mount_options, "nomount", value);
 	int status = setup_check_options(s, setup_is_mirror(s));
 
 	if (status == CTL_DONE)

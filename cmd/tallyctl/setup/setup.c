@@ -8,7 +8,7 @@
 #include "cmd/tallyctl/locate/mount_table.h"
 #include "cmd/tallyctl/mirror/sighting.h"
 #include "cmd/tallyctl/setup/data.h"
-#include "cmd/tallyctl/setup/service.h"
+#include "cmd/tallyctl/service/service.h"
 #include "store/datadir.h"
 
 #include <errno.h>
@@ -402,8 +402,7 @@ int setup_reinstall(struct setup *s, const char *cluster)
 
 bool setup_wants_service(const struct setup *s)
 {
-	return !(s->options.given & (GIVEN_NO_SERVICE | GIVEN_FOREGROUND)) &&
-	       service_possible(&s->config);
+	return !s->options.no_service && !s->options.foreground && service_possible(&s->config);
 }
 
 int setup_enable(struct setup *s)

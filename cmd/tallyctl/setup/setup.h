@@ -6,7 +6,7 @@
 #define TALLY_CMD_TALLYCTL_SETUP_SETUP_H
 
 #include "cmd/tallyctl/ctl.h"
-#include "cmd/tallyctl/setup/service_conf.h"
+#include "cmd/tallyctl/service/service_conf.h"
 #include "store/serve/join/token.h"
 #include "store/node/monitor/report.h"
 

@@ -1,7 +1,7 @@
 /* tallyctl token: prints the command with which another machine joins, and lists and revokes
  * tokens. */
 #include "base/clock.h"
-#include "cmd/tallyctl/commands.h"
+#include "cmd/tallyctl/locate/locate.h"
 #include "cmd/tallyctl/locate/outside.h"
 #include "cmd/tallyctl/mirror/mirror.h"
 #include "cmd/tallyctl/registry.h"
@@ -19,7 +19,7 @@
 /* Puts a new token into the registry, if it needs that. `name` then gets the name of its record. */
 static int token_record(struct ctl *ctl, struct span text, char name[TOKEN_RECORD_NAME_BYTES])
 {
-	const bool once = ctl->options->given & GIVEN_ONCE;
+	const bool once = ctl->options->once;
 	char word[TOKEN_TEXT_BYTES], value[1 + LABEL_BYTES] = {once};
 	struct token t;
 
@@ -158,10 +158,9 @@ int ctl_token(struct ctl *ctl)
 {
 	if (ctl->args_count == 0)
 		return token_make(ctl);
-	if (!ctl->options->given && ctl->args_count == 1 && strcmp(ctl->args[0], "list") == 0)
+	if (!ctl->options->own_count && ctl->args_count == 1 && strcmp(ctl->args[0], "list") == 0)
 		return token_list(ctl);
-	if (!ctl->options->given && ctl->args_count == 2 && strcmp(ctl->args[0], "revoke") == 0)
+	if (!ctl->options->own_count && ctl->args_count == 2 && strcmp(ctl->args[0], "revoke") == 0)
 		return token_revoke(ctl, ctl->args[1]);
-	ctl_message("usage: tallyctl token %s", ctl_command_find("token")->arguments);
-	return CTL_USAGE;
+	return ctl_usage(ctl->options);
 }

@@ -1,0 +1,72 @@
+/* Encodes the settings of a backup: the key file and the options, each with a u32 length. */
+#include "cmd/tallyctl/backup/backup.h"
+
+#include "store/machine/bolt/read.h"
+#include "store/node/snapshot/file.h"
+#include "store/wire/rpc/address.h"
+
+#include <limits.h>
+#include <string.h>
+#include <sys/stat.h>
+
+int backup_collect(const struct ctl *ctl, const struct client_call *begun, struct writer *out)
+{
+	struct reader r = reader_over(begun->response.next.data, begun->response.next.size);
+	struct client_stats node;
+	char own_file[PATH_MAX], options[BACKUP_OPTIONS_BYTES];
+	struct span key = {0};
+	struct error why;
+
+	reader_text(&r, own_file, sizeof(own_file));
+	reader_text(&r, options, sizeof(options));
+	if (!reader_done(&r)) {
+		ctl_message("backup: the node's answer is malformed: check its version");
+		return CTL_REFUSED;
+	}
+	/* A node on another machine answers only with --secret, which is then the cluster's key.
+	 * A local node does not check that file. */
+	client_stats(ctl->client, (unsigned)begun->endpoint, &node);
+	const char *file = ctl->options->secret && !address_is_local(node.name)
+				   ? ctl->options->secret
+				   : own_file;
+	if (file[0] && secret_file_read(file, &key, &why) != 0) {
+		ctl_message("backup: %s", why.text);
+		return CTL_REFUSED;
+	}
+	writer_bytes(out, key.data, key.size);
+	writer_string(out, options);
+	secret_file_free(key);
+	return CTL_DONE;
+}
+
+int backup_read(const char *path, struct backup_settings *out)
+{
+	struct snapshot_file *file;
+	struct error why;
+	struct stat st;
+
+	/* The restore reads the file a second time, which a pipe does not allow. */
+	if (stat(path, &st) == 0 && !S_ISREG(st.st_mode)) {
+		ctl_message("%s is not a regular file: put the backup into one, and give that",
+			    path);
+		return CTL_REFUSED;
+	}
+	if (bolt_detect(path))
+		return CTL_DONE;
+	if (snapshot_file_open(path, &file, &why) != 0) {
+		ctl_message("%s", why.text);
+		return CTL_REFUSED;
+	}
+	const struct span settings = snapshot_file_settings(file);
+	struct reader r = reader_over(settings.data, settings.size);
+	const struct span key = reader_bytes(&r, SECRET_FILE_MAX + 1);
+	reader_text(&r, out->options, sizeof(out->options));
+	/* The options go into a file that a shell may read. */
+	const bool valid = settings.size == 0 || (reader_done(&r) && !strpbrk(out->options, "'\n"));
+	if (!valid)
+		ctl_message("%s: its key and options are malformed", path);
+	else if (key.size > 0)
+		writer_raw(&out->key, key.data, key.size);
+	snapshot_file_close(file);
+	return valid ? CTL_DONE : CTL_REFUSED;
+}

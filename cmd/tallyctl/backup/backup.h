@@ -1,0 +1,24 @@
+/* backup.h: what a backup holds besides the snapshot. Functions that return an int return an enum
+ * ctl_exit, and have printed any error. */
+#ifndef TALLY_CMD_TALLYCTL_BACKUP_BACKUP_H
+#define TALLY_CMD_TALLYCTL_BACKUP_BACKUP_H
+
+#include "cmd/tallyctl/ctl.h"
+
+#define BACKUP_OPTIONS_BYTES 4096
+
+struct backup_settings {
+	/* The content of the cluster's key file. It is empty if the node had no key. */
+	struct writer key;
+	char options
+		[BACKUP_OPTIONS_BYTES]; /* The mount options that do not depend on the machine. */
+};
+
+/* Encodes the settings for a new backup. `begun` is the call that has begun the snapshot. The
+ * caller wipes `out`. */
+int backup_collect(const struct ctl *ctl, const struct client_call *begun, struct writer *out);
+/* Reads the settings of a backup into the zeroed *out, whose key the caller wipes. They stay empty
+ * for a plain snapshot. */
+int backup_read(const char *path, struct backup_settings *out);
+
+#endif

@@ -1,0 +1,268 @@
+/*
+ * tallyctl snapshot and backup: save the store of a running node into a file, and check or restore
+ * such a file offline.
+ */
+#include "base/error.h"
+#include "cmd/tallyctl/backup/backup.h"
+#include "cmd/tallyctl/ctl.h"
+#include "cmd/tallyctl/backup/etcd_snapshot.h"
+#include "cmd/tallyctl/locate/outside.h"
+#include "cmd/tallyctl/progress.h"
+#include "store/machine/bolt/read.h"
+#include "store/node/recovery/restore.h"
+#include "store/node/snapshot/file.h"
+
+#include <errno.h>
+#include <inttypes.h>
+#include <stdio.h>
+#include <string.h>
+#include <time.h>
+
+#define PAGE_ATTEMPTS 5
+#define STORE_SECRETS "all files and the hashes of passwords"
+
+/* The properties of a snapshot file that `tallyctl snapshot save` and `snapshot status` print. */
+struct snapshot_summary {
+	uint64_t revision;
+	uint64_t keys;
+	uint64_t size;
+	uint64_t hash; /* The hash of all applied changes, as `tallyctl endpoint hash` prints it. */
+};
+
+static void print_snapshot_summary(const struct ctl *ctl, const struct snapshot_summary *d)
+{
+	progress_finish();
+	if (ctl->options->json)
+		ctl_json_print_line(json_pack("{s:o, s:o, s:o, s:o, s:s}", "revision",
+					      ctl_json_u64(d->revision), "keys",
+					      ctl_json_u64(d->keys), "size", ctl_json_u64(d->size),
+					      "hash", ctl_json_hex(d->hash), "checksum", "ok"));
+	else
+		printf("revision: %" PRIu64 "\nkeys: %" PRIu64 "\nsize: %" PRIu64
+		       "\nhash: %016" PRIx64 "\nchecksum: ok\n",
+		       d->revision, d->keys, d->size, d->hash);
+}
+
+/* A snapshot download in progress. All pages must come from the node that took the snapshot. */
+struct download {
+	struct ctl *ctl;
+	bool backup; /* True if the file also gets the key and the options. */
+	struct client_call call;
+	struct rpc_request request;
+	struct snapshot_file *file;
+	struct dump_count *count;
+	struct snapshot_summary got;
+	uint8_t from[DUMP_POSITION_BYTES_MAX];
+	struct error why;
+};
+
+static int download_failed(struct download *f)
+{
+	ctl_message("%s: %s", f->backup ? "backup" : "snapshot save", f->why.text);
+	return CTL_REFUSED;
+}
+
+/*
+ * Sends the current request of a snapshot download. A request for a page is retried after a
+ * timeout, since the node can send its last page again.
+ */
+static int download_call(struct download *f)
+{
+	for (int attempt = 1;; attempt++) {
+		client_call_done(&f->call);
+		if (attempt == PAGE_ATTEMPTS || f->request.snapshot_id == 0)
+			return ctl_call(f->ctl, &f->call, &f->request);
+		if (client_call(f->ctl->client, &f->call, &f->request) == 0 &&
+		    f->call.response.error == 0)
+			return CTL_DONE;
+		if (f->call.error == 0 && f->call.response.error != -EBUSY)
+			return ctl_call(f->ctl, &f->call, &f->request);
+	}
+}
+
+static int download_begin(struct download *f, const char *path)
+{
+	f->request = (struct rpc_request){.type = REQUEST_SNAPSHOT,
+					  .flags = f->ctl->options->serial ? REQUEST_SERIAL : 0};
+	int status = download_call(f);
+	if (status)
+		return status;
+	const struct response *r = &f->call.response;
+	struct writer settings = {0};
+	if (f->backup)
+		status = backup_collect(f->ctl, &f->call, &settings);
+	if (!status &&
+	    snapshot_file_create(path, r->text, (struct span){settings.data, settings.size},
+				 &f->file, &f->why))
+		status = download_failed(f);
+	writer_wipe(&settings);
+	if (status)
+		return status;
+	f->request.flags = 0;
+	f->request.snapshot_id = r->snapshot_id;
+	f->request.from = (struct span){f->from, 0};
+	f->call.only = true;
+	return CTL_DONE;
+}
+
+/* Appends the received page to the file, and prepares the request for the next page. */
+static int download_store_page(struct download *f, bool *more)
+{
+	const struct response *r = &f->call.response;
+	if (r->text.size > 0 && snapshot_file_add(f->file, r->text, &f->why))
+		return download_failed(f);
+	if (snapshot_file_progress(f->file)->sum != r->checksum || r->next.size > sizeof(f->from)) {
+		error_set(&f->why, "what was received is damaged");
+		return download_failed(f);
+	}
+	dump_count_add(f->count, r->text);
+	progress_show("saving", snapshot_file_progress(f->file)->bytes,
+		      snapshot_file_manifest(f->file)->bytes);
+	memcpy(f->from, r->next.data ? r->next.data : "", r->next.size);
+	f->request.from.size = r->next.size;
+	f->request.page_number++;
+	*more = r->flags & PROTOCOL_MORE;
+	return CTL_DONE;
+}
+
+static int download_pages(struct download *f)
+{
+	bool more = true;
+	while (more) {
+		int status = download_call(f);
+		if (status == CTL_DONE)
+			status = download_store_page(f, &more);
+		if (status)
+			return status;
+	}
+	/*
+	 * Tell the node to release the downloaded snapshot. If this request fails, the node
+	 * releases it after a minute.
+	 */
+	f->request.flags = REQUEST_COUNT_ONLY;
+	client_call_done(&f->call);
+	client_call(f->ctl->client, &f->call, &f->request);
+	return CTL_DONE;
+}
+
+static int snapshot_save_command(struct ctl *ctl, const char *path, bool backup)
+{
+	if (outside_require(ctl->options, path, backup ? "the cluster's key" : STORE_SECRETS))
+		return CTL_REFUSED;
+	struct download f = {.ctl = ctl,
+			     .backup = backup,
+			     .call = {.endpoint = CLIENT_ANY},
+			     .count = dump_count_new()};
+	int status = download_begin(&f, path);
+	if (status == CTL_DONE)
+		status = download_pages(&f);
+	if (status == CTL_DONE) {
+		const struct load_progress *p = snapshot_file_progress(f.file);
+		f.got = (struct snapshot_summary){snapshot_file_manifest(f.file)->revision,
+						  dump_count_keys(f.count), p->bytes,
+						  snapshot_file_manifest(f.file)->hash};
+		if (snapshot_file_finish(f.file, &f.why))
+			status = download_failed(&f);
+		f.file = NULL;
+	}
+	snapshot_file_abandon(f.file);
+	client_call_done(&f.call);
+	dump_count_free(f.count);
+	if (status == CTL_DONE)
+		print_snapshot_summary(ctl, &f.got);
+	return status;
+}
+
+static int snapshot_status_command(struct ctl *ctl, const char *path)
+{
+	struct error why;
+	struct snapshot_file *file;
+	struct span chunk;
+	if (bolt_detect(path))
+		return etcd_snapshot_status(ctl, path);
+	int rc = snapshot_file_open(path, &file, &why);
+	if (rc < 0) {
+		ctl_message("%s", why.text);
+		return CTL_REFUSED;
+	}
+	struct dump_count *count = dump_count_new();
+	while ((rc = snapshot_file_next(file, &chunk, &why)) == 1)
+		dump_count_add(count, chunk);
+	const struct load_progress *p = snapshot_file_progress(file);
+	struct snapshot_summary d = {snapshot_file_manifest(file)->revision, dump_count_keys(count),
+				     p->bytes, snapshot_file_manifest(file)->hash};
+	dump_count_free(count);
+	snapshot_file_close(file);
+	if (rc < 0) {
+		ctl_message("%s", why.text);
+		return CTL_REFUSED;
+	}
+	print_snapshot_summary(ctl, &d);
+	return CTL_DONE;
+}
+
+void ctl_print_restored(const struct ctl *ctl, const struct restored *r)
+{
+	if (ctl->options->json)
+		ctl_json_print_line(json_pack(
+			"{s:o, s:o, s:o}", "cluster_id", ctl_json_hex(r->cluster_id), "revision",
+			ctl_json_u64(r->revision), "keys", ctl_json_u64(r->keys)));
+	else
+		printf("cluster_id: %016" PRIx64 "\nrevision: %" PRIu64 "\nkeys: %" PRIu64 "\n",
+		       r->cluster_id, r->revision, r->keys);
+}
+
+static void show_restoring(uint64_t done_bytes, uint64_t total_bytes)
+{
+	progress_show("restoring", done_bytes, total_bytes);
+}
+
+int ctl_restore(const char *path, const char *data, struct restored *out)
+{
+	struct error why;
+	if (store_restore(path, data, show_restoring, out, &why) < 0) {
+		ctl_message("%s", why.text);
+		return CTL_REFUSED;
+	}
+	progress_finish();
+	return CTL_DONE;
+}
+
+static int snapshot_restore_command(struct ctl *ctl, const char *path, const char *data)
+{
+	struct restored got;
+	if (outside_require(ctl->options, data, STORE_SECRETS))
+		return CTL_REFUSED;
+	if (bolt_detect(path) || (ctl->options->etcd_root || ctl->options->quota))
+		return etcd_snapshot_restore(ctl, path, data);
+	int status = ctl_restore(path, data, &got);
+	if (status == CTL_DONE)
+		ctl_print_restored(ctl, &got);
+	return status;
+}
+
+bool ctl_snapshot_needs_node(const struct ctl_options *o)
+{
+	return o->args_count < 2 || strcmp(o->args[1], "save") == 0;
+}
+
+int ctl_backup(struct ctl *ctl)
+{
+	return snapshot_save_command(ctl, ctl->args[0], true);
+}
+
+int ctl_snapshot(struct ctl *ctl)
+{
+	char **a = ctl->args;
+	if ((ctl->options->etcd_root || ctl->options->quota) && strcmp(a[0], "restore") != 0) {
+		ctl_message("only snapshot restore takes --etcd-root and --quota");
+		return CTL_USAGE;
+	}
+	if (strcmp(a[0], "save") == 0 && ctl->args_count == 2)
+		return snapshot_save_command(ctl, a[1], false);
+	if (strcmp(a[0], "status") == 0 && ctl->args_count == 2)
+		return snapshot_status_command(ctl, a[1]);
+	if (strcmp(a[0], "restore") == 0 && ctl->args_count == 3)
+		return snapshot_restore_command(ctl, a[1], a[2]);
+	return ctl_usage(ctl->options);
+}

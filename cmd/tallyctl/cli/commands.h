@@ -1,0 +1,75 @@
+/* commands.h: the tables from which tallyctl parses, explains and completes a command line. */
+#ifndef TALLY_CMD_TALLYCTL_CLI_COMMANDS_H
+#define TALLY_CMD_TALLYCTL_CLI_COMMANDS_H
+
+#include "cmd/tallyctl/locate/locate.h"
+
+#include <stddef.h>
+#include <stdio.h>
+
+/* What an option stores: true, a text that is not empty, a number, or a duration of up to a day. */
+enum ctl_field_type { FIELD_FLAG, FIELD_TEXT, FIELD_NUMBER, FIELD_DURATION };
+
+/* Names the field of struct ctl_options that an option sets. Its C type selects the parser. */
+/* clang-format off */
+#define FIELD(name) \
+	.offset = offsetof(struct ctl_options, name), \
+	.type = _Generic((struct ctl_options){0}.name, bool: FIELD_FLAG, const char *: FIELD_TEXT, \
+			 uint64_t: FIELD_NUMBER, int64_t: FIELD_DURATION)
+/* clang-format on */
+
+/* One option of a command. A row has either FIELD() or `set`. A row without a name ends a table. */
+struct ctl_option {
+	const char *name;
+	const char *value; /* The value in the usage, as "FILE" or "text|json". NULL for a flag. */
+	const char *help;  /* One unwrapped phrase. NULL hides the option. */
+	size_t offset;
+	enum ctl_field_type type;
+	/* Stores the option, and returns false if its value is malformed (option_values.h). */
+	bool (*set)(struct ctl_options *o, const char *text);
+	char letter;        /* The short form, or 0. */
+	const char *action; /* The form of the command that has the option. NULL means the first. */
+};
+
+struct ctl_command {
+	const char *name;
+	/* The arguments without the options. " | " outside brackets separates the forms. */
+	const char *arguments;
+	int arguments_min;
+	int arguments_max;
+	const struct ctl_option *options; /* NULL if it takes only the common options. */
+	int (*run)(struct ctl *ctl);
+	/* The first command of each group has the group's heading in `tallyctl --help`. */
+	const char *heading;
+	/* A short description for the list of commands in `tallyctl --help`. */
+	const char *summary;
+	const char *help; /* The help text of the command, in whole lines of at most 80 columns. */
+	const char *example; /* An example of the command, in whole indented lines. */
+	/* Tells which argument of the command is a file's path, which is converted to a key before
+	 * the command runs. */
+	enum ctl_path_mark path;
+};
+
+/* All commands in the order of `tallyctl --help`, and then NULL. */
+extern const struct ctl_command *const ctl_commands[];
+/* The options that all commands take. */
+extern const struct ctl_option ctl_common_options[];
+
+/* One form of a command, such as "add NAME HOST[:PORT]" of `member`. */
+struct ctl_form {
+	char text[128];
+	char action[32]; /* The lowercase word that begins the form, or an empty string. */
+};
+/* Fills *out with the form of this index. Returns false if the command has fewer forms. */
+bool ctl_command_form(const struct ctl_command *command, unsigned index, struct ctl_form *out);
+
+/* Returns the command with this name, or NULL. */
+const struct ctl_command *ctl_command_find(const char *name);
+/* Returns the only command that has the action `word`, as `member` has `remove`. Returns NULL if no
+ * command has it, or several. */
+const struct ctl_command *ctl_command_find_by_action(const char *word);
+/* Writes into `out` what the user may have meant by `word`, which names no command. That is each
+ * command with this action, or else the closest name. Returns false if nothing fits. */
+bool ctl_command_suggest(const char *word, char *out, size_t out_size);
+
+#endif

@@ -1,0 +1,14 @@
+/* help.h: prints usage and help from the tables of commands.c, within 80 columns. */
+#ifndef TALLY_CMD_TALLYCTL_CLI_HELP_H
+#define TALLY_CMD_TALLYCTL_CLI_HELP_H
+
+#include "cmd/tallyctl/cli/commands.h"
+
+/* Writes the usage of a command as whole lines. The first will be printed at `column`. */
+void ctl_command_usage(const struct ctl_command *command, size_t column, char *out, size_t size);
+/* Prints the text of `tallyctl COMMAND --help` on stdout. */
+void ctl_command_help(const struct ctl_command *command);
+/* Prints the text of `tallyctl --help`, which lists all commands. */
+void ctl_commands_help(FILE *to);
+
+#endif

@@ -1,0 +1,183 @@
+/* Parses the values of those options that need more than FIELD() of commands.h. */
+#include "cmd/tallyctl/cli/option_values.h"
+
+#include "cmd/lib/quantity.h"
+#include "cmd/tallyctl/revision_arg.h"
+#include "store/machine/state/lease.h"
+
+#include <stdio.h>
+#include <string.h>
+#include <sys/stat.h>
+
+#define TIMEOUT_MAX_NS (INT64_C(86400) * 1000000000)
+
+bool option_duration_parse(const char *text, int64_t *out)
+{
+	return quantity_duration(text, out) == 0 && *out > 0 && *out <= TIMEOUT_MAX_NS;
+}
+
+/*
+ * Parses an option value that must be one of the two words passed in `no` and `yes`. *out becomes
+ * true for the word in `yes`.
+ */
+static bool choice_parse(const char *text, const char *no, const char *yes, bool *out)
+{
+	*out = strcmp(text, yes) == 0;
+	return *out || strcmp(text, no) == 0;
+}
+
+void option_error(struct ctl_options *o, const char *what, const char *text)
+{
+	if (!o->wrong[0])
+		snprintf(o->wrong, sizeof(o->wrong), "%s: %.150s", text, what);
+}
+
+/*
+ * Rejects an --exclude pattern with a slash, because patterns match file names and not paths. The
+ * message suggests a corrected pattern only for trailing slashes, since one component of a longer
+ * path would match too many files.
+ */
+static void option_refuse_slash(struct ctl_options *o, const char *text)
+{
+	size_t size = strcspn(text, "/");
+	bool trailing = size > 0 && text[size + strspn(text + size, "/")] == '\0';
+	const char *rule = "--exclude matches names at any depth, not paths";
+
+	if (o->wrong[0])
+		return;
+	if (trailing)
+		snprintf(o->wrong, sizeof(o->wrong), "%s: write --exclude '%.*s'", rule, (int)size,
+			 text);
+	else
+		snprintf(o->wrong, sizeof(o->wrong),
+			 "%s: write a name without a slash instead of \"%s\"", rule, text);
+}
+
+bool option_set_etcd_root(struct ctl_options *o, const char *text)
+{
+	o->etcd_root = text;
+	return true;
+}
+
+bool option_set_options(struct ctl_options *o, const char *text)
+{
+	size_t used = strlen(o->mount_options), left = sizeof(o->mount_options) - used;
+
+	return (size_t)snprintf(o->mount_options + used, left, "%s%s", used ? "," : "", text) <
+	       left;
+}
+
+bool option_set_endpoints(struct ctl_options *o, const char *text)
+{
+	o->endpoints = text;
+	return true;
+}
+
+bool option_set_balance(struct ctl_options *o, const char *text)
+{
+	return balance_policy_parse(text, &o->policy) == 0;
+}
+
+bool option_set_timeout(struct ctl_options *o, const char *text)
+{
+	o->timeout_given = true;
+	return option_duration_parse(text, &o->timeout_ns);
+}
+
+bool option_set_output(struct ctl_options *o, const char *text)
+{
+	return choice_parse(text, "text", "json", &o->json);
+}
+
+bool option_set_rev(struct ctl_options *o, const char *text)
+{
+	o->rev = text;
+	return strcmp(text, "0") == 0 || revision_arg_parse(text, &(struct revision_arg){0});
+}
+
+bool option_set_consistency(struct ctl_options *o, const char *text)
+{
+	o->consistency_given = true;
+	return choice_parse(text, "linearizable", "serial", &o->serial);
+}
+
+bool option_set_before(struct ctl_options *o, const char *text)
+{
+	return ctl_number_parse(text, &o->before) && o->before > 0;
+}
+
+bool option_set_settle(struct ctl_options *o, const char *text)
+{
+	return quantity_duration(text, &o->settle_ns) == 0 && o->settle_ns <= TIMEOUT_MAX_NS;
+}
+
+bool option_set_ttl(struct ctl_options *o, const char *text)
+{
+	int64_t ns = 0;
+
+	if (!ctl_number_parse(text, &o->ttl_s) && quantity_duration(text, &ns) == 0)
+		o->ttl_s = ns % 1000000000 ? 0 : (uint64_t)ns / 1000000000;
+	return o->ttl_s > 0;
+}
+
+bool option_set_since(struct ctl_options *o, const char *text)
+{
+	o->since = text;
+	return revision_arg_parse(text, &(struct revision_arg){0});
+}
+
+bool option_set_confirm(struct ctl_options *o, const char *text)
+{
+	int64_t ns;
+
+	if (quantity_duration(text, &ns) != 0 || ns <= 0 ||
+	    ns > LEASE_TTL_S_MAX * INT64_C(1000000000))
+		return false;
+	o->confirm_s = (uint32_t)((ns + 999999999) / 1000000000);
+	return true;
+}
+
+bool option_set_chown(struct ctl_options *o, const char *text)
+{
+	struct error why;
+
+	if (override_add_owner(&o->override, text, &why) < 0)
+		option_error(o, why.text, "--chown");
+	return true;
+}
+
+bool option_set_chmod(struct ctl_options *o, const char *text)
+{
+	const mode_t mask = umask(0);
+	struct error why;
+
+	umask(mask);
+	if (override_add_modes(&o->override, text, mask, &why) < 0)
+		option_error(o, why.text, "--chmod");
+	return true;
+}
+
+bool option_set_exclude(struct ctl_options *o, const char *text)
+{
+	if (strchr(text, '/'))
+		option_refuse_slash(o, text);
+	if (o->excludes_count == CTL_EXCLUDES_MAX)
+		return false;
+	o->excludes[o->excludes_count++] = text;
+	return true;
+}
+
+bool option_set_mirror(struct ctl_options *o, const char *text)
+{
+	o->mirror = text;
+	return true;
+}
+
+bool option_set_only(struct ctl_options *o, const char *text)
+{
+	if (o->only_count == CTL_ONLY_MAX)
+		option_error(o, "too many paths: give directories further up", "--only");
+	else
+		o->only[o->only_count++] = text;
+	return *text != '\0';
+}

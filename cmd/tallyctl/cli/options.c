@@ -1,0 +1,217 @@
+/* Parses the command line of tallyctl with the tables of commands.c. */
+#include "cmd/tallyctl/cli/options.h"
+
+#include "base/assertion.h"
+#include "cmd/lib/suggest.h"
+#include "cmd/tallyctl/cli/help.h"
+#include "cmd/tallyctl/cli/option_values.h"
+
+#include <getopt.h>
+#include <stdlib.h>
+#include <string.h>
+
+#define TIMEOUT_DEFAULT_NS INT64_C(5000000000)
+#define SETTLE_DEFAULT_NS INT64_C(1000000000)
+#define OPTIONS_MAX 256
+
+/* getopt_long returns this number plus the index in `rows` for a long option. */
+#define OPTION_CODE_FIRST 256
+
+/*
+ * The options in the form that getopt_long takes: the command's own, the common ones, and those of
+ * the other commands. The last are there so that their values are not taken for arguments.
+ */
+struct getopt_table {
+	const struct ctl_command *command; /* NULL while the command is unknown. */
+	const struct ctl_option *rows[OPTIONS_MAX];
+	size_t own_count, accepted_count, count; /* The ends of the three groups in `rows`. */
+	struct option names[OPTIONS_MAX + 1];
+	char letters[2 * OPTIONS_MAX + 3];
+};
+
+/* Adds the rows. Of several options with the same name or letter, the first counts. */
+static void getopt_table_add(struct getopt_table *t, const struct ctl_option *row)
+{
+	for (; row && row->name; row++) {
+		struct option *slot = t->names;
+		char *end = t->letters + strlen(t->letters);
+
+		ASSERT(t->count < OPTIONS_MAX);
+		while (slot->name && strcmp(slot->name, row->name) != 0)
+			slot++;
+		if (!slot->name)
+			*slot = (struct option){row->name,
+						row->value ? required_argument : no_argument, NULL,
+						OPTION_CODE_FIRST + (int)t->count};
+		if (row->letter)
+			snprintf(end, 3, "%c%s", row->letter, row->value ? ":" : "");
+		t->rows[t->count++] = row;
+	}
+}
+
+/* Fills the table, and makes getopt_long begin anew. */
+static void getopt_table_fill(struct getopt_table *t, const struct ctl_command *command)
+{
+	*t = (struct getopt_table){.command = command, .letters = "+:"};
+	getopt_table_add(t, command ? command->options : NULL);
+	t->own_count = t->count;
+	getopt_table_add(t, ctl_common_options);
+	t->accepted_count = t->count;
+	for (size_t i = 0; ctl_commands[i]; i++)
+		getopt_table_add(t, ctl_commands[i]->options);
+	opterr = 0;
+	optind = 1;
+}
+
+/* Returns the command that the first argument names, or NULL. Options may precede it. */
+static const struct ctl_command *find_command(int argc, char **argv)
+{
+	struct getopt_table table;
+
+	getopt_table_fill(&table, NULL);
+	while (optind < argc && strcmp(argv[optind], "--") != 0)
+		if (getopt_long(argc, argv, table.letters, table.names, NULL) == -1)
+			return ctl_command_find(argv[optind]);
+	return optind + 1 < argc ? ctl_command_find(argv[optind + 1]) : NULL;
+}
+
+static bool option_store(struct ctl_options *o, const struct ctl_option *row, const char *text)
+{
+	void *field = (char *)o + row->offset;
+
+	if (row->set)
+		return row->set(o, text);
+	switch (row->type) {
+	case FIELD_FLAG:
+		return *(bool *)field = true;
+	case FIELD_TEXT:
+		*(const char **)field = text;
+		return *text != '\0';
+	case FIELD_NUMBER:
+		return ctl_number_parse(text, field);
+	case FIELD_DURATION:
+		return option_duration_parse(text, field);
+	}
+	return false;
+}
+
+static void option_value_error(struct ctl_options *o, const char *name, const char *text)
+{
+	if (!o->wrong[0])
+		snprintf(o->wrong, sizeof(o->wrong), "--%s: malformed value \"%s\"", name, text);
+}
+
+/* Returns the index of the row for which getopt_long has returned `code`. */
+static size_t option_index(const struct getopt_table *t, int code)
+{
+	size_t i = 0;
+
+	while (t->rows[i]->letter != code && OPTION_CODE_FIRST + (int)i != code)
+		i++;
+	return i;
+}
+
+static void option_take(struct ctl_options *o, const struct getopt_table *t, int code,
+			const char *text)
+{
+	const size_t i = option_index(t, code);
+
+	o->own_count += i < t->own_count;
+	if (i >= t->accepted_count)
+		o->foreign = true;
+	else if (!option_store(o, t->rows[i], text))
+		option_value_error(o, t->rows[i]->name, text);
+}
+
+static void option_unknown(struct ctl_options *o, const struct getopt_table *t, const char *text)
+{
+	const char *start = text + strspn(text, "-");
+	char name[64], what[96] = "unknown option";
+	struct suggestion s = {.typed = name};
+
+	snprintf(name, sizeof(name), "%.*s", (int)strcspn(start, "="), start);
+	for (size_t i = 0; i < t->count; i++)
+		suggestion_consider(&s, t->rows[i]->name);
+	if (s.best)
+		snprintf(what, sizeof(what), "unknown option: did you mean --%s?", s.best);
+	else if (ctl_number_parse(text + 1, &(uint64_t){0}))
+		snprintf(what, sizeof(what),
+			 "only paths count versions back: use NAME@%.9s, or tallyctl undo", text);
+	option_error(o, what, text);
+}
+
+/* Treats the leading words "help" and "version" as the options of the same names. */
+static void take_option_words(struct ctl_options *o)
+{
+	for (; o->args_count > 0; o->args++, o->args_count--) {
+		if (strcmp(o->args[0], "help") == 0)
+			o->help = true;
+		else if (strcmp(o->args[0], "version") == 0)
+			o->version = true;
+		else
+			return;
+	}
+}
+
+/* Returns true if the next argument starts the child command of `on-change`. */
+static bool command_begins(char **args, int count)
+{
+	return count >= 2 && strcmp(args[0], "on-change") == 0;
+}
+
+/*
+ * Parses the options, and moves the other arguments to the front of argv. getopt_long is not
+ * allowed to reorder argv, because it would take the options of a child command.
+ */
+static void parse_arguments(int argc, char **argv, const struct ctl_command *command,
+			    struct ctl_options *o)
+{
+	struct getopt_table table;
+	int unknown = 0; /* The index of the last unknown option in argv. */
+
+	getopt_table_fill(&table, command);
+	o->args = argv + 1;
+	while (optind < argc) {
+		int before = optind;
+		int code = getopt_long(argc, argv, table.letters, table.names, NULL);
+		bool ended = code == -1 && optind > before && strcmp(argv[optind - 1], "--") == 0;
+		if (code == ':' && option_index(&table, optopt) >= table.accepted_count)
+			option_take(o, &table, optopt, NULL);
+		else if (code == ':')
+			option_error(o, "needs a value", argv[optind - 1]);
+		else if (code == '?')
+			option_unknown(o, &table, argv[unknown = before]);
+		/* After an unknown option such as -since=1h, getopt_long goes on through its
+		 * letters. They must not count as options such as -h. */
+		else if (code != -1 && before != unknown)
+			option_take(o, &table, code, optarg);
+		if (code != -1)
+			continue;
+		bool rest = ended || command_begins(o->args, o->args_count);
+		int take = rest ? argc - optind : optind < argc;
+		while (take-- > 0)
+			o->args[o->args_count++] = argv[optind++];
+	}
+	o->args[o->args_count] = NULL;
+}
+
+void ctl_options_parse(int argc, char **argv, struct ctl_options *out)
+{
+	const char *endpoints = getenv("TALLYCTL_ENDPOINTS"), *secret = getenv("TALLYCTL_SECRET");
+	struct ctl_options o = {.endpoints = endpoints && *endpoints ? endpoints : NULL,
+				.secret = secret && *secret ? secret : NULL,
+				.rev = "0",
+				.settle_ns = SETTLE_DEFAULT_NS,
+				.timeout_ns = TIMEOUT_DEFAULT_NS};
+	const struct ctl_command *command = find_command(argc, argv);
+
+	parse_arguments(argc, argv, command, &o);
+	take_option_words(&o);
+	if (o.args_count > 0 && ctl_command_find(o.args[0]) != command)
+		option_error(&o, "write the options after the command", o.args[0]);
+	if (command)
+		ctl_command_usage(command, strlen("tallyctl: "), o.usage, sizeof(o.usage));
+	if (o.wrong[0] == '\0' && o.endpoints && !*o.endpoints)
+		option_error(&o, "is empty", "--endpoints");
+	*out = o;
+}

@@ -1,0 +1,160 @@
+/* tallyctl member and move-leader: these commands list and change the members of the cluster. */
+#include "base/host_port.h"
+#include "cmd/lib/cluster_option.h"
+#include "cmd/tallyctl/ctl.h"
+#include "cmd/tallyctl/table.h"
+
+#include <stdio.h>
+#include <string.h>
+
+#define FIELDS_MAX 6
+#define NUMBERS_FROM 4
+
+/* Converts a line of @members to JSON. The line is: ID NAME ADDRESS voter|learner HEARD [MATCH]. */
+static json_t *member_json(const char *line, size_t size)
+{
+	static const char *const names[FIELDS_MAX] = {"id",   "name",  "address",
+						      "role", "heard", "match"};
+	const char *end = line + size;
+	json_t *member = json_object();
+
+	for (int i = 0; i < FIELDS_MAX && line < end; i++) {
+		const char *blank = memchr(line, ' ', (size_t)(end - line));
+		struct span field = {line, (size_t)((blank ? blank : end) - line)};
+		json_t *value = i >= NUMBERS_FROM
+					? json_loadb(field.data, field.size, JSON_DECODE_ANY, NULL)
+					: ctl_json_string(field);
+		json_object_set_new(member, names[i], value);
+		line = blank ? blank + 1 : end;
+	}
+	return member;
+}
+
+static void member_list_table(const char *at, const char *end)
+{
+	struct table t = table_begin("ID NAME ADDRESS ROLE >HEARD >MATCH");
+	int column = 0;
+	for (const char *field = at; at < end; at++) {
+		bool last = *at == '\n' || at + 1 == end;
+		if (!last && (*at != ' ' || column == FIELDS_MAX - 1))
+			continue;
+		table_cell(&t, COLOUR_NONE, "%.*s", (int)(at - field), field);
+		field = at + 1;
+		column = last ? 0 : column + 1;
+		if (last)
+			table_row(&t);
+	}
+	table_end(&t);
+}
+
+static void member_list_print(const struct ctl *ctl, struct span text)
+{
+	const char *at = text.data;
+	const char *end = at + text.size;
+	if (!ctl->options->json) {
+		member_list_table(at, end);
+		return;
+	}
+	ctl_json_list_begin(NULL, NULL);
+	for (bool first = true; at < end; first = false) {
+		const char *line_end = memchr(at, '\n', (size_t)(end - at));
+		line_end = line_end ? line_end : end;
+		ctl_json_list_item(member_json(at, (size_t)(line_end - at)), first);
+		at = line_end + 1;
+	}
+	ctl_json_list_end(NULL);
+}
+
+static int member_list_command(struct ctl *ctl)
+{
+	struct client_call call = {.endpoint = CLIENT_ANY};
+	int rc = ctl_call(ctl, &call, &(struct rpc_request){.type = REQUEST_MEMBER_LIST});
+	if (rc == CTL_DONE && call.response.text.size > 0)
+		member_list_print(ctl, call.response.text);
+	client_call_done(&call);
+	return rc;
+}
+
+/*
+ * Sends a membership request for the member that r->key names. On success, prints the verb in
+ * `done` and the member's name.
+ */
+static int request_member_change(struct ctl *ctl, const struct rpc_request *r, const char *done)
+{
+	struct client_call call = {.endpoint = CLIENT_ANY};
+	int rc = ctl_call(ctl, &call, r);
+	client_call_done(&call);
+	if (rc != CTL_DONE)
+		return rc;
+	if (ctl->options->json) {
+		json_t *object = json_object();
+		ctl_json_set_bytes(object, done, r->key);
+		ctl_json_print_line(object);
+	} else {
+		printf("%s %.*s\n", done, (int)r->key.size, (const char *)r->key.data);
+	}
+	return CTL_DONE;
+}
+
+static struct span member_argument(const char *s)
+{
+	return (struct span){s, strlen(s)};
+}
+
+/* Runs `member add` or `member update`, which both take a name and an address. */
+static int member_address_command(struct ctl *ctl, uint8_t type, const char *done)
+{
+	char address[STORE_ADDRESS_MAX];
+
+	if (ctl->args_count != 3)
+		return ctl_usage(ctl->options);
+	if (!cluster_option_name(ctl->args[1])) {
+		ctl_message("member %s: '%s' is not a name for a node", ctl->args[0], ctl->args[1]);
+		return CTL_USAGE;
+	}
+	if (host_port_parse_known(ctl->args[2], HOST_PORT_MEMBER, address, sizeof(address))) {
+		ctl_message("member %s: '%s' is not HOST:PORT, nor a known host", ctl->args[0],
+			    ctl->args[2]);
+		return CTL_USAGE;
+	}
+	const struct rpc_request r = {.type = type,
+				      .key = member_argument(ctl->args[1]),
+				      .value = member_argument(address),
+				      .stays_learner = ctl->options->learner ? 1 : 0};
+	return request_member_change(ctl, &r, done);
+}
+
+int ctl_member(struct ctl *ctl)
+{
+	static const struct {
+		const char *name;
+		uint8_t type;
+		const char *done;
+	} changes[] = {{"promote", REQUEST_MEMBER_PROMOTE, "promoted"},
+		       {"remove", REQUEST_MEMBER_REMOVE, "removed"}};
+	const char *what = ctl->args[0];
+	if (strcmp(what, "add") == 0)
+		return member_address_command(ctl, REQUEST_MEMBER_ADD, "added");
+	if (ctl->options->learner)
+		return ctl_usage(ctl->options);
+	if (strcmp(what, "update") == 0)
+		return member_address_command(ctl, REQUEST_MEMBER_UPDATE, "updated");
+	if (strcmp(what, "list") == 0 && ctl->args_count == 1)
+		return member_list_command(ctl);
+	for (size_t i = 0; i < sizeof(changes) / sizeof(changes[0]); i++) {
+		if (strcmp(what, changes[i].name) == 0 && ctl->args_count == 2)
+			return request_member_change(
+				ctl,
+				&(struct rpc_request){.type = changes[i].type,
+						      .key = member_argument(ctl->args[1])},
+				changes[i].done);
+	}
+	return ctl_usage(ctl->options);
+}
+
+int ctl_move_leader(struct ctl *ctl)
+{
+	const struct rpc_request r = {.type = REQUEST_MOVE_LEADER,
+				      .key = member_argument(ctl->args[0])};
+	return request_member_change(ctl, &r, "leader");
+}

@@ -1,0 +1,262 @@
+/* tallyctl status: shows all members in one table, as one node sees them. */
+#include "cmd/lib/quantity.h"
+#include "cmd/tallyctl/ctl.h"
+#include "cmd/tallyctl/mirror/list.h"
+#include "cmd/tallyctl/table.h"
+#include "store/node/monitor/report.h"
+
+#include <errno.h>
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <time.h>
+#include <unistd.h>
+
+#define WATCH_MS 1000
+#define SECOND_NS INT64_C(1000000000)
+#define CLEAR_SCREEN "\033[H\033[J"
+
+/*
+ * Returns the health problem that a member has reported about itself. The text is empty if the
+ * member is down, because its last report is stale.
+ */
+static const char *status_health(const struct overview_member *m)
+{
+	return overview_is_up(m) ? m->report.health : "";
+}
+
+static bool status_is_unhealthy(const struct overview_member *m)
+{
+	return *status_health(m) && strcmp(status_health(m), "ok") != 0;
+}
+
+/* --- table output --- */
+
+static void status_number_cell(struct table *t, enum colour colour, int64_t number,
+			       const char *unit)
+{
+	if (number == OVERVIEW_UNKNOWN)
+		table_cell(t, COLOUR_DIM, "-");
+	else
+		table_cell(t, colour, "%" PRId64 "%s", number, unit);
+}
+
+static void status_clock_cell(struct table *t, int64_t ahead_ns)
+{
+	if (ahead_ns == OVERVIEW_UNKNOWN)
+		table_cell(t, COLOUR_DIM, "-");
+	else if (llabs(ahead_ns) < SECOND_NS)
+		table_cell(t, COLOUR_NONE, "%+" PRId64 "ms", ahead_ns / 1000000);
+	else
+		table_cell(t, COLOUR_YELLOW, "%+.1fs", (double)ahead_ns / 1e9);
+}
+
+static void status_row(struct table *t, const struct overview *v, const struct overview_member *m)
+{
+	const struct member_report *r = &m->report;
+	bool up = overview_is_up(m);
+	enum colour plain = up ? COLOUR_NONE : COLOUR_DIM;
+	enum colour health = status_is_unhealthy(m) ? COLOUR_YELLOW : COLOUR_GREEN;
+	char size[QUANTITY_TEXT_BYTES];
+
+	table_cell(t, COLOUR_NONE, "%s", m->who.name);
+	table_cell(t, up ? health : COLOUR_RED, up ? "up" : "down");
+	table_cell(t, up && m->id == v->leader ? COLOUR_BOLD : plain, "%s", overview_role(v, m));
+	status_number_cell(t, plain, overview_lag(v, m), "");
+	status_number_cell(t, COLOUR_YELLOW, overview_catch_up_percent(v, m), "%");
+	status_clock_cell(t, m->clock_ahead_ns);
+	table_cell(t, plain, "%s", r->version[0] ? r->version : "-");
+	table_cell(t, plain, "%s", r->version[0] ? quantity_size_text(r->data_bytes, size) : "-");
+	table_cell(t, r->disk_free_bytes < r->disk_bytes / 10 ? COLOUR_YELLOW : plain, "%s",
+		   r->disk_bytes ? quantity_size_text(r->disk_free_bytes, size) : "-");
+	status_number_cell(
+		t, COLOUR_NONE,
+		m->heard_ns == OVERVIEW_UNKNOWN ? OVERVIEW_UNKNOWN : m->heard_ns / SECOND_NS, "s");
+	table_row(t);
+}
+
+static void status_table(const struct overview *v, const struct census *mirrors)
+{
+	struct table t = table_begin(
+		"NAME STATE ROLE >LAG >CATCH-UP >CLOCK VERSION >DATA >DISK-FREE >HEARD");
+	struct table notes = table_begin(NULL);
+	bool first = true;
+
+	t.aligned = true;
+	for (unsigned i = 0; i < v->count; i++)
+		status_row(&t, v, &v->members[i]);
+	table_end(&t);
+	for (const struct overview_member *m = v->members; m < v->members + v->count; m++) {
+		const char *reason = overview_down_reason(v, m);
+		if (!status_is_unhealthy(m) && !*reason)
+			continue;
+		if (first)
+			putchar('\n');
+		first = false;
+		if (*reason)
+			table_cell(&notes, COLOUR_RED, "%s: down: %s", m->who.name, reason);
+		else
+			table_cell(&notes, COLOUR_YELLOW, "%s: %s", m->who.name, m->report.health);
+		table_row(&notes);
+	}
+	table_end(&notes);
+	mirror_summary_print(mirrors);
+}
+
+/* --- JSON output: a field is null if its value is unknown; only a down member has "reason" --- */
+
+static void status_set_text(json_t *object, const char *name, const char *text)
+{
+	json_object_set_new(object, name, ctl_json_string_or_null(text));
+}
+
+static void status_set_number(json_t *object, const char *name, int64_t number, int64_t unit)
+{
+	json_object_set_new(object, name,
+			    number == OVERVIEW_UNKNOWN ? json_null() : json_integer(number / unit));
+}
+
+static json_t *status_member_json(const struct overview *v, const struct overview_member *m)
+{
+	const struct member_report *r = &m->report;
+	json_t *object = json_pack("{s:o}", "id", ctl_json_hex(m->id));
+
+	status_set_text(object, "name", m->who.name);
+	status_set_text(object, "address", m->who.address);
+	status_set_text(object, "state", overview_is_up(m) ? "up" : "down");
+	status_set_text(object, "role", overview_role(v, m));
+	status_set_text(object, "health", status_health(m));
+	status_set_number(object, "revision",
+			  r->version[0] ? (int64_t)r->revision : OVERVIEW_UNKNOWN, 1);
+	status_set_number(object, "lag", overview_lag(v, m), 1);
+	status_set_number(object, "catch_up_percent", overview_catch_up_percent(v, m), 1);
+	status_set_number(object, "clock_offset_ms", m->clock_ahead_ns, 1000000);
+	status_set_text(object, "version", r->version);
+	status_set_number(object, "data_bytes",
+			  r->version[0] ? (int64_t)r->data_bytes : OVERVIEW_UNKNOWN, 1);
+	status_set_number(object, "disk_free_bytes",
+			  r->disk_bytes ? (int64_t)r->disk_free_bytes : OVERVIEW_UNKNOWN, 1);
+	status_set_number(object, "disk_bytes",
+			  r->disk_bytes ? (int64_t)r->disk_bytes : OVERVIEW_UNKNOWN, 1);
+	status_set_number(object, "heard_ms", m->heard_ns, 1000000);
+	if (!overview_is_up(m))
+		status_set_text(object, "reason", overview_down_reason(v, m));
+	return object;
+}
+
+static void status_json(const struct overview *v, const struct census *mirrors)
+{
+	const char *leader = "";
+	json_t *object = json_pack("{s:o}", "cluster_id", ctl_json_hex(v->cluster_id));
+	json_t *members = json_array();
+
+	for (unsigned i = 0; i < v->count; i++)
+		if (v->members[i].id == v->leader)
+			leader = v->members[i].who.name;
+	status_set_text(object, "node", v->node);
+	status_set_text(object, "leader", leader);
+	for (unsigned i = 0; i < v->count; i++)
+		json_array_append_new(members, status_member_json(v, &v->members[i]));
+	json_object_set_new(object, "members", members);
+	mirror_summary_set(object, mirrors);
+	ctl_json_print_line(object);
+}
+
+/* --- fetching the status --- */
+
+/*
+ * Fetches the status of all members from one node. The function prefers an endpoint that knows a
+ * leader, because a partitioned node reports all other members as down. If it returns false, `call`
+ * holds the error. Otherwise call->endpoint is the node whose status was fetched.
+ */
+static bool status_fetch(struct ctl *ctl, struct client_call *call, struct overview *v)
+{
+	const struct rpc_request r = {.type = REQUEST_MEMBER_LIST, .wants_report = 1};
+	int count = (int)client_endpoints(ctl->client);
+	int answered = CLIENT_ANY;
+
+	for (int i = 0; i < count; i++) {
+		client_call_done(call);
+		if (ctl_call_interruptible(ctl, call, &r) != 0)
+			break;
+		if (call->response.error == 0 && overview_decode(call->response.text, v) == 0)
+			answered = call->endpoint;
+		if (answered != CLIENT_ANY && v->leader != 0)
+			break;
+		call->endpoint = (call->endpoint + 1) % count;
+	}
+	if (answered != CLIENT_ANY)
+		call->endpoint = answered;
+	return answered != CLIENT_ANY;
+}
+
+static int status_report_failure(struct ctl *ctl, const struct client_call *call)
+{
+	if (call->error || call->response.error)
+		return ctl_report_failure(ctl, call);
+	ctl_message("status: the node's answer is malformed");
+	return CTL_REFUSED;
+}
+
+/* Prints the status, with the mirrors that `endpoint` knows. */
+static int status_print(struct ctl *ctl, int endpoint, const struct overview *v)
+{
+	struct client_call call = {.endpoint = endpoint, .only = true};
+	struct census mirrors;
+	int status = CTL_DONE;
+
+	if (!census_take(ctl, &call, &mirrors))
+		census_done(&mirrors);
+	client_call_done(&call);
+	if (strcmp(overview_self(v)->report.role, "mirror") == 0)
+		status = mirror_status_print(ctl, &call, &mirrors);
+	else
+		(ctl->options->json ? status_json : status_table)(v, &mirrors);
+	census_done(&mirrors);
+	client_call_done(&call);
+	return status;
+}
+
+/* Starts a new screen of `status --watch`. `v` is NULL if no node has answered. */
+static void status_title(const struct overview *v, bool first)
+{
+	time_t now = time(NULL);
+	struct tm tm;
+	char when[32];
+
+	strftime(when, sizeof(when), "%Y-%m-%dT%H:%M:%SZ", gmtime_r(&now, &tm));
+	const char *separator = first ? "" : "\n";
+	printf("%s%s%s%s\n", terminal_capable(STDOUT_FILENO) ? CLEAR_SCREEN : separator, when,
+	       v ? ", as seen by " : "", v ? v->node : "");
+	if (!v)
+		fflush(stdout);
+}
+
+int ctl_status(struct ctl *ctl)
+{
+	static char screen[16384];
+	bool watch = ctl->options->watch;
+	struct client_call call = {.endpoint = CLIENT_ANY};
+	struct overview v;
+	int status = CTL_DONE;
+
+	/* Buffer each screen and write it at once, so that the terminal does not flicker. */
+	setvbuf(stdout, screen, _IOFBF, sizeof(screen));
+	if (watch)
+		ctl_catch_interrupts();
+	for (bool first = true; !ctl_interrupted(); first = false) {
+		bool found = status_fetch(ctl, &call, &v);
+		if (ctl_interrupted())
+			break;
+		if (watch && !ctl->options->json && (found || !first))
+			status_title(found ? &v : NULL, first);
+		status = found ? status_print(ctl, call.endpoint, &v)
+			       : status_report_failure(ctl, &call);
+		if (!watch || (first && !found) || fflush(stdout) != 0)
+			break;
+		ctl_pause(WATCH_MS);
+	}
+	client_call_done(&call);
+	return ctl_interrupted() ? CTL_DONE : status;
+}

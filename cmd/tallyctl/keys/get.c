@@ -1,0 +1,145 @@
+/* tallyctl get: prints a file, or the files whose keys have a prefix. */
+#include "cmd/tallyctl/ctl.h"
+#include "cmd/tallyctl/revision_arg.h"
+#include "cmd/tallyctl/table.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+#include <string.h>
+
+/*
+ * The state of printing the result of `tallyctl get`, which may arrive in several responses
+ * (pages).
+ */
+struct get_output {
+	const struct ctl_options *options;
+	uint64_t revision;
+	uint64_t count;
+	bool more;
+	bool begun;
+};
+
+/* Returns a JSON object with the key and attributes of a file, and with `value` its content. */
+static json_t *kv_json(const struct kv *kv, bool value)
+{
+	json_t *object = json_object();
+
+	ctl_json_set_bytes(object, "key", kv->key);
+	json_object_set_new(object, "create_revision", ctl_json_u64(kv->create_revision));
+	json_object_set_new(object, "mod_revision", ctl_json_u64(kv->mod_revision));
+	json_object_set_new(object, "version", json_integer(kv->version));
+	json_object_set_new(object, "size", ctl_json_u64(kv->size));
+	json_object_set_new(object, "mode", json_sprintf("%06o", kv->mode));
+	json_object_set_new(object, "mtime_ns", json_integer(kv->mtime_ns));
+	if (value)
+		ctl_json_set_bytes(object, "value", kv->value);
+	return object;
+}
+
+/* Prints a key on its own line. A pipe gets the exact bytes, and a terminal gets them escaped. */
+static void key_print(struct span key, enum colour colour)
+{
+	struct table line = table_begin(NULL);
+
+	if (line.aligned) {
+		table_name(&line, colour, key);
+		table_row(&line);
+	} else {
+		printf("%.*s\n", (int)key.size, (const char *)key.data);
+	}
+	table_end(&line);
+}
+
+static void kv_text(const struct ctl_options *o, const struct kv *kv)
+{
+	bool keys_only = o->keys_only;
+
+	/* A get of a single key prints only the value, without a newline. */
+	if (keys_only || o->prefix)
+		key_print(kv->key, keys_only ? COLOUR_NONE : COLOUR_BOLD);
+	if (keys_only)
+		return;
+	terminal_print_content(kv->value);
+	if (o->prefix)
+		putchar('\n');
+}
+
+static void page_print(struct get_output *l, const struct response *r)
+{
+	const struct ctl_options *o = l->options;
+
+	for (uint32_t i = 0; i < r->kvs_count; i++) {
+		if (o->json)
+			ctl_json_list_item(kv_json(&r->kvs[i], !o->keys_only), !l->begun);
+		else
+			kv_text(o, &r->kvs[i]);
+		l->begun = true;
+	}
+}
+
+static void get_output_begin(struct get_output *l, uint64_t revision)
+{
+	l->revision = revision;
+	if (l->options->json)
+		ctl_json_list_begin(json_pack("{s:o}", "revision", ctl_json_u64(revision)), "kvs");
+}
+
+static void get_output_end(struct get_output *l)
+{
+	if (l->options->json)
+		ctl_json_list_end(
+			json_pack("{s:o, s:b}", "count", ctl_json_u64(l->count), "more", l->more));
+	else if (l->options->count_only)
+		printf("%" PRIu64 "\n", l->count);
+}
+
+static uint8_t get_flags(const struct ctl_options *o)
+{
+	return (uint8_t)((o->prefix ? REQUEST_PREFIX : 0) | (o->serial ? REQUEST_SERIAL : 0) |
+			 (o->keys_only ? REQUEST_KEYS_ONLY : 0) |
+			 (o->count_only ? REQUEST_COUNT_ONLY : 0));
+}
+
+int ctl_get(struct ctl *ctl)
+{
+	const struct ctl_options *o = ctl->options;
+	struct get_output l = {.options = o};
+	struct client_call call = {.endpoint = CLIENT_ANY};
+	char from[PROTOCOL_KEY_MAX];
+	struct rpc_request r = {.type = REQUEST_GET,
+				.flags = get_flags(o),
+				.limit = o->limit,
+				.key = {ctl->args[0], strlen(ctl->args[0])}};
+	int status = revision_arg_number(ctl, o->rev, &r.rev);
+
+	if (o->consistency_given && !o->serial)
+		r.value = (struct span){"linearizable", strlen("linearizable")};
+	if (status != CTL_DONE)
+		return status;
+	for (bool first = true;; first = false) {
+		int rc = ctl_call(ctl, &call, &r);
+		if (rc) {
+			client_call_done(&call);
+			return rc;
+		}
+		if (first)
+			get_output_begin(&l, call.response.revision);
+		page_print(&l, &call.response);
+		l.count += call.response.count;
+		l.more = call.response.flags & PROTOCOL_MORE;
+		/*
+		 * Read the next page at the revision of the first page. Ask the same node again,
+		 * because it certainly has that revision.
+		 */
+		r.rev = l.revision;
+		r.limit = o->limit ? o->limit - l.count : 0;
+		r.from = (struct span){from, call.response.next.size};
+		memcpy(from, call.response.next.data ? call.response.next.data : "",
+		       call.response.next.size);
+		client_call_done(&call);
+		if (!l.more || (o->limit && l.count >= o->limit))
+			break;
+	}
+	get_output_end(&l);
+	return CTL_DONE;
+}

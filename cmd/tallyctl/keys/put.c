@@ -1,0 +1,111 @@
+/* tallyctl put and del: these commands write and delete a key. */
+#include "cmd/tallyctl/ctl.h"
+#include "fs/inode/path.h"
+
+#include <errno.h>
+#include <inttypes.h>
+#include <stdio.h>
+#include <string.h>
+
+#define READ_BYTES 65536u
+
+/* Reads all of stdin into `w`. Returns -EFBIG if the input exceeds `bytes_max`. */
+static int read_stdin(struct writer *w, size_t bytes_max)
+{
+	for (;;) {
+		char *room = writer_reserve(w, READ_BYTES);
+		size_t n = fread(room, 1, READ_BYTES, stdin);
+		w->size -= READ_BYTES - n;
+		if (w->size > bytes_max)
+			return -EFBIG;
+		if (n < READ_BYTES)
+			return ferror(stdin) ? -EIO : 0;
+	}
+}
+
+static void written_print(const struct ctl *ctl, const char *verb, const struct response *r)
+{
+	if (ctl->options->json)
+		ctl_json_print_line(json_pack("{s:o, s:o}", "revision", ctl_json_u64(r->revision),
+					      verb, ctl_json_u64(r->count)));
+	else if (strcmp(verb, "deleted") == 0)
+		printf("deleted %" PRIu64 " revision %" PRIu64 "\n", r->count, r->revision);
+	else
+		printf("revision %" PRIu64 "\n", r->revision);
+}
+
+static int write_and_print(struct ctl *ctl, const struct rpc_request *r, const char *verb)
+{
+	struct client_call call = {.endpoint = CLIENT_ANY};
+	int rc = ctl_call(ctl, &call, r);
+
+	if (rc == CTL_DONE)
+		written_print(ctl, verb, &call.response);
+	client_call_done(&call);
+	return rc;
+}
+
+bool ctl_key_reserved(struct span key)
+{
+	char name[256];
+	bool in_root = true;
+	const char *at = key.data;
+	const char *end = at + key.size;
+
+	for (; at < end; in_root = false) {
+		const char *slash = memchr(at, '/', (size_t)(end - at));
+		size_t size = (size_t)((slash ? slash : end) - at);
+		if (size > 0 && size < sizeof(name)) {
+			snprintf(name, sizeof(name), "%.*s", (int)size, at);
+			if (path_parse(name, in_root, PATH_MARK).shape != PATH_PLAIN)
+				return true;
+		}
+		at += size + 1;
+	}
+	return false;
+}
+
+int ctl_put(struct ctl *ctl)
+{
+	struct writer from_stdin = {0};
+	const char *value = ctl->args_count > 1 ? ctl->args[1] : "-";
+	struct rpc_request r = {.type = REQUEST_PUT,
+				.key = {ctl->args[0], strlen(ctl->args[0])},
+				.value = {value, strlen(value)}};
+
+	if (ctl_key_reserved(r.key)) {
+		ctl_message("%s: a name reserved for revision and control paths", ctl->args[0]);
+		return CTL_REFUSED;
+	}
+	if (strcmp(value, "-") == 0) {
+		int rc = read_stdin(&from_stdin, PROTOCOL_VALUE_MAX);
+		if (rc) {
+			ctl_message("standard input: %s", strerror(-rc));
+			writer_free(&from_stdin);
+			return CTL_REFUSED;
+		}
+		r.value = (struct span){from_stdin.data, from_stdin.size};
+	}
+	int status = write_and_print(ctl, &r, "put");
+	writer_free(&from_stdin);
+	return status;
+}
+
+int ctl_del(struct ctl *ctl)
+{
+	bool recursive = ctl->options->recursive;
+	struct rpc_request r = {.type = REQUEST_DELETE,
+				.flags = recursive ? REQUEST_RECURSIVE : 0,
+				.key = {ctl->args[0], strlen(ctl->args[0])}};
+
+	if (ctl->options->prefix) {
+		ctl_message(
+			"del: there is no --prefix: use --recursive to delete KEY and everything "
+			"below it");
+		return CTL_USAGE;
+	}
+	/* Accept the trailing slash that shell completion appends to a directory name. */
+	if (recursive && r.key.size > 1 && ctl->args[0][r.key.size - 1] == '/')
+		r.key.size--;
+	return write_and_print(ctl, &r, "deleted");
+}

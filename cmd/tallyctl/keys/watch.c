@@ -1,0 +1,157 @@
+/* tallyctl watch: prints a line for each change as it happens, until the user interrupts it. */
+#include "cmd/tallyctl/ctl.h"
+#include "cmd/tallyctl/revision_arg.h"
+#include "store/machine/watch/watch.h"
+
+#include <errno.h>
+#include <inttypes.h>
+#include <stdio.h>
+#include <string.h>
+
+#define WAIT_MS_MIN 100
+#define WAIT_MS_MAX 30000
+
+static struct mvcc_event event_from_kv(const struct kv *kv)
+{
+	struct mvcc_event e = {.type = MVCC_EVENT_PUT,
+			       .rev = {kv->mod_revision, 0},
+			       .key = kv->key,
+			       .to = kv->value};
+	if (kv->flags & KV_DELETED)
+		e.type = MVCC_EVENT_DELETE;
+	else if (kv->flags & KV_RENAMED)
+		e.type = MVCC_EVENT_RENAME;
+	return e;
+}
+
+static void event_json(const struct mvcc_event *e)
+{
+	static const char *const names[] = {[MVCC_EVENT_PUT] = "put",
+					    [MVCC_EVENT_DELETE] = "delete",
+					    [MVCC_EVENT_RENAME] = "rename"};
+	json_t *event = json_pack("{s:o, s:s}", "revision", ctl_json_u64(e->rev.main), "event",
+				  names[e->type]);
+
+	ctl_json_set_bytes(event, "key", e->key);
+	if (e->type == MVCC_EVENT_RENAME)
+		ctl_json_set_bytes(event, "to", e->to);
+	ctl_json_print_line(event);
+}
+
+/* Prints all events of a response, and flushes them. Returns false if stdout cannot be written. */
+static bool print_watch_events(const struct ctl *ctl, const struct response *r)
+{
+	struct writer lines = {0};
+
+	for (uint32_t i = 0; i < r->kvs_count; i++) {
+		const struct mvcc_event e = event_from_kv(&r->kvs[i]);
+		if (ctl->options->json)
+			event_json(&e);
+		else
+			watch_format_line(&lines, &e);
+	}
+	if (lines.size > 0)
+		fwrite(lines.data, 1, lines.size, stdout);
+	writer_free(&lines);
+	return fflush(stdout) == 0;
+}
+
+/*
+ * The client divides its timeout among the endpoints, and a long poll waits for half of one share.
+ * So the endpoint responds before the client fails over to the next endpoint.
+ */
+uint64_t ctl_watch_wait_ms(const struct ctl *ctl)
+{
+	int64_t ms = ctl->options->timeout_ns / 1000000 / client_endpoints(ctl->client) / 2;
+
+	return (uint64_t)(ms < WAIT_MS_MIN ? WAIT_MS_MIN : ms > WAIT_MS_MAX ? WAIT_MS_MAX : ms);
+}
+
+/* The position at which the watch continues: a revision, and an encoded offset within it. */
+struct position {
+	uint64_t rev;
+	struct writer sub;
+};
+
+static void position_set(struct position *p, const struct response *r)
+{
+	p->rev = r->revision;
+	writer_clear(&p->sub);
+	if (r->next_sub > 0)
+		writer_u32(&p->sub, (uint32_t)r->next_sub);
+}
+
+/*
+ * Returns true if the watch should retry after this error. Another endpoint may answer, or this
+ * endpoint may recover.
+ */
+static bool is_transient_error(const struct client_call *call)
+{
+	int error = call->error ? call->error : call->response.error;
+
+	return error == -ETIMEDOUT || error == -ESHUTDOWN || error == -EIO || error == -EBUSY;
+}
+
+static int watch_until_interrupted(struct ctl *ctl, struct rpc_request *r, struct position *at)
+{
+	struct client_call call = {.endpoint = CLIENT_ANY};
+	bool begun = false;
+	bool warned = false;
+	int status = CTL_DONE;
+
+	while (status == CTL_DONE) {
+		r->rev = at->rev;
+		r->value = (struct span){at->sub.data, at->sub.size};
+		/*
+		 * The first WATCH request does not wait for an event, because tallyctl needs the
+		 * current revision from its response.
+		 */
+		r->wait_ms = begun ? ctl_watch_wait_ms(ctl) : 0;
+		call.endpoint = CLIENT_ANY;
+		int rc = ctl_call_interruptible(ctl, &call, r);
+		if (rc == -EINTR)
+			break;
+		if (rc == 0 && call.response.error == 0) {
+			begun = true;
+			warned = false;
+			position_set(at, &call.response);
+			if (!print_watch_events(ctl, &call.response))
+				status = CTL_REFUSED;
+		} else if (!begun || !is_transient_error(&call)) {
+			status = ctl_report_failure(ctl, &call);
+		} else {
+			if (!warned)
+				ctl_message(
+					"nobody answers; watching goes on from revision %" PRIu64
+					" once somebody does",
+					at->rev);
+			warned = true;
+			ctl_pause(100);
+		}
+		client_call_done(&call);
+	}
+	client_call_done(&call);
+	return status;
+}
+
+int ctl_watch(struct ctl *ctl)
+{
+	const struct ctl_options *o = ctl->options;
+	struct position at = {0};
+	struct revision_arg given;
+	struct rpc_request r = {.type = REQUEST_WATCH,
+				.flags = o->prefix ? REQUEST_PREFIX : 0,
+				.key = {ctl->args[0], strlen(ctl->args[0])}};
+	int status = revision_arg_number(ctl, o->rev, &at.rev);
+
+	if (status != CTL_DONE)
+		return status;
+	/* A time in --rev selects the last revision made before that time. So the watch begins at
+	 * the following revision. */
+	if (revision_arg_parse(o->rev, &given) && given.revision == 0)
+		at.rev++;
+	ctl_catch_interrupts();
+	status = watch_until_interrupted(ctl, &r, &at);
+	writer_free(&at.sub);
+	return status;
+}

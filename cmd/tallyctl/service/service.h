@@ -1,0 +1,40 @@
+/*
+ * service.h: starts and stops the daemon of a node, by itself or as a systemd service. Functions
+ * that return an int return an enum ctl_exit, and have printed any error.
+ */
+#ifndef TALLY_CMD_TALLYCTL_SERVICE_SERVICE_H
+#define TALLY_CMD_TALLYCTL_SERVICE_SERVICE_H
+
+#include "cmd/tallyctl/service/service_conf.h"
+
+/* Returns true if systemd runs, by the test of sd_booted(3). */
+bool service_manager_runs(void);
+/* Returns true if systemd runs, and its units would read this configuration. */
+bool service_possible(const struct service_conf *c);
+/* Enables and starts tallyfs@NAME, and waits until the node is ready. */
+int service_enable(const struct service_conf *c);
+/* Stops tallyfs@NAME, but not the keeper of its mount. Prints nothing. */
+void service_stop(const struct service_conf *c);
+/* Stops and disables tallyfs@NAME. The service need not run. Prints nothing. */
+void service_disable(const struct service_conf *c);
+
+/* Returns true if a daemon holds the lock on this data directory. */
+bool daemon_runs(const char *data);
+/* Starts the daemon in the background, and waits until it has mounted. The daemon itself gives up
+ * if it makes no progress. After a signal, the daemon can be left running. */
+int daemon_launch(const struct service_conf *c);
+/* Asks the daemon's program whether it understands the options. Changes nothing. */
+int daemon_check_options(const struct service_conf *c);
+/* Replaces this process by the daemon, in the foreground. Returns only after an error. */
+int daemon_exec(const struct service_conf *c);
+/* Returns true if the daemon of this data directory runs in the background. Any other daemon
+ * belongs to a service, a terminal or a container. */
+bool daemon_is_detached(const char *data);
+/* Refuses a daemon that this process can't signal, because it runs in another PID namespace. */
+int daemon_check_reachable(const char *data);
+/* Stops the daemon of this data directory, if one runs, and waits for its end. */
+int daemon_stop_for_restart(const char *data);
+/* Does the same, and ends a mount with keep_mount= too. */
+int daemon_terminate(const char *data);
+
+#endif

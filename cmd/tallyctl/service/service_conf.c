@@ -1,0 +1,233 @@
+/* Reads and writes a node's configuration, in the syntax that systemd and sh(1) have in common. */
+#include "cmd/tallyctl/service/service_conf.h"
+
+#include "base/dir_sync.h"
+#include "base/path_trust.h"
+
+#include <ctype.h>
+#include <dirent.h>
+#include <errno.h>
+#include <fcntl.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+const char *service_conf_path(const struct service_conf *c, const char *suffix,
+			      char out[NODE_FILE_BYTES])
+{
+	snprintf(out, NODE_FILE_BYTES, "%s/%s.%.8s", c->dir, c->instance, suffix);
+	return out;
+}
+
+void service_conf_name(struct service_conf *c, const char *mountpoint)
+{
+	const char *slash = strrchr(mountpoint, '/');
+
+	snprintf(c->instance, sizeof(c->instance), "%s", slash && slash[1] ? slash + 1 : "shared");
+	for (char *at = c->instance; *at; at++)
+		if (!isalnum((unsigned char)*at) && *at != '-')
+			*at = '_';
+}
+
+bool option_list_get(const char *list, const char *name, char value[PATH_MAX])
+{
+	size_t name_size = strlen(name);
+	bool found = false;
+
+	for (const char *at = list; *at; at += strspn(at, ",")) {
+		size_t size = strcspn(at, ",");
+		if (strcspn(at, ",=") == name_size && strncmp(at, name, name_size) == 0) {
+			size_t skip = name_size + (size > name_size);
+			snprintf(value, PATH_MAX, "%.*s", (int)(size - skip), at + skip);
+			found = true;
+		}
+		at += size;
+	}
+	return found;
+}
+
+void option_list_remove(char *list, const char *name)
+{
+	for (char *at = list; *at;) {
+		char *next = at + strcspn(at, ",");
+		if (strcspn(at, ",=") != strlen(name) || strncmp(at, name, strlen(name)) != 0)
+			at = next + (*next != '\0');
+		else if (*next)
+			memmove(at, next + 1, strlen(next));
+		else
+			*(at -= at > list) = '\0';
+	}
+}
+
+void option_list_append(char *list, const char *options, size_t size)
+{
+	size_t used = strlen(list);
+
+	if (size > 0)
+		snprintf(list + used, NODE_OPTIONS_BYTES - used, "%s%.*s", used ? "," : "",
+			 (int)size, options);
+}
+
+static void merge_in_order(char *list, const char *given)
+{
+	char name[64], opposite[sizeof(name) + 2], has[PATH_MAX];
+
+	for (const char *at = given; *(at += strspn(at, ",")); at += strcspn(at, ",")) {
+		const size_t size = strcspn(at, ","), name_size = strcspn(at, ",=");
+		const size_t skip = name_size + (size > name_size);
+		snprintf(name, sizeof(name), "%.*s", (int)name_size, at);
+		if (strcmp(name, "ro") == 0 || strcmp(name, "rw") == 0)
+			snprintf(opposite, sizeof(opposite), "%s", name[1] == 'o' ? "rw" : "ro");
+		else if (strncmp(name, "no", 2) == 0)
+			snprintf(opposite, sizeof(opposite), "%s", name + 2);
+		else
+			snprintf(opposite, sizeof(opposite), "no%s", name);
+		option_list_remove(list, opposite);
+		if (option_list_get(list, name, has) &&
+		    span_equal((struct span){has, strlen(has)},
+			       (struct span){at + skip, size - skip}))
+			continue;
+		option_list_remove(list, name);
+		option_list_append(list, at, size);
+	}
+}
+
+void option_list_merge(char *list, const char *given)
+{
+	char last[NODE_OPTIONS_BYTES] = "";
+
+	/* An option that `given` itself overrides must not move anything in the list. */
+	merge_in_order(last, given);
+	merge_in_order(list, last);
+}
+
+/* If the line assigns to `name`, copies the value without its quotes. */
+static void read_setting(const char *line, const char *name, char *out, size_t out_size)
+{
+	if (strncmp(line, name, strlen(name)) != 0)
+		return;
+	const char *value = line + strlen(name);
+	int size = (int)strcspn(value, "\n");
+	int quoted = size >= 2 && strchr("'\"", value[0]) && value[size - 1] == value[0];
+	snprintf(out, out_size, "%.*s", size - 2 * quoted, value + quoted);
+}
+
+int service_conf_read(struct service_conf *c)
+{
+	char path[NODE_FILE_BYTES], *line = NULL;
+	size_t size = 0;
+	FILE *f = fopen(service_conf_path(c, "conf", path), "re");
+
+	if (!f)
+		return -errno;
+	c->data[0] = c->mountpoint[0] = c->options[0] = '\0';
+	while (getline(&line, &size, f) > 0) {
+		read_setting(line, "DATA=", c->data, sizeof(c->data));
+		read_setting(line, "MOUNTPOINT=", c->mountpoint, sizeof(c->mountpoint));
+		read_setting(line, "OPTIONS=", c->options, sizeof(c->options));
+	}
+	free(line);
+	fclose(f);
+	return c->data[0] ? 0 : -EINVAL;
+}
+
+bool service_conf_find(struct service_conf *c,
+		       bool (*wanted)(const struct service_conf *c, const void *ctx),
+		       const void *ctx)
+{
+	DIR *dir = path_trust_content(c->dir, NULL) == 0 ? opendir(c->dir) : NULL;
+	bool found = false;
+
+	for (struct dirent *e; dir && !found && (e = readdir(dir));) {
+		const char *dot = strrchr(e->d_name, '.');
+		if (!dot || strcmp(dot, ".conf") != 0)
+			continue;
+		snprintf(c->instance, sizeof(c->instance), "%.*s", (int)(dot - e->d_name),
+			 e->d_name);
+		found = service_conf_read(c) == 0 && wanted(c, ctx);
+	}
+	if (dir)
+		closedir(dir);
+	return found;
+}
+
+static void write_setting(struct writer *w, const char *name, const char *value)
+{
+	size_t quotes = strpbrk(value, " \t\"\\$`;&|<>()~#") ? 1 : 0;
+
+	writer_raw(w, name, strlen(name));
+	writer_raw(w, "'", quotes);
+	writer_raw(w, value, strlen(value));
+	writer_raw(w, "'", quotes);
+	writer_u8(w, '\n');
+}
+
+static int create_file(const char *path, mode_t mode, struct span content)
+{
+	int fd = open(path, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, mode);
+
+	if (fd < 0)
+		return -errno;
+	errno = ENOSPC; /* A short write sets no errno. */
+	bool written = write(fd, content.data, content.size) == (ssize_t)content.size;
+	int error = written && fsync(fd) == 0 ? dir_sync_parent(path) : -errno;
+	close(fd);
+	if (error)
+		unlink(path);
+	return error;
+}
+
+static int create_conf_file(const struct service_conf *c, const char *path)
+{
+	struct writer w = {0};
+
+	write_setting(&w, "DATA=", c->data);
+	if (c->mountpoint[0])
+		write_setting(&w, "MOUNTPOINT=", c->mountpoint);
+	write_setting(&w, "OPTIONS=", c->options);
+	int error = create_file(path, 0644, (struct span){w.data, w.size});
+	writer_free(&w);
+	return error;
+}
+
+int service_conf_create(const struct service_conf *c, struct span key)
+{
+	char conf[NODE_FILE_BYTES], key_file[NODE_FILE_BYTES];
+	int error = create_file(service_conf_path(c, "key", key_file), 0600, key);
+
+	if (!error && (error = create_conf_file(c, service_conf_path(c, "conf", conf))))
+		unlink(key_file);
+	return error;
+}
+
+int service_conf_replace(const struct service_conf *c)
+{
+	char conf[NODE_FILE_BYTES], temporary[NODE_FILE_BYTES];
+
+	unlink(service_conf_path(c, "new", temporary));
+	int error = create_conf_file(c, temporary);
+	if (!error && rename(temporary, service_conf_path(c, "conf", conf)) != 0)
+		error = -errno;
+	return error ? error : dir_sync_parent(conf);
+}
+
+int service_conf_replace_key(const struct service_conf *c, struct span key)
+{
+	char key_file[NODE_FILE_BYTES], temporary[NODE_FILE_BYTES];
+
+	unlink(service_conf_path(c, "new", temporary));
+	int error = create_file(temporary, 0600, key);
+	if (!error && rename(temporary, service_conf_path(c, "key", key_file)) != 0)
+		error = -errno;
+	return error ? error : dir_sync_parent(key_file);
+}
+
+int service_conf_delete(const struct service_conf *c)
+{
+	char path[NODE_FILE_BYTES];
+
+	if (unlink(service_conf_path(c, "conf", path)) != 0)
+		return -errno;
+	return unlink(service_conf_path(c, "key", path)) != 0 && errno != ENOENT ? -errno : 0;
+}

@@ -1,0 +1,58 @@
+/*
+ * service_conf.h: the file NAME.conf that describes a node to the service tallyfs@NAME. Functions
+ * return 0 or a negative errno, and print nothing.
+ */
+#ifndef TALLY_CMD_TALLYCTL_SERVICE_SERVICE_CONF_H
+#define TALLY_CMD_TALLYCTL_SERVICE_SERVICE_CONF_H
+
+#include "base/codec.h"
+
+#include <limits.h>
+
+#define SERVICE_CONF_DIR "/etc/tallyfs"
+#define NODE_OPTIONS_BYTES 16384
+
+struct service_conf {
+	char dir[PATH_MAX];
+	char instance[64]; /* The NAME in NAME.conf, NAME.key and tallyfs@NAME. */
+	char data[PATH_MAX];
+	/* The node's mount point. It is empty for a witness, which mounts nothing. */
+	char mountpoint[PATH_MAX];
+	char options[NODE_OPTIONS_BYTES];
+};
+
+#define NODE_FILE_BYTES (PATH_MAX + 80)
+
+/* Writes the path DIR/NAME.SUFFIX into `out`, and returns `out`. */
+const char *service_conf_path(const struct service_conf *c, const char *suffix,
+			      char out[NODE_FILE_BYTES]);
+/* Derives the NAME of the service tallyfs@NAME from the last component of a mount point. An empty
+ * mount point gives "shared". */
+void service_conf_name(struct service_conf *c, const char *mountpoint);
+/* Reads the configuration file that c->dir and c->instance name into the other fields of `c`. */
+int service_conf_read(struct service_conf *c);
+/* Reads each configuration in c->dir into *c, until `wanted` returns true. Returns false if it
+ * never does. */
+bool service_conf_find(struct service_conf *c,
+		       bool (*wanted)(const struct service_conf *c, const void *ctx),
+		       const void *ctx);
+/* Durably creates NAME.conf and NAME.key, or neither. Returns -EEXIST if one of them exists. */
+int service_conf_create(const struct service_conf *c, struct span key);
+/* Replaces NAME.conf, atomically and durably. */
+int service_conf_replace(const struct service_conf *c);
+/* Replaces NAME.key, atomically and durably. */
+int service_conf_replace_key(const struct service_conf *c, struct span key);
+/* Deletes NAME.conf and NAME.key. */
+int service_conf_delete(const struct service_conf *c);
+
+/* Returns true if a list of mount options has this option. Copies its last value into `value`. */
+bool option_list_get(const char *list, const char *name, char value[PATH_MAX]);
+/* Removes each option of this name from a list. */
+void option_list_remove(char *list, const char *name);
+/* Appends `size` bytes of options to a list of NODE_OPTIONS_BYTES. */
+void option_list_append(char *list, const char *options, size_t size);
+/* Puts each option of `given` into such a list, in place of another value or of its opposite. A
+ * list that has all of them stays as it is. */
+void option_list_merge(char *list, const char *given);
+
+#endif

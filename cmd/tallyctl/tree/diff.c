@@ -1,0 +1,421 @@
+/* tallyctl diff, and the list of changes that --dry-run prints. diff(1) finds the changed lines. */
+#include "cmd/tallyctl/tree/diff.h"
+
+#include "base/escape.h"
+#include "cmd/tallyctl/tree/listing.h"
+#include "cmd/tallyctl/revision_arg.h"
+#include "cmd/tallyctl/table.h"
+
+#include <errno.h>
+#include <inttypes.h>
+#include <signal.h>
+#include <spawn.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/mman.h>
+#include <sys/stat.h>
+#include <sys/wait.h>
+#include <unistd.h>
+
+struct difference {
+	struct span key;
+	/*
+	 * The key's entries in the old and the new listing. An entry is NULL if its listing lacks
+	 * the key.
+	 */
+	const struct listing_item *item[SIDES];
+	uint64_t revision[SIDES];
+	/* For each side of the comparison, the local directory that its files come from, or NULL if
+	 * they come from the cluster. */
+	const struct local_tree *local[SIDES];
+	const char *what;
+	/*
+	 * The properties in which the old and the new file differ, as bits of enum aspect. The
+	 * value is 0 for an added or deleted key.
+	 */
+	unsigned aspects;
+};
+
+static unsigned diff_aspects(const struct listing_item *a, const struct listing_item *b,
+			     bool xattrs)
+{
+	const struct tree_entry *x = &a->entry, *y = &b->entry;
+
+	if ((x->mode ^ y->mode) & S_IFMT)
+		return ASPECT_TYPE;
+	return (listing_same_content(a, b) ? 0 : ASPECT_CONTENT) |
+	       (x->mode == y->mode ? 0 : ASPECT_MODE) |
+	       (x->uid == y->uid && x->gid == y->gid ? 0 : ASPECT_OWNER) |
+	       (listing_same_links(a, b) ? 0 : ASPECT_LINKS) |
+	       (!xattrs || listing_same_xattrs(a, b) ? 0 : ASPECT_XATTRS);
+}
+
+static void diff_print_key(struct span key)
+{
+	struct writer w = {0};
+
+	escape_name(&w, key);
+	fwrite(w.data, 1, w.size, stdout);
+	writer_free(&w);
+}
+
+/* --- changed lines within a file --- */
+
+static int diff_failed(int error)
+{
+	ctl_message("diff(1) cannot compare the files: %s; --keys-only works without it",
+		    error ? strerror(error) : "it failed");
+	return CTL_REFUSED;
+}
+
+static uint64_t diff_size(const struct difference *d, enum side side)
+{
+	return d->item[side] ? d->item[side]->entry.size : 0;
+}
+
+struct local_copy {
+	FILE *to;
+	bool *binary;
+};
+
+static int diff_copy_block(void *ctx, struct span block)
+{
+	struct local_copy *copy = ctx;
+
+	*copy->binary |= memchr(block.data, 0, block.size) != NULL;
+	fwrite(block.data, 1, block.size, copy->to);
+	return CTL_DONE;
+}
+
+static int diff_read_local(const struct difference *d, enum side side, FILE *to, bool *binary)
+{
+	const struct tree_entry *e = &d->item[side]->entry;
+	int status =
+		listing_read(d->local[side], e, diff_copy_block, &(struct local_copy){to, binary});
+
+	if (S_ISLNK(e->mode))
+		fputc('\n', to);
+	return status == CTL_DONE && (fflush(to) == EOF || ferror(to)) ? diff_failed(errno)
+								       : status;
+}
+
+static int diff_fetch(struct ctl *ctl, const struct difference *d, enum side side, FILE *to,
+		      bool *binary)
+{
+	struct client_call call = {.endpoint = CLIENT_ANY};
+
+	if (diff_size(d, side) == 0)
+		return CTL_DONE;
+	if (d->local[side])
+		return diff_read_local(d, side, to, binary);
+	int status =
+		ctl_call(ctl, &call,
+			 &(struct rpc_request){
+				 .type = REQUEST_GET, .key = d->key, .rev = d->revision[side]});
+	if (status == CTL_DONE && call.response.kvs_count == 1) {
+		const struct span value = call.response.kvs[0].value;
+		*binary |= memchr(value.data, 0, value.size) != NULL;
+		fwrite(value.data, 1, value.size, to);
+		if (S_ISLNK(d->item[side]->entry.mode))
+			fputc('\n', to);
+		if (fflush(to) == EOF || ferror(to))
+			status = diff_failed(errno);
+	}
+	client_call_done(&call);
+	return status;
+}
+
+int diff_run(FILE *files[SIDES + 1], const char *format)
+{
+	char names[SIDES][32];
+	char *const argv[] = {"diff", "-a", (char *)format, names[OLD], names[NEW], NULL};
+	posix_spawn_file_actions_t actions;
+	int status = 0;
+	pid_t pid;
+
+	for (int side = OLD; side < SIDES; side++)
+		snprintf(names[side], sizeof(names[side]), "/proc/self/fd/%d", fileno(files[side]));
+	signal(SIGCHLD, SIG_DFL);
+	posix_spawn_file_actions_init(&actions);
+	posix_spawn_file_actions_adddup2(&actions, fileno(files[SIDES]), STDOUT_FILENO);
+	int error = posix_spawnp(&pid, argv[0], &actions, NULL, argv, environ);
+	posix_spawn_file_actions_destroy(&actions);
+	if (!error && waitpid(pid, &status, 0) < 0)
+		error = errno;
+	bool failed = error || !WIFEXITED(status) || WEXITSTATUS(status) > 1;
+	return failed ? diff_failed(error) : CTL_DONE;
+}
+
+static enum colour diff_line_colour(const char *line)
+{
+	if (*line == '+')
+		return COLOUR_GREEN;
+	if (*line == '-')
+		return COLOUR_RED;
+	return *line == '@' ? COLOUR_CYAN : COLOUR_NONE;
+}
+
+/*
+ * Prints the output of diff(1). Any user may have written these lines, so control characters are
+ * escaped on a terminal.
+ */
+static void diff_print_lines(const struct difference *d, FILE *from)
+{
+	char *line = NULL;
+	size_t capacity = 0;
+
+	rewind(from);
+	for (unsigned number = 0; getline(&line, &capacity, from) > 0; number++) {
+		if (number < SIDES) {
+			printf(number == OLD ? "--- " : "+++ ");
+			diff_print_key(d->key);
+			if (d->local[number])
+				puts(" (local)");
+			else
+				printf("@%" PRIu64 "\n", d->revision[number]);
+			continue;
+		}
+		fputs(colour_code(diff_line_colour(line)), stdout);
+		terminal_print_content((struct span){line, strcspn(line, "\n")});
+		puts(colour_code(COLOUR_NONE));
+	}
+	free(line);
+}
+
+static int diff_content(struct ctl *ctl, const struct difference *d)
+{
+	FILE *files[SIDES + 1] = {0};
+	bool binary =
+		diff_size(d, OLD) > DIFF_TEXT_BYTES_MAX || diff_size(d, NEW) > DIFF_TEXT_BYTES_MAX;
+	int status = CTL_DONE;
+
+	if (diff_size(d, OLD) + diff_size(d, NEW) == 0 ||
+	    (d->aspects && !(d->aspects & (ASPECT_TYPE | ASPECT_CONTENT))))
+		return CTL_DONE;
+	for (int i = 0; i <= SIDES && status == CTL_DONE && !binary; i++) {
+		files[i] = fdopen(memfd_create("diff", 0), "w+");
+		if (!files[i])
+			status = diff_failed(errno);
+		else if (i < SIDES)
+			status = diff_fetch(ctl, d, i, files[i], &binary);
+		else
+			status = diff_run(files, "-u");
+	}
+	if (binary)
+		printf("\\ binary or large: %" PRIu64 " -> %" PRIu64 " bytes\n", diff_size(d, OLD),
+		       diff_size(d, NEW));
+	else if (status == CTL_DONE)
+		diff_print_lines(d, files[SIDES]);
+	for (int i = 0; i <= SIDES && files[i]; i++)
+		fclose(files[i]);
+	return status;
+}
+
+/* --- added, changed and deleted keys --- */
+
+static void diff_print_text(const struct difference *d)
+{
+	const char *before = " (";
+
+	enum colour presence = d->item[NEW] ? COLOUR_GREEN : COLOUR_RED;
+	printf("%s%-7s%s ", colour_code(d->aspects ? COLOUR_YELLOW : presence), d->what,
+	       colour_code(COLOUR_NONE));
+	diff_print_key(d->key);
+	for (unsigned i = 0; d->aspects >> i; i++) {
+		const struct tree_entry *x = &d->item[OLD]->entry, *y = &d->item[NEW]->entry;
+		if (!(d->aspects >> i & 1))
+			continue;
+		printf("%s%s", before, aspect_name(i));
+		if (1u << i == ASPECT_MODE)
+			printf(" %04o -> %04o", x->mode & 07777, y->mode & 07777);
+		if (1u << i == ASPECT_OWNER)
+			printf(" %u:%u -> %u:%u", x->uid, x->gid, y->uid, y->gid);
+		before = ", ";
+	}
+	puts(d->aspects ? ")" : "");
+}
+
+static const char *diff_type_name(uint32_t mode)
+{
+	if (S_ISREG(mode))
+		return "file";
+	if (S_ISDIR(mode))
+		return "directory";
+	return S_ISLNK(mode) ? "symlink" : "special";
+}
+
+static json_t *diff_side_json(const struct listing_item *item)
+{
+	if (!item)
+		return json_null();
+	const struct tree_entry *e = &item->entry;
+	json_t *side = json_pack("{s:s}", "type", diff_type_name(e->mode));
+	json_object_set_new(side, "mode", json_sprintf("%04o", e->mode & 07777));
+	json_object_set_new(side, "uid", json_integer(e->uid));
+	json_object_set_new(side, "gid", json_integer(e->gid));
+	json_object_set_new(side, "size", ctl_json_u64(e->size));
+	return side;
+}
+
+static json_t *diff_json(const struct difference *d)
+{
+	json_t *change = json_pack("{s:s}", "what", d->what);
+	json_t *differs = json_array();
+
+	for (unsigned i = 0; d->aspects >> i; i++)
+		if (d->aspects >> i & 1)
+			json_array_append_new(differs, json_string(aspect_name(i)));
+	ctl_json_set_bytes(change, "key", d->key);
+	json_object_set_new(change, "differs", differs);
+	json_object_set_new(change, "old", diff_side_json(d->item[OLD]));
+	json_object_set_new(change, "new", diff_side_json(d->item[NEW]));
+	return change;
+}
+
+static void diff_print_json(const struct difference *d, bool first)
+{
+	if (!first)
+		putchar(',');
+	ctl_json_print(diff_json(d));
+}
+
+/* Converts a change that the node has reported into the form that this file prints. The result
+ * points into `items`. */
+static struct difference diff_of_change(const struct name_change *c,
+					struct listing_item items[SIDES])
+{
+	struct difference d = {.key = c->key,
+			       .aspects = c->aspects & ~(unsigned)(ASPECT_ADDED | ASPECT_DELETED)};
+
+	for (int side = OLD; side < SIDES; side++) {
+		items[side] = (struct listing_item){.entry = c->entry[side]};
+		d.item[side] = c->entry[side].mode ? &items[side] : NULL;
+		d.revision[side] = c->revision[side];
+	}
+	d.what = !d.item[NEW] ? "deleted" : !d.item[OLD] ? "added" : "changed";
+	return d;
+}
+
+void diff_print_change(const struct name_change *c, struct span shown)
+{
+	struct listing_item items[SIDES];
+	struct difference d = diff_of_change(c, items);
+
+	d.key = shown;
+	diff_print_text(&d);
+}
+
+int diff_print_change_lines(struct ctl *ctl, const struct name_change *c)
+{
+	struct listing_item items[SIDES];
+	const struct difference d = diff_of_change(c, items);
+
+	return diff_content(ctl, &d);
+}
+
+json_t *diff_change_json(const struct name_change *c)
+{
+	struct listing_item items[SIDES];
+	const struct difference d = diff_of_change(c, items);
+
+	return diff_json(&d);
+}
+
+/* Returns true if the mode of a file, or of a directory above it in the listing, keeps other users
+ * from reading it. `item` may be NULL. */
+static bool diff_is_private(const struct listing *l, const struct listing_item *item)
+{
+	if (!item)
+		return false;
+	const char *key = item->entry.key.data;
+	for (size_t size = 0; size < item->entry.key.size; size++) {
+		const struct listing_item *above =
+			size == 0 || key[size] == '/' ? listing_find(l, (struct span){key, size})
+						      : NULL;
+		if (above && !(above->entry.mode & S_IXOTH))
+			return true;
+	}
+	return !(item->entry.mode & S_IROTH);
+}
+
+int listing_print_changes(struct ctl *ctl, const struct listing *from, const struct listing *to,
+			  bool content)
+{
+	bool json = ctl->options->json;
+	int status = CTL_DONE;
+
+	if (json)
+		putchar('[');
+	for (size_t i = 0, j = 0, printed = 0;
+	     (i < from->count || j < to->count) && status == CTL_DONE;) {
+		int order = i == from->count ? 1
+			    : j == to->count ? -1
+					     : span_compare(from->items[i].entry.key,
+							    to->items[j].entry.key);
+		struct difference d = {.item = {order <= 0 ? &from->items[i++] : NULL,
+						order >= 0 ? &to->items[j++] : NULL},
+				       .revision = {from->revision, to->revision},
+				       .local = {from->tree, to->tree}};
+		if ((d.item[OLD] && d.item[OLD]->left) || (d.item[NEW] && d.item[NEW]->left))
+			continue;
+		if (order == 0 && (d.aspects = diff_aspects(d.item[OLD], d.item[NEW],
+							    !from->tree && !to->tree)) == 0)
+			continue;
+		d.what = order < 0 ? "deleted" : order > 0 ? "added" : "changed";
+		d.key = d.item[order < 0 ? OLD : NEW]->entry.key;
+		if (d.key.size == 0)
+			d.key = (struct span){"/", 1};
+		if (json)
+			diff_print_json(&d, printed++ == 0);
+		else
+			diff_print_text(&d);
+		/* A comparison with a local directory prints lines unasked, and its output may
+		 * end up in a log. So it hides the content of private files. */
+		const bool hidden =
+			(from->tree || to->tree) &&
+			(diff_is_private(from, d.item[OLD]) || diff_is_private(to, d.item[NEW]));
+		if (content && !json && !hidden)
+			status = diff_content(ctl, &d);
+	}
+	if (json)
+		puts("]");
+	return status;
+}
+
+int ctl_diff_between(struct ctl *ctl, const char *path_text, const char *from, const char *to,
+		     bool content)
+{
+	struct listing trees[SIDES] = {0};
+	uint64_t revisions[SIDES];
+	struct span path;
+	int status = ctl_tree_path(path_text, &path);
+
+	for (int side = OLD; side < SIDES && status == CTL_DONE; side++)
+		status = revision_arg_resolve(ctl, side == OLD ? from : to, &revisions[side]);
+	for (int side = OLD; side < SIDES && status == CTL_DONE; side++)
+		status = listing_fetch(ctl, path, revisions[side], revisions[!side], &trees[side]);
+	if (status == CTL_DONE && !trees[OLD].exists && !trees[NEW].exists) {
+		ctl_message("%s: no such key at revision %" PRIu64 " or %" PRIu64, path_text,
+			    revisions[OLD], revisions[NEW]);
+		status = CTL_REFUSED;
+	}
+	if (status == CTL_DONE && ctl->options->dry_run)
+		listing_leave_leased(&trees[OLD], &trees[NEW]);
+	if (status == CTL_DONE)
+		status = listing_print_changes(ctl, &trees[OLD], &trees[NEW], content);
+	listing_free(&trees[OLD]);
+	listing_free(&trees[NEW]);
+	return status;
+}
+
+int ctl_diff(struct ctl *ctl)
+{
+	bool second = ctl->args_count == 3 ||
+		      (ctl->args_count == 2 &&
+		       revision_arg_parse(ctl->args[1], &(struct revision_arg){0}));
+	const char *path = ctl->args[1 + second];
+
+	return ctl_diff_between(ctl, path ? path : "/", ctl->args[0], second ? ctl->args[1] : "now",
+				!ctl->options->keys_only);
+}

@@ -1,0 +1,24 @@
+/* diff.h: prints and compares single files of the cluster, for the commands in history/. A function
+ * that returns an int returns an enum ctl_exit, and has printed any error. */
+#ifndef TALLY_CMD_TALLYCTL_TREE_DIFF_H
+#define TALLY_CMD_TALLYCTL_TREE_DIFF_H
+
+#include "cmd/tallyctl/ctl.h"
+#include "store/machine/history/change.h"
+
+#include <stdio.h>
+
+/* Lines are compared only in files up to this size. */
+#define DIFF_TEXT_BYTES_MAX (1u << 20)
+
+/* Prints a change as `tallyctl diff` does, but under the name `shown`. */
+void diff_print_change(const struct name_change *c, struct span shown);
+/* Prints the changed lines of a change. */
+int diff_print_change_lines(struct ctl *ctl, const struct name_change *c);
+/* Returns a change as `tallyctl diff` prints it in JSON. */
+json_t *diff_change_json(const struct name_change *c);
+/* Runs diff(1) on files[0] and files[1], which must have been flushed, and writes its output into
+ * files[2]. The caller passes one option that selects the output format, such as "-U0". */
+int diff_run(FILE *files[SIDES + 1], const char *format);
+
+#endif

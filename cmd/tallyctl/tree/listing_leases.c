@@ -1,0 +1,95 @@
+/* Predicts for --dry-run which keys a commit leaves alone because of a lease. The rules are those
+ * of store/machine/apply/tree_leases.c. */
+#include "cmd/tallyctl/tree/listing.h"
+
+#include "base/alloc.h"
+
+#include <stdlib.h>
+#include <string.h>
+#include <sys/param.h>
+#include <sys/stat.h>
+
+static struct listing_item *item_of(struct listing *l, struct span key)
+{
+	const struct listing_item *item = listing_find(l, key);
+
+	return item ? &l->items[item - l->items] : NULL;
+}
+
+static struct listing_item *parent_of(struct listing *l, const struct listing_item *item)
+{
+	const char *key = item->entry.key.data;
+
+	if (item->entry.key.size == 0)
+		return NULL;
+	const char *slash = memrchr(key, '/', item->entry.key.size);
+	return item_of(l, (struct span){key, slash ? (size_t)(slash - key) : 0});
+}
+
+/* Returns the next marked directory, or else the next marked file. NULL means the end. */
+static struct listing_item *next_marked(struct listing *l, struct reader *keys, bool directory)
+{
+	while (reader_left(keys) > 0) {
+		struct listing_item *item = item_of(l, reader_bytes(keys, MVCC_KEY_MAX));
+		if (item && S_ISDIR(item->entry.mode) == directory)
+			return item;
+	}
+	return NULL;
+}
+
+static void say_left(struct span key)
+{
+	ctl_message("would leave %.*s alone because of a lease", (int)MIN(key.size, 300),
+		    (const char *)key.data);
+}
+
+/* A living key stays, and so do the directories above it. */
+static void leave_living(struct listing *now, struct listing *wanted, struct listing_item *item)
+{
+	for (; item; item = parent_of(now, item)) {
+		struct listing_item *other = item_of(wanted, item->entry.key);
+		if (other && S_ISDIR(other->entry.mode) && S_ISDIR(item->entry.mode))
+			return;
+		if (!other && !S_ISDIR(item->entry.mode))
+			say_left(item->entry.key);
+		if (other)
+			wanted->items[other->first - wanted->items].left = true;
+		item->left = true;
+	}
+}
+
+/* An implicit directory does not come back without any entry. */
+static void leave_empty_directories(struct listing *now, struct listing *wanted)
+{
+	struct reader keys = reader_over(wanted->marked.data, wanted->marked.size);
+	bool *empty = xcalloc(wanted->count + 1, sizeof(*empty));
+
+	for (const struct listing_item *item; (item = next_marked(wanted, &keys, true));)
+		empty[item - wanted->items] = !listing_find(now, item->entry.key);
+	for (size_t i = wanted->count; i-- > 0;) {
+		const struct listing_item *parent = parent_of(wanted, &wanted->items[i]);
+		wanted->items[i].left |= empty[i];
+		if (parent && !wanted->items[i].left)
+			empty[parent - wanted->items] = false;
+	}
+	free(empty);
+}
+
+void listing_leave_leased(struct listing *now, struct listing *wanted)
+{
+	struct reader keys = reader_over(now->marked.data, now->marked.size);
+	struct listing_item *item;
+
+	while ((item = next_marked(now, &keys, false)))
+		leave_living(now, wanted, item);
+	keys = reader_over(wanted->marked.data, wanted->marked.size);
+	while ((item = next_marked(wanted, &keys, false)))
+		wanted->items[item->first - wanted->items].left = true;
+	for (item = wanted->items; item < wanted->items + wanted->count; item++) {
+		const struct listing_item *parent = parent_of(wanted, item);
+		item->left = item->first->left || (parent && parent->left);
+		if (item->left)
+			say_left(item->entry.key);
+	}
+	leave_empty_directories(now, wanted);
+}

@@ -1,0 +1,141 @@
+/* Finds the files whose owner or group would change through `adopt` or `publish`. */
+#include "cmd/tallyctl/tree/owners.h"
+
+#include "base/alloc.h"
+
+#include <grp.h>
+#include <pwd.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <sys/param.h>
+#include <sys/stat.h>
+
+/* Packages get the numbers of their users and groups from this range. */
+#define SYSTEM_ID_FIRST 100u
+#define SYSTEM_ID_LAST 999u
+#define ACCOUNT_BYTES 64
+
+enum account_kind { ACCOUNT_OWNER, ACCOUNT_GROUP, ACCOUNT_KINDS };
+
+static const char *const kind_names[ACCOUNT_KINDS] = {"owner", "group"};
+
+static uint32_t account_id(const struct listing_item *item, enum account_kind kind)
+{
+	return kind == ACCOUNT_GROUP ? item->entry.gid : item->entry.uid;
+}
+
+static const char *account_text(const struct listing_item *item, enum account_kind kind,
+				char out[ACCOUNT_BYTES])
+{
+	const uint32_t id = account_id(item, kind);
+	const struct group *group = kind == ACCOUNT_GROUP ? getgrgid(id) : NULL;
+	const struct passwd *user = kind == ACCOUNT_OWNER ? getpwuid(id) : NULL;
+
+	snprintf(out, ACCOUNT_BYTES, "%.40s (%u)",
+		 group  ? group->gr_name
+		 : user ? user->pw_name
+			: "no name",
+		 id);
+	return out;
+}
+
+bool owners_differ(const struct import *i, char text[OWNERS_TEXT_BYTES])
+{
+	char before[ACCOUNT_BYTES], after[ACCOUNT_BYTES];
+
+	for (size_t n = 0; n < i->local.count; n++) {
+		const struct listing_item *here = &i->local.items[n];
+		const struct listing_item *there = listing_find(&i->shared, here->entry.key);
+
+		for (enum account_kind kind = 0; there && kind < ACCOUNT_KINDS; kind++) {
+			if (account_id(here, kind) == account_id(there, kind))
+				continue;
+			snprintf(text, OWNERS_TEXT_BYTES,
+				 "the %s of %.*s is %s in the local directory, but %s in the mount",
+				 kind_names[kind], (int)MIN(here->entry.key.size, 256),
+				 (const char *)here->entry.key.data,
+				 account_text(here, kind, before),
+				 account_text(there, kind, after));
+			return true;
+		}
+	}
+	return false;
+}
+
+void owners_warn_unchecked(const struct listing *local, const struct listing *shared)
+{
+	char name[ACCOUNT_BYTES];
+
+	for (size_t n = 0; n < shared->count; n++) {
+		const struct listing_item *there = &shared->items[n];
+
+		if (local && listing_find(local, there->entry.key))
+			continue;
+		for (enum account_kind kind = 0; kind < ACCOUNT_KINDS; kind++) {
+			const uint32_t id = account_id(there, kind);
+			if (id < SYSTEM_ID_FIRST || id > SYSTEM_ID_LAST)
+				continue;
+			ctl_message(
+				"warning: on this machine, the %s of %.*s is %s: check that the "
+				"other machines have the same name for that number",
+				kind_names[kind], (int)there->entry.key.size,
+				(const char *)there->entry.key.data,
+				account_text(there, kind, name));
+			return;
+		}
+	}
+}
+
+/* Returns for each item whether it is a file with a lease. The caller frees the array. */
+static bool *owners_find_leased(const struct listing *l)
+{
+	struct reader keys = reader_over(l->marked.data, l->marked.size);
+	bool *leased = xcalloc(l->count + 1, sizeof(*leased));
+
+	while (reader_left(&keys) > 0) {
+		const struct listing_item *item =
+			listing_find(l, reader_bytes(&keys, MVCC_KEY_MAX));
+		if (item)
+			leased[item - l->items] = !S_ISDIR(item->entry.mode);
+	}
+	return leased;
+}
+
+/* Returns true if it has warned. A publish leaves the files with leases alone. */
+static bool owners_warn_of(const struct listing *local, const struct listing *shared,
+			   enum account_kind kind)
+{
+	char before[ACCOUNT_BYTES], after[ACCOUNT_BYTES], more[64] = "";
+	const struct listing_item *first = NULL;
+	bool *leased = owners_find_leased(shared);
+	size_t count = 0;
+
+	for (size_t n = 0; n < shared->count; n++) {
+		const struct listing_item *there = &shared->items[n];
+		const struct listing_item *here = listing_find(local, there->entry.key);
+
+		if (!here || leased[n] || account_id(here, kind) == account_id(there, kind))
+			continue;
+		if (count++ == 0)
+			first = there;
+	}
+	free(leased);
+	if (!first)
+		return false;
+	const struct span key =
+		first->entry.key.size > 0 ? first->entry.key : (struct span){"/", 1};
+	if (count > 1)
+		snprintf(more, sizeof(more), ", and so does that of %zu more", count - 1);
+	ctl_message("warning: the %s of %.*s changes from %s to %s%s; to choose it, give --chown "
+		    "USER:GROUP",
+		    kind_names[kind], (int)MIN(key.size, 256), (const char *)key.data,
+		    account_text(first, kind, before),
+		    account_text(listing_find(local, first->entry.key), kind, after), more);
+	return true;
+}
+
+void owners_warn_changed(const struct listing *local, const struct listing *shared, bool groups)
+{
+	if (!owners_warn_of(local, shared, ACCOUNT_OWNER) && groups)
+		owners_warn_of(local, shared, ACCOUNT_GROUP);
+}

@@ -1,0 +1,488 @@
+/*
+ * tallyctl publish and rollback: both build a tree in the cluster that readers cannot see yet (a
+ * draft, store/machine/state/draft.h). They then commit the draft as one revision.
+ */
+#include "cmd/tallyctl/tree/publish.h"
+
+#include "base/clock.h"
+#include "base/random.h"
+#include "cmd/tallyctl/locate/locate.h"
+#include "cmd/tallyctl/mirror/wait.h"
+#include "cmd/tallyctl/progress.h"
+#include "cmd/tallyctl/revision_arg.h"
+#include "cmd/tallyctl/tree/owners.h"
+#include "cmd/tallyctl/table.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <inttypes.h>
+#include <stdio.h>
+#include <string.h>
+#include <sys/param.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+/*
+ * The space that one more block of file content, or one more directory entry, can need in a
+ * request.
+ */
+#define ITEM_BYTES_MAX (MVCC_BLOCK_BYTES + 64u)
+/*
+ * Buffered data is sent at least this often. Otherwise a slow local disk could let the lease of the
+ * unfinished tree (the draft) expire.
+ */
+#define SEND_EVERY_NS INT64_C(1000000000)
+
+struct upload {
+	struct ctl *ctl;
+	struct span path;
+	/*
+	 * The ID of the lease that identifies the unfinished tree (the draft) in the cluster. It is
+	 * 0 until the first request.
+	 */
+	uint64_t lease;
+	bool begun;
+	bool quiet; /* True if the caller prints the result itself. */
+	/* True if the commit must fail if the target path already holds files
+	 * (DRAFT_COMMIT_NEW). */
+	bool only_new;
+	int endpoint; /* The index of the endpoint that answered the last request. */
+	int64_t sent_ns;
+	/*
+	 * `revision` and `outcome` hold the result that the cluster reported for the last request
+	 * of the upload.
+	 */
+	uint64_t revision;
+	struct draft_outcome outcome;
+	/* Only `tallyctl publish` uses the remaining fields; `tallyctl rollback` does not. */
+	struct local_tree tree;
+	struct listing local;
+	struct listing shared;
+	/*
+	 * The directory entries or blocks of file content that are buffered for the next request.
+	 */
+	struct writer data;
+	struct draft_block block;
+	/* The progress of the upload. Only file content that is sent in blocks counts. */
+	uint64_t done_bytes;
+	uint64_t total_bytes;
+};
+
+/* Names the keys that the commit has left alone, and then forgets their borrowed bytes. */
+static void upload_report_leased(struct draft_outcome *o)
+{
+	struct reader keys = reader_over(o->leased_keys.data, o->leased_keys.size);
+	uint64_t named = 0;
+
+	o->leased_keys = (struct span){0};
+	if (o->left_bytes > 0)
+		return;
+	for (; reader_left(&keys) > 0 && !keys.failed; named++) {
+		const struct span key = reader_bytes(&keys, MVCC_KEY_MAX);
+		ctl_message("left %.*s alone because of a lease", (int)MIN(key.size, 300),
+			    (const char *)key.data);
+	}
+	if (o->leased > named)
+		ctl_message("left %" PRIu64 " more keys alone because of leases",
+			    o->leased - named);
+}
+
+static int upload_step(struct upload *u, struct draft_step step)
+{
+	struct client_call call = {.endpoint = u->lease ? u->endpoint : CLIENT_ANY};
+	struct writer value = {0};
+
+	if (u->lease == 0) {
+		u->lease = random_nonzero();
+		ctl_catch_interrupts();
+	}
+	if (ctl_interrupted()) {
+		ctl_message("interrupted: nothing has changed");
+		return CTL_REFUSED;
+	}
+	step.path = u->path;
+	draft_step_encode(&value, &step);
+	int status = ctl_call(u->ctl, &call,
+			      &(struct rpc_request){.type = REQUEST_DRAFT,
+						    .lease_id = u->lease,
+						    .value = {value.data, value.size}});
+	struct reader reply = reader_over(call.response.text.data, call.response.text.size);
+	draft_outcome_decode(&reply, &u->outcome);
+	if (status == CTL_DONE)
+		upload_report_leased(&u->outcome);
+	u->begun |= status == CTL_DONE;
+	u->revision = call.response.revision;
+	u->endpoint = call.endpoint;
+	u->sent_ns = clock_mono_ns();
+	client_call_done(&call);
+	writer_free(&value);
+	return status;
+}
+
+/* Waits for the mirrors if --wait was given. `result` is the JSON object to extend, or NULL. */
+static int upload_wait(const struct upload *u, json_t *result)
+{
+	return u->ctl->options->wait ? mirror_wait(u->ctl, u->endpoint, u->revision, result)
+				     : CTL_DONE;
+}
+
+/* Prints the result of the commit, and returns the exit status. */
+static int upload_report(const struct upload *u, uint32_t confirm_s)
+{
+	const struct draft_outcome *o = &u->outcome;
+	bool changed = o->added + o->changed + o->deleted > 0;
+	const char *whole = u->ctl->location->whole_path;
+	const struct span path = {whole, strlen(whole)};
+
+	if (u->ctl->options->json) {
+		json_t *result = json_pack("{s:o}", "revision", ctl_json_u64(u->revision));
+		json_object_set_new(result, "added", ctl_json_u64(o->added));
+		json_object_set_new(result, "changed", ctl_json_u64(o->changed));
+		json_object_set_new(result, "deleted", ctl_json_u64(o->deleted));
+		if (o->leased > 0)
+			json_object_set_new(result, "left_alone", ctl_json_u64(o->leased));
+		json_object_set_new(result, "confirm_seconds",
+				    json_integer(changed ? confirm_s : 0));
+		ctl_json_set_bytes(result, "path", path);
+		const int status = upload_wait(u, result);
+		ctl_json_print_line(result);
+		return status;
+	}
+	printf("revision %" PRIu64 "\n", u->revision);
+	if (changed)
+		printf("%" PRIu64 " added, %" PRIu64 " changed, %" PRIu64 " deleted\n", o->added,
+		       o->changed, o->deleted);
+	else
+		printf("nothing to change\n");
+	if (o->leased > 0)
+		printf("%" PRIu64 " left alone because of a lease\n", o->leased);
+	printf("path ");
+	terminal_print_name(path);
+	putchar('\n');
+	if (changed && confirm_s > 0)
+		printf("the cluster undoes this in %u s, unless you run: tallyctl publish confirm "
+		       "%" PRIu64 "\n",
+		       confirm_s, u->revision);
+	return upload_wait(u, NULL);
+}
+
+static int upload_commit(struct upload *u)
+{
+	const struct draft_step step = {.verb = u->only_new ? DRAFT_COMMIT_NEW : DRAFT_COMMIT,
+					.confirm_s = u->ctl->options->confirm_s};
+	uint64_t total_bytes = 0;
+	int status;
+
+	while ((status = upload_step(u, step)) == CTL_DONE && u->outcome.left_bytes > 0) {
+		if (total_bytes < u->outcome.left_bytes)
+			total_bytes = u->outcome.left_bytes;
+		progress_show("copying", total_bytes - u->outcome.left_bytes, total_bytes);
+	}
+	if (status != CTL_DONE)
+		return status;
+	progress_finish();
+	/* The draft has been committed. So a failure of --wait must not revoke the draft's lease,
+	 * which --confirm still needs. */
+	u->begun = false;
+	return u->quiet ? CTL_DONE : upload_report(u, step.confirm_s);
+}
+
+/*
+ * Frees the upload. After an error, it revokes the lease of the unfinished tree (the draft), which
+ * discards the tree. If the cluster is unreachable, that lease expires instead.
+ */
+static int upload_end(struct upload *u, int status)
+{
+	struct client_call call = {.endpoint = CLIENT_ANY};
+
+	if (u->begun && status == CTL_REFUSED) {
+		client_call(
+			u->ctl->client, &call,
+			&(struct rpc_request){.type = REQUEST_LEASE_REVOKE, .lease_id = u->lease});
+		client_call_done(&call);
+	}
+	listing_free(&u->local);
+	listing_free(&u->shared);
+	writer_free(&u->data);
+	return status;
+}
+
+/*
+ * Parses the target path in the cluster. It rejects a "." from outside a mount, which would name
+ * the root: the user would not expect to replace all files.
+ */
+static int upload_path(struct upload *u, const char *text)
+{
+	int status = ctl_tree_path(text, &u->path);
+
+	if (status != CTL_DONE || u->path.size > 0 || text[0] == '/')
+		return status;
+	ctl_message("\"%.300s\": the current directory is not in a mount: give the path below the "
+		    "mount point, or / for everything",
+		    text);
+	return CTL_REFUSED;
+}
+
+int ctl_rollback(struct ctl *ctl)
+{
+	struct upload u = {.ctl = ctl};
+	struct draft_step begin = {.verb = DRAFT_ROLLBACK};
+	int status = upload_path(&u, ctl->args[0]);
+
+	if (status == CTL_DONE && ctl->options->dry_run)
+		return ctl_diff_between(ctl, ctl->args[0], "now", ctl->args[1], false);
+	if (status == CTL_DONE)
+		status = revision_arg_resolve(ctl, ctl->args[1], &begin.revision);
+	if (status == CTL_DONE)
+		status = upload_step(&u, begin);
+	return upload_end(&u, status == CTL_DONE ? upload_commit(&u) : status);
+}
+
+/* --- tallyctl publish --- */
+
+/*
+ * Sends the buffered part of the upload to the cluster if the buffer is nearly full, or if `all` is
+ * set. It also sends if the last request is older than SEND_EVERY_NS.
+ */
+static int publish_flush(struct upload *u, enum draft_verb verb, bool all)
+{
+	bool due = all || u->data.size > DRAFT_DATA_MAX - ITEM_BYTES_MAX ||
+		   clock_mono_ns() - u->sent_ns > SEND_EVERY_NS;
+
+	if (!due || u->data.size == 0)
+		return CTL_DONE;
+	int status = upload_step(
+		u, (struct draft_step){.verb = verb, .data = {u->data.data, u->data.size}});
+	writer_clear(&u->data);
+	return status;
+}
+
+/*
+ * Decides how the content of a file reaches the cluster. Unchanged content is not uploaded, and a
+ * file with hard links is uploaded only once.
+ */
+static enum tree_source publish_source(const struct upload *u, const struct listing_item *item)
+{
+	const struct listing_item *there = listing_find(&u->shared, item->entry.key);
+
+	if (item != item->first || (there && listing_same_content(there, item)))
+		return TREE_PAST;
+	return item->entry.size > MVCC_INLINE_MAX ? TREE_BLOCKS : TREE_INLINE;
+}
+
+static int publish_keep_inline(void *ctx, struct span content)
+{
+	memcpy(ctx, content.data, content.size);
+	return CTL_DONE;
+}
+
+/* Appends the entry of a local file to u->data. */
+static int publish_encode(struct upload *u, const struct listing_item *item)
+{
+	char content[MVCC_INLINE_MAX];
+	struct tree_entry e = item->entry;
+
+	e.source = publish_source(u, item);
+	e.data = (struct span){content, e.source == TREE_INLINE ? e.size : 0};
+	u->total_bytes += e.source == TREE_BLOCKS ? e.size : 0;
+	int status = e.data.size > 0
+			     ? listing_read(&u->tree, &item->entry, publish_keep_inline, content)
+			     : CTL_DONE;
+	if (status == CTL_DONE)
+		tree_entry_encode(&u->data, &e);
+	return status;
+}
+
+static int publish_entry(struct upload *u, const struct listing_item *item)
+{
+	int status = publish_encode(u, item);
+
+	if (status != CTL_DONE)
+		return status;
+	return publish_flush(u, DRAFT_ENTRIES, item + 1 == u->local.items + u->local.count);
+}
+
+static int publish_block(void *ctx, struct span content)
+{
+	struct upload *u = ctx;
+
+	u->block.data = content;
+	draft_block_encode(&u->data, &u->block);
+	u->block.number++;
+	u->done_bytes += content.size;
+	if (u->total_bytes > DRAFT_DATA_MAX)
+		progress_show("sending", u->done_bytes, u->total_bytes);
+	return publish_flush(u, DRAFT_BLOCKS, u->done_bytes == u->total_bytes);
+}
+
+static uint64_t publish_live_bytes(const struct listing *l)
+{
+	uint64_t bytes = 0;
+
+	for (size_t i = 0; i < l->count; i++) {
+		const struct listing_item *item = &l->items[i];
+		bytes += MVCC_KEY_COST +
+			 (item == item->first && S_ISREG(item->entry.mode) ? item->entry.size : 0);
+	}
+	return bytes;
+}
+
+static int publish_send(struct upload *u)
+{
+	uint64_t before = publish_live_bytes(&u->shared), after = publish_live_bytes(&u->local);
+	const struct draft_step begin = {.verb = DRAFT_PUBLISH,
+					 .count = (uint32_t)u->local.count,
+					 .revision = u->shared.revision,
+					 .growth = after > before ? after - before : 0};
+	int status = upload_step(u, begin);
+
+	for (uint32_t i = 0; i < begin.count && status == CTL_DONE; i++)
+		status = publish_entry(u, &u->local.items[i]);
+	for (uint32_t i = 0; i < begin.count && status == CTL_DONE; i++) {
+		u->block = (struct draft_block){.entry = i};
+		if (publish_source(u, &u->local.items[i]) == TREE_BLOCKS)
+			status = listing_read(&u->tree, &u->local.items[i].entry, publish_block, u);
+	}
+	return status == CTL_DONE ? upload_commit(u) : status;
+}
+
+/* Asks which of the entries in u->data are copies of keys with leases. */
+static int publish_find_copies(struct upload *u)
+{
+	struct client_call call = {.endpoint = CLIENT_ANY};
+	int status = ctl_call(u->ctl, &call,
+			      &(struct rpc_request){.type = REQUEST_TREE,
+						    .key = u->path,
+						    .value = {u->data.data, u->data.size}});
+
+	listing_note_marked(&u->local, &call.response);
+	client_call_done(&call);
+	writer_clear(&u->data);
+	return status;
+}
+
+static int publish_dry_run(struct upload *u)
+{
+	int status = CTL_DONE;
+
+	for (size_t i = 0; i < u->local.count && status == CTL_DONE; i++) {
+		const struct listing_item *item = &u->local.items[i];
+		if (S_ISREG(item->entry.mode) && publish_source(u, item) != TREE_PAST)
+			status = publish_encode(u, item);
+		bool due = i + 1 == u->local.count ||
+			   u->data.size > PROTOCOL_PAGE_BYTES - ITEM_BYTES_MAX;
+		if (status == CTL_DONE && due && u->data.size > 0)
+			status = publish_find_copies(u);
+	}
+	if (status != CTL_DONE)
+		return status;
+	listing_leave_leased(&u->shared, &u->local);
+	return listing_print_changes(u->ctl, &u->shared, &u->local, false);
+}
+
+int publish_listing(struct ctl *ctl, const struct listing *local, const struct listing *shared,
+		    struct published *out)
+{
+	struct upload u = {.ctl = ctl,
+			   .path = local->tree->path,
+			   .quiet = true,
+			   .only_new = local->tree->path.size > 0,
+			   .tree = *local->tree,
+			   .local = *local,
+			   .shared = *shared};
+	int status = publish_send(&u);
+
+	*out = (struct published){u.revision, u.outcome};
+	/* The listings belong to the caller, so upload_end must not free them. */
+	u.local = u.shared = (struct listing){0};
+	return upload_end(&u, status);
+}
+
+int publish_names(struct ctl *ctl, const struct draft_name *names, uint32_t count,
+		  struct published *out)
+{
+	struct upload u = {.ctl = ctl, .quiet = true};
+	struct draft_step begin = {.verb = DRAFT_REVERT, .count = count, .revision = UINT64_MAX};
+
+	for (uint32_t i = 0; i < count; i++)
+		if (names[i].revision < begin.revision)
+			begin.revision = names[i].revision;
+	int status = upload_step(&u, begin);
+	for (uint32_t i = 0; i < count && status == CTL_DONE; i++) {
+		draft_name_encode(&u.data, &names[i]);
+		status = publish_flush(&u, DRAFT_NAMES, i + 1 == count);
+	}
+	if (status == CTL_DONE)
+		status = upload_commit(&u);
+	*out = (struct published){u.revision, u.outcome};
+	return upload_end(&u, status);
+}
+
+static int publish_confirm(struct ctl *ctl)
+{
+	struct draft_step step = {.verb = DRAFT_CONFIRM};
+
+	if (ctl->options->own_count || !ctl_number_parse(ctl->args[1], &step.revision)) {
+		ctl_message(
+			"usage: tallyctl publish confirm REV; write ./confirm for a directory of "
+			"that name");
+		return CTL_USAGE;
+	}
+	int status = upload_step(&(struct upload){.ctl = ctl}, step);
+	if (status == CTL_DONE && ctl->options->json)
+		ctl_json_print_line(json_pack("{s:o, s:b}", "revision", ctl_json_u64(step.revision),
+					      "confirmed", true));
+	else if (status == CTL_DONE)
+		printf("confirmed revision %" PRIu64 "\n", step.revision);
+	return status;
+}
+
+/* Applies --chown and --chmod to the local files, and warns of results that may surprise. */
+static void publish_override(struct upload *u)
+{
+	const struct override *o = &u->ctl->options->override;
+	bool warned = false;
+
+	for (size_t i = 0; i < u->local.count; i++) {
+		struct tree_entry *e = &u->local.items[i].entry;
+		const struct tree_entry was = *e;
+		override_apply(o, e);
+		const uint32_t moved =
+			(e->uid != was.uid ? S_ISUID : 0) | (e->gid != was.gid ? S_ISGID : 0);
+		if (warned || !S_ISREG(e->mode) || !(was.mode & e->mode & moved))
+			continue;
+		ctl_message("warning: %.*s keeps its set-ID bit, and so runs as %" PRIu32
+			    ":%" PRIu32 " now: --chmod Fug-s removes such bits",
+			    (int)MIN(e->key.size, 300), (const char *)e->key.data, e->uid, e->gid);
+		warned = true;
+	}
+	if (!o->has_uid)
+		owners_warn_changed(&u->local, &u->shared, !o->has_gid);
+}
+
+int ctl_publish(struct ctl *ctl)
+{
+	struct upload u = {.ctl = ctl,
+			   .tree = {.name = ctl->args[0], .excludes = ctl->options->excludes}};
+
+	if (strcmp(ctl->args[0], "confirm") == 0)
+		return publish_confirm(ctl);
+	int status = upload_path(&u, ctl->args[1]);
+	if (status != CTL_DONE)
+		return status;
+	u.tree.path = u.path;
+	u.tree.fd = open(u.tree.name, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+	if (u.tree.fd < 0) {
+		ctl_message("%s: %s", u.tree.name, strerror(errno));
+		return CTL_REFUSED;
+	}
+	status = listing_scan(&u.tree, &u.local);
+	if (status == CTL_DONE)
+		status = listing_fetch(ctl, u.path, 0, 0, &u.shared);
+	if (status == CTL_DONE)
+		publish_override(&u);
+	if (status == CTL_DONE)
+		status = ctl->options->dry_run ? publish_dry_run(&u) : publish_send(&u);
+	close(u.tree.fd);
+	return upload_end(&u, status);
+}

@@ -1,0 +1,24 @@
+/* publish.h: changes many files in one revision, for commands other than `publish`. */
+#ifndef TALLY_CMD_TALLYCTL_TREE_PUBLISH_H
+#define TALLY_CMD_TALLYCTL_TREE_PUBLISH_H
+
+#include "cmd/tallyctl/tree/listing.h"
+#include "store/machine/state/draft.h"
+
+struct published {
+	uint64_t revision;
+	struct draft_outcome outcome;
+};
+
+/* Copies the scanned local directory `local` to the cluster as one revision. `shared` is the
+ * cluster's listing of the target path. Both are borrowed. Unless the target is the root, it must
+ * be missing or an empty directory at the commit. Prints no result. Returns CTL_DONE, or prints the
+ * error and returns an exit status. */
+int publish_listing(struct ctl *ctl, const struct listing *local, const struct listing *shared,
+		    struct published *out);
+/* Restores each of the listed paths to an earlier state, all in one revision, for `tallyctl undo`.
+ * Prints no result. Returns CTL_DONE, or prints the error and returns an exit status. */
+int publish_names(struct ctl *ctl, const struct draft_name *names, uint32_t count,
+		  struct published *out);
+
+#endif
