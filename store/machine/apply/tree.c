@@ -85,6 +85,24 @@ static int swap_edit(struct swap *s, struct wanted *w, struct change *at, const 
 	return err < 0 ? err : content_edit(s->p, at, &whole, &changed);
 }
 
+/* Returns the mtime of a file that gets the record `want`. Programs such as BIND and make(1) ignore
+ * new content unless its mtime is later than that of the old content. */
+static int64_t swap_mtime(const struct swap *s, const struct command *c, const struct wanted *w,
+			  int64_t old_ns, bool existed, const struct record *want)
+{
+	/* If only attributes change, a file keeps its mtime. A directory gets a new one, because
+	 * its children may change in the same revision. */
+	if (w->fate == FATE_ATTRIBUTES)
+		return S_ISDIR(want->mode) ? want->ctime_ns : old_ns;
+	if (!c->format7)
+		return want->mtime_ns;
+	if (w->same_content)
+		return old_ns;
+	if (!s->draft->restores && (!existed || want->mtime_ns > old_ns))
+		return want->mtime_ns;
+	return plan_ctime(s->p, old_ns);
+}
+
 /* Builds the record of a file in the tree that is being published or restored. It runs once for
  * each file, and further hard links copy the result. */
 static int swap_first_record(struct swap *s, struct wanted *w, struct change *at, struct record *r)
@@ -103,14 +121,10 @@ static int swap_first_record(struct swap *s, struct wanted *w, struct change *at
 	r->nlink = w->fate != FATE_NEW ? now->nlink : S_ISDIR(r->mode) ? 2 : w->names;
 	r->ctime_ns = plan_ctime(s->p, now->ctime_ns);
 	r->rewritten = w->fate == FATE_ATTRIBUTES ? now->rewritten : mvcc_revision(s->p->m) + 1;
-	/* If only attributes change, a file keeps its mtime. A directory gets a new one, because
-	 * its children may change in the same revision. */
-	if (w->fate == FATE_ATTRIBUTES)
-		r->mtime_ns = S_ISDIR(r->mode) ? r->ctime_ns : now->mtime_ns;
 	return err;
 }
 
-static int swap_put(struct swap *s, struct wanted *w)
+static int swap_put(struct swap *s, const struct command *c, struct wanted *w)
 {
 	struct plan *p = s->p;
 	const struct wanted *first = &s->wanted[w->first];
@@ -120,7 +134,9 @@ static int swap_put(struct swap *s, struct wanted *w)
 	if (err < 0)
 		return err;
 	if (w == first) {
+		const int64_t old_ns = at->record.mtime_ns;
 		err = swap_first_record(s, w, at, &r);
+		r.mtime_ns = swap_mtime(s, c, w, old_ns, at->live, &r);
 	} else {
 		ASSERT(first < w);
 		r = plan_find(p, first->entry.key)->record;
@@ -196,7 +212,7 @@ int swap_plan(struct swap *s, const struct command *c)
 	int err = s->present == 0 && s->puts ? swap_make_parents(s, c) : 0;
 	for (uint32_t i = 0; i < s->count && err == 0; i++)
 		if (s->wanted[s->wanted[i].first].fate != FATE_KEEP)
-			err = swap_put(s, &s->wanted[i]);
+			err = swap_put(s, c, &s->wanted[i]);
 	for (struct reader r = unwanted; reader_left(&r) > 0 && err == 0;)
 		err = swap_spare(s, reader_bytes(&r, MVCC_KEY_MAX));
 	while (reader_left(&unwanted) > 0 && err == 0)

@@ -34,7 +34,8 @@ struct wanted {
 	/* True if all names of the file stay as they are now, or stay absent, because of a lease.
 	 * The fate is then FATE_KEEP. */
 	bool left;
-	bool has_entries; /* True for a directory with an entry that is not left alone. */
+	bool same_content; /* True if the present file is known to have the wanted content. */
+	bool has_entries;  /* True for a directory with an entry that is not left alone. */
 	/* The buffer for the new content of a large file that keeps its inode (FATE_EDIT). */
 	void *content;
 };

@@ -159,23 +159,23 @@ static bool judge_may_relabel(const struct swap *s, const struct record *now,
 	return S_ISDIR(now->mode) || !(other_file || other_writers);
 }
 
-static enum fate judge_fate(struct swap *s, const struct wanted *w, const struct record *now,
+static enum fate judge_fate(struct swap *s, struct wanted *w, const struct record *now,
 			    const struct record *want)
 {
 	if (((now->mode ^ want->mode) & S_IFMT) || !judge_same_names(s, w, now))
 		return FATE_NEW;
 	if (leases_has_key(s->p->leases, w->entry.key))
 		return FATE_KEEP;
-	bool content = judge_same_content(s, now, want);
+	w->same_content = judge_same_content(s, now, want);
 	bool xattrs = !s->draft->restores || span_equal(now->xattrs, want->xattrs);
-	if (content && xattrs && now->mode == want->mode && now->uid == want->uid &&
+	if (w->same_content && xattrs && now->mode == want->mode && now->uid == want->uid &&
 	    now->gid == want->gid)
 		return FATE_KEEP;
 	/* If the file also has hard links outside the replaced tree, those must not change. So the
 	 * name inside the tree gets a new inode. */
 	if (!S_ISDIR(now->mode) && now->nlink != w->names)
 		return FATE_NEW;
-	if (content)
+	if (w->same_content)
 		return judge_may_relabel(s, now, want) ? FATE_ATTRIBUTES : FATE_NEW;
 	if (!judge_may_edit(s, w, now, want))
 		return FATE_NEW;
