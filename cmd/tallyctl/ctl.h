@@ -24,6 +24,7 @@ struct ctl_options {
 	int64_t timeout_ns;
 	bool timeout_given;
 	bool json;
+	bool yes;
 	bool help;
 	bool version;
 	unsigned own_count; /* The number of given options that not all commands take. */

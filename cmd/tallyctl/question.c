@@ -11,8 +11,8 @@
 
 bool question_wanted(const struct ctl *ctl)
 {
-	return !ctl->options->json && isatty(STDIN_FILENO) && isatty(STDOUT_FILENO) &&
-	       isatty(STDERR_FILENO);
+	return !ctl->options->yes && !ctl->options->json && isatty(STDIN_FILENO) &&
+	       isatty(STDOUT_FILENO) && isatty(STDERR_FILENO);
 }
 
 int question_ask(const struct ctl *ctl, const char *format, ...)

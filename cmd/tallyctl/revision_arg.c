@@ -50,6 +50,14 @@ int revision_arg_resolve(struct ctl *ctl, const char *text, uint64_t *revision)
 	return status;
 }
 
+uint64_t revision_arg_steps(const char *text)
+{
+	uint64_t steps;
+
+	text += text[0] == PATH_MARK;
+	return text[0] == '-' && ctl_number_parse(text + 1, &steps) ? steps : 0;
+}
+
 int revision_arg_number(struct ctl *ctl, const char *text, uint64_t *revision)
 {
 	return ctl_number_parse(text + (text[0] == PATH_MARK), revision)

@@ -17,6 +17,8 @@ struct revision_arg {
  * an age ("10m"), or "now". An "@" may come first, as in a path.
  */
 bool revision_arg_parse(const char *text, struct revision_arg *out);
+/* Returns N for "-N" or "@-N", which count versions back. Returns 0 for any other text. */
+uint64_t revision_arg_steps(const char *text);
 /* Asks the cluster which revision an argument names. Fails if this revision cannot be read. */
 int revision_arg_resolve(struct ctl *ctl, const char *text, uint64_t *revision);
 /* Works like revision_arg_resolve, but takes any number as it is, without asking the cluster. */

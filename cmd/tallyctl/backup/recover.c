@@ -10,6 +10,7 @@
 #include "cmd/tallyctl/mirror/mirror.h"
 #include "store/node/recovery/force_new_cluster.h"
 #include "store/node/recovery/poison.h"
+#include "cmd/tallyctl/question.h"
 
 #include <errno.h>
 #include <inttypes.h>
@@ -57,6 +58,12 @@ int ctl_recover(struct ctl *ctl)
 						.before = ctl->options->before,
 						.dropped = print_dropped_entry,
 						.salvage = &events};
+	if (question_ask(ctl,
+			 "This node leaves its cluster for good, and becomes a new one.\n"
+			 "Changes that have not reached it are lost.\n%sRecover %s?",
+			 options.before ? "So is its log from the entry in --before on.\n" : "",
+			 data) != CTL_DONE)
+		return CTL_REFUSED;
 	poison_watch();
 	int tries = 0;
 	int rc = store_recover(data, &options, &got, &why);

@@ -21,6 +21,7 @@ const struct ctl_option ctl_common_options[] = {
 	{"timeout", "T", "how long to wait for an answer (5s)", .set = option_set_timeout},
 	{"output", "text|json", "json is for programs", .set = option_set_output},
 	{"json", NULL, "the same as --output json", FIELD(json)},
+	{"yes", NULL, "ask no question on a terminal", FIELD(yes), .letter = 'y'},
 	{"help", NULL, "after COMMAND: its arguments, options and an example", FIELD(help),
 	 .letter = 'h'},
 	{"version", NULL, "print the version", FIELD(version), .letter = 'V'},
@@ -322,19 +323,25 @@ static const struct ctl_command rollback_command = {
 	.arguments_max = 2,
 	.options = rollback_options,
 	.run = ctl_rollback,
-	.path = MARK_PATH_FIRST,
+	.path = MARK_PATH_AND_REVISION,
 	.summary = "bring back an earlier state of a file or directory",
 	.help = "Makes PATH what it was at REV, as one new revision. It deletes what was added\n"
 		"since. REV is a revision (120), a time (2026-11-22T10:00:00Z), or 10m for so\n"
-		"long ago. The PATH / means everything.\n",
+		"long ago. -1 is a file's previous content, or a directory before its last save.\n"
+		"The PATH / means everything. REV may also come first.\n",
 	.example = "  tallyctl rollback nginx 120\n",
 };
 
+static const struct ctl_option compact_options[] = {
+	{"dry-run", NULL, "only show the revision and its date", FIELD(dry_run)},
+	{0},
+};
 static const struct ctl_command compact_command = {
 	.name = "compact",
 	.arguments = "REV",
 	.arguments_min = 1,
 	.arguments_max = 1,
+	.options = compact_options,
 	.run = ctl_compact,
 	.summary = "delete old history",
 	.help = "Deletes the history before revision REV on all members. You can't undo this.\n"

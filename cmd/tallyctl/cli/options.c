@@ -5,6 +5,7 @@
 #include "cmd/lib/suggest.h"
 #include "cmd/tallyctl/cli/help.h"
 #include "cmd/tallyctl/cli/option_values.h"
+#include "cmd/tallyctl/revision_arg.h"
 
 #include <getopt.h>
 #include <stdlib.h>
@@ -136,7 +137,9 @@ static void option_unknown(struct ctl_options *o, const struct getopt_table *t, 
 		snprintf(what, sizeof(what), "unknown option: did you mean --%s?", s.best);
 	else if (ctl_number_parse(text + 1, &(uint64_t){0}))
 		snprintf(what, sizeof(what),
-			 "only paths count versions back: use NAME@%.9s, or tallyctl undo", text);
+			 "to count versions back, read NAME@%.9s, or run tallyctl rollback PATH "
+			 "%.9s",
+			 text, text);
 	option_error(o, what, text);
 }
 
@@ -172,6 +175,11 @@ static void parse_arguments(int argc, char **argv, const struct ctl_command *com
 	getopt_table_fill(&table, command);
 	o->args = argv + 1;
 	while (optind < argc) {
+		if (command && command->path == MARK_PATH_AND_REVISION && o->args_count > 0 &&
+		    revision_arg_steps(argv[optind])) {
+			o->args[o->args_count++] = argv[optind++];
+			continue;
+		}
 		int before = optind;
 		int code = getopt_long(argc, argv, table.letters, table.names, NULL);
 		bool ended = code == -1 && optind > before && strcmp(argv[optind - 1], "--") == 0;

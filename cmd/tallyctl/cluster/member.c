@@ -3,6 +3,7 @@
 #include "cmd/lib/cluster_option.h"
 #include "cmd/tallyctl/ctl.h"
 #include "cmd/tallyctl/table.h"
+#include "cmd/tallyctl/question.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -82,6 +83,12 @@ static int member_list_command(struct ctl *ctl)
 static int request_member_change(struct ctl *ctl, const struct rpc_request *r, const char *done)
 {
 	struct client_call call = {.endpoint = CLIENT_ANY};
+	if (r->type == REQUEST_MEMBER_REMOVE &&
+	    question_ask(ctl,
+			 "A removed member can only join anew, without its data.\n"
+			 "Remove %s?",
+			 ctl->args[1]) != CTL_DONE)
+		return CTL_REFUSED;
 	int rc = ctl_call(ctl, &call, r);
 	client_call_done(&call);
 	if (rc != CTL_DONE)
@@ -93,6 +100,8 @@ static int request_member_change(struct ctl *ctl, const struct rpc_request *r, c
 	} else {
 		printf("%s %.*s\n", done, (int)r->key.size, (const char *)r->key.data);
 	}
+	if (r->type == REQUEST_MEMBER_ADD)
+		question_way_back(ctl, "member remove %s", ctl->args[1]);
 	return CTL_DONE;
 }
 

@@ -1,17 +1,63 @@
 /* tallyctl compact: deletes the history before a revision. */
 #include "cmd/tallyctl/ctl.h"
 #include "cmd/tallyctl/revision_arg.h"
+#include "cmd/tallyctl/question.h"
 
 #include <inttypes.h>
 #include <stdio.h>
+#include <time.h>
+#include <unistd.h>
+
+/* Prints what a compaction would erase, with the time of the newest such change. Fails if the
+ * revision is compacted already, or still to come. */
+static int compact_preview(struct ctl *ctl, uint64_t revision)
+{
+	struct client_call call = {.endpoint = CLIENT_ANY};
+	char date[64] = "";
+	struct tm tm;
+
+	if (revision == 0) {
+		ctl_message("compact: there is no revision 0");
+		return CTL_REFUSED;
+	}
+	int status = ctl_call(ctl, &call,
+			      &(struct rpc_request){.type = REQUEST_REVISION, .rev = revision});
+	client_call_done(&call);
+	if (status != CTL_DONE)
+		return status;
+	if (ctl->options->json) {
+		ctl_json_print_line(json_pack("{s:n, s:o}", "revision", "compact_revision",
+					      ctl_json_u64(revision)));
+		return CTL_DONE;
+	}
+	call = (struct client_call){.endpoint = CLIENT_ANY};
+	status = ctl_call(ctl, &call,
+			  &(struct rpc_request){.type = REQUEST_LOG, .rev = revision, .limit = 1});
+	if (status == CTL_DONE && call.response.kvs_count > 0) {
+		const time_t seconds = call.response.kvs[0].mtime_ns / 1000000000;
+		if (isatty(STDOUT_FILENO) && localtime_r(&seconds, &tm))
+			strftime(date, sizeof(date), " of %F %T %Z", &tm);
+		else if (gmtime_r(&seconds, &tm))
+			strftime(date, sizeof(date), " of %FT%TZ", &tm);
+	}
+	client_call_done(&call);
+	if (status == CTL_DONE)
+		printf("would erase all history before revision %" PRIu64 "%s\n", revision, date);
+	return status;
+}
 
 int ctl_compact(struct ctl *ctl)
 {
 	struct client_call call = {.endpoint = CLIENT_ANY};
 	struct rpc_request r = {.type = REQUEST_COMPACT};
 	int rc = revision_arg_number(ctl, ctl->args[0], &r.rev);
+	const bool dry_run = ctl->options->dry_run;
 
-	if (rc != CTL_DONE)
+	if (rc == CTL_DONE && (dry_run || question_wanted(ctl)))
+		rc = compact_preview(ctl, r.rev);
+	if (rc == CTL_DONE && !dry_run)
+		rc = question_ask(ctl, "You can't undo this. Erase it on all members?");
+	if (rc != CTL_DONE || dry_run)
 		return rc;
 	rc = ctl_call(ctl, &call, &r);
 	if (rc == CTL_DONE && ctl->options->json)

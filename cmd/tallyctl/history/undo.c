@@ -6,12 +6,12 @@
 #include "cmd/tallyctl/locate/locate.h"
 #include "cmd/tallyctl/tree/publish.h"
 #include "cmd/tallyctl/revision_arg.h"
+#include "cmd/tallyctl/question.h"
 
 #include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
-#include <unistd.h>
 
 /* Undo warns if the run of revisions that it takes back lasted longer than this. Such a run may
  * include changes by a busy program of the same user. */
@@ -120,23 +120,29 @@ static int undo_check_link(const struct ctl *ctl, const struct changes *plan,
 	return CTL_REFUSED;
 }
 
-/* Asks on a terminal whether to undo a run of revisions that lasted unusually long. A script gets
- * only a warning. */
-static int undo_confirm(const struct name_change *newest)
+/* Asks on a terminal before an undo that deletes a directory, or whose run of revisions lasted
+ * unusually long. A script gets only a warning of the latter. */
+static int undo_confirm(const struct ctl *ctl, const struct changes *plan,
+			const struct name_change *newest)
 {
-	char answer[16];
+	const bool long_save = newest->save_duration_ns > LONG_SAVE_NS;
 
-	if (newest->save_duration_ns <= LONG_SAVE_NS)
-		return CTL_DONE;
-	ctl_message("this save took %" PRId64 " s, and may include another program's changes: "
-		    "--dry-run lists them",
-		    newest->save_duration_ns / 1000000000);
-	if (!isatty(STDIN_FILENO) || !isatty(STDERR_FILENO))
-		return CTL_DONE;
-	fputs("Undo all of it? [y/N] ", stderr);
-	return fgets(answer, sizeof(answer), stdin) && (*answer == 'y' || *answer == 'Y')
-		       ? CTL_DONE
-		       : CTL_REFUSED;
+	if (long_save)
+		ctl_message("this save took %" PRId64
+			    " s, and may include another program's changes: "
+			    "--dry-run lists them",
+			    newest->save_duration_ns / 1000000000);
+	for (uint32_t i = 0; i < plan->count && question_wanted(ctl); i++) {
+		const struct name_change *c = &plan->all[i];
+		char shown[SHOWN_BYTES];
+		if (!c->aspects || !S_ISDIR(c->entry[NEW].mode) || S_ISDIR(c->entry[OLD].mode))
+			continue;
+		undo_shown(ctl, c->key, shown);
+		ctl_message("this deletes the directory %.300s: --dry-run lists all changes",
+			    shown);
+		return question_ask(ctl, "Undo revision %" PRIu64 "?", newest->revision[NEW]);
+	}
+	return long_save ? question_ask(ctl, "Undo all of it?") : CTL_DONE;
 }
 
 static int undo_commit(struct ctl *ctl, const struct changes *plan, struct published *out)
@@ -211,7 +217,7 @@ static int undo_run(struct ctl *ctl, struct changes *plan)
 	if (status == CTL_DONE)
 		status = undo_check_link(ctl, plan, &newest);
 	if (status == CTL_DONE && !ctl->options->dry_run &&
-	    (status = undo_confirm(&newest)) == CTL_DONE &&
+	    (status = undo_confirm(ctl, plan, &newest)) == CTL_DONE &&
 	    (status = undo_commit(ctl, plan, &done)) == CTL_DONE &&
 	    done.outcome.added + done.outcome.changed + done.outcome.deleted == 0) {
 		ctl_message(ONLY_LEASES);
@@ -227,7 +233,17 @@ static int undo_run(struct ctl *ctl, struct changes *plan)
 int ctl_undo(struct ctl *ctl)
 {
 	const char *text = ctl->args_count > 0 ? ctl->args[0] : "/";
-	bool by_revision = revision_arg_parse(text, &(struct revision_arg){0});
+	struct revision_arg when;
+	bool by_revision = revision_arg_parse(text, &when);
+
+	if (by_revision && when.revision == 0) {
+		const char *quote = strchr(text, ' ') ? "'" : "";
+		ctl_message(
+			"undo takes back one change, not a span of time: to go back to then, run "
+			"`tallyctl rollback PATH %s%s%s`",
+			quote, text, quote);
+		return CTL_USAGE;
+	}
 	struct changes plan = {.query.question = by_revision ? ASK_UNDO_REVISION : ASK_UNDO_PATH};
 	int status = by_revision ? revision_arg_resolve(ctl, text, &plan.revision)
 				 : ctl_tree_path(text, &plan.path);

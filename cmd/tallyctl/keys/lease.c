@@ -1,5 +1,6 @@
 /* tallyctl lease: lists and revokes leases. */
 #include "cmd/tallyctl/ctl.h"
+#include "cmd/tallyctl/question.h"
 
 #include <errno.h>
 #include <inttypes.h>
@@ -28,6 +29,11 @@ static int lease_revoke_command(struct ctl *ctl)
 		ctl_message("usage: tallyctl lease revoke ID, which is up to 16 hex digits");
 		return CTL_USAGE;
 	}
+	if (question_ask(ctl,
+			 "The lease's holder loses its locks and keys for good.\n"
+			 "Revoke %016" PRIx64 "?",
+			 id) != CTL_DONE)
+		return CTL_REFUSED;
 	int status = ctl_call(ctl, &call,
 			      &(struct rpc_request){.type = REQUEST_LEASE_REVOKE, .lease_id = id});
 

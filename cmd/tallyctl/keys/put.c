@@ -1,6 +1,7 @@
 /* tallyctl put and del: these commands write and delete a key. */
 #include "cmd/tallyctl/ctl.h"
 #include "fs/inode/path.h"
+#include "cmd/tallyctl/question.h"
 
 #include <errno.h>
 #include <inttypes.h>
@@ -32,6 +33,8 @@ static void written_print(const struct ctl *ctl, const char *verb, const struct 
 		printf("deleted %" PRIu64 " revision %" PRIu64 "\n", r->count, r->revision);
 	else
 		printf("revision %" PRIu64 "\n", r->revision);
+	if (r->count > 0)
+		question_way_back(ctl, "undo %" PRIu64, r->revision);
 }
 
 static int write_and_print(struct ctl *ctl, const struct rpc_request *r, const char *verb)
@@ -91,6 +94,30 @@ int ctl_put(struct ctl *ctl)
 	return status;
 }
 
+/* Asks before the deletion of a directory with files. */
+static int del_ask(struct ctl *ctl, struct span key)
+{
+	struct client_call call = {.endpoint = CLIENT_ANY};
+	struct writer prefix = {0};
+
+	writer_raw(&prefix, key.data, key.size);
+	writer_u8(&prefix, '/');
+	int status = ctl_call(ctl, &call,
+			      &(struct rpc_request){.type = REQUEST_GET,
+						    .flags = REQUEST_PREFIX | REQUEST_COUNT_ONLY,
+						    .key = {prefix.data, prefix.size}});
+	if (status == CTL_DONE &&
+	    (call.response.count > 0 || call.response.flags & PROTOCOL_MORE)) {
+		ctl_message("this deletes %.300s, and %s%" PRIu64 " file(s) below it", ctl->args[0],
+			    call.response.flags & PROTOCOL_MORE ? "at least " : "",
+			    call.response.count);
+		status = question_ask(ctl, "Delete them on all machines?");
+	}
+	client_call_done(&call);
+	writer_free(&prefix);
+	return status;
+}
+
 int ctl_del(struct ctl *ctl)
 {
 	bool recursive = ctl->options->recursive;
@@ -107,5 +134,6 @@ int ctl_del(struct ctl *ctl)
 	/* Accept the trailing slash that shell completion appends to a directory name. */
 	if (recursive && r.key.size > 1 && ctl->args[0][r.key.size - 1] == '/')
 		r.key.size--;
-	return write_and_print(ctl, &r, "deleted");
+	int status = recursive && question_wanted(ctl) ? del_ask(ctl, r.key) : CTL_DONE;
+	return status == CTL_DONE ? write_and_print(ctl, &r, "deleted") : status;
 }

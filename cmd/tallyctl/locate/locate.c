@@ -187,6 +187,22 @@ static int choose_endpoints(struct search *s)
 	return status == CTL_DONE && s->there ? note_cluster(s) : status;
 }
 
+static bool names_version(const char *text)
+{
+	return revision_arg_steps(text) || revision_arg_parse(text, &(struct revision_arg){0});
+}
+
+/* Turns REV PATH into PATH REV. If both words could be revisions, the first is the path. */
+static void put_path_first(char *words[2])
+{
+	char *first = words[0];
+
+	if (names_version(first) && !names_version(words[1])) {
+		words[0] = words[1];
+		words[1] = first;
+	}
+}
+
 /* Returns the element of o->args that holds the command's path or key, or NULL if the user gave
  * none. `mark` tells which argument that is. */
 static char **marked_argument(struct ctl_options *o, enum ctl_path_mark mark, int arguments_max)
@@ -196,6 +212,8 @@ static char **marked_argument(struct ctl_options *o, enum ctl_path_mark mark, in
 
 	if (mark == MARK_NONE || count < (second ? 2 : 1))
 		return NULL;
+	if (mark == MARK_PATH_AND_REVISION)
+		put_path_first(&o->args[1]);
 	if (second)
 		return mark == MARK_PATH_SECOND && strcmp(o->args[1], "confirm") == 0 ? NULL
 										      : &o->args[2];

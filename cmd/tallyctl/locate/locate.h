@@ -21,6 +21,8 @@ enum ctl_path_mark {
 	MARK_PATH_SECOND,
 	/* The last argument is a PATH, unless it is a revision or a time, as in `diff 120 130`. */
 	MARK_PATH_OR_REVISION_LAST,
+	/* The two arguments are a PATH and a revision or -N. ctl_locate puts the PATH first. */
+	MARK_PATH_AND_REVISION,
 };
 
 struct ctl_location {

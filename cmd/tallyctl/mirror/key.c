@@ -4,6 +4,7 @@
 #include "cmd/tallyctl/locate/outside.h"
 #include "cmd/tallyctl/mirror/mirror.h"
 #include "store/machine/state/labels.h"
+#include "cmd/tallyctl/question.h"
 
 #include <errno.h>
 #include <stdio.h>
@@ -118,6 +119,11 @@ int ctl_mirror_revoke(struct ctl *ctl)
 
 	if (status != CTL_DONE)
 		return status;
+	if (question_ask(ctl,
+			 "All mirrors with this label, or one below it, will need new keys.\n"
+			 "Revoke %s?",
+			 label) != CTL_DONE)
+		return CTL_REFUSED;
 	int error = client_call(ctl->client, &call, &r);
 	if (!error && call.response.error == -ENOENT)
 		status = refuse_unknown(label, call.response.text);

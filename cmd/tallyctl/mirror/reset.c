@@ -5,6 +5,7 @@
 #include "base/clock.h"
 #include "cmd/tallyctl/mirror/mirror.h"
 #include "cmd/tallyctl/mirror/sighting.h"
+#include "cmd/tallyctl/question.h"
 
 #include <inttypes.h>
 #include <stdio.h>
@@ -83,6 +84,11 @@ int mirror_reset_and_wait(struct ctl *ctl, struct sighting *now)
 int ctl_mirror_reset(struct ctl *ctl)
 {
 	struct sighting now = {0};
+
+	if (question_ask(ctl,
+			 "This mirror drops its files and history, and copies its upstream's.\n"
+			 "Reset it?") != CTL_DONE)
+		return CTL_REFUSED;
 	const int status = mirror_reset_and_wait(ctl, &now);
 
 	if (status == CTL_DONE && ctl->options->json)

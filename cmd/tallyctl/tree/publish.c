@@ -12,6 +12,7 @@
 #include "cmd/tallyctl/revision_arg.h"
 #include "cmd/tallyctl/tree/owners.h"
 #include "cmd/tallyctl/table.h"
+#include "cmd/tallyctl/question.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -32,6 +33,8 @@
  * unfinished tree (the draft) expire.
  */
 #define SEND_EVERY_NS INT64_C(1000000000)
+/* A question names at most this many keys, so that it fits on a screen. */
+#define SHOWN_KEYS_MAX 10u
 
 struct upload {
 	struct ctl *ctl;
@@ -163,6 +166,8 @@ static int upload_report(const struct upload *u, uint32_t confirm_s)
 		printf("the cluster undoes this in %u s, unless you run: tallyctl publish confirm "
 		       "%" PRIu64 "\n",
 		       confirm_s, u->revision);
+	else if (changed)
+		question_way_back(u->ctl, "undo %" PRIu64, u->revision);
 	return upload_wait(u, NULL);
 }
 
@@ -207,15 +212,11 @@ static int upload_end(struct upload *u, int status)
 	return status;
 }
 
-/*
- * Parses the target path in the cluster. It rejects a "." from outside a mount, which would name
- * the root: the user would not expect to replace all files.
- */
-static int upload_path(struct upload *u, const char *text)
+int publish_path(const char *text, struct span *out)
 {
-	int status = ctl_tree_path(text, &u->path);
+	int status = ctl_tree_path(text, out);
 
-	if (status != CTL_DONE || u->path.size > 0 || text[0] == '/')
+	if (status != CTL_DONE || out->size > 0 || text[0] == '/')
 		return status;
 	ctl_message("\"%.300s\": the current directory is not in a mount: give the path below the "
 		    "mount point, or / for everything",
@@ -223,18 +224,64 @@ static int upload_path(struct upload *u, const char *text)
 	return CTL_REFUSED;
 }
 
-int ctl_rollback(struct ctl *ctl)
+/* Asks before `wanted` replaces `now`, if that deletes any key. A publish is expected to delete
+ * single files, so it asks only if a directory goes, or if no file stays. */
+static int upload_ask(const struct ctl *ctl, const struct listing *now,
+		      const struct listing *wanted)
 {
-	struct upload u = {.ctl = ctl};
-	struct draft_step begin = {.verb = DRAFT_ROLLBACK};
-	int status = upload_path(&u, ctl->args[0]);
+	size_t deleted = 0;
+	bool file_stays = false, directory_goes = false;
 
-	if (status == CTL_DONE && ctl->options->dry_run)
-		return ctl_diff_between(ctl, ctl->args[0], "now", ctl->args[1], false);
+	for (size_t i = 0; i < now->count; i++) {
+		const struct tree_entry *e = &now->items[i].entry;
+		const struct listing_item *then = listing_find(wanted, e->key);
+		deleted += !then;
+		file_stays |= then && !S_ISDIR(e->mode);
+		directory_goes |= S_ISDIR(e->mode) && !(then && S_ISDIR(then->entry.mode));
+	}
+	if (deleted == 0 || (wanted->tree && file_stays && !directory_goes))
+		return CTL_DONE;
+	for (size_t i = 0, shown = 0; i < now->count && shown < SHOWN_KEYS_MAX; i++) {
+		if (listing_find(wanted, now->items[i].entry.key))
+			continue;
+		printf("would delete ");
+		terminal_print_name(now->items[i].entry.key);
+		putchar('\n');
+		shown++;
+	}
+	if (deleted > SHOWN_KEYS_MAX)
+		printf("and %zu more: --dry-run lists all changes\n", deleted - SHOWN_KEYS_MAX);
+	return wanted->tree ? question_ask(ctl, "Publish, and delete these on all machines?")
+			    : question_ask(ctl,
+					   "Go back to revision %" PRIu64
+					   ", and delete these on all machines?",
+					   wanted->revision);
+}
+
+/* --- tallyctl rollback --- */
+
+static int rollback_ask(struct upload *u, uint64_t revision)
+{
+	struct listing now = {0}, then = {0};
+	int status = listing_fetch(u->ctl, u->path, 0, revision, &now);
+
 	if (status == CTL_DONE)
-		status = revision_arg_resolve(ctl, ctl->args[1], &begin.revision);
+		status = listing_fetch(u->ctl, u->path, revision, now.revision, &then);
 	if (status == CTL_DONE)
-		status = upload_step(&u, begin);
+		status = upload_ask(u->ctl, &now, &then);
+	listing_free(&now);
+	listing_free(&then);
+	return status;
+}
+
+int publish_revision(struct ctl *ctl, struct span path, uint64_t revision)
+{
+	struct upload u = {.ctl = ctl, .path = path};
+	int status = question_wanted(ctl) ? rollback_ask(&u, revision) : CTL_DONE;
+
+	if (status == CTL_DONE)
+		status = upload_step(
+			&u, (struct draft_step){.verb = DRAFT_ROLLBACK, .revision = revision});
 	return upload_end(&u, status == CTL_DONE ? upload_commit(&u) : status);
 }
 
@@ -467,7 +514,7 @@ int ctl_publish(struct ctl *ctl)
 
 	if (strcmp(ctl->args[0], "confirm") == 0)
 		return publish_confirm(ctl);
-	int status = upload_path(&u, ctl->args[1]);
+	int status = publish_path(ctl->args[1], &u.path);
 	if (status != CTL_DONE)
 		return status;
 	u.tree.path = u.path;
@@ -481,6 +528,8 @@ int ctl_publish(struct ctl *ctl)
 		status = listing_fetch(ctl, u.path, 0, 0, &u.shared);
 	if (status == CTL_DONE)
 		publish_override(&u);
+	if (status == CTL_DONE && !ctl->options->dry_run && question_wanted(ctl))
+		status = upload_ask(ctl, &u.shared, &u.local);
 	if (status == CTL_DONE)
 		status = ctl->options->dry_run ? publish_dry_run(&u) : publish_send(&u);
 	close(u.tree.fd);

@@ -20,5 +20,11 @@ int publish_listing(struct ctl *ctl, const struct listing *local, const struct l
  * Prints no result. Returns CTL_DONE, or prints the error and returns an exit status. */
 int publish_names(struct ctl *ctl, const struct draft_name *names, uint32_t count,
 		  struct published *out);
+/* Makes `path` what it was at `revision`. On a terminal, it asks before it deletes anything. Prints
+ * the result or the error, and returns an exit status. */
+int publish_revision(struct ctl *ctl, struct span path, uint64_t revision);
+/* Parses a target path as ctl_tree_path does. It rejects a "." from outside a mount, which would
+ * name the root: the user would not expect to replace all files. */
+int publish_path(const char *text, struct span *out);
 
 #endif

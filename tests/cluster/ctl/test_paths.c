@@ -209,7 +209,7 @@ static void help_and_suggestions(void **state)
 	     "options in common use\n  consistency=lineari\n");
 	refuses("t rollback a 1 --dryrun", 2, "--dryrun: unknown option: did you mean --dry-run?");
 	refuses("t log -since=1h", 2, "did you mean --since?");
-	refuses("t rollback a -1", 2, "use NAME@-1, or tallyctl undo");
+	refuses("t undo a -1", 2, "read NAME@-1, or run tallyctl rollback PATH -1");
 	refuses("t frobnicate", 2, "try tallyctl --help");
 	refuses("${ctl%ctl}fs $d1 $m1 -o alow_other", 1, "did you mean 'allow_other'?");
 }

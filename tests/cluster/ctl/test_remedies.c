@@ -50,15 +50,14 @@ static void remedies_for_undo_and_publish(void **state)
 	says("echo 1 >$m1/f; echo 2 >$m1/f; second=$(sed -n 's/^revision: //p' $m1/@status); echo "
 	     "3 >$m1/f\n"
 	     "fails ctl1 undo $second; remedy '`' | grep -cx +3\n"
-	     "fails ctl1 rollback f -1; remedy 'use ' ', or' \"s|NAME|cat $m1/f|\"\n"
-	     "remedy ', or ' >out; fails grep -x 3 $m1/f\n"
+	     "fails ctl1 undo 0s; remedy '`' '`' s/PATH/f/ | grep -c 'nothing to change'\n"
 	     "mkdir src; publish() { touch src/$1; ctl1 publish src t --confirm 1h >said; }\n"
 	     "publish a; remedy 'you run: ' >out\n"
 	     "publish b; fails ctl1 publish src t/x; remedy 'keep it with `' >out\n"
 	     "publish c; undone=$(proposed 'publish confirm '); fails ctl1 publish src t/x\n"
 	     "remedy 'undo it with `' >out; ls $m1/t; ctl1 lease list\n"
 	     "fails ctl1 publish confirm $undone; remedy '`' | grep -c 'root deleted t/c$'",
-	     "1\n2\na\nb\nfound 0 leases\n1\n");
+	     "1\n1\na\nb\nfound 0 leases\n1\n");
 }
 
 static void remedies_for_a_roll_that_has_stopped(void **state)
