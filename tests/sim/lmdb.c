@@ -129,6 +129,11 @@ static void delist(MDB_txn *txn)
 	txn->active = false;
 }
 
+size_t mdb_txn_id(MDB_txn *txn)
+{
+	return txn->sees;
+}
+
 int mdb_txn_begin(MDB_env *env, MDB_txn *parent, unsigned flags, MDB_txn **out)
 {
 	struct file *f = env->file;
