@@ -163,8 +163,6 @@ uint64_t ctl_watch_wait_ms(const struct ctl *ctl);
 
 /* Copies the value of one line of a node's status. The value is empty if there is no such line. */
 void ctl_status_field(struct span status, const char *name, char *out, size_t size);
-/* Converts the "key: value" lines of @status into a JSON object. */
-json_t *ctl_status_json(struct span text);
 /* Returns the cluster ID in the text of a node's status, or 0 if the text has none. */
 uint64_t ctl_status_cluster_id(struct span status);
 /* Returns true if the text of a node's status is that of a mirror. */

@@ -47,4 +47,7 @@ void ctl_json_list_begin(json_t *head, const char *name);
 void ctl_json_list_item(json_t *item, bool first);
 void ctl_json_list_end(json_t *tail);
 
+/* Converts the "key: value" lines of @status into a JSON object. */
+json_t *ctl_status_json(struct span text);
+
 #endif

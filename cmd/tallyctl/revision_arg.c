@@ -99,3 +99,23 @@ bool ctl_number_parse(const char *text, uint64_t *out)
 	*out = n;
 	return true;
 }
+
+bool ctl_key_reserved(struct span key)
+{
+	char name[256];
+	bool in_root = true;
+	const char *at = key.data;
+	const char *end = at + key.size;
+
+	for (; at < end; in_root = false) {
+		const char *slash = memchr(at, '/', (size_t)(end - at));
+		size_t size = (size_t)((slash ? slash : end) - at);
+		if (size > 0 && size < sizeof(name)) {
+			snprintf(name, sizeof(name), "%.*s", (int)size, at);
+			if (path_parse(name, in_root, PATH_MARK).shape != PATH_PLAIN)
+				return true;
+		}
+		at += size + 1;
+	}
+	return false;
+}

@@ -23,7 +23,9 @@ store/node/cluster store/node/snapshot store/node/recovery store/node/monitor st
 store/node/move_in
 store/serve/join store/serve/api store/serve/auth store/serve/etcd store/serve/http
 fs/inode fs/fuse fs/cache fs/virtual fs/sync fs/stale fs/locks fs/ops fs/inotify fs/keep fs
-cmd/lib cmd/tallyfs cmd/tallyctl cmd/packaging"
+cmd/lib cmd/tallyfs cmd/tallyctl
+$(printf 'cmd/tallyctl/%s ' locate service mirror tree history keys cluster backup setup doctor cli)
+cmd/packaging"
 
 # shellcheck disable=SC2086
 awk -v order="$(echo $order)" '
@@ -32,7 +34,7 @@ function layer(path) { return substr(path, 1, index(path, "/") - 1) }
 # such as store/machine/mvcc/backend, counts as a part of its parent.
 function folder(path,    part, count) {
 	count = split(path, part, "/")
-	if (part[1] == "store" && count > 3) return part[1] "/" part[2] "/" part[3]
+	if (path ~ /^(store|cmd\/tallyctl)\// && count > 3) return part[1] "/" part[2] "/" part[3]
 	return count > 2 ? part[1] "/" part[2] : part[1]
 }
 function rank(path) { return ranks[path in home ? home[path] : folder(path)] }
@@ -46,6 +48,7 @@ BEGIN {
 	# The header of a layer ranks with the folder that implements it.
 	home["raft/raft.h"] = "raft/core"
 	home["store/store.h"] = "store/node/server"
+	home["cmd/tallyctl/main.c"] = "cmd/tallyctl/cli"
 	home["fs/fs.h"] = "fs/inode"
 	# Earlier folders of fs/ may ask these four modules.
 	home["fs/stale/rewalk.h"] = "fs/fuse"
@@ -68,7 +71,7 @@ FNR == 1 && !rank(FILENAME) { say("add " folder(FILENAME) " to the order of fold
 		say(here "/ comes before " there "/, so it must not include " header)
 	else if (layer(header) == "raft" && layer(FILENAME) ~ /^(fs|cmd)$/)
 		say(here "/ must not include " header)
-	else if (here == "cmd/tallyctl" && there == "cmd/tallyfs")
+	else if (here ~ /^cmd\/tallyctl/ && there == "cmd/tallyfs")
 		say("tallyctl must not include " header ": move what both use to cmd/lib")
 	else if (here != there && is_private(header) && !(here ~ /^raft/ && there == "raft/core"))
 		say(header " is private to " there "/")
@@ -85,6 +88,28 @@ FNR == 1 && !rank(FILENAME) { say("add " folder(FILENAME) " to the order of fold
 	if (header == "lmdb.h" && folder(FILENAME) != mvcc) say("only " mvcc " sees LMDB")
 }
 END { exit found }' $sources || bad=1
+
+# Files of tallyctl share headers, so the order is also checked on their calls. The first pass finds
+# the definitions. The second prints each caller and callee, among which tsort finds any circle.
+ctl=$(find cmd/tallyctl -name '*.c' ! -name main.c | sort)
+# shellcheck disable=SC2086
+calls=$(awk -v order=" $(echo $order) " '
+function rank(path) { sub(/\/[^\/]*$/, "", path); return index(order, " " path " ") }
+!second && /^[a-z]/ && !/^static/ && match($0, /[a-z0-9_]+\(/) {
+	defined[substr($0, RSTART, RLENGTH - 1)] = FILENAME
+}
+second && !/^[ \t]*\/?\* / && !/^#/ {
+	gsub(/"([^"\\]|\\.)*"|\/\*.*|(struct |\.|->)[a-z0-9_]+/, "")
+	for (i = split($0, word, /[^A-Za-z0-9_]+/); i > 0; i--) {
+		if (!(word[i] in defined)) continue
+		print FILENAME, defined[word[i]]
+		if (rank(defined[word[i]]) <= rank(FILENAME)) continue
+		printf "%s:%d: %s() is in a later folder\n", FILENAME, FNR, word[i] >"/dev/stderr"
+		found = 1
+	}
+}
+END { exit found }' $ctl second=1 $ctl) || bad=1
+echo "$calls" | tsort >/dev/null || { echo "these files call each other in a circle"; bad=1; }
 
 # This check looks for calls in code, not in comments or strings. A function reaches from "{" to "}"
 # in column 0, and the line of its name counts too.

@@ -7,7 +7,7 @@
 #include "base/host_port.h"
 #include "cmd/lib/pidfile.h"
 #include "cmd/tallyctl/ctl.h"
-#include "cmd/tallyctl/mirror/mirror.h"
+#include "cmd/tallyctl/locate/local_nodes.h"
 #include "store/node/recovery/force_new_cluster.h"
 #include "store/node/recovery/poison.h"
 #include "cmd/tallyctl/question.h"

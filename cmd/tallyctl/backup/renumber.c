@@ -3,7 +3,7 @@
 #include "cmd/lib/cluster_option.h"
 #include "cmd/lib/pidfile.h"
 #include "cmd/tallyctl/ctl.h"
-#include "cmd/tallyctl/mirror/mirror.h"
+#include "cmd/tallyctl/locate/local_nodes.h"
 #include "store/node/recovery/renumber.h"
 
 #include <errno.h>

@@ -45,59 +45,6 @@ static struct span endpoint_error_text(const struct client_call *call, struct sp
 	return (struct span){why, strlen(why)};
 }
 
-static bool is_json_integer(struct span s)
-{
-	const char *p = s.data;
-
-	for (size_t i = 0; i < s.size; i++) {
-		if (p[i] < '0' || p[i] > '9')
-			return false;
-	}
-	return s.size > 0 && s.size < 16 && (s.size == 1 || p[0] != '0');
-}
-
-/* Returns true for the status fields that are always JSON strings, even with a value like "12". */
-static bool is_string_field(struct span key)
-{
-	static const char *const names[] = {"name",    "leader", "id",    "cluster_id",
-					    "version", "health", "label", "paths"};
-
-	for (size_t i = 0; i < sizeof(names) / sizeof(names[0]); i++) {
-		if (key.size == strlen(names[i]) && memcmp(key.data, names[i], key.size) == 0)
-			return true;
-	}
-	return false;
-}
-
-static json_t *status_value_json(struct span key, struct span value)
-{
-	if (is_json_integer(value) && !is_string_field(key))
-		return json_loadb(value.data, value.size, JSON_DECODE_ANY, NULL);
-	return ctl_json_string(value);
-}
-
-json_t *ctl_status_json(struct span text)
-{
-	const char *at = text.data;
-	const char *end = at + text.size;
-	json_t *status = json_object();
-
-	while (at < end) {
-		const char *line_end = memchr(at, '\n', (size_t)(end - at));
-		line_end = line_end ? line_end : end;
-		const char *colon = memchr(at, ':', (size_t)(line_end - at));
-		if (colon) {
-			const char *value =
-				colon + 1 < line_end && colon[1] == ' ' ? colon + 2 : colon + 1;
-			struct span v = {value, (size_t)(line_end - value)};
-			struct span key = {at, (size_t)(colon - at)};
-			json_object_setn_new(status, key.data, key.size, status_value_json(key, v));
-		}
-		at = line_end + 1;
-	}
-	return status;
-}
-
 /*
  * A subcommand of `tallyctl endpoint`: its request type, and how a successful response is printed.
  */

@@ -1,6 +1,7 @@
 /* The checks of doctor that compare the members' status reports. */
 #include "base/clock.h"
 #include "cmd/lib/quantity.h"
+#include "cmd/tallyctl/cluster/capacity.h"
 #include "cmd/tallyctl/doctor/checks.h"
 #include "store/store.h"
 
@@ -124,22 +125,6 @@ static void check_options(struct findings *f, const struct overview_member *self
 		ours += our_size + (ours[our_size] == ',');
 		theirs += their_size + (theirs[their_size] == ',');
 	}
-}
-
-bool store_can_outgrow(const struct overview *v, const struct overview_member *m)
-{
-	const char *option = strstr(m->report.options, "quota=");
-	char text[32];
-	uint64_t quota, disk = m->report.disk_bytes;
-	unsigned voters = 0, larger = 0;
-
-	for (const struct overview_member *o = v->members; o < v->members + v->count; o++) {
-		voters += o->voter;
-		larger += o->voter && o->report.disk_bytes / 8 * 7 > disk;
-	}
-	return disk > 0 && larger > voters / 2 && option &&
-	       sscanf(option, "quota=%31[^,]", text) == 1 && quantity_size(text, &quota) == 0 &&
-	       (quota == 0 || quota > disk / 3);
 }
 
 static void check_small_disk(struct findings *f, const struct overview *v,

@@ -30,8 +30,6 @@ void check_known_addresses(struct findings *f, const struct node_config *c, bool
 
 /* Warns if the health text of the node `name` says that its keeper has died. */
 void check_keeper(struct findings *f, const char *name, const char *health);
-/* Returns whether quota= and the disks of a majority allow more than this member's disk holds. */
-bool store_can_outgrow(const struct overview *v, const struct overview_member *m);
 /* Checks the majority, and the members' health, clocks, disks, versions and options. */
 void check_members(struct findings *f, const struct overview *v);
 

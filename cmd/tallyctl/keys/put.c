@@ -1,6 +1,5 @@
 /* tallyctl put and del: these commands write and delete a key. */
 #include "cmd/tallyctl/ctl.h"
-#include "fs/inode/path.h"
 #include "cmd/tallyctl/question.h"
 
 #include <errno.h>
@@ -46,26 +45,6 @@ static int write_and_print(struct ctl *ctl, const struct rpc_request *r, const c
 		written_print(ctl, verb, &call.response);
 	client_call_done(&call);
 	return rc;
-}
-
-bool ctl_key_reserved(struct span key)
-{
-	char name[256];
-	bool in_root = true;
-	const char *at = key.data;
-	const char *end = at + key.size;
-
-	for (; at < end; in_root = false) {
-		const char *slash = memchr(at, '/', (size_t)(end - at));
-		size_t size = (size_t)((slash ? slash : end) - at);
-		if (size > 0 && size < sizeof(name)) {
-			snprintf(name, sizeof(name), "%.*s", (int)size, at);
-			if (path_parse(name, in_root, PATH_MARK).shape != PATH_PLAIN)
-				return true;
-		}
-		at += size + 1;
-	}
-	return false;
 }
 
 int ctl_put(struct ctl *ctl)

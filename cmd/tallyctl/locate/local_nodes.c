@@ -169,3 +169,11 @@ size_t local_nodes_list(struct local_node **out)
 	*out = l.nodes;
 	return l.count;
 }
+
+bool mirror_owns_data(const char *data)
+{
+	char path[PATH_MAX + 8];
+
+	snprintf(path, sizeof(path), "%s/mirror", data);
+	return access(path, F_OK) == 0;
+}

@@ -6,6 +6,7 @@
 #define TALLY_CMD_TALLYCTL_LOCATE_LOCAL_NODES_H
 
 #include <limits.h>
+#include <stdbool.h>
 #include <stddef.h>
 #include <sys/types.h>
 
@@ -26,5 +27,8 @@ struct local_node {
  * caller frees *out.
  */
 size_t local_nodes_list(struct local_node **out);
+
+/* Returns true if a mirror has used this data directory. */
+bool mirror_owns_data(const char *data);
 
 #endif

@@ -4,7 +4,6 @@
 #include "base/alloc.h"
 #include "cmd/tallyctl/locate/local_nodes.h"
 #include "cmd/tallyctl/locate/path_walk.h"
-#include "cmd/tallyctl/mirror/mirror.h"
 #include "cmd/tallyctl/revision_arg.h"
 #include "store/node/cluster/identity.h"
 

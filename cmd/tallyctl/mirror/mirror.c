@@ -32,11 +32,3 @@ int ctl_mirror(struct ctl *ctl)
 	}
 	return ctl_usage(ctl->options);
 }
-
-bool mirror_owns_data(const char *data)
-{
-	char path[PATH_MAX + 8];
-
-	snprintf(path, sizeof(path), "%s/mirror", data);
-	return access(path, F_OK) == 0;
-}

@@ -16,8 +16,6 @@ int ctl_mirror_reset(struct ctl *ctl);
  * The caller must always call client_call_done. */
 int mirror_issue(struct ctl *ctl, const char *label, uint64_t ttl_s, struct client_call *call);
 
-/* Returns true if a mirror has used this data directory. */
-bool mirror_owns_data(const char *data);
 /* Does the work of `mirror reset`, and leaves the mirror's last status in *now. */
 struct sighting;
 int mirror_reset_and_wait(struct ctl *ctl, struct sighting *now);

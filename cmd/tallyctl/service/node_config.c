@@ -3,7 +3,6 @@
 
 #include "cmd/lib/pidfile.h"
 #include "cmd/tallyctl/locate/local_nodes.h"
-#include "cmd/tallyctl/mirror/mirror.h"
 #include "cmd/tallyctl/service/service.h"
 
 #include <mntent.h>

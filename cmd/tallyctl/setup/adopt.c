@@ -14,7 +14,6 @@
 #include "cmd/tallyctl/locate/local_nodes.h"
 #include "cmd/tallyctl/locate/locate.h"
 #include "cmd/tallyctl/locate/path_walk.h"
-#include "cmd/tallyctl/mirror/mirror.h"
 #include "cmd/tallyctl/revision_arg.h"
 #include "cmd/tallyctl/setup/adopt_check.h"
 #include "cmd/tallyctl/setup/adopted.h"

@@ -2,7 +2,7 @@
 #ifndef TALLY_CMD_TALLYCTL_SETUP_ADOPT_CHECK_H
 #define TALLY_CMD_TALLYCTL_SETUP_ADOPT_CHECK_H
 
-#include "cmd/tallyctl/setup/import.h"
+#include "cmd/tallyctl/tree/import.h"
 
 /*
  * Refuses a directory that can't be renamed, or that a node of this machine needs in order to

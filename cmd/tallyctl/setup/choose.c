@@ -3,7 +3,7 @@
 #include "base/host_port.h"
 #include "base/path_trust.h"
 #include "cmd/tallyctl/locate/outside.h"
-#include "cmd/tallyctl/mirror/mirror.h"
+#include "cmd/tallyctl/locate/local_nodes.h"
 #include "cmd/lib/cluster_option.h"
 #include "cmd/tallyctl/locate/path_walk.h"
 #include "cmd/tallyctl/setup/data.h"

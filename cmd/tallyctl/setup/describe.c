@@ -1,6 +1,6 @@
 /* The lines with which `init`, `join` and `leave` tell the user what they have done. */
 #include "base/escape.h"
-#include "cmd/tallyctl/setup/import.h"
+#include "cmd/tallyctl/tree/import.h"
 #include "cmd/tallyctl/setup/setup.h"
 #include "store/machine/bolt/read.h"
 

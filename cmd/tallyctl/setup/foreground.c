@@ -16,11 +16,6 @@
 
 #define RETRY_MS 20
 
-bool setup_in_foreground(const struct setup *s)
-{
-	return s->options.foreground;
-}
-
 int setup_take_over(const struct setup *s)
 {
 	const char *data = s->config.data;
@@ -36,20 +31,6 @@ int setup_take_over(const struct setup *s)
 		}
 	}
 	return CTL_DONE;
-}
-
-static bool is_interrupted(void *ctx)
-{
-	(void)ctx;
-	return ctl_interrupted();
-}
-
-int setup_await_name(const struct setup *s)
-{
-	return !setup_in_foreground(s) ||
-			       foreground_await_name(s->who.address, is_interrupted, NULL)
-		       ? CTL_DONE
-		       : CTL_REFUSED;
 }
 
 static int exec_daemon(const struct setup *s, pid_t child)
@@ -98,10 +79,7 @@ static int continue_as_child(struct setup *s, pid_t daemon, const sigset_t *mask
 	signal(SIGHUP, SIG_IGN);
 	sigprocmask(SIG_SETMASK, mask, NULL);
 	s->is_child = s->changed = true;
-	int status = await_start(s);
-	if (status == CTL_DONE && s->unsaved)
-		status = setup_save(s);
-	return status == CTL_DONE && s->moves ? setup_move_late(s) : status;
+	return await_start(s);
 }
 
 int setup_become_daemon(struct setup *s)

@@ -1,6 +1,6 @@
 /* tallyctl init: makes this machine a new cluster of one, empty or from a backup. */
 #include "cmd/tallyctl/backup/backup.h"
-#include "cmd/tallyctl/setup/import.h"
+#include "cmd/tallyctl/tree/import.h"
 #include "cmd/tallyctl/service/service.h"
 #include "cmd/tallyctl/setup/setup.h"
 #include "store/machine/bolt/read.h"

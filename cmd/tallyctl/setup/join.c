@@ -2,7 +2,7 @@
 #include "base/clock.h"
 #include "base/error.h"
 #include "cmd/lib/cluster_option.h"
-#include "cmd/tallyctl/doctor/checks.h"
+#include "cmd/tallyctl/cluster/capacity.h"
 #include "cmd/tallyctl/service/service.h"
 #include "cmd/tallyctl/setup/setup.h"
 #include "store/node/cluster/identity.h"

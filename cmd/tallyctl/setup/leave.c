@@ -2,7 +2,7 @@
 #include "base/error.h"
 #include "base/path_trust.h"
 #include "cmd/tallyctl/service/node_config.h"
-#include "cmd/tallyctl/mirror/mirror.h"
+#include "cmd/tallyctl/locate/local_nodes.h"
 #include "cmd/tallyctl/setup/data.h"
 #include "cmd/tallyctl/setup/links.h"
 #include "cmd/tallyctl/service/service.h"

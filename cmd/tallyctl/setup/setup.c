@@ -219,18 +219,6 @@ bool setup_is_mirror(const struct setup *s)
 	return option_list_get(s->config.options, "mirror", value);
 }
 
-/* Returns true if a member serves a linearizable read. The probe lists the leases, because that
- * read is small and needs no key to exist. */
-bool setup_member_serves(struct setup *s)
-{
-	const struct rpc_request read = {.type = REQUEST_LEASE_LIST};
-	struct client_call call = {.endpoint = CLIENT_ANY};
-	bool serves = ctl_call_interruptible(&s->ctl, &call, &read) == 0 && !call.response.error;
-
-	client_call_done(&call);
-	return serves;
-}
-
 /* Returns true if the node can be read. Otherwise copies its health, and sets *progress to a number
  * that rises while the node catches up. */
 static bool node_serves(struct setup *s, uint64_t *progress, char health[STORE_HEALTH_BYTES])
@@ -247,18 +235,6 @@ static bool node_serves(struct setup *s, uint64_t *progress, char health[STORE_H
 		memcpy(health, mirror.health, STORE_HEALTH_BYTES);
 	*progress = mirror.received_bytes;
 	return mirror.has_copy && mirror.mount_id != PROTOCOL_UNMOUNTED;
-}
-
-int setup_connect(struct setup *s)
-{
-	struct error why;
-
-	client_close(s->ctl.client);
-	s->ctl.client = NULL;
-	if (ctl_connect(&s->ctl, &s->ctl.client, &why) == 0)
-		return CTL_DONE;
-	ctl_message("%s", why.text);
-	return CTL_REFUSED;
 }
 
 int setup_await_readable(struct setup *s)
@@ -331,6 +307,16 @@ static int claim_data(const char *data)
 	return CTL_REFUSED;
 }
 
+/* Becomes the daemon. The child then applies the changes that had to wait for its start. */
+static int start_in_foreground(struct setup *s)
+{
+	int status = setup_become_daemon(s);
+
+	if (status == CTL_DONE && s->unsaved)
+		status = setup_save(s);
+	return status == CTL_DONE && s->moves ? setup_move_late(s) : status;
+}
+
 int setup_start(struct setup *s)
 {
 	const struct service_conf *c = &s->config;
@@ -352,7 +338,7 @@ int setup_start(struct setup *s)
 		return status;
 	/* The first start is never left to systemd, which would hide an error and retry forever. */
 	s->launched = s->changed = true;
-	status = setup_in_foreground(s) ? setup_become_daemon(s) : daemon_launch(c);
+	status = setup_in_foreground(s) ? start_in_foreground(s) : daemon_launch(c);
 	return status == CTL_DONE ? setup_await_readable(s) : status;
 }
 
@@ -424,7 +410,7 @@ int setup_wake(struct setup *s)
 		/* A new container may lack the mount point. Nothing may touch a kept mount. */
 		if (!setup_is_in_tallyfs(s->config.mountpoint))
 			status = make_directory(s, s->config.mountpoint, 0755);
-		return status == CTL_DONE ? setup_become_daemon(s) : status;
+		return status == CTL_DONE ? start_in_foreground(s) : status;
 	}
 	const bool starts = !daemon_runs(s->config.data);
 	s->changed |= starts;

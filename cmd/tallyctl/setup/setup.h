@@ -131,7 +131,11 @@ int setup_move_late(struct setup *s);
 
 /* foreground.c: the option --foreground. */
 
-bool setup_in_foreground(const struct setup *s);
+static inline bool setup_in_foreground(const struct setup *s)
+{
+	return s->options.foreground;
+}
+
 /* Makes sure that no daemon uses DATA. Stops a daemon that runs in the background. */
 int setup_take_over(const struct setup *s);
 /* Waits up to 30 seconds until this node's host name resolves. Without --foreground, the function

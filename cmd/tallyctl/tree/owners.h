@@ -4,7 +4,7 @@
 #ifndef TALLY_CMD_TALLYCTL_TREE_OWNERS_H
 #define TALLY_CMD_TALLYCTL_TREE_OWNERS_H
 
-#include "cmd/tallyctl/setup/import.h"
+#include "cmd/tallyctl/tree/import.h"
 
 #define OWNERS_TEXT_BYTES 512
 

@@ -3,8 +3,8 @@
  * Nothing here changes the local directory. A function that returns an int returns an enum
  * ctl_exit, and has printed any error. `ctl` needs only its options and a connected client.
  */
-#ifndef TALLY_CMD_TALLYCTL_SETUP_IMPORT_H
-#define TALLY_CMD_TALLYCTL_SETUP_IMPORT_H
+#ifndef TALLY_CMD_TALLYCTL_TREE_IMPORT_H
+#define TALLY_CMD_TALLYCTL_TREE_IMPORT_H
 
 #include "cmd/tallyctl/tree/publish.h"
 

@@ -1,5 +1,5 @@
 /* Compares a local directory with a key, and copies the directory in as one revision. */
-#include "cmd/tallyctl/setup/import.h"
+#include "cmd/tallyctl/tree/import.h"
 
 #include <errno.h>
 #include <fcntl.h>

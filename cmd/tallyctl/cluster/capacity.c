@@ -1,0 +1,23 @@
+/* Finds members whose disk is too small, for `join` and `doctor`. */
+#include "cmd/tallyctl/cluster/capacity.h"
+
+#include "cmd/lib/quantity.h"
+
+#include <stdio.h>
+#include <string.h>
+
+bool store_can_outgrow(const struct overview *v, const struct overview_member *m)
+{
+	const char *option = strstr(m->report.options, "quota=");
+	char text[32];
+	uint64_t quota, disk = m->report.disk_bytes;
+	unsigned voters = 0, larger = 0;
+
+	for (const struct overview_member *o = v->members; o < v->members + v->count; o++) {
+		voters += o->voter;
+		larger += o->voter && o->report.disk_bytes / 8 * 7 > disk;
+	}
+	return disk > 0 && larger > voters / 2 && option &&
+	       sscanf(option, "quota=%31[^,]", text) == 1 && quantity_size(text, &quota) == 0 &&
+	       (quota == 0 || quota > disk / 3);
+}
