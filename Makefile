@@ -169,6 +169,19 @@ ETCD_OBJ := $(call objects,$(ETCD_SRC)) $(ETCD_PB).o
 $(ETCD_OBJ): private ALL_CFLAGS += -I$(BUILD)
 $(ETCD_OBJ): $(ETCD_PB).h
 
+# These pages are built into tallyctl, for `tallyctl help TOPIC`. Each line becomes a C string.
+TOPICS := $(sort $(wildcard docs/tasks/*.md)) $(sort $(wildcard docs/reference/*.md)) docs/etcd.md
+$(BUILD)/topics.inc: $(TOPICS) docs/tasks docs/reference
+	@mkdir -p $(@D)
+	@echo "  GEN  $@"
+	$(Q)set -e; for page in $(TOPICS:docs/%.md=%); do \
+		echo "{\"$$page\", (const char *const[]){"; \
+		sed 's/[\\"?]/\\&/g; s/^/"/; s/$$/",/' docs/$$page.md; \
+		echo 'NULL}},'; \
+	done >$@.new; mv $@.new $@
+$(BUILD)/cmd/tallyctl/cli/topics.o: private ALL_CFLAGS += -I$(BUILD)
+$(BUILD)/cmd/tallyctl/cli/topics.o: $(BUILD)/topics.inc
+
 $(BUILD)/libtally.a: $(LIB_OBJ)
 $(BUILD)/libcmd.a: $(CMD_OBJ)
 $(BUILD)/libtally.a $(BUILD)/libcmd.a $(BUILD)/libfuzzed.a:
@@ -488,10 +501,12 @@ install: all
 	install -D -m 644 -t $(DESTDIR)$(PREFIX)/share/doc/tallyfs CHANGELOG.md SECURITY.md
 	install -D -m 644 -t $(DESTDIR)$(PREFIX)/share/man/man1 docs/man/*.1
 	install -D -m 644 -t $(DESTDIR)$(PREFIX)/share/man/man8 docs/man/*.8
-	install -D -m 644 cmd/packaging/completion/tallyfs.bash \
-		$(DESTDIR)$(PREFIX)/share/bash-completion/completions/tallyfs
-	install -D -m 644 cmd/packaging/completion/tallyctl.bash \
-		$(DESTDIR)$(PREFIX)/share/bash-completion/completions/tallyctl
+	set -e; for name in tallyfs tallyctl; do \
+		install -D -m 644 cmd/packaging/completion/tallyfs.bash \
+			$(DESTDIR)$(PREFIX)/share/bash-completion/completions/$$name; \
+		install -D -m 644 cmd/packaging/completion/tallyfs.fish \
+			$(DESTDIR)$(PREFIX)/share/fish/vendor_completions.d/$$name.fish; \
+	done
 	install -D -m 644 -t $(DESTDIR)$(ZSHDIR) cmd/packaging/completion/_*
 	install -D -m 644 -t $(DESTDIR)$(PREFIX)/share/doc/tallyfs README.md
 	find docs -type f -print0 | \

@@ -27,7 +27,7 @@ void ctl_message(const char *format, ...)
 
 int ctl_usage(const struct ctl_options *o)
 {
-	fprintf(stderr, "tallyctl: %s", o->usage);
+	ctl_message("%s", o->usage);
 	return CTL_USAGE;
 }
 

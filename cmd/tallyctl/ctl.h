@@ -28,7 +28,8 @@ struct ctl_options {
 	bool help;
 	bool version;
 	unsigned own_count; /* The number of given options that not all commands take. */
-	bool foreign;       /* True if an option of another command was given. */
+	const struct ctl_option *unfinished; /* The last option if it lacks its value, or NULL. */
+	bool options_ended; /* True if further words would be arguments, as after "--". */
 	bool all;
 	bool count_only;
 	bool dry_run;
@@ -79,8 +80,8 @@ struct ctl_options {
 	char mount_options[2048]; /* The values of all -o options, joined by commas. */
 	char **args; /* The command name and its arguments. The array ends with NULL. */
 	int args_count;
-	char usage[1024]; /* The usage of the command, for ctl_usage. */
-	char wrong[160];  /* The first error in the command line, or an empty string. */
+	char usage[160]; /* The usage of the command, for ctl_usage. */
+	char wrong[160]; /* The first error in the command line, or an empty string. */
 };
 
 struct ctl {

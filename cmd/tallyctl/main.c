@@ -2,7 +2,11 @@
  * The main function of tallyctl, the command-line client for keys and for cluster administration.
  */
 #include "base/error.h"
+#include "cmd/lib/completion.h"
+#include "cmd/tallyctl/cli/advice.h"
+#include "cmd/tallyctl/cli/complete.h"
 #include "cmd/tallyctl/cli/help.h"
+#include "cmd/tallyctl/cli/topics.h"
 #include "cmd/tallyctl/cli/options.h"
 #include "cmd/tallyctl/doctor/doctor.h"
 #include "store/store.h"
@@ -22,15 +26,11 @@ static const struct ctl_command *find_command(const struct ctl_options *o)
 	if (!e && o->help)
 		e = ctl_command_find_by_action(o->args[0]);
 	if (!e) {
-		char meant[128];
-		if (ctl_command_suggest(o->args[0], meant, sizeof(meant)))
-			ctl_message("%s: no such command: did you mean %s?", o->args[0], meant);
-		else
-			ctl_message("%s: no such command: try tallyctl --help", o->args[0]);
+		advise_command(o->args[0]);
 		return NULL;
 	}
-	if (!o->help && (o->args_count - 1 < e->arguments_min ||
-			 o->args_count - 1 > e->arguments_max || o->foreign)) {
+	if (!o->help &&
+	    (o->args_count - 1 < e->arguments_min || o->args_count - 1 > e->arguments_max)) {
 		ctl_usage(o);
 		return NULL;
 	}
@@ -41,6 +41,14 @@ static int print_requested_help(const struct ctl_options *o)
 {
 	if (o->args_count == 0) {
 		ctl_commands_help(stdout);
+		return CTL_DONE;
+	}
+	if (strcmp(o->args[0], "topics") == 0) {
+		topics_list();
+		return CTL_DONE;
+	}
+	if (!ctl_command_find(o->args[0]) && topic_find(o->args[0])) {
+		topic_print(topic_find(o->args[0]));
 		return CTL_DONE;
 	}
 	const struct ctl_command *e = find_command(o);
@@ -97,6 +105,8 @@ int main(int argc, char **argv)
 	struct ctl_options o;
 
 	ctl_json_init();
+	if (completion_is_requested(argc, argv))
+		return ctl_complete(argc - 1, argv + 1);
 	ctl_options_parse(argc, argv, &o);
 	if (o.help)
 		return print_requested_help(&o);

@@ -8,12 +8,14 @@
 #include "base/log.h"
 #include "base/path_trust.h"
 #include "base/thread.h"
+#include "cmd/lib/completion.h"
 #include "cmd/lib/cluster_option.h"
 #include "cmd/lib/foreground.h"
 #include "cmd/lib/pidfile.h"
 #include "cmd/tallyfs/abort_helper.h"
 #include "cmd/tallyfs/catch_up.h"
 #include "cmd/tallyfs/client_address.h"
+#include "cmd/tallyfs/complete.h"
 #include "cmd/tallyfs/daemonize.h"
 #include "cmd/tallyfs/datadir_check.h"
 #include "cmd/tallyfs/hidden_files.h"
@@ -793,6 +795,8 @@ int main(int argc, char **argv)
 	static struct daemon d;
 	sigset_t ends;
 	hold_standard_streams();
+	if (completion_is_requested(argc, argv))
+		return complete_word(argv[argc - 2], argv[argc - 1]);
 	if (keep_mount_is_keeper(argc, argv))
 		return keep_mount_run_keeper(argv);
 	int error = options_parse(argc, argv, &d.options, &d.why);

@@ -351,8 +351,10 @@ static int set_rev_mark(struct options *o, const struct option_rule *r, const ch
 	.offset = offsetof(struct options, field), .size = sizeof(((struct options *)0)->field)
 
 const struct option_rule option_table[] = {
-	{"consistency", set_consistency, .flags = OPTION_INHERITED},
-	{"degraded", set_degraded, AT(store.degraded_serial), OPTION_INHERITED},
+	{"consistency", set_consistency, .flags = OPTION_INHERITED,
+	 .value = "linearizable|leased|serial"},
+	{"degraded", set_degraded, AT(store.degraded_serial), OPTION_INHERITED,
+	 .value = "fail|serial"},
 	{"name", set_name, AT(name)},
 	{"cluster", set_cluster, .size = 0},
 	{"mirror", set_mirror, .port = HOST_PORT_CLIENT},
@@ -361,9 +363,10 @@ const struct option_rule option_table[] = {
 	{"metrics", set_address, AT(metrics)},
 	{"etcd", set_address, AT(etcd.address), .port = ETCD_PORT},
 	{"etcd_root", set_text, AT(etcd.root)},
-	{"etcd_tls", set_text, AT(etcd.tls)},
-	{"etcd_client_certs", set_client_certs, AT(etcd.client_certs)},
-	{"secret", set_text, AT(secret)},
+	{"etcd_tls", set_text, AT(etcd.tls), .value = "DIR|off"},
+	{"etcd_client_certs", set_client_certs, AT(etcd.client_certs),
+	 .value = "required|optional"},
+	{"secret", set_text, AT(secret), .value = "FILE"},
 	{"timeout", set_duration, AT(store.timeout_ns), OPTION_INHERITED, "5s"},
 	{"heartbeat", set_timer, AT(store.heartbeat_ms), OPTION_INHERITED, "50ms"},
 	{"election", set_timer, AT(store.election_ms), OPTION_INHERITED, "500ms"},
@@ -404,4 +407,9 @@ const struct option_rule *option_find(const char *name)
 		if (strcmp(r->name, name) == 0)
 			return r;
 	return NULL;
+}
+
+bool option_takes_value(const struct option_rule *r)
+{
+	return r->set != set_true && r->set != set_false && r->set != set_access;
 }

@@ -25,6 +25,7 @@ struct option_rule {
 	unsigned flags;     /* The bits of enum option_flag. */
 	const char *preset; /* The default as a user would write it, or NULL for a zeroed field. */
 	uint16_t port;      /* The default port of an address, or 0 if the port is required. */
+	const char *value;  /* What a shell offers as the value (completion_begin), or NULL. */
 };
 
 /* The last row has no name. */
@@ -32,6 +33,7 @@ extern const struct option_rule option_table[];
 
 /* Returns the row with this name, or NULL. */
 const struct option_rule *option_find(const char *name);
+bool option_takes_value(const struct option_rule *r);
 /* Writes "option NAME: WHAT" into `why`, and returns -EINVAL. */
 int option_reject(struct error *why, const char *name, const char *what);
 /* Copies a value that must be neither empty nor too long. Returns 0, or does option_reject. */

@@ -189,7 +189,7 @@ make -j"$jobs" $(targets $tests | sort -u) >"$scratch/make" 2>&1 || { cat "$scra
 for worker in $(seq "$jobs"); do
 	tree=$scratch/tree.$worker
 	mkdir -p "$tree/$build"
-	cp -a base raft store fs cmd tests Makefile "$tree/"
+	cp -a base raft store fs cmd docs tests Makefile "$tree/"
 	(cd "$build" && find . -name '*.[oadch]' -exec cp -a --parents -t "$tree/$build" {} +)
 done
 # shellcheck disable=SC2086

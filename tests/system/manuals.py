@@ -1,7 +1,7 @@
 """manuals.py TALLYCTL DATA: checks that the parsers, --help, man pages, completion and docs agree.
 
 Run it from the root of the source. DATA belongs to a running node named n1.
-Completion is tried in an interactive bash and zsh on a terminal.
+Completion is tried in an interactive bash and zsh on a terminal, and in fish.
 """
 import glob
 import os
@@ -85,7 +85,8 @@ def accepts(words, option):
     """Whether a valid command line is still no usage error with this option."""
     if option in WITH_VALUE:
         option += "=serial" if option == "--consistency" else "=1"
-    return not run("tallyctl", option, *words).stderr.startswith("tallyctl: usage: ")
+    said = run("tallyctl", option, *words).stderr
+    return not said.startswith(f"tallyctl: {option.split('=')[0]}: unknown option: ")
 
 
 def check_groups():
@@ -127,6 +128,30 @@ def check_tallyctl():
          find(r"tallyctl (?:--\S+ \S+ )*([a-z-]+)", MANUAL) & set(COMMANDS), set(COMMANDS))
     for name in COMMANDS:
         check_command(name, [tag for tag in tags if tag.split()[0] == name])
+
+
+def check_help():
+    """All help fits 80 columns, a topic has the code of its page, and messages name topics."""
+    listed = run("tallyctl", "help", "topics").stdout
+    texts = {"help": HELP, "topics": listed, "tallyfs": MOUNT_HELP, **COMMANDS}
+    for name in set(COMMANDS) - {"on-change"}:
+        texts["usage of " + name] = run("tallyctl", name, *"123456789").stderr
+    for name, text in texts.items():
+        same(f"wide lines in {name}", find(r"^.{81,}", text), set())
+    topics = find(r"^  (\S+)", listed)
+    for page in glob.glob("docs/tasks/*"):
+        (name,) = topics & {page[5:-3], os.path.basename(page)[:-3]}
+        shown = run("tallyctl", "help", name).stdout
+        code = find(".+", read(page)) - find(r"^(?!    ).+", prose(page))
+        same(f"wide lines in help {name}", find(r"^.{81,}", shown) - code, set())
+        same(f"help {name}", {line for line in code - find(".+", shown) if "```" not in line},
+             set())
+        words = find(r"\w+", re.sub(r"\]\(.*?\)|```\w*", " ", read(page)))
+        same(f"help {name}", find(r"\w+", shown) & words, words)
+    for name, text in messages():
+        for topic in find(r"tallyctl help ([a-z][a-z/-]*)", text):
+            same(f"{name}: help {topic}", run("tallyctl", "help", topic).returncode, 0)
+        same(f"{name}: write tallyctl help TOPIC", find(r"docs/tasks/\S+", text), set())
 
 
 def check_commands_in_docs():
@@ -189,6 +214,7 @@ def check_commands_in_messages():
                               rf"([a-z][a-z-]*(?: (?:{verbs})\b)?(?: (?:{argument}))*)", text)}
     same("messages that propose a command", len(lines) > 40, True)
     for name, line in sorted(lines):
+        line = line.replace("help %s", "help status")
         words = re.sub(r"%\S*|[A-Z][A-Z:]+", "1", line.replace("HOST:PORT", "[::1]:1")).split()
         said = run("tallyctl", "--endpoints", "127.0.0.1:1", "--timeout", "1ms", *words).stderr
         same(f"{name}: tallyctl {line}",
@@ -245,8 +271,6 @@ SETUP = {
     r"""zstyle ':completion:all:*' insert true
         bindkey -e; bindkey '^A' all '^T' show""",
 }
-# Completion gives up after a second, which a loaded machine can take.
-PATIENT = '\ntallyctl() { local all=("$@"); command tallyctl "${all[@]/#1s/30s}"; }'
 
 
 class Shell:
@@ -256,7 +280,7 @@ class Shell:
         if self.pid == 0:
             os.chdir(directory)
             os.execvpe(self.name, command.split(),
-                       dict(os.environ, ROOT=ROOT, SETUP=SETUP[command] + PATIENT))
+                       dict(os.environ, ROOT=ROOT, SETUP=SETUP[command]))
 
     def type(self, keys):
         os.write(self.fd, keys.encode())
@@ -275,9 +299,24 @@ class Shell:
         same(self.name, self.type(line + "\t\x14").rstrip(" ,"), line + rest)
 
 
+class Fish:
+    def candidates(self, line):
+        script = 'source $argv[1]; cd $argv[2]; complete -C "$argv[3]"'
+        shown = run("fish", "--no-config", "-c", script, "cmd/packaging/completion/tallyfs.fish",
+                    DATA + ".empty", line)
+        return find(r"^[^\t\n]+", shown.stdout)
+
+    def offers(self, line, typed, wanted):
+        found = self.candidates(f"{line} {typed}")
+        same(f"fish, {line} {typed}", {word.rstrip("=") for word in found}, wanted)
+
+    def completes(self, line, rest):
+        same(f"fish, {line}", self.candidates(line), {shlex.split(line + rest)[-1]})
+
+
 def check_completion(shell):
-    shell.type('eval "$SETUP"\n\x14')
-    shell.offers("tallyctl", "", set(COMMANDS))
+    shell.offers("tallyctl", "", set(COMMANDS) | {"help"})
+    shell.completes("tallyctl help lost-", "majority")
     for name in COMMANDS:
         shell.offers(f"tallyctl {name}", "--", COMMON | long_options(USAGE[name]))
         if actions(name):
@@ -297,20 +336,23 @@ def check_completion(shell):
     shell.completes("tallyctl get /dev/nul", "l")
     shell.completes("tallyctl on-change a tallyf", "s")
     shell.completes("tallyctl on-change a --settle 2s -- tallyf", "s")
-    shell.completes(f"tallyctl --endpoints {DATA} member remove n", "1")
-    shell.completes(f"tallyctl --endpoints {DATA} get c", "onf/")
-    shell.completes(f"tallyctl get --endpoints={DATA} conf/a", r"\ \$\(id\)")
+    # By default, completion gives up after a second, which a loaded machine can take.
+    shell.completes(f"tallyctl --timeout 30s --endpoints {DATA} member remove n", "1")
+    shell.completes(f"tallyctl --timeout 30s --endpoints {DATA} get c", "onf/")
+    shell.completes(f"tallyctl --timeout 30s get --endpoints={DATA} conf/a", r"\ \$\(id\)")
 
 
 def check_shells():
     os.mkdir(DATA + ".empty")
-    for key in "conf/a $(id)", "conf/b":
+    for key in "conf/a $(id)", "conf/a\x1b[2J", "conf/b":
         same("put",
              run("tallyctl", "--endpoints", DATA, "--timeout", "30s", "put", key, "x").returncode,
              0)
+    check_completion(Fish())
     for command in SETUP:
         shell = Shell(command, DATA + ".empty")
         try:
+            shell.type('eval "$SETUP"\n\x14')
             check_completion(shell)
         finally:
             os.kill(shell.pid, signal.SIGKILL)
@@ -318,6 +360,6 @@ def check_shells():
 
 
 for check in (check_tallyctl, check_commands_in_docs, check_links, check_commands_in_messages,
-              check_mount_options, check_pages, check_shells):
+              check_help, check_mount_options, check_pages, check_shells):
     check()
 sys.exit("\n".join(failures) or 0)

@@ -637,7 +637,7 @@ def plant_a_bug_in_apply(library):
 def crash_all_members_twice():
     """Returns the index that they name. The loop restarts the daemons, as systemd would."""
     n[1].run("mkdir /etc/shared/poison >/dev/null 2>&1 &")
-    line = r"log entry at index (\d+); .* docs/tasks/poison-entry.md"
+    line = r"log entry at index (\d+); .* tallyctl help poison-entry"
     end = time.monotonic() + LIMIT_S
     while True:
         named = [re.findall(line, machine.run("journalctl")) for machine in n.values()]

@@ -1,35 +1,35 @@
-# bash completion for tallyfs(8)
+# bash completion for tallyfs(8) and tallyctl(1). The programs find the candidates themselves.
 
 _tallyfs() {
-	local line=${COMP_LINE:0:COMP_POINT} how=(-d) kept=
-	local cur=${line##* }
-	if [[ $line =~ \ -[fd]*o\ *([^ ]*)$ ]]; then
-		local option=${BASH_REMATCH[1]##*,}
-		# bash replaces what follows the last "=" or ":", which can include earlier options.
-		kept=${cur##*[=:]}
-		cur=${option#*=}
-		kept=${kept%"$cur"}
-		compopt -o nospace 2>/dev/null
-		case $option in
-		consistency=*) how=(-W 'linearizable leased serial') ;;
-		degraded=*) how=(-W 'fail serial') ;;
-		secret=*) how=(-f) ;;
-		etcd_tls=*) how=(-d -W off) ;;
-		etcd_client_certs=*) how=(-W 'required optional') ;;
-		*=*) how=(-W '') ;;
-		*) how=(-W 'consistency= degraded= name= cluster= mirror= listen= client= metrics=
-			secret= timeout= heartbeat= election= lock_ttl= publish_idle= max_file=
-			quota= retain= rev_mark= inotify snapshot_rate= existing nomount
-			ro rw remount allow_other allow_suid allow_dev acl noacl auto_unmount
-			keep_mount= noallow_other context= fscontext= defcontext= rootcontext=
-			etcd= etcd_tls= etcd_client_certs= etcd_root= fsname=
-			max_threads= max_read=') ;;
-		esac
-	elif [[ $cur == -* ]]; then
-		how=(-W '-o -f -d -V -h --version --help')
+	local words answer word quote=
+	# Without -r, read removes the backslashes. The dot keeps an empty last word.
+	IFS=$' \t\n' read -a words <<<"${COMP_LINE:0:COMP_POINT}."
+	words[-1]=${words[-1]%.}
+	words=("${words[@]/#\~\//$HOME/}")
+	# bash replaces only $2, which begins after the last "=" or ":", or after an open quote.
+	if [[ ${words[-1]} == [\"\']* ]]; then
+		words[-1]=${words[-1]:1}
+		quote=open
 	fi
-	[[ ${how[0]} == -W ]] || compopt -o filenames 2>/dev/null
-	mapfile -t COMPREPLY < <(compgen -P "$kept" "${how[@]}" -- "$cur")
+	mapfile -t answer < <("${words[0]}" --complete "${words[@]:1}" 2>/dev/null)
+	local typed=${answer[1]-} found=("${answer[@]:2}") replaced=${2//\\/} kind=
+	local head=${words[-1]%"$typed"} kept=${words[-1]%"${replaced/#\~\//$HOME/}"}
+	case ${answer[0]-} in files) kind=-f ;; directories) kind=-d ;; commands) kind=-c ;; esac
+	if [[ $kind ]]; then
+		compopt -o filenames
+		mapfile -t -O "${#found[@]}" found < <(compgen "$kind" -- "$typed")
+	fi
+	COMPREPLY=()
+	# The quoting below does not hold inside quotes.
+	[[ $quote && ! $kind ]] && return
+	for word in "${found[@]}"; do
+		[[ $word == *[/=] || ($1 == *tallyfs && $word != -*) ]] && compopt -o nospace
+		word=$head$word
+		word=${word#"$kept"}
+		# Any user of the cluster can choose the name of a key, so it must be quoted.
+		[[ $kind ]] || { printf -v word %q "$word" && word=${word//\\,/,}; }
+		COMPREPLY+=("$word")
+	done
 }
 
-complete -F _tallyfs tallyfs
+complete -F _tallyfs tallyfs tallyctl

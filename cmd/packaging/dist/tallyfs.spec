@@ -46,4 +46,5 @@ reload_units
 /usr/share/bash-completion/completions/*
 /usr/share/doc/tallyfs
 /usr/share/man/man?/*
+/usr/share/fish/vendor_completions.d/*
 /usr/share/zsh/site-functions/*

@@ -1,7 +1,6 @@
 /* The table of each tallyctl command: its arguments, its options and its help. */
 #include "cmd/tallyctl/cli/commands.h"
 
-#include "cmd/lib/suggest.h"
 #include "cmd/tallyctl/cli/option_values.h"
 #include "cmd/tallyctl/doctor/doctor.h"
 #include "cmd/tallyctl/mirror/mirror.h"
@@ -665,14 +664,19 @@ bool ctl_command_form(const struct ctl_command *command, unsigned index, struct 
 	return index == 0;
 }
 
-static bool has_action(const struct ctl_command *command, const char *word)
+bool ctl_command_form_for(const struct ctl_command *command, const char *word, struct ctl_form *out)
+{
+	for (unsigned i = 0; word && ctl_command_form(command, i, out); i++)
+		if (strcmp(out->action, word) == 0)
+			return true;
+	return ctl_command_form(command, 0, out) && !out->action[0];
+}
+
+bool ctl_command_has_action(const struct ctl_command *command, const char *word)
 {
 	struct ctl_form form;
 
-	for (unsigned i = 0; *word && ctl_command_form(command, i, &form); i++)
-		if (strcmp(form.action, word) == 0)
-			return true;
-	return false;
+	return ctl_command_form_for(command, word, &form) && form.action[0];
 }
 
 const struct ctl_command *ctl_command_find_by_action(const char *word)
@@ -680,31 +684,11 @@ const struct ctl_command *ctl_command_find_by_action(const char *word)
 	const struct ctl_command *found = NULL;
 
 	for (size_t i = 0; ctl_commands[i]; i++) {
-		if (!has_action(ctl_commands[i], word))
+		if (!ctl_command_has_action(ctl_commands[i], word))
 			continue;
 		if (found)
 			return NULL;
 		found = ctl_commands[i];
 	}
 	return found;
-}
-
-bool ctl_command_suggest(const char *word, char *out, size_t out_size)
-{
-	struct suggestion s = {.typed = word};
-	size_t used = 0;
-
-	for (size_t i = 0; ctl_commands[i] && used < out_size; i++) {
-		if (has_action(ctl_commands[i], word))
-			used += (size_t)snprintf(out + used, out_size - used, "%s%s %s",
-						 used ? " or " : "", ctl_commands[i]->name, word);
-		suggestion_consider(&s, ctl_commands[i]->name);
-	}
-	if (used > 0)
-		return true;
-	suggestion_consider(&s, "help");
-	suggestion_consider(&s, "version");
-	if (s.best)
-		snprintf(out, out_size, "%s", s.best);
-	return s.best != NULL;
 }

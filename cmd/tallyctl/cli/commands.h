@@ -62,14 +62,16 @@ struct ctl_form {
 };
 /* Fills *out with the form of this index. Returns false if the command has fewer forms. */
 bool ctl_command_form(const struct ctl_command *command, unsigned index, struct ctl_form *out);
+/* Fills *out with the form whose action is `word`, or else with the first. Returns false if that
+ * needs another action. `word` may be NULL. */
+bool ctl_command_form_for(const struct ctl_command *command, const char *word,
+			  struct ctl_form *out);
+bool ctl_command_has_action(const struct ctl_command *command, const char *word);
 
 /* Returns the command with this name, or NULL. */
 const struct ctl_command *ctl_command_find(const char *name);
 /* Returns the only command that has the action `word`, as `member` has `remove`. Returns NULL if no
  * command has it, or several. */
 const struct ctl_command *ctl_command_find_by_action(const char *word);
-/* Writes into `out` what the user may have meant by `word`, which names no command. That is each
- * command with this action, or else the closest name. Returns false if nothing fits. */
-bool ctl_command_suggest(const char *word, char *out, size_t out_size);
 
 #endif

@@ -1,27 +1,13 @@
 /* Lays out the usage and the help. */
 #include "cmd/tallyctl/cli/help.h"
 
+#include "cmd/tallyctl/cli/paragraph.h"
+#include "cmd/tallyctl/cli/topics.h"
+
 #include <string.h>
 
-#define COLUMNS 80
 /* The help of an option with a longer label begins on the next line. */
 #define LABEL_COLUMNS_MAX 24
-
-struct paragraph {
-	FILE *to;
-	int column;
-	int indent; /* The column at which further lines begin. */
-};
-
-/* Adds a blank and `size` bytes of text, which stay on one line. */
-static void paragraph_add(struct paragraph *p, const char *text, size_t size)
-{
-	if (size == 0)
-		return;
-	if (p->column + 1 + (int)size > COLUMNS)
-		p->column = fprintf(p->to, "\n%*s", p->indent, "") - 1;
-	p->column += fprintf(p->to, " %.*s", (int)size, text);
-}
 
 static void print_form(struct paragraph *p, const struct ctl_option *row,
 		       const struct ctl_form *form, bool first)
@@ -43,29 +29,30 @@ static void print_form(struct paragraph *p, const struct ctl_option *row,
 	fputc('\n', p->to);
 }
 
-static void print_usage(FILE *to, const struct ctl_command *command, int column)
+static void print_usage(const struct ctl_command *command)
 {
 	struct ctl_form form;
 
 	for (unsigned i = 0; ctl_command_form(command, i, &form); i++) {
-		struct paragraph p = {to, column, column + 10};
-		if (i > 0)
-			fprintf(to, "%*s", column, "");
-		p.column += fprintf(to, "%6s tallyctl %s", i ? "or:" : "usage:", command->name);
+		struct paragraph p = {stdout, .indent = 11, .begun = true};
+		p.column = printf("%6s tallyctl %s", i ? "or:" : "usage:", command->name);
 		print_form(&p, command->options, &form, i == 0);
 	}
 }
 
-void ctl_command_usage(const struct ctl_command *command, size_t column, char *out, size_t size)
+void ctl_command_usage(const struct ctl_command *command, const char *word, char *out, size_t size)
 {
-	FILE *to = fmemopen(out, size, "w");
+	struct ctl_form form, other;
+	const bool fits =
+		ctl_command_form_for(command, word, &form) || !ctl_command_form(command, 1, &other);
+	size_t used = (size_t)snprintf(out, size, "usage: tallyctl %s%s%s", command->name,
+				       fits && form.text[0] ? " " : "", fits ? form.text : "");
 
-	if (!to) {
-		snprintf(out, size, "usage: see tallyctl help %s\n", command->name);
-		return;
-	}
-	print_usage(to, command, (int)column);
-	fclose(to);
+	for (unsigned i = 0; !fits && used < size && ctl_command_form(command, i, &form); i++)
+		used += (size_t)snprintf(out + used, size - used, "%c%s", i ? '|' : ' ',
+					 form.action);
+	if (used < size)
+		snprintf(out + used, size - used, "; see --help");
 }
 
 static int option_label(const struct ctl_option *row, char out[static COLUMNS])
@@ -89,25 +76,25 @@ static void print_options(FILE *to, const struct ctl_option *rows)
 		if (!row->help)
 			continue;
 		const bool fits = option_label(row, label) <= width;
-		struct paragraph p = {to, fits ? width + 1 : COLUMNS, width + 1};
+		struct paragraph p = {to, fits ? width + 1 : COLUMNS, width + 2, true};
 		fprintf(to, "%-*s", width + 1, label);
-		for (const char *at = row->help; *at; at += strspn(at, " ")) {
-			paragraph_add(&p, at, strcspn(at, " "));
-			at += strcspn(at, " ");
-		}
+		paragraph_add_words(&p, row->help);
 		fputc('\n', to);
 	}
 }
 
 void ctl_command_help(const struct ctl_command *command)
 {
-	print_usage(stdout, command, 0);
+	print_usage(command);
 	printf("\n%s\n", command->help);
 	if (command->options) {
 		print_options(stdout, command->options);
 		putchar('\n');
 	}
 	printf("Example:\n%s\n", command->example);
+	if (topic_find(command->name))
+		printf("tallyctl help %s shows the page of the manual.\n",
+		       topic_find(command->name)->path);
 	printf("tallyctl --help lists the options that all commands take.\n");
 }
 
@@ -125,5 +112,6 @@ void ctl_commands_help(FILE *to)
 		"\n"
 		"A PATH in a mount means what it means to the shell. Others start at the top.\n"
 		"\"tallyctl help [COMMAND]\" and \"tallyctl version\" work too.\n"
+		"\"tallyctl help topics\" lists the pages of the manual, such as lost-majority.\n"
 		"Exit status: 0 done; 1 refused or not found; 2 bad usage; 3 no answer in time.\n");
 }

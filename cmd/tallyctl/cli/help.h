@@ -4,8 +4,8 @@
 
 #include "cmd/tallyctl/cli/commands.h"
 
-/* Writes the usage of a command as whole lines. The first will be printed at `column`. */
-void ctl_command_usage(const struct ctl_command *command, size_t column, char *out, size_t size);
+/* Writes one line of usage, for a command whose first argument is `word`, which may be NULL. */
+void ctl_command_usage(const struct ctl_command *command, const char *word, char *out, size_t size);
 /* Prints the text of `tallyctl COMMAND --help` on stdout. */
 void ctl_command_help(const struct ctl_command *command);
 /* Prints the text of `tallyctl --help`, which lists all commands. */

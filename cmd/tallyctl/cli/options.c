@@ -2,7 +2,7 @@
 #include "cmd/tallyctl/cli/options.h"
 
 #include "base/assertion.h"
-#include "cmd/lib/suggest.h"
+#include "cmd/tallyctl/cli/advice.h"
 #include "cmd/tallyctl/cli/help.h"
 #include "cmd/tallyctl/cli/option_values.h"
 #include "cmd/tallyctl/revision_arg.h"
@@ -112,35 +112,35 @@ static size_t option_index(const struct getopt_table *t, int code)
 	return i;
 }
 
+static void option_unknown(struct ctl_options *o, const struct getopt_table *t, const char *typed)
+{
+	char what[96];
+
+	/* After a wrong command, the advice is about that command. */
+	if (!t->command && o->args_count > 0)
+		return;
+	advise_option(t->command, typed, what, sizeof(what));
+	option_error(o, what, typed);
+}
+
+/* Stores an option. `text` is its value, or NULL if there is none. */
 static void option_take(struct ctl_options *o, const struct getopt_table *t, int code,
 			const char *text)
 {
 	const size_t i = option_index(t, code);
+	const struct ctl_option *row = t->rows[i];
+	char typed[64] = {'-', row->letter};
 
+	if (code >= OPTION_CODE_FIRST)
+		snprintf(typed, sizeof(typed), "--%s", row->name);
 	o->own_count += i < t->own_count;
+	o->unfinished = row->value && !text ? row : NULL;
 	if (i >= t->accepted_count)
-		o->foreign = true;
-	else if (!option_store(o, t->rows[i], text))
-		option_value_error(o, t->rows[i]->name, text);
-}
-
-static void option_unknown(struct ctl_options *o, const struct getopt_table *t, const char *text)
-{
-	const char *start = text + strspn(text, "-");
-	char name[64], what[96] = "unknown option";
-	struct suggestion s = {.typed = name};
-
-	snprintf(name, sizeof(name), "%.*s", (int)strcspn(start, "="), start);
-	for (size_t i = 0; i < t->count; i++)
-		suggestion_consider(&s, t->rows[i]->name);
-	if (s.best)
-		snprintf(what, sizeof(what), "unknown option: did you mean --%s?", s.best);
-	else if (ctl_number_parse(text + 1, &(uint64_t){0}))
-		snprintf(what, sizeof(what),
-			 "to count versions back, read NAME@%.9s, or run tallyctl rollback PATH "
-			 "%.9s",
-			 text, text);
-	option_error(o, what, text);
+		option_unknown(o, t, typed);
+	else if (o->unfinished)
+		option_error(o, "needs a value", typed);
+	else if (!option_store(o, row, text))
+		option_value_error(o, row->name, text);
 }
 
 /* Treats the leading words "help" and "version" as the options of the same names. */
@@ -183,10 +183,8 @@ static void parse_arguments(int argc, char **argv, const struct ctl_command *com
 		int before = optind;
 		int code = getopt_long(argc, argv, table.letters, table.names, NULL);
 		bool ended = code == -1 && optind > before && strcmp(argv[optind - 1], "--") == 0;
-		if (code == ':' && option_index(&table, optopt) >= table.accepted_count)
+		if (code == ':')
 			option_take(o, &table, optopt, NULL);
-		else if (code == ':')
-			option_error(o, "needs a value", argv[optind - 1]);
 		else if (code == '?')
 			option_unknown(o, &table, argv[unknown = before]);
 		/* After an unknown option such as -since=1h, getopt_long goes on through its
@@ -196,6 +194,7 @@ static void parse_arguments(int argc, char **argv, const struct ctl_command *com
 		if (code != -1)
 			continue;
 		bool rest = ended || command_begins(o->args, o->args_count);
+		o->options_ended = rest;
 		int take = rest ? argc - optind : optind < argc;
 		while (take-- > 0)
 			o->args[o->args_count++] = argv[optind++];
@@ -218,7 +217,8 @@ void ctl_options_parse(int argc, char **argv, struct ctl_options *out)
 	if (o.args_count > 0 && ctl_command_find(o.args[0]) != command)
 		option_error(&o, "write the options after the command", o.args[0]);
 	if (command)
-		ctl_command_usage(command, strlen("tallyctl: "), o.usage, sizeof(o.usage));
+		ctl_command_usage(command, o.args_count > 1 ? o.args[1] : NULL, o.usage,
+				  sizeof(o.usage));
 	if (o.wrong[0] == '\0' && o.endpoints && !*o.endpoints)
 		option_error(&o, "is empty", "--endpoints");
 	*out = o;

@@ -127,9 +127,10 @@ static void check_recorded(void *ctx, const struct adopted_link *l)
 	append(&look, "tallyctl log ", l->target);
 	findings_add(c->findings, FINDING_FAULT, "links",
 		     "%s leads nowhere: %s was deleted or moved", l->link, l->target);
-	findings_remedy(c->findings,
-			"`%s` shows who did that, and docs/tasks/undo.md tells how to take it back",
-			(const char *)look.data);
+	findings_remedy(
+		c->findings,
+		"`%s` shows who did that, and tallyctl help tasks/undo tells how to take it back",
+		(const char *)look.data);
 	writer_free(&look);
 }
 

@@ -60,7 +60,7 @@ static void report_shortage(struct findings *f, struct span status, const char *
 	findings_remedy(f,
 			"move busy or large files out of the mount, %s, or lower retain=; after a "
 			"move, the warning can stay for a day or more; see "
-			"docs/tasks/disk-space.md",
+			"tallyctl help disk-space",
 			strstr(cause, "quota") ? "raise quota= on all members"
 					       : "make room on the disks");
 }

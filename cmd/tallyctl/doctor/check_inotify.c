@@ -86,7 +86,7 @@ static void report_watchers(struct findings *f, const struct node_config *c,
 		     (const char *)names->data, count > WATCHERS_SHOWN ? ", ..." : "");
 	findings_remedy(f, "add inotify to OPTIONS= in the node's file in /etc/tallyfs, and "
 			   "restart the node; that replaces the mount, so then restart all "
-			   "programs that use the mount; docs/tasks/reload.md shows another way");
+			   "programs that use the mount; tallyctl help reload shows another way");
 }
 
 void check_inotify(struct findings *f, const struct node_config *c, int64_t timeout_ns)

@@ -42,7 +42,7 @@ static void check_link_packages(struct link_check *c, const char *link, const ch
 		findings_remedy(c->findings,
 				"run `cp -aT '%s' '%s.copy' && rm '%s' && mv '%s.copy' "
 				"'%s'%s%s%s`, and see "
-				"docs/tasks/local-copies.md",
+				"tallyctl help local-copies",
 				target, link, link, link, link,
 				recorded ? " && truncate -s 0 '" : "", recorded ? record : "",
 				recorded ? "'" : "");

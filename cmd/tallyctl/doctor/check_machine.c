@@ -129,7 +129,7 @@ static void check_data_directory(struct findings *f, const struct node_config *c
 		findings_add(f, FINDING_FAULT, "disks", "the data directory %s: %s", c->data,
 			     strerror(errno));
 		findings_remedy(f, "check the path, and mount its disk; if the data is gone, see "
-				   "docs/tasks/replace.md");
+				   "tallyctl help replace");
 	} else if (disk.f_flag & ST_RDONLY) {
 		findings_add(f, FINDING_FAULT, "disks", "the disk of %s is read-only", c->data);
 		findings_remedy(f, "look for disk errors in `dmesg`, and mount it for writing");

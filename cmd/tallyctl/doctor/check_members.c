@@ -38,7 +38,7 @@ static void check_voters(struct findings *f, const struct overview *v)
 			     "no majority: %s hears %u of %u voters, and needs %u", v->node, up,
 			     voters, voters / 2 + 1);
 		findings_remedy(f, "bring the other members back; only if they are lost for good, "
-				   "see docs/tasks/lost-majority.md");
+				   "see tallyctl help lost-majority");
 	} else {
 		findings_add(f, FINDING_OK, "majority", "%u of %u voters are up", up, voters);
 	}
@@ -78,7 +78,7 @@ static void check_health(struct findings *f, const struct overview_member *m)
 	else if (starts_with(health, "no leader: a majority"))
 		findings_remedy(f, "mend the faults of keys and addresses first");
 	else
-		findings_remedy(f, "docs/reference/monitoring.md has the steps for this message");
+		findings_remedy(f, "tallyctl help monitoring has the steps for this message");
 }
 
 static void check_clock(struct findings *f, const struct overview_member *m)
@@ -154,8 +154,9 @@ static void check_certificate(struct findings *f, const struct overview_member *
 		findings_add(f, FINDING_WARNING, "tls",
 			     "a certificate in etcd_tls= of %s expires within %d days", m->who.name,
 			     (int)((left_s + DAY_S - 1) / DAY_S));
-	findings_remedy(f, "renew server.crt or ca.crt there, as docs/etcd.md shows; the node "
-			   "needs no restart");
+	findings_remedy(f,
+			"renew server.crt or ca.crt there, as tallyctl help etcd shows; the node "
+			"needs no restart");
 }
 
 /* A member that has just started has sent no report. */

@@ -135,7 +135,7 @@ static void check_own_address(struct findings *f, const struct store_member *sel
 		     self->name, self->address, probe_error_text(error));
 	findings_remedy(f, error == -EADDRINUSE ? "`ss -ltnp` shows the process that has the port"
 						: "give this machine that address again, or see "
-						  "docs/tasks/change-address.md");
+						  "tallyctl help change-address");
 }
 
 void check_listener(struct findings *f, const struct overview *v)
@@ -150,7 +150,7 @@ void check_listener(struct findings *f, const struct overview *v)
 		return;
 	findings_add(f, FINDING_FAULT, "addresses", "%s can't be reached at its own address %s: %s",
 		     self->name, self->address, probe_error_text(error));
-	findings_remedy(f, "make listen= match this address, or see docs/tasks/change-address.md");
+	findings_remedy(f, "make listen= match this address, or see tallyctl help change-address");
 }
 
 void check_known_addresses(struct findings *f, const struct node_config *c, bool answers)

@@ -77,7 +77,7 @@ static void print_linked(const struct adoption *a)
 			  a->directory);
 	if (service_conf_find(&c, mounts_path, a->target))
 		printf("a service that reads it must wait for the mount at boot: add "
-		       "After=tallyfs@%s.service\nto its unit; see docs/tasks/services.md\n",
+		       "After=tallyfs@%s.service\nto its unit; see tallyctl help services\n",
 		       c.instance);
 }
 

@@ -147,7 +147,7 @@ int adopt_check_packages(const char *directory)
 		list_drop_ins(&p, directory, safe, sizeof(safe));
 		ctl_message(
 			"the package %s owns files in %s, so its update or purge would change all "
-			"machines: keep a copy in step instead (docs/tasks/local-copies.md)%s%s",
+			"machines: keep a copy in step instead (tallyctl help local-copies)%s%s",
 			package, directory, safe[0] ? ", or adopt one of these:" : "", safe);
 	} else if (failed) {
 		ctl_message("%s fails, so it is unknown whether a package owns files in %s: mend "

@@ -25,7 +25,7 @@ static void report_crash(int number, siginfo_t *info, void *context)
 		/* The log can need a lock that this thread holds. SIGALRM then ends the process. */
 		alarm(LOG_WAIT_S);
 		log_error("Crashed with signal %d while applying the log entry at index %" PRIu64
-			  "; if that repeats, see docs/tasks/poison-entry.md",
+			  "; if that repeats, see tallyctl help poison-entry",
 			  number, applying);
 		alarm(0);
 	}

@@ -76,7 +76,7 @@ static int open_apply(struct store *s, const char *dir, struct error *why)
 		error_set(why,
 			  "%s/data.mdb: this version of tallyfs cannot decode a record that passes "
 			  "its checksum; "
-			  "see \"Damaged data\" in docs/reference/failures.md",
+			  "see \"Damaged data\" in tallyctl help failures",
 			  dir);
 	else if (rc == -EPROTONOSUPPORT)
 		error_set(why, "%s/data.mdb: " MVCC_TOO_OLD_TEXT, dir);

@@ -108,7 +108,7 @@ static const struct etcd_error_info errors[] = {
 	[ETCD_NO_MOVE_LEADER] =
 		{UNIMPLEMENTED, "tallyfs does not serve MoveLeader; use tallyctl move-leader NAME"},
 	[ETCD_NO_DOWNGRADE] = {UNIMPLEMENTED,
-			       "tallyfs does not serve Downgrade; see its docs/tasks/upgrade.md"},
+			       "tallyfs does not serve Downgrade; see tallyctl help upgrade"},
 	[ETCD_NO_MEMBER_CHANGES] = {UNIMPLEMENTED,
 				    "tallyfs changes members with tallyctl join, leave and member"},
 	[ETCD_NO_ALARM_CHANGES] =

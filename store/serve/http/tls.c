@@ -118,11 +118,11 @@ int tls_credentials_load(const char *dir, bool certs_optional, struct tls_creden
 		if (i == 0 && errno == ENOENT && certs_optional)
 			has_ca = false;
 		else
-			return error_fail(
-				why, -EINVAL,
-				"etcd_tls=%s: cannot read %s: %s; docs/etcd.md shows how to make "
-				"it",
-				dir, file_names[i], strerror(errno));
+			return error_fail(why, -EINVAL,
+					  "etcd_tls=%s: cannot read %s: %s; tallyctl help etcd "
+					  "shows how to make "
+					  "it",
+					  dir, file_names[i], strerror(errno));
 	}
 	/* The CA in ca.crt decides which clients are admitted. So a ca.crt that another user can
 	 * change is refused. */

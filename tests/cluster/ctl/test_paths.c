@@ -210,6 +210,17 @@ static void help_and_suggestions(void **state)
 	refuses("t rollback a 1 --dryrun", 2, "--dryrun: unknown option: did you mean --dry-run?");
 	refuses("t log -since=1h", 2, "did you mean --since?");
 	refuses("t undo a -1", 2, "read NAME@-1, or run tallyctl rollback PATH -1");
+	refuses("t status -o json", 2, "-o: unknown option: did you mean --json?");
+	refuses("t -w json member list", 2, "-w: unknown option: did you mean --json?");
+	refuses("t leave --force", 2, "--force: unknown option: ");
+	refuses("t put a b --ttl", 2, "--ttl: unknown option: see the usage in tallyctl help put");
+	refuses("t history --oneline", 2, "use tallyctl log");
+	refuses("t revert", 2, "use undo");
+	refuses("t restore app", 2, "use undo, rollback");
+	refuses("t stop", 2, "use systemctl stop");
+	refuses("t help lost", 2, "did you mean help lost-majority?");
+	refuses("t member", 2, "usage: tallyctl member list|add|update|promote|remove;");
+	refuses("t snapshot restore", 2, "usage: tallyctl snapshot restore FILE DATA;");
 	refuses("t frobnicate", 2, "try tallyctl --help");
 	refuses("${ctl%ctl}fs $d1 $m1 -o alow_other", 1, "did you mean 'allow_other'?");
 }

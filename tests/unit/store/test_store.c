@@ -635,7 +635,7 @@ static void expect_undecodable(const struct store_config *config)
 	assert_string_equal(why.text,
 			    path("%s/store/data.mdb: this version of tallyfs cannot decode a "
 				 "record that passes its checksum; "
-				 "see \"Damaged data\" in docs/reference/failures.md",
+				 "see \"Damaged data\" in tallyctl help failures",
 				 data));
 	assert_int_equal(access(path("%s/store.damaged", data), F_OK), -1);
 }

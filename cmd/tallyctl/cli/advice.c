@@ -1,0 +1,140 @@
+/* Answers guesses from git, systemctl, journalctl and etcdctl. No guess is ever run. */
+#include "cmd/tallyctl/cli/advice.h"
+
+#include "cmd/lib/suggest.h"
+#include "cmd/tallyctl/cli/topics.h"
+
+#include <string.h>
+
+struct guess {
+	const char *words; /* The guesses, each between blanks. */
+	const char *advice;
+};
+
+static const struct guess command_guesses[] = {
+	{" history reflog changes whatchanged audit versions ", "use tallyctl log [PATH]"},
+	{" revert checkout redo ", "use undo [PATH], or rollback PATH REV"},
+	{" restore ", "use undo, rollback, or snapshot restore"},
+	{" reset ", "use undo, rollback, or mirror reset"},
+	{" annotate who ", "use tallyctl blame FILE"},
+	{" commit push apply deploy import ", "save in the mount, or use publish DIR PATH"},
+	{" pull fetch sync ", "changes arrive by themselves; see status"},
+	{" add ", "use adopt for files, token or member add"},
+	{" clone ", "use token on a member, and then join here"},
+	{" start mount up ", "use systemctl start tallyfs@NAME"},
+	{" stop down kill shutdown ", "use systemctl stop tallyfs@NAME"},
+	{" umount unmount ", "use systemctl stop tallyfs-keeper@NAME"},
+	{" restart ", "use systemctl restart tallyfs@NAME"},
+	{" enable ", "use systemctl enable tallyfs@NAME"},
+	{" disable ", "use systemctl disable, or etcd-auth disable"},
+	{" logs journal ", "use log, or journalctl -u tallyfs@NAME"},
+	{" info members nodes peers leader is-active ", "use tallyctl status"},
+	{" check fsck verify alarm ", "use tallyctl doctor"},
+	{" ls ", "use ls in the mount, or get --prefix"},
+	{" cat read ", "use tallyctl get KEY"},
+	{" set write edit ", "save in the mount, or use put KEY VALUE"},
+	{" rm delete ", "use tallyctl del KEY"},
+	{" tail follow ", "use tallyctl watch KEY"},
+	{" gc prune vacuum defrag compaction ", "see tallyctl help disk-space"},
+	{" lock unlock elect ", "see tallyctl help tasks/locks"},
+	{" txn user role auth ", "use etcdctl; see tallyctl help etcd"},
+	{" config ", "see tallyctl help options"},
+	{0},
+};
+
+/* Here the advice is an option, which is given only to a command that has it. */
+static const struct guess option_guesses[] = {
+	{" o w format write-out porcelain ", "json"},
+	{" n lines max-count ", "limit"},
+	{" n check ", "dry-run"},
+	{" r R rf ", "recursive"},
+	{" r R recursive ", "prefix"},
+	{" f follow ", "watch"},
+	{" f force y ", "yes"},
+	{" S after from ", "since"},
+	{" stat name-only name-status ", "keys-only"},
+	{" revision ", "rev"},
+	{" H host ", "endpoints"},
+	{" command-timeout dial-timeout ", "timeout"},
+	{0},
+};
+
+static bool guess_matches(const struct guess *g, const char *word)
+{
+	char padded[80];
+
+	snprintf(padded, sizeof(padded), " %s ", word);
+	return strstr(g->words, padded) != NULL;
+}
+
+/* Writes each command that has the action `word`, or else the closest name, or nothing. */
+static void suggest_command(const char *word, char *out, size_t size)
+{
+	struct suggestion s = {.typed = word};
+	size_t used = 0;
+
+	for (size_t i = 0; ctl_commands[i] && used < size; i++) {
+		if (ctl_command_has_action(ctl_commands[i], word))
+			used += (size_t)snprintf(out + used, size - used, "%s%s %s",
+						 used ? " or " : "", ctl_commands[i]->name, word);
+		suggestion_consider(&s, ctl_commands[i]->name);
+	}
+	suggestion_consider(&s, "help");
+	suggestion_consider(&s, "version");
+	for (const struct topic *t = topics; t->path; t++)
+		suggestion_consider(&s, topic_name(t));
+	if (used == 0 && s.best)
+		snprintf(out, size, "%s%s",
+			 !ctl_command_find(s.best) && topic_find(s.best) ? "help " : "", s.best);
+}
+
+void advise_command(const char *word)
+{
+	const struct guess *g = command_guesses;
+	char meant[128] = "";
+
+	while (g->words && !guess_matches(g, word))
+		g++;
+	suggest_command(word, meant, sizeof(meant));
+	if (g->words)
+		ctl_message("%s: no such command: %s", word, g->advice);
+	else if (meant[0])
+		ctl_message("%s: no such command: did you mean %s?", word, meant);
+	else
+		ctl_message("%s: no such command: try tallyctl --help", word);
+}
+
+static void consider_options(struct suggestion *s, const struct ctl_option *row)
+{
+	for (; row && row->name; row++) {
+		if (!row->help)
+			continue;
+		suggestion_consider(s, row->name);
+		for (const struct guess *g = option_guesses; g->words; g++)
+			if (guess_matches(g, s->typed) && strcmp(g->advice, row->name) == 0)
+				*s = (struct suggestion){.typed = s->typed, .best = row->name};
+	}
+}
+
+void advise_option(const struct ctl_command *command, const char *typed, char *out, size_t size)
+{
+	const char *start = typed + strspn(typed, "-");
+	char name[64];
+	struct suggestion s = {.typed = name};
+
+	snprintf(name, sizeof(name), "%.*s", (int)strcspn(start, "="), start);
+	consider_options(&s, command ? command->options : NULL);
+	consider_options(&s, ctl_common_options);
+	if (s.best)
+		snprintf(out, size, "unknown option: did you mean --%s?", s.best);
+	else if (ctl_number_parse(typed + 1, &(uint64_t){0}))
+		snprintf(out, size,
+			 "to count versions back, read NAME@%.9s, or run tallyctl rollback PATH "
+			 "%.9s",
+			 typed, typed);
+	else if (command)
+		snprintf(out, size, "unknown option: see the usage in tallyctl help %s",
+			 command->name);
+	else
+		snprintf(out, size, "unknown option: try tallyctl --help");
+}
