@@ -126,7 +126,7 @@ SIM       := $(BUILD)/tests/sim/sim $(BUILD)/tests/sim/test_sim
 SIM_OBJ   := $(patsubst %.c,$(BUILD)/%.o,$(filter-out tests/sim/sim.c tests/sim/test_sim.c, \
 	$(wildcard tests/sim/*.c)) $(wildcard tests/lib/lincheck*.c) tests/lib/shorthand.c)
 # The simulator replaces or observes these functions: first the system's, then tallyfs's own.
-SIM_WRAP  := malloc calloc realloc reallocarray free strdup strndup mkdtemp \
+SIM_WRAP  := malloc calloc realloc reallocarray free strdup strndup mkdtemp mkostemp \
 	clock_gettime read write close poll eventfd getrandom \
 	access rename open fsync unlink rmdir mkdir fstat stat statvfs fstatvfs fallocate \
 	fopen flock opendir readdir closedir pread pwrite ftruncate fdatasync \

@@ -69,4 +69,5 @@ void disk_replace(struct machine *m)
 {
 	disk_lose(m);
 	node_file_removed(m);
+	disk_mood(m)->reserve_bytes = 0;
 }

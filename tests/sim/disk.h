@@ -13,6 +13,7 @@ struct disk_mood {
 	bool fails;          /* The next sync fails. */
 	bool lost; /* A failed sync has lost LMDB's writes, and fsync has not reported that yet. */
 	int64_t stalled_until_ns;
+	int64_t reserve_bytes; /* The size of a mirror's DATA/reserve. */
 };
 
 void disks_begin(void);
@@ -63,6 +64,7 @@ void store_disk_names_synced(struct machine *m, uint32_t changes);
 
 /* The journal of the running mirror, in journal_file.c. */
 void journal_file_create(void);
+struct span journal_file_content(void);
 /* Sleeps for the duration of a sync of DATA, and returns its error. */
 int journal_file_sync_name(void);
 

@@ -16,6 +16,7 @@
 #define FD_FOLDER 19001 /* Any directory below DATA. */
 #define FD_STORE 19002  /* Any of LMDB's files. */
 #define FD_JOURNAL 19003
+#define FD_RESERVE 19004
 #define DISK_PAGES (UINT64_C(1) << 28)
 #define STORE_FILE "/data.mdb"
 #define PATH_BYTES 64
@@ -30,6 +31,7 @@ int __wrap_fsync(int fd);
 int __wrap_unlink(const char *path);
 int __wrap_rmdir(const char *path);
 int __wrap_mkdir(const char *path, mode_t mode);
+int __wrap_stat(const char *path, struct stat *st);
 int __wrap_fstat(int fd, struct stat *st);
 int __wrap_statvfs(const char *path, struct statvfs *st);
 int __wrap_fstatvfs(int fd, struct statvfs *st);
@@ -111,8 +113,8 @@ int __wrap_rename(const char *from, const char *to)
 	return 0;
 }
 
-/* The daemon may open only directories (to sync them), the lock file, the journal and LMDB's
- * files. The simulator itself reads its keys from real files. */
+/* The daemon may open only directories (to sync them), the lock file, the journal, the reserve
+ * and LMDB's files. The simulator itself reads its keys from real files. */
 int __wrap_open(const char *path, int flags, ...)
 {
 	const char *name = strrchr(path, '/');
@@ -122,6 +124,8 @@ int __wrap_open(const char *path, int flags, ...)
 		journal_file_create();
 		return FD_JOURNAL;
 	}
+	if (is_called(path, "reserve"))
+		return FD_RESERVE;
 	if (name && (strcmp(name, STORE_FILE) == 0 || strcmp(name, "/lock.mdb") == 0))
 		return FD_STORE;
 	if (!(flags & O_DIRECTORY) && !is_called(path, "lock"))
@@ -167,6 +171,13 @@ int __wrap_unlink(const char *path)
 		node_file_removed(machine_now());
 		return 0;
 	}
+	if (is_called(path, "snapshot.XXXXXX"))
+		return 0;
+	/* Another program takes the freed space at once, so a full disk stays full. */
+	if (is_called(path, "reserve")) {
+		disk_mood(machine_now())->reserve_bytes = 0;
+		return 0;
+	}
 	if (!folder_of(path, folder) || !store_disk_is_begun(machine_now(), folder))
 		return result(ENOENT);
 	store_disk_empty(machine_now(), folder);
@@ -190,6 +201,15 @@ int __wrap_mkdir(const char *path, mode_t mode)
 {
 	(void)path, (void)mode;
 	return result(EEXIST); /* Opening a store creates its directory. */
+}
+
+int __wrap_stat(const char *path, struct stat *st)
+{
+	*st = (struct stat){.st_mode = S_IFDIR | 0700};
+	if (is_called(path, "reserve"))
+		*st = (struct stat){.st_mode = S_IFREG | 0600,
+				    .st_size = disk_mood(machine_now())->reserve_bytes};
+	return 0;
 }
 
 /* The daemon needs only the length of a store's file. A huge length never looks truncated. */
@@ -217,9 +237,17 @@ int __wrap_statvfs(const char *path, struct statvfs *st)
 	return __wrap_fstatvfs(FD_DATA, st);
 }
 
-/* The daemon preallocates only LMDB's lock file, which needs no space here. */
+/* Only the reserve takes space. The simulated LMDB has no pages to preallocate or to punch. */
 int __wrap_fallocate(int fd, int mode, off_t offset, off_t size)
 {
-	(void)fd, (void)mode, (void)offset, (void)size;
+	struct machine *m = machine_now();
+	(void)mode;
+	if (fd != FD_RESERVE)
+		return 0;
+	machine_effect(m);
+	if (disk_mood(m)->full)
+		return result(ENOSPC);
+	disk_mood(m)->reserve_bytes = offset + size;
+	happened(HAPPENED_mirror_reserve, m->number, (uint64_t)(offset + size), 0);
 	return 0;
 }

@@ -3,13 +3,10 @@
 #include "tests/sim/log_files.h"
 
 #include <errno.h>
-#include <string.h>
-#include <sys/param.h>
 #include <unistd.h>
 
 #define NAME "journal"
 
-ssize_t __wrap_pread(int fd, void *buffer, size_t size, off_t offset);
 ssize_t __wrap_pwrite(int fd, const void *buffer, size_t size, off_t offset);
 int __wrap_ftruncate(int fd, off_t size);
 int __wrap_fdatasync(int fd);
@@ -31,15 +28,9 @@ static struct file *journal(void)
 	return log_disk_find(&log_disk_now()->now, NAME)->file;
 }
 
-ssize_t __wrap_pread(int fd, void *buffer, size_t size, off_t offset)
+struct span journal_file_content(void)
 {
-	const struct file *f = journal();
-	(void)fd;
-	if ((uint64_t)offset >= f->size || size == 0)
-		return 0;
-	size = MIN(size, f->size - (uint64_t)offset);
-	memcpy(buffer, f->data + offset, size);
-	return (ssize_t)size;
+	return (struct span){journal()->data, journal()->size};
 }
 
 ssize_t __wrap_pwrite(int fd, const void *buffer, size_t size, off_t offset)

@@ -10,7 +10,7 @@
 #define MEMBER_MACHINES 8u
 #define MIRROR_MACHINES 2u
 #define MACHINES_MAX (MEMBER_MACHINES + MIRROR_MACHINES)
-#define MACHINE_FDS 16u
+#define MACHINE_FDS 32u
 /* In runs with read leases, a clock may run fast or slow by this many permille. */
 #define MACHINE_DRIFT_ALLOWED 100
 
@@ -20,6 +20,8 @@ struct machine_fd {
 	bool used;
 	bool is_network;
 	uint64_t count; /* The counter of an eventfd. */
+	bool is_file;   /* The descriptor is a temporary file, which ends with the daemon. */
+	struct writer content;
 };
 
 struct machine {

@@ -13,7 +13,6 @@
 
 FILE *__wrap_fopen(const char *path, const char *mode);
 int __wrap_flock(int fd, int operation);
-int __wrap_stat(const char *path, struct stat *st);
 DIR *__wrap_opendir(const char *path);
 struct dirent *__wrap_readdir(DIR *d);
 int __wrap_closedir(DIR *d);
@@ -101,13 +100,6 @@ void node_file_power_cut(struct machine *m)
 int __wrap_flock(int fd, int operation)
 {
 	(void)fd, (void)operation;
-	return 0;
-}
-
-int __wrap_stat(const char *path, struct stat *st)
-{
-	(void)path;
-	*st = (struct stat){.st_mode = S_IFDIR | 0700};
 	return 0;
 }
 

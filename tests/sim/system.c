@@ -1,5 +1,6 @@
 /* Simulates the remaining system interfaces of the production code: memory, clocks, randomness,
- * eventfd and poll. */
+ * eventfd, temporary files and poll. */
+#include "tests/sim/disk.h"
 #include "tests/sim/heap.h"
 #include "tests/sim/machine.h"
 #include "tests/sim/network.h"
@@ -8,6 +9,7 @@
 #include <poll.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 #include <time.h>
 #include <unistd.h>
 
@@ -33,6 +35,8 @@ char *__wrap_strndup(const char *text, size_t size);
 int __wrap_clock_gettime(clockid_t clock, struct timespec *ts);
 ssize_t __wrap_read(int fd, void *buffer, size_t size);
 ssize_t __wrap_write(int fd, const void *buffer, size_t size);
+ssize_t __wrap_pread(int fd, void *buffer, size_t size, off_t offset);
+int __wrap_mkostemp(char *template, int flags);
 int __wrap_close(int fd);
 int __wrap_eventfd(unsigned count, int flags);
 int __wrap_poll(struct pollfd *fds, nfds_t count, int timeout_ms);
@@ -142,6 +146,39 @@ int __wrap_eventfd(unsigned count, int flags)
 	return new_fd(machine_now(), (struct machine_fd){.used = true, .count = count});
 }
 
+/* The name keeps its Xs, by which __wrap_unlink knows it. */
+int __wrap_mkostemp(char *template, int flags)
+{
+	(void)template, (void)flags;
+	machine_effect(machine_now());
+	return new_fd(machine_now(), (struct machine_fd){.used = true, .is_file = true});
+}
+
+static ssize_t append(struct machine_fd *f, const void *buffer, size_t size)
+{
+	machine_effect(machine_now());
+	if (disk_mood(machine_now())->full) {
+		errno = ENOSPC;
+		return -1;
+	}
+	writer_raw(&f->content, buffer, size);
+	return (ssize_t)size;
+}
+
+ssize_t __wrap_pread(int fd, void *buffer, size_t size, off_t offset)
+{
+	const struct machine_fd *f = fd_at(fd);
+	const struct span all =
+		f ? (struct span){f->content.data, f->content.size} : journal_file_content();
+	if (f)
+		happened(HAPPENED_spool_read, machine_now()->number, size, (uint64_t)offset);
+	if ((uint64_t)offset >= all.size || size == 0)
+		return 0;
+	size = MIN(size, all.size - (uint64_t)offset);
+	memcpy(buffer, (const uint8_t *)all.data + offset, size);
+	return (ssize_t)size;
+}
+
 ssize_t __wrap_read(int fd, void *buffer, size_t size)
 {
 	struct machine_fd *f = fd_at(fd);
@@ -162,6 +199,8 @@ ssize_t __wrap_write(int fd, const void *buffer, size_t size)
 	uint64_t more;
 	if (!f)
 		return __real_write(fd, buffer, size);
+	if (f->is_file)
+		return append(f, buffer, size);
 	memcpy(&more, buffer, sizeof(more));
 	f->count += more;
 	wake_all(&machine_now()->polls);
@@ -173,6 +212,7 @@ int __wrap_close(int fd)
 	struct machine_fd *f = fd_at(fd);
 	if (!f)
 		return machine_now() ? 0 : __real_close(fd);
+	writer_free(&f->content);
 	*f = (struct machine_fd){0};
 	return 0;
 }
