@@ -1,8 +1,8 @@
 /*
  * completion.h: answers the shell scripts of cmd/packaging/completion, which know no option.
  *
- * A script runs `PROGRAM --complete WORD...` with the unquoted words up to the cursor. The last word
- * may be empty. The answer has these lines:
+ * A script runs `PROGRAM --complete WORD...` with the unquoted words up to the cursor. The last
+ * word may be empty. The answer has these lines:
  *
  *   1     what the shell adds itself: "files", "directories", "commands" or "nothing"
  *   2     the end of the last word that is being completed, such as "js" of "--output=js"

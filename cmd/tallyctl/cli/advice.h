@@ -6,7 +6,7 @@
 
 /* Prints one line about `word`, which names no command. */
 void advise_command(const char *word);
-/* Writes why `command`, which may be NULL, refuses the option `typed`, and what to write instead. */
+/* Writes why `command`, which may be NULL, refuses the option `typed`, and what may be meant. */
 void advise_option(const struct ctl_command *command, const char *typed, char *out, size_t size);
 
 #endif
