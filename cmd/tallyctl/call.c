@@ -52,9 +52,21 @@ int ctl_report_failure(struct ctl *ctl, const struct client_call *call)
 		       : CTL_REFUSED;
 }
 
+int ctl_call_quietly(struct ctl *ctl, struct client_call *call, const struct rpc_request *r)
+{
+	struct rpc_request sent = *r;
+
+	if (ctl->serial) {
+		sent.flags |= REQUEST_SERIAL;
+		call->endpoint = ctl->serial_endpoint;
+		call->only = true;
+	}
+	return client_call(ctl->client, call, &sent);
+}
+
 int ctl_call(struct ctl *ctl, struct client_call *call, const struct rpc_request *r)
 {
-	int rc = client_call(ctl->client, call, r);
+	int rc = ctl_call_quietly(ctl, call, r);
 
 	return rc == 0 && call->response.error == 0 ? CTL_DONE : ctl_report_failure(ctl, call);
 }

@@ -33,11 +33,13 @@ struct ctl_options {
 	bool all;
 	bool count_only;
 	bool dry_run;
+	bool follow;
 	bool force;
 	bool foreground;
 	bool keys_only;
 	bool learner;
 	bool missing;
+	bool no_pager;
 	bool no_service;
 	bool once;
 	bool patch;
@@ -59,6 +61,8 @@ struct ctl_options {
 	bool serial;
 	uint64_t ttl_s;
 	const char *since;
+	const char *user;
+	bool no_lines; /* True after -n 0. A `limit` of 0 means no limit. */
 	uint32_t confirm_s;
 	struct override override; /* The values of all --chown and --chmod options. */
 	const char *address;      /* The value of --address as it was typed, or NULL. */
@@ -94,6 +98,9 @@ struct ctl {
 	/* The node that the command talks to, and its resolved path argument (locate/locate.h). It
 	 * is NULL for a command that works offline. */
 	const struct ctl_location *location;
+	/* If true, requests need no majority. They all go to one node, as nodes may differ. */
+	bool serial;
+	int serial_endpoint;
 };
 
 /* Opens a client for the endpoints in the options. Returns the errors of client_open. */
@@ -153,6 +160,8 @@ int ctl_leave(struct ctl *ctl);
  * exit status. The caller must always call client_call_done.
  */
 int ctl_call(struct ctl *ctl, struct client_call *call, const struct rpc_request *r);
+/* Works like client_call, but obeys ctl->serial. */
+int ctl_call_quietly(struct ctl *ctl, struct client_call *call, const struct rpc_request *r);
 /* Prints on stderr why a call has timed out or was rejected. Returns the matching exit status. */
 int ctl_report_failure(struct ctl *ctl, const struct client_call *call);
 

@@ -9,6 +9,8 @@
 #include "cmd/tallyctl/cli/topics.h"
 #include "cmd/tallyctl/cli/options.h"
 #include "cmd/tallyctl/doctor/doctor.h"
+#include "cmd/tallyctl/history/reading.h"
+#include "cmd/tallyctl/pager.h"
 #include "store/store.h"
 
 #include <errno.h>
@@ -48,6 +50,7 @@ static int print_requested_help(const struct ctl_options *o)
 		return CTL_DONE;
 	}
 	if (!ctl_command_find(o->args[0]) && topic_find(o->args[0])) {
+		pager_start(o);
 		topic_print(topic_find(o->args[0]));
 		return CTL_DONE;
 	}
@@ -75,7 +78,7 @@ static int connect_and_run(struct ctl_options *o, const struct ctl_command *e)
 			  .args = o->args + 1,
 			  .args_count = o->args_count - 1,
 			  .location = &location};
-	int status = ctl_locate(o, e->path, e->arguments_max, &location);
+	int status = ctl_locate(o, e->path, e->arguments_max, e->reads_history, &location);
 
 	if (status != CTL_DONE)
 		return status;
@@ -88,7 +91,10 @@ static int connect_and_run(struct ctl_options *o, const struct ctl_command *e)
 		secret_free(ctl.secret);
 		return CTL_USAGE;
 	}
-	status = ctl_location_check(&ctl);
+	if (e->reads_history)
+		status = reading_begin(&ctl);
+	if (status == CTL_DONE)
+		status = ctl_location_check(&ctl);
 	if (status == CTL_DONE)
 		status = e->run(&ctl);
 	client_close(ctl.client);

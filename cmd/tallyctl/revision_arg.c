@@ -2,6 +2,7 @@
 #include "cmd/tallyctl/revision_arg.h"
 
 #include "base/clock.h"
+#include "cmd/lib/timestamp.h"
 #include "fs/inode/path.h"
 #include "store/machine/command/command.h"
 
@@ -12,10 +13,13 @@
 
 bool revision_arg_parse(const char *text, struct revision_arg *out)
 {
-	const struct path_name p =
-		path_parse_revision(text + (text[0] == PATH_MARK), clock_wall_ns());
+	const char *bare = text + (text[0] == PATH_MARK);
+	struct path_name p = path_parse_revision(bare, clock_wall_ns());
 
 	*out = (struct revision_arg){.revision = p.shape == PATH_REVISION ? p.number : 0};
+	out->informal = p.shape == PATH_PLAIN && timestamp_parse(bare, clock_wall_ns(), &p.time_ns);
+	if (out->informal)
+		p.shape = PATH_TIME;
 	if (p.shape == PATH_TIME && !p.now)
 		out->time_ns = p.time_ns < 1 ? 1 : p.time_ns;
 	return p.shape == PATH_TIME ? !p.no_date : out->revision > 0;
@@ -27,10 +31,7 @@ int revision_arg_resolve(struct ctl *ctl, const char *text, uint64_t *revision)
 	struct revision_arg w;
 
 	if (!revision_arg_parse(text, &w)) {
-		ctl_message(
-			"%s: not a revision or a time: write 120, 2026-11-22T10:00:00Z, or 10m for "
-			"ten minutes ago",
-			text);
+		ctl_message("%s: not a revision or a time: write " REVISION_ARG_EXAMPLES, text);
 		return CTL_USAGE;
 	}
 	/*
@@ -38,7 +39,9 @@ int revision_arg_resolve(struct ctl *ctl, const char *text, uint64_t *revision)
 	 * second is allowed for rounding.
 	 */
 	if (w.time_ns > clock_wall_ns() + 1000000000) {
-		ctl_message("%s is still to come: times are in UTC", text);
+		char now[TIMESTAMP_BYTES];
+		timestamp_format(clock_wall_ns(), w.informal, now);
+		ctl_message("%s is still to come: it is now %s", text, now);
 		return CTL_REFUSED;
 	}
 	int status = ctl_call(ctl, &call,

@@ -7,14 +7,18 @@
 
 #include "cmd/tallyctl/ctl.h"
 
+#define REVISION_ARG_EXAMPLES "120, 10m, 1h30m, yesterday, 10:00 or 2026-11-22T10:00:00+01:00"
+
 struct revision_arg {
 	uint64_t revision; /* The revision that the user gave, or 0 for a time or "now". */
 	int64_t time_ns; /* The wall-clock time that the user gave, or 0 for a revision or "now". */
+	bool informal;   /* True for a form that paths don't take, such as "today". */
 };
 
 /*
  * Parses a revision ("120"), a time ("2026-11-22T10:00:00Z"), a date at 00:00 UTC ("2026-11-22"),
- * an age ("10m"), or "now". An "@" may come first, as in a path.
+ * an age ("10m"), or "now". An "@" may come first, as in a path. Any other text may have a form
+ * of cmd/lib/timestamp.h.
  */
 bool revision_arg_parse(const char *text, struct revision_arg *out);
 /* Returns N for "-N" or "@-N", which count versions back. Returns 0 for any other text. */

@@ -20,11 +20,21 @@
  */
 #define CELL_BYTES 9u
 
+bool terminal_output(void)
+{
+	static int terminal = -1;
+
+	if (terminal < 0)
+		terminal = isatty(STDOUT_FILENO);
+	return terminal;
+}
+
 bool terminal_capable(int fd)
 {
 	const char *term = getenv("TERM");
 
-	return isatty(fd) && !(term && strcmp(term, "dumb") == 0);
+	return (fd == STDOUT_FILENO ? terminal_output() : isatty(fd)) &&
+	       !(term && strcmp(term, "dumb") == 0);
 }
 
 const char *colour_code(enum colour colour)
@@ -42,12 +52,9 @@ const char *colour_code(enum colour colour)
 
 static void terminal_print(struct span text, void (*escape)(struct writer *, struct span))
 {
-	static int terminal = -1;
 	struct writer escaped = {0};
 
-	if (terminal < 0)
-		terminal = isatty(STDOUT_FILENO);
-	if (terminal) {
+	if (terminal_output()) {
 		escape(&escaped, text);
 		text = (struct span){escaped.data, escaped.size};
 	}
@@ -141,7 +148,7 @@ static void table_print_part(struct table *t)
 
 struct table table_begin(const char *heading)
 {
-	return (struct table){.aligned = isatty(STDOUT_FILENO), .heading = heading};
+	return (struct table){.aligned = terminal_output(), .heading = heading};
 }
 
 void table_cell(struct table *t, enum colour colour, const char *format, ...)
@@ -166,7 +173,7 @@ void table_content(struct table *t, struct span line)
 {
 	struct writer text = {0};
 
-	if (isatty(STDOUT_FILENO))
+	if (terminal_output())
 		escape_content(&text, line);
 	else
 		writer_raw(&text, line.data, line.size);

@@ -22,6 +22,8 @@ enum colour {
 	COLOUR_CYAN
 };
 
+/* Returns true if stdout was a terminal at the first call, so also if a pager has replaced it. */
+bool terminal_output(void);
 /* Returns true if `fd` is a terminal that understands escape sequences. */
 bool terminal_capable(int fd);
 /*

@@ -24,7 +24,8 @@ static void become(const char *directory, const char *home, const char *const ar
 	sigprocmask(SIG_SETMASK, &none, NULL);
 	prctl(PR_SET_PDEATHSIG, SIGKILL);
 	if (chdir(directory) != 0 || setenv("HOME", home, 1) != 0 ||
-	    setenv("TERM", "vt100", 1) != 0)
+	    setenv("TERM", "vt100", 1) != 0 || setenv("PAGER", "cat", 1) != 0 ||
+	    setenv("TZ", "UTC", 1) != 0)
 		_exit(126);
 	execvp(argv[0], (char *const *)argv);
 	_exit(127);

@@ -20,6 +20,7 @@ const struct ctl_option ctl_common_options[] = {
 	{"timeout", "T", "how long to wait for an answer (5s)", .set = option_set_timeout},
 	{"output", "text|json", "json is for programs", .set = option_set_output},
 	{"json", NULL, "the same as --output json", FIELD(json)},
+	{"no-pager", NULL, "do not send long output to $PAGER or less", FIELD(no_pager)},
 	{"yes", NULL, "ask no question on a terminal", FIELD(yes), .letter = 'y'},
 	{"help", NULL, "after COMMAND: its arguments, options and an example", FIELD(help),
 	 .letter = 'h'},
@@ -226,16 +227,29 @@ static const struct ctl_command watch_command = {
 	.run = ctl_watch,
 	.path = MARK_KEY_FIRST,
 	.summary = "print changes as they happen",
-	.help = "Prints a line for each change of KEY, until you interrupt it.\n",
-	.example = "  tallyctl watch conf/ --prefix\n",
+	.help = "Prints a line for each change at or below KEY, until you interrupt it.\n",
+	.example = "  tallyctl watch nginx\n",
 };
+
+/* clang-format off */
+#define HISTORY_CONSISTENCY \
+	{"consistency", "serial|linearizable", \
+	 "serial does not wait for a majority; linearizable fails without one", \
+	 .set = option_set_consistency}
+/* clang-format on */
+static const struct ctl_option history_options[] = {HISTORY_CONSISTENCY, {0}};
 
 static const struct ctl_option log_options[] = {
 	{"patch", NULL, "also print the changed lines", FIELD(patch), .letter = 'p'},
 	{"all", NULL, "list each revision, also those of temporary files", FIELD(all)},
-	{"since", "T", "from a revision (120), a time (2026-11-22T10:00:00Z), or 10m ago",
+	{"since", "T", "from a revision (120), a time (yesterday, 10:00), or 1h30m ago",
 	 .set = option_set_since},
 	{"limit", "N", "at most N changes", FIELD(limit)},
+	{"lines", "N", "the same, but 0 means none", .set = option_set_lines, .letter = 'n'},
+	{"follow", NULL, "print the last 10 changes, oldest first, and then each new one",
+	 FIELD(follow), .letter = 'f'},
+	{"user", "USER", "only the changes of this name or uid, also after sudo", FIELD(user)},
+	HISTORY_CONSISTENCY,
 	{0},
 };
 static const struct ctl_command log_command = {
@@ -244,6 +258,7 @@ static const struct ctl_command log_command = {
 	.arguments_max = 1,
 	.options = log_options,
 	.run = ctl_log,
+	.reads_history = true,
 	.path = MARK_PATH_FIRST,
 	.heading = "See and undo changes",
 	.summary = "show who changed what, when and from which node",
@@ -254,12 +269,14 @@ static const struct ctl_command log_command = {
 
 static const struct ctl_command show_command = {
 	.name = "show",
-	.arguments = "REV",
-	.arguments_min = 1,
+	.arguments = "[PATH | REV]",
 	.arguments_max = 1,
+	.options = history_options,
 	.run = ctl_show,
+	.reads_history = true,
+	.path = MARK_PATH_OR_REVISION_LAST,
 	.summary = "show one change with its lines",
-	.help = "Prints the lines of the log that have the revision REV, and the changed lines.\n",
+	.help = "Prints the last save at or below PATH, or the change REV, with its lines.\n",
 	.example = "  tallyctl show 121\n",
 };
 
@@ -268,7 +285,9 @@ static const struct ctl_command blame_command = {
 	.arguments = "FILE",
 	.arguments_min = 1,
 	.arguments_max = 1,
+	.options = history_options,
 	.run = ctl_blame,
+	.reads_history = true,
 	.path = MARK_PATH_FIRST,
 	.summary = "show who wrote each line of a file",
 	.help = "Prints each line of FILE with the change that brought it:\n"
@@ -295,19 +314,21 @@ static const struct ctl_command undo_command = {
 
 static const struct ctl_option diff_options[] = {
 	{"keys-only", NULL, "do not print the changed lines", FIELD(keys_only)},
+	HISTORY_CONSISTENCY,
 	{0},
 };
 static const struct ctl_command diff_command = {
 	.name = "diff",
-	.arguments = "REV [REV2] [PATH]",
-	.arguments_min = 1,
+	.arguments = "[REV [REV2]] [PATH]",
 	.arguments_max = 3,
 	.options = diff_options,
 	.run = ctl_diff,
+	.reads_history = true,
 	.path = MARK_PATH_OR_REVISION_LAST,
 	.summary = "show what changed between two revisions or times",
 	.help = "Shows what was added, changed or deleted from REV to REV2 (default: now). Each\n"
-		"is a revision (120), a time (2026-11-22T10:00:00Z), or 10m for so long ago.\n",
+		"is a revision (120), a time (2026-11-22T10:00:00Z), or 10m for so long ago.\n"
+		"Without REV, it shows what the last save at or below PATH changed.\n",
 	.example = "  tallyctl diff 120 nginx\n",
 };
 

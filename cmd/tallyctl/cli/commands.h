@@ -48,6 +48,7 @@ struct ctl_command {
 	/* Tells which argument of the command is a file's path, which is converted to a key before
 	 * the command runs. */
 	enum ctl_path_mark path;
+	bool reads_history; /* True if the command has a pager, and needs no majority. */
 };
 
 /* All commands in the order of `tallyctl --help`, and then NULL. */

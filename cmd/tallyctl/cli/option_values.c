@@ -89,10 +89,30 @@ bool option_set_output(struct ctl_options *o, const char *text)
 	return choice_parse(text, "text", "json", &o->json);
 }
 
+static bool option_check_revision(struct ctl_options *o, const char *name, const char *text)
+{
+	char what[144];
+
+	if (revision_arg_parse(text, &(struct revision_arg){0}))
+		return true;
+	snprintf(what, sizeof(what), "malformed value \"%.40s\": write " REVISION_ARG_EXAMPLES,
+		 text);
+	option_error(o, what, name);
+	return false;
+}
+
+bool option_set_lines(struct ctl_options *o, const char *text)
+{
+	const bool valid = ctl_number_parse(text, &o->limit);
+
+	o->no_lines = o->limit == 0;
+	return valid;
+}
+
 bool option_set_rev(struct ctl_options *o, const char *text)
 {
 	o->rev = text;
-	return strcmp(text, "0") == 0 || revision_arg_parse(text, &(struct revision_arg){0});
+	return strcmp(text, "0") == 0 || option_check_revision(o, "--rev", text);
 }
 
 bool option_set_consistency(struct ctl_options *o, const char *text)
@@ -123,7 +143,7 @@ bool option_set_ttl(struct ctl_options *o, const char *text)
 bool option_set_since(struct ctl_options *o, const char *text)
 {
 	o->since = text;
-	return revision_arg_parse(text, &(struct revision_arg){0});
+	return option_check_revision(o, "--since", text);
 }
 
 bool option_set_confirm(struct ctl_options *o, const char *text)

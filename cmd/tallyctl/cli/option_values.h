@@ -21,6 +21,7 @@ bool option_set_consistency(struct ctl_options *o, const char *text);
 bool option_set_before(struct ctl_options *o, const char *text);
 bool option_set_settle(struct ctl_options *o, const char *text);
 bool option_set_ttl(struct ctl_options *o, const char *text);
+bool option_set_lines(struct ctl_options *o, const char *text);
 bool option_set_since(struct ctl_options *o, const char *text);
 bool option_set_confirm(struct ctl_options *o, const char *text);
 bool option_set_chown(struct ctl_options *o, const char *text);

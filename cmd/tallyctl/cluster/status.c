@@ -1,5 +1,6 @@
 /* tallyctl status: shows all members in one table, as one node sees them. */
 #include "cmd/lib/quantity.h"
+#include "cmd/lib/timestamp.h"
 #include "cmd/tallyctl/ctl.h"
 #include "cmd/tallyctl/mirror/list.h"
 #include "cmd/tallyctl/table.h"
@@ -221,11 +222,9 @@ static int status_print(struct ctl *ctl, int endpoint, const struct overview *v)
 /* Starts a new screen of `status --watch`. `v` is NULL if no node has answered. */
 static void status_title(const struct overview *v, bool first)
 {
-	time_t now = time(NULL);
-	struct tm tm;
-	char when[32];
+	char when[TIMESTAMP_BYTES];
 
-	strftime(when, sizeof(when), "%Y-%m-%dT%H:%M:%SZ", gmtime_r(&now, &tm));
+	timestamp_format(time(NULL) * INT64_C(1000000000), terminal_output(), when);
 	const char *separator = first ? "" : "\n";
 	printf("%s%s%s%s\n", terminal_capable(STDOUT_FILENO) ? CLEAR_SCREEN : separator, when,
 	       v ? ", as seen by " : "", v ? v->node : "");

@@ -3,25 +3,24 @@
  * with the previous one, newest first, until all lines are accounted for.
  */
 #include "base/alloc.h"
+#include "cmd/lib/line_diff.h"
 #include "cmd/tallyctl/tree/diff.h"
 #include "cmd/tallyctl/history/changes.h"
 #include "cmd/tallyctl/revision_arg.h"
 
-#include <errno.h>
 #include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/mman.h>
 
-/* Blame compares at most this many past contents of a file, because each costs a run of diff(1).
+/* Blame compares at most this many past contents of a file, because each costs a request.
  * Older lines are shown without an author. */
 #define CONTENTS_MAX 1000u
 
 struct blame_line {
 	struct span text;
-	/* The line's number, from 1, in the oldest version of the file that blame has compared so
+	/* The line's number, from 0, in the oldest version of the file that blame has compared so
 	 * far. */
-	int64_t number;
+	int number;
 	/* The change that added this line to the file, or NULL while it is unknown. */
 	const struct name_change *origin;
 };
@@ -34,42 +33,8 @@ struct blame {
 	size_t count;
 	/* The number of lines for which blame has not yet found the revision that added them. */
 	size_t open;
-	FILE *files[SIDES + 1];
+	struct writer oldest; /* The oldest content that blame has compared so far. */
 };
-
-static int blame_new_file(FILE **file)
-{
-	if (*file)
-		fclose(*file);
-	if ((*file = fdopen(memfd_create("blame", 0), "w+")))
-		return CTL_DONE;
-	ctl_message("no temporary file: %s", strerror(errno));
-	return CTL_REFUSED;
-}
-
-/* Downloads one past version of the file into the temporary file files[OLD], and also into `copy`
- * unless that is NULL. */
-static int blame_fetch(struct blame *b, const struct name_change *c, struct writer *copy)
-{
-	struct client_call call = {.endpoint = CLIENT_ANY};
-	const struct rpc_request r = {
-		.type = REQUEST_GET, .key = b->contents.path, .rev = c->revision[NEW]};
-	int status = blame_new_file(&b->files[OLD]);
-
-	if (status == CTL_DONE && (status = ctl_call(b->ctl, &call, &r)) == CTL_DONE &&
-	    call.response.kvs_count == 1 && call.response.kvs[0].value.size > 0) {
-		const struct span value = call.response.kvs[0].value;
-		if (copy)
-			writer_raw(copy, value.data, value.size);
-		fwrite(value.data, 1, value.size, b->files[OLD]);
-		if (fflush(b->files[OLD]) == EOF) {
-			ctl_message("temporary file: %s", strerror(errno));
-			status = CTL_REFUSED;
-		}
-	}
-	client_call_done(&call);
-	return status;
-}
 
 static void blame_split(struct blame *b)
 {
@@ -82,62 +47,34 @@ static void blame_split(struct blame *b)
 	for (size_t at = 0; at < b->text.size; b->count++) {
 		const char *end = memchr(text + at, '\n', b->text.size - at);
 		size_t size = end ? (size_t)(end - text) - at : b->text.size - at;
-		b->lines[b->count] =
-			(struct blame_line){{text + at, size}, (int64_t)b->count + 1, NULL};
+		b->lines[b->count] = (struct blame_line){{text + at, size}, (int)b->count, NULL};
 		at += size + 1;
 	}
 	b->open = b->count;
 }
 
-/* A hunk of `diff -U0`: `added` lines from `first` on take the place of `removed` lines. */
-struct hunk {
-	int64_t first;
-	int64_t added;
-	int64_t removed;
-};
-
-/* Reads the next header "@@ -A[,B] +C[,D] @@". Returns false at the end of the output. */
-static bool blame_next_hunk(FILE *diff, struct hunk *out)
+/* Attributes the lines that `d` adds to the change `newer`. The other lines get their line numbers
+ * in the older version. */
+static void blame_take_diff(struct blame *b, const struct line_diff *d,
+			    const struct name_change *newer)
 {
-	char *line = NULL, *at;
-	size_t capacity = 0;
-	bool found = false;
+	int from = 0, to = 0;
 
-	while (!found && getline(&line, &capacity, diff) > 0)
-		found = strncmp(line, "@@ -", 4) == 0;
-	if (found) {
-		strtoll(line + 4, &at, 10);
-		out->removed = *at == ',' ? strtoll(at + 1, &at, 10) : 1;
-		out->first = strtoll(at, &at, 10);
-		out->added = *at == ',' ? strtoll(at + 1, &at, 10) : 1;
-		/* A hunk that only removes lines names the line before them. */
-		out->first += out->added == 0;
-	}
-	free(line);
-	return found;
-}
-
-/* Reads the diff between two versions of the file, and attributes the lines that it adds to the
- * change `newer`. The other lines get their line numbers in the older version. */
-static void blame_take_diff(struct blame *b, const struct name_change *newer)
-{
-	FILE *diff = b->files[SIDES];
-	int64_t shift = 0;
-	struct hunk h;
-
-	rewind(diff);
-	bool more = blame_next_hunk(diff, &h);
-	for (size_t i = 0; i < b->count; i++) {
-		struct blame_line *l = &b->lines[i];
+	for (struct blame_line *l = b->lines; l < b->lines + b->count; l++) {
 		if (l->origin)
 			continue;
-		for (; more && l->number >= h.first + h.added; more = blame_next_hunk(diff, &h))
-			shift += h.removed - h.added;
-		if (more && l->number >= h.first) {
+		if (d->to.changed[l->number]) {
 			l->origin = newer;
 			b->open--;
+			continue;
 		}
-		l->number += shift;
+		while (d->from.changed[from] || to < l->number) {
+			if (d->from.changed[from])
+				from++;
+			else
+				from += !d->to.changed[to++];
+		}
+		l->number = from;
 	}
 }
 
@@ -145,14 +82,16 @@ static void blame_take_diff(struct blame *b, const struct name_change *newer)
  * lines that this change added. */
 static int blame_step(struct blame *b, const struct name_change *newer)
 {
-	FILE *spare = b->files[NEW];
+	struct writer older = {0};
+	int status = diff_download(b->ctl, b->contents.path, newer[1].revision[NEW], &older);
+	struct line_diff d = line_diff_compare((struct span){older.data, older.size},
+					       (struct span){b->oldest.data, b->oldest.size});
 
-	b->files[NEW] = b->files[OLD];
-	b->files[OLD] = spare;
-	int status = blame_fetch(b, newer + 1, NULL);
-	if (status == CTL_DONE && (status = blame_new_file(&b->files[SIDES])) == CTL_DONE &&
-	    (status = diff_run(b->files, "-U0")) == CTL_DONE)
-		blame_take_diff(b, newer);
+	if (status == CTL_DONE)
+		blame_take_diff(b, &d, newer);
+	line_diff_free(&d);
+	writer_free(&b->oldest);
+	b->oldest = older;
 	return status;
 }
 
@@ -184,13 +123,15 @@ static int blame_run(struct blame *b)
 {
 	struct name_change *c = b->contents.all, *end = c + b->contents.count;
 	bool large = c->entry[NEW].size > DIFF_TEXT_BYTES_MAX;
-	int status = large ? CTL_DONE : blame_fetch(b, c, &b->text);
+	int status = large ? CTL_DONE
+			   : diff_download(b->ctl, b->contents.path, c->revision[NEW], &b->text);
 
 	if (large || (b->text.size > 0 && memchr(b->text.data, 0, b->text.size))) {
 		ctl_message("%s: binary, or larger than 1 MiB", b->ctl->args[0]);
 		return CTL_REFUSED;
 	}
 	blame_split(b);
+	writer_raw(&b->oldest, b->text.data, b->text.size);
 	for (; status == CTL_DONE && b->open > 0 && c + 1 < end &&
 	       c[1].entry[NEW].size <= DIFF_TEXT_BYTES_MAX;
 	     c++)
@@ -216,9 +157,7 @@ int ctl_blame(struct ctl *ctl)
 		status = changes_fetch(ctl, &b.contents);
 	if (status == CTL_DONE && b.contents.count > 0)
 		status = blame_run(&b);
-	for (int i = 0; i <= SIDES; i++)
-		if (b.files[i])
-			fclose(b.files[i]);
+	writer_free(&b.oldest);
 	free(b.lines);
 	writer_free(&b.text);
 	changes_done(&b.contents);

@@ -2,15 +2,13 @@
 #include "cmd/tallyctl/history/changes.h"
 
 #include "base/alloc.h"
+#include "cmd/lib/timestamp.h"
 
 #include <errno.h>
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <time.h>
-
-#define TIME_BYTES 32
 
 static int changes_decode(struct changes *c)
 {
@@ -35,12 +33,12 @@ int changes_fetch(struct ctl *ctl, struct changes *c)
 
 	changes_done(c);
 	change_query_encode(&value, &c->query);
-	int error = client_call(ctl->client, &c->call,
-				&(struct rpc_request){.type = REQUEST_SAVES,
-						      .key = c->path,
-						      .rev = c->revision,
-						      .limit = c->limit,
-						      .value = {value.data, value.size}});
+	int error = ctl_call_quietly(ctl, &c->call,
+				     &(struct rpc_request){.type = REQUEST_SAVES,
+							   .key = c->path,
+							   .rev = c->revision,
+							   .limit = c->limit,
+							   .value = {value.data, value.size}});
 	writer_free(&value);
 	return error || c->call.response.error ? ctl_report_failure(ctl, &c->call)
 					       : changes_decode(c);
@@ -82,15 +80,14 @@ static struct author changes_complete(const struct author *a)
 	return whole;
 }
 
-/* Writes a UTC time in whole seconds, without the trailing "Z". */
-static void changes_format_time(int64_t time_ns, char out[TIME_BYTES])
+bool changes_made_by(const struct author *author, const char *user)
 {
-	time_t seconds = time_ns / 1000000000;
-	struct tm tm;
+	const struct author a = changes_complete(author);
+	uint64_t uid;
 
-	out[0] = '\0';
-	if (gmtime_r(&seconds, &tm))
-		strftime(out, TIME_BYTES, "%Y-%m-%dT%H:%M:%S", &tm);
+	if (ctl_number_parse(user, &uid))
+		return a.uid == uid || (a.login_uid != 0 && a.login_uid == uid);
+	return strcmp(a.user, user) == 0 || strcmp(a.login, user) == 0;
 }
 
 static void changes_name_cell(struct table *t, const char *name)
@@ -102,11 +99,11 @@ static void changes_name_cell(struct table *t, const char *name)
 void changes_cells(struct table *t, uint64_t revision, int64_t time_ns, const struct author *author)
 {
 	const struct author a = changes_complete(author);
-	char time[TIME_BYTES];
+	char time[TIMESTAMP_BYTES];
 
-	changes_format_time(time_ns, time);
+	timestamp_format(time_ns, terminal_output(), time);
 	table_cell(t, COLOUR_YELLOW, "%" PRIu64, revision);
-	table_cell(t, COLOUR_NONE, time_ns ? "%sZ" : "-", time);
+	table_cell(t, COLOUR_NONE, "%s", time_ns ? time : "-");
 	changes_name_cell(t, a.node);
 	if (a.login_uid != 0 && a.login[0])
 		table_cell(t, COLOUR_NONE, "%s (as root)", a.login);
@@ -122,12 +119,13 @@ json_t *changes_json(uint64_t revision, int64_t time_ns, const struct author *au
 {
 	const struct author a = changes_complete(author);
 	json_t *o = json_pack("{s:o}", "revision", ctl_json_u64(revision));
-	char time[TIME_BYTES];
+	char time[TIMESTAMP_BYTES];
 
-	changes_format_time(time_ns, time);
-	json_object_set_new(o, "time",
-			    time_ns ? json_sprintf("%s.%09" PRId64 "Z", time, time_ns % 1000000000)
-				    : json_null());
+	timestamp_format(time_ns, false, time);
+	json_object_set_new(
+		o, "time",
+		time_ns ? json_sprintf("%.19s.%09" PRId64 "Z", time, time_ns % 1000000000)
+			: json_null());
 	json_object_set_new(o, "node", ctl_json_string_or_null(a.node));
 	json_object_set_new(o, "user", ctl_json_string_or_null(a.user));
 	json_object_set_new(o, "uid", a.uid != AUTHOR_NOBODY ? json_integer(a.uid) : json_null());

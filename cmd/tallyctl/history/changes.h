@@ -23,6 +23,8 @@ struct changes {
 int changes_fetch(struct ctl *ctl, struct changes *c);
 void changes_done(struct changes *c);
 
+/* Returns true if the author, or the person who logged in, has this name or uid. */
+bool changes_made_by(const struct author *a, const char *user);
 /* Adds the cells REV, TIME, NODE and USER. A time of 0 is unknown. */
 void changes_cells(struct table *t, uint64_t revision, int64_t time_ns, const struct author *a);
 /* Returns a JSON object with the revision, time, node and user of a change. */

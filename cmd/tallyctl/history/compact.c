@@ -1,20 +1,19 @@
 /* tallyctl compact: deletes the history before a revision. */
+#include "cmd/lib/timestamp.h"
 #include "cmd/tallyctl/ctl.h"
 #include "cmd/tallyctl/revision_arg.h"
 #include "cmd/tallyctl/question.h"
+#include "cmd/tallyctl/table.h"
 
 #include <inttypes.h>
 #include <stdio.h>
-#include <time.h>
-#include <unistd.h>
 
 /* Prints what a compaction would erase, with the time of the newest such change. Fails if the
  * revision is compacted already, or still to come. */
 static int compact_preview(struct ctl *ctl, uint64_t revision)
 {
 	struct client_call call = {.endpoint = CLIENT_ANY};
-	char date[64] = "";
-	struct tm tm;
+	char date[TIMESTAMP_BYTES] = "";
 
 	if (revision == 0) {
 		ctl_message("compact: there is no revision 0");
@@ -33,16 +32,12 @@ static int compact_preview(struct ctl *ctl, uint64_t revision)
 	call = (struct client_call){.endpoint = CLIENT_ANY};
 	status = ctl_call(ctl, &call,
 			  &(struct rpc_request){.type = REQUEST_LOG, .rev = revision, .limit = 1});
-	if (status == CTL_DONE && call.response.kvs_count > 0) {
-		const time_t seconds = call.response.kvs[0].mtime_ns / 1000000000;
-		if (isatty(STDOUT_FILENO) && localtime_r(&seconds, &tm))
-			strftime(date, sizeof(date), " of %F %T %Z", &tm);
-		else if (gmtime_r(&seconds, &tm))
-			strftime(date, sizeof(date), " of %FT%TZ", &tm);
-	}
+	if (status == CTL_DONE && call.response.kvs_count > 0)
+		timestamp_format(call.response.kvs[0].mtime_ns, terminal_output(), date);
 	client_call_done(&call);
 	if (status == CTL_DONE)
-		printf("would erase all history before revision %" PRIu64 "%s\n", revision, date);
+		printf("would erase all history before revision %" PRIu64 "%s%s\n", revision,
+		       date[0] ? " of " : "", date);
 	return status;
 }
 

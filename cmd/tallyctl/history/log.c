@@ -1,29 +1,47 @@
-/* tallyctl log and show: list what changed below a path, with the time, node and user. */
+/* tallyctl log, show and diff: list what changed below a path, with the time, node and user. */
+#include "base/alloc.h"
 #include "base/clock.h"
+#include "cmd/tallyctl/locate/locate.h"
 #include "cmd/tallyctl/tree/diff.h"
 #include "cmd/tallyctl/history/changes.h"
 #include "cmd/tallyctl/revision_arg.h"
 
 #include <inttypes.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 
+#define PATH_BYTES (3 * PATH_MAX)
 #define HEADING ">REV TIME NODE USER WHAT KEY"
 /* Without --since and --limit, `tallyctl log` of one file stops after this many responses from the
  * node. */
 #define FILE_PAGES_MAX 3u
+/* `log -f` begins with this many changes. */
+#define FOLLOW_LINES 10u
+/* `log -f` reverses the order of at most this many changes at a time. */
+#define FOLLOW_LINES_MAX 100000u
+#define FOLLOW_POLL_MS 250
+/* `log -f` waits this many polls for a pause, so that it seldom prints half of a save. */
+#define FOLLOW_POLLS_MAX 8
 
 struct log_output {
 	struct ctl *ctl;
 	bool patch; /* True if the changed lines follow each row. */
 	struct table table;
 	uint64_t lines;
+	uint64_t limit; /* The largest number of lines, or 0. */
+	/* Unless this is NULL, it gets each encoded change in place of the output. */
+	struct writer *held;
 };
 
 static struct log_output log_begin(struct ctl *ctl, bool patch)
 {
 	patch &= !ctl->options->json;
-	return (struct log_output){ctl, patch, table_begin(patch ? NULL : HEADING), 0};
+	return (struct log_output){
+		.ctl = ctl,
+		.patch = patch,
+		.table = table_begin(patch || ctl->options->follow ? NULL : HEADING),
+		.limit = ctl->options->limit};
 }
 
 static int log_end(struct log_output *out, int status)
@@ -46,6 +64,10 @@ static void log_print_row(struct log_output *out, const struct name_change *c, c
 		ctl_json_set_bytes(change, "key", c->key);
 		if (to.size > 0)
 			ctl_json_set_bytes(change, "to", to);
+		if (out->ctl->options->follow) {
+			ctl_json_print_line(change);
+			return;
+		}
 		putchar(out->lines++ > 0 ? ',' : '[');
 		ctl_json_print(change);
 		return;
@@ -74,21 +96,34 @@ static int log_print_change(struct log_output *out, const struct name_change *c)
 	return out->patch && c->aspects ? diff_print_change_lines(out->ctl, c) : CTL_DONE;
 }
 
+static bool log_wants(const struct log_output *out, const struct name_change *c)
+{
+	const char *user = out->ctl->options->user;
+
+	return (!out->limit || out->lines < out->limit) &&
+	       (!user || changes_made_by(&c->author, user));
+}
+
 static int log_saves(struct log_output *out, struct changes *page)
 {
 	const struct ctl_options *o = out->ctl->options;
-	bool bounded = page->query.question == ASK_LOG && !o->since && !o->limit;
+	bool bounded = page->query.question == ASK_LOG && !o->since && !out->limit;
 	int status;
 
 	for (unsigned pages = 1;; pages++) {
-		page->limit = o->limit ? o->limit - out->lines : 0;
+		page->limit = out->limit && !o->user ? out->limit - out->lines : 0;
 		status = changes_fetch(out->ctl, page);
 		for (uint32_t i = 0; i < page->count && status == CTL_DONE; i++) {
 			bounded &= span_equal(page->all[i].key, page->path);
-			status = log_print_change(out, &page->all[i]);
+			if (!log_wants(out, &page->all[i]))
+				continue;
+			if (out->held)
+				change_encode(&out->held[out->lines++], &page->all[i]);
+			else
+				status = log_print_change(out, &page->all[i]);
 		}
 		if (status != CTL_DONE || !page->more || ferror(stdout) ||
-		    (o->limit && out->lines >= o->limit))
+		    (out->limit && out->lines >= out->limit))
 			break;
 		if (bounded && out->lines > 0 && pages >= FILE_PAGES_MAX) {
 			table_end(&out->table);
@@ -131,6 +166,8 @@ static int log_print_revision(struct log_output *out, const struct kv *kv)
 				.time_ns = kv->mtime_ns};
 
 	author_decode_all(&r, &c.author);
+	if (!log_wants(out, &c))
+		return CTL_DONE;
 	log_print_row(out, &c, to.size > 0 ? "rename" : c.aspects ? "delete" : "put", to);
 	c.key = to.size > 0 ? to : c.key;
 	return out->patch ? log_print_revision_lines(out, &c) : CTL_DONE;
@@ -149,7 +186,7 @@ static int log_revisions(struct log_output *out, struct span path, const struct 
 	r.value = (struct span){value.data, value.size};
 	for (bool more = true; more && out->lines < limit && !ferror(stdout);) {
 		struct client_call call = {.endpoint = CLIENT_ANY};
-		r.limit = limit - out->lines;
+		r.limit = out->ctl->options->user ? UINT64_MAX : limit - out->lines;
 		status = ctl_call(out->ctl, &call, &r);
 		for (uint32_t i = 0;
 		     i < call.response.kvs_count && out->lines < limit && status == CTL_DONE; i++)
@@ -160,6 +197,56 @@ static int log_revisions(struct log_output *out, struct span path, const struct 
 		client_call_done(&call);
 	}
 	writer_free(&value);
+	return status;
+}
+
+/* --- log --follow --- */
+
+/* Prints the newest `limit` changes, oldest first. A `limit` of 0 stands for all. */
+static int log_reversed(struct ctl *ctl, struct changes page, uint64_t limit)
+{
+	struct log_output out = log_begin(ctl, ctl->options->patch);
+
+	out.limit = limit > 0 && limit < FOLLOW_LINES_MAX ? limit : FOLLOW_LINES_MAX;
+	out.held = xcalloc(out.limit, sizeof(*out.held));
+	int status = log_saves(&out, &page);
+	if (out.lines == FOLLOW_LINES_MAX)
+		ctl_message("only the last %u changes follow: log without -f lists all",
+			    FOLLOW_LINES_MAX);
+	for (uint64_t i = out.lines; i-- > 0; writer_free(&out.held[i])) {
+		struct name_change c;
+		if (status == CTL_DONE &&
+		    change_decode((struct span){out.held[i].data, out.held[i].size}, &c) == 0)
+			status = log_print_change(&out, &c);
+	}
+	free(out.held);
+	return fflush(stdout) == 0 ? status : CTL_REFUSED;
+}
+
+static int log_follow(struct ctl *ctl, struct changes page)
+{
+	const struct ctl_options *o = ctl->options;
+
+	if (o->all) {
+		ctl_message("-f does not go with --all: for each revision, run tallyctl watch KEY");
+		return CTL_USAGE;
+	}
+	int status = revision_arg_resolve(ctl, "now", &page.revision);
+	if (status == CTL_DONE && !o->no_lines)
+		status = log_reversed(ctl, page, o->limit || o->since ? o->limit : FOLLOW_LINES);
+	for (uint64_t newest = page.revision, polls = 0; status == CTL_DONE;) {
+		const uint64_t before = newest;
+		ctl_pause(FOLLOW_POLL_MS);
+		status = revision_arg_resolve(ctl, "now", &newest);
+		if (status != CTL_DONE || newest <= page.revision ||
+		    (newest != before && ++polls < FOLLOW_POLLS_MAX))
+			continue;
+		polls = 0;
+		if (page.query.since <= page.revision)
+			page.query.since = page.revision + 1;
+		page.revision = newest;
+		status = log_reversed(ctl, page, 0);
+	}
 	return status;
 }
 
@@ -179,9 +266,13 @@ int ctl_log(struct ctl *ctl)
 	    since.time_ns == 0)
 		since.time_ns = clock_wall_ns();
 	page.query = (struct change_query){ASK_LOG, 0, since.revision, since.time_ns};
+	if (o->follow)
+		return log_follow(ctl, page);
 	struct log_output out = log_begin(ctl, o->patch);
+	if (o->no_lines)
+		return log_end(&out, CTL_DONE);
 	status = all ? log_revisions(&out, page.path, &since) : log_saves(&out, &page);
-	if (status == CTL_DONE && out.lines == 0 && page.path.size > 0 && !o->since) {
+	if (status == CTL_DONE && out.lines == 0 && page.path.size > 0 && !o->since && !o->user) {
 		ctl_message("%s: no change of it is in the history%s", ctl->args[0],
 			    all ? "" : "; --all also lists files that lived for only a moment");
 		status = CTL_REFUSED;
@@ -189,13 +280,94 @@ int ctl_log(struct ctl *ctl)
 	return log_end(&out, status);
 }
 
+/* Limits the listing `save`, which has a path, to the last save. If there is none,
+ * save->query.since stays 0. */
+static int log_find_last(struct ctl *ctl, struct changes *save)
+{
+	int status = revision_arg_resolve(ctl, "now", &save->revision);
+	struct changes page = {
+		.path = save->path, .revision = save->revision, .limit = 1, .more = true};
+
+	while (status == CTL_DONE && page.count == 0 && page.more)
+		status = changes_fetch(ctl, &page);
+	if (status == CTL_DONE && page.count > 0)
+		save->query.since = page.all[0].revision[OLD] + 1;
+	changes_done(&page);
+	return status;
+}
+
+/* Works like log_find_last for the path that the user gave, which must have a history. */
+static int log_require_last(struct ctl *ctl, const char *path, struct changes *save)
+{
+	int status = ctl_tree_path(path, &save->path);
+
+	if (status != CTL_DONE || (status = log_find_last(ctl, save)) != CTL_DONE ||
+	    save->query.since > 0)
+		return status;
+	if (save->path.size == 0) {
+		ctl_message("no change is in the history");
+		return CTL_REFUSED;
+	}
+	ctl_message("%s: not a revision or a time, nor a path with a change in the history: give a "
+		    "path of tallyctl log, or " REVISION_ARG_EXAMPLES,
+		    path);
+	return CTL_USAGE;
+}
+
+/*
+ * Divides the arguments into *revisions revisions and a path, which is "/" by default. A last word
+ * such as "today" is a path if the history has such a path.
+ */
+static int log_split_arguments(struct ctl *ctl, int *revisions, char path[PATH_BYTES])
+{
+	const char *last = ctl->args_count > 0 ? ctl->args[ctl->args_count - 1] : "/";
+	struct revision_arg parsed;
+	struct changes save = {0};
+	int status = CTL_DONE;
+
+	*revisions = ctl->args_count - (ctl->args_count > 0);
+	snprintf(path, PATH_BYTES, "%s", last);
+	if (ctl->args_count == 3 || !revision_arg_parse(last, &parsed))
+		return CTL_DONE;
+	snprintf(path, PATH_BYTES, "%s%s", ctl->location->directory, last);
+	save.path = (struct span){path, strlen(path)};
+	if (parsed.informal)
+		status = log_find_last(ctl, &save);
+	if (save.query.since == 0) {
+		snprintf(path, PATH_BYTES, "/");
+		++*revisions;
+	}
+	return status;
+}
+
 int ctl_show(struct ctl *ctl)
 {
-	struct changes page = {.query.question = ASK_REVISION};
-	int status = revision_arg_resolve(ctl, ctl->args[0], &page.revision);
+	char path[PATH_BYTES];
+	int revisions, status = log_split_arguments(ctl, &revisions, path);
+	struct changes page = {.query.question = revisions ? ASK_REVISION : ASK_LOG};
 
+	if (status == CTL_DONE)
+		status = revisions ? revision_arg_resolve(ctl, ctl->args[0], &page.revision)
+				   : log_require_last(ctl, path, &page);
 	if (status != CTL_DONE)
 		return status;
 	struct log_output out = log_begin(ctl, true);
 	return log_end(&out, log_saves(&out, &page));
+}
+
+int ctl_diff(struct ctl *ctl)
+{
+	const bool content = !ctl->options->keys_only;
+	char path[PATH_BYTES], from[24], to[24];
+	int revisions, status = log_split_arguments(ctl, &revisions, path);
+	struct changes save = {0};
+
+	if (status == CTL_DONE && revisions > 0)
+		return ctl_diff_between(ctl, path, ctl->args[0],
+					revisions > 1 ? ctl->args[1] : "now", content);
+	if (status != CTL_DONE || (status = log_require_last(ctl, path, &save)) != CTL_DONE)
+		return status;
+	snprintf(from, sizeof(from), "%" PRIu64, save.query.since - 1);
+	snprintf(to, sizeof(to), "%" PRIu64, save.revision);
+	return ctl_diff_between(ctl, path, from, to, content);
 }

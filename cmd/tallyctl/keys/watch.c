@@ -1,6 +1,8 @@
 /* tallyctl watch: prints a line for each change as it happens, until the user interrupts it. */
 #include "cmd/tallyctl/ctl.h"
+#include "cmd/tallyctl/locate/locate.h"
 #include "cmd/tallyctl/revision_arg.h"
+#include "store/machine/command/command.h"
 #include "store/machine/watch/watch.h"
 
 #include <errno.h>
@@ -38,13 +40,26 @@ static void event_json(const struct mvcc_event *e)
 	ctl_json_print_line(event);
 }
 
-/* Prints all events of a response, and flushes them. Returns false if stdout cannot be written. */
-static bool print_watch_events(const struct ctl *ctl, const struct response *r)
+/* Returns true if two keys are equal, or one is a directory above the other. */
+static bool keys_nest(struct span a, struct span b)
+{
+	if (a.size > b.size)
+		return keys_nest(b, a);
+	return a.size == 0 || (memcmp(a.data, b.data, a.size) == 0 &&
+			       (a.size == b.size || ((const char *)b.data)[a.size] == '/'));
+}
+
+/* Prints the events of a response, and flushes them. Returns false if stdout cannot be written. */
+static bool print_watch_events(const struct ctl *ctl, struct span key, const struct response *r)
 {
 	struct writer lines = {0};
 
 	for (uint32_t i = 0; i < r->kvs_count; i++) {
 		const struct mvcc_event e = event_from_kv(&r->kvs[i]);
+		/* The node also reports "config" for the prefix "conf". */
+		if (!ctl->options->prefix && !keys_nest(key, e.key) &&
+		    !(e.type == MVCC_EVENT_RENAME && keys_nest(key, e.to)))
+			continue;
 		if (ctl->options->json)
 			event_json(&e);
 		else
@@ -115,7 +130,7 @@ static int watch_until_interrupted(struct ctl *ctl, struct rpc_request *r, struc
 			begun = true;
 			warned = false;
 			position_set(at, &call.response);
-			if (!print_watch_events(ctl, &call.response))
+			if (!print_watch_events(ctl, r->key, &call.response))
 				status = CTL_REFUSED;
 		} else if (!begun || !is_transient_error(&call)) {
 			status = ctl_report_failure(ctl, &call);
@@ -134,6 +149,21 @@ static int watch_until_interrupted(struct ctl *ctl, struct rpc_request *r, struc
 	return status;
 }
 
+/* Extends a watch to the keys below its key, which may become a directory later. An invalid key
+ * stays, so that the node refuses it. */
+static void watch_whole_tree(const struct ctl *ctl, struct rpc_request *r)
+{
+	const char *text = strcmp(ctl->args[0], ".") == 0 ? ctl->location->directory : ctl->args[0];
+	struct span key = {text, strlen(text)};
+
+	while (key.size > 0 && text[key.size - 1] == '/')
+		key.size--;
+	if (key.size == 0 || command_key_valid(key)) {
+		r->key = key;
+		r->flags = REQUEST_PREFIX;
+	}
+}
+
 int ctl_watch(struct ctl *ctl)
 {
 	const struct ctl_options *o = ctl->options;
@@ -150,6 +180,8 @@ int ctl_watch(struct ctl *ctl)
 	 * the following revision. */
 	if (revision_arg_parse(o->rev, &given) && given.revision == 0)
 		at.rev++;
+	if (!o->prefix)
+		watch_whole_tree(ctl, &r);
 	ctl_catch_interrupts();
 	status = watch_until_interrupted(ctl, &r, &at);
 	writer_free(&at.sub);

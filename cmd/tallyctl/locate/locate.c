@@ -20,6 +20,7 @@ struct search {
 	const struct mount_entry *here;  /* The tallyfs mount of the working directory, or NULL. */
 	const struct mount_entry *there; /* The tallyfs mount of the path argument, or NULL. */
 	bool lost;                       /* True if the working directory is unknown. */
+	bool only_reads;
 };
 
 static const struct mount_entry *tallyfs_mount(const struct search *s, const char *real)
@@ -35,6 +36,10 @@ static int resolve(const struct search *s, const char *path, char real[PATH_MAX]
 {
 	int error = path_walk(&s->mounts, path, s->options->timeout_ns, LINKS_LIKE_KERNEL, real);
 
+	if (error == -ETIMEDOUT && s->only_reads) {
+		s->out->unresolved = true;
+		error = path_walk(&s->mounts, path, 0, LINKS_LOCAL, real);
+	}
 	if (error == -ETIMEDOUT) {
 		ctl_message("%s: the mount does not answer: cd out of it, and give a key instead",
 			    path);
@@ -339,10 +344,10 @@ static void describe_key(struct ctl_location *l, const char *text)
 		 (int)size, key);
 }
 
-int ctl_locate(struct ctl_options *o, enum ctl_path_mark mark, int arguments_max,
+int ctl_locate(struct ctl_options *o, enum ctl_path_mark mark, int arguments_max, bool only_reads,
 	       struct ctl_location *out)
 {
-	struct search s = {.options = o, .out = out};
+	struct search s = {.options = o, .out = out, .only_reads = only_reads};
 	char **argument = marked_argument(o, mark, arguments_max);
 	char directory[PATH_MAX];
 
@@ -350,6 +355,11 @@ int ctl_locate(struct ctl_options *o, enum ctl_path_mark mark, int arguments_max
 	mount_table_read(&s.mounts);
 	s.lost = !path_working_directory(&s.mounts, directory);
 	s.here = s.lost ? NULL : tallyfs_mount(&s, directory);
+	if (s.here) {
+		const char *top = s.here->root + 1, *below = path_below(s.here->target, directory);
+		snprintf(out->directory, sizeof(out->directory), "%s%s%s%s", top, *top ? "/" : "",
+			 below, *below ? "/" : "");
+	}
 	bool is_path = mark != MARK_KEY_FIRST && mark != MARK_KEY_SECOND;
 	int status = argument ? translate(&s, argument, is_path) : translate_all_only(&s);
 	if (status == CTL_DONE)
@@ -387,7 +397,7 @@ static int check_top_directory(struct ctl *ctl)
 	struct client_call call = {.endpoint = CLIENT_ANY};
 	const struct rpc_request r = {
 		.type = REQUEST_GET, .flags = REQUEST_KEYS_ONLY, .key = {key, strcspn(key, "/")}};
-	int error = client_call(ctl->client, &call, &r);
+	int error = ctl_call_quietly(ctl, &call, &r);
 	int status = error ? ctl_report_failure(ctl, &call) : CTL_DONE;
 
 	if (!error && call.response.error && call.response.error != -ENOENT) {

@@ -34,6 +34,10 @@ struct ctl_location {
 	/* The path argument for messages: absolute if its mount is known, and otherwise its key. */
 	char whole_path[2 * PATH_MAX];
 	struct mirror_paths only; /* The keys that the options --only name. */
+	/* The key of the working directory with a slash behind it. It is empty at the top of the
+ * cluster, and outside a mount. */
+	char directory[2 * PATH_MAX];
+	bool unresolved; /* True if the links in a mount could not be read. */
 	/* The remaining fields are private to locate.c. */
 	char argument[2 * PATH_MAX];
 	uint64_t cluster_id; /* The cluster that the endpoints must belong to, or 0 for any. */
@@ -43,8 +47,8 @@ struct ctl_location {
 /* Finds the node to ask, and fills *out. In `o`, it replaces the path argument with its key, and
  * the endpoints with those to use. Both then point into *out. The key of a PATH argument must still
  * be passed to ctl_tree_path. `arguments_max` is the largest number of arguments that the command
- * takes. */
-int ctl_locate(struct ctl_options *o, enum ctl_path_mark mark, int arguments_max,
+ * takes. With `only_reads`, a mount that does not answer is no error. */
+int ctl_locate(struct ctl_options *o, enum ctl_path_mark mark, int arguments_max, bool only_reads,
 	       struct ctl_location *out);
 /* Refuses a path that does not belong to the cluster which `ctl` has connected to. */
 int ctl_location_check(struct ctl *ctl);

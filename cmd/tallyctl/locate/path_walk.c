@@ -156,7 +156,7 @@ static int walk_examine(struct walk *w)
 
 	if (m && (!owner_trusted(m->owner) || strcmp(m->target, w->done) == 0))
 		return 0;
-	if (shared && *w->next == '\0')
+	if (shared && (*w->next == '\0' || w->follow == LINKS_LOCAL))
 		return 0;
 	if (shared)
 		read_until(link_read, w->done, w->deadline_ns, &link);
@@ -197,7 +197,8 @@ static int walk_start(const struct walk *w, char out[PATH_MAX])
 	if (!path_working_directory(w->mounts, out))
 		return -ENOENT;
 	const struct mount_entry *m = mount_table_find(w->mounts, out);
-	if (!m || !m->tallyfs || !owner_trusted(m->owner) || strcmp(m->target, out) == 0)
+	if (!m || !m->tallyfs || !owner_trusted(m->owner) || strcmp(m->target, out) == 0 ||
+	    w->follow == LINKS_LOCAL)
 		return 0;
 	read_until(key_read, ".", w->deadline_ns, &key);
 	if (key.error)

@@ -14,8 +14,8 @@
 bool path_working_directory(const struct mount_table *mounts, char out[PATH_MAX]);
 
 /* Selects the symlinks to follow: those that the kernel would, or only those of the users whom
- * base/path_trust.h trusts. */
-enum path_links { LINKS_LIKE_KERNEL, LINKS_TRUSTED };
+ * base/path_trust.h trusts. LINKS_LOCAL is like the kernel, but never asks a tallyfs mount. */
+enum path_links { LINKS_LIKE_KERNEL, LINKS_TRUSTED, LINKS_LOCAL };
 
 /*
  * Writes into `out` the absolute form of `path`, without symlinks, "." and "..". Components need

@@ -1,6 +1,7 @@
 /* tallyctl token: prints the command with which another machine joins, and lists and revokes
  * tokens. */
 #include "base/clock.h"
+#include "cmd/lib/timestamp.h"
 #include "cmd/tallyctl/locate/locate.h"
 #include "cmd/tallyctl/locate/outside.h"
 #include "cmd/tallyctl/mirror/mirror.h"
@@ -66,8 +67,7 @@ static void token_list_add(const struct registry_record *record, struct table *t
 {
 	const char *value = record->value.data;
 	const time_t expires = (time_t)(record->expires_ns / SECOND_NS);
-	char id[TOKEN_RECORD_NAME_BYTES], label[LABEL_BYTES], when[32] = "";
-	struct tm utc;
+	char id[TOKEN_RECORD_NAME_BYTES], label[LABEL_BYTES], when[TIMESTAMP_BYTES];
 
 	snprintf(id, sizeof(id), "%.*s", (int)(record->name.size - PREFIX_BYTES),
 		 (const char *)record->name.data + PREFIX_BYTES);
@@ -81,8 +81,7 @@ static void token_list_add(const struct registry_record *record, struct table *t
 						value[0] == 1, "expires", (json_int_t)expires));
 		return;
 	}
-	if (gmtime_r(&expires, &utc))
-		strftime(when, sizeof(when), "%FT%TZ", &utc);
+	timestamp_format(expires * SECOND_NS, terminal_output(), when);
 	table_cell(t, COLOUR_NONE, "%s", id);
 	table_cell(t, COLOUR_NONE, "%s", role);
 	table_cell(t, COLOUR_NONE, "%s", label[0] ? label : "-");

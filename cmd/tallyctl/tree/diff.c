@@ -1,22 +1,17 @@
-/* tallyctl diff, and the list of changes that --dry-run prints. diff(1) finds the changed lines. */
+/* Prints the differences between two trees or files, for `diff`, `log -p` and --dry-run. */
 #include "cmd/tallyctl/tree/diff.h"
 
 #include "base/escape.h"
+#include "cmd/lib/line_diff.h"
 #include "cmd/tallyctl/tree/listing.h"
 #include "cmd/tallyctl/revision_arg.h"
 #include "cmd/tallyctl/table.h"
 
-#include <errno.h>
 #include <inttypes.h>
-#include <signal.h>
-#include <spawn.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/mman.h>
 #include <sys/stat.h>
-#include <sys/wait.h>
-#include <unistd.h>
 
 struct difference {
 	struct span key;
@@ -62,89 +57,41 @@ static void diff_print_key(struct span key)
 
 /* --- changed lines within a file --- */
 
-static int diff_failed(int error)
-{
-	ctl_message("diff(1) cannot compare the files: %s; --keys-only works without it",
-		    error ? strerror(error) : "it failed");
-	return CTL_REFUSED;
-}
-
 static uint64_t diff_size(const struct difference *d, enum side side)
 {
 	return d->item[side] ? d->item[side]->entry.size : 0;
 }
 
-struct local_copy {
-	FILE *to;
-	bool *binary;
-};
-
-static int diff_copy_block(void *ctx, struct span block)
+static int diff_copy_block(void *to, struct span block)
 {
-	struct local_copy *copy = ctx;
-
-	*copy->binary |= memchr(block.data, 0, block.size) != NULL;
-	fwrite(block.data, 1, block.size, copy->to);
+	writer_raw(to, block.data, block.size);
 	return CTL_DONE;
 }
 
-static int diff_read_local(const struct difference *d, enum side side, FILE *to, bool *binary)
-{
-	const struct tree_entry *e = &d->item[side]->entry;
-	int status =
-		listing_read(d->local[side], e, diff_copy_block, &(struct local_copy){to, binary});
-
-	if (S_ISLNK(e->mode))
-		fputc('\n', to);
-	return status == CTL_DONE && (fflush(to) == EOF || ferror(to)) ? diff_failed(errno)
-								       : status;
-}
-
-static int diff_fetch(struct ctl *ctl, const struct difference *d, enum side side, FILE *to,
-		      bool *binary)
+int diff_download(struct ctl *ctl, struct span key, uint64_t revision, struct writer *to)
 {
 	struct client_call call = {.endpoint = CLIENT_ANY};
-
-	if (diff_size(d, side) == 0)
-		return CTL_DONE;
-	if (d->local[side])
-		return diff_read_local(d, side, to, binary);
 	int status =
 		ctl_call(ctl, &call,
-			 &(struct rpc_request){
-				 .type = REQUEST_GET, .key = d->key, .rev = d->revision[side]});
-	if (status == CTL_DONE && call.response.kvs_count == 1) {
-		const struct span value = call.response.kvs[0].value;
-		*binary |= memchr(value.data, 0, value.size) != NULL;
-		fwrite(value.data, 1, value.size, to);
-		if (S_ISLNK(d->item[side]->entry.mode))
-			fputc('\n', to);
-		if (fflush(to) == EOF || ferror(to))
-			status = diff_failed(errno);
-	}
+			 &(struct rpc_request){.type = REQUEST_GET, .key = key, .rev = revision});
+
+	if (status == CTL_DONE && call.response.kvs_count == 1)
+		diff_copy_block(to, call.response.kvs[0].value);
 	client_call_done(&call);
 	return status;
 }
 
-int diff_run(FILE *files[SIDES + 1], const char *format)
+static int diff_fetch(struct ctl *ctl, const struct difference *d, enum side side,
+		      struct writer *to)
 {
-	char names[SIDES][32];
-	char *const argv[] = {"diff", "-a", (char *)format, names[OLD], names[NEW], NULL};
-	posix_spawn_file_actions_t actions;
-	int status = 0;
-	pid_t pid;
-
-	for (int side = OLD; side < SIDES; side++)
-		snprintf(names[side], sizeof(names[side]), "/proc/self/fd/%d", fileno(files[side]));
-	signal(SIGCHLD, SIG_DFL);
-	posix_spawn_file_actions_init(&actions);
-	posix_spawn_file_actions_adddup2(&actions, fileno(files[SIDES]), STDOUT_FILENO);
-	int error = posix_spawnp(&pid, argv[0], &actions, NULL, argv, environ);
-	posix_spawn_file_actions_destroy(&actions);
-	if (!error && waitpid(pid, &status, 0) < 0)
-		error = errno;
-	bool failed = error || !WIFEXITED(status) || WEXITSTATUS(status) > 1;
-	return failed ? diff_failed(error) : CTL_DONE;
+	if (diff_size(d, side) == 0)
+		return CTL_DONE;
+	const struct tree_entry *e = &d->item[side]->entry;
+	int status = d->local[side] ? listing_read(d->local[side], e, diff_copy_block, to)
+				    : diff_download(ctl, d->key, d->revision[side], to);
+	if (S_ISLNK(e->mode))
+		writer_u8(to, '\n');
+	return status;
 }
 
 static enum colour diff_line_colour(const char *line)
@@ -156,36 +103,36 @@ static enum colour diff_line_colour(const char *line)
 	return *line == '@' ? COLOUR_CYAN : COLOUR_NONE;
 }
 
-/*
- * Prints the output of diff(1). Any user may have written these lines, so control characters are
- * escaped on a terminal.
- */
-static void diff_print_lines(const struct difference *d, FILE *from)
+/* Any user may have written these lines, so control characters are escaped on a terminal. */
+static void diff_print_lines(const struct difference *d, const struct writer texts[SIDES])
 {
-	char *line = NULL;
-	size_t capacity = 0;
+	struct line_diff lines = line_diff_compare((struct span){texts[OLD].data, texts[OLD].size},
+						   (struct span){texts[NEW].data, texts[NEW].size});
+	struct writer hunks = {0};
 
-	rewind(from);
-	for (unsigned number = 0; getline(&line, &capacity, from) > 0; number++) {
-		if (number < SIDES) {
-			printf(number == OLD ? "--- " : "+++ ");
-			diff_print_key(d->key);
-			if (d->local[number])
-				puts(" (local)");
-			else
-				printf("@%" PRIu64 "\n", d->revision[number]);
-			continue;
-		}
+	line_diff_unified(&lines, &hunks);
+	for (int side = OLD; side < SIDES && hunks.size > 0; side++) {
+		printf(side == OLD ? "--- " : "+++ ");
+		diff_print_key(d->key);
+		if (d->local[side])
+			puts(" (local)");
+		else
+			printf("@%" PRIu64 "\n", d->revision[side]);
+	}
+	writer_u8(&hunks, '\0');
+	for (const char *line = (char *)hunks.data, *end; (end = strchr(line, '\n'));
+	     line = end + 1) {
 		fputs(colour_code(diff_line_colour(line)), stdout);
-		terminal_print_content((struct span){line, strcspn(line, "\n")});
+		terminal_print_content((struct span){line, (size_t)(end - line)});
 		puts(colour_code(COLOUR_NONE));
 	}
-	free(line);
+	writer_free(&hunks);
+	line_diff_free(&lines);
 }
 
 static int diff_content(struct ctl *ctl, const struct difference *d)
 {
-	FILE *files[SIDES + 1] = {0};
+	struct writer texts[SIDES] = {0};
 	bool binary =
 		diff_size(d, OLD) > DIFF_TEXT_BYTES_MAX || diff_size(d, NEW) > DIFF_TEXT_BYTES_MAX;
 	int status = CTL_DONE;
@@ -193,22 +140,17 @@ static int diff_content(struct ctl *ctl, const struct difference *d)
 	if (diff_size(d, OLD) + diff_size(d, NEW) == 0 ||
 	    (d->aspects && !(d->aspects & (ASPECT_TYPE | ASPECT_CONTENT))))
 		return CTL_DONE;
-	for (int i = 0; i <= SIDES && status == CTL_DONE && !binary; i++) {
-		files[i] = fdopen(memfd_create("diff", 0), "w+");
-		if (!files[i])
-			status = diff_failed(errno);
-		else if (i < SIDES)
-			status = diff_fetch(ctl, d, i, files[i], &binary);
-		else
-			status = diff_run(files, "-u");
+	for (int side = OLD; side < SIDES && status == CTL_DONE && !binary; side++) {
+		status = diff_fetch(ctl, d, side, &texts[side]);
+		binary = texts[side].size > 0 && memchr(texts[side].data, 0, texts[side].size);
 	}
 	if (binary)
 		printf("\\ binary or large: %" PRIu64 " -> %" PRIu64 " bytes\n", diff_size(d, OLD),
 		       diff_size(d, NEW));
 	else if (status == CTL_DONE)
-		diff_print_lines(d, files[SIDES]);
-	for (int i = 0; i <= SIDES && files[i]; i++)
-		fclose(files[i]);
+		diff_print_lines(d, texts);
+	writer_free(&texts[OLD]);
+	writer_free(&texts[NEW]);
 	return status;
 }
 
@@ -407,15 +349,4 @@ int ctl_diff_between(struct ctl *ctl, const char *path_text, const char *from, c
 	listing_free(&trees[OLD]);
 	listing_free(&trees[NEW]);
 	return status;
-}
-
-int ctl_diff(struct ctl *ctl)
-{
-	bool second = ctl->args_count == 3 ||
-		      (ctl->args_count == 2 &&
-		       revision_arg_parse(ctl->args[1], &(struct revision_arg){0}));
-	const char *path = ctl->args[1 + second];
-
-	return ctl_diff_between(ctl, path ? path : "/", ctl->args[0], second ? ctl->args[1] : "now",
-				!ctl->options->keys_only);
 }

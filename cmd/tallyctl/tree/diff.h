@@ -17,8 +17,7 @@ void diff_print_change(const struct name_change *c, struct span shown);
 int diff_print_change_lines(struct ctl *ctl, const struct name_change *c);
 /* Returns a change as `tallyctl diff` prints it in JSON. */
 json_t *diff_change_json(const struct name_change *c);
-/* Runs diff(1) on files[0] and files[1], which must have been flushed, and writes its output into
- * files[2]. The caller passes one option that selects the output format, such as "-U0". */
-int diff_run(FILE *files[SIDES + 1], const char *format);
+/* Appends the content that a file had at a revision to `to`. */
+int diff_download(struct ctl *ctl, struct span key, uint64_t revision, struct writer *to);
 
 #endif

@@ -110,7 +110,8 @@ static void the_node_is_that_of_the_path_of_the_directory_or_of_the_machine(void
 	/* Only a path below the top makes tallyctl look into the mount. */
 	says("mkdir -p $m1/d/e", "");
 	node_stop(c, 0);
-	refuses("$ctl --timeout 100ms log $m1/x/f", 3, "the mount does not answer");
+	refuses("$ctl --timeout 100ms undo $m1/x/f", 3, "the mount does not answer");
+	refuses("$ctl --timeout 100ms log $m1/x/f", 3, "no answer");
 	refuses("$ctl --timeout 100ms --endpoints $m1 get f", 3, "no answer");
 	says("t get $m2/f", "2\n");
 	node_kill(c, 0);

@@ -71,7 +71,7 @@ static void the_log_names_node_and_user_for_as_long_as_the_history_lasts(void **
 	     "diff 3 $t --keys-only",
 	     "6\n5\n4\nadded   dx\n");
 	refuses("ctl1 log nothing", 1, "no change");
-	refuses("ctl1 log --since yesterday", 2, "--since");
+	refuses("ctl1 log --since someday", 2, "--since: malformed value \"someday\": write 120");
 
 	/* The restored cluster has neither n2 nor n3. */
 	says("ctl1 snapshot save saved; grep -q daemon saved", NULL);
@@ -234,7 +234,7 @@ static void what_is_refused_changes_nothing(void **state)
 	refuses("ctl1 rollback f 2", 1, "compacted");
 	refuses("ctl1 rollback f 4", 1, "still to come");
 	refuses("ctl1 rollback g 3", 1, "did not exist");
-	refuses("ctl1 diff f", 2, "not a revision or a time");
+	refuses("ctl1 diff nothing", 2, "not a revision or a time");
 	says("ctl1 lease list; grep ^revision $m1/@status", "found 0 leases\nrevision: 3\n");
 }
 

@@ -5,6 +5,7 @@
 #include "tests/lib/cluster.h"
 #include "tests/lib/files.h"
 #include "tests/lib/run.h"
+#include "tests/lib/terminal.h"
 
 #include <inttypes.h>
 #include <stdlib.h>
@@ -230,9 +231,76 @@ static void a_client_of_the_socket_cannot_claim_another_name(void **state)
 	says("ctl log --all | grep -v 'alice\\|4711 ' | grep -c root", "3\n");
 }
 
+static void history_is_read_as_with_git_and_journalctl(void **state)
+{
+	(void)state;
+	c = cluster_up(1, PATIENT);
+	says("mkdir -m 777 d; echo 1 >d/f; echo t >d/today; chmod 666 d/f;"
+	     "setpriv --reuid 4711 sh -c 'echo 2 >d/f; true'; echo x >other; ctl get other",
+	     "x\n");
+	says("for a in show 'show d' 'diff d/f'; do PATH= ctl $a | grep '^[-+].$'; done",
+	     "+x\n-1\n+2\n-1\n+2\n");
+	says("for a in '' --all; do ctl log $a -n 1 --user 4711 | cut -d' ' -f6; done;"
+	     "ctl log -n 0; ctl log d --user nobody; cd d; ctl diff 1 today --keys-only",
+	     "d/f\nd/f\nadded   d/today\n");
+	says("export TZ=XYZ-9; ctl log --since $(date -Is -d -1hour) other | grep -c 'Z n1';"
+	     "ctl log --since $(TZ=XYZ+9 date -Is -d +1hour)",
+	     "1\n");
+	says("mkfifo $tmp/p; $exe log -f -n 2 >$tmp/p & trap \"kill $!\" EXIT; exec <$tmp/p;"
+	     "next() { read l; echo ${l##* }; }; next; next; mkdir new; next; mkdir dd; next",
+	     "d/f\nother\nnew\ndd\n");
+	says(path("mkdir d2 d/e; top=$PWD; cd d; for a in d d/ . $top; do rm $tmp/p;"
+		  "mkfifo $tmp/p; $exe watch $a --rev %" PRIu64 " >$tmp/p &\n"
+		  "grep -om1 'd2\\|d/e' $tmp/p; kill $! || true; done",
+		  node_number(c, 0, "revision") + 1),
+	     "d/e\nd/e\nd/e\nd2\n");
+}
+
+static void a_terminal_gets_a_pager_and_local_times(void **state)
+{
+	(void)state;
+	static const char *const shown[] = {"paged 1 ",   "+09:00",    "paged 1 +", "\nA\r\nREV",
+					    "\nB\r\nREV", "\nC\r\n[{", "Z\"",       "\nD\r\nREV"};
+	static const char script[] =
+		"unset SUDO_UID; export NO_COLOR=1 TZ=XYZ-9 TALLYCTL_ENDPOINTS=$1;"
+		"PAGER='sed \"s/^/paged $LESSSECURE /\"'; $0 show; echo A; $0 --no-pager log;"
+		"echo B; PAGER=missing $0 log; echo C; $0 log --json;"
+		"echo D; SUDO_UID=1 PATH=/missing $0 log";
+	struct terminal t;
+
+	c = cluster_up(1, PATIENT);
+	says("printf '\\033x\\n' >f", "");
+	const char *const argv[] = {"sh", "-c", script, tallyctl_binary(), c->nodes[0].data, NULL};
+	assert_int_equal(terminal_start(&t, ".", c->dir, argv), 0);
+	for (size_t i = 0; i < sizeof(shown) / sizeof(*shown); i++)
+		if (!terminal_shows(&t, shown[i], CLUSTER_WAIT_MS))
+			cluster_fail("no %s in %s", shown[i], t.text);
+	assert_null(strchr(t.text, '\033'));
+	assert_int_equal(terminal_end(&t, CLUSTER_WAIT_MS), 0);
+}
+
+static void history_is_read_without_a_majority(void **state)
+{
+	(void)state;
+	c = cluster_up(2, PATIENT ",consistency=linearizable");
+	says(path("mkdir -p d/e; cd d; echo line >e/f; ctl log 2>&1 >/dev/null; kill -9 %d; i=0;"
+		  "for a in 'log -p e/f' show \"diff $PWD/e/f\" 'blame e/f'; do i=$((i+1));"
+		  "$exe --timeout 3s $a >$tmp/out$i 2>$tmp/err$i & done; cd $tmp;"
+		  "$exe --endpoints %s --timeout 1s log --consistency linearizable || echo $?;"
+		  "wait; cat out? | grep -c line; cat err? | grep -c 'warning: no majority'",
+		  c->nodes[1].pid, c->nodes[0].data),
+	     "3\n4\n4\n");
+	node_kill(c, 1);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
+		cmocka_unit_test_teardown(history_is_read_as_with_git_and_journalctl,
+					  cluster_teardown),
+		cmocka_unit_test_teardown(a_terminal_gets_a_pager_and_local_times,
+					  cluster_teardown),
+		cmocka_unit_test_teardown(history_is_read_without_a_majority, cluster_teardown),
 		cmocka_unit_test_teardown(real_tools_make_one_save_each, cluster_teardown),
 		cmocka_unit_test_teardown(undo_restores_every_kind_of_file_and_has_a_way_back,
 					  cluster_teardown),

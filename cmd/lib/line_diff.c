@@ -1,0 +1,275 @@
+/* Compares lines as in section 4b of Myers, "An O(ND) Difference Algorithm and Its Variations". */
+#include "cmd/lib/line_diff.h"
+
+#include "base/alloc.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/param.h>
+
+#define CONTEXT_LINES 3
+/* After this many steps, the parts that are not compared yet count as changed. */
+#define STEPS_MAX 100000000
+
+/* A line that occurs in both texts. Equal lines have the same ID. */
+struct symbol {
+	int id;
+	int line;
+};
+
+struct sequence {
+	struct symbol *at;
+	int count;
+};
+
+struct search {
+	struct line_diff *diff;
+	/* The furthest x on each diagonal k = x - y, counted from the start and from the end. */
+	int *furthest[2];
+	int64_t steps;
+};
+
+/* Splits a text into lines, all of which count as changed. */
+static struct diff_text text_split(struct span text)
+{
+	const char *bytes = text.data;
+	size_t room = 2;
+
+	for (size_t i = 0; i < text.size; i++)
+		room += bytes[i] == '\n';
+	struct diff_text t = {xcalloc(room, sizeof(*t.lines)), xcalloc(room, sizeof(bool)), 0};
+	for (size_t i = 0, start = 0; i < text.size; i++) {
+		if (bytes[i] != '\n' && i + 1 < text.size)
+			continue;
+		t.changed[t.count] = true;
+		t.lines[t.count++] = (struct span){bytes + start, i + 1 - start};
+		start = i + 1;
+	}
+	return t;
+}
+
+static int line_order(const void *a, const void *b)
+{
+	return span_compare(*(const struct span *)a, *(const struct span *)b);
+}
+
+/* Returns the lines of `t` that are in `sorted`, with their index there as ID. */
+static struct sequence sequence_of(const struct diff_text *t, const struct span *sorted,
+				   size_t count)
+{
+	struct sequence s = {xcalloc((size_t)t->count + 1, sizeof(*s.at)), 0};
+
+	for (int i = 0; i < t->count; i++) {
+		const struct span *found =
+			bsearch(&t->lines[i], sorted, count, sizeof(*sorted), line_order);
+		if (found)
+			s.at[s.count++] = (struct symbol){(int)(found - sorted), i};
+	}
+	return s;
+}
+
+static struct span *text_sorted(const struct diff_text *t)
+{
+	struct span *sorted = xcalloc((size_t)t->count + 1, sizeof(*sorted));
+
+	memcpy(sorted, t->lines, (size_t)t->count * sizeof(*sorted));
+	qsort(sorted, (size_t)t->count, sizeof(*sorted), line_order);
+	return sorted;
+}
+
+/* Returns the distinct lines that both texts have. Unlike hashing, sorting has no slow input. */
+static struct span *common_lines(const struct line_diff *d, size_t *count)
+{
+	struct span *a = text_sorted(&d->from), *b = text_sorted(&d->to);
+
+	*count = 0;
+	for (int i = 0, j = 0; i < d->from.count && j < d->to.count;) {
+		const int order = span_compare(a[i], b[j]);
+		if (order == 0 && (*count == 0 || !span_equal(a[*count - 1], a[i])))
+			a[(*count)++] = a[i];
+		i += order <= 0;
+		j += order >= 0;
+	}
+	free(b);
+	return a;
+}
+
+static int sequence_id(struct sequence s, int index, bool backward)
+{
+	return s.at[backward ? s.count - 1 - index : index].id;
+}
+
+/* Finds a point in the middle of a shortest edit script. Returns false after STEPS_MAX. */
+static bool search_middle(struct search *s, struct sequence a, struct sequence b, int *x_out,
+			  int *y_out)
+{
+	const int delta = a.count - b.count;
+
+	s->furthest[0][1] = s->furthest[1][1] = 0;
+	for (int round = 0; s->steps < STEPS_MAX; round++) {
+		const int edits = round / 2, backward = round % 2, other_edits = edits - !backward;
+		int *own = s->furthest[backward], *other = s->furthest[!backward];
+		for (int i = edits; i >= -edits; i -= 2, s->steps++) {
+			const int k = backward ? -i : i;
+			const bool adds = k == -edits || (k != edits && own[k - 1] < own[k + 1]);
+			int x = adds ? own[k + 1] : own[k - 1] + 1;
+			for (; x < a.count && x - k < b.count &&
+			       sequence_id(a, x, backward) == sequence_id(b, x - k, backward);
+			     x++)
+				s->steps++;
+			own[k] = x;
+			if ((delta + edits + other_edits) % 2 != 0 ||
+			    abs(delta - k) > other_edits || x + other[delta - k] < a.count)
+				continue;
+			*x_out = backward ? a.count - x : x;
+			*y_out = backward ? b.count - (x - k) : x - k;
+			return true;
+		}
+	}
+	return false;
+}
+
+static bool search_match(struct search *s, struct symbol a, struct symbol b)
+{
+	if (a.id == b.id)
+		s->diff->from.changed[a.line] = s->diff->to.changed[b.line] = false;
+	return a.id == b.id;
+}
+
+/* Marks a longest common subsequence as unchanged. Each level of recursion halves the edits. */
+static void search_run(struct search *s, struct sequence a, struct sequence b)
+{
+	int x, y;
+
+	while (a.count > 0 && b.count > 0 && search_match(s, *a.at, *b.at))
+		a.at++, b.at++, a.count--, b.count--;
+	while (a.count > 0 && b.count > 0 && search_match(s, a.at[a.count - 1], b.at[b.count - 1]))
+		a.count--, b.count--;
+	if (a.count == 0 || b.count == 0 || !search_middle(s, a, b, &x, &y))
+		return;
+	search_run(s, (struct sequence){a.at, x}, (struct sequence){b.at, y});
+	search_run(s, (struct sequence){a.at + x, a.count - x},
+		   (struct sequence){b.at + y, b.count - y});
+}
+
+/* Returns the first unchanged line from `line` on, or the number of lines. */
+static int text_skip_changed(const struct diff_text *t, int line)
+{
+	while (t->changed[line])
+		line++;
+	return line;
+}
+
+/*
+ * Among repeated lines, a run of changes fits in several places. This moves each run down until it
+ * faces a change of the other text. So an added paragraph appears in one piece.
+ */
+static void text_slide(struct diff_text *t, const struct diff_text *other)
+{
+	for (int start = 0, end = 0, facing = 0; (end = text_skip_changed(t, end)) < t->count;
+	     end++) {
+		if (start < end && !other->changed[facing] &&
+		    span_equal(t->lines[start], t->lines[end])) {
+			t->changed[start++] = false;
+			t->changed[end] = true;
+		} else {
+			start = end + 1;
+		}
+		facing = text_skip_changed(other, facing) + 1;
+	}
+}
+
+struct line_diff line_diff_compare(struct span from, struct span to)
+{
+	struct line_diff d = {text_split(from), text_split(to)};
+	size_t count;
+	struct span *common = common_lines(&d, &count);
+	const struct sequence a = sequence_of(&d.from, common, count);
+	const struct sequence b = sequence_of(&d.to, common, count);
+	const size_t reach = (size_t)(a.count + b.count) / 2 + 3;
+	int *furthest = xcalloc(4 * reach, sizeof(int));
+
+	search_run(&(struct search){&d, {furthest + reach, furthest + 3 * reach}, 0}, a, b);
+	text_slide(&d.from, &d.to);
+	text_slide(&d.to, &d.from);
+	free(furthest);
+	free(a.at);
+	free(b.at);
+	free(common);
+	return d;
+}
+
+void line_diff_free(struct line_diff *d)
+{
+	free(d->from.lines);
+	free(d->from.changed);
+	free(d->to.lines);
+	free(d->to.changed);
+}
+
+/* --- the unified format --- */
+
+static void unified_range(struct writer *out, const char *before, int start, int count)
+{
+	char text[32];
+	const int size = count == 1 ? snprintf(text, sizeof(text), "%s%d", before, start + 1)
+				    : snprintf(text, sizeof(text), "%s%d,%d", before,
+					       start + (count > 0), count);
+
+	writer_raw(out, text, (size_t)size);
+}
+
+static void unified_line(struct writer *out, uint8_t sign, struct span line)
+{
+	static const char note[] = "\n\\ No newline at end of file\n";
+
+	writer_u8(out, sign);
+	writer_raw(out, line.data, line.size);
+	if (((const char *)line.data)[line.size - 1] != '\n')
+		writer_raw(out, note, strlen(note));
+}
+
+static void unified_hunk(const struct line_diff *d, int x, int y, int x_end, int y_end,
+			 struct writer *out)
+{
+	unified_range(out, "@@ -", x, x_end - x);
+	unified_range(out, " +", y, y_end - y);
+	writer_raw(out, " @@\n", 4);
+	while (x < x_end || y < y_end) {
+		const bool deleted = d->from.changed[x], added = !deleted && d->to.changed[y];
+		unified_line(out,
+			     deleted ? '-'
+			     : added ? '+'
+				     : ' ',
+			     added ? d->to.lines[y] : d->from.lines[x]);
+		x += !added;
+		y += !deleted;
+	}
+}
+
+/* Advances over unchanged lines, and counts them. Returns true if a change follows. */
+static bool unified_skip(const struct line_diff *d, int *x, int *y, int *count)
+{
+	for (*count = 0; !d->from.changed[*x] && !d->to.changed[*y]; ++*x, ++*y, ++*count)
+		if (*x == d->from.count)
+			return false;
+	return true;
+}
+
+void line_diff_unified(const struct line_diff *d, struct writer *out)
+{
+	int x = 0, y = 0, same;
+
+	for (bool more = unified_skip(d, &x, &y, &same); more;) {
+		const int before = MIN(same, CONTEXT_LINES), x_start = x - before,
+			  y_start = y - before;
+		do {
+			x = text_skip_changed(&d->from, x);
+			y = text_skip_changed(&d->to, y);
+			more = unified_skip(d, &x, &y, &same);
+		} while (more && same <= 2 * CONTEXT_LINES);
+		const int excess = MAX(same - CONTEXT_LINES, 0);
+		unified_hunk(d, x_start, y_start, x - excess, y - excess, out);
+	}
+}

@@ -1,0 +1,180 @@
+/* Parses and formats times and ages. */
+#include "cmd/lib/timestamp.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <time.h>
+
+#define SECOND_NS INT64_C(1000000000)
+#define DIGITS "0123456789"
+
+/* Each take function advances *at only if it returns true. */
+static bool take(const char **at, const char *word)
+{
+	const bool found = strncmp(*at, word, strlen(word)) == 0;
+
+	*at += found ? strlen(word) : 0;
+	return found;
+}
+
+static bool take_number(const char **at, size_t digits, int max, int *out)
+{
+	int number = 0;
+
+	if (strspn(*at, DIGITS) < digits)
+		return false;
+	for (size_t i = 0; i < digits; i++)
+		number = number * 10 + (*at)[i] - '0';
+	if (number > max)
+		return false;
+	*at += digits;
+	*out = number;
+	return true;
+}
+
+static bool take_unit(const char **at, int64_t *ns)
+{
+	/* Months and years have the lengths that systemd gives them. */
+	static const struct {
+		const char *names;
+		int64_t seconds;
+	} units[] = {{" s sec second seconds ", 1}, {" m min minute minutes ", 60},
+		     {" h hr hour hours ", 3600},   {" d day days ", 86400},
+		     {" w week weeks ", 604800},    {" month months ", 2629800},
+		     {" y year years ", 31557600}};
+	const int size = (int)strcspn(*at, DIGITS " ");
+	char word[16];
+
+	if (snprintf(word, sizeof(word), " %.*s ", size, *at) >= (int)sizeof(word))
+		return false;
+	for (size_t i = 0; i < sizeof(units) / sizeof(*units); i++) {
+		if (strstr(units[i].names, word)) {
+			*ns = units[i].seconds * SECOND_NS;
+			*at += size;
+			return true;
+		}
+	}
+	return false;
+}
+
+static bool timestamp_parse_age(const char *at, int64_t *age_ns)
+{
+	*age_ns = 0;
+	take(&at, "-");
+	do {
+		const size_t digits = strspn(at, DIGITS);
+		const uint64_t count = strtoull(at, NULL, 10);
+		int64_t ns;
+		at += digits;
+		take(&at, " ");
+		if (digits == 0 || !take_unit(&at, &ns) || __builtin_mul_overflow(count, ns, &ns) ||
+		    __builtin_add_overflow(*age_ns, ns, age_ns))
+			return false;
+		take(&at, " ");
+	} while (*at && strcmp(at, "ago") != 0);
+	return true;
+}
+
+static bool take_date(const char **text, struct tm *tm)
+{
+	const char *at = *text;
+
+	if (!take_number(&at, 4, 9999, &tm->tm_year) || !take(&at, "-") ||
+	    !take_number(&at, 2, 12, &tm->tm_mon) || !take(&at, "-") ||
+	    !take_number(&at, 2, 31, &tm->tm_mday))
+		return false;
+	tm->tm_year -= 1900;
+	tm->tm_mon--;
+	*text = at;
+	return true;
+}
+
+static bool take_clock(const char **text, bool after_day, struct tm *tm, int64_t *ns)
+{
+	const char *at = *text;
+
+	if ((after_day && !take(&at, "T") && !take(&at, " ")) ||
+	    !take_number(&at, strspn(at, DIGITS) == 1 ? 1 : 2, 23, &tm->tm_hour) ||
+	    !take(&at, ":") || !take_number(&at, 2, 59, &tm->tm_min))
+		return false;
+	const bool seconds = take(&at, ":");
+	if (seconds && !take_number(&at, 2, 59, &tm->tm_sec))
+		return false;
+	if (seconds && (take(&at, ".") || take(&at, ",")))
+		for (int unit = SECOND_NS / 10, digit; take_number(&at, 1, 9, &digit); unit /= 10)
+			*ns += digit * unit;
+	*text = at;
+	return true;
+}
+
+/* An offset needs a time of day before it, because 2026-11-22-01 is more likely a file's name. */
+static bool timestamp_parse_zone(const char *at, bool after_clock, int *east_s)
+{
+	int hours, minutes = 0;
+
+	take(&at, " ");
+	if (strcmp(at, "UTC") == 0 || (after_clock && strcmp(at, "Z") == 0))
+		return true;
+	const bool west = take(&at, "-");
+	if (!after_clock || (!west && !take(&at, "+")) || !take_number(&at, 2, 23, &hours) ||
+	    ((take(&at, ":") || *at) && !take_number(&at, 2, 59, &minutes)))
+		return false;
+	*east_s = (west ? -60 : 60) * (hours * 60 + minutes);
+	return *at == '\0';
+}
+
+/* Sets the date in *tm to `days_back` days before the day of `now`. */
+static void timestamp_set_day(struct tm *tm, time_t now, bool local, int days_back)
+{
+	struct tm today;
+
+	(local ? localtime_r : gmtime_r)(&now, &today);
+	tm->tm_year = today.tm_year;
+	tm->tm_mon = today.tm_mon;
+	tm->tm_mday = today.tm_mday - days_back;
+	timegm(tm);
+}
+
+bool timestamp_parse(const char *text, int64_t now_ns, int64_t *out_ns)
+{
+	struct tm typed = {0};
+	int64_t ns, fraction_ns = 0;
+	int east_s = 0;
+
+	if (timestamp_parse_age(text, &ns)) {
+		*out_ns = now_ns - ns;
+		return true;
+	}
+	const bool date = take_date(&text, &typed), yesterday = !date && take(&text, "yesterday");
+	const bool day = date || yesterday || take(&text, "today");
+	const bool clock = take_clock(&text, day, &typed, &fraction_ns), local = *text == '\0';
+	if ((!day && !clock) || (!local && !timestamp_parse_zone(text, clock, &east_s)))
+		return false;
+	tzset();
+	if (!date)
+		timestamp_set_day(&typed, now_ns / SECOND_NS + east_s, local, yesterday);
+	struct tm tm = typed;
+	tm.tm_isdst = -1;
+	const time_t seconds = local ? mktime(&tm) : timegm(&tm) - east_s;
+	/* Both calls move February 30, and mktime moves the hour that summer time skips. */
+	if (tm.tm_mon != typed.tm_mon || (clock && tm.tm_hour != typed.tm_hour) ||
+	    __builtin_mul_overflow(seconds, SECOND_NS, &ns) ||
+	    __builtin_add_overflow(ns, fraction_ns, &ns))
+		return false;
+	*out_ns = ns;
+	return true;
+}
+
+void timestamp_format(int64_t time_ns, bool local, char out[TIMESTAMP_BYTES])
+{
+	const time_t seconds = time_ns / SECOND_NS;
+	struct tm tm = {0};
+
+	(local ? localtime_r : gmtime_r)(&seconds, &tm);
+	const size_t zone = strftime(out, TIMESTAMP_BYTES, "%Y-%m-%dT%H:%M:%SZ", &tm) - 1;
+	const int minutes = abs((int)tm.tm_gmtoff) / 60;
+	if (minutes != 0)
+		snprintf(out + zone, TIMESTAMP_BYTES - zone, "%c%02d:%02d",
+			 tm.tm_gmtoff < 0 ? '-' : '+', minutes / 60, minutes % 60);
+}

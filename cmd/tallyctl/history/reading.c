@@ -1,0 +1,53 @@
+/* Decides whether history is read with a majority, or from one node alone. */
+#include "cmd/tallyctl/history/reading.h"
+
+#include "cmd/tallyctl/locate/locate.h"
+#include "cmd/tallyctl/pager.h"
+
+#include <errno.h>
+#include <inttypes.h>
+
+/* Returns true if a read barrier times out. The command itself will report any other error. */
+static bool reading_lacks_majority(struct ctl *ctl, struct client_call *call)
+{
+	/* A serial mirror passes a barrier only for a GET with a value. Any key will do. */
+	const struct rpc_request strict = {.type = REQUEST_GET,
+					   .flags = REQUEST_KEYS_ONLY,
+					   .key = {"-", 1},
+					   .value = {"-", 1}};
+	const struct rpc_request usual = {.type = REQUEST_REVISION};
+	const int error =
+		client_call(ctl->client, call, ctl->options->consistency_given ? &strict : &usual);
+
+	return (error ? error : call->response.error) == -ETIMEDOUT;
+}
+
+int reading_begin(struct ctl *ctl)
+{
+	const struct ctl_options *o = ctl->options;
+	struct client_call barrier = {.endpoint = CLIENT_ANY}, local = {.endpoint = CLIENT_ANY};
+	const bool alone = !o->serial && reading_lacks_majority(ctl, &barrier);
+	int status = CTL_DONE;
+
+	if (alone && o->consistency_given) {
+		status = ctl_report_failure(ctl, &barrier);
+	} else if (alone || o->serial || (o->follow && !o->consistency_given)) {
+		local.endpoint = alone || o->serial ? CLIENT_ANY : barrier.endpoint;
+		status = ctl_call(
+			ctl, &local,
+			&(struct rpc_request){.type = REQUEST_REVISION, .flags = REQUEST_SERIAL});
+		ctl->serial = true;
+		ctl->serial_endpoint = local.endpoint;
+	}
+	if (status == CTL_DONE && !o->follow)
+		pager_start(o);
+	if (status == CTL_DONE && alone)
+		ctl_message("warning: no majority answers, so changes after this node's revision "
+			    "%" PRIu64 " may be missing: see tallyctl status",
+			    local.response.revision);
+	if (status == CTL_DONE && ctl->location->unresolved)
+		ctl_message("warning: the mount does not answer, so links in it are not followed");
+	client_call_done(&barrier);
+	client_call_done(&local);
+	return status;
+}
