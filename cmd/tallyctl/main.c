@@ -46,10 +46,12 @@ static int print_requested_help(const struct ctl_options *o)
 		return CTL_DONE;
 	}
 	if (strcmp(o->args[0], "topics") == 0) {
+		pager_start(o);
 		topics_list();
 		return CTL_DONE;
 	}
 	if (!ctl_command_find(o->args[0]) && topic_find(o->args[0])) {
+		pager_start(o);
 		pager_start(o);
 		topic_print(topic_find(o->args[0]));
 		return CTL_DONE;
