@@ -52,7 +52,6 @@ static int print_requested_help(const struct ctl_options *o)
 	}
 	if (!ctl_command_find(o->args[0]) && topic_find(o->args[0])) {
 		pager_start(o);
-		pager_start(o);
 		topic_print(topic_find(o->args[0]));
 		return CTL_DONE;
 	}
