@@ -658,7 +658,7 @@ static void take_reads_from(struct inflight *p, struct queue *from, bool stale, 
 {
 	for (struct store_op *op = from->head, *next; op; op = next) {
 		next = op->next;
-		if (op->allow_stale != stale || op->deadline_ns == 0)
+		if (op->kind != KIND_READ || op->allow_stale != stale || op->deadline_ns == 0)
 			continue;
 		if (op->state == STATE_NEW)
 			p->new_reads--;

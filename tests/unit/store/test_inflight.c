@@ -446,6 +446,22 @@ static void only_lenient_reads_go_on_without_a_quorum(void **state)
 	end_all(p);
 }
 
+/* hold_sync.c parks an operation that is no read, to retry a blocked write. */
+static void refusing_reads_leaves_the_retry_of_a_write_parked(void **state)
+{
+	struct inflight *p = inflight_new(7, 3, 5 * SECOND, note_admitted);
+	struct store_op read = {.done = count_done}, retry = {.deadline_ns = SECOND};
+	(void)state;
+
+	inflight_park(p, &retry);
+	inflight_add_read(p, &read, 0);
+	assert_ptr_equal(inflight_take_fresh_reads(p, -ENOSPC), &read);
+	assert_int_equal(read.result.error, -ENOSPC);
+	assert_false(inflight_has_new_reads(p));
+	assert_ptr_equal(inflight_take_parked(p), &retry);
+	end_all(p);
+}
+
 static void an_overdue_write_is_not_sent_and_an_expired_one_is_withdrawn(void **state)
 {
 	(void)state;
@@ -501,6 +517,7 @@ int main(void)
 		cmocka_unit_test(a_part_whose_whole_is_gone_fails),
 		cmocka_unit_test(a_refused_operation_ends_with_its_own_error),
 		cmocka_unit_test(only_lenient_reads_go_on_without_a_quorum),
+		cmocka_unit_test(refusing_reads_leaves_the_retry_of_a_write_parked),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }
