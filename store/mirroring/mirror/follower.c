@@ -16,9 +16,10 @@
 #define GRACE_NS (2000 * MS)
 #define BULK_PATIENCE_NS (FEED_WAIT_NS_MAX + GRACE_NS)
 #define DISK_PAUSE_NS (1000 * MS)
-/* After a disk error, the mirror pauses for at least this many times the duration of the work that
- * was lost. */
+/* After a disk error, the mirror pauses for this many times the duration of the work that was
+ * lost. The pause has a limit, because a frozen disk can make that work last for hours. */
 #define DISK_PAUSES 3
+#define DISK_PAUSE_NS_MAX (300000 * MS)
 
 void follower_set_place(struct place *p, const struct feed_cursor *cursor)
 {
@@ -80,6 +81,10 @@ void follower_disk_failed(struct follower *f, int error)
 {
 	const int64_t now_ns = clock_mono_ns();
 	const bool full = error == -ENOSPC || error == -EDQUOT;
+	/* A sealed journal stays, so the upstream need not send anything again. */
+	const bool kept = f->reason == JUMP_NONE && f->m->journal.sealed;
+	const int64_t pause_ns =
+		kept ? 0 : MIN(DISK_PAUSES * (now_ns - f->work_began_ns), DISK_PAUSE_NS_MAX);
 
 	follower_drop_revision(f);
 	source_close(&f->source);
@@ -94,8 +99,7 @@ void follower_disk_failed(struct follower *f, int error)
 			f->m->config->data, strerror(-error));
 	if (full)
 		room_free_all(f->m);
-	source_sleep(&f->source,
-		     now_ns + MAX(DISK_PAUSE_NS, DISK_PAUSES * (now_ns - f->work_began_ns)), false);
+	source_sleep(&f->source, now_ns + MAX(DISK_PAUSE_NS, pause_ns), false);
 	f->work_began_ns = clock_mono_ns();
 }
 
