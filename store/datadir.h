@@ -41,6 +41,8 @@
 #define DATADIR_ADOPTED "adopted"
 /* tallyctl can keep key and configuration here, so that one volume holds the whole node. */
 #define DATADIR_CONFIG "config"
+/* This file has the path in --config, so that `tallyctl leave` finds it without a daemon. */
+#define DATADIR_CONFIG_PATH "config-path"
 #define DATADIR_PATH_BYTES 4200
 void datadir_path(const char *data, const char *folder, char path[DATADIR_PATH_BYTES]);
 bool datadir_has(const char *data, const char *folder);

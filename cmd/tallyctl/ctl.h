@@ -46,6 +46,7 @@ struct ctl_options {
 	bool prefix;
 	bool recursive;
 	bool wait;
+	bool verbose;
 	bool watch;
 	bool witness;
 	bool consistency_given;
@@ -148,6 +149,7 @@ int ctl_move_leader(struct ctl *ctl);
 int ctl_watch(struct ctl *ctl);
 int ctl_on_change(struct ctl *ctl);
 int ctl_status(struct ctl *ctl);
+int ctl_locks(struct ctl *ctl);
 int ctl_lease(struct ctl *ctl);
 int ctl_etcd_auth(struct ctl *ctl);
 int ctl_init(struct ctl *ctl);

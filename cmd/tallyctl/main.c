@@ -11,6 +11,7 @@
 #include "cmd/tallyctl/doctor/doctor.h"
 #include "cmd/tallyctl/history/reading.h"
 #include "cmd/tallyctl/pager.h"
+#include "cmd/tallyctl/service/node_config.h"
 #include "store/store.h"
 
 #include <errno.h>
@@ -139,5 +140,9 @@ int main(int argc, char **argv)
 			.options = &o, .args = o.args + 1, .args_count = o.args_count - 1});
 	if (e->run == ctl_doctor)
 		doctor_find_stopped_node(&o);
+	if (e->run == ctl_leave && !o.endpoints)
+		o.endpoints = node_config_only_stopped();
+	if (!o.endpoints && node_config_report_stopped(node_config_only_stopped()))
+		return CTL_USAGE;
 	return connect_and_run(&o, e);
 }

@@ -10,6 +10,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/ioctl.h>
 #include <unistd.h>
 
 /* The buffered rows of an aligned table are printed whenever they reach this many bytes. */
@@ -144,6 +145,35 @@ static void table_print_part(struct table *t)
 	uselocale(before);
 	scols_table_remove_lines(t->columns);
 	t->part_bytes = 0;
+}
+
+/* Returns the length of the first word. Blanks between backticks do not end a word. */
+static int word_length(const char *text)
+{
+	int length = 0;
+
+	for (bool quoted = false; text[length] && (quoted || text[length] != ' '); length++)
+		quoted ^= text[length] == '`';
+	return length;
+}
+
+void terminal_print_wrapped(int indent, const char *text)
+{
+	struct winsize window;
+
+	if (ioctl(STDOUT_FILENO, TIOCGWINSZ, &window) != 0) {
+		puts(text);
+		return;
+	}
+	const int width = window.ws_col ? window.ws_col : 80;
+	for (int column = indent; *text; text += strspn(text, " ")) {
+		const int length = word_length(text);
+		if (column != indent && column + 1 + length > width)
+			column = printf("\n%*s", indent, "") - 1;
+		column += printf("%s%.*s", column == indent ? "" : " ", length, text);
+		text += length;
+	}
+	putchar('\n');
 }
 
 struct table table_begin(const char *heading)

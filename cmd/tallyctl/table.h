@@ -38,6 +38,10 @@ const char *colour_code(enum colour colour);
  */
 void terminal_print_name(struct span name);
 void terminal_print_content(struct span content);
+/* Prints `text` and a newline, with the cursor at column `indent`. On a terminal, lines break
+ * between words, and go on at that column. A `command` stays on one line, so that it can be
+ * copied. */
+void terminal_print_wrapped(int indent, const char *text);
 
 struct table {
 	/*

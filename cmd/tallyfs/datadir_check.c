@@ -17,10 +17,20 @@
  * the store itself rejects them if the identity file DATA/node is missing. */
 static bool is_datadir_entry(const char *name)
 {
-	static const char *const names[] = {
-		".",      "..",  "lost+found", "lock",   "node.new",         "ctl",
-		"mirror", "wal", "store",      "keeper", DATADIR_KEPT_MOUNT, DATADIR_CONFIG,
-		NULL};
+	static const char *const names[] = {".",
+					    "..",
+					    "lost+found",
+					    "lock",
+					    "node.new",
+					    "ctl",
+					    "mirror",
+					    "wal",
+					    "store",
+					    "keeper",
+					    DATADIR_KEPT_MOUNT,
+					    DATADIR_CONFIG,
+					    DATADIR_CONFIG_PATH,
+					    NULL};
 
 	for (size_t i = 0; names[i]; i++) {
 		if (strcmp(name, names[i]) == 0)

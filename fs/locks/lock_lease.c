@@ -8,9 +8,11 @@
 #include "fs/locks/fence.h"
 #include "fs/locks/lock_request.h"
 #include "store/machine/state/lease.h"
+#include "store/machine/state/lock.h"
 
 #include <errno.h>
 #include <stdlib.h>
+#include <string.h>
 #include <sys/param.h>
 #include <sys/random.h>
 
@@ -20,7 +22,8 @@
 struct lock_lease {
 	struct fs *fs;
 	void (*ended)(struct fs *fs);
-	pthread_mutex_t lock; /* Guards all fields below. */
+	char member[STORE_NAME_MAX]; /* The name of this node. */
+	pthread_mutex_t lock;        /* Guards all fields below. */
 	pthread_cond_t changed;
 	/* The thread that renews the lease of this mount's file locks. It starts with the first
 	 * lease. */
@@ -61,7 +64,10 @@ struct lock_lease *lock_lease_new(struct fs *fs, void (*ended)(struct fs *fs))
 {
 	struct lock_lease *s = xcalloc(1, sizeof(*s));
 	pthread_condattr_t monotonic;
+	struct store_status status;
 
+	store_status(fs->store, &status);
+	memcpy(s->member, status.name, sizeof(s->member));
 	s->fs = fs;
 	s->ended = ended;
 	pthread_mutex_init(&s->lock, NULL);
@@ -292,9 +298,9 @@ void lock_lease_resume(struct lock_lease *s)
 /* Requests a new lease with a random id. The caller holds s->lock. */
 static void request_new_lease(struct lock_lease *s)
 {
-	while (s->granting == 0)
-		if (getrandom(&s->granting, sizeof(s->granting), 0) != (ssize_t)sizeof(s->granting))
-			s->granting = 0;
+	for (uint64_t random; s->granting == 0;)
+		if (getrandom(&random, sizeof(random), 0) == (ssize_t)sizeof(random))
+			s->granting = locks_lease_id(random, s->member);
 	start_lease_thread(s);
 	KEEP(s->fs, lease_chosen, s->fs, s->granting);
 	submit_lease_command(s, COMMAND_LEASE_GRANT, s->granting);

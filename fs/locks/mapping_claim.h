@@ -14,10 +14,6 @@
 #include "fs/fuse/handle.h"
 #include "fs/fuse/request.h"
 
-/* A mount claims a file as shared memory by a read lock on the file's inode number with this bit
- * set. */
-#define MAPPING_CLAIM_BIT (UINT64_C(1) << 63)
-
 /* Reserves the file for this machine if programs use it as shared memory. Call it after the
  * request's handle has taken or released a file lock. A failure is logged, and `next` always gets
  * 0. */

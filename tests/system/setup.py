@@ -94,7 +94,6 @@ def init_makes_the_files_the_first_revision():
     before = n[1].run("cat /etc/tallyfs/* /var/lib/tallyfs/lock")
     assert "tallyctl join " not in n[1].run("tallyctl init /etc/shared")
     n[1].prints("cat /etc/tallyfs/* /var/lib/tallyfs/lock", before)
-    n[1].fails("tallyctl leave", "last voter")
     n[1].fails("setpriv --reuid 1000 tallyctl --endpoints /var/lib/tallyfs token", "tallyctl: ")
 
 

@@ -77,16 +77,19 @@ int ctl_recover(struct ctl *ctl)
 	}
 	ctl_print_restored(ctl, &got);
 	fprintf(stderr,
-		"WARNING: This node is now a cluster of its own. Changes that had not reached it "
-		"are lost.\n"
+		"WARNING: This node is now a cluster of its own.\n"
+		"Changes that had not reached it are lost.\n"
 		"Never start another old member with its old data: it could serve the old files.\n"
-		"Next: start this node. Then, for each other machine:\n"
-		"  1. Remove its data directory.\n"
-		"  2. Here, run: tallyctl --endpoints %s member add NAME HOST:PORT\n"
-		"  3. Change its cluster=: it must name that machine and this node, for example\n"
-		"     cluster=n1=10.0.0.1:7701/n4=10.0.0.4:7701 if this node is n4.\n"
-		"     Otherwise the added machines can begin an empty cluster.\n"
-		"  4. Start it.\n",
-		data);
+		"Next:\n"
+		"  1. On each other member, stop the node and its mount, and move its data away.\n"
+		"  2. Start this node.\n"
+		"  3. Here, run: tallyctl --endpoints %s token\n"
+		"  4. On each other member, run: tallyctl join TOKEN\n"
+		"  5. On each mirror, run: tallyctl mirror reset\n"
+		"A cluster without secret= has no tokens. In place of steps 3 and 4, add each\n"
+		"machine with: tallyctl --endpoints %s member add NAME HOST:PORT\n"
+		"Before its start, change its cluster=: it must name that machine and this node.\n"
+		"For the details, run: tallyctl help lost-majority\n",
+		data, data);
 	return CTL_DONE;
 }

@@ -124,7 +124,8 @@ static const struct ctl_command leave_command = {
 	.run = ctl_leave,
 	.summary = "take this machine out of its cluster",
 	.help = "Removes this machine from the members, stops its node, and deletes its key and\n"
-		"configuration. Its data directory is renamed, and stays until you delete it.\n",
+		"configuration. Its data directory is renamed, and stays until you delete it.\n"
+		"The only member can leave too, even while it is stopped. That ends its cluster.\n",
 	.example = "  tallyctl leave\n",
 };
 
@@ -386,9 +387,14 @@ static const struct ctl_command status_command = {
 	.example = "  tallyctl status --watch\n",
 };
 
+static const struct ctl_option doctor_options[] = {
+	{"verbose", NULL, "show all checks on a terminal too", FIELD(verbose), .letter = 'v'},
+	{0},
+};
 static const struct ctl_command doctor_command = {
 	.name = "doctor",
 	.arguments = "",
+	.options = doctor_options,
 	.run = ctl_doctor,
 	.summary = "find faults, and say how to mend them",
 	.help = "Checks keys, each address in both directions, clocks, disks, versions, options\n"
@@ -396,6 +402,19 @@ static const struct ctl_command doctor_command = {
 		"of voters. It works without a majority, and while the local node is down.\n"
 		"The exit status is 1 if there is a fault.\n",
 	.example = "  tallyctl doctor\n",
+};
+
+static const struct ctl_command locks_command = {
+	.name = "locks",
+	.arguments = "[PATH]",
+	.arguments_max = 1,
+	.run = ctl_locks,
+	.path = MARK_PATH_FIRST,
+	.summary = "show who holds each lock, and who waits",
+	.help = "Prints a line for each lock and waiter at or below PATH:\n"
+		"STATE NODE USER PID KIND MODE BYTES PATH. The state is held, waiting, or\n"
+		"expired if the holder's machine is silent. A dash stands for what is unknown.\n",
+	.example = "  tallyctl locks /etc/shared/backup\n",
 };
 
 static const struct ctl_command endpoint_command = {
@@ -641,6 +660,7 @@ const struct ctl_command *const ctl_commands[] = {
 	&compact_command,
 	&status_command,
 	&doctor_command,
+	&locks_command,
 	&endpoint_command,
 	&member_command,
 	&move_leader_command,

@@ -1,10 +1,13 @@
 /* tallyctl status: shows all members in one table, as one node sees them. */
+#include "base/escape.h"
 #include "cmd/lib/quantity.h"
 #include "cmd/lib/timestamp.h"
 #include "cmd/tallyctl/ctl.h"
 #include "cmd/tallyctl/mirror/list.h"
+#include "cmd/tallyctl/service/node_config.h"
 #include "cmd/tallyctl/table.h"
 #include "store/node/monitor/report.h"
+#include "store/wire/rpc/address.h"
 
 #include <errno.h>
 #include <inttypes.h>
@@ -30,6 +33,67 @@ static const char *status_health(const struct overview_member *m)
 static bool status_is_unhealthy(const struct overview_member *m)
 {
 	return *status_health(m) && strcmp(status_health(m), "ok") != 0;
+}
+
+/* --- the verdict, which only a terminal gets --- */
+
+static enum colour status_verdict(const struct overview *v, char *text, size_t size)
+{
+	const struct overview_member *self = overview_self(v);
+	unsigned voters = 0, voters_up = 0, down = 0, unhealthy = 0;
+
+	for (const struct overview_member *m = v->members; m < v->members + v->count; m++) {
+		voters += m->voter;
+		voters_up += m->voter && overview_is_up(m);
+		down += !overview_is_up(m);
+		unhealthy += status_is_unhealthy(m);
+	}
+	if (strcmp(self->report.role, "mirror") == 0) {
+		snprintf(text, size,
+			 unhealthy ? "Degraded: this mirror reports a problem."
+				   : "Healthy: this mirror follows its upstream.");
+		return unhealthy ? COLOUR_YELLOW : COLOUR_GREEN;
+	}
+	if (voters > 0 && voters_up <= voters / 2) {
+		snprintf(text, size,
+			 "Down: no majority. This node reaches %u of %u voters, and needs %u.",
+			 voters_up, voters, voters / 2 + 1);
+		return COLOUR_RED;
+	}
+	if (v->leader == 0) {
+		snprintf(text, size, "Down: this node knows no leader.");
+		return COLOUR_RED;
+	}
+	if (down)
+		snprintf(text, size, "Degraded: %u of %u members %s down. A majority is up.", down,
+			 v->count, down == 1 ? "is" : "are");
+	else if (unhealthy)
+		snprintf(text, size, "Degraded: %u %s a problem.", unhealthy,
+			 unhealthy == 1 ? "member reports" : "members report");
+	else
+		snprintf(text, size, "Healthy: %s up.",
+			 v->count == 1 ? "the only member is" : "all members are");
+	return down || unhealthy ? COLOUR_YELLOW : COLOUR_GREEN;
+}
+
+static void status_print_verdict(struct ctl *ctl, int endpoint, const struct overview *v)
+{
+	struct node_config config = {0};
+	struct client_stats asked;
+	char text[PATH_MAX + 128];
+	const enum colour colour = status_verdict(v, text, sizeof(text));
+
+	printf("%s%s%s\n", colour_code(colour), text, colour_code(COLOUR_NONE));
+	client_stats(ctl->client, (unsigned)endpoint, &asked);
+	if (address_is_local(asked.name))
+		node_config_read(asked.name, &config);
+	snprintf(text, sizeof(text), "This is node %s, %s %s.%s", v->node,
+		 config.mounted ? "mounted on" : "at",
+		 config.mounted ? config.mountpoint : asked.name,
+		 colour == COLOUR_GREEN ? "" : " `tallyctl doctor` tells what to do.");
+	escape_message(text);
+	terminal_print_wrapped(0, text);
+	putchar('\n');
 }
 
 /* --- table output --- */
@@ -194,6 +258,8 @@ static bool status_fetch(struct ctl *ctl, struct client_call *call, struct overv
 
 static int status_report_failure(struct ctl *ctl, const struct client_call *call)
 {
+	if (call->error && node_config_report_stopped(ctl->options->endpoints))
+		return CTL_NO_ANSWER;
 	if (call->error || call->response.error)
 		return ctl_report_failure(ctl, call);
 	ctl_message("status: the node's answer is malformed");
@@ -210,6 +276,8 @@ static int status_print(struct ctl *ctl, int endpoint, const struct overview *v)
 	if (!census_take(ctl, &call, &mirrors))
 		census_done(&mirrors);
 	client_call_done(&call);
+	if (!ctl->options->json && isatty(STDOUT_FILENO))
+		status_print_verdict(ctl, endpoint, v);
 	if (strcmp(overview_self(v)->report.role, "mirror") == 0)
 		status = mirror_status_print(ctl, &call, &mirrors);
 	else

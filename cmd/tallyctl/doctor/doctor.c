@@ -166,7 +166,7 @@ static int doctor_mirror(struct ctl *ctl, struct findings *f, const struct node_
 	findings_skip(f, "upstream", NEEDS_ANSWER);
 	findings_skip(f, "members", "only doctor on a member checks the members");
 	client_call_done(&call);
-	findings_print(f, ctl->options->json);
+	findings_print(f, ctl->options->json, ctl->options->verbose);
 	return f->faults > 0 ? CTL_REFUSED : CTL_DONE;
 }
 
@@ -221,6 +221,6 @@ int ctl_doctor(struct ctl *ctl)
 			"addresses speed majority voters health clocks disks versions options "
 			"mirrors tls",
 			NEEDS_ANSWER);
-	findings_print(&f, ctl->options->json);
+	findings_print(&f, ctl->options->json, ctl->options->verbose);
 	return f.faults > 0 ? CTL_REFUSED : CTL_DONE;
 }

@@ -7,6 +7,9 @@
 #include <stdarg.h>
 #include <stdio.h>
 #include <string.h>
+#include <unistd.h>
+
+#define MESSAGE_COLUMN 20
 
 static const char *const level_names[] = {"ok", "skipped", "warning", "fault"};
 static const enum colour level_colours[] = {COLOUR_GREEN, COLOUR_DIM, COLOUR_YELLOW, COLOUR_RED};
@@ -79,22 +82,40 @@ static void findings_print_level(const struct findings *f, enum finding_level le
 		const json_t *one = json_array_get(f->list, i);
 		if (strcmp(finding_field(one, "result"), level_names[level]) != 0)
 			continue;
-		printf("%s%-7s%s  %-9s  %s\n", colour_code(level_colours[level]),
-		       level_names[level], colour_code(COLOUR_NONE), finding_field(one, "check"),
-		       finding_field(one, "message"));
+		printf("%s%-7s%s  %-9s  ", colour_code(level_colours[level]), level_names[level],
+		       colour_code(COLOUR_NONE), finding_field(one, "check"));
+		terminal_print_wrapped(MESSAGE_COLUMN, finding_field(one, "message"));
 		if (finding_field(one, "remedy"))
-			printf("%20s-> %s\n", "", finding_field(one, "remedy"));
+			terminal_print_wrapped(printf("%*s-> ", MESSAGE_COLUMN, ""),
+					       finding_field(one, "remedy"));
 	}
 }
 
-void findings_print(struct findings *f, bool json)
+static void findings_print_summary(const struct findings *f)
 {
+	size_t skipped = 0;
+
+	for (size_t i = 0; i < json_array_size(f->list); i++)
+		skipped += strcmp(finding_field(json_array_get(f->list, i), "result"),
+				  level_names[FINDING_SKIPPED]) == 0;
+	printf("%u fault%s, %u warning%s, %zu skipped. `tallyctl doctor -v` shows all checks.\n",
+	       f->faults, f->faults == 1 ? "" : "s", f->warnings, f->warnings == 1 ? "" : "s",
+	       skipped);
+}
+
+void findings_print(struct findings *f, bool json, bool verbose)
+{
+	const bool all = verbose || !isatty(STDOUT_FILENO);
+
 	if (json) {
 		ctl_json_print_line(json_pack("{s:i, s:i, s:o}", "faults", (int)f->faults,
 					      "warnings", (int)f->warnings, "findings", f->list));
 		return;
 	}
-	for (enum finding_level level = FINDING_OK; level <= FINDING_FAULT; level++)
+	for (enum finding_level level = all ? FINDING_OK : FINDING_WARNING; level <= FINDING_FAULT;
+	     level++)
 		findings_print_level(f, level);
+	if (!all)
+		findings_print_summary(f);
 	json_decref(f->list);
 }

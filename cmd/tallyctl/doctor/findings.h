@@ -25,7 +25,8 @@ void findings_pass(struct findings *f, const char *check, const char *text);
 /* Records that each of `checks` was skipped because of `why`, unless it has a result already. The
  * names in `checks` are separated by spaces. */
 void findings_skip(struct findings *f, const char *checks, const char *why);
-/* Prints the results on stdout. The faults come last, where a terminal still shows them. */
-void findings_print(struct findings *f, bool json);
+/* Prints the results on stdout. The faults come last, where a terminal still shows them. Without
+ * `verbose`, a terminal gets only the warnings, the faults and a summary. */
+void findings_print(struct findings *f, bool json, bool verbose);
 
 #endif

@@ -7,6 +7,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <unistd.h>
 
 /* Parses a lease ID of up to 16 hex digits. The ID 0 is invalid. */
 static bool lease_parse(const char *text, uint64_t *id)
@@ -81,6 +82,8 @@ static int lease_list_command(struct ctl *ctl)
 			printf("%016" PRIx64 "%s\n", id,
 			       lease_is_among(call.response.next, id) ? " expired" : "");
 		}
+		if (call.response.count > 0 && isatty(STDOUT_FILENO))
+			puts("`tallyctl locks` shows the path, machine and user of each lock.");
 	}
 	client_call_done(&call);
 	return status;

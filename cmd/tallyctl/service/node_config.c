@@ -2,8 +2,10 @@
 #include "cmd/tallyctl/service/node_config.h"
 
 #include "cmd/lib/pidfile.h"
+#include "cmd/tallyctl/ctl.h"
 #include "cmd/tallyctl/locate/local_nodes.h"
 #include "cmd/tallyctl/service/service.h"
+#include "store/store.h"
 
 #include <mntent.h>
 #include <stdio.h>
@@ -55,13 +57,18 @@ static bool find_service(const char *path, struct node_config *out)
 	return true;
 }
 
+static bool is_tallyfs_line(const struct mntent *m)
+{
+	return strcmp(m->mnt_type, "tallyfs") == 0 || strcmp(m->mnt_type, "fuse.tallyfs") == 0;
+}
+
 static bool find_fstab_line(const char *path, struct node_config *out)
 {
 	FILE *f = setmntent("/etc/fstab", "re");
 	bool found = false;
 
 	for (struct mntent *m; f && !found && (m = getmntent(f));) {
-		if (strcmp(m->mnt_type, "tallyfs") != 0 && strcmp(m->mnt_type, "fuse.tallyfs") != 0)
+		if (!is_tallyfs_line(m))
 			continue;
 		*out = (struct node_config){0};
 		snprintf(out->data, sizeof(out->data), "%s", m->mnt_fsname);
@@ -177,4 +184,47 @@ void node_config_read(const char *data, struct node_config *out)
 		snprintf(out->unmount, sizeof(out->unmount), "umount -c %s", out->mountpoint);
 	read_identity(out);
 	out->mirror = mirror_owns_data(real);
+}
+
+static bool service_differs(const struct service_conf *c, const void *data)
+{
+	return !service_matches(c, data);
+}
+
+static bool another_is_configured(const char *data)
+{
+	struct service_conf c = {.dir = SERVICE_CONF_DIR};
+	bool found = service_conf_find(&c, service_differs, data);
+	FILE *f = setmntent("/etc/fstab", "re");
+
+	for (struct mntent *m; f && !found && (m = getmntent(f));)
+		found = is_tallyfs_line(m) && !paths_match(m->mnt_fsname, m->mnt_dir, data);
+	if (f)
+		endmntent(f);
+	return found;
+}
+
+const char *node_config_only_stopped(void)
+{
+	static struct node_config c;
+	struct local_node *nodes;
+
+	if (!node_config_find(NULL, &c) || daemon_runs(c.data) || another_is_configured(c.data))
+		return NULL;
+	size_t running = local_nodes_list(&nodes);
+	free(nodes);
+	return running == 0 ? c.data : NULL;
+}
+
+bool node_config_report_stopped(const char *data)
+{
+	struct node_config c;
+	char name[STORE_NAME_MAX];
+
+	if (!data || !store_read_name(data, name) || daemon_runs(data))
+		return false;
+	node_config_read(data, &c);
+	ctl_message("the node is stopped (%s, in %s): %s%s%s", name, c.data,
+		    c.start[0] ? "run `" : "start it again", c.start, c.start[0] ? "`" : "");
+	return true;
 }

@@ -32,5 +32,11 @@ struct node_config {
 bool node_config_find(const char *path, struct node_config *out);
 /* Collects what the files, the mount table and a running daemon tell about the node in `data`. */
 void node_config_read(const char *data, struct node_config *out);
+/* Returns the data directory of this machine's only configured node, if no node runs or is mounted.
+ * Otherwise returns NULL. The next call overwrites the result. */
+const char *node_config_only_stopped(void);
+/* If `data` belongs to a stopped node, prints that and how to start it, and returns true. `data`
+ * may be NULL, or any endpoint. */
+bool node_config_report_stopped(const char *data);
 
 #endif

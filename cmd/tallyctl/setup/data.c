@@ -139,3 +139,29 @@ int data_restore(const char *backup, const struct service_conf *c)
 		ctl_message("cannot move the files of %s: %s", restored, strerror(-error));
 	return error ? CTL_REFUSED : CTL_DONE;
 }
+
+void data_note_config(const struct service_conf *c)
+{
+	char path[DATADIR_PATH_BYTES];
+
+	if (!datadir_has(c->data, "node"))
+		return;
+	datadir_path(c->data, DATADIR_CONFIG_PATH, path);
+	int fd = open(path, O_WRONLY | O_CREAT | O_TRUNC | O_NOFOLLOW | O_CLOEXEC, 0600);
+	if (fd < 0)
+		return;
+	dprintf(fd, "%s", c->dir);
+	close(fd);
+}
+
+bool data_noted_config(const char *data, struct service_conf *c)
+{
+	char path[DATADIR_PATH_BYTES];
+
+	datadir_path(data, DATADIR_CONFIG_PATH, path);
+	FILE *f = fopen(path, "re");
+	const bool found = f && fgets(c->dir, sizeof(c->dir), f);
+	if (f)
+		fclose(f);
+	return found;
+}

@@ -19,5 +19,9 @@ int data_set_aside(const char *data, char old[DATA_ASIDE_BYTES]);
 /* Fills DATA from a backup, unless it has a node. Completes an earlier call that was killed.
  * Returns an enum ctl_exit, and has printed any error. */
 int data_restore(const char *backup, const struct service_conf *c);
+/* Notes c->dir in a node's DATA. The note is only a hint, so a failure is ignored. */
+void data_note_config(const struct service_conf *c);
+/* Reads that note into c->dir. Returns false if there is none. */
+bool data_noted_config(const char *data, struct service_conf *c);
 
 #endif

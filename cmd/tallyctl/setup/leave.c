@@ -3,11 +3,14 @@
 #include "base/path_trust.h"
 #include "cmd/tallyctl/service/node_config.h"
 #include "cmd/tallyctl/locate/local_nodes.h"
+#include "cmd/tallyctl/question.h"
 #include "cmd/tallyctl/setup/data.h"
 #include "cmd/tallyctl/setup/links.h"
 #include "cmd/tallyctl/service/service.h"
 #include "cmd/tallyctl/setup/setup.h"
+#include "fs/fs.h"
 #include "store/datadir.h"
+#include "store/node/recovery/renumber.h"
 
 #include <errno.h>
 #include <libgen.h>
@@ -30,7 +33,7 @@ static bool is_any(const struct service_conf *c, const void *ctx)
 	return true;
 }
 
-/* Looks for the node's configuration in DATA, in /etc/tallyfs, and beside the key. */
+/* Looks for the node's configuration in DATA, in /etc/tallyfs, in --config, and beside the key. */
 static bool find_config(const char *data, struct service_conf *c)
 {
 	struct node_config running;
@@ -41,6 +44,8 @@ static bool find_config(const char *data, struct service_conf *c)
 		return true;
 	snprintf(c->dir, sizeof(c->dir), SERVICE_CONF_DIR);
 	if (service_conf_find(c, has_data, data))
+		return true;
+	if (data_noted_config(data, c) && service_conf_find(c, has_data, data))
 		return true;
 	node_config_read(data, &running);
 	snprintf(c->dir, sizeof(c->dir), "%s", dirname(running.secret));
@@ -64,10 +69,9 @@ static int remove_self(struct ctl *ctl, const struct overview *v, unsigned *vote
 	if (removed)
 		return CTL_DONE;
 	if (*voters == 0) {
-		ctl_message(
-			"%s is the last voter, so the files would go with it: let another machine "
-			"join first, or just stop the node",
-			v->node);
+		ctl_message("%s is the last voter, but has learners: first run tallyctl member "
+			    "promote NAME, or remove them",
+			    v->node);
 		return CTL_REFUSED;
 	}
 	int error = client_call(ctl->client, &call, &r);
@@ -95,6 +99,8 @@ static int dismantle(struct ctl *ctl, const char *name, const char *data,
 	int status = daemon_terminate(data);
 	if (status != CTL_DONE)
 		return status;
+	if (config && config->mountpoint[0])
+		mountpoint_detach_dead(config->mountpoint);
 	int error = config ? service_conf_delete(config) : 0;
 	if (error) {
 		ctl_message("%s has left, but its files in %s stay: %s", name, config->dir,
@@ -132,6 +138,43 @@ static int leave_as_mirror(struct ctl *ctl, const char *data)
 	return status;
 }
 
+/* Returns 1 if the node knows no other member, 0 if it does, or a negative errno with `why`. */
+static int is_only_member(struct ctl *ctl, const char *data, struct error *why)
+{
+	struct overview v;
+
+	if (!daemon_runs(data))
+		return store_is_only_member(data, why);
+	return setup_overview(ctl, &v) && v.count == 1 && v.members[0].voter;
+}
+
+/* The cluster ends with its only member, so there is no membership to change. */
+static int leave_as_only_member(struct ctl *ctl, const char *data)
+{
+	char name[STORE_NAME_MAX] = "this node";
+	struct service_conf config;
+	struct error why;
+	bool configured = find_config(data, &config);
+
+	store_read_name(data, name);
+	int status = question_ask(
+		ctl,
+		"%s is the only member, so its cluster ends, and its files are unmounted.\n"
+		"%sThe data in %s is set aside.\nEnd this cluster?",
+		name, configured ? "Its key and configuration are deleted.\n" : "", data);
+	if (status != CTL_DONE)
+		return status;
+	if (question_wanted(ctl) && is_only_member(ctl, data, &why) != 1) {
+		ctl_message("%s may no longer be the only member: run tallyctl leave again", name);
+		return CTL_REFUSED;
+	}
+	ctl_catch_interrupts();
+	status = dismantle(ctl, name, data, configured ? &config : NULL);
+	if (status == CTL_DONE && ctl->options->json)
+		ctl_json_print_line(json_pack("{s:s}", "left", name));
+	return status;
+}
+
 int ctl_leave(struct ctl *ctl)
 {
 	struct service_conf config;
@@ -154,6 +197,16 @@ int ctl_leave(struct ctl *ctl)
 		return CTL_REFUSED;
 	if (local && mirror_owns_data(data))
 		return leave_as_mirror(ctl, data);
+	int alone = local ? is_only_member(ctl, data, &why) : 0;
+	if (alone == 1)
+		return leave_as_only_member(ctl, data);
+	if (local && !daemon_runs(data) && access(data, W_OK) == 0) {
+		ctl_message("%s: start the node first, or run tallyctl member remove NAME on "
+			    "another member",
+			    alone < 0 ? why.text
+				      : "the node is stopped, and is not the only member");
+		return CTL_REFUSED;
+	}
 	if (!local || !daemon_runs(data) || !setup_overview(ctl, &v)) {
 		ctl_message("%s: leave needs root and a node that runs on this machine; for a dead "
 			    "node, run tallyctl member remove NAME on a member",

@@ -83,6 +83,8 @@ int setup_begin(struct setup *s, const struct ctl *ctl)
 
 int setup_end(struct setup *s, int status)
 {
+	if (status == CTL_DONE && s->options.config)
+		data_note_config(&s->config);
 	if (status != CTL_DONE && ctl_interrupted())
 		ctl_message("interrupted");
 	client_close(s->ctl.client);

@@ -1,12 +1,14 @@
 /* lock.c: acquires, queues and releases file locks. */
 #include "base/alloc.h"
 #include "base/assertion.h"
+#include "base/crc32c.h"
 #include "store/machine/state/lock_internal.h"
 
 #include "store/machine/state/user_share.h"
 
 #include <errno.h>
 #include <stdlib.h>
+#include <string.h>
 
 struct locks *locks_new(void)
 {
@@ -419,6 +421,31 @@ void locks_each(struct locks *l, uint64_t lease,
 			fn(ctx, &e->lock, e->request);
 	}
 	pthread_mutex_unlock(&l->lock);
+}
+
+size_t locks_list(struct locks *l, struct listed_lock **out)
+{
+	size_t count = 0;
+
+	pthread_mutex_lock(&l->lock);
+	struct listed_lock *all = xcalloc(l->has.slots_count + 1, sizeof(*all));
+	for (uint32_t file = 0; file < l->has.files_count; file++) {
+		const struct locked_file *f = l->has.files[file];
+		for (uint32_t i = 0; i < f->held.count; i++)
+			all[count++] = (struct listed_lock){f->held.items[i]->lock, false};
+		for (uint32_t i = 0; i < f->waiting.count; i++)
+			all[count++] = (struct listed_lock){f->waiting.items[i]->lock, true};
+	}
+	pthread_mutex_unlock(&l->lock);
+	*out = all;
+	return count;
+}
+
+uint64_t locks_lease_id(uint64_t random, const char *member)
+{
+	const uint64_t mask = 0xffffff;
+
+	return (random & ~mask) | (crc32c(0, member, strlen(member)) & mask);
 }
 
 void locks_listen(struct locks *l, void (*wake)(void *ctx), void *ctx)

@@ -23,6 +23,10 @@
 /* Deadlock detection visits at most this many lock owners, so it misses larger cycles. */
 #define LOCKS_DEADLOCK_OWNERS_MAX 256u
 
+/* A mount claims a file as shared memory by a read lock on the file's inode number with this bit
+ * set. */
+#define MAPPING_CLAIM_BIT (UINT64_C(1) << 63)
+
 struct locks;
 
 struct locks *locks_new(void);
@@ -93,6 +97,18 @@ uint64_t locks_of_handle(struct locks *l, const struct lock *of);
  * lock that is held. */
 void locks_each(struct locks *l, uint64_t lease,
 		void (*fn)(void *ctx, const struct lock *lock, uint64_t request), void *ctx);
+
+struct listed_lock {
+	struct lock lock;
+	bool waits;
+};
+/* Copies the whole table, and returns the number of entries. The locks of a file come together,
+ * followed by its waiters in order of arrival. The caller frees *out. */
+size_t locks_list(struct locks *l, struct listed_lock **out);
+/* Makes the id of a lock lease: replaces the low 24 bits of `random` by a checksum of the member's
+ * name. So any node can tell whose lock it is, even if that member is down. This is only displayed.
+ * The ids of 0.5.0 are all random. */
+uint64_t locks_lease_id(uint64_t random, const char *member);
 
 /* Sets the single callback that the apply thread calls when waiters may have been granted or
  * dropped. `wake` must not block. Passing NULL removes the callback, and waits for a running

@@ -2,6 +2,7 @@
 #include "store/node/recovery/renumber.h"
 
 #include "base/error.h"
+#include "raft/wal/wal.h"
 #include "store/machine/apply/apply.h"
 #include "store/node/cluster/membership.h"
 #include "store/datadir.h"
@@ -123,4 +124,53 @@ int store_read_other_voters(const char *data, struct store_member out[STORE_MEMB
 			out[(*count)++] = now.table[i].who;
 	identity_close(&me);
 	return rc;
+}
+
+static int note_members(void *members, const struct raft_entry *e)
+{
+	struct raft_members raft;
+	if (e->type != RAFT_ENTRY_CONFIG)
+		return 0;
+	int rc = raft_members_decode((struct span){e->data, e->size}, &raft);
+	return rc < 0 ? rc : members_decode(&raft, members);
+}
+
+/* Replaces *members by the last configuration in the log, if the log has one. */
+static int read_logged_members(const char *data, const struct identity *me, struct members *members,
+			       struct error *why)
+{
+	char dir[DATADIR_PATH_BYTES];
+	struct wal *log;
+	datadir_path(data, DATADIR_LOG, dir);
+	const struct wal_config config = {
+		.dir = dir, .cluster_id = me->cluster_id, .node_id = me->id};
+	int rc = wal_open(&config, &log, why);
+	if (rc < 0)
+		return rc;
+	if (wal_first(log) <= wal_last(log))
+		rc = wal_read(log, wal_first(log), wal_last(log) + 1, SIZE_MAX, note_members,
+			      members);
+	wal_close(log);
+	return rc < 0 ? error_fail(why, rc, "%s: %s", dir, strerror(-rc)) : 0;
+}
+
+int store_is_only_member(const char *data, struct error *why)
+{
+	struct identity me;
+	struct members now = {0};
+	int rc = too_old_check(data, why);
+	if (rc == 0)
+		rc = identity_read(data, &me, why);
+	if (rc < 0)
+		return rc;
+	/* Opening would create a missing store or log, and so hide the loss from the next start. */
+	if (me.id == 0 || !datadir_has(data, DATADIR_STORE) || !datadir_has(data, DATADIR_LOG))
+		rc = error_fail(why, -ENODATA, "%s: this node does not know its members", data);
+	if (rc == 0)
+		rc = read_members(data, &me, &now, why);
+	/* After a crash, the store can lack a member that has just joined. */
+	if (rc == 0 && now.count == 1)
+		rc = read_logged_members(data, &me, &now, why);
+	identity_close(&me);
+	return rc < 0 ? rc : now.count == 1 && members_named(&now, me.name);
 }

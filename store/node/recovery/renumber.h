@@ -15,5 +15,8 @@ int store_renumber(const char *data, const struct store_member *moves, uint32_t 
  * store_renumber. */
 int store_read_other_voters(const char *data, struct store_member out[STORE_MEMBERS_MAX],
 			    uint32_t *count, struct error *why);
+/* Returns 1 if this stopped node is the only member that it knows, and otherwise 0. Fails like
+ * store_renumber. */
+int store_is_only_member(const char *data, struct error *why);
 
 #endif

@@ -20,6 +20,7 @@ static const struct {
 	[REQUEST_REVISION] = {.read = handler_history},
 	[REQUEST_SNAPSHOT] = {.read = handler_snapshot},
 	[REQUEST_LEASE_LIST] = {.read = handler_lease_list},
+	[REQUEST_LOCKS] = {.read = handler_locks},
 	[REQUEST_STATUS] = {.read = handler_status},
 	[REQUEST_HEALTH] = {.read = handler_health},
 	[REQUEST_HASH] = {.read = handler_hash},

@@ -73,8 +73,8 @@ typedef int handler_command_fn(struct store *s, const struct rpc_request *r, str
 typedef void handler_done_fn(struct store *s, const struct rpc_request *r,
 			     const struct command_result *result, struct answer *out);
 
-handler_read_fn handler_get, handler_history, handler_lease_list, handler_status, handler_health,
-	handler_hash, handler_member_list, handler_member_token, handler_mirror_key,
+handler_read_fn handler_get, handler_history, handler_lease_list, handler_locks, handler_status,
+	handler_health, handler_hash, handler_member_list, handler_member_token, handler_mirror_key,
 	handler_mirror_reset, handler_fleet, handler_registry, handler_port_auth;
 /* The request that starts a snapshot download waits for a disk commit. */
 handler_read_fn handler_snapshot;

@@ -231,13 +231,16 @@ enum request_type {
 	 * owner may enter it.
 	 */
 	REQUEST_ETCD_AUTH = 37,
-	REQUEST_ETCD_AUTH_DISABLE = 38 /* Turns etcd's authentication off for the root `key`. */
+	REQUEST_ETCD_AUTH_DISABLE = 38, /* Turns etcd's authentication off for the root `key`. */
+	/* Lists the locks and waiters at or below `key` in `text`, as rows of lock_row.h. The list
+	 * has no pages: PROTOCOL_MORE means that it was cut. */
+	REQUEST_LOCKS = 39
 };
 /*
  * The size of tables that are indexed by request type. Type 0 stands for malformed requests, and
  * some numbers are unassigned.
  */
-#define REQUEST_TYPES 39
+#define REQUEST_TYPES 40
 
 enum request_flag {
 	REQUEST_PREFIX = 1,

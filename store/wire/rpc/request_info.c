@@ -6,6 +6,7 @@
 #define NO_MEMBERS "it does not know the members" USE_A_MEMBER
 #define NO_TOKENS "it can't make tokens or revoke keys" USE_A_MEMBER
 #define NO_USERS "it does not know etcd's users" USE_A_MEMBER
+#define NO_LOCKS "it does not know the cluster's locks" USE_A_MEMBER
 #define NO_BACKUP "a backup of its copy would be partial" USE_A_MEMBER
 #define NO_HASH                                                                                    \
 	"its hash would match no other: it checks its copy by itself, see `tallyctl endpoint "     \
@@ -22,6 +23,7 @@ static const struct request_info types[REQUEST_TYPES] = {
 
 	[REQUEST_WATCH] = {"watch", READS_STORE, BARRIER_NEVER, NULL},
 	[REQUEST_SNAPSHOT] = {"snapshot", READS_STORE, BARRIER_UNLESS_SERIAL, NO_BACKUP},
+	[REQUEST_LOCKS] = {"locks", READS_STORE, BARRIER_UNLESS_SERIAL, NO_LOCKS},
 	[REQUEST_LEASE_LIST] = {"lease list", READS_STORE, BARRIER_UNLESS_SERIAL, NO_WRITES},
 
 	[REQUEST_STATUS] = {"status", READS_NODE, BARRIER_NEVER, NULL},

@@ -136,7 +136,7 @@ static void remedies_for_members_that_are_added_by_hand(void **state)
 		  "remedy 'waits for ' >out; soon 'ctl1 --endpoints a.data member list | grep \" b"
 		  " .*voter\"'\n"
 		  "stop a.data; stop b.data; $ctl recover a.data >said 2>&1; first; rm -r b.data\n"
-		  "remedy 'Here, run: ' '' \"s/NAME HOST:PORT/b $b/\" >out; second\n"
+		  "remedy 'machine with: ' '' \"s/NAME HOST:PORT/b $b/\" >out; second\n"
 		  "soon 'ctl1 --endpoints a.data member list | grep \" b .*voter\"'; cat a/f",
 		  free_port(), free_port()),
 	     "1\n");

@@ -64,8 +64,10 @@ static void one_node_shows_all_members_also_without_a_majority(void **state)
 	cluster_start(c);
 	watch(c, &table, "text");
 	watch(c, &json, "json");
-	await(&table, "\033\\[H\033\\[J.*Z, as seen by n1\r\nNAME +STATE +ROLE +LAG +CATCH-UP "
-		      "+CLOCK +VERSION +DATA +DISK-FREE +HEARD\r$");
+	await(&table,
+	      "\033\\[H\033\\[J.*Z, as seen by n1\r\nHealthy: all members are up.\r\n"
+	      "This is node n1, mounted on[ \r\n]+/.*\n\r\nNAME +STATE +ROLE +LAG +CATCH-UP "
+	      "+CLOCK +VERSION +DATA +DISK-FREE +HEARD\r$");
 	await(&table, "^n[123] +up +leader +0 ");
 	await(&table,
 	      "^n3 +up +(leader|follower) +0 +- +\\+9[45]\\.[0-9]s +" TALLYFS_VERSION SIZE SIZE
@@ -80,11 +82,13 @@ static void one_node_shows_all_members_also_without_a_majority(void **state)
 		     "\"heard_ms\":[0-9]+\\}\\]\\}\r$");
 	interrupt(&json);
 	node_kill(c, 2);
+	await(&table, "^Degraded: 1 of 3 members is down");
 	for (int i = 0; i < 10; i++)
 		assert_int_equal(file_write(path("%s/%d", c->nodes[0].mount, i), "x"), 0);
 	node_kill(c, 1);
 	table.seen = table.size;
 	await(&table, "^n2 +down +voter .*\nn3 +down +voter +[1-9][0-9] .*\n\r\nn1: no leader");
+	await(&table, "^Down: no majority. This node reaches 1 of 3 voters, and needs 2");
 	assert_int_equal(node_number(c, 0, "frames_malformed"), 0);
 
 	/* A node that has just started reports a member as up only after a message from that
@@ -96,6 +100,7 @@ static void one_node_shows_all_members_also_without_a_majority(void **state)
 	tallyctl(c, 0, &r, "status", NULL);
 	assert_int_equal(r.status, 0);
 	assert_non_null(strstr(r.out, "\nn3    down "));
+	assert_ptr_equal(strstr(r.out, "NAME "), r.out);
 	assert_null(strchr(r.out, '\033'));
 	run_done(&r);
 }

@@ -502,6 +502,7 @@ static void the_only_survivor_begins_a_new_cluster(void **state)
 	tallyctl(c, 2, &r, "recover", c->nodes[2].data, NULL);
 	if (r.status != 0 || !strstr(r.out, "keys: 10\n") ||
 	    !strstr(r.err, "Never start another old member") ||
+	    !strstr(r.err, "tallyctl join TOKEN") ||
 	    !strstr(r.err, "cluster=: it must name that machine and this node"))
 		cluster_fail("recover: status %d: %s%s", r.status, r.out, r.err);
 	run_done(&r);

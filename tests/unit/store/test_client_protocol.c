@@ -237,7 +237,7 @@ static void each_type_keeps_its_number(void **state)
 		"lease revoke,lease keepalive,malformed,lease list,watch,compact,hash,member list,"
 		"member add,member promote,member remove,move-leader,snapshot,token,log,tree,"
 		"revision,draft,member-update,saves,mirror reset,mirror issue,mirror key,"
-		"mirror revoke,mirror list,register,registry,etcd-auth,etcd-auth disable,");
+		"mirror revoke,mirror list,register,registry,etcd-auth,etcd-auth disable,locks,");
 	writer_free(&names);
 }
 
