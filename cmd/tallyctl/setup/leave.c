@@ -1,6 +1,7 @@
 /* tallyctl leave: takes this machine out of its cluster, and stops its node. */
 #include "base/error.h"
 #include "base/path_trust.h"
+#include "base/secret.h"
 #include "cmd/tallyctl/service/node_config.h"
 #include "cmd/tallyctl/locate/local_nodes.h"
 #include "cmd/tallyctl/question.h"
@@ -148,6 +149,27 @@ static int is_only_member(struct ctl *ctl, const char *data, struct error *why)
 	return setup_overview(ctl, &v) && v.count == 1 && v.members[0].voter;
 }
 
+/* Copies the cluster's key into DATA. The only member may have the last copy, and the keys of all
+ * mirrors derive from it. A key that the node could not load either is not kept. */
+static int keep_key(const struct service_conf *config, const char *data)
+{
+	struct service_conf copy = *config;
+	char file[NODE_FILE_BYTES];
+	struct span key;
+	struct error why;
+
+	if (secret_file_read(service_conf_path(config, "key", file), &key, &why) != 0)
+		return CTL_DONE;
+	snprintf(copy.dir, sizeof(copy.dir), "%s", data);
+	const int error = service_conf_replace_key(&copy, key);
+	secret_file_free(key);
+	if (error)
+		ctl_message("cannot copy the key into %s: %s: move %s to a safe place, and run "
+			    "tallyctl leave again",
+			    data, strerror(-error), file);
+	return error ? CTL_REFUSED : CTL_DONE;
+}
+
 /* The cluster ends with its only member, so there is no membership to change. */
 static int leave_as_only_member(struct ctl *ctl, const char *data)
 {
@@ -161,13 +183,18 @@ static int leave_as_only_member(struct ctl *ctl, const char *data)
 		ctl,
 		"%s is the only member, so its cluster ends, and its files are unmounted.\n"
 		"%sThe data in %s is set aside.\nEnd this cluster?",
-		name, configured ? "Its key and configuration are deleted.\n" : "", data);
+		name,
+		configured ? "Its configuration is deleted, and its key stays with the data.\n"
+			   : "",
+		data);
 	if (status != CTL_DONE)
 		return status;
 	if (question_wanted(ctl) && is_only_member(ctl, data, &why) != 1) {
 		ctl_message("%s may no longer be the only member: run tallyctl leave again", name);
 		return CTL_REFUSED;
 	}
+	if (configured && keep_key(&config, data) != CTL_DONE)
+		return CTL_REFUSED;
 	ctl_catch_interrupts();
 	status = dismantle(ctl, name, data, configured ? &config : NULL);
 	if (status == CTL_DONE && ctl->options->json)

@@ -92,7 +92,8 @@ static void a_stopped_node_leaves_no_configuration_behind(void **state)
 		  "  --address 127.0.0.1:%d -o keep_mount=0 >out 2>&1\n"
 		  "trap 'umount -lc $PWD/m 2>out || :' EXIT\n"
 		  "kill -9 $(cut -d' ' -f1 a/lock); flock a/lock true\n"
-		  "at=$PWD/a; tallyctl leave >out; find c m -mindepth 1",
+		  "cp c/m.key was; at=$PWD/a; tallyctl leave >out; find c m -mindepth 1\n"
+		  "cmp was a.old.*/m.key; find a.old.*/m.key -perm /077",
 		  free_port()),
 	     "");
 }
