@@ -119,6 +119,7 @@ static void consider_options(struct suggestion *s, const struct ctl_option *row)
 void advise_option(const struct ctl_command *command, const char *typed, char *out, size_t size)
 {
 	const char *start = typed + strspn(typed, "-");
+	const bool counts = ctl_number_parse(typed + 1, &(uint64_t){0});
 	char name[64];
 	struct suggestion s = {.typed = name};
 
@@ -127,7 +128,9 @@ void advise_option(const struct ctl_command *command, const char *typed, char *o
 	consider_options(&s, ctl_common_options);
 	if (s.best)
 		snprintf(out, size, "unknown option: did you mean --%s?", s.best);
-	else if (ctl_number_parse(typed + 1, &(uint64_t){0}))
+	else if (counts && command && command->reads_history)
+		snprintf(out, size, "to see the last changes, run tallyctl log -n %.9s", start);
+	else if (counts)
 		snprintf(out, size,
 			 "to count versions back, read NAME@%.9s, or run tallyctl rollback PATH "
 			 "%.9s",

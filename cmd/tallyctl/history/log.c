@@ -327,6 +327,9 @@ static int log_split_arguments(struct ctl *ctl, int *revisions, char path[PATH_B
 
 	*revisions = ctl->args_count - (ctl->args_count > 0);
 	snprintf(path, PATH_BYTES, "%s", last);
+	/* An empty word alone is probably an unset $REV, and is refused as such. */
+	if (ctl->args_count == 1 && !*last)
+		return revision_arg_resolve(ctl, last, &save.revision);
 	if (ctl->args_count == 3 || !revision_arg_parse(last, &parsed))
 		return CTL_DONE;
 	snprintf(path, PATH_BYTES, "%s%s", ctl->location->directory, last);

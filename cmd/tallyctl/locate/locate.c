@@ -201,7 +201,7 @@ static void put_path_first(char *words[2])
 {
 	char *first = words[0];
 
-	if (names_version(first) && !names_version(words[1])) {
+	if (names_version(first) && words[1][0] && !names_version(words[1])) {
 		words[0] = words[1];
 		words[1] = first;
 	}

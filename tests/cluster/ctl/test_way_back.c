@@ -68,6 +68,11 @@ static void rollback_counts_back_and_undo_refuses_times(void **state)
 	     NULL);
 	script_refuses(c, "ctl1 undo 10m", 2, "tallyctl rollback PATH 10m");
 	script_refuses(c, "ctl1 undo 2026-01-01", 2, "rollback");
+	script_refuses(c, "ctl1 show ''", 2, "not a revision");
+	script_refuses(c, "ctl1 diff ''", 2, "not a revision");
+	script_refuses(c, "ctl1 rollback 2 ''", 2, "not a revision");
+	script_refuses(c, "ctl1 watch ''", 1, "not a valid key");
+	script_refuses(c, "ctl1 log -3", 2, "tallyctl log -n 3");
 	script_refuses(c, "ctl1 rollback t/f -3", 1, "no version -3");
 	script_refuses(c, "ctl1 rollback t -12", 1, "no version -12");
 	says("back() { ctl1 rollback \"$@\" >out; echo $(cat $m1/t/*); }\n"
