@@ -147,6 +147,18 @@ static void sends_quietly(const struct subject *s)
 		0);
 }
 
+static bool opens(void *name)
+{
+	return try_open(name, O_RDONLY) == 0;
+}
+
+/* A new daemon invalidates the file's pages, and no page starts a writeback meanwhile. An open
+ * awaits the invalidation, unless the short timeout ends it first. */
+static void await_invalidation(const struct subject *s)
+{
+	assert_true(wait_until(opens, (void *)s->name, CLUSTER_WAIT_MS));
+}
+
 static void quiet_writebacks_time_out(void)
 {
 	const struct subject late = mapped_new("late"), small = mapped_new("small"),
@@ -157,15 +169,15 @@ static void quiet_writebacks_time_out(void)
 	writes_much(&dropped);
 	is_refused(&abandoned);
 	is_refused(&dropped);
-	/* No page starts a writeback during the invalidation after a refusal. An open awaits it. */
-	assert_int_equal(try_open(abandoned.name, O_RDONLY) | try_open(dropped.name, O_RDONLY), 0);
 	victim_restart("timeout=300ms");
+	const struct subject *all[] = {&late, &small, &abandoned, &large, &failed, &dropped};
+	for (size_t i = 0; i < sizeof(all) / sizeof(*all); i++)
+		await_invalidation(all[i]);
 	breakpoint_set(AT_LOGGING);
 	breakpoint_set(AT_LOOPING);
 	breakpoint_await(AT_LOOPING);
 	writes_much(&large);
 	writes_much(&failed);
-	const struct subject *all[] = {&late, &small, &abandoned, &large, &failed, &dropped};
 	for (size_t i = 0; i < sizeof(all) / sizeof(*all); i++) {
 		const char *sent = path("inode %llu: dirty to sending\n", all[i]->ino);
 		int before = victim_logged(sent);
@@ -209,6 +221,7 @@ static void the_timer_retries(void)
 	const struct subject s = mapped_new("retried");
 
 	victim_restart("timeout=300ms,publish_idle=0");
+	await_invalidation(&s);
 	breakpoint_set(AT_LOGGING);
 	sends_quietly(&s);
 	moves(&s, "sending to sending-retry");
