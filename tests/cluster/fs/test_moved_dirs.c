@@ -539,11 +539,16 @@ static void *keep_checking_path(void *expected)
 	return NULL;
 }
 
+static bool has_path(void *out)
+{
+	return getcwd(out, PATH_MAX) != NULL;
+}
+
 /* Renames the working directory into "p", and checks its path until all earlier changes are
  * replayed. The path may lag behind those changes. But once it is the new one, it must stay. */
 static void rename_and_check_path(int watcher, const char *name)
 {
-	char to[NAME_MAX], last[NAME_MAX], expected[PATH_MAX];
+	char to[NAME_MAX], last[NAME_MAX], expected[PATH_MAX], now[PATH_MAX];
 	pthread_t checker;
 
 	snprintf(to, sizeof(to), "p/%s", name);
@@ -558,7 +563,9 @@ static void rename_and_check_path(int watcher, const char *name)
 	pthread_join(checker, NULL);
 	holds(replayed);
 	assert_string_equal(wrong_path, "");
-	holds(works_in(to));
+	/* A timer can bring a dropped dentry back after the last event. */
+	holds(wait_until(has_path, now, CLUSTER_WAIT_MS));
+	assert_string_equal(now, expected);
 }
 
 /* One revision has so many files that their replay is still under way at the rename. The events of
