@@ -45,8 +45,9 @@ int ctl_report_failure(struct ctl *ctl, const struct client_call *call)
 				    : "");
 		return CTL_NO_ANSWER;
 	}
-	ctl_message("%.*s", (int)call->response.text.size,
-		    call->response.text.data ? (const char *)call->response.text.data : "");
+	ctl_message("%.*s%s", (int)call->response.text.size,
+		    call->response.text.data ? (const char *)call->response.text.data : "",
+		    call->response.error == -ETIMEDOUT ? "; see tallyctl status" : "");
 	return call->response.error == -ETIMEDOUT || call->response.error == -ESHUTDOWN
 		       ? CTL_NO_ANSWER
 		       : CTL_REFUSED;

@@ -252,6 +252,19 @@ static int log_follow(struct ctl *ctl, struct changes page)
 
 /* --- the commands --- */
 
+static void log_explain_empty(const struct ctl *ctl)
+{
+	const char *path = ctl->args[0], *slash = strrchr(path, '/');
+	const char *name = slash ? slash + 1 : path;
+
+	if (revision_arg_parse(name, &(struct revision_arg){0}))
+		ctl_message("%s: no such path is in the history: did you mean --since '%s'?", path,
+			    name);
+	else
+		ctl_message("%s: no change of it is in the history: tallyctl log lists all paths%s",
+			    path, ctl->options->all ? "" : ", and --all adds short-lived files");
+}
+
 int ctl_log(struct ctl *ctl)
 {
 	const struct ctl_options *o = ctl->options;
@@ -265,6 +278,9 @@ int ctl_log(struct ctl *ctl)
 	if (o->since && revision_arg_parse(o->since, &since) && since.revision == 0 &&
 	    since.time_ns == 0)
 		since.time_ns = clock_wall_ns();
+	if (since.informal && since.time_ns > clock_wall_ns())
+		ctl_message("warning: %s is still to come: give a date, or an age such as 1d",
+			    o->since);
 	page.query = (struct change_query){ASK_LOG, 0, since.revision, since.time_ns};
 	if (o->follow)
 		return log_follow(ctl, page);
@@ -273,8 +289,7 @@ int ctl_log(struct ctl *ctl)
 		return log_end(&out, CTL_DONE);
 	status = all ? log_revisions(&out, page.path, &since) : log_saves(&out, &page);
 	if (status == CTL_DONE && out.lines == 0 && page.path.size > 0 && !o->since && !o->user) {
-		ctl_message("%s: no change of it is in the history%s", ctl->args[0],
-			    all ? "" : "; --all also lists files that lived for only a moment");
+		log_explain_empty(ctl);
 		status = CTL_REFUSED;
 	}
 	return log_end(&out, status);

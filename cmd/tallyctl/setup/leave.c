@@ -118,6 +118,15 @@ static int dismantle(struct ctl *ctl, const char *name, const char *data,
 	return CTL_DONE;
 }
 
+static int ask_to_leave(const struct ctl *ctl, const char *name)
+{
+	return question_ask(
+		ctl,
+		"The node stops, and its files are unmounted. The other machines keep theirs.\n"
+		"To come back, it must join anew.\nTake %s out of its cluster?",
+		name);
+}
+
 /* A mirror is not part of the Raft membership. So `leave` asks no member, and works even if the
  * mirror is stopped. */
 static int leave_as_mirror(struct ctl *ctl, const char *data)
@@ -127,6 +136,8 @@ static int leave_as_mirror(struct ctl *ctl, const char *data)
 	bool configured = find_config(data, &config);
 
 	store_read_name(data, name);
+	if (ask_to_leave(ctl, name) != CTL_DONE)
+		return CTL_REFUSED;
 	ctl_catch_interrupts();
 	int status = dismantle(ctl, name, data, configured ? &config : NULL);
 	if (status == CTL_DONE)
@@ -241,6 +252,8 @@ int ctl_leave(struct ctl *ctl)
 		return CTL_REFUSED;
 	}
 	bool configured = find_config(data, &config);
+	if (ask_to_leave(ctl, v.node) != CTL_DONE)
+		return CTL_REFUSED;
 	/* Signals are caught from here on, so that Ctrl-C can't leave a node running after its
 	 * removal from the cluster. Each remaining step has a time limit. */
 	ctl_catch_interrupts();

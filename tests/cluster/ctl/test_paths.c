@@ -216,6 +216,10 @@ static void help_and_suggestions(void **state)
 	refuses("t leave --force", 2, "--force: unknown option: ");
 	refuses("t put a b --ttl", 2, "--ttl: unknown option: see the usage in tallyctl help put");
 	refuses("t history --oneline", 2, "use tallyctl log");
+	refuses("t log -3", 2, "tallyctl log -n 3");
+	refuses("t log --author root", 2, "did you mean --user?");
+	refuses("t lock", 2, "use tallyctl locks");
+	refuses("t uninit", 2, "help leave");
 	refuses("t revert", 2, "use undo");
 	refuses("t restore app", 2, "use undo, rollback");
 	refuses("t stop", 2, "use systemctl stop");

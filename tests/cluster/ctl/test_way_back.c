@@ -60,6 +60,17 @@ static void a_terminal_is_asked_and_told_the_way_back(void **state)
 	typed("compact 5", "yes\n", 0, "compacted");
 }
 
+static void leave_asks_any_member_and_an_empty_log_leads_on(void **state)
+{
+	(void)state;
+	c = cluster_up(2, "timeout=30s");
+	typed("leave", "n\n", 1, "Take n1 out of its cluster?");
+	typed("member list", NULL, 0, "n1");
+	typed("log yesterday", NULL, 1, "did you mean --since 'yesterday'?");
+	typed("log a.conf", NULL, 1, "tallyctl log lists all paths");
+	typed("log --since '2200-01-01 10:00'", NULL, 0, "still to come");
+}
+
 static void rollback_counts_back_and_undo_refuses_times(void **state)
 {
 	(void)state;
@@ -104,6 +115,7 @@ int main(void)
 #define STORY(f) cmocka_unit_test_teardown(f, cluster_teardown)
 	const struct CMUnitTest tests[] = {
 		STORY(a_terminal_is_asked_and_told_the_way_back),
+		STORY(leave_asks_any_member_and_an_empty_log_leads_on),
 		STORY(rollback_counts_back_and_undo_refuses_times),
 		STORY(changed_content_never_looks_older),
 	};
