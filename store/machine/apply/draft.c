@@ -193,6 +193,34 @@ static int drafting_check_vacant(struct plan *p, const struct drafting *g)
 	return g->swap.present == 1 && change_is_dir(top) && unchanged ? 0 : -EEXIST;
 }
 
+struct old_keys {
+	uint64_t revision;
+	uint32_t count;
+};
+
+static int drafting_count_old(void *ctx, const struct record *r)
+{
+	struct old_keys *old = ctx;
+	old->count += r->stored.main <= old->revision;
+	return 0;
+}
+
+/* Checks that the tree has the keys that it had at the draft's revision, and that none of them was
+ * stored since. swap_judge must have counted the present keys. */
+static int drafting_check_unchanged(struct plan *p, const struct drafting *g)
+{
+	const struct draft *d = g->draft;
+	struct old_keys old = {.revision = d->revision};
+	uint32_t then = 0;
+	int err = tree_each(p->m, d->path, (struct span){0}, 0, drafting_count_old, &old);
+	if (err == 0)
+		err = tree_each(p->m, d->path, (struct span){0}, d->revision, drafting_count,
+				&then);
+	if ((err = plan_checked(p, err)) < 0)
+		return err;
+	return old.count == then && old.count == g->swap.present ? 0 : -ESTALE;
+}
+
 static int drafting_swap(struct plan *p, const struct command *c, struct drafting *g)
 {
 	struct swap *s = &g->swap;
@@ -207,6 +235,8 @@ static int drafting_swap(struct plan *p, const struct command *c, struct draftin
 		err = swap_judge(s);
 	if (err == 0 && g->step.verb == DRAFT_COMMIT_NEW)
 		err = drafting_check_vacant(p, g);
+	if (err == 0 && g->step.verb == DRAFT_COMMIT_IF_UNCHANGED)
+		err = drafting_check_unchanged(p, g);
 	if (err < 0 || (err = drafting_admit(p, c, g)) < 0)
 		return err;
 	/* Refuse further uploads of file blocks to this draft. Committing it may copy blocks from
@@ -238,6 +268,9 @@ int apply_draft(struct plan *p, const struct command *c)
 	struct drafting *g = p->drafting;
 	if (err < 0 || (err = draft_step_decode(c->value, &g->step)) < 0)
 		return err;
+	/* Version 0.5.0 cannot decode this step. */
+	if (g->step.verb == DRAFT_COMMIT_IF_UNCHANGED && !c->format7)
+		return -EBADMSG;
 	if (g->step.verb == DRAFT_PUBLISH || g->step.verb == DRAFT_ROLLBACK ||
 	    g->step.verb == DRAFT_REVERT)
 		return drafting_begin(p, c, g);
@@ -245,7 +278,8 @@ int apply_draft(struct plan *p, const struct command *c)
 		return drafting_confirm(g);
 	if (!g->draft || g->draft->undo_ns != 0 || plan_check_lease(p, c->lease.id) < 0)
 		return -ESRCH;
-	if (g->step.verb == DRAFT_COMMIT || g->step.verb == DRAFT_COMMIT_NEW)
+	if (g->step.verb == DRAFT_COMMIT || g->step.verb == DRAFT_COMMIT_NEW ||
+	    g->step.verb == DRAFT_COMMIT_IF_UNCHANGED)
 		return drafting_swap(p, c, g);
 	if (g->step.verb == DRAFT_NAMES)
 		return g->draft->by_name ? drafting_add_entries(g) : -EINVAL;

@@ -50,7 +50,7 @@ int draft_step_decode(struct span bytes, struct draft_step *out)
 	s.growth = reader_u64(&r);
 	s.path = draft_path_decode(&r);
 	s.data = reader_bytes(&r, DRAFT_DATA_MAX);
-	if (!reader_done(&r) || s.verb < DRAFT_PUBLISH || s.verb > DRAFT_COMMIT_NEW ||
+	if (!reader_done(&r) || s.verb < DRAFT_PUBLISH || s.verb > DRAFT_COMMIT_IF_UNCHANGED ||
 	    s.confirm_s > LEASE_TTL_S_MAX)
 		return -EBADMSG;
 	*out = s;

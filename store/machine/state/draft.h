@@ -58,7 +58,10 @@ enum draft_verb {
 	/* Commits like DRAFT_COMMIT, but replaces no files. Fails with -EEXIST
 	 * unless the path is missing, or an empty directory that is unchanged since `revision` of
 	 * the draft. */
-	DRAFT_COMMIT_NEW
+	DRAFT_COMMIT_NEW,
+	/* Commits like DRAFT_COMMIT, but fails with -ESTALE if a key at or below the path was added,
+	 * changed or deleted since `revision` of the draft. It needs format 7. */
+	DRAFT_COMMIT_IF_UNCHANGED
 };
 
 /* One path that `tallyctl undo` restores (DRAFT_REVERT). The list of paths is sorted, and includes

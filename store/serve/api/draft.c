@@ -37,6 +37,11 @@ int handler_draft_command(struct store *s, const struct rpc_request *r, struct c
 		answer_refuse(out, -EBADMSG, "malformed step of a publish or rollback");
 		return -EBADMSG;
 	}
+	/* A node of 0.5.0 gives the same error for this step. */
+	if (step.verb == DRAFT_COMMIT_IF_UNCHANGED && store_format(s) < MVCC_FORMAT_7) {
+		answer_refuse(out, -EBADMSG, "a conditional commit needs 0.6.0 on all members");
+		return -EBADMSG;
+	}
 	return step.verb == DRAFT_ENTRIES ? draft_check_sizes(s, step.data, out) : 0;
 }
 
@@ -113,6 +118,8 @@ void handler_draft_done(struct store *s, const struct rpc_request *r,
 			      step.revision);
 	else if (error == -EEXIST && step.verb == DRAFT_COMMIT_NEW)
 		answer_refuse(out, error, "the path has just been filled, and is not replaced");
+	else if (error == -ESTALE && step.verb == DRAFT_COMMIT_IF_UNCHANGED)
+		answer_refuse(out, error, "the path has just been changed, and is not replaced");
 	else if (error)
 		answer_refuse(out, error, "%s", draft_error_text(error));
 	if (error)

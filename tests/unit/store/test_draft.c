@@ -12,13 +12,14 @@
 
 static char filler[LARGE];
 static struct draft_outcome outcome; /* The outcome of the last step. */
-static bool other_draft;             /* Steps go to a second draft. */
+static bool format7;
+static bool other_draft; /* Steps go to a second draft. */
 
 static int step_within(struct world *w, uint64_t quota, uint64_t room, struct draft_step s)
 {
 	struct writer value = {0};
 	draft_step_encode(&value, &s);
-	int err = RUN(w, .type = COMMAND_DRAFT, .lease.id = LEASE + other_draft,
+	int err = RUN(w, .type = COMMAND_DRAFT, .lease.id = LEASE + other_draft, .format7 = format7,
 		      .value = {value.data, value.size}, .space.quota = quota, .space.room = room);
 	struct reader reply = reader_over(w->out.result.reply.data, w->out.result.reply.size);
 	draft_outcome_decode(&reply, &outcome);
@@ -194,6 +195,38 @@ static void an_abandoned_upload_leaves_nothing(void **state)
 	assert_int_equal(STEP(w, DRAFT_COMMIT), -ESRCH);
 	assert_false(is_there(w, "t"));
 	assert_int_equal(RUN(w, .type = COMMAND_COMPACT, .compact.revision = 2), 0);
+}
+
+static void assert_stale_and_begin_again(struct world *w)
+{
+	const uint64_t revision = mvcc_revision(w->m);
+	assert_int_equal(STEP(w, DRAFT_COMMIT_IF_UNCHANGED), -ESTALE);
+	assert_int_equal(mvcc_revision(w->m), revision);
+	assert_int_equal(end_lease(w), 0);
+	begin_publish(w, &directory, 1);
+}
+
+static void a_conditional_commit_fails_after_any_change_of_its_tree(void **state)
+{
+	struct world *w = *state;
+	assert_int_equal(put(w, "old/d/f", "1"), 0);
+	begin_publish(w, &directory, 1);
+	assert_int_equal(STEP(w, DRAFT_COMMIT_IF_UNCHANGED), -EBADMSG);
+	format7 = true;
+	assert_int_equal(put(w, "t/d/f", "1"), 0);
+	assert_stale_and_begin_again(w);
+	assert_int_equal(put(w, "t/d/f", "2"), 0);
+	assert_stale_and_begin_again(w);
+	assert_int_equal(rename_flags(w, "old/d/f", "t/d/f", 0), 0);
+	assert_stale_and_begin_again(w);
+	assert_int_equal(rename_flags(w, "t", "away", 0), 0);
+	assert_stale_and_begin_again(w);
+	assert_int_equal(rename_flags(w, "away", "t", 0), 0);
+	assert_stale_and_begin_again(w);
+	assert_int_equal(put(w, "t.beside", "1"), 0);
+	assert_int_equal(STEP(w, DRAFT_COMMIT_IF_UNCHANGED), 0);
+	assert_false(is_there(w, "t/d"));
+	format7 = false;
 }
 
 static void a_new_tree_replaces_nothing_that_came_meanwhile(void **state)
@@ -444,6 +477,7 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		STORY(a_rollback_restores_any_tree_and_nothing_around_it),
 		STORY(an_abandoned_upload_leaves_nothing),
+		STORY(a_conditional_commit_fails_after_any_change_of_its_tree),
 		STORY(a_new_tree_replaces_nothing_that_came_meanwhile),
 		STORY(only_a_whole_upload_becomes_the_tree),
 		STORY(entries_that_are_no_tree_are_refused),
