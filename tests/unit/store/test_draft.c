@@ -19,8 +19,9 @@ static int step_within(struct world *w, uint64_t quota, uint64_t room, struct dr
 {
 	struct writer value = {0};
 	draft_step_encode(&value, &s);
-	int err = RUN(w, .type = COMMAND_DRAFT, .lease.id = LEASE + other_draft, .format7 = format7,
-		      .value = {value.data, value.size}, .space.quota = quota, .space.room = room);
+	int err = RUN(w, .type = COMMAND_DRAFT, .lease.id = LEASE + other_draft, .format6 = format7,
+		      .format7 = format7, .value = {value.data, value.size}, .space.quota = quota,
+		      .space.room = room);
 	struct reader reply = reader_over(w->out.result.reply.data, w->out.result.reply.size);
 	draft_outcome_decode(&reply, &outcome);
 	writer_free(&w->out.result.reply);
