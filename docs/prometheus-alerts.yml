@@ -132,6 +132,16 @@ groups:
             A certificate of {{ $labels.instance }} expires within 30 days.
             Renew the files in etcd_tls=.
 
+      - alert: TallyfsOnChangeProblem
+        expr: tallyfs_on_change_problems + tallyfs_fleet_on_change_problems > 0
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: >-
+            {{ $labels.instance }} or one of its mirrors has not loaded a change,
+            or has local edits. tallyctl status tells which, and why.
+
       - alert: TallyfsMirrorStale
         expr: tallyfs_mirror_seconds_since_current > 60
         for: 4m

@@ -8,6 +8,7 @@
  *   wal.damaged    the log that was set aside with that store
  *   recovery       the copy of node, wal and store on which `tallyctl recover` works
  *   recovered      that copy when it is finished, until its parts are in their places
+ *   watchers       a report of each `tallyctl on-change` (cmd/tallyctl/mirror/outcome.h)
  *   kept_mount     the id of the mount that has shown this data (fs/keep/history.c)
  *   adopted        the links that `tallyctl adopt` has made (cmd/tallyctl/setup/adopted.h)
  *
@@ -36,6 +37,7 @@
 #define DATADIR_MIRROR "mirror"
 #define DATADIR_UPSTREAMS "upstreams"
 #define DATADIR_JOURNAL "journal"
+#define DATADIR_WATCHERS "watchers"
 #define DATADIR_RESERVE "reserve"
 #define DATADIR_KEPT_MOUNT "kept_mount"
 #define DATADIR_ADOPTED "adopted"

@@ -211,7 +211,13 @@ static void write_mirror_metrics(struct mirror *m, const struct store_metrics *f
 static void write_fleet_metrics(struct store *s, struct writer *out)
 {
 	const struct fleet_counts n = store_fleet_counts(s);
+	struct watchers own;
 
+	fleet_own_watchers(store_fleet(s), &own);
+	gauge(out, "on_change_problems", watchers_count_problems(watchers_span(&own)),
+	      "On-change commands here that failed or died, or have a conflict or local edits.");
+	gauge(out, "fleet_on_change_problems", n.watcher_problems,
+	      "The same on the mirrors that this node feeds.");
 	gauge(out, "fleet_mirrors", n.mirrors - n.silent,
 	      "Mirrors that this node feeds, directly or through other mirrors.");
 	gauge(out, "fleet_mirrors_behind", n.behind, "Those that lack a change in their paths.");

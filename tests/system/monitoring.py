@@ -28,10 +28,12 @@ FAULTS = {
     "TallyfsMemberFull": ("tallyfs_member_full", "1+0x20"),
     "TallyfsSlowDisk": ('tallyfs_wal_sync_duration_seconds_bucket{le="+Inf"}', "0+60x20"),
     "TallyfsWrongKey": ('tallyfs_peer_frames_refused_total{reason="forged"}', "0+60x20"),
+    "TallyfsOnChangeProblem": ("tallyfs_fleet_on_change_problems", "1+0x20"),
     "TallyfsCertificateExpires": ("tallyfs_certificate_expiry", "2500000+0x20"),
 }
 MIRROR_FAULTS = {
     "TallyfsUnhealthy": ("tallyfs_healthy", "0+0x20"),
+    "TallyfsOnChangeProblem": ("tallyfs_on_change_problems", "1+0x20"),
     "TallyfsMirrorStale": ("tallyfs_mirror_seconds_since_current", "0+60x20"),
 }
 

@@ -162,8 +162,8 @@ static const struct ctl_option publish_options[] = {
 	{"exclude", "NAME", "treat names that match this pattern as absent from DIR",
 	 .set = option_set_exclude},
 	{"wait", NULL,
-	 "return when all mirrors have it, or fail and name those that lack it; waits at most 30s, "
-	 "or --timeout",
+	 "return when all mirrors and each on-change have it, or fail and name the others; waits "
+	 "at most 30s, or --timeout",
 	 FIELD(wait)},
 	{0},
 };

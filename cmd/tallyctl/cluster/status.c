@@ -4,6 +4,7 @@
 #include "cmd/lib/timestamp.h"
 #include "cmd/tallyctl/ctl.h"
 #include "cmd/tallyctl/mirror/list.h"
+#include "cmd/tallyctl/mirror/watchers.h"
 #include "cmd/tallyctl/service/node_config.h"
 #include "cmd/tallyctl/table.h"
 #include "store/node/monitor/report.h"
@@ -46,7 +47,9 @@ static enum colour status_verdict(const struct overview *v, char *text, size_t s
 		voters += m->voter;
 		voters_up += m->voter && overview_is_up(m);
 		down += !overview_is_up(m);
-		unhealthy += status_is_unhealthy(m);
+		unhealthy += status_is_unhealthy(m) ||
+			     (overview_is_up(m) &&
+			      watchers_count_problems(watchers_span(&m->report.watchers)) > 0);
 	}
 	if (strcmp(self->report.role, "mirror") == 0) {
 		snprintf(text, size,
@@ -166,6 +169,7 @@ static void status_table(const struct overview *v, const struct census *mirrors)
 		table_row(&notes);
 	}
 	table_end(&notes);
+	watchers_print(mirrors);
 	mirror_summary_print(mirrors);
 }
 
@@ -207,6 +211,7 @@ static json_t *status_member_json(const struct overview *v, const struct overvie
 	status_set_number(object, "heard_ms", m->heard_ns, 1000000);
 	if (!overview_is_up(m))
 		status_set_text(object, "reason", overview_down_reason(v, m));
+	watchers_set(object, watchers_span(&r->watchers));
 	return object;
 }
 

@@ -1,6 +1,6 @@
-/* Checks the mirrors that the members know. */
+/* Checks the mirrors that the members know, and the reports of `on-change`. */
 #include "cmd/tallyctl/doctor/checks.h"
-#include "cmd/tallyctl/mirror/census.h"
+#include "cmd/tallyctl/mirror/watchers.h"
 
 #define MIRRORS_NAMED_MAX 10u
 /* Mirrors ask again within this time after their upstream has restarted. */
@@ -28,6 +28,41 @@ static void report_mirror(struct findings *f, const struct fleet_row *row)
 				name, label_valid(name) ? name : "NAME");
 	else
 		findings_remedy(f, "run `tallyctl mirror reset` on %s", name);
+}
+
+static void report_watcher(struct findings *f, struct watcher_walk *at)
+{
+	const enum watcher_outcome outcome = at->watcher.outcome;
+
+	findings_add(f, outcome == WATCHER_DRIFT ? FINDING_WARNING : FINDING_FAULT, "reloads", "%s",
+		     watchers_describe(at));
+	if (outcome == WATCHER_FAILED)
+		findings_remedy(f,
+				"correct the files, or take the change back with `tallyctl undo`");
+	else if (outcome == WATCHER_STOPPED)
+		findings_remedy(f, "start `tallyctl on-change` on that machine again");
+	else
+		findings_remedy(
+			f,
+			"on that machine, `tallyctl adopt LOCAL --force` drops the edits; on a "
+			"member, `tallyctl publish LOCAL%s` sends them",
+			outcome == WATCHER_CONFLICT ? " --force" : "");
+}
+
+void check_watchers(struct findings *f, struct ctl *ctl)
+{
+	struct client_call call = {.endpoint = 0};
+	unsigned named[WATCHER_FAILED + 1] = {0};
+	struct census c;
+
+	census_take(ctl, &call, &c);
+	for (struct watcher_walk at = {.census = &c}; watchers_next_problem(&at);)
+		if (named[at.watcher.outcome]++ < WATCHERS_NAMED_MAX)
+			report_watcher(f, &at);
+	if (watchers_next(&(struct watcher_walk){.census = &c}))
+		findings_pass(f, "reloads", "no on-change reports a problem");
+	census_done(&c);
+	client_call_done(&call);
 }
 
 void check_fleet(struct findings *f, struct ctl *ctl)

@@ -161,8 +161,10 @@ static int doctor_mirror(struct ctl *ctl, struct findings *f, const struct node_
 	check_machine(f, config, answers);
 	check_links(f, config, answers ? ctl : NULL);
 	check_inotify(f, config, ctl->options->timeout_ns);
-	if (answers)
+	if (answers) {
 		check_mirror(f, call.response.text);
+		check_watchers(f, ctl);
+	}
 	findings_skip(f, "upstream", NEEDS_ANSWER);
 	findings_skip(f, "members", "only doctor on a member checks the members");
 	client_call_done(&call);
@@ -195,6 +197,7 @@ int ctl_doctor(struct ctl *ctl)
 		check_speed(&f, &overview);
 		check_members(&f, &overview);
 		check_fleet(&f, ctl);
+		check_watchers(&f, ctl);
 		check_etcd_auth(&f, ctl);
 		check_history(&f, ctl);
 		doctor_check_losses(ctl, &f);

@@ -1,8 +1,6 @@
 /* Fetches each member's table of mirrors page by page, from all members at once. */
 #include "cmd/tallyctl/mirror/census.h"
 
-#include "store/node/monitor/report.h"
-
 #include <errno.h>
 #include <string.h>
 #include <sys/param.h>
@@ -14,6 +12,7 @@ struct download {
 	struct census *census;
 	struct census_member *member;
 	uint64_t id;
+	uint32_t cursor;
 	bool runs;
 };
 
@@ -28,10 +27,20 @@ static bool census_take_page(struct census *c, const struct client_call *call,
 	return true;
 }
 
+/* Returns the cursor that follows `cursor`, or 0 at the end. The watchers follow the rows. */
+static uint32_t census_next_cursor(uint32_t cursor, const struct fleet_page *page)
+{
+	if (page->next != 0 || (cursor & FLEET_CURSOR_WATCHERS) ||
+	    (cursor == 0 && page->rows.size == 0))
+		return page->next;
+	return FLEET_CURSOR_WATCHERS;
+}
+
 static void download_ask(struct download *d, uint32_t cursor)
 {
 	const struct rpc_request r = {.type = REQUEST_FLEET, .member_id = d->id, .cursor = cursor};
 
+	d->cursor = cursor;
 	d->runs = client_submit(d->client, &d->call, &r) == 0;
 }
 
@@ -45,6 +54,7 @@ static void download_continue(struct client_call *call)
 	d->runs = false;
 	if (!taken)
 		return;
+	page.next = census_next_cursor(d->cursor, &page);
 	d->member->answered = page.next == 0;
 	if (page.next != 0)
 		download_ask(d, page.next);
@@ -91,7 +101,7 @@ static bool census_take_own(struct ctl *ctl, struct client_call *call, struct ce
 		if (cursor == 0)
 			c->revision = page->revision;
 		call->only = true;
-		cursor = page->next;
+		cursor = census_next_cursor(cursor, page);
 	} while (cursor != 0);
 	return true;
 }
@@ -119,18 +129,19 @@ bool census_take(struct ctl *ctl, struct client_call *call, struct census *out)
 	const struct rpc_request members = {.type = REQUEST_MEMBER_LIST, .wants_report = 1};
 	struct fleet_page page;
 	struct writer records = {0};
-	struct overview v;
 
 	*out = (struct census){0};
 	bool taken = census_take_own(ctl, call, out, &page);
 	out->of_mirror = taken && page.of_mirror;
-	if (taken && !page.of_mirror && !page.unused) {
+	if (taken) {
 		client_call_done(call);
 		taken = client_call(ctl->client, call, &members) == 0 &&
-			call->response.error == 0 && overview_decode(call->response.text, &v) == 0;
-		if (taken)
-			census_take_others(ctl, call->endpoint, &v, out);
-		taken = taken && census_fetch_roster(ctl, call, &records);
+			call->response.error == 0 &&
+			overview_decode(call->response.text, &out->overview) == 0;
+	}
+	if (taken && !page.of_mirror && !page.unused) {
+		census_take_others(ctl, call->endpoint, &out->overview, out);
+		taken = census_fetch_roster(ctl, call, &records);
 	}
 	call->only = false;
 	census_merge(out);

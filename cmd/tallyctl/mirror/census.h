@@ -8,6 +8,7 @@
 #include "cmd/tallyctl/ctl.h"
 #include "store/mirroring/fleet/fleet.h"
 #include "store/mirroring/fleet/roster.h"
+#include "store/node/monitor/report.h"
 
 struct census_member {
 	char name[STORE_NAME_MAX];
@@ -26,7 +27,11 @@ struct census {
 	/* The other members. There are none on a mirror, or in a cluster without mirrors. */
 	struct census_member members[STORE_MEMBERS_MAX + 1];
 	unsigned members_count;
-	bool of_mirror; /* The node that was asked is a mirror. */
+	bool of_mirror;           /* The node that was asked is a mirror. */
+	struct overview overview; /* The members, or the mirror that was asked. */
+	/* Copies of the pages, which hold the bytes of the rows' watchers. */
+	void **pages;
+	size_t pages_count;
 };
 
 /* Takes a census through call->endpoint, or through another endpoint if that one fails. Returns

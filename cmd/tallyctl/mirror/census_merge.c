@@ -17,9 +17,13 @@ static void census_append(struct census *c, const struct fleet_row *row)
 
 void census_add(struct census *c, struct span rows)
 {
-	struct reader r = reader_over(rows.data, rows.size);
 	struct fleet_row row;
 
+	if (rows.size == 0)
+		return;
+	c->pages = xreallocarray(c->pages, c->pages_count + 1, sizeof(*c->pages));
+	c->pages[c->pages_count] = memcpy(xmalloc(rows.size), rows.data, rows.size);
+	struct reader r = reader_over(c->pages[c->pages_count++], rows.size);
 	while (fleet_row_next(&r, &row))
 		census_append(c, &row);
 }
@@ -59,6 +63,16 @@ static bool row_replaces(const struct fleet_row *a, const struct fleet_row *b)
 	return fleet_row_is_newer(a, b);
 }
 
+/* Gives a row the newer watchers of another row of its mirror, unless only that row is silent. */
+static void row_take_watchers(struct fleet_row *to, const struct fleet_row *from)
+{
+	if (compare_by_machine(to, from) != 0 || from->watchers_sequence <= to->watchers_sequence ||
+	    (fleet_row_is_silent(from) && !fleet_row_is_silent(to)))
+		return;
+	to->watchers = from->watchers;
+	to->watchers_sequence = from->watchers_sequence;
+}
+
 void census_merge(struct census *c)
 {
 	size_t last = 0;
@@ -66,9 +80,11 @@ void census_merge(struct census *c)
 	if (c->count == 0)
 		return;
 	qsort(c->rows, c->count, sizeof(*c->rows), compare_by_machine);
-	for (const struct fleet_row *row = c->rows + 1; row < c->rows + c->count; row++) {
+	for (struct fleet_row *row = c->rows + 1; row < c->rows + c->count; row++) {
 		struct fleet_row *kept = &c->rows[last];
 		const bool same_machine = compare_machines(row, kept) == 0;
+		row_take_watchers(kept, row);
+		row_take_watchers(row, kept);
 		if (same_machine && row_replaces(row, kept))
 			*kept = *row;
 		else if (compare_by_machine(row, kept) != 0 &&
@@ -127,6 +143,9 @@ void census_apply_roster(struct census *c, struct span records)
 
 void census_done(struct census *c)
 {
+	for (size_t i = 0; i < c->pages_count; i++)
+		free(c->pages[i]);
+	free(c->pages);
 	free(c->rows);
 	*c = (struct census){0};
 }

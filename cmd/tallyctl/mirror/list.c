@@ -2,6 +2,7 @@
  * for `tallyctl status`. */
 #include "cmd/tallyctl/mirror/list.h"
 
+#include "cmd/tallyctl/mirror/watchers.h"
 #include "cmd/tallyctl/table.h"
 
 #include <inttypes.h>
@@ -24,6 +25,11 @@ static struct mirror_state list_state(const struct census *c, const struct fleet
 		return (struct mirror_state){"refused", COLOUR_RED};
 	if (fleet_row_lag(row, c->revision) > 0)
 		return (struct mirror_state){"behind", COLOUR_YELLOW};
+	/* A mirror sends its worst outcome first. */
+	struct reader watchers = reader_over(row->watchers.data, row->watchers.size);
+	struct watcher worst;
+	if (watcher_next(&watchers, &worst) && worst.outcome >= WATCHER_DRIFT)
+		return (struct mirror_state){watcher_outcome_name(worst.outcome), COLOUR_YELLOW};
 	return (struct mirror_state){"current", COLOUR_GREEN};
 }
 
@@ -52,6 +58,10 @@ static void list_print_table(const struct census *c)
 		table_row(&t);
 	}
 	table_end(&t);
+	fflush(stdout);
+	for (struct watcher_walk at = {.census = c}; watchers_next_problem(&at);)
+		if (at.is_mirror)
+			ctl_message("%s", watchers_describe(&at));
 }
 
 static json_t *list_row_json(const struct census *c, const struct fleet_row *row)
@@ -60,12 +70,14 @@ static json_t *list_row_json(const struct census *c, const struct fleet_row *row
 			      ? json_null()
 			      : ctl_json_u64(fleet_row_lag(row, c->revision));
 
-	return json_pack("{s:o, s:s, s:s, s:s, s:o, s:o, s:s, s:I, s:i, s:b}", "id",
-			 ctl_json_hex(row->sender.id), "name", row->sender.name, "label",
-			 row->label.name, "state", list_state(c, row).name, "revision",
-			 ctl_json_u64(row->sender.revision), "lag", lag, "version",
-			 row->sender.version, "heard_ms", (json_int_t)(row->age_ns / 1000000),
-			 "level", row->level, "old_key", row->old_key);
+	json_t *object = json_pack(
+		"{s:o, s:s, s:s, s:s, s:o, s:o, s:s, s:I, s:i, s:b}", "id",
+		ctl_json_hex(row->sender.id), "name", row->sender.name, "label", row->label.name,
+		"state", list_state(c, row).name, "revision", ctl_json_u64(row->sender.revision),
+		"lag", lag, "version", row->sender.version, "heard_ms",
+		(json_int_t)(row->age_ns / 1000000), "level", row->level, "old_key", row->old_key);
+	watchers_set(object, row->watchers);
+	return object;
 }
 
 static void list_print_json(const struct census *c)

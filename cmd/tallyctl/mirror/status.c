@@ -1,5 +1,6 @@
 /* tallyctl status on a mirror: shows the mirror itself, since it does not know the members. */
 #include "cmd/tallyctl/mirror/list.h"
+#include "cmd/tallyctl/mirror/watchers.h"
 #include "cmd/tallyctl/table.h"
 
 #include <stdio.h>
@@ -40,6 +41,7 @@ static void mirror_status_table(const json_t *status, const struct census *below
 		table_row(&notes);
 	}
 	table_end(&notes);
+	watchers_print(below);
 	mirror_summary_print(below);
 }
 
@@ -54,6 +56,7 @@ static void mirror_status_json(const json_t *status, const struct census *below)
 	for (size_t i = 0; i < sizeof(names) / sizeof(*names); i++)
 		json_object_set(mirror, names[i], json_object_get(status, names[i]));
 	json_object_set_new(mirror, "since_current_ms", json_integer((json_int_t)(seconds * 1000)));
+	watchers_set(mirror, watchers_span(&below->overview.members[0].report.watchers));
 	json_t *object = json_pack(
 		"{s:s, s:s, s:n, s:[], s:o}", "cluster_id", field_text(status, "cluster_id"),
 		"node", field_text(status, "name"), "leader", "members", "mirror", mirror);

@@ -2,7 +2,7 @@
 #include "cmd/tallyctl/mirror/wait.h"
 
 #include "base/clock.h"
-#include "cmd/tallyctl/mirror/census.h"
+#include "cmd/tallyctl/mirror/wait_watchers.h"
 
 #include <errno.h>
 #include <inttypes.h>
@@ -12,6 +12,8 @@
 /* The default limit of `publish --wait`. Within this time, a mirror that has just died counts as
  * silent, and is no longer waited for. */
 #define WAIT_DEFAULT_NS INT64_C(30000000000)
+/* The first report of an `on-change` that has just started takes up to this long to arrive. */
+#define WAIT_MIN_NS INT64_C(1000000000)
 #define PAUSE_MIN_NS INT64_C(50000000)
 #define SECOND_NS INT64_C(1000000000)
 
@@ -90,13 +92,15 @@ static void wait_print(const struct census *c, uint64_t revision, json_t *result
 	json_decref(outcome);
 }
 
-int mirror_wait(struct ctl *ctl, int endpoint, uint64_t revision, json_t *result)
+int mirror_wait(struct ctl *ctl, const struct awaited_change *p, json_t *result)
 {
+	const uint64_t revision = p->revision;
+	struct watcher_wait watchers = {ctl, p, json_object()};
 	const int64_t start_ns = clock_mono_ns();
 	const int64_t deadline_ns =
 		start_ns +
 		(ctl->options->timeout_given ? ctl->options->timeout_ns : WAIT_DEFAULT_NS);
-	struct client_call call = {.endpoint = endpoint};
+	struct client_call call = {.endpoint = p->endpoint};
 	struct census c = {0};
 	bool taken, over;
 
@@ -106,8 +110,10 @@ int mirror_wait(struct ctl *ctl, int endpoint, uint64_t revision, json_t *result
 		census_done(&c);
 		taken = census_take(ctl, &call, &c);
 		over = taken && wait_is_over(&c, revision, began_ns - start_ns);
+		const bool handled = over && began_ns - start_ns >= WAIT_MIN_NS &&
+				     watcher_wait_is_over(&watchers, &c);
 		const int64_t now_ns = clock_mono_ns();
-		if (over || now_ns >= deadline_ns || ctl_interrupted() ||
+		if (handled || now_ns >= deadline_ns || ctl_interrupted() ||
 		    (!taken && call.response.error == -EBADMSG))
 			break;
 		/* The pause is as long as fetching the tables took, so polling a large fleet does
@@ -116,10 +122,15 @@ int mirror_wait(struct ctl *ctl, int endpoint, uint64_t revision, json_t *result
 			  1000000);
 	}
 	int status = over && wait_reached_all(&c, revision) ? CTL_DONE : CTL_NO_ANSWER;
-	if (taken)
+	if (taken) {
+		const int of_watchers = watcher_wait_print(&watchers, &c, result);
 		wait_print(&c, revision, result);
-	else
+		if (of_watchers != CTL_DONE)
+			status = of_watchers;
+	} else {
 		status = census_report_failure(ctl, &call);
+	}
+	json_decref(watchers.needed);
 	census_done(&c);
 	client_call_done(&call);
 	return status;

@@ -4,10 +4,19 @@
 
 #include "cmd/tallyctl/ctl.h"
 
-/* Waits until each mirror that is not silent has every change up to `revision` in its paths. The
+/* What a publish has done. */
+struct awaited_change {
+	int endpoint;
+	struct span path;
+	uint64_t revision;
+	bool changed; /* If false, `revision` is not the work of this publish. */
+};
+
+/* Waits until each mirror that is not silent has every change up to `revision` in its paths, and
+ * each `on-change` that covers a changed name has handled it. The
  * wait lasts at most --timeout, or 30 seconds without that option. Names the mirrors that lack the
  * revision on stderr, and returns the exit status. If `result` is not NULL, the outcome is also
  * added to this JSON object. */
-int mirror_wait(struct ctl *ctl, int endpoint, uint64_t revision, json_t *result);
+int mirror_wait(struct ctl *ctl, const struct awaited_change *p, json_t *result);
 
 #endif

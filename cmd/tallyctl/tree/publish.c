@@ -125,8 +125,11 @@ static int upload_step(struct upload *u, struct draft_step step)
 /* Waits for the mirrors if --wait was given. `result` is the JSON object to extend, or NULL. */
 static int upload_wait(const struct upload *u, json_t *result)
 {
-	return u->ctl->options->wait ? mirror_wait(u->ctl, u->endpoint, u->revision, result)
-				     : CTL_DONE;
+	const struct draft_outcome *o = &u->outcome;
+	const struct awaited_change p = {u->endpoint, u->path, u->revision,
+					 o->added + o->changed + o->deleted > 0};
+
+	return u->ctl->options->wait ? mirror_wait(u->ctl, &p, result) : CTL_DONE;
 }
 
 /* Prints the result of the commit, and returns the exit status. */

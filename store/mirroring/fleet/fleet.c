@@ -40,6 +40,10 @@ struct entry {
 	bool reported;
 	uint64_t reported_reached;
 	bool seen; /* See fleet_mark_seen. */
+	/* The watchers arrive apart from `row`, which has none. The entry owns their bytes. */
+	struct span watchers;
+	uint64_t watchers_sequence;
+	bool watchers_reported;
 };
 
 struct slot {
@@ -61,6 +65,7 @@ struct fleet {
 	 * last. */
 	uint32_t sweep;
 	uint32_t first_unseen; /* fleet_find_unseen has nothing to find below this slot. */
+	struct watchers own_watchers;
 };
 
 /* --- sets of paths --- */
@@ -153,6 +158,7 @@ static void entry_drop(struct fleet *f, struct entry *e)
 	fleet_index_remove(&f->entries, &e->link);
 	shares_remove(&f->shares, &e->seat);
 	progress_release(f, e->progress);
+	free((void *)e->watchers.data);
 	free(e);
 }
 
@@ -177,7 +183,7 @@ static void entry_store(struct fleet *f, struct entry *e, const struct fleet_row
 	if (row->old_key != e->row.old_key || row->refused != e->row.refused)
 		e->reported = false;
 	if (row->sender.sequence < e->row.sender.sequence)
-		e->report_sequence = 0;
+		e->report_sequence = e->watchers_sequence = 0;
 	e->row = *row;
 	e->stored_ns = now_ns;
 	e->progress = progress_acquire(f, paths_hash);
@@ -232,15 +238,39 @@ static bool fleet_admit_report(struct fleet *f, const struct fleet_row *sender)
 	return true;
 }
 
-static void fleet_merge_report(struct fleet *f, const struct fleet_contact *c, uint64_t paths_hash)
+/* Stores the watchers of the mirror that `row` names, unless newer ones are known. */
+static void fleet_merge_watchers(struct fleet *f, const struct fleet_row *row, uint64_t sequence,
+				 struct span watchers)
+{
+	struct entry *e = (struct entry *)fleet_index_find(&f->entries, entry_hash(f, row));
+
+	if (!e || sequence <= e->watchers_sequence)
+		return;
+	e->watchers_sequence = sequence;
+	if (span_equal(watchers, e->watchers))
+		return;
+	free((void *)e->watchers.data);
+	e->watchers = (struct span){
+		memcpy(xmalloc(watchers.size + 1), watchers.data, watchers.size), watchers.size};
+	e->watchers_reported = false;
+}
+
+static void fleet_merge_report(struct fleet *f, const struct fleet_contact *c,
+			       const struct fleet_row *sender, uint64_t paths_hash)
 {
 	struct reader r = reader_over(c->request->report.data, c->request->report.size);
 	struct fleet_row row;
 
 	while (fleet_row_next(&r, &row)) {
+		if (row.watchers_sequence && strcmp(row.label.name, FLEET_LABEL_SENDER) == 0)
+			fleet_merge_watchers(f, sender, sender->sender.sequence, row.watchers);
 		if (!label_is_within(row.label.name, c->grant->label.name) ||
 		    row.level == FLEET_LEVEL_MAX || row.age_ns >= FLEET_FORGET_NS)
 			continue;
+		if (row.watchers_sequence) {
+			fleet_merge_watchers(f, &row, row.watchers_sequence, row.watchers);
+			continue;
+		}
 		row.level++;
 		row.refused |= c->refused;
 		if (row.refused)
@@ -276,7 +306,7 @@ void fleet_heard(struct fleet *f, const struct fleet_contact *c)
 	pthread_mutex_lock(&f->mutex);
 	fleet_merge(f, &row, paths_hash, c->now_ns);
 	if (c->request->type == FEED_REPORT && fleet_admit_report(f, &row))
-		fleet_merge_report(f, c, paths_hash);
+		fleet_merge_report(f, c, &row, paths_hash);
 	ASSERT(f->entries.count <= f->rows_max);
 	/* Each entry refers to one set of paths, and an unused set is freed. */
 	ASSERT(f->progresses.count <= f->entries.count);
@@ -313,6 +343,7 @@ struct listing {
 	struct writer *out;
 	size_t end; /* The size that `out` must not exceed. */
 	bool all;
+	bool for_upstream;
 };
 
 static bool listing_take(void *ctx, struct entry *e, const struct fleet_row *row)
@@ -336,20 +367,45 @@ static bool listing_take_changed(void *ctx, struct entry *e, const struct fleet_
 	return listing_take(ctx, e, row);
 }
 
+static bool listing_take_watchers(void *ctx, struct entry *e, const struct fleet_row *row)
+{
+	const struct listing *l = ctx;
+	struct fleet_row whole = *row;
+
+	if (!e->watchers_sequence || (!l->all && e->watchers_reported))
+		return true;
+	e->watchers_reported |= l->for_upstream;
+	whole.watchers = e->watchers;
+	whole.watchers_sequence = e->watchers_sequence;
+	fleet_row_encode(l->out, &whole);
+	ASSERT(l->out->size <= l->end);
+	return l->out->size + 2 * FLEET_ROW_BYTES_MAX + WATCHERS_BYTES_MAX <= l->end;
+}
+
+static uint32_t listing_fill(struct fleet *f, const struct fleet_view *view, uint32_t cursor,
+			     struct listing *l)
+{
+	if (!(cursor & FLEET_CURSOR_WATCHERS))
+		return fleet_walk(f, view, cursor,
+				  l->for_upstream ? listing_take_changed : listing_take, l);
+	cursor = fleet_walk(f, view, cursor & ~FLEET_CURSOR_WATCHERS, listing_take_watchers, l);
+	return cursor ? cursor | FLEET_CURSOR_WATCHERS : 0;
+}
+
 uint32_t fleet_list(struct fleet *f, const struct fleet_view *view, uint32_t cursor,
 		    struct writer *out)
 {
-	struct listing l = {out, out->size + FLEET_PAGE_BYTES_MAX, true};
+	struct listing l = {out, out->size + FLEET_PAGE_BYTES_MAX, true, false};
 
-	return fleet_walk(f, view, cursor, listing_take, &l);
+	return listing_fill(f, view, cursor, &l);
 }
 
 uint32_t fleet_report(struct fleet *f, const struct fleet_view *view, bool all, uint32_t cursor,
 		      struct writer *out)
 {
-	struct listing l = {out, out->size + FLEET_PAGE_BYTES_MAX, all};
+	struct listing l = {out, out->size + FLEET_PAGE_BYTES_MAX, all, true};
 
-	return fleet_walk(f, view, cursor, listing_take_changed, &l);
+	return listing_fill(f, view, cursor, &l);
 }
 
 bool fleet_find_unseen(struct fleet *f, int64_t now_ns, struct fleet_row *out)
@@ -396,7 +452,8 @@ static bool count_row(void *ctx, struct entry *e, const struct fleet_row *row)
 {
 	struct counting *c = ctx;
 
-	(void)e;
+	if (!fleet_row_is_silent(row))
+		c->counts.watcher_problems += watchers_count_problems(e->watchers);
 	fleet_counts_add(&c->counts, row, c->revision);
 	return true;
 }
@@ -418,6 +475,20 @@ bool fleet_is_empty(struct fleet *f)
 	const bool empty = f->entries.count == 0;
 	pthread_mutex_unlock(&f->mutex);
 	return empty;
+}
+
+void fleet_set_own_watchers(struct fleet *f, const struct watchers *own)
+{
+	pthread_mutex_lock(&f->mutex);
+	f->own_watchers = *own;
+	pthread_mutex_unlock(&f->mutex);
+}
+
+void fleet_own_watchers(struct fleet *f, struct watchers *out)
+{
+	pthread_mutex_lock(&f->mutex);
+	*out = f->own_watchers;
+	pthread_mutex_unlock(&f->mutex);
 }
 
 struct fleet *fleet_new(size_t rows_max)

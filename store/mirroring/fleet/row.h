@@ -6,6 +6,7 @@
 #define TALLY_STORE_MIRRORING_FLEET_ROW_H
 
 #include "store/mirroring/feed/message.h"
+#include "store/mirroring/fleet/watcher.h"
 #include "store/machine/state/labels.h"
 
 /* A node reports each mirror that it knows to its upstream at least this often. */
@@ -17,7 +18,12 @@
  * mirrors follow each other in a circle. */
 #define FLEET_LEVEL_MAX 16u
 #define FLEET_PAGE_BYTES_MAX FEED_REPORT_BYTES_MAX
-#define FLEET_ROW_BYTES_MAX 320u
+#define FLEET_ROW_BYTES_MAX 320u /* This is without watchers. */
+/* A cursor with this bit lists the rows that have watchers, with them. Other cursors list all rows
+ * without watchers. Version 0.5.0 answers such a cursor with an empty last page. */
+#define FLEET_CURSOR_WATCHERS 0x80000000u
+/* In a FEED_REPORT, a row with this label only carries the watchers of the report's sender. */
+#define FLEET_LABEL_SENDER "*"
 
 struct fleet_row {
 	/* The name, version and revision that the mirror has sent in its last request. */
@@ -33,6 +39,10 @@ struct fleet_row {
 	 * key as its second one. */
 	bool old_key;
 	bool refused; /* The mirror has another history than its upstream, and does not follow. */
+	/* The sequence number of the request in which the mirror has sent `watchers`, or 0 if the
+	 * row does not tell of watchers. */
+	uint64_t watchers_sequence;
+	struct span watchers; /* See watcher.h. The bytes are borrowed. */
 };
 
 /* Returns true if the mirror has made no request for too long. Each level adds FLEET_REFRESH_NS. */

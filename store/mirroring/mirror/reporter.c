@@ -1,4 +1,4 @@
-/* The thread that reports the mirrors below this one to its upstream
+/* The thread that reports this mirror's watchers, and the mirrors below it, to its upstream
  * (store/mirroring/fleet/README.md).
  *
  * It has a connection of its own, so a report delays neither changes nor read barriers. */
@@ -27,7 +27,8 @@ struct fleet_reporter {
 	int stop_fd; /* This eventfd is readable once the thread must end. */
 	struct upstream upstream;
 	struct route route;
-	int64_t full_ns; /* The time from which the next report must hold all rows. */
+	int64_t full_ns;      /* The time from which the next report must hold all rows. */
+	struct watchers sent; /* The watchers of this mirror in its last report. */
 };
 
 static bool reporter_send(struct fleet_reporter *r, struct span rows)
@@ -46,16 +47,12 @@ static bool reporter_send(struct fleet_reporter *r, struct span rows)
 
 /* Sends the changed rows of the table of mirrors, or all rows if a full report is due. Rows of
  * revoked keys are sent too, because each node filters them out when it lists its table. */
-static bool reporter_send_table(struct fleet_reporter *r)
+static bool reporter_send_table(struct fleet_reporter *r, bool all, uint32_t cursor)
 {
 	const struct labels none = {0};
-	const bool all = clock_mono_ns() >= r->full_ns;
 	struct writer rows = {0};
-	uint32_t cursor = 0;
 	bool sent;
 
-	if (all)
-		r->full_ns = clock_mono_ns() + FULL_REPORT_NS;
 	do {
 		writer_clear(&rows);
 		cursor = fleet_report(r->fleet, &(struct fleet_view){&none, clock_mono_ns()}, all,
@@ -64,6 +61,35 @@ static bool reporter_send_table(struct fleet_reporter *r)
 	} while (sent && cursor != 0);
 	writer_free(&rows);
 	return sent;
+}
+
+static bool reporter_send_own(struct fleet_reporter *r, bool all)
+{
+	struct fleet_row row = {
+		.label.name = FLEET_LABEL_SENDER, .level = 1, .watchers_sequence = 1};
+	struct writer rows = {0};
+	struct watchers own;
+
+	fleet_own_watchers(r->fleet, &own);
+	row.watchers = watchers_span(&own);
+	if (!all && span_equal(row.watchers, watchers_span(&r->sent)))
+		return true;
+	r->sent = own;
+	fleet_row_encode(&rows, &row);
+	const bool sent = reporter_send(r, (struct span){rows.data, rows.size});
+	writer_free(&rows);
+	return sent;
+}
+
+/* Watchers travel in requests of their own, which an upstream of version 0.5.0 ignores. */
+static bool reporter_send_due(struct fleet_reporter *r)
+{
+	const bool all = clock_mono_ns() >= r->full_ns;
+
+	if (all)
+		r->full_ns = clock_mono_ns() + FULL_REPORT_NS;
+	return reporter_send_own(r, all) && reporter_send_table(r, all, 0) &&
+	       reporter_send_table(r, all, FLEET_CURSOR_WATCHERS);
 }
 
 /* Makes the next report a full one, on a new connection. */
@@ -82,7 +108,7 @@ static int reporter_turn(struct fleet_reporter *r)
 	if (route.serial != r->route.serial)
 		reporter_start_over(r);
 	r->route = route;
-	if (route.serial == 0 || reporter_send_table(r))
+	if (route.serial == 0 || reporter_send_due(r))
 		return PAUSE_MS;
 	reporter_start_over(r);
 	return FAILED_PAUSE_MS;

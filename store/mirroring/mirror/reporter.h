@@ -1,4 +1,4 @@
-/* reporter.h: tells a mirror's upstream about the mirrors that this mirror feeds. */
+/* reporter.h: tells a mirror's upstream about its watchers, and the mirrors that it feeds. */
 #ifndef TALLY_STORE_MIRRORING_MIRROR_REPORTER_H
 #define TALLY_STORE_MIRRORING_MIRROR_REPORTER_H
 

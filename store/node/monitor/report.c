@@ -12,8 +12,9 @@
  *	text   etcd_url, client
  *	u64    certificate_expires_s
  *	u32    timer_delay_ms, disk_delay_ms, then for each link: u8 lossy, u8 slow
+ *	bytes  watchers (store/mirroring/fleet/watcher.c)
  *
- * Version 0.5.0 leaves out the last line, and may leave out the two before it.
+ * Version 0.5.0 leaves out the last two lines, and may leave out the two before them.
  *
  * An overview:
  *
@@ -74,6 +75,16 @@ void member_report_encode(struct writer *w, const struct member_report *r)
 		writer_u8(w, r->links[i].lossy);
 		writer_u8(w, r->links[i].slow);
 	}
+	writer_bytes(w, r->watchers.bytes, r->watchers.size);
+}
+
+static void decode_watchers(struct reader *in, struct watchers *out)
+{
+	const struct span bytes = reader_bytes(in, sizeof(out->bytes));
+
+	out->size = (uint16_t)bytes.size;
+	if (bytes.size > 0)
+		memcpy(out->bytes, bytes.data, bytes.size);
 }
 
 static void decode_delays(struct reader *in, struct member_report *r)
@@ -131,6 +142,8 @@ int member_report_decode(struct span bytes, struct member_report *out)
 		r.certificate_expires_s = reader_u64(&in);
 	if (reader_left(&in) >= 2 * sizeof(uint32_t))
 		decode_delays(&in, &r);
+	if (reader_left(&in) >= sizeof(uint32_t))
+		decode_watchers(&in, &r.watchers);
 	if (in.failed)
 		return -EBADMSG;
 	*out = r;

@@ -9,6 +9,7 @@
 #include "store/node/cluster/members.h"
 #include "store/machine/command/op.h"
 #include "store/config.h"
+#include "store/mirroring/fleet/watcher.h"
 #include "store/node/monitor/links.h"
 #include "store/node/monitor/liveness.h"
 #include "store/node/monitor/peers.h"
@@ -48,8 +49,9 @@ struct member_report {
 	char client[STORE_ADDRESS_MAX];              /* The value of the member's option client=. */
 	/* The earliest expiry in the member's etcd_tls=, in seconds since 1970, or 0 for none. */
 	uint64_t certificate_expires_s;
-	uint32_t timer_delay_ms; /* How late the timers of the member's loop usually run. */
-	uint32_t disk_delay_ms;  /* How long its log has usually been waiting for the disk. */
+	uint32_t timer_delay_ms;  /* How late the timers of the member's loop usually run. */
+	uint32_t disk_delay_ms;   /* How long its log has usually been waiting for the disk. */
+	struct watchers watchers; /* The reports of `on-change` on its machine. */
 };
 
 struct overview_member {

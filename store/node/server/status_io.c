@@ -428,6 +428,7 @@ static void build_own_report(struct store *s, struct member_report *r)
 	if (atomic_load(&s->is_started))
 		snapshots_taken(s->snapshots, &r->snapshot_taken_bytes, &r->snapshot_bytes);
 	member_report_set_options(r, &s->config);
+	fleet_own_watchers(s->loop.fleet, &r->watchers);
 	memcpy(r->etcd_url, s->config.etcd_url, sizeof(r->etcd_url));
 	r->timer_delay_ms = s->monitors.timer_delay.median_ms;
 	r->disk_delay_ms = s->monitors.disk_delay.median_ms;

@@ -12,6 +12,7 @@
 #include "store/serve/api/feed_thread.h"
 #include "store/node/server/history_io.h"
 #include "store/serve/api/handler.h"
+#include "store/serve/api/watcher_thread.h"
 #include "store/serve/api/listener.h"
 #include "store/serve/api/local_author.h"
 #include "store/serve/api/long_poll.h"
@@ -88,6 +89,7 @@ struct endpoint {
 	struct replay_guard *replay_guard;
 	struct writer sealed;
 	/* The thread that answers mirrors. It is NULL if the node has no TCP port or no keyring. */
+	struct watcher_thread *watchers;
 	struct feed_thread *feed;
 	struct long_polls long_polls;
 	bool (*mount_present)(void *ctx);
@@ -598,6 +600,7 @@ static int bind_tcp(struct endpoint *e, const char *address, struct error *why)
 
 static void endpoint_free(struct endpoint *e)
 {
+	watcher_thread_stop(e->watchers);
 	feed_thread_free(e->feed);
 	long_polls_close(&e->long_polls);
 	for (unsigned i = 0; i < e->listeners_count; i++)
@@ -659,7 +662,9 @@ int endpoint_start(struct store *s, const char *data_dir, const char *client_add
 	if (rc == 0 && client_address)
 		rc = bind_tcp(e, client_address, why);
 	if (rc == 0) {
-		rc = -pthread_create(&e->thread, NULL, endpoint_run, e);
+		rc = watcher_thread_start(s, data_dir, &e->watchers);
+		if (rc == 0)
+			rc = -pthread_create(&e->thread, NULL, endpoint_run, e);
 		if (rc)
 			error_set(why, "cannot serve clients: %s", strerror(-rc));
 	}

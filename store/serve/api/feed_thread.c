@@ -8,7 +8,7 @@
 #include "base/thread.h"
 #include "store/mirroring/feed/feed.h"
 #include "store/mirroring/fleet/roster.h"
-#include "store/mirroring/mirror/reporter.h"
+#include "store/mirroring/mirror/mirror.h"
 #include "store/node/server/fleet_io.h"
 #include "store/machine/watch/watch.h"
 #include "store/serve/join/upstreams.h"
@@ -40,9 +40,6 @@ struct feed_thread {
 	struct feed *feed;
 	struct watch_listener watcher;
 	struct store_op barrier;
-	/* On a mirror, the thread that reports the mirrors below. It starts with their first
-	 * request. */
-	struct fleet_reporter *reporter;
 	int64_t members_ns; /* The time of the next look at the members. */
 	/* The command that puts the mirror `recorded` into the registry. */
 	struct store_op record;
@@ -144,8 +141,6 @@ static void on_heard(void *ctx, const struct feed_request *r, const struct grant
 	struct fleet *fleet = store_fleet(t->store);
 
 	fleet_heard(fleet, &(struct fleet_contact){r, g, x->second_key, refused, now_ns});
-	if (!t->reporter && store_mirror(t->store))
-		t->reporter = reporter_start(store_mirror(t->store), fleet);
 }
 
 static void on_quiet(void *ctx, const struct mirror_paths *paths, uint64_t after, uint64_t last)
@@ -344,7 +339,6 @@ static void end_thread(struct feed_thread *t)
 	pthread_cond_signal(&t->wake);
 	pthread_mutex_unlock(&t->lock);
 	pthread_join(t->thread, NULL);
-	reporter_stop(t->reporter);
 	store_interrupt(t->store, &t->barrier, clock_mono_ns());
 	store_interrupt(t->store, &t->record, clock_mono_ns());
 	pthread_mutex_lock(&t->lock);

@@ -3,6 +3,7 @@
 #include "store/node/monitor/report.h"
 
 #include <errno.h>
+#include <string.h>
 #include <setjmp.h>
 #include <stdarg.h>
 #include <cmocka.h>
@@ -78,8 +79,8 @@ static void a_report_can_grow_and_is_never_taken_for_room(void **state)
 	struct free_space room;
 	struct writer w = {0};
 	member_report_encode(&w, &r);
-	/* The options and the links follow the matches, and then 24 bytes of optional fields. */
-	size_t matches_at = w.size - 30, links_at = w.size - 25;
+	/* The options and the links follow the matches, and then 28 bytes of optional fields. */
+	size_t matches_at = w.size - 34, links_at = w.size - 29;
 	assert_int_equal(member_report_decode((struct span){w.data, links_at + 1}, &r), 0);
 	assert_int_equal(member_report_decode((struct span){w.data, matches_at + 1}, &r), -EBADMSG);
 	assert_int_equal(disk_space_decode((struct span){w.data, w.size}, &room), -EBADMSG);
@@ -94,6 +95,31 @@ static void a_report_can_grow_and_is_never_taken_for_room(void **state)
 	writer_free(&w);
 }
 
+static void watchers_that_do_not_fit_are_not_dropped_in_silence(void **state)
+{
+	static struct watcher list[WATCHERS_MAX];
+	struct watchers all;
+	struct watcher w;
+
+	(void)state;
+	for (unsigned count = 1; count <= WATCHERS_MAX; count++) {
+		for (unsigned i = 0; i < count; i++) {
+			list[i] = (struct watcher){.path = "nginx"};
+			memset(list[i].message, 'x', WATCHER_MESSAGE_MAX);
+		}
+		list[count - 1].outcome = WATCHER_FAILED;
+		watchers_encode(list, count, &all);
+		struct reader r = reader_over(all.bytes, all.size);
+		assert_true(watcher_next(&r, &w));
+		assert_int_equal(w.outcome, WATCHER_FAILED);
+		unsigned found = 1;
+		while (reader_left(&r) > 0 && watcher_next(&r, &w))
+			found++;
+		assert_true(reader_done(&r));
+		assert_true(found == count || (count > 100 && w.outcome == WATCHER_STOPPED));
+	}
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -101,6 +127,7 @@ int main(void)
 		cmocka_unit_test(catching_up_counts_entries_or_the_bytes_of_a_snapshot),
 		cmocka_unit_test(an_overview_that_is_cut_short_is_refused),
 		cmocka_unit_test(a_report_can_grow_and_is_never_taken_for_room),
+		cmocka_unit_test(watchers_that_do_not_fit_are_not_dropped_in_silence),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

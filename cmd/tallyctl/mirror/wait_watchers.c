@@ -1,0 +1,149 @@
+/* Finds the watchers that cover a changed name, and the revision that each must report.
+ *
+ * If a publish has changed nothing, each watcher of its path must have handled the last change. So
+ * a second publish of a broken file fails too. */
+#include "cmd/tallyctl/mirror/wait_watchers.h"
+
+#include "cmd/tallyctl/mirror/watchers.h"
+
+#include <stdio.h>
+#include <string.h>
+
+#define NOT_CONCERNED (-1)
+
+enum verdict { IGNORED, HANDLED, LATE, LOST, REFUSED };
+
+/* Returns true if `key` is `path`, lies below it, or is a variant of it. */
+static bool covers(struct span path, struct span key)
+{
+	if (path.size == 0)
+		return true;
+	if (key.size < path.size || memcmp(key.data, path.data, path.size) != 0)
+		return false;
+	const char *rest = (const char *)key.data + path.size;
+	return key.size == path.size || rest[0] == '/' ||
+	       (key.size > path.size + 2 && memcmp(rest, "##", 2) == 0);
+}
+
+/* Returns false only if the history shows that the published revision leaves `path` alone. */
+static bool may_have_changed(const struct watcher_wait *w, struct span path)
+{
+	const uint64_t revision = w->published->revision;
+	struct rpc_request r = {.type = REQUEST_WATCH,
+				.flags = REQUEST_PREFIX,
+				.key = path,
+				.rev = revision,
+				.wait_ms = 1};
+	struct client_call call = {.endpoint = w->published->endpoint};
+	const struct response *page = &call.response;
+	struct writer sub = {0};
+	bool found = false;
+
+	for (bool more = true; more && !found; client_call_done(&call)) {
+		found = client_call(w->ctl->client, &call, &r) != 0 || page->error;
+		for (uint32_t i = 0; !found && i < page->kvs_count; i++)
+			found = page->kvs[i].mod_revision == revision &&
+				covers(path, page->kvs[i].key);
+		more = page->revision <= revision;
+		found |= more && page->next_sub == 0;
+		writer_clear(&sub);
+		writer_u32(&sub, (uint32_t)page->next_sub);
+		r.value = (struct span){sub.data, sub.size};
+	}
+	writer_free(&sub);
+	return found;
+}
+
+/* Returns the revision of the last change of `path`, or 0 if the history has none. */
+static uint64_t last_change(const struct watcher_wait *w, struct span path)
+{
+	uint8_t query[20] = {0};
+	struct rpc_request r = {.type = REQUEST_LOG,
+				.key = path,
+				.rev = w->published->revision,
+				.limit = 1,
+				.value = {query, sizeof(query)}};
+	struct client_call call = {.endpoint = w->published->endpoint};
+	uint64_t revision = r.rev;
+
+	/* One page is enough, because a change that it does not reach was reported long ago. */
+	if (client_call(w->ctl->client, &call, &r) == 0)
+		revision = call.response.kvs_count > 0 ? call.response.kvs[0].mod_revision : 0;
+	client_call_done(&call);
+	return revision;
+}
+
+static json_int_t needed_revision(struct watcher_wait *w, const char *watched)
+{
+	const struct awaited_change *p = w->published;
+	const struct span path = {watched, strlen(watched)};
+	const json_t *known = json_object_get(w->needed, watched);
+	const bool whole = covers(path, p->path);
+	json_int_t needed = NOT_CONCERNED;
+
+	if (known)
+		return json_integer_value(known);
+	if (!whole && !covers(p->path, path))
+		return NOT_CONCERNED;
+	if (!p->changed)
+		needed = (json_int_t)last_change(w, whole ? p->path : path);
+	else if (whole || may_have_changed(w, path))
+		needed = (json_int_t)p->revision;
+	json_object_set_new_nocheck(w->needed, watched, json_integer(needed));
+	return needed;
+}
+
+static enum verdict judge(struct watcher_wait *w, const struct watcher_walk *at)
+{
+	const struct watcher *x = &at->watcher;
+	const json_int_t needed = needed_revision(w, x->path);
+
+	if (needed == NOT_CONCERNED)
+		return IGNORED;
+	if (x->outcome == WATCHER_STOPPED)
+		return LOST;
+	if (x->outcome == WATCHER_WAITING || x->revision < (uint64_t)needed)
+		return at->silent ? LOST : LATE;
+	return x->outcome >= WATCHER_CONFLICT ? REFUSED : HANDLED;
+}
+
+bool watcher_wait_is_over(struct watcher_wait *w, const struct census *c)
+{
+	for (struct watcher_walk at = {.census = c}; watchers_next(&at);)
+		if (judge(w, &at) == LATE)
+			return false;
+	return true;
+}
+
+int watcher_wait_print(struct watcher_wait *w, const struct census *c, json_t *result)
+{
+	json_t *others = json_array();
+	size_t handled = 0;
+	int status = CTL_DONE;
+
+	for (struct watcher_walk at = {.census = c}; watchers_next(&at);) {
+		const enum verdict verdict = judge(w, &at);
+		handled += verdict == HANDLED;
+		if (verdict == IGNORED || (verdict == HANDLED && at.watcher.outcome == WATCHER_OK))
+			continue;
+		ctl_message("%s%s",
+			    at.silent         ? "silent: "
+			    : verdict == LATE ? "late: "
+					      : "",
+			    watchers_describe(&at));
+		if (verdict == HANDLED)
+			continue;
+		json_array_append_new(others, watchers_json(&at));
+		if (status != CTL_REFUSED)
+			status = verdict == REFUSED ? CTL_REFUSED : CTL_NO_ANSWER;
+	}
+	const size_t count = handled + json_array_size(others);
+	if (result)
+		json_object_set_new(result, "on_change",
+				    json_pack("{s:o, s:o, s:O}", "count", ctl_json_u64(count),
+					      "handled", ctl_json_u64(handled), "others", others));
+	else
+		printf("%zu of %zu on-change commands have handled it\n", handled, count);
+	json_decref(others);
+	return status;
+}

@@ -1,0 +1,20 @@
+/* wait_watchers.h: judges the reports of `on-change` for `publish --wait`. */
+#ifndef TALLY_CMD_TALLYCTL_MIRROR_WAIT_WATCHERS_H
+#define TALLY_CMD_TALLYCTL_MIRROR_WAIT_WATCHERS_H
+
+#include "cmd/tallyctl/mirror/census.h"
+#include "cmd/tallyctl/mirror/wait.h"
+
+struct watcher_wait {
+	struct ctl *ctl;
+	const struct awaited_change *published;
+	json_t *needed; /* The caller's object, which caches a revision for each watched path. */
+};
+
+/* Returns true if waiting can change no outcome of the watchers that the change concerns. */
+bool watcher_wait_is_over(struct watcher_wait *w, const struct census *c);
+/* Names the watchers that have not handled the change, and returns the exit status. The counts go
+ * into `result`, or to stdout if it is NULL. */
+int watcher_wait_print(struct watcher_wait *w, const struct census *c, json_t *result);
+
+#endif

@@ -1,0 +1,93 @@
+/* Shows the reports of `on-change`. A mirror can lie, so each text is escaped. */
+#include "cmd/tallyctl/mirror/watchers.h"
+
+#include "base/escape.h"
+#include "cmd/tallyctl/table.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+
+bool watchers_next(struct watcher_walk *at)
+{
+	const struct census *c = at->census;
+
+	while (!watcher_next(&at->rest, &at->watcher)) {
+		const size_t i = at->next_machine++;
+		if (i >= c->overview.count + c->count)
+			return false;
+		at->is_mirror = i >= c->overview.count;
+		if (at->is_mirror) {
+			const struct fleet_row *row = &c->rows[i - c->overview.count];
+			at->machine = row->sender.name;
+			at->silent = fleet_row_is_silent(row);
+			at->rest = reader_over(row->watchers.data, row->watchers.size);
+		} else {
+			const struct overview_member *m = &c->overview.members[i];
+			at->machine = m->who.name;
+			at->silent = !overview_is_up(m);
+			at->rest = reader_over(m->report.watchers.bytes, m->report.watchers.size);
+		}
+	}
+	return true;
+}
+
+bool watchers_next_problem(struct watcher_walk *at)
+{
+	while (watchers_next(at))
+		if (!at->silent && at->watcher.outcome >= WATCHER_DRIFT)
+			return true;
+	return false;
+}
+
+const char *watchers_describe(struct watcher_walk *at)
+{
+	const struct watcher *w = &at->watcher;
+
+	snprintf(at->text, sizeof(at->text),
+		 "%.100s: on-change of %s: %s at revision %" PRIu64 "%s%s", at->machine,
+		 w->path[0] ? w->path : "everything", watcher_outcome_name(w->outcome), w->revision,
+		 w->message[0] ? ": " : "", w->message);
+	escape_message(at->text);
+	return at->text;
+}
+
+static json_t *watcher_json(struct watcher w)
+{
+	escape_message(w.path);
+	escape_message(w.message);
+	return json_pack("{s:s, s:o, s:s, s:s}", "path", w.path, "revision",
+			 ctl_json_u64(w.revision), "outcome", watcher_outcome_name(w.outcome),
+			 "message", w.message);
+}
+
+json_t *watchers_json(const struct watcher_walk *at)
+{
+	json_t *object = watcher_json(at->watcher);
+
+	json_object_set_new(object, "node", ctl_json_string_or_null(at->machine));
+	return object;
+}
+
+void watchers_print(const struct census *c)
+{
+	unsigned count = 0;
+
+	for (struct watcher_walk at = {.census = c}; watchers_next_problem(&at); count++)
+		if (count < WATCHERS_NAMED_MAX)
+			printf("%s%s%s%s\n", count ? "" : "\n", colour_code(COLOUR_YELLOW),
+			       watchers_describe(&at), colour_code(COLOUR_NONE));
+	if (count > WATCHERS_NAMED_MAX)
+		printf("and %u more: see `tallyctl mirror list`\n", count - WATCHERS_NAMED_MAX);
+}
+
+void watchers_set(json_t *object, struct span watchers)
+{
+	struct watcher w;
+
+	if (watchers.size == 0)
+		return;
+	json_t *list = json_array();
+	for (struct reader r = reader_over(watchers.data, watchers.size); watcher_next(&r, &w);)
+		json_array_append_new(list, watcher_json(w));
+	json_object_set_new(object, "on_change", list);
+}

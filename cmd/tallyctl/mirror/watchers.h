@@ -1,0 +1,35 @@
+/* watchers.h: walks and shows the reports of `on-change` in a census. */
+#ifndef TALLY_CMD_TALLYCTL_MIRROR_WATCHERS_H
+#define TALLY_CMD_TALLYCTL_MIRROR_WATCHERS_H
+
+#include "cmd/tallyctl/mirror/census.h"
+
+/* `status` and doctor name at most this many problems. */
+#define WATCHERS_NAMED_MAX 20u
+
+/* A position among the watchers of all members and mirrors. Start with {.census = c}. */
+struct watcher_walk {
+	const struct census *census;
+	struct watcher watcher;
+	const char *machine;
+	bool is_mirror;
+	bool silent; /* The machine does not answer, so the report is old. */
+	size_t next_machine;
+	struct reader rest;
+	char text[1024];
+};
+
+/* Moves to the next watcher. Returns false at the end. */
+bool watchers_next(struct watcher_walk *at);
+/* Moves to the next watcher that has a problem, on a machine that answers. */
+bool watchers_next_problem(struct watcher_walk *at);
+/* Returns one printable line about the current watcher. It is valid until the next call. */
+const char *watchers_describe(struct watcher_walk *at);
+json_t *watchers_json(const struct watcher_walk *at);
+
+/* Prints the problems for `tallyctl status`. */
+void watchers_print(const struct census *c);
+/* Adds the watchers of one machine to its JSON object, if it has any. */
+void watchers_set(json_t *object, struct span watchers);
+
+#endif

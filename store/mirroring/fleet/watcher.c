@@ -1,0 +1,133 @@
+/* Encodes the reports of watchers. A `text` is a varint length, and so many bytes.
+ *
+ *   watcher  u8 outcome, varint revision, text path, text message
+ *   file     u32 CRC-32C of the rest, a watcher, zeros up to WATCHER_FILE_BYTES
+ *
+ * In a valid watcher, the outcome is known, the revision is below 2^63, and the texts fit. */
+#include "store/mirroring/fleet/watcher.h"
+
+#include "base/assertion.h"
+#include "base/crc32c.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+#define CRC_BYTES 4u
+#define OVERFLOW_BYTES 64u
+
+const char *watcher_outcome_name(enum watcher_outcome outcome)
+{
+	static const char *const names[] = {"ok",      "waiting",  "drift",
+					    "stopped", "conflict", "failed"};
+
+	return names[outcome];
+}
+
+static void text_encode(struct writer *out, const char *text, size_t size)
+{
+	writer_varint(out, size);
+	writer_raw(out, text, size);
+}
+
+static void text_decode(struct reader *r, char *out, size_t capacity)
+{
+	const uint64_t size = reader_varint(r);
+
+	if (size >= capacity)
+		reader_fail(r);
+	const struct span text = reader_raw(r, (size_t)size);
+	if (text.size > 0)
+		memcpy(out, text.data, text.size);
+	out[text.size] = '\0';
+}
+
+static void watcher_encode(struct writer *out, const struct watcher *w, size_t message_max)
+{
+	writer_u8(out, (uint8_t)w->outcome);
+	writer_varint(out, w->revision);
+	text_encode(out, w->path, strlen(w->path));
+	text_encode(out, w->message, strnlen(w->message, message_max));
+}
+
+bool watcher_next(struct reader *r, struct watcher *out)
+{
+	out->outcome = reader_u8(r);
+	out->revision = reader_varint(r);
+	text_decode(r, out->path, sizeof(out->path));
+	text_decode(r, out->message, sizeof(out->message));
+	return !r->failed && out->outcome <= WATCHER_FAILED && out->revision <= INT64_MAX;
+}
+
+static int compare_worst_first(const void *x, const void *y)
+{
+	const struct watcher *a = x, *b = y;
+
+	return a->outcome != b->outcome ? (int)b->outcome - (int)a->outcome
+					: strcmp(a->path, b->path);
+}
+
+void watchers_encode(struct watcher *list, size_t count, struct watchers *out)
+{
+	static const struct watcher overflow = {.outcome = WATCHER_STOPPED,
+						.message = "too many run here to report them all"};
+	struct writer w = {0};
+	size_t fitting = 0;
+
+	out->size = 0;
+	if (count == 0)
+		return;
+	qsort(list, count, sizeof(*list), compare_worst_first);
+	for (size_t message_max = WATCHER_MESSAGE_MAX;; message_max /= 2) {
+		writer_clear(&w);
+		for (size_t i = 0; i < count; i++) {
+			watcher_encode(&w, &list[i], message_max);
+			if (w.size + OVERFLOW_BYTES <= WATCHERS_BYTES_MAX)
+				fitting = w.size;
+		}
+		if (w.size <= WATCHERS_BYTES_MAX || message_max == 0)
+			break;
+	}
+	if (w.size > WATCHERS_BYTES_MAX) {
+		w.size = fitting;
+		watcher_encode(&w, &overflow, WATCHER_MESSAGE_MAX);
+	}
+	ASSERT(w.size <= WATCHERS_BYTES_MAX);
+	out->size = (uint16_t)w.size;
+	memcpy(out->bytes, w.data, w.size);
+	writer_free(&w);
+}
+
+unsigned watchers_count_problems(struct span watchers)
+{
+	struct watcher w;
+	unsigned count = 0;
+
+	for (struct reader r = reader_over(watchers.data, watchers.size); watcher_next(&r, &w);)
+		count += w.outcome >= WATCHER_DRIFT;
+	return count;
+}
+
+static uint32_t file_crc(const uint8_t *bytes)
+{
+	return crc32c(0, bytes + CRC_BYTES, WATCHER_FILE_BYTES - CRC_BYTES);
+}
+
+void watcher_file_encode(const struct watcher *w, uint8_t out[WATCHER_FILE_BYTES])
+{
+	struct writer file = {0};
+
+	writer_u32(&file, 0);
+	watcher_encode(&file, w, WATCHER_MESSAGE_MAX);
+	while (file.size < WATCHER_FILE_BYTES)
+		writer_u8(&file, 0);
+	writer_patch_u32(&file, 0, file_crc(file.data));
+	memcpy(out, file.data, WATCHER_FILE_BYTES);
+	writer_free(&file);
+}
+
+bool watcher_file_decode(const uint8_t bytes[WATCHER_FILE_BYTES], struct watcher *out)
+{
+	struct reader r = reader_over(bytes, WATCHER_FILE_BYTES);
+
+	return reader_u32(&r) == file_crc(bytes) && watcher_next(&r, out);
+}

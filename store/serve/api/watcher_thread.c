@@ -1,0 +1,122 @@
+/* Polls DATA/watchers, and passes the files on to the node's table (store/mirroring/fleet). A
+ * watcher locks its file, so a file without a lock belongs to a process that has died. */
+#include "store/serve/api/watcher_thread.h"
+
+#include "base/alloc.h"
+#include "base/thread.h"
+#include "store/datadir.h"
+#include "store/mirroring/mirror/reporter.h"
+#include "store/node/server/fleet_io.h"
+
+#include <dirent.h>
+#include <errno.h>
+#include <fcntl.h>
+#include <poll.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <sys/eventfd.h>
+#include <unistd.h>
+
+#define PAUSE_MS 250
+/* A read can overlap a write, and then fails the checksum. */
+#define READS_MAX 3
+
+struct watcher_thread {
+	struct store *store;
+	char directory[DATADIR_PATH_BYTES];
+	pthread_t thread;
+	int stop_fd; /* This eventfd is readable once the thread must end. */
+};
+
+static bool read_watcher(const struct watcher_thread *t, DIR *directory, const char *name,
+			 struct watcher *out)
+{
+	const int fd =
+		openat(dirfd(directory), name, O_RDONLY | O_NOFOLLOW | O_NONBLOCK | O_CLOEXEC);
+	struct flock lock = {.l_type = F_RDLCK};
+	uint8_t bytes[WATCHER_FILE_BYTES];
+	bool valid = false;
+
+	if (fd < 0)
+		return false;
+	for (int i = 0; i < READS_MAX && !valid; i++)
+		valid = pread(fd, bytes, sizeof(bytes), 0) == (ssize_t)sizeof(bytes) &&
+			watcher_file_decode(bytes, out);
+	if (valid && fcntl(fd, F_OFD_GETLK, &lock) == 0 && lock.l_type == F_UNLCK) {
+		out->outcome = WATCHER_STOPPED;
+		snprintf(out->message, sizeof(out->message),
+			 "start it again, or remove %.150s/%.20s", t->directory, name);
+	}
+	close(fd);
+	return valid;
+}
+
+/* Returns false if there is no directory to read. */
+static bool read_watchers(const struct watcher_thread *t, struct watchers *out)
+{
+	DIR *directory = opendir(t->directory);
+	struct watcher *list = NULL, w;
+	size_t count = 0;
+
+	if (!directory) {
+		if (errno == ENOENT)
+			out->size = 0;
+		return false;
+	}
+	for (const struct dirent *e; count < WATCHERS_MAX && (e = readdir(directory));) {
+		if (e->d_name[0] == '.' || !read_watcher(t, directory, e->d_name, &w))
+			continue;
+		list = xreallocarray(list, count + 1, sizeof(*list));
+		list[count++] = w;
+	}
+	closedir(directory);
+	watchers_encode(list, count, out);
+	free(list);
+	return true;
+}
+
+static void *watcher_thread_run(void *ctx)
+{
+	const struct watcher_thread *t = ctx;
+	struct fleet *fleet = store_fleet(t->store);
+	struct fleet_reporter *reporter = NULL;
+	struct watchers own = {0};
+
+	do {
+		const bool used = read_watchers(t, &own);
+		fleet_set_own_watchers(fleet, &own);
+		if (!reporter && store_mirror(t->store) && (used || !fleet_is_empty(fleet)))
+			reporter = reporter_start(store_mirror(t->store), fleet);
+	} while (poll(&(struct pollfd){.fd = t->stop_fd, .events = POLLIN}, 1, PAUSE_MS) <= 0);
+	reporter_stop(reporter);
+	return NULL;
+}
+
+int watcher_thread_start(struct store *s, const char *data, struct watcher_thread **out)
+{
+	struct watcher_thread *t = xcalloc(1, sizeof(*t));
+
+	t->store = s;
+	datadir_path(data, DATADIR_WATCHERS, t->directory);
+	t->stop_fd = eventfd(0, EFD_CLOEXEC);
+	const int rc = t->stop_fd < 0 ? -errno
+				      : thread_start(&t->thread, "watchers", watcher_thread_run, t);
+	if (rc == 0) {
+		*out = t;
+		return 0;
+	}
+	if (t->stop_fd >= 0)
+		close(t->stop_fd);
+	free(t);
+	return rc;
+}
+
+void watcher_thread_stop(struct watcher_thread *t)
+{
+	if (!t)
+		return;
+	(void)!write(t->stop_fd, &(uint64_t){1}, sizeof(uint64_t));
+	pthread_join(t->thread, NULL);
+	close(t->stop_fd);
+	free(t);
+}
