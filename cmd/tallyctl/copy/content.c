@@ -1,0 +1,161 @@
+/* Keeps file contents in the folder "contents" of a copy's state directory. */
+#include "cmd/tallyctl/copy/content.h"
+
+#include "base/alloc.h"
+#include "cmd/tallyctl/copy/local.h"
+
+#include <dirent.h>
+#include <errno.h>
+#include <fcntl.h>
+#include <sodium.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#define FOLDER "contents/"
+#define HEX_BYTES (2 * TREE_DIGEST_BYTES + 1)
+/* After this many files, one sync of the file system replaces a sync of each file. */
+#define SINGLE_SYNCS_MAX 128
+
+int copy_read_file(int dir, const char *name, struct writer *out)
+{
+	char block[65536];
+	ssize_t got;
+	int fd = openat(dir, name, O_RDONLY | O_NOFOLLOW | O_CLOEXEC);
+
+	if (fd < 0)
+		return -errno;
+	while ((got = read(fd, block, sizeof(block))) > 0)
+		writer_raw(out, block, (size_t)got);
+	int error = got < 0 ? -errno : 0;
+	close(fd);
+	return error;
+}
+
+int copy_write_all(int fd, const struct writer *bytes)
+{
+	for (size_t at = 0; at < bytes->size;) {
+		ssize_t put = write(fd, bytes->data + at, bytes->size - at);
+		if (put < 0)
+			return -errno;
+		at += (size_t)put;
+	}
+	return 0;
+}
+
+int copy_write_file(int dir, const char *name, const struct writer *bytes, bool sync)
+{
+	int fd = openat(dir, name, O_WRONLY | O_CREAT | O_TRUNC | O_NOFOLLOW | O_CLOEXEC, 0600);
+
+	if (fd < 0)
+		return -errno;
+	int error = copy_write_all(fd, bytes);
+	if (!error && sync && fsync(fd) < 0)
+		error = -errno;
+	close(fd);
+	if (error)
+		unlinkat(dir, name, 0);
+	return error;
+}
+
+static void content_path(const struct copy_file *f, char out[sizeof(FOLDER) + HEX_BYTES])
+{
+	sodium_bin2hex(stpcpy(out, FOLDER), HEX_BYTES, f->digest, sizeof(f->digest));
+}
+
+static int content_check(const struct copy_file *f, const struct writer *bytes)
+{
+	uint8_t digest[TREE_DIGEST_BYTES];
+
+	crypto_generichash(digest, sizeof(digest), bytes->data, bytes->size, NULL, 0);
+	return memcmp(digest, f->digest, sizeof(digest)) == 0 ? 0 : -EBADMSG;
+}
+
+int copy_content_get(const struct copy *c, const struct copy_file *f, struct writer *out)
+{
+	char path[sizeof(FOLDER) + HEX_BYTES];
+
+	content_path(f, path);
+	int error = copy_read_file(c->fd, path, out);
+	if (error)
+		return error == -ENOENT ? -EBADMSG : error;
+	return content_check(f, out);
+}
+
+static int content_sync_with(const struct copy *c, const char *path, int (*sync)(int fd))
+{
+	int fd = openat(c->fd, path, O_RDONLY | O_CLOEXEC);
+
+	if (fd < 0)
+		return -errno;
+	int error = sync(fd) < 0 ? -errno : 0;
+	close(fd);
+	return error;
+}
+
+int copy_content_put(struct copy *c, const struct copy_file *f, const struct writer *bytes)
+{
+	char path[sizeof(FOLDER) + HEX_BYTES];
+	struct writer kept = {0};
+	int error = content_check(f, bytes);
+
+	content_path(f, path);
+	if (!error && mkdirat(c->fd, FOLDER, 0700) < 0 && errno != EEXIST)
+		error = -errno;
+	if (!error && copy_content_get(c, f, &kept) != 0)
+		error = copy_write_file(c->fd, path, bytes, false);
+	writer_free(&kept);
+	/* An existing content needs the sync too, because its writer may have been killed. */
+	if (!error && ++c->contents_written <= SINGLE_SYNCS_MAX)
+		error = content_sync_with(c, path, fsync);
+	return error;
+}
+
+int copy_content_put_local(struct copy *c, const struct copy_file *f)
+{
+	struct writer bytes = {0};
+
+	if (!copy_has_content(f->mode))
+		return 0;
+	int error = copy_local_read(c, f, &bytes);
+	if (!error)
+		error = copy_content_put(c, f, &bytes);
+	writer_free(&bytes);
+	return error;
+}
+
+int copy_content_sync(struct copy *c)
+{
+	const unsigned count = c->contents_written;
+
+	c->contents_written = 0;
+	return count ? content_sync_with(c, FOLDER, count > SINGLE_SYNCS_MAX ? syncfs : fsync) : 0;
+}
+
+static int by_digest(const void *a, const void *b)
+{
+	return memcmp(a, b, TREE_DIGEST_BYTES);
+}
+
+void copy_content_prune(const struct copy *c, const struct copy_files *kept)
+{
+	uint8_t digest[TREE_DIGEST_BYTES];
+	DIR *dir = fdopendir(openat(c->fd, FOLDER, O_RDONLY | O_DIRECTORY | O_CLOEXEC));
+
+	if (!dir)
+		return;
+	uint8_t *digests = xcalloc(kept->count + 1, sizeof(digest));
+	for (size_t i = 0; i < kept->count; i++)
+		memcpy(digests + i * sizeof(digest), kept->items[i].digest, sizeof(digest));
+	qsort(digests, kept->count, sizeof(digest), by_digest);
+	for (const struct dirent *d; (d = readdir(dir));)
+		if (sodium_hex2bin(digest, sizeof(digest), d->d_name, HEX_BYTES - 1, NULL, NULL,
+				   NULL) == 0 &&
+		    !bsearch(digest, digests, kept->count, sizeof(digest), by_digest))
+			unlinkat(dirfd(dir), d->d_name, 0);
+	closedir(dir);
+	free(digests);
+	if (kept->count == 0)
+		unlinkat(c->fd, FOLDER, AT_REMOVEDIR);
+}

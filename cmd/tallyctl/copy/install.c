@@ -1,0 +1,252 @@
+/*
+ * Writes the local files of a copy. Each file, link and directory is completed under a temporary
+ * name, and then renamed. Owners and modes are set through descriptors, because a user who owns the
+ * directory can replace any name at any time.
+ */
+#include "cmd/tallyctl/copy/install.h"
+
+#include "cmd/tallyctl/copy/content.h"
+#include "cmd/tallyctl/copy/local.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <poll.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <sys/xattr.h>
+#include <time.h>
+#include <unistd.h>
+
+#define OPEN_FLAGS (O_NOFOLLOW | O_NONBLOCK | O_NOCTTY | O_CLOEXEC)
+#define CLOCK_POLL_MS 5
+#define CLOCK_POLLS_MAX 400
+
+/* One name in LOCAL. */
+struct target {
+	int dir;
+	const char *name;
+	char temporary[48];
+	int old;        /* An O_PATH descriptor of the present file, or -1. */
+	struct stat st; /* The present file. It is zeroed if there is none. */
+};
+
+/* Always call target_close. */
+static int target_open(const struct copy *c, const char *name, struct target *t)
+{
+	*t = (struct target){.old = -1};
+	/* Other copies may share the directory above LOCAL, so the name there has LOCAL's hash. */
+	snprintf(t->temporary, sizeof(t->temporary), ".tallyfs-new%s~",
+		 name[0] ? "" : strrchr(c->directory, '-'));
+	if ((t->dir = copy_local_parent(c, name, &t->name)) < 0)
+		return t->dir;
+	t->old = openat(t->dir, t->name, O_PATH | OPEN_FLAGS);
+	return (t->old < 0 || fstat(t->old, &t->st) < 0) && errno != ENOENT ? -errno : 0;
+}
+
+static void target_close(const struct target *t)
+{
+	if (t->dir >= 0)
+		close(t->dir);
+	if (t->old >= 0)
+		close(t->old);
+}
+
+static void target_clean(const struct target *t)
+{
+	if (unlinkat(t->dir, t->temporary, 0) < 0 && errno == EISDIR)
+		unlinkat(t->dir, t->temporary, AT_REMOVEDIR);
+}
+
+/* Some programs compare mtimes in whole seconds. time(2) reads the clock that stamps files. */
+void copy_install_await(const struct copy *c, const struct copy_files *changes)
+{
+	const time_t limit = time(NULL) + 1;
+
+	for (size_t i = 0; i < changes->count; i++) {
+		struct target t;
+		target_open(c, changes->items[i].name, &t);
+		target_close(&t);
+		if (!S_ISREG(changes->items[i].mode) || t.st.st_mtime > limit)
+			continue;
+		for (int polls = 0; polls < CLOCK_POLLS_MAX && time(NULL) <= t.st.st_mtime; polls++)
+			poll(NULL, 0, CLOCK_POLL_MS);
+	}
+}
+
+/* Removes a file that is deleted, or that a rename can't replace. */
+static int remove_old(const struct copy *c, const struct target *t, const struct copy_file *f)
+{
+	const bool directory = S_ISDIR(t->st.st_mode);
+
+	(void)c;
+	if (t->old < 0 || (f->mode && directory == S_ISDIR(f->mode)))
+		return 0;
+	if (unlinkat(t->dir, t->name, directory ? AT_REMOVEDIR : 0) < 0)
+		return errno == ENOTEMPTY && !f->mode ? 0 : -errno;
+	return fsync(t->dir) < 0 ? -errno : 0;
+}
+
+static int set_owner(const struct target *t, const struct copy_file *f, int fd)
+{
+	const bool replaces = (t->st.st_mode & S_IFMT) == (f->mode & S_IFMT);
+	const uid_t uid = f->uid == COPY_SAME_ID && replaces ? t->st.st_uid : f->uid;
+	const gid_t gid = f->gid == COPY_SAME_ID && replaces ? t->st.st_gid : f->gid;
+
+	return fchownat(fd, "", uid, gid, AT_EMPTY_PATH) < 0 ? -errno : 0;
+}
+
+/* Copies the present file's xattrs to `fd`, except those that vouch for its content. */
+static int keep_xattrs(const struct target *t, int fd)
+{
+	char path[32], names[XATTR_LIST_MAX], value[XATTR_SIZE_MAX];
+
+	/* The directory's default ACL must not widen the access to a replaced file. */
+	fremovexattr(fd, "system.posix_acl_access");
+	snprintf(path, sizeof(path), "/proc/self/fd/%d", t->old);
+	const ssize_t end = listxattr(path, names, sizeof(names));
+	if (end < 0)
+		return errno == ENOTSUP ? 0 : -errno;
+	for (const char *name = names; name < names + end; name += strlen(name) + 1) {
+		if (strcmp(name, "security.capability") == 0 || strcmp(name, "security.ima") == 0 ||
+		    strcmp(name, "security.evm") == 0)
+			continue;
+		const ssize_t size = getxattr(path, name, value, sizeof(value));
+		if (size < 0 ||
+		    (fsetxattr(fd, name, value, (size_t)size, 0) < 0 && errno != ENOTSUP))
+			return -errno;
+	}
+	return 0;
+}
+
+static int write_file(const struct target *t, const struct copy_file *f, const struct writer *bytes,
+		      bool in_place)
+{
+	int fd = in_place ? openat(t->dir, t->name, O_WRONLY | OPEN_FLAGS)
+			  : openat(t->dir, t->temporary, O_WRONLY | O_CREAT | O_EXCL | OPEN_FLAGS,
+				   0600);
+
+	if (fd < 0)
+		return -errno;
+	int error = copy_write_all(fd, bytes);
+	if (!error && in_place && ftruncate(fd, (off_t)bytes->size) < 0)
+		error = -errno;
+	if (!error)
+		error = set_owner(t, f, fd);
+	if (!error && !in_place && S_ISREG(t->st.st_mode))
+		error = keep_xattrs(t, fd);
+	if (!error && (fchmod(fd, f->mode & ALLPERMS) < 0 || fsync(fd) < 0))
+		error = -errno;
+	close(fd);
+	return error;
+}
+
+/* Sets the owner and mode of a directory or link. A directory keeps its set-group-ID bit. */
+static int set_attributes(const struct target *t, const struct copy_file *f, const char *name)
+{
+	struct stat st;
+	int error,
+		fd = openat(t->dir, name, OPEN_FLAGS | (S_ISDIR(f->mode) ? O_DIRECTORY : O_PATH));
+
+	if (fd < 0)
+		return -errno;
+	if (fstat(fd, &st) < 0 || (st.st_mode & S_IFMT) != (f->mode & S_IFMT))
+		error = -ESTALE;
+	else
+		error = set_owner(t, f, fd);
+	if (!error && S_ISDIR(f->mode) &&
+	    (fchmod(fd, (f->mode & ALLPERMS) | (st.st_mode & S_ISGID)) < 0 || fsync(fd) < 0))
+		error = -errno;
+	close(fd);
+	return error;
+}
+
+static int write_temporary(const struct target *t, const struct copy_file *f, struct writer *bytes)
+{
+	target_clean(t);
+	if (S_ISREG(f->mode))
+		return write_file(t, f, bytes, false);
+	writer_u8(bytes, '\0');
+	int rc = S_ISDIR(f->mode) ? mkdirat(t->dir, t->temporary, 0700)
+				  : symlinkat((const char *)bytes->data, t->dir, t->temporary);
+	return rc < 0 ? -errno : set_attributes(t, f, t->temporary);
+}
+
+static int write_new(const struct copy *c, const struct target *t, const struct copy_file *f)
+{
+	struct writer bytes = {0};
+
+	if (!f->mode)
+		return 0;
+	if (S_ISDIR(t->st.st_mode))
+		return S_ISDIR(f->mode) ? set_attributes(t, f, t->name) : -ENOTEMPTY;
+	int error = S_ISDIR(f->mode) ? 0 : copy_content_get(c, f, &bytes);
+	if (!error)
+		error = write_temporary(t, f, &bytes);
+	if (!error && renameat(t->dir, t->temporary, t->dir, t->name) < 0)
+		error = -errno;
+	/* The temporary file stays until a mount point is whole, for copy_install_is_torn. */
+	const bool in_place = error == -EBUSY && S_ISREG(f->mode);
+	if (in_place)
+		error = fsync(t->dir) < 0 ? -errno : write_file(t, f, &bytes, true);
+	if (!in_place || !error)
+		target_clean(t);
+	writer_free(&bytes);
+	return !error && fsync(t->dir) < 0 ? -errno : error;
+}
+
+static int install_each(const struct copy *c, const struct copy_files *changes, bool back,
+			int (*step)(const struct copy *, const struct target *,
+				    const struct copy_file *),
+			struct error *why)
+{
+	int result = 0;
+
+	for (size_t i = 0; i < changes->count && (back || !result); i++) {
+		/* The entries of a directory are removed before it, and written after it. */
+		const struct copy_file *f =
+			&changes->items[step == remove_old ? changes->count - 1 - i : i];
+		struct target t;
+		int error = target_open(c, f->name, &t);
+		if (!error)
+			error = step(c, &t, f);
+		target_close(&t);
+		if (!error || (error == -ENOTEMPTY && back) ||
+		    (error == -ENOENT && (back || step != write_new || !f->mode)))
+			continue;
+		error_set(why, "%s%s: %s", c->local, f->name,
+			  error == -EBADMSG ? "its content in the state directory is damaged"
+					    : strerror(-error));
+		result = error;
+	}
+	return result;
+}
+
+int copy_install(const struct copy *c, const struct copy_files *changes, bool back,
+		 struct error *why)
+{
+	int error = install_each(c, changes, back, remove_old, why);
+	int later = back || !error ? install_each(c, changes, back, write_new, why) : 0;
+	return later ? later : error;
+}
+
+bool copy_install_is_torn(const struct copy *c, const char *name)
+{
+	struct target t;
+	struct statx st;
+	const bool torn = target_open(c, name, &t) == 0 && S_ISREG(t.st.st_mode) &&
+			  statx(t.old, "", AT_EMPTY_PATH, 0, &st) == 0 &&
+			  (st.stx_attributes & STATX_ATTR_MOUNT_ROOT) &&
+			  faccessat(t.dir, t.temporary, F_OK, AT_SYMLINK_NOFOLLOW) == 0;
+
+	target_close(&t);
+	return torn;
+}
+
+void copy_install_clean(const struct copy *c, const char *name)
+{
+	struct target t;
+
+	if (target_open(c, name, &t) == 0)
+		target_clean(&t);
+	target_close(&t);
+}

@@ -1,0 +1,118 @@
+/*
+ * The journal of an install. Once written, it is only renamed and removed, which works on a full
+ * disk. It holds:
+ *
+ *	u64   the state's `installs`
+ *	list  the files before the install, and after it (files.c)
+ */
+#include "cmd/tallyctl/copy/journal.h"
+
+#include "cmd/tallyctl/copy/install.h"
+#include "cmd/tallyctl/copy/local.h"
+
+#include <errno.h>
+#include <string.h>
+#include <unistd.h>
+
+#define JOURNAL "journal"
+#define JOURNAL_RAN "journal-ran"
+
+int copy_journal_write(const struct copy *c, const struct copy_files *before,
+		       const struct copy_files *after)
+{
+	struct writer w = {0};
+
+	writer_u64(&w, c->installs);
+	copy_files_encode(&w, before);
+	copy_files_encode(&w, after);
+	int error = copy_record_write(c, JOURNAL, &w);
+	writer_free(&w);
+	return error;
+}
+
+int copy_journal_note_command(const struct copy *c)
+{
+	return renameat(c->fd, JOURNAL, c->fd, JOURNAL_RAN) < 0 || fsync(c->fd) < 0 ? -errno : 0;
+}
+
+void copy_journal_remove(const struct copy *c)
+{
+	if (unlinkat(c->fd, JOURNAL_RAN, 0) == 0 || unlinkat(c->fd, JOURNAL, 0) == 0)
+		fsync(c->fd);
+}
+
+/* Lists the items of `before` that must be written. */
+static int journal_select(const struct copy *c, const struct copy_files *before,
+			  const struct copy_files *after, struct copy_files *out)
+{
+	struct copy_files now = {0};
+
+	for (size_t i = 0; i < before->count; i++)
+		copy_files_add(&now, before->items[i].name, NULL);
+	int error = copy_local_look(c, &now) == CTL_DONE ? 0 : -EIO;
+	for (size_t i = 0; i < now.count && !error; i++) {
+		const struct copy_file *f = &now.items[i];
+		if (!copy_file_same(f, &before->items[i]) &&
+		    (!f->mode || copy_file_same(f, &after->items[i]) ||
+		     copy_install_is_torn(c, f->name)))
+			copy_files_add(out, f->name, &before->items[i]);
+	}
+	for (size_t i = 0; i < now.count && !error; i++)
+		if (!copy_files_find(out, now.items[i].name) ||
+		    !copy_install_is_torn(c, now.items[i].name))
+			copy_install_clean(c, now.items[i].name);
+	copy_files_free(&now);
+	return error;
+}
+
+/* On a full disk, one restored file can make room for another. So this repeats while it gains. */
+static int journal_restore(const struct copy *c, const struct copy_files *before,
+			   const struct copy_files *after)
+{
+	struct error why = {"they can't be read"};
+	size_t left = SIZE_MAX, earlier;
+	int error;
+
+	do {
+		struct copy_files changes = {0};
+		error = journal_select(c, before, after, &changes);
+		copy_install_await(c, &changes);
+		if (!error)
+			error = copy_install(c, &changes, true, &why);
+		earlier = left;
+		left = changes.count;
+		copy_files_free(&changes);
+	} while (error && left < earlier);
+	if (error)
+		ctl_message("the last good files are not all back in %s: %s", c->local, why.text);
+	return error;
+}
+
+int copy_journal_undo(const struct copy *c, bool *ran)
+{
+	struct copy_files before = {0}, after = {0};
+	struct writer bytes = {0};
+
+	*ran = faccessat(c->fd, JOURNAL_RAN, F_OK, 0) == 0;
+	int error = copy_record_read(c, *ran ? JOURNAL_RAN : JOURNAL, &bytes);
+	if (error == -ENOENT)
+		return error;
+	struct reader r = reader_over(bytes.data, bytes.size);
+	const bool finished = reader_u64(&r) != c->installs || !c->recorded;
+	copy_files_decode(&r, &before);
+	copy_files_decode(&r, &after);
+	if (error || !reader_done(&r) || before.count != after.count) {
+		ctl_message("the journal in %s can't be read: check %s, and remove the journal",
+			    c->directory, c->local);
+		error = -EBADMSG;
+	} else if (finished) {
+		copy_journal_remove(c);
+		error = -ENOENT;
+	} else {
+		error = journal_restore(c, &before, &after);
+	}
+	copy_files_free(&before);
+	copy_files_free(&after);
+	writer_free(&bytes);
+	return error;
+}

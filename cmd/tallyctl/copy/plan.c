@@ -1,0 +1,89 @@
+/* The three-way comparison of a pass. */
+#include "cmd/tallyctl/copy/plan.h"
+
+#include "base/alloc.h"
+#include "cmd/tallyctl/copy/local.h"
+
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+
+/* Returns true if the directory of `name` will exist after the changes that are planned so far. */
+static bool plan_has_parent(const struct copy_plan *p, const char *name)
+{
+	if (!name[0])
+		return true;
+	char *parent = xstrndup(name, (size_t)(strrchr(name, '/') - name));
+	const struct copy_file *f = copy_files_find(&p->changes, parent);
+	if (!f)
+		f = copy_files_find(&p->have, parent);
+	free(parent);
+	return f && S_ISDIR(f->mode);
+}
+
+static void plan_way_back(struct copy_plan *p, const struct copy_file *have,
+			  const struct copy_file *old, const struct copy_file *want)
+{
+	struct copy_file *f = copy_files_add(&p->before, have->name, old);
+
+	if (!S_ISDIR(f->mode) && !copy_has_content(f->mode))
+		f->mode = 0;
+	const bool same_type = (f->mode & S_IFMT) == (have->mode & S_IFMT);
+	f->uid = same_type ? have->uid : COPY_SAME_ID;
+	f->gid = same_type ? have->gid : COPY_SAME_ID;
+	copy_files_add(&p->after, have->name, want);
+}
+
+static void plan_name(const struct copy *c, struct copy_plan *p, const struct copy_file *have,
+		      const struct copy_file *want, bool force)
+{
+	const char *name = have->name;
+	const struct override *owner = &c->options.owner;
+	const struct copy_file *base = copy_files_find(&c->base, name);
+	const struct copy_file *good = copy_files_find(&c->good, name);
+	const bool differs = !copy_file_same(have, want);
+	const bool edited = differs && !copy_file_same(have, base);
+	const bool changes = differs && (force || !copy_file_same(want, base));
+	const bool published =
+		c->good.count > 0 && copy_file_same(have, base) && !copy_file_same(base, good);
+
+	if (!want && copy_excludes(c->options.excludes, name))
+		return;
+	p->runs |= changes || (c->good.count > 0 && !copy_file_same(want, good));
+	if (edited)
+		copy_files_add(&p->edits, name, have);
+	if (changes || published)
+		plan_way_back(p, have, published ? good : have, want);
+	if (!changes)
+		return;
+	if (edited || p->foreign || (want && !plan_has_parent(p, name)))
+		copy_files_add(&p->conflicts, name, have);
+	struct copy_file *f = copy_files_add(&p->changes, name, want);
+	f->uid = owner->has_uid ? owner->uid : COPY_SAME_ID;
+	f->gid = owner->has_gid ? owner->gid : COPY_SAME_ID;
+}
+
+int copy_plan_make(const struct copy *c, const struct copy_source *s, bool force,
+		   struct copy_plan *p)
+{
+	p->foreign = c->origin && c->origin != s->origin;
+	copy_files_update(&p->have, &c->good);
+	copy_files_update(&p->have, &c->base);
+	copy_files_update(&p->have, &s->files);
+	int status = copy_local_look(c, &p->have);
+	for (size_t i = 0; i < p->have.count && status == CTL_DONE; i++) {
+		const struct copy_file *have = &p->have.items[i];
+		plan_name(c, p, have, copy_files_find(&s->files, have->name), force);
+	}
+	return status;
+}
+
+void copy_plan_free(struct copy_plan *p)
+{
+	copy_files_free(&p->have);
+	copy_files_free(&p->edits);
+	copy_files_free(&p->changes);
+	copy_files_free(&p->conflicts);
+	copy_files_free(&p->before);
+	copy_files_free(&p->after);
+}

@@ -1,0 +1,13 @@
+/* view.h: shows new files at their real paths to a test, and to no other process. This header is
+ * private to the folder. */
+#ifndef TALLY_CMD_TALLYCTL_COPY_VIEW_H
+#define TALLY_CMD_TALLYCTL_COPY_VIEW_H
+
+#include "cmd/tallyctl/copy/state.h"
+
+/* Calls `test` on a thread that sees LOCAL with `changes`, and returns its result. The children of
+ * that thread see the same. If no view can be made, prints a warning and returns true. */
+bool copy_view_test(const struct copy *c, const struct copy_files *changes, bool (*test)(void *ctx),
+		    void *ctx);
+
+#endif
