@@ -56,6 +56,7 @@ struct ctl_options {
 	int64_t settle_ns;
 	const char *test;
 	const char *verify;
+	const char *copy_to;
 	bool rolling;
 	bool initial;
 	int64_t max_time_ns; /* The value of --max-time, or 0. */

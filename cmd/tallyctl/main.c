@@ -8,6 +8,7 @@
 #include "cmd/tallyctl/cli/help.h"
 #include "cmd/tallyctl/cli/topics.h"
 #include "cmd/tallyctl/cli/options.h"
+#include "cmd/tallyctl/copy/follow.h"
 #include "cmd/tallyctl/doctor/doctor.h"
 #include "cmd/tallyctl/history/reading.h"
 #include "cmd/tallyctl/pager.h"
@@ -138,11 +139,14 @@ int main(int argc, char **argv)
 	    e->run == ctl_renumber || (e->run == ctl_snapshot && !ctl_snapshot_needs_node(&o)))
 		return e->run(&(struct ctl){
 			.options = &o, .args = o.args + 1, .args_count = o.args_count - 1});
+	const int status = e->run == ctl_on_change ? copy_follow_prepare(&o) : CTL_DONE;
+	if (status != CTL_DONE)
+		return status;
 	if (e->run == ctl_doctor)
 		doctor_find_stopped_node(&o);
 	if (e->run == ctl_leave && !o.endpoints)
 		o.endpoints = node_config_only_stopped();
 	if (!o.endpoints && node_config_report_stopped(node_config_only_stopped()))
-		return CTL_USAGE;
+		return o.copy_to ? CTL_NO_ANSWER : CTL_USAGE;
 	return connect_and_run(&o, e);
 }

@@ -196,12 +196,17 @@ static const struct ctl_option on_change_options[] = {
 	{"max-time", "T", "end each command after T, as failed (5m with --rolling)",
 	 FIELD(max_time_ns)},
 	{"ttl", "SECONDS", "how long a dead machine keeps its turn (15)", .set = option_set_ttl},
+	{"copy-to", "LOCAL", "keep this local file or directory as a tested copy of PATH",
+	 FIELD(copy_to)},
+	{"chown", "USER:GROUP", "the owner of what the copy installs", .set = option_set_chown},
+	{"force", NULL, "the cluster wins over edits of the copy", FIELD(force)},
+	{"once", NULL, "bring the copy up to date now, and end", FIELD(once)},
 	{0},
 };
 static const struct ctl_command on_change_command = {
 	.name = "on-change",
-	.arguments = "PATH -- COMMAND...",
-	.arguments_min = 2,
+	.arguments = "PATH [-- COMMAND...]",
+	.arguments_min = 1,
 	.arguments_max = INT_MAX,
 	.options = on_change_options,
 	.run = ctl_on_change,
@@ -209,7 +214,7 @@ static const struct ctl_command on_change_command = {
 	.summary = "run a command when changes have settled",
 	.help = "Runs COMMAND each time that changes of PATH, or below it, have settled. It goes\n"
 		"on until you interrupt it. A change during COMMAND leads to one more run.\n"
-		"The temporary files of editors do not count.\n",
+		"The temporary files of editors do not count. Only --copy-to needs no COMMAND.\n",
 	.example = "  tallyctl on-change nginx --test 'nginx -t' -- systemctl reload nginx\n",
 };
 

@@ -15,7 +15,8 @@ int copy_journal_write(const struct copy *c, const struct copy_files *before,
 /* Records that COMMAND is about to begin. */
 int copy_journal_note_command(const struct copy *c);
 /* Brings the old files back, except those that were edited since. *ran tells whether COMMAND had
- * begun. The journal stays. Returns -ENOENT if no install is unfinished, and prints other errors. */
+ * begun. The journal stays. Returns -ENOENT if no install is unfinished, and prints other
+ * errors. */
 int copy_journal_undo(const struct copy *c, bool *ran);
 void copy_journal_remove(const struct copy *c);
 

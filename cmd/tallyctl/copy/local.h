@@ -15,7 +15,8 @@ int copy_local_look(const struct copy *c, struct copy_files *files);
 
 /* The functions below print nothing, and return a negative errno after a failure. */
 
-/* Appends the content of a file, or the target of a link. Returns -ESTALE if it differs from `f`. */
+/* Appends the content of a file, or the target of a link. Returns -ESTALE if it differs from
+ * `f`. */
 int copy_local_read(const struct copy *c, const struct copy_file *f, struct writer *out);
 /* Returns a descriptor of the directory that holds `name`. *last becomes the name in it. A link or
  * a file on the way gives -ENOENT. */

@@ -9,7 +9,6 @@
 #include "cmd/tallyctl/copy/local.h"
 #include "cmd/tallyctl/copy/plan.h"
 #include "cmd/tallyctl/copy/view.h"
-#include "cmd/tallyctl/keys/rolling.h"
 #include "cmd/tallyctl/tree/diff.h"
 
 #include <errno.h>
@@ -60,8 +59,7 @@ static bool pass_save(struct pass *p)
 
 static int run(const struct ctl_options *o, const struct copy *c, char *const argv[])
 {
-	return child_run(argv, o->json,
-			 rolling_max_time_ns(c->options.rolling, c->options.max_time_ns),
+	return child_run(argv, o->json, child_limit_ns(c->options.rolling, c->options.max_time_ns),
 			 o->timeout_ns);
 }
 

@@ -8,6 +8,7 @@
  */
 #include "base/clock.h"
 #include "cmd/tallyctl/child.h"
+#include "cmd/tallyctl/copy/follow.h"
 #include "cmd/tallyctl/ctl.h"
 #include "cmd/tallyctl/revision_arg.h"
 #include "cmd/tallyctl/keys/rolling.h"
@@ -25,8 +26,9 @@
 #define VIM_PROBE "4913"
 #define LOG_PAGE 256
 #define RETRY_MS 100
-/* The default of --max-time with --rolling, where the other machines wait for each command. */
-#define ROLLING_MAX_TIME_NS INT64_C(300000000000)
+/* A copy looks for local edits, and retries what was held back, at this interval. */
+#define LOOK_NS INT64_C(60000000000)
+#define UNREAD_RETRY_MS 1000
 /* With --rolling, a machine checks at these intervals whether it may run the command: while another
  * machine runs it, and after it has failed on a machine. */
 #define TURN_POLL_NS INT64_C(200000000)
@@ -69,6 +71,8 @@ struct on_change {
 	 * keep the same message from being printed twice. */
 	enum rolling_verdict told;
 	uint64_t told_revision;
+	struct copy_pass pass; /* With --copy-to, the last outcome. */
+	int64_t look_ns;       /* With --copy-to, the time of the next look without a change. */
 };
 
 static void on_change_note(struct on_change *w, uint64_t revision)
@@ -142,6 +146,10 @@ static bool on_change_call(struct on_change *w, const struct rpc_request *r)
 static bool on_change_covers(const struct on_change *w, struct span key)
 {
 	size_t size = w->key.size;
+	/* The variants of a single file lie beside it. */
+	if (w->ctl->options->copy_to && key.size > size + strlen(COPY_VARIANT) &&
+	    memcmp((const char *)key.data + size, COPY_VARIANT, strlen(COPY_VARIANT)) == 0)
+		key.size = size;
 	return size == 0 || (key.size >= size && memcmp(key.data, w->key.data, size) == 0 &&
 			     (key.size == size || ((const char *)key.data)[size] == '/'));
 }
@@ -164,6 +172,8 @@ static bool on_change_watches(const struct on_change *w, struct span key)
 		return false;
 	snprintf(below, sizeof(below), "%.*s", (int)(key.size - w->key.size),
 		 key.size > 0 ? (const char *)key.data + w->key.size : "");
+	if (w->ctl->options->copy_to)
+		return !copy_excludes(w->ctl->options->excludes, below);
 	for (char *name = below; (name = strtok_r(name, "/", &rest)); name = NULL) {
 		if (on_change_excludes(w, name))
 			return false;
@@ -216,7 +226,8 @@ static bool on_change_check_node(struct on_change *w)
 		w->status = CTL_REFUSED;
 		return false;
 	}
-	if (answer->mount_id != w->mount) {
+	/* A copy reads through the node, and needs no mount. */
+	if (!w->ctl->options->copy_to && answer->mount_id != w->mount) {
 		w->mount = answer->mount_id;
 		on_change_note(w, w->changed ? w->changed : w->ran);
 		if (w->mount == PROTOCOL_UNMOUNTED)
@@ -273,7 +284,7 @@ static bool on_change_is_quiet(struct on_change *w)
 static int on_change_spawn(const struct on_change *w, char *const argv[])
 {
 	const struct ctl_options *o = w->ctl->options;
-	int64_t limit_ns = o->max_time_ns || !o->rolling ? o->max_time_ns : ROLLING_MAX_TIME_NS;
+	int64_t limit_ns = child_limit_ns(o->rolling, o->max_time_ns);
 
 	return child_run(argv, o->json, limit_ns, o->timeout_ns);
 }
@@ -353,6 +364,55 @@ static void on_change_act(struct on_change *w)
 	w->ran = w->changed;
 	w->changed = 0;
 	on_change_check_node(w);
+}
+
+/* Makes a pass of the copy, at the revision that has settled. Only a failure stops a roll. */
+static void on_change_copy(struct on_change *w)
+{
+	const bool rolling = w->ctl->options->rolling;
+
+	if (rolling && !(on_change_is_quiet(w) && rolling_record_stop(&w->rolling, w->next - 1)))
+		return;
+	struct copy_pass pass = {.revision = w->next - 1};
+	copy_follow_pass(w->ctl, w->key, &pass);
+	if (rolling && pass.outcome != COPY_FAILED)
+		rolling_lift_stop(&w->rolling);
+	else if (rolling)
+		ctl_message("on-change: revision %" PRIu64
+			    ": all machines stop until the next change",
+			    w->changed);
+	if (pass.outcome == COPY_UNREAD) {
+		ctl_pause(UNREAD_RETRY_MS);
+		return;
+	}
+	w->pass = pass;
+	w->changed = 0;
+	w->look_ns = clock_mono_ns() + LOOK_NS;
+}
+
+/* Compares the copy though nothing has changed, and calls for a pass if that could get further. */
+static void on_change_look(struct on_change *w)
+{
+	struct copy_pass look = {.only_look = true, .revision = w->next - 1};
+	const bool stays_failed =
+		w->pass.outcome == COPY_FAILED && (w->pass.final || w->ctl->options->rolling);
+
+	copy_follow_pass(w->ctl, w->key, &look);
+	w->look_ns = clock_mono_ns() + LOOK_NS;
+	if (look.outcome == COPY_UNREAD || (stays_failed && look.outcome > COPY_DRIFT))
+		return;
+	if (look.outcome == COPY_PENDING) {
+		on_change_note_missed(w);
+	} else if (look.outcome != w->pass.outcome || strcmp(look.message, w->pass.message) != 0) {
+		ctl_message("on-change: %s",
+			    look.message[0] ? look.message : "the copy is in step again");
+		w->pass = look;
+	}
+}
+
+static void on_change_handle(struct on_change *w)
+{
+	(w->ctl->options->copy_to ? on_change_copy : on_change_act)(w);
 }
 
 static void on_change_report_stop(const struct on_change *w)
@@ -449,7 +509,7 @@ static void on_change_act_in_turn(struct on_change *w)
 	w->told = verdict;
 	w->told_revision = w->changed;
 	if (verdict == ROLLING_GO) {
-		on_change_act(w);
+		on_change_handle(w);
 		rolling_end_turn(&w->rolling);
 		return;
 	}
@@ -480,7 +540,7 @@ static void on_change_begin(struct on_change *w, const char *path)
 
 	if (!on_change_check_node(w) || !on_change_read(w, 0))
 		return;
-	if (o->initial && !w->changed)
+	if ((o->initial || o->copy_to) && !w->changed)
 		on_change_note_missed(w);
 	ctl_message("on-change: watching %s", w->key.size > 0 ? path : "everything");
 }
@@ -494,6 +554,8 @@ int ctl_on_change(struct ctl *ctl)
 		return CTL_REFUSED;
 	w.rolling = (struct rolling){.ctl = ctl, .path = w.key};
 	ctl_catch_interrupts();
+	if (ctl->options->once)
+		return copy_follow_pass(ctl, w.key, &w.pass);
 	on_change_begin(&w, path);
 	while (w.status == CTL_DONE && !ctl_interrupted()) {
 		if (!on_change_read(&w, on_change_wait_ms(&w)) ||
@@ -503,8 +565,12 @@ int ctl_on_change(struct ctl *ctl)
 		 * Make a linearizable read even if nothing has changed. It fails on a partitioned
 		 * endpoint, and the watch then moves to another endpoint.
 		 */
-		if (on_change_is_quiet(&w) && w.changed)
-			(ctl->options->rolling ? on_change_act_in_turn : on_change_act)(&w);
+		if (!on_change_is_quiet(&w))
+			continue;
+		if (w.changed)
+			(ctl->options->rolling ? on_change_act_in_turn : on_change_handle)(&w);
+		else if (ctl->options->copy_to && clock_mono_ns() >= w.look_ns)
+			on_change_look(&w);
 	}
 	client_call_done(&w.call);
 	writer_free(&w.sub);

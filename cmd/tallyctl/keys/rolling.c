@@ -22,7 +22,6 @@
 #include <string.h>
 
 #define TURN_TTL_S 15
-#define MAX_TIME_NS INT64_C(300000000000)
 #define RETRY_MS 100
 
 enum lease_kind { KIND_TURN = 1, KIND_STOP, KIND_SUSPECT };
@@ -65,11 +64,6 @@ static uint64_t rolling_suspect_id(const struct rolling *r, const char *name)
 static uint64_t rolling_ttl_s(const struct rolling *r)
 {
 	return r->ctl->options->ttl_s ? r->ctl->options->ttl_s : TURN_TTL_S;
-}
-
-int64_t rolling_max_time_ns(bool rolling, int64_t given_ns)
-{
-	return given_ns || !rolling ? given_ns : MAX_TIME_NS;
 }
 
 /* Sends a request, and returns the error of the call or of its response. */

@@ -50,9 +50,6 @@ struct rolling {
 	struct keepalive *turn;
 };
 
-/* Returns the time limit of each command, or 0 for none. `given_ns` is the value of --max-time. A
- * roll always has a limit, because the other machines wait. */
-int64_t rolling_max_time_ns(bool rolling, int64_t given_ns);
 /* Tries once to get the exclusive right to run the command (the turn) for `revision`, the newest
  * change of the watched path. */
 enum rolling_verdict rolling_try_turn(struct rolling *r, uint64_t cluster_id, uint64_t revision);

@@ -1,0 +1,68 @@
+/* Connects the command line of `on-change --copy-to` with the passes of a copy. */
+#include "cmd/tallyctl/copy/follow.h"
+
+#include "base/alloc.h"
+
+#include <stdlib.h>
+
+int copy_follow_prepare(const struct ctl_options *o)
+{
+	struct copy c;
+
+	if (!o->copy_to && (o->once || o->force || o->override.has_uid || o->override.has_gid)) {
+		ctl_message("--once, --force and --chown need --copy-to");
+		return CTL_USAGE;
+	}
+	if (!o->copy_to)
+		return o->args_count > 2 ? CTL_DONE : ctl_usage(o);
+	if (o->once && o->rolling) {
+		ctl_message("--once takes no turn: leave out --once or --rolling");
+		return CTL_USAGE;
+	}
+	int status = copy_open(o->copy_to, &c);
+	if (status == CTL_DONE)
+		status = copy_recover(o, &c);
+	copy_close(&c);
+	return status;
+}
+
+static void follow_print_json(const struct copy_pass *p, int status)
+{
+	static const char *const events[] = {[COPY_OK] = "copied",
+					     [COPY_DRIFT] = "drift",
+					     [COPY_CONFLICT] = "conflict",
+					     [COPY_REFUSED] = "refused",
+					     [COPY_FAILED] = "failed"};
+
+	ctl_json_print_line(json_pack("{s:o, s:s, s:i, s:o, s:o}", "revision",
+				      ctl_json_u64(p->revision), "event", events[p->outcome],
+				      "status", status, "installed", ctl_json_u64(p->installed),
+				      "message", ctl_json_string_or_null(p->message)));
+	fflush(stdout);
+}
+
+int copy_follow_pass(struct ctl *ctl, struct span key, struct copy_pass *p)
+{
+	const struct ctl_options *o = ctl->options;
+	char *text = xstrndup(key.size ? key.data : "", key.size);
+	struct copy c;
+	int status = copy_open(o->copy_to, &c);
+
+	p->force = o->force;
+	if (status == CTL_DONE) {
+		c.options = copy_options_given(ctl, text, ctl->args + 1);
+		status = copy_pass(ctl, &c, p);
+		/* `adopt --force` and `publish --force` need the options to end the conflict. */
+		if (p->outcome == COPY_CONFLICT && !p->only_look)
+			copy_save(&c);
+	} else {
+		p->outcome = COPY_REFUSED;
+		snprintf(p->message, sizeof(p->message), "the state of %s can't be used",
+			 o->copy_to);
+	}
+	if (o->json && !p->only_look && p->outcome != COPY_UNREAD)
+		follow_print_json(p, status);
+	copy_close(&c);
+	free(text);
+	return status;
+}

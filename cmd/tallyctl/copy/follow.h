@@ -1,0 +1,13 @@
+/* follow.h: the passes of `on-change --copy-to`. Each function holds the copy's lock only while it
+ * runs, and returns an enum ctl_exit. */
+#ifndef TALLY_CMD_TALLYCTL_COPY_FOLLOW_H
+#define TALLY_CMD_TALLYCTL_COPY_FOLLOW_H
+
+#include "cmd/tallyctl/copy/pass.h"
+
+/* Checks the options of `on-change`, and takes back an unfinished install. It needs no node. */
+int copy_follow_prepare(const struct ctl_options *o);
+/* Makes one pass with the options of the command line, and records them. */
+int copy_follow_pass(struct ctl *ctl, struct span key, struct copy_pass *p);
+
+#endif
