@@ -494,6 +494,8 @@ install: all
 	$(call configured,755,mount.tallyfs,$(SBINDIR))
 	$(call configured,755,service,$(PREFIX)/libexec/tallyfs)
 	$(call configured,644,tallyfs@.service,$(UNITDIR))
+	$(call configured,644,tallyfs-copy@.service,$(UNITDIR))
+	$(call configured,644,tallyfs-copy-repair@.service,$(UNITDIR))
 	$(call configured,644,tallyfs-keeper@.service,$(UNITDIR))
 	$(call configured,644,tallyfs-on-change@.service,$(UNITDIR))
 	$(call configured,644,tallyfs-snapshot@.service,$(UNITDIR))

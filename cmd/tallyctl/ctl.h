@@ -16,6 +16,7 @@ enum ctl_exit { CTL_DONE = 0, CTL_REFUSED = 1, CTL_USAGE = 2, CTL_NO_ANSWER = 3 
 
 #define CTL_EXCLUDES_MAX 64
 #define CTL_ONLY_MAX 128
+#define CTL_SETTLE_DEFAULT_NS INT64_C(1000000000)
 
 struct ctl_options {
 	const char *endpoints;
@@ -33,6 +34,7 @@ struct ctl_options {
 	bool all;
 	bool count_only;
 	bool dry_run;
+	bool end;
 	bool follow;
 	bool force;
 	bool foreground;
@@ -45,6 +47,7 @@ struct ctl_options {
 	bool patch;
 	bool prefix;
 	bool recursive;
+	bool repair;
 	bool wait;
 	bool verbose;
 	bool watch;
@@ -86,6 +89,7 @@ struct ctl_options {
 	char mount_options[2048]; /* The values of all -o options, joined by commas. */
 	char **args; /* The command name and its arguments. The array ends with NULL. */
 	int args_count;
+	char **command;  /* The words after the "--" of `adopt`, or NULL. */
 	char usage[160]; /* The usage of the command, for ctl_usage. */
 	char wrong[160]; /* The first error in the command line, or an empty string. */
 };

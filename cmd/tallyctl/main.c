@@ -13,6 +13,7 @@
 #include "cmd/tallyctl/history/reading.h"
 #include "cmd/tallyctl/pager.h"
 #include "cmd/tallyctl/service/node_config.h"
+#include "cmd/tallyctl/setup/copy_service.h"
 #include "store/store.h"
 
 #include <errno.h>
@@ -132,6 +133,8 @@ int main(int argc, char **argv)
 	const struct ctl_command *e = find_command(&o);
 	if (!e)
 		return CTL_USAGE;
+	if (e->run == ctl_adopt && (o.end || o.repair || o.follow))
+		return copy_service_run(&o);
 	/* These commands write DATA/node, which must be closed to other users. */
 	if (e->run == ctl_recover || e->run == ctl_renumber)
 		umask(077);

@@ -12,7 +12,7 @@ void script_run(const struct cluster *c, struct run_result *r, const char *scrip
 	char text[8192];
 	int size = snprintf(text, sizeof(text),
 			    "set -e; umask 022; export LC_ALL=C; unset TALLYCTL_ENDPOINTS\n"
-			    "ctl=$(realpath %s); cd %s\n",
+			    "ctl=$(realpath %s); cd %s; export TALLYCTL_STATE=$PWD/copies\n",
 			    tallyctl_binary(), c->dir);
 	for (int i = 0; i < c->count; i++)
 		size += snprintf(

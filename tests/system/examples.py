@@ -54,35 +54,27 @@ def set_up_a_cluster():
 
 def nginx():
     status = "curl -s -o /dev/null -w '%{http_code}' 127.0.0.1:8080"
-    log = "journalctl -o cat -t tallyfs-on-change"
+    log = "journalctl -o cat -t tallyfs-copy"
+    site = "/etc/nginx/conf.d/site.conf"
 
-    def last_words(pattern):
+    def all_members(condition):
         for machine in members.values():
-            machine.until(f"{log} | tail -n 2 | tee /dev/stderr | grep -E '{pattern}'")
-
-    def newest():
-        return n["n1"].run("tallyctl log --all --limit 1 nginx").split()[0]
+            machine.until(condition)
 
     set_up_a_cluster()
     members = dict(n)
-    follow(5)
-    last_words("verified")
-    assert [machine.run(status) for machine in members.values()] == ["200"] * 3
+    follow(4)
+    all_members(f"[ $({status}) = 200 ]")
 
     follow()
-    last_words("all machines stop|lease revoke")
-    answers = {name: machine.run(status) for name, machine in members.items()}
-    assert sorted(answers.values()) == ["200", "200", "404"], answers
-    broken = max(answers, key=answers.get)
+    all_members(f"{log} | tee /dev/stderr | grep -E 'all machines stop|lease revoke'")
+    broken, = (name for name in members if "error: 404" in n[name].run(log))
     for name in members.keys() - {broken}:
         n[name].run(f"{log} | grep 'the run on {broken} failed'")
+    all_members(f"grep /var/www/html {site} && [ $({status}) = 200 ]")
 
     assert "+    root /var/www/htlm;" in follow()
-    last_words(f"revision {newest()}: verified")
-    assert [machine.run(status) for machine in members.values()] == ["200"] * 3
-    ended = {name: machine.run("journalctl -o short-unix -t tallyfs-on-change | tail -n 1")
-             for name, machine in members.items()}
-    assert min(ended, key=ended.get) == broken, ended
+    all_members(f"cmp {site} /etc/shared/nginx/conf.d/site.conf")
 
     release = blocks[0]
     follow()
@@ -91,8 +83,8 @@ def nginx():
     follow()
     n["n4"].until(f"[ $({status}) = 200 ]")
     n["n4"].prints("ls /etc/shared", "released")
-    n["n1"].run("sed -i 's/listen 8080;/& expires 1h;/' /etc/nginx/conf.d/site.conf")
-    last_words(f"revision {newest()}: verified")
+    n["n1"].run("sed -i 's/listen 8080;/& expires 1h;/' /etc/shared/nginx/conf.d/site.conf")
+    all_members("curl -fsSI 127.0.0.1:8080 | grep max-age=3600")
     n["n4"].fails("curl -fsSI 127.0.0.1:8080 | grep -c max-age", "0")
     blocks.append(release)
     assert "1 of 1 mirror" in follow()

@@ -12,6 +12,8 @@ from machines import Machine, isolate, shell
 WORK, TREE, CGROUP = Path(sys.argv[1]), sys.argv[2], sys.argv[3]
 DROP_IN = "/etc/nginx/conf.d"
 SITE = DROP_IN + "/site"  # nginx reads it through the link site.conf.
+SHARED_SITE = "/etc/shared/nginx/conf.d/site"
+ADOPT = "tallyctl adopt /etc/nginx --test 'nginx -t' -- systemctl try-reload-or-restart nginx"
 n = {}  # the machines that run, by their numbers
 
 
@@ -60,22 +62,23 @@ def adopt_nginx():
     n[1].run(f"printf 'server {{\nlisten 8080;\nreturn 200 green;\n}}\n' >{SITE}; "
              f"ln -s site {SITE}.conf")
     for machine in n.values():
-        machine.fails("tallyctl adopt /etc/nginx", DROP_IN)
-        assert "After=tallyfs@shared.service" in machine.run(f"tallyctl adopt {DROP_IN} nginx")
-        machine.prints("readlink " + DROP_IN, "/etc/shared/nginx")
-    n[1].run(f"diff -r --no-dereference {DROP_IN}/ {DROP_IN}.before-tallyfs")
+        assert "tallyctl publish /etc/nginx" in machine.run(ADOPT)
+        machine.run("[ ! -L /etc/nginx ]; systemctl is-active tallyfs-copy@etc-nginx")
+        machine.run("diff -r --no-dereference /etc/nginx /etc/shared/nginx")
     serves("green", 1, 2, 3)
 
 
 def break_nginx_and_undo():
     good = n[1].run("cat " + SITE)
-    n[2].run(f"sed -i 's/return 200 green/retrun 200 blue/' {SITE}")
-    n[3].fails("nginx -t", 'unknown directive "retrun"')
-    n[3].fails("systemctl reload nginx", "failed")
+    n[2].run(f"sed -i 's/return 200 green/retrun 200 blue/' {SHARED_SITE}")
+    for machine in n.values():
+        machine.until("journalctl -t tallyfs-copy | grep 'unknown directive .retrun'")
+        machine.prints("cat " + SITE, good)
     log = n[3].run("tallyctl log -p --limit 1 " + DROP_IN)
     assert " n2 " in log and "+retrun 200" in log, log
-    n[3].fails(f"tallyctl undo {SITE}.conf", "nginx/site")
+    n[3].fails(f"tallyctl undo {SHARED_SITE}.conf", "nginx/conf.d/site")
     n[3].run("tallyctl undo " + DROP_IN)
+    n[1].prints("cat " + SHARED_SITE, good)
     for machine in n.values():
         machine.prints(f"nginx -tq; ls -A {DROP_IN}/; cat {SITE}", "site\nsite.conf\n" + good)
     serves("green", 1, 2, 3)
@@ -87,7 +90,7 @@ def replace_a_machine():
     n[1].until("tallyctl doctor | grep -e '--replace n3'")
     n[4].run(n[1].run("tallyctl token") + " --replace n3")
     members("n1 10.0.0.1", "n2 10.0.0.2", "n4 10.0.0.4")
-    assert "return 200 green" in n[4].run(f"tallyctl adopt {DROP_IN} nginx")
+    n[4].run(ADOPT)
     serves("green", 4)
 
 
@@ -101,10 +104,11 @@ def change_an_address():
 
 def leave():
     out = n[4].run("tallyctl leave")
-    assert DROP_IN + " links into /etc/shared" in out, out
+    assert "/etc/nginx is no longer" in out, out
+    n[4].fails("systemctl is-enabled tallyfs-copy@etc-nginx", "disabled")
     n[4].fails("systemctl is-enabled tallyfs@shared", "disabled")
     n[4].fails("grep -c ' /etc/shared fuse.tallyfs' /proc/mounts", "0")
-    n[4].run(f"rm {DROP_IN}; mv {DROP_IN}.before-tallyfs {DROP_IN}; systemctl reload nginx")
+    serves("green", 4)
     n.pop(4).power_off()
     members("n1 10.0.0.1", "n2 10.0.0.12")
     serves("green", 1, 2)

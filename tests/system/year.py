@@ -66,16 +66,11 @@ def mirror_token():
 
 
 def set_up_nginx(machine):
-    """Port 8080 comes from a shared drop-in directory, and port 8081 from a local copy."""
-    reload = example("tasks/reload.md", "WATCH=")
-    if machine in members.values():
-        reload += "OPTIONS=--rolling\n"
-    machine.run("tallyctl adopt /etc/nginx/conf.d nginx; mkdir -p /etc/tallyfs/on-change")
-    machine.file("/etc/tallyfs/on-change/nginx.conf").write_text(reload)
-    machine.file("/etc/tallyfs/on-change/web.conf").write_text(
-        example("tasks/local-copies.md", "WATCH="))
-    machine.run("systemctl enable tallyfs-on-change@nginx tallyfs-on-change@web; "
-                "systemctl restart tallyfs-on-change@nginx tallyfs-on-change@web")
+    """Port 8080 comes from the copy of a directory, and port 8081 from that of a package's file."""
+    adopt = example("tasks/adopt.md", "tallyctl adopt /etc/nginx --test")
+    rolling = " --rolling" if machine in members.values() else ""
+    machine.run(adopt.replace("/etc/nginx", "/etc/nginx/conf.d nginx --force" + rolling))
+    machine.run(adopt.replace("/etc/nginx", "/etc/nginx/nginx.conf web/nginx.conf --force"))
 
 
 def change_pages(word):
@@ -136,10 +131,10 @@ def purge_nginx():
         set_up_nginx(install(machine))
 
 
-def mend_the_link_of_a_package():
-    member().fails("tallyctl adopt /etc/nginx/snippets", "the package")
-    member().run("tallyctl adopt /etc/nginx/snippets --force")
-    member().run(remedy(member(), "/etc/nginx/snippets is shared")[0])
+def convert_an_old_link():
+    member().run("cd /etc/nginx; cp -a snippets /etc/shared; mv snippets snippets.before-tallyfs; "
+                 "ln -s /etc/shared/snippets .")
+    member().run(remedy(member(), "/etc/nginx/snippets is a link")[0])
     member().run("[ ! -L /etc/nginx/snippets ]; [ -f /etc/nginx/snippets/snakeoil.conf ]")
 
 
@@ -154,14 +149,14 @@ def mend_a_stopped_node():
 
 def stop_a_bad_change():
     def count(words):
-        return sum(words in machine.run("journalctl -t tallyfs-on-change --since " + began)
+        return sum(words in machine.run("journalctl -t tallyfs-copy --since " + began)
                    for machine in members.values())
 
     all_is_well("good")
     began = member().run("date +@%s.%N")
     members[3].run("sed -i s/return/retrun/ /etc/shared/nginx/site.conf")
     for machine in members.values():
-        machine.until(f"journalctl -t tallyfs-on-change --since {began} | "
+        machine.until(f"journalctl -t tallyfs-copy --since {began} | "
                       "grep -e retrun -e 'lease revoke'")
     assert (count("retrun"), count("lease revoke")) == (1, 2)
     serves("good", everybody())
@@ -253,12 +248,14 @@ def lose_all_members():
     remedy(member(), "the mirror n4 (web) is missing")
     join = mirror_token()
     at_once(lambda machine: machine.run(join), mirrors.values())
+    serves("lost", mirrors.values())  # A restore erases no newer copy unasked.
+    at_once(set_up_nginx, mirrors.values())
     serves("saved", everybody())
 
 
 isolate(WORK)
 try:
-    for step in (set_up, update_packages_on_all_at_once, purge_nginx, mend_the_link_of_a_package,
+    for step in (set_up, update_packages_on_all_at_once, purge_nginx, convert_an_old_link,
                  mend_a_stopped_node, stop_a_bad_change, clone_a_mirror, replace_all_members,
                  renew_certificates, renew_the_key, lose_all_members):
         began = time.monotonic()

@@ -130,25 +130,38 @@ static const struct ctl_command leave_command = {
 };
 
 static const struct ctl_option adopt_options[] = {
-	{"dry-run", NULL, "only show the warnings, and what would change", FIELD(dry_run)},
-	{"force", NULL, "adopt DIR in spite of packages, owners and groups", FIELD(force)},
+	{"test", "CMD", "install a change only if this shell command accepts it", FIELD(test)},
+	{"verify", "CMD", "run this after COMMAND; if it fails, the old files return",
+	 FIELD(verify)},
+	{"exclude", "PATTERN", "share no name that matches this; may be repeated",
+	 .set = option_set_exclude},
+	{"chown", "USER[:GROUP]", "the owner of the files that are installed",
+	 .set = option_set_chown},
+	{"rolling", NULL, "one member at a time; all stop at the first failure", FIELD(rolling)},
+	{"max-time", "T", "end each command after T, as failed", FIELD(max_time_ns)},
+	{"force", NULL, "replace the local files that differ, this once", FIELD(force)},
+	{"all", NULL, "also import files that other users may not read", FIELD(all)},
+	{"no-service", NULL, "start no service, but print its command", FIELD(no_service)},
+	{"end", NULL, "end the copy, and leave its files", FIELD(end)},
+	{"repair", NULL, "only take back a crashed install, as a boot does", FIELD(repair)},
+	{"follow", NULL, "only keep the copy in step, as its service does", FIELD(follow)},
 	{0},
 };
 static const struct ctl_command adopt_command = {
 	.name = "adopt",
-	.arguments = "DIR [PATH]",
+	.arguments = "LOCAL [NAME] [-- COMMAND...]",
 	.arguments_min = 1,
 	.arguments_max = 2,
 	.options = adopt_options,
 	.run = ctl_adopt,
 	.path = MARK_KEY_SECOND,
 	.heading = "Share files, and react to changes",
-	.summary = "move a local directory into the mount, and link to it",
-	.help = "Copies DIR to PATH (default: the last name of DIR) as one revision, and makes\n"
-		"DIR a link to it. The original stays in DIR.before-tallyfs. If PATH has files\n"
-		"already, they stay as they are, and adopt first shows how they differ.\n"
-		"It refuses if a package owns a file in DIR, or an owner or group would change.\n",
-	.example = "  tallyctl adopt /etc/nginx/conf.d nginx\n",
+	.summary = "share a local file or directory, and keep it in step",
+	.help = "Makes LOCAL a copy of NAME in the mount (default: the last name of LOCAL), and\n"
+		"imports it if NAME is new. A service then tests and installs each change, and\n"
+		"runs COMMAND. A later adopt keeps each option that you leave out.\n",
+	.example = "  tallyctl adopt /etc/hosts etc/hosts\n"
+		   "  tallyctl adopt /etc/nginx --test 'nginx -t' -- systemctl reload nginx\n",
 };
 
 static const struct ctl_option publish_options[] = {

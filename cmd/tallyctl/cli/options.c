@@ -12,7 +12,6 @@
 #include <string.h>
 
 #define TIMEOUT_DEFAULT_NS INT64_C(5000000000)
-#define SETTLE_DEFAULT_NS INT64_C(1000000000)
 #define OPTIONS_MAX 256
 
 /* getopt_long returns this number plus the index in `rows` for a long option. */
@@ -195,6 +194,10 @@ static void parse_arguments(int argc, char **argv, const struct ctl_command *com
 			continue;
 		bool rest = ended || command_begins(o->args, o->args_count);
 		o->options_ended = rest;
+		if (ended && command && command->run == ctl_adopt && o->args_count >= 2) {
+			o->command = optind < argc ? argv + optind : NULL;
+			break;
+		}
 		int take = rest ? argc - optind : optind < argc;
 		while (take-- > 0)
 			o->args[o->args_count++] = argv[optind++];
@@ -208,7 +211,7 @@ void ctl_options_parse(int argc, char **argv, struct ctl_options *out)
 	struct ctl_options o = {.endpoints = endpoints && *endpoints ? endpoints : NULL,
 				.secret = secret && *secret ? secret : NULL,
 				.rev = "0",
-				.settle_ns = SETTLE_DEFAULT_NS,
+				.settle_ns = CTL_SETTLE_DEFAULT_NS,
 				.timeout_ns = TIMEOUT_DEFAULT_NS};
 	const struct ctl_command *command = find_command(argc, argv);
 

@@ -4,6 +4,7 @@
 #include "base/alloc.h"
 
 #include <stdlib.h>
+#include <string.h>
 
 int copy_follow_prepare(const struct ctl_options *o)
 {
@@ -50,7 +51,11 @@ int copy_follow_pass(struct ctl *ctl, struct span key, struct copy_pass *p)
 
 	p->force = o->force;
 	if (status == CTL_DONE) {
+		const struct copy_options old = c.options;
 		c.options = copy_options_given(ctl, text, ctl->args + 1);
+		/* The unit gives only the key, but messages should name the path in the mount. */
+		if (c.recorded && c.options.shared[0] != '/' && strcmp(old.key, text) == 0)
+			c.options.shared = old.shared;
 		status = copy_pass(ctl, &c, p);
 		/* `adopt --force` and `publish --force` need the options to end the conflict. */
 		if (p->outcome == COPY_CONFLICT && !p->only_look)

@@ -132,6 +132,15 @@ int copy_recover(const struct ctl_options *o, struct copy *c)
 	return go_back(o, c, &(bool){false});
 }
 
+int copy_repair(const struct copy *c)
+{
+	const int error = copy_journal_undo(c, &(bool){false});
+
+	if (!error)
+		ctl_message("the last good files are back in %s", c->local);
+	return !error || error == -ENOENT ? CTL_DONE : CTL_REFUSED;
+}
+
 static bool pass_read(struct pass *p, int status)
 {
 	p->read_status = status;

@@ -33,6 +33,9 @@ int copy_pass(struct ctl *ctl, struct copy *c, struct copy_pass *p);
 /* Brings the last good files back if an install did not finish. It needs no node. Returns an enum
  * ctl_exit. */
 int copy_recover(const struct ctl_options *o, struct copy *c);
+/* Works like copy_recover, but leaves COMMAND to the next pass. Early in the boot, it could wait
+ * for a service. */
+int copy_repair(const struct copy *c);
 /* Runs the copy's test on LOCAL as it is. Returns true if it passes, or if there is none. */
 bool copy_test(const struct ctl_options *o, const struct copy *c);
 /* Records and saves that `edits` are now in the cluster. An item with mode 0 is a deletion.

@@ -1,99 +1,72 @@
-/* Checks the links below /etc that lead into the mount, for the harm that adopt refuses. */
+/* Names the symlinks into the mount that `tallyctl adopt` made until version 0.5.0. */
+#include "base/path_trust.h"
 #include "cmd/tallyctl/doctor/checks.h"
-#include "cmd/tallyctl/locate/mount_table.h"
-#include "cmd/tallyctl/setup/adopted.h"
 #include "cmd/tallyctl/setup/links.h"
-#include "cmd/tallyctl/tree/owners.h"
-#include "cmd/tallyctl/setup/packages.h"
 
 #include <stdio.h>
 #include <string.h>
 #include <sys/stat.h>
+#include <unistd.h>
+
+#define ORIGINAL_SUFFIX ".before-tallyfs"
 
 struct link_check {
 	struct findings *findings;
-	struct ctl *ctl; /* This field is NULL if the node can't list files now. */
-	const char *mountpoint;
 	const char *data;
-	struct packages packages;
-	bool packages_read;
 };
 
-static void check_link_packages(struct link_check *c, const char *link, const char *target)
+/* `rest` is the file whose removal ends the warning. */
+static void report_link(struct findings *f, const char *link, const char *target, const char *rest)
 {
-	const char *failed = c->packages_read ? NULL : packages_read(LINKS_TOP, &c->packages);
-	const char *package = packages_owner_below(&c->packages, link);
-	char record[ADOPTED_FILE_BYTES];
-	const bool recorded = adopted_file(c->data, link, record);
-
-	c->packages_read = true;
-	if (failed)
-		findings_add(c->findings, FINDING_SKIPPED, "links", "%s fails", failed);
-	if (!package)
-		return;
-	findings_add(c->findings, FINDING_FAULT, "links",
-		     "%s is shared, but the package %s owns files in it: its update or purge would "
-		     "change "
-		     "all machines",
-		     link, package);
-	if (strchr(link, '\'') || strchr(target, '\'') || strchr(record, '\''))
-		findings_remedy(c->findings, "replace the link with a copy of the directory");
-	else
-		findings_remedy(c->findings,
-				"run `cp -aT '%s' '%s.copy' && rm '%s' && mv '%s.copy' "
-				"'%s'%s%s%s`, and see "
-				"tallyctl help local-copies",
-				target, link, link, link, link,
-				recorded ? " && truncate -s 0 '" : "", recorded ? record : "",
-				recorded ? "'" : "");
-}
-
-/* Only the original that adopt has kept tells which owners this machine expects. */
-static void check_link_owners(struct link_check *c, const char *link, const char *target)
-{
-	const char *key = path_below(c->mountpoint, target);
-	char original[PATH_MAX + sizeof(LINKS_ORIGINAL_SUFFIX)], text[OWNERS_TEXT_BYTES];
-	struct import i = {.tree.fd = -1};
 	struct stat st;
 
-	snprintf(original, sizeof(original), "%s" LINKS_ORIGINAL_SUFFIX, link);
-	if (lstat(original, &st) != 0 || !S_ISDIR(st.st_mode))
-		return;
-	if (!c->ctl ||
-	    import_open(c->ctl, original, (struct span){key, strlen(key)}, &i) != CTL_DONE) {
-		findings_add(c->findings, FINDING_SKIPPED, "links",
-			     "the owners in %s can't be compared with those in the mount now",
-			     original);
-	} else if (owners_differ(&i, text)) {
-		findings_add(c->findings, FINDING_FAULT, "links", "%s: %s", link, text);
-		findings_remedy(
-			c->findings,
-			"give the account one number on all machines; if the mount is right, "
-			"move %s away",
-			original);
-	}
-	import_close(&i);
+	if (lstat(link, &st) == 0 && S_ISLNK(st.st_mode))
+		findings_add(f, FINDING_WARNING, "links",
+			     "%s is a link of an older adopt: AppArmor or an outage can hide its "
+			     "files, and a package can change them on all machines",
+			     link);
+	else
+		findings_add(f, FINDING_WARNING, "links",
+			     "%s is no longer shared: its link to %s is gone", link, target);
+	if (strchr(link, '\'') || strchr(target, '\''))
+		findings_remedy(f, "adopt it again; to leave it as it is, remove %s", rest);
+	else
+		findings_remedy(f,
+				"run `tallyctl adopt '%s' '%s'`, which makes it a local copy; to "
+				"leave it as it is, remove %s",
+				link, target, rest);
 }
 
-static void check_link(void *ctx, const char *link, const char *target)
+static void check_recorded_link(void *ctx, const char *link, const char *target)
 {
-	check_link_packages(ctx, link, target);
-	check_link_owners(ctx, link, target);
+	const struct link_check *c = ctx;
+	char record[LINKS_RECORD_BYTES];
+
+	report_link(c->findings, link, target, links_record(c->data, link, record));
 }
 
-void check_links(struct findings *f, const struct node_config *c, struct ctl *ctl)
+/* A new DATA has no records. The original tells a link of adopt from one that was made by hand. */
+static void check_found_link(void *ctx, const char *link, const char *target)
 {
-	struct link_check check = {
-		.findings = f, .ctl = ctl, .mountpoint = c->mountpoint, .data = c->data};
+	const struct link_check *c = ctx;
+	char record[LINKS_RECORD_BYTES], original[PATH_MAX + sizeof(ORIGINAL_SUFFIX)];
+	struct stat st;
+
+	snprintf(original, sizeof(original), "%s" ORIGINAL_SUFFIX, link);
+	if (access(links_record(c->data, link, record), F_OK) != 0 && lstat(original, &st) == 0 &&
+	    S_ISDIR(st.st_mode) && path_trust_parents(original, NULL) == 0)
+		report_link(c->findings, link, target, original);
+}
+
+void check_links(struct findings *f, const struct node_config *c)
+{
+	struct link_check check = {f, c->data};
 
 	if (!c->mountpoint[0]) {
 		findings_skip(f, "links", "no mount point on this machine is known");
 		return;
 	}
-	check_adopted(f, c, ctl);
-	links_each(c->mountpoint, check_link, &check);
-	packages_free(&check.packages);
-	findings_pass(f, "links",
-		      "no adopted link is gone, and none from " LINKS_TOP
-		      " shares a package's files, or changes owners");
+	links_each_recorded(c->data, check_recorded_link, &check);
+	links_each(c->mountpoint, check_found_link, &check);
+	findings_pass(f, "links", "no link of an older adopt is left");
 }

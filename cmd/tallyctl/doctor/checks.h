@@ -9,10 +9,8 @@
 
 /* Checks the key file and the mount point of a local node. `answers` tells whether it runs. */
 void check_machine(struct findings *f, const struct node_config *c, bool answers);
-/* Checks the links from /etc into the mount. `ctl` is NULL if the node can't list files now. */
-void check_links(struct findings *f, const struct node_config *c, struct ctl *ctl);
-/* Checks that the links which adopt has made still work. check_links calls this function. */
-void check_adopted(struct findings *f, const struct node_config *c, struct ctl *ctl);
+/* Names the links into the mount that an older adopt has made. */
+void check_links(struct findings *f, const struct node_config *c);
 /* Checks that no process watches the mount with inotify(7) while that option is off. The search
  * ends after `timeout_ns` of CPU time. */
 void check_inotify(struct findings *f, const struct node_config *c, int64_t timeout_ns);

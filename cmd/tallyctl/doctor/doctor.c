@@ -159,7 +159,7 @@ static int doctor_mirror(struct ctl *ctl, struct findings *f, const struct node_
 	else if (!answers)
 		doctor_report_silent(f, &call);
 	check_machine(f, config, answers);
-	check_links(f, config, answers ? ctl : NULL);
+	check_links(f, config);
 	check_inotify(f, config, ctl->options->timeout_ns);
 	if (answers) {
 		check_mirror(f, call.response.text);
@@ -210,7 +210,7 @@ int ctl_doctor(struct ctl *ctl)
 			     "only doctor on the node's machine sees its key file");
 		findings_skip(&f, "mount", "only doctor on the node's machine sees its files");
 	}
-	check_links(&f, &config, answers && overview.leader != 0 ? ctl : NULL);
+	check_links(&f, &config);
 	check_inotify(&f, &config, ctl->options->timeout_ns);
 	/* A node behind NAT may be unable to connect to its own address. So doctor tries that only
 	 * if the members report a network fault. */

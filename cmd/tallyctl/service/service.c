@@ -139,6 +139,27 @@ void service_disable(const struct service_conf *c)
 	systemctl("disable", c, is_late, line);
 }
 
+int service_control(const char *verb, const char *unit)
+{
+	const int64_t deadline_ns = clock_mono_ns() + SYSTEMCTL_NS;
+	char line[LINE_BYTES];
+
+	if (run_quietly((const char *[]){"systemctl", verb, unit, NULL}, is_late, &deadline_ns,
+			line))
+		return CTL_DONE;
+	ctl_message("cannot %s %s: %s", verb, unit, line);
+	return CTL_REFUSED;
+}
+
+bool service_is_enabled(const char *unit)
+{
+	const int64_t deadline_ns = clock_mono_ns() + SYSTEMCTL_NS;
+	char line[LINE_BYTES];
+
+	return run_quietly((const char *[]){"systemctl", "is-enabled", unit, NULL}, is_late,
+			   &deadline_ns, line);
+}
+
 bool daemon_runs(const char *data)
 {
 	char path[PATH_MAX + 8];

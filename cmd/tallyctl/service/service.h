@@ -17,6 +17,9 @@ int service_enable(const struct service_conf *c);
 void service_stop(const struct service_conf *c);
 /* Stops and disables tallyfs@NAME. The service need not run. Prints nothing. */
 void service_disable(const struct service_conf *c);
+/* Runs `systemctl VERB UNIT` for any unit. */
+int service_control(const char *verb, const char *unit);
+bool service_is_enabled(const char *unit);
 
 /* Returns true if a daemon holds the lock on this data directory. */
 bool daemon_runs(const char *data);

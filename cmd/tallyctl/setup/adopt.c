@@ -1,88 +1,61 @@
 /*
- * tallyctl adopt: moves a local directory into the mount, and leaves a symlink in its place.
+ * tallyctl adopt: makes a local file or directory a copy of a shared one (copy/README.md).
  *
- * The steps are ordered so that a crash loses nothing, and a second run finishes the work:
- *
- *   1. The directory is copied in as one revision, unless the cluster has the path already.
- *   2. A symlink into the mount is made beside the directory, as DIR.before-tallyfs.
- *   3. One rename exchanges the two names. So DIR always exists, and the original is kept.
- *   4. The link is recorded in DATA, so that doctor notices if something replaces it.
+ * It imports LOCAL if the cluster lacks the name, makes one pass, and starts the copy's service.
+ * After a crash, a second run finishes the work.
  */
+#include "base/clock.h"
 #include "base/dir_sync.h"
-#include "base/error.h"
 #include "base/path_trust.h"
+#include "cmd/tallyctl/copy/local.h"
+#include "cmd/tallyctl/copy/pass.h"
+#include "cmd/tallyctl/copy/source.h"
 #include "cmd/tallyctl/locate/local_nodes.h"
 #include "cmd/tallyctl/locate/locate.h"
 #include "cmd/tallyctl/locate/path_walk.h"
 #include "cmd/tallyctl/revision_arg.h"
 #include "cmd/tallyctl/setup/adopt_check.h"
-#include "cmd/tallyctl/setup/adopted.h"
+#include "cmd/tallyctl/setup/copy_service.h"
 #include "cmd/tallyctl/setup/links.h"
-#include "cmd/tallyctl/tree/owners.h"
-#include "cmd/tallyctl/service/service_conf.h"
 #include "cmd/tallyctl/setup/setup.h"
+#include "cmd/tallyctl/tree/publish.h"
 
 #include <errno.h>
 #include <fcntl.h>
-#include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
-#define ORIGINALS_MAX 100
-
 struct adoption {
 	struct ctl *ctl;
-	/* The directory to adopt, as an absolute path without symlinks. */
-	char directory[PATH_MAX];
-	struct span key;
-	/* The path in this machine's mount to which the adopted directory will link. */
-	char target[2 * PATH_MAX];
-	/* The path to which the original directory is moved, or an empty string. */
-	char original[PATH_MAX + 32];
-	uint64_t revision; /* The revision that the import has made, or 0. */
-	/* The number of files that differ between the local directory and the tree that the cluster
-	 * already has. */
-	size_t differences;
+	struct copy copy;
+	struct copy_pass pass;
+	char local[PATH_MAX];
+	char endpoints[2 * PATH_MAX];
+	char mountpoint[PATH_MAX]; /* It is empty if the node has no mount here. */
+	char linked[PATH_MAX];     /* The key to which LOCAL is a symlink, or an empty string. */
+	char key[PATH_MAX];
+	char shared[2 * PATH_MAX];
+	bool mirror;
 };
 
-static void print_json(const struct adoption *a)
+static void find_node(struct adoption *a)
 {
-	ctl_json_print_line(json_pack("{s:o, s:o, s:o, s:o, s:o}", "directory",
-				      ctl_json_string_or_null(a->directory), "path",
-				      ctl_json_string_or_null(a->target), "original",
-				      ctl_json_string_or_null(a->original), "revision",
-				      a->revision ? ctl_json_u64(a->revision) : json_null(),
-				      "differences", ctl_json_u64(a->differences)));
+	const char *given = a->ctl->options->endpoints;
+	struct local_node *nodes;
+	const size_t count = local_nodes_list(&nodes);
+
+	if (!realpath(given, a->endpoints))
+		snprintf(a->endpoints, sizeof(a->endpoints), "%s", given);
+	for (size_t i = 0; i < count; i++)
+		if (strcmp(nodes[i].data, a->endpoints) == 0)
+			memcpy(a->mountpoint, nodes[i].mountpoint, PATH_MAX);
+	free(nodes);
 }
 
-static bool mounts_path(const struct service_conf *c, const void *path)
-{
-	return c->mountpoint[0] && path_below(c->mountpoint, path);
-}
-
-static void print_linked(const struct adoption *a)
-{
-	/* The shell command that reverses the adoption is printed only if the directory's path
-	 * needs no quoting. */
-	bool plain = !strpbrk(a->directory, " \t\n!\"#$&'()*;<>?[\\`{|");
-	struct service_conf c = {.dir = SERVICE_CONF_DIR};
-
-	setup_say(a->ctl, "%s now links to %s", a->directory, a->target);
-	setup_say(a->ctl, "the original is kept in %s", a->original);
-	if (plain)
-		setup_say(a->ctl, "to go back: rm %s && mv %s %s", a->directory, a->original,
-			  a->directory);
-	if (service_conf_find(&c, mounts_path, a->target))
-		printf("a service that reads it must wait for the mount at boot: add "
-		       "After=tallyfs@%s.service\nto its unit; see tallyctl help services\n",
-		       c.instance);
-}
-
-/* Refuses a path that another user can redirect. That user could choose what root adopts, or later
- * replace the shared directory. */
+/* Another user who can redirect a path could choose what root shares, or what it installs. */
 static int check_parents(const char *path)
 {
 	struct error why;
@@ -93,361 +66,265 @@ static int check_parents(const char *path)
 	return CTL_REFUSED;
 }
 
-/* Finds the mount point of the node whose data directory is the endpoint. */
-static void find_mountpoint(const char *endpoint, char out[PATH_MAX])
+static int find_local(struct adoption *a)
 {
-	struct local_node *nodes;
-	size_t count = local_nodes_list(&nodes);
-	char data[PATH_MAX];
+	const char *given = a->ctl->args[0];
+	char target[PATH_MAX];
+	struct mount_table mounts;
+	int error = given[0] ? copy_resolve(given, a->local) : -ENOENT;
 
-	for (size_t i = 0; i < count; i++)
-		if (realpath(endpoint, data) && strcmp(nodes[i].data, data) == 0)
-			memcpy(out, nodes[i].mountpoint, PATH_MAX);
-	free(nodes);
+	mount_table_read(&mounts);
+	if (!error)
+		error = path_walk(&mounts, a->local, a->ctl->options->timeout_ns, LINKS_TRUSTED,
+				  target);
+	mount_table_free(&mounts);
+	if (error) {
+		ctl_message("\"%s\": %s", given,
+			    error == -EPERM ? "it leads through a symlink of another user"
+					    : strerror(-error));
+		return error == -ETIMEDOUT ? CTL_NO_ANSWER : CTL_REFUSED;
+	}
+	if (strcmp(target, a->local) != 0) {
+		const char *key = a->mountpoint[0] ? path_below(a->mountpoint, target) : NULL;
+		if (!key || !key[0]) {
+			ctl_message("%s is a link to %s: give a real file or directory", a->local,
+				    target);
+			return CTL_REFUSED;
+		}
+		snprintf(a->linked, sizeof(a->linked), "%s", key);
+	}
+	return check_parents(a->local) == CTL_DONE ? adopt_check_local(a->local) : CTL_REFUSED;
 }
 
-/* Fills in the key and the target of the link. The default key is the last name of DIR. */
-static int find_target(struct adoption *a)
+static int choose_key(struct adoption *a)
 {
-	const struct ctl_location *l = a->ctl->location;
-	const char *given = a->ctl->args[1];
-	char mountpoint[PATH_MAX] = "";
-	int status = ctl_tree_path(given ? given : strrchr(a->directory, '/') + 1, &a->key);
+	const char *name = a->linked[0]       ? a->linked
+			   : a->copy.recorded ? a->copy.options.key
+					      : strrchr(a->local, '/') + 1;
+	struct span key;
+	const int status = ctl_tree_path(a->ctl->args[1] ? a->ctl->args[1] : name, &key);
 
 	if (status != CTL_DONE)
 		return status;
-	if (a->key.size == 0) {
-		ctl_message("adopt needs a PATH below the top of the mount");
+	if (key.size == 0) {
+		ctl_message("adopt needs a NAME below the top of the mount");
 		return CTL_REFUSED;
 	}
-	if (given && l->whole_path[0] == '/') {
-		snprintf(a->target, sizeof(a->target), "%s", l->whole_path);
+	snprintf(a->key, sizeof(a->key), "%.*s", (int)key.size, (const char *)key.data);
+	snprintf(a->shared, sizeof(a->shared), "%s%s%s", a->mountpoint, a->mountpoint[0] ? "/" : "",
+		 a->key);
+	if (!a->linked[0] || strcmp(a->linked, a->key) == 0)
 		return CTL_DONE;
-	}
-	find_mountpoint(l->endpoints, mountpoint);
-	if (!mountpoint[0]) {
-		ctl_message("%s has no mount here to link to: give PATH as a path in a mount",
-			    l->endpoints);
-		return CTL_REFUSED;
-	}
-	snprintf(a->target, sizeof(a->target), "%s/%.*s", mountpoint, (int)a->key.size,
-		 (const char *)a->key.data);
-	return CTL_DONE;
-}
-
-/* Records the link in the DATA of the node whose mount has the target. */
-static void record_link(const struct adoption *a)
-{
-	struct local_node *nodes;
-	struct mount_table mounts;
-	size_t count = local_nodes_list(&nodes);
-	const char *data = a->ctl->location->endpoints;
-
-	mount_table_read(&mounts);
-	const struct mount_entry *m = mount_table_find(&mounts, a->target);
-	for (size_t i = 0; m && i < count; i++)
-		if (nodes[i].device == m->device && nodes[i].data[0])
-			data = nodes[i].data;
-	int error = adopted_record(data, a->directory, a->original);
-	if (error)
-		ctl_message("warning: doctor may not notice if the link is replaced: %s/%s: %s",
-			    data, DATADIR_ADOPTED, strerror(-error));
-	mount_table_free(&mounts);
-	free(nodes);
-}
-
-/* Another user's symlink does not count, because that user could replace it later. */
-static bool links_to(const char *path, const char *target)
-{
-	char found[PATH_MAX] = "";
-	struct stat st;
-
-	return lstat(path, &st) == 0 && owner_trusted(st.st_uid) &&
-	       readlink(path, found, sizeof(found) - 1) > 0 && strcmp(found, target) == 0;
-}
-
-/* Creates the symlink into the mount under a free name next to the directory being adopted. The
- * link of an interrupted run is reused. */
-static int link_beside(struct adoption *a)
-{
-	for (int n = 1; n <= ORIGINALS_MAX; n++) {
-		snprintf(a->original, sizeof(a->original), n == 1 ? "%s%s" : "%s%s-%d",
-			 a->directory, LINKS_ORIGINAL_SUFFIX, n);
-		if (links_to(a->original, a->target) || symlink(a->target, a->original) == 0)
-			return 0;
-		if (errno != EEXIST)
-			return -errno;
-	}
-	return -EEXIST;
-}
-
-static int replace_with_link(struct adoption *a)
-{
-	struct stat st;
-
-	if (stat(a->target, &st) != 0) {
-		ctl_message("%s: %s; %s is unchanged", a->target, strerror(errno), a->directory);
-		return CTL_REFUSED;
-	}
-	/* In a sticky directory, a user may have made a missing parent meanwhile. */
-	if (check_parents(a->target) != CTL_DONE)
-		return CTL_REFUSED;
-	int error = link_beside(a);
-	if (!error && renameat2(AT_FDCWD, a->original, AT_FDCWD, a->directory, RENAME_EXCHANGE)) {
-		error = -errno;
-		unlink(a->original);
-	}
-	if (error) {
-		ctl_message("%s is unchanged, because it can't be exchanged with a link (%s): move "
-			    "it away, and run this command again",
-			    a->directory, strerror(-error));
-		return CTL_REFUSED;
-	}
-	if ((error = dir_sync_parent(a->directory)))
-		ctl_message("warning: a power cut may undo the link: %s", strerror(-error));
-	return CTL_DONE;
-}
-
-/*
- * Refuses to link to anything but a directory. Also refuses a directory that an unrelated user has
- * made, because that user would then control what programs read in DIR.
- */
-static int check_shared(const struct adoption *a, const struct listing *shared, uid_t local_owner)
-{
-	const struct tree_entry *top = &shared->items[0].entry;
-
-	if (!S_ISDIR(top->mode))
-		ctl_message("%s exists, and is not a directory: give another PATH", a->target);
-	else if (top->uid != local_owner && !owner_trusted(top->uid))
-		ctl_message("%s belongs to user %u, who would control %s: give another PATH, or "
-			    "make the owners equal",
-			    a->target, top->uid, a->directory);
-	else
-		return CTL_DONE;
+	ctl_message("%s is a link to %s/%s: leave out the NAME", a->local, a->mountpoint,
+		    a->linked);
 	return CTL_REFUSED;
 }
 
-static int check_packages(const struct adoption *a)
+/* Each option that is left out keeps its recorded value. */
+static void merge_options(struct adoption *a)
 {
-	return a->ctl->options->force ? CTL_DONE : adopt_check_packages(a->directory);
+	const struct copy_options *old = &a->copy.options;
+	struct copy_options o = copy_options_given(a->ctl, a->key, a->ctl->options->command);
+
+	o.shared = a->shared;
+	o.endpoints = a->endpoints;
+	if (a->copy.recorded) {
+		o.test = o.test ? o.test : old->test;
+		o.verify = o.verify ? o.verify : old->verify;
+		o.command = o.command ? o.command : old->command;
+		o.owner = o.owner.has_uid || o.owner.has_gid ? o.owner : old->owner;
+		o.rolling |= old->rolling;
+		o.max_time_ns = a->ctl->options->max_time_ns ? o.max_time_ns : old->max_time_ns;
+		o.settle_ns = old->settle_ns;
+		o.ttl_s = old->ttl_s;
+		if (!o.excludes[0])
+			memcpy(o.excludes, old->excludes, sizeof(o.excludes));
+	}
+	a->copy.options = o;
 }
 
-/* Checks that the tree which the cluster has may take the place of the local directory. */
-static int check_replacement(const struct adoption *a, const struct import *i)
+/* A service may read a linked file through its group, so the copy of the file needs that group. */
+static int copy_groups(const struct copy *c, const struct copy_source *s)
 {
-	int status = check_shared(a, &i->shared, i->local.items[0].entry.uid);
+	const bool chosen = c->options.owner.has_gid;
+	int error = 0;
 
-	/* An empty directory in the cluster gets the local owners. */
-	if (status != CTL_DONE || import_key_is_vacant(i) || a->ctl->options->force)
-		return status;
-	return adopt_check_owners(i);
+	for (size_t i = 0; i < s->listing.count && !chosen && !error; i++) {
+		const struct tree_entry *e = &s->listing.items[i].entry;
+		const size_t top = strlen(c->options.key);
+		char name[PATH_MAX];
+		const char *last;
+
+		snprintf(name, sizeof(name), "%.*s", (int)(e->key.size - top),
+			 (const char *)e->key.data + top);
+		if (e->gid == 0 || !copy_files_find(&s->files, name))
+			continue;
+		const int dir = copy_local_parent(c, name, &last);
+		if (dir < 0)
+			return dir;
+		error = fchownat(dir, last, COPY_SAME_ID, e->gid, AT_SYMLINK_NOFOLLOW) ? -errno : 0;
+		close(dir);
+	}
+	return error;
 }
 
-static int copy_in(struct adoption *a, const struct import *i)
+/* Makes a copy beside the link, and exchanges the two. So LOCAL has all its files at all times. */
+static int replace_link(struct adoption *a, const struct copy_source *s)
 {
-	struct published result;
-	int status = import_commit(a->ctl, i, &result);
+	const char *name = strrchr(a->local, '/') + 1;
+	char beside[PATH_MAX + 16];
+	struct copy c;
 
+	snprintf(beside, sizeof(beside), "%.*s.%s.tallyfs~", (int)(name - a->local), a->local,
+		 name);
+	int status = copy_open(beside, &c);
+	c.options = (struct copy_options){.key = a->key,
+					  .shared = a->shared,
+					  .endpoints = a->endpoints,
+					  .owner = a->copy.options.owner};
+	if (status == CTL_DONE)
+		status = copy_pass(a->ctl, &c,
+				   &(struct copy_pass){.force = true, .revision = s->revision});
+	int error = status == CTL_DONE ? copy_groups(&c, s) : 0;
+	if (status == CTL_DONE)
+		status = copy_end(&c);
+	copy_close(&c);
 	if (status != CTL_DONE)
 		return status;
-	a->revision = result.revision;
-	if (a->ctl->options->json)
+	if (!error)
+		error = renameat2(AT_FDCWD, beside, AT_FDCWD, a->local, RENAME_EXCHANGE) ||
+					unlink(beside)
+				? -errno
+				: dir_sync_parent(a->local);
+	if (!error)
 		return CTL_DONE;
-	printf("revision %" PRIu64 "\n%" PRIu64 " added\n", result.revision, result.outcome.added);
-	setup_say(a->ctl, "path %s", a->target);
-	return CTL_DONE;
+	ctl_message("cannot put %s in the place of the link: %s", beside, strerror(-error));
+	return CTL_REFUSED;
 }
 
-static int show_differences(struct adoption *a, const struct import *i)
+/* The shared file is root's. The upload fails if the content no longer has the digest. */
+static void list_for_import(const struct adoption *a, const struct copy_file *f, struct listing *l)
 {
-	a->differences = import_count_differences(i);
-	if (a->ctl->options->json)
-		return CTL_DONE;
-	if (a->differences == 0) {
-		setup_say(a->ctl, "%s has the same files as %s", a->target, a->directory);
-		return CTL_DONE;
-	}
-	setup_say(a->ctl,
-		  "%s exists, and stays as it is. Programs that read %s will see these changes:",
-		  a->target, a->directory);
-	return import_print_differences(a->ctl, i, a->target);
-}
-
-/*
- * Handles a refused import. If another machine has adopted the same path meanwhile, this machine
- * goes on as if it had come later.
- */
-static int compare_with_winner(struct adoption *a)
-{
-	struct import i;
-	int status = import_open(a->ctl, a->directory, a->key, &i);
-
-	if (status == CTL_DONE)
-		status = import_key_is_vacant(&i) ? CTL_REFUSED : check_replacement(a, &i);
-	if (status == CTL_DONE)
-		status = show_differences(a, &i);
-	import_close(&i);
-	return status;
-}
-
-/* Copies the directory in, or shows how it differs from the tree that the cluster has already. */
-static int copy_or_compare(struct adoption *a, bool dry_run)
-{
-	struct import i;
-	int status = import_open(a->ctl, a->directory, a->key, &i);
-	bool vacant = status == CTL_DONE && import_key_is_vacant(&i);
-
-	if (vacant && mirror_owns_data(a->ctl->location->endpoints)) {
-		ctl_message("%s has no files, and a mirror can't write: adopt the directory on a "
-			    "member first, and check that this mirror has the path",
-			    a->target);
-		status = CTL_REFUSED;
-	}
-	if (status == CTL_DONE && i.shared.count > 0)
-		status = check_replacement(a, &i);
-	if (status == CTL_DONE)
-		status = check_parents(a->target);
-	if (status == CTL_DONE)
-		adopt_warn(&i);
-	if (status == CTL_DONE && dry_run && (vacant || a->ctl->options->json))
-		status = vacant ? listing_print_changes(a->ctl, &i.shared, &i.local, false)
-				: import_print_differences(a->ctl, &i, a->target);
-	else if (status == CTL_DONE && !vacant)
-		status = show_differences(a, &i);
-	else if (status == CTL_DONE && (status = copy_in(a, &i)) == CTL_REFUSED &&
-		 !ctl_interrupted())
-		status = compare_with_winner(a);
-	import_close(&i);
-	fflush(stdout);
-	return status;
-}
-
-/* Warns if a program has written to DIR between the import and the exchange. */
-static void warn_of_late_changes(struct adoption *a)
-{
-	struct import i;
-
-	if (import_open(a->ctl, a->original, a->key, &i) == CTL_DONE &&
-	    (a->differences = import_count_differences(&i)) > 0)
-		ctl_message("warning: files have changed during the copy: see diff -r %s %s",
-			    a->original, a->target);
-	import_close(&i);
-}
-
-static int adopt_directory(struct adoption *a, bool dry_run)
-{
-	int status = adopt_check_directory(a->directory);
-
-	if (status == CTL_DONE)
-		status = check_packages(a);
-	if (status == CTL_DONE)
-		status = copy_or_compare(a, dry_run);
-	if (status != CTL_DONE || dry_run || (status = replace_with_link(a)) != CTL_DONE)
-		return status;
-	record_link(a);
-	if (a->revision)
-		warn_of_late_changes(a);
-	if (a->ctl->options->json)
-		print_json(a);
-	else
-		print_linked(a);
-	return CTL_DONE;
-}
-
-/* Links a DIR that does not exist on this machine to the tree that another machine has adopted. */
-static int adopt_missing(struct adoption *a, bool dry_run)
-{
-	struct listing shared = {0};
-	int status = listing_fetch(a->ctl, a->key, 0, 0, &shared);
-
-	if (status == CTL_DONE && shared.count == 0) {
-		ctl_message("%s: %s", a->directory, strerror(ENOENT));
-		status = CTL_REFUSED;
-	}
-	if (status == CTL_DONE)
-		status = check_shared(a, &shared, geteuid());
-	if (status == CTL_DONE)
-		status = check_parents(a->target);
-	if (status == CTL_DONE)
-		status = check_packages(a);
-	if (status == CTL_DONE)
-		owners_warn_unchecked(NULL, &shared);
-	listing_free(&shared);
-	if (status != CTL_DONE)
-		return status;
-	if (!dry_run && (symlink(a->target, a->directory) != 0 || dir_sync_parent(a->directory))) {
-		ctl_message("%s: cannot make the link: %s", a->directory, strerror(errno));
-		return CTL_REFUSED;
-	}
-	if (!dry_run)
-		record_link(a);
-	if (a->ctl->options->json)
-		print_json(a);
-	else
-		setup_say(a->ctl, "%s %s to %s", a->directory, dry_run ? "would link" : "now links",
-			  a->target);
-	return CTL_DONE;
-}
-
-/* Handles `tallyctl adopt` of a path that already leads into a tallyfs mount. a->directory is the
- * resolved path inside that mount. */
-static int adopt_again(struct adoption *a, bool dry_run)
-{
-	const char *name = a->ctl->args[0];
+	char path[2 * PATH_MAX], key[2 * PATH_MAX];
+	uint8_t digests[2 * TREE_DIGEST_BYTES] = {0};
 	struct stat st;
-	int status = a->ctl->args[1] ? find_target(a) : CTL_DONE;
 
-	if (status != CTL_DONE)
-		return status;
-	if (a->ctl->args[1] && strcmp(a->target, a->directory) != 0) {
-		ctl_message("%s is shared already, but as %s", name, a->directory);
+	snprintf(path, sizeof(path), "%s%s", a->local, f->name);
+	snprintf(key, sizeof(key), "%s%s", a->key, f->name);
+	memcpy(digests, f->digest, TREE_DIGEST_BYTES);
+	const struct tree_entry e = {.key = {key, strlen(key)},
+				     .mode = f->mode | (S_ISLNK(f->mode) ? ACCESSPERMS : 0),
+				     .source = TREE_DIGESTS,
+				     .size = copy_has_content(f->mode) && lstat(path, &st) == 0
+						     ? (uint64_t)st.st_size
+						     : 0,
+				     .mtime_ns = clock_wall_ns(),
+				     .data = {digests, sizeof(digests)}};
+	tree_entry_encode(&l->bytes, &e);
+}
+
+static int import_files(struct adoption *a, const struct copy_source *s,
+			const struct copy_files *files)
+{
+	const struct local_tree tree = {.name = a->local,
+					.fd = open(a->local, O_PATH | O_NOFOLLOW | O_CLOEXEC),
+					.path = {a->key, strlen(a->key)}};
+	struct listing local = {.tree = &tree};
+	struct published result;
+
+	for (size_t i = 0; i < files->count; i++)
+		list_for_import(a, &files->items[i], &local);
+	int status = listing_index(&local);
+	if (status == CTL_DONE)
+		status = publish_listing(a->ctl, &local, &s->listing, &result);
+	listing_free(&local);
+	if (tree.fd >= 0)
+		close(tree.fd);
+	return status == CTL_DONE ? copy_note_sent(&a->copy, files, s->origin) : status;
+}
+
+static int import_local(struct adoption *a, const struct copy_source *s)
+{
+	struct copy_files files = {0};
+
+	if (s->mirror) {
+		ctl_message("%s is missing, and a mirror can't write: adopt it on a member first, "
+			    "and check that this mirror has the path",
+			    a->shared);
 		return CTL_REFUSED;
 	}
-	if (stat(a->directory, &st) != 0) {
-		ctl_message("%s leads to %s: %s", name, a->directory, strerror(errno));
-		return CTL_REFUSED;
+	int status = copy_local_scan(&a->copy, &files);
+	if (status == CTL_DONE && files.count == 0) {
+		ctl_message("%s: %s", a->local, strerror(ENOENT));
+		status = CTL_REFUSED;
 	}
-	snprintf(a->target, sizeof(a->target), "%s", a->directory);
-	snprintf(a->directory, sizeof(a->directory), "%s", name);
-	if (!dry_run)
-		record_link(a);
-	if (a->ctl->options->json)
-		print_json(a);
-	else
-		setup_say(a->ctl, "%s is shared already, as %s", name, a->target);
-	return CTL_DONE;
+	if (status == CTL_DONE)
+		status = adopt_check_import(&a->copy, &files, a->ctl->options->all);
+	if (status == CTL_DONE && !copy_test(a->ctl->options, &a->copy)) {
+		ctl_message("the test of %s has failed, so nothing was shared", a->local);
+		status = CTL_REFUSED;
+	}
+	if (status == CTL_DONE)
+		status = import_files(a, s, &files);
+	copy_files_free(&files);
+	return status;
+}
+
+static int make_copy(struct adoption *a)
+{
+	/* A copy whose SHARED was deleted must not bring the files back unasked. */
+	const bool is_new = a->copy.good.count == 0 || strcmp(a->copy.options.key, a->key) != 0;
+	struct copy_source s;
+
+	merge_options(a);
+	int status = copy_source_fetch(a->ctl, &a->copy, 0, &s);
+	a->mirror = s.mirror;
+	if (status == CTL_DONE && s.mirror && a->copy.options.rolling) {
+		ctl_message("a mirror can't take turns: leave out --rolling");
+		status = CTL_REFUSED;
+	}
+	if (status == CTL_DONE && a->mountpoint[0] && !a->copy.options.owner.has_uid)
+		status = check_parents(a->shared);
+	if (status == CTL_DONE && a->linked[0])
+		status = replace_link(a, &s);
+	else if (status == CTL_DONE && is_new && s.files.count == 0)
+		status = import_local(a, &s);
+	copy_source_free(&s);
+	return status == CTL_DONE ? copy_pass(a->ctl, &a->copy, &a->pass) : status;
 }
 
 int ctl_adopt(struct ctl *ctl)
 {
-	struct adoption a = {.ctl = ctl};
-	bool dry_run = ctl->options->dry_run;
-	struct mount_table mounts;
+	struct adoption a = {.ctl = ctl, .pass.force = ctl->options->force};
+	char record[LINKS_RECORD_BYTES];
 
-	mount_table_read(&mounts);
-	int error = ctl->args[0][0] ? path_walk(&mounts, ctl->args[0], ctl->options->timeout_ns,
-						LINKS_TRUSTED, a.directory)
-				    : -ENOENT;
-	const struct mount_entry *m = error ? NULL : mount_table_find(&mounts, a.directory);
-	bool shared = m && m->tallyfs, foreign = m && !owner_trusted(m->owner);
-	mount_table_free(&mounts);
-	if (error == -EPERM) {
-		ctl_message("%s leads through a symlink of another user: give the real path",
-			    ctl->args[0]);
-		return CTL_REFUSED;
-	}
-	if (error || foreign) {
-		ctl_message("\"%s\": %s", ctl->args[0],
-			    error ? strerror(-error) : "it is in a mount of another user");
-		return error == -ETIMEDOUT ? CTL_NO_ANSWER : CTL_REFUSED;
-	}
-	if (shared)
-		return adopt_again(&a, dry_run);
-	bool missing = access(a.directory, F_OK) != 0 && errno == ENOENT;
-	int status = find_target(&a);
-	if (status == CTL_DONE)
-		status = check_parents(a.directory);
+	find_node(&a);
+	int status = find_local(&a);
 	if (status != CTL_DONE)
 		return status;
-	return missing ? adopt_missing(&a, dry_run) : adopt_directory(&a, dry_run);
+	status = copy_open(a.local, &a.copy);
+	ctl_catch_interrupts();
+	if (status == CTL_DONE)
+		status = copy_recover(ctl->options, &a.copy);
+	if (status == CTL_DONE)
+		status = choose_key(&a);
+	if (status == CTL_DONE)
+		status = make_copy(&a);
+	if (status == CTL_DONE)
+		status = copy_service_stop(ctl, a.local);
+	copy_close(&a.copy);
+	if (status != CTL_DONE)
+		return status;
+	unlink(links_record(a.endpoints, a.local, record));
+	setup_say(ctl, "%s is a copy of %s.", a.local, a.shared);
+	if ((status = copy_service_start(ctl, a.local)) != CTL_DONE)
+		return status;
+	setup_say(ctl, "%s %s, or edit %s and run: tallyctl publish %s",
+		  a.mirror ? "On a member, edit" : "Edit", a.shared, a.local, a.local);
+	if (ctl->options->json)
+		ctl_json_print_line(json_pack("{s:o, s:o, s:o}", "local",
+					      ctl_json_string_or_null(a.local), "path",
+					      ctl_json_string_or_null(a.shared), "revision",
+					      ctl_json_u64(a.pass.revision)));
+	return CTL_DONE;
 }

@@ -5,6 +5,7 @@
 #include "cmd/tallyctl/service/node_config.h"
 #include "cmd/tallyctl/locate/local_nodes.h"
 #include "cmd/tallyctl/question.h"
+#include "cmd/tallyctl/setup/copy_service.h"
 #include "cmd/tallyctl/setup/data.h"
 #include "cmd/tallyctl/setup/links.h"
 #include "cmd/tallyctl/service/service.h"
@@ -86,7 +87,7 @@ static void warn_of_link(void *mountpoint, const char *link, const char *target)
 {
 	(void)target;
 	ctl_message("warning: %s links into %s, whose files are gone: replace the link with a copy "
-		    "from a member, or with the original that adopt has kept beside it",
+		    "from a member",
 		    link, (const char *)mountpoint);
 }
 
@@ -95,6 +96,7 @@ static int dismantle(struct ctl *ctl, const char *name, const char *data,
 {
 	char old[DATA_ASIDE_BYTES];
 
+	copy_service_end_all(ctl, data);
 	if (config && service_possible(config))
 		service_disable(config);
 	int status = daemon_terminate(data);

@@ -4,7 +4,9 @@
 #include "cmd/tallyctl/locate/mount_table.h"
 
 #include <dirent.h>
+#include <fcntl.h>
 #include <limits.h>
+#include <sodium.h>
 #include <stdio.h>
 #include <string.h>
 #include <unistd.h>
@@ -13,7 +15,7 @@
 
 struct link_search {
 	struct mount_table mounts;
-	const char *mountpoint; /* This field is NULL in a search for originals. */
+	const char *mountpoint;
 	void (*fn)(void *ctx, const char *link, const char *target);
 	void *ctx;
 };
@@ -24,19 +26,6 @@ static bool is_mount_point(const struct mount_table *t, const char *path)
 		if (strcmp(t->entries[i].target, path) == 0)
 			return true;
 	return false;
-}
-
-/* Reports `path` and returns true if the search is for originals, and `path` has their suffix. */
-static bool links_note_original(const struct link_search *s, const char *path)
-{
-	const size_t size = strlen(path), suffix = strlen(LINKS_ORIGINAL_SUFFIX);
-	char link[PATH_MAX];
-
-	if (s->mountpoint || size <= suffix || strcmp(path + size - suffix, LINKS_ORIGINAL_SUFFIX))
-		return false;
-	snprintf(link, sizeof(link), "%.*s", (int)(size - suffix), path);
-	s->fn(s->ctx, link, path);
-	return true;
 }
 
 static void links_walk(const struct link_search *s, const char *directory, unsigned depth)
@@ -51,9 +40,9 @@ static void links_walk(const struct link_search *s, const char *directory, unsig
 		    is_mount_point(&s->mounts, path))
 			continue;
 		const bool is_link = readlink(path, target, sizeof(target) - 1) > 0;
-		if (!is_link && !links_note_original(s, path))
+		if (!is_link)
 			links_walk(s, path, depth + 1);
-		else if (is_link && s->mountpoint && path_below(s->mountpoint, target))
+		else if (path_below(s->mountpoint, target))
 			s->fn(s->ctx, path, target);
 	}
 	if (dir)
@@ -70,7 +59,37 @@ void links_each(const char *mountpoint, void (*fn)(void *ctx, const char *link, 
 	mount_table_free(&s.mounts);
 }
 
-void links_each_original(void (*fn)(void *ctx, const char *link, const char *original), void *ctx)
+/* A record begins with the link and its target, each with a final NUL. */
+void links_each_recorded(const char *data,
+			 void (*fn)(void *ctx, const char *link, const char *target), void *ctx)
 {
-	links_each(NULL, fn, ctx);
+	char folder[DATADIR_PATH_BYTES];
+
+	datadir_path(data, DATADIR_ADOPTED, folder);
+	DIR *dir = opendir(folder);
+	for (const struct dirent *e; dir && (e = readdir(dir));) {
+		char link[2 * PATH_MAX + 2] = "";
+		const int fd = openat(dirfd(dir), e->d_name,
+				      O_RDONLY | O_NOFOLLOW | O_NONBLOCK | O_CLOEXEC);
+
+		if (fd < 0)
+			continue;
+		if (!strchr(e->d_name, '.') && read(fd, link, sizeof(link) - 2) > 0 &&
+		    link[0] == '/')
+			fn(ctx, link, link + strlen(link) + 1);
+		close(fd);
+	}
+	if (dir)
+		closedir(dir);
+}
+
+const char *links_record(const char *data, const char *link, char out[LINKS_RECORD_BYTES])
+{
+	unsigned char hash[crypto_hash_sha256_BYTES];
+	char name[17];
+
+	crypto_hash_sha256(hash, (const unsigned char *)link, strlen(link));
+	sodium_bin2hex(name, sizeof(name), hash, sizeof(name) / 2);
+	snprintf(out, LINKS_RECORD_BYTES, "%s/" DATADIR_ADOPTED "/%s", data, name);
+	return out;
 }

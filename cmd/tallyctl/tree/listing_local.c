@@ -114,7 +114,9 @@ int listing_read(const struct local_tree *tree, const struct tree_entry *e,
 	int fd = -1;
 
 	local_path(tree, e->key, path);
-	if (S_ISREG(e->mode) && (fd = local_open(tree->fd, path, e->mode)) < 0)
+	/* The path is empty if the tree is a single file. Its name is then absolute. */
+	if (S_ISREG(e->mode) &&
+	    (fd = local_open(tree->fd, path[0] ? path : tree->name, e->mode)) < 0)
 		return local_refuse(tree, e->key, strerror(errno));
 	int status = local_read(&r, tree->fd, path, fd);
 	if (fd >= 0)

@@ -1,4 +1,4 @@
-/* Finds the files whose owner or group would change through `adopt` or `publish`. */
+/* Finds the files whose owner or group would change through `publish`. */
 #include "cmd/tallyctl/tree/owners.h"
 
 #include "base/alloc.h"
@@ -10,9 +10,6 @@
 #include <sys/param.h>
 #include <sys/stat.h>
 
-/* Packages get the numbers of their users and groups from this range. */
-#define SYSTEM_ID_FIRST 100u
-#define SYSTEM_ID_LAST 999u
 #define ACCOUNT_BYTES 64
 
 enum account_kind { ACCOUNT_OWNER, ACCOUNT_GROUP, ACCOUNT_KINDS };
@@ -37,53 +34,6 @@ static const char *account_text(const struct listing_item *item, enum account_ki
 			: "no name",
 		 id);
 	return out;
-}
-
-bool owners_differ(const struct import *i, char text[OWNERS_TEXT_BYTES])
-{
-	char before[ACCOUNT_BYTES], after[ACCOUNT_BYTES];
-
-	for (size_t n = 0; n < i->local.count; n++) {
-		const struct listing_item *here = &i->local.items[n];
-		const struct listing_item *there = listing_find(&i->shared, here->entry.key);
-
-		for (enum account_kind kind = 0; there && kind < ACCOUNT_KINDS; kind++) {
-			if (account_id(here, kind) == account_id(there, kind))
-				continue;
-			snprintf(text, OWNERS_TEXT_BYTES,
-				 "the %s of %.*s is %s in the local directory, but %s in the mount",
-				 kind_names[kind], (int)MIN(here->entry.key.size, 256),
-				 (const char *)here->entry.key.data,
-				 account_text(here, kind, before),
-				 account_text(there, kind, after));
-			return true;
-		}
-	}
-	return false;
-}
-
-void owners_warn_unchecked(const struct listing *local, const struct listing *shared)
-{
-	char name[ACCOUNT_BYTES];
-
-	for (size_t n = 0; n < shared->count; n++) {
-		const struct listing_item *there = &shared->items[n];
-
-		if (local && listing_find(local, there->entry.key))
-			continue;
-		for (enum account_kind kind = 0; kind < ACCOUNT_KINDS; kind++) {
-			const uint32_t id = account_id(there, kind);
-			if (id < SYSTEM_ID_FIRST || id > SYSTEM_ID_LAST)
-				continue;
-			ctl_message(
-				"warning: on this machine, the %s of %.*s is %s: check that the "
-				"other machines have the same name for that number",
-				kind_names[kind], (int)there->entry.key.size,
-				(const char *)there->entry.key.data,
-				account_text(there, kind, name));
-			return;
-		}
-	}
 }
 
 /* Returns for each item whether it is a file with a lease. The caller frees the array. */

@@ -143,7 +143,7 @@ static void a_refusal_names_a_way_out(void **state)
 		"member remove");
 }
 
-static void adopt_links_nothing_that_a_user_can_replace(void **state)
+static void adopt_shares_nothing_that_a_user_can_replace(void **state)
 {
 	(void)state;
 	c = cluster_up(1, PATIENT);
@@ -206,7 +206,7 @@ int main(void)
 		STORY(a_node_that_was_set_up_with_sudo_starts_without_it),
 		STORY(an_endpoint_may_be_a_directory_of_the_user_who_called_sudo),
 		STORY(a_refusal_names_a_way_out),
-		STORY(adopt_links_nothing_that_a_user_can_replace),
+		STORY(adopt_shares_nothing_that_a_user_can_replace),
 		STORY(a_link_in_tmp_is_not_followed_if_its_owner_removes_it_in_time),
 		STORY(recover_keeps_the_identity_closed_whatever_the_umask),
 		STORY(the_names_of_a_user_push_out_no_nightly_snapshot),

@@ -79,10 +79,9 @@ static void remedies_for_adopt_and_hidden_files(void **state)
 	(void)state;
 	c = cluster_up(1, PATIENT);
 	says("chmod 755 .; mkdir -m 700 vault; mkdir vault/v; echo 1 >vault/v/f\n"
-	     "ctl1 adopt vault/v --dry-run >said 2>&1; remedy 'shared copy: ' ' would'\n"
-	     "ctl1 adopt vault/v >said 2>&1; stat -c %a $m1/v; grep -c 'keeps other' said || :\n"
-	     "remedy 'to go back: '; [ ! -L vault/v ]; ls vault; cat vault/v/f",
-	     "750\n0\nv\n1\n");
+	     "ctl1 adopt vault/v >said 2>&1; remedy 'shared files: ' ' would' >out\n"
+	     "stat -c %a $m1/v",
+	     "750\n");
 	says("mkdir m; echo hidden >m/f; tallyfs a.data m 2>said; umount m; flock a.data/lock "
 	     "true\n"
 	     "mv m away; mkdir m; tallyfs a.data m; at=a.data\n"

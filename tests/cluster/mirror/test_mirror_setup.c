@@ -220,7 +220,7 @@ static void the_commands_for_members_know_a_mirror(void **state)
 	start_member(true);
 	says("enter web join $(token --mirror web --only a) >/dev/null\n"
 	     "on web doctor | grep -c 'mirror follows'; (cd web/a; $ctl get a/f)\n"
-	     "mkdir -m 700 local other; $ctl adopt local $PWD/web/a >/dev/null; cat local/f",
+	     "mkdir -m 700 other; $ctl adopt local $PWD/web/a >out 2>&1; cat local/f",
 	     "1\na\na\n");
 	refuses("touch other/f; on web adopt other b", 1, "a mirror can't write");
 	refuses("on web snapshot save snap", 1, "mirror");
