@@ -18,6 +18,7 @@ struct link_check {
 /* `rest` is the file whose removal ends the warning. */
 static void report_link(struct findings *f, const char *link, const char *target, const char *rest)
 {
+	char words[2 * PATH_MAX + 8];
 	struct stat st;
 
 	if (lstat(link, &st) == 0 && S_ISLNK(st.st_mode))
@@ -28,13 +29,15 @@ static void report_link(struct findings *f, const char *link, const char *target
 	else
 		findings_add(f, FINDING_WARNING, "links",
 			     "%s is no longer shared: its link to %s is gone", link, target);
-	if (strchr(link, '\'') || strchr(target, '\''))
+	if (strchr(link, '\'') || strchr(target, '\'')) {
 		findings_remedy(f, "adopt it again; to leave it as it is, remove %s", rest);
-	else
-		findings_remedy(f,
-				"run `tallyctl adopt '%s' '%s'`, which makes it a local copy; to "
-				"leave it as it is, remove %s",
-				link, target, rest);
+		return;
+	}
+	snprintf(words, sizeof(words), "'%s' '%s'", link, target);
+	findings_remedy(f,
+			"run `tallyctl adopt %s`, which makes it a local copy; to leave it as it "
+			"is, remove %s",
+			words, rest);
 }
 
 static void check_recorded_link(void *ctx, const char *link, const char *target)

@@ -239,7 +239,7 @@ void copy_service_end_all(const struct ctl *ctl, const char *data)
 	for (const struct copy *c = copies; c && c < copies + count; c++)
 		if (same_directory(c->options.endpoints, data) &&
 		    end_copy(ctl, c->local) != CTL_DONE)
-			ctl_message("warning: %s is still a copy: end it with tallyctl adopt --end",
+			ctl_message("warning: %s is still a copy: run tallyctl adopt LOCAL --end",
 				    c->local);
 	copy_list_free(copies, count);
 }

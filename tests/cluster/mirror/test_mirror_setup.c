@@ -233,7 +233,9 @@ static void the_commands_for_members_know_a_mirror(void **state)
 	     "on web doctor >found || echo $?; grep -c 'token --mirror' found",
 	     "1\n1\n");
 	assert_int_equal(node_end(cluster, 0), 0);
-	says("on web leave | head -n 1; ls web web.conf; ! ls -d web.data 2>/dev/null",
+	says("on web leave | head -n 2 | sed 's|.*/||'; ls web web.conf; ! ls -d web.data "
+	     "2>/dev/null",
+	     "local is no longer a copy. Its files stay.\n"
 	     "web has left the cluster, and its node is stopped.\nweb:\n\nweb.conf:\n");
 }
 
