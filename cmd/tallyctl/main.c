@@ -8,6 +8,7 @@
 #include "cmd/tallyctl/cli/help.h"
 #include "cmd/tallyctl/cli/topics.h"
 #include "cmd/tallyctl/cli/options.h"
+#include "cmd/tallyctl/copy/arguments.h"
 #include "cmd/tallyctl/copy/follow.h"
 #include "cmd/tallyctl/doctor/doctor.h"
 #include "cmd/tallyctl/history/reading.h"
@@ -82,7 +83,8 @@ static int connect_and_run(struct ctl_options *o, const struct ctl_command *e)
 			  .args = o->args + 1,
 			  .args_count = o->args_count - 1,
 			  .location = &location};
-	int status = ctl_locate(o, e->path, e->arguments_max, e->reads_history, &location);
+	int status =
+		ctl_locate(o, e->path, e->arguments_max, e->reads_history, copy_locate, &location);
 
 	if (status != CTL_DONE)
 		return status;
@@ -99,6 +101,8 @@ static int connect_and_run(struct ctl_options *o, const struct ctl_command *e)
 		status = reading_begin(&ctl);
 	if (status == CTL_DONE)
 		status = ctl_location_check(&ctl);
+	if (status == CTL_DONE)
+		status = copy_locate_variant(&ctl, &location);
 	if (status == CTL_DONE)
 		status = e->run(&ctl);
 	client_close(ctl.client);

@@ -172,7 +172,10 @@ static const struct ctl_option publish_options[] = {
 	{"dry-run", NULL, "only list what would change", FIELD(dry_run)},
 	{"confirm", "T", "the cluster undoes it after T, unless you confirm its revision",
 	 .set = option_set_confirm},
-	{"exclude", "NAME", "treat names that match this pattern as absent from DIR",
+	{"all", NULL, "also send the new and deleted names of a copy", FIELD(all)},
+	{"force", NULL, "let the edits of a copy win a conflict", FIELD(force)},
+	{"exclude", "NAME",
+	 "treat names that match this pattern as absent from DIR, or as unedited in a copy",
 	 .set = option_set_exclude},
 	{"wait", NULL,
 	 "return when all mirrors and each on-change have it, or fail and name the others; waits "
@@ -182,15 +185,17 @@ static const struct ctl_option publish_options[] = {
 };
 static const struct ctl_command publish_command = {
 	.name = "publish",
-	.arguments = "DIR PATH | confirm REV",
-	.arguments_min = 2,
+	.arguments = "DIR [PATH] | confirm REV",
+	.arguments_min = 1,
 	.arguments_max = 2,
 	.options = publish_options,
 	.run = ctl_publish,
 	.path = MARK_PATH_SECOND,
-	.summary = "replace a shared directory with a local one",
+	.summary = "send a local directory, or the edits of a copy",
 	.help = "Makes PATH what the local directory DIR holds, as one revision, with modes,\n"
-		"owners and links. It deletes from PATH what DIR lacks.\n",
+		"owners and links. It deletes from PATH what DIR lacks.\n"
+		"Without PATH, DIR is a copy: an adopted directory or file. Then publish runs\n"
+		"its test, and sends only its edits.\n",
 	.example = "  tallyctl publish ./checkout nginx --chown root:root --confirm 10m\n"
 		   "  tallyctl publish confirm 121\n",
 };

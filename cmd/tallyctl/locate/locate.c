@@ -21,6 +21,9 @@ struct search {
 	const struct mount_entry *there; /* The tallyfs mount of the path argument, or NULL. */
 	bool lost;                       /* True if the working directory is unknown. */
 	bool only_reads;
+	bool takes_copies; /* True if a path in a local copy means the shared file. */
+	bool (*find_copy)(const char *path, struct copied_path *out);
+	struct copied_path copy; /* It stays zeroed unless the path argument lies in a copy. */
 };
 
 static const struct mount_entry *tallyfs_mount(const struct search *s, const char *real)
@@ -164,6 +167,11 @@ static uint64_t mirror_cluster_id(const struct search *s, const char *data)
 	return ctl_ask_cluster_id(&(struct ctl){.options = &options});
 }
 
+static uint64_t node_cluster_id(const struct search *s, const char *data)
+{
+	return mirror_owns_data(data) ? mirror_cluster_id(s, data) : identity_read_cluster_id(data);
+}
+
 /* The user has given both endpoints and a path inside a mount. This records the mount's cluster ID,
  * so that endpoints of another cluster can be refused. */
 static int note_cluster(struct search *s)
@@ -175,9 +183,7 @@ static int note_cluster(struct search *s)
 	if (!owner_trusted(s->there->owner))
 		return refuse_untrusted(s->there);
 	if (node_of_mount(s->there, &node))
-		s->out->cluster_id = mirror_owns_data(node.data)
-					     ? mirror_cluster_id(s, node.data)
-					     : identity_read_cluster_id(node.data);
+		s->out->cluster_id = node_cluster_id(s, node.data);
 	return CTL_DONE;
 }
 
@@ -185,9 +191,13 @@ static int choose_endpoints(struct search *s)
 {
 	const struct mount_entry *m = s->there ? s->there : s->here;
 
+	if (!s->options->endpoints && s->copy.endpoints[0])
+		return endpoint_append(s->out, s->copy.endpoints, true);
 	if (!s->options->endpoints)
 		return m ? use_mount(s, m, true) : use_only_node(s);
 	int status = use_given_endpoints(s);
+	if (s->copy.endpoints[0] == '/' && strcmp(s->copy.endpoints, s->out->endpoints) != 0)
+		s->out->cluster_id = node_cluster_id(s, s->copy.endpoints);
 	return status == CTL_DONE && s->there ? note_cluster(s) : status;
 }
 
@@ -261,6 +271,39 @@ static void take_key_from_top(struct search *s, const char *text)
 		 revision_arg_parse(key, &(struct revision_arg){0}) ? "./" : "", key);
 }
 
+/* If `path` lies in a copy, takes the key and the node of its shared file, and returns true. */
+static bool take_copy(struct search *s, const char *path)
+{
+	struct ctl_location *l = s->out;
+
+	if (!s->find_copy(path, &s->copy))
+		return false;
+	l->copied_file = s->copy.key[0] && !s->copy.directory;
+	snprintf(l->argument, sizeof(l->argument), "%s%s", s->copy.key[0] ? "./" : "/",
+		 s->copy.key);
+	snprintf(l->whole_path, sizeof(l->whole_path), "%s", s->copy.shared);
+	return true;
+}
+
+/* Finds the copy of `publish LOCAL`. */
+static int take_whole_copy(struct search *s, const char *path)
+{
+	if (!take_copy(s, path))
+		ctl_message("%s is no copy: give the shared PATH too, or adopt it first", path);
+	else if (!s->copy.top)
+		ctl_message("%s is only a part of a copy: give the path that was adopted", path);
+	else
+		return CTL_DONE;
+	return CTL_REFUSED;
+}
+
+static bool is_in_copy(const struct search *s, const char *path)
+{
+	struct copied_path found;
+
+	return s->find_copy(path, &found);
+}
+
 /* Converts the command's path argument into a key. An argument that is a key already stays as it
  * is. */
 static int translate(struct search *s, char **argument, bool is_path)
@@ -270,11 +313,18 @@ static int translate(struct search *s, char **argument, bool is_path)
 	bool absolute = text[0] == '/';
 	bool relative = is_path && (s->here || s->lost || strncmp(text, "../", 3) == 0);
 
+	if (s->takes_copies && !absolute && !relative)
+		relative =
+			is_in_copy(s, ".") || (strncmp(text, "./", 2) == 0 && is_in_copy(s, text));
 	if (text[strspn(text, "/")] == '\0' || (!absolute && !relative))
 		return CTL_DONE;
 	int status = resolve(s, text, real, &s->there);
 	if (status != CTL_DONE || (!s->there && !is_path))
 		return status;
+	if (!s->there && s->takes_copies && (take_copy(s, text) || take_copy(s, real))) {
+		*argument = s->out->argument;
+		return CTL_DONE;
+	}
 	if (s->there) {
 		take_file(s, text, real, is_path);
 	} else if (absolute) {
@@ -345,9 +395,11 @@ static void describe_key(struct ctl_location *l, const char *text)
 }
 
 int ctl_locate(struct ctl_options *o, enum ctl_path_mark mark, int arguments_max, bool only_reads,
+	       bool (*find_copy)(const char *path, struct copied_path *out),
 	       struct ctl_location *out)
 {
-	struct search s = {.options = o, .out = out, .only_reads = only_reads};
+	struct search s = {
+		.options = o, .out = out, .only_reads = only_reads, .find_copy = find_copy};
 	char **argument = marked_argument(o, mark, arguments_max);
 	char directory[PATH_MAX];
 
@@ -361,10 +413,15 @@ int ctl_locate(struct ctl_options *o, enum ctl_path_mark mark, int arguments_max
 			 below, *below ? "/" : "");
 	}
 	bool is_path = mark != MARK_KEY_FIRST && mark != MARK_KEY_SECOND;
+	s.takes_copies =
+		only_reads || mark == MARK_PATH_OR_REVISION_LAST || mark == MARK_PATH_AND_REVISION;
 	int status = argument ? translate(&s, argument, is_path) : translate_all_only(&s);
+	if (o->args_count == 2 && mark == MARK_PATH_SECOND && strcmp(o->args[0], "publish") == 0 &&
+	    strcmp(o->args[1], "confirm") != 0)
+		status = take_whole_copy(&s, o->args[1]);
 	if (status == CTL_DONE)
 		status = choose_endpoints(&s);
-	if (status == CTL_DONE && !s.there)
+	if (status == CTL_DONE && !s.there && !s.copy.endpoints[0])
 		describe_key(out, argument ? *argument : "/");
 	if (status == CTL_DONE)
 		o->endpoints = out->endpoints;

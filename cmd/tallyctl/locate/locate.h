@@ -38,17 +38,29 @@ struct ctl_location {
  * cluster, and outside a mount. */
 	char directory[2 * PATH_MAX];
 	bool unresolved; /* True if the links in a mount could not be read. */
-	/* The remaining fields are private to locate.c. */
+	/* The remaining fields are private to locate.c and copy/arguments.c. */
 	char argument[2 * PATH_MAX];
 	uint64_t cluster_id; /* The cluster that the endpoints must belong to, or 0 for any. */
+	bool copied_file;    /* True if the path argument lies in a copy, and is no directory. */
 	bool also_local;     /* True if the path argument is a key that looks like a local path. */
+};
+
+/* The shared file that a path in a local copy stands for. */
+struct copied_path {
+	char key[2 * PATH_MAX - 2];
+	char shared[2 * PATH_MAX]; /* The path for messages. */
+	char endpoints[2 * PATH_MAX];
+	bool top; /* True if the path is the whole copy. */
+	bool directory;
 };
 
 /* Finds the node to ask, and fills *out. In `o`, it replaces the path argument with its key, and
  * the endpoints with those to use. Both then point into *out. The key of a PATH argument must still
  * be passed to ctl_tree_path. `arguments_max` is the largest number of arguments that the command
- * takes. With `only_reads`, a mount that does not answer is no error. */
+ * takes. With `only_reads`, a mount that does not answer is no error. `find_copy` fills its result
+ * and returns true if a path lies in a local copy. It may be NULL with MARK_NONE. */
 int ctl_locate(struct ctl_options *o, enum ctl_path_mark mark, int arguments_max, bool only_reads,
+	       bool (*find_copy)(const char *path, struct copied_path *out),
 	       struct ctl_location *out);
 /* Refuses a path that does not belong to the cluster which `ctl` has connected to. */
 int ctl_location_check(struct ctl *ctl);

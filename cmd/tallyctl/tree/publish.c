@@ -33,6 +33,9 @@
  * unfinished tree (the draft) expire.
  */
 #define SEND_EVERY_NS INT64_C(1000000000)
+/* The members of a new cluster need a moment to agree on the format of a conditional commit. */
+#define FORMAT_ATTEMPTS 20
+#define FORMAT_PAUSE_MS 100
 /* A question names at most this many keys, so that it fits on a screen. */
 #define SHOWN_KEYS_MAX 10u
 
@@ -49,6 +52,8 @@ struct upload {
 	/* True if the commit must fail if the target path already holds files
 	 * (DRAFT_COMMIT_NEW). */
 	bool only_new;
+	const struct publish_update *update; /* NULL unless the commit is conditional. */
+	bool stale;   /* True if a conditional commit must be repeated with a newer listing. */
 	int endpoint; /* The index of the endpoint that answered the last request. */
 	int64_t sent_ns;
 	/*
@@ -90,6 +95,32 @@ static void upload_report_leased(struct draft_outcome *o)
 			    o->leased - named);
 }
 
+static int upload_call(struct upload *u, struct client_call *call, const struct rpc_request *r)
+{
+	int rc = ctl_call_quietly(u->ctl, call, r);
+
+	for (int i = 0; u->update && !rc && call->response.error == -EBADMSG && i < FORMAT_ATTEMPTS;
+	     i++) {
+		ctl_pause(FORMAT_PAUSE_MS);
+		client_call_done(call);
+		*call = (struct client_call){.endpoint = u->endpoint};
+		rc = ctl_call_quietly(u->ctl, call, r);
+	}
+	if (rc != 0)
+		return ctl_report_failure(u->ctl, call);
+	const int error = call->response.error;
+	u->stale = u->update && (error == -ESTALE || error == -ENODATA);
+	if (u->stale)
+		return CTL_REFUSED;
+	if (u->update && error == -EBADMSG) {
+		ctl_message("to publish a copy, all members must run version 0.6.0: until then, "
+			    "edit %s",
+			    u->ctl->location->whole_path);
+		return CTL_REFUSED;
+	}
+	return error ? ctl_report_failure(u->ctl, call) : CTL_DONE;
+}
+
 static int upload_step(struct upload *u, struct draft_step step)
 {
 	struct client_call call = {.endpoint = u->lease ? u->endpoint : CLIENT_ANY};
@@ -105,10 +136,10 @@ static int upload_step(struct upload *u, struct draft_step step)
 	}
 	step.path = u->path;
 	draft_step_encode(&value, &step);
-	int status = ctl_call(u->ctl, &call,
-			      &(struct rpc_request){.type = REQUEST_DRAFT,
-						    .lease_id = u->lease,
-						    .value = {value.data, value.size}});
+	int status = upload_call(u, &call,
+				 &(struct rpc_request){.type = REQUEST_DRAFT,
+						       .lease_id = u->lease,
+						       .value = {value.data, value.size}});
 	struct reader reply = reader_over(call.response.text.data, call.response.text.size);
 	draft_outcome_decode(&reply, &u->outcome);
 	if (status == CTL_DONE)
@@ -176,7 +207,9 @@ static int upload_report(const struct upload *u, uint32_t confirm_s)
 
 static int upload_commit(struct upload *u)
 {
-	const struct draft_step step = {.verb = u->only_new ? DRAFT_COMMIT_NEW : DRAFT_COMMIT,
+	const struct draft_step step = {.verb = u->update     ? DRAFT_COMMIT_IF_UNCHANGED
+						: u->only_new ? DRAFT_COMMIT_NEW
+							      : DRAFT_COMMIT,
 					.confirm_s = u->ctl->options->confirm_s};
 	uint64_t total_bytes = 0;
 	int status;
@@ -320,6 +353,20 @@ static enum tree_source publish_source(const struct upload *u, const struct list
 	return item->entry.size > MVCC_INLINE_MAX ? TREE_BLOCKS : TREE_INLINE;
 }
 
+/* Calls `fn` for each block of a file's new content. */
+static int publish_read(const struct upload *u, const struct tree_entry *e,
+			int (*fn)(void *ctx, struct span block), void *ctx)
+{
+	if (!u->update)
+		return listing_read(&u->tree, e, fn, ctx);
+	const struct span all = u->update->content(u->update->ctx, e->key);
+	int status = CTL_DONE;
+	for (size_t at = 0; at < all.size && status == CTL_DONE; at += MVCC_BLOCK_BYTES)
+		status = fn(ctx, (struct span){(const char *)all.data + at,
+					       MIN(all.size - at, MVCC_BLOCK_BYTES)});
+	return status;
+}
+
 static int publish_keep_inline(void *ctx, struct span content)
 {
 	memcpy(ctx, content.data, content.size);
@@ -335,9 +382,8 @@ static int publish_encode(struct upload *u, const struct listing_item *item)
 	e.source = publish_source(u, item);
 	e.data = (struct span){content, e.source == TREE_INLINE ? e.size : 0};
 	u->total_bytes += e.source == TREE_BLOCKS ? e.size : 0;
-	int status = e.data.size > 0
-			     ? listing_read(&u->tree, &item->entry, publish_keep_inline, content)
-			     : CTL_DONE;
+	int status = e.data.size > 0 ? publish_read(u, &item->entry, publish_keep_inline, content)
+				     : CTL_DONE;
 	if (status == CTL_DONE)
 		tree_entry_encode(&u->data, &e);
 	return status;
@@ -391,7 +437,7 @@ static int publish_send(struct upload *u)
 	for (uint32_t i = 0; i < begin.count && status == CTL_DONE; i++) {
 		u->block = (struct draft_block){.entry = i};
 		if (publish_source(u, &u->local.items[i]) == TREE_BLOCKS)
-			status = listing_read(&u->tree, &u->local.items[i].entry, publish_block, u);
+			status = publish_read(u, &u->local.items[i].entry, publish_block, u);
 	}
 	return status == CTL_DONE ? upload_commit(u) : status;
 }
@@ -448,6 +494,26 @@ int publish_listing(struct ctl *ctl, const struct listing *local, const struct l
 	return upload_end(&u, status);
 }
 
+int publish_if_unchanged(struct ctl *ctl, const struct publish_update *update, bool *stale)
+{
+	struct upload u = {.ctl = ctl,
+			   .path = update->path,
+			   .quiet = true,
+			   .update = update,
+			   .revision = update->shared->revision,
+			   .local = *update->wanted,
+			   .shared = *update->shared};
+	int status = update->same ? CTL_DONE : publish_send(&u);
+
+	if (status == CTL_DONE)
+		status = update->committed(update->ctx);
+	if (status == CTL_DONE)
+		status = upload_report(&u, 0);
+	*stale = u.stale;
+	u.local = u.shared = (struct listing){0};
+	return upload_end(&u, status);
+}
+
 int publish_names(struct ctl *ctl, const struct draft_name *names, uint32_t count,
 		  struct published *out)
 {
@@ -468,11 +534,12 @@ int publish_names(struct ctl *ctl, const struct draft_name *names, uint32_t coun
 	return upload_end(&u, status);
 }
 
-static int publish_confirm(struct ctl *ctl)
+int publish_confirm(struct ctl *ctl)
 {
 	struct draft_step step = {.verb = DRAFT_CONFIRM};
 
-	if (ctl->options->own_count || !ctl_number_parse(ctl->args[1], &step.revision)) {
+	if (ctl->options->own_count || ctl->args_count < 2 ||
+	    !ctl_number_parse(ctl->args[1], &step.revision)) {
 		ctl_message(
 			"usage: tallyctl publish confirm REV; write ./confirm for a directory of "
 			"that name");
@@ -510,23 +577,19 @@ static void publish_override(struct upload *u)
 		owners_warn_changed(&u->local, &u->shared, !o->has_gid);
 }
 
-int ctl_publish(struct ctl *ctl)
+int publish_directory(struct ctl *ctl, struct span path)
 {
 	struct upload u = {.ctl = ctl,
+			   .path = path,
 			   .tree = {.name = ctl->args[0], .excludes = ctl->options->excludes}};
 
-	if (strcmp(ctl->args[0], "confirm") == 0)
-		return publish_confirm(ctl);
-	int status = publish_path(ctl->args[1], &u.path);
-	if (status != CTL_DONE)
-		return status;
 	u.tree.path = u.path;
 	u.tree.fd = open(u.tree.name, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
 	if (u.tree.fd < 0) {
 		ctl_message("%s: %s", u.tree.name, strerror(errno));
 		return CTL_REFUSED;
 	}
-	status = listing_scan(&u.tree, &u.local);
+	int status = listing_scan(&u.tree, &u.local);
 	if (status == CTL_DONE)
 		status = listing_fetch(ctl, u.path, 0, 0, &u.shared);
 	if (status == CTL_DONE)

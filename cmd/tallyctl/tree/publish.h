@@ -1,4 +1,4 @@
-/* publish.h: changes many files in one revision, for commands other than `publish`. */
+/* publish.h: changes many files in one revision. */
 #ifndef TALLY_CMD_TALLYCTL_TREE_PUBLISH_H
 #define TALLY_CMD_TALLYCTL_TREE_PUBLISH_H
 
@@ -10,12 +10,33 @@ struct published {
 	struct draft_outcome outcome;
 };
 
+/* These two run `tallyctl publish DIR PATH` and `publish confirm`, and return an exit status. */
+int publish_directory(struct ctl *ctl, struct span path);
+int publish_confirm(struct ctl *ctl);
+
 /* Copies the scanned local directory `local` to the cluster as one revision. `shared` is the
  * cluster's listing of the target path. Both are borrowed. Unless the target is the root, it must
  * be missing or an empty directory at the commit. Prints no result. Returns CTL_DONE, or prints the
  * error and returns an exit status. */
 int publish_listing(struct ctl *ctl, const struct listing *local, const struct listing *shared,
 		    struct published *out);
+
+/* A change of some files in a tree. All pointers are borrowed. */
+struct publish_update {
+	struct span path;
+	const struct listing *shared;
+	const struct listing *wanted;
+	bool same; /* True if the listings are equal, so that nothing is sent. */
+	/* Returns the content of a key in `wanted` that differs from `shared`. */
+	struct span (*content)(void *ctx, struct span key);
+	/* Runs after the commit, and before --wait. Returns an exit status. */
+	int (*committed)(void *ctx);
+	void *ctx;
+};
+/* Replaces `shared` by `wanted`, prints the result or the error, and returns an exit status. If the
+ * tree has changed since its listing, it sets *stale instead, and changes and prints nothing. */
+int publish_if_unchanged(struct ctl *ctl, const struct publish_update *update, bool *stale);
+
 /* Restores each of the listed paths to an earlier state, all in one revision, for `tallyctl undo`.
  * Prints no result. Returns CTL_DONE, or prints the error and returns an exit status. */
 int publish_names(struct ctl *ctl, const struct draft_name *names, uint32_t count,

@@ -59,8 +59,8 @@ enum draft_verb {
 	 * unless the path is missing, or an empty directory that is unchanged since `revision` of
 	 * the draft. */
 	DRAFT_COMMIT_NEW,
-	/* Commits like DRAFT_COMMIT, but fails with -ESTALE if a key at or below the path was added,
-	 * changed or deleted since `revision` of the draft. It needs format 7. */
+	/* Commits like DRAFT_COMMIT, but fails with -ESTALE if a key at or below the path was
+	 * added, changed or deleted since `revision` of the draft. It needs format 7. */
 	DRAFT_COMMIT_IF_UNCHANGED
 };
 

@@ -1,0 +1,116 @@
+/* Tests `tallyctl publish LOCAL`, and the commands of history on the paths of a copy. */
+#include "tests/lib/files.h"
+#include "tests/lib/script.h"
+
+/* Machine N has its copies below eN. Their test runs the file "hook". `no WORDS COMMAND...` expects
+ * the status 1 and these words. */
+static const char words[] =
+	"umask 022; t() (n=$1; shift; export TALLYCTL_STATE=$PWD/s$n; ctl$n \"$@\")\n"
+	"pub() (n=$1; shift; t $n publish e$n/app \"$@\")\n"
+	"pass() { t $1 on-change $2 --copy-to $PWD/e$1/$2 --once \\\n"
+	"  --test \"sh $PWD/hook $1\" >out 2>&1 || cat out; }\n"
+	"no() { w=$1; shift; s=0; \"$@\" >said 2>&1 || s=$?\n"
+	"  [ $s = 1 ] && grep -q \"$w\" said || { echo \"$w: $s\"; cat said; }; }\n"
+	"revision() { ls $m1 >out; sed -n 's/^revision: //p' $m1/@status; }\n";
+
+static struct cluster *c;
+
+static void says(const char *script, const char *out)
+{
+	script_says(c, path("%s%s", words, script), out);
+}
+
+static void two_copies(void)
+{
+	c = cluster_up(2, "timeout=30s,publish_idle=0");
+	says("mkdir -p e1 e2 $m1/app/d; for f in a b d/f; do echo 1 >$m1/app/$f; done\n"
+	     ": >hook; pass 1 app; pass 2 app\n",
+	     "");
+}
+
+static void only_the_edits_are_sent(void **state)
+{
+	(void)state;
+	two_copies();
+	says("echo theirs >$m2/app/b; seq 30000 >e1/app/a; chown 7:7 e1/app/a; : >e1/app/a~\n"
+	     "before=$(revision); pub 1 --dry-run; pub 1 >out; pub 1 | grep nothing\n"
+	     "cmp e1/app/a $m2/app/a; stat -c %u:%g $m2/app/a; cat $m2/app/b\n"
+	     "echo $(ls $m2/app) $(($(revision) - before))\n",
+	     "changed app/a (content)\nnothing to change\n0:0\ntheirs\na b d 1\n");
+	says("rm -r e1/app/d; ln -s /etc/shadow e1/app/l; : >e1/app/key; no 'key: new' pub 1\n"
+	     ": >$m2/app/d/late; no d/late pub 1 --all; rm $m2/app/d/late\n"
+	     "pub 1 --all --exclude key >out; echo $(ls $m2/app); readlink $m2/app/l\n"
+	     "echo 2 >e2/app/d/f; no 'd: conflict' pub 2; pub 2 --force >out; cat $m1/app/d/f\n",
+	     "a b l\n/etc/shadow\n2\n");
+}
+
+static void a_refusal_sends_nothing(void **state)
+{
+	(void)state;
+	two_copies();
+	says("before=$(revision); echo mine >e1/app/a\n"
+	     "echo false >hook; no 'has failed' pub 1\n"
+	     "echo \"echo more >>$PWD/e1/app/a\" >hook; no 'during the test' pub 1; : >hook\n"
+	     "chmod o+w e1/app/a; no 'all users' pub 1; chmod o-w e1/app/a\n"
+	     ": >'e1/app/b##x'; no reserved pub 1 --all; rm e1/app/b?*\n"
+	     "no variants pub 1 $m1/app; no 'no copy' t 1 publish e1\n"
+	     "no 'a part' t 1 publish e1/app/a\n"
+	     "mv e1/app away; no missing pub 1 --all --force; mv away e1/app\n"
+	     "test $(revision) = $before\n"
+	     "echo \"echo theirs >$m2/app/a\" >hook; no 'a: conflict' pub 1; cat $m1/app/a\n"
+	     ": >hook; rm -r $m1/app; no missing pub 1 --all\n"
+	     "pub 1 --all --force >out; diff -r e1/app $m2/app\n",
+	     "theirs\n");
+}
+
+static void a_variant_takes_the_edits_and_the_undo_of_its_node(void **state)
+{
+	(void)state;
+	two_copies();
+	says("v=\"one##$(sed -n 's/^name: //p' $m2/@status)\"; echo 1 >$m1/one; echo 2 >$m1/$v\n"
+	     "pass 1 one; pass 2 one; echo 11 >e1/one; echo 22 >e2/one\n"
+	     "t 1 publish e1/one >out 2>said; grep -c \"$v\" said; t 2 publish e2/one >out\n"
+	     "cat $m1/one $m1/$v; t 2 undo $PWD/e2/one >out; cat $m1/one $m1/$v\n",
+	     "1\n11\n22\n11\n2\n");
+}
+
+static void history_takes_local_paths(void **state)
+{
+	(void)state;
+	two_copies();
+	says("export TALLYCTL_STATE=$PWD/s1; echo 2 >e1/app/a; $ctl publish e1/app/ >out\n"
+	     "for verb in log show diff blame; do\n"
+	     "  $ctl $verb $m1/app/a >out; $ctl $verb $PWD/e1/app/a | cmp - out\n"
+	     "  (cd e1/app/d; $ctl $verb ../a) | cmp - out\n"
+	     "  (cd e1/app; $ctl $verb a) | cmp - out\n"
+	     "done\n"
+	     "edited=$(revision); $ctl undo ./e1/app >out; cat $m2/app/a\n"
+	     "(cd e1/app; $ctl rollback . $edited) >out; cat $m2/app/a\n",
+	     "1\n2\n");
+}
+
+static void two_members_publish_at_once(void **state)
+{
+	(void)state;
+	two_copies();
+	/* The tests meet at a pipe, so both members have listed the tree before either commits. */
+	says("mkfifo gate; echo \"[ \\$1 = 1 ] && : >$PWD/gate || : <$PWD/gate\" >hook\n"
+	     "for i in $(seq 2 6); do\n"
+	     "  echo $i >e1/app/a; echo $i >e2/app/b; pub 1 >out1 & pub 2 >out2; wait $!\n"
+	     "  echo $(cat $m1/app/a $m1/app/b) | grep -x \"$i $i\"\n"
+	     "done | wc -l\n",
+	     "5\n");
+}
+
+int main(void)
+{
+	const struct CMUnitTest tests[] = {
+		cmocka_unit_test_teardown(only_the_edits_are_sent, cluster_teardown),
+		cmocka_unit_test_teardown(a_refusal_sends_nothing, cluster_teardown),
+		cmocka_unit_test_teardown(a_variant_takes_the_edits_and_the_undo_of_its_node,
+					  cluster_teardown),
+		cmocka_unit_test_teardown(history_takes_local_paths, cluster_teardown),
+		cmocka_unit_test_teardown(two_members_publish_at_once, cluster_teardown),
+	};
+	return cmocka_run_group_tests(tests, NULL, NULL);
+}
