@@ -154,6 +154,9 @@ int store_writable(struct store *s);
 
 /* Counts, for @status, a TCP request that failed authentication or was a replay. */
 void store_count_refused(struct store *s, bool replayed);
+/* These functions raise and get the number of reads that the mount has failed in outages. */
+void store_count_failed_read(struct store *s);
+uint64_t store_failed_reads(struct store *s);
 
 /* Records that some data in the store has failed its checksum, in an unknown file. The health text
  * reports the damage from now on, and the log reports it once. */

@@ -2,6 +2,7 @@
 #include "base/clock.h"
 #include "cmd/tallyctl/child.h"
 #include "cmd/tallyctl/ctl.h"
+#include "cmd/tallyctl/tee.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -18,7 +19,10 @@
 #define CANNOT_RUN 126
 #define BY_SIGNAL 128
 
-static int child_spawn(char *const argv[], int output, bool quiet, pid_t *pid)
+static struct tee last_run;
+
+/* If `errors` is negative, the child's stderr is discarded. */
+static int child_spawn(char *const argv[], int output, int errors, pid_t *pid)
 {
 	posix_spawn_file_actions_t files;
 	posix_spawnattr_t attributes;
@@ -29,8 +33,10 @@ static int child_spawn(char *const argv[], int output, bool quiet, pid_t *pid)
 	posix_spawn_file_actions_addopen(&files, STDIN_FILENO, "/dev/null", O_RDONLY, 0);
 	if (output != STDOUT_FILENO)
 		posix_spawn_file_actions_adddup2(&files, output, STDOUT_FILENO);
-	if (quiet)
+	if (errors < 0)
 		posix_spawn_file_actions_addopen(&files, STDERR_FILENO, "/dev/null", O_WRONLY, 0);
+	else
+		posix_spawn_file_actions_adddup2(&files, errors, STDERR_FILENO);
 	posix_spawnattr_init(&attributes);
 	posix_spawnattr_setflags(&attributes, POSIX_SPAWN_SETSID);
 	int rc = -posix_spawnp(pid, argv[0], &files, &attributes, argv, environ);
@@ -40,7 +46,7 @@ static int child_spawn(char *const argv[], int output, bool quiet, pid_t *pid)
 }
 
 /* Returns the exit status of the child, or -1 if it was ended at the time limit. */
-static int child_wait(pid_t pid, int64_t limit_ns, int64_t grace_ns)
+static int child_wait(pid_t pid, struct tee *output, int64_t limit_ns, int64_t grace_ns)
 {
 	int64_t end_ns = limit_ns ? clock_mono_ns() + limit_ns : INT64_MAX;
 	bool late = false;
@@ -55,7 +61,10 @@ static int child_wait(pid_t pid, int64_t limit_ns, int64_t grace_ns)
 		}
 		if (clock_mono_ns() > kill_ns)
 			kill(-pid, SIGKILL);
-		poll(NULL, 0, CHECK_MS);
+		if (output)
+			tee_pass(output, CHECK_MS);
+		else
+			poll(NULL, 0, CHECK_MS);
 	}
 	if (late)
 		return -1;
@@ -65,17 +74,24 @@ static int child_wait(pid_t pid, int64_t limit_ns, int64_t grace_ns)
 int child_run(char *const argv[], bool to_stderr, int64_t limit_ns, int64_t grace_ns)
 {
 	pid_t pid;
-	int rc = child_spawn(argv, to_stderr ? STDERR_FILENO : STDOUT_FILENO, false, &pid);
 
+	tee_open(&last_run, to_stderr ? STDERR_FILENO : STDOUT_FILENO);
+	int rc = child_spawn(argv, last_run.child[0], last_run.child[1], &pid);
+	int status = rc < 0 ? 0 : child_wait(pid, &last_run, limit_ns, grace_ns);
+	tee_close(&last_run);
 	if (rc < 0) {
 		ctl_message("%s: %s", argv[0], strerror(-rc));
 		return CHILD_NOT_FOUND;
 	}
-	int status = child_wait(pid, limit_ns, grace_ns);
 	if (status >= 0)
 		return status;
 	ctl_message("%s: ended after %.3g s (--max-time)", argv[0], (double)limit_ns / 1e9);
 	return TIMED_OUT;
+}
+
+const char *child_last_output(void)
+{
+	return last_run.text;
 }
 
 int child_capture(char *const argv[], int64_t limit_ns, FILE **out)
@@ -83,10 +99,10 @@ int child_capture(char *const argv[], int64_t limit_ns, FILE **out)
 	pid_t pid;
 
 	*out = fdopen(memfd_create("output", MFD_CLOEXEC), "r");
-	int rc = *out ? child_spawn(argv, fileno(*out), true, &pid) : -EIO;
+	int rc = *out ? child_spawn(argv, fileno(*out), -1, &pid) : -EIO;
 	if (rc < 0)
 		return rc == -ENOENT ? CHILD_NOT_FOUND : CANNOT_RUN;
-	int status = child_wait(pid, limit_ns, 0);
+	int status = child_wait(pid, NULL, limit_ns, 0);
 	rewind(*out);
 	return status < 0 ? TIMED_OUT : status;
 }

@@ -23,6 +23,8 @@ static inline int64_t child_limit_ns(bool rolling, int64_t max_time_ns)
  * timeout(1).
  */
 int child_run(char *const argv[], bool to_stderr, int64_t limit_ns, int64_t grace_ns);
+/* Returns the beginning of the output of the last child_run, as one line. It is not escaped. */
+const char *child_last_output(void);
 
 /*
  * Runs argv for at most `limit_ns`, and discards its stderr. Returns the status as child_run does,

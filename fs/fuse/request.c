@@ -126,6 +126,16 @@ static void request_op_done(struct store_op *op)
 	request_resume(rq, op->result.error);
 }
 
+static void request_read_done(struct store_op *op)
+{
+	const struct request *rq = (struct request *)((char *)op - offsetof(struct request, op));
+
+	/* Any user can interrupt a read, which must not make `on-change` run its command. */
+	if (op->result.error && op->result.error != -EINTR)
+		store_count_failed_read(rq->fs->store);
+	request_op_done(op);
+}
+
 /* A read must wait for held saves: content that the cluster has stored at a close, but does not
  * show yet. This callback tells the store which file or key the request reads, so that only that
  * file's save delays it. Returns false for requests that must wait for all held saves, such as
@@ -162,7 +172,7 @@ static bool request_start_op(struct request *rq, struct request *detached, const
 	ASSERT(!detached || !detached->req);
 	record_done(&rq->op.result.attr);
 	memset(&rq->op, 0, sizeof(rq->op));
-	rq->op.done = request_op_done;
+	rq->op.done = wait == store_read ? request_read_done : request_op_done;
 	rq->op.scope = request_scope;
 	rq->op.deferred = rq->deferred;
 	request_push(rq, next);

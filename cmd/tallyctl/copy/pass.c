@@ -67,7 +67,15 @@ static bool pass_run(struct pass *p, const char *what, char *const argv[])
 {
 	int status = run(p->ctl->options, p->copy, argv);
 
-	return status == 0 || pass_end(p, COPY_FAILED, "%s failed with status %d", what, status);
+	if (status == 0)
+		return true;
+	pass_end(p, COPY_FAILED, "%s failed with status %d", what, status);
+	/* The output was printed already, so only the report repeats it. */
+	const size_t used = strlen(p->result->message);
+	if (*child_last_output())
+		snprintf(p->result->message + used, sizeof(p->result->message) - used, ": %s",
+			 child_last_output());
+	return false;
 }
 
 static bool pass_shell(struct pass *p, const char *what, const char *script)

@@ -12,6 +12,7 @@
 #include "cmd/tallyctl/ctl.h"
 #include "cmd/tallyctl/revision_arg.h"
 #include "cmd/tallyctl/keys/rolling.h"
+#include "cmd/tallyctl/mirror/outcome.h"
 #include "store/machine/history/change.h"
 
 #include <errno.h>
@@ -71,8 +72,15 @@ struct on_change {
 	 * keep the same message from being printed twice. */
 	enum rolling_verdict told;
 	uint64_t told_revision;
-	struct copy_pass pass; /* With --copy-to, the last outcome. */
+	struct copy_pass pass; /* The last outcome, also without a copy. */
 	int64_t look_ns;       /* With --copy-to, the time of the next look without a change. */
+	uint64_t failed_reads; /* The mount's count of them, in the node's last status. */
+	struct outcome_file report;
+	uint64_t seen;    /* The revision of the watch's last event, even of an excluded name. */
+	uint64_t handled; /* The value of `seen` when no run was last due. */
+	/* True on a mirror that has only a part of the path. `publish --wait` then also waits for
+	 * changes that the watch never shows, so each revision counts as seen. */
+	bool partial;
 };
 
 static void on_change_note(struct on_change *w, uint64_t revision)
@@ -102,6 +110,8 @@ static void on_change_skip_to(struct on_change *w, uint64_t next, const char *wh
 	writer_clear(&w->sub);
 	/* A restore can take revisions back. */
 	w->changed = MIN(w->changed, next - 1);
+	w->seen = next - 1;
+	w->handled = 0;
 	on_change_note_missed(w);
 }
 
@@ -204,11 +214,42 @@ static bool on_change_read(struct on_change *w, uint64_t wait_ms)
 	for (uint32_t i = 0; i < answer->kvs_count; i++)
 		if (on_change_counts(w, &answer->kvs[i], answer->kvs[i].value))
 			on_change_note(w, answer->kvs[i].mod_revision);
+	if (answer->kvs_count > 0)
+		w->seen = answer->kvs[answer->kvs_count - 1].mod_revision;
+	else if (w->next == 0 || w->partial)
+		w->seen = answer->revision - 1;
 	w->next = answer->revision;
 	writer_clear(&w->sub);
 	if (answer->next_sub > 0)
 		writer_u32(&w->sub, (uint32_t)answer->next_sub);
 	return true;
+}
+
+/* A service may have taken a failed read for a missing file, so such an outage calls for a run. */
+static void on_change_check_reads(struct on_change *w, const struct response *status)
+{
+	char text[32];
+
+	ctl_status_field(status->text, "failed_reads", text, sizeof(text));
+	const uint64_t count = strtoull(text, NULL, 10);
+	if (w->next != 0 && !w->changed &&
+	    count > (status->mount_id == w->mount ? w->failed_reads : 0)) {
+		ctl_message("on-change: the mount has failed reads; that counts as a change");
+		on_change_note_missed(w);
+	}
+	w->failed_reads = count;
+}
+
+/* Returns true if one of a mirror's paths may lie below the watched path. */
+static bool on_change_is_partial(const struct on_change *w, struct span status)
+{
+	char paths[4 * PROTOCOL_KEY_MAX], below[PROTOCOL_KEY_MAX + 2];
+
+	if (w->key.size == 0)
+		return ctl_status_is_mirror(status);
+	ctl_status_field(status, "paths", paths, sizeof(paths));
+	snprintf(below, sizeof(below), "%.*s/", (int)w->key.size, (const char *)w->key.data);
+	return strstr(paths, below);
 }
 
 /*
@@ -226,6 +267,9 @@ static bool on_change_check_node(struct on_change *w)
 		w->status = CTL_REFUSED;
 		return false;
 	}
+	w->partial = on_change_is_partial(w, answer->text);
+	if (!w->ctl->options->copy_to)
+		on_change_check_reads(w, answer);
 	/* A copy reads through the node, and needs no mount. */
 	if (!w->ctl->options->copy_to && answer->mount_id != w->mount) {
 		w->mount = answer->mount_id;
@@ -335,6 +379,14 @@ static int on_change_verify(const struct on_change *w)
 	return status;
 }
 
+static void on_change_set_outcome(struct on_change *w, const char *what, int status)
+{
+	w->pass = (struct copy_pass){.outcome = status ? COPY_FAILED : COPY_OK};
+	if (status)
+		snprintf(w->pass.message, sizeof(w->pass.message), "%s failed with status %d%s%s",
+			 what, status, *child_last_output() ? ": " : "", child_last_output());
+}
+
 /* Runs --test, the user's command, and --verify. With --rolling, it must be this machine's turn to
  * run them. */
 static void on_change_act(struct on_change *w)
@@ -353,8 +405,11 @@ static void on_change_act(struct on_change *w)
 	if (runs)
 		status = on_change_spawn(w, w->ctl->args + 1);
 	on_change_report(w, runs, status);
-	if (status == 0 && o->verify)
+	on_change_set_outcome(w, runs ? w->ctl->args[1] : "the test", status);
+	if (status == 0 && o->verify) {
 		status = on_change_verify(w);
+		on_change_set_outcome(w, "the verification", status);
+	}
 	if (o->rolling && status == 0)
 		rolling_lift_stop(&w->rolling);
 	else if (o->rolling)
@@ -534,6 +589,31 @@ static uint64_t on_change_wait_ms(const struct on_change *w)
 	return w->changed && left_ms < most_ms ? left_ms : most_ms;
 }
 
+/* Reports to the cluster. A problem stays until the next run has ended, so a retry does not
+ * interrupt an alert. */
+static void on_change_tell(struct on_change *w)
+{
+	static const enum watcher_outcome outcomes[COPY_UNREAD + 1] = {
+		[COPY_DRIFT] = WATCHER_DRIFT,
+		[COPY_CONFLICT] = WATCHER_CONFLICT,
+		[COPY_REFUSED] = WATCHER_FAILED,
+		[COPY_FAILED] = WATCHER_FAILED};
+	const enum watcher_outcome last = outcomes[w->pass.outcome];
+	char stop[WATCHER_MESSAGE_MAX];
+
+	if (!w->changed && w->sub.size == 0)
+		w->handled = w->seen;
+	if (w->changed && w->told == ROLLING_STOPPED && w->told_revision == w->changed) {
+		snprintf(stop, sizeof(stop), "the run on %s has stopped the roll",
+			 w->rolling.failed[0] ? w->rolling.failed : "another machine");
+		outcome_report(&w->report, w->seen, WATCHER_FAILED, stop);
+	} else {
+		outcome_report(&w->report, w->handled,
+			       w->changed && last == WATCHER_OK ? WATCHER_WAITING : last,
+			       w->pass.message);
+	}
+}
+
 static void on_change_begin(struct on_change *w, const char *path)
 {
 	const struct ctl_options *o = w->ctl->options;
@@ -542,6 +622,10 @@ static void on_change_begin(struct on_change *w, const char *path)
 		return;
 	if ((o->initial || o->copy_to) && !w->changed)
 		on_change_note_missed(w);
+	char local[PATH_MAX];
+	outcome_begin(&w->report, w->ctl, w->key,
+		      o->copy_to && copy_resolve(o->copy_to, local) == 0 ? local : NULL);
+	on_change_tell(w);
 	ctl_message("on-change: watching %s", w->key.size > 0 ? path : "everything");
 }
 
@@ -558,8 +642,10 @@ int ctl_on_change(struct ctl *ctl)
 		return copy_follow_pass(ctl, w.key, &w.pass);
 	on_change_begin(&w, path);
 	while (w.status == CTL_DONE && !ctl_interrupted()) {
-		if (!on_change_read(&w, on_change_wait_ms(&w)) ||
-		    (w.changed && clock_mono_ns() < w.settled_ns))
+		if (!on_change_read(&w, on_change_wait_ms(&w)))
+			continue;
+		on_change_tell(&w);
+		if (w.changed && clock_mono_ns() < w.settled_ns)
 			continue;
 		/*
 		 * Make a linearizable read even if nothing has changed. It fails on a partitioned
@@ -571,7 +657,9 @@ int ctl_on_change(struct ctl *ctl)
 			(ctl->options->rolling ? on_change_act_in_turn : on_change_handle)(&w);
 		else if (ctl->options->copy_to && clock_mono_ns() >= w.look_ns)
 			on_change_look(&w);
+		on_change_tell(&w);
 	}
+	outcome_end(&w.report, ctl_interrupted());
 	client_call_done(&w.call);
 	writer_free(&w.sub);
 	return w.status;

@@ -4,6 +4,7 @@
 
 #include "base/alloc.h"
 #include "cmd/tallyctl/copy/pass.h"
+#include "cmd/tallyctl/mirror/outcome.h"
 #include "cmd/tallyctl/service/service.h"
 #include "cmd/tallyctl/setup/setup.h"
 
@@ -223,6 +224,8 @@ static int end_copy(const struct ctl *ctl, const char *local)
 	int status = copy_open(local, &c);
 	if (status == CTL_DONE)
 		status = copy_recover(ctl->options, &c);
+	if (status == CTL_DONE && c.recorded)
+		outcome_forget(c.options.endpoints, c.local);
 	if (status == CTL_DONE)
 		status = copy_end(&c);
 	copy_close(&c);

@@ -64,6 +64,7 @@ struct node_health {
 struct node_counters {
 	atomic_uint_fast64_t barriers;
 	atomic_uint_fast64_t leased_reads;
+	atomic_uint_fast64_t failed_reads;
 	atomic_uint_fast64_t commands;
 	atomic_uint_fast64_t read_rounds;
 	atomic_uint_fast64_t read_index_requests;

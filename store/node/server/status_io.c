@@ -278,6 +278,16 @@ void store_count_refused(struct store *s, bool replayed)
 	atomic_fetch_add(replayed ? &s->counts.requests_replayed : &s->counts.requests_refused, 1);
 }
 
+void store_count_failed_read(struct store *s)
+{
+	atomic_fetch_add(&s->counts.failed_reads, 1);
+}
+
+uint64_t store_failed_reads(struct store *s)
+{
+	return atomic_load(&s->counts.failed_reads);
+}
+
 /* Lists the revisions of `publish --confirm` that the cluster will undo unless they are
  * confirmed. */
 static void status_unconfirmed(struct store *s, struct writer *out)
@@ -506,6 +516,12 @@ void store_overview(struct store *s, struct overview *out)
 		if (strcmp(m->who.name, out->node) != 0 && members_find(members, m->id))
 			overview_describe(s, m, now, &out->members[out->count++]);
 	pthread_mutex_unlock(&s->status.mutex);
+	if (s->mirror) {
+		struct mirror_status mirror;
+		mirror_status(s->mirror, &mirror);
+		memcpy(out->node, mirror.name, sizeof(out->node));
+		memcpy(out->members[0].who.name, mirror.name, sizeof(out->node));
+	}
 	out->members[0].heard_ns = 0;
 	build_own_report(s, &out->members[0].report);
 	qsort(out->members, out->count, sizeof(out->members[0]), overview_compare_names);

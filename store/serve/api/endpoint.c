@@ -23,6 +23,7 @@
 #include "store/node/server/fleet_io.h"
 
 #include <errno.h>
+#include <inttypes.h>
 #include <poll.h>
 #include <pthread.h>
 #include <stdbool.h>
@@ -306,6 +307,9 @@ static void answer_status(struct endpoint *e, const struct rpc_request *r)
 		e->answer.head.mount_id = e->mount_id && e->mount_present(e->mount_ctx)
 						  ? e->mount_id
 						  : PROTOCOL_UNMOUNTED;
+	if (r->wants_mount_id == 1)
+		writer_line(&e->answer.text, "failed_reads: %" PRIu64,
+			    store_failed_reads(e->store));
 	if (r->wants_mount_id == PROTOCOL_WANTS_LOSSES && e->mount_id)
 		e->mount_losses(e->mount_ctx, &e->answer.text);
 	if (r->wants_mount_id == PROTOCOL_WANTS_SPACE)

@@ -55,7 +55,8 @@ enum request_type {
 	/*
 	 * Returns the text of the @status file, without a read barrier. If `wants_mount_id` is 1,
 	 * the response's `mount_id` is a random ID that tells the node's FUSE mount from earlier
-	 * mounts. Without a mount, it is PROTOCOL_UNMOUNTED.
+	 * mounts. Without a mount, it is PROTOCOL_UNMOUNTED. The added line failed_reads counts the
+	 * reads that this mount has failed in outages.
 	 *
 	 * With PROTOCOL_WANTS_LOSSES in its place, a node with a mount adds the lines dropped_saves
 	 * and marked_files, which are counts. If the first is not 0, dropped_reasons and

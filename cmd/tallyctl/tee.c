@@ -1,0 +1,90 @@
+/* Reads a child's output from pipes. If both streams go to one file, they share a pipe, which keeps
+ * their order. */
+#include "cmd/tallyctl/tee.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <stdbool.h>
+#include <sys/stat.h>
+#include <sys/wait.h>
+#include <unistd.h>
+
+#define PIPE_BYTES 65536
+
+static bool same_file(int a, int b)
+{
+	struct stat x, y;
+
+	return fstat(a, &x) == 0 && fstat(b, &y) == 0 && x.st_dev == y.st_dev &&
+	       x.st_ino == y.st_ino;
+}
+
+void tee_open(struct tee *t, int output)
+{
+	*t = (struct tee){.to = {output, STDERR_FILENO}};
+	for (int i = 0; i < 2; i++) {
+		int ends[2] = {-1, t->to[i]};
+		if (i == 1 && same_file(output, STDERR_FILENO))
+			ends[1] = t->child[0];
+		else
+			(void)!pipe2(ends, O_CLOEXEC);
+		t->pipes[i] = (struct pollfd){.fd = ends[0], .events = POLLIN};
+		t->child[i] = ends[1];
+	}
+}
+
+static void tee_copy(struct tee *t, int stream)
+{
+	char bytes[PIPE_BYTES];
+	const ssize_t size = read(t->pipes[stream].fd, bytes, sizeof(bytes));
+
+	for (ssize_t i = 0; i < size && t->size + 1 < sizeof(t->text); i++) {
+		const bool blank = bytes[i] == '\0' || (bytes[i] >= '\t' && bytes[i] <= '\r');
+		t->text[t->size++] = blank ? ' ' : bytes[i];
+	}
+	for (ssize_t done = 0, n; done < size; done += n)
+		if ((n = write(t->to[stream], bytes + done, (size_t)(size - done))) <= 0)
+			return;
+}
+
+void tee_pass(struct tee *t, int ms)
+{
+	if (poll(t->pipes, 2, ms) <= 0)
+		return;
+	for (int i = 0; i < 2; i++)
+		if (t->pipes[i].revents & POLLIN)
+			tee_copy(t, i);
+}
+
+/* A daemon that the child has started would die of SIGPIPE without a reader. So cat(1) takes the
+ * pipe over, and ends with that daemon. */
+static void tee_hand_over(int from, int to)
+{
+	const pid_t pid = fork();
+
+	if (pid == 0) {
+		if (setsid() >= 0 && dup2(from, STDIN_FILENO) >= 0 &&
+		    dup2(to, STDOUT_FILENO) >= 0 && dup2(to, STDERR_FILENO) >= 0 &&
+		    chdir("/") == 0 && fork() == 0)
+			execl("/bin/cat", "cat", (char *)NULL);
+		_exit(0);
+	}
+	while (pid > 0 && waitpid(pid, NULL, 0) < 0 && errno == EINTR)
+		;
+}
+
+void tee_close(struct tee *t)
+{
+	tee_pass(t, 0);
+	for (int i = 0; i < 2; i++) {
+		struct pollfd *p = &t->pipes[i];
+		if (p->fd < 0)
+			continue;
+		close(t->child[i]);
+		if (poll(p, 1, 0) != 1 || p->revents != POLLHUP)
+			tee_hand_over(p->fd, t->to[i]);
+		close(p->fd);
+	}
+	while (t->size > 0 && t->text[t->size - 1] == ' ')
+		t->text[--t->size] = '\0';
+}
