@@ -6,10 +6,15 @@
 #include "tests/lib/run.h"
 
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 #include <sys/stat.h>
+#include <utime.h>
 
 #define FILES 5000
+#define COPY_FILES 10000
+#define COPY_ROUNDS 5
 #define DIRECTORIES 50
 #define COMMAND_MS_MAX 180000
 
@@ -70,6 +75,45 @@ static void compare(struct cluster *c, const char *name, const char *floor, int 
 	bench_floor_least(floor, rsync / ours, 10);
 }
 
+/* Installs one changed file in a local copy and with rsync, and compares their best times. */
+static void compare_copy(struct cluster *c)
+{
+	char shared[256], local[256], synced[256], content[1000] = "";
+	const char *const pass[] = {tallyctl_binary(), "on-change", shared, "--copy-to", local,
+				    "--once",          NULL};
+	const char *const sync[] = {"rsync", "-rlc", "--delay-updates", shared, synced, NULL};
+	double ours = COMMAND_MS_MAX, rsync = COMMAND_MS_MAX;
+
+	snprintf(shared, sizeof(shared), "%s/many/", c->nodes[0].mount);
+	snprintf(local, sizeof(local), "%s/local", c->dir);
+	snprintf(synced, sizeof(synced), "%s/synced", c->dir);
+	setenv("TALLYCTL_STATE", path("%s/state", c->dir), 1);
+	mkdir(synced, 0755);
+	for (int i = 0; i < COPY_FILES; i++) {
+		const char *dir = path("%s/%d", synced, i % DIRECTORIES);
+		mkdir(dir, 0755);
+		snprintf(content, sizeof(content), "%d", i);
+		if (file_put(path("%s/%d.conf", dir, i), 0, content, sizeof(content)) != 0)
+			cluster_fail("%s cannot be filled", dir);
+	}
+	seconds_of((const char *[]){tallyctl_binary(), "publish", synced, shared, NULL});
+	seconds_of((const char *[]){"cp", "-a", synced, local, NULL});
+	seconds_of(pass);
+	for (int i = 0; i < COPY_ROUNDS; i++) {
+		/* A file that was written in this second would make the pass wait for the next. */
+		utime(path("%s/%d/%d.conf", local, i, i), &(struct utimbuf){0});
+		if (file_put(path("%s%d/%d.conf", shared, i, i), 0, "new", 3) != 0)
+			cluster_fail("%s cannot be changed", shared);
+		const double by_pass = seconds_of(pass), by_rsync = seconds_of(sync);
+		ours = MIN(ours, by_pass);
+		rsync = MIN(rsync, by_rsync);
+	}
+	seconds_of((const char *[]){"diff", "-r", synced, local, NULL});
+	bench_report_line("bench copy files=%d seconds=%.3f rsync_seconds=%.3f ratio=%.1f",
+			  COPY_FILES, ours, rsync, rsync / ours);
+	bench_floor_least("copy_times_rsync", rsync / ours, 1);
+}
+
 unsigned bench_publish_run(void)
 {
 	struct cluster *c = cluster_up(3, NULL);
@@ -78,5 +122,6 @@ unsigned bench_publish_run(void)
 	compare(c, "publish_new", "publish_new_times_rsync", 0, NULL);
 	compare(c, "publish_changed", "publish_changed_times_rsync", 1, NULL);
 	compare(c, "rollback", "rollback_times_rsync", 0, "2");
+	compare_copy(c);
 	return cluster_teardown(NULL) != 0;
 }

@@ -6,7 +6,7 @@
 
 /* NAME##NODE is the variant of NAME for one node. */
 #define COPY_VARIANT "##"
-/* As an owner or group, this value keeps what the local file has. */
+/* As an owner or group, this value leaves a new file to its creator. */
 #define COPY_SAME_ID UINT32_MAX
 
 struct copy_file {

@@ -7,6 +7,7 @@
 
 #include "cmd/tallyctl/copy/content.h"
 #include "cmd/tallyctl/copy/local.h"
+#include "store/machine/command/acl.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -86,22 +87,18 @@ static int remove_old(const struct copy *c, const struct target *t, const struct
 	return fsync(t->dir) < 0 ? -errno : 0;
 }
 
-static int set_owner(const struct target *t, const struct copy_file *f, int fd)
+static int set_owner(const struct copy_file *f, int fd)
 {
-	const bool replaces = (t->st.st_mode & S_IFMT) == (f->mode & S_IFMT);
-	const uid_t uid = f->uid == COPY_SAME_ID && replaces ? t->st.st_uid : f->uid;
-	const gid_t gid = f->gid == COPY_SAME_ID && replaces ? t->st.st_gid : f->gid;
-
-	return fchownat(fd, "", uid, gid, AT_EMPTY_PATH) < 0 ? -errno : 0;
+	return fchownat(fd, "", f->uid, f->gid, AT_EMPTY_PATH) < 0 ? -errno : 0;
 }
 
 /* Copies the present file's xattrs to `fd`, except those that vouch for its content. */
-static int keep_xattrs(const struct target *t, int fd)
+static int keep_xattrs(const struct target *t, const struct copy_file *f, int fd)
 {
 	char path[32], names[XATTR_LIST_MAX], value[XATTR_SIZE_MAX];
 
 	/* The directory's default ACL must not widen the access to a replaced file. */
-	fremovexattr(fd, "system.posix_acl_access");
+	fremovexattr(fd, ACL_ACCESS);
 	snprintf(path, sizeof(path), "/proc/self/fd/%d", t->old);
 	const ssize_t end = listxattr(path, names, sizeof(names));
 	if (end < 0)
@@ -109,6 +106,9 @@ static int keep_xattrs(const struct target *t, int fd)
 	for (const char *name = names; name < names + end; name += strlen(name) + 1) {
 		if (strcmp(name, "security.capability") == 0 || strcmp(name, "security.ima") == 0 ||
 		    strcmp(name, "security.evm") == 0)
+			continue;
+		/* A user who does not own the new file must not choose its ACL. */
+		if (strcmp(name, ACL_ACCESS) == 0 && t->st.st_uid != 0 && t->st.st_uid != f->uid)
 			continue;
 		const ssize_t size = getxattr(path, name, value, sizeof(value));
 		if (size < 0 ||
@@ -131,9 +131,9 @@ static int write_file(const struct target *t, const struct copy_file *f, const s
 	if (!error && in_place && ftruncate(fd, (off_t)bytes->size) < 0)
 		error = -errno;
 	if (!error)
-		error = set_owner(t, f, fd);
+		error = set_owner(f, fd);
 	if (!error && !in_place && S_ISREG(t->st.st_mode))
-		error = keep_xattrs(t, fd);
+		error = keep_xattrs(t, f, fd);
 	if (!error && (fchmod(fd, f->mode & ALLPERMS) < 0 || fsync(fd) < 0))
 		error = -errno;
 	close(fd);
@@ -152,7 +152,7 @@ static int set_attributes(const struct target *t, const struct copy_file *f, con
 	if (fstat(fd, &st) < 0 || (st.st_mode & S_IFMT) != (f->mode & S_IFMT))
 		error = -ESTALE;
 	else
-		error = set_owner(t, f, fd);
+		error = set_owner(f, fd);
 	if (!error && S_ISDIR(f->mode) &&
 	    (fchmod(fd, (f->mode & ALLPERMS) | (st.st_mode & S_ISGID)) < 0 || fsync(fd) < 0))
 		error = -errno;

@@ -294,7 +294,8 @@ static bool pass_look_again(struct pass *p)
 		    pass_end(p, COPY_REFUSED, "%s can't be read", p->copy->local);
 	for (size_t i = 0; i < now.count && same; i++) {
 		const struct copy_file *f = &now.items[i];
-		if (!copy_file_same(f, copy_files_find(&p->plan.have, f->name)))
+		const struct copy_file *seen = copy_files_find(&p->plan.have, f->name);
+		if (!copy_file_same(f, seen) || f->uid != seen->uid || f->gid != seen->gid)
 			same = pass_end(p, COPY_CONFLICT, "%s%s was edited meanwhile",
 					p->copy->local, f->name);
 	}

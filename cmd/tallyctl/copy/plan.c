@@ -21,6 +21,15 @@ static bool plan_has_parent(const struct copy_plan *p, const char *name)
 	return f && S_ISDIR(f->mode);
 }
 
+/* The owner is that of the compared file, so a file that a user swaps in later passes none on. */
+static void keep_owner(struct copy_file *f, const struct copy_file *have)
+{
+	const bool same_type = (f->mode & S_IFMT) == (have->mode & S_IFMT);
+
+	f->uid = same_type ? have->uid : COPY_SAME_ID;
+	f->gid = same_type ? have->gid : COPY_SAME_ID;
+}
+
 static void plan_way_back(struct copy_plan *p, const struct copy_file *have,
 			  const struct copy_file *old, const struct copy_file *want)
 {
@@ -28,9 +37,7 @@ static void plan_way_back(struct copy_plan *p, const struct copy_file *have,
 
 	if (!S_ISDIR(f->mode) && !copy_has_content(f->mode))
 		f->mode = 0;
-	const bool same_type = (f->mode & S_IFMT) == (have->mode & S_IFMT);
-	f->uid = same_type ? have->uid : COPY_SAME_ID;
-	f->gid = same_type ? have->gid : COPY_SAME_ID;
+	keep_owner(f, have);
 	copy_files_add(&p->after, have->name, want);
 }
 
@@ -59,8 +66,11 @@ static void plan_name(const struct copy *c, struct copy_plan *p, const struct co
 	if (edited || p->foreign || (want && !plan_has_parent(p, name)))
 		copy_files_add(&p->conflicts, name, have);
 	struct copy_file *f = copy_files_add(&p->changes, name, want);
-	f->uid = owner->has_uid ? owner->uid : COPY_SAME_ID;
-	f->gid = owner->has_gid ? owner->gid : COPY_SAME_ID;
+	keep_owner(f, have);
+	if (owner->has_uid)
+		f->uid = owner->uid;
+	if (owner->has_gid)
+		f->gid = owner->gid;
 }
 
 int copy_plan_make(const struct copy *c, const struct copy_source *s, bool force,

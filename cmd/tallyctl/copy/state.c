@@ -22,7 +22,6 @@
 #include "base/dir_sync.h"
 #include "base/path_trust.h"
 #include "cmd/tallyctl/copy/content.h"
-#include "cmd/tallyctl/copy/journal.h"
 #include "cmd/tallyctl/locate/locate.h"
 #include "cmd/tallyctl/locate/mount_table.h"
 
@@ -343,7 +342,6 @@ void copy_close(struct copy *c)
 
 int copy_end(struct copy *c)
 {
-	copy_journal_remove(c);
 	if ((unlinkat(c->fd, STATE_FILE, 0) < 0 && errno != ENOENT) || fsync(c->fd) < 0)
 		return state_refuse(c->directory, -errno);
 	c->recorded = false;

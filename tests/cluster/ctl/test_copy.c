@@ -1,0 +1,96 @@
+/* Tests `tallyctl on-change --copy-to`. The stories are the functions of copy.sh. */
+#include "tests/lib/script.h"
+
+#include <limits.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <unistd.h>
+
+static void story(int members, const char *call, const char *out)
+{
+	char file[PATH_MAX], script[PATH_MAX + 64];
+
+	cluster_require();
+	if (geteuid() != 0)
+		skip();
+	assert_non_null(realpath("tests/cluster/ctl/copy.sh", file));
+	snprintf(script, sizeof(script), ". '%s'; %s", file, call);
+	script_says(cluster_up(members, NULL), script, out);
+}
+
+static void a_kill_at_each_sync_leaves_the_old_or_the_new_tree(void **state)
+{
+	(void)state;
+	story(1, "kills true", "1 new\n");
+}
+
+static void a_kill_at_each_sync_of_the_way_back_leaves_the_old_tree(void **state)
+{
+	(void)state;
+	story(1, "kills false", "0 old\n");
+}
+
+static void a_half_written_mount_point_is_restored(void **state)
+{
+	(void)state;
+	story(1, "torn_mount_point", "new app\n");
+}
+
+static void a_full_disk_leaves_the_old_tree(void **state)
+{
+	(void)state;
+	story(1, "full_disk", "");
+}
+
+static void a_user_who_races_with_links_reaches_nothing_outside(void **state)
+{
+	(void)state;
+	story(1, "racing_user", "");
+}
+
+static void the_test_is_private_and_a_failure_brings_the_old_files_back(void **state)
+{
+	(void)state;
+	story(1, "failures", "new old new old 71:72 0:0\n");
+}
+
+static void local_edits_stay_and_unfit_sources_change_nothing(void **state)
+{
+	(void)state;
+	story(1, "edits", "a b x y mine own\n");
+}
+
+static void an_idle_copy_writes_nothing(void **state)
+{
+	(void)state;
+	story(1, "idle", "");
+}
+
+static void a_failure_stops_a_roll_and_a_conflict_does_not(void **state)
+{
+	(void)state;
+	story(2, "roll", "bad 1 1\n");
+}
+
+int main(void)
+{
+	const struct CMUnitTest tests[] = {
+		cmocka_unit_test_teardown(a_kill_at_each_sync_leaves_the_old_or_the_new_tree,
+					  cluster_teardown),
+		cmocka_unit_test_teardown(a_kill_at_each_sync_of_the_way_back_leaves_the_old_tree,
+					  cluster_teardown),
+		cmocka_unit_test_teardown(a_half_written_mount_point_is_restored, cluster_teardown),
+		cmocka_unit_test_teardown(a_full_disk_leaves_the_old_tree, cluster_teardown),
+		cmocka_unit_test_teardown(a_user_who_races_with_links_reaches_nothing_outside,
+					  cluster_teardown),
+		cmocka_unit_test_teardown(
+			the_test_is_private_and_a_failure_brings_the_old_files_back,
+			cluster_teardown),
+		cmocka_unit_test_teardown(local_edits_stay_and_unfit_sources_change_nothing,
+					  cluster_teardown),
+		cmocka_unit_test_teardown(an_idle_copy_writes_nothing, cluster_teardown),
+		cmocka_unit_test_teardown(a_failure_stops_a_roll_and_a_conflict_does_not,
+					  cluster_teardown),
+	};
+	return cmocka_run_group_tests(tests, NULL, NULL);
+}
