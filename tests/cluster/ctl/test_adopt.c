@@ -120,6 +120,25 @@ static void adopt_refuses(void **state)
 	says("on 1 adopt full --all --test false >out 2>&1 || echo $?; ls $m1", "1\n");
 }
 
+static void join_prints_no_private_content_of_the_files_that_it_hides(void **state)
+{
+	(void)state;
+	cluster_require();
+	c = cluster_new(2, PATIENT);
+	cluster_secret(c);
+	cluster_start(c);
+	says(path("for d in t $m1; do mkdir -p $d/closed; for f in open here there closed/f; do\n"
+		  "echo \"secret $f\" $d >$d/$f; done; done; echo secret >t/gone\n"
+		  "chmod 640 t/here t/gone $m1/there; chmod 750 t/closed; trap 'umount t; flock "
+		  "data/lock true' EXIT\n"
+		  "ctl1 token | $ctl --timeout 30s join - $PWD/t --name t --data data --config "
+		  "conf "
+		  "--no-service --address 127.0.0.1:%d >said\n"
+		  "grep -c '^changed.*content' said; grep '^.secret' said | short",
+		  free_port()),
+	     "4\n-secret open t\n+secret open M1\n");
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -132,6 +151,8 @@ int main(void)
 		cmocka_unit_test_teardown(doctor_names_an_old_link_and_adopt_converts_it,
 					  cluster_teardown),
 		cmocka_unit_test_teardown(adopt_refuses, cluster_teardown),
+		cmocka_unit_test_teardown(join_prints_no_private_content_of_the_files_that_it_hides,
+					  cluster_teardown),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }
