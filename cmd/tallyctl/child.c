@@ -1,4 +1,4 @@
-/* Runs the commands of `tallyctl on-change`, and the queries of package managers. */
+/* Runs the commands of `tallyctl on-change`. */
 #include "base/clock.h"
 #include "cmd/tallyctl/child.h"
 #include "cmd/tallyctl/ctl.h"
@@ -10,18 +10,15 @@
 #include <signal.h>
 #include <spawn.h>
 #include <string.h>
-#include <sys/mman.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
 #define CHECK_MS 10
 #define TIMED_OUT 124
-#define CANNOT_RUN 126
 #define BY_SIGNAL 128
 
 static struct tee last_run;
 
-/* If `errors` is negative, the child's stderr is discarded. */
 static int child_spawn(char *const argv[], int output, int errors, pid_t *pid)
 {
 	posix_spawn_file_actions_t files;
@@ -33,10 +30,7 @@ static int child_spawn(char *const argv[], int output, int errors, pid_t *pid)
 	posix_spawn_file_actions_addopen(&files, STDIN_FILENO, "/dev/null", O_RDONLY, 0);
 	if (output != STDOUT_FILENO)
 		posix_spawn_file_actions_adddup2(&files, output, STDOUT_FILENO);
-	if (errors < 0)
-		posix_spawn_file_actions_addopen(&files, STDERR_FILENO, "/dev/null", O_WRONLY, 0);
-	else
-		posix_spawn_file_actions_adddup2(&files, errors, STDERR_FILENO);
+	posix_spawn_file_actions_adddup2(&files, errors, STDERR_FILENO);
 	posix_spawnattr_init(&attributes);
 	posix_spawnattr_setflags(&attributes, POSIX_SPAWN_SETSID);
 	int rc = -posix_spawnp(pid, argv[0], &files, &attributes, argv, environ);
@@ -92,17 +86,4 @@ int child_run(char *const argv[], bool to_stderr, int64_t limit_ns, int64_t grac
 const char *child_last_output(void)
 {
 	return last_run.text;
-}
-
-int child_capture(char *const argv[], int64_t limit_ns, FILE **out)
-{
-	pid_t pid;
-
-	*out = fdopen(memfd_create("output", MFD_CLOEXEC), "r");
-	int rc = *out ? child_spawn(argv, fileno(*out), -1, &pid) : -EIO;
-	if (rc < 0)
-		return rc == -ENOENT ? CHILD_NOT_FOUND : CANNOT_RUN;
-	int status = child_wait(pid, NULL, limit_ns, 0);
-	rewind(*out);
-	return status < 0 ? TIMED_OUT : status;
 }

@@ -26,11 +26,4 @@ int child_run(char *const argv[], bool to_stderr, int64_t limit_ns, int64_t grac
 /* Returns the beginning of the output of the last child_run, as one line. It is not escaped. */
 const char *child_last_output(void);
 
-/*
- * Runs argv for at most `limit_ns`, and discards its stderr. Returns the status as child_run does,
- * which is CHILD_NOT_FOUND without such a program. Prints nothing. *out gets the child's stdout, to
- * be read from its start and closed, or NULL.
- */
-int child_capture(char *const argv[], int64_t limit_ns, FILE **out);
-
 #endif
