@@ -40,7 +40,7 @@ static void report_watcher(struct findings *f, struct watcher_walk *at)
 		findings_remedy(f,
 				"correct the files, or take the change back with `tallyctl undo`");
 	else if (outcome == WATCHER_STOPPED)
-		findings_remedy(f, "start `tallyctl on-change` on that machine again");
+		findings_remedy(f, "start on-change on that machine again");
 	else
 		findings_remedy(
 			f,
