@@ -27,8 +27,9 @@ struct target {
 	int dir;
 	const char *name;
 	char temporary[48];
-	int old;        /* An O_PATH descriptor of the present file, or -1. */
-	struct stat st; /* The present file. It is zeroed if there is none. */
+	int old;                      /* An O_PATH descriptor of the present file, or -1. */
+	struct stat st;               /* The present file. It is zeroed if there is none. */
+	const struct copy_file *seen; /* What the caller has found under this name, or NULL. */
 };
 
 /* Always call target_close. */
@@ -74,14 +75,25 @@ void copy_install_await(const struct copy *c, const struct copy_files *changes)
 	}
 }
 
+/* An install can take seconds, so each file is compared once more just before it goes. */
+static bool target_is_edited(const struct copy *c, const struct target *t)
+{
+	if (!t->seen)
+		return false;
+	struct copy_file now = {.name = t->seen->name};
+	return copy_local_look(c, &(struct copy_files){.items = &now, .count = 1}) != CTL_DONE ||
+	       (now.mode && !copy_file_same(&now, t->seen));
+}
+
 /* Removes a file that is deleted, or that a rename can't replace. */
 static int remove_old(const struct copy *c, const struct target *t, const struct copy_file *f)
 {
 	const bool directory = S_ISDIR(t->st.st_mode);
 
-	(void)c;
 	if (t->old < 0 || (f->mode && directory == S_ISDIR(f->mode)))
 		return 0;
+	if (target_is_edited(c, t))
+		return -ESTALE;
 	if (unlinkat(t->dir, t->name, directory ? AT_REMOVEDIR : 0) < 0)
 		return errno == ENOTEMPTY && !f->mode ? 0 : -errno;
 	return fsync(t->dir) < 0 ? -errno : 0;
@@ -182,6 +194,8 @@ static int write_new(const struct copy *c, const struct target *t, const struct 
 	int error = S_ISDIR(f->mode) ? 0 : copy_content_get(c, f, &bytes);
 	if (!error)
 		error = write_temporary(t, f, &bytes);
+	if (!error && target_is_edited(c, t))
+		error = -ESTALE;
 	if (!error && renameat(t->dir, t->temporary, t->dir, t->name) < 0)
 		error = -errno;
 	/* The temporary file stays until a mount point is whole, for copy_install_is_torn. */
@@ -194,7 +208,8 @@ static int write_new(const struct copy *c, const struct target *t, const struct 
 	return !error && fsync(t->dir) < 0 ? -errno : error;
 }
 
-static int install_each(const struct copy *c, const struct copy_files *changes, bool back,
+static int install_each(const struct copy *c, const struct copy_files *changes,
+			const struct copy_files *seen, bool back,
 			int (*step)(const struct copy *, const struct target *,
 				    const struct copy_file *),
 			struct error *why)
@@ -207,25 +222,27 @@ static int install_each(const struct copy *c, const struct copy_files *changes, 
 			&changes->items[step == remove_old ? changes->count - 1 - i : i];
 		struct target t;
 		int error = target_open(c, f->name, &t);
+		t.seen = seen ? copy_files_find(seen, f->name) : NULL;
 		if (!error)
 			error = step(c, &t, f);
 		target_close(&t);
-		if (!error || (error == -ENOTEMPTY && back) ||
+		if (!error || ((error == -ENOTEMPTY || error == -ESTALE) && back) ||
 		    (error == -ENOENT && (back || step != write_new || !f->mode)))
 			continue;
 		error_set(why, "%s%s: %s", c->local, f->name,
-			  error == -EBADMSG ? "its content in the state directory is damaged"
-					    : strerror(-error));
+			  error == -EBADMSG  ? "its content in the state directory is damaged"
+			  : error == -ESTALE ? "it was edited meanwhile"
+					     : strerror(-error));
 		result = error;
 	}
 	return result;
 }
 
-int copy_install(const struct copy *c, const struct copy_files *changes, bool back,
-		 struct error *why)
+int copy_install(const struct copy *c, const struct copy_files *changes,
+		 const struct copy_files *seen, bool back, struct error *why)
 {
-	int error = install_each(c, changes, back, remove_old, why);
-	int later = back || !error ? install_each(c, changes, back, write_new, why) : 0;
+	int error = install_each(c, changes, seen, back, remove_old, why);
+	int later = back || !error ? install_each(c, changes, seen, back, write_new, why) : 0;
 	return later ? later : error;
 }
 

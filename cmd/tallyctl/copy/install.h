@@ -8,9 +8,10 @@
 void copy_install_await(const struct copy *c, const struct copy_files *changes);
 /* Gives each name of `changes` its type, mode, owner and content (content.h), durably. An item with
  * mode 0 is removed, but a directory with local files stays. With `back`, an error ends nothing,
- * and a local edit that is in the way is no error. Returns 0 or a negative errno. */
-int copy_install(const struct copy *c, const struct copy_files *changes, bool back,
-		 struct error *why);
+ * and a local edit that is in the way is no error. Unless `seen` is NULL, a file that differs from
+ * its item there is such an edit, and gives -ESTALE. Returns 0 or a negative errno. */
+int copy_install(const struct copy *c, const struct copy_files *changes,
+		 const struct copy_files *seen, bool back, struct error *why);
 /* Returns true if `name` is a mount point whose write in place did not finish. */
 bool copy_install_is_torn(const struct copy *c, const char *name);
 /* Removes the temporary file that an unfinished install has left beside `name`. */

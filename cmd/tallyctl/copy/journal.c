@@ -41,27 +41,25 @@ void copy_journal_remove(const struct copy *c)
 		fsync(c->fd);
 }
 
-/* Lists the items of `before` that must be written. */
+/* Lists the items of `before` that must be written. `now` gets what LOCAL has. */
 static int journal_select(const struct copy *c, const struct copy_files *before,
-			  const struct copy_files *after, struct copy_files *out)
+			  const struct copy_files *after, struct copy_files *now,
+			  struct copy_files *out)
 {
-	struct copy_files now = {0};
-
 	for (size_t i = 0; i < before->count; i++)
-		copy_files_add(&now, before->items[i].name, NULL);
-	int error = copy_local_look(c, &now) == CTL_DONE ? 0 : -EIO;
-	for (size_t i = 0; i < now.count && !error; i++) {
-		const struct copy_file *f = &now.items[i];
+		copy_files_add(now, before->items[i].name, NULL);
+	int error = copy_local_look(c, now) == CTL_DONE ? 0 : -EIO;
+	for (size_t i = 0; i < now->count && !error; i++) {
+		const struct copy_file *f = &now->items[i];
 		if (!copy_file_same(f, &before->items[i]) &&
 		    (!f->mode || copy_file_same(f, &after->items[i]) ||
 		     copy_install_is_torn(c, f->name)))
 			copy_files_add(out, f->name, &before->items[i]);
 	}
-	for (size_t i = 0; i < now.count && !error; i++)
-		if (!copy_files_find(out, now.items[i].name) ||
-		    !copy_install_is_torn(c, now.items[i].name))
-			copy_install_clean(c, now.items[i].name);
-	copy_files_free(&now);
+	for (size_t i = 0; i < now->count && !error; i++)
+		if (!copy_files_find(out, now->items[i].name) ||
+		    !copy_install_is_torn(c, now->items[i].name))
+			copy_install_clean(c, now->items[i].name);
 	return error;
 }
 
@@ -74,13 +72,14 @@ static int journal_restore(const struct copy *c, const struct copy_files *before
 	int error;
 
 	do {
-		struct copy_files changes = {0};
-		error = journal_select(c, before, after, &changes);
+		struct copy_files now = {0}, changes = {0};
+		error = journal_select(c, before, after, &now, &changes);
 		copy_install_await(c, &changes);
 		if (!error)
-			error = copy_install(c, &changes, true, &why);
+			error = copy_install(c, &changes, &now, true, &why);
 		earlier = left;
 		left = changes.count;
+		copy_files_free(&now);
 		copy_files_free(&changes);
 	} while (error && left < earlier);
 	if (error)

@@ -135,8 +135,9 @@ int copy_local_look(const struct copy *c, struct copy_files *files)
 	return status;
 }
 
-/* Adds `name` and all below it. After a failure, `name` is the file that has failed. */
-static int local_scan(const struct copy *c, int dir, const char *last, char name[PATH_MAX],
+/* Adds `name` and all below it. After a failure, `name` is the file that has failed. If
+ * `excludes` is NULL, no name at all is left out. */
+static int local_scan(const char *const *excludes, int dir, const char *last, char name[PATH_MAX],
 		      struct copy_files *out)
 {
 	struct copy_file f = {0};
@@ -160,27 +161,40 @@ static int local_scan(const struct copy *c, int dir, const char *last, char name
 			break;
 		}
 		if (strcmp(d->d_name, ".") == 0 || strcmp(d->d_name, "..") == 0 ||
-		    copy_excludes(c->options.excludes, d->d_name))
+		    (excludes && copy_excludes(excludes, d->d_name)))
 			continue;
 		if (size + (size_t)snprintf(name + size, PATH_MAX - size, "/%s", d->d_name) >=
 		    PATH_MAX)
 			error = -ENAMETOOLONG;
 		else
-			error = local_scan(c, fd, d->d_name, name, out);
+			error = local_scan(excludes, fd, d->d_name, name, out);
 	}
 	closedir(entries);
 	return error;
 }
 
-int copy_local_scan(const struct copy *c, struct copy_files *out)
+static int local_list(const struct copy *c, const char *top, const char *const *excludes,
+		      struct copy_files *out)
 {
-	char name[PATH_MAX] = "";
+	char name[PATH_MAX];
 	const char *last;
-	int dir = copy_local_parent(c, "", &last);
-	int error = local_scan(c, dir, last, name, out);
+
+	snprintf(name, sizeof(name), "%s", top);
+	int dir = copy_local_parent(c, top, &last);
+	int error = local_scan(excludes, dir, last, name, out);
 
 	if (dir >= 0)
 		close(dir);
 	copy_files_sort(out);
 	return error ? local_refuse(c, name, error) : CTL_DONE;
+}
+
+int copy_local_scan(const struct copy *c, struct copy_files *out)
+{
+	return local_list(c, "", c->options.excludes, out);
+}
+
+int copy_local_scan_all(const struct copy *c, const char *top, struct copy_files *out)
+{
+	return local_list(c, top, NULL, out);
 }

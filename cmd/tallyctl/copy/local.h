@@ -10,6 +10,8 @@
 /* Lists LOCAL without excluded names and special files. The list is empty if LOCAL is missing.
  * Returns an enum ctl_exit, and has printed any error. */
 int copy_local_scan(const struct copy *c, struct copy_files *out);
+/* Works like copy_local_scan, but adds `top` and all below it to `out`, also excluded names. */
+int copy_local_scan_all(const struct copy *c, const char *top, struct copy_files *out);
 /* Sets each item of `files` to what LOCAL has under its name. Returns as copy_local_scan does. */
 int copy_local_look(const struct copy *c, struct copy_files *files);
 

@@ -350,8 +350,9 @@ static bool pass_install(struct pass *p)
 	char *const *command = c->options.command;
 	struct error why;
 
-	if (copy_install(c, &p->plan.changes, false, &why) < 0)
-		return pass_end(p, COPY_FAILED, "%s", why.text);
+	const int error = copy_install(c, &p->plan.changes, &p->plan.have, false, &why);
+	if (error)
+		return pass_end(p, error == -ESTALE ? COPY_CONFLICT : COPY_FAILED, "%s", why.text);
 	if (!pass_test(p))
 		return false;
 	if (command &&

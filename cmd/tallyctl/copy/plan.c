@@ -50,11 +50,12 @@ static void plan_name(const struct copy *c, struct copy_plan *p, const struct co
 	const struct copy_file *good = copy_files_find(&c->good, name);
 	const bool differs = !copy_file_same(have, want);
 	const bool edited = differs && !copy_file_same(have, base);
-	const bool changes = differs && (force || !copy_file_same(want, base));
+	const bool in_the_way = copy_files_find(&p->in_the_way, name);
+	const bool changes = differs && (force || in_the_way || !copy_file_same(want, base));
 	const bool published =
 		c->good.count > 0 && copy_file_same(have, base) && !copy_file_same(base, good);
 
-	if (!want && copy_excludes(c->options.excludes, name))
+	if (!want && !in_the_way && copy_excludes(c->options.excludes, name))
 		return;
 	p->runs |= changes || (c->good.count > 0 && !copy_file_same(want, good));
 	if (edited)
@@ -73,6 +74,33 @@ static void plan_name(const struct copy *c, struct copy_plan *p, const struct co
 		f->gid = owner->gid;
 }
 
+/* A directory can only become a file or link if it is empty, so its local files are conflicts. */
+static int plan_find_in_the_way(const struct copy *c, const struct copy_source *s, bool force,
+				struct copy_plan *p)
+{
+	int status = CTL_DONE;
+
+	/* The top never changes its type. */
+	for (size_t i = 1; i < p->have.count && status == CTL_DONE; i++) {
+		const struct copy_file *have = &p->have.items[i];
+		const struct copy_file *want =
+			S_ISDIR(have->mode) ? copy_files_find(&s->files, have->name) : NULL;
+		if (want && !S_ISDIR(want->mode) &&
+		    (force || !copy_file_same(want, copy_files_find(&c->base, have->name))))
+			status = copy_local_scan_all(c, have->name, &p->in_the_way);
+	}
+	const size_t known = p->have.count;
+	for (size_t i = 0; i < p->in_the_way.count; i++) {
+		const struct copy_file *f = &p->in_the_way.items[i];
+		if (!copy_files_find(&(struct copy_files){.items = p->have.items, .count = known},
+				     f->name))
+			copy_files_add(&p->have, f->name, f);
+	}
+	if (p->have.count > known)
+		copy_files_sort(&p->have);
+	return status;
+}
+
 int copy_plan_make(const struct copy *c, const struct copy_source *s, bool force,
 		   struct copy_plan *p)
 {
@@ -81,6 +109,8 @@ int copy_plan_make(const struct copy *c, const struct copy_source *s, bool force
 	copy_files_update(&p->have, &c->base);
 	copy_files_update(&p->have, &s->files);
 	int status = copy_local_look(c, &p->have);
+	if (status == CTL_DONE)
+		status = plan_find_in_the_way(c, s, force, p);
 	for (size_t i = 0; i < p->have.count && status == CTL_DONE; i++) {
 		const struct copy_file *have = &p->have.items[i];
 		plan_name(c, p, have, copy_files_find(&s->files, have->name), force);
@@ -94,6 +124,7 @@ void copy_plan_free(struct copy_plan *p)
 	copy_files_free(&p->edits);
 	copy_files_free(&p->changes);
 	copy_files_free(&p->conflicts);
+	copy_files_free(&p->in_the_way);
 	copy_files_free(&p->before);
 	copy_files_free(&p->after);
 }

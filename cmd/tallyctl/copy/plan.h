@@ -6,10 +6,11 @@
 #include "cmd/tallyctl/copy/source.h"
 
 struct copy_plan {
-	struct copy_files have;      /* What LOCAL has under each shared or remembered name. */
-	struct copy_files edits;     /* The local files that differ from both `base` and SHARED. */
-	struct copy_files changes;   /* What to install. */
-	struct copy_files conflicts; /* The local files that only --force may change. */
+	struct copy_files have;       /* What LOCAL has under each shared or remembered name. */
+	struct copy_files edits;      /* The local files that differ from both `base` and SHARED. */
+	struct copy_files changes;    /* What to install. */
+	struct copy_files conflicts;  /* The local files that only --force may change. */
+	struct copy_files in_the_way; /* The local trees whose place a shared file takes. */
 	/* The lists for the journal. They have the changes, and what this machine has published. */
 	struct copy_files before;
 	struct copy_files after;

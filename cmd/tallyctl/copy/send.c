@@ -75,12 +75,25 @@ static int send_check(const struct sending *s,
 
 /* --- finding the edits --- */
 
+/* Without a common past, each difference counts as an edit. But before its `first` install, a copy
+ * has not deleted the files that it lacks. */
+static void send_assume_base(struct sending *s, bool first)
+{
+	copy_files_free(&s->copy.base);
+	for (size_t i = 0; i < s->source.files.count; i++) {
+		const struct copy_file *f = &s->source.files.items[i];
+		if (!first || copy_files_find(&s->local, f->name))
+			copy_files_add(&s->copy.base, f->name, f);
+	}
+}
+
 static int send_check_tops(struct sending *s)
 {
 	struct copy *c = &s->copy;
 	const struct copy_file *here = copy_files_find(&s->local, "");
 	const struct copy_file *there = copy_files_find(&s->source.files, "");
 	const bool unrelated = !there || s->source.origin != c->origin;
+	const bool first = there && c->origin == 0;
 
 	if (s->source.mirror)
 		ctl_message("a mirror cannot write: make this edit on a member");
@@ -90,16 +103,16 @@ static int send_check_tops(struct sending *s)
 	else if (there && is_directory(here) != is_directory(there))
 		ctl_message("%s and %s must be two files or two directories", c->local,
 			    c->options.shared);
+	else if (first && !s->ctl->options->force)
+		ctl_message("%s has never been in step with %s: to let its files win, add --force",
+			    c->local, c->options.shared);
 	else if (unrelated && !s->ctl->options->force)
 		ctl_message("%s %s: to replace it with this copy, add --force --all",
 			    c->options.shared,
 			    there ? "was restored, or this node has a new name" : "is missing");
 	else {
-		/* Without a common past, each difference counts as an edit. */
-		if (unrelated) {
-			copy_files_free(&c->base);
-			copy_files_update(&c->base, &s->source.files);
-		}
+		if (unrelated)
+			send_assume_base(s, first);
 		return CTL_DONE;
 	}
 	return CTL_REFUSED;
@@ -159,7 +172,7 @@ static bool edit_is_open_to_all(const struct sending *s, const struct copy_file 
 {
 	const struct override *owner = &s->copy.options.owner;
 
-	return !S_ISLNK(edit->mode) && edit->mode & S_IWOTH && !owner->has_uid && !owner->has_gid;
+	return !S_ISLNK(edit->mode) && edit->mode & S_IWOTH && !owner->has_uid;
 }
 
 static int send_find_edits(struct sending *s)

@@ -8,6 +8,7 @@
 #include "store/machine/command/command.h"
 #include "store/mirroring/feed/paths.h"
 
+#include <sodium.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
@@ -54,12 +55,24 @@ static bool mirror_has(char *paths, struct span key)
 	return has;
 }
 
-static bool others_can_write(const struct tree_entry *e)
+static bool has_xattrs(const struct tree_entry *e)
 {
-	const bool own_group = e->gid == 0 || e->gid == getegid();
+	uint8_t none[TREE_DIGEST_BYTES];
 
-	return !owner_trusted(e->uid) ||
-	       (!S_ISLNK(e->mode) && (e->mode & (S_IWOTH | (own_group ? 0 : S_IWGRP))));
+	crypto_generichash(none, sizeof(none), NULL, 0, NULL, 0);
+	return memcmp((const uint8_t *)e->data.data + TREE_DIGEST_BYTES, none, sizeof(none)) != 0;
+}
+
+/* With an ACL, the group's bits are its mask. A listing does not tell an ACL from other xattrs. */
+static bool others_can_write(const struct tree_entry *e, const struct override *owner)
+{
+	const bool own_group =
+		e->gid == 0 || e->gid == getegid() || (owner->has_gid && e->gid == owner->gid);
+
+	if (!owner_trusted(e->uid))
+		return true;
+	return !S_ISLNK(e->mode) &&
+	       (e->mode & S_IWOTH || (e->mode & S_IWGRP && (!own_group || has_xattrs(e))));
 }
 
 /* Adds an entry to s->files, or to `variants` if it is this node's variant. */
@@ -80,9 +93,10 @@ static void source_add(const struct copy *c, struct copy_source *s, const struct
 	if ((!S_ISDIR(e->mode) && !copy_has_content(e->mode)) ||
 	    (name[0] == '/' && copy_excludes(o->excludes, name)))
 		return;
-	if (!o->owner.has_uid && !o->owner.has_gid && others_can_write(e))
-		source_refuse(c, s, name,
-			      "not only root can write it: change that, or allow it with --chown");
+	if (!o->owner.has_uid && others_can_write(e, &o->owner))
+		source_refuse(
+			c, s, name,
+			"not only root can write it: change that, or allow it with --chown USER");
 	char *mark = strstr(name, COPY_VARIANT);
 	if (mark && S_ISDIR(e->mode))
 		source_refuse(c, s, name,

@@ -102,7 +102,7 @@ static bool view_enter(struct view *v)
 		return view_fail(v, "mount namespace", errno);
 	/* The install comes before the binds, so that it can't reach a real file through them. */
 	if (!view_open_top(v) || !view_mount(v) ||
-	    copy_install(v->copy, v->changes, false, &v->why) < 0)
+	    copy_install(v->copy, v->changes, NULL, false, &v->why) < 0)
 		return false;
 	mount_table_read(&mounts);
 	for (size_t i = 0; i < mounts.count && bound; i++)

@@ -213,3 +213,60 @@ roll() {
 	echo own >"$m1/app##n2"
 	soon has ${copy}2 own
 }
+
+writers() {
+	echo 1 >$m1/app
+	chmod 664 $m1/app
+	once
+	setfacl -m u:4321:rw $m1/app
+	echo 2 >$m1/app
+	once || echo acl
+	setfacl -b $m1/app
+	chown 4321 $m1/app
+	once --chown :72 || echo owner
+	cat $copy
+	chown 0:72 $m1/app
+	once --chown :72
+}
+
+in_the_way() {
+	two_trees
+	echo mine >$copy/x/mine
+	echo backup >$copy/x/gone~
+	before=$(find etc -printf '%p %i %C@\n')
+	refuses --test true
+	[ "$(find etc -printf '%p %i %C@\n')" = "$before" ] || wrong "the copy was touched"
+	grep -q "$copy/x/mine" said
+	refuses --force --verify "$age; false"
+	holds $copy/x/mine mine
+	once --force
+	is new
+	echo $(cat state/*/replaced/*)
+}
+
+# Stops a pass after its rename number $1 in LOCAL, and edits the next file. $2 is the verification.
+late_edit() {
+	mkdir $m1/app
+	echo old | tee $m1/app/a >$m1/app/b
+	once
+	$age
+	echo new | tee $m1/app/a >$m1/app/b
+	wrapper="env ASAN_OPTIONS=detect_leaks=0 strace -f -o trace -P $copy -e trace=/^rename"
+	wrapper="$wrapper -e inject=/^rename:signal=STOP:when=$1"
+	refuses --verify "$age; $2" &
+	soon grep -qs 'stopped by' trace
+	echo mine >$copy/b
+	kill -CONT $(awk '/stopped by/ { print $1; exit }' trace)
+	wait $!
+	echo $(ls -A $copy) $(cat $copy/a $copy/b)
+}
+
+first_publish() {
+	mkdir $m1/app $copy
+	echo theirs | tee $m1/app/a >$m1/app/b
+	echo mine >$copy/a
+	refuses
+	ctl1 publish $copy --force --all >said
+	once
+	echo $(cat $m1/app/* $copy/*)
+}

@@ -72,6 +72,36 @@ static void a_failure_stops_a_roll_and_a_conflict_does_not(void **state)
 	story(2, "roll", "bad 1 1\n");
 }
 
+static void no_acl_or_group_makes_the_file_of_a_user_roots(void **state)
+{
+	(void)state;
+	story(1, "writers", "acl\nowner\n1\n");
+}
+
+static void no_local_file_is_lost_when_its_directory_becomes_a_link(void **state)
+{
+	(void)state;
+	story(1, "in_the_way", "backup mine\n");
+}
+
+static void no_edit_is_lost_during_an_install(void **state)
+{
+	(void)state;
+	story(1, "late_edit 1 true", "a b old mine\n");
+}
+
+static void no_edit_is_lost_on_the_way_back(void **state)
+{
+	(void)state;
+	story(1, "late_edit 3 false", "a b old mine\n");
+}
+
+static void no_publish_deletes_files_that_the_copy_never_had(void **state)
+{
+	(void)state;
+	story(1, "first_publish", "mine theirs mine theirs\n");
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -90,6 +120,14 @@ int main(void)
 					  cluster_teardown),
 		cmocka_unit_test_teardown(an_idle_copy_writes_nothing, cluster_teardown),
 		cmocka_unit_test_teardown(a_failure_stops_a_roll_and_a_conflict_does_not,
+					  cluster_teardown),
+		cmocka_unit_test_teardown(no_acl_or_group_makes_the_file_of_a_user_roots,
+					  cluster_teardown),
+		cmocka_unit_test_teardown(no_local_file_is_lost_when_its_directory_becomes_a_link,
+					  cluster_teardown),
+		cmocka_unit_test_teardown(no_edit_is_lost_during_an_install, cluster_teardown),
+		cmocka_unit_test_teardown(no_edit_is_lost_on_the_way_back, cluster_teardown),
+		cmocka_unit_test_teardown(no_publish_deletes_files_that_the_copy_never_had,
 					  cluster_teardown),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
