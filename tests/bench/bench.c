@@ -3,7 +3,7 @@
  * Usage: bench [PART]...
  *
  * The parts are serial, linearizable, failover, inotify, cache, keys, publish, history, snapshot,
- * compaction and soak. Without an argument, all parts except soak run.
+ * compaction, copy and soak. Without an argument, all parts except soak run.
  *
  * Each case prints a line `bench NAME ...`. Each baseline of the machine prints `limit NAME ...`.
  * Each performance target then prints `floor NAME value=X bound=X met|MISSED`. A missed target is a
@@ -113,6 +113,12 @@ static int work_keys(const char *root)
 	return end_part(bench_keys_run((unsigned)setting("BENCH_KEYS", 1000000)));
 }
 
+static int work_copy(const char *root)
+{
+	(void)root;
+	return end_part(bench_copy_run());
+}
+
 static int work_publish(const char *root)
 {
 	(void)root;
@@ -155,7 +161,7 @@ static const struct part {
 	{"cache", work_cache, false},       {"keys", work_keys, false},
 	{"snapshot", work_snapshot, false}, {"compaction", work_compaction, false},
 	{"publish", work_publish, false},   {"history", work_history, false},
-	{"soak", work_soak, true},
+	{"copy", work_copy, false},         {"soak", work_soak, true},
 };
 #define PARTS (sizeof(parts) / sizeof(parts[0]))
 
@@ -182,7 +188,7 @@ int main(int argc, char **argv)
 		if (!known(argv[i])) {
 			fprintf(stderr, "usage: bench "
 					"[serial|linearizable|failover|inotify|cache|keys|publish|"
-					"history|snapshot|compaction|soak]...\n");
+					"history|snapshot|compaction|copy|soak]...\n");
 			return 2;
 		}
 	}

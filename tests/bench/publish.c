@@ -76,8 +76,9 @@ static void compare(struct cluster *c, const char *name, const char *floor, int 
 }
 
 /* Installs one changed file in a local copy and with rsync, and compares their best times. */
-static void compare_copy(struct cluster *c)
+unsigned bench_copy_run(void)
 {
+	struct cluster *c = cluster_up(1, NULL);
 	char shared[256], local[256], synced[256], content[1000] = "";
 	const char *const pass[] = {tallyctl_binary(), "on-change", shared, "--copy-to", local,
 				    "--once",          NULL};
@@ -112,6 +113,7 @@ static void compare_copy(struct cluster *c)
 	bench_report_line("bench copy files=%d seconds=%.3f rsync_seconds=%.3f ratio=%.1f",
 			  COPY_FILES, ours, rsync, rsync / ours);
 	bench_floor_least("copy_times_rsync", rsync / ours, 1);
+	return cluster_teardown(NULL) != 0;
 }
 
 unsigned bench_publish_run(void)
@@ -122,6 +124,5 @@ unsigned bench_publish_run(void)
 	compare(c, "publish_new", "publish_new_times_rsync", 0, NULL);
 	compare(c, "publish_changed", "publish_changed_times_rsync", 1, NULL);
 	compare(c, "rollback", "rollback_times_rsync", 0, "2");
-	compare_copy(c);
 	return cluster_teardown(NULL) != 0;
 }
