@@ -112,14 +112,33 @@ bool watcher_wait_is_over(struct watcher_wait *w, const struct census *c)
 	for (struct watcher_walk at = {.census = c}; watchers_next(&at);)
 		if (judge(w, &at) == LATE)
 			return false;
+	for (unsigned i = 0; i < c->overview.count; i++) {
+		const struct overview_member *m = &c->overview.members[i];
+		if (overview_is_up(m) && !m->report.version[0])
+			return false;
+	}
 	return true;
+}
+
+/* A restart makes a node forget the watchers of a member that is down. So it must assume some. */
+static int name_unknown_members(const struct overview *v)
+{
+	int status = CTL_DONE;
+
+	for (const struct overview_member *m = v->members; m < v->members + v->count; m++) {
+		if (m->report.version[0])
+			continue;
+		ctl_message("silent: %s: its on-change commands are unknown", m->who.name);
+		status = CTL_NO_ANSWER;
+	}
+	return status;
 }
 
 int watcher_wait_print(struct watcher_wait *w, const struct census *c, json_t *result)
 {
 	json_t *others = json_array();
 	size_t handled = 0;
-	int status = CTL_DONE;
+	int status = name_unknown_members(&c->overview);
 
 	for (struct watcher_walk at = {.census = c}; watchers_next(&at);) {
 		const enum verdict verdict = judge(w, &at);

@@ -104,6 +104,18 @@ static void a_daemon_that_the_command_starts_can_still_print(void **state)
 		    "");
 }
 
+static void publish_misses_a_silent_member_after_a_restart_too(void **state)
+{
+	struct cluster *c = mirrors_cluster(3, "");
+
+	(void)state;
+	assert_int_equal(node_end(c, 2), 0);
+	assert_int_equal(node_end(c, 0), 0);
+	node_start(c, 0);
+	script_says(c, PRELUDE "echo 2 >new/f; send; grep -c 'silent: n3' err",
+		    "3 0 of 0 on-change\n1\n");
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -117,6 +129,8 @@ int main(void)
 		cmocka_unit_test_teardown(a_copy_reports_edits_conflicts_and_refusals,
 					  cluster_teardown),
 		cmocka_unit_test_teardown(the_command_runs_again_after_the_mount_has_failed_a_read,
+					  cluster_teardown),
+		cmocka_unit_test_teardown(publish_misses_a_silent_member_after_a_restart_too,
 					  cluster_teardown),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
