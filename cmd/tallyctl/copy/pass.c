@@ -199,10 +199,10 @@ static bool pass_hold(struct pass *p)
 	if (p->result->only_look)
 		return false;
 	if (c->good.count == 0)
-		ctl_message(
-			"take the shared files with --force, or keep yours with --exclude or as "
-			"a variant NAME" COPY_VARIANT "%s",
-			p->source.node);
+		ctl_message("take the shared files with --force, or keep yours %sas "
+			    "a variant NAME" COPY_VARIANT "%s",
+			    p->plan.conflicts.items[0].name[0] ? "with --exclude or " : "",
+			    p->source.node);
 	else
 		ctl_message("to take the shared files: tallyctl adopt %s --force", c->local);
 	if (c->good.count > 0 && !p->source.mirror)

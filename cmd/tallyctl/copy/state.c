@@ -230,11 +230,11 @@ int copy_resolve(const char *path, char out[PATH_MAX])
 	return error;
 }
 
-static bool overlaps(const struct copy *c, const char *what, const char *path)
+static bool overlaps(const struct copy *c, const char *what, const char *path, const char *remedy)
 {
 	if (!path_below(c->local, path) && !path_below(path, c->local))
 		return false;
-	ctl_message("%s overlaps %s %s: choose another local path", c->local, what, path);
+	ctl_message("%s overlaps %s %s: choose another local path%s", c->local, what, path, remedy);
 	return true;
 }
 
@@ -243,15 +243,16 @@ static int state_check_new(const struct copy *c, const char *root)
 	struct mount_table mounts;
 	struct copy *others;
 	const size_t count = copy_list(&others);
-	bool bad = overlaps(c, "the state directory", root);
+	bool bad = overlaps(c, "the state directory", root, "");
 
 	for (size_t i = 0; i < count && !bad; i++)
-		bad = overlaps(c, "the copy", others[i].local);
+		bad = overlaps(c, "the copy", others[i].local,
+			       ", or end that copy with adopt --end");
 	copy_list_free(others, count);
 	mount_table_read(&mounts);
 	for (size_t i = 0; i < mounts.count && !bad; i++)
 		bad = mounts.entries[i].tallyfs &&
-		      overlaps(c, "the mount", mounts.entries[i].target);
+		      overlaps(c, "the mount", mounts.entries[i].target, "");
 	mount_table_free(&mounts);
 	return bad ? CTL_REFUSED : CTL_DONE;
 }

@@ -290,7 +290,15 @@ static int make_copy(struct adoption *a)
 	else if (status == CTL_DONE && is_new && s.files.count == 0)
 		status = import_local(a, &s);
 	copy_source_free(&s);
-	return status == CTL_DONE ? copy_pass(a->ctl, &a->copy, &a->pass) : status;
+	if (status != CTL_DONE)
+		return status;
+	status = copy_pass(a->ctl, &a->copy, &a->pass);
+	/* Otherwise `adopt LOCAL --force` would make a copy without the NAME and the test. */
+	if (a->pass.outcome == COPY_CONFLICT && a->copy.good.count == 0 &&
+	    copy_save(&a->copy) == CTL_DONE)
+		ctl_message("the options are recorded, but no service starts until you run adopt "
+			    "again");
+	return status;
 }
 
 int ctl_adopt(struct ctl *ctl)

@@ -42,6 +42,19 @@ static void two_machines_adopt_and_lose_nothing(void **state)
 	     "1\n1\n1\n");
 }
 
+static void a_first_conflict_keeps_the_name_and_the_options(void **state)
+{
+	(void)state;
+	c = cluster_up(1, PATIENT);
+	says("mkdir $m1/etc; echo shared | tee $m1/etc/f >$m1/etc/g; echo mine | tee f >g", "");
+	says("on 1 adopt f etc/f --test \"! grep -q bad $PWD/f\" -- cp $PWD/f $PWD/live 2>out ||\n"
+	     "echo $?; adopt 1 f --force; ls $m1; cat live",
+	     "1\netc\nshared\n");
+	says("echo bad >$m1/etc/f; on 1 adopt f 2>out || echo $?; cat f", "1\nshared\n");
+	says("on 1 adopt g etc/g 2>out || grep -c 'run adopt again' out", "1\n");
+	says("on 1 publish $PWD/g --force >out; adopt 1 g; cat $m1/etc/g", "mine\n");
+}
+
 static void the_service_runs_with_the_recorded_options(void **state)
 {
 	(void)state;
@@ -73,6 +86,7 @@ static void end_and_leave_keep_the_files(void **state)
 	(void)state;
 	c = cluster_up(1, PATIENT);
 	says("mkdir d; echo 1 >d/f; echo 2 >g; adopt 1 d; adopt 1 g", "");
+	refuses("on 1 adopt d/f", "adopt --end");
 	refuses("on 1 adopt d/f --end", "only a part");
 	says("adopt 1 d --end; cat d/f $m1/d/f", "1\n1\n");
 	refuses("on 1 adopt d --end", "is no copy");
@@ -143,6 +157,8 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test_teardown(two_machines_adopt_and_lose_nothing, cluster_teardown),
+		cmocka_unit_test_teardown(a_first_conflict_keeps_the_name_and_the_options,
+					  cluster_teardown),
 		cmocka_unit_test_teardown(the_service_runs_with_the_recorded_options,
 					  cluster_teardown),
 		cmocka_unit_test_teardown(a_boot_repairs_a_crash_without_a_node_or_a_command,
