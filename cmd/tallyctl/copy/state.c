@@ -284,7 +284,7 @@ static int state_lock(struct copy *c)
 		if (ctl_interrupted() || clock_mono_ns() > end_ns)
 			return -EBUSY;
 		if (polls == LOCK_QUIET_POLLS)
-			ctl_message("waiting for another tallyctl that works on %s", c->local);
+			ctl_message("waiting for another process that works on %s", c->local);
 		ctl_pause(LOCK_POLL_MS);
 	}
 	return error;
