@@ -168,6 +168,9 @@ def clone_a_mirror():
     change_pages("meanwhile")
     for i in 8, 9:
         mirrors[i] = Machine(i, "", WORK, disk, CGROUP)
+    # Under a new name, a copy waits for the operator.
+    mirrors[9].until("journalctl -t tallyfs-copy | grep 'held back by a conflict'")
+    set_up_nginx(mirrors[9])
     serves("meanwhile", everybody())
     all_is_well("cloned")
     mirrors.pop(9).power_off()
