@@ -1,12 +1,15 @@
 /* Reads the local files of a copy. */
 #include "cmd/tallyctl/copy/local.h"
 
+#include "store/machine/command/acl.h"
+
 #include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
 #include <sodium.h>
 #include <string.h>
 #include <sys/stat.h>
+#include <sys/xattr.h>
 #include <unistd.h>
 
 #define READ_FLAGS (O_RDONLY | O_NOFOLLOW | O_NONBLOCK | O_NOCTTY | O_CLOEXEC)
@@ -102,6 +105,23 @@ int copy_local_read(const struct copy *c, const struct copy_file *f, struct writ
 	if (dir >= 0)
 		close(dir);
 	return error || copy_file_same(f, &now) ? error : -ESTALE;
+}
+
+uint32_t copy_local_denied(const struct copy *c, const struct copy_file *f)
+{
+	char path[NAME_MAX + 32], acl[ACL_BYTES_MAX];
+	const char *last;
+	const int dir = copy_local_parent(c, f->name, &last);
+
+	if (dir < 0)
+		return 0;
+	snprintf(path, sizeof(path), "/proc/self/fd/%d/%s", dir, last);
+	const ssize_t size = lgetxattr(path, ACL_ACCESS, acl, sizeof(acl));
+	const bool has_acl = size >= 0 || errno == ERANGE;
+	close(dir);
+	if (!has_acl)
+		return 0;
+	return f->mode & ~acl_narrow((struct span){acl, size < 0 ? 0 : (size_t)size}, f->mode);
 }
 
 static bool are_siblings(const char *a, const char *b)

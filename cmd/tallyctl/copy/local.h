@@ -14,6 +14,8 @@ int copy_local_scan(const struct copy *c, struct copy_files *out);
 int copy_local_scan_all(const struct copy *c, const char *top, struct copy_files *out);
 /* Sets each item of `files` to what LOCAL has under its name. Returns as copy_local_scan does. */
 int copy_local_look(const struct copy *c, struct copy_files *files);
+/* Returns the permissions in f's mode that the local file's ACL denies to some user. */
+uint32_t copy_local_denied(const struct copy *c, const struct copy_file *f);
 
 /* The functions below print nothing, and return a negative errno after a failure. */
 

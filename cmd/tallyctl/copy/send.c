@@ -175,6 +175,15 @@ static bool edit_is_open_to_all(const struct sending *s, const struct copy_file 
 	return !S_ISLNK(edit->mode) && edit->mode & S_IWOTH && !owner->has_uid;
 }
 
+/* An ACL does not travel. Its mask would become the permissions of each machine's local group. The
+ * group of a new file is root's. */
+static bool edit_needs_its_acl(const struct sending *s, const struct copy_file *edit)
+{
+	const struct copy_file *there = copy_files_find(&s->source.files, edit->name);
+
+	return copy_local_denied(&s->copy, edit) & (there ? ~there->mode : S_IRWXO);
+}
+
 static int send_find_edits(struct sending *s)
 {
 	const struct copy_files *base = &s->copy.base;
@@ -194,6 +203,10 @@ static int send_find_edits(struct sending *s)
 	if (status == CTL_DONE)
 		status = send_check(s, edit_is_open_to_all, "all users can write it",
 				    "no copy without --chown would install that, so run chmod o-w");
+	if (status == CTL_DONE)
+		status = send_check(
+			s, edit_needs_its_acl, "its mode would allow more than its ACL does",
+			"ACLs are not shared, so use --exclude, or set the mode in the mount");
 	return status;
 }
 

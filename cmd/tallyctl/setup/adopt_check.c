@@ -1,6 +1,7 @@
 /* Finds what `tallyctl adopt` must not share. */
 #include "cmd/tallyctl/setup/adopt_check.h"
 
+#include "cmd/tallyctl/copy/local.h"
 #include "cmd/tallyctl/locate/local_nodes.h"
 #include "cmd/tallyctl/locate/mount_table.h"
 #include "cmd/tallyctl/tree/import.h"
@@ -85,6 +86,8 @@ static const char *import_obstacle(const struct copy *c, const struct copy_file 
 		return NULL;
 	if (f->mode & S_IWOTH && !c->options.owner.has_uid)
 		return "all users can write it: run chmod o-w";
+	if (copy_local_denied(c, f) & S_IRWXO)
+		return "its ACL keeps a user out, but is not shared: run chmod o=";
 	return all || !f->name[0] || f->mode & S_IROTH
 		       ? NULL
 		       : "private: give --exclude, or --all to share it";

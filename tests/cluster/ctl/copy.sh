@@ -270,3 +270,21 @@ first_publish() {
 	once
 	echo $(cat $m1/app/* $copy/*)
 }
+
+local_acls() {
+	echo secret >$copy
+	setfacl -m u:4321:- $copy
+	ctl1 adopt $copy --no-service >said 2>&1 || grep -o ACL said
+	rm -f $m1/app
+	rm -r state
+	setfacl -b $copy
+	chmod 600 $copy
+	ctl1 adopt $copy --no-service >said 2>&1
+	setfacl -m u:4321:r $copy
+	ctl1 publish $copy >said 2>&1 || grep -o 'its ACL' said
+	stat -c %a $m1/app
+	chmod 640 $m1/app
+	once
+	echo new >$copy
+	ctl1 publish $copy >said
+}

@@ -102,6 +102,12 @@ static void no_publish_deletes_files_that_the_copy_never_had(void **state)
 	story(1, "first_publish", "mine theirs mine theirs\n");
 }
 
+static void no_user_gains_access_because_an_acl_stays_behind(void **state)
+{
+	(void)state;
+	story(1, "local_acls", "ACL\nits ACL\n600\n");
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -128,6 +134,8 @@ int main(void)
 		cmocka_unit_test_teardown(no_edit_is_lost_during_an_install, cluster_teardown),
 		cmocka_unit_test_teardown(no_edit_is_lost_on_the_way_back, cluster_teardown),
 		cmocka_unit_test_teardown(no_publish_deletes_files_that_the_copy_never_had,
+					  cluster_teardown),
+		cmocka_unit_test_teardown(no_user_gains_access_because_an_acl_stays_behind,
 					  cluster_teardown),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
