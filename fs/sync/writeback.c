@@ -515,10 +515,11 @@ static void send_writeback(struct request *rq)
 	n->writeback.save.emptied_ns = holds ? n->writeback.save.emptied_ns : 0;
 	rq->generation = n->writeback.generation += !holds;
 	writeback_take_off(rq->fs, n, detached);
-	if (!error && !(n->held.flags & WRITE_AS_HELD))
-		error = file_admit_sent(&n->file, rq->fs->store);
+	/* A new file whose directory is gone must not wait for room, so that check comes first. */
 	if (!error)
 		error = fill_write_command(rq, &c, key);
+	if (!error && !(n->held.flags & WRITE_AS_HELD))
+		error = file_admit_sent(&n->file, rq->fs->store);
 	/* A mark has no content, and the content of a held save was sent before. */
 	if (!error && !(n->held.flags & WRITE_MARK) &&
 	    !(n->held.flags & WRITE_AS_HELD && n->held.parts))

@@ -231,6 +231,30 @@ static void root_works(struct cluster *c, double seconds, struct peaks *most)
 	}
 }
 
+static bool nothing_waits(void *mount)
+{
+	struct run_result r;
+	run_shell(&r, "grep -qx 'tallyfs_unpublished_files 0' %s/@metrics", (const char *)mount);
+	bool none = r.status == 0;
+	run_done(&r);
+	return none;
+}
+
+/* Refused appends wait for room until their files are gone. A daemon would send them at its stop,
+ * and wait timeout= for peers that have stopped too. */
+static void remove_users_files(struct cluster *c)
+{
+	for (unsigned uid = 1000; uid < 1000 + USERS / 2; uid++) {
+		struct run_result r;
+		tallyctl(c, 0, &r, "del", path("%u", uid), "--recursive", NULL);
+		if (r.status != 0)
+			cluster_fail("root cannot delete: %s", r.err);
+		run_done(&r);
+	}
+	for (int i = 0; i < NODES; i++)
+		assert_true(wait_until(nothing_waits, c->nodes[i].mount, CLUSTER_WAIT_MS));
+}
+
 static void users_do_their_worst(uint64_t quota)
 {
 	pid_t users[USERS];
@@ -264,6 +288,7 @@ static void users_do_their_worst(uint64_t quota)
 	assert_in_range(most.memory, 1, MEMORY_BYTES_MAX);
 #endif
 	cluster_agree(c);
+	remove_users_files(c);
 	munmap(t, sizeof(*t));
 }
 
