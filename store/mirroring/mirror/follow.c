@@ -44,9 +44,10 @@ static bool apply_journal(struct follower *f)
 
 	if (is_held(f))
 		return false;
-	/* Behind a commit that fails, each replay would only add to the write buffer. */
+	/* Behind a commit that fails, each replay would only add to the write buffer. The
+	 * flag tells of the last attempt, so a new one must show that the disk is still full. */
 	mvcc_stats(m->mvcc, &stats);
-	if (stats.full) {
+	if (stats.full && mvcc_flush(m->mvcc) == -ENOSPC) {
 		follower_disk_failed(f, -ENOSPC);
 		return false;
 	}
