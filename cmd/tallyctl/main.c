@@ -88,6 +88,12 @@ static int connect_and_run(struct ctl_options *o, const struct ctl_command *e)
 
 	if (status != CTL_DONE)
 		return status;
+	/* A restore moves the data directory away. For a copy, that is an outage. */
+	if (o->copy_to && strchr(o->endpoints, '/') && !strchr(o->endpoints, ',') &&
+	    access(o->endpoints, F_OK) < 0 && errno == ENOENT) {
+		ctl_message("%s is missing: start or restore its node", o->endpoints);
+		return CTL_NO_ANSWER;
+	}
 	if (o->secret && secret_load(o->secret, &ctl.secret, &why)) {
 		ctl_message("%s", why.text);
 		return CTL_USAGE;

@@ -16,6 +16,7 @@ struct copy_file {
 	uint32_t gid;
 	bool variant;                      /* True if the file comes from this node's variant. */
 	uint8_t digest[TREE_DIGEST_BYTES]; /* As in a listing, but zero for a directory. */
+	struct span extras; /* On the way back, the borrowed result of copy_local_extras. */
 };
 
 /* A list starts zeroed, and owns its names. A directory sorts before its entries. */

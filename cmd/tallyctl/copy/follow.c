@@ -6,6 +6,14 @@
 #include <stdlib.h>
 #include <string.h>
 
+/* A process follows one copy. If its state was there and is gone, the copy was ended. */
+static bool was_recorded, has_ended;
+
+bool copy_follow_has_ended(void)
+{
+	return has_ended;
+}
+
 int copy_follow_prepare(const struct ctl_options *o)
 {
 	struct copy c;
@@ -23,6 +31,7 @@ int copy_follow_prepare(const struct ctl_options *o)
 	int status = copy_open(o->copy_to, &c);
 	if (status == CTL_DONE)
 		status = copy_recover(o, &c);
+	was_recorded = c.recorded;
 	copy_close(&c);
 	return status;
 }
@@ -50,7 +59,14 @@ int copy_follow_pass(struct ctl *ctl, struct span key, struct copy_pass *p)
 	int status = copy_open(o->copy_to, &c);
 
 	p->force = o->force;
-	if (status == CTL_DONE) {
+	if (status == CTL_DONE && was_recorded && !c.recorded) {
+		has_ended = true;
+		status = CTL_REFUSED;
+		p->outcome = COPY_REFUSED;
+		snprintf(p->message, sizeof(p->message), "%s is no longer a copy", o->copy_to);
+		if (!p->only_look)
+			ctl_message("on-change: %s", p->message);
+	} else if (status == CTL_DONE) {
 		const struct copy_options old = c.options;
 		c.options = copy_options_given(ctl, text, ctl->args + 1);
 		/* The unit gives only the key, but messages should name the path in the mount. */
@@ -60,6 +76,7 @@ int copy_follow_pass(struct ctl *ctl, struct span key, struct copy_pass *p)
 		/* `adopt --force` and `publish --force` need the options to end the conflict. */
 		if (p->outcome == COPY_CONFLICT && !p->only_look)
 			copy_save(&c);
+		was_recorded = c.recorded;
 	} else {
 		p->outcome = COPY_REFUSED;
 		snprintf(p->message, sizeof(p->message), "the state of %s can't be used",

@@ -9,5 +9,7 @@
 int copy_follow_prepare(const struct ctl_options *o);
 /* Makes one pass with the options of the command line, and records them. */
 int copy_follow_pass(struct ctl *ctl, struct span key, struct copy_pass *p);
+/* Returns true once a pass has found that the copy was ended while this process ran. */
+bool copy_follow_has_ended(void);
 
 #endif

@@ -130,6 +130,28 @@ static int keep_xattrs(const struct target *t, const struct copy_file *f, int fd
 	return 0;
 }
 
+/* Sets the mode, and syncs. On the way back, the old xattrs return, and the old set-ID bits replace
+ * `set_id`. */
+static int set_mode(const struct copy_file *f, int fd, uint32_t set_id)
+{
+	struct reader r = reader_over(f->extras.data, f->extras.size);
+	char name[XATTR_NAME_MAX + 1];
+
+	if (f->extras.size > 0) {
+		set_id = reader_u32(&r);
+		fremovexattr(fd, ACL_ACCESS);
+		fremovexattr(fd, ACL_DEFAULT);
+	}
+	while (reader_left(&r) > 0 && reader_text(&r, name, sizeof(name))) {
+		const struct span value = reader_bytes(&r, XATTR_SIZE_MAX);
+		/* An xattr that this process may not set must not keep a bad file in place. */
+		if (fsetxattr(fd, name, value.data, value.size, 0) < 0 && errno != ENOTSUP &&
+		    errno != EPERM && errno != EACCES)
+			return -errno;
+	}
+	return fchmod(fd, (f->mode & ALLPERMS) | set_id) < 0 || fsync(fd) < 0 ? -errno : 0;
+}
+
 static int write_file(const struct target *t, const struct copy_file *f, const struct writer *bytes,
 		      bool in_place)
 {
@@ -144,10 +166,10 @@ static int write_file(const struct target *t, const struct copy_file *f, const s
 		error = -errno;
 	if (!error)
 		error = set_owner(f, fd);
-	if (!error && !in_place && S_ISREG(t->st.st_mode))
+	if (!error && !in_place && S_ISREG(t->st.st_mode) && f->extras.size == 0)
 		error = keep_xattrs(t, f, fd);
-	if (!error && (fchmod(fd, f->mode & ALLPERMS) < 0 || fsync(fd) < 0))
-		error = -errno;
+	if (!error)
+		error = set_mode(f, fd, 0);
 	close(fd);
 	return error;
 }
@@ -165,9 +187,8 @@ static int set_attributes(const struct target *t, const struct copy_file *f, con
 		error = -ESTALE;
 	else
 		error = set_owner(f, fd);
-	if (!error && S_ISDIR(f->mode) &&
-	    (fchmod(fd, (f->mode & ALLPERMS) | (st.st_mode & S_ISGID)) < 0 || fsync(fd) < 0))
-		error = -errno;
+	if (!error && S_ISDIR(f->mode))
+		error = set_mode(f, fd, st.st_mode & S_ISGID);
 	close(fd);
 	return error;
 }

@@ -4,6 +4,7 @@
  *
  *	u64   the state's `installs`
  *	list  the files before the install, and after it (files.c)
+ *	bytes for each file before the install, its set-ID bits and xattrs (copy_local_extras)
  */
 #include "cmd/tallyctl/copy/journal.h"
 
@@ -20,12 +21,20 @@
 int copy_journal_write(const struct copy *c, const struct copy_files *before,
 		       const struct copy_files *after)
 {
-	struct writer w = {0};
+	struct writer w = {0}, extras = {0};
+	int error = 0;
 
 	writer_u64(&w, c->installs);
 	copy_files_encode(&w, before);
 	copy_files_encode(&w, after);
-	int error = copy_record_write(c, JOURNAL, &w);
+	for (size_t i = 0; i < before->count && !error; i++) {
+		error = copy_local_extras(c, &before->items[i], &extras);
+		writer_bytes(&w, extras.data, extras.size);
+		writer_clear(&extras);
+	}
+	if (!error)
+		error = copy_record_write(c, JOURNAL, &w);
+	writer_free(&extras);
 	writer_free(&w);
 	return error;
 }
@@ -100,6 +109,8 @@ int copy_journal_undo(const struct copy *c, bool *ran)
 	const bool finished = reader_u64(&r) != c->installs || !c->recorded;
 	copy_files_decode(&r, &before);
 	copy_files_decode(&r, &after);
+	for (size_t i = 0; i < before.count; i++)
+		before.items[i].extras = reader_bytes(&r, reader_left(&r));
 	if (error || !reader_done(&r) || before.count != after.count) {
 		ctl_message("the journal in %s can't be read: check %s, and remove the journal",
 			    c->directory, c->local);

@@ -107,6 +107,57 @@ int copy_local_read(const struct copy *c, const struct copy_file *f, struct writ
 	return error || copy_file_same(f, &now) ? error : -ESTALE;
 }
 
+static int local_encode_extras(int fd, const struct stat *st, struct writer *out)
+{
+	char names[XATTR_LIST_MAX], value[XATTR_SIZE_MAX];
+	/* A user who can write the file while it is restored must gain no privilege by that. */
+	const bool closed = !(st->st_mode & (S_IWGRP | S_IWOTH));
+	const bool safe = S_ISDIR(st->st_mode) || (closed && st->st_uid == geteuid());
+	const ssize_t end = flistxattr(fd, names, sizeof(names));
+
+	if (end < 0 && errno != ENOTSUP)
+		return -errno;
+	writer_u32(out, st->st_mode & (safe ? S_ISUID | S_ISGID : closed ? S_ISUID : 0));
+	for (const char *name = names; name - names < end; name += strlen(name) + 1) {
+		if (strcmp(name, "security.evm") == 0 || strcmp(name, "security.ima") == 0 ||
+		    (!safe && strcmp(name, "security.capability") == 0))
+			continue;
+		const ssize_t size = fgetxattr(fd, name, value, sizeof(value));
+		if (size < 0)
+			return -errno;
+		writer_string(out, name);
+		writer_bytes(out, value, (size_t)size);
+	}
+	return 0;
+}
+
+int copy_local_extras(const struct copy *c, const struct copy_file *f, struct writer *out)
+{
+	struct copy_file now = {.mode = f->mode};
+	struct stat st;
+	const char *last;
+
+	if (!S_ISREG(f->mode) && !S_ISDIR(f->mode))
+		return 0;
+	const int dir = copy_local_parent(c, f->name, &last);
+	if (dir < 0)
+		return dir == -ENOENT ? 0 : dir;
+	const int fd = openat(dir, last, READ_FLAGS);
+	int error = fd < 0 ? -errno : 0;
+	close(dir);
+	if (fd < 0)
+		return error == -ENOENT || error == -ELOOP ? 0 : error;
+	if (fstat(fd, &st) < 0) {
+		error = -errno;
+	} else if (copy_mode(st.st_mode) == f->mode && st.st_uid == f->uid && st.st_gid == f->gid) {
+		error = S_ISREG(f->mode) ? local_hash(fd, &st, &now, NULL) : 0;
+		if (!error && copy_file_same(f, &now))
+			error = local_encode_extras(fd, &st, out);
+	}
+	close(fd);
+	return error;
+}
+
 uint32_t copy_local_denied(const struct copy *c, const struct copy_file *f)
 {
 	char path[NAME_MAX + 32], acl[ACL_BYTES_MAX];

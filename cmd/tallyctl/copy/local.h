@@ -22,6 +22,9 @@ uint32_t copy_local_denied(const struct copy *c, const struct copy_file *f);
 /* Appends the content of a file, or the target of a link. Returns -ESTALE if it differs from
  * `f`. */
 int copy_local_read(const struct copy *c, const struct copy_file *f, struct writer *out);
+/* Appends the set-ID bits of a file or directory as a u32, and the name and value of each xattr as
+ * byte strings. Appends nothing if LOCAL has another file than `f`. */
+int copy_local_extras(const struct copy *c, const struct copy_file *f, struct writer *out);
 /* Returns a descriptor of the directory that holds `name`. *last becomes the name in it. A link or
  * a file on the way gives -ENOENT. */
 int copy_local_parent(const struct copy *c, const char *name, const char **last);

@@ -249,6 +249,20 @@ static bool pass_judge(struct pass *p)
 	return true;
 }
 
+static bool pass_may_try(struct pass *p)
+{
+	struct copy_pass *r = p->result;
+	char message[sizeof(r->message)];
+
+	if (!r->unasked || !p->plan.runs ||
+	    !copy_is_rejected(p->copy, &p->source.files, message, sizeof(message)))
+		return true;
+	r->final = true;
+	pass_end(p, COPY_FAILED, "%s", message);
+	ctl_message("that was in an earlier pass; to try again: tallyctl adopt %s", p->copy->local);
+	return false;
+}
+
 static bool pass_download(struct pass *p, const struct copy_file *f)
 {
 	struct writer bytes = {0};
@@ -384,7 +398,10 @@ static void pass_act(struct pass *p)
 	if (!pass_gather(p) || (p->plan.runs && !pass_prepare(p))) {
 		copy_journal_remove(c);
 	} else if (p->plan.runs && !pass_install(p)) {
+		const bool rejected = r->final && !ctl_interrupted();
 		int status = go_back(p->ctl->options, c, &loaded);
+		if (rejected)
+			copy_reject(c, &p->source.files, r->message);
 		r->final |= loaded;
 		if (status != CTL_DONE)
 			return;
@@ -408,7 +425,7 @@ int copy_pass(struct ctl *ctl, struct copy *c, struct copy_pass *result)
 	if (copy_recover(ctl->options, c) != CTL_DONE)
 		pass_end(&p, COPY_FAILED, "an unfinished install in %s can't be taken back",
 			 c->local);
-	else if (pass_plan(&p) && pass_judge(&p))
+	else if (pass_plan(&p) && pass_judge(&p) && pass_may_try(&p))
 		pass_act(&p);
 	copy_plan_free(&p.plan);
 	copy_source_free(&p.source);

@@ -18,6 +18,7 @@ enum copy_outcome {
 struct copy_pass {
 	/* The caller sets these fields, and zeroes the others. */
 	bool force;
+	bool unasked;      /* Do not install files again that have failed their verification. */
 	bool only_look;    /* Only find the outcome. Name no files, and install nothing. */
 	uint64_t revision; /* The revision to install, or 0 for the newest. The pass fills it in. */
 

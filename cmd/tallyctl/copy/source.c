@@ -11,6 +11,7 @@
 #include <sodium.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -73,6 +74,32 @@ static bool others_can_write(const struct tree_entry *e, const struct override *
 		return true;
 	return !S_ISLNK(e->mode) &&
 	       (e->mode & S_IWOTH || (e->mode & S_IWGRP && (!own_group || has_xattrs(e))));
+}
+
+/* Refuses if a user can replace names in the directory `key`, which lies above SHARED. */
+static int source_check_parent(struct ctl *ctl, const struct copy *c, struct copy_source *s,
+			       struct span key)
+{
+	const struct rpc_request r = {
+		.type = REQUEST_TREE, .key = key, .rev = s->revision, .flags = REQUEST_KEYS_ONLY};
+	struct client_call call = {.endpoint = CLIENT_ANY};
+	const int status = ctl_call(ctl, &call, &r);
+	struct reader page = reader_over(call.response.text.data, call.response.text.size);
+	struct tree_entry e;
+
+	if (status == CTL_DONE) {
+		tree_entry_decode(&page, &e);
+		if (page.failed || e.key.size != key.size || e.source != TREE_DIGESTS)
+			source_refuse(c, s, "", "the node has not listed a directory above it");
+		else if (e.mode & S_ISVTX ? !owner_trusted(e.uid)
+					  : others_can_write(&e, &c->options.owner))
+			snprintf(s->refusal, sizeof(s->refusal),
+				 "%.150s: not only root can write the shared directory /%.*s above "
+				 "it: change that, or allow it with --chown USER",
+				 c->options.shared, (int)MIN(key.size, 200), c->options.key);
+	}
+	client_call_done(&call);
+	return status;
 }
 
 /* Adds an entry to s->files, or to `variants` if it is this node's variant. */
@@ -186,6 +213,11 @@ int copy_source_fetch(struct ctl *ctl, const struct copy *c, uint64_t revision,
 	if (status == CTL_DONE)
 		source_select(c, out, &beside);
 	listing_free(&beside);
+	if (c->options.owner.has_uid || out->files.count == 0)
+		return status;
+	for (size_t i = 0; key[i] && status == CTL_DONE && !out->refusal[0]; i++)
+		if (i == 0 || key[i] == '/')
+			status = source_check_parent(ctl, c, out, (struct span){key, i});
 	return status;
 }
 

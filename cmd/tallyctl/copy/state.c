@@ -1,6 +1,7 @@
 /*
  * The state directory of a copy. Its name is the last name of LOCAL and a hash of the whole path.
  * It holds "state", "contents" (content.c), "replaced" (pass.c), and a journal (journal.c).
+ * "rejected" has a u32 checksum of what has last failed its verification, and the message.
  *
  * In the file "state", a text is a byte string that includes its NUL, or is empty for NULL:
  *
@@ -37,6 +38,7 @@
 
 #define STATE_VERSION 1
 #define STATE_FILE "state"
+#define REJECTED_FILE "rejected"
 #define NEW_FILE "new"
 #define LOCK_WAIT_NS INT64_C(600000000000)
 #define LOCK_POLL_MS 20
@@ -181,6 +183,40 @@ int copy_save(struct copy *c)
 	c->saved = w;
 	c->recorded = true;
 	return CTL_DONE;
+}
+
+static uint32_t attempt_checksum(const struct copy *c, const struct copy_files *files)
+{
+	struct writer w = {0};
+
+	state_encode(&w, c);
+	copy_files_encode(&w, files);
+	const uint32_t sum = crc32c(0, w.data, w.size);
+	writer_free(&w);
+	return sum;
+}
+
+void copy_reject(const struct copy *c, const struct copy_files *files, const char *message)
+{
+	struct writer w = {0};
+
+	writer_u32(&w, attempt_checksum(c, files));
+	writer_string(&w, message);
+	copy_record_write(c, REJECTED_FILE, &w);
+	writer_free(&w);
+}
+
+bool copy_is_rejected(const struct copy *c, const struct copy_files *files, char *message,
+		      size_t size)
+{
+	struct writer w = {0};
+	const int error = copy_record_read(c, REJECTED_FILE, &w);
+	struct reader r = reader_over(w.data, w.size);
+	const bool rejected = !error && reader_u32(&r) == attempt_checksum(c, files) &&
+			      reader_text(&r, message, size);
+
+	writer_free(&w);
+	return rejected;
 }
 
 /* Appends one name to the resolved path `out`. With `follows`, a trusted link is resolved. */
@@ -329,6 +365,7 @@ void copy_close(struct copy *c)
 		if (!c->recorded) {
 			copy_content_prune(c, &(struct copy_files){0});
 			unlinkat(c->fd, NEW_FILE, 0);
+			unlinkat(c->fd, REJECTED_FILE, 0);
 			rmdir(c->directory);
 		}
 		close(c->fd);

@@ -54,6 +54,13 @@ int copy_resolve(const char *path, char out[PATH_MAX]);
 int copy_open(const char *local, struct copy *out);
 /* Makes options, origin, `good` and `base` durable. Writes nothing if they are unchanged. */
 int copy_save(struct copy *c);
+/* Records that `files` have failed their verification. After an error, they are only tried
+ * again. */
+void copy_reject(const struct copy *c, const struct copy_files *files, const char *message);
+/* Returns true and the message if copy_reject got these files, with this state and these
+ * options. */
+bool copy_is_rejected(const struct copy *c, const struct copy_files *files, char *message,
+		      size_t size);
 /* Unlocks and frees. A copy that was never saved leaves nothing behind. */
 void copy_close(struct copy *c);
 /* Removes the state of an open copy. LOCAL stays, and so do the edits that --force has replaced. */

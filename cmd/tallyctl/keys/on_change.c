@@ -81,6 +81,7 @@ struct on_change {
 	/* True on a mirror that has only a part of the path. `publish --wait` then also waits for
 	 * changes that the watch never shows, so each revision counts as seen. */
 	bool partial;
+	bool asked; /* True if the watch has shown a change since the last pass of a copy. */
 };
 
 static void on_change_note(struct on_change *w, uint64_t revision)
@@ -212,8 +213,10 @@ static bool on_change_read(struct on_change *w, uint64_t wait_ms)
 	if (!on_change_call(w, &r))
 		return false;
 	for (uint32_t i = 0; i < answer->kvs_count; i++)
-		if (on_change_counts(w, &answer->kvs[i], answer->kvs[i].value))
+		if (on_change_counts(w, &answer->kvs[i], answer->kvs[i].value)) {
 			on_change_note(w, answer->kvs[i].mod_revision);
+			w->asked = true;
+		}
 	if (answer->kvs_count > 0)
 		w->seen = answer->kvs[answer->kvs_count - 1].mod_revision;
 	else if (w->next == 0 || w->partial)
@@ -428,7 +431,8 @@ static void on_change_copy(struct on_change *w)
 
 	if (rolling && !(on_change_is_quiet(w) && rolling_record_stop(&w->rolling, w->next - 1)))
 		return;
-	struct copy_pass pass = {.revision = w->next - 1};
+	/* After a failure, a roll gives no turn until the operator asks for one. */
+	struct copy_pass pass = {.revision = w->next - 1, .unasked = !w->asked && !rolling};
 	copy_follow_pass(w->ctl, w->key, &pass);
 	if (rolling && pass.outcome != COPY_FAILED)
 		rolling_lift_stop(&w->rolling);
@@ -441,6 +445,7 @@ static void on_change_copy(struct on_change *w)
 		return;
 	}
 	w->pass = pass;
+	w->asked = false;
 	w->changed = 0;
 	w->look_ns = clock_mono_ns() + LOOK_NS;
 }
@@ -657,9 +662,11 @@ int ctl_on_change(struct ctl *ctl)
 			(ctl->options->rolling ? on_change_act_in_turn : on_change_handle)(&w);
 		else if (ctl->options->copy_to && clock_mono_ns() >= w.look_ns)
 			on_change_look(&w);
+		if (copy_follow_has_ended())
+			break;
 		on_change_tell(&w);
 	}
-	outcome_end(&w.report, ctl_interrupted());
+	outcome_end(&w.report, ctl_interrupted() || copy_follow_has_ended());
 	client_call_done(&w.call);
 	writer_free(&w.sub);
 	return w.status;

@@ -132,7 +132,7 @@ static int use_only_node(struct search *s)
 			    "in --endpoints: %s",
 			    count, names);
 	free(nodes);
-	return status;
+	return count == 0 && s->options->copy_to ? CTL_NO_ANSWER : status;
 }
 
 /* Copies the endpoints that the user gave, and replaces each mount point with its node's DATA. */

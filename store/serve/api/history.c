@@ -94,6 +94,7 @@ struct tree_page {
 	 */
 	uint64_t other;
 	uint32_t seen;
+	uint32_t seen_max;
 	uint64_t hashed_bytes;
 	int error;
 	struct answer *out;
@@ -146,7 +147,7 @@ static int history_tree_record(void *ctx, const struct record *r)
 	record_done(&other);
 	p->error = differs ? history_tree_add(p, r) : error;
 	out->head.count++;
-	if (++p->seen < PROTOCOL_PAGE_KEYS && p->hashed_bytes < TREE_HASHED_BYTES_MAX &&
+	if (++p->seen < p->seen_max && p->hashed_bytes < TREE_HASHED_BYTES_MAX &&
 	    out->text.size < PROTOCOL_PAGE_BYTES / 2)
 		return p->error;
 	*(char *)mempcpy(out->next, r->key.data, r->key.size) = '\0';
@@ -173,7 +174,10 @@ static int history_tree_copies(struct tree_page *p, struct span entries)
 static int history_tree(struct store *s, const struct rpc_request *r, struct answer *out)
 {
 	struct mvcc *m = store_mvcc(s);
-	struct tree_page p = {.m = m, .other = r->other_rev, .out = out};
+	struct tree_page p = {.m = m,
+			      .other = r->other_rev,
+			      .seen_max = r->flags & REQUEST_KEYS_ONLY ? 1 : PROTOCOL_PAGE_KEYS,
+			      .out = out};
 	if (r->value.size > 0)
 		return r->value.size > PROTOCOL_PAGE_BYTES ? -E2BIG
 							   : history_tree_copies(&p, r->value);

@@ -170,7 +170,7 @@ enum request_type {
 	 * (store/machine/command/tree.h) in `text`. `other_rev` is a revision to compare with.
 	 * Entries that are the same at both revisions may be omitted, but `count` includes them.
 	 * The pairs name the listed files that have a lease, and the implicit directories.
-	 *
+	 * With REQUEST_KEYS_ONLY, the page may end after its first entry.
 	 * If `value` holds the entries of regular files, nothing is listed. The pairs then name
 	 * those for which tree_is_leased_copy holds.
 	 */

@@ -288,3 +288,76 @@ local_acls() {
 	echo new >$copy
 	ctl1 publish $copy >said
 }
+
+extras() {
+	mkdir -p $m1/app/d
+	echo old | tee $m1/app/tool $m1/app/d/plain $m1/app/d/users >$m1/app/d/f
+	once
+	setfacl -m u:4321:r,g::- $copy/d/f
+	setfacl -d -m u:4321:rwx $copy/d
+	chown 4321 $copy/d/users
+	chmod ug+s $copy/tool $copy/d $copy/d/f
+	python3 -c "import os; os.setxattr('$copy/d/f', 'trusted.mine', b'1')"
+	rights() { (cd $copy && getfacl tool d d/*); }
+	before=$(rights)
+	chmod g+s $copy/d/users
+	rm -r $m1/app/d
+	echo new >$m1/app/tool
+	$age
+	refuses --verify "$age; stat -c %a $copy/tool >seen; false"
+	[ "$(rights)" = "$before" ] || wrong "$(rights)"
+	python3 -c "import os; os.getxattr('$copy/d/f', 'trusted.mine')"
+	cat seen
+}
+
+parents() {
+	mkdir -p $m1/a/b
+	echo 1 >$m1/a/b/f
+	try() { $ctl on-change $m1/a/b/f --timeout 30s --copy-to $copy --once "$@" 2>said; }
+	for directory in $m1 $m1/a $m1/a/b; do
+		chmod o+w $directory
+		try || grep -o '/[ab/]* above' said
+		chmod +t $directory
+		try
+	done
+	chown 4321 $m1/a
+	try || echo owner
+	try --chown 0
+}
+
+follow() {
+	: >log
+	$ctl on-change $m1/app --timeout 30s --copy-to $copy --settle 20ms "$@" >log 2>&1 &
+	pids=$!
+}
+
+restart() {
+	echo bad >$m1/app
+	verify="echo ran >>seen; test -e well"
+	refuses --settle 20ms --verify "$verify"
+	follow --verify "$verify"
+	soon grep -q 'verification failed' log
+	holds seen ran
+	touch well
+	once --settle 20ms --verify "$verify"
+	cat $copy
+}
+
+ended() {
+	echo 1 >$m1/app
+	follow --force
+	soon grep -q installed log
+	$ctl adopt $copy --end >said
+	echo 2 >$m1/app
+	soon eval 'grep -q "no longer" log || has $copy 2'
+	holds $copy 1
+	wait $pids
+	find state $d1/watchers -mindepth 1
+}
+
+no_node() {
+	set -- on-change app --timeout 1ms --copy-to $copy --once
+	$ctl "$@" --endpoints $PWD/missing 2>said || echo $?
+	unshare -mpf --mount-proc sh -c 'umount -alcn -t fuse.tallyfs; "$@"' - \
+		env -u TALLYCTL_ENDPOINTS $ctl "$@" 2>said || echo $?
+}

@@ -108,6 +108,36 @@ static void no_user_gains_access_because_an_acl_stays_behind(void **state)
 	story(1, "local_acls", "ACL\nits ACL\n600\n");
 }
 
+static void files_come_back_with_their_xattrs_and_set_id_bits(void **state)
+{
+	(void)state;
+	story(1, "extras", "644\n");
+}
+
+static void no_user_may_write_a_directory_above_the_shared_files(void **state)
+{
+	(void)state;
+	story(1, "parents", "/ above\n/a above\n/a/b above\nowner\n");
+}
+
+static void a_start_retries_no_failed_verification(void **state)
+{
+	(void)state;
+	story(1, "restart", "bad\n");
+}
+
+static void an_ended_copy_stays_ended(void **state)
+{
+	(void)state;
+	story(1, "ended", "");
+}
+
+static void a_missing_node_is_no_usage_error(void **state)
+{
+	(void)state;
+	story(1, "no_node", "3\n3\n");
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -137,6 +167,13 @@ int main(void)
 					  cluster_teardown),
 		cmocka_unit_test_teardown(no_user_gains_access_because_an_acl_stays_behind,
 					  cluster_teardown),
+		cmocka_unit_test_teardown(files_come_back_with_their_xattrs_and_set_id_bits,
+					  cluster_teardown),
+		cmocka_unit_test_teardown(no_user_may_write_a_directory_above_the_shared_files,
+					  cluster_teardown),
+		cmocka_unit_test_teardown(a_start_retries_no_failed_verification, cluster_teardown),
+		cmocka_unit_test_teardown(an_ended_copy_stays_ended, cluster_teardown),
+		cmocka_unit_test_teardown(a_missing_node_is_no_usage_error, cluster_teardown),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }
