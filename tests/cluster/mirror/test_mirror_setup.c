@@ -548,7 +548,7 @@ static void the_remedies_of_join_and_leave_on_a_member_work_as_printed(void **st
 		  "$three|\" >found\n"
 		  "cat three/f; remove; at=three.data; remedy ', or ' >found; [ ! -e three.data ]\n"
 		  "enter three join $(cat t) $three >found; stop three.data; fails on three leave\n"
-		  "at=one.data; remedy 'run ' ' on a member' s/NAME/three/",
+		  "at=one.data; remedy 'run ' ' on another member' s/NAME/three/",
 		  free_port(), free_port(), free_port()),
 	     "1\n1\n1\nremoved three\n");
 }
