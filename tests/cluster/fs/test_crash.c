@@ -268,7 +268,9 @@ static void a_call_in_flight_leaves_an_open_file_one_inode(void **state)
 		int early = must_open(name, way < 5 ? O_RDWR : O_RDONLY);
 		const struct blocked_call call = {CALL_FUNCTION, .flags = way,
 						  .function = change_file};
-		assert_int_equal(crash_at(AT_SYNCING, call), 0);
+		/* A writer's own truncate(2) joins its save, and sends no command. */
+		const char *point = way == 2 ? AT_REPLYING(FUSE_SETATTR) : AT_SYNCING;
+		assert_int_equal(crash_at(point, call), 0);
 		int late = must_open(way % 5 < 3 ? name : path("%s.other", name), O_WRONLY);
 		assert_int_equal(write_text(late, "23"), 0);
 		if (pread(early, text, sizeof(text), 0) != 2)
