@@ -6,6 +6,8 @@
 #include "tests/fuzz/fuzz.h"
 
 #include <arpa/inet.h>
+#include <errno.h>
+#include <unistd.h>
 
 static struct store *node;
 static struct http_server *server;
@@ -55,6 +57,8 @@ int etcd_node_connect(void)
 	if (!server)
 		start();
 	int fd = socket(AF_INET, SOCK_STREAM, 0);
-	FUZZ_CHECK(connect(fd, (struct sockaddr *)&address, sizeof(address)) == 0);
+	/* libFuzzer's timer interrupts system calls. Linux goes on connecting meanwhile. */
+	FUZZ_CHECK(TEMP_FAILURE_RETRY(connect(fd, (struct sockaddr *)&address, sizeof(address))) ==
+		   0);
 	return fd;
 }
