@@ -22,7 +22,7 @@ enum ctl_field_type { FIELD_FLAG, FIELD_TEXT, FIELD_NUMBER, FIELD_DURATION };
 struct ctl_option {
 	const char *name;
 	const char *value; /* The value in the usage, as "FILE" or "text|json". NULL for a flag. */
-	const char *help;  /* One unwrapped phrase. NULL hides the option. */
+	const char *help;  /* The help is one phrase. NULL hides the option. */
 	size_t offset;
 	enum ctl_field_type type;
 	/* Stores the option, and returns false if its value is malformed (option_values.h). */

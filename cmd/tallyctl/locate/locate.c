@@ -23,7 +23,7 @@ struct search {
 	bool only_reads;
 	bool takes_copies; /* True if a path in a local copy means the shared file. */
 	bool (*find_copy)(const char *path, struct copied_path *out);
-	struct copied_path copy; /* It stays zeroed unless the path argument lies in a copy. */
+	struct copied_path copy; /* This field is zeroed unless the path lies in a copy. */
 };
 
 static const struct mount_entry *tallyfs_mount(const struct search *s, const char *real)

@@ -34,7 +34,7 @@ struct adoption {
 	struct copy_pass pass;
 	char local[PATH_MAX];
 	char endpoints[2 * PATH_MAX];
-	char mountpoint[PATH_MAX]; /* It is empty if the node has no mount here. */
+	char mountpoint[PATH_MAX]; /* The path is empty without a local mount. */
 	char linked[PATH_MAX];     /* The key to which LOCAL is a symlink, or an empty string. */
 	char key[PATH_MAX];
 	char shared[2 * PATH_MAX];
