@@ -28,7 +28,7 @@
 #   make locks            kills the holder of a lock a hundred times: LOCK_ROUNDS=n
 #   make faults           injects real faults on three hosts under load
 #   make power            cuts the power some thousand times
-#   make bench            measures speed; bench-peers compares with etcd, bench-soak runs long
+#   make bench            measures speed; bench-peers compares with others, bench-soak runs long
 #
 # Before each release:
 #   make check-platforms  builds and mounts on fresh Debian systems: PLATFORMS="trixie arm64"
@@ -119,7 +119,8 @@ ALL_TESTS := $(SLOWEST) $(filter-out $(SLOWEST),$(CLUSTER) $(BUILD)/tests/sim/te
 # These tests repeat in rounds. `make check-all` runs a quarter of the rounds, `check-long` all.
 LONG      := $(patsubst %.c,$(BUILD)/%,$(shell grep -lw rounds tests/cluster/*/*.c)) \
 	$(BUILD)/tests/cluster/fs/test_lock_doubt
-BENCH     := $(addprefix $(BUILD)/tests/bench/,bench emptyfs load_main mirrors/followers)
+BENCH     := $(addprefix $(BUILD)/tests/bench/,bench emptyfs load_main mirrors/followers \
+	compare/wire)
 BENCH_OBJ := $(filter-out $(BENCH:=.o),$(call objects,$(wildcard tests/bench/*.c)))
 
 SIM       := $(BUILD)/tests/sim/sim $(BUILD)/tests/sim/test_sim
@@ -468,10 +469,11 @@ bench: deps $(if $(BENCH_BASELINE),,$(BUILD)/baseline/tallyfs)
 		$(BUILD)/tests/bench/peers/etcd_load $(BUILD)/tests/bench/peers/mount_load
 	@BUILD="$(BUILD)" tests/bench/run.sh $(BENCH_ONLY)
 
-# Side by side with Debian's etcd, and with BASE=COMMIT of tallyfs. Needs root.
+# Side by side with Debian's etcd, GlusterFS and MooseFS, and with BASE=COMMIT of tallyfs.
+# It needs root.
 bench-peers:
 	@$(DEPS)
-	@$(MAKE) --no-print-directory -j$$(nproc) all \
+	@$(MAKE) --no-print-directory -j$$(nproc) all $(BUILD)/tests/bench/compare/wire \
 		$(BUILD)/tests/bench/peers/etcd_load $(BUILD)/tests/bench/peers/mount_load
 	@BUILD="$(BUILD)" tests/bench/peers/run.sh
 

@@ -3,7 +3,7 @@
 #
 # The parts of bench.c measure this build alone. `compare` stands for all parts of the comparison
 # with the last release, which compare/README.md lists. `mirrors` stands for all parts that
-# mirrors/README.md lists.
+# mirrors/README.md lists. `network` stands for the aims of docs/design/speed.md.
 set -u
 cd "$(dirname "$0")/../.."
 alone() { "${BUILD:-build}/tests/bench/bench" "$@"; }
@@ -19,10 +19,11 @@ fi
 for part; do
 	case $part in
 	compare | mirrors) $part ;;
+	network) compare near five leased loopback gets ;;
 	mirrors-*) mirrors "${part#mirrors-}" ;;
-	trees | walks | distance | leased | listing | large | join | lock | memory | defaults | \
+	trees | walks | near | five | leased | large | join | lock | memory | defaults | \
 		sites | gets | etcd | token | tokenless | million | equal | growth | restart | \
-		kept | packing)
+		kept | packing | loopback)
 		compare "$part" ;;
 	*) alone "$part" ;;
 	esac || status=$?

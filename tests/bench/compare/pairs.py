@@ -43,15 +43,15 @@ def expect_mean(title, ratios, aim):
 
 
 class Pairs:
-    """Calls measure(side, turn) for two sides, in turns, PAIRS times.
+    """Calls measure(side, turn) for two sides, in turns, `count` times.
 
     `sides` maps two labels to what is measured, with the reference first. Each call returns a
     dictionary of figures.
     """
 
-    def __init__(self, title, sides, measure):
+    def __init__(self, title, sides, measure, count=PAIRS):
         self.title = title
-        figures = in_turns(sides, measure, PAIRS)
+        figures = in_turns(sides, measure, count)
         self.reference, self.subject = figures.values()
         print(title)
         for label, runs in figures.items():

@@ -13,6 +13,7 @@ from subprocess import Popen
 
 from cluster import BUILD, Cluster, Node, old_and_new, run, wait_for
 from history import packing
+from network import NETWORK_PARTS
 from pairs import AS_FAST, PAIRS, Pairs, counted, expect_mean, ratio_of_rates, timed, verdict
 from runner import scaled
 from scale import SCALE_PARTS, ApiNode, in_txns, put_operation
@@ -36,7 +37,8 @@ def make_tree(top):
 
 def load_prepare(work, clusters):
     """Gives each cluster the files of the load generator, and reads them into the kernel."""
-    run(MOUNT_LOAD, work, "read", 64, 0)
+    if not (work / "dbench").exists():
+        run(MOUNT_LOAD, work, "read", 64, 0)
     for cluster in clusters:
         cluster.publish(work / "dbench", "dbench")
         load_rate(cluster, "read", 64)
@@ -186,19 +188,18 @@ def memory(_):
         Pairs(f"memory with {count} keys", sides, measure).expect_ratio("anonymous_mb", "<= 1.05")
 
 
-def single_operations(work, start_sides):
-    """Repeats single operations on the two clusters that start_sides() gives.
+def load_rates(*operations):
+    return {f"{operation}, clients={clients}":
+            functools.partial(load_rate, operation=operation, clients=clients)
+            for operation in operations for clients in (1, 64)}
+
+
+def compare_rates(work, start_sides, rates):
+    """Compares each of `rates` on the two clusters that start_sides() gives.
 
     Two clusters of the same build can differ by several percent for as long as they run. So each
     of PAIRS rounds has new clusters, which take many short turns.
     """
-    saves = scaled(100)
-    echo = f"for i in $(seq {saves}); do echo $i > echo; done"
-    rates = {f"{operation}, clients={clients}":
-             functools.partial(load_rate, operation=operation, clients=clients)
-             for operation in ("read", "stat", "readdir", "overwrite", "create")
-             for clients in (1, 64)}
-    rates["echo x > f"] = lambda cluster: saves / timed(echo, cluster.follower().mount)["seconds"]
     ratios = {title: [] for title in rates}
     for _ in range(PAIRS):
         with start_sides() as sides:
@@ -207,6 +208,22 @@ def single_operations(work, start_sides):
                 ratios[title].append(ratio_of_rates(sides, rate, SHORT_TURNS))
     for title in rates:
         expect_mean(title, ratios[title], AS_FAST)
+
+
+def single_operations(work, start_sides):
+    saves = scaled(100)
+    echo = f"for i in $(seq {saves}); do echo $i > echo; done"
+    rates = load_rates("read", "stat", "readdir", "overwrite", "create")
+    rates["echo x > f"] = lambda cluster: saves / timed(echo, cluster.follower().mount)["seconds"]
+    compare_rates(work, start_sides, rates)
+
+
+def loopback(work):
+    """Reads and saves without any delay, on three and on five members."""
+    rates = load_rates("read", "overwrite")
+    for size in 3, 5:
+        compare_rates(work, functools.partial(old_and_new, size=size),
+                      {f"{size} members, {title}": rate for title, rate in rates.items()})
 
 
 def defaults(work):
@@ -269,4 +286,4 @@ def kept(work):
 
 PARTS = {part.__name__: part for part in
          (trees, walks, large, join, lock, memory, defaults, restart, kept, packing,
-          *SCALE_PARTS)}
+          loopback, *NETWORK_PARTS, *SCALE_PARTS)}

@@ -8,7 +8,7 @@ from contextlib import closing
 from http.client import HTTPConnection
 from statistics import median
 
-from cluster import BASELINE, BUILD, Cluster, Node, Unmeasured, old_and_new, ports, run, wait_for
+from cluster import BASELINE, BUILD, Cluster, Node, Unmeasured, old_and_new, ports, run
 from etcd import ETCD, enable_auth, etcd_follower, grpc
 from pairs import AS_FAST, PAIRS, Pairs, expect_mean, ratio_of_rates, timed, verdict
 from runner import scaled
@@ -98,9 +98,9 @@ def gets(_):
     """Reads through etcd's API on a follower with a read lease."""
     with Cluster(BUILD, "consistency=leased", node_class=ApiNode) as new, \
             Cluster(BASELINE, "consistency=leased", node_class=ApiNode) as old:
-        wait_for("a read lease", lambda: new.follower().status().get("read_lease") == "held")
         port = new.follower().api_port
         grpc_speedup("leased get", "read", {"old": old.follower().api_port, "new": port}, AS_FAST)
+        against_etcd("leased get", "read", port, ">= 6")
 
 
 def etcd(_):
@@ -113,9 +113,6 @@ def etcd(_):
             ("put, 1 client, at 10 ms", "overwrite", 1, "linearizable", 10, ">= 1.7")):
         with Cluster(BUILD, f"consistency={consistency}", round_trip_ms=round_trip_ms,
                      node_class=ApiNode) as new:
-            if consistency == "leased":
-                wait_for("a read lease",
-                         lambda: new.follower().status().get("read_lease") == "held")
             against_etcd(title, operation, new.follower().api_port, aim, round_trip_ms, clients)
 
 

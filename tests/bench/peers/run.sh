@@ -1,10 +1,11 @@
 #!/bin/bash
 # Run by `make bench-peers`: measures tallyfs and etcd side by side. Each has three nodes on this
-# machine, and the values have 256 bytes.
+# machine, and the values have 256 bytes. The part `files` compares with GlusterFS and MooseFS
+# instead, as files.py describes.
 #
 #	PAIRS=3 BENCH_SECONDS=1   how often each case is measured, and for how long
-#	PARTS="rates watchers keys mount"   what is measured; all but mount go through etcd's API
-#	WATCHERS=1000 KEYS=1000000          the sizes of those two parts
+#	PARTS="rates watchers keys mount files"   what is measured; the first three use etcd's API
+#	WATCHERS=1000 KEYS=1000000                the sizes of those two parts
 #	BASE=COMMIT               compares with that commit of tallyfs too
 #	OPTIONS=allow_other       more mount options
 #
@@ -16,7 +17,29 @@ export LC_ALL=C
 build=${BUILD:-build} pairs=${PAIRS:-3} seconds=${BENCH_SECONDS:-1} base=${BASE:+base}
 etcd=build-etcd/usr/bin/etcd
 
+wanted() { [[ " ${PARTS:-$1} " == *" $1 "* ]]; }
+
+# Installing these packages would start their servers. So they are unpacked into build-peers, with
+# the packages that they need and this system lacks.
+unpack_peers() (
+	mkdir -p build-peers/{usr,etc}
+	cd build-peers
+	apt-get --simulate install --no-install-recommends glusterfs-server nginx \
+		moosefs-{master,chunkserver,client} | awk '/^Inst/ && $3 !~ /^\[/ { print $2 }' |
+		xargs -r apt-get download -qq -o APT::Sandbox::User=root
+	shopt -s nullglob
+	for package in *.deb; do dpkg-deb --extract "$package" .; done
+	for top in bin sbin lib; do [ ! -d $top ] || cp -a $top usr/; done
+	rm -f ./*.deb
+	touch complete
+)
+
 if [ "${1:-}" != inside ]; then
+	if wanted files; then
+		[ -e build-peers/complete ] || unpack_peers
+		PYTHONPATH=tests/bench/compare python3 -B tests/bench/peers/files.py
+		[ "${PARTS:-}" != files ] || exit 0
+	fi
 	if [ -n "$base" ] && [ ! -x "build-$BASE/build/tallyfs" ]; then
 		mkdir -p "build-$BASE"
 		git archive "$BASE" | tar -x -C "build-$BASE"
@@ -182,11 +205,15 @@ outage() {
 	for _ in 1 2 3 4 5; do
 		local node=$((($(leader leased) + $1) % 3))
 		local file=$scratch/leased/$(((node + 1) % 3))/outage
+		# A node holds a lease only while a program reads. This reader ends with the node.
+		"$build/tests/bench/peers/mount_load" "$scratch/leased/$node" read 1 60 \
+			>/dev/null 2>&1 &
+		[ "$1" = 0 ] || await grep -x 'read_lease: held' "$scratch/leased/$node/@status"
 		timed kill_and_save $node "$file" >>"$scratch/times.first"
 		timed save "$file" >>"$scratch/times.second"
 		await flock -n "$scratch/leased/data$node/lock" true
 		start_node "leased$node"
-		await grep -x 'read_lease: held' "$scratch/leased/$node/@status"
+		await_mount "$scratch/leased/$node"
 	done
 	echo "SIGKILL of $2, seconds:" \
 		"first saves $(xargs printf '%.3f ' <"$scratch/times.first")second saves" \
@@ -195,7 +222,6 @@ outage() {
 }
 
 "$etcd" --version | sed -n 1p
-wanted() { [[ " ${PARTS:-$1} " == *" $1 "* ]]; }
 start_etcd
 if wanted rates || wanted watchers || wanted keys; then
 	. tests/bench/peers/etcd_api.sh

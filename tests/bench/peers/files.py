@@ -1,0 +1,150 @@
+"""Compares everyday work on files with GlusterFS and MooseFS, and prints a table in Markdown.
+
+Each system has three machines, ROUND_TRIP_MS=1 apart. The work runs on the second one. The first
+one is tallyfs's leader, and drops off the network at the end. BENCH_SCALE scales the trees.
+"""
+import contextlib
+import itertools
+import os
+import sys
+import time
+from concurrent.futures import ThreadPoolExecutor, wait
+from statistics import median
+
+from cluster import BUILD, run, wait_for
+from everyday import prepare_changes, prepare_walks
+from machines import WiredCluster
+from pairs import in_turns, timed, verdict
+from runner import run_parts, scaled
+from scale import seconds_of
+from systems import Gluster, Moose, use_packages
+
+ROUND_TRIP_MS = float(os.environ.get("ROUND_TRIP_MS", 1))
+# The peers cache names and attributes for one second.
+CACHE_SECONDS = 1.1
+WALKS, SAVES = 3, 8
+OUTAGE_SECONDS_MIN, OUTAGE_SECONDS_MAX = 15, 100
+
+
+def row(title, cells):
+    print(f"| {title:<38} |", *(f"{cell:>12} |" for cell in cells))
+
+
+def at_once(systems, function):
+    with ThreadPoolExecutor(len(systems)) as pool:
+        return list(pool.map(function, systems.values()))
+
+
+def restore_leaders(systems):
+    for label in "tallyfs", "leased":
+        systems[label].restore_leader()
+
+
+def compare(systems, name, script, count):
+    """Prints and returns the median seconds of a script. Each run begins with expired caches."""
+    ended = dict.fromkeys(systems.values(), time.monotonic())
+
+    def measure(system, _):
+        time.sleep(max(0, ended[system] + CACHE_SECONDS - time.monotonic()))
+        seconds = timed(script, system.mounts[1])["seconds"]
+        ended[system] = time.monotonic()
+        return seconds
+
+    restore_leaders(systems)
+    medians = {label: median(runs) for label, runs in in_turns(systems, measure, count).items()}
+    row(f"`{name}`, ms", (f"{1000 * seconds:,.0f}" for seconds in medians.values()))
+    return medians
+
+
+def content(path):
+    with contextlib.suppress(OSError):
+        return path.read_text()
+
+
+def stale_reads(system, how):
+    """One machine reads, another saves, and the first reads again until it sees the new text."""
+    old, new, waits = "old\n", "new and longer\n", []
+    for i in range(SAVES):
+        here, there = (mount / f"{how}{i}" for mount in system.mounts[1:])
+        if how != "create":
+            there.write_text(old)
+            wait_for("the old text", lambda: content(here) == old)
+        content(here)
+        if how == "rename":
+            there.with_suffix(".new").write_text(new)
+            there.with_suffix(".new").rename(there)
+        else:
+            there.write_text(new)
+        if content(here) != new:
+            waits.append(seconds_of(lambda: wait_for("the new text", lambda: content(here) == new)))
+    return f"{len(waits)}, for {max(waits):.1f} s" if waits else "0"
+
+
+def longest_pause(call, mount, cut):
+    """Returns the longest time between two calls that succeed, around the time `cut`."""
+    last, longest = time.monotonic(), 0
+    for i in itertools.count():
+        with contextlib.suppress(OSError):
+            call(mount, i)
+            longest, last = max(longest, time.monotonic() - last), time.monotonic()
+        if time.monotonic() > cut + OUTAGE_SECONDS_MAX:
+            return f"over {OUTAGE_SECONDS_MAX - OUTAGE_SECONDS_MIN}"
+        if last > cut + OUTAGE_SECONDS_MIN:
+            return f"{longest:.1f}"
+        time.sleep(0.02)
+
+
+def outage(systems):
+    """Cuts off the first machine of all systems at once, since they mostly wait."""
+    calls = {"reads": lambda mount, i: (mount / f"etc/conf.d/s{i % scaled(500)}.conf").read_text(),
+             "saves": lambda mount, _: (mount / "beat").write_text("x")}
+    restore_leaders(systems)
+    with ThreadPoolExecutor(len(calls) * len(systems)) as pool:
+        cut = time.monotonic() + 1
+        pauses = {name: [pool.submit(longest_pause, call, system.mounts[1], cut)
+                         for system in systems.values()] for name, call in calls.items()}
+        time.sleep(1)
+        for system in systems.values():
+            system.network.cut_off(0)
+        wait(sum(pauses.values(), []), OUTAGE_SECONDS_MAX)
+        for system in systems.values():
+            system.network.set_round_trip(ROUND_TRIP_MS)
+    for name, futures in pauses.items():
+        row(f"a machine drops off: {name} pause, s", (future.result() for future in futures))
+
+
+def nginx_script(work):
+    paths = "".join(f"{name}_temp_path {work}/nginx; "
+                    for name in ("client_body", "proxy", "fastcgi", "uwsgi", "scgi"))
+    return (f'echo "pid {work}/pid; events {{}} http {{ access_log off; {paths}'
+            f'server {{ include $PWD/etc/conf.d/*.conf; }} }}" >{work}/nginx.conf; '
+            f"nginx -t -e stderr -c {work}/nginx.conf")
+
+
+def files(work):
+    use_packages()
+    walks = prepare_walks(work) | {"nginx -t": nginx_script(work)}
+    print(run("glusterfs", "--version").splitlines()[0],
+          "MooseFS " + run("mfsmaster", "-v").splitlines()[0],
+          f"a round trip of {ROUND_TRIP_MS:g} ms", sep="; ")
+    with Gluster(work / "gluster") as gluster, Moose(work / "moose") as moose, \
+            WiredCluster(BUILD) as default, WiredCluster(BUILD, "consistency=leased") as leased:
+        systems = {"tallyfs": default, "leased": leased, "GlusterFS": gluster, "MooseFS": moose}
+        at_once(systems, lambda system: run("cp", "-a", work / "etc", system.mounts[2]))
+        for system in systems.values():
+            system.network.set_round_trip(ROUND_TRIP_MS)
+        row("", systems)
+        row("---", ["---"] * len(systems))
+        times = {name: compare(systems, name, script, WALKS) for name, script in walks.items()}
+        for name, script in prepare_changes(work).items():
+            compare(systems, name, script, 1)
+        for how in "overwrite", "rename", "create":
+            row(f"{how}: stale reads of {SAVES}",
+                at_once(systems, lambda system: stale_reads(system, how)))
+        outage(systems)
+    for name, seconds in times.items():
+        verdict(f"{name}, leased: times as fast as the better peer",
+                min(seconds["GlusterFS"], seconds["MooseFS"]) / seconds["leased"], ">= 1")
+
+
+sys.exit(run_parts({"files": files}, ["files"]))
