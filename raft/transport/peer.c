@@ -878,6 +878,14 @@ bool peer_net_link(struct peer_net *n, uint64_t id, struct peer_link *out)
 	return l != NULL;
 }
 
+bool peer_net_busy_since(const struct peer_net *n, int64_t since_ns)
+{
+	for (uint32_t i = 0; i < n->links_count; i++)
+		if (n->links[i].busy_ns > since_ns)
+			return true;
+	return false;
+}
+
 const char *peer_net_address(const struct peer_net *n)
 {
 	return n->address;

@@ -172,6 +172,8 @@ struct peer_link {
 };
 /* Describes the connection to a member. Returns false if the transport does not know this id. */
 bool peer_net_link(struct peer_net *n, uint64_t id, struct peer_link *out);
+/* Returns whether large frames of this node may have been in transit after this monotonic time. */
+bool peer_net_busy_since(const struct peer_net *n, int64_t since_ns);
 /* Returns HOST:PORT at which others can reach this process. If it listens on all addresses, HOST is
  * the one from which it connects to members. Valid until the next call on `n`. */
 const char *peer_net_address(const struct peer_net *n);

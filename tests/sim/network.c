@@ -405,3 +405,10 @@ void peer_net_stats(const struct peer_net *n, struct peer_stats *out)
 {
 	*out = n->stats;
 }
+
+bool peer_net_busy_since(const struct peer_net *n, int64_t since_ns)
+{
+	(void)n;
+	(void)since_ns;
+	return false;
+}

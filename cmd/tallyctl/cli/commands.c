@@ -480,7 +480,8 @@ static const struct ctl_command move_leader_command = {
 	.arguments_max = 1,
 	.run = ctl_move_leader,
 	.summary = "make another member the leader",
-	.help = "Makes this voter the leader, for example before you stop the present one.\n",
+	.help = "Makes this voter the leader, for example before you stop the present one.\n"
+		"It then keeps the lead even if it is far from the others.\n",
 	.example = "  tallyctl move-leader n2\n",
 };
 

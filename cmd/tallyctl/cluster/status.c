@@ -120,6 +120,14 @@ static void status_clock_cell(struct table *t, int64_t ahead_ns)
 		table_cell(t, COLOUR_YELLOW, "%+.1fs", (double)ahead_ns / 1e9);
 }
 
+static void status_round_trip_cell(struct table *t, enum colour colour, uint32_t trip_us)
+{
+	if (trip_us == 0)
+		table_cell(t, COLOUR_DIM, "-");
+	else
+		table_cell(t, colour, "%.*fms", trip_us < 9950 ? 1 : 0, trip_us / 1e3);
+}
+
 static void status_row(struct table *t, const struct overview *v, const struct overview_member *m)
 {
 	const struct member_report *r = &m->report;
@@ -141,13 +149,14 @@ static void status_row(struct table *t, const struct overview *v, const struct o
 	status_number_cell(
 		t, COLOUR_NONE,
 		m->heard_ns == OVERVIEW_UNKNOWN ? OVERVIEW_UNKNOWN : m->heard_ns / SECOND_NS, "s");
+	status_round_trip_cell(t, plain, r->majority_us);
 	table_row(t);
 }
 
 static void status_table(const struct overview *v, const struct census *mirrors)
 {
 	struct table t = table_begin(
-		"NAME STATE ROLE >LAG >CATCH-UP >CLOCK VERSION >DATA >DISK-FREE >HEARD");
+		"NAME STATE ROLE >LAG >CATCH-UP >CLOCK VERSION >DATA >DISK-FREE >HEARD >RTT");
 	struct table notes = table_begin(NULL);
 	bool first = true;
 
@@ -186,6 +195,11 @@ static void status_set_number(json_t *object, const char *name, int64_t number, 
 			    number == OVERVIEW_UNKNOWN ? json_null() : json_integer(number / unit));
 }
 
+static void status_set_round_trip(json_t *object, const char *name, int64_t trip_us)
+{
+	status_set_number(object, name, trip_us ? trip_us : OVERVIEW_UNKNOWN, 1);
+}
+
 static json_t *status_member_json(const struct overview *v, const struct overview_member *m)
 {
 	const struct member_report *r = &m->report;
@@ -209,6 +223,9 @@ static json_t *status_member_json(const struct overview *v, const struct overvie
 	status_set_number(object, "disk_bytes",
 			  r->disk_bytes ? (int64_t)r->disk_bytes : OVERVIEW_UNKNOWN, 1);
 	status_set_number(object, "heard_ms", m->heard_ns, 1000000);
+	status_set_round_trip(object, "round_trip_us",
+			      member_report_link(&overview_self(v)->report, m->id).round_trip_us);
+	status_set_round_trip(object, "majority_round_trip_us", r->majority_us);
 	if (!overview_is_up(m))
 		status_set_text(object, "reason", overview_down_reason(v, m));
 	watchers_set(object, watchers_span(&r->watchers));

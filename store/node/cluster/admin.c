@@ -137,15 +137,12 @@ void membership_take_challenge(struct membership *m, struct reader *r)
 	}
 }
 
-/* Returns true if this node can see that a leadership transfer or its own removal has succeeded,
- * without an answer from the leader. */
-static bool admin_request_done(const struct membership *m, const struct member_request *q,
-			       const struct raft_status *status)
+/* Returns true if this node can see that its own removal has succeeded, without an answer from the
+ * leader. A leadership transfer needs the answer, so that the new leader learns of the choice. */
+static bool admin_request_done(const struct membership *m, const struct member_request *q)
 {
 	const struct member *who =
 		q->type == MEMBER_ADD ? NULL : members_called(&m->now, q->target);
-	if (q->type == MEMBER_MOVE_LEADER)
-		return who && status->leader == who->id;
 	return q->type == MEMBER_REMOVE && who && who->id == m->identity->id && m->removed;
 }
 
@@ -173,7 +170,7 @@ static void advance_admin_request(struct membership *m, struct store_op *op,
 		finish_admin_request(m, op, -EINVAL, "not a request");
 		return;
 	}
-	if (admin_request_done(m, &q, status))
+	if (admin_request_done(m, &q))
 		rc = 0;
 	else if (status->role == RAFT_LEADER)
 		rc = execute_on_leader(m, status, m->identity->id, op->request_id,
@@ -186,9 +183,16 @@ static void advance_admin_request(struct membership *m, struct store_op *op,
 		finish_admin_request(m, op, rc, why);
 }
 
+bool membership_is_chosen_leader(const struct membership *m)
+{
+	return m->judge.chosen;
+}
+
 void membership_run_requests(struct membership *m, const struct raft_status *status)
 {
 	struct store_op *next;
+	if (status && status->leader != 0 && status->leader != status->id)
+		m->judge.chosen = false;
 	for (struct store_op *op = m->ops; op; op = next) {
 		next = op->next;
 		if (m->now_ns >= op->deadline_ns)

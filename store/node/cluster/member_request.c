@@ -210,8 +210,10 @@ static int execute_move_leader(struct member_judge *j, const struct member_asked
 			       const struct member *who, char *why)
 {
 	const struct raft_progress *p = judge_progress_of(j, who->id);
-	if (who->id == j->status->id)
+	if (who->id == j->status->id) {
+		j->chosen = true;
 		return 0;
+	}
 	if (!members_is_voter(j->now, who->id))
 		return refuse_change(why, -EINVAL, "%s is a learner: it cannot lead",
 				     who->who.name);

@@ -58,6 +58,7 @@ struct member_judge {
 	int64_t again_ns;
 	struct member_asked asked[MEMBER_ASKED_MAX];
 	uint32_t asked_next;
+	bool chosen; /* See membership_is_chosen_leader. */
 	/* Checks whether the node at the address of a new or moved member fits. Returns 0 if so,
 	 * -EINPROGRESS while the probe runs, or another error with one line in `why`. */
 	int (*look)(void *ctx, const struct member_request *q, char why[MEMBER_WHY_BYTES]);

@@ -66,6 +66,8 @@ void membership_committed(struct membership *m, const struct raft_members *commi
 /* Submits a membership change or leadership transfer, which is encoded in op->bytes. op->done is
  * called with result.error, and with one line of text in result.reply. */
 void membership_submit(struct membership *m, struct store_op *op);
+/* Returns whether `move-leader` has named this node, and no other member has led since. */
+bool membership_is_chosen_leader(const struct membership *m);
 
 /* Fails all pending membership changes and leadership transfers of this node with -EINTR. */
 void membership_drop(struct membership *m);

@@ -154,21 +154,23 @@ static void publish_clocks(struct clock_monitor *m)
 	pthread_mutex_unlock(m->status_mutex);
 }
 
-void clock_monitor_receive(struct clock_monitor *m, uint64_t from, struct span payload)
+int64_t clock_monitor_receive(struct clock_monitor *m, uint64_t from, struct span payload)
 {
 	struct clocks_note note;
 	struct writer w = {0};
 	if (clocks_decode(payload, &note) < 0)
-		return;
+		return -1;
 	if (note.wall_ns > 0) {
-		clocks_record(&m->clocks, from, &note, clock_mono_ns());
+		int64_t now_ns = clock_mono_ns();
+		clocks_record(&m->clocks, from, &note, now_ns);
 		publish_clocks(m);
-		return;
+		return now_ns - note.asked_ns;
 	}
 	note.wall_ns = clock_wall_ns();
 	clocks_encode(&w, &note);
 	peers_send(m->peers, from, PEER_CLOCK, (struct span){w.data, w.size});
 	writer_free(&w);
+	return -1;
 }
 
 /* --- this node's own clock --- */

@@ -84,8 +84,9 @@ struct clock_monitor {
 struct clocks_now clocks_read(void);
 /* Checks this node's clock and asks the other members for their time, if a check is due. */
 void clock_monitor_tick(struct clock_monitor *m, int64_t now_ns);
-/* Handles a PEER_CLOCK frame: answers a request, or records an answer. */
-void clock_monitor_receive(struct clock_monitor *m, uint64_t from, struct span payload);
+/* Handles a PEER_CLOCK frame: answers a request, or records an answer. Returns the round trip of an
+ * answer in nanoseconds, and otherwise a negative number. */
+int64_t clock_monitor_receive(struct clock_monitor *m, uint64_t from, struct span payload);
 /* Computes the earliest and latest current time that a majority of the voters supports, as
  * clocks_agree does. */
 bool clock_monitor_agree(struct clock_monitor *m, int64_t *least_ns, int64_t *most_ns);

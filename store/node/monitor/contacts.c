@@ -4,7 +4,10 @@
  * addressee's frames, else 0. The second is the number of the sender's contacts.
  *
  * A payload of one byte is 1 if the sender is a witness, else 0. It has a frame of its own, because
- * version 0.4 ignores a payload of any size but two. */
+ * version 0.4 ignores a payload of any size but two.
+ *
+ * A payload of four bytes is the sender's offer_us (see struct contact). Version 0.5.0 ignores
+ * it. */
 #include "store/node/monitor/contacts.h"
 
 #include <string.h>
@@ -35,6 +38,11 @@ void contacts_take_note(struct contacts *c, uint64_t from, struct span payload)
 	struct contact *member = contacts_find(c, from);
 	if (member && payload.size == 1) {
 		member->witness = reader_u8(&r) == 1;
+		return;
+	}
+	if (member && payload.size == sizeof(uint32_t)) {
+		member->offer_us = reader_u32(&r);
+		member->sends_offers = true;
 		return;
 	}
 	uint8_t hears_us = reader_u8(&r), count = reader_u8(&r);
@@ -82,19 +90,85 @@ bool contacts_reaches_more(struct contacts *c, uint64_t id, int64_t now_ns)
 	return member && member->count > contacts_count(c, now_ns);
 }
 
-/* Returns whether the member can take over from this node because only the member has a mount. It
- * must keep up with the log, so that writes wait only briefly. */
-static bool relieves_witness(const struct contacts *c, const struct contact *member,
-			     const struct raft_progress *progress, int64_t now_ns)
+void contacts_take_round_trip(struct contacts *c, uint64_t from, int64_t trip_ns)
 {
-	return c->witness && !member->witness && member->count == contacts_count(c, now_ns) &&
-	       progress->recent && progress->match >= c->commit && now_ns >= member->retry_ns;
+	struct contact *member = contacts_find(c, from);
+	if (member)
+		round_trip_add(&member->trip, trip_ns);
 }
 
-/* Orders the members that could lead: contacts count first, and then a mount. */
-static int contact_rank(const struct contact *member)
+uint32_t contacts_round_trip_us(struct contacts *c, uint64_t id, int64_t now_ns)
 {
-	return 2 * member->count + !member->witness;
+	const struct contact *member = contacts_find(c, id);
+	return member && contact_is_mutual(c, member, now_ns) ? member->trip.median_us : 0;
+}
+
+void contacts_encode_offer(const struct contacts *c, int64_t now_ns, struct writer *out)
+{
+	uint64_t offer_us = c->majority_us + UINT64_C(1000) * c->self.disk_delay_ms;
+	bool offers = c->majority_us != 0 && !c->self.sick && now_ns >= c->return_ns;
+	writer_u32(out, offers && offer_us <= UINT32_MAX ? (uint32_t)offer_us : 0);
+}
+
+/* Updates c->majority_us. Returns the part of that time that load can't explain. */
+static int64_t measure_distance_us(struct contacts *c, const struct raft_status *status,
+				   int64_t now_ns)
+{
+	uint32_t median_us[RAFT_MEMBERS_MAX] = {0}, shortest_us[RAFT_MEMBERS_MAX] = {0};
+	uint32_t voters = 0, count = 0;
+	for (uint32_t i = 0; i < status->members_count; i++) {
+		const struct contact *member = contacts_find(c, status->members[i].id);
+		if (!status->members[i].voter)
+			continue;
+		voters++;
+		if (!member) {
+			count++; /* This node reaches itself at once. */
+		} else if (contacts_round_trip_us(c, member->id, now_ns) != 0) {
+			median_us[count] = member->trip.median_us;
+			shortest_us[count++] = member->trip.shortest_us;
+		}
+	}
+	c->majority_us = round_trip_to_majority(median_us, count, voters);
+	int64_t least_us = round_trip_to_majority(shortest_us, count, voters);
+	int64_t jitter_us = c->majority_us - least_us;
+	/* The loop and the transport's thread may each wait for the processor in both
+	 * directions. */
+	return least_us - jitter_us - 4 * INT64_C(1000) * c->self.timer_delay_ms;
+}
+
+static bool may_move_for_distance(const struct contacts *c, const struct raft_status *status,
+				  int64_t now_ns)
+{
+	/* A member of version 0.5.0 runs `move-leader` without telling the chosen leader. */
+	for (const struct contact *member = c->of; member < c->of + RAFT_MEMBERS_MAX; member++)
+		if (contact_is_mutual(c, member, now_ns) && !member->sends_offers)
+			return false;
+	return !c->self.chosen && !c->self.sends_bulk && !status->joint;
+}
+
+static bool is_much_nearer(const struct contact *member, int64_t distance_us)
+{
+	return member->offer_us != 0 &&
+	       2 * (int64_t)member->offer_us + CONTACTS_MARGIN_US < distance_us;
+}
+
+/* Returns whether the member can take over from a witness or from a distant leader. It must keep up
+ * with the log, so that writes wait only briefly. */
+static bool can_relieve(const struct contacts *c, const struct contact *member,
+			const struct raft_progress *progress, int64_t now_ns)
+{
+	return !member->witness && member->count == contacts_count(c, now_ns) && progress->recent &&
+	       progress->match >= c->commit && now_ns >= member->retry_ns;
+}
+
+/* Orders the members that could lead: contacts count first, then a mount, and then distance. */
+static bool ranks_above(const struct contact *a, const struct contact *b)
+{
+	if (a->count != b->count)
+		return a->count > b->count;
+	if (a->witness != b->witness)
+		return b->witness;
+	return a->offer_us != 0 && (b->offer_us == 0 || a->offer_us < b->offer_us);
 }
 
 uint64_t contacts_better_leader(struct contacts *c, const struct raft_status *status,
@@ -102,6 +176,8 @@ uint64_t contacts_better_leader(struct contacts *c, const struct raft_status *st
 {
 	struct contact *best = NULL;
 	uint8_t own = contacts_count(c, now_ns);
+	int64_t distance_us = measure_distance_us(c, status, now_ns);
+	bool may_move = may_move_for_distance(c, status, now_ns);
 	for (uint32_t i = 0; i < status->members_count; i++) {
 		const struct raft_progress *progress = &status->members[i];
 		struct contact *member = contacts_find(c, progress->id);
@@ -109,7 +185,9 @@ uint64_t contacts_better_leader(struct contacts *c, const struct raft_status *st
 			continue;
 		if (status->leader != 0 && status->leader != status->id)
 			member->retry_ns = 0;
-		bool better = member->count > own || relieves_witness(c, member, progress, now_ns);
+		bool wanted = c->witness || (may_move && is_much_nearer(member, distance_us));
+		bool better =
+			member->count > own || (wanted && can_relieve(c, member, progress, now_ns));
 		if (status->role != RAFT_LEADER || !progress->voter ||
 		    !contact_is_mutual(c, member, now_ns) || !better) {
 			member->better_ns = 0;
@@ -118,7 +196,7 @@ uint64_t contacts_better_leader(struct contacts *c, const struct raft_status *st
 			member->commit = status->commit;
 		} else if (now_ns - member->better_ns >= CONTACTS_HOLD_NS &&
 			   progress->match >= member->commit) {
-			best = best && contact_rank(best) >= contact_rank(member) ? best : member;
+			best = !best || ranks_above(member, best) ? member : best;
 		}
 	}
 	c->commit = status->commit;
@@ -126,6 +204,8 @@ uint64_t contacts_better_leader(struct contacts *c, const struct raft_status *st
 		return 0;
 	c->attempt_ns = now_ns + CONTACTS_PAUSE_NS;
 	best->retry_ns = now_ns + CONTACTS_RETRY_NS;
+	if (best->count == own)
+		c->return_ns = now_ns + CONTACTS_RETURN_NS;
 	return best->id;
 }
 
@@ -136,6 +216,9 @@ void contacts_send_notes(const struct contacts *c, const struct peers *peers, bo
 	for (const struct contact *to = c->of; to < c->of + RAFT_MEMBERS_MAX; to++) {
 		if (to->id == 0)
 			continue;
+		writer_clear(&note);
+		contacts_encode_offer(c, now_ns, &note);
+		peers_send(peers, to->id, PEER_CONTACTS, (struct span){note.data, note.size});
 		writer_clear(&note);
 		contacts_encode_witness(c, &note);
 		peers_send(peers, to->id, PEER_CONTACTS, (struct span){note.data, note.size});

@@ -1,4 +1,4 @@
-/* contacts.h: finds a better leader when single network links are broken.
+/* contacts.h: finds a better leader when single network links are broken or long.
  *
  * Two members are in contact if each receives the other's frames. A member can work only while it
  * is in contact with the leader. Twice a second, each member sends the others a note with its
@@ -8,6 +8,9 @@
  * A witness also transfers leadership to a voter with a mount that has as many contacts. Only a
  * higher count brings leadership back.
  *
+ * Among members with as many contacts, leadership moves to one that is much nearer to a majority.
+ * README.md has the rules.
+ *
  * Only the loop thread uses this module. Times are monotonic. */
 #ifndef TALLY_STORE_NODE_MONITOR_CONTACTS_H
 #define TALLY_STORE_NODE_MONITOR_CONTACTS_H
@@ -15,6 +18,7 @@
 #include "raft/raft.h"
 #include "store/node/monitor/liveness.h"
 #include "store/node/monitor/peers.h"
+#include "store/node/monitor/round_trip.h"
 
 #define CONTACTS_NOTE_NS INT64_C(500000000)
 /* A member counts as unreachable after this time without a frame. */
@@ -25,9 +29,13 @@
 /* Writes wait during a leadership transfer, so a node lets this time pass between two of its
  * attempts. */
 #define CONTACTS_PAUSE_NS INT64_C(10000000000)
-/* A witness asks the same member again only after this time, unless another node has led since.
- * So a transfer that keeps failing rarely makes writes wait. */
+/* A leader asks a member with as many contacts again only after this time, unless another node has
+ * led since. So a transfer that keeps failing rarely makes writes wait. */
 #define CONTACTS_RETRY_NS INT64_C(600000000000)
+/* A node that has handed over for its distance does not offer to lead for this time. */
+#define CONTACTS_RETURN_NS INT64_C(600000000000)
+/* A leader is distant if it needs twice a voter's time to reach a majority, and this much more. */
+#define CONTACTS_MARGIN_US 2000
 
 struct contact {
 	uint64_t id; /* The id of the member, or 0 if the slot is free. */
@@ -45,7 +53,21 @@ struct contact {
 	uint64_t commit;
 	/* True if the member has said that it has no mount. Version 0.4 never says so. */
 	bool witness;
-	int64_t retry_ns; /* A witness does not ask this member to lead before this time. */
+	int64_t retry_ns; /* The end of CONTACTS_RETRY_NS. */
+	struct round_trip trip;
+	/* The time in which the member would reach a majority, or 0 if it does not offer to
+	 * lead. */
+	uint32_t offer_us;
+	bool sends_offers; /* Version 0.5.0 does not. */
+};
+
+/* What bears on a transfer for distance, apart from round trips. */
+struct contacts_self {
+	bool chosen;             /* This node leads because of `move-leader`. */
+	bool sick;               /* This node could lead, but has a fault. */
+	bool sends_bulk;         /* Large frames may be filling this node's links. */
+	uint32_t timer_delay_ms; /* See struct member_report. */
+	uint32_t disk_delay_ms;
 };
 
 /* What this node knows about the network links of each other member. */
@@ -55,6 +77,11 @@ struct contacts {
 	bool witness;    /* True if this node has no mount. The owner sets this too. */
 	uint64_t commit; /* The commit index at the last call of contacts_better_leader. */
 	struct contact of[RAFT_MEMBERS_MAX];
+	struct contacts_self self; /* The owner keeps this current. */
+	/* This node's usual round trip to a majority, or 0 if it is unknown. Any thread may read
+	 * it. */
+	_Atomic uint32_t majority_us;
+	int64_t return_ns;  /* The end of CONTACTS_RETURN_NS. */
 	int64_t attempt_ns; /* This node attempts no leadership transfer before this time. */
 	/* The monotonic time at which this node next tells the other members how many members it
 	 * reaches. */
@@ -72,6 +99,12 @@ void contacts_encode_note(const struct contacts *c, const struct contact *to, bo
 			  int64_t now_ns, struct writer *out);
 /* Encodes the PEER_CONTACTS payload that tells a member whether this node is a witness. */
 void contacts_encode_witness(const struct contacts *c, struct writer *out);
+/* Encodes the PEER_CONTACTS payload that tells a member how fast this node would be as leader. */
+void contacts_encode_offer(const struct contacts *c, int64_t now_ns, struct writer *out);
+/* Records how long a member took to answer. A negative time is ignored. */
+void contacts_take_round_trip(struct contacts *c, uint64_t from, int64_t trip_ns);
+/* Returns the usual round trip to the member `id`, or 0 if it is unknown. */
+uint32_t contacts_round_trip_us(struct contacts *c, uint64_t id, int64_t now_ns);
 /* Returns whether the member `id` has more contacts than this node. */
 bool contacts_reaches_more(struct contacts *c, uint64_t id, int64_t now_ns);
 /* Returns a voter that should lead now in place of this leader, or 0. Call it after each

@@ -25,11 +25,12 @@ enum link_state {
 #define LINK_SLOW_MS 250
 
 struct link_report {
-	uint64_t id;   /* The id of the other member. */
-	bool heard;    /* The member's frames arrive. */
-	uint8_t state; /* An enum link_state. A later version may send higher numbers. */
-	bool lossy;    /* Packets to the member keep getting lost. */
-	bool slow;     /* Round trips keep taking LINK_SLOW_MS or more. */
+	uint64_t id;            /* The id of the other member. */
+	bool heard;             /* The member's frames arrive. */
+	uint8_t state;          /* An enum link_state. A later version may send higher numbers. */
+	bool lossy;             /* Packets to the member keep getting lost. */
+	bool slow;              /* Round trips keep taking LINK_SLOW_MS or more. */
+	uint32_t round_trip_us; /* The usual round trip, or 0 if it is unknown. */
 };
 
 /* A rising counter, and the monotonic time at which it last rose, or 0. */

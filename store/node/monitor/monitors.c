@@ -35,7 +35,9 @@ bool monitors_receive(struct monitors *m, const struct peer_frame *frame)
 	if (frame->kind == PEER_HASH)
 		hash_monitor_receive(&m->hashes, frame->from, frame->payload);
 	else if (frame->kind == PEER_CLOCK)
-		clock_monitor_receive(&m->clocks, frame->from, frame->payload);
+		contacts_take_round_trip(
+			&m->contacts, frame->from,
+			clock_monitor_receive(&m->clocks, frame->from, frame->payload));
 	else if (frame->kind == PEER_DISK_SPACE)
 		receive_space_or_report(m, frame);
 	else if (frame->kind == PEER_CONTACTS)

@@ -13,8 +13,9 @@
  *	u64    certificate_expires_s
  *	u32    timer_delay_ms, disk_delay_ms, then for each link: u8 lossy, u8 slow
  *	bytes  watchers (store/mirroring/fleet/watcher.c)
+ *	u32    majority_us, then for each link: u32 round_trip_us
  *
- * Version 0.5.0 leaves out the last two lines, and may leave out the two before them.
+ * Version 0.5.0 leaves out the last three lines, and may leave out the two before them.
  *
  * An overview:
  *
@@ -76,6 +77,16 @@ void member_report_encode(struct writer *w, const struct member_report *r)
 		writer_u8(w, r->links[i].slow);
 	}
 	writer_bytes(w, r->watchers.bytes, r->watchers.size);
+	writer_u32(w, r->majority_us);
+	for (unsigned i = 0; i < r->links_count; i++)
+		writer_u32(w, r->links[i].round_trip_us);
+}
+
+static void decode_round_trips(struct reader *in, struct member_report *r)
+{
+	r->majority_us = reader_u32(in);
+	for (unsigned i = 0; i < r->links_count && !in->failed; i++)
+		r->links[i].round_trip_us = reader_u32(in);
 }
 
 static void decode_watchers(struct reader *in, struct watchers *out)
@@ -144,6 +155,8 @@ int member_report_decode(struct span bytes, struct member_report *out)
 		decode_delays(&in, &r);
 	if (reader_left(&in) >= sizeof(uint32_t))
 		decode_watchers(&in, &r.watchers);
+	if (reader_left(&in) >= sizeof(uint32_t))
+		decode_round_trips(&in, &r);
 	if (in.failed)
 		return -EBADMSG;
 	*out = r;
@@ -383,10 +396,11 @@ bool report_monitor_begin(struct report_monitor *monitor, const struct members *
 	return true;
 }
 
-void report_monitor_sample_links(struct report_monitor *monitor, const struct liveness_table *heard,
+void report_monitor_sample_links(struct report_monitor *monitor, struct contacts *contacts,
 				 int64_t now_ns)
 {
 	const struct members *members = &monitor->reported_to;
+	const struct liveness_table *heard = contacts->heard;
 	struct link_report links[STORE_MEMBERS_MAX];
 	uint8_t count = 0;
 
@@ -398,8 +412,9 @@ void report_monitor_sample_links(struct report_monitor *monitor, const struct li
 		bool hears = (r && now_ns - r->at_ns < OVERVIEW_DOWN_NS) ||
 			     (liveness_ever(heard, id) &&
 			      liveness_ago_ns(heard, id, now_ns) < OVERVIEW_DOWN_NS);
-		links[count++] = link_monitor_sample(&monitor->link_monitor, monitor->peers->net, i,
-						     id, hears, now_ns);
+		links[count] = link_monitor_sample(&monitor->link_monitor, monitor->peers->net, i,
+						   id, hears, now_ns);
+		links[count++].round_trip_us = contacts_round_trip_us(contacts, id, now_ns);
 	}
 	pthread_mutex_lock(monitor->status_mutex);
 	memcpy(monitor->links, links, count * sizeof(*links));

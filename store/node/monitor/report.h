@@ -10,6 +10,7 @@
 #include "store/machine/command/op.h"
 #include "store/config.h"
 #include "store/mirroring/fleet/watcher.h"
+#include "store/node/monitor/contacts.h"
 #include "store/node/monitor/links.h"
 #include "store/node/monitor/liveness.h"
 #include "store/node/monitor/peers.h"
@@ -52,6 +53,7 @@ struct member_report {
 	uint32_t timer_delay_ms;  /* How late the timers of the member's loop usually run. */
 	uint32_t disk_delay_ms;   /* How long its log has usually been waiting for the disk. */
 	struct watchers watchers; /* The reports of `on-change` on its machine. */
+	uint32_t majority_us;     /* Its usual round trip to a majority, or 0 if unknown. */
 };
 
 struct overview_member {
@@ -137,7 +139,7 @@ struct report_monitor {
 bool report_monitor_begin(struct report_monitor *monitor, const struct members *members,
 			  uint64_t leader, int64_t now_ns);
 /* Updates `links` after report_monitor_begin. `heard` tells when each member was last heard. */
-void report_monitor_sample_links(struct report_monitor *monitor, const struct liveness_table *heard,
+void report_monitor_sample_links(struct report_monitor *monitor, struct contacts *contacts,
 				 int64_t now_ns);
 void report_monitor_send(struct report_monitor *monitor, const struct member_report *own);
 /* Stores the report in a PEER_REPORT frame. A malformed report is ignored. */

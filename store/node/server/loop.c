@@ -563,6 +563,21 @@ static void check_disk_space(struct store *s, struct turns *t, int64_t now_ns)
 		mvcc_compact_soon(s->mvcc);
 }
 
+static struct contacts_self describe_self(struct store *s, int64_t now_ns)
+{
+	const struct monitors *m = &s->monitors;
+	char key[MVCC_DAMAGED_BYTES];
+	return (struct contacts_self){
+		.chosen = membership_is_chosen_leader(s->membership),
+		.sick = m->disks.full || atomic_load(&m->clocks.error_ns) != 0 ||
+			atomic_load(&m->hashes.diverged) != 0 || atomic_load(&s->health.damaged) ||
+			mvcc_damaged(s->mvcc, key),
+		.sends_bulk = peer_net_busy_since(s->net, now_ns - CONTACTS_NOTE_NS),
+		.timer_delay_ms = m->timer_delay.median_ms,
+		.disk_delay_ms = m->disk_delay.median_ms,
+	};
+}
+
 static void loop_watch_contacts(struct store *s, const struct raft_status *status, int64_t now_ns)
 {
 	if (now_ns < s->monitors.contacts.due_ns)
@@ -574,6 +589,7 @@ static void loop_watch_contacts(struct store *s, const struct raft_status *statu
 	delay_add(&s->monitors.timer_delay, late_ns);
 	delay_add(&s->monitors.disk_delay, replica_disk_wait_ns(s->replica));
 	s->monitors.contacts.witness = s->config.witness;
+	s->monitors.contacts.self = describe_self(s, now_ns);
 	contacts_set_members(&s->monitors.contacts, status);
 	bool fit = store_complete(s) && !s->monitors.disks.unfit_to_lead &&
 		   atomic_load(&s->health.disk_error) == 0 &&
@@ -589,6 +605,8 @@ static void loop_watch_contacts(struct store *s, const struct raft_status *statu
 			"%s reaches members that this node does not, so it is asked to lead; check "
 			"the network of this node",
 			better->who.name);
+	else if (!s->config.witness)
+		log_info("%s is nearer to a majority, so it is asked to lead", better->who.name);
 	else
 		log_info("this node has no mount, so %s is asked to lead", better->who.name);
 	waker_wake(&s->waker);

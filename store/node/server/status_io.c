@@ -442,6 +442,7 @@ static void build_own_report(struct store *s, struct member_report *r)
 	memcpy(r->etcd_url, s->config.etcd_url, sizeof(r->etcd_url));
 	r->timer_delay_ms = s->monitors.timer_delay.median_ms;
 	r->disk_delay_ms = s->monitors.disk_delay.median_ms;
+	r->majority_us = s->monitors.contacts.majority_us;
 	r->certificate_expires_s = store_certificate_expiry(s);
 	memcpy(r->client, s->config.client, sizeof(r->client));
 	pthread_mutex_lock(&s->status.mutex);
@@ -534,7 +535,7 @@ void loop_send_report(struct store *s, int64_t now_ns)
 	struct member_report own;
 	if (!report_monitor_begin(reports, membership_newest(s->membership), leader, now_ns))
 		return;
-	report_monitor_sample_links(reports, &s->monitors.liveness.heard, now_ns);
+	report_monitor_sample_links(reports, &s->monitors.contacts, now_ns);
 	build_own_report(s, &own);
 	report_monitor_send(reports, &own);
 }

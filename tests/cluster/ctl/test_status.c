@@ -67,11 +67,11 @@ static void one_node_shows_all_members_also_without_a_majority(void **state)
 	await(&table,
 	      "\033\\[H\033\\[J.*Z, as seen by n1\r\nHealthy: all members are up.\r\n"
 	      "This is node n1, mounted on[ \r\n]+/.*\n\r\nNAME +STATE +ROLE +LAG +CATCH-UP "
-	      "+CLOCK +VERSION +DATA +DISK-FREE +HEARD\r$");
+	      "+CLOCK +VERSION +DATA +DISK-FREE +HEARD +RTT\r$");
 	await(&table, "^n[123] +up +leader +0 ");
 	await(&table,
 	      "^n3 +up +(leader|follower) +0 +- +\\+9[45]\\.[0-9]s +" TALLYFS_VERSION SIZE SIZE
-	      " +[0-2]s\r$");
+	      " +[0-2]s +[0-9.]+ms\r$");
 	await(&json, "^\\{\"cluster_id\":\"[0-9a-f]+\",\"node\":\"n1\",\"leader\":\"n[123]\","
 		     "\"members\":\\[.*\\},\\{\"id\":\"[0-9a-f]+\","
 		     "\"name\":\"n3\",\"address\":\"[0-9.:]+\",\"state\":\"up\",\"role\":\"[a-z]+"
@@ -79,7 +79,8 @@ static void one_node_shows_all_members_also_without_a_majority(void **state)
 		     "\"lag\":0,\"catch_up_percent\":null,\"clock_offset_ms\":9[45][0-9]{3},"
 		     "\"version\":\"" TALLYFS_VERSION "\","
 		     "\"data_bytes\":[0-9]+,\"disk_free_bytes\":[0-9]+,\"disk_bytes\":[0-9]+,"
-		     "\"heard_ms\":[0-9]+\\}\\]\\}\r$");
+		     "\"heard_ms\":[0-9]+,\"round_trip_us\":[0-9]+,"
+		     "\"majority_round_trip_us\":[0-9]+\\}\\]\\}\r$");
 	interrupt(&json);
 	node_kill(c, 2);
 	await(&table, "^Degraded: 1 of 3 members is down");
@@ -95,7 +96,7 @@ static void one_node_shows_all_members_also_without_a_majority(void **state)
 	 * member. */
 	assert_int_equal(node_end(c, 0), 0);
 	node_start(c, 0);
-	await(&table, "^n2 +down +voter( +-){7}\r$");
+	await(&table, "^n2 +down +voter( +-){8}\r$");
 	interrupt(&table);
 	tallyctl(c, 0, &r, "status", NULL);
 	assert_int_equal(r.status, 0);

@@ -5,6 +5,7 @@
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
+#include <stdlib.h>
 
 #include <cmocka.h>
 
@@ -18,11 +19,20 @@ struct world {
 	bool unfit[NODES + 1];
 	bool lags[NODES + 1];
 	bool old[NODES + 1]; /* The member does not say whether it is a witness. */
+	bool makes_no_offers[NODES + 1];
+	int64_t away_us[NODES + 1];   /* A round trip takes the sum of this time for both ends. */
+	int64_t jitter_us[NODES + 1]; /* Each end adds up to this time. */
+	unsigned seed;
 	bool transfers_fail;
 	uint64_t leader;
 	int hand_overs;
 	int64_t now_ns;
 };
+
+static int64_t end_ns(struct world *w, uint64_t id)
+{
+	return 1000 * (w->away_us[id] + rand_r(&w->seed) % (w->jitter_us[id] + 1));
+}
 
 static void run_node(struct world *w, uint64_t id)
 {
@@ -44,6 +54,14 @@ static void run_node(struct world *w, uint64_t id)
 		struct writer note = {0};
 		if (to->id == 0 || w->cut[id][to->id])
 			continue;
+		if (w->now_ns % (2 * CONTACTS_NOTE_NS) == 0) {
+			int64_t own_ns = end_ns(w, id);
+			contacts_take_round_trip(c, to->id, own_ns + end_ns(w, to->id));
+		}
+		if (!w->makes_no_offers[id])
+			contacts_encode_offer(c, w->now_ns, &note);
+		contacts_take_note(&w->contacts[to->id], id, (struct span){note.data, note.size});
+		writer_clear(&note);
 		if (!w->old[id])
 			contacts_encode_witness(c, &note);
 		contacts_take_note(&w->contacts[to->id], id, (struct span){note.data, note.size});
@@ -158,6 +176,93 @@ static void leadership_rests_among_witnesses(void **state)
 	assert_int_equal(w.hand_overs, 0);
 }
 
+static void a_distant_leader_hands_over_once_to_the_nearest_voter(void **state)
+{
+	struct world w = {.leader = 1, .away_us = {0, 500, 900, 700, 300, 700}};
+	(void)state;
+	run_seconds(&w, 20);
+	w.away_us[1] = 30000;
+	run_seconds(&w, 11);
+	assert_int_equal(w.leader, 4);
+	assert_int_equal(w.contacts[1].majority_us, 30700);
+	run_seconds(&w, 2000);
+	assert_int_equal(w.hand_overs, 1);
+}
+
+static void leadership_rests_among_equals_with_jitter(void **state)
+{
+	(void)state;
+	for (int64_t away_us = 0; away_us <= 15000; away_us += 5000) {
+		struct world w = {.leader = 1};
+		for (uint64_t i = 1; i <= NODES; i++) {
+			w.away_us[i] = away_us;
+			w.jitter_us[i] = 15000;
+		}
+		run_seconds(&w, 3600);
+		assert_int_equal(w.hand_overs, 0);
+	}
+}
+
+static void a_small_gain_or_a_short_delay_moves_nothing(void **state)
+{
+	struct world w = {.leader = 1};
+	(void)state;
+	for (int i = 0; i < 10; i++) {
+		w.away_us[1] = 500000;
+		run_seconds(&w, 8);
+		w.away_us[1] = 1900;
+		run_seconds(&w, 20);
+	}
+	assert_int_equal(w.hand_overs, 0);
+}
+
+static void a_leader_stays_while_it_is_chosen_or_loaded_or_beside_an_old_member(void **state)
+{
+	const struct contacts_self reasons[] = {
+		{0}, {.chosen = true}, {.sends_bulk = true}, {.timer_delay_ms = 8}};
+	(void)state;
+	for (size_t i = 0; i < sizeof(reasons) / sizeof(reasons[0]); i++) {
+		struct world w = {.leader = 1, .away_us[1] = 30000, .makes_no_offers[5] = i == 0};
+		w.contacts[1].self = reasons[i];
+		run_seconds(&w, 1000);
+		assert_int_equal(w.hand_overs, 0);
+		w.contacts[1].self = reasons[0];
+		w.makes_no_offers[5] = false;
+		run_seconds(&w, 5);
+		assert_int_equal(w.hand_overs, 1);
+	}
+}
+
+static void a_near_member_must_be_as_fit_as_the_leader(void **state)
+{
+	(void)state;
+	for (int fault = 0; fault < 6; fault++) {
+		struct world w = {.leader = 1, .away_us[1] = 30000};
+		for (uint64_t i = 2; i <= NODES; i++) {
+			w.unfit[i] = fault == 0;
+			w.lags[i] = fault == 1;
+			w.cut[i][i ^ 1] = fault == 2;
+			w.contacts[i].witness = fault == 3;
+			w.contacts[i].self.sick = fault == 4;
+			w.contacts[i].self.disk_delay_ms = fault == 5 ? 20 : 0;
+		}
+		run_seconds(&w, 100);
+		assert_int_equal(w.hand_overs, 0);
+	}
+}
+
+static void a_delay_that_follows_the_leader_does_not_bring_leadership_back(void **state)
+{
+	struct world w = {.leader = 1};
+	(void)state;
+	for (int second = 0; second < 600; second++) {
+		for (uint64_t i = 1; i <= NODES; i++)
+			w.away_us[i] = i == w.leader ? 30000 : 500;
+		run_seconds(&w, 1);
+	}
+	assert_int_equal(w.hand_overs, NODES - 1);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -168,6 +273,13 @@ int main(void)
 		cmocka_unit_test(a_witness_leads_if_only_it_reaches_everybody),
 		cmocka_unit_test(a_witness_asks_each_member_once_if_transfers_fail),
 		cmocka_unit_test(leadership_rests_among_witnesses),
+		cmocka_unit_test(a_distant_leader_hands_over_once_to_the_nearest_voter),
+		cmocka_unit_test(leadership_rests_among_equals_with_jitter),
+		cmocka_unit_test(a_small_gain_or_a_short_delay_moves_nothing),
+		cmocka_unit_test(
+			a_leader_stays_while_it_is_chosen_or_loaded_or_beside_an_old_member),
+		cmocka_unit_test(a_near_member_must_be_as_fit_as_the_leader),
+		cmocka_unit_test(a_delay_that_follows_the_leader_does_not_bring_leadership_back),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,0 +1,82 @@
+/* Tests where leadership goes if one member is far from the others. */
+#include "tests/lib/cluster.h"
+#include "tests/lib/files.h"
+#include "tests/lib/run.h"
+
+#include <signal.h>
+#include <stdio.h>
+#include <string.h>
+
+static int relay;
+
+static bool first_follows(void *cluster)
+{
+	char name[64];
+	return node_field(cluster, 0, "leader", name, sizeof(name)) &&
+	       (strcmp(name, "n2") == 0 || strcmp(name, "n3") == 0);
+}
+
+/* All frames to n1 take 400 ms. It wins the election, because the others wait much longer. */
+static struct cluster *up_with_a_distant_leader(void)
+{
+	cluster_require();
+	struct cluster *c = cluster_new(3, "timeout=30s");
+	int port = free_port();
+	const char *const argv[] = {"python3", "tests/bench/compare/relay.py", "400",
+				    path("%d:%d", c->nodes[0].port, port), NULL};
+	relay = run_spawn(argv, path("%s/relay.log", c->dir));
+	assert_true(relay > 0);
+	snprintf(c->nodes[0].options, sizeof(c->nodes[0].options),
+		 "election=2s,listen=127.0.0.1:%d", port);
+	for (int i = 1; i < c->count; i++)
+		snprintf(c->nodes[i].options, sizeof(c->nodes[i].options), "election=30s");
+	cluster_start(c);
+	assert_int_equal(cluster_leader(c), 0);
+	return c;
+}
+
+static void a_distant_leader_hands_over_and_status_shows_why(void **state)
+{
+	(void)state;
+	struct run_result r;
+	struct cluster *c = up_with_a_distant_leader();
+	assert_true(wait_until(first_follows, c, CLUSTER_WAIT_MS));
+	run_shell(&r,
+		  "grep -q 'is nearer to a majority' %s && %s --endpoints %s status | "
+		  "grep -E '^n1 .* ([4-9]|[0-9]{2})[0-9]{2}ms$'",
+		  c->nodes[0].log, tallyctl_binary(), c->nodes[1].data);
+	assert_int_equal(r.status, 0);
+	run_done(&r);
+}
+
+static void move_leader_keeps_a_distant_member_that_leads_already(void **state)
+{
+	(void)state;
+	struct run_result r;
+	struct cluster *c = up_with_a_distant_leader();
+	tallyctl(c, 1, &r, "move-leader", "n1", NULL);
+	assert_int_equal(r.status, 0);
+	run_done(&r);
+	/* Without the command, the leader hands over within 10 seconds of its start. */
+	assert_false(wait_until(first_follows, c, 10000));
+}
+
+static int teardown(void **state)
+{
+	int rc = cluster_teardown(state);
+	if (relay > 0 && kill(relay, SIGKILL) == 0)
+		run_wait(relay, CLUSTER_END_MS, &(int){0});
+	relay = 0;
+	return rc;
+}
+
+int main(void)
+{
+	const struct CMUnitTest tests[] = {
+		cmocka_unit_test_teardown(a_distant_leader_hands_over_and_status_shows_why,
+					  teardown),
+		cmocka_unit_test_teardown(move_leader_keeps_a_distant_member_that_leads_already,
+					  teardown),
+	};
+	return cmocka_run_group_tests(tests, NULL, NULL);
+}
