@@ -130,7 +130,8 @@ enum raft_message_type {
 	 * `hint_index` is the follower's last durable index, or 0 if it does not tell. */
 	RAFT_HEARTBEAT_REPLY = 8,
 	/* A follower asks the leader for a read index. `round` is the id of the follower's newest
-	 * linearizable read. `hint_index` is as in RAFT_HEARTBEAT_REPLY. */
+	 * linearizable read. `hint_index` is as in RAFT_HEARTBEAT_REPLY. `commit` is 0, or the
+	 * commit index of a follower that polls the voters and accepts a RAFT_POLL_REPLY. */
 	RAFT_READ_INDEX = 9,
 	/* The leader returns the read index in `log_index`. `round` echoes the id of the read from
 	 * the follower's request. */
@@ -142,7 +143,13 @@ enum raft_message_type {
 	RAFT_LEASE = 12,
 	/* The leader grants a read lease. The message echoes `round` and `hint_index` of the
 	 * request. No member has committed an entry after `log_index`. */
-	RAFT_LEASE_REPLY = 13
+	RAFT_LEASE_REPLY = 13,
+	/* A follower asks a voter whether it is still in this term. `round` is the id of the
+	 * follower's newest linearizable read. Version 0.5 drops this message. */
+	RAFT_POLL = 14,
+	/* Answers a poll, and echoes its `round`. The leader adds its commit index in
+	 * `log_index`. */
+	RAFT_POLL_REPLY = 15
 };
 
 /* A message between two members. The Raft core does not use the field `round` in an append, nor

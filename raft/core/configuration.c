@@ -270,6 +270,11 @@ bool configuration_committed(const struct raft *r)
 	return index_now(r) <= r->commit;
 }
 
+bool configuration_committed_by(const struct raft *r, uint64_t index)
+{
+	return index_now(r) <= least(r->commit, index);
+}
+
 void configuration_leave_joint(struct raft *r)
 {
 	const struct raft_members *now = raft_members_now(r);

@@ -109,6 +109,17 @@ struct progress {
 	/* The id of the member's newest linearizable read that still waits for a heartbeat round to
 	 * start, or 0. */
 	uint64_t read_waiting;
+	/* On a follower, the id of its newest read that the member has echoed in this term. */
+	uint64_t poll_echoed;
+	bool poll_chosen; /* True if this follower polls the member for each read. */
+};
+
+/* The state of a follower that polls the voters to confirm its reads. */
+struct read_poll {
+	uint64_t read_id;        /* The id of the newest read that the leader has echoed, or 0. */
+	uint64_t index;          /* The leader's commit index in that answer. */
+	uint64_t choice_read_id; /* The id of the last read that polled all voters. */
+	uint64_t choice_due_ms;  /* The first read after this time polls all voters again. */
 };
 
 /* A round of heartbeats that confirms leadership for a batch of reads. */
@@ -243,6 +254,7 @@ struct raft {
 	uint64_t asks[READ_ROUNDS_MAX];
 	uint32_t asks_count;
 	uint64_t ask_due_ms;
+	struct read_poll poll;
 	uint64_t round; /* The number of the leader's last heartbeat round in this term. */
 	struct read_round rounds[READ_ROUNDS_MAX];
 	uint32_t rounds_count;
@@ -411,6 +423,9 @@ bool configuration_decode(const struct raft_entry *e, struct raft_members *out);
 bool configuration_eligible(const struct raft *r);
 /* Returns true if the current configuration is committed. */
 bool configuration_committed(const struct raft *r);
+/* Returns true if the current configuration is committed, and known to begin at `index` or
+ * before. */
+bool configuration_committed_by(const struct raft *r, uint64_t index);
 /* Appends a configuration entry for `m` to the leader's log. */
 void configuration_append(struct raft *r, const struct raft_members *m);
 /* If a joint configuration is committed, makes the leader append the final configuration. */
@@ -445,7 +460,21 @@ void core_read_confirm(struct raft *r);
 /* Sends a follower's read index request to the leader if reads are waiting. */
 void core_read_ask(struct raft *r);
 void core_handle_read_index(struct raft *r, struct progress *p, const struct raft_message *m);
-void core_handle_read_index_reply(struct raft *r, const struct raft_message *m);
+/* Confirms a follower's reads up to `read_id` with the read index `index`. */
+void core_read_answered(struct raft *r, uint64_t read_id, uint64_t index);
+
+/* --- read_poll.c --- */
+/* Polls voters for a follower's newest read, if that is of use. Returns true if a majority is
+ * expected to answer, so that the leader need not run a round. */
+bool read_poll_send(struct raft *r);
+/* Answers a RAFT_READ_INDEX as part of a poll. Returns false if the request needs a round. */
+bool read_poll_answer_as_leader(struct raft *r, const struct raft_message *m);
+void read_poll_answer(struct raft *r, const struct raft_message *m);
+void read_poll_handle_reply(struct raft *r, struct progress *p, const struct raft_message *m);
+/* Makes the next request ask for a round, if the voters have let a read wait. */
+void read_poll_overdue(struct raft *r);
+/* Forgets all answers, and which voters were the quickest. */
+void read_poll_reset(struct raft *r);
 
 /* --- pace.c: the leader delays messages under load --- */
 /* Says which messages the leader sends to a member now, and which it delays for batching under

@@ -1,6 +1,6 @@
 /* message.c: the wire format of a raft message. Little-endian, as base/codec.h writes it.
  *
- *   u8   type         1..13
+ *   u8   type         1..15
  *   u8   flags        bit 0 reject, bit 1 transfer; the others are 0
  *   u64  from         not 0
  *   u64  to           not 0
@@ -75,7 +75,7 @@ static void decode_fields(struct reader *r, struct raft_message *m)
 	m->hint_index = reader_u64(r);
 	m->hint_term = reader_u64(r);
 	m->entries_count = reader_u32(r);
-	if (m->type < RAFT_PREVOTE || m->type > RAFT_LEASE_REPLY ||
+	if (m->type < RAFT_PREVOTE || m->type > RAFT_POLL_REPLY ||
 	    flags & ~(FLAG_REJECT | FLAG_TRANSFER) || m->from == 0 || m->to == 0)
 		reader_fail(r);
 	if (m->entries_count > RAFT_APPEND_ENTRIES_MAX ||

@@ -303,7 +303,13 @@ void raft_step(struct raft *r, const struct raft_message *m)
 			step_leader(r, p, m);
 		break;
 	case RAFT_READ_INDEX_REPLY:
-		core_handle_read_index_reply(r, m);
+		core_read_answered(r, m->round, m->log_index);
+		break;
+	case RAFT_POLL:
+		read_poll_answer(r, m);
+		break;
+	case RAFT_POLL_REPLY:
+		read_poll_handle_reply(r, p, m);
 		break;
 	case RAFT_LEASE_REPLY:
 		core_handle_lease_reply(r, m);

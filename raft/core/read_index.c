@@ -23,6 +23,7 @@ void core_read_reset(struct raft *r)
 	r->read_asked = r->read_done;
 	for (uint32_t i = 0; i < r->members_count; i++)
 		r->members[i].read_waiting = 0;
+	read_poll_reset(r);
 	if (outstanding(r))
 		r->flush = true;
 }
@@ -76,7 +77,7 @@ void core_handle_read_index(struct raft *r, struct progress *p, const struct raf
 						   .to = p->id,
 						   .round = m->round,
 						   .log_index = r->commit});
-	else if (m->round > p->read_waiting)
+	else if (!read_poll_answer_as_leader(r, m) && m->round > p->read_waiting)
 		p->read_waiting = m->round;
 	r->flush = true;
 }
@@ -187,9 +188,11 @@ void core_read_ask(struct raft *r)
 	r->asks[r->asks_count++] = r->read_last;
 	r->counters.read_index_requests++;
 	r->read_asked = r->read_last;
+	bool polls = read_poll_send(r);
 	core_send(r, (struct raft_message){.type = RAFT_READ_INDEX,
 					   .to = r->leader,
 					   .round = r->read_last,
+					   .commit = polls ? r->commit : 0,
 					   .hint_index = r->stored});
 }
 
@@ -197,6 +200,7 @@ void core_read_tick(struct raft *r)
 {
 	if (r->asks_count == 0 || r->now_ms < r->ask_due_ms)
 		return;
+	read_poll_overdue(r);
 	/* The read index request or its reply was lost. Send one new request for all waiting
 	 * reads. */
 	r->asks_count = 0;
@@ -204,13 +208,13 @@ void core_read_tick(struct raft *r)
 	r->flush = true;
 }
 
-void core_handle_read_index_reply(struct raft *r, const struct raft_message *m)
+void core_read_answered(struct raft *r, uint64_t read_id, uint64_t index)
 {
-	if (r->role != RAFT_FOLLOWER || m->round > r->read_last)
+	if (r->role != RAFT_FOLLOWER || read_id > r->read_last)
 		return;
-	confirm_own_reads(r, m->round, m->log_index);
+	confirm_own_reads(r, read_id, index);
 	uint32_t answered = 0;
-	while (answered < r->asks_count && r->asks[answered] <= m->round)
+	while (answered < r->asks_count && r->asks[answered] <= read_id)
 		answered++;
 	r->asks_count -= answered;
 	memmove(r->asks, r->asks + answered, r->asks_count * sizeof(*r->asks));

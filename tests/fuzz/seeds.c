@@ -104,7 +104,7 @@ static void raft(void)
 		{.term = 1, .index = 1, .type = RAFT_ENTRY_COMMAND, .size = 3, .data = "one"},
 		{.term = 1, .index = 2, .type = RAFT_ENTRY_COMMAND, .size = 3, .data = "two"}};
 	struct writer all = {0}, one = {0};
-	for (uint8_t type = RAFT_PREVOTE; type <= RAFT_LEASE_REPLY; type++) {
+	for (uint8_t type = RAFT_PREVOTE; type <= RAFT_POLL_REPLY; type++) {
 		struct raft_message m = {.type = type, .from = 2, .to = 1, .term = 1, .round = 1};
 		if (type == RAFT_APPEND) {
 			m.entries = entries;

@@ -85,7 +85,7 @@ static void a_message_is_read_as_it_was_written(void **unused)
 static void every_type_and_flag_survives_the_wire(void **unused)
 {
 	(void)unused;
-	for (int type = RAFT_PREVOTE; type <= RAFT_LEASE_REPLY; type++) {
+	for (int type = RAFT_PREVOTE; type <= RAFT_POLL_REPLY; type++) {
 		for (int flags = 0; flags < 4; flags++) {
 			struct writer w = {0};
 			struct raft_message m = {.type = (uint8_t)type,

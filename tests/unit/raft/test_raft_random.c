@@ -327,6 +327,80 @@ static void one_history(uint64_t seed, uint32_t members, uint32_t joiners)
 	finished = true;
 }
 
+/* --- deposed leaders --- */
+
+/* Members in this set get no entries, but all other messages. */
+static uint64_t lagging;
+
+/* Runs a network that loses little, while members read between any two messages. */
+static void run_reading(struct net *n, uint64_t ms)
+{
+	for (uint64_t end = n->now_ms + ms; n->now_ms < end; n->now_ms += 50) {
+		for (uint64_t id = 1; id <= n->count; id++)
+			if (!asleep[id])
+				net_tick_one(n, id);
+		act_read(n, 1 + below(n->count));
+		if (net_leader(n) && below(4) == 0)
+			act_propose(n, net_leader(n));
+		for (int left = 200; left > 0 && n->wire.count > 0; left--) {
+			const uint64_t to = n->wire.head->to;
+			if (lagging >> to & 1 && n->wire.head->bytes.data[0] == RAFT_APPEND)
+				net_frame_free(net_take(&n->wire, 0));
+			else
+				act_wire(n);
+			net_store(n, to);
+			if (below(16) == 0)
+				act_read(n, 1 + below(n->count));
+		}
+	}
+}
+
+/* Cuts the leader off with some followers, and lets the others go on. The clocks on its side stand
+ * still, so it keeps its followers. They read before and after they reach the others again. */
+static void depose(struct net *n, uint64_t leader)
+{
+	for (uint64_t id = 1; id <= n->count; id++)
+		asleep[id] = id == leader || below(4) < (lagging >> id & 1 ? 3 : 1);
+	for (uint64_t a = 1; a <= n->count; a++)
+		for (uint64_t b = 1; b <= n->count; b++)
+			n->cut[a][b] = asleep[a] != asleep[b];
+	run_reading(n, 1000);
+	for (int links = 0; links < 6; links++) {
+		uint64_t a = 1 + below(n->count), b = 1 + below(n->count);
+		n->cut[a][b] = n->cut[b][a] = false;
+		run_reading(n, 50);
+	}
+	memset(n->cut, 0, sizeof(n->cut));
+	memset(asleep, 0, sizeof(asleep));
+}
+
+static void one_history_of_deposed_leaders(uint64_t seed)
+{
+	seed_now = seed;
+	finished = false;
+	state = seed * 0x9e3779b97f4a7c15u;
+	struct net *n = net_new(5 + (uint32_t)below(3), seed);
+	n->on_read = check_read;
+	memset(reads_count, 0, sizeof(reads_count));
+	memset(asleep, 0, sizeof(asleep));
+	net_elect(n, 1);
+	for (int i = 0; i < 6; i++) {
+		lagging = 0;
+		run_reading(n, 300);
+		lagging = below(256);
+		lagging &= below(256);
+		for (int k = 0; k < 3 && seed % 2 && net_leader(n); k++) {
+			act_change(n, net_leader(n));
+			run_reading(n, 100);
+		}
+		if (net_leader(n))
+			depose(n, net_leader(n));
+	}
+	heal_and_agree(n);
+	net_free(n);
+	finished = true;
+}
+
 static void seeds(unsigned long long *from, unsigned long long *to)
 {
 	const char *env = getenv("RAFT_SEEDS");
@@ -392,6 +466,17 @@ static void random_histories_of_changing_members_keep_every_promise(void **unuse
 	assert_true(joints >= rounds / 10 && promotions >= rounds / 10 && installs >= rounds / 10);
 }
 
+static void followers_of_deposed_leaders_read_nothing_stale(void **unused)
+{
+	unsigned long long from, to;
+	(void)unused;
+	seeds(&from, &to);
+	reads_served = 0;
+	for (uint64_t seed = from; seed <= to; seed++)
+		one_history_of_deposed_leaders(seed);
+	assert_true(reads_served >= 100 * (to - from));
+}
+
 static int name_the_seed(void **unused)
 {
 	(void)unused;
@@ -405,6 +490,8 @@ static int name_the_seed(void **unused)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
+		cmocka_unit_test_teardown(followers_of_deposed_leaders_read_nothing_stale,
+					  name_the_seed),
 		cmocka_unit_test_teardown(random_histories_of_one_member_keep_every_promise,
 					  name_the_seed),
 		cmocka_unit_test_teardown(random_histories_of_three_members_keep_every_promise,
