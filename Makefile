@@ -320,7 +320,7 @@ check-long: deps previous
 	@$(MAKE) --no-print-directory -j$$(nproc) tests
 	@TEST_TIMEOUT=$${TEST_TIMEOUT:-1500} SIM_SEEDS=200 MODEL_CALLS=$${MODEL_CALLS:-1000000} \
 		LOCK_OUTAGE_SECONDS=$${LOCK_OUTAGE_SECONDS:-60} \
-		SQLITE_MOVES=$${SQLITE_MOVES:-100} \
+		SQLITE_MOVES=$${SQLITE_MOVES:-100} FAULT_PASSES=$${FAULT_PASSES:-5} \
 		tests/scripts/run.sh $(BUILD)/tests/sim/test_sim $(POWER) $(LONG)
 
 # Real clients of etcd's API. The namespaces give fixed ports, and end every server with the test.

@@ -30,9 +30,9 @@ struct member {
 	uint64_t listed; /* The number of committed entries that Raft has returned so far. */
 };
 
-static void member_new(struct member *m)
+static void member_new(struct member *m, uint32_t voters)
 {
-	static const struct raft_members members = {.voters = {1, 2, 3}, .voters_count = 3};
+	const struct raft_members members = {.voters = {1, 2, 3, 4, 5}, .voters_count = voters};
 	struct raft_config config = {
 		.id = 1,
 		.members = &members,
@@ -89,12 +89,12 @@ static bool is_possible(const struct member *m, const struct raft_message *msg)
 	return msg->log_index > m->commit || raft_term_at(m->raft, msg->log_index) == msg->log_term;
 }
 
-static void stream(struct reader in)
+static void stream(struct reader in, uint32_t voters)
 {
 	struct member m;
 	struct raft_message msg;
 
-	member_new(&m);
+	member_new(&m, voters);
 	while (reader_left(&in) > 0) {
 		uint8_t what = reader_u8(&in);
 		if (what < 0x10) {
@@ -123,6 +123,6 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 	if (data[0] % 2 == 0)
 		round_trip((struct span){data + 1, size - 1});
 	else
-		stream(reader_over(data + 1, size - 1));
+		stream(reader_over(data + 1, size - 1), data[0] & 2 ? 5 : 3);
 	return 0;
 }

@@ -7,6 +7,7 @@
 #include "tests/lib/files.h"
 #include "tests/lib/netns.h"
 #include "tests/lib/run.h"
+#include "tests/lib/victim.h"
 #include "tests/lib/wall_clock.h"
 
 #include <inttypes.h>
@@ -27,6 +28,8 @@ static void pass_time(int ms)
 
 void fault_run_up(struct fault_run *r, int nodes)
 {
+	const char *current = path("%s", tallyfs_binary());
+	const char *previous = r->previous ? previous_tallyfs() : current;
 	struct cluster *c = netns_cluster(nodes, r->etcd ? ETCD_LOAD_OPTIONS : NULL);
 	r->cluster = c;
 	for (int i = 0; i < nodes; i++)
@@ -37,7 +40,14 @@ void fault_run_up(struct fault_run *r, int nodes)
 	if (why)
 		note("%s", why);
 	wall_clocks(c);
-	cluster_start(c);
+	for (int i = 0; i < nodes; i++) {
+		setenv("TALLYFS", r->previous >> i & 1 ? previous : current, 1);
+		node_spawn(c, i);
+	}
+	setenv("TALLYFS", current, 1);
+	for (int i = 0; i < nodes; i++)
+		node_wait(c, i);
+	cluster_leader(c);
 }
 
 /* --- comparing the nodes --- */

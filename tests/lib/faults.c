@@ -42,6 +42,8 @@ const char *fault_name(enum fault_kind kind)
 		[FAULT_KILL_LEADER] = "the leader is killed",
 		[FAULT_KILL_ALL] = "all nodes are killed",
 		[FAULT_TWO_LOST] = "a follower is cut off, the leader is killed",
+		[FAULT_MINORITY] = "the leader and a follower are cut off",
+		[FAULT_ONE_WAY] = "only the leader hears a follower",
 		[FAULT_DISK_LOST] = "a follower loses its disk",
 		[FAULT_FOLLOWER_ROLLED_BACK] = "a follower is rolled back",
 		[FAULT_LEADER_ROLLED_BACK] = "the leader is rolled back",
@@ -82,7 +84,7 @@ const char *faults_disks(struct cluster *c, int megabytes)
 
 const char *fault_missing(const struct cluster *c, enum fault_kind kind)
 {
-	if (kind == FAULT_TWO_LOST && c->count < 5)
+	if ((kind == FAULT_TWO_LOST || kind == FAULT_MINORITY) && c->count < 5)
 		return "the rest would be no majority";
 	if (kind == FAULT_DISORDER)
 		return netns_netem_missing();
@@ -101,6 +103,26 @@ static void cut(struct cluster *c, int node, bool to, bool from)
 		if (i != node && from)
 			netns_cut(node, i);
 	}
+}
+
+static void cut_pair(struct cluster *c, int a, int b)
+{
+	for (int i = 0; i < c->count; i++) {
+		if (i == a || i == b)
+			continue;
+		netns_cut(a, i);
+		netns_cut(b, i);
+		netns_cut(i, a);
+		netns_cut(i, b);
+	}
+}
+
+static void cut_to_followers(struct cluster *c, int node)
+{
+	int leader = cluster_leader(c);
+	for (int i = 0; i < c->count; i++)
+		if (i != node && i != leader)
+			netns_cut(node, i);
 }
 
 static void lose_everywhere(struct cluster *c)
@@ -257,7 +279,9 @@ static int choose(struct cluster *c, enum fault_kind kind, uint32_t random)
 	case FAULT_KILL_LEADER:
 	case FAULT_LEADER_ROLLED_BACK:
 	case FAULT_TWO_LOST:
+	case FAULT_MINORITY:
 		return leader;
+	case FAULT_ONE_WAY:
 	case FAULT_CUT_FOLLOWER:
 	case FAULT_STOP_FOLLOWER:
 	case FAULT_KILL_FOLLOWER:
@@ -279,13 +303,9 @@ static void happen(struct cluster *c, const struct fault *f)
 	switch (f->kind) {
 	case FAULT_CUT_FOLLOWER:
 	case FAULT_CUT_LEADER:
-		cut(c, f->victim, true, true);
-		break;
 	case FAULT_LEADER_DEAF:
-		cut(c, f->victim, true, false);
-		break;
 	case FAULT_LEADER_MUTE:
-		cut(c, f->victim, false, true);
+		cut(c, f->victim, f->kind != FAULT_LEADER_MUTE, f->kind != FAULT_LEADER_DEAF);
 		break;
 	case FAULT_LINK_DOWN:
 		netns_link(f->victim, false);
@@ -311,6 +331,12 @@ static void happen(struct cluster *c, const struct fault *f)
 	case FAULT_TWO_LOST:
 		cut(c, (f->victim + 1) % c->count, true, true);
 		node_kill(c, f->victim);
+		break;
+	case FAULT_MINORITY:
+		cut_pair(c, f->victim, (f->victim + 1) % c->count);
+		break;
+	case FAULT_ONE_WAY:
+		cut_to_followers(c, f->victim);
 		break;
 	case FAULT_DISK_LOST:
 		node_kill(c, f->victim);

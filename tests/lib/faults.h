@@ -19,6 +19,8 @@ enum fault_kind {
 	FAULT_KILL_LEADER,
 	FAULT_KILL_ALL,
 	FAULT_TWO_LOST,  /* Of five nodes, a follower is cut off and the leader is killed. */
+	FAULT_MINORITY,  /* Of five nodes, the leader and a follower reach only each other. */
+	FAULT_ONE_WAY,   /* A follower's packets reach only the leader. */
 	FAULT_DISK_LOST, /* A follower is killed, and restarts with an empty disk. */
 	FAULT_FOLLOWER_ROLLED_BACK, /* Healing restarts the node from an older copy of its disk. */
 	FAULT_LEADER_ROLLED_BACK,

@@ -129,16 +129,22 @@ void victim_up_on_hosts(const char *options, const char *own)
 	start_all();
 }
 
-void victim_up_previous(int count, const char *options)
+const char *previous_tallyfs(void)
 {
 	const char *given = getenv("TALLYFS_PREVIOUS");
-
-	victim.program =
+	const char *program =
 		given && *given ? path("%s/tallyfs", given) : build_file("previous/tallyfs");
-	if (access(victim.program, X_OK) < 0) {
+
+	if (access(program, X_OK) < 0) {
 		printf("# skip: the programs of 0.5.0 are missing: make previous\n");
 		skip();
 	}
+	return program;
+}
+
+void victim_up_previous(int count, const char *options)
+{
+	victim.program = previous_tallyfs();
 	victim_up(count, options);
 	cluster_await_upgradable(victim.cluster);
 	victim.program = NULL;

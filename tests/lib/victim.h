@@ -32,6 +32,8 @@ void victim_up_on_hosts(const char *options, const char *own);
 /* Like victim_up, with the daemon of 0.5.0. It skips the test if that daemon is missing. `make
  * previous` builds it, or TALLYFS_PREVIOUS names its folder. */
 void victim_up_previous(int count, const char *options);
+/* Returns the path of that daemon, or skips the test. */
+const char *previous_tallyfs(void);
 int victim_teardown(void **state);
 
 /* Kills the daemon, and clears all breakpoints. */

@@ -5,18 +5,25 @@
 
 #include <inttypes.h>
 #include <stdio.h>
+#include <stdlib.h>
 
 static struct fault_run run;
 
-static void up(int nodes)
+static void up_with(int nodes, uint32_t leased, uint32_t previous)
 {
 	run = (struct fault_run){
 		.load = {.threads_per_node = 3, .writes_per_second = 400, .seed = 1},
-		.leased = 3,
+		.leased = leased,
+		.previous = previous,
 		.before_ms = 300,
 		.during_ms = 1500,
 		.after_ms = 500};
 	fault_run_up(&run, nodes);
+}
+
+static void up(int nodes)
+{
+	up_with(nodes, 3, 0);
 }
 
 static void suffer(enum fault_kind kind, uint32_t random)
@@ -67,6 +74,49 @@ static void five_hosts_survive_the_loss_of_two(void **state)
 	report();
 }
 
+static void lead(int node)
+{
+	struct run_result r;
+	tallyctl(run.cluster, 0, &r, "--timeout=30s", "move-leader", run.cluster->nodes[node].name,
+		 NULL);
+	assert_int_equal(r.status, 0);
+	run_done(&r);
+}
+
+/* Followers without leases poll the voters. FAULT_PASSES=5 lets each of the five nodes lead. */
+static void suffer_while_polling(uint32_t previous)
+{
+	const char *given = getenv("FAULT_PASSES");
+	const int passes = given ? (int)strtol(given, NULL, 10) : 1;
+	up_with(5, 0, previous);
+	for (int i = 0; i < passes; i++) {
+		lead(i % 5);
+		suffer(FAULT_MINORITY, 0);
+		lead(i % 5);
+		suffer(FAULT_ONE_WAY, (uint32_t)i);
+	}
+	/* The members change under load: n2 returns as a learner, and becomes a voter. */
+	run.during_ms = 200;
+	run.after_ms = 2000;
+	for (int i = 0; i < passes; i++) {
+		lead(0);
+		suffer(FAULT_DISK_LOST, 0);
+	}
+	report();
+}
+
+static void five_hosts_stay_linearizable_while_links_and_members_change(void **state)
+{
+	(void)state;
+	suffer_while_polling(0);
+}
+
+static void five_hosts_stay_linearizable_with_two_of_the_previous_version(void **state)
+{
+	(void)state;
+	suffer_while_polling(1u << 2 | 1u << 4);
+}
+
 int main(void)
 {
 #define STORY(f) cmocka_unit_test_teardown(f, cluster_teardown)
@@ -74,6 +124,8 @@ int main(void)
 		STORY(three_hosts_survive_broken_networks),
 		STORY(three_hosts_survive_stopped_and_killed_nodes_and_disks_that_are_full_or_lost),
 		STORY(five_hosts_survive_the_loss_of_two),
+		STORY(five_hosts_stay_linearizable_while_links_and_members_change),
+		STORY(five_hosts_stay_linearizable_with_two_of_the_previous_version),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -374,6 +374,19 @@ static void depose(struct net *n, uint64_t leader)
 	memset(asleep, 0, sizeof(asleep));
 }
 
+/* Makes all members voters but the lagging ones, which don't learn that they lost their votes. */
+static void demote_lagging(struct net *n, uint64_t leader)
+{
+	struct raft_members next = {0};
+	for (uint64_t id = 1; id <= n->count; id++)
+		if (lagging >> id & 1 && id != leader)
+			next.learners[next.learners_count++] = id;
+		else
+			next.voters[next.voters_count++] = id;
+	raft_change(net_raft(n, leader), &next);
+	run_reading(n, 200);
+}
+
 static void one_history_of_deposed_leaders(uint64_t seed)
 {
 	seed_now = seed;
@@ -389,10 +402,12 @@ static void one_history_of_deposed_leaders(uint64_t seed)
 		run_reading(n, 300);
 		lagging = below(256);
 		lagging &= below(256);
-		for (int k = 0; k < 3 && seed % 2 && net_leader(n); k++) {
+		for (int k = 0; k < 3 && seed % 3 == 1 && net_leader(n); k++) {
 			act_change(n, net_leader(n));
 			run_reading(n, 100);
 		}
+		if (seed % 3 == 2 && net_leader(n))
+			demote_lagging(n, net_leader(n));
 		if (net_leader(n))
 			depose(n, net_leader(n));
 	}
