@@ -266,7 +266,7 @@ test-programs: $(UNIT) $(BUILD)/tests/sim/test_sim
 unit: $(UNIT)
 	@tests/scripts/run.sh $(UNIT)
 
-$(call cluster_tests,clocks doctor faults status) $(FAULTS_PROGRAM): \
+$(call cluster_tests,leased clocks doctor faults status) $(FAULTS_PROGRAM): \
 	| $(BUILD)/tests/cluster/wrong_clock.so
 $(call cluster_tests,cache): | $(BUILD)/tests/cluster/no_notifications.so
 $(call cluster_tests,slow_pages): | $(BUILD)/tests/cluster/stalled_invalidation.so

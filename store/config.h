@@ -79,7 +79,7 @@ struct store_config {
 	 * The store uses the flag only for its status text. */
 	bool serial;
 	bool witness; /* The node has no mount, so it leaves leadership to a member with one. */
-	bool leased;  /* The node holds a read lease, under which store_read needs no other node. */
+	bool leased;  /* The node takes a read lease for a burst of reads (store_op.burst_ns). */
 	bool degraded_serial; /* store_read succeeds even without a quorum. */
 	/* The store calls this once if this node's disk or machine was rolled back to an earlier
 	 * state, and then stops replicating. The owner closes the store, which moves the data

@@ -42,7 +42,8 @@ void store_close(struct store *s);
  * this call. Without a quorum, the operation fails with -ETIMEDOUT. */
 void store_barrier(struct store *s, struct store_op *op);
 /* Works like store_barrier, but asks no other node while this node holds a read lease
- * (config.leased). op->done may then run on the caller's thread before this function returns. */
+ * (config.leased) that it has asked for after op->burst_ns. op->done may then run on the caller's
+ * thread before this function returns. */
 void store_leased_barrier(struct store *s, struct store_op *op);
 /* Works like store_leased_barrier, for the reads of a mount. With degraded_serial, the barrier also
  * succeeds while this node has no quorum. Reads then see this node's own state, which never goes

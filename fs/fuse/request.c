@@ -7,6 +7,7 @@
 #include "base/login_uid.h"
 #include "fs/fuse/interrupt.h"
 #include "fs/fuse/own_revisions.h"
+#include "fs/fuse/thread_bursts.h"
 #include "fs/fuse/workers.h"
 
 #include <errno.h>
@@ -175,6 +176,8 @@ static bool request_start_op(struct request *rq, struct request *detached, const
 	rq->op.done = wait == store_read ? request_read_done : request_op_done;
 	rq->op.scope = request_scope;
 	rq->op.deferred = rq->deferred;
+	if (wait == store_read)
+		rq->op.burst_ns = thread_bursts_read(rq);
 	request_push(rq, next);
 	atomic_fetch_add(&rq->refs, 1);
 	uint32_t stage = rq->stage;
@@ -283,6 +286,7 @@ struct command request_command(const struct request *rq, enum command_type type)
 
 void request_record_reply(struct request *rq, int error)
 {
+	thread_bursts_reply(rq);
 	KEEP(rq->fs, replying, rq, error);
 	metrics_answer(&rq->call, error);
 }

@@ -607,6 +607,7 @@ static void waiter_park(struct stream *s, struct waiter *w)
 
 	/* The metrics record the read now, because waiting for events is not latency. */
 	request_record_reply(w->rq, 0);
+	w->rq->impatient = true;
 	while (*at)
 		at = &(*at)->next;
 	*at = w;

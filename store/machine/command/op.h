@@ -23,6 +23,9 @@ struct store_op {
 	struct command_result result;
 	/* The sequence number of a completed command, or 0 if it was never proposed. */
 	uint64_t sequence;
+	/* The caller of a read may set this to the result of burst_read (base/burst.h). With 0, the
+	 * read neither uses a read lease nor asks for one. */
+	int64_t burst_ns;
 	/* The fields from here to hold_sync_question are private to the store. */
 	struct store_op *next;
 	struct store_op *prev;

@@ -157,6 +157,13 @@ static void replica_cb_fetch(void *ctx, uint64_t to, uint64_t lo, uint64_t hi)
 static void replica_cb_apply(void *ctx, const struct raft_entry *entries, uint32_t count)
 {
 	struct store *s = ctx;
+	for (uint32_t i = 0; s->config.leased && i < count; i++) {
+		const struct span command = {entries[i].data, entries[i].size};
+		struct command_id id;
+		if (entries[i].type == RAFT_ENTRY_COMMAND && command_peek_id(command, &id) == 0 &&
+		    id.origin != s->identity.id)
+			read_lease_note_remote_write(&s->read_lease, clock_mono_ns());
+	}
 	applier_add(s->applier, entries, count);
 }
 
@@ -379,7 +386,7 @@ static void wait_for_work(struct store *s, int64_t due_ns)
 	int64_t deferred_ns = inflight_deferred_ns(s->pending);
 	if (deferred_ns != 0 && deferred_ns < due_ns)
 		due_ns = deferred_ns;
-	if (wants_lease(s) && s->read_lease.due_ns < due_ns)
+	if (wants_lease(s) && s->read_lease.due_ns != 0 && s->read_lease.due_ns < due_ns)
 		due_ns = s->read_lease.due_ns;
 	if (s->loop.gather.due_ns != 0 && s->loop.gather.due_ns < due_ns)
 		due_ns = s->loop.gather.due_ns;

@@ -4,6 +4,8 @@
 #include "base/assertion.h"
 #include "base/clock.h"
 
+#include <sys/param.h>
+
 #define LEASE_NS (RAFT_LEASE_MS * INT64_C(1000000))
 #define RENEW_NS (LEASE_NS / 5)
 /* Every write must wait for each node that holds a read lease. That is wasted if the node's grants
@@ -11,11 +13,31 @@
  * renews only every LATE_RENEW_NS. */
 #define LATE_MAX 3
 #define LATE_RENEW_NS INT64_C(10000000000)
+/* A lease slows the writes of other nodes down. So each of them adds WRITE_NS to a leaky bucket,
+ * and the node takes no lease while that is more than half full: above ten writes a second. */
+#define WRITE_NS INT64_C(100000000)
+#define BUCKET_NS (20 * WRITE_NS)
+
+void read_lease_note_remote_write(struct read_lease *l, int64_t now_ns)
+{
+	l->drained_ns = MIN(MAX(l->drained_ns, now_ns) + WRITE_NS, now_ns + BUCKET_NS);
+}
 
 void read_lease_renew(struct read_lease *l, struct raft *raft, int64_t now_ns, int64_t boot_ns)
 {
-	if (now_ns < l->due_ns)
+	if (now_ns >= l->due_ns)
+		l->due_ns = 0;
+	bool early = l->due_ns != 0;
+	/* A refused wish is forgotten, because the burst may end before the reason does. */
+	if ((early && l->late >= LATE_MAX) || l->drained_ns - now_ns > BUCKET_NS / 2) {
+		atomic_store(&l->wanted_ns, 0);
 		return;
+	}
+	int64_t wanted_ns = atomic_load(&l->wanted_ns);
+	if (wanted_ns == 0 || (early && wanted_ns <= l->asked_ns))
+		return;
+	atomic_store(&l->wanted_ns, 0);
+	l->asked_ns = boot_ns;
 	l->due_ns = now_ns + RENEW_NS;
 	raft_lease_ask(raft, (uint64_t)(boot_ns + LEASE_NS));
 }
@@ -24,6 +46,8 @@ void read_lease_renew(struct read_lease *l, struct raft *raft, int64_t now_ns, i
  * round of messages then share the next round too. */
 static void read_lease_granted(struct read_lease *l)
 {
+	/* The leader has ignored any request that reached it while this one was pending. */
+	l->asked_ns = atomic_load(&l->end_ns) - LEASE_NS;
 	l->late = clock_boot_ns() >= atomic_load(&l->end_ns) ? l->late + 1 : 0;
 	l->due_ns = clock_mono_ns() + (l->late < LATE_MAX ? RENEW_NS : LATE_RENEW_NS);
 }
@@ -44,4 +68,13 @@ bool read_lease_holds(const struct read_lease *l, uint64_t *index)
 		return false;
 	*index = atomic_load(&l->index);
 	return true;
+}
+
+bool read_lease_serves(struct read_lease *l, int64_t burst_ns, uint64_t *index)
+{
+	/* A race can lose this store. The next read of the burst then repeats it. */
+	if (burst_ns > atomic_load(&l->wanted_ns))
+		atomic_store(&l->wanted_ns, burst_ns);
+	return burst_ns != 0 && atomic_load(&l->end_ns) - LEASE_NS > burst_ns &&
+	       read_lease_holds(l, index);
 }

@@ -620,8 +620,8 @@ static bool read_under_lease(struct store *s, struct store_op *op)
 {
 	uint64_t index;
 
-	if (!read_lease_holds(&s->read_lease, &index) || atomic_load(&s->health.disk_error) != 0 ||
-	    !applier_hold(s->applier, index))
+	if (!read_lease_serves(&s->read_lease, op->burst_ns, &index) ||
+	    atomic_load(&s->health.disk_error) != 0 || !applier_hold(s->applier, index))
 		return false;
 	if (hold_sync_needed(s->hold_sync, op)) {
 		applier_release(s->applier);

@@ -4,6 +4,7 @@
 #ifndef TALLY_STORE_SERVE_HTTP_INTERNAL_H
 #define TALLY_STORE_SERVE_HTTP_INTERNAL_H
 
+#include "base/burst.h"
 #include "base/host_port.h"
 #include "store/serve/http/queue.h"
 #include "store/serve/http/server.h"
@@ -88,6 +89,7 @@ struct call {
 	bool hooked;
 	struct hook_call hook;
 	enum { STEP_NONE, STEP_BARRIER, STEP_COMMAND, STEP_YIELD } step;
+	int64_t step_began_ns;
 	void (*then)(struct etcd_call *call);
 	void (*then_result)(struct etcd_call *call, const struct command_result *result);
 	struct etcd_task step_task;
@@ -126,6 +128,7 @@ struct conn {
 	/* The time of the connection's last traffic. Until its handshake is complete, this is the
 	 * time of accept(2). */
 	int64_t active_ns;
+	struct burst burst;
 	unsigned host_bucket; /* A hash of the client's address, below HOST_BUCKETS. */
 	/* True while the connection is queued to have its output written (server->flushing). */
 	bool flushing;
@@ -258,7 +261,8 @@ void call_run(struct call *call);
 
 /* step.c */
 
-/* Starts one read barrier, which all calls that are waiting for one share. */
+/* Starts one read barrier, which all calls that are waiting for one share. On a leased node, the
+ * calls of connections in a burst share a second one, which may use the read lease. */
 void step_start_barrier(struct http_server *s);
 /* Cancels all barriers and commands in flight. */
 void step_cancel_all(struct http_server *s);

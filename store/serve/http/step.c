@@ -4,16 +4,19 @@
 #include "store/serve/http/internal.h"
 
 #include <stdlib.h>
+#include <sys/param.h>
 
 static void step_begin(struct call *call, int step, void (*then)(struct etcd_call *call))
 {
 	ASSERT(call->step == STEP_NONE);
 	call->step = step;
+	call->step_began_ns = call->server->now_ns;
 	call->then = then;
 }
 
 static void step_end(struct call *call)
 {
+	burst_note(&call->connection->burst, call->step_began_ns, call->server->now_ns);
 	call->step = STEP_NONE;
 	call_wake(call);
 	if (call->then && !call->finished)
@@ -53,16 +56,38 @@ static void barrier_done(struct store_op *op)
 	etcd_post(&b->server->service, &b->task);
 }
 
-void step_start_barrier(struct http_server *s)
+static void barrier_start(struct http_server *s, struct call_list *calls, int64_t burst_ns)
 {
-	if (TAILQ_EMPTY(&s->barrier_wanted))
+	if (TAILQ_EMPTY(calls))
 		return;
 	struct barrier *b = xmalloc(sizeof(*b));
 	*b = (struct barrier){.op.done = barrier_done, .task.run = barrier_continue, .server = s};
+	b->op.burst_ns = burst_ns;
 	TAILQ_INIT(&b->calls);
-	TAILQ_CONCAT(&b->calls, &s->barrier_wanted, barrier_link);
+	TAILQ_CONCAT(&b->calls, calls, barrier_link);
 	LIST_INSERT_HEAD(&s->barriers, b, link);
 	store_leased_barrier(s->service.store, &b->op);
+}
+
+void step_start_barrier(struct http_server *s)
+{
+	struct call_list in_burst = TAILQ_HEAD_INITIALIZER(in_burst);
+	struct call *next = TAILQ_FIRST(&s->barrier_wanted);
+	int64_t newest_ns = 0; /* A lease that serves the newest burst serves all. */
+
+	while (next && store_settings(s->service.store)->leased) {
+		struct call *call = next;
+		next = TAILQ_NEXT(call, barrier_link);
+		int64_t burst_ns =
+			burst_read(&call->connection->burst, call->step_began_ns, s->now_ns);
+		if (burst_ns == 0)
+			continue;
+		newest_ns = MAX(newest_ns, burst_ns);
+		TAILQ_REMOVE(&s->barrier_wanted, call, barrier_link);
+		TAILQ_INSERT_TAIL(&in_burst, call, barrier_link);
+	}
+	barrier_start(s, &in_burst, newest_ns);
+	barrier_start(s, &s->barrier_wanted, 0);
 }
 
 static void submitted_continue(struct etcd_task *task)

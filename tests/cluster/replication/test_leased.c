@@ -1,17 +1,24 @@
-/* Tests consistency=leased: reads need no round trip, and are never stale. */
+/* Tests consistency=leased: a burst of reads needs no round trip, and is never stale. */
+#include "base/burst.h"
 #include "tests/lib/cluster.h"
 #include "tests/lib/files.h"
 #include "tests/lib/run.h"
+#include "tests/lib/wall_clock.h"
 
 #include <errno.h>
 #include <fcntl.h>
+#include <pthread.h>
+#include <stdatomic.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
+#include <time.h>
 
 #define NODES 3
-#define READS 10
+#define READS 100
 
+static const struct timespec gap = {.tv_nsec = 2 * BURST_GAP_NS};
 static struct cluster *c;
 
 static const char *file_on(int node)
@@ -33,7 +40,7 @@ static bool reads_alone(void *ctx)
 {
 	int node = *(int *)ctx;
 	long before = leased_reads(node);
-	for (int i = 0; i < READS; i++)
+	for (int i = 0; i < 3 * READS; i++)
 		assert_int_equal(try_open(file_on(node), O_RDONLY), 0);
 	return leased_reads(node) >= before + READS;
 }
@@ -41,6 +48,7 @@ static bool reads_alone(void *ctx)
 static bool has_no_lease(void *ctx)
 {
 	char text[16];
+	nanosleep(&gap, NULL); /* The questions must not form a burst. */
 	return node_field(c, *(int *)ctx, "read_lease", text, sizeof(text)) &&
 	       strcmp(text, "none") == 0;
 }
@@ -69,6 +77,67 @@ static void expect(int node, const char *text)
 	assert_true(file_is(file_on(node), text));
 }
 
+/* A thread that reads the file in an endless burst. Each save makes the file longer. */
+static struct busy_reader {
+	pthread_t thread;
+	char file[160];
+	atomic_bool runs;
+	atomic_int old_reads;
+	long leased_before;
+} readers[NODES];
+static atomic_int saved_size;
+
+static void *read_busily(void *ctx)
+{
+	struct busy_reader *r = ctx;
+	char text[256];
+	while (r->runs) {
+		int least = saved_size;
+		ssize_t size = file_read(r->file, text, sizeof(text));
+		r->old_reads += size >= 0 && size < least;
+		nanosleep(&(struct timespec){.tv_nsec = 200000}, NULL);
+	}
+	return NULL;
+}
+
+static void start_reader(int node)
+{
+	struct busy_reader *r = &readers[node];
+	snprintf(r->file, sizeof(r->file), "%s", file_on(node));
+	r->old_reads = 0;
+	r->runs = true;
+	assert_int_equal(pthread_create(&r->thread, NULL, read_busily, r), 0);
+}
+
+static void stop_reader(int node)
+{
+	if (atomic_exchange(&readers[node].runs, false))
+		pthread_join(readers[node].thread, NULL);
+}
+
+static bool reader_uses_lease(void *ctx)
+{
+	int node = *(int *)ctx;
+	return leased_reads(node) > readers[node].leased_before;
+}
+
+static void await_reader(int node)
+{
+	readers[node].leased_before = leased_reads(node);
+	assert_true(wait_until(reader_uses_lease, &node, CLUSTER_WAIT_MS));
+}
+
+static int teardown(void **state)
+{
+	for (int node = 0; node < NODES; node++) {
+		if (readers[node].runs && c->nodes[node].stopped)
+			node_continue(c, node);
+		stop_reader(node);
+	}
+	saved_size = 0;
+	return cluster_teardown(state);
+}
+
 static void one_node_reads_under_its_own_lease(void **state)
 {
 	(void)state;
@@ -92,18 +161,46 @@ static void every_node_shows_a_save_at_once(void **state)
 	}
 }
 
+static void busy_readers_see_each_save_under_their_leases(void **state)
+{
+	(void)state;
+	start_with_leases(NODES, "30s");
+	for (int node = 0; node < NODES; node++)
+		start_reader(node);
+	for (int i = 0; i < 21; i++) {
+		const char *next = path("%s.new", file_on(i % NODES));
+		for (int node = 0; node < NODES; node++)
+			await_reader(node);
+		if (i % 2 == 0) {
+			assert_int_equal(file_write(next, path("%0*d", 10 + i, i)), 0);
+			assert_int_equal(rename(next, file_on(i % NODES)), 0);
+		} else {
+			assert_int_equal(file_append(file_on(i % NODES), "x"), 0);
+		}
+		saved_size = 10 + i;
+	}
+	for (int node = 0; node < NODES; node++)
+		assert_int_equal(readers[node].old_reads, 0);
+}
+
 static void a_holder_that_stood_still_shows_what_was_saved_meanwhile(void **state)
 {
 	(void)state;
 	start_with_leases(NODES, "30s");
 	for (int behind_leader = 0; behind_leader < 2; behind_leader++) {
-		const char *text = behind_leader ? "without a follower" : "without the old leader";
+		const char *text =
+			behind_leader ? "without one of the followers" : "without the old leader";
 		int node = (cluster_leader(c) + behind_leader) % NODES;
-		await_lease(node);
+		start_reader(node);
+		await_reader(node);
 		node_stop(c, node);
 		assert_int_equal(file_write(file_on(cluster_leader(c)), text), 0);
+		saved_size = (int)strlen(text);
 		node_continue(c, node);
 		expect(node, text);
+		await_reader(node);
+		stop_reader(node);
+		assert_int_equal(readers[node].old_reads, 0);
 	}
 }
 
@@ -112,18 +209,90 @@ static void without_a_majority_the_lease_ends_and_reads_fail(void **state)
 	(void)state;
 	start_with_leases(NODES, "5s");
 	int node = cluster_leader(c);
+	start_reader(node);
+	await_reader(node);
 	node_kill(c, (node + 1) % NODES);
 	node_kill(c, (node + 2) % NODES);
 	assert_true(wait_until(has_no_lease, &node, CLUSTER_WAIT_MS));
 	assert_int_equal(try_open(file_on(node), O_RDONLY), -ETIMEDOUT);
 }
 
+static void a_member_with_only_rare_reads_takes_no_lease(void **state)
+{
+	(void)state;
+	start_with_leases(NODES, "30s");
+	for (int node = 0; node < NODES; node++) {
+		assert_true(wait_until(has_no_lease, &node, CLUSTER_WAIT_MS));
+		nanosleep(&gap, NULL);
+		long before = leased_reads(node);
+		for (unsigned i = 0; i < 3 * BURST_READS; i++) {
+			nanosleep(&gap, NULL);
+			assert_true(file_is(file_on(node), "first"));
+		}
+		assert_true(has_no_lease(&node));
+		assert_int_equal(leased_reads(node), before);
+	}
+}
+
+static void *count_opens(void *ctx)
+{
+	struct busy_reader *r = ctx;
+	for (int i = 0; i < READS; i++)
+		r->old_reads += try_open(r->file, O_RDONLY) != -ETIMEDOUT;
+	return NULL;
+}
+
+static bool holds_lease_after_reads(void *ctx)
+{
+	for (int i = 0; i < READS; i++)
+		try_open(file_on(*(int *)ctx), O_RDONLY);
+	return !has_no_lease(ctx);
+}
+
+/* The node's clock stands still, so its lease never ends. But the majority is gone. */
+static void pause_node(int behind_leader)
+{
+	cluster_require();
+	c = cluster_new(NODES, "consistency=leased,timeout=5s");
+	wall_clocks(c);
+	cluster_start(c);
+	assert_int_equal(file_write(file_on(0), "first"), 0);
+	int node = (cluster_leader(c) + behind_leader) % NODES;
+	assert_int_equal(file_write(path("%s/clock%d", c->dir, node), "paused"), 0);
+	assert_true(wait_until(holds_lease_after_reads, &node, CLUSTER_WAIT_MS));
+	node_kill(c, (node + 1) % NODES);
+	node_kill(c, (node + 2) % NODES);
+
+	struct busy_reader fresh = {0};
+	snprintf(fresh.file, sizeof(fresh.file), "%s", file_on(node));
+	assert_int_equal(pthread_create(&fresh.thread, NULL, count_opens, &fresh), 0);
+	pthread_join(fresh.thread, NULL);
+	assert_int_equal(fresh.old_reads, 0);
+	assert_false(has_no_lease(&node));
+}
+
+static void a_new_thread_on_a_paused_follower_uses_no_old_lease(void **state)
+{
+	(void)state;
+	pause_node(1);
+}
+
+static void a_new_thread_on_a_paused_leader_uses_no_old_lease(void **state)
+{
+	(void)state;
+	pause_node(0);
+}
+
 int main(void)
 {
-#define STORY(f) cmocka_unit_test_teardown(f, cluster_teardown)
+#define STORY(f) cmocka_unit_test_teardown(f, teardown)
 	const struct CMUnitTest tests[] = {
 		STORY(one_node_reads_under_its_own_lease),
 		STORY(every_node_shows_a_save_at_once),
+		STORY(busy_readers_see_each_save_under_their_leases),
+		STORY(a_member_with_only_rare_reads_takes_no_lease),
+		STORY(a_new_thread_on_a_paused_follower_uses_no_old_lease),
+		STORY(a_new_thread_on_a_paused_leader_uses_no_old_lease),
 		STORY(a_holder_that_stood_still_shows_what_was_saved_meanwhile),
 		STORY(without_a_majority_the_lease_ends_and_reads_fail),
 	};

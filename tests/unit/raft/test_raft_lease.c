@@ -1,4 +1,5 @@
 /* Tests read leases, with one test for each rule of raft/core/read_lease.c. */
+#include "base/burst.h"
 #include "base/clock.h"
 #include "store/node/server/read_lease.h"
 #include "tests/unit/fixtures/raft_net.h"
@@ -259,6 +260,59 @@ static void a_member_whose_grants_come_too_late_stops_asking_for_a_while(void **
 	assert_true(l.due_ns > began_ns + second_ns);
 }
 
+static void a_gap_ends_a_burst_and_a_wait_does_not(void **state)
+{
+	(void)state;
+	struct burst b = {0};
+	int64_t now_ns = 1;
+	for (unsigned i = 1; i < BURST_READS; i++) {
+		assert_int_equal(burst_read(&b, now_ns, now_ns), 0);
+		burst_note(&b, now_ns, now_ns + 9 * BURST_GAP_NS);
+		now_ns += 10 * BURST_GAP_NS;
+	}
+	assert_true(burst_read(&b, now_ns, now_ns) > 0);
+	/* The next burst wants a lease at once, but a new one. A short burst passes nothing on. */
+	const int64_t later_ns = clock_boot_ns();
+	now_ns += BURST_GAP_NS + 1;
+	assert_true(burst_read(&b, now_ns, now_ns) >= later_ns);
+	now_ns += BURST_GAP_NS + 1;
+	assert_int_equal(burst_read(&b, now_ns, now_ns), 0);
+}
+
+static bool asks_at(struct read_lease *l, struct net *n, int64_t ms)
+{
+	read_lease_renew(l, net_raft(n, 2), ms * 1000000, ms * 1000000);
+	net_settle(n);
+	return l->asked_ns == ms * 1000000;
+}
+
+static void a_member_asks_only_for_a_burst_and_not_beside_a_steady_writer(void **state)
+{
+	(void)state;
+	struct net *n = led_by_1(3);
+	struct read_lease l = {0};
+	uint64_t index;
+	read_lease_serves(&l, 0, &index);
+	assert_false(asks_at(&l, n, 1));
+	read_lease_serves(&l, 1, &index);
+	assert_true(asks_at(&l, n, 2));
+	read_lease_serves(&l, 1, &index);
+	assert_false(asks_at(&l, n, 3));
+	read_lease_serves(&l, 3000000, &index); /* A new burst does not wait for the renewal. */
+	assert_true(asks_at(&l, n, 4));
+	assert_false(asks_at(&l, n, 100));
+	assert_int_equal(l.due_ns, 0);
+
+	for (int i = 0; i < 1000; i++)
+		read_lease_note_remote_write(&l, 100000000);
+	read_lease_serves(&l, 1, &index);
+	assert_false(asks_at(&l, n, 1000));
+	assert_false(asks_at(&l, n, 1200));
+	read_lease_serves(&l, 1, &index);
+	assert_true(asks_at(&l, n, 1201));
+	net_free(n);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -276,6 +330,8 @@ int main(void)
 		cmocka_unit_test(the_old_leader_keeps_its_promise),
 		cmocka_unit_test(a_change_of_members_waits_for_the_leases_and_none_is_renewed),
 		cmocka_unit_test(no_lease_is_granted_in_the_middle_of_a_joint_change),
+		cmocka_unit_test(a_gap_ends_a_burst_and_a_wait_does_not),
+		cmocka_unit_test(a_member_asks_only_for_a_burst_and_not_beside_a_steady_writer),
 		cmocka_unit_test(a_member_whose_grants_come_too_late_stops_asking_for_a_while),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);

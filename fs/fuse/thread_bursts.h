@@ -1,0 +1,15 @@
+/* thread_bursts.h: the burst (base/burst.h) of each thread that calls a leased mount.
+ *
+ * FUSE reports thread 0 for all callers outside the daemon's PID namespace, so they share one
+ * burst. The daemon's background requests have none. Any thread may call these functions. */
+#ifndef TALLY_FS_FUSE_THREAD_BURSTS_H
+#define TALLY_FS_FUSE_THREAD_BURSTS_H
+
+#include "fs/fuse/request.h"
+
+/* Counts a read of the request's caller. Returns the value for store_op.burst_ns. */
+int64_t thread_bursts_read(const struct request *rq);
+/* Notes that the request is about to get its reply. */
+void thread_bursts_reply(const struct request *rq);
+
+#endif
