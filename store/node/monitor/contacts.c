@@ -93,8 +93,10 @@ bool contacts_reaches_more(struct contacts *c, uint64_t id, int64_t now_ns)
 void contacts_take_round_trip(struct contacts *c, uint64_t from, int64_t trip_ns)
 {
 	struct contact *member = contacts_find(c, from);
-	if (member)
-		round_trip_add(&member->trip, trip_ns);
+	if (!member || trip_ns < 0)
+		return;
+	round_trip_add(&member->trip, trip_ns);
+	member->trip_queued = c->self.sends_bulk;
 }
 
 uint32_t contacts_round_trip_us(struct contacts *c, uint64_t id, int64_t now_ns)
@@ -143,7 +145,7 @@ static bool may_move_for_distance(const struct contacts *c, const struct raft_st
 	for (const struct contact *member = c->of; member < c->of + RAFT_MEMBERS_MAX; member++)
 		if (contact_is_mutual(c, member, now_ns) && !member->sends_offers)
 			return false;
-	return !c->self.chosen && !c->self.sends_bulk && !status->joint;
+	return !c->self.chosen && !status->joint;
 }
 
 static bool is_much_nearer(const struct contact *member, int64_t distance_us)
@@ -186,6 +188,9 @@ uint64_t contacts_better_leader(struct contacts *c, const struct raft_status *st
 		if (status->leader != 0 && status->leader != status->id)
 			member->retry_ns = 0;
 		bool wanted = c->witness || (may_move && is_much_nearer(member, distance_us));
+		/* Large frames only postpone a transfer. If their queue was the cause of the delay,
+		 * the first round trip after them shows that. */
+		bool waits = member->trip_queued && !c->witness && member->count <= own;
 		bool better =
 			member->count > own || (wanted && can_relieve(c, member, progress, now_ns));
 		if (status->role != RAFT_LEADER || !progress->voter ||
@@ -195,7 +200,7 @@ uint64_t contacts_better_leader(struct contacts *c, const struct raft_status *st
 			member->better_ns = now_ns;
 			member->commit = status->commit;
 		} else if (now_ns - member->better_ns >= CONTACTS_HOLD_NS &&
-			   progress->match >= member->commit) {
+			   progress->match >= member->commit && !waits) {
 			best = !best || ranks_above(member, best) ? member : best;
 		}
 	}

@@ -55,6 +55,7 @@ struct contact {
 	bool witness;
 	int64_t retry_ns; /* The end of CONTACTS_RETRY_NS. */
 	struct round_trip trip;
+	bool trip_queued; /* The last round trip may have waited behind large frames. */
 	/* The time in which the member would reach a majority, or 0 if it does not offer to
 	 * lead. */
 	uint32_t offer_us;

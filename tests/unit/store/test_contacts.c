@@ -233,6 +233,32 @@ static void a_leader_stays_while_it_is_chosen_or_loaded_or_beside_an_old_member(
 	}
 }
 
+static void a_distant_leader_hands_over_between_large_saves(void **state)
+{
+	struct world w = {.leader = 1, .away_us[1] = 30000};
+	(void)state;
+	for (int second = 0; second < 15; second++) {
+		w.contacts[1].self.sends_bulk = second % 3 != 0;
+		run_seconds(&w, 1);
+	}
+	assert_int_equal(w.hand_overs, 1);
+}
+
+static void the_end_of_a_long_queue_moves_nothing(void **state)
+{
+	(void)state;
+	for (int phase = 0; phase < 2; phase++) {
+		struct world w = {
+			.leader = 1, .away_us[1] = 300000, .now_ns = phase * CONTACTS_NOTE_NS};
+		w.contacts[1].self.sends_bulk = true;
+		run_seconds(&w, 30);
+		w.contacts[1].self.sends_bulk = false;
+		w.away_us[1] = 500;
+		run_seconds(&w, 30);
+		assert_int_equal(w.hand_overs, 0);
+	}
+}
+
 static void a_near_member_must_be_as_fit_as_the_leader(void **state)
 {
 	(void)state;
@@ -278,6 +304,8 @@ int main(void)
 		cmocka_unit_test(a_small_gain_or_a_short_delay_moves_nothing),
 		cmocka_unit_test(
 			a_leader_stays_while_it_is_chosen_or_loaded_or_beside_an_old_member),
+		cmocka_unit_test(a_distant_leader_hands_over_between_large_saves),
+		cmocka_unit_test(the_end_of_a_long_queue_moves_nothing),
 		cmocka_unit_test(a_near_member_must_be_as_fit_as_the_leader),
 		cmocka_unit_test(a_delay_that_follows_the_leader_does_not_bring_leadership_back),
 	};
