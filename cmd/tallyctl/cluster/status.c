@@ -156,7 +156,7 @@ static void status_row(struct table *t, const struct overview *v, const struct o
 static void status_table(const struct overview *v, const struct census *mirrors)
 {
 	struct table t = table_begin(
-		"NAME STATE ROLE >LAG >CATCH-UP >CLOCK VERSION >DATA >DISK-FREE >HEARD >RTT");
+		"NAME STATE ROLE >LAG >CATCH-UP >CLOCK VERSION >DATA >FREE >HEARD >RTT");
 	struct table notes = table_begin(NULL);
 	bool first = true;
 

@@ -67,7 +67,7 @@ static void one_node_shows_all_members_also_without_a_majority(void **state)
 	await(&table,
 	      "\033\\[H\033\\[J.*Z, as seen by n1\r\nHealthy: all members are up.\r\n"
 	      "This is node n1, mounted on[ \r\n]+/.*\n\r\nNAME +STATE +ROLE +LAG +CATCH-UP "
-	      "+CLOCK +VERSION +DATA +DISK-FREE +HEARD +RTT\r$");
+	      "+CLOCK +VERSION +DATA +FREE +HEARD +RTT\r$");
 	await(&table, "^n[123] +up +leader +0 ");
 	await(&table,
 	      "^n3 +up +(leader|follower) +0 +- +\\+9[45]\\.[0-9]s +" TALLYFS_VERSION SIZE SIZE
