@@ -5,6 +5,7 @@
 #include "store/wire/client/client.h"
 #include "tests/lib/etcd_load.h"
 #include "tests/lib/files.h"
+#include "tests/lib/leased_reads.h"
 #include "tests/lib/netns.h"
 #include "tests/lib/run.h"
 #include "tests/lib/victim.h"
@@ -201,6 +202,22 @@ static void add_up(struct fault_run *r, const struct mixed_result *m, double con
 		convergence > r->longest_convergence ? convergence : r->longest_convergence;
 }
 
+static void await_leases(const struct fault_run *r, struct mixed_load *load)
+{
+	for (int i = 0; i < r->cluster->count; i++) {
+		if (r->leased >> i & 1 && !leased_reads_await(r->cluster, i)) {
+			mixed_stop(load);
+			cluster_fail("round %d: n%d reads under no lease", r->rounds, i + 1);
+		}
+	}
+}
+
+/* Writers that begin under a fault may have to wait for an election. */
+static bool has_written(void *load)
+{
+	return mixed_acknowledged(load) > 0;
+}
+
 void fault_run_round(struct fault_run *r, enum fault_kind kind, uint32_t random)
 {
 	static struct mixed_result m;
@@ -210,10 +227,17 @@ void fault_run_round(struct fault_run *r, enum fault_kind kind, uint32_t random)
 
 	double loaded = now_seconds();
 	pass_time(r->before_ms);
+	if (r->load.bursts)
+		await_leases(r, load);
 	uint64_t before = mixed_acknowledged(load);
 	double begin = now_seconds();
 	struct fault f = fault_begin(r->cluster, kind, random);
 	uint64_t reads = mixed_reads(load);
+	if (r->load.bursts) {
+		assert_true(f.victim >= 0);
+		mixed_start_writers(load, f.victim);
+		wait_until(has_written, load, CLUSTER_WAIT_MS);
+	}
 	pass_time(r->during_ms);
 	reads = mixed_reads(load) - reads;
 	uint64_t during = mixed_acknowledged(load) - before;

@@ -18,6 +18,7 @@
 
 #define FUSE_MAGIC 0x65735546
 #define NAP_NS 5000000
+#define BURST_NAP_NS 1000000
 #define SERIAL_TIMEOUT_NS INT64_C(1000000000)
 #define TEXT_MAX (1u << 20)
 
@@ -464,11 +465,21 @@ void *actor_run(void *ctx)
 	struct actor *a = ctx;
 	int per_second = a->load->config.writes_per_second;
 	int64_t pause_ns = per_second ? INT64_C(1000000000) * a->load->count / per_second : 0;
-	int64_t next_ns = clock_mono_ns();
+	bool bursts = a->load->config.bursts;
+	bool reader = bursts && a->number >= a->load->count - a->load->cluster->count;
 
+	while (bursts && !reader && !(atomic_load(&a->load->writing_nodes) >> a->node & 1) &&
+	       !atomic_load(&a->load->stop))
+		nap(NAP_NS);
+	int64_t next_ns = clock_mono_ns();
 	while (!atomic_load(&a->load->stop)) {
 		if (!has_folder(a)) {
 			nap(NAP_NS);
+			continue;
+		}
+		if (reader) {
+			read_something(a);
+			nap(BURST_NAP_NS);
 			continue;
 		}
 		act(a);

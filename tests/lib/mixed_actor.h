@@ -73,6 +73,7 @@ struct mixed_load {
 	struct actor *actors;
 	struct mixed_counter counters[MIXED_ACTORS_MAX];
 	atomic_uint boots[CLUSTER_NODES_MAX];
+	atomic_uint writing_nodes; /* With config.bursts, one bit for each node that may write. */
 	atomic_bool stop;
 	_Atomic int64_t acknowledged_ns; /* The time of the last acknowledgment to any actor. */
 	_Atomic int64_t longest_gap_ns;

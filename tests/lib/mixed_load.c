@@ -65,6 +65,11 @@ struct mixed_load *mixed_begin(struct cluster *c, const struct mixed_config *con
 	return l;
 }
 
+void mixed_start_writers(struct mixed_load *l, int except)
+{
+	atomic_store(&l->writing_nodes, ~(1u << except));
+}
+
 void mixed_node_restarted(struct mixed_load *l, int node)
 {
 	atomic_fetch_add(&l->boots[node], 1);

@@ -29,6 +29,9 @@ struct mixed_config {
 	/* The target rate of all threads together. 0 means as fast as possible. */
 	int writes_per_second;
 	uint32_t seed;
+	/* If true, the last thread of each node only reads, in one burst. The others wait for
+	 * mixed_start_writers, because no node takes a read lease beside steady writers. */
+	bool bursts;
 };
 
 struct mixed_result {
@@ -51,6 +54,9 @@ struct mixed_result {
 
 /* Creates the round's directory and starts the threads. The cluster must be healthy. */
 struct mixed_load *mixed_begin(struct cluster *c, const struct mixed_config *config, int round);
+/* Lets the writers of a load with `bursts` begin, except on one node. On a node that is cut off,
+ * a waiting writer would lock the directory, and so keep the reader from using its lease. */
+void mixed_start_writers(struct mixed_load *l, int except);
 /* Reports that a node has stopped or started, so its serial reads may go back in time once. Any
  * thread may call this. */
 void mixed_node_restarted(struct mixed_load *l, int node);

@@ -13,6 +13,7 @@
  * version that this mount has shown or written. */
 #include "tests/lib/cluster.h"
 #include "tests/lib/files.h"
+#include "tests/lib/leased_reads.h"
 #include "tests/lib/run.h"
 
 #include <errno.h>
@@ -41,6 +42,8 @@
 struct hunt {
 	struct cluster *c;
 	bool linearizable;
+	bool leased;
+	atomic_int writers; /* writers that have not ended */
 	double until;
 	_Atomic long begun[FILES];
 	_Atomic long done[FILES];
@@ -88,6 +91,8 @@ static bool goes_on(const struct hunt *h)
 {
 	/* A slow machine gets more time to do enough reads. */
 	bool enough = h->reads > 100 && h->mapped > 0;
+	for (int f = 0; h->leased && f < FILES; f++)
+		enough = enough && h->done[f] > 5;
 	return !h->failed && now_seconds() < h->until + (enough ? 0 : CLUSTER_WAIT_MS / 1e3);
 }
 
@@ -176,6 +181,11 @@ static void write_on(struct actor *a)
 {
 	struct hunt *h = a->h;
 	while (goes_on(h)) {
+		/* Steady writes would keep all leases away. So each write waits for one. */
+		if (h->leased && !leased_reads_await(h->c, a->file)) {
+			blame(a, "is not read under a lease", h->done[a->file], 0);
+			break;
+		}
 		/* Pick the writing node: any node except the one that only reads this file. */
 		int node = (a->file + 1 + (int)(rand_r(&a->seed) % (NODES - 1))) % NODES;
 		long version = ++h->begun[a->file];
@@ -196,6 +206,7 @@ static void write_on(struct actor *a)
 			blame(a, "cannot be changed", version, -errno);
 		nanosleep(&pause, NULL);
 	}
+	h->writers--;
 }
 
 /* --- readers --- */
@@ -430,7 +441,9 @@ static void map_it(struct actor *a)
 
 static void read_on(struct actor *a)
 {
-	while (goes_on(a->h)) {
+	/* A writer may still wait for a leased read. */
+	while (goes_on(a->h) ||
+	       (a->h->writers > 0 && now_seconds() < a->h->until + 2 * CLUSTER_WAIT_MS / 1e3)) {
 		const struct timespec pause = {.tv_nsec = rand_r(&a->seed) % 1000000};
 		/* Mostly pick the file whose reads are always checked on this node. */
 		a->file = rand_r(&a->seed) % 2 ? a->node : (int)(rand_r(&a->seed) % FILES);
@@ -513,6 +526,8 @@ static void hunt(struct cluster *c)
 	assert_ptr_not_equal(h, MAP_FAILED);
 	h->c = c;
 	h->linearizable = !strstr(c->options, "consistency=serial");
+	h->leased = strstr(c->options, "consistency=leased") != NULL;
+	h->writers = FILES;
 	make_files(h);
 	note("%s: seed %u", c->options, seed);
 	h->until = now_seconds() + rounds(4);

@@ -117,12 +117,42 @@ static void five_hosts_stay_linearizable_with_two_of_the_previous_version(void *
 	suffer_while_polling(1u << 2 | 1u << 4);
 }
 
+/* Each fault hits a node that reads under a lease, and then the others write. */
+static void suffer_under_leases(uint32_t previous)
+{
+	static const enum fault_kind kinds[] = {FAULT_CUT_FOLLOWER, FAULT_CUT_LEADER,
+						FAULT_STOP_FOLLOWER};
+	up_with(3, 7, previous);
+	run.load.bursts = true;
+	run.before_ms = 0;
+	run.during_ms = 700;
+	for (int i = 0; i < rounds(sizeof(kinds) / sizeof(kinds[0])); i++) {
+		lead(0);
+		suffer(kinds[i], (uint32_t)i);
+	}
+	report();
+}
+
+static void holders_of_leases_read_nothing_old(void **state)
+{
+	(void)state;
+	suffer_under_leases(0);
+}
+
+static void holders_of_leases_from_the_previous_version_read_nothing_old(void **state)
+{
+	(void)state;
+	suffer_under_leases(1);
+}
+
 int main(void)
 {
 #define STORY(f) cmocka_unit_test_teardown(f, cluster_teardown)
 	const struct CMUnitTest tests[] = {
 		STORY(three_hosts_survive_broken_networks),
 		STORY(three_hosts_survive_stopped_and_killed_nodes_and_disks_that_are_full_or_lost),
+		STORY(holders_of_leases_read_nothing_old),
+		STORY(holders_of_leases_from_the_previous_version_read_nothing_old),
 		STORY(five_hosts_survive_the_loss_of_two),
 		STORY(five_hosts_stay_linearizable_while_links_and_members_change),
 		STORY(five_hosts_stay_linearizable_with_two_of_the_previous_version),

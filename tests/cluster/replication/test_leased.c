@@ -283,6 +283,44 @@ static void a_new_thread_on_a_paused_leader_uses_no_old_lease(void **state)
 	pause_node(0);
 }
 
+/* Sends READS gets over one new connection. Returns how many reads have used a lease, or -1. */
+static long leased_gets(int port)
+{
+	struct run_result r;
+	nanosleep(&gap, NULL);
+	long before = leased_reads(0);
+	run_shell(&r,
+		  "curl -sf --fail-early --noproxy '*' -d '{\"key\":\"Zg==\"}' "
+		  "$(yes http://127.0.0.1:%d/v3/kv/range | head -n %d)",
+		  port, READS);
+	int status = r.status;
+	run_done(&r);
+	return status == 0 ? leased_reads(0) - before : -1;
+}
+
+static bool gets_use_lease(void *port)
+{
+	return leased_gets(*(int *)port) > (long)BURST_READS;
+}
+
+static void a_connection_to_etcds_api_uses_a_lease_but_none_from_before_a_pause(void **state)
+{
+	(void)state;
+	cluster_require();
+	int node = 0, port = free_port();
+	c = cluster_new(NODES, "consistency=leased,timeout=30s");
+	snprintf(c->nodes[0].options, sizeof(c->nodes[0].options), "etcd=127.0.0.1:%d,etcd_tls=off",
+		 port);
+	wall_clocks(c);
+	cluster_start(c);
+	assert_int_equal(file_write(file_on(0), "first"), 0);
+	assert_true(wait_until(gets_use_lease, &port, CLUSTER_WAIT_MS));
+	assert_int_equal(file_write(path("%s/clock0", c->dir), "paused"), 0);
+	assert_true(wait_until(holds_lease_after_reads, &node, CLUSTER_WAIT_MS));
+	assert_int_equal(leased_gets(port), 0);
+	assert_false(has_no_lease(&node));
+}
+
 int main(void)
 {
 #define STORY(f) cmocka_unit_test_teardown(f, teardown)
@@ -293,6 +331,7 @@ int main(void)
 		STORY(a_member_with_only_rare_reads_takes_no_lease),
 		STORY(a_new_thread_on_a_paused_follower_uses_no_old_lease),
 		STORY(a_new_thread_on_a_paused_leader_uses_no_old_lease),
+		STORY(a_connection_to_etcds_api_uses_a_lease_but_none_from_before_a_pause),
 		STORY(a_holder_that_stood_still_shows_what_was_saved_meanwhile),
 		STORY(without_a_majority_the_lease_ends_and_reads_fail),
 	};
