@@ -4,7 +4,7 @@
 
 #include "base/alloc.h"
 #include "base/assertion.h"
-#include "base/clock.h"
+#include "base/busy_poll.h"
 #include "base/log.h"
 #include "base/thread.h"
 
@@ -28,9 +28,6 @@
 /* After a reply, the worker that waits on /dev/fuse (the listener) busy-polls for this long before
  * it sleeps. */
 #define SPIN_NS 50000
-/* If busy-polling /dev/fuse finds no request, the worker skips the next 1, 3, 7, ... busy-polls, up
- * to this limit. */
-#define BACKOFF_MAX 255
 /* A worker that waits for another worker yields this many times before it sleeps. */
 #define YIELDS_MAX 256
 
@@ -61,10 +58,7 @@ struct workers {
 	atomic_bool listened;
 	atomic_bool stopped;
 	atomic_int error;
-	/* `backoff` and `skips` limit busy-polling. Only the worker that waits on /dev/fuse uses
-	 * them. */
-	uint32_t backoff;
-	uint32_t skips;
+	struct busy_poll polling; /* Only the worker that waits on /dev/fuse uses this. */
 };
 
 /* True if this worker has answered its last request, so that the caller's next one may follow. */
@@ -170,18 +164,9 @@ static int worker_spin(struct workers *w, struct fuse_buf *request)
 {
 	int size = -EAGAIN;
 
-	if (w->skips > 0) {
-		w->skips--;
-		return size;
-	}
-	for (int64_t end_ns = clock_mono_ns() + SPIN_NS;
-	     size == -EAGAIN && clock_mono_ns() < end_ns;)
+	for (bool again = busy_poll_begin(&w->polling, SPIN_NS); again;) {
 		size = worker_receive(w, request);
-	if (size == -EAGAIN) {
-		w->skips = w->backoff;
-		w->backoff = w->backoff < BACKOFF_MAX ? w->backoff * 2 + 1 : BACKOFF_MAX;
-	} else {
-		w->backoff /= 2;
+		again = busy_poll_again(&w->polling, size != -EAGAIN);
 	}
 	return size;
 }

@@ -5,6 +5,7 @@
 #define TALLY_STORE_SERVE_HTTP_INTERNAL_H
 
 #include "base/burst.h"
+#include "base/busy_poll.h"
 #include "base/host_port.h"
 #include "store/serve/http/queue.h"
 #include "store/serve/http/server.h"
@@ -181,6 +182,8 @@ struct http_server {
 	/* The calls that wait for a read barrier which has not started yet. They will share one. */
 	struct call_list barrier_wanted;
 	LIST_HEAD(, barrier) barriers; /* The barriers in flight. */
+	bool in_burst; /* A burst of leased reads has run since the thread was last idle. */
+	struct busy_poll polling;
 	/* The memory that all connections and their calls use, in bytes. */
 	size_t memory;
 	/* The monotonic time at which this turn of the event loop began. */

@@ -19,6 +19,8 @@
 #define NEWCOMER_EVENTS_MAX 4
 /* As in etcd, a stream that requires a leader outlasts this many election timeouts without one. */
 #define LEADERLESS_ELECTIONS 3
+/* After a read of a burst, the thread busy-polls for this long before it sleeps. */
+#define SPIN_NS 100000
 
 void etcd_post(struct etcd_service *service, struct etcd_task *task)
 {
@@ -158,6 +160,22 @@ static bool loop_set_asleep(struct http_server *s, bool asleep)
 	return asleep;
 }
 
+/* Waits for events until `due_ns`. In a burst, the next request usually follows at once. */
+static int loop_wait(struct http_server *s, struct epoll_event *events, int64_t due_ns)
+{
+	int count = 0;
+
+	for (bool again = s->in_burst && busy_poll_begin(&s->polling, SPIN_NS); again;) {
+		count = epoll_wait(s->epoll_fd, events, EVENTS_MAX, 0);
+		again = busy_poll_again(&s->polling, count != 0);
+	}
+	s->in_burst = false;
+	if (count != 0)
+		return count;
+	int timeout_ms = (int)((due_ns - s->now_ns) / NS_PER_MS) + 1;
+	return epoll_wait(s->epoll_fd, events, EVENTS_MAX, timeout_ms);
+}
+
 static void loop_poll(struct http_server *s)
 {
 	struct epoll_event events[EVENTS_MAX];
@@ -168,8 +186,8 @@ static void loop_poll(struct http_server *s)
 		due_ns = s->newcomers_due_ns;
 	bool idle = TAILQ_EMPTY(&s->ready) && TAILQ_EMPTY(&s->flushing) && due_ns > s->now_ns &&
 		    loop_set_asleep(s, true);
-	int count = epoll_wait(s->epoll_fd, events, EVENTS_MAX,
-			       idle ? (int)((due_ns - s->now_ns) / NS_PER_MS) + 1 : 0);
+	int count = idle ? loop_wait(s, events, due_ns)
+			 : epoll_wait(s->epoll_fd, events, EVENTS_MAX, 0);
 	loop_set_asleep(s, false);
 	s->now_ns = clock_mono_ns();
 	for (int i = 0; i < count; i++) {

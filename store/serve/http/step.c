@@ -82,6 +82,7 @@ void step_start_barrier(struct http_server *s)
 			burst_read(&call->connection->burst, call->step_began_ns, s->now_ns);
 		if (burst_ns == 0)
 			continue;
+		s->in_burst = true;
 		newest_ns = MAX(newest_ns, burst_ns);
 		TAILQ_REMOVE(&s->barrier_wanted, call, barrier_link);
 		TAILQ_INSERT_TAIL(&in_burst, call, barrier_link);
