@@ -76,8 +76,7 @@ static int stale_name_refuse(const struct request *rq, bool stale)
 		return 0;
 	}
 	rewalk_begin(walks, rq->pid, n->number);
-	if (mvcc_directories_revision(rq->fs->mvcc) > n->dentry.named_revision)
-		stale_dir_note_refusal(rq);
+	stale_dir_note_refusal(rq);
 	return -ESTALE;
 }
 
