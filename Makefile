@@ -16,6 +16,8 @@
 #   make check-all        runs all tests, on the optimized programs
 #   make deps             installs the Debian packages that the tests need
 #   make test             runs the unit tests and 20 simulated clusters, without root
+#   make coverage         runs `make test`, and prints the share of each folder's lines that ran
+#   make compile_commands.json   tells editors how each file is compiled
 #   make unit, cluster    run one kind of test
 #   make lint, format     check and mend the style
 #   make check-long       runs more rounds, simulated clusters and power cuts
@@ -150,7 +152,20 @@ help:
 buildable:
 	@$(DEPS) --check build
 
-$(BUILD)/%.o: %.c | buildable
+# Each object depends on this record of the caller's flags, so a change of them rebuilds.
+# KEEP_OBJECTS=1 accepts objects with other flags. So does `make install`, as sudo drops variables.
+FLAGS := $(strip $(CC) $(CPPFLAGS) $(CFLAGS) $(SAN) $(LTO) $(LDFLAGS))
+KEEP_OBJECTS ?= $(filter install,$(MAKECMDGOALS))
+ifneq ($(FLAGS),$(or $(file <$(BUILD)/flags),$(FLAGS)))
+$(BUILD)/flags: $(if $(KEEP_OBJECTS),,flags-changed)
+endif
+.PHONY: flags-changed
+$(BUILD)/flags:
+	@mkdir -p $(@D)
+	@printf '%s\n' '$(subst ','\'',$(FLAGS))' >$@
+	@$(if $^,,touch -d 2000-01-01 $@) # The first record is no change.
+
+$(BUILD)/%.o: %.c $(BUILD)/flags | buildable
 	@mkdir -p $(@D)
 	@echo "  CC   $<"
 	$(Q)$(CC) $(ALL_CFLAGS) -MMD -MP -c -o $@ $<
@@ -160,7 +175,7 @@ $(ETCD_PB).c $(ETCD_PB).h &: store/serve/etcd/etcd.proto | buildable
 	@echo "  GEN  $(ETCD_PB).c"
 	$(Q)protoc-c --c_out=$(BUILD) $<
 
-$(ETCD_PB).o: $(ETCD_PB).c
+$(ETCD_PB).o: $(ETCD_PB).c $(BUILD)/flags
 	@echo "  CC   $<"
 	$(Q)$(CC) $(ALL_CFLAGS) -c -o $@ $<
 
@@ -243,7 +258,7 @@ sim: $(BUILD)/tests/sim/sim
 
 # Loaded into the daemon, so nothing of the project's may be in it.
 $(BUILD)/tests/power/record.so: tests/power/record.h
-$(BUILD)/%.so: %.c
+$(BUILD)/%.so: %.c $(BUILD)/flags
 	@mkdir -p $(@D)
 	@echo "  LD   $@"
 	$(Q)$(CC) $(ALL_CFLAGS) -fPIC -shared -o $@ $<
@@ -262,6 +277,22 @@ test:
 
 test-programs: $(UNIT) $(BUILD)/tests/sim/test_sim
 	@:
+
+COVERAGE_BUILD := $(BUILD)-coverage
+.PHONY: coverage compile_commands.json
+coverage:
+	@[ ! -d $(COVERAGE_BUILD) ] || find $(COVERAGE_BUILD) -name '*.gcda' -delete
+	@$(MAKE) --no-print-directory QUICK_BUILD=$(COVERAGE_BUILD) CC=gcc \
+		SAN="--coverage -fprofile-update=atomic" test; \
+		status=$$?; tests/scripts/coverage.sh $(COVERAGE_BUILD) && exit $$status
+
+# The commands are those of a dry run. Editors also need the generated headers.
+compile_commands.json: $(ETCD_PB).h $(BUILD)/topics.inc
+	@echo "  GEN  $@"
+	@$(MAKE) -nB LTO= $(call objects,$(LIB_SRC) $(sort $(shell find cmd tests -name '*.c'))) | \
+		sed 's/[\\"]/\\&/g' | awk -v top='$(CURDIR)' 'BEGIN { printf "[" } / -MP -c / { \
+		printf "%s\n{\"directory\": \"%s\", \"file\": \"%s\", \"command\": \"%s\"}", \
+			n++ ? "," : "", top, $$NF, $$0 } END { print "\n]"; exit !n }' >$@
 
 unit: $(UNIT)
 	@tests/scripts/run.sh $(UNIT)
@@ -599,7 +630,7 @@ check-platforms:
 	@tests/platforms/run.sh $(PLATFORMS)
 
 clean:
-	rm -rf build build-*
+	rm -rf build build-* compile_commands.json
 
 .PHONY: all tests deps test test-programs unit cluster sim check check-long check-etcd power \
 	mutants demo asan asan-programs tsan tsan-programs fuzz-programs lint bench bench-peers \

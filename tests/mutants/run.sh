@@ -36,6 +36,7 @@
 set -u
 cd "$(dirname "$0")/../.." || exit 2
 top=$PWD build=${BUILD:-build} jobs=${JOBS:-$(nproc)} seeds=${MUTANT_SEEDS:-60}
+export KEEP_OBJECTS=1 # Only the planted file needs other flags.
 failure='^not ok [0-9][0-9]* - '
 scratch=$(mktemp -d "${TMPDIR:-/tmp}/tally-mutants.XXXXXX")
 chmod 711 "$scratch" # Tests act as other users too.
