@@ -28,6 +28,7 @@
 #include "fs/locks/lock_lease.h"
 #include "fs/locks/lock_owners.h"
 #include "fs/locks/locks.h"
+#include "fs/locks/mirror_locks.h"
 #include "fs/sync/held_save.h"
 #include "fs/sync/revalidate.h"
 #include "fs/sync/writeback.h"
@@ -121,8 +122,7 @@ static uint32_t wanted_features(const struct fs *fs)
 	 * targets for the inode's lifetime. */
 	uint32_t want = FUSE_CAP_ATOMIC_O_TRUNC | FUSE_CAP_CACHE_SYMLINKS;
 
-	if (fs->plain.setlk)
-		want |= FUSE_CAP_POSIX_LOCKS | FUSE_CAP_FLOCK_LOCKS;
+	want |= FUSE_CAP_POSIX_LOCKS | FUSE_CAP_FLOCK_LOCKS;
 	/* The store decides whether the umask or a default ACL applies to a new file. */
 	want |= FUSE_CAP_DONT_MASK | (fs->config.acl ? FUSE_CAP_POSIX_ACL : 0);
 	/* A thread gets one O_DIRECT or readahead request at a time. Otherwise one thread could
@@ -193,6 +193,12 @@ static const struct fuse_lowlevel_ops operations = {
 	.flock = op_flock,
 	.retrieve_reply = held_save_marker_arrived,
 };
+
+/* Returns the counter of what a RELEASE ends and the next call must not see. */
+static const atomic_uint *awaited_releases(struct fs *fs)
+{
+	return store_mirror(fs->store) ? mirror_locks_held(fs) : &fs->holds;
+}
 
 static void choose_operations(struct fs *fs)
 {
@@ -423,7 +429,7 @@ int fs_serve(struct fs *fs, const sigset_t *ends)
 	int error = workers_serve(&(struct workers_config){.session = fs->session,
 							   .count = fs->config.max_threads,
 							   .end_fd = end_fd,
-							   .ordered = &fs->holds,
+							   .ordered = awaited_releases(fs),
 							   .started = begin_serving,
 							   .receive = receive_request,
 							   .process = process_request,

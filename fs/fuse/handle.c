@@ -29,6 +29,8 @@ struct handle *handle_new(struct fs *fs, struct inode *n, pid_t opener)
 
 	h->inode = n;
 	h->opener = opener;
+	if (n->kind == INODE_CONTROL)
+		n->virt.handles++;
 	inode_hold(&fs->inodes, n);
 	pthread_mutex_lock(&fs->open_lock);
 	LIST_INSERT_HEAD(&fs->handles, h, link);
@@ -177,6 +179,8 @@ void handle_close(struct fs *fs, struct handle *h)
 	budget_count(&fs->open_budget, &h->part, h->part.uid, 0);
 	if (h->stream)
 		h->close_stream(h->stream);
+	if (n->kind == INODE_CONTROL)
+		n->virt.handles--;
 	writer_free(&h->text);
 	inode_put(&fs->inodes, n);
 	free(h);

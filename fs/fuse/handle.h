@@ -105,6 +105,11 @@ struct handle {
 	 * handle has no locks. The mutex in fence.c guards this field. */
 	struct fence *fence;
 
+	/* On a mirror, this is LOCK_SH, LOCK_EX or 0. The mutex in mirror_locks.c guards
+	 * changes. */
+	atomic_int mirror_flock;
+	LIST_ENTRY(handle) mirror_holders;
+
 	struct handle_kept kept;
 };
 

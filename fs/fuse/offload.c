@@ -103,6 +103,12 @@ void offload(struct request *rq, request_step *next)
 		request_resume(rq, store_readable(rq->fs->store));
 }
 
+void offload_always(struct request *rq, request_step *next)
+{
+	request_push(rq, next);
+	offload_put(rq, 0);
+}
+
 void offload_read(struct request *rq, request_step *next)
 {
 	request_push(rq, next);

@@ -17,6 +17,8 @@ int offload_start(struct fs *fs);
 void offload_end(struct fs *fs);
 /* Calls `next` on the offload thread, or directly if the caller is root. */
 void offload(struct request *rq, request_step *next);
+/* Calls `next` on the offload thread, even if the caller is root. */
+void offload_always(struct request *rq, request_step *next);
 /* Like offload, but it first waits until this node may serve a read (request_read). */
 void offload_read(struct request *rq, request_step *next);
 /* Waits until this node may serve a read, and then calls `next` on the offload thread, even if the

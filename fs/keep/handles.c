@@ -6,13 +6,16 @@
 #include "fs/locks/fence.h"
 #include "fs/locks/lock_lease.h"
 #include "fs/locks/locks.h"
+#include "fs/locks/mirror_locks.h"
 #include "fs/sync/writeback_drop.h"
+#include "fs/virtual/control.h"
 #include "fs/virtual/watch_stream.h"
 #include "store/machine/watch/watch.h"
 
 #include <errno.h>
 #include <fcntl.h>
 #include <stdlib.h>
+#include <sys/file.h>
 #include <sys/param.h>
 
 #define TEXT_BYTES_MAX (64u << 20)
@@ -185,6 +188,9 @@ static void handle_put(struct fs *fs, struct handle *h)
 		/* A handle that only waits for a lock has nothing to lose with the lease. */
 		if (locks_lost(fs, h))
 			lock.lease = h->lock_lease;
+		if (h->mirror_flock)
+			lock = (struct lock){.kind = LOCK_KIND_FLOCK,
+					     .exclusive = h->mirror_flock == LOCK_EX};
 		handle_fields(&c, h, &lock, &has_fence);
 	}
 	kept_put(fs, KEPT_HANDLE, h->id, &c);
@@ -330,6 +336,8 @@ static void locks_restore(struct fs *fs, struct handle *h, struct lock *lock, bo
 	 * not release a lock that this daemon has granted. */
 	if (h->locked)
 		lock_lease_use(fs->lock_lease, 1);
+	else if (store_mirror(fs->store) && lock->kind == LOCK_KIND_FLOCK)
+		mirror_locks_restore(fs, h, lock->exclusive);
 	else
 		h->lock_number = h->claim_lease = 0;
 	if (has_fence)
@@ -401,6 +409,7 @@ static struct handle *control_reopen(struct fs *fs, struct inode *n, const struc
 		stream_reopen(fs, h, c);
 	else
 		field_writer(c, &h->text, TEXT_BYTES_MAX);
+	control_opened(fs, h);
 	return h;
 }
 

@@ -9,6 +9,7 @@
 #include "fs/locks/fence.h"
 #include "fs/locks/lock_lease.h"
 #include "fs/locks/locks.h"
+#include "fs/locks/mirror_locks.h"
 #include "store/machine/state/lock.h"
 
 #include <errno.h>
@@ -177,8 +178,14 @@ void kept_unlock_finish(struct fs *fs, const struct request_slot *slot)
 				   .end = in->lk.end == INT64_MAX ? UINT64_MAX : in->lk.end};
 	struct handle *h = node_ids_search(&fs->handle_ids, in->fh);
 
-	if (h && h->inode->kind == INODE_FILE)
+	if (h && h->mirror_flock && range.kind == LOCK_KIND_FLOCK) {
+		mirror_locks_release(fs, h);
+		pthread_mutex_lock(&h->inode->file.lock);
+		kept_handle_changed(fs, h);
+		pthread_mutex_unlock(&h->inode->file.lock);
+	} else if (h && h->inode->kind == INODE_FILE) {
 		locks_unlock_answered(fs, h, range);
+	}
 }
 
 void kept_locks_restore(struct fs *fs)

@@ -12,6 +12,7 @@
 #include "fs/locks/lock_sync.h"
 #include "fs/locks/lost_locks.h"
 #include "fs/locks/mapping_claim.h"
+#include "fs/locks/mirror_locks.h"
 #include "fs/sync/revalidate.h"
 #include "fs/sync/writeback.h"
 #include "fs/sync/writeback_drop.h"
@@ -34,6 +35,7 @@ struct lock_waits {
 	/* The last id that was given to a handle, to identify it in lock commands. */
 	uint64_t handles;
 	uint64_t ids_begin; /* Both kinds of id have begun after this value. It is constant. */
+	struct mirror_locks *of_mirror; /* It is constant, and stays empty on a member. */
 };
 
 static void wake_lock_waiters(void *ctx);
@@ -44,6 +46,7 @@ void lock_waits_begin(struct fs *fs)
 	struct lock_waits *w = xcalloc(1, sizeof(*w));
 
 	pthread_mutex_init(&w->lock, NULL);
+	w->of_mirror = mirror_locks_new();
 	/* The ids must differ from those of an earlier daemon, whose lease this one may adopt. */
 	w->requests = w->handles = w->ids_begin = (uint64_t)clock_mono_ns();
 	fs->lock_waits = w;
@@ -56,11 +59,17 @@ void lock_waits_free(struct fs *fs)
 	if (!fs->lock_waits)
 		return;
 	locks_listen(store_locks(fs->store), NULL, NULL);
+	mirror_locks_free(locks_of_mirror(fs));
 	ASSERT(LIST_EMPTY(&fs->lock_waits->parked));
 	ASSERT(LIST_EMPTY(&fs->lock_waits->background));
 	pthread_mutex_destroy(&fs->lock_waits->lock);
 	free(fs->lock_waits);
 	delayed_unlocks_free(fs->unlocks);
+}
+
+struct mirror_locks *locks_of_mirror(const struct fs *fs)
+{
+	return fs->lock_waits->of_mirror;
 }
 
 bool locks_id_is_inherited(const struct fs *fs, uint64_t id)
@@ -513,6 +522,7 @@ void lock_waits_end(struct fs *fs)
 	fs->lock_waits->ended = true;
 	pthread_mutex_unlock(&fs->lock_waits->lock);
 	fail_waiters(fs, any_waiter);
+	mirror_locks_end(locks_of_mirror(fs));
 }
 
 /* --- taking a lock --- */
@@ -924,6 +934,7 @@ static void drop_claim(struct fs *fs, const struct handle *h)
 
 void locks_drop_handle(struct fs *fs, struct handle *h)
 {
+	mirror_locks_release(fs, h);
 	drop_claim(fs, h);
 	if (!h->lock_number)
 		return;

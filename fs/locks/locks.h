@@ -22,6 +22,8 @@ void lock_waits_end(struct fs *fs);
 /* Call this when the mount has lost a lease. It logs the lost locks, and drops the changes that
  * were made under them. A waiter asks again, or gets -EIO if its handle has lost a lock. */
 void locks_lease_ended(struct fs *fs);
+/* Returns the table that a mirror uses in place of the cluster (mirror_locks.h). */
+struct mirror_locks *locks_of_mirror(const struct fs *fs);
 /* Returns whether an earlier daemon has given this id to a handle or a waiting request. */
 bool locks_id_is_inherited(const struct fs *fs, uint64_t id);
 

@@ -70,7 +70,10 @@ void op_read(fuse_req_t req, fuse_ino_t ino, size_t size, off_t offset, struct f
 
 	rq->size = size;
 	rq->offset = offset;
-	if (rq->handle->stream)
+	/* A READ without an owner fills the page cache, in which readers would mix their texts. */
+	if (rq->inode->kind == INODE_CONTROL && !file->lock_owner)
+		request_reply(rq, -EINVAL);
+	else if (rq->handle->stream)
 		watch_file_read(rq, size);
 	else if (rq->inode->kind == INODE_CONTROL)
 		control_read(rq, rq->handle, size, offset);

@@ -5,6 +5,7 @@
 #include "fs/locks/lock_lease.h"
 #include "fs/locks/lock_owners.h"
 #include "fs/locks/locks.h"
+#include "fs/locks/mirror_locks.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -34,6 +35,10 @@ static bool can_lock(struct request *rq)
 
 static void lock_or_unlock(struct request *rq, bool unlock)
 {
+	if (store_mirror(rq->fs->store)) {
+		mirror_locks_serve(rq, unlock);
+		return;
+	}
 	if (!can_lock(rq))
 		return;
 	/* A successful unlock would say that the writes are published. The close releases the

@@ -41,6 +41,16 @@ static void open_for_reading(fuse_req_t req, fuse_ino_t ino, struct fuse_file_in
 		op_open(req, ino, file);
 }
 
+/* No fcntl(2) lock of a mirror can block another (fs/locks/mirror_locks.h). */
+static void find_no_lock(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *file,
+			 struct flock *lock)
+{
+	(void)ino;
+	(void)file;
+	lock->l_type = F_UNLCK;
+	fuse_reply_lock(req, lock);
+}
+
 void ops_restrict_to_mirror(struct fuse_lowlevel_ops *ops)
 {
 	ops->open = open_for_reading;
@@ -53,7 +63,5 @@ void ops_restrict_to_mirror(struct fuse_lowlevel_ops *ops)
 	ops->link = refuse_link;
 	ops->create = refuse_create;
 	ops->setxattr = refuse_setxattr;
-	ops->getlk = NULL;
-	ops->setlk = NULL;
-	ops->flock = NULL;
+	ops->getlk = find_no_lock;
 }

@@ -3,6 +3,7 @@
 
 #include "base/alloc.h"
 #include "fs/cache/entry.h"
+#include "fs/fuse/connection.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -10,10 +11,33 @@
 #include <string.h>
 
 #define CONTROL_MODE (S_IFREG | 0444)
+/* Programs know from sysfs not to trust this size. */
+#define UNKNOWN_SIZE 4096u
+
+void control_opened(struct fs *fs, const struct handle *h)
+{
+	struct inode *n = h->inode;
+	const unsigned size = (unsigned)h->text.size;
+
+	/* Some programs read no further than the size, so it covers the text of each handle. */
+	for (unsigned shown = n->virt.size; n->virt.handles == 1 || size > shown;)
+		if (atomic_compare_exchange_weak(&n->virt.size, &shown, size))
+			break;
+	connection_invalidate(fs, inode_id(&fs->inodes, n), -1, 0);
+}
+
+void control_show_size(const struct inode *n, struct stat *st)
+{
+	const unsigned size = n->virt.size;
+
+	st->st_size = size ? size : UNKNOWN_SIZE;
+	st->st_blocks = (st->st_size + 511) / 512;
+}
 
 void control_stat(const struct inode *n, struct stat *st)
 {
 	attr_synthetic(n->number, CONTROL_MODE, st);
+	control_show_size(n, st);
 }
 
 void control_lookup(struct request *rq, enum path_shape shape)
@@ -54,6 +78,7 @@ void control_open(struct request *rq)
 		request_reply(rq, error);
 		return;
 	}
+	control_opened(rq->fs, h);
 	rq->file.fh = h->id;
 	rq->handle = h;
 	rq->file.direct_io = 1;

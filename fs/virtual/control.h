@@ -6,7 +6,13 @@
 #include "fs/fuse/handle.h"
 #include "fs/fuse/request.h"
 
-/* Each function here except control_stat replies and ends the request. */
+/* Gives the file of a new or restored handle the size of its text. */
+void control_opened(struct fs *fs, const struct handle *h);
+/* Adds the size to the attributes, also for @watch. It is never 0, or sendfile(2) would report the
+ * end of the file without asking the daemon. */
+void control_show_size(const struct inode *n, struct stat *st);
+
+/* Each function below except control_stat replies and ends the request. */
 void control_lookup(struct request *rq, enum path_shape shape);
 void control_stat(const struct inode *n, struct stat *st);
 /* Generates the file's text once, so that all reads of this handle see one consistent snapshot. */

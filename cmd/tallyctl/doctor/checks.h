@@ -9,6 +9,8 @@
 
 /* Checks the key file and the mount point of a local node. `answers` tells whether it runs. */
 void check_machine(struct findings *f, const struct node_config *c, bool answers);
+/* Warns of mounts over files of the mount. The local node must answer. */
+void check_covered(struct findings *f, struct ctl *ctl, const struct node_config *config);
 /* Names the links into the mount that an older adopt has made. */
 void check_links(struct findings *f, const struct node_config *c);
 /* Checks that no process watches the mount with inotify(7) while that option is off. The search

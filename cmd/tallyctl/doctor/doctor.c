@@ -162,6 +162,7 @@ static int doctor_mirror(struct ctl *ctl, struct findings *f, const struct node_
 	check_links(f, config);
 	check_inotify(f, config, ctl->options->timeout_ns);
 	if (answers) {
+		check_covered(f, ctl, config);
 		check_mirror(f, call.response.text);
 		check_watchers(f, ctl);
 	}
@@ -210,6 +211,8 @@ int ctl_doctor(struct ctl *ctl)
 			     "only doctor on the node's machine sees its key file");
 		findings_skip(&f, "mount", "only doctor on the node's machine sees its files");
 	}
+	if (answers)
+		check_covered(&f, ctl, &config);
 	check_links(&f, &config);
 	check_inotify(&f, &config, ctl->options->timeout_ns);
 	/* A node behind NAT may be unable to connect to its own address. So doctor tries that only

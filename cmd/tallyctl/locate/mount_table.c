@@ -4,6 +4,7 @@
 #include "base/alloc.h"
 
 #include <libmount.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
@@ -46,7 +47,15 @@ static struct mount_entry entry_of(struct libmnt_fs *fs)
 
 void mount_table_read(struct mount_table *out)
 {
-	struct mount_table t = {.parsed = mnt_new_table_from_file("/proc/self/mountinfo")};
+	mount_table_read_of("self", out);
+}
+
+void mount_table_read_of(const char *process, struct mount_table *out)
+{
+	char path[64];
+
+	snprintf(path, sizeof(path), "/proc/%.32s/mountinfo", process);
+	struct mount_table t = {.parsed = mnt_new_table_from_file(path)};
 	struct libmnt_iter *iter = mnt_new_iter(MNT_ITER_FORWARD);
 	struct libmnt_fs *fs;
 

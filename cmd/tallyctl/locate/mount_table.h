@@ -26,6 +26,8 @@ struct mount_table {
 
 /* Reads the mount table. The table is empty if /proc is not mounted. */
 void mount_table_read(struct mount_table *out);
+/* Reads the table of another process, by its name in /proc. */
+void mount_table_read_of(const char *process, struct mount_table *out);
 void mount_table_free(struct mount_table *t);
 /* Returns the mount that shows `path`, or NULL. The path is absolute, without symlinks or dots. */
 const struct mount_entry *mount_table_find(const struct mount_table *t, const char *path);

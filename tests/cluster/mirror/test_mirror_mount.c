@@ -6,8 +6,13 @@
 
 #include "store/machine/mvcc/copy.h"
 
+#include <fcntl.h>
+#include <signal.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/file.h>
+#include <sys/wait.h>
+#include <unistd.h>
 
 /* `caught_up` passes a read barrier on the mirror. `soon` waits for the kernel's caches, but on an
  * idle machine not as long as a cached name lasts. `user` runs a command without privileges. */
@@ -90,6 +95,102 @@ static void locks_are_local(void **state)
 	     "free; "
 	     "python3 -c 'import fcntl, sys; fcntl.lockf(sys.stdin, fcntl.LOCK_SH)' <$m2/etc/web/f",
 	     "member\nheld\nfree\n");
+}
+
+static void a_lock_brings_the_newest_version(void **state)
+{
+	struct cluster *c = start(NULL);
+
+	(void)state;
+	says(c,
+	     "exec 3<$m2/etc/web/f; cat <&3\n"
+	     "for lock in 'flock(3, LOCK_SH)' 'flock(3, 2)' 'lockf(3, LOCK_SH | LOCK_NB)'; do\n"
+	     "  printf %s \"$lock\" >$m1/etc/web/f; caught_up\n"
+	     "  python3 -c \"from fcntl import *; import os; $lock\n"
+	     "print(os.fstat(3).st_size, os.pread(3, 99, 0) == b'$lock')\"\n"
+	     "done\n"
+	     "flock -sn $m2/etc/web/f true || echo held\n",
+	     "one\n17 True\n11 True\n27 True\nheld\n");
+}
+
+static void lock_waiters_are_woken_and_interrupted(void **state)
+{
+	struct cluster *c = start(NULL);
+
+	(void)state;
+	says(c,
+	     "f=$m2/etc/web/f; exec 3<$f 4<$f; flock -s 3; flock -sn $f echo shared\n"
+	     "flock -w 0.1 4 || echo interrupted\n"
+	     "(exec 3<&-; exec flock 4) & soon \"grep -qE 'request_wait|fuse|lock' "
+	     "/proc/$!/wchan\"\n"
+	     "echo two >$m1/etc/web/f; caught_up; exec 3<&-; wait $!; cat <&4\n"
+	     "flock -sn $f true || echo held; flock -s 4; flock -sn $f echo shared\n"
+	     "flock -u 4; flock -n $f echo free\n",
+	     "shared\ninterrupted\ntwo\nheld\nshared\nfree\n");
+}
+
+static void locks_outlast_the_daemon_of_a_kept_mount(void **state)
+{
+	struct cluster *c = start("keep_mount=60s");
+
+	(void)state;
+	int fd = open(path("%s/etc/web/f", c->nodes[1].mount), O_RDONLY | O_CLOEXEC);
+	assert_int_equal(flock(fd, LOCK_EX), 0);
+	int status = open(path("%s/@status", c->nodes[1].mount), O_RDONLY | O_CLOEXEC);
+	for (int round = 0; round < 3; round++) {
+		kill(c->nodes[1].pid, round == 1 ? SIGTERM : SIGKILL);
+		assert_int_equal(waitpid(c->nodes[1].pid, NULL, 0), c->nodes[1].pid);
+		c->nodes[1].pid = 0;
+		node_start(c, 1);
+		says(c, "flock -sn $m2/etc/web/f echo free || echo held",
+		     round < 2 ? "held\n" : "free\n");
+		if (round == 1)
+			assert_int_equal(flock(fd, LOCK_UN), 0);
+	}
+	assert_true(lseek(status, 0, SEEK_END) > 0);
+	close(status);
+	close(fd);
+}
+
+static void sendfile_finds_no_control_file_empty(void **state)
+{
+	struct cluster *c = start(NULL);
+
+	(void)state;
+	says(c,
+	     "python3 - $m1 <<'END'\n"
+	     "import errno, os, shutil, sys\n"
+	     "m = sys.argv[1]; r, w = os.pipe()\n"
+	     "def cat(fd):\n"
+	     "    try: n = os.sendfile(w, fd, None, 60000); return n and os.read(r, n)\n"
+	     "    except OSError as e: assert e.errno == errno.EINVAL; return os.read(fd, 60000)\n"
+	     "for name in '@status', '@members', '@metrics':\n"
+	     "    assert cat(os.open(f'{m}/{name}', 0)), name\n"
+	     "    fds = [os.open(f'{m}/{name}', 0) for _ in range(3)]\n"
+	     "    for fd in fds:\n"
+	     "        text = os.pread(fd, 60000, 0)\n"
+	     "        assert cat(fd) == text and os.fstat(fd).st_size >= len(text), name\n"
+	     "    assert open(shutil.copyfile(f'{m}/{name}', 'copy')).read()[-1] == '\\n'\n"
+	     "fd = os.open(m + '/@watch', 0); os.mkdir(m + '/new')\n"
+	     "assert b'new' in cat(fd)\n"
+	     "END\n",
+	     "");
+}
+
+static void doctor_warns_of_a_mount_over_a_file(void **state)
+{
+	struct cluster *c = start(NULL);
+
+	(void)state;
+	says(c,
+	     "touch local; mkdir view; mkfifo ready; exec 5<>ready\n"
+	     "warnings() { { $1 doctor || :; } | sed -n 's/.*mount over a file.* changes //p'; }\n"
+	     "warnings ctl1\n"
+	     "unshare -m sh -ec \"mount --bind local $m1/etc/web/f\n"
+	     "  mount -t tmpfs none $m1/etc/db; mount --bind $m2/etc/web view\n"
+	     "  mount --bind local view/sub/g; echo >&5; exec sleep 60\" &\n"
+	     "timeout 30 head -n 1 <&5; warnings ctl1; warnings ctl2; kill $!\n",
+	     "\netc/web/f\netc/web/sub/g\n");
 }
 
 static void history_reads_well_without_an_upstream(void **state)
@@ -358,6 +459,12 @@ int main(void)
 					  cluster_teardown),
 		cmocka_unit_test_teardown(also_with_inotify, cluster_teardown),
 		cmocka_unit_test_teardown(locks_are_local, cluster_teardown),
+		cmocka_unit_test_teardown(a_lock_brings_the_newest_version, cluster_teardown),
+		cmocka_unit_test_teardown(lock_waiters_are_woken_and_interrupted, cluster_teardown),
+		cmocka_unit_test_teardown(locks_outlast_the_daemon_of_a_kept_mount,
+					  cluster_teardown),
+		cmocka_unit_test_teardown(sendfile_finds_no_control_file_empty, cluster_teardown),
+		cmocka_unit_test_teardown(doctor_warns_of_a_mount_over_a_file, cluster_teardown),
 		cmocka_unit_test_teardown(history_reads_well_without_an_upstream, cluster_teardown),
 		cmocka_unit_test_teardown(on_change_runs_without_an_upstream, cluster_teardown),
 		cmocka_unit_test_teardown(log_does_not_walk_through_a_gap, cluster_teardown),
