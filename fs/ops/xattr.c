@@ -80,6 +80,16 @@ static bool has_record(const struct inode *n)
 	       (n->kind == INODE_FILE && n->file.version);
 }
 
+/* Returns whether a request for a file gets the attributes of its newest version. On a serial
+ * mount, a cached name can lead to an older one, which lacks what the caller has just set. ACLs and
+ * virtual attributes describe the inode's own version. */
+static bool shows_newest(const struct request *rq)
+{
+	return !rq->fs->config.linearizable && has_record(rq->inode) &&
+	       (!rq->name ||
+		(!is_acl(rq->name) && strncmp(rq->name, OWN_PREFIX, sizeof(OWN_PREFIX) - 1) != 0));
+}
+
 /* Reads the inode's record, or leaves *r empty if there is none. At a past revision, reading a
  * value requires read permission on the file. */
 static int find_xattr_record(struct request *rq, struct record *r)
@@ -95,6 +105,9 @@ static int find_xattr_record(struct request *rq, struct record *r)
 	if (n->kind == INODE_PAST)
 		return past_get(rq, (struct span){n->virt.key, n->virt.key_size}, n->virt.rev,
 				rq->name ? R_OK : 0, r);
+	if (n->kind == INODE_FILE && shows_newest(rq) &&
+	    file_newest_record(fs->mvcc, n->ino, r) == 0)
+		return 0;
 	if (n->kind == INODE_FILE)
 		return file_record(&n->file, fs->mvcc, r);
 	if (!has_record(n))
