@@ -15,7 +15,7 @@
 #   make check T=WORD     runs only the test programs with WORD in their name, of all that there are
 #   make check-all        runs all tests, on the optimized programs
 #   make deps             installs the Debian packages that the tests need
-#   make test             runs the unit tests and 20 simulated clusters, without root
+#   make test             runs the unit tests, the simulator and the kernel's model, without root
 #   make coverage         runs `make test`, and prints the share of each folder's lines that ran
 #   make compile_commands.json   tells editors how each file is compiled
 #   make unit, cluster    run one kind of test
@@ -111,10 +111,11 @@ MAIN_OBJ  := $(call objects,$(wildcard cmd/*/main.c))
 TESTLIB_OBJ := $(call objects,$(wildcard tests/lib/*.c))
 UNIT      := $(patsubst %.c,$(BUILD)/%,$(wildcard tests/unit/*/test_*.c))
 CLUSTER   := $(patsubst %.c,$(BUILD)/%,$(wildcard tests/cluster/*/test_*.c))
+KERNEL    := $(BUILD)/tests/kernel/test_kernel
 FAULTS_PROGRAM := $(BUILD)/tests/faults/faults
 POWER     := $(BUILD)/tests/power/test_power
 # They take longest, so they start first.
-SLOWEST   := $(POWER) \
+SLOWEST   := $(POWER) $(KERNEL) \
 	$(call cluster_tests,operations programs replication posix_nodes catchup kill members \
 	faults recovery)
 ALL_TESTS := $(SLOWEST) $(filter-out $(SLOWEST),$(CLUSTER) $(BUILD)/tests/sim/test_sim $(UNIT))
@@ -250,7 +251,13 @@ $(SIM): $(BUILD)/tests/sim/%: $(BUILD)/tests/sim/%.o $(SIM_OBJ) $(BUILD)/libtall
 	$(Q)$(LINK) $(SAN) $(LDFLAGS) $(SIM_WRAP:%=-Wl,--wrap=%) -o $@ $^ \
 		$(shell $(PKG_CONFIG) --libs libisal libsodium libzstd) -pthread -lcmocka
 
-tests: all $(UNIT) $(CLUSTER) $(SIM) $(POWER)
+# The model of the kernel replaces each function that its sources name with WRAP.
+KERNEL_SRC  := $(filter-out tests/kernel/test_%,$(wildcard tests/kernel/*.c))
+KERNEL_WRAP  = $(shell sed -n 's/^WRAP.[^,]*, \([a-z_]*\),.*/-Wl,--wrap=\1/p' $(KERNEL_SRC))
+$(KERNEL) $(call cluster_tests,kernel_requests): $(call objects,$(KERNEL_SRC))
+$(KERNEL) $(call cluster_tests,kernel_requests): private LIBS += $(KERNEL_WRAP)
+
+tests: all $(UNIT) $(CLUSTER) $(KERNEL) $(SIM) $(POWER)
 	@:
 
 sim: $(BUILD)/tests/sim/sim
@@ -273,9 +280,9 @@ deps:
 test:
 	@$(DEPS) --check unit
 	@$(MAKE) $(QUICK_FLAGS) test-programs
-	@tests/scripts/run.sh $(call quick,$(BUILD)/tests/sim/test_sim $(UNIT))
+	@tests/scripts/run.sh $(call quick,$(KERNEL) $(BUILD)/tests/sim/test_sim $(UNIT))
 
-test-programs: $(UNIT) $(BUILD)/tests/sim/test_sim
+test-programs: $(KERNEL) $(UNIT) $(BUILD)/tests/sim/test_sim
 	@:
 
 COVERAGE_BUILD := $(BUILD)-coverage
@@ -352,7 +359,8 @@ check-long: deps previous
 	@TEST_TIMEOUT=$${TEST_TIMEOUT:-1500} SIM_SEEDS=200 MODEL_CALLS=$${MODEL_CALLS:-1000000} \
 		LOCK_OUTAGE_SECONDS=$${LOCK_OUTAGE_SECONDS:-60} \
 		SQLITE_MOVES=$${SQLITE_MOVES:-100} FAULT_PASSES=$${FAULT_PASSES:-5} \
-		tests/scripts/run.sh $(BUILD)/tests/sim/test_sim $(POWER) $(LONG)
+		KERNEL_SEEDS=$${KERNEL_SEEDS:-1000} \
+		tests/scripts/run.sh $(KERNEL) $(BUILD)/tests/sim/test_sim $(POWER) $(LONG)
 
 # Real clients of etcd's API. The namespaces give fixed ports, and end every server with the test.
 # The shell stays as their first process, because Patroni waits until a stopped PostgreSQL is

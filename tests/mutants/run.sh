@@ -13,7 +13,7 @@
 #	NAME: what the bug is    The description can continue on an indented line, whose first word
 #	                         must not be "kill", "-" or "+".
 #	kill TEST...             These programs run until one fails: unit/test_x, cluster/test_x,
-#	                         power, sim or sim:SEEDS.
+#	                         kernel, power, sim or sim:SEEDS.
 #	- CODE                   This code must occur exactly once in the layer's C files. White
 #	                         space is ignored.
 #	+ CODE                   This code replaces it, and may be empty.
@@ -59,6 +59,7 @@ killers() { echo "${KILL:-$(field "$1" kill)}"; }
 program() {
 	case $1 in
 	sim*) echo "$build/tests/sim/sim" ;;
+	kernel) echo "$build/tests/kernel/test_kernel" ;;
 	power) echo "$build/tests/power/test_power" ;;
 	*) echo "$build/tests/$1" ;;
 	esac

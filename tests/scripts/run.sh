@@ -70,7 +70,8 @@ run() {
 			echo "output and logs of ${program#*/tests/}: $kept" |
 				tee -a "$scratch/kept"
 		else
-			sed -n "${NOTES:+s/^# note: /    /p;}s/^# skip: /    skipped: /p" "$out"
+			sed -n -e "${NOTES:+s/^# note: /    /p;}s/^# skip: /    skipped: /p" \
+				-e "s/^# total: /    /p" "$out"
 		fi
 	} >"$report"
 	rm -rf "$logs"

@@ -37,5 +37,8 @@ left_out="$left_out|manuals|draft|catchup)\$"
 slowest='/cluster/.*/test_(operations|programs|members|catchup|network|mirror_setup)$'
 [ -z "${QUICK:-}" ] || left_out="$left_out|$slowest"
 tests() { ls "$build"/tests/"$1"/*/test_* | grep -v '\.[od]$' | grep -Ev "$left_out"; }
-# shellcheck disable=SC2046
-"$here/run.sh" $(tests cluster) $(tests unit)
+# The model of the kernel has only one real thread.
+model=
+[ "$kind" = thread ] || model=$build/tests/kernel/test_kernel
+# shellcheck disable=SC2046,SC2086
+"$here/run.sh" $(tests cluster) $model $(tests unit)

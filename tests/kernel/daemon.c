@@ -1,0 +1,122 @@
+/* daemon.c: starts and stops the daemon as cmd/tallyfs does, with wire.c in place of a mount. */
+#include "tests/kernel/daemon.h"
+
+#include "base/log.h"
+#include "fs/fuse/workers.h"
+#include "tests/kernel/cache.h"
+#include "tests/kernel/wrap.h"
+#include "tests/lib/files.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/mman.h>
+#include <sys/wait.h>
+#include <unistd.h>
+
+struct setup setup;
+struct store *store;
+
+static struct fs *fs;
+static void *shared_result;
+
+WRAP(int, mvcc_open, const struct mvcc_config *config, struct mvcc **out, struct error *why)
+{
+	struct mvcc_config quick = *config;
+
+	quick.no_sync = true;
+	return __real_mvcc_open(&quick, out, why);
+}
+
+static void require_zero(const char *metric)
+{
+	struct writer text = {0};
+
+	fs_metrics(store, fs, NULL, &text);
+	writer_u8(&text, 0);
+	REQUIRE(strstr((char *)text.data, path("\ntallyfs_%s 0\n", metric)),
+		"%s is not 0 on an idle mount", metric);
+	writer_free(&text);
+}
+
+WRAP(int, workers_serve, const struct workers_config *config)
+{
+	config->started(config->ctx);
+	wire_start(config->session);
+	setup.play(shared_result);
+	cache_drop();
+	task_sleep(15 * SECOND);
+	wire_stop();
+	require_zero("fuse_requests_under_way");
+	require_zero("unpublished_files");
+	return 0;
+}
+
+static void *daemon_main(void *data)
+{
+	const struct store_config node = {.data = data,
+					  .name = "n1",
+					  .timeout_ns = 5 * SECOND,
+					  .heartbeat_ms = 100,
+					  .election_ms = 1000,
+					  .max_file = DAEMON_MAX_FILE,
+					  .quota = 1 << 30,
+					  .serial = setup.serial};
+	const struct fs_config mount = {.mountpoint = data,
+					.fsname = "model",
+					.linearizable = !setup.serial,
+					.allow_other = true,
+					.acl = true,
+					.rev_mark = '@',
+					.max_threads = 1,
+					.lock_ttl_s = 15,
+					.publish_idle_ns = SECOND};
+	struct error why = {0};
+	sigset_t ends;
+
+	sigemptyset(&ends);
+	REQUIRE(store_open(&node, &store, &why) == 0, "%s", why.text);
+	store_settle(store);
+	REQUIRE(fs_mount(store, &mount, &fs, &why) == 0, "%s", why.text);
+	REQUIRE(fs_serve(fs, &ends) == 0, "the daemon can't serve");
+	fs_keep_mountpoint(fs);
+	fs_unmount(fs);
+	store_stop(store);
+	fs_free(fs);
+	store_close(store);
+	return NULL;
+}
+
+WRAP(void, log_event, enum log_level level, const char *format, ...)
+{
+	/* The arguments can differ between two runs, as the name of the data directory does. */
+	if (level <= LOG_LEVEL_WARN)
+		trace("the daemon logs: %s", format);
+}
+
+bool daemon_run(const struct setup *s, void *result, size_t size)
+{
+	char data[PATH_MAX];
+	int status = -1;
+
+	snprintf(data, sizeof(data), "%s/tally-kernel.XXXXXX", getenv("TMPDIR") ?: "/tmp");
+	shared_result = mmap(NULL, size, PROT_READ | PROT_WRITE, MAP_SHARED | MAP_ANONYMOUS, -1, 0);
+	if (shared_result == MAP_FAILED || !mkdtemp(data))
+		abort();
+	memcpy(shared_result, result, size);
+	fflush(stdout);
+	pid_t child = fork();
+	if (child == 0) {
+		setup = *s;
+		trace_setup(s->seed);
+		tasks_run(s->seed, daemon_main, data);
+		trace_clear();
+		exit(0);
+	}
+	if (child > 0)
+		waitpid(child, &status, 0);
+	memcpy(result, shared_result, size);
+	munmap(shared_result, size);
+	dir_remove(data);
+	return status == 0;
+}

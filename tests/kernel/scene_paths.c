@@ -1,0 +1,212 @@
+/* scene_paths.c: a call by path succeeds, and reaches a file that had the path during the call. */
+#include "tests/kernel/order.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <string.h>
+#include <stdio.h>
+
+/* Each place where a directory that was `order.dir` can be now. */
+static const char *places[8];
+static size_t places_count;
+
+static void begin(void)
+{
+	places[0] = order.dir;
+	places_count = 1;
+}
+
+static void exchange_directory(void)
+{
+	const char *next = order_new_name(order.top);
+	const char *dir = order_format("%s%s", next, order.dir + strlen(order.live));
+
+	remote_mkdir(next);
+	if (order.dir != order.live)
+		remote_mkdir(dir);
+	remote_save(order_format("%s/f", dir), order_new_text());
+	places[places_count++] = dir;
+	remote_rename(next, order.live, RENAME_EXCHANGE);
+}
+
+/* --- What the store has had since a revision --- */
+
+static bool led_to(const char *path, uint64_t ino, uint64_t since)
+{
+	for (uint64_t revision = remote_revision(); revision >= since; revision--)
+		if (remote_read(path, revision).ino == ino)
+			return true;
+	return false;
+}
+
+static bool was_replaced(const char *path, uint64_t since)
+{
+	return remote_read(path, since).ino != remote_read(path, 0).ino;
+}
+
+/* Returns whether `v` has each property that is set in `wanted`. */
+static bool matches(const struct version *v, const struct version *wanted)
+{
+	return v->ino && (!wanted->ino || v->ino == wanted->ino) &&
+	       (!wanted->mode || v->mode == wanted->mode) &&
+	       (!wanted->size || v->size == wanted->size) &&
+	       (!wanted->text[0] || strcmp(v->text, wanted->text) == 0) &&
+	       memmem(v->xattrs, v->xattrs_size, wanted->xattrs, strlen(wanted->xattrs));
+}
+
+/* Returns whether the last name of `path` had such a version. A walk is not atomic, so each
+ * directory counts that has had the path since that revision. */
+static bool existed(const char *path, const struct version *wanted, uint64_t since)
+{
+	char key[TEXT_BYTES];
+
+	for (size_t i = 0; i < places_count; i++) {
+		snprintf(key, sizeof(key), "%s/%s", places[i], basename(path));
+		for (uint64_t revision = remote_revision(); revision >= since; revision--) {
+			struct version v = remote_read(key, revision);
+			if (matches(&v, wanted) &&
+			    led_to(order.dir, remote_read(places[i], revision).ino, since))
+				return true;
+		}
+	}
+	return false;
+}
+
+/* --- Programs --- */
+
+static void read_file(const struct caller *c)
+{
+	int flags = draw(3) ? O_RDONLY : O_RDWR;
+	uint64_t since = flags == O_RDWR ? remote_revision() : order_read_floor();
+	struct version seen = {0};
+	struct open_file f;
+	char text[PAGE_BYTES];
+
+	MUST(sys_open(c, order.file, flags, &f));
+	seen.size = MUST(sys_read(c, &f, text));
+	REQUIRE(text_is_whole(text, seen.size), "%c reads %zu torn bytes: %s", c->name, seen.size,
+		text);
+	memcpy(seen.text, text, seen.size);
+	REQUIRE(existed(order.file, &seen, since), "%c reads the stale %s", c->name, text);
+	MUST(sys_close(c, &f));
+}
+
+static void stat_file(const struct caller *c)
+{
+	uint64_t since = order_read_floor();
+	struct fuse_attr attr;
+
+	MUST(sys_stat(c, order.file, &attr));
+	/* The reply to a chmod(2) can give a new mode to the inode of an older version. */
+	const struct version size = {.ino = attr.ino, .size = attr.size};
+	const struct version mode = {.ino = attr.ino, .mode = attr.mode & 0777};
+	REQUIRE(attr.size && existed(order.file, &size, since), "%c gets a stale size", c->name);
+	REQUIRE(existed(order.file, &mode, since), "%c gets a stale mode", c->name);
+}
+
+/* A change leaves no trace if its file is replaced during the call. */
+static void require_change(const struct caller *c, const struct version *wanted, uint64_t since)
+{
+	REQUIRE(existed(order.file, wanted, since) || was_replaced(order.file, since),
+		"%c has not changed the file of that path", c->name);
+}
+
+static void chmod_file(const struct caller *c)
+{
+	const struct version wanted = {.mode = 0700 | order_number()};
+	uint64_t since = remote_revision();
+
+	MUST(sys_chmod(c, order.file, wanted.mode));
+	require_change(c, &wanted, since);
+}
+
+static void label_file(const struct caller *c)
+{
+	struct version wanted = {0};
+	uint64_t since = remote_revision();
+	char names[PAGE_BYTES];
+
+	snprintf(wanted.xattrs, sizeof(wanted.xattrs), "user.%02u", order_number());
+	MUST(sys_setxattr(c, order.file, wanted.xattrs));
+	require_change(c, &wanted, since);
+	size_t size = MUST(sys_listxattr(c, order.file, names));
+	REQUIRE(memmem(names, size, wanted.xattrs, strlen(wanted.xattrs)) ||
+			was_replaced(order.file, since),
+		"%c misses its own attribute", c->name);
+}
+
+static void link_file(const struct caller *c)
+{
+	/* A serial mount still takes a stale name of a linked file for a good one. */
+	if (setup.serial)
+		return;
+	const char *name = order_new_name(order.top);
+	uint64_t since = remote_revision(), floor = order_read_floor();
+	int error = sys_link(c, order.file, name);
+
+	/* On a local disk too, a file can lose its last name between the walk and the link. */
+	if (error == -ENOENT && was_replaced(order.file, floor))
+		return;
+	order_require_success(error, "sys_link");
+	const struct version linked = {.ino = remote_read(name, 0).ino};
+	REQUIRE(linked.ino && existed(order.file, &linked, since), "%c links a stale file",
+		c->name);
+	MUST(sys_remove(c, name));
+	REQUIRE(!remote_read(name, 0).ino, "%c has not removed its link", c->name);
+}
+
+static void replace_file(const struct caller *c)
+{
+	const char *name = order_new_name(draw(2) ? order.dir : order.top);
+	uint64_t began = remote_revision();
+	struct version saved = {0};
+	struct open_file f;
+	struct caller owner = *c;
+
+	/* The other caller must have the right to change the new file. */
+	owner.uid = OWNER;
+	saved.size = snprintf(saved.text, sizeof(saved.text), "%s", order_new_text());
+	MUST(sys_open(&owner, name, O_WRONLY | O_CREAT | (draw(2) ? O_EXCL : O_TRUNC), &f));
+	MUST(sys_write(c, &f, saved.text, saved.size));
+	MUST(sys_close(c, &f));
+	uint64_t since = remote_revision();
+	int error = sys_rename(c, name, order.file);
+	if (error == -ENOENT && was_replaced(order.dir, began) && existed(name, &saved, began))
+		return;
+	order_require_success(error, "sys_rename");
+	REQUIRE(existed(order.file, &saved, since), "%c renames to a stale path", c->name);
+}
+
+static void make_and_list(const struct caller *c)
+{
+	const char *name = order_new_name(order.dir);
+	uint64_t since = remote_revision();
+	char names[PAGE_BYTES];
+
+	MUST(sys_mkdir(c, name));
+	REQUIRE(existed(name, &(struct version){0}, since), "%c makes a directory at a stale path",
+		c->name);
+	MUST(sys_list(c, order.dir, names));
+	bool listed = strstr(names, strrchr(name, '/'));
+	REQUIRE(strstr(names, "/f/") && (listed || was_replaced(order.dir, since)),
+		"%c lists only %s", c->name, names);
+	int error = sys_remove(c, name);
+	if (error != -ENOENT || !was_replaced(order.dir, since))
+		order_require_success(error, "sys_remove");
+}
+
+const struct scene scene_files = {
+	.name = "files",
+	.programs = {read_file, read_file, stat_file, chmod_file, label_file, link_file,
+		     replace_file},
+	.changes = {change_rewrite, change_replace},
+	.begin = begin,
+};
+
+const struct scene scene_directories = {
+	.name = "directories",
+	.programs = {read_file, read_file, read_file, stat_file, chmod_file, label_file, link_file,
+		     replace_file, make_and_list},
+	.changes = {change_rewrite, change_replace, exchange_directory, exchange_directory},
+	.begin = begin,
+};

@@ -1,0 +1,55 @@
+/* Plays orders of requests on fs/, under the model of the kernel. README.md has the settings. */
+#include "tests/kernel/order.h"
+#include "tests/lib/cluster.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+
+#define SEEDS 100
+
+static uint64_t setting(const char *name, uint64_t usual)
+{
+	return getenv(name) ? strtoull(getenv(name), NULL, 10) : usual;
+}
+
+static void no_order_violates_a_rule(void **state)
+{
+	uint64_t first = setting("SEED", 1);
+	uint64_t count = setting("KERNEL_SEEDS", getenv("SEED") ? 1 : rounds(SEEDS));
+	struct totals totals = {0};
+	unsigned failed = 0;
+
+	(void)state;
+	for (uint64_t seed = first; seed < first + count; seed++)
+		failed += !orders_play(seed, &totals);
+	printf("# total: played %u orders, with %u requests and %u remote changes\n", totals.orders,
+	       totals.requests, totals.changes);
+	assert_int_equal(failed, 0);
+	assert_int_equal(totals.orders, count * ORDERS_PER_SEED);
+	assert_true(totals.changes > totals.orders / 2);
+}
+
+static void a_seed_repeats_its_orders_exactly(void **state)
+{
+	struct totals first = {0}, second = {0};
+
+	(void)state;
+	for (uint64_t seed = 1; seed <= 2; seed++) {
+		assert_true(orders_play(seed, &first));
+		assert_int_not_equal(first.checksum, second.checksum);
+		assert_true(orders_play(seed, &second));
+		assert_memory_equal(&first, &second, sizeof(first));
+	}
+}
+
+int main(void)
+{
+	const struct CMUnitTest tests[] = {
+		cmocka_unit_test(no_order_violates_a_rule),
+		cmocka_unit_test(a_seed_repeats_its_orders_exactly),
+	};
+
+	if (getenv("SEED"))
+		cmocka_set_test_filter("no_order_*");
+	return cmocka_run_group_tests(tests, NULL, NULL);
+}
