@@ -12,6 +12,7 @@
 #define TALLY_FS_INODE_INODE_H
 
 #include "fs/inode/file.h"
+#include "fs/inode/held_state.h"
 #include "fs/inode/node_ids.h"
 #include "fs/inode/path.h"
 #include "fs/inode/writeback_state.h"
@@ -73,37 +74,6 @@ struct mapping {
 	/* True if programs change mapped pages without holding a write lock. */
 	bool shared_memory;
 	bool refusal_logged;
-};
-
-/* The state of a file's held save: content that the cluster has stored, but not yet made visible
- * (fs/sync/held_save.h). */
-struct held {
-	/* The id of the file's held save (content that is stored but not visible yet), or 0 if the
-	 * file has none. */
-	uint64_t number;
-	/* The handle whose close(2) calls sent the held save to the cluster. It is NULL after that
-	 * handle's RELEASE. */
-	const struct handle *by;
-	/* Successive closes can send a held save in several parts. This counts the parts that the
-	 * cluster has stored. */
-	uint32_t parts;
-	uint64_t revision; /* The store's revision when it last accepted the held save. */
-	/* The time of the last write in the stored parts. It identifies the version that the
-	 * cluster makes of them if this daemon is silent. If a program has chosen another mtime,
-	 * the ctime does. */
-	int64_t mtime_ns, ctime_ns;
-	uint64_t forced; /* The revision of the last such version that was noticed, or 0. */
-	/* True if the file's pending changes differ from the held save that the cluster stores. */
-	bool changed;
-	/* The command_hold_flag bits of the file's write command in flight. They say whether it
-	 * stores a held save or commits one. */
-	uint32_t flags;
-	/* The request that carries the file's next held save, if that save was sent while the
-	 * previous one was still being committed. */
-	struct request *next;
-	/* The write command in flight omits the bytes before this offset, because the cluster
-	 * already stores them. */
-	uint64_t from;
 };
 
 /* The state of a directory of the current tree. */
@@ -339,7 +309,7 @@ struct inode {
 	/* --- INODE_FILE. --- */
 	struct inode_creation creation;
 	struct inode_writeback writeback;
-	struct held held;
+	struct held_save held;
 	struct inode_version version;
 	struct inode_pages pages;
 	struct mapping mapping;

@@ -274,7 +274,7 @@ void kept_file_settled(struct fs *fs, struct inode *n, enum kept_outcome outcome
 	else if (outcome == KEPT_PUBLISHED)
 		file_rewrite(fs, n,
 			     j->newest == j->sent ? JOURNAL_FROM_BUFFER : JOURNAL_AFTER_SENT);
-	else if (!n->held.parts && j->newest == j->sent)
+	else if (!held_save_has_parts(n) && j->newest == j->sent)
 		file_rewrite(fs, n, JOURNAL_FROM_BUFFER);
 }
 
@@ -291,7 +291,7 @@ void kept_file_record(struct fs *fs, struct inode *n)
 void kept_file_hand_over(struct fs *fs, struct inode *n)
 {
 	/* The checkpoint of a withdrawn save goes, so that the next daemon need not look for it. */
-	if (n->journal && n->journal->newest && !writeback_in_flight(n) && !n->held.number)
+	if (n->journal && n->journal->newest && !writeback_in_flight(n) && !held_save_exists(n))
 		kept_file_record(fs, n);
 	else
 		kept_file_changed(fs, n);

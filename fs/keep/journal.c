@@ -90,8 +90,9 @@ void journal_edit(struct fs *fs, struct inode *n, const struct file_edit *edit)
 void journal_checkpoint(struct fs *fs, struct inode *n, const struct command *c)
 {
 	struct journal *j = journal_of(n);
+	const struct request *next = held_save_next(n);
 	struct checkpoint p = {.number = j->newest + 1,
-			       .held = n->held.parts ? j->held : 0,
+			       .held = held_save_has_parts(n) ? j->held : 0,
 			       .revision = mvcc_revision(fs->mvcc),
 			       .size = file_size(&n->file),
 			       .dir = c->dir_ino,
@@ -100,9 +101,9 @@ void journal_checkpoint(struct fs *fs, struct inode *n, const struct command *c)
 			       .attr = n->file.sent_attr};
 
 	if (c->write.flags & WRITE_HOLD && c->write.truncate_to == 0)
-		p.holder = (n->held.next ? n->held.next->handle : n->held.by)->id;
+		p.holder = (next ? next->handle : held_save_handle(n))->id;
 	/* The next held save can be sent while the previous save is still in flight. */
-	if (n->held.next)
+	if (next)
 		p.held = j->sent;
 	else
 		j->sent = p.number;

@@ -86,13 +86,15 @@ static bool is_known_open(const struct stop *s, const struct handle *h)
 /* Finds a held save whose last close may have returned. It must be published, not withdrawn. */
 static bool may_be_closed(struct stop *s, struct inode *n)
 {
-	return n->held.by && held_save_is_current(n) && !is_known_open(s, n->held.by);
+	const struct handle *h = held_save_handle(n);
+
+	return h && held_save_is_current(n) && !is_known_open(s, h);
 }
 
 /* Takes back the held save of an open file. The cluster would publish it once this node is gone. */
 static bool withdraw(struct stop *s, struct inode *n)
 {
-	bool holds = n->held.by;
+	bool holds = held_save_handle(n);
 
 	if (writeback_in_flight(n))
 		return true;

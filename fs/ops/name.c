@@ -342,7 +342,7 @@ static void unlink_created(struct request *rq, int error)
 	bool published = n->file.version, writing_back = !published && writeback_in_flight(n);
 	if (!published && !writing_back) {
 		KEEP(rq->fs, reserving, rq, n->ino | RESERVE_INHERITED_BIT);
-		if (n->held.number)
+		if (held_save_exists(n))
 			c = held_save_take(rq->fs, n, false);
 		c.reserve.id = writeback_unlink(rq->fs, n);
 		rq->inode->dir.names_ns = clock_wall_ns();

@@ -116,7 +116,7 @@ static int open_file(struct request *rq, struct inode *n, struct handle **out)
 	}
 	pthread_mutex_lock(&n->file.lock);
 	error = n->open.executors ? -ETXTBSY
-		: writeback_in_flight(n) && !held_save_is_committing(n)
+		: writeback_in_flight(n) && !held_save_admits_next(n)
 			? -EAGAIN
 			: fence_write(rq->fs, n, *out, rq->uid);
 	if (!error) {

@@ -37,7 +37,7 @@ static bool held_save_suits(const struct inode *n, const struct handle *h)
 
 bool held_save_is_possible(const struct inode *n, const struct handle *h)
 {
-	return (!n->held.number || n->held.by == h) && held_save_suits(n, h);
+	return (!held_save_exists(n) || n->held.by == h) && held_save_suits(n, h);
 }
 
 bool held_save_has_content(const struct inode *n)
@@ -47,9 +47,9 @@ bool held_save_has_content(const struct inode *n)
 	return file_has_data(&n->file) || (!n->file.version && !only_empties);
 }
 
-bool held_save_is_current(const struct inode *n)
+void held_save_note_change(struct inode *n)
 {
-	return n->held.number && !n->held.changed;
+	n->held.changed = true;
 }
 
 /* Advances the mtime and ctime of a new file's directory at close(2), although the file is
@@ -91,49 +91,72 @@ void held_save_end_resumed(struct fs *fs, struct inode *n)
 	}
 }
 
-int held_save_prepare(struct fs *fs, struct inode *n, const struct handle *by)
+static void held_save_begin(struct fs *fs, struct inode *n, const struct handle *by,
+			    uint64_t number)
 {
-	struct held *held = &n->held;
+	ASSERT(!held_save_exists(n));
+	held_save_move(n, HELD_STORING);
+	n->held.number = number;
+	n->held.by = by;
+	fs->holds++;
+}
 
-	ASSERT(held->flags == 0);
-	ASSERT(!held->next);
-	ASSERT(!by || !held->number || held->by == by);
-	int error = held_save_resume(fs, n);
-	held->flags = by ? WRITE_HOLD : held_save_is_current(n) ? WRITE_AS_HELD : 0;
+/* Prepares a command that stores the first part of a save, or a further one. */
+static void held_save_prepare_part(struct fs *fs, struct inode *n, const struct handle *by)
+{
+	if (held_save_exists(n))
+		held_save_move(n, HELD_STORING);
+	else
+		held_save_begin(fs, n, by, ++fs->hold_numbers);
+	ASSERT(n->held.by == by);
 	/* After a mere truncation, the cluster only marks the file as being saved, and stores no
 	 * content. A crash of this machine then leaves no empty file behind. */
-	if (by && held->parts == 0 && !held_save_has_content(n))
-		held->flags |= WRITE_MARK;
+	n->held.only_marks = !held_save_has_parts(n) && !held_save_has_content(n);
+	if (!n->file.version)
+		held_save_date_parent(fs, n);
+}
+
+int held_save_prepare(struct fs *fs, struct inode *n, const struct handle *by)
+{
+	struct held_save *held = &n->held;
+
+	ASSERT(!held_save_is_storing(n) && !held_save_is_committing(n));
+	ASSERT(!held->next);
+	int error = held_save_resume(fs, n);
+	if (by)
+		held_save_prepare_part(fs, n, by);
+	else if (held_save_is_current(n))
+		held_save_move(n,
+			       held_save_is_closed(n) ? HELD_COMMITTING_CLOSED : HELD_COMMITTING);
 	held->from = held->parts > 0 ? n->file.changed_from : 0;
 	held->changed = false;
 	n->file.changed_from = UINT64_MAX;
-	if (by && !held->number) {
-		held->number = ++fs->hold_numbers;
-		fs->holds++;
-	}
-	if (by)
-		held->by = by;
-	if (by && !n->file.version)
-		held_save_date_parent(fs, n);
 	return error;
+}
+
+static uint32_t held_save_command_flags(const struct inode *n)
+{
+	if (held_save_is_storing(n))
+		return n->held.only_marks ? WRITE_HOLD | WRITE_MARK : WRITE_HOLD;
+	return held_save_is_committing(n) ? WRITE_AS_HELD : 0;
 }
 
 void held_save_fill(const struct inode *n, struct command *c)
 {
-	const struct held *held = &n->held;
+	const struct held_save *held = &n->held;
 	struct command_range *ranges = (struct command_range *)c->write.ranges;
-	uint32_t count = 0;
+	uint32_t flags = held_save_command_flags(n), count = 0;
 
-	if (!held->number)
+	if (!held_save_exists(n))
 		return;
 	/* command_decode refuses an append that is held, or that builds on held parts. */
-	ASSERT(!(c->write.flags & WRITE_APPEND) || held->flags == 0);
+	ASSERT(!(c->write.flags & WRITE_APPEND) || flags == 0);
 	ASSERT(!(c->write.flags & WRITE_APPEND) || held->from == 0);
-	c->write.flags |= WRITE_NAMES_HOLD | held->flags;
+	c->write.flags |= WRITE_NAMES_HOLD | flags;
 	c->hold.id.number = held->number;
 	if (held->from == 0)
 		return;
-	ASSERT(!(held->flags & WRITE_MARK));
+	ASSERT(!held->only_marks);
 	c->hold.parts = held->parts;
 	for (uint32_t i = 0; i < c->write.ranges_count; i++) {
 		const struct command_range r = ranges[i];
@@ -149,15 +172,16 @@ void held_save_fill(const struct inode *n, struct command *c)
 static void held_save_forget(struct fs *fs, struct inode *n)
 {
 	ASSERT(!writeback_in_flight(n));
-	ASSERT(!n->held.number || fs->holds > 0);
-	if (n->held.number)
-		fs->holds--;
-	n->held = (struct held){.changed = n->held.changed};
+	ASSERT(fs->holds > 0);
+	fs->holds--;
+	held_save_move(n, HELD_NONE);
+	/* The next save may be on its way already, and `changed` then refers to that save. */
+	n->held = (struct held_save){.changed = n->held.changed};
 }
 
 bool held_save_was_forced(struct fs *fs, struct inode *n, const struct record *r)
 {
-	struct held *held = &n->held;
+	struct held_save *held = &n->held;
 	struct record saved = {0};
 
 	if (held->parts == 0 || r->rewritten <= n->file.version)
@@ -178,7 +202,7 @@ bool held_save_was_forced(struct fs *fs, struct inode *n, const struct record *r
  * before, which only their own times can tell. */
 static void held_save_note_part(struct fs *fs, struct inode *n)
 {
-	struct held *held = &n->held;
+	struct held_save *held = &n->held;
 	struct record r = {0};
 
 	if (held->parts > 0 && held->from == 0 && file_newest_record(fs->mvcc, n->ino, &r) == 0)
@@ -189,29 +213,63 @@ static void held_save_note_part(struct fs *fs, struct inode *n)
 	held->parts = held->from > 0 ? held->parts + 1 : 1;
 }
 
-void held_save_settle(struct fs *fs, struct inode *n, int error)
+/* Gives up the save that was sent ahead. Its changes are still pending. */
+static void held_save_disown_next(struct inode *n)
 {
-	struct held *held = &n->held;
-	uint32_t flags = held->flags;
+	n->held.next = NULL;
+	n->held.changed = true;
+}
 
-	held->flags = 0;
-	held->changed = held->changed || (error && held->next);
-	held->next = NULL;
-	if (!error && !(flags & WRITE_HOLD)) {
-		held_save_forget(fs, n);
-		held_save_end_resumed(fs, n);
-	} else if (!error && !(flags & WRITE_MARK)) {
+/* Ends the flight of a command, whatever its outcome. */
+static void held_save_land(struct inode *n)
+{
+	if (held_save_is_storing(n) || held_save_is_committing(n))
+		held_save_move(n, held_save_is_closed(n) ? HELD_CLOSED : HELD_OPEN);
+	n->held.only_marks = false;
+	n->held.next = NULL;
+}
+
+static void held_save_stored(struct fs *fs, struct inode *n, uint64_t revision)
+{
+	if (!n->held.only_marks)
 		held_save_note_part(fs, n);
-	} else if (error && flags & WRITE_AS_HELD && error != -ERANGE) {
-		/* The command that makes the file's stored changes (its held save) visible has
-		 * failed, but close(2) has already reported success for them. So the cluster is
-		 * told to commit its copy by the save's id, which works even if this mount can't
-		 * find the file. */
+	n->held.revision = revision;
+	held_save_land(n);
+}
+
+static void held_save_published(struct fs *fs, struct inode *n)
+{
+	held_save_land(n);
+	if (held_save_exists(n))
+		held_save_forget(fs, n);
+	held_save_end_resumed(fs, n);
+}
+
+static void held_save_failed(struct fs *fs, struct inode *n, int error)
+{
+	bool was_committing = held_save_is_committing(n);
+
+	if (n->held.next)
+		held_save_disown_next(n);
+	held_save_land(n);
+	if (was_committing && error != -ERANGE) {
+		/* close(2) has already reported success for the save. So the cluster is told to
+		 * commit its copy by the id, which works even if this mount can't find the file. */
 		held_save_end(fs, n, true);
-	} else if (error) {
-		held->changed = true;
+	} else {
+		n->held.changed = true;
 		n->file.changed_from = 0;
 	}
+}
+
+void held_save_settle(struct fs *fs, struct inode *n, int error, uint64_t revision)
+{
+	if (error)
+		held_save_failed(fs, n, error);
+	else if (held_save_is_storing(n))
+		held_save_stored(fs, n, revision);
+	else
+		held_save_published(fs, n);
 }
 
 struct command held_save_take(struct fs *fs, struct inode *n, bool publishes)
@@ -220,14 +278,13 @@ struct command held_save_take(struct fs *fs, struct inode *n, bool publishes)
 				  .hold.id.number = n->held.number,
 				  .hold.publishes = publishes};
 
-	ASSERT(n->held.number != 0);
 	held_save_forget(fs, n);
 	return c;
 }
 
 void held_save_end(struct fs *fs, struct inode *n, bool publishes)
 {
-	if (!n->held.number)
+	if (!held_save_exists(n))
 		return;
 	const struct command c = held_save_take(fs, n, publishes);
 	request_submit(request_new(fs, NULL), &c, request_reply);
@@ -235,15 +292,17 @@ void held_save_end(struct fs *fs, struct inode *n, bool publishes)
 
 bool held_save_release(struct inode *n, const struct handle *h)
 {
-	bool held = n->held.by == h;
+	enum held_state state = n->held.state;
 
-	if (held)
-		n->held.by = NULL;
-	if (n->held.next && n->held.next->handle == h) {
-		n->held.next = NULL;
-		n->held.changed = true;
-	}
-	return held;
+	if (n->held.next && n->held.next->handle == h)
+		held_save_disown_next(n);
+	if (n->held.by != h)
+		return false;
+	n->held.by = NULL;
+	held_save_move(n, state == HELD_STORING      ? HELD_STORING_CLOSED
+			  : state == HELD_COMMITTING ? HELD_COMMITTING_CLOSED
+						     : HELD_CLOSED);
+	return true;
 }
 
 /* --- one file that is saved repeatedly, as by a shell loop --- */
@@ -253,9 +312,9 @@ bool held_save_in_loop(struct fs *fs, const struct handle *h)
 	return h->opened_ns - atomic_exchange(&fs->released_ns, clock_mono_ns()) < STORE_DEFER_NS;
 }
 
-bool held_save_is_committing(const struct inode *n)
+bool held_save_admits_next(const struct inode *n)
 {
-	return n->held.flags == WRITE_AS_HELD && !n->held.by && n->file.version;
+	return n->held.state == HELD_COMMITTING_CLOSED && n->file.version;
 }
 
 static void held_save_next_done(struct request *rq, int error)
@@ -265,10 +324,8 @@ static void held_save_next_done(struct request *rq, int error)
 
 	pthread_mutex_lock(&n->file.lock);
 	bool adopted = writeback_is_carried_by(n, rq);
-	if (n->held.next == rq) {
-		n->held.next = NULL;
-		n->held.changed = true;
-	}
+	if (n->held.next == rq)
+		held_save_disown_next(n);
 	pthread_mutex_unlock(&n->file.lock);
 	if (adopted)
 		request_resume(rq, error);
@@ -286,7 +343,7 @@ void held_save_send_next(struct request *rq, request_step *done)
 	const struct write_buffer *w = &n->file.written;
 	bool replaces = w->truncate_to == 0 && w->bytes > 0 && w->bytes <= NEXT_BYTES_MAX;
 
-	if (!held_save_is_committing(n) || n->held.next || !replaces || frozen.attr.mask ||
+	if (!held_save_admits_next(n) || n->held.next || !replaces || frozen.attr.mask ||
 	    writeback_lease(n) || !held_save_suits(n, rq->handle))
 		return;
 	struct request *next = n->held.next = request_new(fs, NULL);
@@ -311,12 +368,7 @@ void held_save_send_next(struct request *rq, request_step *done)
 
 void held_save_adopt_next(struct fs *fs, struct inode *n, struct request *next)
 {
-	ASSERT(n->held.number == 0);
-	n->held = (struct held){.number = next->number,
-				.by = next->handle,
-				.changed = n->held.changed,
-				.flags = WRITE_HOLD};
-	fs->holds++;
+	held_save_begin(fs, n, next->handle, next->number);
 	writeback_take_off(fs, n, next);
 }
 
@@ -331,7 +383,7 @@ static bool held_save_has_closed(struct fs *fs)
 	for (size_t i = 0; i < count; i++) {
 		struct inode *n = changed[i];
 		pthread_mutex_lock(&n->file.lock);
-		closed = closed || (n->held.number && !n->held.by);
+		closed = closed || held_save_is_closed(n);
 		pthread_mutex_unlock(&n->file.lock);
 		inode_put(&fs->inodes, n);
 	}

@@ -6,7 +6,8 @@
  * to no reader. RELEASE commits them. A hold is sent like a writeback (writeback.h), but its
  * changes stay pending on this mount.
  *
- * The caller holds file.lock of any inode that it passes. */
+ * Only this module changes a held save. fs/inode/held_state.h has its states, and the questions
+ * that other code may ask. The caller holds file.lock of any inode that it passes. */
 #ifndef TALLY_FS_SYNC_HELD_SAVE_H
 #define TALLY_FS_SYNC_HELD_SAVE_H
 
@@ -34,9 +35,8 @@ bool held_save_is_possible(const struct inode *n, const struct handle *h);
  * the file, as after the first close of `> f`. That includes a new file with O_TRUNC and without
  * O_EXCL. */
 bool held_save_has_content(const struct inode *n);
-/* Returns whether the invisible copy that the cluster stored at a close (the held save) contains
- * exactly the file's uncommitted changes. */
-bool held_save_is_current(const struct inode *n);
+/* Notes that the held save no longer stands for the pending changes, so they are sent again. */
+void held_save_note_change(struct inode *n);
 /* Prepares the file's next write command. Call it before file_freeze. With a handle `by`, the
  * cluster keeps the changes invisible until that handle's RELEASE. With NULL, it commits them.
  * Returns -EIO if a crash has published the first part of the save, and that part is compacted. The
@@ -48,9 +48,9 @@ void held_save_end_resumed(struct fs *fs, struct inode *n);
 /* Makes a write command refer to the changes that the cluster stored at an earlier close (the held
  * save), and omits the byte ranges that are stored already. */
 void held_save_fill(const struct inode *n, struct command *c);
-/* Call this with the result of a file's write command. It updates the inode's record of which
- * changes the cluster stores but does not show yet (n->held). */
-void held_save_settle(struct fs *fs, struct inode *n, int error);
+/* Call this with the result of each write command of a file. The save becomes open or closed again,
+ * and ends if the command has published the file. `revision` counts only after a success. */
+void held_save_settle(struct fs *fs, struct inode *n, int error, uint64_t revision);
 /* Returns whether the content of the record `r` is the file's own held save, which the cluster
  * has published because this daemon was silent. The pending changes still contain that save. */
 bool held_save_was_forced(struct fs *fs, struct inode *n, const struct record *r);
@@ -66,16 +66,16 @@ bool held_save_release(struct inode *n, const struct handle *h);
 /* Call this at RELEASE of a handle with a held save. Returns whether the handle was opened right
  * after the previous such RELEASE, as in a shell loop that rewrites a file. */
 bool held_save_in_loop(struct fs *fs, const struct handle *h);
-/* Returns whether the file's command in flight makes changes visible that the cluster stored at a
- * close (a held save). It returns false for a file that is not in the store yet. */
-bool held_save_is_committing(const struct inode *n);
+/* Returns whether the file's next save need not wait for the command in flight. That is so if the
+ * command commits a closed held save, and the file is in the store already. */
+bool held_save_admits_next(const struct inode *n);
 /* Tries to send the changes of the close(2) request `rq` to the cluster as a held save, without
  * waiting for the file's previous writeback. If held_save_adopt_next later accepts this early
  * command, `done` gets its result. Otherwise the cluster is told to drop the save. */
 void held_save_send_next(struct request *rq, request_step *done);
 /* Call this when a file's writeback has succeeded, and the changes of a later close were already
  * sent ahead (held_save_send_next). Their request `next` becomes the file's writeback in flight.
- * The caller must read `next` from n->held.next before held_save_settle. */
+ * The caller must get `next` from held_save_next before held_save_settle. */
 void held_save_adopt_next(struct fs *fs, struct inode *n, struct request *next);
 
 /* Returns the command that ends the file's held save: the changes that the cluster stores but does

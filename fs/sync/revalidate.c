@@ -126,7 +126,7 @@ static bool advance_in_flight(struct fs *fs, struct inode *n)
 		permission_shown(fs, n, &r);
 		file_switch_to(f, &r);
 		page_inval_attr(fs, n);
-	} else if (behind && !(n->held.flags & WRITE_AS_HELD)) {
+	} else if (behind && !held_save_is_committing(n)) {
 		taken = advance_if_forced(fs, n, &r);
 	}
 	record_done(&r);

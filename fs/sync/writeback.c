@@ -58,16 +58,33 @@ static void restore_pending(struct inode *n, void (*thaw)(struct file *f))
 		n->writeback.save.lease = n->writeback.sent_lease;
 }
 
-/* Ends the flight of a command. The outcome may move the file on. */
-static void land(struct fs *fs, struct inode *n)
-{
-	enum writeback_state state = n->writeback.state;
+/* What is known of a command when its outcome arrives. */
+struct flight {
+	enum writeback_state state; /* The writeback had this state until then. */
+	enum { FLIGHT_PUBLISHES, FLIGHT_HOLDS } purpose;
+	/* The request that stood by to take the command over, or NULL if it has got the outcome. */
+	struct request *standby;
+	struct request *next_save; /* The request of a held save that was sent ahead, or NULL. */
+};
 
-	writeback_move(&fs->inodes, n,
-		       state == WRITEBACK_SENDING         ? WRITEBACK_DIRTY
-		       : state == WRITEBACK_SENDING_RETRY ? WRITEBACK_RETRY
-							  : WRITEBACK_FAILED);
+/* Ends the flight of the command whose outcome `rq` has got. The outcome may move the file on. */
+static struct flight land(struct request *rq, int error)
+{
+	struct inode *n = rq->inode;
+	const struct flight flight = {
+		.state = n->writeback.state,
+		.purpose = held_save_is_storing(n) ? FLIGHT_HOLDS : FLIGHT_PUBLISHES,
+		.standby = writeback_is_carried_by(n, rq) ? NULL : n->writeback.detached,
+		.next_save = held_save_next(n),
+	};
+
+	writeback_move(&rq->fs->inodes, n,
+		       flight.state == WRITEBACK_SENDING         ? WRITEBACK_DIRTY
+		       : flight.state == WRITEBACK_SENDING_RETRY ? WRITEBACK_RETRY
+								 : WRITEBACK_FAILED);
 	n->writeback.detached = NULL;
+	held_save_settle(rq->fs, n, error, rq->op.result.revision);
+	return flight;
 }
 
 void writeback_take_off(struct fs *fs, struct inode *n, struct request *detached)
@@ -85,7 +102,7 @@ void writeback_take_off(struct fs *fs, struct inode *n, struct request *detached
 	detached->generation = w->generation;
 	w->sent_lease = w->save.lease;
 	w->save.lease = 0;
-	if (!(n->held.flags & WRITE_HOLD))
+	if (!held_save_is_storing(n))
 		w->unsent_ns = 0;
 	file_freeze(&n->file);
 }
@@ -105,7 +122,7 @@ static enum loss_reason reason_of(const struct inode *n, int error)
 
 /* Handles a failed command. Its changes become pending again, unless writeback_drop_sent drops
  * them. If the cluster did not answer, the requests that have waited decide on the next state. */
-static void settle_failed(struct request *rq, int error, bool abandoned)
+static void take_back_sent(struct request *rq, int error, bool abandoned)
 {
 	struct fs *fs = rq->fs;
 	struct inode *n = rq->inode;
@@ -153,7 +170,7 @@ static void note_published(struct fs *fs, struct inode *n)
 
 /* Switches the inode to the committed version, which may include changes of other machines. Returns
  * -ESTALE if that version is already gone. */
-static int settle_committed(struct fs *fs, struct inode *n, const struct command_result *result)
+static int switch_to_committed(struct fs *fs, struct inode *n, const struct command_result *result)
 {
 	struct file *f = &n->file;
 	struct record r = {0};
@@ -323,114 +340,152 @@ static bool learn_groups(const struct request *rq, struct inode *n)
 	return n->creation.creator->complete;
 }
 
-/* Returns whether a write command that the state machine has rejected should be rebuilt and sent
- * again at once. */
-static bool is_retried(struct request *rq, int error, bool held)
+/* Returns whether a command that the state machine has rejected is rebuilt and sent at once. */
+static bool is_retried(struct request *rq, const struct flight *flight, int error)
 {
-	struct inode *n = rq->inode;
+	if (flight->state == WRITEBACK_ABANDONED)
+		return false;
+	return error == -ERANGE || (error == -EBUSY && flight->purpose == FLIGHT_HOLDS) ||
+	       (error == -EAGAIN && learn_groups(rq, rq->inode));
+}
 
-	/* The cluster has reached its limit of held saves (changes stored but not visible yet). So
-	 * the retry commits the changes directly. */
-	if (held && error == -EBUSY)
+/* Returns the error that programs get for a command that has failed for good. */
+static int error_for_programs(const struct inode *n, int error)
+{
+	if (error == -ESTALE && !n->file.version)
+		return -ENOENT;
+	return error == -EAGAIN ? -EACCES : error;
+}
+
+/* Returns whether a request is left that can report a failure, or send the changes again. Otherwise
+ * the writers have already got a timeout, and may have closed the file. */
+static bool is_awaited(const struct request *rq, const struct flight *flight)
+{
+	return rq->inode->writeback.waiting || (flight->standby && !(rq->joined && rq->only_waits));
+}
+
+/* Releases n->file.lock, and returns the requests that were queued behind the command. */
+static struct request *unlock_and_take_waiters(struct inode *n)
+{
+	struct request *waiting = n->writeback.waiting;
+
+	n->writeback.waiting = NULL;
+	pthread_mutex_unlock(&n->file.lock);
+	return waiting;
+}
+
+/* Resumes `rq` and then the queued requests. The inode may be freed with the last of them. */
+static void resume_all(struct request *rq, struct request *waiting, int error)
+{
+	if (rq->joined) {
+		/* The command was another request's, so `rq` may have changes left to send. */
+		rq->queued = waiting;
+		waiting = rq;
+	} else {
+		complete_waiter(rq, error == -ESTALE ? 0 : error);
+	}
+	resume_waiters(waiting, error);
+}
+
+/* Each of the next four functions handles one outcome of a command. The caller holds n->file.lock,
+ * and the function releases it. */
+
+static void settle_retried(struct request *rq, const struct flight *flight, int error)
+{
+	/* The cluster has reached its limit of held saves, so the retry commits the changes. */
+	if (error == -EBUSY)
 		rq->holds = false;
-	if (error == -ERANGE || (held && error == -EBUSY))
-		return true;
-	return error == -EAGAIN && learn_groups(rq, n);
+	restore_pending(rq->inode, flight->purpose == FLIGHT_HOLDS || error == -ERANGE
+					   ? file_thaw_held
+					   : file_thaw);
+	send_writeback(rq);
 }
 
-/* Handles a held save that the cluster has stored, but does not show yet. Returns whether a
- * writeback must commit it now, because its close(2) timed out and RELEASE has arrived since. */
-static bool settle_held(struct fs *fs, struct inode *n, uint64_t revision, bool abandoned)
-{
-	bool released = n->held.number && !n->held.by;
-
-	n->held.revision = revision;
-	if (!released || !abandoned)
-		return released;
-	/* The cluster is told to commit the copy of the changes that it stored at close(2). Sending
-	 * the changes again could overwrite a later save of the file. */
-	writeback_drop_copied(fs, n);
-	return false;
-}
-
-/* Updates the inode with the outcome of a command that is not sent again. Returns the error for the
- * requests that have waited. */
-static int settle_outcome(struct request *rq, int error, bool held, bool abandoned)
-{
-	struct inode *n = rq->inode;
-
-	if (error == -EAGAIN || (error == -ESTALE && !n->file.version))
-		error = error == -EAGAIN ? -EACCES : -ENOENT;
-	if (held && error)
-		n->writeback.generation++;
-	else if (!held && !error)
-		error = settle_committed(rq->fs, n, &rq->op.result);
-	if ((held && !error) || (error == -EINTR && rq->req))
-		restore_pending(n, error ? file_thaw : file_thaw_held);
-	else if (error)
-		settle_failed(rq, error, abandoned);
-	KEEP(rq->fs, file_settled, rq->fs, n,
-	     error  ? KEPT_FAILED
-	     : held ? KEPT_HELD
-		    : KEPT_PUBLISHED);
-	return error;
-}
-
-/* Handles the outcome of a writeback or of a held save (held_save.h): retries it, or updates the
- * inode and resumes the waiting requests. */
-static void settle_writeback(struct request *rq, int error)
+static void settle_failed(struct request *rq, const struct flight *flight, int error)
 {
 	struct fs *fs = rq->fs;
 	struct inode *n = rq->inode;
 	/* A signal has ended the caller's wait before the command was sent. */
 	bool interrupted = error == -EINTR && rq->req;
 
-	pthread_mutex_lock(&n->file.lock);
-	struct request *spare = n->writeback.detached == rq ? NULL : n->writeback.detached;
-	struct request *next = n->held.next;
-	bool held = n->held.flags & WRITE_HOLD;
-	bool abandoned = n->writeback.state == WRITEBACK_ABANDONED;
-	land(fs, n);
-	held_save_settle(fs, n, error);
-	if (!abandoned && is_retried(rq, error, held)) {
-		restore_pending(n, held || error == -ERANGE ? file_thaw_held : file_thaw);
-		send_writeback(rq);
-		if (spare)
-			request_end(spare);
-		return;
-	}
-	error = settle_outcome(rq, error, held, abandoned);
-	struct request *waiting = n->writeback.waiting;
-	n->writeback.waiting = NULL;
-	/* `left` is true if the programs that wrote the changes have already got a timeout, and may
-	 * have closed the file. */
-	bool left = !spare || (rq->joined && rq->only_waits);
-	if (error && left && !waiting && n->writeback.state != WRITEBACK_RETRY &&
-	    error != -ESHUTDOWN)
+	/* A hold counts as a writeback only if it fails. */
+	if (flight->purpose == FLIGHT_HOLDS)
+		n->writeback.generation++;
+	if (interrupted)
+		restore_pending(n, file_thaw);
+	else
+		take_back_sent(rq, error, flight->state == WRITEBACK_ABANDONED);
+	KEEP(fs, file_settled, fs, n, KEPT_FAILED);
+	if (!is_awaited(rq, flight) && n->writeback.state != WRITEBACK_RETRY && error != -ESHUTDOWN)
 		writeback_drop_unwanted(fs, n);
-	/* What is pending now comes from a later writer, which has got no error. */
-	if (abandoned && !(held && !error) && (n->open.writers || !error))
+	/* A writer that has the file open now came later, and has got no error. */
+	if (flight->state == WRITEBACK_ABANDONED && n->open.writers)
 		writeback_forgive(fs, n);
 	writeback_update(fs, n);
-	if (next && !error && !n->version.apart && file_pending(&n->file))
-		held_save_adopt_next(fs, n, next);
-	bool released = held && !error && settle_held(fs, n, rq->op.result.revision, abandoned);
-	pthread_mutex_unlock(&n->file.lock);
-	if (!held && !error)
-		revalidate_published(fs, n);
-	if (released || interrupted)
+	struct request *waiting = unlock_and_take_waiters(n);
+	if (interrupted)
 		writeback_background(fs, n);
-	if (rq->joined) {
-		rq->queued = waiting;
-		waiting = rq;
-	} else {
-		/* The inode may be freed after this reply, but only if no other request waits for
-		 * the writeback. Waiting requests keep the inode alive. */
-		complete_waiter(rq, error == -ESTALE ? 0 : error);
+	resume_all(rq, waiting, error);
+}
+
+/* The save is closed already if its close(2) has timed out, and RELEASE has arrived since. No later
+ * request would commit it then. */
+static void settle_held(struct request *rq, const struct flight *flight)
+{
+	struct fs *fs = rq->fs;
+	struct inode *n = rq->inode;
+
+	restore_pending(n, file_thaw_held);
+	KEEP(fs, file_settled, fs, n, KEPT_HELD);
+	writeback_update(fs, n);
+	/* The cluster is told to commit its own copy, which ends the save. Sending abandoned
+	 * changes again could overwrite a later save of the file. */
+	if (held_save_is_closed(n) && flight->state == WRITEBACK_ABANDONED)
+		writeback_drop_copied(fs, n);
+	bool needs_commit = held_save_is_closed(n);
+	struct request *waiting = unlock_and_take_waiters(n);
+	if (needs_commit)
+		writeback_background(fs, n);
+	resume_all(rq, waiting, 0);
+}
+
+static void settle_published(struct request *rq, const struct flight *flight)
+{
+	struct fs *fs = rq->fs;
+	struct inode *n = rq->inode;
+	int error = switch_to_committed(fs, n, &rq->op.result);
+
+	if (error) {
+		settle_failed(rq, flight, error);
+		return;
 	}
-	resume_waiters(waiting, error);
-	if (spare)
-		request_end(spare);
+	KEEP(fs, file_settled, fs, n, KEPT_PUBLISHED);
+	/* What is pending now comes from a later writer, which has got no error. */
+	if (flight->state == WRITEBACK_ABANDONED)
+		writeback_forgive(fs, n);
+	writeback_update(fs, n);
+	if (flight->next_save && !n->version.apart && file_pending(&n->file))
+		held_save_adopt_next(fs, n, flight->next_save);
+	struct request *waiting = unlock_and_take_waiters(n);
+	revalidate_published(fs, n);
+	resume_all(rq, waiting, 0);
+}
+
+/* Handles the outcome of a writeback or of a hold (held_save.h). */
+static void settle_writeback(struct request *rq, int error)
+{
+	pthread_mutex_lock(&rq->inode->file.lock);
+	const struct flight flight = land(rq, error);
+	if (is_retried(rq, &flight, error))
+		settle_retried(rq, &flight, error);
+	else if (error)
+		settle_failed(rq, &flight, error_for_programs(rq->inode, error));
+	else if (flight.purpose == FLIGHT_HOLDS)
+		settle_held(rq, &flight);
+	else
+		settle_published(rq, &flight);
+	if (flight.standby)
+		request_end(flight.standby);
 }
 
 static void writeback_command_done(struct request *rq, int error)
@@ -518,11 +573,9 @@ static void send_writeback(struct request *rq)
 	/* A new file whose directory is gone must not wait for room, so that check comes first. */
 	if (!error)
 		error = fill_write_command(rq, &c, key);
-	if (!error && !(n->held.flags & WRITE_AS_HELD))
+	if (!error && !held_save_is_committing(n))
 		error = file_admit_sent(&n->file, rq->fs->store);
-	/* A mark has no content, and the content of a held save was sent before. */
-	if (!error && !(n->held.flags & WRITE_MARK) &&
-	    !(n->held.flags & WRITE_AS_HELD && n->held.parts))
+	if (!error && !held_save_omits_content(n))
 		KEEP(rq->fs, file_sent, rq->fs, n, &c);
 	pthread_mutex_unlock(&n->file.lock);
 	if (error)
@@ -590,7 +643,7 @@ void writeback_start_if(struct request *rq, writeback_condition *condition, requ
 		      !lock_lease_valid(rq->fs->lock_lease, n->writeback.save.lease);
 	int error = fenced ? -EIO : 0;
 	if (pending && !fenced &&
-	    !(rq->holds && held_save_is_current(n) && n->held.by == rq->handle)) {
+	    !(rq->holds && held_save_is_current(n) && held_save_handle(n) == rq->handle)) {
 		rq->joined = false;
 		send_writeback(rq);
 		return;
@@ -629,10 +682,11 @@ static void recheck_held(struct request *rq, int error)
 	uint64_t ino;
 
 	pthread_mutex_lock(&n->file.lock);
-	if (!error && !n->file.version && held_save_is_current(n) && !writeback_in_flight(n))
-		n->held.changed = writeback_new_key(rq->fs, n, key, &ino) < 0 ||
-				  file_newest_record(rq->fs->mvcc, ino, &dir) != 0 ||
-				  dir.modified.main > n->held.revision;
+	if (!error && !n->file.version && held_save_is_current(n) && !writeback_in_flight(n) &&
+	    (writeback_new_key(rq->fs, n, key, &ino) < 0 ||
+	     file_newest_record(rq->fs->mvcc, ino, &dir) != 0 ||
+	     dir.modified.main > held_save_revision(n)))
+		held_save_note_change(n);
 	pthread_mutex_unlock(&n->file.lock);
 	record_done(&dir);
 	writeback_start_if(rq, rq->may_write_back, request_pop(rq));
@@ -643,7 +697,7 @@ void writeback_at_close(struct request *rq, writeback_condition *condition, requ
 	struct inode *n = rq->inode;
 
 	pthread_mutex_lock(&n->file.lock);
-	bool held = !n->file.version && n->held.parts > 0 && held_save_is_current(n);
+	bool held = !n->file.version && held_save_has_parts(n) && held_save_is_current(n);
 	pthread_mutex_unlock(&n->file.lock);
 	rq->may_write_back = condition;
 	request_push(rq, after);

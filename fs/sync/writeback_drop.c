@@ -132,7 +132,7 @@ static void drop(struct fs *fs, struct inode *n, struct write_buffer *buffer, bo
 		file_discard_sent(f);
 	else
 		file_discard(f);
-	n->held.changed = true;
+	held_save_note_change(n);
 	KEEP(fs, file_dropped, fs, n);
 	page_inval(fs, n);
 }
@@ -195,7 +195,7 @@ static void give_up_in_flight(struct fs *fs, struct inode *n)
  * publish its held save. A new file loses its name, unless another handle is still writing it. */
 static void give_up_idle(struct fs *fs, struct inode *n, bool publishes, bool shared)
 {
-	bool is_copied = publishes && n->held.parts > 0;
+	bool is_copied = publishes && held_save_has_parts(n);
 
 	drop(fs, n, &n->file.written, !is_copied);
 	if (publishes)
@@ -446,7 +446,7 @@ void writeback_drop_at_restart(struct fs *fs, struct inode *n)
 
 void writeback_drop_at_unmount(struct fs *fs, struct inode *n, bool connected)
 {
-	bool publishes = n->held.parts > 0 && (!connected || !n->held.by);
+	bool publishes = held_save_has_parts(n) && (!connected || held_save_is_closed(n));
 
 	writeback_note_error(n, -ENOTCONN, LOSS_UNMOUNT);
 	if (file_pending(&n->file) && !(publishes && held_save_is_current(n)))

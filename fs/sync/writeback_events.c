@@ -87,7 +87,7 @@ void writeback_note_change(struct fs *fs, struct inode *n, struct handle *h, uin
 	n->writeback.written_ns = clock_mono_ns();
 	if (!n->writeback.unsent_ns)
 		n->writeback.unsent_ns = n->writeback.written_ns;
-	n->held.changed = true;
+	held_save_note_change(n);
 	writeback_forgive(fs, n);
 	become_dirty(fs, n);
 	KEEP(fs, file_written, fs, n);
@@ -136,7 +136,7 @@ bool writeback_note_user(struct inode *n, uint32_t uid)
 
 bool writeback_may_be_stored(struct fs *fs, const struct inode *n)
 {
-	return n->held.parts > 0 || !revalidate_is_deleted(fs, n);
+	return held_save_has_parts(n) || !revalidate_is_deleted(fs, n);
 }
 
 uint64_t writeback_unlink(struct fs *fs, struct inode *n)
@@ -167,7 +167,8 @@ void writeback_release(struct fs *fs, struct handle *h)
 		 * nothing. */
 		publish = publish && (held || !h->timed_out || !writeback_is_retried(n));
 		/* Changes that the cluster stores as a held save can't get lost any more. */
-		if (!(held && n->held.parts) && (writeback_in_flight(n) || file_pending(&n->file)))
+		if (!(held && held_save_has_parts(n)) &&
+		    (writeback_in_flight(n) || file_pending(&n->file)))
 			n->writeback.orphaned = MAX(n->writeback.orphaned, h->wrote);
 	}
 	/* Another handle's close, or the idle timer, publishes any later changes. */
@@ -231,7 +232,7 @@ void writeback_resume(struct fs *fs, struct inode *n, bool failed, bool retried)
 {
 	const struct writeback_save *save = &n->writeback.save;
 
-	n->held.changed = true;
+	held_save_note_change(n);
 	become_dirty(fs, n);
 	if (retried)
 		writeback_retry_later(fs, n, save->error ? save->error : -ETIMEDOUT);

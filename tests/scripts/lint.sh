@@ -165,10 +165,17 @@ text ~ /^[ \t]*typedef[ \t]+(struct|union|enum)[^A-Za-z0-9_]/ {
 }
 END { exit found }' $sources || bad=1
 
-# The state of a writeback is private, and one file decides when bytes are dropped.
+# The state of a writeback and of a held save is private, and one file decides when bytes are
+# dropped.
 if grep -rn 'writeback\.[a-z_]\{3\}' fs --include='*.c' | grep -v '^fs/[a-z]*/writeback[a-z_]*\.c:'
 then
 	echo "use the functions of fs/inode/writeback_state.h or fs/sync/writeback.h"
+	bad=1
+fi
+if grep -rnE '(->|\.)held\.[a-z]|struct held_save' fs --include='*.c' |
+	grep -vE '^fs/(sync/held_save|inode/held_state|keep/keeper)\.c:'
+then
+	echo "use the functions of fs/inode/held_state.h or fs/sync/held_save.h"
 	bad=1
 fi
 if grep -rn 'file_discard' fs --include='*.c' | grep -v '^fs/inode/file\.c:\|/writeback_drop\.c:'

@@ -1,5 +1,6 @@
-/* test_writeback_moves.c: programs can cause each move that a writeback is allowed to make.
+/* test_writeback_moves.c: programs can cause each move that a writeback or a held save may make.
  * The daemon asserts that it makes no other move, and logs each one with -d. */
+#include "fs/inode/held_state.h"
 #include "fs/inode/writeback_state.h"
 #include "tests/lib/victim.h"
 
@@ -46,6 +47,11 @@ static struct subject subject_new(const char *name)
 static void moves(const struct subject *s, const char *move)
 {
 	victim_await_log(path("writeback of inode %llu: %s\n", s->ino, move), 1);
+}
+
+static void held_moves(const struct subject *s, const char *move)
+{
+	victim_await_log(path("held save of inode %llu: %s\n", s->ino, move), 1);
 }
 
 static void writes(const struct subject *s)
@@ -118,6 +124,53 @@ static void a_write_is_refused_during_a_writeback(bool forgiven, bool closes)
 	moves(&s, closes ? "abandoned to failed" : "sending-failed to failed");
 	if (!closes)
 		closes_in_vain(&s);
+}
+
+/* After a first close, each further one only holds the save. */
+static struct subject held_new(const char *name)
+{
+	const struct subject s = subject_new(name);
+
+	assert_int_equal(close(dup(s.fd)), 0);
+	writes(&s);
+	assert_int_equal(close(dup(s.fd)), 0);
+	held_moves(&s, "storing to open");
+	return s;
+}
+
+static void held_saves_are_committed(void)
+{
+	const struct subject synced = held_new("synced"), closed = held_new("closed");
+
+	assert_int_equal(fsync(synced.fd), 0);
+	held_moves(&synced, "committing to open");
+	held_moves(&synced, "open to none");
+	assert_int_equal(close(synced.fd) | close(synced.second), 0);
+
+	writes(&closed);
+	assert_int_equal(close(closed.fd), 0);
+	held_moves(&closed, "open to storing");
+	held_moves(&closed, "closed to committing-closed");
+	held_moves(&closed, "closed to none");
+	assert_int_equal(close(closed.second), 0);
+}
+
+/* A close would wait for the commit. The end of a mapping causes a RELEASE without a FLUSH. */
+static void a_held_save_is_released_during_its_commit(void)
+{
+	const struct subject s = held_new("released");
+	char *map = mmap(NULL, 1, PROT_READ, MAP_PRIVATE, s.fd, 0);
+
+	assert_int_equal(madvise(map, 1, MADV_DONTFORK) | close(s.fd), 0);
+	breakpoint_set(AT_LOGGING);
+	struct blocked_call *call =
+		blocked_begin((struct blocked_call){CALL_FSYNC, .fd = s.second});
+	held_moves(&s, "open to committing");
+	assert_int_equal(munmap(map, 1), 0);
+	held_moves(&s, "committing to committing-closed");
+	breakpoint_clear(AT_LOGGING);
+	assert_int_equal(blocked_end(call), 0);
+	assert_int_equal(close(s.second), 0);
 }
 
 /* --- With a cluster that does not answer in time --- */
@@ -195,6 +248,7 @@ static void quiet_writebacks_time_out(void)
 	moves(&abandoned, "sending to sending-retry");
 	closes_in_vain(&abandoned);
 	moves(&abandoned, "sending-retry to abandoned");
+	held_moves(&abandoned, "storing to storing-closed");
 	moves(&failed, "failed to retry");
 	is_refused_again(&failed);
 	moves(&failed, "retry to failed");
@@ -208,6 +262,7 @@ static void quiet_writebacks_time_out(void)
 
 	breakpoint_clear(AT_LOGGING);
 	moves(&late, "sending-retry to retry");
+	held_moves(&abandoned, "storing-closed to closed");
 	victim_restart("");
 	closes_in_vain(&small);
 	closes_in_vain(&failed);
@@ -231,6 +286,14 @@ static void the_timer_retries(void)
 	assert_int_equal(munmap(s.map, 1) | close(s.fd), 0);
 }
 
+static bool is_missing(const char *from, const char *to)
+{
+	if (victim_logged(path(": %s to %s\n", from, to)))
+		return false;
+	fprintf(stderr, "no scenario reaches this move: %s to %s\n", from, to);
+	return true;
+}
+
 static void each_allowed_move_is_reached(void **state)
 {
 	int missing = 0;
@@ -238,22 +301,22 @@ static void each_allowed_move_is_reached(void **state)
 	(void)state;
 	victim.debug = true;
 	victim_up(1, OPTIONS);
+	held_saves_are_committed();
+	a_held_save_is_released_during_its_commit();
 	a_write_is_refused();
 	a_write_is_refused_during_a_writeback(false, false);
 	a_write_is_refused_during_a_writeback(false, true);
 	a_write_is_refused_during_a_writeback(true, true);
 	quiet_writebacks_time_out();
 	the_timer_retries();
-	for (enum writeback_state from = 0; from < WRITEBACK_STATES; from++) {
-		for (enum writeback_state to = 0; to < WRITEBACK_STATES; to++) {
-			const char *move = path(": %s to %s\n", writeback_state_name(from),
-						writeback_state_name(to));
-			if (!writeback_may_move(from, to) || victim_logged(move))
-				continue;
-			fprintf(stderr, "no scenario reaches this move%s", move);
-			missing++;
-		}
-	}
+	for (enum writeback_state from = 0; from < WRITEBACK_STATES; from++)
+		for (enum writeback_state to = 0; to < WRITEBACK_STATES; to++)
+			missing += writeback_may_move(from, to) &&
+				   is_missing(writeback_state_name(from), writeback_state_name(to));
+	for (enum held_state from = 0; from < HELD_STATES; from++)
+		for (enum held_state to = 0; to < HELD_STATES; to++)
+			missing += held_save_may_move(from, to) &&
+				   is_missing(held_state_name(from), held_state_name(to));
 	assert_int_equal(missing, 0);
 }
 
