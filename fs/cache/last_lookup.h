@@ -4,8 +4,8 @@
  * LOOKUP for a bind mount of a file, or for a link such as /proc/self/fd/3. FUSE does not tell
  * which requests belong to one call, so the daemon remembers each thread's last LOOKUP of a file.
  *
- * That LOOKUP may belong to an earlier call, such as stat(2). So it counts only for a short time.
- * A thread can also lose its slot to another one, which costs a second barrier. Any thread may call
+ * That LOOKUP may belong to an earlier call, such as stat(2). So it counts only for a short time. A
+ * thread can also lose its record to another one, which costs a second barrier. Any thread may call
  * these functions. */
 #ifndef TALLY_FS_CACHE_LAST_LOOKUP_H
 #define TALLY_FS_CACHE_LAST_LOOKUP_H

@@ -3,10 +3,10 @@
 #define TALLY_FS_FUSE_MOUNT_H
 
 #include "fs/fs.h"
+#include "fs/fuse/calling_thread.h"
 #include "fs/fuse/keep_hooks.h"
 #include "fs/fuse/losses.h"
 #include "fs/inode/inode.h"
-#include "fs/stale/rewalk.h"
 
 #include <fuse_lowlevel.h>
 #include <sys/queue.h>
@@ -15,28 +15,7 @@
 /* At shutdown, a dirty file counts as open if its RELEASE has not come this long after the last
  * reply. The kernel queues the RELEASE when the closing thread runs again. */
 #define RELEASE_WAIT_NS INT64_C(500000000)
-#define TIMEOUTS 64u
 #define OPEN_BYTES_MAX (UINT64_C(256) << 20)
-
-/* The record of a LOOKUP that got no answer from the cluster within timeout=. */
-struct timed_out {
-	_Atomic int64_t at_ns;
-	/* A hash of the name that was looked up, if the LOOKUP failed with ETIMEDOUT. */
-	_Atomic uint64_t name;
-	/* A LOOKUP that times out may still return a directory from this node's local state. This
-	 * is the serial `number` of that directory's inode, or 0. */
-	_Atomic uint64_t dir;
-};
-
-#define LAST_LOOKUPS 4096u
-
-/* A thread's last LOOKUP of a file (fs/cache/last_lookup.h). */
-struct last_lookup {
-	_Atomic pid_t thread;
-	_Atomic uint64_t number;   /* The serial number of the file's inode. */
-	_Atomic uint64_t log_last; /* The result of store_log_last at the reply. */
-	_Atomic int64_t at_ns;     /* The monotonic time of the reply, or 0 after an open. */
-};
 
 /* This struct is the queue that fs/cache/moved_dirs.h describes. */
 struct moved_dirs {
@@ -116,21 +95,13 @@ struct fs {
 	atomic_size_t pruned;
 	/* True if the kernel sends a second LOOKUP after the revalidation of a dentry fails. */
 	atomic_bool lookup_repeats;
-	/* The LOOKUPs that timed out recently, indexed by thread (fs/ops/lookup.c). */
-	struct timed_out timeouts[TIMEOUTS];
-	struct last_lookup last_lookups[LAST_LOOKUPS];
-	/* The threads that got ESTALE because they reached a file through an outdated dentry
-	 * (stale_name.h). */
-	struct rewalks walks;
+	struct calling_threads callers;
 	/* The next three fields serve to detect calls that the kernel has checked against outdated
 	 * permissions (fs/cache/permission.c). */
 	/* The kernel has been notified of all changes up to this revision. */
 	_Atomic uint64_t followed;
 	/* The monotonic time when the kernel was last notified of a directory's new permissions. */
 	_Atomic int64_t directories_changed_ns;
-	/* The threads that got ESTALE because another machine had moved or replaced a directory on
-	 * their path. */
-	struct rewalks rewalks;
 	/* An optional callback that runs whenever a handle of a file is closed, with the file's
 	 * lock held. */
 	void (*file_closed)(struct fs *fs, struct inode *n);

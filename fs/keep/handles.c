@@ -270,7 +270,7 @@ void kept_replying(struct request *rq, int error)
 		      in->opcode == FUSE_OPENDIR) &&
 		     rq->file.fh;
 	kept_progress(fs);
-	kept_rewalks_follow(rq);
+	kept_retries_follow(rq);
 	if (opens)
 		clear_marks(fs->keep->memory, rq->file.fh);
 	if (opens && h && h->stream)

@@ -19,6 +19,7 @@
 /* The kernel accepts only error numbers below this one. */
 #define KEPT_ERRNO_END 512
 #define KEPT_REPEATERS 16u
+#define KEPT_RETRIES 1024u
 /* The table begins at this offset in handover.state, which suits all sizes of pages. */
 #define KEPT_RECORDS_ALIGN (UINT64_C(1) << 20)
 /* Each half of the table has 16 GiB, of which the table uses this much. The read buffers and the
@@ -65,8 +66,8 @@ enum kept_kind {
 	KEPT_FILE,
 	KEPT_HANDLE,
 	KEPT_DIRECTORY,
-	KEPT_REWALK,
-	KEPT_WALK,
+	KEPT_RETRY,
+	KEPT_RETRY_FILE,
 	KEPT_MARK,
 	KEPT_UNLOCK
 };
@@ -113,6 +114,11 @@ struct keep {
 	struct writer free_slots;   /* A stack of pointers to slots. */
 	size_t trimmed_size;        /* The slots in this many bytes at its bottom have no pages. */
 	atomic_bool slots_frozen;   /* True once replies no longer reach the kernel. */
+	/* The thread that has each index of KEPT_RETRY. */
+	struct {
+		_Atomic pid_t thread;
+		_Atomic int64_t used_ns;
+	} retries[KEPT_RETRIES];
 };
 
 /* --- keep.c --- */
@@ -152,7 +158,7 @@ bool kept_history_is_reached(const struct fs *fs);
 /* Returns whether the store has the same history. Call it once that history is reached. */
 bool kept_history_is_same(const struct fs *fs);
 
-/* --- inodes.c, files.c and rewalks.c. The hooks are described in keep_hooks.h. --- */
+/* --- inodes.c, files.c and retries.c. The hooks are described in keep_hooks.h. --- */
 
 void kept_inode_observer(struct inodes *t, struct inode *n);
 void kept_looked_up(struct fs *fs, struct inode *n);
@@ -190,12 +196,12 @@ int kept_file_restore(struct fs *fs, struct inode *n, struct fields *c);
 /* Makes a file whose version is gone ready for handle_open. */
 void kept_file_replace_version(struct fs *fs, struct inode *n);
 
-/* Records what the tables of ESTALE say about the caller of a request that gets its reply. The
+/* Records the state of the retry for the caller of a request that gets its reply. The
  * replies after an ESTALE count too, because they can end the repeated call. */
-void kept_rewalks_follow(const struct request *rq);
-/* Records those tables for all threads. */
-void kept_rewalks_record(struct fs *fs);
-void kept_rewalks_restore(struct fs *fs);
+void kept_retries_follow(const struct request *rq);
+/* Records that state for all threads. */
+void kept_retries_record(struct fs *fs);
+void kept_retries_restore(struct fs *fs);
 
 /* --- handles.c, locks.c and marks.c --- */
 

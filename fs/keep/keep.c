@@ -410,7 +410,7 @@ static int take_over(struct fs *fs)
 	    kept_handles_restore(fs) != 0 || kept_marks_restore(fs) != 0)
 		return -EBADMSG;
 	shared_blocks_sweep(&k->blocks);
-	kept_rewalks_restore(fs);
+	kept_retries_restore(fs);
 	kept_locks_restore(fs);
 	kept_inodes_resume(fs);
 	kept_new_files_settle(fs);

@@ -179,7 +179,7 @@ bool keep_hand_over(struct fs *fs, int64_t end_ns)
 	connection_leave(fs);
 	kept_handles_record(fs);
 	kept_inodes_record(fs, true);
-	kept_rewalks_record(fs);
+	kept_retries_record(fs);
 	shared_table_seal(&k->records);
 	k->state->stopped = rests;
 	lock_lease_stop(fs->lock_lease);

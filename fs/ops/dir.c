@@ -7,6 +7,7 @@
 #include "fs/cache/prune.h"
 #include "fs/fuse/handle.h"
 #include "fs/fuse/offload.h"
+#include "fs/stale/retry.h"
 #include "fs/stale/stale_dir.h"
 #include "fs/ops/directory.h"
 #include "fs/sync/revalidate.h"
@@ -44,7 +45,7 @@ static void opendir_checked(struct request *rq, int error)
 	if (!error)
 		error = permission_check_dir(rq, rq->inode, R_OK);
 	if (error != -ESTALE)
-		stale_dir_end_walk(rq);
+		retry_end_walk(rq->fs, rq->pid);
 	/* A directory that was removed can be opened, and is empty. */
 	if (error && error != -ENOENT)
 		request_reply(rq, error);

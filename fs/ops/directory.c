@@ -6,6 +6,7 @@
 #include "fs/cache/entry.h"
 #include "fs/cache/permission.h"
 #include "fs/fuse/handle.h"
+#include "fs/stale/retry.h"
 #include "fs/stale/stale_dir.h"
 #include "fs/virtual/history.h"
 
@@ -101,7 +102,7 @@ static void revalidate_now(struct request *rq, int error)
 	size_t count = 0;
 
 	if (error || !stale_dir_is_possible(rq, rq->inode)) {
-		stale_dir_end_walk(rq);
+		retry_end_walk(rq->fs, rq->pid);
 		request_resume(rq, error);
 		return;
 	}

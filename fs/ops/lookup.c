@@ -7,6 +7,7 @@
 #include "fs/cache/permission.h"
 #include "fs/cache/prune.h"
 #include "fs/fuse/offload.h"
+#include "fs/stale/retry.h"
 #include "fs/stale/stale_dir.h"
 #include "fs/sync/held_save.h"
 #include "fs/sync/revalidate.h"
@@ -51,14 +52,9 @@ static int find_name(struct request *rq, struct record *r, struct inode **there)
  * same name. */
 #define SAME_CALL_NS INT64_C(100000000)
 
-static struct timed_out *last_timeout(struct request *rq)
-{
-	return &rq->fs->timeouts[(size_t)rq->pid % TIMEOUTS];
-}
-
 static void timeout_note(struct request *rq, uint64_t name, uint64_t dir)
 {
-	struct timed_out *last = last_timeout(rq);
+	struct timed_out *last = &calling_thread_protect(&rq->fs->callers, rq->pid)->timed_out;
 
 	last->name = name;
 	last->dir = dir;
@@ -99,8 +95,11 @@ static void lookup_timed_out(struct request *rq)
  * for each timeout. */
 static bool call_has_timed_out(struct request *rq)
 {
-	struct timed_out *last = last_timeout(rq);
+	struct calling_thread *caller = calling_thread_find(&rq->fs->callers, rq->pid);
 
+	if (!caller || !caller->timed_out.at_ns)
+		return false;
+	struct timed_out *last = &caller->timed_out;
 	return (last->name == inode_name_hash(rq->inode, rq->name) ||
 		(last->dir && last->dir == rq->inode->number)) &&
 	       clock_mono_ns() - atomic_exchange(&last->at_ns, 0) < SAME_CALL_NS;
@@ -148,10 +147,10 @@ static void lookup_now(struct request *rq, int error)
 		return;
 	}
 	/* The LOOKUP of a path's last name ends the kernel's retry of a call after ESTALE. */
-	if (error ? error != -ESTALE : there->kind != INODE_DIR && there->type != S_IFLNK)
-		stale_dir_end_walk(rq);
+	if (!error && there->kind != INODE_DIR && there->type != S_IFLNK)
+		retry_end_walk(rq->fs, rq->pid);
 	if (error && error != -ESTALE)
-		rewalk_end(&rq->fs->walks, rq->pid);
+		retry_end_call(rq->fs, rq->pid);
 	if (error == -ETIMEDOUT)
 		lookup_timed_out(rq);
 	else if (error == -ENOENT)
@@ -191,7 +190,7 @@ static void lookup_revision_checked(struct request *rq, int error)
 
 static void lookup_revision(struct request *rq, int error)
 {
-	bool repeated = rewalk_since(&rq->fs->rewalks, rq->pid, PERMISSION_SETTLE_NS, NULL);
+	bool repeated = retry_is_walking(rq->fs, rq->pid, PERMISSION_SETTLE_NS);
 
 	if (!error && (repeated || stale_dir_is_possible(rq, rq->inode)))
 		stale_dir_check(rq, STALE_DIR_SPECIAL, lookup_revision_checked);

@@ -7,6 +7,7 @@
 #include "fs/cache/entry.h"
 #include "fs/cache/permission.h"
 #include "fs/locks/fence.h"
+#include "fs/stale/retry.h"
 #include "fs/stale/stale_dir.h"
 #include "fs/stale/stale_name.h"
 #include "fs/sync/held_save.h"
@@ -67,7 +68,7 @@ static void submit_named(struct request *rq, struct command *c, request_step *ne
 	}
 	c->key = (struct span){key, (size_t)size};
 	c->dir_ino = rq->inode->ino;
-	stale_dir_end_walk(rq);
+	retry_end_walk(rq->fs, rq->pid);
 	permission_attach(rq, rq->inode, c);
 	request_submit(rq, c, next);
 }
@@ -572,7 +573,7 @@ static void rename_submit(struct request *rq, int error)
 	rq->renamed[0] = begin_move(rq->fs, rq->inode, rq->name, rq->inode2, rq->name2);
 	if (rq->flags & RENAME_EXCHANGE)
 		rq->renamed[1] = begin_move(rq->fs, rq->inode2, rq->name2, rq->inode, rq->name);
-	stale_dir_end_walk(rq);
+	retry_end_walk(rq->fs, rq->pid);
 	note_removing(rq->fs, rq->number, true);
 	request_submit(rq, &c, rename_done);
 }

@@ -6,6 +6,7 @@
 #include "fs/cache/permission.h"
 #include "fs/fuse/caller.h"
 #include "fs/fuse/connection.h"
+#include "fs/stale/retry.h"
 
 #include <errno.h>
 #include <stdlib.h>
@@ -18,8 +19,6 @@
 #define LINKS_MAX 8
 /* A request may arrive this long after its call has passed a cached name. */
 #define IN_FLIGHT_NS INT64_C(1000000000)
-/* The number that fs->rewalks has for a thread that got ESTALE for a file. */
-#define REFUSED_FILE 1u
 
 /* --- What a stale name leads to now --- */
 
@@ -167,15 +166,15 @@ static bool may_be_stale(const struct inode *n, int64_t at_ns, int64_t in_flight
  * call could still have passed the name. */
 static bool has_started_over(const struct request *rq, const struct inode *n)
 {
-	struct rewalks *t = &rq->fs->rewalks;
+	int64_t refused_ns = retry_refused_ns(rq->fs, rq->pid);
 
 	if (n->dir.expiring)
 		return false;
-	if (rewalk_last(t, rq->pid) > n->dir.expired_ns)
+	if (refused_ns > n->dir.expired_ns)
 		return true;
-	if (rewalk_since(t, rq->pid, INT64_MAX, NULL) <= n->dir.left_ns)
+	if (refused_ns <= n->dir.left_ns || !retry_is_walking(rq->fs, rq->pid, INT64_MAX))
 		return false;
-	rewalk_renew(t, rq->pid);
+	retry_renew(rq->fs, rq->pid);
 	return true;
 }
 
@@ -183,11 +182,10 @@ static bool has_started_over(const struct request *rq, const struct inode *n)
  * started over since that name was expired, or it has looked the directory up itself. */
 static bool is_past_name(const struct request *rq, const struct inode *n)
 {
-	struct rewalks *t = &rq->fs->rewalks;
 	int64_t named_ns = n->dentry.named_ns, since_ns = rq->arrived_ns - IN_FLIGHT_NS;
 
-	return has_started_over(rq, n) || rewalk_has_dir(t, rq->pid, n->number, REWALK_DIRS,
-							 named_ns > since_ns ? named_ns : since_ns);
+	return has_started_over(rq, n) || retry_has_dir(rq->fs, rq->pid, n->number, RETRY_DIRS,
+							named_ns > since_ns ? named_ns : since_ns);
 }
 
 /* Returns a number that each move of a directory raises, and that is never 0. A removal does not
@@ -274,7 +272,7 @@ static bool kernel_has_name(struct fs *fs, uint64_t name_hash)
 }
 
 /* If the kernel has a dentry for the name, it repeats the LOOKUP after ESTALE before it starts the
- * call over. That LOOKUP must get ESTALE too. Returns the number by which to recognize it, or 0. */
+ * call over. That LOOKUP must get ESTALE too. Returns the hash of its name, or 0. */
 static uint64_t repeated_lookup(const struct request *rq)
 {
 	if (!is_lookup(rq))
@@ -296,10 +294,9 @@ static void check_expired(struct request *rq, int error)
 		rq->dir_use == STALE_DIR_LOOKUP ? compare_names(rq, stale) : NAMES_DIFFER;
 	stale->dentry.rewalked_ns = clock_mono_ns();
 	inode_put(&rq->fs->inodes, stale);
-	if (names == NAMES_DIFFER) {
-		rewalk_begin(&rq->fs->rewalks, rq->pid, repeated_lookup(rq));
-		error = -ESTALE;
-	}
+	if (names == NAMES_DIFFER)
+		error = retry_refuse(rq->fs, rq->pid,
+				     (struct refusal){.name_hash = repeated_lookup(rq)});
 	rq->defers_refusal = names == NAMES_ALIKE;
 	request_resume(rq, names == NAMES_MISSING ? -ENOENT : error);
 }
@@ -307,14 +304,16 @@ static void check_expired(struct request *rq, int error)
 static void check_now(struct request *rq, int error)
 {
 	struct fs *fs = rq->fs;
-	uint64_t refused = rewalk_take(&fs->rewalks, rq->pid, IN_FLIGHT_NS + request_age_ns(rq));
+	struct refusal refused = retry_advance(fs, rq->pid, IN_FLIGHT_NS + request_age_ns(rq));
 	struct inode *stale = error ? NULL : find_any_stale(rq);
 
-	if (refused && is_lookup(rq) && refused == inode_name_hash(rq->inode, rq->name))
+	/* The repeated LOOKUP is a part of the same refusal. */
+	if (refused.name_hash && is_lookup(rq) &&
+	    refused.name_hash == inode_name_hash(rq->inode, rq->name))
 		error = -ESTALE;
 	/* The call has already started over, so it is past the names that are stale now. */
-	if (stale && refused == REFUSED_FILE)
-		rewalk_begin(&fs->rewalks, rq->pid, 0);
+	if (stale && refused.file)
+		retry_renew(fs, rq->pid);
 	inode_put(&fs->inodes, stale);
 	if (stale && !error)
 		dentry_inval_await(rq, check_expired);
@@ -341,30 +340,29 @@ void stale_dir_revalidate(struct request *rq, enum stale_dir_use use, request_st
 
 void stale_dir_defer(const struct request *rq, const struct inode *n)
 {
-	rewalk_owe(&rq->fs->rewalks, rq->pid, n->id);
+	retry_defer(rq->fs, rq->pid, n->id);
 }
 
 bool stale_dir_refuses(fuse_req_t req, fuse_ino_t id)
 {
-	struct rewalks *t = &fs_of(req)->rewalks;
+	struct fs *fs = fs_of(req);
 	pid_t thread = fuse_req_ctx(req)->pid;
 
-	if (!rewalk_is_owed(t, thread, id, IN_FLIGHT_NS))
+	if (!retry_is_deferred(fs, thread, id, IN_FLIGHT_NS))
 		return false;
-	rewalk_begin(t, thread, id);
-	request_reply(request_new(fs_of(req), req), -ESTALE);
+	int error = retry_refuse(fs, thread, (struct refusal){.node_id = id});
+	request_reply(request_new(fs, req), error);
 	return true;
 }
 
 bool stale_dir_refuses_link(fuse_req_t req, fuse_ino_t id)
 {
-	struct rewalks *t = &fs_of(req)->rewalks;
+	struct fs *fs = fs_of(req);
 	pid_t thread = fuse_req_ctx(req)->pid;
-	uint64_t refused;
 
-	/* A call that has started over has sent a LOOKUP since, which takes that number. */
-	if (rewalk_since(t, thread, IN_FLIGHT_NS, &refused) && refused == id)
-		rewalk_owe(t, thread, id);
+	/* A call that has started over has sent a LOOKUP since, and is in RETRY_WALKING. */
+	if (retry_peek(fs, thread, IN_FLIGHT_NS).node_id == id)
+		retry_defer(fs, thread, id);
 	return stale_dir_refuses(req, id);
 }
 
@@ -380,9 +378,9 @@ bool stale_dir_may_be_source(struct fs *fs, const struct inode *n, pid_t thread)
 	/* A rename locks its directories, so a cached source can't expire meanwhile. A source that
 	 * is not cached was looked up just before the target, which may be looked up twice. That
 	 * lookup has also taken it from its spare name. */
-	return n->dir.expiring || (rewalk_has_dir(&fs->rewalks, thread, n->number, 2,
-						  clock_mono_ns() - IN_FLIGHT_NS) &&
-				   !dentry_is_evicted(fs, n));
+	return n->dir.expiring ||
+	       (retry_has_dir(fs, thread, n->number, 2, clock_mono_ns() - IN_FLIGHT_NS) &&
+		!dentry_is_evicted(fs, n));
 }
 
 /* Returns whether `from` or a directory above it may have a stale name. It takes the reference to
@@ -413,7 +411,7 @@ bool stale_dir_keeps_apart(struct fs *fs, struct inode *parent, pid_t thread)
 {
 	if (!parent->dir.apart)
 		return false;
-	bool keeps = rewalk_since(&fs->rewalks, thread, IN_FLIGHT_NS, NULL);
+	bool keeps = retry_is_walking(fs, thread, IN_FLIGHT_NS);
 	struct inode *n = parent;
 
 	inode_hold(&fs->inodes, n);
@@ -428,9 +426,7 @@ bool stale_dir_keeps_apart(struct fs *fs, struct inode *parent, pid_t thread)
 
 bool stale_dir_found(const struct request *rq, struct inode *n)
 {
-	struct rewalks *t = &rq->fs->rewalks;
-
-	if (rewalk_since(t, rq->pid, IN_FLIGHT_NS + request_age_ns(rq), NULL))
+	if (retry_is_walking(rq->fs, rq->pid, IN_FLIGHT_NS + request_age_ns(rq)))
 		n->dentry.rewalked_ns = clock_mono_ns();
 	/* The directory may have moved since it was read. The event of that move expires only a
 	 * name that counts as cached, and may have come already. */
@@ -442,7 +438,7 @@ bool stale_dir_found(const struct request *rq, struct inode *n)
 	}
 	bool cached = stale_dir_may_cache(n);
 	if (!cached)
-		rewalk_note_dir(t, rq->pid, n->number);
+		retry_note_dir(rq->fs, rq->pid, n->number);
 	return cached;
 }
 
@@ -457,14 +453,4 @@ bool stale_dir_may_cache(const struct inode *n)
 	int64_t now_ns = clock_mono_ns();
 	/* The last request that may have passed the old name gets ESTALE only after its barrier. */
 	return now_ns - rewalked_ns >= IN_FLIGHT_NS && !may_be_stale(n, now_ns, 2 * IN_FLIGHT_NS);
-}
-
-void stale_dir_note_refusal(const struct request *rq)
-{
-	rewalk_begin(&rq->fs->rewalks, rq->pid, REFUSED_FILE);
-}
-
-void stale_dir_end_walk(const struct request *rq)
-{
-	rewalk_end(&rq->fs->rewalks, rq->pid);
 }

@@ -66,11 +66,6 @@ bool stale_dir_found(const struct request *rq, struct inode *n);
 /* Returns whether the kernel may cache a name of the directory `n`. It may not while threads get
  * ESTALE for `n`, or while a repeated call may be using it. */
 bool stale_dir_may_cache(const struct inode *n);
-/* Records that the caller gets ESTALE for a file. The kernel repeats a call only once, so that
- * ESTALE must count for the file's directory too. */
-void stale_dir_note_refusal(const struct request *rq);
-/* Records that the caller's system call walks no further path. */
-void stale_dir_end_walk(const struct request *rq);
 /* Returns whether the last check has found no stale name that leads to the directory `n`, and no
  * directory has moved since. The store may have removed `n` itself. */
 bool stale_dir_is_settled(struct fs *fs, const struct inode *n);

@@ -5,6 +5,7 @@
 #include "base/clock.h"
 #include "fs/cache/entry.h"
 #include "fs/fuse/handle.h"
+#include "fs/stale/retry.h"
 #include "fs/stale/stale_dir.h"
 #include "fs/sync/revalidate.h"
 
@@ -58,37 +59,34 @@ static bool stale_name_is_lost(const struct request *rq)
 	return lost;
 }
 
+/* Does retry_refused_file for the call that `rq` may be repeating. */
+static uint64_t refused_file(const struct request *rq, int64_t *at_ns)
+{
+	return retry_refused_file(rq->fs, rq->pid, REPEAT_NS + request_age_ns(rq), at_ns);
+}
+
 /* Returns -ESTALE if the file was reached through an outdated dentry, but only once in a system
  * call. The kernel's retry has looked the name up after the read barrier, so a later replacement of
  * the file is ordered after the call. A retry through a path such as /proc/self/fd/3 reaches the
  * same inode again, and passes too. */
 static int stale_name_refuse(const struct request *rq, bool stale)
 {
-	struct rewalks *walks = &rq->fs->walks;
 	const struct inode *n = rq->inode;
-	uint64_t refused;
-	int64_t sent_ns = rewalk_since(walks, rq->pid, REPEAT_NS + request_age_ns(rq), &refused);
-	bool repeated = sent_ns != 0 && (n->dentry.looked_up_ns > sent_ns || n->number == refused);
+	int64_t sent_ns = 0;
+	uint64_t refused = refused_file(rq, &sent_ns);
+	bool repeated = refused && (n->dentry.looked_up_ns > sent_ns || n->number == refused);
 
-	if (!stale || repeated) {
-		rewalk_end(walks, rq->pid);
-		stale_dir_end_walk(rq);
-		return 0;
-	}
-	rewalk_begin(walks, rq->pid, n->number);
-	stale_dir_note_refusal(rq);
-	return -ESTALE;
+	if (stale && !repeated)
+		return retry_refuse(rq->fs, rq->pid, (struct refusal){.file = n->number});
+	retry_end_call(rq->fs, rq->pid);
+	return 0;
 }
 
 /* Returns whether the kernel's retry after ESTALE has reached the same inode again, as it does
  * through a bind mount. The caller then can't get another inode. */
 static bool stale_name_is_pinned(const struct request *rq)
 {
-	uint64_t refused;
-	int64_t sent_ns =
-		rewalk_since(&rq->fs->walks, rq->pid, REPEAT_NS + request_age_ns(rq), &refused);
-
-	return sent_ns != 0 && refused == rq->inode->number;
+	return refused_file(rq, NULL) == rq->inode->number;
 }
 
 int stale_name_check_open(const struct request *rq, bool writes)
@@ -100,30 +98,21 @@ int stale_name_check_open(const struct request *rq, bool writes)
 }
 
 /* Returns whether the kernel may be repeating the call, which it does only once. The last LOOKUP of
- * a call ends its entry in fs->rewalks, before the OPEN comes. So any recent ESTALE for a directory
+ * a call ends its second path walk, before the OPEN comes. So any recent ESTALE for a directory
  * counts as part of this call. */
 static bool stale_name_may_be_repeated(const struct request *rq)
 {
-	struct fs *fs = rq->fs;
-	int64_t dir_ns = rewalk_last(&fs->rewalks, rq->pid);
-
-	return rewalk_since(&fs->walks, rq->pid, REPEAT_NS + request_age_ns(rq), NULL) ||
-	       (dir_ns > rewalk_last(&fs->walks, rq->pid) && rq->arrived_ns - dir_ns < REPEAT_NS);
+	return refused_file(rq, NULL) ||
+	       (retry_was_for_dir(rq->fs, rq->pid) &&
+		rq->arrived_ns - retry_refused_ns(rq->fs, rq->pid) < REPEAT_NS);
 }
 
 int stale_name_check_shrunk(const struct request *rq, bool by_path)
 {
-	struct rewalks *walks = &rq->fs->walks;
-
-	if (by_path && rq->inode->version.shrunk && !stale_name_may_be_repeated(rq)) {
-		stale_dir_note_refusal(rq);
-		rewalk_begin(walks, rq->pid, rq->inode->number);
-		return -ESTALE;
-	}
-	if (rewalk_since(walks, rq->pid, INT64_MAX, NULL)) {
-		rewalk_end(walks, rq->pid);
-		stale_dir_end_walk(rq);
-	}
+	if (by_path && rq->inode->version.shrunk && !stale_name_may_be_repeated(rq))
+		return retry_refuse(rq->fs, rq->pid, (struct refusal){.file = rq->inode->number});
+	if (retry_refused_file(rq->fs, rq->pid, INT64_MAX, NULL))
+		retry_end_call(rq->fs, rq->pid);
 	return 0;
 }
 

@@ -4,7 +4,7 @@
  * The kernel caches the names of files on a serial mount. A call such as chmod(2) can therefore
  * arrive for a file that another machine has replaced, moved or deleted. Such a call passes a read
  * barrier, and gets ESTALE if the name may be stale. The kernel then walks the path again and
- * repeats the call (rewalk.h). Any thread may call these functions. */
+ * repeats the call (retry.h). Any thread may call these functions. */
 #ifndef TALLY_FS_STALE_STALE_NAME_H
 #define TALLY_FS_STALE_STALE_NAME_H
 

@@ -52,7 +52,6 @@ BEGIN {
 	home["cmd/tallyctl/main.c"] = "cmd/tallyctl/cli"
 	home["fs/fs.h"] = "fs/inode"
 	# Earlier folders of fs/ may ask these four modules.
-	home["fs/stale/rewalk.h"] = "fs/fuse"
 	home["fs/stale/stale_dir.h"] = "fs/cache"
 	home["fs/locks/fence.h"] = home["fs/locks/lock_lease.h"] = "fs/sync"
 	split("errno inttypes limits stdbool stddef stdint stdlib string", pure, " ")

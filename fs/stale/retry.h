@@ -1,0 +1,60 @@
+/* retry.h: refuses a call that has used an outdated name, and follows the kernel's retry.
+ *
+ * The kernel repeats a call by path once after ESTALE, with a LOOKUP for each name. A second ESTALE
+ * reaches the program. So the calling thread's record tells how far the retry has come
+ * (fs/fuse/calling_thread.h has the states). An event that is older than a function's `limit_ns`
+ * belongs to an earlier call, and does not count. Any thread may call these functions. */
+#ifndef TALLY_FS_STALE_RETRY_H
+#define TALLY_FS_STALE_RETRY_H
+
+#include "fs/fuse/mount.h"
+
+/* What is refused. At most one field is set. Without `file`, the cause is a directory. */
+struct refusal {
+	uint64_t file; /* The serial number of a file whose own name or version is outdated. */
+	uint64_t
+		name_hash; /* The name in a LOOKUP that the kernel sends again before it retries. */
+	uint64_t node_id;  /* The file whose LOOKUP has deferred this refusal. */
+};
+
+/* --- Changes of state --- */
+
+/* Records the refusal, and returns -ESTALE for the reply. The kernel retries only once, so a
+ * refusal of a file counts for its directories too. Any refusal settles a deferred one. */
+int retry_refuse(struct fs *fs, pid_t thread, struct refusal what);
+/* Records that a request for a directory has come. Returns the thread's refusal if this is the
+ * first such request since, and otherwise zeros. */
+struct refusal retry_advance(struct fs *fs, pid_t thread, int64_t limit_ns);
+/* Makes the thread's last ESTALE count as sent now. */
+void retry_renew(struct fs *fs, pid_t thread);
+/* Records that the thread's call walks no further path. */
+void retry_end_walk(struct fs *fs, pid_t thread);
+/* Works like retry_end_walk, and records that no request for a file follows either. */
+void retry_end_call(struct fs *fs, pid_t thread);
+
+/* --- Questions --- */
+
+/* Returns when the thread last got ESTALE, even if that call has ended, or 0. */
+int64_t retry_refused_ns(struct fs *fs, pid_t thread);
+/* Returns whether that ESTALE was for a directory. */
+bool retry_was_for_dir(struct fs *fs, pid_t thread);
+/* Returns whether the thread has got ESTALE, and its second walk is not over. */
+bool retry_is_walking(struct fs *fs, pid_t thread, int64_t limit_ns);
+/* Returns what retry_advance would return, and changes nothing. */
+struct refusal retry_peek(struct fs *fs, pid_t thread, int64_t limit_ns);
+/* Returns the serial number of the file for which the current call has got ESTALE, or 0. If there
+ * is one, *at_ns gets the time, unless `at_ns` is NULL. */
+uint64_t retry_refused_file(struct fs *fs, pid_t thread, int64_t limit_ns, int64_t *at_ns);
+
+/* --- What decides about the next refusal --- */
+
+/* Records that the thread is yet to get ESTALE for the file with this node id. */
+void retry_defer(struct fs *fs, pid_t thread, uint64_t node_id);
+bool retry_is_deferred(struct fs *fs, pid_t thread, uint64_t node_id, int64_t limit_ns);
+/* Records that the thread has looked up the directory with this serial `number`. */
+void retry_note_dir(struct fs *fs, pid_t thread, uint64_t number);
+/* Returns whether the directory is among the last `count` that were noted for the thread, at a time
+ * after `since_ns`. `count` is at most RETRY_DIRS. */
+bool retry_has_dir(struct fs *fs, pid_t thread, uint64_t number, unsigned count, int64_t since_ns);
+
+#endif
