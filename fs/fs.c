@@ -10,26 +10,26 @@
 #include "fs/cache/event_thread.h"
 #include "fs/cache/missing_names.h"
 #include "fs/cache/page_inval.h"
+#include "fs/cache/part.h"
+#include "fs/cache/permission.h"
 #include "fs/fuse/connection.h"
 #include "fs/fuse/fusermount.h"
 #include "fs/fuse/handle.h"
-#include "fs/fuse/metrics.h"
 #include "fs/fuse/metrics_ops.h"
 #include "fs/fuse/mountpoint.h"
 #include "fs/fuse/offload.h"
-#include "fs/fuse/own_revisions.h"
+#include "fs/fuse/part.h"
 #include "fs/fuse/request.h"
 #include "fs/fuse/workers.h"
 #include "fs/inotify/inotify.h"
 #include "fs/keep/keep.h"
+#include "fs/locks/part.h"
 #include "fs/ops/directory.h"
 #include "fs/ops/ops.h"
-#include "fs/locks/fence.h"
 #include "fs/locks/lock_lease.h"
-#include "fs/locks/lock_owners.h"
-#include "fs/locks/locks.h"
 #include "fs/locks/mirror_locks.h"
 #include "fs/sync/held_save.h"
+#include "fs/sync/part.h"
 #include "fs/sync/revalidate.h"
 #include "fs/sync/writeback.h"
 #include "fs/virtual/watch_stream.h"
@@ -142,9 +142,9 @@ static void op_init(void *userdata, struct fuse_conn_info *conn)
 
 	/* Linux 6.18 (protocol 7.45) repeats a failed LOOKUP, and Linux 7.3 (7.46) does not. See
 	 * findings/fuse-hidden-error-unmounts.sh. */
-	fs->lookup_repeats = conn->proto_minor < 46;
-	fs->skips_flush = conn->proto_minor >= 35;
-	fs->prunes = conn->proto_minor >= 45;
+	fs->kernel.lookup_repeats = conn->proto_minor < 46;
+	fs->kernel.skips_flush = conn->proto_minor >= 35;
+	fs->kernel.prunes = conn->proto_minor >= 45;
 	conn->max_write = MAX_WRITE;
 	/* max_background is as high as possible, because the kernel delays RELEASE requests beyond
 	 * that limit. A file's changes may become visible only at RELEASE (held_save.h), so RELEASE
@@ -197,7 +197,7 @@ static const struct fuse_lowlevel_ops operations = {
 /* Returns the counter of what a RELEASE ends and the next call must not see. */
 static const atomic_uint *awaited_releases(struct fs *fs)
 {
-	return store_mirror(fs->store) ? mirror_locks_held(fs) : &fs->holds;
+	return store_mirror(fs->store) ? mirror_locks_held(fs) : held_save_counter(fs);
 }
 
 static void choose_operations(struct fs *fs)
@@ -344,29 +344,21 @@ static int mount_once(struct store *s, const struct fs_config *config, struct fs
 
 	fs->store = s;
 	fs->repeater = -1;
-	fs->broken_pipe = -1;
 	fs->mvcc = store_mvcc(s);
 	fs->settings = store_settings(s);
 	fs->config = *config;
 	choose_operations(fs);
-	fs->metrics = metrics_new();
 	fs->streams = streams_new(s);
-	fs->lock_lease = lock_lease_new(fs, locks_lease_ended);
-	fs->lock_owners = lock_owners_new(fs);
-	fs->fences = fences_new();
-	fs->file_closed = writeback_file_closed;
 	uint64_t dirty_max = fs->settings->max_file * DIRTY_LIMIT_FILES;
 	inodes_init(&fs->inodes,
 		    dirty_max > DIRTY_LIMIT_BYTES_MIN ? dirty_max : DIRTY_LIMIT_BYTES_MIN);
-	pthread_mutex_init(&fs->numbers_lock, NULL);
-	pthread_mutex_init(&fs->open_lock, NULL);
-	pthread_mutex_init(&fs->moved_dirs.lock, NULL);
-	STAILQ_INIT(&fs->moved_dirs.dirs);
-	pthread_mutex_init(&fs->losses.lock, NULL);
-	budget_init(&fs->open_budget, OPEN_BYTES_MAX);
-	lock_waits_begin(fs);
+	fs_fuse_init(fs, OPEN_BYTES_MAX, writeback_file_closed);
+	fs_cache_init(fs);
+	fs_sync_init(fs);
+	directories_init(fs);
+	fs_locks_init(fs);
 	int error = keep_open(fs, why);
-	fs->followed = mvcc_revision(fs->mvcc);
+	permission_set_followed(fs, mvcc_revision(fs->mvcc));
 	if (!error)
 		error = mount_session(fs, why);
 	if (!error)
@@ -461,7 +453,8 @@ static bool wind_down(struct fs *fs, int64_t linger_ns, int64_t end_ns)
 
 	for (int64_t now_ns = busy_ns; now_ns < end_ns; now_ns = clock_mono_ns()) {
 		/* A parked request waits for the lock lease, whose end releases all locks. */
-		bool busy = fs->in_flight > fs->parked, open = connection_is_open(fs);
+		bool busy = requests_in_flight(fs) > requests_parked(fs),
+		     open = connection_is_open(fs);
 		busy_ns = busy ? now_ns : busy_ns;
 		bool waits = busy || (open && now_ns - busy_ns < linger_ns && has_dirty_files(fs));
 		bool came = open && connection_wind_down(fs, waits ? 1 : 0);
@@ -471,7 +464,7 @@ static bool wind_down(struct fs *fs, int64_t linger_ns, int64_t end_ns)
 		if (!open)
 			poll(NULL, 0, 1);
 	}
-	return fs->in_flight <= fs->parked;
+	return requests_in_flight(fs) <= requests_parked(fs);
 }
 
 void fs_keep_mountpoint(struct fs *fs)
@@ -484,11 +477,10 @@ bool fs_unmount(struct fs *fs)
 	int64_t end_ns = clock_mono_ns() + fs->settings->timeout_ns + 2 * RELEASE_WAIT_NS;
 
 	inotify_stop(fs->inotify);
-	event_thread_stop(fs->changes);
+	event_thread_stop(revalidate_thread(fs));
 	bool kept = fs->keep && !fs->keeps_mountpoint && keep_hand_over(fs, end_ns);
 	streams_end(fs->streams);
-	lock_waits_end(fs);
-	lock_owners_end(fs->lock_owners);
+	fs_locks_stop(fs);
 	fs->ending = true;
 	if (kept)
 		return !connection_has_calls(fs);
@@ -504,7 +496,7 @@ bool fs_unmount(struct fs *fs)
 	wind_down(fs, 0, end_ns);
 	held_save_stop(fs);
 	const struct timespec until = attr_time(end_ns);
-	lock_lease_end(fs->lock_lease, &until);
+	lock_lease_end(lock_lease_of(fs), &until);
 	detach_mount(fs);
 	return true;
 }
@@ -520,31 +512,24 @@ void fs_free(struct fs *fs)
 	 * poll handles need still exists. */
 	streams_end(fs->streams);
 	inotify_end(fs->inotify);
-	event_thread_end(fs->changes);
+	event_thread_end(revalidate_thread(fs));
 	dentry_inval_end(fs);
 	missing_names_end(fs);
 	/* Stopping the page invalidation thread also answers the requests that were waiting for an
 	 * invalidation. */
 	page_inval_end(fs);
-	ASSERT(fs->in_flight == 0);
+	ASSERT(requests_in_flight(fs) == 0);
 	if (fs->session)
 		connection_free(fs);
-	own_revisions_free(fs->own_revisions);
 	fuse_set_log_func(NULL);
 	handles_drop(fs);
-	directories_drop(fs);
-	node_ids_done(&fs->handle_ids);
-	budget_done(&fs->open_budget);
+	directories_free(fs);
 	streams_free(fs->streams);
 	inodes_done(&fs->inodes);
-	lock_waits_free(fs);
-	lock_owners_free(fs->lock_owners);
-	fences_free(fs->fences);
-	lock_lease_free(fs->lock_lease);
+	fs_locks_free(fs);
 	keep_free(fs);
-	metrics_free(fs->metrics);
-	pthread_mutex_destroy(&fs->moved_dirs.lock);
-	pthread_mutex_destroy(&fs->open_lock);
-	pthread_mutex_destroy(&fs->numbers_lock);
+	fs_sync_free(fs);
+	fs_cache_free(fs);
+	fs_fuse_free(fs);
 	free(fs);
 }

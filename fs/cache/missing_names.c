@@ -8,6 +8,7 @@
 #include "base/log.h"
 #include "base/thread.h"
 #include "fs/cache/entry.h"
+#include "fs/cache/internal.h"
 #include "fs/fuse/connection.h"
 #include "fs/stale/stale_dir.h"
 #include "store/mirroring/mirror/mirror.h"
@@ -122,7 +123,7 @@ static bool missing_admit(struct missing_names *t, const struct request *rq)
 
 void missing_names_reply(struct request *rq)
 {
-	if (!rq->fs->missing_names || !missing_admit(rq->fs->missing_names, rq)) {
+	if (!rq->fs->cache->missing_names || !missing_admit(rq->fs->cache->missing_names, rq)) {
 		request_reply(rq, -ENOENT);
 		return;
 	}
@@ -298,12 +299,12 @@ void missing_names_start(struct fs *fs)
 		return;
 	}
 	mirror_observe(store_mirror(fs->store), &t->observer);
-	fs->missing_names = t;
+	fs->cache->missing_names = t;
 }
 
 void missing_names_end(struct fs *fs)
 {
-	struct missing_names *t = fs->missing_names;
+	struct missing_names *t = fs->cache->missing_names;
 
 	if (!t)
 		return;
@@ -314,5 +315,5 @@ void missing_names_end(struct fs *fs)
 	pthread_mutex_unlock(&t->lock);
 	pthread_join(t->thread, NULL);
 	missing_names_free(t);
-	fs->missing_names = NULL;
+	fs->cache->missing_names = NULL;
 }

@@ -3,10 +3,11 @@
 
 #include "fs/cache/dentry_inval.h"
 #include "fs/cache/event_thread.h"
+#include "fs/cache/internal.h"
 
 void moved_dirs_add(struct fs *fs, struct inode *n)
 {
-	struct moved_dirs *q = &fs->moved_dirs;
+	struct moved_dirs *q = &fs->cache->moved_dirs;
 
 	if (!n || n == &fs->inodes.root || n->dir.apart || n->dir.gone)
 		return;
@@ -28,7 +29,7 @@ void moved_dirs_check(struct fs *fs, struct inode *n)
 
 struct inode *moved_dirs_take(struct fs *fs)
 {
-	struct moved_dirs *q = &fs->moved_dirs;
+	struct moved_dirs *q = &fs->cache->moved_dirs;
 
 	pthread_mutex_lock(&q->lock);
 	struct inode *n = STAILQ_FIRST(&q->dirs);
@@ -42,8 +43,8 @@ struct inode *moved_dirs_take(struct fs *fs)
 
 void moved_dirs_serve(struct fs *fs, struct follow *thread)
 {
-	pthread_mutex_lock(&fs->moved_dirs.lock);
-	fs->moved_dirs.thread = thread;
+	pthread_mutex_lock(&fs->cache->moved_dirs.lock);
+	fs->cache->moved_dirs.thread = thread;
 	event_thread_wake(thread);
-	pthread_mutex_unlock(&fs->moved_dirs.lock);
+	pthread_mutex_unlock(&fs->cache->moved_dirs.lock);
 }

@@ -8,6 +8,8 @@
 
 #include "fs/fuse/mount.h"
 
+struct follow;
+
 /* Queues the directory `n`, and wakes the thread that serves the queue. `n` may be NULL. */
 void moved_dirs_add(struct fs *fs, struct inode *n);
 /* Queues the directory `n` if the kernel may have it under a wrong name, or under none. */

@@ -3,6 +3,7 @@
 
 #include "base/alloc.h"
 #include "base/assertion.h"
+#include "fs/cache/internal.h"
 #include "fs/cache/mapping.h"
 #include "fs/fuse/connection.h"
 #include "fs/fuse/handle.h"
@@ -34,12 +35,13 @@ struct page_inval {
 
 bool page_inval_attr_may_cache(struct fs *fs, const struct inode *n)
 {
-	return n != &fs->inodes.root || fs->root_getattrs >= 2 || ++fs->root_getattrs >= 2;
+	return n != &fs->inodes.root || fs->cache->root_getattrs >= 2 ||
+	       ++fs->cache->root_getattrs >= 2;
 }
 
 void page_inval_attr(struct fs *fs, struct inode *n)
 {
-	if (n == &fs->inodes.root && fs->root_getattrs < 2)
+	if (n == &fs->inodes.root && fs->cache->root_getattrs < 2)
 		return;
 	connection_invalidate(fs, inode_id(&fs->inodes, n), -1, 0);
 }
@@ -72,12 +74,12 @@ void page_inval(struct fs *fs, struct inode *n)
 {
 	/* The invalidation threads no longer exist when the daemon closes leftover handles after
 	 * the unmount. */
-	if (!fs->page_inval)
+	if (!fs->cache->page_inval)
 		return;
 	ASSERT(n->kind == INODE_FILE);
 	ASSERT(n->pages.dropping || !n->pages.answers);
 	if (!n->pages.dropping)
-		page_inval_enqueue(fs->page_inval, n);
+		page_inval_enqueue(fs->cache->page_inval, n);
 	n->pages.dropping = n->pages.drop_due = true;
 	KEEP(fs, file_changed, fs, n);
 }
@@ -224,7 +226,7 @@ int page_inval_start(struct fs *fs)
 	p->fs = fs;
 	pthread_mutex_init(&p->lock, NULL);
 	pthread_cond_init(&p->finished, NULL);
-	fs->page_inval = p;
+	fs->cache->page_inval = p;
 	for (; p->threads <= USER_QUEUES; p->threads++) {
 		struct page_queue *q = &p->queues[p->threads];
 		*q = (struct page_queue){
@@ -240,7 +242,7 @@ int page_inval_start(struct fs *fs)
 
 void page_inval_end(struct fs *fs)
 {
-	struct page_inval *p = fs->page_inval;
+	struct page_inval *p = fs->cache->page_inval;
 
 	if (!p)
 		return;
@@ -259,5 +261,15 @@ void page_inval_end(struct fs *fs)
 	pthread_cond_destroy(&p->finished);
 	pthread_mutex_destroy(&p->lock);
 	free(p);
-	fs->page_inval = NULL;
+	fs->cache->page_inval = NULL;
+}
+
+unsigned page_inval_root_getattrs(const struct fs *fs)
+{
+	return fs->cache->root_getattrs;
+}
+
+void page_inval_set_root_getattrs(struct fs *fs, unsigned count)
+{
+	fs->cache->root_getattrs = count;
 }

@@ -35,4 +35,8 @@ void page_inval_attr(struct fs *fs, struct inode *n);
  * (findings/fuse-first-root-getattr-lost.sh). */
 bool page_inval_attr_may_cache(struct fs *fs, const struct inode *n);
 
+/* These get and set the count of the root's GETATTR requests, which fs/keep passes on. */
+unsigned page_inval_root_getattrs(const struct fs *fs);
+void page_inval_set_root_getattrs(struct fs *fs, unsigned count);
+
 #endif

@@ -3,6 +3,7 @@
 
 #include "base/assertion.h"
 #include "base/clock.h"
+#include "fs/cache/internal.h"
 #include "fs/cache/page_inval.h"
 #include "fs/fuse/caller.h"
 #include "store/machine/command/acl.h"
@@ -29,7 +30,7 @@ static bool permission_note(struct fs *fs, struct inode *n, const struct record 
 	bool first = before.permissions.ino == 0 && before.changed_ns == 0;
 	struct cached_permissions cached = {p, first ? 0 : clock_mono_ns()};
 	if (n->kind == INODE_DIR && !first)
-		fs->directories_changed_ns = cached.changed_ns;
+		fs->cache->directories_changed_ns = cached.changed_ns;
 	/* The kernel also sees attributes that a user has set but that are not committed yet. The
 	 * state machine may still refuse them, so the kernel's cached permissions count as
 	 * unknown. */
@@ -224,7 +225,7 @@ static int permission_check_one(const struct request *rq, struct inode *n, unsig
 	struct fs *fs = rq->fs;
 	struct record r = {0};
 	struct rev stored;
-	uint64_t ino, followed = fs->followed;
+	uint64_t ino, followed = fs->cache->followed;
 
 	if (mvcc_locate_in(fs->mvcc, n->ino, NULL, &ino, &stored) != 0)
 		return -ENOENT;
@@ -243,12 +244,12 @@ static int permission_check_one(const struct request *rq, struct inode *n, unsig
 int permission_check_above(const struct request *rq, struct inode *n)
 {
 	struct fs *fs = rq->fs;
-	uint64_t followed = fs->followed;
+	uint64_t followed = fs->cache->followed;
 	bool behind = mvcc_directories_revision(fs->mvcc) > followed;
 	int error = 0;
 
 	if (rq->uid == 0 ||
-	    (!behind && !permission_is_recent(fs->directories_changed_ns, rq->arrived_ns)))
+	    (!behind && !permission_is_recent(fs->cache->directories_changed_ns, rq->arrived_ns)))
 		return 0;
 	for (n = inode_parent(&fs->inodes, n); n;) {
 		if (behind || !permission_is_settled(rq, n))
@@ -274,14 +275,14 @@ int permission_check_dir(const struct request *rq, struct inode *n, unsigned wan
 int permission_check_found(const struct request *rq, struct inode *n)
 {
 	struct fs *fs = rq->fs;
-	uint64_t followed = fs->followed, directories = mvcc_directories_revision(fs->mvcc);
+	uint64_t followed = fs->cache->followed, directories = mvcc_directories_revision(fs->mvcc);
 
 	/* A successful permission check of this directory stays valid until any directory changes
 	 * in the store. */
 	if (rq->uid == 0 || n->checked == directories + 1)
 		return 0;
 	bool quiet = directories <= followed &&
-		     !permission_is_recent(fs->directories_changed_ns, rq->arrived_ns);
+		     !permission_is_recent(fs->cache->directories_changed_ns, rq->arrived_ns);
 	int error = permission_check_dir(rq, n, X_OK);
 	if (!error && quiet && permission_is_settled(rq, n))
 		n->checked = directories + 1;
@@ -344,4 +345,14 @@ void permission_before_write(struct fs *fs, struct inode *n, const struct fuse_c
 	 * bits, the kernel's cached attributes must be invalidated. */
 	if (outsider || st.st_mode != mode_without_privileges(st.st_mode))
 		page_inval_attr(fs, n);
+}
+
+uint64_t permission_followed(const struct fs *fs)
+{
+	return fs->cache->followed;
+}
+
+void permission_set_followed(struct fs *fs, uint64_t revision)
+{
+	fs->cache->followed = revision;
 }

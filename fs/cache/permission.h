@@ -89,4 +89,8 @@ struct permissions permission_cached(struct fs *fs, struct inode *n, int64_t sin
  * if needed. Hold n->file.lock. */
 void permission_before_write(struct fs *fs, struct inode *n, const struct fuse_ctx *caller);
 
+/* These get and set the revision up to which the kernel has been notified of all changes. */
+uint64_t permission_followed(const struct fs *fs);
+void permission_set_followed(struct fs *fs, uint64_t revision);
+
 #endif

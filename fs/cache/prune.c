@@ -3,6 +3,7 @@
 
 #include "base/assertion.h"
 #include "fs/cache/entry.h"
+#include "fs/cache/internal.h"
 #include "fs/fuse/connection.h"
 
 #include <errno.h>
@@ -51,7 +52,7 @@ void prune_charge(struct request *rq, struct inode *n)
 {
 	bool live = n->kind == INODE_DIR || n->kind == INODE_FILE;
 
-	if (rq->fs->prunes && !(live && rq->fs->config.inotify))
+	if (rq->fs->kernel.prunes && !(live && rq->fs->config.inotify))
 		inode_charge(&rq->fs->inodes, n, rq->uid);
 }
 
@@ -64,7 +65,7 @@ static size_t prune_some(struct fs *fs, uint32_t uid, size_t count)
 
 	for (size_t i = 0; i < found; i++)
 		connection_prune(fs, ids[i]);
-	if (atomic_fetch_add(&fs->pruned, found) % PRUNE_TRIM + found >= PRUNE_TRIM)
+	if (atomic_fetch_add(&fs->cache->pruned, found) % PRUNE_TRIM + found >= PRUNE_TRIM)
 		malloc_trim(0);
 	return found;
 }

@@ -8,6 +8,7 @@
 
 #include "base/clock.h"
 #include "base/log.h"
+#include "fs/fuse/internal.h"
 #include "fs/fuse/subprocess.h"
 
 #include <errno.h>
@@ -18,7 +19,7 @@
 #include <string.h>
 #include <unistd.h>
 
-/* This bit is set in fs->notifying at shutdown. No notification begins afterwards. */
+/* This bit is set in fs->fuse->notifying at shutdown. No notification begins afterwards. */
 #define CLOSED (1u << 31)
 #define CLOSE_NS INT64_C(5000000000)
 /* The kernel queues INIT during mount(2), so this limit is reached only if something is broken. */
@@ -112,31 +113,32 @@ int connection_open(struct fs *fs, struct writer *init)
 		error = connection_amend_init(fs->session, ends[0]);
 	free(request.mem);
 	close(ends[0]);
-	fs->broken_pipe = ends[1];
+	fs->fuse->broken_pipe = ends[1];
 	return error;
 }
 
 int connection_call(struct fs *fs, int (*call)(void *ctx), void *ctx, int fd)
 {
-	int result = fs->notifying++ & CLOSED ? -ENOTCONN
+	int result = fs->fuse->notifying++ & CLOSED ? -ENOTCONN
 		     : fs->keep ? subprocess_call(call, ctx, fuse_session_fd(fs->session), fd)
 				: call(ctx);
 
-	fs->notifying--;
+	fs->fuse->notifying--;
 	return result;
 }
 
 int connection_call_apart(struct fs *fs, int (*call)(void *ctx), void *ctx)
 {
-	int result = fs->notifying++ & CLOSED ? -ENOTCONN : subprocess_call(call, ctx, -1, -1);
+	int result =
+		fs->fuse->notifying++ & CLOSED ? -ENOTCONN : subprocess_call(call, ctx, -1, -1);
 
-	fs->notifying--;
+	fs->fuse->notifying--;
 	return result;
 }
 
 bool connection_has_calls(struct fs *fs)
 {
-	return (fs->notifying & ~CLOSED) != 0;
+	return (fs->fuse->notifying & ~CLOSED) != 0;
 }
 
 struct notification {
@@ -161,10 +163,10 @@ static int connection_notify(struct fs *fs, int code, bool blocks, struct iovec 
 	struct notification n = {fuse_session_fd(fs->session), {{&head, sizeof(head)}, body, tail}};
 	int error = -ENOTCONN;
 
-	if (!(fs->notifying++ & CLOSED))
+	if (!(fs->fuse->notifying++ & CLOSED))
 		error = blocks ? connection_call(fs, connection_write, &n, -1)
 			       : connection_write(&n);
-	fs->notifying--;
+	fs->fuse->notifying--;
 	/* ENOENT means that the kernel has nothing to invalidate, and other errors that the
 	 * connection has ended. */
 	if (error && error != -ENOENT)
@@ -211,7 +213,7 @@ void connection_prune(struct fs *fs, uint64_t node_id)
 {
 	struct notify_prune prune = {.count = 1, .node_id = node_id};
 
-	if (fs->prunes)
+	if (fs->kernel.prunes)
 		connection_notify(fs, NOTIFY_PRUNE, false, (struct iovec){&prune, sizeof(prune)},
 				  (struct iovec){0});
 }
@@ -265,7 +267,7 @@ static void connection_end_notifications(struct fs *fs)
 	int64_t end_ns = clock_mono_ns() + CLOSE_NS;
 	struct fuse_buf request = {0};
 
-	for (fs->notifying |= CLOSED; fs->notifying != CLOSED;) {
+	for (fs->fuse->notifying |= CLOSED; fs->fuse->notifying != CLOSED;) {
 		if (clock_mono_ns() >= end_ns) {
 			log_warn("a notification still waits in the kernel");
 			break;
@@ -285,20 +287,20 @@ void connection_close(struct fs *fs)
 
 void connection_leave(struct fs *fs)
 {
-	fs->notifying |= CLOSED;
+	fs->fuse->notifying |= CLOSED;
 	/* libfuse logs no failed write of a session that has exited. */
 	fuse_session_exit(fs->session);
-	if (fs->broken_pipe >= 0)
-		dup3(fs->broken_pipe, fuse_session_fd(fs->session), O_CLOEXEC);
+	if (fs->fuse->broken_pipe >= 0)
+		dup3(fs->fuse->broken_pipe, fuse_session_fd(fs->session), O_CLOEXEC);
 }
 
 void connection_free(struct fs *fs)
 {
 	/* A broken pipe polls like a connection that has ended. libfuse then only frees its copy of
 	 * the path. Otherwise it would unmount whatever file system has that path by now. */
-	if (fs->broken_pipe >= 0) {
+	if (fs->fuse->broken_pipe >= 0) {
 		fuse_session_unmount(fs->session);
-		close(fs->broken_pipe);
+		close(fs->fuse->broken_pipe);
 	}
 	fuse_session_destroy(fs->session);
 }

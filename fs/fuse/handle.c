@@ -4,6 +4,7 @@
 #include "base/alloc.h"
 #include "base/assertion.h"
 #include "base/clock.h"
+#include "fs/fuse/internal.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -17,9 +18,9 @@
 
 void *handle_of(struct fs *fs, const struct fuse_file_info *file)
 {
-	pthread_mutex_lock(&fs->open_lock);
-	void *open = node_ids_find(&fs->handle_ids, file->fh);
-	pthread_mutex_unlock(&fs->open_lock);
+	pthread_mutex_lock(&fs->fuse->handles.lock);
+	void *open = node_ids_find(&fs->fuse->handles.ids, file->fh);
+	pthread_mutex_unlock(&fs->fuse->handles.lock);
 	return open;
 }
 
@@ -32,10 +33,10 @@ struct handle *handle_new(struct fs *fs, struct inode *n, pid_t opener)
 	if (n->kind == INODE_CONTROL)
 		n->virt.handles++;
 	inode_hold(&fs->inodes, n);
-	pthread_mutex_lock(&fs->open_lock);
-	LIST_INSERT_HEAD(&fs->handles, h, link);
-	h->id = node_ids_add(&fs->handle_ids, h);
-	pthread_mutex_unlock(&fs->open_lock);
+	pthread_mutex_lock(&fs->fuse->handles.lock);
+	LIST_INSERT_HEAD(&fs->fuse->handles.all, h, link);
+	h->id = node_ids_add(&fs->fuse->handles.ids, h);
+	pthread_mutex_unlock(&fs->fuse->handles.lock);
 	return h;
 }
 
@@ -94,7 +95,7 @@ int handle_charge(struct fs *fs, struct handle *h, uint32_t uid)
 {
 	ASSERT(h->part.bytes == 0);
 	h->uid = uid;
-	if (budget_take(&fs->open_budget, &h->part, uid, HANDLE_COST + h->text.capacity))
+	if (budget_take(&fs->fuse->handles.budget, &h->part, uid, HANDLE_COST + h->text.capacity))
 		return 0;
 	handle_close(fs, h);
 	return -ENFILE;
@@ -146,10 +147,10 @@ void handle_close(struct fs *fs, struct handle *h)
 	struct inode *n = h->inode;
 
 	KEEP(fs, closed, fs, h->id);
-	pthread_mutex_lock(&fs->open_lock);
+	pthread_mutex_lock(&fs->fuse->handles.lock);
 	LIST_REMOVE(h, link);
-	node_ids_remove(&fs->handle_ids, h->id);
-	pthread_mutex_unlock(&fs->open_lock);
+	node_ids_remove(&fs->fuse->handles.ids, h->id);
+	pthread_mutex_unlock(&fs->fuse->handles.lock);
 	if (n->kind == INODE_FILE || n->kind == INODE_PAST) {
 		pthread_mutex_lock(&n->file.lock);
 		ASSERT(h->lock_asks == 0);
@@ -172,11 +173,11 @@ void handle_close(struct fs *fs, struct handle *h)
 			ASSERT(n->open.of_root == 0);
 			file_unload(&n->file);
 		}
-		if (fs->file_closed)
-			fs->file_closed(fs, n);
+		if (fs->fuse->handles.file_closed)
+			fs->fuse->handles.file_closed(fs, n);
 		pthread_mutex_unlock(&n->file.lock);
 	}
-	budget_count(&fs->open_budget, &h->part, h->part.uid, 0);
+	budget_count(&fs->fuse->handles.budget, &h->part, h->part.uid, 0);
 	if (h->stream)
 		h->close_stream(h->stream);
 	if (n->kind == INODE_CONTROL)
@@ -188,8 +189,8 @@ void handle_close(struct fs *fs, struct handle *h)
 
 void handles_drop(struct fs *fs)
 {
-	while (!LIST_EMPTY(&fs->handles))
-		handle_close(fs, LIST_FIRST(&fs->handles));
+	while (!LIST_EMPTY(&fs->fuse->handles.all))
+		handle_close(fs, LIST_FIRST(&fs->fuse->handles.all));
 }
 
 bool handle_same_process(pid_t thread, pid_t other)
@@ -225,12 +226,12 @@ bool handle_opened_by(struct fs *fs, const struct inode *n, pid_t thread)
 	pid_t openers[OPENERS_MAX];
 	size_t count = 0;
 
-	pthread_mutex_lock(&fs->open_lock);
-	for (const struct handle *h = LIST_FIRST(&fs->handles); h && count < OPENERS_MAX;
+	pthread_mutex_lock(&fs->fuse->handles.lock);
+	for (const struct handle *h = LIST_FIRST(&fs->fuse->handles.all); h && count < OPENERS_MAX;
 	     h = LIST_NEXT(h, link))
 		if (h->inode == n && (count == 0 || openers[count - 1] != h->opener))
 			openers[count++] = h->opener;
-	pthread_mutex_unlock(&fs->open_lock);
+	pthread_mutex_unlock(&fs->fuse->handles.lock);
 	for (size_t i = 0; i < count; i++)
 		if (handle_same_process(thread, openers[i]))
 			return true;
@@ -271,4 +272,48 @@ bool handle_may_write_back(const struct handle *h, pid_t thread)
 bool handle_closed_by_opener(const struct handle *h, pid_t thread)
 {
 	return thread <= 0 || h->opener <= 0 || handle_same_process(thread, h->opener);
+}
+
+struct budget *handles_budget(struct fs *fs)
+{
+	return &fs->fuse->handles.budget;
+}
+
+void handles_each(struct fs *fs, void (*visit)(struct fs *fs, struct handle *h, const void *ctx),
+		  const void *ctx)
+{
+	pthread_mutex_lock(&fs->fuse->handles.lock);
+	for (struct handle *h = LIST_FIRST(&fs->fuse->handles.all); h; h = LIST_NEXT(h, link))
+		visit(fs, h, ctx);
+	pthread_mutex_unlock(&fs->fuse->handles.lock);
+}
+
+uint64_t handle_id_add(struct fs *fs, void *open)
+{
+	pthread_mutex_lock(&fs->fuse->handles.lock);
+	uint64_t id = node_ids_add(&fs->fuse->handles.ids, open);
+	pthread_mutex_unlock(&fs->fuse->handles.lock);
+	return id;
+}
+
+void handle_id_remove(struct fs *fs, uint64_t id)
+{
+	pthread_mutex_lock(&fs->fuse->handles.lock);
+	node_ids_remove(&fs->fuse->handles.ids, id);
+	pthread_mutex_unlock(&fs->fuse->handles.lock);
+}
+
+struct handle *handles_first(struct fs *fs)
+{
+	return LIST_FIRST(&fs->fuse->handles.all);
+}
+
+void *handle_id_search(struct fs *fs, uint64_t id)
+{
+	return node_ids_search(&fs->fuse->handles.ids, id);
+}
+
+void handle_id_reserve(struct fs *fs, uint64_t id)
+{
+	node_ids_reserve(&fs->fuse->handles.ids, id);
 }

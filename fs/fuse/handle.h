@@ -17,7 +17,7 @@ struct stream;
 struct handle {
 	uint64_t id;             /* The number by which the kernel knows the handle. */
 	struct inode *inode;     /* The handle holds a reference to its inode. */
-	LIST_ENTRY(handle) link; /* Links the list fs->handles, which fs->open_lock guards. */
+	LIST_ENTRY(handle) link; /* Links the list of all handles (handles_first). */
 	pid_t opener;            /* The id of the thread that opened the file. */
 	/* The user who opened the file, and is charged for writes through the handle. The kernel
 	 * names no user when it writes back a mapped page. */
@@ -43,7 +43,7 @@ struct handle {
 	void (*close_stream)(struct stream *s);
 
 	/* The memory that this handle counts against the budget for open files
-	 * (fs->open_budget). */
+	 * (handles_budget). */
 	struct budget_part part;
 
 	/* The inode's file.lock guards the fields from here on. */
@@ -155,5 +155,23 @@ bool handle_may_write_back(const struct handle *h, pid_t thread);
 /* Returns whether `thread` belongs to the process that opened the file. It also returns true if
  * either thread id is unknown. It returns false once the opening thread has exited. */
 bool handle_closed_by_opener(const struct handle *h, pid_t thread);
+
+/* Returns the memory budget for the files and directories that users other than root have open. */
+struct budget *handles_budget(struct fs *fs);
+/* Calls `visit` for each handle, with the lock of the list of handles held. */
+void handles_each(struct fs *fs, void (*visit)(struct fs *fs, struct handle *h, const void *ctx),
+		  const void *ctx);
+/* Gives an open directory the id by which handle_of finds it, until handle_id_remove. */
+uint64_t handle_id_add(struct fs *fs, void *open);
+void handle_id_remove(struct fs *fs, uint64_t id);
+
+/* The next three functions take no lock. fs/keep calls them before the workers start. */
+
+/* Returns the newest handle, whose `link` leads to the others, or NULL. */
+struct handle *handles_first(struct fs *fs);
+/* Returns the handle or open directory with this id, or NULL. */
+void *handle_id_search(struct fs *fs, uint64_t id);
+/* Makes the next handle or open directory get this id (node_ids_reserve). */
+void handle_id_reserve(struct fs *fs, uint64_t id);
 
 #endif

@@ -2,21 +2,23 @@
  * mount. */
 #include "fs/fuse/ino_alloc.h"
 
+#include "fs/fuse/internal.h"
+
 #include <errno.h>
 
 /* Receives a new batch of inode numbers, and gives the first number to the request. */
 static void ino_batch_received(struct request *rq, int error)
 {
-	struct fs *fs = rq->fs;
+	struct ino_batch *batch = &rq->fs->fuse->ino_batch;
 
-	pthread_mutex_lock(&fs->numbers_lock);
-	fs->numbers_coming = false;
+	pthread_mutex_lock(&batch->lock);
+	batch->coming = false;
 	if (!error) {
-		rq->number = rq->op.result.count;
-		fs->numbers_next = rq->number + 1;
-		fs->numbers_end = rq->number + COMMAND_NUMBERS_COUNT;
+		rq->new_ino = rq->op.result.count;
+		batch->next = rq->new_ino + 1;
+		batch->end = rq->new_ino + COMMAND_NUMBERS_COUNT;
 	}
-	pthread_mutex_unlock(&fs->numbers_lock);
+	pthread_mutex_unlock(&batch->lock);
 	request_resume(rq, error);
 }
 
@@ -30,15 +32,15 @@ static void ino_batch_awaited(struct request *rq, int error)
 
 void ino_alloc_take(struct request *rq, request_step *next)
 {
-	struct fs *fs = rq->fs;
+	struct ino_batch *batch = &rq->fs->fuse->ino_batch;
 
-	pthread_mutex_lock(&fs->numbers_lock);
-	bool is_coming = fs->numbers_coming;
-	rq->number = fs->numbers_next < fs->numbers_end ? fs->numbers_next++ : 0;
-	fs->numbers_coming |= !rq->number;
-	pthread_mutex_unlock(&fs->numbers_lock);
+	pthread_mutex_lock(&batch->lock);
+	bool is_coming = batch->coming;
+	rq->new_ino = batch->next < batch->end ? batch->next++ : 0;
+	batch->coming |= !rq->new_ino;
+	pthread_mutex_unlock(&batch->lock);
 	request_push(rq, next);
-	if (rq->number) {
+	if (rq->new_ino) {
 		request_resume(rq, 0);
 	} else if (is_coming) {
 		/* A second batch would displace one that is in use. So this request waits behind a

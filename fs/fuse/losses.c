@@ -5,6 +5,7 @@
 #include "base/clock.h"
 #include "base/crc32c.h"
 #include "base/log.h"
+#include "fs/fuse/internal.h"
 #include "fs/fuse/mount.h"
 #include "store/machine/state/user_share.h"
 
@@ -44,8 +45,8 @@ void losses_report(struct fs *fs, const char *path, uint32_t uid, uint64_t bytes
 {
 	char size[40] = "";
 
-	fs->losses.reported_ns = clock_mono_ns();
-	fs->losses.counts[reason]++;
+	fs->fuse->losses.reported_ns = clock_mono_ns();
+	fs->fuse->losses.counts[reason]++;
 	/* The daemon has no bytes of a write that was refused, or of a damaged journal. */
 	if (bytes)
 		snprintf(size, sizeof(size), " of %llu bytes", (unsigned long long)bytes);
@@ -56,8 +57,8 @@ void losses_report(struct fs *fs, const char *path, uint32_t uid, uint64_t bytes
 
 void losses_report_unnamed(struct fs *fs, uint64_t count)
 {
-	fs->losses.counts[LOSS_UNMOUNT] += count;
-	fs->losses.reported_ns = clock_mono_ns();
+	fs->fuse->losses.counts[LOSS_UNMOUNT] += count;
+	fs->fuse->losses.reported_ns = clock_mono_ns();
 	log_error("%llu saves are dropped with the old mount on %s; write the files again that "
 		  "were open there",
 		  (unsigned long long)count, fs->config.mountpoint);
@@ -99,7 +100,7 @@ static uint32_t slot_for(const struct losses *t, uint32_t uid)
 
 static void slot_set(struct fs *fs, uint32_t slot, struct loss_mark mark)
 {
-	struct losses *t = &fs->losses;
+	struct losses *t = &fs->fuse->losses;
 
 	ASSERT(slot < LOSSES_MARKS_MAX);
 	t->marked += (mark.ino != 0) - (t->marks[slot].ino != 0);
@@ -111,7 +112,7 @@ static void slot_set(struct fs *fs, uint32_t slot, struct loss_mark mark)
 
 void losses_mark(struct fs *fs, struct loss_mark mark)
 {
-	struct losses *t = &fs->losses;
+	struct losses *t = &fs->fuse->losses;
 
 	ASSERT(mark.ino != 0 && mark.error < 0);
 	mark.made_ns = clock_mono_ns();
@@ -132,14 +133,14 @@ void losses_mark(struct fs *fs, struct loss_mark mark)
 
 void losses_restore(struct fs *fs, uint32_t slot, struct loss_mark mark)
 {
-	pthread_mutex_lock(&fs->losses.lock);
+	pthread_mutex_lock(&fs->fuse->losses.lock);
 	slot_set(fs, slot, mark);
-	pthread_mutex_unlock(&fs->losses.lock);
+	pthread_mutex_unlock(&fs->fuse->losses.lock);
 }
 
 void losses_unmark(struct fs *fs, uint64_t ino)
 {
-	struct losses *t = &fs->losses;
+	struct losses *t = &fs->fuse->losses;
 
 	if (!t->marked)
 		return;
@@ -152,7 +153,7 @@ void losses_unmark(struct fs *fs, uint64_t ino)
 
 struct loss_mark losses_get(struct fs *fs, uint64_t ino)
 {
-	struct losses *t = &fs->losses;
+	struct losses *t = &fs->fuse->losses;
 
 	if (!t->marked)
 		return (struct loss_mark){0};
@@ -182,7 +183,7 @@ uint64_t losses_name(uint64_t dir, const char *name)
 
 struct loss_mark losses_take_name(struct fs *fs, uint64_t name, uint32_t uid)
 {
-	struct losses *t = &fs->losses;
+	struct losses *t = &fs->fuse->losses;
 	struct loss_mark mark = {0};
 
 	pthread_mutex_lock(&t->lock);
@@ -215,7 +216,7 @@ int losses_check_replacing(struct fs *fs, uint64_t ino)
 
 uint32_t losses_marked(struct fs *fs, uint64_t inos[LOSSES_MARKS_MAX])
 {
-	struct losses *t = &fs->losses;
+	struct losses *t = &fs->fuse->losses;
 	uint32_t count = 0;
 
 	pthread_mutex_lock(&t->lock);
@@ -224,4 +225,28 @@ uint32_t losses_marked(struct fs *fs, uint64_t inos[LOSSES_MARKS_MAX])
 			inos[count++] = t->marks[slot].ino;
 	pthread_mutex_unlock(&t->lock);
 	return count;
+}
+
+bool losses_has_marks(const struct fs *fs)
+{
+	return fs->fuse->losses.marked != 0;
+}
+
+void losses_each(struct fs *fs,
+		 void (*visit)(struct fs *fs, uint32_t slot, const struct loss_mark *mark))
+{
+	pthread_mutex_lock(&fs->fuse->losses.lock);
+	for (uint32_t slot = 0; slot < fs->fuse->losses.end; slot++)
+		visit(fs, slot, &fs->fuse->losses.marks[slot]);
+	pthread_mutex_unlock(&fs->fuse->losses.lock);
+}
+
+uint64_t losses_count(const struct fs *fs, enum loss_reason reason)
+{
+	return fs->fuse->losses.counts[reason];
+}
+
+int64_t losses_reported_ns(const struct fs *fs)
+{
+	return fs->fuse->losses.reported_ns;
 }

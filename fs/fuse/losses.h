@@ -42,15 +42,6 @@ struct loss_mark {
 	uint64_t name;   /* The digest of the name that a new file has lost, or 0 (losses_name). */
 };
 
-struct losses {
-	_Atomic uint64_t counts[LOSS_REASONS]; /* These count this daemon's dropped saves. */
-	_Atomic int64_t reported_ns;           /* The monotonic time of the last drop. */
-	atomic_uint marked;                    /* The number of marks. */
-	pthread_mutex_t lock;                  /* This lock guards the fields below. */
-	uint32_t end;                          /* The slots from this index on were never used. */
-	struct loss_mark marks[LOSSES_MARKS_MAX];
-};
-
 /* Returns one word for the reason, which is a label of a metric. */
 const char *loss_reason_name(enum loss_reason reason);
 /* Counts and logs a dropped save of `bytes` bytes. `path` lies below the mount point. */
@@ -80,5 +71,15 @@ int losses_check(struct fs *fs, uint64_t ino);
 int losses_check_replacing(struct fs *fs, uint64_t ino);
 /* Copies the inode numbers of all marks to `inos`, and returns their count. */
 uint32_t losses_marked(struct fs *fs, uint64_t inos[LOSSES_MARKS_MAX]);
+
+/* Returns whether any file or name has a mark. It takes no lock. */
+bool losses_has_marks(const struct fs *fs);
+/* Calls `visit` for each slot that was ever used, with the table's lock held. */
+void losses_each(struct fs *fs,
+		 void (*visit)(struct fs *fs, uint32_t slot, const struct loss_mark *mark));
+/* Returns how many saves this daemon has dropped for the reason. */
+uint64_t losses_count(const struct fs *fs, enum loss_reason reason);
+/* Returns the monotonic time of the last drop. */
+int64_t losses_reported_ns(const struct fs *fs);
 
 #endif

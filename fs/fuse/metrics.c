@@ -4,6 +4,7 @@
 #include "fs/fuse/counters.h"
 
 #include "base/clock.h"
+#include "fs/fuse/internal.h"
 
 #include <stdlib.h>
 
@@ -63,4 +64,9 @@ void metrics_answer(struct metrics_call *call, int error)
 		atomic_fetch_add_explicit(&c->errors, 1, memory_order_relaxed);
 	histogram_add(&c->durations, clock_mono_ns() - call->began_ns);
 	call->metrics = NULL;
+}
+
+struct metrics *metrics_of(const struct fs *fs)
+{
+	return fs->fuse->metrics;
 }

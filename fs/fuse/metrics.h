@@ -84,4 +84,7 @@ void metrics_answer(struct metrics_call *call, int error);
  * never waits for the cluster. fs/virtual/metrics_text.c implements it. */
 void metrics_text(struct fs *fs, struct writer *out);
 
+/* Returns the mount's counters. */
+struct metrics *metrics_of(const struct fs *fs);
+
 #endif

@@ -1,6 +1,7 @@
 /* metrics_ops.c: generates one counting wrapper for each FUSE operation. */
 #include "fs/fuse/metrics_ops.h"
 
+#include "fs/fuse/internal.h"
 #include "fs/fuse/metrics.h"
 
 #define COUNTED(upper, lower, parameters, arguments)                                               \
@@ -8,7 +9,7 @@
 	{                                                                                          \
 		struct fs *fs = fs_of(req);                                                        \
                                                                                                    \
-		metrics_begin(fs->metrics, METRICS_##upper);                                       \
+		metrics_begin(fs->fuse->metrics, METRICS_##upper);                                 \
 		fs->operations->lower arguments;                                                   \
 		metrics_end();                                                                     \
 	}

@@ -5,6 +5,7 @@
 #include "base/assertion.h"
 #include "base/clock.h"
 #include "base/thread.h"
+#include "fs/fuse/internal.h"
 
 #include <errno.h>
 #include <stdlib.h>
@@ -53,7 +54,7 @@ static struct request *offload_take(struct offload *o)
 
 static struct offload_queue *offload_queue_of(const struct request *rq)
 {
-	return &rq->fs->offload->queues[rq->uid % OFFLOAD_QUEUES];
+	return &rq->fs->fuse->offload->queues[rq->uid % OFFLOAD_QUEUES];
 }
 
 static void offload_serve(struct request *rq)
@@ -77,7 +78,7 @@ static void *offload_run(void *arg)
 
 static void offload_put(struct request *rq, int error)
 {
-	struct offload *o = rq->fs->offload;
+	struct offload *o = rq->fs->fuse->offload;
 	struct offload_queue *q = offload_queue_of(rq);
 
 	ASSERT(!rq->queued);
@@ -139,13 +140,13 @@ int offload_start(struct fs *fs)
 	if (error)
 		offload_free(o);
 	else
-		fs->offload = o;
+		fs->fuse->offload = o;
 	return error;
 }
 
 void offload_end(struct fs *fs)
 {
-	struct offload *o = fs->offload;
+	struct offload *o = fs->fuse->offload;
 
 	if (!o)
 		return;
@@ -155,5 +156,5 @@ void offload_end(struct fs *fs)
 	pthread_mutex_unlock(&o->lock);
 	pthread_join(o->thread, NULL);
 	offload_free(o);
-	fs->offload = NULL;
+	fs->fuse->offload = NULL;
 }

@@ -2,6 +2,7 @@
 #include "fs/fuse/own_revisions.h"
 
 #include "base/alloc.h"
+#include "fs/fuse/internal.h"
 
 #include <pthread.h>
 #include <stdlib.h>
@@ -20,24 +21,28 @@ struct own_revisions {
 	uint64_t ring[OWN_MAX];
 };
 
-struct own_revisions *own_revisions_new(void)
+void own_revisions_start(struct fs *fs)
 {
 	struct own_revisions *o = xcalloc(1, sizeof(*o));
 
 	pthread_mutex_init(&o->lock, NULL);
-	return o;
+	fs->fuse->own_revisions = o;
 }
 
-void own_revisions_free(struct own_revisions *o)
+void own_revisions_free(struct fs *fs)
 {
+	struct own_revisions *o = fs->fuse->own_revisions;
+
 	if (!o)
 		return;
 	pthread_mutex_destroy(&o->lock);
 	free(o);
 }
 
-void own_revisions_add(struct own_revisions *o, uint64_t revision)
+void own_revisions_add(struct fs *fs, uint64_t revision)
 {
+	struct own_revisions *o = fs->fuse->own_revisions;
+
 	if (!o)
 		return;
 	pthread_mutex_lock(&o->lock);
@@ -50,8 +55,10 @@ void own_revisions_add(struct own_revisions *o, uint64_t revision)
 	pthread_mutex_unlock(&o->lock);
 }
 
-bool own_revisions_has(struct own_revisions *o, uint64_t revision)
+bool own_revisions_has(struct fs *fs, uint64_t revision)
 {
+	struct own_revisions *o = fs->fuse->own_revisions;
+
 	pthread_mutex_lock(&o->lock);
 	while (o->count && o->ring[o->first] < revision) {
 		o->first = (o->first + 1) % OWN_MAX;

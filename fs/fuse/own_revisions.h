@@ -6,16 +6,17 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-struct own_revisions;
+struct fs;
 
-struct own_revisions *own_revisions_new(void);
-/* own_revisions_free and own_revisions_add do nothing if `o` is NULL. */
-void own_revisions_free(struct own_revisions *o);
+/* Begins to record. Only -o inotify needs that. */
+void own_revisions_start(struct fs *fs);
+/* own_revisions_free and own_revisions_add do nothing before own_revisions_start. */
+void own_revisions_free(struct fs *fs);
 /* Records a revision. Any thread may call it, but revisions must be added in ascending order. */
-void own_revisions_add(struct own_revisions *o, uint64_t revision);
+void own_revisions_add(struct fs *fs, uint64_t revision);
 /* Returns whether this mount created the revision, and forgets all earlier revisions. Call it in
  * ascending order. If the ring buffer of revisions has overflowed, it returns true for all
  * revisions up to the overflow. */
-bool own_revisions_has(struct own_revisions *o, uint64_t revision);
+bool own_revisions_has(struct fs *fs, uint64_t revision);
 
 #endif

@@ -5,6 +5,7 @@
 #include "base/assertion.h"
 #include "base/clock.h"
 #include "base/login_uid.h"
+#include "fs/fuse/internal.h"
 #include "fs/fuse/interrupt.h"
 #include "fs/fuse/own_revisions.h"
 #include "fs/fuse/thread_bursts.h"
@@ -43,7 +44,7 @@ struct request *request_new(struct fs *fs, fuse_req_t req)
 		rq->arrived_ns = clock_mono_ns();
 		KEEP(fs, request_begun, rq);
 	}
-	fs->in_flight++;
+	fs->fuse->in_flight++;
 	return rq;
 }
 
@@ -57,7 +58,7 @@ static void request_unref(struct request *rq)
 		return;
 	ASSERT(!rq->queued);
 	ASSERT(!rq->req || rq->steps_count == 0);
-	ASSERT(fs->in_flight > 0);
+	ASSERT(fs->fuse->in_flight > 0);
 	KEEP(fs, request_ended, rq);
 	record_done(&rq->op.result.attr);
 	inode_put(&fs->inodes, rq->held);
@@ -68,7 +69,7 @@ static void request_unref(struct request *rq)
 	free(rq->ask);
 	pthread_mutex_destroy(&rq->lock);
 	free(rq);
-	fs->in_flight--;
+	fs->fuse->in_flight--;
 }
 
 void request_name(struct request *rq, struct inode *parent, const char *name)
@@ -123,7 +124,7 @@ static void request_op_done(struct store_op *op)
 	if (rq->req)
 		fuse_req_interrupt_func(rq->req, NULL, NULL);
 	if (op->result.changed && !op->result.error)
-		own_revisions_add(rq->fs->own_revisions, op->result.revision);
+		own_revisions_add(rq->fs, op->result.revision);
 	request_resume(rq, op->result.error);
 }
 
@@ -332,4 +333,24 @@ void request_end(struct request *rq)
 	 * reply. */
 	metrics_answer(&rq->call, 0);
 	request_unref(rq);
+}
+
+uint64_t requests_in_flight(const struct fs *fs)
+{
+	return fs->fuse->in_flight;
+}
+
+uint64_t requests_parked(const struct fs *fs)
+{
+	return fs->fuse->parked;
+}
+
+void requests_park(struct fs *fs)
+{
+	fs->fuse->parked++;
+}
+
+void requests_unpark(struct fs *fs)
+{
+	fs->fuse->parked--;
 }

@@ -53,7 +53,18 @@ struct request {
 	int to_set;
 	mode_t mode;
 	uint64_t rdev;
-	unsigned flags;
+	/* A request uses only the member for its own operation. */
+	union {
+		bool plus;                      /* READDIR: the request is a READDIRPLUS. */
+		enum command_type make_command; /* MKDIR, MKNOD and SYMLINK submit this command. */
+		bool of_other_user; /* UNLINK: a user removes another user's new file. */
+		unsigned rename_flags;
+		unsigned fallocate_mode;
+		unsigned xattr_flags;
+		bool maybe_by_path;  /* OPEN: the call may have come by path. */
+		bool reserve_failed; /* CREATE: the name could not be reserved. */
+		bool was_writer;     /* A release of locks: their handle was open for writing. */
+	};
 	size_t size;
 	off_t offset;
 	/* True if no signal ends the request's waits, so that only timeout= bounds them. */
@@ -70,7 +81,16 @@ struct request {
 	bool defers_refusal;
 	/* The monotonic time at which dentry_inval_await stops waiting. */
 	int64_t awaits_until_ns;
-	uint64_t number; /* The inode number that ino_alloc_take has allocated. */
+	/* Here too, a request uses only one member. */
+	union {
+		uint64_t new_ino;     /* CREATE: the result of ino_alloc_take. */
+		uint64_t removed_ino; /* UNLINK, RENAME: the inode that loses the name, or 0. */
+		uint64_t checked_revision; /* LOOKUP: the revision before the permission check. */
+		uint64_t event_revision;   /* The change that revalidate.c has yet to follow. */
+		uint64_t hold_number;      /* The id of the held save that the request stores. */
+		uint64_t unlock_id; /* The id of the delayed unlock that the request sends. */
+	};
+	uint64_t lease; /* The id of the lock lease that the request confirms or sweeps. */
 	/* The arguments of a lock request. The request frees them when it ends. */
 	struct lock_ask *ask;
 	/* True if the request's read barrier waits for all held saves, whatever file it names. */
@@ -165,5 +185,13 @@ void request_record_reply(struct request *rq, int error);
 void request_refuse(fuse_req_t req, int error);
 /* Ends a request that has been answered, or needs no reply. */
 void request_end(struct request *rq);
+
+/* Returns the number of requests that have not ended. */
+uint64_t requests_in_flight(const struct fs *fs);
+/* Returns how many of them wait without a time limit: for a lock, or for lines of @watch. */
+uint64_t requests_parked(const struct fs *fs);
+/* These two functions count a request that begins or ends such a wait. */
+void requests_park(struct fs *fs);
+void requests_unpark(struct fs *fs);
 
 #endif

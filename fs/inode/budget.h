@@ -2,7 +2,7 @@
  * store/machine/state/user_share.h defines how much one user may take.
  *
  * A mount has three budgets: for dirty data, for open files, and for inodes. Any thread may call
- * these functions. Take a budget's lock after all other locks. */
+ * these functions. They take no lock but the budget's own (fs/LOCKING.md). */
 #ifndef TALLY_FS_INODE_BUDGET_H
 #define TALLY_FS_INODE_BUDGET_H
 

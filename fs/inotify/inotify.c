@@ -642,7 +642,7 @@ static void replay_event(void *ctx, const struct mvcc_event *e)
 
 	if (i->deleted_dir && i->deleted_dir->event.rev.main != e->rev.main)
 		replay_deleted_dirs(i);
-	if (!i->seen || own_revisions_has(i->fs->own_revisions, e->rev.main))
+	if (!i->seen || own_revisions_has(i->fs, e->rev.main))
 		return;
 	if (e->type == MVCC_EVENT_RENAME)
 		replay_rename_event(i, e);
@@ -756,7 +756,7 @@ struct inotify *inotify_start(struct fs *fs, uint64_t after)
 	pthread_mutex_init(&i->replay_lock, NULL);
 	follower_init(&i->follower, fs);
 	if (fs->config.inotify)
-		fs->own_revisions = own_revisions_new();
+		own_revisions_start(fs);
 	inotify_recognise(fs->operations, &i->operations, fs->config.inotify);
 	const struct event_callbacks no_events = {.ctx = i, .idle = follow_idle};
 	const struct event_callbacks events = {.ctx = i,

@@ -308,20 +308,22 @@ void kept_closed(struct fs *fs, uint64_t id)
 	kept_delete(fs, KEPT_DIRECTORY, id);
 }
 
+static void handle_record_again(struct fs *fs, struct handle *h, const void *ctx)
+{
+	(void)ctx;
+	if (!h->kept.opened_by)
+		return;
+	if (h->stream)
+		stream_note_position(fs, h);
+	handle_record(fs, h, 0);
+	/* The record now tells what the keeper's refusal has done. */
+	if (fs->keep->memory->refused[h->id % HANDOVER_IDS])
+		fs->keep->memory->refused[h->id % HANDOVER_IDS] = 0;
+}
+
 void kept_handles_record(struct fs *fs)
 {
-	pthread_mutex_lock(&fs->open_lock);
-	for (struct handle *h = LIST_FIRST(&fs->handles); h; h = LIST_NEXT(h, link)) {
-		if (!h->kept.opened_by)
-			continue;
-		if (h->stream)
-			stream_note_position(fs, h);
-		handle_record(fs, h, 0);
-		/* The record now tells what the keeper's refusal has done. */
-		if (fs->keep->memory->refused[h->id % HANDOVER_IDS])
-			fs->keep->memory->refused[h->id % HANDOVER_IDS] = 0;
-	}
-	pthread_mutex_unlock(&fs->open_lock);
+	handles_each(fs, handle_record_again, NULL);
 }
 
 /* --- Restoring --- */
@@ -335,7 +337,7 @@ static void locks_restore(struct fs *fs, struct handle *h, struct lock *lock, bo
 	/* A handle without locks gets a new number. The sweep of locks.c may come late, and must
 	 * not release a lock that this daemon has granted. */
 	if (h->locked)
-		lock_lease_use(fs->lock_lease, 1);
+		lock_lease_use(lock_lease_of(fs), 1);
 	else if (store_mirror(fs->store) && lock->kind == LOCK_KIND_FLOCK)
 		mirror_locks_restore(fs, h, lock->exclusive);
 	else
@@ -425,7 +427,7 @@ static bool handle_restore(struct fs *fs, struct inode *n, const struct opening 
 		return false;
 	h->kept.opened_by = o->request;
 	if (o->uid && !h->stream)
-		budget_count(&fs->open_budget, &h->part, o->uid, HANDLE_COST + h->text.capacity);
+		budget_count(handles_budget(fs), &h->part, o->uid, HANDLE_COST + h->text.capacity);
 	return reader_done(&c->in);
 }
 
@@ -442,7 +444,7 @@ static bool directory_restore(struct fs *fs, struct inode *n, const struct openi
 	}
 	d->uid = o->uid;
 	if (o->uid)
-		budget_count(&fs->open_budget, &d->part, o->uid, DIRECTORY_COST);
+		budget_count(handles_budget(fs), &d->part, o->uid, DIRECTORY_COST);
 	return !c->in.failed;
 }
 
@@ -463,7 +465,7 @@ static bool slot_restore(struct fs *fs, uint32_t index)
 	if (!n || (uint32_t)o.id != index || o.id >> 32 == 0 || is_dir != (n->type == S_IFDIR) ||
 	    (!is_dir && (n->kind == INODE_DIR || n->kind == INODE_VERSIONS)))
 		return false;
-	node_ids_reserve(&fs->handle_ids, o.id);
+	handle_id_reserve(fs, o.id);
 	return is_dir ? directory_restore(fs, n, &o, &c) : handle_restore(fs, n, &o, &c);
 }
 
@@ -485,7 +487,7 @@ static void note_writers(struct fs *fs)
 
 void kept_handles_refuse(struct fs *fs)
 {
-	for (struct handle *h = LIST_FIRST(&fs->handles); h; h = LIST_NEXT(h, link)) {
+	for (struct handle *h = handles_first(fs); h; h = LIST_NEXT(h, link)) {
 		uint64_t refused = fs->keep->memory->refused[h->id % HANDOVER_IDS];
 		if (!h->writes || h->refused || (refused != h->id && refused != ~h->id))
 			continue;

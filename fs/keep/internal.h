@@ -40,11 +40,11 @@ struct kept_state {
 	_Atomic uint64_t records_head;
 	_Atomic uint64_t shown;    /* No reply or record depends on a later revision. */
 	_Atomic uint64_t cluster;  /* The id of the cluster that has these revisions, or 0. */
-	_Atomic uint64_t followed; /* A copy of fs->followed. */
+	_Atomic uint64_t followed; /* A copy of permission_followed. */
 	_Atomic uint64_t raised;   /* The inotify events up to this revision were raised. */
 	_Atomic uint64_t lease;    /* The id of the newest lock lease, or 0. */
 	_Atomic int64_t alive_ns;  /* The monotonic time at which the daemon was last at work. */
-	atomic_uint root_getattrs; /* A copy of fs->root_getattrs. */
+	atomic_uint root_getattrs; /* A copy of page_inval_root_getattrs. */
 	atomic_uint stopped;  /* This is 1 if the daemon has ended with no command in flight. */
 	atomic_uint attempts; /* The number of daemons in a row that died early (crash_loop.c). */
 	/* The subprocess that each recent daemon has last used to raise inotify events. */

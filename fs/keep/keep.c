@@ -4,6 +4,8 @@
 #include "base/alloc.h"
 #include "base/clock.h"
 #include "base/log.h"
+#include "fs/cache/page_inval.h"
+#include "fs/cache/permission.h"
 #include "fs/fuse/mountpoint.h"
 #include "fs/fuse/subprocess.h"
 #include "fs/sync/idle_timer.h"
@@ -38,10 +40,10 @@ void kept_progress(struct fs *fs)
 	while (shown < revision && !atomic_compare_exchange_weak(&state->shown, &shown, revision))
 		;
 	kept_history_note(fs);
-	if (state->followed != fs->followed)
-		state->followed = fs->followed;
-	if (state->root_getattrs < fs->root_getattrs)
-		state->root_getattrs = fs->root_getattrs;
+	if (state->followed != permission_followed(fs))
+		state->followed = permission_followed(fs);
+	if (state->root_getattrs < page_inval_root_getattrs(fs))
+		state->root_getattrs = page_inval_root_getattrs(fs);
 }
 
 void kept_put(struct fs *fs, enum kept_kind kind, uint64_t id, struct fields *c)
@@ -401,8 +403,8 @@ static int take_over(struct fs *fs)
 	k->state->attempts++;
 	k->resumed_ns = clock_mono_ns();
 	k->gap_ns = k->resumed_ns - k->state->alive_ns;
-	fs->followed = MIN(k->state->followed, mvcc_revision(fs->mvcc));
-	fs->root_getattrs = k->state->root_getattrs;
+	permission_set_followed(fs, MIN(k->state->followed, mvcc_revision(fs->mvcc)));
+	page_inval_set_root_getattrs(fs, k->state->root_getattrs);
 	while (k->repeater + 1 < KEPT_REPEATERS &&
 	       subprocess_exists(k->state->repeaters[k->repeater]))
 		k->repeater++;

@@ -82,20 +82,19 @@ static void sweep_later(struct request *rq, int error);
  * can take effect after it. */
 static void sweep_shut_out(struct request *rq, int error)
 {
-	if (error || !lock_lease_valid(rq->fs->lock_lease, rq->number))
+	if (error || !lock_lease_valid(lock_lease_of(rq->fs), rq->lease))
 		request_end(rq);
 	else
 		request_submit(rq, &COMMAND_NOTHING, sweep_later);
 }
 
-/* Sweeps in the background, one command at a time. rq->number is the lease, and rq->value has the
- * known handles. */
+/* Sweeps in the background, one command at a time. rq->value has the known handles. */
 static void sweep_later(struct request *rq, int error)
 {
 	struct writer commands = {0};
 
 	if (!error || error == -ENOENT)
-		commands = sweep_commands(rq->fs, rq->number, &rq->value);
+		commands = sweep_commands(rq->fs, rq->lease, &rq->value);
 	if (error == -ETIMEDOUT)
 		lock_lease_await_cluster(rq, sweep_shut_out);
 	else if (commands.size && !rq->fs->ending)
@@ -109,7 +108,7 @@ static void sweep_later(struct request *rq, int error)
  * until the cluster answers. No unlock or close would release a lock that the store lacks. */
 static bool store_lacks_locks(struct fs *fs, uint64_t lease)
 {
-	for (const struct handle *h = LIST_FIRST(&fs->handles); h; h = LIST_NEXT(h, link)) {
+	for (const struct handle *h = handles_first(fs); h; h = LIST_NEXT(h, link)) {
 		const struct lock lock = fence_lock(fs, h);
 		if (lock.lease == lease && locks_of_handle(store_locks(fs->store), &lock) == 0)
 			return true;
@@ -176,7 +175,7 @@ void kept_unlock_finish(struct fs *fs, const struct request_slot *slot)
 				   .pid = slot->in.pid,
 				   .start = in->lk.start,
 				   .end = in->lk.end == INT64_MAX ? UINT64_MAX : in->lk.end};
-	struct handle *h = node_ids_search(&fs->handle_ids, in->fh);
+	struct handle *h = handle_id_search(fs, in->fh);
 
 	if (h && h->mirror_flock && range.kind == LOCK_KIND_FLOCK) {
 		mirror_locks_release(fs, h);
@@ -194,17 +193,17 @@ void kept_locks_restore(struct fs *fs)
 	struct request *rq = request_new(fs, NULL);
 	struct writer *known = &rq->value;
 
-	rq->number = lease;
+	rq->lease = lease;
 	writer_u64(known, 0);
 	unlocks_restore(fs, known);
 	fence_adopt(fs, lease);
 	/* A lease that is not adopted counts as lost, and expires. */
 	if (!lease || (!fs->keep->settled && store_lacks_locks(fs, lease)) ||
-	    !lock_lease_adopt(fs->lock_lease, lease)) {
+	    !lock_lease_adopt(lock_lease_of(fs), lease)) {
 		request_end(rq);
 		return;
 	}
-	for (const struct handle *h = LIST_FIRST(&fs->handles); h; h = LIST_NEXT(h, link))
+	for (const struct handle *h = handles_first(fs); h; h = LIST_NEXT(h, link))
 		if (h->lock_lease == lease)
 			writer_raw(known, &h->lock_number, sizeof(uint64_t));
 	qsort(known->data, known->size / sizeof(uint64_t), sizeof(uint64_t), by_number);
@@ -216,7 +215,7 @@ void kept_locks_restore(struct fs *fs)
 
 void kept_locks_resume(struct fs *fs)
 {
-	lock_lease_resume(fs->lock_lease);
+	lock_lease_resume(lock_lease_of(fs));
 	/* The earlier daemon's lease, or one before that, may have ended. */
 	locks_lease_ended(fs);
 	delayed_unlocks_start(fs);

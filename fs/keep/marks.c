@@ -44,8 +44,5 @@ int kept_marks_restore(struct fs *fs)
 
 void kept_marks_record(struct fs *fs)
 {
-	pthread_mutex_lock(&fs->losses.lock);
-	for (uint32_t slot = 0; slot < fs->losses.end; slot++)
-		kept_mark_changed(fs, slot, &fs->losses.marks[slot]);
-	pthread_mutex_unlock(&fs->losses.lock);
+	losses_each(fs, kept_mark_changed);
 }

@@ -15,6 +15,7 @@
 #include "fs/fuse/connection.h"
 #include "fs/fuse/subprocess.h"
 #include "fs/ops/directory.h"
+#include "fs/sync/held_save.h"
 #include "fs/sync/writeback.h"
 
 #include <errno.h>
@@ -218,7 +219,7 @@ static bool slot_process(struct fs *fs, struct request_slot *slot, const struct 
 	int error = refusal_of(fs, &slot->in);
 
 	/* This is the marker of an earlier daemon. libfuse would never free its request. */
-	if (slot->in.opcode == FUSE_NOTIFY_REPLY && !fs->markers)
+	if (slot->in.opcode == FUSE_NOTIFY_REPLY && !held_save_awaits_marker(fs))
 		return true;
 	if (error) {
 		handover_reply(fuse_session_fd(fs->session), slot->in.unique, error);
@@ -363,7 +364,7 @@ static bool slot_is_usable(struct fs *fs, struct request_slot *slot)
 	if (!kept_inode_find(fs, slot->in.nodeid) ||
 	    (has_second && !kept_inode_find(fs, *(const uint64_t *)slot->body)))
 		return false;
-	return !handle || node_ids_search(&fs->handle_ids, handle);
+	return !handle || handle_id_search(fs, handle);
 }
 
 /* Releases the reservation that a CREATE or an UNLINK has noted. Returns false if it noted none. */
@@ -442,13 +443,13 @@ static void release_if_closed(struct fs *fs, uint32_t op, const struct inode *n,
 
 static void resume_handles(struct fs *fs)
 {
-	for (struct handle *h = LIST_FIRST(&fs->handles), *next; h; h = next) {
+	for (struct handle *h = handles_first(fs), *next; h; h = next) {
 		next = LIST_NEXT(h, link);
 		if (h->kept.poll_id)
 			connection_wake_poll(fs, h->kept.poll_id);
 		release_if_closed(fs, FUSE_RELEASE, h->inode, h->id);
 	}
-	for (struct directory *d = LIST_FIRST(&fs->directories), *next; d; d = next) {
+	for (struct directory *d = directories_first(fs), *next; d; d = next) {
 		next = LIST_NEXT(d, link);
 		release_if_closed(fs, FUSE_RELEASEDIR, d->inode, d->id);
 	}

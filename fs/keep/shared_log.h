@@ -4,7 +4,7 @@
  * A log is a chain of blocks. One word in its first block has the committed length and a checksum.
  * The blocks of a freed log are spare. They keep their pages until shared_blocks_trim.
  *
- * One thread at a time may use a log. Take the pool's lock after all other locks. */
+ * One thread at a time may use a log. No lock is taken under that of the pool (fs/LOCKING.md). */
 #ifndef TALLY_FS_KEEP_SHARED_LOG_H
 #define TALLY_FS_KEEP_SHARED_LOG_H
 

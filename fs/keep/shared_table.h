@@ -5,7 +5,7 @@
  * that says where the entries end. The memory has two halves. When most entries of one half are
  * outdated, the others are copied to the second half, and the same word switches over.
  *
- * Any thread may call shared_table_put. Take the table's lock after all other locks. */
+ * Any thread may call shared_table_put. It takes no lock but the table's own (fs/LOCKING.md). */
 #ifndef TALLY_FS_KEEP_SHARED_TABLE_H
 #define TALLY_FS_KEEP_SHARED_TABLE_H
 

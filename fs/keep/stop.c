@@ -5,8 +5,10 @@
 #include "base/log.h"
 #include "fs/cache/event_thread.h"
 #include "fs/fuse/connection.h"
+#include "fs/fuse/request.h"
 #include "fs/locks/lock_lease.h"
 #include "fs/sync/held_save.h"
+#include "fs/sync/revalidate.h"
 #include "fs/sync/writeback.h"
 
 #include <fcntl.h>
@@ -57,9 +59,9 @@ static bool stop_take_request(struct stop *s)
 
 static bool is_at_rest(struct fs *fs)
 {
-	uint64_t parked = fs->parked;
+	uint64_t parked = requests_parked(fs);
 
-	return fs->in_flight == parked && fs->parked == parked;
+	return requests_in_flight(fs) == parked && requests_parked(fs) == parked;
 }
 
 /* Returns whether a FLUSH is in flight. A stop postpones all later ones. */
@@ -129,7 +131,7 @@ static bool stop_drain(struct stop *s)
 
 	for (int64_t now_ns = begun_ns; now_ns < s->end_ns; now_ns = clock_mono_ns()) {
 		/* Programs that keep writing mapped pages would never let the mount rest. */
-		fs->withdraws = now_ns - begun_ns >= RELEASE_WAIT_NS;
+		held_save_set_withdrawing(fs, now_ns - begun_ns >= RELEASE_WAIT_NS);
 		bool came = stop_take_request(s), rests = is_at_rest(fs);
 		rested_ns = rests && !rested_ns ? now_ns : rested_ns;
 		bool waits =
@@ -164,7 +166,7 @@ bool keep_hand_over(struct fs *fs, int64_t end_ns)
 
 	if (!connection_is_open(fs) || !keeper_has_mount(fs) || keeper_dies_with_owner())
 		return false;
-	event_thread_join(fs->changes);
+	event_thread_join(revalidate_thread(fs));
 	/* A command without an answer would make the next daemon wait for a majority. */
 	if (store_ids(fs->store).leader != 0)
 		writeback_send_whole(fs);
@@ -182,7 +184,7 @@ bool keep_hand_over(struct fs *fs, int64_t end_ns)
 	kept_retries_record(fs);
 	shared_table_seal(&k->records);
 	k->state->stopped = rests;
-	lock_lease_stop(fs->lock_lease);
+	lock_lease_stop(lock_lease_of(fs));
 	writeback_log_kept(fs);
 	log_info("%s stays mounted, and waits for the next daemon", fs->config.mountpoint);
 	return true;

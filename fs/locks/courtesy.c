@@ -15,7 +15,7 @@ bool courtesy_end(struct request *rq, uint64_t lease, request_step *next)
 {
 	uint64_t renewals = lease ? leases_expired(store_leases(rq->fs->store), lease) : 0;
 
-	if (!renewals || lease == lock_lease_current(rq->fs->lock_lease))
+	if (!renewals || lease == lock_lease_current(lock_lease_of(rq->fs)))
 		return false;
 	struct command c = request_command(rq, COMMAND_LEASE_REVOKE);
 	c.lease.id = lease;

@@ -3,6 +3,7 @@
 
 #include "base/alloc.h"
 #include "fs/locks/fence.h"
+#include "fs/locks/internal.h"
 #include "fs/locks/lock_lease.h"
 #include "fs/locks/locks.h"
 #include "fs/sync/writeback.h"
@@ -156,17 +157,17 @@ static void table_insert(struct fs *fs, const struct unlock *u, uint64_t request
 	struct delayed *d = xmalloc(sizeof(*d));
 
 	*d = (struct delayed){.unlock = *u, .waits_for = request};
-	d->id = node_ids_add(&fs->unlocks->ids, d);
-	LIST_INSERT_HEAD(&fs->unlocks->all, d, link);
-	lock_lease_use(fs->lock_lease, 1);
+	d->id = node_ids_add(&fs->locks->unlocks->ids, d);
+	LIST_INSERT_HEAD(&fs->locks->unlocks->all, d, link);
+	lock_lease_use(lock_lease_of(fs), 1);
 	KEEP(fs, unlock_changed, fs, (uint32_t)d->id, u);
 }
 
 static void table_remove(struct fs *fs, struct delayed *d)
 {
 	KEEP(fs, unlock_changed, fs, (uint32_t)d->id, NULL);
-	lock_lease_use(fs->lock_lease, -1);
-	node_ids_remove(&fs->unlocks->ids, d->id);
+	lock_lease_use(lock_lease_of(fs), -1);
+	node_ids_remove(&fs->locks->unlocks->ids, d->id);
 	LIST_REMOVE(d, link);
 	free(d);
 }
@@ -193,7 +194,7 @@ static bool releases_part_of(const struct delayed *d, const struct lock *lock)
 static void table_remove_within(struct fs *fs, const struct lock *range)
 {
 	/* The first entry is the unlock of `range` itself. */
-	for (struct delayed *d = LIST_NEXT(LIST_FIRST(&fs->unlocks->all), link), *next; d;
+	for (struct delayed *d = LIST_NEXT(LIST_FIRST(&fs->locks->unlocks->all), link), *next; d;
 	     d = next) {
 		next = LIST_NEXT(d, link);
 		if (releases_part_of(d, range) && !d->sent && !d->waits_for &&
@@ -221,27 +222,26 @@ static void table_split(struct fs *fs, struct delayed *d, const struct lock *ran
 
 /* --- Sending --- */
 
-/* rq->number is the id of the entry. A mount that is ending leaves the entry to the next daemon, or
- * revokes its lease. */
+/* A mount that is ending leaves the entry to the next daemon, or revokes its lease. */
 static void unlock_answered(struct request *rq, int error)
 {
 	struct fs *fs = rq->fs;
 
-	pthread_mutex_lock(&fs->unlocks->lock);
-	struct delayed *d = node_ids_find(&fs->unlocks->ids, rq->number);
+	pthread_mutex_lock(&fs->locks->unlocks->lock);
+	struct delayed *d = node_ids_find(&fs->locks->unlocks->ids, rq->unlock_id);
 	const struct lock lock = d->unlock.lock;
 	bool by_handle = d->unlock.by_handle;
-	pthread_mutex_unlock(&fs->unlocks->lock);
-	bool again = error && (fs->ending || lock_lease_valid(fs->lock_lease, lock.lease));
+	pthread_mutex_unlock(&fs->locks->unlocks->lock);
+	bool again = error && (fs->ending || lock_lease_valid(lock_lease_of(fs), lock.lease));
 	if (!again) {
 		fence_forget(fs, &lock);
 		fence_unlocked(fs, lock.ino);
 	}
-	pthread_mutex_lock(&fs->unlocks->lock);
+	pthread_mutex_lock(&fs->locks->unlocks->lock);
 	d->sent = false;
 	if (!again)
 		table_remove(fs, d);
-	pthread_mutex_unlock(&fs->unlocks->lock);
+	pthread_mutex_unlock(&fs->locks->unlocks->lock);
 	if (again)
 		delayed_unlocks_start(fs);
 	else if (!error && !by_handle)
@@ -254,10 +254,10 @@ static void unlock_send(struct fs *fs, const struct delayed *d)
 	struct request *rq = request_new(fs, NULL);
 	struct command c = request_command(rq, COMMAND_UNLOCK);
 
-	rq->number = d->id;
+	rq->unlock_id = d->id;
 	c.locking.lock = d->unlock.lock;
 	c.locking.flags = d->unlock.by_handle ? LOCK_BY_HANDLE : 0;
-	if (lock_lease_valid(fs->lock_lease, c.locking.lock.lease))
+	if (lock_lease_valid(lock_lease_of(fs), c.locking.lock.lease))
 		request_submit(rq, &c, unlock_answered);
 	else
 		unlock_answered(rq, -EIO);
@@ -271,18 +271,18 @@ static void send_unlocks(struct fs *fs, uint64_t request)
 	struct writer ready = {0};
 	bool stays = false;
 
-	pthread_mutex_lock(&fs->unlocks->lock);
-	for (struct delayed *d = LIST_FIRST(&fs->unlocks->all); d; d = LIST_NEXT(d, link)) {
+	pthread_mutex_lock(&fs->locks->unlocks->lock);
+	for (struct delayed *d = LIST_FIRST(&fs->locks->unlocks->all); d; d = LIST_NEXT(d, link)) {
 		if (d->sent || d->waits_for != request)
 			continue;
 		d->waits_for = 0;
-		d->sent = !lock_lease_valid(fs->lock_lease, d->unlock.lock.lease) ||
+		d->sent = !lock_lease_valid(lock_lease_of(fs), d->unlock.lock.lease) ||
 			  !blockers_hold_back(&b, &d->unlock);
 		stays = stays || !d->sent;
 		if (d->sent)
 			writer_raw(&ready, d, sizeof(*d));
 	}
-	pthread_mutex_unlock(&fs->unlocks->lock);
+	pthread_mutex_unlock(&fs->locks->unlocks->lock);
 	blockers_done(fs, &b);
 	for (size_t i = 0; i < ready.size / sizeof(struct delayed); i++)
 		unlock_send(fs, (const struct delayed *)(void *)ready.data + i);
@@ -293,7 +293,7 @@ static void send_unlocks(struct fs *fs, uint64_t request)
 
 static void run_round(struct request *rq, int error)
 {
-	struct delayed_unlocks *t = rq->fs->unlocks;
+	struct delayed_unlocks *t = rq->fs->locks->unlocks;
 
 	pthread_mutex_lock(&t->lock);
 	t->polls = false;
@@ -305,7 +305,7 @@ static void run_round(struct request *rq, int error)
 
 void delayed_unlocks_start(struct fs *fs)
 {
-	struct delayed_unlocks *t = fs->unlocks;
+	struct delayed_unlocks *t = fs->locks->unlocks;
 
 	pthread_mutex_lock(&t->lock);
 	bool starts = !t->polls && !LIST_EMPTY(&t->all) && !fs->ending;
@@ -319,13 +319,13 @@ void delayed_unlocks_start(struct fs *fs)
 
 int delayed_unlock_add(struct fs *fs, const struct unlock *u, uint64_t request)
 {
-	pthread_mutex_lock(&fs->unlocks->lock);
-	bool fits = u->by_handle || table_has_room(fs->unlocks, u->lock.uid);
+	pthread_mutex_lock(&fs->locks->unlocks->lock);
+	bool fits = u->by_handle || table_has_room(fs->locks->unlocks, u->lock.uid);
 	if (fits)
 		table_insert(fs, u, request);
 	if (fits && !u->by_handle)
 		table_remove_within(fs, &u->lock);
-	pthread_mutex_unlock(&fs->unlocks->lock);
+	pthread_mutex_unlock(&fs->locks->unlocks->lock);
 	if (!request)
 		delayed_unlocks_start(fs);
 	return fits ? 0 : -ENOLCK;
@@ -333,15 +333,15 @@ int delayed_unlock_add(struct fs *fs, const struct unlock *u, uint64_t request)
 
 void delayed_unlock_restore(struct fs *fs, uint32_t slot, const struct unlock *u)
 {
-	pthread_mutex_lock(&fs->unlocks->lock);
-	node_ids_reserve(&fs->unlocks->ids, UINT64_C(1) << 32 | slot);
+	pthread_mutex_lock(&fs->locks->unlocks->lock);
+	node_ids_reserve(&fs->locks->unlocks->ids, UINT64_C(1) << 32 | slot);
 	table_insert(fs, u, 0);
-	pthread_mutex_unlock(&fs->unlocks->lock);
+	pthread_mutex_unlock(&fs->locks->unlocks->lock);
 }
 
 int delayed_unlock_suspend(struct fs *fs, const struct lock *wanted, uint64_t request)
 {
-	struct delayed_unlocks *t = fs->unlocks;
+	struct delayed_unlocks *t = fs->locks->unlocks;
 	int error = 0, count = 0;
 
 	pthread_mutex_lock(&t->lock);
@@ -368,14 +368,14 @@ void delayed_unlock_resume(struct fs *fs, uint64_t request, bool granted)
 {
 	bool any = false;
 
-	pthread_mutex_lock(&fs->unlocks->lock);
-	for (struct delayed *d = LIST_FIRST(&fs->unlocks->all), *next; d; d = next) {
+	pthread_mutex_lock(&fs->locks->unlocks->lock);
+	for (struct delayed *d = LIST_FIRST(&fs->locks->unlocks->all), *next; d; d = next) {
 		next = LIST_NEXT(d, link);
 		any = any || d->waits_for == request;
 		if (granted && d->waits_for == request)
 			table_remove(fs, d);
 	}
-	pthread_mutex_unlock(&fs->unlocks->lock);
+	pthread_mutex_unlock(&fs->locks->unlocks->lock);
 	if (any && !granted)
 		send_unlocks(fs, request);
 	else if (any)

@@ -6,6 +6,7 @@
 #include "fs/cache/entry.h"
 #include "fs/cache/page_inval.h"
 #include "fs/fuse/caller.h"
+#include "fs/locks/internal.h"
 #include "fs/locks/lock_lease.h"
 #include "fs/sync/writeback_drop.h"
 #include "store/machine/state/lock.h"
@@ -77,7 +78,7 @@ static struct fence *first_by_dir(struct fences *t, uint64_t dir)
 
 static bool is_lost(struct fs *fs, const struct fence *f)
 {
-	return !lock_lease_valid(fs->lock_lease, f->lock.lease);
+	return !lock_lease_valid(lock_lease_of(fs), f->lock.lease);
 }
 
 /* Returns the name that ends the path `key` in the store. */
@@ -158,7 +159,7 @@ static void check_fence(struct fs *fs, struct check *c, const struct fence *f, b
 /* Checks a change of the name `entry`, or of the file `ino` that has this name. Either may be 0. */
 static void check_place(struct fs *fs, struct check *c, uint64_t ino, struct entry_id entry)
 {
-	struct fences *t = fs->fences;
+	struct fences *t = fs->locks->fences;
 	const struct fence *f;
 
 	pthread_mutex_lock(&t->lock);
@@ -198,7 +199,7 @@ static struct check check_write(struct fs *fs, const struct inode *n, const stru
 
 	c.holds = c.locked = h && h->locked;
 	c.lease = c.holds ? h->lock_lease : 0;
-	if (c.holds && !lock_lease_valid(fs->lock_lease, c.lease))
+	if (c.holds && !lock_lease_valid(lock_lease_of(fs), c.lease))
 		c.error = -EIO;
 	else
 		check_inode(fs, &c, n, h);
@@ -334,7 +335,7 @@ static const struct fence *find_covering(struct fences *t, const struct inode *n
 
 void fence_refresh(struct fs *fs, struct inode *n)
 {
-	struct fences *t = fs->fences;
+	struct fences *t = fs->locks->fences;
 	uint64_t named = writeback_lease(n), group = writeback_fenced_by(n);
 
 	if (writeback_state_of(n) == WRITEBACK_CLEAN || (!named && !fence_any(fs)))
@@ -358,8 +359,8 @@ void fence_refresh(struct fs *fs, struct inode *n)
 static void drop_lost_changes(struct fs *fs)
 {
 	struct inode **changed;
-	uint64_t lease = fs->fences->lease;
-	bool lost = !lock_lease_valid(fs->lock_lease, lease);
+	uint64_t lease = fs->locks->fences->lease;
+	bool lost = !lock_lease_valid(lock_lease_of(fs), lease);
 	size_t count = inodes_changed(&fs->inodes, &changed);
 
 	for (size_t i = 0; i < count; i++) {
@@ -376,36 +377,33 @@ static void drop_lost_changes(struct fs *fs)
 	}
 	free(changed);
 	if (lost)
-		atomic_compare_exchange_strong(&fs->fences->lease, &lease, 0);
+		atomic_compare_exchange_strong(&fs->locks->fences->lease, &lease, 0);
 }
 
 /* Does what fence_lease_ended is about to do, if this thread has noticed the loss first. */
 static void notice_loss(struct fs *fs)
 {
-	uint64_t lease = fs->fences->lease;
+	uint64_t lease = fs->locks->fences->lease;
 
-	if (lease && !lock_lease_valid(fs->lock_lease, lease))
+	if (lease && !lock_lease_valid(lock_lease_of(fs), lease))
 		drop_lost_changes(fs);
 }
 
 /* Refuses the mapped pages that a lost fence covers, and that the kernel has not sent yet. They
- * would otherwise arrive after the fence has ended. `f` is a copy of that fence. */
-static void refuse_mapped_pages(struct fs *fs, const struct fence *f)
+ * would otherwise arrive after the fence has ended. `ctx` is a copy of that fence. */
+static void refuse_mapped_pages(struct fs *fs, struct handle *h, const void *ctx)
 {
-	pthread_mutex_lock(&fs->open_lock);
-	for (const struct handle *h = LIST_FIRST(&fs->handles); h; h = LIST_NEXT(h, link)) {
-		struct inode *n = h->inode;
-		if (n->kind != INODE_FILE)
-			continue;
-		pthread_mutex_lock(&n->file.lock);
-		if (h->mappable && !(h->locked && h->lock_lease != f->lock.lease) &&
-		    covers_handle(f, h)) {
-			n->mapping.error = -EIO;
-			page_inval(fs, n);
-		}
-		pthread_mutex_unlock(&n->file.lock);
+	const struct fence *f = ctx;
+	struct inode *n = h->inode;
+
+	if (n->kind != INODE_FILE)
+		return;
+	pthread_mutex_lock(&n->file.lock);
+	if (h->mappable && !(h->locked && h->lock_lease != f->lock.lease) && covers_handle(f, h)) {
+		n->mapping.error = -EIO;
+		page_inval(fs, n);
 	}
-	pthread_mutex_unlock(&fs->open_lock);
+	pthread_mutex_unlock(&n->file.lock);
 }
 
 /* --- Beginning and ending --- */
@@ -455,7 +453,7 @@ static struct entry_id opened_name(struct fs *fs, const struct handle *h)
 
 void fence_add(struct fs *fs, struct handle *h, const struct lock *lock, uint32_t uid)
 {
-	struct fences *t = fs->fences;
+	struct fences *t = fs->locks->fences;
 	struct file *file = &h->inode->file;
 	struct lock first = *lock;
 
@@ -468,7 +466,7 @@ void fence_add(struct fs *fs, struct handle *h, const struct lock *lock, uint32_
 	const struct entry_id entry = h->opened_as = opened_name(fs, h);
 	bool for_all = lock->exclusive && (h->writable || uid == 0 || uid == file->st.st_uid);
 	pthread_mutex_lock(&t->lock);
-	if (lock_lease_valid(fs->lock_lease, lock->lease))
+	if (lock_lease_valid(lock_lease_of(fs), lock->lease))
 		t->lease = lock->lease;
 	if (!h->fence)
 		fence_insert(t, h, &first, entry);
@@ -481,7 +479,7 @@ void fence_add(struct fs *fs, struct handle *h, const struct lock *lock, uint32_
 
 void fence_add_closed(struct fs *fs, const struct lock *lock, uint64_t dir)
 {
-	struct fences *t = fs->fences;
+	struct fences *t = fs->locks->fences;
 
 	pthread_mutex_lock(&t->lock);
 	const struct fence *f = first_by_ino(t, lock->ino);
@@ -494,18 +492,18 @@ void fence_add_closed(struct fs *fs, const struct lock *lock, uint64_t dir)
 
 void fence_adopt(struct fs *fs, uint64_t lease)
 {
-	fs->fences->lease = lease;
+	fs->locks->fences->lease = lease;
 }
 
 void fence_close(struct fs *fs, struct handle *h)
 {
-	struct fences *t = fs->fences;
+	struct fences *t = fs->locks->fences;
 
 	pthread_mutex_lock(&t->lock);
 	const struct fence copy = h->fence ? *h->fence : (struct fence){0};
 	pthread_mutex_unlock(&t->lock);
 	if (copy.handle && is_lost(fs, &copy))
-		refuse_mapped_pages(fs, &copy);
+		handles_each(fs, refuse_mapped_pages, &copy);
 	pthread_mutex_lock(&h->inode->file.lock);
 	pthread_mutex_lock(&t->lock);
 	if (h->fence)
@@ -540,15 +538,15 @@ static bool is_let_go(struct fs *fs, const struct fence *f, const struct lock *o
 static bool find_ending(struct fs *fs, fence_test *ends, const struct lock *of, struct fence *copy,
 			struct inode **n)
 {
-	pthread_mutex_lock(&fs->fences->lock);
-	const struct fence *f = first_by_ino(fs->fences, of->ino);
+	pthread_mutex_lock(&fs->locks->fences->lock);
+	const struct fence *f = first_by_ino(fs->locks->fences, of->ino);
 	while (f && (f->lock.ino != of->ino || !ends(fs, f, of)))
 		f = LIST_NEXT(f, by_ino);
 	*copy = f ? *f : (struct fence){0};
 	*n = copy->handle ? copy->handle->inode : NULL;
 	if (*n)
 		inode_hold(&fs->inodes, *n);
-	pthread_mutex_unlock(&fs->fences->lock);
+	pthread_mutex_unlock(&fs->locks->fences->lock);
 	return f != NULL;
 }
 
@@ -557,7 +555,7 @@ static bool find_ending(struct fs *fs, fence_test *ends, const struct lock *of, 
 static void end_fence(struct fs *fs, fence_test *ends, const struct fence *copy, struct inode *n,
 		      bool bars)
 {
-	struct fences *t = fs->fences;
+	struct fences *t = fs->locks->fences;
 
 	notice_loss(fs);
 	if (n)
@@ -596,7 +594,7 @@ static void end_lost_fence(struct fs *fs, const struct lock *of, bool bars)
 
 	if (!fence_any(fs) || !find_ending(fs, is_let_go, of, &copy, &n))
 		return;
-	refuse_mapped_pages(fs, &copy);
+	handles_each(fs, refuse_mapped_pages, &copy);
 	end_fence(fs, is_let_go, &copy, n, bars);
 }
 
@@ -613,7 +611,7 @@ void fence_forget(struct fs *fs, const struct lock *of)
 
 void fence_lease_ended(struct fs *fs)
 {
-	struct fences *t = fs->fences;
+	struct fences *t = fs->locks->fences;
 
 	drop_lost_changes(fs);
 	pthread_mutex_lock(&t->lock);
@@ -629,16 +627,16 @@ void fence_lease_ended(struct fs *fs)
 
 bool fence_any(const struct fs *fs)
 {
-	return fs->fences->count > 0;
+	return fs->locks->fences->count > 0;
 }
 
 bool fence_exists(struct fs *fs, uint64_t ino)
 {
-	pthread_mutex_lock(&fs->fences->lock);
-	const struct fence *f = first_by_ino(fs->fences, ino);
+	pthread_mutex_lock(&fs->locks->fences->lock);
+	const struct fence *f = first_by_ino(fs->locks->fences, ino);
 	while (f && (f->lock.ino != ino || !f->handle))
 		f = LIST_NEXT(f, by_ino);
-	pthread_mutex_unlock(&fs->fences->lock);
+	pthread_mutex_unlock(&fs->locks->fences->lock);
 	return f != NULL;
 }
 
@@ -648,29 +646,29 @@ bool fence_has_record_lock(struct fs *fs, const struct handle *h, pid_t thread)
 		return false;
 	/* All processes of another PID namespace have the id 0, and only their users differ. */
 	uint32_t pid = thread > 0 ? (uint32_t)caller_process(thread) : 0;
-	pthread_mutex_lock(&fs->fences->lock);
-	const struct fence *f = first_by_dir(fs->fences, h->opened_as.dir);
+	pthread_mutex_lock(&fs->locks->fences->lock);
+	const struct fence *f = first_by_dir(fs->locks->fences, h->opened_as.dir);
 	while (f && !(f->entry.dir == h->opened_as.dir && f->lock.kind == LOCK_KIND_POSIX &&
 		      f->lock.pid == pid && (pid || f->lock.uid == h->uid)))
 		f = LIST_NEXT(f, by_dir);
-	pthread_mutex_unlock(&fs->fences->lock);
+	pthread_mutex_unlock(&fs->locks->fences->lock);
 	return f != NULL;
 }
 
 struct lock fence_lock(struct fs *fs, const struct handle *h)
 {
-	pthread_mutex_lock(&fs->fences->lock);
+	pthread_mutex_lock(&fs->locks->fences->lock);
 	struct lock lock = h->fence ? h->fence->lock : (struct lock){0};
 	lock.exclusive = h->fence && h->fence->for_all;
-	pthread_mutex_unlock(&fs->fences->lock);
+	pthread_mutex_unlock(&fs->locks->fences->lock);
 	return lock;
 }
 
 bool fence_is_last(struct fs *fs, const struct handle *h)
 {
-	pthread_mutex_lock(&fs->fences->lock);
-	bool last = h->fence && !group_has_fence(fs->fences, group_of(h->fence), h->fence);
-	pthread_mutex_unlock(&fs->fences->lock);
+	pthread_mutex_lock(&fs->locks->fences->lock);
+	bool last = h->fence && !group_has_fence(fs->locks->fences, group_of(h->fence), h->fence);
+	pthread_mutex_unlock(&fs->locks->fences->lock);
 	return last;
 }
 
@@ -683,10 +681,10 @@ size_t fence_list_lost(struct fs *fs, struct lost_fence *out, size_t max)
 {
 	size_t count = 0;
 
-	pthread_mutex_lock(&fs->fences->lock);
-	for (const struct fence *f = LIST_FIRST(&fs->fences->all); f; f = LIST_NEXT(f, link))
+	pthread_mutex_lock(&fs->locks->fences->lock);
+	for (const struct fence *f = LIST_FIRST(&fs->locks->fences->all); f; f = LIST_NEXT(f, link))
 		if (f->handle && is_lost(fs, f) && count++ < max)
 			out[count - 1] = (struct lost_fence){f->lock, f->entry.dir};
-	pthread_mutex_unlock(&fs->fences->lock);
+	pthread_mutex_unlock(&fs->locks->fences->lock);
 	return count;
 }

@@ -6,7 +6,9 @@
 #include "base/clock.h"
 #include "base/thread.h"
 #include "fs/locks/fence.h"
+#include "fs/locks/internal.h"
 #include "fs/locks/lock_request.h"
+#include "fs/sync/held_save.h"
 #include "store/machine/state/lease.h"
 #include "store/machine/state/lock.h"
 
@@ -88,7 +90,7 @@ static void resume_retries(struct lock_lease *s, int error)
 	for (struct request *next; rq; rq = next) {
 		next = rq->queued;
 		rq->queued = NULL;
-		s->fs->parked--;
+		requests_unpark(s->fs);
 		request_resume(rq, error);
 	}
 }
@@ -312,7 +314,7 @@ static bool saves_need_lease(struct fs *fs, uint64_t id)
 {
 	struct inode **changed;
 	size_t count = inodes_changed(&fs->inodes, &changed);
-	bool needed = fs->holds > 0;
+	bool needed = held_save_any(fs);
 
 	for (size_t i = 0; i < count; i++) {
 		struct inode *n = changed[i];
@@ -378,14 +380,13 @@ static void *lease_thread_main(void *ctx)
 
 /* --- Requests --- */
 
-/* rq->number is the id of the lease. */
 static void lease_confirmed(struct request *rq, int error)
 {
-	struct lock_lease *s = rq->fs->lock_lease;
+	struct lock_lease *s = lock_lease_of(rq->fs);
 
 	pthread_mutex_lock(&s->lock);
 	if (!error)
-		start_ttl(s, rq->number, rq->arrived_ns);
+		start_ttl(s, rq->lease, rq->arrived_ns);
 	pthread_mutex_unlock(&s->lock);
 	lock_lease_notice_end(s);
 	if (!error)
@@ -395,11 +396,11 @@ static void lease_confirmed(struct request *rq, int error)
 
 void lock_lease_confirm(struct request *rq, request_step *next)
 {
-	struct lock_lease *s = rq->fs->lock_lease;
+	struct lock_lease *s = lock_lease_of(rq->fs);
 
 	lock_lease_notice_end(s);
 	pthread_mutex_lock(&s->lock);
-	rq->number = s->id;
+	rq->lease = s->id;
 	bool in_doubt = s->id && (clock_mono_ns() >= s->until_ns - s->ttl_ns / 3 ||
 				  store_cut_off(rq->fs->store));
 	pthread_mutex_unlock(&s->lock);
@@ -409,14 +410,14 @@ void lock_lease_confirm(struct request *rq, request_step *next)
 	}
 	const struct command renewal = {.type = COMMAND_LEASE_KEEPALIVE,
 					.write.truncate_to = COMMAND_NO_TRUNCATE,
-					.lease.id = rq->number};
+					.lease.id = rq->lease};
 	request_push(rq, next);
 	request_submit(rq, &renewal, lease_confirmed);
 }
 
 static void join_confirmed(struct request *rq, int error)
 {
-	struct lock_lease *s = rq->fs->lock_lease;
+	struct lock_lease *s = lock_lease_of(rq->fs);
 
 	ASSERT(!rq->queued);
 	pthread_mutex_lock(&s->lock);
@@ -443,7 +444,7 @@ void lock_lease_join(struct request *rq, request_step *next)
 
 void lock_lease_await_cluster(struct request *rq, request_step *next)
 {
-	struct lock_lease *s = rq->fs->lock_lease;
+	struct lock_lease *s = lock_lease_of(rq->fs);
 
 	ASSERT(!rq->req && !rq->queued);
 	pthread_mutex_lock(&s->lock);
@@ -453,7 +454,7 @@ void lock_lease_await_cluster(struct request *rq, request_step *next)
 		request_push(rq, next);
 		*(s->retries ? &s->last_retry->queued : &s->retries) = rq;
 		s->last_retry = rq;
-		s->fs->parked++;
+		requests_park(s->fs);
 		s->renew_ns = MIN(s->renew_ns, clock_mono_ns() + RENEW_RETRY_NS);
 		pthread_cond_broadcast(&s->changed);
 	}
@@ -484,4 +485,9 @@ void lock_lease_end(struct lock_lease *s, const struct timespec *until)
 	while (s->in_flight && pthread_cond_timedwait(&s->changed, &s->lock, &end) == 0)
 		;
 	pthread_mutex_unlock(&s->lock);
+}
+
+struct lock_lease *lock_lease_of(const struct fs *fs)
+{
+	return fs->locks->lease;
 }

@@ -57,4 +57,7 @@ bool lock_lease_adopt(struct lock_lease *s, uint64_t id);
 /* Begins to renew an adopted lease. Call it once the mount's state is restored. */
 void lock_lease_resume(struct lock_lease *s);
 
+/* Returns the mount's lease state. */
+struct lock_lease *lock_lease_of(const struct fs *fs);
+
 #endif

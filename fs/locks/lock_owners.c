@@ -7,6 +7,7 @@
 #include "base/clock.h"
 #include "base/thread.h"
 #include "fs/locks/fence.h"
+#include "fs/locks/internal.h"
 #include "fs/locks/lock_lease.h"
 #include "fs/locks/lock_request.h"
 #include "store/machine/state/lock.h"
@@ -142,11 +143,11 @@ static void owner_release(struct request *rq, int error);
 
 static void owner_released(struct request *rq, int error)
 {
-	struct lock_owners *t = rq->fs->lock_owners;
+	struct lock_owners *t = rq->fs->locks->owners;
 	const struct lock *lock = &rq->ask->lock;
 
 	if (error == -ETIMEDOUT && !rq->fs->ending &&
-	    lock_lease_valid(rq->fs->lock_lease, lock->lease)) {
+	    lock_lease_valid(lock_lease_of(rq->fs), lock->lease)) {
 		lock_lease_await_cluster(rq, owner_release);
 		return;
 	}
@@ -204,7 +205,7 @@ static void owners_release(struct request *releases)
 
 void lock_owners_settle(struct request *rq, request_step *next)
 {
-	struct lock_owners *t = rq->fs->lock_owners;
+	struct lock_owners *t = rq->fs->locks->owners;
 	const struct lock *want = &rq->ask->lock;
 	struct request *releases = NULL;
 	bool waits = false;
@@ -316,12 +317,12 @@ static void *owners_run(void *ctx)
 
 void lock_owners_watch(struct request *rq, request_step *next)
 {
-	struct lock_owners *t = rq->fs->lock_owners;
+	struct lock_owners *t = rq->fs->locks->owners;
 	const struct lock *lock = &rq->ask->lock;
 
 	/* A process in another PID namespace may have PID 0 here, and cannot be watched. */
-	if (lock->kind != LOCK_KIND_POSIX || rq->handle->in_writing || !rq->fs->skips_flush ||
-	    !lock->pid || rq->pid <= 0) {
+	if (lock->kind != LOCK_KIND_POSIX || rq->handle->in_writing ||
+	    !rq->fs->kernel.skips_flush || !lock->pid || rq->pid <= 0) {
 		next(rq, 0);
 		return;
 	}

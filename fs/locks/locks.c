@@ -7,6 +7,7 @@
 #include "fs/cache/page_inval.h"
 #include "fs/locks/delayed_unlock.h"
 #include "fs/locks/fence.h"
+#include "fs/locks/internal.h"
 #include "fs/locks/lock_lease.h"
 #include "fs/locks/lock_owners.h"
 #include "fs/locks/lock_sync.h"
@@ -49,32 +50,30 @@ void lock_waits_begin(struct fs *fs)
 	w->of_mirror = mirror_locks_new();
 	/* The ids must differ from those of an earlier daemon, whose lease this one may adopt. */
 	w->requests = w->handles = w->ids_begin = (uint64_t)clock_mono_ns();
-	fs->lock_waits = w;
-	fs->unlocks = delayed_unlocks_new();
+	fs->locks->waits = w;
 	locks_listen(store_locks(fs->store), wake_lock_waiters, fs);
 }
 
 void lock_waits_free(struct fs *fs)
 {
-	if (!fs->lock_waits)
+	if (!fs->locks->waits)
 		return;
 	locks_listen(store_locks(fs->store), NULL, NULL);
 	mirror_locks_free(locks_of_mirror(fs));
-	ASSERT(LIST_EMPTY(&fs->lock_waits->parked));
-	ASSERT(LIST_EMPTY(&fs->lock_waits->background));
-	pthread_mutex_destroy(&fs->lock_waits->lock);
-	free(fs->lock_waits);
-	delayed_unlocks_free(fs->unlocks);
+	ASSERT(LIST_EMPTY(&fs->locks->waits->parked));
+	ASSERT(LIST_EMPTY(&fs->locks->waits->background));
+	pthread_mutex_destroy(&fs->locks->waits->lock);
+	free(fs->locks->waits);
 }
 
 struct mirror_locks *locks_of_mirror(const struct fs *fs)
 {
-	return fs->lock_waits->of_mirror;
+	return fs->locks->waits->of_mirror;
 }
 
 bool locks_id_is_inherited(const struct fs *fs, uint64_t id)
 {
-	return id <= fs->lock_waits->ids_begin;
+	return id <= fs->locks->waits->ids_begin;
 }
 
 static struct locks *lock_table_of(const struct fs *fs)
@@ -84,7 +83,7 @@ static struct locks *lock_table_of(const struct fs *fs)
 
 struct lock_ask *locks_request_new(struct request *rq, enum lock_kind kind, uint64_t owner)
 {
-	struct lock_waits *w = rq->fs->lock_waits;
+	struct lock_waits *w = rq->fs->locks->waits;
 	struct lock_ask *ask = xcalloc(1, sizeof(*ask));
 	struct handle *h = rq->handle;
 
@@ -107,7 +106,7 @@ struct lock_ask *locks_request_new(struct request *rq, enum lock_kind kind, uint
 
 bool locks_lost(const struct fs *fs, const struct handle *h)
 {
-	return h->locked && !lock_lease_valid(fs->lock_lease, h->lock_lease);
+	return h->locked && !lock_lease_valid(lock_lease_of(fs), h->lock_lease);
 }
 
 /* --- a handle's use of the lock lease --- */
@@ -129,7 +128,7 @@ static int begin_lock_request(struct request *rq)
 	/* Each handle with file locks holds one reference to the mount's lock lease. If the handle
 	 * already has one, the extra reference that this lock request took is dropped. */
 	if (uses)
-		lock_lease_use(rq->fs->lock_lease, -1);
+		lock_lease_use(lock_lease_of(rq->fs), -1);
 	return lost ? -EIO : 0;
 }
 
@@ -141,7 +140,7 @@ static void release_unused_lease(struct fs *fs, struct handle *h, const struct l
 	    locks_of_handle(lock_table_of(fs), lock) > 0)
 		return;
 	h->lock_lease = 0;
-	lock_lease_use(fs->lock_lease, -1);
+	lock_lease_use(lock_lease_of(fs), -1);
 }
 
 static void end_lock_request(struct request *rq)
@@ -212,7 +211,7 @@ static bool asks_again(const struct request *rq)
 static void lock_decided(struct request *rq, int error)
 {
 	bool lost = (!error || error == -EIO) &&
-		    !lock_lease_valid(rq->fs->lock_lease, rq->ask->lock.lease);
+		    !lock_lease_valid(lock_lease_of(rq->fs), rq->ask->lock.lease);
 
 	if (lost && asks_again(rq)) {
 		end_lock_request(rq);
@@ -264,9 +263,9 @@ static struct request *background_lock_request(struct fs *fs, const struct lock_
 	rq->ask = xmalloc(sizeof(*rq->ask));
 	*rq->ask = *ask;
 	rq->ask->rq = NULL;
-	pthread_mutex_lock(&fs->lock_waits->lock);
-	LIST_INSERT_HEAD(&fs->lock_waits->background, rq->ask, link);
-	pthread_mutex_unlock(&fs->lock_waits->lock);
+	pthread_mutex_lock(&fs->locks->waits->lock);
+	LIST_INSERT_HEAD(&fs->locks->waits->background, rq->ask, link);
+	pthread_mutex_unlock(&fs->locks->waits->lock);
 	return rq;
 }
 
@@ -275,9 +274,9 @@ static void end_background_lock_request(struct request *rq)
 	ASSERT(!rq->req);
 	/* An interrupted caller must have got the outcome of the cancellation. */
 	ASSERT(!rq->ask->rq);
-	pthread_mutex_lock(&rq->fs->lock_waits->lock);
+	pthread_mutex_lock(&rq->fs->locks->waits->lock);
 	LIST_REMOVE(rq->ask, link);
-	pthread_mutex_unlock(&rq->fs->lock_waits->lock);
+	pthread_mutex_unlock(&rq->fs->locks->waits->lock);
 	request_end(rq);
 }
 
@@ -306,13 +305,13 @@ static bool lock_is_unanswered(int error)
 static bool should_retry_cancel(const struct request *rq, int error)
 {
 	return lock_is_unanswered(error) && !rq->fs->ending &&
-	       lock_lease_valid(rq->fs->lock_lease, rq->ask->lock.lease);
+	       lock_lease_valid(lock_lease_of(rq->fs), rq->ask->lock.lease);
 }
 
 /* Releases in the background a lock under which nothing was written. */
 static void release_now(struct fs *fs, const struct unlock *u)
 {
-	uint64_t request = ++fs->lock_waits->requests;
+	uint64_t request = ++fs->locks->waits->requests;
 
 	delayed_unlock_add(fs, u, request);
 	delayed_unlock_resume(fs, request, false);
@@ -372,7 +371,7 @@ static void unpark_waiter(struct lock_ask *ask)
 {
 	ASSERT(ask->parked);
 	ask->parked = false;
-	ask->waiter->fs->parked--;
+	requests_unpark(ask->waiter->fs);
 	LIST_REMOVE(ask, link);
 }
 
@@ -382,7 +381,7 @@ static void unpark_waiter(struct lock_ask *ask)
 static void parked_interrupted(fuse_req_t req, void *data)
 {
 	struct request *rq = data;
-	struct lock_waits *w = rq->fs->lock_waits;
+	struct lock_waits *w = rq->fs->locks->waits;
 
 	(void)req;
 	pthread_mutex_lock(&w->lock);
@@ -399,7 +398,7 @@ static void fail_lost_waiters(struct fs *fs);
 
 static void park_waiter(struct request *rq)
 {
-	struct lock_waits *w = rq->fs->lock_waits;
+	struct lock_waits *w = rq->fs->locks->waits;
 	struct lock_ask *ask = rq->ask;
 
 	fuse_req_interrupt_func(rq->req, parked_interrupted, rq);
@@ -409,7 +408,7 @@ static void park_waiter(struct request *rq)
 	if (!interrupted && !ended) {
 		ask->parked = true;
 		ask->waiter = rq;
-		rq->fs->parked++;
+		requests_park(rq->fs);
 		LIST_INSERT_HEAD(&w->parked, ask, link);
 	}
 	pthread_mutex_unlock(&w->lock);
@@ -417,7 +416,7 @@ static void park_waiter(struct request *rq)
 		finish_lock_request(rq, -EIO);
 	else if (interrupted)
 		cancel_lock_request(rq->fs, ask, rq);
-	else if (!lock_lease_valid(rq->fs->lock_lease, rq->ask->lock.lease))
+	else if (!lock_lease_valid(lock_lease_of(rq->fs), rq->ask->lock.lease))
 		fail_lost_waiters(rq->fs);
 }
 
@@ -426,7 +425,7 @@ static void park_waiter(struct request *rq)
 static void take_waiters(struct fs *fs, bool (*over)(struct fs *fs, const struct lock_ask *ask),
 			 struct waiter_list *taken)
 {
-	struct lock_waits *w = fs->lock_waits;
+	struct lock_waits *w = fs->locks->waits;
 
 	pthread_mutex_lock(&w->lock);
 	for (struct lock_ask *ask = LIST_FIRST(&w->parked), *next; ask; ask = next) {
@@ -446,7 +445,7 @@ static bool waiter_is_decided(struct fs *fs, const struct lock_ask *ask)
 
 static bool waiter_is_lost(struct fs *fs, const struct lock_ask *ask)
 {
-	return !lock_lease_valid(fs->lock_lease, ask->lock.lease);
+	return !lock_lease_valid(lock_lease_of(fs), ask->lock.lease);
 }
 
 static bool any_waiter(struct fs *fs, const struct lock_ask *ask)
@@ -465,7 +464,7 @@ static void resume_waiter(struct request *rq)
 	const struct lock *lock = &rq->ask->lock;
 
 	if ((!rq->ask->retakes && locks_holds(lock_table_of(rq->fs), lock)) ||
-	    !lock_lease_valid(rq->fs->lock_lease, lock->lease)) {
+	    !lock_lease_valid(lock_lease_of(rq->fs), lock->lease)) {
 		finish_lock_request(rq, 0);
 		return;
 	}
@@ -489,7 +488,7 @@ static void wake_lock_waiters(void *ctx)
 {
 	struct fs *fs = ctx;
 
-	lock_lease_notice_end(fs->lock_lease);
+	lock_lease_notice_end(lock_lease_of(fs));
 	lock_waits_wake(fs);
 }
 
@@ -518,9 +517,9 @@ void locks_lease_ended(struct fs *fs)
 
 void lock_waits_end(struct fs *fs)
 {
-	pthread_mutex_lock(&fs->lock_waits->lock);
-	fs->lock_waits->ended = true;
-	pthread_mutex_unlock(&fs->lock_waits->lock);
+	pthread_mutex_lock(&fs->locks->waits->lock);
+	fs->locks->waits->ended = true;
+	pthread_mutex_unlock(&fs->locks->waits->lock);
 	fail_waiters(fs, any_waiter);
 	mirror_locks_end(locks_of_mirror(fs));
 }
@@ -555,7 +554,7 @@ static void lock_command_done(struct request *rq, int error)
 static void lock_after_releases(struct request *rq, int error)
 {
 	struct lock_ask *ask = rq->ask;
-	int held_up = releases_outstanding(rq->fs->lock_waits, &ask->lock) > 0
+	int held_up = releases_outstanding(rq->fs->locks->waits, &ask->lock) > 0
 			      ? -EAGAIN
 			      : delayed_unlock_suspend(rq->fs, &ask->lock, ask->request);
 	bool behind = held_up == -EAGAIN;
@@ -686,7 +685,7 @@ static bool downgrades(const struct request *rq)
 {
 	struct lock held = rq->ask->lock, found;
 
-	held.lease = lock_lease_current(rq->fs->lock_lease);
+	held.lease = lock_lease_current(lock_lease_of(rq->fs));
 	held.ino = rq->inode->ino;
 	const struct lock reader = {
 		.ino = held.ino, .start = held.start, .end = held.end, .kind = held.kind};
@@ -778,7 +777,7 @@ static void unlock_done(struct request *rq, int error)
 static void unlock_after_writeback(struct request *rq, int error)
 {
 	struct lock_ask *ask = rq->ask;
-	uint64_t lease = lock_lease_current(rq->fs->lock_lease);
+	uint64_t lease = lock_lease_current(lock_lease_of(rq->fs));
 
 	pthread_mutex_lock(&rq->inode->file.lock);
 	if (!error && ask->closes)
@@ -837,7 +836,7 @@ void locks_unlock(struct request *rq, int error)
 
 bool locks_released_by_close(struct fs *fs, const struct handle *h, uint64_t owner)
 {
-	struct lock of = {.lease = lock_lease_current(fs->lock_lease),
+	struct lock of = {.lease = lock_lease_current(lock_lease_of(fs)),
 			  .ino = h->inode->ino,
 			  .owner = owner,
 			  .kind = LOCK_KIND_POSIX};
@@ -868,10 +867,10 @@ static void release_after_writeback(struct request *rq, int error)
 }
 
 /* Another handle's unfinished writes are published only if the releasing handle was open for
- * writing (rq->flags), or if its lock protects those writes. */
+ * writing, or if its lock protects those writes. */
 static void release_after_page_flush(struct request *rq, int error)
 {
-	bool always = rq->flags || covers_writes(rq);
+	bool always = rq->was_writer || covers_writes(rq);
 
 	if (delays_unlock(error))
 		lock_sync_leave(rq, false, error);
@@ -893,11 +892,11 @@ static struct request *release_new(struct fs *fs, const struct handle *h, const 
 	struct request *rq = request_new(fs, NULL);
 
 	rq->ask = xcalloc(1, sizeof(*rq->ask));
-	rq->ask->request = ++fs->lock_waits->requests;
+	rq->ask->request = ++fs->locks->waits->requests;
 	rq->ask->publishes = publishes;
 	rq->inode = rq->held = h->inode;
 	inode_hold(&fs->inodes, h->inode);
-	rq->flags = h->opened_ns != 0;
+	rq->was_writer = h->opened_ns != 0;
 	delayed_unlock_add(fs, u, rq->ask->request);
 	return rq;
 }
@@ -928,7 +927,7 @@ static void drop_claim(struct fs *fs, const struct handle *h)
 				   .handle = h->lock_number,
 				   .kind = LOCK_KIND_POSIX};
 
-	if (lock_lease_valid(fs->lock_lease, claim.lease))
+	if (lock_lease_valid(lock_lease_of(fs), claim.lease))
 		release_now(fs, &(struct unlock){.lock = claim, .by_handle = true});
 }
 
@@ -949,9 +948,10 @@ void locks_drop_handle(struct fs *fs, struct handle *h)
 	fence_close(fs, h);
 	if (!all.lease)
 		return;
-	if (lock_lease_valid(fs->lock_lease, all.lease) && locks_of_handle(lock_table_of(fs), &all))
+	if (lock_lease_valid(lock_lease_of(fs), all.lease) &&
+	    locks_of_handle(lock_table_of(fs), &all))
 		release_start(release_new(fs, h, &u, publishes), 0);
 	else
 		fence_unlocked(fs, all.ino);
-	lock_lease_use(fs->lock_lease, -1);
+	lock_lease_use(lock_lease_of(fs), -1);
 }

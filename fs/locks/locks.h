@@ -13,7 +13,7 @@
 #include "fs/locks/lock_request.h"
 
 struct lock_waits;
-/* Creates fs->lock_waits. The store's apply thread may wake waiters from then on, so the rest of
+/* Creates the wait lists. The store's apply thread may wake waiters from then on, so the rest of
  * `fs` must be initialized. */
 void lock_waits_begin(struct fs *fs);
 void lock_waits_free(struct fs *fs);

@@ -73,7 +73,7 @@ void mapping_claim(struct request *rq, request_step *next)
 uint64_t mapping_claimant(struct fs *fs, uint64_t ino)
 {
 	struct locks *table = store_locks(fs->store);
-	struct lock claim, all = {.lease = lock_lease_current(fs->lock_lease),
+	struct lock claim, all = {.lease = lock_lease_current(lock_lease_of(fs)),
 				  .ino = ino | MAPPING_CLAIM_BIT,
 				  .end = UINT64_MAX,
 				  .kind = LOCK_KIND_POSIX,

@@ -87,14 +87,14 @@ static void park_flock(struct mirror_locks *t, struct request *rq)
 		LIST_INSERT_HEAD(&t->waiters, rq->ask, link);
 	rq->ask->parked = true;
 	rq->ask->waiter = rq;
-	rq->fs->parked++;
+	requests_park(rq->fs);
 }
 
 static void unpark_flock(struct lock_ask *ask)
 {
 	LIST_REMOVE(ask, link);
 	ask->parked = false;
-	ask->waiter->fs->parked--;
+	requests_unpark(ask->waiter->fs);
 }
 
 /* --- requests --- */

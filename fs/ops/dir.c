@@ -187,8 +187,8 @@ static bool add_entry(void *ctx, const char *name, const struct stat *st, off_t 
 	struct request *rq = a->rq;
 	char *at = a->buffer + a->used;
 	size_t left = rq->size - a->used;
-	size_t size = rq->flags ? add_plus_entry(rq, at, left, name, st, next)
-				: fuse_add_direntry(rq->req, at, left, name, st, next);
+	size_t size = rq->plus ? add_plus_entry(rq, at, left, name, st, next)
+			       : fuse_add_direntry(rq->req, at, left, name, st, next);
 
 	if (size <= left)
 		a->used += size;
@@ -238,7 +238,7 @@ static void read_directory(fuse_req_t req, fuse_ino_t ino, size_t size, off_t of
 	rq->directory = d;
 	rq->size = size;
 	rq->offset = offset;
-	rq->flags = plus;
+	rq->plus = plus;
 	/* A linearizable mount gets READDIRPLUS only if version 0.4.0 made it with stat=cached.
 	 * Such a mount can have been kept through all upgrades since. */
 	rq->names_only =

@@ -32,11 +32,22 @@
 #define LOW_MASK ((UINT64_C(1) << LOW_BITS) - 1)
 #define NUMBER_MASK ((1u << NUMBER_BITS) - 1)
 
+struct directories {
+	pthread_mutex_t lock; /* This lock guards the list. */
+	LIST_HEAD(, directory) all;
+};
+
+void directories_init(struct fs *fs)
+{
+	fs->directories = xcalloc(1, sizeof(*fs->directories));
+	pthread_mutex_init(&fs->directories->lock, NULL);
+}
+
 struct directory *directory_open(struct fs *fs, struct inode *n, uint32_t uid, pid_t opener)
 {
 	struct directory *d = xcalloc(1, sizeof(*d));
 
-	if (!budget_take(&fs->open_budget, &d->part, uid, DIRECTORY_COST)) {
+	if (!budget_take(handles_budget(fs), &d->part, uid, DIRECTORY_COST)) {
 		free(d);
 		return NULL;
 	}
@@ -45,10 +56,10 @@ struct directory *directory_open(struct fs *fs, struct inode *n, uint32_t uid, p
 	d->opener = opener;
 	pthread_mutex_init(&d->lock, NULL);
 	inode_hold(&fs->inodes, n);
-	pthread_mutex_lock(&fs->open_lock);
-	LIST_INSERT_HEAD(&fs->directories, d, link);
-	d->id = node_ids_add(&fs->handle_ids, d);
-	pthread_mutex_unlock(&fs->open_lock);
+	pthread_mutex_lock(&fs->directories->lock);
+	LIST_INSERT_HEAD(&fs->directories->all, d, link);
+	pthread_mutex_unlock(&fs->directories->lock);
+	d->id = handle_id_add(fs, d);
 	return d;
 }
 
@@ -78,21 +89,23 @@ static void clear_directory(struct directory *d)
 void directory_close(struct fs *fs, struct directory *d)
 {
 	KEEP(fs, closed, fs, d->id);
-	pthread_mutex_lock(&fs->open_lock);
+	pthread_mutex_lock(&fs->directories->lock);
 	LIST_REMOVE(d, link);
-	node_ids_remove(&fs->handle_ids, d->id);
-	pthread_mutex_unlock(&fs->open_lock);
+	pthread_mutex_unlock(&fs->directories->lock);
+	handle_id_remove(fs, d->id);
 	clear_directory(d);
-	budget_count(&fs->open_budget, &d->part, d->part.uid, 0);
+	budget_count(handles_budget(fs), &d->part, d->part.uid, 0);
 	inode_put(&fs->inodes, d->inode);
 	pthread_mutex_destroy(&d->lock);
 	free(d);
 }
 
-void directories_drop(struct fs *fs)
+void directories_free(struct fs *fs)
 {
-	while (!LIST_EMPTY(&fs->directories))
-		directory_close(fs, LIST_FIRST(&fs->directories));
+	while (!LIST_EMPTY(&fs->directories->all))
+		directory_close(fs, directories_first(fs));
+	pthread_mutex_destroy(&fs->directories->lock);
+	free(fs->directories);
 }
 
 static void revalidate_now(struct request *rq, int error)
@@ -106,12 +119,12 @@ static void revalidate_now(struct request *rq, int error)
 		request_resume(rq, error);
 		return;
 	}
-	pthread_mutex_lock(&fs->open_lock);
-	for (const struct directory *d = LIST_FIRST(&fs->directories); d && count < OPENERS_MAX;
-	     d = LIST_NEXT(d, link))
+	pthread_mutex_lock(&fs->directories->lock);
+	for (const struct directory *d = LIST_FIRST(&fs->directories->all);
+	     d && count < OPENERS_MAX; d = LIST_NEXT(d, link))
 		if (d->inode == rq->inode)
 			openers[count++] = d->opener;
-	pthread_mutex_unlock(&fs->open_lock);
+	pthread_mutex_unlock(&fs->directories->lock);
 	bool opened = false;
 	for (size_t i = 0; i < count && !opened; i++)
 		opened = handle_same_process(rq->pid, openers[i]);
@@ -232,7 +245,7 @@ static bool charge_directory(struct fs *fs, struct directory *d)
 	for (const struct directory_listing *l = d->listing; l; l = l->older)
 		bytes +=
 			(l == d->listing ? 0 : DIRECTORY_COST) + l->key.capacity + l->created_bytes;
-	return budget_take(&fs->open_budget, &d->part, d->uid, bytes);
+	return budget_take(handles_budget(fs), &d->part, d->uid, bytes);
 }
 
 int directory_fill(struct fs *fs, struct directory *d)
@@ -458,4 +471,9 @@ int directory_read(struct fs *fs, struct directory *d, off_t offset, directory_t
 		return 0;
 	}
 	return r.full ? 0 : emit_names(fs, &r);
+}
+
+struct directory *directories_first(struct fs *fs)
+{
+	return LIST_FIRST(&fs->directories->all);
 }

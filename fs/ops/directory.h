@@ -50,13 +50,13 @@ struct directory_listing {
 struct directory {
 	uint64_t id;         /* The number by which the kernel knows the open directory. */
 	struct inode *inode; /* The directory's inode. This struct holds a reference to it. */
-	/* Links the list of all open directories, which fs->open_lock guards. */
+	/* Links the list of all open directories, which has a lock of its own. */
 	LIST_ENTRY(directory) link;
 	uint32_t uid;         /* The user who opened the directory. */
 	pid_t opener;         /* The thread that opened the directory. */
 	pthread_mutex_t lock; /* Guards all fields below. */
 	bool filled;
-	/* The memory that this open directory counts against fs->open_budget. */
+	/* The memory that this open directory counts against handles_budget. */
 	struct budget_part part;
 	/* The inode number of "..", or 0 for a directory of an old revision or a version list
 	 * (NAME@). */
@@ -75,9 +75,10 @@ typedef bool directory_take(void *ctx, const char *name, const struct stat *st, 
 /* Opens a directory. Returns NULL if the user's budget for open files is exhausted. */
 struct directory *directory_open(struct fs *fs, struct inode *n, uint32_t uid, pid_t opener);
 void directory_close(struct fs *fs, struct directory *d);
-/* Closes the directories for which the kernel sent no RELEASEDIR before the unmount. No other
- * thread may be running. */
-void directories_drop(struct fs *fs);
+/* Creates fs->directories, the list of the open directories. */
+void directories_init(struct fs *fs);
+/* Closes the directories that got no RELEASEDIR before the unmount, and frees the list. */
+void directories_free(struct fs *fs);
 /* Prepares a change of the attributes of the directory rq->inode, and calls `next`. The kernel
  * caches the names of directories, so the call may have sent no LOOKUP (stale_dir.h). This function
  * checks the names and permissions of the directories above instead. FUSE does not tell chmod(2)
@@ -93,5 +94,8 @@ bool directory_is_near(const struct directory *d, off_t offset);
  * d->lock. */
 int directory_read(struct fs *fs, struct directory *d, off_t offset, directory_take *take,
 		   void *ctx);
+
+/* Works like handles_first, for the open directories. */
+struct directory *directories_first(struct fs *fs);
 
 #endif

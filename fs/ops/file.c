@@ -204,7 +204,7 @@ void op_write(fuse_req_t req, fuse_ino_t ino, const char *data, size_t size, off
 	/* Under a lock, the unlock waits for the page. An invalidation sends one page at a time,
 	 * and must not wait for a commit of each. */
 	bool closed = file->writepage && h->flushed && !writeback_is_under_lock(n) &&
-		      !n->pages.dropping && !fs->withdraws;
+		      !n->pages.dropping && !held_save_is_withdrawing(fs);
 	/* The kernel's pages are wrong after a rejected write or a direct_io write. They are also
 	 * wrong if other machines have appended, so that this append landed at another offset. */
 	if (error || h->uncached || at != (uint64_t)offset)
@@ -261,7 +261,7 @@ static void fallocate_file(struct request *rq, int error)
 		error = -EIO;
 	else if (end > file_size(&n->file) && writeback_in_flight(n))
 		waits = true;
-	else if (rq->flags & FALLOC_FL_PUNCH_HOLE)
+	else if (rq->fallocate_mode & FALLOC_FL_PUNCH_HOLE)
 		error = record_write_result(
 			fs, rq->handle,
 			punch_hole(fs, rq->handle, offset, rq->size, fuse_req_ctx(rq->req)), false);
@@ -283,7 +283,7 @@ void op_fallocate(fuse_req_t req, fuse_ino_t ino, int mode, off_t offset, off_t 
 {
 	struct request *rq = file_request(req, ino, file);
 
-	rq->flags = (unsigned)mode;
+	rq->fallocate_mode = (unsigned)mode;
 	rq->offset = offset;
 	rq->size = (size_t)size;
 	if (mode == 0 || mode == (FALLOC_FL_PUNCH_HOLE | FALLOC_FL_KEEP_SIZE))

@@ -89,7 +89,7 @@ static void getlk_now(struct request *rq, int error)
 		request_reply(rq, error);
 		return;
 	}
-	want->lease = lock_lease_current(rq->fs->lock_lease);
+	want->lease = lock_lease_current(lock_lease_of(rq->fs));
 	want->ino = rq->inode->ino;
 	if (want->ino && locks_conflict(store_locks(rq->fs->store), want, &found)) {
 		if (courtesy_end(rq, found.lease, getlk_now))

@@ -86,7 +86,7 @@ static void lookup_timed_out(struct request *rq)
 {
 	if (answer_known_dir(rq))
 		return;
-	if (rq->fs->lookup_repeats)
+	if (rq->fs->kernel.lookup_repeats)
 		timeout_note(rq, inode_name_hash(rq->inode, rq->name), 0);
 	request_reply(rq, -ETIMEDOUT);
 }
@@ -200,7 +200,7 @@ static void lookup_revision(struct request *rq, int error)
 
 static void lookup_watch_now(struct request *rq, int error)
 {
-	rq->number = mvcc_revision(rq->fs->mvcc);
+	rq->checked_revision = mvcc_revision(rq->fs->mvcc);
 	watch_file_lookup(rq, error ? error : permission_check_found(rq, rq->inode));
 }
 
@@ -268,7 +268,7 @@ void op_lookup(fuse_req_t req, fuse_ino_t parent, const char *name)
 	request_name(rq, inode_of(fs, parent), name);
 	switch (rq->inode->kind) {
 	case INODE_DIR:
-		if (fs->holds &&
+		if (held_save_any(fs) &&
 		    (entry_parse(fs, rq->inode, name).shape != PATH_PLAIN || may_name_a_time(rq)))
 			held_save_await_closed(rq, lookup_special);
 		else

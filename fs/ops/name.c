@@ -91,10 +91,11 @@ static void make_name_done(struct request *rq, int error)
 	record_done(&r);
 }
 
-/* Submits the command rq->flags, which makes a directory, a symbolic link or another node. */
+/* Submits the command rq->make_command, which makes a directory, a symbolic link or another
+ * node. */
 static void make_name_submit(struct request *rq, int error)
 {
-	struct command c = request_command(rq, (enum command_type)rq->flags);
+	struct command c = request_command(rq, rq->make_command);
 
 	if (!error && S_ISREG(rq->mode))
 		error = entry_check_spelling(rq->fs, rq->inode, rq->name, false);
@@ -115,7 +116,7 @@ static void make_name(struct request *rq, enum command_type type)
 {
 	int error = entry_admissible(rq->fs, rq->inode, rq->name);
 
-	rq->flags = type;
+	rq->make_command = type;
 	if (error)
 		request_reply(rq, error);
 	else
@@ -301,9 +302,9 @@ static void note_removing(struct fs *fs, uint64_t ino, bool begins)
 
 static void unlink_done(struct request *rq, int error)
 {
-	if (!error && rq->number)
-		name_changed(rq, rq->number);
-	note_removing(rq->fs, rq->number, false);
+	if (!error && rq->removed_ino)
+		name_changed(rq, rq->removed_ino);
+	note_removing(rq->fs, rq->removed_ino, false);
 	request_reply(rq, error);
 }
 
@@ -311,8 +312,8 @@ static void unlink_submit(struct request *rq)
 {
 	struct command c = request_command(rq, COMMAND_UNLINK);
 
-	rq->number = entry_ino(rq->fs, rq->inode, rq->name);
-	note_removing(rq->fs, rq->number, true);
+	rq->removed_ino = entry_ino(rq->fs, rq->inode, rq->name);
+	note_removing(rq->fs, rq->removed_ino, true);
 	submit_named(rq, &c, unlink_done);
 }
 
@@ -376,12 +377,12 @@ static int check_sticky(const struct request *rq)
 }
 
 /* The state machine never sees the unlink of a file that is not in the store yet. So the caller's
- * permissions are checked here. rq->flags is nonzero if a user removes another user's file. */
+ * permissions are checked here. */
 static void unlink_check_created(struct request *rq, int error)
 {
 	if (!error)
 		error = permission_check_dir(rq, rq->inode, W_OK | X_OK);
-	if (!error && rq->flags)
+	if (!error && rq->of_other_user)
 		error = check_sticky(rq);
 	if (error) {
 		request_reply(rq, error);
@@ -405,11 +406,11 @@ static void unlink_begin(struct request *rq, int error)
 	}
 	rq->held = n;
 	pthread_mutex_lock(&n->file.lock);
-	rq->flags = rq->uid != 0 && rq->uid != n->file.st.st_uid;
+	rq->of_other_user = rq->uid != 0 && rq->uid != n->file.st.st_uid;
 	pthread_mutex_unlock(&n->file.lock);
 	/* Removing another user's file needs the directory's latest permissions. So even a serial
 	 * mount waits for a read barrier. */
-	if (rq->flags)
+	if (rq->of_other_user)
 		request_barrier(rq, unlink_check_created);
 	else
 		unlink_check_created(rq, 0);
@@ -472,22 +473,22 @@ static void rename_done(struct request *rq, int error)
 
 	if (!error)
 		inode_rename(&fs->inodes, rq->inode, rq->name, rq->inode2, rq->name2,
-			     rq->flags & RENAME_EXCHANGE);
+			     rq->rename_flags & RENAME_EXCHANGE);
 	end_move(fs, rq->renamed[0]);
 	end_move(fs, rq->renamed[1]);
 	if (error) {
-		note_removing(fs, rq->number, false);
+		note_removing(fs, rq->removed_ino, false);
 		request_reply(rq, error);
 		return;
 	}
 	uint64_t moved = entry_ino(fs, rq->inode2, rq->name2);
 	dentry_moved(fs, moved, rq->inode2, rq->name2);
-	if (rq->flags & RENAME_EXCHANGE)
-		dentry_moved(fs, rq->number, rq->inode, rq->name);
+	if (rq->rename_flags & RENAME_EXCHANGE)
+		dentry_moved(fs, rq->removed_ino, rq->inode, rq->name);
 	name_changed(rq, moved);
-	if (rq->number)
-		name_changed(rq, rq->number);
-	note_removing(fs, rq->number, false);
+	if (rq->removed_ino)
+		name_changed(rq, rq->removed_ino);
+	note_removing(fs, rq->removed_ino, false);
 	request_reply(rq, 0);
 }
 
@@ -518,16 +519,16 @@ static int rename_check_losses(struct request *rq)
 {
 	struct fs *fs = rq->fs;
 
-	if (!fs->losses.marked)
+	if (!losses_has_marks(fs))
 		return 0;
 	uint64_t ino = entry_ino(fs, rq->inode, rq->name),
 		 to = entry_ino(fs, rq->inode2, rq->name2);
 	int error = losses_check_replacing(fs, ino);
-	if (rq->flags & RENAME_EXCHANGE)
+	if (rq->rename_flags & RENAME_EXCHANGE)
 		return error ? error : losses_check_replacing(fs, to);
 	if (!error || to)
 		return error;
-	rq->flags |= RENAME_NOREPLACE;
+	rq->rename_flags |= RENAME_NOREPLACE;
 	return losses_check(fs, ino);
 }
 
@@ -545,7 +546,8 @@ static void rename_submit(struct request *rq, int error)
 		error = rename_check_losses(rq);
 	if (!error && !is_known_dir(rq->fs, rq->inode, rq->name))
 		error = entry_check_spelling(rq->fs, rq->inode2, rq->name2, false);
-	if (!error && rq->flags & RENAME_EXCHANGE && !is_known_dir(rq->fs, rq->inode2, rq->name2))
+	if (!error && rq->rename_flags & RENAME_EXCHANGE &&
+	    !is_known_dir(rq->fs, rq->inode2, rq->name2))
 		error = entry_check_spelling(rq->fs, rq->inode, rq->name, false);
 	if (error) {
 		request_reply(rq, error);
@@ -555,14 +557,14 @@ static void rename_submit(struct request *rq, int error)
 	c.key2 = (struct span){key2, (size_t)size2};
 	c.dir_ino = rq->inode->ino;
 	c.dir2_ino = rq->inode2->ino;
-	c.rename.flags = rq->flags;
+	c.rename.flags = rq->rename_flags;
 	permission_attach(rq, rq->inode, &c);
 	if (rq->inode2 != rq->inode) {
 		permission_attach(rq, rq->inode2, &c);
 		attach_moved(rq, rq->inode, rq->name, &c);
 		attach_moved(rq, rq->inode2, rq->name2, &c);
 	}
-	rq->number = entry_ino(rq->fs, rq->inode2, rq->name2);
+	rq->removed_ino = entry_ino(rq->fs, rq->inode2, rq->name2);
 	error = fence_name(rq->fs, rq->inode, rq->name, rq->uid, &c.checks.fence);
 	if (!error)
 		error = fence_name(rq->fs, rq->inode2, rq->name2, rq->uid, &c.checks.fence);
@@ -571,10 +573,10 @@ static void rename_submit(struct request *rq, int error)
 		return;
 	}
 	rq->renamed[0] = begin_move(rq->fs, rq->inode, rq->name, rq->inode2, rq->name2);
-	if (rq->flags & RENAME_EXCHANGE)
+	if (rq->rename_flags & RENAME_EXCHANGE)
 		rq->renamed[1] = begin_move(rq->fs, rq->inode2, rq->name2, rq->inode, rq->name);
 	retry_end_walk(rq->fs, rq->pid);
-	note_removing(rq->fs, rq->number, true);
+	note_removing(rq->fs, rq->removed_ino, true);
 	request_submit(rq, &c, rename_done);
 }
 
@@ -641,7 +643,7 @@ static void rename_write_back_target(struct request *rq, int error)
 {
 	if (error)
 		rename_submit(rq, error);
-	else if (rq->flags & RENAME_EXCHANGE)
+	else if (rq->rename_flags & RENAME_EXCHANGE)
 		rename_write_back(rq, changed_at(rq, rq->inode2, rq->name2), rename_submit);
 	else
 		rename_write_back(rq, created_at(rq, rq->inode2, rq->name2), rename_submit);
@@ -672,7 +674,7 @@ static bool rename_has_looked_up(struct request *rq)
 
 static void rename_begin(struct request *rq, int error)
 {
-	if (!error && !rq->flags && replaces_created(rq))
+	if (!error && !rq->rename_flags && replaces_created(rq))
 		error = -ENOTEMPTY;
 	if (error) {
 		request_reply(rq, error);
@@ -693,7 +695,7 @@ void op_rename(fuse_req_t req, fuse_ino_t parent, const char *name, fuse_ino_t p
 
 	rq->inode2 = inode_of(fs, parent2);
 	rq->name2 = xstrdup(name2);
-	rq->flags = flags;
+	rq->rename_flags = flags;
 	if (!error)
 		error = entry_admissible(fs, rq->inode2, name2);
 	if (!error && flags & ~(unsigned)(RENAME_NOREPLACE | RENAME_EXCHANGE))

@@ -137,13 +137,12 @@ static int open_file(struct request *rq, struct inode *n, struct handle **out)
 
 static void open_live(struct request *rq, int error);
 
-/* rq->flags is nonzero if the open may have come by path. */
 static void open_answer(struct request *rq, int error)
 {
 	struct handle *h = rq->handle;
 
 	if (rq->inode->kind == INODE_FILE && rq->fs->config.linearizable && !h->writes)
-		error = stale_name_check_shrunk(rq, rq->flags);
+		error = stale_name_check_shrunk(rq, rq->maybe_by_path);
 	if (error) {
 		handle_close(rq->fs, h);
 		request_reply(rq, error);
@@ -224,7 +223,7 @@ static void open_without_lookup(struct request *rq, int error)
 static void open_named(struct request *rq)
 {
 	bool linearizable = rq->fs->config.linearizable;
-	rq->flags = last_lookup_matches(rq);
+	rq->maybe_by_path = last_lookup_matches(rq);
 	bool unchecked = linearizable && !last_lookup_take(rq) && rq->inode->file.version;
 	request_step *next = unchecked      ? open_without_lookup
 			     : linearizable ? open_live
@@ -342,7 +341,7 @@ static struct credentials *creator_of(const struct request *rq)
 /* A new file continues one that was lost under its name, unless its open begins anew (losses.h). */
 static void inherit_mark(struct request *rq, const struct inode *n)
 {
-	if (!rq->fs->losses.marked)
+	if (!losses_has_marks(rq->fs))
 		return;
 	struct loss_mark mark =
 		losses_take_name(rq->fs, losses_name(rq->inode->ino, rq->name), rq->uid);
@@ -358,7 +357,7 @@ static void create_new(struct request *rq, const struct record *dir, uint64_t re
 {
 	bool inherits = dir->mode & S_ISGID;
 	int64_t now = clock_wall_ns();
-	struct record r = {.ino = rq->number,
+	struct record r = {.ino = rq->new_ino,
 			   .mode = S_IFREG | (rq->mode & 07777),
 			   .uid = rq->uid,
 			   .gid = inherits ? dir->gid : rq->gid,
@@ -418,11 +417,11 @@ static bool must_reserve(const struct request *rq, const struct record *dir)
 {
 	bool shared = dir->mode & (S_IWGRP | S_IWOTH) || (dir->uid != 0 && dir->uid != rq->uid);
 
-	return shared && !rq->flags;
+	return shared && !rq->reserve_failed;
 }
 
 /* Creates a file without O_EXCL. If the name has been taken since its LOOKUP, the existing file is
- * opened instead. rq->flags is nonzero if the request has failed to reserve the name. */
+ * opened instead. */
 static void create_now(struct request *rq, int error)
 {
 	struct inodes *t = &rq->fs->inodes;
@@ -459,7 +458,7 @@ static void create_now(struct request *rq, int error)
  * reservation has the number of its command, and ends with its daemon. */
 static uint64_t lasting_reservation(const struct request *rq)
 {
-	return rq->number | RESERVE_INHERITED_BIT;
+	return rq->new_ino | RESERVE_INHERITED_BIT;
 }
 
 /* Continues a create after the cluster has answered the request to reserve the name. */
@@ -472,7 +471,7 @@ static void create_reserved(struct request *rq, int error)
 	/* Without O_EXCL, the caller opens the file that exists, or makes one that will merge into
 	 * the reserved file. It also needs no free slot for a reservation. */
 	if ((error == -EEXIST || error == -EBUSY) && !(rq->file.flags & O_EXCL)) {
-		rq->flags = 1;
+		rq->reserve_failed = true;
 		create_now(rq, 0);
 		return;
 	}
@@ -507,7 +506,7 @@ static void reserve_name(struct request *rq)
 	}
 	c.key = (struct span){key, (size_t)size};
 	c.dir_ino = rq->inode->ino;
-	c.reserve.ino = rq->number;
+	c.reserve.ino = rq->new_ino;
 	c.reserve.id = rq->fs->keep ? lasting_reservation(rq) : 0;
 	KEEP(rq->fs, reserving, rq, c.reserve.id);
 	c.reserve.flags = rq->file.flags & O_EXCL ? 0 : RESERVE_MERGES;
@@ -560,7 +559,7 @@ void op_create(fuse_req_t req, fuse_ino_t parent, const char *name, mode_t mode,
 		error = store_writable(fs->store);
 	if (!error)
 		error = entry_check_spelling(fs, rq->inode, name, true);
-	if (!error && rq->uid && !budget_allows(&fs->open_budget, rq->uid, HANDLE_COST))
+	if (!error && rq->uid && !budget_allows(handles_budget(fs), rq->uid, HANDLE_COST))
 		error = -ENFILE;
 	/* Free space is checked before an inode number is taken. Repeated failures would use up the
 	 * numbers, and new numbers need a log entry, which needs space. */

@@ -309,7 +309,7 @@ static void change_submit(struct request *rq, int error)
 	c.ino = rq->inode->ino;
 	c.key2 = (struct span){rq->name, strlen(rq->name)};
 	c.value = (struct span){rq->value.data, rq->value.size};
-	c.xattr.flags = rq->flags;
+	c.xattr.flags = rq->xattr_flags;
 	permission_attach_target(rq, rq->inode, &c);
 	if (rq->uid && rq->to_set && strcmp(rq->name, ACL_ACCESS) == 0)
 		attach_groups(rq, &c);
@@ -460,7 +460,7 @@ void op_setxattr(fuse_req_t req, fuse_ino_t ino, const char *name, const char *v
 
 	request_name(rq, inode_of(fs, ino), name);
 	writer_raw(&rq->value, value, size);
-	rq->flags = (unsigned)flags;
+	rq->xattr_flags = (unsigned)flags;
 	rq->to_set = 1;
 	change_xattr(rq);
 }

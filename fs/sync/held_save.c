@@ -5,6 +5,7 @@
 #include "base/assertion.h"
 #include "base/clock.h"
 #include "fs/cache/page_inval.h"
+#include "fs/sync/internal.h"
 #include "fs/sync/writeback.h"
 
 #include <errno.h>
@@ -98,7 +99,7 @@ static void held_save_begin(struct fs *fs, struct inode *n, const struct handle 
 	held_save_move(n, HELD_STORING);
 	n->held.number = number;
 	n->held.by = by;
-	fs->holds++;
+	fs->sync->holds++;
 }
 
 /* Prepares a command that stores the first part of a save, or a further one. */
@@ -107,7 +108,7 @@ static void held_save_prepare_part(struct fs *fs, struct inode *n, const struct 
 	if (held_save_exists(n))
 		held_save_move(n, HELD_STORING);
 	else
-		held_save_begin(fs, n, by, ++fs->hold_numbers);
+		held_save_begin(fs, n, by, ++fs->sync->hold_numbers);
 	ASSERT(n->held.by == by);
 	/* After a mere truncation, the cluster only marks the file as being saved, and stores no
 	 * content. A crash of this machine then leaves no empty file behind. */
@@ -172,8 +173,8 @@ void held_save_fill(const struct inode *n, struct command *c)
 static void held_save_forget(struct fs *fs, struct inode *n)
 {
 	ASSERT(!writeback_in_flight(n));
-	ASSERT(fs->holds > 0);
-	fs->holds--;
+	ASSERT(fs->sync->holds > 0);
+	fs->sync->holds--;
 	held_save_move(n, HELD_NONE);
 	/* The next save may be on its way already, and `changed` then refers to that save. */
 	n->held = (struct held_save){.changed = n->held.changed};
@@ -309,7 +310,8 @@ bool held_save_release(struct inode *n, const struct handle *h)
 
 bool held_save_in_loop(struct fs *fs, const struct handle *h)
 {
-	return h->opened_ns - atomic_exchange(&fs->released_ns, clock_mono_ns()) < STORE_DEFER_NS;
+	return h->opened_ns - atomic_exchange(&fs->sync->released_ns, clock_mono_ns()) <
+	       STORE_DEFER_NS;
 }
 
 bool held_save_admits_next(const struct inode *n)
@@ -320,7 +322,7 @@ bool held_save_admits_next(const struct inode *n)
 static void held_save_next_done(struct request *rq, int error)
 {
 	struct inode *n = rq->inode;
-	const struct command drop = {.type = COMMAND_HOLD_END, .hold.id.number = rq->number};
+	const struct command drop = {.type = COMMAND_HOLD_END, .hold.id.number = rq->hold_number};
 
 	pthread_mutex_lock(&n->file.lock);
 	bool adopted = writeback_is_carried_by(n, rq);
@@ -358,7 +360,7 @@ void held_save_send_next(struct request *rq, request_step *done)
 	c.ino = n->ino;
 	c.write.base = c.write.base_size = 0;
 	c.write.flags |= WRITE_NAMES_HOLD | WRITE_HOLD;
-	c.hold.id.number = next->number = ++fs->hold_numbers;
+	c.hold.id.number = next->hold_number = ++fs->sync->hold_numbers;
 	n->held.changed = false;
 	n->file.changed_from = UINT64_MAX;
 	KEEP(fs, file_sent, fs, n, &c);
@@ -368,7 +370,7 @@ void held_save_send_next(struct request *rq, request_step *done)
 
 void held_save_adopt_next(struct fs *fs, struct inode *n, struct request *next)
 {
-	held_save_begin(fs, n, next->handle, next->number);
+	held_save_begin(fs, n, next->handle, next->hold_number);
 	writeback_take_off(fs, n, next);
 }
 
@@ -405,7 +407,7 @@ void held_save_await_closed(struct request *rq, request_step *next)
 {
 	struct fs *fs = rq->fs;
 
-	if (!fs->holds || store_cut_off(fs->store) || rq->pid == fs->repeater ||
+	if (!fs->sync->holds || store_cut_off(fs->store) || rq->pid == fs->repeater ||
 	    !held_save_has_closed(fs)) {
 		next(rq, 0);
 		return;
@@ -446,7 +448,7 @@ void held_save_marker_arrived(fuse_req_t req, void *cookie, fuse_ino_t ino, off_
 		inode_put(&fs->inodes, changed[i]);
 	}
 	free(changed);
-	fs->markers--;
+	fs->sync->markers--;
 	store_answer_holds(fs->store, open, found);
 	fuse_reply_none(req);
 }
@@ -464,10 +466,10 @@ static void held_save_send_marker(void *ctx)
 	for (size_t i = 0; i < count; i++) {
 		struct inode *n = changed[i];
 		if (!asked && held_save_if_open(n)) {
-			fs->markers++;
+			fs->sync->markers++;
 			asked = fuse_lowlevel_notify_retrieve(fs->session, inode_id(&fs->inodes, n),
 							      0, 0, fs) == 0;
-			fs->markers -= !asked;
+			fs->sync->markers -= !asked;
 		}
 		inode_put(&fs->inodes, n);
 	}
@@ -484,4 +486,29 @@ void held_save_start(struct fs *fs)
 void held_save_stop(struct fs *fs)
 {
 	store_on_hold_question(fs->store, NULL, NULL);
+}
+
+bool held_save_any(const struct fs *fs)
+{
+	return fs->sync->holds > 0;
+}
+
+const atomic_uint *held_save_counter(const struct fs *fs)
+{
+	return &fs->sync->holds;
+}
+
+bool held_save_awaits_marker(const struct fs *fs)
+{
+	return fs->sync->markers > 0;
+}
+
+bool held_save_is_withdrawing(const struct fs *fs)
+{
+	return fs->sync->withdraws;
+}
+
+void held_save_set_withdrawing(struct fs *fs, bool withdraws)
+{
+	fs->sync->withdraws = withdraws;
 }

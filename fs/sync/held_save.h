@@ -86,4 +86,14 @@ struct command held_save_take(struct fs *fs, struct inode *n, bool publishes);
  * the file (a held save), if there are any. `publishes` chooses the commit. */
 void held_save_end(struct fs *fs, struct inode *n, bool publishes);
 
+/* Returns whether any file of the mount has a held save. */
+bool held_save_any(const struct fs *fs);
+/* Returns the counter of those files, for workers_config.ordered. */
+const atomic_uint *held_save_counter(const struct fs *fs);
+/* Returns whether one of this daemon's markers is yet to come back. */
+bool held_save_awaits_marker(const struct fs *fs);
+/* These get and set whether a stop withdraws held saves. Mapped pages are then not held. */
+bool held_save_is_withdrawing(const struct fs *fs);
+void held_save_set_withdrawing(struct fs *fs, bool withdraws);
+
 #endif

@@ -3,6 +3,7 @@
 
 #include "base/clock.h"
 #include "fs/cache/event_thread.h"
+#include "fs/sync/internal.h"
 #include "fs/sync/writeback.h"
 
 #include <stdlib.h>
@@ -19,8 +20,8 @@
 
 void idle_timer_arm(struct fs *fs)
 {
-	if (!atomic_exchange(&fs->writeback_timer, true))
-		event_thread_wake(fs->changes);
+	if (!atomic_exchange(&fs->sync->writeback_timer, true))
+		event_thread_wake(fs->sync->changes);
 }
 
 /* Keeps the name of a new file reserved for as long as the file is not committed. The caller
@@ -78,17 +79,17 @@ int idle_timer_run(struct fs *fs)
 {
 	int64_t now_ns = clock_mono_ns();
 
-	if (fs->writeback_timer_ns && now_ns >= fs->writeback_timer_ns) {
-		fs->writeback_timer_ns = 0;
-		fs->writeback_timer = false;
+	if (fs->sync->writeback_timer_ns && now_ns >= fs->sync->writeback_timer_ns) {
+		fs->sync->writeback_timer_ns = 0;
+		fs->sync->writeback_timer = false;
 		if (write_back_due_files(fs, now_ns))
-			fs->writeback_timer = true;
+			fs->sync->writeback_timer = true;
 		KEEP(fs, trim, fs);
 	}
-	if (!fs->writeback_timer)
+	if (!fs->sync->writeback_timer)
 		return -1;
-	if (!fs->writeback_timer_ns)
-		fs->writeback_timer_ns =
+	if (!fs->sync->writeback_timer_ns)
+		fs->sync->writeback_timer_ns =
 			now_ns + MIN(idle_ns_of(fs) / CHECKS_PER_IDLE, CHECK_MAX_NS);
-	return (int)((fs->writeback_timer_ns - now_ns) / 1000000) + 1;
+	return (int)((fs->sync->writeback_timer_ns - now_ns) / 1000000) + 1;
 }

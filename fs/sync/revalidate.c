@@ -15,6 +15,7 @@
 #include "fs/locks/fence.h"
 #include "fs/sync/held_save.h"
 #include "fs/sync/idle_timer.h"
+#include "fs/sync/internal.h"
 #include "fs/sync/writeback.h"
 #include "fs/sync/writeback_drop.h"
 
@@ -281,7 +282,7 @@ static void follow_after_writeback(struct fs *fs, struct inode *n, uint64_t revi
 	struct request *rq = request_new(fs, NULL);
 
 	rq->inode = rq->held = n;
-	rq->number = revision;
+	rq->event_revision = revision;
 	inode_hold(&fs->inodes, n);
 	writeback_await(rq, follow_again);
 }
@@ -328,7 +329,7 @@ static void follow_file(struct fs *fs, struct inode *n, uint64_t revision)
 static void follow_again(struct request *rq, int error)
 {
 	(void)error;
-	follow_file(rq->fs, rq->inode, rq->number);
+	follow_file(rq->fs, rq->inode, rq->event_revision);
 	request_end(rq);
 }
 
@@ -551,15 +552,15 @@ static void revalidate_root(void *ctx, uint64_t revision)
 	struct fs *fs = ctx;
 	struct record r = {0};
 
-	if (mvcc_directories_revision(fs->mvcc) > fs->followed &&
+	if (mvcc_directories_revision(fs->mvcc) > permission_followed(fs) &&
 	    mvcc_get(fs->mvcc, (struct span){"", 0}, 0, &r) == 0) {
 		if (r.modified.main <= revision)
 			permission_shown(fs, &fs->inodes.root, &r);
-		if (r.modified.main > fs->followed)
+		if (r.modified.main > permission_followed(fs))
 			page_inval_attr(fs, &fs->inodes.root);
 	}
 	record_done(&r);
-	fs->followed = revision;
+	permission_set_followed(fs, revision);
 }
 
 static int run_idle_timer(void *ctx)
@@ -613,17 +614,22 @@ static void revalidate_all(void *ctx, uint64_t revision)
 		inode_put(&fs->inodes, live[i]);
 	}
 	free(live);
-	known_names_changed(fs, fs->followed, revalidate_changed_name, fs);
+	known_names_changed(fs, permission_followed(fs), revalidate_changed_name, fs);
 }
 
 int revalidate_start(struct fs *fs)
 {
 	const struct event_callbacks events = {.ctx = fs,
-					       .after = fs->followed,
+					       .after = permission_followed(fs),
 					       .event = revalidate_event,
 					       .idle = run_idle_timer,
 					       .passed = revalidate_root,
 					       .lost = revalidate_all};
 
-	return event_thread_start(store_watch(fs->store), "changes", &events, &fs->changes);
+	return event_thread_start(store_watch(fs->store), "changes", &events, &fs->sync->changes);
+}
+
+struct follow *revalidate_thread(const struct fs *fs)
+{
+	return fs->sync->changes;
 }

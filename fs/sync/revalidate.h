@@ -12,7 +12,9 @@
 
 #include "fs/fuse/request.h"
 
-/* Starts the thread that follows the store's events after the revision fs->followed. Returns 0 or a
+struct follow;
+
+/* Starts the thread that follows the store's events after permission_followed. Returns 0 or a
  * negative errno. */
 int revalidate_start(struct fs *fs);
 /* Updates a file or directory of the current tree whose events were missed. */
@@ -62,5 +64,8 @@ void revalidate_published(struct fs *fs, struct inode *n);
  * it is not known yet whether a truncation follows, `size` is COMMAND_NO_TRUNCATE. The caller holds
  * n->file.lock. */
 void revalidate_before_truncation(struct fs *fs, struct inode *n, uint64_t size);
+
+/* Returns the thread of revalidate_start (event_thread.h), or NULL if it has not started. */
+struct follow *revalidate_thread(const struct fs *fs);
 
 #endif

@@ -640,7 +640,7 @@ void writeback_start_if(struct request *rq, writeback_condition *condition, requ
 	ASSERT(!n->writeback.waiting);
 	bool pending = !rq->only_waits && file_pending(&n->file);
 	bool fenced = pending && n->writeback.save.lease &&
-		      !lock_lease_valid(rq->fs->lock_lease, n->writeback.save.lease);
+		      !lock_lease_valid(lock_lease_of(rq->fs), n->writeback.save.lease);
 	int error = fenced ? -EIO : 0;
 	if (pending && !fenced &&
 	    !(rq->holds && held_save_is_current(n) && held_save_handle(n) == rq->handle)) {

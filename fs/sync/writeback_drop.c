@@ -391,7 +391,7 @@ void writeback_drop_truncation(struct fs *fs, struct inode *n, int error)
 void writeback_drop_unlocked(struct fs *fs, struct inode *n)
 {
 	fence_refresh(fs, n);
-	if (!writeback_lease(n) || lock_lease_valid(fs->lock_lease, writeback_lease(n)))
+	if (!writeback_lease(n) || lock_lease_valid(lock_lease_of(fs), writeback_lease(n)))
 		return;
 	bool under_lock = writeback_is_under_lock(n);
 	writeback_set_lease(n, 0, 0, false);

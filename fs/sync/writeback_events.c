@@ -143,7 +143,7 @@ uint64_t writeback_unlink(struct fs *fs, struct inode *n)
 {
 	uint64_t reservation = n->creation.reservation;
 
-	if (fs->losses.marked && !writeback_may_be_stored(fs, n))
+	if (losses_has_marks(fs) && !writeback_may_be_stored(fs, n))
 		losses_unmark(fs, n->ino);
 	n->file.unlinked = true;
 	n->file.st.st_nlink = 0;

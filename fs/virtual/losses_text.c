@@ -14,14 +14,14 @@
 /* writer_line cuts a line at 511 bytes, and a cut path could name another file. */
 #define PATHS_BYTES_MAX 480u
 
-static void write_counts(struct losses *t, struct writer *out)
+static void write_counts(struct fs *fs, struct writer *out)
 {
 	char reasons[LOSS_REASONS * 40] = "";
 	uint64_t total = 0;
 	int size = 0;
 
 	for (enum loss_reason reason = 0; reason < LOSS_REASONS; reason++) {
-		uint64_t count = t->counts[reason];
+		uint64_t count = losses_count(fs, reason);
 		if (count)
 			size += snprintf(reasons + size, sizeof(reasons) - (size_t)size,
 					 "%s%s: %" PRIu64, size ? ", " : "",
@@ -33,7 +33,7 @@ static void write_counts(struct losses *t, struct writer *out)
 		return;
 	writer_line(out, "dropped_reasons: %s", reasons);
 	writer_line(out, "dropped_seconds_ago: %" PRId64,
-		    (clock_mono_ns() - t->reported_ns) / 1000000000);
+		    (clock_mono_ns() - losses_reported_ns(fs)) / 1000000000);
 }
 
 /* Appends a blank and a file's path. Returns false if the line has no room for all of it. */
@@ -76,6 +76,6 @@ static void write_marks(struct fs *fs, struct writer *out)
 
 void fs_losses_text(struct fs *fs, struct writer *out)
 {
-	write_counts(&fs->losses, out);
+	write_counts(fs, out);
 	write_marks(fs, out);
 }

@@ -4,6 +4,7 @@
 
 #include "base/clock.h"
 #include "fs/fuse/mount.h"
+#include "fs/fuse/request.h"
 #include "store/node/monitor/report.h"
 #include "store/serve/api/endpoint.h"
 #include "store/mirroring/mirror/mirror.h"
@@ -325,8 +326,8 @@ static uint64_t count_unpublished(struct inodes *t)
 
 static void write_mount_metrics(struct fs *fs, struct writer *out)
 {
-	write_fuse_metrics(fs->metrics, out);
-	gauge(out, "fuse_requests_under_way", fs->in_flight,
+	write_fuse_metrics(metrics_of(fs), out);
+	gauge(out, "fuse_requests_under_way", requests_in_flight(fs),
 	      "Requests of the kernel that are being answered.");
 	gauge(out, "unpublished_files", count_unpublished(&fs->inodes),
 	      "Files with changes that only this mount shows so far.");
@@ -334,7 +335,7 @@ static void write_mount_metrics(struct fs *fs, struct writer *out)
 	       "Saves that this mount has dropped. The log names each file.");
 	for (enum loss_reason reason = 0; reason < LOSS_REASONS; reason++)
 		writer_line(out, "tallyfs_dropped_saves_total{reason=\"%s\"} %" PRIu64,
-			    loss_reason_name(reason), atomic_load(&fs->losses.counts[reason]));
+			    loss_reason_name(reason), losses_count(fs, reason));
 }
 
 void fs_metrics(struct store *s, struct fs *fs, const struct endpoint *clients, struct writer *out)

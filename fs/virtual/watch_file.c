@@ -83,7 +83,7 @@ void watch_file_lookup(struct request *rq, int error)
 				    (struct span){key, (size_t)size}, rq->inode->virt.rev);
 	n->virt.shape = PATH_WATCH;
 	n->virt.below = base_len == 0;
-	n->checked = rq->number;
+	n->checked = rq->checked_revision;
 	error = stat_watched(rq, n, 0, &st);
 	if (!error) {
 		n->shown.mode = st.st_mode;

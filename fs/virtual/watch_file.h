@@ -7,8 +7,8 @@
 
 /* Each function here replies and ends the request.
  *
- * For a LOOKUP in the current tree, rq->number is the store's revision from before the permission
- * check of the parent directory. */
+ * For a LOOKUP in the current tree, rq->checked_revision is the store's revision from before the
+ * permission check of the parent directory. */
 void watch_file_lookup(struct request *rq, int error);
 void watch_file_getattr(struct request *rq);
 /* Opens a stream of all changes after this call. Below a revision path such as @120/, the stream

@@ -273,7 +273,7 @@ static void answer_waiting(struct stream *s)
 			continue;
 		}
 		*at = w->next;
-		w->rq->fs->parked--;
+		requests_unpark(w->rq->fs);
 		waiter_reply(s, w, has_lines(s) ? 0 : s->error ? s->error : -EINTR);
 	}
 }
@@ -611,7 +611,7 @@ static void waiter_park(struct stream *s, struct waiter *w)
 	while (*at)
 		at = &(*at)->next;
 	*at = w;
-	w->rq->fs->parked++;
+	requests_park(w->rq->fs);
 	fuse_req_interrupt_func(w->rq->req, waiter_on_interrupt, w);
 }
 

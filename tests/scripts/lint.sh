@@ -223,10 +223,19 @@ for file in $(grep -rl '#include "store/node/server/internal.h"' base raft store
 	*) echo "$file: only server.c, loop.c and the _io files include server/internal.h"; bad=1 ;;
 	esac
 done
-fields=$(sed -n '/^struct store {/,/^};/p' store/node/server/internal.h | sed 's,/\*.*,,' |
-	grep -v '^[[:space:]]*\*' | grep -v '^};' | tr -cd ';,' | wc -c)
-[ "$fields" -ge 1 ] && [ "$fields" -le 40 ] ||
-	{ echo "store/node/server/internal.h: struct store has $fields fields; at most 40"; bad=1; }
+limit_fields() {
+	fields=$(sed -n "/^struct $2 {/,/^};/p" "$1" | sed 's,/\*.*,,' |
+		grep -v '^[[:space:]]*\*' | grep -v '^};' | tr -cd ';,' | wc -c)
+	[ "$fields" -ge 1 ] && [ "$fields" -le "$3" ] ||
+		{ echo "$1: struct $2 has $fields fields; at most $3"; bad=1; }
+}
+limit_fields store/node/server/internal.h store 40
+# New state of fs/ belongs in the internal.h of its folder, which no other header may pass on.
+limit_fields fs/fuse/mount.h fs 30
+if grep -rnE '#include "fs/(fuse|cache|sync|locks)/internal\.h"' fs --include='*.h'; then
+	echo "only .c files include the state of their folder"
+	bad=1
+fi
 
 for folder in $order; do
 	count=$(find "$folder" -maxdepth 1 -name '*.c' | wc -l)

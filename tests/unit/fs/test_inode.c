@@ -7,8 +7,11 @@
 #include <cmocka.h>
 
 #include "base/clock.h"
+#include "fs/cache/part.h"
 #include "fs/fuse/handle.h"
+#include "fs/fuse/part.h"
 #include "fs/inode/inode.h"
+#include "fs/sync/part.h"
 #include "fs/sync/writeback.h"
 
 #include <errno.h>
@@ -295,8 +298,9 @@ static void what_was_written_to_a_deleted_file_goes_with_its_last_close(void **s
 	uint64_t at = 0;
 	assert_non_null(fs);
 	inodes_init(&fs->inodes, UINT64_MAX);
-	pthread_mutex_init(&fs->open_lock, NULL);
-	fs->file_closed = writeback_file_closed;
+	fs_fuse_init(fs, 0, writeback_file_closed);
+	fs_cache_init(fs);
+	fs_sync_init(fs);
 	struct inode *n = create(&fs->inodes, &fs->inodes.root, "f", 7);
 	assert_int_equal(handle_open(fs, n, 0, O_WRONLY, &one), 0);
 	assert_int_equal(handle_open(fs, n, 0, O_RDONLY, &two), 0);
@@ -306,8 +310,9 @@ static void what_was_written_to_a_deleted_file_goes_with_its_last_close(void **s
 	assert_int_equal(fs->inodes.dirty_budget.bytes, 4);
 	handle_close(fs, two);
 	assert_int_equal(fs->inodes.dirty_budget.bytes, 0);
-	pthread_mutex_destroy(&fs->open_lock);
-	node_ids_done(&fs->handle_ids);
+	fs_sync_free(fs);
+	fs_cache_free(fs);
+	fs_fuse_free(fs);
 	inodes_done(&fs->inodes);
 	free(fs);
 }

@@ -1,17 +1,20 @@
 /* test_loss_marks.c: no user can push another user's marks out of the table of lost saves. */
 #include "fs/fuse/mount.h"
 
+#include "fs/fuse/internal.h"
+
 #include <errno.h>
 #include <setjmp.h>
 #include <stdarg.h>
 #include <cmocka.h>
 
-static struct fs fs;
+static struct fs_fuse part;
+static struct fs fs = {.fuse = &part};
 
 static int setup(void **state)
 {
 	(void)state;
-	fs.losses = (struct losses){.lock = PTHREAD_MUTEX_INITIALIZER};
+	part.losses = (struct losses){.lock = PTHREAD_MUTEX_INITIALIZER};
 	return 0;
 }
 
@@ -28,11 +31,11 @@ static void a_file_has_one_mark_with_its_last_error(void **state)
 	mark(1, 10, 3);
 	/* An append that is lost later does not weaken the mark. */
 	losses_mark(&fs, (struct loss_mark){.ino = 11, .error = -EIO, .bars = BARS_WHILE_EMPTY});
-	assert_int_equal(fs.losses.marked, 3);
+	assert_int_equal(part.losses.marked, 3);
 	assert_int_equal(losses_check(&fs, 11), -EIO);
 	losses_unmark(&fs, 11);
 	losses_unmark(&fs, 99);
-	assert_int_equal(fs.losses.marked, 2);
+	assert_int_equal(part.losses.marked, 2);
 	assert_int_equal(losses_check(&fs, 11), 0);
 	assert_int_equal(losses_check(&fs, 12), -ENOSPC);
 	/* A rename asks with the number 0 for a name that does not exist. */
@@ -45,7 +48,7 @@ static void a_user_beyond_the_share_gives_up_only_own_marks(void **state)
 	mark(0, 1, 1);
 	mark(1, 2, 1);
 	mark(2, 10000, LOSSES_MARKS_MAX);
-	assert_int_equal(fs.losses.marked, 2 + (LOSSES_MARKS_MAX - 2) / 2);
+	assert_int_equal(part.losses.marked, 2 + (LOSSES_MARKS_MAX - 2) / 2);
 	assert_int_equal(losses_check(&fs, 10000), 0);
 	assert_int_equal(losses_check(&fs, 10000 + LOSSES_MARKS_MAX - 1), -ENOSPC);
 	mark(3, 3, 1);
@@ -60,7 +63,7 @@ static void root_takes_the_oldest_mark_of_a_full_table(void **state)
 	mark(0, 10000, LOSSES_MARKS_MAX - 1);
 	assert_int_equal(losses_check(&fs, 1), -ENOSPC);
 	mark(0, 2, 1);
-	assert_int_equal(fs.losses.marked, LOSSES_MARKS_MAX);
+	assert_int_equal(part.losses.marked, LOSSES_MARKS_MAX);
 	assert_int_equal(losses_check(&fs, 1), 0);
 	assert_int_equal(losses_check(&fs, 2), -ENOSPC);
 	mark(1, 3, 1);
@@ -89,9 +92,9 @@ static void the_mark_of_a_name_expires(void **state)
 {
 	(void)state;
 	mark_name(2);
-	fs.losses.marks[0].made_ns -= LOSSES_NAME_NS;
+	part.losses.marks[0].made_ns -= LOSSES_NAME_NS;
 	assert_int_equal(losses_take_name(&fs, losses_name(2, "t"), 0).error, 0);
-	assert_int_equal(fs.losses.marked, 0);
+	assert_int_equal(part.losses.marked, 0);
 }
 
 int main(void)

@@ -2,6 +2,7 @@
 #include "tests/unit/fixtures/apply_store.h"
 
 #include "fs/fuse/handle.h"
+#include "fs/fuse/part.h"
 #include "fs/ops/directory.h"
 
 #include <fcntl.h>
@@ -16,19 +17,17 @@ static struct fs *fs_over(struct world *w, uint64_t open_bytes)
 	assert_non_null(fs);
 	fs->mvcc = w->m;
 	inodes_init(&fs->inodes, UINT64_MAX);
-	pthread_mutex_init(&fs->open_lock, NULL);
-	budget_init(&fs->open_budget, open_bytes);
+	fs_fuse_init(fs, open_bytes, NULL);
+	directories_init(fs);
 	return fs;
 }
 
 static void fs_end(struct fs *fs)
 {
 	handles_drop(fs);
-	directories_drop(fs);
-	node_ids_done(&fs->handle_ids);
-	assert_int_equal(fs->open_budget.bytes, 0);
-	budget_done(&fs->open_budget);
-	pthread_mutex_destroy(&fs->open_lock);
+	directories_free(fs);
+	assert_int_equal(handles_budget(fs)->bytes, 0);
+	fs_fuse_free(fs);
 	inodes_done(&fs->inodes);
 	free(fs);
 }
@@ -80,7 +79,7 @@ static void a_listing_keeps_its_positions_and_no_names(void **state)
 	struct world *w = *state;
 	struct fs *fs = fs_over(w, OPEN_BYTES_MAX);
 	struct directory *d = open_many(w, fs);
-	assert_in_range(fs->open_budget.bytes, DIRECTORY_COST, 2 * DIRECTORY_COST);
+	assert_in_range(handles_budget(fs)->bytes, DIRECTORY_COST, 2 * DIRECTORY_COST);
 	for (int i = 0; i < 200; i++)
 		assert_int_equal(RUN(w, .type = COMMAND_UNLINK, .key = text(name_of(i))), 0);
 	put(w, "d/0000", "");
