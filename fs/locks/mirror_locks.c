@@ -66,13 +66,19 @@ static void set_flock(struct mirror_locks *t, struct handle *h, int mode)
 static bool try_flock(struct mirror_locks *t, const struct request *rq)
 {
 	const bool exclusive = rq->ask->lock.exclusive;
-	const struct handle *h = LIST_FIRST(&t->holders);
+	struct handle *h = LIST_FIRST(&t->holders);
 
-	while (h && (h == rq->handle || !is_same_file(h->inode, rq->inode) ||
-		     (!exclusive && h->mirror_flock == LOCK_SH)))
+	/* All holders of a file have the same mode, so any of them decides. */
+	while (h && (h == rq->handle || !is_same_file(h->inode, rq->inode)))
 		h = LIST_NEXT(h, mirror_holders);
-	set_flock(t, rq->handle, h ? 0 : exclusive ? LOCK_EX : LOCK_SH);
-	return !h;
+	/* It moves to the front, or each of the file's waiters would search the whole list. */
+	if (h) {
+		LIST_REMOVE(h, mirror_holders);
+		LIST_INSERT_HEAD(&t->holders, h, mirror_holders);
+	}
+	const bool granted = !h || (!exclusive && h->mirror_flock == LOCK_SH);
+	set_flock(t, rq->handle, !granted ? 0 : exclusive ? LOCK_EX : LOCK_SH);
+	return granted;
 }
 
 static void park_flock(struct mirror_locks *t, struct request *rq)
