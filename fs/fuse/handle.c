@@ -30,14 +30,38 @@ struct handle *handle_new(struct fs *fs, struct inode *n, pid_t opener)
 
 	h->inode = n;
 	h->opener = opener;
-	if (n->kind == INODE_CONTROL)
-		n->virt.handles++;
 	inode_hold(&fs->inodes, n);
 	pthread_mutex_lock(&fs->fuse->handles.lock);
 	LIST_INSERT_HEAD(&fs->fuse->handles.all, h, link);
 	h->id = node_ids_add(&fs->fuse->handles.ids, h);
 	pthread_mutex_unlock(&fs->fuse->handles.lock);
 	return h;
+}
+
+void handle_add_reader(struct fs *fs, struct handle *h)
+{
+	pthread_mutex_lock(&fs->fuse->handles.lock);
+	LIST_INSERT_HEAD(&h->inode->virt.readers, h, readers);
+	h->in_readers = true;
+	pthread_mutex_unlock(&fs->fuse->handles.lock);
+}
+
+size_t handle_text_size(struct fs *fs, const struct inode *n, pid_t thread, uint32_t uid)
+{
+	const struct handle *h;
+	size_t size = 0;
+
+	pthread_mutex_lock(&fs->fuse->handles.lock);
+	LIST_FOREACH(h, &n->virt.readers, readers)
+	{
+		const bool own = thread && h->opener == thread;
+		if (own || (!size && h->uid == uid))
+			size = h->text.size;
+		if (own)
+			break;
+	}
+	pthread_mutex_unlock(&fs->fuse->handles.lock);
+	return size;
 }
 
 /* Loads a file of an old revision. This fails if the revision was compacted since the LOOKUP. */
@@ -149,6 +173,8 @@ void handle_close(struct fs *fs, struct handle *h)
 	KEEP(fs, closed, fs, h->id);
 	pthread_mutex_lock(&fs->fuse->handles.lock);
 	LIST_REMOVE(h, link);
+	if (h->in_readers)
+		LIST_REMOVE(h, readers);
 	node_ids_remove(&fs->fuse->handles.ids, h->id);
 	pthread_mutex_unlock(&fs->fuse->handles.lock);
 	if (n->kind == INODE_FILE || n->kind == INODE_PAST) {
@@ -180,8 +206,6 @@ void handle_close(struct fs *fs, struct handle *h)
 	budget_count(&fs->fuse->handles.budget, &h->part, h->part.uid, 0);
 	if (h->stream)
 		h->close_stream(h->stream);
-	if (n->kind == INODE_CONTROL)
-		n->virt.handles--;
 	writer_free(&h->text);
 	inode_put(&fs->inodes, n);
 	free(h);

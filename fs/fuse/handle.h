@@ -38,6 +38,8 @@ struct handle {
 	int64_t opened_ns; /* The monotonic time of the open(2). Only writers set it. */
 	/* The content of a control file, generated when the file was opened. */
 	struct writer text;
+	LIST_ENTRY(handle) readers; /* The link in inode->virt.readers, if `in_readers`. */
+	bool in_readers;
 	struct stream *stream; /* The event stream of an @watch file, or NULL. */
 	/* The function that handle_close calls to end the event stream of an @watch file. */
 	void (*close_stream)(struct stream *s);
@@ -129,6 +131,11 @@ int handle_charge(struct fs *fs, struct handle *h, uint32_t uid);
  * for that version. Root is charged while root has the file open. Otherwise one of the users who
  * have it open is charged. */
 void handle_hold(struct handle *h);
+/* Call this once a new or restored handle of a control file has its text. */
+void handle_add_reader(struct fs *fs, struct handle *h);
+/* Returns the size of the text in the newest handle of the control file `n` that `thread` has
+ * opened, or else `uid`. Returns 0 if there is none. fstat(2) needs this, as it names no handle. */
+size_t handle_text_size(struct fs *fs, const struct inode *n, pid_t thread, uint32_t uid);
 /* Frees the handle. Call it when the kernel has sent RELEASE. */
 void handle_close(struct fs *fs, struct handle *h);
 /* Closes the handles that got no RELEASE before the unmount. All other threads must have ended. */

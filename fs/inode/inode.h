@@ -134,8 +134,8 @@ struct inode_virtual {
 	/* True for DIR/@watch, which reports changes below a directory. False for NAME@watch, which
 	 * reports changes of one name. */
 	bool below;
-	/* For a control file: the size that it shows (control_opened), and its open handles. */
-	atomic_uint size, handles;
+	/* The handles of a control file, the newest first. The lock of all handles guards them. */
+	LIST_HEAD(, handle) readers;
 };
 
 /* The attributes that an inode shows if the store has no record for it. A directory keeps its last

@@ -8,7 +8,6 @@
 #include "fs/locks/locks.h"
 #include "fs/locks/mirror_locks.h"
 #include "fs/sync/writeback_drop.h"
-#include "fs/virtual/control.h"
 #include "fs/virtual/watch_stream.h"
 #include "store/machine/watch/watch.h"
 
@@ -411,7 +410,7 @@ static struct handle *control_reopen(struct fs *fs, struct inode *n, const struc
 		stream_reopen(fs, h, c);
 	else
 		field_writer(c, &h->text, TEXT_BYTES_MAX);
-	control_opened(fs, h);
+	handle_add_reader(fs, h);
 	return h;
 }
 

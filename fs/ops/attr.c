@@ -130,12 +130,10 @@ void op_getattr(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *file)
 		request_attr(rq, &st, 0);
 		break;
 	case INODE_CONTROL:
-		if (n->virt.shape == PATH_WATCH) {
+		if (n->virt.shape == PATH_WATCH)
 			watch_file_getattr(rq);
-			break;
-		}
-		control_stat(n, &st);
-		request_attr(rq, &st, ATTR_FOREVER_SECONDS);
+		else
+			control_getattr(rq, file ? handle_of(fs, file) : NULL);
 		break;
 	}
 }

@@ -3,7 +3,6 @@
 
 #include "base/alloc.h"
 #include "fs/cache/entry.h"
-#include "fs/fuse/connection.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -12,32 +11,22 @@
 
 #define CONTROL_MODE (S_IFREG | 0444)
 /* Programs know from sysfs not to trust this size. */
-#define UNKNOWN_SIZE 4096u
+#define UNKNOWN_SIZE 4096
 
-void control_opened(struct fs *fs, const struct handle *h)
+void control_show_size(size_t size, struct stat *st)
 {
-	struct inode *n = h->inode;
-	const unsigned size = (unsigned)h->text.size;
-
-	/* Some programs read no further than the size, so it covers the text of each handle. */
-	for (unsigned shown = n->virt.size; n->virt.handles == 1 || size > shown;)
-		if (atomic_compare_exchange_weak(&n->virt.size, &shown, size))
-			break;
-	connection_invalidate(fs, inode_id(&fs->inodes, n), -1, 0);
-}
-
-void control_show_size(const struct inode *n, struct stat *st)
-{
-	const unsigned size = n->virt.size;
-
-	st->st_size = size ? size : UNKNOWN_SIZE;
+	st->st_size = size ? (off_t)size : UNKNOWN_SIZE;
 	st->st_blocks = (st->st_size + 511) / 512;
 }
 
-void control_stat(const struct inode *n, struct stat *st)
+void control_getattr(struct request *rq, const struct handle *h)
 {
-	attr_synthetic(n->number, CONTROL_MODE, st);
-	control_show_size(n, st);
+	struct stat st;
+
+	attr_synthetic(rq->inode->number, CONTROL_MODE, &st);
+	control_show_size(h ? h->text.size : handle_text_size(rq->fs, rq->inode, rq->pid, rq->uid),
+			  &st);
+	request_attr(rq, &st, 0);
 }
 
 void control_lookup(struct request *rq, enum path_shape shape)
@@ -47,8 +36,9 @@ void control_lookup(struct request *rq, enum path_shape shape)
 	struct stat st;
 
 	n->virt.shape = shape;
-	control_stat(n, &st);
-	entry_reply(rq, n, &st, ATTR_FOREVER_SECONDS, ATTR_FOREVER_SECONDS);
+	attr_synthetic(n->number, CONTROL_MODE, &st);
+	control_show_size(0, &st);
+	entry_reply(rq, n, &st, ATTR_FOREVER_SECONDS, 0);
 }
 
 static void write_text(struct fs *fs, enum path_shape shape, struct writer *out)
@@ -78,7 +68,7 @@ void control_open(struct request *rq)
 		request_reply(rq, error);
 		return;
 	}
-	control_opened(rq->fs, h);
+	handle_add_reader(rq->fs, h);
 	rq->file.fh = h->id;
 	rq->handle = h;
 	rq->file.direct_io = 1;

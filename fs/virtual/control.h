@@ -6,15 +6,14 @@
 #include "fs/fuse/handle.h"
 #include "fs/fuse/request.h"
 
-/* Gives the file of a new or restored handle the size of its text. */
-void control_opened(struct fs *fs, const struct handle *h);
-/* Adds the size to the attributes, also for @watch. It is never 0, or sendfile(2) would report the
- * end of the file without asking the daemon. */
-void control_show_size(const struct inode *n, struct stat *st);
+/* Adds a size to the attributes, also for @watch. `size` is 0 if it is unknown. The file never
+ * shows 0, or sendfile(2) would report its end without asking the daemon. */
+void control_show_size(size_t size, struct stat *st);
 
-/* Each function below except control_stat replies and ends the request. */
+/* Each function below replies and ends the request. */
 void control_lookup(struct request *rq, enum path_shape shape);
-void control_stat(const struct inode *n, struct stat *st);
+/* Shows each reader the size of its own text. `h` is NULL if the kernel names no handle. */
+void control_getattr(struct request *rq, const struct handle *h);
 /* Generates the file's text once, so that all reads of this handle see one consistent snapshot. */
 void control_open(struct request *rq);
 void control_read(struct request *rq, const struct handle *h, size_t size, off_t offset);

@@ -32,7 +32,7 @@ static int stat_watched_at(const struct request *rq, const struct inode *n, uint
 			       xattrs_find(r.xattrs, (struct span){ACL_ACCESS, strlen(ACL_ACCESS)},
 					   &acl) == 0;
 		attr_synthetic(n->number, S_IFREG | (has_acl ? 0444 : r.mode & 0444), st);
-		control_show_size(n, st);
+		control_show_size(0, st);
 		st->st_uid = r.uid;
 		st->st_gid = r.gid;
 	}
@@ -104,7 +104,7 @@ void watch_file_getattr(struct request *rq)
 	struct stat st;
 
 	attr_synthetic(n->number, n->shown.mode, &st);
-	control_show_size(n, &st);
+	control_show_size(0, &st);
 	st.st_uid = n->shown.uid;
 	st.st_gid = n->shown.gid;
 	request_attr(rq, &st, 0);

@@ -166,15 +166,31 @@ static void sendfile_finds_no_control_file_empty(void **state)
 	     "    except OSError as e: assert e.errno == errno.EINVAL; return os.read(fd, 60000)\n"
 	     "for name in '@status', '@members', '@metrics':\n"
 	     "    assert cat(os.open(f'{m}/{name}', 0)), name\n"
-	     "    fds = [os.open(f'{m}/{name}', 0) for _ in range(3)]\n"
-	     "    for fd in fds:\n"
+	     "    for fd in (os.open(f'{m}/{name}', 0) for _ in range(3)):\n"
 	     "        text = os.pread(fd, 60000, 0)\n"
-	     "        assert cat(fd) == text and os.fstat(fd).st_size >= len(text), name\n"
+	     "        assert cat(fd) == text and os.fstat(fd).st_size == len(text), name\n"
 	     "    assert open(shutil.copyfile(f'{m}/{name}', 'copy')).read()[-1] == '\\n'\n"
 	     "fd = os.open(m + '/@watch', 0); os.mkdir(m + '/new')\n"
 	     "assert b'new' in cat(fd)\n"
 	     "END\n",
 	     "");
+}
+
+/* tar and web servers send as many bytes as fstat(2) shows. */
+static void each_reader_of_a_control_file_sees_its_own_size(void **state)
+{
+	struct cluster *c = start(NULL);
+
+	(void)state;
+	says(c,
+	     "python3 - $m1 <<'END'\n"
+	     "import os, subprocess, sys\n"
+	     "m = sys.argv[1]; fd = os.open(m + '/@metrics', 0); size = len(os.read(fd, 1 << 20))\n"
+	     "for i in range(100): os.mkdir(f'{m}/{i}')\n"
+	     "assert len(subprocess.check_output(['cat', m + '/@metrics'])) != size\n"
+	     "print(os.fstat(fd).st_size - size, os.lseek(fd, 0, os.SEEK_END) - size)\n"
+	     "END\n",
+	     "0 0\n");
 }
 
 static void doctor_warns_of_a_mount_over_a_file(void **state)
@@ -464,6 +480,8 @@ int main(void)
 		cmocka_unit_test_teardown(locks_outlast_the_daemon_of_a_kept_mount,
 					  cluster_teardown),
 		cmocka_unit_test_teardown(sendfile_finds_no_control_file_empty, cluster_teardown),
+		cmocka_unit_test_teardown(each_reader_of_a_control_file_sees_its_own_size,
+					  cluster_teardown),
 		cmocka_unit_test_teardown(doctor_warns_of_a_mount_over_a_file, cluster_teardown),
 		cmocka_unit_test_teardown(history_reads_well_without_an_upstream, cluster_teardown),
 		cmocka_unit_test_teardown(on_change_runs_without_an_upstream, cluster_teardown),
