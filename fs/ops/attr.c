@@ -7,6 +7,7 @@
 #include "fs/cache/permission.h"
 #include "fs/fuse/caller.h"
 #include "fs/fuse/handle.h"
+#include "fs/stale/retry.h"
 #include "fs/stale/stale_dir.h"
 #include "fs/ops/directory.h"
 #include "fs/locks/fence.h"
@@ -110,9 +111,10 @@ void op_getattr(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *file)
 		revalidate_catch_up(fs, n, fs->config.linearizable && !last_lookup_counts(rq));
 		rq->handle = file ? handle_of(fs, file) : NULL;
 		/* An inode can lose its version between two daemons (fs/keep), while the kernel has
-		 * its name cached. ESTALE makes the kernel look that name up again. */
+		 * its name cached. ESTALE makes the kernel look that name up again. The refusal
+		 * names no file, because no later request of a stat(2) would end it. */
 		if (!n->file.version && entry_may_be_cached(rq, n))
-			request_reply(rq, -ESTALE);
+			request_reply(rq, retry_refuse(fs, rq->pid, (struct refusal){0}));
 		else if (rq->handle && rq->handle->direct)
 			direct_read_size(rq, getattr_file);
 		else

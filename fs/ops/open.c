@@ -13,6 +13,7 @@
 #include "fs/locks/courtesy.h"
 #include "fs/locks/fence.h"
 #include "fs/locks/mapping_claim.h"
+#include "fs/stale/retry.h"
 #include "fs/stale/stale_dir.h"
 #include "fs/stale/stale_name.h"
 #include "fs/sync/held_save.h"
@@ -141,8 +142,8 @@ static void open_answer(struct request *rq, int error)
 {
 	struct handle *h = rq->handle;
 
-	if (rq->inode->kind == INODE_FILE && rq->fs->config.linearizable && !h->writes)
-		error = stale_name_check_shrunk(rq, rq->maybe_by_path);
+	if (rq->inode->kind == INODE_FILE && rq->fs->config.linearizable)
+		error = stale_name_check_shrunk(rq, rq->maybe_by_path && !h->writes);
 	if (error) {
 		handle_close(rq->fs, h);
 		request_reply(rq, error);
@@ -155,12 +156,21 @@ static void open_answer(struct request *rq, int error)
 	request_end(rq);
 }
 
+static int check_access(const struct request *rq)
+{
+	int error = permission_check_file(rq, rq->inode, access_for_flags(rq->file.flags));
+
+	if (error == -ESTALE)
+		return retry_refuse(rq->fs, rq->pid, (struct refusal){.file = rq->inode->number});
+	return error;
+}
+
 static void open_now(struct request *rq, int error)
 {
 	struct handle *h = NULL;
 
 	if (!error && rq->inode->kind == INODE_FILE)
-		error = permission_check_file(rq, rq->inode, access_for_flags(rq->file.flags));
+		error = check_access(rq);
 	if (!error && rq->inode->kind == INODE_FILE && (rq->file.flags & O_ACCMODE) == O_RDWR &&
 	    courtesy_end(rq, mapping_claimant(rq->fs, rq->inode->ino), open_live))
 		return;
@@ -290,6 +300,12 @@ void op_open(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *file)
 
 /* --- creating --- */
 
+/* Returns -ESTALE, so that the kernel looks the name up again and opens the file that it finds. */
+static int refuse_create(const struct request *rq)
+{
+	return retry_refuse(rq->fs, rq->pid, (struct refusal){.file = REFUSAL_UNSEEN_FILE});
+}
+
 static void create_answer(struct request *rq, int error)
 {
 	struct inode *n = rq->handle->inode;
@@ -320,9 +336,8 @@ static void create_reply(struct request *rq, struct inode *n, bool made)
 	}
 	if (error) {
 		inode_forget(&rq->fs->inodes, n, 1);
-		/* -EAGAIN means that the open must wait for a writeback. ESTALE makes the kernel
-		 * repeat the open. */
-		request_reply(rq, error == -EAGAIN ? -ESTALE : error);
+		/* -EAGAIN means that the open must wait for a writeback. */
+		request_reply(rq, error == -EAGAIN ? refuse_create(rq) : error);
 	} else {
 		page_inval_await(rq, n, create_answer);
 	}
@@ -440,9 +455,8 @@ static void create_now(struct request *rq, int error)
 	if (!error && S_ISREG(r.mode) && rq->uid == 0 && r.uid == 0)
 		create_reply(rq, revalidate_entry(rq, rq->name, &r, &rq->attr), false);
 	else if (!error || made)
-		/* The kernel has not checked the caller's permission on the existing file. ESTALE
-		 * makes it look the name up again. */
-		request_reply(rq, -ESTALE);
+		/* The kernel has not checked the caller's permission on the existing file. */
+		request_reply(rq, refuse_create(rq));
 	else if (error == -ENOENT && must_reserve(rq, &dir))
 		reserve_name(rq);
 	else if (error == -ENOENT)

@@ -9,12 +9,14 @@
 
 #include "fs/fuse/mount.h"
 
-/* What is refused. At most one field is set. Without `file`, the cause is a directory. */
+/* This stands for a file that the kernel has not looked up. No inode has this serial number. */
+#define REFUSAL_UNSEEN_FILE UINT64_MAX
+
+/* What is refused. At most one field is set. Without `file`, it counts as a directory. */
 struct refusal {
-	uint64_t file; /* The serial number of a file whose own name or version is outdated. */
-	uint64_t
-		name_hash; /* The name in a LOOKUP that the kernel sends again before it retries. */
-	uint64_t node_id;  /* The file whose LOOKUP has deferred this refusal. */
+	uint64_t file;      /* The serial number of a file whose own name or version is outdated. */
+	uint64_t name_hash; /* The name in a LOOKUP that the kernel repeats before it retries. */
+	uint64_t node_id;   /* The file whose LOOKUP has deferred this refusal. */
 };
 
 /* --- Changes of state --- */

@@ -24,7 +24,8 @@ void stale_name_check_attributes(struct request *rq, request_step *next);
 int stale_name_check_open(const struct request *rq, bool writes);
 /* Returns -ESTALE if a reader may have come by path to an inode that has switched to a shorter
  * version, and otherwise 0. The kernel may still have the old size for that inode, and the repeated
- * call gets a new one. Only linearizable mounts have such calls (fs/cache/README.md). */
+ * call gets a new one. Only linearizable mounts have such calls (fs/cache/README.md). A result of 0
+ * ends the retry of the open, so call it for a writer too, with `by_path` false. */
 int stale_name_check_shrunk(const struct request *rq, bool by_path);
 
 /* Records that this mount renamed or unlinked file `ino` in `revision`. The kernel's dentry is then

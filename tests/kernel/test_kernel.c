@@ -1,5 +1,6 @@
 /* Plays orders of requests on fs/, under the model of the kernel. README.md has the settings. */
 #include "tests/kernel/order.h"
+#include "tests/kernel/two_changes.h"
 #include "tests/lib/cluster.h"
 
 #include <stdio.h>
@@ -42,11 +43,27 @@ static void a_seed_repeats_its_orders_exactly(void **state)
 	}
 }
 
+static void an_open_survives_two_changes(void **state)
+{
+	(void)state;
+	for (uint64_t seed = 1; seed <= 4; seed++) {
+		const struct setup s = {.seed = seed,
+					.protocol =
+						seed <= 2 ? PROTOCOL_PRUNE : PROTOCOL_ONE_LOOKUP,
+					.serial = seed % 2 == 0,
+					.play = two_changes_play};
+		unsigned orders = 0;
+		assert_true(daemon_run(&s, &orders, sizeof(orders)));
+		assert_true(orders > 100);
+	}
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(no_order_violates_a_rule),
 		cmocka_unit_test(a_seed_repeats_its_orders_exactly),
+		cmocka_unit_test(an_open_survives_two_changes),
 	};
 
 	if (getenv("SEED"))
