@@ -175,7 +175,7 @@ double entry_attr_seconds(const struct inode *n)
 	if (n->kind != INODE_DIR)
 		return ATTR_DAY_SECONDS;
 	/* The GETATTR that follows shows that the kernel has moved the dentry (inode_reached). */
-	return n->dir.moved_by ? 0 : ENTRY_DIR_ATTR_SECONDS;
+	return n->dir.moved_by || page_inval_attr_is_paused(n) ? 0 : ENTRY_DIR_ATTR_SECONDS;
 }
 
 void entry_stat_dir(struct inode *n, const struct record *r, struct stat *st)

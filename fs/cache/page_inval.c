@@ -5,9 +5,11 @@
 #include "base/assertion.h"
 #include "fs/cache/internal.h"
 #include "fs/cache/mapping.h"
+#include "fs/cache/permission.h"
 #include "fs/fuse/connection.h"
 #include "fs/fuse/handle.h"
 
+#include "base/clock.h"
 #include "base/thread.h"
 
 #include <stdlib.h>
@@ -33,8 +35,25 @@ struct page_inval {
 	bool ending;
 };
 
-bool page_inval_attr_may_cache(struct fs *fs, const struct inode *n)
+void page_inval_new_permissions(struct inode *n)
 {
+	n->dir.invalidated = false;
+	n->dir.uncached_until_ns = INT64_MAX;
+}
+
+bool page_inval_attr_is_paused(const struct inode *n)
+{
+	return n->kind == INODE_DIR && n->dir.uncached_until_ns &&
+	       clock_mono_ns() < n->dir.uncached_until_ns;
+}
+
+bool page_inval_attr_may_cache(struct fs *fs, struct inode *n)
+{
+	/* Once the permissions are settled, no GETATTR from before their invalidation arrives. */
+	if (n->dir.uncached_until_ns == INT64_MAX && permission_cached(fs, n, clock_mono_ns()).ino)
+		n->dir.uncached_until_ns = clock_mono_ns() + PERMISSION_SETTLE_NS;
+	if (page_inval_attr_is_paused(n))
+		return false;
 	return n != &fs->inodes.root || fs->cache->root_getattrs >= 2 ||
 	       ++fs->cache->root_getattrs >= 2;
 }
@@ -42,6 +61,8 @@ bool page_inval_attr_may_cache(struct fs *fs, const struct inode *n)
 void page_inval_attr(struct fs *fs, struct inode *n)
 {
 	if (n == &fs->inodes.root && fs->cache->root_getattrs < 2)
+		return;
+	if (page_inval_attr_is_paused(n) && atomic_exchange(&n->dir.invalidated, true))
 		return;
 	connection_invalidate(fs, inode_id(&fs->inodes, n), -1, 0);
 }

@@ -37,6 +37,8 @@ static bool permission_note(struct fs *fs, struct inode *n, const struct record 
 	if (n->kind == INODE_FILE && n->file.attr.setter)
 		cached.permissions = (struct permissions){0};
 	inode_set_permissions(&fs->inodes, n, &cached);
+	if (n->kind == INODE_DIR && !first)
+		page_inval_new_permissions(n);
 	return true;
 }
 

@@ -94,6 +94,10 @@ struct inode_dir {
 	atomic_bool gone;
 	/* The time when a file not yet in the store entered or left this directory. */
 	_Atomic int64_t names_ns;
+	/* After new permissions, the kernel caches no attributes until this monotonic time, and
+	 * gets only one invalidation (page_inval_new_permissions). */
+	_Atomic int64_t uncached_until_ns;
+	atomic_bool invalidated;
 	/* While this mount renames the directory, its malloc'ed destination, and otherwise NULL.
 	 * The table's lock guards it. */
 	struct inode_place *renamed_to;

@@ -213,8 +213,9 @@ static void setattr_done(struct request *rq, int error)
 		entry_stat_dir(rq->inode, &rq->op.result.attr, &rq->attr);
 		/* For the root directory, the kernel must not cache the attributes in a SETATTR
 		 * reply. It may cache them only from a GETATTR (page_inval.h explains the race). */
-		request_attr(rq, &rq->attr,
-			     rq->inode == &rq->fs->inodes.root ? 0 : ATTR_DAY_SECONDS);
+		bool uncached =
+			rq->inode == &rq->fs->inodes.root || page_inval_attr_is_paused(rq->inode);
+		request_attr(rq, &rq->attr, uncached ? 0 : ATTR_DAY_SECONDS);
 	}
 }
 
