@@ -146,11 +146,13 @@ static void lookup_now(struct request *rq, int error)
 		offload(rq, lookup_revision);
 		return;
 	}
+	/* A failed walk ends the call. But link(2) finds its file, and then a name that is
+	 * missing. */
+	if (error && error != -ESTALE && retry_is_walking(rq->fs, rq->pid, INT64_MAX))
+		retry_end_call(rq->fs, rq->pid);
 	/* The LOOKUP of a path's last name ends the kernel's retry of a call after ESTALE. */
 	if (!error && there->kind != INODE_DIR && there->type != S_IFLNK)
 		retry_end_walk(rq->fs, rq->pid);
-	if (error && error != -ESTALE)
-		retry_end_call(rq->fs, rq->pid);
 	if (error == -ETIMEDOUT)
 		lookup_timed_out(rq);
 	else if (error == -ENOENT)

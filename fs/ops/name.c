@@ -154,6 +154,8 @@ static void link_done(struct request *rq, int error)
 {
 	if (!error)
 		revalidate_made_here(rq->fs, NULL, &rq->op.result.attr);
+	if (error == -ESTALE && revalidate_is_deleted(rq->fs, rq->inode2))
+		error = stale_name_refuse_deleted(rq, rq->inode2);
 	make_name_done(rq, error);
 }
 

@@ -141,9 +141,10 @@ static void open_live(struct request *rq, int error);
 static void open_answer(struct request *rq, int error)
 {
 	struct handle *h = rq->handle;
+	bool reads = (rq->file.flags & O_ACCMODE) != O_WRONLY && !(rq->file.flags & O_TRUNC);
 
 	if (rq->inode->kind == INODE_FILE && rq->fs->config.linearizable)
-		error = stale_name_check_shrunk(rq, rq->maybe_by_path && !h->writes);
+		error = stale_name_check_shrunk(rq, rq->maybe_by_path && reads);
 	if (error) {
 		handle_close(rq->fs, h);
 		request_reply(rq, error);

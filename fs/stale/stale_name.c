@@ -41,6 +41,16 @@ static bool stale_name_has_moved_along(const struct request *rq, struct span key
 	return along;
 }
 
+/* Returns whether the call may have passed a stale name of the file's directory. */
+static bool stale_name_is_in_stale_dir(const struct request *rq)
+{
+	struct inode *dir = inode_find_dir(&rq->fs->inodes, rq->inode->dentry.dir);
+	bool stale = stale_dir_is_possible(rq, dir);
+
+	inode_put(&rq->fs->inodes, dir);
+	return stale;
+}
+
 /* Returns whether the file may have been renamed or unlinked since the kernel cached its name. A
  * rename shows as a newer `created` revision in the store. For a file with hard links, any new
  * version may mean that a name was removed. */
@@ -56,7 +66,9 @@ static bool stale_name_is_lost(const struct request *rq)
 	bool lost = error == -ENOENT ||
 		    (changed > n->dentry.named_revision && !stale_name_has_moved_along(rq, r.key));
 	record_done(&r);
-	return lost;
+	/* A LOOKUP in a moved directory renews named_revision, but not the path that leads
+	 * there. */
+	return lost || stale_name_is_in_stale_dir(rq);
 }
 
 /* Does retry_refused_file for the call that `rq` may be repeating. */
@@ -89,11 +101,32 @@ static bool stale_name_is_pinned(const struct request *rq)
 	return refused_file(rq, NULL) == rq->inode->number;
 }
 
+/* Returns whether the thread has just got ESTALE, and the file `n` was looked up since. */
+static bool stale_name_follows_refusal(const struct request *rq, const struct inode *n)
+{
+	int64_t refused_ns = retry_refused_ns(rq->fs, rq->pid);
+
+	return refused_ns && rq->arrived_ns - refused_ns < REPEAT_NS &&
+	       n->dentry.looked_up_ns > refused_ns;
+}
+
+int stale_name_refuse_deleted(const struct request *rq, const struct inode *n)
+{
+	return stale_name_follows_refusal(rq, n)
+		       ? -ENOENT
+		       : retry_refuse(rq->fs, rq->pid, (struct refusal){.file = n->number});
+}
+
 int stale_name_check_open(const struct request *rq, bool writes)
 {
 	bool stale = (writes && stale_name_is_lost(rq)) ||
 		     !revalidate_newest(rq->fs, rq->inode, stale_name_is_pinned(rq));
 
+	/* A reader that has started over for a directory takes the version that it has found. A
+	 * writer can't, because no barrier came before its LOOKUP. */
+	if (stale && !writes && retry_was_for_dir(rq->fs, rq->pid) &&
+	    stale_name_follows_refusal(rq, rq->inode))
+		stale = false;
 	return stale_name_refuse(rq, stale);
 }
 

@@ -28,6 +28,10 @@ int stale_name_check_open(const struct request *rq, bool writes);
  * ends the retry of the open, so call it for a writer too, with `by_path` false. */
 int stale_name_check_shrunk(const struct request *rq, bool by_path);
 
+/* Returns the error for a link(2) whose file `n` has lost its last name during the call. That is
+ * -ESTALE, or -ENOENT as on a local disk if the kernel may have repeated the call already. */
+int stale_name_refuse_deleted(const struct request *rq, const struct inode *n);
+
 /* Records that this mount renamed or unlinked file `ino` in `revision`. The kernel's dentry is then
  * already correct. */
 void stale_name_changed_here(struct fs *fs, uint64_t ino, uint64_t revision);

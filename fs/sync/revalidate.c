@@ -180,7 +180,7 @@ void revalidate_catch_up(struct fs *fs, struct inode *n, bool at_once)
 	pthread_mutex_unlock(&n->file.lock);
 }
 
-bool revalidate_newest(struct fs *fs, struct inode *n, bool may_shrink)
+bool revalidate_newest(struct fs *fs, struct inode *n, bool may_resize)
 {
 	struct file *f = &n->file;
 	struct record r = {0};
@@ -189,7 +189,7 @@ bool revalidate_newest(struct fs *fs, struct inode *n, bool may_shrink)
 	int error = f->version ? file_newest_record(fs->mvcc, n->ino, &r) : 0;
 	bool behind = file_version_of(&r) > f->version,
 	     busy = n->open.handles || writeback_state_of(n) != WRITEBACK_CLEAN;
-	if (behind && !busy && (may_shrink || r.size >= file_size(f)))
+	if (behind && !busy && (may_resize || r.size == file_size(f)))
 		advance_closed_inode(fs, n);
 	else if (behind && f->loaded && !writeback_in_flight(n) && advance_if_appended(fs, n, &r))
 		page_inval(fs, n);

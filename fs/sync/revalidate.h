@@ -48,9 +48,10 @@ void revalidate_catch_up(struct fs *fs, struct inode *n, bool at_once);
  * unchanged. Returns false if the inode is still out of date or the file is deleted. An inode with
  * a writeback in flight counts as up to date.
  *
- * The inode switches to a shorter version only with `may_shrink`. No notification can lower the
- * size that the kernel has cached, and a read up to that size can end in zeros. */
-bool revalidate_newest(struct fs *fs, struct inode *n, bool may_shrink);
+ * The inode switches to a rewritten version of another size only with `may_resize`. No
+ * notification can lower the size that the kernel has cached, and a read up to that size can end in
+ * zeros. A late reply to a SETATTR can bring a smaller size back, and cut a read short. */
+bool revalidate_newest(struct fs *fs, struct inode *n, bool may_resize);
 /* Switches an inode to the file's newest version even if it is open, as a newly granted lock
  * requires. Pending writes stay on top of that version. An inode with a pending truncation keeps
  * its version. Returns false, and does nothing, while a writeback is in flight. */
