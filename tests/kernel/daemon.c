@@ -2,7 +2,9 @@
 #include "tests/kernel/daemon.h"
 
 #include "base/log.h"
+#include "fs/cache/moved_dirs.h"
 #include "fs/fuse/workers.h"
+#include "fs/inode/node_ids.h"
 #include "tests/kernel/cache.h"
 #include "tests/kernel/wrap.h"
 #include "tests/lib/files.h"
@@ -19,6 +21,20 @@ struct store *store;
 
 static struct fs *fs;
 static void *shared_result;
+/* The number of the daemon's inodes and handles. */
+static int ids_count;
+
+WRAP(uint64_t, node_ids_add, struct node_ids *t, void *object)
+{
+	ids_count++;
+	return __real_node_ids_add(t, object);
+}
+
+WRAP(void, node_ids_remove, struct node_ids *t, uint64_t id)
+{
+	ids_count--;
+	__real_node_ids_remove(t, id);
+}
 
 WRAP(int, mvcc_open, const struct mvcc_config *config, struct mvcc **out, struct error *why)
 {
@@ -26,6 +42,17 @@ WRAP(int, mvcc_open, const struct mvcc_config *config, struct mvcc **out, struct
 
 	quick.no_sync = true;
 	return __real_mvcc_open(&quick, out, why);
+}
+
+/* fs/inotify does not run, so nothing would empty its queue of moved directories. */
+WRAP(void, moved_dirs_add, struct fs *mount, struct inode *n)
+{
+	(void)mount, (void)n;
+}
+
+WRAP(void, moved_dirs_check, struct fs *mount, struct inode *n)
+{
+	(void)mount, (void)n;
 }
 
 static void require_zero(const char *metric)
@@ -47,6 +74,7 @@ WRAP(int, workers_serve, const struct workers_config *config)
 	cache_drop();
 	task_sleep(15 * SECOND);
 	wire_stop();
+	REQUIRE(ids_count == 0, "the daemon keeps %d inodes or handles", ids_count);
 	require_zero("fuse_requests_under_way");
 	require_zero("unpublished_files");
 	return 0;
@@ -56,7 +84,7 @@ static void *daemon_main(void *data)
 {
 	const struct store_config node = {.data = data,
 					  .name = "n1",
-					  .timeout_ns = 5 * SECOND,
+					  .timeout_ns = DAEMON_TIMEOUT_NS,
 					  .heartbeat_ms = 100,
 					  .election_ms = 1000,
 					  .max_file = DAEMON_MAX_FILE,

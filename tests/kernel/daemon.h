@@ -4,6 +4,7 @@
 
 #include "fs/fs.h"
 
+#define DAEMON_TIMEOUT_NS INT64_C(5000000000)
 #define DAEMON_MAX_FILE (1 << 20)
 
 struct setup {

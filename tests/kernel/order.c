@@ -7,13 +7,13 @@
 #include <fcntl.h>
 
 #define PROGRAMS_MAX 2
-#define CHANGES_MAX 1
+#define CHANGES_MAX 3
 /* No real process has such an id, so the daemon learns nothing from /proc. */
 #define FIRST_PID 5000000
 
-static const struct scene *const scenes[] = {&scene_files,  &scene_directories, &scene_directories,
-					     &scene_saves,  &scene_saves,       &scene_appends,
-					     &scene_rights, &scene_locks,       &scene_creates};
+static const struct scene *const scenes[] = {
+	&scene_files,   &scene_directories, &scene_directories, &scene_saves,   &scene_saves,
+	&scene_appends, &scene_rights,      &scene_locks,       &scene_creates, &scene_outage};
 
 struct order order;
 

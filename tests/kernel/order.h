@@ -24,7 +24,7 @@ struct scene {
 	void (*end)(void);
 };
 extern const struct scene scene_files, scene_directories, scene_saves, scene_appends, scene_rights,
-	scene_locks, scene_creates;
+	scene_locks, scene_creates, scene_outage;
 
 /* The order that is being played. */
 extern struct order {

@@ -39,7 +39,9 @@ static int act_on(const struct caller *c, const char *call, const char *path,
 	trace("%c %s %s", c->name, call, path);
 	for (int again = 0; again < 2 && result == -ESTALE; again++) {
 		struct dentry *d;
-		result = find(c, path, again, &d) ?: act(c, d->node, ctx);
+		if ((result = find(c, path, again, &d)))
+			break;
+		result = act(c, d->node, ctx);
 		dentry_put(d);
 	}
 	return result;

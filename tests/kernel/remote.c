@@ -113,6 +113,7 @@ struct version remote_read(const char *key, uint64_t revision)
 	if (mvcc_get(store_mvcc(store), span_from(key), revision, &r) != 0)
 		return (struct version){0};
 	struct version v = {.ino = r.ino,
+			    .modified = r.modified.main,
 			    .mode = r.mode & ALLPERMS,
 			    .size = r.size,
 			    .xattrs_size = r.xattrs.size};

@@ -11,6 +11,7 @@
 /* A name at one revision. All is zero if it does not exist. */
 struct version {
 	uint64_t ino;
+	uint64_t modified;
 	uint32_t mode;
 	size_t size;
 	char text[TEXT_BYTES];

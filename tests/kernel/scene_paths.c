@@ -9,11 +9,15 @@
 /* Each place where a directory that was `order.dir` can be now. */
 static const char *places[8];
 static size_t places_count;
+static unsigned links_begun;
+/* For each caller, the revision at which its running rename(2) began, or 0. */
+static uint64_t renaming_since[2];
 
 static void begin(void)
 {
 	places[0] = order.dir;
 	places_count = 1;
+	links_begun = 0;
 }
 
 static void exchange_directory(void)
@@ -30,6 +34,13 @@ static void exchange_directory(void)
 }
 
 /* --- What the store has had since a revision --- */
+
+/* Returns the revision at which a call begins. It can still come before the other caller's
+ * rename. */
+static uint64_t call_begins(void)
+{
+	return renaming_since[0] ?: renaming_since[1] ?: remote_revision();
+}
 
 static bool led_to(const char *path, uint64_t ino, uint64_t since)
 {
@@ -72,17 +83,52 @@ static bool existed(const char *path, const struct version *wanted, uint64_t sin
 	return false;
 }
 
+/* --- The exceptions that docs/semantics.md makes for serial mounts --- */
+
+/* Returns the oldest revision whose file a change may reach if it has begun at `since`. A file with
+ * hard links can be reached by a name that it has just lost. */
+static uint64_t change_floor(uint64_t since, unsigned links)
+{
+	return setup.serial && links > 0 ? order.first_revision : since;
+}
+
+/* Returns whether the directory was replaced, and the file in the new one has changed since. */
+static bool changed_after_exchange(void)
+{
+	for (uint64_t r = remote_revision(); r > order.first_revision; r--) {
+		uint64_t dir = remote_read(order.dir, r - 1).ino;
+		if (dir == remote_read(order.dir, order.first_revision).ino)
+			break;
+		if (remote_read(order.file, r).modified == r)
+			return true;
+	}
+	return false;
+}
+
+/* Requires that a change succeeds, or meets that exception. Returns whether it has succeeded. */
+static bool succeeds(int error, const char *call)
+{
+	if (error == -ESTALE && setup.serial && changed_after_exchange())
+		return false;
+	order_require_success(error, call);
+	return true;
+}
+
 /* --- Programs --- */
 
 static void read_file(const struct caller *c)
 {
 	int flags = draw(3) ? O_RDONLY : O_RDWR;
-	uint64_t since = flags == O_RDWR ? remote_revision() : order_read_floor();
+	uint64_t since = flags == O_RDWR ? call_begins() : order_read_floor();
 	struct version seen = {0};
 	struct open_file f;
 	char text[PAGE_BYTES];
 
-	MUST(sys_open(c, order.file, flags, &f));
+	if (flags == O_RDONLY)
+		MUST(sys_open(c, order.file, flags, &f));
+	else if (!succeeds(sys_open(c, order.file, flags, &f), "an open for writing"))
+		return;
+	since = change_floor(since, links_begun);
 	seen.size = MUST(sys_read(c, &f, text));
 	REQUIRE(text_is_whole(text, seen.size), "%c reads %zu torn bytes: %s", c->name, seen.size,
 		text);
@@ -101,12 +147,14 @@ static void stat_file(const struct caller *c)
 	const struct version size = {.ino = attr.ino, .size = attr.size};
 	const struct version mode = {.ino = attr.ino, .mode = attr.mode & 0777};
 	REQUIRE(attr.size && existed(order.file, &size, since), "%c gets a stale size", c->name);
-	REQUIRE(existed(order.file, &mode, since), "%c gets a stale mode", c->name);
+	REQUIRE(existed(order.file, &mode, since) || was_replaced(order.file, since),
+		"%c gets a stale mode", c->name);
 }
 
 /* A change leaves no trace if its file is replaced during the call. */
 static void require_change(const struct caller *c, const struct version *wanted, uint64_t since)
 {
+	since = change_floor(since, links_begun);
 	REQUIRE(existed(order.file, wanted, since) || was_replaced(order.file, since),
 		"%c has not changed the file of that path", c->name);
 }
@@ -114,40 +162,43 @@ static void require_change(const struct caller *c, const struct version *wanted,
 static void chmod_file(const struct caller *c)
 {
 	const struct version wanted = {.mode = 0700 | order_number()};
-	uint64_t since = remote_revision();
+	uint64_t since = call_begins();
 
-	MUST(sys_chmod(c, order.file, wanted.mode));
-	require_change(c, &wanted, since);
+	if (succeeds(sys_chmod(c, order.file, wanted.mode), "sys_chmod"))
+		require_change(c, &wanted, since);
 }
 
 static void label_file(const struct caller *c)
 {
 	struct version wanted = {0};
-	uint64_t since = remote_revision();
+	uint64_t since = call_begins();
 	char names[PAGE_BYTES];
 
 	snprintf(wanted.xattrs, sizeof(wanted.xattrs), "user.%02u", order_number());
-	MUST(sys_setxattr(c, order.file, wanted.xattrs));
+	if (!succeeds(sys_setxattr(c, order.file, wanted.xattrs), "sys_setxattr"))
+		return;
 	require_change(c, &wanted, since);
 	size_t size = MUST(sys_listxattr(c, order.file, names));
 	REQUIRE(memmem(names, size, wanted.xattrs, strlen(wanted.xattrs)) ||
-			was_replaced(order.file, since),
+			was_replaced(order.file, change_floor(since, links_begun)),
 		"%c misses its own attribute", c->name);
 }
 
 static void link_file(const struct caller *c)
 {
-	/* A serial mount still takes a stale name of a linked file for a good one. */
-	if (setup.serial)
-		return;
-	const char *name = order_new_name(order.top);
-	uint64_t since = remote_revision(), floor = order_read_floor();
-	int error = sys_link(c, order.file, name);
 
-	/* On a local disk too, a file can lose its last name between the walk and the link. */
-	if (error == -ENOENT && was_replaced(order.file, floor))
+	const char *name = order_new_name(order.top);
+	uint64_t since = call_begins(), floor = order_read_floor();
+
+	links_begun++;
+	int error = sys_link(c, order.file, name);
+	/* On a local disk too, a file can lose its last name between the walk and the link.
+	 * And the kernel counts the other caller's unlink twice if a LOOKUP overtakes its reply. */
+	if (error == -ENOENT && (was_replaced(order.file, floor) || links_begun > 1))
 		return;
-	order_require_success(error, "sys_link");
+	if (!succeeds(error, "sys_link"))
+		return;
+	since = change_floor(since, links_begun - 1);
 	const struct version linked = {.ino = remote_read(name, 0).ino};
 	REQUIRE(linked.ino && existed(order.file, &linked, since), "%c links a stale file",
 		c->name);
@@ -170,7 +221,9 @@ static void replace_file(const struct caller *c)
 	MUST(sys_write(c, &f, saved.text, saved.size));
 	MUST(sys_close(c, &f));
 	uint64_t since = remote_revision();
+	renaming_since[c->name - 'a'] = since;
 	int error = sys_rename(c, name, order.file);
+	renaming_since[c->name - 'a'] = 0;
 	if (error == -ENOENT && was_replaced(order.dir, began) && existed(name, &saved, began))
 		return;
 	order_require_success(error, "sys_rename");

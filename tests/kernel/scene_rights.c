@@ -77,6 +77,19 @@ static void close_directory(void)
 	remote_chmod(order.live, 0700);
 }
 
+/* Any event of the directory invalidates its attributes. The kernel then discards a reply that is
+ * on its way, and checks the call by the mode that it had before. */
+static void touch_directory(void)
+{
+	remote_mkdir(order_new_name(order.live));
+}
+
+static void try_read_later(const struct caller *c)
+{
+	task_sleep(1500 * MS);
+	try_read(c);
+}
+
 static void put_secret(void)
 {
 	const char *name = order_new_name(order.top);
@@ -88,7 +101,8 @@ static void put_secret(void)
 
 const struct scene scene_rights = {
 	.name = "rights",
-	.programs = {try_read, try_read, try_write, try_create, try_list},
-	.changes = {close_file, close_directory, put_secret, change_rewrite},
+	.programs = {try_read, try_read_later, try_write, try_create, try_list},
+	.changes = {close_file, close_directory, close_directory, touch_directory, touch_directory,
+		    put_secret, change_rewrite},
 	.uid = STRANGER,
 };

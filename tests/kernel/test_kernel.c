@@ -27,7 +27,7 @@ static void no_order_violates_a_rule(void **state)
 	       totals.requests, totals.changes);
 	assert_int_equal(failed, 0);
 	assert_int_equal(totals.orders, count * ORDERS_PER_SEED);
-	assert_true(totals.changes > totals.orders / 2);
+	assert_true(totals.changes > totals.orders);
 }
 
 static void a_seed_repeats_its_orders_exactly(void **state)
