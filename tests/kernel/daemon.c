@@ -68,7 +68,7 @@ static void require_zero(const char *metric)
 
 WRAP(int, workers_serve, const struct workers_config *config)
 {
-	config->started(config->ctx);
+	/* config->started would give the root to the test's user, whose orders would differ. */
 	wire_start(config->session);
 	setup.play(shared_result);
 	cache_drop();

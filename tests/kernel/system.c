@@ -125,12 +125,6 @@ WRAP(ssize_t, getrandom, void *data, size_t size, unsigned flags)
 	return (ssize_t)size;
 }
 
-/* A seed plays the same orders for each user who runs the test. */
-WRAP(uid_t, geteuid, void)
-{
-	return tasks_active() ? 0 : __real_geteuid();
-}
-
 WRAP(int, fsync, int fd)
 {
 	return tasks_active() ? 0 : __real_fsync(fd);

@@ -11,6 +11,7 @@
 
 #include <errno.h>
 #include <fcntl.h>
+#include <poll.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -270,7 +271,7 @@ static void each_call_sends_the_requests_of_the_model(void **state)
 		int result = call_kernel(c, &steps[i]);
 		struct outcome real = {.result = result < 0 ? -errno : result};
 		/* close(2) does not wait for its RELEASE. */
-		for (int ms = 0; ms < CLUSTER_WAIT_MS; ms++, usleep(1000)) {
+		for (int ms = 0; ms < CLUSTER_WAIT_MS; ms++, poll(NULL, 0, 1)) {
 			read_log(c->nodes[0].log, &offset, &real, &s.protocol);
 			if (steps[i].call != CLOSE ||
 			    strlen(real.opcodes) >= strlen(model[i].opcodes))
