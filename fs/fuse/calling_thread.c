@@ -4,11 +4,14 @@
 #include "base/clock.h"
 
 #include <pthread.h>
+#include <stdbool.h>
 #include <sys/param.h>
 
 /* A thread can have any record in a set of this size. */
 #define WAYS 8u
 #define PROTECTION_NS INT64_C(60000000000)
+/* A record counts as free once it has not been needed for this long. */
+#define IDLE_NS INT64_C(1000000000)
 
 /* This lock keeps two threads from taking the same record. Its holder takes no other lock. */
 static pthread_mutex_t claim_lock = PTHREAD_MUTEX_INITIALIZER;
@@ -35,6 +38,7 @@ static int64_t needed_until_ns(const struct calling_thread *c)
 static void clear(struct calling_thread *c)
 {
 	c->protected_ns = 0;
+	c->uid = UINT32_MAX;
 	c->last_lookup.at_ns = 0;
 	c->timed_out.at_ns = 0;
 	c->retry.state = RETRY_IDLE;
@@ -45,20 +49,48 @@ static void clear(struct calling_thread *c)
 	c->retry.dirs_count = 0;
 }
 
+/* Returns the record's rank for replacement: the number of its user's records in the set, or more
+ * than any such number if the record is free. */
+static uint32_t rank_of(const struct calling_thread *set, uint32_t way, int64_t now_ns)
+{
+	uint32_t count = 0;
+
+	if (now_ns - needed_until_ns(&set[way]) > IDLE_NS)
+		return WAYS + 1;
+	for (uint32_t i = 0; i < WAYS; i++)
+		count += set[i].uid == set[way].uid;
+	return count;
+}
+
+/* Returns the oldest of the records that have the highest rank. */
+static uint32_t way_to_replace(const struct calling_thread *set)
+{
+	int64_t now_ns = clock_mono_ns();
+	uint32_t best = 0, best_rank = 0;
+
+	for (uint32_t i = 0; i < WAYS; i++) {
+		uint32_t rank = rank_of(set, i, now_ns);
+		bool older = needed_until_ns(&set[i]) < needed_until_ns(&set[best]);
+		if (rank > best_rank || (rank == best_rank && older)) {
+			best = i;
+			best_rank = rank;
+		}
+	}
+	return best;
+}
+
 /* The caller holds claim_lock. */
 static struct calling_thread *find_or_replace(struct calling_threads *t, pid_t thread)
 {
 	struct calling_thread *own = calling_thread_find(t, thread);
-	uint32_t first = first_of_set(thread), oldest = first;
+	uint32_t first = first_of_set(thread);
 
 	if (own)
 		return own;
-	for (uint32_t i = first + 1; i < first + WAYS; i++)
-		if (needed_until_ns(&t->records[i]) < needed_until_ns(&t->records[oldest]))
-			oldest = i;
-	clear(&t->records[oldest]);
-	t->ids[oldest] = thread;
-	return &t->records[oldest];
+	uint32_t i = first + way_to_replace(&t->records[first]);
+	clear(&t->records[i]);
+	t->ids[i] = thread;
+	return &t->records[i];
 }
 
 struct calling_thread *calling_thread_claim(struct calling_threads *t, pid_t thread)
@@ -84,4 +116,12 @@ struct calling_thread *calling_thread_protect(struct calling_threads *t, pid_t t
 	c->protected_ns = clock_mono_ns();
 	pthread_mutex_unlock(&claim_lock);
 	return c;
+}
+
+void calling_thread_charge(struct calling_threads *t, pid_t thread, uint32_t uid)
+{
+	struct calling_thread *c = calling_thread_find(t, thread);
+
+	if (c && c->uid != uid)
+		c->uid = uid;
 }

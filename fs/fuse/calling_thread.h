@@ -73,6 +73,7 @@ struct timed_out {
 struct calling_thread {
 	_Atomic int64_t claimed_ns;   /* The time of the last calling_thread_claim, or 0. */
 	_Atomic int64_t protected_ns; /* The time of the last calling_thread_protect, or 0. */
+	_Atomic uint32_t uid; /* The user of calling_thread_charge, or UINT32_MAX before that. */
 	struct last_lookup last_lookup;
 	struct timed_out timed_out;
 	struct retry retry;
@@ -88,8 +89,11 @@ struct calling_threads {
 struct calling_thread *calling_thread_find(struct calling_threads *t, pid_t thread);
 /* Returns the thread's record. If it has none, an empty one replaces that of another thread. */
 struct calling_thread *calling_thread_claim(struct calling_threads *t, pid_t thread);
-/* Works like calling_thread_claim, for a fact whose loss could fail a call. For a minute, records
- * that were only claimed are replaced first. So a flood of ordinary calls does not push it out. */
+/* Works like calling_thread_claim, for a fact whose loss could fail a call. For a minute, the
+ * user's records that were only claimed are replaced first. So it outlasts ordinary calls. */
 struct calling_thread *calling_thread_protect(struct calling_threads *t, pid_t thread);
+/* Counts the thread's record, if it has one, as this user's. The user who has the most records
+ * loses one first, so one user's threads can't push out all records of another. */
+void calling_thread_charge(struct calling_threads *t, pid_t thread, uint32_t uid);
 
 #endif

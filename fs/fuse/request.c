@@ -60,6 +60,8 @@ static void request_unref(struct request *rq)
 	ASSERT(!rq->req || rq->steps_count == 0);
 	ASSERT(fs->fuse->in_flight > 0);
 	KEEP(fs, request_ended, rq);
+	if (rq->pid)
+		calling_thread_charge(&fs->callers, rq->pid, rq->uid);
 	record_done(&rq->op.result.attr);
 	inode_put(&fs->inodes, rq->held);
 	inode_put(&fs->inodes, rq->held2);

@@ -39,6 +39,20 @@ static void ordinary_calls_of_many_threads_push_out_no_refusal(void **state)
 	assert_int_equal(retry_refused_file(&fs, 7, INT64_MAX, NULL), 3);
 }
 
+static void threads_of_another_user_push_out_no_refusal(void **state)
+{
+	static struct fs fs;
+
+	(void)state;
+	retry_refuse(&fs, 7, (struct refusal){.file = 3});
+	calling_thread_charge(&fs.callers, 7, 0);
+	for (pid_t other = 8; other < 8 * (pid_t)CALLING_THREADS; other++) {
+		retry_note_dir(&fs, other, 1);
+		calling_thread_charge(&fs.callers, other, 1000);
+	}
+	assert_int_equal(retry_refused_file(&fs, 7, INT64_MAX, NULL), 3);
+}
+
 static void a_refused_file_outlasts_the_walk_but_not_the_call(void **state)
 {
 	static struct fs fs;
@@ -61,6 +75,7 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(threads_whose_ids_collide_keep_their_records),
 		cmocka_unit_test(ordinary_calls_of_many_threads_push_out_no_refusal),
+		cmocka_unit_test(threads_of_another_user_push_out_no_refusal),
 		cmocka_unit_test(a_refused_file_outlasts_the_walk_but_not_the_call),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
