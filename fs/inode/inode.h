@@ -201,6 +201,9 @@ struct inode_version {
 	/* True if the inode has switched to a shorter version while it was not open. The kernel may
 	 * still have the old size (fs/cache/README.md). Such an inode is also apart. */
 	atomic_bool shrunk;
+	/* The monotonic time of the last SETATTR, or 0. The kernel takes the size in that reply
+	 * however late it is. So a switch to a longer version soon afterwards sets `shrunk` too. */
+	_Atomic int64_t setattr_ns;
 	/* The monotonic time at which `superseded` was set. */
 	int64_t superseded_ns;
 };

@@ -144,6 +144,7 @@ void op_getattr(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *file)
 
 static void setattr_reply(struct request *rq, int error)
 {
+	rq->inode->version.setattr_ns = rq->arrived_ns;
 	if (error)
 		request_reply(rq, error);
 	else

@@ -79,7 +79,9 @@ static void advance_closed_inode(struct fs *fs, struct inode *n)
 	uint64_t size = file_size(&n->file);
 
 	advance_inode(fs, n);
-	if (file_size(&n->file) < size)
+	bool may_be_cut = file_size(&n->file) > size && n->version.setattr_ns &&
+			  clock_mono_ns() - n->version.setattr_ns < CATCH_UP_NS;
+	if (file_size(&n->file) < size || may_be_cut)
 		n->version.shrunk = n->version.apart = true;
 }
 
