@@ -24,7 +24,8 @@ struct scene {
 	void (*end)(void);
 };
 extern const struct scene scene_files, scene_directories, scene_saves, scene_appends, scene_rights,
-	scene_locks, scene_creates, scene_outage;
+	scene_locks, scene_creates, scene_outage, scene_renames, scene_labels, scene_reopens,
+	scene_held_counts;
 
 /* The order that is being played. */
 extern struct order {

@@ -59,6 +59,14 @@ static void try_create(const struct caller *c)
 	judge(sys_mkdir(c, order_new_name(order.dir)), order.dir, S_IWOTH, since);
 }
 
+/* The kernel caches the name of a directory, so no LOOKUP comes before this change. */
+static void try_label(const struct caller *c)
+{
+	uint64_t since = remote_revision();
+
+	judge(sys_setxattr(c, order.dir, "user.label"), order.dir, S_IWOTH, since);
+}
+
 static void try_list(const struct caller *c)
 {
 	uint64_t since = order_read_floor();
@@ -104,5 +112,12 @@ const struct scene scene_rights = {
 	.programs = {try_read, try_read_later, try_write, try_create, try_list},
 	.changes = {close_file, close_directory, close_directory, touch_directory, touch_directory,
 		    put_secret, change_rewrite},
+	.uid = STRANGER,
+};
+
+const struct scene scene_labels = {
+	.name = "labels",
+	.programs = {try_label},
+	.changes = {close_directory},
 	.uid = STRANGER,
 };

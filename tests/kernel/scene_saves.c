@@ -209,3 +209,24 @@ const struct scene scene_appends = {
 	.begin = begin_appends,
 	.end = require_each_line_once,
 };
+
+/* Two opens of a file must get one inode, or they share neither pages nor unpublished bytes. */
+static void open_twice(const struct caller *c)
+{
+	struct open_file first, second;
+
+	MUST(sys_open(c, order.file, O_RDONLY, &first));
+	/* A change between a LOOKUP and its OPEN can still leave two inodes. */
+	bool raced = remote_revision() != order.first_revision;
+	MUST(sys_open(c, order.file, O_RDONLY, &second));
+	REQUIRE(first.dentry->node == second.dentry->node || raced,
+		"%c gets a second inode for its open file", c->name);
+	MUST(sys_close(c, &second));
+	MUST(sys_close(c, &first));
+}
+
+const struct scene scene_reopens = {
+	.name = "reopens",
+	.programs = {open_twice},
+	.changes = {change_append},
+};

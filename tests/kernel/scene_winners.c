@@ -1,4 +1,4 @@
-/* scene_winners.c: a lock has one holder, and an exclusive create has one winner. */
+/* scene_winners.c: a lock has one holder, and an exclusive create or a rename has one winner. */
 #include "tests/kernel/order.h"
 
 #include <errno.h>
@@ -35,6 +35,38 @@ static const char *next_count(const char *text)
 {
 	REQUIRE(strtol(text, NULL, 10) == counter, "a holder reads %s, not %ld", text, counter);
 	return order_format("%ld", ++counter);
+}
+
+static long read_count(const struct caller *c)
+{
+	struct open_file f;
+	char text[PAGE_BYTES];
+
+	MUST(sys_open(c, order.file, O_RDONLY, &f));
+	MUST(sys_read(c, &f, text));
+	MUST(sys_close(c, &f));
+	return strtol(text, NULL, 10);
+}
+
+/* The first read can give an inode to the version to which the lock then switches `f`. The close of
+ * a duplicate makes the last close a held save. */
+static void count_and_read_back(const struct caller *c)
+{
+	struct open_file f;
+	char text[PAGE_BYTES];
+
+	MUST(sys_open(c, order.file, O_RDWR, &f));
+	read_count(c);
+	MUST(sys_flock(c, &f, LOCK_EX));
+	MUST(sys_read(c, &f, text));
+	const char *next = next_count(text);
+	f.descriptors++;
+	MUST(sys_close(c, &f));
+	MUST(sys_write(c, &f, next, strlen(next)));
+	MUST(sys_close(c, &f));
+	/* A serial mount can still read the other inode before it has published the held save. */
+	REQUIRE(read_count(c) >= strtol(next, NULL, 10) || setup.serial, "%c misses its own %s",
+		c->name, next);
 }
 
 static void count_here(const struct caller *c)
@@ -99,6 +131,14 @@ const struct scene scene_locks = {
 	.end = end_locks,
 };
 
+const struct scene scene_held_counts = {
+	.name = "held counts",
+	.programs = {count_and_read_back},
+	.changes = {count_there},
+	.begin = begin_locks,
+	.end = end_locks,
+};
+
 /* --- O_EXCL --- */
 
 static const char *contested, *winning_text;
@@ -152,4 +192,55 @@ const struct scene scene_creates = {
 	.changes = {create_there},
 	.begin = begin_creates,
 	.end = end_creates,
+};
+
+/* --- Renames ---
+ *
+ * Workers claim a job by renaming it. The kernel reports success without a RENAME if both names
+ * give one inode, and the winner's rename can land between the two lookups of a loser. */
+
+static const char *job, *claimed;
+static unsigned claims;
+
+static void begin_renames(void)
+{
+	job = order_new_name(order.dir);
+	claimed = order_new_name(order.dir);
+	claims = 0;
+	remote_save(job, "job");
+}
+
+static void count_claim(int error)
+{
+	if (error == -ENOENT)
+		return;
+	order_require_success(error, "a rename");
+	claims++;
+}
+
+static void claim_here(const struct caller *c)
+{
+	count_claim(sys_rename(c, job, claimed));
+}
+
+static void claim_there(void)
+{
+	const struct command rename = {.type = COMMAND_RENAME, .key2 = {claimed, strlen(claimed)}};
+	int error = remote_submit(job, rename);
+
+	trace("R renames %s: %s", job, result_name(error));
+	count_claim(error);
+}
+
+static void end_renames(void)
+{
+	REQUIRE(claims == 1, "a rename has %u winners", claims);
+}
+
+const struct scene scene_renames = {
+	.name = "renames",
+	.programs = {claim_here},
+	.changes = {claim_there},
+	.begin = begin_renames,
+	.end = end_renames,
 };
