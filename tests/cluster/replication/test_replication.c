@@ -186,11 +186,12 @@ static void no_line_that_three_nodes_append_is_lost_or_torn(void **state)
 	note("append: %d lines of three nodes in %.1f s", lines, now_seconds() - begin);
 }
 
+/* tests/kernel plays the races with the kernel's caches. These rounds meet a follower that lags. */
 static void a_read_anywhere_right_after_a_close_elsewhere_sees_the_value(void **state)
 {
 	(void)state;
 	struct cluster *c = cluster_shared(NODES, NULL);
-	int count = rounds(10000);
+	int count = rounds(2000);
 	double begin = now_seconds();
 	for (int round = 0; round < count; round++) {
 		int writer = round % NODES;
