@@ -7,7 +7,9 @@
  *
  * The floor of a call is the oldest version that it may return: the version that any node had put
  * in place before the call. On a serial mount, it is the newest version that this mount has shown
- * or written. */
+ * or written.
+ *
+ * tests/kernel plays these races for several users. This test adds links and real threads. */
 #include "tests/lib/cluster.h"
 #include "tests/lib/files.h"
 #include "tests/lib/run.h"
@@ -292,18 +294,10 @@ static void on_a_linearizable_mount_a_replaced_file_is_always_there(void **state
 	hammer("timeout=30s", false);
 }
 
-static void with_permissions_checked_by_the_kernel_too(void **state)
-{
-	(void)state;
-	hammer("timeout=30s,allow_other", false);
-}
-
 static void on_a_serial_mount_it_is_there_for_all_who_look(void **state)
 {
 	(void)state;
 	hammer("timeout=30s,consistency=serial", true);
-	assert_int_equal(cluster_teardown(NULL), 0);
-	hammer("timeout=30s,consistency=serial,allow_other", true);
 }
 
 #define TEST(body) cmocka_unit_test_teardown(body, cluster_teardown)
@@ -312,7 +306,6 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		TEST(on_a_linearizable_mount_a_replaced_file_is_always_there),
-		TEST(with_permissions_checked_by_the_kernel_too),
 		TEST(on_a_serial_mount_it_is_there_for_all_who_look),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
