@@ -268,7 +268,7 @@ def databases():
     assert writer(count) == reader(count) == "0"
     n[2].run(f"sqlite3 {plain} 'insert into visits values (2)'")
     mirror_follows()
-    assert (writer(count), reader(count)) == ("1", "0")
+    assert writer(count) == reader(count) == "1"
     # Pages that overflow the cache go to the file, as they do in a commit.
     assert not writer("pragma cache_size = 1; begin; insert into visits values (zeroblob(99999));")
     mirror_follows()
