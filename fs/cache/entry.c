@@ -226,8 +226,9 @@ struct inode *entry_live(struct request *rq, const char *name, const struct reco
 		return n;
 	}
 	attr_from_record(r, 0, st);
-	/* The kernel caches the target of a known link, and would send no request to refuse. */
-	if (rq->defers_refusal && S_ISLNK(r->mode))
+	/* For a shared inode the kernel may send no request to refuse. It caches the target of a
+	 * link, and the attributes from a reply to another caller. */
+	if (rq->defers_refusal)
 		return inode_file_apart(t, r);
 	/* A lookup may find a version of a file that this mount has just committed, while that
 	 * writeback still counts as in flight. The lookup must then return the writer's inode. The

@@ -150,6 +150,8 @@ static void lookup_now(struct request *rq, int error)
 	 * missing. */
 	if (error && error != -ESTALE && retry_is_walking(rq->fs, rq->pid, INT64_MAX))
 		retry_end_call(rq->fs, rq->pid);
+	if (!error && there->kind != INODE_DIR)
+		retry_note_file(rq->fs, rq->pid, rq->inode, rq->name, there->id);
 	/* The LOOKUP of a path's last name ends the kernel's retry of a call after ESTALE. */
 	if (!error && there->kind != INODE_DIR && there->type != S_IFLNK)
 		retry_end_walk(rq->fs, rq->pid);

@@ -246,6 +246,9 @@ static void open_named(struct request *rq)
 		request_barrier(rq, next);
 	else if (unchecked)
 		request_read(rq, next);
+	else if (!linearizable && store_readable(rq->fs->store) == 0 &&
+		 held_save_is_hidden_from(rq->fs, rq->inode))
+		held_save_await_closed(rq, next);
 	else
 		next(rq, store_readable(rq->fs->store));
 }

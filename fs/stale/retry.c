@@ -76,6 +76,30 @@ void retry_renew(struct fs *fs, pid_t thread)
 		r->refused_ns = clock_mono_ns();
 }
 
+void retry_note_file(struct fs *fs, pid_t thread, const struct inode *dir, const char *name,
+		     uint64_t node_id)
+{
+	struct retry *r = find(fs, thread);
+
+	if (!r || !r->file.inode)
+		return;
+	uint64_t name_hash = inode_name_hash(dir, name);
+	/* The kernel repeats the last LOOKUP of a walk if the name has got another inode. */
+	if (r->state != RETRY_IDLE || r->name_hash == name_hash) {
+		r->name_hash = name_hash;
+		r->node_id = node_id;
+	}
+}
+
+bool retry_may_have_found(struct fs *fs, pid_t thread, uint64_t node_id)
+{
+	const struct retry *r = find(fs, thread);
+
+	/* All callers of other PID namespaces are thread 0. On a kept mount, the previous daemon
+	 * may have answered the LOOKUP. */
+	return r && (r->node_id == node_id || thread == 0 || (fs->keep && !r->node_id));
+}
+
 void retry_end_walk(struct fs *fs, pid_t thread)
 {
 	struct retry *r = find(fs, thread);

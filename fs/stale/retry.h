@@ -29,6 +29,9 @@ int retry_refuse(struct fs *fs, pid_t thread, struct refusal what);
 struct refusal retry_advance(struct fs *fs, pid_t thread, int64_t limit_ns);
 /* Makes the thread's last ESTALE count as sent now. */
 void retry_renew(struct fs *fs, pid_t thread);
+/* Records that a LOOKUP has found a file. Call it before retry_end_walk. */
+void retry_note_file(struct fs *fs, pid_t thread, const struct inode *dir, const char *name,
+		     uint64_t node_id);
 /* Records that the thread's call walks no further path. */
 void retry_end_walk(struct fs *fs, pid_t thread);
 /* Works like retry_end_walk, and records that no request for a file follows either. */
@@ -47,6 +50,9 @@ struct refusal retry_peek(struct fs *fs, pid_t thread, int64_t limit_ns);
 /* Returns the serial number of the file for which the current call has got ESTALE, or 0. If there
  * is one, *at_ns gets the time, unless `at_ns` is NULL. */
 uint64_t retry_refused_file(struct fs *fs, pid_t thread, int64_t limit_ns, int64_t *at_ns);
+/* Returns whether the walk after the refusal of a file may have led to this inode. The kernel can
+ * fail a retry without a request, so a request for another inode belongs to a later call. */
+bool retry_may_have_found(struct fs *fs, pid_t thread, uint64_t node_id);
 
 /* --- What decides about the next refusal --- */
 

@@ -86,7 +86,9 @@ static int stale_name_refuse(const struct request *rq, bool stale)
 	const struct inode *n = rq->inode;
 	int64_t sent_ns = 0;
 	uint64_t refused = refused_file(rq, &sent_ns);
-	bool repeated = refused && (n->dentry.looked_up_ns > sent_ns || n->number == refused);
+	bool found = refused && n->dentry.looked_up_ns > sent_ns &&
+		     retry_may_have_found(rq->fs, rq->pid, n->id);
+	bool repeated = found || n->number == refused;
 
 	if (stale && !repeated)
 		return retry_refuse(rq->fs, rq->pid, (struct refusal){.file = n->number});

@@ -393,6 +393,23 @@ static bool held_save_has_closed(struct fs *fs)
 	return closed;
 }
 
+bool held_save_is_hidden_from(struct fs *fs, const struct inode *n)
+{
+	struct inode **found = NULL;
+	size_t count = held_save_any(fs) ? inodes_of(&fs->inodes, n->ino, &found) : 0;
+	bool hidden = false;
+
+	for (size_t i = 0; i < count; i++) {
+		struct inode *other = found[i];
+		pthread_mutex_lock(&other->file.lock);
+		hidden = hidden || (other != n && held_save_is_closed(other));
+		pthread_mutex_unlock(&other->file.lock);
+		inode_put(&fs->inodes, other);
+	}
+	free(found);
+	return hidden;
+}
+
 static void held_save_awaited(struct request *rq, int error)
 {
 	(void)error;

@@ -27,6 +27,9 @@ void held_save_marker_arrived(fuse_req_t req, void *cookie, fuse_ino_t ino, off_
  * for calls that show revisions without a read barrier. It waits at most a second, and not at all
  * without a quorum. `next` always gets 0. */
 void held_save_await_closed(struct request *rq, request_step *next);
+/* Returns whether another inode of the file of `n` has a held save that is closed. The caller holds
+ * no file's lock. */
+bool held_save_is_hidden_from(struct fs *fs, const struct inode *n);
 
 /* Returns whether a close of this handle may store the pending changes in the cluster unseen (a
  * held save), instead of committing them. */

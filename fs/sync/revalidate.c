@@ -12,6 +12,7 @@
 #include "fs/cache/page_inval.h"
 #include "fs/cache/permission.h"
 #include "fs/cache/prune.h"
+#include "fs/fuse/connection.h"
 #include "fs/locks/fence.h"
 #include "fs/sync/held_save.h"
 #include "fs/sync/idle_timer.h"
@@ -29,6 +30,11 @@
  * An inode that is not open switches to the newest version after this time, or when a call reaches
  * it without a LOOKUP. */
 #define CATCH_UP_NS INT64_C(1000000000)
+
+static bool is_recent(int64_t at_ns)
+{
+	return at_ns && clock_mono_ns() - at_ns < CATCH_UP_NS;
+}
 
 bool revalidate_is_deleted(struct fs *fs, const struct inode *n)
 {
@@ -79,8 +85,7 @@ static void advance_closed_inode(struct fs *fs, struct inode *n)
 	uint64_t size = file_size(&n->file);
 
 	advance_inode(fs, n);
-	bool may_be_cut = file_size(&n->file) > size && n->version.setattr_ns &&
-			  clock_mono_ns() - n->version.setattr_ns < CATCH_UP_NS;
+	bool may_be_cut = file_size(&n->file) > size && is_recent(n->version.setattr_ns);
 	if (file_size(&n->file) < size || may_be_cut)
 		n->version.shrunk = n->version.apart = true;
 }
@@ -376,6 +381,44 @@ static bool open_inode_reaches(struct fs *fs, struct inode *n, uint64_t version)
 	return reaches;
 }
 
+/* Returns whether `newer` adds bytes to `old`, and has its name and its permissions. */
+static bool only_appends(struct fs *fs, const struct record *old, const struct record *newer)
+{
+	const struct permissions before = permissions_of(old), after = permissions_of(newer);
+
+	return file_version_of(newer) > file_version_of(old) && newer->size > old->size &&
+	       newer->rewritten == old->rewritten && newer->created.main == old->created.main &&
+	       newer->nlink == 1 && permissions_equal(&before, &after) &&
+	       mvcc_extends(fs->mvcc, old, newer) == 1;
+}
+
+/* Returns whether an OPEN of `n` may be on its way, and `n` has advanced to the appended version
+ * `r`. That OPEN would advance it anyway, and `r` would then have two inodes. No invalidation stops
+ * the old size in a reply to a SETATTR, or in one that creates the kernel's inode. */
+static bool opening_inode_reaches(struct fs *fs, struct inode *n, const struct record *r)
+{
+	struct record old = {0}, newer = {0};
+
+	if (n->file.version < r->rewritten || !is_recent(n->dentry.looked_up_ns) ||
+	    is_recent(n->version.setattr_ns))
+		return false;
+	bool reaches = file_record(&n->file, fs->mvcc, &old) == 0 && only_appends(fs, &old, r) &&
+		       connection_has_inode(fs, n->id) &&
+		       mvcc_get_stored(fs->mvcc, r->stored, &newer) == 0;
+	pthread_mutex_lock(&n->file.lock);
+	reaches = reaches && n->file.version == file_version_of(&old) && !n->version.apart &&
+		  writeback_state_of(n) == WRITEBACK_CLEAN;
+	if (reaches)
+		switch_inode(fs, n, &newer);
+	pthread_mutex_unlock(&n->file.lock);
+	record_done(&old);
+	record_done(&newer);
+	/* The event of a still newer version may have come already. */
+	if (reaches)
+		follow_newest(fs, n);
+	return reaches;
+}
+
 struct inode *revalidate_entry(struct request *rq, const char *name, const struct record *r,
 			       struct stat *st)
 {
@@ -383,13 +426,16 @@ struct inode *revalidate_entry(struct request *rq, const char *name, const struc
 	const uint64_t version = file_version_of(r);
 	struct inode **found = NULL, *there = NULL;
 
-	if (!S_ISREG(r->mode))
+	if (!S_ISREG(r->mode) || rq->defers_refusal)
 		return entry_live(rq, name, r, st);
 	attr_from_record(r, 0, st);
 	there = inode_known(&fs->inodes, r->ino, version);
 	size_t count = there ? 0 : inodes_of(&fs->inodes, r->ino, &found);
+	for (size_t i = 0; i < count; i++)
+		if (!there && open_inode_reaches(fs, found[i], version))
+			there = found[i];
 	for (size_t i = 0; i < count; i++) {
-		if (!there && open_inode_reaches(fs, found[i], version)) {
+		if (there ? there == found[i] : opening_inode_reaches(fs, found[i], r)) {
 			there = found[i];
 			there->dentry.named_revision = version;
 			inode_remember(&fs->inodes, there);

@@ -12,11 +12,9 @@
 #define FIRST_PID 5000000
 
 static const struct scene *const scenes[] = {
-	&scene_files,   &scene_directories, &scene_directories, &scene_saves,   &scene_saves,
-	&scene_appends, &scene_rights,      &scene_locks,       &scene_creates, &scene_outage};
-/* Each of these scenes aims at one race. They have every seventh seed to themselves. */
-static const struct scene *const narrow_scenes[] = {&scene_renames, &scene_labels, &scene_reopens,
-						    &scene_held_counts};
+	&scene_files,   &scene_directories, &scene_directories, &scene_saves,      &scene_saves,
+	&scene_appends, &scene_rights,      &scene_locks,       &scene_creates,    &scene_outage,
+	&scene_renames, &scene_labels,      &scene_reopens,     &scene_held_counts};
 
 struct order order;
 
@@ -175,8 +173,7 @@ static void make_tree(unsigned number)
 
 static void play_order(unsigned number)
 {
-	const struct scene *scene = setup.seed % 7 ? scenes[draw(COUNT(scenes))]
-						   : narrow_scenes[draw(COUNT(narrow_scenes))];
+	const struct scene *scene = scenes[draw(COUNT(scenes))];
 	uint32_t pid = FIRST_PID + 4 * number;
 	struct caller callers[2];
 	struct task *tasks[COUNT(callers)];

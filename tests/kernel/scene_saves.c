@@ -216,10 +216,8 @@ static void open_twice(const struct caller *c)
 	struct open_file first, second;
 
 	MUST(sys_open(c, order.file, O_RDONLY, &first));
-	/* A change between a LOOKUP and its OPEN can still leave two inodes. */
-	bool raced = remote_revision() != order.first_revision;
 	MUST(sys_open(c, order.file, O_RDONLY, &second));
-	REQUIRE(first.dentry->node == second.dentry->node || raced,
+	REQUIRE(first.dentry->node == second.dentry->node,
 		"%c gets a second inode for its open file", c->name);
 	MUST(sys_close(c, &second));
 	MUST(sys_close(c, &first));

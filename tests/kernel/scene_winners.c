@@ -64,9 +64,7 @@ static void count_and_read_back(const struct caller *c)
 	MUST(sys_close(c, &f));
 	MUST(sys_write(c, &f, next, strlen(next)));
 	MUST(sys_close(c, &f));
-	/* A serial mount can still read the other inode before it has published the held save. */
-	REQUIRE(read_count(c) >= strtol(next, NULL, 10) || setup.serial, "%c misses its own %s",
-		c->name, next);
+	REQUIRE(read_count(c) >= strtol(next, NULL, 10), "%c misses its own %s", c->name, next);
 }
 
 static void count_here(const struct caller *c)

@@ -3,7 +3,9 @@
 #include "tests/kernel/two_changes.h"
 
 #include "tests/kernel/order.h"
+#include "tests/kernel/walk.h"
 
+#include <errno.h>
 #include <fcntl.h>
 #include <stdio.h>
 
@@ -60,6 +62,16 @@ static void change_if_due(void)
 	plan.occasions++;
 }
 
+static void make_directories(unsigned number)
+{
+	snprintf(dir, sizeof(dir), "d%u", number);
+	snprintf(file, sizeof(file), "d%u/f", number);
+	snprintf(spare_dir, sizeof(spare_dir), "s%u", number);
+	snprintf(spare_file, sizeof(spare_file), "s%u/f", number);
+	remote_mkdir(dir);
+	remote_mkdir(spare_dir);
+}
+
 /* Returns whether the open has lasted until the second change. */
 static bool play(const struct race *race, unsigned first, unsigned second, unsigned *count)
 {
@@ -70,12 +82,7 @@ static bool play(const struct race *race, unsigned first, unsigned second, unsig
 
 	trace_clear();
 	plan = (struct plan){.race = race, .at = {first, second}};
-	snprintf(dir, sizeof(dir), "d%u", number);
-	snprintf(file, sizeof(file), "d%u/f", number);
-	snprintf(spare_dir, sizeof(spare_dir), "s%u", number);
-	snprintf(spare_file, sizeof(spare_file), "s%u/f", number);
-	remote_mkdir(dir);
-	remote_mkdir(spare_dir);
+	make_directories(number);
 	if (!(race->flags & O_CREAT))
 		remote_save(file, "first");
 	MUST(sys_open(&racer, file, race->flags, &f));
@@ -86,8 +93,82 @@ static bool play(const struct race *race, unsigned first, unsigned second, unsig
 	return plan.occasions > second;
 }
 
+static void replace_by_read_only(void)
+{
+	remote_save(spare_file, "replaced");
+	remote_chmod(spare_file, 0400);
+	remote_rename(spare_file, file, 0);
+}
+
+/* Opens a new file by its cached name, after `change` has replaced it. */
+static int open_replaced(const char *name, void (*change)(void), struct open_file *f)
+{
+	const struct caller racer = {'a', FIRST_PID, OWNER, change_if_due, NULL};
+	const struct caller quiet = {'a', FIRST_PID, OWNER, NULL, NULL};
+	static struct race race;
+	struct fuse_attr attr;
+
+	snprintf(file, sizeof(file), "denied/%s", name);
+	remote_save(file, "first");
+	task_sleep(100 * MS);
+	MUST(sys_stat(&quiet, file, &attr));
+	race.changes[0] = change;
+	/* The change comes after the walk's first request, and before the OPEN. */
+	plan = (struct plan){.race = &race, .at = {2, UINT32_MAX}};
+	return sys_open(&racer, file, O_WRONLY, f);
+}
+
+/* The daemon does not learn that the kernel has denied a repeated open. The thread's next open must
+ * not pass for that repetition. */
+static void play_denied_retry(void)
+{
+	const struct caller closer = {'a', FIRST_PID, OWNER, NULL, NULL};
+	struct open_file f;
+
+	remote_mkdir("denied");
+	snprintf(spare_file, sizeof(spare_file), "denied/spare");
+	REQUIRE(open_replaced("f", replace_by_read_only, &f) == -EACCES,
+		"a opens a read-only file");
+	MUST(open_replaced("g", replace, &f));
+	REQUIRE(f.dentry->node->attr.ino == remote_read(file, 0).ino, "a opens a replaced file");
+	MUST(sys_close(&closer, &f));
+}
+
+static const struct caller holder = {'b', FIRST_PID - 1, 0, NULL, NULL};
+static struct open_file held;
+
+static void refresh_held(void)
+{
+	struct fuse_attr attr;
+
+	held.dentry->node->outdated = ATTR_ALL;
+	MUST(walk_attributes(&holder, held.dentry->node, ATTR_ALL, NULL, &attr));
+}
+
+/* A LOOKUP comes through a stale name, and another caller's GETATTR overtakes its reply. */
+static void play_overtaken_stat(void)
+{
+	static const struct race race = {.changes = {exchange_directory, refresh_held}};
+	const struct caller racer = {'a', FIRST_PID, 0, change_if_due, NULL};
+	struct fuse_attr attr;
+
+	make_directories(0);
+	remote_save(file, "first");
+	task_sleep(100 * MS);
+	MUST(sys_open(&holder, file, O_RDONLY, &held));
+	MUST(sys_stat(&holder, file, &attr));
+	plan = (struct plan){.race = &race, .at = {0, 1}};
+	MUST(sys_stat(&racer, file, &attr));
+	REQUIRE(attr.ino == remote_read(file, 0).ino, "a finds the file of the old directory");
+	MUST(sys_close(&holder, &held));
+}
+
 void two_changes_play(void *count)
 {
+	if (setup.serial)
+		play_denied_retry();
+	else
+		play_overtaken_stat();
 	for (const struct race *race = races; race < races + COUNT(races); race++)
 		for (unsigned first = 0; play(race, first, first, count); first++)
 			for (unsigned second = first + 1; play(race, first, second, count);)
