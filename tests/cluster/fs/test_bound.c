@@ -75,7 +75,8 @@ static void each_open_is_up_to_date(const char *options, bool lags)
 	assert_int_equal(mount(here, bound, NULL, MS_BIND, NULL), 0);
 	for (int i = 0; i < 40; i++) {
 		/* The LOOKUP of an earlier call must not count for the open, once the follower has
-		 * received the save. Until then it counts for 0.1 s (docs/semantics.md). */
+		 * received the save. Until then it counts for 0.1 s
+		 * (docs/reference/differences.md). */
 		bool looks_up = i % 3 == 0;
 		if (looks_up)
 			assert_int_equal(stat(here, &st), 0);

@@ -24,9 +24,10 @@ static bool is_slow(const struct call *c)
 	       !model_fault_during(OP_KILL, c->machine, c->begin, c->end);
 }
 
-/* The kernel walks a path only twice. docs/semantics.md also allows ESTALE for the open of a busy
- * file in a directory that has just moved. The daemon may take half a second to expire the old
- * name, and the limit lasts for a second after that. It also allows ESTALE for a slow call. */
+/* The kernel walks a path only twice. docs/reference/differences.md also allows ESTALE for the open
+ * of a busy file in a directory that has just moved. The daemon may take half a second to expire
+ * the old name, and the limit lasts for a second after that. It also allows ESTALE for a slow
+ * call. */
 static bool may_be_stale(const struct call *c)
 {
 	if (c->op == OP_FIND)

@@ -326,8 +326,8 @@ static bool may_refuse_at_first(int error)
 }
 
 /* A process that has a moved directory open can change its attributes through its old name, until
- * the notification arrives (docs/semantics.md). An open gets past the cached name. This function
- * opens the name in that case only. */
+ * the notification arrives (docs/reference/consistency.md). An open gets past the cached name. This
+ * function opens the name in that case only. */
 static void renew_name_of_held_dir(const struct call *c)
 {
 	int dir[2];
