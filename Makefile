@@ -5,7 +5,7 @@
 #   make demo             installs what it needs, builds quickly, and walks through three nodes
 #   make install          installs the programs: PREFIX=/usr/local DESTDIR=
 #   make deb              builds the Debian package, and checks it with lintian
-#   make static           builds build/static/tallyfs and tallyctl, which run on any Linux
+#   make static           builds build/static/tallyfs and tallyctl, for Linux 5.10 or later
 #   make dist             packs those as an archive, an RPM and an image; ARCH=arm64 cross-builds
 #   make clean            removes all that was built
 #   make help             prints this list
