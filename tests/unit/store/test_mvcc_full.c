@@ -8,6 +8,7 @@
 static atomic_bool disk_full;
 static atomic_bool half_full; /* Every second transaction fails with ENOSPC. */
 static atomic_bool sync_lost; /* Earlier writes were lost. */
+static atomic_bool fills_up;  /* The disk is full after the next transaction. */
 
 /* Overrides LMDB's function. The linker finds the test program's definition first. */
 int mdb_txn_commit(MDB_txn *txn)
@@ -17,8 +18,11 @@ int mdb_txn_commit(MDB_txn *txn)
 	if (!real)
 		*(void **)&real = dlsym(RTLD_NEXT, "mdb_txn_commit");
 	if (!atomic_load(&disk_full) &&
-	    !(atomic_load(&half_full) && atomic_fetch_add(&turns, 1) % 2 == 0))
+	    !(atomic_load(&half_full) && atomic_fetch_add(&turns, 1) % 2 == 0)) {
+		if (atomic_exchange(&fills_up, false))
+			disk_full = true;
 		return real(txn);
+	}
 	mdb_txn_abort(txn);
 	return ENOSPC;
 }
@@ -32,7 +36,7 @@ int fsync(int fd)
 
 static int room_again(void **state)
 {
-	disk_full = half_full = sync_lost = false;
+	disk_full = half_full = sync_lost = fills_up = false;
 	return fixture_teardown(state);
 }
 
@@ -79,6 +83,22 @@ static void a_commit_that_finds_no_space_makes_the_previous_one_durable(void **s
 	put_file(f, "second", "2");
 	assert_int_equal(mvcc_flush(f->m), -ENOSPC);
 	assert_int_equal(mvcc_durable(f->m), first);
+}
+
+/* Otherwise a restart would apply an entry twice, or not at all. */
+static void one_transaction_stores_an_entry_and_the_applied_index(void **state)
+{
+	struct fixture *f = *state;
+	assert_int_equal(mvcc_flush(f->m), 0);
+	fills_up = true;
+	put_file(f, "first", "1");
+	uint64_t applied = mvcc_applied(f->m);
+	mvcc_close(f->m);
+	f->m = NULL;
+	assert_true(atomic_exchange(&disk_full, false));
+	store_start(f);
+	assert_int_equal(mvcc_applied(f->m), applied);
+	assert_string_equal(content(f, "first", 0), "1");
 }
 
 /* After a failed sync, pages of the previous commit may be lost. */
@@ -172,6 +192,7 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		STORY(a_full_disk_delays_commits_and_stops_nothing),
 		STORY(a_commit_that_finds_no_space_makes_the_previous_one_durable),
+		STORY(one_transaction_stores_an_entry_and_the_applied_index),
 		STORY(a_sync_that_failed_stops_the_store_whatever_the_disk_has_room_for),
 		STORY(compaction_on_a_full_disk_goes_on_where_it_was),
 		STORY(a_writer_that_waits_for_room_is_let_go_when_the_store_closes),
