@@ -43,6 +43,7 @@ static void clear(struct calling_thread *c)
 	c->timed_out.at_ns = 0;
 	c->retry.state = RETRY_IDLE;
 	c->retry.refused_ns = 0;
+	c->retry.gave_up_ns = 0;
 	c->retry.file.inode = 0;
 	c->retry.file.at_ns = 0;
 	c->retry.deferred.inode = 0;

@@ -167,6 +167,18 @@ bool retry_is_deferred(struct fs *fs, pid_t thread, uint64_t node_id, int64_t li
 	       is_within(r->deferred.at_ns, limit_ns);
 }
 
+void retry_note_gave_up(struct fs *fs, pid_t thread)
+{
+	find_or_add(fs, thread)->gave_up_ns = clock_mono_ns();
+}
+
+bool retry_gave_up(struct fs *fs, pid_t thread, int64_t since_ns)
+{
+	const struct retry *r = find(fs, thread);
+
+	return r && r->gave_up_ns > since_ns && r->refused_ns <= since_ns;
+}
+
 void retry_note_dir(struct fs *fs, pid_t thread, uint64_t number)
 {
 	struct retry *r = find_or_add(fs, thread);

@@ -59,6 +59,10 @@ bool retry_may_have_found(struct fs *fs, pid_t thread, uint64_t node_id);
 /* Records that the thread is yet to get ESTALE for the file with this node id. */
 void retry_defer(struct fs *fs, pid_t thread, uint64_t node_id);
 bool retry_is_deferred(struct fs *fs, pid_t thread, uint64_t node_id, int64_t limit_ns);
+/* Records that the thread has waited in vain for the expiry of a stale name. */
+void retry_note_gave_up(struct fs *fs, pid_t thread);
+/* Returns whether it has done so after `since_ns`, and has got no ESTALE after `since_ns`. */
+bool retry_gave_up(struct fs *fs, pid_t thread, int64_t since_ns);
 /* Records that the thread has looked up the directory with this serial `number`. */
 void retry_note_dir(struct fs *fs, pid_t thread, uint64_t number);
 /* Returns whether the directory is among the last `count` that were noted for the thread, at a time

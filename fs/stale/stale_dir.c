@@ -293,6 +293,8 @@ static void check_expired(struct request *rq, int error)
 	enum likeness names =
 		rq->dir_use == STALE_DIR_LOOKUP ? compare_names(rq, stale) : NAMES_DIFFER;
 	stale->dentry.rewalked_ns = clock_mono_ns();
+	if (stale->dir.expiring)
+		retry_note_gave_up(rq->fs, rq->pid);
 	inode_put(&rq->fs->inodes, stale);
 	if (names == NAMES_DIFFER)
 		error = retry_refuse(rq->fs, rq->pid,
@@ -314,11 +316,17 @@ static void check_now(struct request *rq, int error)
 	/* The call has already started over, so it is past the names that are stale now. */
 	if (stale && refused.file)
 		retry_renew(fs, rq->pid);
+	/* A call that has waited in vain probably holds the lock that the expiry needs. It keeps
+	 * that lock until it gets ESTALE, so another wait would only stall other callers. */
+	bool blocks =
+		stale && stale->dir.expiring && retry_gave_up(fs, rq->pid, stale->dir.left_ns);
 	inode_put(&fs->inodes, stale);
-	if (stale && !error)
-		dentry_inval_await(rq, check_expired);
-	else
+	if (!stale || error)
 		request_resume(rq, error);
+	else if (blocks)
+		check_expired(rq, 0);
+	else
+		dentry_inval_await(rq, check_expired);
 }
 
 void stale_dir_check(struct request *rq, enum stale_dir_use use, request_step *next)

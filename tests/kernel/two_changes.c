@@ -163,6 +163,29 @@ static void play_overtaken_stat(void)
 	MUST(sys_close(&holder, &held));
 }
 
+/* A rename holds the lock that the expiry of its target's directory needs. Other callers wait for
+ * that lock too, so only one of its requests may wait in vain. Returns whether the rename has
+ * lasted until the change. */
+static bool play_blocked_expiry(unsigned occasion, unsigned *count)
+{
+	static const struct race race = {.changes = {exchange_directory}};
+	unsigned number = ++*count;
+	const struct caller racer = {'a', FIRST_PID + number, 0, change_if_due, NULL};
+	struct fuse_attr attr;
+
+	trace_clear();
+	make_directories(number);
+	remote_save(file, "first");
+	remote_save("source", "renamed");
+	task_sleep(100 * MS);
+	MUST(sys_stat(&holder, file, &attr));
+	plan = (struct plan){.race = &race, .at = {occasion, UINT32_MAX}};
+	int64_t began_ns = now_ns;
+	MUST(sys_rename(&racer, "source", file));
+	REQUIRE(now_ns - began_ns < SECOND, "a waits twice for an expiry that it blocks");
+	return plan.occasions > occasion;
+}
+
 void two_changes_play(void *count)
 {
 	if (setup.serial)
@@ -173,4 +196,6 @@ void two_changes_play(void *count)
 		for (unsigned first = 0; play(race, first, first, count); first++)
 			for (unsigned second = first + 1; play(race, first, second, count);)
 				second++;
+	for (unsigned occasion = 0; play_blocked_expiry(occasion, count);)
+		occasion++;
 }
