@@ -113,7 +113,7 @@ static void report(struct fs *fs, struct inode *n, uint64_t bytes)
 }
 
 /* Drops `buffer`, which is the file's `written` or its `sent`, with its attributes. `is_loss` is
- * false if the cluster has a copy, or if the file is deleted. */
+ * false if the cluster has a copy, if the file is deleted, or if no content would change. */
 static void drop(struct fs *fs, struct inode *n, struct write_buffer *buffer, bool is_loss)
 {
 	struct file *f = &n->file;
@@ -349,6 +349,20 @@ void writeback_drop_for_unlock(struct fs *fs, struct inode *n)
 	give_up(fs, n, NULL);
 }
 
+/* Returns whether the command in flight only empties a file that is empty, such as a lock file. */
+static bool sent_changes_nothing(struct fs *fs, const struct inode *n)
+{
+	const struct file *f = &n->file;
+	struct record r = {0};
+
+	if (f->sent.truncate_to != 0 || f->sent.bytes || f->sent.extend_to ||
+	    f->sent_attr.mask & SET_PERMISSIONS || losses_get(fs, n->ino).ino)
+		return false;
+	bool is_empty = file_newest_record(fs->mvcc, n->ino, &r) == 0 && r.size == 0;
+	record_done(&r);
+	return is_empty;
+}
+
 void writeback_drop_sent(struct fs *fs, struct inode *n, int error, bool is_unknown, bool abandoned)
 {
 	struct file *f = &n->file;
@@ -366,7 +380,7 @@ void writeback_drop_sent(struct fs *fs, struct inode *n, int error, bool is_unkn
 		n->writeback.sent_lease = 0;
 		if (!expired)
 			tell_writers(fs, n, error, true);
-		drop(fs, n, &f->sent, true);
+		drop(fs, n, &f->sent, !(expired && sent_changes_nothing(fs, n)));
 	}
 }
 

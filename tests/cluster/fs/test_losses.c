@@ -197,6 +197,29 @@ static bool has_passed(void *deadline)
 	return now_seconds() > *(double *)deadline;
 }
 
+/* dpkg opens its empty lock files with O_TRUNC. Those lose nothing, unlike a file with content. */
+static void a_truncation_that_expires_is_no_loss_for_an_empty_file(void **state)
+{
+	up(2, *state);
+	assert_int_equal(file_write(on_victim("lock"), ""), 0);
+	int lock = must_open(on_victim("lock"), O_RDWR | O_TRUNC);
+	int app = must_open(on_victim("app"), O_RDWR | O_TRUNC);
+	/* The close of an emptied file waits only if it unlocks, or is not the first. */
+	assert_int_equal(lockf(lock, F_LOCK, 0) || close(dup(app)), 0);
+	victim_restart(HASTY);
+	int outages = victim_logged("no leader: ");
+	node_kill(victim.cluster, 1);
+	victim_await_log("no leader: ", outages + 1);
+	assert_int_equal(errno_of(close(lock)), -ETIMEDOUT);
+	assert_int_equal(errno_of(close(app)), -ETIMEDOUT);
+	assert_true(wait_until(has_passed, &(double){now_seconds() + 1}, CLUSTER_WAIT_MS));
+	victim_spawn_other(1);
+	victim_await_log(path("again: %s\n", on_victim("app")), 1);
+	victim_restart("");
+	assert_int_equal(victim_logged(DROPPED), 1);
+	assert_int_equal(errno_of(rename(on_victim("lock"), on_victim("app"))), 0);
+}
+
 static void a_command_that_expires_is_a_loss(void **state)
 {
 	up(2, *state);
@@ -487,6 +510,7 @@ int main(void)
 		TEST(a_refused_close_is_a_loss),
 		SERIAL(a_refused_close_is_a_loss),
 		TEST(a_command_that_expires_is_a_loss),
+		TEST(a_truncation_that_expires_is_no_loss_for_an_empty_file),
 		TEST(a_lost_lock_is_a_loss),
 		TEST(a_refusal_by_the_keeper_is_a_loss),
 		TEST(a_refusal_by_the_keeper_after_a_sync_bars_replacing),
