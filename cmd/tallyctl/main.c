@@ -111,6 +111,11 @@ static int connect_and_run(struct ctl_options *o, const struct ctl_command *e)
 		status = copy_locate_variant(&ctl, &location);
 	if (status == CTL_DONE)
 		status = e->run(&ctl);
+	/* The list of a dry run has the words of diff, such as "deleted", which scripts read. */
+	if (status == CTL_DONE && o->dry_run && !o->json && isatty(STDERR_FILENO)) {
+		fflush(stdout);
+		ctl_message("this was a dry run, so nothing has changed");
+	}
 	client_close(ctl.client);
 	secret_free(ctl.secret);
 	if (fflush(stdout) == EOF || ferror(stdout)) {
