@@ -559,10 +559,10 @@ static int load_spawn(const struct cluster *c, const char *name, const char *scr
 	return pid;
 }
 
-/* Waits until each program of LOAD has completed five more passes. */
-static void let_load_run(const struct cluster *c)
+/* Waits until each of the programs has completed five more passes. */
+static void let_load_run(const struct cluster *c, const char *const *programs, size_t total)
 {
-	for (size_t i = 0; i < LOADS; i++) {
+	for (size_t i = 0; i < total; i++) {
 		const char *passes = path("%s/load%zu.passes", c->dir, i);
 		size_t size, count = 0;
 		char *text = file_load(passes, &size);
@@ -571,7 +571,7 @@ static void let_load_run(const struct cluster *c)
 		free(text);
 		if (!wait_until(succeeds, (void *)path("grep -qx %zu %s", count + 5, passes),
 				2 * CLUSTER_WAIT_MS))
-			cluster_fail("this program has ended or is stuck: %s", LOAD[i]);
+			cluster_fail("this program has ended or is stuck: %s", programs[i]);
 	}
 }
 
@@ -591,15 +591,15 @@ static void no_mount_is_replaced_under_load(void **state)
 	int watcher = load_spawn(c, "watch", WATCH);
 	for (size_t i = 0; i < LOADS; i++)
 		pids[i] = load_spawn(c, path("load%zu", i), LOAD[i]);
-	let_load_run(c);
+	let_load_run(c, LOAD, LOADS);
 
 	for (int i = 0; i <= mirror; i++) {
 		assert_int_equal(node_end(c, i), 0);
 		start_version(c, i, NEW);
-		let_load_run(c);
+		let_load_run(c, LOAD, LOADS);
 	}
 	await_new_format(c);
-	let_load_run(c);
+	let_load_run(c, LOAD, LOADS);
 
 	script_says(c, ": >stop", "");
 	for (size_t i = 0; i < LOADS; i++) {
@@ -625,6 +625,115 @@ static void no_mount_is_replaced_under_load(void **state)
 	char total[16] = "";
 	file_read(path("%s/counter", c->nodes[0].mount), total, sizeof(total));
 	note("%ld passes through the mounts of members", strtol(total, NULL, 10));
+	expect_equal_and_healthy(c);
+}
+
+/* These programs work like those of LOAD, but hold their files open, and pause after each pass. */
+#define PACED(work) "pass() { " work "; sleep 0.05; }"
+static const char *const SERVICES[] = {
+	"exec >>$m1/log0;" PACED("echo $((n + 1))"),
+	"exec >$m2/log1;" PACED("echo $((n + 1))"),
+	"exec >$m1/log2;" PACED("echo $((n + 1))"),
+	"exec >>$m3/log3; flock 1;" PACED("echo $((n + 1))"),
+	"exec <$m4/lock; flock 0;" PACED("read line <$m4/web/conf"),
+	PACED("read line <etc/web/conf"),
+};
+#define SERVICE_COUNT (sizeof(SERVICES) / sizeof(*SERVICES))
+
+static void await_script(const struct cluster *c, const char *script)
+{
+	if (!wait_until(succeeds, (void *)path("cd %s; %s", c->dir, script), CLUSTER_WAIT_MS))
+		cluster_fail("this never succeeds: %s", script);
+}
+
+/* The services must run and have their locks, and a change must reach the command of on-change. */
+static void expect_services(struct cluster *c, const char *word)
+{
+	script_says(c, path("echo %s >$m3/web/conf", word), "");
+	let_load_run(c, SERVICES, SERVICE_COUNT);
+	script_says(c, "for f in $m1/log3 $m4/lock; do flock -n $f true || echo $?; done",
+		    "1\n1\n");
+	await_script(c, path("grep -qx %s live", word));
+}
+
+static void end_follower(int pid)
+{
+	int status;
+	assert_false(run_wait(pid, 0, &status));
+	assert_int_equal(kill(pid, SIGTERM), 0);
+	assert_true(run_wait(pid, CLUSTER_WAIT_MS, &status));
+}
+
+/* Turns the link into a copy, whose service replaces the old on-change, `follower`. */
+static void convert_link(struct cluster *c, int follower, const char *reload)
+{
+	script_says(c,
+		    path("export TALLYCTL_STATE=$PWD/state; ctl2 doctor | grep 'adopt .*etc/web';"
+			 "ctl2 adopt etc/web -- %s 2>&1; test ! -L etc/web",
+			 reload),
+		    NULL);
+	end_follower(follower);
+	follower = load_spawn(c, "copy",
+			      path("TALLYCTL_STATE=$PWD/state exec '%s' adopt --follow etc/web",
+				   tallyctl_binary()));
+	expect_services(c, "copy");
+	end_follower(follower);
+}
+
+static void open_logs_locks_watches_and_a_link_outlast_the_upgrade(void **state)
+{
+	(void)state;
+	struct cluster *c = old_cluster("election=1s,timeout=25s,lock_ttl=60s,keep_mount=60s");
+	const int mirror = mirror_add(c, mirror_key_file(c, 0, "all"), "123", "keep_mount=60s");
+	const char *old_ctl = path("'%s' --timeout 25s --endpoints %s", old_program("tallyctl"),
+				   c->nodes[1].data);
+	const char *reload = "cp $PWD/etc/web/conf $PWD/live";
+	start_version(c, mirror, OLD);
+	script_says(c,
+		    path("mkdir -p etc/web; echo first | tee etc/web/conf $m1/lock $m1/log2;"
+			 "%s adopt etc/web 2>&1; test -L etc/web;"
+			 "sed -n 's/^revision: //p' $m2/@status >start",
+			 old_ctl),
+		    NULL);
+	mirror_sync(c, mirror);
+	const int watches[] = {load_spawn(c, "watch1", "exec cat $m1/@$(cat start)/@watch"),
+			       load_spawn(c, "watch4", "exec cat $m4/@$(cat start)/@watch")};
+	int follower = load_spawn(
+		c, "link",
+		path("exec %s on-change web --initial --settle 10ms -- %s", old_ctl, reload));
+	int status, pids[SERVICE_COUNT];
+	for (size_t i = 0; i < SERVICE_COUNT; i++)
+		pids[i] = load_spawn(c, path("load%zu", i), SERVICES[i]);
+	expect_services(c, "old");
+	await_script(c, "grep -q conf watch1.said && grep -q conf watch4.said");
+
+	for (int i = 0; i <= mirror; i++) {
+		assert_int_equal(node_end(c, i), 0);
+		start_version(c, i, NEW);
+		expect_services(c, c->nodes[i].name);
+	}
+	await_new_format(c);
+	/* The kernel keeps the locks of a mirror that 0.5.0 has mounted, also from now on. */
+	node_kill(c, mirror);
+	start_version(c, mirror, NEW);
+	expect_services(c, "new");
+
+	convert_link(c, follower, reload);
+
+	script_says(c, ": >stop", "");
+	for (size_t i = 0; i < SERVICE_COUNT; i++) {
+		assert_true(run_wait(pids[i], CLUSTER_WAIT_MS, &status));
+		assert_int_equal(status, 0);
+	}
+	script_says(c, "flock $m1/log3 flock $m4/lock mkdir $m1/last", "");
+	await_script(c, "grep -q last watch1.said && grep -q last watch4.said");
+	end_follower(watches[0]);
+	end_follower(watches[1]);
+	script_says(c,
+		    "for i in 0 1 2 3; do diff load$i.passes $m4/log$i; done; diff -r $m1 $m4;"
+		    "cat load?.said; diff watch1.said watch4.said; grep -c conf watch1.said;"
+		    "cat log[1-4] | grep -c 'is dropped' || true",
+		    "7\n0\n");
 	expect_equal_and_healthy(c);
 }
 
@@ -763,6 +872,7 @@ int main(void)
 		STORY(a_new_member_joins_an_old_leader_with_the_oldest_data),
 		STORY(kept_mounts_are_taken_over),
 		STORY(no_mount_is_replaced_under_load),
+		STORY(open_logs_locks_watches_and_a_link_outlast_the_upgrade),
 		STORY(a_new_node_joins_an_old_leader),
 		STORY(an_old_node_joins_a_new_leader),
 		STORY(mirrors_follow_the_other_version_and_are_upgraded),
