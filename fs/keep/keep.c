@@ -18,6 +18,9 @@
 #include <sys/param.h>
 #include <unistd.h>
 
+#define REPLAY_WAIT_NS INT64_C(3000000000)
+#define REPLAY_CHECK_MS 10
+
 /* If this many daemons in a row die early (crash_loop.c), the next one mounts anew. */
 #define ATTEMPTS_MAX 5u
 #define INIT_BYTES_MAX 4096u
@@ -184,6 +187,16 @@ static bool shut_out_earlier_boots(struct fs *fs)
 	return kept_submit(fs, &COMMAND_NOTHING, 1) == -ENOENT && await_barrier(fs) == 0;
 }
 
+/* A member that has stopped on a full disk has its last revisions only in its Raft log. This waits
+ * while it applies them again. A command would instead wait for room, until timeout=. */
+static void await_replay(struct fs *fs)
+{
+	int64_t end_ns = clock_mono_ns() + REPLAY_WAIT_NS;
+
+	while (!kept_history_is_reached(fs) && clock_mono_ns() < end_ns)
+		poll(NULL, 0, REPLAY_CHECK_MS);
+}
+
 /* Waits until the store has all that the mount has shown, and tells what has become of the last
  * daemon's writebacks. Returns -ESTALE if the mount has shown more than there will be. A mount that
  * could serve without the cluster waits only for keep_mount=. */
@@ -194,6 +207,8 @@ static int await_store(struct fs *fs)
 	bool member = !store_mirror(fs->store);
 	bool serves_alone = !fs->config.linearizable || fs->settings->degraded_serial;
 
+	if (member && k->state->stopped)
+		await_replay(fs);
 	for (;;) {
 		bool quiet = k->state->stopped && kept_history_is_reached(fs);
 		k->settled = !member || quiet || shut_out_earlier_boots(fs);

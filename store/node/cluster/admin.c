@@ -80,6 +80,8 @@ static int execute_on_leader(struct membership *m, const struct raft_status *sta
 	j->now_ns = m->now_ns;
 	j->look = membership_probe_address;
 	j->look_ctx = m;
+	j->is_unfit = m->callbacks.is_unfit;
+	j->unfit_ctx = m->callbacks.ctx;
 	return member_request_judge(j, from, number, begun, q, why);
 }
 

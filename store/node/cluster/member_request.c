@@ -219,8 +219,18 @@ static int execute_move_leader(struct member_judge *j, const struct member_asked
 				     who->who.name);
 	if (!p || !p->recent)
 		return refuse_change(why, -EHOSTUNREACH, "%s does not answer", who->who.name);
-	if (!seen || j->now_ns >= seen->at_ns + j->again_ns)
+	/* All writes wait during a transfer, so none begins that can't succeed. A member that has
+	 * just started or recovered gets some time to say that it is fit. */
+	bool stuck =
+		p->match < j->status->commit && j->is_unfit && j->is_unfit(j->unfit_ctx, who->id);
+	bool again = seen && j->now_ns >= seen->at_ns + j->again_ns;
+	if (stuck && again)
+		return refuse_change(why, -EPERM,
+				     "%s cannot keep up, so it cannot lead: see its health",
+				     who->who.name);
+	if (!stuck && (!seen || again || j->postponed))
 		raft_transfer(j->raft, who->id);
+	j->postponed = stuck;
 	return -EINPROGRESS;
 }
 

@@ -63,6 +63,10 @@ struct member_judge {
 	 * -EINPROGRESS while the probe runs, or another error with one line in `why`. */
 	int (*look)(void *ctx, const struct member_request *q, char why[MEMBER_WHY_BYTES]);
 	void *look_ctx;
+	/* See struct membership_callbacks. */
+	bool (*is_unfit)(void *ctx, uint64_t id);
+	void *unfit_ctx;
+	bool postponed; /* A leadership transfer has not begun, because its target was unfit. */
 };
 
 /* Advances a membership change or leadership transfer on the leader. The sender repeats its request

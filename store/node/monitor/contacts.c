@@ -90,6 +90,12 @@ bool contacts_reaches_more(struct contacts *c, uint64_t id, int64_t now_ns)
 	return member && member->count > contacts_count(c, now_ns);
 }
 
+bool contacts_is_unfit(struct contacts *c, uint64_t id)
+{
+	const struct contact *member = contacts_find(c, id);
+	return member && member->hears_us && member->count == 0;
+}
+
 void contacts_take_round_trip(struct contacts *c, uint64_t from, int64_t trip_ns)
 {
 	struct contact *member = contacts_find(c, from);

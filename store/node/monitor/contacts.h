@@ -108,6 +108,8 @@ void contacts_take_round_trip(struct contacts *c, uint64_t from, int64_t trip_ns
 uint32_t contacts_round_trip_us(struct contacts *c, uint64_t id, int64_t now_ns);
 /* Returns whether the member `id` has more contacts than this node. */
 bool contacts_reaches_more(struct contacts *c, uint64_t id, int64_t now_ns);
+/* Returns whether the last note of the member `id` says that it is not fit to lead. */
+bool contacts_is_unfit(struct contacts *c, uint64_t id);
 /* Returns a voter that should lead now in place of this leader, or 0. Call it after each
  * contacts_send_notes. */
 uint64_t contacts_better_leader(struct contacts *c, const struct raft_status *status,

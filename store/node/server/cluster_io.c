@@ -87,6 +87,12 @@ static bool membership_cb_is_current_boot(void *ctx, uint64_t id, uint64_t epoch
 				    : s->boots && boots_accepts(s->boots, id, epoch);
 }
 
+static bool membership_cb_is_unfit(void *ctx, uint64_t id)
+{
+	struct store *s = ctx;
+	return contacts_is_unfit(&s->monitors.contacts, id);
+}
+
 void loop_cluster_open(struct store *s)
 {
 	const struct membership_callbacks callbacks = {s,
@@ -97,7 +103,8 @@ void loop_cluster_open(struct store *s)
 						       membership_cb_foreign,
 						       membership_cb_listen,
 						       membership_cb_listens_at,
-						       membership_cb_is_current_boot};
+						       membership_cb_is_current_boot,
+						       membership_cb_is_unfit};
 	uint64_t salt =
 		s->identity.incarnation ^ (uint64_t)clock_wall_ns() ^ (uint64_t)(uintptr_t)s << 20;
 	s->membership = membership_new(&s->identity, s->config.election_ms, salt, &callbacks);

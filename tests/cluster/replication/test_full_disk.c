@@ -206,6 +206,40 @@ static void a_full_member_reads_serially_deletes_nothing_and_votes(void **state)
 	assert_true(file_is(path("%s/kept", c->nodes[1 - leader].mount), "new\n"));
 }
 
+/* All writes of the cluster wait during each attempt to hand over. */
+static void a_full_member_that_lags_is_not_asked_to_lead(void **state)
+{
+	(void)state;
+	struct cluster *c = up_with_full_member("timeout=30s");
+	script_refuses(c, "ctl1 --timeout 30s move-leader n3", 1, "n3 cannot keep up");
+	assert_int_equal(unlink(path("%s/ballast", c->nodes[2].data)), 0);
+	cluster_agree(c);
+	await_health(c, -1, "ok");
+	script_says(c, "ctl1 --timeout 30s move-leader n3", "leader n3\n");
+}
+
+static bool has_taken_over(void *log)
+{
+	struct run_result r;
+	run_shell(&r, "grep -q 'took over the mount' %s", (char *)log);
+	bool found = r.status == 0;
+	run_done(&r);
+	return found;
+}
+
+/* The last revisions that the mount has shown are only in the Raft log. A command would wait for
+ * timeout=, which is longer than this test waits. */
+static void a_full_member_takes_its_mount_over_without_a_command(void **state)
+{
+	(void)state;
+	struct cluster *c = up_with_full_member("degraded=serial,keep_mount=5m,timeout=5m");
+	script_says(c, "ls -l $m3 >before", "");
+	assert_int_equal(node_end(c, 2), 0);
+	node_spawn(c, 2);
+	assert_true(wait_until(has_taken_over, c->nodes[2].log, CLUSTER_WAIT_MS));
+	script_says(c, "cat $m3/kept", "old\n");
+}
+
 static void a_majority_of_full_disks_refuses_writes(void **state)
 {
 	(void)state;
@@ -408,6 +442,8 @@ int main(void)
 		STORY(users_who_fill_the_disks_stop_neither_readers_nor_root),
 		STORY(a_full_member_fails_only_its_own_calls),
 		STORY(a_full_member_reads_serially_deletes_nothing_and_votes),
+		STORY(a_full_member_that_lags_is_not_asked_to_lead),
+		STORY(a_full_member_takes_its_mount_over_without_a_command),
 		STORY(a_majority_of_full_disks_refuses_writes),
 		STORY(a_large_file_is_admitted_for_its_own_size),
 		STORY(history_makes_room_on_the_small_disks_of_followers),
