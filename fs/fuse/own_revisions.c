@@ -3,9 +3,11 @@
 
 #include "base/alloc.h"
 #include "fs/fuse/internal.h"
+#include "store/machine/command/author.h"
 
 #include <pthread.h>
 #include <stdlib.h>
+#include <string.h>
 
 /* The ring buffer holds at most this many revisions that the inotify thread has not processed
  * yet. */
@@ -67,4 +69,18 @@ bool own_revisions_has(struct fs *fs, uint64_t revision)
 	bool own = revision <= o->missed || (o->count && o->ring[o->first] == revision);
 	pthread_mutex_unlock(&o->lock);
 	return own;
+}
+
+bool own_revisions_is_of_node(struct fs *fs, uint64_t revision, const uint32_t *uid)
+{
+	struct store_status node;
+	struct mvcc_commit commit;
+	struct author author;
+
+	if (mvcc_commit_of(fs->mvcc, revision, &commit) != 0)
+		return false;
+	struct reader in = reader_over(commit.author, commit.author_size);
+	author_decode(&in, &author);
+	store_status(fs->store, &node);
+	return (!uid || author.uid == *uid) && strcmp(author.node, node.name) == 0;
 }

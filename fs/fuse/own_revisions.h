@@ -18,5 +18,8 @@ void own_revisions_add(struct fs *fs, uint64_t revision);
  * ascending order. If the ring buffer of revisions has overflowed, it returns true for all
  * revisions up to the overflow. */
 bool own_revisions_has(struct fs *fs, uint64_t revision);
+/* Returns whether this node has made the revision, by the store's history. Unless `uid` is NULL,
+ * it must match too. */
+bool own_revisions_is_of_node(struct fs *fs, uint64_t revision, const uint32_t *uid);
 
 #endif

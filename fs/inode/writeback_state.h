@@ -71,7 +71,8 @@ struct writeback_save {
 struct inode_writeback {
 	_Atomic enum writeback_state state; /* Only writeback_move sets this field. */
 	struct writeback_save save;
-	uint64_t sent_lease; /* The command in flight took this value from save.lease. */
+	uint64_t sent_lease;    /* The command in flight took this value from save.lease. */
+	uint64_t sent_revision; /* The store's revision when the command in flight was sent. */
 	/* This value tells fs/locks/fence.c which fences have given those leases, or is 0. */
 	_Atomic uint64_t fenced_by;
 	/* True if the file itself was locked when it was changed, and not only a neighbour. */

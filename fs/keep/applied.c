@@ -6,8 +6,8 @@
 #include "fs/keep/internal.h"
 
 #include "fs/cache/entry.h"
+#include "fs/fuse/own_revisions.h"
 #include "fs/sync/revalidate.h"
-#include "store/machine/command/author.h"
 
 #include <errno.h>
 #include <stdio.h>
@@ -143,26 +143,12 @@ static bool is_change(const struct change *c, const struct mvcc_event *e)
 	}
 }
 
-bool kept_is_own_revision(struct fs *fs, uint64_t revision, const uint32_t *uid)
-{
-	struct store_status node;
-	struct mvcc_commit commit;
-	struct author author;
-
-	if (mvcc_commit_of(fs->mvcc, revision, &commit) != 0)
-		return false;
-	struct reader in = reader_over(commit.author, commit.author_size);
-	author_decode(&in, &author);
-	store_status(fs->store, &node);
-	return (!uid || author.uid == *uid) && strcmp(author.node, node.name) == 0;
-}
-
 static void change_compare(void *ctx, const struct mvcc_event *e)
 {
 	struct change *c = ctx;
 
 	if (c->found.main || !is_change(c, e) ||
-	    !kept_is_own_revision(c->fs, e->rev.main, &c->slot->in.uid))
+	    !own_revisions_is_of_node(c->fs, e->rev.main, &c->slot->in.uid))
 		return;
 	c->found = e->rev;
 	c->ino = e->ino;

@@ -263,7 +263,5 @@ bool kept_answer_if_applied(struct fs *fs, struct request_slot *slot);
 /* Returns whether `key` was `name` in the directory `dir` at this revision. */
 bool kept_is_entry(struct fs *fs, struct span key, uint64_t revision, uint64_t dir,
 		   const char *name);
-/* Returns whether this node has made the revision. Unless `uid` is NULL, it must match too. */
-bool kept_is_own_revision(struct fs *fs, uint64_t revision, const uint32_t *uid);
 
 #endif

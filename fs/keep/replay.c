@@ -8,6 +8,7 @@
 
 #include "base/alloc.h"
 #include "base/clock.h"
+#include "fs/fuse/own_revisions.h"
 
 #include <errno.h>
 #include <stdlib.h>
@@ -37,7 +38,7 @@ static int checkpoint_of(const struct search *s, const struct record *r)
 	for (int i = 0; i < count && !(r->flags & RECORD_ATTRIBUTES); i++)
 		if (all[i].mtime_ns && r->mtime_ns == all[i].mtime_ns &&
 		    r->stored.main > all[i].revision &&
-		    kept_is_own_revision(s->fs, r->stored.main, NULL))
+		    own_revisions_is_of_node(s->fs, r->stored.main, NULL))
 			return i;
 	return -1;
 }

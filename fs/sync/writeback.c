@@ -100,6 +100,7 @@ void writeback_take_off(struct fs *fs, struct inode *n, struct request *detached
 		       w->state == WRITEBACK_RETRY ? WRITEBACK_SENDING_RETRY : WRITEBACK_SENDING);
 	w->detached = detached;
 	detached->generation = w->generation;
+	w->sent_revision = mvcc_revision(fs->mvcc);
 	w->sent_lease = w->save.lease;
 	w->save.lease = 0;
 	if (!held_save_is_storing(n))
@@ -475,6 +476,9 @@ static void settle_published(struct request *rq, const struct flight *flight)
 static void settle_writeback(struct request *rq, int error)
 {
 	pthread_mutex_lock(&rq->inode->file.lock);
+	if (error == -ETIMEDOUT && rq->op.decided &&
+	    writeback_find_result(rq->fs, rq->inode, &rq->op.result))
+		error = 0;
 	const struct flight flight = land(rq, error);
 	if (is_retried(rq, &flight, error))
 		settle_retried(rq, &flight, error);

@@ -21,6 +21,9 @@ void writeback_update(struct fs *fs, struct inode *n);
 /* Returns whether the cluster has the file, or may get it. The cluster can publish a held part of a
  * file that is still new here. */
 bool writeback_may_be_stored(struct fs *fs, const struct inode *n);
+/* Returns whether the history shows that the command in flight was published. It then fills in
+ * `result`, which a snapshot has kept from this node. */
+bool writeback_find_result(struct fs *fs, const struct inode *n, struct command_result *result);
 /* Writes the current path of a new file, and the inode number of its directory. Returns the length,
  * or a negative errno if the directory was removed. */
 int writeback_new_key(struct fs *fs, struct inode *n, char key[INODE_KEY_SIZE], uint64_t *dir);

@@ -8,11 +8,13 @@
 
 #include <errno.h>
 #include <fcntl.h>
+#include <linux/fs.h>
 #include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/fsuid.h>
+#include <sys/ioctl.h>
 #include <sys/mount.h>
 #include <sys/stat.h>
 #include <sys/statvfs.h>
@@ -435,6 +437,80 @@ static void a_member_without_room_for_a_snapshot_stops_no_writes(void **state)
 	cluster_agree(c);
 }
 
+static bool logs_have_grown(void *mount)
+{
+	return file_is(path("%s/0", (char *)mount), "ab") &&
+	       file_is(path("%s/1", (char *)mount), "a-b");
+}
+
+static bool second_log_is_trimmed(void *c)
+{
+	char bytes[32];
+	return node_field(c, 1, "wal_bytes", bytes, sizeof(bytes)) &&
+	       strtoull(bytes, NULL, 10) <= 8 << 20;
+}
+
+/* Lets the frozen third node write to its logs, while it lags too far to get their entries. Nothing
+ * may fail the test here, because that daemon could not be stopped. */
+static bool write_beyond_log(struct cluster *c, const int logs[2])
+{
+	static char data[60000];
+	char *m = c->nodes[0].mount;
+	for (int i = 0; i < 300; i++)
+		setxattr(path("%s/0", m), "user.none", data, sizeof(data), XATTR_REPLACE);
+	if (file_put(path("%s/1", m), O_APPEND, "-", 1) != 0 || write(logs[0], "b", 1) != 1 ||
+	    write(logs[1], "b", 1) != 1 || !wait_until(logs_have_grown, m, CLUSTER_WAIT_MS))
+		return false;
+	if (!wait_until(second_log_is_trimmed, c, SENDER_IDLE_NS / 1000000 + CLUSTER_WAIT_MS))
+		return false;
+	/* The leader may have begun a snapshot before these writes. */
+	node_kill(c, 0);
+	return true;
+}
+
+static bool shell_succeeds(const struct cluster *c, const char *line)
+{
+	struct run_result r;
+	run_shell(&r, "PATH=$PATH:/usr/sbin; d=%s; %s", c->nodes[2].data, line);
+	bool succeeds = r.status == 0;
+	run_done(&r);
+	return succeeds;
+}
+
+static void logs_go_on_after_their_writes_came_within_a_snapshot(void **state)
+{
+	(void)state;
+	int logs[2];
+	cluster_require();
+	struct cluster *c = cluster_new(3, "timeout=60s");
+	for (int i = 0; i < 2; i++)
+		assert_int_equal(mount("tmpfs", c->nodes[i].data, "tmpfs", 0, "size=40m"), 0);
+	if (!shell_succeeds(c, "truncate -s 200M $d.img && mkfs.ext4 -q $d.img && "
+			       "mount -o loop $d.img $d && rmdir $d/lost+found")) {
+		printf("# skip: no ext4 on a loop device\n");
+		skip();
+	}
+	cluster_start(c);
+	script_says(c, "ctl1 --timeout 30s move-leader n1", NULL);
+	for (int i = 0; i < 2; i++) {
+		int flags = O_WRONLY | O_CREAT | O_CLOEXEC | (i ? O_APPEND : O_TRUNC);
+		logs[i] = open(path("%s/%d", c->nodes[2].mount, i), flags, 0644);
+		assert_true(write(logs[i], "a", 1) == 1 && fsync(logs[i]) == 0);
+	}
+	int disk = open(c->nodes[2].data, O_RDONLY | O_CLOEXEC);
+	assert_int_equal(ioctl(disk, FIFREEZE, 0), 0);
+	bool written = write_beyond_log(c, logs);
+	assert_int_equal(ioctl(disk, FITHAW, 0) || close(disk), 0);
+	assert_true(written);
+	assert_int_equal(file_write(path("%s/later", c->nodes[2].mount), "later"), 0);
+	for (int i = 0; i < 2; i++)
+		assert_true(write(logs[i], "c", 1) == 1 && close(logs[i]) == 0);
+	script_says(
+		c,
+		path("grep -q 'snapshot is in place' %s; cat $m2/[01] $m3/[01]", c->nodes[2].log),
+		"abca-bcabca-bc");
+}
+
 int main(void)
 {
 #define STORY(f) cmocka_unit_test_teardown(f, cluster_teardown)
@@ -450,6 +526,7 @@ int main(void)
 		STORY(a_small_follower_catches_up_after_a_burst),
 		STORY(root_writes_on_after_a_small_follower_has_died),
 		STORY(a_member_without_room_for_a_snapshot_stops_no_writes),
+		STORY(logs_go_on_after_their_writes_came_within_a_snapshot),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }
