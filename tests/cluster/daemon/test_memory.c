@@ -1,6 +1,7 @@
 /* Tests that the daemon's memory stays bounded, whatever a reader keeps open or looks up. */
 #include "tests/lib/cluster.h"
 #include "tests/lib/files.h"
+#include "tests/lib/linux.h"
 #include "tests/lib/run.h"
 
 #include <dirent.h>
@@ -13,7 +14,6 @@
 #include <sys/fsuid.h>
 #include <sys/resource.h>
 #include <sys/stat.h>
-#include <sys/utsname.h>
 #include <unistd.h>
 
 #define USER 1000
@@ -97,20 +97,12 @@ static void a_user_can_open_only_so_many_control_files(void **state)
 	assert_int_equal(root, 0);
 }
 
-static bool kernel_prunes(void)
-{
-	struct utsname u;
-	assert_int_equal(uname(&u), 0);
-	return strverscmp(u.release, "6.18") >= 0;
-}
-
 /* Each name at each revision is an inode with a key of 3,800 bytes: 190 MiB for all of them. */
 static void the_kernel_is_made_to_forget_inodes(void **state)
 {
 	(void)state;
 	struct stat st;
-	if (!kernel_prunes())
-		skip();
+	linux_require(LINUX_PRUNE);
 	struct cluster *c = measured_cluster();
 	for (int i = 0; i < 15; i++) {
 		assert_int_equal(mkdir(path("%0255d", 0), 0755), 0);

@@ -2,6 +2,7 @@
  * it is invalidated in time. */
 #include "tests/lib/cluster.h"
 #include "tests/lib/files.h"
+#include "tests/lib/linux.h"
 #include "tests/lib/notifications.h"
 #include "tests/lib/run.h"
 #include "tests/lib/script.h"
@@ -14,7 +15,6 @@
 #include <string.h>
 #include <sys/mman.h>
 #include <sys/stat.h>
-#include <sys/utsname.h>
 #include <unistd.h>
 
 #define ROUNDS 20
@@ -115,7 +115,7 @@ static void unchanged_files_are_read_without_a_request(struct cluster *c, int no
 	assert_int_equal(of(&a, "read"), 0);
 	assert_int_equal(of(&a, "lookup"), 0);
 	assert_int_equal(of(&a, "getattr"), 0);
-	assert_int_equal(of(&a, "flush"), 0);
+	assert_int_equal(of(&a, "flush"), linux_has(LINUX_NO_FLUSH) ? 0 : 2 * ROUNDS);
 	assert_int_equal(a.barriers, 0);
 }
 
@@ -511,12 +511,7 @@ static bool has_forgotten(void *cluster)
 static void many_remote_changes_cost_no_second_lookups(void **state)
 {
 	(void)state;
-	struct utsname system;
-	assert_int_equal(uname(&system), 0);
-	if (strverscmp(system.release, "6.18") < 0) {
-		print_message("skipped: FUSE_NOTIFY_PRUNE needs Linux 6.18\n");
-		skip();
-	}
+	linux_require(LINUX_PRUNE);
 	struct cluster *c = cluster_up(2, NULL);
 	make_files(c);
 	assert_int_equal(access(at(c, 1, "d/large"), F_OK), 0);

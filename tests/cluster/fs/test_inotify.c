@@ -2,6 +2,7 @@
  * change on this node raises them only once. */
 #include "tests/lib/cluster.h"
 #include "tests/lib/files.h"
+#include "tests/lib/linux.h"
 #include "tests/lib/run.h"
 
 #include "base/clock.h"
@@ -257,7 +258,7 @@ static void a_read_only_mount_has_events_and_stays_read_only(void **state)
 	struct world x;
 
 	(void)state;
-	cluster_require();
+	linux_require(LINUX_MOUNT_SETATTR);
 	struct cluster *c = cluster_new(2, "inotify");
 	snprintf(c->nodes[0].options, sizeof(c->nodes[0].options), "ro");
 	cluster_start(c);

@@ -3,6 +3,7 @@
 #include "fs/keep/internal.h"
 #include "tests/lib/cluster.h"
 #include "tests/lib/files.h"
+#include "tests/lib/linux.h"
 #include "tests/lib/mirrors.h"
 #include "tests/lib/run.h"
 #include "tests/lib/script.h"
@@ -564,9 +565,12 @@ static void locks_and_their_waiters_go_on(void **state)
 		restart(i ? SIGKILL : SIGTERM);
 		assert_int_equal(result_of(flock(rival, LOCK_EX | LOCK_NB)), -EAGAIN);
 	}
+	bool close_waits = !linux_has(LINUX_NO_FLUSH);
 	end_by(SIGKILL);
-	assert_int_equal(close(held) | flock(holder, LOCK_UN), 0);
+	assert_int_equal((close_waits ? 0 : close(held)) | flock(holder, LOCK_UN), 0);
 	start();
+	if (close_waits)
+		assert_int_equal(close(held), 0);
 	pthread_join(thread, &result);
 	assert_null(result);
 	assert_int_equal(result_of(flock(holder, LOCK_SH | LOCK_NB)), -EAGAIN);
@@ -634,6 +638,7 @@ static void watchers_of_a_member_see_the_gap(void **state)
 static void watchers_of_a_mirror_see_the_gap(void **state)
 {
 	(void)state;
+	linux_require(LINUX_MOUNT_SETATTR);
 	c = mirrors_cluster(1, NULL);
 	kept = mirror_up(c, mirror_key_file(c, 0, "fleet"), "1", "keep_mount=60s,inotify");
 	expect_watchers_to_go_on();
@@ -651,7 +656,7 @@ static void calls_fail_after_the_wait_and_a_late_daemon_revives_the_mount(void *
 	int lock = opened(here("lock"), O_RDONLY);
 	assert_int_equal(put(torn, "a") | put(whole, "a") | flock(lock, LOCK_EX), 0);
 	end_by(SIGTERM);
-	assert_int_equal(close(lock), 0);
+	assert_int_equal(result_of(close(lock)), linux_has(LINUX_NO_FLUSH) ? 0 : -ENOTCONN);
 	assert_int_equal(put(torn, "b"), -ENOTCONN);
 	assert_int_equal(mkdir(here("d"), 0755), -1);
 	start();

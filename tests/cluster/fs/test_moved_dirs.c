@@ -3,6 +3,7 @@
  *
  * A mount that may lag is first given time to apply a change. Nothing waits for the kernel. */
 #include "tests/lib/files.h"
+#include "tests/lib/linux.h"
 #include "tests/lib/mirrors.h"
 #include "tests/lib/posix.h"
 #include "tests/lib/run.h"
@@ -492,6 +493,8 @@ static void a_watch_follows_its_directory(void)
 {
 	if (!mode->inotify)
 		return;
+	if (mode->mirror)
+		linux_require(LINUX_MOUNT_SETATTR);
 	works(mkdir(there("p"), 0755));
 	works(mkdir(there("d"), 0755));
 	works(mkdir(there("other"), 0755));
@@ -514,6 +517,8 @@ static void a_rename_into_an_exchanged_directory_raises_its_event(void)
 {
 	if (!mode->inotify)
 		return;
+	if (mode->mirror)
+		linux_require(LINUX_MOUNT_SETATTR);
 	works(mkdir(there("a"), 0755));
 	works(mkdir(there("b"), 0755));
 	hold("a");

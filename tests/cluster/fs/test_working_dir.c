@@ -1,6 +1,7 @@
 /* Tests that a working directory gets its new path without any call that uses this path.
  * test_moved_dirs.c tries the kinds of moves in each mode. This program tries restarts, mounts and
  * lost events, and holds the daemon at chosen points. */
+#include "tests/lib/linux.h"
 #include "tests/lib/mirrors.h"
 #include "tests/lib/script.h"
 #include "tests/lib/victim.h"
@@ -130,6 +131,7 @@ static void a_daemon_that_is_killed_in_its_own_lookup_ends(void **state)
 static void an_exchange_takes_the_mounts_below_along(void **state)
 {
 	(void)state;
+	linux_require(LINUX_EXPIRE_ONLY);
 	struct cluster *c = cluster_up(2, "timeout=30s");
 	if (geteuid() != 0)
 		skip();
@@ -155,7 +157,7 @@ static void an_exchange_takes_the_mounts_below_along(void **state)
 static void late_replays_keep_the_mounts_below_moved_directories(void **state)
 {
 	(void)state;
-	cluster_require();
+	linux_require(LINUX_EXPIRE_ONLY);
 	if (geteuid() != 0)
 		skip();
 	struct cluster *c = cluster_new(2, "timeout=30s");

@@ -2,6 +2,7 @@
 #include "base/clock.h"
 #include "fs/fs.h"
 #include "tests/lib/files.h"
+#include "tests/lib/linux.h"
 #include "tests/lib/listing.h"
 #include "tests/lib/mirrors.h"
 #include "tests/lib/run.h"
@@ -249,6 +250,7 @@ static void nor_after_publish_has_waited(void **state)
 static void nor_after_an_inotify_event(void **state)
 {
 	(void)state;
+	linux_require(LINUX_MOUNT_SETATTR);
 	start("inotify");
 	race("inotify", by_inotify);
 }

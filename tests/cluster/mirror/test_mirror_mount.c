@@ -1,8 +1,10 @@
 /* Tests the mount and the ordinary commands on a mirror. n1 is the member, and n2 its mirror. */
 #include "base/error.h"
 #include "tests/lib/files.h"
+#include "tests/lib/linux.h"
 #include "tests/lib/mirrors.h"
 #include "tests/lib/script.h"
+#include "tests/lib/victim.h"
 
 #include "store/machine/mvcc/copy.h"
 
@@ -11,6 +13,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/file.h>
+#include <sys/syscall.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
@@ -119,13 +122,13 @@ static void lock_waiters_are_woken_and_interrupted(void **state)
 
 	(void)state;
 	says(c,
-	     "f=$m2/etc/web/f; exec 3<$f 4<$f; flock -s 3; flock -sn $f echo shared\n"
-	     "flock -w 0.1 4 || echo interrupted\n"
-	     "(exec 3<&-; exec flock 4) & soon \"grep -qE 'request_wait|fuse|lock' "
-	     "/proc/$!/wchan\"\n"
-	     "echo two >$m1/etc/web/f; caught_up; exec 3<&-; wait $!; cat <&4\n"
-	     "flock -sn $f true || echo held; flock -s 4; flock -sn $f echo shared\n"
-	     "flock -u 4; flock -n $f echo free\n",
+	     path("f=$m2/etc/web/f; exec 3<$f 4<$f; flock -s 3; flock -sn $f echo shared\n"
+		  "flock -w 0.1 4 || echo interrupted\n"
+		  "(exec 3<&-; exec flock 4) & soon \"grep -q '^%d ' /proc/$!/syscall\"\n"
+		  "echo two >$m1/etc/web/f; caught_up; exec 3<&-; wait $!; cat <&4\n"
+		  "flock -sn $f true || echo held; flock -s 4; flock -sn $f echo shared\n"
+		  "flock -u 4; flock -n $f echo free\n",
+		  SYS_flock),
 	     "shared\ninterrupted\ntwo\nheld\nshared\nfree\n");
 }
 
@@ -134,6 +137,7 @@ static void locks_outlast_the_daemon_of_a_kept_mount(void **state)
 	struct cluster *c = start("keep_mount=60s");
 
 	(void)state;
+	victim_choose(c, 0);
 	int fd = open(path("%s/etc/web/f", c->nodes[1].mount), O_RDONLY | O_CLOEXEC);
 	assert_int_equal(flock(fd, LOCK_EX), 0);
 	int status = open(path("%s/@status", c->nodes[1].mount), O_RDONLY | O_CLOEXEC);
@@ -141,7 +145,8 @@ static void locks_outlast_the_daemon_of_a_kept_mount(void **state)
 		kill(c->nodes[1].pid, round == 1 ? SIGTERM : SIGKILL);
 		assert_int_equal(waitpid(c->nodes[1].pid, NULL, 0), c->nodes[1].pid);
 		c->nodes[1].pid = 0;
-		node_start(c, 1);
+		victim_spawn_other(1);
+		node_wait(c, 1);
 		says(c, "flock -sn $m2/etc/web/f echo free || echo held",
 		     round < 2 ? "held\n" : "free\n");
 		if (round == 1)
@@ -152,6 +157,7 @@ static void locks_outlast_the_daemon_of_a_kept_mount(void **state)
 	close(fd);
 }
 
+/* On Linux 5.10, sendfile(2) passes a line of @watch on and waits for more. So it has a thread. */
 static void sendfile_finds_no_control_file_empty(void **state)
 {
 	struct cluster *c = start(NULL);
@@ -159,11 +165,13 @@ static void sendfile_finds_no_control_file_empty(void **state)
 	(void)state;
 	says(c,
 	     "python3 - $m1 <<'END'\n"
-	     "import errno, os, shutil, sys\n"
+	     "import errno, os, shutil, sys, threading\n"
 	     "m = sys.argv[1]; r, w = os.pipe()\n"
-	     "def cat(fd):\n"
-	     "    try: n = os.sendfile(w, fd, None, 60000); return n and os.read(r, n)\n"
-	     "    except OSError as e: assert e.errno == errno.EINVAL; return os.read(fd, 60000)\n"
+	     "def send(fd):\n"
+	     "    try: return os.sendfile(w, fd, None, 60000)\n"
+	     "    except OSError as e: assert e.errno == errno.EINVAL\n"
+	     "    return os.write(w, os.read(fd, 60000))\n"
+	     "def cat(fd): return os.read(r, send(fd))\n"
 	     "for name in '@status', '@members', '@metrics':\n"
 	     "    assert cat(os.open(f'{m}/{name}', 0)), name\n"
 	     "    for fd in (os.open(f'{m}/{name}', 0) for _ in range(3)):\n"
@@ -171,7 +179,8 @@ static void sendfile_finds_no_control_file_empty(void **state)
 	     "        assert cat(fd) == text and os.fstat(fd).st_size == len(text), name\n"
 	     "    assert open(shutil.copyfile(f'{m}/{name}', 'copy')).read()[-1] == '\\n'\n"
 	     "fd = os.open(m + '/@watch', 0); os.mkdir(m + '/new')\n"
-	     "assert b'new' in cat(fd)\n"
+	     "threading.Thread(target=lambda: (send(fd), os.close(w)), daemon=True).start()\n"
+	     "assert b'new' in os.read(r, 60000)\n"
 	     "END\n",
 	     "");
 }
@@ -371,6 +380,7 @@ static void also_if_linearizable_with_inotify(void **state)
  * clone of the mount, whose descriptor shows as "/". */
 static void inotify_reports_moves_across_the_border(void **state)
 {
+	linux_require(LINUX_MOUNT_SETATTR);
 	struct cluster *c = start("inotify");
 
 	(void)state;
@@ -420,6 +430,7 @@ static void a_jump_reaches_cached_names_and_spares_open_files(void **state)
 static void a_jump_raises_events_for_changed_files(void **state)
 {
 	(void)state;
+	linux_require(LINUX_MOUNT_SETATTR);
 	jump("inotify",
 	     "inotifywait -m -e close_write --format %f $w >events 2>said & trap \"kill $!\" EXIT; "
 	     "soon 'grep -q established said'",

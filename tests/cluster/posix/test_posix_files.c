@@ -28,7 +28,9 @@ static void open_creates_only_what_it_is_asked_to(void)
 	refused(EEXIST, open("f", O_RDWR | O_CREAT | O_EXCL, 0600));
 	works(close((int)works(open("f", O_RDWR | O_CREAT, 0644))));
 	equal(posix_mode("f"), 0600);
-	refused(EINVAL, open("f", O_CREAT | O_DIRECTORY | O_RDWR, 0644));
+	/* Older kernels accept this pair of flags, and then find that the file is no directory. */
+	bool accepted = open("/dev/null", O_CREAT | O_DIRECTORY, 0) < 0 && errno == ENOTDIR;
+	refused(accepted ? ENOTDIR : EINVAL, open("f", O_CREAT | O_DIRECTORY | O_RDWR, 0644));
 	works(symlink("target", "link"));
 	refused(EEXIST, open("link", O_WRONLY | O_CREAT | O_EXCL, 0644));
 	refused(ELOOP, open("link", O_WRONLY | O_CREAT | O_NOFOLLOW, 0644));
