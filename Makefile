@@ -34,6 +34,7 @@
 #
 # Before each release:
 #   make check-platforms  builds and mounts on fresh Debian systems: PLATFORMS="trixie arm64"
+#   make check-kernels    boots Debian's kernels in qemu: KERNELS="5.10 boot"; takes T=WORD
 #   make check-deb        follows the manual with the package, on fresh systems
 #   make check-static     runs the cluster tests on the static programs; takes T=WORD
 #   make check-dist       tries the archive, the RPM and the image, on fresh systems
@@ -637,6 +638,13 @@ check-platforms:
 	@$(DEPS) systems
 	@tests/platforms/run.sh $(PLATFORMS)
 
+KERNELS ?= 5.10 6.1 6.12 boot
+VM_TESTS = $(sort $(shell awk '/^[a-z]/ { print "$(BUILD)/tests/" $$1 }' tests/vm/tests.list))
+check-kernels: $(if $(filter boot,$(KERNELS)),deb)
+	@$(DEPS) kernels
+	@$(MAKE) $(if $V,,-s) --no-print-directory -j$$(nproc) all $(VM_TESTS)
+	@BUILD="$(BUILD)" T="$T" tests/vm/run.sh $(KERNELS)
+
 clean:
 	rm -rf build build-* compile_commands.json
 
@@ -644,7 +652,7 @@ clean:
 	mutants demo asan asan-programs tsan tsan-programs fuzz-programs lint bench bench-peers \
 	bench-soak stress faults locks fuzz fuzz-targets format install deb check-deb clean \
 	help buildable check-platforms check-all check-programs check-all-programs static \
-	static-programs dist check-static check-static-programs check-dist
+	static-programs dist check-static check-static-programs check-dist check-kernels
 .SECONDARY:
 # Only the folders of objects are searched, because $(BUILD)/deb has directories such as conf.d.
 -include $(shell find $(addprefix $(BUILD)/,base raft store fs cmd tests) -name '*.d' 2>/dev/null)

@@ -27,7 +27,7 @@ bool connection_has_calls(struct fs *fs);
  * effect on an inode that the kernel does not know, or after connection_close. */
 
 /* Expires the dentry `name` in the directory `parent`, so that the kernel looks it up again. With
- * `drop`, and always before Linux 6.2, the kernel drops the dentry and the mounts below it instead.
+ * `drop`, or before protocol 7.38, the kernel drops the dentry and the mounts below it instead.
  * The call waits for the kernel's lock of the directory. It returns 0, -ENOENT if the kernel has no
  * such dentry, or another negative errno if the dentry may still be valid. */
 int connection_expire_entry(struct fs *fs, uint64_t parent, const char *name, bool drop);

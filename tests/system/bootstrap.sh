@@ -5,12 +5,7 @@
 set -eu
 suite=$1 tree=$2
 shift 2
-known_mirror() {
-	apt-get indextargets --format '$(REPO_URI)' 'Origin: Debian' 'Label: Debian' | head -n 1
-}
-[ -n "${MIRROR:-$(known_mirror)}" ] || apt-get update -qq
-mirror=${MIRROR:-$(known_mirror)}
-[ -n "$mirror" ] || { echo "apt knows no source of Debian: set MIRROR=URL"; exit 1; }
+mirror=$("$(dirname "$0")/debian-mirror.sh")
 
 # The lists of sid are valid for a week, and a mirror can lag by more. Signatures are still checked.
 said=$(unshare --mount mmdebstrap --mode=root --variant=apt --include="$*" \
