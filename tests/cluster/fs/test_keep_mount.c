@@ -904,6 +904,9 @@ static void expect_replaced(int fd)
 /* All machines are put back, and give the numbers of a descriptor's file to other files. */
 static void expect_no_other_history(unsigned how)
 {
+	/* The start of tallyctl closes a copy of the descriptor, while no daemon serves it. */
+	if (how & (COMPACTED | UNMOUNTED))
+		linux_require(LINUX_NO_FLUSH);
 	up_member_or_mirror(how & MIRROR);
 	while_all_are_stopped(save_all);
 	start();
@@ -921,8 +924,8 @@ static void no_descriptor_outlives_its_history(void **state)
 {
 	(void)state;
 	expect_no_other_history(0);
-	expect_no_other_history(COMPACTED);
 	expect_no_other_history(MIRROR);
+	expect_no_other_history(COMPACTED);
 }
 
 /* The file has an inode number, which took a log entry but no revision. */

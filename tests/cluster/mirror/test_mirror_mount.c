@@ -420,6 +420,7 @@ static void jump(const char *options, const char *before, const char *after, con
 static void a_jump_reaches_cached_names_and_spares_open_files(void **state)
 {
 	(void)state;
+	linux_require(LINUX_NO_FLUSH);
 	jump(NULL, "exec 3<$w/big 4<$w/f; readlink $w/link; cat $w/sub/g",
 	     "ln -s 1 $m1/etc/web/next; caught_up; soon '[ -L $w/next ]'; "
 	     "ln -sfn 2 $m1/etc/web/next; soon '[ $(readlink $w/next) = 2 ]'; readlink $w/link; "
