@@ -19,6 +19,7 @@
 #include <sys/file.h>
 #include <sys/inotify.h>
 #include <sys/mman.h>
+#include <sys/wait.h>
 #include <sys/mount.h>
 #include <sys/resource.h>
 #include <sys/socket.h>
@@ -272,45 +273,52 @@ struct busy_file {
 static atomic_bool writers_end;
 static sem_t writer_began;
 
-/* Sends nothing but WRITE requests. After a close(2), each of them is held in the cluster. */
-static void *mapper_run(void *arg)
+/* Sends nothing but WRITE requests. After a close(2), each of them is held in the cluster. The
+ * function writes a byte to `line` once it runs, and ends when it can read there. */
+static bool mapper_run(const char *name, int line)
 {
-	struct busy_file *m = arg;
+	int fd = open(name, O_RDWR | O_CREAT, 0644);
+	uint64_t *map = mmap(NULL, 8, PROT_READ | PROT_WRITE, MAP_SHARED, fd, 0);
 
+	if (map == MAP_FAILED || ftruncate(fd, 8) != 0 || close(dup(fd)) != 0)
+		return false;
 	do {
-		uint64_t count = ++*m->map;
-		sync_file_range(m->fd, 0, 0, SYNC_FILE_RANGE_WRITE_AND_WAIT);
-		if (count == 1)
-			sem_post(&writer_began);
-	} while (!writers_end);
-	return NULL;
+		uint64_t count = ++*map;
+		sync_file_range(fd, 0, 0, SYNC_FILE_RANGE_WRITE_AND_WAIT);
+		if (count == 1 && write(line, "", 1) != 1)
+			return false;
+	} while (poll(&(struct pollfd){line, POLLIN, 0}, 1, 0) == 0);
+	return munmap(map, 8) == 0 && close(fd) == 0;
 }
 
+/* The mappers are processes. A thread's page fault that waits for the next daemon would block the
+ * fork(2) that starts this daemon. */
 static void busy_mappings_do_not_spoil_a_stop(void **state)
 {
-	static struct busy_file all[MAPPERS];
+	pid_t mappers[MAPPERS];
+	int lines[MAPPERS][2], status;
+	char began;
 
 	(void)state;
 	up(1, "");
-	int held = begin_held_save();
-	writers_end = false;
-	for (struct busy_file *m = all; m < all + MAPPERS; m++) {
-		m->fd = opened(here(path("%d", (int)(m - all))), O_RDWR | O_CREAT);
-		assert_int_equal(ftruncate(m->fd, 8), 0);
-		m->map = mmap(NULL, 8, PROT_READ | PROT_WRITE, MAP_SHARED, m->fd, 0);
-		assert_int_equal(madvise(m->map, 8, MADV_DONTFORK) | close(dup(m->fd)), 0);
+	for (int i = 0; i < MAPPERS; i++) {
+		const char *name = here(path("%d", i));
+		assert_int_equal(socketpair(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0, lines[i]), 0);
+		mappers[i] = fork();
+		if (mappers[i] == 0)
+			_exit(close(lines[i][0]) != 0 || !mapper_run(name, lines[i][1]));
+		close(lines[i][1]);
 	}
-	for (struct busy_file *m = all; m < all + MAPPERS; m++)
-		assert_int_equal(pthread_create(&m->thread, NULL, mapper_run, m) ||
-					 sem_wait(&writer_began),
-				 0);
+	for (int i = 0; i < MAPPERS; i++)
+		assert_int_equal(read(lines[i][0], &began, 1), 1);
+	int held = begin_held_save();
 	end_by(SIGTERM);
-	writers_end = true;
+	for (int i = 0; i < MAPPERS; i++)
+		assert_int_equal(shutdown(lines[i][0], SHUT_WR) | close(lines[i][0]), 0);
 	start();
-	for (struct busy_file *m = all; m < all + MAPPERS; m++) {
-		pthread_join(m->thread, NULL);
-		assert_int_equal(munmap(m->map, 8), 0);
-		assert_int_equal(close(m->fd), 0);
+	for (int i = 0; i < MAPPERS; i++) {
+		assert_int_equal(waitpid(mappers[i], &status, 0), mappers[i]);
+		assert_int_equal(status, 0);
 	}
 	finish_held_save(held);
 }
