@@ -2,11 +2,17 @@
 
 This script runs the commands of the installed units. It does not restart a daemon that has exited.
 """
+import glob
 import os
 import select
 import socket
 import subprocess
 import sys
+
+if sys.argv[1] == "try-restart":
+    for running in (file for pattern in sys.argv[2:] for file in glob.glob(f"/run/{pattern}.pid")):
+        subprocess.run([sys.argv[0], "restart", running[len("/run/"):-len(".pid")]], check=True)
+    sys.exit()
 
 flags = {word for word in sys.argv[1:] if word.startswith("-")}
 verb, unit = (word for word in sys.argv[1:] if word not in flags)
