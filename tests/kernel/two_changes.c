@@ -186,6 +186,58 @@ static bool play_blocked_expiry(unsigned occasion, unsigned *count)
 	return plan.occasions > occasion;
 }
 
+static void touch_directory(void)
+{
+	char name[2 * PATH_BYTES];
+
+	snprintf(name, sizeof(name), "%s/%u", dir, plan.occasions++);
+	remote_mkdir(name);
+	task_sleep(20 * MS);
+}
+
+/* A directory was closed long ago, and an event of it overtakes each reply with its new mode. */
+static void play_overtaken_mode(unsigned number)
+{
+	struct caller stranger = {'a', FIRST_PID + number, OWNER + 1, NULL, NULL};
+	struct open_file f;
+
+	trace_clear();
+	make_directories(number);
+	remote_save(file, "first");
+	task_sleep(100 * MS);
+	MUST(sys_open(&stranger, file, O_RDONLY, &f));
+	MUST(sys_close(&stranger, &f));
+	remote_chmod(dir, 0700);
+	task_sleep(3 * SECOND);
+	stranger.between = touch_directory;
+	REQUIRE(sys_open(&stranger, file, O_RDONLY, &f) == -EACCES,
+		"a passes a directory by its old mode");
+}
+
+static void append(void)
+{
+	MUST(remote_write(file, "+", WRITE_APPEND));
+}
+
+/* A file has been open for long. If the thread that follows the events is slow, a LOOKUP is the
+ * first to see an append. */
+static void play_overtaken_append(unsigned number)
+{
+	const struct caller racer = {'a', FIRST_PID + number, 0, append, NULL};
+	struct open_file f;
+
+	trace_clear();
+	tasks_shuffle();
+	make_directories(number);
+	remote_save(file, "first");
+	MUST(sys_open(&holder, file, O_RDONLY, &held));
+	task_sleep(3 * SECOND);
+	MUST(sys_open(&racer, file, O_RDONLY, &f));
+	REQUIRE(f.dentry->node == held.dentry->node, "a gets a second inode for an open file");
+	MUST(sys_close(&racer, &f));
+	MUST(sys_close(&holder, &held));
+}
+
 void two_changes_play(void *count)
 {
 	if (setup.serial)
@@ -198,4 +250,8 @@ void two_changes_play(void *count)
 				second++;
 	for (unsigned occasion = 0; play_blocked_expiry(occasion, count);)
 		occasion++;
+	unsigned number = *(unsigned *)count;
+	play_overtaken_mode(++number);
+	for (int i = 0; i < 30; i++)
+		play_overtaken_append(++number);
 }

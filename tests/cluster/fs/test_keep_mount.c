@@ -835,7 +835,7 @@ static void run_without_mount(void)
 	c->nodes[kept].nomount = false;
 }
 
-enum { UNPUBLISHED = 1, COMPACTED = 2, UNMOUNTED = 4, MIRROR = 8 };
+enum { UNPUBLISHED = 1, COMPACTED = 2, UNMOUNTED = 4, MIRROR = 8, SAME_ID = 16 };
 
 static void up_member_or_mirror(bool mirror)
 {
@@ -909,6 +909,15 @@ static void expect_replaced(int fd)
 	assert_int_equal(cluster_teardown(NULL), 0);
 }
 
+/* A snapshot from the time of the last daemon has the mount's present id. */
+static void put_all_back_but_the_id(void)
+{
+	const char *data = c->nodes[kept].data;
+
+	assert_int_equal(rename(path("%s/kept_mount", data), path("%s.old/kept_mount", data)), 0);
+	put_all_back();
+}
+
 /* All machines are put back, and give the numbers of a descriptor's file to other files. */
 static void expect_no_other_history(unsigned how)
 {
@@ -919,7 +928,7 @@ static void expect_no_other_history(unsigned how)
 	while_all_are_stopped(save_all);
 	start();
 	int fd = open_own_file(how);
-	while_all_are_stopped(put_all_back);
+	while_all_are_stopped(how & SAME_ID ? put_all_back_but_the_id : put_all_back);
 	write_secrets();
 	if (how & COMPACTED)
 		compact_all((kept + 1) % c->count);
@@ -941,6 +950,7 @@ static void no_new_file_outlives_its_history(void **state)
 {
 	(void)state;
 	expect_no_other_history(UNPUBLISHED);
+	expect_no_other_history(UNPUBLISHED | SAME_ID);
 }
 
 static void another_history_is_found_after_data_has_caught_up_with_it(void **state)

@@ -340,39 +340,45 @@ static void the_end_of_a_program_that_is_cut_off_frees_no_bytes(void **state)
  * the command, and its own change is dropped meanwhile. */
 static void a_call_that_waits_behind_a_refused_command_fails_too(void **state)
 {
-	/* The last close also releases an fcntl(2) lock. */
-	struct blocked_call kinds[] = {
-		{.kind = CALL_FSYNC}, {.kind = CALL_CLOSE}, {.kind = CALL_CLOSE}};
-	struct blocked_call *first[3], *second[3];
-	int early[3], refused = 0;
+	/* The last close also releases an fcntl(2) lock. The last fsync is to publish the change
+	 * of another descriptor, so its own descriptor has lost nothing. */
+	struct blocked_call kinds[] = {{.kind = CALL_FSYNC},
+				       {.kind = CALL_CLOSE},
+				       {.kind = CALL_CLOSE},
+				       {.kind = CALL_FSYNC}};
+	struct blocked_call *first[4], *second[4];
+	int early[4], writer = -1, refused = 0;
 
 	(void)state;
 	preload_require();
 	victim_up(3, LASTING ",consistency=serial");
 	int lock = lock_directory("d");
-	for (int i = 0; i < 3; i++) {
+	for (int i = 0; i < 4; i++) {
 		const char *name = on_victim(path("d/f%d", i));
 		assert_int_equal(file_write(name, "old"), 0);
 		early[i] = must_open(name, O_WRONLY);
 		kinds[i].fd = must_open(name, O_WRONLY);
 		if (i == 2)
 			assert_int_equal(lockf(kinds[i].fd, F_LOCK, 0), 0);
-		assert_int_equal(write_text(early[i], "1") || write_text(kinds[i].fd, "2"), 0);
+		writer = i == 3 ? must_open(name, O_WRONLY) : kinds[i].fd;
+		assert_int_equal(write_text(early[i], "1") || write_text(writer, "2"), 0);
 	}
 	breakpoint_set(AT_LOOPING);
 	breakpoint_await(AT_LOOPING);
-	for (int i = 0; i < 3; i++)
+	for (int i = 0; i < 4; i++)
 		first[i] = blocked_begin((struct blocked_call){CALL_CLOSE, .fd = early[i]});
 	victim_ctl(1, "--timeout 30s lease list");
-	for (int i = 0; i < 3; i++)
+	for (int i = 0; i < 4; i++)
 		second[i] = blocked_begin(kinds[i]);
 	lose_locks_through(1);
 	breakpoint_clear(AT_LOOPING);
-	for (int i = 0; i < 3; i++)
+	for (int i = 0; i < 4; i++)
 		refused += (blocked_end(first[i]) == -EIO) + (blocked_end(second[i]) == -EIO);
 	close(kinds[0].fd);
+	close(kinds[3].fd);
+	close(writer);
 	close(lock);
-	assert_int_equal(refused, 6);
+	assert_int_equal(refused, 8);
 }
 
 static void a_lock_publishes_no_unfinished_save_of_a_neighbour(void **state)
