@@ -11,6 +11,7 @@
  * The floor of a read is the oldest version that it may return. On a linearizable mount, that is
  * the last write completed on any node before the read began. On a serial mount, it is the newest
  * version that this mount has shown or written. */
+#include "base/burst.h"
 #include "tests/lib/cluster.h"
 #include "tests/lib/files.h"
 #include "tests/lib/leased_reads.h"
@@ -448,6 +449,9 @@ static void read_on(struct actor *a)
 		/* Mostly pick the file whose reads are always checked on this node. */
 		a->file = rand_r(&a->seed) % 2 ? a->node : (int)(rand_r(&a->seed) % FILES);
 		name_it(a, a->node);
+		/* On a busy machine, each pause ends the burst. So these calls begin a new one. */
+		for (unsigned i = 0; a->h->leased && i < 2 * BURST_READS; i++)
+			stat(a->name, &(struct stat){0});
 		switch (rand_r(&a->seed) % 8) {
 		case 0:
 			read_afresh(a);
