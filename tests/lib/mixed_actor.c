@@ -1,6 +1,7 @@
 /* mixed_actor.c: implements the functions that mixed_actor.h describes. */
 #include "tests/lib/mixed_actor.h"
 
+#include "base/burst.h"
 #include "base/clock.h"
 #include "base/error.h"
 #include "tests/lib/files.h"
@@ -9,6 +10,7 @@
 #include <fcntl.h>
 #include <inttypes.h>
 #include <stdarg.h>
+#include <limits.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -460,6 +462,17 @@ static void act(struct actor *a)
 		read_serially(a);
 }
 
+/* On a busy machine, each nap ends a burst. So these lookups begin a new one. */
+static void begin_burst(const struct actor *a)
+{
+	char missing[PATH_MAX];
+
+	snprintf(missing, sizeof(missing), "%s/missing", a->load->cluster->nodes[a->node].mount);
+	for (unsigned i = 0; i < 2 * BURST_READS; i++)
+		if (access(missing, F_OK) == 0 || errno != ENOENT)
+			return;
+}
+
 void *actor_run(void *ctx)
 {
 	struct actor *a = ctx;
@@ -478,6 +491,7 @@ void *actor_run(void *ctx)
 			continue;
 		}
 		if (reader) {
+			begin_burst(a);
 			read_something(a);
 			nap(BURST_NAP_NS);
 			continue;
