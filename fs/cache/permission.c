@@ -91,9 +91,21 @@ struct permissions permission_cached(struct fs *fs, struct inode *n, int64_t sin
 								 : cached.permissions;
 }
 
+/* Returns the time since which the kernel may have had the permissions by which it checked `rq`.
+ * The kernel discards attributes that race with a write or an invalidation, and then uses its old
+ * ones. So time alone does not settle a file that only descriptors have reached since a change. */
+static int64_t permission_used_since(const struct request *rq, struct inode *n)
+{
+	if (n->kind != INODE_FILE)
+		return rq->arrived_ns;
+	int64_t changed_ns = inode_permissions(&rq->fs->inodes, n).changed_ns;
+	bool looked_up = !n->version.apart && n->dentry.looked_up_ns >= changed_ns;
+	return looked_up ? rq->arrived_ns : PERMISSION_EVER_NS;
+}
+
 static bool permission_is_settled(const struct request *rq, struct inode *n)
 {
-	return permission_cached(rq->fs, n, rq->arrived_ns).ino != 0;
+	return permission_cached(rq->fs, n, permission_used_since(rq, n)).ino != 0;
 }
 
 /* --- Checks of files --- */
@@ -111,7 +123,8 @@ int permission_decide(const struct request *rq, struct credentials *c, const str
 
 static bool permission_stands(const struct request *rq, struct inode *n, const struct record *r)
 {
-	const struct permissions cached = permission_cached(rq->fs, n, rq->arrived_ns),
+	const struct permissions cached =
+					 permission_cached(rq->fs, n, permission_used_since(rq, n)),
 				 now = permissions_of(r);
 
 	return permissions_equal(&cached, &now);
@@ -176,7 +189,7 @@ static int permission_check_version(const struct request *rq, struct inode *n, u
 int permission_check_file(const struct request *rq, struct inode *n, unsigned want)
 {
 	struct record r = {0};
-	int error = permission_newest(rq, n, rq->arrived_ns, &r);
+	int error = permission_newest(rq, n, permission_used_since(rq, n), &r);
 
 	if (!error)
 		error = permission_check(rq, n, &r, want);

@@ -10,6 +10,13 @@
 
 #include <dirent.h>
 #include <fcntl.h>
+#include <linux/userfaultfd.h>
+#include <poll.h>
+#include <pthread.h>
+#include <sys/fsuid.h>
+#include <sys/ioctl.h>
+#include <sys/mman.h>
+#include <sys/syscall.h>
 #include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -461,6 +468,54 @@ static void old_owners_have_no_rights_later_either(void)
 		refused(EPERM, fsetxattr(fds[i], ACCESS, &for_bob, sizeof(for_bob), 0));
 	}
 	expect_there("f", "1", BOB, 0644);
+}
+
+struct slow_write {
+	int fd;
+	void *page;
+};
+
+static void *write_slowly(void *ctx)
+{
+	const struct slow_write *w = ctx;
+
+	return pwrite(w->fd, w->page, 1, 1) == 1 ? ctx : NULL;
+}
+
+/* The kernel takes no attributes during a write that extends the file. This write waits for its
+ * buffer until the period has passed in which the daemon checks every call. */
+static void an_old_owner_does_not_reopen_a_busy_file(void)
+{
+	const size_t size = (size_t)getpagesize();
+	struct pollfd fault = {(int)syscall(SYS_userfaultfd, O_CLOEXEC | O_NONBLOCK), POLLIN, 0};
+	pthread_t writer;
+
+	if (fault.fd < 0) {
+		note("userfaultfd(2) is not available");
+		skip();
+	}
+	put_there("f", "1", ALICE, 0600);
+	struct slow_write w = {(int)works(open(here("f"), O_WRONLY)),
+			       mmap(NULL, size, PROT_READ, MAP_PRIVATE | MAP_ANONYMOUS, -1, 0)};
+	struct uffdio_register range = {.range = {(uintptr_t)w.page, size},
+					.mode = UFFDIO_REGISTER_MODE_MISSING};
+	works(ioctl(fault.fd, UFFDIO_API, &(struct uffdio_api){.api = UFFD_API}));
+	works(ioctl(fault.fd, UFFDIO_REGISTER, &range));
+	assert_int_equal(pthread_create(&writer, NULL, write_slowly, &w), 0);
+	equal(poll(&fault, 1, 30000), 1);
+	works(chown(there("f"), BOB, BOB));
+	equal(posix_stat(here("f")).st_uid, BOB);
+	nanosleep(&(struct timespec){.tv_sec = PERMISSION_SETTLE_NS / 1000000000,
+				     .tv_nsec = 200000000},
+		  NULL);
+	/* seteuid(3) would wait for the other thread. */
+	setfsuid(ALICE);
+	refused(EACCES, open(through(w.fd), O_RDWR));
+	refused(EACCES, open(through(w.fd), O_RDONLY));
+	setfsuid(0);
+	close(fault.fd);
+	pthread_join(writer, NULL);
+	munmap(w.page, size);
 }
 
 static void what_a_writer_takes_away_is_gone_before_its_close(void)
@@ -1307,6 +1362,7 @@ static const struct CMUnitTest tests[] = {
 	TEST(a_refused_write_is_not_read),
 	TEST(a_held_directory_gives_no_rights_after_root_took_it_over),
 	TEST(old_owners_have_no_rights_later_either),
+	TEST(an_old_owner_does_not_reopen_a_busy_file),
 	TEST(what_a_writer_takes_away_is_gone_before_its_close),
 	TEST(a_held_fifo_gets_new_permissions),
 	TEST(a_supplementary_group_counts_right_after_a_change),
