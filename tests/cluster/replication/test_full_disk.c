@@ -166,9 +166,8 @@ static bool third_node_follows(void *c)
 }
 
 /* Fills the disk of the third node while it leads, and saves more than its log can take. */
-static struct cluster *up_with_full_member(const char *options)
+static void fill_third_member(struct cluster *c)
 {
-	struct cluster *c = up("size=40m", options);
 	script_says(c, "echo old >$m1/kept; ctl1 move-leader n3 >/dev/null; cat $m3/kept", "old\n");
 	fill_beside(c, 2);
 	await_health(c, 0, "ok, but n3 is full");
@@ -178,6 +177,12 @@ static struct cluster *up_with_full_member(const char *options)
 		    "echo new >new; install new $m2/kept; cmp new $m2/kept; cat $m1/kept",
 		    "new\n");
 	await_health(c, 2, "disk is nearly full: n3 refuses");
+}
+
+static struct cluster *up_with_full_member(const char *options)
+{
+	struct cluster *c = up("size=40m", options);
+	fill_third_member(c);
 	return c;
 }
 
@@ -220,10 +225,10 @@ static void a_full_member_that_lags_is_not_asked_to_lead(void **state)
 	script_says(c, "ctl1 --timeout 30s move-leader n3", "leader n3\n");
 }
 
-static bool has_taken_over(void *log)
+static bool has_taken_over_twice(void *log)
 {
 	struct run_result r;
-	run_shell(&r, "grep -q 'took over the mount' %s", (char *)log);
+	run_shell(&r, "test $(grep -c 'took over the mount' %s) = 2", (char *)log);
 	bool found = r.status == 0;
 	run_done(&r);
 	return found;
@@ -234,11 +239,17 @@ static bool has_taken_over(void *log)
 static void a_full_member_takes_its_mount_over_without_a_command(void **state)
 {
 	(void)state;
-	struct cluster *c = up_with_full_member("degraded=serial,keep_mount=5m,timeout=5m");
+	struct cluster *c = up("size=40m", "degraded=serial,keep_mount=5m,timeout=5m");
+	/* A node whose store has never reached the disk must first catch up. A stop writes it. */
+	script_says(c, "echo first >$m3/first", "");
+	assert_int_equal(node_end(c, 2), 0);
+	node_start(c, 2);
+	cluster_agree(c);
+	fill_third_member(c);
 	script_says(c, "ls -l $m3 >before", "");
 	assert_int_equal(node_end(c, 2), 0);
 	node_spawn(c, 2);
-	assert_true(wait_until(has_taken_over, c->nodes[2].log, CLUSTER_WAIT_MS));
+	assert_true(wait_until(has_taken_over_twice, c->nodes[2].log, CLUSTER_WAIT_MS));
 	script_says(c, "cat $m3/kept", "old\n");
 }
 
