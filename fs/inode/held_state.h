@@ -20,7 +20,7 @@ enum held_state {
 	HELD_STORING,    /* The command in flight stores a part of the save, or a mark. */
 	HELD_OPEN,       /* The save waits for another part, or for RELEASE. */
 	HELD_COMMITTING, /* The command in flight publishes the save as it is stored. */
-	/* That handle's RELEASE turns the three states above into these. */
+	/* The three states above become these at the RELEASE of the save's handle. */
 	HELD_STORING_CLOSED,
 	HELD_CLOSED,
 	HELD_COMMITTING_CLOSED,

@@ -36,7 +36,8 @@ struct lock_waits {
 	/* The last id that was given to a handle, to identify it in lock commands. */
 	uint64_t handles;
 	uint64_t ids_begin; /* Both kinds of id have begun after this value. It is constant. */
-	struct mirror_locks *of_mirror; /* It is constant, and stays empty on a member. */
+	/* This pointer never changes. On a member, its table stays empty. */
+	struct mirror_locks *of_mirror;
 };
 
 static void wake_lock_waiters(void *ctx);

@@ -71,7 +71,7 @@ static bool try_flock(struct mirror_locks *t, const struct request *rq)
 	/* All holders of a file have the same mode, so any of them decides. */
 	while (h && (h == rq->handle || !is_same_file(h->inode, rq->inode)))
 		h = LIST_NEXT(h, mirror_holders);
-	/* It moves to the front, or each of the file's waiters would search the whole list. */
+	/* The holder moves to the front, so that the file's other waiters find it at once. */
 	if (h) {
 		LIST_REMOVE(h, mirror_holders);
 		LIST_INSERT_HEAD(&t->holders, h, mirror_holders);
