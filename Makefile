@@ -312,6 +312,7 @@ $(call cluster_tests,slow_pages): | $(BUILD)/tests/cluster/stalled_invalidation.
 $(call cluster_tests,bound crash lock_directory losses working_dir writeback_moves): \
 	| $(BUILD)/tests/cluster/breakpoints.so
 $(call cluster_tests,late_entry): | $(BUILD)/tests/cluster/late_entry.so
+$(call cluster_tests,discarded_attr): | $(BUILD)/tests/cluster/discarded_attr.so
 $(call cluster_tests,lifecycle): | $(BUILD)/tests/cluster/aborted_read.so
 $(call cluster_tests,mounting): | $(BUILD)/tests/cluster/failing_start.so
 $(call cluster_tests,operations): | $(BUILD)/tests/cluster/poison.so

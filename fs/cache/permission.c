@@ -9,6 +9,7 @@
 #include "store/machine/command/acl.h"
 
 #include <errno.h>
+#include <stdlib.h>
 #include <unistd.h>
 
 /* --- The permissions that the kernel has cached --- */
@@ -91,43 +92,71 @@ struct permissions permission_cached(struct fs *fs, struct inode *n, int64_t sin
 								 : cached.permissions;
 }
 
-/* Returns the time since which the kernel may have had the permissions by which it checked `rq`.
- * The kernel discards attributes that race with a write or an invalidation, and then uses its old
- * ones. So time alone does not settle a file that only descriptors have reached since a change. */
-static int64_t permission_used_since(const struct request *rq, struct inode *n)
+/* Returns whether the kernel has certainly checked by the permissions that `n` has cached. */
+static bool permission_is_certain(struct fs *fs, struct inode *n)
 {
-	if (n->kind != INODE_FILE)
-		return rq->arrived_ns;
-	int64_t changed_ns = inode_permissions(&rq->fs->inodes, n).changed_ns;
-	bool looked_up = !n->version.apart && n->dentry.looked_up_ns >= changed_ns;
-	return looked_up ? rq->arrived_ns : PERMISSION_EVER_NS;
+	return permission_cached(fs, n, PERMISSION_EVER_NS).ino != 0;
 }
 
+/* Returns whether it has probably done so. A file that only descriptors reach never settles,
+ * because a stalled write can make the kernel discard its attributes for any time. */
 static bool permission_is_settled(const struct request *rq, struct inode *n)
 {
-	return permission_cached(rq->fs, n, permission_used_since(rq, n)).ino != 0;
+	int64_t changed_ns = inode_permissions(&rq->fs->inodes, n).changed_ns;
+	bool looked_up = n->kind != INODE_FILE ||
+			 (!n->version.apart && n->dentry.looked_up_ns >= changed_ns);
+
+	return permission_cached(rq->fs, n, looked_up ? rq->arrived_ns : PERMISSION_EVER_NS).ino;
+}
+
+/* Returns whether `n` has had the permissions of `r` cached since `since_ns`. */
+static bool permission_matches(struct fs *fs, struct inode *n, const struct record *r,
+			       int64_t since_ns)
+{
+	const struct permissions cached = permission_cached(fs, n, since_ns);
+	const struct permissions now = permissions_of(r);
+
+	return permissions_equal(&cached, &now);
+}
+
+/* Returns whether each caller whom the kernel admits has the access `want` by the cached
+ * permissions. That is so if they are certain, or if they give that access to all users. */
+static bool permission_needs_no_check(const struct request *rq, struct inode *n, unsigned want)
+{
+	const struct permissions p = permission_cached(rq->fs, n, rq->arrived_ns);
+	unsigned for_all = p.acl_crc ? 0 : p.mode & p.mode >> 3 & p.mode >> 6;
+
+	return !(want & ~for_all) || permission_is_certain(rq->fs, n);
 }
 
 /* --- Checks of files --- */
+
+/* Decides for a caller who has more groups than `struct credentials` holds. */
+static int permission_decide_by_all_groups(const struct request *rq, const struct record *r,
+					   unsigned want)
+{
+	struct acl_user user = caller_user(rq->uid, rq->gid, rq->pid);
+	struct acl_guard guard = {.uid = r->uid, .gid = r->gid, .mode = r->mode};
+
+	if (rq->fs->config.acl)
+		guard.acl = acl_access(r->xattrs);
+	bool permitted = acl_permits(&user, &guard, want);
+	free(user.groups);
+	return permitted ? 0 : -EACCES;
+}
 
 int permission_decide(const struct request *rq, struct credentials *c, const struct record *r,
 		      unsigned want)
 {
 	int error = credentials_permit(c, r, want);
 
-	if (error != -ESTALE)
-		return error;
-	caller_complete(c, rq->pid);
-	return credentials_permit(c, r, want);
-}
-
-static bool permission_stands(const struct request *rq, struct inode *n, const struct record *r)
-{
-	const struct permissions cached =
-					 permission_cached(rq->fs, n, permission_used_since(rq, n)),
-				 now = permissions_of(r);
-
-	return permissions_equal(&cached, &now);
+	if (error == -ESTALE) {
+		caller_complete(c, rq->pid);
+		error = credentials_permit(c, r, want);
+	}
+	if (error == -ESTALE && c->groups_count == RIGHTS_GROUPS_MAX)
+		error = permission_decide_by_all_groups(rq, r, want);
+	return error && caller_is_capable(rq->uid, rq->pid, r, want) ? 0 : error;
 }
 
 int permission_check(const struct request *rq, struct inode *n, const struct record *r,
@@ -135,28 +164,31 @@ int permission_check(const struct request *rq, struct inode *n, const struct rec
 {
 	struct credentials caller;
 
-	if (rq->uid == 0 || permission_stands(rq, n, r))
+	if (rq->uid == 0 || permission_matches(rq->fs, n, r, PERMISSION_EVER_NS))
 		return 0;
 	caller_init(&caller, rq->fs, rq->uid, rq->gid);
-	return permission_decide(rq, &caller, r, want);
+	int error = permission_decide(rq, &caller, r, want);
+	/* Only the kernel knows the groups and capabilities of a hidden caller. */
+	if (error && permission_is_settled(rq, n) &&
+	    permission_matches(rq->fs, n, r, rq->arrived_ns) && caller_is_hidden(rq->uid, rq->pid))
+		return 0;
+	return error;
 }
 
 /* Reads the newest record of a file, so that the daemon can repeat the kernel's permission check.
- * Returns -ENOENT if the kernel's check suffices. It never suffices if the permissions have changed
- * since `since_ns`. */
-static int permission_newest(const struct request *rq, struct inode *n, int64_t since_ns,
-			     struct record *r)
+ * Returns -ENOENT if the kernel's check suffices. */
+static int permission_newest(const struct request *rq, struct inode *n, struct record *r)
 {
 	struct rev stored;
 
 	if (rq->uid == 0 || !n->file.version)
 		return -ENOENT;
 	uint64_t version = n->file.version;
-	bool settled = permission_cached(rq->fs, n, since_ns).ino != 0;
+	bool certain = permission_is_certain(rq->fs, n);
 	uint64_t revision = mvcc_revision(rq->fs->mvcc);
-	if (settled && n->checked == revision)
+	if (certain && n->checked == revision)
 		return -ENOENT;
-	if (settled && mvcc_locate_inode(rq->fs->mvcc, n->ino, &stored) == 0 &&
+	if (certain && mvcc_locate_inode(rq->fs->mvcc, n->ino, &stored) == 0 &&
 	    stored.main == version) {
 		n->checked = revision;
 		return -ENOENT;
@@ -169,7 +201,7 @@ static int permission_newest(const struct request *rq, struct inode *n, int64_t 
 	 * ESTALE. */
 	if (n->version.superseded)
 		return -ESTALE;
-	return settled ? -ENOENT : file_record(&n->file, rq->fs->mvcc, r);
+	return certain ? -ENOENT : file_record(&n->file, rq->fs->mvcc, r);
 }
 
 /* Checks access against the permissions of the file version that `n` stands for, which may not be
@@ -186,25 +218,31 @@ static int permission_check_version(const struct request *rq, struct inode *n, u
 	return error;
 }
 
+/* The kernel executes a file with its cached set-ID bits and owner. So an inode that has had such
+ * bits must not run if they may be stale, or if its content was replaced. `r` is the newest record.
+ * After ESTALE, a call by path gets a new inode. */
+static int permission_check_set_id(struct fs *fs, struct inode *n, const struct record *r)
+{
+	bool replaced = r->rewritten > n->file.version;
+
+	if (!n->version.had_set_id ||
+	    (!replaced && permission_matches(fs, n, r, PERMISSION_EVER_NS)))
+		return 0;
+	n->version.apart = true;
+	return -ESTALE;
+}
+
 int permission_check_file(const struct request *rq, struct inode *n, unsigned want)
 {
 	struct record r = {0};
-	int error = permission_newest(rq, n, permission_used_since(rq, n), &r);
+	int error = permission_newest(rq, n, &r);
 
 	if (!error)
 		error = permission_check(rq, n, &r, want);
-	if (!error && file_version_of(&r) > n->file.version && !permission_is_settled(rq, n))
+	if (!error && file_version_of(&r) > n->file.version && !permission_is_certain(rq->fs, n))
 		error = permission_check_version(rq, n, want);
-	/* The kernel would execute the file with its cached set-ID bits and owner. A set-ID program
-	 * must not run if those are stale, or if its content was replaced. */
-	bool old = r.rewritten > n->file.version;
-	if (!error && want & X_OK && (old || !permission_stands(rq, n, &r))) {
-		const struct permissions cached = inode_permissions(&rq->fs->inodes, n).permissions;
-		bool same =
-			!old && cached.mode == r.mode && cached.uid == r.uid && cached.gid == r.gid;
-		if (!same && cached.ino && cached.mode != mode_without_privileges(cached.mode))
-			error = -ESTALE;
-	}
+	if (!error && want & X_OK)
+		error = permission_check_set_id(rq->fs, n, &r);
 	record_done(&r);
 	return error == -ENOENT ? 0 : error;
 }
@@ -212,7 +250,7 @@ int permission_check_file(const struct request *rq, struct inode *n, unsigned wa
 int permission_check_setattr(const struct request *rq, struct inode *n, const struct attr_change *a)
 {
 	struct record r = {0};
-	int error = permission_newest(rq, n, PERMISSION_EVER_NS, &r);
+	int error = permission_newest(rq, n, &r);
 	const struct permissions now = permissions_of(&r);
 
 	if (!error && !permissions_equal(&a->cached, &now)) {
@@ -245,7 +283,7 @@ static int permission_check_one(const struct request *rq, struct inode *n, unsig
 	if (mvcc_locate_in(fs->mvcc, n->ino, NULL, &ino, &stored) != 0)
 		return -ENOENT;
 	bool known = stored.main <= followed || mvcc_directories_revision(fs->mvcc) <= followed;
-	if (known && permission_is_settled(rq, n))
+	if (known && permission_needs_no_check(rq, n, want))
 		return 0;
 	int error = file_newest_record(fs->mvcc, n->ino, &r);
 	if (!error) {
@@ -269,8 +307,10 @@ int permission_check_above(const struct request *rq, struct inode *n)
 	for (n = inode_parent(&fs->inodes, n); n;) {
 		if (behind || !permission_is_settled(rq, n))
 			error = permission_check_one(rq, n, X_OK);
-		/* A directory that is removed has no permissions to check. */
-		if (error == -ENOENT)
+		bool refused = error == -EACCES || error == -ESTALE;
+		/* A directory that is removed has no permissions to check. One that was closed
+		 * long ago does not stop a caller who holds a directory below it. */
+		if (error == -ENOENT || (refused && permission_is_settled(rq, n)))
 			error = 0;
 		struct inode *above = error ? NULL : inode_parent(&fs->inodes, n);
 		inode_put(&fs->inodes, n);
@@ -299,7 +339,7 @@ int permission_check_found(const struct request *rq, struct inode *n)
 	bool quiet = directories <= followed &&
 		     !permission_is_recent(fs->cache->directories_changed_ns, rq->arrived_ns);
 	int error = permission_check_dir(rq, n, X_OK);
-	if (!error && quiet && permission_is_settled(rq, n))
+	if (!error && quiet && permission_needs_no_check(rq, n, X_OK))
 		n->checked = directories + 1;
 	return error;
 }
@@ -326,7 +366,12 @@ static void permission_attach_since(const struct request *rq, struct inode *n, i
 
 void permission_attach(const struct request *rq, struct inode *n, struct command *c)
 {
-	permission_attach_since(rq, n, rq->arrived_ns, c);
+	/* The state machine knows no capabilities. So it gets permissions that are not certain too,
+	 * if the daemon's own check has passed. That check says nothing of set-group-ID. */
+	bool checked = rq->uid && !permission_is_certain(rq->fs, n) && !(c->mode & S_ISGID) &&
+		       permission_check_one(rq, n, W_OK | X_OK) == 0;
+
+	permission_attach_since(rq, n, checked ? rq->arrived_ns : PERMISSION_EVER_NS, c);
 }
 
 void permission_attach_target(const struct request *rq, struct inode *n, struct command *c)

@@ -2,9 +2,14 @@
  * permissions.
  *
  * The kernel checks each call against its cached attributes. Each inode records those permissions,
- * and when another machine last changed them. Permissions are "settled" if they have not changed
- * for PERMISSION_SETTLE_NS. The kernel's decision stands if they are settled and match the newest
- * record. Otherwise the daemon decides by the newest record and the caller's credentials.
+ * and when another machine last changed them. They are "certain" if no other machine has done so
+ * during the inode's life. The kernel's decision stands if they are certain and match the newest
+ * record. Otherwise the daemon decides by the newest record and the caller's credentials, because
+ * the kernel does not tell whether it has taken new attributes.
+ *
+ * Permissions are "settled" if they have not changed for PERMISSION_SETTLE_NS. That must do where
+ * the daemon can't repeat the check: for hidden callers (caller.h), and for the directories above
+ * the one that a request names.
  *
  * For requests that change the store, the state machine does this check (permission_attach). Root
  * passes every check. Any thread may call these functions. docs/security-details.md describes the
@@ -19,9 +24,7 @@
  * change. */
 #define PERMISSION_SETTLE_NS INT64_C(1000000000)
 
-/* Pass this as `since_ns` to permission_cached to ask for permissions that no other machine has
- * ever changed during the inode's life. Calls such as chmod(2) need that, because the kernel checks
- * ownership against cached attributes of any age. */
+/* Pass this as `since_ns` to permission_cached to ask for permissions that are certain. */
 #define PERMISSION_EVER_NS 0
 
 /* Records that a reply or notification gives the kernel the permissions of `r` for `n`. For a file,
@@ -51,7 +54,8 @@ int permission_decide(const struct request *rq, struct credentials *c, const str
 int permission_check(const struct request *rq, struct inode *n, const struct record *r,
 		     unsigned want);
 /* Like permission_check, but it finds the file's newest record itself. It also returns -ESTALE if
- * another machine has changed and then deleted the file. */
+ * another machine has changed and then deleted the file, or if it would run with stale set-ID
+ * bits. */
 int permission_check_file(const struct request *rq, struct inode *n, unsigned want);
 /* Checks whether the caller may set these attributes of a file. Returns -EPERM, or an error of
  * permission_check_file. */
@@ -70,9 +74,8 @@ int permission_check_above(const struct request *rq, struct inode *n);
  * permission_check does, or with -ENOENT if `n` was removed. It includes
  * permission_check_above. */
 int permission_check_dir(const struct request *rq, struct inode *n, unsigned want);
-/* Like permission_check_dir with X_OK, for a LOOKUP that has found a name in `n`. If the
- * permissions have not changed for PERMISSION_SETTLE_NS, a success is cached until any directory
- * changes. */
+/* Like permission_check_dir with X_OK, for a LOOKUP that has found a name in `n`. A success that
+ * holds for all callers is cached until any directory changes. */
 int permission_check_found(const struct request *rq, struct inode *n);
 
 /* Adds to the command what the state machine needs to check the caller's rights on the directory

@@ -1,12 +1,32 @@
-/* caller.c: reads a caller's process and supplementary groups from /proc. */
+/* caller.c: reads a caller's process, supplementary groups and capabilities from /proc. */
 #include "fs/fuse/caller.h"
 
 #include "base/alloc.h"
 
+#include <errno.h>
 #include <inttypes.h>
+#include <linux/capability.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+/* What /proc/PID/status says of the thread that has sent a request. */
+struct caller_status {
+	/* The malloc'ed rest of the line "Groups:", or NULL if the groups are unknown. */
+	char *groups;
+	uint64_t capabilities; /* The effective set, or 0 if it is unknown. */
+	bool hidden;           /* See caller_is_hidden. */
+};
+
+static FILE *caller_open(pid_t thread, const char *file)
+{
+	char name[64];
+
+	snprintf(name, sizeof(name), "/proc/%d/%s", (int)thread, file);
+	return fopen(name, "re");
+}
 
 void caller_init(struct credentials *c, const struct fs *fs, uint32_t uid, uint32_t gid)
 {
@@ -19,11 +39,10 @@ void caller_init(struct credentials *c, const struct fs *fs, uint32_t uid, uint3
 
 pid_t caller_process(pid_t thread)
 {
-	char name[64], line[128];
+	FILE *f = caller_open(thread, "status");
+	char line[128];
 	int process = 0;
 
-	snprintf(name, sizeof(name), "/proc/%d/status", (int)thread);
-	FILE *f = thread > 0 ? fopen(name, "re") : NULL;
 	if (!f)
 		return 0;
 	while (fgets(line, sizeof(line), f) && sscanf(line, "Tgid: %d", &process) != 1)
@@ -32,27 +51,36 @@ pid_t caller_process(pid_t thread)
 	return process;
 }
 
-/* Returns the malloc'ed rest of the line "Groups:" in /proc/PID/status. Returns NULL if the thread
- * does not run as `uid`. */
-static char *caller_read_groups(pid_t thread, uint32_t uid)
+static struct caller_status caller_read_status(pid_t thread, uint32_t uid)
 {
-	char name[64], *line = NULL, *groups = NULL;
+	FILE *f = caller_open(thread, "status");
+	uint32_t real = UINT32_MAX, fsuid = UINT32_MAX;
+	struct caller_status status = {0};
+	char *line = NULL;
 	size_t size = 0;
-	uint32_t fsuid = 0;
 
-	snprintf(name, sizeof(name), "/proc/%d/status", (int)thread);
-	FILE *f = thread > 0 ? fopen(name, "re") : NULL;
-	if (!f)
-		return NULL;
-	while (!groups && getline(&line, &size, f) > 0) {
-		if (strncmp(line, "Groups:", 7) == 0 && fsuid == uid)
-			groups = strdup(line + 7);
-		else
-			sscanf(line, "Uid: %*u %*u %*u %" SCNu32, &fsuid);
+	if (!f) {
+		status.hidden = errno == ENOENT || errno == EPERM || errno == EACCES;
+		return status;
 	}
+	while (getline(&line, &size, f) > 0) {
+		/* access(2) acts for the real user. */
+		if (strncmp(line, "Groups:", 7) == 0 && (fsuid == uid || real == uid))
+			status.groups = strdup(line + 7);
+		else if (strncmp(line, "CapEff:", 7) == 0 && fsuid == uid)
+			status.capabilities = strtoull(line + 7, NULL, 16);
+		else if (strncmp(line, "Uid:", 4) == 0)
+			sscanf(line + 4, "%" SCNu32 " %*u %*u %" SCNu32, &real, &fsuid);
+	}
+	status.hidden = fsuid == 0 && !status.groups;
 	free(line);
 	fclose(f);
-	return groups;
+	return status;
+}
+
+static char *caller_read_groups(pid_t thread, uint32_t uid)
+{
+	return caller_read_status(thread, uid).groups;
 }
 
 static bool caller_next_group(char **at, uint32_t *gid)
@@ -101,4 +129,55 @@ bool caller_in_group(const struct fuse_ctx *caller, uint32_t gid)
 		found = other == gid;
 	free(groups);
 	return found;
+}
+
+bool caller_is_hidden(uint32_t uid, pid_t thread)
+{
+	const struct caller_status status = caller_read_status(thread, uid);
+
+	free(status.groups);
+	return status.hidden;
+}
+
+static bool caller_shares_user_namespace(pid_t thread)
+{
+	struct stat theirs, ours;
+	char name[64];
+
+	snprintf(name, sizeof(name), "/proc/%d/ns/user", (int)thread);
+	return stat(name, &theirs) == 0 && stat("/proc/self/ns/user", &ours) == 0 &&
+	       theirs.st_ino == ours.st_ino;
+}
+
+/* Returns whether the thread's user namespace has the daemon's `id`. `map` is "uid_map" or
+ * "gid_map". */
+static bool caller_maps(pid_t thread, const char *map, uint32_t id)
+{
+	FILE *f = caller_open(thread, map);
+	uint32_t first, count;
+	bool found = false;
+
+	if (!f)
+		return false;
+	while (!found && fscanf(f, "%*u %" SCNu32 " %" SCNu32, &first, &count) == 2)
+		found = id >= first && id - first < count;
+	fclose(f);
+	return found;
+}
+
+bool caller_is_capable(uint32_t uid, pid_t thread, const struct record *r, unsigned want)
+{
+	const struct caller_status status = caller_read_status(thread, uid);
+	bool dir = S_ISDIR(r->mode);
+	uint64_t enough = 0;
+
+	free(status.groups);
+	if (dir ? !(want & W_OK) : want == R_OK)
+		enough |= 1u << CAP_DAC_READ_SEARCH;
+	if (dir || !(want & X_OK) || r->mode & 0111)
+		enough |= 1u << CAP_DAC_OVERRIDE;
+	if (!(status.capabilities & enough))
+		return false;
+	return caller_shares_user_namespace(thread) ||
+	       (caller_maps(thread, "uid_map", r->uid) && caller_maps(thread, "gid_map", r->gid));
 }

@@ -1,8 +1,9 @@
 /* caller.h: the credentials of the process that sent a request.
  *
- * FUSE reports the user and one group. The supplementary groups come from /proc/PID/status. They
- * stay unknown for a process of another PID namespace. They also stay unknown for a thread that
- * acts for a user other than its own, as in an NFS server. Any thread may call these functions. */
+ * FUSE reports the user and one group. The supplementary groups and the capabilities come from
+ * /proc/PID/status. They stay unknown for a process outside the daemon's PID namespace. They also
+ * stay unknown for a thread that acts for a user other than its own, as in an NFS server. Any
+ * thread may call these functions. */
 #ifndef TALLY_FS_FUSE_CALLER_H
 #define TALLY_FS_FUSE_CALLER_H
 
@@ -20,6 +21,13 @@ struct acl_user caller_user(uint32_t uid, uint32_t gid, pid_t thread);
 /* Returns whether the caller is root, or is known to be in the group. It reads /proc only if
  * needed. */
 bool caller_in_group(const struct fuse_ctx *caller, uint32_t gid);
+/* Returns whether a capability gives the thread the access `want` (bits as for access(2)) to `r`.
+ * The rules are those of generic_permission in Linux. So the thread's user namespace must have the
+ * file's owner and group. */
+bool caller_is_capable(uint32_t uid, pid_t thread, const struct record *r, unsigned want);
+/* Returns whether the caller's credentials are unknown for a reason that only root can bring about:
+ * /proc does not show the thread, or a thread of root acts for `uid`. */
+bool caller_is_hidden(uint32_t uid, pid_t thread);
 /* Returns the id of the thread's process, or 0 if the thread has ended or can't be seen. */
 pid_t caller_process(pid_t thread);
 

@@ -530,6 +530,7 @@ static struct inode *version_create(struct inodes *t, const struct record *r)
 	n->ino = r->ino;
 	n->dentry.named_revision = file_version_of(r);
 	n->cached.permissions = permissions_of(r);
+	inode_note_set_id(n, r->mode);
 	file_init(&n->file, r, 0);
 	n->file.dirty_budget = &t->dirty_budget;
 	n->file.observer = &t->edits;
@@ -598,6 +599,7 @@ struct inode *inode_create(struct inodes *t, struct inode *parent, const char *n
 	struct inode *n = inode_allocate(t, INODE_FILE, r->mode);
 	n->ino = r->ino;
 	n->cached.permissions = permissions_of(r);
+	inode_note_set_id(n, r->mode);
 	file_init(&n->file, r, 0);
 	n->file.dirty_budget = &t->dirty_budget;
 	n->file.observer = &t->edits;
@@ -686,11 +688,18 @@ struct cached_permissions inode_permissions(struct inodes *t, const struct inode
 	return cached;
 }
 
+void inode_note_set_id(struct inode *n, uint32_t mode)
+{
+	if (mode != mode_without_privileges(mode))
+		n->version.had_set_id = true;
+}
+
 void inode_set_permissions(struct inodes *t, struct inode *n,
 			   const struct cached_permissions *cached)
 {
 	pthread_mutex_lock(&t->lock);
 	n->cached = *cached;
+	inode_note_set_id(n, cached->permissions.mode);
 	inode_observe(t, n);
 	pthread_mutex_unlock(&t->lock);
 }

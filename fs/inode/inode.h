@@ -196,6 +196,8 @@ struct inode_version {
 	/* True once the inode has been opened. Only the first open asks the store whether a newer
 	 * version exists (fs/sync/revalidate.c). */
 	atomic_bool opened;
+	/* True once the cached permissions have had a set-ID bit, which the kernel may keep. */
+	atomic_bool had_set_id;
 	/* True if the store has a newer version of the file. */
 	atomic_bool superseded;
 	/* True if the inode has switched to a shorter version while it was not open. The kernel may
@@ -447,6 +449,8 @@ struct inode *inode_parent(struct inodes *t, struct inode *n);
 struct cached_permissions inode_permissions(struct inodes *t, const struct inode *n);
 void inode_set_permissions(struct inodes *t, struct inode *n,
 			   const struct cached_permissions *cached);
+/* Sets n->version.had_set_id if the kernel, which may have `mode`, would change IDs by it. */
+void inode_note_set_id(struct inode *n, uint32_t mode);
 /* Sets the inode number that the store gave a new file. It is usually the preallocated number. */
 void inode_set_ino(struct inodes *t, struct inode *n, uint64_t ino);
 /* Call this before the file switches to the record `newer` from another machine. If the file has

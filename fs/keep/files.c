@@ -153,10 +153,12 @@ static void file_fields(struct fields *c, struct inode *n, uint32_t *journal)
 	FIELD(c, n->mapping.writebacks);
 	FIELD(c, n->mapping.shared_memory);
 	FIELD(c, mapping_wrote);
-	/* The record has five unused fields here. */
-	for (int i = 0; i < 5; i++)
+	FIELD(c, n->version.had_set_id);
+	/* The record has four unused fields here. */
+	for (int i = 0; i < 4; i++)
 		FIELD(c, (uint64_t){0});
 	if (c->decodes && fields_check(c, w.lost <= 0 && w.lost > -KEPT_ERRNO_END)) {
+		inode_note_set_id(n, n->file.st.st_mode);
 		n->mapping.wrote = mapping_wrote;
 		n->recorded &= RECORDED_DIRTY | RECORDED_STALE;
 		writeback_restore(n, &w);

@@ -35,3 +35,8 @@ struct cluster *cluster_up_with_late_entry(int count, const char *options)
 {
 	return cluster_up_with("late_entry", count, options);
 }
+
+struct cluster *cluster_up_with_discarded_attr(int count, const char *options)
+{
+	return cluster_up_with("discarded_attr", count, options);
+}

@@ -11,5 +11,7 @@ struct cluster *cluster_up_without_notifications(int count, const char *options)
 struct cluster *cluster_up_with_gate(int count, const char *options);
 /* Like cluster_up, but a test can delay a reply to a LOOKUP (tests/cluster/late_entry.c). */
 struct cluster *cluster_up_with_late_entry(int count, const char *options);
+/* Like cluster_up, but each inode keeps its first attributes (tests/cluster/discarded_attr.c). */
+struct cluster *cluster_up_with_discarded_attr(int count, const char *options);
 
 #endif

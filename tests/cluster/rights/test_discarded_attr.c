@@ -1,0 +1,242 @@
+/* Tests that rights end although the kernel never takes the new permissions, and that the daemon's
+ * own check admits those whom the kernel would admit.
+ *
+ * Root acts on the first machine, "there", and a user on the second, "here". */
+#include "fs/cache/permission.h"
+#include "tests/lib/files.h"
+#include "tests/lib/notifications.h"
+#include "tests/lib/posix.h"
+#include "tests/lib/run.h"
+
+#include <fcntl.h>
+#include <grp.h>
+#include <linux/capability.h>
+#include <sched.h>
+#include <stdio.h>
+#include <sys/prctl.h>
+#include <sys/syscall.h>
+#include <sys/xattr.h>
+#include <unistd.h>
+
+#define STAFF 61000
+#define ALICE 61001
+#define BOB 61002
+
+static struct cluster *cluster;
+static int file, dir, public_dir, program;
+
+static const char *there(const char *name)
+{
+	return path("%s/%s", cluster->nodes[0].mount, name);
+}
+
+static const char *here(const char *name)
+{
+	return path("%s/%s", cluster->nodes[1].mount, name);
+}
+
+static void set_there(const char *name, uid_t owner, gid_t group, mode_t mode)
+{
+	works(chown(there(name), owner, group));
+	works(chmod(there(name), mode));
+}
+
+/* Changes the permissions of a file that is open here, and returns the descriptor. */
+static int change_while_open(const char *name, mode_t old, mode_t mode)
+{
+	struct statx cached;
+
+	set_there(name, 0, ALICE, old);
+	int fd = (int)works(open(here(name), O_RDONLY | O_CLOEXEC));
+	set_there(name, BOB, STAFF, mode);
+	refused(ENOENT, access(here("barrier"), F_OK));
+	equal(posix_mode(here(name)), mode);
+	works(statx(fd, "", AT_EMPTY_PATH | AT_STATX_DONT_SYNC, STATX_MODE, &cached));
+	equal(cached.stx_mode & 07777, old);
+	return fd;
+}
+
+/* Leaves "f" and "d" to Bob and the staff, while the kernel here takes them for public. */
+static void prepare(void)
+{
+	works(chmod(cluster->dir, 0755));
+	works(mkdir(there("d"), 0777));
+	works(mkdir(there("public"), 0777));
+	equal(file_write(there("d/in"), "secret"), 0);
+	equal(file_write(there("f"), "secret"), 0);
+	equal(file_write(there("program"), "no program"), 0);
+	works(setxattr(there("f"), "user.a", "1", 1, 0));
+	file = change_while_open("f", 0666, 0660);
+	dir = change_while_open("d", 0777, 0770);
+	public_dir = change_while_open("public", 02777, 02777);
+	program = change_while_open("program", 04755, 0755);
+	/* Before this time has passed, the daemon would check every call anyway. */
+	usleep(PERMISSION_SETTLE_NS / 1000 * 6 / 5);
+}
+
+static void expect_no_writes(void)
+{
+	refused(EACCES, open(here("f"), O_WRONLY));
+	refused(EACCES, truncate(here("f"), 0));
+	refused(EACCES, openat(dir, "new", O_WRONLY | O_CREAT, 0600));
+	refused(EACCES, mkdirat(dir, "sub", 0700));
+	refused(EACCES, renameat(dir, "in", dir, "out"));
+}
+
+static void expect_no_access(void)
+{
+	refused(EACCES, open(here("f"), O_RDONLY));
+	refused(EACCES, getxattr(here("f"), "user.a", NULL, 0));
+	refused(EACCES, open(here("d"), O_RDONLY));
+	refused(EACCES, openat(dir, "in", O_RDONLY));
+	expect_no_writes();
+}
+
+static void expect_reads(void)
+{
+	holds(file_is(here("f"), "secret"));
+	holds(file_is(here("d/in"), "secret"));
+	close((int)works(open(here("d"), O_RDONLY)));
+}
+
+static void expect_access(void)
+{
+	expect_reads();
+	close((int)works(open(here("f"), O_WRONLY)));
+	equal(file_write(here("d/mine"), "1"), 0);
+	works(renameat(dir, "mine", dir, "moved"));
+	works(unlinkat(dir, "moved", 0));
+}
+
+static void as_alice_with(int capability)
+{
+	struct __user_cap_header_struct head = {_LINUX_CAPABILITY_VERSION_3, 0};
+	struct __user_cap_data_struct sets[2];
+
+	posix_as(ALICE, ALICE, ALICE);
+	works(syscall(SYS_capget, &head, sets));
+	sets[0].effective = 1u << capability;
+	works(syscall(SYS_capset, &head, sets));
+}
+
+/* Gives Alice more groups than a command can list. `highest` comes last in /proc. */
+static void as_alice_in_many_groups(gid_t highest)
+{
+	gid_t groups[2 * RIGHTS_GROUPS_MAX];
+
+	posix_as_root();
+	for (gid_t i = 0; i < 2 * RIGHTS_GROUPS_MAX; i++)
+		groups[i] = highest - i;
+	works(setgroups(2 * RIGHTS_GROUPS_MAX, groups));
+	works(setegid(ALICE));
+	works(seteuid(ALICE));
+}
+
+static void only_the_new_owner_and_group_have_access(void)
+{
+	posix_as(BOB, BOB, BOB);
+	expect_access();
+	posix_as(ALICE, ALICE, STAFF);
+	expect_access();
+	posix_as(ALICE, ALICE, ALICE);
+	expect_no_access();
+}
+
+static void each_of_many_groups_counts(void)
+{
+	as_alice_in_many_groups(STAFF);
+	expect_access();
+	as_alice_in_many_groups(STAFF - 1);
+	expect_no_access();
+}
+
+static void a_capability_gives_what_it_gives_on_a_disk(void)
+{
+	as_alice_with(CAP_DAC_OVERRIDE);
+	expect_access();
+	as_alice_with(CAP_DAC_READ_SEARCH);
+	expect_reads();
+	expect_no_writes();
+	as_alice_with(CAP_NET_BIND_SERVICE);
+	expect_no_access();
+}
+
+static void try_as_root_of_own_namespace(void)
+{
+	posix_as(ALICE, ALICE, ALICE);
+	/* Some systems forbid this, and the thread sanitizer's own thread prevents it. */
+	if (unshare(CLONE_NEWUSER) != 0) {
+		note("Alice can't have a user namespace");
+		return;
+	}
+	works(prctl(PR_SET_DUMPABLE, 1));
+	equal(file_write("/proc/self/setgroups", "deny"), 0);
+	equal(file_write("/proc/self/uid_map", path("%d %d 1", BOB, ALICE)), 0);
+	equal(file_write("/proc/self/gid_map", path("%d %d 1", STAFF, ALICE)), 0);
+	expect_no_access();
+}
+
+static void a_user_namespace_gives_nothing(void)
+{
+	posix_in_child(try_as_root_of_own_namespace);
+}
+
+static void a_new_file_is_not_setgid_to_a_foreign_group(void)
+{
+	posix_as(ALICE, ALICE, ALICE);
+	works(mknodat(public_dir, "node", S_IFREG | 02755, 0));
+	equal(posix_mode(here("public/node")), 0755);
+}
+
+/* ENOEXEC shows that the kernel has opened the file. */
+static void a_program_does_not_run_with_its_old_setuid(void)
+{
+	posix_as(ALICE, ALICE, ALICE);
+	refused(ESTALE, execl(path("/proc/self/fd/%d", program), "program", (char *)NULL));
+	refused(ENOEXEC, execl(here("program"), "program", (char *)NULL));
+}
+
+static void run_prepared(void **state)
+{
+	const struct posix_rule *rule = *state;
+	bool first = !cluster;
+
+	if (first)
+		cluster = cluster_up_with_discarded_attr(2, "allow_other,timeout=30s");
+	posix_start();
+	if (first)
+		prepare();
+	rule->check();
+	posix_finish();
+}
+
+#define TEST(body)                                                                                 \
+	{                                                                                          \
+		.name = #body, .test_func = run_prepared, .teardown_func = posix_leave,            \
+		.initial_state = &(struct posix_rule)POSIX_RULE(body)                              \
+	}
+
+static int teardown(void **state)
+{
+	if (cluster) {
+		close(file);
+		close(dir);
+		close(public_dir);
+		close(program);
+	}
+	return cluster_teardown(state);
+}
+
+int main(void)
+{
+	const struct CMUnitTest tests[] = {
+		TEST(only_the_new_owner_and_group_have_access),
+		TEST(each_of_many_groups_counts),
+		TEST(a_capability_gives_what_it_gives_on_a_disk),
+		TEST(a_user_namespace_gives_nothing),
+		TEST(a_new_file_is_not_setgid_to_a_foreign_group),
+		TEST(a_program_does_not_run_with_its_old_setuid),
+	};
+
+	return cmocka_run_group_tests(tests, NULL, teardown);
+}
