@@ -382,7 +382,7 @@ static bool mount_cancelled(void *ctx)
 	if (d->mounting_ns && clock_mono_ns() - d->mounting_ns >= d->options.store.timeout_ns) {
 		fprintf(stderr,
 			"tallyfs: %s has shown more than this node has now, and waits for the "
-			"cluster: start the other members\n",
+			"cluster: start the other members, or make room if DATA is full\n",
 			d->mountpoint);
 		d->mounting_ns = 0;
 		daemonize_ready(&d->background);
