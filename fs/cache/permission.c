@@ -368,7 +368,8 @@ void permission_attach(const struct request *rq, struct inode *n, struct command
 {
 	/* The state machine knows no capabilities. So it gets permissions that are not certain too,
 	 * if the daemon's own check has passed. That check says nothing of set-group-ID. */
-	bool checked = rq->uid && !permission_is_certain(rq->fs, n) && !(c->mode & S_ISGID) &&
+	bool makes_setgid = c->type != COMMAND_RESERVE && c->mode & S_ISGID;
+	bool checked = rq->uid && !permission_is_certain(rq->fs, n) && !makes_setgid &&
 		       permission_check_one(rq, n, W_OK | X_OK) == 0;
 
 	permission_attach_since(rq, n, checked ? rq->arrived_ns : PERMISSION_EVER_NS, c);

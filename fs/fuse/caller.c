@@ -72,7 +72,7 @@ static struct caller_status caller_read_status(pid_t thread, uint32_t uid)
 		else if (strncmp(line, "Uid:", 4) == 0)
 			sscanf(line + 4, "%" SCNu32 " %*u %*u %" SCNu32, &real, &fsuid);
 	}
-	status.hidden = fsuid == 0 && !status.groups;
+	status.hidden = real == 0 && fsuid == 0;
 	free(line);
 	fclose(f);
 	return status;

@@ -25,8 +25,8 @@ bool caller_in_group(const struct fuse_ctx *caller, uint32_t gid);
  * The rules are those of generic_permission in Linux. So the thread's user namespace must have the
  * file's owner and group. */
 bool caller_is_capable(uint32_t uid, pid_t thread, const struct record *r, unsigned want);
-/* Returns whether the caller's credentials are unknown for a reason that only root can bring about:
- * /proc does not show the thread, or a thread of root acts for `uid`. */
+/* Returns whether the caller's credentials are unknown because /proc does not show the thread, or
+ * because a thread of root acts for `uid`. `uid` is not 0. */
 bool caller_is_hidden(uint32_t uid, pid_t thread);
 /* Returns the id of the thread's process, or 0 if the thread has ended or can't be seen. */
 pid_t caller_process(pid_t thread);

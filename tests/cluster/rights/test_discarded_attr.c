@@ -2,6 +2,7 @@
  * own check admits those whom the kernel would admit.
  *
  * Root acts on the first machine, "there", and a user on the second, "here". */
+#include "base/clock.h"
 #include "fs/cache/permission.h"
 #include "tests/lib/files.h"
 #include "tests/lib/notifications.h"
@@ -56,6 +57,12 @@ static int change_while_open(const char *name, mode_t old, mode_t mode)
 	return fd;
 }
 
+/* The tests are about the time after this period, in which the daemon checks every caller. */
+static bool has_settled(void *changed_ns)
+{
+	return clock_mono_ns() - *(int64_t *)changed_ns > PERMISSION_SETTLE_NS;
+}
+
 /* Leaves "f" and "d" to Bob and the staff, while the kernel here takes them for public. */
 static void prepare(void)
 {
@@ -70,8 +77,8 @@ static void prepare(void)
 	dir = change_while_open("d", 0777, 0770);
 	public_dir = change_while_open("public", 02777, 02777);
 	program = change_while_open("program", 04755, 0755);
-	/* Before this time has passed, the daemon would check every call anyway. */
-	usleep(PERMISSION_SETTLE_NS / 1000 * 6 / 5);
+	int64_t changed_ns = clock_mono_ns();
+	holds(wait_until(has_settled, &changed_ns, CLUSTER_WAIT_MS));
 }
 
 static void expect_no_writes(void)
@@ -103,7 +110,7 @@ static void expect_access(void)
 {
 	expect_reads();
 	close((int)works(open(here("f"), O_WRONLY)));
-	equal(file_write(here("d/mine"), "1"), 0);
+	works(close((int)works(openat(dir, "mine", O_WRONLY | O_CREAT | O_EXCL, 02755))));
 	works(renameat(dir, "mine", dir, "moved"));
 	works(unlinkat(dir, "moved", 0));
 }
