@@ -95,6 +95,28 @@ static void settle(struct actor *a, enum lin_outcome outcome)
 	a->failed += outcome == LIN_FAILED;
 }
 
+/* --- forks of the test --- */
+
+/* The test forks to run commands, and each child inherits the actors' open files. If the child
+ * closes one first, the actor's close only holds the save. No other machine need show it until the
+ * child's close has ended. */
+static atomic_uint forks_begun, forks_ended;
+
+static void fork_begins(void)
+{
+	forks_begun++;
+}
+
+static void fork_ends(void)
+{
+	forks_ended++;
+}
+
+__attribute__((constructor)) static void count_forks(void)
+{
+	pthread_atfork(fork_begins, fork_ends, NULL);
+}
+
 /* --- operations on files --- */
 
 /* These errors mean a full disk or a wrong clock. The node has not even proposed the change. */
@@ -110,12 +132,18 @@ static enum lin_outcome put(struct actor *a, const char *name, int flags, uint64
 {
 	char text[32];
 	int size = snprintf(text, sizeof(text), "%012" PRIu64 "\n", id);
+	unsigned forks = forks_ended;
 	int fd = openat(a->dir_fd, name, O_WRONLY | O_CLOEXEC | flags, 0644);
 
 	if (fd < 0)
 		return LIN_FAILED;
 	int error = write(fd, text, (size_t)size) == size ? 0 : errno;
 	bool refused = is_refusal(-error);
+	/* After a fork, the close may not be the last one. */
+	if (!error && forks_begun != forks && fsync(fd) != 0) {
+		close(fd);
+		return LIN_UNKNOWN;
+	}
 	if (close(fd) != 0) {
 		error = errno;
 		refused = refused || (is_refusal(-error) && !(flags & O_APPEND));
@@ -193,27 +221,6 @@ static int read_and_remember(struct actor *a, uint64_t key, const char *name, ui
 	atomic_fetch_add(&a->reads, 1);
 	remember(a, &op);
 	return count;
-}
-
-/* --- forks of the test --- */
-
-/* The test forks to run commands, and each child inherits the actors' open files. If the child
- * closes one first, the actor's close only holds the save. A serial read need not show it yet. */
-static atomic_uint forks_begun, forks_ended;
-
-static void fork_begins(void)
-{
-	forks_begun++;
-}
-
-static void fork_ends(void)
-{
-	forks_ended++;
-}
-
-__attribute__((constructor)) static void count_forks(void)
-{
-	pthread_atfork(fork_begins, fork_ends, NULL);
 }
 
 /* --- the kinds of files --- */
