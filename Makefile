@@ -188,7 +188,8 @@ $(ETCD_OBJ): private ALL_CFLAGS += -I$(BUILD)
 $(ETCD_OBJ): $(ETCD_PB).h
 
 # These pages are built into tallyctl, for `tallyctl help TOPIC`. Each line becomes a C string.
-TOPICS := $(sort $(wildcard docs/tasks/*.md)) $(sort $(wildcard docs/reference/*.md)) docs/etcd.md
+TOPICS := $(sort $(wildcard docs/tasks/*.md)) $(sort $(wildcard docs/reference/*.md)) docs/etcd.md \
+	docs/semantics.md
 $(BUILD)/topics.inc: $(TOPICS) docs/tasks docs/reference
 	@mkdir -p $(@D)
 	@echo "  GEN  $@"
