@@ -152,14 +152,15 @@ static uint32_t majority_position(const uint64_t *values, uint32_t count, uint32
 }
 
 struct disk_limits disk_table_limits(const struct disk_table *r, const struct raft_members *members,
-				     uint64_t written, int64_t now_ns)
+				     const struct disk_table_entry *assumed, uint64_t written,
+				     int64_t now_ns)
 {
 	const struct disk_table_entry *known[RAFT_MEMBERS_MAX];
 	uint64_t room[RAFT_MEMBERS_MAX], most[RAFT_MEMBERS_MAX];
 	uint32_t count = 0, voters = members->voters_count;
 	for (uint32_t i = 0; i < voters; i++) {
 		const struct disk_table_entry *m = report_of(r, members->voters[i], now_ns);
-		if (!m)
+		if (!m && !(m = assumed))
 			continue;
 		const struct free_space *b = &m->bytes;
 		/* The bytes that the member has yet to store pass through its log first. */
@@ -229,6 +230,8 @@ int disk_space_decode(struct span payload, struct free_space *out)
 #define TELL_NS INT64_C(1000000000)
 /* With more free disk space than this, a node reports to the other members only once a second. */
 #define PLENTY (UINT64_C(1) << 30)
+/* After a start or an outage, each member that is up has reported within this time. */
+#define CONTACT_NS (3 * TELL_NS)
 
 /* Returns the size of LMDB's file on disk. LMDB's own statistics lag behind during a commit. */
 static uint64_t store_bytes(const struct disk_monitor *m)
@@ -302,6 +305,15 @@ static uint64_t disk_capacity(const struct disk_monitor *m, const struct mvcc_st
 	return most != UINT64_MAX && (quota == 0 || most < quota) ? most : quota;
 }
 
+void disk_monitor_receive(struct disk_monitor *m, uint64_t id, struct free_space bytes,
+			  int64_t now_ns)
+{
+	if (m->heard_ns == 0 || now_ns - m->heard_ns > CONTACT_NS)
+		m->contact_ns = now_ns;
+	m->heard_ns = now_ns;
+	disk_table_record(&m->room, id, bytes, now_ns);
+}
+
 bool disk_monitor_has_room(const struct disk_monitor *m, uint64_t id, int64_t now_ns)
 {
 	const struct disk_table_entry *report = report_of(&m->room, id, now_ns);
@@ -322,13 +334,17 @@ static uint64_t find_full_member(const struct disk_monitor *m, int64_t now_ns)
 	return 0;
 }
 
+/* A silent voter counts as down only while this node keeps hearing other members. Otherwise the
+ * silence may be this node's own, and the voter's disk counts like this node's. So a full member
+ * whose report comes first does not pass for a part of the majority. */
 static void publish_limits(struct disk_monitor *m, struct free_space own, int64_t now_ns)
 {
-	struct disk_limits limits =
-		disk_table_limits(&m->room, peers_members(m->peers), own.written, now_ns);
+	const struct disk_table_entry self = {m->peers->self, own, now_ns};
+	bool hears = now_ns - m->heard_ns <= CONTACT_NS && m->heard_ns - m->contact_ns > CONTACT_NS;
+	struct disk_limits limits = disk_table_limits(&m->room, peers_members(m->peers),
+						      hears ? NULL : &self, own.written, now_ns);
 	if (limits.fullest.id == 0)
-		limits = (struct disk_limits){{m->peers->self, own, now_ns},
-					      own.written + own.spare};
+		limits = (struct disk_limits){self, own.written + own.spare};
 	atomic_store(&m->fullest_member, limits.fullest.id);
 	atomic_store(&m->fullest_size, limits.fullest.bytes.size);
 	atomic_store(&m->left, limits.fullest.bytes.left);

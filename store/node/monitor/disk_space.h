@@ -90,10 +90,11 @@ struct disk_limits {
 	/* The count of all bytes ever stored (apply_written) up to which a majority has room. */
 	uint64_t written_max;
 };
-/* `written` is the present count. A silent voter is no part of the majority. Returns zeros if all
- * voters are silent. */
+/* `written` is the present count. A silent voter counts like `assumed`. If that is NULL, a silent
+ * voter is no part of the majority. Returns zeros if no voter counts. */
 struct disk_limits disk_table_limits(const struct disk_table *r, const struct raft_members *members,
-				     uint64_t written, int64_t now_ns);
+				     const struct disk_table_entry *assumed, uint64_t written,
+				     int64_t now_ns);
 
 /* Returns the highest disk_history_limit that a majority of the voters allows. A silent voter
  * allows any size, so a minority of full disks never cuts the history. So does a voter that has yet
@@ -124,6 +125,8 @@ struct disk_monitor {
 	bool log_stands;    /* This node's log takes no entries for lack of space. */
 	bool unfit_to_lead; /* This node has no room for new data, but a majority has. */
 	int64_t sent_ns;    /* The time at which this node last reported its free space. */
+	int64_t heard_ns;   /* The time of the last report from any other member. */
+	int64_t contact_ns; /* The time since which such reports have come without a long pause. */
 	/* The most that live data plus history could take on the members' disks, for each disk
 	 * measurement of the last second. An item is 0 if the disks allowed more than quota=. */
 	uint64_t capacities[DISK_MEASUREMENTS];
@@ -173,6 +176,9 @@ struct disk_monitor {
  * `snapshot_failed` says that this node needs a snapshot that it could not store. */
 bool disk_monitor_tick(struct disk_monitor *m, struct wal_writer *writer, bool snapshot_failed,
 		       struct mvcc_stats *stats, int64_t now_ns);
+/* Records the free space that another member has reported. */
+void disk_monitor_receive(struct disk_monitor *m, uint64_t id, struct free_space bytes,
+			  int64_t now_ns);
 /* Returns whether a member has lately reported room for new data. */
 bool disk_monitor_has_room(const struct disk_monitor *m, uint64_t id, int64_t now_ns);
 /* Counts a frame of this size, whose entries or commands go into the Raft log. */

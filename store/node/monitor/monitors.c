@@ -25,7 +25,7 @@ static void receive_space_or_report(struct monitors *m, const struct peer_frame 
 	struct free_space bytes;
 	int64_t now_ns = clock_mono_ns();
 	if (disk_space_decode(frame->payload, &bytes) == 0)
-		disk_table_record(&m->disks.room, frame->from, bytes, now_ns);
+		disk_monitor_receive(&m->disks, frame->from, bytes, now_ns);
 	else
 		report_monitor_receive(&m->reports, frame->from, frame->payload, now_ns);
 }

@@ -253,6 +253,28 @@ static void a_full_member_takes_its_mount_over_without_a_command(void **state)
 	script_says(c, "cat $m3/kept", "old\n");
 }
 
+/* A member with over 1 GiB free reports less often than a full one. So a new daemon first hears of
+ * the full disk, and must not take the other member for down. */
+static void a_healthy_member_restarts_beside_a_full_one(void **state)
+{
+	(void)state;
+	cluster_require();
+	struct cluster *c = cluster_new(3, "keep_mount=5m,timeout=5m");
+	for (int i = 0; i < c->count; i++)
+		assert_int_equal(mount("tmpfs", c->nodes[i].data, "tmpfs", 0,
+				       i < 2 ? "size=4g" : "size=40m"),
+				 0);
+	cluster_start(c);
+	fill_third_member(c);
+	script_says(c, "ctl1 --timeout 30s move-leader n1", "leader n1\n");
+	for (int round = 0; round < 4; round++) {
+		assert_int_equal(node_end(c, 1), 0);
+		node_spawn(c, 1);
+		for (int i = 0; i < 50; i++)
+			assert_int_equal(file_write(path("%s/saved", c->nodes[1].mount), "1"), 0);
+	}
+}
+
 static void a_majority_of_full_disks_refuses_writes(void **state)
 {
 	(void)state;
@@ -531,6 +553,7 @@ int main(void)
 		STORY(a_full_member_reads_serially_deletes_nothing_and_votes),
 		STORY(a_full_member_that_lags_is_not_asked_to_lead),
 		STORY(a_full_member_takes_its_mount_over_without_a_command),
+		STORY(a_healthy_member_restarts_beside_a_full_one),
 		STORY(a_majority_of_full_disks_refuses_writes),
 		STORY(a_large_file_is_admitted_for_its_own_size),
 		STORY(history_makes_room_on_the_small_disks_of_followers),

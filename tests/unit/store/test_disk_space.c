@@ -88,7 +88,7 @@ static const struct raft_members three = {
 static uint64_t fullest(const struct disk_table *r, const struct raft_members *members,
 			int64_t now_ns)
 {
-	return disk_table_limits(r, members, 0, now_ns).fullest.id;
+	return disk_table_limits(r, members, NULL, 0, now_ns).fullest.id;
 }
 
 static void the_majority_with_the_most_room_sets_the_limits(void **state)
@@ -150,12 +150,12 @@ static void writes_that_a_member_has_not_seen_count_against_its_disk(void **stat
 	(void)state;
 	disk_table_record(&r, 1, (struct free_space){.spare = 50, .written = 1000}, SECOND);
 	disk_table_record(&r, 2, (struct free_space){.spare = 80, .written = 900}, SECOND);
-	assert_int_equal(disk_table_limits(&r, &three, 900, SECOND).written_max, 980);
+	assert_int_equal(disk_table_limits(&r, &three, NULL, 900, SECOND).written_max, 980);
 	/* Such writes count twice: for the log and for the store. */
-	assert_int_equal(disk_table_limits(&r, &three, 930, SECOND).written_max, 950);
+	assert_int_equal(disk_table_limits(&r, &three, NULL, 930, SECOND).written_max, 950);
 	/* A member that lags is no part of the majority. */
 	disk_table_record(&r, 3, (struct free_space){.spare = 40, .written = 1000}, SECOND);
-	assert_int_equal(disk_table_limits(&r, &three, 1000, SECOND).written_max, 1040);
+	assert_int_equal(disk_table_limits(&r, &three, NULL, 1000, SECOND).written_max, 1040);
 }
 
 static void a_long_log_leaves_the_store_space_to_commit(void **state)
