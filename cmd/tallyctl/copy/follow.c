@@ -51,32 +51,30 @@ static void follow_print_json(const struct copy_pass *p, int status)
 	fflush(stdout);
 }
 
-int copy_follow_pass(struct ctl *ctl, struct span key, struct copy_pass *p)
+int copy_follow_pass(struct ctl *ctl, struct span key, struct copy *c, struct copy_pass *p)
 {
 	const struct ctl_options *o = ctl->options;
 	char *text = xstrndup(key.size ? key.data : "", key.size);
-	struct copy c;
-	int status = copy_open(o->copy_to, &c);
+	int status = CTL_REFUSED;
 
 	p->force = o->force;
-	if (status == CTL_DONE && was_recorded && !c.recorded) {
+	if (c && was_recorded && !c->recorded) {
 		has_ended = true;
-		status = CTL_REFUSED;
 		p->outcome = COPY_REFUSED;
 		snprintf(p->message, sizeof(p->message), "%s is no longer a copy", o->copy_to);
 		if (!p->only_look)
 			ctl_message("on-change: %s", p->message);
-	} else if (status == CTL_DONE) {
-		const struct copy_options old = c.options;
-		c.options = copy_options_given(ctl, text, ctl->args + 1);
+	} else if (c) {
+		const struct copy_options old = c->options;
+		c->options = copy_options_given(ctl, text, ctl->args + 1);
 		/* The unit gives only the key, but messages should name the path in the mount. */
-		if (c.recorded && c.options.shared[0] != '/' && strcmp(old.key, text) == 0)
-			c.options.shared = old.shared;
-		status = copy_pass(ctl, &c, p);
+		if (c->recorded && c->options.shared[0] != '/' && strcmp(old.key, text) == 0)
+			c->options.shared = old.shared;
+		status = copy_pass(ctl, c, p);
 		/* `adopt --force` and `publish --force` need the options to end the conflict. */
 		if (p->outcome == COPY_CONFLICT && !p->only_look)
-			copy_save(&c);
-		was_recorded = c.recorded;
+			copy_save(c);
+		was_recorded = c->recorded;
 	} else {
 		p->outcome = COPY_REFUSED;
 		snprintf(p->message, sizeof(p->message), "the state of %s can't be used",
@@ -84,7 +82,6 @@ int copy_follow_pass(struct ctl *ctl, struct span key, struct copy_pass *p)
 	}
 	if (o->json && !p->only_look && p->outcome != COPY_UNREAD)
 		follow_print_json(p, status);
-	copy_close(&c);
 	free(text);
 	return status;
 }

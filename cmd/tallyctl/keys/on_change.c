@@ -424,16 +424,47 @@ static void on_change_act(struct on_change *w)
 	on_change_check_node(w);
 }
 
-/* Makes a pass of the copy, at the revision that has settled. Only a failure stops a roll. */
+/*
+ * Makes a pass of the copy, at the revision that has settled. Returns false if none has settled.
+ * The revision is chosen under the copy's lock. The last holder may have published or installed
+ * newer files, and a pass at an older revision would take them back.
+ */
+static bool on_change_pass(struct on_change *w, struct copy_pass *pass)
+{
+	const struct ctl_options *o = w->ctl->options;
+	const bool takes_turn = o->rolling && !pass->only_look;
+	struct copy copy;
+	const bool usable = copy_open(o->copy_to, &copy) == CTL_DONE;
+	const bool settled = on_change_is_quiet(w) &&
+			     (!takes_turn || rolling_record_stop(&w->rolling, w->next - 1));
+
+	pass->revision = w->next - 1;
+	if (settled)
+		copy_follow_pass(w->ctl, w->key, usable ? &copy : NULL, pass);
+	copy_close(&copy);
+	return settled;
+}
+
+/* Makes the only pass of --once, at the newest revision. Returns an enum ctl_exit. */
+static int on_change_once(struct on_change *w)
+{
+	struct copy copy;
+	const bool usable = copy_open(w->ctl->options->copy_to, &copy) == CTL_DONE;
+	const int status = copy_follow_pass(w->ctl, w->key, usable ? &copy : NULL, &w->pass);
+
+	copy_close(&copy);
+	return status;
+}
+
+/* Brings the copy up to date. Only a failure stops a roll. */
 static void on_change_copy(struct on_change *w)
 {
 	const bool rolling = w->ctl->options->rolling;
-
-	if (rolling && !(on_change_is_quiet(w) && rolling_record_stop(&w->rolling, w->next - 1)))
-		return;
 	/* After a failure, a roll gives no turn until the operator asks for one. */
-	struct copy_pass pass = {.revision = w->next - 1, .unasked = !w->asked && !rolling};
-	copy_follow_pass(w->ctl, w->key, &pass);
+	struct copy_pass pass = {.unasked = !w->asked && !rolling};
+
+	if (!on_change_pass(w, &pass))
+		return;
 	if (rolling && pass.outcome != COPY_FAILED)
 		rolling_lift_stop(&w->rolling);
 	else if (rolling)
@@ -453,11 +484,12 @@ static void on_change_copy(struct on_change *w)
 /* Compares the copy though nothing has changed, and calls for a pass if that could get further. */
 static void on_change_look(struct on_change *w)
 {
-	struct copy_pass look = {.only_look = true, .revision = w->next - 1};
+	struct copy_pass look = {.only_look = true};
 	const bool stays_failed =
 		w->pass.outcome == COPY_FAILED && (w->pass.final || w->ctl->options->rolling);
 
-	copy_follow_pass(w->ctl, w->key, &look);
+	if (!on_change_pass(w, &look))
+		return;
 	w->look_ns = clock_mono_ns() + LOOK_NS;
 	if (look.outcome == COPY_UNREAD || (stays_failed && look.outcome > COPY_DRIFT))
 		return;
@@ -644,7 +676,7 @@ int ctl_on_change(struct ctl *ctl)
 	w.rolling = (struct rolling){.ctl = ctl, .path = w.key};
 	ctl_catch_interrupts();
 	if (ctl->options->once)
-		return copy_follow_pass(ctl, w.key, &w.pass);
+		return on_change_once(&w);
 	on_change_begin(&w, path);
 	while (w.status == CTL_DONE && !ctl_interrupted()) {
 		if (!on_change_read(&w, on_change_wait_ms(&w)))

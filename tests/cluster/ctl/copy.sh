@@ -271,6 +271,28 @@ first_publish() {
 	echo $(cat $m1/app/* $copy/*)
 }
 
+# The pass for another machine's change waits for the lock while a publish runs its test.
+pass_behind_publish() {
+	mkdir $m1/app
+	echo 1 | tee $m1/app/mine >$m1/app/other
+	$ctl on-change $m1/app --copy-to $copy --settle 20ms \
+		--test "while [ -e $PWD/hold ]; do touch $PWD/held; sleep 0.1; done" \
+		-- sh -c "cat $copy/mine >>$PWD/loaded" >log 2>&1 &
+	pids=$!
+	soon grep -qs installed log
+	rm loaded
+	echo 2 >$copy/mine
+	touch hold
+	ctl1 publish $copy --wait --timeout 60s >said 2>&1 &
+	publisher=$! pids="$pids $!"
+	soon test -e held
+	echo 2 >$m1/app/other
+	soon grep -q 'waiting for another process' log
+	rm hold
+	wait $publisher
+	echo $(cat $copy/* loaded)
+}
+
 local_acls() {
 	echo secret >$copy
 	setfacl -m u:4321:- $copy

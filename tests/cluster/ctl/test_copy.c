@@ -102,6 +102,12 @@ static void no_publish_deletes_files_that_the_copy_never_had(void **state)
 	story(1, "first_publish", "mine theirs mine theirs\n");
 }
 
+static void no_pass_takes_back_the_publish_that_it_has_waited_for(void **state)
+{
+	(void)state;
+	story(1, "pass_behind_publish", "2 2 2\n");
+}
+
 static void no_user_gains_access_because_an_acl_stays_behind(void **state)
 {
 	(void)state;
@@ -164,6 +170,8 @@ int main(void)
 		cmocka_unit_test_teardown(no_edit_is_lost_during_an_install, cluster_teardown),
 		cmocka_unit_test_teardown(no_edit_is_lost_on_the_way_back, cluster_teardown),
 		cmocka_unit_test_teardown(no_publish_deletes_files_that_the_copy_never_had,
+					  cluster_teardown),
+		cmocka_unit_test_teardown(no_pass_takes_back_the_publish_that_it_has_waited_for,
 					  cluster_teardown),
 		cmocka_unit_test_teardown(no_user_gains_access_because_an_acl_stays_behind,
 					  cluster_teardown),
