@@ -361,9 +361,12 @@ static void *look(void *ctx)
 		char content[8] = "";
 		int file = l->reads % 100 * 1999 % FILES;
 		after += l->changed;
-		file_read(path("%s/t/%d", l->mount, file), content, sizeof(content));
+		ssize_t size = file_read(path("%s/t/%d", l->mount, file), content, sizeof(content));
 		fresh = fresh || after > 0 || strcmp(content, l->fresh) == 0;
-		if (strcmp(content, fresh ? l->fresh : l->old) != 0)
+		if (size < 0)
+			snprintf(l->wrong, sizeof(l->wrong), "file %d: %s", file,
+				 strerrorname_np((int)-size));
+		else if (strcmp(content, fresh ? l->fresh : l->old) != 0)
 			snprintf(l->wrong, sizeof(l->wrong), "file %d holds \"%s\"", file, content);
 		if (file == 0 && !listing_is_whole(path("%s/t", l->mount)))
 			snprintf(l->wrong, sizeof(l->wrong), "a listing is mixed");
