@@ -357,6 +357,8 @@ def services_follow_the_mount():
     for i, way in enumerate(("systemctl restart tallyfs@shared",
                              "systemctl stop tallyfs@shared; systemctl start tallyfs@shared",
                              KILL)):
+        # After each run of its service, systemd renews the watch. The page names that race.
+        n[3].until("[ $(systemctl show -P SubState copy.path) = waiting ]")
         n[3].run(way)
         n[3].run(inside("app") + "cat /mnt/hello /etc/shared/hello")
         n[3].fails(inside("app") + "touch /etc/shared/hello", "Read-only file system")
