@@ -18,6 +18,8 @@ void setup_say(const struct ctl *ctl, const char *format, ...)
 	escape_message(text);
 	const bool logs = ctl->options->json || ctl->options->foreground;
 	fprintf(logs ? stderr : stdout, "%s\n", text);
+	/* A later step may fork, and its child must inherit no buffered line. */
+	fflush(stdout);
 }
 
 void setup_advise(const struct ctl *ctl, unsigned voters)
