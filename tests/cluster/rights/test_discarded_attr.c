@@ -168,9 +168,10 @@ static void a_capability_gives_what_it_gives_on_a_disk(void)
 	expect_no_access();
 }
 
+/* The files' owner and group both lie just beyond the ranges that the namespace has. */
 static void try_as_root_of_own_namespace(void)
 {
-	posix_as(ALICE, ALICE, ALICE);
+	posix_as(ALICE, STAFF - 1, STAFF - 1);
 	/* Some systems forbid this, and the thread sanitizer's own thread prevents it. */
 	if (unshare(CLONE_NEWUSER) != 0) {
 		note("Alice can't have a user namespace");
@@ -179,7 +180,7 @@ static void try_as_root_of_own_namespace(void)
 	works(prctl(PR_SET_DUMPABLE, 1));
 	equal(file_write("/proc/self/setgroups", "deny"), 0);
 	equal(file_write("/proc/self/uid_map", path("%d %d 1", BOB, ALICE)), 0);
-	equal(file_write("/proc/self/gid_map", path("%d %d 1", STAFF, ALICE)), 0);
+	equal(file_write("/proc/self/gid_map", path("%d %d 1", STAFF, STAFF - 1)), 0);
 	expect_no_access();
 }
 
