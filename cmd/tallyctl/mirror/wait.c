@@ -111,7 +111,7 @@ int mirror_wait(struct ctl *ctl, const struct awaited_change *p, json_t *result)
 		taken = census_take(ctl, &call, &c);
 		over = taken && wait_is_over(&c, revision, began_ns - start_ns);
 		const bool handled = over && began_ns - start_ns >= WAIT_MIN_NS &&
-				     watcher_wait_is_over(&watchers, &c);
+				     watcher_wait_is_over(&watchers, &c, began_ns - start_ns);
 		const int64_t now_ns = clock_mono_ns();
 		if (handled || now_ns >= deadline_ns || ctl_interrupted() ||
 		    (!taken && call.response.error == -EBADMSG))

@@ -107,14 +107,14 @@ static enum verdict judge(struct watcher_wait *w, const struct watcher_walk *at)
 	return x->outcome >= WATCHER_CONFLICT ? REFUSED : HANDLED;
 }
 
-bool watcher_wait_is_over(struct watcher_wait *w, const struct census *c)
+bool watcher_wait_is_over(struct watcher_wait *w, const struct census *c, int64_t waited_ns)
 {
 	for (struct watcher_walk at = {.census = c}; watchers_next(&at);)
 		if (judge(w, &at) == LATE)
 			return false;
 	for (unsigned i = 0; i < c->overview.count; i++) {
 		const struct overview_member *m = &c->overview.members[i];
-		if (overview_is_up(m) && !m->report.version[0])
+		if (!m->report.version[0] && (overview_is_up(m) || waited_ns < FLEET_SILENT_NS))
 			return false;
 	}
 	return true;

@@ -116,6 +116,24 @@ static void publish_misses_a_silent_member_after_a_restart_too(void **state)
 		    "3 0 of 0 on-change\n1\n");
 }
 
+/* The third member stands for one whose connection is still being made. It is silent for two
+ * seconds, which is longer than the shortest wait of a publish. */
+static void publish_waits_for_the_first_report_of_a_member(void **state)
+{
+	struct cluster *c = mirrors_cluster(3, "");
+
+	(void)state;
+	assert_int_equal(node_end(c, 0), 0);
+	node_stop(c, 2);
+	node_start(c, 0);
+	script_says(c,
+		    PRELUDE "echo 2 >new/f; send & soon grep -qs 2 $m2/app/f\n"
+			    "timeout 2 tail --pid=$! -s 0.1 -f /dev/null || :\n"
+			    "read -r node rest <$d3/lock || :; kill -CONT $node; wait",
+		    "0 0 of 0 on-change\n");
+	node_continue(c, 2);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -131,6 +149,8 @@ int main(void)
 		cmocka_unit_test_teardown(the_command_runs_again_after_the_mount_has_failed_a_read,
 					  cluster_teardown),
 		cmocka_unit_test_teardown(publish_misses_a_silent_member_after_a_restart_too,
+					  cluster_teardown),
+		cmocka_unit_test_teardown(publish_waits_for_the_first_report_of_a_member,
 					  cluster_teardown),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
