@@ -12,6 +12,12 @@
 #include <time.h>
 #include <unistd.h>
 
+#define TEXT_BYTES 512
+#define PREFIX_BYTES 128
+
+static const int priorities[] = {LOG_ERR, LOG_WARNING, LOG_INFO, LOG_DEBUG};
+static const char *const names[] = {"error", "warn", "info", "debug"};
+
 static struct {
 	const char *node_name;
 	enum log_level level;
@@ -44,11 +50,28 @@ void log_setup(const char *node_name, enum log_level level, bool to_syslog)
 		openlog("tallyfs", LOG_PID, LOG_DAEMON);
 }
 
+/* This function takes no lock. A thread that libfuse has cancelled inside perror(3) keeps the lock
+ * of stderr. One that has crashed inside malloc(3) keeps a lock that dprintf(3) needs. */
+static void log_to_stderr(enum log_level level, const char *text)
+{
+	char line[PREFIX_BYTES + TEXT_BYTES];
+	struct timespec now;
+
+	clock_gettime(CLOCK_REALTIME, &now);
+	const int of_day_s = (int)(now.tv_sec % 86400);
+	if (settings.to_journal)
+		snprintf(line, sizeof(line), "<%d>%s: %s\n", priorities[level], settings.node_name,
+			 text);
+	else
+		snprintf(line, sizeof(line), "%02d:%02d:%02d.%03ld %s %s: %s\n", of_day_s / 3600,
+			 of_day_s / 60 % 60, of_day_s % 60, now.tv_nsec / 1000000,
+			 settings.node_name, names[level], text);
+	(void)!write(STDERR_FILENO, line, strlen(line));
+}
+
 void log_event(enum log_level level, const char *format, ...)
 {
-	static const int priorities[] = {LOG_ERR, LOG_WARNING, LOG_INFO, LOG_DEBUG};
-	static const char *const names[] = {"error", "warn", "info", "debug"};
-	char text[512];
+	char text[TEXT_BYTES];
 	va_list args;
 
 	if (level > settings.level)
@@ -58,20 +81,8 @@ void log_event(enum log_level level, const char *format, ...)
 		memcpy(text + sizeof(text) - sizeof("..."), "...", sizeof("..."));
 	va_end(args);
 	escape_message(text);
-	if (settings.to_syslog) {
+	if (settings.to_syslog)
 		syslog(priorities[level], "%s: %s", settings.node_name, text);
-		return;
-	}
-	if (settings.to_journal) {
-		dprintf(STDERR_FILENO, "<%d>%s: %s\n", priorities[level], settings.node_name, text);
-		return;
-	}
-	struct timespec ts;
-	struct tm tm;
-	clock_gettime(CLOCK_REALTIME, &ts);
-	gmtime_r(&ts.tv_sec, &tm);
-	/* Bypass the stdio stream of stderr. libfuse cancels threads, and a thread that is
-	 * cancelled inside perror(3) leaves the stream locked forever. */
-	dprintf(STDERR_FILENO, "%02d:%02d:%02d.%03ld %s %s: %s\n", tm.tm_hour, tm.tm_min, tm.tm_sec,
-		ts.tv_nsec / 1000000, settings.node_name, names[level], text);
+	else
+		log_to_stderr(level, text);
 }

@@ -22,7 +22,7 @@ static void report_crash(int number, siginfo_t *info, void *context)
 	for (size_t i = 0; i < SIGNALS_COUNT; i++)
 		sigaction(signals[i], &before[i], NULL);
 	if (applying) {
-		/* The log can need a lock that this thread holds. SIGALRM then ends the process. */
+		/* syslog(3) can need a lock that this thread holds. SIGALRM ends that wait. */
 		alarm(LOG_WAIT_S);
 		log_error("Crashed with signal %d while applying the log entry at index %" PRIu64
 			  "; if that repeats, see tallyctl help poison-entry",
