@@ -8,6 +8,7 @@
 # A program that fails leaves a directory tally-failed.* in TMPDIR, which the report names. It holds
 # the program's output, and the logs that the program has put into the directory TEST_LOGS.
 #
+# ALONE       names more programs that run alone, at the end, as in "cluster/fs/test_tail"
 # JOBS        how many run at a time: 3 a processor by default, since they mostly wait
 # MUST_MOUNT  with 1, fails where tests can't mount; by default, those tests are skipped there
 # NOTES=1     prints the figures that programs note, also for the programs that passed
@@ -20,7 +21,7 @@ PATH=$PATH:/usr/local/bin:/usr/sbin:/sbin
 
 # These programs run alone, at the end. test_metrics counts requests exactly, and the kernel repeats
 # some requests when processor time is short.
-alone=" cluster/daemon/test_metrics "
+alone=" cluster/daemon/test_metrics ${ALONE:-} "
 
 # Detaches what is mounted below TMPDIR; true if there was something.
 unmount_left() {

@@ -18,6 +18,11 @@ export TEST_SCALE=10 TEST_TIMEOUT=600
 # Sanitized programs work more than others, so fewer run side by side. The extra job makes up for
 # the programs that only wait for timeouts.
 export JOBS="${JOBS:-$((2 * $(nproc) + 1))}"
+# The thread sanitizer makes some code 20 times slower. These two then need all processors.
+if [ "$kind" = thread ]; then
+	export ALONE="cluster/etcd/test_etcd_move_in cluster/recovery/test_recovery"
+	TEST_TIMEOUT=1200
+fi
 
 # Some kernels place memory where the thread sanitizer does not expect it. The tests then run
 # without address randomization.

@@ -629,9 +629,11 @@ def plant_a_bug_in_apply(library):
     """The bug stays in the daemons and in tallyctl. Each machine crashes in another way."""
     for i, how in enumerate(("abort", "stack", "trap"), 1):
         shutil.copy(library, n[i].file("/run/poison.so"))
+        unhandled = "handle_abort=0:handle_segv=0:handle_sigill=0"
         settings = ("LD_PRELOAD=/run/poison.so", f"POISON={how}",
-                    f"ASAN_OPTIONS={os.getenv('ASAN_OPTIONS', '')}:verify_asan_link_order=0"
-                    ":handle_abort=0:handle_segv=0:handle_sigill=0")
+                    f"TSAN_OPTIONS={os.getenv('TSAN_OPTIONS', '')}:{unhandled}",
+                    f"ASAN_OPTIONS={os.getenv('ASAN_OPTIONS', '')}:{unhandled}"
+                    ":verify_asan_link_order=0")
         n[i].prelude += f"ulimit -c 0; export {' '.join(settings)}\n"
         n[i].run("systemctl restart tallyfs@shared")
 

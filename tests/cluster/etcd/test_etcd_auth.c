@@ -33,7 +33,7 @@ static void story(const char *name, const char *nodes)
 
 	for (; *nodes; nodes++)
 		line = path("%s %d", line, ports[*nodes - '1']);
-	run_command(&r, (const char *[]){"sh", "-c", line, NULL}, NULL, 0, 2 * CLUSTER_WAIT_MS);
+	run_command(&r, (const char *[]){"sh", "-c", line, NULL}, NULL, 0, 8 * CLUSTER_WAIT_MS);
 	if (r.status != 0)
 		cluster_fail("%s: %s%s", name, r.out, r.err);
 	run_done(&r);
