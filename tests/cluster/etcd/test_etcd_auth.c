@@ -6,6 +6,12 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#ifdef __SANITIZE_THREAD__
+#define STORY_MS (8 * CLUSTER_WAIT_MS)
+#else
+#define STORY_MS (2 * CLUSTER_WAIT_MS)
+#endif
+
 static int ports[CLUSTER_NODES_MAX];
 
 static void serve(struct cluster *c, int i)
@@ -33,7 +39,7 @@ static void story(const char *name, const char *nodes)
 
 	for (; *nodes; nodes++)
 		line = path("%s %d", line, ports[*nodes - '1']);
-	run_command(&r, (const char *[]){"sh", "-c", line, NULL}, NULL, 0, 8 * CLUSTER_WAIT_MS);
+	run_command(&r, (const char *[]){"sh", "-c", line, NULL}, NULL, 0, STORY_MS);
 	if (r.status != 0)
 		cluster_fail("%s: %s%s", name, r.out, r.err);
 	run_done(&r);
