@@ -640,7 +640,8 @@ check-platforms:
 	@$(DEPS) systems
 	@tests/platforms/run.sh $(PLATFORMS)
 
-KERNELS ?= 5.10 6.1 6.12 boot
+# The longest parts start first.
+KERNELS ?= 6.12 6.1 5.10 boot
 VM_TESTS = $(sort $(shell awk '/^[a-z]/ { print "$(BUILD)/tests/" $$1 }' tests/vm/tests.list))
 check-kernels: $(if $(filter boot,$(KERNELS)),deb)
 	@$(DEPS) kernels

@@ -1,8 +1,9 @@
 #!/bin/bash
-# run.sh PART...: tries tallyfs on Debian's kernels, in one virtual machine after the other.
+# run.sh PART...: tries tallyfs on Debian's kernels, each in a virtual machine.
 # The parts 5.10, 6.1 and 6.12 run tests.sh. The part boot runs boots.sh. The script needs root.
 #
 # BUILD     the folder with the programs, the tests and the package
+# JOBS      how many machines run side by side; by default, one for each processor
 # T         chooses the lines of tests.list that contain this word, or the demo
 # VM_CACHE  the directory that keeps the kernels and the fresh system; by default, BUILD/vm
 set -u -o pipefail
@@ -17,8 +18,20 @@ declare -A suites=([5.10]=bullseye [6.1]=bookworm [6.12]=trixie [boot]=$release)
 for part; do
 	[ -n "${suites[$part]:-}" ] || { echo "$part is none of: ${!suites[*]}"; exit 2; }
 done
+[ $# -gt 0 ] || { echo "name some of: ${!suites[*]}"; exit 2; }
+if [ $# -gt 1 ]; then
+	printf '%s\n' "$@" | xargs -n 1 -P "${JOBS:-$(nproc)}" tests/vm/run.sh | {
+		passed=0
+		while IFS= read -r line; do
+			printf '%s\n' "$line"
+			[[ $line != PASS* ]] || passed=$((passed + 1))
+		done
+		echo "$passed passed, $(($# - passed)) failed"
+		[ $passed -eq $# ]
+	}
+	exit
+fi
 logs=$(mktemp -d "${TMPDIR:-/tmp}/tally-kernels-failed.XXXXXX")
-trap 'rmdir --ignore-fail-on-non-empty "$logs"' EXIT
 trap 'exit 130' INT TERM
 
 # prepare_system TREE: makes a system that runs boots.sh. It has no network, so the dependencies of
@@ -43,26 +56,20 @@ prepare_system() {
 
 try() {
 	local kernel=$cache/${suites[$1]} tree=$cache/$release-system
-	tests/vm/fetch-kernel.sh "${suites[$1]}" "$kernel" || return
+	mkdir -p "$cache"
+	# The part boot shares its kernel with another part.
+	flock "$kernel.lock" tests/vm/fetch-kernel.sh "${suites[$1]}" "$kernel" || return
 	if [ "$1" = boot ]; then
-		prepare_system "$tree" && tests/vm/qemu.sh "$kernel" "$logs/$1" --boot "$tree"
+		prepare_system "$tree" && tests/vm/qemu.sh "$kernel" "$logs" --boot "$tree"
 	else
-		tests/vm/qemu.sh "$kernel" "$logs/$1" --run tests/vm/tests.sh "$BUILD" "${T:-}"
+		tests/vm/qemu.sh "$kernel" "$logs" --run tests/vm/tests.sh "$BUILD" "${T:-}"
 	fi
 }
 
-passed=0 failed=0
-for part; do
-	began=$SECONDS
-	mkdir -p "$logs/$part"
-	if try "$part" 2>&1 | tee "$logs/$part/output" | sed -u 's/^/    /'; then
-		echo "PASS $part $((SECONDS - began)) s"
-		rm -r "${logs:?}/$part"
-		passed=$((passed + 1))
-	else
-		echo "FAIL $part $((SECONDS - began)) s: the output and the logs are in $logs/$part"
-		failed=$((failed + 1))
-	fi
-done
-echo "$passed passed, $failed failed"
-[ $failed -eq 0 ] && [ $passed -gt 0 ]
+if try "$1" 2>&1 | tee "$logs/output" | sed -u "s/^/    $1: /"; then
+	echo "PASS $1 $SECONDS s"
+	rm -r "$logs"
+else
+	echo "FAIL $1 $SECONDS s: the output and the logs are in $logs"
+	exit 1
+fi
