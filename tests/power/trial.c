@@ -182,7 +182,7 @@ static void try_image(struct worker *w, const struct disk *d, uint32_t event,
 	snprintf(data, sizeof(data), "%s/%s", w->dir, w->trial->data);
 	bool ok = verify_image(&w->progress, data, &why);
 	atomic_fetch_add(&w->board->images, 1);
-	if (c->writes > DISK_ALL || c->names > DISK_ALL || c->writes != c->names)
+	if (c->writes > DISK_ALL || c->names > DISK_ALL)
 		atomic_fetch_add(&w->board->partial, 1);
 	if (!ok)
 		fail(w->board, what, why.text);
@@ -197,6 +197,7 @@ static void work(struct worker *w, const bool *chosen, uint32_t workers)
 {
 	const struct trial *t = w->trial;
 	struct disk *d = t->base ? t->base : disk_new(NULL);
+	const struct disk_choice only_names = {.writes = DISK_NONE, .names = DISK_ALL};
 	uint32_t turn = 0;
 
 	w->progress = *t->start;
@@ -210,6 +211,8 @@ static void work(struct worker *w, const bool *chosen, uint32_t workers)
 			if (turn++ % workers == w->number)
 				try_image(w, d, i, &c);
 		}
+		if (t->journal->events[i].kind == RECORD_RENAME && turn++ % workers == w->number)
+			try_image(w, d, i, &only_names);
 	}
 	disk_free(d);
 }

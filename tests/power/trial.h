@@ -1,5 +1,8 @@
 /* trial.h: simulates a power cut after every event of a journal, or after a sample of the events.
- * Each cut produces disk images, and a node is started on each image. */
+ * Each cut produces disk images, and a node is started on each image.
+ *
+ * Each rename gets one more image, with all new names and none of the unsynced writes. A sample
+ * could miss a file that is renamed before it is durable. */
 #ifndef TALLY_TESTS_POWER_TRIAL_H
 #define TALLY_TESTS_POWER_TRIAL_H
 
@@ -25,7 +28,7 @@ struct trial {
 struct trial_result {
 	uint32_t cuts;
 	uint32_t images;
-	uint32_t partial; /* The number of images with only a part of the uncertain changes. */
+	uint32_t partial; /* The number of images with a random part of the uncertain changes. */
 	uint32_t failures;
 	/* Describes the first failure: the cut, the image and the error. */
 	char first[2 * ERROR_BYTES];
