@@ -238,6 +238,38 @@ static void play_overtaken_append(unsigned number)
 	MUST(sys_close(&holder, &held));
 }
 
+static void *refresh_held_in_task(void *ctx)
+{
+	refresh_held();
+	return ctx;
+}
+
+/* A file grows while its page is locked, so the invalidation waits. With the new size, a reader of
+ * that page would see zeros after the old end. */
+static void play_locked_page(unsigned number)
+{
+	char text[PAGE_BYTES];
+
+	trace_clear();
+	make_directories(number);
+	remote_save(file, "first");
+	task_sleep(100 * MS);
+	MUST(sys_open(&holder, file, O_RDONLY, &held));
+	MUST(sys_read(&holder, &held, text));
+	struct node *n = held.dentry->node;
+	const uint64_t size = n->attr.size;
+	task_lock(&n->page_lock);
+	append();
+	task_sleep(100 * MS);
+	struct task *asker = task_start(refresh_held_in_task, NULL);
+	task_sleep(SECOND);
+	REQUIRE(n->attr.size == size, "b gets a new size while the old page is cached");
+	task_unlock(&n->page_lock);
+	task_join(asker);
+	REQUIRE(n->attr.size == size + 1, "b misses an append");
+	MUST(sys_close(&holder, &held));
+}
+
 void two_changes_play(void *count)
 {
 	if (setup.serial)
@@ -252,6 +284,7 @@ void two_changes_play(void *count)
 		occasion++;
 	unsigned number = *(unsigned *)count;
 	play_overtaken_mode(++number);
+	play_locked_page(++number);
 	for (int i = 0; i < 30; i++)
 		play_overtaken_append(++number);
 }

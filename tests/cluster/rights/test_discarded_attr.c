@@ -14,6 +14,7 @@
 #include <linux/capability.h>
 #include <sched.h>
 #include <stdio.h>
+#include <sys/mount.h>
 #include <sys/prctl.h>
 #include <sys/syscall.h>
 #include <sys/xattr.h>
@@ -22,6 +23,7 @@
 #define STAFF 61000
 #define ALICE 61001
 #define BOB 61002
+#define CAROL 61003
 
 static struct cluster *cluster;
 static int file, dir, public_dir, program;
@@ -115,12 +117,12 @@ static void expect_access(void)
 	works(unlinkat(dir, "moved", 0));
 }
 
-static void as_alice_with(int capability)
+static void as_user_with(uid_t user, int capability)
 {
 	struct __user_cap_header_struct head = {_LINUX_CAPABILITY_VERSION_3, 0};
 	struct __user_cap_data_struct sets[2];
 
-	posix_as(ALICE, ALICE, ALICE);
+	posix_as(user, user, user);
 	works(syscall(SYS_capget, &head, sets));
 	sets[0].effective = 1u << capability;
 	works(syscall(SYS_capset, &head, sets));
@@ -159,12 +161,12 @@ static void each_of_many_groups_counts(void)
 
 static void a_capability_gives_what_it_gives_on_a_disk(void)
 {
-	as_alice_with(CAP_DAC_OVERRIDE);
+	as_user_with(ALICE, CAP_DAC_OVERRIDE);
 	expect_access();
-	as_alice_with(CAP_DAC_READ_SEARCH);
+	as_user_with(ALICE, CAP_DAC_READ_SEARCH);
 	expect_reads();
 	expect_no_writes();
-	as_alice_with(CAP_NET_BIND_SERVICE);
+	as_user_with(ALICE, CAP_NET_BIND_SERVICE);
 	expect_no_access();
 }
 
@@ -187,6 +189,34 @@ static void try_as_root_of_own_namespace(void)
 static void a_user_namespace_gives_nothing(void)
 {
 	posix_in_child(try_as_root_of_own_namespace);
+}
+
+/* An overlay reads its layers as its mounter, but /proc shows the capabilities of its reader. */
+static void read_through_an_overlay_of_carol(void)
+{
+	const char *layers = path("lowerdir=%s:%s", here("public"), here("d"));
+	const char *overlay = path("%s/overlay", cluster->dir);
+
+	equal(file_write(here("public/notice"), "public"), 0);
+	works(mkdir(overlay, 0755));
+	works(unshare(CLONE_NEWNS));
+	works(mount(NULL, "/", NULL, MS_REC | MS_PRIVATE, NULL));
+	as_user_with(CAROL, CAP_SYS_ADMIN);
+	int mounted = mount("overlay", overlay, "overlay", MS_RDONLY, layers);
+	if (mounted != 0 && errno == ENODEV) {
+		note("this kernel has no overlays");
+		return;
+	}
+	works(mounted);
+	as_user_with(ALICE, CAP_DAC_OVERRIDE);
+	holds(file_is(path("%s/notice", overlay), "public"));
+	/* The daemon can't know Carol's groups, so it gives the refusal for an undecided check. */
+	refused(ESTALE, open(path("%s/in", overlay), O_RDONLY));
+}
+
+static void a_thread_that_acts_for_another_user_lends_no_capability(void)
+{
+	posix_in_child(read_through_an_overlay_of_carol);
 }
 
 static void a_new_file_is_not_setgid_to_a_foreign_group(void)
@@ -242,6 +272,7 @@ int main(void)
 		TEST(each_of_many_groups_counts),
 		TEST(a_capability_gives_what_it_gives_on_a_disk),
 		TEST(a_user_namespace_gives_nothing),
+		TEST(a_thread_that_acts_for_another_user_lends_no_capability),
 		TEST(a_new_file_is_not_setgid_to_a_foreign_group),
 		TEST(a_program_does_not_run_with_its_old_setuid),
 	};
