@@ -197,11 +197,12 @@ static void read_through_an_overlay_of_carol(void)
 	const char *layers = path("lowerdir=%s:%s", here("public"), here("d"));
 	const char *overlay = path("%s/overlay", cluster->dir);
 
-	equal(file_write(here("public/notice"), "public"), 0);
 	works(mkdir(overlay, 0755));
 	works(unshare(CLONE_NEWNS));
 	works(mount(NULL, "/", NULL, MS_REC | MS_PRIVATE, NULL));
 	as_user_with(CAROL, CAP_SYS_ADMIN);
+	/* On Linux 5.10, an overlay opens only the files that its mounter owns. */
+	equal(file_write(here("public/notice"), "public"), 0);
 	int mounted = mount("overlay", overlay, "overlay", MS_RDONLY, layers);
 	if (mounted != 0 && errno == ENODEV) {
 		note("this kernel has no overlays");
