@@ -53,8 +53,8 @@ static void new_overwritten_and_held_files_reach_the_store_once(void **state)
 	char *data = malloc(FILE_BYTES);
 	size_t size;
 	for (uint32_t round = 0; round < 3; round++) {
-		for (uint32_t i = 0; i < FILE_BYTES; i++)
-			data[i] = (char)(i % 251 + round);
+		/* Similar versions would be packed, and the next would fill their free pages. */
+		noise_fill(data, FILE_BYTES, round + 1);
 		save_and_count(c, data, round == 2);
 	}
 	node_kill(c, 0);
