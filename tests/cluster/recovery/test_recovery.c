@@ -27,6 +27,8 @@ enum { HERE, THERE, THIRD };
 static struct exceptions {
 	/* These may refuse all records until they are restarted. */
 	const char *restart;
+	/* If this is set, they may do so only with a message that contains it. */
+	const char *restart_message;
 	/* These may lose records from before the trouble's end. The daemon must log that. */
 	const char *drop;
 	/* These may leave a lock file, because the trouble fails their unlink(2). */
@@ -262,6 +264,14 @@ static bool can_write(void *name)
 	return file_write(name, "probe") == 0;
 }
 
+static bool may_restart(const struct service *s)
+{
+	const char *required = allowed.restart_message, *message = s->message;
+
+	return is_among(s, allowed.restart) &&
+	       (!required || (message && strstr(message, required)));
+}
+
 static void recover(void)
 {
 	if (!wait_until(can_write, (void *)path("%s/probe", c->nodes[HERE].mount), CLUSTER_WAIT_MS))
@@ -273,7 +283,7 @@ static void recover(void)
 	}
 	await_requests(STREAK);
 	for (struct service *s = services; s < services + PROGRAMS; s++)
-		s->ends = s->streak == 0 && is_among(s, allowed.restart);
+		s->ends = s->streak == 0 && may_restart(s);
 	for (struct service *s = services; s < services + PROGRAMS; s++)
 		repair_if_allowed(s);
 	await_all(works, "does not work after the trouble");
@@ -360,7 +370,9 @@ static void programs_go_on_after_a_lost_majority(void **state)
 {
 	(void)state;
 	begin(",timeout=3s,lock_ttl=5s");
-	allowed = (struct exceptions){.lock_file = "git"};
+	/* LMDB gives up for good if the outage fails the write of its meta page. */
+	allowed = (struct exceptions){
+		.restart = "lmdb", .restart_message = "MDB_PANIC", .lock_file = "git"};
 	node_stop(c, THERE);
 	node_stop(c, THIRD);
 	/* A command expires after twice timeout=. */
