@@ -46,7 +46,7 @@ try() {
 for platform; do
 	if [ "$platform" = arm64 ]; then
 		try arm64 trixie cross_build emulate
-	elif try "$platform" "$platform" demo fstab libfuse_tests package; then
+	elif try "$platform" "$platform" demo check fstab libfuse_tests package; then
 		suites+=("$work/$platform")
 	fi
 done

@@ -1,23 +1,38 @@
 #!/bin/bash
 # steps.sh STEP: runs one function of this file inside a fresh system, whose /src has the source.
-set -eux
+set -euxo pipefail
 cd /src
 export WERROR=-Werror DEBIAN_FRONTEND=noninteractive
 
+fails() { ! "$@"; }
+unmount() { umount /conf && flock -w 20 /data/lock true; }
 installed() {
 	dpkg-query -Wf '${Installed-Size}\n' | awk '{ k += $1 } END { print NR, int(k / 1024) }'
 }
-fails() { ! "$@"; }
-unmount() { umount /conf && flock -w 20 /data/lock true; }
 
-demo() {
+# Runs `make TARGET`, and reports what that has installed.
+make_and_report() {
 	local packages mib
 	read -r packages mib < <(installed)
-	make demo
-	installed | awk -v p="$packages" -v m="$mib" \
-		'{ print "note: make demo installed", $1 - p, "packages,", $2 - m, "MiB" }'
+	make "$1" | tee /log
+	installed | awk -v target="$1" -v p="$packages" -v m="$mib" \
+		'{ print "note: make", target, "installed", $1 - p, "packages,", $2 - m, "MiB" }'
+	sed -n 's/^installing:/note: it asked for/p' /log
+}
+
+demo() {
+	make_and_report demo
 	[ -z "$(find /usr/local -type f)" ]
 	echo "note: libfuse $(pkg-config --modversion fuse3), gcc $(gcc -dumpfullversion)"
+}
+
+# A newcomer's `make check` must pass without installing an editor, a shell or a server.
+check() {
+	local name
+	MUST_MOUNT=1 make_and_report check
+	echo "note: $(tail -n 1 /log)"
+	for name in vim emacs nano zsh fish dbench rsyslogd etcd; do fails command -v $name; done
+	[ "$(echo build-*)" = build-quick ]
 }
 
 fstab() {
