@@ -13,15 +13,19 @@
 # For contributors, with warnings as errors (WERROR= turns that off):
 #   make check            installs what it needs, builds quickly, and tests each layer and guarantee
 #   make check T=WORD     runs only the test programs with WORD in their name, of all that there are
+#   make check TESTS=...  runs exactly these, each as cluster/fs/test_saves or as PROGRAM:TEST;
+#                         OPTIMIZED=1 uses the optimized programs
 #   make check-all        runs all tests, on the optimized programs
+#   make list-short       prints the tests that .ci/run runs
 #   make deps             installs the Debian packages that the tests need
 #   make test             runs the unit tests, the simulator and the kernel's model, without root
 #   make coverage         runs `make test`, and prints the share of each folder's lines that ran
 #   make compile_commands.json   tells editors how each file is compiled
 #   make unit, cluster    run one kind of test
-#   make lint, format     check and mend the style
+#   make lint, format     check and fix the style
 #   make check-long       runs more rounds, simulated clusters and power cuts
-#   make asan, tsan       run the tests under sanitizers
+#   make check-upgrade    builds the previous release, and tests the upgrade from it
+#   make asan, tsan       run the tests under sanitizers; they take T= and TESTS=
 #   make sim              runs the simulator: SEED=n [TRACE=1] replays,
 #                         RUNS=n [FROM=s] [JOBS=j] [MIRRORS=1] walks seeds
 #   make fuzz             runs each fuzz target for a minute: FUZZ_SECONDS=n
@@ -48,6 +52,7 @@ PKG_CONFIG ?= pkg-config
 BUILD   ?= build
 # `make demo`, `make check` and `make test` share this build, which is not optimized.
 QUICK_BUILD := $(BUILD)-quick
+CHECK_BUILD := $(if $(OPTIMIZED),$(BUILD),$(QUICK_BUILD))
 PREFIX  ?= /usr/local
 DESTDIR ?=
 # mount(8) looks for its helpers only in /sbin. An installation in a private place stays there.
@@ -327,39 +332,72 @@ $(call cluster_tests,recovery): \
 cluster: all $(CLUSTER)
 	@tests/scripts/run.sh $(CLUSTER)
 
-# tests/quick.list says which programs `make check` runs, and why.
-listed   = $(foreach name,$(shell sed -n 's/^$1 \+\([^ ]*\).*/\1/p' tests/quick.list), \
-	$(or $(filter $(BUILD)/tests/$(name),$(ALL_TESTS)), \
-	$(error tests/quick.list names $(name), but tests/$(name).c is no test program)))
-QUICK_TESTS = $(call listed,+) $(filter-out $(call listed,-),$(UNIT))
+# The lists below name a test program by its path below tests/, as in cluster/fs/test_saves.
+# PROGRAM:TEST stands for one test of that program.
+program_of  = $(firstword $(subst :, ,$1))
+programs_of = $(foreach entry,$1,$(call program_of,$(entry)))
+test_names  = $(1:$(BUILD)/tests/%=%)
+# tests/quick.list says what `make check` runs, and why.
+listed      = $(shell sed -n 's/^$1 \+\([^ ]*\).*/\1/p' tests/quick.list)
+QUICK_TESTS = $(call listed,+) $(filter-out $(call listed,-),$(call test_names,$(UNIT)))
+# .ci/run runs these tests. They include the test that each mutant names, unless its whole program
+# runs anyway.
+SHORT_BASE  = $(call test_names,$(POWER)) $(call listed,+) $(call test_names,$(UNIT))
+KILLERS     = $(sort $(shell sed -n 's/^kill //p' tests/mutants/*.mutants))
+SHORT_TESTS = $(SHORT_BASE) $(filter-out $(SHORT_BASE) $(SHORT_BASE:=:%),$(KILLERS))
+
+.PHONY: list-short
+list-short:
+	@printf '%s\n' $(SHORT_TESTS:%='%')
+
 # T is a part of a program's name. With a slash, it is a part of the program's path below tests/.
 named    = $(if $(findstring /,$T),$(1:$(BUILD)/%=%),$(notdir $1))
 matching = $(strip $(foreach p,$(ALL_TESTS),$(if $(findstring $T,$(call named,$p)),$p)))
 no_match = $(error no test program has "$T" in its name: find tests -name 'test_*.c' lists them)
-check check-programs: private CHOSEN = $(if $T,$(or $(matching),$(no_match)),$(QUICK_TESTS))
-check-all check-all-programs: private CHOSEN = $(if $T,$(or $(matching),$(no_match)),$(ALL_TESTS))
+# $(call chosen,DEFAULT) returns the tests that TESTS or T select, or else DEFAULT.
+chosen   = $(or $(TESTS),$(if $T,$(call test_names,$(or $(matching),$(no_match))),$1))
+CHOSEN   = $(call chosen,$(call test_names,$(ALL_TESTS)))
+check check-programs: private CHOSEN = $(call chosen,$(QUICK_TESTS))
+CHOSEN_PROGRAMS = $(foreach name,$(call programs_of,$(CHOSEN)), \
+	$(or $(filter $(BUILD)/tests/$(name),$(ALL_TESTS)), \
+	$(error tests/$(name).c is not a test program)))
 # Only the cluster tests and the power cuts start tallyfs and tallyctl.
-mounting = $(filter $(CLUSTER) $(POWER),$(CHOSEN))
-RUN_TESTS = TEST_SCALE=4 POWER_CUTS=60 tests/scripts/run.sh
+mounting = $(filter $(CLUSTER) $(POWER),$(CHOSEN_PROGRAMS))
+# $(call goals_in,DIRECTORY) and $(call chosen_in,DIRECTORY) say what to build and to run there.
+goals_in  = $(if $(mounting),all) $(CHOSEN_PROGRAMS:$(BUILD)/%=$1/%)
+chosen_in = $(CHOSEN:%='$1/tests/%')
+# `make check-long` runs the full number of rounds and power cuts.
+SHORTENED = TEST_SCALE=4 POWER_CUTS=60
+RUN_TESTS = $(SHORTENED) tests/scripts/run.sh
+# Without -s, make would name each program that is up to date.
+SUBMAKE_FLAGS = $(if $V,,-s) --no-print-directory -j$$(nproc)
 
 check: check-programs
-	@$(RUN_TESTS) $(call quick,$(CHOSEN))
+	@$(RUN_TESTS) $(call chosen_in,$(CHECK_BUILD))
 
 check-all: check-all-programs
-	@$(RUN_TESTS) $(CHOSEN)
+	@$(RUN_TESTS) $(call chosen_in,$(BUILD))
 
-# Without -s, make would name each program that is up to date.
 check-programs:
-	@$(DEPS) $(if $(mounting),$(if $T,tests,check),unit)
-	@$(MAKE) $(if $V,,-s) $(QUICK_FLAGS) $(if $(mounting),all) $(call quick,$(CHOSEN))
+	@$(DEPS) $(if $(mounting),$(if $T$(TESTS),tests,check),unit)
+	@$(MAKE) $(SUBMAKE_FLAGS) $(if $(OPTIMIZED),,$(QUICK_FLAGS)) $(call goals_in,$(CHECK_BUILD))
 
 check-all-programs:
 	@$(DEPS) $(if $(mounting),tests,unit)
-	@$(MAKE) $(if $V,,-s) --no-print-directory -j$$(nproc) $(if $(mounting),all) $(CHOSEN)
+	@$(MAKE) $(SUBMAKE_FLAGS) $(call goals_in,$(BUILD))
+
+# These programs have tests that need the previous release, and skip them without it.
+UPGRADE_TESTS = $(patsubst tests/%.c,%, \
+	$(shell grep -lE 'victim_up_previous|TALLYFS_PREVIOUS' tests/cluster/*/test_*.c))
+.PHONY: check-upgrade
+check-upgrade: previous
+	@test -x $(BUILD)/previous/tallyfs
+	@$(MAKE) --no-print-directory check-all TESTS="$(UPGRADE_TESTS)"
 
 check-long: deps previous
 	@$(MAKE) --no-print-directory -j$$(nproc) tests
-	@TEST_TIMEOUT=$${TEST_TIMEOUT:-3600} SIM_SEEDS=200 MODEL_CALLS=$${MODEL_CALLS:-1000000} \
+	@TEST_TIMEOUT=$${TEST_TIMEOUT:-3600} SIM_SEEDS=$${SIM_SEEDS:-1000} \
+		MODEL_CALLS=$${MODEL_CALLS:-1000000} \
 		LOCK_OUTAGE_SECONDS=$${LOCK_OUTAGE_SECONDS:-60} \
 		SQLITE_MOVES=$${SQLITE_MOVES:-100} FAULT_PASSES=$${FAULT_PASSES:-5} \
 		KERNEL_SEEDS=$${KERNEL_SEEDS:-1000} \
@@ -424,31 +462,44 @@ power: deps
 		POWER_OPS=$${POWER_OPS:-150} TEST_TIMEOUT=$${TEST_TIMEOUT:-3600} \
 		tests/scripts/run.sh $(POWER)
 
-# Planted bugs, one by one: each has to be noticed. MUTANTS="a b" plants these.
+# Plants one bug at a time, which the test that it names must detect: see tests/mutants/README.md.
 mutants:
-	@BUILD="$(BUILD)" LTO= tests/mutants/run.sh $(MUTANTS)
+	@$(DEPS)
+	@BUILD="$(BUILD)" $(SHORTENED) tests/mutants/run.sh $(MUTANTS)
 
 demo:
 	@$(DEPS) demo
 	@$(MAKE) $(QUICK_FLAGS) all
 	@BUILD="$(QUICK_BUILD)" tests/scripts/demo.sh
 
-# The sanitizers run the unit tests, and the cluster tests with a tenth of the rounds.
+# The sanitizers run all tests but those below, or what T or TESTS select. The simulator has its own
+# heap and threads, and the power cuts replace system calls in the daemon.
 # Warnings are off (-w), because instrumented code raises false ones.
+SANITIZED = $(call test_names,$(filter-out $(POWER) $(SIM),$(ALL_TESTS)))
+asan asan-programs: private CHOSEN = $(call chosen,$(SANITIZED))
+# The thread sanitizer also skips the long tests of code without threads, and test_catchup, which
+# moves much data through code that test_transfer and test_snapshot cover.
+UNTHREADED = kernel raft_random lincheck_random membership wal_power replica index lock links \
+	manuals draft catchup
+tsan tsan-programs: private CHOSEN = \
+	$(call chosen,$(filter-out $(addprefix %/test_,$(UNTHREADED)),$(SANITIZED)))
+
 asan: asan-programs
-	@tests/scripts/sanitize.sh address build-asan
+	@tests/scripts/sanitize.sh address $(call chosen_in,build-asan)
 
 asan-programs:
-	@$(MAKE) --no-print-directory -j$$(nproc) BUILD=build-asan OPT=-O1 \
+	@$(DEPS) $(if $(mounting),tests,unit)
+	@$(MAKE) $(SUBMAKE_FLAGS) BUILD=build-asan OPT=-O1 \
 		SAN="-fsanitize=address,undefined -fno-sanitize-recover=undefined \
-		-fno-omit-frame-pointer -w" tests
+		-fno-omit-frame-pointer -w" $(call goals_in,build-asan)
 
 tsan: tsan-programs
-	@tests/scripts/sanitize.sh thread build-tsan
+	@tests/scripts/sanitize.sh thread $(call chosen_in,build-tsan)
 
 tsan-programs:
-	@$(MAKE) --no-print-directory -j$$(nproc) BUILD=build-tsan OPT=-O1 \
-		SAN="-fsanitize=thread -w" tests
+	@$(DEPS) $(if $(mounting),tests,unit)
+	@$(MAKE) $(SUBMAKE_FLAGS) BUILD=build-tsan OPT=-O1 SAN="-fsanitize=thread -w" \
+		$(call goals_in,build-tsan)
 
 lint:
 	@$(DEPS) lint
@@ -619,14 +670,14 @@ dist: static
 	@cmd/packaging/dist/pack.sh $(STATIC) $(VERSION) $(ARCH) $(BUILD)/dist
 
 check-static check-static-programs: private CHOSEN = \
-	$(filter $(CLUSTER),$(if $T,$(or $(matching),$(no_match)),$(ALL_TESTS)))
+	$(filter cluster/%,$(call chosen,$(call test_names,$(ALL_TESTS))))
 check-static: static check-static-programs
 	@TALLYFS=$(abspath $(STATIC))/tallyfs TALLYCTL=$(abspath $(STATIC))/tallyctl \
-		$(RUN_TESTS) $(CHOSEN)
+		$(RUN_TESTS) $(call chosen_in,$(BUILD))
 
 check-static-programs: static
 	@$(DEPS)
-	@$(MAKE) $(if $V,,-s) --no-print-directory -j$$(nproc) $(CHOSEN)
+	@$(MAKE) $(SUBMAKE_FLAGS) $(CHOSEN_PROGRAMS)
 
 check-dist: dist
 	@$(DEPS) check_dist

@@ -9,8 +9,7 @@ texts=$(find base raft store fs cmd tests docs .ci Makefile ./*.md -type f ! -na
 bad=0
 
 command -v clang-format >/dev/null || { echo "lint: clang-format is missing: make deps"; exit 2; }
-# shellcheck disable=SC2086
-clang-format --dry-run -Werror --ferror-limit=3 $sources || bad=1
+echo "$sources" | xargs -n 50 -P "$(nproc)" clang-format --dry-run -Werror --ferror-limit=3 || bad=1
 
 # A folder includes only from itself and from the folders before it in this list. Tests may include
 # anything. docs/architecture.md says what each folder is for.
@@ -194,8 +193,8 @@ awk '
 END { exit found }' $texts || bad=1
 
 # A line of any text file has at most 100 columns. A tab counts up to the next multiple of 8.
-# Exempt are tables and code blocks in Markdown, the code that a planted bug quotes, and data: JSON,
-# golden traces and the fixtures of each release.
+# Exempt are tables and code blocks in Markdown, the code and the test that a mutant names, and data:
+# JSON, golden traces and the fixtures of each release.
 # shellcheck disable=SC2046,SC2086
 wrapped=$(grep -Il '' $texts $(find findings -type f | sort) .clang-format .gitignore |
 	grep -Ev '\.json$|/golden/|^tests/fixtures/[^/]+/')
@@ -204,7 +203,7 @@ awk '
 FNR == 1 { fenced = 0 }
 /^ *```/ { fenced = !fenced }
 FILENAME ~ /\.md$/ && (fenced || /^(\||    )/) { next }
-FILENAME ~ /\.mutants$/ && /^[-+] / { next }
+FILENAME ~ /\.mutants$/ && /^([-+]|kill) / { next }
 {
 	width = 0
 	for (i = 1; i <= (count = split($0, cell, "\t")); i++) {

@@ -1,6 +1,7 @@
 #!/bin/sh
-# run.sh PROGRAM...: runs cmocka programs side by side, in the order given. The script prints a line
-# for each program when it ends, the output of those that failed, and the sum as the last line.
+# run.sh PROGRAM[:TEST]...: runs cmocka programs side by side, in the order given. With :TEST, a
+# program runs only the tests whose names match that pattern. The script prints a line for each
+# program when it ends, the output of those that failed, and the sum as the last line.
 # Each program's line tells how many have ended, as in "PASS [ 12/140]".
 # It fails if a test failed, or if a program crashed, ran past TEST_TIMEOUT seconds, ran no test, or
 # left something mounted.
@@ -32,10 +33,12 @@ unmount_left() {
 
 # Runs one program and reports.
 run() {
-	program=$1 logs="$2.logs" out="$2.logs/output" report="$2.report" begin=$(date +%s.%N)
+	program=${1%%:*} name=${1#*/tests/} logs="$2.logs" out="$2.logs/output" report="$2.report"
+	begin=$(date +%s.%N) only=
+	case $1 in *:*) only="TEST_ONLY=${1#*:}" ;; esac
 	mkdir "$logs"
 	# shellcheck disable=SC2086
-	TEST_LOGS=$logs CMOCKA_MESSAGE_OUTPUT=TAP \
+	TEST_LOGS=$logs CMOCKA_MESSAGE_OUTPUT=TAP env ${only:+"$only"} \
 		timeout -k 10 "$limit" ${RUN_PREFIX:-} "$program" >"$out" 2>&1 &
 	child=$!
 	wait $child
@@ -62,14 +65,13 @@ run() {
 	[ "$skip" -eq 0 ] || word=SKIP
 	[ "$bad" -eq 0 ] || word=FAIL
 	{
-		printf '%-42s %3d passed %d failed %d skipped %5s s%s\n' \
-			"${program#*/tests/}" "$ok" "$bad" "$skip" "$took" "${why:+  ($why)}"
+		printf '%-42s %3d passed %d failed %d skipped %5s s%s%s\n' "${name%%:*}" \
+			"$ok" "$bad" "$skip" "$took" "${only:+  ${name#*:}}" "${why:+  ($why)}"
 		if [ "$bad" -ne 0 ]; then
 			sed 's/^/    /' "$out"
 			kept=$(mktemp -d "${scratch%/*}/tally-failed.${program##*/}.XXXXXX")
 			mv "$logs"/* "$kept"
-			echo "output and logs of ${program#*/tests/}: $kept" |
-				tee -a "$scratch/kept"
+			echo "output and logs of $name: $kept" | tee -a "$scratch/kept"
 		else
 			sed -n -e "${NOTES:+s/^# note: /    /p;}s/^# skip: /    skipped: /p" \
 				-e "s/^# total: /    /p" "$out"
@@ -92,12 +94,12 @@ work() {
 	child= total=$#
 	trap '[ -z "$child" ] || { kill "$child"; wait "$child"; }; exit 143' INT TERM
 	number=0
-	for program in "$@"; do
-		number=$((number + 1)) TMPDIR="$scratch/$number"
+	for entry in "$@"; do
+		number=$((number + 1)) TMPDIR="$scratch/$number" program=${entry%%:*}
 		case $alone in *" ${program#*/tests/} "*) [ "$phase" = alone ] || continue ;; esac
 		mkdir -m 711 "$TMPDIR" 2>/dev/null || continue
 		export TMPDIR
-		run "$program" "$TMPDIR"
+		run "$entry" "$TMPDIR"
 	done
 	exit 0
 }

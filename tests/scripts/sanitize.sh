@@ -1,8 +1,9 @@
 #!/bin/sh
-# sanitize.sh address|thread BUILD: runs the unit tests of a sanitized build, and its cluster tests
-# with a tenth of the rounds.
+# sanitize.sh address|thread PROGRAM[:TEST]...: runs sanitized test programs with run.sh. Tests that
+# repeat in rounds run a tenth of them.
 set -eu
-kind=$1 build=$2
+kind=$1
+shift
 here=$(cd "$(dirname "$0")" && pwd)
 # Copies that every user may read: some tests start programs as others.
 lib=$(mktemp -d)
@@ -26,24 +27,9 @@ fi
 
 # Some kernels place memory where the thread sanitizer does not expect it. The tests then run
 # without address randomization.
-first=$(ls "$build"/tests/unit/*/test_* | grep -v '\.[od]$' | head -1)
 RUN_PREFIX=
-if [ "$kind" = thread ] && "$first" 2>&1 | grep -q 'unexpected memory mapping'; then
+if [ "$kind" = thread ] && TEST_ONLY=- "${1%%:*}" 2>&1 | grep -q 'unexpected memory mapping'; then
 	RUN_PREFIX="setarch -R"
 fi
 export RUN_PREFIX
-
-# The thread sanitizer skips the long tests of code without threads. It also skips test_catchup,
-# which moves much data through code that test_transfer and test_snapshot cover.
-left_out='/test_(raft_random|lincheck_random|membership|wal_power|replica|index|lock|links'
-left_out="$left_out|manuals|draft|catchup)\$"
-[ "$kind" = thread ] || left_out='^$'
-# QUICK=1 also leaves out the slowest cluster tests, which take a fifth of the time.
-slowest='/cluster/.*/test_(operations|programs|members|catchup|network|mirror_setup)$'
-[ -z "${QUICK:-}" ] || left_out="$left_out|$slowest"
-tests() { ls "$build"/tests/"$1"/*/test_* | grep -v '\.[od]$' | grep -Ev "$left_out"; }
-# The model of the kernel has only one real thread.
-model=
-[ "$kind" = thread ] || model=$build/tests/kernel/test_kernel
-# shellcheck disable=SC2046,SC2086
-"$here/run.sh" $(tests cluster) $model $(tests unit)
+"$here/run.sh" "$@"
