@@ -1,5 +1,5 @@
 /* locks.h: a workload of file locks whose leases expire, and the checks of what apply does to
- * them. tests/README.md lists the invariants. */
+ * them. README.md lists the invariants. */
 #ifndef TALLY_TESTS_SIM_LOCKS_H
 #define TALLY_TESTS_SIM_LOCKS_H
 

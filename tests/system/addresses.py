@@ -1,4 +1,4 @@
-"""Machines change their addresses and names, and use IPv6 alone. See tests/README.md."""
+"""Machines change their addresses and names, and use IPv6 alone."""
 import sys
 import time
 from pathlib import Path

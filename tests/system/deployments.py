@@ -4,7 +4,7 @@
 
 BUILD has the programs for the machines, and IMAGE is the archive of tallyfs's image. Each example
 runs in namespaces and a cgroup of its own, and keeps its files in memory. No example sets a
-parameter of the host's kernel, or asks a registry. See tests/README.md.
+parameter of the host's kernel, or asks a registry. See tests/system/README.md.
 """
 import json
 import os

@@ -1,6 +1,6 @@
 """Follows each page of docs/examples as it is written, and checks what the page promises.
 
-The machines are fresh Debian systems with systemd. See tests/README.md.
+The machines are fresh Debian systems with systemd. See tests/system/README.md.
 """
 import json
 import re

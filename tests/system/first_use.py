@@ -1,6 +1,6 @@
 """Tests what README.md promises to a new user.
 
-The machines are fresh Debian systems with systemd and a real nginx. See tests/README.md.
+The machines are fresh Debian systems with systemd and a real nginx. See tests/system/README.md.
 """
 import sys
 import time

@@ -1,6 +1,7 @@
 """Tests the mount that outlives its daemon, under the real systemd and dpkg.
 
-Three members run nginx in a sandbox, which serves a file from the mount. See tests/README.md.
+Three members run nginx in a sandbox, which serves a file from the mount.
+See tests/system/README.md.
 """
 import contextlib
 import http.client

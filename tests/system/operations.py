@@ -1,6 +1,6 @@
 """Runs each block of commands in the manual as it is written, and checks the result.
 
-See tests/README.md.
+See tests/system/README.md.
 """
 import argparse
 import os

@@ -1,7 +1,7 @@
 """Runs a year in the life of three members and five mirrors, with the commands of the documents.
 
 The machines are fresh Debian systems with systemd, dpkg and nginx. After each step, every nginx
-must serve the right pages, and doctor must find no fault. See tests/README.md.
+must serve the right pages, and doctor must find no fault. See tests/system/README.md.
 """
 import json
 import re

@@ -1,4 +1,5 @@
-/* The server of etcd's API, as etcdctl and hostile clients see it. */
+/* The server of etcd's API, as etcdctl and hostile clients see it.
+ * ETCD_CHECK_PERF=1 adds `etcdctl check perf`, which takes a minute. */
 #include "tests/lib/faults.h"
 #include "tests/lib/files.h"
 #include "tests/lib/script.h"

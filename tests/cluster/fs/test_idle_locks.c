@@ -1,4 +1,5 @@
-/* Tests that held locks and renewed leases write nothing to the disk of any member. */
+/* Tests that held locks and renewed leases write nothing to the disk of any member.
+ * The test watches for 4 seconds, or for IDLE_SECONDS. */
 #include "tests/lib/cluster.h"
 #include "tests/lib/etcdctl.h"
 #include "tests/lib/files.h"

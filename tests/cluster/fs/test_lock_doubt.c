@@ -1,6 +1,7 @@
 /* Tests that only the cluster ends a lock, and only if another machine wants it.
  *
- * With LOCK_OUTAGE_SECONDS, the first two tests have outages of that length and default options. */
+ * The outages of the first two tests last 4 seconds. LOCK_OUTAGE_SECONDS sets another length, and
+ * also selects the default mount options. */
 #include "tests/lib/victim.h"
 
 #include <errno.h>

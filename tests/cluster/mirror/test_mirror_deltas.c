@@ -1,4 +1,5 @@
-/* Counts the bytes that a changed line costs two levels of mirrors. */
+/* Counts the bytes that a changed line costs two levels of mirrors. Also tests the repair
+ * after the base of a delta was damaged. */
 #include "tests/lib/files.h"
 #include "tests/lib/mirrors.h"
 #include "tests/lib/script.h"

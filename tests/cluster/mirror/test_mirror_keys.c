@@ -1,4 +1,5 @@
-/* Attacks running nodes as the holder of a mirror's key, on each of their ports. */
+/* Attacks running nodes as the holder of a mirror's key, on each of their ports: with other
+ * requests, and with forged tickets, positions and cursors. */
 #include "base/clock.h"
 #include "base/error.h"
 #include "store/mirroring/feed/feed.h"

@@ -1,4 +1,5 @@
-/* model.h: judges the history of a round by the guarantees of README.md, and reports to verdict.h.
+/* model.h: judges the history of a round by the guarantees of the top-level README.md, and reports
+ * to verdict.h.
  *
  * The model knows only what programs can know: their calls, the results, and the faults. A call
  * takes effect at some time between its begin and its end. A call that failed may take effect at

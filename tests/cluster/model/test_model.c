@@ -1,7 +1,7 @@
 /* test_model.c: random programs save files on three machines, while directories are renamed and
  * daemons are paused, stopped and killed. The store fills, and the majority goes away. A model
  * judges each round by what a local disk would give, and by the manual's exceptions.
- * tests/README.md tells how to read a report, and which variables change a run. */
+ * README.md explains how to read a report, and which variables change a run. */
 #include "tests/cluster/model/load.h"
 #include "tests/cluster/model/model.h"
 #include "tests/lib/files.h"

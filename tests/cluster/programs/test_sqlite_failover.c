@@ -1,7 +1,7 @@
 /* Tests a service that keeps an SQLite database in the mount, in both journal modes. The service
  * moves between three machines under faults, and lives through outages. No commit that sqlite3 has
- * acknowledged may be lost. SQLITE_MOVES sets the number of moves in each mode, and SEED the random
- * choices. */
+ * acknowledged may be lost. SQLITE_MOVES sets the number of moves in each mode (4 by default), and
+ * SEED the random choices. */
 #include "tests/lib/cluster.h"
 #include "tests/lib/files.h"
 #include "tests/lib/netns.h"

@@ -1,5 +1,8 @@
 /* Tests real faults. Hosts in network namespaces run a load through their mounts, and the history
- * is checked after each fault. `make faults` runs more of the same. */
+ * is checked after each fault. `make faults` runs more of the same.
+ *
+ * Five members must also stay linearizable under partitions, one-way links and membership changes,
+ * with and without members of the previous release. FAULT_PASSES=n repeats those faults. */
 #include "tests/lib/fault_run.h"
 #include "tests/lib/run.h"
 

@@ -2,7 +2,8 @@
  * Users make hard links, xattrs and long paths, rename directories, and keep deleted files open.
  * Root writes all the while.
  *
- * ROOM_SECONDS is the length of both runs together, and ROOM_SEED repeats the users' choices. */
+ * ROOM_SECONDS is the length of both runs together, 14 by default. ROOM_SEED repeats the users'
+ * choices. */
 #include "tests/lib/cluster.h"
 #include "tests/lib/files.h"
 #include "tests/lib/run.h"
