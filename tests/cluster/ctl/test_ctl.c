@@ -35,7 +35,7 @@ static void check_result(struct run_result *r, int line, int status, const char 
 static void keys_and_files_are_the_same_thing(void **state)
 {
 	(void)state;
-	struct cluster *c = cluster_up(1, NULL);
+	struct cluster *c = cluster_shared(1, NULL);
 	const char *m = c->nodes[0].mount;
 	expect(c, 0, NULL, "put", "config/app", "one");
 	assert_true(file_is(path("%s/config/app", m), "one"));
@@ -51,7 +51,7 @@ static void keys_and_files_are_the_same_thing(void **state)
 static void prefixes_limits_and_counts(void **state)
 {
 	(void)state;
-	struct cluster *c = cluster_up(1, NULL);
+	struct cluster *c = cluster_shared(1, NULL);
 	expect(c, 0, NULL, "put", "d/a", "1");
 	expect(c, 0, NULL, "put", "d/b", "2");
 	expect(c, 0, NULL, "put", "d/sub/c", "3");
@@ -102,7 +102,7 @@ static void a_terminal_gets_headings_colours_and_no_control_characters(void **st
 static void only_a_terminal_gets_progress_bars(void **state)
 {
 	(void)state;
-	struct cluster *c = cluster_up(1, NULL);
+	struct cluster *c = cluster_shared(1, NULL);
 	expect(c, 0, NULL, "put", "k", "v");
 	expect_on_terminal(c, "", path("snapshot save %s/snap", c->dir),
 			   "\rsaving [########################################] 100% ");
@@ -116,7 +116,7 @@ static void only_a_terminal_gets_progress_bars(void **state)
 static void each_kind_of_failure_has_its_exit_status(void **state)
 {
 	(void)state;
-	struct cluster *c = cluster_up(1, NULL);
+	struct cluster *c = cluster_shared(1, NULL);
 	struct run_result r;
 	expect(c, 0, NULL, "put", "dir/f", "x");
 	expect(c, 1, "", "get", "nosuch");
@@ -230,15 +230,16 @@ static void status_and_health_answer_without_a_quorum(void **state)
 
 int main(void)
 {
-#define STORY(f) cmocka_unit_test_teardown(f, cluster_teardown)
+#define STORY(f) cmocka_unit_test_teardown(f, cluster_leave)
 	const struct CMUnitTest tests[] = {
 		STORY(keys_and_files_are_the_same_thing),
 		STORY(prefixes_limits_and_counts),
-		STORY(a_terminal_gets_headings_colours_and_no_control_characters),
 		STORY(only_a_terminal_gets_progress_bars),
 		STORY(each_kind_of_failure_has_its_exit_status),
+		/* Each of these tests starts its own cluster. */
+		STORY(a_terminal_gets_headings_colours_and_no_control_characters),
 		STORY(large_values_pass_in_both_directions),
 		STORY(status_and_health_answer_without_a_quorum),
 	};
-	return cmocka_run_group_tests(tests, NULL, NULL);
+	return cmocka_run_group_tests(tests, NULL, cluster_teardown);
 }

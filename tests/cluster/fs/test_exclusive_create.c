@@ -88,7 +88,7 @@ static void assert_saves(struct cluster *c, int fd, int reader, const char *name
 
 static void an_open_name_is_taken_for_all_kinds_of_files(void **state)
 {
-	struct cluster *c = *state = cluster_up(3, OPTIONS);
+	struct cluster *c = *state = cluster_shared(3, OPTIONS);
 	int fd = open_in_new_directory(c, 0, "d");
 	const char *there = path("%s/d/lock", c->nodes[1].mount);
 
@@ -101,7 +101,7 @@ static void an_open_name_is_taken_for_all_kinds_of_files(void **state)
 
 static void an_open_name_stays_taken_when_its_directory_moves(void **state)
 {
-	struct cluster *c = *state = cluster_up(3, OPTIONS);
+	struct cluster *c = *state = cluster_shared(3, OPTIONS);
 	int fd = open_in_new_directory(c, 0, "old");
 
 	assert_int_equal(
@@ -236,13 +236,14 @@ static void of_two_machines_one_wins_each_name(void **state)
 
 int main(void)
 {
-#define STORY(f) cmocka_unit_test_teardown(f, cluster_teardown)
+#define STORY(f) cmocka_unit_test_teardown(f, cluster_leave)
 	const struct CMUnitTest tests[] = {
-		STORY(copying_a_tree_takes_two_commits_a_file),
 		STORY(an_open_name_is_taken_for_all_kinds_of_files),
 		STORY(an_open_name_stays_taken_when_its_directory_moves),
+		/* Each of these tests starts its own cluster. */
+		STORY(copying_a_tree_takes_two_commits_a_file),
 		STORY(an_empty_lock_file_keeps_its_name_through_a_pause),
 		STORY(of_two_machines_one_wins_each_name),
 	};
-	return cmocka_run_group_tests(tests, NULL, NULL);
+	return cmocka_run_group_tests(tests, NULL, cluster_teardown);
 }

@@ -195,7 +195,7 @@ static void a_directory_does_not_change_after_the_close_of_a_new_file(void **sta
 {
 	(void)state;
 	struct stat held, published;
-	c = cluster_up(2, "timeout=20s");
+	c = cluster_shared(2, "timeout=20s");
 	assert_int_equal(mkdir(at(0, "d"), 0755), 0);
 	int fd = begin_save(0, "d/new", "a\n");
 	/* The last close brings no new data, and returns before the save is published. tar would
@@ -211,7 +211,7 @@ static void a_directory_does_not_change_after_the_close_of_a_new_file(void **sta
 static void a_serial_get_sees_the_saves_of_its_own_machine(void **state)
 {
 	(void)state;
-	c = cluster_up(2, "timeout=20s");
+	c = cluster_shared(2, "timeout=20s");
 	shell("for i in $(seq 40); do echo x > $a/f; echo $i > $a/f;"
 	      "test $($ctl --endpoints ${a%/*}/data1 --consistency serial get f) = $i; done");
 }
@@ -425,7 +425,7 @@ static void save_and_read_back(const char *script, const char *name)
 static void a_mount_reads_its_closed_save_under_any_name(void **state)
 {
 	(void)state;
-	c = cluster_up(2, "timeout=20s");
+	c = cluster_shared(2, "timeout=20s");
 	save_and_read_back("chmod 600 $b/t/d/f", "t/d/f");
 	save_and_read_back("ln $a/t/d/f $a/t/g", "t/g");
 	save_and_read_back("mv $a/t/d $a/t/e", "t/e/f");
@@ -533,7 +533,7 @@ static void asynchronous_direct_reads_do_not_queue_up(void **state)
 	aio_context_t context = 0;
 
 	(void)state;
-	c = cluster_up(2, "timeout=20s");
+	c = cluster_shared(2, "timeout=20s");
 	assert_int_equal(file_write(at(0, "f"), "x"), 0);
 	int fd = open(at(0, "f"), O_RDONLY | O_DIRECT | O_CLOEXEC);
 	struct iocb one = {.aio_fildes = (uint32_t)fd,
@@ -772,7 +772,7 @@ static void a_plain_save_is_one_log_entry(void **state)
 	assert_int_equal(node_number(c, 0, "applied_index"), before + 1);
 }
 
-#define STORY(f) cmocka_unit_test_teardown(f, cluster_teardown)
+#define STORY(f) cmocka_unit_test_teardown(f, cluster_leave)
 
 static const struct CMUnitTest hunts[] = {
 	STORY(a_users_held_save_survives_roots_flood),
@@ -781,13 +781,16 @@ static const struct CMUnitTest hunts[] = {
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
+		STORY(a_directory_does_not_change_after_the_close_of_a_new_file),
+		STORY(a_serial_get_sees_the_saves_of_its_own_machine),
+		STORY(a_mount_reads_its_closed_save_under_any_name),
+		STORY(asynchronous_direct_reads_do_not_queue_up),
+		/* Each of these tests starts its own cluster. */
 		STORY(no_call_of_a_reader_publishes),
 		STORY(nor_does_a_reader_that_has_waited_for_an_earlier_save),
 		STORY(a_slow_program_shows_nothing_before_its_end),
 		STORY(a_closed_save_comes_before_whatever_follows_it),
 		STORY(a_serial_mount_shows_the_revision_of_its_own_save),
-		STORY(a_directory_does_not_change_after_the_close_of_a_new_file),
-		STORY(a_serial_get_sees_the_saves_of_its_own_machine),
 		STORY(a_held_save_survives_its_daemon),
 		STORY(a_serial_mount_gets_the_save_of_a_dead_daemon),
 		STORY(a_single_node_finds_its_save_after_a_crash),
@@ -798,11 +801,9 @@ int main(void)
 		STORY(a_late_empty_save_undoes_nothing),
 		STORY(a_held_save_keeps_its_room),
 		STORY(held_saves_do_not_take_a_user_beyond_the_share),
-		STORY(a_mount_reads_its_closed_save_under_any_name),
 		STORY(no_user_drops_a_new_file_by_its_other_spelling),
 		STORY(held_saves_do_not_take_the_store_beyond_the_quota),
 		STORY(nor_do_they_if_the_links_come_later),
-		STORY(asynchronous_direct_reads_do_not_queue_up),
 		STORY(nor_does_readahead),
 		STORY(a_change_through_a_mapping_counts_for_its_user),
 		STORY(so_does_a_time_that_the_daemon_publishes),
@@ -816,5 +817,5 @@ int main(void)
 
 	if (getenv("HELD_HUNT"))
 		return cmocka_run_group_tests(hunts, NULL, NULL);
-	return cmocka_run_group_tests(tests, NULL, NULL);
+	return cmocka_run_group_tests(tests, NULL, cluster_teardown);
 }

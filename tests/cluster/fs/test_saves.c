@@ -58,13 +58,24 @@ static struct stat stat_of(int node, const char *name)
 	return st;
 }
 
-/* Starts a cluster with the file f, and the directory t that all users may write. */
-static void start(int count, const char *options)
+/* Makes the file f, and the directory t that all users may write. */
+static void populate(void)
 {
-	c = cluster_up(count, path("allow_other,%s", options));
 	assert_int_equal(chmod(c->dir, 0755), 0);
 	assert_int_equal(file_write(at(0, "f"), "old"), 0);
 	assert_int_equal(mkdir(at(0, "t"), 0755) + chmod(at(0, "t"), 01777), 0);
+}
+
+static void start(int count, const char *options)
+{
+	c = cluster_up(count, path("allow_other,%s", options));
+	populate();
+}
+
+static void start_shared(void)
+{
+	c = cluster_shared(2, "allow_other,timeout=20s,publish_idle=0");
+	populate();
 }
 
 /* Lets a child write and close its duplicate of `fd`. Returns the errno of that close(2). */
@@ -111,7 +122,7 @@ static void no_close_of_a_child_succeeds_without_a_majority(void **state)
 static void what_a_child_has_appended_shows_at_once(void **state)
 {
 	(void)state;
-	start(2, "timeout=20s,publish_idle=0");
+	start_shared();
 	int fd = open_at(0, "f", O_WRONLY | O_APPEND);
 	assert_int_equal(save_in_child(fd, "-line"), 0);
 	expect(1, "f", "old-line");
@@ -155,7 +166,7 @@ static void a_page_that_is_written_after_the_close_survives_its_daemon(void **st
 static void a_close_publishes_no_truncation_of_another_open_file(void **state)
 {
 	(void)state;
-	start(2, "timeout=20s,publish_idle=0");
+	start_shared();
 	int fd = open_at(0, "f", O_WRONLY | O_TRUNC), other = open_at(0, "f", O_WRONLY | O_APPEND);
 	assert_int_equal(close(dup(other)) + close(other), 0);
 	expect(1, "f", "old");
@@ -168,7 +179,7 @@ static void truncate_waits_although_another_program_has_the_file_open(void **sta
 	int status = -1;
 
 	(void)state;
-	start(2, "timeout=20s,publish_idle=0");
+	start_shared();
 	int log = open_at(0, "f", O_WRONLY | O_APPEND);
 	pid_t child = fork();
 	if (child == 0) {
@@ -190,7 +201,7 @@ static void truncate_waits_although_another_program_has_the_file_open(void **sta
 static void a_writers_mode_undoes_no_later_chmod(void **state)
 {
 	(void)state;
-	start(2, "timeout=20s,publish_idle=0");
+	start_shared();
 	int fd = open_at(0, "f", O_WRONLY | O_TRUNC);
 	put(fd, "new");
 	assert_int_equal(fchmod(fd, 0666), 0);
@@ -244,7 +255,7 @@ static void a_save_stays_whole_after_the_opening_thread_has_exited(void **state)
 	pthread_t thread;
 
 	(void)state;
-	start(2, "timeout=20s,publish_idle=0");
+	start_shared();
 	struct opener o = {.name = at(0, "f")};
 	assert_int_equal(pthread_create(&thread, NULL, open_and_exit, &o), 0);
 	assert_int_equal(pthread_join(thread, NULL), 0);
@@ -261,7 +272,7 @@ static void a_save_stays_whole_after_the_opening_thread_has_exited(void **state)
 static void a_truncation_yields_to_a_later_save(void **state)
 {
 	(void)state;
-	start(2, "timeout=20s,publish_idle=0");
+	start_shared();
 	for (int size = -1; size < 8; size++) {
 		assert_int_equal(file_write(at(0, "f"), "old"), 0);
 		int fd = open_at(0, "f", O_WRONLY | (size < 0 ? O_TRUNC : 0));
@@ -279,7 +290,7 @@ static void a_truncation_yields_to_a_later_save(void **state)
 static void but_not_to_an_earlier_one(void **state)
 {
 	(void)state;
-	start(2, "timeout=20s,publish_idle=0");
+	start_shared();
 	int fd = open_at(0, "f", O_WRONLY);
 	assert_int_equal(file_write(at(1, "f"), "earlier"), 0);
 	assert_int_equal(ftruncate(fd, 5) + fsync(fd), 0);
@@ -300,7 +311,7 @@ static void but_not_to_an_earlier_one(void **state)
 static void nor_to_an_earlier_one_that_has_created_the_file(void **state)
 {
 	(void)state;
-	start(2, "timeout=20s,publish_idle=0");
+	start_shared();
 	int other = open_at(1, "new", O_WRONLY | O_CREAT | O_TRUNC);
 	assert_int_equal(save_in_child(other, "earlier"), 0);
 	int fd = open_at(0, "new", O_WRONLY | O_CREAT);
@@ -315,7 +326,7 @@ static void nor_to_an_earlier_one_that_has_created_the_file(void **state)
 static void nor_to_an_earlier_one_that_has_lost_the_race_for_the_name(void **state)
 {
 	(void)state;
-	start(2, "timeout=20s,publish_idle=0");
+	start_shared();
 	for (int i = 0; i < 20; i++) {
 		const char *name = path("new%d", i);
 		int late = open_at(0, name, O_WRONLY | O_CREAT | O_TRUNC);
@@ -370,7 +381,7 @@ static void a_hole_reaches_all_of_an_earlier_save(void **state)
 	char found[8];
 
 	(void)state;
-	start(2, "timeout=20s,publish_idle=0");
+	start_shared();
 	int fd = open_at(0, "f", O_WRONLY);
 	assert_int_equal(file_write(at(1, "f"), "earlier"), 0);
 	assert_int_equal(fallocate(fd, FALLOC_FL_PUNCH_HOLE | FALLOC_FL_KEEP_SIZE, 1, 5), 0);
@@ -480,7 +491,7 @@ static int open_as(uid_t uid, int node, const char *name, int flags, mode_t mode
 static void no_user_takes_the_name_of_a_new_file(void **state)
 {
 	(void)state;
-	start(2, "timeout=20s,publish_idle=0");
+	start_shared();
 	for (uid_t owner = 0; owner <= OTHER_USER; owner += OTHER_USER) {
 		int fd = open_as(owner, 0, "t/f", O_TRUNC, 0644);
 		put(fd, "mine");
@@ -515,7 +526,7 @@ static void write_as_second(uid_t first, uid_t second, const char *name, int fla
 static void a_creator_with_the_right_writes_the_reserved_file(void **state)
 {
 	(void)state;
-	start(2, "timeout=20s,publish_idle=0");
+	start_shared();
 	write_as_second(USER, USER, "t/same", 0, 0600);
 	write_as_second(USER, USER, "t/excl", O_EXCL, 0644);
 	write_as_second(0, USER, "t/open", 0, 0666);
@@ -533,38 +544,39 @@ static void a_name_stays_reserved_while_its_file_is_open(void **state)
 	assert_int_equal(close(fd), 0);
 }
 
-#define STORY(f) cmocka_unit_test_teardown(f, cluster_teardown)
+#define STORY(f) cmocka_unit_test_teardown(f, cluster_leave)
 
 int main(void)
 {
 	const struct CMUnitTest hunts[] = {STORY(a_name_stays_reserved_while_its_file_is_open)};
 	const struct CMUnitTest tests[] = {
-		STORY(no_close_of_a_child_succeeds_without_a_majority),
 		STORY(what_a_child_has_appended_shows_at_once),
-		STORY(an_empty_new_file_survives_its_daemon),
-		STORY(a_page_that_is_written_after_the_close_survives_its_daemon),
 		STORY(a_close_publishes_no_truncation_of_another_open_file),
 		STORY(truncate_waits_although_another_program_has_the_file_open),
 		STORY(a_writers_mode_undoes_no_later_chmod),
-		STORY(an_idle_open_file_publishes_no_refused_save),
 		STORY(a_save_stays_whole_after_the_opening_thread_has_exited),
 		STORY(a_truncation_yields_to_a_later_save),
 		STORY(but_not_to_an_earlier_one),
 		STORY(nor_to_an_earlier_one_that_has_created_the_file),
 		STORY(nor_to_an_earlier_one_that_has_lost_the_race_for_the_name),
+		STORY(a_hole_reaches_all_of_an_earlier_save),
+		STORY(no_user_takes_the_name_of_a_new_file),
+		STORY(a_creator_with_the_right_writes_the_reserved_file),
+		/* Each of these tests starts its own cluster. */
+		STORY(no_close_of_a_child_succeeds_without_a_majority),
+		STORY(an_empty_new_file_survives_its_daemon),
+		STORY(a_page_that_is_written_after_the_close_survives_its_daemon),
+		STORY(an_idle_open_file_publishes_no_refused_save),
 		STORY(nor_to_one_that_its_machine_has_not_heard_of),
 		STORY(the_loser_of_a_lock_leaves_the_winners_pid_file),
-		STORY(a_hole_reaches_all_of_an_earlier_save),
 		STORY(a_stop_publishes_closed_files_and_no_open_one),
 		STORY(nor_a_file_whose_writer_gives_up_during_the_stop),
 		STORY(a_forced_unmount_empties_no_file),
 		STORY(a_file_that_is_being_filled_stays_hidden),
 		STORY(an_exclusive_file_goes_on_after_the_cluster_has_published_it),
-		STORY(no_user_takes_the_name_of_a_new_file),
-		STORY(a_creator_with_the_right_writes_the_reserved_file),
 	};
 
 	if (getenv("SAVES_HUNT"))
 		return cmocka_run_group_tests(hunts, NULL, NULL);
-	return cmocka_run_group_tests(tests, NULL, NULL);
+	return cmocka_run_group_tests(tests, NULL, cluster_teardown);
 }

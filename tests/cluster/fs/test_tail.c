@@ -183,7 +183,7 @@ static void tail_works_on_one_serial_mount(void **state)
 static void tail_works_among_three_linearizable_mounts(void **state)
 {
 	(void)state;
-	struct cluster *c = cluster_up(3, NULL);
+	struct cluster *c = cluster_shared(3, NULL);
 	a_file_that_grows_is_followed(c, 2, 0);
 	a_name_is_followed(c, 1, 2);
 	a_file_that_is_cut_is_followed(c, 1, 1);
@@ -233,7 +233,7 @@ static void assert_reads_on(int fd, const char *text)
 static void what_is_added_between_lookup_and_open_is_read(void **state)
 {
 	(void)state;
-	struct cluster *c = cluster_up(3, NULL);
+	struct cluster *c = cluster_shared(3, NULL);
 	assert_int_equal(file_write(at(c, 0, "f"), "found"), 0);
 	assert_int_equal(file_write(at(c, 0, "second"), "1"), 0);
 	int second = open_at(c, 1, "second"), found = open(at(c, 1, "f"), O_PATH | O_CLOEXEC);
@@ -250,7 +250,7 @@ static void what_is_added_between_lookup_and_open_is_read(void **state)
 static void a_descriptor_reads_on_in_what_was_added_elsewhere(void **state)
 {
 	(void)state;
-	struct cluster *c = cluster_up(3, NULL);
+	struct cluster *c = cluster_shared(3, NULL);
 	assert_int_equal(file_write(at(c, 0, "f"), "opened"), 0);
 	int fd = open_at(c, 1, "f");
 	assert_int_equal(file_append(at(c, 2, "f"), "+added"), 0);
@@ -268,7 +268,7 @@ static void a_descriptor_reads_on_in_what_was_added_elsewhere(void **state)
 static void a_descriptor_keeps_what_was_written_anew_elsewhere(void **state)
 {
 	(void)state;
-	struct cluster *c = cluster_up(2, NULL);
+	struct cluster *c = cluster_shared(2, NULL);
 	assert_int_equal(file_write(at(c, 0, "f"), "the old text"), 0);
 	int fd = open_at(c, 1, "f");
 	assert_next(fd, "the old text");
@@ -375,7 +375,7 @@ static bool ends_at(void *ctx)
 static void the_end_that_lseek_tells_is_that_of_what_is_read(void **state)
 {
 	(void)state;
-	struct cluster *c = cluster_up(2, NULL);
+	struct cluster *c = cluster_shared(2, NULL);
 	struct stat st;
 	assert_int_equal(file_write(at(c, 1, "f"), "text"), 0);
 	int old = open_at(c, 0, "f");
@@ -417,7 +417,7 @@ static void a_read_beside_a_busy_appender_has_what_was_added_elsewhere(void **st
 	enum { ROUNDS = 100, PIECE = 8192, ROOM = 16 << 20 };
 	static char piece[PIECE], content[ROOM];
 	static struct appender a;
-	struct cluster *c = *state = cluster_up(2, NULL);
+	struct cluster *c = *state = cluster_shared(2, NULL);
 	pthread_t thread;
 	int short_reads = 0;
 
@@ -440,22 +440,23 @@ static void a_read_beside_a_busy_appender_has_what_was_added_elsewhere(void **st
 	assert_int_equal(short_reads, 0);
 }
 
-#define TEST(body) cmocka_unit_test_teardown(body, cluster_teardown)
+#define TEST(body) cmocka_unit_test_teardown(body, cluster_leave)
 
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		TEST(tail_works_on_one_linearizable_mount),
-		TEST(tail_works_on_one_serial_mount),
-		TEST(a_read_beside_a_busy_appender_has_what_was_added_elsewhere),
 		TEST(tail_works_among_three_linearizable_mounts),
-		TEST(tail_works_among_three_serial_mounts),
 		TEST(what_is_added_between_lookup_and_open_is_read),
 		TEST(a_descriptor_reads_on_in_what_was_added_elsewhere),
 		TEST(a_descriptor_keeps_what_was_written_anew_elsewhere),
+		TEST(the_end_that_lseek_tells_is_that_of_what_is_read),
+		TEST(a_read_beside_a_busy_appender_has_what_was_added_elsewhere),
+		/* Each of these tests starts its own cluster. */
+		TEST(tail_works_on_one_linearizable_mount),
+		TEST(tail_works_on_one_serial_mount),
+		TEST(tail_works_among_three_serial_mounts),
 		TEST(handles_and_mappings_of_a_serial_mount_grow_together),
 		TEST(a_whole_read_is_one_round),
-		TEST(the_end_that_lseek_tells_is_that_of_what_is_read),
 	};
-	return cmocka_run_group_tests(tests, NULL, NULL);
+	return cmocka_run_group_tests(tests, NULL, cluster_teardown);
 }

@@ -126,7 +126,7 @@ static void all_that_happens_below_is_told_in_order_on_a_serial_mount(void **sta
 static void it_is_a_hidden_file_that_can_only_be_read(void **state)
 {
 	(void)state;
-	struct cluster *c = cluster_up(1, NULL);
+	struct cluster *c = cluster_shared(1, NULL);
 	const char *m = c->nodes[0].mount;
 	char names[256];
 	struct stat st;
@@ -156,6 +156,7 @@ static void it_is_a_hidden_file_that_can_only_be_read(void **state)
 	close(fd);
 }
 
+/* The lines must have equal lengths, so this needs the one-digit revisions of a new cluster. */
 static void a_read_takes_as_many_lines_as_fit_and_waits_no_longer_than_it_must(void **state)
 {
 	(void)state;
@@ -210,7 +211,7 @@ static void has_written(pthread_t thread)
 static void whoever_waits_by_read_poll_select_or_epoll_is_woken(void **state)
 {
 	(void)state;
-	struct cluster *c = cluster_up(1, NULL);
+	struct cluster *c = cluster_shared(1, NULL);
 	const char *name = path("%s/k", c->nodes[0].mount);
 	struct later l;
 	char got[64];
@@ -259,7 +260,7 @@ static void caught(int number)
 static void a_signal_ends_the_wait_unless_it_is_ignored(void **state)
 {
 	(void)state;
-	struct cluster *c = cluster_up(1, NULL);
+	struct cluster *c = cluster_shared(1, NULL);
 	int fd = open_watch(path("%s/@watch", c->nodes[0].mount), 0);
 	struct sigaction action = {.sa_handler = caught}, before;
 	/* The signal repeats, because the first one can arrive before the read. */
@@ -666,7 +667,7 @@ static const char *stopped_after(const struct cluster *c, int lines, const char 
 static void real_programs_read_it(void **state)
 {
 	(void)state;
-	struct cluster *c = cluster_up(1, NULL);
+	struct cluster *c = cluster_shared(1, NULL);
 	const char *three = "put\td/k1\nput\td/k2\nput\td/k3\n";
 	a_program(c, stopped_after(c, 3, "cat <&3"), three);
 	a_program(c, "head -n 3 <&3", three);
@@ -684,14 +685,16 @@ static void real_programs_read_it(void **state)
 
 int main(void)
 {
-#define STORY(f) cmocka_unit_test_teardown(f, cluster_teardown)
+#define STORY(f) cmocka_unit_test_teardown(f, cluster_leave)
 	const struct CMUnitTest tests[] = {
-		STORY(all_that_happens_below_is_told_in_order_on_a_linearizable_mount),
-		STORY(all_that_happens_below_is_told_in_order_on_a_serial_mount),
 		STORY(it_is_a_hidden_file_that_can_only_be_read),
-		STORY(a_read_takes_as_many_lines_as_fit_and_waits_no_longer_than_it_must),
 		STORY(whoever_waits_by_read_poll_select_or_epoll_is_woken),
 		STORY(a_signal_ends_the_wait_unless_it_is_ignored),
+		STORY(real_programs_read_it),
+		/* Each of these tests starts its own cluster. */
+		STORY(all_that_happens_below_is_told_in_order_on_a_linearizable_mount),
+		STORY(all_that_happens_below_is_told_in_order_on_a_serial_mount),
+		STORY(a_read_takes_as_many_lines_as_fit_and_waits_no_longer_than_it_must),
 		STORY(what_is_done_on_one_node_is_told_on_all_linearizable_mounts),
 		STORY(what_is_done_on_one_node_is_told_on_all_serial_mounts),
 		STORY(what_had_completed_elsewhere_before_the_open_is_not_told),
@@ -701,7 +704,6 @@ int main(void)
 		STORY(twelve_hundred_readers_are_all_told_at_once),
 		STORY(of_4096_that_can_be_open_each_user_has_a_share),
 		STORY(the_end_of_the_daemon_ends_those_who_wait),
-		STORY(real_programs_read_it),
 	};
-	return cmocka_run_group_tests(tests, NULL, NULL);
+	return cmocka_run_group_tests(tests, NULL, cluster_teardown);
 }
