@@ -139,7 +139,8 @@ SIM_OBJ   := $(patsubst %.c,$(BUILD)/%.o,$(filter-out tests/sim/sim.c tests/sim/
 SIM_WRAP  := malloc calloc realloc reallocarray free strdup strndup mkdtemp mkostemp \
 	clock_gettime read write close poll eventfd getrandom \
 	access rename open fsync unlink rmdir mkdir fstat stat statvfs fstatvfs fallocate \
-	fopen flock opendir readdir closedir pread pwrite ftruncate fdatasync \
+	openat renameat unlinkat fopen flock opendir readdir closedir \
+	pread pwrite ftruncate fdatasync \
 	$(addprefix pthread_,create join detach setname_np sigmask \
 	mutex_init mutex_destroy mutex_lock mutex_trylock mutex_unlock \
 	cond_init cond_destroy cond_wait cond_timedwait cond_signal cond_broadcast \

@@ -2,6 +2,7 @@
 #include "store/datadir.h"
 
 #include "base/dir_sync.h"
+#include "base/durable_file.h"
 #include "base/error.h"
 #include "base/path_trust.h"
 #include "store/machine/mvcc/dump.h"
@@ -120,6 +121,17 @@ bool datadir_has(const char *data, const char *folder)
 	char path[DATADIR_PATH_BYTES];
 	datadir_path(data, folder, path);
 	return access(path, F_OK) == 0;
+}
+
+int datadir_write_file(const char *data, const char *name, struct span content)
+{
+	char path[DATADIR_PATH_BYTES], temporary[DATADIR_PATH_BYTES];
+
+	datadir_path(data, name, path);
+	datadir_path(data, "node.new", temporary);
+	int rc = durable_file_replace(AT_FDCWD, temporary, path, 0666, content);
+	/* Sync the parent too, because the data directory itself may have just been created. */
+	return rc < 0 ? rc : dir_sync_parent(data);
 }
 
 static int folder_rename(const char *data, const char *from, const char *to)

@@ -20,6 +20,7 @@
 #ifndef TALLY_STORE_DATADIR_H
 #define TALLY_STORE_DATADIR_H
 
+#include "base/codec.h"
 #include "base/error.h"
 
 #include <stdbool.h>
@@ -57,6 +58,10 @@ int datadir_protect(const char *data, struct error *why);
  * failure, returns a negative errno and writes one line to `why`. -EBUSY means that DATA is in
  * use. */
 int datadir_lock(const char *data, int *fd, struct error *why);
+
+/* Creates or replaces the small file DATA/`name`, atomically and durably. All calls share the
+ * temporary file DATA/node.new, so they must not overlap. Returns 0 or a negative errno. */
+int datadir_write_file(const char *data, const char *name, struct span content);
 
 /* Removes a directory inside DATA, with its files. Errors are ignored. */
 void datadir_remove(const char *data, const char *folder);

@@ -71,6 +71,11 @@ int journal_file_sync_name(void);
 /* The node file, or a mirror's DATA/mirror, in node_file.c. */
 void node_files_begin(void);
 bool node_file_exists(const struct machine *m);
+/* The descriptor of node.new. */
+#define FD_NODE_NEW 19005
+/* Creates node.new, which is then empty. */
+void node_file_create(struct machine *m);
+void node_file_append(struct machine *m, const void *bytes, size_t size);
 /* Makes the content of node.new durable. Returns the error of the sync. */
 int node_file_sync(struct machine *m);
 /* Renames node.new to node. */

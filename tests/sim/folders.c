@@ -17,15 +17,22 @@
 #define FD_STORE 19002  /* Any of LMDB's files. */
 #define FD_JOURNAL 19003
 #define FD_RESERVE 19004
+#define FD_PARENT 19006 /* The directory that contains DATA. */
 #define DISK_PAGES (UINT64_C(1) << 28)
 #define STORE_FILE "/data.mdb"
 #define PATH_BYTES 64
 
 int __real_open(const char *path, int flags, ...);
+int __real_openat(int dir, const char *path, int flags, ...);
+int __real_renameat(int from_dir, const char *from, int to_dir, const char *to);
+int __real_unlinkat(int dir, const char *path, int flags);
 int __real_fstat(int fd, struct stat *st);
 int __wrap_access(const char *path, int mode);
 int __wrap_rename(const char *from, const char *to);
 int __wrap_open(const char *path, int flags, ...);
+int __wrap_openat(int dir, const char *path, int flags, ...);
+int __wrap_renameat(int from_dir, const char *from, int to_dir, const char *to);
+int __wrap_unlinkat(int dir, const char *path, int flags);
 char *__wrap_mkdtemp(char *template);
 int __wrap_fsync(int fd);
 int __wrap_unlink(const char *path);
@@ -130,7 +137,29 @@ int __wrap_open(const char *path, int flags, ...)
 		return FD_STORE;
 	if (!(flags & O_DIRECTORY) && !is_called(path, "lock"))
 		violated("the daemon opens %s", path);
+	if (strcmp(path, ".") == 0)
+		return FD_PARENT;
 	return strchr(path, '/') ? FD_FOLDER : FD_DATA;
+}
+
+/* The next three calls are simulated only for node.new, which durable_file_replace writes. */
+int __wrap_openat(int dir, const char *path, int flags, ...)
+{
+	if (!is_called(path, "node.new"))
+		return __real_openat(dir, path, flags, 0600);
+	node_file_create(machine_now());
+	return FD_NODE_NEW;
+}
+
+int __wrap_renameat(int from_dir, const char *from, int to_dir, const char *to)
+{
+	return is_called(from, "node.new") ? __wrap_rename(from, to)
+					   : __real_renameat(from_dir, from, to_dir, to);
+}
+
+int __wrap_unlinkat(int dir, const char *path, int flags)
+{
+	return is_called(path, "node.new") ? 0 : __real_unlinkat(dir, path, flags);
 }
 
 /* A simulated machine has no /dev/shm. */
@@ -148,11 +177,12 @@ int __wrap_fsync(int fd)
 		disk_mood(m)->lost = false;
 		return result(EIO);
 	}
-	if (fd == FD_FOLDER || fd == FD_STORE)
+	if (fd == FD_FOLDER || fd == FD_STORE || fd == FD_PARENT)
 		return result(-disk_sync_takes(m));
-	/* This is node.new, a memory stream without a descriptor. */
-	if (fd != FD_DATA)
+	if (fd == FD_NODE_NEW)
 		return result(-node_file_sync(m));
+	if (fd != FD_DATA)
+		violated("the daemon syncs the unknown descriptor %d", fd);
 	uint32_t changes = store_disk_name_changes(m);
 	int error = m->is_mirror ? journal_file_sync_name() : disk_sync_takes(m);
 	if (error == 0) {

@@ -1,6 +1,7 @@
-/* Simulates DATA/node, which store/node/cluster/identity.c reads and writes through stdio. It
+/* Simulates DATA/node, which the daemon reads through stdio and writes with base/durable_file.c. It
  * tracks the file that the daemon sees, the file that a power cut would leave, and the new file
  * being written. */
+#include "tests/sim/checks.h"
 #include "tests/sim/disk.h"
 #include "tests/sim/heap.h"
 
@@ -25,9 +26,8 @@ struct content {
 static struct node_file {
 	struct content now;
 	struct content synced;
-	struct content fresh; /* The synced content of node.new. */
-	char *stream;         /* The unsynced content of node.new, in libc's memory. */
-	size_t stream_size;
+	struct content fresh;   /* The synced content of node.new. */
+	struct content written; /* The content of node.new, synced or not. */
 } files[MACHINES_MAX];
 
 static struct node_file *file_of(const struct machine *m)
@@ -43,14 +43,27 @@ void node_files_begin(void)
 FILE *__wrap_fopen(const char *path, const char *mode)
 {
 	struct node_file *f = file_of(machine_now());
-	if (mode[0] == 'w') {
-		machine_effect(machine_now());
-		return open_memstream(&f->stream, &f->stream_size);
-	}
+	if (mode[0] != 'r')
+		violated("the daemon writes %s through stdio", path);
 	if (f->now.bytes && strstr(path, machine_now()->is_mirror ? "/mirror" : "/node"))
 		return fmemopen(f->now.bytes, f->now.size, "r");
 	errno = ENOENT;
 	return NULL;
+}
+
+void node_file_create(struct machine *m)
+{
+	machine_effect(m);
+	file_of(m)->written = file_of(m)->fresh = (struct content){world_alloc(1), 0};
+}
+
+void node_file_append(struct machine *m, const void *bytes, size_t size)
+{
+	struct content *old = &file_of(m)->written;
+	char *all = world_alloc(old->size + size);
+	memcpy(all, old->bytes, old->size);
+	memcpy(all + old->size, bytes, size);
+	*old = (struct content){all, old->size + size};
 }
 
 int node_file_sync(struct machine *m)
@@ -59,8 +72,7 @@ int node_file_sync(struct machine *m)
 	int error = disk_sync_takes(m);
 	if (error)
 		return error;
-	f->fresh = (struct content){world_alloc(f->stream_size + 1), f->stream_size};
-	memcpy(f->fresh.bytes, f->stream, f->stream_size);
+	f->fresh = f->written;
 	return 0;
 }
 

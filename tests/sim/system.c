@@ -197,6 +197,10 @@ ssize_t __wrap_write(int fd, const void *buffer, size_t size)
 {
 	struct machine_fd *f = fd_at(fd);
 	uint64_t more;
+	if (fd == FD_NODE_NEW) {
+		node_file_append(machine_now(), buffer, size);
+		return (ssize_t)size;
+	}
 	if (!f)
 		return __real_write(fd, buffer, size);
 	if (f->is_file)

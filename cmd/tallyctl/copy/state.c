@@ -21,6 +21,7 @@
 #include "base/clock.h"
 #include "base/crc32c.h"
 #include "base/dir_sync.h"
+#include "base/durable_file.h"
 #include "base/path_trust.h"
 #include "cmd/tallyctl/copy/content.h"
 #include "cmd/tallyctl/locate/locate.h"
@@ -67,10 +68,9 @@ int copy_record_read(const struct copy *c, const char *name, struct writer *out)
 int copy_record_write(const struct copy *c, const char *name, struct writer *bytes)
 {
 	writer_u32(bytes, crc32c(0, bytes->data, bytes->size));
-	int error = copy_write_file(c->fd, NEW_FILE, bytes, true);
+	int error = durable_file_replace(c->fd, NEW_FILE, name, 0600,
+					 (struct span){bytes->data, bytes->size});
 	bytes->size -= sizeof(uint32_t);
-	if (!error && (renameat(c->fd, NEW_FILE, c->fd, name) < 0 || fsync(c->fd) < 0))
-		error = -errno;
 	return error;
 }
 

@@ -1,7 +1,7 @@
 /* Reads and writes a node's configuration, in the syntax that systemd and sh(1) have in common. */
 #include "cmd/tallyctl/service/service_conf.h"
 
-#include "base/dir_sync.h"
+#include "base/durable_file.h"
 #include "base/path_trust.h"
 
 #include <ctype.h>
@@ -163,64 +163,52 @@ static void write_setting(struct writer *w, const char *name, const char *value)
 	writer_u8(w, '\n');
 }
 
-static int create_file(const char *path, mode_t mode, struct span content)
+static struct span write_settings(struct writer *w, const struct service_conf *c)
 {
-	int fd = open(path, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, mode);
-
-	if (fd < 0)
-		return -errno;
-	errno = ENOSPC; /* A short write sets no errno. */
-	bool written = write(fd, content.data, content.size) == (ssize_t)content.size;
-	int error = written && fsync(fd) == 0 ? dir_sync_parent(path) : -errno;
-	close(fd);
-	if (error)
-		unlink(path);
-	return error;
-}
-
-static int create_conf_file(const struct service_conf *c, const char *path)
-{
-	struct writer w = {0};
-
-	write_setting(&w, "DATA=", c->data);
+	write_setting(w, "DATA=", c->data);
 	if (c->mountpoint[0])
-		write_setting(&w, "MOUNTPOINT=", c->mountpoint);
-	write_setting(&w, "OPTIONS=", c->options);
-	int error = create_file(path, 0644, (struct span){w.data, w.size});
-	writer_free(&w);
-	return error;
+		write_setting(w, "MOUNTPOINT=", c->mountpoint);
+	write_setting(w, "OPTIONS=", c->options);
+	return (struct span){w->data, w->size};
 }
 
 int service_conf_create(const struct service_conf *c, struct span key)
 {
 	char conf[NODE_FILE_BYTES], key_file[NODE_FILE_BYTES];
-	int error = create_file(service_conf_path(c, "key", key_file), 0600, key);
+	struct writer w = {0};
+	int error = durable_file_create(service_conf_path(c, "key", key_file), 0600, key);
 
-	if (!error && (error = create_conf_file(c, service_conf_path(c, "conf", conf))))
+	if (error)
+		return error;
+	error = durable_file_create(service_conf_path(c, "conf", conf), 0644,
+				    write_settings(&w, c));
+	if (error)
 		unlink(key_file);
+	writer_free(&w);
 	return error;
+}
+
+static int replace_file(const struct service_conf *c, const char *extension, mode_t mode,
+			struct span content)
+{
+	char path[NODE_FILE_BYTES], temporary[NODE_FILE_BYTES];
+
+	return durable_file_replace(AT_FDCWD, service_conf_path(c, "new", temporary),
+				    service_conf_path(c, extension, path), mode, content);
 }
 
 int service_conf_replace(const struct service_conf *c)
 {
-	char conf[NODE_FILE_BYTES], temporary[NODE_FILE_BYTES];
+	struct writer w = {0};
+	int error = replace_file(c, "conf", 0644, write_settings(&w, c));
 
-	unlink(service_conf_path(c, "new", temporary));
-	int error = create_conf_file(c, temporary);
-	if (!error && rename(temporary, service_conf_path(c, "conf", conf)) != 0)
-		error = -errno;
-	return error ? error : dir_sync_parent(conf);
+	writer_free(&w);
+	return error;
 }
 
 int service_conf_replace_key(const struct service_conf *c, struct span key)
 {
-	char key_file[NODE_FILE_BYTES], temporary[NODE_FILE_BYTES];
-
-	unlink(service_conf_path(c, "new", temporary));
-	int error = create_file(temporary, 0600, key);
-	if (!error && rename(temporary, service_conf_path(c, "key", key_file)) != 0)
-		error = -errno;
-	return error ? error : dir_sync_parent(key_file);
+	return replace_file(c, "key", 0600, key);
 }
 
 int service_conf_delete(const struct service_conf *c)

@@ -4,7 +4,6 @@
 #include "base/host_port.h"
 #include "base/log.h"
 #include "store/datadir.h"
-#include "store/mirroring/mirror/identity.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -72,7 +71,8 @@ bool mirror_addresses_learn(struct mirror_addresses *a, const struct store_confi
 	addresses_merge(a, config);
 	addresses_first_line(config, text);
 	snprintf(text + strlen(text), LINE_BYTES, "%s\n", list);
-	int error = mirror_write_file(config->data, DATADIR_UPSTREAMS, text);
+	int error = datadir_write_file(config->data, DATADIR_UPSTREAMS,
+				       (struct span){text, strlen(text)});
 	if (error)
 		log_warn("%s/" DATADIR_UPSTREAMS ": %s; a restart forgets the new members",
 			 config->data, strerror(-error));

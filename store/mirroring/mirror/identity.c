@@ -1,7 +1,6 @@
 /* Reads and writes the file DATA/mirror. */
 #include "store/mirroring/mirror/identity.h"
 
-#include "base/dir_sync.h"
 #include "base/error.h"
 #include "base/random.h"
 #include "store/datadir.h"
@@ -30,25 +29,6 @@ bool mirror_identity_read(const char *data, struct mirror_identity *out)
 	return fields >= 2;
 }
 
-int mirror_write_file(const char *data, const char *name, const char *text)
-{
-	char path[DATADIR_PATH_BYTES], temporary[DATADIR_PATH_BYTES];
-
-	datadir_path(data, name, path);
-	datadir_path(data, "node.new", temporary);
-	FILE *f = fopen(temporary, "we");
-	if (!f)
-		return -errno;
-	fputs(text, f);
-	int error = fflush(f) != 0 || fsync(fileno(f)) != 0 ? -errno : 0;
-	fclose(f);
-	if (!error && rename(temporary, path) != 0)
-		error = -errno;
-	if (!error)
-		error = dir_sync_entries(data);
-	return error ? error : dir_sync_parent(data);
-}
-
 int mirror_identity_open(const struct store_config *config, struct mirror_identity *out,
 			 struct error *why)
 {
@@ -72,7 +52,7 @@ int mirror_identity_open(const struct store_config *config, struct mirror_identi
 	snprintf(text, sizeof(text),
 		 "tallyfs-mirror 1\nid %016" PRIx64 "\nname %s\nmachine %016" PRIx64 "\n", out->id,
 		 out->name, out->machine);
-	int error = mirror_write_file(data, DATADIR_MIRROR, text);
+	int error = datadir_write_file(data, DATADIR_MIRROR, (struct span){text, strlen(text)});
 	if (error)
 		error_set(why, "%s/" DATADIR_MIRROR ": %s", data, strerror(-error));
 	return error;

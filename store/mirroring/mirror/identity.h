@@ -24,7 +24,5 @@ bool mirror_identity_read(const char *data, struct mirror_identity *out);
  * On failure, returns a negative errno and writes one line to `why`. */
 int mirror_identity_open(const struct store_config *config, struct mirror_identity *out,
 			 struct error *why);
-/* Replaces a small file in DATA, atomically and durably. Returns 0 or a negative errno. */
-int mirror_write_file(const char *data, const char *name, const char *text);
 
 #endif

@@ -1,7 +1,6 @@
 /* identity.c: locks the data directory, and reads and writes DATA/node. */
 #include "store/node/cluster/identity.h"
 
-#include "base/dir_sync.h"
 #include "base/error.h"
 #include "base/random.h"
 #include "store/datadir.h"
@@ -150,58 +149,46 @@ static int read_node_file(const char *path, struct identity *i, struct error *wh
 	return rc;
 }
 
-static void print_node_file(FILE *f, const struct identity *i)
+static void print_node_file(struct writer *w, const struct identity *i)
 {
-	fprintf(f, NODE_FILE_HEAD "%d\n", NODE_FILE_FORMAT);
+	writer_line(w, NODE_FILE_HEAD "%d", NODE_FILE_FORMAT);
 	if (i->cluster_id != 0)
-		fprintf(f, "cluster %016" PRIx64 "\n", i->cluster_id);
+		writer_line(w, "cluster %016" PRIx64, i->cluster_id);
 	if (i->id != 0)
-		fprintf(f, "id %016" PRIx64 "\n", i->id);
+		writer_line(w, "id %016" PRIx64, i->id);
 	if (i->former_id != 0)
-		fprintf(f, "former %016" PRIx64 " %016" PRIx64 "\n", i->former_cluster_id,
-			i->former_id);
+		writer_line(w, "former %016" PRIx64 " %016" PRIx64, i->former_cluster_id,
+			    i->former_id);
 	if (i->name[0])
-		fprintf(f, "name %s\nincarnation %016" PRIx64 "\n%s", i->name, i->incarnation,
-			i->unused ? "unused\n" : "");
+		writer_line(w, "name %s\nincarnation %016" PRIx64 "%s", i->name, i->incarnation,
+			    i->unused ? "\nunused" : "");
 	for (uint32_t m = 0; m < i->first_count; m++)
-		fprintf(f, "member %s %s\n", i->first[m].name, i->first[m].address);
+		writer_line(w, "member %s %s", i->first[m].name, i->first[m].address);
 	if (i->moved)
-		fprintf(f, "address %s\n", i->address);
+		writer_line(w, "address %s", i->address);
 	for (uint32_t m = 0; m < i->renumbered_count; m++)
-		fprintf(f, "renumbered %s %s\n", i->renumbered[m].name, i->renumbered[m].address);
+		writer_line(w, "renumbered %s %s", i->renumbered[m].name, i->renumbered[m].address);
 	if (i->admitted)
-		fprintf(f, "admitted %" PRIu64 "\n", i->admitted);
+		writer_line(w, "admitted %" PRIu64, i->admitted);
 	for (uint32_t p = 0; p < i->peers_count; p++)
-		fprintf(f, "peer %016" PRIx64 " %s %s\n", i->peers[p].id, i->peers[p].who.name,
-			i->peers[p].who.address);
+		writer_line(w, "peer %016" PRIx64 " %s %s", i->peers[p].id, i->peers[p].who.name,
+			    i->peers[p].who.address);
 	for (uint32_t n = 0; n < i->notes.count; n++)
-		fprintf(f, "noted %s %016" PRIx64 "%s\n", i->notes.of[n].name,
-			i->notes.of[n].incarnation, i->notes.of[n].founder ? " founder" : "");
+		writer_line(w, "noted %s %016" PRIx64 "%s", i->notes.of[n].name,
+			    i->notes.of[n].incarnation, i->notes.of[n].founder ? " founder" : "");
 }
 
 int identity_persist(const struct identity *i, const char *data)
 {
-	char path[4200], temporary[4300];
+	struct writer w = {0};
 	if (i->notes.lost)
 		/* Leave the identity file DATA/node unchanged if it has the old format 1, or while
 		 * this node waits to be admitted again after losing its data. */
 		return 0;
-	snprintf(path, sizeof(path), "%s/node", data);
-	snprintf(temporary, sizeof(temporary), "%s.new", path);
-	FILE *f = fopen(temporary, "we");
-	if (!f)
-		return -errno;
-	print_node_file(f, i);
-	int rc = fflush(f) != 0 || fsync(fileno(f)) < 0 ? -errno : 0;
-	if (fclose(f) != 0 && rc == 0)
-		rc = -errno;
-	if (rc == 0 && rename(temporary, path) < 0)
-		rc = -errno;
-	/* Sync the data directory and its parent, because the data directory itself may have just
-	 * been created. */
-	if (rc == 0)
-		rc = dir_sync_entries(data);
-	return rc < 0 ? rc : dir_sync_parent(data);
+	print_node_file(&w, i);
+	int rc = datadir_write_file(data, "node", (struct span){w.data, w.size});
+	writer_free(&w);
+	return rc;
 }
 
 /* Sets the initial members from cluster=. Without that option, this node is the only member. */
