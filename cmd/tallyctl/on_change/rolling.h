@@ -8,10 +8,10 @@
  * machine that dies in its turn stops the others, as a failure does. A stop holds only for the
  * changes that the failed run could see. So only a later change of the watched files ends it.
  */
-#ifndef TALLY_CMD_TALLYCTL_KEYS_ROLLING_H
-#define TALLY_CMD_TALLYCTL_KEYS_ROLLING_H
+#ifndef TALLY_CMD_TALLYCTL_ON_CHANGE_ROLLING_H
+#define TALLY_CMD_TALLYCTL_ON_CHANGE_ROLLING_H
 
-#include "cmd/tallyctl/keys/keepalive.h"
+#include "cmd/tallyctl/on_change/keepalive.h"
 #include "store/config.h"
 
 enum rolling_verdict {

@@ -10,7 +10,7 @@
  * A process grants its own turn lease, and then lists all leases. It has the turn if the list shows
  * no other turn lease. The list is linearizable, so two processes can't both miss each other.
  */
-#include "cmd/tallyctl/keys/rolling.h"
+#include "cmd/tallyctl/on_change/rolling.h"
 
 #include "base/clock.h"
 #include "base/crc32c.h"

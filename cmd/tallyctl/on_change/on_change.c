@@ -11,7 +11,7 @@
 #include "cmd/tallyctl/copy/follow.h"
 #include "cmd/tallyctl/ctl.h"
 #include "cmd/tallyctl/revision_arg.h"
-#include "cmd/tallyctl/keys/rolling.h"
+#include "cmd/tallyctl/on_change/rolling.h"
 #include "cmd/tallyctl/mirror/outcome.h"
 #include "store/machine/history/change.h"
 

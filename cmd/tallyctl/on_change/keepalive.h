@@ -1,6 +1,6 @@
 /* keepalive.h: a lease that a background thread renews until the process releases it. */
-#ifndef TALLY_CMD_TALLYCTL_KEYS_KEEPALIVE_H
-#define TALLY_CMD_TALLYCTL_KEYS_KEEPALIVE_H
+#ifndef TALLY_CMD_TALLYCTL_ON_CHANGE_KEEPALIVE_H
+#define TALLY_CMD_TALLYCTL_ON_CHANGE_KEEPALIVE_H
 
 #include "cmd/tallyctl/ctl.h"
 

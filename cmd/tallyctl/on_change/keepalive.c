@@ -1,5 +1,5 @@
 /* A thread of tallyctl that keeps a lease alive. */
-#include "cmd/tallyctl/keys/keepalive.h"
+#include "cmd/tallyctl/on_change/keepalive.h"
 
 #include "base/alloc.h"
 #include "base/clock.h"
