@@ -38,6 +38,8 @@ struct ctl_options {
 	bool follow;
 	bool force;
 	bool foreground;
+	bool hash;
+	bool health;
 	bool keys_only;
 	bool learner;
 	bool missing;
@@ -46,6 +48,7 @@ struct ctl_options {
 	bool once;
 	bool patch;
 	bool prefix;
+	bool raw;
 	bool recursive;
 	bool repair;
 	bool wait;
@@ -133,7 +136,6 @@ int ctl_diff_between(struct ctl *ctl, const char *path, const char *from, const 
 int ctl_rollback(struct ctl *ctl);
 int ctl_publish(struct ctl *ctl);
 int ctl_adopt(struct ctl *ctl);
-int ctl_endpoint(struct ctl *ctl);
 int ctl_compact(struct ctl *ctl);
 int ctl_backup(struct ctl *ctl);
 int ctl_snapshot(struct ctl *ctl);

@@ -23,7 +23,7 @@ node() {
 		-e TALLYCTL_NAME="$name" -e TALLYCTL_ADDRESS="$name" -e TALLYCTL_TOKEN \
 		--entrypoint tallyctl localhost/tallyfs "$@" --foreground >/dev/null
 	for _ in $(seq 120); do
-		! podman exec "$name" tallyctl endpoint health >/dev/null 2>&1 || return 0
+		! podman exec "$name" tallyctl status --health >/dev/null 2>&1 || return 0
 		[ "$(podman inspect -f '{{.State.Running}}' "$name")" = true ] || break
 		sleep 1
 	done

@@ -47,6 +47,6 @@ for writer in 1 2 3; do
 done
 on 2 'cd /etc/shared; tallyctl log app | grep " n2 .*root"; tallyctl undo app'
 [ "$(on 1 'cat /etc/shared/app')" = colour=2 ]
-for machine in 1 2 3; do on $machine 'tallyctl endpoint health'; done
+for machine in 1 2 3; do on $machine 'tallyctl status --health'; done
 [ -z "$(grep -E '\.so' $(pgrep '^tallyfs$' | sed 's|.*|/proc/&/maps|'))" ]
 [ "$(pgrep -c '^tallyfs$')" = 3 ]

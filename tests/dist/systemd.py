@@ -59,7 +59,7 @@ def life(number, install, remove, prefix):
     assert (pid(machine, NODE), pid(machine, KEEPER)) == (daemon, keeper)
     machine.run(f"readlink /proc/{daemon}/exe | grep -F '(deleted)'")
     machine.prints(f"systemctl show -P NeedDaemonReload {NODE}", "no")
-    machine.run(f"systemctl restart {NODE}; tallyctl endpoint health; echo >/run/go")
+    machine.run(f"systemctl restart {NODE}; tallyctl status --health; echo >/run/go")
     machine.prints(f"readlink /proc/{pid(machine, NODE)}/exe", f"{prefix}/bin/tallyfs")
     assert pid(machine, KEEPER) == keeper
     machine.until("! systemctl is-active holder")

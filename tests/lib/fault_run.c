@@ -104,7 +104,7 @@ static bool hash_folder(const struct cluster *c, int node, int round, uint64_t *
 	return true;
 }
 
-/* Requests the text that `tallyctl endpoint hash` prints for a node. It has a hash of all writes so
+/* Requests the text that `tallyctl status --hash` prints for a node. It has a hash of all writes so
  * far, with the corresponding revision and log index. */
 static bool ask_hash(const struct cluster *c, int node, char out[128])
 {

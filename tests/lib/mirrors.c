@@ -77,7 +77,7 @@ static bool is_healthy(void *ctx)
 	struct awaited *a = ctx;
 	struct run_result r;
 
-	tallyctl(a->c, a->i, &r, "endpoint", "health", NULL);
+	tallyctl(a->c, a->i, &r, "status", "--health", NULL);
 	const bool healthy = r.status == 0;
 	snprintf(a->seen, sizeof(a->seen), "%s%s", r.out, r.err);
 	run_done(&r);

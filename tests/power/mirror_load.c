@@ -56,7 +56,7 @@ void mirror_load_run(struct mirror_load *l, uint32_t count, bool waits)
 	for (uint32_t i = 0; i < count; i++) {
 		const char *step = steps[l->steps++ % (sizeof(steps) / sizeof(steps[0]))];
 		/* The last command makes no revision, but waits for all earlier ones. */
-		script_says(l->cluster, path("cd $m1; %s; sync .; ctl1 endpoint health", step),
+		script_says(l->cluster, path("cd $m1; %s; sync .; ctl1 status --health", step),
 			    NULL);
 		const uint64_t newest = node_number(l->cluster, 0, "revision");
 		assert_true(newest < MIRROR_LOAD_REVISIONS_MAX);

@@ -60,7 +60,7 @@ must_time_out() {
 	echo "  (ETIMEDOUT after $took ms; timeout= is $timeout_ms)"
 }
 
-field() { tallyctl --endpoints "data$1" endpoint status 2>/dev/null | sed -n "s/^$2: //p"; }
+field() { tallyctl --endpoints "data$1" status --raw 2>/dev/null | sed -n "s/^$2: //p"; }
 # Waits until a command is true, for ten seconds at most.
 await() {
 	local end=$((SECONDS + 10))

@@ -118,7 +118,7 @@ stop() {
 		grep -q '^health: ok$' "$dir/m$i/@status" ||
 			report FAIL health "m$i" 0 "$(grep '^health' "$dir/m$i/@status" 2>&1)"
 	done
-	"$build/tallyctl" --endpoints "$dir/d1,$dir/d2,$dir/d3" endpoint hash >"$dir/hash" 2>&1 ||
+	"$build/tallyctl" --endpoints "$dir/d1,$dir/d2,$dir/d3" status --hash >"$dir/hash" 2>&1 ||
 		report FAIL hash - 0 "$(tail -n 1 "$dir/hash")"
 	for i in 1 2 3; do end_mount $i; done
 	for pid in $pids; do

@@ -105,7 +105,7 @@ def refusals():
     n[1].fails("tallyctl member update n3 10.0.0.2", "address of another member")
     n[1].fails("tallyctl member update n3 10.0.0.3:0", "not HOST:PORT")
     start(4, "name=n3,listen=10.0.0.4")
-    n[4].until("tallyctl endpoint health")
+    n[4].until("tallyctl status --health")
     n[1].fails("tallyctl member update n3 10.0.0.4", "another cluster")
     stop(4)
     update(1, "n3", "10.0.0.3")

@@ -99,7 +99,7 @@ def await_saves(app):
 
 
 def healthy(container):
-    until(f"podman exec {container} tallyctl endpoint health")
+    until(f"podman exec {container} tallyctl status --health")
 
 
 def check_saves(app):

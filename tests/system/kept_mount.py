@@ -152,7 +152,7 @@ def upgrade_the_package_on_each_member():
         for machine in n.values():
             assert "1 upgraded" in machine.run("apt-get install -y /run/newer.deb")
             machine.prints(f"readlink /proc/{pid(NODE)}/exe", "/usr/bin/tallyfs (deleted)")
-            machine.run(f"systemctl restart {NODE}; tallyctl endpoint health")
+            machine.run(f"systemctl restart {NODE}; tallyctl status --health")
             machine.prints(f"readlink /proc/{pid(NODE)}/exe", "/usr/bin/tallyfs")
     for machine in n.values():
         machine.prints("dpkg-query -Wf '${Version}' tallyfs", newer)

@@ -521,7 +521,7 @@ def change_addresses():
     old = status(2, "id")
     follow("change-address")
     addresses("10.0.0.12:7701", "10.0.0.1:7701", "10.0.0.3:7701")
-    n[2].until("tallyctl endpoint health")
+    n[2].until("tallyctl status --health")
     share(1, 2, 3)
     follow("change-address: All machines at once")
     for i in n:
@@ -588,7 +588,7 @@ def a_witness_by_hand():
     n[2].run("systemctl start tallyfs@shared; echo n1 n2 n3 >/etc/shared/hello")
     n[3].run("! grep ' /etc/shared ' /proc/mounts")
     power_off(2)
-    n[1].until("tallyctl endpoint health")
+    n[1].until("tallyctl status --health")
     share(1)
 
 

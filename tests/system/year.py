@@ -121,7 +121,7 @@ def update_packages_on_all_at_once():
     at_once(lambda machine: machine.run(
         "apt-get install -y --reinstall ./tallyfs_*.deb nginx nginx-common"), everybody())
     for machine in everybody():
-        machine.run("systemctl restart tallyfs@shared; tallyctl endpoint health")
+        machine.run("systemctl restart tallyfs@shared; tallyctl status --health")
 
 
 def purge_nginx():

@@ -41,7 +41,7 @@ jq -cn --arg arch "$arch" --arg version "$version" \
 		Volumes: {"/var/lib/tallyfs": {}},
 		Healthcheck: {
 			Test: ["CMD", "tallyctl", "--endpoints", "/var/lib/tallyfs",
-				"endpoint", "health"],
+				"status", "--health"],
 			Interval: (10 * $second), Timeout: (10 * $second),
 			StartPeriod: (60 * $second), Retries: 3
 		},

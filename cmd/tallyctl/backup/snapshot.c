@@ -26,7 +26,7 @@ struct snapshot_summary {
 	uint64_t revision;
 	uint64_t keys;
 	uint64_t size;
-	uint64_t hash; /* The hash of all applied changes, as `tallyctl endpoint hash` prints it. */
+	uint64_t hash; /* The hash of all applied changes, as `tallyctl status --hash` prints it. */
 };
 
 static void print_snapshot_summary(const struct ctl *ctl, const struct snapshot_summary *d)

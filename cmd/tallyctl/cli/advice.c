@@ -29,6 +29,7 @@ static const struct guess command_guesses[] = {
 	{" disable ", "use systemctl disable, or etcd-auth disable"},
 	{" logs journal ", "use log, or journalctl -u tallyfs@NAME"},
 	{" info members nodes peers leader is-active ", "use tallyctl status"},
+	{" endpoint health hash ", "use status --health, --hash or --raw"},
 	{" check fsck verify alarm ", "use tallyctl doctor"},
 	{" ls ", "use ls in the mount, or get --prefix"},
 	{" cat read ", "use tallyctl get KEY"},

@@ -395,6 +395,10 @@ static const struct ctl_command compact_command = {
 
 static const struct ctl_option status_options[] = {
 	{"watch", NULL, "show it again every second, until you interrupt it", FIELD(watch)},
+	{"health", NULL, "check that each endpoint can serve; exit with 1 if one can't",
+	 FIELD(health)},
+	{"hash", NULL, "print each endpoint's data hash, revision and log index", FIELD(hash)},
+	{"raw", NULL, "print each endpoint's @status, which needs no mount", FIELD(raw)},
 	{0},
 };
 static const struct ctl_command status_command = {
@@ -438,18 +442,6 @@ static const struct ctl_command locks_command = {
 		"STATE NODE USER PID KIND MODE BYTES PATH. The state is held, waiting, or\n"
 		"expired if the holder's machine is silent. A dash stands for what is unknown.\n",
 	.example = "  tallyctl locks /etc/shared/backup\n",
-};
-
-static const struct ctl_command endpoint_command = {
-	.name = "endpoint",
-	.arguments = "status | health | hash",
-	.arguments_min = 1,
-	.arguments_max = 1,
-	.run = ctl_endpoint,
-	.summary = "ask each endpoint about itself",
-	.help = "status prints the @status of each endpoint. health tells whether it can serve.\n"
-		"hash prints a hash of its data, which is the same on all nodes at one revision.\n",
-	.example = "  tallyctl endpoint health\n",
 };
 
 static const struct ctl_option member_options[] = {
@@ -685,7 +677,6 @@ const struct ctl_command *const ctl_commands[] = {
 	&status_command,
 	&doctor_command,
 	&locks_command,
-	&endpoint_command,
 	&member_command,
 	&move_leader_command,
 	&renumber_command,

@@ -2,6 +2,7 @@
 #include "base/escape.h"
 #include "cmd/lib/quantity.h"
 #include "cmd/lib/timestamp.h"
+#include "cmd/tallyctl/cluster/status_endpoints.h"
 #include "cmd/tallyctl/ctl.h"
 #include "cmd/tallyctl/mirror/list.h"
 #include "cmd/tallyctl/mirror/watchers.h"
@@ -322,7 +323,7 @@ static void status_title(const struct overview *v, bool first)
 		fflush(stdout);
 }
 
-int ctl_status(struct ctl *ctl)
+static int status_members(struct ctl *ctl)
 {
 	static char screen[16384];
 	bool watch = ctl->options->watch;
@@ -348,4 +349,19 @@ int ctl_status(struct ctl *ctl)
 	}
 	client_call_done(&call);
 	return ctl_interrupted() ? CTL_DONE : status;
+}
+
+int ctl_status(struct ctl *ctl)
+{
+	const struct ctl_options *o = ctl->options;
+
+	if (o->watch + o->health + o->hash + o->raw > 1) {
+		ctl_message("status: give only one of --watch, --health, --hash and --raw");
+		return CTL_USAGE;
+	}
+	if (o->health)
+		return status_endpoints(ctl, REQUEST_HEALTH);
+	if (o->hash)
+		return status_endpoints(ctl, REQUEST_HASH);
+	return o->raw ? status_endpoints(ctl, REQUEST_STATUS) : status_members(ctl);
 }

@@ -104,7 +104,7 @@ static const struct etcd_error_info errors[] = {
 	[ETCD_NO_DEFRAGMENT] =
 		{UNIMPLEMENTED,
 		 "tallyfs needs no Defragment; retain= and tallyctl compact REV free space"},
-	[ETCD_NO_HASH] = {UNIMPLEMENTED, "tallyfs does not serve Hash; use tallyctl endpoint hash"},
+	[ETCD_NO_HASH] = {UNIMPLEMENTED, "tallyfs does not serve Hash; use tallyctl status --hash"},
 	[ETCD_NO_MOVE_LEADER] =
 		{UNIMPLEMENTED, "tallyfs does not serve MoveLeader; use tallyctl move-leader NAME"},
 	[ETCD_NO_DOWNGRADE] = {UNIMPLEMENTED,

@@ -200,7 +200,8 @@ static void status_and_health_answer_without_a_quorum(void **state)
 	const char *secret = cluster_secret(c);
 	cluster_start(c);
 	expect(c, 0, NULL, "put", "k", "v");
-	expect(c, 0, NULL, "endpoint", "health");
+	expect(c, 0, NULL, "status", "--health");
+	expect(c, 2, "", "status", "--health", "--watch");
 	const char *endpoint = path("127.0.0.1:%d", c->nodes[0].client_port);
 	const char *const tcp[] = {
 		tallyctl_binary(), "--endpoints", endpoint, "--secret", secret, "get", "k", NULL};
@@ -209,7 +210,7 @@ static void status_and_health_answer_without_a_quorum(void **state)
 	cluster_agree(c);
 	node_kill(c, 1);
 	node_kill(c, 2);
-	tallyctl(c, 0, &r, "endpoint", "status", NULL);
+	tallyctl(c, 0, &r, "status", "--raw", NULL);
 	assert_int_equal(r.status, 0);
 	assert_non_null(strstr(r.out, "name: n1\n"));
 	assert_true(r.seconds < 1);
@@ -220,7 +221,7 @@ static void status_and_health_answer_without_a_quorum(void **state)
 	/* The health check reports the reason, and does not wait for a quorum. */
 	if (!wait_until(misses_its_leader, c, CLUSTER_WAIT_MS))
 		cluster_fail("n1 does not miss its leader");
-	tallyctl(c, 0, &r, "endpoint", "health", NULL);
+	tallyctl(c, 0, &r, "status", "--health", NULL);
 	assert_int_equal(r.status, 1);
 	assert_non_null(strstr(
 		r.out, " unhealthy: no leader: a majority of the 3 members does not answer\n"));

@@ -143,11 +143,11 @@ static void await_short_history(int node, const char *files)
 			       path("^warning +history +.* the quota was full: .*%s", files)});
 	script_says(
 		c,
-		path("m=$m%d; ctl%d endpoint health >out; grep ^health $m/@status | cut -c9-29\n"
+		path("m=$m%d; ctl%d status --health >out; grep ^health $m/@status | cut -c9-29\n"
 		     "grep -cE '^tallyfs_(healthy 1|history_short 1|history_seconds [0-9]+)$' "
 		     "$m/@metrics\n"
 		     "grep -q 'healthy.*; warning: the history is shorter' out\n"
-		     "ctl%d endpoint health --json | grep -q '\"warning\":\"the history is'",
+		     "ctl%d status --health --json | grep -q '\"warning\":\"the history is'",
 		     node + 1, node + 1, node + 1),
 		"ok, but the history i\n3\n");
 }

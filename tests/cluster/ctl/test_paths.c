@@ -205,7 +205,8 @@ static void help_and_suggestions(void **state)
 	refuses("t remove n3", 2, "remove: no such command: did you mean member remove?");
 	refuses("t help revoke", 2, "did you mean token revoke or mirror revoke or lease revoke?");
 	refuses("t help REV", 2, "try tallyctl --help");
-	says("t help status | head -1", "usage: tallyctl status [--watch]\n");
+	says("t help status | head -1",
+	     "usage: tallyctl status [--watch] [--health] [--hash] [--raw]\n");
 	says("${ctl%ctl}fs --help | grep -A1 '^options' | cut -c1-21",
 	     "options in common use\n  consistency=lineari\n");
 	refuses("t rollback a 1 --dryrun", 2, "--dryrun: unknown option: did you mean --dry-run?");
@@ -218,6 +219,7 @@ static void help_and_suggestions(void **state)
 	refuses("t history --oneline", 2, "use tallyctl log");
 	refuses("t log -3", 2, "tallyctl log -n 3");
 	refuses("t log --author root", 2, "did you mean --user?");
+	refuses("t endpoint health", 2, "use status --health, --hash or --raw");
 	refuses("t lock", 2, "use tallyctl locks");
 	refuses("t uninit", 2, "help leave");
 	refuses("t revert", 2, "use undo");

@@ -67,7 +67,7 @@ static void rights_and_tokens_hold_on_all_members_at_once(void **state)
 	story("changes", "123");
 	cluster_agree(c);
 	script_says(c,
-		    "for d in $d1 $d2 $d3; do $ctl --endpoints $d endpoint hash |\n"
+		    "for d in $d1 $d2 $d3; do $ctl --endpoints $d status --hash |\n"
 		    "  grep -oE '[0-9a-f]{16}'; done | uniq | wc -l",
 		    "1\n");
 }

@@ -873,7 +873,7 @@ static void health_and_doctor_report_a_dead_keeper(void **state)
 			    "health: " STORE_KEEPER_DEAD "\n");
 		script_says(
 			c,
-			path("$ctl --endpoints %s endpoint health | grep -c 'warning: the keeper'",
+			path("$ctl --endpoints %s status --health | grep -c 'warning: the keeper'",
 			     c->nodes[kept].data),
 			"1\n");
 		restart(SIGTERM);

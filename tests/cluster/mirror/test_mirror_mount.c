@@ -20,7 +20,7 @@
 /* `caught_up` passes a read barrier on the mirror. `soon` waits for the kernel's caches, but on an
  * idle machine not as long as a cached name lasts. `user` runs a command without privileges. */
 #define PRELUDE                                                                                    \
-	"caught_up() { ctl2 endpoint health >/dev/null; }\n"                                       \
+	"caught_up() { ctl2 status --health >/dev/null; }\n"                                       \
 	"soon() { for _ in $(seq 300); do eval \"$1\" 2>/dev/null && return; sleep 0.02; done; "   \
 	"echo \"never: $1\" >&2; false; }\n"                                                       \
 	"user() { setpriv --reuid 1234 --regid 1234 --clear-groups \"$@\"; }\n"                    \
@@ -326,7 +326,7 @@ static void commands_for_members_say_where_to_go(void **state)
 	     "");
 	for (size_t i = 0; i < sizeof(commands) / sizeof(*commands); i++)
 		script_refuses(c, path("ctl2 %s", commands[i]), 1, "run this on a member");
-	script_refuses(c, "ctl2 endpoint hash", 1, "this machine is a mirror");
+	script_refuses(c, "ctl2 status --hash", 1, "this machine is a mirror");
 	says(c, "[ ! -e backup ]; cat $m1/etc/web/f", "two\n");
 }
 

@@ -450,7 +450,7 @@ static void the_remedies_for_a_mirror_work_as_printed(void **state)
 	     "soon 'grep revoked web/@status'; fails on web doctor\n"
 	     "line=$(remedy '-> run `' '' s/LABEL/web/)\n"
 	     "enter web ${line#tallyctl} >/dev/null; on web doctor >found\n"
-	     "fails on web endpoint hash; at=web.data; remedy 'see `' | grep -c ' healthy'\n"
+	     "fails on web status --hash; at=web.data; remedy 'see `' | grep -c ' healthy'\n"
 	     "fails ctl1 mirror forget nobody; at=$d1; remedy 'see ' | grep -c '^web '",
 	     "1\n1\n");
 	assert_int_equal(node_end(cluster, 0), 0);

@@ -84,7 +84,7 @@ static void the_floor_is_the_same_on_every_node_and_path(void **state)
 	char hashes[3][80];
 	for (int i = 0; i < 3; i++) {
 		struct run_result r;
-		tallyctl(c, i, &r, "endpoint", "hash", NULL);
+		tallyctl(c, i, &r, "status", "--hash", NULL);
 		assert_int_equal(r.status, 0);
 		snprintf(hashes[i], sizeof(hashes[i]), "%s", strchr(r.out, ' '));
 		run_done(&r);

@@ -144,7 +144,7 @@ static void one_node_reads_under_its_own_lease(void **state)
 	start_with_leases(1, "30s");
 	expect(0, "first");
 	struct run_result r;
-	tallyctl(c, 0, &r, "endpoint", "status", NULL);
+	tallyctl(c, 0, &r, "status", "--raw", NULL);
 	assert_non_null(strstr(r.out, "consistency: leased\n"));
 	run_done(&r);
 }

@@ -213,7 +213,7 @@ static void expect_silent(const struct cluster *c, int viewer, const char *dead)
 	assert_true(file_read(path("%s/@members", c->nodes[viewer].mount), text, sizeof(text)) > 0);
 	assert_int_equal(sscanf(strstr(text, path(" %s ", dead)), " %*s %*s voter %u", &heard), 1);
 	assert_true(heard >= 5);
-	tallyctl(c, viewer, &r, "endpoint", "health", NULL);
+	tallyctl(c, viewer, &r, "status", "--health", NULL);
 	assert_int_equal(r.status, 0);
 	assert_non_null(strstr(r.out, path(" healthy, but does not hear %s\n", dead)));
 	run_done(&r);
@@ -258,7 +258,7 @@ static void a_dead_member_is_replaced_with_one_command_each(void **state)
 	 * tallyctl times out. */
 	struct run_result r;
 	node_kill(c, 3);
-	tallyctl(c, other, &r, "endpoint", "health", NULL);
+	tallyctl(c, other, &r, "status", "--health", NULL);
 	if (r.status != 1 || !strstr(r.out, " unhealthy: no leader: "))
 		cluster_fail("health: status %d: %s%s", r.status, r.out, r.err);
 	run_done(&r);

@@ -121,7 +121,7 @@ static void check_and_write_on(struct cluster *c, const struct printed *old)
 {
 	cluster_start(c);
 	EXPECT(c, old_state);
-	const char *hash = on_node(c, "ctl endpoint hash | cut -d' ' -f2,3");
+	const char *hash = on_node(c, "ctl status --hash | cut -d' ' -f2,3");
 	assert_string_equal(hash, old->hash_and_revision);
 
 	EXPECT(c, changes);

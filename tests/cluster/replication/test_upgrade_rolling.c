@@ -281,7 +281,7 @@ static bool equal_and_healthy(void *ctx)
 	char hashes[NODES][32], health[64];
 	for (int i = 0; i < NODES; i++) {
 		struct run_result r;
-		tallyctl(c, i, &r, "endpoint", "hash", NULL);
+		tallyctl(c, i, &r, "status", "--hash", NULL);
 		bool told = r.status == 0 && sscanf(r.out, "%*s %31s", hashes[i]) == 1;
 		run_done(&r);
 		if (!told || strcmp(hashes[i], hashes[0]) != 0)
