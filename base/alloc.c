@@ -5,6 +5,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#define ARRAY_CAPACITY_MIN 4u
+
 void alloc_failed(void)
 {
 	fputs("tallyfs: out of memory\n", stderr);
@@ -40,6 +42,15 @@ void *xreallocarray(void *memory, size_t count, size_t size)
 	if (__builtin_mul_overflow(count, size, &bytes))
 		alloc_failed();
 	return xrealloc(memory, bytes);
+}
+
+size_t array_capacity(size_t capacity, size_t count, size_t max)
+{
+	if (capacity == 0)
+		capacity = ARRAY_CAPACITY_MIN;
+	for (; capacity < count; capacity *= 2)
+		alloc_check(capacity <= max / 2);
+	return capacity;
 }
 
 char *xstrdup(const char *text)

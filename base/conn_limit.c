@@ -112,10 +112,7 @@ static struct inbound *inbound_list(struct conn_limit *v, unsigned *count)
 		if (e->d_name[0] == '.' ||
 		    !inbound_from_fd(v, (int)strtol(e->d_name, NULL, 10), &one))
 			continue;
-		if (*count == capacity) {
-			capacity = capacity ? 2 * capacity : 64;
-			list = xreallocarray(list, capacity, sizeof(*list));
-		}
+		ARRAY_RESERVE(list, capacity, *count + 1);
 		list[(*count)++] = one;
 	}
 	return list;

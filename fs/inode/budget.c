@@ -58,11 +58,8 @@ static void budget_add(struct budget *b, const struct budget_part *part)
 
 	if (part->bytes == 0)
 		return;
-	if (!user && b->count == b->capacity) {
-		b->capacity = b->capacity ? b->capacity * 2 : 4;
-		b->users = xrealloc(b->users, b->capacity * sizeof(*b->users));
-	}
 	if (!user) {
+		ARRAY_RESERVE(b->users, b->capacity, b->count + 1);
 		user = &b->users[b->count++];
 		*user = (struct budget_part){.uid = part->uid};
 	}

@@ -7,8 +7,6 @@
 
 #include <stdlib.h>
 
-#define SLOTS_MIN 1024u
-
 void node_ids_init(struct node_ids *t)
 {
 	*t = (struct node_ids){.generation = (uint32_t)random_nonzero()};
@@ -21,11 +19,7 @@ void node_ids_done(struct node_ids *t)
 
 static uint32_t node_ids_append(struct node_ids *t)
 {
-	if (t->count == t->capacity) {
-		t->capacity = t->capacity ? t->capacity * 2 : SLOTS_MIN;
-		alloc_check(t->capacity > 0); /* The capacity has not wrapped around. */
-		t->slots = xreallocarray(t->slots, t->capacity, sizeof(*t->slots));
-	}
+	ARRAY_RESERVE(t->slots, t->capacity, t->count + 1);
 	t->slots[t->count] = (struct node_slot){0};
 	return t->count++;
 }

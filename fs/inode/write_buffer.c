@@ -90,10 +90,7 @@ static int range_insert(struct write_buffer *d, uint32_t at, uint64_t offset)
 	 * O_APPEND data (the tail). */
 	if (d->count == COMMAND_RANGES_MAX - 1)
 		return -EFBIG;
-	if (d->count == d->capacity) {
-		d->capacity = d->capacity ? d->capacity * 2 : RANGES_CAPACITY_MIN;
-		d->ranges = xrealloc(d->ranges, d->capacity * sizeof(*d->ranges));
-	}
+	ARRAY_RESERVE(d->ranges, d->capacity, d->count + 1);
 	memmove(&d->ranges[at + 1], &d->ranges[at], (d->count - at) * sizeof(*d->ranges));
 	d->ranges[at] = (struct written_range){.offset = offset};
 	d->count++;

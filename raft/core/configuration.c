@@ -124,12 +124,7 @@ static void push_configuration(struct raft *r, uint64_t index, const struct raft
 	 * configurations, which realloc may move. */
 	const struct raft_members m = *members;
 	ASSERT(members_valid(&m));
-	if (r->configurations_count == r->configurations_capacity) {
-		r->configurations_capacity =
-			r->configurations_capacity ? 2 * r->configurations_capacity : 4;
-		r->configurations = xrealloc(r->configurations, r->configurations_capacity *
-									sizeof(*r->configurations));
-	}
+	ARRAY_RESERVE(r->configurations, r->configurations_capacity, r->configurations_count + 1);
 	struct configuration *c = &r->configurations[r->configurations_count++];
 	*c = (struct configuration){.index = index, .members = m};
 	writer_raw(&c->context, m.context, m.context_size);

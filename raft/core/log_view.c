@@ -73,10 +73,7 @@ uint64_t log_view_at_most(const struct log_view *l, uint64_t index, uint64_t ter
 
 static void add_run(struct log_view *l, uint64_t first, uint64_t term)
 {
-	if (l->runs_count == l->runs_capacity) {
-		l->runs_capacity = l->runs_capacity ? 2 * l->runs_capacity : 16;
-		l->runs = xrealloc(l->runs, l->runs_capacity * sizeof(*l->runs));
-	}
+	ARRAY_RESERVE(l->runs, l->runs_capacity, l->runs_count + 1);
 	l->runs[l->runs_count++] = (struct term_run){.first = first, .term = term};
 }
 
@@ -91,8 +88,7 @@ static void make_room(struct log_view *l)
 		l->head = 0;
 		return;
 	}
-	l->capacity = l->capacity ? 2 * l->capacity : 256;
-	l->slots = xrealloc(l->slots, l->capacity * sizeof(*l->slots));
+	ARRAY_RESERVE(l->slots, l->capacity, l->head + l->count + 1);
 }
 
 static size_t cost(const struct raft_entry *e)

@@ -8,10 +8,7 @@
 
 static void queue_push(struct message_queue *q, const struct raft_message *m)
 {
-	if (q->count == q->capacity) {
-		q->capacity = q->capacity ? 2 * q->capacity : 32;
-		q->items = xrealloc(q->items, q->capacity * sizeof(*q->items));
-	}
+	ARRAY_RESERVE(q->items, q->capacity, q->count + 1);
 	q->items[q->count++] = *m;
 }
 
@@ -158,10 +155,7 @@ static void list_save(struct raft *r, struct raft_ready *out)
 	out->install_term = r->install ? r->install_term : 0;
 	if (!out->hard_changed && out->entries_count == 0 && !out->install)
 		return;
-	if (r->saves_count == r->saves_capacity) {
-		r->saves_capacity = r->saves_capacity ? 2 * r->saves_capacity : 16;
-		r->saves = xrealloc(r->saves, r->saves_capacity * sizeof(*r->saves));
-	}
+	ARRAY_RESERVE(r->saves, r->saves_capacity, r->saves_count + 1);
 	out->save = ++r->save_number;
 	r->saves[r->saves_count++] = (struct save){.number = out->save,
 						   .last = out->entries_count > 0 ? r->log.last : 0,

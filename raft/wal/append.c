@@ -19,11 +19,7 @@
 void wal_push_segment(struct wal *w, const struct wal_segment *s)
 {
 	ASSERT(w->segments_count == 0 || s->number == wal_current(w)->number + 1);
-	if (w->segments_count == w->segments_capacity) {
-		w->segments_capacity = w->segments_capacity ? w->segments_capacity * 2 : 8;
-		w->segments =
-			xreallocarray(w->segments, w->segments_capacity, sizeof(*w->segments));
-	}
+	ARRAY_RESERVE(w->segments, w->segments_capacity, w->segments_count + 1);
 	w->segments[w->segments_count++] = *s;
 }
 

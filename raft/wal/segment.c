@@ -105,10 +105,7 @@ static int read_names(DIR *dir, struct wal_segment **out, uint32_t *count)
 		struct wal_segment s;
 		if (!parse_name(e->d_name, &s))
 			continue;
-		if (n == capacity) {
-			capacity = capacity ? capacity * 2 : 16;
-			list = xreallocarray(list, capacity, sizeof(*list));
-		}
+		ARRAY_RESERVE(list, capacity, n + 1);
 		list[n++] = s;
 	}
 	if (errno != 0) {

@@ -8,10 +8,7 @@
 
 static void census_append(struct census *c, const struct fleet_row *row)
 {
-	if (c->count == c->capacity) {
-		c->capacity = 2 * c->capacity + 64;
-		c->rows = xreallocarray(c->rows, c->capacity, sizeof(*row));
-	}
+	ARRAY_RESERVE(c->rows, c->capacity, c->count + 1);
 	c->rows[c->count++] = *row;
 }
 

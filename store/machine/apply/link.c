@@ -20,10 +20,7 @@
 
 static void note_linked(struct plan *p, uint64_t ino, struct change *at)
 {
-	if (p->linked_count == p->linked_capacity) {
-		p->linked_capacity = p->linked_capacity ? 2 * p->linked_capacity : 16;
-		p->linked = xrealloc(p->linked, p->linked_capacity * sizeof(*p->linked));
-	}
+	ARRAY_RESERVE(p->linked, p->linked_capacity, p->linked_count + 1);
 	p->linked[p->linked_count] = (struct linked){ino, p->linked_count, at};
 	p->linked_count++;
 }

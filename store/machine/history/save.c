@@ -47,10 +47,7 @@ static struct save_name *save_name_new(struct save *s, struct span key)
 {
 	struct save_name *n = xcalloc(1, sizeof(*n) + key.size);
 
-	if (s->count == s->capacity) {
-		s->capacity = 2 * s->capacity + 4;
-		s->names = xreallocarray(s->names, s->capacity, sizeof(*s->names));
-	}
+	ARRAY_RESERVE(s->names, s->capacity, s->count + 1);
 	n->key = (struct span){memcpy(n + 1, key.data, key.size), key.size};
 	alloc_check(tsearch(n, &s->by_key, save_name_by_key));
 	return s->names[s->count++] = n;

@@ -95,10 +95,7 @@ static int query_keep(struct kv_query *q, struct kv_item *item)
 		kv_pair_done(&item->pair);
 		return -EMSGSIZE;
 	}
-	if (r->items_count == q->capacity) {
-		q->capacity = q->capacity ? 2 * q->capacity : 1;
-		r->items = xrealloc(r->items, q->capacity * sizeof(*r->items));
-	}
+	ARRAY_RESERVE(r->items, q->capacity, r->items_count + 1);
 	if (!item->pair.memory) {
 		item->pair.memory = xmalloc(item->pair.key.size);
 		item->pair.key.data =

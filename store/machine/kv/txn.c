@@ -26,10 +26,7 @@
 
 uint32_t kv_txn_add(struct kv_txn *t, const struct kv_step *step)
 {
-	if (t->count == t->capacity) {
-		t->capacity = t->capacity ? 2 * t->capacity : 4;
-		t->steps = xrealloc(t->steps, t->capacity * sizeof(*t->steps));
-	}
+	ARRAY_RESERVE(t->steps, t->capacity, t->count + 1);
 	t->steps[t->count] = *step;
 	return t->count++;
 }

@@ -39,12 +39,6 @@ bool buffer_has_changes(const struct buffer *b)
 	return entries > 0 || b->dropped.size > 0;
 }
 
-static void *grow_buffer_array(void *items, size_t *capacity, size_t item_size)
-{
-	*capacity = *capacity ? *capacity * 2 : 64;
-	return xrealloc(items, *capacity * item_size);
-}
-
 static struct span copy_in(struct buffer *b, struct span s)
 {
 	b->bytes += s.size + ENTRY_COST;
@@ -56,9 +50,7 @@ static struct span copy_in(struct buffer *b, struct span s)
 void *buffer_add_record(struct buffer *b, struct rev rev, size_t size)
 {
 	ASSERT(b->records_count == 0 || rev_less(b->records[b->records_count - 1].rev, rev));
-	if (b->records_count == b->records_capacity)
-		b->records =
-			grow_buffer_array(b->records, &b->records_capacity, sizeof *b->records);
+	ARRAY_RESERVE(b->records, b->records_capacity, b->records_count + 1);
 	void *bytes = arena_alloc(&b->memory, size);
 	b->records[b->records_count++] = (struct buffer_record){.rev = rev, .bytes = {bytes, size}};
 	b->bytes += size + ENTRY_COST;
@@ -99,10 +91,7 @@ static void chain_block(struct buffer *b, uint32_t i)
 
 static void grow_blocks(struct buffer *b)
 {
-	size_t capacity = b->blocks_capacity;
-	b->blocks = grow_buffer_array(b->blocks, &capacity, sizeof *b->blocks);
-	ASSERT(capacity < UINT32_MAX / 2);
-	b->blocks_capacity = (uint32_t)capacity;
+	ARRAY_RESERVE(b->blocks, b->blocks_capacity, b->blocks_count + 1);
 	free(b->heads);
 	b->heads_count = b->blocks_capacity;
 	b->heads = xcalloc(b->heads_count, sizeof *b->heads);
@@ -192,7 +181,7 @@ static void chain_meta(struct buffer *b, uint32_t i)
 
 static void grow_metas(struct buffer *b)
 {
-	b->metas = grow_buffer_array(b->metas, &b->metas_capacity, sizeof *b->metas);
+	ARRAY_RESERVE(b->metas, b->metas_capacity, b->metas_count + 1);
 	ASSERT(b->metas_capacity < UINT32_MAX / 2);
 	free(b->meta_heads);
 	b->meta_heads_count = (uint32_t)b->metas_capacity;
@@ -237,8 +226,7 @@ bool stage_id_equal(const struct stage_id *a, const struct stage_id *b)
 
 static void add_stage(struct buffer *b, const struct buffer_stage *entry)
 {
-	if (b->stages_count == b->stages_capacity)
-		b->stages = grow_buffer_array(b->stages, &b->stages_capacity, sizeof *b->stages);
+	ARRAY_RESERVE(b->stages, b->stages_capacity, b->stages_count + 1);
 	b->stages[b->stages_count++] = *entry;
 	b->bytes += ENTRY_COST;
 }

@@ -35,10 +35,7 @@
 
 static void prunes_append(struct prunes *p, struct prune item)
 {
-	if (p->count == p->capacity) {
-		p->capacity = p->capacity ? p->capacity * 2 : 16;
-		p->items = xrealloc(p->items, p->capacity * sizeof *p->items);
-	}
+	ARRAY_RESERVE(p->items, p->capacity, p->count + 1);
 	p->items[p->count++] = item;
 }
 
@@ -260,10 +257,7 @@ static int note_moved(void *ctx, struct rev rev, struct span bytes)
 	int error = record_peek(bytes, &r);
 	if (error || r.flags & RECORD_TOMBSTONE)
 		return error;
-	if (c->moved_count == c->moved_capacity) {
-		c->moved_capacity = c->moved_capacity ? c->moved_capacity * 2 : 16;
-		c->moved = xrealloc(c->moved, c->moved_capacity * sizeof *c->moved);
-	}
+	ARRAY_RESERVE(c->moved, c->moved_capacity, c->moved_count + 1);
 	c->moved[c->moved_count++] = r.ino;
 	return 0;
 }

@@ -40,10 +40,7 @@ static bool add_child(void *ctx, const struct index_node *n, struct span name)
 		writer_raw(&l->last, name.data, name.size);
 	if (!index_view_at(n, l->bound, &view))
 		return l->left == 0;
-	if (l->count == l->capacity) {
-		l->capacity = l->capacity ? l->capacity * 2 : 64;
-		l->found = xrealloc(l->found, l->capacity * sizeof *l->found);
-	}
+	ARRAY_RESERVE(l->found, l->capacity, l->count + 1);
 	l->unknown += !view.known;
 	l->found[l->count++] = (struct found){view, l->text.size, (uint32_t)name.size};
 	char *copy = writer_reserve(&l->text, name.size + 1);

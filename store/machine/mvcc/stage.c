@@ -19,10 +19,7 @@ void stage_note(struct mvcc *m, const struct stage_id *id, uint32_t chunk)
 {
 	struct stage *s = find_stage(m, id);
 	if (!s) {
-		if (m->stages_count == m->stages_capacity) {
-			m->stages_capacity = m->stages_capacity ? m->stages_capacity * 2 : 8;
-			m->stages = xrealloc(m->stages, m->stages_capacity * sizeof *m->stages);
-		}
+		ARRAY_RESERVE(m->stages, m->stages_capacity, m->stages_count + 1);
 		s = &m->stages[m->stages_count++];
 		*s = (struct stage){.id = *id};
 	}

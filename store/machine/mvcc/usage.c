@@ -33,10 +33,7 @@ uint64_t usage_of(const struct usage *u, uint32_t uid)
 
 static void usage_insert(struct usage *u, size_t at, uint32_t uid)
 {
-	if (u->count == u->capacity) {
-		u->capacity = u->capacity ? 2 * u->capacity : 8;
-		u->owners = xreallocarray(u->owners, u->capacity, sizeof(*u->owners));
-	}
+	ARRAY_RESERVE(u->owners, u->capacity, u->count + 1);
 	memmove(&u->owners[at + 1], &u->owners[at], (u->count++ - at) * sizeof(*u->owners));
 	u->owners[at] = (struct usage_owner){.uid = uid};
 }

@@ -86,12 +86,6 @@ struct leases *leases_new(void)
 	return l;
 }
 
-static void *grown(void *items, uint32_t *capacity, size_t item_bytes)
-{
-	*capacity = *capacity ? *capacity * 2 : 16;
-	return xrealloc(items, *capacity * item_bytes);
-}
-
 static uint32_t lease_position(const struct leases *l, uint64_t id)
 {
 	uint32_t low = 0;
@@ -115,8 +109,7 @@ static struct lease *find_lease(const struct leases *l, uint64_t id)
 static struct lease *add_lease(struct leases *l, uint64_t id)
 {
 	uint32_t at = lease_position(l, id);
-	if (l->has.count == l->has.capacity)
-		l->has.items = grown(l->has.items, &l->has.capacity, sizeof(struct lease *));
+	ARRAY_RESERVE(l->has.items, l->has.capacity, l->has.count + 1);
 	memmove(&l->has.items[at + 1], &l->has.items[at],
 		(l->has.count - at) * sizeof(struct lease *));
 	struct lease *one = xcalloc(1, sizeof(*one));
@@ -175,8 +168,7 @@ static void put_key(struct leases *l, struct lease *one, uint32_t slot, struct s
 	a->next = *bucket_of(l, a->hash);
 	*bucket_of(l, a->hash) = a;
 	l->has.attached_count++;
-	while (slot >= one->slots_capacity)
-		one->slots = grown(one->slots, &one->slots_capacity, sizeof(struct attached *));
+	ARRAY_RESERVE(one->slots, one->slots_capacity, (size_t)slot + 1);
 	for (; one->slots_count <= slot; one->slots_count++)
 		one->slots[one->slots_count] = NULL;
 	ASSERT(!one->slots[slot]);

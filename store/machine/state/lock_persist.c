@@ -18,12 +18,6 @@
 #define PREFIX "lock/"
 #define NAME_BYTES 24
 
-static void *grown(void *items, uint32_t *capacity, size_t item_bytes)
-{
-	*capacity = *capacity ? *capacity * 2 : 8;
-	return xrealloc(items, *capacity * item_bytes);
-}
-
 static uint32_t file_position(const struct table *t, uint64_t ino)
 {
 	uint32_t low = 0;
@@ -49,8 +43,7 @@ static struct locked_file *file_of(struct table *t, uint64_t ino)
 	uint32_t at = file_position(t, ino);
 	if (at < t->files_count && t->files[at]->ino == ino)
 		return t->files[at];
-	if (t->files_count == t->files_capacity)
-		t->files = grown(t->files, &t->files_capacity, sizeof(struct locked_file *));
+	ARRAY_RESERVE(t->files, t->files_capacity, t->files_count + 1);
 	memmove(&t->files[at + 1], &t->files[at],
 		(t->files_count - at) * sizeof(struct locked_file *));
 	struct locked_file *f = xcalloc(1, sizeof(*f));
@@ -82,8 +75,7 @@ static uint64_t rank(const struct entry *e)
 static void list_add(struct list *list, struct entry *e)
 {
 	uint32_t at = list->count;
-	if (list->count == list->capacity)
-		list->items = grown(list->items, &list->capacity, sizeof(struct entry *));
+	ARRAY_RESERVE(list->items, list->capacity, list->count + 1);
 	for (; at > 0 && rank(list->items[at - 1]) > rank(e); at--)
 		list->items[at] = list->items[at - 1];
 	list->items[at] = e;
@@ -105,8 +97,7 @@ static struct lock_count *count_of(struct table *t, const struct lock *lock)
 	for (uint32_t i = 0; i < t->counts_count; i++)
 		if (t->counts[i].lease == lock->lease && t->counts[i].uid == lock->uid)
 			return &t->counts[i];
-	if (t->counts_count == t->counts_capacity)
-		t->counts = grown(t->counts, &t->counts_capacity, sizeof(struct lock_count));
+	ARRAY_RESERVE(t->counts, t->counts_capacity, t->counts_count + 1);
 	t->counts[t->counts_count] = (struct lock_count){.lease = lock->lease, .uid = lock->uid};
 	return &t->counts[t->counts_count++];
 }
@@ -123,8 +114,7 @@ uint32_t table_count_of(const struct table *t, uint64_t lease)
 static void insert_lock_entry(struct table *t, struct entry *e)
 {
 	struct locked_file *f = file_of(t, e->lock.ino);
-	while (e->slot >= t->slots_capacity)
-		t->slots = grown(t->slots, &t->slots_capacity, sizeof(struct entry *));
+	ARRAY_RESERVE(t->slots, t->slots_capacity, (size_t)e->slot + 1);
 	for (; t->slots_count <= e->slot; t->slots_count++)
 		t->slots[t->slots_count] = NULL;
 	ASSERT(!t->slots[e->slot]);
@@ -174,8 +164,7 @@ void table_clear(struct table *t)
 
 static void note_changed(struct locks *l, uint32_t slot)
 {
-	if (l->changed_count == l->changed_capacity)
-		l->changed = grown(l->changed, &l->changed_capacity, sizeof(uint32_t));
+	ARRAY_RESERVE(l->changed, l->changed_capacity, l->changed_count + 1);
 	l->changed[l->changed_count++] = slot;
 }
 

@@ -131,10 +131,7 @@ static uint32_t slot_take(struct fleet *f)
 		f->first_free = f->slots[slot].next_free;
 		return slot;
 	}
-	if (f->slots_count == f->slots_capacity) {
-		f->slots_capacity = MAX(16, 2 * f->slots_capacity);
-		f->slots = xreallocarray(f->slots, f->slots_capacity, sizeof(*f->slots));
-	}
+	ARRAY_RESERVE(f->slots, f->slots_capacity, f->slots_count + 1);
 	return f->slots_count++;
 }
 

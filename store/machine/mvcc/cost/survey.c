@@ -41,10 +41,7 @@ struct survey {
 
 static void charges_add(struct charges *c, struct charge one)
 {
-	if (c->count == c->capacity) {
-		c->capacity = MAX(2 * c->capacity, 64);
-		c->all = xreallocarray(c->all, c->capacity, sizeof(*c->all));
-	}
+	ARRAY_RESERVE(c->all, c->capacity, c->count + 1);
 	c->all[c->count++] = one;
 }
 
