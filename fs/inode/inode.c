@@ -10,7 +10,6 @@
 #include <stdlib.h>
 #include <string.h>
 
-#define BUCKETS_MIN 1024u
 /* The bytes that an inode needs besides its struct: node id slot, hash bucket and malloc
  * overhead. */
 #define INODE_OVERHEAD 96u
@@ -20,13 +19,11 @@
 
 void inodes_init(struct inodes *t, uint64_t dirty_max)
 {
-	*t = (struct inodes){.buckets_count = BUCKETS_MIN};
+	*t = (struct inodes){0};
 	pthread_mutex_init(&t->lock, NULL);
 	node_ids_init(&t->ids);
 	budget_init(&t->budget, INODES_BYTES_MAX);
 	budget_init(&t->dirty_budget, dirty_max);
-	t->buckets = xcalloc(t->buckets_count, sizeof(*t->buckets));
-	t->dirs = xcalloc(t->buckets_count, sizeof(*t->dirs));
 	t->root =
 		(struct inode){.kind = INODE_DIR, .type = S_IFDIR, .ino = MVCC_ROOT_INO, .refs = 1};
 }
@@ -48,89 +45,61 @@ uint64_t inode_id(const struct inodes *t, const struct inode *n)
 
 /* --- Helpers whose caller holds the table's lock --- */
 
-static uint64_t hash_ino(uint64_t ino)
-{
-	uint64_t h = ino * UINT64_C(0x9e3779b97f4a7c15);
-
-	return h ^ h >> 32;
-}
-
 uint64_t inode_name_hash(const struct inode *parent, const char *name)
 {
-	uint64_t h = UINT64_C(0xcbf29ce484222325) ^ hash_ino(parent->number);
+	uint64_t mixed = parent->number * UINT64_C(0x9e3779b97f4a7c15);
+	uint64_t h = UINT64_C(0xcbf29ce484222325) ^ mixed ^ mixed >> 32;
 
 	for (; *name; name++)
 		h = (h ^ (unsigned char)*name) * UINT64_C(0x100000001b3);
 	return h ^ h >> 32;
 }
 
+static uint64_t hash_dir(const struct inode *parent, const char *name)
+{
+	return hash_number(parent->number) ^ hash_bytes((struct span){name, strlen(name)});
+}
+
 static uint64_t hash_past(uint64_t ino, uint64_t rev)
 {
-	return hash_ino(ino ^ rev << 32);
+	return hash_number(ino ^ rev << 32);
 }
 
-/* Returns the inode's hash bucket. Directories hash by parent and name, files by inode number, and
- * old revisions by inode number and revision. Other inodes are never searched for. */
-static struct inode_list *bucket_of(const struct inodes *t, const struct inode *n)
+/* Directories hash by parent and name, files by inode number, and old revisions by inode number and
+ * revision. Other inodes are never searched for. */
+static uint64_t hash_inode(const struct inode *n)
 {
-	uint64_t hash = n->dir.found ? inode_name_hash(n->parent, n->name)
-			: n->kind == INODE_PAST
-				? hash_past(n->ino, n->virt.rev)
-				: hash_ino(n->kind == INODE_FILE ? n->ino : n->number);
-
-	return &t->buckets[hash & (t->buckets_count - 1)];
+	if (n->dir.found)
+		return hash_dir(n->parent, n->name);
+	if (n->kind == INODE_PAST)
+		return hash_past(n->ino, n->virt.rev);
+	return hash_number(n->kind == INODE_FILE ? n->ino : n->number);
 }
 
-static struct inode_list *dirs_of(const struct inodes *t, uint64_t ino)
+static struct inode *table_first(const struct inodes *t, uint64_t hash)
 {
-	return &t->dirs[hash_ino(ino) & (t->buckets_count - 1)];
+	return HASH_FIRST(&t->table, hash, struct inode, link);
 }
 
-static void chain_insert(struct inodes *t, struct inode *n)
+static struct inode *dirs_first(const struct inodes *t, uint64_t ino)
 {
-	struct inode_list *bucket = bucket_of(t, n), *dirs = dirs_of(t, n->ino);
-
-	LIST_INSERT_HEAD(bucket, n, chain);
-	if (n->kind == INODE_DIR)
-		LIST_INSERT_HEAD(dirs, n, dir.by_ino);
-}
-
-static void table_grow(struct inodes *t)
-{
-	struct inode_list *old = t->buckets;
-	size_t count = t->buckets_count;
-
-	t->buckets_count *= 2;
-	t->buckets = xcalloc(t->buckets_count, sizeof(*t->buckets));
-	free(t->dirs);
-	t->dirs = xcalloc(t->buckets_count, sizeof(*t->dirs));
-	for (size_t i = 0; i < count; i++)
-		for (struct inode *n = LIST_FIRST(&old[i]), *next; n; n = next) {
-			next = LIST_NEXT(n, chain);
-			chain_insert(t, n);
-		}
-	free(old);
+	return HASH_FIRST(&t->dirs, hash_number(ino), struct inode, dir.by_ino);
 }
 
 static void table_add(struct inodes *t, struct inode *n)
 {
-	ASSERT(!n->chain.le_prev);
-	if (t->count >= t->buckets_count)
-		table_grow(t);
-	chain_insert(t, n);
-	t->count++;
+	hash_table_add(&t->table, &n->link, hash_inode(n));
+	if (n->kind == INODE_DIR)
+		hash_table_add(&t->dirs, &n->dir.by_ino, hash_number(n->ino));
 }
 
 static void table_remove(struct inodes *t, struct inode *n)
 {
-	if (!n->chain.le_prev)
+	if (!hash_link_in_table(&n->link))
 		return;
-	ASSERT(t->count > 0);
-	LIST_REMOVE(n, chain);
+	hash_table_remove(&t->table, &n->link);
 	if (n->kind == INODE_DIR)
-		LIST_REMOVE(n, dir.by_ino);
-	n->chain.le_prev = NULL;
-	t->count--;
+		hash_table_remove(&t->dirs, &n->dir.by_ino);
 }
 
 /* Drops a reference without freeing the inode. */
@@ -206,20 +175,19 @@ static void inode_set_name(struct inode *n, struct inode *parent, const char *na
 
 static struct inode *dir_find(const struct inodes *t, const struct inode *parent, const char *name)
 {
-	struct inode *n =
-		LIST_FIRST(&t->buckets[inode_name_hash(parent, name) & (t->buckets_count - 1)]);
+	struct inode *n = table_first(t, hash_dir(parent, name));
 
 	while (n && !(n->dir.found && n->parent == parent && strcmp(n->name, name) == 0))
-		n = LIST_NEXT(n, chain);
+		n = HASH_NEXT(n, link);
 	return n;
 }
 
 static struct inode *dir_find_ino(const struct inodes *t, uint64_t ino)
 {
-	struct inode *n = LIST_FIRST(dirs_of(t, ino));
+	struct inode *n = dirs_first(t, ino);
 
 	while (n && (n->ino != ino || n->dir.gone || n->dir.apart))
-		n = LIST_NEXT(n, dir.by_ino);
+		n = HASH_NEXT(n, dir.by_ino);
 	return n;
 }
 
@@ -244,11 +212,11 @@ static struct inode *created_find(const struct inodes *t, const struct inode *pa
 static struct inode *past_find(const struct inodes *t, const struct record *r, uint64_t rev,
 			       uint64_t via)
 {
-	struct inode *n = LIST_FIRST(&t->buckets[hash_past(r->ino, rev) & (t->buckets_count - 1)]);
+	struct inode *n = table_first(t, hash_past(r->ino, rev));
 
 	while (n && !(n->kind == INODE_PAST && n->virt.rev == rev && n->virt.via == via &&
 		      span_equal((struct span){n->virt.key, n->virt.key_size}, r->key)))
-		n = LIST_NEXT(n, chain);
+		n = HASH_NEXT(n, link);
 	return n;
 }
 
@@ -323,16 +291,17 @@ void inodes_done(struct inodes *t)
 {
 	while (!LIST_EMPTY(&t->changed))
 		inode_clear_changed(t, LIST_FIRST(&t->changed));
-	for (size_t i = 0; i < t->buckets_count; i++)
-		while (!LIST_EMPTY(&t->buckets[i])) {
-			struct inode *n = LIST_FIRST(&t->buckets[i]);
+	for (uint32_t i = 0; i < t->ids.count; i++) {
+		struct inode *n = t->ids.slots[i].object;
+		if (n) {
 			table_remove(t, n);
 			inode_free(n);
 		}
-	ASSERT(t->count == 0);
+	}
+	ASSERT(t->table.count == 0);
 	ASSERT(t->dirty_budget.bytes == 0);
-	free(t->buckets);
-	free(t->dirs);
+	hash_table_free(&t->table);
+	hash_table_free(&t->dirs);
 	node_ids_done(&t->ids);
 	budget_done(&t->budget);
 	budget_done(&t->dirty_budget);
@@ -380,8 +349,8 @@ static uint64_t chain_cost(const struct inodes *t, const struct inode *n)
 {
 	uint64_t length = 0;
 
-	for (const struct inode *other = LIST_FIRST(bucket_of(t, n)); other;
-	     other = LIST_NEXT(other, chain))
+	for (const struct inode *other = table_first(t, hash_inode(n)); other;
+	     other = HASH_NEXT(other, link))
 		length++;
 	return length > CHAIN_USUAL ? length * CHAIN_COST : 0;
 }
@@ -501,8 +470,7 @@ static struct inode *version_find(const struct inodes *t, uint64_t ino, uint64_t
 {
 	struct inode *best = NULL;
 
-	for (struct inode *n = LIST_FIRST(&t->buckets[hash_ino(ino) & (t->buckets_count - 1)]); n;
-	     n = LIST_NEXT(n, chain)) {
+	for (struct inode *n = table_first(t, hash_number(ino)); n; n = HASH_NEXT(n, link)) {
 		bool stands = n->kind == INODE_FILE && n->ino == ino && !n->version.apart &&
 			      (n->file.version == version || (mine && writeback_in_flight(n)));
 		if (stands && (!best || n->open.writers > best->open.writers))
@@ -800,7 +768,7 @@ size_t inodes_of_dir(struct inodes *t, uint64_t ino, struct inode ***out)
 	pthread_mutex_lock(&t->lock);
 	if (ino == MVCC_ROOT_INO)
 		add_held(out, &count, &t->root);
-	for (struct inode *n = LIST_FIRST(dirs_of(t, ino)); n; n = LIST_NEXT(n, dir.by_ino))
+	for (struct inode *n = dirs_first(t, ino); n; n = HASH_NEXT(n, dir.by_ino))
 		if (n->ino == ino && !n->dir.gone)
 			add_held(out, &count, n);
 	pthread_mutex_unlock(&t->lock);
@@ -813,8 +781,7 @@ size_t inodes_of(struct inodes *t, uint64_t ino, struct inode ***out)
 
 	*out = NULL;
 	pthread_mutex_lock(&t->lock);
-	for (struct inode *n = LIST_FIRST(&t->buckets[hash_ino(ino) & (t->buckets_count - 1)]); n;
-	     n = LIST_NEXT(n, chain))
+	for (struct inode *n = table_first(t, hash_number(ino)); n; n = HASH_NEXT(n, link))
 		if (n->kind == INODE_FILE && n->ino == ino)
 			add_held(out, &count, n);
 	pthread_mutex_unlock(&t->lock);
@@ -827,7 +794,7 @@ size_t inodes_apart_from(struct inodes *t, const struct inode *file, struct inod
 
 	*out = NULL;
 	pthread_mutex_lock(&t->lock);
-	for (struct inode *n = LIST_FIRST(bucket_of(t, file)); n; n = LIST_NEXT(n, chain))
+	for (struct inode *n = table_first(t, hash_inode(file)); n; n = HASH_NEXT(n, link))
 		if (n != file && n->ino == file->ino && n->version.apart && n->open.writers)
 			add_held(out, &count, n);
 	pthread_mutex_unlock(&t->lock);
@@ -872,12 +839,11 @@ size_t inodes_changed_if(struct inodes *t, bool (*wanted)(const struct inode *n)
  * the newest version, which may have an inode already. The caller holds the table's lock. */
 static bool has_twin(const struct inodes *t, const struct inode *n)
 {
-	const struct inode *other =
-		LIST_FIRST(&t->buckets[hash_ino(n->ino) & (t->buckets_count - 1)]);
+	const struct inode *other = table_first(t, hash_number(n->ino));
 
 	while (other && (other == n || other->kind != INODE_FILE || other->ino != n->ino ||
 			 other->version.apart || other->file.version != n->file.version))
-		other = LIST_NEXT(other, chain);
+		other = HASH_NEXT(other, link);
 	return other != NULL;
 }
 
@@ -898,10 +864,11 @@ size_t inodes_live(struct inodes *t, struct inode ***out)
 	*out = NULL;
 	pthread_mutex_lock(&t->lock);
 	add_held(out, &count, &t->root);
-	for (size_t i = 0; i < t->buckets_count; i++)
-		for (struct inode *n = LIST_FIRST(&t->buckets[i]); n; n = LIST_NEXT(n, chain))
-			if (n->kind == INODE_DIR || n->kind == INODE_FILE)
-				add_held(out, &count, n);
+	for (uint32_t i = 0; i < t->ids.count; i++) {
+		struct inode *n = t->ids.slots[i].object;
+		if (n && (n->kind == INODE_DIR || n->kind == INODE_FILE))
+			add_held(out, &count, n);
+	}
 	pthread_mutex_unlock(&t->lock);
 	return count;
 }

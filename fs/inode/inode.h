@@ -11,6 +11,7 @@
 #ifndef TALLY_FS_INODE_INODE_H
 #define TALLY_FS_INODE_INODE_H
 
+#include "base/hash_table.h"
 #include "fs/inode/file.h"
 #include "fs/inode/held_state.h"
 #include "fs/inode/node_ids.h"
@@ -78,8 +79,8 @@ struct mapping {
 
 /* The state of a directory of the current tree. */
 struct inode_dir {
-	/* Links the hash chain of directories by inode number. The table's lock guards it. */
-	LIST_ENTRY(inode) by_ino;
+	/* The link in inodes.dirs. The table's lock guards it. */
+	struct hash_link by_ino;
 	/* True until another directory takes this one's name in the table. The table's lock guards
 	 * it. */
 	bool found;
@@ -277,8 +278,8 @@ struct inode {
 	uint64_t lookups;
 	/* The number of references that the daemon holds. */
 	uint64_t refs;
-	/* Links the inode's hash chain. le_prev is NULL while the inode is not in the table. */
-	LIST_ENTRY(inode) chain;
+	/* The link in inodes.table. */
+	struct hash_link link;
 	/* The inode's memory use, which inode_charge sets once. */
 	_Atomic uint32_t bytes;
 	struct budget_part charged;
@@ -331,10 +332,8 @@ LIST_HEAD(inode_list, inode);
 
 struct inodes {
 	pthread_mutex_t lock;
-	struct inode_list *buckets;
-	struct inode_list *dirs;   /* These buckets find directories by inode number. */
-	size_t buckets_count;      /* The number of hash buckets is a power of two. */
-	size_t count;              /* The number of inodes in the hash table. */
+	struct hash_table table;   /* All inodes but the root. */
+	struct hash_table dirs;    /* The directories among them, by inode number. */
 	struct inode_list changed; /* The dirty files. */
 	uint64_t numbered;
 	/* This counts how often a directory has moved in the table, or has left a cached name.
@@ -496,6 +495,8 @@ int inode_path(struct inodes *t, const struct inode *n, char path[INODE_KEY_SIZE
  * `left` left its name. `left` is `n` or above it. Returns the length, or -ENAMETOOLONG. */
 int inode_former_path(struct inodes *t, const struct inode *n, const struct inode *left,
 		      char path[INODE_KEY_SIZE]);
+/* Identifies a name in a directory. The next daemon of a kept mount inherits these hashes, so they
+ * use no secret, and must stay the same between releases. */
 uint64_t inode_name_hash(const struct inode *parent, const char *name);
 struct entry_id entry_id_of(uint64_t dir, struct span name);
 /* Records that the kernel gets the inode as `name` in `parent`. */

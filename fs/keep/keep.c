@@ -443,7 +443,7 @@ static int take_over(struct fs *fs)
 	k->state->undecided = 0;
 	kept_inodes_release(fs);
 	log_info("took over the mount on %s, with %zu inodes and %zu requests",
-		 fs->config.mountpoint, fs->inodes.count, k->left_count);
+		 fs->config.mountpoint, fs->inodes.table.count, k->left_count);
 	kept_locks_resume(fs);
 	kept_requests_settle(fs);
 	k->state->version = KEPT_VERSION;

@@ -19,36 +19,6 @@ struct change *plan_change(const struct plan *p, size_t i)
 	return &p->chunks[i / CHANGES_PER_CHUNK][i % CHANGES_PER_CHUNK];
 }
 
-static uint64_t hash_plan_key(struct span key)
-{
-	const uint8_t *at = key.data;
-	uint64_t h = UINT64_C(0xcbf29ce484222325);
-	for (size_t i = 0; i < key.size; i++)
-		h = (h ^ at[i]) * UINT64_C(0x100000001b3);
-	return h ^ (h >> 29);
-}
-
-static void slot_add(struct plan *p, size_t i)
-{
-	ASSERT(2 * p->count <= p->slots_count);
-	size_t slot = hash_plan_key(plan_change(p, i)->key) & (p->slots_count - 1);
-	while (p->slots[slot])
-		slot = (slot + 1) & (p->slots_count - 1);
-	p->slots[slot] = (uint32_t)i + 1;
-}
-
-/* Grows the hash table of changes, so that it is at most half full. */
-static void slots_grow(struct plan *p)
-{
-	free(p->slots);
-	p->slots_count = p->slots_count ? p->slots_count * 2 : 64;
-	while (p->slots_count < 2 * p->count)
-		p->slots_count *= 2;
-	p->slots = xcalloc(p->slots_count, sizeof(*p->slots));
-	for (size_t i = 0; i < p->count; i++)
-		slot_add(p, i);
-}
-
 struct change *plan_find(const struct plan *p, struct span key)
 {
 	if (p->count <= LINEAR_MAX) {
@@ -57,11 +27,10 @@ struct change *plan_find(const struct plan *p, struct span key)
 				return plan_change(p, i);
 		return NULL;
 	}
-	for (size_t slot = hash_plan_key(key) & (p->slots_count - 1); p->slots[slot];
-	     slot = (slot + 1) & (p->slots_count - 1))
-		if (span_equal(plan_change(p, p->slots[slot] - 1)->key, key))
-			return plan_change(p, p->slots[slot] - 1);
-	return NULL;
+	struct change *at = HASH_FIRST(&p->by_key, hash_bytes(key), struct change, by_key);
+	while (at && !span_equal(at->key, key))
+		at = HASH_NEXT(at, by_key);
+	return at;
 }
 
 static struct change *append_change(struct plan *p, struct span key)
@@ -73,11 +42,10 @@ static struct change *append_change(struct plan *p, struct span key)
 	}
 	struct change *made = plan_change(p, p->count++);
 	*made = (struct change){.key = key};
-	if (p->count > LINEAR_MAX) {
-		if (p->slots_count < 2 * p->count)
-			slots_grow(p);
-		else
-			slot_add(p, p->count - 1);
+	/* The change that exceeds LINEAR_MAX also adds all earlier ones to the hash table. */
+	while (p->count > LINEAR_MAX && p->by_key.count < p->count) {
+		struct change *at = plan_change(p, p->by_key.count);
+		hash_table_add(&p->by_key, &at->by_key, hash_bytes(at->key));
 	}
 	return made;
 }
@@ -91,9 +59,8 @@ void plan_reset(struct plan *p)
 	}
 	while (p->chunks_count > 1 && p->count > CHANGES_PER_CHUNK)
 		free(p->chunks[--p->chunks_count]);
-	free(p->slots);
-	p->slots = NULL;
-	p->slots_count = p->count = 0;
+	hash_table_free(&p->by_key);
+	p->count = 0;
 	struct writer *kept[] = {&p->to_delete,  &p->prefixes,       &p->reply,  &p->moves,
 				 &p->unreserved, &p->reserved_moves, &p->staged, &p->followers};
 	for (size_t i = 0; i < sizeof(kept) / sizeof(kept[0]); i++) {

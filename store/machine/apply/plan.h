@@ -12,6 +12,7 @@
 #ifndef TALLY_STORE_MACHINE_APPLY_PLAN_H
 #define TALLY_STORE_MACHINE_APPLY_PLAN_H
 
+#include "base/hash_table.h"
 #include "store/machine/auth/rights.h"
 #include "store/machine/state/early_compaction.h"
 #include "store/machine/state/hold.h"
@@ -61,6 +62,7 @@ struct content {
 /* The planned state of one key. */
 struct change {
 	struct span key;
+	struct hash_link by_key;
 	uint8_t action;  /* enum change_action */
 	bool live;       /* True if the key exists once the changes planned so far are made. */
 	bool created;    /* True if this command creates the key, whose version then starts at 1. */
@@ -190,9 +192,8 @@ struct plan {
 	struct change **chunks;
 	size_t chunks_count;
 	size_t count;
-	/* A hash table from key to change number + 1. Only plans with many changes use it. */
-	uint32_t *slots;
-	size_t slots_count;
+	/* Finds the changes by key. It is empty unless the plan has many changes. */
+	struct hash_table by_key;
 	struct change *first_put;
 	struct change *last_put;
 	/* The keys that a recursive delete removes, each with a length prefix. */

@@ -16,7 +16,7 @@
 void buffer_free(struct buffer *b)
 {
 	for (size_t i = 0; i < b->metas_count; i++)
-		free((void *)b->metas[i].value.data);
+		free((void *)b->metas[i]->value.data);
 	for (size_t i = 0; i < b->stages_count; i++)
 		stage_memory_release(b->stages[i].memory);
 	for (uint32_t i = 0; i < b->blocks_count; i++)
@@ -25,7 +25,7 @@ void buffer_free(struct buffer *b)
 	free(b->blocks);
 	free(b->heads);
 	free(b->metas);
-	free(b->meta_heads);
+	hash_table_free(&b->metas_by_name);
 	free(b->stages);
 	writer_free(&b->dropped);
 	writer_free(&b->replaced);
@@ -156,38 +156,13 @@ bool buffer_find_block_main(const struct buffer *b, const struct block_id *id, u
 	return found != NULL;
 }
 
-static uint32_t *meta_head_of(const struct buffer *b, struct span name)
-{
-	return &b->meta_heads[crc32c(0, name.data, name.size) & (b->meta_heads_count - 1)];
-}
-
 static struct buffer_meta *find_meta(const struct buffer *b, struct span name)
 {
-	if (b->metas_count == 0)
-		return NULL;
-	for (uint32_t i = *meta_head_of(b, name); i != 0; i = b->metas[i - 1].next)
-		if (b->metas[i - 1].name.size == name.size &&
-		    memcmp(b->metas[i - 1].name.data, name.data, name.size) == 0)
-			return &b->metas[i - 1];
-	return NULL;
-}
-
-static void chain_meta(struct buffer *b, uint32_t i)
-{
-	uint32_t *head = meta_head_of(b, b->metas[i].name);
-	b->metas[i].next = *head;
-	*head = i + 1;
-}
-
-static void grow_metas(struct buffer *b)
-{
-	ARRAY_RESERVE(b->metas, b->metas_capacity, b->metas_count + 1);
-	ASSERT(b->metas_capacity < UINT32_MAX / 2);
-	free(b->meta_heads);
-	b->meta_heads_count = (uint32_t)b->metas_capacity;
-	b->meta_heads = xcalloc(b->meta_heads_count, sizeof *b->meta_heads);
-	for (uint32_t i = 0; i < b->metas_count; i++)
-		chain_meta(b, i);
+	struct buffer_meta *m =
+		HASH_FIRST(&b->metas_by_name, hash_bytes(name), struct buffer_meta, link);
+	while (m && !span_equal(m->name, name))
+		m = HASH_NEXT(m, link);
+	return m;
 }
 
 /* Many commands update the same metadata value, so a new value overwrites the buffered one. */
@@ -195,11 +170,11 @@ void buffer_put_meta(struct buffer *b, struct span name, struct span value)
 {
 	struct buffer_meta *m = find_meta(b, name);
 	if (!m) {
-		if (b->metas_count == b->metas_capacity)
-			grow_metas(b);
-		m = &b->metas[b->metas_count];
+		m = arena_alloc(&b->memory, sizeof *m);
 		*m = (struct buffer_meta){.name = copy_in(b, name)};
-		chain_meta(b, (uint32_t)b->metas_count++);
+		hash_table_add(&b->metas_by_name, &m->link, hash_bytes(name));
+		ARRAY_RESERVE(b->metas, b->metas_capacity, b->metas_count + 1);
+		b->metas[b->metas_count++] = m;
 	}
 	if (value.size > m->capacity) {
 		m->value.data = xrealloc((void *)m->value.data, value.size);

@@ -6,6 +6,7 @@
 #ifndef TALLY_STORE_MACHINE_MVCC_BUFFER_H
 #define TALLY_STORE_MACHINE_MVCC_BUFFER_H
 
+#include "base/hash_table.h"
 #include "store/machine/mvcc/arena.h"
 #include "store/machine/mvcc/mvcc.h"
 #include "store/machine/mvcc/stage_memory.h"
@@ -40,8 +41,7 @@ struct buffer_meta {
 	 * the value was deleted. */
 	struct span value;
 	size_t capacity; /* The number of bytes allocated for the value. */
-	/* The array index of the next value in the hash chain, plus 1. 0 ends the chain. */
-	uint32_t next;
+	struct hash_link link;
 };
 
 /* One chunk of a staged write, which is a large write that spans several log entries. If `drop` is
@@ -86,13 +86,11 @@ struct buffer {
 	 * its newest block, plus 1. */
 	uint32_t *heads;
 	uint32_t heads_count;
-	struct buffer_meta *metas;
+	/* The metadata values, in the order in which they were first put. They are in the arena. */
+	struct buffer_meta **metas;
 	size_t metas_count;
 	size_t metas_capacity;
-	/* The hash table of the metadata values, keyed by name. A bucket holds the array index of
-	 * its newest value, plus 1. */
-	uint32_t *meta_heads;
-	uint32_t meta_heads_count;
+	struct hash_table metas_by_name;
 	/* The additions and deletions of chunks of large writes that span several log entries, in
 	 * the order in which they were applied. */
 	struct buffer_stage *stages;

@@ -62,7 +62,7 @@ static int add_older(void *ctx, struct span name, struct span value)
 static void add_buffered_metas(struct buffer *all, const struct buffer *b)
 {
 	for (size_t i = 0; b && i < b->metas_count; i++)
-		add_older(all, b->metas[i].name, b->metas[i].value);
+		add_older(all, b->metas[i]->name, b->metas[i]->value);
 }
 
 int mvcc_each_meta(struct mvcc *m, int (*fn)(void *ctx, struct span name, struct span value),
@@ -81,8 +81,8 @@ int mvcc_each_meta(struct mvcc *m, int (*fn)(void *ctx, struct span name, struct
 		backend_end(b, txn);
 	}
 	for (size_t i = 0; i < all.metas_count && !error; i++)
-		if (all.metas[i].value.size > 0)
-			error = fn(ctx, all.metas[i].name, all.metas[i].value);
+		if (all.metas[i]->value.size > 0)
+			error = fn(ctx, all.metas[i]->name, all.metas[i]->value);
 	buffer_free(&all);
 	return error;
 }

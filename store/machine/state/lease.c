@@ -12,7 +12,7 @@
 
 #include "base/alloc.h"
 #include "base/assertion.h"
-#include "base/crc32c.h"
+#include "base/hash_table.h"
 #include "store/machine/command/command.h"
 
 #include <errno.h>
@@ -28,10 +28,9 @@
 
 /* A key that is attached to a lease. */
 struct attached {
-	struct attached *next; /* The next key in the same hash bucket. */
+	struct hash_link link;
 	struct lease *lease;
 	uint32_t slot;
-	uint32_t hash;
 	size_t size;
 	char key[];
 };
@@ -65,9 +64,7 @@ struct table {
 	struct lease **items; /* The leases, sorted by id. */
 	uint32_t count;
 	uint32_t capacity;
-	struct attached **buckets;
-	uint32_t buckets_count; /* The number of hash buckets, which is a power of two. */
-	uint32_t attached_count;
+	struct hash_table keys; /* The attached keys of all leases. */
 };
 
 struct leases {
@@ -119,55 +116,22 @@ static struct lease *add_lease(struct leases *l, uint64_t id)
 	return one;
 }
 
-static uint32_t hash_of(struct span key)
-{
-	return crc32c(0, key.data, key.size);
-}
-
-static struct attached **bucket_of(const struct leases *l, uint32_t hash)
-{
-	return &l->has.buckets[hash & (l->has.buckets_count - 1)];
-}
-
 static struct attached *find_key(const struct leases *l, struct span key)
 {
-	if (l->has.attached_count == 0)
+	if (l->has.keys.count == 0)
 		return NULL;
-	uint32_t hash = hash_of(key);
-	for (struct attached *a = *bucket_of(l, hash); a; a = a->next)
-		if (a->hash == hash && a->size == key.size &&
-		    memcmp(a->key, key.data, key.size) == 0)
-			return a;
-	return NULL;
-}
-
-static void grow_buckets(struct leases *l)
-{
-	struct attached **old = l->has.buckets;
-	uint32_t old_count = l->has.buckets_count;
-	l->has.buckets_count = old_count ? old_count * 2 : 64;
-	l->has.buckets = xcalloc(l->has.buckets_count, sizeof(struct attached *));
-	for (uint32_t i = 0; i < old_count; i++) {
-		struct attached *next;
-		for (struct attached *a = old[i]; a; a = next) {
-			next = a->next;
-			a->next = *bucket_of(l, a->hash);
-			*bucket_of(l, a->hash) = a;
-		}
-	}
-	free(old);
+	struct attached *a = HASH_FIRST(&l->has.keys, hash_bytes(key), struct attached, link);
+	while (a && !span_equal((struct span){a->key, a->size}, key))
+		a = HASH_NEXT(a, link);
+	return a;
 }
 
 static void put_key(struct leases *l, struct lease *one, uint32_t slot, struct span key)
 {
 	struct attached *a = xmalloc(sizeof(*a) + key.size);
-	*a = (struct attached){.lease = one, .slot = slot, .hash = hash_of(key), .size = key.size};
+	*a = (struct attached){.lease = one, .slot = slot, .size = key.size};
 	memcpy(a->key, key.data, key.size);
-	if (l->has.attached_count >= l->has.buckets_count)
-		grow_buckets(l);
-	a->next = *bucket_of(l, a->hash);
-	*bucket_of(l, a->hash) = a;
-	l->has.attached_count++;
+	hash_table_add(&l->has.keys, &a->link, hash_bytes(key));
 	ARRAY_RESERVE(one->slots, one->slots_capacity, (size_t)slot + 1);
 	for (; one->slots_count <= slot; one->slots_count++)
 		one->slots[one->slots_count] = NULL;
@@ -178,13 +142,8 @@ static void put_key(struct leases *l, struct lease *one, uint32_t slot, struct s
 static void drop_key(struct leases *l, struct attached *a)
 {
 	struct lease *one = a->lease;
-	struct attached **at = bucket_of(l, a->hash);
-	while (*at != a)
-		at = &(*at)->next;
-	*at = a->next;
-	ASSERT(l->has.attached_count > 0);
 	ASSERT(one->slots[a->slot] == a);
-	l->has.attached_count--;
+	hash_table_remove(&l->has.keys, &a->link);
 	one->slots[a->slot] = NULL;
 	if (a->slot < one->free_from)
 		one->free_from = a->slot;
@@ -210,7 +169,7 @@ static void clear_leases(struct leases *l)
 {
 	while (l->has.count > 0)
 		drop_lease(l, l->has.items[l->has.count - 1]);
-	ASSERT(l->has.attached_count == 0);
+	ASSERT(l->has.keys.count == 0);
 }
 
 void leases_free(struct leases *l)
@@ -219,7 +178,7 @@ void leases_free(struct leases *l)
 		return;
 	clear_leases(l);
 	free(l->has.items);
-	free(l->has.buckets);
+	hash_table_free(&l->has.keys);
 	pthread_mutex_destroy(&l->lock);
 	free(l);
 }

@@ -10,7 +10,7 @@
 
 #include "base/alloc.h"
 #include "base/assertion.h"
-#include "base/crc32c.h"
+#include "base/hash_table.h"
 
 #include <errno.h>
 #include <stdio.h>
@@ -29,18 +29,13 @@ static struct span copy_key(struct span key)
 	return (struct span){copy, key.size};
 }
 
-static uint32_t hash_of(struct span key)
-{
-	return crc32c(0, key.data, key.size);
-}
-
 static void fill_reservation_slot(struct reservations *r, uint32_t slot,
 				  const struct reservation *one)
 {
 	ASSERT(!r->slots[slot].key.data);
 	r->slots[slot] = *one;
 	r->slots[slot].key = copy_key(one->key);
-	r->slots[slot].hash = hash_of(one->key);
+	r->slots[slot].hash = hash_bytes(one->key);
 	r->count++;
 	if (r->end <= slot)
 		r->end = slot + 1;
@@ -99,7 +94,7 @@ uint32_t reservations_find(const struct reservations *r, struct span key, uint32
 {
 	if (r->count == 0)
 		return RESERVATIONS_MAX;
-	uint32_t hash = hash_of(key);
+	uint64_t hash = hash_bytes(key);
 	for (uint32_t slot = from; slot < r->end; slot++) {
 		const struct reservation *one = &r->slots[slot];
 		if (one->key.data && !one->delegation && one->hash == hash &&
@@ -196,7 +191,7 @@ void reservations_move(struct reservations *r, struct mvcc *m, uint32_t slot, st
 		return;
 	free((void *)one->key.data);
 	one->key = copy_key(key);
-	one->hash = hash_of(key);
+	one->hash = hash_bytes(key);
 	persist_reservation(m, slot, one);
 }
 

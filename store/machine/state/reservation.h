@@ -25,8 +25,8 @@ struct reservation {
 	uint64_t epoch;
 	uint64_t sequence;
 	int64_t time_ns;
-	uint32_t uid; /* The user whose share of the table this reservation counts against. */
-	uint32_t hash;
+	uint64_t hash;   /* The hash_bytes of `key`, which speeds up searches. It is not stored. */
+	uint32_t uid;    /* The user whose share of the table this reservation counts against. */
 	bool delegation; /* True if version 0.3.0 has left this record of the directory `key`. */
 	/* The file that will have the name. It is zeroed for commands of format 4. */
 	struct permissions file;

@@ -1,9 +1,13 @@
 /* The table of mirrors. Each entry has a fixed slot in an array, and the index of a slot serves as
- * the cursor for paging. */
+ * the cursor for paging.
+ *
+ * The hash tables do not compare keys. A mirror can't choose keys whose hashes collide, so keys
+ * with equal hashes count as equal. */
 #include "store/mirroring/fleet/fleet.h"
 
 #include "base/alloc.h"
 #include "base/assertion.h"
+#include "base/hash_table.h"
 #include "store/mirroring/fleet/shares.h"
 
 #include <pthread.h>
@@ -19,14 +23,14 @@
 /* The newest run of revisions that change nothing in one set of paths. It begins above `after`, and
  * ends with `last`. */
 struct progress {
-	struct index_link link; /* This field must be first. */
+	struct hash_link link;
 	uint64_t after;
 	uint64_t last;
 	size_t references;
 };
 
 struct entry {
-	struct index_link link; /* This field must be first. */
+	struct hash_link link;
 	struct share_seat seat;
 	uint32_t slot;
 	struct fleet_row row; /* The age in this row is as of the time `stored_ns`. */
@@ -54,8 +58,8 @@ struct slot {
 struct fleet {
 	pthread_mutex_t mutex;
 	size_t rows_max;
-	struct fleet_index entries;
-	struct fleet_index progresses;
+	struct hash_table entries;
+	struct hash_table progresses;
 	struct shares shares;
 	struct slot *slots;
 	uint32_t slots_count;
@@ -70,18 +74,18 @@ struct fleet {
 
 /* --- sets of paths --- */
 
-static uint64_t progress_hash(const struct fleet *f, const struct mirror_paths *paths)
+static uint64_t progress_hash(const struct mirror_paths *paths)
 {
-	return fleet_index_hash(&f->progresses, (struct span){paths->bytes, paths->size});
+	return hash_bytes((struct span){paths->bytes, paths->size});
 }
 
 static struct progress *progress_acquire(struct fleet *f, uint64_t hash)
 {
-	struct progress *p = (struct progress *)fleet_index_find(&f->progresses, hash);
+	struct progress *p = HASH_FIRST(&f->progresses, hash, struct progress, link);
 
 	if (!p) {
 		p = xcalloc(1, sizeof(*p));
-		fleet_index_add(&f->progresses, &p->link, hash);
+		hash_table_add(&f->progresses, &p->link, hash);
 	}
 	p->references++;
 	return p;
@@ -92,18 +96,18 @@ static void progress_release(struct fleet *f, struct progress *p)
 	ASSERT(!p || p->references > 0);
 	if (!p || --p->references > 0)
 		return;
-	fleet_index_remove(&f->progresses, &p->link);
+	hash_table_remove(&f->progresses, &p->link);
 	free(p);
 }
 
 void fleet_note_quiet(struct fleet *f, const struct mirror_paths *paths, uint64_t after,
 		      uint64_t last)
 {
-	const uint64_t hash = progress_hash(f, paths);
+	const uint64_t hash = progress_hash(paths);
 
 	ASSERT(after <= last);
 	pthread_mutex_lock(&f->mutex);
-	struct progress *p = (struct progress *)fleet_index_find(&f->progresses, hash);
+	struct progress *p = HASH_FIRST(&f->progresses, hash, struct progress, link);
 	if (p && last >= p->after) {
 		p->after = after <= p->last ? MIN(after, p->after) : after;
 		p->last = MAX(last, p->last);
@@ -113,13 +117,18 @@ void fleet_note_quiet(struct fleet *f, const struct mirror_paths *paths, uint64_
 
 /* --- entries --- */
 
-static uint64_t entry_hash(const struct fleet *f, const struct fleet_row *row)
+static uint64_t entry_hash(const struct fleet_row *row)
 {
 	char key[sizeof(uint64_t) + STORE_NAME_MAX + LABEL_BYTES];
 	char *end = mempcpy(key, &row->sender.id, sizeof(row->sender.id));
 
 	end = stpcpy(stpcpy(end, row->sender.name) + 1, row->label.name);
-	return fleet_index_hash(&f->entries, (struct span){key, (size_t)(end - key)});
+	return hash_bytes((struct span){key, (size_t)(end - key)});
+}
+
+static struct entry *entry_find(const struct fleet *f, const struct fleet_row *row)
+{
+	return HASH_FIRST(&f->entries, entry_hash(row), struct entry, link);
 }
 
 static uint32_t slot_take(struct fleet *f)
@@ -142,7 +151,7 @@ static struct entry *entry_add(struct fleet *f, uint64_t hash, const char *label
 	e->slot = slot_take(f);
 	f->slots[e->slot].entry = e;
 	f->first_unseen = MIN(f->first_unseen, e->slot);
-	fleet_index_add(&f->entries, &e->link, hash);
+	hash_table_add(&f->entries, &e->link, hash);
 	shares_add(&f->shares, &e->seat, label);
 	return e;
 }
@@ -152,7 +161,7 @@ static void entry_drop(struct fleet *f, struct entry *e)
 	ASSERT(f->slots[e->slot].entry == e);
 	f->slots[e->slot] = (struct slot){.next_free = f->first_free};
 	f->first_free = e->slot;
-	fleet_index_remove(&f->entries, &e->link);
+	hash_table_remove(&f->entries, &e->link);
 	shares_remove(&f->shares, &e->seat);
 	progress_release(f, e->progress);
 	free((void *)e->watchers.data);
@@ -193,8 +202,8 @@ static void entry_store(struct fleet *f, struct entry *e, const struct fleet_row
 static void fleet_merge(struct fleet *f, const struct fleet_row *row, uint64_t paths_hash,
 			int64_t now_ns)
 {
-	const uint64_t hash = entry_hash(f, row);
-	struct entry *e = (struct entry *)fleet_index_find(&f->entries, hash);
+	const uint64_t hash = entry_hash(row);
+	struct entry *e = HASH_FIRST(&f->entries, hash, struct entry, link);
 
 	if (!e) {
 		entry_store(f, entry_add(f, hash, row->label.name), row, paths_hash, now_ns);
@@ -227,7 +236,7 @@ static bool label_is_within(const char *name, const char *outer)
  * sender, so it is compared with earlier reports only. */
 static bool fleet_admit_report(struct fleet *f, const struct fleet_row *sender)
 {
-	struct entry *e = (struct entry *)fleet_index_find(&f->entries, entry_hash(f, sender));
+	struct entry *e = entry_find(f, sender);
 
 	if (!e || sender->sender.sequence <= e->report_sequence)
 		return false;
@@ -239,7 +248,7 @@ static bool fleet_admit_report(struct fleet *f, const struct fleet_row *sender)
 static void fleet_merge_watchers(struct fleet *f, const struct fleet_row *row, uint64_t sequence,
 				 struct span watchers)
 {
-	struct entry *e = (struct entry *)fleet_index_find(&f->entries, entry_hash(f, row));
+	struct entry *e = entry_find(f, row);
 
 	if (!e || sequence <= e->watchers_sequence)
 		return;
@@ -289,7 +298,7 @@ static struct entry *fleet_visit(struct fleet *f, uint32_t slot, int64_t now_ns)
 
 void fleet_heard(struct fleet *f, const struct fleet_contact *c)
 {
-	const uint64_t paths_hash = progress_hash(f, &c->grant->paths);
+	const uint64_t paths_hash = progress_hash(&c->grant->paths);
 	/* A mirror that is refused, or that fetches all files again, counts as having no
 	 * revision. */
 	const bool has_nothing = c->refused || c->request->everything;
@@ -425,7 +434,7 @@ bool fleet_find_unseen(struct fleet *f, int64_t now_ns, struct fleet_row *out)
 void fleet_mark_seen(struct fleet *f, const struct fleet_row *row)
 {
 	pthread_mutex_lock(&f->mutex);
-	struct entry *e = (struct entry *)fleet_index_find(&f->entries, entry_hash(f, row));
+	struct entry *e = entry_find(f, row);
 	if (e)
 		e->seen = true;
 	pthread_mutex_unlock(&f->mutex);
@@ -495,9 +504,6 @@ struct fleet *fleet_new(size_t rows_max)
 	pthread_mutex_init(&f->mutex, NULL);
 	f->rows_max = rows_max;
 	f->first_free = NO_SLOT;
-	fleet_index_init(&f->entries);
-	fleet_index_init(&f->progresses);
-	shares_init(&f->shares);
 	return f;
 }
 
@@ -509,8 +515,9 @@ void fleet_free(struct fleet *f)
 		if (f->slots[slot].entry)
 			entry_drop(f, f->slots[slot].entry);
 	shares_done(&f->shares);
-	fleet_index_done(&f->progresses);
-	fleet_index_done(&f->entries);
+	ASSERT(f->entries.count == 0 && f->progresses.count == 0);
+	hash_table_free(&f->progresses);
+	hash_table_free(&f->entries);
 	pthread_mutex_destroy(&f->mutex);
 	free(f->slots);
 	free(f);

@@ -7,22 +7,17 @@
 #include <stdlib.h>
 #include <string.h>
 
-void shares_init(struct shares *s)
-{
-	s->root = (struct share){0};
-	fleet_index_init(&s->labels);
-}
-
 void shares_done(struct shares *s)
 {
-	fleet_index_done(&s->labels);
+	ASSERT(s->labels.count == 0);
+	hash_table_free(&s->labels);
 }
 
 /* Returns the tree node for the full label `name`, and creates it below `parent` if it is new. */
 static struct share *share_get(struct shares *s, struct share *parent, struct span name)
 {
-	const uint64_t hash = fleet_index_hash(&s->labels, name);
-	struct share *share = (struct share *)fleet_index_find(&s->labels, hash);
+	const uint64_t hash = hash_bytes(name);
+	struct share *share = HASH_FIRST(&s->labels, hash, struct share, link);
 
 	if (share)
 		return share;
@@ -33,7 +28,7 @@ static struct share *share_get(struct shares *s, struct share *parent, struct sp
 		LIST_INSERT_HEAD(&parent->children, share, sibling);
 	else
 		LIST_INSERT_AFTER(LIST_FIRST(&parent->children), share, sibling);
-	fleet_index_add(&s->labels, &share->link, hash);
+	hash_table_add(&s->labels, &share->link, hash);
 	return share;
 }
 
@@ -77,7 +72,7 @@ void shares_remove(struct shares *s, struct share_seat *seat)
 			continue;
 		ASSERT(TAILQ_EMPTY(&share->seats) && LIST_EMPTY(&share->children));
 		LIST_REMOVE(share, sibling);
-		fleet_index_remove(&s->labels, &share->link);
+		hash_table_remove(&s->labels, &share->link);
 		free(share);
 	}
 }

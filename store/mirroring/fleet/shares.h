@@ -6,7 +6,7 @@
 #ifndef TALLY_STORE_MIRRORING_FLEET_SHARES_H
 #define TALLY_STORE_MIRRORING_FLEET_SHARES_H
 
-#include "store/mirroring/fleet/index.h"
+#include "base/hash_table.h"
 
 #include <sys/queue.h>
 
@@ -18,7 +18,7 @@ struct share_seat {
 
 /* This struct stands for one label in the tree of labels. Only shares.c uses the fields. */
 struct share {
-	struct index_link link; /* This field must be first. */
+	struct hash_link link;
 	struct share *parent;
 	/* The first child is the one with the most rows. The order is updated only when a child's
 	 * mirror makes a request. */
@@ -29,12 +29,12 @@ struct share {
 	size_t total_count; /* The number of rows at and below the label. */
 };
 
+/* A zeroed tree is empty and ready for use. */
 struct shares {
 	struct share root;
-	struct fleet_index labels;
+	struct hash_table labels; /* Labels with equal hashes count as equal, as in fleet.c. */
 };
 
-void shares_init(struct shares *s);
 /* Frees the tree. Each row must have been removed with shares_remove. */
 void shares_done(struct shares *s);
 void shares_add(struct shares *s, struct share_seat *seat, const char *label);

@@ -108,12 +108,12 @@ static void each_version_of_a_file_has_an_inode_of_its_own(void **state)
 	assert_int_equal(inodes_of(t, 8, &all), 0);
 	/* `a` was looked up twice, and `b` once. */
 	inode_forget(t, a, 2);
-	assert_int_equal(t->count, 1);
+	assert_int_equal(t->table.count, 1);
 	inode_hold(t, b);
 	inode_forget(t, b, 1);
-	assert_int_equal(t->count, 1);
+	assert_int_equal(t->table.count, 1);
 	inode_put(t, b);
-	assert_int_equal(t->count, 0);
+	assert_int_equal(t->table.count, 0);
 }
 
 static void the_past_is_the_same_inode_until_the_kernel_forgets_it(void **state)
@@ -127,9 +127,9 @@ static void the_past_is_the_same_inode_until_the_kernel_forgets_it(void **state)
 	assert_ptr_not_equal(inode_past(t, &t->root, &one, 121), n);
 	/* Two names of one file can have parent directories with different permissions. */
 	assert_ptr_not_equal(inode_past(t, &t->root, &other, 120), n);
-	assert_int_equal(t->count, 3);
+	assert_int_equal(t->table.count, 3);
 	inode_forget(t, n, 2);
-	assert_int_equal(t->count, 2);
+	assert_int_equal(t->table.count, 2);
 }
 
 static void a_path_follows_the_directories_above(void **state)
@@ -145,7 +145,7 @@ static void a_path_follows_the_directories_above(void **state)
 	inode_forget(t, a, 1);
 	assert_place(t, b, 2, "b");
 	inode_forget(t, b, 1);
-	assert_int_equal(t->count, 0);
+	assert_int_equal(t->table.count, 0);
 }
 
 static void two_directories_change_places(void **state)
@@ -285,7 +285,7 @@ static void many_are_found(void **state)
 		assert_ptr_equal(inode_file(t, &r, false), all[i]);
 		inode_forget(t, all[i], 2);
 	}
-	assert_int_equal(t->count, 0);
+	assert_int_equal(t->table.count, 0);
 	free(all);
 }
 

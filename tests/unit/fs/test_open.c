@@ -191,7 +191,7 @@ static void a_user_can_keep_only_so_many_versions_of_a_file(void **state)
 	uint64_t ids[8];
 	while (r.modified.main++ < 5000 && budget_allows(&t->budget, USER, 1))
 		inode_charge(t, inode_file(t, &r, false), USER);
-	assert_in_range(t->count, 1000, 1200);
+	assert_in_range(t->table.count, 1000, 1200);
 	assert_true(budget_allows(&t->budget, USER + 1, 1));
 	assert_int_equal(inodes_sweep(t, USER + 1, ids, 8), 0);
 	for (size_t found; (found = inodes_sweep(t, USER, ids, 8)) > 0;)

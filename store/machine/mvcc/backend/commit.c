@@ -107,7 +107,7 @@ static int commit_metas(struct backend *b, MDB_txn *txn, const struct buffer *ch
 {
 	int rc = 0;
 	for (size_t i = 0; i < changes->metas_count && rc == 0; i++) {
-		const struct buffer_meta *m = &changes->metas[i];
+		const struct buffer_meta *m = changes->metas[i];
 		char key[1 + BACKEND_META_NAME_MAX] = "u";
 		ASSERT(m->name.size < sizeof key);
 		memcpy(key + 1, m->name.data, m->name.size);
