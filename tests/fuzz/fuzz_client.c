@@ -114,9 +114,9 @@ static void handle(struct span bytes)
 			check_answer(&r, &a);
 	} else if (request_writes(r.type)) {
 		if (handler_command(the_node(), &r, &c, &a) == 0) {
-			/* The store sets this flag before it encodes a command. */
+			/* The store sets these flags before it encodes a command. */
 			c.format6 = true;
-			c.format7 = store_format(the_node()) >= MVCC_FORMAT_7;
+			c.format7 = true;
 			command_encode(&w, &c);
 			FUZZ_CHECK(command_decode((struct span){w.data, w.size}, &c) == 0);
 			command_done(&c);

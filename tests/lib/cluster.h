@@ -72,7 +72,7 @@ const char *cluster_secret(struct cluster *c);
 /* Starts every node, and waits until all are mounted and a leader is elected. */
 void cluster_start(struct cluster *c);
 /* Writes until all members of a new cluster of the last release have its format. Before that, their
- * data can't be told from older data, and today's programs refuse it. */
+ * data can't always be told from older data, and today's programs may refuse it. */
 void cluster_await_upgradable(struct cluster *c);
 /* Calls cluster_require, cluster_new and cluster_start. */
 struct cluster *cluster_up(int count, const char *options);

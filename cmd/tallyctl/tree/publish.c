@@ -33,7 +33,7 @@
  * unfinished tree (the draft) expire.
  */
 #define SEND_EVERY_NS INT64_C(1000000000)
-/* The members of a new cluster need a moment to agree on the format of a conditional commit. */
+/* A node of 0.6.0 refuses a conditional commit until it has heard all members of a new cluster. */
 #define FORMAT_ATTEMPTS 20
 #define FORMAT_PAUSE_MS 100
 /* A question names at most this many keys, so that it fits on a screen. */
@@ -113,9 +113,10 @@ static int upload_call(struct upload *u, struct client_call *call, const struct 
 	if (u->stale)
 		return CTL_REFUSED;
 	if (u->update && error == -EBADMSG) {
-		ctl_message("to publish a copy, all members must run version 0.6.0: until then, "
-			    "edit %s",
-			    u->ctl->location->whole_path);
+		ctl_message(
+			"to publish a copy, this node must first reach all members: until then, "
+			"edit %s",
+			u->ctl->location->whole_path);
 		return CTL_REFUSED;
 	}
 	return error ? ctl_report_failure(u->ctl, call) : CTL_DONE;

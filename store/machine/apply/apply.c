@@ -280,7 +280,7 @@ static void step_plan(struct step *s)
 	struct plan *p = &s->a->plan;
 	s->window = dedup_table_get(&s->a->dedup, s->c->id.origin);
 	bool seen = dedup_has_seen(s->window, s->c->id.epoch, s->c->id.sequence);
-	/* A new file keeps its inode number if it passes to the next daemon. Version 0.5.0
+	/* A new file keeps its inode number if it passes to the next daemon. Version 0.6.0
 	 * makes an exception if that daemon begins with a bare command, and all must agree. */
 	if (s->c->id.epoch > s->window->epoch && s->c->bare)
 		memset(s->window->numbers, 0, sizeof(s->window->numbers));
@@ -360,19 +360,12 @@ static void commit_numbers(struct step *s)
 	dedup_allocate_inos(s->window, p->done);
 }
 
-static uint32_t format_of(const struct command *c)
-{
-	if (c->format7)
-		return MVCC_FORMAT_7;
-	return c->format6 ? MVCC_FORMAT_COURTESY : MVCC_FORMAT_INODES;
-}
-
 static void step_commit(struct step *s)
 {
 	struct apply *a = s->a;
 	struct dedup_window *window = s->window;
 	if (!s->c->bare)
-		mvcc_raise_format(a->m, format_of(s->c));
+		mvcc_raise_format(a->m, command_format(s->c));
 	if (s->planned->author.known) {
 		writer_clear(&a->author_bytes);
 		author_encode(&a->author_bytes, &s->planned->author);

@@ -268,7 +268,7 @@ int apply_draft(struct plan *p, const struct command *c)
 	struct drafting *g = p->drafting;
 	if (err < 0 || (err = draft_step_decode(c->value, &g->step)) < 0)
 		return err;
-	/* Version 0.5.0 cannot decode this step. */
+	/* This step is new in format 7. All members must reject it in a command of format 6. */
 	if (g->step.verb == DRAFT_COMMIT_IF_UNCHANGED && !c->format7)
 		return -EBADMSG;
 	if (g->step.verb == DRAFT_PUBLISH || g->step.verb == DRAFT_ROLLBACK ||

@@ -836,6 +836,13 @@ int command_decode(struct span bytes, struct command *out)
 	return err;
 }
 
+uint32_t command_format(const struct command *c)
+{
+	if (c->format7)
+		return MVCC_FORMAT_7;
+	return c->format6 ? MVCC_FORMAT_COURTESY : MVCC_FORMAT_INODES;
+}
+
 void command_done(struct command *c)
 {
 	free((void *)c->write.ranges);

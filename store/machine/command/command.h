@@ -457,10 +457,11 @@ struct command {
 	 * unless `known` is set. */
 	struct author author;
 	struct command_checks checks;
-	/* True if the issuer knew that all members apply format 6. store_submit always sets it. A
-	 * node of 0.5.0 issues format 5 until it has heard all members, even in a new cluster. */
+	/* True if the issuer knew that all members apply format 6. store_submit always sets it.
+	 * The log of a cluster that was upgraded to 0.6.0 can still hold commands without it. */
 	bool format6;
-	/* True if the issuer knew that all members apply format 7. store_submit sets it. */
+	/* True if the issuer knew that all members apply format 7. store_submit always sets it. A
+	 * node of 0.6.0 issues format 6 until it has heard all members, even in a new cluster. */
 	bool format7;
 	/* True if the command is encoded without `checks`, and without a mark of its format. Every
 	 * STAGE is encoded so. The only other such command is a withdrawal (COMMAND_NOTHING). */
@@ -548,6 +549,8 @@ void command_encode(struct writer *w, const struct command *c);
  * 0.4.0 or an older one issues. Other nodes may apply that command, so it must not be skipped. */
 int command_decode(struct span bytes, struct command *out);
 void command_done(struct command *c);
+/* Returns the store format (mvcc.h) that the command is marked with. It must not be `bare`. */
+uint32_t command_format(const struct command *c);
 /* Decodes only the id of an encoded command. Returns -EBADMSG if the header is malformed. */
 int command_peek_id(struct span bytes, struct command_id *out);
 /* Returns the type of an encoded command, or 0 if the header is malformed. */

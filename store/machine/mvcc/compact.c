@@ -114,8 +114,9 @@ static int sweep_block(void *ctx, const struct stored_block *b)
 	return 0;
 }
 
-/* Queues the files with erased blocks. A snapshot of 0.5.0 has the blocks that its sender had
- * pinned, and no record leads a pass to them. Damage only ends this search. */
+/* Queues the files with erased blocks. A snapshot of 0.5.0 had the blocks that its sender had
+ * pinned, and no record leads a pass to them. A store can still have them after a short time with
+ * 0.6.0. Damage only ends this search. */
 static void sweep_erased_blocks(struct mvcc *m, MDB_txn *txn)
 {
 	struct sweep s = {.erased = {.backend = m->backend,

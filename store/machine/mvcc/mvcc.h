@@ -59,7 +59,8 @@
 #define MVCC_FORMAT_CHECKS 4u
 /* The format of release 0.4.0. Its commands name a directory by its inode number. */
 #define MVCC_FORMAT_INODES 5u
-/* The format of release 0.5.0. An expired lease can keep its file locks. */
+/* The format of release 0.5.0. An expired lease can keep its file locks. A new cluster of 0.6.0
+ * begins with this format too. */
 #define MVCC_FORMAT_COURTESY 6u
 /* From the same format on, the history of a member may be packed (pack/pack.h). */
 #define MVCC_FORMAT_PACKED MVCC_FORMAT_COURTESY
@@ -68,11 +69,11 @@
 /* The format of release 0.6.0. All commands and records that are new in it need this format. */
 #define MVCC_FORMAT_7 7u
 /* The oldest and the newest format that this release issues. */
-#define MVCC_FORMAT_OLDEST MVCC_FORMAT_COURTESY
+#define MVCC_FORMAT_OLDEST MVCC_FORMAT_7
 #define MVCC_FORMAT_LATEST MVCC_FORMAT_7
 /* The message about data that is too old. It follows the name of that data. */
 #define MVCC_TOO_OLD_TEXT                                                                          \
-	"in the format of tallyfs 0.4.0 or older; upgrade through 0.5.0: run that version on all " \
+	"in the format of tallyfs 0.5.0 or older; upgrade through 0.6.0: run that version on all " \
 	"members, and change a file"
 #define MVCC_AUTHOR_MAX 255u
 /* The store remembers the hash of its changes for each recent log index. It remembers the hash for

@@ -107,7 +107,7 @@ struct listed_lock {
 size_t locks_list(struct locks *l, struct listed_lock **out);
 /* Makes the id of a lock lease: replaces the low 24 bits of `random` by a checksum of the member's
  * name. So any node can tell whose lock it is, even if that member is down. This is only displayed.
- * The ids of 0.5.0 are all random. */
+ * A lease that a kept mount has inherited from 0.5.0 has a wholly random id. */
 uint64_t locks_lease_id(uint64_t random, const char *member);
 
 /* Sets the single callback that the apply thread calls when waiters may have been granted or

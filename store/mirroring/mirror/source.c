@@ -34,7 +34,7 @@ static const struct reason refusals[FEED_STATUSES] = {
 	[FEED_UNAVAILABLE] = {GRAVITY_PASSING, "is busy, or has no current data"},
 	[FEED_OTHER_FORMAT] = {GRAVITY_LASTING,
 			       "has another version of tallyfs; upgrade the older of the two"},
-	[FEED_OLD_MEMBERS] = {GRAVITY_LASTING, "runs version 0.3.0; upgrade it through 0.5.0"},
+	[FEED_OLD_MEMBERS] = {GRAVITY_LASTING, "runs version 0.3.0; upgrade it through 0.6.0"},
 	[FEED_REVOKED] =
 		{GRAVITY_LASTING,
 		 "says that this key is revoked; get a new one with `tallyctl mirror key LABEL`"},

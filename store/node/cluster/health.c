@@ -1,5 +1,4 @@
 /* health.c: describes in one line why this node can't join, or why its cluster has no leader. */
-#include "store/machine/mvcc/mvcc.h"
 #include "store/node/cluster/internal.h"
 
 #include <inttypes.h>
@@ -79,10 +78,6 @@ void membership_health(const struct membership *m, char *out, size_t size)
 	out[0] = '\0';
 	if (m->persist_error < 0)
 		snprintf(out, size, "DATA/node cannot be written: %s", strerror(-m->persist_error));
-	else if (m->identity->id == 0 && m->leader_is_old)
-		snprintf(out, size,
-			 "not joining: the cluster is " MVCC_TOO_OLD_TEXT
-			 "; this node counts as a member");
 	else if (m->identity->id == 0)
 		join_waits_for(&m->join, out, size);
 	else if (m->raft)

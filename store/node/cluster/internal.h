@@ -55,8 +55,6 @@ struct membership {
 	uint64_t salt;
 	int64_t now_ns;
 	int64_t began_ns;
-	/* True if the leader that last answered this new node uses a format that is too old. */
-	bool leader_is_old;
 	int64_t ask_ns; /* The time of the next join request. */
 	/* The time when this node started, or last heard from another joining node after a pause.
 	 * This node sends its join requests more often for a while afterwards. */

@@ -17,7 +17,6 @@
  * payloads are accepted only from members. */
 #include "base/alloc.h"
 #include "base/assertion.h"
-#include "store/machine/mvcc/mvcc.h"
 #include "store/node/cluster/internal.h"
 
 #include <errno.h>
@@ -107,22 +106,6 @@ void membership_committed(struct membership *m, const struct raft_members *commi
 	membership_learn_addresses(m, &m->committed);
 }
 
-bool membership_frame_is_old(const struct peer_frame *f)
-{
-	return MVCC_FORMAT + f->upgrades < MVCC_FORMAT_OLDEST;
-}
-
-/* Returns true if this new node must ignore a leader's answer. That cluster may have members of
- * 0.4.0, which this node's frames and commands would cut off. */
-static bool shuns_leader(struct membership *m, const struct peer_frame *f,
-			 const struct join_answer *a)
-{
-	if (m->identity->id != 0 || (a->challenge == 0 && a->verdict != JOIN_GRANTED))
-		return false;
-	m->leader_is_old = membership_frame_is_old(f);
-	return m->leader_is_old;
-}
-
 void membership_frame(struct membership *m, const struct peer_frame *f)
 {
 	struct reader r = reader_over(f->payload.data, f->payload.size);
@@ -131,8 +114,7 @@ void membership_frame(struct membership *m, const struct peer_frame *f)
 	if (f->kind == PEER_JOIN) {
 		if (join_request_decode(f->payload, &asked) == 0)
 			membership_take_ask(m, &asked);
-		else if (join_answer_decode(f->payload, &answered) == 0 &&
-			 !shuns_leader(m, f, &answered))
+		else if (join_answer_decode(f->payload, &answered) == 0)
 			membership_take_answer(m, &answered, f->epoch);
 		return;
 	}

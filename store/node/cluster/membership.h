@@ -61,8 +61,6 @@ void membership_start(struct membership *m, struct raft *raft,
 /* These functions report a received frame, a new configuration, and a committed configuration.
  * Call membership_tick after any number of them. */
 void membership_frame(struct membership *m, const struct peer_frame *f);
-/* Returns true if the sender of the frame does not use MVCC_FORMAT_OLDEST yet. */
-bool membership_frame_is_old(const struct peer_frame *f);
 void membership_changed(struct membership *m, const struct raft_members *in_force);
 void membership_committed(struct membership *m, const struct raft_members *committed);
 /* Submits a membership change or leadership transfer, which is encoded in op->bytes. op->done is

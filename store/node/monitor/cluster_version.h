@@ -31,15 +31,14 @@ struct cluster_version {
 };
 
 /* Sets the initial command format to that of the local store, but at least to MVCC_FORMAT_OLDEST.
- * Call it once the node is a member. Until then its frames have no mark, so that even a cluster
- * that is too old answers them. */
+ * Call it once the node is a member. Until then its frames have no mark. */
 void cluster_version_start(struct cluster_version *v, uint32_t stored_format);
 /* Learns from a member's frame which command format that member already uses, and the newest one
  * that it announces. */
 void cluster_version_receive(struct cluster_version *v, const struct peer_frame *frame,
 			     int64_t now_ns);
 /* Notes that a member has sent a frame in a format that is too old. Returns true if a warning is
- * due, because such frames keep coming. A member of 0.5.0 sends some until it hears this node. */
+ * due, because such frames keep coming. A member of 0.6.0 sends some until it hears this node. */
 bool cluster_version_note_old(struct cluster_version *v, int64_t now_ns);
 /* Announces this node's newest command format to the other members, if that is due. Switches to a
  * newer format once all members have announced it. Their announcements count only if this node has

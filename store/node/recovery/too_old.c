@@ -8,45 +8,42 @@
 
 #include <errno.h>
 #include <sys/file.h>
+#include <sys/param.h>
 #include <unistd.h>
 
-enum age {
-	AGE_UNKNOWN, /* All versions write such an entry. */
-	AGE_REFUSED, /* This version can't apply the entry. */
-	AGE_FORMAT5, /* Versions 0.4.0 and 0.5.0 write such an entry. */
-	AGE_PRESENT,
-	AGES
+/* What the commands in a log show about the versions that have written it. */
+struct log_summary {
+	uint32_t format;       /* The newest format of a command, or 0. */
+	uint64_t last_refused; /* The index of the last command that can't be applied, or 0. */
 };
 
-/* The index of the last log entry of each age, or 0. */
-struct ages {
-	uint64_t last[AGES];
-};
-
-static enum age age_of(const struct raft_entry *entry)
+/* Returns the format of the entry's command, or 0 if all versions write such an entry. All commands
+ * that this version can't apply count as MVCC_FORMAT_CHECKS. */
+static uint32_t format_of(const struct raft_entry *entry)
 {
 	struct command c;
 	if (entry->type != RAFT_ENTRY_COMMAND)
-		return AGE_UNKNOWN;
+		return 0;
 	int rc = command_decode((struct span){entry->data, entry->size}, &c);
 	if (rc < 0)
-		return rc == -EPROTONOSUPPORT ? AGE_REFUSED : AGE_UNKNOWN;
+		return rc == -EPROTONOSUPPORT ? MVCC_FORMAT_CHECKS : 0;
 	command_done(&c);
-	if (c.bare)
-		return AGE_UNKNOWN;
-	return c.format6 ? AGE_PRESENT : AGE_FORMAT5;
+	return c.bare ? 0 : command_format(&c);
 }
 
 bool too_old_to_send(const struct raft_entry *entry)
 {
-	enum age age = age_of(entry);
-	return age == AGE_REFUSED || age == AGE_FORMAT5;
+	uint32_t format = format_of(entry);
+	return format != 0 && format < MVCC_FORMAT_COURTESY;
 }
 
-static int note_age(void *ctx, const struct raft_entry *entry)
+static int note_entry(void *ctx, const struct raft_entry *entry)
 {
-	struct ages *ages = ctx;
-	ages->last[age_of(entry)] = entry->index;
+	struct log_summary *log = ctx;
+	uint32_t format = format_of(entry);
+	log->format = MAX(log->format, format);
+	if (format == MVCC_FORMAT_CHECKS)
+		log->last_refused = entry->index;
 	return 0;
 }
 
@@ -58,23 +55,34 @@ static const char *store_folder(const char *data)
 	return datadir_has(data, DATADIR_NEW) ? DATADIR_NEW : DATADIR_OLD;
 }
 
+/* Returns the oldest format that is accepted for the store in `dir`, and for its log.
+ *
+ * A new cluster of 0.6.0 writes format 6 until it has heard all members, and those records equal
+ * the ones of 0.5.0. But all versions up to 0.5.0 leave LMDB's lock file next to the store, while
+ * later ones keep it in /dev/shm if they can. So a store without that file is not from 0.5.0. */
+static uint32_t oldest_format(const char *dir)
+{
+	bool is_recent = datadir_has(dir, "data.mdb") && !datadir_has(dir, "lock.mdb");
+	return is_recent ? MVCC_FORMAT_COURTESY : MVCC_FORMAT_OLDEST;
+}
+
 /* The store lags behind the log. So after a crash, only the log may show which version ran last. */
 static bool member_is_too_old(const char *data)
 {
 	char dir[DATADIR_PATH_BYTES];
 	struct mvcc_summary store = {0};
-	struct ages log = {0};
+	struct log_summary log = {0};
 	datadir_path(data, store_folder(data), dir);
+	const uint32_t oldest = oldest_format(dir);
 	int rc = mvcc_peek(dir, &store);
-	if (store.format >= MVCC_FORMAT_OLDEST || rc == -EPROTONOSUPPORT)
+	if (store.format >= oldest || rc == -EPROTONOSUPPORT)
 		return false;
 	datadir_path(data, DATADIR_LOG, dir);
-	wal_peek(dir, note_age, &log);
-	if (log.last[AGE_PRESENT] == 0)
-		return mvcc_is_too_old(store.format, store.revision) || log.last[AGE_REFUSED] > 0 ||
-		       log.last[AGE_FORMAT5] > 0;
+	wal_peek(dir, note_entry, &log);
+	if (log.format < oldest)
+		return mvcc_is_too_old(store.format, store.revision) || log.format != 0;
 	/* A damaged store is replaced or salvaged, and tells nothing about what it has applied. */
-	return (rc == 0 || rc == -ENOENT) && log.last[AGE_REFUSED] > store.applied;
+	return (rc == 0 || rc == -ENOENT) && log.last_refused > store.applied;
 }
 
 static int check_formats(const char *data, struct error *why)
@@ -88,7 +96,7 @@ static int check_formats(const char *data, struct error *why)
 		return 0;
 	return error_fail(why, -EPROTONOSUPPORT,
 			  "%s: a mirror's copy in the format of tallyfs 0.3.0; upgrade through "
-			  "0.5.0: start this mirror with 0.4.0 and then with 0.5.0, "
+			  "0.6.0: start this mirror with 0.4.0 and then with 0.6.0, "
 			  "or empty this directory",
 			  data);
 }

@@ -1,4 +1,4 @@
-/* too_old.h: recognizes the data of version 0.4.0 and older, which must pass through 0.5.0 first.
+/* too_old.h: recognizes the data of version 0.5.0 and older, which must pass through 0.6.0 first.
  * store/node/monitor/README.md has the rules, under "Versions". Private to store/. */
 #ifndef TALLY_STORE_NODE_RECOVERY_TOO_OLD_H
 #define TALLY_STORE_NODE_RECOVERY_TOO_OLD_H
@@ -10,7 +10,7 @@
  * old. Changes no file, so call it before anything else opens DATA. The other errors are those of
  * datadir_lock. Missing or damaged data is no error here. */
 int too_old_check(const char *data, struct error *why);
-/* Returns true if the log entry holds a command from before MVCC_FORMAT_OLDEST. */
+/* Returns true if the log entry holds a command from before format 6. */
 bool too_old_to_send(const struct raft_entry *entry);
 
 #endif

@@ -106,6 +106,7 @@ static void renewal_revive(struct store_op *op)
 {
 	const struct command c = {.type = COMMAND_LEASE_KEEPALIVE,
 				  .format6 = true,
+				  .format7 = true,
 				  .clock_ns = clock_wall_ns(),
 				  .lease.id = op->lease};
 	command_encode(&op->bytes, &c);

@@ -244,12 +244,12 @@ static bool take_hello(struct store *s, const struct peer_frame *frame)
 
 static void warn_of_old_member(struct store *s, const struct peer_frame *frame)
 {
-	if (!s->replica || !membership_frame_is_old(frame))
+	if (!s->replica || MVCC_FORMAT + frame->upgrades >= MVCC_FORMAT_OLDEST)
 		return;
 	const struct member *m = members_find(membership_now(s->membership), frame->from);
 	if (m && cluster_version_note_old(&s->monitors.version, clock_mono_ns()))
-		log_warn("%s seems to run tallyfs 0.4.0 or older, which can't work with this "
-			 "version: upgrade it through 0.5.0",
+		log_warn("%s seems to run tallyfs 0.5.0 or older, which can't work with this "
+			 "version: upgrade it through 0.6.0",
 			 m->who.name);
 }
 

@@ -106,7 +106,8 @@ static int open_mvcc(struct store *s, struct error *why)
 struct restoring {
 	struct raft *raft;
 	uint64_t applied;
-	uint64_t last_old; /* The index of the last applied command of an old format, or 0. */
+	uint64_t
+		last_old; /* The index of the last applied command that is too old to send, or 0. */
 };
 
 static int restore_entry(void *ctx, const struct raft_entry *entry)
@@ -663,7 +664,7 @@ static void store_stamp(struct store *s, struct command *c, uint64_t disk_limit)
 	bool named = a->known;
 	c->clock_ns = clock_wall_ns();
 	c->format6 = true;
-	c->format7 = store_format(s) >= MVCC_FORMAT_7;
+	c->format7 = true;
 	a->known = admission_sets_times(c) || command_may_revoke(c->type);
 	if (!a->known)
 		return;

@@ -264,7 +264,7 @@ static int read_head(struct snapshot_file *f, struct error *why)
 	if (mvcc_is_too_old(f->manifest.format, f->manifest.revision))
 		return snapshot_error(
 			why, -EPROTONOSUPPORT, f->path,
-			"in the format of tallyfs 0.4.0 or older; upgrade through 0.5.0: "
+			"in the format of tallyfs 0.5.0 or older; upgrade through 0.6.0: "
 			"restore it with that version, change a file, and save it again");
 	return 0;
 }

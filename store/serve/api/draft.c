@@ -37,11 +37,6 @@ int handler_draft_command(struct store *s, const struct rpc_request *r, struct c
 		answer_refuse(out, -EBADMSG, "malformed step of a publish or rollback");
 		return -EBADMSG;
 	}
-	/* A node of 0.5.0 gives the same error for this step. */
-	if (step.verb == DRAFT_COMMIT_IF_UNCHANGED && store_format(s) < MVCC_FORMAT_7) {
-		answer_refuse(out, -EBADMSG, "a conditional commit needs 0.6.0 on all members");
-		return -EBADMSG;
-	}
 	return step.verb == DRAFT_ENTRIES ? draft_check_sizes(s, step.data, out) : 0;
 }
 

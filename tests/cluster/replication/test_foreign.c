@@ -101,10 +101,10 @@ static bool old_member_is_named(void *ctx)
 	char log[16384] = "";
 	peer_net_send(w->net, members_initial_id("n1"), PEER_JOIN, (struct span){"", 1});
 	return file_read(w->c->nodes[0].log, log, sizeof(log)) > 0 &&
-	       strstr(log, "n3 seems to run tallyfs 0.4.0 or older");
+	       strstr(log, "n3 seems to run tallyfs 0.5.0 or older");
 }
 
-/* The test takes the place of n3, with frames that lack the mark of format 6. */
+/* The test takes the place of n3, with frames that lack the mark of format 7. */
 static void a_member_that_is_too_old_is_named_in_the_log(void **state)
 {
 	(void)state;

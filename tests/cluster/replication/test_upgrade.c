@@ -1,4 +1,4 @@
-/* Tests that today's programs read the data directories and a snapshot of version 0.5.0, and can
+/* Tests that today's programs read the data directories and a snapshot of version 0.6.0, and can
  * write on. They must refuse those of older versions.
  *
  * tests/fixtures/make.sh made all of them. It did the same work in two directories. In data.tar.gz,
@@ -14,9 +14,9 @@
 #include <stdlib.h>
 #include <string.h>
 
-#define FIXTURES "tests/fixtures/0.5.0"
-#define TOO_OLD "tests/fixtures/0.4.0"
-#define REMEDY "upgrade through 0.5.0"
+#define FIXTURES "tests/fixtures/0.6.0"
+#define TOO_OLD "tests/fixtures/0.5.0"
+#define REMEDY "upgrade through 0.6.0"
 /* The fixtures grow older every day, so history is kept by count and not by age. */
 #define OPTIONS "allow_other,retain=1000,timeout=25s"
 #define AS(uid) "setpriv --reuid " #uid " --regid " #uid " --clear-groups "
@@ -28,11 +28,13 @@ struct printed {
 	const char *logged_lease;
 };
 
-static const struct printed made = {"fb2e7d01460429b0 51\n", "1a894e5b994a73d5",
-				    "004562ae3802ab7b"};
-static const struct printed upgraded = {"5de4dbc47d8485df 52\n", "9dbdbcd9945904f9",
-					"59277593ab75a30a"};
-static const struct printed oldest = {"3e6e10af0c7b5e99 54\n", "22639fa54c85ee32",
+static const struct printed made = {"b056f653e0bf2101 51\n", "293e196a89dd0ef9",
+				    "1c27c51e9aca8f6d"};
+static const struct printed upgraded = {"6a43159bc4b6dbb0 52\n", "1a894e5b994a73d5",
+					"004562ae3802ab7b"};
+static const struct printed upgraded_twice = {"a6d68aaf61d92934 53\n", "9dbdbcd9945904f9",
+					      "59277593ab75a30a"};
+static const struct printed oldest = {"295f3b3c801f7932 55\n", "22639fa54c85ee32",
 				      "83bbe053dde7cb27"};
 
 struct expectation {
@@ -153,7 +155,7 @@ static void records_from_before_an_earlier_upgrade_are_read(void **state)
 	check_and_write_on(node_with_data(FIXTURES "/upgraded.tar.gz"), &upgraded);
 }
 
-static void records_from_before_three_upgrades_are_read(void **state)
+static void records_from_before_four_upgrades_are_read(void **state)
 {
 	(void)state;
 	check_and_write_on(node_with_data(FIXTURES "/oldest.tar.gz"), &oldest);
@@ -180,13 +182,13 @@ static void old_attributes_are_converted_even_above_the_quota(void **state)
 		    "921393201 20000\n");
 }
 
-/* Version 0.5.0 issues commands of format 5 too. So this log of 0.4.0 can be applied. */
-static void commands_of_format_5_give_the_same_store(void **state)
+/* This log has the commands of 0.4.0, 0.5.0 and 0.6.0, all of which 0.6.0 applies. */
+static void commands_of_formats_5_and_6_give_the_same_store(void **state)
 {
 	(void)state;
-	struct cluster *c = node_with_data(FIXTURES "/upgraded.tar.gz");
+	struct cluster *c = node_with_data(FIXTURES "/upgraded-twice.tar.gz");
 	shell(path("rm -r %s/store", c->nodes[0].data));
-	check_and_write_on(c, &upgraded);
+	check_and_write_on(c, &upgraded_twice);
 }
 
 /* A node that first listens on a network tells its cluster the address a moment after its start. */
@@ -260,7 +262,11 @@ static void data_that_was_never_upgraded_is_refused_and_left_alone(void **state)
 static void data_of_an_even_older_version_is_refused(void **state)
 {
 	(void)state;
-	expect_refusal(node_with_data("tests/fixtures/0.3.0/data.tar.gz"), 0, "name=n1");
+	struct cluster *c = node_with_data("tests/fixtures/0.4.0/data.tar.gz");
+	expect_refusal(c, 0, "name=n1");
+	/* Without this file only format 6 counts as that of 0.6.0. */
+	script_says(c, "rm $d1/store/lock.mdb", "");
+	expect_refusal(c, 0, "name=n1");
 }
 
 static void a_log_with_an_old_command_to_apply_is_refused(void **state)
@@ -271,7 +277,7 @@ static void a_log_with_an_old_command_to_apply_is_refused(void **state)
 	expect_refusal(c, 0, "name=n1");
 }
 
-/* Version 0.5.0 was killed before it had committed its store, so only the log has its write. */
+/* Version 0.6.0 was killed before it had committed its store, so only the log has its write. */
 static void an_old_store_with_an_upgraded_log_is_read(void **state)
 {
 	(void)state;
@@ -301,7 +307,7 @@ static void snapshot_that_was_never_upgraded_is_refused(void **state)
 	(void)state;
 	cluster_require();
 	struct cluster *c = cluster_new(1, OPTIONS);
-	for (int minor = 3; minor <= 4; minor++) {
+	for (int minor = 4; minor <= 5; minor++) {
 		shell(path("gzip -dc tests/fixtures/0.%d.0/snapshot.gz >%s/snapshot", minor,
 			   c->dir));
 		script_refuses(c, "$ctl snapshot status snapshot", 1, REMEDY);
@@ -316,9 +322,9 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		STORY(old_data_directory_is_read),
 		STORY(records_from_before_an_earlier_upgrade_are_read),
-		STORY(records_from_before_three_upgrades_are_read),
+		STORY(records_from_before_four_upgrades_are_read),
 		STORY(old_attributes_are_converted_even_above_the_quota),
-		STORY(commands_of_format_5_give_the_same_store),
+		STORY(commands_of_formats_5_and_6_give_the_same_store),
 		STORY(a_new_member_gets_a_snapshot_instead_of_old_commands),
 		STORY(old_snapshot_is_restored),
 		STORY(data_that_was_never_upgraded_is_refused_and_left_alone),

@@ -1,4 +1,4 @@
-/* Tests a rolling upgrade of three nodes from version 0.5.0 to today's programs, while clients
+/* Tests a rolling upgrade of three nodes from version 0.6.0 to today's programs, while clients
  * write through the mounts and etcd's API, and a mirror follows. Also tests new clusters, new
  * members and mirrors with both versions.
  *
@@ -29,7 +29,7 @@
 #include <unistd.h>
 
 #define NODES 3
-#define OLD_VERSION "0.5.0"
+#define OLD_VERSION "0.6.0"
 /* On a slow machine, no lock may run out, and no idle file may get an extra version. */
 #define OPTIONS "election=1s,timeout=25s,lock_ttl=60s,publish_idle=0"
 
@@ -389,20 +389,12 @@ static void upgrade_under_a_new_leader(void **state)
 	upgrade_under(0);
 }
 
-/* An old cluster that restarts before its first write issues commands of format 5, until it has
- * heard all members. Today's tallyctl refuses its snapshots until then. */
-static void a_cluster_that_still_uses_format_5_is_upgraded(void **state)
+/* Starts n1 and n2 of a new cluster of the old version, and writes. They issue commands of format
+ * 6, because they have never heard n3. Today's tallyctl refuses their snapshots. */
+static struct cluster *old_cluster_with_format_6(void)
 {
-	(void)state;
 	require_old_programs();
 	struct cluster *c = cluster_new(NODES, OPTIONS);
-	for (int i = 0; i < NODES; i++)
-		spawn_version(c, i, OLD);
-	for (int i = 0; i < NODES; i++)
-		node_wait(c, i);
-	script_says(c, "ctl1 log --all; ctl2 log --all; ctl3 log --all", "");
-	for (int i = 0; i < NODES; i++)
-		assert_int_equal(node_end(c, i), 0);
 	spawn_version(c, 0, OLD);
 	start_version(c, 1, OLD);
 	node_wait(c, 0);
@@ -412,16 +404,32 @@ static void a_cluster_that_still_uses_format_5_is_upgraded(void **state)
 		    NULL);
 	assert_null(try_shell(path("'%s' --endpoints %s snapshot save %s/file",
 				   old_program("tallyctl"), c->nodes[0].data, c->dir)));
-	script_refuses(c, "$ctl snapshot status file", 1, "upgrade through 0.5.0");
+	script_refuses(c, "$ctl snapshot status file", 1, "upgrade through 0.6.0");
+	return c;
+}
 
-	/* n3 gets these commands from the log. */
+/* Starts n3 with today's programs. It gets the commands of format 6 from the log. */
+static void expect_third_member(struct cluster *c)
+{
 	start_version(c, 2, NEW);
-	script_says(c, "echo two >>$m3/f; echo three >>$m2/f", "");
-	expect_equal_and_healthy(c);
-	assert_int_equal(node_end(c, 1), 0);
-	start_version(c, 1, NEW);
+	script_says(c, "echo two >>$m3/f; echo three >>$m1/f", "");
 	script_says(c, "cat $m2/f; seq 200000 | cmp - $m3/e/large", "one\ntwo\nthree\n");
 	expect_equal_and_healthy(c);
+}
+
+static void a_cluster_that_still_uses_format_6_is_upgraded(void **state)
+{
+	(void)state;
+	struct cluster *c = old_cluster_with_format_6();
+	node_kill(c, 1);
+	start_version(c, 1, NEW);
+	expect_third_member(c);
+}
+
+static void a_late_founder_joins_a_cluster_that_still_uses_format_6(void **state)
+{
+	(void)state;
+	expect_third_member(old_cluster_with_format_6());
 }
 
 /* A node that first listens on a network tells its cluster the address a moment after its start. */
@@ -441,7 +449,7 @@ static void a_new_member_joins_an_old_leader_with_the_oldest_data(void **state)
 	struct cluster *c = cluster_new(1, OPTIONS);
 	struct cluster_node *old = &c->nodes[0];
 	assert_null(
-		try_shell(path("tar -C %s -xzf tests/fixtures/0.5.0/oldest.tar.gz", old->data)));
+		try_shell(path("tar -C %s -xzf tests/fixtures/0.6.0/oldest.tar.gz", old->data)));
 	old->port = free_port();
 	snprintf(old->options, sizeof(old->options), "retain=1000,listen=127.0.0.1:%d", old->port);
 	start_version(c, 0, OLD);
@@ -510,17 +518,6 @@ static void kept_mounts_are_taken_over(void **state)
 static bool succeeds(void *script)
 {
 	return try_shell(script) == NULL;
-}
-
-/* Writes through n1 until the store has format 7, whose snapshots the old tallyctl refuses. */
-static void await_new_format(struct cluster *c)
-{
-	const char *save = path(
-		"echo >%s/f && rm -f %s/file && '%s' --endpoints %s snapshot save %s/file 2>&1 | "
-		"grep -q 'is no snapshot'",
-		c->nodes[0].mount, c->dir, old_program("tallyctl"), c->nodes[0].data, c->dir);
-	if (!wait_until(succeeds, (void *)save, CLUSTER_WAIT_MS))
-		cluster_fail("the store does not get the new format");
 }
 
 /* These programs run without a pause until the file "stop" exists, and never leave the mount. Each
@@ -598,8 +595,6 @@ static void no_mount_is_replaced_under_load(void **state)
 		start_version(c, i, NEW);
 		let_load_run(c, LOAD, LOADS);
 	}
-	await_new_format(c);
-	let_load_run(c, LOAD, LOADS);
 
 	script_says(c, ": >stop", "");
 	for (size_t i = 0; i < LOADS; i++) {
@@ -646,7 +641,7 @@ static void await_script(const struct cluster *c, const char *script)
 		cluster_fail("this never succeeds: %s", script);
 }
 
-/* The services must run and have their locks, and a change must reach the command of on-change. */
+/* The services must run and have their locks, and a change must reach the copy's reload command. */
 static void expect_services(struct cluster *c, const char *word)
 {
 	script_says(c, path("echo %s >$m3/web/conf", word), "");
@@ -664,23 +659,23 @@ static void end_follower(int pid)
 	assert_true(run_wait(pid, CLUSTER_WAIT_MS, &status));
 }
 
-/* Turns the link into a copy, whose service replaces the old on-change, `follower`. */
-static void convert_link(struct cluster *c, int follower, const char *reload)
+static int follow_copy(const struct cluster *c, const char *program)
 {
-	script_says(c,
-		    path("export TALLYCTL_STATE=$PWD/state; ctl2 doctor | grep 'adopt .*etc/web';"
-			 "ctl2 adopt etc/web -- %s 2>&1; test ! -L etc/web",
-			 reload),
-		    NULL);
+	return load_spawn(
+		c, "copy",
+		path("TALLYCTL_STATE=$PWD/state exec '%s' adopt --follow etc/web", program));
+}
+
+/* Replaces the old service of the copy, `follower`, by today's. */
+static void take_over_copy(struct cluster *c, int follower)
+{
 	end_follower(follower);
-	follower = load_spawn(c, "copy",
-			      path("TALLYCTL_STATE=$PWD/state exec '%s' adopt --follow etc/web",
-				   tallyctl_binary()));
+	follower = follow_copy(c, tallyctl_binary());
 	expect_services(c, "copy");
 	end_follower(follower);
 }
 
-static void open_logs_locks_watches_and_a_link_outlast_the_upgrade(void **state)
+static void open_logs_locks_watches_and_a_copy_outlast_the_upgrade(void **state)
 {
 	(void)state;
 	struct cluster *c = old_cluster("election=1s,timeout=25s,lock_ttl=60s,keep_mount=60s");
@@ -691,16 +686,14 @@ static void open_logs_locks_watches_and_a_link_outlast_the_upgrade(void **state)
 	start_version(c, mirror, OLD);
 	script_says(c,
 		    path("mkdir -p etc/web; echo first | tee etc/web/conf $m1/lock $m1/log2;"
-			 "%s adopt etc/web 2>&1; test -L etc/web;"
+			 "TALLYCTL_STATE=$PWD/state %s adopt etc/web -- %s 2>&1;"
 			 "sed -n 's/^revision: //p' $m2/@status >start",
-			 old_ctl),
+			 old_ctl, reload),
 		    NULL);
 	mirror_sync(c, mirror);
 	const int watches[] = {load_spawn(c, "watch1", "exec cat $m1/@$(cat start)/@watch"),
 			       load_spawn(c, "watch4", "exec cat $m4/@$(cat start)/@watch")};
-	int follower = load_spawn(
-		c, "link",
-		path("exec %s on-change web --initial --settle 10ms -- %s", old_ctl, reload));
+	int follower = follow_copy(c, old_program("tallyctl"));
 	int status, pids[SERVICE_COUNT];
 	for (size_t i = 0; i < SERVICE_COUNT; i++)
 		pids[i] = load_spawn(c, path("load%zu", i), SERVICES[i]);
@@ -712,13 +705,11 @@ static void open_logs_locks_watches_and_a_link_outlast_the_upgrade(void **state)
 		start_version(c, i, NEW);
 		expect_services(c, c->nodes[i].name);
 	}
-	await_new_format(c);
-	/* The kernel keeps the locks of a mirror that 0.5.0 has mounted, also from now on. */
 	node_kill(c, mirror);
 	start_version(c, mirror, NEW);
 	expect_services(c, "new");
 
-	convert_link(c, follower, reload);
+	take_over_copy(c, follower);
 
 	script_says(c, ": >stop", "");
 	for (size_t i = 0; i < SERVICE_COUNT; i++) {
@@ -806,7 +797,6 @@ static void mirrors_follow_the_other_version_and_are_upgraded(void **state)
 
 	assert_int_equal(node_end(c, 0), 0);
 	start_version(c, 0, NEW);
-	await_new_format(c);
 	expect_mirrors_follow(c, "four");
 	assert_int_equal(node_end(c, 3), 0);
 	start_version(c, 3, NEW);
@@ -846,7 +836,6 @@ static void locks_outlast_their_ttl_during_and_after_an_upgrade(void **state)
 	start_version(c, 2, NEW);
 	assert_int_equal(node_end(c, 1), 0);
 	start_version(c, 1, NEW);
-	await_new_format(c);
 	abandon_lock(c);
 	assert_null(try_shell(path("'%s' --endpoints %s lease list | grep -q 'found 1 leases'",
 				   old_program("tallyctl"), c->nodes[0].data)));
@@ -868,11 +857,12 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		STORY(upgrade_under_an_old_leader),
 		STORY(upgrade_under_a_new_leader),
-		STORY(a_cluster_that_still_uses_format_5_is_upgraded),
+		STORY(a_cluster_that_still_uses_format_6_is_upgraded),
+		STORY(a_late_founder_joins_a_cluster_that_still_uses_format_6),
 		STORY(a_new_member_joins_an_old_leader_with_the_oldest_data),
 		STORY(kept_mounts_are_taken_over),
 		STORY(no_mount_is_replaced_under_load),
-		STORY(open_logs_locks_watches_and_a_link_outlast_the_upgrade),
+		STORY(open_logs_locks_watches_and_a_copy_outlast_the_upgrade),
 		STORY(a_new_node_joins_an_old_leader),
 		STORY(an_old_node_joins_a_new_leader),
 		STORY(mirrors_follow_the_other_version_and_are_upgraded),

@@ -427,7 +427,7 @@ static void commands_that_only_old_versions_issue_are_too_old(void **state)
 	"\1\0\0\0\0\0\0\0\2\0\0\0\0\0\0\0\3\0\0\0\0\0\0\0\3\0\0\0\0\0\0\0"                         \
 	"\7\0\0\0\0\0\0\0\4\0\0\0\5\0\0\0"
 
-/* Version 0.5.0 issues these two commands without checks, in a cluster of any format. */
+/* Version 0.6.0 issues these two commands without checks, in a cluster of any format. */
 static void a_chunk_and_a_withdrawal_keep_their_bytes(void **state)
 {
 	static const char chunk[] =
