@@ -145,7 +145,7 @@ enum raft_message_type {
 	 * request. No member has committed an entry after `log_index`. */
 	RAFT_LEASE_REPLY = 13,
 	/* A follower asks a voter whether it is still in this term. `round` is the id of the
-	 * follower's newest linearizable read. Version 0.5 drops this message. */
+	 * follower's newest linearizable read. */
 	RAFT_POLL = 14,
 	/* Answers a poll, and echoes its `round`. The leader adds its commit index in
 	 * `log_index`. */

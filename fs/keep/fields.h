@@ -39,12 +39,6 @@ static inline void fields_put(struct fields *c, uint64_t number)
 	c->recent[c->used++] = number;
 }
 
-/* Returns whether the record goes on. The records of an older release can lack the last fields. */
-static inline bool fields_has_more(const struct fields *c)
-{
-	return !c->decodes || reader_left(&c->in) > 0;
-}
-
 /* These encode or decode a variable of any integer type, and a monotonic time that may be 0. */
 #define FIELD(c, x) ((c)->decodes ? (void)((x) = fields_get(c)) : fields_put(c, (uint64_t)(x)))
 #define FIELD_TIME(c, x)                                                                           \

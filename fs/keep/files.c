@@ -115,11 +115,7 @@ void kept_changes_fields(struct fields *c, struct inode *n)
 	FIELD(c, w.save.error);
 	FIELD(c, w.save.reason);
 	FIELD(c, w.fenced_by);
-	/* A record of 0.5.0 lacks this field. */
-	if (fields_has_more(c))
-		FIELD(c, w.under_lock);
-	else
-		w.under_lock = w.save.lease != 0;
+	FIELD(c, w.under_lock);
 	if (!c->decodes ||
 	    !fields_check(c, w.save.kind <= SAVE_REWRITES && w.save.reason < LOSS_REASONS &&
 				     w.save.error <= 0 && w.save.error > -KEPT_ERRNO_END))

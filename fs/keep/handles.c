@@ -41,20 +41,14 @@ static void opening_fields(struct fields *c, struct opening *o)
 	FIELD(c, o->uid);
 }
 
-/* A record of 0.5.0 lacks these fields. That release made each refused write final. */
 static void stream_writer_fields(struct fields *c, struct handle *h)
 {
 	bool replaces = h->replaces;
 
-	if (fields_has_more(c)) {
-		FIELD(c, replaces);
-		FIELD(c, h->told_by_sync);
-		FIELD(c, h->told_child);
-	} else {
-		replaces = h->fills && (h->resumes || writeback_emptied_ns(h->inode) ||
-					h->inode->file.st.st_size == 0);
-		h->refused = replaces || h->fenced || h->mappable ? h->refused : 0;
-	}
+	FIELD(c, replaces);
+	FIELD(c, h->told_by_sync);
+	FIELD(c, h->told_child);
+	/* The next daemon counts writebacks from 0. */
 	if (c->decodes)
 		h->replaces = replaces;
 }

@@ -43,7 +43,7 @@ struct handover {
 	_Atomic uint64_t forgotten[HANDOVER_IDS]; /* The lookups that the kernel has forgotten. */
 	_Atomic uint64_t released[HANDOVER_IDS];  /* The id of a handle that was closed. */
 	/* The id of a handle whose write or close has failed. Its bits are inverted if no mapped
-	 * page was refused, which a keeper of 0.5.0 does not tell. */
+	 * page was refused, which a keeper of 0.5.0 does not tell. A keeper outlives upgrades. */
 	_Atomic uint64_t refused[HANDOVER_IDS];
 	_Alignas(HANDOVER_SLOT_BYTES / 2) struct request_slot slots[HANDOVER_REQUESTS];
 	char state[HANDOVER_STATE_BYTES]; /* Only daemons use this part (internal.h). */

@@ -253,9 +253,6 @@ void kept_inodes_resume(struct fs *fs)
 	uint32_t index = 0;
 
 	for (struct inode *n; (n = inode_next(&fs->inodes, &index)); inode_put(&fs->inodes, n)) {
-		/* Version 0.5.0 has told the kernel the size 0 (control_show_size). */
-		if (n->kind == INODE_CONTROL)
-			page_inval_attr(fs, n);
 		if (n->kind != INODE_FILE)
 			continue;
 		pthread_mutex_lock(&n->file.lock);

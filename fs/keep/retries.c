@@ -10,8 +10,7 @@
  *     ended      true in RETRY_IDLE                                true without file.inode
  *     subject    SUBJECT_NONE, SUBJECT_FILE, name_hash or node_id  file.inode
  *     the rest   deferred, dirs_count, dirs                        zeros
- *
- * The index must be in the thread's set of WAYS, because a daemon of 0.5.0 looks only there. */
+ */
 #include "fs/keep/internal.h"
 
 #define WAYS 4u

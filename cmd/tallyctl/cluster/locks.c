@@ -114,11 +114,7 @@ int ctl_locks(struct ctl *ctl)
 		r.flags = REQUEST_SERIAL;
 		error = client_call(ctl->client, &call, &r);
 	}
-	if (!error && call.response.error == -EBADMSG) {
-		ctl_message(
-			"locks: the node is older than 0.6.0: upgrade it, or ask another member");
-		status = CTL_REFUSED;
-	} else if (error || call.response.error) {
+	if (error || call.response.error) {
 		status = ctl_report_failure(ctl, &call);
 	} else {
 		if (r.flags & REQUEST_SERIAL)

@@ -24,7 +24,6 @@ void check_etcd_auth(struct findings *f, struct ctl *ctl)
 	const struct rpc_request r = {.type = REQUEST_ETCD_AUTH, .flags = REQUEST_SERIAL};
 	struct client_call call = {.endpoint = 0, .only = true};
 
-	/* A node of an older version refuses the request, and has no authentication. */
 	if (client_call(ctl->client, &call, &r) == 0 && !call.response.error &&
 	    call.response.count > 0) {
 		struct reader in = reader_over(call.response.text.data, call.response.text.size);

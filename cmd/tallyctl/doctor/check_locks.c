@@ -11,8 +11,7 @@ void check_locks(struct findings *f, struct span status)
 
 	ctl_status_field(status, "lost_locks", text, sizeof(text));
 	if (!text[0])
-		findings_skip(f, "locks",
-			      "the node has no majority or no mount, or runs an older version");
+		findings_skip(f, "locks", "the node has no majority or no mount");
 	unsigned long count = strtoul(text, NULL, 10);
 	for (; shown < count; shown++) {
 		snprintf(name, sizeof(name), "lost_lock_%lu", shown);

@@ -58,7 +58,7 @@ void check_saves(struct findings *f, struct span status, const char *log)
 
 	ctl_status_field(status, "dropped_saves", count, sizeof(count));
 	if (!count[0])
-		findings_skip(f, "saves", "the node has no mount yet, or runs an older version");
+		findings_skip(f, "saves", "the node has no mount yet");
 	check_dropped(f, status, log);
 	check_marked(f, status);
 	findings_pass(f, "saves", "this node has dropped no save since its start");

@@ -7,8 +7,6 @@
  *         a u64 stamp for each component of the label,
  *         and with the flag 4: u64 watchers_sequence, text watchers (watcher.c)
  *
- * Version 0.5.0 ignores a FEED_REPORT from the first row with the flag 4 on.
- *
  * In a valid row, the flags are known, revisions are below FEED_NUMBER_MAX, and the level is from 1
  * to FLEET_LEVEL_MAX. Texts are printable words. A label has 1 to LABEL_DEPTH_MAX components, and
  * none is empty. */

@@ -20,7 +20,7 @@
 #define FLEET_PAGE_BYTES_MAX FEED_REPORT_BYTES_MAX
 #define FLEET_ROW_BYTES_MAX 320u /* This is without watchers. */
 /* A cursor with this bit lists the rows that have watchers, with them. Other cursors list all rows
- * without watchers. Version 0.5.0 answers such a cursor with an empty last page. */
+ * without watchers. */
 #define FLEET_CURSOR_WATCHERS 0x80000000u
 /* In a FEED_REPORT, a row with this label only carries the watchers of the report's sender. */
 #define FLEET_LABEL_SENDER "*"

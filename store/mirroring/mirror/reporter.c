@@ -81,7 +81,7 @@ static bool reporter_send_own(struct fleet_reporter *r, bool all)
 	return sent;
 }
 
-/* Watchers travel in requests of their own, which an upstream of version 0.5.0 ignores. */
+/* Watchers travel in requests of their own. */
 static bool reporter_send_due(struct fleet_reporter *r)
 {
 	const bool all = clock_mono_ns() >= r->full_ns;

@@ -73,8 +73,6 @@ static int parse_line(struct identity *i, const char *line)
 	struct identity_peer *p = &i->peers[i->peers_count];
 	if (sscanf(line, "cluster %" SCNx64, &i->cluster_id) == 1 ||
 	    sscanf(line, "id %" SCNx64, &i->id) == 1 ||
-	    sscanf(line, "former %" SCNx64 " %" SCNx64, &i->former_cluster_id, &i->former_id) ==
-		    2 ||
 	    sscanf(line, "admitted %" SCNu64, &i->admitted) == 1 ||
 	    sscanf(line, "name %63s", i->name) == 1 ||
 	    sscanf(line, "incarnation %" SCNx64, &i->incarnation) == 1)
@@ -156,9 +154,6 @@ static void print_node_file(struct writer *w, const struct identity *i)
 		writer_line(w, "cluster %016" PRIx64, i->cluster_id);
 	if (i->id != 0)
 		writer_line(w, "id %016" PRIx64, i->id);
-	if (i->former_id != 0)
-		writer_line(w, "former %016" PRIx64 " %016" PRIx64, i->former_cluster_id,
-			    i->former_id);
 	if (i->name[0])
 		writer_line(w, "name %s\nincarnation %016" PRIx64 "%s", i->name, i->incarnation,
 			    i->unused ? "\nunused" : "");
@@ -300,10 +295,6 @@ static int complete_identity(const struct store_config *config, struct identity 
 		describe_new(config, i);
 		return 0;
 	}
-	if (rc == 0 && i->former_id != 0)
-		return identity_error(
-			why, -EINVAL, config->data,
-			"was not recovered completely; run `tallyctl recover DATA` again");
 	if (rc == 0 && is_unnamed(i))
 		return describe_restored(config, i, why);
 	*changed = rc == 0 && i->id == 0 && config->members_count > 1;

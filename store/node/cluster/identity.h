@@ -5,7 +5,6 @@
  *   tallyfs-node 2
  *   cluster 5f3a...                cluster id, 16 hex digits; missing until the node has joined
  *   id 81c0...                     member id; missing until the node has joined
- *   former 77a1... 04be...         during `tallyctl recover`: the old cluster id and member id
  *   name n1
  *   incarnation 93ab...            random number, drawn when DATA was new (bootstrap.h)
  *   unused                         present until the log exists: the id has promised nothing
@@ -42,10 +41,6 @@ struct identity {
 	uint64_t cluster_id; /* The cluster id, or 0 until the node has joined a cluster. */
 	uint64_t id;         /* The member id, or 0 until the node has joined a cluster. */
 	uint64_t incarnation;
-	/* The old cluster id during an unfinished `tallyctl recover` (force_new_cluster.h), or
-	 * 0. */
-	uint64_t former_cluster_id;
-	uint64_t former_id; /* The old member id during an unfinished `tallyctl recover`, or 0. */
 	/* The hash of the members in cluster=. It becomes the cluster id if these members found a
 	 * cluster. */
 	uint64_t origin;

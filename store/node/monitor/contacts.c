@@ -3,11 +3,9 @@
  * The payload of a PEER_CONTACTS frame is two bytes. The first is 1 if the sender receives the
  * addressee's frames, else 0. The second is the number of the sender's contacts.
  *
- * A payload of one byte is 1 if the sender is a witness, else 0. It has a frame of its own, because
- * version 0.4 ignores a payload of any size but two.
+ * A payload of one byte is 1 if the sender is a witness, else 0.
  *
- * A payload of four bytes is the sender's offer_us (see struct contact). Version 0.5.0 ignores
- * it. */
+ * A payload of four bytes is the sender's offer_us (see struct contact). */
 #include "store/node/monitor/contacts.h"
 
 #include <string.h>
@@ -42,7 +40,6 @@ void contacts_take_note(struct contacts *c, uint64_t from, struct span payload)
 	}
 	if (member && payload.size == sizeof(uint32_t)) {
 		member->offer_us = reader_u32(&r);
-		member->sends_offers = true;
 		return;
 	}
 	uint8_t hears_us = reader_u8(&r), count = reader_u8(&r);
@@ -144,16 +141,6 @@ static int64_t measure_distance_us(struct contacts *c, const struct raft_status 
 	return least_us - jitter_us - 4 * INT64_C(1000) * c->self.timer_delay_ms;
 }
 
-static bool may_move_for_distance(const struct contacts *c, const struct raft_status *status,
-				  int64_t now_ns)
-{
-	/* A member of version 0.5.0 runs `move-leader` without telling the chosen leader. */
-	for (const struct contact *member = c->of; member < c->of + RAFT_MEMBERS_MAX; member++)
-		if (contact_is_mutual(c, member, now_ns) && !member->sends_offers)
-			return false;
-	return !c->self.chosen && !status->joint;
-}
-
 static bool is_much_nearer(const struct contact *member, int64_t distance_us)
 {
 	return member->offer_us != 0 &&
@@ -185,7 +172,7 @@ uint64_t contacts_better_leader(struct contacts *c, const struct raft_status *st
 	struct contact *best = NULL;
 	uint8_t own = contacts_count(c, now_ns);
 	int64_t distance_us = measure_distance_us(c, status, now_ns);
-	bool may_move = may_move_for_distance(c, status, now_ns);
+	bool may_move = !c->self.chosen && !status->joint;
 	for (uint32_t i = 0; i < status->members_count; i++) {
 		const struct raft_progress *progress = &status->members[i];
 		struct contact *member = contacts_find(c, progress->id);

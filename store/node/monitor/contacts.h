@@ -51,7 +51,7 @@ struct contact {
 	 * Leadership is transferred to the member only once it has stored the log up to this
 	 * index. */
 	uint64_t commit;
-	/* True if the member has said that it has no mount. Version 0.4 never says so. */
+	/* True if the member has said that it has no mount. */
 	bool witness;
 	int64_t retry_ns; /* The end of CONTACTS_RETRY_NS. */
 	struct round_trip trip;
@@ -59,7 +59,6 @@ struct contact {
 	/* The time in which the member would reach a majority, or 0 if it does not offer to
 	 * lead. */
 	uint32_t offer_us;
-	bool sends_offers; /* Version 0.5.0 does not. */
 };
 
 /* What bears on a transfer for distance, apart from round trips. */

@@ -15,8 +15,6 @@
  *	bytes  watchers (store/mirroring/fleet/watcher.c)
  *	u32    majority_us, then for each link: u32 round_trip_us
  *
- * Version 0.5.0 leaves out the last three lines, and may leave out the two before them.
- *
  * An overview:
  *
  *	text   node
@@ -145,18 +143,12 @@ int member_report_decode(struct span bytes, struct member_report *out)
 		r.matches[i].index = reader_u64(&in);
 	}
 	decode_options_and_links(&in, &r);
-	if (reader_left(&in) > 0)
-		reader_text(&in, r.etcd_url, sizeof(r.etcd_url));
-	if (reader_left(&in) > 0)
-		reader_text(&in, r.client, sizeof(r.client));
-	if (reader_left(&in) >= sizeof(uint64_t))
-		r.certificate_expires_s = reader_u64(&in);
-	if (reader_left(&in) >= 2 * sizeof(uint32_t))
-		decode_delays(&in, &r);
-	if (reader_left(&in) >= sizeof(uint32_t))
-		decode_watchers(&in, &r.watchers);
-	if (reader_left(&in) >= sizeof(uint32_t))
-		decode_round_trips(&in, &r);
+	reader_text(&in, r.etcd_url, sizeof(r.etcd_url));
+	reader_text(&in, r.client, sizeof(r.client));
+	r.certificate_expires_s = reader_u64(&in);
+	decode_delays(&in, &r);
+	decode_watchers(&in, &r.watchers);
+	decode_round_trips(&in, &r);
 	if (in.failed)
 		return -EBADMSG;
 	*out = r;

@@ -7,9 +7,6 @@
  * 4. The node file gets the new identity.
  * 5. The copy replaces the original (store/datadir.h).
  *
- * Version 0.5.0 worked in place. If it was interrupted, DATA/node names the new and the former
- * identity, and that recovery is resumed.
- *
  * The node gets a new member id, so its new commands cannot be mistaken for duplicates of its old
  * commands. */
 #include "store/node/recovery/force_new_cluster.h"
@@ -37,10 +34,10 @@ struct survivor {
 	const struct recover_options *options;
 	/* The cluster id, member id and name that the node has after the recovery. */
 	struct identity me;
-	bool resumed;
+	uint64_t former_cluster_id;
+	uint64_t former_id;
 	struct mvcc *store;
-	/* The Raft log of the old cluster, until the recovery replaces it with an empty log. It is
-	 * NULL if a resumed recovery no longer needs it. */
+	/* The Raft log of the old cluster, until the recovery replaces it with an empty log. */
 	struct wal *log;
 	struct apply *apply;
 	struct error *why;
@@ -52,24 +49,20 @@ static int survivor_error(const struct survivor *s, int error, const char *part)
 			  error == -EPROTONOSUPPORT ? MVCC_TOO_OLD_TEXT : strerror(-error));
 }
 
-/* Draws a new random cluster id and member id, unless an interrupted recovery has already stored
- * them. */
+/* Draws a new random cluster id and member id. */
 static int survivor_plan(struct survivor *s)
 {
 	struct identity was = s->me;
-	s->resumed = was.former_id != 0;
-	if (s->resumed)
-		return 0;
 	if (was.id == 0)
 		return error_fail(
 			s->why, -ENODATA,
 			"%s: this node has never been in a cluster, so there is nothing to recover",
 			s->data);
+	s->former_cluster_id = was.cluster_id;
+	s->former_id = was.id;
 	s->me = (struct identity){.lock_fd = was.lock_fd,
 				  .cluster_id = random_nonzero(),
 				  .incarnation = random_nonzero(),
-				  .former_cluster_id = was.cluster_id,
-				  .former_id = was.id,
 				  .first_count = 1};
 	s->me.id = s->me.incarnation;
 	memcpy(s->me.name, was.name, sizeof(was.name));
@@ -94,18 +87,14 @@ static int survivor_open_log(struct survivor *s, uint64_t cluster_id, uint64_t i
 	return wal_open(&config, &s->log, s->why);
 }
 
-/* Opens the store and the old log. If the store already has the new cluster id, the old log is
- * not needed. */
+/* Opens the store and the old log. */
 static int survivor_open(struct survivor *s)
 {
-	int rc = 0;
-	if (!s->resumed || survivor_open_store(s, s->me.cluster_id) < 0) {
-		rc = survivor_open_store(s, s->me.former_cluster_id);
-		if (rc == 0)
-			rc = survivor_open_log(s, s->me.former_cluster_id, s->me.former_id);
-		if (rc == 0)
-			rc = startup_check_log(s->log, s->store, s->data, s->why);
-	}
+	int rc = survivor_open_store(s, s->former_cluster_id);
+	if (rc == 0)
+		rc = survivor_open_log(s, s->former_cluster_id, s->former_id);
+	if (rc == 0)
+		rc = startup_check_log(s->log, s->store, s->data, s->why);
 	/* A full disk must fail the recovery, and not make it wait. */
 	if (rc == 0)
 		mvcc_stop_waiting(s->store);
@@ -159,7 +148,7 @@ static int survivor_apply(void *ctx, const struct raft_entry *e)
 static int survivor_check_before(const struct survivor *s)
 {
 	uint64_t before = s->options->before, applied = mvcc_applied(s->store);
-	uint64_t last = s->log ? wal_last(s->log) : applied;
+	uint64_t last = wal_last(s->log);
 	if (before == 0 || (before > applied && before <= last + 1))
 		return 0;
 	return error_fail(s->why, -ERANGE,
@@ -173,7 +162,7 @@ static int survivor_check_before(const struct survivor *s)
 static int survivor_apply_log(struct survivor *s)
 {
 	uint64_t next = mvcc_applied(s->store) + 1;
-	if (!s->log || next > wal_last(s->log))
+	if (next > wal_last(s->log))
 		return 0;
 	int rc = wal_read(s->log, next, wal_last(s->log) + 1, SIZE_MAX, survivor_apply, s);
 	return rc < 0 ? survivor_error(s, rc, DATADIR_LOG) : 0;
@@ -229,7 +218,6 @@ static int survivor_run(struct survivor *s)
 		rc = survivor_found(s);
 	if (rc == 0)
 		rc = survivor_begin_log(s);
-	s->me.former_id = 0;
 	return rc < 0 ? rc : survivor_persist(s);
 }
 

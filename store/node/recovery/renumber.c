@@ -86,7 +86,7 @@ int store_renumber(const char *data, const struct store_member *moves, uint32_t 
 		rc = identity_read(data, &me, why);
 	if (rc < 0)
 		return rc;
-	if (me.id == 0 || me.former_id != 0) {
+	if (me.id == 0) {
 		error_set(why, "%s: this node is in no cluster yet", data);
 		rc = -ENODATA;
 	} else if (me.notes.lost) {

@@ -134,8 +134,8 @@ int store_salvage(const char *data, const struct mvcc_salvage_events *events, st
 	if (rc < 0)
 		return rc;
 	struct salvage s = {.data = data,
-			    .cluster_id = me.former_id ? me.former_cluster_id : me.cluster_id,
-			    .id = me.former_id ? me.former_id : me.id,
+			    .cluster_id = me.cluster_id,
+			    .id = me.id,
 			    .events = events,
 			    .why = why};
 	if (s.id != 0)
@@ -151,7 +151,5 @@ int store_salvage(const char *data, const struct mvcc_salvage_events *events, st
 	if (s.store)
 		mvcc_close(s.store);
 	identity_close(&me);
-	/* During an interrupted `tallyctl recover`, -EPERM means that the store already has the new
-	 * cluster id. The store was intact when it got that id, so this is no error. */
-	return rc == -EPERM && me.former_id ? 0 : rc;
+	return rc;
 }

@@ -29,7 +29,7 @@ enum transfer_outcome {
 };
 
 /* No snapshot has this id. An OVER with it tells the sender that the receiver has room again, so
- * that the next offer need not wait. A sender of 0.5.0 ignores that frame. */
+ * that the next offer need not wait. */
 #define TRANSFER_ID_ROOM 0u
 
 struct transfer_frame {

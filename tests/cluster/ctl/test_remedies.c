@@ -117,10 +117,8 @@ static void remedies_for_a_start_that_is_refused(void **state)
 	     "");
 	says("sed -i s/to-be-damaged/it-is-damaged/ a.data/store/data.mdb\n"
 	     "fails tallyfs a.data m; remedy 'alone, `' >out 2>&1; grep -c 'lost: .*victim' out\n"
-	     "tallyfs a.data m; cat m/f; stop a.data\n"
-	     "echo 'former 1 1' >>a.data/node; fails tallyfs a.data m\n"
-	     "remedy 'run `' '' s/DATA/a.data/ >out 2>&1; tallyfs a.data m; cat m/f",
-	     "1\nkept\nkept\n");
+	     "tallyfs a.data m; cat m/f",
+	     "1\nkept\n");
 }
 
 static void remedies_for_members_that_are_added_by_hand(void **state)

@@ -18,8 +18,6 @@ struct world {
 	bool cut[NODES + 1][NODES + 1];
 	bool unfit[NODES + 1];
 	bool lags[NODES + 1];
-	bool old[NODES + 1]; /* The member does not say whether it is a witness. */
-	bool makes_no_offers[NODES + 1];
 	int64_t away_us[NODES + 1];   /* A round trip takes the sum of this time for both ends. */
 	int64_t jitter_us[NODES + 1]; /* Each end adds up to this time. */
 	unsigned seed;
@@ -58,12 +56,10 @@ static void run_node(struct world *w, uint64_t id)
 			int64_t own_ns = end_ns(w, id);
 			contacts_take_round_trip(c, to->id, own_ns + end_ns(w, to->id));
 		}
-		if (!w->makes_no_offers[id])
-			contacts_encode_offer(c, w->now_ns, &note);
+		contacts_encode_offer(c, w->now_ns, &note);
 		contacts_take_note(&w->contacts[to->id], id, (struct span){note.data, note.size});
 		writer_clear(&note);
-		if (!w->old[id])
-			contacts_encode_witness(c, &note);
+		contacts_encode_witness(c, &note);
 		contacts_take_note(&w->contacts[to->id], id, (struct span){note.data, note.size});
 		writer_clear(&note);
 		contacts_encode_note(c, to, !w->unfit[id], w->now_ns, &note);
@@ -132,7 +128,7 @@ static void leadership_rests_if_nobody_reaches_everybody(void **state)
 
 static void a_witness_hands_over_once_a_member_with_a_mount_can_lead(void **state)
 {
-	struct world w = {.leader = 1, .unfit[3] = true, .lags[4] = true, .old[4] = true};
+	struct world w = {.leader = 1, .unfit[3] = true, .lags[4] = true};
 	(void)state;
 	w.contacts[1].witness = w.contacts[2].witness = w.contacts[5].witness = true;
 	run_seconds(&w, 100);
@@ -219,15 +215,14 @@ static void a_small_gain_or_a_short_delay_moves_nothing(void **state)
 static void a_leader_stays_while_it_is_chosen_or_loaded_or_beside_an_old_member(void **state)
 {
 	const struct contacts_self reasons[] = {
-		{0}, {.chosen = true}, {.sends_bulk = true}, {.timer_delay_ms = 8}};
+		{.chosen = true}, {.sends_bulk = true}, {.timer_delay_ms = 8}};
 	(void)state;
 	for (size_t i = 0; i < sizeof(reasons) / sizeof(reasons[0]); i++) {
-		struct world w = {.leader = 1, .away_us[1] = 30000, .makes_no_offers[5] = i == 0};
+		struct world w = {.leader = 1, .away_us[1] = 30000};
 		w.contacts[1].self = reasons[i];
 		run_seconds(&w, 1000);
 		assert_int_equal(w.hand_overs, 0);
-		w.contacts[1].self = reasons[0];
-		w.makes_no_offers[5] = false;
+		w.contacts[1].self = (struct contacts_self){0};
 		run_seconds(&w, 5);
 		assert_int_equal(w.hand_overs, 1);
 	}

@@ -79,9 +79,10 @@ static void a_report_can_grow_and_is_never_taken_for_room(void **state)
 	struct free_space room;
 	struct writer w = {0};
 	member_report_encode(&w, &r);
-	/* The options and the links follow the matches, and then 32 bytes of optional fields. */
+	/* The options and the links follow the matches, and then 32 bytes of other fields. */
 	size_t matches_at = w.size - 38, links_at = w.size - 33;
-	assert_int_equal(member_report_decode((struct span){w.data, links_at + 1}, &r), 0);
+	assert_int_equal(member_report_decode((struct span){w.data, w.size}, &r), 0);
+	assert_int_equal(member_report_decode((struct span){w.data, w.size - 1}, &r), -EBADMSG);
 	assert_int_equal(member_report_decode((struct span){w.data, matches_at + 1}, &r), -EBADMSG);
 	assert_int_equal(disk_space_decode((struct span){w.data, w.size}, &room), -EBADMSG);
 	for (int i = 0; i < 100; i++)

@@ -796,38 +796,6 @@ static void recover_and_go_on(void)
 	store_close(s);
 }
 
-static void shell(const char *script)
-{
-	struct run_result r;
-	run_shell(&r, "cd '%s' && %s", base, script);
-	assert_int_equal(r.status, 0);
-	run_done(&r);
-}
-
-/* A crash of 0.5.0 may leave DATA in each of these states. The directory `old` is DATA before the
- * recovery, and `new` is DATA after it. */
-static void a_recovery_that_was_interrupted_is_done_again(const struct identity *was,
-							  struct identity now)
-{
-	static const char *const states[] = {
-		"rm -r d && cp -a old d",
-		"rm -r d && cp -a new d && rm -r d/wal && cp -a old/wal d/wal",
-		"rm -r d && cp -a new d && rm -r d/wal",
-	};
-	struct store *s = NULL;
-	struct store_config config = one_node();
-	now.former_cluster_id = was->cluster_id;
-	now.former_id = was->id;
-	for (size_t i = 0; i < sizeof(states) / sizeof(states[0]); i++) {
-		shell(states[i]);
-		assert_int_equal(identity_persist(&now, data), 0);
-		assert_int_equal(store_open(&config, &s, &why), -EINVAL);
-		assert_non_null(strstr(why.text, "tallyctl recover"));
-		recover_and_go_on();
-		assert_int_equal(identity_now().cluster_id, now.cluster_id);
-	}
-}
-
 static uint64_t members_version(struct store *s)
 {
 	struct raft_members raft;
@@ -858,14 +826,12 @@ static void a_survivor_becomes_a_cluster_of_its_own_with_all_that_its_log_has(vo
 	store_close(s);
 	struct identity was = identity_now();
 	lose_the_majority(&was);
-	shell("cp -a d old");
 	assert_int_equal(store_recover(data, &(struct recover_options){0}, &got, &why), 0);
-	shell("cp -a d new");
 	struct identity now = identity_now();
 	assert_int_not_equal(now.cluster_id, was.cluster_id);
 	assert_int_not_equal(now.id, was.id);
 	assert_int_equal(now.cluster_id, got.cluster_id);
-	a_recovery_that_was_interrupted_is_done_again(&was, now);
+	recover_and_go_on();
 	s = start();
 	assert_int_equal(barrier(s), 0);
 	/* A joining node trusts the configuration with the highest version. Each old entry could
