@@ -7,7 +7,7 @@ from statistics import mean, median
 from cluster import BASELINE, BUILD, wait_for
 from everyday import prepare_walks
 from machines import WiredCluster
-from pairs import Pairs, timed, verdict
+from pairs import AS_FAST, Pairs, timed, verdict
 from runner import scaled
 from scale import seconds_of
 
@@ -66,15 +66,20 @@ def near(_):
         for cluster, machine in distant.items():
             cluster.network.set_round_trip(1)
             cluster.network.set_round_trip(30, machine)
-        new, end = sides["new"], time.monotonic() + MOVE_SECONDS
-        wait_for("another leader",
-                 lambda: set(new.leaders()) - {new.leader} or time.monotonic() > end)
-        # Either near member may lead now, so both are measured.
-        for where, offset, aim in (("one near", 1, ">= 5"), ("the other near", 2, ">= 5"),
-                                   ("the distant", 0, ">= 0.85")):
+        end = time.monotonic() + MOVE_SECONDS
+        roles = {}
+        for cluster, machine in distant.items():
+            wait_for("another leader",
+                     lambda: set(cluster.leaders()) - {cluster.leader} or time.monotonic() > end)
+            # Either near member may lead now. Members are compared by role, the leader first.
+            leaders = cluster.leaders()
+            others = sorted((cluster.nodes[machine - 1], cluster.nodes[machine - 2]),
+                            key=lambda node: node not in leaders)
+            roles[cluster] = *others, cluster.nodes[machine]
+        for role, where in enumerate(("the leader", "the near follower", "the distant member")):
             for name, operation in ("open", read), ("save", save):
-                Pairs(f"{name} on {where} member", sides, lambda cluster, _: now_and_then(
-                    operation, cluster.nodes[distant[cluster] - offset])).expect_speedup(aim)
+                Pairs(f"{name} on {where}", sides, lambda cluster, _: now_and_then(
+                    operation, roles[cluster][role])).expect_speedup(AS_FAST)
 
 
 def five(_):
@@ -84,7 +89,7 @@ def five(_):
             for cluster in sides.values():
                 cluster.network.set_round_trip(10)
             Pairs(f"open with {size} members at 10 ms", sides, lambda cluster, _:
-                  now_and_then(read, cluster.follower())).expect_speedup(">= 1.7")
+                  now_and_then(read, cluster.follower())).expect_speedup(AS_FAST)
 
 
 def walk_after_rest(cluster, script):
