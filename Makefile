@@ -314,6 +314,9 @@ unit: $(UNIT)
 
 $(call cluster_tests,leased clocks doctor faults status) $(FAULTS_PROGRAM): \
 	| $(BUILD)/tests/cluster/wrong_clock.so
+# With TEST_LAG_MS, every program that a test starts loads this, so it must need no sanitizer.
+$(CLUSTER) $(POWER) $(FAULTS_PROGRAM): | $(BUILD)/tests/cluster/lag.so
+$(BUILD)/tests/cluster/lag.so: private override SAN =
 $(call cluster_tests,cache): | $(BUILD)/tests/cluster/no_notifications.so
 $(call cluster_tests,slow_pages): | $(BUILD)/tests/cluster/stalled_invalidation.so
 $(call cluster_tests,bound crash lock_directory losses working_dir writeback_moves): \

@@ -21,6 +21,7 @@ struct fs_cache {
 	/* The number of GETATTR requests for the root directory, counted up to 2. The kernel must
 	 * not cache the reply to the first one (page_inval.h). */
 	atomic_uint root_getattrs;
+	_Atomic uint64_t jobs_begun, jobs_ended, replayed; /* See jobs.h. */
 	/* The next two fields serve to detect calls that the kernel has checked against outdated
 	 * permissions (fs/cache/permission.c). */
 	/* The kernel has been notified of all changes up to this revision. */

@@ -4,6 +4,7 @@
 #include "fs/cache/dentry_inval.h"
 #include "fs/cache/event_thread.h"
 #include "fs/cache/internal.h"
+#include "fs/cache/jobs.h"
 
 void moved_dirs_add(struct fs *fs, struct inode *n)
 {
@@ -15,6 +16,7 @@ void moved_dirs_add(struct fs *fs, struct inode *n)
 	if (!n->dir.queued) {
 		n->dir.queued = true;
 		inode_hold(&fs->inodes, n);
+		jobs_begin(fs);
 		STAILQ_INSERT_TAIL(&q->dirs, n, dir.moved);
 		event_thread_wake(q->thread);
 	}

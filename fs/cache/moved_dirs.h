@@ -15,7 +15,7 @@ void moved_dirs_add(struct fs *fs, struct inode *n);
 /* Queues the directory `n` if the kernel may have it under a wrong name, or under none. */
 void moved_dirs_check(struct fs *fs, struct inode *n);
 /* Returns a reference to the oldest directory in the queue, and removes it. Returns NULL if the
- * queue is empty. */
+ * queue is empty. The caller must end the directory's job (jobs.h). */
 struct inode *moved_dirs_take(struct fs *fs);
 /* Sets the thread that moved_dirs_add wakes. `thread` may be NULL. */
 void moved_dirs_serve(struct fs *fs, struct follow *thread);

@@ -4,6 +4,7 @@
 #include "base/alloc.h"
 #include "base/assertion.h"
 #include "fs/cache/internal.h"
+#include "fs/cache/jobs.h"
 #include "fs/cache/mapping.h"
 #include "fs/cache/permission.h"
 #include "fs/fuse/connection.h"
@@ -82,6 +83,7 @@ static void page_inval_enqueue(struct page_inval *p, struct inode *n)
 	struct page_queue *q = page_queue_of(p, n);
 
 	inode_hold(&p->fs->inodes, n);
+	jobs_begin(p->fs);
 	pthread_mutex_lock(&p->lock);
 	n->pages.drop_next = NULL;
 	*q->last = n;
@@ -231,6 +233,7 @@ static void *page_inval_main(void *arg)
 
 	for (struct inode *n = page_inval_dequeue(q); n; n = page_inval_dequeue(q)) {
 		drop_pages(p, n);
+		jobs_end(p->fs);
 		pthread_mutex_lock(&p->lock);
 		ASSERT(p->unfinished > 0);
 		if (--p->unfinished == 0)

@@ -64,6 +64,7 @@ struct workers {
 /* True if this worker has answered its last request, so that the caller's next one may follow. */
 static _Thread_local bool expects;
 static _Thread_local struct progress *own_progress;
+static _Thread_local const struct workers *own_pool;
 
 void workers_reply_later(void)
 {
@@ -145,6 +146,14 @@ static void worker_await_releases(struct workers *w)
 	}
 }
 
+bool workers_have_released(void)
+{
+	for (uint32_t i = 0; own_pool && i < own_pool->started; i++)
+		if (own_pool->progress[i].count % 2 == 1)
+			return false;
+	return own_pool != NULL;
+}
+
 /* Reads a request and returns its size, or -EAGAIN if none is queued. Another negative errno, or 0,
  * means that the worker must stop. */
 static int worker_receive(struct workers *w, struct fuse_buf *request)
@@ -221,6 +230,7 @@ static void *worker_run(void *ctx)
 	struct workers *w = ctx;
 	struct fuse_buf request = {0};
 
+	own_pool = w;
 	own_progress = &w->progress[w->started++];
 	while (!w->stopped) {
 		if (sem_wait(&w->calls) != 0)

@@ -11,6 +11,7 @@
 
 #include <fuse_lowlevel.h>
 #include <stdatomic.h>
+#include <stdbool.h>
 #include <stdint.h>
 
 struct workers_config {
@@ -35,5 +36,8 @@ int workers_serve(const struct workers_config *config);
 /* Hints that this thread's request is answered later, so the caller's next request can't follow at
  * once. Any thread may call it, but it affects only workers. */
 void workers_reply_later(void);
+/* Returns true if each RELEASE that a worker has read from the kernel is done. It never waits. It
+ * returns false when in doubt, and so always if the calling thread is not a worker. */
+bool workers_have_released(void);
 
 #endif

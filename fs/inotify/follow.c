@@ -7,6 +7,7 @@
 #include "base/log.h"
 #include "fs/cache/dentry_inval.h"
 #include "fs/cache/entry.h"
+#include "fs/cache/jobs.h"
 #include "fs/cache/moved_dirs.h"
 #include "fs/cache/permission.h"
 #include "fs/fuse/connection.h"
@@ -262,6 +263,7 @@ static void attempt_end(struct follower *f, struct attempt *a)
 	a->dir->dir.attempted = false;
 	inode_put(&f->fs->inodes, a->dir);
 	free(a);
+	jobs_end(f->fs);
 }
 
 /* Makes one attempt, and schedules the next if that is needed. */
@@ -291,6 +293,7 @@ static void take_queue(struct follower *f)
 			a->count = 0;
 			a->due_ns = 0;
 			inode_put(&f->fs->inodes, n);
+			jobs_end(f->fs);
 			continue;
 		}
 		a = xcalloc(1, sizeof(*a));

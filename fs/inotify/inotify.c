@@ -7,6 +7,7 @@
 #include "fs/cache/dentry_inval.h"
 #include "fs/cache/entry.h"
 #include "fs/cache/event_thread.h"
+#include "fs/cache/jobs.h"
 #include "fs/cache/known_names.h"
 #include "fs/cache/moved_dirs.h"
 #include "fs/fuse/connection.h"
@@ -661,6 +662,7 @@ static int replay_idle(void *ctx)
 	if (!event_thread_stopping(i->follow))
 		KEEP(i->fs, inotify_passed, i->fs, i->passed);
 	close_clone(i);
+	jobs_set_replayed(i->fs, i->passed);
 	return follower_run(&i->follower, i->passed);
 }
 

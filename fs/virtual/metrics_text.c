@@ -3,8 +3,10 @@
 #include "fs/fuse/counters.h"
 
 #include "base/clock.h"
+#include "fs/cache/jobs.h"
 #include "fs/fuse/mount.h"
 #include "fs/fuse/request.h"
+#include "fs/fuse/workers.h"
 #include "store/node/monitor/report.h"
 #include "store/serve/api/endpoint.h"
 #include "store/mirroring/mirror/mirror.h"
@@ -357,7 +359,30 @@ void fs_metrics(struct store *s, struct fs *fs, const struct endpoint *clients, 
 		write_clients_metrics(clients, &f.status, out);
 }
 
+/* Returns true if the mount has finished all that follows from the log up to the index `applied`,
+ * and from earlier calls. Work passes from one stage to another, so the order of the checks
+ * matters: an event or a RELEASE starts requests and jobs, a request starts commands and jobs, and
+ * a command raises the applied index. Jobs can start anything, so none may exist meanwhile. */
+static bool is_settled(struct fs *fs, uint64_t applied)
+{
+	const uint64_t ended = jobs_ended(fs);
+	struct store_metrics f;
+
+	if (jobs_revision(fs) < mvcc_revision(fs->mvcc) || !workers_have_released())
+		return false;
+	/* One request is the OPEN of @metrics. */
+	if (requests_in_flight(fs) > requests_parked(fs) + 1)
+		return false;
+	store_metrics(fs->store, &f);
+	return f.writes_pending == 0 && jobs_begun(fs) == ended &&
+	       mvcc_applied(fs->mvcc) == applied;
+}
+
 void metrics_text(struct fs *fs, struct writer *out)
 {
+	const uint64_t applied = mvcc_applied(fs->mvcc);
+
 	fs_metrics(fs->store, fs, fs->clients, out);
+	gauge(out, "settled", is_settled(fs, applied),
+	      "1 if the kernel knows of all applied changes, and no call or command is pending.");
 }

@@ -176,7 +176,7 @@ unsigned bench_cases_run(struct bench_machine *m, const char *consistency)
 	int error = bench_load_prepare(c->nodes[cluster_leader(c)].mount);
 	if (error)
 		cluster_fail("the files could not be made: %s", strerror(-error));
-	cluster_agree(c);
+	cluster_settle(c);
 	for (size_t g = 0; g < sizeof(groups) / sizeof(groups[0]); g++)
 		for (size_t i = 0; i < 3 && strcmp(groups[g].consistency, consistency) == 0; i++)
 			failed += run_group(m, c, &groups[g], clients[i]);

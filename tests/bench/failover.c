@@ -41,7 +41,7 @@ static double kill_leader(struct cluster *c, unsigned round)
 	fprintf(stderr, "bench: failover round %u: %.3f s\n", round + 1, took);
 	node_start(c, leader);
 	cluster_leader(c);
-	cluster_agree(c);
+	cluster_settle(c);
 	return error ? NAN : took;
 }
 

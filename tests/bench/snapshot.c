@@ -149,7 +149,7 @@ static double catch_up(struct cluster *c, int away, unsigned mib, bool kill)
 /* Kills the follower `away`, and writes `mib` MiB while it is down. */
 static void leave_behind(struct cluster *c, int away, int leader, unsigned mib)
 {
-	cluster_agree(c);
+	cluster_settle(c);
 	node_kill(c, away);
 	write_much(c->nodes[leader].mount, mib);
 }
@@ -172,6 +172,6 @@ unsigned bench_snapshot_run(unsigned mib)
 	double killed = catch_up(c, away, mib, true);
 	bench_report_line("bench snapshot_killed_%u seconds=%.1f resumed_from_mib=%.1f", 2 * mib,
 			  killed, resumed_from_mib(c, away));
-	cluster_agree(c);
+	cluster_settle(c);
 	return isnan(seconds) + isnan(killed) + (cluster_teardown(NULL) != 0);
 }

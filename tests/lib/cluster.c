@@ -3,6 +3,8 @@
 #include "fs/keep/keeper.h"
 #include "tests/lib/files.h"
 #include "tests/lib/intern.h"
+#include "tests/lib/lag.h"
+#include "tests/lib/mirrors.h"
 #include "tests/lib/run.h"
 
 #include <errno.h>
@@ -99,6 +101,7 @@ struct cluster *cluster_new(int count, const char *options)
 {
 	const char *tmp = getenv("TMPDIR");
 	char dir[sizeof(((struct cluster *)0)->dir)];
+	lag_prepare();
 	if (shared)
 		assert_int_equal(cluster_teardown(NULL), 0);
 	struct cluster *c = calloc(1, sizeof(*c));
@@ -170,7 +173,7 @@ struct cluster *cluster_shared(int count, const char *options)
 {
 	if (shared && live->count == count && strcmp(live->options, options ? options : "") == 0) {
 		name_logs(live);
-		cluster_agree(live);
+		cluster_settle(live);
 		return live;
 	}
 	cluster_up(count, options);
@@ -212,7 +215,7 @@ void node_argv(const struct cluster *c, int i, const char **argv)
 	}
 	if (c->preload[0]) {
 		argv[k++] = "env";
-		argv[k++] = path("LD_PRELOAD=%s", c->preload);
+		argv[k++] = path("LD_PRELOAD=%s", preload_list(c->preload));
 		argv[k++] = path("WRONG_CLOCK=%s/clock%d", c->dir, i);
 	}
 	argv[k++] = tallyfs_binary();
@@ -268,6 +271,7 @@ void node_wait(struct cluster *c, int i)
 	if (!ready || s.ended)
 		cluster_fail("%s %s", c->nodes[i].name,
 			     s.ended ? "ended at its start" : "did not mount in time");
+	lag_check(c->nodes[i].pid);
 }
 
 void node_start(struct cluster *c, int i)
@@ -479,6 +483,93 @@ void cluster_agree(struct cluster *c)
 {
 	if (!wait_until(all_agree, c, CLUSTER_WAIT_MS))
 		cluster_fail("the nodes do not agree in time");
+}
+
+/* What one reading of @metrics shows. */
+struct progress {
+	bool settled;
+	long long applied, logged, commands, requests;
+};
+
+/* Returns -1 if the text lacks the metric. */
+static long long metric(const char *text, const char *name)
+{
+	char start[64];
+	const int length = snprintf(start, sizeof(start), "\ntallyfs_%s ", name);
+	const char *line = strstr(text, start);
+	return line ? strtoll(line + length, NULL, 10) : -1;
+}
+
+static struct progress progress_of(const struct cluster_node *n)
+{
+	static char text[1 << 20];
+	char name[PATH_MAX];
+	snprintf(name, sizeof(name), "%s/@metrics", n->mount);
+	if (!mount_answers(n->mount) || file_read(name, text, sizeof(text)) <= 0)
+		return (struct progress){0};
+	/* Release 0.6.0 lacks the metric "settled". */
+	return (struct progress){.settled = metric(text, "settled") != 0,
+				 .applied = metric(text, "raft_applied_index"),
+				 .logged = metric(text, "raft_last_index"),
+				 .commands = metric(text, "pending_commands"),
+				 .requests = metric(text, "fuse_requests_under_way")};
+}
+
+static const char *progress_text(const struct cluster_node *n)
+{
+	const struct progress p = progress_of(n);
+	return path("\n%s: settled %d, applied %lld of %lld, %lld commands, %lld requests", n->name,
+		    p.settled, p.applied, p.logged, p.commands, p.requests);
+}
+
+static bool is_settled(void *node)
+{
+	return progress_of(node).settled;
+}
+
+void node_settle(struct cluster *c, int i)
+{
+	if (!wait_until(is_settled, &c->nodes[i], CLUSTER_WAIT_MS))
+		cluster_fail("a node does not settle:%s", progress_text(&c->nodes[i]));
+}
+
+static bool is_mounted_member(const struct cluster_node *n)
+{
+	return runs(n) && !n->nomount && !n->mirror;
+}
+
+/* One pass is enough, because only a new entry can give work to a member that has settled. */
+static bool members_are_settled(void *ctx)
+{
+	const struct cluster *c = ctx;
+	long long index = -1;
+	for (int i = 0; i < c->count; i++) {
+		if (!is_mounted_member(&c->nodes[i]))
+			continue;
+		const struct progress p = progress_of(&c->nodes[i]);
+		if (!p.settled || p.applied < p.logged || (index >= 0 && p.applied != index))
+			return false;
+		index = p.applied;
+	}
+	return true;
+}
+
+void cluster_settle(struct cluster *c)
+{
+	if (!wait_until(members_are_settled, c, CLUSTER_WAIT_MS)) {
+		const char *text = "";
+		for (int i = 0; i < c->count; i++)
+			if (is_mounted_member(&c->nodes[i]))
+				text = path("%s%s", text, progress_text(&c->nodes[i]));
+		cluster_fail("the members do not settle:%s", text);
+	}
+	for (int i = 0; i < c->count; i++) {
+		if (!c->nodes[i].mirror || !runs(&c->nodes[i]))
+			continue;
+		mirror_sync(c, i);
+		if (!c->nodes[i].nomount)
+			node_settle(c, i);
+	}
 }
 
 /* Detaches every mount below the cluster's directory, the deepest first. */

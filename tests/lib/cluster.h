@@ -6,6 +6,9 @@
  * a daemon's log contains a sanitizer report. The teardown also runs after a failure. A signal that
  * ends the test program triggers a similar cleanup.
  *
+ * With TEST_LAG_MS=n, the background threads of every daemon are delayed by up to n ms (see
+ * tests/cluster/lag.c). A test that lacks a cluster_settle then fails on an idle machine too.
+ *
  * These functions fail the running test when a wait times out. So only the main thread may call
  * them, unless their comment says otherwise. */
 #ifndef TALLY_TESTS_LIB_CLUSTER_H
@@ -108,7 +111,22 @@ uint64_t node_number(const struct cluster *c, int i, const char *field);
 bool mount_answers(const char *mount);
 /* Waits for a leader among the nodes that run and are not stopped, and returns its index. */
 int cluster_leader(struct cluster *c);
-/* Waits until all running nodes report the same applied index and the same revision. */
+/* Waits until the daemons have finished what earlier calls have started. Use it, followed by a
+ * plain assertion, wherever a test depends on background work. When it returns:
+ *
+ *  - closed files are released and published, and no command or request is in progress;
+ *  - all running members with a mount have applied the whole log, and mirrors have caught up;
+ *  - each kernel has dropped its stale names, attributes and pages, has moved the dentries of
+ *    moved directories, and has raised the inotify events.
+ *
+ * It does not wait for what a timer starts: the writeback of an open file, a retry, an expiry,
+ * compaction, or the commit to LMDB. Calls that wait for a lock or for @watch don't hold it up. A
+ * daemon of release 0.6.0 only has to apply the log. */
+void cluster_settle(struct cluster *c);
+/* Like cluster_settle, but only for what node i has applied already. The node may be cut off. */
+void node_settle(struct cluster *c, int i);
+/* Waits only until all running members report the same applied index. This is for tests that stall
+ * a daemon's thread or request on purpose, so that it can't settle. */
 void cluster_agree(struct cluster *c);
 
 /* tallyctl() runs tallyctl against the data directory of node i. The arguments end with NULL. */
@@ -122,6 +140,8 @@ const char *build_file(const char *name);
 void preload_require(void);
 /* Calls preload_require, and returns the absolute path of BUILD/tests/NAME.so. */
 const char *preload_library(const char *name);
+/* Returns the value of LD_PRELOAD that adds `library` to what all programs of the test preload. */
+const char *preload_list(const char *library);
 
 /* Returns `full` divided by TEST_SCALE, but at least 1. Runs with sanitizers set TEST_SCALE. */
 int rounds(int full);

@@ -84,6 +84,12 @@ const char *preload_library(const char *name)
 	return library;
 }
 
+const char *preload_list(const char *library)
+{
+	const char *others = getenv("LD_PRELOAD");
+	return others && *others ? path("%s:%s", library, others) : library;
+}
+
 void tallyctl(const struct cluster *c, int i, struct run_result *r, ...)
 {
 	const char *argv[TALLYCTL_ARGS_MAX] = {tallyctl_binary(), "--endpoints", c->nodes[i].data};

@@ -108,7 +108,7 @@ void shell(int status, const char *output, const char *script)
 void shape_settle(void)
 {
 	if (shape_serial())
-		cluster_agree(cluster);
+		cluster_settle(cluster);
 }
 
 struct expectation {

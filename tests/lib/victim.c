@@ -58,9 +58,10 @@ void victim_choose(struct cluster *c, int index)
 static void spawn(void)
 {
 	const char *today = tallyfs_binary(), *asan = getenv("ASAN_OPTIONS");
-	const char *argv[20] = {"env",
-				path("LD_PRELOAD=%s", build_file("tests/cluster/breakpoints.so")),
-				path("ASAN_OPTIONS=%s:verify_asan_link_order=0", asan ? asan : "")};
+	const char *argv[20] = {
+		"env",
+		path("LD_PRELOAD=%s", preload_list(build_file("tests/cluster/breakpoints.so"))),
+		path("ASAN_OPTIONS=%s:verify_asan_link_order=0", asan ? asan : "")};
 
 	node_argv(victim.cluster, victim.node, argv + 3);
 	for (const char **word = argv; *word; word++) {

@@ -76,9 +76,10 @@ static void start_recorded(struct recording *r)
 	setenv(RECORD_ENV_GATE, r->gate, 1);
 	setenv(RECORD_ENV_ROOT, r->root, 1);
 	setenv(RECORD_ENV_LOG, r->log, 1);
-	setenv("LD_PRELOAD", library, 1);
+	const char *others = getenv("LD_PRELOAD");
+	setenv("LD_PRELOAD", preload_list(library), 1);
 	node_spawn(r->cluster, r->node);
-	unsetenv("LD_PRELOAD");
+	setenv("LD_PRELOAD", others ? others : "", 1);
 	node_wait(r->cluster, r->node);
 	cluster_leader(r->cluster);
 }

@@ -532,8 +532,10 @@ int committer_start(struct mvcc *m)
 		pthread_cond_destroy(&c->done);
 		pthread_cond_destroy(&c->wake);
 		pthread_mutex_destroy(&c->lock);
+		return -rc;
 	}
-	return -rc;
+	pthread_setname_np(c->thread, "commit");
+	return 0;
 }
 
 void committer_stop(struct mvcc *m)

@@ -39,7 +39,7 @@ static struct cluster *serving_cluster(void)
 		cluster_fail("%s", why.text);
 	cluster_start(c);
 	assert_int_equal(file_write(path("%s/k", c->nodes[0].mount), "value"), 0);
-	cluster_agree(c);
+	cluster_settle(c);
 	return c;
 }
 

@@ -207,7 +207,7 @@ static void status_and_health_answer_without_a_quorum(void **state)
 		tallyctl_binary(), "--endpoints", endpoint, "--secret", secret, "get", "k", NULL};
 	run_command(&r, tcp, NULL, 0, CLUSTER_WAIT_MS);
 	check_result(&r, __LINE__, 0, "v");
-	cluster_agree(c);
+	cluster_settle(c);
 	node_kill(c, 1);
 	node_kill(c, 2);
 	tallyctl(c, 0, &r, "status", "--raw", NULL);

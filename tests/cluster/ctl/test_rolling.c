@@ -96,7 +96,7 @@ static void watch(int i, const char *option, const char *another)
 static void start(const char *ttl)
 {
 	c = cluster_up(NODES, "timeout=30s");
-	cluster_agree(c);
+	cluster_settle(c);
 	for (int i = 0; i < NODES; i++)
 		watch(i, "--rolling", ttl);
 }
@@ -142,7 +142,7 @@ static void a_failure_stops_all_and_the_failed_machine_tries_each_repair_first(v
 		await_event(i, revision, "verified");
 	assert_int_equal(strlen(runs()), 2 + NODES);
 	assert_int_equal(runs()[2], '0' + failed);
-	cluster_agree(c);
+	cluster_settle(c);
 	assert_int_equal(node_number(c, 0, "revision"), revision);
 }
 
@@ -243,7 +243,7 @@ static void a_compacted_history_ends_a_stop_only_if_a_file_has_changed(void **st
 {
 	(void)state;
 	c = cluster_up(NODES, "timeout=30s");
-	cluster_agree(c);
+	cluster_settle(c);
 	watch(0, "--rolling", "--ttl=60");
 	watch(2, "--rolling", "--ttl=2");
 	assert_int_equal(node_end(c, 2), 0);
@@ -271,7 +271,7 @@ static void a_stop_holds_for_each_change_that_the_failed_run_could_see(void **st
 {
 	(void)state;
 	c = cluster_up(2, "timeout=30s");
-	cluster_agree(c);
+	cluster_settle(c);
 	watch(0, "--rolling", "--exclude=other");
 	assert_int_equal(kill(pids[0], SIGSTOP), 0);
 	const int bad = change("bad");

@@ -219,7 +219,7 @@ static void without_a_majority_a_serial_snapshot_can_still_be_had(void **state)
 	struct cluster *c = cluster_up(3, "timeout=1s");
 	struct run_result r;
 	assert_int_equal(file_write(path("%s/a", c->nodes[0].mount), "1"), 0);
-	cluster_agree(c);
+	cluster_settle(c);
 	node_kill(c, 1);
 	node_kill(c, 2);
 	tallyctl(c, 0, &r, "--timeout", "2s", "snapshot", "save", path("%s/no", c->dir), NULL);

@@ -120,7 +120,7 @@ static void killed_while_it_waits_for_itself(const char *options)
 	pthread_t threads[4];
 
 	assert_int_equal(mkdir(path("%s/d", l.there), 0755), 0);
-	cluster_agree(c);
+	cluster_settle(c);
 	for (size_t i = 0; i < 4; i++)
 		assert_int_equal(
 			pthread_create(&threads[i], NULL, i ? change_here : change_there, &l), 0);

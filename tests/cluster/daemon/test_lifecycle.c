@@ -405,7 +405,7 @@ static void no_close_is_lost_by_a_signal(void **state)
 		assert_true(busy);
 		if (c->count == 1)
 			node_start(c, 0);
-		cluster_agree(c);
+		cluster_settle(c);
 		expect_closed(c, c->count == 1 ? 0 : (on + 1) % 3, w);
 		assert_int_equal(cluster_teardown(NULL), 0);
 	}
@@ -615,7 +615,7 @@ static void an_aborted_connection_ends_it_cleanly_and_leaves_no_dead_mount(void 
 		assert_true(now_seconds() - begin < 2.0);
 		node_start(c, on);
 		assert_true(file_is(path("%s/f", m), "one"));
-		cluster_agree(c);
+		cluster_settle(c);
 		assert_true(file_is(path("%s/g", m), "two"));
 		assert_int_equal(cluster_teardown(NULL), 0);
 	}

@@ -475,7 +475,7 @@ static void fail_each_step(const char *environment, const char *options, const c
 		run_shell(&r,
 			  "ASAN_OPTIONS=$ASAN_OPTIONS:verify_asan_link_order=0 %s GOOD_STEPS=%d "
 			  "LD_PRELOAD=%s tallyfs %s %s %s",
-			  environment, steps, library, c->nodes[0].data, m, options);
+			  environment, steps, preload_list(library), c->nodes[0].data, m, options);
 		started = r.status == 0;
 		said |= strstr(r.err, once) != NULL;
 		if (started)

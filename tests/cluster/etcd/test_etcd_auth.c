@@ -65,7 +65,7 @@ static void rights_and_tokens_hold_on_all_members_at_once(void **state)
 	script_says(c, "ctl2 log a/1 | grep -cw app", "1\n");
 	story("rights", "2");
 	story("changes", "123");
-	cluster_agree(c);
+	cluster_settle(c);
 	script_says(c,
 		    "for d in $d1 $d2 $d3; do $ctl --endpoints $d status --hash |\n"
 		    "  grep -oE '[0-9a-f]{16}'; done | uniq | wc -l",

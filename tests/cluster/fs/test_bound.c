@@ -36,7 +36,7 @@ static void start(const char *options)
 	bound = path("%s/bound", c->dir);
 	assert_int_equal(file_write(bound, ""), 0);
 	assert_int_equal(file_write(there, "first"), 0);
-	cluster_agree(c);
+	cluster_settle(c);
 }
 
 static int teardown(void **state)
@@ -83,7 +83,7 @@ static void each_open_is_up_to_date(const char *options, bool lags)
 		assert_int_equal(file_write(there, version(i)), 0);
 		if (lags || looks_up) {
 			expect(there, version(i));
-			cluster_agree(c);
+			cluster_settle(c);
 		}
 		if (i % 5 == 4)
 			assert_int_equal(stat(bound, &st), 0);
@@ -123,7 +123,7 @@ static void so_is_a_file_that_is_opened_through_proc(void **state)
 		assert_int_equal(file_write(there, version(i)), 0);
 		/* The LOOKUP for O_PATH counts until the follower has received a save. */
 		if (i == 0)
-			cluster_agree(c);
+			cluster_settle(c);
 		expect(path("/proc/self/fd/%d", fd), version(i));
 	}
 	close(fd);
@@ -144,7 +144,7 @@ static void an_open_descriptor_keeps_its_version_until_it_is_closed(void **state
 	assert_int_equal(read(fd, got, sizeof(got) - 1), 6);
 	assert_string_equal(got, "first+");
 	close(fd);
-	cluster_agree(c);
+	cluster_settle(c);
 	expect(bound, "second");
 }
 

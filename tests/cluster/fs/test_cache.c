@@ -105,7 +105,7 @@ static void make_files(const struct cluster *c)
 static void unchanged_files_are_read_without_a_request(struct cluster *c, int node)
 {
 	make_files(c);
-	cluster_agree(c);
+	cluster_settle(c);
 	/* On the mount that wrote the files, requests go on until the kernel has been notified of
 	 * the changes. */
 	struct asked a = asked_by(c, node, read_and_stat);
@@ -211,11 +211,11 @@ static void an_open_of_a_file_that_shrank_has_the_new_size(void **state)
 	(void)state;
 	struct cluster *c = cluster_up_without_notifications(2, "consistency=serial");
 	assert_int_equal(file_write(at(c, 0, "f"), "a long text"), 0);
-	cluster_agree(c);
+	cluster_settle(c);
 	assert_true(file_is(at(c, 1, "f"), "a long text"));
 	assert_int_equal(file_write(at(c, 0, "f"), "short"), 0);
 	assert_true(file_is(at(c, 0, "f"), "short"));
-	cluster_agree(c);
+	cluster_settle(c);
 	int fd = open(at(c, 1, "f"), O_RDONLY | O_CLOEXEC);
 	int error = statx(fd, "", AT_EMPTY_PATH | AT_STATX_DONT_SYNC, STATX_SIZE, &cached);
 	assert_int_equal(close(fd) + error, 0);
@@ -436,7 +436,7 @@ static void an_open_file_that_is_renamed_elsewhere_replaces_a_cached_name(void *
 	assert_int_equal(file_write(at(c, 0, "f"), "replaced"), 0);
 	assert_int_equal(file_write(at(c, 0, "g"), "new"), 0);
 	assert_int_equal(chmod(at(c, 0, "g"), 0600), 0);
-	cluster_agree(c);
+	cluster_settle(c);
 	int fd = open_warm(c, 1, "g", "new");
 	warm(c, 1, "f", "replaced");
 	assert_int_equal(rename(at(c, 0, "g"), at(c, 0, "f")), 0);

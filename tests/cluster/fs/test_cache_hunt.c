@@ -487,7 +487,7 @@ static void make_files(struct hunt *h)
 	assert_int_equal(
 		link(path("%s/f0", h->c->nodes[0].mount), path("%s/f0.link", h->c->nodes[0].mount)),
 		0);
-	cluster_agree(h->c);
+	cluster_settle(h->c);
 }
 
 /* Puts a writer into a container, with its own mount and PID namespaces. */

@@ -468,7 +468,7 @@ static void no_old_save_overwrites_a_later_one_of_another_machine(void **state)
 	fds[2] = must_open(on_victim(names[2]), O_WRONLY | O_CREAT);
 	fds[3] = begin_held_save(names[3], "mine");
 	assert_int_equal(write_text(fds[2], "mine"), 0);
-	cluster_agree(victim.cluster);
+	cluster_settle(victim.cluster);
 	/* The others commit the command, and the victim can't apply what its own log lacks. */
 	breakpoint_set(AT_LOGGING);
 	struct blocked_call *call = blocked_begin((struct blocked_call){CALL_FSYNC, .fd = fds[2]});
@@ -574,7 +574,7 @@ static void no_append_doubles_among_those_of_other_machines(void **state)
 	int log = must_open(on_victim("log"), O_WRONLY | O_APPEND);
 	/* The file gets later times than those of the victim's command. */
 	assert_int_equal(write_text(log, "2") || file_append(on_other("log"), "a"), 0);
-	cluster_agree(victim.cluster);
+	cluster_settle(victim.cluster);
 	struct blocked_call *call = die_with_committed_append(log);
 	assert_int_equal(file_append(on_other("log"), "b"), 0);
 	victim_start();

@@ -358,7 +358,7 @@ static void a_held_save_that_timed_out_does_not_land_late(void **state)
 	assert_true(wait_until(saves_newer, NULL, CLUSTER_WAIT_MS));
 	node_continue(c, 0);
 	assert_true(wait_until(appends_line, NULL, CLUSTER_WAIT_MS));
-	cluster_agree(c);
+	cluster_settle(c);
 	shell("grep -q ^newer $b/f");
 }
 
@@ -413,7 +413,7 @@ static void save_and_read_back(const char *script, const char *name)
 		int fd = open(at(0, "t/d/f"), O_WRONLY | O_CLOEXEC);
 		echo(fd, "");
 		shell(script);
-		cluster_agree(c);
+		cluster_settle(c);
 		echo(fd, "new\n");
 		assert_int_equal(close(fd), 0);
 		if (!file_is(at(0, name), "new\n"))
@@ -765,10 +765,10 @@ static void a_plain_save_is_one_log_entry(void **state)
 	(void)state;
 	c = cluster_up(1, "timeout=20s");
 	assert_int_equal(file_write(at(0, "f"), "old"), 0);
-	cluster_agree(c);
+	cluster_settle(c);
 	uint64_t before = node_number(c, 0, "applied_index");
 	assert_int_equal(file_write(at(0, "f"), "new"), 0);
-	cluster_agree(c);
+	cluster_settle(c);
 	assert_int_equal(node_number(c, 0, "applied_index"), before + 1);
 }
 

@@ -77,11 +77,11 @@ static void times_lead(struct cluster *c)
 	for (int i = 0; i < 3; i++) {
 		snprintf(words[i], sizeof(words[i]), "v%d", i);
 		revs[i] = write_and_tell(c, i % c->count, "d/key", words[i]);
-		cluster_agree(c);
+		cluster_settle(c);
 		snprintf(times[i], sizeof(times[i]), "%s", moment(0));
 	}
 	assert_int_equal(unlink(at(c, 0, "d/key")), 0);
-	cluster_agree(c);
+	cluster_settle(c);
 	for (int node = 0; node < c->count; node++) {
 		const char *m = c->nodes[node].mount;
 		for (int i = 0; i < 3; i++) {
@@ -126,7 +126,7 @@ static void a_time_is_settled_once_something_later_is_known(struct cluster *c)
 		snprintf(when, sizeof(when), "%s", moment(0));
 		ssize_t size = file_read(at(c, last, path("moving@%s", when)), now, sizeof(now));
 		behind += size < 0 || strcmp(now, text) != 0;
-		cluster_agree(c);
+		cluster_settle(c);
 		assert_true(file_is(at(c, last, path("moving@%s", when)), text));
 	}
 	note("of 50 times, the other node was behind at %d", behind);
@@ -145,7 +145,7 @@ static void a_compacted_time_is_no_data(struct cluster *c)
 	tallyctl(c, 0, &r, "compact", path("%llu", (unsigned long long)floor), NULL);
 	assert_int_equal(r.status, 0);
 	run_done(&r);
-	cluster_agree(c);
+	cluster_settle(c);
 	for (int node = 0; node < c->count; node++) {
 		assert_int_equal(try_open(at(c, node, path("gone@%s", early)), O_RDONLY), -ENODATA);
 		assert_int_equal(try_open(at(c, node, path("@%s", early)), O_RDONLY), -ENODATA);
@@ -176,7 +176,7 @@ static void a_compacted_tree_cannot_be_opened(struct cluster *c)
 	tallyctl(c, 0, &r, "compact", path("%d", now), NULL);
 	assert_int_equal(r.status, 0);
 	run_done(&r);
-	cluster_agree(c);
+	cluster_settle(c);
 	assert_int_equal(try_open(at(c, 0, path("@%d/old/f", then)), O_RDONLY), -ENODATA);
 	assert_int_equal(try_open(at(c, 0, path("@%d/old", then)), O_RDONLY | O_DIRECTORY),
 			 -ENODATA);
@@ -313,7 +313,7 @@ static void programs_read_the_past(struct cluster *c)
 {
 	unsigned long long then = make_tree(c);
 	int last = c->count - 1;
-	cluster_agree(c);
+	cluster_settle(c);
 	const char *m = c->nodes[last].mount;
 
 	shell(1,
@@ -365,7 +365,7 @@ static void links_stay_in_the_past(struct cluster *c)
 	unsigned long long then = make_tree(c);
 	char target[64];
 
-	cluster_agree(c);
+	cluster_settle(c);
 	for (int node = 0; node < c->count; node++) {
 		const char *m = c->nodes[node].mount;
 		assert_true(file_is(path("%s/@%llu/conf/sub/link", m, then), "one\ntwo\n"));
@@ -388,7 +388,7 @@ static void attributes_are_those_of_then(struct cluster *c)
 
 	assert_int_equal(setxattr(at(c, 0, "conf/app"), "user.note", "later", 5, 0), 0);
 	assert_int_equal(chmod(at(c, 0, "conf/app"), 0644), 0);
-	cluster_agree(c);
+	cluster_settle(c);
 	assert_int_equal(stat(path("%s/@%llu/conf/app", m, then), &st), 0);
 	assert_int_equal(st.st_mode, S_IFREG | 0600);
 	assert_int_equal(st.st_mtim.tv_sec, 1580608922);
@@ -422,7 +422,7 @@ static void the_revisions_of_a_key_are_listed(struct cluster *c)
 	unsigned long long three = write_and_tell(c, 0, "listed", "333");
 	int last = c->count - 1;
 
-	cluster_agree(c);
+	cluster_settle(c);
 	/* The oldest version is listed first. */
 	shell(0, path("%llu\n%llu\n%llu\n", one, two, three),
 	      path("ls -U %s/listed@", c->nodes[last].mount));
@@ -520,7 +520,7 @@ static void the_settled_past_needs_no_quorum(void **state)
 	unsigned long long rev = write_and_tell(c, leader, "f", "one");
 	snprintf(when, sizeof(when), "%s", moment(0));
 	write_and_tell(c, leader, "f", "two");
-	cluster_agree(c);
+	cluster_settle(c);
 	node_kill(c, leader);
 	node_kill(c, (leader + 2) % 3);
 	double began = now_seconds();

@@ -149,7 +149,7 @@ static void world_watch(struct world *x, struct cluster *c)
 	x->here = x->c->nodes[0].mount;
 	x->there = x->c->nodes[1].mount;
 	assert_int_equal(mkdir(path("%s/d", x->there), 0755), 0);
-	cluster_agree(x->c);
+	cluster_settle(x->c);
 	watcher_open(&x->w);
 	watcher_add(&x->w, 0, path("%s/d", x->here));
 }
@@ -165,7 +165,7 @@ static void expect(struct world *x, const char *expected)
 {
 	char mark[64], whole[8192];
 
-	cluster_agree(x->c);
+	cluster_settle(x->c);
 	x->marks++;
 	assert_int_equal(mkdir(path("%s/d/mark%d", x->there, x->marks), 0755), 0);
 	snprintf(mark, sizeof(mark), "create:mark%d/ ", x->marks);

@@ -31,7 +31,7 @@ static int lock_directory(const char *dir)
 				 file_write(path("%s/sub/f", top), "old"),
 			 0);
 	assert_int_equal(setxattr(path("%s/f", top), "user.old", "1", 1, 0), 0);
-	cluster_agree(victim.cluster);
+	cluster_settle(victim.cluster);
 	int fd = must_open(on_victim(path("%s/lock", dir)), O_RDWR);
 	assert_int_equal(errno_of(flock(fd, LOCK_EX)), 0);
 	return fd;
@@ -55,7 +55,7 @@ static void lose_locks(void)
 
 static uint64_t revision(void)
 {
-	cluster_agree(victim.cluster);
+	cluster_settle(victim.cluster);
 	return node_number(victim.cluster, 0, "revision");
 }
 
@@ -522,7 +522,7 @@ static void a_lock_on_a_file_that_was_replaced_fences_its_directory(void **state
 	assert_int_equal(errno_of(flock(lock, LOCK_UN)), 0);
 	assert_int_equal(file_write(on_other("d/tmp"), ""), 0);
 	assert_int_equal(rename(on_other("d/tmp"), on_other("d/lock")), 0);
-	cluster_agree(victim.cluster);
+	cluster_settle(victim.cluster);
 	assert_int_equal(errno_of(flock(lock, LOCK_EX)), 0);
 	lose_locks();
 	expect_fenced("d");

@@ -23,7 +23,7 @@ static int old_file(const char *name)
 {
 	assert_int_equal(file_write(on_other(name), "old"), 0);
 	assert_int_equal(chmod(on_other(name), 0666), 0);
-	cluster_agree(victim.cluster);
+	cluster_settle(victim.cluster);
 	return must_open(on_victim(name), O_RDWR);
 }
 
@@ -122,7 +122,7 @@ static void a_holder_keeps_its_lock_without_a_majority(void **state)
 	for (int i = 0; i < 3; i++)
 		victim_link(i, true);
 	assert_int_equal(ask(fd), 0);
-	cluster_agree(victim.cluster);
+	cluster_settle(victim.cluster);
 	expect_held(fd);
 	note("the lock has outlasted %u s without a majority", seconds);
 }

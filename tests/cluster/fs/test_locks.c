@@ -42,7 +42,7 @@ static int whole(int fd, int operation)
 static void open_everywhere(struct cluster *c, const char *name, int fds[3])
 {
 	assert_int_equal(file_write(path("%s/%s", c->nodes[0].mount, name), "0"), 0);
-	cluster_agree(c);
+	cluster_settle(c);
 	for (int i = 0; i < 3; i++)
 		fds[i] = open_on(c, i, name, O_RDWR);
 }
@@ -403,7 +403,7 @@ static void what_the_one_before_wrote_is_there_through_an_old_descriptor(void **
 	struct cluster *c = cluster_up(3, "consistency=serial");
 	int pids[3], each = rounds(60);
 	assert_int_equal(file_write(path("%s/f", c->nodes[0].mount), "0\n"), 0);
-	cluster_agree(c);
+	cluster_settle(c);
 	for (int i = 0; i < 3; i++) {
 		const char *file = path("%s/f", c->nodes[i].mount);
 		if ((pids[i] = fork()) == 0)
@@ -414,7 +414,7 @@ static void what_the_one_before_wrote_is_there_through_an_old_descriptor(void **
 		assert_true(run_wait(pids[i], 2 * CLUSTER_WAIT_MS, &status));
 		assert_int_equal(status, 0);
 	}
-	cluster_agree(c);
+	cluster_settle(c);
 	assert_true(file_is(path("%s/f", c->nodes[1].mount), path("%d\n", 3 * each)));
 }
 
@@ -856,7 +856,7 @@ static void a_lock_that_is_requested_again_after_a_timeout_is_kept(void **state)
 	node_continue(c, there);
 	node_continue(c, third);
 	waiter_join(&again);
-	cluster_agree(c);
+	cluster_settle(c);
 	if (again.result == -ETIMEDOUT)
 		again.result = whole(fds[here], LOCK_EX);
 	assert_int_equal(again.result, 0);

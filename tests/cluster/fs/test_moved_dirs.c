@@ -56,7 +56,7 @@ static void arrive(void)
 	if (mode->mirror)
 		mirror_sync(cluster, node);
 	else if (mode->lags)
-		cluster_agree(cluster);
+		cluster_settle(cluster);
 }
 
 static void make_there(const char *dir, const char *text)

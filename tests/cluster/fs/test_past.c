@@ -90,7 +90,7 @@ static void expect(struct cluster *c, int line, int error, uid_t uid, enum way w
 	va_start(args, format);
 	vsnprintf(name, sizeof(name), format, args);
 	va_end(args);
-	cluster_agree(c);
+	cluster_settle(c);
 	for (int i = 0; i < c->count; i++) {
 		assert_int_equal(chdir(c->nodes[i].mount), 0);
 		become(uid);

@@ -259,7 +259,7 @@ static void make_all(struct shared *s)
 		name_it(&actor);
 		replace(&actor);
 	}
-	cluster_agree(s->c);
+	cluster_settle(s->c);
 }
 
 static void hammer(const char *options, bool serial)

@@ -56,7 +56,7 @@ static void replace(const struct scene *s)
 	assert_int_equal(file_write(fresh, "version"), 0);
 	assert_int_equal(chmod(fresh, 0666), 0);
 	assert_int_equal(rename(fresh, file_on(s, s->replacer)), 0);
-	cluster_agree(s->c);
+	cluster_settle(s->c);
 }
 
 static int open_and_read(const struct scene *s)
@@ -141,7 +141,7 @@ static struct cluster *up(const char *options)
 
 	assert_int_equal(chmod(c->dir, 0755), 0);
 	assert_int_equal(mkdir(path("%s/d", c->nodes[0].mount), 0755), 0);
-	cluster_agree(c);
+	cluster_settle(c);
 	return c;
 }
 

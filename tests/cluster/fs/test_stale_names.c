@@ -409,7 +409,7 @@ static void run(struct scene *s, const struct replacement *r, const struct call 
 	s->caller = (s->other + 1) % s->c->count;
 	for (size_t i = 0; i < count; i++)
 		make_versions(s, dir_of(s, s->other, i));
-	cluster_agree(s->c);
+	cluster_settle(s->c);
 	for (size_t i = 0; i < count; i++) {
 		cache_path(dir_of(s, s->caller, i));
 		held[i] =
@@ -423,7 +423,7 @@ static void run(struct scene *s, const struct replacement *r, const struct call 
 	node_continue(s->c, s->caller);
 	for (size_t i = 0; i < count; i++)
 		assert_true(run_wait(pids[i], CLUSTER_WAIT_MS, &statuses[i]));
-	cluster_agree(s->c);
+	cluster_settle(s->c);
 	for (size_t i = 0; i < count; i++) {
 		const char *wrong = judge(r, &calls[i], outcome_of(s, i), statuses[i]);
 		if (wrong)
@@ -475,7 +475,7 @@ static void a_change_through_a_descriptor_stays_with_its_file(void **state)
 	(void)state;
 	assert_int_equal(file_write(path("%s/f", there), "old"), 0);
 	assert_int_equal(file_write(path("%s/own", there), "old"), 0);
-	cluster_agree(s.c);
+	cluster_settle(s.c);
 	int fd = open(path("%s/f", here), O_RDONLY), own = open(path("%s/own", here), O_RDONLY);
 	move(there, "f", "moved", 0);
 	assert_int_equal(fchmod(fd, 0600), 0);

@@ -107,7 +107,7 @@ static const char *long_line(int i)
 static void a_file_that_grows_is_followed(struct cluster *c, int reader, int writer)
 {
 	assert_int_equal(mknod(at(c, writer, "log"), S_IFREG | 0644, 0), 0);
-	cluster_agree(c);
+	cluster_settle(c);
 	struct tail *t = &(struct tail){0};
 	tail_start(t, c->dir, "-f", at(c, reader, "log"), "");
 	append(t, at(c, writer, "log"), "from nothing\n");
@@ -136,7 +136,7 @@ static void a_file_that_grows_is_followed(struct cluster *c, int reader, int wri
 static void a_name_is_followed(struct cluster *c, int reader, int writer)
 {
 	assert_int_equal(file_write(at(c, writer, "name"), "the first file\n"), 0);
-	cluster_agree(c);
+	cluster_settle(c);
 	struct tail *t = &(struct tail){0};
 	tail_start(t, c->dir, "-F", at(c, reader, "name"), "the first file\n");
 	append(t, at(c, writer, "name"), "its second line\n");
@@ -154,7 +154,7 @@ static void a_name_is_followed(struct cluster *c, int reader, int writer)
 static void a_file_that_is_cut_is_followed(struct cluster *c, int reader, int writer)
 {
 	assert_int_equal(file_write(at(c, writer, "cut"), "what was in it before\n"), 0);
-	cluster_agree(c);
+	cluster_settle(c);
 	struct tail *t = &(struct tail){0};
 	tail_start(t, c->dir, "-f", at(c, reader, "cut"), "what was in it before\n");
 	assert_int_equal(truncate(at(c, writer, "cut"), 0), 0);
@@ -273,11 +273,11 @@ static void a_descriptor_keeps_what_was_written_anew_elsewhere(void **state)
 	int fd = open_at(c, 1, "f");
 	assert_next(fd, "the old text");
 	assert_int_equal(file_write(at(c, 0, "f"), "The old text is another one"), 0);
-	cluster_agree(c);
+	cluster_settle(c);
 	assert_next(fd, "");
 	/* The old descriptor does not see appends to the new text either. */
 	assert_int_equal(file_append(at(c, 0, "f"), ", and longer"), 0);
-	cluster_agree(c);
+	cluster_settle(c);
 	assert_next(fd, "");
 	assert_int_equal(lseek(fd, 0, SEEK_END), 12);
 	assert_int_equal(lseek(fd, 0, SEEK_SET), 0);
@@ -303,7 +303,7 @@ static void handles_and_mappings_of_a_serial_mount_grow_together(void **state)
 	(void)state;
 	struct cluster *c = cluster_up(2, SERIAL);
 	assert_int_equal(file_write(at(c, 0, "f"), "opened"), 0);
-	cluster_agree(c);
+	cluster_settle(c);
 	int fd = open_at(c, 1, "f");
 	const char *map = mmap(NULL, 4096, PROT_READ, MAP_PRIVATE, fd, 0);
 	assert_ptr_not_equal(map, MAP_FAILED);
@@ -320,7 +320,7 @@ static void handles_and_mappings_of_a_serial_mount_grow_together(void **state)
 	assert_next(fd, "+here");
 	/* This write is not an append, so the descriptor and the mapping keep their content. */
 	assert_int_equal(file_write(at(c, 0, "f"), "written anew, and longer than before"), 0);
-	cluster_agree(c);
+	cluster_settle(c);
 	assert_true(wait_until(has_size, &(struct sized){open_at(c, 1, "f"), 36}, SHOWN_MS));
 	assert_true(has_size(&(struct sized){fd, 17}));
 	assert_string_equal(map, "opened+added+here");

@@ -366,7 +366,7 @@ static void hunt(const char *options, bool linearizable)
 			file_write(path("%s/f%d", h->c->nodes[0].mount, f), "000001 00000000\n"),
 			0);
 	}
-	cluster_agree(h->c);
+	cluster_settle(h->c);
 	note("%s: seed %u", options, seed);
 	h->until = now_seconds() + rounds(2);
 	for (int i = 0; i < count; i++)

@@ -331,7 +331,7 @@ static void three_nodes_tell_the_same(const char *options)
 	int fd[3];
 	pthread_t writers[2];
 	assert_int_equal(mkdir(path("%s/d", c->nodes[0].mount), 0755), 0);
-	cluster_agree(c);
+	cluster_settle(c);
 	for (int i = 0; i < 3; i++)
 		fd[i] = open_watch(path("%s/d/@watch", c->nodes[i].mount), 0);
 	char dirs[2][160];

@@ -58,7 +58,7 @@ static ino_t a_file_keeps_its_number(struct cluster *c, int node, const char *na
 	assert_int_equal(number_of(fd), number);
 	assert_int_equal(number_at(path("%s/%s", m, name)), number);
 	assert_int_equal(close(fd), 0);
-	cluster_agree(c);
+	cluster_settle(c);
 	for (int i = 0; i < c->count; i++)
 		assert_int_equal(number_when_opened(path("%s/%s", c->nodes[i].mount, name)),
 				 number);
@@ -74,7 +74,7 @@ static void numbers_are_kept_and_never_shared(struct cluster *c)
 	all[count++] = a_file_keeps_its_number(c, 0, "exclusive", O_EXCL);
 	all[count++] = a_file_keeps_its_number(c, c->count - 1, "truncated", O_TRUNC);
 	assert_int_equal(mkdir(path("%s/dir", c->nodes[0].mount), 0755), 0);
-	cluster_agree(c);
+	cluster_settle(c);
 	all[count++] = number_at(path("%s/dir", c->nodes[0].mount));
 	for (int i = 0; i < MANY; i++) {
 		const char *name = path("%s/dir/f%d", c->nodes[i % c->count].mount, i);

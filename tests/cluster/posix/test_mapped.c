@@ -195,7 +195,7 @@ static void revisions_are_mapped_side_by_side(const char *options, int writer)
 	struct cluster *c = cluster_shared(2, options);
 	for (int i = 0; i < 4; i++) {
 		assert_int_equal(file_write(at(c, writer, "f"), pages_of(letters[i])), 0);
-		cluster_agree(c);
+		cluster_settle(c);
 		assert_true(wait_until(has_content, &(struct content){at(c, 1, "f"), letters[i]},
 				       SHOWN_MS));
 		int fd = open_at(c, 1, "f");

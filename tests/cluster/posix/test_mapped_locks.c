@@ -41,7 +41,7 @@ static struct cluster *cluster_with_page(int count, const char *options)
 	static const char zeros[PAGE];
 	struct cluster *c = cluster_up(count, options);
 	assert_int_equal(file_put(at(c, 0, "f"), 0, zeros, PAGE), 0);
-	cluster_agree(c);
+	cluster_settle(c);
 	return c;
 }
 

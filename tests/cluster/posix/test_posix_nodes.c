@@ -91,7 +91,7 @@ static void settle(struct cluster *c, bool serial)
 {
 	posix_as_root();
 	if (serial)
-		cluster_agree(c);
+		cluster_settle(c);
 }
 
 static void every_type_is_the_same_on_all_nodes(struct cluster *c, bool serial)

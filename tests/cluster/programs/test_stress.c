@@ -23,7 +23,7 @@ static void expect_clean(const struct run_result *r)
 static void expect_well(struct cluster *c)
 {
 	char names[256], health[64];
-	cluster_agree(c);
+	cluster_settle(c);
 	for (int i = 0; i < c->count; i++) {
 		dir_names(path("%s/work", c->nodes[i].mount), names, sizeof(names));
 		assert_string_equal(names, "");

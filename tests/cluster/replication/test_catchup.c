@@ -103,7 +103,7 @@ static void outgrow_log(struct cluster *c, int writer)
 /* Kills node `away`, and then writes until it needs a snapshot. */
 static void leave_behind(struct cluster *c, int away, int writer)
 {
-	cluster_agree(c);
+	cluster_settle(c);
 	node_kill(c, away);
 	outgrow_log(c, writer);
 }
@@ -177,13 +177,13 @@ static void a_node_away_for_long_gets_a_snapshot_while_writing_goes_on(void **st
 	pthread_join(thread, NULL);
 	if (done < 10)
 		cluster_fail("only %d small files were written meanwhile", done);
-	cluster_agree(c);
+	cluster_settle(c);
 	must_hold_large(c, away, LARGE_FILES);
 	assert_true(file_is(path("%s/old", c->nodes[away].mount), "old"));
 	assert_int_equal(file_write(path("%s/new", c->nodes[away].mount), "new"), 0);
 	assert_int_equal(node_end(c, away), 0);
 	node_start(c, away);
-	cluster_agree(c);
+	cluster_settle(c);
 	assert_true(file_is(path("%s/new", c->nodes[away].mount), "new"));
 	assert_int_equal(access(path("%s/store.old", c->nodes[away].data), F_OK), -1);
 	assert_int_equal(access(path("%s/store.new", c->nodes[away].data), F_OK), -1);
@@ -207,7 +207,7 @@ static void a_receiver_killed_in_the_middle_goes_on_from_there(void **state)
 	if (from == 0)
 		cluster_fail("it began anew");
 	note("goes on from byte %llu", from);
-	cluster_agree(c);
+	cluster_settle(c);
 	must_hold_large(c, away, LARGE_FILES);
 }
 
@@ -223,7 +223,7 @@ static void the_leader_killed_in_the_middle_is_no_more_than_a_delay(void **state
 	node_start(c, leader);
 	node_wait(c, away);
 	wait_for_log(c, away, "a snapshot is in place");
-	cluster_agree(c);
+	cluster_settle(c);
 	must_hold_large(c, away, LARGE_FILES);
 }
 
@@ -244,7 +244,7 @@ static void a_mount_that_missed_changes_shows_its_root_as_it_is(void **state)
 	int leader = cluster_leader(c), away = (leader + 1) % 3;
 	assert_int_equal(stat(c->nodes[away].mount, &st), 0);
 	write_large(c, leader, 0, LARGE_FILES);
-	cluster_agree(c);
+	cluster_settle(c);
 	node_stop(c, away);
 	assert_int_equal(chmod(c->nodes[leader].mount, 0700), 0);
 	tallyctl(c, leader, &r, "compact",

@@ -47,12 +47,12 @@ static void the_floor_is_the_same_on_every_node_and_path(void **state)
 	assert_int_equal(mkdir(path("%s/d", m), 0755), 0);
 	for (int i = 1; i <= 5; i++)
 		assert_int_equal(file_write(path("%s/d/f", m), number((uint64_t)i)), 0);
-	cluster_agree(c);
+	cluster_settle(c);
 	uint64_t last = node_number(c, 0, "revision");
 	expect(c, 1, 0, "compacted revision", "compact", number(last - 1), NULL);
 	expect(c, 2, 1, "has been compacted already", "compact", number(last - 1), NULL);
 	expect(c, 2, 1, "still to come", "compact", number(last + 1), NULL);
-	cluster_agree(c);
+	cluster_settle(c);
 	for (int i = 0; i < 3; i++) {
 		const char *mount = c->nodes[i].mount;
 		assert_int_equal(node_number(c, i, "compact_revision"), last - 1);
@@ -80,7 +80,7 @@ static void the_floor_is_the_same_on_every_node_and_path(void **state)
 	node_end(c, 2);
 	node_start(c, 2);
 	assert_int_equal(file_write(path("%s/d/f", m), "6"), 0);
-	cluster_agree(c);
+	cluster_settle(c);
 	char hashes[3][80];
 	for (int i = 0; i < 3; i++) {
 		struct run_result r;
@@ -370,7 +370,7 @@ static void a_node_that_holds_something_else_stops_and_says_so(void **state)
 	char text[16];
 	assert_int_equal(file_write(path("%s/f", m), "one"), 0);
 	assert_int_equal(file_write(path("%s/other", m), "x"), 0);
-	cluster_agree(c);
+	cluster_settle(c);
 	assert_int_equal(node_end(c, 2), 0);
 	falsify(path("%s/store", c->nodes[2].data), "f");
 	node_start(c, 2);

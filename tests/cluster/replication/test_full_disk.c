@@ -132,7 +132,7 @@ static void users_who_fill_the_disks_stop_neither_readers_nor_root(void **state)
 	run_done(&r);
 	await_health(c, -1, "ok");
 	assert_int_equal(file_write(path("%s/again", m), "there is room"), 0);
-	cluster_agree(c);
+	cluster_settle(c);
 	same_daemons(c, pids);
 }
 
@@ -195,7 +195,7 @@ static void a_full_member_fails_only_its_own_calls(void **state)
 	script_refuses(c, "cat $m3/kept", 1, "No space left");
 	assert_int_equal(set_xattr_as_user(c->nodes[0].mount), 0);
 	assert_int_equal(unlink(path("%s/ballast", c->nodes[2].data)), 0);
-	cluster_agree(c);
+	cluster_settle(c);
 	await_health(c, -1, "ok");
 	script_says(c, "test ! -e $m1/own; echo more >$m3/more; cat $m3/kept", "new\n");
 	same_daemons(c, pids);
@@ -220,7 +220,7 @@ static void a_full_member_that_lags_is_not_asked_to_lead(void **state)
 	struct cluster *c = up_with_full_member("timeout=30s");
 	script_refuses(c, "ctl1 --timeout 30s move-leader n3", 1, "n3 cannot keep up");
 	assert_int_equal(unlink(path("%s/ballast", c->nodes[2].data)), 0);
-	cluster_agree(c);
+	cluster_settle(c);
 	await_health(c, -1, "ok");
 	script_says(c, "ctl1 --timeout 30s move-leader n3", "leader n3\n");
 }
@@ -244,7 +244,7 @@ static void a_full_member_takes_its_mount_over_without_a_command(void **state)
 	script_says(c, "echo first >$m3/first", "");
 	assert_int_equal(node_end(c, 2), 0);
 	node_start(c, 2);
-	cluster_agree(c);
+	cluster_settle(c);
 	fill_third_member(c);
 	script_says(c, "ls -l $m3 >before", "");
 	assert_int_equal(node_end(c, 2), 0);
@@ -392,7 +392,7 @@ static void a_small_follower_catches_up_after_a_burst(void **state)
 	int error = write_often(c->nodes[0].mount, 500);
 	assert_true(error == 0 || error == ENOSPC);
 	node_continue(c, SMALL);
-	cluster_agree(c);
+	cluster_settle(c);
 	assert_int_equal(write_often(c->nodes[0].mount, 5000), 0);
 	await_health(c, -1, "ok");
 }
@@ -443,7 +443,7 @@ static void a_member_without_room_for_a_snapshot_stops_no_writes(void **state)
 	char *m = c->nodes[0].mount;
 	for (int i = 0; i < 20; i++)
 		assert_int_equal(file_put(path("%s/%d", m, i), O_TRUNC, data, sizeof(data)), 0);
-	cluster_agree(c);
+	cluster_settle(c);
 	node_kill(c, 2);
 	/* A new leader counts every member as alive for one election timeout. If it trims its log
 	 * within that time, it offers the dead member a snapshot, and retains the log for
@@ -467,7 +467,7 @@ static void a_member_without_room_for_a_snapshot_stops_no_writes(void **state)
 	assert_int_equal(unlink(path("%s/ballast", c->nodes[2].data)), 0);
 	assert_int_equal(mount(NULL, c->nodes[2].data, NULL, MS_REMOUNT, "size=96m"), 0);
 	await_health(c, -1, "ok");
-	cluster_agree(c);
+	cluster_settle(c);
 }
 
 static bool logs_have_grown(void *mount)

@@ -182,7 +182,7 @@ static void a_kill_of_any_node_under_load_loses_nothing_acknowledged(void **stat
 			acked += atomic_load(&writers[i].acked) + writers[i].hot_acked;
 		}
 	}
-	cluster_agree(c);
+	cluster_settle(c);
 	note("SIGKILL under load: %d rounds, %d writes acknowledged, none lost", count, acked);
 	note("killed leader: %d times; the next write was done after %.2f s on average, %.2f s at "
 	     "most",

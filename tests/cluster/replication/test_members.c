@@ -233,7 +233,7 @@ static void a_dead_member_is_replaced_with_one_command_each(void **state)
 	int leader = cluster_leader(c), dead = leader == 2 ? 1 : 2;
 	int other = 3 - leader - dead;
 	assert_int_equal(file_write(path("%s/f", c->nodes[0].mount), "kept"), 0);
-	cluster_agree(c);
+	cluster_settle(c);
 	node_kill(c, dead);
 	/* tallyctl recover waits 5 seconds for the daemon to exit. The dead member needs that long
 	 * anyway to count as silent. */
@@ -325,7 +325,7 @@ static void a_node_that_finds_its_data_damaged_gets_a_copy_by_itself(void **stat
 	int lost = (cluster_leader(c) + 1) % 3, other = (lost + 1) % 3;
 	assert_int_equal(file_write(path("%s/f", c->nodes[0].mount), "what a bit was flipped in"),
 			 0);
-	cluster_agree(c);
+	cluster_settle(c);
 	assert_true(member_line(c, other, c->nodes[lost].name, before, role));
 	for (int round = 0; round < 2; round++) {
 		assert_int_equal(node_end(c, lost), 0);
@@ -372,7 +372,7 @@ static void a_node_without_its_data_cannot_cause_a_lost_write(void **state)
 {
 	(void)state;
 	struct cluster *c = cluster_up(3, "timeout=2s");
-	cluster_agree(c);
+	cluster_settle(c);
 	int keeper = cluster_leader(c), behind = (keeper + 1) % 3, lost = (keeper + 2) % 3;
 	node_stop(c, behind);
 	assert_int_equal(file_write(path("%s/precious", c->nodes[keeper].mount), "acknowledged"),
@@ -494,7 +494,7 @@ static void the_only_survivor_begins_a_new_cluster(void **state)
 		expect(c, 0, 0, "", "member", "add", "n4", "127.0.0.1:1", "--learner");
 		expect(c, 0, 0, "", "member", "remove", "n4");
 	}
-	cluster_agree(c);
+	cluster_settle(c);
 	node_kill(c, 0);
 	node_kill(c, 1);
 	/* The daemon is still shutting down when the unmount returns. */

@@ -222,14 +222,14 @@ static void without_a_quorum_linearizable_times_out_and_serial_answers(void **st
 	snprintf(c->nodes[2].options, sizeof(c->nodes[2].options), "consistency=serial");
 	cluster_start(c);
 	assert_int_equal(file_write(path("%s/f", c->nodes[0].mount), "value"), 0);
-	cluster_agree(c);
+	cluster_settle(c);
 
 	stop_all_but(c, 0);
 	expect_no_quorum_on_linearizable(c, 0);
 	continue_all(c);
 	assert_true(file_is(path("%s/f", c->nodes[0].mount), "value"));
 
-	cluster_agree(c);
+	cluster_settle(c);
 	stop_all_but(c, 2);
 	for (int i = 0; i < 100; i++) {
 		double begin = now_seconds();
@@ -241,7 +241,7 @@ static void without_a_quorum_linearizable_times_out_and_serial_answers(void **st
 	expect_timeout("write on a serial mount", error, now_seconds() - begin);
 	continue_all(c);
 	assert_int_equal(file_write(path("%s/f", c->nodes[1].mount), "after"), 0);
-	cluster_agree(c);
+	cluster_settle(c);
 	for (int i = 0; i < NODES; i++)
 		assert_true(file_is(path("%s/f", c->nodes[i].mount), "after"));
 }
@@ -351,7 +351,7 @@ static void control_files_never_wait_for_the_cluster(void **state)
 	const char *m = c->nodes[1].mount;
 	struct stat st;
 	assert_int_equal(file_write(path("%s/f", m), "value"), 0);
-	cluster_agree(c);
+	cluster_settle(c);
 	stop_all_but(c, 1);
 	expect_control_files(c, 1);
 	/* The control files also answer once the node knows that there is no leader. */
@@ -386,7 +386,7 @@ static void two_of_three_ended_and_restarted_agree_again(void **state)
 	for (int i = 0; i < NODES; i++)
 		assert_true(file_is(path("%s/f", c->nodes[i].mount), "value"));
 	assert_int_equal(file_write(path("%s/f", c->nodes[stays].mount), "after"), 0);
-	cluster_agree(c);
+	cluster_settle(c);
 }
 
 static bool is_gone(void *ctx)

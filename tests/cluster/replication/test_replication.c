@@ -82,7 +82,7 @@ static void what_one_mount_writes_the_others_read(void **state)
 	assert_true(file_is(path("%s/e0/f", c->nodes[2].mount), "from 0"));
 	assert_int_equal(try_open(path("%s/d0/f", c->nodes[0].mount), O_RDONLY), -ENOENT);
 	assert_int_equal(try_open(path("%s/d1/f", c->nodes[0].mount), O_RDONLY), -ENOENT);
-	cluster_agree(c);
+	cluster_settle(c);
 }
 
 static void *create_exclusively(void *arg)
@@ -467,7 +467,7 @@ static void a_name_reserved_on_one_node_is_refused_on_the_others(void **state)
 	node_start(c, 0);
 	assert_int_equal(file_write(path("%s/alive", c->nodes[0].mount), "x"), 0);
 	assert_int_equal(try_open(there, O_WRONLY | O_CREAT | O_EXCL), 0);
-	cluster_agree(c);
+	cluster_settle(c);
 }
 
 static void a_serial_mount_includes_its_own_writes_and_never_goes_back(void **state)

@@ -83,7 +83,7 @@ static void write_some(struct cluster *c, int i, const char *text)
 {
 	for (int k = 0; k < 10; k++)
 		assert_int_equal(file_write(in(c, i, path("f%d", k)), text), 0);
-	cluster_agree(c);
+	cluster_settle(c);
 }
 
 static void make_leader(struct cluster *c, int i)

@@ -288,7 +288,7 @@ static void users_do_their_worst(uint64_t quota)
 #if !defined(__SANITIZE_ADDRESS__) && !defined(__SANITIZE_THREAD__)
 	assert_in_range(most.memory, 1, MEMORY_BYTES_MAX);
 #endif
-	cluster_agree(c);
+	cluster_settle(c);
 	remove_users_files(c);
 	munmap(t, sizeof(*t));
 }

@@ -43,7 +43,7 @@ static void a_read_from_outside_needs_a_majority(void **state)
 
 	(void)state;
 	assert_int_equal(file_write(path("%s/f", c->nodes[1].mount), "1"), 0);
-	cluster_agree(c);
+	cluster_settle(c);
 	assert_true(file_is(path("%s/f", c->nodes[0].mount), "1"));
 	node_kill(c, 1);
 	assert_int_equal(file_read(path("%s/f", c->nodes[0].mount), text, sizeof(text)),

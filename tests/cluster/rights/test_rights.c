@@ -1078,7 +1078,7 @@ static void a_held_directory_shows_no_attributes_of_its_successor(void)
 static void exchange_there(const char *name, const char *name2)
 {
 	works(renameat2(AT_FDCWD, there(name), AT_FDCWD, there(name2), RENAME_EXCHANGE));
-	cluster_agree(cluster);
+	cluster_settle(cluster);
 }
 
 /* Makes "e", where any user could have put the link "f" to root's file "shadow". */
@@ -1107,7 +1107,7 @@ static void a_call_in_a_removed_directory_follows_no_link_of_its_successor(void)
 	plant_link();
 	int fd = (int)works(open(here("d"), O_PATH));
 	works(rename(there("e"), there("d")));
-	cluster_agree(cluster);
+	cluster_settle(cluster);
 	refused(ENOENT, fchmodat(fd, "f", 0666, 0));
 	equal(posix_mode(there("shadow")), 0600);
 }
@@ -1122,7 +1122,7 @@ static void a_removed_directory_shows_no_name_of_the_directory_at_its_path(void)
 	works(symlink(there("shadow"), there("e/sub/f")));
 	int fd = (int)works(open(here("d"), O_PATH));
 	works(rename(there("e"), there("d")));
-	cluster_agree(cluster);
+	cluster_settle(cluster);
 	refused(ENOENT, fchmodat(fd, "sub/f", 0666, 0));
 	equal(posix_mode(there("shadow")), 0600);
 }
@@ -1177,7 +1177,7 @@ static void a_listing_leads_to_no_file_of_the_directory_that_takes_its_path(void
 	works(mkdir(there("closed"), 0700));
 	put_there("d/f", "public", 0, 0644);
 	put_there("d/other", "public", 0, 0644);
-	cluster_agree(cluster);
+	cluster_settle(cluster);
 	as_alice();
 	int listing = (int)works(open(here("d"), O_RDONLY));
 	works(lseek(listing, 1, SEEK_SET));
@@ -1187,7 +1187,7 @@ static void a_listing_leads_to_no_file_of_the_directory_that_takes_its_path(void
 	exchange_there("d", "closed");
 	works(rename(there("closed/f"), there("d/f")));
 	put_there("d/f", "secret", 0, 0644);
-	cluster_agree(cluster);
+	cluster_settle(cluster);
 	as_alice();
 	works(getdents64(listing, &entry, sizeof(entry)));
 	equal(openat(listing, "f", O_RDONLY), -1);

@@ -1,0 +1,130 @@
+/* Tests the metric tallyfs_settled, and so cluster_settle, on which most other tests rely. The
+ * daemons always run with delays here. Each test changes something on n1, settles, and then looks
+ * once at what only background work can have brought about. */
+#include "tests/lib/cluster.h"
+#include "tests/lib/files.h"
+
+#include <fcntl.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/inotify.h>
+#include <sys/mman.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#define ROUNDS 10
+
+static struct cluster *c;
+
+static void up(const char *options)
+{
+	preload_require();
+	c = cluster_shared(2, options);
+}
+
+static const char *at(int node, const char *name)
+{
+	return path("%s/%s", c->nodes[node].mount, name);
+}
+
+static void cached_names_are_current(void **state)
+{
+	(void)state;
+	up("consistency=serial");
+	for (int i = 1; i <= ROUNDS; i++) {
+		struct stat st;
+		assert_int_equal(file_write(at(0, "new"), path("%*s", i, "")), 0);
+		assert_int_equal(rename(at(0, "new"), at(0, "f")), 0);
+		cluster_settle(c);
+		assert_int_equal(stat(at(1, "f"), &st), 0);
+		assert_int_equal(st.st_size, i);
+	}
+}
+
+static void mapped_pages_are_current(void **state)
+{
+	(void)state;
+	up("consistency=serial");
+	assert_int_equal(file_write(at(0, "log"), "x"), 0);
+	cluster_settle(c);
+	int fd = open(at(1, "log"), O_RDONLY | O_CLOEXEC), current = 0;
+	char *map = mmap(NULL, ROUNDS + 1, PROT_READ, MAP_SHARED, fd, 0);
+	assert_true(map != MAP_FAILED);
+	for (int i = 1; i <= ROUNDS && map[0] == 'x'; i++) {
+		assert_int_equal(file_append(at(0, "log"), "y"), 0);
+		cluster_settle(c);
+		current += map[i] == 'y';
+	}
+	munmap(map, ROUNDS + 1);
+	close(fd);
+	assert_int_equal(current, ROUNDS);
+}
+
+static void working_directories_have_moved(void **state)
+{
+	char link[PATH_MAX];
+	int moved = 0;
+	(void)state;
+	up("consistency=serial");
+	assert_int_equal(mkdir(at(1, "0"), 0755), 0);
+	int fd = open(at(1, "0"), O_PATH | O_CLOEXEC);
+	cluster_settle(c);
+	for (int i = 1; i <= ROUNDS; i++) {
+		assert_int_equal(rename(at(0, path("%d", i - 1)), at(0, path("%d", i))), 0);
+		cluster_settle(c);
+		memset(link, 0, sizeof(link));
+		assert_true(readlink(path("/proc/self/fd/%d", fd), link, sizeof(link) - 1) > 0);
+		moved += strcmp(link, at(1, path("%d", i))) == 0;
+	}
+	close(fd);
+	assert_int_equal(moved, ROUNDS);
+}
+
+/* The last reference to the file is the mapping, so only the RELEASE publishes the change. */
+static void released_files_are_published(void **state)
+{
+	(void)state;
+	up("consistency=serial");
+	assert_int_equal(file_write(at(0, "f"), "-"), 0);
+	for (int i = 0; i < ROUNDS; i++) {
+		int fd = open(at(0, "f"), O_RDWR | O_CLOEXEC);
+		char *map = mmap(NULL, 1, PROT_READ | PROT_WRITE, MAP_SHARED, fd, 0);
+		assert_true(map != MAP_FAILED);
+		close(fd);
+		map[0] = (char)('a' + i);
+		munmap(map, 1);
+		cluster_settle(c);
+		assert_true(file_is(at(1, "f"), path("%c", 'a' + i)));
+	}
+}
+
+static void inotify_events_are_raised(void **state)
+{
+	char events[4096];
+	int raised = 0;
+	(void)state;
+	up("inotify");
+	int fd = inotify_init1(IN_NONBLOCK | IN_CLOEXEC);
+	assert_true(inotify_add_watch(fd, c->nodes[1].mount, IN_CREATE) >= 0);
+	for (int i = 0; i < ROUNDS; i++) {
+		assert_int_equal(mkdir(at(0, path("%d", i)), 0755), 0);
+		cluster_settle(c);
+		raised += read(fd, events, sizeof(events)) > 0;
+	}
+	close(fd);
+	assert_int_equal(raised, ROUNDS);
+}
+
+int main(void)
+{
+	const struct CMUnitTest tests[] = {
+		cmocka_unit_test_teardown(cached_names_are_current, cluster_leave),
+		cmocka_unit_test_teardown(mapped_pages_are_current, cluster_leave),
+		cmocka_unit_test_teardown(working_directories_have_moved, cluster_leave),
+		cmocka_unit_test_teardown(released_files_are_published, cluster_leave),
+		cmocka_unit_test_teardown(inotify_events_are_raised, cluster_leave),
+	};
+	setenv("TEST_LAG_MS", "50", 1);
+	return cmocka_run_group_tests(tests, NULL, cluster_teardown);
+}
