@@ -38,7 +38,7 @@ static void a_real_etc_survives_the_death_of_the_leader(void **state)
 	assert_int_equal(status, 0);
 	assert_true(file_is(log, ""));
 	node_start(c, leader);
-	cluster_agree(c);
+	cluster_settle(c);
 
 	for (int n = 1; n <= 3; n++)
 		script_says(
