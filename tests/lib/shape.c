@@ -111,49 +111,11 @@ void shape_settle(void)
 		cluster_settle(cluster);
 }
 
-struct expectation {
-	const char *name;
-	const char *format;
-	const char *text;
-};
-
-/* A serial mount shows a change only once its kernel has been notified, which shape_settle can't
- * see. A linearizable mount gets one try. */
-static bool is_shown(bool (*shows)(void *expectation), struct expectation e)
-{
-	return shape_serial() ? wait_until(shows, &e, SHAPE_WAIT_MS) : shows(&e);
-}
-
-static bool shows_text(void *expectation)
-{
-	const struct expectation *e = expectation;
-
-	return file_is(e->name, e->text);
-}
-
-static bool shows_nothing(void *expectation)
-{
-	const struct expectation *e = expectation;
-
-	return access(e->name, F_OK) != 0;
-}
-
-static bool shows_attributes(void *expectation)
-{
-	const struct expectation *e = expectation;
-	struct run_result r;
-
-	run_shell(&r, "stat -c '%s' %s", e->format, e->name);
-	bool same = r.status == 0 && strcmp(r.out, path("%s\n", e->text)) == 0;
-	run_done(&r);
-	return same;
-}
-
 static void expect_at(const char *name, const char *text)
 {
 	size_t size = 0;
 
-	if (!is_shown(shows_text, (struct expectation){.name = name, .text = text})) {
+	if (!file_is(name, text)) {
 		const char *found = file_load(name, &size);
 		cluster_fail("%s holds %s (%zu), not %s", name, found ? found : "nothing", size,
 			     text);
@@ -170,18 +132,18 @@ void expect_file(const char *name, const char *text)
 void expect_gone(const char *name)
 {
 	shape_settle();
-	assert_true(is_shown(shows_nothing, (struct expectation){.name = here("%s", name)}));
-	assert_true(is_shown(shows_nothing, (struct expectation){.name = there("%s", name)}));
+	assert_int_not_equal(access(here("%s", name), F_OK), 0);
+	assert_int_not_equal(access(there("%s", name), F_OK), 0);
 }
 
 static void expect_stat_at(const char *name, const char *format, const char *output)
 {
 	struct run_result r;
 
-	if (is_shown(shows_attributes, (struct expectation){name, format, output}))
-		return;
 	run_shell(&r, "stat -c '%s' %s", format, name);
-	cluster_fail("%s is %s%s, not %s", name, r.out, r.err, output);
+	if (r.status != 0 || strcmp(r.out, path("%s\n", output)) != 0)
+		cluster_fail("%s is %s%s, not %s", name, r.out, r.err, output);
+	run_done(&r);
 }
 
 void expect_stat(const char *name, const char *format, const char *output)

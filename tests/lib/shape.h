@@ -15,8 +15,6 @@
 
 #include "tests/lib/cluster.h"
 
-#define SHAPE_WAIT_MS 10000
-
 /* Runs the tests on each shape, and returns the number of failures for main() to return. If
  * sanitizers make the tests slow, only the three-node shapes run. */
 int shape_run(const struct CMUnitTest *tests, size_t count);
@@ -35,8 +33,7 @@ bool shape_serial(void);
  * directory on the mount. Fails the test unless the script exits with `status` and prints `output`.
  * A NULL `output` matches anything. */
 void shell(int status, const char *output, const char *script);
-/* Waits until each node has applied all changes made on the other. Linearizable mounts need no
- * wait. The kernel of a serial mount can lag longer, so the next three functions wait for that. */
+/* Calls cluster_settle if the mounts are serial. Linearizable mounts must need no wait. */
 void shape_settle(void);
 /* Asserts that the file contains `text` on both nodes. */
 void expect_file(const char *name, const char *text);

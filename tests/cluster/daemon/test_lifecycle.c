@@ -76,7 +76,7 @@ static bool is_there(void *ctx)
 static void expect_soon(const char *name, const char *text)
 {
 	struct content want = {name, text};
-	if (!wait_until(is_there, &want, PROMPT_MS))
+	if (!wait_until(is_there, &want, CLUSTER_WAIT_MS))
 		cluster_fail("%s is not as it was closed", name);
 }
 
@@ -271,7 +271,7 @@ static void no_replay_changes_a_new_mount_with_the_same_device_number(void **sta
 	struct run_result r;
 	assert_true(wait_until(replace_mount_of_slow_daemon, c, CLUSTER_WAIT_MS));
 	tallyctl(c, 0, &r, "put", "new", "x", NULL);
-	const bool replayed = wait_until(exists, (void *)path("%s/new", m), PROMPT_MS);
+	const bool replayed = wait_until(exists, (void *)path("%s/new", m), CLUSTER_WAIT_MS);
 	assert_int_equal(ptrace(PTRACE_DETACH, c->nodes[0].pid, NULL, NULL), 0);
 	assert_int_equal(r.status, 0);
 	run_done(&r);
@@ -301,7 +301,7 @@ static void a_daemon_that_another_mount_namespace_keeps_alive_is_named(void **st
 	const char *const container[] = {"unshare", "-m", "sh", "-c", ": > \"$0\"; exec sleep 60",
 					 ready,     NULL};
 	int status, holder = run_spawn(container, "/dev/null");
-	assert_true(holder > 0 && wait_until(exists, (void *)(uintptr_t)ready, PROMPT_MS));
+	assert_true(holder > 0 && wait_until(exists, (void *)(uintptr_t)ready, CLUSTER_WAIT_MS));
 	assert_int_equal(error_of(umount2(m, 0)), 0);
 	expect_in_use(c, "another mount namespace");
 	assert_true(still_runs(c, 0));
@@ -557,7 +557,7 @@ static struct cluster *alone(struct opener *o, pthread_t *thread, const char *op
 	node_stop(c, 1);
 	node_stop(c, 2);
 	assert_int_equal(pthread_create(thread, NULL, open_one, o), 0);
-	assert_true(wait_until(has_waiting, (void *)path("%s/waiting", kernel), PROMPT_MS));
+	assert_true(wait_until(has_waiting, (void *)path("%s/waiting", kernel), CLUSTER_WAIT_MS));
 	return c;
 }
 

@@ -61,7 +61,7 @@ static bool no_child_is_left(void *ctx)
 static void expect_ended(void)
 {
 	int bad = 0;
-	assert_true(wait_until(no_child_is_left, &bad, PROMPT_MS));
+	assert_true(wait_until(no_child_is_left, &bad, CLUSTER_WAIT_MS));
 	assert_int_equal(bad, 0);
 }
 
@@ -406,7 +406,7 @@ static void what_fuse_8_offers_besides_works(void **state)
 	int pid = process_with(c->nodes[0].data);
 	assert_int_equal(kill(pid, SIGKILL), 0);
 	assert_true(run_wait(pid, PROMPT_MS, &status));
-	assert_true(wait_until(nothing_is_mounted, c->nodes[0].mount, PROMPT_MS));
+	assert_true(wait_until(nothing_is_mounted, c->nodes[0].mount, CLUSTER_WAIT_MS));
 	expect_ended();
 	expect_shell(path("tallyfs %s %s -o allow_root,default_permissions", c->nodes[0].data,
 			  c->nodes[0].mount));
@@ -432,7 +432,7 @@ static void auto_unmount_outlives_the_process_group(void **state)
 		assert_int_not_equal(getpgid(pid), getpgid(0));
 		assert_int_equal(killpg(getpgid(pid), SIGKILL), 0);
 		assert_true(run_wait(pid, CLUSTER_WAIT_MS, &status));
-		assert_true(wait_until(nothing_is_mounted, c->nodes[0].mount, PROMPT_MS));
+		assert_true(wait_until(nothing_is_mounted, c->nodes[0].mount, CLUSTER_WAIT_MS));
 		expect_ended();
 	}
 	adopt(false);

@@ -153,40 +153,13 @@ static void cache_attributes(const char *dir)
 	assert_int_equal(statx(AT_FDCWD, dir, AT_STATX_FORCE_SYNC, STATX_MODE, &st), 0);
 }
 
-static bool is_private(void *name)
-{
-	struct stat st;
-	return stat(name, &st) == 0 && (st.st_mode & 07777) == 0700;
-}
-
-static bool is_open_to_all(void *name)
-{
-	return !is_private(name);
-}
-
-/* Waits until the kernel of `node` has been notified of all changes so far. Notifications come in
- * order, and nothing else tells a kernel the new mode of a directory that it has cached. The
- * notification about the top directory follows a whole batch of events, so a second change is
- * awaited too. */
-static void await_notifications(const struct cluster *c, int node)
-{
-	const char *marker = at(c, node, "marker");
-	assert_int_equal(mkdir(marker, 0755), 0);
-	cache_attributes(marker);
-	assert_false(is_private((void *)marker));
-	assert_int_equal(chmod(at(c, (node + 1) % 3, "marker"), 0700), 0);
-	assert_true(wait_until(is_private, (void *)marker, 5000));
-	assert_int_equal(chmod(at(c, (node + 1) % 3, "marker"), 0755), 0);
-	assert_true(wait_until(is_open_to_all, (void *)marker, 5000));
-}
-
 static void a_linearizable_open_stat_or_opendir_is_one_request_with_one_round(void **state)
 {
 	(void)state;
 	struct cluster *c = cluster_up(3, NULL);
 	int node = cluster_leader(c);
 	make_files(c);
-	await_notifications(c, node);
+	cluster_settle(c);
 	read_and_stat(c, node);
 	cache_attributes(at(c, node, "d"));
 	struct asked a = asked_by(c, node, stat_it);
@@ -249,10 +222,17 @@ static double shown_after(const struct cluster *c, int node, const char *name, c
 	return (now_seconds() - began) * 1e3;
 }
 
-/* Reads the file until the kernel has cached all of it for that mount. */
-static void warm(const struct cluster *c, int node, const char *name, const char *text)
+static void expect_shown(struct cluster *c, int node, const char *name, const char *text)
 {
-	shown_after(c, node, name, text);
+	cluster_settle(c);
+	if (!shows(&(struct expected){at(c, node, name), text}))
+		cluster_fail("%s does not show \"%s\"", name, text ? text : "(nothing)");
+}
+
+/* Reads the file until the kernel has cached all of it for that mount. */
+static void warm(struct cluster *c, int node, const char *name, const char *text)
+{
+	expect_shown(c, node, name, text);
 	for (int i = 0; i < 5; i++)
 		assert_true(file_is(at(c, node, name), text));
 }
@@ -290,10 +270,11 @@ static void a_remote_change_shows_within_100_ms(void **state)
 	assert_true(most < 20 * SHOWN_MS);
 }
 
-static bool mode_is(void *ctx)
+static mode_t mode_of(const char *name)
 {
 	struct stat st;
-	return stat(ctx, &st) == 0 && (st.st_mode & 07777) == 0600;
+	assert_int_equal(stat(name, &st), 0);
+	return st.st_mode & 07777;
 }
 
 static void remote_attributes_and_directories_show(void **state)
@@ -304,18 +285,19 @@ static void remote_attributes_and_directories_show(void **state)
 	assert_int_equal(file_write(at(c, 0, "d/f"), "in d"), 0);
 	warm(c, 2, "d/f", "in d");
 	assert_int_equal(chmod(at(c, 0, "d/f"), 0600), 0);
-	assert_true(wait_until(mode_is, (void *)at(c, 2, "d/f"), 5000));
+	cluster_settle(c);
+	assert_int_equal(mode_of(at(c, 2, "d/f")), 0600);
 	assert_true(file_is(at(c, 2, "d/f"), "in d"));
 	/* The directory is renamed. A new directory takes its name, with another file in it. */
 	assert_int_equal(rename(at(c, 0, "d"), at(c, 0, "e")), 0);
-	shown_after(c, 2, "d/f", NULL);
-	shown_after(c, 2, "e/f", "in d");
+	expect_shown(c, 2, "d/f", NULL);
+	expect_shown(c, 2, "e/f", "in d");
 	assert_int_equal(mkdir(at(c, 0, "d"), 0755), 0);
 	assert_int_equal(file_write(at(c, 0, "d/f"), "another"), 0);
-	shown_after(c, 2, "d/f", "another");
+	expect_shown(c, 2, "d/f", "another");
 	warm(c, 2, "e/f", "in d");
 	assert_int_equal(file_write(at(c, 0, "e/f"), "changed there"), 0);
-	shown_after(c, 2, "e/f", "changed there");
+	expect_shown(c, 2, "e/f", "changed there");
 }
 
 /* --- changes on this mount --- */
@@ -359,12 +341,6 @@ static void a_local_change_shows_at_once(void **state)
 
 /* --- handles --- */
 
-static bool has_no_name(void *fd)
-{
-	struct stat st;
-	return fstat(*(int *)fd, &st) == 0 && st.st_nlink == 0;
-}
-
 /* The descriptor must read `text`, and fstat(2) must report the size of that text. */
 static void assert_reads(int fd, const char *text)
 {
@@ -376,13 +352,20 @@ static void assert_reads(int fd, const char *text)
 	assert_int_equal(st.st_size, strlen(text));
 }
 
-static int open_warm(const struct cluster *c, int node, const char *name, const char *text)
+static int open_warm(struct cluster *c, int node, const char *name, const char *text)
 {
 	warm(c, node, name, text);
 	int fd = open(at(c, node, name), O_RDONLY | O_CLOEXEC);
 	assert_true(fd >= 0);
 	assert_reads(fd, text);
 	return fd;
+}
+
+static nlink_t links_of(int fd)
+{
+	struct stat st;
+	assert_int_equal(fstat(fd, &st), 0);
+	return st.st_nlink;
 }
 
 static void a_handle_goes_on_reading_what_it_opened(void **state)
@@ -392,7 +375,7 @@ static void a_handle_goes_on_reading_what_it_opened(void **state)
 	assert_int_equal(file_write(at(c, 0, "f"), "the first"), 0);
 	int first = open_warm(c, 2, "f", "the first");
 	assert_int_equal(file_write(at(c, 0, "f"), "2nd"), 0);
-	shown_after(c, 2, "f", "2nd");
+	expect_shown(c, 2, "f", "2nd");
 	assert_reads(first, "the first");
 	/* A write on this mount shows at once through descriptors of the same version, and through
 	 * no other descriptor. */
@@ -405,9 +388,9 @@ static void a_handle_goes_on_reading_what_it_opened(void **state)
 	assert_true(file_is(at(c, 2, "f"), "the"));
 	int third = open_warm(c, 2, "f", "the");
 	assert_int_equal(unlink(at(c, 0, "f")), 0);
-	shown_after(c, 2, "f", NULL);
+	expect_shown(c, 2, "f", NULL);
 	assert_reads(third, "the");
-	assert_true(wait_until(has_no_name, &third, CLUSTER_WAIT_MS));
+	assert_int_equal(links_of(third), 0);
 	close(first);
 	close(second);
 	close(third);
@@ -421,8 +404,8 @@ static void an_open_file_that_is_replaced_elsewhere_loses_its_link(void **state)
 	int fd = open_warm(c, 1, "f", "replaced");
 	assert_int_equal(file_write(at(c, 0, "g"), "new"), 0);
 	assert_int_equal(rename(at(c, 0, "g"), at(c, 0, "f")), 0);
-	shown_after(c, 1, "f", "new");
-	assert_true(wait_until(has_no_name, &fd, 5000));
+	expect_shown(c, 1, "f", "new");
+	assert_int_equal(links_of(fd), 0);
 	assert_reads(fd, "replaced");
 	close(fd);
 }
@@ -441,7 +424,8 @@ static void an_open_file_that_is_renamed_elsewhere_replaces_a_cached_name(void *
 	warm(c, 1, "f", "replaced");
 	assert_int_equal(rename(at(c, 0, "g"), at(c, 0, "f")), 0);
 	/* Without a notification, the kernel would keep the name for 10 s. */
-	assert_true(wait_until(mode_is, (void *)at(c, 1, "f"), 5000));
+	cluster_settle(c);
+	assert_int_equal(mode_of(at(c, 1, "f")), 0600);
 	close(fd);
 }
 
@@ -458,7 +442,8 @@ static void attributes_of_an_open_file_change_in_place(void **state)
 	assert_reads(fd, "content");
 	assert_int_equal(chmod(at(c, 0, "f"), 0644), 0);
 	assert_int_equal(chmod(at(c, 0, "f"), 0600), 0);
-	assert_true(wait_until(mode_is, (void *)at(c, 1, "f"), 5000));
+	cluster_settle(c);
+	assert_int_equal(mode_of(at(c, 1, "f")), 0600);
 	assert_int_equal(rename(at(c, 1, "f"), at(c, 1, "g")), 0);
 	assert_true(file_is(at(c, 1, "g"), "content"));
 	assert_reads(fd, "content");
@@ -479,7 +464,7 @@ static void a_file_can_be_mapped_shared_for_reading(void **state)
 	close(fd);
 	assert_string_equal(map, "mapped");
 	assert_int_equal(file_write(at(c, 0, "f"), "changed"), 0);
-	shown_after(c, 1, "f", "changed");
+	expect_shown(c, 1, "f", "changed");
 	assert_string_equal(map, "mapped");
 	munmap(map, 4096);
 }
@@ -520,7 +505,9 @@ static void many_remote_changes_cost_no_second_lookups(void **state)
 	/* The first changed file stays in the kernel, and with it the directory. */
 	assert_int_equal(file_write(at(c, 0, "d/large"), "changed"), 0);
 	assert_int_equal(file_write(at(c, 0, "d/small"), "changed"), 0);
-	assert_true(wait_until(has_forgotten, c, 5000));
+	cluster_settle(c);
+	/* The kernel sends FORGET when it likes. */
+	assert_true(wait_until(has_forgotten, c, CLUSTER_WAIT_MS));
 	struct asked a = asked_by(c, 1, stat_it);
 	assert_int_equal(of(&a, "lookup"), ROUNDS);
 	assert_int_equal(a.barriers, ROUNDS);

@@ -601,12 +601,6 @@ static void compact_on_other(void)
 	victim_ctl(1, path("compact %d", (int)node_number(victim.cluster, 1, "revision")));
 }
 
-static bool victim_has_compacted(void *ctx)
-{
-	(void)ctx;
-	return node_number(victim.cluster, 0, "compact_revision") > 0;
-}
-
 static bool other_has_half(void *ctx)
 {
 	(void)ctx;
@@ -642,7 +636,8 @@ static void a_save_whose_first_part_is_gone_fails_and_mixes_nothing(void **state
 	victim_start();
 	assert_int_equal(file_write(on_other("f"), "the other save"), 0);
 	compact_on_other();
-	assert_true(wait_until(victim_has_compacted, NULL, CLUSTER_WAIT_MS));
+	cluster_settle(victim.cluster);
+	assert_true(node_number(victim.cluster, 0, "compact_revision") > 0);
 	victim_restart("");
 	assert_int_equal(write_text(fd, " too"), 0);
 	assert_int_equal(errno_of(close(fd)), -EIO);
@@ -659,7 +654,8 @@ static void a_logger_outlives_the_version_that_it_has_opened(void **state)
 	assert_int_equal(write_text(log, "old") || fsync(log), 0);
 	assert_int_equal(truncate(on_other("log"), 0), 0);
 	compact_on_other();
-	assert_true(wait_until(victim_has_compacted, NULL, CLUSTER_WAIT_MS));
+	cluster_settle(victim.cluster);
+	assert_true(node_number(victim.cluster, 0, "compact_revision") > 0);
 	assert_int_equal(write_text(log, "1"), 0);
 	victim_restart("");
 	victim_crash();

@@ -139,7 +139,6 @@ struct world {
 	const char *here;
 	const char *there;
 	struct watcher w;
-	int marks;
 };
 
 /* Watches the directory d on the first of two running nodes. */
@@ -159,18 +158,20 @@ static void world_make(struct world *x, const char *options)
 	world_watch(x, cluster_up(2, options));
 }
 
-/* Exactly these events must have been raised since the last call. Events come in order, so a marker
- * directory made on the other node shows where they end. */
+/* Records all events that the changes so far raise. */
+static void take_all(struct world *x)
+{
+	cluster_settle(x->c);
+	while (take(&x->w))
+		;
+}
+
+/* Exactly these events must have been raised since the last call. */
 static void expect(struct world *x, const char *expected)
 {
-	char mark[64], whole[8192];
+	const char *whole = path("%s%s", expected, *expected ? " " : "");
 
-	cluster_settle(x->c);
-	x->marks++;
-	assert_int_equal(mkdir(path("%s/d/mark%d", x->there, x->marks), 0755), 0);
-	snprintf(mark, sizeof(mark), "create:mark%d/ ", x->marks);
-	wait_for(&x->w, mark);
-	snprintf(whole, sizeof(whole), "%s%s%s", expected, *expected ? " " : "", mark);
+	take_all(x);
 	if (strcmp(x->w.seen, whole) != 0)
 		cluster_fail("the events are:\n%s\nand not:\n%s", x->w.seen, whole);
 	x->w.size = 0;
@@ -406,7 +407,8 @@ static void nothing_outside_of_the_mount_is_touched(void **state)
 	shell(x.there, "echo 2 > d/f && chmod 600 d/f && rm d/f");
 	shell(x.there, path("ln -sf %s d/g", outside));
 	shell(x.there, "touch d/end && rm d/end");
-	wait_for(&x.w, "delete:end ");
+	take_all(&x);
+	assert_true(ends_with(&x.w, "delete:end "));
 	struct stat st;
 	assert_int_equal(stat(outside, &st), 0);
 	assert_int_equal(st.st_mode & 0777, 0644);
@@ -482,7 +484,8 @@ static void under_load_no_event_is_missing_or_doubled(void **state)
 		assert_null(failed);
 	}
 	assert_int_equal(mkdir(path("%s/d/end", x.there), 0755), 0);
-	wait_for(&x.w, "create:end/ ");
+	take_all(&x);
+	assert_true(ends_with(&x.w, "create:end/ "));
 	static const char *const words[][2] = {{"create", ""},      {"open", ""},
 					       {"modify", ""},      {"close_write", ""},
 					       {"moved_from", ""},  {"moved_to", "-moved"},
@@ -601,7 +604,8 @@ static void a_replay_gives_a_directory_no_mode_of_the_one_that_takes_its_path(vo
 	(void)state;
 	int closed = exchange_elsewhere(&x);
 	shell(x.there, "mkdir d/sub closed/in && mv d/sub closed/in/ && mkdir d/end");
-	wait_for(&x.w, "create:end/ ");
+	take_all(&x);
+	assert_true(ends_with(&x.w, "create:end/ "));
 	assert_int_equal(statx(closed, "", AT_EMPTY_PATH | AT_STATX_DONT_SYNC, STATX_MODE, &st), 0);
 	close(closed);
 	assert_int_equal(st.stx_mode, S_IFDIR | 0700);

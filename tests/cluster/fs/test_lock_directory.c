@@ -59,16 +59,12 @@ static uint64_t revision(void)
 	return node_number(victim.cluster, 0, "revision");
 }
 
-static bool can_be_saved(void *name)
-{
-	return file_write(name, "next") == 0;
-}
-
 /* The kernel reports the last close a moment after close(2) has returned. */
 static void let_go(int lock, const char *name)
 {
 	close(lock);
-	assert_true(wait_until(can_be_saved, (void *)on_victim(name), CLUSTER_WAIT_MS));
+	cluster_settle(victim.cluster);
+	assert_int_equal(file_write(on_victim(name), "next"), 0);
 }
 
 /* --- Each kind of change --- */
@@ -333,7 +329,8 @@ static void the_end_of_a_program_that_is_cut_off_frees_no_bytes(void **state)
 	assert_int_equal(errno_of(close(unsent)), -EIO);
 	assert_int_equal(errno_of(close(sent)), -EIO);
 	assert_true(file_is(on_other("d/f"), "old") && file_is(on_other("d/g"), "old"));
-	assert_true(wait_until(can_be_saved, (void *)on_victim("d/f"), CLUSTER_WAIT_MS));
+	cluster_settle(victim.cluster);
+	assert_int_equal(file_write(on_victim("d/f"), "next"), 0);
 }
 
 /* The command of each file's first close is in flight when a second call comes. That call waits for

@@ -64,11 +64,6 @@ static int lock_file(const struct cluster *c)
 	return fd;
 }
 
-static bool can_be_saved(void *name)
-{
-	return file_write(name, "next") == 0;
-}
-
 static void assert_fenced(const struct cluster *c)
 {
 	const char *f = at(c, 0, "f"), *tmp = at(c, 0, "sub/tmp");
@@ -106,7 +101,8 @@ static void no_way_of_changing_the_file_passes_a_lost_lock(void **state)
 	assert_true(file_is(f, "old"));
 	/* The kernel reports the last close a moment after close(2) has returned. */
 	close(locked);
-	assert_true(wait_until(can_be_saved, (void *)f, CLUSTER_WAIT_MS));
+	cluster_settle(c);
+	assert_int_equal(file_write(f, "next"), 0);
 }
 
 static void the_fence_covers_the_name_of_a_file_that_was_replaced_or_removed(void **state)
@@ -141,11 +137,6 @@ static void the_close_of_its_owner_ends_the_fence_of_an_fcntl_lock(void **state)
 	close(locked);
 	assert_int_equal(file_write(at(c, 0, "f"), "next"), 0);
 	close(duplicate);
-}
-
-static bool can_be_locked(void *fd)
-{
-	return flock(*(int *)fd, LOCK_EX | LOCK_NB) == 0;
 }
 
 static void the_next_holder_does_not_publish_writes_of_a_lost_lock(void **state)
@@ -197,7 +188,8 @@ static void an_unlock_publishes_what_another_descriptor_wrote(void **state)
 	assert_int_equal(flock(locked, LOCK_EX), 0);
 	assert_int_equal(pwrite(writer, "X", 1, 0), 1);
 	close(locked);
-	assert_true(wait_until(can_be_locked, &next, CLUSTER_WAIT_MS));
+	cluster_settle(c);
+	assert_int_equal(flock(next, LOCK_EX | LOCK_NB), 0);
 	assert_true(file_is(at(c, 1, "f"), "Xew"));
 	close(writer);
 	close(next);

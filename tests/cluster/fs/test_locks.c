@@ -693,11 +693,6 @@ static void closing_a_lock_publishes_what_another_descriptor_wrote_under_it(void
 		close(fds[i]);
 }
 
-static bool holds_old(void *name)
-{
-	return file_is(name, "old");
-}
-
 /* The program retries the writeback. */
 static void what_was_pending_under_a_lost_lock_never_lands(void **state)
 {
@@ -715,7 +710,8 @@ static void what_was_pending_under_a_lost_lock_never_lands(void **state)
 		assert_int_equal(close(fd) == 0 ? 0 : -errno, -EIO);
 		/* This mount shows the refused data until RELEASE says that no duplicate descriptor
 		 * is left. */
-		assert_true(wait_until(holds_old, (void *)f, CLUSTER_WAIT_MS));
+		cluster_settle(c);
+		assert_true(file_is(f, "old"));
 		assert_int_equal(xattr_number(f, "user.tallyfs.version"), 1);
 	}
 }

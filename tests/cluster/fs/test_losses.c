@@ -125,11 +125,6 @@ static bool is_forgotten(void *id)
 	       node_id(on_victim("d/t")) != *(uint64_t *)id;
 }
 
-static bool takes_append(void *name)
-{
-	return file_append(name, "x") == 0;
-}
-
 static void expect_loss(int error)
 {
 	const char *t = on_victim("d/t");
@@ -145,7 +140,8 @@ static void expect_loss(int error)
 	assert_true(wait_until(is_forgotten, &(uint64_t){node_id(t)}, CLUSTER_WAIT_MS));
 	expect_marked(error);
 	/* Neither an append nor an edit makes the file whole. */
-	assert_true(wait_until(takes_append, (void *)t, CLUSTER_WAIT_MS));
+	cluster_settle(victim.cluster);
+	assert_int_equal(file_append(t, "x"), 0);
 	assert_int_equal(file_put(t, 0, "y", 1), 0);
 	victim_restart("");
 	expect_marked(error);

@@ -172,11 +172,6 @@ static void a_descriptor_follows_its_directory_and_the_one_above(void)
 	}
 }
 
-static bool is_new(void *dir)
-{
-	return file_is(here(path("%s/f", (char *)dir)), "new");
-}
-
 /* The call through the descriptor must not make the next call count as its repetition. */
 static void a_path_leads_to_what_has_it_now(void)
 {
@@ -208,8 +203,9 @@ static void a_path_leads_to_what_has_it_now(void)
 			arrive();
 			works(access(there(name), F_OK));
 		}
-		/* A mount that lags must not need the 10 seconds after which a name times out. */
-		holds(mode->lags ? wait_until(is_new, live, 5000) : is_new(live));
+		if (mode->lags)
+			cluster_settle(cluster);
+		holds(file_is(here(path("%s/f", live)), "new"));
 		if (i % 2 == 0)
 			works(close(dir));
 	}
@@ -364,12 +360,18 @@ static bool works_in(void *name)
 	return getcwd(now, sizeof(now)) && strcmp(now, here(name)) == 0;
 }
 
-static bool works_nowhere(void *unused)
+static void expect_cwd(const char *name)
+{
+	cluster_settle(cluster);
+	holds(works_in((void *)name));
+}
+
+static void expect_no_cwd(void)
 {
 	char now[PATH_MAX];
 
-	(void)unused;
-	return !getcwd(now, sizeof(now)) && errno == ENOENT;
+	cluster_settle(cluster);
+	holds(!getcwd(now, sizeof(now)) && errno == ENOENT);
 }
 
 static void exchange_there(const char *a, const char *b)
@@ -386,7 +388,7 @@ static void getcwd_follows_into_a_closed_directory_that_the_kernel_does_not_know
 	if (geteuid() == 0)
 		works(chown(there("p"), 54321, 54321));
 	move_there("d", "p/q/e");
-	holds(wait_until(works_in, "p/q/e", CLUSTER_WAIT_MS));
+	expect_cwd("p/q/e");
 	equal(posix_stat("..").st_ino, posix_stat(there("p/q")).st_ino);
 }
 
@@ -399,9 +401,9 @@ static void getcwd_follows_to_a_name_that_another_directory_had(void)
 	works(fchdir(hold("new")));
 	move_there("p/live", "p/old");
 	move_there("new", "p/live");
-	holds(wait_until(works_in, "p/live", CLUSTER_WAIT_MS));
+	expect_cwd("p/live");
 	works(fchdir(old));
-	holds(wait_until(works_in, "p/old", CLUSTER_WAIT_MS));
+	expect_cwd("p/old");
 }
 
 static void getcwd_follows_exchanges_and_chains_of_moves_above_it(void)
@@ -413,17 +415,17 @@ static void getcwd_follows_exchanges_and_chains_of_moves_above_it(void)
 	int a = hold("a/in"), b = hold("b/in");
 	exchange_there("a", "b");
 	works(fchdir(a));
-	holds(wait_until(works_in, "b/in", CLUSTER_WAIT_MS));
+	expect_cwd("b/in");
 	works(fchdir(b));
-	holds(wait_until(works_in, "a/in", CLUSTER_WAIT_MS));
+	expect_cwd("a/in");
 	for (int i = 0; i < 10; i++)
 		move_there(i ? path("c%d", i - 1) : "a", path("c%d", i));
-	holds(wait_until(works_in, "c9/in", CLUSTER_WAIT_MS));
+	expect_cwd("c9/in");
 	/* The parent moves below its child. */
 	move_there("b/in", "out");
 	move_there("b", "out/b");
 	move_there("c9", "out/b/c");
-	holds(wait_until(works_in, "out/b/c/in", CLUSTER_WAIT_MS));
+	expect_cwd("out/b/c/in");
 }
 
 /* The old path would lead to the successor. */
@@ -437,11 +439,11 @@ static void getcwd_fails_in_a_removed_directory(void)
 	works(rmdir(there("d/in")));
 	move_there("next", "d");
 	works(fchdir(inner));
-	holds(wait_until(works_nowhere, NULL, CLUSTER_WAIT_MS));
+	expect_no_cwd();
 	works(fchdir(outer));
-	holds(wait_until(works_nowhere, NULL, CLUSTER_WAIT_MS));
+	expect_no_cwd();
 	works(fchdir(next));
-	holds(wait_until(works_in, "d", CLUSTER_WAIT_MS));
+	expect_cwd("d");
 }
 
 /* The kernel can move no dentry during a rename between directories, nor below itself. */

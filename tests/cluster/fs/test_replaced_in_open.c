@@ -100,24 +100,16 @@ static void watch_opens(const char *dir)
 	}
 }
 
-/* Until the caller's kernel is notified, a serial mount has the old file under the name. fanotify
- * could not open that file for its event. */
-static bool caller_has_newest(void *scene)
-{
-	const struct scene *s = scene;
-	struct stat here, there;
-
-	return stat(file_on(s, s->caller), &here) == 0 &&
-	       stat(file_on(s, s->replacer), &there) == 0 && here.st_ino == there.st_ino;
-}
-
 /* Returns the number of the kernel's attempts to open the file. */
 static int assert_opens(const struct scene *s)
 {
 	int attempts = 0, status;
+	struct stat here, there;
 
 	replace(s);
-	assert_true(wait_until(caller_has_newest, (void *)(uintptr_t)s, CLUSTER_WAIT_MS));
+	assert_int_equal(stat(file_on(s, s->caller), &here), 0);
+	assert_int_equal(stat(file_on(s, s->replacer), &there), 0);
+	assert_int_equal(here.st_ino, there.st_ino);
 	watch_opens(path("%s/d", s->c->nodes[s->caller].mount));
 	pid_t pid = fork();
 	if (pid == 0)

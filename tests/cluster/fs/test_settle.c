@@ -8,6 +8,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/file.h>
 #include <sys/inotify.h>
 #include <sys/mman.h>
 #include <sys/stat.h>
@@ -81,22 +82,21 @@ static void working_directories_have_moved(void **state)
 	assert_int_equal(moved, ROUNDS);
 }
 
-/* The last reference to the file is the mapping, so only the RELEASE publishes the change. */
-static void released_files_are_published(void **state)
+/* close(2) does not wait for the RELEASE, which is what ends a flock. */
+static void closed_files_are_released(void **state)
 {
+	int granted = 0;
 	(void)state;
 	up("consistency=serial");
 	assert_int_equal(file_write(at(0, "f"), "-"), 0);
-	for (int i = 0; i < ROUNDS; i++) {
-		int fd = open(at(0, "f"), O_RDWR | O_CLOEXEC);
-		char *map = mmap(NULL, 1, PROT_READ | PROT_WRITE, MAP_SHARED, fd, 0);
-		assert_true(map != MAP_FAILED);
+	cluster_settle(c);
+	for (int i = 0; i < 2 * ROUNDS; i++) {
+		int fd = open(at(i % 2, "f"), O_RDWR | O_CLOEXEC);
+		granted += flock(fd, LOCK_EX | LOCK_NB) == 0;
 		close(fd);
-		map[0] = (char)('a' + i);
-		munmap(map, 1);
 		cluster_settle(c);
-		assert_true(file_is(at(1, "f"), path("%c", 'a' + i)));
 	}
+	assert_int_equal(granted, 2 * ROUNDS);
 }
 
 static void inotify_events_are_raised(void **state)
@@ -122,7 +122,7 @@ int main(void)
 		cmocka_unit_test_teardown(cached_names_are_current, cluster_leave),
 		cmocka_unit_test_teardown(mapped_pages_are_current, cluster_leave),
 		cmocka_unit_test_teardown(working_directories_have_moved, cluster_leave),
-		cmocka_unit_test_teardown(released_files_are_published, cluster_leave),
+		cmocka_unit_test_teardown(closed_files_are_released, cluster_leave),
 		cmocka_unit_test_teardown(inotify_events_are_raised, cluster_leave),
 	};
 	setenv("TEST_LAG_MS", "50", 1);

@@ -286,16 +286,11 @@ static void a_descriptor_keeps_what_was_written_anew_elsewhere(void **state)
 	close(fd);
 }
 
-struct sized {
-	int fd;
-	off_t size;
-};
-
-static bool has_size(void *ctx)
+static off_t size_of(int fd)
 {
-	const struct sized *s = ctx;
 	struct stat st;
-	return fstat(s->fd, &st) == 0 && st.st_size == s->size;
+	assert_int_equal(fstat(fd, &st), 0);
+	return st.st_size;
 }
 
 static void handles_and_mappings_of_a_serial_mount_grow_together(void **state)
@@ -311,18 +306,20 @@ static void handles_and_mappings_of_a_serial_mount_grow_together(void **state)
 	assert_next(fd, "opened");
 	assert_next(fd, "");
 	assert_int_equal(file_append(at(c, 0, "f"), "+added"), 0);
-	assert_true(wait_until(has_size, &(struct sized){fd, 12}, SHOWN_MS));
+	cluster_settle(c);
+	assert_int_equal(size_of(fd), 12);
 	assert_string_equal(map, "opened+added");
 	assert_next(fd, "+added");
 	assert_int_equal(file_append(at(c, 1, "f"), "+here"), 0);
-	assert_true(wait_until(has_size, &(struct sized){fd, 17}, SHOWN_MS));
+	cluster_settle(c);
+	assert_int_equal(size_of(fd), 17);
 	assert_string_equal(map, "opened+added+here");
 	assert_next(fd, "+here");
 	/* This write is not an append, so the descriptor and the mapping keep their content. */
 	assert_int_equal(file_write(at(c, 0, "f"), "written anew, and longer than before"), 0);
 	cluster_settle(c);
-	assert_true(wait_until(has_size, &(struct sized){open_at(c, 1, "f"), 36}, SHOWN_MS));
-	assert_true(has_size(&(struct sized){fd, 17}));
+	assert_int_equal(size_of(open_at(c, 1, "f")), 36);
+	assert_int_equal(size_of(fd), 17);
 	assert_string_equal(map, "opened+added+here");
 	munmap((void *)map, 4096);
 	close(fd);
@@ -361,17 +358,6 @@ static void a_whole_read_is_one_round(void **state)
 	assert_int_equal(rounds_of(c), before + 1);
 }
 
-struct end {
-	int fd;
-	off_t size;
-};
-
-static bool ends_at(void *ctx)
-{
-	const struct end *e = ctx;
-	return lseek(e->fd, 0, SEEK_END) == e->size;
-}
-
 static void the_end_that_lseek_tells_is_that_of_what_is_read(void **state)
 {
 	(void)state;
@@ -390,7 +376,8 @@ static void the_end_that_lseek_tells_is_that_of_what_is_read(void **state)
 	assert_int_equal(lseek(new, 0, SEEK_END), 6);
 	/* The descriptor advances to the other node's append, and its own write goes after that. */
 	assert_int_equal(file_append(at(c, 1, "f"), "!"), 0);
-	assert_true(wait_until(ends_at, &(struct end){new, 7}, SHOWN_MS));
+	cluster_settle(c);
+	assert_int_equal(lseek(new, 0, SEEK_END), 7);
 	assert_int_equal(write(new, "?", 1), 1);
 	assert_int_equal(close(new), 0);
 	close(old);

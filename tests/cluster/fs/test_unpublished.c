@@ -268,11 +268,6 @@ static void a_directory_with_a_new_file_in_it_is_not_replaced(void **state)
 	assert_true(file_is(f, "new"));
 }
 
-static bool is_missing(void *name)
-{
-	return try_open(name, O_PATH) == -ENOENT;
-}
-
 /* The descriptor keeps the kernel from forgetting the directory. */
 static void a_new_file_takes_the_name_of_a_directory_that_was_removed_elsewhere(void **state)
 {
@@ -284,7 +279,8 @@ static void a_new_file_takes_the_name_of_a_directory_that_was_removed_elsewhere(
 		assert_int_equal(mkdir(here, 0755), 0);
 		int dir = open(here, O_RDONLY | O_CLOEXEC);
 		assert_int_equal(rmdir(there), 0);
-		assert_true(wait_until(is_missing, (void *)here, CLUSTER_WAIT_MS));
+		cluster_settle(c);
+		assert_int_equal(try_open(here, O_PATH), -ENOENT);
 		assert_int_equal(file_put(here, i ? O_EXCL : 0, "new", 3), 0);
 		assert_true(file_is(there, "new"));
 		assert_int_equal(close(dir), 0);
@@ -394,9 +390,8 @@ static void a_refused_write_does_not_touch_what_others_wrote(void **state)
 		write_in_vain(f, written ? 0 : O_TRUNC);
 		assert_int_equal(munmap(map, 3), 0);
 		assert_int_equal(close(other), 0);
-		/* The writeback for the unmapping comes before this write. */
-		assert_int_equal(file_write(path("%s/after", c->nodes[0].mount), "x"), 0);
-		expect_soon(there, written ? "two" : "one");
+		cluster_settle(c);
+		assert_true(file_is(there, written ? "two" : "one"));
 	}
 }
 

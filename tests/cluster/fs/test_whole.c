@@ -81,11 +81,6 @@ static bool is_installed(const char *program)
 	return found;
 }
 
-static bool has_whole(void *name)
-{
-	return file_is(name, WHOLE);
-}
-
 /* Returns how many revisions of the file are neither the old content nor the whole new one. */
 static int count_partial(const char *name, int *whole)
 {
@@ -122,8 +117,9 @@ static void try_way(struct cluster *c, size_t i, bool is_new, bool serial, bool 
 	if (r.status != 0)
 		cluster_fail("`%s` ends with %d: %s", w->script, r.status, r.err);
 	run_done(&r);
-	if (!(serial ? wait_until(has_whole, (void *)there, CLUSTER_WAIT_MS)
-		     : has_whole((void *)there)))
+	if (serial)
+		cluster_settle(c);
+	if (!file_is(there, WHOLE))
 		cluster_fail("after `%s`, another machine does not read the new file", w->script);
 	bool is_whole = count_partial(there, &whole) == 0 && whole == 1;
 	if (is_whole != (w->whole == ALWAYS || (w->whole == WITHOUT_PIDS && !pids)))

@@ -51,12 +51,13 @@ static void a_mirror_follows_after_a_jump(void **state)
 
 static int held = -1;
 
-static bool has_path(void *expected)
+static void expect_path(const char *expected)
 {
 	char now[PATH_MAX] = "";
 
-	return readlink(path("/proc/self/fd/%d", held), now, sizeof(now) - 1) > 0 &&
-	       strcmp(now, on_victim(expected)) == 0;
+	cluster_settle(victim.cluster);
+	assert_true(readlink(path("/proc/self/fd/%d", held), now, sizeof(now) - 1) > 0);
+	assert_string_equal(now, on_victim(expected));
 }
 
 static void hold_site(const char *options)
@@ -79,7 +80,7 @@ static void a_kept_mount_follows_a_move_that_no_daemon_has_seen(void **state)
 	victim_kill();
 	move_there("site", "old");
 	victim_start();
-	assert_true(wait_until(has_path, "old", CLUSTER_WAIT_MS));
+	expect_path("old");
 }
 
 static void a_kept_mount_follows_after_a_crash_in_its_own_lookup(void **state)
@@ -90,7 +91,7 @@ static void a_kept_mount_follows_after_a_crash_in_its_own_lookup(void **state)
 	move_there("site", "old");
 	breakpoint_await(AT_REPLYING(FUSE_LOOKUP));
 	victim_crash();
-	assert_true(wait_until(has_path, "old", CLUSTER_WAIT_MS));
+	expect_path("old");
 }
 
 /* The daemon walks to the parent of a removed directory, to drop its dentry there. The test holds
@@ -104,7 +105,7 @@ static void a_removed_directory_is_dropped_although_its_parent_is_replaced(void 
 	assert_int_equal(unlink(on_other("site/sub/f")), 0);
 	/* The kernel caches no name that the daemon itself has looked up. */
 	move_there("site", "old");
-	assert_true(wait_until(has_path, "old/sub", CLUSTER_WAIT_MS));
+	expect_path("old/sub");
 	breakpoint_set(AT_RECEIVED(FUSE_LOOKUP));
 	assert_int_equal(rmdir(on_other("old/sub")), 0);
 	breakpoint_await(AT_RECEIVED(FUSE_LOOKUP));
@@ -112,7 +113,7 @@ static void a_removed_directory_is_dropped_although_its_parent_is_replaced(void 
 	move_there("next", "old");
 	victim_ctl(0, "lease list"); /* The victim applies all changes before it answers. */
 	breakpoint_clear(AT_RECEIVED(FUSE_LOOKUP));
-	assert_true(wait_until(has_path, "old/sub (deleted)", CLUSTER_WAIT_MS));
+	expect_path("old/sub (deleted)");
 }
 
 /* A thread that waits for a reply can't be killed, and would keep /dev/fuse open for good. */
@@ -224,7 +225,7 @@ static void a_walk_through_a_second_inode_stays_clear_of_the_stale_name(void **s
 	close(fd);
 	close(sub);
 	assert_int_equal(error, 0);
-	assert_true(wait_until(has_path, "old", CLUSTER_WAIT_MS));
+	expect_path("old");
 }
 
 static int teardown(void **state)

@@ -17,12 +17,15 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-/* `caught_up` passes a read barrier on the mirror. `soon` waits for the kernel's caches, but on an
- * idle machine not as long as a cached name lasts. `user` runs a command without privileges. */
+/* `caught_up` passes a read barrier on the mirror. `soon` repeats a check, but on an idle machine
+ * not as long as a cached name lasts. `shown` waits until the mirror has settled, and checks once.
+ * `user` runs a command without privileges. */
 #define PRELUDE                                                                                    \
 	"caught_up() { ctl2 status --health >/dev/null; }\n"                                       \
 	"soon() { for _ in $(seq 300); do eval \"$1\" 2>/dev/null && return; sleep 0.02; done; "   \
 	"echo \"never: $1\" >&2; false; }\n"                                                       \
+	"shown() { caught_up; soon 'grep -qx \"tallyfs_settled 1\" $m2/@metrics'; "                \
+	"eval \"$1\" 2>/dev/null || { echo \"not shown: $1\" >&2; false; }; }\n"                   \
 	"user() { setpriv --reuid 1234 --regid 1234 --clear-groups \"$@\"; }\n"                    \
 	"fails() { w=$1; shift; if e=$(\"$@\" 2>&1); then e=success; fi; "                         \
 	"case $e in *\"$w\"*) ;; *) echo \"$*: $e\" >&2; false;; esac; }\n"                        \
@@ -65,7 +68,7 @@ static void nothing_can_be_changed(const char *options)
 
 	says(c,
 	     "cd $m1/etc/web; mkdir empty; chown 1234 . f; caught_up; "
-	     "soon '[ $(stat -c %u $m2/etc/web $m2/etc/web/f | uniq) = 1234 ]'",
+	     "shown '[ $(stat -c %u $m2/etc/web $m2/etc/web/f | uniq) = 1234 ]'",
 	     "");
 	every_change_is_refused(c);
 	says(c,
@@ -338,23 +341,23 @@ static void cross_the_border(const char *options)
 	says(c,
 	     "cd $m2/etc/web; exec 3<f 4<big; for round in 1 2; do "
 	     "mv $m1/etc/web/f $m1/etc/web/big $m1/etc/db; caught_up; fails 'No such' cat f; "
-	     "soon '[ $(stat -L -c %h /dev/fd/3) = 0 ] && [ ! -e big ]'; "
+	     "shown '[ $(stat -L -c %h /dev/fd/3) = 0 ] && [ ! -e big ]'; "
 	     "echo $round >>$m1/etc/db/f; mv $m1/etc/db/f $m1/etc/db/big $m1/etc/web; caught_up; "
-	     "tail -1 f; seq 30000 | cmp - big; soon '[ $(stat -c %h f big | uniq) = 1 ]'; "
-	     "soon '[ $(stat -L -c %h /dev/fd/3) = 1 ]'; done; head -1 <&3; tail -1 <&4",
+	     "tail -1 f; seq 30000 | cmp - big; shown '[ $(stat -c %h f big | uniq) = 1 ]'; "
+	     "shown '[ $(stat -L -c %h /dev/fd/3) = 1 ]'; done; head -1 <&3; tail -1 <&4",
 	     "1\n2\none\n30000\n");
 	says(c,
 	     "cd $m2/etc/web/sub; cat g; mv $m1/etc/web/sub $m1/etc/db; caught_up; "
-	     "soon '[ ! -e g ] && [ ! -e $m2/etc/web/sub ]'; echo back >$m1/etc/db/sub/g; "
-	     "mv $m1/etc/db/sub $m1/etc/web; caught_up; soon 'grep -q back $m2/etc/web/sub/g'",
+	     "shown '[ ! -e g ] && [ ! -e $m2/etc/web/sub ]'; echo back >$m1/etc/db/sub/g; "
+	     "mv $m1/etc/db/sub $m1/etc/web; shown 'grep -q back $m2/etc/web/sub/g'",
 	     "in\n");
 	says(c,
 	     "exec 3<$m2/etc/web/big; mv $m1/etc/web $m1/web; caught_up; ls $m2/etc; "
-	     "soon '[ ! -e $m2/etc/web ]'; mv $m1/web $m1/etc; caught_up; soon '[ -e $m2/etc/web/f "
+	     "shown '[ ! -e $m2/etc/web ]'; mv $m1/web $m1/etc; shown '[ -e $m2/etc/web/f "
 	     "]'; "
 	     "mv $m1/etc $m1/old; echo file >$m1/etc; caught_up; ls $m2; "
-	     "soon '[ ! -e $m2/etc ]'; rm $m1/etc; mv $m1/old $m1/etc; caught_up; "
-	     "soon 'diff -r $m1/etc/web $m2/etc/web'; ls $m2/etc; tail -1 <&3",
+	     "shown '[ ! -e $m2/etc ]'; rm $m1/etc; mv $m1/old $m1/etc; caught_up; "
+	     "shown 'diff -r $m1/etc/web $m2/etc/web'; ls $m2/etc; tail -1 <&3",
 	     "web\n30000\n");
 }
 
@@ -471,9 +474,9 @@ static void directories_above_the_paths_keep_users_out(void **state)
 	says(c,
 	     "f=etc/web/f; echo two >$m1/$f; caught_up; past=$m2/@$(revision)/$f; user cat "
 	     "$m2/$f@-1 $past; "
-	     "closed() { caught_up; soon '! user cat $m2/$f >/dev/null'; "
+	     "closed() { shown '! user cat $m2/$f >/dev/null'; "
 	     "for name in $m2/$f $m2/$f@-1 $past; do fails denied user cat $name; done; }; "
-	     "opened() { caught_up; soon 'user cat $m2/$f >/dev/null'; }; "
+	     "opened() { shown 'user cat $m2/$f >/dev/null'; }; "
 	     "for above in $m1/etc $m1; do chmod 750 $above; closed; chmod 755 $above; opened; "
 	     "setfacl -m u:1234:- $above; closed; setfacl -b $above; opened; done; "
 	     "mv $m1/$f $m1/etc/db; caught_up; fails denied user cat $past",

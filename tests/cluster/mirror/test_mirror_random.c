@@ -265,48 +265,30 @@ static void count_and_await(int node)
 		cluster_fail("n%d does not follow", node + 1);
 }
 
-struct trees {
-	int node;
-	const char *top;
-	char *member, *mirror;
-};
-
-static bool are_equal(void *ctx)
+static void compare(int node, const char *top)
 {
-	struct trees *both = ctx;
+	char *member = mirror_tree_describe(at(MEMBER, top), paths[node], true);
+	char *mirror = mirror_tree_describe(at(node, top), paths[node], false);
 
-	free(both->member);
-	free(both->mirror);
-	both->member = mirror_tree_describe(at(MEMBER, both->top), paths[both->node], true);
-	both->mirror = mirror_tree_describe(at(both->node, both->top), paths[both->node], false);
-	return strcmp(both->member, both->mirror) == 0 && !strstr(both->member, "failed");
-}
-
-static void compare(int node, const char *top, int limit_ms)
-{
-	struct trees both = {.node = node, .top = top};
-
-	if (!are_equal(&both) && !wait_until(are_equal, &both, limit_ms)) {
-		printf("the member has:\n%s\nthe mirror has:\n%s", both.member, both.mirror);
+	if (strcmp(member, mirror) != 0 || strstr(member, "failed")) {
+		printf("the member has:\n%s\nthe mirror has:\n%s", member, mirror);
 		cluster_fail("%s differs on n%d", top, node + 1);
 	}
-	free(both.member);
-	free(both.mirror);
+	free(member);
+	free(mirror);
 	t.compared++;
 }
 
-/* The kernel's cache of a serial mount may lag for a moment, but an old revision may not. */
 static void compare_with_history(int node)
 {
 	const uint64_t newest = revision_of(node);
 	const uint64_t own = node_number(t.c, node, "compact_revision");
 	const uint64_t oldest = MAX(own, node_number(t.c, MEMBER, "compact_revision"));
 
-	compare(node, ".", CLUSTER_WAIT_MS);
-	compare(node, path("@%d", (int)oldest), 0);
+	compare(node, ".");
+	compare(node, path("@%d", (int)oldest));
 	for (int i = 0; i < 3; i++)
-		compare(node, path("@%d", (int)(oldest + pick((unsigned)(newest - oldest + 1)))),
-			0);
+		compare(node, path("@%d", (int)(oldest + pick((unsigned)(newest - oldest + 1)))));
 }
 
 /* --- searching for the marker words --- */
@@ -442,6 +424,7 @@ static void run_round(int round)
 	faults[round % 3](SITE + round % 2);
 	make_changes((int)pick(ROUND_CHANGES / 2));
 	count_and_await(LEAF);
+	cluster_settle(t.c);
 	for (int node = SITE; node <= LEAF; node++) {
 		compare_with_history(node);
 		search_traffic(node);

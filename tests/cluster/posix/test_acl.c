@@ -12,7 +12,6 @@
 #include <sys/xattr.h>
 #include <unistd.h>
 
-#define SOON_MS 5000
 #define LOCAL_TEMPLATE "/dev/shm/tally-acl-XXXXXX"
 
 #define AS "setpriv --reuid 1000 --regid 1000 "
@@ -137,18 +136,12 @@ static void commands_do_so_on_a_mount_for_root_alone(void **state)
 
 /* --- three nodes --- */
 
-struct look {
-	const char *dir;
-	const char *expected;
-};
-
-static bool looks_so(void *ctx)
+static bool looks_so(const char *dir, const char *expected)
 {
-	const struct look *l = ctx;
 	struct run_result r;
 
-	run_shell(&r, "cd '%s/x'%s", l->dir, LOOK);
-	bool so = strcmp(r.out, l->expected) == 0;
+	run_shell(&r, "cd '%s/x'%s", dir, LOOK);
+	bool so = strcmp(r.out, expected) == 0;
 	run_done(&r);
 	return so;
 }
@@ -167,9 +160,9 @@ static void all_nodes_show_what_one_has_set(void **state)
 		run_in(local, scripts[i], &r);
 		run_done(&r);
 		run_shell(&r, "cd '%s/x'%s", local, LOOK);
+		cluster_settle(c);
 		for (int n = 0; n < 3; n++)
-			if (!wait_until(looks_so, &(struct look){c->nodes[n].mount, r.out},
-					SOON_MS))
+			if (!looks_so(c->nodes[n].mount, r.out))
 				cluster_fail("n%d does not show what n%zu has set by: %s", n + 1,
 					     i % 3 + 1, scripts[i]);
 		run_done(&r);
@@ -213,20 +206,20 @@ static void shell(const char *script, const char *name)
 static void user_comes_and_goes(const char *options)
 {
 	struct cluster *c = cluster_up(3, options);
-	int file_ms = strstr(options, "serial") ? SOON_MS : 0;
+	const bool serial = strstr(options, "serial");
 	const struct {
 		const char *command;
 		const char *name;
 		bool (*then)(void *mount);
-		int limit_ms;
+		bool settles;
 	} steps[] = {
-		{"chmod 640", "d/f", user_kept_out, file_ms},
-		{"setfacl -m u:1000:r", "d/f", user_let_in, file_ms},
-		{"setfacl -m u:1000:-", "d/f", user_kept_out, file_ms},
-		{"chmod 664", "d/f", user_kept_out, file_ms},
-		{"setfacl -b", "d/f", user_let_in, file_ms},
-		{"setfacl -m u:1000:-", "d", user_kept_out, SOON_MS},
-		{"setfacl -m u:1000:x", "d", user_let_in, SOON_MS},
+		{"chmod 640", "d/f", user_kept_out, serial},
+		{"setfacl -m u:1000:r", "d/f", user_let_in, serial},
+		{"setfacl -m u:1000:-", "d/f", user_kept_out, serial},
+		{"chmod 664", "d/f", user_kept_out, serial},
+		{"setfacl -b", "d/f", user_let_in, serial},
+		{"setfacl -m u:1000:-", "d", user_kept_out, true},
+		{"setfacl -m u:1000:x", "d", user_let_in, true},
 	};
 
 	assert_int_equal(mkdir(path("%s/d", c->nodes[0].mount), 0755), 0);
@@ -236,9 +229,9 @@ static void user_comes_and_goes(const char *options)
 			shell(steps[i].command,
 			      path("%s/%s", c->nodes[round % 2].mount, steps[i].name));
 			char *there = c->nodes[2].mount;
-			if (!(steps[i].limit_ms
-				      ? wait_until(steps[i].then, there, steps[i].limit_ms)
-				      : steps[i].then(there)))
+			if (steps[i].settles)
+				cluster_settle(c);
+			if (!steps[i].then(there))
 				cluster_fail("round %d: %s %s does not hold on n3", round,
 					     steps[i].command, steps[i].name);
 		}

@@ -16,7 +16,6 @@
 
 /* With this option no file is written back while it is open, however slow this machine is. */
 #define CLOSED "publish_idle=0"
-#define SOON_MS 5000
 
 static const char *mnt(const struct cluster *c)
 {
@@ -28,22 +27,10 @@ static uint64_t revision(const struct cluster *c)
 	return node_number(c, 0, "revision");
 }
 
-struct reached {
-	const struct cluster *cluster;
-	uint64_t revision;
-};
-
-static bool is_reached(void *ctx)
-{
-	const struct reached *r = ctx;
-	return revision(r->cluster) >= r->revision;
-}
-
 /* close(2) does not wait for the writeback of a file that was only created or truncated. */
-static void wait_for_revision(const struct cluster *c, uint64_t expected)
+static void expect_revision(struct cluster *c, uint64_t expected)
 {
-	struct reached r = {c, expected};
-	assert_true(wait_until(is_reached, &r, SOON_MS));
+	cluster_settle(c);
 	assert_int_equal(revision(c), expected);
 }
 
@@ -171,7 +158,7 @@ static void a_creation_without_a_write_makes_one_empty_file(void **state)
 		assert_int_equal(try_open(f, ways[i]), 0);
 		assert_true(file_is(f, ""));
 		assert_int_equal(try_open(f, O_WRONLY | O_CREAT | O_EXCL), -EEXIST);
-		wait_for_revision(c, before + 1);
+		expect_revision(c, before + 1);
 		assert_int_equal(try_open(f, O_WRONLY | O_CREAT | O_EXCL), -EEXIST);
 		assert_int_equal(unlink(f), 0);
 		before += 2;

@@ -73,20 +73,10 @@ static void assert_reads(int fd, off_t from, char letter)
 	assert_true(shows(text, (size_t)(SIZE - from), letter));
 }
 
-struct content {
-	const char *name;
-	char letter;
-};
-
-static bool has_content(void *ctx)
+static bool begins_with(const char *name, char letter)
 {
-	const struct content *s = ctx;
-	char first = 0;
-	int fd = open(s->name, O_RDONLY | O_CLOEXEC);
-	bool has = fd >= 0 && pread(fd, &first, 1, 0) == 1 && first == s->letter;
-	if (fd >= 0)
-		close(fd);
-	return has;
+	char first[2];
+	return file_read(name, first, sizeof(first)) == 1 && first[0] == letter;
 }
 
 /* The mapping and the descriptor show the version that was opened, whatever another machine
@@ -112,7 +102,7 @@ static void a_mapping_is_of_what_its_handle_reads(void **state)
 	text = map(fd);
 	assert_true(shows(text, SIZE, 'b'));
 	assert_int_equal(file_write(at(c, 0, "f"), pages_of('c')), 0);
-	assert_true(has_content(&(struct content){at(c, 1, "f"), 'c'}));
+	assert_true(begins_with(at(c, 1, "f"), 'c'));
 	assert_reads(fd, 0, 'b');
 	forget_pages(fd, text);
 	assert_true(shows(text, SIZE, 'b'));
@@ -151,18 +141,6 @@ static void a_mapped_file_can_be_opened_by_a_descriptor(void **state)
 	close(fd);
 }
 
-struct growth {
-	int fd;
-	off_t size;
-};
-
-static bool has_grown(void *ctx)
-{
-	const struct growth *g = ctx;
-	char byte;
-	return pread(g->fd, &byte, 1, g->size - 1) == 1;
-}
-
 /* The descriptor advances to the appended data, and is then mapped again. */
 static void a_file_that_grows_is_mapped_again(void **state)
 {
@@ -175,7 +153,7 @@ static void a_file_that_grows_is_mapped_again(void **state)
 	assert_string_equal(text, "some");
 	assert_int_equal(pread(fd, added, 2, 4), 0);
 	assert_int_equal(file_append(at(c, 0, "f"), "+a"), 0);
-	assert_true(wait_until(has_grown, &(struct growth){fd, 6}, SHOWN_MS));
+	cluster_settle(c);
 	assert_int_equal(pread(fd, added, 2, 4), 2);
 	unmap(text);
 	text = map(fd);
@@ -196,8 +174,6 @@ static void revisions_are_mapped_side_by_side(const char *options, int writer)
 	for (int i = 0; i < 4; i++) {
 		assert_int_equal(file_write(at(c, writer, "f"), pages_of(letters[i])), 0);
 		cluster_settle(c);
-		assert_true(wait_until(has_content, &(struct content){at(c, 1, "f"), letters[i]},
-				       SHOWN_MS));
 		int fd = open_at(c, 1, "f");
 		assert_int_equal(fstat(fd, &st), 0);
 		maps[i] = map(fd);
@@ -217,7 +193,7 @@ static void revisions_are_mapped_side_by_side(const char *options, int writer)
 	}
 	/* All the versions are still one file. */
 	assert_int_equal(rename(at(c, 1, "f"), at(c, 1, "g")), 0);
-	assert_true(has_content(&(struct content){at(c, 1, "g"), 'd'}));
+	assert_true(begins_with(at(c, 1, "g"), 'd'));
 	assert_int_equal(access(at(c, 1, "f"), F_OK), -1);
 	assert_int_equal(unlink(at(c, 1, "g")), 0);
 	assert_int_equal(access(at(c, 1, "g"), F_OK), -1);

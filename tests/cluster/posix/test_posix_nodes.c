@@ -33,45 +33,30 @@ static void same_times(struct timespec a, struct timespec b)
 	equal(a.tv_nsec, b.tv_nsec);
 }
 
-struct seen {
-	const char *name;
-	struct stat as;
-};
-
-static bool shows(void *ctx)
-{
-	const struct seen *s = ctx;
-	struct stat st, as = s->as;
-
-	if (lstat(s->name, &st) != 0)
-		return false;
-	st.st_dev = as.st_dev;
-	return memcmp(&st, &as, sizeof(st)) == 0;
-}
-
 /* All nodes must show the same attributes as `node`. On a linearizable mount, the kernel requests a
  * file's attributes each time. Those of directories, and all on a serial mount, are updated
  * soon. */
 static void same_on_all(struct cluster *c, int node, const char *name, bool serial)
 {
 	go(c, node);
-	struct seen one = {name, posix_stat(name)};
+	if (serial || S_ISDIR(posix_stat(name).st_mode))
+		cluster_settle(c);
+	const struct stat one = posix_stat(name);
 	for (int i = 0; i < c->count; i++) {
 		go(c, i);
-		if (serial || S_ISDIR(one.as.st_mode))
-			wait_until(shows, &one, SOON_MS);
+
 		struct stat st = posix_stat(name);
-		equal(st.st_ino, one.as.st_ino);
-		equal(st.st_mode, one.as.st_mode);
-		equal(st.st_nlink, one.as.st_nlink);
-		equal(st.st_uid, one.as.st_uid);
-		equal(st.st_gid, one.as.st_gid);
-		equal(st.st_rdev, one.as.st_rdev);
-		equal(st.st_size, one.as.st_size);
-		equal(st.st_blocks, one.as.st_blocks);
-		same_times(st.st_atim, one.as.st_atim);
-		same_times(st.st_mtim, one.as.st_mtim);
-		same_times(st.st_ctim, one.as.st_ctim);
+		equal(st.st_ino, one.st_ino);
+		equal(st.st_mode, one.st_mode);
+		equal(st.st_nlink, one.st_nlink);
+		equal(st.st_uid, one.st_uid);
+		equal(st.st_gid, one.st_gid);
+		equal(st.st_rdev, one.st_rdev);
+		equal(st.st_size, one.st_size);
+		equal(st.st_blocks, one.st_blocks);
+		same_times(st.st_atim, one.st_atim);
+		same_times(st.st_mtim, one.st_mtim);
+		same_times(st.st_ctim, one.st_ctim);
 	}
 	go(c, node);
 }
@@ -86,11 +71,11 @@ static bool is_gone(void *name)
 	return lstat(name, &(struct stat){0}) < 0 && errno == ENOENT;
 }
 
-/* Becomes root. On serial mounts, also waits until all nodes have applied the last change. */
-static void settle(struct cluster *c, bool serial)
+/* Becomes root, and settles the cluster if the next check depends on background work. */
+static void settle(struct cluster *c, bool needed)
 {
 	posix_as_root();
-	if (serial)
+	if (needed)
 		cluster_settle(c);
 }
 
@@ -105,8 +90,8 @@ static void every_type_is_the_same_on_all_nodes(struct cluster *c, bool serial)
 		posix_make(type, f);
 		/* close(2) does not wait for the writeback of an empty file. */
 		go(c, (node + 1) % c->count);
-		holds(type == REGULAR ? wait_until(is_there, f, SOON_MS) : serial || is_there(f));
-		settle(c, serial);
+		settle(c, serial || type == REGULAR);
+		holds(is_there(f));
 		same_on_all(c, node, f, serial);
 		same_on_all(c, node, ".", serial);
 		works(lchown(f, ALICE, STAFF));
@@ -119,94 +104,54 @@ static void every_type_is_the_same_on_all_nodes(struct cluster *c, bool serial)
 		same_on_all(c, node, g, serial);
 		go(c, (node + 1) % c->count);
 		posix_remove(type, g);
-		settle(c, serial);
+		settle(c, serial || type == DIRECTORY);
 		for (int i = 0; i < c->count; i++) {
 			go(c, i);
-			holds(serial || type == DIRECTORY ? wait_until(is_gone, g, SOON_MS)
-							  : is_gone(g));
-			holds(serial || type == DIRECTORY ? wait_until(is_gone, f, SOON_MS)
-							  : is_gone(f));
+			holds(is_gone(g));
+			holds(is_gone(f));
 		}
 	}
 }
 
-struct attempt {
-	const char *name;
-	int flags;
-	int result;
-};
-
-static bool opens_so(void *ctx)
-{
-	const struct attempt *a = ctx;
-	return try_open(a->name, a->flags) == a->result;
-}
-
-/* Opens the file and expects `result`. On a linearizable mount, a file's permissions apply at once.
- * Those of directories, and all on a serial mount, apply a moment later: `soon` waits for that. */
-static void opens(const char *name, bool soon, int flags, int result)
-{
-	struct attempt a = {name, flags, result};
-
-	if (soon)
-		wait_until(opens_so, &a, SOON_MS);
-	equal(try_open(name, flags), result);
-}
-
-/* All nodes have cached a file and a directory before another node changes their permissions. */
+/* All nodes have cached a file and a directory before another node changes their permissions. On a
+ * linearizable mount, those of a file apply at once, and those of a directory a moment later. */
 static void permissions_changed_elsewhere_hold(struct cluster *c, bool serial)
 {
 	go(c, 0);
 	works(mkdir("dir", 0755));
 	posix_fill("dir/f", "text", 4);
-	settle(c, serial);
+	settle(c, true);
 	for (int round = 0; round < 6; round++) {
 		int writer = round % c->count, user = (round + 1) % c->count;
 		posix_about("round %d", round);
 		go(c, user);
 		posix_as(BOB, STAFF, STAFF);
-		opens("dir/f", true, O_RDONLY, 0);
+		equal(try_open("dir/f", O_RDONLY), 0);
 		go(c, writer);
 		works(chmod("dir/f", 0600));
 		settle(c, serial);
 		go(c, user);
 		posix_as(BOB, STAFF, STAFF);
-		opens("dir/f", serial, O_RDONLY, -EACCES);
+		equal(try_open("dir/f", O_RDONLY), -EACCES);
 		go(c, writer);
 		works(chown("dir/f", BOB, STAFF));
 		settle(c, serial);
 		go(c, user);
 		posix_as(BOB, STAFF, STAFF);
-		opens("dir/f", serial, O_RDWR, 0);
+		equal(try_open("dir/f", O_RDWR), 0);
 		go(c, writer);
 		works(chmod("dir", 0700));
-		settle(c, serial);
+		settle(c, true);
 		go(c, user);
 		posix_as(BOB, STAFF, STAFF);
-		opens("dir/f", true, O_RDONLY, -EACCES);
+		equal(try_open("dir/f", O_RDONLY), -EACCES);
 		refused(EACCES, mkdir("dir/new", 0755));
 		go(c, writer);
 		works(chmod("dir", 0755));
 		works(chown("dir/f", 0, 0));
 		works(chmod("dir/f", 0644));
-		settle(c, serial);
+		settle(c, true);
 	}
-}
-
-static bool may_chmod(void *name)
-{
-	return chmod(name, 0600) == 0 || errno != EPERM;
-}
-
-static bool may_unlink(void *name)
-{
-	return unlink(name) == 0 || errno != EPERM;
-}
-
-static bool is_alices(void *fd)
-{
-	struct stat st;
-	return fstat(*(int *)fd, &st) == 0 && st.st_uid == ALICE;
 }
 
 /* Bob's node has cached him as the owner of a file. After another node gives the file away, he has
@@ -232,11 +177,13 @@ static void an_owner_unmade_elsewhere_may_not_act_any_more(struct cluster *c, bo
 	go(c, 0);
 	works(chown("sticky/f", ALICE, STAFF));
 	works(chown("sticky/h", ALICE, STAFF));
-	settle(c, serial);
+	settle(c, true);
 	go(c, 1);
 	posix_as(BOB, STAFF, STAFF);
-	/* Avoid the name, because a lookup would update the kernel. A notification does so soon. */
-	holds(wait_until(is_alices, &known, SOON_MS));
+	/* Avoid the name, because a lookup would update the kernel. A notification has done so. */
+	struct stat st;
+	works(fstat(known, &st));
+	equal(st.st_uid, ALICE);
 	refused(EPERM, fchmod(known, 0600));
 	refused(EPERM, fchown(known, (uid_t)-1, STAFF));
 	refused(EPERM, futimens(known, (struct timespec[]){{1, 2}, {3, 4}}));
@@ -254,8 +201,8 @@ static void an_owner_unmade_elsewhere_may_not_act_any_more(struct cluster *c, bo
 	works(utimensat(AT_FDCWD, "sticky/f", NULL, 0));
 	posix_as(ALICE, STAFF, STAFF);
 	char hers[] = "sticky/f", other[] = "sticky/h";
-	holds(wait_until(may_chmod, hers, SOON_MS));
-	holds(wait_until(may_unlink, other, SOON_MS));
+	works(chmod(hers, 0600));
+	works(unlink(other));
 	equal(posix_mode(hers), 0600);
 	refused(ENOENT, lstat(other, &(struct stat){0}));
 }
@@ -308,11 +255,11 @@ static void an_owner_made_elsewhere_may_act_soon(struct cluster *c, bool serial)
 	go(c, 0);
 	works(chown(mine, BOB, STAFF));
 	works(chown(sticky, BOB, STAFF));
-	settle(c, serial);
+	settle(c, true);
 	go(c, 1);
 	posix_as(BOB, STAFF, STAFF);
-	holds(wait_until(may_chmod, mine, SOON_MS));
-	holds(wait_until(may_unlink, sticky, SOON_MS));
+	works(chmod(mine, 0600));
+	works(unlink(sticky));
 	refused(ENOENT, lstat(sticky, &(struct stat){0}));
 	equal(posix_mode(mine), 0600);
 }
@@ -321,22 +268,6 @@ static bool has_type(const char *name, mode_t type)
 {
 	struct stat st;
 	return lstat(name, &st) == 0 && (st.st_mode & S_IFMT) == type;
-}
-
-static bool holds_entries(void *name)
-{
-	int fd = open(name, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-	return fd >= 0 && close(fd) == 0;
-}
-
-static bool may_be_unlinked(void *name)
-{
-	return unlink(name) == 0;
-}
-
-static bool may_be_removed(void *name)
-{
-	return rmdir(name) == 0;
 }
 
 /* The kernel refuses by the cached file type, without a request. A notification corrects it
@@ -353,20 +284,17 @@ static void what_took_a_name_elsewhere_is_that_soon(struct cluster *c, bool seri
 				    posix_type_name(to));
 			go(c, 0);
 			posix_make(from, name);
-			settle(c, serial);
+			settle(c, serial || from == REGULAR);
 			go(c, 1);
-			holds(from == REGULAR ? wait_until(is_there, name, SOON_MS)
-					      : serial || is_there(name));
 			holds(has_type(name, posix_type_mode(from)));
 			go(c, 0);
 			posix_remove(from, name);
 			posix_make(to, name);
-			settle(c, serial);
+			settle(c, true);
 			go(c, 1);
 			if (to == DIRECTORY)
-				holds(wait_until(holds_entries, name, SOON_MS));
-			holds(wait_until(to == DIRECTORY ? may_be_removed : may_be_unlinked, name,
-					 SOON_MS));
+				equal(try_open(name, O_RDONLY | O_DIRECTORY), 0);
+			works(to == DIRECTORY ? rmdir(name) : unlink(name));
 			refused(ENOENT, lstat(name, &(struct stat){0}));
 			settle(c, serial);
 		}
@@ -427,6 +355,29 @@ static void what_has_changed_elsewhere_is_new_at_once(void **state)
 	a_fifo_that_is_a_file_now_is_opened_as_one(there);
 	works(close(there));
 	posix_finish();
+}
+
+struct attempt {
+	const char *name;
+	int flags;
+	int result;
+};
+
+static bool opens_so(void *ctx)
+{
+	const struct attempt *a = ctx;
+	return try_open(a->name, a->flags) == a->result;
+}
+
+/* Opens the file and expects `result`. With `soon`, it repeats the call until then. The next tests
+ * don't settle, because their calls must race with the notifications. */
+static void opens(const char *name, bool soon, int flags, int result)
+{
+	struct attempt a = {name, flags, result};
+
+	if (soon)
+		wait_until(opens_so, &a, SOON_MS);
+	equal(try_open(name, flags), result);
 }
 
 /* Each round uses a new path. A file's new mode applies at once, and a directory's soon. */
@@ -563,14 +514,6 @@ static void attributes_set_elsewhere_are_there(struct cluster *c, bool serial)
 	}
 }
 
-/* fstat(2) sends no request, so the kernel must be notified of the change. */
-static bool has_no_name(void *fd)
-{
-	struct stat st;
-
-	return fstat(*(int *)fd, &st) == 0 && st.st_nlink == 0;
-}
-
 static void a_file_lives_on_where_it_is_open(struct cluster *c, bool serial)
 {
 	char text[16] = "";
@@ -588,7 +531,10 @@ static void a_file_lives_on_where_it_is_open(struct cluster *c, bool serial)
 	refused(ENOENT, open("open", O_RDONLY));
 	equal(pread(fd, text, sizeof(text), 0), 5);
 	holds(memcmp(text, "Hello", 5) == 0);
-	holds(wait_until(has_no_name, &fd, SOON_MS));
+	cluster_settle(c);
+	struct stat st;
+	works(fstat(fd, &st));
+	equal(st.st_nlink, 0);
 	equal(pwrite(fd, "J", 1, 0), 1);
 	equal(pread(fd, text, sizeof(text), 0), 5);
 	holds(memcmp(text, "Jello", 5) == 0);

@@ -204,7 +204,7 @@ static void what_is_appended_to_an_emptied_file_that_is_still_open_stays(void **
 		      path("exec 3>%s; (cd $THERE && echo hello >>%s); exec 3>&-", name, name));
 		/* This machine only truncated the file, and learns of the append after the
 		 * close. */
-		expect_soon(here("%s", name), "hello\n");
+		cluster_settle(shape_cluster());
 		expect_file(name, "hello\n");
 	}
 }

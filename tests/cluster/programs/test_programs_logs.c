@@ -153,11 +153,6 @@ static struct lines whole_lines(const char *name)
 	return found;
 }
 
-static bool exists(void *ctx)
-{
-	return access(ctx, F_OK) == 0;
-}
-
 static bool has_written(void *ctx)
 {
 	struct writer_there *w = ctx;
@@ -184,7 +179,8 @@ static void logrotate_truncates_under_a_writer_that_appends(void **state)
 	shape_enter("truncated-log");
 	log_append("");
 	/* close(2) does not wait for the writeback of an empty file. */
-	assert_true(wait_until(exists, (void *)(uintptr_t)there("log"), LOGS_WAIT_MS));
+	cluster_settle(shape_cluster());
+	assert_int_equal(access(there("log"), F_OK), 0);
 	assert_int_equal(pthread_create(&w.thread, NULL, writer_run, &w), 0);
 	assert_true(wait_until(has_written, &w, LOGS_WAIT_MS));
 	log_rotate("copytruncate");

@@ -227,12 +227,6 @@ static void the_leader_killed_in_the_middle_is_no_more_than_a_delay(void **state
 	must_hold_large(c, away, LARGE_FILES);
 }
 
-static bool is_private(void *ctx)
-{
-	struct stat st;
-	return stat(ctx, &st) == 0 && (st.st_mode & 07777) == 0700;
-}
-
 /* The node's kernel caches attributes and never looks up the root. The changes that it should be
  * notified of are compacted. */
 static void a_mount_that_missed_changes_shows_its_root_as_it_is(void **state)
@@ -255,7 +249,9 @@ static void a_mount_that_missed_changes_shows_its_root_as_it_is(void **state)
 	outgrow_log(c, leader);
 	node_continue(c, away);
 	wait_for_log(c, away, "a snapshot is in place");
-	if (!wait_until(is_private, c->nodes[away].mount, 5000))
+	cluster_settle(c);
+	assert_int_equal(stat(c->nodes[away].mount, &st), 0);
+	if ((st.st_mode & 07777) != 0700)
 		cluster_fail("n%d shows the mode that its root had before", away + 1);
 }
 

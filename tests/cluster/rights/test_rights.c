@@ -249,11 +249,11 @@ static void a_wider_mode_does_not_open_the_content_before_it(void)
 	holds(!file_is(through(fd), "secret"));
 }
 
-static bool is_empty(void *ctx)
+static bool is_empty(int fd)
 {
 	struct statx st;
 
-	works(statx(*(int *)ctx, "", AT_EMPTY_PATH | AT_STATX_FORCE_SYNC, STATX_SIZE, &st));
+	works(statx(fd, "", AT_EMPTY_PATH | AT_STATX_FORCE_SYNC, STATX_SIZE, &st));
 	return st.stx_size == 0;
 }
 
@@ -268,7 +268,8 @@ static void a_deleted_file_gets_no_setuid_back_at_its_last_close(void)
 	as_alice();
 	works(write(fd, "a", 1));
 	works(close(fd));
-	holds(wait_until(is_empty, &held, 30000));
+	cluster_settle(cluster);
+	holds(is_empty(held));
 	equal(mode_of(held), 0777);
 }
 
@@ -286,7 +287,8 @@ static void a_deleted_file_stays_closed_after_its_last_close(void)
 	works(fchmod(fd, 0600));
 	works(write(fd, "secret", 6));
 	works(close(fd));
-	holds(wait_until(is_empty, &held, 30000));
+	cluster_settle(cluster);
+	holds(is_empty(held));
 	equal(mode_of(held), 0600);
 	equal(mode_of(held_program), 0755);
 }
@@ -533,11 +535,6 @@ static void what_a_writer_takes_away_is_gone_before_its_close(void)
 	holds(file_is(here("closed"), "old"));
 }
 
-static bool is_refused(void *ctx)
-{
-	return try_open(ctx, O_RDWR) == -EACCES;
-}
-
 static void a_held_fifo_gets_new_permissions(void)
 {
 	works(mkfifo(there("fifo"), 0666));
@@ -546,8 +543,9 @@ static void a_held_fifo_gets_new_permissions(void)
 	posix_as_root();
 	works(chmod(there("fifo"), 0600));
 	works(unlink(there("fifo")));
+	cluster_settle(cluster);
 	as_alice();
-	holds(wait_until(is_refused, (void *)through(fd), 5000));
+	equal(try_open(through(fd), O_RDWR), -EACCES);
 }
 
 static void a_supplementary_group_counts_right_after_a_change(void)
@@ -844,11 +842,6 @@ static void a_new_file_has_the_default_acl_of_its_creation(void)
 
 /* --- directories --- */
 
-static bool top_is_closed(void *ctx)
-{
-	return posix_mode(ctx) == 0700;
-}
-
 static void a_chmod_of_the_top_directory_arrives(void)
 {
 	put_there("f", "1", 0, 0644);
@@ -859,7 +852,8 @@ static void a_chmod_of_the_top_directory_arrives(void)
 	as_alice();
 	equal(try_open(here("f"), O_RDONLY), -EACCES);
 	posix_as_root();
-	holds(wait_until(top_is_closed, cluster->nodes[1].mount, 5000));
+	cluster_settle(cluster);
+	equal(posix_mode(cluster->nodes[1].mount), 0700);
 	works(chmod(cluster->nodes[1].mount, 0755));
 	works(chmod(cluster->nodes[0].mount, 0755));
 }

@@ -284,9 +284,8 @@ static bool trees_are_equal(int node, const char *below)
 }
 
 /* stat(2) of a directory may lag, so the caller waits for this. */
-static bool all_are_equal(void *ctx)
+static bool all_are_equal(void)
 {
-	(void)ctx;
 	return trees_are_equal(0, "") && trees_are_equal(1, "") && trees_are_equal(2, "");
 }
 
@@ -461,8 +460,10 @@ static void no_user_gets_what_a_local_disk_refuses(void **state)
 			 0);
 	for (unsigned number = 1; number <= calls; number++) {
 		make_call(number);
-		if ((number % 100 == 0 || number == calls) &&
-		    !wait_until(all_are_equal, NULL, CLUSTER_WAIT_MS))
+		if (number % 100 != 0 && number != calls)
+			continue;
+		cluster_settle(t.c);
+		if (!all_are_equal())
 			fail_call(number, difference, 0);
 	}
 	note("by path: %u allowed (%u of them late), %u refused; by descriptor: %u allowed, %u "
