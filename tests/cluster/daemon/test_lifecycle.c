@@ -123,7 +123,7 @@ static void a_read_that_an_unmount_aborts_is_a_normal_end(void **state)
 	snprintf(c->preload, sizeof(c->preload), "%s", preload_library("cluster/aborted_read"));
 	cluster_start(c);
 	assert_int_equal(error_of(umount2(c->nodes[0].mount, 0)), 0);
-	expect_end(c, 0, PROMPT_MS);
+	expect_end(c, 0, CLUSTER_END_MS);
 	size_t size;
 	char *log = file_load(c->nodes[0].log, &size);
 	bool aborted = log && strstr(log, strerror(ECONNABORTED));

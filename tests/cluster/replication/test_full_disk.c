@@ -281,8 +281,12 @@ static void a_majority_of_full_disks_refuses_writes(void **state)
 	struct cluster *c = up("size=40m", "allow_other");
 	const char *m = c->nodes[0].mount;
 	assert_int_equal(file_write(path("%s/kept", m), "for all to read"), 0);
-	fill_beside(c, 1);
-	fill_beside(c, 2);
+	/* A disk that is measured while it fills can be "nearly full", and still take writes. */
+	for (int i = 1; i <= 2; i++) {
+		node_stop(c, i);
+		fill_beside(c, i);
+		node_continue(c, i);
+	}
 	await_health(c, -1, "disk is nearly full: ");
 	assert_int_equal(set_xattr_as_user(m), -ENOSPC);
 	assert_int_equal(file_write(path("%s/more", m), "more"), -ENOSPC);

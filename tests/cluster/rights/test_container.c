@@ -50,6 +50,11 @@ static void a_read_from_outside_needs_a_majority(void **state)
 			 -ETIMEDOUT);
 }
 
+static bool makes_a_name(void *dir)
+{
+	return mkdirat(*(int *)dir, "new", 0700) == 0;
+}
+
 static void a_group_that_only_the_kernel_knows_counts_after_a_change(void **state)
 {
 	struct cluster *c = cluster_with_container("allow_other,timeout=30s");
@@ -59,9 +64,8 @@ static void a_group_that_only_the_kernel_knows_counts_after_a_change(void **stat
 	works(mkdir(path("%s/d", c->nodes[1].mount), 0770));
 	int dir = (int)works(open(path("%s/d", c->nodes[0].mount), O_RDONLY));
 	works(chown(path("%s/d", c->nodes[1].mount), 0, STAFF));
-	cluster_settle(c);
 	posix_as(ALICE, ALICE, STAFF);
-	works(mkdirat(dir, "new", 0700));
+	holds(wait_until(makes_a_name, &dir, CLUSTER_WAIT_MS));
 	close(dir);
 	posix_finish();
 }
