@@ -1,6 +1,7 @@
 /* mirrors.h: adds mirrors to a cluster of cluster.h. A mirror is a node like any other, so
  * node_start, node_kill, the teardown and the variables of script.h work for it. cluster_settle
- * includes mirrors, but cluster_leader does not. These functions fail the running test if a step fails. */
+ * includes mirrors, but cluster_leader does not. These functions fail the running test if a step
+ * fails. */
 #ifndef TALLY_TESTS_LIB_MIRRORS_H
 #define TALLY_TESTS_LIB_MIRRORS_H
 
