@@ -45,6 +45,9 @@
 #   make check-etcd       runs Patroni, two Python libraries and etcd's tests; compares with etcd
 #   make check-examples   runs the examples for podman, compose, Kubernetes and Ansible
 
+# Searching the built-in rules for each of the many files would take most of a second.
+MAKEFLAGS += --no-builtin-rules
+
 ifeq ($(origin CC),default)
 CC := gcc
 endif
@@ -134,7 +137,8 @@ BENCH_OBJ := $(filter-out $(BENCH:=.o),$(call objects,$(wildcard tests/bench/*.c
 
 SIM       := $(BUILD)/tests/sim/sim $(BUILD)/tests/sim/test_sim
 SIM_OBJ   := $(patsubst %.c,$(BUILD)/%.o,$(filter-out tests/sim/sim.c tests/sim/test_sim.c, \
-	$(wildcard tests/sim/*.c)) $(wildcard tests/lib/lincheck*.c) tests/lib/shorthand.c)
+	$(wildcard tests/sim/*.c)) $(wildcard tests/lib/lincheck*.c) \
+	tests/lib/only.c tests/lib/shorthand.c)
 # The simulator replaces or observes these functions: first the system's, then tallyfs's own.
 SIM_WRAP  := malloc calloc realloc reallocarray free strdup strndup mkdtemp mkostemp \
 	clock_gettime read write close poll eventfd getrandom \
