@@ -20,6 +20,13 @@ struct part {
 	uint64_t counts[HAPPENINGS_COUNT];
 };
 
+/* The memory that all processes share. Some seeds take ten times as long as others, so each process
+ * takes the next seed when it is free, instead of getting a fixed share. */
+struct shared {
+	_Atomic uint64_t taken; /* The number of seeds that processes have taken. */
+	struct part parts[JOBS_MAX];
+};
+
 static double seconds_now(void)
 {
 	struct timespec ts;
@@ -33,11 +40,13 @@ static void on_signal(int signal)
 	_exit(2);
 }
 
-static void work(struct part *p, uint64_t from, uint64_t runs, uint32_t job, uint32_t jobs)
+static void work(struct shared *shared, uint32_t job, uint64_t from, uint64_t runs)
 {
+	struct part *p = &shared->parts[job];
+
 	signal(SIGABRT, on_signal);
 	signal(SIGSEGV, on_signal);
-	for (uint64_t i = job; i < runs && p->failed == 0; i += jobs) {
+	for (uint64_t i; p->failed == 0 && (i = shared->taken++) < runs;) {
 		p->seed = from + i;
 		p->failed = 1; /* This stays set if the run crashes. */
 		if (simulation_run(p->seed, false))
@@ -69,9 +78,9 @@ void campaign_run(struct campaign *c, uint64_t from, uint64_t runs, uint32_t job
 	*c = (struct campaign){.jobs = jobs ? jobs : processors > 0 ? (uint32_t)processors : 1};
 	if (c->jobs > JOBS_MAX)
 		c->jobs = JOBS_MAX;
-	struct part *parts = mmap(NULL, JOBS_MAX * sizeof(*parts), PROT_READ | PROT_WRITE,
-				  MAP_SHARED | MAP_ANONYMOUS, -1, 0);
-	if (parts == MAP_FAILED)
+	struct shared *shared = mmap(NULL, sizeof(*shared), PROT_READ | PROT_WRITE,
+				     MAP_SHARED | MAP_ANONYMOUS, -1, 0);
+	if (shared == MAP_FAILED)
 		abort();
 	fflush(stdout);
 	for (uint32_t j = 0; j < c->jobs; j++) {
@@ -79,12 +88,12 @@ void campaign_run(struct campaign *c, uint64_t from, uint64_t runs, uint32_t job
 		if (pid < 0)
 			abort();
 		if (pid == 0)
-			work(&parts[j], from, runs, j, c->jobs);
+			work(shared, j, from, runs);
 	}
 	while (wait(NULL) > 0)
 		continue;
-	add_up(c, parts);
-	munmap(parts, JOBS_MAX * sizeof(*parts));
+	add_up(c, shared->parts);
+	munmap(shared, sizeof(*shared));
 	c->seconds = seconds_now() - begin;
 }
 
