@@ -547,7 +547,8 @@ static bool members_are_settled(void *ctx)
 		if (!is_mounted_member(&c->nodes[i]))
 			continue;
 		const struct progress p = progress_of(&c->nodes[i]);
-		if (!p.settled || p.applied < p.logged || (index >= 0 && p.applied != index))
+		if (!p.settled || p.logged < 0 || p.applied < p.logged ||
+		    (index >= 0 && p.applied != index))
 			return false;
 		index = p.applied;
 	}

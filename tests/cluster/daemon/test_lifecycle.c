@@ -271,7 +271,8 @@ static void no_replay_changes_a_new_mount_with_the_same_device_number(void **sta
 	struct run_result r;
 	assert_true(wait_until(replace_mount_of_slow_daemon, c, CLUSTER_WAIT_MS));
 	tallyctl(c, 0, &r, "put", "new", "x", NULL);
-	const bool replayed = wait_until(exists, (void *)path("%s/new", m), CLUSTER_WAIT_MS);
+	/* The file must not appear, so this wait lasts its whole time. */
+	const bool replayed = wait_until(exists, (void *)path("%s/new", m), PROMPT_MS);
 	assert_int_equal(ptrace(PTRACE_DETACH, c->nodes[0].pid, NULL, NULL), 0);
 	assert_int_equal(r.status, 0);
 	run_done(&r);

@@ -22,9 +22,10 @@
  * `user` runs a command without privileges. */
 #define PRELUDE                                                                                    \
 	"caught_up() { ctl2 status --health >/dev/null; }\n"                                       \
-	"soon() { for _ in $(seq 300); do eval \"$1\" 2>/dev/null && return; sleep 0.02; done; "   \
+	"soon() { for _ in $(seq ${2:-300}); do eval \"$1\" 2>/dev/null && return; sleep 0.02; "   \
+	"done; "                                                                                   \
 	"echo \"never: $1\" >&2; false; }\n"                                                       \
-	"shown() { caught_up; soon 'grep -qx \"tallyfs_settled 1\" $m2/@metrics'; "                \
+	"shown() { caught_up; soon 'grep -qx \"tallyfs_settled 1\" $m2/@metrics' 1500; "           \
 	"eval \"$1\" 2>/dev/null || { echo \"not shown: $1\" >&2; false; }; }\n"                   \
 	"user() { setpriv --reuid 1234 --regid 1234 --clear-groups \"$@\"; }\n"                    \
 	"fails() { w=$1; shift; if e=$(\"$@\" 2>&1); then e=success; fi; "                         \

@@ -283,7 +283,7 @@ static bool trees_are_equal(int node, const char *below)
 	return same;
 }
 
-/* stat(2) of a directory may lag, so the caller waits for this. */
+/* stat(2) of a directory may lag, so the cluster must have settled. */
 static bool all_are_equal(void)
 {
 	return trees_are_equal(0, "") && trees_are_equal(1, "") && trees_are_equal(2, "");
