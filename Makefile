@@ -23,6 +23,7 @@
 #   make compile_commands.json   tells editors how each file is compiled
 #   make unit, cluster    run one kind of test
 #   make lint, format     check and fix the style
+#   make check-syntax     checks that all tests compile, without building them
 #   make check-long       runs more rounds, simulated clusters and power cuts
 #   make check-upgrade    builds the previous release, and tests the upgrade from it
 #   make asan, tsan       run the tests under sanitizers; they take T= and TESTS=
@@ -371,6 +372,8 @@ CHOSEN_PROGRAMS = $(foreach name,$(call programs_of,$(CHOSEN)), \
 	$(error tests/$(name).c is not a test program)))
 # Only the cluster tests and the power cuts start tallyfs and tallyctl.
 mounting = $(filter $(CLUSTER) $(POWER),$(CHOSEN_PROGRAMS))
+# Cluster tests that are not in tests/quick.list may need editors, shells and servers.
+needs_all_tools = $(filter-out $(QUICK_TESTS) $(QUICK_TESTS:=:%),$(filter cluster/%,$(CHOSEN)))
 # $(call goals_in,DIRECTORY) and $(call chosen_in,DIRECTORY) say what to build and to run there.
 goals_in  = $(if $(mounting),all) $(CHOSEN_PROGRAMS:$(BUILD)/%=$1/%)
 chosen_in = $(CHOSEN:%='$1/tests/%')
@@ -387,7 +390,7 @@ check-all: check-all-programs
 	@$(RUN_TESTS) $(call chosen_in,$(BUILD))
 
 check-programs:
-	@$(DEPS) $(if $(mounting),$(if $T$(TESTS),tests,check),unit)
+	@$(DEPS) $(if $(mounting),$(if $(needs_all_tools),tests,check),unit)
 	@$(MAKE) $(SUBMAKE_FLAGS) $(if $(OPTIMIZED),,$(QUICK_FLAGS)) $(call goals_in,$(CHECK_BUILD))
 
 check-all-programs:
@@ -396,7 +399,7 @@ check-all-programs:
 
 # These programs have tests that need the previous release, and skip them without it.
 UPGRADE_TESTS = $(patsubst tests/%.c,%, \
-	$(shell grep -lE 'victim_up_previous|TALLYFS_PREVIOUS' tests/cluster/*/test_*.c))
+	$(shell grep -lE '_up_previous|previous_version|_PREVIOUS' tests/cluster/*/test_*.c))
 .PHONY: check-upgrade
 check-upgrade: previous
 	@test -x $(BUILD)/previous/tallyfs
@@ -450,6 +453,11 @@ PREVIOUS_SOURCE = $(@D)/source
 previous: $(BUILD)/previous/tallyfs
 $(BUILD)/previous/tallyfs: private PREVIOUS_CFLAGS = -O1
 $(BUILD)/baseline/tallyfs: private PREVIOUS_CFLAGS = $(CFLAGS)
+# $(call if_outdated,FOLDER) forces a build if that folder has the programs of another commit.
+if_outdated = $(if $(filter $(PREVIOUS_COMMIT),$(file <$(BUILD)/$1/commit)),,commit-changed)
+.PHONY: commit-changed
+$(BUILD)/previous/tallyfs: $(call if_outdated,previous)
+$(BUILD)/baseline/tallyfs: $(call if_outdated,baseline)
 $(BUILD)/previous/tallyfs $(BUILD)/baseline/tallyfs: | deps
 	@if git cat-file -e $(PREVIOUS_COMMIT) 2>/dev/null; then \
 		echo "  MAKE $(@D)" && rm -rf $(@D) && mkdir -p $(PREVIOUS_SOURCE) && \
@@ -457,7 +465,7 @@ $(BUILD)/previous/tallyfs $(BUILD)/baseline/tallyfs: | deps
 		$(MAKE) -s -j$$(nproc) -C $(PREVIOUS_SOURCE) \
 			BUILD=out CFLAGS="$(PREVIOUS_CFLAGS) -w" SAN= all && \
 		mv $(PREVIOUS_SOURCE)/out/tallyctl $(PREVIOUS_SOURCE)/out/tallyfs $(@D) && \
-		rm -r $(PREVIOUS_SOURCE); \
+		rm -r $(PREVIOUS_SOURCE) && echo $(PREVIOUS_COMMIT) >$(@D)/commit; \
 	else \
 		echo "this checkout lacks commit $(PREVIOUS_COMMIT):" \
 			"what needs the last release cannot run"; \
@@ -512,6 +520,13 @@ tsan-programs:
 lint:
 	@$(DEPS) lint
 	@tests/scripts/lint.sh
+
+# .ci/run builds only some of the tests, and the unit tests without warnings. This finds the errors
+# and most of the warnings in all tests, in a fraction of the time that building them takes.
+.PHONY: check-syntax
+check-syntax: $(ETCD_PB).h
+	@find tests -name '*.c' | xargs -n 20 -P $$(nproc) $(CC) $(ALL_CFLAGS) -I$(BUILD) \
+		-DCMOCKA_DISABLE_DEPRECATION_WARNINGS -fsyntax-only
 
 # `make fuzz` builds the targets of tests/fuzz with clang, and runs each for FUZZ_SECONDS (60).
 # FUZZ_SAN names the sanitizers that the targets use besides the fuzzer.

@@ -193,7 +193,7 @@ awk '
 END { exit found }' $texts || bad=1
 
 # A line of any text file has at most 100 columns. A tab counts up to the next multiple of 8.
-# Exempt are tables and code blocks in Markdown, the code and the test that a mutant names, and data:
+# Exempt are tables and code blocks in Markdown, what a mutant quotes or names, and data:
 # JSON, golden traces and the fixtures of each release.
 # shellcheck disable=SC2046,SC2086
 wrapped=$(grep -Il '' $texts $(find findings -type f | sort) .clang-format .gitignore |
