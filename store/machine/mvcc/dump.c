@@ -71,6 +71,19 @@ static int fill_manifest(struct mvcc_dump *d, uint64_t compacted, struct dump_ma
 	return error;
 }
 
+/* A cluster that began with 0.6.0 can have format 6 until its next change, and snapshots of that
+ * format are refused as those of 0.5.0. So the manifest names format 7, which reads the same. */
+static void encode_manifest(struct mvcc_dump *d, struct dump_manifest *m)
+{
+	struct writer state = {0};
+	if (d->state.format == MVCC_FORMAT_COURTESY)
+		d->state.format = MVCC_FORMAT_7;
+	state_encode(&d->state, &state);
+	m->state = (struct span){state.data, state.size};
+	dump_manifest_encode(m, &d->manifest);
+	writer_free(&state);
+}
+
 int mvcc_dump_open(struct mvcc *m, struct mvcc_dump **out)
 {
 	struct mvcc_dump *d = xcalloc(1, sizeof *d);
@@ -90,7 +103,7 @@ int mvcc_dump_open(struct mvcc *m, struct mvcc_dump **out)
 		mvcc_dump_close(d);
 		return error;
 	}
-	dump_manifest_encode(&manifest, &d->manifest);
+	encode_manifest(d, &manifest);
 	ASSERT(d->manifest.size <= DUMP_MANIFEST_BYTES_MAX);
 	*out = d;
 	return 0;

@@ -423,6 +423,8 @@ static void a_cluster_that_still_uses_format_6_is_upgraded(void **state)
 	struct cluster *c = old_cluster_with_format_6();
 	node_kill(c, 1);
 	start_version(c, 1, NEW);
+	/* The store still has format 6, but this version must be able to restore what it saves. */
+	script_says(c, "ctl2 snapshot save new && $ctl snapshot status new", NULL);
 	expect_third_member(c);
 }
 
