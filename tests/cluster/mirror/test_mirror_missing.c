@@ -231,6 +231,10 @@ static void race(const char *way, void (*create_and_await)(const char *name))
 static void no_open_misses_a_reported_file(void **state)
 {
 	(void)state;
+	/* Without a delay, the thread that expires the names would usually win the race, even if
+	 * the mirror did not wait for it. This test runs last, since the delay stays. */
+	preload_require();
+	setenv("TEST_LAG_MS", "50", 1);
 	start(NULL);
 	mirror_sync(c, mirror_up(c, key_file, "2", NULL));
 	race("status", by_status);
@@ -386,7 +390,6 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test_teardown(a_missing_name_sends_no_request, teardown),
 		cmocka_unit_test_teardown(linearizable_and_inotify_mirrors_cache_none, teardown),
-		cmocka_unit_test_teardown(no_open_misses_a_reported_file, teardown),
 		cmocka_unit_test_teardown(nor_after_publish_has_waited, teardown),
 		cmocka_unit_test_teardown(nor_after_an_inotify_event, teardown),
 		cmocka_unit_test_teardown(a_locked_directory_delays_the_mirror_until_the_timeout,
@@ -396,6 +399,7 @@ int main(void)
 		cmocka_unit_test_teardown(a_replaced_directory_loses_its_missing_names, teardown),
 		cmocka_unit_test_teardown(a_jump_expires_all_missing_names, teardown),
 		cmocka_unit_test_teardown(a_kept_mount_misses_nothing_after_a_restart, teardown),
+		cmocka_unit_test_teardown(no_open_misses_a_reported_file, teardown),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }
