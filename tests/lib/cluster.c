@@ -296,9 +296,9 @@ void node_kill(struct cluster *c, int i)
 }
 
 /* Waits for the daemon to exit, and returns true. On timeout, kills it and returns false. */
-static bool node_reap(struct cluster_node *n, int *status)
+static bool node_reap(struct cluster_node *n, int limit_ms, int *status)
 {
-	bool ended = run_wait(n->pid, CLUSTER_END_MS, status);
+	bool ended = run_wait(n->pid, limit_ms, status);
 	if (!ended) {
 		kill(n->pid, SIGKILL);
 		run_wait(n->pid, CLUSTER_END_MS, status);
@@ -311,7 +311,7 @@ int node_end(struct cluster *c, int i)
 {
 	int status = -1;
 	kill(c->nodes[i].pid, SIGTERM);
-	if (!node_reap(&c->nodes[i], &status))
+	if (!node_reap(&c->nodes[i], CLUSTER_END_MS, &status))
 		cluster_fail("%s did not end after SIGTERM", c->nodes[i].name);
 	return status;
 }
@@ -637,6 +637,16 @@ static bool all_committed(void *ctx)
 	return !busy;
 }
 
+/* A daemon that has used locks revokes their lease when it stops. If the other members exit first,
+ * it waits for timeout= or lock_ttl=, whichever is shorter. The default of lock_ttl= is less than
+ * CLUSTER_END_MS, but a test that sets the option needs more time. */
+static int teardown_limit_ms(const struct cluster *c, int i)
+{
+	const bool sets_ttl =
+		strstr(c->options, "lock_ttl=") || strstr(c->nodes[i].options, "lock_ttl=");
+	return CLUSTER_END_MS + (sets_ttl ? CLUSTER_WAIT_MS : 0);
+}
+
 int cluster_teardown(void **state)
 {
 	struct cluster *c = live;
@@ -657,7 +667,7 @@ int cluster_teardown(void **state)
 	for (int i = 0; i < c->count; i++) {
 		if (c->nodes[i].pid <= 0)
 			continue;
-		if (!node_reap(&c->nodes[i], &status) || status != 0) {
+		if (!node_reap(&c->nodes[i], teardown_limit_ms(c, i), &status) || status != 0) {
 			fprintf(stderr, "%s did not end well after SIGTERM: status %d\n",
 				c->nodes[i].name, status);
 			bad = -1;

@@ -2,7 +2,7 @@
  *
  * Each test creates its cluster with cluster_new, and registers cluster_teardown as its teardown.
  * The teardown lets commands in flight commit, sends SIGTERM to every running daemon, then unmounts
- * and removes everything. It fails the test if a daemon does not exit within CLUSTER_END_MS, or if
+ * and removes everything. It fails the test if a daemon does not exit in time, or if
  * a daemon's log contains a sanitizer report. The teardown also runs after a failure. A signal that
  * ends the test program triggers a similar cleanup.
  *
