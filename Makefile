@@ -350,8 +350,9 @@ test_names  = $(1:$(BUILD)/tests/%=%)
 listed      = $(shell sed -n 's/^$1 \+\([^ ]*\).*/\1/p' tests/quick.list)
 QUICK_TESTS = $(call listed,+) $(filter-out $(call listed,-),$(call test_names,$(UNIT)))
 # .ci/run runs these tests. They include the test that each mutant names, unless its whole program
-# runs anyway.
-SHORT_BASE  = $(call test_names,$(POWER)) $(call listed,+) $(call test_names,$(UNIT))
+# runs anyway. test_manuals guards the documents, but needs shells that `make check` lacks.
+SHORT_BASE  = $(call test_names,$(POWER)) $(call listed,+) cluster/daemon/test_manuals \
+	$(call test_names,$(UNIT))
 KILLERS     = $(sort $(shell sed -n 's/^kill //p' tests/mutants/*.mutants))
 SHORT_TESTS = $(SHORT_BASE) $(filter-out $(SHORT_BASE) $(SHORT_BASE:=:%),$(KILLERS))
 
