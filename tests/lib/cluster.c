@@ -23,6 +23,8 @@
 
 /* The teardown waits this long for commands in flight. A test may have cut the nodes apart. */
 #define COMMIT_MS 5000
+/* No test that uses locks sets a longer timeout= than this. */
+#define LONGEST_TIMEOUT_MS 60000
 
 #define FUSE_MAGIC 0x65735546
 #define ARGV_MAX 16
@@ -644,7 +646,7 @@ static int teardown_limit_ms(const struct cluster *c, int i)
 {
 	const bool sets_ttl =
 		strstr(c->options, "lock_ttl=") || strstr(c->nodes[i].options, "lock_ttl=");
-	return CLUSTER_END_MS + (sets_ttl ? CLUSTER_WAIT_MS : 0);
+	return CLUSTER_END_MS + (sets_ttl ? LONGEST_TIMEOUT_MS : 0);
 }
 
 int cluster_teardown(void **state)
