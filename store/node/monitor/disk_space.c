@@ -334,17 +334,21 @@ static uint64_t find_full_member(const struct disk_monitor *m, int64_t now_ns)
 	return 0;
 }
 
-/* A silent voter counts as down only while this node keeps hearing other members. Otherwise the
- * silence may be this node's own, and the voter's disk counts like this node's. So a full member
- * whose report comes first does not pass for a part of the majority. */
+struct disk_limits disk_monitor_limits(const struct disk_monitor *m,
+				       const struct raft_members *members,
+				       const struct disk_table_entry *self, int64_t now_ns)
+{
+	const struct free_space *own = &self->bytes;
+	bool hears = now_ns - m->heard_ns <= CONTACT_NS && m->heard_ns - m->contact_ns > CONTACT_NS;
+	struct disk_limits limits =
+		disk_table_limits(&m->room, members, hears ? NULL : self, own->written, now_ns);
+	return limits.fullest.id ? limits : (struct disk_limits){*self, own->written + own->spare};
+}
+
 static void publish_limits(struct disk_monitor *m, struct free_space own, int64_t now_ns)
 {
 	const struct disk_table_entry self = {m->peers->self, own, now_ns};
-	bool hears = now_ns - m->heard_ns <= CONTACT_NS && m->heard_ns - m->contact_ns > CONTACT_NS;
-	struct disk_limits limits = disk_table_limits(&m->room, peers_members(m->peers),
-						      hears ? NULL : &self, own.written, now_ns);
-	if (limits.fullest.id == 0)
-		limits = (struct disk_limits){self, own.written + own.spare};
+	struct disk_limits limits = disk_monitor_limits(m, peers_members(m->peers), &self, now_ns);
 	atomic_store(&m->fullest_member, limits.fullest.id);
 	atomic_store(&m->fullest_size, limits.fullest.bytes.size);
 	atomic_store(&m->left, limits.fullest.bytes.left);

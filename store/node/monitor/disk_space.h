@@ -179,6 +179,13 @@ bool disk_monitor_tick(struct disk_monitor *m, struct wal_writer *writer, bool s
 /* Records the free space that another member has reported. */
 void disk_monitor_receive(struct disk_monitor *m, uint64_t id, struct free_space bytes,
 			  int64_t now_ns);
+/* Returns the limits that the disks of a majority set. `self` is this node's own measurement.
+ * A silent voter counts as down only while this node keeps hearing other members. Otherwise the
+ * silence may be this node's own, and the voter's disk counts like this node's. So a full member
+ * whose report comes first does not pass for a part of the majority. */
+struct disk_limits disk_monitor_limits(const struct disk_monitor *m,
+				       const struct raft_members *members,
+				       const struct disk_table_entry *self, int64_t now_ns);
 /* Returns whether a member has lately reported room for new data. */
 bool disk_monitor_has_room(const struct disk_monitor *m, uint64_t id, int64_t now_ns);
 /* Counts a frame of this size, whose entries or commands go into the Raft log. */

@@ -114,6 +114,28 @@ static void the_majority_with_the_most_room_sets_the_limits(void **state)
 	assert_int_equal(fullest(&r, &three, later), 2);
 }
 
+/* Member 1 has free space, and hears only member 3, whose disk is full. Returns the member that
+ * limits writes after such a report. */
+static uint64_t limiting_member(struct disk_monitor *m, int64_t now_ns)
+{
+	const struct disk_table_entry self = {1, {.left = 100 * MIB, .spare = 110 * MIB}, now_ns};
+	disk_table_record(&m->room, self.id, self.bytes, now_ns);
+	disk_monitor_receive(m, 3, (struct free_space){0}, now_ns);
+	return disk_monitor_limits(m, &three, &self, now_ns).fullest.id;
+}
+
+static void a_silent_voter_counts_as_down_only_after_3_seconds_of_contact(void **state)
+{
+	struct disk_monitor m = {0};
+	(void)state;
+	/* The first round is the start of the node, and the second follows an outage. */
+	for (int64_t began = 100 * SECOND; began <= 200 * SECOND; began += 100 * SECOND) {
+		for (int64_t elapsed = 0; elapsed <= 3 * SECOND; elapsed += SECOND)
+			assert_int_equal(limiting_member(&m, began + elapsed), 1);
+		assert_int_equal(limiting_member(&m, began + 4 * SECOND), 3);
+	}
+}
+
 static void a_member_more_than_there_can_be_takes_the_place_of_the_oldest(void **state)
 {
 	struct disk_table r = {0};
@@ -222,6 +244,7 @@ int main(void)
 		cmocka_unit_test(a_disk_on_which_something_waits_for_room_has_none),
 		cmocka_unit_test(segments_of_the_log_are_smaller_on_a_small_disk),
 		cmocka_unit_test(the_majority_with_the_most_room_sets_the_limits),
+		cmocka_unit_test(a_silent_voter_counts_as_down_only_after_3_seconds_of_contact),
 		cmocka_unit_test(a_member_more_than_there_can_be_takes_the_place_of_the_oldest),
 		cmocka_unit_test(history_yields_only_to_a_majority_of_the_disks),
 		cmocka_unit_test(writes_that_a_member_has_not_seen_count_against_its_disk),
