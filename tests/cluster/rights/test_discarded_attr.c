@@ -52,7 +52,7 @@ static int change_while_open(const char *name, mode_t old, mode_t mode)
 	set_there(name, 0, ALICE, old);
 	int fd = (int)works(open(here(name), O_RDONLY | O_CLOEXEC));
 	set_there(name, BOB, STAFF, mode);
-	refused(ENOENT, access(here("barrier"), F_OK));
+	cluster_settle(cluster);
 	equal(posix_mode(here(name)), mode);
 	works(statx(fd, "", AT_EMPTY_PATH | AT_STATX_DONT_SYNC, STATX_MODE, &cached));
 	equal(cached.stx_mode & 07777, old);
