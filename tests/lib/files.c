@@ -48,9 +48,19 @@ int file_put(const char *name, int flags, const void *data, size_t size)
 	return error;
 }
 
+static int file_empty(const char *name)
+{
+	const int fd = open(name, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0644);
+
+	if (fd < 0)
+		return -errno;
+	const int error = fsync(fd) < 0 ? -errno : 0;
+	return close(fd) < 0 && !error ? -errno : error;
+}
+
 int file_write(const char *name, const char *text)
 {
-	return file_put(name, O_TRUNC, text, strlen(text));
+	return *text ? file_put(name, O_TRUNC, text, strlen(text)) : file_empty(name);
 }
 
 int file_append(const char *name, const char *text)

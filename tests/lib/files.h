@@ -14,8 +14,10 @@ const char *path(const char *format, ...) __attribute__((format(printf, 1, 2)));
 /* Opens the file with `flags` and O_WRONLY|O_CREAT|O_CLOEXEC, writes the data, and closes it.
  * Returns 0, or the negative errno of the first failed call. */
 int file_put(const char *name, int flags, const void *data, size_t size);
-/* These functions call file_put with O_TRUNC and with O_APPEND, respectively. */
+/* Calls file_put with O_TRUNC. An empty file is also synced, because close(2) does not wait until a
+ * mount has published it. To test that delay, call file_put. */
 int file_write(const char *name, const char *text);
+/* Calls file_put with O_APPEND. */
 int file_append(const char *name, const char *text);
 /* Reads up to size - 1 bytes of the file, and appends a NUL. Returns the count or a negative
  * errno. */

@@ -587,7 +587,7 @@ static void a_late_replay_leaves_a_directory_where_this_mount_has_moved_it(void)
 	snprintf(tree, sizeof(tree), "%s/many", cluster->dir);
 	works(mkdir(tree, 0755));
 	for (int i = 0; i < 1000; i++)
-		equal(file_write(path("%s/%d", tree, i), ""), 0);
+		equal(file_put(path("%s/%d", tree, i), 0, "", 0), 0);
 	works(mkdir(there("p"), 0755));
 	works(mkdir(there("d"), 0755));
 	int watcher = (int)works(inotify_init());

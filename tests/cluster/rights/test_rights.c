@@ -183,8 +183,6 @@ static void a_deleted_file_of_root_gets_no_mode_from_a_user(void)
 	put_there("f", "", 0, 0666);
 	as_alice();
 	works(fsync(fd));
-	/* A file that is deleted before this mount has heard of its new owners stays hers. */
-	cluster_settle(cluster);
 	works(unlink(there("f")));
 	holds(fchmod(fd, 04755) < 0);
 	struct stat st;
@@ -203,8 +201,6 @@ static void a_deleted_file_gets_no_setgid_for_another_group(void)
 	works(chown(there("f"), ALICE, BOB));
 	as_alice();
 	works(fsync(fd));
-	/* A file that is deleted before this mount has heard of its new owners stays hers. */
-	cluster_settle(cluster);
 	works(unlink(there("f")));
 	holds(fchmod(fd, 02755) < 0);
 	works(fstat(fd, &st));
