@@ -41,7 +41,6 @@
 #define DATADIR_WATCHERS "watchers"
 #define DATADIR_RESERVE "reserve"
 #define DATADIR_KEPT_MOUNT "kept_mount"
-#define DATADIR_ADOPTED "adopted"
 /* tallyctl can keep key and configuration here, so that one volume holds the whole node. */
 #define DATADIR_CONFIG "config"
 /* This file has the path in --config, so that `tallyctl leave` finds it without a daemon. */

@@ -12,6 +12,9 @@
 #include <time.h>
 #include <unistd.h>
 
+#define WAIT_MS_MIN 100
+#define WAIT_MS_MAX 30000
+
 void ctl_message(const char *format, ...)
 {
 	char text[CLIENT_WHY_MAX + 256];
@@ -70,6 +73,13 @@ int ctl_call(struct ctl *ctl, struct client_call *call, const struct rpc_request
 	int rc = ctl_call_quietly(ctl, call, r);
 
 	return rc == 0 && call->response.error == 0 ? CTL_DONE : ctl_report_failure(ctl, call);
+}
+
+uint64_t ctl_watch_wait_ms(const struct ctl *ctl)
+{
+	int64_t ms = ctl->options->timeout_ns / 1000000 / client_endpoints(ctl->client) / 2;
+
+	return (uint64_t)(ms < WAIT_MS_MIN ? WAIT_MS_MIN : ms > WAIT_MS_MAX ? WAIT_MS_MAX : ms);
 }
 
 void ctl_status_field(struct span status, const char *name, char *out, size_t size)

@@ -1,4 +1,4 @@
-/* Runs the commands of `tallyctl on-change`. */
+/* Runs the commands of `tallyctl on-change` and of copies. */
 #include "base/clock.h"
 #include "cmd/tallyctl/child.h"
 #include "cmd/tallyctl/ctl.h"

@@ -8,13 +8,6 @@
 
 #define CHILD_NOT_FOUND 127
 
-/* Returns the time limit of a command of `on-change`, or 0 for none. A roll always has a limit,
- * because the other machines wait. */
-static inline int64_t child_limit_ns(bool rolling, int64_t max_time_ns)
-{
-	return max_time_ns || !rolling ? max_time_ns : INT64_C(300000000000);
-}
-
 /*
  * Runs argv in a new session with stdin from /dev/null, and returns its exit status as a shell
  * does. With `to_stderr`, the child's stdout goes to stderr. If tallyctl is interrupted, the

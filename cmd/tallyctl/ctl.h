@@ -14,7 +14,11 @@
 /* The exit statuses of tallyctl. */
 enum ctl_exit { CTL_DONE = 0, CTL_REFUSED = 1, CTL_USAGE = 2, CTL_NO_ANSWER = 3 };
 
+/* The `begin` of a command (cli/commands.h) returns this if the rest needs a node. */
+#define CTL_CONTINUE (-1)
+
 #define CTL_EXCLUDES_MAX 64
+#define CTL_RELOADS_MAX 16
 #define CTL_ONLY_MAX 128
 #define CTL_SETTLE_DEFAULT_NS INT64_C(1000000000)
 
@@ -34,7 +38,6 @@ struct ctl_options {
 	bool all;
 	bool count_only;
 	bool dry_run;
-	bool end;
 	bool follow;
 	bool force;
 	bool foreground;
@@ -48,6 +51,7 @@ struct ctl_options {
 	bool once;
 	bool patch;
 	bool prefix;
+	bool private;
 	bool raw;
 	bool recursive;
 	bool repair;
@@ -62,7 +66,10 @@ struct ctl_options {
 	int64_t settle_ns;
 	const char *test;
 	const char *verify;
-	const char *copy_to;
+	const char *edits;
+	/* The units of all --reload options. The array ends with NULL. */
+	const char *reloads[CTL_RELOADS_MAX + 1];
+	unsigned reloads_count;
 	bool rolling;
 	bool initial;
 	int64_t max_time_ns; /* The value of --max-time, or 0. */
@@ -80,8 +87,8 @@ struct ctl_options {
 	const char *mirror;             /* The label in --mirror, or NULL. */
 	const char *only[CTL_ONLY_MAX]; /* The values of all --only options, as they were typed. */
 	unsigned only_count;
-	/* The values of --name, --data, --config and --replace, for `init` and `join`. Each is NULL
-	 * if it was not given. */
+	/* The values of --name, --data, --config and --replace, for `init`, `join` and `adopt`.
+	 * Each is NULL if it was not given. */
 	const char *name;
 	const char *data;
 	const char *config;
@@ -136,6 +143,8 @@ int ctl_diff_between(struct ctl *ctl, const char *path, const char *from, const 
 int ctl_rollback(struct ctl *ctl);
 int ctl_publish(struct ctl *ctl);
 int ctl_adopt(struct ctl *ctl);
+int ctl_unadopt(struct ctl *ctl);
+int ctl_pull(struct ctl *ctl);
 int ctl_compact(struct ctl *ctl);
 int ctl_backup(struct ctl *ctl);
 int ctl_snapshot(struct ctl *ctl);
@@ -163,6 +172,13 @@ int ctl_init(struct ctl *ctl);
 int ctl_token(struct ctl *ctl);
 int ctl_join(struct ctl *ctl);
 int ctl_leave(struct ctl *ctl);
+
+/* These functions do the part of their command that needs no node. They return an exit status, or
+ * CTL_CONTINUE. */
+int ctl_adopt_begin(struct ctl *ctl);
+int ctl_pull_begin(struct ctl *ctl);
+int ctl_publish_begin(struct ctl *ctl);
+int ctl_diff_begin(struct ctl *ctl);
 
 /*
  * Sends a request and waits for the response. Returns CTL_DONE, or prints the error and returns an

@@ -9,12 +9,10 @@
 #include "cmd/tallyctl/cli/topics.h"
 #include "cmd/tallyctl/cli/options.h"
 #include "cmd/tallyctl/copy/arguments.h"
-#include "cmd/tallyctl/copy/follow.h"
 #include "cmd/tallyctl/doctor/doctor.h"
 #include "cmd/tallyctl/history/reading.h"
 #include "cmd/tallyctl/pager.h"
 #include "cmd/tallyctl/service/node_config.h"
-#include "cmd/tallyctl/setup/copy_service.h"
 #include "store/store.h"
 
 #include <errno.h>
@@ -75,6 +73,14 @@ static int print_version(const struct ctl_options *o)
 	return CTL_DONE;
 }
 
+static int flush_output(int status)
+{
+	if (fflush(stdout) == 0 && !ferror(stdout))
+		return status;
+	ctl_message("standard output: %s", strerror(errno));
+	return CTL_REFUSED;
+}
+
 static int connect_and_run(struct ctl_options *o, const struct ctl_command *e)
 {
 	struct error why;
@@ -89,7 +95,7 @@ static int connect_and_run(struct ctl_options *o, const struct ctl_command *e)
 	if (status != CTL_DONE)
 		return status;
 	/* A restore moves the data directory away. For a copy, that is an outage. */
-	if (o->copy_to && strchr(o->endpoints, '/') && !strchr(o->endpoints, ',') &&
+	if (e->run == ctl_pull && strchr(o->endpoints, '/') && !strchr(o->endpoints, ',') &&
 	    access(o->endpoints, F_OK) < 0 && errno == ENOENT) {
 		ctl_message("%s is missing: start or restore its node", o->endpoints);
 		return CTL_NO_ANSWER;
@@ -118,11 +124,7 @@ static int connect_and_run(struct ctl_options *o, const struct ctl_command *e)
 	}
 	client_close(ctl.client);
 	secret_free(ctl.secret);
-	if (fflush(stdout) == EOF || ferror(stdout)) {
-		ctl_message("standard output: %s", strerror(errno));
-		return CTL_REFUSED;
-	}
-	return status;
+	return flush_output(status);
 }
 
 int main(int argc, char **argv)
@@ -148,23 +150,21 @@ int main(int argc, char **argv)
 	const struct ctl_command *e = find_command(&o);
 	if (!e)
 		return CTL_USAGE;
-	if (e->run == ctl_adopt && (o.end || o.repair || o.follow))
-		return copy_service_run(&o);
+	struct ctl offline = {.options = &o, .args = o.args + 1, .args_count = o.args_count - 1};
+	const int status = e->begin ? e->begin(&offline) : CTL_CONTINUE;
+	if (status != CTL_CONTINUE)
+		return flush_output(status);
 	/* These commands write DATA/node, which must be closed to other users. */
 	if (e->run == ctl_recover || e->run == ctl_renumber)
 		umask(077);
 	if (e->run == ctl_init || e->run == ctl_join || e->run == ctl_recover ||
 	    e->run == ctl_renumber || (e->run == ctl_snapshot && !ctl_snapshot_needs_node(&o)))
-		return e->run(&(struct ctl){
-			.options = &o, .args = o.args + 1, .args_count = o.args_count - 1});
-	const int status = e->run == ctl_on_change ? copy_follow_prepare(&o) : CTL_DONE;
-	if (status != CTL_DONE)
-		return status;
+		return e->run(&offline);
 	if (e->run == ctl_doctor)
 		doctor_find_stopped_node(&o);
 	if (e->run == ctl_leave && !o.endpoints)
 		o.endpoints = node_config_only_stopped();
 	if (!o.endpoints && node_config_report_stopped(node_config_only_stopped()))
-		return o.copy_to ? CTL_NO_ANSWER : CTL_USAGE;
+		return e->run == ctl_pull ? CTL_NO_ANSWER : CTL_USAGE;
 	return connect_and_run(&o, e);
 }

@@ -80,8 +80,7 @@ unsigned bench_copy_run(void)
 {
 	struct cluster *c = cluster_up(1, NULL);
 	char shared[256], local[256], synced[256], content[1000] = "";
-	const char *const pass[] = {tallyctl_binary(), "on-change", shared, "--copy-to", local,
-				    "--once",          NULL};
+	const char *const pass[] = {tallyctl_binary(), "pull", local, NULL};
 	const char *const sync[] = {"rsync", "-rlc", "--delay-updates", shared, synced, NULL};
 	double ours = COMMAND_MS_MAX, rsync = COMMAND_MS_MAX;
 
@@ -99,7 +98,8 @@ unsigned bench_copy_run(void)
 	}
 	seconds_of((const char *[]){tallyctl_binary(), "publish", synced, shared, NULL});
 	seconds_of((const char *[]){"cp", "-a", synced, local, NULL});
-	seconds_of(pass);
+	seconds_of((const char *[]){tallyctl_binary(), "--endpoints", c->nodes[0].data, "adopt",
+				    local, "--name", "many", NULL});
 	for (int i = 0; i < COPY_ROUNDS; i++) {
 		/* A file that was written in this second would make the pass wait for the next. */
 		utime(path("%s/%d/%d.conf", local, i, i), &(struct utimbuf){0});

@@ -13,7 +13,7 @@ WORK, TREE, CGROUP = Path(sys.argv[1]), sys.argv[2], sys.argv[3]
 DROP_IN = "/etc/nginx/conf.d"
 SITE = DROP_IN + "/site"  # nginx reads it through the link site.conf.
 SHARED_SITE = "/etc/shared/nginx/conf.d/site"
-ADOPT = "tallyctl adopt /etc/nginx --test 'nginx -t' -- systemctl try-reload-or-restart nginx"
+ADOPT = "tallyctl adopt /etc/nginx --test 'nginx -t' --reload nginx"
 n = {}  # the machines that run, by their numbers
 
 
@@ -64,7 +64,7 @@ def adopt_nginx():
     for machine in n.values():
         assert "tallyctl publish /etc/nginx" in machine.run(ADOPT)
         machine.run("[ ! -L /etc/nginx ]; systemctl is-active tallyfs-copy@etc-nginx")
-        machine.run("diff -r --no-dereference /etc/nginx /etc/shared/nginx")
+        machine.run("diff -r --no-dereference -x .tallyfs-owners~ /etc/nginx /etc/shared/nginx")
     serves("green", 1, 2, 3)
 
 
@@ -77,7 +77,7 @@ def break_nginx_and_undo():
     log = n[3].run("tallyctl log -p --limit 1 " + DROP_IN)
     assert " n2 " in log and "+retrun 200" in log, log
     n[3].fails(f"tallyctl undo {SHARED_SITE}.conf", "nginx/conf.d/site")
-    n[3].run("tallyctl undo " + DROP_IN)
+    n[3].run("tallyctl undo /etc/shared/nginx/conf.d")
     n[1].prints("cat " + SHARED_SITE, good)
     for machine in n.values():
         machine.prints(f"nginx -tq; ls -A {DROP_IN}/; cat {SITE}", "site\nsite.conf\n" + good)

@@ -18,6 +18,7 @@ os.environ.update(PATH=os.path.dirname(os.path.abspath(sys.argv[1])) + ":" + os.
                   LC_ALL="C.UTF-8", MANWIDTH="80", TERM="dumb", INPUTRC="/dev/null", HISTFILE="")
 # The examples must never reach a real node of this machine.
 os.environ["TALLYCTL_ENDPOINTS"] = "*0"
+os.environ["TALLYCTL_STATE"] = DATA + ".no-copies"
 failures = []
 
 
@@ -108,7 +109,8 @@ def check_command(name, tags):
     words = shlex.split(example.split("\n")[0].split("tallyctl ", 1)[1])
     same(f"the example of {name}", words[0], name)
     # A valid command line gets as far as the malformed endpoint. These can act without one.
-    if name not in ("init", "join", "recover", "renumber") and words[:2] != ["snapshot", "restore"]:
+    offline = "init", "join", "recover", "renumber", "pull", "unadopt"
+    if name not in offline and words[:2] != ["snapshot", "restore"]:
         same(f"the example of {name}",
              run("tallyctl", *words).stderr[:23], 'tallyctl: endpoint "*0"')
         # del takes etcdctl's --prefix only to answer that it needs --recursive.

@@ -69,8 +69,10 @@ def set_up_nginx(machine):
     """Port 8080 comes from the copy of a directory, and port 8081 from that of a package's file."""
     adopt = example("tasks/adopt.md", "tallyctl adopt /etc/nginx --test")
     rolling = " --rolling" if machine in members.values() else ""
-    machine.run(adopt.replace("/etc/nginx", "/etc/nginx/conf.d nginx --force" + rolling))
-    machine.run(adopt.replace("/etc/nginx", "/etc/nginx/nginx.conf web/nginx.conf --force"))
+    for path, options in ("conf.d", "nginx" + rolling), ("nginx.conf", "web/nginx.conf"):
+        # The first pass reports the package's own files as a conflict.
+        machine.attempt(adopt.replace("/etc/nginx", f"/etc/nginx/{path} --name {options}"))
+        machine.run(f"tallyctl pull /etc/nginx/{path} --force")
 
 
 def change_pages(word):
@@ -131,13 +133,6 @@ def purge_nginx():
         set_up_nginx(install(machine))
 
 
-def convert_an_old_link():
-    member().run("cd /etc/nginx; cp -a snippets /etc/shared; mv snippets snippets.before-tallyfs; "
-                 "ln -s /etc/shared/snippets .")
-    member().run(remedy(member(), "/etc/nginx/snippets is a link")[0])
-    member().run("[ ! -L /etc/nginx/snippets ]; [ -f /etc/nginx/snippets/snakeoil.conf ]")
-
-
 def mend_a_stopped_node():
     machine = members[3]
     machine.run("systemctl stop tallyfs-keeper@shared; rmdir /etc/shared")
@@ -160,7 +155,7 @@ def stop_a_bad_change():
                       "grep -e retrun -e 'lease revoke'")
     assert (count("retrun"), count("lease revoke")) == (1, 2)
     serves("good", everybody())
-    member().run("tallyctl undo /etc/nginx/conf.d")
+    member().run("tallyctl undo /etc/shared/nginx")
 
 
 def clone_a_mirror():
@@ -258,8 +253,8 @@ def lose_all_members():
 
 isolate(WORK)
 try:
-    for step in (set_up, update_packages_on_all_at_once, purge_nginx, convert_an_old_link,
-                 mend_a_stopped_node, stop_a_bad_change, clone_a_mirror, replace_all_members,
+    for step in (set_up, update_packages_on_all_at_once, purge_nginx, mend_a_stopped_node,
+                 stop_a_bad_change, clone_a_mirror, replace_all_members,
                  renew_certificates, renew_the_key, lose_all_members):
         began = time.monotonic()
         step()

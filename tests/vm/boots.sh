@@ -36,7 +36,7 @@ change_server() {
 # Debian's profile for chronyd allows no file of the mount.
 adopt_confined_service() {
 	echo "server 127.0.0.8" >$sources/site.sources
-	tallyctl adopt $sources chrony -- systemctl try-reload-or-restart chrony >/dev/null
+	tallyctl adopt $sources --name chrony --reload chrony >/dev/null
 	change_server 127.0.0.9
 	expect "a service under AppArmor gets a change of its adopted directory" \
 		"$(cat "/proc/$(systemctl show -P MainPID chrony)/attr/current")" \

@@ -13,12 +13,15 @@ struct guess {
 
 static const struct guess command_guesses[] = {
 	{" history reflog changes whatchanged audit versions ", "use tallyctl log [PATH]"},
-	{" revert checkout redo ", "use undo [PATH], or rollback PATH REV"},
+	{" revert checkout redo ", "use undo, rollback, or pull PATH --force"},
 	{" restore ", "use undo, rollback, or snapshot restore"},
 	{" reset ", "use undo, rollback, leave, or mirror reset"},
 	{" annotate who ", "use tallyctl blame FILE"},
-	{" commit push apply deploy import ", "save in the mount, or use publish DIR PATH"},
-	{" pull fetch sync ", "changes arrive by themselves; see status"},
+	{" commit push apply deploy import ", "save in the mount, or use tallyctl publish PATH"},
+	{" fetch sync ", "use pull PATH for a copy, or see status"},
+	{" copies adopted managed ", "use adopt without a PATH to list the copies"},
+	{" discard ", "use pull PATH --force"},
+	{" abandon detach disown unmanage unshare ", "use tallyctl unadopt PATH"},
 	{" add ", "use adopt for files, token or member add"},
 	{" clone ", "use token on a member, and then join here"},
 	{" start mount up ", "use systemctl start tallyfs@NAME"},

@@ -129,39 +129,85 @@ static const struct ctl_command leave_command = {
 	.example = "  tallyctl leave\n",
 };
 
+#define OWNERS_TRAVEL "owners travel by name: chown the files, and publish them"
+
 static const struct ctl_option adopt_options[] = {
+	{"name", "NAME", "the name in the mount (default: PATH without /etc/)", FIELD(name)},
 	{"test", "CMD", "install a change only if this shell command accepts it", FIELD(test)},
-	{"verify", "CMD", "run this after COMMAND; if it fails, the old files return",
-	 FIELD(verify)},
+	{"reload", "UNIT", "reload this systemd unit after a change; may be repeated",
+	 .set = option_set_reload},
+	{"verify", "CMD", "run this last; if it fails, the change is rolled back", FIELD(verify)},
+	{"edits", "keep|publish|revert", "what happens to local edits (default: keep)",
+	 FIELD(edits)},
 	{"exclude", "PATTERN", "share no name that matches this; may be repeated",
 	 .set = option_set_exclude},
-	{"chown", "USER[:GROUP]", "the owner of the files that are installed",
-	 .set = option_set_chown},
+	{"private", NULL, "also share new files that other users may not read", FIELD(private)},
 	{"rolling", NULL, "one member at a time; all stop at the first failure", FIELD(rolling)},
-	{"max-time", "T", "end each command after T, as failed", FIELD(max_time_ns)},
-	{"force", NULL, "replace the local files that differ, this once", FIELD(force)},
-	{"all", NULL, "also import files that other users may not read", FIELD(all)},
+	{"max-time", "T", "kill a command after T, and roll back (default: 5m)",
+	 FIELD(max_time_ns)},
 	{"no-service", NULL, "start no service, but print its command", FIELD(no_service)},
-	{"end", NULL, "end the copy, and leave its files", FIELD(end)},
-	{"repair", NULL, "only take back a crashed install, as a boot does", FIELD(repair)},
-	{"follow", NULL, "only keep the copy in step, as its service does", FIELD(follow)},
+	{"force", .replacement = "use tallyctl pull PATH --force"},
+	{"all", .replacement = "use --private"},
+	{"chown", "USER", .replacement = OWNERS_TRAVEL},
+	{"end", .replacement = "use tallyctl unadopt PATH"},
+	{"repair", .replacement = "use tallyctl pull PATH --repair"},
+	{"follow", .replacement = "use tallyctl pull PATH --follow"},
 	{0},
 };
 static const struct ctl_command adopt_command = {
 	.name = "adopt",
-	.arguments = "LOCAL [NAME] [-- COMMAND...]",
-	.arguments_min = 1,
-	.arguments_max = 2,
+	.arguments = "[PATH...] [-- COMMAND...]",
+	.arguments_max = INT_MAX,
 	.options = adopt_options,
+	.begin = ctl_adopt_begin,
 	.run = ctl_adopt,
-	.path = MARK_KEY_SECOND,
+	.path = MARK_COPY,
 	.heading = "Share files, and react to changes",
-	.summary = "share a local file or directory, and keep it in step",
-	.help = "Makes LOCAL a copy of NAME in the mount (default: the last name of LOCAL), and\n"
-		"imports it if NAME is new. A service then tests and installs each change, and\n"
-		"runs COMMAND. A later adopt keeps each option that you leave out.\n",
-	.example = "  tallyctl adopt /etc/hosts etc/hosts\n"
-		   "  tallyctl adopt /etc/nginx --test 'nginx -t' -- systemctl reload nginx\n",
+	.summary = "keep local files in sync with the cluster, or list such copies",
+	.help = "Makes the files or directories PATH a copy of shared files, and imports those\n"
+		"that the cluster lacks. A service then tests and installs each change, runs\n"
+		"COMMAND and reloads the units. If anything fails, the old files return.\n"
+		"Several PATHs form one copy, and need --name. Run adopt again to change options.\n"
+		"Without PATH, it lists the copies of this machine. See also diff, publish, pull\n"
+		"and unadopt.\n",
+	.example = "  tallyctl adopt /etc/nginx --test 'nginx -t' --reload nginx\n"
+		   "  tallyctl adopt /etc/nginx /etc/letsencrypt --name web --private\n",
+};
+
+static const struct ctl_option pull_options[] = {
+	{"force", NULL, "discard the local edits at or below PATH, and say where they are kept",
+	 FIELD(force)},
+	{"follow", NULL, "keep the copy in sync until interrupted, as its service does",
+	 FIELD(follow)},
+	{"repair", NULL, "only roll back an install that a crash has interrupted", FIELD(repair)},
+	{0},
+};
+static const struct ctl_command pull_command = {
+	.name = "pull",
+	.arguments = "PATH",
+	.arguments_min = 1,
+	.arguments_max = 1,
+	.options = pull_options,
+	.begin = ctl_pull_begin,
+	.run = ctl_pull,
+	.path = MARK_COPY,
+	.summary = "update a copy now, or discard its local edits",
+	.help = "Tests, installs and loads what is new in the cluster for the copy that has PATH.\n"
+		"Local edits stay, unless you give --force.\n",
+	.example = "  tallyctl pull /etc/nginx/nginx.conf --force\n",
+};
+
+static const struct ctl_command unadopt_command = {
+	.name = "unadopt",
+	.arguments = "PATH",
+	.arguments_min = 1,
+	.arguments_max = 1,
+	.begin = ctl_unadopt,
+	.path = MARK_COPY,
+	.summary = "stop syncing a copy, and leave its files",
+	.help = "Stops and disables the service of the copy, and deletes its options. The local\n"
+		"and the shared files stay as they are, and other machines continue to sync.\n",
+	.example = "  tallyctl unadopt /etc/nginx\n",
 };
 
 static const struct ctl_option publish_options[] = {
@@ -172,11 +218,10 @@ static const struct ctl_option publish_options[] = {
 	{"dry-run", NULL, "only list what would change", FIELD(dry_run)},
 	{"confirm", "T", "the cluster undoes it after T, unless you confirm its revision",
 	 .set = option_set_confirm},
-	{"all", NULL, "also send the new and deleted names of a copy", FIELD(all)},
 	{"force", NULL, "let the edits of a copy win a conflict", FIELD(force)},
-	{"exclude", "NAME",
-	 "treat names that match this pattern as absent from DIR, or as unedited in a copy",
+	{"exclude", "NAME", "treat names that match this pattern as absent from DIR",
 	 .set = option_set_exclude},
+	{"all", .replacement = "new and deleted files are sent without it"},
 	{"wait", NULL,
 	 "return when all mirrors and each on-change have it, or fail and name the others; waits "
 	 "at most 30s, or --timeout",
@@ -189,13 +234,14 @@ static const struct ctl_command publish_command = {
 	.arguments_min = 1,
 	.arguments_max = 2,
 	.options = publish_options,
+	.begin = ctl_publish_begin,
 	.run = ctl_publish,
 	.path = MARK_PATH_SECOND,
 	.summary = "send a local directory, or the edits of a copy",
 	.help = "Makes PATH what the local directory DIR holds, as one revision, with modes,\n"
 		"owners and links. It deletes from PATH what DIR lacks.\n"
-		"Without PATH, DIR is a copy: an adopted directory or file. Then publish runs\n"
-		"its test, and sends only its edits.\n",
+		"Without PATH, DIR is a directory or file in an adopted copy. Then publish runs\n"
+		"the copy's test, and lists and sends the local edits at or below DIR.\n",
 	.example = "  tallyctl publish ./checkout nginx --chown root:root --confirm 10m\n"
 		   "  tallyctl publish confirm 121\n",
 };
@@ -214,17 +260,16 @@ static const struct ctl_option on_change_options[] = {
 	{"max-time", "T", "end each command after T, as failed (5m with --rolling)",
 	 FIELD(max_time_ns)},
 	{"ttl", "SECONDS", "how long a dead machine keeps its turn (15)", .set = option_set_ttl},
-	{"copy-to", "LOCAL", "keep this local file or directory as a tested copy of PATH",
-	 FIELD(copy_to)},
-	{"chown", "USER:GROUP", "the owner of what the copy installs", .set = option_set_chown},
-	{"force", NULL, "the cluster wins over edits of the copy", FIELD(force)},
-	{"once", NULL, "bring the copy up to date now, and end", FIELD(once)},
+	{"copy-to", "LOCAL", .replacement = "use tallyctl adopt PATH, and tallyctl pull PATH"},
+	{"once", .replacement = "use tallyctl pull PATH"},
+	{"force", .replacement = "use tallyctl adopt PATH --edits revert"},
+	{"chown", "USER", .replacement = OWNERS_TRAVEL},
 	{0},
 };
 static const struct ctl_command on_change_command = {
 	.name = "on-change",
-	.arguments = "PATH [-- COMMAND...]",
-	.arguments_min = 1,
+	.arguments = "PATH -- COMMAND...",
+	.arguments_min = 2,
 	.arguments_max = INT_MAX,
 	.options = on_change_options,
 	.run = ctl_on_change,
@@ -232,7 +277,7 @@ static const struct ctl_command on_change_command = {
 	.summary = "run a command when changes have settled",
 	.help = "Runs COMMAND each time that changes of PATH, or below it, have settled. It goes\n"
 		"on until you interrupt it. A change during COMMAND leads to one more run.\n"
-		"The temporary files of editors do not count. Only --copy-to needs no COMMAND.\n",
+		"The temporary files of editors do not count.\n",
 	.example = "  tallyctl on-change nginx --test 'nginx -t' -- systemctl reload nginx\n",
 };
 
@@ -346,13 +391,15 @@ static const struct ctl_command diff_command = {
 	.arguments = "[REV [REV2]] [PATH]",
 	.arguments_max = 3,
 	.options = diff_options,
+	.begin = ctl_diff_begin,
 	.run = ctl_diff,
 	.reads_history = true,
 	.path = MARK_PATH_OR_REVISION_LAST,
-	.summary = "show what changed between two revisions or times",
+	.summary = "show the local edits of a copy, or changes between revisions",
 	.help = "Shows what was added, changed or deleted from REV to REV2 (default: now). Each\n"
 		"is a revision (120), a time (2026-11-22T10:00:00Z), or 10m for so long ago.\n"
-		"Without REV, it shows what the last save at or below PATH changed.\n",
+		"Without REV, it shows what the last save at or below PATH changed, or for the\n"
+		"local path of an adopted copy, your unpublished edits.\n",
 	.example = "  tallyctl diff 120 nginx\n",
 };
 
@@ -665,6 +712,8 @@ const struct ctl_command *const ctl_commands[] = {
 	&leave_command,
 	&adopt_command,
 	&publish_command,
+	&pull_command,
+	&unadopt_command,
 	&on_change_command,
 	&watch_command,
 	&log_command,

@@ -29,6 +29,8 @@ struct ctl_option {
 	bool (*set)(struct ctl_options *o, const char *text);
 	char letter;        /* The short form, or 0. */
 	const char *action; /* The form of the command that has the option. NULL means the first. */
+	/* For an option that the command no longer has, what to use instead. Otherwise NULL. */
+	const char *replacement;
 };
 
 struct ctl_command {
@@ -38,6 +40,9 @@ struct ctl_command {
 	int arguments_min;
 	int arguments_max;
 	const struct ctl_option *options; /* NULL if it takes only the common options. */
+	/* Runs before a node is looked for, unless it is NULL. It returns an exit status, or
+	 * CTL_CONTINUE to have `run` called. */
+	int (*begin)(struct ctl *ctl);
 	int (*run)(struct ctl *ctl);
 	/* The first command of each group has the group's heading in `tallyctl --help`. */
 	const char *heading;

@@ -105,10 +105,10 @@ static const char *argument_name(const struct ctl_command *c, struct ctl_form *f
 	if (!form->action[0] && (c->path == MARK_PATH_OR_REVISION_LAST ||
 				 (c->path == MARK_PATH_FIRST && position == 1)))
 		return "PATH";
-	if (!form->action[0] && c->path == MARK_KEY_SECOND && position == 2)
-		return "KEY";
+	if (c->path == MARK_COPY)
+		return "FILE";
 	while (position > 0 && (name = strsep(&rest, " ")))
-		position -= strcmp(name, "[--") != 0;
+		position -= strcmp(name, "[--") != 0 && strcmp(name, "--") != 0;
 	return name ? name : c->arguments_max == INT_MAX ? "FILE" : "";
 }
 

@@ -187,6 +187,15 @@ bool option_set_exclude(struct ctl_options *o, const char *text)
 	return true;
 }
 
+bool option_set_reload(struct ctl_options *o, const char *text)
+{
+	if (o->reloads_count == CTL_RELOADS_MAX)
+		option_error(o, "too many units: reload the others with a COMMAND", "--reload");
+	else
+		o->reloads[o->reloads_count++] = text;
+	return *text != '\0';
+}
+
 bool option_set_mirror(struct ctl_options *o, const char *text)
 {
 	o->mirror = text;

@@ -122,6 +122,14 @@ static void option_unknown(struct ctl_options *o, const struct getopt_table *t, 
 	option_error(o, what, typed);
 }
 
+static void option_removed(struct ctl_options *o, const struct ctl_option *row, const char *typed)
+{
+	char what[sizeof(o->wrong)];
+
+	snprintf(what, sizeof(what), "unknown option: since version 0.7.0, %s", row->replacement);
+	option_error(o, what, typed);
+}
+
 /* Stores an option. `text` is its value, or NULL if there is none. */
 static void option_take(struct ctl_options *o, const struct getopt_table *t, int code,
 			const char *text)
@@ -136,6 +144,8 @@ static void option_take(struct ctl_options *o, const struct getopt_table *t, int
 	o->unfinished = row->value && !text ? row : NULL;
 	if (i >= t->accepted_count)
 		option_unknown(o, t, typed);
+	else if (row->replacement)
+		option_removed(o, row, typed);
 	else if (o->unfinished)
 		option_error(o, "needs a value", typed);
 	else if (!option_store(o, row, text))

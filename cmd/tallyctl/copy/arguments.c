@@ -1,32 +1,41 @@
-/* Recognizes the paths of copies among the arguments of `publish` and the commands of history. */
+/* The commands that take the local path of a copy: pull, publish, and those of the history. */
 #include "cmd/tallyctl/copy/arguments.h"
 
+#include "cmd/tallyctl/copy/copies.h"
+#include "cmd/tallyctl/copy/diff.h"
+#include "cmd/tallyctl/copy/pull.h"
 #include "cmd/tallyctl/copy/send.h"
-#include "cmd/tallyctl/copy/state.h"
-#include "cmd/tallyctl/tree/publish.h"
+#include "cmd/tallyctl/revision_arg.h"
 #include "store/machine/command/command.h"
 
 #include <errno.h>
+#include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
 #include <sys/stat.h>
+#include <unistd.h>
 
 bool copy_locate(const char *path, struct copied_path *out)
 {
-	char name[PATH_MAX];
-	struct copy c;
+	char real[PATH_MAX], key[COPY_KEY_BYTES], shared[COPY_KEY_BYTES];
+	struct copy_options o;
+	struct stat st;
 
-	if (!copy_find(path, &c, name))
+	if (!copy_find(path, &o, real))
 		return false;
-	const struct copy_file *file = copy_files_find(&c.base, name);
-	out->top = !name[0];
-	out->directory = file && S_ISDIR(file->mode);
-	snprintf(out->key, sizeof(out->key), "%s%s", c.options.key,
-		 name + (name[0] && !c.options.key[0]));
-	snprintf(out->shared, sizeof(out->shared), "%s%s", c.options.shared, name);
-	snprintf(out->endpoints, sizeof(out->endpoints), "%s", c.options.endpoints);
-	copy_close(&c);
-	return true;
+	const bool usable = !o.problem[0];
+	if (usable) {
+		copy_shown_key(&o, (struct span){key, strlen(copy_key(&o, real, NULL, key))},
+			       shared);
+		out->directory = lstat(real, &st) == 0 && S_ISDIR(st.st_mode);
+		memcpy(out->local, real, sizeof(real));
+		snprintf(out->key, sizeof(out->key), "%.*s", (int)sizeof(out->key) - 1, key);
+		snprintf(out->shared, sizeof(out->shared), "%.*s", (int)sizeof(out->shared) - 1,
+			 shared);
+		snprintf(out->endpoints, sizeof(out->endpoints), "%s", o.node);
+	}
+	copy_options_free(&o);
+	return usable;
 }
 
 int copy_locate_variant(struct ctl *ctl, struct ctl_location *l)
@@ -57,33 +66,142 @@ int copy_locate_variant(struct ctl *ctl, struct ctl_location *l)
 	return status;
 }
 
-/* Refuses `publish DIR PATH` if DIR belongs to a copy, and PATH overlaps that copy's source. */
-static int copy_refuse_whole_publish(const char *directory, struct span path)
+/* Finds the copy of the first argument. *below becomes that path, or NULL for the whole copy. */
+static int find_part(const struct ctl *ctl, char id[COPY_ID_BYTES], char real[PATH_MAX],
+		     const char **below)
 {
-	char name[PATH_MAX];
-	struct copy c;
+	struct copy_options o;
+	const int status = copy_find_id(ctl->args[0], id, real);
 
-	if (!copy_find(directory, &c, name))
-		return CTL_DONE;
-	const struct span key = {c.options.key, strlen(c.options.key)};
-	const bool overlaps = tree_has(key, path) || tree_has(path, key);
-	if (overlaps)
-		ctl_message(
-			"that would delete the variants and newer files of %s; to send the edits "
-			"of this copy, run: tallyctl publish %s",
-			c.options.shared, c.local);
+	if (status != CTL_DONE)
+		return status;
+	copy_options_read(id, &o);
+	*below = copy_is_top(&o, real) ? NULL : real;
+	copy_options_free(&o);
+	return CTL_DONE;
+}
+
+/* Rolls back an install that a crash has interrupted, which must not wait for the node. */
+static int recover_first(const struct ctl *ctl)
+{
+	char id[COPY_ID_BYTES], real[PATH_MAX];
+	struct copy c;
+	int status = copy_find_id(ctl->args[0], id, real);
+
+	if (status != CTL_DONE)
+		return status;
+	if (copy_lock(id, &c) && ctl->options->repair) {
+		status = copy_repair(&c);
+	} else if (c.options.problem[0]) {
+		ctl_message("%s", c.options.problem);
+		status = CTL_REFUSED;
+	} else if (!ctl->options->dry_run) {
+		status = copy_recover(ctl->options, &c);
+	}
 	copy_close(&c);
+	return status == CTL_DONE && !ctl->options->repair ? CTL_CONTINUE : status;
+}
+
+int ctl_diff_begin(struct ctl *ctl)
+{
+	struct copy_options o;
+	char real[PATH_MAX];
+
+	if (ctl->args_count != 1 || revision_arg_parse(ctl->args[0], &(struct revision_arg){0}) ||
+	    !copy_find(ctl->args[0], &o, real))
+		return CTL_CONTINUE;
+	copy_options_free(&o);
+	return copy_diff(ctl, real);
+}
+
+int ctl_pull_begin(struct ctl *ctl)
+{
+	const struct ctl_options *o = ctl->options;
+
+	if (o->force + o->follow + o->repair <= 1)
+		return recover_first(ctl);
+	ctl_message("give only one of --force, --follow and --repair; to discard all future edits, "
+		    "use adopt --edits revert");
+	return CTL_USAGE;
+}
+
+int ctl_pull(struct ctl *ctl)
+{
+	char id[COPY_ID_BYTES], real[PATH_MAX];
+	const char *below = NULL;
+	int status = find_part(ctl, id, real, &below);
+
+	if (status != CTL_DONE || ctl->options->follow)
+		return status == CTL_DONE ? copy_follow(ctl, id) : status;
+	struct copy_pass pass = {.force = !ctl->options->force ? NULL : below ? below : "/"};
+	status = copy_pull(ctl, id, &pass);
+	if (ctl->options->json)
+		copy_print_pass(&pass);
+	else if (status == CTL_DONE && pass.outcome == COPY_DRIFT)
+		ctl_message("local edits stay until you run `tallyctl publish %s`, or discard them "
+			    "with `tallyctl pull %s --force`",
+			    real, real);
+	else if (status == CTL_DONE && pass.installed == 0 && isatty(STDOUT_FILENO))
+		printf("in sync at revision %" PRIu64 "\n", pass.revision);
+	return status;
+}
+
+/* Refuses `publish DIR PATH` if DIR belongs to a copy, and PATH overlaps that copy's source. */
+static int refuse_whole_publish(const char *directory, struct span path)
+{
+	char real[PATH_MAX];
+	struct copy_options o;
+
+	if (!copy_find(directory, &o, real))
+		return CTL_DONE;
+	const struct span key = {o.name, o.name ? strlen(o.name) : 0};
+	const bool overlaps = o.name && (tree_has(key, path) || tree_has(path, key));
+	if (overlaps)
+		ctl_message("that would delete the variants and newer files of %s; to send the "
+			    "edits of this copy, run: tallyctl publish %s",
+			    o.name, real);
+	copy_options_free(&o);
 	return overlaps ? CTL_REFUSED : CTL_DONE;
 }
 
 static int publish_copy(struct ctl *ctl)
 {
 	const struct ctl_options *o = ctl->options;
+	char id[COPY_ID_BYTES], real[PATH_MAX], shown[COPY_KEY_BYTES];
+	struct copy_send request = {0};
+	struct copy c;
+	int status = find_part(ctl, id, real, &request.below);
 
-	if (o->own_count == o->excludes_count + o->all + o->force + o->dry_run + o->wait)
-		return copy_send(ctl, ctl->args[0]);
-	ctl_message("usage: tallyctl publish LOCAL [--all] [--exclude NAME]... [--force] "
-		    "[--dry-run] [--wait]");
+	if (status != CTL_DONE)
+		return status;
+	request.list = o->json ? json_array() : NULL;
+	if ((status = copy_open(id, &c)) == CTL_DONE && !o->dry_run)
+		status = copy_recover(o, &c);
+	if (status == CTL_DONE && (status = copy_send(ctl, &c, &request)) == CTL_DONE)
+		copy_shown_key(&c.options, request.result.path, shown);
+	/* The lock goes first, because --wait waits for this machine's pass too. */
+	copy_close(&c);
+	if (status == CTL_DONE && !o->dry_run)
+		status = publish_report(ctl, &request.result, shown, request.list);
+	else if (status == CTL_DONE && o->json)
+		ctl_json_print_line(json_incref(request.list));
+	json_decref(request.list);
+	return status;
+}
+
+int ctl_publish_begin(struct ctl *ctl)
+{
+	const struct ctl_options *o = ctl->options;
+
+	if (ctl->args_count > 1 || strcmp(ctl->args[0], "confirm") == 0)
+		return CTL_CONTINUE;
+	if (o->excludes_count > 0)
+		ctl_message("--exclude needs DIR and PATH; for a copy, publish only the paths that "
+			    "you want, or run: tallyctl adopt PATH --exclude NAME");
+	else if (o->override.has_uid || o->override.has_gid || o->override.clauses_count > 0)
+		ctl_message("--chown and --chmod need DIR and PATH; in a copy, change the files");
+	else
+		return recover_first(ctl);
 	return CTL_USAGE;
 }
 
@@ -97,9 +215,9 @@ int ctl_publish(struct ctl *ctl)
 		return publish_copy(ctl);
 	int status = publish_path(ctl->args[1], &path);
 	if (status == CTL_DONE)
-		status = copy_refuse_whole_publish(ctl->args[0], path);
-	if (status == CTL_DONE && (ctl->options->all || ctl->options->force)) {
-		ctl_message("--all and --force are only for a copy, which takes no PATH");
+		status = refuse_whole_publish(ctl->args[0], path);
+	if (status == CTL_DONE && ctl->options->force) {
+		ctl_message("--force is only for a copy, which takes no PATH");
 		status = CTL_USAGE;
 	}
 	return status == CTL_DONE ? publish_directory(ctl, path) : status;

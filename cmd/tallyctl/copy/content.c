@@ -118,7 +118,7 @@ int copy_content_put_local(struct copy *c, const struct copy_file *f)
 
 	if (!copy_has_content(f->mode))
 		return 0;
-	int error = copy_local_read(c, f, &bytes);
+	int error = copy_local_read(f, &bytes);
 	if (!error)
 		error = copy_content_put(c, f, &bytes);
 	writer_free(&bytes);
@@ -138,24 +138,28 @@ static int by_digest(const void *a, const void *b)
 	return memcmp(a, b, TREE_DIGEST_BYTES);
 }
 
-void copy_content_prune(const struct copy *c, const struct copy_files *kept)
+void copy_content_prune(const struct copy *c)
 {
+	const size_t count = c->good.count + c->base.count;
 	uint8_t digest[TREE_DIGEST_BYTES];
 	DIR *dir = fdopendir(openat(c->fd, FOLDER, O_RDONLY | O_DIRECTORY | O_CLOEXEC));
 
 	if (!dir)
 		return;
-	uint8_t *digests = xcalloc(kept->count + 1, sizeof(digest));
-	for (size_t i = 0; i < kept->count; i++)
-		memcpy(digests + i * sizeof(digest), kept->items[i].digest, sizeof(digest));
-	qsort(digests, kept->count, sizeof(digest), by_digest);
+	uint8_t *digests = xcalloc(count + 1, sizeof(digest));
+	for (size_t i = 0; i < count; i++) {
+		const struct copy_file *f =
+			i < c->good.count ? &c->good.items[i] : &c->base.items[i - c->good.count];
+		memcpy(digests + i * sizeof(digest), f->digest, sizeof(digest));
+	}
+	qsort(digests, count, sizeof(digest), by_digest);
 	for (const struct dirent *d; (d = readdir(dir));)
 		if (sodium_hex2bin(digest, sizeof(digest), d->d_name, HEX_BYTES - 1, NULL, NULL,
 				   NULL) == 0 &&
-		    !bsearch(digest, digests, kept->count, sizeof(digest), by_digest))
+		    !bsearch(digest, digests, count, sizeof(digest), by_digest))
 			unlinkat(dirfd(dir), d->d_name, 0);
 	closedir(dir);
 	free(digests);
-	if (kept->count == 0)
+	if (count == 0)
 		unlinkat(c->fd, FOLDER, AT_REMOVEDIR);
 }

@@ -1,6 +1,7 @@
 /*
  * content.h: the contents that a copy keeps in its state directory, each under its digest. They
- * are those of the last good files, and during a pass also those of the files that change.
+ * are those of the last good files and of what this machine has published since, and during a pass
+ * also those of the files that change.
  *
  * The functions print nothing, and return 0 or a negative errno.
  */
@@ -13,11 +14,11 @@
 int copy_content_get(const struct copy *c, const struct copy_file *f, struct writer *out);
 /* Keeps the content of `f`. It is durable after copy_content_sync. Other bytes give -EBADMSG. */
 int copy_content_put(struct copy *c, const struct copy_file *f, const struct writer *bytes);
-/* Keeps the content of `f` from LOCAL, if it has any. See copy_local_read. */
+/* Keeps the content of `f` from the local file, if it has any. See copy_local_read. */
 int copy_content_put_local(struct copy *c, const struct copy_file *f);
 int copy_content_sync(struct copy *c);
-/* Removes all contents but those of `kept`. */
-void copy_content_prune(const struct copy *c, const struct copy_files *kept);
+/* Removes all contents but those of c->good and c->base. */
+void copy_content_prune(const struct copy *c);
 
 /* Appends the whole file `name` in the directory `dir` to `out`. */
 int copy_read_file(int dir, const char *name, struct writer *out);

@@ -1,8 +1,9 @@
 /*
  * The lists of a copy's files. An encoded list is a u32 count, and for each item:
  *
- *	bytes  name
- *	u32    mode, owner, group
+ *	bytes  path
+ *	u32    mode, with VARIANT_BIT for a variant
+ *	u32    owner, group
  *	raw    digest
  */
 #include "cmd/tallyctl/copy/files.h"
@@ -11,7 +12,6 @@
 #include "cmd/tallyctl/ctl.h"
 #include "store/machine/history/change.h"
 
-#include <fnmatch.h>
 #include <limits.h>
 #include <stdlib.h>
 #include <string.h>
@@ -19,70 +19,93 @@
 #include <sys/stat.h>
 
 #define TOLD_MAX 20
+#define VARIANT_BIT (1u << 31)
 
-struct copy_file *copy_files_add(struct copy_files *l, const char *name,
+struct copy_file *copy_files_add(struct copy_files *l, const char *path,
 				 const struct copy_file *like)
 {
 	struct copy_file f = like ? *like : (struct copy_file){0};
 
-	if (l->count == l->capacity) {
-		l->capacity = 2 * l->capacity + 16;
-		l->items = xreallocarray(l->items, l->capacity, sizeof(f));
-	}
-	f.name = xstrdup(name);
+	ARRAY_RESERVE(l->items, l->capacity, l->count + 1);
+	f.path = xstrdup(path);
 	l->items[l->count] = f;
 	return &l->items[l->count++];
 }
 
-static int by_name(const void *a, const void *b)
+static int by_path(const void *a, const void *b)
 {
-	return strcmp(((const struct copy_file *)a)->name, ((const struct copy_file *)b)->name);
+	return strcmp(((const struct copy_file *)a)->path, ((const struct copy_file *)b)->path);
 }
 
 void copy_files_sort(struct copy_files *l)
 {
 	if (l->count > 0)
-		qsort(l->items, l->count, sizeof(*l->items), by_name);
+		qsort(l->items, l->count, sizeof(*l->items), by_path);
 }
 
-struct copy_file *copy_files_find(const struct copy_files *l, const char *name)
+struct copy_file *copy_files_find(const struct copy_files *l, const char *path)
 {
-	const struct copy_file wanted = {.name = (char *)name};
+	const struct copy_file wanted = {.path = (char *)path};
 
-	return l->count ? bsearch(&wanted, l->items, l->count, sizeof(wanted), by_name) : NULL;
+	return l->count ? bsearch(&wanted, l->items, l->count, sizeof(wanted), by_path) : NULL;
 }
 
-void copy_files_update(struct copy_files *l, const struct copy_files *changes)
+struct copy_file *copy_files_parent(const struct copy_files *l, const char *path)
+{
+	char *parent = xstrndup(path, (size_t)(strrchr(path, '/') - path));
+	struct copy_file *f = copy_files_find(l, parent);
+
+	free(parent);
+	return f;
+}
+
+static void merge(struct copy_files *l, const struct copy_files *changes, bool keeps_missing)
 {
 	struct copy_files merged = {0};
 
 	for (size_t i = 0, k = 0; i < l->count || k < changes->count;) {
 		int order = i == l->count ? 1 : -1;
 		if (i < l->count && k < changes->count)
-			order = by_name(&l->items[i], &changes->items[k]);
+			order = by_path(&l->items[i], &changes->items[k]);
 		const struct copy_file *f = order < 0 ? &l->items[i] : &changes->items[k++];
 		i += order <= 0;
-		if (f->mode)
-			copy_files_add(&merged, f->name, f);
+		if (f->mode || keeps_missing)
+			copy_files_add(&merged, f->path, f);
 	}
 	copy_files_free(l);
 	*l = merged;
 }
 
+void copy_files_merge(struct copy_files *l, const struct copy_files *changes)
+{
+	merge(l, changes, true);
+}
+
+void copy_files_update(struct copy_files *l, const struct copy_files *changes)
+{
+	merge(l, changes, false);
+}
+
+void copy_files_assign(struct copy_files *to, const struct copy_files *from)
+{
+	copy_files_free(to);
+	merge(to, from, false);
+}
+
 void copy_files_free(struct copy_files *l)
 {
 	for (size_t i = 0; i < l->count; i++)
-		free(l->items[i].name);
+		free(l->items[i].path);
 	free(l->items);
 	*l = (struct copy_files){0};
 }
 
-void copy_files_tell(const struct copy_files *l, const char *top, const char *what)
+void copy_files_tell(const struct copy_files *l, const char *what)
 {
 	for (size_t i = 0; i < MIN(l->count, TOLD_MAX); i++)
-		ctl_message("%s%s: %s", top, l->items[i].name, what);
+		ctl_message("%.300s: %s", l->items[i].path, what);
 	if (l->count > TOLD_MAX)
-		ctl_message("%zu more in %s: %s", l->count - TOLD_MAX, top, what);
+		ctl_message("and %zu more: %s", l->count - TOLD_MAX, what);
 }
 
 void copy_files_encode(struct writer *w, const struct copy_files *l)
@@ -90,8 +113,8 @@ void copy_files_encode(struct writer *w, const struct copy_files *l)
 	writer_u32(w, (uint32_t)l->count);
 	for (size_t i = 0; i < l->count; i++) {
 		const struct copy_file *f = &l->items[i];
-		writer_string(w, f->name);
-		writer_u32(w, f->mode);
+		writer_string(w, f->path);
+		writer_u32(w, f->mode | (f->variant ? VARIANT_BIT : 0));
 		writer_u32(w, f->uid);
 		writer_u32(w, f->gid);
 		writer_raw(w, f->digest, sizeof(f->digest));
@@ -100,12 +123,14 @@ void copy_files_encode(struct writer *w, const struct copy_files *l)
 
 void copy_files_decode(struct reader *r, struct copy_files *out)
 {
-	char name[PATH_MAX + 1];
+	char path[PATH_MAX + 1];
 
-	for (uint32_t left = reader_u32(r); left > 0 && reader_text(r, name, sizeof(name));
+	for (uint32_t left = reader_u32(r); left > 0 && reader_text(r, path, sizeof(path));
 	     left--) {
-		struct copy_file *f = copy_files_add(out, name, NULL);
-		f->mode = reader_u32(r);
+		struct copy_file *f = copy_files_add(out, path, NULL);
+		const uint32_t mode = reader_u32(r);
+		f->mode = mode & ~VARIANT_BIT;
+		f->variant = mode & VARIANT_BIT;
 		f->uid = reader_u32(r);
 		f->gid = reader_u32(r);
 		const struct span digest = reader_raw(r, sizeof(f->digest));
@@ -114,12 +139,42 @@ void copy_files_decode(struct reader *r, struct copy_files *out)
 	}
 }
 
+static bool same_id(uint32_t a, uint32_t b)
+{
+	return a == b || a == COPY_UNKNOWN_ID || b == COPY_UNKNOWN_ID;
+}
+
+unsigned copy_file_aspects(const struct copy_file *from, const struct copy_file *to)
+{
+	const uint32_t before = from ? from->mode : 0, after = to ? to->mode : 0;
+	unsigned aspects = 0;
+
+	if (!before || !after)
+		return before ? ASPECT_DELETED : after ? ASPECT_ADDED : 0;
+	if ((before ^ after) & S_IFMT)
+		return ASPECT_TYPE;
+	if (copy_has_content(after) && memcmp(from->digest, to->digest, sizeof(to->digest)) != 0)
+		aspects |= ASPECT_CONTENT;
+	if (before != after)
+		aspects |= ASPECT_MODE;
+	if (!same_id(from->uid, to->uid) || !same_id(from->gid, to->gid))
+		aspects |= ASPECT_OWNER;
+	return aspects;
+}
+
 bool copy_file_same(const struct copy_file *a, const struct copy_file *b)
 {
-	const uint32_t mode = a ? a->mode : 0;
+	return copy_file_aspects(a, b) == 0;
+}
 
-	return mode == (b ? b->mode : 0) &&
-	       (!copy_has_content(mode) || memcmp(a->digest, b->digest, sizeof(a->digest)) == 0);
+bool copy_file_same_content(const struct copy_file *a, const struct copy_file *b)
+{
+	return (copy_file_aspects(a, b) & ~(unsigned)(ASPECT_MODE | ASPECT_OWNER)) == 0;
+}
+
+bool copy_file_is_directory(const struct copy_file *f)
+{
+	return f && S_ISDIR(f->mode);
 }
 
 uint32_t copy_mode(uint32_t mode)
@@ -132,32 +187,4 @@ uint32_t copy_mode(uint32_t mode)
 bool copy_has_content(uint32_t mode)
 {
 	return S_ISREG(mode) || S_ISLNK(mode);
-}
-
-static bool matches(const char *const *patterns, const char *name)
-{
-	while (*patterns && fnmatch(*patterns, name, 0) != 0)
-		patterns++;
-	return *patterns;
-}
-
-bool copy_excludes(const char *const *patterns, const char *name)
-{
-	/* vim creates "4913" to learn whether it may write to a directory. */
-	static const char *const always[] = {"*~",       "4913",      "*.dpkg-*", "*.ucf-*",
-					     "*.rpmnew", "*.rpmsave", NULL};
-	char part[NAME_MAX + 1];
-
-	while (*(name += strspn(name, "/"))) {
-		const size_t size = strcspn(name, "/");
-		*(char *)mempcpy(part, name, MIN(size, NAME_MAX)) = '\0';
-		char *variant = strstr(part, COPY_VARIANT);
-		if (variant)
-			*variant = '\0';
-		if (matches(always, part) || matches(patterns, part) ||
-		    change_name_is_temporary((struct span){part, strlen(part)}))
-			return true;
-		name += size;
-	}
-	return false;
 }

@@ -5,10 +5,12 @@
  */
 #include "cmd/tallyctl/copy/install.h"
 
+#include "base/crc32c.h"
 #include "cmd/tallyctl/copy/content.h"
 #include "cmd/tallyctl/copy/local.h"
 #include "store/machine/command/acl.h"
 
+#include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
 #include <poll.h>
@@ -22,7 +24,7 @@
 #define CLOCK_POLL_MS 5
 #define CLOCK_POLLS_MAX 400
 
-/* One name in LOCAL. */
+/* One local file. */
 struct target {
 	int dir;
 	const char *name;
@@ -33,13 +35,13 @@ struct target {
 };
 
 /* Always call target_close. */
-static int target_open(const struct copy *c, const char *name, struct target *t)
+static int target_open(const char *path, struct target *t)
 {
 	*t = (struct target){.old = -1};
-	/* Other copies may share the directory above LOCAL, so the name there has LOCAL's hash. */
-	snprintf(t->temporary, sizeof(t->temporary), ".tallyfs-new%s~",
-		 name[0] ? "" : strrchr(c->directory, '-'));
-	if ((t->dir = copy_local_parent(c, name, &t->name)) < 0)
+	/* Several copies may have files in one directory, so the name depends on the path. */
+	snprintf(t->temporary, sizeof(t->temporary), ".tallyfs-new-%08x~",
+		 crc32c(0, path, strlen(path)));
+	if ((t->dir = copy_local_parent(path, &t->name)) < 0)
 		return t->dir;
 	t->old = openat(t->dir, t->name, O_PATH | OPEN_FLAGS);
 	return (t->old < 0 || fstat(t->old, &t->st) < 0) && errno != ENOENT ? -errno : 0;
@@ -60,13 +62,13 @@ static void target_clean(const struct target *t)
 }
 
 /* Some programs compare mtimes in whole seconds. time(2) reads the clock that stamps files. */
-void copy_install_await(const struct copy *c, const struct copy_files *changes)
+void copy_install_await(const struct copy_files *changes)
 {
 	const time_t limit = time(NULL) + 1;
 
 	for (size_t i = 0; i < changes->count; i++) {
 		struct target t;
-		target_open(c, changes->items[i].name, &t);
+		target_open(changes->items[i].path, &t);
 		target_close(&t);
 		if (!S_ISREG(changes->items[i].mode) || t.st.st_mtime > limit)
 			continue;
@@ -76,12 +78,12 @@ void copy_install_await(const struct copy *c, const struct copy_files *changes)
 }
 
 /* An install can take seconds, so each file is compared once more just before it goes. */
-static bool target_is_edited(const struct copy *c, const struct target *t)
+static bool target_is_edited(const struct target *t)
 {
 	if (!t->seen)
 		return false;
-	struct copy_file now = {.name = t->seen->name};
-	return copy_local_look(c, &(struct copy_files){.items = &now, .count = 1}) != CTL_DONE ||
+	struct copy_file now = {.path = t->seen->path};
+	return copy_local_look(&(struct copy_files){.items = &now, .count = 1}, NULL) < 0 ||
 	       (now.mode && !copy_file_same(&now, t->seen));
 }
 
@@ -90,9 +92,10 @@ static int remove_old(const struct copy *c, const struct target *t, const struct
 {
 	const bool directory = S_ISDIR(t->st.st_mode);
 
+	(void)c;
 	if (t->old < 0 || (f->mode && directory == S_ISDIR(f->mode)))
 		return 0;
-	if (target_is_edited(c, t))
+	if (target_is_edited(t))
 		return -ESTALE;
 	if (unlinkat(t->dir, t->name, directory ? AT_REMOVEDIR : 0) < 0)
 		return errno == ENOTEMPTY && !f->mode ? 0 : -errno;
@@ -174,6 +177,29 @@ static int write_file(const struct target *t, const struct copy_file *f, const s
 	return error;
 }
 
+static bool is_empty(int fd)
+{
+	DIR *entries = fdopendir(openat(fd, ".", O_DIRECTORY | O_CLOEXEC));
+	unsigned count = 0;
+
+	if (!entries)
+		return false;
+	while (count <= 2 && readdir(entries))
+		count++;
+	closedir(entries);
+	return count <= 2;
+}
+
+/* A user who owns the parent can swap in one of root's directories, to have it opened up. */
+static bool is_expected_directory(const struct target *t, const char *name, int fd,
+				  const struct stat *st)
+{
+	const struct copy_file now = {
+		.mode = copy_mode(st->st_mode), .uid = st->st_uid, .gid = st->st_gid};
+
+	return name == t->temporary ? is_empty(fd) : !t->seen || copy_file_same(&now, t->seen);
+}
+
 /* Sets the owner and mode of a directory or link. A directory keeps its set-group-ID bit. */
 static int set_attributes(const struct target *t, const struct copy_file *f, const char *name)
 {
@@ -183,7 +209,8 @@ static int set_attributes(const struct target *t, const struct copy_file *f, con
 
 	if (fd < 0)
 		return -errno;
-	if (fstat(fd, &st) < 0 || (st.st_mode & S_IFMT) != (f->mode & S_IFMT))
+	if (fstat(fd, &st) < 0 || (st.st_mode & S_IFMT) != (f->mode & S_IFMT) ||
+	    (S_ISDIR(f->mode) && !is_expected_directory(t, name, fd, &st)))
 		error = -ESTALE;
 	else
 		error = set_owner(f, fd);
@@ -215,7 +242,7 @@ static int write_new(const struct copy *c, const struct target *t, const struct 
 	int error = S_ISDIR(f->mode) ? 0 : copy_content_get(c, f, &bytes);
 	if (!error)
 		error = write_temporary(t, f, &bytes);
-	if (!error && target_is_edited(c, t))
+	if (!error && target_is_edited(t))
 		error = -ESTALE;
 	if (!error && renameat(t->dir, t->temporary, t->dir, t->name) < 0)
 		error = -errno;
@@ -242,15 +269,15 @@ static int install_each(const struct copy *c, const struct copy_files *changes,
 		const struct copy_file *f =
 			&changes->items[step == remove_old ? changes->count - 1 - i : i];
 		struct target t;
-		int error = target_open(c, f->name, &t);
-		t.seen = seen ? copy_files_find(seen, f->name) : NULL;
+		int error = target_open(f->path, &t);
+		t.seen = seen ? copy_files_find(seen, f->path) : NULL;
 		if (!error)
 			error = step(c, &t, f);
 		target_close(&t);
 		if (!error || ((error == -ENOTEMPTY || error == -ESTALE) && back) ||
 		    (error == -ENOENT && (back || step != write_new || !f->mode)))
 			continue;
-		error_set(why, "%s%s: %s", c->local, f->name,
+		error_set(why, "%s: %s", f->path,
 			  error == -EBADMSG  ? "its content in the state directory is damaged"
 			  : error == -ESTALE ? "it was edited meanwhile"
 					     : strerror(-error));
@@ -267,11 +294,11 @@ int copy_install(const struct copy *c, const struct copy_files *changes,
 	return later ? later : error;
 }
 
-bool copy_install_is_torn(const struct copy *c, const char *name)
+bool copy_install_is_torn(const char *path)
 {
 	struct target t;
 	struct statx st;
-	const bool torn = target_open(c, name, &t) == 0 && S_ISREG(t.st.st_mode) &&
+	const bool torn = target_open(path, &t) == 0 && S_ISREG(t.st.st_mode) &&
 			  statx(t.old, "", AT_EMPTY_PATH, 0, &st) == 0 &&
 			  (st.stx_attributes & STATX_ATTR_MOUNT_ROOT) &&
 			  faccessat(t.dir, t.temporary, F_OK, AT_SYMLINK_NOFOLLOW) == 0;
@@ -280,11 +307,11 @@ bool copy_install_is_torn(const struct copy *c, const char *name)
 	return torn;
 }
 
-void copy_install_clean(const struct copy *c, const char *name)
+void copy_install_clean(const char *path)
 {
 	struct target t;
 
-	if (target_open(c, name, &t) == 0)
+	if (target_open(path, &t) == 0)
 		target_clean(&t);
 	target_close(&t);
 }

@@ -1,20 +1,20 @@
-/* install.h: writes files into LOCAL, and follows no link. This header is private to the folder. */
+/* install.h: writes local files, and follows no link. This header is private to the folder. */
 #ifndef TALLY_CMD_TALLYCTL_COPY_INSTALL_H
 #define TALLY_CMD_TALLYCTL_COPY_INSTALL_H
 
 #include "cmd/tallyctl/copy/state.h"
 
 /* Waits until the files of `changes` would get an mtime in a later second than they have. */
-void copy_install_await(const struct copy *c, const struct copy_files *changes);
-/* Gives each name of `changes` its type, mode, owner and content (content.h), durably. An item with
+void copy_install_await(const struct copy_files *changes);
+/* Gives each path of `changes` its type, mode, owner and content (content.h), durably. An item with
  * mode 0 is removed, but a directory with local files stays. With `back`, an error ends nothing,
  * and a local edit that is in the way is no error. Unless `seen` is NULL, a file that differs from
  * its item there is such an edit, and gives -ESTALE. Returns 0 or a negative errno. */
 int copy_install(const struct copy *c, const struct copy_files *changes,
 		 const struct copy_files *seen, bool back, struct error *why);
-/* Returns true if `name` is a mount point whose write in place did not finish. */
-bool copy_install_is_torn(const struct copy *c, const char *name);
-/* Removes the temporary file that an unfinished install has left beside `name`. */
-void copy_install_clean(const struct copy *c, const char *name);
+/* Returns true if `path` is a mount point whose write in place did not finish. */
+bool copy_install_is_torn(const char *path);
+/* Removes the temporary file that an unfinished install has left beside `path`. */
+void copy_install_clean(const char *path);
 
 #endif

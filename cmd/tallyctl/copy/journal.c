@@ -5,6 +5,9 @@
  *	u64   the state's `installs`
  *	list  the files before the install, and after it (files.c)
  *	bytes for each file before the install, its set-ID bits and xattrs (copy_local_extras)
+ *
+ * The rename records that the commands have begun. The units that they load are written to a file
+ * of their own before it, because a bad reload can leave a unit inactive.
  */
 #include "cmd/tallyctl/copy/journal.h"
 
@@ -15,8 +18,7 @@
 #include <string.h>
 #include <unistd.h>
 
-#define JOURNAL "journal"
-#define JOURNAL_RAN "journal-ran"
+#define JOURNAL_UNITS "journal-units"
 
 int copy_journal_write(const struct copy *c, const struct copy_files *before,
 		       const struct copy_files *after)
@@ -28,47 +30,55 @@ int copy_journal_write(const struct copy *c, const struct copy_files *before,
 	copy_files_encode(&w, before);
 	copy_files_encode(&w, after);
 	for (size_t i = 0; i < before->count && !error; i++) {
-		error = copy_local_extras(c, &before->items[i], &extras);
+		error = copy_local_extras(&before->items[i], &extras);
 		writer_bytes(&w, extras.data, extras.size);
 		writer_clear(&extras);
 	}
 	if (!error)
-		error = copy_record_write(c, JOURNAL, &w);
+		error = copy_record_write(c, COPY_JOURNAL, &w);
 	writer_free(&extras);
 	writer_free(&w);
 	return error;
 }
 
-int copy_journal_note_command(const struct copy *c)
+int copy_journal_note_commands(const struct copy *c, struct writer *units)
 {
-	return renameat(c->fd, JOURNAL, c->fd, JOURNAL_RAN) < 0 || fsync(c->fd) < 0 ? -errno : 0;
+	unlinkat(c->fd, JOURNAL_UNITS, 0);
+	const int error = units->size > 0 ? copy_record_write(c, JOURNAL_UNITS, units) : 0;
+
+	if (error)
+		return error;
+	return renameat(c->fd, COPY_JOURNAL, c->fd, COPY_JOURNAL_RAN) < 0 || fsync(c->fd) < 0
+		       ? -errno
+		       : 0;
 }
 
 void copy_journal_remove(const struct copy *c)
 {
-	if (unlinkat(c->fd, JOURNAL_RAN, 0) == 0 || unlinkat(c->fd, JOURNAL, 0) == 0)
+	if (unlinkat(c->fd, COPY_JOURNAL_RAN, 0) == 0 || unlinkat(c->fd, COPY_JOURNAL, 0) == 0)
 		fsync(c->fd);
+	unlinkat(c->fd, JOURNAL_UNITS, 0);
 }
 
-/* Lists the items of `before` that must be written. `now` gets what LOCAL has. */
-static int journal_select(const struct copy *c, const struct copy_files *before,
-			  const struct copy_files *after, struct copy_files *now,
-			  struct copy_files *out)
+/* Lists the items of `before` that must be written. `now` gets the local files. A file with the
+ * installed content is rolled back even if a service has changed its mode or owner since. */
+static int journal_select(const struct copy_files *before, const struct copy_files *after,
+			  struct copy_files *now, struct copy_files *out, struct error *why)
 {
 	for (size_t i = 0; i < before->count; i++)
-		copy_files_add(now, before->items[i].name, NULL);
-	int error = copy_local_look(c, now) == CTL_DONE ? 0 : -EIO;
+		copy_files_add(now, before->items[i].path, NULL);
+	int error = copy_local_look(now, why);
 	for (size_t i = 0; i < now->count && !error; i++) {
 		const struct copy_file *f = &now->items[i];
 		if (!copy_file_same(f, &before->items[i]) &&
-		    (!f->mode || copy_file_same(f, &after->items[i]) ||
-		     copy_install_is_torn(c, f->name)))
-			copy_files_add(out, f->name, &before->items[i]);
+		    (!f->mode || copy_file_same_content(f, &after->items[i]) ||
+		     copy_install_is_torn(f->path)))
+			copy_files_add(out, f->path, &before->items[i]);
 	}
 	for (size_t i = 0; i < now->count && !error; i++)
-		if (!copy_files_find(out, now->items[i].name) ||
-		    !copy_install_is_torn(c, now->items[i].name))
-			copy_install_clean(c, now->items[i].name);
+		if (!copy_files_find(out, now->items[i].path) ||
+		    !copy_install_is_torn(now->items[i].path))
+			copy_install_clean(now->items[i].path);
 	return error;
 }
 
@@ -76,14 +86,14 @@ static int journal_select(const struct copy *c, const struct copy_files *before,
 static int journal_restore(const struct copy *c, const struct copy_files *before,
 			   const struct copy_files *after)
 {
-	struct error why = {"they can't be read"};
+	struct error why;
 	size_t left = SIZE_MAX, earlier;
 	int error;
 
 	do {
 		struct copy_files now = {0}, changes = {0};
-		error = journal_select(c, before, after, &now, &changes);
-		copy_install_await(c, &changes);
+		error = journal_select(before, after, &now, &changes, &why);
+		copy_install_await(&changes);
 		if (!error)
 			error = copy_install(c, &changes, &now, true, &why);
 		earlier = left;
@@ -92,19 +102,21 @@ static int journal_restore(const struct copy *c, const struct copy_files *before
 		copy_files_free(&changes);
 	} while (error && left < earlier);
 	if (error)
-		ctl_message("the last good files are not all back in %s: %s", c->local, why.text);
+		ctl_message("the rollback is incomplete, and will be retried: %s", why.text);
 	return error;
 }
 
-int copy_journal_undo(const struct copy *c, bool *ran)
+int copy_journal_undo(const struct copy *c, bool *ran, struct writer *units)
 {
 	struct copy_files before = {0}, after = {0};
 	struct writer bytes = {0};
 
-	*ran = faccessat(c->fd, JOURNAL_RAN, F_OK, 0) == 0;
-	int error = copy_record_read(c, *ran ? JOURNAL_RAN : JOURNAL, &bytes);
+	*ran = faccessat(c->fd, COPY_JOURNAL_RAN, F_OK, 0) == 0;
+	int error = copy_record_read(c, *ran ? COPY_JOURNAL_RAN : COPY_JOURNAL, &bytes);
 	if (error == -ENOENT)
 		return error;
+	if (*ran && copy_record_read(c, JOURNAL_UNITS, units) < 0)
+		writer_clear(units);
 	struct reader r = reader_over(bytes.data, bytes.size);
 	const bool finished = reader_u64(&r) != c->installs || !c->recorded;
 	copy_files_decode(&r, &before);
@@ -112,8 +124,9 @@ int copy_journal_undo(const struct copy *c, bool *ran)
 	for (size_t i = 0; i < before.count; i++)
 		before.items[i].extras = reader_bytes(&r, reader_left(&r));
 	if (error || !reader_done(&r) || before.count != after.count) {
-		ctl_message("the journal in %s can't be read: check %s, and remove the journal",
-			    c->directory, c->local);
+		ctl_message(
+			"the journal in %s can't be read: check the copy, and remove the journal",
+			c->directory);
 		error = -EBADMSG;
 	} else if (finished) {
 		copy_journal_remove(c);

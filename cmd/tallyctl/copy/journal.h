@@ -9,15 +9,18 @@
 
 #include "cmd/tallyctl/copy/state.h"
 
-/* Both lists have the same names. The contents of `before` must be durable (content.h). */
+#define COPY_JOURNAL "journal"
+#define COPY_JOURNAL_RAN "journal-ran"
+
+/* Both lists have the same paths. The contents of `before` must be durable (content.h). */
 int copy_journal_write(const struct copy *c, const struct copy_files *before,
 		       const struct copy_files *after);
-/* Records that COMMAND is about to begin. */
-int copy_journal_note_command(const struct copy *c);
-/* Brings the old files back, except those that were edited since. *ran tells whether COMMAND had
- * begun. The journal stays. Returns -ENOENT if no install is unfinished, and prints other
- * errors. */
-int copy_journal_undo(const struct copy *c, bool *ran);
+/* Records that COMMAND and the reloads of `units` (load.h) are about to begin. */
+int copy_journal_note_commands(const struct copy *c, struct writer *units);
+/* Restores the old files, except those that were edited since. *ran tells whether the commands had
+ * begun, and the empty `units` gets their units. The journal stays. Returns -ENOENT if no install
+ * is unfinished, and prints other errors. */
+int copy_journal_undo(const struct copy *c, bool *ran, struct writer *units);
 void copy_journal_remove(const struct copy *c);
 
 #endif

@@ -1,18 +1,17 @@
 /* Reads the local files of a copy. */
 #include "cmd/tallyctl/copy/local.h"
 
-#include "store/machine/command/acl.h"
+#include "base/alloc.h"
+#include "base/crc32c.h"
+#include "cmd/tallyctl/copy/names.h"
+#include "cmd/tallyctl/tree/local_walk.h"
 
-#include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
-#include <sodium.h>
+#include <stdlib.h>
 #include <string.h>
-#include <sys/stat.h>
 #include <sys/xattr.h>
 #include <unistd.h>
-
-#define READ_FLAGS (O_RDONLY | O_NOFOLLOW | O_NONBLOCK | O_NOCTTY | O_CLOEXEC)
 
 /* Opens the directory `name` in `dir`, and closes `dir`. */
 static int local_descend(int dir, const char *name, int flags)
@@ -25,85 +24,95 @@ static int local_descend(int dir, const char *name, int flags)
 	return fd;
 }
 
-int copy_local_parent(const struct copy *c, const char *name, const char **last)
+int copy_local_parent(const char *path, const char **last)
 {
-	char path[2 * PATH_MAX + 1], *rest = NULL;
+	char *parent = xstrdup(path), *rest = NULL;
 	int fd = open("/", O_PATH | O_CLOEXEC);
 
-	*last = strrchr(name[0] ? name : c->local, '/') + 1;
-	snprintf(path, sizeof(path), "%s%s", c->local, name);
-	*strrchr(path, '/') = '\0';
-	for (char *part = path; fd >= 0 && (part = strtok_r(part, "/", &rest)); part = NULL)
+	*last = strrchr(path, '/') + 1;
+	*strrchr(parent, '/') = '\0';
+	for (char *part = parent; fd >= 0 && (part = strtok_r(part, "/", &rest)); part = NULL)
 		fd = local_descend(fd, part, O_PATH);
+	free(parent);
 	return fd < 0 ? fd : local_descend(fd, ".", O_RDONLY);
 }
 
-/* Hashes an open file or link. The function is not inlined, so that its buffer stays out of the
- * recursive stack frames. */
-static __attribute__((noinline)) int local_hash(int fd, const struct stat *st, struct copy_file *f,
-						struct writer *content)
+/* Works like local_file_open. */
+static int local_open(const char *path, struct stat *st)
 {
-	char block[65536];
-	crypto_generichash_state state;
-	ssize_t got = 1;
+	const char *last;
+	const int dir = copy_local_parent(path, &last);
 
-	crypto_generichash_init(&state, NULL, 0, sizeof(f->digest));
-	/* No shared file is larger than the bound, so a huge sparse file need not be read. */
-	for (off_t at = 0; got > 0 && at < st->st_size && at <= PROTOCOL_VALUE_MAX; at += got) {
-		got = S_ISLNK(st->st_mode) ? readlinkat(fd, "", block, sizeof(block))
-					   : read(fd, block, sizeof(block));
-		if (got < 0)
-			return -errno;
-		crypto_generichash_update(&state, (const uint8_t *)block, (size_t)got);
-		if (content)
-			writer_raw(content, block, (size_t)got);
-	}
-	crypto_generichash_final(&state, f->digest, sizeof(f->digest));
-	return content && st->st_size > PROTOCOL_VALUE_MAX ? -EFBIG : 0;
+	if (dir < 0)
+		return dir;
+	const int fd = local_file_open(dir, last, st);
+	close(dir);
+	return fd;
 }
 
-/* Fills *f from the entry `last` of `dir`, which is a result of copy_local_parent. */
-static int local_get(int dir, const char *last, struct copy_file *f, struct writer *content)
+static int local_append(void *content, struct span block)
+{
+	writer_raw(content, block.data, block.size);
+	return 0;
+}
+
+/* Fills *f from an open file. Unless `content` is NULL, the content is appended to it. */
+static int local_describe(int fd, const struct stat *st, struct copy_file *f,
+			  struct writer *content)
+{
+	*f = (struct copy_file){.path = f->path,
+				.mode = copy_mode(st->st_mode),
+				.uid = st->st_uid,
+				.gid = st->st_gid};
+	if (!copy_has_content(f->mode))
+		return 0;
+	f->size = (uint64_t)st->st_size;
+	/* No shared file is this large, so a huge sparse file need not be read. */
+	if (f->size > PROTOCOL_VALUE_MAX)
+		return content ? -EFBIG : 0;
+	const int error = local_file_digest(fd, f->mode, f->size, f->digest,
+					    content ? local_append : NULL, content);
+	if (error != -ESTALE || content)
+		return error;
+	/* The file is being written. No shared file has this digest, so it counts as edited. */
+	memset(f->digest, 0, sizeof(f->digest));
+	return 0;
+}
+
+static int local_get(struct copy_file *f, struct writer *content)
 {
 	struct stat st;
-	int error = 0;
+	const int fd = local_open(f->path, &st);
 
-	*f = (struct copy_file){.name = f->name};
-	if (dir < 0)
-		return dir == -ENOENT ? 0 : dir;
-	if (fstatat(dir, last, &st, AT_SYMLINK_NOFOLLOW) < 0)
-		return errno == ENOENT ? 0 : -errno;
-	if (copy_has_content(st.st_mode)) {
-		int fd = openat(dir, last, READ_FLAGS | (S_ISLNK(st.st_mode) ? O_PATH : 0));
-		if (fd < 0)
-			return errno == ENOENT ? 0 : -errno;
-		if (fstat(fd, &st) < 0)
-			error = -errno;
-		else if (copy_has_content(st.st_mode))
-			error = local_hash(fd, &st, f, content);
-		close(fd);
-	}
-	f->mode = copy_mode(st.st_mode);
-	f->uid = st.st_uid;
-	f->gid = st.st_gid;
+	*f = (struct copy_file){.path = f->path};
+	if (fd < 0)
+		return fd == -ENOENT ? 0 : fd;
+	const int error = local_describe(fd, &st, f, content);
+	close(fd);
 	return error;
 }
 
-static int local_refuse(const struct copy *c, const char *name, int error)
+static int local_fail(const char *path, int error, struct error *why)
 {
-	ctl_message("%s%s: %s", c->local, name, strerror(-error));
-	return CTL_REFUSED;
+	return error_fail(why, error, "%.300s: %s", path,
+			  error == -ESTALE ? "it changed while it was read" : strerror(-error));
 }
 
-int copy_local_read(const struct copy *c, const struct copy_file *f, struct writer *out)
+int copy_local_look(struct copy_files *files, struct error *why)
 {
-	struct copy_file now = {0};
-	const char *last;
-	int dir = copy_local_parent(c, f->name, &last);
-	int error = local_get(dir, last, &now, out);
+	for (size_t i = 0; i < files->count; i++) {
+		const int error = local_get(&files->items[i], NULL);
+		if (error)
+			return local_fail(files->items[i].path, error, why);
+	}
+	return 0;
+}
 
-	if (dir >= 0)
-		close(dir);
+int copy_local_read(const struct copy_file *f, struct writer *out)
+{
+	struct copy_file now = {.path = f->path};
+	const int error = local_get(&now, out);
+
 	return error || copy_file_same(f, &now) ? error : -ESTALE;
 }
 
@@ -131,141 +140,167 @@ static int local_encode_extras(int fd, const struct stat *st, struct writer *out
 	return 0;
 }
 
-int copy_local_extras(const struct copy *c, const struct copy_file *f, struct writer *out)
+int copy_local_extras(const struct copy_file *f, struct writer *out)
 {
-	struct copy_file now = {.mode = f->mode};
+	struct copy_file now = {0};
 	struct stat st;
-	const char *last;
 
 	if (!S_ISREG(f->mode) && !S_ISDIR(f->mode))
 		return 0;
-	const int dir = copy_local_parent(c, f->name, &last);
-	if (dir < 0)
-		return dir == -ENOENT ? 0 : dir;
-	const int fd = openat(dir, last, READ_FLAGS);
-	int error = fd < 0 ? -errno : 0;
-	close(dir);
+	const int fd = local_open(f->path, &st);
 	if (fd < 0)
-		return error == -ENOENT || error == -ELOOP ? 0 : error;
-	if (fstat(fd, &st) < 0) {
-		error = -errno;
-	} else if (copy_mode(st.st_mode) == f->mode && st.st_uid == f->uid && st.st_gid == f->gid) {
-		error = S_ISREG(f->mode) ? local_hash(fd, &st, &now, NULL) : 0;
-		if (!error && copy_file_same(f, &now))
-			error = local_encode_extras(fd, &st, out);
-	}
+		return fd == -ENOENT || fd == -ESTALE ? 0 : fd;
+	int error = local_describe(fd, &st, &now, NULL);
+	if (!error && copy_file_same(f, &now))
+		error = local_encode_extras(fd, &st, out);
 	close(fd);
 	return error;
 }
 
-uint32_t copy_local_denied(const struct copy *c, const struct copy_file *f)
+uint32_t copy_local_denied(const struct copy_file *f)
 {
-	char path[NAME_MAX + 32], acl[ACL_BYTES_MAX];
+	const int fd = local_open(f->path, &(struct stat){0});
+
+	if (fd < 0)
+		return 0;
+	const uint32_t denied = f->mode & ~local_file_mode_without_acl(fd, f->mode);
+	close(fd);
+	return denied;
+}
+
+/* Closes `fd`, and returns true if its file has a write lock. */
+static bool close_and_test_lock(int fd)
+{
+	struct flock lock = {.l_type = F_RDLCK};
+
+	if (fd < 0)
+		return false;
+	const bool locked = fcntl(fd, F_OFD_GETLK, &lock) == 0 && lock.l_type != F_UNLCK;
+	close(fd);
+	return locked;
+}
+
+bool copy_local_is_locked(const struct copy_file *f)
+{
+	return S_ISREG(f->mode) && close_and_test_lock(local_open(f->path, &(struct stat){0}));
+}
+
+bool copy_local_packages_are_changing(void)
+{
+	static const char *const locks[] = {"/var/lib/dpkg/lock-frontend", "/var/lib/dpkg/lock",
+					    "/var/lib/rpm/.rpm.lock",
+					    "/usr/lib/sysimage/rpm/.rpm.lock"};
+
+	for (size_t i = 0; i < sizeof(locks) / sizeof(*locks); i++)
+		if (close_and_test_lock(open(locks[i], O_RDONLY | O_NONBLOCK | O_CLOEXEC)))
+			return true;
+	return false;
+}
+
+/* --- whole trees --- */
+
+struct scan {
+	const struct copy_options *options; /* NULL if no name is excluded. */
+	struct copy_files *files;           /* NULL if no content is to be read. */
+	uint64_t fingerprint;
+	size_t count;
+};
+
+static bool scan_skips(void *ctx, const char *name)
+{
+	const struct scan *s = ctx;
+
+	return s->options && copy_excludes_name(s->options, name);
+}
+
+/* A directory's times are left out, because they also change with its excluded entries. */
+static int scan_visit(void *ctx, const char *path, int fd, const struct stat *st)
+{
+	struct scan *s = ctx;
+	const bool timed = copy_has_content(st->st_mode);
+	const uint64_t stamp[] = {st->st_ino,
+				  st->st_mode,
+				  (uint64_t)st->st_uid << 32 | st->st_gid,
+				  timed ? (uint64_t)st->st_size : 0,
+				  timed ? (uint64_t)st->st_ctim.tv_sec : 0,
+				  timed ? (uint64_t)st->st_ctim.tv_nsec : 0};
+
+	s->count++;
+	s->fingerprint += crc32c(crc32c(0, path, strlen(path)), stamp, sizeof(stamp));
+	return s->files ? local_describe(fd, st, copy_files_add(s->files, path, NULL), NULL) : 0;
+}
+
+static int scan_tree(struct scan *s, const char *top, struct error *why)
+{
+	struct local_walk walk = {
+		.skips = scan_skips, .visit = scan_visit, .ctx = s, .only_stat = !s->files};
 	const char *last;
-	const int dir = copy_local_parent(c, f->name, &last);
+	const int dir = copy_local_parent(top, &last);
 
 	if (dir < 0)
-		return 0;
-	snprintf(path, sizeof(path), "/proc/self/fd/%d/%s", dir, last);
-	const ssize_t size = lgetxattr(path, ACL_ACCESS, acl, sizeof(acl));
-	const bool has_acl = size >= 0 || errno == ERANGE;
+		return dir == -ENOENT ? 0 : local_fail(top, dir, why);
+	snprintf(walk.path, sizeof(walk.path), "%s", top);
+	const int error = local_walk(&walk, dir, last);
 	close(dir);
-	if (!has_acl)
-		return 0;
-	return f->mode & ~acl_narrow((struct span){acl, size < 0 ? 0 : (size_t)size}, f->mode);
+	return error ? local_fail(walk.path, error, why) : 0;
 }
 
-static bool are_siblings(const char *a, const char *b)
+int copy_local_scan_all(const char *top, struct copy_files *out, struct error *why)
 {
-	const char *slash = strrchr(a, '/');
-	const size_t size = slash ? (size_t)(slash - a) + 1 : 0;
+	const int error = scan_tree(&(struct scan){.files = out}, top, why);
 
-	return slash && strncmp(a, b, size) == 0 && !strchr(b + size, '/');
-}
-
-int copy_local_look(const struct copy *c, struct copy_files *files)
-{
-	int dir = -1, status = CTL_DONE;
-
-	for (size_t i = 0; i < files->count && status == CTL_DONE; i++) {
-		struct copy_file *f = &files->items[i];
-		const char *last;
-		if (i > 0 && are_siblings(f[-1].name, f->name)) {
-			last = strrchr(f->name, '/') + 1;
-		} else {
-			if (dir >= 0)
-				close(dir);
-			dir = copy_local_parent(c, f->name, &last);
-		}
-		int error = local_get(dir, last, f, NULL);
-		if (error)
-			status = local_refuse(c, f->name, error);
-	}
-	if (dir >= 0)
-		close(dir);
-	return status;
-}
-
-/* Adds `name` and all below it. After a failure, `name` is the file that has failed. If
- * `excludes` is NULL, no name at all is left out. */
-static int local_scan(const char *const *excludes, int dir, const char *last, char name[PATH_MAX],
-		      struct copy_files *out)
-{
-	struct copy_file f = {0};
-	const size_t size = strlen(name);
-	int error = local_get(dir, last, &f, NULL);
-
-	if (S_ISDIR(f.mode) || copy_has_content(f.mode))
-		copy_files_add(out, name, &f);
-	if (error || !S_ISDIR(f.mode))
-		return error;
-	int fd = openat(dir, last, READ_FLAGS | O_DIRECTORY);
-	DIR *entries = fd < 0 ? NULL : fdopendir(fd);
-	if (!entries)
-		return -errno;
-	while (!error) {
-		name[size] = '\0';
-		errno = 0;
-		const struct dirent *d = readdir(entries);
-		if (!d) {
-			error = -errno;
-			break;
-		}
-		if (strcmp(d->d_name, ".") == 0 || strcmp(d->d_name, "..") == 0 ||
-		    (excludes && copy_excludes(excludes, d->d_name)))
-			continue;
-		if (size + (size_t)snprintf(name + size, PATH_MAX - size, "/%s", d->d_name) >=
-		    PATH_MAX)
-			error = -ENAMETOOLONG;
-		else
-			error = local_scan(excludes, fd, d->d_name, name, out);
-	}
-	closedir(entries);
+	copy_files_sort(out);
 	return error;
 }
 
-static int local_list(const struct copy *c, const char *top, const char *const *excludes,
-		      struct copy_files *out)
+static bool directory_has_entries(const char *path)
 {
-	char name[PATH_MAX];
-	const char *last;
+	struct scan s = {0};
 
-	snprintf(name, sizeof(name), "%s", top);
-	int dir = copy_local_parent(c, top, &last);
-	int error = local_scan(excludes, dir, last, name, out);
+	scan_tree(&s, path, NULL);
+	return s.count > 1;
+}
 
-	if (dir >= 0)
-		close(dir);
+/* Drops the files that a copy ignores, unless `expected` has their paths. A directory that holds
+ * nothing else goes too: no pass could remove it, so it would be reported as an edit forever. */
+static void scan_drop_ignored(const struct copy_options *o, const struct copy_files *expected,
+			      struct copy_files *files)
+{
+	bool *has_listed_entry = xcalloc(files->count + 1, sizeof(bool));
+
+	for (size_t i = files->count; i-- > 0;) {
+		struct copy_file *f = &files->items[i];
+		const struct copy_file *parent = copy_files_parent(files, f->path);
+		if (!copy_has_content(f->mode) && !has_listed_entry[i] &&
+		    !copy_files_find(expected, f->path) && !copy_is_top(o, f->path) &&
+		    (!S_ISDIR(f->mode) || directory_has_entries(f->path)))
+			f->mode = 0;
+		else if (parent)
+			has_listed_entry[parent - files->items] = true;
+	}
+	free(has_listed_entry);
+	copy_files_update(files, &(struct copy_files){0});
+}
+
+int copy_local_scan(const struct copy_options *o, const struct copy_files *expected,
+		    struct copy_files *out, struct error *why)
+{
+	struct scan s = {.options = o, .files = out};
+	int error = 0;
+
+	for (const char *const *top = o->paths; *top && !error; top++)
+		error = scan_tree(&s, *top, why);
 	copy_files_sort(out);
-	return error ? local_refuse(c, name, error) : CTL_DONE;
+	if (!error)
+		scan_drop_ignored(o, expected, out);
+	return error;
 }
 
-int copy_local_scan(const struct copy *c, struct copy_files *out)
+uint64_t copy_local_fingerprint(const struct copy_options *o)
 {
-	return local_list(c, "", c->options.excludes, out);
-}
+	struct scan s = {.options = o};
 
-int copy_local_scan_all(const struct copy *c, const char *top, struct copy_files *out)
-{
-	return local_list(c, top, NULL, out);
+	for (const char *const *top = o->paths; *top; top++)
+		scan_tree(&s, *top, NULL);
+	return s.fingerprint;
 }

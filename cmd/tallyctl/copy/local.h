@@ -1,32 +1,41 @@
 /*
- * local.h: reads LOCAL. No function follows a link, even if the link replaces a directory
- * meanwhile. The attributes and the content of a file come from one descriptor.
+ * local.h: reads the local files of a copy, and follows no link (tree/local_walk.h).
+ *
+ * The functions print nothing. One that returns an int returns a negative errno after a failure.
  */
 #ifndef TALLY_CMD_TALLYCTL_COPY_LOCAL_H
 #define TALLY_CMD_TALLYCTL_COPY_LOCAL_H
 
-#include "cmd/tallyctl/copy/state.h"
+#include "cmd/tallyctl/copy/files.h"
+#include "cmd/tallyctl/copy/options.h"
 
-/* Lists LOCAL without excluded names and special files. The list is empty if LOCAL is missing.
- * Returns an enum ctl_exit, and has printed any error. */
-int copy_local_scan(const struct copy *c, struct copy_files *out);
-/* Works like copy_local_scan, but adds `top` and all below it to `out`, also excluded names. */
-int copy_local_scan_all(const struct copy *c, const char *top, struct copy_files *out);
-/* Sets each item of `files` to what LOCAL has under its name. Returns as copy_local_scan does. */
-int copy_local_look(const struct copy *c, struct copy_files *files);
-/* Returns the permissions in f's mode that the local file's ACL denies to some user. */
-uint32_t copy_local_denied(const struct copy *c, const struct copy_file *f);
+/* Lists the copy's PATHs into the empty `out`, without excluded names. A device, pipe or socket is
+ * listed only if `expected` has its path. So is a directory that holds only what is left out. */
+int copy_local_scan(const struct copy_options *o, const struct copy_files *expected,
+		    struct copy_files *out, struct error *why);
+/* Adds `top` and all below it to `out`, and leaves nothing out. */
+int copy_local_scan_all(const char *top, struct copy_files *out, struct error *why);
+/* Sets each item of `files` to the local file at its path. */
+int copy_local_look(struct copy_files *files, struct error *why);
+/* Returns a number that changes whenever a file of the copy does. It reads no content, so it is
+ * cheap enough to be called every few seconds. */
+uint64_t copy_local_fingerprint(const struct copy_options *o);
 
-/* The functions below print nothing, and return a negative errno after a failure. */
-
-/* Appends the content of a file, or the target of a link. Returns -ESTALE if it differs from
- * `f`. */
-int copy_local_read(const struct copy *c, const struct copy_file *f, struct writer *out);
+/* Appends the content of a file, or the target of a link. Returns -ESTALE if the local file differs
+ * from `f`. */
+int copy_local_read(const struct copy_file *f, struct writer *out);
 /* Appends the set-ID bits of a file or directory as a u32, and the name and value of each xattr as
- * byte strings. Appends nothing if LOCAL has another file than `f`. */
-int copy_local_extras(const struct copy *c, const struct copy_file *f, struct writer *out);
-/* Returns a descriptor of the directory that holds `name`. *last becomes the name in it. A link or
+ * byte strings. Appends nothing if the local file differs from `f`. */
+int copy_local_extras(const struct copy_file *f, struct writer *out);
+/* Returns the permissions in f's mode that the local file's ACL denies to some user. */
+uint32_t copy_local_denied(const struct copy_file *f);
+/* Returns a descriptor of the directory that holds `path`. *last becomes the name in it. A link or
  * a file on the way gives -ENOENT. */
-int copy_local_parent(const struct copy *c, const char *name, const char **last);
+int copy_local_parent(const char *path, const char **last);
+
+/* Returns true if a process has an fcntl(2) write lock on the file, as visudo does. */
+bool copy_local_is_locked(const struct copy_file *f);
+/* Returns true while dpkg or rpm holds its lock. */
+bool copy_local_packages_are_changing(void);
 
 #endif

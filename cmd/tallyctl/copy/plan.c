@@ -1,121 +1,183 @@
 /* The three-way comparison of a pass. */
 #include "cmd/tallyctl/copy/plan.h"
 
-#include "base/alloc.h"
 #include "cmd/tallyctl/copy/local.h"
+#include "cmd/tallyctl/locate/mount_table.h"
 
-#include <stdlib.h>
-#include <string.h>
+#include <errno.h>
 #include <sys/stat.h>
+#include <unistd.h>
 
-/* Returns true if the directory of `name` will exist after the changes that are planned so far. */
-static bool plan_has_parent(const struct copy_plan *p, const char *name)
+struct planner {
+	const struct copy *copy;
+	const struct copy_source *source;
+	const char *force;
+	/* False in the first pass and after a restore, when `base` says nothing about the shared
+	 * files. Each difference is then a change, and each local file that it touches an edit. */
+	bool related;
+	struct copy_plan *plan;
+};
+
+/* Force also covers the missing directories above its path, without which it could do nothing. */
+static bool shared_wins(const struct planner *n, const struct copy_file *have)
 {
-	if (!name[0])
-		return true;
-	char *parent = xstrndup(name, (size_t)(strrchr(name, '/') - name));
-	const struct copy_file *f = copy_files_find(&p->changes, parent);
-	if (!f)
-		f = copy_files_find(&p->have, parent);
-	free(parent);
-	return f && S_ISDIR(f->mode);
+	return n->force && (path_below(n->force, have->path) ||
+			    (!have->mode && path_below(have->path, n->force)));
 }
 
-/* The owner is that of the compared file, so a file that a user swaps in later passes none on. */
-static void keep_owner(struct copy_file *f, const struct copy_file *have)
+static bool takes_shared(const struct planner *n, const struct copy_file *have,
+			 const struct copy_file *want)
 {
-	const bool same_type = (f->mode & S_IFMT) == (have->mode & S_IFMT);
-
-	f->uid = same_type ? have->uid : COPY_SAME_ID;
-	f->gid = same_type ? have->gid : COPY_SAME_ID;
+	return !n->related || shared_wins(n, have) ||
+	       !copy_file_same(want, copy_files_find(&n->copy->base, have->path));
 }
 
-static void plan_way_back(struct copy_plan *p, const struct copy_file *have,
+/* Returns true if the directory of `path` will exist after the changes that are planned so far. */
+static bool will_have_parent(const struct planner *n, const char *path)
+{
+	const struct copy_file *f = copy_files_parent(&n->plan->changes, path);
+
+	return copy_is_top(&n->copy->options, path) ||
+	       copy_file_is_directory(f ? f : copy_files_parent(&n->plan->have, path));
+}
+
+/* Records what a rollback makes of a path. */
+static void plan_rollback(struct copy_plan *p, const struct copy_file *have,
 			  const struct copy_file *old, const struct copy_file *want)
 {
-	struct copy_file *f = copy_files_add(&p->before, have->name, old);
+	struct copy_file *f = copy_files_add(&p->before, have->path, old);
 
 	if (!S_ISDIR(f->mode) && !copy_has_content(f->mode))
 		f->mode = 0;
-	keep_owner(f, have);
-	copy_files_add(&p->after, have->name, want);
+	if (f->uid == COPY_UNKNOWN_ID && (f->mode & S_IFMT) == (have->mode & S_IFMT)) {
+		f->uid = have->uid;
+		f->gid = have->gid;
+	}
+	copy_files_add(&p->after, have->path, want);
 }
 
-static void plan_name(const struct copy *c, struct copy_plan *p, const struct copy_file *have,
-		      const struct copy_file *want, bool force)
+static void plan_path(const struct planner *n, const struct copy_file *have)
 {
-	const char *name = have->name;
-	const struct override *owner = &c->options.owner;
-	const struct copy_file *base = copy_files_find(&c->base, name);
-	const struct copy_file *good = copy_files_find(&c->good, name);
+	const struct copy *c = n->copy;
+	struct copy_plan *p = n->plan;
+	const char *path = have->path;
+	const struct copy_file *want = copy_files_find(&n->source->files, path);
+	const struct copy_file *base = copy_files_find(&c->base, path);
+	const struct copy_file *good = copy_files_find(&c->good, path);
 	const bool differs = !copy_file_same(have, want);
-	const bool edited = differs && !copy_file_same(have, base);
-	const bool in_the_way = copy_files_find(&p->in_the_way, name);
-	const bool changes = differs && (force || in_the_way || !copy_file_same(want, base));
+	const bool edited = differs && (!copy_file_same(have, base) || !n->related) &&
+			    (c->origin || have->mode);
+	const bool in_the_way = copy_files_find(&p->in_the_way, path);
+	/* A file that is too large to be kept stays as an edit, so that it blocks no other. */
+	const bool stays = !want && !in_the_way && have->size > PROTOCOL_VALUE_MAX;
+	const bool changes = differs && !stays && (in_the_way || takes_shared(n, have, want));
+	const bool wins = !stays && shared_wins(n, have);
 	const bool published =
 		c->good.count > 0 && copy_file_same(have, base) && !copy_file_same(base, good);
 
-	if (!want && !in_the_way && copy_excludes(c->options.excludes, name))
+	if (!want && !in_the_way && copy_excludes(&c->options, path))
 		return;
 	p->runs |= changes || (c->good.count > 0 && !copy_file_same(want, good));
 	if (edited)
-		copy_files_add(&p->edits, name, have);
+		copy_files_add(wins ? &p->replaced : &p->edits, path, have);
 	if (changes || published)
-		plan_way_back(p, have, published ? good : have, want);
+		plan_rollback(p, have, published ? good : have, want);
 	if (!changes)
 		return;
-	if (edited || p->foreign || (want && !plan_has_parent(p, name)))
-		copy_files_add(&p->conflicts, name, have);
-	struct copy_file *f = copy_files_add(&p->changes, name, want);
-	keep_owner(f, have);
-	if (owner->has_uid)
-		f->uid = owner->uid;
-	if (owner->has_gid)
-		f->gid = owner->gid;
+	if ((!wins && (edited || copy_local_is_locked(have))) ||
+	    (want && !will_have_parent(n, path)))
+		copy_files_add(&p->conflicts, path, have);
+	copy_files_add(&p->changes, path, want);
 }
 
-/* A directory can only become a file or link if it is empty, so its local files are conflicts. */
-static int plan_find_in_the_way(const struct copy *c, const struct copy_source *s, bool force,
-				struct copy_plan *p)
+/* A directory can only become a file or link if it is empty, so even its excluded files must go. */
+static int find_in_the_way(const struct planner *n, struct error *why)
 {
-	int status = CTL_DONE;
+	struct copy_plan *p = n->plan;
+	int error = 0;
 
-	/* The top never changes its type. */
-	for (size_t i = 1; i < p->have.count && status == CTL_DONE; i++) {
+	for (size_t i = 0; i < p->have.count && !error; i++) {
 		const struct copy_file *have = &p->have.items[i];
-		const struct copy_file *want =
-			S_ISDIR(have->mode) ? copy_files_find(&s->files, have->name) : NULL;
-		if (want && !S_ISDIR(want->mode) &&
-		    (force || !copy_file_same(want, copy_files_find(&c->base, have->name))))
-			status = copy_local_scan_all(c, have->name, &p->in_the_way);
+		const struct copy_file *want = copy_files_find(&n->source->files, have->path);
+		if (S_ISDIR(have->mode) && want && !S_ISDIR(want->mode) &&
+		    takes_shared(n, have, want))
+			error = copy_local_scan_all(have->path, &p->in_the_way, why);
 	}
-	const size_t known = p->have.count;
-	for (size_t i = 0; i < p->in_the_way.count; i++) {
-		const struct copy_file *f = &p->in_the_way.items[i];
-		if (!copy_files_find(&(struct copy_files){.items = p->have.items, .count = known},
-				     f->name))
-			copy_files_add(&p->have, f->name, f);
-	}
-	if (p->have.count > known)
-		copy_files_sort(&p->have);
-	return status;
+	copy_files_merge(&p->have, &p->in_the_way);
+	return error;
 }
 
-int copy_plan_make(const struct copy *c, const struct copy_source *s, bool force,
-		   struct copy_plan *p)
+static bool user_can_replace(const char *path)
 {
-	p->foreign = c->origin && c->origin != s->origin;
-	copy_files_update(&p->have, &c->good);
-	copy_files_update(&p->have, &c->base);
-	copy_files_update(&p->have, &s->files);
-	int status = copy_local_look(c, &p->have);
-	if (status == CTL_DONE)
-		status = plan_find_in_the_way(c, s, force, p);
-	for (size_t i = 0; i < p->have.count && status == CTL_DONE; i++) {
-		const struct copy_file *have = &p->have.items[i];
-		plan_name(c, p, have, copy_files_find(&s->files, have->name), force);
+	const int dir = copy_local_parent(path, &(const char *){NULL});
+	struct stat st;
+
+	if (dir < 0)
+		return false;
+	const bool closed = fstat(dir, &st) == 0 && owner_trusted(st.st_uid) &&
+			    !(st.st_mode & (S_IWGRP | S_IWOTH));
+	close(dir);
+	return !closed;
+}
+
+/*
+ * Refuses to give more users access to a directory with files that the pass leaves in it, if a user
+ * can write its parent. That user could have renamed one of root's private directories to this
+ * path, in order to get it with the owner and mode of the shared one.
+ */
+static int check_opened_directory(const struct planner *n, const struct copy_file *want,
+				  struct error *why)
+{
+	const struct copy_file *have = copy_files_find(&n->plan->have, want->path);
+	struct copy_files all = {0};
+
+	if (!S_ISDIR(want->mode) || !S_ISDIR(have->mode) ||
+	    (want->uid == have->uid && want->gid == have->gid && !(want->mode & ~have->mode)) ||
+	    !user_can_replace(want->path))
+		return 0;
+	int error = copy_local_scan_all(want->path, &all, why);
+	for (size_t i = 0; i < all.count && !error; i++) {
+		const char *path = all.items[i].path;
+		if (!copy_files_find(&n->source->files, path) &&
+		    !copy_files_find(&n->plan->changes, path))
+			error = error_fail(
+				why, -EPERM,
+				"%.200s holds files that are not shared, and a user could have put "
+				"it there: set its owner and mode by hand",
+				want->path);
 	}
-	return status;
+	copy_files_free(&all);
+	return error;
+}
+
+/* Adds each path of `others` that `have` lacks, as a missing file. */
+static void add_missing(struct copy_files *have, const struct copy_files *others)
+{
+	struct copy_files missing = {0};
+
+	for (size_t i = 0; i < others->count; i++)
+		if (!copy_files_find(have, others->items[i].path))
+			copy_files_add(&missing, others->items[i].path, NULL);
+	copy_files_merge(have, &missing);
+	copy_files_free(&missing);
+}
+
+int copy_plan_make(const struct copy *c, const struct copy_source *s, const char *force,
+		   struct copy_plan *p, struct error *why)
+{
+	const struct planner n = {c, s, force, c->origin == s->origin, p};
+
+	add_missing(&p->have, &c->good);
+	add_missing(&p->have, &c->base);
+	add_missing(&p->have, &s->files);
+	int error = find_in_the_way(&n, why);
+	for (size_t i = 0; i < p->have.count && !error; i++)
+		plan_path(&n, &p->have.items[i]);
+	for (size_t i = 0; i < p->changes.count && !error; i++)
+		error = check_opened_directory(&n, &p->changes.items[i], why);
+	/* What this machine has published before its first good pass is not loaded yet. */
+	p->runs |= c->good.count == 0 && c->sent.count > 0;
+	return error;
 }
 
 void copy_plan_free(struct copy_plan *p)
@@ -124,6 +186,7 @@ void copy_plan_free(struct copy_plan *p)
 	copy_files_free(&p->edits);
 	copy_files_free(&p->changes);
 	copy_files_free(&p->conflicts);
+	copy_files_free(&p->replaced);
 	copy_files_free(&p->in_the_way);
 	copy_files_free(&p->before);
 	copy_files_free(&p->after);

@@ -1,10 +1,11 @@
 /* Reads the shared files of a copy from the node. It never touches the mount. */
 #include "cmd/tallyctl/copy/source.h"
 
-#include "base/alloc.h"
 #include "base/crc32c.h"
 #include "base/escape.h"
+#include "cmd/tallyctl/copy/local.h"
 #include "cmd/tallyctl/locate/mount_table.h"
+#include "cmd/tallyctl/tree/diff.h"
 #include "store/machine/command/command.h"
 #include "store/mirroring/feed/paths.h"
 
@@ -17,15 +18,31 @@
 
 #define PATHS_TEXT_BYTES (4 * MIRROR_PATHS_BYTES + 1)
 
-static void source_refuse(const struct copy *c, struct copy_source *s, const char *name,
-			  const char *why)
+static struct span span_of(const char *text)
 {
-	if (!s->refusal[0])
-		snprintf(s->refusal, sizeof(s->refusal), "%.150s%.200s: %s", c->options.shared,
-			 name, why);
+	return (struct span){text, strlen(text)};
 }
 
-static int source_ask_node(struct ctl *ctl, const struct copy *c, struct copy_source *s,
+static void source_refuse(const struct copy_options *o, struct copy_source *s, struct span key,
+			  const char *why)
+{
+	char shown[COPY_KEY_BYTES];
+
+	if (!s->refusal[0])
+		snprintf(s->refusal, sizeof(s->refusal), "%.200s: %.300s",
+			 copy_shown_key(o, key, shown), why);
+}
+
+static void source_refuse_unsafe(const struct copy_options *o, struct copy_source *s,
+				 struct span key, const char *why)
+{
+	if (!s->unsafe)
+		s->refusal[0] = '\0';
+	s->unsafe = true;
+	source_refuse(o, s, key, why);
+}
+
+static int source_ask_node(struct ctl *ctl, const struct copy_options *o, struct copy_source *s,
 			   char paths[PATHS_TEXT_BYTES])
 {
 	struct client_call call = {.endpoint = CLIENT_ANY};
@@ -37,7 +54,7 @@ static int source_ask_node(struct ctl *ctl, const struct copy *c, struct copy_so
 	s->mirror = ctl_status_is_mirror(text);
 	s->origin = ctl_status_cluster_id(text) ^
 		    (uint64_t)crc32c(0, s->node, strlen(s->node)) << 32 ^
-		    crc32c(0, c->options.key, strlen(c->options.key));
+		    crc32c(0, o->name, strlen(o->name));
 	client_call_done(&call);
 	return status;
 }
@@ -65,10 +82,9 @@ static bool has_xattrs(const struct tree_entry *e)
 }
 
 /* With an ACL, the group's bits are its mask. A listing does not tell an ACL from other xattrs. */
-static bool others_can_write(const struct tree_entry *e, const struct override *owner)
+static bool others_can_write(const struct tree_entry *e)
 {
-	const bool own_group =
-		e->gid == 0 || e->gid == getegid() || (owner->has_gid && e->gid == owner->gid);
+	const bool own_group = e->gid == 0 || e->gid == getegid();
 
 	if (!owner_trusted(e->uid))
 		return true;
@@ -76,8 +92,27 @@ static bool others_can_write(const struct tree_entry *e, const struct override *
 	       (e->mode & S_IWOTH || (e->mode & S_IWGRP && (!own_group || has_xattrs(e))));
 }
 
-/* Refuses if a user can replace names in the directory `key`, which lies above SHARED. */
-static int source_check_parent(struct ctl *ctl, const struct copy *c, struct copy_source *s,
+/* Checks a directory above a PATH. `top` is that PATH's file, or NULL. */
+static void source_check_above(const struct copy_options *o, struct copy_source *s,
+			       const struct tree_entry *e, const struct copy_file *top)
+{
+	char why[PATH_MAX + 128];
+
+	if (e->mode & S_ISVTX ? !owner_trusted(e->uid) : others_can_write(e))
+		source_refuse_unsafe(o, s, e->key,
+				     "not only root can write this directory above the shared "
+				     "files: change its owner or mode");
+	if (!top || !(top->mode & S_IRWXO) || e->mode & S_IXOTH)
+		return;
+	snprintf(why, sizeof(why),
+		 "only this directory hides the shared files, so all users could read %s: run "
+		 "chmod o= on its shared file",
+		 top->path);
+	source_refuse(o, s, e->key, why);
+}
+
+/* Fetches the attributes of a directory above NAME, and checks it. A missing one is no error. */
+static int source_check_parent(struct ctl *ctl, const struct copy_options *o, struct copy_source *s,
 			       struct span key)
 {
 	const struct rpc_request r = {
@@ -87,143 +122,243 @@ static int source_check_parent(struct ctl *ctl, const struct copy *c, struct cop
 	struct reader page = reader_over(call.response.text.data, call.response.text.size);
 	struct tree_entry e;
 
-	if (status == CTL_DONE) {
+	if (status == CTL_DONE && (page.size > 0 || s->files.count > 0)) {
 		tree_entry_decode(&page, &e);
 		if (page.failed || e.key.size != key.size || e.source != TREE_DIGESTS)
-			source_refuse(c, s, "", "the node has not listed a directory above it");
-		else if (e.mode & S_ISVTX ? !owner_trusted(e.uid)
-					  : others_can_write(&e, &c->options.owner))
-			snprintf(s->refusal, sizeof(s->refusal),
-				 "%.150s: not only root can write the shared directory /%.*s above "
-				 "it: change that, or allow it with --chown USER",
-				 c->options.shared, (int)MIN(key.size, 200), c->options.key);
+			source_refuse_unsafe(o, s, key, "the node has not listed this directory");
+		else
+			for (const char *const *top = o->paths; *top; top++)
+				source_check_above(o, s, &e, copy_files_find(&s->files, *top));
 	}
 	client_call_done(&call);
 	return status;
 }
 
-/* Adds an entry to s->files, or to `variants` if it is this node's variant. */
-static void source_add(const struct copy *c, struct copy_source *s, const struct tree_entry *e,
-		       struct copy_files *variants)
+/* Checks each directory from the top of the mount down to the PATHs. */
+static int source_check_parents(struct ctl *ctl, const struct copy_options *o,
+				struct copy_source *s)
 {
-	const struct copy_options *o = &c->options;
-	const size_t skip = strlen(o->key);
-	char name[MVCC_KEY_MAX + 2] = "/";
+	char key[COPY_KEY_BYTES];
+	int status = CTL_DONE;
 
-	if (e->key.size < skip || (e->key.size > 0 && !command_key_valid(e->key))) {
-		source_refuse(c, s, "", "the node has listed an invalid name");
+	for (size_t i = 0; o->name[i] && status == CTL_DONE && !s->unsafe; i++)
+		if (i == 0 || o->name[i] == '/')
+			status = source_check_parent(ctl, o, s, (struct span){o->name, i});
+	for (const char *const *top = o->paths; *top; top++) {
+		copy_key(o, *top, NULL, key);
+		for (size_t i = strlen(o->name); key[i]; i++) {
+			const struct listing_item *above =
+				key[i] == '/' ? listing_find(&s->listing, (struct span){key, i})
+					      : NULL;
+			if (above && !S_ISDIR(above->entry.mode))
+				source_refuse_unsafe(
+					o, s, above->entry.key,
+					"a copy of several paths needs a directory here");
+			else if (above)
+				source_check_above(o, s, &above->entry,
+						   copy_files_find(&s->files, *top));
+		}
+	}
+	return status;
+}
+
+static int source_read_owners(struct ctl *ctl, const struct copy_options *o, struct copy_source *s)
+{
+	char key[COPY_KEY_BYTES];
+	struct writer text = {0};
+	int status = CTL_DONE;
+
+	snprintf(key, sizeof(key), "%s/" COPY_OWNERS, o->name);
+	const struct listing_item *record = listing_find(&s->listing, span_of(key));
+	if (!record)
+		return CTL_DONE;
+	if (!S_ISREG(record->entry.mode) || others_can_write(&record->entry))
+		source_refuse_unsafe(
+			o, s, span_of(key),
+			"the record of owners must be a file that only root can write");
+	else if ((status = diff_download(ctl, span_of(key), s->revision, &text)) == CTL_DONE &&
+		 !copy_owners_decode(&s->owners, writer_span(&text, 0, text.size)))
+		source_refuse_unsafe(o, s, span_of(key),
+				     "each line must be /NAME USER:GROUP: correct the file, or "
+				     "undo its last change");
+	writer_free(&text);
+	return status;
+}
+
+/* A variant has a line of its own, so that its owner gets no file on another machine. */
+static void source_find_owner(const struct copy_options *o, struct copy_source *s, struct span key,
+			      struct copy_file *f)
+{
+	const size_t skip = strlen(o->name);
+	const char *unknown = copy_owners_apply(
+		&s->owners, (struct span){(const char *)key.data + skip, key.size - skip}, f);
+	char why[256];
+
+	if (!unknown)
+		return;
+	snprintf(why, sizeof(why),
+		 "its owner is %.100s, and this machine lacks that user or group: create it",
+		 unknown);
+	source_refuse(o, s, key, why);
+}
+
+/* Adds an entry to s->files, or to `variants` if it is this node's variant. */
+static void source_add(const struct copy_options *o, struct copy_source *s,
+		       const struct tree_entry *e, struct copy_files *variants)
+{
+	char path[COPY_KEY_BYTES];
+	const char *node;
+
+	if (!command_key_valid(e->key)) {
+		source_refuse_unsafe(o, s, span_of(o->name), "the node has listed an invalid name");
 		return;
 	}
-	snprintf(name + (skip == 0 && e->key.size > 0), MVCC_KEY_MAX + 1, "%.*s",
-		 (int)(e->key.size - skip),
-		 e->key.size > 0 ? (const char *)e->key.data + skip : "");
 	if ((!S_ISDIR(e->mode) && !copy_has_content(e->mode)) ||
-	    (name[0] == '/' && copy_excludes(o->excludes, name)))
+	    !copy_path_of_key(o, e->key, path, &node) || copy_excludes(o, path))
 		return;
-	if (!o->owner.has_uid && others_can_write(e, &o->owner))
-		source_refuse(
-			c, s, name,
-			"not only root can write it: change that, or allow it with --chown USER");
-	char *mark = strstr(name, COPY_VARIANT);
-	if (mark && S_ISDIR(e->mode))
-		source_refuse(c, s, name,
+	if (others_can_write(e))
+		source_refuse(o, s, e->key, "not only root can write it: change its owner or mode");
+	if (node && S_ISDIR(e->mode))
+		source_refuse(o, s, e->key,
 			      "a directory can't be a variant: make variants of its files");
-	if (mark && strcmp(mark + strlen(COPY_VARIANT), s->node) != 0)
-		return;
-	if (mark)
-		*mark = '\0';
+	if (strlen(path) >= PATH_MAX)
+		source_refuse(o, s, e->key, "its local path would be too long: rename it");
 	/* Without its suffix, a variant such as "..##n1" would leave the copy. */
-	if (name[0] &&
-	    (name[0] != '/' || !command_key_valid((struct span){name + 1, strlen(name + 1)})))
+	if ((node && strcmp(node, s->node) != 0) || strlen(path) >= PATH_MAX ||
+	    !command_key_valid(span_of(path + 1)))
 		return;
-	struct copy_file *f = copy_files_add(mark ? variants : &s->files, name, NULL);
+	struct copy_file *f = copy_files_add(node ? variants : &s->files, path, NULL);
 	f->mode = copy_mode(e->mode);
-	f->uid = f->gid = COPY_SAME_ID;
-	f->variant = mark != NULL;
+	f->uid = f->gid = COPY_UNKNOWN_ID;
+	f->variant = node != NULL;
+	f->size = e->size;
 	if (!S_ISDIR(e->mode))
 		memcpy(f->digest, e->data.data, sizeof(f->digest));
 }
 
-static void source_select(const struct copy *c, struct copy_source *s, const struct listing *beside)
+static void source_select(const struct copy_options *o, struct copy_source *s,
+			  const struct listing *beside)
 {
 	struct copy_files variants = {0};
+	char key[COPY_KEY_BYTES];
 
 	for (size_t i = 0; i < s->listing.count; i++)
-		source_add(c, s, &s->listing.items[i].entry, &variants);
+		source_add(o, s, &s->listing.items[i].entry, &variants);
 	if (beside->count > 0)
-		source_add(c, s, &beside->items[0].entry, &variants);
+		source_add(o, s, &beside->items[0].entry, &variants);
+	copy_files_sort(&s->files);
 	copy_files_sort(&variants);
 	for (size_t i = 0; i < variants.count; i++) {
-		const struct copy_file *f = copy_files_find(&s->files, variants.items[i].name);
-		if (f && S_ISDIR(f->mode))
+		const struct copy_file *f = copy_files_find(&s->files, variants.items[i].path);
+		if (copy_file_is_directory(f))
 			source_refuse(
-				c, s, f->name,
+				o, s, copy_source_key(o, s, f, key),
 				"a directory can have no variant: make variants of its files");
 	}
-	if (variants.count > 0)
-		copy_files_update(&s->files, &variants);
+	copy_files_update(&s->files, &variants);
 	copy_files_free(&variants);
+	for (size_t i = 0; i < s->files.count; i++)
+		source_find_owner(o, s, copy_source_key(o, s, &s->files.items[i], key),
+				  &s->files.items[i]);
 }
 
-static char *source_key(const struct copy *c, const char *name, const char *node)
+struct span copy_source_key(const struct copy_options *o, const struct copy_source *s,
+			    const struct copy_file *f, char out[COPY_KEY_BYTES])
 {
-	char *key;
-
-	alloc_check(asprintf(&key, "%s%s%s%s", c->options.key,
-			     name + (name[0] && !c->options.key[0]), node ? COPY_VARIANT : "",
-			     node ? node : "") >= 0);
-	return key;
+	return span_of(copy_key(o, f->path, f->variant ? s->node : NULL, out));
 }
 
-char *copy_source_key(const struct copy *c, const struct copy_source *s, const char *name)
+const char *copy_source_missing(const struct copy_options *o, const struct copy_source *s)
 {
-	const struct copy_file *f = copy_files_find(&s->files, name);
+	const char *const *top = o->paths;
 
-	return source_key(c, name, f && f->variant ? s->node : NULL);
+	while (*top && copy_files_find(&s->files, *top))
+		top++;
+	return *top;
 }
 
-int copy_source_fetch(struct ctl *ctl, const struct copy *c, uint64_t revision,
+int copy_source_fetch(struct ctl *ctl, const struct copy_options *o, uint64_t revision,
 		      struct copy_source *out)
 {
-	char paths[PATHS_TEXT_BYTES];
-	const char *key = c->options.key, *slash = strrchr(key, '/');
-	const struct span whole = {key, strlen(key)},
-			  parent = {key, slash ? (size_t)(slash - key) : 0};
+	char paths[PATHS_TEXT_BYTES], key[COPY_KEY_BYTES];
+	const char *slash = strrchr(o->name, '/');
+	const struct span whole = span_of(o->name),
+			  parent = {o->name, slash ? (size_t)(slash - o->name) : 0};
 	struct listing beside = {0};
 
 	*out = (struct copy_source){0};
 	int status = listing_fetch(ctl, whole, revision, 0, &out->listing);
 	/* The status comes second, so that restored files never get the old cluster's ID. */
-	if (status != CTL_DONE || (status = source_ask_node(ctl, c, out, paths)) != CTL_DONE)
+	if (status != CTL_DONE || (status = source_ask_node(ctl, o, out, paths)) != CTL_DONE)
 		return status;
 	out->revision = out->listing.revision;
-	const bool directory = out->listing.count > 0 && S_ISDIR(out->listing.items[0].entry.mode);
-	if (out->mirror && !mirror_has(paths, directory ? whole : parent)) {
-		source_refuse(c, out, "",
-			      directory ? "this mirror has only a part of it: see its --only"
-					: "it is missing, or this mirror lacks its directory, "
-					  "where variants lie: see its --only");
-	} else if (!directory) {
-		char *variant = source_key(c, "", out->node);
-		const struct span own = {variant, strlen(variant)};
-		if (command_key_valid(own))
-			status = listing_fetch(ctl, own, out->revision, 0, &beside);
-		free(variant);
-	}
-	if (status == CTL_DONE)
-		source_select(c, out, &beside);
+	const bool directory = o->paths[1] || (out->listing.count > 0 &&
+					       S_ISDIR(out->listing.items[0].entry.mode));
+	const struct span variant = span_of(copy_key(o, o->paths[0], out->node, key));
+	if (out->mirror && !mirror_has(paths, directory ? whole : parent))
+		source_refuse_unsafe(o, out, whole,
+				     directory
+					     ? "this mirror has only a part of it: see its --only"
+					     : "it is missing, or this mirror lacks its directory, "
+					       "which holds the variants: see its --only");
+	else if (!directory && command_key_valid(variant))
+		status = listing_fetch(ctl, variant, out->revision, 0, &beside);
+	if (status == CTL_DONE && (status = source_read_owners(ctl, o, out)) == CTL_DONE)
+		source_select(o, out, &beside);
 	listing_free(&beside);
-	if (c->options.owner.has_uid || out->files.count == 0)
-		return status;
-	for (size_t i = 0; key[i] && status == CTL_DONE && !out->refusal[0]; i++)
-		if (i == 0 || key[i] == '/')
-			status = source_check_parent(ctl, c, out, (struct span){key, i});
-	return status;
+	return status == CTL_DONE ? source_check_parents(ctl, o, out) : status;
+}
+
+static bool has_owner_for(const struct copy_file *f, const struct copy_file *from)
+{
+	return from && from->uid != COPY_UNKNOWN_ID && (from->mode & S_IFMT) == (f->mode & S_IFMT);
+}
+
+/* Gives `f` the owner of the local directory above a PATH. If that is missing, so is the owner. */
+static void take_local_parents_owner(struct copy_file *f)
+{
+	const int dir = copy_local_parent(f->path, &(const char *){NULL});
+	struct stat st;
+
+	if (dir < 0)
+		return;
+	if (fstat(dir, &st) == 0) {
+		f->uid = st.st_uid;
+		f->gid = st.st_gid;
+	}
+	close(dir);
+}
+
+int copy_source_compare(const struct copy *c, struct copy_source *s, struct copy_files *local,
+			struct error *why)
+{
+	const int error = copy_local_scan(&c->options, &s->files, local, why);
+
+	for (size_t i = 0; i < s->files.count && !error; i++) {
+		struct copy_file *f = &s->files.items[i];
+		const struct copy_file *base = copy_files_find(&c->base, f->path);
+		const struct copy_file *here = copy_files_find(local, f->path), *from = base;
+		if (f->uid != COPY_UNKNOWN_ID)
+			continue;
+		/* A user must not get a new shared file by creating one of its name beforehand. */
+		if (!has_owner_for(f, from))
+			from = base || !c->origin || copy_file_same_content(f, here) ? here : NULL;
+		if (!has_owner_for(f, from))
+			from = copy_files_parent(&s->files, f->path);
+		if (from) {
+			f->uid = from->uid;
+			f->gid = from->gid;
+		} else {
+			take_local_parents_owner(f);
+		}
+	}
+	return error;
 }
 
 void copy_source_free(struct copy_source *s)
 {
 	copy_files_free(&s->files);
 	listing_free(&s->listing);
+	copy_owners_free(&s->owners);
 	*s = (struct copy_source){0};
 }

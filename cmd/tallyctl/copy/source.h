@@ -1,7 +1,8 @@
-/* source.h: SHARED at one revision, as this node is to install it. */
+/* source.h: the shared files of a copy at one revision, as this node is to install them. */
 #ifndef TALLY_CMD_TALLYCTL_COPY_SOURCE_H
 #define TALLY_CMD_TALLYCTL_COPY_SOURCE_H
 
+#include "cmd/tallyctl/copy/owners.h"
 #include "cmd/tallyctl/copy/state.h"
 #include "cmd/tallyctl/tree/listing.h"
 #include "store/config.h"
@@ -12,20 +13,29 @@ struct copy_source {
 	char node[STORE_NAME_MAX];
 	bool mirror;
 	/* The files with this node's variants in place, and without excluded names and special
-	 * files. The list is empty if SHARED is missing. */
+	 * files. Those without a line in `owners` have unknown owners until copy_source_compare. */
 	struct copy_files files;
-	/* All keys at and below SHARED. The variants of a single file are not among them. */
+	/* All keys at and below NAME. The variants of a single file are not among them. */
 	struct listing listing;
+	struct copy_owners owners;
 	char refusal[512]; /* Why a pass must not install these files, or an empty string. */
+	bool unsafe;       /* True if that is also a reason to publish nothing there. */
 };
 
-/* Reads SHARED at `revision`, where 0 means now. Returns an enum ctl_exit, and has printed any
- * error. Always call copy_source_free. */
-int copy_source_fetch(struct ctl *ctl, const struct copy *c, uint64_t revision,
+/* Reads the shared files at `revision`, where 0 means now. Returns an enum ctl_exit, and has
+ * printed any error. Always call copy_source_free. */
+int copy_source_fetch(struct ctl *ctl, const struct copy_options *o, uint64_t revision,
 		      struct copy_source *out);
+/* Lists the local files into the empty `local`, and decides the owners that s->files still lack.
+ * Such a file keeps the owner that it had on this machine, and a new one takes its directory's.
+ * Prints nothing, and returns 0 or a negative errno. */
+int copy_source_compare(const struct copy *c, struct copy_source *s, struct copy_files *local,
+			struct error *why);
 void copy_source_free(struct copy_source *s);
-/* Returns the key that holds `name` for this node: its variant, if it has one. The caller frees
- * the key. */
-char *copy_source_key(const struct copy *c, const struct copy_source *s, const char *name);
+/* Returns the key of `f`, which is that of this node's variant if f->variant. It lives in `out`. */
+struct span copy_source_key(const struct copy_options *o, const struct copy_source *s,
+			    const struct copy_file *f, char out[COPY_KEY_BYTES]);
+/* Returns the first PATH that the cluster lacks, or NULL. */
+const char *copy_source_missing(const struct copy_options *o, const struct copy_source *s);
 
 #endif

@@ -1,22 +1,18 @@
 /*
- * The state directory of a copy. Its name is the last name of LOCAL and a hash of the whole path.
- * It holds "state", "contents" (content.c), "replaced" (pass.c), and a journal (journal.c).
- * "rejected" has a u32 checksum of what has last failed its verification, and the message.
- *
- * In the file "state", a text is a byte string that includes its NUL, or is empty for NULL:
+ * The state directory of a copy. It holds "index", "contents" (content.c), "replaced" (replaced.c),
+ * a journal (journal.c) and "rejected". Each of its own files ends with a CRC-32C. The index has:
  *
  *	u32    the version of this format
- *	text   LOCAL, key, SHARED, endpoints, test, verify
- *	text   the patterns and NULL, then the words of the command and NULL
- *	u32    the owner and the group of --chown, or COPY_SAME_ID
- *	u8     rolling
- *	u64    settle_ns, max_time_ns, ttl_s, origin, installs
- *	list   good, base (files.c)
- *	u32    the CRC-32C of all bytes before it
+ *	u32    a checksum of the PATHs and the name
+ *	u64    origin, installs
+ *	u32    self_edits
+ *	list   good, base, sent (files.c)
+ *
+ * "rejected" has a u32 checksum of the files that have last failed, a u8 that is 1 if they must not
+ * be tried again, and the message.
  */
 #include "cmd/tallyctl/copy/state.h"
 
-#include "base/alloc.h"
 #include "base/assertion.h"
 #include "base/clock.h"
 #include "base/crc32c.h"
@@ -24,10 +20,7 @@
 #include "base/durable_file.h"
 #include "base/path_trust.h"
 #include "cmd/tallyctl/copy/content.h"
-#include "cmd/tallyctl/locate/locate.h"
-#include "cmd/tallyctl/locate/mount_table.h"
 
-#include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
 #include <sodium.h>
@@ -37,27 +30,35 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#define STATE_VERSION 1
-#define STATE_FILE "state"
+#define INDEX_VERSION 2
+#define INDEX_FILE "index"
 #define REJECTED_FILE "rejected"
 #define NEW_FILE "new"
 #define LOCK_WAIT_NS INT64_C(600000000000)
 #define LOCK_POLL_MS 20
 #define LOCK_QUIET_POLLS 150
 
-static const char *state_root(void)
+const char *copy_state_directory(const char *id, char out[COPY_FILE_BYTES])
 {
-	const char *given = getenv("TALLYCTL_STATE");
+	snprintf(out, COPY_FILE_BYTES, "%s/%s.state", copy_state_root(), id);
+	return out;
+}
 
-	return given && *given ? given : "/var/lib/tallyctl";
+uint64_t copy_state_stamp(const char *id)
+{
+	char directory[COPY_FILE_BYTES], index[COPY_FILE_BYTES + sizeof(INDEX_FILE)];
+	struct stat st;
+
+	snprintf(index, sizeof(index), "%s/" INDEX_FILE, copy_state_directory(id, directory));
+	if (stat(index, &st) < 0)
+		return 0;
+	return (uint64_t)st.st_ctim.tv_sec * 1000000000 + (uint64_t)st.st_ctim.tv_nsec + st.st_ino;
 }
 
 int copy_record_read(const struct copy *c, const char *name, struct writer *out)
 {
-	char path[PATH_MAX + NAME_MAX];
+	int error = copy_read_file(c->fd, name, out);
 
-	snprintf(path, sizeof(path), "%s/%s", c->directory, name);
-	int error = copy_read_file(AT_FDCWD, path, out);
 	if (error || out->size < sizeof(uint32_t))
 		return error ? error : -EBADMSG;
 	out->size -= sizeof(uint32_t);
@@ -74,224 +75,131 @@ int copy_record_write(const struct copy *c, const char *name, struct writer *byt
 	return error;
 }
 
-static void text_encode(struct writer *w, const char *text)
+/* --- the index --- */
+
+/* The lists describe certain paths and keys. With others, each file would look edited. */
+static uint32_t identity_checksum(const struct copy_options *o)
 {
-	writer_bytes(w, text, text ? strlen(text) + 1 : 0);
+	uint32_t sum = crc32c(0, o->name, strlen(o->name) + 1);
+
+	for (const char *const *path = o->paths; *path; path++)
+		sum = crc32c(sum, *path, strlen(*path) + 1);
+	return sum;
 }
 
-static char *text_decode(struct reader *r)
+static int index_load(struct copy *c)
 {
-	const struct span s = reader_bytes(r, reader_left(r));
+	char file[COPY_FILE_BYTES];
+	const int error = copy_record_read(c, INDEX_FILE, &c->saved);
+	struct reader r = reader_over(c->saved.data, c->saved.size);
 
-	return s.size > 0 && memchr(s.data, '\0', s.size) ? (char *)s.data : NULL;
+	if (error || reader_u32(&r) != INDEX_VERSION)
+		return error ? error : -EBADMSG;
+	const uint32_t identity = reader_u32(&r);
+	c->origin = reader_u64(&r);
+	c->installs = reader_u64(&r);
+	c->self_edits = reader_u32(&r);
+	copy_files_decode(&r, &c->good);
+	copy_files_decode(&r, &c->base);
+	copy_files_decode(&r, &c->sent);
+	if (!c->options.problem[0] && identity != identity_checksum(&c->options))
+		copy_options_fail(&c->options,
+				  "%s: a path or the name was changed; change it back, or unadopt "
+				  "the copy and adopt it again",
+				  copy_options_file(c->options.id, file));
+	return reader_done(&r) ? 0 : -EBADMSG;
 }
 
-static void state_encode(struct writer *w, const struct copy *c)
+int copy_write_index(struct copy *c)
 {
-	const struct copy_options *o = &c->options;
-	const char *const texts[] = {c->local, o->key, o->shared, o->endpoints, o->test, o->verify};
+	struct writer w = {0};
+	int error = c->saved.size > 0 ? 0 : dir_sync_parent(c->directory);
 
-	writer_u32(w, STATE_VERSION);
-	for (size_t i = 0; i < sizeof(texts) / sizeof(*texts); i++)
-		text_encode(w, texts[i]);
-	for (size_t i = 0; o->excludes[i]; i++)
-		text_encode(w, o->excludes[i]);
-	text_encode(w, NULL);
-	for (size_t i = 0; o->command && o->command[i]; i++)
-		text_encode(w, o->command[i]);
-	text_encode(w, NULL);
-	writer_u32(w, o->owner.has_uid ? o->owner.uid : COPY_SAME_ID);
-	writer_u32(w, o->owner.has_gid ? o->owner.gid : COPY_SAME_ID);
-	writer_u8(w, o->rolling);
-	writer_u64(w, (uint64_t)o->settle_ns);
-	writer_u64(w, (uint64_t)o->max_time_ns);
-	writer_u64(w, o->ttl_s);
-	writer_u64(w, c->origin);
-	writer_u64(w, c->installs);
-	copy_files_encode(w, &c->good);
-	copy_files_encode(w, &c->base);
-}
-
-static bool state_decode(struct reader *r, struct copy *c)
-{
-	struct copy_options *o = &c->options;
-	const char *local;
-	const char **const texts[] = {&local,        &o->key,  &o->shared,
-				      &o->endpoints, &o->test, &o->verify};
-	size_t count = 0;
-
-	if (reader_u32(r) != STATE_VERSION)
-		return false;
-	for (size_t i = 0; i < sizeof(texts) / sizeof(*texts); i++)
-		*texts[i] = text_decode(r);
-	for (size_t i = 0; (o->excludes[i] = text_decode(r)); i++)
-		if (i == CTL_EXCLUDES_MAX)
-			return false;
-	do
-		c->words = xreallocarray(c->words, count + 1, sizeof(*c->words));
-	while ((c->words[count++] = text_decode(r)));
-	o->command = c->words[0] ? c->words : NULL;
-	o->owner.has_uid = (o->owner.uid = reader_u32(r)) != COPY_SAME_ID;
-	o->owner.has_gid = (o->owner.gid = reader_u32(r)) != COPY_SAME_ID;
-	o->rolling = reader_u8(r);
-	o->settle_ns = (int64_t)reader_u64(r);
-	o->max_time_ns = (int64_t)reader_u64(r);
-	o->ttl_s = reader_u64(r);
-	c->origin = reader_u64(r);
-	c->installs = reader_u64(r);
-	copy_files_decode(r, &c->good);
-	copy_files_decode(r, &c->base);
-	if (!reader_done(r) || !local || !o->key || !o->shared)
-		return false;
-	snprintf(c->local, sizeof(c->local), "%s", local);
-	return true;
-}
-
-static int state_load(struct copy *c)
-{
-	int error = copy_record_read(c, STATE_FILE, &c->loaded);
-	struct reader r = reader_over(c->loaded.data, c->loaded.size);
-
-	c->recorded = error != -ENOENT;
-	return error || state_decode(&r, c) ? error : -EBADMSG;
-}
-
-static int state_refuse(const char *path, int error)
-{
-	if (error == -EBADMSG)
-		ctl_message("%s is damaged, or from a newer tallyctl: remove it, and adopt again",
-			    path);
-	else
-		ctl_message("%s: %s", path, strerror(-error));
-	return CTL_REFUSED;
+	writer_u32(&w, INDEX_VERSION);
+	writer_u32(&w, identity_checksum(&c->options));
+	writer_u64(&w, c->origin);
+	writer_u64(&w, c->installs);
+	writer_u32(&w, c->self_edits);
+	copy_files_encode(&w, &c->good);
+	copy_files_encode(&w, &c->base);
+	copy_files_encode(&w, &c->sent);
+	if (!error && (w.size != c->saved.size || memcmp(w.data, c->saved.data, w.size) != 0))
+		error = copy_record_write(c, INDEX_FILE, &w);
+	if (error) {
+		writer_free(&w);
+		return error;
+	}
+	writer_free(&c->saved);
+	c->saved = w;
+	return 0;
 }
 
 int copy_save(struct copy *c)
 {
-	const struct writer *last = c->saved.size ? &c->saved : &c->loaded;
-	struct writer w = {0};
-	int error = c->recorded ? 0 : dir_sync_parent(c->directory);
+	const int error = copy_write_index(c);
 
-	state_encode(&w, c);
-	if (!error && (w.size != last->size || memcmp(w.data, last->data, w.size) != 0))
-		error = copy_record_write(c, STATE_FILE, &w);
-	if (error) {
-		writer_free(&w);
-		return state_refuse(c->directory, error);
-	}
-	writer_free(&c->saved);
-	c->saved = w;
-	c->recorded = true;
-	return CTL_DONE;
+	if (error)
+		ctl_message("cannot write to %s: %s", c->directory, strerror(-error));
+	return error ? CTL_REFUSED : CTL_DONE;
 }
+
+/* --- rejected files --- */
 
 static uint32_t attempt_checksum(const struct copy *c, const struct copy_files *files)
 {
 	struct writer w = {0};
 
-	state_encode(&w, c);
+	copy_options_encode(&c->options, &w);
 	copy_files_encode(&w, files);
 	const uint32_t sum = crc32c(0, w.data, w.size);
 	writer_free(&w);
 	return sum;
 }
 
-void copy_reject(const struct copy *c, const struct copy_files *files, const char *message)
+/* Returns true if these files have failed before. *final tells whether they count as rejected. */
+static bool failed_before(const struct copy *c, const struct copy_files *files, bool *final,
+			  char *message, size_t size)
 {
+	struct writer w = {0};
+	const int error = copy_record_read(c, REJECTED_FILE, &w);
+	struct reader r = reader_over(w.data, w.size);
+	const bool failed = !error && reader_u32(&r) == attempt_checksum(c, files);
+
+	*final = failed && reader_u8(&r) && (!message || reader_text(&r, message, size));
+	writer_free(&w);
+	return failed;
+}
+
+bool copy_reject(const struct copy *c, const struct copy_files *files, bool may_retry,
+		 const char *message)
+{
+	const bool final = !may_retry || failed_before(c, files, &(bool){false}, NULL, 0);
 	struct writer w = {0};
 
 	writer_u32(&w, attempt_checksum(c, files));
+	writer_u8(&w, final);
 	writer_string(&w, message);
-	copy_record_write(c, REJECTED_FILE, &w);
+	const int error = copy_record_write(c, REJECTED_FILE, &w);
 	writer_free(&w);
+	/* Without the record, each failure would look like the first. */
+	return final || error;
 }
 
 bool copy_is_rejected(const struct copy *c, const struct copy_files *files, char *message,
 		      size_t size)
 {
-	struct writer w = {0};
-	const int error = copy_record_read(c, REJECTED_FILE, &w);
-	struct reader r = reader_over(w.data, w.size);
-	const bool rejected = !error && reader_u32(&r) == attempt_checksum(c, files) &&
-			      reader_text(&r, message, size);
+	bool final;
 
-	writer_free(&w);
-	return rejected;
+	failed_before(c, files, &final, message, size);
+	return final;
 }
 
-/* Appends one name to the resolved path `out`. With `follows`, a trusted link is resolved. */
-static int resolve_step(const struct mount_table *mounts, char out[PATH_MAX], const char *name,
-			bool follows)
+void copy_forget_rejection(const struct copy *c)
 {
-	char next[PATH_MAX], below[PATH_MAX + 2];
-	struct stat st;
-
-	if (strcmp(name, ".") == 0)
-		return 0;
-	if (strcmp(name, "..") == 0) {
-		char *slash = strrchr(out, '/');
-		slash[slash == out] = '\0';
-		return 0;
-	}
-	if (snprintf(next, sizeof(next), "%s/%s", out[1] ? out : "", name) >= PATH_MAX)
-		return -ENAMETOOLONG;
-	/* A tallyfs mount may not answer, and no copy lies in it. */
-	const struct mount_entry *m = mount_table_find(mounts, next);
-	if (!follows || (m && m->tallyfs) || lstat(next, &st) < 0 || !S_ISLNK(st.st_mode)) {
-		snprintf(out, PATH_MAX, "%s", next);
-		return 0;
-	}
-	snprintf(below, sizeof(below), "%s/x", next);
-	if (path_trust_parents(below, NULL) < 0)
-		return -EPERM;
-	return realpath(next, out) ? 0 : -errno;
+	unlinkat(c->fd, REJECTED_FILE, 0);
 }
 
-int copy_resolve(const char *path, char out[PATH_MAX])
-{
-	char *names = xstrdup(path), *rest = NULL;
-	struct mount_table mounts;
-	int error = 0;
-
-	mount_table_read(&mounts);
-	snprintf(out, PATH_MAX, "/");
-	if (path[0] != '/' && (!path[0] || !getcwd(out, PATH_MAX)))
-		error = -ENOENT;
-	for (char *name = strtok_r(names, "/", &rest), *next; name && !error; name = next) {
-		next = strtok_r(NULL, "/", &rest);
-		error = resolve_step(&mounts, out, name, next != NULL);
-	}
-	mount_table_free(&mounts);
-	free(names);
-	return error;
-}
-
-static bool overlaps(const struct copy *c, const char *what, const char *path, const char *remedy)
-{
-	if (!path_below(c->local, path) && !path_below(path, c->local))
-		return false;
-	ctl_message("%s overlaps %s %s: choose another local path%s", c->local, what, path, remedy);
-	return true;
-}
-
-static int state_check_new(const struct copy *c, const char *root)
-{
-	struct mount_table mounts;
-	struct copy *others;
-	const size_t count = copy_list(&others);
-	bool bad = overlaps(c, "the state directory", root, "");
-
-	for (size_t i = 0; i < count && !bad; i++)
-		bad = overlaps(c, "the copy", others[i].local,
-			       ", or end that copy with adopt --end");
-	copy_list_free(others, count);
-	mount_table_read(&mounts);
-	for (size_t i = 0; i < mounts.count && !bad; i++)
-		bad = mounts.entries[i].tallyfs &&
-		      overlaps(c, "the mount", mounts.entries[i].target, "");
-	mount_table_free(&mounts);
-	return bad ? CTL_REFUSED : CTL_DONE;
-}
+/* --- opening and closing --- */
 
 /* Returns -EAGAIN if another process has the lock, or has just removed the directory. */
 static int state_try_lock(struct copy *c)
@@ -308,10 +216,11 @@ static int state_try_lock(struct copy *c)
 		return -EAGAIN;
 	}
 	c->fd = fd;
+	c->locked = true;
 	return 0;
 }
 
-static int state_lock(struct copy *c)
+int copy_lock_directory(struct copy *c)
 {
 	const int64_t end_ns = clock_mono_ns() + LOCK_WAIT_NS;
 	int error;
@@ -320,134 +229,116 @@ static int state_lock(struct copy *c)
 		if (ctl_interrupted() || clock_mono_ns() > end_ns)
 			return -EBUSY;
 		if (polls == LOCK_QUIET_POLLS)
-			ctl_message("waiting for another process that works on %s", c->local);
+			ctl_message("waiting for another process that works on this copy");
 		ctl_pause(LOCK_POLL_MS);
 	}
 	return error;
 }
 
-int copy_open(const char *local, struct copy *out)
+static bool state_fail(struct copy *c, const char *path, int error)
 {
-	char root[PATH_MAX], hex[17];
-	uint8_t hash[crypto_generichash_BYTES_MIN];
+	c->options.problem[0] = '\0';
+	if (error != -EBADMSG)
+		return copy_options_fail(&c->options, "%s: %s", path, strerror(-error));
+	return copy_options_fail(
+		&c->options,
+		"%s is damaged, or from a newer tallyctl: unadopt the copy, and adopt it again",
+		path);
+}
+
+/* Sets c->directory. The path is absolute, because a private view changes its directory. */
+static bool find_directory(const char *id, struct copy *c)
+{
+	char root[PATH_MAX], relative[COPY_FILE_BYTES];
 	struct error why;
 
-	*out = (struct copy){.fd = -1};
+	*c = (struct copy){.fd = -1};
 	if (sodium_init() < 0)
 		abort_because("libsodium cannot start");
-	int error = copy_resolve(local, out->local);
-	if (error == -EPERM) {
-		ctl_message("%s: another user can redirect a link in it: give the real path",
-			    local);
-		return CTL_REFUSED;
-	}
-	if (error)
-		return state_refuse(local, error);
-	error = mkdir(state_root(), 0700) < 0 ? -errno : dir_sync_parent(state_root());
-	if ((error && error != -EEXIST) || (error = realpath(state_root(), root) ? 0 : -errno))
-		return state_refuse(state_root(), error);
-	if (path_trust_content(state_root(), &why) < 0) {
-		ctl_message("%s", why.text);
-		return CTL_REFUSED;
-	}
-	crypto_generichash(hash, sizeof(hash), (uint8_t *)out->local, strlen(out->local), NULL, 0);
-	if (snprintf(out->directory, PATH_MAX, "%s/%.64s-%s", root, strrchr(out->local, '/') + 1,
-		     sodium_bin2hex(hex, sizeof(hex), hash, sizeof(hex) / 2)) >= PATH_MAX)
-		return state_refuse(root, -ENAMETOOLONG);
-	if ((error = state_lock(out)) == 0 && (error = state_load(out)) == -ENOENT)
-		return state_check_new(out, root);
-	return error ? state_refuse(out->directory, error) : CTL_DONE;
+	int error =
+		mkdir(copy_state_root(), 0700) < 0 ? -errno : dir_sync_parent(copy_state_root());
+	if ((error && error != -EEXIST) || (error = realpath(copy_state_root(), root) ? 0 : -errno))
+		return state_fail(c, copy_state_root(), error);
+	if (path_trust_content(copy_state_root(), &why) < 0)
+		return copy_options_fail(&c->options, "%s", why.text);
+	const char *name = strrchr(copy_state_directory(id, relative), '/');
+	return snprintf(c->directory, PATH_MAX, "%s%s", root, name) < PATH_MAX ||
+	       state_fail(c, root, -ENAMETOOLONG);
 }
 
-void copy_close(struct copy *c)
+/* The options file alone may be missing for a moment, while an editor saves it. */
+static bool load(const char *id, struct copy *c)
 {
-	if (c->fd >= 0 && c->directory[0]) {
-		if (!c->recorded) {
-			copy_content_prune(c, &(struct copy_files){0});
-			unlinkat(c->fd, NEW_FILE, 0);
-			unlinkat(c->fd, REJECTED_FILE, 0);
-			rmdir(c->directory);
-		}
-		close(c->fd);
-	}
-	copy_files_free(&c->good);
-	copy_files_free(&c->base);
-	writer_free(&c->loaded);
-	writer_free(&c->saved);
-	free(c->words);
-	*c = (struct copy){.fd = -1};
+	const bool has_options = copy_options_read(id, &c->options);
+	const int error = c->fd < 0 ? -ENOENT : index_load(c);
+
+	c->recorded = has_options || error != -ENOENT;
+	return !error || error == -ENOENT || state_fail(c, c->directory, error);
 }
 
-int copy_end(struct copy *c)
+bool copy_lock(const char *id, struct copy *out)
 {
-	if ((unlinkat(c->fd, STATE_FILE, 0) < 0 && errno != ENOENT) || fsync(c->fd) < 0)
-		return state_refuse(c->directory, -errno);
+	if (!find_directory(id, out))
+		return false;
+	const int error = copy_lock_directory(out);
+	return error ? state_fail(out, out->directory, error) : load(id, out);
+}
+
+static int refuse_problem(const struct copy *c)
+{
+	if (c->options.problem[0])
+		ctl_message("%s", c->options.problem);
+	return c->options.problem[0] ? CTL_REFUSED : CTL_DONE;
+}
+
+int copy_open(const char *id, struct copy *out)
+{
+	copy_lock(id, out);
+	return refuse_problem(out);
+}
+
+int copy_open_to_read(const char *id, struct copy *out)
+{
+	if (find_directory(id, out)) {
+		out->fd = open(out->directory, O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC);
+		load(id, out);
+	}
+	return refuse_problem(out);
+}
+
+/* The index goes first. Options without an index are a new copy, which loses no file. */
+int copy_remove(struct copy *c)
+{
+	char file[COPY_FILE_BYTES];
+	int error = 0;
+
+	copy_options_file(c->options.id, file);
+	if ((unlinkat(c->fd, INDEX_FILE, 0) < 0 && errno != ENOENT) || fsync(c->fd) < 0)
+		error = -errno;
+	if (!error)
+		error = unlink(file) < 0 ? -errno : dir_sync_parent(file);
+	if (error && error != -ENOENT) {
+		ctl_message("cannot remove %s and %s: %s", file, c->directory, strerror(-error));
+		return CTL_REFUSED;
+	}
 	c->recorded = false;
 	return CTL_DONE;
 }
 
-size_t copy_list(struct copy **out)
+void copy_close(struct copy *c)
 {
-	struct dirent **names = NULL;
-	const bool trusted = path_trust_content(state_root(), NULL) == 0;
-	const int found = trusted ? scandir(state_root(), &names, NULL, alphasort) : 0;
-	size_t count = 0;
-
-	*out = xcalloc(found > 0 ? (size_t)found : 1, sizeof(**out));
-	for (int i = 0; i < found; i++) {
-		struct copy *c = &(*out)[count];
-		c->fd = -1;
-		snprintf(c->directory, PATH_MAX, "%s/%s", state_root(), names[i]->d_name);
-		if (strchr(names[i]->d_name, '-') && state_load(c) == 0)
-			count++;
-		else
-			copy_close(c);
-		free(names[i]);
+	copy_files_free(&c->good);
+	copy_files_free(&c->base);
+	copy_files_free(&c->sent);
+	if (c->locked && !c->recorded) {
+		copy_content_prune(c);
+		unlinkat(c->fd, NEW_FILE, 0);
+		copy_forget_rejection(c);
+		rmdir(c->directory);
 	}
-	free(names);
-	return count;
-}
-
-void copy_list_free(struct copy *copies, size_t count)
-{
-	for (size_t i = 0; i < count; i++)
-		copy_close(&copies[i]);
-	free(copies);
-}
-
-bool copy_find(const char *path, struct copy *out, char name[PATH_MAX])
-{
-	char real[PATH_MAX];
-	struct copy *copies;
-	const size_t count = copy_list(&copies);
-	size_t i = count > 0 && copy_resolve(path, real) == 0 ? 0 : count;
-
-	while (i < count && !path_below(copies[i].local, real))
-		i++;
-	if (i < count) {
-		*out = copies[i];
-		copies[i] = (struct copy){.fd = -1};
-		snprintf(name, PATH_MAX, "%s", real + strlen(out->local));
-	}
-	copy_list_free(copies, count);
-	return i < count;
-}
-
-struct copy_options copy_options_given(const struct ctl *ctl, const char *key, char *const *command)
-{
-	const struct ctl_options *o = ctl->options;
-	struct copy_options given = {.key = key,
-				     .shared = ctl->location->whole_path,
-				     .endpoints = o->endpoints,
-				     .test = o->test,
-				     .verify = o->verify,
-				     .command = command && command[0] ? command : NULL,
-				     .owner = o->override,
-				     .rolling = o->rolling,
-				     .settle_ns = o->settle_ns,
-				     .max_time_ns = o->max_time_ns,
-				     .ttl_s = o->ttl_s};
-
-	memcpy(given.excludes, o->excludes, sizeof(given.excludes));
-	return given;
+	if (c->fd >= 0)
+		close(c->fd);
+	copy_options_free(&c->options);
+	writer_free(&c->saved);
+	*c = (struct copy){.fd = -1};
 }

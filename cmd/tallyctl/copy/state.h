@@ -1,84 +1,79 @@
 /*
- * state.h: what a machine remembers of its copies, below $TALLYCTL_STATE or /var/lib/tallyctl.
+ * state.h: what a machine remembers of a copy, in a directory below copy_state_root().
  *
- * A function that returns an int returns an enum ctl_exit, and has printed any error.
+ * Unless it says otherwise, a function that returns an int returns an enum ctl_exit, and has
+ * printed any error.
  */
 #ifndef TALLY_CMD_TALLYCTL_COPY_STATE_H
 #define TALLY_CMD_TALLYCTL_COPY_STATE_H
 
 #include "cmd/tallyctl/copy/files.h"
-#include "cmd/tallyctl/ctl.h"
+#include "cmd/tallyctl/copy/names.h"
 
-#include <limits.h>
-
-/* The recorded options. All pointers are borrowed, so a caller may assign its own. */
-struct copy_options {
-	const char *key;       /* The key of SHARED. It is empty for the root. */
-	const char *shared;    /* SHARED for messages: an absolute path, if the mount is known. */
-	const char *endpoints; /* The node, usually as its data directory. */
-	const char *test;      /* NULL without --test. */
-	const char *verify;    /* NULL without --verify. */
-	char *const *command;  /* NULL, or at least one word and then NULL. */
-	const char *excludes[CTL_EXCLUDES_MAX + 1]; /* The array ends with NULL. */
-	struct override owner;                      /* The value of --chown. */
-	bool rolling;
-	int64_t settle_ns;
-	int64_t max_time_ns;
-	uint64_t ttl_s;
-};
+/* If a copy has changed during its own commands in this many passes in a row, they probably build
+ * its files, as postmap does. Publishing or reverting those would then never stop. */
+#define COPY_SELF_EDITS_MAX 3
 
 struct copy {
-	char local[PATH_MAX];     /* LOCAL, as copy_resolve returns it. */
-	char directory[PATH_MAX]; /* The state directory of this copy. */
-	bool recorded;            /* False for a new copy, until copy_save. */
 	struct copy_options options;
-	/* Identifies the cluster, node name and key that `base` came from. It is 0 at first. */
+	char directory[PATH_MAX]; /* The state directory of this copy. */
+	bool recorded;            /* False before the copy is adopted, and after it is unadopted. */
+	/* Identifies the cluster, node name and key that `base` came from. It is 0 until the first
+	 * good pass. */
 	uint64_t origin;
 	struct copy_files good; /* The shared files that have last passed all commands here. */
-	struct copy_files base; /* `good`, with what this machine has published since. */
+	/* `good`, with what this machine has published since. A file that differs from it is a
+	 * local edit. A rollback resets it to `good`. */
+	struct copy_files base;
+	/* What this machine has published since its last good pass. Mode 0 is a deletion. */
+	struct copy_files sent;
+	uint32_t self_edits; /* See COPY_SELF_EDITS_MAX. */
 	/* The remaining fields are private to this folder. */
 	uint64_t installs; /* The number of finished installs. It tells if a journal is stale. */
-	int fd;            /* The locked state directory, or -1. */
+	int fd;            /* The open state directory, or -1. */
+	bool locked;
 	unsigned contents_written;
-	struct writer loaded; /* The state file, into which loaded options point. */
-	struct writer saved;
-	char **words;
+	struct writer saved; /* The content of the index file. */
 };
 
-/* Makes a path absolute, and resolves all but its last name. It follows no link that another user
- * could have made. Prints nothing, and returns 0 or a negative errno. */
-int copy_resolve(const char *path, char out[PATH_MAX]);
+/* Returns `out` with the state directory of a copy, which need not exist. */
+const char *copy_state_directory(const char *id, char out[COPY_FILE_BYTES]);
+/* Returns a number that changes whenever the copy's state is saved, or 0 if it has none. */
+uint64_t copy_state_stamp(const char *id);
 
-/* Locks and loads the state of `local`, or begins a new one. It refuses a new copy that overlaps
- * another copy or a tallyfs mount. Always call copy_close. Call copy_recover (pass.h) next. */
-int copy_open(const char *local, struct copy *out);
-/* Makes options, origin, `good` and `base` durable. Writes nothing if they are unchanged. */
+/* Locks a copy, waiting up to ten minutes, and reads its options and its state. Prints no error.
+ * Returns false if the state can't be used. Then, and if only the options are wrong, it sets
+ * out->options.problem. Always call copy_close. */
+bool copy_lock(const char *id, struct copy *out);
+/* Works like copy_lock, but prints any problem. Call copy_recover (pass.h) next. */
+int copy_open(const char *id, struct copy *out);
+/* Works like copy_open, but takes no lock. The caller must change nothing. */
+int copy_open_to_read(const char *id, struct copy *out);
+/* Makes the state durable. Writes nothing if it is unchanged. */
 int copy_save(struct copy *c);
-/* Records that `files` have failed their verification. After an error, they are only tried
- * again. */
-void copy_reject(const struct copy *c, const struct copy_files *files, const char *message);
-/* Returns true and the message if copy_reject got these files, with this state and these
- * options. */
+/* Removes the options and the state of a locked copy. The local files stay, and so do the edits
+ * that a pass has replaced. */
+int copy_remove(struct copy *c);
+/* Unlocks and frees. A copy that is not recorded leaves nothing behind. */
+void copy_close(struct copy *c);
+
+/* Records that loading `files` has failed, so that the service does not disturb the machine with
+ * them again. With `may_retry`, only a second such failure has that effect. Returns true if the
+ * files now count as rejected. */
+bool copy_reject(const struct copy *c, const struct copy_files *files, bool may_retry,
+		 const char *message);
+/* Returns true and the message if these files were rejected with the present options. */
 bool copy_is_rejected(const struct copy *c, const struct copy_files *files, char *message,
 		      size_t size);
-/* Unlocks and frees. A copy that was never saved leaves nothing behind. */
-void copy_close(struct copy *c);
-/* Removes the state of an open copy. LOCAL stays, and so do the edits that --force has replaced. */
-int copy_end(struct copy *c);
+void copy_forget_rejection(const struct copy *c);
 
-/* Loads all copies that the caller may read, without their locks. Returns their number. */
-size_t copy_list(struct copy **out);
-void copy_list_free(struct copy *copies, size_t count);
-/* Loads the copy that has `path` at or below its LOCAL, without the lock. `name` gets the rest of
- * the path, as in struct copy_file. After true, call copy_close. */
-bool copy_find(const char *path, struct copy *out, char name[PATH_MAX]);
+/* The following functions print no error, and return 0 or a negative errno. */
 
-/* Returns the options of the command line. `key` and `command` are borrowed. */
-struct copy_options copy_options_given(const struct ctl *ctl, const char *key,
-				       char *const *command);
-
-/* These two read and atomically replace a file of the state directory. The file has a checksum.
- * They print nothing, and return 0 or a negative errno. */
+/* Creates and locks c->directory, and sets c->fd. */
+int copy_lock_directory(struct copy *c);
+/* Works like copy_save. */
+int copy_write_index(struct copy *c);
+/* These two read and atomically replace a file of the state directory. The file has a checksum. */
 int copy_record_read(const struct copy *c, const char *name, struct writer *out);
 int copy_record_write(const struct copy *c, const char *name, struct writer *bytes);
 

@@ -1,7 +1,7 @@
 /*
  * The private view of a test. A thread takes a mount namespace of its own, mounts an overlay on
- * LOCAL or on its directory, and installs the changes there. The overlay's upper layer is a tmpfs,
- * so the view ends with the thread, and a crash leaves nothing behind.
+ * each outermost directory of the PATHs, and installs the changes there. The upper layers are in a
+ * tmpfs, so the view goes away with the thread, and a crash leaves nothing behind.
  */
 #include "cmd/tallyctl/copy/view.h"
 
@@ -14,21 +14,28 @@
 #include <fcntl.h>
 #include <pthread.h>
 #include <sched.h>
+#include <stdlib.h>
 #include <string.h>
 #include <sys/mount.h>
 #include <sys/stat.h>
+#include <sys/xattr.h>
 #include <unistd.h>
 
 #define FD_PATH "/proc/self/fd/%d"
+
+struct overlay {
+	char *top; /* The directory that gets the overlay. */
+	int lower; /* That directory beneath the overlay. */
+};
 
 struct view {
 	const struct copy *copy;
 	const struct copy_files *changes;
 	bool (*test)(void *ctx);
 	void *ctx;
-	char top[PATH_MAX]; /* The directory that gets the overlay. */
-	int lower;          /* That directory beneath the overlay, or -1. */
-	struct error why;   /* Why there is no view, or an empty text. */
+	struct overlay overlays[COPY_PATHS_MAX];
+	size_t count;
+	struct error why; /* Why there is no view, or an empty text. */
 	bool passed;
 };
 
@@ -38,56 +45,101 @@ static bool view_fail(struct view *v, const char *what, int number)
 	return false;
 }
 
-static bool view_open_top(struct view *v)
+/* Adds a PATH if it is a directory, and otherwise the directory that holds it. */
+static bool view_add(struct view *v, const char *path)
 {
+	struct overlay *o = &v->overlays[v->count++];
 	const char *last;
 
-	snprintf(v->top, sizeof(v->top), "%s", v->copy->local);
-	v->lower = copy_local_parent(v->copy, "/", &last);
-	if (v->lower == -ENOENT) {
-		*strrchr(v->top, '/') = '\0';
-		v->lower = copy_local_parent(v->copy, "", &last);
+	alloc_check(asprintf(&o->top, "%s/", path) >= 0);
+	o->lower = copy_local_parent(o->top, &last);
+	*strrchr(o->top, '/') = '\0';
+	if (o->lower == -ENOENT) {
+		o->lower = copy_local_parent(path, &last);
+		*strrchr(o->top, '/') = '\0';
 	}
-	if (!v->top[0])
+	if (!o->top[0])
 		return view_fail(v, "an overlay on /", ENOTSUP);
-	return v->lower >= 0 || view_fail(v, v->top, -v->lower);
+	return o->lower >= 0 || view_fail(v, o->top, -o->lower);
 }
 
-static bool view_mount(struct view *v)
+/* Of equal directories, the first counts as the outermost. */
+static bool view_is_outermost(const struct view *v, size_t index)
 {
-	const char *scratch = v->copy->directory;
-	char lower[32], options[96];
+	for (size_t i = 0; i < v->count; i++) {
+		const char *below = path_below(v->overlays[i].top, v->overlays[index].top);
+		if (below && (below[0] || i < index))
+			return false;
+	}
+	return true;
+}
+
+/* The top of an overlay shows the xattrs of its upper layer. With the SELinux label of a tmpfs, a
+ * confined test could not enter it. */
+static void view_copy_xattrs(int from, const char *to)
+{
+	char names[XATTR_LIST_MAX], value[XATTR_SIZE_MAX];
+	const ssize_t end = flistxattr(from, names, sizeof(names));
+
+	for (const char *name = names; name - names < end; name += strlen(name) + 1) {
+		const ssize_t size = fgetxattr(from, name, value, sizeof(value));
+		if (size >= 0 && !strstr(name, ".overlay."))
+			setxattr(to, name, value, (size_t)size, 0);
+	}
+}
+
+/* The layers are made in the working directory, which is the tmpfs. */
+static bool view_mount(struct view *v, const struct overlay *o)
+{
+	char lower[32], upper[32], work[32], options[160];
 	struct stat st;
 
-	if (mount("tallyctl", scratch, "tmpfs", 0, "mode=700") < 0 || chdir(scratch) < 0 ||
-	    mkdir("upper", 0700) < 0 || mkdir("work", 0700) < 0 || fstat(v->lower, &st) < 0 ||
-	    chown("upper", st.st_uid, st.st_gid) < 0 || chmod("upper", st.st_mode & ALLPERMS) < 0)
+	snprintf(lower, sizeof(lower), FD_PATH, o->lower);
+	snprintf(upper, sizeof(upper), "upper%d", o->lower);
+	snprintf(work, sizeof(work), "work%d", o->lower);
+	if (mkdir(upper, 0700) < 0 || mkdir(work, 0700) < 0 || fstat(o->lower, &st) < 0 ||
+	    chown(upper, st.st_uid, st.st_gid) < 0 || chmod(upper, st.st_mode & ALLPERMS) < 0)
 		return view_fail(v, "tmpfs", errno);
-	snprintf(lower, sizeof(lower), FD_PATH, v->lower);
-	snprintf(options, sizeof(options), "lowerdir=%s,upperdir=upper,workdir=work", lower);
+	view_copy_xattrs(o->lower, upper);
+	snprintf(options, sizeof(options), "lowerdir=%s,upperdir=%s,workdir=%s", lower, upper,
+		 work);
 	return mount("tallyctl", lower, "overlay", 0, options) == 0 ||
 	       view_fail(v, "overlay", errno);
 }
 
 /* Shows a mount that the overlay hides, unless the view has a new file in its place. */
-static bool view_bind(struct view *v, const char *target)
+static bool view_bind(struct view *v, const struct overlay *o, const char *target)
 {
-	const char *local = v->copy->local, *below = path_below(v->top, target);
+	const char *below = path_below(o->top, target);
 	char source[PATH_MAX + 32];
 
 	if (!below || !below[0])
 		return true;
-	for (size_t i = 0; path_below(local, target) && i < v->changes->count; i++) {
+	for (size_t i = 0; i < v->changes->count; i++) {
 		const struct copy_file *f = &v->changes->items[i];
-		const char *name = target + strlen(local);
-		if (strcmp(name, f->name) == 0 && !S_ISDIR(f->mode))
+		if (strcmp(target, f->path) == 0 && !S_ISDIR(f->mode))
 			return true;
-		if (path_below(name, f->name))
+		if (path_below(target, f->path))
 			return view_fail(v, target, EXDEV);
 	}
-	snprintf(source, sizeof(source), FD_PATH "/%s", v->lower, below);
+	snprintf(source, sizeof(source), FD_PATH "/%s", o->lower, below);
 	return mount(source, target, NULL, MS_BIND | MS_REC, NULL) == 0 || errno == ENOENT ||
 	       view_fail(v, target, errno);
+}
+
+static bool view_mount_all(struct view *v)
+{
+	const char *scratch = v->copy->directory;
+
+	for (const char *const *path = v->copy->options.paths; *path; path++)
+		if (!view_add(v, *path))
+			return false;
+	if (mount("tallyctl", scratch, "tmpfs", 0, "mode=700") < 0 || chdir(scratch) < 0)
+		return view_fail(v, "tmpfs", errno);
+	for (size_t i = 0; i < v->count; i++)
+		if (view_is_outermost(v, i) && !view_mount(v, &v->overlays[i]))
+			return false;
+	return true;
 }
 
 static bool view_enter(struct view *v)
@@ -101,12 +153,12 @@ static bool view_enter(struct view *v)
 	if (unshare(CLONE_NEWNS) < 0 || mount("none", "/", NULL, MS_REC | MS_SLAVE, NULL) < 0)
 		return view_fail(v, "mount namespace", errno);
 	/* The install comes before the binds, so that it can't reach a real file through them. */
-	if (!view_open_top(v) || !view_mount(v) ||
-	    copy_install(v->copy, v->changes, NULL, false, &v->why) < 0)
+	if (!view_mount_all(v) || copy_install(v->copy, v->changes, NULL, false, &v->why) < 0)
 		return false;
 	mount_table_read(&mounts);
-	for (size_t i = 0; i < mounts.count && bound; i++)
-		bound = view_bind(v, mounts.entries[i].target);
+	for (size_t k = 0; k < v->count; k++)
+		for (size_t i = 0; i < mounts.count && bound && view_is_outermost(v, k); i++)
+			bound = view_bind(v, &v->overlays[k], mounts.entries[i].target);
 	mount_table_free(&mounts);
 	return bound && (chdir(here) == 0 || chdir("/") == 0 || view_fail(v, "/", errno));
 }
@@ -117,20 +169,18 @@ static void *view_run(void *ctx)
 
 	if (view_enter(v))
 		v->passed = v->test(v->ctx);
-	if (v->lower >= 0)
-		close(v->lower);
+	for (size_t i = 0; i < v->count; i++) {
+		if (v->overlays[i].lower >= 0)
+			close(v->overlays[i].lower);
+		free(v->overlays[i].top);
+	}
 	return NULL;
 }
 
 bool copy_view_test(const struct copy *c, const struct copy_files *changes, bool (*test)(void *ctx),
 		    void *ctx)
 {
-	struct view v = {.copy = c,
-			 .changes = changes,
-			 .test = test,
-			 .ctx = ctx,
-			 .lower = -1,
-			 .passed = true};
+	struct view v = {.copy = c, .changes = changes, .test = test, .ctx = ctx, .passed = true};
 	pthread_t thread;
 
 	/* thread_start would block all signals, and the test would inherit that. */
@@ -139,6 +189,6 @@ bool copy_view_test(const struct copy *c, const struct copy_files *changes, bool
 	if (v.why.text[0])
 		ctl_message("warning: %s has no private view (%s), so the test runs only after the "
 			    "install",
-			    c->local, v.why.text);
+			    c->options.paths[0], v.why.text);
 	return v.passed;
 }

@@ -40,12 +40,12 @@ static void report_watcher(struct findings *f, struct watcher_walk *at)
 		findings_remedy(f,
 				"correct the files, or take the change back with `tallyctl undo`");
 	else if (outcome == WATCHER_STOPPED)
-		findings_remedy(f, "start on-change on that machine again");
+		findings_remedy(f, "on that machine, start the on-change or the copy's service");
 	else
 		findings_remedy(
 			f,
-			"on that machine, `tallyctl adopt LOCAL --force` drops the edits; on a "
-			"member, `tallyctl publish LOCAL%s` sends them",
+			"on that machine, `tallyctl pull PATH --force` discards the edits; on a "
+			"member, `tallyctl publish PATH%s` sends them",
 			outcome == WATCHER_CONFLICT ? " --force" : "");
 }
 
@@ -60,7 +60,7 @@ void check_watchers(struct findings *f, struct ctl *ctl)
 		if (named[at.watcher.outcome]++ < WATCHERS_NAMED_MAX)
 			report_watcher(f, &at);
 	if (watchers_next(&(struct watcher_walk){.census = &c}))
-		findings_pass(f, "reloads", "no on-change reports a problem");
+		findings_pass(f, "reloads", "no copy or on-change reports a problem");
 	census_done(&c);
 	client_call_done(&call);
 }

@@ -11,8 +11,8 @@
 void check_machine(struct findings *f, const struct node_config *c, bool answers);
 /* Warns of mounts over files of the mount. The local node must answer. */
 void check_covered(struct findings *f, struct ctl *ctl, const struct node_config *config);
-/* Names the links into the mount that an older adopt has made. */
-void check_links(struct findings *f, const struct node_config *c);
+/* Checks the options and the services of this machine's copies. It needs no running node. */
+void check_copies(struct findings *f);
 /* Checks that no process watches the mount with inotify(7) while that option is off. The search
  * ends after `timeout_ns` of CPU time. */
 void check_inotify(struct findings *f, const struct node_config *c, int64_t timeout_ns);

@@ -159,7 +159,7 @@ static int doctor_mirror(struct ctl *ctl, struct findings *f, const struct node_
 	else if (!answers)
 		doctor_report_silent(f, &call);
 	check_machine(f, config, answers);
-	check_links(f, config);
+	check_copies(f);
 	check_inotify(f, config, ctl->options->timeout_ns);
 	if (answers) {
 		check_covered(f, ctl, config);
@@ -213,7 +213,7 @@ int ctl_doctor(struct ctl *ctl)
 	}
 	if (answers)
 		check_covered(&f, ctl, &config);
-	check_links(&f, &config);
+	check_copies(&f);
 	check_inotify(&f, &config, ctl->options->timeout_ns);
 	/* A node behind NAT may be unable to connect to its own address. So doctor tries that only
 	 * if the members report a network fault. */

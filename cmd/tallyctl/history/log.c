@@ -1,6 +1,7 @@
 /* tallyctl log, show and diff: list what changed below a path, with the time, node and user. */
 #include "base/alloc.h"
 #include "base/clock.h"
+#include "cmd/tallyctl/copy/diff.h"
 #include "cmd/tallyctl/locate/locate.h"
 #include "cmd/tallyctl/tree/diff.h"
 #include "cmd/tallyctl/history/changes.h"
@@ -380,6 +381,8 @@ int ctl_diff(struct ctl *ctl)
 	int revisions, status = log_split_arguments(ctl, &revisions, path);
 	struct changes save = {0};
 
+	if (ctl->args_count == 1 && ctl->location->copy_path[0])
+		return copy_diff(ctl, ctl->location->copy_path);
 	if (status == CTL_DONE && revisions > 0)
 		return ctl_diff_between(ctl, path, ctl->args[0],
 					revisions > 1 ? ctl->args[1] : "now", content);

@@ -10,9 +10,6 @@
 #include <stdio.h>
 #include <string.h>
 
-#define WAIT_MS_MIN 100
-#define WAIT_MS_MAX 30000
-
 static struct mvcc_event event_from_kv(const struct kv *kv)
 {
 	struct mvcc_event e = {.type = MVCC_EVENT_PUT,
@@ -75,13 +72,6 @@ static bool print_watch_events(const struct ctl *ctl, struct span key, const str
  * The client divides its timeout among the endpoints, and a long poll waits for half of one share.
  * So the endpoint responds before the client fails over to the next endpoint.
  */
-uint64_t ctl_watch_wait_ms(const struct ctl *ctl)
-{
-	int64_t ms = ctl->options->timeout_ns / 1000000 / client_endpoints(ctl->client) / 2;
-
-	return (uint64_t)(ms < WAIT_MS_MIN ? WAIT_MS_MIN : ms > WAIT_MS_MAX ? WAIT_MS_MAX : ms);
-}
-
 /* The position at which the watch continues: a revision, and an encoded offset within it. */
 struct position {
 	uint64_t rev;

@@ -132,7 +132,7 @@ static int use_only_node(struct search *s)
 			    "in --endpoints: %s",
 			    count, names);
 	free(nodes);
-	return count == 0 && s->options->copy_to ? CTL_NO_ANSWER : status;
+	return status;
 }
 
 /* Copies the endpoints that the user gave, and replaces each mount point with its node's DATA. */
@@ -222,15 +222,14 @@ static void put_path_first(char *words[2])
 static char **marked_argument(struct ctl_options *o, enum ctl_path_mark mark, int arguments_max)
 {
 	int count = o->args_count - 1;
-	bool second = mark == MARK_KEY_SECOND || mark == MARK_PATH_SECOND;
+	bool second = mark == MARK_PATH_SECOND;
 
-	if (mark == MARK_NONE || count < (second ? 2 : 1))
+	if (mark == MARK_NONE || mark == MARK_COPY || count < (second ? 2 : 1))
 		return NULL;
 	if (mark == MARK_PATH_AND_REVISION)
 		put_path_first(&o->args[1]);
 	if (second)
-		return mark == MARK_PATH_SECOND && strcmp(o->args[1], "confirm") == 0 ? NULL
-										      : &o->args[2];
+		return strcmp(o->args[1], "confirm") == 0 ? NULL : &o->args[2];
 	if (mark != MARK_PATH_OR_REVISION_LAST)
 		return &o->args[1];
 	bool must_be_path = count > 1 && count == arguments_max;
@@ -278,20 +277,29 @@ static bool take_copy(struct search *s, const char *path)
 
 	if (!s->find_copy(path, &s->copy))
 		return false;
-	l->copied_file = s->copy.key[0] && !s->copy.directory;
-	snprintf(l->argument, sizeof(l->argument), "%s%s", s->copy.key[0] ? "./" : "/",
-		 s->copy.key);
+	l->copied_file = s->takes_copies && !s->copy.directory;
+	memcpy(l->copy_path, s->copy.local, sizeof(l->copy_path));
+	snprintf(l->argument, sizeof(l->argument), "./%s", s->copy.key);
 	snprintf(l->whole_path, sizeof(l->whole_path), "%s", s->copy.shared);
 	return true;
 }
 
-/* Finds the copy of `publish LOCAL`. */
-static int take_whole_copy(struct search *s, const char *path)
+/*
+ * Refuses a local path for `undo` and `rollback`. Somebody who names one usually wants to discard a
+ * local edit, but these commands would change the files of all machines.
+ */
+static int refuse_local_path(struct search *s)
 {
-	if (!take_copy(s, path))
-		ctl_message("%s is no copy: give the shared PATH too, or adopt it first", path);
-	else if (!s->copy.top)
-		ctl_message("%s is only a part of a copy: give the path that was adopted", path);
+	const char *command = s->options->args[0];
+
+	if (s->out->copy_path[0] || (s->options->args_count == 1 && take_copy(s, ".")))
+		ctl_message("%s is a local copy: to discard edits there, run `tallyctl pull %s "
+			    "--force`; to change all machines, give %s the shared path %s",
+			    s->copy.local, s->copy.local, command, s->copy.shared);
+	else if (s->out->also_local)
+		ctl_message("/%s is not in a tallyfs mount: give %s a path below the mount point, "
+			    "or a key without the first slash",
+			    s->out->argument, command);
 	else
 		return CTL_DONE;
 	return CTL_REFUSED;
@@ -314,8 +322,7 @@ static int translate(struct search *s, char **argument, bool is_path)
 	bool relative = is_path && (s->here || s->lost || strncmp(text, "../", 3) == 0);
 
 	if (s->takes_copies && !absolute && !relative)
-		relative =
-			is_in_copy(s, ".") || (strncmp(text, "./", 2) == 0 && is_in_copy(s, text));
+		relative = is_in_copy(s, ".") || is_in_copy(s, text);
 	if (text[strspn(text, "/")] == '\0' || (!absolute && !relative))
 		return CTL_DONE;
 	int status = resolve(s, text, real, &s->there);
@@ -412,13 +419,15 @@ int ctl_locate(struct ctl_options *o, enum ctl_path_mark mark, int arguments_max
 		snprintf(out->directory, sizeof(out->directory), "%s%s%s%s", top, *top ? "/" : "",
 			 below, *below ? "/" : "");
 	}
-	bool is_path = mark != MARK_KEY_FIRST && mark != MARK_KEY_SECOND;
+	bool is_path = mark != MARK_KEY_FIRST;
 	s.takes_copies =
 		only_reads || mark == MARK_PATH_OR_REVISION_LAST || mark == MARK_PATH_AND_REVISION;
 	int status = argument ? translate(&s, argument, is_path) : translate_all_only(&s);
-	if (o->args_count == 2 && mark == MARK_PATH_SECOND && strcmp(o->args[0], "publish") == 0 &&
-	    strcmp(o->args[1], "confirm") != 0)
-		status = take_whole_copy(&s, o->args[1]);
+	if (mark == MARK_COPY ||
+	    (mark == MARK_PATH_SECOND && !argument && strcmp(o->args[1], "confirm") != 0))
+		take_copy(&s, o->args[1]);
+	if (status == CTL_DONE && s.takes_copies && !only_reads)
+		status = refuse_local_path(&s);
 	if (status == CTL_DONE)
 		status = choose_endpoints(&s);
 	if (status == CTL_DONE && !s.there && !s.copy.endpoints[0])

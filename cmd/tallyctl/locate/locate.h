@@ -16,13 +16,14 @@
 enum ctl_path_mark {
 	MARK_NONE,
 	MARK_KEY_FIRST,
-	MARK_KEY_SECOND,
 	MARK_PATH_FIRST,
 	MARK_PATH_SECOND,
 	/* The last argument is a PATH, unless it is a revision or a time, as in `diff 120 130`. */
 	MARK_PATH_OR_REVISION_LAST,
 	/* The two arguments are a PATH and a revision or -N. ctl_locate puts the PATH first. */
 	MARK_PATH_AND_REVISION,
+	/* The first argument is a local path, and stays one. Its copy, if any, selects the node. */
+	MARK_COPY,
 };
 
 struct ctl_location {
@@ -37,7 +38,8 @@ struct ctl_location {
 	/* The key of the working directory with a slash behind it. It is empty at the top of the
  * cluster, and outside a mount. */
 	char directory[2 * PATH_MAX];
-	bool unresolved; /* True if the links in a mount could not be read. */
+	bool unresolved;          /* True if the links in a mount could not be read. */
+	char copy_path[PATH_MAX]; /* The path argument if it is in a copy, or an empty string. */
 	/* The remaining fields are private to locate.c and copy/arguments.c. */
 	char argument[2 * PATH_MAX];
 	uint64_t cluster_id; /* The cluster that the endpoints must belong to, or 0 for any. */
@@ -50,7 +52,7 @@ struct copied_path {
 	char key[2 * PATH_MAX - 2];
 	char shared[2 * PATH_MAX]; /* The path for messages. */
 	char endpoints[2 * PATH_MAX];
-	bool top; /* True if the path is the whole copy. */
+	char local[PATH_MAX]; /* The path itself, absolute and without links. */
 	bool directory;
 };
 

@@ -1,12 +1,13 @@
-/* Keeps the file of one `on-change` in DATA/watchers.
+/* Keeps the file of one `on-change` or copy in DATA/watchers.
  *
- * The name is a hash of the copy's path or the key, and the lowest number whose file is not locked.
- * So a restarted `on-change` takes its old file over. The file has a fixed size and is written in
- * place, so a full disk can be reported. */
+ * The name of an `on-change` is a hash of the key, and the lowest number whose file is not locked.
+ * So a restarted process takes its old file over. A copy has one name only. The file has a fixed
+ * size and is written in place, so a full disk can be reported. */
 #include "cmd/tallyctl/mirror/outcome.h"
 
 #include "base/crc32c.h"
 #include "store/datadir.h"
+#include "store/serve/api/watcher_thread.h"
 #include "store/wire/rpc/address.h"
 
 #include <errno.h>
@@ -18,19 +19,30 @@
 
 #define NAME_FORMAT "%08x.%u"
 
-void outcome_begin(struct outcome_file *f, struct ctl *ctl, struct span key, const char *local)
+static const char *name_of_copy(const char *id, char out[OUTCOME_NAME_BYTES])
+{
+	snprintf(out, OUTCOME_NAME_BYTES, WATCHER_COPY_PREFIX "%08x", crc32c(0, id, strlen(id)));
+	return out;
+}
+
+static bool outcome_prepare(struct outcome_file *f, struct span key, const char *copy_id)
+{
+	*f = (struct outcome_file){.copy_id = copy_id};
+	if (key.size >= sizeof(f->written.path))
+		return false;
+	if (key.size > 0)
+		memcpy(f->written.path, key.data, key.size);
+	return true;
+}
+
+void outcome_begin(struct outcome_file *f, struct ctl *ctl, struct span key, const char *copy_id)
 {
 	struct client_stats endpoint;
 
-	*f = (struct outcome_file){0};
-	if (key.size >= sizeof(f->written.path)) {
-		ctl_message("on-change: the path is too long to report outcomes to the cluster");
+	if (!outcome_prepare(f, key, copy_id)) {
+		ctl_message("warning: the path is too long to report outcomes to the cluster");
 		return;
 	}
-	if (key.size > 0)
-		memcpy(f->written.path, key.data, key.size);
-	const char *subject = local ? local : f->written.path;
-	f->hash = crc32c(0, subject, strlen(subject));
 	for (unsigned i = 0; i < client_endpoints(ctl->client) && !f->data; i++) {
 		client_stats(ctl->client, i, &endpoint);
 		if (address_is_local(endpoint.name))
@@ -64,8 +76,12 @@ static bool outcome_open(struct outcome_file *f)
 
 	if (stat(f->data, &data) != 0 || (f->directory = open_directory(f->data, true)) < 0)
 		return false;
-	for (unsigned i = 0; i < WATCHERS_MAX; i++) {
-		snprintf(f->name, sizeof(f->name), NAME_FORMAT, f->hash, i);
+	for (unsigned i = 0; i < (f->copy_id ? 1 : WATCHERS_MAX); i++) {
+		if (f->copy_id)
+			name_of_copy(f->copy_id, f->name);
+		else
+			snprintf(f->name, sizeof(f->name), NAME_FORMAT,
+				 crc32c(0, f->written.path, strlen(f->written.path)), i);
 		f->fd = openat(f->directory, f->name,
 			       O_RDWR | O_CREAT | O_NOFOLLOW | O_NONBLOCK | O_CLOEXEC, 0600);
 		if (f->fd < 0)
@@ -113,7 +129,7 @@ void outcome_report(struct outcome_file *f, uint64_t revision, enum watcher_outc
 	const bool failed = !(f->is_open || outcome_open(f)) ||
 			    pwrite(f->fd, bytes, sizeof(bytes), 0) != (ssize_t)sizeof(bytes);
 	if (failed && !f->warned)
-		ctl_message("on-change: cannot report to the cluster: %s/" DATADIR_WATCHERS ": %s",
+		ctl_message("warning: cannot report to the cluster: %s/" DATADIR_WATCHERS ": %s",
 			    f->data, strerror(errno));
 	f->warned = failed;
 }
@@ -125,14 +141,62 @@ void outcome_end(struct outcome_file *f, bool wanted)
 	outcome_close(f);
 }
 
-void outcome_forget(const char *data, const char *local)
+/* Reads a report, whose outcome is WATCHER_STOPPED if no process has the file locked. With
+ * `removes`, the file is then removed. Returns false if there is no valid file. */
+static bool outcome_read(const char *data, const char *name, bool removes, struct watcher *out)
 {
 	const int directory = open_directory(data, false);
-	char name[32];
+	struct flock lock = {.l_type = F_RDLCK};
+	uint8_t bytes[WATCHER_FILE_BYTES];
 
 	if (directory < 0)
-		return;
-	snprintf(name, sizeof(name), NAME_FORMAT, crc32c(0, local, strlen(local)), 0u);
-	unlinkat(directory, name, 0);
+		return false;
+	const int fd = openat(directory, name, O_RDONLY | O_NOFOLLOW | O_NONBLOCK | O_CLOEXEC);
+	const bool valid = fd >= 0 && read(fd, bytes, sizeof(bytes)) == (ssize_t)sizeof(bytes) &&
+			   watcher_file_decode(bytes, out);
+	if (valid && fcntl(fd, F_OFD_GETLK, &lock) == 0 && lock.l_type == F_UNLCK)
+		*out = (struct watcher){.outcome = WATCHER_STOPPED};
+	if (removes)
+		unlinkat(directory, name, 0);
+	if (fd >= 0)
+		close(fd);
 	close(directory);
+	return valid;
+}
+
+bool outcome_of_copy(const char *data, const char *copy_id, struct watcher *out)
+{
+	char name[OUTCOME_NAME_BYTES];
+
+	return outcome_read(data, name_of_copy(copy_id, name), false, out);
+}
+
+void outcome_register_copy(const char *data, const char *copy_id, const char *key)
+{
+	struct outcome_file f;
+
+	if (data[0] != '/' || outcome_of_copy(data, copy_id, &(struct watcher){0}) ||
+	    !outcome_prepare(&f, (struct span){key, strlen(key)}, copy_id))
+		return;
+	f.data = data;
+	/* If the service has just locked the file, its own report is as good. */
+	if (outcome_open(&f))
+		outcome_report(&f, 0, WATCHER_WAITING, "");
+	outcome_close(&f);
+}
+
+void outcome_forget_copy(const char *data, const char *copy_id)
+{
+	char name[OUTCOME_NAME_BYTES];
+
+	outcome_read(data, name_of_copy(copy_id, name), true, &(struct watcher){0});
+}
+
+bool outcome_forget_old_copy(const char *data, const char *path)
+{
+	char name[OUTCOME_NAME_BYTES];
+	struct watcher last;
+
+	snprintf(name, sizeof(name), NAME_FORMAT, crc32c(0, path, strlen(path)), 0u);
+	return outcome_read(data, name, true, &last) && last.outcome != WATCHER_STOPPED;
 }

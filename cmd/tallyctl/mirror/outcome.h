@@ -1,18 +1,21 @@
-/* outcome.h: tells this machine's node how an `on-change` has fared, by a file in DATA/watchers.
+/* outcome.h: tells this machine's node the outcome of an `on-change` or of a copy, through a
+ * file in DATA/watchers.
  *
  * Without a data directory among the endpoints, the functions do nothing. A failure to write the
- * file gives one warning, and does not stop `on-change`. */
+ * file gives one warning, and does not stop the caller. */
 #ifndef TALLY_CMD_TALLYCTL_MIRROR_OUTCOME_H
 #define TALLY_CMD_TALLYCTL_MIRROR_OUTCOME_H
 
 #include "cmd/tallyctl/ctl.h"
 #include "store/mirroring/fleet/watcher.h"
 
+#define OUTCOME_NAME_BYTES 32
+
 /* A zeroed struct reports nothing. */
 struct outcome_file {
 	const char *data;
-	uint32_t hash;
-	char name[32];
+	const char *copy_id;
+	char name[OUTCOME_NAME_BYTES];
 	bool is_open;
 	int directory;
 	int fd;
@@ -20,15 +23,25 @@ struct outcome_file {
 	struct watcher written;
 };
 
-/* Prepares the reports about the watched `key`. `local` is the path of the copy, or NULL. */
-void outcome_begin(struct outcome_file *f, struct ctl *ctl, struct span key, const char *local);
+/* Prepares the reports about the watched `key`. `copy_id` is borrowed, or NULL. */
+void outcome_begin(struct outcome_file *f, struct ctl *ctl, struct span key, const char *copy_id);
 /* Reports the outcome of all changes up to `revision`. Writes only if the file does not say so
  * already. A restore removes the file, so call this regularly while the node answers. */
 void outcome_report(struct outcome_file *f, uint64_t revision, enum watcher_outcome outcome,
 		    const char *message);
 /* Ends the reports. Unless the end is `wanted`, the cluster then shows the outcome "stopped". */
 void outcome_end(struct outcome_file *f, bool wanted);
-/* Removes the report that a killed `on-change` of the copy `local` has left in `data`. */
-void outcome_forget(const char *data, const char *local);
+
+/* The following functions take the data directory of a copy's node, which need not run. */
+
+/* Creates the report of a copy if it is missing, so that the cluster shows the copy as stopped
+ * until its service runs. */
+void outcome_register_copy(const char *data, const char *copy_id, const char *key);
+/* Reads the report of a copy as the node does. Returns false if there is none. */
+bool outcome_of_copy(const char *data, const char *copy_id, struct watcher *out);
+void outcome_forget_copy(const char *data, const char *copy_id);
+/* Removes the report that version 0.6.0 has kept of the copy at `path`. Returns true if its process
+ * is still running. */
+bool outcome_forget_old_copy(const char *data, const char *path);
 
 #endif

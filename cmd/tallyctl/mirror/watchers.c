@@ -6,6 +6,7 @@
 
 #include <inttypes.h>
 #include <stdio.h>
+#include <string.h>
 
 bool watchers_next(struct watcher_walk *at)
 {
@@ -43,10 +44,9 @@ const char *watchers_describe(struct watcher_walk *at)
 {
 	const struct watcher *w = &at->watcher;
 
-	snprintf(at->text, sizeof(at->text),
-		 "%.100s: on-change of %s: %s at revision %" PRIu64 "%s%s", at->machine,
-		 w->path[0] ? w->path : "everything", watcher_outcome_name(w->outcome), w->revision,
-		 w->message[0] ? ": " : "", w->message);
+	snprintf(at->text, sizeof(at->text), "%.100s: %s: %s at revision %" PRIu64 "%s%s",
+		 at->machine, w->path[0] ? w->path : "everything", watcher_outcome_name(w->outcome),
+		 w->revision, w->message[0] ? ": " : "", w->message);
 	escape_message(at->text);
 	return at->text;
 }
@@ -68,10 +68,41 @@ json_t *watchers_json(const struct watcher_walk *at)
 	return object;
 }
 
+/* A fleet can have a thousand mirrors, so only the first of them get rows. Problems on the others
+ * are still named below the table. */
+static void watchers_print_table(const struct census *c)
+{
+	struct table t = table_begin("COPY MACHINE STATE >REVISION");
+	unsigned on_mirrors = 0;
+
+	t.aligned = true;
+	if (watchers_next(&(struct watcher_walk){.census = c}))
+		putchar('\n');
+	for (struct watcher_walk at = {.census = c}; watchers_next(&at);) {
+		const struct watcher *w = &at.watcher;
+		const char *name = w->path[0] ? w->path : "/";
+		if (at.is_mirror && ++on_mirrors > WATCHERS_NAMED_MAX)
+			continue;
+		table_name(&t, COLOUR_NONE, (struct span){name, strlen(name)});
+		table_cell(&t, COLOUR_NONE, "%s", at.machine);
+		if (at.silent)
+			table_cell(&t, COLOUR_DIM, "unknown");
+		else
+			table_cell(&t, w->outcome >= WATCHER_DRIFT ? COLOUR_YELLOW : COLOUR_GREEN,
+				   "%s", watcher_outcome_name(w->outcome));
+		table_cell(&t, COLOUR_NONE, "%" PRIu64, w->revision);
+		table_row(&t);
+	}
+	table_end(&t);
+	if (on_mirrors > WATCHERS_NAMED_MAX)
+		printf("and %u more on mirrors\n", on_mirrors - WATCHERS_NAMED_MAX);
+}
+
 void watchers_print(const struct census *c)
 {
 	unsigned count = 0;
 
+	watchers_print_table(c);
 	for (struct watcher_walk at = {.census = c}; watchers_next_problem(&at); count++)
 		if (count < WATCHERS_NAMED_MAX)
 			printf("%s%s%s%s\n", count ? "" : "\n", colour_code(COLOUR_YELLOW),

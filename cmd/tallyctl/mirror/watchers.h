@@ -27,7 +27,7 @@ bool watchers_next_problem(struct watcher_walk *at);
 const char *watchers_describe(struct watcher_walk *at);
 json_t *watchers_json(const struct watcher_walk *at);
 
-/* Prints the problems for `tallyctl status`. */
+/* Prints the table of copies by machine, and then their problems, for `tallyctl status`. */
 void watchers_print(const struct census *c);
 /* Adds the watchers of one machine to its JSON object, if it has any. */
 void watchers_set(json_t *object, struct span watchers);

@@ -30,6 +30,8 @@ enum rolling_verdict {
 struct rolling {
 	struct ctl *ctl;
 	struct span path; /* The watched key. It is borrowed. */
+	/* If the caller sets this, a stop that this node has caused does not hold it back. */
+	bool retries;
 	/* After ROLLING_STOPPED, the ID of the lease that records the failure. Revoking it lets the
 	 * machines continue. */
 	uint64_t stop;

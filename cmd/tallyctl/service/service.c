@@ -160,6 +160,17 @@ bool service_is_enabled(const char *unit)
 			   &deadline_ns, line);
 }
 
+bool service_property(const char *unit, const char *name, char out[SERVICE_VALUE_BYTES])
+{
+	const int64_t deadline_ns = clock_mono_ns() + SYSTEMCTL_NS;
+	const char *const argv[] = {"systemctl", "show", "--value", "-p", name, "--", unit, NULL};
+	char line[LINE_BYTES];
+	const bool known = run_quietly(argv, is_late, &deadline_ns, line);
+
+	snprintf(out, SERVICE_VALUE_BYTES, "%.*s", SERVICE_VALUE_BYTES - 1, line);
+	return known;
+}
+
 bool daemon_runs(const char *data)
 {
 	char path[PATH_MAX + 8];

@@ -20,6 +20,10 @@ void service_disable(const struct service_conf *c);
 /* Runs `systemctl VERB UNIT` for any unit. */
 int service_control(const char *verb, const char *unit);
 bool service_is_enabled(const char *unit);
+/* Asks for a property of any unit, such as "ActiveState". If systemctl fails, returns false and its
+ * last line in `out`. Prints nothing. */
+#define SERVICE_VALUE_BYTES 128
+bool service_property(const char *unit, const char *name, char out[SERVICE_VALUE_BYTES]);
 
 /* Returns true if a daemon holds the lock on this data directory. */
 bool daemon_runs(const char *data);

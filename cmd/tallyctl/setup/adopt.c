@@ -1,45 +1,137 @@
 /*
- * tallyctl adopt: makes a local file or directory a copy of a shared one (copy/README.md).
+ * tallyctl adopt: makes local files a copy of shared ones (copy/README.md), or lists the copies.
  *
- * It imports LOCAL if the cluster lacks the name, makes one pass, and starts the copy's service.
- * After a crash, a second run finishes the work.
+ * It imports the PATHs that the cluster lacks, records the options, makes one pass, and starts the
+ * copy's service. After a crash, a second run finishes the work.
  */
-#include "base/clock.h"
-#include "base/dir_sync.h"
-#include "base/path_trust.h"
-#include "cmd/tallyctl/copy/local.h"
-#include "cmd/tallyctl/copy/pass.h"
-#include "cmd/tallyctl/copy/source.h"
+#include "base/escape.h"
+#include "cmd/tallyctl/copy/copies.h"
+#include "cmd/tallyctl/copy/pull.h"
+#include "cmd/tallyctl/copy/send.h"
 #include "cmd/tallyctl/locate/local_nodes.h"
-#include "cmd/tallyctl/locate/locate.h"
-#include "cmd/tallyctl/locate/path_walk.h"
+#include "cmd/tallyctl/locate/mount_table.h"
+#include "cmd/tallyctl/mirror/outcome.h"
 #include "cmd/tallyctl/revision_arg.h"
+#include "cmd/tallyctl/service/service.h"
 #include "cmd/tallyctl/setup/adopt_check.h"
 #include "cmd/tallyctl/setup/copy_service.h"
-#include "cmd/tallyctl/setup/links.h"
 #include "cmd/tallyctl/setup/setup.h"
-#include "cmd/tallyctl/tree/publish.h"
 
-#include <errno.h>
-#include <fcntl.h>
+#include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/stat.h>
-#include <unistd.h>
 
+/* The options of the copy point into this struct. */
 struct adoption {
 	struct ctl *ctl;
 	struct copy copy;
-	struct copy_pass pass;
-	char local[PATH_MAX];
-	char endpoints[2 * PATH_MAX];
-	char mountpoint[PATH_MAX]; /* The path is empty without a local mount. */
-	char linked[PATH_MAX];     /* The key to which LOCAL is a symlink, or an empty string. */
-	char key[PATH_MAX];
-	char shared[2 * PATH_MAX];
-	bool mirror;
+	char id[COPY_ID_BYTES];
+	char paths[COPY_PATHS_MAX][PATH_MAX];
+	char name[PATH_MAX]; /* The value of --name as a key, or an empty string. */
+	char node[2 * PATH_MAX];
+	char mountpoint[PATH_MAX]; /* It is empty without a local mount. */
+	char max_time[32];
+	struct writer command;
+	bool changed; /* True if an option or a file has changed. */
 };
+
+/* --- listing --- */
+
+static void print_escaped(struct span text)
+{
+	struct writer escaped = {0};
+
+	escape_content(&escaped, text);
+	fwrite(escaped.data, 1, escaped.size, stdout);
+	writer_free(&escaped);
+}
+
+static void print_options(const struct copy_options *o)
+{
+	struct writer text = {0};
+
+	copy_options_encode(o, &text);
+	print_escaped(writer_span(&text, 0, text.size));
+	writer_free(&text);
+}
+
+static json_t *list_copy(const struct copy_options *o, bool json)
+{
+	struct watcher report = {.outcome = WATCHER_STOPPED};
+	char line[sizeof(o->problem) + 32];
+
+	if (o->problem[0])
+		report.outcome = WATCHER_FAILED;
+	else if (!outcome_of_copy(o->node, o->id, &report) || report.outcome == WATCHER_STOPPED)
+		report = (struct watcher){.outcome = WATCHER_STOPPED,
+					  .message = "its service is not running"};
+	const char *state = watcher_outcome_name(report.outcome);
+	const char *message = o->problem[0] ? o->problem : report.message;
+	if (json) {
+		json_t *object = copy_options_json(o);
+		json_object_set_new(object, "state", json_string(state));
+		json_object_set_new(object, "message", ctl_json_string_or_null(message));
+		return object;
+	}
+	print_options(o);
+	snprintf(line, sizeof(line), "state = %s%s%s\n", state, *message ? ": " : "", message);
+	print_escaped((struct span){line, strlen(line)});
+	return NULL;
+}
+
+static int list_copies(const struct ctl *ctl)
+{
+	json_t *list = ctl->options->json ? json_array() : NULL;
+	struct copy_list all;
+
+	copy_list_read(&all);
+	for (size_t i = 0; i < all.count; i++) {
+		if (i > 0 && !list)
+			putchar('\n');
+		json_t *object = list_copy(&all.items[i], list);
+		if (list)
+			json_array_append_new(list, object);
+	}
+	if (list)
+		ctl_json_print_line(list);
+	else if (all.count == 0)
+		ctl_message("this user sees no copy on this machine; see tallyctl help adopt");
+	copy_list_free(&all);
+	return CTL_DONE;
+}
+
+int ctl_adopt_begin(struct ctl *ctl)
+{
+	const struct ctl_options *o = ctl->options;
+	struct copy_options existing;
+	char real[PATH_MAX];
+
+	if (ctl->args_count == 0)
+		return o->own_count > 0 || o->command ? ctl_usage(o) : list_copies(ctl);
+	if (ctl->args_count > COPY_PATHS_MAX) {
+		ctl_message("a copy has at most %d PATHs: adopt directories", COPY_PATHS_MAX);
+		return CTL_USAGE;
+	}
+	if (ctl->args_count == 1 || o->name)
+		return CTL_CONTINUE;
+	const bool known = copy_find(ctl->args[0], &existing, real);
+	const bool has_several = known && existing.paths[1];
+	if (known)
+		copy_options_free(&existing);
+	if (has_several)
+		return CTL_CONTINUE;
+	ctl_message("several PATHs need --name NAME; to name one PATH, use --name too");
+	return CTL_USAGE;
+}
+
+/* --- adopting --- */
+
+static int refuse(const char *text)
+{
+	ctl_message("%s", text);
+	return CTL_REFUSED;
+}
 
 static void find_node(struct adoption *a)
 {
@@ -47,292 +139,248 @@ static void find_node(struct adoption *a)
 	struct local_node *nodes;
 	const size_t count = local_nodes_list(&nodes);
 
-	if (!realpath(given, a->endpoints))
-		snprintf(a->endpoints, sizeof(a->endpoints), "%s", given);
+	if (!realpath(given, a->node))
+		snprintf(a->node, sizeof(a->node), "%s", given);
 	for (size_t i = 0; i < count; i++)
-		if (strcmp(nodes[i].data, a->endpoints) == 0)
+		if (strcmp(nodes[i].data, a->node) == 0)
 			memcpy(a->mountpoint, nodes[i].mountpoint, PATH_MAX);
 	free(nodes);
 }
 
-/* Another user who can redirect a path could choose what root shares, or what it installs. */
-static int check_parents(const char *path)
+static int by_text(const void *a, const void *b)
 {
-	struct error why;
-
-	if (path_trust_parents(path, &why) == 0)
-		return CTL_DONE;
-	ctl_message("%s", why.text);
-	return CTL_REFUSED;
+	return strcmp(a, b);
 }
 
-static int find_local(struct adoption *a)
+/* The PATHs are sorted, so that their order on the command line does not matter. */
+static int read_arguments(struct adoption *a)
 {
-	const char *given = a->ctl->args[0];
-	char target[PATH_MAX];
-	struct mount_table mounts;
-	int error = given[0] ? copy_resolve(given, a->local) : -ENOENT;
-
-	mount_table_read(&mounts);
-	if (!error)
-		error = path_walk(&mounts, a->local, a->ctl->options->timeout_ns, LINKS_TRUSTED,
-				  target);
-	mount_table_free(&mounts);
-	if (error) {
-		ctl_message("\"%s\": %s", given,
-			    error == -EPERM ? "it leads through a symlink of another user"
-					    : strerror(-error));
-		return error == -ETIMEDOUT ? CTL_NO_ANSWER : CTL_REFUSED;
-	}
-	if (strcmp(target, a->local) != 0) {
-		const char *key = a->mountpoint[0] ? path_below(a->mountpoint, target) : NULL;
-		if (!key || !key[0]) {
-			ctl_message("%s is a link to %s: give a real file or directory", a->local,
-				    target);
-			return CTL_REFUSED;
-		}
-		snprintf(a->linked, sizeof(a->linked), "%s", key);
-	}
-	return check_parents(a->local) == CTL_DONE ? adopt_check_local(a->local) : CTL_REFUSED;
-}
-
-static int choose_key(struct adoption *a)
-{
-	const char *name = a->linked[0]       ? a->linked
-			   : a->copy.recorded ? a->copy.options.key
-					      : strrchr(a->local, '/') + 1;
+	const char *name = a->ctl->options->name;
 	struct span key;
-	const int status = ctl_tree_path(a->ctl->args[1] ? a->ctl->args[1] : name, &key);
 
-	if (status != CTL_DONE)
-		return status;
-	if (key.size == 0) {
-		ctl_message("adopt needs a NAME below the top of the mount");
-		return CTL_REFUSED;
-	}
-	snprintf(a->key, sizeof(a->key), "%.*s", (int)key.size, (const char *)key.data);
-	snprintf(a->shared, sizeof(a->shared), "%s%s%s", a->mountpoint, a->mountpoint[0] ? "/" : "",
-		 a->key);
-	if (!a->linked[0] || strcmp(a->linked, a->key) == 0)
+	for (int i = 0; i < a->ctl->args_count; i++)
+		if (copy_resolve_argument(a->ctl->args[i], a->paths[i]) != CTL_DONE)
+			return CTL_REFUSED;
+	qsort(a->paths, (size_t)a->ctl->args_count, sizeof(*a->paths), by_text);
+	if (!name)
 		return CTL_DONE;
-	ctl_message("%s is a link to %s/%s: leave out the NAME", a->local, a->mountpoint,
-		    a->linked);
-	return CTL_REFUSED;
+	const char *below = a->mountpoint[0] ? path_below(a->mountpoint, name) : NULL;
+	if (ctl_tree_path(!below ? name : *below ? below : "/", &key) != CTL_DONE)
+		return CTL_REFUSED;
+	snprintf(a->name, sizeof(a->name), "%.*s", (int)key.size, (const char *)key.data);
+	return key.size > 0 ? CTL_DONE : refuse("adopt needs a NAME below the top of the mount");
 }
 
-/* Each option that is left out keeps its recorded value. */
-static void merge_options(struct adoption *a)
+static int check_same_copy(const struct adoption *a)
 {
-	const struct copy_options *old = &a->copy.options;
-	struct copy_options o = copy_options_given(a->ctl, a->key, a->ctl->options->command);
+	const struct copy_options *o = &a->copy.options;
 
-	o.shared = a->shared;
-	o.endpoints = a->endpoints;
-	if (a->copy.recorded) {
-		o.test = o.test ? o.test : old->test;
-		o.verify = o.verify ? o.verify : old->verify;
-		o.command = o.command ? o.command : old->command;
-		o.owner = o.owner.has_uid || o.owner.has_gid ? o.owner : old->owner;
-		o.rolling |= old->rolling;
-		o.max_time_ns = a->ctl->options->max_time_ns ? o.max_time_ns : old->max_time_ns;
-		o.settle_ns = old->settle_ns;
-		o.ttl_s = old->ttl_s;
-		if (!o.excludes[0])
-			memcpy(o.excludes, old->excludes, sizeof(o.excludes));
-	}
-	a->copy.options = o;
-}
-
-/* A service may read a linked file through its group, so the copy of the file needs that group. */
-static int copy_groups(const struct copy *c, const struct copy_source *s)
-{
-	const bool chosen = c->options.owner.has_gid;
-	int error = 0;
-
-	for (size_t i = 0; i < s->listing.count && !chosen && !error; i++) {
-		const struct tree_entry *e = &s->listing.items[i].entry;
-		const size_t top = strlen(c->options.key);
-		char name[PATH_MAX];
-		const char *last;
-
-		snprintf(name, sizeof(name), "%.*s", (int)(e->key.size - top),
-			 (const char *)e->key.data + top);
-		if (e->gid == 0 || !copy_files_find(&s->files, name))
+	if (o->problem[0])
+		return refuse(o->problem);
+	for (int i = 0; i < a->ctl->args_count; i++) {
+		if (copy_is_top(o, a->paths[i]))
 			continue;
-		const int dir = copy_local_parent(c, name, &last);
-		if (dir < 0)
-			return dir;
-		error = fchownat(dir, last, COPY_SAME_ID, e->gid, AT_SYMLINK_NOFOLLOW) ? -errno : 0;
-		close(dir);
+		ctl_message("%s is not a PATH of the copy %s; to change its PATHs, first run: "
+			    "tallyctl unadopt %s",
+			    a->paths[i], o->paths[0], o->paths[0]);
+		return CTL_REFUSED;
 	}
-	return error;
-}
-
-/* Makes a copy beside the link, and exchanges the two. So LOCAL has all its files at all times. */
-static int replace_link(struct adoption *a, const struct copy_source *s)
-{
-	const char *name = strrchr(a->local, '/') + 1;
-	char beside[PATH_MAX + 16];
-	struct copy c;
-
-	snprintf(beside, sizeof(beside), "%.*s.%s.tallyfs~", (int)(name - a->local), a->local,
-		 name);
-	int status = copy_open(beside, &c);
-	c.options = (struct copy_options){.key = a->key,
-					  .shared = a->shared,
-					  .endpoints = a->endpoints,
-					  .owner = a->copy.options.owner};
-	if (status == CTL_DONE)
-		status = copy_pass(a->ctl, &c,
-				   &(struct copy_pass){.force = true, .revision = s->revision});
-	int error = status == CTL_DONE ? copy_groups(&c, s) : 0;
-	if (status == CTL_DONE)
-		status = copy_end(&c);
-	copy_close(&c);
-	if (status != CTL_DONE)
-		return status;
-	if (!error)
-		error = renameat2(AT_FDCWD, beside, AT_FDCWD, a->local, RENAME_EXCHANGE) ||
-					unlink(beside)
-				? -errno
-				: dir_sync_parent(a->local);
-	if (!error)
+	if (!a->name[0] || strcmp(a->name, o->name) == 0)
 		return CTL_DONE;
-	ctl_message("cannot put %s in the place of the link: %s", beside, strerror(-error));
+	ctl_message("the copy has the name %s; to change that, first run: tallyctl unadopt %s",
+		    o->name, o->paths[0]);
 	return CTL_REFUSED;
 }
 
-/* The shared file is root's. The upload fails if the content no longer has the digest. */
-static void list_for_import(const struct adoption *a, const struct copy_file *f, struct listing *l)
+/* Locks the copy that has the first PATH, or begins a new one. */
+static int open_copy(struct adoption *a)
 {
-	char path[2 * PATH_MAX], key[2 * PATH_MAX];
-	uint8_t digests[2 * TREE_DIGEST_BYTES] = {0};
-	struct stat st;
+	struct copy_options *o = &a->copy.options, existing;
+	char real[PATH_MAX];
 
-	snprintf(path, sizeof(path), "%s%s", a->local, f->name);
-	snprintf(key, sizeof(key), "%s%s", a->key, f->name);
-	memcpy(digests, f->digest, TREE_DIGEST_BYTES);
-	const struct tree_entry e = {.key = {key, strlen(key)},
-				     .mode = f->mode | (S_ISLNK(f->mode) ? ACCESSPERMS : 0),
-				     .source = TREE_DIGESTS,
-				     .size = copy_has_content(f->mode) && lstat(path, &st) == 0
-						     ? (uint64_t)st.st_size
-						     : 0,
-				     .mtime_ns = clock_wall_ns(),
-				     .data = {digests, sizeof(digests)}};
-	tree_entry_encode(&l->bytes, &e);
+	copy_id_of_path(a->paths[0], a->id);
+	if (copy_find(a->paths[0], &existing, real)) {
+		memcpy(a->id, existing.id, sizeof(a->id));
+		const int status = a->id[0] ? CTL_DONE : refuse(existing.problem);
+		copy_options_free(&existing);
+		if (status != CTL_DONE)
+			return status;
+	}
+	if (!copy_lock(a->id, &a->copy))
+		return refuse(o->problem);
+	if (a->copy.recorded)
+		return check_same_copy(a);
+	o->problem[0] = '\0';
+	for (int i = 0; i < a->ctl->args_count; i++)
+		o->paths[i] = a->paths[i];
+	o->name = a->name[0] ? a->name : copy_default_name(a->paths[0]);
+	return CTL_DONE;
 }
 
-static int import_files(struct adoption *a, const struct copy_source *s,
-			const struct copy_files *files)
+static int add_exclude(struct copy_options *o, const char *pattern)
 {
-	const struct local_tree tree = {.name = a->local,
-					.fd = open(a->local, O_PATH | O_NOFOLLOW | O_CLOEXEC),
-					.path = {a->key, strlen(a->key)}};
-	struct listing local = {.tree = &tree};
-	struct published result;
+	size_t i = 0;
 
-	for (size_t i = 0; i < files->count; i++)
-		list_for_import(a, &files->items[i], &local);
-	int status = listing_index(&local);
-	if (status == CTL_DONE)
-		status = publish_listing(a->ctl, &local, &s->listing, &result);
-	listing_free(&local);
-	if (tree.fd >= 0)
-		close(tree.fd);
-	return status == CTL_DONE ? copy_note_sent(&a->copy, files, s->origin) : status;
+	while (o->excludes[i] && strcmp(o->excludes[i], pattern) != 0)
+		i++;
+	if (i == CTL_EXCLUDES_MAX)
+		return refuse("the copy would have too many patterns: edit its options file");
+	o->excludes[i] = *pattern ? pattern : NULL;
+	return CTL_DONE;
 }
 
-static int import_local(struct adoption *a, const struct copy_source *s)
+/* Each option that is left out keeps its recorded value. Patterns are only ever added, because
+ * dropping one could publish what it has kept secret. */
+static int merge_options(struct adoption *a)
 {
-	struct copy_files files = {0};
+	const struct ctl_options *given = a->ctl->options;
+	struct copy_options *o = &a->copy.options;
+	const int64_t max_time_ms = (given->max_time_ns + 999999) / 1000000;
+	const bool whole_seconds = max_time_ms % 1000 == 0;
 
-	if (s->mirror) {
-		ctl_message("%s is missing, and a mirror can't write: adopt it on a member first, "
-			    "and check that this mirror has the path",
-			    a->shared);
+	o->node = a->node;
+	o->mountpoint = a->mountpoint[0] ? a->mountpoint : o->mountpoint;
+	o->test = given->test ? given->test : o->test;
+	o->verify = given->verify ? given->verify : o->verify;
+	o->edits_text = given->edits ? given->edits : o->edits_text;
+	o->private |= given->private;
+	o->rolling |= given->rolling;
+	if (given->reloads[0])
+		memcpy(o->reloads, given->reloads, sizeof(o->reloads));
+	if (given->command) {
+		copy_quote_words((const char *const *)given->command, &a->command);
+		o->command = (const char *)a->command.data;
+	}
+	snprintf(a->max_time, sizeof(a->max_time), "%" PRId64 "%s",
+		 whole_seconds ? max_time_ms / 1000 : max_time_ms, whole_seconds ? "s" : "ms");
+	o->max_time_text = max_time_ms ? a->max_time : o->max_time_text;
+	for (const char *const *pattern = given->excludes; *pattern; pattern++)
+		if (add_exclude(o, *pattern) != CTL_DONE)
+			return CTL_REFUSED;
+	return copy_options_check(o) ? CTL_DONE : refuse(o->problem);
+}
+
+static int check_options(const struct adoption *a)
+{
+	const struct copy_options *o = &a->copy.options;
+	const bool mirror = mirror_owns_data(o->node);
+	char state[SERVICE_VALUE_BYTES];
+
+	if (mirror && o->rolling)
+		return refuse("a mirror can't take turns: leave out --rolling");
+	if (mirror && o->edits == EDITS_PUBLISH)
+		return refuse("a mirror can't write: use --edits keep or --edits revert");
+	for (const char *const *unit = a->ctl->options->reloads; *unit; unit++) {
+		const bool known = service_property(*unit, "LoadState", state);
+		if (known && strcmp(state, "not-found") != 0)
+			continue;
+		ctl_message("--reload %s: %s; for other ways to reload, give a COMMAND after --",
+			    *unit, known ? "systemd has no such unit" : state);
 		return CTL_REFUSED;
 	}
-	int status = copy_local_scan(&a->copy, &files);
-	if (status == CTL_DONE && files.count == 0) {
-		ctl_message("%s: %s", a->local, strerror(ENOENT));
-		status = CTL_REFUSED;
-	}
-	if (status == CTL_DONE)
-		status = adopt_check_import(&a->copy, &files, a->ctl->options->all);
-	if (status == CTL_DONE && !copy_test(a->ctl->options, &a->copy)) {
-		ctl_message("the test of %s has failed, so nothing was shared", a->local);
-		status = CTL_REFUSED;
-	}
-	if (status == CTL_DONE)
-		status = import_files(a, s, &files);
-	copy_files_free(&files);
+	return a->copy.recorded ? CTL_DONE : adopt_check_new(a->ctl, o);
+}
+
+/* A copy that was in sync imports nothing, or it would bring deleted files back unasked. */
+static int import_paths(struct adoption *a)
+{
+	struct copy_send request = {.import = true};
+	const int status = a->copy.origin ? CTL_DONE : copy_send(a->ctl, &a->copy, &request);
+
+	a->changed |= request.count > 0;
+	if (request.count > 0)
+		setup_say(a->ctl, "Imported the local files as revision %" PRIu64 ".",
+			  request.result.revision);
 	return status;
 }
 
-static int make_copy(struct adoption *a)
+static int record_copy(struct adoption *a)
 {
-	/* A copy whose SHARED was deleted must not bring the files back unasked. */
-	const bool is_new = a->copy.good.count == 0 || strcmp(a->copy.options.key, a->key) != 0;
-	struct copy_source s;
+	struct copy *c = &a->copy;
+	struct writer before = {0}, after = {0};
 
-	merge_options(a);
-	int status = copy_source_fetch(a->ctl, &a->copy, 0, &s);
-	a->mirror = s.mirror;
-	if (status == CTL_DONE && s.mirror && a->copy.options.rolling) {
-		ctl_message("a mirror can't take turns: leave out --rolling");
-		status = CTL_REFUSED;
-	}
-	if (status == CTL_DONE && a->mountpoint[0] && !a->copy.options.owner.has_uid)
-		status = check_parents(a->shared);
-	if (status == CTL_DONE && a->linked[0])
-		status = replace_link(a, &s);
-	else if (status == CTL_DONE && is_new && s.files.count == 0)
-		status = import_local(a, &s);
-	copy_source_free(&s);
-	if (status != CTL_DONE)
+	copy_options_encode(&c->options, &before);
+	int status = merge_options(a);
+	copy_options_encode(&c->options, &after);
+	const bool differs = !c->recorded || !span_equal(writer_span(&before, 0, before.size),
+							 writer_span(&after, 0, after.size));
+	writer_free(&before);
+	writer_free(&after);
+	if (status != CTL_DONE || (status = check_options(a)) != CTL_DONE ||
+	    (status = import_paths(a)) != CTL_DONE)
 		return status;
-	status = copy_pass(a->ctl, &a->copy, &a->pass);
-	/* Otherwise `adopt LOCAL --force` would make a copy without the NAME and the test. */
-	if (a->pass.outcome == COPY_CONFLICT && a->copy.good.count == 0 &&
-	    copy_save(&a->copy) == CTL_DONE)
-		ctl_message("the options are recorded, but no service starts until you run adopt "
-			    "again");
+	if (differs && !copy_options_write(&c->options))
+		return refuse(c->options.problem);
+	a->changed |= differs;
+	c->recorded = true;
+	return copy_save(c);
+}
+
+static void print_result(const struct adoption *a, const struct copy_options *o,
+			 const struct copy_pass *pass)
+{
+	char shared[COPY_KEY_BYTES];
+
+	copy_shown_key(o, (struct span){o->name, strlen(o->name)}, shared);
+	if (a->ctl->options->json) {
+		json_t *object = copy_options_json(o);
+		json_object_set_new(object, "local", ctl_json_string_or_null(o->paths[0]));
+		json_object_set_new(object, "path", ctl_json_string_or_null(shared));
+		json_object_set_new(object, "revision", ctl_json_u64(pass->revision));
+		json_object_set_new(object, "changed", json_boolean(a->changed || pass->installed));
+		ctl_json_print_line(object);
+		return;
+	}
+	if (!o->test)
+		puts("This copy has no test, so any change is installed. To add one: --test CMD");
+	if (!o->command && !o->reloads[0])
+		puts("This copy has no reload, so no service loads a change. To add one: --reload "
+		     "UNIT");
+	if (mirror_owns_data(o->node) || o->edits == EDITS_REVERT)
+		setup_say(a->ctl, "To change the files, edit %s on a member.", shared);
+	else if (o->edits == EDITS_PUBLISH)
+		setup_say(a->ctl, "Edit %s or %s. Changes are published automatically.", shared,
+			  o->paths[0]);
+	else
+		setup_say(a->ctl, "Edit %s, or edit %s and run: tallyctl publish %s", shared,
+			  o->paths[0], o->paths[0]);
+}
+
+/* The service starts even after a failed pass, so that the cluster hears of the failure. */
+static int start_copy(const struct adoption *a)
+{
+	struct copy_pass pass = {0};
+	struct copy_options o;
+	int status = copy_pull(a->ctl, a->id, &pass);
+
+	copy_options_read(a->id, &o);
+	if (!o.problem[0]) {
+		if (!a->ctl->options->json)
+			print_options(&o);
+		const int started = copy_service_start(a->ctl, &o);
+		print_result(a, &o, &pass);
+		fflush(stdout);
+		if (status != CTL_DONE)
+			ctl_message(
+				"the copy is recorded, but not in sync; see the messages above");
+		status = status == CTL_DONE ? started : status;
+	}
+	copy_options_free(&o);
 	return status;
 }
 
 int ctl_adopt(struct ctl *ctl)
 {
-	struct adoption a = {.ctl = ctl, .pass.force = ctl->options->force};
-	char record[LINKS_RECORD_BYTES];
+	static struct adoption a;
 
+	a = (struct adoption){.ctl = ctl, .copy.fd = -1};
 	find_node(&a);
-	int status = find_local(&a);
-	if (status != CTL_DONE)
-		return status;
-	status = copy_open(a.local, &a.copy);
-	ctl_catch_interrupts();
+	int status = read_arguments(&a);
 	if (status == CTL_DONE)
-		status = copy_recover(ctl->options, &a.copy);
+		status = open_copy(&a);
 	if (status == CTL_DONE)
-		status = choose_key(&a);
-	if (status == CTL_DONE)
-		status = make_copy(&a);
-	if (status == CTL_DONE)
-		status = copy_service_stop(ctl, a.local);
+		status = record_copy(&a);
 	copy_close(&a.copy);
-	if (status != CTL_DONE)
-		return status;
-	unlink(links_record(a.endpoints, a.local, record));
-	setup_say(ctl, "%s is a copy of %s.", a.local, a.shared);
-	if ((status = copy_service_start(ctl, a.local)) != CTL_DONE)
-		return status;
-	setup_say(ctl, "%s %s, or edit %s and run: tallyctl publish %s",
-		  a.mirror ? "On a member, edit" : "Edit", a.shared, a.local, a.local);
-	if (ctl->options->json)
-		ctl_json_print_line(json_pack("{s:o, s:o, s:o}", "local",
-					      ctl_json_string_or_null(a.local), "path",
-					      ctl_json_string_or_null(a.shared), "revision",
-					      ctl_json_u64(a.pass.revision)));
-	return CTL_DONE;
+	writer_free(&a.command);
+	return status == CTL_DONE ? start_copy(&a) : status;
 }

@@ -1,18 +1,20 @@
 /* Finds what `tallyctl adopt` must not share. */
 #include "cmd/tallyctl/setup/adopt_check.h"
 
+#include "cmd/tallyctl/copy/copies.h"
 #include "cmd/tallyctl/copy/local.h"
 #include "cmd/tallyctl/locate/local_nodes.h"
 #include "cmd/tallyctl/locate/mount_table.h"
-#include "cmd/tallyctl/tree/import.h"
+#include "cmd/tallyctl/locate/outside.h"
+#include "cmd/tallyctl/service/service_conf.h"
 
+#include <errno.h>
+#include <fcntl.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
 #include <unistd.h>
-
-#define CONFIG_DIRECTORY "/etc/tallyfs"
 
 /* Refuses to adopt `directory` if it contains the existing file `path`, which a node needs in order
  * to start. `what` names the file's purpose in the message. */
@@ -60,7 +62,7 @@ static int check_node(const char *directory, const struct local_node *n)
 	return status == CTL_DONE ? refuse_if_needed(directory, secret, "key") : status;
 }
 
-int adopt_check_local(const char *local)
+static int check_nodes(const char *local)
 {
 	struct local_node *nodes;
 	size_t count = local_nodes_list(&nodes);
@@ -71,45 +73,89 @@ int adopt_check_local(const char *local)
 	free(nodes);
 	if (status == CTL_DONE && path_below(local, "/etc"))
 		status = refuse_if_needed(local, "/etc/passwd", "list of users");
-	return status == CTL_DONE ? refuse_if_needed(local, CONFIG_DIRECTORY, "configuration")
-				  : status;
+	return status;
 }
 
-/* Returns why a file is not imported, or NULL. */
-static const char *import_obstacle(const struct copy *c, const struct copy_file *f, bool all)
+static bool overlaps(const char *path, const char *what, const char *other, const char *remedy)
 {
-	const char *name = f->name[0] ? f->name + 1 : c->options.key;
+	char real[PATH_MAX];
 
-	if (strstr(name, COPY_VARIANT) || ctl_key_reserved((struct span){name, strlen(name)}))
-		return "a reserved name: rename it, or give --exclude";
-	if (S_ISLNK(f->mode))
-		return NULL;
-	if (f->mode & S_IWOTH && !c->options.owner.has_uid)
-		return "all users can write it: run chmod o-w";
-	if (copy_local_denied(c, f) & S_IRWXO)
-		return "its ACL keeps a user out, but is not shared: run chmod o=";
-	return all || !f->name[0] || f->mode & S_IROTH
-		       ? NULL
-		       : "private: give --exclude, or --all to share it";
+	if (!copy_paths_overlap(path, other) &&
+	    !(realpath(other, real) && copy_paths_overlap(path, real)))
+		return false;
+	ctl_message("%s overlaps %s %s: %s", path, what, other, remedy);
+	return true;
 }
 
-int adopt_check_import(const struct copy *c, const struct copy_files *files, bool all)
+/* A mount may not answer, so its path is compared as it is. */
+static int check_mounts(const char *path)
 {
-	const char *local = c->local;
-	char parent[PATH_MAX];
+	struct mount_table mounts;
 	int status = CTL_DONE;
 
-	for (size_t i = 0; i < files->count; i++) {
-		const char *why = import_obstacle(c, &files->items[i], all);
-		if (why) {
-			ctl_message("%s%s: %s", local, files->items[i].name, why);
-			status = CTL_REFUSED;
-		}
+	mount_table_read(&mounts);
+	for (size_t i = 0; i < mounts.count && status == CTL_DONE; i++) {
+		if (!mounts.entries[i].tallyfs ||
+		    !copy_paths_overlap(path, mounts.entries[i].target))
+			continue;
+		ctl_message(
+			"%s overlaps the mount %s: give a local path, and the shared one in --name",
+			path, mounts.entries[i].target);
+		status = CTL_REFUSED;
 	}
-	if (status == CTL_DONE && (files->items[0].mode & S_IRWXO) &&
-	    import_closed_parent(local, parent))
-		ctl_message("warning: %s keeps other users out of %s, but not out of the shared "
-			    "files: chmod o-rx %s && tallyctl publish %s would",
-			    parent, local, local, local);
+	mount_table_free(&mounts);
+	return status;
+}
+
+static int check_path(const char *path)
+{
+	char target[PATH_MAX] = "";
+	const char *last;
+
+	if (check_mounts(path) != CTL_DONE || check_nodes(path) != CTL_DONE ||
+	    overlaps(path, "the configuration", SERVICE_CONF_DIR, "it must stay local") ||
+	    overlaps(path, "the state directory", copy_state_root(), "it must stay local"))
+		return CTL_REFUSED;
+	const int dir = copy_local_parent(path, &last);
+	if (dir < 0) {
+		ctl_message("the directory above %s: %s", path, strerror(-dir));
+		return CTL_REFUSED;
+	}
+	const bool is_link = readlinkat(dir, last, target, sizeof(target) - 1) > 0;
+	close(dir);
+	if (is_link)
+		ctl_message("%s is a link to %s: give a real file or directory, or remove the link "
+			    "first",
+			    path, target);
+	return is_link ? CTL_REFUSED : CTL_DONE;
+}
+
+static bool overlaps_copy(const struct copy_options *o, const struct copy_options *other)
+{
+	for (const char *const *path = o->paths; *path; path++)
+		for (const char *const *taken = other->paths; *taken; taken++)
+			if (overlaps(*path, "the copy", *taken, "unadopt that first"))
+				return true;
+	if (!other->name || !other->paths[0] || !copy_paths_overlap(o->name, other->name))
+		return false;
+	ctl_message("the name %s overlaps %s, which the copy %s has: give another in --name",
+		    o->name, other->name, other->paths[0]);
+	return true;
+}
+
+int adopt_check_new(const struct ctl *ctl, const struct copy_options *o)
+{
+	char directory[COPY_FILE_BYTES];
+	struct copy_list all;
+	int status = outside_require(ctl->options, copy_options_directory(directory),
+				     "the commands of this machine");
+
+	for (const char *const *path = o->paths; *path && status == CTL_DONE; path++)
+		status = check_path(*path);
+	copy_list_read(&all);
+	for (size_t i = 0; i < all.count && status == CTL_DONE; i++)
+		if (overlaps_copy(o, &all.items[i]))
+			status = CTL_REFUSED;
+	copy_list_free(&all);
 	return status;
 }

@@ -1,14 +1,11 @@
-/* adopt_check.h: finds what must not be shared. The functions return an enum ctl_exit, and have
- * printed any error. */
+/* adopt_check.h: finds what must not be adopted. */
 #ifndef TALLY_CMD_TALLYCTL_SETUP_ADOPT_CHECK_H
 #define TALLY_CMD_TALLYCTL_SETUP_ADOPT_CHECK_H
 
-#include "cmd/tallyctl/copy/state.h"
+#include "cmd/tallyctl/copy/options.h"
 
-/* Refuses a path with the key, configuration or data of a node. `local` is absolute. */
-int adopt_check_local(const char *local);
-/* Refuses to import what no copy would install, and without `all` the private files of a directory.
- * Warns if more users can reach the files in the mount. `files` is not empty. */
-int adopt_check_import(const struct copy *c, const struct copy_files *files, bool all);
+/* Refuses a new copy that overlaps another one or anything that tallyfs needs, or whose PATH is a
+ * link or lacks its directory. Returns an enum ctl_exit, and has printed any error. */
+int adopt_check_new(const struct ctl *ctl, const struct copy_options *o);
 
 #endif

@@ -1,124 +1,16 @@
-/* Each copy has the units tallyfs-copy@LOCAL and tallyfs-copy-repair@LOCAL. They have no
- * configuration file: both read the copy's state. */
+/* Starts and stops the service of a copy, and runs `tallyctl unadopt`. */
 #include "cmd/tallyctl/setup/copy_service.h"
 
-#include "base/alloc.h"
+#include "cmd/tallyctl/copy/copies.h"
 #include "cmd/tallyctl/copy/pass.h"
+#include "cmd/tallyctl/copy/service.h"
+#include "cmd/tallyctl/locate/local_nodes.h"
 #include "cmd/tallyctl/mirror/outcome.h"
 #include "cmd/tallyctl/service/service.h"
 #include "cmd/tallyctl/setup/setup.h"
 
-#include <ctype.h>
-#include <errno.h>
-#include <inttypes.h>
-#include <stdarg.h>
-#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <unistd.h>
-
-#define UNIT_BYTES (4 * PATH_MAX + 32)
-
-struct command_line {
-	char **words; /* The array ends with NULL. */
-	size_t count;
-};
-
-static __attribute__((format(printf, 2, 3))) void line_add(struct command_line *l,
-							   const char *format, ...)
-{
-	va_list args;
-
-	l->words = xrealloc(l->words, (l->count + 2) * sizeof(*l->words));
-	va_start(args, format);
-	if (vasprintf(&l->words[l->count++], format, args) < 0)
-		abort();
-	va_end(args);
-	l->words[l->count] = NULL;
-}
-
-static void line_add_option(struct command_line *l, const char *name, const char *value)
-{
-	if (!value)
-		return;
-	line_add(l, "--%s", name);
-	line_add(l, "%s", value);
-}
-
-static void line_free(struct command_line *l)
-{
-	while (l->count > 0)
-		free(l->words[--l->count]);
-	free(l->words);
-}
-
-/* SHARED is given as a key. Its path would mean something else while nothing is mounted. */
-static struct command_line line_of_copy(const struct copy *c)
-{
-	const struct copy_options *o = &c->options;
-	struct command_line l = {0};
-
-	line_add(&l, "tallyctl");
-	line_add(&l, "on-change");
-	line_add(&l, "%s/%s", o->key[0] ? "." : "", o->key);
-	line_add_option(&l, "endpoints", o->endpoints);
-	line_add_option(&l, "copy-to", c->local);
-	line_add_option(&l, "test", o->test);
-	line_add_option(&l, "verify", o->verify);
-	for (const char *const *pattern = o->excludes; *pattern; pattern++)
-		line_add_option(&l, "exclude", *pattern);
-	if (o->owner.has_uid)
-		line_add(&l, "--chown=%u", o->owner.uid);
-	if (o->owner.has_gid)
-		line_add(&l, "--chown=:%u", o->owner.gid);
-	if (o->rolling)
-		line_add(&l, "--rolling");
-	if (o->max_time_ns)
-		line_add(&l, "--max-time=%" PRId64 "ms", (o->max_time_ns + 999999) / 1000000);
-	if (o->ttl_s)
-		line_add(&l, "--ttl=%" PRIu64, o->ttl_s);
-	if (o->settle_ns != CTL_SETTLE_DEFAULT_NS)
-		line_add(&l, "--settle=%" PRId64 "ms", o->settle_ns / 1000000);
-	if (o->command)
-		line_add(&l, "--");
-	for (char *const *word = o->command; word && *word; word++)
-		line_add(&l, "%s", *word);
-	return l;
-}
-
-static void print_shell_word(const char *word)
-{
-	const bool plain = *word && !strpbrk(word, " \t\n!\"#$&'()*;<>?[\\`{|~");
-
-	printf(plain ? " " : " '");
-	for (; *word; word++) {
-		if (*word == '\'')
-			printf("'\\'");
-		putchar(iscntrl((unsigned char)*word) && !strchr("\t\n", *word) ? '?' : *word);
-	}
-	if (!plain)
-		putchar('\'');
-}
-
-/* Escapes the path as `systemd-escape --path` does. */
-static const char *unit_of_copy(const char *local, char out[UNIT_BYTES])
-{
-	char *end = stpcpy(out, "tallyfs-copy@");
-
-	for (const char *at = local + 1; *at; at++) {
-		if (isalnum((unsigned char)*at) || strchr(at == local + 1 ? ":_" : ":_./", *at))
-			*end++ = *at == '/' ? '-' : *at;
-		else
-			end += snprintf(end, 5, "\\x%02x", (unsigned char)*at);
-	}
-	memcpy(end, ".service", sizeof(".service"));
-	return out;
-}
-
-static bool units_see_state(void)
-{
-	return service_manager_runs() && geteuid() == 0 && !getenv("TALLYCTL_STATE");
-}
 
 static bool same_directory(const char *a, const char *b)
 {
@@ -132,136 +24,110 @@ static bool serves_endpoint(const struct service_conf *c, const void *endpoint)
 	return same_directory(c->data, endpoint);
 }
 
-/* Loads a copy without its lock. After true, call copy_close. */
-static bool find_whole_copy(const char *local, struct copy *out)
-{
-	char name[PATH_MAX];
-
-	if (!copy_find(local, out, name)) {
-		ctl_message("%s is no copy: see tallyctl help adopt", local);
-		return false;
-	}
-	if (name[0]) {
-		ctl_message("%s is only a part of the copy %s", local, out->local);
-		copy_close(out);
-	}
-	return !name[0];
-}
-
-static bool uses_unit(const struct ctl_options *o)
+static bool uses_unit(const struct ctl *ctl, const struct copy_options *o)
 {
 	struct service_conf node = {.dir = SERVICE_CONF_DIR};
 
-	return !o->no_service && units_see_state() &&
-	       service_conf_find(&node, serves_endpoint, o->endpoints);
+	return !ctl->options->no_service && copy_service_is_possible() &&
+	       service_conf_find(&node, serves_endpoint, o->node);
 }
 
-int copy_service_stop(const struct ctl *ctl, const char *local)
+int copy_service_start(const struct ctl *ctl, const struct copy_options *o)
 {
-	char unit[UNIT_BYTES];
+	char unit[COPY_UNIT_BYTES];
+	struct writer line = {0};
+	struct watcher report;
 
-	return uses_unit(ctl->options) && service_is_enabled(unit_of_copy(local, unit))
-		       ? service_control("stop", unit)
-		       : CTL_DONE;
-}
-
-int copy_service_start(const struct ctl *ctl, const char *local)
-{
-	char unit[UNIT_BYTES];
-	struct copy c;
-
-	if (uses_unit(ctl->options)) {
-		if (service_control("enable", unit_of_copy(local, unit)) != CTL_DONE ||
-		    service_control("restart", unit) != CTL_DONE)
+	/* A service that runs is not restarted, because it reads the options for each pass. */
+	if (uses_unit(ctl, o)) {
+		if (service_control("enable", copy_service_unit(o->paths[0], unit)) != CTL_DONE ||
+		    service_control("start", unit) != CTL_DONE)
 			return CTL_REFUSED;
-		setup_say(ctl, "%s keeps it in step.", unit);
-		return CTL_DONE;
+		setup_say(ctl, "%s keeps it in sync.", unit);
+	} else if (!outcome_of_copy(o->node, o->id, &report) || report.outcome == WATCHER_STOPPED) {
+		copy_quote_words(
+			(const char *[]){"tallyctl", "pull", o->paths[0], "--follow", NULL}, &line);
+		setup_say(ctl,
+			  "No service was started. To keep the copy in sync, keep this running:");
+		setup_say(ctl, "  %s", (char *)line.data);
+		writer_free(&line);
 	}
-	if (ctl->options->json)
-		return CTL_DONE;
-	if (!find_whole_copy(local, &c))
-		return CTL_REFUSED;
-	struct command_line l = line_of_copy(&c);
-	printf("No service was started. To keep it in step, run this outside the mount:\n ");
-	for (size_t i = 0; i < l.count; i++)
-		print_shell_word(l.words[i]);
-	putchar('\n');
-	line_free(&l);
-	copy_close(&c);
 	return CTL_DONE;
 }
 
-static int follow_copy(const struct copy *c)
+/* If the options no longer name the node, any node of this machine may have the report. */
+static void copy_service_forget_report(const char *data, const char *id)
 {
-	struct command_line l = line_of_copy(c);
-	char self[PATH_MAX];
+	struct local_node *nodes;
+	const size_t count = local_nodes_list(&nodes);
 
-	if (realpath("/proc/self/exe", self) && chdir("/") == 0)
-		execv(self, l.words);
-	ctl_message("cannot run on-change: %s", strerror(errno));
-	line_free(&l);
-	return CTL_REFUSED;
+	if (data)
+		outcome_forget_copy(data, id);
+	for (size_t i = 0; i < count && !data; i++)
+		outcome_forget_copy(nodes[i].data, id);
+	free(nodes);
 }
 
-static int repair_copy(const char *local)
+/* Works even if the options or the state are damaged, because that is their remedy. */
+static int unadopt(const struct ctl *ctl, const char *id, const char *path)
 {
+	char unit[COPY_UNIT_BYTES];
 	struct copy c;
-	const int status = copy_open(local, &c) == CTL_DONE ? copy_repair(&c) : CTL_REFUSED;
+	int status = CTL_DONE;
 
-	copy_close(&c);
-	return status;
-}
-
-static int end_copy(const struct ctl *ctl, const char *local)
-{
-	char unit[UNIT_BYTES];
-	struct copy c;
-
-	if (units_see_state() && service_is_enabled(unit_of_copy(local, unit)) &&
+	if (copy_service_is_possible() && service_is_enabled(copy_service_unit(path, unit)) &&
 	    (service_control("stop", unit) != CTL_DONE ||
 	     service_control("disable", unit) != CTL_DONE))
 		return CTL_REFUSED;
-	int status = copy_open(local, &c);
+	if (copy_lock(id, &c))
+		status = c.options.problem[0] ? copy_repair(&c) : copy_recover(ctl->options, &c);
+	if (!c.locked) {
+		ctl_message("%s", c.options.problem);
+		status = CTL_REFUSED;
+	}
+	if (status == CTL_DONE && (status = copy_remove(&c)) == CTL_DONE)
+		setup_say(ctl, "%s is no longer a copy. Its files stay.", path);
 	if (status == CTL_DONE)
-		status = copy_recover(ctl->options, &c);
-	if (status == CTL_DONE && c.recorded)
-		outcome_forget(c.options.endpoints, c.local);
-	if (status == CTL_DONE)
-		status = copy_end(&c);
+		copy_service_forget_report(c.options.node, id);
 	copy_close(&c);
-	if (status == CTL_DONE)
-		setup_say(ctl, "%s is no longer a copy. Its files stay.", local);
 	return status;
 }
 
-void copy_service_end_all(const struct ctl *ctl, const char *data)
+void copy_service_unadopt_all(const struct ctl *ctl, const char *data)
 {
-	struct copy *copies;
-	const size_t count = copy_list(&copies);
+	struct copy_list all;
 
-	for (const struct copy *c = copies; c && c < copies + count; c++)
-		if (same_directory(c->options.endpoints, data) &&
-		    end_copy(ctl, c->local) != CTL_DONE)
-			ctl_message("warning: %s is still a copy: run tallyctl adopt LOCAL --end",
-				    c->local);
-	copy_list_free(copies, count);
+	copy_list_read(&all);
+	for (size_t i = 0; i < all.count; i++) {
+		const struct copy_options *o = &all.items[i];
+		if (o->node && o->paths[0] && same_directory(o->node, data) &&
+		    unadopt(ctl, o->id, o->paths[0]) != CTL_DONE)
+			ctl_message("warning: a copy is left: run tallyctl unadopt %s",
+				    o->paths[0]);
+	}
+	copy_list_free(&all);
 }
 
-int copy_service_run(const struct ctl_options *o)
+int ctl_unadopt(struct ctl *ctl)
 {
-	struct copy c;
+	char id[COPY_ID_BYTES], real[PATH_MAX];
+	struct copy_options o;
+	int status = copy_find_id(ctl->args[0], id, real);
 
-	if (o->own_count > 1 || o->args_count > 2 || o->command) {
-		ctl_message("--end, --repair and --follow take only LOCAL");
-		return CTL_USAGE;
+	if (status != CTL_DONE)
+		return status;
+	copy_options_read(id, &o);
+	const char *top = copy_top(&o, real);
+	if (top && strcmp(top, real) != 0) {
+		ctl_message("%s is only a part of the copy %s: unadopt that, or leave a name out "
+			    "with adopt --exclude",
+			    real, top);
+		status = CTL_REFUSED;
+	} else {
+		status = unadopt(ctl, id, top && !o.problem[0] ? o.paths[0] : real);
 	}
-	if (!find_whole_copy(o->args[1], &c))
-		return CTL_REFUSED;
-	const int status = o->follow   ? follow_copy(&c)
-			   : o->repair ? repair_copy(c.local)
-				       : end_copy(&(struct ctl){.options = o}, c.local);
-	if (status == CTL_DONE && o->json)
-		ctl_json_print_line(json_pack("{s:o}", "local", ctl_json_string_or_null(c.local)));
-	copy_close(&c);
+	if (status == CTL_DONE && ctl->options->json)
+		ctl_json_print_line(json_pack("{s:o}", "local", ctl_json_string_or_null(real)));
+	copy_options_free(&o);
 	return status;
 }

@@ -96,7 +96,7 @@ static int dismantle(struct ctl *ctl, const char *name, const char *data,
 {
 	char old[DATA_ASIDE_BYTES];
 
-	copy_service_end_all(ctl, data);
+	copy_service_unadopt_all(ctl, data);
 	if (config && service_possible(config))
 		service_disable(config);
 	int status = daemon_terminate(data);

@@ -4,9 +4,7 @@
 #include "cmd/tallyctl/locate/mount_table.h"
 
 #include <dirent.h>
-#include <fcntl.h>
 #include <limits.h>
-#include <sodium.h>
 #include <stdio.h>
 #include <string.h>
 #include <unistd.h>
@@ -57,39 +55,4 @@ void links_each(const char *mountpoint, void (*fn)(void *ctx, const char *link, 
 	mount_table_read(&s.mounts);
 	links_walk(&s, LINKS_TOP, 0);
 	mount_table_free(&s.mounts);
-}
-
-/* A record begins with the link and its target, each with a final NUL. */
-void links_each_recorded(const char *data,
-			 void (*fn)(void *ctx, const char *link, const char *target), void *ctx)
-{
-	char folder[DATADIR_PATH_BYTES];
-
-	datadir_path(data, DATADIR_ADOPTED, folder);
-	DIR *dir = opendir(folder);
-	for (const struct dirent *e; dir && (e = readdir(dir));) {
-		char link[2 * PATH_MAX + 2] = "";
-		const int fd = openat(dirfd(dir), e->d_name,
-				      O_RDONLY | O_NOFOLLOW | O_NONBLOCK | O_CLOEXEC);
-
-		if (fd < 0)
-			continue;
-		if (!strchr(e->d_name, '.') && read(fd, link, sizeof(link) - 2) > 0 &&
-		    link[0] == '/')
-			fn(ctx, link, link + strlen(link) + 1);
-		close(fd);
-	}
-	if (dir)
-		closedir(dir);
-}
-
-const char *links_record(const char *data, const char *link, char out[LINKS_RECORD_BYTES])
-{
-	unsigned char hash[crypto_hash_sha256_BYTES];
-	char name[17];
-
-	crypto_hash_sha256(hash, (const unsigned char *)link, strlen(link));
-	sodium_bin2hex(name, sizeof(name), hash, sizeof(name) / 2);
-	snprintf(out, LINKS_RECORD_BYTES, "%s/" DATADIR_ADOPTED "/%s", data, name);
-	return out;
 }

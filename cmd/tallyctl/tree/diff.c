@@ -104,7 +104,8 @@ static enum colour diff_line_colour(const char *line)
 }
 
 /* Any user may have written these lines, so control characters are escaped on a terminal. */
-static void diff_print_lines(const struct difference *d, const struct writer texts[SIDES])
+void diff_print_lines(struct span name, const char *const labels[SIDES],
+		      const struct writer texts[SIDES])
 {
 	struct line_diff lines = line_diff_compare((struct span){texts[OLD].data, texts[OLD].size},
 						   (struct span){texts[NEW].data, texts[NEW].size});
@@ -113,11 +114,8 @@ static void diff_print_lines(const struct difference *d, const struct writer tex
 	line_diff_unified(&lines, &hunks);
 	for (int side = OLD; side < SIDES && hunks.size > 0; side++) {
 		printf(side == OLD ? "--- " : "+++ ");
-		diff_print_key(d->key);
-		if (d->local[side])
-			puts(" (local)");
-		else
-			printf("@%" PRIu64 "\n", d->revision[side]);
+		diff_print_key(name);
+		puts(labels[side]);
 	}
 	writer_u8(&hunks, '\0');
 	for (const char *line = (char *)hunks.data, *end; (end = strchr(line, '\n'));
@@ -133,6 +131,7 @@ static void diff_print_lines(const struct difference *d, const struct writer tex
 static int diff_content(struct ctl *ctl, const struct difference *d)
 {
 	struct writer texts[SIDES] = {0};
+	char labels[SIDES][24] = {" (local)", " (local)"};
 	bool binary =
 		diff_size(d, OLD) > DIFF_TEXT_BYTES_MAX || diff_size(d, NEW) > DIFF_TEXT_BYTES_MAX;
 	int status = CTL_DONE;
@@ -142,13 +141,16 @@ static int diff_content(struct ctl *ctl, const struct difference *d)
 		return CTL_DONE;
 	for (int side = OLD; side < SIDES && status == CTL_DONE && !binary; side++) {
 		status = diff_fetch(ctl, d, side, &texts[side]);
+		if (!d->local[side])
+			snprintf(labels[side], sizeof(labels[side]), "@%" PRIu64,
+				 d->revision[side]);
 		binary = texts[side].size > 0 && memchr(texts[side].data, 0, texts[side].size);
 	}
 	if (binary)
 		printf("\\ binary or large: %" PRIu64 " -> %" PRIu64 " bytes\n", diff_size(d, OLD),
 		       diff_size(d, NEW));
 	else if (status == CTL_DONE)
-		diff_print_lines(d, texts);
+		diff_print_lines(d->key, (const char *[]){labels[OLD], labels[NEW]}, texts);
 	writer_free(&texts[OLD]);
 	writer_free(&texts[NEW]);
 	return status;

@@ -15,6 +15,9 @@
 void diff_print_change(const struct name_change *c, struct span shown);
 /* Prints the changed lines of a change. */
 int diff_print_change_lines(struct ctl *ctl, const struct name_change *c);
+/* Prints a unified diff of two texts. Its two header lines have `name`, followed by a label. */
+void diff_print_lines(struct span name, const char *const labels[SIDES],
+		      const struct writer texts[SIDES]);
 /* Returns a change as `tallyctl diff` prints it in JSON. */
 json_t *diff_change_json(const struct name_change *c);
 /* Appends the content that a file had at a revision to `to`. */

@@ -113,10 +113,8 @@ static int upload_call(struct upload *u, struct client_call *call, const struct 
 	if (u->stale)
 		return CTL_REFUSED;
 	if (u->update && error == -EBADMSG) {
-		ctl_message(
-			"to publish a copy, this node must first reach all members: until then, "
-			"edit %s",
-			u->ctl->location->whole_path);
+		ctl_message("to publish a copy, this node must first reach all members: see "
+			    "tallyctl status");
 		return CTL_REFUSED;
 	}
 	return error ? ctl_report_failure(u->ctl, call) : CTL_DONE;
@@ -155,25 +153,24 @@ static int upload_step(struct upload *u, struct draft_step step)
 }
 
 /* Waits for the mirrors if --wait was given. `result` is the JSON object to extend, or NULL. */
-static int upload_wait(const struct upload *u, json_t *result)
+static int publish_wait(struct ctl *ctl, const struct published *p, json_t *result)
 {
-	const struct draft_outcome *o = &u->outcome;
-	const struct awaited_change p = {u->endpoint, u->path, u->revision,
-					 o->added + o->changed + o->deleted > 0};
+	const struct draft_outcome *o = &p->outcome;
+	const struct awaited_change change = {p->endpoint, p->path, p->revision,
+					      o->added + o->changed + o->deleted > 0};
 
-	return u->ctl->options->wait ? mirror_wait(u->ctl, &p, result) : CTL_DONE;
+	return ctl->options->wait ? mirror_wait(ctl, &change, result) : CTL_DONE;
 }
 
-/* Prints the result of the commit, and returns the exit status. */
-static int upload_report(const struct upload *u, uint32_t confirm_s)
+int publish_report(struct ctl *ctl, const struct published *p, const char *shown, json_t *files)
 {
-	const struct draft_outcome *o = &u->outcome;
+	const struct draft_outcome *o = &p->outcome;
+	const uint32_t confirm_s = ctl->options->confirm_s;
 	bool changed = o->added + o->changed + o->deleted > 0;
-	const char *whole = u->ctl->location->whole_path;
-	const struct span path = {whole, strlen(whole)};
+	const struct span path = {shown, strlen(shown)};
 
-	if (u->ctl->options->json) {
-		json_t *result = json_pack("{s:o}", "revision", ctl_json_u64(u->revision));
+	if (ctl->options->json) {
+		json_t *result = json_pack("{s:o}", "revision", ctl_json_u64(p->revision));
 		json_object_set_new(result, "added", ctl_json_u64(o->added));
 		json_object_set_new(result, "changed", ctl_json_u64(o->changed));
 		json_object_set_new(result, "deleted", ctl_json_u64(o->deleted));
@@ -182,11 +179,13 @@ static int upload_report(const struct upload *u, uint32_t confirm_s)
 		json_object_set_new(result, "confirm_seconds",
 				    json_integer(changed ? confirm_s : 0));
 		ctl_json_set_bytes(result, "path", path);
-		const int status = upload_wait(u, result);
+		if (files)
+			json_object_set(result, "files", files);
+		const int status = publish_wait(ctl, p, result);
 		ctl_json_print_line(result);
 		return status;
 	}
-	printf("revision %" PRIu64 "\n", u->revision);
+	printf("revision %" PRIu64 "\n", p->revision);
 	if (changed)
 		printf("%" PRIu64 " added, %" PRIu64 " changed, %" PRIu64 " deleted\n", o->added,
 		       o->changed, o->deleted);
@@ -200,10 +199,15 @@ static int upload_report(const struct upload *u, uint32_t confirm_s)
 	if (changed && confirm_s > 0)
 		printf("the cluster undoes this in %u s, unless you run: tallyctl publish confirm "
 		       "%" PRIu64 "\n",
-		       confirm_s, u->revision);
+		       confirm_s, p->revision);
 	else if (changed)
-		question_way_back(u->ctl, "undo %" PRIu64, u->revision);
-	return upload_wait(u, NULL);
+		question_way_back(ctl, "undo %" PRIu64, p->revision);
+	return publish_wait(ctl, p, NULL);
+}
+
+static struct published upload_result(const struct upload *u)
+{
+	return (struct published){u->path, u->endpoint, u->revision, u->outcome};
 }
 
 static int upload_commit(struct upload *u)
@@ -226,7 +230,9 @@ static int upload_commit(struct upload *u)
 	/* The draft has been committed. So a failure of --wait must not revoke the draft's lease,
 	 * which --confirm still needs. */
 	u->begun = false;
-	return u->quiet ? CTL_DONE : upload_report(u, step.confirm_s);
+	const struct published result = upload_result(u);
+	return u->quiet ? CTL_DONE
+			: publish_report(u->ctl, &result, u->ctl->location->whole_path, NULL);
 }
 
 /*
@@ -360,11 +366,11 @@ static int publish_read(const struct upload *u, const struct tree_entry *e,
 {
 	if (!u->update)
 		return listing_read(&u->tree, e, fn, ctx);
-	const struct span all = u->update->content(u->update->ctx, e->key);
-	int status = CTL_DONE;
+	struct writer all = {0};
+	int status = u->update->read(u->update->ctx, e->key, &all);
 	for (size_t at = 0; at < all.size && status == CTL_DONE; at += MVCC_BLOCK_BYTES)
-		status = fn(ctx, (struct span){(const char *)all.data + at,
-					       MIN(all.size - at, MVCC_BLOCK_BYTES)});
+		status = fn(ctx, writer_span(&all, at, MIN(all.size - at, MVCC_BLOCK_BYTES)));
+	writer_free(&all);
 	return status;
 }
 
@@ -489,27 +495,24 @@ int publish_listing(struct ctl *ctl, const struct listing *local, const struct l
 			   .shared = *shared};
 	int status = publish_send(&u);
 
-	*out = (struct published){u.revision, u.outcome};
+	*out = upload_result(&u);
 	/* The listings belong to the caller, so upload_end must not free them. */
 	u.local = u.shared = (struct listing){0};
 	return upload_end(&u, status);
 }
 
-int publish_if_unchanged(struct ctl *ctl, const struct publish_update *update, bool *stale)
+int publish_if_unchanged(struct ctl *ctl, const struct publish_update *update,
+			 struct published *out, bool *stale)
 {
 	struct upload u = {.ctl = ctl,
 			   .path = update->path,
 			   .quiet = true,
 			   .update = update,
-			   .revision = update->shared->revision,
 			   .local = *update->wanted,
 			   .shared = *update->shared};
-	int status = update->same ? CTL_DONE : publish_send(&u);
+	int status = publish_send(&u);
 
-	if (status == CTL_DONE)
-		status = update->committed(update->ctx);
-	if (status == CTL_DONE)
-		status = upload_report(&u, 0);
+	*out = upload_result(&u);
 	*stale = u.stale;
 	u.local = u.shared = (struct listing){0};
 	return upload_end(&u, status);
@@ -531,7 +534,7 @@ int publish_names(struct ctl *ctl, const struct draft_name *names, uint32_t coun
 	}
 	if (status == CTL_DONE)
 		status = upload_commit(&u);
-	*out = (struct published){u.revision, u.outcome};
+	*out = upload_result(&u);
 	return upload_end(&u, status);
 }
 

@@ -5,7 +5,10 @@
 #include "cmd/tallyctl/tree/listing.h"
 #include "store/machine/state/draft.h"
 
+/* The result of a commit. */
 struct published {
+	struct span path; /* The key that was replaced. It is borrowed from the request. */
+	int endpoint;     /* The index of the endpoint that has answered. */
 	uint64_t revision;
 	struct draft_outcome outcome;
 };
@@ -26,16 +29,18 @@ struct publish_update {
 	struct span path;
 	const struct listing *shared;
 	const struct listing *wanted;
-	bool same; /* True if the listings are equal, so that nothing is sent. */
-	/* Returns the content of a key in `wanted` that differs from `shared`. */
-	struct span (*content)(void *ctx, struct span key);
-	/* Runs after the commit, and before --wait. Returns an exit status. */
-	int (*committed)(void *ctx);
+	/* Appends the content of a key in `wanted` that differs from `shared` to `out`. Returns an
+	 * exit status, and has printed any error. */
+	int (*read)(void *ctx, struct span key, struct writer *out);
 	void *ctx;
 };
-/* Replaces `shared` by `wanted`, prints the result or the error, and returns an exit status. If the
- * tree has changed since its listing, it sets *stale instead, and changes and prints nothing. */
-int publish_if_unchanged(struct ctl *ctl, const struct publish_update *update, bool *stale);
+/* Replaces `shared` by `wanted`, prints any error, and returns an exit status. If the tree has
+ * changed since its listing, it sets *stale instead, and changes and prints nothing. */
+int publish_if_unchanged(struct ctl *ctl, const struct publish_update *update,
+			 struct published *out, bool *stale);
+/* Prints the result of a commit under the name `shown`, honours --wait, and returns an exit status.
+ * Unless `files` is NULL, the JSON output includes that borrowed array. */
+int publish_report(struct ctl *ctl, const struct published *p, const char *shown, json_t *files);
 
 /* Restores each of the listed paths to an earlier state, all in one revision, for `tallyctl undo`.
  * Prints no result. Returns CTL_DONE, or prints the error and returns an exit status. */

@@ -14,6 +14,7 @@
 #include <poll.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 #include <sys/eventfd.h>
 #include <unistd.h>
 
@@ -44,8 +45,12 @@ static bool read_watcher(const struct watcher_thread *t, DIR *directory, const c
 			watcher_file_decode(bytes, out);
 	if (valid && fcntl(fd, F_OFD_GETLK, &lock) == 0 && lock.l_type == F_UNLCK) {
 		out->outcome = WATCHER_STOPPED;
-		snprintf(out->message, sizeof(out->message),
-			 "start it again, or remove %.150s/%.20s", t->directory, name);
+		if (strncmp(name, WATCHER_COPY_PREFIX, strlen(WATCHER_COPY_PREFIX)) == 0)
+			snprintf(out->message, sizeof(out->message),
+				 "its service is not running; start it, or unadopt the copy");
+		else
+			snprintf(out->message, sizeof(out->message),
+				 "start it again, or remove %.150s/%.20s", t->directory, name);
 	}
 	close(fd);
 	return valid;

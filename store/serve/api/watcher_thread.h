@@ -7,6 +7,9 @@
 
 #include "store/store.h"
 
+/* The report of a copy has a file name with this prefix. */
+#define WATCHER_COPY_PREFIX "copy-"
+
 struct watcher_thread;
 
 /* Starts the thread, which borrows the store. Returns 0 or a negative errno. */

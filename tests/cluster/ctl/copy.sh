@@ -2,7 +2,7 @@
 umask 022
 export TALLYCTL_STATE=$PWD/state
 copy=$PWD/etc/app
-pids= mounts= wrapper=
+pids= mounts= wrapper= name=app
 clean_up() {
 	status=$?
 	[ $status = 0 ] || cat said log* >&2 || :
@@ -13,9 +13,24 @@ clean_up() {
 }
 trap clean_up EXIT
 mkdir etc none
+chmod 755 .
 
 wrong() { echo "wrong: $*" >&2; exit 1; }
-once() { $wrapper $ctl --timeout 30s on-change $m1/app --copy-to $copy --once "$@" >said 2>&1; }
+# Writes the options file, as an editor would, from arguments in the form that adopt takes.
+configure() {
+	text=$(printf '%s\n' "path = $copy" "name = $name" "node = $d1"
+		while [ $# -gt 0 ] && [ "$1" != -- ]; do echo "${1#--} = $2"; shift 2; done
+		[ $# = 0 ] || { shift; printf 'command ='; printf " '%s'" "$@"; })
+	mkdir -p $TALLYCTL_STATE/copies
+	has $TALLYCTL_STATE/copies/app.conf "$text" || echo "$text" >$TALLYCTL_STATE/copies/app.conf
+}
+# once [--force] OPTION... makes one pass with these options.
+once() {
+	force=
+	[ "${1:-}" != --force ] || { force=$1; shift; }
+	configure "$@"
+	$wrapper $ctl --timeout 30s pull $copy $force >said 2>&1
+}
 refuses() { s=0; once "$@" || s=$?; [ $s = 1 ] || wrong "status $s"; }
 send() { ctl1 publish $1 app --timeout 30s >said; }
 soon() { for i in $(seq 600); do "$@" && return; sleep 0.1; done; wrong "never: $*"; }
@@ -28,8 +43,7 @@ age="find $copy -type f -exec touch -d 2020-01-01 {} +"
 # Begins a pass, which then finds no node.
 start_alone() {
 	s=0
-	$ctl on-change app --endpoints $PWD/none --timeout 1ms --copy-to $copy --once >said 2>&1 ||
-		s=$?
+	$ctl pull $copy --endpoints $PWD/none --timeout 1ms >said 2>&1 || s=$?
 	[ $s = 3 ] || wrong "status $s without a node"
 }
 # Kills a pass before its Nth call of a system call. Fails if the pass makes fewer calls.
@@ -42,12 +56,14 @@ killed_at() {
 	wrapper=
 	[ $s = 137 ]
 }
+# Installs the tree "old" with the given lines of owners, and publishes the tree "new".
 two_trees() {
 	mkdir -p old/x new/y
 	echo old | tee old/a old/x/gone >old/y
 	echo new | tee new/a >new/y/added
 	ln -s a new/x
 	send old
+	[ $# = 0 ] || printf '%s\n' "$@" >$m1/app/.tallyfs-owners~
 	once
 	$age
 	send new
@@ -115,14 +131,22 @@ racing_user() {
 	chmod 700 outside outside/f
 	echo 0 | tee new/f >new/sub/f
 	send new
-	once --chown 4321:4321
+	install -d -o 4321 -g 4321 $copy
+	once
 	before=$(find outside -printf '%p %M %U %C@\n')
 	python3 - $copy $PWD/outside <<-'END' &
 		import ctypes, os, sys
 		swap = ctypes.CDLL(None).renameat2
 		os.chdir(sys.argv[1])
 		os.setuid(4321)
-		ways = {b"sub": "", b"f": "/f", b".tallyfs-new~": "/f"}
+		def temporary(name):  # The name has the CRC-32C of the path that is installed.
+		    crc = 0xffffffff
+		    for byte in f"{sys.argv[1]}/{name}".encode():
+		        crc ^= byte
+		        for _ in range(8):
+		            crc = crc >> 1 ^ 0x82f63b78 * (crc & 1)
+		    return b".tallyfs-new-%08x~" % (crc ^ 0xffffffff)
+		ways = {b"sub": "", b"f": "/f", temporary("f"): "/f", temporary("sub"): ""}
 		for count in range(10**6):
 		    for name, below in ways.items():
 		        link = b"%s-%d~" % (name, count)
@@ -136,12 +160,12 @@ racing_user() {
 	soon test -L $copy/sub
 	for n in $(seq 30); do
 		echo $n | tee $m1/app/sub/$n >$m1/app/$n
-		once --force --chown 4321:4321 || [ $? = 1 ]
+		once --force || [ $? = 1 ]
 	done
 	kill $pids
 	wait $pids 2>said || :
 	# This swap comes for certain between the comparison and the install.
-	once --force --chown 4321:4321
+	once --force
 	echo last >$m1/app/sub/last
 	real=/proc/$$/root$copy
 	refuses --test "rm -r $real/sub; ln -s $PWD/outside $real/sub"
@@ -150,8 +174,7 @@ racing_user() {
 }
 
 failures() {
-	two_trees
-	chown 71:72 $copy/a $copy/x/gone
+	two_trees '/a 71:72' '/x/gone 71:72'
 	python3 -c "import os; os.setxattr('$copy/a', 'trusted.mine', b'1')"
 	refuses --test "cat $copy/a /proc/$$/root$copy/a >seen; false" -- touch ran
 	[ ! -e ran ]
@@ -197,11 +220,12 @@ idle() {
 roll() {
 	echo 1 >$m1/app
 	for n in 1 2; do
-		eval mount=\$m$n
-		$ctl on-change $mount/app --copy-to $copy$n --rolling --settle 20ms \
-			--verify "! grep bad $copy$n >>seen" >log$n 2>&1 &
+		eval data=\$d$n
+		TALLYCTL_STATE=$PWD/state$n $ctl --endpoints $data --timeout 30s adopt $copy$n \
+			--name app --rolling --verify "! grep bad $copy$n >>seen" >said 2>&1
+		TALLYCTL_STATE=$PWD/state$n $ctl pull --follow $copy$n >log$n 2>&1 &
 		pids="$pids $!"
-		soon grep -qs installed log$n
+		soon eval "ctl$n status | grep -q '^app  *n$n  *ok'"
 	done
 	echo bad >$m1/app
 	soon grep -q 'stopped, because' log1 log2
@@ -223,10 +247,10 @@ writers() {
 	once || echo acl
 	setfacl -b $m1/app
 	chown 4321 $m1/app
-	once --chown :72 || echo owner
-	cat $copy
+	once || echo owner
 	chown 0:72 $m1/app
-	once --chown :72
+	once || echo group
+	cat $copy
 }
 
 in_the_way() {
@@ -266,7 +290,7 @@ first_publish() {
 	echo theirs | tee $m1/app/a >$m1/app/b
 	echo mine >$copy/a
 	refuses
-	ctl1 publish $copy --force --all >said
+	ctl1 publish $copy --force >said
 	once
 	echo $(cat $m1/app/* $copy/*)
 }
@@ -275,10 +299,8 @@ first_publish() {
 pass_behind_publish() {
 	mkdir $m1/app
 	echo 1 | tee $m1/app/mine >$m1/app/other
-	$ctl on-change $m1/app --copy-to $copy --settle 20ms \
-		--test "while [ -e $PWD/hold ]; do touch $PWD/held; sleep 0.1; done" \
-		-- sh -c "cat $copy/mine >>$PWD/loaded" >log 2>&1 &
-	pids=$!
+	follow --test "while [ -e $PWD/hold ]; do touch $PWD/held; sleep 0.1; done" \
+		-- sh -c "cat $copy/mine >>$PWD/loaded"
 	soon grep -qs installed log
 	rm loaded
 	echo 2 >$copy/mine
@@ -296,17 +318,16 @@ pass_behind_publish() {
 local_acls() {
 	echo secret >$copy
 	setfacl -m u:4321:- $copy
-	ctl1 adopt $copy --no-service >said 2>&1 || grep -o ACL said
+	ctl1 adopt $copy --name app >said 2>&1 || grep -o 'its ACL' said
 	rm -f $m1/app
-	rm -r state
 	setfacl -b $copy
 	chmod 600 $copy
-	ctl1 adopt $copy --no-service >said 2>&1
+	ctl1 adopt $copy --name app >said 2>&1
 	setfacl -m u:4321:r $copy
 	ctl1 publish $copy >said 2>&1 || grep -o 'its ACL' said
 	stat -c %a $m1/app
 	chmod 640 $m1/app
-	once
+	ctl1 pull $copy 2>said
 	echo new >$copy
 	ctl1 publish $copy >said
 }
@@ -314,10 +335,10 @@ local_acls() {
 extras() {
 	mkdir -p $m1/app/d
 	echo old | tee $m1/app/tool $m1/app/d/plain $m1/app/d/users >$m1/app/d/f
+	echo /d/users 4321:0 >$m1/app/.tallyfs-owners~
 	once
 	setfacl -m u:4321:r,g::- $copy/d/f
 	setfacl -d -m u:4321:rwx $copy/d
-	chown 4321 $copy/d/users
 	chmod ug+s $copy/tool $copy/d $copy/d/f
 	python3 -c "import os; os.setxattr('$copy/d/f', 'trusted.mine', b'1')"
 	rights() { (cd $copy && getfacl tool d d/*); }
@@ -335,51 +356,152 @@ extras() {
 parents() {
 	mkdir -p $m1/a/b
 	echo 1 >$m1/a/b/f
-	try() { $ctl on-change $m1/a/b/f --timeout 30s --copy-to $copy --once "$@" 2>said; }
+	name=a/b/f
 	for directory in $m1 $m1/a $m1/a/b; do
 		chmod o+w $directory
-		try || grep -o '/[ab/]* above' said
+		once || grep -o '[ab/]*: not only root' said
 		chmod +t $directory
-		try
+		once
 	done
 	chown 4321 $m1/a
-	try || echo owner
-	try --chown 0
+	once || echo owner
 }
 
 follow() {
 	: >log
-	$ctl on-change $m1/app --timeout 30s --copy-to $copy --settle 20ms "$@" >log 2>&1 &
+	configure "$@"
+	$ctl pull --follow $copy --timeout 30s >log 2>&1 &
 	pids=$!
 }
 
 restart() {
 	echo bad >$m1/app
 	verify="echo ran >>seen; test -e well"
-	refuses --settle 20ms --verify "$verify"
+	refuses --verify "$verify"
 	follow --verify "$verify"
 	soon grep -q 'verification failed' log
 	holds seen ran
 	touch well
-	once --settle 20ms --verify "$verify"
+	once --verify "$verify"
 	cat $copy
 }
 
 ended() {
 	echo 1 >$m1/app
-	follow --force
+	follow --edits revert
 	soon grep -q installed log
-	$ctl adopt $copy --end >said
+	$ctl unadopt $copy >said
 	echo 2 >$m1/app
 	soon eval 'grep -q "no longer" log || has $copy 2'
 	holds $copy 1
 	wait $pids
-	find state $d1/watchers -mindepth 1
+	find state $d1/watchers -mindepth 1 ! -name copies
 }
 
 no_node() {
-	set -- on-change app --timeout 1ms --copy-to $copy --once
+	configure
+	set -- pull $copy --timeout 1ms
 	$ctl "$@" --endpoints $PWD/missing 2>said || echo $?
+	d1=$PWD/missing
+	configure
 	unshare -mpf --mount-proc sh -c 'umount -alcn -t fuse.tallyfs; "$@"' - \
 		env -u TALLYCTL_ENDPOINTS $ctl "$@" 2>said || echo $?
+}
+
+bad_options() {
+	two_trees
+	file=state/copies/app.conf
+	cp $file good
+	for edit in '$a edits = sometimes' '$a tset = true' 's/^name.*/name = other/' '/^node/d'; do
+		sed "$edit" good >$file
+		$ctl pull $copy 2>said || echo $? $(grep -c app.conf said) $(wc -l <said)
+		is old
+	done
+	$ctl unadopt $copy >said
+	is old
+}
+
+# A user's names must forge no line of the record, and a user's own record must not travel.
+owners() {
+	mkdir -p $copy/home
+	(cd $copy/home && touch a .tallyfs-owners~ "$(printf 'b\n')x 0:0" 'c 0:0')
+	chown -R 4321:4322 $copy/home
+	ctl1 adopt $copy --name app >said
+	touch $m1/app/home/new $m1/app/new
+	TALLYCTL_STATE=$PWD/other ctl1 adopt etc/other --name app >said 2>&1
+	echo $(find etc/other -uid 4321 -gid 4322 -printf x) $(find etc/other -uid 0 -printf y)
+	find $m1/app ! -uid 0 -o -path '*/home/.tallyfs-owners~'
+	echo /new no-such-user:0 >>$m1/app/.tallyfs-owners~
+	ctl1 pull $copy 2>said || grep -o no-such-user said
+}
+
+several_paths() {
+	mkdir etc/certs etc/keys
+	echo 1 | tee etc/certs/pair >etc/keys/pair
+	set -- $PWD/etc/certs/pair $PWD/etc/keys/pair
+	ctl1 adopt "$@" --name app --test "cmp $*" >said
+	echo 2 >$m1/app$1
+	ctl1 pull $2 >said 2>&1 || cat "$@"
+	echo 2 >$m1/app$2
+	ctl1 pull $2 2>said
+	cat "$@"
+}
+
+# The command builds a file of the copy differently each time, as postmap does.
+self_edits() {
+	mkdir $m1/app
+	echo 1 >$m1/app/table
+	follow --edits $1 -- sh -c "date +%N >$copy/table.db; echo run >>$PWD/runs"
+	soon grep -qs 'own commands' log
+	wc -l <runs
+}
+
+correction() {
+	echo 1 >$m1/app
+	follow --edits publish --verify "! grep bad $copy"
+	soon has $copy 1
+	soon grep -qs installed log
+	echo bad >$copy
+	soon grep -qs 'are back' log
+	echo $(cat $copy $m1/app)
+	echo 2 >$copy
+	soon has $m1/app 2
+}
+
+# A user renames root's private directory to the name of his own shared one.
+swapped_directory() {
+	mkdir -p $copy/home/open $copy/home/closed.key
+	chown 4321 $copy/home $copy/home/open
+	chmod 700 $copy/home/closed.key
+	echo secret >$copy/home/closed.key/host.key
+	ctl1 adopt $copy --name app --exclude '*.key' --edits revert >said
+	mv -T $copy/home/closed.key $copy/home/open
+	ctl1 pull $copy 2>said || stat -c '%u %a' $copy/home/open
+}
+
+# A huge file blocks no change, and only what is reverted automatically is ever deleted.
+reverts() {
+	mkdir $m1/app $copy
+	(cd $copy && touch $(seq 110))
+	once --force --edits revert
+	truncate -s 10G $copy/huge
+	for round in a b; do
+		(cd $copy && touch $(seq -f $round%g 110))
+		once --edits revert
+	done
+	echo 1 >$m1/app/f
+	once --edits revert
+	echo $(ls $copy) $(ls state/*/replaced | wc -l) $(ls state/*/reverted | wc -l)
+}
+
+forced_first_publish() {
+	echo good >$m1/app
+	echo bad >$copy
+	refuses --verify "! grep bad $copy"
+	ctl1 publish $copy --force >said
+	refuses --verify "! grep bad $copy"
+	echo better >$copy
+	ctl1 publish $copy >said
+	once -- cp $copy loaded
+	cat loaded
 }

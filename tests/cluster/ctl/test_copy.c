@@ -1,4 +1,4 @@
-/* Tests `tallyctl on-change --copy-to`. The stories are the functions of copy.sh. */
+/* Tests the passes of `tallyctl pull`. The stories are the functions of copy.sh. */
 #include "tests/lib/script.h"
 
 #include <limits.h>
@@ -75,7 +75,7 @@ static void a_failure_stops_a_roll_and_a_conflict_does_not(void **state)
 static void no_acl_or_group_makes_the_file_of_a_user_roots(void **state)
 {
 	(void)state;
-	story(1, "writers", "acl\nowner\n1\n");
+	story(1, "writers", "acl\nowner\ngroup\n1\n");
 }
 
 static void no_local_file_is_lost_when_its_directory_becomes_a_link(void **state)
@@ -111,7 +111,7 @@ static void no_pass_takes_back_the_publish_that_it_has_waited_for(void **state)
 static void no_user_gains_access_because_an_acl_stays_behind(void **state)
 {
 	(void)state;
-	story(1, "local_acls", "ACL\nits ACL\n600\n");
+	story(1, "local_acls", "its ACL\nits ACL\n600\n");
 }
 
 static void files_come_back_with_their_xattrs_and_set_id_bits(void **state)
@@ -123,7 +123,7 @@ static void files_come_back_with_their_xattrs_and_set_id_bits(void **state)
 static void no_user_may_write_a_directory_above_the_shared_files(void **state)
 {
 	(void)state;
-	story(1, "parents", "/ above\n/a above\n/a/b above\nowner\n");
+	story(1, "parents", "/: not only root\na: not only root\na/b: not only root\nowner\n");
 }
 
 static void a_start_retries_no_failed_verification(void **state)
@@ -142,6 +142,60 @@ static void a_missing_node_is_no_usage_error(void **state)
 {
 	(void)state;
 	story(1, "no_node", "3\n3\n");
+}
+
+static void a_malformed_options_file_gives_one_line_and_changes_nothing(void **state)
+{
+	(void)state;
+	story(1, "bad_options", "1 1 1\n1 1 1\n1 1 1\n1 1 1\n");
+}
+
+static void owners_travel_and_no_name_forges_one(void **state)
+{
+	(void)state;
+	story(1, "owners", "xxxxx yy\nno-such-user\n");
+}
+
+static void several_paths_are_tested_and_installed_together(void **state)
+{
+	(void)state;
+	story(1, "several_paths", "1\n1\n2\n2\n");
+}
+
+static void files_that_the_command_builds_are_not_published_forever(void **state)
+{
+	(void)state;
+	story(1, "self_edits publish", "3\n");
+}
+
+static void files_that_the_command_builds_are_not_reverted_forever(void **state)
+{
+	(void)state;
+	story(1, "self_edits revert", "3\n");
+}
+
+static void an_edit_is_published_and_corrected_without_a_command(void **state)
+{
+	(void)state;
+	story(1, "correction", "1 bad\n");
+}
+
+static void no_user_gets_a_directory_of_root_by_renaming_it(void **state)
+{
+	(void)state;
+	story(1, "swapped_directory", "0 700\n");
+}
+
+static void revert_is_not_blocked_and_keeps_a_limited_number_of_files(void **state)
+{
+	(void)state;
+	story(1, "reverts", "f huge 110 100\n");
+}
+
+static void a_publish_before_the_first_pass_is_loaded_and_verified(void **state)
+{
+	(void)state;
+	story(1, "forced_first_publish", "better\n");
 }
 
 int main(void)
@@ -182,6 +236,24 @@ int main(void)
 		cmocka_unit_test_teardown(a_start_retries_no_failed_verification, cluster_teardown),
 		cmocka_unit_test_teardown(an_ended_copy_stays_ended, cluster_teardown),
 		cmocka_unit_test_teardown(a_missing_node_is_no_usage_error, cluster_teardown),
+		cmocka_unit_test_teardown(
+			a_malformed_options_file_gives_one_line_and_changes_nothing,
+			cluster_teardown),
+		cmocka_unit_test_teardown(owners_travel_and_no_name_forges_one, cluster_teardown),
+		cmocka_unit_test_teardown(several_paths_are_tested_and_installed_together,
+					  cluster_teardown),
+		cmocka_unit_test_teardown(files_that_the_command_builds_are_not_published_forever,
+					  cluster_teardown),
+		cmocka_unit_test_teardown(files_that_the_command_builds_are_not_reverted_forever,
+					  cluster_teardown),
+		cmocka_unit_test_teardown(an_edit_is_published_and_corrected_without_a_command,
+					  cluster_teardown),
+		cmocka_unit_test_teardown(no_user_gets_a_directory_of_root_by_renaming_it,
+					  cluster_teardown),
+		cmocka_unit_test_teardown(revert_is_not_blocked_and_keeps_a_limited_number_of_files,
+					  cluster_teardown),
+		cmocka_unit_test_teardown(a_publish_before_the_first_pass_is_loaded_and_verified,
+					  cluster_teardown),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

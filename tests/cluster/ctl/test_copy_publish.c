@@ -5,9 +5,9 @@
 /* Machine N has its copies below eN. Their test runs the file "hook". `no WORDS COMMAND...` expects
  * the status 1 and these words. */
 static const char words[] =
-	"umask 022; t() (n=$1; shift; export TALLYCTL_STATE=$PWD/s$n; ctl$n \"$@\")\n"
+	"umask 022; chmod 755 .; t() (n=$1; shift; export TALLYCTL_STATE=$PWD/s$n; ctl$n \"$@\")\n"
 	"pub() (n=$1; shift; t $n publish e$n/app \"$@\")\n"
-	"pass() { t $1 on-change $2 --copy-to $PWD/e$1/$2 --once \\\n"
+	"pass() { t $1 adopt $PWD/e$1/$2 --name $2 \\\n"
 	"  --test \"sh $PWD/hook $1\" >out 2>&1 || cat out; }\n"
 	"no() { w=$1; shift; s=0; \"$@\" >said 2>&1 || s=$?\n"
 	"  [ $s = 1 ] && grep -q \"$w\" said || { echo \"$w: $s\"; cat said; }; }\n"
@@ -33,13 +33,17 @@ static void only_the_edits_are_sent(void **state)
 	(void)state;
 	two_copies();
 	says("echo theirs >$m2/app/b; seq 30000 >e1/app/a; chown 7:7 e1/app/a; : >e1/app/a~\n"
-	     "before=$(revision); pub 1 --dry-run; pub 1 >out; pub 1 | grep nothing\n"
+	     "before=$(revision); pub 1 --dry-run | sed s,$PWD/,,; pub 1 >out; pub 1 | grep "
+	     "nothing\n"
 	     "cmp e1/app/a $m2/app/a; stat -c %u:%g $m2/app/a; cat $m2/app/b\n"
 	     "echo $(ls $m2/app) $(($(revision) - before))\n",
-	     "changed app/a (content)\nnothing to change\n0:0\ntheirs\na b d 1\n");
-	says("rm -r e1/app/d; ln -s /etc/shadow e1/app/l; : >e1/app/key; no 'key: new' pub 1\n"
-	     ": >$m2/app/d/late; no d/late pub 1 --all; rm $m2/app/d/late\n"
-	     "pub 1 --all --exclude key >out; echo $(ls $m2/app); readlink $m2/app/l\n"
+	     "changed e1/app/a (content, owner 0:0 -> 7:7)\nnothing to change\n0:0\ntheirs\na b d "
+	     "1\n");
+	says("rm -r e1/app/d; ln -s /etc/shadow e1/app/l; (umask 077; : >e1/app/key); no 'key: a "
+	     "new private' pub 1\n"
+	     "echo exclude = key | tee -a s1/copies/*.conf >out\n"
+	     ": >$m2/app/d/late; no d/late pub 1; rm $m2/app/d/late\n"
+	     "pub 1 >out; echo $(ls $m2/app); readlink $m2/app/l\n"
 	     "echo 2 >e2/app/d/f; no 'd: conflict' pub 2; pub 2 --force >out; cat $m1/app/d/f\n",
 	     "a b l\n/etc/shadow\n2\n");
 }
@@ -49,17 +53,16 @@ static void a_refusal_sends_nothing(void **state)
 	(void)state;
 	two_copies();
 	says("before=$(revision); echo mine >e1/app/a\n"
-	     "echo false >hook; no 'has failed' pub 1\n"
+	     "echo false >hook; no 'test failed' pub 1\n"
 	     "echo \"echo more >>$PWD/e1/app/a\" >hook; no 'during the test' pub 1; : >hook\n"
 	     "chmod o+w e1/app/a; no 'all users' pub 1; chmod o-w e1/app/a\n"
-	     ": >'e1/app/b##x'; no reserved pub 1 --all; rm e1/app/b?*\n"
-	     "no variants pub 1 $m1/app; no 'no copy' t 1 publish e1\n"
-	     "no 'a part' t 1 publish e1/app/a\n"
-	     "mv e1/app away; no missing pub 1 --all --force; mv away e1/app\n"
+	     ": >'e1/app/b##x'; no reserved pub 1; rm e1/app/b?*\n"
+	     "no variants pub 1 $m1/app; no 'not in an adopted' t 1 publish e1\n"
+	     "mv e1/app away; no missing pub 1 --force; mv away e1/app\n"
 	     "test $(revision) = $before\n"
 	     "echo \"echo theirs >$m2/app/a\" >hook; no 'a: conflict' pub 1; cat $m1/app/a\n"
-	     ": >hook; rm -r $m1/app; no missing pub 1 --all\n"
-	     "pub 1 --all --force >out; diff -r e1/app $m2/app\n",
+	     ": >hook; rm -r $m1/app; no lacks pub 1\n"
+	     "pub 1 --force >out; diff -r -x .tallyfs-owners~ e1/app $m2/app\n",
 	     "theirs\n");
 }
 
@@ -70,7 +73,8 @@ static void a_variant_takes_the_edits_and_the_undo_of_its_node(void **state)
 	says("v=\"one##$(sed -n 's/^name: //p' $m2/@status)\"; echo 1 >$m1/one; echo 2 >$m1/$v\n"
 	     "pass 1 one; pass 2 one; echo 11 >e1/one; echo 22 >e2/one\n"
 	     "t 1 publish e1/one >out 2>said; grep -c \"$v\" said; t 2 publish e2/one >out\n"
-	     "cat $m1/one $m1/$v; t 2 undo $PWD/e2/one >out; cat $m1/one $m1/$v\n",
+	     "cat $m1/one $m1/$v; no $m2/one t 2 undo $PWD/e2/one; t 2 undo $m2/$v >out; cat "
+	     "$m1/one $m1/$v\n",
 	     "1\n11\n22\n11\n2\n");
 }
 
@@ -79,14 +83,16 @@ static void history_takes_local_paths(void **state)
 	(void)state;
 	two_copies();
 	says("export TALLYCTL_STATE=$PWD/s1; echo 2 >e1/app/a; $ctl publish e1/app/ >out\n"
-	     "for verb in log show diff blame; do\n"
+	     "for verb in log show blame; do\n"
 	     "  $ctl $verb $m1/app/a >out; $ctl $verb $PWD/e1/app/a | cmp - out\n"
 	     "  (cd e1/app/d; $ctl $verb ../a) | cmp - out\n"
 	     "  (cd e1/app; $ctl $verb a) | cmp - out\n"
 	     "done\n"
-	     "edited=$(revision); $ctl undo ./e1/app >out; cat $m2/app/a\n"
-	     "(cd e1/app; $ctl rollback . $edited) >out; cat $m2/app/a\n",
-	     "1\n2\n");
+	     "edited=$(revision); no 'pull .* --force' $ctl undo ./e1/app\n"
+	     "(cd e1/app; no $m1/app $ctl rollback . 1; no $m1/app $ctl undo; rm said)\n"
+	     "(cd e1; no $m1/app $ctl undo app/a); test $(revision) = $edited\n"
+	     "echo 3 >e1/app/a; $ctl diff e1/app | grep '^[-+][0-9]'\n",
+	     "-2\n+3\n");
 }
 
 static void two_members_publish_at_once(void **state)

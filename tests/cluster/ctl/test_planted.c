@@ -150,10 +150,12 @@ static void adopt_shares_nothing_that_a_user_can_replace(void **state)
 	says("mkdir etc home vault $m1/u $m1/u/x; touch etc/f vault/f $m1/u/x/f;"
 	     "ln -s ../vault home/conf; give home home/conf $m1/u",
 	     "");
-	refuses("ctl1 adopt etc u/etc", 1, "user 4711");
-	refuses("ctl1 adopt missing u/x", 1, "user 4711");
-	refuses("ctl1 adopt home/conf", 1, "symlink of another user");
-	refuses("mkdir home/real; ctl1 adopt home/real", 1, "user 4711");
+	refuses("ctl1 adopt etc --name u/etc", 1, "not only root");
+	says("ctl1 adopt missing --name u/x >out 2>&1 || grep -c 'not only root' out; test ! -e "
+	     "missing",
+	     "1\n");
+	refuses("ctl1 adopt home/conf", 1, "is a link to");
+	refuses("ctl1 adopt home/conf/f", 1, "symlink of another user");
 	says("e=$(printf 'a\\033b'); mkdir $e; ctl1 adopt $e 2>&1 | grep -cF $e || :", "0\n");
 }
 

@@ -79,7 +79,8 @@ static void remedies_for_adopt_and_hidden_files(void **state)
 	(void)state;
 	c = cluster_up(1, PATIENT);
 	says("chmod 755 .; mkdir -m 700 vault; mkdir vault/v; echo 1 >vault/v/f\n"
-	     "ctl1 adopt vault/v >said 2>&1; remedy 'shared files: ' ' would' >out\n"
+	     "fails ctl1 adopt vault/v --name v; remedy 'run: '; ctl1 adopt vault/v --name v "
+	     "--private >out\n"
 	     "stat -c %a $m1/v",
 	     "750\n");
 	says("mkdir m; echo hidden >m/f; tallyfs a.data m 2>said; umount m; flock a.data/lock "

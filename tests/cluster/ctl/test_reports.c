@@ -28,23 +28,22 @@ static void a_refusal_two_levels_down_is_shown_everywhere(void **state)
 	(void)state;
 	mirror_sync(c, mirror_up(c, mirror_key_file(c, 0, "site"), "2", NULL));
 	mirror_sync(c, mirror_up(c, mirror_key_file(c, 0, "site/web"), "3", NULL));
-	script_says(
-		c,
-		PRELUDE
-		"watch $d2 $m2/app -- cp $m2/app/f loaded; soon test -e $m4/app/f\n"
-		"watch $d4 $m4/app --test \"! grep secret $m4/app/f\" -- true; soon ok 2\n"
-		"printf 'secret\\033\\n' >new/f; send; cmp new/f loaded; send | sed 1q\n"
-		"for command in 'ctl1 status' 'ctl4 status' 'ctl1 doctor' 'ctl4 doctor'; do\n"
-		"  $command | grep -c 'n4: on-change of app: failed.*secret?'; done | xargs\n"
-		"ctl1 mirror list 2>err | cut -d' ' -f1,6 | xargs; grep -c secret err\n"
-		"grep -h 'on_change_problems 1' $m2/@metrics $m4/@metrics\n"
-		"if grep 'secret.$' $m4/@metrics $m4/@status; then exit 1; fi\n"
-		"echo 2 >new/f; send; ctl1 status | plain",
-		"1 1 of 2 on-change\n"
-		"tallyctl: n4: on-change of app: failed: the test failed with status 1: secret?\n"
-		"1 1 of 2 on-change\n1 1 1 1\nn3 current n4 failed\n1\n"
-		"tallyfs_fleet_on_change_problems 1\ntallyfs_on_change_problems 1\n"
-		"0 2 of 2 on-change\n");
+	script_says(c,
+		    PRELUDE
+		    "watch $d2 $m2/app -- cp $m2/app/f loaded; soon test -e $m4/app/f\n"
+		    "watch $d4 $m4/app --test \"! grep secret $m4/app/f\" -- true; soon ok 2\n"
+		    "printf 'secret\\033\\n' >new/f; send; cmp new/f loaded; send | sed 1q\n"
+		    "for command in 'ctl1 status' 'ctl4 status' 'ctl1 doctor' 'ctl4 doctor'; do\n"
+		    "  $command | grep -c 'n4: app: failed.*secret?'; done | xargs\n"
+		    "ctl1 mirror list 2>err | cut -d' ' -f1,6 | xargs; grep -c secret err\n"
+		    "grep -h 'on_change_problems 1' $m2/@metrics $m4/@metrics\n"
+		    "if grep 'secret.$' $m4/@metrics $m4/@status; then exit 1; fi\n"
+		    "echo 2 >new/f; send; ctl1 status | plain",
+		    "1 1 of 2 on-change\n"
+		    "tallyctl: n4: app: failed: the test failed with status 1: secret?\n"
+		    "1 1 of 2 on-change\n1 1 1 1\nn3 current n4 failed\n1\n"
+		    "tallyfs_fleet_on_change_problems 1\ntallyfs_on_change_problems 1\n"
+		    "0 2 of 2 on-change\n");
 }
 
 static void publish_expects_the_watchers_of_changed_names_even_if_dead(void **state)
@@ -60,7 +59,7 @@ static void publish_expects_the_watchers_of_changed_names_even_if_dead(void **st
 		    "watch $d1 $m1/app/sub -- true; soon ok 2; echo 2 >new/sub/g; send\n"
 		    "kill $!; wait $!; ls $d1/watchers | wc -l",
 		    "0 1 of 1 on-change\n3 1 of 2 on-change\n"
-		    "tallyctl: n1: on-change of app/sub: stopped\n0 2 of 2 on-change\n1\n");
+		    "tallyctl: n1: app/sub: stopped\n0 2 of 2 on-change\n1\n");
 }
 
 static void a_copy_reports_edits_conflicts_and_refusals(void **state)
@@ -68,17 +67,18 @@ static void a_copy_reports_edits_conflicts_and_refusals(void **state)
 	struct cluster *c = mirrors_cluster(1, "");
 
 	(void)state;
-	script_says(
-		c,
-		PRELUDE
-		"export TALLYCTL_STATE=$PWD/state; watch $d1 $m1/app --copy-to $PWD/a\n"
-		"watch $d1 $m1/app --copy-to $PWD/b --test \"! grep broken $PWD/b/f\"; soon ok 2\n"
-		"echo 2 >new/f; send; cat a/f b/f\n"
-		"echo mine >b/f; echo 1 >new/g; send | cut -d: -f1,4\n"
-		"echo 3 >new/f; send | cut -d: -f1,4; echo 2 >b/f\n"
-		"echo broken >a/f; send $PWD/a | sed 1q; grep -c 'n1: .*failed.*broken' err",
-		"0 2 of 2 on-change\n2\n2\n0 2 of 2 on-change\ntallyctl: drift\n"
-		"1 1 of 2 on-change\ntallyctl: conflict\n1 1 of 2 on-change\n1\n");
+	script_says(c,
+		    PRELUDE
+		    "copy() { export TALLYCTL_STATE=$PWD/state$1; ctl1 adopt \"$@\" --name app "
+		    ">out 2>&1\n"
+		    "  $ctl pull --follow $1 >>log 2>&1 & pids=\"$pids $!\"; }\n"
+		    "chmod 755 .; copy b --test \"! grep broken $PWD/b/f\"; copy a; soon ok 2\n"
+		    "echo 2 >new/f; send; cat a/f b/f\n"
+		    "echo mine >b/f; echo 1 >new/g; send | cut -d: -f1,4\n"
+		    "echo 3 >new/f; send | cut -d: -f1,4; echo 2 >b/f\n"
+		    "echo broken >a/f; send $PWD/a | sed 1q; grep -c 'n1: .*failed.*broken' err",
+		    "0 2 of 2 on-change\n2\n2\n0 2 of 2 on-change\ntallyctl: drift\n"
+		    "1 1 of 2 on-change\ntallyctl: conflict\n1 1 of 2 on-change\n1\n");
 }
 
 static void the_command_runs_again_after_the_mount_has_failed_a_read(void **state)

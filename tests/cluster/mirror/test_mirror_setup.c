@@ -220,9 +220,10 @@ static void the_commands_for_members_know_a_mirror(void **state)
 	start_member(true);
 	says("enter web join $(token --mirror web --only a) >/dev/null\n"
 	     "on web doctor | grep -c 'mirror follows'; (cd web/a; $ctl get a/f)\n"
-	     "mkdir -m 700 other; $ctl adopt local $PWD/web/a >out 2>&1; cat local/f",
+	     "mkdir -m 700 other; $ctl --endpoints $PWD/web adopt local --name $PWD/web/a >out "
+	     "2>&1; cat local/f",
 	     "1\na\na\n");
-	refuses("touch other/f; on web adopt other b", 1, "a mirror can't write");
+	refuses("touch other/f; on web adopt other --name b", 1, "a mirror can't write");
 	refuses("on web snapshot save snap", 1, "mirror");
 	refuses("on web mirror forget web", 1, "on a member");
 	refuses("on web mirror forget --missing", 1, "on a member");

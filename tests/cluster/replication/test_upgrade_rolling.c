@@ -661,18 +661,18 @@ static void end_follower(int pid)
 	assert_true(run_wait(pid, CLUSTER_WAIT_MS, &status));
 }
 
-static int follow_copy(const struct cluster *c, const char *program)
+static int follow_copy(const struct cluster *c, const char *program, const char *command)
 {
 	return load_spawn(
 		c, "copy",
-		path("TALLYCTL_STATE=$PWD/state exec '%s' adopt --follow etc/web", program));
+		path("TALLYCTL_STATE=$PWD/state exec '%s' %s --follow etc/web", program, command));
 }
 
 /* Replaces the old service of the copy, `follower`, by today's. */
 static void take_over_copy(struct cluster *c, int follower)
 {
 	end_follower(follower);
-	follower = follow_copy(c, tallyctl_binary());
+	follower = follow_copy(c, tallyctl_binary(), "pull");
 	expect_services(c, "copy");
 	end_follower(follower);
 }
@@ -695,7 +695,7 @@ static void open_logs_locks_watches_and_a_copy_outlast_the_upgrade(void **state)
 	mirror_sync(c, mirror);
 	const int watches[] = {load_spawn(c, "watch1", "exec cat $m1/@$(cat start)/@watch"),
 			       load_spawn(c, "watch4", "exec cat $m4/@$(cat start)/@watch")};
-	int follower = follow_copy(c, old_program("tallyctl"));
+	int follower = follow_copy(c, old_program("tallyctl"), "adopt");
 	int status, pids[SERVICE_COUNT];
 	for (size_t i = 0; i < SERVICE_COUNT; i++)
 		pids[i] = load_spawn(c, path("load%zu", i), SERVICES[i]);

@@ -1,0 +1,194 @@
+/* Lists the options files of the copies, and matches paths against them. */
+#include "cmd/tallyctl/copy/copies.h"
+
+#include "base/alloc.h"
+#include "base/path_trust.h"
+#include "cmd/tallyctl/copy/convert.h"
+#include "cmd/tallyctl/copy/state.h"
+#include "cmd/tallyctl/locate/mount_table.h"
+
+#include <dirent.h>
+#include <errno.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+static bool read_options(const char *name, struct copy_options *out)
+{
+	const size_t size = strlen(name), suffix = strlen(COPY_OPTIONS_SUFFIX);
+	char id[COPY_ID_BYTES];
+
+	if (size <= suffix || size - suffix >= sizeof(id) ||
+	    strcmp(name + size - suffix, COPY_OPTIONS_SUFFIX) != 0)
+		return false;
+	*(char *)mempcpy(id, name, size - suffix) = '\0';
+	return copy_options_read(id, out);
+}
+
+static bool read_unconverted(const char *name, struct copy_options *out)
+{
+	return !copy_convert(name, out);
+}
+
+/* Adds an item for each entry of `directory` for which `read_item` returns true. */
+static void list_directory(struct copy_list *l, const char *directory,
+			   bool (*read_item)(const char *name, struct copy_options *out))
+{
+	struct dirent **names = NULL;
+	const int count = scandir(directory, &names, NULL, alphasort);
+
+	for (int i = 0; i < count; i++) {
+		ARRAY_RESERVE(l->items, l->capacity, l->count + 1);
+		if (read_item(names[i]->d_name, &l->items[l->count]))
+			l->count++;
+		free(names[i]);
+	}
+	free(names);
+}
+
+void copy_list_read(struct copy_list *out)
+{
+	char directory[COPY_FILE_BYTES];
+
+	*out = (struct copy_list){0};
+	if (path_trust_content(copy_state_root(), NULL) == 0)
+		list_directory(out, copy_state_root(), read_unconverted);
+	list_directory(out, copy_options_directory(directory), read_options);
+}
+
+void copy_list_free(struct copy_list *l)
+{
+	for (size_t i = 0; i < l->count; i++)
+		copy_options_free(&l->items[i]);
+	free(l->items);
+}
+
+/* Appends one name to the resolved path `out`. With `follows`, a trusted link is resolved. */
+static int resolve_step(const struct mount_table *mounts, char out[PATH_MAX], const char *name,
+			bool follows)
+{
+	char next[PATH_MAX], below[PATH_MAX + 2];
+	struct stat st;
+
+	if (strcmp(name, ".") == 0)
+		return 0;
+	if (strcmp(name, "..") == 0) {
+		char *slash = strrchr(out, '/');
+		slash[slash == out] = '\0';
+		return 0;
+	}
+	if (snprintf(next, sizeof(next), "%s/%s", out[1] ? out : "", name) >= PATH_MAX)
+		return -ENAMETOOLONG;
+	/* A tallyfs mount may not answer, and no copy lies in it. */
+	const struct mount_entry *m = mount_table_find(mounts, next);
+	if (!follows || (m && m->tallyfs) || lstat(next, &st) < 0 || !S_ISLNK(st.st_mode)) {
+		snprintf(out, PATH_MAX, "%s", next);
+		return 0;
+	}
+	snprintf(below, sizeof(below), "%s/x", next);
+	if (path_trust_parents(below, NULL) < 0)
+		return -EPERM;
+	return realpath(next, out) ? 0 : -errno;
+}
+
+static int copy_resolve(const char *path, char out[PATH_MAX])
+{
+	char *names = xstrdup(path), *rest = NULL;
+	struct mount_table mounts;
+	int error = 0;
+
+	mount_table_read(&mounts);
+	snprintf(out, PATH_MAX, "/");
+	if (path[0] != '/' && (!path[0] || !getcwd(out, PATH_MAX)))
+		error = -ENOENT;
+	for (char *name = strtok_r(names, "/", &rest), *next; name && !error; name = next) {
+		next = strtok_r(NULL, "/", &rest);
+		error = resolve_step(&mounts, out, name, next != NULL);
+	}
+	mount_table_free(&mounts);
+	free(names);
+	return error;
+}
+
+int copy_resolve_argument(const char *path, char out[PATH_MAX])
+{
+	const int error = copy_resolve(path, out);
+
+	if (error)
+		ctl_message(
+			"\"%s\": %s", path,
+			error == -EPERM
+				? "it leads through a symlink of another user: give the real path"
+				: strerror(-error));
+	return error ? CTL_REFUSED : CTL_DONE;
+}
+
+/* Finds a copy whose options file is missing, or no longer names the PATH that it was made for. */
+static bool find_by_id(const char *real, struct copy_options *out)
+{
+	char id[COPY_ID_BYTES];
+
+	if (!copy_state_stamp(copy_id_of_path(real, id)))
+		return false;
+	copy_options_read(id, out);
+	copy_options_fail(out, "the options of the copy %s no longer name that path", real);
+	return true;
+}
+
+bool copy_find(const char *path, struct copy_options *out, char real[PATH_MAX])
+{
+	struct copy_list all;
+	struct copy_options *found = NULL;
+
+	if (copy_resolve(path, real) < 0)
+		return false;
+	copy_list_read(&all);
+	/* An unconverted copy comes first, and counts unless its path was adopted again. */
+	for (size_t i = 0; i < all.count; i++)
+		if (copy_top(&all.items[i], real) && (!found || copy_state_stamp(all.items[i].id)))
+			found = &all.items[i];
+	const bool listed = found;
+	if (listed) {
+		*out = *found;
+		found->text = (struct writer){0};
+	}
+	copy_list_free(&all);
+	return listed || find_by_id(real, out);
+}
+
+/* A damaged options file may be that of the copy which the user means. */
+static void explain_no_copy(const char *real)
+{
+	char directory[COPY_FILE_BYTES];
+	struct copy_list all;
+	size_t i = 0;
+
+	copy_list_read(&all);
+	while (i < all.count && !(all.items[i].id[0] && all.items[i].problem[0]))
+		i++;
+	if (i < all.count)
+		ctl_message("%s", all.items[i].problem);
+	else if (access(copy_options_directory(directory), R_OK) < 0 && errno == EACCES)
+		ctl_message("%s: %s; run this command as root", directory, strerror(errno));
+	else
+		ctl_message("%s is not in an adopted copy; `tallyctl adopt` lists the copies",
+			    real);
+	copy_list_free(&all);
+}
+
+int copy_find_id(const char *path, char id[COPY_ID_BYTES], char real[PATH_MAX])
+{
+	struct copy_options o;
+
+	if (!copy_find(path, &o, real)) {
+		if (copy_resolve_argument(path, real) == CTL_DONE)
+			explain_no_copy(real);
+		return CTL_REFUSED;
+	}
+	memcpy(id, o.id, COPY_ID_BYTES);
+	if (!id[0])
+		ctl_message("%s", o.problem);
+	copy_options_free(&o);
+	return id[0] ? CTL_DONE : CTL_REFUSED;
+}

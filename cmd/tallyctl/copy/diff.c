@@ -1,0 +1,133 @@
+/* tallyctl diff PATH: compares the local files with those that were last installed or published. */
+#include "cmd/tallyctl/copy/diff.h"
+
+#include "cmd/tallyctl/copy/content.h"
+#include "cmd/tallyctl/copy/copies.h"
+#include "cmd/tallyctl/copy/local.h"
+#include "cmd/tallyctl/copy/source.h"
+#include "cmd/tallyctl/locate/mount_table.h"
+#include "cmd/tallyctl/pager.h"
+#include "cmd/tallyctl/tree/diff.h"
+
+#include <string.h>
+#include <sys/stat.h>
+
+struct comparison {
+	struct ctl *ctl;
+	struct copy copy;
+	struct copy_source source; /* Before the first good pass, the files to compare with. */
+	struct copy_files local;
+};
+
+static struct tree_entry entry_of(const struct copy_file *f)
+{
+	if (!f)
+		return (struct tree_entry){0};
+	return (struct tree_entry){.mode = f->mode, .uid = f->uid, .gid = f->gid, .size = f->size};
+}
+
+void copy_diff_name(const struct copy_file *from, const struct copy_file *to, json_t *list)
+{
+	const struct name_change change = {.key = {to->path, strlen(to->path)},
+					   .aspects = (uint8_t)copy_file_aspects(from, to),
+					   .entry = {entry_of(from), entry_of(to)}};
+
+	if (list)
+		json_array_append_new(list, diff_change_json(&change));
+	else
+		diff_print_change(&change, change.key);
+}
+
+static bool read_old(const struct comparison *d, const struct copy_file *f, struct writer *out)
+{
+	char key[COPY_KEY_BYTES];
+
+	if (!f || !copy_has_content(f->mode))
+		return true;
+	if (d->copy.origin)
+		return copy_content_get(&d->copy, f, out) == 0;
+	return diff_download(d->ctl, copy_source_key(&d->copy.options, &d->source, f, key),
+			     d->source.revision, out) == CTL_DONE;
+}
+
+static bool is_text(const struct writer *w)
+{
+	return w->size == 0 || (w->size <= DIFF_TEXT_BYTES_MAX && !memchr(w->data, 0, w->size));
+}
+
+static void print_lines(const struct comparison *d, const struct copy_file *old,
+			const struct copy_file *new)
+{
+	struct writer texts[SIDES] = {0};
+	const bool read = read_old(d, old, &texts[OLD]) &&
+			  (!copy_has_content(new->mode) || copy_local_read(new, &texts[NEW]) == 0);
+
+	if (old && S_ISLNK(old->mode))
+		writer_u8(&texts[OLD], '\n');
+	if (S_ISLNK(new->mode))
+		writer_u8(&texts[NEW], '\n');
+	if (!read)
+		puts("\\ the content can't be read, or has just changed");
+	else if (!is_text(&texts[OLD]) || !is_text(&texts[NEW]))
+		printf("\\ binary or large: %zu -> %zu bytes\n", texts[OLD].size, texts[NEW].size);
+	else
+		diff_print_lines((struct span){new->path, strlen(new->path)},
+				 (const char *[]){"\t(shared)", "\t(local)"}, texts);
+	writer_free(&texts[OLD]);
+	writer_free(&texts[NEW]);
+}
+
+static void print_edits(const struct comparison *d, const struct copy_files *old, const char *below)
+{
+	const struct ctl_options *o = d->ctl->options;
+	json_t *list = o->json ? json_array() : NULL;
+	struct copy_files all = {0};
+
+	/* Before the first pass, a file that this machine lacks is not one that it has deleted. */
+	for (size_t i = 0; i < old->count && d->copy.origin; i++)
+		copy_files_add(&all, old->items[i].path, NULL);
+	copy_files_merge(&all, &d->local);
+	for (size_t i = 0; i < all.count; i++) {
+		const struct copy_file *new = &all.items[i], *was = copy_files_find(old, new->path);
+		if (!path_below(below, new->path) || copy_file_same(was, new) ||
+		    copy_excludes(&d->copy.options, new->path))
+			continue;
+		copy_diff_name(was, new, list);
+		if (!list && !o->keys_only && !copy_file_same_content(was, new))
+			print_lines(d, was, new);
+	}
+	if (list)
+		ctl_json_print_line(list);
+	copy_files_free(&all);
+}
+
+/* Takes no lock, because the pager could otherwise keep the service waiting. */
+int copy_diff(struct ctl *ctl, const char *path)
+{
+	struct comparison d = {.ctl = ctl};
+	const struct copy *c = &d.copy;
+	char id[COPY_ID_BYTES], real[PATH_MAX];
+	struct error why;
+	int status = copy_find_id(path, id, real);
+
+	if (status != CTL_DONE)
+		return status;
+	if ((status = copy_open_to_read(id, &d.copy)) == CTL_DONE && !c->origin)
+		status = ctl->client ? copy_source_fetch(ctl, &c->options, 0, &d.source)
+				     : CTL_CONTINUE;
+	if (status == CTL_DONE &&
+	    (c->origin ? copy_local_scan(&c->options, &c->base, &d.local, &why)
+		       : copy_source_compare(c, &d.source, &d.local, &why)) < 0) {
+		ctl_message("%s", why.text);
+		status = CTL_REFUSED;
+	}
+	if (status == CTL_DONE && !ctl->client)
+		pager_start(ctl->options);
+	if (status == CTL_DONE)
+		print_edits(&d, c->origin ? &c->base : &d.source.files,
+			    copy_is_top(&c->options, real) ? "/" : real);
+	copy_files_free(&d.local);
+	copy_source_free(&d.source);
+	copy_close(&d.copy);
+	return status;
+}

@@ -1,0 +1,15 @@
+/* diff.h: shows the local edits of a copy. */
+#ifndef TALLY_CMD_TALLYCTL_COPY_DIFF_H
+#define TALLY_CMD_TALLYCTL_COPY_DIFF_H
+
+#include "cmd/tallyctl/copy/files.h"
+#include "cmd/tallyctl/ctl.h"
+
+/* Runs `tallyctl diff PATH` for a local path. Only a copy that has had no good pass needs a node.
+ * For that, it returns CTL_CONTINUE if `ctl` has no client. Otherwise returns an exit status. */
+int copy_diff(struct ctl *ctl, const char *path);
+/* Prints the line of `tallyctl diff` for a change of one file. With a `list`, it appends the change
+ * to that JSON array instead. `from` may be NULL. */
+void copy_diff_name(const struct copy_file *from, const struct copy_file *to, json_t *list);
+
+#endif

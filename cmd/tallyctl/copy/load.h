@@ -1,0 +1,31 @@
+/*
+ * load.h: runs the commands of a copy, and checks that the machine still works afterwards. This
+ * header is private to the folder.
+ *
+ * The commands print to this process's output. A function that takes `why` prints nothing else, and
+ * returns false after a failure. A list of units is a series of C strings in a writer.
+ */
+#ifndef TALLY_CMD_TALLYCTL_COPY_LOAD_H
+#define TALLY_CMD_TALLYCTL_COPY_LOAD_H
+
+#include "cmd/tallyctl/copy/options.h"
+
+struct copy_runner {
+	const struct ctl_options *ctl;
+	const struct copy_options *options;
+	int64_t limit_ns; /* The time limit of each command. */
+};
+
+/* Runs a shell command, unless `script` is NULL. `what` names it in the error. */
+bool copy_run_script(const struct copy_runner *r, const char *what, const char *script,
+		     struct error *why);
+/* Appends the units of --reload that are to be loaded. An inactive unit is left alone, because on a
+ * standby machine it must stay stopped. */
+bool copy_select_units(const struct copy_options *o, struct writer *units, struct error *why);
+/* Runs COMMAND, and reloads or restarts `units`. Three seconds later, the same invocation of each
+ * must be active, because a daemon such as sshd accepts a reload and only then exits. */
+bool copy_load(const struct copy_runner *r, const struct writer *units, struct error *why);
+/* Returns true if a linearizable read succeeds within `within_ns`. It tries at least once. */
+bool copy_reaches_cluster(const struct ctl *ctl, int64_t within_ns);
+
+#endif

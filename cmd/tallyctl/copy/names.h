@@ -1,0 +1,48 @@
+/*
+ * names.h: converts between the local paths of a copy and the keys of its shared files.
+ *
+ * A copy with one PATH shares it as NAME. With several, NAME is a directory, in which each PATH is
+ * at its default name. So /etc/ssl/key of the copy "site" has the key site/ssl/key.
+ *
+ * The functions are pure. The options must be valid, and local paths absolute.
+ */
+#ifndef TALLY_CMD_TALLYCTL_COPY_NAMES_H
+#define TALLY_CMD_TALLYCTL_COPY_NAMES_H
+
+#include "cmd/tallyctl/copy/options.h"
+
+/* KEY##NODE is the variant of KEY for one node. */
+#define COPY_VARIANT "##"
+/* The file in NAME that records the owners (owners.h). The tilde keeps machines of version 0.6.0
+ * from installing or publishing it. */
+#define COPY_OWNERS ".tallyfs-owners~"
+/* A key that is made from a path can be too long to be valid, but fits into this size. */
+#define COPY_KEY_BYTES (2 * PATH_MAX + 128)
+
+/* Returns `path` without its leading "/etc/" or "/". */
+const char *copy_default_name(const char *path);
+/* Returns true if one of two paths, or of two keys, is at or below the other. */
+bool copy_paths_overlap(const char *a, const char *b);
+/* Returns the PATH of the copy that `path` is at or below, or NULL. */
+const char *copy_top(const struct copy_options *o, const char *path);
+/* Returns true if `path` is one of the copy's PATHs. */
+bool copy_is_top(const struct copy_options *o, const char *path);
+
+/* Returns `out` with the key of a path in the copy, or with its variant if `node` is not NULL. */
+const char *copy_key(const struct copy_options *o, const char *path, const char *node,
+		     char out[COPY_KEY_BYTES]);
+/* Finds the local path for a key. Returns false if the key belongs to no PATH. *node becomes the
+ * name after "##", which is stored in `out` too, or NULL if the key is not a variant. */
+bool copy_path_of_key(const struct copy_options *o, struct span key, char out[COPY_KEY_BYTES],
+		      const char **node);
+/* Returns true if `key` is that of the copy's record of owners. */
+bool copy_is_owners_key(const struct copy_options *o, struct span key);
+/* Returns `out` with the path of a key for messages, in the mount if that is known. */
+const char *copy_shown_key(const struct copy_options *o, struct span key, char out[COPY_KEY_BYTES]);
+
+/* Returns true if a file name matches a pattern of the copy, or is one that no copy shares. */
+bool copy_excludes_name(const struct copy_options *o, const char *name);
+/* Returns true if that holds for a component of `path` below its PATH. */
+bool copy_excludes(const struct copy_options *o, const char *path);
+
+#endif

@@ -1,0 +1,384 @@
+/*
+ * The options file of a copy. Each line has the form "key = value", is empty, or is a comment that
+ * begins with "#". A key of a list may be repeated. A value is taken literally, so that a shell
+ * command needs no second level of quoting. A line that begins with a tab continues the value of
+ * the line before it, after a newline.
+ */
+#include "cmd/tallyctl/copy/options.h"
+
+#include "base/crc32c.h"
+#include "base/dir_sync.h"
+#include "base/durable_file.h"
+#include "base/path_trust.h"
+#include "cmd/lib/quantity.h"
+#include "cmd/tallyctl/copy/names.h"
+#include "cmd/tallyctl/service/service_conf.h"
+#include "store/machine/command/command.h"
+
+#include <ctype.h>
+#include <errno.h>
+#include <fcntl.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#define FILE_BYTES_MAX (1u << 20)
+#define HEADER                                                                                     \
+	"# The options of a copy; see `tallyctl help copies`. Changes apply from the next pass.\n" \
+	"# To change a path or the name, unadopt the copy and adopt it again.\n"
+
+enum option_kind { KIND_TEXT, KIND_LIST, KIND_FLAG };
+
+struct option_key {
+	const char *name;
+	size_t offset;
+	enum option_kind kind;
+	size_t count_max;
+};
+
+#define AT(field) offsetof(struct copy_options, field)
+static const struct option_key keys[] = {
+	{"path", AT(paths), KIND_LIST, COPY_PATHS_MAX},
+	{"name", AT(name), KIND_TEXT, 1},
+	{"test", AT(test), KIND_TEXT, 1},
+	{"command", AT(command), KIND_TEXT, 1},
+	{"reload", AT(reloads), KIND_LIST, CTL_RELOADS_MAX},
+	{"verify", AT(verify), KIND_TEXT, 1},
+	{"edits", AT(edits_text), KIND_TEXT, 1},
+	{"exclude", AT(excludes), KIND_LIST, CTL_EXCLUDES_MAX},
+	{"private", AT(private), KIND_FLAG, 1},
+	{"rolling", AT(rolling), KIND_FLAG, 1},
+	{"max-time", AT(max_time_text), KIND_TEXT, 1},
+	{"node", AT(node), KIND_TEXT, 1},
+	{"mountpoint", AT(mountpoint), KIND_TEXT, 1},
+	{"warning", AT(warning), KIND_TEXT, 1},
+	{0},
+};
+
+static const char *state_or(const char *otherwise)
+{
+	const char *given = getenv("TALLYCTL_STATE");
+
+	return given && *given ? given : otherwise;
+}
+
+const char *copy_state_root(void)
+{
+	return state_or("/var/lib/tallyctl");
+}
+
+const char *copy_options_directory(char out[COPY_FILE_BYTES])
+{
+	snprintf(out, COPY_FILE_BYTES, "%s/copies", state_or(SERVICE_CONF_DIR));
+	return out;
+}
+
+const char *copy_options_file(const char *id, char out[COPY_FILE_BYTES])
+{
+	snprintf(out, COPY_FILE_BYTES, "%s/copies/%s" COPY_OPTIONS_SUFFIX,
+		 state_or(SERVICE_CONF_DIR), id);
+	return out;
+}
+
+/* If the ID does not spell out the whole path, a checksum keeps it unique. */
+const char *copy_id_of_path(const char *path, char out[COPY_ID_BYTES])
+{
+	const char *at = path + 1;
+	bool exact = true;
+	size_t size = 0;
+
+	for (; *at && size < COPY_ID_BYTES - 16; at++) {
+		const bool plain = isalnum((unsigned char)*at) || *at == '_' || *at == '.';
+		out[size++] = plain ? *at : '-';
+		exact &= plain || *at == '/';
+	}
+	out[size] = '\0';
+	if (!exact || *at)
+		snprintf(out + size, COPY_ID_BYTES - size, "-%08x", crc32c(0, path, strlen(path)));
+	return out;
+}
+
+bool copy_options_fail(struct copy_options *o, const char *format, ...)
+{
+	va_list args;
+
+	va_start(args, format);
+	if (!o->problem[0])
+		vsnprintf(o->problem, sizeof(o->problem), format, args);
+	va_end(args);
+	return false;
+}
+
+/* --- checking --- */
+
+static bool is_valid_key(const char *text)
+{
+	const struct span key = {text, strlen(text)};
+
+	return command_key_valid(key) && !ctl_key_reserved(key) && !strstr(text, COPY_VARIANT);
+}
+
+static bool check_paths(struct copy_options *o)
+{
+	for (const char *const *path = o->paths; *path; path++) {
+		if (**path != '/' || !is_valid_key(*path + 1))
+			return copy_options_fail(o, "%s is not a path that can be shared", *path);
+		for (const char *const *other = o->paths; other < path; other++)
+			if (copy_paths_overlap(*path, *other) ||
+			    copy_paths_overlap(copy_default_name(*path), copy_default_name(*other)))
+				return copy_options_fail(o, "%s overlaps %s: give only one of them",
+							 *path, *other);
+	}
+	return true;
+}
+
+static bool check_edits(struct copy_options *o)
+{
+	static const char *const words[] = {
+		[EDITS_KEEP] = "keep", [EDITS_PUBLISH] = "publish", [EDITS_REVERT] = "revert"};
+
+	for (o->edits = EDITS_KEEP; o->edits <= EDITS_REVERT; o->edits++)
+		if (strcmp(o->edits_text, words[o->edits]) == 0)
+			return true;
+	return copy_options_fail(o, "edits must be keep, publish or revert, not \"%s\"",
+				 o->edits_text);
+}
+
+bool copy_options_check(struct copy_options *o)
+{
+	if (!o->edits_text)
+		o->edits_text = "keep";
+	if (!o->max_time_text)
+		o->max_time_text = "5m";
+	if (!o->paths[0] || !o->name || !o->node)
+		return copy_options_fail(o, "a path, the name and the node are required");
+	if (!is_valid_key(o->name))
+		return copy_options_fail(o, "\"%s\" is not a valid name below the mount point",
+					 o->name);
+	if (quantity_duration(o->max_time_text, &o->max_time_ns) < 0 || o->max_time_ns <= 0 ||
+	    o->max_time_ns > INT64_MAX / 2)
+		return copy_options_fail(o, "max-time must be a duration such as 30s, not \"%s\"",
+					 o->max_time_text);
+	for (const char *const *pattern = o->excludes; *pattern; pattern++)
+		if (strchr(*pattern, '/'))
+			return copy_options_fail(o, "exclude matches names, not paths such as %s",
+						 *pattern);
+	return check_paths(o) && check_edits(o) && !o->problem[0];
+}
+
+/* --- reading --- */
+
+/* Stores one value. Returns what is wrong with it, or NULL. */
+static const char *store_value(struct copy_options *o, const struct option_key *k,
+			       const char *value)
+{
+	void *field = (char *)o + k->offset;
+	size_t count = 0;
+
+	if (k->kind == KIND_FLAG) {
+		*(bool *)field = strcmp(value, "yes") == 0;
+		return *(bool *)field || strcmp(value, "no") == 0 ? NULL : "expected yes or no";
+	}
+	const char **texts = field;
+	while (count < k->count_max && texts[count])
+		count++;
+	if (count == k->count_max)
+		return "this key is given too often";
+	texts[count] = *value ? value : NULL;
+	return NULL;
+}
+
+static const char *parse_line(struct copy_options *o, const char *line)
+{
+	const size_t size = strcspn(line, " =");
+	const char *equals = line + size + strspn(line + size, " ");
+
+	if (line[strspn(line, " ")] == '\0')
+		return NULL;
+	if (*equals != '=')
+		return "expected KEY = VALUE";
+	for (const struct option_key *k = keys; k->name; k++)
+		if (strlen(k->name) == size && memcmp(k->name, line, size) == 0)
+			return store_value(o, k, equals + 1 + strspn(equals + 1, " "));
+	return "unknown key";
+}
+
+/* Terminates the line at `at`, and joins its continuation lines to it. Returns the next line. */
+static char *split_line(char *at, unsigned *number)
+{
+	const bool comment = *at == '#';
+	char *end = at;
+
+	for (; *at && (*at != '\n' || (at[1] == '\t' && !comment)); at++) {
+		*end++ = *at;
+		*number += *at == '\n';
+		at += *at == '\n';
+	}
+	char *next = at + (*at == '\n');
+	*end = '\0';
+	return next;
+}
+
+/* Continues after an error, so that the copy can still be found by its paths. */
+static void parse_text(struct copy_options *o, char *text)
+{
+	for (unsigned number = 1; *text; number++) {
+		const unsigned first = number;
+		char *next = split_line(text, &number);
+		const char *wrong = *text == '#' ? NULL : parse_line(o, text);
+		if (wrong)
+			copy_options_fail(o, "line %u: %s", first, wrong);
+		text = next;
+	}
+}
+
+static int read_text(const char *file, struct writer *out)
+{
+	char block[4096];
+	ssize_t got;
+	const int fd = open(file, O_RDONLY | O_NONBLOCK | O_CLOEXEC);
+
+	if (fd < 0)
+		return -errno;
+	while ((got = read(fd, block, sizeof(block))) > 0 && out->size < FILE_BYTES_MAX)
+		writer_raw(out, block, (size_t)got);
+	const int error = got < 0 ? -errno : got > 0 ? -EFBIG : 0;
+	close(fd);
+	writer_u8(out, '\0');
+	return error;
+}
+
+bool copy_options_read(const char *id, struct copy_options *out)
+{
+	char file[COPY_FILE_BYTES], wrong[sizeof(out->problem)];
+	struct error why;
+
+	*out = (struct copy_options){0};
+	snprintf(out->id, sizeof(out->id), "%s", id);
+	const int error = read_text(copy_options_file(id, file), &out->text);
+	if (error) {
+		copy_options_fail(out, "%s", strerror(-error));
+	} else {
+		if (strlen((char *)out->text.data) + 1 != out->text.size)
+			copy_options_fail(out, "it is not a text file");
+		parse_text(out, (char *)out->text.data);
+		if (path_trust_content(file, &why) < 0)
+			copy_options_fail(out, "%s", why.text);
+	}
+	if (!copy_options_check(out)) {
+		memcpy(wrong, out->problem, sizeof(wrong));
+		out->problem[0] = '\0';
+		copy_options_fail(out, "%s: %s; correct the file, or unadopt the copy", file,
+				  wrong);
+	}
+	return error != -ENOENT;
+}
+
+void copy_options_free(struct copy_options *o)
+{
+	writer_free(&o->text);
+}
+
+/* --- writing --- */
+
+/* Returns the value number `index` of a key, or NULL. */
+static const char *value_of(const struct copy_options *o, const struct option_key *k, size_t index)
+{
+	const void *field = (const char *)o + k->offset;
+
+	if (index >= k->count_max)
+		return NULL;
+	if (k->kind == KIND_FLAG)
+		return *(const bool *)field ? "yes" : "no";
+	return ((const char *const *)field)[index];
+}
+
+static void append(struct writer *out, const char *text)
+{
+	writer_raw(out, text, strlen(text));
+}
+
+void copy_options_encode(const struct copy_options *o, struct writer *out)
+{
+	const char *value;
+
+	for (const struct option_key *k = keys; k->name; k++) {
+		for (size_t i = 0; (value = value_of(o, k, i)); i++) {
+			append(out, k->name);
+			append(out, " = ");
+			for (value += strspn(value, " "); *value; value++)
+				append(out, *value == '\n' ? "\n\t" : (char[]){*value, '\0'});
+			append(out, "\n");
+		}
+	}
+}
+
+static json_t *value_json(const struct copy_options *o, const struct option_key *k)
+{
+	const char *value = value_of(o, k, 0);
+
+	if (k->kind == KIND_FLAG)
+		return json_boolean(value && strcmp(value, "yes") == 0);
+	if (k->kind == KIND_TEXT)
+		return ctl_json_string_or_null(value ? value : "");
+	json_t *list = json_array();
+	for (size_t i = 0; (value = value_of(o, k, i)); i++)
+		json_array_append_new(list, ctl_json_string_or_null(value));
+	return list;
+}
+
+json_t *copy_options_json(const struct copy_options *o)
+{
+	json_t *object = json_object();
+
+	for (const struct option_key *k = keys; k->name; k++) {
+		/* In the output of adopt, "path" has always been the shared path. */
+		const char *name = k->offset == AT(paths)           ? "paths"
+				   : k->offset == AT(max_time_text) ? "max_time"
+								    : k->name;
+		json_object_set_new(object, name, value_json(o, k));
+	}
+	return object;
+}
+
+static int make_directory(const char *path, mode_t mode)
+{
+	if (mkdir(path, mode) == 0)
+		return dir_sync_parent(path);
+	return errno == EEXIST ? 0 : -errno;
+}
+
+bool copy_options_write(struct copy_options *o)
+{
+	char directory[COPY_FILE_BYTES], file[COPY_FILE_BYTES], temporary[COPY_FILE_BYTES + 4];
+	struct writer text = {0};
+
+	append(&text, HEADER);
+	copy_options_encode(o, &text);
+	snprintf(temporary, sizeof(temporary), "%s.new", copy_options_file(o->id, file));
+	int error = make_directory(state_or(SERVICE_CONF_DIR), 0755);
+	if (!error)
+		error = make_directory(copy_options_directory(directory), 0700);
+	if (!error)
+		error = durable_file_replace(AT_FDCWD, temporary, file, 0600,
+					     writer_span(&text, 0, text.size));
+	writer_free(&text);
+	return !error || copy_options_fail(o, "cannot write %s: %s", file, strerror(-error));
+}
+
+void copy_quote_words(const char *const *words, struct writer *out)
+{
+	for (const char *const *word = words; *word; word++) {
+		const bool plain = **word && !strpbrk(*word, " \t\n!\"#$&'()*;<>?[\\`{|}~");
+		append(out, word == words ? "" : " ");
+		append(out, plain ? "" : "'");
+		for (const char *at = *word; *at; at++)
+			append(out, *at == '\'' ? "'\\''" : (char[]){*at, '\0'});
+		append(out, plain ? "" : "'");
+	}
+	writer_u8(out, '\0');
+}

@@ -1,0 +1,75 @@
+/*
+ * options.h: the options of a copy, and the text file that holds them.
+ *
+ * Only `adopt` and the administrator's editor write that file, and each pass reads it. It is the
+ * only source of a copy's commands, so nobody who can write the cluster can choose them.
+ */
+#ifndef TALLY_CMD_TALLYCTL_COPY_OPTIONS_H
+#define TALLY_CMD_TALLYCTL_COPY_OPTIONS_H
+
+#include "cmd/tallyctl/ctl.h"
+
+#include <limits.h>
+
+#define COPY_PATHS_MAX 64
+#define COPY_ID_BYTES 128
+#define COPY_FILE_BYTES (PATH_MAX + COPY_ID_BYTES + 32)
+#define COPY_OPTIONS_SUFFIX ".conf"
+
+enum copy_edits { EDITS_KEEP, EDITS_PUBLISH, EDITS_REVERT };
+
+/* A text that is not set is NULL, and each array ends with NULL. The pointers are borrowed from
+ * `text`, so a caller may assign its own. */
+struct copy_options {
+	char id[COPY_ID_BYTES];                /* Names the options file and the state directory. */
+	const char *paths[COPY_PATHS_MAX + 1]; /* The PATHs: absolute, and without links. */
+	const char *name;                      /* The key of the shared file or directory. */
+	const char *node;                      /* The endpoints, usually a data directory. */
+	const char *mountpoint;                /* The node's mount point. Only messages use it. */
+	const char *test;
+	const char *command; /* The words of COMMAND, quoted as for a shell. */
+	const char *reloads[CTL_RELOADS_MAX + 1];
+	const char *verify;
+	const char *edits_text;
+	const char *excludes[CTL_EXCLUDES_MAX + 1];
+	bool private;
+	bool rolling;
+	const char *max_time_text;
+	const char *warning; /* What the conversion from version 0.6.0 could not keep. */
+
+	/* copy_options_check sets these three fields. */
+	enum copy_edits edits;
+	int64_t max_time_ns;
+	/* One line that says why the copy can't be used and what to do, or an empty string. With a
+	 * problem, only `id` is certain to be set. */
+	char problem[1024];
+	struct writer text;
+};
+
+/* Returns the directory with the state of all copies: $TALLYCTL_STATE or /var/lib/tallyctl. */
+const char *copy_state_root(void);
+/* Each of these functions returns `out`. */
+const char *copy_options_directory(char out[COPY_FILE_BYTES]);
+const char *copy_options_file(const char *id, char out[COPY_FILE_BYTES]);
+/* Derives the ID of a copy from its first PATH, as "etc-nginx" from /etc/nginx. */
+const char *copy_id_of_path(const char *path, char out[COPY_ID_BYTES]);
+
+/* Reads and checks the options file of a copy. It prints nothing, but sets out->problem. Returns
+ * false if the file does not exist. After true, call copy_options_free. */
+bool copy_options_read(const char *id, struct copy_options *out);
+void copy_options_free(struct copy_options *o);
+/* Fills in the defaults, and returns true if the options are valid. Otherwise sets o->problem. */
+bool copy_options_check(struct copy_options *o);
+/* Sets o->problem, unless it is set already. Returns false. */
+bool copy_options_fail(struct copy_options *o, const char *format, ...)
+	__attribute__((format(printf, 2, 3)));
+/* Replaces the options file atomically and durably. Otherwise returns false and sets o->problem. */
+bool copy_options_write(struct copy_options *o);
+
+/* Appends the lines "key = value" of all options that are set. */
+void copy_options_encode(const struct copy_options *o, struct writer *out);
+json_t *copy_options_json(const struct copy_options *o);
+/* Appends the words as one C string for o->command, or for the user to paste into a shell. */
+void copy_quote_words(const char *const *words, struct writer *out);
+
+#endif

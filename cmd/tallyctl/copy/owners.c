@@ -1,0 +1,119 @@
+/*
+ * The record of owners. Each line has a name, a blank, and USER:GROUP:
+ *
+ *	/sites/my\040site www-data:www-data
+ *
+ * The name is escaped (base/escape.h), so a user's file name with a line break can't forge a line.
+ * Names are only ever compared in their escaped form.
+ */
+#include "cmd/tallyctl/copy/owners.h"
+
+#include "base/alloc.h"
+#include "base/escape.h"
+#include "cmd/tallyctl/ctl.h"
+
+#include <grp.h>
+#include <pwd.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+static json_t *lines_of(struct copy_owners *o)
+{
+	if (!o->lines)
+		o->lines = json_object();
+	return o->lines;
+}
+
+/* Returns the end of the escaped name that `line` begins with. */
+static char *end_of_name(char *line)
+{
+	while (*line && *line != ' ')
+		line += line[0] == '\\' && line[1] ? 2 : 1;
+	return line;
+}
+
+bool copy_owners_decode(struct copy_owners *o, struct span text)
+{
+	char *all = xstrndup(text.size ? text.data : "", text.size), *rest = NULL;
+	bool valid = strlen(all) == text.size;
+
+	for (char *line = all; valid && (line = strtok_r(line, "\n", &rest)); line = NULL) {
+		char *blank = end_of_name(line);
+		valid = line[0] == '/' && *blank && strchr(blank, ':');
+		*blank = '\0';
+		if (valid)
+			json_object_set_new_nocheck(lines_of(o), line,
+						    json_string_nocheck(blank + 1));
+	}
+	free(all);
+	return valid;
+}
+
+void copy_owners_encode(const struct copy_owners *o, struct writer *out)
+{
+	for (void *at = json_object_iter(o->lines); at; at = json_object_iter_next(o->lines, at)) {
+		const char *name = json_object_iter_key(at);
+		const json_t *owner = json_object_iter_value(at);
+		writer_raw(out, name, strlen(name));
+		writer_line(out, " %s", json_string_value(owner));
+	}
+}
+
+void copy_owners_free(struct copy_owners *o)
+{
+	json_decref(o->lines);
+	*o = (struct copy_owners){0};
+}
+
+static const char *escaped(struct span name, struct writer *out)
+{
+	escape_name(out, name.size ? name : (struct span){"/", 1});
+	writer_u8(out, '\0');
+	return (const char *)out->data;
+}
+
+const char *copy_owners_apply(struct copy_owners *o, struct span name, struct copy_file *f)
+{
+	struct writer text = {0};
+	const char *owner = json_string_value(json_object_get(o->lines, escaped(name, &text)));
+
+	writer_free(&text);
+	if (!owner)
+		return NULL;
+	if (strcmp(owner, o->last) != 0) {
+		struct override ids = {0};
+		if (override_add_owner(&ids, owner, NULL) < 0 || !ids.has_uid || !ids.has_gid)
+			return owner;
+		snprintf(o->last, sizeof(o->last), "%s", owner);
+		o->uid = ids.uid;
+		o->gid = ids.gid;
+	}
+	f->uid = o->uid;
+	f->gid = o->gid;
+	return NULL;
+}
+
+/* Writes an account's name, or its number if it has none that would be read back correctly. */
+static void account_text(const char *name, uint32_t id, char *out, size_t size)
+{
+	if (name && *name && strlen(name) < size && !strpbrk(name, ":\n") &&
+	    !ctl_number_parse(name, &(uint64_t){0}))
+		snprintf(out, size, "%s", name);
+	else
+		snprintf(out, size, "%u", id);
+}
+
+void copy_owners_set(struct copy_owners *o, struct span name, const struct copy_file *f)
+{
+	char user[200], group[200], owner[sizeof(user) + sizeof(group)];
+	struct writer text = {0};
+
+	const struct passwd *u = getpwuid(f->uid);
+	account_text(u ? u->pw_name : NULL, f->uid, user, sizeof(user));
+	const struct group *g = getgrgid(f->gid);
+	account_text(g ? g->gr_name : NULL, f->gid, group, sizeof(group));
+	snprintf(owner, sizeof(owner), "%s:%s", user, group);
+	json_object_set_new_nocheck(lines_of(o), escaped(name, &text), json_string_nocheck(owner));
+	writer_free(&text);
+}

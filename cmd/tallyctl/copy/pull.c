@@ -1,0 +1,319 @@
+/*
+ * tallyctl pull. The service follows the cluster with a watch (on_change/loop.h). It finds local
+ * edits by polling a fingerprint of the files' attributes, because inotify(7) would need a watch
+ * per directory and can overflow. Only a new fingerprint leads to a *look*, which is a pass that
+ * reads all files but runs nothing.
+ */
+#include "cmd/tallyctl/copy/pull.h"
+
+#include "base/clock.h"
+#include "cmd/tallyctl/copy/local.h"
+#include "cmd/tallyctl/copy/send.h"
+#include "cmd/tallyctl/on_change/loop.h"
+
+#include <stdio.h>
+#include <string.h>
+#include <sys/param.h>
+
+#define SECOND_NS INT64_C(1000000000)
+/* Edits are published or reverted only after the files have been unchanged for this long. */
+#define REST_NS (2 * SECOND_NS)
+/* Fingerprints take at most one part in this many of the time, however large the copy is. */
+#define SCAN_SHARE 20
+/* The intervals of looks while files keep changing or a conflict lasts, and otherwise. A failure
+ * that may be temporary is retried at the second interval. */
+#define LOOK_SOON_NS (10 * SECOND_NS)
+#define LOOK_NS (60 * SECOND_NS)
+#define UNREAD_RETRY_MS 1000
+
+struct follower {
+	struct change_loop loop;
+	struct copy_options first;   /* The options at the start, which the watch relies on. */
+	struct copy_options options; /* The last valid options, for use without the lock. */
+	const char *force;
+	struct copy_pass pass; /* The last outcome. */
+	uint64_t fingerprint;
+	uint64_t state_stamp;
+	bool dirty;         /* True if something has changed since the last look at rest. */
+	int64_t changed_ns; /* When the fingerprint was first seen. */
+	int64_t scan_ns;    /* The times of the next fingerprint, look and retry. */
+	int64_t look_ns;
+	int64_t retry_ns;
+};
+
+void copy_print_pass(const struct copy_pass *p)
+{
+	static const char *const events[] = {[COPY_OK] = "copied",
+					     [COPY_DRIFT] = "drift",
+					     [COPY_CONFLICT] = "conflict",
+					     [COPY_REFUSED] = "refused",
+					     [COPY_FAILED] = "failed"};
+
+	if (p->outcome == COPY_PENDING || p->outcome == COPY_UNREAD)
+		return;
+	ctl_json_print_line(json_pack("{s:o, s:s, s:i, s:o, s:o}", "revision",
+				      ctl_json_u64(p->revision), "event", events[p->outcome],
+				      "status", p->outcome > COPY_DRIFT ? CTL_REFUSED : CTL_DONE,
+				      "installed", ctl_json_u64(p->installed), "message",
+				      ctl_json_string_or_null(p->message)));
+	fflush(stdout);
+}
+
+static void follow_set_outcome(struct follower *f, const struct copy_pass *p)
+{
+	static const enum watcher_outcome outcomes[COPY_UNREAD + 1] = {
+		[COPY_DRIFT] = WATCHER_DRIFT,
+		[COPY_CONFLICT] = WATCHER_CONFLICT,
+		[COPY_REFUSED] = WATCHER_FAILED,
+		[COPY_FAILED] = WATCHER_FAILED};
+
+	f->pass = *p;
+	f->loop.outcome = outcomes[p->outcome];
+	snprintf(f->loop.message, sizeof(f->loop.message), "%s", p->message);
+}
+
+static bool follow_counts(const struct change_loop *l, struct span key)
+{
+	const struct follower *f = l->ctx;
+	char path[COPY_KEY_BYTES];
+
+	if (copy_is_owners_key(&f->options, key))
+		return true;
+	if (copy_path_of_key(&f->options, key, path, &(const char *){NULL}))
+		return !copy_excludes(&f->options, path);
+	/* With several PATHs, the directories above them can be renamed. */
+	for (const char *const *top = f->options.paths; *top; top++)
+		if (tree_has(key,
+			     (struct span){path, strlen(copy_key(&f->options, *top, NULL, path))}))
+			return true;
+	return false;
+}
+
+static void follow_note_change(struct follower *f)
+{
+	f->dirty = true;
+	f->look_ns = MIN(f->look_ns, clock_mono_ns() + LOOK_SOON_NS);
+}
+
+/* Takes a fingerprint. Returns true if nobody seems to be in the middle of changing the files. */
+static bool follow_is_at_rest(struct follower *f)
+{
+	const int64_t began_ns = clock_mono_ns();
+	const uint64_t fingerprint = copy_local_fingerprint(&f->options);
+	const int64_t now_ns = clock_mono_ns();
+
+	f->scan_ns = now_ns + MAX(SECOND_NS, SCAN_SHARE * (now_ns - began_ns));
+	if (fingerprint != f->fingerprint) {
+		f->fingerprint = fingerprint;
+		f->changed_ns = now_ns;
+		follow_note_change(f);
+	}
+	return now_ns - f->changed_ns >= REST_NS && !copy_local_packages_are_changing();
+}
+
+static void refuse_for_problem(const struct copy *c, struct copy_pass *p)
+{
+	p->outcome = COPY_REFUSED;
+	snprintf(p->message, sizeof(p->message), "%.500s",
+		 c->recorded || !c->locked ? c->options.problem : "the copy was unadopted");
+	if (!p->quiet)
+		ctl_message("%s", p->message);
+}
+
+static void follow_publish(struct follower *f, struct copy *c, struct copy_pass *look)
+{
+	struct copy_send request = {.unattended = true,
+				    .list = f->loop.ctl->options->json ? json_array() : NULL};
+	const int status = copy_send(f->loop.ctl, c, &request);
+
+	json_decref(request.list);
+	if (status == CTL_REFUSED && look->outcome == COPY_DRIFT && request.message[0])
+		snprintf(look->message, sizeof(look->message), "not published: %.490s",
+			 request.message);
+	if (status == CTL_DONE && request.count > 0)
+		look->outcome = COPY_PENDING;
+	/* After an outage, the next look tries again. */
+	f->dirty |= status == CTL_NO_ANSWER;
+}
+
+/*
+ * Makes a pass at the revision that has settled. Returns false if none has settled. The revision is
+ * chosen under the copy's lock, because the last holder may have published or installed newer
+ * files, and a pass at an older revision would revert them.
+ */
+static bool follow_pass(struct follower *f, struct copy_pass *p)
+{
+	struct change_loop *l = &f->loop;
+	struct copy c;
+
+	copy_lock(l->copy_id, &c);
+	const bool settled =
+		change_loop_is_quiet(l) &&
+		(!l->rolls || p->only_look || rolling_record_stop(&l->rolling, l->next - 1));
+	p->revision = l->next - 1;
+	if (settled && c.options.problem[0]) {
+		refuse_for_problem(&c, p);
+	} else if (settled) {
+		const bool at_rest = l->once || follow_is_at_rest(f);
+		p->spares_edits = !at_rest;
+		f->dirty &= !(at_rest && p->only_look);
+		copy_pass(l->ctl, &c, p);
+		if (p->only_look && p->has_edits && at_rest && c.options.edits == EDITS_PUBLISH &&
+		    c.self_edits < COPY_SELF_EDITS_MAX)
+			follow_publish(f, &c, p);
+	}
+	copy_close(&c);
+	return settled;
+}
+
+/* Brings the copy up to date. Only a failure stops a rollout. */
+static void follow_handle(struct change_loop *l)
+{
+	struct follower *f = l->ctx;
+	/* After a failure, a rollout gives no turn until the operator asks for one. */
+	struct copy_pass pass = {.force = f->force, .spares_rejected = !l->fresh && !l->rolls};
+
+	if (!follow_pass(f, &pass))
+		return;
+	if (l->rolls)
+		change_loop_end_run(l, pass.outcome != COPY_FAILED);
+	if (pass.outcome == COPY_UNREAD) {
+		l->status = l->once ? CTL_NO_ANSWER : CTL_DONE;
+		ctl_pause(UNREAD_RETRY_MS);
+		return;
+	}
+	follow_set_outcome(f, &pass);
+	if (l->ctl->options->json && !l->once)
+		copy_print_pass(&pass);
+	l->fresh = false;
+	/* The loop calls again as soon as the cluster answers. */
+	l->rolling.retries = pass.wants_retry;
+	if (!pass.wants_retry || l->once)
+		l->changed = 0;
+	f->retry_ns = clock_mono_ns() + LOOK_NS;
+	f->look_ns = MIN(f->look_ns, clock_mono_ns() + LOOK_SOON_NS);
+}
+
+/* Looks at the copy though the cluster has no news, and asks for a pass if one could succeed. */
+static void follow_idle(struct change_loop *l)
+{
+	struct follower *f = l->ctx;
+	struct copy_pass look = {.only_look = true, .quiet = true, .spares_rejected = true};
+	const uint64_t stamp = copy_state_stamp(l->copy_id);
+
+	if (clock_mono_ns() < f->scan_ns)
+		return;
+	if (stamp != f->state_stamp)
+		follow_note_change(f);
+	f->state_stamp = stamp;
+	const bool at_rest = follow_is_at_rest(f);
+	if ((!(at_rest && f->dirty) && clock_mono_ns() < f->look_ns) || !follow_pass(f, &look))
+		return;
+	const bool held = look.outcome == COPY_CONFLICT || look.outcome == COPY_REFUSED;
+	f->look_ns = clock_mono_ns() + (f->dirty || held ? LOOK_SOON_NS : LOOK_NS);
+	if (look.outcome == COPY_UNREAD || l->changed)
+		return;
+	if (look.outcome == COPY_PENDING) {
+		if (f->pass.outcome != COPY_FAILED || (!l->rolls && clock_mono_ns() >= f->retry_ns))
+			change_loop_request(l);
+	} else if (look.outcome != f->pass.outcome || strcmp(look.message, f->pass.message) != 0) {
+		ctl_message("%s", look.message[0] ? look.message : "the copy is in sync again");
+		follow_set_outcome(f, &look);
+	}
+}
+
+/* Reads the options again. A problem with them is left to the next look, which reports it. */
+static void follow_poll(struct change_loop *l)
+{
+	struct follower *f = l->ctx;
+	struct copy_options now;
+
+	if (!copy_options_read(l->copy_id, &now) && !copy_state_stamp(l->copy_id)) {
+		ctl_message("%s is no longer a copy", f->first.paths[0]);
+		l->done = true;
+		return;
+	}
+	if (now.problem[0] ? f->pass.outcome != COPY_REFUSED
+			   : !span_equal(writer_span(&now.text, 0, now.text.size),
+					 writer_span(&f->options.text, 0, f->options.text.size))) {
+		follow_note_change(f);
+		f->retry_ns = 0;
+	}
+	if (now.problem[0]) {
+		copy_options_free(&now);
+		return;
+	}
+	copy_options_free(&f->options);
+	f->options = now;
+	l->rolls = now.rolling;
+	if (strcmp(now.name, f->first.name) != 0 || strcmp(now.node, f->first.node) != 0) {
+		ctl_message("the copy has another name or node now, so this process must restart");
+		l->status = CTL_REFUSED;
+	}
+}
+
+static int follow_run(struct follower *f, struct ctl *ctl, const char *id)
+{
+	char shown[COPY_KEY_BYTES];
+	int status = CTL_REFUSED;
+
+	copy_options_read(id, &f->first);
+	copy_options_read(id, &f->options);
+	if (f->first.problem[0] || f->options.problem[0]) {
+		ctl_message("%s", f->first.problem[0] ? f->first.problem : f->options.problem);
+	} else {
+		f->loop.ctl = ctl;
+		f->loop.ctx = f;
+		f->loop.key = (struct span){f->first.name, strlen(f->first.name)};
+		f->loop.copy_id = id;
+		f->loop.rolls = f->first.rolling;
+		f->loop.initial = true;
+		status = change_loop_run(&f->loop, copy_shown_key(&f->first, f->loop.key, shown));
+	}
+	copy_options_free(&f->first);
+	copy_options_free(&f->options);
+	return status;
+}
+
+int copy_follow(struct ctl *ctl, const char *id)
+{
+	static const struct change_handler handler = {.name = "pull",
+						      .counts = follow_counts,
+						      .handle = follow_handle,
+						      .poll = follow_poll,
+						      .idle = follow_idle};
+	struct follower f = {.loop = {.handler = &handler, .settle_ns = CTL_SETTLE_DEFAULT_NS}};
+
+	return follow_run(&f, ctl, id);
+}
+
+static int pull_in_turn(struct ctl *ctl, const char *id, struct copy_pass *pass)
+{
+	static const struct change_handler handler = {
+		.name = "pull", .counts = follow_counts, .handle = follow_handle};
+	struct follower f = {.loop = {.handler = &handler, .once = true},
+			     .force = pass->force,
+			     .pass.outcome = COPY_PENDING};
+	const int status = follow_run(&f, ctl, id);
+
+	*pass = f.pass;
+	return status == CTL_DONE && pass->outcome > COPY_DRIFT ? CTL_REFUSED : status;
+}
+
+int copy_pull(struct ctl *ctl, const char *id, struct copy_pass *pass)
+{
+	struct copy c;
+	int status = CTL_REFUSED;
+
+	copy_lock(id, &c);
+	ctl_catch_interrupts();
+	if (c.options.problem[0]) {
+		refuse_for_problem(&c, pass);
+	} else {
+		outcome_register_copy(c.options.node, id, c.options.name);
+		pass->only_look = c.options.rolling;
+		status = copy_pass(ctl, &c, pass);
+	}
+	copy_close(&c);
+	return pass->outcome == COPY_PENDING ? pull_in_turn(ctl, id, pass) : status;
+}

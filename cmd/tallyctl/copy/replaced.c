@@ -1,0 +1,81 @@
+/* Keeps the local edits that a pass overwrites. */
+#include "cmd/tallyctl/copy/replaced.h"
+
+#include "base/alloc.h"
+#include "base/dir_sync.h"
+#include "cmd/tallyctl/copy/content.h"
+
+#include <dirent.h>
+#include <fcntl.h>
+#include <inttypes.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#define REPLACED "replaced"
+#define REVERTED "reverted"
+#define KEPT_FILES_MAX 100
+#define KEPT_BYTES_MAX (INT64_C(64) << 20)
+
+/* The name includes the digest, so a retry adds no further file. */
+int copy_replaced_keep(const struct copy *c, const struct copy_file *f, bool automatic)
+{
+	const char *folder = automatic ? REVERTED : REPLACED;
+	char path[PATH_MAX + 256];
+	struct writer bytes = {0};
+	struct reader digest = reader_over(f->digest, sizeof(f->digest));
+
+	if (!copy_has_content(f->mode))
+		return 0;
+	snprintf(path, sizeof(path), "%s/%s/%.200s.%016" PRIx64, c->directory, folder,
+		 strrchr(f->path, '/') + 1, reader_u64(&digest));
+	mkdirat(c->fd, folder, 0700);
+	int error = copy_content_get(c, f, &bytes);
+	if (!error)
+		error = copy_write_file(AT_FDCWD, path, &bytes, true);
+	if (!error && (error = dir_sync_parent(path)) == 0)
+		ctl_message("your %.300s is kept as %s", f->path, path);
+	writer_free(&bytes);
+	return error;
+}
+
+struct kept_file {
+	char name[NAME_MAX + 1];
+	int64_t time_ns;
+	int64_t size;
+};
+
+static int newest_first(const void *x, const void *y)
+{
+	const struct kept_file *a = x, *b = y;
+
+	return (a->time_ns < b->time_ns) - (a->time_ns > b->time_ns);
+}
+
+void copy_replaced_limit(const struct copy *c)
+{
+	DIR *dir = fdopendir(openat(c->fd, REVERTED, O_RDONLY | O_DIRECTORY | O_CLOEXEC));
+	struct kept_file *files = NULL;
+	size_t count = 0, capacity = 0;
+	int64_t bytes = 0;
+	struct stat st;
+
+	if (!dir)
+		return;
+	for (const struct dirent *d; (d = readdir(dir));) {
+		if (fstatat(dirfd(dir), d->d_name, &st, 0) < 0 || !S_ISREG(st.st_mode))
+			continue;
+		ARRAY_RESERVE(files, capacity, count + 1);
+		stpcpy(files[count].name, d->d_name);
+		files[count].time_ns = (int64_t)st.st_mtim.tv_sec * 1000000000 + st.st_mtim.tv_nsec;
+		files[count++].size = st.st_size;
+	}
+	if (count > 0)
+		qsort(files, count, sizeof(*files), newest_first);
+	for (size_t i = 0; i < count; i++)
+		if ((bytes += files[i].size) > KEPT_BYTES_MAX || i >= KEPT_FILES_MAX)
+			unlinkat(dirfd(dir), files[i].name, 0);
+	free(files);
+	closedir(dir);
+}

@@ -1,0 +1,15 @@
+/* replaced.h: keeps the local edits that a pass overwrites, in the state directory. Those of
+ * --force go to "replaced", and those of `--edits revert` to "reverted". This header is private to
+ * the folder. */
+#ifndef TALLY_CMD_TALLYCTL_COPY_REPLACED_H
+#define TALLY_CMD_TALLYCTL_COPY_REPLACED_H
+
+#include "cmd/tallyctl/copy/state.h"
+
+/* Durably saves the content of `f` (content.h), and prints where. Returns 0 or a negative errno. */
+int copy_replaced_keep(const struct copy *c, const struct copy_file *f, bool automatic);
+/* Deletes all but the newest files in "reverted". Without a limit, a user who can write a directory
+ * of the copy could fill the disk of the state. */
+void copy_replaced_limit(const struct copy *c);
+
+#endif

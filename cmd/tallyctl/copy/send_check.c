@@ -1,0 +1,231 @@
+/* The reasons for which `publish` refuses the edits of a copy. */
+#include "cmd/tallyctl/copy/send_internal.h"
+
+#include "cmd/tallyctl/copy/local.h"
+#include "cmd/tallyctl/locate/mount_table.h"
+#include "cmd/tallyctl/question.h"
+#include "cmd/tallyctl/tree/import.h"
+
+#include <stdarg.h>
+#include <stdio.h>
+#include <string.h>
+#include <sys/stat.h>
+
+int send_refuse(const struct sending *s, const char *format, ...)
+{
+	va_list args;
+
+	va_start(args, format);
+	vsnprintf(s->request->message, sizeof(s->request->message), format, args);
+	va_end(args);
+	fflush(stdout);
+	ctl_message("nothing was published: %s", s->request->message);
+	return CTL_REFUSED;
+}
+
+int send_refuse_files(const struct sending *s, struct copy_files *files, const char *what,
+		      const char *advice)
+{
+	if (files->count == 0)
+		return CTL_DONE;
+	if (files->count > 1)
+		copy_files_tell(files, what);
+	send_refuse(s, "%.200s: %s; %s", files->items[0].path, what, advice);
+	copy_files_free(files);
+	return CTL_REFUSED;
+}
+
+int send_check(const struct sending *s,
+	       bool (*unfit)(const struct sending *s, const struct copy_file *edit),
+	       const char *what, const char *advice)
+{
+	struct copy_files files = {0};
+
+	for (size_t i = 0; i < s->edits.count; i++)
+		if (unfit(s, &s->edits.items[i]))
+			copy_files_add(&files, s->edits.items[i].path, NULL);
+	return send_refuse_files(s, &files, what, advice);
+}
+
+bool send_is_single_file(const struct sending *s)
+{
+	return !s->options->paths[1] &&
+	       !copy_file_is_directory(copy_files_find(&s->local, s->options->paths[0]));
+}
+
+static bool has_bad_name(const struct sending *s, const struct copy_file *edit)
+{
+	char text[COPY_KEY_BYTES];
+	const struct span key = copy_source_key(s->options, &s->source, edit, text);
+
+	return edit->mode && (strstr(edit->path, COPY_VARIANT) || key.size > MVCC_KEY_MAX ||
+			      ctl_key_reserved(key));
+}
+
+static bool is_open_to_all(const struct sending *s, const struct copy_file *edit)
+{
+	(void)s;
+	return !S_ISLNK(edit->mode) && edit->mode & S_IWOTH;
+}
+
+/* An ACL does not travel, so on other machines its mask would become the group's permissions. */
+static bool needs_its_acl(const struct sending *s, const struct copy_file *edit)
+{
+	const struct copy_file *there = copy_files_find(&s->source.files, edit->path);
+
+	return copy_local_denied(edit) & (there ? ~there->mode : ACCESSPERMS);
+}
+
+static bool keeps_others_out(const struct copy_file *f)
+{
+	return !(f->mode & (S_ISDIR(f->mode) ? S_IXOTH : S_IROTH));
+}
+
+static bool is_new_secret(const struct sending *s, const struct copy_file *edit)
+{
+	const struct copy_file *there = copy_files_find(&s->source.files, edit->path);
+
+	if (s->options->private || !copy_has_content(edit->mode) ||
+	    copy_is_top(s->options, edit->path) || (there && copy_has_content(there->mode)))
+		return false;
+	while (edit && !keeps_others_out(edit))
+		edit = copy_files_parent(&s->local, edit->path);
+	return edit;
+}
+
+/* This can hold if only a part of the copy is sent, or if the cluster has opened the directory. */
+static bool would_be_exposed(const struct sending *s, const struct copy_file *edit)
+{
+	bool hidden_here = false;
+
+	if (!edit->mode || keeps_others_out(edit))
+		return false;
+	while ((edit = copy_files_parent(&s->local, edit->path))) {
+		const struct copy_file *there = copy_files_find(&s->edits, edit->path);
+		if (!there)
+			there = copy_files_find(&s->source.files, edit->path);
+		if (there && keeps_others_out(there))
+			return false;
+		hidden_here |= keeps_others_out(edit);
+	}
+	return hidden_here;
+}
+
+static bool has_edits_below(const struct sending *s, const char *top)
+{
+	for (size_t i = 0; i < s->edits.count; i++)
+		if (path_below(top, s->edits.items[i].path))
+			return true;
+	return false;
+}
+
+/* The directories above a PATH are not shared, so they protect nothing in the mount. */
+static int check_hidden_tops(const struct sending *s)
+{
+	char parent[PATH_MAX];
+
+	for (const char *const *top = s->options->paths; *top; top++) {
+		const struct copy_file *f = copy_files_find(&s->local, *top);
+		if (f && f->mode & S_IRWXO && has_edits_below(s, *top) &&
+		    import_closed_parent(*top, parent))
+			return send_refuse(s,
+					   "only %s keeps other users out of %s, and it is not "
+					   "shared; %srun: chmod o= %s",
+					   parent, *top,
+					   S_ISDIR(f->mode) && !s->options->private
+						   ? "use adopt --private, and first "
+						   : "",
+					   *top);
+	}
+	return CTL_DONE;
+}
+
+int send_check_edits(const struct sending *s)
+{
+	int status = send_check(s, has_bad_name, "this name is reserved or too long",
+				"rename it, or use adopt --exclude");
+
+	if (status == CTL_DONE)
+		status = send_check(s, is_open_to_all, "all users can write it",
+				    "no machine would install that, so run chmod o-w");
+	if (status == CTL_DONE)
+		status = send_check(
+			s, needs_its_acl, "its mode would allow more than its ACL does",
+			"ACLs are not shared, so narrow the mode, or use adopt --exclude");
+	if (status == CTL_DONE)
+		status =
+			send_check(s, is_new_secret, "a new private file",
+				   "share such files with adopt --private, or use adopt --exclude");
+	if (status == CTL_DONE)
+		status = send_check(s, would_be_exposed,
+				    "its directory is private here, but not in the cluster",
+				    "publish the directory too, or run chmod o= on the file");
+	return status == CTL_DONE ? check_hidden_tops(s) : status;
+}
+
+/* What this machine has published is no conflict, so that a correction can follow a rollback. */
+static bool conflicts(const struct sending *s, const struct copy_file *edit)
+{
+	const struct copy_file *there = copy_files_find(&s->source.files, edit->path);
+	const struct copy_file *sent = copy_files_find(&s->copy->sent, edit->path);
+
+	return !copy_file_same(there, copy_files_find(&s->base, edit->path)) &&
+	       !copy_file_same(there, edit) && !(sent && copy_file_same(there, sent));
+}
+
+static bool lacks_parent(const struct sending *s, const struct copy_file *edit)
+{
+	return edit->mode && !copy_is_top(s->options, edit->path) &&
+	       !copy_file_is_directory(copy_files_parent(&s->edits, edit->path)) &&
+	       !copy_file_is_directory(copy_files_parent(&s->source.files, edit->path));
+}
+
+int send_check_conflicts(const struct sending *s)
+{
+	const int status = send_check(s, lacks_parent, "the cluster has just deleted its directory",
+				      "try again");
+
+	if (status != CTL_DONE || s->ctl->options->force)
+		return status;
+	return send_check(
+		s, conflicts, "conflict: changed here and in the cluster",
+		"with `publish --force` your edits win, and with `pull --force` the cluster");
+}
+
+static size_t count_files(const struct copy_files *l, const char *top)
+{
+	size_t count = 0;
+
+	for (size_t i = 0; i < l->count; i++)
+		count += copy_has_content(l->items[i].mode) && path_below(top, l->items[i].path);
+	return count;
+}
+
+/* Such a deletion is more often the purge of a package than a wish to empty all machines. */
+int send_check_deletions(const struct sending *s)
+{
+	struct copy_files result = {0};
+	int status = CTL_DONE;
+
+	if (s->ctl->options->yes && !s->request->unattended)
+		return CTL_DONE;
+	copy_files_assign(&result, &s->source.files);
+	copy_files_update(&result, &s->edits);
+	for (const char *const *top = s->options->paths; *top && status == CTL_DONE; top++) {
+		const size_t before = count_files(&s->source.files, *top);
+		const size_t after = count_files(&result, *top);
+		if (2 * after >= before)
+			continue;
+		if (question_wanted(s->ctl) && !s->request->unattended)
+			status = question_ask(
+				s->ctl, "Leave only %zu of the %zu shared files on all machines?",
+				after, before);
+		else
+			status = send_refuse(s,
+					     "only %zu of the %zu files of %s would be left; to "
+					     "delete the others on all machines, add --yes",
+					     after, before, *top);
+	}
+	copy_files_free(&result);
+	return status;
+}

@@ -1,0 +1,50 @@
+/* send_internal.h: what the three files of `publish` share. A function that returns an int returns
+ * an enum ctl_exit, and has printed any error. */
+#ifndef TALLY_CMD_TALLYCTL_COPY_SEND_INTERNAL_H
+#define TALLY_CMD_TALLYCTL_COPY_SEND_INTERNAL_H
+
+#include "cmd/tallyctl/copy/send.h"
+#include "cmd/tallyctl/copy/source.h"
+
+struct sending {
+	struct ctl *ctl;
+	struct copy *copy;
+	const struct copy_options *options;
+	struct copy_send *request;
+	struct copy_source source;
+	struct copy_files local;
+	struct copy_files base;  /* What counts as unedited. Usually it is the copy's `base`. */
+	struct copy_files edits; /* An item with mode 0 is a deletion. */
+	struct writer owners;    /* The text of the new record of owners. */
+};
+
+/* --- send_check.c --- */
+
+/* Prints the reason for a refusal, stores it in the request, and returns CTL_REFUSED. */
+int send_refuse(const struct sending *s, const char *format, ...)
+	__attribute__((format(printf, 2, 3)));
+/* Refuses the publish if there are any `files`, and frees them. */
+int send_refuse_files(const struct sending *s, struct copy_files *files, const char *what,
+		      const char *advice);
+/* Refuses the publish if `unfit` holds for any edit. */
+int send_check(const struct sending *s,
+	       bool (*unfit)(const struct sending *s, const struct copy_file *edit),
+	       const char *what, const char *advice);
+/* Refuses edits that no machine would install, or that would let more users read a file. */
+int send_check_edits(const struct sending *s);
+/* Refuses edits that the cluster's present files contradict. */
+int send_check_conflicts(const struct sending *s);
+/* Asks or refuses if fewer than half of a PATH's files would be left. */
+int send_check_deletions(const struct sending *s);
+/* Returns true for a copy of one file, which has no record of owners. */
+bool send_is_single_file(const struct sending *s);
+
+/* --- send_commit.c --- */
+
+/* Merges the edits into s->source, and commits the result. If the shared files have changed since
+ * they were fetched, it only sets *stale. The contents must be in the state (content.h). */
+int send_commit(struct sending *s, bool *stale);
+/* Names the variants that an edit does not reach. */
+int send_warn_of_variants(const struct sending *s);
+
+#endif

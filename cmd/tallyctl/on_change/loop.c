@@ -1,0 +1,444 @@
+/*
+ * Waits until files below a path have changed, and have then stayed unchanged for a quiet period.
+ *
+ * The watch is a position in the history, so no change is lost while a command runs or the cluster
+ * is down. An endpoint that reports no changes may be lagging or partitioned. So a linearizable
+ * read confirms the quiet period before each run.
+ */
+#include "cmd/tallyctl/on_change/loop.h"
+
+#include "base/clock.h"
+
+#include <errno.h>
+#include <inttypes.h>
+#include <stdarg.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/param.h>
+
+#define LOG_PAGE 256
+#define RETRY_MS 100
+#define POLL_MS 2000
+/* A loop that runs once waits at most this long for its turn. */
+#define TURN_WAIT_NS INT64_C(1800000000000)
+/* With --rolling, a machine checks at these intervals whether it may run the command: while another
+ * machine runs it, and after it has failed on a machine. */
+#define TURN_POLL_NS INT64_C(200000000)
+#define STOP_POLL_NS INT64_C(1000000000)
+
+static __attribute__((format(printf, 2, 3))) void loop_say(const struct change_loop *l,
+							   const char *format, ...)
+{
+	char text[2 * PATH_MAX];
+	va_list args;
+
+	va_start(args, format);
+	vsnprintf(text, sizeof(text), format, args);
+	va_end(args);
+	ctl_message("%s: %s", l->handler->name, text);
+}
+
+static void loop_note(struct change_loop *l, uint64_t revision)
+{
+	l->changed = revision;
+	l->settled_ns = clock_mono_ns() + l->settle_ns;
+}
+
+/* A request alone must not lift the stop of a rollout. So a rollout looks up the last real change
+ * before it asks for its turn. */
+void change_loop_request(struct change_loop *l)
+{
+	l->missed = l->rolls;
+	loop_note(l, l->missed ? MAX(l->changed, 1) : l->next - 1);
+}
+
+/*
+ * Moves the watch past revisions that cannot be read. The gap counts as a change, because an extra
+ * run of the user's command is safer than a missed run.
+ */
+static void loop_skip_to(struct change_loop *l, uint64_t next, const char *why)
+{
+	loop_say(l, "%s; that counts as a change", why);
+	l->next = next;
+	writer_clear(&l->sub);
+	/* A restore can take revisions back. */
+	l->changed = MIN(l->changed, next - 1);
+	l->seen = next - 1;
+	l->handled = 0;
+	change_loop_request(l);
+}
+
+/*
+ * Sends a request. Returns true if l->call holds a successful response. Otherwise the failure has
+ * already been handled.
+ */
+static bool loop_call(struct change_loop *l, const struct rpc_request *r)
+{
+	client_call_done(&l->call);
+	int rc = ctl_call_interruptible(l->ctl, &l->call, r);
+	if (ctl_interrupted())
+		return false;
+	if (rc == 0 && l->call.response.error == 0)
+		return true;
+	if (rc == 0 && l->call.response.error == -ENODATA) {
+		if (r->type == REQUEST_WATCH)
+			loop_skip_to(l, l->call.response.revision,
+				     "history was compacted before it was read");
+	} else if (l->next == 0 || l->once) {
+		l->status = ctl_report_failure(l->ctl, &l->call);
+	} else {
+		/*
+		 * Retry the request after any error. Even the node's data directory is missing
+		 * while the node is being restored.
+		 */
+		if (!l->unanswered) {
+			ctl_report_failure(l->ctl, &l->call);
+			loop_say(l, "waiting for the cluster");
+		}
+		l->unanswered = true;
+		l->call.endpoint = CLIENT_ANY;
+		ctl_pause(RETRY_MS);
+	}
+	return false;
+}
+
+/* Returns true if an event calls for a run. `to` is the new key of a rename, or else empty. */
+static bool loop_counts(const struct change_loop *l, const struct kv *event, struct span to)
+{
+	return l->handler->counts(l, event->key) || (to.size > 0 && l->handler->counts(l, to));
+}
+
+/* Reads the next changes from the watch, and waits at most `wait_ms` for them. */
+static bool loop_read(struct change_loop *l, uint64_t wait_ms)
+{
+	const struct rpc_request r = {.type = REQUEST_WATCH,
+				      .flags = REQUEST_PREFIX,
+				      .key = l->key,
+				      .rev = l->next,
+				      .value = {l->sub.data, l->sub.size},
+				      .wait_ms = wait_ms};
+	const struct response *answer = &l->call.response;
+	if (!loop_call(l, &r))
+		return false;
+	for (uint32_t i = 0; i < answer->kvs_count; i++)
+		if (loop_counts(l, &answer->kvs[i], answer->kvs[i].value)) {
+			loop_note(l, answer->kvs[i].mod_revision);
+			l->fresh = true;
+		}
+	if (answer->kvs_count > 0)
+		l->seen = answer->kvs[answer->kvs_count - 1].mod_revision;
+	else if (l->next == 0 || l->partial)
+		l->seen = answer->revision - 1;
+	l->next = answer->revision;
+	writer_clear(&l->sub);
+	if (answer->next_sub > 0)
+		writer_u32(&l->sub, (uint32_t)answer->next_sub);
+	return true;
+}
+
+/* A service may have taken a failed read for a missing file, so such an outage calls for a run. */
+static void loop_check_reads(struct change_loop *l, const struct response *status)
+{
+	char text[32];
+
+	ctl_status_field(status->text, "failed_reads", text, sizeof(text));
+	const uint64_t count = strtoull(text, NULL, 10);
+	if (l->next != 0 && !l->changed &&
+	    count > (status->mount_id == l->mount ? l->failed_reads : 0)) {
+		loop_say(l, "the mount has failed reads; that counts as a change");
+		change_loop_request(l);
+	}
+	l->failed_reads = count;
+}
+
+/* Returns true if one of a mirror's paths may lie below the watched path. */
+static bool loop_is_partial(const struct change_loop *l, struct span status)
+{
+	char paths[4 * PROTOCOL_KEY_MAX], below[PROTOCOL_KEY_MAX + 2];
+
+	if (l->key.size == 0)
+		return ctl_status_is_mirror(status);
+	ctl_status_field(status, "paths", paths, sizeof(paths));
+	snprintf(below, sizeof(below), "%.*s/", (int)l->key.size, (const char *)l->key.data);
+	return strstr(paths, below);
+}
+
+bool change_loop_check_node(struct change_loop *l)
+{
+	const struct response *answer = &l->call.response;
+	if (!loop_call(l, &(struct rpc_request){.type = REQUEST_STATUS, .wants_mount_id = 1}))
+		return false;
+	if (l->rolls && ctl_status_is_mirror(answer->text)) {
+		loop_say(l, "this machine is a mirror, so it can't take turns: leave "
+			    "out --rolling, or run this on a member");
+		l->status = CTL_REFUSED;
+		return false;
+	}
+	l->partial = loop_is_partial(l, answer->text);
+	if (l->handler->reads_mount)
+		loop_check_reads(l, answer);
+	if (l->handler->reads_mount && answer->mount_id != l->mount) {
+		l->mount = answer->mount_id;
+		loop_note(l, l->changed ? l->changed : l->ran);
+		if (l->mount == PROTOCOL_UNMOUNTED)
+			loop_say(l, "waiting for the mount");
+	}
+	l->ran = 0;
+	uint64_t id = ctl_status_cluster_id(answer->text);
+	if (id && l->cluster_id && id != l->cluster_id)
+		loop_skip_to(l, answer->revision + 1, "the cluster was restored or recovered");
+	if (id)
+		l->cluster_id = id;
+	return true;
+}
+
+bool change_loop_is_quiet(struct change_loop *l)
+{
+	const struct rpc_request r = {.type = REQUEST_GET,
+				      .flags = REQUEST_PREFIX | REQUEST_KEYS_ONLY,
+				      .key = l->key,
+				      .limit = 1};
+	int64_t settled_ns = l->settled_ns;
+	if (!change_loop_check_node(l) || !loop_call(l, &r))
+		return false;
+	uint64_t newest = l->call.response.revision;
+	if (l->unanswered) {
+		loop_say(l, "the cluster answers again");
+		l->unanswered = false;
+		/*
+		 * Restart the quiet period before the next run, because writers that the outage has
+		 * blocked may continue now.
+		 */
+		loop_note(l, l->changed);
+	}
+	if (l->next > newest + 1)
+		loop_skip_to(l, newest + 1, "the cluster was restored to an earlier revision");
+	while (l->next <= newest)
+		if (!loop_read(l, 1))
+			return false;
+	/*
+	 * Check the node's mount and cluster ID again, because the node may have restarted while
+	 * the watch was read.
+	 */
+	if (l->changed && !change_loop_check_node(l))
+		return false;
+	if (l->mount == PROTOCOL_UNMOUNTED)
+		ctl_pause(RETRY_MS);
+	return l->mount != PROTOCOL_UNMOUNTED && l->settled_ns == settled_ns;
+}
+
+void change_loop_end_run(struct change_loop *l, bool succeeded)
+{
+	if (succeeded)
+		rolling_lift_stop(&l->rolling);
+	else
+		loop_say(l, "revision %" PRIu64 ": all machines stop until the next change",
+			 l->changed);
+}
+
+static void loop_report_stop(const struct change_loop *l)
+{
+	const struct rolling *r = &l->rolling;
+
+	if (l->ctl->options->json) {
+		json_t *event = json_pack("{s:o, s:s, s:i}", "revision", ctl_json_u64(l->changed),
+					  "event", "stopped", "status", CTL_REFUSED);
+		json_object_set_new(event, "node", ctl_json_string_or_null(r->failed));
+		json_object_set_new(event, "lease", ctl_json_hex(r->stop));
+		ctl_json_print_line(event);
+		fflush(stdout);
+		return;
+	}
+	loop_say(l,
+		 "revision %" PRIu64 ": stopped, because the run on %s failed or did not finish; "
+		 "change the files again, or go on with `tallyctl lease revoke %016" PRIx64 "`",
+		 l->changed, r->failed[0] ? r->failed : "another machine", r->stop);
+}
+
+/* Stores the last change that the history has in *found, if any. Returns false after a failure. */
+static bool loop_search_log(struct change_loop *l, uint64_t *found)
+{
+	struct writer query = {0};
+	struct rpc_request r = {
+		.type = REQUEST_LOG, .key = l->key, .rev = l->next - 1, .limit = LOG_PAGE};
+	const struct response *page = &l->call.response;
+	bool answered = true;
+
+	writer_u32(&query, 0);
+	writer_u64(&query, 0);
+	writer_u64(&query, 0);
+	r.value = (struct span){query.data, query.size};
+	while (!*found && (answered = loop_call(l, &r))) {
+		for (uint32_t i = 0; i < page->kvs_count && !*found; i++) {
+			const struct kv *event = &page->kvs[i];
+			struct reader value = reader_over(event->value.data, event->value.size);
+			if (loop_counts(l, event, reader_bytes(&value, PROTOCOL_KEY_MAX)))
+				*found = event->mod_revision;
+		}
+		if (!(page->flags & PROTOCOL_MORE))
+			break;
+		r.rev = page->revision;
+		writer_patch_u32(&query, 0, (uint32_t)page->next_sub);
+	}
+	writer_free(&query);
+	return answered;
+}
+
+/* Raises *found to the revision of the newest watched file. Returns false after a failure. */
+static bool loop_search_files(struct change_loop *l, uint64_t *found)
+{
+	char from[PROTOCOL_KEY_MAX];
+	struct rpc_request r = {
+		.type = REQUEST_GET, .flags = REQUEST_PREFIX | REQUEST_KEYS_ONLY, .key = l->key};
+	const struct response *page = &l->call.response;
+
+	while (loop_call(l, &r)) {
+		for (uint32_t i = 0; i < page->kvs_count; i++)
+			if (l->handler->counts(l, page->kvs[i].key))
+				*found = MAX(*found, page->kvs[i].mod_revision);
+		if (!(page->flags & PROTOCOL_MORE) || page->next.size == 0)
+			return true;
+		memcpy(from, page->next.data, page->next.size);
+		r.from = (struct span){from, page->next.size};
+	}
+	return false;
+}
+
+/*
+ * Sets l->changed to the last change that can be proved. A deletion leaves no trace once its
+ * history is compacted, so it then ends no stop. Returns false after a failure.
+ */
+static bool loop_find_last(struct change_loop *l)
+{
+	uint64_t found = 0;
+
+	if (!loop_search_log(l, &found) || (!found && !loop_search_files(l, &found)))
+		return false;
+	l->changed = MAX(l->changed, found);
+	l->missed = false;
+	return true;
+}
+
+/* Calls the handler if it is this machine's turn. Otherwise the change stays pending, and the main
+ * loop retries. */
+static void loop_act_in_turn(struct change_loop *l)
+{
+	if (l->missed && !loop_find_last(l))
+		return;
+	enum rolling_verdict verdict = rolling_try_turn(&l->rolling, l->cluster_id, l->changed);
+	bool news = verdict != l->told || l->changed != l->told_revision;
+
+	l->told = verdict;
+	l->told_revision = l->changed;
+	if (verdict == ROLLING_GO) {
+		l->handler->handle(l);
+		rolling_end_turn(&l->rolling);
+		return;
+	}
+	if (news && verdict == ROLLING_STOPPED)
+		loop_report_stop(l);
+	else if (news)
+		loop_say(l, "revision %" PRIu64 ": waiting for this machine's turn", l->changed);
+	if (l->once && verdict == ROLLING_STOPPED)
+		l->status = CTL_REFUSED;
+	l->settled_ns =
+		clock_mono_ns() + (verdict == ROLLING_STOPPED ? STOP_POLL_NS : TURN_POLL_NS);
+}
+
+/*
+ * Returns the timeout for the next long poll. It is never 0, because the node treats a request with
+ * timeout 0 as a new watch.
+ */
+static uint64_t loop_wait_ms(const struct change_loop *l)
+{
+	uint64_t most_ms = MIN(ctl_watch_wait_ms(l->ctl), l->handler->poll ? POLL_MS : UINT64_MAX);
+	int64_t left_ns = l->settled_ns - clock_mono_ns();
+	uint64_t left_ms = left_ns > 0 ? (uint64_t)left_ns / 1000000 + 1 : 1;
+	return l->changed && left_ms < most_ms ? left_ms : most_ms;
+}
+
+/* Reports to the cluster. A problem stays until the next run has ended, so a retry does not
+ * interrupt an alert. */
+static void loop_tell(struct change_loop *l)
+{
+	char stop[WATCHER_MESSAGE_MAX];
+
+	if (!l->changed && l->sub.size == 0)
+		l->handled = l->seen;
+	if (l->changed && l->told == ROLLING_STOPPED && l->told_revision == l->changed) {
+		snprintf(stop, sizeof(stop), "the run on %s has stopped the roll",
+			 l->rolling.failed[0] ? l->rolling.failed : "another machine");
+		outcome_report(&l->report, l->seen, WATCHER_FAILED, stop);
+	} else {
+		outcome_report(&l->report, l->handled,
+			       l->changed && l->outcome == WATCHER_OK ? WATCHER_WAITING
+								      : l->outcome,
+			       l->message);
+	}
+}
+
+static void loop_begin(struct change_loop *l, const char *shown)
+{
+	l->call.endpoint = CLIENT_ANY;
+	l->rolling = (struct rolling){.ctl = l->ctl, .path = l->key};
+	if (!change_loop_check_node(l) || !loop_read(l, 0))
+		return;
+	if (l->initial && !l->changed)
+		change_loop_request(l);
+	if (l->once)
+		return;
+	outcome_begin(&l->report, l->ctl, l->key, l->copy_id);
+	loop_tell(l);
+	loop_say(l, "watching %s", shown);
+}
+
+static void loop_step(struct change_loop *l)
+{
+	if (!loop_read(l, loop_wait_ms(l)))
+		return;
+	loop_tell(l);
+	if (l->changed && clock_mono_ns() < l->settled_ns)
+		return;
+	/*
+	 * Make a linearizable read even if nothing has changed. It fails on a partitioned endpoint,
+	 * and the watch then moves to another endpoint.
+	 */
+	if (!change_loop_is_quiet(l))
+		return;
+	if (l->changed)
+		(l->rolls ? loop_act_in_turn : l->handler->handle)(l);
+	loop_tell(l);
+	if (l->handler->idle && !ctl_interrupted()) {
+		l->handler->idle(l);
+		loop_tell(l);
+	}
+	l->done |= l->once && !l->changed;
+}
+
+static bool loop_continues(const struct change_loop *l)
+{
+	return l->status == CTL_DONE && !l->done && !ctl_interrupted();
+}
+
+int change_loop_run(struct change_loop *l, const char *shown)
+{
+	const int64_t limit_ns = clock_mono_ns() + TURN_WAIT_NS;
+
+	ctl_catch_interrupts();
+	loop_begin(l, shown);
+	while (loop_continues(l)) {
+		loop_step(l);
+		if (l->handler->poll)
+			l->handler->poll(l);
+		if (l->once && loop_continues(l) && clock_mono_ns() > limit_ns) {
+			loop_say(l, "this machine has got no turn: see tallyctl status");
+			l->status = CTL_NO_ANSWER;
+		}
+	}
+	/* A copy stays on record as stopped until it is unadopted, which sets `done`. */
+	outcome_end(&l->report, l->copy_id ? l->done : ctl_interrupted() != 0);
+	client_call_done(&l->call);
+	writer_free(&l->sub);
+	return l->status;
+}
