@@ -10,7 +10,6 @@
  *   recovered      that copy when it is finished, until its parts are in their places
  *   watchers       a report of each `tallyctl on-change` (cmd/tallyctl/mirror/outcome.h)
  *   kept_mount     the id of the mount that has shown this data (fs/keep/history.c)
- *   adopted        the links that an older `tallyctl adopt` made (cmd/tallyctl/setup/links.h)
  *
  * A mirror has no log, but the files `mirror`, `upstreams`, `journal` and `reserve`
  * (store/mirroring/mirror).
