@@ -252,7 +252,7 @@ static void loop_report_stop(const struct change_loop *l)
 	}
 	loop_say(l,
 		 "revision %" PRIu64 ": stopped, because the run on %s failed or did not finish; "
-		 "change the files again, or go on with `tallyctl lease revoke %016" PRIx64 "`",
+		 "change the files again, or resume with `tallyctl lease revoke %016" PRIx64 "`",
 		 l->changed, r->failed[0] ? r->failed : "another machine", r->stop);
 }
 
@@ -367,7 +367,7 @@ static void loop_tell(struct change_loop *l)
 	if (!l->changed && l->sub.size == 0)
 		l->handled = l->seen;
 	if (l->changed && l->told == ROLLING_STOPPED && l->told_revision == l->changed) {
-		snprintf(stop, sizeof(stop), "the run on %s has stopped the roll",
+		snprintf(stop, sizeof(stop), "a failure on %s has paused the rollout",
 			 l->rolling.failed[0] ? l->rolling.failed : "another machine");
 		outcome_report(&l->report, l->seen, WATCHER_FAILED, stop);
 	} else {

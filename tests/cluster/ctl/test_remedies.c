@@ -68,9 +68,9 @@ static void remedies_for_a_roll_that_has_stopped(void **state)
 	     "  $ctl --timeout 30s --endpoints $d on-change / --rolling --ttl 3 --settle 0 -- \\\n"
 	     "    sh -c 'echo >>runs; test -e mended && touch done' >>log 2>&1 & pids=\"$pids "
 	     "$!\"; done\n"
-	     "soon '[ $(grep -c watching log) = 2 ]'; mkdir $m1/d; soon 'grep \"go on with\" log "
+	     "soon '[ $(grep -c watching log) = 2 ]'; mkdir $m1/d; soon 'grep \"resume with\" log "
 	     ">said'\n"
-	     "wc -l <runs; touch mended; remedy 'go on with `' >out; soon 'test -e done'",
+	     "wc -l <runs; touch mended; remedy 'resume with `' >out; soon 'test -e done'",
 	     "1\n");
 }
 
