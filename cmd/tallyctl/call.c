@@ -15,6 +15,10 @@
 #define WAIT_MS_MIN 100
 #define WAIT_MS_MAX 30000
 
+/* A serial mirror passes a barrier only for a GET with a value. Any key will do. */
+const struct rpc_request ctl_quorum_read = {
+	.type = REQUEST_GET, .flags = REQUEST_KEYS_ONLY, .key = {"-", 1}, .value = {"-", 1}};
+
 void ctl_message(const char *format, ...)
 {
 	char text[CLIENT_WHY_MAX + 256];

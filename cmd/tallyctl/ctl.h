@@ -190,6 +190,9 @@ int ctl_call_quietly(struct ctl *ctl, struct client_call *call, const struct rpc
 /* Prints on stderr why a call has timed out or was rejected. Returns the matching exit status. */
 int ctl_report_failure(struct ctl *ctl, const struct client_call *call);
 
+/* A read that needs a quorum, even on a mirror that is mounted with consistency=serial. */
+extern const struct rpc_request ctl_quorum_read;
+
 /*
  * Returns how long an endpoint may wait for a change before it must respond to a WATCH request (a
  * long poll) of this client.

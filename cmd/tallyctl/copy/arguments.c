@@ -66,38 +66,24 @@ int copy_locate_variant(struct ctl *ctl, struct ctl_location *l)
 	return status;
 }
 
-/* Finds the copy of the first argument. *below becomes that path, or NULL for the whole copy. */
-static int find_part(const struct ctl *ctl, char id[COPY_ID_BYTES], char real[PATH_MAX],
-		     const char **below)
+/* Locks a copy, and rolls back an install that a crash has interrupted. Always call copy_close. */
+static int open_recovered(const struct ctl_options *o, const char *id, struct copy *c)
 {
-	struct copy_options o;
-	const int status = copy_find_id(ctl->args[0], id, real);
-
-	if (status != CTL_DONE)
-		return status;
-	copy_options_read(id, &o);
-	*below = copy_is_top(&o, real) ? NULL : real;
-	copy_options_free(&o);
-	return CTL_DONE;
+	if (copy_lock(id, c) && o->repair)
+		return copy_repair(c);
+	const int status = copy_options_refuse(&c->options);
+	return status == CTL_DONE && !o->dry_run ? copy_recover(o, c) : status;
 }
 
-/* Rolls back an install that a crash has interrupted, which must not wait for the node. */
+/* A rollback must not wait for the node. */
 static int recover_first(const struct ctl *ctl)
 {
-	char id[COPY_ID_BYTES], real[PATH_MAX];
+	struct copy_argument argument;
 	struct copy c;
-	int status = copy_find_id(ctl->args[0], id, real);
 
-	if (status != CTL_DONE)
-		return status;
-	if (copy_lock(id, &c) && ctl->options->repair) {
-		status = copy_repair(&c);
-	} else if (c.options.problem[0]) {
-		ctl_message("%s", c.options.problem);
-		status = CTL_REFUSED;
-	} else if (!ctl->options->dry_run) {
-		status = copy_recover(ctl->options, &c);
-	}
+	if (copy_find_argument(ctl->args[0], &argument) != CTL_DONE)
+		return CTL_REFUSED;
+	const int status = open_recovered(ctl->options, argument.id, &c);
 	copy_close(&c);
 	return status == CTL_DONE && !ctl->options->repair ? CTL_CONTINUE : status;
 }
@@ -127,20 +113,22 @@ int ctl_pull_begin(struct ctl *ctl)
 
 int ctl_pull(struct ctl *ctl)
 {
-	char id[COPY_ID_BYTES], real[PATH_MAX];
-	const char *below = NULL;
-	int status = find_part(ctl, id, real, &below);
+	struct copy_argument argument;
+	struct copy_pass pass = {0};
 
-	if (status != CTL_DONE || ctl->options->follow)
-		return status == CTL_DONE ? copy_follow(ctl, id) : status;
-	struct copy_pass pass = {.force = !ctl->options->force ? NULL : below ? below : "/"};
-	status = copy_pull(ctl, id, &pass);
+	if (copy_find_argument(ctl->args[0], &argument) != CTL_DONE)
+		return CTL_REFUSED;
+	if (ctl->options->follow)
+		return copy_follow(ctl, argument.id);
+	if (ctl->options->force)
+		pass.force = argument.is_part ? argument.path : "/";
+	const int status = copy_pull(ctl, argument.id, &pass);
 	if (ctl->options->json)
 		copy_print_pass(&pass);
 	else if (status == CTL_DONE && pass.outcome == COPY_DRIFT)
 		ctl_message("local edits stay until you run `tallyctl publish %s`, or discard them "
 			    "with `tallyctl pull %s --force`",
-			    real, real);
+			    argument.path, argument.path);
 	else if (status == CTL_DONE && pass.installed == 0 && isatty(STDOUT_FILENO))
 		printf("in sync at revision %" PRIu64 "\n", pass.revision);
 	return status;
@@ -167,16 +155,15 @@ static int refuse_whole_publish(const char *directory, struct span path)
 static int publish_copy(struct ctl *ctl)
 {
 	const struct ctl_options *o = ctl->options;
-	char id[COPY_ID_BYTES], real[PATH_MAX], shown[COPY_KEY_BYTES];
-	struct copy_send request = {0};
+	char shown[COPY_KEY_BYTES];
+	struct copy_argument argument;
 	struct copy c;
-	int status = find_part(ctl, id, real, &request.below);
 
-	if (status != CTL_DONE)
-		return status;
-	request.list = o->json ? json_array() : NULL;
-	if ((status = copy_open(id, &c)) == CTL_DONE && !o->dry_run)
-		status = copy_recover(o, &c);
+	if (copy_find_argument(ctl->args[0], &argument) != CTL_DONE)
+		return CTL_REFUSED;
+	struct copy_send request = {.below = argument.is_part ? argument.path : NULL,
+				    .list = o->json ? json_array() : NULL};
+	int status = open_recovered(o, argument.id, &c);
 	if (status == CTL_DONE && (status = copy_send(ctl, &c, &request)) == CTL_DONE)
 		copy_shown_key(&c.options, request.result.path, shown);
 	/* The lock goes first, because --wait waits for this machine's pass too. */

@@ -177,18 +177,18 @@ static void explain_no_copy(const char *real)
 	copy_list_free(&all);
 }
 
-int copy_find_id(const char *path, char id[COPY_ID_BYTES], char real[PATH_MAX])
+int copy_find_argument(const char *path, struct copy_argument *out)
 {
 	struct copy_options o;
 
-	if (!copy_find(path, &o, real)) {
-		if (copy_resolve_argument(path, real) == CTL_DONE)
-			explain_no_copy(real);
+	if (!copy_find(path, &o, out->path)) {
+		if (copy_resolve_argument(path, out->path) == CTL_DONE)
+			explain_no_copy(out->path);
 		return CTL_REFUSED;
 	}
-	memcpy(id, o.id, COPY_ID_BYTES);
-	if (!id[0])
-		ctl_message("%s", o.problem);
+	memcpy(out->id, o.id, COPY_ID_BYTES);
+	out->is_part = copy_top(&o, out->path) && !copy_is_top(&o, out->path);
+	const int status = o.id[0] ? CTL_DONE : copy_options_refuse(&o);
 	copy_options_free(&o);
-	return id[0] ? CTL_DONE : CTL_REFUSED;
+	return status;
 }

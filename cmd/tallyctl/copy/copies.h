@@ -23,7 +23,15 @@ int copy_resolve_argument(const char *path, char out[PATH_MAX]);
 /* Finds the copy that has `path` at or below one of its PATHs, and resolves the path into `real`.
  * Prints nothing. After true, the options may have a problem, and need copy_options_free. */
 bool copy_find(const char *path, struct copy_options *out, char real[PATH_MAX]);
-/* Finds only the ID of that copy. Returns an enum ctl_exit, and has printed any error. */
-int copy_find_id(const char *path, char id[COPY_ID_BYTES], char real[PATH_MAX]);
+
+/* The copy that an argument on the command line names. */
+struct copy_argument {
+	char id[COPY_ID_BYTES];
+	char path[PATH_MAX]; /* The resolved argument. */
+	bool is_part;        /* True if it is below one of the copy's PATHs. */
+};
+
+/* Works like copy_find, but returns an enum ctl_exit, and has printed any error. */
+int copy_find_argument(const char *path, struct copy_argument *out);
 
 #endif

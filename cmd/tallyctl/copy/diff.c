@@ -106,13 +106,13 @@ int copy_diff(struct ctl *ctl, const char *path)
 {
 	struct comparison d = {.ctl = ctl};
 	const struct copy *c = &d.copy;
-	char id[COPY_ID_BYTES], real[PATH_MAX];
+	struct copy_argument argument;
 	struct error why;
-	int status = copy_find_id(path, id, real);
 
-	if (status != CTL_DONE)
-		return status;
-	if ((status = copy_open_to_read(id, &d.copy)) == CTL_DONE && !c->origin)
+	if (copy_find_argument(path, &argument) != CTL_DONE)
+		return CTL_REFUSED;
+	int status = copy_open_to_read(argument.id, &d.copy);
+	if (status == CTL_DONE && !c->origin)
 		status = ctl->client ? copy_source_fetch(ctl, &c->options, 0, &d.source)
 				     : CTL_CONTINUE;
 	if (status == CTL_DONE &&
@@ -125,7 +125,7 @@ int copy_diff(struct ctl *ctl, const char *path)
 		pager_start(ctl->options);
 	if (status == CTL_DONE)
 		print_edits(&d, c->origin ? &c->base : &d.source.files,
-			    copy_is_top(&c->options, real) ? "/" : real);
+			    argument.is_part ? argument.path : "/");
 	copy_files_free(&d.local);
 	copy_source_free(&d.source);
 	copy_close(&d.copy);

@@ -121,11 +121,6 @@ bool copy_load(const struct copy_runner *r, const struct writer *units, struct e
 
 bool copy_reaches_cluster(const struct ctl *ctl, int64_t within_ns)
 {
-	/* A serial mirror passes a barrier only for a GET with a value. Any key will do. */
-	const struct rpc_request r = {.type = REQUEST_GET,
-				      .flags = REQUEST_KEYS_ONLY,
-				      .key = {"-", 1},
-				      .value = {"-", 1}};
 	const int64_t end_ns = clock_mono_ns() + within_ns;
 	struct ctl_options options = *ctl->options;
 	struct ctl probe = {.options = &options, .secret = ctl->secret};
@@ -136,7 +131,7 @@ bool copy_reaches_cluster(const struct ctl *ctl, int64_t within_ns)
 		return false;
 	for (;;) {
 		struct client_call call = {.endpoint = CLIENT_ANY};
-		answered = ctl_call_interruptible(&probe, &call, &r) == 0 &&
+		answered = ctl_call_interruptible(&probe, &call, &ctl_quorum_read) == 0 &&
 			   (call.response.error == 0 || call.response.error == -ENOENT);
 		client_call_done(&call);
 		if (answered || ctl_interrupted() || clock_mono_ns() >= end_ns)

@@ -113,6 +113,13 @@ bool copy_options_fail(struct copy_options *o, const char *format, ...)
 	return false;
 }
 
+int copy_options_refuse(const struct copy_options *o)
+{
+	if (o->problem[0])
+		ctl_message("%s", o->problem);
+	return o->problem[0] ? CTL_REFUSED : CTL_DONE;
+}
+
 /* --- checking --- */
 
 static bool is_valid_key(const char *text)

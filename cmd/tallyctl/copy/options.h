@@ -63,6 +63,8 @@ bool copy_options_check(struct copy_options *o);
 /* Sets o->problem, unless it is set already. Returns false. */
 bool copy_options_fail(struct copy_options *o, const char *format, ...)
 	__attribute__((format(printf, 2, 3)));
+/* Prints o->problem and returns CTL_REFUSED. Without a problem, returns CTL_DONE. */
+int copy_options_refuse(const struct copy_options *o);
 /* Replaces the options file atomically and durably. Otherwise returns false and sets o->problem. */
 bool copy_options_write(struct copy_options *o);
 

@@ -259,9 +259,8 @@ static int follow_run(struct follower *f, struct ctl *ctl, const char *id)
 
 	copy_options_read(id, &f->first);
 	copy_options_read(id, &f->options);
-	if (f->first.problem[0] || f->options.problem[0]) {
-		ctl_message("%s", f->first.problem[0] ? f->first.problem : f->options.problem);
-	} else {
+	if (copy_options_refuse(&f->first) == CTL_DONE &&
+	    copy_options_refuse(&f->options) == CTL_DONE) {
 		f->loop.ctl = ctl;
 		f->loop.ctx = f;
 		f->loop.key = (struct span){f->first.name, strlen(f->first.name)};

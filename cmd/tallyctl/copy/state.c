@@ -284,26 +284,13 @@ bool copy_lock(const char *id, struct copy *out)
 	return error ? state_fail(out, out->directory, error) : load(id, out);
 }
 
-static int refuse_problem(const struct copy *c)
-{
-	if (c->options.problem[0])
-		ctl_message("%s", c->options.problem);
-	return c->options.problem[0] ? CTL_REFUSED : CTL_DONE;
-}
-
-int copy_open(const char *id, struct copy *out)
-{
-	copy_lock(id, out);
-	return refuse_problem(out);
-}
-
 int copy_open_to_read(const char *id, struct copy *out)
 {
 	if (find_directory(id, out)) {
 		out->fd = open(out->directory, O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC);
 		load(id, out);
 	}
-	return refuse_problem(out);
+	return copy_options_refuse(&out->options);
 }
 
 /* The index goes first. Options without an index are a new copy, which loses no file. */

@@ -43,11 +43,9 @@ uint64_t copy_state_stamp(const char *id);
 
 /* Locks a copy, waiting up to ten minutes, and reads its options and its state. Prints no error.
  * Returns false if the state can't be used. Then, and if only the options are wrong, it sets
- * out->options.problem. Always call copy_close. */
+ * out->options.problem. Call copy_recover (pass.h) next, and always call copy_close. */
 bool copy_lock(const char *id, struct copy *out);
-/* Works like copy_lock, but prints any problem. Call copy_recover (pass.h) next. */
-int copy_open(const char *id, struct copy *out);
-/* Works like copy_open, but takes no lock. The caller must change nothing. */
+/* Works like copy_lock, but takes no lock and prints any problem. The caller changes nothing. */
 int copy_open_to_read(const char *id, struct copy *out);
 /* Makes the state durable. Writes nothing if it is unchanged. */
 int copy_save(struct copy *c);

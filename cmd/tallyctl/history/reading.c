@@ -10,14 +10,9 @@
 /* Returns true if a read barrier times out. The command itself will report any other error. */
 static bool reading_lacks_majority(struct ctl *ctl, struct client_call *call)
 {
-	/* A serial mirror passes a barrier only for a GET with a value. Any key will do. */
-	const struct rpc_request strict = {.type = REQUEST_GET,
-					   .flags = REQUEST_KEYS_ONLY,
-					   .key = {"-", 1},
-					   .value = {"-", 1}};
 	const struct rpc_request usual = {.type = REQUEST_REVISION};
 	const int error =
-		client_call(ctl->client, call, ctl->options->consistency_given ? &strict : &usual);
+		client_call(ctl->client, call, ctl->options->consistency_given ? &ctl_quorum_read : &usual);
 
 	return (error ? error : call->response.error) == -ETIMEDOUT;
 }

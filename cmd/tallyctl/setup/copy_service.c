@@ -81,10 +81,8 @@ static int unadopt(const struct ctl *ctl, const char *id, const char *path)
 		return CTL_REFUSED;
 	if (copy_lock(id, &c))
 		status = c.options.problem[0] ? copy_repair(&c) : copy_recover(ctl->options, &c);
-	if (!c.locked) {
-		ctl_message("%s", c.options.problem);
-		status = CTL_REFUSED;
-	}
+	else if (!c.locked)
+		status = copy_options_refuse(&c.options);
 	if (status == CTL_DONE && (status = copy_remove(&c)) == CTL_DONE)
 		setup_say(ctl, "%s is no longer a copy. Its files stay.", path);
 	if (status == CTL_DONE)
@@ -110,24 +108,23 @@ void copy_service_unadopt_all(const struct ctl *ctl, const char *data)
 
 int ctl_unadopt(struct ctl *ctl)
 {
-	char id[COPY_ID_BYTES], real[PATH_MAX];
+	struct copy_argument argument;
 	struct copy_options o;
-	int status = copy_find_id(ctl->args[0], id, real);
+	int status = CTL_REFUSED;
 
-	if (status != CTL_DONE)
-		return status;
-	copy_options_read(id, &o);
-	const char *top = copy_top(&o, real);
-	if (top && strcmp(top, real) != 0) {
+	if (copy_find_argument(ctl->args[0], &argument) != CTL_DONE)
+		return CTL_REFUSED;
+	copy_options_read(argument.id, &o);
+	const char *top = copy_top(&o, argument.path);
+	if (argument.is_part)
 		ctl_message("%s is only a part of the copy %s: unadopt that, or leave a name out "
 			    "with adopt --exclude",
-			    real, top);
-		status = CTL_REFUSED;
-	} else {
-		status = unadopt(ctl, id, top && !o.problem[0] ? o.paths[0] : real);
-	}
+			    argument.path, top);
+	else
+		status = unadopt(ctl, o.id, top && !o.problem[0] ? o.paths[0] : argument.path);
 	if (status == CTL_DONE && ctl->options->json)
-		ctl_json_print_line(json_pack("{s:o}", "local", ctl_json_string_or_null(real)));
+		ctl_json_print_line(
+			json_pack("{s:o}", "local", ctl_json_string_or_null(argument.path)));
 	copy_options_free(&o);
 	return status;
 }
