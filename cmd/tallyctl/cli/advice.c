@@ -20,6 +20,7 @@ static const struct guess command_guesses[] = {
 	{" commit push apply deploy import ", "save in the mount, or use tallyctl publish PATH"},
 	{" fetch sync ", "use pull PATH for a copy, or see status"},
 	{" copies adopted managed ", "use adopt without a PATH to list the copies"},
+	{" list ", "use adopt for copies, or member, mirror, token or lease list"},
 	{" discard ", "use pull PATH --force"},
 	{" abandon detach disown unmanage unshare ", "use tallyctl unadopt PATH"},
 	{" add ", "use adopt for files, token or member add"},

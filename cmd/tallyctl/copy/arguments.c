@@ -88,14 +88,32 @@ static int recover_first(const struct ctl *ctl)
 	return status == CTL_DONE && !ctl->options->repair ? CTL_CONTINUE : status;
 }
 
+/* Somebody who has copies and types only `diff` probably looks for local edits, as in git. */
+static void point_to_local_diff(void)
+{
+	struct copy_list all;
+
+	copy_list_read(&all);
+	if (all.count > 0 && all.items[0].paths[0])
+		ctl_message("this is the cluster's last save; to see unpublished edits, name a "
+			    "copy: tallyctl diff %s",
+			    all.items[0].paths[0]);
+	copy_list_free(&all);
+}
+
 int ctl_diff_begin(struct ctl *ctl)
 {
+	const char *path = ctl->args_count > 0 ? ctl->args[0] : ".";
 	struct copy_options o;
 	char real[PATH_MAX];
 
-	if (ctl->args_count != 1 || revision_arg_parse(ctl->args[0], &(struct revision_arg){0}) ||
-	    !copy_find(ctl->args[0], &o, real))
+	if (ctl->args_count > 1 || revision_arg_parse(path, &(struct revision_arg){0}))
 		return CTL_CONTINUE;
+	if (!copy_find(path, &o, real)) {
+		if (ctl->args_count == 0 && !ctl->options->json)
+			point_to_local_diff();
+		return CTL_CONTINUE;
+	}
 	copy_options_free(&o);
 	return copy_diff(ctl, real);
 }

@@ -64,7 +64,9 @@ void copy_list_free(struct copy_list *l)
 	free(l->items);
 }
 
-/* Appends one name to the resolved path `out`. With `follows`, a trusted link is resolved. */
+/* Appends one name to the resolved path `out`. With `follows`, a link is resolved if no user can
+ * replace it. path_walk asks only who owns the link, but a copy's links belong to root even in a
+ * user's directory. */
 static int resolve_step(const struct mount_table *mounts, char out[PATH_MAX], const char *name,
 			bool follows)
 {

@@ -11,6 +11,7 @@
 #include "base/alloc.h"
 #include "base/escape.h"
 #include "cmd/tallyctl/ctl.h"
+#include "cmd/tallyctl/locate/mount_table.h"
 
 #include <grp.h>
 #include <pwd.h>
@@ -73,25 +74,29 @@ static const char *escaped(struct span name, struct writer *out)
 	return (const char *)out->data;
 }
 
-const char *copy_owners_apply(struct copy_owners *o, struct span name, struct copy_file *f)
+/* Sets the IDs of `f` from "USER:GROUP". Returns false if this machine lacks one of the names. */
+static bool resolve_owner(struct copy_owners *o, const char *owner, struct copy_file *f)
 {
-	struct writer text = {0};
-	const char *owner = json_string_value(json_object_get(o->lines, escaped(name, &text)));
-
-	writer_free(&text);
-	if (!owner)
-		return NULL;
 	if (strcmp(owner, o->last) != 0) {
 		struct override ids = {0};
 		if (override_add_owner(&ids, owner, NULL) < 0 || !ids.has_uid || !ids.has_gid)
-			return owner;
+			return false;
 		snprintf(o->last, sizeof(o->last), "%s", owner);
 		o->uid = ids.uid;
 		o->gid = ids.gid;
 	}
 	f->uid = o->uid;
 	f->gid = o->gid;
-	return NULL;
+	return true;
+}
+
+const char *copy_owners_apply(struct copy_owners *o, struct span name, struct copy_file *f)
+{
+	struct writer text = {0};
+	const char *owner = json_string_value(json_object_get(o->lines, escaped(name, &text)));
+
+	writer_free(&text);
+	return !owner || resolve_owner(o, owner, f) ? NULL : owner;
 }
 
 /* Writes an account's name, or its number if it has none that would be read back correctly. */
@@ -104,16 +109,39 @@ static void account_text(const char *name, uint32_t id, char *out, size_t size)
 		snprintf(out, size, "%u", id);
 }
 
-void copy_owners_set(struct copy_owners *o, struct span name, const struct copy_file *f)
+/* Returns "USER:GROUP" as a JSON string. */
+static json_t *owner_text(uint32_t uid, uint32_t gid)
 {
 	char user[200], group[200], owner[sizeof(user) + sizeof(group)];
+
+	const struct passwd *u = getpwuid(uid);
+	account_text(u ? u->pw_name : NULL, uid, user, sizeof(user));
+	const struct group *g = getgrgid(gid);
+	account_text(g ? g->gr_name : NULL, gid, group, sizeof(group));
+	snprintf(owner, sizeof(owner), "%s:%s", user, group);
+	return json_string_nocheck(owner);
+}
+
+void copy_owners_set(struct copy_owners *o, struct span name, const struct copy_file *f)
+{
 	struct writer text = {0};
 
-	const struct passwd *u = getpwuid(f->uid);
-	account_text(u ? u->pw_name : NULL, f->uid, user, sizeof(user));
-	const struct group *g = getgrgid(f->gid);
-	account_text(g ? g->gr_name : NULL, f->gid, group, sizeof(group));
-	snprintf(owner, sizeof(owner), "%s:%s", user, group);
-	json_object_set_new_nocheck(lines_of(o), escaped(name, &text), json_string_nocheck(owner));
+	json_object_set_new_nocheck(lines_of(o), escaped(name, &text), owner_text(f->uid, f->gid));
+	writer_free(&text);
+}
+
+void copy_owners_transfer(struct copy_owners *o, struct span directory, uint32_t from,
+			  const struct copy_file *f)
+{
+	struct writer text = {0};
+	const char *top = escaped(directory, &text);
+
+	for (void *at = json_object_iter(o->lines); at; at = json_object_iter_next(o->lines, at)) {
+		struct copy_file line;
+		if (path_below(top, json_object_iter_key(at)) &&
+		    resolve_owner(o, json_string_value(json_object_iter_value(at)), &line) &&
+		    line.uid == from)
+			json_object_iter_set_new(o->lines, at, owner_text(f->uid, f->gid));
+	}
 	writer_free(&text);
 }

@@ -29,5 +29,8 @@ void copy_owners_free(struct copy_owners *o);
 const char *copy_owners_apply(struct copy_owners *o, struct span name, struct copy_file *f);
 /* Adds or replaces the line for `name`, with the owner and group of `f`. */
 void copy_owners_set(struct copy_owners *o, struct span name, const struct copy_file *f);
+/* Gives the owner and group of `f` to each line below `directory` that has the user `from`. */
+void copy_owners_transfer(struct copy_owners *o, struct span directory, uint32_t from,
+			  const struct copy_file *f);
 
 #endif

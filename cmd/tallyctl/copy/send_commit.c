@@ -4,6 +4,7 @@
 #include "base/assertion.h"
 #include "base/clock.h"
 #include "cmd/tallyctl/copy/content.h"
+#include "cmd/tallyctl/locate/mount_table.h"
 
 #include <sodium.h>
 #include <stdio.h>
@@ -108,20 +109,47 @@ static void add_directories(const struct sending *s, const struct listing *share
 	json_decref(added);
 }
 
+/* Returns the name of a file in the record of owners. It lives in `out`. */
+static struct span line_name(const struct sending *s, const struct copy_file *f,
+			     char out[COPY_KEY_BYTES])
+{
+	const size_t skip = strlen(s->options->name);
+
+	return (struct span){out + skip,
+			     copy_source_key(s->options, &s->source, f, out).size - skip};
+}
+
+/* A user who loses a directory also loses the lines of the files that are gone from it. Otherwise
+ * that user would own a file that root later creates under one of those names. */
+static void transfer_stale_lines(struct sending *s, const struct copy_file *edit)
+{
+	const struct copy_file *was = copy_files_find(&s->source.files, edit->path);
+	char key[COPY_KEY_BYTES];
+
+	if (!S_ISDIR(edit->mode) || !was || was->uid == edit->uid || was->uid == 0)
+		return;
+	copy_owners_transfer(&s->source.owners, line_name(s, edit, key), was->uid, edit);
+	for (size_t i = 0; i < s->source.files.count; i++) {
+		const struct copy_file *f = &s->source.files.items[i];
+		if (f->uid == was->uid && path_below(edit->path, f->path) &&
+		    !copy_files_find(&s->edits, f->path))
+			copy_owners_set(&s->source.owners, line_name(s, f, key), f);
+	}
+}
+
 /* No line is ever deleted, so that a file which `undo` brings back has its owner again. The record
  * is private, because it also lists the names in private directories. */
 static void add_owners(struct sending *s, const struct listing *shared, struct listing *wanted)
 {
-	const size_t skip = strlen(s->options->name);
 	struct copy_file record = {.mode = S_IFREG | 0600};
 	char key[COPY_KEY_BYTES];
 
+	for (size_t i = 0; i < s->edits.count; i++)
+		transfer_stale_lines(s, &s->edits.items[i]);
 	for (size_t i = 0; i < s->edits.count; i++) {
 		const struct copy_file *edit = &s->edits.items[i];
-		const size_t size = copy_source_key(s->options, &s->source, edit, key).size;
 		if (edit->mode)
-			copy_owners_set(&s->source.owners, (struct span){key + skip, size - skip},
-					edit);
+			copy_owners_set(&s->source.owners, line_name(s, edit, key), edit);
 	}
 	writer_clear(&s->owners);
 	copy_owners_encode(&s->source.owners, &s->owners);

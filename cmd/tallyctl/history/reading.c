@@ -11,8 +11,8 @@
 static bool reading_lacks_majority(struct ctl *ctl, struct client_call *call)
 {
 	const struct rpc_request usual = {.type = REQUEST_REVISION};
-	const int error =
-		client_call(ctl->client, call, ctl->options->consistency_given ? &ctl_quorum_read : &usual);
+	const int error = client_call(ctl->client, call,
+				      ctl->options->consistency_given ? &ctl_quorum_read : &usual);
 
 	return (error ? error : call->response.error) == -ETIMEDOUT;
 }

@@ -505,3 +505,38 @@ forced_first_publish() {
 	once -- cp $copy loaded
 	cat loaded
 }
+
+# Root takes a directory away from a user, and later creates a file that the user once had.
+lost_directory() {
+	mkdir -p $copy/home
+	touch $copy/home/early $copy/home/late $copy/home/kept
+	chown -R 4321:4321 $copy/home
+	ctl1 adopt $copy --name app >said
+	rm $copy/home/early
+	ctl1 publish $copy >said
+	rm $copy/home/late
+	chown 0:0 $copy/home
+	ctl1 publish $copy >said
+	echo secret | tee $m1/app/home/early >$m1/app/home/late
+	ctl1 pull $copy 2>said
+	echo $(cd $copy/home && stat -c %n:%u *)
+}
+
+# The journal of an interrupted install must not outlive its copy.
+damaged_state() {
+	two_trees
+	(once --verify 'kill -9 $PPID') 2>said || :
+	ls state/*/journal >said
+	echo damaged >state/app.state/index
+	$ctl unadopt $copy >said
+	ls state
+}
+
+bare_diff() {
+	mkdir $copy
+	echo old >$copy/f
+	ctl1 adopt $copy --name app >said
+	echo new >$copy/f
+	ctl1 diff 2>&1 | grep -c "tallyctl diff $copy"
+	(cd $copy && ctl1 diff | tail -n 2)
+}

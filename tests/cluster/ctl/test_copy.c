@@ -156,6 +156,24 @@ static void owners_travel_and_no_name_forges_one(void **state)
 	story(1, "owners", "xxxxx yy\nno-such-user\n");
 }
 
+static void a_user_who_loses_a_directory_gets_no_later_file(void **state)
+{
+	(void)state;
+	story(1, "lost_directory", "early:0 kept:4321 late:0\n");
+}
+
+static void unadopt_removes_a_damaged_state(void **state)
+{
+	(void)state;
+	story(1, "damaged_state", "copies\n");
+}
+
+static void diff_without_a_path_leads_to_the_local_edits(void **state)
+{
+	(void)state;
+	story(1, "bare_diff", "1\n-old\n+new\n");
+}
+
 static void several_paths_are_tested_and_installed_together(void **state)
 {
 	(void)state;
@@ -240,6 +258,11 @@ int main(void)
 			a_malformed_options_file_gives_one_line_and_changes_nothing,
 			cluster_teardown),
 		cmocka_unit_test_teardown(owners_travel_and_no_name_forges_one, cluster_teardown),
+		cmocka_unit_test_teardown(a_user_who_loses_a_directory_gets_no_later_file,
+					  cluster_teardown),
+		cmocka_unit_test_teardown(unadopt_removes_a_damaged_state, cluster_teardown),
+		cmocka_unit_test_teardown(diff_without_a_path_leads_to_the_local_edits,
+					  cluster_teardown),
 		cmocka_unit_test_teardown(several_paths_are_tested_and_installed_together,
 					  cluster_teardown),
 		cmocka_unit_test_teardown(files_that_the_command_builds_are_not_published_forever,
