@@ -9,6 +9,7 @@
 #include "store/machine/command/command.h"
 
 #include <errno.h>
+#include <fcntl.h>
 #include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
@@ -84,8 +85,13 @@ static int recover_first(const struct ctl *ctl)
 	if (copy_find_argument(ctl->args[0], &argument) != CTL_DONE)
 		return CTL_REFUSED;
 	const int status = open_recovered(ctl->options, argument.id, &c);
+	/* The service must start even so, in order to report the failure. */
+	const bool continues = ctl->options->follow ? !c.options.problem[0] : status == CTL_DONE;
+	if (continues && argument.is_part && c.origin && !copy_files_find(&c.base, argument.path) &&
+	    faccessat(AT_FDCWD, argument.path, F_OK, AT_SYMLINK_NOFOLLOW) < 0)
+		ctl_message("warning: %s: %s", argument.path, strerror(errno));
 	copy_close(&c);
-	return status == CTL_DONE && !ctl->options->repair ? CTL_CONTINUE : status;
+	return continues && !ctl->options->repair ? CTL_CONTINUE : status;
 }
 
 /* Somebody who has copies and types only `diff` probably looks for local edits, as in git. */
@@ -184,6 +190,13 @@ static int publish_copy(struct ctl *ctl)
 	int status = open_recovered(o, argument.id, &c);
 	if (status == CTL_DONE && (status = copy_send(ctl, &c, &request)) == CTL_DONE)
 		copy_shown_key(&c.options, request.result.path, shown);
+	if (status == CTL_DONE && o->confirm_s && request.count == 0 && !o->dry_run &&
+	    c.options.edits == EDITS_PUBLISH) {
+		ctl_message(
+			"no timer was set, because the service has already published all edits; "
+			"--confirm needs a copy with --edits keep");
+		status = CTL_REFUSED;
+	}
 	/* The lock goes first, because --wait waits for this machine's pass too. */
 	copy_close(&c);
 	if (status == CTL_DONE && !o->dry_run)

@@ -8,6 +8,7 @@
 #include "base/crc32c.h"
 #include "cmd/tallyctl/copy/content.h"
 #include "cmd/tallyctl/copy/local.h"
+#include "cmd/tallyctl/locate/mount_table.h"
 #include "store/machine/command/acl.h"
 
 #include <dirent.h>
@@ -214,6 +215,11 @@ static int set_attributes(const struct target *t, const struct copy_file *f, con
 		error = -ESTALE;
 	else
 		error = set_owner(f, fd);
+	/* With an ACL, a user would keep access to a directory after losing it. */
+	if (!error && S_ISDIR(f->mode) && !owner_trusted(st.st_uid) && st.st_uid != f->uid) {
+		fremovexattr(fd, ACL_ACCESS);
+		fremovexattr(fd, ACL_DEFAULT);
+	}
 	if (!error && S_ISDIR(f->mode))
 		error = set_mode(f, fd, st.st_mode & S_ISGID);
 	close(fd);

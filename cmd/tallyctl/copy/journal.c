@@ -53,6 +53,11 @@ int copy_journal_note_commands(const struct copy *c, struct writer *units)
 		       : 0;
 }
 
+void copy_journal_note_reloaded(const struct copy *c)
+{
+	renameat(c->fd, COPY_JOURNAL_RAN, c->fd, COPY_JOURNAL);
+}
+
 void copy_journal_remove(const struct copy *c)
 {
 	if (unlinkat(c->fd, COPY_JOURNAL_RAN, 0) == 0 || unlinkat(c->fd, COPY_JOURNAL, 0) == 0)

@@ -17,6 +17,8 @@ int copy_journal_write(const struct copy *c, const struct copy_files *before,
 		       const struct copy_files *after);
 /* Records that COMMAND and the reloads of `units` (load.h) are about to begin. */
 int copy_journal_note_commands(const struct copy *c, struct writer *units);
+/* Records that the commands have run with the old files, which needs no free space. */
+void copy_journal_note_reloaded(const struct copy *c);
 /* Restores the old files, except those that were edited since. *ran tells whether the commands had
  * begun, and the empty `units` gets their units. The journal stays. Returns -ENOENT if no install
  * is unfinished, and prints other errors. */

@@ -204,13 +204,17 @@ struct scan {
 	struct copy_files *files;           /* NULL if no content is to be read. */
 	uint64_t fingerprint;
 	size_t count;
+	struct local_walk walk;
 };
 
 static bool scan_skips(void *ctx, const char *name)
 {
-	const struct scan *s = ctx;
+	struct scan *s = ctx;
+	/* No such path can be shared. As an error, it would let a user block all passes. */
+	const bool too_long = strlen(s->walk.path) + strlen("/") + strlen(name) >= PATH_MAX;
 
-	return s->options && copy_excludes_name(s->options, name);
+	s->count += too_long;
+	return too_long || (s->options && copy_excludes_name(s->options, name));
 }
 
 /* A directory's times are left out, because they also change with its excluded entries. */
@@ -232,17 +236,17 @@ static int scan_visit(void *ctx, const char *path, int fd, const struct stat *st
 
 static int scan_tree(struct scan *s, const char *top, struct error *why)
 {
-	struct local_walk walk = {
-		.skips = scan_skips, .visit = scan_visit, .ctx = s, .only_stat = !s->files};
 	const char *last;
 	const int dir = copy_local_parent(top, &last);
 
 	if (dir < 0)
 		return dir == -ENOENT ? 0 : local_fail(top, dir, why);
-	snprintf(walk.path, sizeof(walk.path), "%s", top);
-	const int error = local_walk(&walk, dir, last);
+	s->walk = (struct local_walk){
+		.skips = scan_skips, .visit = scan_visit, .ctx = s, .only_stat = !s->files};
+	snprintf(s->walk.path, sizeof(s->walk.path), "%s", top);
+	const int error = local_walk(&s->walk, dir, last);
 	close(dir);
-	return error ? local_fail(walk.path, error, why) : 0;
+	return error ? local_fail(s->walk.path, error, why) : 0;
 }
 
 int copy_local_scan_all(const char *top, struct copy_files *out, struct error *why)

@@ -143,16 +143,15 @@ static bool check_paths(struct copy_options *o)
 	return true;
 }
 
-static bool check_edits(struct copy_options *o)
+bool copy_edits_parse(const char *text, enum copy_edits *out)
 {
 	static const char *const words[] = {
 		[EDITS_KEEP] = "keep", [EDITS_PUBLISH] = "publish", [EDITS_REVERT] = "revert"};
 
-	for (o->edits = EDITS_KEEP; o->edits <= EDITS_REVERT; o->edits++)
-		if (strcmp(o->edits_text, words[o->edits]) == 0)
+	for (*out = EDITS_KEEP; *out <= EDITS_REVERT; ++*out)
+		if (strcmp(text, words[*out]) == 0)
 			return true;
-	return copy_options_fail(o, "edits must be keep, publish or revert, not \"%s\"",
-				 o->edits_text);
+	return false;
 }
 
 bool copy_options_check(struct copy_options *o)
@@ -174,18 +173,24 @@ bool copy_options_check(struct copy_options *o)
 		if (strchr(*pattern, '/'))
 			return copy_options_fail(o, "exclude matches names, not paths such as %s",
 						 *pattern);
-	return check_paths(o) && check_edits(o) && !o->problem[0];
+	if (!copy_edits_parse(o->edits_text, &o->edits))
+		return copy_options_fail(o, "edits must be keep, publish or revert, not \"%s\"",
+					 o->edits_text);
+	return check_paths(o) && !o->problem[0];
 }
 
 /* --- reading --- */
 
 /* Stores one value. Returns what is wrong with it, or NULL. */
-static const char *store_value(struct copy_options *o, const struct option_key *k,
-			       const char *value)
+static const char *store_value(struct copy_options *o, const struct option_key *k, char *value)
 {
 	void *field = (char *)o + k->offset;
 	size_t count = 0;
 
+	/* A pattern with an unseen blank would exclude nothing. */
+	for (size_t end = strlen(value);
+	     k->kind != KIND_TEXT && end-- > 0 && strchr(" \t\r", value[end]);)
+		value[end] = '\0';
 	if (k->kind == KIND_FLAG) {
 		*(bool *)field = strcmp(value, "yes") == 0;
 		return *(bool *)field || strcmp(value, "no") == 0 ? NULL : "expected yes or no";
@@ -199,10 +204,10 @@ static const char *store_value(struct copy_options *o, const struct option_key *
 	return NULL;
 }
 
-static const char *parse_line(struct copy_options *o, const char *line)
+static const char *parse_line(struct copy_options *o, char *line)
 {
 	const size_t size = strcspn(line, " =");
-	const char *equals = line + size + strspn(line + size, " ");
+	char *equals = line + size + strspn(line + size, " ");
 
 	if (line[strspn(line, " ")] == '\0')
 		return NULL;

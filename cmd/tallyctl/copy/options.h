@@ -58,6 +58,8 @@ const char *copy_id_of_path(const char *path, char out[COPY_ID_BYTES]);
  * false if the file does not exist. After true, call copy_options_free. */
 bool copy_options_read(const char *id, struct copy_options *out);
 void copy_options_free(struct copy_options *o);
+/* Returns false unless `text` is "keep", "publish" or "revert". */
+bool copy_edits_parse(const char *text, enum copy_edits *out);
 /* Fills in the defaults, and returns true if the options are valid. Otherwise sets o->problem. */
 bool copy_options_check(struct copy_options *o);
 /* Sets o->problem, unless it is set already. Returns false. */

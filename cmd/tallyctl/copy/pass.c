@@ -33,6 +33,7 @@ struct pass {
 	bool checks_cluster; /* True if the cluster must still be reachable after the commands. */
 	bool rejects;        /* True if the new files themselves have caused the failure. */
 	bool cut_off;        /* True if the failure is that the cluster was not reachable. */
+	bool unloadable;     /* True if the commands have failed after the rollback too. */
 	int read_status;     /* The enum ctl_exit of the last request to the node. */
 };
 
@@ -108,34 +109,36 @@ static int restore_old(const struct copy *c, bool *ran, struct writer *units)
 	return error;
 }
 
-/* Works like copy_recover. *loaded becomes true if the commands succeed with the old files. */
-static int roll_back(const struct ctl_options *o, struct copy *c, bool *loaded)
+/* Works like copy_recover. *ran tells whether it has run the commands, and *loaded whether they
+ * have succeeded with the old files. */
+static int roll_back(const struct ctl_options *o, struct copy *c, bool *ran, bool *loaded)
 {
 	struct writer units = {0};
 	struct error why;
-	bool ran;
-	const int error = restore_old(c, &ran, &units);
+	const int error = restore_old(c, ran, &units);
 
-	if (!error && ran)
+	if (!error && *ran)
 		*loaded = load_old(o, c, &units, &why);
 	writer_free(&units);
 	if (error)
 		return error == -ENOENT ? CTL_DONE : CTL_REFUSED;
-	if (ran && !*loaded && ctl_interrupted())
+	if (*ran && !*loaded && ctl_interrupted())
 		return CTL_REFUSED;
-	if (ran && !*loaded)
+	if (*ran && !*loaded)
 		ctl_message("with the last good files too, %s", why.text);
 	if (c->good.count > 0)
 		copy_files_assign(&c->base, &c->good);
 	int status = copy_save(c);
 	if (status == CTL_DONE)
 		copy_journal_remove(c);
+	else
+		copy_journal_note_reloaded(c);
 	return status;
 }
 
 int copy_recover(const struct ctl_options *o, struct copy *c)
 {
-	return roll_back(o, c, &(bool){false});
+	return roll_back(o, c, &(bool){false}, &(bool){false});
 }
 
 int copy_repair(const struct copy *c)
@@ -155,31 +158,48 @@ static bool pass_read(struct pass *p, int status)
 	return status == CTL_DONE;
 }
 
-/* Returns true if the shared files differ from those that this machine knows. */
+static bool pass_fetch(struct pass *p)
+{
+	const struct copy *c = p->copy;
+	struct copy_pass *r = p->result;
+
+	if (r->only_revert) {
+		copy_files_assign(&p->source.files, &c->base);
+		p->source.origin = c->origin;
+		return true;
+	}
+	if (!pass_read(p, copy_source_fetch(p->ctl, &c->options, r->revision, &p->source)))
+		return false;
+	r->revision = p->source.revision;
+	return !p->source.refusal[0] || pass_end(p, COPY_REFUSED, "%s", p->source.refusal);
+}
+
 static bool pass_has_news(const struct pass *p)
 {
-	const struct copy_files *base = &p->copy->base, *shared = &p->source.files;
+	const struct copy_files *good = &p->copy->good, *shared = &p->source.files;
 
 	for (size_t i = 0; i < shared->count; i++)
 		if (!copy_file_same(&shared->items[i],
-				    copy_files_find(base, shared->items[i].path)))
+				    copy_files_find(good, shared->items[i].path)))
 			return true;
-	for (size_t i = 0; i < base->count; i++)
-		if (!copy_files_find(shared, base->items[i].path) &&
-		    !copy_excludes(&p->copy->options, base->items[i].path))
+	for (size_t i = 0; i < good->count; i++)
+		if (!copy_files_find(shared, good->items[i].path) &&
+		    !copy_excludes(&p->copy->options, good->items[i].path))
 			return true;
 	return false;
 }
 
-/* With `--edits revert`, news is never held back, or a user who keeps editing could block it. */
-static const char *pass_force(const struct pass *p)
+/* With `--edits revert`, news does not wait until the files are at rest, or a file that keeps
+ * changing would block it. The edits of other files are then reverted later. */
+static void pass_choose_force(struct pass *p)
 {
 	const struct copy *c = p->copy;
-	const bool spares = p->result->spares_edits || c->self_edits >= COPY_SELF_EDITS_MAX;
+	const struct copy_pass *r = p->result;
+	const bool reverts = c->options.edits == EDITS_REVERT && c->origin;
+	const bool spares = r->spares_edits || c->self_edits >= COPY_SELF_EDITS_MAX;
 
-	if (c->options.edits == EDITS_REVERT && c->origin && (!spares || pass_has_news(p)))
-		return "/";
-	return p->result->force;
+	p->plan.force = r->only_revert || (reverts && (!spares || r->has_news)) ? "/" : r->force;
+	p->plan.spares_files = spares && !r->only_revert && !r->force;
 }
 
 static bool pass_check_top(struct pass *p, const char *top)
@@ -214,17 +234,16 @@ static bool pass_plan(struct pass *p)
 	const struct copy *c = p->copy;
 	struct error why;
 
-	if (!pass_read(p, copy_source_fetch(p->ctl, &c->options, p->result->revision, &p->source)))
+	if (!pass_fetch(p))
 		return false;
-	p->result->revision = p->source.revision;
-	if (p->source.refusal[0])
-		return pass_end(p, COPY_REFUSED, "%s", p->source.refusal);
 	if (copy_source_compare(c, &p->source, &p->plan.have, &why) < 0)
 		return pass_end(p, COPY_REFUSED, "%s", why.text);
 	for (const char *const *top = c->options.paths; *top; top++)
 		if (!pass_check_top(p, *top))
 			return false;
-	return copy_plan_make(c, &p->source, pass_force(p), &p->plan, &why) == 0 ||
+	p->result->has_news = pass_has_news(p);
+	pass_choose_force(p);
+	return copy_plan_make(c, &p->source, &p->plan, &why) == 0 ||
 	       pass_end(p, COPY_REFUSED, "%s", why.text);
 }
 
@@ -236,10 +255,8 @@ static bool pass_hold(struct pass *p)
 	const char *why = "changed both here and in the cluster";
 
 	if (copy_local_is_locked(first))
-		return pass_end(p, COPY_CONFLICT,
-				"held back by a conflict: another program has locked %s",
-				first->path);
-	if (c->origin != p->source.origin)
+		why = "another program has locked it, and the cluster has changed it";
+	else if (c->origin != p->source.origin)
 		why = c->origin ? "differs, and the cluster was restored or this node renamed"
 				: "differs from the shared files, or is only on this machine";
 	if (!p->result->quiet)
@@ -321,7 +338,8 @@ static bool pass_gather(struct pass *p)
 					"%s is too large to be kept: move it away", have->path);
 		if ((changes || same) && !pass_stored(p, copy_content_put_local(c, have)))
 			return false;
-		if (!same && want && copy_has_content(want->mode) && !pass_download(p, want))
+		if (!same && want && copy_has_content(want->mode) && !p->result->only_revert &&
+		    !pass_download(p, want))
 			return false;
 	}
 	return pass_stored(p, copy_content_sync(c));
@@ -351,18 +369,19 @@ static bool pass_prepare(struct pass *p)
 	struct copy *c = p->copy;
 
 	/* On a member, fetching the files was a linearizable read. A mirror serves them alone. */
-	p->checks_cluster = (c->options.command || c->options.reloads[0]) &&
-			    (!p->source.mirror || copy_reaches_cluster(p->ctl, 0));
+	if (!p->result->only_revert)
+		p->checks_cluster = (c->options.command || c->options.reloads[0]) &&
+				    (!p->source.mirror || copy_reaches_cluster(p->ctl, 0));
 	if (c->options.test && p->plan.changes.count > 0 &&
 	    !copy_view_test(c, &p->plan.changes, pass_test, p)) {
 		ctl_message("nothing was installed in %s", c->options.paths[0]);
 		return false;
 	}
-	if (c->options.edits == EDITS_REVERT)
+	const bool automatic = c->options.edits == EDITS_REVERT && !p->result->force;
+	if (automatic)
 		copy_replaced_limit(c);
 	for (size_t i = 0; i < p->plan.replaced.count; i++)
-		if (!pass_stored(p, copy_replaced_keep(c, &p->plan.replaced.items[i],
-						       !p->result->force)))
+		if (!pass_stored(p, copy_replaced_keep(c, &p->plan.replaced.items[i], automatic)))
 			return false;
 	if (!pass_save(p) ||
 	    !pass_stored(p, copy_journal_write(c, &p->plan.before, &p->plan.after)))
@@ -429,7 +448,8 @@ static bool pass_commit(struct pass *p)
 
 	copy_files_assign(&c->good, &p->source.files);
 	copy_files_assign(&c->base, &p->source.files);
-	copy_files_free(&c->sent);
+	if (!p->result->only_revert)
+		copy_files_free(&c->sent);
 	c->origin = p->source.origin;
 	c->installs += p->plan.runs;
 	if (!p->plan.runs && p->plan.edits.count == 0)
@@ -442,13 +462,27 @@ static bool pass_fail(struct pass *p)
 {
 	struct copy_pass *r = p->result;
 	const bool interrupted = ctl_interrupted();
-	bool loaded = false;
-	const int status = roll_back(p->ctl->options, p->copy, &loaded);
+	bool ran = false, loaded = false;
+	const int status = roll_back(p->ctl->options, p->copy, &ran, &loaded);
 
+	p->unloadable = ran && !loaded;
 	/* If the commands fail with the old files too, the new ones may not be at fault. */
-	if (!interrupted && (p->rejects || p->cut_off || loaded))
+	if (!interrupted && r->has_news && !r->only_revert && (p->rejects || p->cut_off || loaded))
 		r->wants_retry = !copy_reject(p->copy, &p->source.files, p->cut_off, r->message);
 	return status == CTL_DONE;
+}
+
+static void pass_say_installed(const struct pass *p)
+{
+	const struct copy_pass *r = p->result;
+	const char *const *paths = p->copy->options.paths;
+
+	if (r->only_revert)
+		ctl_message("reverted the local edits in %s", paths[0]);
+	else
+		ctl_message("revision %" PRIu64 ": installed %zu change%s in %s%s", r->revision,
+			    r->installed, r->installed == 1 ? "" : "s", paths[0],
+			    paths[1] ? " and the copy's other paths" : "");
 }
 
 static void pass_act(struct pass *p)
@@ -465,29 +499,69 @@ static void pass_act(struct pass *p)
 		return;
 	} else {
 		copy_journal_remove(c);
-		copy_forget_rejection(c);
+		if (!r->only_revert)
+			copy_forget_rejection(c);
 		r->installed = p->plan.changes.count;
-		ctl_message("revision %" PRIu64 ": installed %zu change%s in %s%s", r->revision,
-			    r->installed, r->installed == 1 ? "" : "s", c->options.paths[0],
-			    c->options.paths[1] ? " and the copy's other paths" : "");
+		pass_say_installed(p);
 	}
 	copy_content_prune(c);
 }
 
+static void pass_run(struct pass *p)
+{
+	const struct copy_options *o = &p->copy->options;
+
+	p->runner = (struct copy_runner){p->ctl->options, o, o->max_time_ns};
+	p->result->has_news = true;
+	if (copy_recover(p->ctl->options, p->copy) != CTL_DONE)
+		pass_end(p, COPY_FAILED, "the rollback in %s can't be finished: is a disk full?",
+			 o->paths[0]);
+	else if (pass_plan(p) && pass_judge(p))
+		pass_act(p);
+}
+
+static void pass_free(struct pass *p)
+{
+	copy_plan_free(&p->plan);
+	copy_source_free(&p->source);
+}
+
+/*
+ * A reload also loads the local edits, and a rollback leaves them in place. So a draft can keep
+ * sshd down or the firewall closed, although nobody has published it. If the machine is still
+ * broken, this tries the last good files alone. Should that fail too, the edits return.
+ */
+static void pass_rescue(struct pass *p)
+{
+	struct copy *c = p->copy;
+	struct copy_pass *r = p->result, result = {.only_revert = true, .revision = r->revision};
+	struct pass rescue = {
+		.ctl = p->ctl, .copy = c, .result = &result, .checks_cluster = p->cut_off};
+
+	if (c->good.count == 0 || p->plan.edits.count + p->plan.replaced.count == 0 ||
+	    ctl_interrupted() ||
+	    !(p->unloadable || (p->cut_off && !copy_reaches_cluster(p->ctl, RECONNECT_NS))))
+		return;
+	pass_run(&rescue);
+	pass_free(&rescue);
+	if (result.installed == 0 || c->options.edits == EDITS_REVERT)
+		return;
+	/* The failure stays on record, because the author of the edits must hear of this. */
+	pass_end(p, COPY_FAILED,
+		 "local edits broke the reload, and were moved to %s/replaced; to continue: "
+		 "tallyctl pull %s",
+		 c->directory, c->options.paths[0]);
+	r->wants_retry = !copy_reject(c, &p->source.files, false, r->message);
+}
+
 int copy_pass(struct ctl *ctl, struct copy *c, struct copy_pass *result)
 {
-	struct pass p = {.ctl = ctl,
-			 .copy = c,
-			 .result = result,
-			 .runner = {ctl->options, &c->options, c->options.max_time_ns}};
+	struct pass p = {.ctl = ctl, .copy = c, .result = result};
 
-	if (copy_recover(ctl->options, c) != CTL_DONE)
-		pass_end(&p, COPY_FAILED, "an unfinished install in %s can't be rolled back",
-			 c->options.paths[0]);
-	else if (pass_plan(&p) && pass_judge(&p))
-		pass_act(&p);
-	copy_plan_free(&p.plan);
-	copy_source_free(&p.source);
+	pass_run(&p);
+	if (!result->only_revert)
+		pass_rescue(&p);
+	pass_free(&p);
 	if (result->outcome == COPY_UNREAD)
 		return p.read_status;
 	return result->outcome <= COPY_PENDING ? CTL_DONE : CTL_REFUSED;

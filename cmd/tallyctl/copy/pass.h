@@ -20,6 +20,8 @@ struct copy_pass {
 	const char *force; /* The path at and below which the shared files win, or NULL. */
 	/* With `--edits revert`, leave local edits alone unless the shared files have changed. */
 	bool spares_edits;
+	/* Only discard the local edits. The pass then reads nothing from the cluster. */
+	bool only_revert;
 	bool spares_rejected; /* Do not try files again that were rejected (copy_reject). */
 	bool only_look;       /* Stop with COPY_PENDING before any command or install. */
 	bool quiet;           /* Do not print the outcome. */
@@ -27,6 +29,7 @@ struct copy_pass {
 
 	enum copy_outcome outcome;
 	bool wants_retry;  /* True if the failure may have been an outage, and is to be retried. */
+	bool has_news;     /* False if the shared files are known to be the last good ones. */
 	bool has_edits;    /* True if there are local edits that `publish` could send. */
 	size_t installed;  /* The number of local files that have changed. */
 	char message[512]; /* The reason for the outcome, or the failed command's output. */

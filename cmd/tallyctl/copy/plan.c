@@ -11,18 +11,20 @@
 struct planner {
 	const struct copy *copy;
 	const struct copy_source *source;
-	const char *force;
 	/* False in the first pass and after a restore, when `base` says nothing about the shared
 	 * files. Each difference is then a change, and each local file that it touches an edit. */
 	bool related;
 	struct copy_plan *plan;
+	struct copy_files spared; /* The local files and directories that even force leaves. */
 };
 
 /* Force also covers the missing directories above its path, without which it could do nothing. */
 static bool shared_wins(const struct planner *n, const struct copy_file *have)
 {
-	return n->force && (path_below(n->force, have->path) ||
-			    (!have->mode && path_below(have->path, n->force)));
+	const char *force = n->plan->force;
+
+	return force &&
+	       (path_below(force, have->path) || (!have->mode && path_below(have->path, force)));
 }
 
 static bool takes_shared(const struct planner *n, const struct copy_file *have,
@@ -65,15 +67,15 @@ static void plan_path(const struct planner *n, const struct copy_file *have)
 	const struct copy_file *base = copy_files_find(&c->base, path);
 	const struct copy_file *good = copy_files_find(&c->good, path);
 	const bool differs = !copy_file_same(have, want);
-	const bool edited = differs && (!copy_file_same(have, base) || !n->related) &&
-			    (c->origin || have->mode);
+	const bool unedited = copy_file_same(have, base);
+	const bool edited = differs && (!unedited || !n->related) && (c->origin || have->mode);
 	const bool in_the_way = copy_files_find(&p->in_the_way, path);
-	/* A file that is too large to be kept stays as an edit, so that it blocks no other. */
-	const bool stays = !want && !in_the_way && have->size > PROTOCOL_VALUE_MAX;
+	const bool stays = !in_the_way && copy_files_find(&n->spared, path);
 	const bool changes = differs && !stays && (in_the_way || takes_shared(n, have, want));
 	const bool wins = !stays && shared_wins(n, have);
+	/* The cluster has this file, but it has not been loaded here. It may be the bad one. */
 	const bool published =
-		c->good.count > 0 && copy_file_same(have, base) && !copy_file_same(base, good);
+		c->good.count > 0 && !copy_file_same(have, good) && (!differs || unedited);
 
 	if (!want && !in_the_way && copy_excludes(&c->options, path))
 		return;
@@ -105,6 +107,27 @@ static int find_in_the_way(const struct planner *n, struct error *why)
 	}
 	copy_files_merge(&p->have, &p->in_the_way);
 	return error;
+}
+
+/* A file that is too large to be kept stays as an edit, so that it blocks no other. The directories
+ * above a spared file stay too, or each pass would try again to remove them. */
+static void find_spared(struct planner *n)
+{
+	const struct copy_files *local = &n->plan->have, *shared = &n->source->files;
+
+	for (size_t i = 0; i < local->count; i++) {
+		const struct copy_file *f = &local->items[i];
+		const struct copy_file *want = copy_files_find(shared, f->path);
+		const bool news = !copy_file_same(want, copy_files_find(&n->copy->base, f->path));
+		if ((want || f->size <= PROTOCOL_VALUE_MAX) &&
+		    (!n->plan->spares_files || news || !copy_has_content(f->mode)))
+			continue;
+		do
+			copy_files_add(&n->spared, f->path, NULL);
+		while ((f = copy_files_parent(local, f->path)) &&
+		       !copy_files_find(shared, f->path));
+	}
+	copy_files_sort(&n->spared);
 }
 
 static bool user_can_replace(const char *path)
@@ -162,11 +185,12 @@ static void add_missing(struct copy_files *have, const struct copy_files *others
 	copy_files_free(&missing);
 }
 
-int copy_plan_make(const struct copy *c, const struct copy_source *s, const char *force,
-		   struct copy_plan *p, struct error *why)
+int copy_plan_make(const struct copy *c, const struct copy_source *s, struct copy_plan *p,
+		   struct error *why)
 {
-	const struct planner n = {c, s, force, c->origin == s->origin, p};
+	struct planner n = {.copy = c, .source = s, .related = c->origin == s->origin, .plan = p};
 
+	find_spared(&n);
 	add_missing(&p->have, &c->good);
 	add_missing(&p->have, &c->base);
 	add_missing(&p->have, &s->files);
@@ -177,6 +201,7 @@ int copy_plan_make(const struct copy *c, const struct copy_source *s, const char
 		error = check_opened_directory(&n, &p->changes.items[i], why);
 	/* What this machine has published before its first good pass is not loaded yet. */
 	p->runs |= c->good.count == 0 && c->sent.count > 0;
+	copy_files_free(&n.spared);
 	return error;
 }
 

@@ -36,9 +36,10 @@ struct follower {
 	uint64_t state_stamp;
 	bool dirty;         /* True if something has changed since the last look at rest. */
 	int64_t changed_ns; /* When the fingerprint was first seen. */
-	int64_t scan_ns;    /* The times of the next fingerprint, look and retry. */
+	int64_t scan_ns; /* The times of the next fingerprint, look, retry and separate revert. */
 	int64_t look_ns;
 	int64_t retry_ns;
+	int64_t revert_ns;
 };
 
 void copy_print_pass(const struct copy_pass *p)
@@ -127,6 +128,11 @@ static void follow_publish(struct follower *f, struct copy *c, struct copy_pass 
 	const int status = copy_send(f->loop.ctl, c, &request);
 
 	json_decref(request.list);
+	/* A test that writes a file of the copy would otherwise cause its own next run. */
+	if (status == CTL_REFUSED && copy_local_fingerprint(&c->options) != f->fingerprint) {
+		c->self_edits++;
+		copy_save(c);
+	}
 	if (status == CTL_REFUSED && look->outcome == COPY_DRIFT && request.message[0])
 		snprintf(look->message, sizeof(look->message), "not published: %.490s",
 			 request.message);
@@ -134,6 +140,18 @@ static void follow_publish(struct follower *f, struct copy *c, struct copy_pass 
 		look->outcome = COPY_PENDING;
 	/* After an outage, the next look tries again. */
 	f->dirty |= status == CTL_NO_ANSWER;
+}
+
+/* Reverts local edits while the shared files can't be installed, so no ordinary pass would. */
+static void follow_revert(struct follower *f, struct copy *c)
+{
+	struct copy_pass pass = {.only_revert = true, .revision = f->pass.revision};
+
+	if (!c->origin || clock_mono_ns() < f->revert_ns ||
+	    (f->pass.outcome < COPY_REFUSED && !change_loop_is_paused(&f->loop)))
+		return;
+	if (copy_pass(f->loop.ctl, c, &pass) != CTL_DONE)
+		f->revert_ns = clock_mono_ns() + LOOK_NS;
 }
 
 /*
@@ -158,15 +176,17 @@ static bool follow_pass(struct follower *f, struct copy_pass *p)
 		p->spares_edits = !at_rest;
 		f->dirty &= !(at_rest && p->only_look);
 		copy_pass(l->ctl, &c, p);
-		if (p->only_look && p->has_edits && at_rest && c.options.edits == EDITS_PUBLISH &&
-		    c.self_edits < COPY_SELF_EDITS_MAX)
+		const bool acts = p->only_look && at_rest && c.self_edits < COPY_SELF_EDITS_MAX;
+		if (acts && c.options.edits == EDITS_PUBLISH && p->has_edits)
 			follow_publish(f, &c, p);
+		else if (acts && c.options.edits == EDITS_REVERT)
+			follow_revert(f, &c);
 	}
 	copy_close(&c);
 	return settled;
 }
 
-/* Brings the copy up to date. Only a failure stops a rollout. */
+/* Brings the copy up to date. Only the failure of a change pauses a rollout. */
 static void follow_handle(struct change_loop *l)
 {
 	struct follower *f = l->ctx;
@@ -176,7 +196,7 @@ static void follow_handle(struct change_loop *l)
 	if (!follow_pass(f, &pass))
 		return;
 	if (l->rolls)
-		change_loop_end_run(l, pass.outcome != COPY_FAILED);
+		change_loop_end_run(l, pass.outcome != COPY_FAILED || !pass.has_news);
 	if (pass.outcome == COPY_UNREAD) {
 		l->status = l->once ? CTL_NO_ANSWER : CTL_DONE;
 		ctl_pause(UNREAD_RETRY_MS);
@@ -296,6 +316,10 @@ static int pull_in_turn(struct ctl *ctl, const char *id, struct copy_pass *pass)
 	const int status = follow_run(&f, ctl, id);
 
 	*pass = f.pass;
+	if (change_loop_is_paused(&f.loop)) {
+		pass->outcome = COPY_FAILED;
+		snprintf(pass->message, sizeof(pass->message), "a failure has paused the rollout");
+	}
 	return status == CTL_DONE && pass->outcome > COPY_DRIFT ? CTL_REFUSED : status;
 }
 

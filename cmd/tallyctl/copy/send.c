@@ -190,7 +190,8 @@ static int send_test(struct sending *s)
 	if (!copy_run_script(&runner, "the test", s->options->test, &why) ||
 	    copy_local_scan(s->options, &s->source.files, &s->local, &why) < 0)
 		return send_refuse(s, "%s", why.text);
-	return send_check(s, is_outdated, "edited during the test", "try again");
+	return send_check(s, is_outdated, "edited during the test",
+			  "try again, or use adopt --exclude if the test writes it");
 }
 
 /* Puts the contents of `files` into the state, from where they are uploaded, diffed or restored. */

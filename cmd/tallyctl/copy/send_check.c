@@ -86,7 +86,8 @@ static bool is_new_secret(const struct sending *s, const struct copy_file *edit)
 	const struct copy_file *there = copy_files_find(&s->source.files, edit->path);
 
 	if (s->options->private || !copy_has_content(edit->mode) ||
-	    copy_is_top(s->options, edit->path) || (there && copy_has_content(there->mode)))
+	    copy_is_top(s->options, edit->path) ||
+	    (there && (there->mode & S_IFMT) == (edit->mode & S_IFMT)))
 		return false;
 	while (edit && !keeps_others_out(edit))
 		edit = copy_files_parent(&s->local, edit->path);

@@ -123,15 +123,18 @@ static struct span line_name(const struct sending *s, const struct copy_file *f,
  * that user would own a file that root later creates under one of those names. */
 static void transfer_stale_lines(struct sending *s, const struct copy_file *edit)
 {
-	const struct copy_file *was = copy_files_find(&s->source.files, edit->path);
+	const struct copy_file *there = copy_files_find(&s->source.files, edit->path);
+	struct copy_file was = {.uid = there ? there->uid : 0};
 	char key[COPY_KEY_BYTES];
 
-	if (!S_ISDIR(edit->mode) || !was || was->uid == edit->uid || was->uid == 0)
+	/* The directory itself may have been deleted, and only have its line left. */
+	copy_owners_apply(&s->source.owners, line_name(s, edit, key), &was);
+	if (!S_ISDIR(edit->mode) || was.uid == edit->uid || was.uid == 0)
 		return;
-	copy_owners_transfer(&s->source.owners, line_name(s, edit, key), was->uid, edit);
+	copy_owners_transfer(&s->source.owners, line_name(s, edit, key), was.uid, edit);
 	for (size_t i = 0; i < s->source.files.count; i++) {
 		const struct copy_file *f = &s->source.files.items[i];
-		if (f->uid == was->uid && path_below(edit->path, f->path) &&
+		if (f->uid == was.uid && path_below(edit->path, f->path) &&
 		    !copy_files_find(&s->edits, f->path))
 			copy_owners_set(&s->source.owners, line_name(s, f, key), f);
 	}

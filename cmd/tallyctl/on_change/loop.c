@@ -237,11 +237,16 @@ void change_loop_end_run(struct change_loop *l, bool succeeded)
 			 l->changed);
 }
 
+bool change_loop_is_paused(const struct change_loop *l)
+{
+	return l->changed && l->told == ROLLING_STOPPED && l->told_revision == l->changed;
+}
+
 static void loop_report_stop(const struct change_loop *l)
 {
 	const struct rolling *r = &l->rolling;
 
-	if (l->ctl->options->json) {
+	if (l->ctl->options->json && !l->once) {
 		json_t *event = json_pack("{s:o, s:s, s:i}", "revision", ctl_json_u64(l->changed),
 					  "event", "stopped", "status", CTL_REFUSED);
 		json_object_set_new(event, "node", ctl_json_string_or_null(r->failed));
@@ -366,7 +371,7 @@ static void loop_tell(struct change_loop *l)
 
 	if (!l->changed && l->sub.size == 0)
 		l->handled = l->seen;
-	if (l->changed && l->told == ROLLING_STOPPED && l->told_revision == l->changed) {
+	if (change_loop_is_paused(l)) {
 		snprintf(stop, sizeof(stop), "a failure on %s has paused the rollout",
 			 l->rolling.failed[0] ? l->rolling.failed : "another machine");
 		outcome_report(&l->report, l->seen, WATCHER_FAILED, stop);

@@ -98,6 +98,8 @@ bool change_loop_is_quiet(struct change_loop *l);
 void change_loop_request(struct change_loop *l);
 /* Looks whether the mount or the cluster was replaced. Returns true if the node has answered. */
 bool change_loop_check_node(struct change_loop *l);
+/* Returns true while a failure on some machine keeps this one from taking its turn. */
+bool change_loop_is_paused(const struct change_loop *l);
 /* After rolling_record_stop, lets the other machines continue or says that they don't. */
 void change_loop_end_run(struct change_loop *l, bool succeeded);
 

@@ -113,6 +113,10 @@ int ctl_adopt_begin(struct ctl *ctl)
 		ctl_message("a copy has at most %d PATHs: adopt directories", COPY_PATHS_MAX);
 		return CTL_USAGE;
 	}
+	if (o->edits && !copy_edits_parse(o->edits, &(enum copy_edits){0})) {
+		ctl_message("--edits %s: give keep, publish or revert", o->edits);
+		return CTL_USAGE;
+	}
 	if (ctl->args_count == 1 || o->name)
 		return CTL_CONTINUE;
 	const bool known = copy_find(ctl->args[0], &existing, real);

@@ -79,8 +79,10 @@ static int unadopt(const struct ctl *ctl, const char *id, const char *path)
 	    (service_control("stop", unit) != CTL_DONE ||
 	     service_control("disable", unit) != CTL_DONE))
 		return CTL_REFUSED;
-	if (copy_lock(id, &c))
-		status = c.options.problem[0] ? copy_repair(&c) : copy_recover(ctl->options, &c);
+	const bool readable = copy_lock(id, &c);
+	/* A recovery also fails if it can't save the state, which is of no use any more. */
+	if (readable && (c.options.problem[0] || copy_recover(ctl->options, &c) != CTL_DONE))
+		status = ctl_interrupted() ? CTL_REFUSED : copy_repair(&c);
 	else if (!c.locked)
 		status = copy_options_refuse(&c.options);
 	if (status == CTL_DONE && (status = copy_remove(&c)) == CTL_DONE)
@@ -108,6 +110,7 @@ void copy_service_unadopt_all(const struct ctl *ctl, const char *data)
 
 int ctl_unadopt(struct ctl *ctl)
 {
+	char id[COPY_ID_BYTES];
 	struct copy_argument argument;
 	struct copy_options o;
 	int status = CTL_REFUSED;
@@ -115,13 +118,14 @@ int ctl_unadopt(struct ctl *ctl)
 	if (copy_find_argument(ctl->args[0], &argument) != CTL_DONE)
 		return CTL_REFUSED;
 	copy_options_read(argument.id, &o);
-	const char *top = copy_top(&o, argument.path);
+	/* The unit is named after the first PATH, unless an editor has changed that. */
+	const bool intact = o.paths[0] && strcmp(copy_id_of_path(o.paths[0], id), o.id) == 0;
 	if (argument.is_part)
 		ctl_message("%s is only a part of the copy %s: unadopt that, or leave a name out "
 			    "with adopt --exclude",
-			    argument.path, top);
+			    argument.path, copy_top(&o, argument.path));
 	else
-		status = unadopt(ctl, o.id, top && !o.problem[0] ? o.paths[0] : argument.path);
+		status = unadopt(ctl, o.id, intact ? o.paths[0] : argument.path);
 	if (status == CTL_DONE && ctl->options->json)
 		ctl_json_print_line(
 			json_pack("{s:o}", "local", ctl_json_string_or_null(argument.path)));

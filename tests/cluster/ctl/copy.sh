@@ -540,3 +540,128 @@ bare_diff() {
 	ctl1 diff 2>&1 | grep -c "tallyctl diff $copy"
 	(cd $copy && ctl1 diff | tail -n 2)
 }
+
+# The command loads both files, as one service would.
+loader() { echo "cat $copy/conf $copy/other >loaded; $age; ! grep -q bad loaded" >load; }
+two_files() {
+	mkdir $m1/app
+	echo good | tee $m1/app/conf >$m1/app/other
+	loader
+	once "$@" -- sh load
+}
+
+# This machine already has the bad file that another one publishes.
+same_bad_edit() {
+	two_files
+	echo bad | tee $copy/conf >$m1/app/conf
+	refuses -- sh load
+	echo $(cat $copy/conf loaded)
+}
+
+# Another machine's change makes the service load a draft. Only a harmful one is moved aside.
+loaded_draft() {
+	two_files
+	echo draft >$copy/conf
+	echo bad >$m1/app/other
+	refuses -- sh load
+	echo $(cat $copy/conf loaded)
+	echo bad-draft >$copy/conf
+	echo news >$m1/app/other
+	refuses -- false
+	holds $copy/conf bad-draft
+	refuses -- sh load
+	echo $(cat $copy/conf loaded) $(grep -c 'tallyctl pull' said)
+	grep -qx bad-draft state/*/replaced/*
+	once -- sh load
+	echo $(cat loaded)
+}
+
+revert_during_failure() {
+	two_files --edits revert
+	follow --edits revert -- sh load
+	echo bad >$m1/app/other
+	soon grep -qs 'are back' log
+	echo intruder >$copy/conf
+	soon has $copy/conf good
+	soon eval "ctl1 status | grep -q 'app: failed'"
+}
+
+# What a user keeps in the copy must neither block a change nor cause endless reloads.
+stubborn_files() {
+	two_files --edits revert
+	mkdir $copy/big
+	truncate -s 10G $copy/big/file
+	python3 - $copy <<-'END'
+		import os, sys
+		os.chdir(sys.argv[1])
+		for _ in range(18):
+		    os.mkdir("x" * 250)
+		    os.chdir("x" * 250)
+	END
+	once --edits revert -- touch ran
+	[ ! -e ran ] || wrong "the command ran without a change"
+	rm -r $copy/x*
+	while :; do echo $((n = n + 1)) >$copy/conf; done &
+	writer=$!
+	follow --edits revert --test 'sleep 0.1'
+	pids="$pids $writer"
+	echo revoked >$m1/app/other
+	soon has $copy/other revoked
+}
+
+# A user's ACLs and lines must not outlast the user's ownership of a directory.
+former_owner() {
+	mkdir -p $copy/kept $copy/gone
+	touch $copy/gone/hook
+	chown -R 4321:4321 $copy/kept $copy/gone
+	ctl1 adopt $copy --name app >said
+	setfacl -m u:4321:rx,d:u:4321:r $copy/kept
+	echo /kept 0:0 >>$m1/app/.tallyfs-owners~
+	ctl1 pull $copy 2>said
+	rm -r $copy/gone
+	ctl1 publish $copy --yes >said
+	mkdir $copy/gone
+	ctl1 publish $copy >said
+	touch $m1/app/gone/hook
+	ctl1 pull $copy 2>said
+	echo $(getfacl -ps $copy/kept) $(stat -c %u $copy/gone/hook)
+}
+
+# The rollback of a published file can't be recorded. That must not reload the service again.
+full_state() {
+	mkdir state
+	mount -t tmpfs -o size=1m,mode=700 disk state
+	mounts=$PWD/state
+	two_files
+	echo new >$copy/conf
+	configure --verify "cat /dev/zero >state/filler; false" -- sh load
+	ctl1 publish $copy >said
+	$ctl pull $copy 2>said || grep -q 'No space' said
+	rm loaded
+	$ctl pull $copy 2>said || grep -q 'No space' said
+	$ctl unadopt $copy >said 2>&1
+	echo $(cat $copy/conf) $(ls loaded 2>said)
+}
+
+test_writes_a_file() {
+	two_files
+	echo new >$copy/conf
+	follow --edits publish --test "date +%N >$copy/cache; echo run >>runs"
+	soon grep -qs 'own commands' log
+	wc -l <runs
+}
+
+pitfalls() {
+	two_files
+	configure --edits publish --exclude 'secret '
+	touch $copy/secret
+	ctl1 publish $copy --confirm 1m >said 2>&1 || grep -o 'no timer' said
+	ctl1 publish $copy/typo 2>&1 | grep -o 'typo: No such file'
+	ln -s conf $m1/app/key
+	ctl1 pull $copy 2>said
+	rm $copy/key
+	(umask 077; echo secret >$copy/key)
+	ctl1 publish $copy >said 2>&1 || grep -o 'a new private file' said
+	ctl1 adopt $copy --edits sometimes 2>said || echo $?
+	ls $m1/app | xargs
+}

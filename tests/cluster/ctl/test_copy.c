@@ -174,6 +174,55 @@ static void diff_without_a_path_leads_to_the_local_edits(void **state)
 	story(1, "bare_diff", "1\n-old\n+new\n");
 }
 
+static void a_bad_file_is_rolled_back_though_it_was_here_first(void **state)
+{
+	(void)state;
+	story(1, "same_bad_edit", "good good good\n");
+}
+
+static void a_draft_that_breaks_the_reload_is_moved_aside(void **state)
+{
+	(void)state;
+	story(1, "loaded_draft", "draft draft good\ngood good good 1\ngood news\n");
+}
+
+static void edits_are_reverted_while_the_shared_files_fail(void **state)
+{
+	(void)state;
+	story(1, "revert_during_failure", "");
+}
+
+static void huge_deep_and_busy_files_block_no_change(void **state)
+{
+	(void)state;
+	story(1, "stubborn_files", "");
+}
+
+static void a_former_owner_keeps_no_acl_and_no_line(void **state)
+{
+	(void)state;
+	story(1, "former_owner", "0\n");
+}
+
+static void a_full_state_causes_no_second_reload(void **state)
+{
+	(void)state;
+	story(1, "full_state", "good\n");
+}
+
+static void a_test_that_writes_a_file_is_not_repeated_forever(void **state)
+{
+	(void)state;
+	story(1, "test_writes_a_file", "3\n");
+}
+
+static void likely_mistakes_get_a_message(void **state)
+{
+	(void)state;
+	story(1, "pitfalls",
+	      "no timer\ntypo: No such file\na new private file\n2\nconf key other\n");
+}
+
 static void several_paths_are_tested_and_installed_together(void **state)
 {
 	(void)state;
@@ -261,6 +310,20 @@ int main(void)
 		cmocka_unit_test_teardown(a_user_who_loses_a_directory_gets_no_later_file,
 					  cluster_teardown),
 		cmocka_unit_test_teardown(unadopt_removes_a_damaged_state, cluster_teardown),
+		cmocka_unit_test_teardown(a_bad_file_is_rolled_back_though_it_was_here_first,
+					  cluster_teardown),
+		cmocka_unit_test_teardown(a_draft_that_breaks_the_reload_is_moved_aside,
+					  cluster_teardown),
+		cmocka_unit_test_teardown(edits_are_reverted_while_the_shared_files_fail,
+					  cluster_teardown),
+		cmocka_unit_test_teardown(huge_deep_and_busy_files_block_no_change,
+					  cluster_teardown),
+		cmocka_unit_test_teardown(a_former_owner_keeps_no_acl_and_no_line,
+					  cluster_teardown),
+		cmocka_unit_test_teardown(a_full_state_causes_no_second_reload, cluster_teardown),
+		cmocka_unit_test_teardown(a_test_that_writes_a_file_is_not_repeated_forever,
+					  cluster_teardown),
+		cmocka_unit_test_teardown(likely_mistakes_get_a_message, cluster_teardown),
 		cmocka_unit_test_teardown(diff_without_a_path_leads_to_the_local_edits,
 					  cluster_teardown),
 		cmocka_unit_test_teardown(several_paths_are_tested_and_installed_together,
