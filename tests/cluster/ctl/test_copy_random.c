@@ -1,0 +1,80 @@
+/* Runs the random model of copies, tests/system/copies_random.py, on three members and a mirror.
+ *
+ * SEED=n repeats the random choices of a run, but not its timing. COPY_STEPS=n sets the number of
+ * steps in each test. */
+#include "tests/lib/files.h"
+#include "tests/lib/mirrors.h"
+#include "tests/lib/netns.h"
+#include "tests/lib/run.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+#include <unistd.h>
+
+#define POLL_MS 20
+
+/* The script asks for an outage, and for its end, by creating a file. Removing it is the answer. */
+static void serve_request(struct cluster *c, const char *kill_file, const char *start_file)
+{
+	if (access(kill_file, F_OK) == 0) {
+		node_kill(c, 1);
+		node_kill(c, 2);
+		assert_int_equal(unlink(kill_file), 0);
+	} else if (access(start_file, F_OK) == 0) {
+		node_start(c, 1);
+		node_start(c, 2);
+		cluster_leader(c);
+		assert_int_equal(unlink(start_file), 0);
+	}
+}
+
+static void run_model(const char *mode, int full_steps)
+{
+	const char *seed = getenv("SEED"), *steps = getenv("COPY_STEPS");
+	char log[PATH_MAX], kill_file[PATH_MAX], start_file[PATH_MAX];
+	int status;
+
+	/* The machines of the script are mount namespaces. */
+	netns_require();
+	struct cluster *c = mirrors_cluster(3, "timeout=30s");
+	mirror_up(c, mirror_key_file(c, 0, "model"), "123", NULL);
+	snprintf(log, sizeof(log), "%s/model.log", c->dir);
+	snprintf(kill_file, sizeof(kill_file), "%s/kill-majority", c->dir);
+	snprintf(start_file, sizeof(start_file), "%s/start-majority", c->dir);
+	seed = seed ? seed : path("%d", getpid());
+	steps = steps ? steps : path("%d", rounds(full_steps));
+	note("%s: SEED=%s", mode, seed);
+
+	const int pid =
+		run_spawn((const char *[]){"python3", "-B", "tests/system/copies_random.py",
+					   tallyctl_binary(), c->dir, mode, seed, steps, NULL},
+			  log);
+	assert_true(pid > 0);
+	while (!run_wait(pid, POLL_MS, &status))
+		serve_request(c, kill_file, start_file);
+	char *output = file_load(log, &(size_t){0});
+	fputs(output, stdout);
+	free(output);
+	assert_int_equal(status, 0);
+}
+
+static void random_commands_lose_no_edit(void **state)
+{
+	(void)state;
+	run_model("commands", 800);
+}
+
+static void services_publish_revert_and_converge(void **state)
+{
+	(void)state;
+	run_model("services", 360);
+}
+
+int main(void)
+{
+	const struct CMUnitTest tests[] = {
+		cmocka_unit_test_teardown(random_commands_lose_no_edit, cluster_teardown),
+		cmocka_unit_test_teardown(services_publish_revert_and_converge, cluster_teardown),
+	};
+	return cmocka_run_group_tests(tests, NULL, NULL);
+}
