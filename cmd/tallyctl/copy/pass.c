@@ -104,7 +104,7 @@ static int restore_old(const struct copy *c, bool *ran, struct writer *units)
 	const int error = copy_journal_undo(c, ran, units);
 
 	if (!error)
-		ctl_message("the last good files are back in %s",
+		ctl_message("the previous files are back in %s",
 			    c->options.paths[0] ? c->options.paths[0] : "the copy");
 	return error;
 }
@@ -125,7 +125,7 @@ static int roll_back(const struct ctl_options *o, struct copy *c, bool *ran, boo
 	if (*ran && !*loaded && ctl_interrupted())
 		return CTL_REFUSED;
 	if (*ran && !*loaded)
-		ctl_message("with the last good files too, %s", why.text);
+		ctl_message("with the previous files too, %s", why.text);
 	if (c->good.count > 0)
 		copy_files_assign(&c->base, &c->good);
 	int status = copy_save(c);
