@@ -150,9 +150,9 @@ int ctl_pull(struct ctl *ctl)
 	if (ctl->options->json)
 		copy_print_pass(&pass);
 	else if (status == CTL_DONE && pass.outcome == COPY_DRIFT)
-		ctl_message("local edits stay until you run `tallyctl publish %s`, or discard them "
-			    "with `tallyctl pull %s --force`",
-			    argument.path, argument.path);
+		ctl_message(
+			"to send those edits, run `tallyctl publish PATH`; to discard them, run "
+			"`tallyctl pull PATH --force`");
 	else if (status == CTL_DONE && pass.installed == 0 && isatty(STDOUT_FILENO))
 		printf("in sync at revision %" PRIu64 "\n", pass.revision);
 	return status;

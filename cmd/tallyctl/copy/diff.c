@@ -6,6 +6,7 @@
 #include "cmd/tallyctl/copy/local.h"
 #include "cmd/tallyctl/copy/source.h"
 #include "cmd/tallyctl/locate/mount_table.h"
+#include "cmd/tallyctl/mirror/outcome.h"
 #include "cmd/tallyctl/pager.h"
 #include "cmd/tallyctl/tree/diff.h"
 
@@ -72,7 +73,9 @@ static void print_lines(const struct comparison *d, const struct copy_file *old,
 		printf("\\ binary or large: %zu -> %zu bytes\n", texts[OLD].size, texts[NEW].size);
 	else
 		diff_print_lines((struct span){new->path, strlen(new->path)},
-				 (const char *[]){"\t(shared)", "\t(local)"}, texts);
+				 (const char *[]){d->copy.origin ? "\t(last synced)" : "\t(shared)",
+						  "\t(local)"},
+				 texts);
 	writer_free(&texts[OLD]);
 	writer_free(&texts[NEW]);
 }
@@ -101,6 +104,20 @@ static void print_edits(const struct comparison *d, const struct copy_files *old
 	copy_files_free(&all);
 }
 
+/* The edits alone would look harmless, and `publish --force` would erase the other change. */
+static void warn_of_conflict(const struct copy_options *o, const char *path)
+{
+	char key[COPY_KEY_BYTES], shared[COPY_KEY_BYTES];
+	struct watcher report;
+
+	if (!outcome_of_copy(o->node, o->id, &report) || report.outcome != WATCHER_CONFLICT)
+		return;
+	copy_key(o, path, NULL, key);
+	ctl_message("warning: these edits are in conflict with newer shared files; to compare the "
+		    "two, run: diff -ru %s %s",
+		    copy_shown_key(o, (struct span){key, strlen(key)}, shared), path);
+}
+
 /* Takes no lock, because the pager could otherwise keep the service waiting. */
 int copy_diff(struct ctl *ctl, const char *path)
 {
@@ -121,6 +138,8 @@ int copy_diff(struct ctl *ctl, const char *path)
 		ctl_message("%s", why.text);
 		status = CTL_REFUSED;
 	}
+	if (status == CTL_DONE && c->origin)
+		warn_of_conflict(&c->options, argument.path);
 	if (status == CTL_DONE && !ctl->client)
 		pager_start(ctl->options);
 	if (status == CTL_DONE)

@@ -247,21 +247,37 @@ static bool pass_plan(struct pass *p)
 	       pass_end(p, COPY_REFUSED, "%s", why.text);
 }
 
-static bool pass_hold(struct pass *p)
+/* The files that only this machine has are named apart, because `pull --force` removes them. */
+static void pass_tell_conflicts(const struct pass *p)
 {
 	const struct copy *c = p->copy;
-	const struct copy_file *first = &p->plan.conflicts.items[0];
-	const char *top = copy_top(&c->options, first->path);
+	struct copy_files lists[2] = {0};
 	const char *why = "changed both here and in the cluster";
 
-	if (copy_local_is_locked(first))
+	if (copy_local_is_locked(&p->plan.conflicts.items[0]))
 		why = "another program has locked it, and the cluster has changed it";
 	else if (c->origin != p->source.origin)
 		why = c->origin ? "differs, and the cluster was restored or this node renamed"
-				: "differs from the shared files, or is only on this machine";
+				: "differs from the shared file";
+	for (size_t i = 0; i < p->plan.conflicts.count; i++) {
+		const char *path = p->plan.conflicts.items[i].path;
+		copy_files_add(&lists[!copy_files_find(&p->source.files, path)], path, NULL);
+	}
+	copy_files_tell(&lists[0], why);
+	copy_files_tell(&lists[1], "not in the cluster, so pull --force would remove it");
+	copy_files_free(&lists[0]);
+	copy_files_free(&lists[1]);
+}
+
+static bool pass_hold(struct pass *p)
+{
+	const struct copy_file *first = &p->plan.conflicts.items[0];
+	const char *top = copy_top(&p->copy->options, first->path);
+
 	if (!p->result->quiet)
-		copy_files_tell(&p->plan.conflicts, why);
-	pass_end(p, COPY_CONFLICT, "held back by a conflict in %s", first->path);
+		pass_tell_conflicts(p);
+	pass_end(p, COPY_CONFLICT, "held back by a conflict in %s; see tallyctl diff %s",
+		 first->path, top);
 	if (p->result->quiet)
 		return false;
 	ctl_message("to take the shared files: tallyctl pull %s --force", top);
@@ -298,11 +314,12 @@ static bool pass_judge(struct pass *p)
 	if (edits->count == 0)
 		return true;
 	r->outcome = COPY_DRIFT;
-	snprintf(r->message, sizeof(r->message), "%.300s%s unpublished edits%s",
+	const bool built = c->self_edits >= COPY_SELF_EDITS_MAX;
+	snprintf(r->message, sizeof(r->message), "%.250s%s unpublished edits%s%.100s",
 		 edits->items[0].path, edits->count > 1 ? " and more have" : " has",
-		 c->self_edits >= COPY_SELF_EDITS_MAX
-			 ? ", which the copy's own commands seem to make: exclude such files"
-			 : "; see tallyctl diff PATH");
+		 built ? ", which the copy's own commands seem to make: exclude such files"
+		       : "; see tallyctl diff ",
+		 built ? "" : c->options.paths[0]);
 	if (!r->quiet)
 		copy_files_tell(edits, "edited here, and not published");
 	return true;
@@ -479,6 +496,9 @@ static void pass_say_installed(const struct pass *p)
 
 	if (r->only_revert)
 		ctl_message("reverted the local edits in %s", paths[0]);
+	else if (r->installed == 0)
+		ctl_message("revision %" PRIu64 ": loaded what was already installed in %s",
+			    r->revision, paths[0]);
 	else
 		ctl_message("revision %" PRIu64 ": installed %zu change%s in %s%s", r->revision,
 			    r->installed, r->installed == 1 ? "" : "s", paths[0],

@@ -142,16 +142,31 @@ static void follow_publish(struct follower *f, struct copy *c, struct copy_pass 
 	f->dirty |= status == CTL_NO_ANSWER;
 }
 
-/* Reverts local edits while the shared files can't be installed, so no ordinary pass would. */
+/* Reverts local edits while no ordinary pass would, because the shared files can't be installed. */
 static void follow_revert(struct follower *f, struct copy *c)
 {
 	struct copy_pass pass = {.only_revert = true, .revision = f->pass.revision};
+	const bool stalled = f->pass.outcome >= COPY_REFUSED || f->loop.unanswered ||
+			     change_loop_is_paused(&f->loop);
 
-	if (!c->origin || clock_mono_ns() < f->revert_ns ||
-	    (f->pass.outcome < COPY_REFUSED && !change_loop_is_paused(&f->loop)))
+	if (!stalled || !c->origin || c->self_edits >= COPY_SELF_EDITS_MAX ||
+	    clock_mono_ns() < f->revert_ns)
 		return;
 	if (copy_pass(f->loop.ctl, c, &pass) != CTL_DONE)
 		f->revert_ns = clock_mono_ns() + LOOK_NS;
+}
+
+/* A pair has no quorum while one machine is down, and there are then no looks. */
+static void follow_revert_in_outage(struct follower *f)
+{
+	struct copy c;
+
+	if (clock_mono_ns() < MAX(f->scan_ns, f->revert_ns) || !follow_is_at_rest(f) || !f->dirty)
+		return;
+	f->dirty = false;
+	if (copy_lock(f->loop.copy_id, &c) && !c.options.problem[0])
+		follow_revert(f, &c);
+	copy_close(&c);
 }
 
 /*
@@ -269,6 +284,8 @@ static void follow_poll(struct change_loop *l)
 	if (strcmp(now.name, f->first.name) != 0 || strcmp(now.node, f->first.node) != 0) {
 		ctl_message("the copy has another name or node now, so this process must restart");
 		l->status = CTL_REFUSED;
+	} else if (l->unanswered && now.edits == EDITS_REVERT) {
+		follow_revert_in_outage(f);
 	}
 }
 

@@ -144,7 +144,7 @@ static int check_hidden_tops(const struct sending *s)
 int send_check_edits(const struct sending *s)
 {
 	int status = send_check(s, has_bad_name, "this name is reserved or too long",
-				"rename it, or use adopt --exclude");
+				"rename or exclude it; a variant must be saved in the mount");
 
 	if (status == CTL_DONE)
 		status = send_check(s, is_open_to_all, "all users can write it",

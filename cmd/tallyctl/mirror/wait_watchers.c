@@ -162,7 +162,8 @@ int watcher_wait_print(struct watcher_wait *w, const struct census *c, json_t *r
 				    json_pack("{s:o, s:o, s:O}", "count", ctl_json_u64(count),
 					      "handled", ctl_json_u64(handled), "others", others));
 	else
-		printf("%zu of %zu on-change commands have handled it\n", handled, count);
+		printf("%zu of %zu on-change commands and copies have handled it\n", handled,
+		       count);
 	json_decref(others);
 	return status;
 }

@@ -57,6 +57,8 @@ struct change_loop {
 	struct rolling rolling;
 	/* The revision at which the watch continues, or 0 before the watch has begun. */
 	uint64_t next;
+	/* True while the cluster does not answer. The user has then been warned. */
+	bool unanswered;
 
 	/* The remaining fields are private to loop.c. */
 	struct client_call call;
@@ -70,8 +72,6 @@ struct change_loop {
 	uint64_t mount;
 	uint64_t cluster_id; /* The ID of the watched cluster, or 0 while it is unknown. */
 	int64_t settled_ns;
-	/* True while the cluster does not answer. The user has then been warned. */
-	bool unanswered;
 	/* The last result of asking for this machine's turn, and its revision. They keep the same
 	 * message from being printed twice. */
 	enum rolling_verdict told;

@@ -12,6 +12,9 @@
 #include <stdlib.h>
 #include <string.h>
 
+#define START_POLL_MS 20
+#define START_POLLS_MAX 500
+
 static bool same_directory(const char *a, const char *b)
 {
 	char real_a[PATH_MAX], real_b[PATH_MAX];
@@ -32,19 +35,28 @@ static bool uses_unit(const struct ctl *ctl, const struct copy_options *o)
 	       service_conf_find(&node, serves_endpoint, o->node);
 }
 
+static bool is_followed(const struct copy_options *o)
+{
+	struct watcher report;
+
+	return outcome_of_copy(o->node, o->id, &report) && report.outcome != WATCHER_STOPPED;
+}
+
 int copy_service_start(const struct ctl *ctl, const struct copy_options *o)
 {
 	char unit[COPY_UNIT_BYTES];
 	struct writer line = {0};
-	struct watcher report;
 
 	/* A service that runs is not restarted, because it reads the options for each pass. */
 	if (uses_unit(ctl, o)) {
 		if (service_control("enable", copy_service_unit(o->paths[0], unit)) != CTL_DONE ||
 		    service_control("start", unit) != CTL_DONE)
 			return CTL_REFUSED;
-		setup_say(ctl, "%s keeps it in sync.", unit);
-	} else if (!outcome_of_copy(o->node, o->id, &report) || report.outcome == WATCHER_STOPPED) {
+		/* Until its first report, `status` would call the service stopped. */
+		for (int polls = 0; polls < START_POLLS_MAX && !is_followed(o); polls++)
+			ctl_pause(START_POLL_MS);
+		setup_say(ctl, "Its service is %s.", unit);
+	} else if (!is_followed(o)) {
 		copy_quote_words(
 			(const char *[]){"tallyctl", "pull", o->paths[0], "--follow", NULL}, &line);
 		setup_say(ctl,
@@ -85,10 +97,12 @@ static int unadopt(const struct ctl *ctl, const char *id, const char *path)
 		status = ctl_interrupted() ? CTL_REFUSED : copy_repair(&c);
 	else if (!c.locked)
 		status = copy_options_refuse(&c.options);
-	if (status == CTL_DONE && (status = copy_remove(&c)) == CTL_DONE)
+	if (status == CTL_DONE && (status = copy_remove(&c)) == CTL_DONE) {
 		setup_say(ctl, "%s is no longer a copy. Its files stay.", path);
-	if (status == CTL_DONE)
+		for (size_t i = 1; c.options.paths[i]; i++)
+			setup_say(ctl, "The same holds for %s.", c.options.paths[i]);
 		copy_service_forget_report(c.options.node, id);
+	}
 	copy_close(&c);
 	return status;
 }

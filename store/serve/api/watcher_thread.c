@@ -47,7 +47,8 @@ static bool read_watcher(const struct watcher_thread *t, DIR *directory, const c
 		out->outcome = WATCHER_STOPPED;
 		if (strncmp(name, WATCHER_COPY_PREFIX, strlen(WATCHER_COPY_PREFIX)) == 0)
 			snprintf(out->message, sizeof(out->message),
-				 "its service is not running; start it, or unadopt the copy");
+				 "its service is not running; adopt its path again to start it, or "
+				 "unadopt the copy");
 		else
 			snprintf(out->message, sizeof(out->message),
 				 "start it again, or remove %.150s/%.20s", t->directory, name);

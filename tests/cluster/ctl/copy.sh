@@ -665,3 +665,25 @@ pitfalls() {
 	ctl1 adopt $copy --edits sometimes 2>said || echo $?
 	ls $m1/app | xargs
 }
+
+revert_without_quorum() {
+	two_files --edits revert
+	$ctl pull --follow $copy --timeout 1s >log 2>&1 &
+	pids=$!
+	soon grep -qs watching log
+	umount $m2
+	soon grep -qs 'waiting for the cluster' log
+	echo intruder >$copy/conf
+	soon has $copy/conf good
+}
+
+conflict_messages() {
+	two_files
+	echo mine | tee $copy/conf >$copy/other
+	echo theirs >$m1/app/conf
+	rm $m1/app/other
+	follow
+	soon eval "ctl1 status | grep -q 'app: conflict'"
+	ctl1 diff $copy 2>&1 | grep -c "diff -ru .*app $copy"
+	grep -o 'other: .* would remove it' log | uniq
+}

@@ -223,6 +223,19 @@ static void likely_mistakes_get_a_message(void **state)
 	      "no timer\ntypo: No such file\na new private file\n2\nconf key other\n");
 }
 
+static void edits_are_reverted_without_a_quorum(void **state)
+{
+	(void)state;
+	story(2, "revert_without_quorum", "");
+}
+
+static void a_conflict_says_what_each_remedy_would_lose(void **state)
+{
+	(void)state;
+	story(1, "conflict_messages",
+	      "1\nother: not in the cluster, so pull --force would remove it\n");
+}
+
 static void several_paths_are_tested_and_installed_together(void **state)
 {
 	(void)state;
@@ -310,6 +323,9 @@ int main(void)
 		cmocka_unit_test_teardown(a_user_who_loses_a_directory_gets_no_later_file,
 					  cluster_teardown),
 		cmocka_unit_test_teardown(unadopt_removes_a_damaged_state, cluster_teardown),
+		cmocka_unit_test_teardown(edits_are_reverted_without_a_quorum, cluster_teardown),
+		cmocka_unit_test_teardown(a_conflict_says_what_each_remedy_would_lose,
+					  cluster_teardown),
 		cmocka_unit_test_teardown(a_bad_file_is_rolled_back_though_it_was_here_first,
 					  cluster_teardown),
 		cmocka_unit_test_teardown(a_draft_that_breaks_the_reload_is_moved_aside,
