@@ -1,10 +1,10 @@
 #!/bin/sh
-# boot.sh NAME WORK [TREE]: the first process of a machine of operations.py, in its own namespaces.
+# boot.sh NAME WORK DISK [TREE]: the first process of a test machine, in its own namespaces.
+# The directory DISK keeps what the machine writes.
 # The script prints a line when the machine is there. With TREE, it boots that Debian system.
 # Without TREE, the machine shares this system, except the directories that the procedures write to.
 set -eu
-name=$1 work=$2 tree=${3:-}
-own=$(mktemp -d "$work/$name.XXXXXX")
+name=$1 work=$2 own=$3 tree=${4:-}
 hostname "$name"
 
 if [ -z "$tree" ]; then
@@ -26,7 +26,7 @@ if [ -z "$tree" ]; then
 fi
 
 cd "$own"
-mkdir upper work root
+mkdir -p upper work root
 # Without redirect_dir, the directories of TREE could not be renamed.
 mount -t overlay -o "lowerdir=$tree,upperdir=upper,workdir=work,redirect_dir=on" overlay root
 cd root

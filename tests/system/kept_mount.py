@@ -260,12 +260,10 @@ def replace_the_data_directory():
 
 
 def reboot():
-    old = n.pop(2)
-    old.run("systemd-run --working-directory /etc/shared sleep infinity; "
-            "systemctl --no-block reboot")
-    old.process.wait(25)  # This is less than keep_mount=, so nothing has waited in the mount.
-    upper, = WORK.glob("n2.*/upper")
-    n[2] = Machine(2, "", WORK, f"{upper}:{TREE}", CGROUP)
+    n[2].run("systemd-run --working-directory /etc/shared sleep infinity; "
+             "systemctl --no-block reboot")
+    n[2].process.wait(25)  # This is less than keep_mount=, so nothing has waited in the mount.
+    n[2].power_on()
     n[2].prints("journalctl -q -o cat | grep -iE 'timed out|failed unmount|ordering cycle' || :",
                 "")
 

@@ -52,11 +52,17 @@ def install(work, build):
 class Machine:
     def __init__(self, number, prelude, work, tree, cgroup):
         self.name, self.prelude, self.work = f"n{number}", prelude, work
+        self.address, self.tree, self.cgroup = f"10.0.0.{number}", tree, cgroup
+        self.disk = tempfile.mkdtemp(prefix=self.name + ".", dir=work)
+        self.power_on()
+
+    def power_on(self):
+        """A machine with a Debian system of its own can boot again, from the same disk."""
         command = ["unshare", "--pid", "--net", "--uts", "--ipc", "--cgroup", "--mount-proc",
-                   "--fork", HERE / "boot.sh", self.name, work]
-        if tree:
+                   "--fork", HERE / "boot.sh", self.name, self.work, self.disk]
+        if self.tree:
             command = ["sh", "-ec", 'echo $$ >"$0/cgroup.procs"; exec "$@"',
-                       tempfile.mkdtemp(dir=cgroup), *command, tree]
+                       tempfile.mkdtemp(dir=self.cgroup), *command, self.tree]
         self.process = subprocess.Popen(command, stdin=subprocess.DEVNULL,
                                         stdout=subprocess.PIPE, stderr=subprocess.PIPE)
         assert self.process.stdout.readline(), self.process.stderr.read().decode()
@@ -64,8 +70,8 @@ class Machine:
         shell("""ip link add "v$1" up master switch type veth peer name eth0 netns "$1"
                  printf 'link set lo up\nlink set eth0 up\naddress add %s dev eth0\n' "$2" | """
               'nsenter -t "$1" -n ip -batch -',
-              self.pid, f"10.0.0.{number}/24")
-        if tree:
+              self.pid, self.address + "/24")
+        if self.tree:
             self.until("systemctl is-active multi-user.target")
 
     def file(self, name):

@@ -53,8 +53,7 @@ def boot(*numbers):
 def disk_of(machine):
     """Turns a machine off, and returns a tree from which any number of machines can boot."""
     machine.power_off()
-    upper, = WORK.glob(f"{machine.name}.*/upper")
-    return f"{upper}:{TREE}"
+    return f"{machine.disk}/upper:{TREE}"
 
 
 def token(options=""):
