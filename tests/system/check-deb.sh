@@ -27,7 +27,8 @@ quietly chroot "$tree" sh -c 'apt-get update &&
 	apt-get satisfy -y -o Dpkg::Options::=--force-unsafe-io \
 		"$(dpkg-deb -f tallyfs_*.deb Depends)" iproute2 rsync openssl sqlite3'
 # Each group is fetched alone, because apt's choice among alternatives depends on the whole list.
-for group in "nginx procps" vim needrestart "pebble certbot" "patroni python3-etcd postgresql"; do
+for group in "nginx procps" vim needrestart "patroni python3-etcd postgresql" \
+	"openssh-server sudo nginx certbot pebble postfix"; do
 	quietly chroot "$tree" sh -c "apt-get install -y --download-only ./tallyfs_*.deb $group"
 done
 mkdir "$work/machines"

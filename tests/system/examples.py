@@ -2,10 +2,13 @@
 
 The machines are fresh Debian systems with systemd. See tests/system/README.md.
 """
+import fcntl
 import json
+import os
 import re
 import shlex
 import shutil
+import signal
 import sys
 import time
 from concurrent.futures import ThreadPoolExecutor
@@ -91,53 +94,202 @@ def nginx():
     n["n4"].until("curl -fsSI 127.0.0.1:8080 | grep max-age=3600")
 
 
+def everywhere(condition):
+    for machine in n.values():
+        machine.until(condition)
+
+
+def rejected_on(names, words):
+    """Waits until the table of `status` has these words in the rows of exactly these machines."""
+    n["n1"].until(f"""[ "$(tallyctl status | tee /dev/stderr | grep -F '{words}' |
+                          grep -ow 'n[12]' | sort -u | xargs)" = '{names}' ]""")
+
+
+def sshd():
+    def answers(machine, port=22):
+        return f"ssh-keyscan -t ed25519 -p {port} {machine.address}"
+
+    asks_for_password = ("ssh -o BatchMode=yes -o StrictHostKeyChecking=no $(hostname -I) 2>&1 | "
+                         "grep -F 'denied (publickey,password)'")
+    everywhere(asks_for_password)
+    follow(2)
+    for machine in n.values():
+        machine.run(asks_for_password.replace(",password", ""))
+    n["n1"].prints("find /etc/shared/ssh -name 'ssh_host*'", "")
+
+    n["n1"].run("echo 'ListenAddress 10.0.0.1' >/etc/ssh/sshd_config.d/listen.conf")
+    began = time.monotonic()
+    n["n1"].fails("tallyctl publish /etc/ssh --wait", "n2")
+    n["n1"].until(answers(n["n1"]))
+    n["n1"].until(answers(n["n2"]))
+    print(f"sshd answers on both machines {time.monotonic() - began:.1f} s after a bad publish")
+    n["n1"].prints("ss -Hltn sport = 22 | awk '{ print $4 }'", "10.0.0.1:22")
+    n["n2"].run("journalctl -u ssh | grep 'Cannot bind any address'")
+    rejected_on("n2", "failed")
+    n["n1"].run("cd /etc/shared/ssh/sshd_config.d; mv listen.conf 'listen.conf##n1'")
+    everywhere("tallyctl doctor")
+    n["n1"].run("grep ListenAddress /etc/ssh/sshd_config.d/listen.conf")
+
+
+def stop_at_next_rename(machine, unit, directory):
+    """Lets the kernel stop the unit's process as soon as it has renamed a file in the directory."""
+    group = machine.run(f"systemctl show -P ControlGroup {unit}")
+    pid = int(machine.file(f"/sys/fs/cgroup{group}/cgroup.procs").read_text())
+    watch = os.open(machine.file(directory), os.O_RDONLY)
+    fcntl.fcntl(watch, fcntl.F_SETOWN, pid)
+    fcntl.fcntl(watch, fcntl.F_SETSIG, signal.SIGSTOP)
+    fcntl.fcntl(watch, fcntl.F_NOTIFY, fcntl.DN_RENAME)
+    return watch
+
+
+def reset_during_an_install():
+    def publish(ports, options=""):
+        n["n1"].run("".join(f"echo Port {port} >{drop_ins}/port{i}.conf\n"
+                            for i, port in enumerate(ports))
+                    + "tallyctl publish /etc/ssh " + options)
+
+    drop_ins = "/etc/ssh/sshd_config.d"
+    listened = ("journalctl -o cat _SYSTEMD_INVOCATION_ID=$(systemctl show -P InvocationID ssh) | "
+                "sed -n 's/^Server listening on 0.0.0.0 port //p' | tr -d . | sort | xargs")
+    publish((2201, 2202, 2203), "--wait")
+    watch = stop_at_next_rename(n["n2"], "tallyfs-copy@etc-ssh", drop_ins)
+    publish((2211, 2212, 2213))
+    n["n2"].until(f"grep 2211 {drop_ins}/port0.conf")
+    os.close(watch)
+    n["n2"].prints(f"cat {drop_ins}/port?.conf | xargs", "Port 2211 Port 2202 Port 2203")
+
+    # Without n1, there is no quorum that could bring the new files before the test has looked.
+    n["n2"].power_off()
+    n["n1"].power_off()
+    n["n2"].power_on()
+    n["n2"].until(f"""{listened} | tee /dev/stderr | grep '^2201 .*2202 .*2203$'""")
+    n["n1"].power_on()
+    for port in 2211, 2212, 2213:
+        everywhere(f"ssh-keyscan -t ed25519 -p {port} $(hostname -I)")
+
+
+def sudoers():
+    def may_run(program):
+        return f"runuser -u nobody -g staff -- sudo -n {program} --version"
+
+    for machine in n.values():
+        machine.run("usermod -aG staff nobody")
+        machine.fails(may_run("journalctl"), "a password is required")
+    follow(2)
+    everywhere(may_run("journalctl"))
+
+    n["n2"].run("echo 'nobody ALL = NOPASSWD: ALL' >/etc/sudoers.d/local")
+    n["n2"].until("[ ! -e /etc/sudoers.d/local ]")
+
+    n["n1"].run("sed -i s/=// /etc/shared/sudo/sudoers.d/staff")
+    rejected_on("n1 n2", "failed")
+    for machine in n.values():
+        machine.run(may_run("journalctl"))
+    n["n1"].run("tallyctl undo /etc/shared/sudo")
+
+
+def postfix():
+    def accepts(user):
+        return f"curl -sS smtp://127.0.0.1 --mail-rcpt {user}@example.com"
+
+    table = "/etc/postfix/tables/virtual"
+    follow()
+    everywhere(accepts("info"))
+    for machine in n.values():
+        machine.fails(accepts("sales"), "550")
+    n["n2"].run(f"echo 'sales@example.com root' >>{table}")
+    everywhere(accepts("sales"))
+    n["n1"].prints("ls /etc/shared/postfix/tables", "virtual")
+
+    n["n2"].run(f"sed -i '/^sales/s/ root//' {table}")
+    rejected_on("n2", "not published")
+    n["n1"].run("grep 'sales@example.com root' /etc/shared/postfix/tables/virtual")
+    for machine in n.values():
+        machine.run(accepts("sales"))
+    n["n2"].run(f"tallyctl pull {table} --force")
+
+
 def start_pebble():
-    """Pebble is a CA for tests. It finds www.example.com at n2, where no certbot runs."""
+    """Pebble is a CA for tests. It runs on n1, and finds www.example.com there."""
     n["n1"].file("/run/pebble.json").write_text(json.dumps({"pebble": {
         "listenAddress": "127.0.0.1:14000", "managementListenAddress": "127.0.0.1:15000",
         "certificate": "/run/pebble.crt", "privateKey": "/run/pebble.key", "httpPort": 80}}))
-    n["n1"].run("""apt-get install -y pebble certbot
-        echo 10.0.0.2 www.example.com >>/etc/hosts
+    n["n1"].run("""echo 10.0.0.1 www.example.com >>/etc/hosts
         openssl req -x509 -noenc -subj /CN=pebble -keyout /run/pebble.key -out /run/pebble.crt
         systemd-run -E PEBBLE_VA_NOSLEEP=1 -E PEBBLE_WFE_NONCEREJECT=0 -E PEBBLE_AUTHZREUSE=0 \\
             pebble -config /run/pebble.json
-        printf '\nserver = https://127.0.0.1:14000/dir\nno-verify-ssl = true\n' \\
-            >>/etc/letsencrypt/cli.ini""")
+        mkdir -p /root/.config/letsencrypt
+        printf '%s\\n' server=https://127.0.0.1:14000/dir no-verify-ssl=true \\
+            force-renewal=true >/root/.config/letsencrypt/cli.ini""")
     n["n1"].until("curl -fsSk -o /etc/shared/root.crt https://127.0.0.1:15000/roots/0")
+    everywhere("cp /etc/shared/root.crt /root")
 
 
-def certificates():
-    live = "/etc/letsencrypt/live/www.example.com"
+def certbot():
+    def serves_the_newest():
+        serial = n["n1"].run("openssl x509 -noout -serial "
+                             "-in /etc/letsencrypt/live/www.example.com/cert.pem")
+        return ("openssl s_client -connect 127.0.0.1:443 -verify_return_error "
+                "-CAfile /root/root.crt -verify_hostname www.example.com "
+                f"| openssl x509 -noout -serial | grep -x {serial}")
 
-    def all_serve_the_newest():
-        serial = n["n1"].run(f"openssl x509 -noout -serial -in {live}/cert.pem")
-        for machine in n.values():
-            machine.until("openssl s_client -connect 127.0.0.1:443 -verify_return_error "
-                          "-CAfile /etc/shared/root.crt -verify_hostname www.example.com "
-                          f"| openssl x509 -noout -serial | grep -x {serial}")
-        return serial
-
-    def changes():
-        """Returns the revisions that have changed the key, and those for the certificate."""
-        return [n["n3"].run(f"ls /etc/shared/tls/{name}.pem@").split()
-                for name in ("privkey", "fullchain")]
-
-    set_up_a_cluster()
     start_pebble()
-    follow(8)
-    n["n2"].run("grep 'GET /.well-known/acme-challenge/.* 200 ' /var/log/nginx/access.log")
-    first = all_serve_the_newest()
-    n["n1"].run("systemctl is-enabled certbot.timer; systemctl start certbot")
-    assert len(changes()[0]) == 1, changes()
+    follow(2)
+    first = serves_the_newest()
+    everywhere(first)
 
-    n["n1"].run("echo 'force-renewal = true' >>/etc/letsencrypt/cli.ini; systemctl start certbot")
-    assert all_serve_the_newest() != first
-    of_key, of_certificate = changes()
-    assert len(of_key) == 2 and of_key == of_certificate, changes()
+    n["n2"].power_off()
+    n["n1"].run("systemctl start certbot")
+    second = serves_the_newest()
+    assert second != first
+    n["n1"].until(second)
+    began = time.monotonic()
+    n["n2"].power_on()
+    everywhere(second)
+    print(f"both serve the new certificate {time.monotonic() - began:.1f} s after the power-on")
+    n["n2"].prints("readlink /etc/letsencrypt/live/www.example.com/privkey.pem",
+                   "../../archive/www.example.com/privkey2.pem")
+    for top in "/etc", "/etc/shared/web":
+        read = f"cat {top}/letsencrypt/live/www.example.com/privkey.pem"
+        assert "PRIVATE KEY" in n["n2"].run(read)
+        n["n2"].fails("runuser -u www-data " + read, "Permission denied")
+
+    n["n1"].run("sed -i s/privkey/chain/ /etc/shared/web/nginx/conf.d/www.conf")
+    rejected_on("n1 n2", "failed")
     for machine in n.values():
-        for name in "privkey.pem", "privkey.pem@-1":
-            machine.run(f"grep -q 'PRIVATE KEY' /etc/shared/tls/{name}")
-            machine.fails(f"runuser -u www-data cat /etc/shared/tls/{name}", "Permission denied")
+        machine.run("nginx -t; " + second)
+    n["n1"].run("tallyctl undo /etc/shared/web")
+
+
+def failover():
+    def change_page(machine, word):
+        machine.run(f"echo 'server {{ listen 8080; return 200 {word}; }}' >{page}")
+
+    page = "/etc/nginx/conf.d/page.conf"
+    follow()
+    change_page(n["n1"], "before")
+    n["n1"].until("curl -fsS 127.0.0.1:8080 | grep -x before")
+    n["n2"].until(f"grep before {page}")
+    n["n2"].run("tallyctl pull /etc/nginx")  # This waits for the end of the service's pass.
+    n["n2"].fails("systemctl is-active nginx", "inactive")
+
+    n["n1"].power_off()
+    follow()
+    n["n2"].prints("curl -fsS 127.0.0.1:8080", "before")
+    change_page(n["n2"], "meanwhile")
+    n["n1"].power_on()
+    everywhere("curl -fsS 127.0.0.1:8080 | grep -x meanwhile")
+
+
+def recipes():
+    boot(1, 2)
+    at_once(lambda machine: machine.run("DEBIAN_FRONTEND=noninteractive apt-get install -y "
+                                        "openssh-server sudo nginx certbot pebble postfix"),
+            n.values())
+    n["n2"].run(n["n1"].run("tallyctl init /etc/shared").splitlines()[-1])
+    for step in sshd, reset_during_an_install, sudoers, postfix, certbot, failover:
+        step()
+        everywhere("tallyctl doctor")
 
 
 def patroni():
@@ -173,7 +325,7 @@ try:
         text = (HERE.parents[1] / f"docs/examples/{page}.md").read_text()
         blocks[:] = re.findall(BLOCK, text, re.M | re.S)
         assert 2 * len(blocks) == text.count("```"), f"a block of {page}.md names no machine"
-        {"certificates": certificates, "nginx": nginx, "patroni": patroni}[page]()
+        {"nginx": nginx, "patroni": patroni, "recipes": recipes}[page]()
         assert not blocks, f"no test runs these blocks: {blocks}"
         while n:
             n.popitem()[1].power_off()

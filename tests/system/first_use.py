@@ -84,6 +84,17 @@ def break_nginx_and_undo():
     serves("green", 1, 2, 3)
 
 
+def run_a_command_on_each_change():
+    n[2].run("""mkdir /etc/tallyfs/on-change
+        printf '%s\\n' WATCH=/etc/shared/word "TEST='grep good /etc/shared/word'" \\
+            "COMMAND='cp /etc/shared/word /run'" >/etc/tallyfs/on-change/word.conf
+        systemctl enable --now tallyfs-on-change@word""")
+    for word in "good", "very good":
+        n[1].run(f"echo {word} >/etc/shared/word")
+        n[2].until(f"grep -x '{word}' /run/word")
+    n[2].run("systemctl disable --now tallyfs-on-change@word")
+
+
 def replace_a_machine():
     n.pop(3).power_off()
     boot((4,), "nginx")
@@ -130,7 +141,8 @@ def three_commands_over_ipv6_alone():
 isolate(WORK)
 try:
     for step in (three_machines_in_three_commands, adopt_nginx, break_nginx_and_undo,
-                 replace_a_machine, change_an_address, leave, three_commands_over_ipv6_alone):
+                 run_a_command_on_each_change, replace_a_machine, change_an_address, leave,
+                 three_commands_over_ipv6_alone):
         began = time.monotonic()
         step()
         print(f"passed in {time.monotonic() - began:4.1f} s: {step.__name__.replace('_', ' ')}",
