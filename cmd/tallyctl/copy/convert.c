@@ -17,8 +17,8 @@
 
 #include "base/alloc.h"
 #include "base/dir_sync.h"
-#include "cmd/tallyctl/copy/journal.h"
 #include "cmd/tallyctl/copy/service.h"
+#include "cmd/tallyctl/copy/state.h"
 #include "cmd/tallyctl/mirror/outcome.h"
 #include "cmd/tallyctl/service/service.h"
 

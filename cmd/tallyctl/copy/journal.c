@@ -18,8 +18,6 @@
 #include <string.h>
 #include <unistd.h>
 
-#define JOURNAL_UNITS "journal-units"
-
 int copy_journal_write(const struct copy *c, const struct copy_files *before,
 		       const struct copy_files *after)
 {
@@ -43,8 +41,8 @@ int copy_journal_write(const struct copy *c, const struct copy_files *before,
 
 int copy_journal_note_commands(const struct copy *c, struct writer *units)
 {
-	unlinkat(c->fd, JOURNAL_UNITS, 0);
-	const int error = units->size > 0 ? copy_record_write(c, JOURNAL_UNITS, units) : 0;
+	unlinkat(c->fd, COPY_JOURNAL_UNITS, 0);
+	const int error = units->size > 0 ? copy_record_write(c, COPY_JOURNAL_UNITS, units) : 0;
 
 	if (error)
 		return error;
@@ -62,7 +60,7 @@ void copy_journal_remove(const struct copy *c)
 {
 	if (unlinkat(c->fd, COPY_JOURNAL_RAN, 0) == 0 || unlinkat(c->fd, COPY_JOURNAL, 0) == 0)
 		fsync(c->fd);
-	unlinkat(c->fd, JOURNAL_UNITS, 0);
+	unlinkat(c->fd, COPY_JOURNAL_UNITS, 0);
 }
 
 /* Lists the items of `before` that must be written. `now` gets the local files. A file with the
@@ -120,7 +118,7 @@ int copy_journal_undo(const struct copy *c, bool *ran, struct writer *units)
 	int error = copy_record_read(c, *ran ? COPY_JOURNAL_RAN : COPY_JOURNAL, &bytes);
 	if (error == -ENOENT)
 		return error;
-	if (*ran && copy_record_read(c, JOURNAL_UNITS, units) < 0)
+	if (*ran && copy_record_read(c, COPY_JOURNAL_UNITS, units) < 0)
 		writer_clear(units);
 	struct reader r = reader_over(bytes.data, bytes.size);
 	const bool finished = reader_u64(&r) != c->installs || !c->recorded;

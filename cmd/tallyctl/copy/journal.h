@@ -9,9 +9,6 @@
 
 #include "cmd/tallyctl/copy/state.h"
 
-#define COPY_JOURNAL "journal"
-#define COPY_JOURNAL_RAN "journal-ran"
-
 /* Both lists have the same paths. The contents of `before` must be durable (content.h). */
 int copy_journal_write(const struct copy *c, const struct copy_files *before,
 		       const struct copy_files *after);

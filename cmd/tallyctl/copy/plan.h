@@ -8,7 +8,7 @@
 struct copy_plan {
 	/* The caller sets these three fields, and zeroes the others. */
 	const char *force; /* The path at and below which the shared files win, or NULL. */
-	bool spares_files; /* True to exempt the files that the cluster has not changed from that. */
+	bool spares_files; /* True to leave the edits of files that the cluster has not changed. */
 	/* The local files from copy_source_compare. The plan adds each missing one. */
 	struct copy_files have;
 

@@ -20,7 +20,6 @@
 #include "base/durable_file.h"
 #include "base/path_trust.h"
 #include "cmd/tallyctl/copy/content.h"
-#include "cmd/tallyctl/copy/journal.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -319,7 +318,9 @@ void copy_close(struct copy *c)
 	copy_files_free(&c->base);
 	copy_files_free(&c->sent);
 	if (c->locked && !c->recorded) {
-		copy_journal_remove(c);
+		unlinkat(c->fd, COPY_JOURNAL_RAN, 0);
+		unlinkat(c->fd, COPY_JOURNAL, 0);
+		unlinkat(c->fd, COPY_JOURNAL_UNITS, 0);
 		copy_content_prune(c);
 		unlinkat(c->fd, NEW_FILE, 0);
 		copy_forget_rejection(c);

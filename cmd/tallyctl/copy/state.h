@@ -14,6 +14,11 @@
  * its files, as postmap does. Publishing or reverting those would then never stop. */
 #define COPY_SELF_EDITS_MAX 3
 
+/* The files of journal.c in the state directory. */
+#define COPY_JOURNAL "journal"
+#define COPY_JOURNAL_RAN "journal-ran"
+#define COPY_JOURNAL_UNITS "journal-units"
+
 struct copy {
 	struct copy_options options;
 	char directory[PATH_MAX]; /* The state directory of this copy. */
