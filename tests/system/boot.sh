@@ -1,10 +1,11 @@
 #!/bin/sh
-# boot.sh NAME WORK DISK [TREE]: the first process of a test machine, in its own namespaces.
-# The directory DISK keeps what the machine writes.
+# boot.sh NAME WORK [TREE [DISK]]: the first process of a test machine, in its own namespaces.
+# The directory DISK keeps what the machine writes. By default, it is a new one in WORK.
 # The script prints a line when the machine is there. With TREE, it boots that Debian system.
 # Without TREE, the machine shares this system, except the directories that the procedures write to.
 set -eu
-name=$1 work=$2 own=$3 tree=${4:-}
+name=$1 work=$2 tree=${3:-}
+own=${4:-$(mktemp -d "$work/$name.XXXXXX")}
 hostname "$name"
 
 if [ -z "$tree" ]; then

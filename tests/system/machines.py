@@ -59,10 +59,10 @@ class Machine:
     def power_on(self):
         """A machine with a Debian system of its own can boot again, from the same disk."""
         command = ["unshare", "--pid", "--net", "--uts", "--ipc", "--cgroup", "--mount-proc",
-                   "--fork", HERE / "boot.sh", self.name, self.work, self.disk]
+                   "--fork", HERE / "boot.sh", self.name, self.work, self.tree or "", self.disk]
         if self.tree:
             command = ["sh", "-ec", 'echo $$ >"$0/cgroup.procs"; exec "$@"',
-                       tempfile.mkdtemp(dir=self.cgroup), *command, self.tree]
+                       tempfile.mkdtemp(dir=self.cgroup), *command]
         self.process = subprocess.Popen(command, stdin=subprocess.DEVNULL,
                                         stdout=subprocess.PIPE, stderr=subprocess.PIPE)
         assert self.process.stdout.readline(), self.process.stderr.read().decode()
