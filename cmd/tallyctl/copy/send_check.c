@@ -1,6 +1,7 @@
 /* The reasons for which `publish` refuses the edits of a copy. */
 #include "cmd/tallyctl/copy/send_internal.h"
 
+#include "base/path_trust.h"
 #include "cmd/tallyctl/copy/local.h"
 #include "cmd/tallyctl/locate/mount_table.h"
 #include "cmd/tallyctl/question.h"
@@ -51,6 +52,15 @@ bool send_is_single_file(const struct sending *s)
 {
 	return !s->options->paths[1] &&
 	       !copy_file_is_directory(copy_files_find(&s->local, s->options->paths[0]));
+}
+
+struct span send_line_name(const struct sending *s, const struct copy_file *f,
+			   char out[COPY_KEY_BYTES])
+{
+	const size_t skip = strlen(s->options->name);
+
+	return (struct span){out + skip,
+			     copy_source_key(s->options, &s->source, f, out).size - skip};
 }
 
 static bool has_bad_name(const struct sending *s, const struct copy_file *edit)
@@ -112,6 +122,28 @@ static bool would_be_exposed(const struct sending *s, const struct copy_file *ed
 	return hidden_here;
 }
 
+/*
+ * A user who can write a directory can replace any file in it. If the service published that, the
+ * user would get the next version of a secret on every machine, under the new owner or mode. The
+ * mode of a deleted file is unknown, but its line in the record counts, because `undo` uses it.
+ */
+static bool takes_over_secret(const struct sending *s, const struct copy_file *edit)
+{
+	const struct copy_file *there = copy_files_find(&s->source.files, edit->path);
+	struct copy_file was = there ? *there : *edit;
+	struct copy_owners record = s->source.owners;
+	char key[COPY_KEY_BYTES];
+
+	if (!s->request->unattended || !edit->mode || (there && !keeps_others_out(there)))
+		return false;
+	copy_owners_apply(&record, send_line_name(s, edit, key), &was);
+	const bool opened = there && edit->mode & ~there->mode & (S_IRWXG | S_IRWXO);
+	/* Users may do as they like with their own files. */
+	const bool new_reader =
+		owner_trusted(edit->uid) ? opened || edit->gid != was.gid : edit->uid != was.uid;
+	return new_reader && path_trust_parents(edit->path, NULL) < 0;
+}
+
 static bool has_edits_below(const struct sending *s, const char *top)
 {
 	for (size_t i = 0; i < s->edits.count; i++)
@@ -161,6 +193,10 @@ int send_check_edits(const struct sending *s)
 		status = send_check(s, would_be_exposed,
 				    "its directory is private here, but not in the cluster",
 				    "publish the directory too, or run chmod o= on the file");
+	if (status == CTL_DONE)
+		status = send_check(s, takes_over_secret,
+				    "its new owner or mode could give a user someone's secret",
+				    "check it with `tallyctl diff`, and run `tallyctl publish`");
 	return status == CTL_DONE ? check_hidden_tops(s) : status;
 }
 

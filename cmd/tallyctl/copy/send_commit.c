@@ -109,16 +109,6 @@ static void add_directories(const struct sending *s, const struct listing *share
 	json_decref(added);
 }
 
-/* Returns the name of a file in the record of owners. It lives in `out`. */
-static struct span line_name(const struct sending *s, const struct copy_file *f,
-			     char out[COPY_KEY_BYTES])
-{
-	const size_t skip = strlen(s->options->name);
-
-	return (struct span){out + skip,
-			     copy_source_key(s->options, &s->source, f, out).size - skip};
-}
-
 /* A user who loses a directory also loses the lines of the files that are gone from it. Otherwise
  * that user would own a file that root later creates under one of those names. */
 static void transfer_stale_lines(struct sending *s, const struct copy_file *edit)
@@ -128,15 +118,15 @@ static void transfer_stale_lines(struct sending *s, const struct copy_file *edit
 	char key[COPY_KEY_BYTES];
 
 	/* The directory itself may have been deleted, and only have its line left. */
-	copy_owners_apply(&s->source.owners, line_name(s, edit, key), &was);
+	copy_owners_apply(&s->source.owners, send_line_name(s, edit, key), &was);
 	if (!S_ISDIR(edit->mode) || was.uid == edit->uid || was.uid == 0)
 		return;
-	copy_owners_transfer(&s->source.owners, line_name(s, edit, key), was.uid, edit);
+	copy_owners_transfer(&s->source.owners, send_line_name(s, edit, key), was.uid, edit);
 	for (size_t i = 0; i < s->source.files.count; i++) {
 		const struct copy_file *f = &s->source.files.items[i];
 		if (f->uid == was.uid && path_below(edit->path, f->path) &&
 		    !copy_files_find(&s->edits, f->path))
-			copy_owners_set(&s->source.owners, line_name(s, f, key), f);
+			copy_owners_set(&s->source.owners, send_line_name(s, f, key), f);
 	}
 }
 
@@ -152,7 +142,7 @@ static void add_owners(struct sending *s, const struct listing *shared, struct l
 	for (size_t i = 0; i < s->edits.count; i++) {
 		const struct copy_file *edit = &s->edits.items[i];
 		if (edit->mode)
-			copy_owners_set(&s->source.owners, line_name(s, edit, key), edit);
+			copy_owners_set(&s->source.owners, send_line_name(s, edit, key), edit);
 	}
 	writer_clear(&s->owners);
 	copy_owners_encode(&s->source.owners, &s->owners);

@@ -38,6 +38,9 @@ int send_check_conflicts(const struct sending *s);
 int send_check_deletions(const struct sending *s);
 /* Returns true for a copy of one file, which has no record of owners. */
 bool send_is_single_file(const struct sending *s);
+/* Returns the name of a file in the record of owners. It lives in `out`. */
+struct span send_line_name(const struct sending *s, const struct copy_file *f,
+			   char out[COPY_KEY_BYTES]);
 
 /* --- send_commit.c --- */
 

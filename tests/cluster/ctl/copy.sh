@@ -627,6 +627,26 @@ former_owner() {
 	echo $(getfacl -ps $copy/kept) $(stat -c %u $copy/gone/hook)
 }
 
+# The owner of a directory replaces root's secret in it, in order to read the next version.
+taken_secret() {
+	mkdir -p $copy/home
+	chown 4321 $copy/home
+	(umask 077 && echo old | tee $copy/home/key >$copy/home/gone && echo 1 >$copy/tls.key)
+	ctl1 adopt $copy --name app --private --edits publish >said
+	follow --private yes --edits publish
+	rm $copy/home/gone
+	chown 4321 $copy/tls.key
+	soon test ! -e $m1/app/home/gone
+	for file in key gone; do
+		install -o 4321 -m 600 /dev/null $copy/home/$file
+		soon eval "ctl1 status | grep -q 'not published: .*home/$file'"
+		[ $file = gone ] || install -m 600 $m1/app/home/key $copy/home/key
+	done
+	grep -E 'key|gone' $m1/app/.tallyfs-owners~ | sort
+	ctl1 publish $copy >said
+	grep gone $m1/app/.tallyfs-owners~
+}
+
 # The rollback of a published file can't be recorded. That must not reload the service again.
 full_state() {
 	mkdir state

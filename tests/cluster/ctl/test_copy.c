@@ -204,6 +204,14 @@ static void a_former_owner_keeps_no_acl_and_no_line(void **state)
 	story(1, "former_owner", "0\n");
 }
 
+static void only_root_publishes_a_new_reader_of_a_secret(void **state)
+{
+	(void)state;
+	story(1, "taken_secret",
+	      "/home/gone root:root\n/home/key root:root\n/tls.key 4321:root\n"
+	      "/home/gone 4321:root\n");
+}
+
 static void a_full_state_causes_no_second_reload(void **state)
 {
 	(void)state;
@@ -325,6 +333,7 @@ static const struct CMUnitTest tests[] = {
 	cmocka_unit_test_teardown(edits_are_reverted_while_the_shared_files_fail, cluster_teardown),
 	cmocka_unit_test_teardown(huge_deep_and_busy_files_block_no_change, cluster_teardown),
 	cmocka_unit_test_teardown(a_former_owner_keeps_no_acl_and_no_line, cluster_teardown),
+	cmocka_unit_test_teardown(only_root_publishes_a_new_reader_of_a_secret, cluster_teardown),
 	cmocka_unit_test_teardown(a_full_state_causes_no_second_reload, cluster_teardown),
 	cmocka_unit_test_teardown(a_test_that_writes_a_file_is_not_repeated_forever,
 				  cluster_teardown),
