@@ -108,13 +108,27 @@ static int set_owner(const struct copy_file *f, int fd)
 	return fchownat(fd, "", f->uid, f->gid, AT_EMPTY_PATH) < 0 ? -errno : 0;
 }
 
+static int remove_acl(int fd, const char *name)
+{
+	return fremovexattr(fd, name) < 0 && errno != ENODATA && errno != ENOTSUP ? -errno : 0;
+}
+
+static int remove_acls(int fd)
+{
+	const int error = remove_acl(fd, ACL_ACCESS);
+
+	return error ? error : remove_acl(fd, ACL_DEFAULT);
+}
+
 /* Copies the present file's xattrs to `fd`, except those that vouch for its content. */
 static int keep_xattrs(const struct target *t, const struct copy_file *f, int fd)
 {
 	char path[32], names[XATTR_LIST_MAX], value[XATTR_SIZE_MAX];
 
 	/* The directory's default ACL must not widen the access to a replaced file. */
-	fremovexattr(fd, ACL_ACCESS);
+	const int error = remove_acl(fd, ACL_ACCESS);
+	if (error)
+		return error;
 	snprintf(path, sizeof(path), "/proc/self/fd/%d", t->old);
 	const ssize_t end = listxattr(path, names, sizeof(names));
 	if (end < 0)
@@ -143,8 +157,8 @@ static int set_mode(const struct copy_file *f, int fd, uint32_t set_id)
 
 	if (f->extras.size > 0) {
 		set_id = reader_u32(&r);
-		fremovexattr(fd, ACL_ACCESS);
-		fremovexattr(fd, ACL_DEFAULT);
+		/* A failure here must not keep a bad file in place. */
+		remove_acls(fd);
 	}
 	while (reader_left(&r) > 0 && reader_text(&r, name, sizeof(name))) {
 		const struct span value = reader_bytes(&r, XATTR_SIZE_MAX);
@@ -216,10 +230,8 @@ static int set_attributes(const struct target *t, const struct copy_file *f, con
 	else
 		error = set_owner(f, fd);
 	/* With an ACL, a user would keep access to a directory after losing it. */
-	if (!error && S_ISDIR(f->mode) && !owner_trusted(st.st_uid) && st.st_uid != f->uid) {
-		fremovexattr(fd, ACL_ACCESS);
-		fremovexattr(fd, ACL_DEFAULT);
-	}
+	if (!error && S_ISDIR(f->mode) && !owner_trusted(st.st_uid) && st.st_uid != f->uid)
+		error = remove_acls(fd);
 	if (!error && S_ISDIR(f->mode))
 		error = set_mode(f, fd, st.st_mode & S_ISGID);
 	close(fd);
