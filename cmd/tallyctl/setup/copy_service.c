@@ -13,7 +13,7 @@
 #include <string.h>
 
 #define START_POLL_MS 20
-#define START_POLLS_MAX 500
+#define START_POLLS_MAX 1500
 
 static bool same_directory(const char *a, const char *b)
 {
@@ -55,6 +55,12 @@ int copy_service_start(const struct ctl *ctl, const struct copy_options *o)
 		/* Until its first report, `status` would call the service stopped. */
 		for (int polls = 0; polls < START_POLLS_MAX && !is_followed(o); polls++)
 			ctl_pause(START_POLL_MS);
+		if (!is_followed(o)) {
+			ctl_message("the copy is recorded, but its service does not report; see: "
+				    "journalctl -u '%s'",
+				    unit);
+			return CTL_REFUSED;
+		}
 		setup_say(ctl, "Its service is %s.", unit);
 	} else if (!is_followed(o)) {
 		copy_quote_words(
@@ -65,6 +71,19 @@ int copy_service_start(const struct ctl *ctl, const struct copy_options *o)
 		writer_free(&line);
 	}
 	return CTL_DONE;
+}
+
+void copy_service_register_all(const char *data)
+{
+	struct copy_list all;
+
+	copy_list_read(&all);
+	for (size_t i = 0; i < all.count; i++) {
+		const struct copy_options *o = &all.items[i];
+		if (o->node && o->name && same_directory(o->node, data))
+			outcome_register_copy(o->node, o->id, o->name);
+	}
+	copy_list_free(&all);
 }
 
 /* If the options no longer name the node, any node of this machine may have the report. */

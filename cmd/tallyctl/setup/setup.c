@@ -7,6 +7,7 @@
 #include "base/path_trust.h"
 #include "cmd/tallyctl/locate/mount_table.h"
 #include "cmd/tallyctl/mirror/sighting.h"
+#include "cmd/tallyctl/setup/copy_service.h"
 #include "cmd/tallyctl/setup/data.h"
 #include "cmd/tallyctl/service/service.h"
 #include "store/datadir.h"
@@ -395,6 +396,7 @@ bool setup_wants_service(const struct setup *s)
 
 int setup_enable(struct setup *s)
 {
+	copy_service_register_all(s->config.data);
 	if (!setup_wants_service(s))
 		return ctl_interrupted() ? CTL_REFUSED : CTL_DONE;
 	int status = daemon_terminate(s->config.data);

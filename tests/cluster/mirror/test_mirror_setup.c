@@ -297,6 +297,20 @@ static void reset_fails_below_a_mirror_that_has_the_old_history(void **state)
 	says("on site mirror reset >/dev/null; on web mirror reset >/dev/null; cat web/f", "wiped");
 }
 
+static void a_stopped_copy_is_listed_after_a_restore(void **state)
+{
+	(void)state;
+	make_machines();
+	says(path("export TALLYCTL_STATE=$PWD/state; chmod 755 .; echo 1 >hosts\n"
+		  "enter one init --address 127.0.0.1:%d >/dev/null\n"
+		  "on one adopt hosts --name hosts >/dev/null; on one backup saved >/dev/null\n"
+		  "stop one.data; rm -r one.data one.conf\n"
+		  "enter one init --from saved --address 127.0.0.1:%d >/dev/null\n"
+		  "soon 'on one status | grep \"hosts: stopped\"'",
+		  free_port(), free_port()),
+	     "");
+}
+
 static void one_backup_is_enough_for_a_new_machine(void **state)
 {
 	(void)state;
@@ -569,6 +583,7 @@ int main(void)
 		TEST(reset_returns_when_the_mount_shows_the_new_history),
 		TEST(join_leaves_nothing_behind_if_no_upstream_gives_a_copy),
 		TEST(join_returns_when_the_new_key_is_in_effect),
+		TEST(a_stopped_copy_is_listed_after_a_restore),
 		TEST(one_backup_is_enough_for_a_new_machine),
 		TEST(tokens_are_listed_revoked_and_used_once),
 		TEST(a_mirror_outlives_all_members_that_it_was_given),
