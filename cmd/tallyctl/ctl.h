@@ -229,6 +229,8 @@ void ctl_pause(int64_t ms);
  * for control files such as @status. A file with such a key could not be reached through a mount.
  */
 bool ctl_key_reserved(struct span key);
+/* Returns true if `name` matches one of the shell patterns in a list that ends with NULL. */
+bool ctl_name_matches(const char *const *patterns, const char *name);
 /* Parses a decimal number. Signs, blanks and suffixes are rejected. */
 bool ctl_number_parse(const char *text, uint64_t *out);
 /* Prints the usage of the command on stderr, and returns CTL_USAGE. */

@@ -7,6 +7,7 @@
 #include "store/machine/command/command.h"
 
 #include <errno.h>
+#include <fnmatch.h>
 #include <stdlib.h>
 #include <stdio.h>
 #include <string.h>
@@ -101,6 +102,13 @@ bool ctl_number_parse(const char *text, uint64_t *out)
 		return false;
 	*out = n;
 	return true;
+}
+
+bool ctl_name_matches(const char *const *patterns, const char *name)
+{
+	while (*patterns && fnmatch(*patterns, name, 0) != 0)
+		patterns++;
+	return *patterns;
 }
 
 bool ctl_key_reserved(struct span key)

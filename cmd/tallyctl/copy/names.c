@@ -5,7 +5,6 @@
 #include "cmd/tallyctl/locate/mount_table.h"
 #include "store/machine/history/change.h"
 
-#include <fnmatch.h>
 #include <stdio.h>
 #include <string.h>
 #include <sys/param.h>
@@ -85,13 +84,6 @@ const char *copy_shown_key(const struct copy_options *o, struct span key, char o
 	return out;
 }
 
-static bool matches(const char *const *patterns, const char *name)
-{
-	while (*patterns && fnmatch(*patterns, name, 0) != 0)
-		patterns++;
-	return *patterns;
-}
-
 bool copy_excludes_name(const struct copy_options *o, const char *name)
 {
 	static const char *const always[] = {
@@ -104,7 +96,7 @@ bool copy_excludes_name(const struct copy_options *o, const char *name)
 		 * and would then trust such a file. */
 		COPY_OWNERS, NULL};
 
-	return matches(always, name) || matches(o->excludes, name) ||
+	return ctl_name_matches(always, name) || ctl_name_matches(o->excludes, name) ||
 	       change_name_is_temporary((struct span){name, strlen(name)});
 }
 

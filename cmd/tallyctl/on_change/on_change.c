@@ -4,7 +4,6 @@
 #include "cmd/tallyctl/revision_arg.h"
 #include "store/machine/history/change.h"
 
-#include <fnmatch.h>
 #include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
@@ -13,14 +12,6 @@
 #define VIM_PROBE "4913"
 /* In a rollout each command has a time limit, because the other machines wait. */
 #define ROLLING_MAX_TIME_NS INT64_C(300000000000)
-
-static bool on_change_excludes(const struct change_loop *l, const char *name)
-{
-	for (const char *const *pattern = l->ctl->options->excludes; *pattern; pattern++)
-		if (fnmatch(*pattern, name, 0) == 0)
-			return true;
-	return false;
-}
 
 /* Returns true if `key` is watched. Only the names below the watched path can be left out. */
 static bool on_change_watches(const struct change_loop *l, struct span key)
@@ -34,7 +25,7 @@ static bool on_change_watches(const struct change_loop *l, struct span key)
 	snprintf(below, sizeof(below), "%.*s", (int)(key.size - l->key.size),
 		 key.size > 0 ? (const char *)key.data + l->key.size : "");
 	for (char *name = below; (name = strtok_r(name, "/", &rest)); name = NULL) {
-		if (on_change_excludes(l, name))
+		if (ctl_name_matches(l->ctl->options->excludes, name))
 			return false;
 		last = name;
 	}

@@ -5,7 +5,6 @@
 #include "cmd/tallyctl/tree/local_walk.h"
 
 #include <errno.h>
-#include <fnmatch.h>
 #include <sodium.h>
 #include <stdio.h>
 #include <string.h>
@@ -100,10 +99,7 @@ static bool local_is_excluded(void *ctx, const char *name)
 {
 	const struct listing *out = ctx;
 
-	for (const char *const *pattern = out->tree->excludes; *pattern; pattern++)
-		if (fnmatch(*pattern, name, 0) == 0)
-			return true;
-	return false;
+	return ctl_name_matches(out->tree->excludes, name);
 }
 
 int listing_scan(const struct local_tree *tree, struct listing *out)
