@@ -60,5 +60,10 @@ char *xstrdup(const char *text)
 
 char *xstrndup(const char *text, size_t size)
 {
-	return alloc_checked(strndup(text, size));
+	/* AddressSanitizer's strndup(3) would require a terminating zero. */
+	const size_t length = strnlen(text, size);
+	char *copy = memcpy(xmalloc(length + 1), text, length);
+
+	copy[length] = '\0';
+	return copy;
 }
