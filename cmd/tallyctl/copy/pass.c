@@ -30,10 +30,12 @@ struct pass {
 	struct copy_source source;
 	struct copy_plan plan;
 	struct copy_runner runner;
+	struct writer units; /* The units to reload. A rescue inherits them. */
 	bool checks_cluster; /* True if the cluster must still be reachable after the commands. */
 	bool rejects;        /* True if the new files themselves have caused the failure. */
 	bool cut_off;        /* True if the failure is that the cluster was not reachable. */
-	bool unloadable;     /* True if the commands have failed after the rollback too. */
+	bool ran;            /* True if the commands have run, and were rolled back. */
+	bool reloaded;       /* True if they have then succeeded with the old files. */
 	int read_status;     /* The enum ctl_exit of the last request to the node. */
 };
 
@@ -93,7 +95,9 @@ static bool load_old(const struct ctl_options *o, const struct copy *c, const st
 	const struct copy_runner runner = {o, &c->options,
 					   stopping ? o->timeout_ns : c->options.max_time_ns};
 
-	ctl_defer_interrupts(stopping);
+	if (!stopping)
+		return copy_load(&runner, units, why);
+	ctl_defer_interrupts(true);
 	const bool loaded = copy_load(&runner, units, why);
 	ctl_defer_interrupts(false);
 	return loaded;
@@ -163,8 +167,13 @@ static bool pass_fetch(struct pass *p)
 	const struct copy *c = p->copy;
 	struct copy_pass *r = p->result;
 
+	/* What this machine has published since the last good pass may be what has failed. */
 	if (r->only_revert) {
-		copy_files_assign(&p->source.files, &c->base);
+		for (size_t i = 0; i < c->good.count; i++) {
+			const struct copy_file *f = &c->good.items[i];
+			if (!copy_excludes(&c->options, f->path))
+				copy_files_add(&p->source.files, f->path, f);
+		}
 		p->source.origin = c->origin;
 		return true;
 	}
@@ -199,6 +208,7 @@ static void pass_choose_force(struct pass *p)
 	const bool spares = r->spares_edits || c->self_edits >= COPY_SELF_EDITS_MAX;
 
 	p->plan.force = r->only_revert || (reverts && (!spares || r->has_news)) ? "/" : r->force;
+	p->plan.limits_kept = r->only_revert;
 	p->plan.spares_files = spares && !r->only_revert && !r->force;
 }
 
@@ -410,17 +420,15 @@ static bool pass_prepare(struct pass *p)
 static bool pass_load(struct pass *p)
 {
 	const struct copy *c = p->copy;
-	struct writer units = {0};
 	struct error why;
-	bool loaded = copy_select_units(&c->options, &units, &why) ||
+	bool loaded = p->units.size > 0 || copy_select_units(&c->options, &p->units, &why) ||
 		      pass_end(p, COPY_FAILED, "%s", why.text);
 
-	if (loaded && (c->options.command || units.size > 0))
-		loaded = pass_stored(p, copy_journal_note_commands(c, &units)) &&
-			 (copy_load(&p->runner, &units, &why) || pass_command_failed(p, &why));
+	if (loaded && (c->options.command || p->units.size > 0))
+		loaded = pass_stored(p, copy_journal_note_commands(c, &p->units)) &&
+			 (copy_load(&p->runner, &p->units, &why) || pass_command_failed(p, &why));
 	else
 		p->checks_cluster = false;
-	writer_free(&units);
 	return loaded;
 }
 
@@ -428,10 +436,10 @@ static bool pass_verify(struct pass *p)
 {
 	struct error why;
 
-	p->rejects =
-		!copy_run_script(&p->runner, "the verification", p->copy->options.verify, &why);
-	if (p->rejects)
+	if (!copy_run_script(&p->runner, "the verification", p->copy->options.verify, &why)) {
+		p->rejects = !ctl_interrupted();
 		return pass_command_failed(p, &why);
+	}
 	p->cut_off = p->checks_cluster && !copy_reaches_cluster(p->ctl, RECONNECT_NS);
 	return !p->cut_off ||
 	       pass_end(p, COPY_FAILED,
@@ -479,12 +487,11 @@ static bool pass_fail(struct pass *p)
 {
 	struct copy_pass *r = p->result;
 	const bool interrupted = ctl_interrupted();
-	bool ran = false, loaded = false;
-	const int status = roll_back(p->ctl->options, p->copy, &ran, &loaded);
+	const int status = roll_back(p->ctl->options, p->copy, &p->ran, &p->reloaded);
 
-	p->unloadable = ran && !loaded;
 	/* If the commands fail with the old files too, the new ones may not be at fault. */
-	if (!interrupted && r->has_news && !r->only_revert && (p->rejects || p->cut_off || loaded))
+	if (!interrupted && r->has_news && !r->only_revert &&
+	    (p->rejects || p->cut_off || p->reloaded))
 		r->wants_retry = !copy_reject(p->copy, &p->source.files, p->cut_off, r->message);
 	return status == CTL_DONE;
 }
@@ -544,6 +551,15 @@ static void pass_free(struct pass *p)
 {
 	copy_plan_free(&p->plan);
 	copy_source_free(&p->source);
+	writer_free(&p->units);
+}
+
+/* Returns true if a failure has outlasted the rollback, and updates p->cut_off. */
+static bool pass_left_broken(struct pass *p)
+{
+	p->cut_off = p->ran && p->checks_cluster && !copy_reaches_cluster(p->ctl, RECONNECT_NS);
+	return (p->ran && !p->reloaded) || p->cut_off ||
+	       (p->rejects && !copy_run_script(&p->runner, "", p->copy->options.verify, NULL));
 }
 
 /*
@@ -555,13 +571,13 @@ static void pass_rescue(struct pass *p)
 {
 	struct copy *c = p->copy;
 	struct copy_pass *r = p->result, result = {.only_revert = true, .revision = r->revision};
-	struct pass rescue = {
-		.ctl = p->ctl, .copy = c, .result = &result, .checks_cluster = p->cut_off};
 
 	if (c->good.count == 0 || p->plan.edits.count + p->plan.replaced.count == 0 ||
-	    ctl_interrupted() ||
-	    !(p->unloadable || (p->cut_off && !copy_reaches_cluster(p->ctl, RECONNECT_NS))))
+	    !pass_left_broken(p))
 		return;
+	struct pass rescue = {
+		.ctl = p->ctl, .copy = c, .result = &result, .checks_cluster = p->cut_off};
+	writer_raw(&rescue.units, p->units.data, p->units.size);
 	pass_run(&rescue);
 	pass_free(&rescue);
 	if (result.installed == 0 || c->options.edits == EDITS_REVERT)
@@ -579,8 +595,11 @@ int copy_pass(struct ctl *ctl, struct copy *c, struct copy_pass *result)
 	struct pass p = {.ctl = ctl, .copy = c, .result = result};
 
 	pass_run(&p);
+	/* A machine that is left cut off could not repeat the rescue, so a signal has to wait. */
+	ctl_defer_interrupts(true);
 	if (!result->only_revert)
 		pass_rescue(&p);
+	ctl_defer_interrupts(false);
 	pass_free(&p);
 	if (result->outcome == COPY_UNREAD)
 		return p.read_status;

@@ -20,7 +20,7 @@ struct copy_pass {
 	const char *force; /* The path at and below which the shared files win, or NULL. */
 	/* With `--edits revert`, leave local edits alone unless the shared files have changed. */
 	bool spares_edits;
-	/* Only discard the local edits. The pass then reads nothing from the cluster. */
+	/* Only return to the last good files. The pass then reads nothing from the cluster. */
 	bool only_revert;
 	bool spares_rejected; /* Do not try files again that were rejected (copy_reject). */
 	bool only_look;       /* Stop with COPY_PENDING before any command or install. */

@@ -2,6 +2,7 @@
 #include "cmd/tallyctl/copy/plan.h"
 
 #include "cmd/tallyctl/copy/local.h"
+#include "cmd/tallyctl/copy/replaced.h"
 #include "cmd/tallyctl/locate/mount_table.h"
 
 #include <errno.h>
@@ -114,12 +115,16 @@ static int find_in_the_way(const struct planner *n, struct error *why)
 static void find_spared(struct planner *n)
 {
 	const struct copy_files *local = &n->plan->have, *shared = &n->source->files;
+	uint64_t bytes_left = n->plan->limits_kept ? COPY_KEPT_BYTES_MAX : UINT64_MAX;
 
 	for (size_t i = 0; i < local->count; i++) {
 		const struct copy_file *f = &local->items[i];
 		const struct copy_file *want = copy_files_find(shared, f->path);
 		const bool news = !copy_file_same(want, copy_files_find(&n->copy->base, f->path));
-		if ((want || f->size <= PROTOCOL_VALUE_MAX) &&
+		const bool fits = f->size <= PROTOCOL_VALUE_MAX && (want || f->size <= bytes_left);
+		if (fits && !want)
+			bytes_left -= f->size;
+		if ((fits || (want && news)) &&
 		    (!n->plan->spares_files || news || !copy_has_content(f->mode)))
 			continue;
 		do

@@ -149,11 +149,14 @@ static void follow_revert(struct follower *f, struct copy *c)
 	const bool stalled = f->pass.outcome >= COPY_REFUSED || f->loop.unanswered ||
 			     change_loop_is_paused(&f->loop);
 
-	if (!stalled || !c->origin || c->self_edits >= COPY_SELF_EDITS_MAX ||
+	if (!stalled || c->good.count == 0 || c->self_edits >= COPY_SELF_EDITS_MAX ||
 	    clock_mono_ns() < f->revert_ns)
 		return;
-	if (copy_pass(f->loop.ctl, c, &pass) != CTL_DONE)
-		f->revert_ns = clock_mono_ns() + LOOK_NS;
+	if (copy_pass(f->loop.ctl, c, &pass) == CTL_DONE)
+		return;
+	f->revert_ns = clock_mono_ns() + LOOK_NS;
+	/* In an outage, nothing else would cause the retry. */
+	f->dirty |= f->loop.unanswered;
 }
 
 /* A pair has no quorum while one machine is down, and there are then no looks. */

@@ -16,7 +16,6 @@
 #define REPLACED "replaced"
 #define REVERTED "reverted"
 #define KEPT_FILES_MAX 100
-#define KEPT_BYTES_MAX (INT64_C(64) << 20)
 
 /* The name includes the digest, so a retry adds no further file. */
 int copy_replaced_keep(const struct copy *c, const struct copy_file *f, bool automatic)
@@ -74,7 +73,7 @@ void copy_replaced_limit(const struct copy *c)
 	if (count > 0)
 		qsort(files, count, sizeof(*files), newest_first);
 	for (size_t i = 0; i < count; i++)
-		if ((bytes += files[i].size) > KEPT_BYTES_MAX || i >= KEPT_FILES_MAX)
+		if ((bytes += files[i].size) > COPY_KEPT_BYTES_MAX || i >= KEPT_FILES_MAX)
 			unlinkat(dirfd(dir), files[i].name, 0);
 	free(files);
 	closedir(dir);

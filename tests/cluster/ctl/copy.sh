@@ -576,6 +576,58 @@ loaded_draft() {
 	echo $(cat loaded)
 }
 
+# rescued OPTION... gives the copy a harmful draft, lets a change load it, and prints what runs.
+rescued() {
+	echo bad-draft >$copy/conf
+	echo $((news = news + 1)) >$m1/app/other
+	refuses "$@"
+	echo $(cat $copy/conf loaded)
+}
+
+# Neither the way in which the draft does harm nor the copy's other files may prevent its removal.
+hard_rescues() {
+	two_files
+	touch $m1/app/large $m1/app/local
+	once -- sh load
+	rescued --verify '! grep -q bad loaded' -- sh -c 'sh load; :'
+	rescued --exclude local -- sh load
+	truncate -s 1G $copy/large
+	truncate -s 40M $copy/new1 $copy/new2
+	rescued --exclude local -- sh load
+	echo $(ls $copy)
+	rm $copy/large $copy/new2
+	rescued -- sh -c 'grep -q bad loaded && kill $PPID; sleep 0.3; sh load'
+}
+
+# The daemon exits with 0 on a bad file, so its unit then looks like that of a standby.
+rescued_unit() {
+	two_files
+	mkdir bin
+	cat >bin/systemctl <<-'END'
+		#!/bin/sh
+		case $* in
+		*ActiveState*) if grep -q bad loaded; then echo inactive; else echo active; fi ;;
+		*InvocationID*) echo 1 ;;
+		*restart*) sh load || : ;;
+		esac
+	END
+	chmod +x bin/systemctl
+	PATH=$PWD/bin:$PATH
+	rescued --reload app
+}
+
+# A revert must not load what this machine has published while the shared files are held back.
+revert_after_publish() {
+	two_files --edits revert
+	echo untried >$copy/conf
+	ctl1 publish $copy >said
+	chmod o+w $m1/app/other
+	echo intruder >$copy/other
+	follow --edits revert -- sh load
+	soon grep -qs reverted log
+	echo $(cat loaded)
+}
+
 revert_during_failure() {
 	two_files --edits revert
 	follow --edits revert -- sh load

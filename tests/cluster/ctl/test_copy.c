@@ -212,6 +212,26 @@ static void only_root_publishes_a_new_reader_of_a_secret(void **state)
 	      "/home/gone 4321:root\n");
 }
 
+static void nothing_keeps_a_harmful_draft_loaded(void **state)
+{
+	(void)state;
+	story(1, "hard_rescues",
+	      "good good good\ngood good good\ngood good good\nconf large local new2 other\n"
+	      "good good good\n");
+}
+
+static void a_unit_that_a_draft_has_stopped_is_started_again(void **state)
+{
+	(void)state;
+	story(1, "rescued_unit", "good good good\n");
+}
+
+static void a_revert_loads_only_the_last_good_files(void **state)
+{
+	(void)state;
+	story(1, "revert_after_publish", "good good\n");
+}
+
 static void a_full_state_causes_no_second_reload(void **state)
 {
 	(void)state;
@@ -334,6 +354,10 @@ static const struct CMUnitTest tests[] = {
 	cmocka_unit_test_teardown(huge_deep_and_busy_files_block_no_change, cluster_teardown),
 	cmocka_unit_test_teardown(a_former_owner_keeps_no_acl_and_no_line, cluster_teardown),
 	cmocka_unit_test_teardown(only_root_publishes_a_new_reader_of_a_secret, cluster_teardown),
+	cmocka_unit_test_teardown(nothing_keeps_a_harmful_draft_loaded, cluster_teardown),
+	cmocka_unit_test_teardown(a_unit_that_a_draft_has_stopped_is_started_again,
+				  cluster_teardown),
+	cmocka_unit_test_teardown(a_revert_loads_only_the_last_good_files, cluster_teardown),
 	cmocka_unit_test_teardown(a_full_state_causes_no_second_reload, cluster_teardown),
 	cmocka_unit_test_teardown(a_test_that_writes_a_file_is_not_repeated_forever,
 				  cluster_teardown),
