@@ -61,6 +61,10 @@ void store_await_held_saves(struct store *s, struct store_op *op);
 /* Returns whether this node has recently been without a quorum. Operations may then time out. With
  * degraded_serial, a disk that takes no writes has the same effect. */
 bool store_cut_off(struct store *s);
+/* Returns whether this node gets no new changes: it is cut off, or its disk has stalled or failed. */
+bool store_cannot_follow(struct store *s);
+/* Returns whether the quorum has been lost for timeout=, so that commands fail without a wait. */
+bool store_timed_out(struct store *s);
 /* Returns the index of the last log entry that this node has received. A mirror returns 0. */
 uint64_t store_log_last(struct store *s);
 /* Proposes a copy of a command, and calls op->done once this node has applied it. The store sets
@@ -139,6 +143,16 @@ uint64_t store_quota(const struct store *s, uint32_t uid);
  * leave root's reserve free, and keep to their share (store/machine/state/user_share.h). */
 int store_admit(struct store *s, uint64_t bytes, uint32_t uid);
 int store_admit_value(struct store *s, struct span key, uint64_t size, uint32_t uid);
+/* What a file's pending changes would take if they were written back now. Sizes are in bytes. */
+struct store_save {
+	uint32_t uid;
+	uint64_t bytes; /* The content that is to be sent. */
+	uint64_t cost;  /* The space for the new records and blocks (mvcc/cost.h). */
+	int64_t growth; /* The change in the cost of the live data. */
+};
+/* Returns -ENOSPC if the quota, the disks or the user's share would refuse this save. Shells ignore
+ * errors from close(2), so each write(2) asks here first. */
+int store_admit_save(struct store *s, const struct store_save *save);
 #define STORE_RESERVE 20u /* One twentieth of store_quota is reserved for root, as on ext4. */
 /* Returns 0 if this node's state may be read, or -EIO if its data differs from the majority's. It
  * also returns -EIO if the machine was rolled back to an earlier state, or is a clone of a
@@ -151,6 +165,10 @@ uint32_t store_format(struct store *s);
 
 /* Returns -EIO while this node's clock is wrong. Commands that set timestamps are then refused.
  * Returns -EROFS on a mirror. */
+int store_check_clock(struct store *s);
+/* Returns the error that each change of a file would get now, or 0. Besides those of
+ * store_check_clock and store_readable, that is -EIO if this node's disk has failed. It is -ENOSPC
+ * if that disk is full, or if full and silent members together leave no quorum. */
 int store_writable(struct store *s);
 
 /* Counts, for @status, a TCP request that failed authentication or was a replay. */

@@ -5,12 +5,15 @@
 #include "base/assertion.h"
 #include "base/clock.h"
 #include "store/machine/command/acl.h"
+#include "store/machine/mvcc/cost.h"
 
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/param.h>
 
+/* The path of a new file is taken to be this long, to estimate the space for its record. */
+#define NEW_KEY_BYTES 256u
 #define PAGE_BYTES_MIN 4096u
 
 uint64_t file_version_of(const struct record *r)
@@ -215,9 +218,39 @@ bool file_overwrites(const struct file *f)
 	return buffer_overwrites(&f->sent, size) || buffer_overwrites(&f->written, size);
 }
 
+/* Returns the cost of the file's records (mvcc/cost.h), if it had this size. */
+static uint64_t records_cost(const struct file *f, uint64_t size)
+{
+	const struct record r = {.data.size = size <= MVCC_INLINE_MAX ? size : 0,
+				 .xattrs.size =
+					 f->loaded ? f->record.xattrs.size : f->inherited.size};
+	const uint64_t name = cost_of_name(&r, f->loaded ? f->record.key.size : NEW_KEY_BYTES);
+
+	return MAX(f->st.st_nlink, 1) * MAX(name, MVCC_KEY_COST);
+}
+
+static uint64_t live_cost(const struct file *f, uint64_t size)
+{
+	return records_cost(f, size) + (size > MVCC_INLINE_MAX ? cost_of_blocks(size) : 0);
+}
+
+/* Describes the writeback that would follow a write of `bytes` that leaves the file this size. */
+static struct store_save describe_save(const struct file *f, uint32_t uid, uint64_t size,
+				       uint64_t bytes)
+{
+	const uint64_t before = f->version ? live_cost(f, (uint64_t)f->st.st_size) : 0;
+	/* The blocks at both ends of the changed bytes are stored whole. */
+	const uint64_t changed = f->written.bytes + bytes + 2 * MVCC_BLOCK_BYTES;
+
+	return (struct store_save){
+		.uid = uid,
+		.bytes = bytes > 0 && !f->unlinked ? MIN(f->written.bytes + bytes, size) : 0,
+		.cost = MIN(live_cost(f, size), records_cost(f, size) + cost_of_blocks(changed)),
+		.growth = (int64_t)(live_cost(f, size) - before)};
+}
+
 int file_admit(struct file *f, struct store *s, uint32_t uid, uint64_t size, uint64_t bytes)
 {
-	uint64_t stored = f->version ? (uint64_t)f->st.st_size : 0;
 	int error = store_writable(s);
 
 	if (error)
@@ -226,7 +259,12 @@ int file_admit(struct file *f, struct store *s, uint32_t uid, uint64_t size, uin
 		return -EFBIG;
 	if (!budget_allows(f->dirty_budget, uid, bytes))
 		return -ENOSPC;
-	error = size > file_size(f) && size > stored ? store_admit(s, size - stored, uid) : 0;
+	/* A truncation that makes the file shorter always fits. */
+	if (bytes > 0 || size > file_size(f)) {
+		const struct store_save save =
+			describe_save(f, uid, MAX(size, file_size(f)), bytes);
+		error = store_admit_save(s, &save);
+	}
 	if (!error)
 		budget_count(f->dirty_budget, &f->part, uid, f->part.bytes);
 	return error;

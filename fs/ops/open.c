@@ -120,6 +120,9 @@ static int open_file(struct request *rq, struct inode *n, struct handle **out)
 		: writeback_in_flight(n) && !held_save_admits_next(n)
 			? -EAGAIN
 			: fence_write(rq->fs, n, *out, rq->uid);
+	/* No write may follow to report the error, as in `: > f`. */
+	if (!error)
+		error = store_writable(rq->fs->store);
 	if (!error) {
 		revalidate_before_truncation(rq->fs, n, 0);
 		permission_before_write(rq->fs, n, fuse_req_ctx(rq->req));

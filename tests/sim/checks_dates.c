@@ -41,7 +41,7 @@ void checks_note_dates(const struct machine *machine, const struct mvcc *m, int6
 				    checks.committed[m->writing.index].logged_ns);
 	dates_note_compaction(m->state.compact_revision);
 	if (machine->store && machine->number != machine_settings.wrong_clock &&
-	    store_writable(machine->store) < 0)
+	    store_check_clock(machine->store) < 0)
 		violated("machine %u takes its clock for wrong, which is right", machine->number);
 }
 

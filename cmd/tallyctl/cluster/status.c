@@ -68,6 +68,10 @@ static enum colour status_verdict(const struct overview *v, char *text, size_t s
 		snprintf(text, size, "Down: this node knows no leader.");
 		return COLOUR_RED;
 	}
+	if (overview_lacks_space(v)) {
+		snprintf(text, size, "Down: the voters that are up and not full are no majority.");
+		return COLOUR_RED;
+	}
 	if (down)
 		snprintf(text, size, "Degraded: %u of %u members %s down. A majority is up.", down,
 			 v->count, down == 1 ? "is" : "are");

@@ -39,6 +39,10 @@ static void check_voters(struct findings *f, const struct overview *v)
 			     voters, voters / 2 + 1);
 		findings_remedy(f, "bring the other members back; only if they are lost for good, "
 				   "see tallyctl help lost-majority");
+	} else if (overview_lacks_space(v)) {
+		findings_add(f, FINDING_FAULT, "majority",
+			     "no majority: the voters that are up and not full are too few");
+		findings_remedy(f, "free space on the full disk, or bring the other members back");
 	} else {
 		findings_add(f, FINDING_OK, "majority", "%u of %u voters are up", up, voters);
 	}

@@ -14,9 +14,6 @@
 /* A deletion is exempt from the space limits if it stores at most this many bytes more than it
  * frees. That is enough to update the link count under a few other hard links. */
 #define DELETION_EXTRA_BYTES (16u << 10)
-/* However full the store is, users may together create old file versions (history) of up to 1/16 of
- * the store's capacity. */
-#define HISTORY_PART_MIN 16u
 
 static uint64_t budget_stored(const struct plan_cost *cost)
 {
@@ -98,25 +95,17 @@ static struct hold_usage budget_held(const struct plan *p, const struct command 
 	return held;
 }
 
-static uint64_t budget_for_accounts(const struct command_budget *b, uint64_t live)
-{
-	return MAX(b->capacity - MIN(live, b->capacity), b->capacity / HISTORY_PART_MIN);
-}
-
 static bool budget_spares_history(struct plan *p, const struct command *c, uint64_t live,
 				  const struct hold_usage *held)
 {
 	const struct command_budget *b = p->budget;
-	uint64_t compact_rev = mvcc_compact_revision(p->m), room = budget_for_accounts(b, live);
+	const struct ledger_state state = {b->capacity, live, p->time_ns,
+					   mvcc_compact_revision(p->m)};
 	uint64_t written = p->ledger->written + held->all.cost + budget_stored(&p->cost) +
 			   2 * budget_tombstones(&p->cost);
-	if (b->capacity == 0 || written <= b->written_free)
-		return true;
-	if (!ledger_others_have_history(p->ledger, c->uid, compact_rev))
-		return true;
-	struct ledger now = *p->ledger;
-	ledger_decay(&now, p->time_ns, room, compact_rev);
-	return ledger_allows(&now, c->uid, held->own.cost + budget_history_made(&p->cost, c), room);
+	return written <= b->written_free ||
+	       ledger_admits(p->ledger, c->uid, held->own.cost + budget_history_made(&p->cost, c),
+			     state);
 }
 
 bool plan_budget_allows(struct plan *p, const struct command *c, struct hold_room more)
@@ -162,7 +151,7 @@ void plan_commit_budget(struct plan *p, const struct command *c)
 		ledger_note_replaced(l, c->uid, mvcc_next_revision(p->m));
 	if (b->capacity > 0) {
 		mvcc_stats(p->m, &stats);
-		uint64_t room = budget_for_accounts(b, stats.live_bytes);
+		uint64_t room = ledger_history_bytes(b->capacity, stats.live_bytes);
 		ledger_decay(l, p->time_ns, room, mvcc_compact_revision(p->m));
 		uint64_t made = budget_history_made(&p->cost, c);
 		ledger_charge(l, c->uid, made, b->capacity, mvcc_next_revision(p->m));

@@ -13,6 +13,9 @@
 #include <sys/param.h>
 
 #define SECOND_NS INT64_C(1000000000)
+/* However full the store is, users may together create old file versions (history) of up to 1/16 of
+ * the store's capacity. */
+#define HISTORY_PART_MIN 16u
 
 static const struct span ledger_name = {"ledger", 6};
 
@@ -127,4 +130,19 @@ void ledger_note_replaced(struct ledger *l, uint32_t uid, uint64_t revision)
 bool ledger_others_have_history(const struct ledger *l, uint32_t uid, uint64_t compact_rev)
 {
 	return (l->replaced_uid == uid ? l->other_revision : l->replaced_revision) > compact_rev;
+}
+
+uint64_t ledger_history_bytes(uint64_t capacity, uint64_t live)
+{
+	return MAX(capacity - MIN(live, capacity), capacity / HISTORY_PART_MIN);
+}
+
+bool ledger_admits(const struct ledger *l, uint32_t uid, uint64_t bytes, struct ledger_state state)
+{
+	if (state.capacity == 0 || !ledger_others_have_history(l, uid, state.compact_rev))
+		return true;
+	const uint64_t room = ledger_history_bytes(state.capacity, state.live);
+	struct ledger now = *l;
+	ledger_decay(&now, state.now_ns, room, state.compact_rev);
+	return ledger_allows(&now, uid, bytes, room);
 }

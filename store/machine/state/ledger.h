@@ -59,4 +59,17 @@ void ledger_note_replaced(struct ledger *l, uint32_t uid, uint64_t revision);
  * `compact_rev`. */
 bool ledger_others_have_history(const struct ledger *l, uint32_t uid, uint64_t compact_rev);
 
+/* The state of the store, by which a user's history is judged. */
+struct ledger_state {
+	uint64_t capacity; /* The limit for live data plus history in bytes, or 0 for none. */
+	uint64_t live;     /* The size of the live data. */
+	int64_t now_ns;
+	uint64_t compact_rev;
+};
+/* Returns the bytes of history that all users together may create. */
+uint64_t ledger_history_bytes(uint64_t capacity, uint64_t live);
+/* Returns true if the user may create `bytes` more history in a store that is nearly full. That is
+ * always so while only this user's own history would be pushed out. */
+bool ledger_admits(const struct ledger *l, uint32_t uid, uint64_t bytes, struct ledger_state state);
+
 #endif

@@ -69,6 +69,15 @@ static void send_challenge(struct membership *m, uint64_t to, uint64_t number, u
 			  (struct span){m->payload.data, m->payload.size});
 }
 
+struct raft_status membership_usable(const struct membership *m, const struct raft_status *status)
+{
+	struct raft_status usable = *status;
+	for (uint32_t i = 0; m->callbacks.is_usable && i < status->members_count; i++)
+		usable.members[i].recent = m->callbacks.is_usable(
+			m->callbacks.ctx, &status->members[i], status->commit);
+	return usable;
+}
+
 static int execute_on_leader(struct membership *m, const struct raft_status *status, uint64_t from,
 			     uint64_t number, bool begun, const struct member_request *q, char *why)
 {
@@ -80,8 +89,7 @@ static int execute_on_leader(struct membership *m, const struct raft_status *sta
 	j->now_ns = m->now_ns;
 	j->look = membership_probe_address;
 	j->look_ctx = m;
-	j->is_unfit = m->callbacks.is_unfit;
-	j->unfit_ctx = m->callbacks.ctx;
+	j->usable = membership_usable(m, status);
 	return member_request_judge(j, from, number, begun, q, why);
 }
 

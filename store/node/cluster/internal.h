@@ -168,5 +168,7 @@ void membership_probe_health(const struct membership *m, char *out, size_t size)
 /* --- health.c --- */
 /* Records that a member has lost its data, and requests to be admitted again. */
 void membership_note_wiped(struct membership *m, const char *name);
+/* Returns the leader's `status`, in which only the usable members count as `recent`. */
+struct raft_status membership_usable(const struct membership *m, const struct raft_status *status);
 
 #endif

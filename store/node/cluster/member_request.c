@@ -91,12 +91,33 @@ static void remember_request(struct member_judge *j, uint64_t from, uint64_t num
 	*a = (struct member_asked){from, number, j->now_ns};
 }
 
-static const struct raft_progress *judge_progress_of(const struct member_judge *j, uint64_t id)
+static bool is_usable(const struct member_judge *j, uint64_t id)
 {
-	for (uint32_t i = 0; i < j->status->members_count; i++)
-		if (j->status->members[i].id == id)
-			return &j->status->members[i];
+	const struct raft_progress *p = members_progress(&j->usable, id);
+	return p && p->recent;
+}
+
+/* Returns a voter other than `except` that answers, but can't store new entries, or NULL. */
+static const struct member *find_unusable_voter(const struct member_judge *j, uint64_t except)
+{
+	for (uint32_t i = 0; i < j->status->members_count; i++) {
+		const struct raft_progress *p = &j->status->members[i];
+		if (p->voter && p->recent && p->id != except && !is_usable(j, p->id))
+			return members_find(j->now, p->id);
+	}
 	return NULL;
+}
+
+/* Refuses a request because of an unusable member. A member that has just started or recovered
+ * first gets some time to report that. */
+static int refuse_unusable(const struct member_judge *j, const struct member_asked *seen,
+			   const struct member *who, const char *consequence, char *why)
+{
+	if (!seen || j->now_ns < seen->at_ns + j->again_ns)
+		return -EINPROGRESS;
+	return refuse_change(why, -EPERM,
+			     "%s cannot keep up or has a full disk, so %s: see its health",
+			     who->who.name, consequence);
 }
 
 /* Proposes the configuration `next`. Returns -EINPROGRESS on success and for temporary errors,
@@ -108,7 +129,7 @@ static int propose_change(struct member_judge *j, const struct members *next,
 	struct raft_members raft = members_raft(next, &context);
 	int rc = raft_change(j->raft, &raft);
 	writer_free(&context);
-	const struct raft_progress *p = who ? judge_progress_of(j, who->id) : NULL;
+	const struct raft_progress *p = who ? members_progress(j->status, who->id) : NULL;
 	if (rc == 0 || rc == -EBUSY || rc == -EAGAIN || rc == -ENOBUFS)
 		return -EINPROGRESS;
 	if (rc == -ESTALE)
@@ -169,19 +190,25 @@ static int execute_update(struct member_judge *j, const struct member_request *q
 	return rc < 0 ? rc : propose_change(j, &next, NULL, why);
 }
 
-static int execute_promote(struct member_judge *j, bool seen, const struct member *who, char *why)
+static int execute_promote(struct member_judge *j, const struct member_asked *seen, bool begun,
+			   const struct member *who, char *why)
 {
+	const struct raft_progress *p = members_progress(j->status, who->id);
 	struct members next;
-	if (members_is_voter(j->now, who->id) && !seen)
+	if (members_is_voter(j->now, who->id) && !begun)
 		return refuse_change(why, -EEXIST, "%s votes already", who->who.name);
 	if (members_is_voter(j->now, who->id))
 		return j->committed ? 0 : -EINPROGRESS;
+	if (p && p->recent && !is_usable(j, who->id))
+		return refuse_unusable(j, seen, who, "it must not vote", why);
 	return members_promote(j->now, who->id, &next) < 0 ? -EINPROGRESS
 							   : propose_change(j, &next, who, why);
 }
 
-static int execute_remove(struct member_judge *j, const struct member *who, char *why)
+static int execute_remove(struct member_judge *j, const struct member_asked *seen,
+			  const struct member *who, char *why)
 {
+	const struct member *unusable = find_unusable_voter(j, who->id);
 	struct members next;
 	int rc = members_remove(j->now, who->id, &next);
 	if (rc == -EINVAL)
@@ -195,6 +222,11 @@ static int execute_remove(struct member_judge *j, const struct member *who, char
 			"without %s the voters that answer now would be no majority: nothing "
 			"could be written any more",
 			who->who.name);
+	/* To remove a member that is unusable itself makes nothing worse. */
+	if (unusable && members_is_voter(j->now, who->id) && is_usable(j, who->id) &&
+	    !members_quorum_without(j->now, who->id, &j->usable))
+		return refuse_unusable(j, seen, unusable, "the remaining voters could not write",
+				       why);
 	/* A leader transfers leadership before its own removal, which avoids an outage. The
 	 * sender then repeats the request to the new leader. */
 	if (who->id == j->status->id) {
@@ -209,7 +241,7 @@ static int execute_remove(struct member_judge *j, const struct member *who, char
 static int execute_move_leader(struct member_judge *j, const struct member_asked *seen,
 			       const struct member *who, char *why)
 {
-	const struct raft_progress *p = judge_progress_of(j, who->id);
+	const struct raft_progress *p = members_progress(j->status, who->id);
 	if (who->id == j->status->id) {
 		j->chosen = true;
 		return 0;
@@ -219,18 +251,13 @@ static int execute_move_leader(struct member_judge *j, const struct member_asked
 				     who->who.name);
 	if (!p || !p->recent)
 		return refuse_change(why, -EHOSTUNREACH, "%s does not answer", who->who.name);
-	/* All writes wait during a transfer, so none begins that can't succeed. A member that has
-	 * just started or recovered gets some time to say that it is fit. */
-	bool stuck =
-		p->match < j->status->commit && j->is_unfit && j->is_unfit(j->unfit_ctx, who->id);
-	bool again = seen && j->now_ns >= seen->at_ns + j->again_ns;
-	if (stuck && again)
-		return refuse_change(why, -EPERM,
-				     "%s cannot keep up, so it cannot lead: see its health",
-				     who->who.name);
-	if (!stuck && (!seen || again || j->postponed))
+	/* All writes wait during a transfer, so none begins that can't succeed. */
+	const bool begins = !seen || j->now_ns >= seen->at_ns + j->again_ns || j->postponed;
+	j->postponed = !is_usable(j, who->id);
+	if (j->postponed)
+		return refuse_unusable(j, seen, who, "it cannot lead", why);
+	if (begins)
 		raft_transfer(j->raft, who->id);
-	j->postponed = stuck;
 	return -EINPROGRESS;
 }
 
@@ -251,9 +278,9 @@ int member_request_judge(struct member_judge *j, uint64_t from, uint64_t number,
 	else if (q->type == MEMBER_UPDATE)
 		rc = execute_update(j, q, who, why);
 	else if (q->type == MEMBER_PROMOTE)
-		rc = execute_promote(j, begun, who, why);
+		rc = execute_promote(j, seen, begun, who, why);
 	else if (q->type == MEMBER_REMOVE)
-		rc = execute_remove(j, who, why);
+		rc = execute_remove(j, seen, who, why);
 	else
 		rc = execute_move_leader(j, seen, who, why);
 	if (rc == -EINPROGRESS && (!seen || j->now_ns >= seen->at_ns + j->again_ns))

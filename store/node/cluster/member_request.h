@@ -49,6 +49,7 @@ struct member_asked {
 struct member_judge {
 	struct raft *raft;
 	const struct raft_status *status;
+	struct raft_status usable; /* The result of membership_usable. */
 	const struct members *now;
 	/* True if the current Raft configuration, `now`, is committed and is not a joint
 	 * configuration. */
@@ -63,10 +64,7 @@ struct member_judge {
 	 * -EINPROGRESS while the probe runs, or another error with one line in `why`. */
 	int (*look)(void *ctx, const struct member_request *q, char why[MEMBER_WHY_BYTES]);
 	void *look_ctx;
-	/* See struct membership_callbacks. */
-	bool (*is_unfit)(void *ctx, uint64_t id);
-	void *unfit_ctx;
-	bool postponed; /* A leadership transfer has not begun, because its target was unfit. */
+	bool postponed; /* A leadership transfer has not begun, because its target was unusable. */
 };
 
 /* Advances a membership change or leadership transfer on the leader. The sender repeats its request

@@ -137,7 +137,8 @@ static void tick_leader(struct membership *m, const struct raft_status *status)
 {
 	const struct member *self = members_find(&m->now, m->identity->id);
 	struct members next;
-	bool due = membership_is_committed(m) && members_due(&m->now, status, &next);
+	const struct raft_status usable = membership_usable(m, status);
+	bool due = membership_is_committed(m) && members_due(&m->now, &usable, &next);
 	if (!due && membership_is_committed(m) && self && !self->who.address[0] &&
 	    m->identity->address[0])
 		due = members_locate(&m->now, self->id, m->identity->address, &next) == 0;

@@ -37,8 +37,8 @@ struct membership_callbacks {
 	/* Returns true if `epoch` identifies the process that currently acts as the member `id`,
 	 * and not an earlier boot or a clone. */
 	bool (*is_current_boot)(void *ctx, uint64_t id, uint64_t epoch);
-	/* Returns true if the member `id` has said that it can't lead. The callback may be NULL. */
-	bool (*is_unfit)(void *ctx, uint64_t id);
+	/* See monitors_member_is_usable. If the callback is NULL, each member that answers is. */
+	bool (*is_usable)(void *ctx, const struct raft_progress *member, uint64_t commit);
 };
 
 struct membership;

@@ -31,6 +31,9 @@
 /* History is compacted early on a nearly full disk only if the store takes at least 1/8 of that
  * disk. Otherwise compaction would hardly help. */
 #define HISTORY_SHARE 8u
+/* A lagging member needs space for a snapshot next to its old store, whose file can be half as
+ * large again as its content. So history stops at 1/3 of the space that the store could take. */
+#define SNAPSHOT_SHARE 3u
 /* A full member keeps 1/4 of a log segment for its votes, and for entries that are on their way. */
 #define VOTES_SHARE 4u
 /* LMDB's file is allocated ahead by 1/128 of the disk, and by at most one log segment. */
@@ -182,22 +185,40 @@ static uint64_t left_for_history(const struct free_space *b)
 	return beyond(b->left, within(b->size / HISTORY_SHARE, 0, WRITES_MAX));
 }
 
-uint64_t disk_history_limit(struct free_space bytes, uint64_t used)
+uint64_t disk_history_limit(struct free_space bytes, struct store_usage usage)
 {
-	return used >= bytes.size / HISTORY_SHARE ? used + left_for_history(&bytes) : UINT64_MAX;
+	const uint64_t least = bytes.size / HISTORY_SHARE;
+	const uint64_t for_snapshot = MAX((usage.used + bytes.left) / SNAPSHOT_SHARE, least);
+
+	if (usage.used < least)
+		return UINT64_MAX;
+	/* Files that take more than the share keep some history, or nothing could be undone. */
+	return MIN(MAX(for_snapshot, usage.live + usage.live / 2),
+		   usage.used + left_for_history(&bytes));
 }
 
 uint64_t disk_table_history_limit(const struct disk_table *r, const struct raft_members *members,
-				  uint64_t used, uint64_t compact_rev, int64_t now_ns)
+				  struct store_usage usage, uint64_t compact_rev, int64_t now_ns)
 {
 	uint64_t most[RAFT_MEMBERS_MAX];
 	uint32_t voters = members->voters_count;
 	for (uint32_t i = 0; i < voters; i++) {
 		const struct disk_table_entry *m = report_of(r, members->voters[i], now_ns);
 		bool counts = m && m->bytes.compacted >= compact_rev;
-		most[i] = counts ? disk_history_limit(m->bytes, used) : UINT64_MAX;
+		most[i] = counts ? disk_history_limit(m->bytes, usage) : UINT64_MAX;
 	}
 	return voters > 0 ? most[majority_position(most, voters, voters)] : UINT64_MAX;
+}
+
+bool disk_table_majority_is_full(const struct disk_table *r, const struct raft_members *members,
+				 int64_t now_ns)
+{
+	uint32_t others = 0;
+	for (uint32_t i = 0; i < members->voters_count; i++) {
+		const struct disk_table_entry *m = report_of(r, members->voters[i], now_ns);
+		others += !m || m->bytes.left > 0;
+	}
+	return others <= members->voters_count / 2;
 }
 
 void disk_space_encode(struct writer *w, struct free_space bytes)
@@ -299,8 +320,9 @@ static uint64_t disk_capacity(const struct disk_monitor *m, const struct mvcc_st
 			      uint64_t compact_rev, int64_t now_ns)
 {
 	uint64_t quota = m->config->quota;
-	uint64_t most = disk_table_history_limit(&m->room, peers_members(m->peers),
-						 stats->used_bytes + stats->buffered_bytes,
+	const struct store_usage usage = {stats->used_bytes + stats->buffered_bytes,
+					  stats->live_bytes + stats->pinned_bytes};
+	uint64_t most = disk_table_history_limit(&m->room, peers_members(m->peers), usage,
 						 compact_rev, now_ns);
 	return most != UINT64_MAX && (quota == 0 || most < quota) ? most : quota;
 }
@@ -314,7 +336,14 @@ void disk_monitor_receive(struct disk_monitor *m, uint64_t id, struct free_space
 	disk_table_record(&m->room, id, bytes, now_ns);
 }
 
-bool disk_monitor_has_room(const struct disk_monitor *m, uint64_t id, int64_t now_ns)
+bool disk_monitor_reports_full(const struct disk_monitor *m, uint64_t id, int64_t now_ns)
+{
+	const struct disk_table_entry *report = report_of(&m->room, id, now_ns);
+	return report && report->bytes.spare == 0;
+}
+
+/* Returns whether a member has lately reported room for new data. */
+static bool disk_monitor_has_room(const struct disk_monitor *m, uint64_t id, int64_t now_ns)
 {
 	const struct disk_table_entry *report = report_of(&m->room, id, now_ns);
 	return report && report->bytes.left > 0;
@@ -348,7 +377,11 @@ struct disk_limits disk_monitor_limits(const struct disk_monitor *m,
 static void publish_limits(struct disk_monitor *m, struct free_space own, int64_t now_ns)
 {
 	const struct disk_table_entry self = {m->peers->self, own, now_ns};
-	struct disk_limits limits = disk_monitor_limits(m, peers_members(m->peers), &self, now_ns);
+	const struct raft_members *members = peers_members(m->peers);
+	struct disk_limits limits = disk_monitor_limits(m, members, &self, now_ns);
+	atomic_store(&m->lacks_quorum,
+		     limits.fullest.bytes.spare == 0 &&
+			     !disk_table_majority_is_full(&m->room, members, now_ns));
 	atomic_store(&m->fullest_member, limits.fullest.id);
 	atomic_store(&m->fullest_size, limits.fullest.bytes.size);
 	atomic_store(&m->left, limits.fullest.bytes.left);

@@ -15,6 +15,7 @@
 #include "store/machine/apply/apply.h"
 #include "store/machine/command/op.h"
 #include "store/config.h"
+#include "store/node/monitor/liveness.h"
 #include "store/node/monitor/peers.h"
 #include "store/machine/mvcc/mvcc.h"
 
@@ -53,9 +54,16 @@ struct free_space {
 struct free_space disk_space_of(const struct disk_measurement *d);
 /* Returns whether the store or the log waits for space, or the log has begun its last segment. */
 bool disk_is_full(const struct disk_measurement *d);
-/* Returns the limit that one disk sets for live data plus history, which take `used` bytes now.
- * Returns UINT64_MAX if that is below an eighth of the disk, as compaction would hardly help. */
-uint64_t disk_history_limit(struct free_space bytes, uint64_t used);
+
+/* The size of the store in bytes. */
+struct store_usage {
+	uint64_t used; /* Live data plus history. */
+	uint64_t live;
+};
+/* Returns the limit that one disk sets for live data plus history. It leaves space for a snapshot,
+ * unless the live data is too large for that. Returns UINT64_MAX if the store takes less than an
+ * eighth of the disk, as compaction would hardly help. */
+uint64_t disk_history_limit(struct free_space bytes, struct store_usage usage);
 /* Returns whether the Raft log takes space that the disk will need soon. */
 bool disk_log_is_long(const struct disk_measurement *d);
 /* Returns how many bytes the Raft log may take until the next measurement. The log can be trimmed
@@ -80,7 +88,7 @@ struct disk_table {
 };
 
 /* A member's disk no longer counts after this time without a message. */
-#define DISK_FORGET_NS INT64_C(10000000000)
+#define DISK_FORGET_NS LIVENESS_SILENT_NS
 
 void disk_table_record(struct disk_table *r, uint64_t id, struct free_space bytes, int64_t now_ns);
 
@@ -100,7 +108,11 @@ struct disk_limits disk_table_limits(const struct disk_table *r, const struct ra
  * allows any size, so a minority of full disks never cuts the history. So does a voter that has yet
  * to delete the history below `compact_rev`. */
 uint64_t disk_table_history_limit(const struct disk_table *r, const struct raft_members *members,
-				  uint64_t used, uint64_t compact_rev, int64_t now_ns);
+				  struct store_usage usage, uint64_t compact_rev, int64_t now_ns);
+/* Returns whether so many voters have reported a full disk that the others are no majority, even if
+ * the silent ones have space. Only then do deletions go to full disks. */
+bool disk_table_majority_is_full(const struct disk_table *r, const struct raft_members *members,
+				 int64_t now_ns);
 
 /* The payload of a PEER_DISK_SPACE frame is u64 left, spare, size and compacted, and then u64
  * written unless that is 0. A longer payload is a status report (PEER_REPORT in report.h). */
@@ -136,6 +148,9 @@ struct disk_monitor {
 
 	/* This node's disk is full, and a majority goes on without it. It changes no files. */
 	atomic_bool left_out;
+	/* The voters with free space would be a majority only together with silent ones. This node
+	 * then changes no files either. */
+	atomic_bool lacks_quorum;
 	/* The id of a member that has no room for new data, or 0. This node comes first. */
 	atomic_uint_fast64_t full_member;
 	atomic_bool known;             /* The disk has been measured at least once. */
@@ -186,8 +201,8 @@ void disk_monitor_receive(struct disk_monitor *m, uint64_t id, struct free_space
 struct disk_limits disk_monitor_limits(const struct disk_monitor *m,
 				       const struct raft_members *members,
 				       const struct disk_table_entry *self, int64_t now_ns);
-/* Returns whether a member has lately reported room for new data. */
-bool disk_monitor_has_room(const struct disk_monitor *m, uint64_t id, int64_t now_ns);
+/* Returns whether a member has lately reported that even its reserve is used up. */
+bool disk_monitor_reports_full(const struct disk_monitor *m, uint64_t id, int64_t now_ns);
 /* Counts a frame of this size, whose entries or commands go into the Raft log. */
 void disk_monitor_note_received(struct disk_monitor *m, uint64_t bytes);
 /* Returns whether this node must accept no new entries until the next measurement. */

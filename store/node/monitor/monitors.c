@@ -46,3 +46,10 @@ bool monitors_receive(struct monitors *m, const struct peer_frame *frame)
 		return false;
 	return true;
 }
+
+bool monitors_member_is_usable(struct monitors *m, const struct raft_progress *member,
+			       uint64_t commit, int64_t now_ns)
+{
+	return member->recent && !disk_monitor_reports_full(&m->disks, member->id, now_ns) &&
+	       !(member->match < commit && contacts_is_unfit(&m->contacts, member->id));
+}

@@ -32,5 +32,15 @@ void monitors_init(struct monitors *m, const struct store_config *config, struct
 /* Passes a frame from another member to the monitor module that handles its kind, on the loop
  * thread. Returns false if no module handles that kind. */
 bool monitors_receive(struct monitors *m, const struct peer_frame *frame);
+/*
+ * Returns whether a member can store new log entries, as the leader sees it. It can't if it does
+ * not answer, if its disk is full, or if it lags and has said that it is unfit to lead, as after a
+ * stall of its disk. `commit` is the leader's commit index.
+ *
+ * A full member still answers heartbeats, so Raft takes it for alive. Whoever counts on a member,
+ * for a quorum or as the next leader, must ask here instead.
+ */
+bool monitors_member_is_usable(struct monitors *m, const struct raft_progress *member,
+			       uint64_t commit, int64_t now_ns);
 
 #endif

@@ -267,6 +267,12 @@ bool overview_is_up(const struct overview_member *m)
 	return m->heard_ns != OVERVIEW_UNKNOWN && m->heard_ns < OVERVIEW_DOWN_NS;
 }
 
+bool overview_lacks_space(const struct overview *v)
+{
+	return strncmp(overview_self(v)->report.health, STORE_NO_QUORUM_WITH_SPACE,
+		       strlen(STORE_NO_QUORUM_WITH_SPACE)) == 0;
+}
+
 /* This node's own view of the leader wins, because a former leader's last report still says
  * "leader". */
 const char *overview_role(const struct overview *v, const struct overview_member *m)

@@ -20,6 +20,8 @@
 /* A member counts as down after this time without a frame. */
 #define OVERVIEW_DOWN_NS INT64_C(3000000000)
 #define OVERVIEW_UNKNOWN INT64_MIN
+/* The health begins like this while full and silent members together leave no quorum. */
+#define STORE_NO_QUORUM_WITH_SPACE "no quorum has free space: "
 
 /* The status report that a member sends about itself. */
 struct member_report {
@@ -95,6 +97,8 @@ const struct overview_member *overview_self(const struct overview *v);
 /* Returns why a member is down, or "" if the member is up or the reason is unknown. */
 const char *overview_down_reason(const struct overview *v, const struct overview_member *m);
 bool overview_is_up(const struct overview_member *m);
+/* Returns whether the reporting node says that full and silent members leave no quorum. */
+bool overview_lacks_space(const struct overview *v);
 /* Returns "leader", "follower", "candidate" or "learner". A voter that is down gives "voter". */
 const char *overview_role(const struct overview *v, const struct overview_member *m);
 /* Returns how many committed entries the member has not applied, or OVERVIEW_UNKNOWN. */

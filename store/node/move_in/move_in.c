@@ -86,7 +86,8 @@ static int move_in_check_disk(struct moving *mv, const char *dir, const struct m
 						  .free = disk.f_bavail * disk.f_frsize,
 						  .reusable = stats->db_bytes - stats->used_bytes,
 						  .deleting = stats->delete_bytes};
-	const uint64_t limit = disk_history_limit(disk_space_of(&measured), stats->used_bytes);
+	const struct store_usage usage = {stats->used_bytes, stats->live_bytes};
+	const uint64_t limit = disk_history_limit(disk_space_of(&measured), usage);
 	if (measured.size == 0 || s->summary.revision == s->summary.compact_revision ||
 	    stats->used_bytes <= retention_tight_bytes(limit))
 		return 0;

@@ -5,11 +5,13 @@
 #include "store/node/server/admission.h"
 
 #include "base/assertion.h"
+#include "base/clock.h"
 #include "base/log.h"
 #include "store/machine/kv/txn.h"
 #include "store/machine/mvcc/cost.h"
 #include "store/node/server/retention.h"
 #include "store/machine/state/draft.h"
+#include "store/machine/state/ledger.h"
 #include "store/machine/state/user_share.h"
 #include "store/store.h"
 
@@ -29,6 +31,10 @@
 #define OVERHEAD_BYTES (256u << 10)
 /* Root may always write this much, so it can rename files and change attributes on a full disk. */
 #define ROOT_BYTES_MIN (128u << 10)
+/* After a deletion, root may save this much although a majority is full. */
+#define REPLACEMENT_BYTES (ROOT_BYTES_MIN / 2)
+/* A save stores at most this much besides its file: a directory's record, and a tombstone. */
+#define SAVE_OVERHEAD_BYTES 1024u
 /* A write that lacks space waits for compaction only if old versions take more than 1/16 of the
  * store's capacity. Otherwise compaction would free too little. */
 #define WAIT_PART 16u
@@ -70,11 +76,19 @@ uint64_t admission_disk_limit(const struct admission *a, uint32_t uid)
 	return beyond(atomic_load(&a->disks->written_max), disk_reserve(a, uid));
 }
 
+/* Returns how much a majority's disks can still take, including their reserve. Deleting must work
+ * on full disks, and install(1) deletes its target first. So root's next small save fits too. */
+static uint64_t disk_spare(const struct admission *a, uint32_t uid)
+{
+	const bool replaces = uid == 0 && atomic_load(&a->root_has_deleted);
+	return MAX(atomic_load(&a->disks->spare), replaces ? REPLACEMENT_BYTES : 0);
+}
+
 uint64_t admission_quota(const struct admission *a, uint32_t uid)
 {
 	uint64_t quota = a->config->quota;
 	uint64_t most = atomic_load(&a->disks->live) +
-			atomic_load(uid == 0 ? &a->disks->spare : &a->disks->left) + 1;
+			(uid == 0 ? disk_spare(a, uid) : atomic_load(&a->disks->left)) + 1;
 	return atomic_load(&a->disks->known) && (quota == 0 || most < quota) ? most : quota;
 }
 
@@ -89,19 +103,32 @@ static bool disks_have_space(const struct admission *a, uint64_t bytes, uint64_t
 	uint64_t in_flight =
 		atomic_load(&a->disks->admitted_before) + atomic_load(&a->disks->admitted) + staged;
 	uint64_t held = uid == 0 ? 0 : disk_reserve(a, uid) + MEMBERS * in_flight;
-	return !atomic_load(&a->disks->known) || bytes + held <= atomic_load(&a->disks->spare);
+	return !atomic_load(&a->disks->known) || bytes + held <= disk_spare(a, uid);
 }
 
-/* Adds `bytes` of new content to the count of accepted writes, or returns -ENOSPC if a member's
- * disk has no space for them. */
-static int admit_disk_space(struct admission *a, uint64_t bytes, uint32_t uid)
+/* Adds a command's `bytes` of new content to the count of accepted writes, or returns -ENOSPC if a
+ * majority's disks have no space for them. Root's small saves are only checked at write(2), because
+ * a shell would ignore an error from close(2). */
+static int admit_disk_space(struct admission *a, const struct command *c, uint64_t bytes)
 {
+	const bool checked = c->type == COMMAND_WRITE && c->uid == 0 && bytes <= REPLACEMENT_BYTES;
+
+	if (c->uid == 0 && c->type == COMMAND_UNLINK)
+		atomic_store(&a->root_has_deleted, true);
 	if (bytes == 0)
 		return 0;
-	if (!disks_have_space(a, bytes, atomic_load(&a->disks->staged), uid))
+	if (!checked && !disks_have_space(a, bytes, atomic_load(&a->disks->staged), c->uid))
 		return -ENOSPC;
+	if (c->uid == 0)
+		atomic_store(&a->root_has_deleted, false);
 	atomic_fetch_add(&a->disks->admitted, bytes);
 	return 0;
+}
+
+int admission_check_quorum(const struct admission *a)
+{
+	return atomic_load(&a->disks->left_out) || atomic_load(&a->disks->lacks_quorum) ? -ENOSPC
+											: 0;
 }
 
 int admission_reserve_disk(struct admission *a, uint64_t bytes, uint64_t *counted, uint32_t uid)
@@ -422,18 +449,65 @@ static size_t content_in_one_entry(const struct command *c)
 		       : 0;
 }
 
-/* Data written to an open file was checked against the quota at write(2). So this function refuses
- * such data only if a disk is full. */
+/* Returns whether apply would accept a save from a user other than root, whose budget also limits
+ * the store's size and the user's history. */
+static bool save_fits_budget(struct admission *a, const struct store_save *save, uint64_t live)
+{
+	struct command c = {.type = COMMAND_WRITE, .uid = save->uid};
+	const struct command_budget *budget = &c.checks.budget;
+	const uint64_t stored = save->cost + SAVE_OVERHEAD_BYTES;
+	const uint64_t history = (uint64_t)MAX((int64_t)stored - save->growth, 0);
+	const uint64_t written = apply_written(a->apply) + stored;
+	struct ledger ledger;
+
+	quota_stamp_budget(a, &c, UINT64_MAX);
+	if (written <= budget->written_free)
+		return true;
+	/* Without a draft, compaction can make space while the save waits. */
+	if (written > budget->written_max &&
+	    draft_cache_oldest(apply_drafts(a->apply)) != UINT64_MAX)
+		return false;
+	/* If the ledger can't be read, apply decides. */
+	return ledger_load(a->mvcc, &ledger) < 0 ||
+	       ledger_admits(&ledger, save->uid, history,
+			     (struct ledger_state){budget->capacity, live, clock_wall_ns(),
+						   mvcc_compact_revision(a->mvcc)});
+}
+
+int admission_check_save(struct admission *a, const struct store_save *save)
+{
+	struct mvcc_stats stats;
+	int error =
+		save->growth > 0 ? admission_check_bytes(a, (uint64_t)save->growth, save->uid) : 0;
+
+	if (error || save->bytes == 0)
+		return error;
+	/* A large write is stored twice, as chunks and as the file, but only after its wait for
+	 * compaction. */
+	const bool chunked = save->bytes > RAFT_ENTRY_BYTES_MAX - ENTRY_OVERHEAD;
+	const bool fits = disks_have_space(a, chunked ? 2 * save->bytes : save->bytes,
+					   atomic_load(&a->disks->staged), save->uid);
+	if (fits && quota_trusts(a, save->uid))
+		return 0;
+	mvcc_stats(a->mvcc, &stats);
+	if (!fits && !(chunked && quota_needs_compaction(a, &stats)))
+		return -ENOSPC;
+	return quota_trusts(a, save->uid) || save_fits_budget(a, save, stats.live_bytes) ? 0
+											 : -ENOSPC;
+}
+
+/* Data written to an open file was checked at write(2), by admission_check_save. A new reason to
+ * refuse such data here needs a check there too. */
 int admission_check(struct admission *a, const struct command *c)
 {
 	/* A full member deletes nothing either. Otherwise install(1) would delete its target on all
 	 * machines, and then fail to write the new file. */
 	bool changes = admission_sets_times(c) || (c->type == COMMAND_RESERVE && c->key.size > 0);
-	if (changes && atomic_load(&a->disks->left_out))
-		return -ENOSPC;
-	int error = admission_sets_times(c) ? admission_check_clock(a) : 0;
+	int error = changes ? admission_check_quorum(a) : 0;
+	if (!error && admission_sets_times(c))
+		error = admission_check_clock(a);
 	if (!error)
-		error = admit_disk_space(a, content_in_one_entry(c), c->uid);
+		error = admit_disk_space(a, c, content_in_one_entry(c));
 	if (error)
 		return error;
 	switch (c->type) {

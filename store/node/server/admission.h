@@ -15,18 +15,24 @@ struct admission {
 	const struct clock_monitor *clocks;
 	uint32_t own_uid;                   /* The user who runs this node. */
 	atomic_uint_fast64_t refused_bytes; /* The space that the last refused write needed. */
+	atomic_bool root_has_deleted;       /* Root has deleted a file, and saved none since. */
 };
 
 /* Returns 0 if a command may be proposed, or the negative errno for its caller. The command's space
  * limits must be filled in (quota_stamp_budget). */
 int admission_check(struct admission *a, const struct command *c);
-/* These four functions check this node's clock, return the quota, and check a write against the
- * quota. store.h has their contracts: store_writable, store_quota, store_admit and
- * store_admit_value. */
+/* Returns -ENOSPC if this node's disk is full while a majority continues without it, or if the
+ * members that have free space and answer are no majority. */
+int admission_check_quorum(const struct admission *a);
+/* These functions check this node's clock, return the quota, and check a write against the limits.
+ * store.h has their contracts: store_check_clock, store_quota, store_admit, store_admit_value and
+ * store_admit_save. */
 int admission_check_clock(const struct admission *a);
 uint64_t admission_quota(const struct admission *a, uint32_t uid);
 int admission_check_bytes(struct admission *a, uint64_t bytes, uint32_t uid);
 int admission_check_value(struct admission *a, struct span key, uint64_t size, uint32_t uid);
+struct store_save;
+int admission_check_save(struct admission *a, const struct store_save *save);
 
 /* Returns whether the command sets file timestamps from the clock of the node that issues it. */
 bool admission_sets_times(const struct command *c);

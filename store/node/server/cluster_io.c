@@ -87,10 +87,10 @@ static bool membership_cb_is_current_boot(void *ctx, uint64_t id, uint64_t epoch
 				    : s->boots && boots_accepts(s->boots, id, epoch);
 }
 
-static bool membership_cb_is_unfit(void *ctx, uint64_t id)
+static bool membership_cb_is_usable(void *ctx, const struct raft_progress *member, uint64_t commit)
 {
 	struct store *s = ctx;
-	return contacts_is_unfit(&s->monitors.contacts, id);
+	return monitors_member_is_usable(&s->monitors, member, commit, clock_mono_ns());
 }
 
 void loop_cluster_open(struct store *s)
@@ -104,7 +104,7 @@ void loop_cluster_open(struct store *s)
 						       membership_cb_listen,
 						       membership_cb_listens_at,
 						       membership_cb_is_current_boot,
-						       membership_cb_is_unfit};
+						       membership_cb_is_usable};
 	uint64_t salt =
 		s->identity.incarnation ^ (uint64_t)clock_wall_ns() ^ (uint64_t)(uintptr_t)s << 20;
 	s->membership = membership_new(&s->identity, s->config.election_ms, salt, &callbacks);

@@ -423,6 +423,19 @@ struct turns {
 	bool handed_over;
 };
 
+/* Returns the other usable voter with the longest log, or 0. */
+static uint64_t choose_successor(struct store *s, const struct raft_status *status)
+{
+	const struct raft_progress *best = NULL;
+	for (uint32_t i = 0; i < status->members_count; i++) {
+		const struct raft_progress *p = &status->members[i];
+		if (p->voter && p->id != status->id && (!best || p->match > best->match) &&
+		    monitors_member_is_usable(&s->monitors, p, status->commit, clock_mono_ns()))
+			best = p;
+	}
+	return best ? best->id : 0;
+}
+
 static void take_events(struct store *s, struct turns *t)
 {
 	uint64_t now_stored = atomic_load(&s->loop.stored);
@@ -434,7 +447,7 @@ static void take_events(struct store *s, struct turns *t)
 		t->failed = true;
 	}
 	if (!t->handed_over && atomic_load(&s->loop.closing)) {
-		raft_transfer(s->raft, 0);
+		raft_transfer(s->raft, choose_successor(s, &t->status));
 		t->handed_over = true;
 	}
 }
@@ -521,18 +534,12 @@ static void watch_disk(struct store *s)
 		log_info("the disk of %s takes writes again", s->config.data);
 }
 
-/* Asks the voter with room that has the longest log to lead. Writes wait during an attempt, so a
- * failed one is not repeated at once. */
+/* Asks another voter to lead. Writes wait during an attempt, so a failed one is not repeated
+ * immediately. */
 static void hand_over_for_room(struct store *s, struct turns *t, int64_t now_ns)
 {
-	const struct raft_progress *best = NULL;
-	for (uint32_t i = 0; i < t->status.members_count; i++) {
-		const struct raft_progress *p = &t->status.members[i];
-		if (p->voter && p->recent && (!best || p->match > best->match) &&
-		    disk_monitor_has_room(&s->monitors.disks, p->id, now_ns))
-			best = p;
-	}
-	if (!best || now_ns < t->transfer_ns || raft_transfer(s->raft, best->id) < 0)
+	const uint64_t successor = choose_successor(s, &t->status);
+	if (!successor || now_ns < t->transfer_ns || raft_transfer(s->raft, successor) < 0)
 		return;
 	t->transfer_ns = now_ns + 2 * INT64_C(1000000) * s->config.election_ms;
 	log_warn("the disk of %s is full, so another member is asked to lead", s->config.data);

@@ -653,6 +653,17 @@ bool store_cut_off(struct store *s)
 	return atomic_load(&s->monitors.liveness.cut_off);
 }
 
+bool store_cannot_follow(struct store *s)
+{
+	return store_cut_off(s) || atomic_load(&s->health.disk_stalls) ||
+	       atomic_load(&s->health.disk_error) != 0;
+}
+
+bool store_timed_out(struct store *s)
+{
+	return atomic_load(&s->monitors.liveness.timed_out);
+}
+
 uint64_t store_log_last(struct store *s)
 {
 	return atomic_load(&s->loop.log_last);
@@ -803,9 +814,19 @@ int store_readable(struct store *s)
 		       : 0;
 }
 
-int store_writable(struct store *s)
+int store_check_clock(struct store *s)
 {
 	return s->mirror ? -EROFS : admission_check_clock(&s->admission);
+}
+
+int store_writable(struct store *s)
+{
+	const int error = store_check_clock(s);
+	if (error)
+		return error;
+	if (store_readable(s) != 0 || atomic_load(&s->health.disk_error) != 0)
+		return -EIO;
+	return admission_check_quorum(&s->admission);
 }
 
 uint32_t store_format(struct store *s)
@@ -826,6 +847,11 @@ int store_admit(struct store *s, uint64_t bytes, uint32_t uid)
 int store_admit_value(struct store *s, struct span key, uint64_t size, uint32_t uid)
 {
 	return s->mirror ? -EROFS : admission_check_value(&s->admission, key, size, uid);
+}
+
+int store_admit_save(struct store *s, const struct store_save *save)
+{
+	return s->mirror ? -EROFS : admission_check_save(&s->admission, save);
 }
 
 void store_on_hold_question(struct store *s, void (*ask)(void *ctx), void *ctx)

@@ -94,6 +94,14 @@ static void describe_full_disk(const struct store *s, const struct cluster_statu
 	uint64_t id = atomic_load(&s->monitors.disks.fullest_member);
 	const struct member *m = members_find(&shown->members, id);
 	const char *other = id == shown->id ? shown->name : "another member";
+	if (atomic_load(&s->monitors.disks.lacks_quorum)) {
+		snprintf(out->health, sizeof(out->health),
+			 STORE_NO_QUORUM_WITH_SPACE
+			 "%s is full, and too few other members answer; free space on its disk, or "
+			 "start the members that are down",
+			 m ? m->who.name : other);
+		return;
+	}
 	snprintf(out->health, sizeof(out->health),
 		 "disk is nearly full: %s has room for %" PRIu64
 		 " KiB of new data; remove other files from its disk, or files from this file "

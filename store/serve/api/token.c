@@ -58,7 +58,7 @@ void handler_token(struct store *s, const struct rpc_request *r, const struct mi
 		answer_refuse(out, -EINVAL, "token: not a valid lifetime");
 		return;
 	}
-	if (store_writable(s) != 0) {
+	if (store_check_clock(s) != 0) {
 		answer_refuse(out, -EIO, "token: this node's clock is wrong: see tallyctl status");
 		return;
 	}

@@ -141,7 +141,8 @@ void etcd_alarm(struct etcd_call *call)
 	}
 	if (store_readable(call->service->store) != 0)
 		alarm.alarm = ETCD__ALARM_TYPE__CORRUPT;
-	else if (store_admit(call->service->store, 1, 0) == -ENOSPC)
+	else if (store_writable(call->service->store) == -ENOSPC ||
+		 store_admit(call->service->store, 1, 0) == -ENOSPC)
 		alarm.alarm = ETCD__ALARM_TYPE__NOSPACE;
 	alarm.memberid = header.member_id;
 	response.header = &header;

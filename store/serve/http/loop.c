@@ -205,14 +205,15 @@ static bool loop_leader_is_lost(struct http_server *s)
 	struct store *store = s->service.store;
 	int64_t election_ns = store_settings(store)->election_ms * NS_PER_MS;
 
+	if (store_cannot_follow(store))
+		return true;
 	if (store_ids(store).leader != 0) {
 		s->leaderless_ns = 0;
 		return false;
 	}
 	if (s->leaderless_ns == 0)
 		s->leaderless_ns = s->now_ns;
-	return store_cut_off(store) ||
-	       s->now_ns - s->leaderless_ns >= LEADERLESS_ELECTIONS * election_ns;
+	return s->now_ns - s->leaderless_ns >= LEADERLESS_ELECTIONS * election_ns;
 }
 
 /* Ends the streams whose clients would rather move to another node than wait for a leader. */

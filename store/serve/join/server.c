@@ -75,7 +75,7 @@ static int check_token(struct join_server *j, const struct knock *k, char why[JO
 	if (token_expired(&k->terms, clock_wall_ns()))
 		snprintf(why, JOIN_WHY_BYTES,
 			 "the token has expired: run tallyctl token on a member");
-	else if (store_writable(j->store) != 0)
+	else if (store_check_clock(j->store) != 0)
 		snprintf(why, JOIN_WHY_BYTES,
 			 "the clock of the member that answers is wrong: see tallyctl status");
 	return why[0] ? -EKEYEXPIRED : 0;

@@ -147,6 +147,31 @@ static void a_member_more_than_there_can_be_takes_the_place_of_the_oldest(void *
 	assert_int_equal(fullest(&r, &three, 2 * SECOND), 3);
 }
 
+static struct store_usage all_live(uint64_t bytes)
+{
+	return (struct store_usage){.used = bytes, .live = bytes};
+}
+
+static void history_leaves_space_for_a_snapshot(void **state)
+{
+	const struct free_space disk = {.left = 600 * MIB, .size = 1000 * MIB};
+	(void)state;
+	assert_int_equal(disk_history_limit(disk, (struct store_usage){300 * MIB, MIB}), 300 * MIB);
+	assert_int_equal(disk_history_limit(disk, all_live(300 * MIB)), 450 * MIB);
+}
+
+static void only_reports_prove_that_a_majority_is_full(void **state)
+{
+	struct disk_table r = {0};
+	(void)state;
+	disk_table_record(&r, 3, (struct free_space){0}, SECOND);
+	assert_false(disk_table_majority_is_full(&r, &three, SECOND));
+	disk_table_record(&r, 1, (struct free_space){.left = 1}, SECOND);
+	assert_false(disk_table_majority_is_full(&r, &three, SECOND));
+	disk_table_record(&r, 2, (struct free_space){.spare = 1}, SECOND);
+	assert_true(disk_table_majority_is_full(&r, &three, SECOND));
+}
+
 static void history_yields_only_to_a_majority_of_the_disks(void **state)
 {
 	const struct free_space small = {.left = 10 * MIB, .size = 64 * MIB, .compacted = 99};
@@ -156,14 +181,18 @@ static void history_yields_only_to_a_majority_of_the_disks(void **state)
 	disk_table_record(&r, 4, small, SECOND);
 	/* Compaction would not help a large disk that other files fill. The third voter is down. */
 	disk_table_record(&r, 2, (struct free_space){.size = 76000 * MIB}, SECOND);
-	assert_true(disk_table_history_limit(&r, &three, 40 * MIB, 0, SECOND) == UINT64_MAX);
-	disk_table_record(&r, 3, small, SECOND);
-	assert_int_equal(disk_table_history_limit(&r, &three, 40 * MIB, 99, SECOND), 42 * MIB);
-	assert_true(disk_table_history_limit(&r, &three, 7 * MIB, 0, SECOND) == UINT64_MAX);
-	/* Members that still delete history ask for no more, and silent members for none. */
-	assert_true(disk_table_history_limit(&r, &three, 40 * MIB, 100, SECOND) == UINT64_MAX);
-	assert_true(disk_table_history_limit(&r, &three, 40 * MIB, 0, SECOND + DISK_FORGET_NS) ==
+	assert_true(disk_table_history_limit(&r, &three, all_live(40 * MIB), 0, SECOND) ==
 		    UINT64_MAX);
+	disk_table_record(&r, 3, small, SECOND);
+	assert_int_equal(disk_table_history_limit(&r, &three, all_live(40 * MIB), 99, SECOND),
+			 42 * MIB);
+	assert_true(disk_table_history_limit(&r, &three, all_live(7 * MIB), 0, SECOND) ==
+		    UINT64_MAX);
+	/* Members that still delete history ask for no more, and silent members for none. */
+	assert_true(disk_table_history_limit(&r, &three, all_live(40 * MIB), 100, SECOND) ==
+		    UINT64_MAX);
+	assert_true(disk_table_history_limit(&r, &three, all_live(40 * MIB), 0,
+					     SECOND + DISK_FORGET_NS) == UINT64_MAX);
 }
 
 static void writes_that_a_member_has_not_seen_count_against_its_disk(void **state)
@@ -246,6 +275,8 @@ int main(void)
 		cmocka_unit_test(the_majority_with_the_most_room_sets_the_limits),
 		cmocka_unit_test(a_silent_voter_counts_as_down_only_after_3_seconds_of_contact),
 		cmocka_unit_test(a_member_more_than_there_can_be_takes_the_place_of_the_oldest),
+		cmocka_unit_test(history_leaves_space_for_a_snapshot),
+		cmocka_unit_test(only_reports_prove_that_a_majority_is_full),
 		cmocka_unit_test(history_yields_only_to_a_majority_of_the_disks),
 		cmocka_unit_test(writes_that_a_member_has_not_seen_count_against_its_disk),
 		cmocka_unit_test(a_long_log_leaves_the_store_space_to_commit),

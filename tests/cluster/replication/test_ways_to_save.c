@@ -1,0 +1,190 @@
+/* Tries the ordinary ways to save a file (ways_to_save.sh) in each state that can refuse a save.
+ * Exit status 0 must mean that the file is saved, and a failure must leave the old content. */
+#include "tests/lib/cluster.h"
+#include "tests/lib/files.h"
+#include "tests/lib/run.h"
+#include "tests/lib/script.h"
+
+#include <limits.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/mount.h>
+
+static struct cluster *c;
+
+static void says(const char *script, const char *out)
+{
+	char file[PATH_MAX];
+
+	assert_non_null(realpath("tests/cluster/replication/ways_to_save.sh", file));
+	script_says(c, path(". '%s'; %s", file, script), out);
+}
+
+static void up(int members, const char *options)
+{
+	cluster_require();
+	c = cluster_new(members, options);
+	for (int i = 0; i < c->count; i++)
+		assert_int_equal(mount("tmpfs", c->nodes[i].data, "tmpfs", 0, "size=40m"), 0);
+	cluster_start(c);
+	says("prepare; ctl1 move-leader n1 >/dev/null", "");
+	cluster_settle(c);
+}
+
+struct health_wait {
+	int node;
+	const char *words;
+};
+
+static bool health_has(void *ctx)
+{
+	const struct health_wait *w = ctx;
+	char health[320];
+
+	return node_field(c, w->node, "health", health, sizeof(health)) && strstr(health, w->words);
+}
+
+static void await_health(int node, const char *words)
+{
+	if (!wait_until(health_has, &(struct health_wait){node, words}, CLUSTER_WAIT_MS))
+		cluster_fail("the health of n%d lacks '%s'", node + 1, words);
+}
+
+/* A disk that is measured while it fills can be "nearly full", and still take writes. */
+static void fill(int node)
+{
+	node_stop(c, node);
+	says(path("! cat /dev/zero >$d%d/ballast 2>/dev/null", node + 1), "");
+	node_continue(c, node);
+}
+
+/* Frees the disks, and requires that `broken` lists the ways that have broken their promise. */
+static void judge(const char *state, const char *broken)
+{
+	struct run_result r;
+
+	says("rm -f $d1/ballast ${d2:-$d1}/ballast ${d3:-$d1}/ballast", "");
+	for (int i = 0; i < c->count; i++)
+		await_health(i, "ok");
+	cluster_settle(c);
+	says("judge", broken);
+	script_run(c, &r, "paste -s -d ' ' table");
+	note("%s: %s", state, r.out);
+	run_done(&r);
+}
+
+static void on_a_full_member(void **state)
+{
+	(void)state;
+	up(3, "timeout=30s");
+	fill(2);
+	await_health(2, "n3 refuses");
+	says("try_all $m3; accepted", "\n");
+	script_refuses(c, "bash -c \": >$m3/cp\"", 1, "No space left");
+	judge("this member is full", "");
+}
+
+/* The new daemon has not heard of the other disks yet. */
+static void on_a_full_member_that_has_just_restarted(void **state)
+{
+	(void)state;
+	up(3, "timeout=30s,keep_mount=5m");
+	fill(2);
+	await_health(2, "n3 refuses");
+	node_stop(c, 0);
+	node_stop(c, 1);
+	assert_int_equal(node_end(c, 2), 0);
+	node_spawn(c, 2);
+	says("(try_all $m3; touch tried) >/dev/null 2>&1 &", "");
+	node_continue(c, 0);
+	node_continue(c, 1);
+	says("until [ -e tried ]; do sleep 0.05; done; accepted", "\n");
+	judge("just restarted, and full", "");
+}
+
+static void on_a_healthy_member_that_has_just_restarted(void **state)
+{
+	(void)state;
+	up(3, "timeout=30s,keep_mount=5m");
+	fill(2);
+	await_health(1, "n3 is full");
+	assert_int_equal(node_end(c, 1), 0);
+	node_spawn(c, 1);
+	says("try_all $m2; cat status.* | sort -u", "0\n");
+	judge("just restarted", "");
+}
+
+static void with_one_member_full_and_one_down(void **state)
+{
+	(void)state;
+	up(3, "timeout=30s");
+	fill(2);
+	await_health(0, "n3 is full");
+	script_refuses(c, "ctl1 member remove n2", 1, "n3");
+	node_kill(c, 1);
+	await_health(0, "no quorum has free space");
+	says("try_all $m1; accepted", "\n");
+	node_start(c, 1);
+	judge("one is full and one down", "");
+}
+
+/* Deleting must work here, so the new file of install(1) must be admitted too. */
+static void with_a_full_majority(void **state)
+{
+	(void)state;
+	up(2, "timeout=30s");
+	fill(1);
+	await_health(0, "n2 has room for 0 KiB");
+	says("try_all $m1; accepted", "install\n");
+	judge("the majority is full", "");
+}
+
+/* Files of each size fill the quota, until less is left than rounding adds to a save. As on a local
+ * disk, install(1) deletes its target before it learns that the new file does not fit. */
+static void at_the_quota(void **state)
+{
+	(void)state;
+	up(1, "quota=1M");
+	/* 2,000 bytes take a page of 4 KiB, and about 2,500 bytes are free. */
+	says("{ head -c 2000 /dev/zero | tr '\\0' '#'; echo; echo new; } >new\n"
+	     "for i in 1 2 3 4 5 6 7 8 9; do echo >$m1/fill-gap$i; done\n"
+	     "for size in 100000 5000 1; do\n"
+	     "  head -c $size /dev/zero >piece\n"
+	     "  while i=$((i + 1)) && cp piece $m1/fill$i; do :; done\n"
+	     "done 2>/dev/null\n"
+	     "rm $m1/fill-gap*; try_all $m1; accepted; rm $m1/fill*",
+	     "\n");
+	judge("the quota is reached", "install: status 1, and missing\n");
+}
+
+static void without_a_quorum(void **state)
+{
+	(void)state;
+	up(2, "timeout=1s,degraded=serial");
+	says("mkfifo gate; echo old >$m1/slow\n"
+	     "bash -c '{ touch opened; read <gate; echo new; } >$0; echo $? >slow' $m1/slow "
+	     ">/dev/null 2>&1 &\n"
+	     "until [ -e opened ]; do sleep 0.05; done",
+	     "");
+	node_kill(c, 1);
+	await_health(0, "no leader");
+	says("try_all $m1; echo >gate; until [ -s slow ]; do sleep 0.05; done; cat slow", "1\n");
+	node_start(c, 1);
+	judge("no quorum", "");
+	says("cat $m1/slow", "old\n");
+}
+
+int main(void)
+{
+#define STORY(f) cmocka_unit_test_teardown(f, cluster_teardown)
+	const struct CMUnitTest tests[] = {
+		STORY(on_a_full_member),
+		STORY(on_a_full_member_that_has_just_restarted),
+		STORY(on_a_healthy_member_that_has_just_restarted),
+		STORY(with_one_member_full_and_one_down),
+		STORY(with_a_full_majority),
+		STORY(at_the_quota),
+		STORY(without_a_quorum),
+	};
+	return cmocka_run_group_tests(tests, NULL, NULL);
+}
