@@ -61,7 +61,7 @@ void store_await_held_saves(struct store *s, struct store_op *op);
 /* Returns whether this node has recently been without a quorum. Operations may then time out. With
  * degraded_serial, a disk that takes no writes has the same effect. */
 bool store_cut_off(struct store *s);
-/* Returns whether this node gets no new changes: it is cut off, or its disk has stalled or failed. */
+/* Returns whether this node is cut off, or its disk has stalled or failed. */
 bool store_cannot_follow(struct store *s);
 /* Returns whether the quorum has been lost for timeout=, so that commands fail without a wait. */
 bool store_timed_out(struct store *s);

@@ -449,51 +449,52 @@ static size_t content_in_one_entry(const struct command *c)
 		       : 0;
 }
 
-/* Returns whether apply would accept a save from a user other than root, whose budget also limits
- * the store's size and the user's history. */
-static bool save_fits_budget(struct admission *a, const struct store_save *save, uint64_t live)
+/* Returns whether a save stays within the limits that apply sets for the store's size and for the
+ * user's history. */
+static bool save_fits_budget(struct admission *a, const struct store_save *save)
 {
+	const bool keeps_history = draft_cache_oldest(apply_drafts(a->apply)) != UINT64_MAX;
 	struct command c = {.type = COMMAND_WRITE, .uid = save->uid};
 	const struct command_budget *budget = &c.checks.budget;
 	const uint64_t stored = save->cost + SAVE_OVERHEAD_BYTES;
-	const uint64_t history = (uint64_t)MAX((int64_t)stored - save->growth, 0);
 	const uint64_t written = apply_written(a->apply) + stored;
 	struct ledger ledger;
 
-	quota_stamp_budget(a, &c, UINT64_MAX);
-	if (written <= budget->written_free)
+	if (quota_trusts(a, save->uid) && !keeps_history)
 		return true;
-	/* Without a draft, compaction can make space while the save waits. */
-	if (written > budget->written_max &&
-	    draft_cache_oldest(apply_drafts(a->apply)) != UINT64_MAX)
+	quota_stamp_budget(a, &c, UINT64_MAX);
+	/* Unless a draft keeps the history, compaction makes space while the save waits. */
+	if (keeps_history && written > budget->written_max)
 		return false;
 	/* If the ledger can't be read, apply decides. */
-	return ledger_load(a->mvcc, &ledger) < 0 ||
-	       ledger_admits(&ledger, save->uid, history,
-			     (struct ledger_state){budget->capacity, live, clock_wall_ns(),
-						   mvcc_compact_revision(a->mvcc)});
+	if (written <= budget->written_free || ledger_load(a->mvcc, &ledger) < 0)
+		return true;
+	const struct ledger_state state = {budget->capacity, atomic_load(&a->disks->live),
+					   clock_wall_ns(), mvcc_compact_revision(a->mvcc)};
+	return ledger_admits(&ledger, save->uid, (uint64_t)MAX((int64_t)stored - save->growth, 0),
+			     state);
+}
+
+/* A large write is stored as chunks and as the file, but only after its wait for compaction. */
+static bool save_fits_disks(struct admission *a, const struct store_save *save)
+{
+	const bool chunked = save->bytes > RAFT_ENTRY_BYTES_MAX - ENTRY_OVERHEAD;
+	struct mvcc_stats stats;
+
+	if (disks_have_space(a, chunked ? 2 * save->bytes : save->bytes,
+			     atomic_load(&a->disks->staged), save->uid))
+		return true;
+	mvcc_stats(a->mvcc, &stats);
+	return chunked && quota_needs_compaction(a, &stats);
 }
 
 int admission_check_save(struct admission *a, const struct store_save *save)
 {
-	struct mvcc_stats stats;
-	int error =
-		save->growth > 0 ? admission_check_bytes(a, (uint64_t)save->growth, save->uid) : 0;
-
-	if (error || save->bytes == 0)
-		return error;
-	/* A large write is stored twice, as chunks and as the file, but only after its wait for
-	 * compaction. */
-	const bool chunked = save->bytes > RAFT_ENTRY_BYTES_MAX - ENTRY_OVERHEAD;
-	const bool fits = disks_have_space(a, chunked ? 2 * save->bytes : save->bytes,
-					   atomic_load(&a->disks->staged), save->uid);
-	if (fits && quota_trusts(a, save->uid))
-		return 0;
-	mvcc_stats(a->mvcc, &stats);
-	if (!fits && !(chunked && quota_needs_compaction(a, &stats)))
+	if (save->growth > 0 && admission_check_bytes(a, (uint64_t)save->growth, save->uid) < 0)
 		return -ENOSPC;
-	return quota_trusts(a, save->uid) || save_fits_budget(a, save, stats.live_bytes) ? 0
-											 : -ENOSPC;
+	return save->bytes == 0 || (save_fits_disks(a, save) && save_fits_budget(a, save))
+		       ? 0
+		       : -ENOSPC;
 }
 
 /* Data written to an open file was checked at write(2), by admission_check_save. A new reason to

@@ -50,14 +50,24 @@ static void shell(struct cluster *c, const char *script)
 	run_done(&r);
 }
 
-/* Each save has new noise, because the history of similar saves takes little room. */
+/* Each save has new noise, because the history of similar saves takes little room. It saves as a
+ * shell does, which learns only of the errors from open(2) and write(2). */
 static int put_as(uid_t uid, const char *name, size_t size)
 {
 	static uint64_t saves;
 	noise_fill(bytes, size, saves++);
 	setfsuid(uid);
-	int error = file_put(name, O_TRUNC, bytes, size);
+	const int fd = open(name, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0644);
+	int error = fd < 0 ? -errno : 0;
+	for (size_t at = 0; !error && at < size;) {
+		const ssize_t put = write(fd, bytes + at, size - at);
+		error = put < 0 ? -errno : 0;
+		at += (size_t)put;
+	}
+	const int late = fd >= 0 && close(fd) < 0 && !error ? errno : 0;
 	setfsuid(0);
+	if (late)
+		cluster_fail("only the close of %s has failed: %s", name, strerror(late));
 	return error;
 }
 
@@ -140,6 +150,7 @@ static void a_user_is_refused_before_the_history_of_root_goes(void **state)
 		touches++;
 	assert_int_equal(errno, ENOSPC);
 	assert_in_range(touches, 8, 16);
+	assert_int_equal(put_as(USER, "f", 4000), -ENOSPC);
 	assert_int_equal(put_as(USER + 1, "other", 4000), 0);
 	assert_int_equal(node_number(c, 0, "compact_revision"), 0);
 	assert_true(file_is("app@-1", "good"));
