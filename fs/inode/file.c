@@ -244,6 +244,7 @@ static struct store_save describe_save(const struct file *f, uint32_t uid, uint6
 
 	return (struct store_save){
 		.uid = uid,
+		.is_new = !f->version,
 		.bytes = bytes > 0 && !f->unlinked ? MIN(f->written.bytes + bytes, size) : 0,
 		.cost = MIN(live_cost(f, size), records_cost(f, size) + cost_of_blocks(changed)),
 		.growth = (int64_t)(live_cost(f, size) - before)};

@@ -78,6 +78,14 @@ struct raft_status membership_usable(const struct membership *m, const struct ra
 	return usable;
 }
 
+uint64_t membership_successor(const struct membership *m)
+{
+	struct raft_status status;
+	raft_status(m->raft, &status);
+	status = membership_usable(m, &status);
+	return members_successor(&status);
+}
+
 static int execute_on_leader(struct membership *m, const struct raft_status *status, uint64_t from,
 			     uint64_t number, bool begun, const struct member_request *q, char *why)
 {

@@ -230,7 +230,7 @@ static int execute_remove(struct member_judge *j, const struct member_asked *see
 	/* A leader transfers leadership before its own removal, which avoids an outage. The
 	 * sender then repeats the request to the new leader. */
 	if (who->id == j->status->id) {
-		rc = raft_transfer(j->raft, 0);
+		rc = raft_transfer(j->raft, members_successor(&j->usable));
 		return rc == 0 || rc == -EAGAIN
 			       ? -EINPROGRESS
 			       : refuse_change(why, rc, "there is nobody to hand leadership to");

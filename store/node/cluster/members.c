@@ -381,6 +381,18 @@ bool members_due(const struct members *m, const struct raft_status *status, stru
 	return false;
 }
 
+uint64_t members_successor(const struct raft_status *status)
+{
+	const struct raft_progress *best = NULL;
+	for (uint32_t i = 0; i < status->members_count; i++) {
+		const struct raft_progress *p = &status->members[i];
+		if (p->voter && p->recent && p->id != status->id &&
+		    (!best || p->match > best->match))
+			best = p;
+	}
+	return best ? best->id : 0;
+}
+
 void members_sort(struct members *m)
 {
 	qsort(m->table, m->count, sizeof(m->table[0]), compare_member_names);

@@ -95,5 +95,8 @@ bool members_due(const struct members *m, const struct raft_status *status, stru
 const struct raft_progress *members_progress(const struct raft_status *s, uint64_t id);
 /* Sorts the table of members by name. */
 void members_sort(struct members *m);
+/* Returns the voter with the longest log among those that count as `recent`, other than the leader
+ * itself. Returns 0 if there is none, which lets raft_transfer choose. */
+uint64_t members_successor(const struct raft_status *status);
 
 #endif

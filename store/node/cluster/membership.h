@@ -98,5 +98,7 @@ bool membership_is_split(const struct membership *m);
 /* Writes one line about what keeps this node from joining, or its cluster from working. The line
  * is empty if all is well. */
 void membership_health(const struct membership *m, char *out, size_t size);
+/* On the leader, returns the usable voter that should lead next, or 0 if there is none. */
+uint64_t membership_successor(const struct membership *m);
 
 #endif

@@ -32,8 +32,10 @@
  * disk. Otherwise compaction would hardly help. */
 #define HISTORY_SHARE 8u
 /* A lagging member needs space for a snapshot next to its old store, whose file can be half as
- * large again as its content. So history stops at 1/3 of the space that the store could take. */
-#define SNAPSHOT_SHARE 3u
+ * large again as its content. So history stops at this share of what the store could take. */
+#define SNAPSHOT_PERCENT 40u
+/* Deleted files count as live for about a day, which has this many measurements. */
+#define LIVE_PEAK_MEASUREMENTS (86400u * DISK_MEASUREMENTS)
 /* A full member keeps 1/4 of a log segment for its votes, and for entries that are on their way. */
 #define VOTES_SHARE 4u
 /* LMDB's file is allocated ahead by 1/128 of the disk, and by at most one log segment. */
@@ -188,12 +190,13 @@ static uint64_t left_for_history(const struct free_space *b)
 uint64_t disk_history_limit(struct free_space bytes, struct store_usage usage)
 {
 	const uint64_t least = bytes.size / HISTORY_SHARE;
-	const uint64_t for_snapshot = MAX((usage.used + bytes.left) / SNAPSHOT_SHARE, least);
+	const uint64_t for_snapshot =
+		MAX((usage.used + bytes.left) * SNAPSHOT_PERCENT / 100, least);
 
 	if (usage.used < least)
 		return UINT64_MAX;
 	/* Files that take more than the share keep some history, or nothing could be undone. */
-	return MIN(MAX(for_snapshot, usage.live + usage.live / 2),
+	return MIN(MAX(for_snapshot, usage.live + usage.live / 3),
 		   usage.used + left_for_history(&bytes));
 }
 
@@ -320,10 +323,12 @@ static uint64_t disk_capacity(const struct disk_monitor *m, const struct mvcc_st
 			      uint64_t compact_rev, int64_t now_ns)
 {
 	uint64_t quota = m->config->quota;
-	const struct store_usage usage = {stats->used_bytes + stats->buffered_bytes,
-					  stats->live_bytes + stats->pinned_bytes};
-	uint64_t most = disk_table_history_limit(&m->room, peers_members(m->peers), usage,
-						 compact_rev, now_ns);
+	const struct raft_members *members = peers_members(m->peers);
+	const uint64_t used = stats->used_bytes + stats->buffered_bytes;
+	/* A single member takes no snapshots, so it needs no limit below its disk's size. */
+	const struct store_usage usage = {
+		used, peers_count(m->peers) > 1 ? m->live_peak : atomic_load(&m->own_size)};
+	uint64_t most = disk_table_history_limit(&m->room, members, usage, compact_rev, now_ns);
 	return most != UINT64_MAX && (quota == 0 || most < quota) ? most : quota;
 }
 
@@ -449,6 +454,8 @@ bool disk_monitor_tick(struct disk_monitor *m, struct wal_writer *writer, bool s
 	pace_catching_up(m, &disk, now_ns);
 	judge_own_disk(m, &disk, snapshot_failed);
 	atomic_store(&m->live, stats->live_bytes);
+	m->live_peak = MAX(m->live_peak - m->live_peak / LIVE_PEAK_MEASUREMENTS,
+			   stats->live_bytes + stats->pinned_bytes);
 	atomic_store(&m->admitted_before, atomic_exchange(&m->admitted, 0));
 	uint64_t capacity = disk_capacity(m, stats, 0, now_ns);
 	atomic_store(&m->capacity, capacity);

@@ -31,8 +31,9 @@
 #define OVERHEAD_BYTES (256u << 10)
 /* Root may always write this much, so it can rename files and change attributes on a full disk. */
 #define ROOT_BYTES_MIN (128u << 10)
-/* After a deletion, root may save this much although a majority is full. */
+/* See replacement_bytes. */
 #define REPLACEMENT_BYTES (ROOT_BYTES_MIN / 2)
+#define REPLACEMENTS_MAX 8u
 /* A save stores at most this much besides its file: a directory's record, and a tombstone. */
 #define SAVE_OVERHEAD_BYTES 1024u
 /* A write that lacks space waits for compaction only if old versions take more than 1/16 of the
@@ -76,19 +77,30 @@ uint64_t admission_disk_limit(const struct admission *a, uint32_t uid)
 	return beyond(atomic_load(&a->disks->written_max), disk_reserve(a, uid));
 }
 
-/* Returns how much a majority's disks can still take, including their reserve. Deleting must work
- * on full disks, and install(1) deletes its target first. So root's next small save fits too. */
-static uint64_t disk_spare(const struct admission *a, uint32_t uid)
+/* Deleting must work on full disks, and install(1) deletes its target first. So for each file that
+ * root deletes, root may create one of this size, whatever the disks report. */
+static uint64_t replacement_bytes(const struct admission *a, uint32_t uid)
 {
-	const bool replaces = uid == 0 && atomic_load(&a->root_has_deleted);
-	return MAX(atomic_load(&a->disks->spare), replaces ? REPLACEMENT_BYTES : 0);
+	return uid == 0 && atomic_load(&a->replacements) > 0 ? REPLACEMENT_BYTES : 0;
+}
+
+/* The count need not be exact if commands are submitted at the same moment. */
+static void count_replacements(struct admission *a, const struct command *c, uint64_t bytes)
+{
+	const uint32_t count = atomic_load(&a->replacements);
+
+	if (c->uid == 0 && c->type == COMMAND_UNLINK && count < REPLACEMENTS_MAX)
+		atomic_store(&a->replacements, count + 1);
+	else if (c->uid == 0 && c->type == COMMAND_WRITE && c->key.size > 0 && bytes > 0 &&
+		 count > 0)
+		atomic_store(&a->replacements, count - 1);
 }
 
 uint64_t admission_quota(const struct admission *a, uint32_t uid)
 {
 	uint64_t quota = a->config->quota;
-	uint64_t most = atomic_load(&a->disks->live) +
-			(uid == 0 ? disk_spare(a, uid) : atomic_load(&a->disks->left)) + 1;
+	uint64_t free = atomic_load(uid == 0 ? &a->disks->spare : &a->disks->left);
+	uint64_t most = atomic_load(&a->disks->live) + MAX(free, replacement_bytes(a, uid)) + 1;
 	return atomic_load(&a->disks->known) && (quota == 0 || most < quota) ? most : quota;
 }
 
@@ -103,24 +115,23 @@ static bool disks_have_space(const struct admission *a, uint64_t bytes, uint64_t
 	uint64_t in_flight =
 		atomic_load(&a->disks->admitted_before) + atomic_load(&a->disks->admitted) + staged;
 	uint64_t held = uid == 0 ? 0 : disk_reserve(a, uid) + MEMBERS * in_flight;
-	return !atomic_load(&a->disks->known) || bytes + held <= disk_spare(a, uid);
+	return !atomic_load(&a->disks->known) || bytes + held <= atomic_load(&a->disks->spare);
 }
 
 /* Adds a command's `bytes` of new content to the count of accepted writes, or returns -ENOSPC if a
- * majority's disks have no space for them. Root's small saves are only checked at write(2), because
- * a shell would ignore an error from close(2). */
+ * majority's disks have no space for them. */
 static int admit_disk_space(struct admission *a, const struct command *c, uint64_t bytes)
 {
-	const bool checked = c->type == COMMAND_WRITE && c->uid == 0 && bytes <= REPLACEMENT_BYTES;
+	/* A small save has passed disks_have_space at write(2). The estimates there vary, and a shell
+	 * would ignore an error now. So only a user's save that really does not fit is refused. */
+	const bool fits =
+		c->type == COMMAND_WRITE && bytes <= REPLACEMENT_BYTES
+			? c->uid == 0 || bytes <= atomic_load(&a->disks->spare)
+			: disks_have_space(a, bytes, atomic_load(&a->disks->staged), c->uid);
 
-	if (c->uid == 0 && c->type == COMMAND_UNLINK)
-		atomic_store(&a->root_has_deleted, true);
-	if (bytes == 0)
-		return 0;
-	if (!checked && !disks_have_space(a, bytes, atomic_load(&a->disks->staged), c->uid))
+	if (bytes > 0 && !fits)
 		return -ENOSPC;
-	if (c->uid == 0)
-		atomic_store(&a->root_has_deleted, false);
+	count_replacements(a, c, bytes);
 	atomic_fetch_add(&a->disks->admitted, bytes);
 	return 0;
 }
@@ -481,6 +492,8 @@ static bool save_fits_disks(struct admission *a, const struct store_save *save)
 	const bool chunked = save->bytes > RAFT_ENTRY_BYTES_MAX - ENTRY_OVERHEAD;
 	struct mvcc_stats stats;
 
+	if (save->is_new && save->bytes <= replacement_bytes(a, save->uid))
+		return true;
 	if (disks_have_space(a, chunked ? 2 * save->bytes : save->bytes,
 			     atomic_load(&a->disks->staged), save->uid))
 		return true;

@@ -15,7 +15,7 @@ struct admission {
 	const struct clock_monitor *clocks;
 	uint32_t own_uid;                   /* The user who runs this node. */
 	atomic_uint_fast64_t refused_bytes; /* The space that the last refused write needed. */
-	atomic_bool root_has_deleted;       /* Root has deleted a file, and saved none since. */
+	atomic_uint replacements; /* How many files root has deleted, and not replaced yet. */
 };
 
 /* Returns 0 if a command may be proposed, or the negative errno for its caller. The command's space

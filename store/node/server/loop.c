@@ -423,19 +423,6 @@ struct turns {
 	bool handed_over;
 };
 
-/* Returns the other usable voter with the longest log, or 0. */
-static uint64_t choose_successor(struct store *s, const struct raft_status *status)
-{
-	const struct raft_progress *best = NULL;
-	for (uint32_t i = 0; i < status->members_count; i++) {
-		const struct raft_progress *p = &status->members[i];
-		if (p->voter && p->id != status->id && (!best || p->match > best->match) &&
-		    monitors_member_is_usable(&s->monitors, p, status->commit, clock_mono_ns()))
-			best = p;
-	}
-	return best ? best->id : 0;
-}
-
 static void take_events(struct store *s, struct turns *t)
 {
 	uint64_t now_stored = atomic_load(&s->loop.stored);
@@ -447,7 +434,7 @@ static void take_events(struct store *s, struct turns *t)
 		t->failed = true;
 	}
 	if (!t->handed_over && atomic_load(&s->loop.closing)) {
-		raft_transfer(s->raft, choose_successor(s, &t->status));
+		raft_transfer(s->raft, membership_successor(s->membership));
 		t->handed_over = true;
 	}
 }
@@ -538,7 +525,7 @@ static void watch_disk(struct store *s)
  * immediately. */
 static void hand_over_for_room(struct store *s, struct turns *t, int64_t now_ns)
 {
-	const uint64_t successor = choose_successor(s, &t->status);
+	const uint64_t successor = membership_successor(s->membership);
 	if (!successor || now_ns < t->transfer_ns || raft_transfer(s->raft, successor) < 0)
 		return;
 	t->transfer_ns = now_ns + 2 * INT64_C(1000000) * s->config.election_ms;

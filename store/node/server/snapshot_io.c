@@ -36,7 +36,7 @@ static void on_store_damaged(void *ctx)
 	int64_t now_ns = clock_mono_ns();
 	if (s->loop.gave_way_ns && now_ns - s->loop.gave_way_ns < GIVE_WAY_AGAIN_NS)
 		return;
-	if (raft_transfer(s->raft, 0) == 0)
+	if (raft_transfer(s->raft, membership_successor(s->membership)) == 0)
 		s->loop.gave_way_ns = now_ns;
 }
 

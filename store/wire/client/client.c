@@ -332,7 +332,8 @@ static bool should_fail_over(const struct client *c, const struct client_call *c
 		return true;
 	if (call->only || c->count == 1 || request_writes(call->type))
 		return false;
-	return error == -ESHUTDOWN || error == -ETIMEDOUT || error == -EIO;
+	/* A read gets -ENOSPC from a member that has fallen behind because its disk is full. */
+	return error == -ESHUTDOWN || error == -ETIMEDOUT || error == -EIO || error == -ENOSPC;
 }
 
 /*

@@ -156,8 +156,8 @@ static void history_leaves_space_for_a_snapshot(void **state)
 {
 	const struct free_space disk = {.left = 600 * MIB, .size = 1000 * MIB};
 	(void)state;
-	assert_int_equal(disk_history_limit(disk, (struct store_usage){300 * MIB, MIB}), 300 * MIB);
-	assert_int_equal(disk_history_limit(disk, all_live(300 * MIB)), 450 * MIB);
+	assert_int_equal(disk_history_limit(disk, (struct store_usage){300 * MIB, MIB}), 360 * MIB);
+	assert_int_equal(disk_history_limit(disk, all_live(300 * MIB)), 400 * MIB);
 }
 
 static void only_reports_prove_that_a_majority_is_full(void **state)
