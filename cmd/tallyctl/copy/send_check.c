@@ -196,7 +196,7 @@ int send_check_edits(const struct sending *s)
 	if (status == CTL_DONE)
 		status = send_check(s, takes_over_secret,
 				    "its new owner or mode could give a user someone's secret",
-				    "check it with `tallyctl diff`, and run `tallyctl publish`");
+				    "check it with `diff`, and run `publish` yourself");
 	return status == CTL_DONE ? check_hidden_tops(s) : status;
 }
 
