@@ -3,9 +3,11 @@
  *   question  u8 1, u64 epoch of the asker, u64 question id
  *   answer    u8 2, u64 epoch of the asker, u64 question id, u64 epoch of the holder, then a u64
  *             for each held save whose file was open after the question had arrived
+ *   relayed   u8 3, u64 id of the sender, u64 id of the recipient, then a question or an answer
  *
- * Question ids rise. A node has one open question for each holder, and repeats it in each
- * tick. */
+ * Question ids rise. A node has one open question for each holder, and repeats it in each tick. If
+ * the answer is overdue, both nodes also send through all other members, because only the link
+ * between the two may be broken. Members of 0.6.0 ignore relayed frames. */
 #include "store/node/server/hold_sync.h"
 
 #include "base/alloc.h"
@@ -19,13 +21,17 @@
 #include <stdatomic.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 /* The wait for another node's answer about its open files is counted in timer ticks of this length,
  * not by the clock. So a pause of this process does not make the other node seem silent. */
 #define TICK_NS INT64_C(100000000)
-/* An operation may be blocked by another node's stored but unapplied write (a held save). If that
- * node does not answer for this many ticks, this node has the write applied. */
-#define URGENT_TICKS 10u
+/* A question that has had no answer for this many ticks is relayed too. */
+#define RELAY_TICKS 2u
+/* If an operation on any node waits for a held save, the leader publishes that save after this many
+ * ticks without an answer. A leader that is cut off must notice that first. */
+#define URGENT_TICKS 11u
+_Static_assert(URGENT_TICKS > QUORUM_CHECK_SILENCE_NS / TICK_NS, "the leader checks its majority");
 /* Every PROBE_TICKS, the leader asks each node with stored but unapplied writes (held saves)
  * whether their files are still open. The leader waits PATIENT_TICKS for the answer. */
 #define PROBE_TICKS 5u
@@ -33,7 +39,7 @@
 #define ENDINGS_MAX 64u
 #define PEERS_MAX (STORE_MEMBERS_MAX + 1)
 
-enum { FRAME_QUESTION = 1, FRAME_ANSWER = 2 };
+enum { FRAME_QUESTION = 1, FRAME_ANSWER = 2, FRAME_RELAYED = 3 };
 
 /* The last question, "which files of your held saves are still open?", between this node and one
  * other node. */
@@ -47,6 +53,7 @@ struct question {
 	uint64_t round;
 	bool open;
 	int64_t used_ns;
+	bool relayed; /* True if the question or its answer also goes through the other members. */
 };
 
 struct hold_sync {
@@ -270,12 +277,13 @@ static struct question *hold_sync_slot(struct question *all, uint64_t peer)
 }
 
 static void hold_sync_take_question(struct hold_sync *t, uint64_t from, uint64_t epoch,
-				    uint64_t question_id)
+				    uint64_t question_id, bool relayed)
 {
 	struct question *q = hold_sync_slot(t->received, from);
-	if (q->open && q->epoch == epoch && q->question_id >= question_id)
-		return;
-	*q = (struct question){from, epoch, question_id, t->round + 1, true, q->used_ns};
+	if (!q->open || q->epoch != epoch || q->question_id < question_id)
+		*q = (struct question){from,         epoch, question_id,
+				       t->round + 1, true,  .used_ns = q->used_ns};
+	q->relayed |= relayed;
 }
 
 static void hold_sync_take_answer(struct hold_sync *s, uint64_t from, uint64_t question_id,
@@ -301,22 +309,54 @@ static void hold_sync_take_answer(struct hold_sync *s, uint64_t from, uint64_t q
 	applier_wake(s->node.applier);
 }
 
+/* Notes that another node waits for an answer from `holder`. This matters on the leader. */
+static void hold_sync_note_urgent(struct hold_sync *s, uint64_t holder)
+{
+	struct hold_table *t = apply_holds(s->node.apply);
+
+	pthread_mutex_lock(&t->mutex);
+	for (uint32_t i = 0; i < t->count; i++)
+		t->entries[i]->urgent |= t->entries[i]->id.origin == holder;
+	pthread_mutex_unlock(&t->mutex);
+}
+
 void hold_sync_frame(struct hold_sync *s, uint64_t from, struct span payload)
 {
 	struct reader r = reader_over(payload.data, payload.size);
 	uint8_t type = reader_u8(&r);
+	bool relayed = type == FRAME_RELAYED;
+	uint64_t sender = relayed ? reader_u64(&r) : from;
+	uint64_t recipient = relayed ? reader_u64(&r) : s->node.self;
+	type = relayed ? reader_u8(&r) : type;
 	uint64_t epoch = reader_u64(&r), question_id = reader_u64(&r);
 
 	if (r.failed || !s->node.applier)
 		return;
-	if (type == FRAME_QUESTION) {
+	if (recipient != s->node.self) {
+		/* Only a frame that comes from its sender is passed on, so none can circulate. */
+		if (sender == from)
+			peers_send(s->node.peers, recipient, PEER_HOLD, payload);
+		if (type == FRAME_QUESTION)
+			hold_sync_note_urgent(s, recipient);
+	} else if (type == FRAME_QUESTION) {
 		if (inflight_hurry(s->node.pending))
 			waker_wake(s->node.waker);
-		hold_sync_take_question(s, from, epoch, question_id);
+		hold_sync_take_question(s, sender, epoch, question_id, relayed);
 	} else if (type == FRAME_ANSWER && epoch == s->node.epoch &&
 		   question_id <= s->question_id) {
-		hold_sync_take_answer(s, from, question_id, &r);
+		hold_sync_take_answer(s, sender, question_id, &r);
 	}
+}
+
+static void hold_sync_relay(struct hold_sync *s, uint64_t recipient, struct span frame)
+{
+	struct writer w = {0};
+	writer_u8(&w, FRAME_RELAYED);
+	writer_u64(&w, s->node.self);
+	writer_u64(&w, recipient);
+	writer_raw(&w, frame.data, frame.size);
+	peers_broadcast(s->node.peers, PEER_HOLD, (struct span){w.data, w.size});
+	writer_free(&w);
 }
 
 static void hold_sync_send(struct hold_sync *s, const struct question *q, uint8_t type)
@@ -333,6 +373,8 @@ static void hold_sync_send(struct hold_sync *s, const struct question *q, uint8_
 		hold_sync_frame(s, q->peer, (struct span){w.data, w.size});
 	else
 		peers_send(s->node.peers, q->peer, PEER_HOLD, (struct span){w.data, w.size});
+	if (q->relayed && q->peer != s->node.self)
+		hold_sync_relay(s, q->peer, (struct span){w.data, w.size});
 	writer_free(&w);
 }
 
@@ -428,15 +470,18 @@ static struct hold_ending *hold_sync_ending_new(struct hold_sync *s, const struc
 }
 
 /* Returns whether a held save must be published because the node that wrote it has not answered in
- * time. Saves from an earlier boot of this node are published at once. */
+ * time. Only the leader and that node itself decide this, because any other node may be the one
+ * that is cut off. Saves from an earlier boot of this node are published immediately. */
 static bool hold_sync_tick(struct hold_sync *s, struct hold_entry *h, bool leads)
 {
-	bool orphan = h->id.origin == s->node.self && h->id.epoch != s->node.epoch;
+	bool own = h->id.origin == s->node.self, orphan = own && h->id.epoch != s->node.epoch;
 	if (++h->age % PROBE_TICKS == 0 && leads && h->wanted <= h->answered)
 		h->wanted = s->question_id + 1;
 	h->waited = h->wanted > h->answered ? h->waited + 1 : 0;
 	if (orphan)
 		return h->age % URGENT_TICKS == 1;
+	if (!leads && !own)
+		h->waited = MIN(h->waited, RELAY_TICKS);
 	return h->waited > (h->urgent ? URGENT_TICKS : PATIENT_TICKS);
 }
 
@@ -449,20 +494,30 @@ static bool hold_sync_replays(const struct hold_sync *s, const struct raft_statu
 	return applied < s->boot_log_last && applied < status->log_last;
 }
 
+/* Returns whether this node has no leader, or is a leader that has not heard from a majority for a
+ * second. Such a leader's commands would be sent again to its successor. */
+static bool hold_sync_is_cut_off(const struct hold_sync *s, const struct raft_status *status)
+{
+	return status->leader == 0 ||
+	       (status->role == RAFT_LEADER &&
+		quorum_check_timed_out(s->node.reach, peers_members(s->node.peers), s->node.self, 0,
+				       QUORUM_CHECK_SILENCE_NS));
+}
+
 static void hold_sync_ask(struct hold_sync *s, const struct raft_status *status, bool ticks)
 {
 	struct hold_table *t = apply_holds(s->node.apply);
 	struct hold_ending *endings[ENDINGS_MAX];
 	uint32_t count = 0;
 	bool sends[PEERS_MAX] = {0}, replays = hold_sync_replays(s, status);
+	bool cut_off = hold_sync_is_cut_off(s, status);
 
 	pthread_mutex_lock(&t->mutex);
 	for (uint32_t i = 0; i < t->count; i++) {
 		struct hold_entry *h = t->entries[i];
-		/* Without a leader, a missing answer does not count against the node that wrote the
-		 * held save. This node may be the one that is cut off. During a replay, the
-		 * rest of the log may end the save. */
-		if (status->leader == 0 || replays)
+		/* While this node is cut off, a missing answer does not count against the holder.
+		 * During a replay, the rest of the log may end the save. */
+		if (cut_off || replays)
 			h->waited = 0;
 		else if (ticks && hold_sync_tick(s, h, status->role == RAFT_LEADER) &&
 			 s->endings < ENDINGS_MAX && count < ENDINGS_MAX) {
@@ -475,7 +530,8 @@ static void hold_sync_ask(struct hold_sync *s, const struct raft_status *status,
 		bool fresh = !q->open && (ticks || h->wanted > q->question_id);
 		if (fresh)
 			*q = (struct question){q->peer, s->node.epoch, ++s->question_id,
-					       0,       true,          q->used_ns};
+					       0,       true,          .used_ns = q->used_ns};
+		q->relayed |= h->waited >= RELAY_TICKS;
 		sends[q - s->sent] |= fresh || ticks;
 	}
 	pthread_mutex_unlock(&t->mutex);

@@ -3,13 +3,14 @@
  *
  * If an operation depends on a held save, this node asks the node that wrote the save whether the
  * file is still open. The operation waits until a question that was sent after its start gets the
- * answer "still open", or until the save ends or gets more data. If no answer comes, this node
- * proposes a command that applies the save. */
+ * answer "still open", or until the save ends or gets more data. If the leader gets no answer
+ * either, it proposes a command that applies the save. */
 #ifndef TALLY_STORE_NODE_SERVER_HOLD_SYNC_H
 #define TALLY_STORE_NODE_SERVER_HOLD_SYNC_H
 
 #include "raft/raft.h"
 #include "store/node/monitor/peers.h"
+#include "store/node/monitor/quorum_check.h"
 #include "store/node/server/applier.h"
 #include "store/node/server/submitter.h"
 #include "store/node/server/waker.h"
@@ -27,6 +28,7 @@ struct hold_sync_config {
 	struct inflight *pending;
 	struct applier *applier;
 	const struct peers *peers;
+	const struct quorum_check *reach;
 	struct waker *waker;
 	struct submitter submitter;
 };

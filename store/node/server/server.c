@@ -282,6 +282,7 @@ static void connect_replica_parts(struct store *s)
 					       .pending = s->pending,
 					       .applier = s->applier,
 					       .peers = &s->monitors.peers,
+					       .reach = &s->monitors.liveness.reach,
 					       .waker = &s->waker,
 					       .submitter = {s, submit_own_command}};
 	s->monitors.peers.self = s->identity.id;

@@ -266,6 +266,74 @@ static void a_member_whose_link_to_the_leader_is_broken_goes_on(void **state)
 	assert_true(wait_until(can_write, (void *)file_on(c, leader), CLUSTER_WAIT_MS));
 }
 
+/* Begins to replace the file, as `{ /bin/echo first; ...; } > f` does. The save is held. */
+static int begin_held_save(struct cluster *c, int node)
+{
+	assert_int_equal(file_write(file_on(c, node), "old"), 0);
+	int fd = open(file_on(c, node), O_WRONLY | O_TRUNC | O_CLOEXEC);
+	assert_int_equal(close(dup(fd)), 0);
+	assert_int_equal(write(fd, "first", 5), 5);
+	assert_int_equal(close(dup(fd)), 0);
+	cluster_agree(c);
+	return fd;
+}
+
+static void expect_old_file(const struct cluster *c, int node)
+{
+	char names[64];
+
+	dir_names(c->nodes[node].mount, names, sizeof(names));
+	assert_int_equal(chmod(file_on(c, node), 0644), 0);
+	assert_true(file_is(file_on(c, node), "old"));
+}
+
+static void end_held_save(const struct cluster *c, int fd, int reader)
+{
+	assert_int_equal(write(fd, " second", 7), 7);
+	assert_int_equal(close(fd), 0);
+	assert_true(file_is(file_on(c, reader), "first second"));
+}
+
+static void broken_links_publish_no_half_of_a_save(void **state)
+{
+	(void)state;
+	struct cluster *c = netns_cluster(5, "timeout=20s");
+	cluster_start(c);
+	int leader = cluster_leader(c), holder = (leader + 1) % 5;
+	int fd = begin_held_save(c, holder);
+
+	/* Questions are lost, then answers, and then both. The leader is the last relay. */
+	netns_cut((leader + 2) % 5, holder);
+	netns_cut(holder, (leader + 3) % 5);
+	netns_cut((leader + 4) % 5, holder);
+	netns_cut(holder, (leader + 4) % 5);
+	for (int i = 2; i < 5; i++)
+		expect_old_file(c, (leader + i) % 5);
+	end_held_save(c, fd, (leader + 4) % 5);
+}
+
+/* The long election timeout keeps the leader in office for longer than it waits for a holder. */
+static void a_leader_with_broken_links_publishes_no_half_of_a_save(void **state)
+{
+	(void)state;
+	struct cluster *c = hosts_up("election=3s,timeout=30s");
+	int leader = cluster_leader(c), holder = (leader + 1) % 3, third = (leader + 2) % 3;
+	int fd = begin_held_save(c, holder);
+
+	netns_cut(leader, holder);
+	netns_cut(holder, leader);
+	expect_old_file(c, leader);
+	netns_cut(leader, third);
+	netns_cut(third, leader);
+	assert_true(wait_until(can_write, (void *)path("%s/g", c->nodes[third].mount),
+			       CLUSTER_WAIT_MS));
+	netns_heal();
+	assert_true(wait_until(can_write, (void *)path("%s/g", c->nodes[leader].mount),
+			       CLUSTER_WAIT_MS));
+	expect_old_file(c, leader);
+	end_held_save(c, fd, leader);
+}
+
 static bool has_no_connection_to_the_third(void *ctx)
 {
 	const struct cluster *c = ctx;
@@ -423,6 +491,8 @@ int main(void)
 		STORY(a_forwarded_change_that_arrives_late_is_dropped),
 		STORY(a_save_crosses_a_slow_line_once),
 		STORY(a_member_whose_link_to_the_leader_is_broken_goes_on),
+		STORY(broken_links_publish_no_half_of_a_save),
+		STORY(a_leader_with_broken_links_publishes_no_half_of_a_save),
 		STORY(a_connection_to_a_closed_port_is_given_up),
 		STORY(doctor_names_a_member_that_loses_packets),
 		STORY(a_node_whose_disk_has_stalled_says_so),
