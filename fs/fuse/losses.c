@@ -7,6 +7,7 @@
 #include "base/log.h"
 #include "fs/fuse/internal.h"
 #include "fs/fuse/mount.h"
+#include "store/machine/command/author.h"
 #include "store/machine/state/user_share.h"
 
 #include <stdio.h>
@@ -116,6 +117,7 @@ void losses_mark(struct fs *fs, struct loss_mark mark)
 
 	ASSERT(mark.ino != 0 && mark.error < 0);
 	mark.made_ns = clock_mono_ns();
+	mark.revision = mvcc_revision(fs->mvcc);
 	pthread_mutex_lock(&t->lock);
 	uint32_t slot = slot_of(t, mark.ino);
 	if (slot == t->end) {
@@ -164,6 +166,44 @@ struct loss_mark losses_get(struct fs *fs, uint64_t ino)
 	return mark;
 }
 
+/* Returns whether this mount may have made the last rewrite of a file. That can be the first part
+ * of the lost save, which the cluster has published late. A local client has the same author. But a
+ * tree command has `own_save`, and a put gives the file the current time. A save has the time of
+ * its last write(2), which is before `made_ns`, because each writeback renews the mark. */
+static bool may_be_rewritten_here(struct fs *fs, const struct record *r, int64_t made_ns)
+{
+	struct store_status node;
+	struct mvcc_commit commit;
+	struct author author;
+
+	if (mvcc_commit_of(fs->mvcc, r->rewritten, &commit) != 0 || commit.author_size == 0)
+		return true;
+	struct reader in = reader_over(commit.author, commit.author_size);
+	author_decode_all(&in, &author);
+	store_status(fs->store, &node);
+	int64_t age_ns = clock_mono_ns() - made_ns;
+	bool is_put = r->modified.main == r->rewritten && r->mtime_ns == r->ctime_ns &&
+		      r->mtime_ns > clock_wall_ns() - age_ns;
+	return strcmp(author.node, node.name) == 0 && !author.own_save && !is_put;
+}
+
+void losses_review(struct fs *fs, uint64_t ino)
+{
+	struct losses *t = &fs->fuse->losses;
+	const struct loss_mark mark = losses_get(fs, ino);
+	struct record r = {0};
+
+	if (mark.ino && file_newest_record(fs->mvcc, ino, &r) == 0 &&
+	    !may_be_rewritten_here(fs, &r, mark.made_ns)) {
+		pthread_mutex_lock(&t->lock);
+		uint32_t slot = slot_of(t, ino);
+		if (slot < t->end && t->marks[slot].revision < r.rewritten)
+			slot_set(fs, slot, (struct loss_mark){0});
+		pthread_mutex_unlock(&t->lock);
+	}
+	record_done(&r);
+}
+
 void losses_renumber(struct fs *fs, uint64_t from, uint64_t to)
 {
 	struct loss_mark mark = losses_get(fs, from);
@@ -205,6 +245,7 @@ int losses_check(struct fs *fs, uint64_t ino)
 
 int losses_check_replacing(struct fs *fs, uint64_t ino)
 {
+	losses_review(fs, ino);
 	const struct loss_mark mark = losses_get(fs, ino);
 	struct record r = {0};
 	bool over = mark.bars == BARS_WHILE_EMPTY && file_newest_record(fs->mvcc, ino, &r) == 0 &&

@@ -2,7 +2,8 @@
  *
  * A file is marked if it has lost a save that was to be its new content. rename(2) and link(2) of a
  * marked file fail on this mount, so that no script puts an empty or half file into place. Marks go
- * by inode number. fs/sync/writeback_drop.c decides when a save is dropped.
+ * by inode number. fs/sync/writeback_drop.c decides when a save is dropped. A mark is cleared when
+ * this mount publishes a complete content, or when anyone else rewrites the file (losses_review).
  *
  * A new file loses its name with its content. A later step of the script, such as `echo end >> t`,
  * would create the name again without a mark. So the mark stays with the name for a while.
@@ -40,6 +41,7 @@ struct loss_mark {
 	enum loss_bars bars;
 	int64_t made_ns; /* The monotonic time at which the mark was made. */
 	uint64_t name;   /* The digest of the name that a new file has lost, or 0 (losses_name). */
+	uint64_t revision; /* Only a rewrite after this revision clears the mark. */
 };
 
 /* Returns one word for the reason, which is a label of a metric. */
@@ -56,6 +58,11 @@ void losses_mark(struct fs *fs, struct loss_mark mark);
 void losses_restore(struct fs *fs, uint32_t slot, struct loss_mark mark);
 /* Clears the mark of a file, if it has one. */
 void losses_unmark(struct fs *fs, uint64_t ino);
+/* Clears the mark of a file if another machine or a client, such as tallyctl, has rewritten it
+ * since. A record does not tell whether all bytes were replaced, so any change of the content other
+ * than an append counts. The two checks below call it, and so does the thread that follows events,
+ * because compaction removes the author of a revision. */
+void losses_review(struct fs *fs, uint64_t ino);
 /* Moves the mark of a new file, if it has one, to the inode number that the store has given it. */
 void losses_renumber(struct fs *fs, uint64_t from, uint64_t to);
 /* Returns the file's mark. Its `ino` is 0 if the file has none. */

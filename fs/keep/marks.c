@@ -1,6 +1,8 @@
 /* marks.c: records and restores the marks of the files that have lost a save (losses.h). */
 #include "fs/keep/internal.h"
 
+#include "fs/cache/permission.h"
+
 #include <errno.h>
 
 static void mark_fields(struct fields *c, struct loss_mark *mark)
@@ -31,7 +33,8 @@ int kept_marks_restore(struct fs *fs)
 	struct fields c;
 
 	for (uint32_t slot = 0; slot < LOSSES_MARKS_MAX; slot++) {
-		struct loss_mark mark = {0};
+		/* The last daemon has reviewed its marks for the events that it has followed. */
+		struct loss_mark mark = {.revision = permission_followed(fs)};
 		if (!kept_get(fs, KEPT_MARK, slot, &c))
 			continue;
 		mark_fields(&c, &mark);

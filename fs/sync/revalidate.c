@@ -493,6 +493,7 @@ static void follow_files(struct fs *fs, const struct mvcc_event *e)
 	struct inode **found;
 	size_t count = inodes_of(&fs->inodes, e->ino, &found);
 
+	losses_review(fs, e->ino);
 	for (size_t i = 0; i < count; i++) {
 		follow_file(fs, found[i], e->rev.main);
 		if (e->type == MVCC_EVENT_PUT && found[i]->version.superseded)

@@ -149,9 +149,21 @@ static void take_back_sent(struct request *rq, int error, bool abandoned)
 	writeback_drop_deleted(fs, n);
 }
 
+/* Returns whether `sent` is a complete content for a file of `size` bytes. Its save has emptied the
+ * file or overwritten all of it. A rewrite that has missed a write has the kind SAVE_FILLS. */
+static bool sent_is_complete(const struct inode *n, uint64_t size)
+{
+	const struct write_buffer *sent = &n->file.sent;
+	enum save_kind kind = n->writeback.save.kind;
+
+	if (sent->truncate_to == 0)
+		return kind == SAVE_REWRITES;
+	return kind != SAVE_FILLS && sent->count == 1 && sent->ranges[0].size == size;
+}
+
 /* Notes that the changes in `sent` are published. Those behind them are an edit, unless they belong
  * to a writer that fills the file. So a busy log is not marked because it was once truncated. */
-static void note_published(struct fs *fs, struct inode *n)
+static void note_published(struct fs *fs, struct inode *n, uint64_t size)
 {
 	struct inode_writeback *w = &n->writeback;
 	const struct handle *h = LIST_FIRST(&n->open.writing);
@@ -161,7 +173,7 @@ static void note_published(struct fs *fs, struct inode *n)
 	writeback_end_replacing(fs, n, w->published);
 	if (w->state == WRITEBACK_RETRY)
 		writeback_move(&fs->inodes, n, WRITEBACK_DIRTY);
-	if (w->save.kind == SAVE_REWRITES && n->file.sent.truncate_to == 0)
+	if (sent_is_complete(n, size))
 		losses_unmark(fs, n->ino);
 	while (h && !h->fills)
 		h = LIST_NEXT(h, writing);
@@ -179,7 +191,7 @@ static int switch_to_committed(struct fs *fs, struct inode *n, const struct comm
 	bool merged = result->merged || (made && other);
 
 	ASSERT(n->writeback.published < n->writeback.generation);
-	note_published(fs, n);
+	note_published(fs, n, result->attr.size);
 	if (made) {
 		losses_renumber(fs, n->ino, result->attr.ino);
 		inode_set_ino(&fs->inodes, n, result->attr.ino);
@@ -528,6 +540,16 @@ static void fill_setter(const struct attr_change *a, struct rights *rights)
 	rights->cached_count = a->cached.ino != 0;
 }
 
+/* Renews the mark of a file that is being sent, so that the command can't pass for a client's
+ * rewrite. A rewrite that came before still clears the mark. */
+static void renew_mark(struct fs *fs, uint64_t ino)
+{
+	losses_review(fs, ino);
+	const struct loss_mark mark = losses_get(fs, ino);
+	if (mark.ino)
+		losses_mark(fs, mark);
+}
+
 /* Builds the write command from the file's write buffer `sent`, which holds the changes of this
  * writeback. They belong to this request until the command completes. The caller holds
  * n->file.lock. */
@@ -555,6 +577,7 @@ static int fill_write_command(struct request *rq, struct command *c, char key[IN
 		c->lease.id = n->writeback.sent_lease;
 	}
 	c->author.login_uid = n->file.login_uid;
+	renew_mark(rq->fs, n->ino);
 	file_command(&n->file, c);
 	held_save_fill(n, c);
 	return 0;

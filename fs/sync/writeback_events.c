@@ -73,6 +73,9 @@ void writeback_note_change(struct fs *fs, struct inode *n, struct handle *h, uin
 	if (n->writeback.state == WRITEBACK_CLEAN || writeback_is_retried(n))
 		save->error = 0;
 	save->uid = uid;
+	/* A writer that begins to replace an empty file needs no truncation to rewrite it. */
+	if (h && h->replaces && !h->appends && !h->refused && n->writeback.state == WRITEBACK_CLEAN)
+		save->kind = SAVE_REWRITES;
 	if (h && h->fills)
 		save->kind = MAX(save->kind, SAVE_FILLS);
 	/* The idle timer spares the rest of a save as it would have spared the whole. */

@@ -141,7 +141,7 @@ static void expect_loss(int error)
 	expect_marked(error);
 	/* Neither an append nor an edit makes the file whole. */
 	cluster_settle(victim.cluster);
-	assert_int_equal(file_append(t, "x"), 0);
+	assert_int_equal(file_append(t, "xx"), 0);
 	assert_int_equal(file_put(t, 0, "y", 1), 0);
 	victim_restart("");
 	expect_marked(error);
@@ -420,6 +420,72 @@ static void a_file_that_begins_anew_is_not_marked(void **state)
 	assert_int_equal(error || rename(on_victim("d/t"), on_victim("app")), 0);
 }
 
+/* Marks d/t, which has the content "old". */
+static void mark_old_file(void)
+{
+	assert_int_equal(file_write(on_victim("d/t"), "old"), 0);
+	int fd = must_open(on_victim("d/t"), O_WRONLY | O_TRUNC);
+	assert_int_equal(refused_write(fd), -EFBIG);
+	assert_int_equal(errno_of(close(fd)), -EFBIG);
+	cluster_settle(victim.cluster);
+	expect_marked(-EFBIG);
+}
+
+/* Runs a script in the directory d of a node's mount. */
+static void change_on(int node, const char *script)
+{
+	victim_shell(node, path("set -e; cd %s/d; local=%s/local; %s",
+				victim.cluster->nodes[node].mount, victim.cluster->dir, script));
+}
+
+static void any_complete_rewrite_clears_a_mark(void **state)
+{
+	const char *ways[] = {"echo new > t",
+			      "printf old > t",
+			      "echo new | dd of=t conv=notrunc status=none",
+			      "printf n | dd of=t status=none",
+			      "echo new > u; mv u t",
+			      "rm t; echo new > t",
+			      "cd /; $ctl put d/t new",
+			      "cd /; mkdir -p $local; echo new > $local/t; $ctl publish $local d",
+			      "at=$(cat ../first); cd /; $ctl rollback d/t $at",
+			      "echo new > t; echo more >> t; chmod 600 t"};
+
+	up(2, *state);
+	assert_int_equal(file_write(on_victim("d/t"), "first"), 0);
+	uint64_t first = node_number(victim.cluster, 0, "revision");
+	assert_int_equal(file_write(on_victim("first"), path("%d", (int)first)), 0);
+	for (size_t i = 0; i < 2 * sizeof(ways) / sizeof(*ways); i++) {
+		mark_old_file();
+		change_on(i % 2, ways[i / 2]);
+		if (rename(on_victim("d/t"), on_victim("d/t.bak")) != 0)
+			fail_msg("node %zu: %s: %s", i % 2, ways[i / 2], strerror(errno));
+		assert_int_equal(rename(on_victim("d/t.bak"), on_victim("d/t")), 0);
+	}
+}
+
+static void only_a_later_rewrite_clears_a_mark(void **state)
+{
+	up(3, *state);
+	lose_by_refused_write();
+	assert_int_equal(close(save.reader) || file_put(on_victim("d/t"), 0, "new", 3), 0);
+	assert_int_equal(link(on_victim("d/t"), on_victim("was-empty")), 0);
+
+	change_on(1, "echo earlier > t");
+	int fd = must_open(on_victim("d/t"), O_WRONLY | O_TRUNC);
+	assert_int_equal(refused_write(fd), -EFBIG);
+	assert_int_equal(errno_of(close(fd)), -EFBIG);
+	change_on(1, "echo more >> t; chmod 600 t; touch t; mv t u; mv u t");
+	expect_marked(-EFBIG);
+	victim_crash();
+	expect_marked(-EFBIG);
+
+	victim_kill();
+	change_on(1, "echo later > t");
+	victim_start();
+	assert_int_equal(errno_of(rename(on_victim("d/t"), on_victim("app"))), 0);
+}
+
 /* --- What has no mark --- */
 
 static void a_mark_goes_with_its_file(void **state)
@@ -517,6 +583,8 @@ int main(void)
 		SERIAL(a_file_that_continues_a_lost_one_is_marked),
 		TEST(a_mark_follows_a_file_that_merges_into_another),
 		TEST(a_file_that_begins_anew_is_not_marked),
+		TEST(any_complete_rewrite_clears_a_mark),
+		TEST(only_a_later_rewrite_clears_a_mark),
 		TEST(a_mark_goes_with_its_file),
 		TEST(deleted_files_do_not_displace_a_mark),
 		TEST(a_log_with_a_refused_append_can_be_rotated),

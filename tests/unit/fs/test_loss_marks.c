@@ -2,6 +2,7 @@
 #include "fs/fuse/mount.h"
 
 #include "fs/fuse/internal.h"
+#include "tests/unit/fixtures/mvcc.h"
 
 #include <errno.h>
 #include <setjmp.h>
@@ -13,7 +14,7 @@ static struct fs fs = {.fuse = &part};
 
 static int setup(void **state)
 {
-	(void)state;
+	fs.mvcc = ((struct fixture *)*state)->m;
 	part.losses = (struct losses){.lock = PTHREAD_MUTEX_INITIALIZER};
 	return 0;
 }
@@ -107,5 +108,5 @@ int main(void)
 		cmocka_unit_test_setup(the_mark_of_a_name_expires, setup),
 	};
 
-	return cmocka_run_group_tests(tests, NULL, NULL);
+	return cmocka_run_group_tests(tests, fixture_setup, fixture_teardown);
 }
