@@ -81,7 +81,10 @@ static bool has_attributes(const struct fuse_setattr_in *set, const struct recor
 
 	if (set->valid & FATTR_ATIME_NOW ? r->atime_ns != r->mtime_ns : atime_ns != r->atime_ns)
 		differs |= FATTR_ATIME;
-	if (!(set->valid & FATTR_MTIME_NOW) && mtime_ns != r->mtime_ns)
+	/* Any save sets the mtime to about now, and so does the truncation that has this flag. */
+	if (set->valid & FATTR_MTIME_NOW
+		    ? !(set->valid & FATTR_SIZE) && !(r->flags & RECORD_ATTRIBUTES)
+		    : mtime_ns != r->mtime_ns)
 		differs |= FATTR_MTIME;
 	return !(set->valid & differs);
 }
@@ -224,6 +227,23 @@ static void follow_version(const struct change *c)
 	record_done(&r);
 }
 
+/* Returns whether a SETATTR must run again, whatever the history has. The version that seems to
+ * have the change can be a held save, which the cluster has published after the crash. The file's
+ * unpublished changes are newer, and would undo the call. Only a chmod or chown that they leave
+ * alone is looked for. ftruncate(2) sends no command, and also changes its handle. */
+static bool must_run_again(const struct change *c)
+{
+	const struct fuse_setattr_in *set = (const void *)c->slot->body;
+
+	if (c->slot->in.opcode != FUSE_SETATTR || c->inode->kind != INODE_FILE)
+		return false;
+	if (set->valid & FATTR_SIZE && set->valid & FATTR_FH)
+		return true;
+	return c->inode->journal && (set->valid & (FATTR_SIZE | FATTR_ATIME | FATTR_MTIME) ||
+				     c->inode->file.attr.mask & SET_PERMISSIONS ||
+				     (set->valid & FATTR_MODE && set->mode & (S_ISUID | S_ISGID)));
+}
+
 bool kept_answer_if_applied(struct fs *fs, struct request_slot *slot)
 {
 	struct change c = {.fs = fs, .slot = slot};
@@ -231,6 +251,11 @@ bool kept_answer_if_applied(struct fs *fs, struct request_slot *slot)
 	change_parse(&c);
 	if (c.what == NO_CHANGE || (c.what != SETS && c.inode->kind != INODE_DIR))
 		return false;
+	if (must_run_again(&c)) {
+		/* The journal may be gone after another crash, so no earlier version may count. */
+		slot->revision = mvcc_revision(fs->mvcc);
+		return false;
+	}
 	int error = change_search(&c);
 	if (!error && !c.found.main)
 		return false;

@@ -430,6 +430,9 @@ static enum route route_permissions(struct fs *fs, const struct inode *n, struct
 {
 	struct record now = {0};
 	enum route route = ROUTE_AHEAD;
+	/* A new file keeps its pending permissions if the cluster publishes its held save. A change
+	 * back to those of the record must replace them. */
+	uint32_t replaced = a->mask & n->file.attr.mask & SET_PERMISSIONS;
 
 	file_newest_record(fs->mvcc, n->ino, &now);
 	uint32_t gained = a->mask & SET_MODE ? a->mode & ~now.mode : 0;
@@ -439,6 +442,7 @@ static enum route route_permissions(struct fs *fs, const struct inode *n, struct
 		route = ROUTE_AFTER;
 	else if (along)
 		route = route_of(&now, a, grants && file_overwrites(&n->file));
+	a->mask |= replaced;
 	record_done(&now);
 	return route;
 }

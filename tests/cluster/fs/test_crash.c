@@ -437,6 +437,88 @@ static void the_rest_of_a_held_save_follows_it(void **state)
 	expect_no_loss();
 }
 
+static int changed_fd;
+
+/* Gives the open file an attribute that its held save has too. */
+static int restore_attribute(int way)
+{
+	const struct timespec times[2] = {{.tv_sec = 1000}, {.tv_sec = 1000}};
+
+	switch (way) {
+	case 0:
+		return errno_of(ftruncate(changed_fd, 1));
+	case 1:
+		return errno_of(truncate(path("/proc/self/fd/%d", changed_fd), 1));
+	case 2:
+		return errno_of(fchmod(changed_fd, 0640));
+	case 3:
+		return errno_of(fchown(changed_fd, 12, 34));
+	case 4:
+		return errno_of(futimens(changed_fd, times));
+	default:
+		return errno_of(futimens(changed_fd, NULL));
+	}
+}
+
+/* The request that reads the metrics counts too. */
+static bool two_calls_wait(void *ctx)
+{
+	const char *name = "\ntallyfs_fuse_requests_under_way ";
+	char *text = file_load(on_victim("@metrics"), &(size_t){0});
+	const char *line = text ? strstr(text, name) : NULL;
+	bool both = line && strtol(line + strlen(name), NULL, 10) >= 3;
+
+	(void)ctx;
+	free(text);
+	return both;
+}
+
+/* Kills the daemon while the call waits for a close, which has come to the point. */
+static int crash_behind_close(const char *point, int way)
+{
+	breakpoint_set(point);
+	struct blocked_call *closing =
+		blocked_begin((struct blocked_call){CALL_CLOSE, .fd = dup(changed_fd)});
+	breakpoint_await(point);
+	struct blocked_call *call = blocked_begin(
+		(struct blocked_call){CALL_FUNCTION, .flags = way, .function = restore_attribute});
+	assert_true(wait_until(two_calls_wait, NULL, CLUSTER_WAIT_MS));
+	victim_crash();
+	return blocked_end(closing) | blocked_end(call);
+}
+
+/* The cluster publishes the held save after the crash, so it looks like the effect of the call. */
+static void a_held_save_does_not_pass_for_a_change_of_attributes(void **state)
+{
+	const struct timespec times[2] = {{.tv_sec = 2000}, {.tv_sec = 2000}};
+	struct stat st;
+
+	(void)state;
+	victim_up(1, OPTIONS);
+	for (int way = 0; way < 6; way++) {
+		const char *name = path("%d", way);
+		int fd = changed_fd = begin_held_save(name, "a");
+		assert_int_equal(restore_attribute(2) || restore_attribute(3), 0);
+		assert_int_equal(restore_attribute(4), 0);
+		/* In the last way, nothing is pending behind the held save. */
+		if (way < 5) {
+			assert_int_equal(close(dup(fd)), 0);
+			assert_int_equal(write_text(fd, "draft") || futimens(fd, times), 0);
+			assert_int_equal(fchmod(fd, 0600) || fchown(fd, 56, 78), 0);
+		}
+		assert_int_equal(crash_behind_close(way < 5 ? AT_LOGGING : AT_SYNCING, way), 0);
+		assert_int_equal(close(fd), 0);
+		cluster_settle(victim.cluster);
+		assert_int_equal(stat(on_victim(name), &st), 0);
+		const bool done[] = {
+			st.st_size == 1, st.st_size == 1,     (st.st_mode & 0777) == 0640,
+			st.st_uid == 12, st.st_mtime == 1000, st.st_mtime > 2000};
+		if (!done[way])
+			fail_msg("way %d: the call has had no effect", way);
+	}
+	expect_no_loss();
+}
+
 static void a_closed_file_is_published_without_its_release(void **state)
 {
 	(void)state;
@@ -1065,6 +1147,7 @@ int main(void)
 		TEST(no_call_fails_that_lacks_only_its_reply),
 		TEST(a_logger_loses_and_doubles_no_line),
 		TEST(the_rest_of_a_held_save_follows_it),
+		TEST(a_held_save_does_not_pass_for_a_change_of_attributes),
 		TEST(a_closed_file_is_published_without_its_release),
 		TEST(no_old_save_overwrites_a_later_one_of_another_machine),
 		TEST(a_save_that_goes_on_is_not_mixed_with_that_of_another_machine),
