@@ -86,7 +86,7 @@ static bool should_claim_root(struct fs *fs)
 	if (geteuid() == 0 || fs->config.read_only || !store_complete(fs->store) ||
 	    mvcc_get(fs->mvcc, (struct span){"", 0}, 0, &r) != 0)
 		return false;
-	bool pristine = r.uid == 0 && mvcc_revision(fs->mvcc) <= 1;
+	bool pristine = r.uid == 0 && r.ctime_ns == 0;
 	record_done(&r);
 	return pristine;
 }

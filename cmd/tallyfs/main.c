@@ -546,7 +546,7 @@ static int daemon_start(struct daemon *d, const sigset_t *signals)
 	config.went_back_ctx = d;
 	if (d->kept && fs_caches_missing_names(!config.serial, d->options.inotify))
 		config.mirror_hold_ns = FS_MISSING_NAME_NS;
-	d->pages = (struct pages){&d->readiness, write_metrics, d};
+	d->pages = (struct pages){&d->readiness, write_metrics, d, clock_wall_ns()};
 	int error = d->options.foreground ? await_own_name(d) : 0;
 	if (!error)
 		error = load_keys(d);

@@ -344,6 +344,7 @@ static struct span next_command(struct reader *in, const struct world *w, struct
 		if (how >= 128)
 			draw_budget(in, &c);
 		c.format6 = c.format7 = (how & 24) == 24;
+		c.format8 = c.format7 && how & 32;
 		command_encode(out, &c);
 	} else if (kind == 0) {
 		struct span raw = reader_bytes(in, 1 << 16);

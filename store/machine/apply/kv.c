@@ -94,6 +94,23 @@ static int kv_type_at(struct transaction *t, uint32_t *type)
 	return plan_checked(t->p, err);
 }
 
+/* From format 8 on, a new key can't have the plain name of an editor's swap file, because clients
+ * would not see it. This marks that name, t->path, as taken unless it holds an older key. */
+static int kv_avoid_swap_name(struct transaction *t, uint32_t *type)
+{
+	struct mvcc_entry entry;
+	if (!kv_is_swap_path(kv_path(t)) ||
+	    (!t->c->format8 && mvcc_format(t->p->m) < MVCC_FORMAT_8))
+		return 0;
+	int hidden = 1;
+	if (*type == S_IFREG &&
+	    (hidden = mvcc_view_find(&t->space.view, kv_path(t), t->revision, &entry)) == 0)
+		hidden = kv_is_hidden(&t->space, kv_path(t), entry.stored);
+	if (hidden > 0)
+		*type = S_IFMT;
+	return hidden < 0 ? plan_checked(t->p, hidden) : 0;
+}
+
 /* Appends to t->path the file name for one slash-separated segment of a key. An existing entry of
  * the wanted type keeps its name, plain or escaped. A new entry takes the plain name if that is
  * free. */
@@ -104,7 +121,9 @@ static int kv_spell(struct transaction *t, struct span segment, uint32_t type)
 	int err;
 	if (kv_segment_is_plain(segment)) {
 		writer_raw(&t->path, segment.data, segment.size);
-		if ((err = kv_type_at(t, &plain)) < 0 || plain == type)
+		if ((err = kv_type_at(t, &plain)) == 0 && type == S_IFREG)
+			err = kv_avoid_swap_name(t, &plain);
+		if (err < 0 || plain == type)
 			return err;
 		if (kv_segment_is_reserved(segment) ||
 		    (type == S_IFDIR && plan_reserved(t->p, t->c, kv_path(t))))

@@ -17,7 +17,8 @@
  *                 author (author.h), the checks, and the author's details. Bit 14 marks format
  *                 5, and needs the checks. Bit 13 marks format 6, and needs bit 14. Bit 15 is
  *                 `settled`. Bit 12 announces the client, which is last, and needs bit 13.
- *                 Bit 11 marks format 7, and needs bit 13 too.
+ *                 Bit 11 marks format 7, and needs bit 13 too. Bit 10 marks format 8, and needs
+ *                 bit 11.
  *
  *   ino     u64
  *   key     bytes
@@ -121,6 +122,7 @@ enum field {
 #define HAS_AUTHOR (1u << OPTIONAL_FIELDS)
 #define HAS_CHECKS (HAS_AUTHOR << 1)
 #define HAS_AUTHOR_DETAILS (HAS_CHECKS << 1)
+#define HAS_FORMAT8 0x0400u
 #define HAS_FORMAT7 0x0800u
 #define HAS_CLIENT 0x1000u
 #define HAS_FORMAT6 0x2000u
@@ -391,7 +393,7 @@ void command_encode(struct writer *w, const struct command *c)
 	unsigned present = (c->author.known ? HAS_AUTHOR : 0) | (c->settled ? HAS_SETTLED : 0);
 	if (!c->bare && c->type != COMMAND_STAGE)
 		present |= HAS_CHECKS | HAS_FORMAT5 | (c->format6 ? HAS_FORMAT6 : 0) |
-			   (c->format7 ? HAS_FORMAT7 : 0);
+			   (c->format7 ? HAS_FORMAT7 : 0) | (c->format8 ? HAS_FORMAT8 : 0);
 	if (c->author.known && author_has_details(&c->author))
 		present |= HAS_AUTHOR_DETAILS;
 	if (c->client.known && present & HAS_FORMAT6)
@@ -689,6 +691,7 @@ static void decode_optional(struct reader *r, struct command *c, unsigned presen
 		decode_checks(r, c);
 	c->format6 = present & HAS_FORMAT6;
 	c->format7 = present & HAS_FORMAT7;
+	c->format8 = present & HAS_FORMAT8;
 	c->bare = !(present & HAS_CHECKS);
 	c->settled = present & HAS_SETTLED;
 	if (c->clock_ns < 0 || c->clock_ns > TIME_MAX)
@@ -773,9 +776,8 @@ static unsigned decode_header(struct reader *r, struct command *c)
 		reader_fail(r);
 	c->type = reader_u8(r);
 	unsigned present = reader_u16(r);
-	if ((present & ~(HAS_FORMAT5 | HAS_FORMAT6 | HAS_FORMAT7 | HAS_CLIENT | HAS_SETTLED)) >=
-		    2 * HAS_AUTHOR_DETAILS ||
-	    (present & (HAS_FORMAT6 | HAS_CLIENT)) == HAS_CLIENT ||
+	if ((present & (HAS_FORMAT6 | HAS_CLIENT)) == HAS_CLIENT ||
+	    (present & (HAS_FORMAT7 | HAS_FORMAT8)) == HAS_FORMAT8 ||
 	    (present & (HAS_FORMAT6 | HAS_FORMAT7)) == HAS_FORMAT7 ||
 	    (present & (HAS_FORMAT5 | HAS_FORMAT6)) == HAS_FORMAT6 ||
 	    (present & (HAS_CHECKS | HAS_FORMAT5)) == HAS_FORMAT5 ||
@@ -839,7 +841,7 @@ int command_decode(struct span bytes, struct command *out)
 uint32_t command_format(const struct command *c)
 {
 	if (c->format7)
-		return MVCC_FORMAT_7;
+		return c->format8 ? MVCC_FORMAT_8 : MVCC_FORMAT_7;
 	return c->format6 ? MVCC_FORMAT_COURTESY : MVCC_FORMAT_INODES;
 }
 

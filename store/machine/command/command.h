@@ -463,6 +463,8 @@ struct command {
 	/* True if the issuer knew that all members apply format 7. store_submit always sets it. A
 	 * node of 0.6.0 issues format 6 until it has heard all members, even in a new cluster. */
 	bool format7;
+	/* True if the issuer knew that all members apply format 8 (store_format). */
+	bool format8;
 	/* True if the command is encoded without `checks`, and without a mark of its format. Every
 	 * STAGE is encoded so. The only other such command is a withdrawal (COMMAND_NOTHING). */
 	bool bare;

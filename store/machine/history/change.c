@@ -66,18 +66,25 @@ int change_of(struct mvcc *m, const struct save *s, const struct save_name *n,
 	return change_compare(m, out, work);
 }
 
-bool change_name_is_temporary(struct span name)
+bool change_name_is_swap(struct span name)
 {
-	static const char *const patterns[] = {".*.sw[a-px]", ".*.swpx",     ".sw[a-px]",
-					       ".swpx",       ".*.kate-swp", ".~lock.*#",
-					       ".#*",         "#*#",         "*.tmp"};
+	static const char *const patterns[] = {".*.sw[a-px]", ".*.swpx",   ".sw[a-px]", ".swpx",
+					       ".*.kate-swp", ".~lock.*#", ".#*",       "#*#"};
 	char text[256];
 
+	if (name.size == 0 || !memchr(".#", *(const char *)name.data, 2))
+		return false;
 	snprintf(text, sizeof(text), "%.*s", (int)name.size, (const char *)name.data);
 	for (size_t i = 0; i < sizeof(patterns) / sizeof(*patterns); i++)
 		if (fnmatch(patterns[i], text, 0) == 0)
 			return true;
 	return false;
+}
+
+bool change_name_is_temporary(struct span name)
+{
+	return change_name_is_swap(name) ||
+	       (name.size >= 4 && memcmp((const char *)name.data + name.size - 4, ".tmp", 4) == 0);
 }
 
 int change_is_temporary(struct mvcc *m, struct span path, const struct save_name *n,

@@ -84,6 +84,9 @@ static inline bool change_is_void(const struct name_change *c)
 /* Returns true for the names of the temporary files that vim, nano, emacs, Kate, LibreOffice and
  * visudo keep while a file is being edited. */
 bool change_name_is_temporary(struct span name);
+/* Returns true for the name of an editor's swap file or lock file. Apply depends on this through
+ * kv_is_hidden, so a change of the patterns needs a new format. */
+bool change_name_is_swap(struct span name);
 /* Returns 1 if a change below `path` concerns a temporary file, such as an editor's swap file. A
  * file that was created or deleted together with its directory does not count. Nor does a file that
  * `tallyctl publish`, `rollback`, `undo` or a client of etcd's API has written. */

@@ -4,6 +4,7 @@
 #include "base/alloc.h"
 
 #include <stdlib.h>
+#include <sys/param.h>
 #include <sys/stat.h>
 
 #define BATCH_RECORDS 1024u
@@ -23,6 +24,21 @@ static bool events_was_file(struct translation *t, struct span path, uint64_t re
 	return entry.type == S_IFREG;
 }
 
+/* Returns true if the event concerns an editor's swap file. A deletion is judged by the deleted
+ * file, unless that has been compacted. */
+static bool events_is_hidden(struct translation *t, struct span path, const struct kv_event *e)
+{
+	struct mvcc_entry before = {0};
+	if (t->error || !kv_is_swap_path(path))
+		return false;
+	if (e->deletes && e->stored.main > t->space->view.floor)
+		t->error = mvcc_view_find(&t->space->view, path, e->stored.main - 1, &before);
+	const struct rev stored = before.type ? before.stored : e->stored;
+	int hidden = t->error ? t->error : kv_is_hidden(t->space, path, stored);
+	t->error = MIN(hidden, 0);
+	return hidden != 0;
+}
+
 /* Notes that `path` has the type `type` from this revision on, or is gone if `type` is 0.
  * `old_type` is the type before, or 0 if the event does not tell. */
 static void events_note(struct translation *t, struct span path, struct rev stored, uint32_t type,
@@ -35,6 +51,8 @@ static void events_note(struct translation *t, struct span path, struct rev stor
 	if (e.key.size == 0)
 		return;
 	if (e.deletes && !(old_type ? S_ISREG(old_type) : events_was_file(t, path, stored.main)))
+		return;
+	if (events_is_hidden(t, path, &e))
 		return;
 	writer_raw(&t->events, &e, sizeof(e));
 	writer_raw(&t->keys, key, e.key.size);

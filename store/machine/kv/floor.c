@@ -3,6 +3,7 @@
 #include "store/machine/kv/floor.h"
 
 #include "store/machine/kv/space.h"
+#include "store/machine/mvcc/leap.h"
 
 #include <errno.h>
 #include <inttypes.h>
@@ -23,9 +24,10 @@ int kv_floor_get(struct mvcc *m, struct span root, int64_t *out)
 	char name[NAME_BYTES];
 	void *value;
 	size_t size;
+	const uint64_t leap = mvcc_last_leap(m);
 	int error = mvcc_get_meta(m, floor_name(root, name), &value, &size);
 	if (error == -ENOENT)
-		*out = -1;
+		*out = leap > 0 ? (int64_t)leap : -1;
 	if (error)
 		return error == -ENOENT ? 0 : error;
 	struct reader r = reader_over(value, size);
@@ -33,7 +35,7 @@ int kv_floor_get(struct mvcc *m, struct span root, int64_t *out)
 	bool valid = reader_done(&r) && revision <= INT64_MAX;
 	free(value);
 	if (valid)
-		*out = (int64_t)revision;
+		*out = (int64_t)MAX(revision, leap);
 	return valid ? 0 : -EIO;
 }
 

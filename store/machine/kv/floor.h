@@ -7,7 +7,8 @@
 
 #include "store/machine/mvcc/mvcc.h"
 
-/* Reads the floor of a root, on any thread. *out is -1 if no client has set one. */
+/* Reads the floor of a root, on any thread. A restore or a recovery raises it for all roots
+ * (mvcc/leap.h). *out is -1 if nothing has set one. */
 int kv_floor_get(struct mvcc *m, struct span root, int64_t *out);
 /* Gets the oldest revision that the clients of a root can read, on any thread. That is the floor or
  * the store's compact revision, and at least 1. */

@@ -9,6 +9,7 @@
 
 #include "base/alloc.h"
 #include "base/crc32c.h"
+#include "store/machine/history/change.h"
 
 #include <errno.h>
 #include <stdlib.h>
@@ -57,6 +58,30 @@ size_t kv_key_below(struct span root, struct span path, char *key)
 					  : 0;
 }
 
+bool kv_is_swap_path(struct span path)
+{
+	const char *slash = memrchr(path.data, '/', path.size);
+	return change_name_is_swap(
+		space_from(path, slash ? (size_t)(slash + 1 - (const char *)path.data) : 0));
+}
+
+/* From format 8 on, a put escapes such a name, so a newer file with the plain name is no client's.
+ * An older file may be one, and stays a key. */
+int kv_is_hidden(const struct kv_space *s, struct span path, struct rev stored)
+{
+	struct record r = {0};
+	uint64_t since;
+	if (!kv_is_swap_path(path))
+		return 0;
+	int error = mvcc_format8_since(s->view.m, &since);
+	if (!error)
+		error = mvcc_view_load(&s->view, stored, &r);
+	/* A tombstone does not tell when its file was created. */
+	const uint64_t created = r.flags & RECORD_TOMBSTONE ? stored.main : r.created.main;
+	record_done(&r);
+	return error ? error : created >= since;
+}
+
 int kv_pair_load(const struct kv_space *s, struct span key, struct rev stored, bool with_value,
 		 struct kv_pair *out)
 {
@@ -100,7 +125,9 @@ static int space_find_segment(const struct kv_space *s, struct span segment, uin
 	if (kv_segment_is_plain(segment)) {
 		writer_raw(path, segment.data, segment.size);
 		int error = mvcc_view_find(&s->view, space_written(path), revision, out);
-		if (error || out->type == type)
+		if (!error && out->type == type && type == S_IFREG)
+			error = kv_is_hidden(s, space_written(path), out->stored);
+		if (error < 0 || (!error && out->type == type))
 			return error;
 		path->size = base;
 	}
@@ -245,8 +272,10 @@ int kv_scan_next(struct kv_scan *scan)
 	scan->key = (struct span){scan->key_bytes, kv_key_of(path, scan->key_bytes)};
 	if (scan->key.size == 0)
 		return KV_SCAN_SKIPPED;
-	if (kv_range_has(&scan->range, scan->key))
-		return scan->entry.type == S_IFREG ? KV_SCAN_KEY : KV_SCAN_SKIPPED;
-	scan_skip(scan);
+	if (!kv_range_has(&scan->range, scan->key))
+		scan_skip(scan);
+	else if (scan->entry.type == S_IFREG &&
+		 (found = kv_is_hidden(scan->space, path, scan->entry.stored)) <= 0)
+		return found < 0 ? found : KV_SCAN_KEY;
 	return KV_SCAN_SKIPPED;
 }

@@ -131,7 +131,8 @@ struct mvcc {
 	/* The memory that mvcc_stage_borrow has lent to the apply thread, or NULL. */
 	struct stage_memory *borrowed;
 	struct committer committer;
-	uint64_t gap_end; /* The revision of the last call of mvcc_skip, or 0. */
+	uint64_t gap_end;    /* The revision of the last call of mvcc_skip, or 0. */
+	struct writer leaps; /* The metadata value of copy/leap.c. */
 
 	/* These atomic values can be read without the store's lock. Several are copies of the
 	 * store's global counters in `state`. */
@@ -188,6 +189,8 @@ bool views_need(const struct mvcc *m, uint64_t compact_rev);
 void mvcc_note_damage(struct mvcc *m, struct span key);
 /* Finds the first revision from `revision` on that has a record. *out is 0 if there is none. */
 int mvcc_next_stored(struct mvcc *m, uint64_t revision, uint64_t *out);
+/* Reads m->leaps from LMDB, while the store is being opened. */
+int leaps_load(struct mvcc *m);
 static inline struct rev mark_rev(struct mark mark)
 {
 	return (struct rev){mark.main, mark.sub & MARK_SUB};

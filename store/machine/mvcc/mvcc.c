@@ -5,6 +5,7 @@
 #include "store/machine/mvcc/internal.h"
 
 #include <errno.h>
+#include <stdlib.h>
 #include <sys/stat.h>
 
 /* Apply blocks if the active write buffer exceeds this size while the other buffer is being
@@ -78,12 +79,36 @@ void mvcc_set_author(struct mvcc *m, struct span author)
 	m->writing.author = author;
 }
 
+/* The metadata value for mvcc_format8_since, which is a u64. */
+static const struct span format8_name = {"format8", 7};
+
 void mvcc_raise_format(struct mvcc *m, uint32_t format)
 {
 	ASSERT(mvcc_is_writer(m));
 	ASSERT(format <= MVCC_FORMAT_LATEST);
+	if (m->state.format < MVCC_FORMAT_8 && format >= MVCC_FORMAT_8) {
+		struct writer value = {0};
+		writer_u64(&value, mvcc_next_revision(m));
+		mvcc_put_meta(m, format8_name, (struct span){value.data, value.size});
+		writer_free(&value);
+	}
 	if (m->state.format < format)
 		m->state.format = format;
+}
+
+int mvcc_format8_since(struct mvcc *m, uint64_t *out)
+{
+	void *value;
+	size_t size;
+	int error = mvcc_get_meta(m, format8_name, &value, &size);
+	if (error == -ENOENT)
+		*out = UINT64_MAX;
+	if (error)
+		return error == -ENOENT ? 0 : error;
+	struct reader r = reader_over(value, size);
+	*out = reader_u64(&r);
+	free(value);
+	return reader_done(&r) ? 0 : -EIO;
 }
 
 uint32_t mvcc_format(struct mvcc *m)

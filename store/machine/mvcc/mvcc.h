@@ -68,9 +68,12 @@
 #define MVCC_FORMAT_AUTH MVCC_FORMAT_COURTESY
 /* The format of release 0.6.0. All commands and records that are new in it need this format. */
 #define MVCC_FORMAT_7 7u
+/* The format of release 0.7.0. Editors' swap files are no keys of etcd's API, and the history of a
+ * member can have gaps (leap.h). */
+#define MVCC_FORMAT_8 8u
 /* The oldest and the newest format that this release issues. */
 #define MVCC_FORMAT_OLDEST MVCC_FORMAT_7
-#define MVCC_FORMAT_LATEST MVCC_FORMAT_7
+#define MVCC_FORMAT_LATEST MVCC_FORMAT_8
 /* The message about data that is too old. It follows the name of that data. */
 #define MVCC_TOO_OLD_TEXT                                                                          \
 	"in the format of tallyfs 0.5.0 or older; upgrade through 0.6.0: run that version on all " \
@@ -248,6 +251,9 @@ void mvcc_set_author(struct mvcc *m, struct span author);
 /* Raises the store's format version to at least `format`, so that older programs refuse the
  * data. */
 void mvcc_raise_format(struct mvcc *m, uint32_t format);
+/* Gets the first revision that the store made in format 8, or UINT64_MAX if it has an older format.
+ * Any thread may call this. */
+int mvcc_format8_since(struct mvcc *m, uint64_t *out);
 /* Stores a copy of a record at the next sub-revision, and sets r->stored to that revision. The
  * caller fills in all other fields. If `modified` or `created` has this command's main revision,
  * this function sets its sub-revision. A command may put each key at most once. */

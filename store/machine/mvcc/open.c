@@ -90,6 +90,8 @@ static int rebuild_from_lmdb(struct mvcc *m)
 	if (!error)
 		error = load_find_origin(m);
 	if (!error)
+		error = leaps_load(m);
+	if (!error)
 		error = compaction_load(m);
 	time_index_drop(&m->times, m->state.compact_revision);
 	hash_points_add(&m->hashes, (struct hash_point){m->state.applied, m->state.hash});
@@ -116,6 +118,7 @@ static void mvcc_free(struct mvcc *m)
 	pins_done(&m->pins);
 	stage_end_borrow(m);
 	free(m->stages);
+	writer_free(&m->leaps);
 	pthread_rwlock_destroy(&m->lock);
 	free(m);
 }

@@ -70,6 +70,7 @@ static void exchange_stores(struct mvcc *m, struct mvcc *with)
 	EXCHANGE(m->state, with->state);
 	EXCHANGE(m->origin_index, with->origin_index);
 	EXCHANGE(m->origin_term, with->origin_term);
+	EXCHANGE(m->leaps, with->leaps);
 	EXCHANGE(m->times, with->times);
 	EXCHANGE(m->hashes, with->hashes);
 	EXCHANGE(m->stages, with->stages);
@@ -89,6 +90,7 @@ static void free_replaced_store(struct mvcc *old)
 	compaction_free(&old->committer.compaction);
 	pins_done(&old->pins);
 	free(old->stages);
+	writer_free(&old->leaps);
 	pthread_rwlock_destroy(&old->lock);
 	free(old);
 	malloc_trim(0);

@@ -4,6 +4,7 @@
  * time_index.h narrows the range, and a binary search over the records finishes the job. The search
  * reads each revision's first record, which exists from the compact revision on. */
 #include "store/machine/mvcc/internal.h"
+#include "store/machine/mvcc/leap.h"
 
 #include <errno.h>
 
@@ -31,13 +32,14 @@ static int read_commit(struct mvcc *m, uint64_t revision, struct mvcc_commit *ou
 	return error;
 }
 
-/* Gives a revision in a gap (copy.h) the time of the next revision that has a record. So times
- * still rise with revisions, and a search by time ends before the gap. */
+/* Gives a revision in a gap (copy.h, leap.h) the time of the next revision that has a record. So
+ * times still rise with revisions, and a search by time ends before the gap. The revision itself
+ * may be the compact revision, whose events can't be read. */
 static int read_gap_commit(struct mvcc *m, uint64_t revision, struct mvcc_commit *out)
 {
 	struct mvcc_commit next = {.time_ns = mvcc_last_time(m)};
 	uint64_t found;
-	int error = mvcc_next_stored(m, revision, &found);
+	int error = mvcc_next_stored(m, revision + 1, &found);
 	if (!error && found != 0)
 		error = read_commit(m, found, &next);
 	if (!error)
@@ -48,7 +50,7 @@ static int read_gap_commit(struct mvcc *m, uint64_t revision, struct mvcc_commit
 int mvcc_commit_of(struct mvcc *m, uint64_t revision, struct mvcc_commit *out)
 {
 	int error = read_commit(m, revision, out);
-	if (error == -ENOENT && m->copy)
+	if (error == -ENOENT && (m->copy || mvcc_before_gap(m, revision) != revision))
 		error = read_gap_commit(m, revision, out);
 	if (error == -ENOENT)
 		return revision < mvcc_compact_revision(m) ? -ENODATA : -EIO;

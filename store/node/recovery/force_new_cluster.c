@@ -1,8 +1,8 @@
 /* force_new_cluster.c: the steps by which store_recover makes one node a new cluster.
  *
  * 1. Identity, log and store are copied. The steps 2 to 4 change only the copy.
- * 2. The store applies the rest of the log. Then it gets the new cluster id, and a configuration
- *    with one member.
+ * 2. The store applies the rest of the log. Then its revision leaps ahead, and it gets the new
+ *    cluster id, and a configuration with one member.
  * 3. A new, empty log begins after the store's applied index.
  * 4. The node file gets the new identity.
  * 5. The copy replaces the original (store/datadir.h).
@@ -11,6 +11,7 @@
  * commands. */
 #include "store/node/recovery/force_new_cluster.h"
 
+#include "base/clock.h"
 #include "base/error.h"
 #include "base/log.h"
 #include "base/random.h"
@@ -18,6 +19,7 @@
 #include "store/node/cluster/identity.h"
 #include "store/datadir.h"
 #include "store/machine/mvcc/dump.h"
+#include "store/machine/mvcc/leap.h"
 #include "store/node/recovery/poison.h"
 #include "store/node/recovery/salvage.h"
 #include "store/node/recovery/startup_check.h"
@@ -214,6 +216,8 @@ static int survivor_run(struct survivor *s)
 		rc = survivor_check_before(s);
 	if (rc == 0)
 		rc = survivor_apply_log(s);
+	if (rc == 0 && (rc = mvcc_leap(s->store, clock_wall_ns())) < 0)
+		survivor_error(s, rc, DATADIR_STORE);
 	if (rc == 0)
 		rc = survivor_found(s);
 	if (rc == 0)

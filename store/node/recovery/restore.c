@@ -1,12 +1,14 @@
 /* restore.c: loads a snapshot file into a temporary directory, and renames that to DATA. */
 #include "store/node/recovery/restore.h"
 
+#include "base/clock.h"
 #include "base/dir_sync.h"
 #include "base/error.h"
 #include "base/path_trust.h"
 #include "base/random.h"
 #include "store/node/cluster/identity.h"
 #include "store/node/snapshot/file.h"
+#include "store/machine/mvcc/leap.h"
 #include "store/machine/state/early_compaction.h"
 
 #include <dirent.h>
@@ -133,6 +135,22 @@ static int load_file_chunks(struct loading *r)
 	return rc < 0 ? error_fail(r->why, rc, "%s: %s", r->store, strerror(-rc)) : 0;
 }
 
+static int leap_ahead(const char *store, struct restored *out, struct error *why)
+{
+	struct mvcc *m;
+	int rc = mvcc_open(&(struct mvcc_config){.dir = store, .cluster_id = out->cluster_id}, &m,
+			   why);
+	if (rc < 0)
+		return rc;
+	/* A full disk must fail the restore, and not make it wait. */
+	mvcc_stop_waiting(m);
+	if ((rc = mvcc_leap(m, clock_wall_ns())) == 0)
+		rc = mvcc_flush(m);
+	out->revision = mvcc_revision(m);
+	mvcc_close(m);
+	return rc < 0 ? error_fail(why, rc, "%s: %s", store, strerror(-rc)) : 0;
+}
+
 static int fill_store(void *ctx, const char *store, struct restored *out, struct error *why)
 {
 	struct loading *r = ctx;
@@ -148,12 +166,11 @@ static int fill_store(void *ctx, const char *store, struct restored *out, struct
 			    snapshot_file_manifest_bytes(r->file), &r->load, r->why);
 	if (rc == 0)
 		rc = load_file_chunks(r);
-	out->revision = snapshot_file_manifest(r->file)->revision;
 	out->keys = dump_count_keys(r->count);
 	mvcc_load_close(r->load);
 	dump_count_free(r->count);
 	snapshot_file_close(r->file);
-	return rc;
+	return rc < 0 ? rc : leap_ahead(store, out, why);
 }
 
 static int rename_into_place(struct restoring *r, const char *data)

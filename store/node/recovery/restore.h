@@ -15,7 +15,8 @@ struct restored {
 /* Creates DATA, which must be missing or empty, with all keys and all history of the snapshot. The
  * result is a new single-node cluster, whose node gets its name at the first start. The old
  * members, their locks and the records that detect duplicate commands are not restored. Neither are
- * O_EXCL name reservations, nor writes that wait for a last close (held saves).
+ * O_EXCL name reservations, nor writes that wait for a last close (held saves). The revision
+ * leaps ahead (store/machine/mvcc/leap.h).
  *
  * DATA appears complete and durable, or not at all. `progress` is called for each chunk, with an
  * estimated total. On failure, the function returns a negative errno and writes one line to

@@ -4,6 +4,7 @@
 #include "base/assertion.h"
 #include "base/clock.h"
 #include "base/log.h"
+#include "store/machine/mvcc/leap.h"
 #include "store/machine/state/draft.h"
 
 #include <errno.h>
@@ -52,19 +53,23 @@ void compactor_tick(struct compactor *compactor)
 	const struct retention_rules rules = {
 		config->retain_ns, config->retain_revisions,
 		disk_monitor_history_limit(compactor->disks, &stats, now_ns)};
+	struct mvcc *m = compactor->mvcc;
+	const uint64_t compact_rev = mvcc_compact_revision(m);
+	const uint64_t by_age = ages ? mvcc_revision_by(m, least_ns - rules.retain_ns) : 0;
+	/* The rules count revisions, so they must not see the numbers that a restore skipped. */
 	const struct retention_view view = {
 		.now_ns = now_ns,
-		.revision = mvcc_revision(compactor->mvcc),
-		.compact_rev = mvcc_compact_revision(compactor->mvcc),
-		.compacted = stats.compacted,
-		.by_age = ages ? mvcc_revision_by(compactor->mvcc, least_ns - rules.retain_ns) : 0,
+		.revision = mvcc_without_gaps(m, mvcc_revision(m)),
+		.compact_rev = mvcc_without_gaps(m, compact_rev),
+		.compacted = mvcc_without_gaps(m, stats.compacted),
+		.by_age = mvcc_without_gaps(m, by_age),
 		.used_bytes = disk_used_by_store(&stats),
 	};
-	uint64_t upto = retention_due(&compactor->retention, &rules, &view);
+	uint64_t upto = mvcc_with_gaps(m, retention_due(&compactor->retention, &rules, &view));
 	uint64_t needed = draft_cache_oldest(apply_drafts(compactor->apply));
 	if (needed < upto)
 		upto = needed;
-	if (upto > view.compact_rev)
+	if (upto > compact_rev)
 		propose_compaction(compactor, upto,
 				   retention_is_tight(&rules, &view) ? rules.quota : 0);
 }

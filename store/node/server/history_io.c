@@ -4,6 +4,7 @@
 #include "base/clock.h"
 #include "base/escape.h"
 #include "store/machine/mvcc/cost.h"
+#include "store/machine/mvcc/leap.h"
 #include "store/node/server/internal.h"
 
 #include <inttypes.h>
@@ -38,6 +39,9 @@ bool history_describe_shortage(struct store *s, char out[STORE_HEALTH_BYTES])
 	    h.early.revision < h.compact_rev)
 		return false;
 	h.age_ns = history_age_ns(s->mvcc);
+	h.revision = mvcc_without_gaps(s->mvcc, h.revision);
+	h.compact_rev = mvcc_without_gaps(s->mvcc, h.compact_rev);
+	h.early.revision = mvcc_without_gaps(s->mvcc, h.early.revision);
 	if (!retention_falls_short(&rules, &h))
 		return false;
 	snprintf(out, STORE_HEALTH_BYTES,

@@ -677,6 +677,7 @@ static void store_stamp(struct store *s, struct command *c, uint64_t disk_limit)
 	c->clock_ns = clock_wall_ns();
 	c->format6 = true;
 	c->format7 = true;
+	c->format8 = store_format(s) >= MVCC_FORMAT_8;
 	a->known = admission_sets_times(c) || command_may_revoke(c->type);
 	if (!a->known)
 		return;

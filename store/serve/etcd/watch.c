@@ -134,12 +134,18 @@ static void stream_check_rights(struct etcd_watch_stream *s, uint64_t auth_versi
 	}
 }
 
-/* Answers the progress requests with a revision of which all watchers have sent all events. */
+/* Answers the progress requests with a revision of which all watchers have sent all events. As in
+ * etcd, the requests are dropped while a watcher waits for a future revision, because its client
+ * would resume from the answer, and so before its start. */
 static void stream_answer_progress(struct etcd_watch_stream *s)
 {
-	uint64_t revision = watch_revision(s->call);
-	for (size_t i = 0; i < s->count; i++)
+	const uint64_t newest = watch_revision(s->call);
+	uint64_t revision = newest;
+	for (size_t i = 0; i < s->count; i++) {
 		revision = MIN(revision, s->watchers[i]->next - 1);
+		if (s->watchers[i]->next > newest + 1)
+			s->progress_requests = 0;
+	}
 	for (; revision >= s->progress_revision && s->progress_requests > 0; s->progress_requests--)
 		watch_send_progress(s->call, NO_WATCHER, revision);
 }
@@ -308,7 +314,8 @@ static void watch_create(struct etcd_call *call)
 	struct etcd_watch_stream *s = call->state;
 	struct etcd_watches *all = watches_of(call);
 	Etcd__WatchResponse response = ETCD__WATCH_RESPONSE__INIT;
-	const char *refusal = watch_check_rights(call, &range);
+	const char *refusal = r->start_revision < 0 ? etcd_error_info(ETCD_COMPACTED)->text
+						    : watch_check_rights(call, &range);
 	uint64_t revision = watch_revision(call);
 	int64_t id = r->watch_id;
 	response.created = true;
@@ -324,7 +331,7 @@ static void watch_create(struct etcd_call *call)
 		continue;
 	struct etcd_watcher *w = stream_add(s, &range);
 	w->id = id;
-	w->next = r->start_revision == 0 ? revision + 1 : (uint64_t)MAX(r->start_revision, 1);
+	w->next = r->start_revision == 0 ? revision + 1 : (uint64_t)r->start_revision;
 	w->catching_up = w->next <= revision;
 	w->fragment = r->fragment;
 	w->prev_kv = r->prev_kv;

@@ -26,6 +26,7 @@ struct pages {
 	/* This function writes the text of /metrics, and must not block. */
 	void (*write_metrics)(void *ctx, struct writer *out);
 	void *ctx;
+	int64_t started_ns; /* The wall-clock time at which the daemon started. */
 };
 
 struct http_config {

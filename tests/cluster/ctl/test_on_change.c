@@ -50,14 +50,14 @@ static void await(const char *text)
 	seen = (size_t)(found - said) + strlen(wanted);
 }
 
-static int revision(void)
+static long long revision(void)
 {
-	return (int)node_number(c, 0, "revision");
+	return (long long)node_number(c, 0, "revision");
 }
 
-static void await_run(int rev, const char *event, int status)
+static void await_run(long long rev, const char *event, int status)
 {
-	await(path("{\"revision\":%d,\"event\":\"%s\",\"status\":%d}\n", rev, event, status));
+	await(path("{\"revision\":%lld,\"event\":\"%s\",\"status\":%d}\n", rev, event, status));
 }
 
 /* Starts a node and on-change. `test` and `script` run in the cluster's directory, where "conf" is
@@ -102,7 +102,7 @@ static void end(void)
 }
 
 /* Makes one change and returns its revision, while the command or --test for it waits in HOLD. */
-static int change_and_hold(void)
+static long long change_and_hold(void)
 {
 	shell("echo 1 > etc/conf/first");
 	await("held\n");
@@ -113,17 +113,17 @@ static void an_rsync_during_the_command_gives_one_more_run_with_the_whole_tree(v
 {
 	(void)state;
 	start("30s", "50ms", NULL, "echo files: $(ls conf/ | wc -l); " HOLD);
-	int first = change_and_hold();
+	long long first = change_and_hold();
 	shell("cd %s && mkdir new && for i in $(seq 40); do echo $i > new/$i; done && rsync -a "
 	      "new/ conf/ && echo > conf/last",
 	      c->dir);
-	int last = revision();
+	long long last = revision();
 	shell("echo other > etc/config");
 	let_go();
 	await_run(first, "ran", 0);
 	await("files: 42\n");
 	await_run(last, "ran", 0);
-	shell("%s --endpoints %s --timeout 30s rollback etc %d", tallyctl_binary(),
+	shell("%s --endpoints %s --timeout 30s rollback etc %lld", tallyctl_binary(),
 	      c->nodes[0].data, first);
 	await("files: 1\n");
 	await_run(revision(), "ran", 0);
@@ -145,7 +145,7 @@ static void each_change_begins_the_settling_anew(void **state)
 		shell("echo 1 > etc/conf/app");
 	} while (now_seconds() - began < 0.2);
 	char run[40];
-	snprintf(run, sizeof(run), "{\"revision\":%d,", revision());
+	snprintf(run, sizeof(run), "{\"revision\":%lld,", revision());
 	assert_true(wait_until(has_said, run, CLUSTER_WAIT_MS));
 	assert_true(now_seconds() - last >= 0.5);
 	seen = strlen(said);
@@ -180,11 +180,10 @@ static void restart_compaction_and_restore_hide_no_change(void **state)
 {
 	(void)state;
 	start("3s", "0", NULL, HOLD);
-	int saved = revision();
 	ctl("snapshot", "save", path("%s/snap", c->dir), NULL);
-	int first = change_and_hold();
+	long long first = change_and_hold();
 	shell("echo 2 > etc/conf/first");
-	ctl("compact", path("%d", revision()), NULL, NULL);
+	ctl("compact", path("%lld", revision()), NULL, NULL);
 	assert_int_equal(node_end(c, 0), 0);
 	assert_int_equal(rename(c->nodes[0].data, path("%s/away", c->dir)), 0);
 	let_go();
@@ -199,11 +198,11 @@ static void restart_compaction_and_restore_hide_no_change(void **state)
 	ctl("snapshot", "restore", path("%s/snap", c->dir), c->nodes[0].data);
 	node_start(c, 0);
 	await("restored");
-	await_run(saved, "ran", 0);
+	await_run(revision(), "ran", 0);
 	end();
 }
 
-static void a_new_cluster_at_the_same_revision_counts_as_a_change(void **state)
+static void a_new_cluster_with_the_same_files_counts_as_a_change(void **state)
 {
 	(void)state;
 	start("3s", "0", NULL, "true");
@@ -219,7 +218,7 @@ static void a_run_that_loses_the_mount_is_repeated_when_it_is_back(void **state)
 {
 	(void)state;
 	start("3s", "0", NULL, HOLD "; test -e conf/first");
-	int first = change_and_hold();
+	long long first = change_and_hold();
 	/* This descriptor keeps the daemon alive after the unmount, so its endpoint still
 	 * answers. */
 	int keeper = open(c->nodes[0].mount, O_PATH | O_CLOEXEC);
@@ -239,7 +238,7 @@ static void a_signal_reaches_all_of_the_command(void **state)
 {
 	(void)state;
 	start("30s", "0", NULL, "trap : TERM; (" HOLD "); echo child: $?; exit 9");
-	int first = change_and_hold();
+	long long first = change_and_hold();
 	end();
 	await("child: 143\n");
 	await_run(first, "ran", 9);
@@ -249,7 +248,7 @@ static void a_command_that_ignores_the_signal_is_killed(void **state)
 {
 	(void)state;
 	start("3s", "0", NULL, "trap '' TERM; " HOLD);
-	int first = change_and_hold();
+	long long first = change_and_hold();
 	end();
 	await_run(first, "ran", 137);
 }
@@ -311,7 +310,7 @@ int main(void)
 		STORY(each_change_begins_the_settling_anew),
 		STORY(the_command_runs_only_on_what_the_test_has_accepted),
 		STORY(restart_compaction_and_restore_hide_no_change),
-		STORY(a_new_cluster_at_the_same_revision_counts_as_a_change),
+		STORY(a_new_cluster_with_the_same_files_counts_as_a_change),
 		STORY(a_run_that_loses_the_mount_is_repeated_when_it_is_back),
 		STORY(the_unit_runs_at_its_start_and_not_for_temporary_files),
 		STORY(a_signal_reaches_all_of_the_command),

@@ -1,5 +1,6 @@
 /* Tests tallyctl snapshot: saving a running store to a file, checking the file, and restoring a
  * node from it. */
+#include "base/clock.h"
 #include "tests/lib/cluster.h"
 #include "tests/lib/files.h"
 #include "tests/lib/intern.h"
@@ -127,12 +128,14 @@ static void a_saved_store_is_restored_with_all_keys_and_history(void **state)
 	/* The target may be an empty directory, which a user creates to choose its owner or
 	 * location. */
 	assert_int_equal(mkdir(data, 0700), 0);
-	assert_int_equal(number_in(ctl(0, path("snapshot restore %s %s", file, data)), "revision"),
-			 revision);
+	const int64_t began_ns = clock_wall_ns();
+	const unsigned long long restored =
+		number_in(ctl(0, path("snapshot restore %s %s", file, data)), "revision");
+	assert_in_range(restored, began_ns / 1000, clock_wall_ns() / 1000);
 	assert_non_null(strstr(ctl(1, path("snapshot restore %s %s", file, data)), "exists"));
 	start_on(c, 0, data);
 	close(lock_file(path("%s/dir/a", m)));
-	assert_int_equal(node_number(c, 0, "revision"), revision);
+	assert_int_equal(node_number(c, 0, "revision"), restored);
 	assert_true(file_is(path("%s/dir/a", m), "two"));
 	assert_true(file_is(path("%s/dir/a@-1", m), "one"));
 	assert_true(file_is(path("%s/link", m), "two"));
@@ -141,7 +144,7 @@ static void a_saved_store_is_restored_with_all_keys_and_history(void **state)
 	assert_int_equal(got, large_size);
 	assert_memory_equal(read, large, got);
 	assert_int_equal(file_write(path("%s/dir/a", m), "three"), 0);
-	assert_int_equal(node_number(c, 0, "revision"), revision + 1);
+	assert_int_equal(node_number(c, 0, "revision"), restored + 1);
 	assert_true(node_number(c, 0, "applied_index") > old_cluster);
 	node_end(c, 0);
 	node_start(c, 0);

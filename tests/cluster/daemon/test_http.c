@@ -143,6 +143,7 @@ static const char *save_metrics(const struct cluster *c, int node)
 
 	assert_int_equal(ask(node, "GET /metrics"), 200);
 	assert_non_null(strstr(answer, "\r\nContent-Type: text/plain; version=0.0.4"));
+	assert_non_null(strstr(answer, "\nprocess_resident_memory_bytes "));
 	assert_int_equal(file_write(file, strstr(answer, "\r\n\r\n") + 4), 0);
 	return file;
 }

@@ -195,6 +195,52 @@ static void a_watch_starts_at_the_oldest_revision_and_tells_its_progress(void **
 	       "id\":\"-1\"\n");
 }
 
+static void a_watch_gets_nothing_from_before_its_start(void **state)
+{
+	(void)state;
+	struct cluster *c = etcd_up(1, NULL);
+	expect(c,
+	       "create='{\"create_request\":{\"key\":\"YQ==\",\"start_revision\":%d}}'\n"
+	       "e put a 1; start out curl -sN http://$LAST/v3/watch \\\n"
+	       "  -d \"$(printf \"$create\" 4){\\\"progress_request\\\":{}}$(printf \"$create\" "
+	       "-1)\"\n"
+	       "await 'grep -q canceled out'; e put a 2; e put a 3; await 'grep -q events out'\n"
+	       "grep -o 'etcdserver[^\"]*\\|\"mod_revision[^,]*' out; wc -l <out",
+	       "OK\nOK\nOK\netcdserver: mvcc: required revision has been compacted\n"
+	       "\"mod_revision\":\"4\"\n3\n");
+}
+
+/* Stops the node under a running `etcdctl watch`, and starts it again after `script`. */
+static void expect_watch_to_be_canceled(struct cluster *c, const char *script)
+{
+	expect(c,
+	       "rm -f out; { timeout 100 etcdctl --endpoints $FIRST watch seen || echo $?; } >out "
+	       "2>&1 &\n"
+	       "await 'e put seen 1 >/dev/null; grep -q PUT out'",
+	       "");
+	assert_int_equal(node_end(c, 0), 0);
+	expect(c, path("DATA=%s; { %s; } >/dev/null 2>&1", c->nodes[0].data, script), "");
+	node_start(c, 0);
+	expect(c, "await 'grep -qx 5 out'; grep -c 'required revision has been compacted' out",
+	       "1\n");
+}
+
+static void a_restore_and_a_recovery_tell_watchers_to_read_again(void **state)
+{
+	(void)state;
+	const char *restore = "rm -r $DATA; ${CTL%% *} snapshot restore saved $DATA";
+	struct cluster *c = etcd_up(1, "retain=1000");
+	expect(c, "e put a 1; e put a 2; ctl snapshot save saved >/dev/null", "OK\nOK\n");
+	expect_watch_to_be_canceled(c, restore);
+	/* This watcher has seen revisions of the first restored cluster. */
+	expect_watch_to_be_canceled(c, restore);
+	expect_watch_to_be_canceled(c, "${CTL%% *} recover $DATA");
+	expect(c,
+	       "e get --rev 2 a 2>&1 | grep -c '^Error.*compacted'; cat $M/a@2 $M/a@-1\n"
+	       "ctl log / | grep -c '[[:space:]]a$'; ctl undo a >/dev/null 2>&1; cat $M/a",
+	       "1\n112\n1");
+}
+
 /* The puts are concurrent, so that several of them are applied at once. */
 static void a_watcher_that_is_up_to_date_gets_a_response_for_each_revision(void **state)
 {
@@ -385,6 +431,8 @@ int main(void)
 		TEST(a_rollback_that_would_double_a_living_key_says_so),
 		TEST(each_call_is_a_save_of_its_own),
 		TEST(a_watch_starts_at_the_oldest_revision_and_tells_its_progress),
+		TEST(a_watch_gets_nothing_from_before_its_start),
+		TEST(a_restore_and_a_recovery_tell_watchers_to_read_again),
 		TEST(a_watcher_that_is_up_to_date_gets_a_response_for_each_revision),
 		TEST(compact_holds_on_all_nodes_and_leaves_the_history_of_the_files),
 		TEST(a_put_starts_on_change_and_an_idle_watcher_hears_of_progress),

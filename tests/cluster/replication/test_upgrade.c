@@ -23,7 +23,7 @@
 
 /* What the old programs printed while they made a fixture. */
 struct printed {
-	const char *hash_and_revision;
+	const char *hash_and_revision; /* Without a hash, it begins with the blank. */
 	const char *stored_lease;
 	const char *logged_lease;
 };
@@ -124,7 +124,8 @@ static void check_and_write_on(struct cluster *c, const struct printed *old)
 	cluster_start(c);
 	EXPECT(c, old_state);
 	const char *hash = on_node(c, "ctl status --hash | cut -d' ' -f2,3");
-	assert_string_equal(hash, old->hash_and_revision);
+	assert_string_equal(*old->hash_and_revision == ' ' ? strchr(hash, ' ') : hash,
+			    old->hash_and_revision);
 
 	EXPECT(c, changes);
 	on_node(c, path("ctl lease revoke %s && ! test -e stored/leased", old->stored_lease));
@@ -225,8 +226,15 @@ static void old_snapshot_is_restored(void **state)
 	struct cluster *c = cluster_new(1, OPTIONS);
 	const char *file = path("%s/snapshot", c->dir);
 	shell(path("gzip -dc " FIXTURES "/snapshot.gz >%s", file));
-	shell(path("'%s' snapshot restore %s %s", tallyctl_binary(), file, c->nodes[0].data));
-	check_and_write_on(c, &made);
+	assert_string_equal(
+		shell(path("'%s' snapshot status %s | grep ^revision", tallyctl_binary(), file)),
+		"revision: 51\n");
+	/* The new revision comes from the clock, and is a part of the hash. */
+	struct printed restored = made;
+	restored.hash_and_revision =
+		shell(path("'%s' snapshot restore %s %s | sed -n 's/^revision://p'",
+			   tallyctl_binary(), file, c->nodes[0].data));
+	check_and_write_on(c, &restored);
 }
 
 /* Starts node i with `options`, and expects a refusal that changes nothing in its DATA. */

@@ -91,6 +91,11 @@ static const struct command one_of_each[] = {
 	{.type = COMMAND_PUT, .key = TEXT("a/b"), .value = TEXT("value")},
 	{.type = COMMAND_PUT, .key = TEXT("a/b"), .write.flags = WRITE_STAGED, .stage.id = 11},
 	{.type = COMMAND_DELETE, .key = TEXT("a"), .format6 = true, .format7 = true},
+	{.type = COMMAND_DELETE,
+	 .key = TEXT("a"),
+	 .format6 = true,
+	 .format7 = true,
+	 .format8 = true},
 	{.type = COMMAND_DELETE, .key = TEXT("a"), .delete.recursive = true},
 	{.type = COMMAND_RMDIR, .key = TEXT("a"), .checks.budget = {1, 2, 3, UINT64_MAX, 5, 6}},
 	{.type = COMMAND_UNLINK, .key = TEXT("a"), .checks.fence = 7},
@@ -208,6 +213,7 @@ static void what_is_encoded_is_decoded(void **state)
 		assert_int_equal(c.rename.flags, all[i].rename.flags);
 		assert_int_equal(c.xattr.flags, all[i].xattr.flags);
 		assert_int_equal(c.format7, all[i].format7);
+		assert_int_equal(c.format8, all[i].format8);
 		assert_int_equal(c.delete.recursive, all[i].delete.recursive);
 		assert_int_equal(c.write.flags, all[i].write.flags);
 		assert_int_equal(c.write.extend_to, all[i].write.extend_to);

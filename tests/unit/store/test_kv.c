@@ -2,7 +2,10 @@
 #include "tests/unit/fixtures/apply_store.h"
 
 #include "store/machine/kv/events.h"
+#include "store/machine/kv/floor.h"
 #include "store/machine/kv/query.h"
+#include "store/machine/mvcc/copy.h"
+#include "store/machine/mvcc/leap.h"
 #include "store/machine/state/user_share.h"
 
 #define PUT(k, v, ...)                                                                             \
@@ -330,6 +333,78 @@ static void changes_of_files_are_events_of_keys(void **state)
 	assert_events(w, "r", "");
 }
 
+static int put_in_format_8(struct world *w, const char *path)
+{
+	return RUN(w, .type = COMMAND_PUT, .key = text(path), .value = text("swap"), .mode = 0644,
+		   .format6 = true, .format7 = true, .format8 = true);
+}
+
+static void swap_files_are_no_keys_from_format_8_on(void **state)
+{
+	struct world *w = *state;
+	put_key(w, "", "d/k");
+	assert_int_equal(put_in_format_8(w, "d/.k.swp"), 0);
+	assert_events(w, "", "");
+	assert_keys(w, "", "d/k ");
+	assert_int_equal(TXN(w, "", PUT("d/.k.swp", "", .flags = KV_KEEP_VALUE)), -ENOKEY);
+	assert_int_equal(TXN(w, "", DELETE("d/", "d0")), 0);
+	assert_events(w, "", "-d/k");
+	assert_content(w, "d/.k.swp", "swap");
+	assert_int_equal(rename_flags(w, "d/.k.swp", "d/k", 0), 0);
+	assert_events(w, "", "+d/k");
+	assert_int_equal(rename_flags(w, "d/k", "d/#k#", 0), 0);
+	assert_events(w, "", "-d/k");
+	assert_int_equal(RUN(w, .type = COMMAND_DELETE, .key = text("d/#k#")), 0);
+	assert_events(w, "", "");
+}
+
+/* The puts lack the mark of format 8, like those of a member that has not heard of it yet. */
+static void a_client_s_key_may_look_like_a_swap_file(void **state)
+{
+	struct world *w = *state;
+	put_key(w, "", ".old.swp");
+	assert_int_equal(put_in_format_8(w, ".k.swp"), 0);
+	assert_int_equal(TXN(w, "", PUT(".old.swp", "2", ), PUT(".k.swp", "3", ),
+			     PUT(".new.swp", "4", ), PUT(".dir.swp/k", "5", )),
+			 0);
+	assert_events(w, "", "+.old.swp+.k.swp+.new.swp+.dir.swp/k");
+	world_restart(w);
+	assert_keys(w, "", ".dir.swp/k .k.swp .new.swp .old.swp ");
+	assert_content(w, ".old.swp", "2");
+	assert_content(w, "%.k.swp=", "3");
+	assert_content(w, "%.new.swp=", "4");
+	assert_content(w, ".dir.swp/k", "5");
+	assert_int_equal(TXN(w, "", DELETE(".old.swp", ""), DELETE(".k.swp", "")), 0);
+	assert_events(w, "", "-.old.swp-.k.swp");
+	assert_content(w, ".k.swp", "swap");
+}
+
+static void a_leap_hides_the_past_from_all_roots_and_keeps_it_for_files(void **state)
+{
+	struct world *w = *state;
+	uint64_t found;
+	put_key(w, "r", "k");
+	const int64_t time_ns = mvcc_last_time(w->m);
+	assert_int_equal(mvcc_leap(w->m, 5 * SECOND), 0);
+	put_key(w, "r", "k");
+	/* This clock is behind the revision. */
+	assert_int_equal(mvcc_leap(w->m, SECOND), 0);
+	world_restart(w);
+	assert_int_equal(kv_oldest_revision(w->m, text("any"), &found), 0);
+	assert_int_equal(found, 1005000001);
+	assert_int_equal(mvcc_last_stored(w->m, 4999999), 2);
+	assert_int_equal(mvcc_revision_at(w->m, time_ns, &found), 0);
+	assert_int_equal(found, 2);
+	const uint64_t revisions[] = {0, 1, 2, 5000000, 5000001, 1005000001};
+	for (uint64_t i = 0; i < 6; i++) {
+		assert_int_equal(mvcc_without_gaps(w->m, revisions[i]), i);
+		assert_int_equal(mvcc_with_gaps(w->m, i), revisions[i]);
+	}
+	assert_int_equal(RUN(w, .type = COMMAND_COMPACT, .compact.revision = 100), 0);
+	assert_int_equal(mvcc_revision_at(w->m, time_ns + 1, &found), 0);
+	assert_int_equal(found, 5000000);
+}
+
 static void a_batch_has_the_events_on_disk_and_those_in_memory(void **state)
 {
 	struct world *w = *state;
@@ -560,6 +635,9 @@ int main(void)
 		TEST(reservations_and_the_quota_hold),
 		TEST(clients_use_only_the_leases_of_their_root),
 		TEST(changes_of_files_are_events_of_keys),
+		TEST(swap_files_are_no_keys_from_format_8_on),
+		TEST(a_client_s_key_may_look_like_a_swap_file),
+		TEST(a_leap_hides_the_past_from_all_roots_and_keeps_it_for_files),
 		TEST(a_batch_has_the_events_on_disk_and_those_in_memory),
 		TEST(the_oldest_revision_has_its_events),
 		TEST(compact_hides_history_from_one_root_and_deletes_none),

@@ -4,8 +4,10 @@
 
 #include "base/crc32c.h"
 #include "store/machine/mvcc/internal.h"
+#include "store/machine/mvcc/leap.h"
 
 #include <errno.h>
+#include <sys/param.h>
 #include <sys/stat.h>
 
 void mvcc_now(struct mvcc *m, uint64_t *revision, int64_t *time_ns)
@@ -37,8 +39,10 @@ int mvcc_next_stored(struct mvcc *m, uint64_t revision, uint64_t *out)
 uint64_t mvcc_last_stored(struct mvcc *m, uint64_t revision)
 {
 	uint64_t low = mvcc_compact_revision(m), next;
-	if (!m->copy || revision <= low)
+	if (revision <= low)
 		return revision;
+	if (!m->copy)
+		return MAX(mvcc_before_gap(m, revision), low);
 	/* A binary search, which tries `revision` itself first. */
 	for (uint64_t high = revision, middle = high; low < high;
 	     middle = high - (high - low) / 2) {

@@ -1,0 +1,105 @@
+/* leap.c: makes leaps, and lists them in the metadata value "leaps". For each leap, oldest first,
+ * the value has the u64 revisions before and after it. */
+#include "store/machine/mvcc/leap.h"
+
+#include "store/machine/mvcc/internal.h"
+
+#include <errno.h>
+#include <stdlib.h>
+#include <sys/param.h>
+#include <sys/stat.h>
+
+/* The distance of a leap if the clock is behind the revision. etcd's manual recommends it. */
+#define FALLBACK_REVISIONS UINT64_C(1000000000)
+
+static const struct span name = {"leaps", 5};
+
+int leaps_load(struct mvcc *m)
+{
+	void *value;
+	size_t size;
+	int error = mvcc_get_meta(m, name, &value, &size);
+	if (error)
+		return error == -ENOENT ? 0 : error;
+	writer_raw(&m->leaps, value, size);
+	free(value);
+	return size % (2 * sizeof(uint64_t)) == 0 ? 0 : -EIO;
+}
+
+uint64_t mvcc_last_leap(struct mvcc *m)
+{
+	uint64_t last = 0;
+	mvcc_lock_shared(m);
+	for (struct reader r = reader_over(m->leaps.data, m->leaps.size); reader_left(&r) > 0;)
+		last = reader_u64(&r);
+	mvcc_unlock_shared(m);
+	return last;
+}
+
+uint64_t mvcc_without_gaps(struct mvcc *m, uint64_t revision)
+{
+	uint64_t count = revision;
+	mvcc_lock_shared(m);
+	for (struct reader r = reader_over(m->leaps.data, m->leaps.size); reader_left(&r) > 0;) {
+		const uint64_t before = reader_u64(&r), after = reader_u64(&r);
+		if (revision > before)
+			count -= MIN(revision, after - 1) - before;
+	}
+	mvcc_unlock_shared(m);
+	return count;
+}
+
+uint64_t mvcc_with_gaps(struct mvcc *m, uint64_t count)
+{
+	uint64_t revision = count;
+	mvcc_lock_shared(m);
+	for (struct reader r = reader_over(m->leaps.data, m->leaps.size); reader_left(&r) > 0;) {
+		const uint64_t before = reader_u64(&r), after = reader_u64(&r);
+		if (revision > before)
+			revision += after - 1 - before;
+	}
+	mvcc_unlock_shared(m);
+	return revision;
+}
+
+/* A revision needs a record, so a leap stores that of the top directory again. If a salvage has
+ * dropped that record, the new one lets nobody in but root. */
+static int leap_read_top(struct mvcc *m, struct record *out)
+{
+	int error = mvcc_get(m, (struct span){"", 0}, 0, out);
+	out->flags = RECORD_TOUCH;
+	if (error == -ENOENT)
+		*out = (struct record){.modified = {1, 0},
+				       .created = {1, 0},
+				       .version = 1,
+				       .ino = MVCC_ROOT_INO,
+				       .mode = S_IFDIR | 0700,
+				       .nlink = 2};
+	return error == -ENOENT ? 0 : error;
+}
+
+/* The revision does not take its time from the clock, because a wrong time would stay in all later
+ * revisions. */
+static void leap_commit(struct mvcc *m, struct record *top, uint64_t now_us)
+{
+	const uint64_t before = mvcc_revision(m);
+	const int64_t last_ns = mvcc_last_time(m);
+	mvcc_begin(m, mvcc_applied(m), m->state.term);
+	m->writing.main = now_us > before ? now_us : before + FALLBACK_REVISIONS;
+	mvcc_raise_format(m, MVCC_FORMAT_8);
+	writer_u64(&m->leaps, before);
+	writer_u64(&m->leaps, m->writing.main);
+	mvcc_put_meta(m, name, (struct span){m->leaps.data, m->leaps.size});
+	mvcc_put(m, top);
+	mvcc_end(m, last_ns > 0 ? last_ns + 1 : 0);
+}
+
+int mvcc_leap(struct mvcc *m, int64_t now_ns)
+{
+	struct record top = {0};
+	int error = leap_read_top(m, &top);
+	if (!error)
+		leap_commit(m, &top, (uint64_t)MAX(now_ns, 0) / 1000);
+	record_done(&top);
+	return error;
+}

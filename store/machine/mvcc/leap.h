@@ -1,0 +1,29 @@
+/* leap.h: the jump of the revision in a restore or a recovery.
+ *
+ * Clients of the old cluster may have seen revisions that the new one lacks. A leap keeps these
+ * numbers from being used again. It leaves a gap in the history, as in a mirror's store (copy.h).
+ * Errors are those of mvcc.h. */
+#ifndef TALLY_STORE_MACHINE_MVCC_LEAP_H
+#define TALLY_STORE_MACHINE_MVCC_LEAP_H
+
+#include "store/machine/mvcc/mvcc.h"
+
+/* Makes a revision that changes no file, and raises the store to format 8. Its number is the time
+ * `now_ns` in microseconds, so it also exceeds the revisions of earlier restores of the same
+ * backup. Only for the store of a new cluster, while no node runs on it. */
+int mvcc_leap(struct mvcc *m, int64_t now_ns);
+/* --- Any thread may call these functions. They don't read the disk. --- */
+
+/* Returns the revision of the last leap, or 0. */
+uint64_t mvcc_last_leap(struct mvcc *m);
+/* Returns the number that a revision would have without the gaps of leaps. */
+uint64_t mvcc_without_gaps(struct mvcc *m, uint64_t revision);
+/* Reverses mvcc_without_gaps. The result never lies in a gap. */
+uint64_t mvcc_with_gaps(struct mvcc *m, uint64_t count);
+/* Returns `revision`, or the last revision before the gap if a leap has skipped it. */
+static inline uint64_t mvcc_before_gap(struct mvcc *m, uint64_t revision)
+{
+	return mvcc_with_gaps(m, mvcc_without_gaps(m, revision));
+}
+
+#endif
