@@ -1,6 +1,7 @@
 /* datadir.c: renames and removes the directories of log and store, safely across crashes. */
 #include "store/datadir.h"
 
+#include "base/cow.h"
 #include "base/dir_sync.h"
 #include "base/durable_file.h"
 #include "base/error.h"
@@ -11,11 +12,17 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <ftw.h>
+#include <linux/magic.h>
 #include <stdio.h>
 #include <string.h>
 #include <sys/file.h>
 #include <sys/stat.h>
+#include <sys/vfs.h>
 #include <unistd.h>
+
+/* XFS creates no file unless about 256 KiB are free. */
+#define SOCKET_RESERVE_BYTES (1 << 20)
+#define SOCKET_RESERVE_STEP_BYTES (32 << 10)
 
 void datadir_path(const char *data, const char *folder, char path[DATADIR_PATH_BYTES])
 {
@@ -58,6 +65,19 @@ int datadir_protect(const char *data, struct error *why)
 	return check_entries(data, why);
 }
 
+/* Log and store must be overwritten in place to work on a full disk. Their directories inherit the
+ * flag from DATA, unless an earlier release or a copy of DATA has created them. */
+static void disable_cow(const char *data)
+{
+	static const char *const folders[] = {".", DATADIR_LOG, DATADIR_STORE};
+	char path[DATADIR_PATH_BYTES];
+
+	for (size_t i = 0; i < sizeof(folders) / sizeof(*folders); i++) {
+		datadir_path(data, folders[i], path);
+		cow_disable(path);
+	}
+}
+
 int datadir_lock(const char *data, int *fd, struct error *why)
 {
 	char path[4096];
@@ -97,7 +117,34 @@ int datadir_lock(const char *data, int *fd, struct error *why)
 				"another DATA");
 		return lock_error(why, error, path, strerror(-error));
 	}
+	disable_cow(data);
 	return 0;
+}
+
+void datadir_reserve_sockets(const char *data)
+{
+	char path[DATADIR_PATH_BYTES];
+	struct statfs st;
+
+	if (statfs(data, &st) != 0 || st.f_type != XFS_SUPER_MAGIC)
+		return;
+	datadir_path(data, DATADIR_SOCKET_RESERVE, path);
+	int fd = open(path, O_WRONLY | O_CREAT | O_NOFOLLOW | O_CLOEXEC, 0600);
+	if (fd < 0)
+		return;
+	/* A full disk rejects a single large request, although most of it would fit. */
+	for (off_t at = 0; at < SOCKET_RESERVE_BYTES; at += SOCKET_RESERVE_STEP_BYTES)
+		if (fallocate(fd, 0, at, SOCKET_RESERVE_STEP_BYTES) != 0)
+			break;
+	close(fd);
+}
+
+bool datadir_release_sockets(const char *data)
+{
+	char path[DATADIR_PATH_BYTES];
+
+	datadir_path(data, DATADIR_SOCKET_RESERVE, path);
+	return truncate(path, 0) == 0;
 }
 
 void datadir_remove(const char *data, const char *folder)

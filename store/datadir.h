@@ -9,6 +9,7 @@
  *   recovery       the copy of node, wal and store on which `tallyctl recover` works
  *   recovered      that copy when it is finished, until its parts are in their places
  *   watchers       a report of each `tallyctl on-change` (cmd/tallyctl/mirror/outcome.h)
+ *   ctl.reserve    on XFS, space for creating the sockets `ctl` and `keeper` on a full disk
  *   kept_mount     the id of the mount that has shown this data (fs/keep/history.c)
  *
  * A mirror has no log, but the files `mirror`, `upstreams`, `journal` and `reserve`
@@ -39,6 +40,7 @@
 #define DATADIR_JOURNAL "journal"
 #define DATADIR_WATCHERS "watchers"
 #define DATADIR_RESERVE "reserve"
+#define DATADIR_SOCKET_RESERVE "ctl.reserve"
 #define DATADIR_KEPT_MOUNT "kept_mount"
 /* tallyctl can keep key and configuration here, so that one volume holds the whole node. */
 #define DATADIR_CONFIG "config"
@@ -54,8 +56,15 @@ bool datadir_has(const char *data, const char *folder);
 int datadir_protect(const char *data, struct error *why);
 /* Creates DATA if it is missing, and takes a flock(2) on DATA/lock, which closing *fd releases. On
  * failure, returns a negative errno and writes one line to `why`. -EBUSY means that DATA is in
- * use. */
+ * use. On btrfs, it also disables copy-on-write for the files that are created in DATA. */
 int datadir_lock(const char *data, int *fd, struct error *why);
+
+/* Unlike ext4 and btrfs, a full XFS can't create a socket. So on XFS, this allocates as much of
+ * DATA/ctl.reserve as fits. */
+void datadir_reserve_sockets(const char *data);
+/* Frees that space, or returns false if DATA has no such file. Call it just before bind(2), and
+ * reserve the space again right afterwards, before the store or another program takes it. */
+bool datadir_release_sockets(const char *data);
 
 /* Creates or replaces the small file DATA/`name`, atomically and durably. All calls share the
  * temporary file DATA/node.new, so they must not overlap. Returns 0 or a negative errno. */

@@ -28,6 +28,7 @@ static bool is_datadir_entry(const char *name)
 					    "store",
 					    "keeper",
 					    DATADIR_KEPT_MOUNT,
+					    DATADIR_SOCKET_RESERVE,
 					    DATADIR_WATCHERS,
 					    DATADIR_CONFIG,
 					    DATADIR_CONFIG_PATH,

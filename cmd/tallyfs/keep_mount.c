@@ -45,7 +45,7 @@ int keep_mount_run_keeper(char **argv)
 		error = keeper_start(data, foreground, &why);
 	if (error)
 		fprintf(stderr, "tallyfs: %s\n", why.text);
-	return error != 0;
+	return error == -ENOSPC ? KEEPER_EXIT_FULL : error != 0;
 }
 
 /* Works like realpath(3), but sends no request to a FUSE mount on `path`. */

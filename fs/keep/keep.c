@@ -466,7 +466,8 @@ int keep_start(struct fs *fs, struct error *why)
 	snprintf(m.mountpoint, sizeof(m.mountpoint), "%s", fs->config.mountpoint);
 	snprintf(m.source, sizeof(m.source), "%s", fs->config.fsname);
 	int error = keeper_own(fs->settings->data, &m);
-	if (error)
+	/* A full disk must not prevent the mount. `health` then reports the missing keeper. */
+	if (error && error != -ENOSPC)
 		return error_fail(why, error,
 				  "no keeper answers at %s/" KEEPER_SOCKET
 				  ": %s; end the process " KEEPER_NAME ", or give keep_mount=0",

@@ -14,6 +14,8 @@
 #include <sys/un.h>
 
 #define KEEPER_SOCKET "keeper"
+/* The exit status of a keeper that has no disk space or inode for its socket. */
+#define KEEPER_EXIT_FULL 3
 /* The program tallyfs becomes a keeper if this is its first argument, and DATA its second. */
 #define KEEPER_FLAG "--keeper"
 /* The name of the process, which `killall tallyfs` spares. */

@@ -1,6 +1,8 @@
 /* keeper_socket.c: the messages between a daemon and its keeper. */
 #include "fs/keep/keeper.h"
 
+#include "store/datadir.h"
+
 #include <errno.h>
 #include <fcntl.h>
 #include <poll.h>
@@ -36,9 +38,12 @@ int keeper_socket(const char *data, bool binds)
 	if (binds)
 		unlink(address.sun_path);
 	int fd = socket(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
+	bool released = binds && datadir_release_sockets(data);
 	bool failed = fd < 0 || (binds ? bind : connect)(fd, (struct sockaddr *)&address,
 							 sizeof(address)) != 0;
 	int result = failed ? -errno : fd;
+	if (released)
+		datadir_reserve_sockets(data);
 	if (failed && fd >= 0)
 		close(fd);
 	close(dir);
@@ -133,14 +138,17 @@ bool keeper_ask(const char *data, struct keeper_message *out)
 	return out->fuse_fd >= 0;
 }
 
-/* Runs this program as a keeper. A mere fork would keep all of the daemon's memory. */
-static void keeper_spawn(const char *data)
+/* Runs this program as a keeper. A mere fork would keep all of the daemon's memory. Returns
+ * false if the disk has no space for the keeper's socket. */
+static bool keeper_spawn(const char *data)
 {
 	char *arguments[] = {(char *)KEEPER_NAME, (char *)KEEPER_FLAG, (char *)data, NULL};
 	pid_t child;
+	int status = 0;
 
 	if (posix_spawn(&child, "/proc/self/exe", NULL, NULL, arguments, environ) == 0)
-		waitpid(child, NULL, 0);
+		waitpid(child, &status, 0);
+	return !WIFEXITED(status) || WEXITSTATUS(status) != KEEPER_EXIT_FULL;
 }
 
 int keeper_own(const char *data, struct keeper_message *m)
@@ -149,10 +157,8 @@ int keeper_own(const char *data, struct keeper_message *m)
 
 	m->owner = getpid();
 	int fd = keeper_call(data, m, &reply);
-	if (fd < 0 && m->fuse_fd >= 0) {
-		keeper_spawn(data);
-		fd = keeper_call(data, m, &reply);
-	}
+	if (fd < 0 && m->fuse_fd >= 0)
+		fd = keeper_spawn(data) ? keeper_call(data, m, &reply) : -ENOSPC;
 	if (fd < 0)
 		return fd;
 	keeper_message_close(&reply);
@@ -166,7 +172,7 @@ bool keeper_is_dead(void)
 {
 	struct pollfd keeper = {.fd = owner_socket};
 
-	return poll(&keeper, 1, 0) == 1 && keeper.revents & POLLHUP;
+	return keeper.fd < 0 || (poll(&keeper, 1, 0) == 1 && keeper.revents & POLLHUP);
 }
 
 bool keeper_dies_with_owner(void)

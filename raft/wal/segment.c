@@ -2,6 +2,7 @@
 #include "raft/wal/segment.h"
 
 #include "base/alloc.h"
+#include "base/cow.h"
 #include "base/dir_sync.h"
 #include "base/fd_limit.h"
 
@@ -185,7 +186,10 @@ int wal_disk_remove(struct wal_disk *d, const struct wal_segment *s)
 	wal_segment_name(s, name);
 	if (unlinkat(d->dir_fd, name, 0) != 0)
 		return -errno;
-	return fsync(d->dir_fd) != 0 ? sync_error() : 0;
+	if (fsync(d->dir_fd) != 0)
+		return sync_error();
+	cow_show_freed_space(d->dir_fd);
+	return 0;
 }
 
 int wal_file_size(int fd, uint64_t *out)

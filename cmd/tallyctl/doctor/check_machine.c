@@ -1,7 +1,9 @@
 /* The checks of doctor that look at this machine's files, and work while its node is down. */
+#include "base/cow.h"
 #include "base/error.h"
 #include "cmd/lib/quantity.h"
 #include "cmd/tallyctl/doctor/checks.h"
+#include "store/datadir.h"
 #include "store/mirroring/feed/keyring.h"
 
 #include <dirent.h>
@@ -140,9 +142,42 @@ static void check_data_directory(struct findings *f, const struct node_config *c
 	}
 }
 
+static void check_copy_on_write(struct findings *f, const struct node_config *c)
+{
+	const char *data = c->data;
+	char path[DATADIR_PATH_BYTES];
+
+	datadir_path(data, DATADIR_STORE "/data.mdb", path);
+	const int fd = open(path, O_RDONLY | O_CLOEXEC);
+	if (fd < 0)
+		return;
+	const enum cow_reason reason = cow_reason_of(fd);
+	close(fd);
+	if (reason == COW_NONE)
+		return;
+	findings_add(f, FINDING_WARNING, "disks",
+		     "%s %s, so if its disk fills up, this node can't vote, delete files or start",
+		     data,
+		     reason == COW_SHARED ? "shares blocks with a snapshot or a reflink copy"
+					  : "is copy-on-write");
+	if (reason == COW_FLAG)
+		findings_remedy(f,
+				"stop the node, run `cd %s && chattr +C . && for f in "
+				"store/data.mdb%s; do cp -p --reflink=never $f node.new && sync "
+				"node.new && mv node.new $f || break; done`, and start it again",
+				data, c->mirror ? "" : " wal/*.wal");
+	else if (reason == COW_SHARED)
+		findings_remedy(f, "delete those snapshots or copies, and exclude this directory "
+				   "from new ones; use `tallyctl backup` instead");
+	else
+		findings_remedy(f, "keep free space on this disk, or move the directory to ext4, "
+				   "XFS or btrfs");
+}
+
 void check_machine(struct findings *f, const struct node_config *c, bool answers)
 {
 	check_key_file(f, c);
+	check_copy_on_write(f, c);
 	if (!answers || c->mirror)
 		check_data_directory(f, c);
 	if (answers && c->mountpoint[0] && !c->mounted) {

@@ -5,12 +5,14 @@
 #include "base/alloc.h"
 #include "base/assertion.h"
 #include "base/clock.h"
+#include "base/cow.h"
 #include "base/fd_limit.h"
 #include "store/machine/mvcc/internal.h"
 
 #include <errno.h>
 #include <stdlib.h>
 #include <sys/param.h>
+#include <sys/stat.h>
 #include <sys/statvfs.h>
 
 #define COMMIT_LAZY_MS 1000
@@ -31,6 +33,7 @@
 #define FREE_BYTES_MIN (UINT64_C(64) << 20)
 /* A mirror gives space back sooner, because its journal and its jumps can't use free pages. */
 #define MIRROR_FREE_BYTES_MIN (UINT64_C(8) << 20)
+#define PUNCH_BYTES_MIN (UINT64_C(1) << 20)
 /* The copy leaves this much of the disk free. That covers what the node sets aside for its log, its
  * reserve and new writes (store/node/monitor/disk_space.c). A mirror has no log. */
 #define SPARE_EIGHTHS 3u
@@ -206,6 +209,7 @@ static int count_used(struct mvcc *m)
 		atomic_store(&m->staged_bytes, staged);
 		atomic_store(&m->used_bytes, used);
 	}
+	atomic_store(&m->copy_on_write, cow_reason_of(m->backend->fd) != COW_NONE);
 	int64_t after_ns = clock_mono_ns();
 	c->used_ns = after_ns + USED_PAUSES * (after_ns - now_ns);
 	return error;
@@ -294,6 +298,30 @@ static bool shrink_has_room(struct mvcc *m)
 	return (uint64_t)disk.f_bavail * disk.f_frsize >= atomic_load(&m->used_bytes) + spare;
 }
 
+/* Returns the free pages to the file system. The sync comes first, because a power cut could
+ * otherwise bring back a commit that uses them. */
+static int punch_free_pages(struct mvcc *m)
+{
+	int error = sync_all(m);
+	if (error) {
+		atomic_store(&m->error, error);
+		return error;
+	}
+	backend_punch_free_pages(m->backend);
+	cow_show_freed_space(m->backend->fd);
+	return 0;
+}
+
+/* Free pages of a copy-on-write file take space, but can't be reused without more space. So on a
+ * disk that is too full to shrink the file, deleting helps only if they are punched out. */
+static bool punch_pays(struct mvcc *m)
+{
+	struct stat st;
+	uint64_t kept = atomic_load(&m->used_bytes) + 2 * atomic_load(&m->committer.ahead_bytes);
+	return atomic_load(&m->copy_on_write) && fstat(m->backend->fd, &st) == 0 &&
+	       (uint64_t)st.st_blocks * 512 > kept + PUNCH_BYTES_MIN && !shrink_has_room(m);
+}
+
 /* Replaces the LMDB file by a copy without free pages. This thread is the only one that writes to
  * LMDB, so the copy is exact, and no reader notices. A failure changes nothing. */
 static int shrink_run(struct mvcc *m)
@@ -301,13 +329,8 @@ static int shrink_run(struct mvcc *m)
 	struct backend *old = m->backend;
 	int sync_error;
 	/* A mirror has no log to trim, so only its free pages can make room on a full disk. */
-	if (m->copy && !shrink_has_room(m)) {
-		if ((sync_error = sync_all(m))) {
-			atomic_store(&m->error, sync_error);
-			return sync_error;
-		}
-		backend_punch_free_pages(old);
-	}
+	if (m->copy && !shrink_has_room(m) && (sync_error = punch_free_pages(m)))
+		return sync_error;
 	if (!shrink_has_room(m))
 		return -ENOSPC;
 	struct backend *copy = xcalloc(1, sizeof *copy);
@@ -331,7 +354,8 @@ static int shrink_run(struct mvcc *m)
 static void schedule_shrink(struct mvcc *m, int64_t pause_ns)
 {
 	struct committer *c = &m->committer;
-	if (c->shrink_ns == INT64_MAX && !atomic_load(&m->error) && shrink_pays(m))
+	if (c->shrink_ns == INT64_MAX && !atomic_load(&m->error) &&
+	    (shrink_pays(m) || punch_pays(m)))
 		c->shrink_ns = clock_mono_ns() + SHRINK_PAUSE_NS + pause_ns;
 }
 
@@ -340,9 +364,9 @@ static void run_shrink(struct mvcc *m)
 	struct committer *c = &m->committer;
 	int64_t began_ns = clock_mono_ns();
 	c->shrink_ns = INT64_MAX;
-	if (atomic_load(&m->error) || !shrink_pays(m))
+	if (atomic_load(&m->error) || (punch_pays(m) && punch_free_pages(m) != 0))
 		return;
-	if (shrink_run(m) == 0) {
+	if (shrink_pays(m) && shrink_run(m) == 0) {
 		c->used_ns = 0;
 		count_used(m);
 	} else {
@@ -367,6 +391,9 @@ static void run_compaction_step(struct mvcc *m)
 		c->compacted_ns = 0;
 		c->used_ns = 0;
 		count_used(m);
+		/* Until the free space rises, the node would keep deleting history. */
+		if (punch_pays(m))
+			punch_free_pages(m);
 		schedule_shrink(m, 0);
 	}
 }

@@ -148,6 +148,7 @@ struct mvcc {
 	struct histogram commit_durations;
 	_Atomic uint64_t used_bytes;
 	_Atomic uint64_t staged_bytes;
+	atomic_bool copy_on_write;
 	_Atomic uint64_t compacted;
 	atomic_int error;
 	atomic_bool full; /* True while a commit to LMDB waits for free disk space. */

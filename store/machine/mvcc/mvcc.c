@@ -321,6 +321,7 @@ void mvcc_stats(struct mvcc *m, struct mvcc_stats *out)
 		.keys = keys,
 		.db_bytes = db_bytes,
 		.used_bytes = used_bytes,
+		.copy_on_write = atomic_load(&m->copy_on_write),
 		.staged_bytes = atomic_load(&m->staged_bytes),
 		/* Subtract the root directory, so that a store without keys reports 0 bytes. */
 		.live_bytes = totals.cost > MVCC_KEY_COST ? totals.cost - MVCC_KEY_COST : 0,

@@ -527,6 +527,8 @@ struct mvcc_stats {
 	uint64_t db_bytes; /* The size of the LMDB file. */
 	/* The size of the LMDB file minus its free pages, as of the last commit. */
 	uint64_t used_bytes;
+	/* Overwriting the free pages needs new blocks (base/cow.h), so they are no free space. */
+	bool copy_on_write;
 	/* The part of the used LMDB space that holds chunks of large writes which span several log
 	 * entries. */
 	uint64_t staged_bytes;

@@ -117,6 +117,7 @@ void mvcc_replace(struct mvcc *m, struct mvcc *with)
 	atomic_store(&m->durable, m->state.applied);
 	atomic_store(&m->compacted, atomic_load(&with->compacted));
 	atomic_store(&m->used_bytes, atomic_load(&with->used_bytes));
+	atomic_store(&m->copy_on_write, atomic_load(&with->copy_on_write));
 	atomic_store(&m->staged_bytes, atomic_load(&with->staged_bytes));
 	revoke_lost_pins(m);
 	pthread_rwlock_unlock(&m->lock);

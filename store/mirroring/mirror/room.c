@@ -46,11 +46,21 @@ static uint64_t history_bytes(const struct mvcc_stats *s)
 	return beyond(s->used_bytes, s->live_bytes + s->pinned_bytes);
 }
 
+/* XFS allocates space beyond the end of a growing file, up to as much as the file has. */
+static uint64_t store_bytes(const struct mirror *m, const struct mvcc_stats *s)
+{
+	char path[DATADIR_PATH_BYTES];
+	struct stat st;
+
+	datadir_path(m->config->data, DATADIR_STORE "/data.mdb", path);
+	return stat(path, &st) == 0 ? MAX(s->db_bytes, (uint64_t)st.st_blocks * 512) : s->db_bytes;
+}
+
 /* History may take half of the space that is left beside the files and a jump's copy of them. */
 static uint64_t history_bytes_max(const struct mirror *m, const struct mvcc_stats *s)
 {
 	const uint64_t space =
-		disk_free_bytes(m) + beyond(s->db_bytes, s->live_bytes + s->pinned_bytes);
+		disk_free_bytes(m) + beyond(store_bytes(m, s), s->live_bytes + s->pinned_bytes);
 	const uint64_t least = MAX(space / HISTORY_PART_MIN, SMALL_BYTES);
 
 	return MAX(beyond(space, s->live_bytes) / 2, least);

@@ -5,9 +5,11 @@
 #include "store/datadir.h"
 
 #include <errno.h>
+#include <linux/magic.h>
 #include <sys/param.h>
 #include <sys/stat.h>
 #include <sys/statvfs.h>
+#include <sys/vfs.h>
 #include <unistd.h>
 
 #define MIB (UINT64_C(1) << 20)
@@ -275,12 +277,20 @@ bool disk_fits_segment(const struct statvfs *st, bool root)
 	       (st->f_files == 0 || st->f_favail > 0);
 }
 
+/* Returns true if this process can use the blocks that are free, but not "available". ext4 reserves
+ * those for root. On btrfs they are set aside for metadata, and no file can have them. */
+static bool may_use_reserved_blocks(const char *data)
+{
+	struct statfs st;
+	return geteuid() == 0 && statfs(data, &st) == 0 && st.f_type != BTRFS_SUPER_MAGIC;
+}
+
 static bool disk_measure(struct disk_monitor *m, struct wal_writer *writer,
 			 const struct mvcc_stats *stats, struct disk_measurement *out)
 {
 	struct wal_writer_stats log;
 	struct statvfs st;
-	uint64_t bytes = store_bytes(m);
+	uint64_t bytes = stats->copy_on_write ? 0 : store_bytes(m);
 	if (statvfs(m->config->data, &st) != 0)
 		return false;
 	wal_writer_stats(writer, &log);
@@ -292,7 +302,7 @@ static bool disk_measure(struct disk_monitor *m, struct wal_writer *writer,
 		.deleting = stats->delete_bytes,
 		.log = log.bytes,
 		.log_room = log.room,
-		.no_segment = !disk_fits_segment(&st, geteuid() == 0),
+		.no_segment = !disk_fits_segment(&st, may_use_reserved_blocks(m->config->data)),
 		.full = stats->full,
 		.log_full = log.full,
 		.flushed = mvcc_durable(m->mvcc) >= mvcc_applied(m->mvcc),

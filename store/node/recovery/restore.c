@@ -2,6 +2,7 @@
 #include "store/node/recovery/restore.h"
 
 #include "base/clock.h"
+#include "base/cow.h"
 #include "base/dir_sync.h"
 #include "base/error.h"
 #include "base/path_trust.h"
@@ -114,6 +115,8 @@ static int create_temporary_dir(struct restoring *r, const char *data)
 	rc = own ? remove_part(r) : 0;
 	if (rc == 0 && mkdir(r->part, 0700) < 0)
 		rc = -errno;
+	if (rc == 0)
+		cow_disable(r->part);
 	return rc < 0 ? restore_error(r, rc, r->part, strerror(-rc)) : 0;
 }
 

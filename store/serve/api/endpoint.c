@@ -9,6 +9,7 @@
 #include "base/error.h"
 #include "base/log.h"
 #include "base/random.h"
+#include "store/datadir.h"
 #include "store/serve/api/feed_thread.h"
 #include "store/node/server/history_io.h"
 #include "store/serve/api/handler.h"
@@ -38,6 +39,7 @@
 #define LISTENERS_MAX 2
 #define RECEIVE_BATCH 64
 #define POLL_MS 1000
+#define BIND_PAUSE_NS INT64_C(1000000000)
 #define HEALTH_WAIT_NS INT64_C(3000000000)
 
 /* A client request that waits for the store, or for a watch event. */
@@ -77,6 +79,7 @@ struct endpoint {
 	 */
 	int dir_fd;
 	char socket_path[ADDRESS_URL_MAX];
+	int64_t bind_ns; /* When to retry creating the unix socket, or 0 if it exists. */
 	int wake_fd;
 	pthread_t thread;
 	struct hooks hooks;
@@ -516,12 +519,30 @@ static int endpoint_poll_ms(const struct endpoint *e)
 	return left_ns < POLL_MS * INT64_C(1000000) ? (int)(left_ns / 1000000) + 1 : POLL_MS;
 }
 
+/* Creates the unix socket. If the disk has no space or inode for it, the node runs without one,
+ * because it can still vote and serve its mount. The endpoint's thread then retries. */
+static int listen_local(struct endpoint *e)
+{
+	char url[sizeof("ipc://") + ADDRESS_URL_MAX];
+
+	snprintf(url, sizeof(url), "ipc://%s", e->socket_path);
+	int rc = listener_open(url, PROTOCOL_MESSAGE_MAX, &e->listeners[0]);
+	if (rc == 0 && chmod(e->socket_path, 0600) < 0) {
+		rc = -errno;
+		listener_close(&e->listeners[0]);
+	}
+	e->bind_ns = rc ? clock_mono_ns() + BIND_PAUSE_NS : 0;
+	return rc;
+}
+
 static void *endpoint_run(void *ctx)
 {
 	struct endpoint *e = ctx;
 	bool stopping = false;
 
 	while (!stopping || !LIST_EMPTY(&e->pending)) {
+		if (e->bind_ns && clock_mono_ns() >= e->bind_ns && listen_local(e) == 0)
+			log_info("the socket for tallyctl now exists");
 		struct pollfd fds[1 + LISTENERS_MAX] = {{.fd = e->wake_fd, .events = POLLIN}};
 		for (unsigned i = 0; i < e->listeners_count; i++)
 			fds[1 + i] =
@@ -562,16 +583,19 @@ static int bind_local(struct endpoint *e, const char *data_dir, struct error *wh
 		if (unlink(e->socket_path) < 0 && errno != ENOENT)
 			rc = -errno;
 	}
-	if (rc == 0)
-		rc = listener_open(url, PROTOCOL_MESSAGE_MAX, &e->listeners[e->listeners_count]);
+	e->listeners[e->listeners_count++] = (struct listener){.socket = -1, .receive_fd = -1};
 	if (rc == 0) {
-		e->listeners_count++;
-		if (chmod(e->socket_path, 0600) < 0)
-			rc = -errno;
+		datadir_release_sockets(data_dir);
+		rc = listen_local(e);
+		datadir_reserve_sockets(data_dir);
 	}
-	if (rc)
-		error_set(why, "cannot listen on %s/ctl: %s", data_dir, strerror(-rc));
-	return rc;
+	if (rc == -ENOSPC || rc == -EDQUOT)
+		log_warn("cannot create %s/ctl: %s; tallyctl can't reach this node there until you "
+			 "free some space",
+			 data_dir, strerror(-rc));
+	else if (rc)
+		return error_fail(why, rc, "cannot listen on %s/ctl: %s", data_dir, strerror(-rc));
+	return 0;
 }
 
 static int bind_tcp(struct endpoint *e, const char *address, struct error *why)

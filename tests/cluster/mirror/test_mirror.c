@@ -1,4 +1,5 @@
 /* Tests how a mirror follows its upstreams: copies, jumps, failover, refusals, repair and reset. */
+#include "tests/lib/disks.h"
 #include "tests/lib/files.h"
 #include "tests/lib/mirrors.h"
 #include "tests/lib/run.h"
@@ -7,7 +8,6 @@
 #include <signal.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/mount.h>
 
 struct content {
 	const char *file;
@@ -284,7 +284,7 @@ static void on_a_full_disk_a_mirror_serves_what_it_has(void **state)
 	(void)state;
 	script_says(c, "echo one >$m1/f", "");
 	const int mirror = mirror_add(c, mirror_key_file(c, 0, "web"), "1", NULL);
-	assert_int_equal(mount("tmpfs", c->nodes[mirror].data, "tmpfs", 0, "size=16m"), 0);
+	disk_mount(c->nodes[mirror].data, 16);
 	node_start(c, mirror);
 	script_says(
 		c,
@@ -305,9 +305,10 @@ static void a_full_disk_costs_no_new_copy(void **state)
 	(void)state;
 	script_says(c, "echo one >$m1/f", "");
 	const int mirror = mirror_add(c, mirror_key_file(c, 0, "web"), "1", NULL);
-	assert_int_equal(mount("tmpfs", c->nodes[mirror].data, "tmpfs", 0, "size=16m"), 0);
+	disk_mount(c->nodes[mirror].data, 16);
 	node_start(c, mirror);
-	script_says(c, "cat $m2/f; cat /dev/zero >$d2/ballast 2>/dev/null || true", "one\n");
+	script_says(c, "cat $m2/f", "one\n");
+	disk_fill(c->nodes[mirror].data);
 	script_says(c, "echo two >$m1/f", "");
 	mirror_await(c, mirror, "health", "is full");
 	script_says(c, "rm $d2/ballast", "");
@@ -334,11 +335,10 @@ static bool mirror_has_little_history(void *c)
 
 static void follow_on_a_small_disk(bool loses_reserve)
 {
-	static const char fill[] = "! cat /dev/zero >>$d2/ballast 2>/dev/null";
 	struct cluster *c = mirrors_cluster(1, "");
 
 	const int mirror = mirror_add(c, mirror_key_file(c, 0, "web"), "1", NULL);
-	assert_int_equal(mount("tmpfs", c->nodes[mirror].data, "tmpfs", 0, "size=56m"), 0);
+	disk_mount(c->nodes[mirror].data, 56);
 	node_start(c, mirror);
 	save_large_versions(c, 30);
 	script_says(c, "! grep 'is full' log2 && test $(df -m --output=avail $d2 | tail -1) -ge 10",
@@ -348,7 +348,7 @@ static void follow_on_a_small_disk(bool loses_reserve)
 	node_end(c, 0);
 	node_kill(c, mirror);
 	script_says(c, loses_reserve ? "rm $d2/reserve" : "test -s $d2/reserve", "");
-	script_says(c, fill, "");
+	disk_fill(c->nodes[mirror].data);
 	node_start(c, mirror);
 	if (!wait_until(mirror_has_little_history, c, CLUSTER_WAIT_MS))
 		cluster_fail("the mirror keeps its history");
@@ -383,7 +383,7 @@ static void an_idle_mirror_uses_its_reserve_to_delete_history(void **state)
 
 	(void)state;
 	const int mirror = mirror_add(c, mirror_key_file(c, 0, "web"), "1", NULL);
-	assert_int_equal(mount("tmpfs", c->nodes[mirror].data, "tmpfs", 0, "size=128m"), 0);
+	disk_mount(c->nodes[mirror].data, 128);
 	node_start(c, mirror);
 	script_says(c,
 		    "for i in $(seq 20); do for f in a b c d e f g h; do "
@@ -391,10 +391,8 @@ static void an_idle_mirror_uses_its_reserve_to_delete_history(void **state)
 		    "");
 	await_file(c, mirror, "f", "end\n");
 	node_end(c, mirror);
-	script_says(c,
-		    "ctl1 compact now && "
-		    "! cat /dev/zero >$d2/ballast 2>/dev/null",
-		    NULL);
+	script_says(c, "ctl1 compact now", NULL);
+	disk_fill(c->nodes[mirror].data);
 	node_start(c, mirror);
 	if (!wait_until(mirror_has_small_file, c, CLUSTER_WAIT_MS))
 		cluster_fail("the mirror keeps its history");

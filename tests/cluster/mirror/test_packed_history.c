@@ -2,6 +2,7 @@
  * version that is kept must read back right on each node, after kills, compaction, a snapshot and a
  * full disk. After a flipped bit, a version may give EIO instead. */
 #include "store/machine/mvcc/pack/pack.h"
+#include "tests/lib/disks.h"
 #include "tests/lib/files.h"
 #include "tests/lib/mirrors.h"
 #include "tests/lib/script.h"
@@ -11,7 +12,6 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/mount.h>
 #include <unistd.h>
 
 #define FILE_BYTES 100000
@@ -125,7 +125,7 @@ static void start_nodes(void)
 	cluster_secret(t.c);
 	for (int i = 0; i < MEMBERS; i++)
 		t.c->nodes[i].client_port = free_port();
-	assert_int_equal(mount("tmpfs", t.c->nodes[VICTIM].data, "tmpfs", 0, "size=128m"), 0);
+	disk_mount(t.c->nodes[VICTIM].data, 128);
 	cluster_start(t.c);
 	script_says(t.c, "mkdir new $m1/d", "");
 	mirror_up(t.c, mirror_key_file(t.c, 0, "site --only d"), "123", NULL);
@@ -158,7 +158,7 @@ static void compact_under_open_files(bool fills_disk)
 	save_versions(8);
 	check_all_nodes();
 	if (fills_disk)
-		script_says(t.c, "! cat /dev/zero >$d3/ballast 2>/dev/null", "");
+		disk_fill(t.c->nodes[VICTIM].data);
 	compact(4);
 	if (fills_disk) {
 		mirror_await(t.c, VICTIM, "health", "full");

@@ -2,6 +2,7 @@
  * No case may need a restart. */
 #include "store/node/snapshot/send.h"
 #include "tests/lib/cluster.h"
+#include "tests/lib/disks.h"
 #include "tests/lib/files.h"
 #include "tests/lib/run.h"
 #include "tests/lib/script.h"
@@ -15,7 +16,6 @@
 #include <string.h>
 #include <sys/fsuid.h>
 #include <sys/ioctl.h>
-#include <sys/mount.h>
 #include <sys/stat.h>
 #include <sys/statvfs.h>
 #include <sys/wait.h>
@@ -25,12 +25,12 @@
 #define FILE_BYTES 100000
 #define REFUSALS 40
 
-static struct cluster *up(const char *disk, const char *options)
+static struct cluster *up(int megabytes, const char *options)
 {
 	cluster_require();
 	struct cluster *c = cluster_new(3, options);
 	for (int i = 0; i < c->count; i++)
-		assert_int_equal(mount("tmpfs", c->nodes[i].data, "tmpfs", 0, disk), 0);
+		disk_mount(c->nodes[i].data, megabytes);
 	cluster_start(c);
 	return c;
 }
@@ -115,7 +115,7 @@ static void same_daemons(const struct cluster *c, const int pids[3])
 static void users_who_fill_the_disks_stop_neither_readers_nor_root(void **state)
 {
 	(void)state;
-	struct cluster *c = up("size=40m", "allow_other");
+	struct cluster *c = up(40, "allow_other");
 	const char *m = c->nodes[0].mount;
 	const int pids[] = {c->nodes[0].pid, c->nodes[1].pid, c->nodes[2].pid};
 	assert_int_equal(file_write(path("%s/kept", m), "for all to read"), 0);
@@ -134,19 +134,6 @@ static void users_who_fill_the_disks_stop_neither_readers_nor_root(void **state)
 	assert_int_equal(file_write(path("%s/again", m), "there is room"), 0);
 	cluster_settle(c);
 	same_daemons(c, pids);
-}
-
-/* Fills the rest of the node's disk, to the last byte. */
-static void fill_beside(struct cluster *c, int node)
-{
-	static const char zeros[65536];
-	int fd =
-		open(path("%s/ballast", c->nodes[node].data), O_WRONLY | O_CREAT | O_CLOEXEC, 0600);
-	assert_true(fd >= 0);
-	for (size_t piece = sizeof(zeros); piece > 0;)
-		if (write(fd, zeros, piece) < 0)
-			piece /= 2;
-	close(fd);
 }
 
 static int set_xattr_as_user(const char *mount)
@@ -169,7 +156,7 @@ static bool third_node_follows(void *c)
 static void fill_third_member(struct cluster *c)
 {
 	script_says(c, "echo old >$m1/kept; ctl1 move-leader n3 >/dev/null; cat $m3/kept", "old\n");
-	fill_beside(c, 2);
+	disk_fill(c->nodes[2].data);
 	await_health(c, 0, "ok, but n3 is full");
 	assert_true(wait_until(third_node_follows, c, CLUSTER_WAIT_MS));
 	script_says(c,
@@ -181,7 +168,7 @@ static void fill_third_member(struct cluster *c)
 
 static struct cluster *up_with_full_member(const char *options)
 {
-	struct cluster *c = up("size=40m", options);
+	struct cluster *c = up(40, options);
 	fill_third_member(c);
 	return c;
 }
@@ -239,7 +226,7 @@ static bool has_taken_over_twice(void *log)
 static void a_full_member_takes_its_mount_over_without_a_command(void **state)
 {
 	(void)state;
-	struct cluster *c = up("size=40m", "degraded=serial,keep_mount=5m,timeout=5m");
+	struct cluster *c = up(40, "degraded=serial,keep_mount=5m,timeout=5m");
 	/* A node whose store has never reached the disk must first catch up. A stop writes it. */
 	script_says(c, "echo first >$m3/first", "");
 	assert_int_equal(node_end(c, 2), 0);
@@ -261,9 +248,7 @@ static void a_healthy_member_restarts_beside_a_full_one(void **state)
 	cluster_require();
 	struct cluster *c = cluster_new(3, "keep_mount=5m,timeout=5m");
 	for (int i = 0; i < c->count; i++)
-		assert_int_equal(mount("tmpfs", c->nodes[i].data, "tmpfs", 0,
-				       i < 2 ? "size=4g" : "size=40m"),
-				 0);
+		disk_mount(c->nodes[i].data, i < 2 ? 4096 : 40);
 	cluster_start(c);
 	fill_third_member(c);
 	script_says(c, "ctl1 --timeout 30s move-leader n1", "leader n1\n");
@@ -278,13 +263,13 @@ static void a_healthy_member_restarts_beside_a_full_one(void **state)
 static void a_majority_of_full_disks_refuses_writes(void **state)
 {
 	(void)state;
-	struct cluster *c = up("size=40m", "allow_other");
+	struct cluster *c = up(40, "allow_other");
 	const char *m = c->nodes[0].mount;
 	assert_int_equal(file_write(path("%s/kept", m), "for all to read"), 0);
 	/* A disk that is measured while it fills can be "nearly full", and still take writes. */
 	for (int i = 1; i <= 2; i++) {
 		node_stop(c, i);
-		fill_beside(c, i);
+		disk_fill(c->nodes[i].data);
 		node_continue(c, i);
 	}
 	await_health(c, -1, "disk is nearly full: ");
@@ -299,7 +284,7 @@ static void a_majority_of_full_disks_refuses_writes(void **state)
 static void a_large_file_is_admitted_for_its_own_size(void **state)
 {
 	(void)state;
-	struct cluster *c = up("size=400m", "allow_other,timeout=30s");
+	struct cluster *c = up(400, "allow_other,timeout=30s");
 	static char data[20 << 20];
 	int status;
 	memset(data, 'a', sizeof(data));
@@ -363,12 +348,12 @@ static bool knows_small_disk(void *mount)
 static struct cluster *up_with_small_followers(int count)
 {
 	struct run_result r;
+	/* A node sets a quarter of the disk's size aside, and btrfs adds 28 MiB to that size. */
+	const int small = disk_is("btrfs") ? 24 + 28 / 4 : 24;
 	cluster_require();
 	struct cluster *c = cluster_new(3, "allow_other");
-	for (int i = 0; i < c->count; i++) {
-		const char *size = i > SMALL - count ? "size=24m" : "size=4g";
-		assert_int_equal(mount("tmpfs", c->nodes[i].data, "tmpfs", 0, size), 0);
-	}
+	for (int i = 0; i < c->count; i++)
+		disk_mount(c->nodes[i].data, i > SMALL - count ? small : 4096);
 	cluster_start(c);
 	tallyctl(c, 0, &r, "move-leader", "n1", NULL);
 	assert_int_equal(r.status, 0);
@@ -432,10 +417,16 @@ static bool third_node_is_silent(void *c)
 	       strcmp(names, "n3") == 0;
 }
 
+/* The segments grow with the size of the disk, which is larger for btrfs. */
+static uint64_t trimmed_log_bytes(void)
+{
+	return disk_is("btrfs") ? 14 << 20 : 8 << 20;
+}
+
 static bool log_is_trimmed(void *c)
 {
-	return node_number(c, 0, "wal_bytes") <= 8 << 20 &&
-	       node_number(c, 1, "wal_bytes") <= 8 << 20;
+	return node_number(c, 0, "wal_bytes") <= trimmed_log_bytes() &&
+	       node_number(c, 1, "wal_bytes") <= trimmed_log_bytes();
 }
 
 /* All disks are equal, and a snapshot does not fit beside the old store of the third node. */
@@ -443,7 +434,7 @@ static void a_member_without_room_for_a_snapshot_stops_no_writes(void **state)
 {
 	(void)state;
 	static char data[1 << 20];
-	struct cluster *c = up("size=40m", "allow_other");
+	struct cluster *c = up(disk_is("btrfs") ? 45 : 40, "allow_other");
 	char *m = c->nodes[0].mount;
 	for (int i = 0; i < 20; i++)
 		assert_int_equal(file_put(path("%s/%d", m, i), O_TRUNC, data, sizeof(data)), 0);
@@ -454,7 +445,7 @@ static void a_member_without_room_for_a_snapshot_stops_no_writes(void **state)
 	 * SENDER_IDLE_NS. This wait avoids that after the death of a leader. */
 	assert_true(wait_until(third_node_is_silent, c, CLUSTER_WAIT_MS));
 	/* Commands that apply refuses push the entries that the third node lacks out of the log. */
-	for (int i = 0; i < 200; i++) {
+	for (int i = 0; i < 300; i++) {
 		assert_int_equal(setxattr(path("%s/0", m), "user.none", data, 60000, XATTR_REPLACE),
 				 -1);
 		assert_int_equal(errno, ENODATA);
@@ -463,13 +454,13 @@ static void a_member_without_room_for_a_snapshot_stops_no_writes(void **state)
 	assert_true(wait_until(log_is_trimmed, c, SENDER_IDLE_NS / 1000000 + CLUSTER_WAIT_MS));
 	node_start(c, 2);
 	await_health(c, 2, "this node cannot catch up: ");
-	fill_beside(c, 2);
+	disk_fill(c->nodes[2].data);
 	await_health(c, 0, "ok, but n3 is full");
 	assert_int_equal(file_write(path("%s/own", c->nodes[2].mount), "own"), -ENOSPC);
 	for (int i = 0; i < 2; i++)
 		assert_int_equal(file_put(path("%s/more", m), O_TRUNC, data, sizeof(data)), 0);
 	assert_int_equal(unlink(path("%s/ballast", c->nodes[2].data)), 0);
-	assert_int_equal(mount(NULL, c->nodes[2].data, NULL, MS_REMOUNT, "size=96m"), 0);
+	disk_grow(c->nodes[2].data, 96);
 	await_health(c, -1, "ok");
 	cluster_settle(c);
 }
@@ -484,7 +475,7 @@ static bool second_log_is_trimmed(void *c)
 {
 	char bytes[32];
 	return node_field(c, 1, "wal_bytes", bytes, sizeof(bytes)) &&
-	       strtoull(bytes, NULL, 10) <= 8 << 20;
+	       strtoull(bytes, NULL, 10) <= trimmed_log_bytes();
 }
 
 /* Lets the frozen third node write to its logs, while it lags too far to get their entries. Nothing
@@ -521,7 +512,7 @@ static void logs_go_on_after_their_writes_came_within_a_snapshot(void **state)
 	cluster_require();
 	struct cluster *c = cluster_new(3, "timeout=60s");
 	for (int i = 0; i < 2; i++)
-		assert_int_equal(mount("tmpfs", c->nodes[i].data, "tmpfs", 0, "size=40m"), 0);
+		disk_mount(c->nodes[i].data, 40);
 	if (!shell_succeeds(c, "truncate -s 200M $d.img && mkfs.ext4 -q $d.img && "
 			       "mount -o loop $d.img $d && rmdir $d/lost+found")) {
 		printf("# skip: no ext4 on a loop device\n");

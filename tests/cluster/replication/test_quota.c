@@ -1,6 +1,7 @@
 /* Tests that no change takes more space than it was admitted for. It works through the mount, with
  * real quotas and disks. */
 #include "tests/lib/cluster.h"
+#include "tests/lib/disks.h"
 #include "tests/lib/files.h"
 #include "tests/lib/run.h"
 
@@ -9,7 +10,6 @@
 #include <stdio.h>
 #include <string.h>
 #include <sys/fsuid.h>
-#include <sys/mount.h>
 #include <sys/stat.h>
 #include <sys/statvfs.h>
 #include <sys/xattr.h>
@@ -22,12 +22,12 @@
 static char bytes[2 * MIB];
 
 /* Starts one node. Its mount becomes the working directory, and is writable for all users. */
-static struct cluster *up(const char *options, const char *disk)
+static struct cluster *up(const char *options, int megabytes)
 {
 	cluster_require();
 	struct cluster *c = cluster_new(1, path("allow_other,%s", options));
-	if (disk)
-		assert_int_equal(mount("tmpfs", c->nodes[0].data, "tmpfs", 0, disk), 0);
+	if (megabytes > 0)
+		disk_mount(c->nodes[0].data, megabytes);
 	cluster_start(c);
 	assert_int_equal(chdir(c->nodes[0].mount), 0);
 	assert_int_equal(chmod(".", 0777), 0);
@@ -94,7 +94,7 @@ static bool is_renamed(void *ctx)
 static void a_rename_that_the_disk_cannot_take_is_refused(void **state)
 {
 	(void)state;
-	struct cluster *c = up("timeout=5s", "size=40m");
+	struct cluster *c = up("timeout=5s", 40);
 	shell(c, "mkdir t && head -c 3800000 /dev/zero | split -b 3800 - t/");
 	shell(c, "for i in 1 2 3 4; do ctl publish t zones/$i || exit; done");
 	assert_int_equal(rename("zones", "moved"), -1);
@@ -109,7 +109,7 @@ static void a_rename_that_the_disk_cannot_take_is_refused(void **state)
 static void root_removes_hard_links_whose_history_exceeds_the_disk(void **state)
 {
 	(void)state;
-	up("timeout=10s", "size=32m");
+	up("timeout=10s", 32);
 	assert_int_equal(put_as(USER, "f", 1), 0);
 	for (int i = 0; i < 100; i++)
 		assert_int_equal(link("f", path("%d", i)), 0);
@@ -122,7 +122,7 @@ static void root_removes_hard_links_whose_history_exceeds_the_disk(void **state)
 static void attributes_count_towards_the_share(void **state)
 {
 	(void)state;
-	up("quota=2M", NULL);
+	up("quota=2M", 0);
 	int files = 0;
 	setfsuid(USER);
 	for (; files < 40; files++)
@@ -136,7 +136,7 @@ static void attributes_count_towards_the_share(void **state)
 static void a_user_is_refused_before_the_history_of_root_goes(void **state)
 {
 	(void)state;
-	struct cluster *c = up("quota=8M", NULL);
+	struct cluster *c = up("quota=8M", 0);
 	int touches = 0;
 	assert_int_equal(file_write("app", "good"), 0);
 	assert_int_equal(file_write("app", "bad"), 0);
@@ -159,7 +159,7 @@ static void a_user_is_refused_before_the_history_of_root_goes(void **state)
 static void a_user_who_works_alone_is_slowed_and_never_refused(void **state)
 {
 	(void)state;
-	struct cluster *c = up("quota=8M", NULL);
+	struct cluster *c = up("quota=8M", 0);
 	for (int i = 0; i < 100; i++) {
 		assert_int_equal(put_as(USER, "f", 300000), 0);
 		assert_within_quota(c);
@@ -169,7 +169,7 @@ static void a_user_who_works_alone_is_slowed_and_never_refused(void **state)
 static void history_that_an_unconfirmed_publish_keeps_has_a_limit(void **state)
 {
 	(void)state;
-	struct cluster *c = up("quota=8M", NULL);
+	struct cluster *c = up("quota=8M", 0);
 	shell(c, "mkdir t && echo new > t/f && ctl publish t tree --confirm 10m");
 	uint64_t published = node_number(c, 0, "revision");
 	assert_int_equal(rewrite_as(USER, "f", 100000, 200), -ENOSPC);
@@ -183,7 +183,7 @@ static void history_that_an_unconfirmed_publish_keeps_has_a_limit(void **state)
 static void deleted_files_that_are_open_count_towards_the_share(void **state)
 {
 	(void)state;
-	up("quota=8M", NULL);
+	up("quota=8M", 0);
 	int kept[16], count = 0;
 	char byte;
 	setfsuid(USER);
@@ -213,7 +213,7 @@ static uint64_t free_bytes(void)
 static void a_user_does_not_pay_for_what_only_root_keeps_open(void **state)
 {
 	(void)state;
-	up("quota=8M", NULL);
+	up("quota=8M", 0);
 	assert_int_equal(put_as(0, "lib", 2 * MIB), 0);
 	int kept = open("lib", O_RDONLY | O_CLOEXEC);
 	setfsuid(USER);
@@ -237,7 +237,7 @@ static bool is_stale(void *ctx)
 static void a_reader_cannot_fill_the_store_with_old_versions_of_root(void **state)
 {
 	(void)state;
-	up("quota=8M", NULL);
+	up("quota=8M", 0);
 	int kept[12];
 	for (int i = 0; i < 12; i++) {
 		assert_int_equal(put_as(0, "new", MIB), 0);

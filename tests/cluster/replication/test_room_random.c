@@ -5,6 +5,7 @@
  * ROOM_SECONDS is the length of both runs together, 14 by default. ROOM_SEED repeats the users'
  * choices. */
 #include "tests/lib/cluster.h"
+#include "tests/lib/disks.h"
 #include "tests/lib/files.h"
 #include "tests/lib/run.h"
 
@@ -15,7 +16,6 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/mman.h>
-#include <sys/mount.h>
 #include <sys/param.h>
 #include <sys/prctl.h>
 #include <sys/stat.h>
@@ -267,7 +267,7 @@ static void users_do_their_worst(uint64_t quota)
 	struct cluster *c = cluster_new(
 		NODES, path("allow_other,timeout=30s,quota=%llu", (unsigned long long)quota));
 	for (int i = 0; i < NODES; i++)
-		assert_int_equal(mount("tmpfs", c->nodes[i].data, "tmpfs", 0, "size=96m"), 0);
+		disk_mount(c->nodes[i].data, 96);
 	cluster_start(c);
 	start_users(c, t, users);
 	root_works(c, number_from("ROOM_SECONDS", 14) / 2.0, &most);

@@ -1,0 +1,201 @@
+/* Tests what depends on the file system of DATA: starting on a full disk, and copy-on-write. The
+ * step `disks` of `.ci/run full` runs this program with each TEST_DISK_FS (tests/lib/disks.h). */
+#include "fs/keep/keeper.h"
+#include "tests/lib/cluster.h"
+#include "tests/lib/disks.h"
+#include "tests/lib/files.h"
+#include "tests/lib/mirrors.h"
+#include "tests/lib/run.h"
+#include "tests/lib/script.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/mount.h>
+#include <unistd.h>
+
+static struct cluster *alone(int megabytes, const char *options)
+{
+	cluster_require();
+	struct cluster *c = cluster_new(1, options);
+	disk_mount(c->nodes[0].data, megabytes);
+	cluster_start(c);
+	script_says(c, "echo old >$m1/kept; cat $m1/kept", "old\n");
+	return c;
+}
+
+static void a_full_member_starts_with_its_sockets(void **state)
+{
+	(void)state;
+	struct cluster *c = alone(40, "degraded=serial,keep_mount=5m");
+	for (int round = 0; round < 4; round++) {
+		if (round % 2)
+			node_kill(c, 0);
+		else
+			assert_int_equal(node_end(c, 0), 0);
+		if (round >= 2)
+			keeper_end(c->nodes[0].data);
+		disk_fill(c->nodes[0].data);
+		node_start(c, 0);
+		script_says(c, "cat $m1/kept; ctl1 get kept; test -S $d1/keeper", NULL);
+	}
+}
+
+static void a_full_mirror_starts(void **state)
+{
+	(void)state;
+	struct cluster *c = mirrors_cluster(1, "");
+	script_says(c, "echo old >$m1/kept", "");
+	const int mirror = mirror_add(c, mirror_key_file(c, 0, "web"), "1", NULL);
+	disk_mount(c->nodes[mirror].data, 40);
+	node_start(c, mirror);
+	script_says(c, "cat $m2/kept", "old\n");
+	assert_int_equal(node_end(c, mirror), 0);
+	disk_fill(c->nodes[mirror].data);
+	node_start(c, mirror);
+	script_says(c, "cat $m2/kept; test -S $d2/ctl", "old\n");
+}
+
+/* On btrfs, which has no limit for inodes, this uses up the space for metadata. */
+static void use_up_inodes(const char *data)
+{
+	char name[512];
+	int fd = 0;
+
+	if (!getenv("TEST_DISK_FS"))
+		assert_int_equal(mount(NULL, data, NULL, MS_REMOUNT, "nr_inodes=100"), 0);
+	for (int i = 0; fd >= 0; i++) {
+		snprintf(name, sizeof(name), "%s/many/%0200d", data, i);
+		if ((fd = open(name, O_WRONLY | O_CREAT | O_CLOEXEC, 0600)) >= 0)
+			close(fd);
+	}
+	assert_int_equal(errno, ENOSPC);
+}
+
+static bool socket_exists(void *data)
+{
+	return access(path("%s/ctl", (char *)data), F_OK) == 0;
+}
+
+static void a_member_without_inodes_starts_and_gets_its_socket_later(void **state)
+{
+	(void)state;
+	struct cluster *c = alone(40, "degraded=serial");
+	char *data = c->nodes[0].data;
+	assert_int_equal(node_end(c, 0), 0);
+	script_says(c, "rm -f $d1/ctl.reserve; mkdir $d1/many", "");
+	if (disk_is("xfs") || disk_is("btrfs"))
+		disk_fill(data);
+	use_up_inodes(data);
+	snprintf(c->nodes[0].options, sizeof(c->nodes[0].options), "keep_mount=5m");
+	node_start(c, 0);
+	script_says(c, "cat $m1/kept; rm -rf $d1/ballast $d1/many", "old\n");
+	assert_true(wait_until(socket_exists, data, CLUSTER_WAIT_MS));
+	script_says(c, "ctl1 get kept", NULL);
+}
+
+/* Defines `cow DIR`, which prints the files of the log and the store that are copy-on-write. */
+#define COW                                                                                        \
+	"cow() { lsattr $1/store/data.mdb $(find $1 -name '*.wal') >flags &&"                      \
+	"  awk '$1 !~ /C/' flags; }\n"
+
+static void on_btrfs_new_data_is_not_copy_on_write(void **state)
+{
+	(void)state;
+	disk_require("btrfs");
+	struct cluster *c = alone(200, NULL);
+	script_says(c,
+		    COW "cow $d1; ctl1 doctor >said || :; ! grep copy-on-write said || exit\n"
+			"mkdir $d1/other; chattr -C $d1/other; chattr +c $d1/other\n"
+			"ctl1 backup saved >/dev/null\n"
+			"$ctl snapshot restore saved $d1/other/new >/dev/null; cow $d1/other/new",
+		    "");
+}
+
+/* Writes new files until the disk is full. Returns their number. */
+static int fill_store(const char *mount, char prefix)
+{
+	static char data[1 << 20];
+
+	for (int i = 0;; i++) {
+		noise_fill(data, sizeof(data), (uint64_t)(prefix * 1000 + i));
+		int rc = file_put(path("%s/%c%d", mount, prefix, i), O_TRUNC, data, sizeof(data));
+		if (rc == -ENOSPC)
+			return i;
+		assert_int_equal(rc, 0);
+	}
+}
+
+static bool saves_large_file(void *mount)
+{
+	static char data[4 << 20];
+
+	return file_put(path("%s/large", (char *)mount), O_TRUNC, data, sizeof(data)) == 0;
+}
+
+static void files_come_and_go(struct cluster *c)
+{
+	for (int round = 0; round < 2; round++) {
+		note("%d files fit", fill_store(c->nodes[0].mount, (char)('c' + round)));
+		script_says(c, "rm -f $m1/[cd]*", "");
+		assert_true(wait_until(saves_large_file, c->nodes[0].mount, 2 * CLUSTER_WAIT_MS));
+	}
+}
+
+static void on_btrfs_old_data_stays_writable_and_doctor_converts_it(void **state)
+{
+	(void)state;
+	disk_require("btrfs");
+	struct cluster *c = alone(200, "timeout=15s");
+	assert_int_equal(node_end(c, 0), 0);
+	script_says(c,
+		    "cd $d1; chattr -C . store wal; for f in store/data.mdb wal/*.wal; do\n"
+		    "cat $f >new; mv new $f; done",
+		    "");
+	node_start(c, 0);
+	script_says(c, "ctl1 doctor >said || :; grep -c 'is copy-on-write' said", "1\n");
+	fill_store(c->nodes[0].mount, 'b');
+	script_says(c, "rm -f $m1/b*[0-5]", "");
+	assert_true(wait_until(saves_large_file, c->nodes[0].mount, 2 * CLUSTER_WAIT_MS));
+	files_come_and_go(c);
+	assert_int_equal(node_end(c, 0), 0);
+	disk_grow(c->nodes[0].data, 500);
+	script_says(c, SCRIPT_REMEDY COW "(remedy 'stop the node, run `'); cow $d1", "");
+	node_start(c, 0);
+	script_says(c, "cat $m1/kept", "old\n");
+}
+
+/* The free pages of LMDB stay in the snapshot, so each of them needs a new block. */
+static void on_btrfs_a_store_stays_writable_next_to_its_snapshot(void **state)
+{
+	(void)state;
+	disk_require("btrfs");
+	struct cluster *c = alone(200, "timeout=15s");
+	script_says(c,
+		    "for i in $(seq 90); do head -c 1M /dev/urandom >$m1/b$i; done\n"
+		    "rm $m1/b*[0-5]; ctl1 compact now >/dev/null",
+		    "");
+	cluster_settle(c);
+	script_says(c,
+		    "mount $(losetup -nO NAME -j $d1.img) $d1.top\n"
+		    "btrfs -q subvolume snapshot $d1.top $d1.top/snapshot; umount $d1.top\n"
+		    "ctl1 doctor >said || :; grep -c 'shares blocks with a snapshot' said",
+		    "1\n");
+	files_come_and_go(c);
+}
+
+int main(void)
+{
+#define STORY(f) cmocka_unit_test_teardown(f, cluster_teardown)
+	const struct CMUnitTest tests[] = {
+		STORY(a_full_member_starts_with_its_sockets),
+		STORY(a_full_mirror_starts),
+		STORY(a_member_without_inodes_starts_and_gets_its_socket_later),
+		STORY(on_btrfs_new_data_is_not_copy_on_write),
+		STORY(on_btrfs_old_data_stays_writable_and_doctor_converts_it),
+		STORY(on_btrfs_a_store_stays_writable_next_to_its_snapshot),
+	};
+	return cmocka_run_group_tests(tests, NULL, NULL);
+}
