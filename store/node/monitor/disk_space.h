@@ -143,8 +143,8 @@ struct disk_monitor {
 	 * measurement of the last second. An item is 0 if the disks allowed more than quota=. */
 	uint64_t capacities[DISK_MEASUREMENTS];
 	uint32_t measurements;
-	/* The recent maximum of the live data. If the limit for history followed the live data down,
-	 * an accidental `rm -r` would delete the history that undoes it. */
+	/* The recent maximum of the live data. If the limit for history followed the live data
+	 * down, an accidental `rm -r` would delete the history that undoes it. */
 	uint64_t live_peak;
 	/* The bytes that the Raft log may still take before the next measurement. */
 	uint64_t log_growth_left;

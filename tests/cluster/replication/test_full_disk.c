@@ -212,6 +212,29 @@ static void a_full_member_that_lags_is_not_asked_to_lead(void **state)
 	script_says(c, "ctl1 --timeout 30s move-leader n3", "leader n3\n");
 }
 
+/* A client that stays with a full member would never learn of another change. */
+static void clients_leave_a_full_member(void **state)
+{
+	(void)state;
+	const int port = free_port();
+	cluster_require();
+	struct cluster *c = cluster_new(3, "timeout=30s");
+	for (int i = 0; i < c->count; i++)
+		disk_mount(c->nodes[i].data, 40);
+	snprintf(c->nodes[2].options, sizeof(c->nodes[2].options), "etcd=127.0.0.1:%d,etcd_tls=off",
+		 port);
+	cluster_start(c);
+	fill_third_member(c);
+	script_refuses(c, "cat $m3/kept", 1, "No space left");
+	script_says(c,
+		    path("curl -s --noproxy '*' -m 10 -H 'Grpc-Metadata-Hasleader: true' \\\n"
+			 "  -d '{\"create_request\":{\"key\":\"YQ==\"}}' 127.0.0.1:%d/v3/watch |\n"
+			 "  grep -c 'no leader'\n"
+			 "$ctl --timeout 30s --endpoints $d3,$d1 get kept",
+			 port),
+		    "1\nnew\n");
+}
+
 static bool has_taken_over_twice(void *log)
 {
 	struct run_result r;
@@ -547,6 +570,7 @@ int main(void)
 		STORY(a_full_member_fails_only_its_own_calls),
 		STORY(a_full_member_reads_serially_deletes_nothing_and_votes),
 		STORY(a_full_member_that_lags_is_not_asked_to_lead),
+		STORY(clients_leave_a_full_member),
 		STORY(a_full_member_takes_its_mount_over_without_a_command),
 		STORY(a_healthy_member_restarts_beside_a_full_one),
 		STORY(a_majority_of_full_disks_refuses_writes),

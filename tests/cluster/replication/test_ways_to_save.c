@@ -1,6 +1,7 @@
 /* Tries the ordinary ways to save a file (ways_to_save.sh) in each state that can refuse a save.
  * Exit status 0 must mean that the file is saved, and a failure must leave the old content. */
 #include "tests/lib/cluster.h"
+#include "tests/lib/disks.h"
 #include "tests/lib/files.h"
 #include "tests/lib/run.h"
 #include "tests/lib/script.h"
@@ -8,7 +9,6 @@
 #include <limits.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/mount.h>
 
 static struct cluster *c;
 
@@ -25,7 +25,7 @@ static void up(int members, const char *options)
 	cluster_require();
 	c = cluster_new(members, options);
 	for (int i = 0; i < c->count; i++)
-		assert_int_equal(mount("tmpfs", c->nodes[i].data, "tmpfs", 0, "size=40m"), 0);
+		disk_mount(c->nodes[i].data, 40);
 	cluster_start(c);
 	says("prepare; ctl1 move-leader n1 >/dev/null", "");
 	cluster_settle(c);
@@ -54,7 +54,7 @@ static void await_health(int node, const char *words)
 static void fill(int node)
 {
 	node_stop(c, node);
-	says(path("! cat /dev/zero >$d%d/ballast 2>/dev/null", node + 1), "");
+	disk_fill(c->nodes[node].data);
 	node_continue(c, node);
 }
 
