@@ -63,8 +63,6 @@ void store_await_held_saves(struct store *s, struct store_op *op);
 bool store_cut_off(struct store *s);
 /* Returns whether this node is cut off, or its disk has stalled or failed. */
 bool store_cannot_follow(struct store *s);
-/* Returns whether the quorum has been lost for timeout=, so that commands fail without a wait. */
-bool store_timed_out(struct store *s);
 /* Returns the index of the last log entry that this node has received. A mirror returns 0. */
 uint64_t store_log_last(struct store *s);
 /* Proposes a copy of a command, and calls op->done once this node has applied it. The store sets

@@ -169,9 +169,6 @@ static int write_to_buffer(fuse_req_t req, struct handle *h, const struct fuse_f
 		append = false;
 		*at = end;
 	}
-	/* The close would fail and drop the save. A stream's bytes are kept, and sent later. */
-	if (!error && h->replaces && store_timed_out(fs->store))
-		error = -ETIMEDOUT;
 	if (!error)
 		error = file->writepage && locks_lost(fs, h)
 				? -EIO

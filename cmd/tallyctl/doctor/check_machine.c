@@ -168,7 +168,7 @@ static void check_copy_on_write(struct findings *f, const struct node_config *c)
 				data, c->mirror ? "" : " wal/*.wal");
 	else if (reason == COW_SHARED)
 		findings_remedy(f, "delete those snapshots or copies, and exclude this directory "
-				   "from new ones; use `tallyctl backup` instead");
+				   "from new ones; use `tallyctl backup FILE`");
 	else
 		findings_remedy(f, "keep free space on this disk, or move the directory to ext4, "
 				   "XFS or btrfs");

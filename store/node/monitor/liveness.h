@@ -45,9 +45,8 @@ void liveness_members_text(const struct members *m, const struct raft_status *st
 struct liveness {
 	struct liveness_table heard;
 	struct quorum_check reach;
-	/* Any thread may read these two. */
-	atomic_bool timed_out; /* No majority has been heard from for the duration of timeout=. */
-	atomic_bool cut_off;   /* The result of store_cut_off. */
+	bool timed_out;      /* No majority has been heard from for the duration of timeout=. */
+	atomic_bool cut_off; /* The result of store_cut_off. Any thread may read it. */
 };
 
 #endif

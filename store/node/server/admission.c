@@ -122,8 +122,8 @@ static bool disks_have_space(const struct admission *a, uint64_t bytes, uint64_t
  * majority's disks have no space for them. */
 static int admit_disk_space(struct admission *a, const struct command *c, uint64_t bytes)
 {
-	/* A small save has passed disks_have_space at write(2). The estimates there vary, and a shell
-	 * would ignore an error now. So only a user's save that really does not fit is refused. */
+	/* A small save has passed disks_have_space at write(2), whose estimates vary. A shell would
+	 * ignore an error now, so only a user's save that really does not fit is refused. */
 	const bool fits =
 		c->type == COMMAND_WRITE && bytes <= REPLACEMENT_BYTES
 			? c->uid == 0 || bytes <= atomic_load(&a->disks->spare)

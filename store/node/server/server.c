@@ -660,11 +660,6 @@ bool store_cannot_follow(struct store *s)
 	       atomic_load(&s->health.disk_error) != 0;
 }
 
-bool store_timed_out(struct store *s)
-{
-	return atomic_load(&s->monitors.liveness.timed_out);
-}
-
 uint64_t store_log_last(struct store *s)
 {
 	return atomic_load(&s->loop.log_last);

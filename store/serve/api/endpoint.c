@@ -542,7 +542,7 @@ static void *endpoint_run(void *ctx)
 
 	while (!stopping || !LIST_EMPTY(&e->pending)) {
 		if (e->bind_ns && clock_mono_ns() >= e->bind_ns && listen_local(e) == 0)
-			log_info("the socket for tallyctl now exists");
+			log_info("the control socket has been created");
 		struct pollfd fds[1 + LISTENERS_MAX] = {{.fd = e->wake_fd, .events = POLLIN}};
 		for (unsigned i = 0; i < e->listeners_count; i++)
 			fds[1 + i] =
@@ -590,7 +590,7 @@ static int bind_local(struct endpoint *e, const char *data_dir, struct error *wh
 		datadir_reserve_sockets(data_dir);
 	}
 	if (rc == -ENOSPC || rc == -EDQUOT)
-		log_warn("cannot create %s/ctl: %s; tallyctl can't reach this node there until you "
+		log_warn("cannot create %s/ctl: %s; local commands can't reach this node until you "
 			 "free some space",
 			 data_dir, strerror(-rc));
 	else if (rc)

@@ -165,17 +165,11 @@ static void without_a_quorum(void **state)
 {
 	(void)state;
 	up(2, "timeout=1s,degraded=serial");
-	says("mkfifo gate; echo old >$m1/slow\n"
-	     "bash -c '{ touch opened; read <gate; echo new; } >$0; echo $? >slow' $m1/slow "
-	     ">/dev/null 2>&1 &\n"
-	     "until [ -e opened ]; do sleep 0.05; done",
-	     "");
 	node_kill(c, 1);
 	await_health(0, "no leader");
-	says("try_all $m1; echo >gate; until [ -s slow ]; do sleep 0.05; done; cat slow", "1\n");
+	says("try_all $m1; accepted", "\n");
 	node_start(c, 1);
 	judge("no quorum", "");
-	says("cat $m1/slow", "old\n");
 }
 
 int main(void)
