@@ -162,9 +162,11 @@ static void check_copy_on_write(struct findings *f, const struct node_config *c)
 					  : "is copy-on-write");
 	if (reason == COW_FLAG)
 		findings_remedy(f,
-				"stop the node, run `cd %s && chattr +C . && for f in "
+				"make space for a copy of the store, stop the node, run `cd %s && "
+				"chattr +C . && for f in "
 				"store/data.mdb%s; do cp -p --reflink=never $f node.new && sync "
-				"node.new && mv node.new $f || break; done`, and start it again",
+				"node.new && mv node.new $f || { rm -f node.new; break; }; done`, "
+				"and start it again",
 				data, c->mirror ? "" : " wal/*.wal");
 	else if (reason == COW_SHARED)
 		findings_remedy(f, "delete those snapshots or copies, and exclude this directory "

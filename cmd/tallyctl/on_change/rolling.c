@@ -49,13 +49,6 @@ static bool rolling_is(const struct rolling *r, uint8_t kind, uint64_t id)
 	return id == rolling_id(r, kind, (uint32_t)id);
 }
 
-/* The lease `id` records the newest revision that a failed run saw. Returns how far that is ahead
- * of `revision`. The 32 bits wrap around. */
-static int32_t rolling_stop_ahead(uint64_t id, uint64_t revision)
-{
-	return (int32_t)(uint32_t)(id - revision);
-}
-
 static uint64_t rolling_suspect_id(const struct rolling *r, const char *name)
 {
 	return rolling_id(r, KIND_SUSPECT, crc32c(0, name, strlen(name)));
@@ -102,7 +95,8 @@ static bool rolling_read(struct rolling *r, struct rolling_state *out)
 		uint64_t id = reader_u64(&ids);
 		if (rolling_is(r, KIND_TURN, id))
 			out->taken |= !r->turn || id != keepalive_lease(r->turn);
-		else if (rolling_is(r, KIND_STOP, id) && rolling_stop_ahead(id, r->revision) >= 0)
+		else if (rolling_is(r, KIND_STOP, id) &&
+			 rolling_stop_revision(id, call.response.revision) >= r->revision)
 			out->stop = id;
 		else if (rolling_is(r, KIND_SUSPECT, id))
 			out->suspect = id;
@@ -193,7 +187,8 @@ static bool rolling_revoke_all(struct rolling *r, uint8_t kind)
 	while (done && reader_left(&ids) >= sizeof(uint64_t)) {
 		uint64_t id = reader_u64(&ids);
 		if (rolling_is(r, kind, id) &&
-		    (kind != KIND_STOP || rolling_stop_ahead(id, r->seen) <= 0))
+		    (kind != KIND_STOP ||
+		     rolling_stop_revision(id, call.response.revision) <= r->seen))
 			done = rolling_set(r, id, false);
 	}
 	client_call_done(&call);

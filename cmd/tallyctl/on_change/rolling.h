@@ -65,4 +65,12 @@ bool rolling_record_stop(struct rolling *r, uint64_t seen);
 void rolling_lift_stop(struct rolling *r);
 void rolling_end_turn(struct rolling *r);
 
+/* Returns the newest revision that a failed run saw. Its lease `id` has only the lower 32 bits, so
+ * the others come from `now`, the cluster's current revision. The last change of the watched path
+ * would not do, because it can lie before the leap of a restore. */
+static inline uint64_t rolling_stop_revision(uint64_t id, uint64_t now)
+{
+	return now + (uint64_t)(int64_t)(int32_t)(uint32_t)(id - now);
+}
+
 #endif

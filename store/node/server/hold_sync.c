@@ -480,7 +480,8 @@ static bool hold_sync_tick(struct hold_sync *s, struct hold_entry *h, bool leads
 	h->waited = h->wanted > h->answered ? h->waited + 1 : 0;
 	if (orphan)
 		return h->age % URGENT_TICKS == 1;
-	if (!leads && !own)
+	/* Members of 0.6.0 relay nothing, so next to them a reader would wait for the writer. */
+	if (!leads && !own && h->command.format8)
 		h->waited = MIN(h->waited, RELAY_TICKS);
 	return h->waited > (h->urgent ? URGENT_TICKS : PATIENT_TICKS);
 }

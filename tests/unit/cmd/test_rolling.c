@@ -1,0 +1,28 @@
+/* Tests how the stop of a rollout is compared with revisions. */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+#include <cmocka.h>
+
+#include "cmd/tallyctl/on_change/rolling.h"
+
+#define TAG (UINT64_C(0x715534a1) << 32)
+
+static void a_stop_keeps_its_revision_after_a_leap(void **state)
+{
+	const uint64_t leap = UINT64_C(0x663f980000000);
+
+	(void)state;
+	assert_int_equal(rolling_stop_revision(TAG | 7, 9), 7);
+	assert_int_equal(rolling_stop_revision(TAG | (uint32_t)leap, leap + 5), leap);
+	assert_int_equal(rolling_stop_revision(TAG | (uint32_t)leap, leap - 1), leap);
+}
+
+int main(void)
+{
+	const struct CMUnitTest tests[] = {
+		cmocka_unit_test(a_stop_keeps_its_revision_after_a_leap),
+	};
+	return cmocka_run_group_tests(tests, NULL, NULL);
+}
