@@ -45,6 +45,14 @@ static void keep_config(struct store *s, const struct store_config *config)
 	s->config.listen = keep_string(s, 2, config->listen);
 }
 
+static uint32_t store_segment_bytes(const struct store *s)
+{
+	struct statvfs disk;
+	return statvfs(s->config.data, &disk) == 0
+		       ? disk_segment_bytes(disk.f_blocks * disk.f_frsize)
+		       : WAL_SEGMENT_BYTES;
+}
+
 static int open_log(struct store *s, struct error *why)
 {
 	char dir[4200];
@@ -52,9 +60,7 @@ static int open_log(struct store *s, struct error *why)
 	struct wal_config config = {
 		.dir = dir, .cluster_id = s->identity.cluster_id, .node_id = s->identity.id};
 	config.boot_random = (uint32_t)random_nonzero() | 1;
-	struct statvfs disk;
-	if (statvfs(s->config.data, &disk) == 0)
-		config.segment_bytes = disk_segment_bytes(disk.f_blocks * disk.f_frsize);
+	config.segment_bytes = store_segment_bytes(s);
 	int rc = wal_open(&config, &s->wal, why);
 	s->unreadable = rc == -EBADMSG;
 	if (rc == 0)
@@ -314,6 +320,7 @@ int store_start_replica(struct store *s, struct error *why)
 							   .cluster_id = s->identity.cluster_id,
 							   .epoch = s->epoch,
 							   .bytes_per_s = s->config.snapshot_rate,
+							   .segment_bytes = store_segment_bytes(s),
 							   .ctx = s,
 							   .wake = wake});
 	s->applier = applier_start(s->mvcc, s->apply, s->pending, s->identity.id, s->epoch,

@@ -98,22 +98,23 @@ static int64_t patience_ns(const struct receiver *k)
 	return MIN(MAX(2 * k->chunk_ns, RECEIVER_AGAIN_NS), RECEIVER_AGAIN_NS_MAX);
 }
 
-/* Estimates how many bytes the disk lacks for the snapshot that was last offered. */
-static uint64_t lacking_bytes(const struct receiver *k)
+/* Returns how many bytes the disk lacks for `bytes` of a snapshot, and for a log segment. */
+static uint64_t lacking_bytes(const struct receiver *k, uint64_t bytes)
 {
+	const uint64_t needed = bytes + k->config.segment_bytes;
 	struct statvfs disk;
 	if (statvfs(k->config.data, &disk) != 0)
 		return 0;
 	bool no_inodes = disk.f_files > 0 && disk.f_favail == 0;
 	uint64_t room = no_inodes ? 0 : (uint64_t)disk.f_bavail * disk.f_frsize;
-	return k->manifest.bytes - MIN(room, k->manifest.bytes);
+	return needed - MIN(room, needed);
 }
 
 /* Each attempt without room fills the disk for other programs. But the size of a snapshot is only
  * an estimate, so another attempt is due once half of the lacking room is there. */
 static bool still_lacks_room(struct receiver *k)
 {
-	if (k->lacked_bytes > 0 && lacking_bytes(k) <= k->lacked_bytes / 2)
+	if (k->lacked_bytes > 0 && lacking_bytes(k, k->manifest.bytes) <= k->lacked_bytes / 2)
 		k->lacked_bytes = 0;
 	return k->lacked_bytes > 0;
 }
@@ -155,7 +156,7 @@ static void fail_transfer(struct receiver *k, int error)
 	receiver_log(k, "a snapshot could not be taken: %s", k->why.text[0] ? k->why.text : what);
 	k->stuck_at = k->callbacks.applied(k->callbacks.ctx) + 1;
 	discard_transfer(k, TRANSFER_FAILED);
-	k->lacked_bytes = error == -EBADMSG ? 0 : lacking_bytes(k);
+	k->lacked_bytes = error == -EBADMSG ? 0 : lacking_bytes(k, k->manifest.bytes);
 }
 
 /* Checks that the state machine can load its in-memory tables from the received store. A failure
@@ -196,6 +197,9 @@ static void hand_over(struct receiver *k)
 static void complete_transfer(struct receiver *k, uint32_t sum)
 {
 	int rc = mvcc_load_finish(k->load, sum);
+	/* Once the snapshot is handed over, the log would wait for that space forever. */
+	if (rc == 0 && lacking_bytes(k, 0) > 0)
+		rc = -ENOSPC;
 	if (rc < 0)
 		fail_transfer(k, rc);
 	else

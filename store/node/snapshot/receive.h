@@ -30,7 +30,9 @@ struct receiver_config {
 	const char *data;
 	uint64_t cluster_id;
 	uint64_t map_bytes; /* The size of LMDB's memory map, as for mvcc_open. */
-	bool no_sync;       /* If true, nothing is synced to disk. Only tests set this. */
+	/* The space that must stay free, because installing a snapshot begins a new log segment. */
+	uint64_t segment_bytes;
+	bool no_sync; /* If true, nothing is synced to disk. Only tests set this. */
 };
 
 struct receiver_callbacks {

@@ -251,7 +251,9 @@ struct snapshots *snapshots_start(const struct snapshots_config *config)
 {
 	struct sender_callbacks sender = {NULL, on_send, on_over, on_damaged};
 	struct receiver_callbacks receiver = {NULL, on_send, on_applied, on_ready, on_log};
-	struct receiver_config into = {.data = config->data, .cluster_id = config->cluster_id};
+	struct receiver_config into = {.data = config->data,
+				       .cluster_id = config->cluster_id,
+				       .segment_bytes = config->segment_bytes};
 	pthread_condattr_t attr;
 	struct snapshots *t = xcalloc(1, sizeof(*t));
 	t->config = *config;

@@ -16,7 +16,8 @@ struct snapshots_config {
 	const char *data; /* The path of the data directory, borrowed while the thread runs. */
 	uint64_t cluster_id;
 	uint64_t epoch;
-	uint64_t bytes_per_s; /* The rate limit for sending, or 0 for none. */
+	uint64_t bytes_per_s;   /* The rate limit for sending, or 0 for none. */
+	uint64_t segment_bytes; /* See struct receiver_config. */
 	void *ctx;
 	/* Tells the replica loop that the snapshot thread has output, which the loop fetches with
 	 * snapshots_deliver. Any thread may call this callback. */

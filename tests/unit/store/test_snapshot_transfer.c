@@ -47,6 +47,7 @@ struct world {
 	uint64_t chunk_bytes;
 	int outcome; /* The outcome in the receiver's last TRANSFER_OVER, or -1 for none. */
 	uint64_t seed;
+	uint64_t segment_bytes; /* See struct receiver_config. */
 	char said[700];
 	/* Tampers with the sender's frames. */
 	void (*meddle)(struct world *w, struct transfer_frame *f);
@@ -151,8 +152,11 @@ static void start_sink(struct world *w)
 {
 	const struct receiver_callbacks ports = {w, sink_sends, sink_applied, sink_is_ready,
 						 sink_says};
-	const struct receiver_config config = {
-		.data = w->data, .cluster_id = CLUSTER, .map_bytes = 1 << 28, .no_sync = true};
+	const struct receiver_config config = {.data = w->data,
+					       .cluster_id = CLUSTER,
+					       .map_bytes = 1 << 28,
+					       .segment_bytes = w->segment_bytes,
+					       .no_sync = true};
 	w->sink = receiver_new(&config, &ports);
 }
 
@@ -635,6 +639,18 @@ static void a_slow_line_is_not_filled_with_duplicates(void **state)
 	assert_in_range(w->chunks, 12, 24);
 }
 
+static void a_snapshot_that_leaves_no_space_for_the_log_is_refused(void **state)
+{
+	struct world *w = world_of(state);
+	stop_sink(w);
+	w->segment_bytes = UINT64_MAX / 2;
+	start_sink(w);
+	sender_want(w->source, SINK);
+	run_ms(w, 3000);
+	assert_null(w->ready);
+	assert_int_equal(w->outcome, TRANSFER_FAILED);
+}
+
 static void offers_slow_down_until_the_member_has_room(void **state)
 {
 	struct world *w = world_of(state);
@@ -758,6 +774,7 @@ int main(void)
 		story(a_second_one_has_to_wait_until_the_first_is_taken),
 		story(a_busy_member_is_offered_a_fresh_one_later),
 		story(a_slow_line_is_not_filled_with_duplicates),
+		story(a_snapshot_that_leaves_no_space_for_the_log_is_refused),
 		story(offers_slow_down_until_the_member_has_room),
 		story(only_so_many_are_sent_at_once),
 		story(when_leadership_goes_what_nobody_pulls_goes_and_the_rest_goes_on),
