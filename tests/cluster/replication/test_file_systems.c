@@ -172,7 +172,8 @@ static void on_btrfs_a_store_stays_writable_next_to_its_snapshot(void **state)
 {
 	(void)state;
 	disk_require("btrfs");
-	struct cluster *c = alone(200, "timeout=15s");
+	/* btrfs frees only whole extents, so each round can cost some 10 MiB for good. */
+	struct cluster *c = alone(240, "timeout=15s");
 	script_says(c,
 		    "for i in $(seq 90); do head -c 1M /dev/urandom >$m1/b$i; done\n"
 		    "rm $m1/b*[0-5]; ctl1 compact now >/dev/null",

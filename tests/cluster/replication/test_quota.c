@@ -109,7 +109,8 @@ static void a_rename_that_the_disk_cannot_take_is_refused(void **state)
 static void root_removes_hard_links_whose_history_exceeds_the_disk(void **state)
 {
 	(void)state;
-	up("timeout=10s", 32);
+	/* btrfs takes some 12 MiB for metadata, and the log's share grows with the disk's size. */
+	up("timeout=10s", disk_is("btrfs") ? 48 : 32);
 	assert_int_equal(put_as(USER, "f", 1), 0);
 	for (int i = 0; i < 100; i++)
 		assert_int_equal(link("f", path("%d", i)), 0);

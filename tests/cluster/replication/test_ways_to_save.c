@@ -63,7 +63,8 @@ static void judge(const char *state, const char *broken)
 {
 	struct run_result r;
 
-	says("rm -f $d1/ballast ${d2:-$d1}/ballast ${d3:-$d1}/ballast", "");
+	/* btrfs reports freed space only after a commit. */
+	says("for d in $d1 ${d2:-} ${d3:-}; do rm -f $d/ballast; sync -f $d; done", "");
 	for (int i = 0; i < c->count; i++)
 		await_health(i, "ok");
 	cluster_settle(c);

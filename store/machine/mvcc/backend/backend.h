@@ -113,7 +113,8 @@ struct removal {
 	 * the deletions. If it is empty, the position in LMDB stays unchanged. */
 	struct span progress;
 };
-/* Tries to allocate `bytes` beyond the end of the file, if less than half of that is left. */
+/* Tries to allocate `bytes` beyond the end of the file, if less than half of that is left. Frees
+ * what the file system has allocated in addition. Only the thread that commits may call it. */
 void backend_allocate_ahead(struct backend *b, uint64_t bytes);
 /* Deletes records and blocks atomically. Returns -EAGAIN if the disk is full, like
  * backend_commit. */

@@ -14,6 +14,8 @@
 /* The disk counts as full below this much free space, because one transaction can need that
  * much. */
 #define FULL_BYTES (UINT64_C(64) << 20)
+/* A file may have this much beyond its end without being trimmed, as for its list of extents. */
+#define AHEAD_SLACK_BYTES (1 << 20)
 
 static int lmdb_put(MDB_txn *txn, MDB_dbi dbi, const void *key, size_t key_size, struct span value)
 {
@@ -210,8 +212,14 @@ void backend_allocate_ahead(struct backend *b, uint64_t bytes)
 {
 	struct stat st;
 	int fd;
-	if (bytes > 0 && mdb_env_get_fd(b->env, &fd) == 0 && fstat(fd, &st) == 0 &&
-	    st.st_blocks * 512 < st.st_size + (off_t)bytes / 2)
+	if (bytes == 0 || mdb_env_get_fd(b->env, &fd) != 0 || fstat(fd, &st) != 0)
+		return;
+	const off_t ahead = st.st_blocks * 512 - st.st_size;
+	/* XFS allocates up to the file's size beyond its end, which can be all of a small disk. The
+	 * node would then count as full. A truncation to the same size frees that space. */
+	const bool trimmed =
+		ahead > (off_t)bytes + AHEAD_SLACK_BYTES && ftruncate(fd, st.st_size) == 0;
+	if (trimmed || ahead < (off_t)bytes / 2)
 		fallocate(fd, FALLOC_FL_KEEP_SIZE, st.st_size, (off_t)bytes);
 }
 
