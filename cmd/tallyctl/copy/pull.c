@@ -133,9 +133,10 @@ static void follow_publish(struct follower *f, struct copy *c, struct copy_pass 
 		c->self_edits++;
 		copy_save(c);
 	}
-	if (status == CTL_REFUSED && look->outcome == COPY_DRIFT && request.message[0])
+	if (status == CTL_REFUSED && look->outcome == COPY_DRIFT)
 		snprintf(look->message, sizeof(look->message), "not published: %.490s",
-			 request.message);
+			 request.message[0] ? request.message
+					    : "the node has refused it; see the service's journal");
 	if (status == CTL_DONE && request.count > 0)
 		look->outcome = COPY_PENDING;
 	/* After an outage, the next look tries again. */

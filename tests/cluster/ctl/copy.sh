@@ -699,6 +699,14 @@ taken_secret() {
 	grep gone $m1/app/.tallyfs-owners~
 }
 
+# The node refuses an edit that is larger than its quota.
+refused_by_the_node() {
+	two_files
+	follow --edits publish
+	head -c 2M /dev/zero >$copy/conf
+	soon eval "ctl1 status | grep -q 'not published: the node'"
+}
+
 # The rollback of a published file can't be recorded. That must not reload the service again.
 full_state() {
 	mkdir state

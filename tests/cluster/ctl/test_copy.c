@@ -6,7 +6,7 @@
 #include <stdlib.h>
 #include <unistd.h>
 
-static void story(int members, const char *call, const char *out)
+static void story_with(int members, const char *options, const char *call, const char *out)
 {
 	char file[PATH_MAX], script[PATH_MAX + 64];
 
@@ -15,7 +15,12 @@ static void story(int members, const char *call, const char *out)
 		skip();
 	assert_non_null(realpath("tests/cluster/ctl/copy.sh", file));
 	snprintf(script, sizeof(script), ". '%s'; %s", file, call);
-	script_says(cluster_up(members, NULL), script, out);
+	script_says(cluster_up(members, options), script, out);
+}
+
+static void story(int members, const char *call, const char *out)
+{
+	story_with(members, NULL, call, out);
 }
 
 static void a_kill_at_each_sync_leaves_the_old_or_the_new_tree(void **state)
@@ -232,6 +237,12 @@ static void a_revert_loads_only_the_last_good_files(void **state)
 	story(1, "revert_after_publish", "good good\n");
 }
 
+static void status_says_that_the_node_has_refused_an_edit(void **state)
+{
+	(void)state;
+	story_with(1, "quota=1M", "refused_by_the_node", "");
+}
+
 static void a_full_state_causes_no_second_reload(void **state)
 {
 	(void)state;
@@ -358,6 +369,7 @@ static const struct CMUnitTest tests[] = {
 	cmocka_unit_test_teardown(a_unit_that_a_draft_has_stopped_is_started_again,
 				  cluster_teardown),
 	cmocka_unit_test_teardown(a_revert_loads_only_the_last_good_files, cluster_teardown),
+	cmocka_unit_test_teardown(status_says_that_the_node_has_refused_an_edit, cluster_teardown),
 	cmocka_unit_test_teardown(a_full_state_causes_no_second_reload, cluster_teardown),
 	cmocka_unit_test_teardown(a_test_that_writes_a_file_is_not_repeated_forever,
 				  cluster_teardown),
