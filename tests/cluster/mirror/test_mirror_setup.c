@@ -392,10 +392,10 @@ static void a_mirror_outlives_all_members_that_it_was_given(void **state)
 		  "stop web.data; echo 3 >two/f; . web.conf/web.conf\n"
 		  "${ctl%%ctl}fs $DATA $MOUNTPOINT -o $OPTIONS; soon 'grep -x 3 web/f'\n"
 		  "stop web.data; rm web.data/upstreams; echo 4 >two/f\n"
-		  "enter web join $(on two token --mirror web | cut -d' ' -f3) >/dev/null; cat "
-		  "web/f",
+		  "enter web join $(on two token --mirror web | cut -d' ' -f3) >/dev/null\n"
+		  "soon 'grep -x 4 web/f'",
 		  free_port(), free_port()),
-	     "4\n");
+	     "");
 }
 
 static void join_mends_a_mirror_only_if_its_cluster_is_gone(void **state)
