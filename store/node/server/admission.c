@@ -84,12 +84,15 @@ static uint64_t replacement_bytes(const struct admission *a, uint32_t uid)
 	return uid == 0 && atomic_load(&a->replacements) > 0 ? REPLACEMENT_BYTES : 0;
 }
 
-/* The count need not be exact if commands are submitted at the same moment. */
+/* Only deletions on full disks count, or an old one would let a later outage admit saves. The count
+ * need not be exact if commands are submitted at the same moment. */
 static void count_replacements(struct admission *a, const struct command *c, uint64_t bytes)
 {
 	const uint32_t count = atomic_load(&a->replacements);
 
-	if (c->uid == 0 && c->type == COMMAND_UNLINK && count < REPLACEMENTS_MAX)
+	if (atomic_load(&a->disks->spare) >= REPLACEMENT_BYTES)
+		atomic_store(&a->replacements, 0);
+	else if (c->uid == 0 && c->type == COMMAND_UNLINK && count < REPLACEMENTS_MAX)
 		atomic_store(&a->replacements, count + 1);
 	else if (c->uid == 0 && c->type == COMMAND_WRITE && c->key.size > 0 && bytes > 0 &&
 		 count > 0)

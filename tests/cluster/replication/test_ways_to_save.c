@@ -134,7 +134,8 @@ static void with_a_full_majority(void **state)
 {
 	(void)state;
 	up(2, "timeout=30s");
-	says("echo old | tee $m1/spare1 >$m1/spare2", "");
+	/* A deletion from before the disk was full must admit no save. */
+	says("echo old | tee $m1/spare1 $m1/early >$m1/spare2; rm $m1/early", "");
 	fill(1);
 	await_health(0, "n2 has room for 0 KiB");
 	says("try_all $m1; accepted", "install\n");
