@@ -92,8 +92,9 @@ struct raft_entry {
 	const void *data;
 };
 
-/* The state that must survive a crash, besides the log entries. `commit` may be out of date: it
- * is only a hint that saves work after a restart. */
+/* The state that must survive a crash, besides the log entries. `commit` may be out of date. It
+ * lets a restarted member apply its log before it hears from a leader. It covers only entries that
+ * were durable before this write, because a crash may keep the hard state and lose the entries. */
 struct raft_hard_state {
 	uint64_t term;
 	uint64_t vote; /* The id of the member that got this member's vote in `term`, or 0. */
@@ -234,9 +235,10 @@ struct raft_ready {
 	bool install;
 	uint64_t install_index;
 	uint64_t install_term;
-	/* True if the term or the vote changed. A new commit index alone needs no write. */
+	/* True if the hard state needs a write even without entries: the term or the vote changed,
+	 * or raft_save_commit asked for it. */
 	bool hard_changed;
-	/* The current hard state, which is set even if it has not changed. */
+	/* The current hard state, which is part of every write. */
 	struct raft_hard_state hard;
 	/* Consecutive entries to write. They replace all stored entries from their first index
 	 * on. */
@@ -394,6 +396,9 @@ struct raft_lease raft_lease(const struct raft *r);
 /* Reports that all log writes up to the number `save` (from raft_ready) are durable. Entries that
  * were truncated from the log in the meantime do not count as stored. */
 void raft_stored(struct raft *r, uint64_t save);
+/* Asks for a write of the hard state, if the commit index has risen since the last write. Each
+ * write records the commit of the previous one, so this is needed only after the last of them. */
+void raft_save_commit(struct raft *r);
 /* Delivers the log entries [lo, lo + count) that the core asked to have read from disk for member
  * `to` (struct raft_fetch). Pass a count of 0 if they cannot be read now. The core then asks again,
  * as it does after an election timeout without an answer. Outdated answers are ignored. */

@@ -27,9 +27,10 @@ struct watch_hub;
  * not wait for a leader. On failure, `why` holds one line that says what is wrong and what to do.
  * `why` must not be NULL. Call it after the process's last fork. */
 int store_open(const struct store_config *config, struct store **out, struct error *why);
-/* On a single-node cluster, waits up to timeout= until the whole log is applied. After a crash,
- * even a read without a barrier then finds the earlier data. With other members it returns at once.
- * A thread of the store must not call it. */
+/* Waits up to timeout= until the log is replayed, because after a crash LMDB can be 30 seconds
+ * behind it. A read without a barrier then finds the earlier data. A single node replays its whole
+ * log, and other members the entries that they know to be committed. A thread of the store must not
+ * call it. */
 void store_settle(struct store *s);
 /* Transfers leadership, fails all operations in flight with -ESHUTDOWN, and ends the threads.
  * Records that were read earlier stay valid until record_done. No operation may be submitted
@@ -114,6 +115,7 @@ uint64_t store_index(struct store *s);
 struct store_opening {
 	uint64_t index; /* The value of store_index. */
 	uint64_t revision;
+	uint64_t committed; /* The commit index that the log records. */
 	uint64_t unapplied; /* The number of log entries after `index`. */
 };
 struct store_opening store_opening(const struct store *s);

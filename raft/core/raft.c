@@ -40,7 +40,7 @@ int raft_new(const struct raft_config *config, struct raft **out)
 	r->now_ms = config->now_ms;
 	r->term = r->durable_term = config->hard.term;
 	r->vote = r->durable_vote = config->hard.vote;
-	r->commit_hint =
+	r->commit_hint = r->saved_commit =
 		config->hard.commit > config->applied ? config->hard.commit : config->applied;
 	r->applied = config->applied;
 	r->read_last = r->read_done = r->read_asked = r->read_id_base = config->read_id_base;

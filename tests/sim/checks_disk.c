@@ -5,6 +5,8 @@
 #include "store/node/server/log_trim.h"
 #include "tests/sim/checks_view.h"
 
+#include <sys/param.h>
+
 int __real_wal_open(const struct wal_config *config, struct wal **out, struct error *why);
 int __real_wal_append(struct wal *w, uint8_t *records, size_t size, size_t *done);
 int __real_wal_reset(struct wal *w, uint64_t index, uint64_t term);
@@ -33,6 +35,17 @@ static void note_replacing(struct view *v, const uint8_t *records, size_t size)
 		v->replacing = lowest <= v->last ? lowest : 0;
 }
 
+/* After a crash, the node applies its log up to the saved commit index without asking anybody. So
+ * that index must not cover an entry that this write has yet to add or to replace. */
+static void note_hard_state(struct view *v, const struct raft_hard_state *hard)
+{
+	if (hard->commit > MAX(v->last, v->hard.commit) && !machine_now()->damaged)
+		violated("machine %u saves the commit index %llu, but has entries up to %llu",
+			 machine_now()->number, (unsigned long long)hard->commit,
+			 (unsigned long long)v->last);
+	v->hard = *hard;
+}
+
 int __wrap_wal_append(struct wal *w, uint8_t *records, size_t size, size_t *done)
 {
 	size_t before = *done;
@@ -43,7 +56,7 @@ int __wrap_wal_append(struct wal *w, uint8_t *records, size_t size, size_t *done
 	struct wal_record record;
 	while (wal_record_next(&r, &record)) {
 		if (record.kind == WAL_RECORD_HARD)
-			v->hard = record.hard;
+			note_hard_state(v, &record.hard);
 		if (record.kind != WAL_RECORD_ENTRY)
 			continue;
 		v->terms = checks_reach(v->terms, &v->terms_capacity, record.entry.index,

@@ -474,6 +474,7 @@ bool apply_members(struct apply *a, uint64_t index, uint64_t term, struct span m
 	mvcc_begin(a->m, index, term);
 	mvcc_put_meta(a->m, (struct span){APPLY_MEMBERS, strlen(APPLY_MEMBERS)}, members);
 	dedup_table_retain(&a->dedup, a->m, &next);
+	mvcc_commit_soon(a->m);
 	mvcc_end(a->m, mvcc_last_time(a->m));
 	a->members = next;
 	a->members.context = NULL;

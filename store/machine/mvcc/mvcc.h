@@ -2,9 +2,9 @@
  *
  * As in etcd, the store has three parts. The index is a B+ tree in memory that maps each key to the
  * revisions that changed it. The write buffer holds changes that are applied but not yet on disk.
- * LMDB maps each revision to its record. A backend thread commits the buffer to LMDB every
- * MVCC_COMMIT_MS or MVCC_COMMIT_COMMANDS, together with the applied index. So apply waits for the
- * disk only if the buffer is full.
+ * LMDB maps each revision to its record. A backend thread commits the buffer to LMDB, together with
+ * the applied index. So apply waits for the disk only if the buffer is full. The caller's log keeps
+ * the changes durable meanwhile, and replays them after a crash.
  *
  * A key is a path without a leading slash. The key "" is the root directory, which exists from
  * revision 1. Callers must ensure that paths have no NUL, and no empty, "." or ".." component.
@@ -39,12 +39,14 @@
 #define MVCC_INLINE_MAX 4096u
 /* A file block is eight LMDB pages minus the page header, so it fills its pages exactly. */
 #define MVCC_BLOCK_BYTES (8u * 4096u - 16u)
+/* Changes wait this long for their commit to LMDB, while they are smaller than this together. */
+#define MVCC_COMMIT_LAZY_MS 30000
+#define MVCC_COMMIT_LAZY_BYTES (1u << 20)
+/* Larger changes wait this long. At this many commands or bytes, the commit starts immediately. */
 #define MVCC_COMMIT_MS 100
 #define MVCC_COMMIT_COMMANDS 10000
 #define MVCC_COMMIT_BYTES (16u << 20)
-/* While the chunks of a large write arrive, a commit waits up to this time and this many bytes of
- * chunks. The chunks are then usually dropped before they reach LMDB. */
-#define MVCC_STAGE_WAIT_MS 10000
+/* The chunks of unfinished large writes are counted separately, and have this limit. */
 #define MVCC_STAGE_WAIT_BYTES (72u << 20)
 #define MVCC_KEY_MAX 4095u
 #define MVCC_XATTRS_MAX 65536u
@@ -218,11 +220,14 @@ void mvcc_close(struct mvcc *m);
 int mvcc_flush(struct mvcc *m);
 /* Asks the backend thread to commit and sync the buffered changes, without waiting for it. */
 void mvcc_flush_soon(struct mvcc *m);
+/* Commits the current command within MVCC_COMMIT_MS, however small it is. Use it for changes that
+ * the next start reads before it replays the log. Call it between mvcc_begin and mvcc_end. */
+void mvcc_commit_soon(struct mvcc *m);
 /* Makes later commits allocate up to `bytes` beyond the end of LMDB's file, as far as the disk
  * allows. Other programs then can't take the space that deleting needs. Any thread may call it. */
 void mvcc_allocate_ahead(struct mvcc *m, uint64_t bytes);
-/* Makes a pending compaction pass start at once, even if it frees little. Call it when space is
- * short. */
+/* Commits the write buffer and starts a pending compaction pass immediately, even if it frees
+ * little. Call it when space is short. */
 void mvcc_compact_soon(struct mvcc *m);
 /* Takes the pages of the LMDB file out of the resident set, and leaves them in the page cache. Call
  * it after reading most of the store once. Any thread may call this function. */

@@ -10,6 +10,8 @@
 #include <string.h>
 #include <sys/mman.h>
 
+/* A write whose first chunk has this size counts as large. */
+#define STAGE_LARGE_BYTES (256u << 10)
 #define MAPPED_BYTES MVCC_STAGE_WAIT_BYTES
 /* The start of a mapping has small pages, so that a short write does not take a huge page. */
 #define SMALL_PAGES_BYTES (2u << 20)

@@ -10,9 +10,6 @@
 
 #include <stdatomic.h>
 
-/* A write whose first chunk has this size counts as large. */
-#define STAGE_LARGE_BYTES (256u << 10)
-
 struct stage_memory {
 	atomic_uint references;
 	uint32_t chunks; /* The number of chunks in `data`. */

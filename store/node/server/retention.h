@@ -31,7 +31,9 @@ struct retention_view {
 };
 
 struct retention {
-	int64_t last_ns; /* The time of the last compaction request, or 0 for never. */
+	int64_t last_ns;   /* The time of the last compaction request, or 0 for never. */
+	uint64_t revision; /* The newest revision that was seen, and when it was first seen. */
+	int64_t written_ns;
 };
 
 /* Returns the revision to compact to now, or 0 if no compaction is due. */

@@ -15,6 +15,7 @@
 #include "store/machine/state/lock.h"
 
 #include <errno.h>
+#include <poll.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -450,6 +451,7 @@ void store_note_opening(struct store *s)
 
 	s->opening = (struct store_opening){.index = applied,
 					    .revision = mvcc_revision(s->mvcc),
+					    .committed = s->status.raft.commit,
 					    .unapplied = logged > applied ? logged - applied : 0};
 }
 
@@ -531,13 +533,25 @@ static void settled(struct store_op *op)
 	pthread_mutex_unlock(&w->mutex);
 }
 
+/* Waits until the entries that the log records as committed are applied again. */
+static void await_replay(struct store *s)
+{
+	const int64_t until_ns = clock_mono_ns() + s->config.timeout_ns;
+
+	while (store_index(s) < s->opening.committed && clock_mono_ns() < until_ns &&
+	       atomic_load(&s->health.disk_error) == 0)
+		poll(NULL, 0, 1);
+}
+
 void store_settle(struct store *s)
 {
 	struct settling w = {.op.done = settled,
 			     .mutex = PTHREAD_MUTEX_INITIALIZER,
 			     .over = PTHREAD_COND_INITIALIZER};
-	if (!s->alone)
+	if (!s->alone) {
+		await_replay(s);
 		return;
+	}
 	store_barrier(s, &w.op);
 	pthread_mutex_lock(&w.mutex);
 	while (!w.done)

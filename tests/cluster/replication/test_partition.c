@@ -246,6 +246,25 @@ static void without_a_quorum_linearizable_times_out_and_serial_answers(void **st
 		assert_true(file_is(path("%s/f", c->nodes[i].mount), "after"));
 }
 
+/* LMDB has none of these saves yet, and no leader can say that they are committed. */
+static void a_serial_mount_restarts_alone_with_its_recent_saves(void **state)
+{
+	(void)state;
+	cluster_require();
+	struct cluster *c = cluster_new(NODES, "timeout=1s,consistency=serial");
+	const char *mount = c->nodes[0].mount;
+	cluster_start(c);
+	for (int i = 0; i <= 200; i++)
+		assert_int_equal(file_write(path("%s/f", mount), path("%d", i)), 0);
+	/* Each write to the log records the commit of the entries that were durable before it. */
+	for (int i = 0; i < 20; i++)
+		assert_int_equal(file_write(path("%s/later", mount), path("%d", i)), 0);
+	for (int i = 0; i < NODES; i++)
+		node_kill(c, i);
+	node_start(c, 0);
+	assert_true(file_is(path("%s/f", mount), "200"));
+}
+
 static void *write_now(void *arg)
 {
 	struct pending_read *p = arg;
@@ -438,6 +457,7 @@ int main(void)
 		STORY(a_write_that_outlives_its_leader_takes_effect_exactly_once),
 		STORY(fsync_fails_until_the_line_is_known_to_be_appended),
 		STORY(without_a_quorum_linearizable_times_out_and_serial_answers),
+		STORY(a_serial_mount_restarts_alone_with_its_recent_saves),
 		STORY(a_host_whose_cable_is_pulled_goes_on_reading_with_degraded_serial),
 		STORY(control_files_never_wait_for_the_cluster),
 		STORY(two_of_three_ended_and_restarted_agree_again),

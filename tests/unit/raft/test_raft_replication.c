@@ -646,9 +646,29 @@ static void a_log_that_does_not_follow_on_is_refused_at_restore(void **unused)
 	raft_free(r);
 }
 
+static void a_commit_index_is_saved_once_on_request(void **state)
+{
+	struct net *n = net_new_led(3);
+	(void)state;
+	for (uint64_t id = 1; id <= 3; id++) {
+		const struct net_node *node = net_at(n, id);
+		const uint64_t saved = node->saved, commit = net_status(n, id).commit;
+		assert_true(node->hard.commit < commit);
+		for (int request = 0; request < 2; request++) {
+			raft_save_commit(net_raft(n, id));
+			net_pump(n, net_at(n, id));
+			net_settle(n);
+		}
+		assert_int_equal(node->hard.commit, commit);
+		assert_int_equal(node->saved, saved + 1);
+	}
+	net_free(n);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
+		cmocka_unit_test(a_commit_index_is_saved_once_on_request),
 		cmocka_unit_test(a_proposal_is_applied_on_every_member),
 		cmocka_unit_test(only_a_leader_takes_proposals),
 		cmocka_unit_test(a_proposal_is_sent_in_the_ready_that_saves_it),

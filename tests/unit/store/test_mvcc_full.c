@@ -62,6 +62,7 @@ static void a_full_disk_delays_commits_and_stops_nothing(void **state)
 	assert_int_equal(mvcc_flush(f->m), 0);
 	mvcc_stats(f->m, &s);
 	assert_false(s.full);
+	assert_int_equal(mvcc_durable(f->m), mvcc_applied(f->m));
 	store_restart(f);
 	assert_string_equal(content(f, "second", 0), "2");
 	assert_string_equal(content(f, "first", 0), "3");
@@ -75,6 +76,7 @@ static void a_commit_that_finds_no_space_makes_the_previous_one_durable(void **s
 	struct mvcc_stats s = {0};
 	assert_int_equal(mvcc_flush(f->m), 0);
 	put_file(f, "first", "1");
+	commit_soon(f);
 	uint64_t first = mvcc_applied(f->m);
 	for (int i = 0; i < 2000 && (mvcc_stats(f->m, &s), s.buffered_bytes > 0); i++)
 		nanosleep(&nap, NULL);

@@ -4,6 +4,7 @@
 #include "tests/unit/fixtures/mvcc.h"
 
 #include "base/crc32c.h"
+#include "store/machine/mvcc/internal.h"
 #include "store/machine/mvcc/state.h"
 
 #include <fcntl.h>
@@ -123,9 +124,48 @@ static void the_last_commit_is_not_called_durable_as_a_power_cut_may_undo_it(voi
 	put_file(f, "a", "1");
 	await_commits(f, 1);
 	assert_int_equal(mvcc_durable(f->m), 0);
-	put_file(f, "a", "2");
+	commit_soon(f);
 	await_commits(f, 2);
 	assert_int_equal(mvcc_durable(f->m), 1);
+}
+
+static void small_changes_and_unfinished_writes_wait_for_a_lazy_commit(void **state)
+{
+	static const uint8_t data[MVCC_INLINE_MAX];
+	const struct stage_id id = {1, 2, 3};
+	struct fixture *f = *state;
+	put_file(f, "first", "1");
+	assert_int_equal(mvcc_flush(f->m), 0);
+	for (int i = 0; i < 100; i++)
+		put_file(f, "a", "small");
+	assert_int_equal(atomic_load(&f->m->committer.urgency), COMMIT_LAZY);
+	begin(f);
+	mvcc_stage_put(f->m, &id, 0, text("chunk"));
+	for (size_t i = 0; i < MVCC_COMMIT_LAZY_BYTES / sizeof(data); i++)
+		put(f, "b", S_IFREG | 0644, data, sizeof(data));
+	end(f);
+	assert_int_equal(atomic_load(&f->m->committer.urgency), COMMIT_LAZY);
+	await_commits(f, 1);
+	begin(f);
+	mvcc_stage_drop_one(f->m, &id);
+	end(f);
+	await_commits(f, 2);
+}
+
+static void a_shortage_of_space_ends_the_wait_for_a_commit(void **state)
+{
+	static const uint8_t data[MVCC_INLINE_MAX];
+	struct fixture *f = *state;
+	put_file(f, "first", "1");
+	assert_int_equal(mvcc_flush(f->m), 0);
+	put_file(f, "a", "small");
+	mvcc_compact_soon(f->m);
+	await_commits(f, 2);
+	mvcc_allocate_ahead(f->m, 4 * sizeof(data));
+	begin(f);
+	put(f, "b", S_IFREG | 0644, data, sizeof(data));
+	end(f);
+	await_commits(f, 3);
 }
 
 static void file_of(const struct fixture *f, char *path, size_t size)
@@ -468,6 +508,8 @@ int main(void)
 		STORY(a_restart_changes_nothing_that_can_be_read),
 		STORY(the_applied_index_is_durable_after_a_flush_and_never_ahead),
 		STORY(the_last_commit_is_not_called_durable_as_a_power_cut_may_undo_it),
+		STORY(small_changes_and_unfinished_writes_wait_for_a_lazy_commit),
+		STORY(a_shortage_of_space_ends_the_wait_for_a_commit),
 		STORY(a_store_of_another_cluster_is_refused),
 		STORY(a_store_of_another_format_is_refused),
 		STORY(a_damaged_state_is_refused),

@@ -37,10 +37,27 @@ static void few_revisions_wait_for_more_or_for_a_while(void **state)
 	assert_int_equal(retention_due(&r, &rules, &v), 16000);
 	v.compact_rev = v.compacted = 16000;
 	v.revision = 26001;
-	v.now_ns = 104 * SECOND;
+	v.now_ns = 699 * SECOND;
 	assert_int_equal(retention_due(&r, &rules, &v), 0);
-	v.now_ns = 105 * SECOND;
+	v.now_ns = 700 * SECOND;
 	assert_int_equal(retention_due(&r, &rules, &v), 16001);
+}
+
+static void a_short_history_is_compacted_in_a_pause_or_after_100_revisions(void **state)
+{
+	const struct retention_rules rules = {.retain_revisions = 20};
+	struct retention_view v = {.now_ns = 100 * SECOND, .revision = 1020, .compact_rev = 1000};
+	struct retention r = {.last_ns = 100 * SECOND};
+	(void)state;
+	for (; v.revision < 1120; v.revision++, v.now_ns += SECOND)
+		assert_int_equal(retention_due(&r, &rules, &v), 0);
+	assert_int_equal(retention_due(&r, &rules, &v), 1100);
+	v.compact_rev = 1100;
+	v.revision = 1125;
+	v.now_ns = 300 * SECOND;
+	assert_int_equal(retention_due(&r, &rules, &v), 0);
+	v.now_ns = 305 * SECOND;
+	assert_int_equal(retention_due(&r, &rules, &v), 1105);
 }
 
 static void of_a_long_history_a_hundredth_is_worth_it(void **state)
@@ -147,6 +164,7 @@ int main(void)
 		cmocka_unit_test(by_number_all_but_the_newest_go),
 		cmocka_unit_test(few_revisions_wait_for_more_or_for_a_while),
 		cmocka_unit_test(of_a_long_history_a_hundredth_is_worth_it),
+		cmocka_unit_test(a_short_history_is_compacted_in_a_pause_or_after_100_revisions),
 		cmocka_unit_test(by_age_what_is_older_goes),
 		cmocka_unit_test(near_the_quota_the_oldest_history_yields_step_by_step),
 		cmocka_unit_test(when_no_history_is_left_there_is_nothing_to_do),
