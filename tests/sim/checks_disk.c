@@ -2,6 +2,7 @@
  * the simulation. */
 #include "base/error.h"
 #include "raft/wal/internal.h"
+#include "store/machine/mvcc/internal.h"
 #include "store/node/server/log_trim.h"
 #include "tests/sim/checks_view.h"
 
@@ -14,6 +15,8 @@ int __real_raft_new(const struct raft_config *config, struct raft **out);
 int __real_raft_restore(struct raft *r, const struct raft_entry *entry);
 uint64_t __real_trim_point(const struct trim_facts *facts);
 uint64_t __wrap_trim_point(const struct trim_facts *facts);
+void __real_committer_request(struct mvcc *m, enum commit_urgency urgency);
+void __wrap_committer_request(struct mvcc *m, enum commit_urgency urgency);
 int __wrap_wal_open(const struct wal_config *config, struct wal **out, struct error *why);
 int __wrap_wal_append(struct wal *w, uint8_t *records, size_t size, size_t *done);
 int __wrap_wal_reset(struct wal *w, uint64_t index, uint64_t term);
@@ -140,6 +143,14 @@ uint64_t __wrap_trim_point(const struct trim_facts *facts)
 	if (f.last > keep && f.recent < f.last - keep)
 		f.recent = f.last - keep;
 	return __real_trim_point(&f);
+}
+
+/* Simulated clients write too little to fill the buffer. So some runs commit as under heavy load,
+ * and in the others LMDB is up to 30 seconds behind the log. */
+void __wrap_committer_request(struct mvcc *m, enum commit_urgency urgency)
+{
+	const bool hurries = machine_settings.commits_often && urgency == COMMIT_LAZY;
+	__real_committer_request(m, hurries ? COMMIT_SOON : urgency);
 }
 
 /* Shrinks the entry cache, so that lagging followers must be served from the log on disk. */

@@ -82,6 +82,7 @@ struct machine_settings {
 	uint32_t wrong_clock;      /* The machine whose wall clock may be wrong, or 0. */
 	uint32_t leased;           /* A bitmask of the machines that use read leases. */
 	uint32_t drift_permille;   /* The maximum clock drift in runs with read leases. */
+	bool commits_often;        /* True if small changes do not wait for a lazy commit. */
 	bool mirrors;              /* True if this run has mirrors. */
 };
 extern struct machine_settings machine_settings;

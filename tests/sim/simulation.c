@@ -75,6 +75,7 @@ static void begin_cluster(void)
 		.segment_bytes = (uint32_t)(16u << draw_below(4)) << 10,
 		.cache_bytes = 1u << draw_between(8, 18),
 		.keep_entries = one_in(3) ? 10000 : (uint64_t)draw_between(10, 200),
+		.commits_often = world_seed() % 3 != 1,
 		.mirrors = always_mirrors || world_seed() % MIRRORS_EVERY == 0,
 	};
 	machine_settings.first_members = sizes[draw_below(sizeof(sizes) / sizeof(sizes[0]))];
