@@ -583,6 +583,7 @@ $(addprefix $(BUILD)/tests/bench/,bench load_main peers/etcd_load peers/mount_lo
 # BENCH_ONLY="name name" runs only these parts. tests/bench/run.sh tells where they are listed.
 bench: deps $(if $(BENCH_BASELINE),,$(BUILD)/baseline/tallyfs)
 	@$(MAKE) --no-print-directory -j$$(nproc) all $(BENCH) \
+		$(BUILD)/tests/bench/compare/slow_sync.so \
 		$(BUILD)/tests/bench/peers/etcd_load $(BUILD)/tests/bench/peers/mount_load
 	@BUILD="$(BUILD)" tests/bench/run.sh $(BENCH_ONLY)
 

@@ -3,7 +3,8 @@
 #
 # The parts of bench.c measure this build alone. `compare` stands for all parts of the comparison
 # with the last release, which compare/README.md lists. `mirrors` stands for all parts that
-# mirrors/README.md lists. `network` stands for the aims of docs/design/speed.md.
+# mirrors/README.md lists. `network` stands for the aims of docs/design/speed.md, and
+# `resources` for those of small machines.
 set -u
 cd "$(dirname "$0")/../.."
 alone() { "${BUILD:-build}/tests/bench/bench" "$@"; }
@@ -19,11 +20,14 @@ fi
 for part; do
 	case $part in
 	compare | mirrors) $part ;;
-	network) compare near five leased loopback gets ;;
+	network) compare near five leased loopback loopback-five gets ;;
+	resources)
+		compare wear slow-disk idle-memory install idle loopback leader-crash busy-crash ;;
 	mirrors-*) mirrors "${part#mirrors-}" ;;
 	trees | walks | near | five | leased | large | join | lock | memory | defaults | \
 		sites | gets | etcd | token | tokenless | million | equal | growth | restart | \
-		kept | packing | loopback)
+		kept | packing | loopback | loopback-five | wear | slow-disk | idle-memory | \
+		install | idle | leader-crash | busy-crash)
 		compare "$part" ;;
 	*) alone "$part" ;;
 	esac || status=$?

@@ -47,8 +47,8 @@ def is_follower(port):
 
 
 @contextlib.contextmanager
-def etcd_follower(round_trip_ms=0):
-    """Yields the client port of a follower."""
+def etcd_follower(round_trip_ms=0, first_data=None):
+    """Yields the client port of a follower. `first_data` is the first member's data directory."""
     clients, listens = [next(ports) for _ in range(3)], [next(ports) for _ in range(3)]
     peers = [next(ports) for _ in range(3)] if round_trip_ms else listens
     members = ",".join(f"n{i}=http://127.0.0.1:{port}" for i, port in enumerate(peers))
@@ -58,8 +58,9 @@ def etcd_follower(round_trip_ms=0):
             for i in range(3):
                 urls = {"listen-client": clients[i], "advertise-client": clients[i],
                         "listen-peer": listens[i], "initial-advertise-peer": peers[i]}
+                folder = first_data if i == 0 and first_data else f"{data}/{i}"
                 processes.append(subprocess.Popen(
-                    [ETCD, f"--name=n{i}", f"--data-dir={data}/{i}", f"--initial-cluster={members}",
+                    [ETCD, f"--name=n{i}", f"--data-dir={folder}", f"--initial-cluster={members}",
                      *(f"--{name}-urls=http://127.0.0.1:{port}" for name, port in urls.items())],
                     stderr=subprocess.DEVNULL))
             wait_for("etcd", lambda: sum(map(is_follower, clients)) == 2)

@@ -9,7 +9,7 @@ from pathlib import Path
 
 from cluster import BASELINE, BUILD, Cluster, old_and_new, run
 from etcd import ETCD, etcd_follower
-from pairs import Pairs, verdict
+from pairs import Pairs, expect_less
 from runner import scaled
 
 # etcd refuses a larger value, unless it gets --max-request-bytes.
@@ -119,8 +119,7 @@ def packing(work):
         for way in WAYS:
             old, new = (stored_kib(build, work / "tree", way, size, count)
                         for build in (BASELINE, BUILD))
-            verdict(f"{size:,} {way}: {old:.1f} old, {new:.1f} new; times less",
-                    old / max(new, 0.001), ">= 0.95")
+            expect_less(f"{size:,} {way}", old, new, ">= 0.95")
         print(f"    git, packed: {git_kib(work / str(size), size, count):.1f}")
         if size > ETCD_VALUE_MAX:
             print("    etcd: refuses a value of this size")

@@ -16,9 +16,15 @@ def verdict(what, value, aim):
     """Prints and records whether `value` meets `aim`, which is a text such as ">= 1.8"."""
     relation, bound = aim.split()
     met = {">=": operator.ge, "<=": operator.le, "<": operator.lt}[relation](value, float(bound))
-    line = f"{what:<60} {value:9.3f}   aim {aim}: {'met' if met else 'MISSED'}"
+    line = f"{what:<72} {value:9.3f}   aim {aim}: {'met' if met else 'MISSED'}"
     verdicts.append((met, line))
     print(f"    {line}")
+
+
+def expect_less(what, old, new, aim, labels=("old", "new")):
+    """Judges how many times smaller the new figure is, and prints both."""
+    verdict(f"{what}, {old:.2f} {labels[0]}, {new:.2f} {labels[1]}; times less",
+            old / max(new, 0.001), aim)
 
 
 def in_turns(sides, measure, count):
@@ -67,6 +73,10 @@ class Pairs:
 
     def expect_ratio(self, name, aim):
         verdict(f"{self.title}: ratio of {name}", self.ratio(name), aim)
+
+    def expect_less(self, name, aim):
+        old, new = (median(one[name] for one in runs) for runs in (self.reference, self.subject))
+        expect_less(f"{self.title}: {name}", old, new, aim)
 
     def expect(self, name, aim):
         verdict(f"{self.title}: {name}", median(one[name] for one in self.subject), aim)

@@ -8,15 +8,18 @@ import shutil
 import threading
 import time
 from concurrent.futures import ThreadPoolExecutor
-from statistics import median, quantiles
+from statistics import mean, median, quantiles
 from subprocess import Popen
 
 from cluster import BUILD, Cluster, Node, old_and_new, run, wait_for
+from fleet import cpu_ms
 from history import packing
-from network import NETWORK_PARTS
-from pairs import AS_FAST, PAIRS, Pairs, counted, expect_mean, ratio_of_rates, timed, verdict
+from network import NETWORK_PARTS, save
+from pairs import (AS_FAST, PAIRS, Pairs, counted, expect_less, expect_mean, in_turns, timed,
+                   verdict)
+from resources import RESOURCE_PARTS
 from runner import scaled
-from scale import SCALE_PARTS, ApiNode, in_txns, put_operation
+from scale import SCALE_PARTS, ApiNode, in_txns, put_operation, seconds_of
 
 MOUNT_LOAD = BUILD / "tests/bench/peers/mount_load"
 LOAD_SECONDS = float(os.environ.get("BENCH_SECONDS", 0.15))
@@ -44,8 +47,10 @@ def load_prepare(work, clusters):
         load_rate(cluster, "read", 64)
 
 
-def load_rate(cluster, operation, clients):
-    return float(run(MOUNT_LOAD, cluster.follower().mount, operation, clients, LOAD_SECONDS))
+def load_rate(cluster, operation, clients, seconds=LOAD_SECONDS):
+    """Returns the operations per second, and their number. The warm-up adds a tenth to it."""
+    rate = float(run(MOUNT_LOAD, cluster.follower().mount, operation, clients, seconds))
+    return rate, 1.1 * seconds * rate
 
 
 def trees(work):
@@ -194,36 +199,66 @@ def load_rates(*operations):
             for operation in operations for clients in (1, 64)}
 
 
+def short_turns(sides, rate):
+    """Returns the rates of each side's turns, and its daemons' microseconds per operation.
+
+    The processor time covers all turns, so it includes work that the daemons put off.
+    """
+    def spent_us(label):
+        return 1000 * sum(map(cpu_ms, sides[label].nodes))
+
+    before = {label: spent_us(label) for label in sides}
+    runs = in_turns(sides, lambda cluster, _: rate(cluster), SHORT_TURNS)
+    return {label: ([per_s for per_s, _ in turns],
+                    (spent_us(label) - before[label]) / sum(count for _, count in turns))
+            for label, turns in runs.items()}
+
+
+def report_rates(title, rounds):
+    """Judges the results of several calls of short_turns."""
+    labels = list(rounds[0])
+    rates = [[one[label][0] for one in rounds] for label in labels]
+    ratios = [median(b / a for a, b in zip(*turns)) for turns in zip(*rates)]
+    both = (f"{mean(map(median, side)):.0f}/s {label}" for side, label in zip(rates, labels))
+    expect_mean(", ".join((title, *both)), ratios, AS_FAST)
+    expect_less(f"{title}: CPU us", *(median(one[label][1] for one in rounds) for label in labels),
+                AS_FAST, labels)
+
+
 def compare_rates(work, start_sides, rates):
     """Compares each of `rates` on the two clusters that start_sides() gives.
 
     Two clusters of the same build can differ by several percent for as long as they run. So each
     of PAIRS rounds has new clusters, which take many short turns.
     """
-    ratios = {title: [] for title in rates}
+    rounds = {title: [] for title in rates}
     for _ in range(PAIRS):
         with start_sides() as sides:
             load_prepare(work, sides.values())
             for title, rate in rates.items():
-                ratios[title].append(ratio_of_rates(sides, rate, SHORT_TURNS))
+                rounds[title].append(short_turns(sides, rate))
     for title in rates:
-        expect_mean(title, ratios[title], AS_FAST)
+        report_rates(title, rounds[title])
 
 
 def single_operations(work, start_sides):
     saves = scaled(100)
     echo = f"for i in $(seq {saves}); do echo $i > echo; done"
     rates = load_rates("read", "stat", "readdir", "overwrite", "create")
-    rates["echo x > f"] = lambda cluster: saves / timed(echo, cluster.follower().mount)["seconds"]
+    rates["echo x > f"] = lambda cluster: (saves / timed(echo, cluster.follower().mount)["seconds"],
+                                           saves)
     compare_rates(work, start_sides, rates)
 
 
 def loopback(work):
-    """Reads and saves without any delay, on three and on five members."""
-    rates = load_rates("read", "overwrite")
-    for size in 3, 5:
-        compare_rates(work, functools.partial(old_and_new, size=size),
-                      {f"{size} members, {title}": rate for title, rate in rates.items()})
+    """Reads and saves without any delay."""
+    compare_rates(work, old_and_new, load_rates("read", "overwrite"))
+
+
+def loopback_five(work):
+    compare_rates(work, functools.partial(old_and_new, size=5),
+                  {f"5 members, {title}": rate
+                   for title, rate in load_rates("read", "overwrite").items()})
 
 
 def defaults(work):
@@ -280,10 +315,55 @@ def restart(work):
                 verdict(f"{name} of a {role}, {count} files: longest wait in s", max(waits), aim)
 
 
+def start_again(node):
+    node.start()
+    wait_for(f"the restart of {node.name}", node.is_healthy, step_s=0.005)
+
+
+def fail_over(cluster, _):
+    """Kills the leader, and measures a save on a follower."""
+    node = cluster.follower()
+    save(node)
+    cluster.leader.process.kill()
+    seconds = save(node)
+    cluster.leader.kill()
+    start_again(cluster.leader)
+    return {"seconds": seconds}
+
+
+def leader_crash(_):
+    """Election timeouts are random, so the fastest turn is more exact than the median."""
+    with old_and_new() as sides:
+        pairs = Pairs("failover", sides, fail_over, count=3 * PAIRS)
+    fastest = (min(one["seconds"] for one in runs) for runs in (pairs.reference, pairs.subject))
+    expect_less("fastest failover: seconds", *fastest, AS_FAST)
+    pairs.expect_less("seconds", ">= 0.85")
+
+
+def busy_crash(work):
+    """Kills a follower that has saved for 30 seconds, and measures the time until it can read."""
+    def load_and_kill(cluster):
+        load_rate(cluster, "overwrite", 4, scaled(30))
+        save(cluster.nodes[1])
+        cluster.nodes[1].kill()
+
+    def recover(node):
+        start_again(node)
+        (node.mount / "f").read_bytes()
+
+    with old_and_new() as sides, ThreadPoolExecutor() as pool:
+        load_prepare(work, sides.values())
+        list(pool.map(load_and_kill, sides.values()))
+        old, new = (seconds_of(lambda: recover(cluster.nodes[1])) for cluster in sides.values())
+    verdict(f"restart after kill -9: seconds, {old:.2f} old, {new:.2f} new; more", new - old,
+            "<= 1")
+
+
 def kept(work):
     single_operations(work, plain_and_kept)
 
 
-PARTS = {part.__name__: part for part in
+PARTS = {part.__name__.replace("_", "-"): part for part in
          (trees, walks, large, join, lock, memory, defaults, restart, kept, packing,
-          loopback, *NETWORK_PARTS, *SCALE_PARTS)}
+          loopback, loopback_five, leader_crash, busy_crash, *RESOURCE_PARTS, *NETWORK_PARTS,
+          *SCALE_PARTS)}

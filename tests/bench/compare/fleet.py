@@ -11,9 +11,8 @@ from collections import namedtuple
 from pathlib import Path
 
 import cluster
-from cluster import WAIT_S, Cluster, Node, Unmeasured, ports, run, wait_for
+from cluster import BUILD, WAIT_S, Cluster, Node, Unmeasured, ports, run, wait_for
 
-BUILD = Path(os.environ.get("BUILD", "build")).resolve()
 # Mirrors stand for other machines, so they get only the processor time that the members leave.
 LOW_PRIORITY = ("nice", "-n", "19")
 libc = ctypes.CDLL(None)
