@@ -28,6 +28,9 @@ static const char *const steps[] = {
 	"date +%N | dd of=web/big bs=1 seek=50000 conv=notrunc status=none",
 	"truncate -s 40000 web/big; truncate -s 120000 web/big; mv web/big web/moved",
 	"mv web/t db/; rm -r db/t web/small",
+	/* These changes share a sector of the journal, and the store is not flushed for them. */
+	"echo one >web/small",
+	"echo two >>web/small",
 };
 
 uint32_t mirror_load_checksum(void *(*load)(void *ctx, const char *key, size_t *size), void *ctx)

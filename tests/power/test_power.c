@@ -341,7 +341,7 @@ static void record_mirror_life(struct recording *r, struct mirror_load *l)
 	mirror_load_run(l, 1, false);
 	start_recorded(r);
 	mirror_load_start_reader(l);
-	mirror_load_run(l, 5, true);
+	mirror_load_run(l, 7, true);
 	mirror_load_end_reader(l);
 	kill_recorded(r);
 	mirror_load_run(l, 3, false);
@@ -355,7 +355,7 @@ static void record_mirror_life(struct recording *r, struct mirror_load *l)
 	start_recorded(r);
 	mirror_load_start_reader(l);
 	mirror_sync(r->cluster, r->node);
-	mirror_load_run(l, 4, true);
+	mirror_load_run(l, 6, true);
 	mirror_load_end_reader(l);
 	assert_int_equal(node_number(r->cluster, r->node, "jumps"), 1);
 	kill_recorded(r);

@@ -1,5 +1,6 @@
 /* Simulates a mirror's DATA/journal. A mirror has no log, so the journal is the only file of its
  * log_files.h, and a power cut tears it in the same ways. */
+#include "store/mirroring/mirror/journal.h"
 #include "tests/sim/log_files.h"
 
 #include <errno.h>
@@ -50,6 +51,15 @@ int __wrap_ftruncate(int fd, off_t size)
 	struct file *f = journal();
 	(void)fd;
 	machine_effect(machine_now());
+	/* Like btrfs, a full disk can't rewrite the block in which the file would end. */
+	if (disk_mood(machine_now())->full && size % SECTOR != 0) {
+		errno = ENOSPC;
+		return -1;
+	}
+	if ((uint64_t)size > f->size)
+		violated("a mirror truncates its journal beyond the end");
+	if (size == 0 && f->size >= JOURNAL_FULL_BYTES)
+		happened(HAPPENED_mirror_journal_full, machine_now()->number, f->size, 0);
 	log_disk_write(f, (uint64_t)size, NULL, f->size - (uint64_t)size);
 	f->size = (uint64_t)size;
 	return 0;

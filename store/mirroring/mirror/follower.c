@@ -46,7 +46,7 @@ void follower_end_writing(struct mirror *m)
 void follower_drop_revision(struct follower *f)
 {
 	if (f->m->journal.size > 0 && !f->m->journal.sealed)
-		journal_clear(&f->m->journal, false);
+		journal_drop(&f->m->journal);
 	f->revision.cursor = (struct feed_cursor){0};
 }
 
@@ -81,7 +81,7 @@ void follower_disk_failed(struct follower *f, int error)
 {
 	const int64_t now_ns = clock_mono_ns();
 	const bool full = error == -ENOSPC || error == -EDQUOT;
-	/* A sealed journal stays, so the upstream need not send anything again. */
+	/* A sealed batch stays, so the upstream need not send anything again. */
 	const bool kept = f->reason == JUMP_NONE && f->m->journal.sealed;
 	const int64_t pause_ns =
 		kept ? 0 : MIN(DISK_PAUSES * (now_ns - f->work_began_ns), DISK_PAUSE_NS_MAX);

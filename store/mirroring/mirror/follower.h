@@ -29,7 +29,7 @@ struct follower {
 	bool behind;
 	struct place revision;     /* The place within a revision that takes several answers. */
 	uint64_t compact_revision; /* The compact revision that was last wanted for the store. */
-	int64_t work_began_ns;     /* The time at which the journal or the jump was begun. */
+	int64_t work_began_ns;     /* The time at which the batch or the jump was begun. */
 
 	enum jump_reason reason;
 	/* A requested reset is abandoned at this time, unless an upstream has answered. */

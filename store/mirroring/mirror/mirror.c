@@ -83,7 +83,7 @@ static int open_store(struct mirror *m, struct error *why)
 }
 
 /* Opens the journal, and applies the revisions that readers may have seen before a crash. An error
- * in applying is ignored here, because the `follow` thread replays the journal again and handles
+ * in applying is ignored here, because the `follow` thread replays that batch again and handles
  * it. */
 static int open_journal(struct mirror *m)
 {
@@ -95,11 +95,16 @@ static int open_journal(struct mirror *m)
 		return error;
 	if (!m->note.exists)
 		return journal_clear(&m->journal, true);
-	for (int64_t left_ns; (left_ns = m->held_until_ns - clock_mono_ns()) > 0;)
+	/* The kernel may still cache as missing a name that the last batch creates, unless the
+	 * previous process has applied that batch, and thereby told its mount. */
+	const int64_t until_ns = m->journal.found_applied ? 0 : m->held_until_ns;
+	for (int64_t left_ns; (left_ns = until_ns - clock_mono_ns()) > 0;)
 		poll(NULL, 0, (int)(left_ns / MS) + 1);
 	/* Once the replay has found the disk full, no compaction could be committed. */
 	room_limit_history(m, 0);
-	replay_journal(m->mvcc, &m->note.paths, &m->journal);
+	while (m->journal.sealed && replay_journal(m->mvcc, &m->note.paths, &m->journal) == 0 &&
+	       journal_next(&m->journal, m->mvcc) == 0)
+		continue;
 	return 0;
 }
 
@@ -190,6 +195,9 @@ void mirror_close(struct mirror *m)
 	if (m->mvcc && m->complete) {
 		mvcc_begin(m->mvcc, mvcc_applied(m->mvcc), 0);
 		mvcc_end(m->mvcc, 0);
+		/* After an error the journal stays, and the next start replays it. */
+		if (!m->journal.sealed)
+			journal_retire(&m->journal, m->mvcc, false);
 	}
 	if (m->mvcc)
 		mvcc_close(m->mvcc);

@@ -13,17 +13,17 @@
 #include <sys/param.h>
 #include <sys/stat.h>
 
-/* The store is flushed after this many bytes. On a full disk the flush fails, whereas a full write
- * buffer would block the thread. */
+/* The store is flushed after this many bytes, which may come from several batches. On a full disk
+ * the flush fails, whereas a full write buffer would block the thread. */
 #define FLUSH_BYTES (4u << 20)
 
-/* The state of one pass over the journal. */
+/* The state of one pass over a batch. */
 struct replay {
 	struct mvcc *m;
+	struct journal *journal;
 	const struct mirror_paths *paths;
 	const struct mirror_observer *observer;
 	bool writes; /* False in the first pass, which only verifies. */
-	size_t unflushed;
 
 	/* The revision that is being read. Its number is 0 before the first. */
 	uint64_t revision;
@@ -57,10 +57,10 @@ static bool is_applying(const struct replay *r)
 
 static int count_written(struct replay *r, size_t bytes)
 {
-	r->unflushed += bytes + MVCC_KEY_COST;
-	if (r->unflushed < FLUSH_BYTES)
+	r->journal->unflushed += bytes + MVCC_KEY_COST;
+	if (r->journal->unflushed < FLUSH_BYTES)
 		return 0;
-	r->unflushed = 0;
+	r->journal->unflushed = 0;
 	return mvcc_flush(r->m);
 }
 
@@ -291,9 +291,9 @@ static int read_items(void *ctx, struct span items)
 	return error;
 }
 
-static int run_pass(struct replay r, const struct journal *j)
+static int run_pass(struct replay r)
 {
-	int error = journal_each(j, read_items, &r);
+	int error = journal_each(r.journal, read_items, &r);
 
 	if (!error)
 		error = end_revision(&r);
@@ -303,21 +303,18 @@ static int run_pass(struct replay r, const struct journal *j)
 	return error;
 }
 
-int replay_journal(struct mvcc *m, const struct mirror_paths *paths, const struct journal *j)
+int replay_journal(struct mvcc *m, const struct mirror_paths *paths, struct journal *j)
 {
 	return replay_journal_observed(m, paths, j, NULL);
 }
 
-int replay_journal_observed(struct mvcc *m, const struct mirror_paths *paths,
-			    const struct journal *j, const struct mirror_observer *observer)
+int replay_journal_observed(struct mvcc *m, const struct mirror_paths *paths, struct journal *j,
+			    const struct mirror_observer *observer)
 {
 	ASSERT(j->sealed);
-	int error = run_pass((struct replay){.m = m, .paths = paths}, j);
+	struct replay r = {.m = m, .journal = j, .paths = paths, .observer = observer};
+	const int error = run_pass(r);
 
-	return error ? error
-		     : run_pass((struct replay){.m = m,
-						.paths = paths,
-						.observer = observer,
-						.writes = true},
-				j);
+	r.writes = true;
+	return error ? error : run_pass(r);
 }

@@ -1,4 +1,4 @@
-/* replay.h: applies the revisions in a sealed journal to a mirror's store.
+/* replay.h: applies the revisions in a sealed batch of the journal to a mirror's store.
  *
  * Each revision becomes visible in one step, under its own number. Its blocks go to the store
  * first, a few at a time, so only its records must fit into memory. */
@@ -13,19 +13,19 @@
  * paths instead (jump.h). */
 #define REPLAY_RECORDS_BYTES_MAX (256u << 20)
 
-/* Verifies the whole journal, and then applies the revisions that the store does not have yet. The
- * caller must be the store's only writer, and flushes the store afterwards.
+/* Verifies the whole current batch, and then applies the revisions that the store does not have
+ * yet. The caller must be the store's only writer.
  *
  * Returns -EPROTO for invalid items, -E2BIG for too many, and -ENODATA if blocks are left out that
  * the store can't have. Nothing has changed then.
  *
  * Returns -EILSEQ if a delta does not fit the store. The revisions before that delta are applied
- * then, and the store needs a repair. After any other error, such as -ENOSPC, the same journal must
+ * then, and the store needs a repair. After any other error, such as -ENOSPC, the same batch must
  * be replayed again before any other. */
-int replay_journal(struct mvcc *m, const struct mirror_paths *paths, const struct journal *j);
+int replay_journal(struct mvcc *m, const struct mirror_paths *paths, struct journal *j);
 /* Works like replay_journal, and announces each revision to `observer`, which may be NULL. */
-int replay_journal_observed(struct mvcc *m, const struct mirror_paths *paths,
-			    const struct journal *j, const struct mirror_observer *observer);
+int replay_journal_observed(struct mvcc *m, const struct mirror_paths *paths, struct journal *j,
+			    const struct mirror_observer *observer);
 
 /* If `r` is an ancestor directory of the paths, sets its times to `time_ns`. The feed hides the
  * real times of such directories. */

@@ -1,4 +1,5 @@
 /* Tests how changes reach a mirror's store: the journal, its replay, the jump and the check. */
+#include "base/clock.h"
 #include "base/error.h"
 #include "tests/unit/fixtures/mirror_store.h"
 
@@ -58,8 +59,122 @@ static void the_last_frame_of_an_earlier_journal_seals_nothing(void **state)
 	assert_false(is_sealed_after_restart(c));
 }
 
-/* Seals a journal with the member's new revisions, followed by the items `more`. */
-static void journal_changes(struct pair *p, const struct item *more, size_t count)
+static off_t file_size(const struct copy *c)
+{
+	return lseek(c->journal.fd, 0, SEEK_END);
+}
+
+static void pass_batch(struct copy *c, const char *items)
+{
+	assert_int_equal(journal_append(&c->journal, text(items), true), 0);
+	assert_int_equal(journal_next(&c->journal, c->m), 0);
+}
+
+static int collect(void *all, struct span items)
+{
+	writer_raw(all, items.data, items.size);
+	return 0;
+}
+
+/* Asserts that the batches after a restart are `expected`, in which a semicolon ends each. */
+static void assert_batches(struct copy *c, const char *expected)
+{
+	struct writer all = {0};
+
+	for (is_sealed_after_restart(c); c->journal.sealed;) {
+		assert_int_equal(journal_each(&c->journal, collect, &all), 0);
+		writer_raw(&all, ";", 1);
+		assert_int_equal(journal_next(&c->journal, c->m), 0);
+	}
+	writer_raw(&all, "", 1);
+	assert_string_equal((const char *)all.data, expected);
+	writer_free(&all);
+}
+
+static void batches_survive_restarts_and_dropped_frames(void **state)
+{
+	struct copy *c = &((struct pair *)*state)->mirror;
+
+	pass_batch(c, "one");
+	assert_int_equal(journal_append(&c->journal, text("dropped"), false), 0);
+	assert_int_equal(journal_drop(&c->journal), 0);
+	pass_batch(c, "two");
+	assert_int_equal(journal_append(&c->journal, text("unfinished"), false), 0);
+	assert_batches(c, "one;two;");
+	pass_batch(c, "three");
+	assert_batches(c, "one;two;three;");
+}
+
+/* The damaged batch arrives again with the same bytes, so the checksum of the third would fit. */
+static void batches_behind_a_damaged_one_never_return(void **state)
+{
+	struct copy *c = &((struct pair *)*state)->mirror;
+
+	pass_batch(c, "one");
+	const off_t second = (off_t)c->journal.start;
+	pass_batch(c, "two");
+	pass_batch(c, "three");
+	assert_int_equal(pwrite(c->journal.fd, "!", 1, second + 8), 1);
+	assert_true(is_sealed_after_restart(c));
+	assert_int_equal(file_size(c), second);
+	assert_batches(c, "one;");
+	pass_batch(c, "two");
+	assert_batches(c, "one;two;");
+}
+
+/* A power cut undoes the truncation, and only the first new batch reaches the disk. */
+static void old_batches_behind_a_new_one_are_ignored(void **state)
+{
+	struct copy *c = &((struct pair *)*state)->mirror;
+	char old[8 + sizeof("two") - 1];
+
+	pass_batch(c, "one");
+	const off_t second = (off_t)c->journal.start;
+	pass_batch(c, "two");
+	assert_int_equal(pread(c->journal.fd, old, sizeof(old), second), sizeof(old));
+	assert_int_equal(journal_retire(&c->journal, c->m, false), 0);
+	pass_batch(c, "new");
+	assert_int_equal(pwrite(c->journal.fd, old, sizeof(old), second), sizeof(old));
+	assert_batches(c, "new;");
+}
+
+static bool is_flushed(struct copy *c)
+{
+	return mvcc_durable(c->m) == mvcc_applied(c->m);
+}
+
+/* A sync after the file has grown also writes the file system's metadata. */
+static void small_changes_neither_grow_the_file_nor_flush_the_store(void **state)
+{
+	struct pair *p = *state;
+	off_t size = 0;
+
+	for (int i = 0; i < 10; i++) {
+		assert_int_equal(put(&p->member, "web/f", path("%d", i)), 0);
+		assert_int_equal(copy_follow(&p->mirror, p->member.m), 0);
+		size = i == 0 ? file_size(&p->mirror) : size;
+		assert_int_equal(file_size(&p->mirror), size);
+		assert_false(is_flushed(&p->mirror));
+	}
+}
+
+static void a_full_journal_is_emptied_after_a_flush(void **state)
+{
+	struct pair *p = *state;
+	struct copy *c = &p->mirror;
+	int saves = 0;
+
+	do {
+		assert_true(++saves <= (int)(JOURNAL_FULL_BYTES / BLOCK));
+		assert_int_equal(fill_at(&p->member, "web/big", 0, BLOCK, (char)saves), 0);
+		assert_int_equal(copy_follow(c, p->member.m), 0);
+	} while (file_size(c) > 0);
+	assert_true(saves > 1);
+	assert_true(is_flushed(c));
+}
+
+/* Seals a batch with the member's new revisions, followed by the items `more`. */
+static void append_changes(struct pair *p, const struct item *more, size_t count)
 {
 	struct page page = {0};
 
@@ -69,11 +184,17 @@ static void journal_changes(struct pair *p, const struct item *more, size_t coun
 			 0);
 	for (size_t i = 0; i < count; i++)
 		item_encode(&page.items, &more[i]);
-	assert_int_equal(journal_clear(&p->mirror.journal, false), 0);
 	assert_int_equal(journal_append(&p->mirror.journal,
 					(struct span){page.items.data, page.items.size}, true),
 			 0);
 	page_free(&page);
+}
+
+/* Works like append_changes, on an emptied journal. */
+static void journal_changes(struct pair *p, const struct item *more, size_t count)
+{
+	assert_int_equal(journal_clear(&p->mirror.journal, false), 0);
+	append_changes(p, more, count);
 }
 
 static int replay(struct copy *c)
@@ -197,30 +318,76 @@ static struct keyring *keyring_for(const struct copy *c)
 	return k;
 }
 
-/* Readers may have seen the journal's revisions before the crash. */
-static void a_mirror_has_its_journal_before_it_serves(void **state)
+static void write_note(struct copy *c)
 {
-	struct pair *p = *state;
-	struct copy *c = &p->mirror;
-	const struct store_config config = {.data = c->dir, .name = "m", .keyring = keyring_for(c)};
 	const struct copy_note note = {.exists = true, .paths = c->paths};
-	struct mirror *m;
-	struct error why;
 
 	assert_int_equal(mirror_write_meta(c->m, &note, &(struct labels){.birth = 1, .version = 1}),
 			 0);
-	assert_int_equal(put(&p->member, "web/f", "two"), 0);
-	journal_changes(p, NULL, 0);
+}
+
+/* Opens the copy as a daemon does, and stops it again. Asserts that it has the member's revision.
+ * Returns true if the start has waited for the end of the hold. */
+static bool start_and_stop(struct pair *p, int64_t hold_ns)
+{
+	struct copy *c = &p->mirror;
+	const struct store_config config = {
+		.data = c->dir, .name = "m", .keyring = keyring_for(c), .mirror_hold_ns = hold_ns};
+	struct mirror *m;
+	struct error why;
+
 	mvcc_close(c->m);
 	c->m = NULL;
 	assert_int_equal(file_write(path("%s/mirror", c->dir),
 				    "tallyfs-mirror 1\nid 0000000000000001\nname m\n"),
 			 0);
 	assert_int_equal(mirror_open(&config, &(struct mirror_events){0}, &m, &why), 0);
+	const bool waited = clock_mono_ns() >= m->held_until_ns;
 	const uint64_t revision = mvcc_revision(mirror_mvcc(m));
 	mirror_close(m);
 	keyring_free(config.keyring);
 	assert_int_equal(revision, mvcc_revision(p->member.m));
+	assert_int_equal(file_size(c), 0);
+	return waited;
+}
+
+/* Readers may have seen the journal's revisions before the crash. The file has one batch and no
+ * padding, as 0.6.0 leaves it. */
+static void a_mirror_has_its_journal_before_it_serves(void **state)
+{
+	struct pair *p = *state;
+
+	write_note(&p->mirror);
+	assert_int_equal(put(&p->member, "web/f", "two"), 0);
+	journal_changes(p, NULL, 0);
+	assert_int_equal(ftruncate(p->mirror.journal.fd, (off_t)p->mirror.journal.size), 0);
+	assert_true(start_and_stop(p, 200 * MS));
+}
+
+/* The store has committed two of four batches. All but the first have a delta, whose base is gone
+ * once the batch has been applied. */
+static void a_start_replays_applied_batches_without_a_hold(void **state)
+{
+	struct pair *p = *state;
+	struct copy *c = &p->mirror, other;
+
+	write_note(c);
+	copy_make(&other, "web tls/web");
+	assert_int_equal(copy_jump(&other, p->member.m, true), 0);
+	other.deltas = delta_cache_new();
+	for (int i = 0; i < 4; i++) {
+		assert_int_equal(
+			fill_at(&p->member, "web/big", 0, i ? 1 : 2 * BLOCK, (char)('a' + i)), 0);
+		assert_int_equal(copy_follow(&other, p->member.m), 0);
+		assert_true(i == 0 || other.received.size < 1000);
+		const struct span items = {other.received.data, other.received.size};
+		assert_int_equal(journal_append(&c->journal, items, true), 0);
+		assert_int_equal(i < 2 ? replay(c) : 0, 0);
+		assert_int_equal(journal_next(&c->journal, c->m), 0);
+	}
+	copy_end(&other);
+	copy_compact(c, mvcc_revision(c->m));
+	assert_false(start_and_stop(p, 30000 * MS));
 }
 
 /* Gives the mirror a revision whose record is right, but whose second block is wrong. */
@@ -273,6 +440,12 @@ int main(void)
 #define TEST(name) cmocka_unit_test_setup_teardown(name, pair_setup, pair_teardown)
 		TEST(a_torn_or_damaged_journal_is_emptied),
 		TEST(the_last_frame_of_an_earlier_journal_seals_nothing),
+		TEST(batches_survive_restarts_and_dropped_frames),
+		TEST(batches_behind_a_damaged_one_never_return),
+		TEST(old_batches_behind_a_new_one_are_ignored),
+		TEST(small_changes_neither_grow_the_file_nor_flush_the_store),
+		TEST(a_full_journal_is_emptied_after_a_flush),
+		TEST(a_start_replays_applied_batches_without_a_hold),
 		TEST(a_journal_may_be_replayed_twice),
 		TEST(one_invalid_item_keeps_the_whole_journal_out),
 		TEST(a_file_grows_only_by_blocks_that_have_arrived),
