@@ -15,8 +15,8 @@
 
 #define FOLDER "contents/"
 #define HEX_BYTES (2 * TREE_DIGEST_BYTES + 1)
-/* After this many files, one sync of the file system replaces a sync of each file. */
-#define SINGLE_SYNCS_MAX 128
+/* A changed file has an old and a new content. */
+#define SINGLE_SYNCS_MAX (2 * COPY_SINGLE_SYNCS_MAX)
 
 int copy_read_file(int dir, const char *name, struct writer *out)
 {
@@ -59,6 +59,38 @@ int copy_write_file(int dir, const char *name, const struct writer *bytes, bool 
 	return error;
 }
 
+/* The fsync also reports a failure of the file system's journal, which syncfs may not. */
+int copy_sync_directory(int dir, bool file_system)
+{
+	return (file_system && syncfs(dir) < 0) || fsync(dir) < 0 ? -errno : 0;
+}
+
+int copy_check_written(int dir, const char *name)
+{
+	const int fd = openat(dir, name, O_RDONLY | O_NOFOLLOW | O_NONBLOCK | O_NOCTTY | O_CLOEXEC);
+
+	if (fd < 0)
+		return errno == ELOOP ? 0 : -errno;
+	const int error = sync_file_range(fd, 0, 0, SYNC_FILE_RANGE_WAIT_AFTER) < 0 ? -errno : 0;
+	close(fd);
+	return error;
+}
+
+int copy_sync_folder(const struct copy *c, const char *folder, bool with_files)
+{
+	const int fd = openat(c->fd, folder, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+
+	if (fd < 0)
+		return -errno;
+	DIR *dir = fdopendir(fd);
+	alloc_check(dir != NULL);
+	int error = copy_sync_directory(fd, with_files);
+	for (const struct dirent *d; with_files && !error && (d = readdir(dir));)
+		error = copy_check_written(fd, d->d_name);
+	closedir(dir);
+	return error;
+}
+
 static void content_path(const struct copy_file *f, char out[sizeof(FOLDER) + HEX_BYTES])
 {
 	sodium_bin2hex(stpcpy(out, FOLDER), HEX_BYTES, f->digest, sizeof(f->digest));
@@ -83,13 +115,13 @@ int copy_content_get(const struct copy *c, const struct copy_file *f, struct wri
 	return content_check(f, out);
 }
 
-static int content_sync_with(const struct copy *c, const char *path, int (*sync)(int fd))
+static int content_sync_file(const struct copy *c, const char *path)
 {
 	int fd = openat(c->fd, path, O_RDONLY | O_CLOEXEC);
 
 	if (fd < 0)
 		return -errno;
-	int error = sync(fd) < 0 ? -errno : 0;
+	int error = fsync(fd) < 0 ? -errno : 0;
 	close(fd);
 	return error;
 }
@@ -108,7 +140,7 @@ int copy_content_put(struct copy *c, const struct copy_file *f, const struct wri
 	writer_free(&kept);
 	/* An existing content needs the sync too, because its writer may have been killed. */
 	if (!error && ++c->contents_written <= SINGLE_SYNCS_MAX)
-		error = content_sync_with(c, path, fsync);
+		error = content_sync_file(c, path);
 	return error;
 }
 
@@ -130,7 +162,7 @@ int copy_content_sync(struct copy *c)
 	const unsigned count = c->contents_written;
 
 	c->contents_written = 0;
-	return count ? content_sync_with(c, FOLDER, count > SINGLE_SYNCS_MAX ? syncfs : fsync) : 0;
+	return count ? copy_sync_folder(c, FOLDER, count > SINGLE_SYNCS_MAX) : 0;
 }
 
 static int by_digest(const void *a, const void *b)

@@ -2,10 +2,14 @@
  * Writes the local files of a copy. Each file, link and directory is completed under a temporary
  * name, and then renamed. Owners and modes are set through descriptors, because a user who owns the
  * directory can replace any name at any time.
+ *
+ * All temporary files are written and synced before the first is renamed. So a power cut tears no
+ * file, and old and new files are mixed only briefly. Directories are not deferred, because a new
+ * mode must already protect the temporary files in them.
  */
 #include "cmd/tallyctl/copy/install.h"
 
-#include "base/crc32c.h"
+#include "base/alloc.h"
 #include "cmd/tallyctl/copy/content.h"
 #include "cmd/tallyctl/copy/local.h"
 #include "cmd/tallyctl/locate/mount_table.h"
@@ -15,6 +19,8 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <poll.h>
+#include <sodium.h>
+#include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
 #include <sys/xattr.h>
@@ -24,24 +30,39 @@
 #define OPEN_FLAGS (O_NOFOLLOW | O_NONBLOCK | O_NOCTTY | O_CLOEXEC)
 #define CLOCK_POLL_MS 5
 #define CLOCK_POLLS_MAX 400
+#define HASH_BYTES 16
+
+struct install {
+	const struct copy *copy;
+	const struct copy_files *changes;
+	const struct copy_files *seen;
+	bool back;
+	bool *written; /* For each change, true if its temporary file is ready to be renamed. */
+	struct error *why;
+};
 
 /* One local file. */
 struct target {
 	int dir;
 	const char *name;
-	char temporary[48];
+	char temporary[sizeof(".tallyfs-new-~") + 2 * HASH_BYTES];
 	int old;                      /* An O_PATH descriptor of the present file, or -1. */
 	struct stat st;               /* The present file. It is zeroed if there is none. */
 	const struct copy_file *seen; /* What the caller has found under this name, or NULL. */
+	bool syncs;                   /* False if a sync of the file system will follow. */
 };
 
 /* Always call target_close. */
 static int target_open(const char *path, struct target *t)
 {
+	uint8_t hash[HASH_BYTES];
+	char hex[2 * HASH_BYTES + 1];
+
 	*t = (struct target){.old = -1};
-	/* Several copies may have files in one directory, so the name depends on the path. */
-	snprintf(t->temporary, sizeof(t->temporary), ".tallyfs-new-%08x~",
-		 crc32c(0, path, strlen(path)));
+	/* A directory can hold thousands of temporary files, so a checksum would collide. */
+	crypto_generichash(hash, sizeof(hash), (const uint8_t *)path, strlen(path), NULL, 0);
+	snprintf(t->temporary, sizeof(t->temporary), ".tallyfs-new-%s~",
+		 sodium_bin2hex(hex, sizeof(hex), hash, sizeof(hash)));
 	if ((t->dir = copy_local_parent(path, &t->name)) < 0)
 		return t->dir;
 	t->old = openat(t->dir, t->name, O_PATH | OPEN_FLAGS);
@@ -60,6 +81,14 @@ static void target_clean(const struct target *t)
 {
 	if (unlinkat(t->dir, t->temporary, 0) < 0 && errno == EISDIR)
 		unlinkat(t->dir, t->temporary, AT_REMOVEDIR);
+}
+
+static bool target_is_mount_point(const struct target *t)
+{
+	struct statx st;
+
+	return S_ISREG(t->st.st_mode) && statx(t->old, "", AT_EMPTY_PATH, 0, &st) == 0 &&
+	       (st.stx_attributes & STATX_ATTR_MOUNT_ROOT);
 }
 
 /* Some programs compare mtimes in whole seconds. time(2) reads the clock that stamps files. */
@@ -89,18 +118,18 @@ static bool target_is_edited(const struct target *t)
 }
 
 /* Removes a file that is deleted, or that a rename can't replace. */
-static int remove_old(const struct copy *c, const struct target *t, const struct copy_file *f)
+static int remove_old(const struct install *in, const struct target *t, const struct copy_file *f)
 {
 	const bool directory = S_ISDIR(t->st.st_mode);
 
-	(void)c;
+	(void)in;
 	if (t->old < 0 || (f->mode && directory == S_ISDIR(f->mode)))
 		return 0;
 	if (target_is_edited(t))
 		return -ESTALE;
 	if (unlinkat(t->dir, t->name, directory ? AT_REMOVEDIR : 0) < 0)
 		return errno == ENOTEMPTY && !f->mode ? 0 : -errno;
-	return fsync(t->dir) < 0 ? -errno : 0;
+	return 0;
 }
 
 static int set_owner(const struct copy_file *f, int fd)
@@ -148,9 +177,8 @@ static int keep_xattrs(const struct target *t, const struct copy_file *f, int fd
 	return 0;
 }
 
-/* Sets the mode, and syncs. On the way back, the old xattrs return, and the old set-ID bits replace
- * `set_id`. */
-static int set_mode(const struct copy_file *f, int fd, uint32_t set_id)
+/* On the way back, the old xattrs return, and the old set-ID bits replace `set_id`. */
+static int set_mode(const struct copy_file *f, int fd, uint32_t set_id, bool syncs)
 {
 	struct reader r = reader_over(f->extras.data, f->extras.size);
 	char name[XATTR_NAME_MAX + 1];
@@ -167,7 +195,8 @@ static int set_mode(const struct copy_file *f, int fd, uint32_t set_id)
 		    errno != EPERM && errno != EACCES)
 			return -errno;
 	}
-	return fchmod(fd, (f->mode & ALLPERMS) | set_id) < 0 || fsync(fd) < 0 ? -errno : 0;
+	return fchmod(fd, (f->mode & ALLPERMS) | set_id) < 0 || (syncs && fsync(fd) < 0) ? -errno
+											 : 0;
 }
 
 static int write_file(const struct target *t, const struct copy_file *f, const struct writer *bytes,
@@ -187,7 +216,7 @@ static int write_file(const struct target *t, const struct copy_file *f, const s
 	if (!error && !in_place && S_ISREG(t->st.st_mode) && f->extras.size == 0)
 		error = keep_xattrs(t, f, fd);
 	if (!error)
-		error = set_mode(f, fd, 0);
+		error = set_mode(f, fd, 0, t->syncs || in_place);
 	close(fd);
 	return error;
 }
@@ -232,8 +261,9 @@ static int set_attributes(const struct target *t, const struct copy_file *f, con
 	/* With an ACL, a user would keep access to a directory after losing it. */
 	if (!error && S_ISDIR(f->mode) && !owner_trusted(st.st_uid) && st.st_uid != f->uid)
 		error = remove_acls(fd);
+	/* An existing directory may be the root of a file system that nothing else syncs. */
 	if (!error && S_ISDIR(f->mode))
-		error = set_mode(f, fd, st.st_mode & S_ISGID);
+		error = set_mode(f, fd, st.st_mode & S_ISGID, t->syncs || name == t->name);
 	close(fd);
 	return error;
 }
@@ -249,7 +279,27 @@ static int write_temporary(const struct target *t, const struct copy_file *f, st
 	return rc < 0 ? -errno : set_attributes(t, f, t->temporary);
 }
 
-static int write_new(const struct copy *c, const struct target *t, const struct copy_file *f)
+/* Renames the temporary file, or else removes it. */
+static int put_in_place(const struct install *in, const struct target *t, const struct copy_file *f)
+{
+	struct writer bytes = {0};
+	int error = target_is_edited(t) ? -ESTALE : 0;
+
+	if (!error && renameat(t->dir, t->temporary, t->dir, t->name) < 0)
+		error = -errno;
+	/* The temporary file stays until a mount point is whole, for copy_install_is_torn. */
+	const bool in_place = error == -EBUSY && S_ISREG(f->mode);
+	if (in_place)
+		error = fsync(t->dir) < 0 ? -errno : copy_content_get(in->copy, f, &bytes);
+	if (in_place && !error)
+		error = write_file(t, f, &bytes, true);
+	if (!in_place || !error)
+		target_clean(t);
+	writer_free(&bytes);
+	return error;
+}
+
+static int write_new(const struct install *in, const struct target *t, const struct copy_file *f)
 {
 	struct writer bytes = {0};
 
@@ -257,45 +307,58 @@ static int write_new(const struct copy *c, const struct target *t, const struct 
 		return 0;
 	if (S_ISDIR(t->st.st_mode))
 		return S_ISDIR(f->mode) ? set_attributes(t, f, t->name) : -ENOTEMPTY;
-	int error = S_ISDIR(f->mode) ? 0 : copy_content_get(c, f, &bytes);
+	int error = S_ISDIR(f->mode) ? 0 : copy_content_get(in->copy, f, &bytes);
 	if (!error)
 		error = write_temporary(t, f, &bytes);
-	if (!error && target_is_edited(t))
-		error = -ESTALE;
-	if (!error && renameat(t->dir, t->temporary, t->dir, t->name) < 0)
-		error = -errno;
-	/* The temporary file stays until a mount point is whole, for copy_install_is_torn. */
-	const bool in_place = error == -EBUSY && S_ISREG(f->mode);
-	if (in_place)
-		error = fsync(t->dir) < 0 ? -errno : write_file(t, f, &bytes, true);
-	if (!in_place || !error)
-		target_clean(t);
 	writer_free(&bytes);
-	return !error && fsync(t->dir) < 0 ? -errno : error;
+	if (error) {
+		target_clean(t);
+		return error;
+	}
+	/* While a mount point has a temporary file, a rollback takes an edit for a torn write. */
+	if (S_ISDIR(f->mode) || target_is_mount_point(t))
+		return put_in_place(in, t, f);
+	in->written[f - in->changes->items] = true;
+	return 0;
 }
 
-static int install_each(const struct copy *c, const struct copy_files *changes,
-			const struct copy_files *seen, bool back,
-			int (*step)(const struct copy *, const struct target *,
-				    const struct copy_file *),
-			struct error *why)
+static int check_written(const struct install *in, const struct target *t,
+			 const struct copy_file *f)
 {
+	const int error = copy_check_written(t->dir, t->temporary);
+
+	if (error) {
+		target_clean(t);
+		in->written[f - in->changes->items] = false;
+	}
+	return error;
+}
+
+static int install_each(const struct install *in,
+			int (*step)(const struct install *, const struct target *,
+				    const struct copy_file *))
+{
+	const size_t count = in->changes->count;
+	const bool back = in->back;
 	int result = 0;
 
-	for (size_t i = 0; i < changes->count && (back || !result); i++) {
+	for (size_t i = 0; i < count && (back || !result); i++) {
+		if ((step == check_written || step == put_in_place) && !in->written[i])
+			continue;
 		/* The entries of a directory are removed before it, and written after it. */
 		const struct copy_file *f =
-			&changes->items[step == remove_old ? changes->count - 1 - i : i];
+			&in->changes->items[step == remove_old ? count - 1 - i : i];
 		struct target t;
 		int error = target_open(f->path, &t);
-		t.seen = seen ? copy_files_find(seen, f->path) : NULL;
+		t.seen = in->seen ? copy_files_find(in->seen, f->path) : NULL;
+		t.syncs = count <= COPY_SINGLE_SYNCS_MAX;
 		if (!error)
-			error = step(c, &t, f);
+			error = step(in, &t, f);
 		target_close(&t);
 		if (!error || ((error == -ENOTEMPTY || error == -ESTALE) && back) ||
-		    (error == -ENOENT && (back || step != write_new || !f->mode)))
+		    (error == -ENOENT && (back || step == remove_old || !f->mode)))
 			continue;
-		error_set(why, "%s: %s", f->path,
+		error_set(in->why, "%s: %s", f->path,
 			  error == -EBADMSG  ? "its content in the state directory is damaged"
 			  : error == -ESTALE ? "it was edited meanwhile"
 					     : strerror(-error));
@@ -304,21 +367,77 @@ static int install_each(const struct copy *c, const struct copy_files *changes,
 	return result;
 }
 
+/* Syncs the file system of `dir`, unless the list of devices has it. Adds it to the list. */
+static int sync_file_system(int dir, struct writer *devices)
+{
+	struct stat st;
+
+	if (fstat(dir, &st) < 0)
+		return -errno;
+	for (struct reader r = reader_over(devices->data, devices->size); reader_left(&r) > 0;)
+		if (reader_u64(&r) == st.st_dev)
+			return 0;
+	writer_u64(devices, st.st_dev);
+	return copy_sync_directory(dir, true);
+}
+
+int copy_install_sync(const struct copy_files *files, struct error *why)
+{
+	struct writer devices = {0};
+	int error = 0;
+
+	for (size_t i = 0; i < files->count && !error; i++) {
+		const char *path = files->items[i].path;
+		const int dir = copy_local_parent(path, &(const char *){NULL});
+		if (dir < 0) {
+			error = dir == -ENOENT ? 0 : dir;
+		} else {
+			error = files->count > COPY_SINGLE_SYNCS_MAX
+					? sync_file_system(dir, &devices)
+					: copy_sync_directory(dir, false);
+			close(dir);
+		}
+		if (error)
+			error_set(why, "%s: %s", path, strerror(-error));
+	}
+	writer_free(&devices);
+	return error;
+}
+
+/* Returns false if the install must stop after a step with this result. Keeps the last error. */
+static bool install_continues(const struct install *in, int result, int *error)
+{
+	if (result)
+		*error = result;
+	return in->back || !result;
+}
+
 int copy_install(const struct copy *c, const struct copy_files *changes,
 		 const struct copy_files *seen, bool back, struct error *why)
 {
-	int error = install_each(c, changes, seen, back, remove_old, why);
-	int later = back || !error ? install_each(c, changes, seen, back, write_new, why) : 0;
-	return later ? later : error;
+	const struct install in = {
+		c, changes, seen, back, xcalloc(changes->count + 1, sizeof(bool)), why};
+	int error = 0;
+	bool renames = install_continues(&in, install_each(&in, remove_old), &error) &&
+		       install_continues(&in, install_each(&in, write_new), &error);
+
+	if (renames && changes->count > COPY_SINGLE_SYNCS_MAX) {
+		const int unsynced = copy_install_sync(changes, why);
+		if (unsynced)
+			error = unsynced;
+		renames = !unsynced &&
+			  install_continues(&in, install_each(&in, check_written), &error);
+	}
+	if (renames)
+		install_continues(&in, install_each(&in, put_in_place), &error);
+	free(in.written);
+	return error;
 }
 
 bool copy_install_is_torn(const char *path)
 {
 	struct target t;
-	struct statx st;
-	const bool torn = target_open(path, &t) == 0 && S_ISREG(t.st.st_mode) &&
-			  statx(t.old, "", AT_EMPTY_PATH, 0, &st) == 0 &&
-			  (st.stx_attributes & STATX_ATTR_MOUNT_ROOT) &&
+	const bool torn = target_open(path, &t) == 0 && target_is_mount_point(&t) &&
 			  faccessat(t.dir, t.temporary, F_OK, AT_SYMLINK_NOFOLLOW) == 0;
 
 	target_close(&t);

@@ -104,6 +104,9 @@ static int journal_restore(const struct copy *c, const struct copy_files *before
 		copy_files_free(&now);
 		copy_files_free(&changes);
 	} while (error && left < earlier);
+	/* Sync all paths, because an earlier rollback may have been killed before its sync. */
+	if (!error)
+		error = copy_install_sync(before, &why);
 	if (error)
 		ctl_message("the rollback is incomplete, and will be retried: %s", why.text);
 	return error;

@@ -407,10 +407,7 @@ static bool pass_prepare(struct pass *p)
 	const bool automatic = c->options.edits == EDITS_REVERT && !p->result->force;
 	if (automatic)
 		copy_replaced_limit(c);
-	for (size_t i = 0; i < p->plan.replaced.count; i++)
-		if (!pass_stored(p, copy_replaced_keep(c, &p->plan.replaced.items[i], automatic)))
-			return false;
-	if (!pass_save(p) ||
+	if (!pass_stored(p, copy_replaced_keep(c, &p->plan.replaced, automatic)) || !pass_save(p) ||
 	    !pass_stored(p, copy_journal_write(c, &p->plan.before, &p->plan.after)))
 		return false;
 	copy_install_await(&p->plan.changes);
@@ -451,7 +448,9 @@ static bool pass_install(struct pass *p)
 	struct copy *c = p->copy;
 	struct error why;
 
-	const int error = copy_install(c, &p->plan.changes, &p->plan.have, false, &why);
+	int error = copy_install(c, &p->plan.changes, &p->plan.have, false, &why);
+	if (!error)
+		error = copy_install_sync(&p->plan.changes, &why);
 	if (error)
 		return pass_end(p, error == -ESTALE ? COPY_CONFLICT : COPY_FAILED, "%s", why.text);
 	const uint64_t installed = copy_local_fingerprint(&c->options);

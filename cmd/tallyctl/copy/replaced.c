@@ -2,7 +2,6 @@
 #include "cmd/tallyctl/copy/replaced.h"
 
 #include "base/alloc.h"
-#include "base/dir_sync.h"
 #include "cmd/tallyctl/copy/content.h"
 
 #include <dirent.h>
@@ -18,25 +17,39 @@
 #define KEPT_FILES_MAX 100
 
 /* The name includes the digest, so a retry adds no further file. */
-int copy_replaced_keep(const struct copy *c, const struct copy_file *f, bool automatic)
+static int keep_file(const struct copy *c, const struct copy_file *f, const char *folder, bool sync)
 {
-	const char *folder = automatic ? REVERTED : REPLACED;
 	char path[PATH_MAX + 256];
 	struct writer bytes = {0};
 	struct reader digest = reader_over(f->digest, sizeof(f->digest));
 
-	if (!copy_has_content(f->mode))
-		return 0;
 	snprintf(path, sizeof(path), "%s/%s/%.200s.%016" PRIx64, c->directory, folder,
 		 strrchr(f->path, '/') + 1, reader_u64(&digest));
 	mkdirat(c->fd, folder, 0700);
 	int error = copy_content_get(c, f, &bytes);
 	if (!error)
-		error = copy_write_file(AT_FDCWD, path, &bytes, true);
-	if (!error && (error = dir_sync_parent(path)) == 0)
+		error = copy_write_file(AT_FDCWD, path, &bytes, sync);
+	if (!error)
 		ctl_message("your %.300s is kept as %s", f->path, path);
 	writer_free(&bytes);
 	return error;
+}
+
+int copy_replaced_keep(const struct copy *c, const struct copy_files *files, bool automatic)
+{
+	const char *folder = automatic ? REVERTED : REPLACED;
+	const bool many = files->count > COPY_SINGLE_SYNCS_MAX;
+	bool kept = false;
+
+	for (size_t i = 0; i < files->count; i++) {
+		if (!copy_has_content(files->items[i].mode))
+			continue;
+		const int error = keep_file(c, &files->items[i], folder, !many);
+		if (error)
+			return error;
+		kept = true;
+	}
+	return kept ? copy_sync_folder(c, folder, many) : 0;
 }
 
 struct kept_file {

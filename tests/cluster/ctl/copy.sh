@@ -74,18 +74,21 @@ kills() {
 	two_trees
 	echo old >loaded
 	tar cf before.tar etc state loaded
-	n=1 newer=0
-	while killed_at fsync $n --verify "$age; $1" -- cp $copy/a loaded; do
-		$age
-		start_alone
-		is $(cat loaded) || wrong "sync $n: $(cat loaded; tree $copy)"
-		has loaded old || newer=1
-		rm -r etc state
-		tar xf before.tar
-		n=$((n + 1))
+	kills=0 newer=0
+	for call in /^rename syncfs fsync; do
+		for n in $(seq 100); do
+			rm -r etc state
+			tar xf before.tar
+			killed_at $call $n --verify "$age; $1" -- cp $copy/a loaded || break
+			$age
+			start_alone
+			is $(cat loaded) || wrong "$call $n: $(cat loaded; tree $copy)"
+			has loaded old || newer=1
+			kills=$((kills + 1))
+		done
+		is $(cat loaded)
 	done
-	[ $n -gt 20 ] || wrong "only $n syncs"
-	is $(cat loaded)
+	[ $kills -gt 20 ] || wrong "only $kills kills"
 	echo $newer $(cat loaded)
 }
 
@@ -101,6 +104,51 @@ torn_mount_point() {
 	holds outer the-old-text
 	once --test "grep new $copy"
 	echo $(cat outer) $(ls -A etc)
+}
+
+# Prints the calls of a pass that write or sync the copy, with their counts. An fsync counts only
+# if it is on a file. The arguments go to strace.
+traced_pass() {
+	wrapper="env ASAN_OPTIONS=detect_leaks=0 strace -y -o trace $*"
+	once || printf 'failed: '
+	wrapper=
+	echo $(sed -nE "\|<$copy|!d; /^fsync.*-new-/s/\(.*//p
+		s/^(fchmod|syncfs|rename).*/\1/p" trace | uniq -c)
+}
+
+# The copy spans two file systems. The two long names have the same CRC-32C.
+batches() {
+	mkdir -p $m1/app/sub $copy/sub
+	mount -t tmpfs -o mode=755 disk $copy/sub
+	mounts=$copy/sub
+	once
+	names="edknxurb vrsvxkqp sub/a sub/b"
+	for f in $names; do echo $f >$m1/app/$f; done
+	# These fail the second file system, and the last file.
+	for failure in syncfs:when=2 sync_file_range:when=4; do
+		traced_pass -e inject=$failure:error=EIO
+		[ "$(find $copy ! -type d)" = "" ] || wrong "$(tree $copy)"
+	done
+	traced_pass
+	for f in $names; do holds $copy/$f $f; done
+	$age
+	echo new >$m1/app/sub/a
+	traced_pass
+}
+
+# A mount point is edited after a crash in which other files were waiting for their renames.
+edited_mount_point() {
+	mkdir $m1/app
+	echo old | tee outer $m1/app/a $m1/app/b >$m1/app/c
+	once
+	mount --bind outer $copy/c
+	mounts=$copy/c
+	$age
+	echo new | tee $m1/app/a $m1/app/b >$m1/app/c
+	killed_at syncfs 2
+	echo mine >$copy/c
+	start_alone
+	echo $(ls -A $copy) $(cat $copy/*)
 }
 
 # The disk of LOCAL and of the state gets one more free page in each round.
@@ -135,17 +183,13 @@ racing_user() {
 	once
 	before=$(find outside -printf '%p %M %U %C@\n')
 	python3 - $copy $PWD/outside <<-'END' &
-		import ctypes, os, sys
+		import ctypes, hashlib, os, sys
 		swap = ctypes.CDLL(None).renameat2
 		os.chdir(sys.argv[1])
 		os.setuid(4321)
-		def temporary(name):  # The name has the CRC-32C of the path that is installed.
-		    crc = 0xffffffff
-		    for byte in f"{sys.argv[1]}/{name}".encode():
-		        crc ^= byte
-		        for _ in range(8):
-		            crc = crc >> 1 ^ 0x82f63b78 * (crc & 1)
-		    return b".tallyfs-new-%08x~" % (crc ^ 0xffffffff)
+		def temporary(name):  # The name has a hash of the path that is installed.
+		    digest = hashlib.blake2b(f"{sys.argv[1]}/{name}".encode(), digest_size=16)
+		    return f".tallyfs-new-{digest.hexdigest()}~".encode()
 		ways = {b"sub": "", b"f": "/f", temporary("f"): "/f", temporary("sub"): ""}
 		for count in range(10**6):
 		    for name, below in ways.items():

@@ -41,6 +41,22 @@ static void a_half_written_mount_point_is_restored(void **state)
 	story(1, "torn_mount_point", "new app\n");
 }
 
+static void many_files_are_synced_together_before_any_is_renamed(void **state)
+{
+	(void)state;
+	story(1, "batches",
+	      "failed: 4 fchmod 4 syncfs\n"
+	      "failed: 4 fchmod 4 syncfs\n"
+	      "4 fchmod 2 syncfs 4 rename 2 syncfs\n"
+	      "1 fchmod 1 fsync 1 rename\n");
+}
+
+static void an_edit_of_a_mount_point_is_not_taken_for_a_torn_write(void **state)
+{
+	(void)state;
+	story(1, "edited_mount_point", "a b c old old mine\n");
+}
+
 static void a_full_disk_leaves_the_old_tree(void **state)
 {
 	(void)state;
@@ -323,6 +339,10 @@ static const struct CMUnitTest tests[] = {
 	cmocka_unit_test_teardown(a_kill_at_each_sync_of_the_way_back_leaves_the_old_tree,
 				  cluster_teardown),
 	cmocka_unit_test_teardown(a_half_written_mount_point_is_restored, cluster_teardown),
+	cmocka_unit_test_teardown(many_files_are_synced_together_before_any_is_renamed,
+				  cluster_teardown),
+	cmocka_unit_test_teardown(an_edit_of_a_mount_point_is_not_taken_for_a_torn_write,
+				  cluster_teardown),
 	cmocka_unit_test_teardown(a_full_disk_leaves_the_old_tree, cluster_teardown),
 	cmocka_unit_test_teardown(a_user_who_races_with_links_reaches_nothing_outside,
 				  cluster_teardown),
