@@ -7,11 +7,9 @@
 #include <signal.h>
 #include <string.h>
 
-/* The longest delay before tallyctl notices a signal that arrived just before a wait. */
-#define SLICE_NS INT64_C(50000000)
-
 static volatile sig_atomic_t interrupted;
 static bool deferred;
+static sigset_t caught;
 
 static void record_interrupt(int number)
 {
@@ -28,8 +26,10 @@ void ctl_catch_interrupts(void)
 	sigemptyset(&action.sa_mask);
 	sigaction(SIGHUP, NULL, &hangup);
 	for (size_t i = 0; i < sizeof(numbers) / sizeof(numbers[0]); i++)
-		if (numbers[i] != SIGHUP || hangup.sa_handler != SIG_IGN)
+		if (numbers[i] != SIGHUP || hangup.sa_handler != SIG_IGN) {
 			sigaction(numbers[i], &action, NULL);
+			sigaddset(&caught, numbers[i]);
+		}
 }
 
 int ctl_interrupted(void)
@@ -44,13 +44,16 @@ void ctl_defer_interrupts(bool defers)
 
 int ctl_call_interruptible(struct ctl *ctl, struct client_call *call, const struct rpc_request *r)
 {
+	sigset_t before;
 	int rc = client_submit(ctl->client, call, r);
 
 	if (rc)
 		return rc;
-	do
-		client_run(ctl->client, SLICE_NS);
-	while (!call->finished && !ctl_interrupted());
+	/* Otherwise a signal that arrives just before the wait would not end it. */
+	pthread_sigmask(SIG_BLOCK, &caught, &before);
+	while (!call->finished && !ctl_interrupted())
+		client_run_unblocking(ctl->client, ctl->options->timeout_ns, &before);
+	pthread_sigmask(SIG_SETMASK, &before, NULL);
 	if (call->finished)
 		return call->error;
 	client_cancel(ctl->client, call);

@@ -20,6 +20,8 @@
 #define LOG_PAGE 256
 #define RETRY_MS 100
 #define POLL_MS 2000
+/* An idle loop with one endpoint checks for a quorum after this many times --timeout. */
+#define QUORUM_CHECK_TIMEOUTS 2
 /* A loop that runs once waits at most this long for its turn. */
 #define TURN_WAIT_NS INT64_C(1800000000000)
 /* With --rolling, a machine checks at these intervals whether it may run the command: while another
@@ -193,16 +195,18 @@ bool change_loop_check_node(struct change_loop *l)
 	return true;
 }
 
-bool change_loop_is_quiet(struct change_loop *l)
+/* Works like change_loop_is_quiet, but without `checks_node` trusts the last status of the node. */
+static bool loop_is_quiet(struct change_loop *l, bool checks_node)
 {
 	const struct rpc_request r = {.type = REQUEST_GET,
 				      .flags = REQUEST_PREFIX | REQUEST_KEYS_ONLY,
 				      .key = l->key,
 				      .limit = 1};
 	int64_t settled_ns = l->settled_ns;
-	if (!change_loop_check_node(l) || !loop_call(l, &r))
+	if ((checks_node && !change_loop_check_node(l)) || !loop_call(l, &r))
 		return false;
 	uint64_t newest = l->call.response.revision;
+	l->quorum_check_ns = clock_mono_ns() + QUORUM_CHECK_TIMEOUTS * l->ctl->options->timeout_ns;
 	if (l->unanswered) {
 		loop_say(l, "the cluster answers again");
 		l->unanswered = false;
@@ -226,6 +230,11 @@ bool change_loop_is_quiet(struct change_loop *l)
 	if (l->mount == PROTOCOL_UNMOUNTED)
 		ctl_pause(RETRY_MS);
 	return l->mount != PROTOCOL_UNMOUNTED && l->settled_ns == settled_ns;
+}
+
+bool change_loop_is_quiet(struct change_loop *l)
+{
+	return loop_is_quiet(l, true);
 }
 
 void change_loop_end_run(struct change_loop *l, bool succeeded)
@@ -398,6 +407,23 @@ static void loop_begin(struct change_loop *l, const char *shown)
 	loop_say(l, "watching %s", shown);
 }
 
+/*
+ * Works like change_loop_is_quiet after a read of the watch, but saves requests in an idle loop,
+ * because each causes about five context switches.
+ *
+ * A node restarts to enter another cluster, so its status can matter only if the watch has failed
+ * or was retried. The linearizable read fails on a partitioned endpoint, and the watch then moves
+ * to another. If there is no other, that failure only causes a warning, which is not urgent.
+ */
+static bool loop_confirm(struct change_loop *l)
+{
+	if (l->changed || l->handler->reads_mount || l->unanswered || l->call.why[0])
+		return change_loop_is_quiet(l);
+	if (client_endpoints(l->ctl->client) == 1 && clock_mono_ns() < l->quorum_check_ns)
+		return true;
+	return loop_is_quiet(l, false);
+}
+
 static void loop_step(struct change_loop *l)
 {
 	if (!loop_read(l, loop_wait_ms(l)))
@@ -405,11 +431,7 @@ static void loop_step(struct change_loop *l)
 	loop_tell(l);
 	if (l->changed && clock_mono_ns() < l->settled_ns)
 		return;
-	/*
-	 * Make a linearizable read even if nothing has changed. It fails on a partitioned endpoint,
-	 * and the watch then moves to another endpoint.
-	 */
-	if (!change_loop_is_quiet(l))
+	if (!loop_confirm(l))
 		return;
 	if (l->changed)
 		(l->rolls ? loop_act_in_turn : l->handler->handle)(l);

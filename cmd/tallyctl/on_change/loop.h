@@ -25,7 +25,7 @@ struct change_handler {
 	 * called again. With l->rolls, it is this machine's turn. */
 	void (*handle)(struct change_loop *l);
 	/* These two may be NULL. `poll` is called every few seconds, also during an outage. `idle`
-	 * is called as often, but only while the cluster answers and no change is settling. */
+	 * is called as often, but only while no outage is known and no change is settling. */
 	void (*poll)(struct change_loop *l);
 	void (*idle)(struct change_loop *l);
 };
@@ -72,6 +72,7 @@ struct change_loop {
 	uint64_t mount;
 	uint64_t cluster_id; /* The ID of the watched cluster, or 0 while it is unknown. */
 	int64_t settled_ns;
+	int64_t quorum_check_ns; /* When an idle loop makes its next linearizable read. */
 	/* The last result of asking for this machine's turn, and its revision. They keep the same
 	 * message from being printed twice. */
 	enum rolling_verdict told;

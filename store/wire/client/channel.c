@@ -9,8 +9,10 @@
 #include <nanomsg/nn.h>
 #include <nanomsg/reqrep.h>
 #include <nanomsg/tcp.h>
+#include <poll.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/epoll.h>
 
 /*
  * The nanomsg header of a request is its ID as a big-endian u32. The top bit marks the end of the
@@ -273,6 +275,22 @@ bool channel_refused(const struct channel *c)
 {
 	return !has_statistic(c, NN_STAT_ESTABLISHED_CONNECTIONS) &&
 	       has_statistic(c, NN_STAT_CONNECT_ERRORS);
+}
+
+/*
+ * nanomsg signals no descriptor when a connection is lost. But it then resets `send_fd` by reading
+ * that eventfd, and each read is an edge of EPOLLOUT. It may count the loss only later.
+ */
+void channel_set_alarm(struct channel *c, int alarm)
+{
+	struct epoll_event reset = {.events = EPOLLOUT | EPOLLET, .data.fd = c->send_fd};
+
+	c->has_alarm = epoll_ctl(alarm, EPOLL_CTL_ADD, c->send_fd, &reset) == 0;
+}
+
+bool channel_is_armed(const struct channel *c)
+{
+	return c->has_alarm && poll(&(struct pollfd){.fd = c->send_fd, .events = POLLIN}, 1, 0) > 0;
 }
 
 bool channel_broken(const struct channel *c)

@@ -38,6 +38,7 @@ struct channel {
 	int socket;
 	int send_fd; /* This descriptor polls readable when the socket can send a request. */
 	int receive_fd;
+	bool has_alarm;
 	uint32_t id; /* The nanomsg request ID of the last message that was sent. */
 	enum channel_seal seal;
 	const struct secret *secret;
@@ -83,5 +84,12 @@ bool channel_refused(const struct channel *c);
  * channel then, even if nanomsg has reconnected.
  */
 bool channel_broken(const struct channel *c);
+/* Adds the channel to the epoll descriptor `alarm`. Its events have `send_fd` as their data. */
+void channel_set_alarm(struct channel *c, int alarm);
+/*
+ * Returns true if a loss of the connection from now on causes an event of the alarm. Ask again
+ * after each event. While this is false, the caller has to poll channel_broken.
+ */
+bool channel_is_armed(const struct channel *c);
 
 #endif

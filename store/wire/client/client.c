@@ -18,13 +18,14 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/epoll.h>
 #include <unistd.h>
 
 #define MS INT64_C(1000000)
 #define DENIED "the endpoint did not accept the secret: it has another one, or none"
 /*
- * The intervals at which a call checks for a refused or broken connection. No descriptor reports
- * these events.
+ * The intervals at which a call checks for a refused or broken connection, while no descriptor
+ * would report that (channel_is_armed).
  */
 #define CHECK_CONNECTING_NS (2 * MS)
 #define CHECK_SENT_NS (20 * MS)
@@ -70,6 +71,7 @@ struct client {
 	struct client_endpoint *endpoints;
 	unsigned count;
 	unsigned channels; /* The number of open channels to all endpoints. */
+	int alarm;         /* The epoll descriptor that reports lost connections, or -1. */
 	unsigned calls_count;
 	LIST_HEAD(, client_call) calls; /* The calls in flight. */
 	/* The finished calls whose completion callback has not run yet. */
@@ -100,6 +102,7 @@ int client_open(const struct client_config *config, struct client **out, struct 
 	c->timeout_ns = config->timeout_ns;
 	c->secret = config->secret;
 	c->signs = config->signs;
+	c->alarm = epoll_create1(EPOLL_CLOEXEC);
 	while (rc == 0) {
 		size_t size = strcspn(text, ",");
 		rc = add_endpoint(c, text, size, weights, why);
@@ -129,6 +132,8 @@ void client_close(struct client *c)
 		}
 		address_done(&c->endpoints[i].address);
 	}
+	if (c->alarm >= 0)
+		close(c->alarm);
 	free(c->endpoints);
 	writer_free(&c->author);
 	free(c);
@@ -193,8 +198,10 @@ static struct channel *acquire_channel(struct client *c, struct client_endpoint 
 	*error = address_url(&e->address, url);
 	struct channel *channel =
 		*error ? NULL : channel_open(url, e->address.local ? NULL : c->secret, error);
-	if (channel)
+	if (channel) {
 		c->channels++;
+		channel_set_alarm(channel, c->alarm);
+	}
 	return channel;
 }
 
@@ -261,12 +268,20 @@ static void try_denied(struct client *c, struct client_call *call, int64_t now, 
 	call_finish(c, call, -EACCES);
 }
 
+/* Returns the time at which a sent call must be looked at, if no descriptor wakes it. */
+static int64_t call_next_check(const struct client_call *call, int64_t now)
+{
+	if (!channel_is_armed(call->channel))
+		return now + CHECK_SENT_NS;
+	return request_writes(call->type) ? call->deadline_ns : call->try_deadline_ns;
+}
+
 static bool call_send(struct client *c, struct client_call *call, int64_t now)
 {
 	if (channel_send(call->channel, (struct span){call->bytes.data, call->bytes.size}))
 		return false;
 	call->state = CALL_SENT;
-	call->check_ns = now + CHECK_SENT_NS;
+	call->check_ns = call_next_check(call, now);
 	c->endpoints[call->on].connected++;
 	return true;
 }
@@ -387,8 +402,11 @@ static void call_sent(struct client *c, struct client_call *call, int64_t now)
 	 * Check for a broken connection before reading the reply. In the opposite order, a reply
 	 * that arrives just before the connection breaks could be missed.
 	 */
-	bool broken = now >= call->check_ns && channel_broken(call->channel);
-	call->check_ns = now + CHECK_SENT_NS;
+	bool broken = false;
+	if (now >= call->check_ns) {
+		call->check_ns = call_next_check(call, now);
+		broken = channel_broken(call->channel);
+	}
 	size_t sent = call->channel->rest_at;
 	int received = channel_receive(call->channel, &message, &body);
 	/*
@@ -502,9 +520,22 @@ static unsigned complete_finished_calls(struct client *c)
 	return count;
 }
 
-static void poll_channels(struct client *c, int64_t now, int64_t until)
+/* Makes each call whose connection may be lost check it now. */
+static void read_alarm(struct client *c, int64_t now)
 {
-	struct pollfd fds[CLIENT_CALLS_MAX];
+	struct epoll_event events[CLIENT_CALLS_MAX];
+	const int count = epoll_wait(c->alarm, events, CLIENT_CALLS_MAX, 0);
+
+	for (struct client_call *call = LIST_FIRST(&c->calls); call; call = LIST_NEXT(call, link))
+		for (int i = 0; i < count && call->state == CALL_SENT; i++)
+			if (events[i].data.fd == call->channel->send_fd)
+				call->check_ns = now;
+}
+
+/* Returns false if a signal has interrupted the wait. */
+static bool poll_channels(struct client *c, int64_t now, int64_t until, const sigset_t *mask)
+{
+	struct pollfd fds[CLIENT_CALLS_MAX + 1];
 	struct client_call *of[CLIENT_CALLS_MAX];
 	unsigned count = 0;
 
@@ -519,13 +550,17 @@ static void poll_channels(struct client *c, int64_t now, int64_t until)
 	}
 	int64_t ns = until > now ? until - now : 0;
 	struct timespec timeout = {.tv_sec = ns / 1000000000, .tv_nsec = ns % 1000000000};
-	if (ppoll(fds, count, &timeout, NULL) <= 0)
-		return;
+	fds[count] = (struct pollfd){.fd = c->alarm, .events = POLLIN};
+	if (ppoll(fds, count + 1, &timeout, mask) < 0)
+		return errno != EINTR;
 	for (unsigned i = 0; i < count; i++)
 		of[i]->ready = fds[i].revents != 0;
+	if (fds[count].revents)
+		read_alarm(c, now);
+	return true;
 }
 
-unsigned client_run(struct client *c, int64_t timeout_ns)
+unsigned client_run_unblocking(struct client *c, int64_t timeout_ns, const sigset_t *mask)
 {
 	int64_t now = clock_mono_ns();
 	int64_t until = now + timeout_ns;
@@ -542,9 +577,15 @@ unsigned client_run(struct client *c, int64_t timeout_ns)
 		unsigned done = complete_finished_calls(c);
 		if (done > 0 || LIST_EMPTY(&c->calls) || now >= until)
 			return done;
-		poll_channels(c, now, until);
+		if (!poll_channels(c, now, until, mask) && mask)
+			return 0;
 		now = clock_mono_ns();
 	}
+}
+
+unsigned client_run(struct client *c, int64_t timeout_ns)
+{
+	return client_run_unblocking(c, timeout_ns, NULL);
 }
 
 int client_call(struct client *c, struct client_call *call, const struct rpc_request *r)

@@ -11,6 +11,7 @@
 #ifndef TALLY_STORE_WIRE_CLIENT_CLIENT_H
 #define TALLY_STORE_WIRE_CLIENT_CLIENT_H
 
+#include <signal.h>
 #include <sys/queue.h>
 
 #include "base/error.h"
@@ -107,6 +108,9 @@ int client_submit(struct client *c, struct client_call *call, const struct rpc_r
  * number of calls that have finished.
  */
 unsigned client_run(struct client *c, int64_t timeout_ns);
+/* Works like client_run, but waits with the signal mask `mask`, as ppoll(2) does, and also returns
+ * after a signal handler has run. */
+unsigned client_run_unblocking(struct client *c, int64_t timeout_ns, const sigset_t *mask);
 /* Submits one call, and runs the client until this call has finished. Returns call->error. */
 int client_call(struct client *c, struct client_call *call, const struct rpc_request *r);
 /*

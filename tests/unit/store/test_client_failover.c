@@ -15,6 +15,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/resource.h>
 #include <sys/stat.h>
 #include <sys/wait.h>
 #include <unistd.h>
@@ -385,6 +386,35 @@ static void a_write_that_was_sent_is_never_sent_again(void **state)
 	client_close(c);
 }
 
+static long count_sleeps(void)
+{
+	struct rusage usage;
+
+	assert_int_equal(getrusage(RUSAGE_THREAD, &usage), 0);
+	return usage.ru_nvcsw;
+}
+
+static void a_waiting_call_sleeps_until_its_connection_is_lost(void **state)
+{
+	(void)state;
+	struct client_call call = any_call();
+
+	servers[0].delay_ns = 3600 * SECOND;
+	server_start(0);
+	struct client *c = open_client(1, BALANCE_ROUND_ROBIN, 20 * SECOND);
+	assert_int_equal(client_submit(c, &call, &a_put), 0);
+	while (atomic_load(&servers[0].puts) == 0)
+		assert_int_equal(client_run(c, MS), 0);
+	const long sleeps = count_sleeps();
+	assert_int_equal(client_run(c, 200 * MS), 0);
+	assert_in_range(count_sleeps() - sleeps, 0, 5);
+	server_kill(0);
+	assert_int_equal(client_run(c, 10 * SECOND), 1);
+	assert_non_null(strstr(call.why, "connection lost"));
+	client_call_done(&call);
+	client_close(c);
+}
+
 static void a_write_without_an_answer_ends_in_time(void **state)
 {
 	(void)state;
@@ -551,6 +581,8 @@ int main(void)
 						teardown),
 		cmocka_unit_test_setup_teardown(a_write_that_was_sent_is_never_sent_again, setup,
 						teardown),
+		cmocka_unit_test_setup_teardown(a_waiting_call_sleeps_until_its_connection_is_lost,
+						setup, teardown),
 		cmocka_unit_test_setup_teardown(a_write_without_an_answer_ends_in_time, setup,
 						teardown),
 		cmocka_unit_test_setup_teardown(a_write_that_never_left_goes_elsewhere, setup,
