@@ -154,7 +154,7 @@ SIM_WRAP  := malloc calloc realloc reallocarray free strdup strndup mkdtemp mkos
 	raft_new raft_restore raft_ready raft_read raft_stored raft_status trim_point \
 	mvcc_begin mvcc_end mvcc_put_meta mvcc_put_block mvcc_keep_block mvcc_stage_put \
 	mvcc_replace leases_revoke apply_entry apply_share_leases apply_share_locks \
-	committer_request host_port_resolve
+	backend_commit committer_request host_port_resolve
 
 all: $(BUILD)/tallyfs $(BUILD)/tallyctl
 

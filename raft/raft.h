@@ -113,7 +113,7 @@ enum raft_message_type {
 	RAFT_VOTE = 3, /* Asks for a real vote, with the same fields as RAFT_PREVOTE. */
 	RAFT_VOTE_REPLY = 4,
 	/* Appends `entries` after the entry (`log_index`, `log_term`), and carries the commit
-	 * index. */
+	 * index. If `hint_term` is 1, it is sent only for that index, and needs no reply. */
 	RAFT_APPEND = 5,
 	RAFT_APPEND_REPLY =
 		/* Answers an append. `log_index` is the last matching entry that is durable on
@@ -254,8 +254,9 @@ struct raft_ready {
 	 * granted votes and append acknowledgements. */
 	const struct raft_message *send_stored;
 	uint32_t send_stored_count;
-	/* The committed entries to apply, in order. All are durable on this member. The calling
-	 * code persists the members of each RAFT_ENTRY_CONFIG together with the applied index. */
+	/* The committed entries to apply, in order. They are durable on a majority, but perhaps not
+	 * yet on this member. The calling code must not persist an applied index beyond
+	 * raft_logged. With that index, it persists the members of each RAFT_ENTRY_CONFIG. */
 	const struct raft_entry *committed;
 	uint32_t committed_count;
 	const struct raft_fetch *fetch;
@@ -399,12 +400,15 @@ void raft_stored(struct raft *r, uint64_t save);
 /* Asks for a write of the hard state, if the commit index has risen since the last write. Each
  * write records the commit of the previous one, so this is needed only after the last of them. */
 void raft_save_commit(struct raft *r);
+/* Returns the last index that raft_ready has returned for applying and that is also durable on this
+ * member. It never falls. A snapshot counts from raft_install on. */
+uint64_t raft_logged(const struct raft *r);
 /* Delivers the log entries [lo, lo + count) that the core asked to have read from disk for member
  * `to` (struct raft_fetch). Pass a count of 0 if they cannot be read now. The core then asks again,
  * as it does after an election timeout without an answer. Outdated answers are ignored. */
 void raft_fetched(struct raft *r, uint64_t to, const struct raft_entry *entries, uint32_t count);
-/* Reports that the calling code deleted the log entries below `first`. They must all have been
- * applied. */
+/* Reports that the calling code deleted the log entries below `first`. None of them may be
+ * beyond raft_logged. */
 void raft_trimmed(struct raft *r, uint64_t first);
 
 /* Proposes the configuration `next`, which is borrowed and has no outgoing voters. It may differ
@@ -446,6 +450,7 @@ void raft_snapshot_over(struct raft *r, uint64_t to);
  *
  * -EALREADY  This member is the leader, has committed `index`, or has the entry (index, term).
  *            In the last case the entry now counts as committed.
+ * -EBUSY     This member has applied entries that are not durable in its log yet.
  * -EINVAL    `index` or `term` is 0, or `members` is invalid or has no voter. */
 int raft_install(struct raft *r, uint64_t index, uint64_t term, const struct raft_members *members);
 

@@ -108,8 +108,8 @@ void store_answer_holds(struct store *s, const uint64_t *open, size_t count);
 
 /* Returns this node's key-value store, for reading. */
 struct mvcc *store_mvcc(struct store *s);
-/* Returns how far this node has come in the cluster's history. On a member that is the applied
- * index, and on a mirror the newest revision that changed its paths. DATA has all up to there. */
+/* Returns how far this node has come in the cluster's history. On a member that is mvcc_logged,
+ * and on a mirror the newest revision that changed its paths. DATA has all up to there. */
 uint64_t store_index(struct store *s);
 /* This struct tells what DATA had when the store was opened, before any other node was heard. */
 struct store_opening {

@@ -5,8 +5,8 @@
  *
  * 1. Each daemon gives the mount a new random id, which DATA must have too. A copy of DATA from
  *    another daemon's time has another id. A mirror removes the id when it is reset.
- * 2. DATA must have all that was shown when the store is opened, or it is an earlier copy. A crash
- *    loses nothing there, because a node applies only what its log or journal has.
+ * 2. DATA must have all that was shown from its log or journal when the store is opened, or it is
+ *    an earlier copy. What a member has shown ahead of its log, it gets from the cluster again.
  * 3. On a member, the newest revision that was shown must still have its time, unless it is
  *    compacted. That finds a cluster which has replaced the end of this node's log. */
 #include "fs/keep/internal.h"

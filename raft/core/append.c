@@ -96,6 +96,14 @@ static void add_entries(struct raft *r, const struct raft_entry *entries, uint32
 	}
 }
 
+/* Tells the leader that the two logs are equal up to `index`, unless it wants no reply. */
+static void acknowledge(struct raft *r, const struct raft_message *m, uint64_t index)
+{
+	if (m->hint_term == 0)
+		core_send(r, (struct raft_message){
+				     .type = RAFT_APPEND_REPLY, .to = m->from, .log_index = index});
+}
+
 /* Committed entries cannot differ from the leader's, so only entries after the commit index are
  * compared. */
 void core_handle_append(struct raft *r, const struct raft_message *m)
@@ -106,9 +114,7 @@ void core_handle_append(struct raft *r, const struct raft_message *m)
 	uint64_t end = m->log_index + m->entries_count;
 	uint32_t skip = 0;
 	if (end <= r->commit) {
-		core_send(r, (struct raft_message){.type = RAFT_APPEND_REPLY,
-						   .to = m->from,
-						   .log_index = r->commit});
+		acknowledge(r, m, r->commit);
 		return;
 	}
 	if (m->log_index < r->commit) {
@@ -120,13 +126,11 @@ void core_handle_append(struct raft *r, const struct raft_message *m)
 	}
 	if (m->entries_count > skip)
 		add_entries(r, m->entries + skip, m->entries_count - skip);
-	/* The reply tells the leader that the two logs are equal up to `end`. */
 	ASSERT(end <= r->log.last);
 	ASSERT(log_view_term(&r->log, end) ==
 	       (m->entries_count > 0 ? m->entries[m->entries_count - 1].term : m->log_term));
 	core_commit_to(r, m->commit < end ? m->commit : end);
-	core_send(r, (struct raft_message){
-			     .type = RAFT_APPEND_REPLY, .to = m->from, .log_index = end});
+	acknowledge(r, m, end);
 }
 
 void core_handle_heartbeat(struct raft *r, const struct raft_message *m)

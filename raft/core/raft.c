@@ -345,7 +345,7 @@ int raft_propose(struct raft *r, const void *data, uint32_t size)
 
 void raft_trimmed(struct raft *r, uint64_t first)
 {
-	ASSERT(first <= r->applied + 1);
+	ASSERT(first <= raft_logged(r) + 1);
 	log_view_trim(&r->log, first);
 }
 

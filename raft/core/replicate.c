@@ -100,8 +100,8 @@ static bool others_commit(const struct raft *r)
 }
 
 /* Returns true if the leader's disk hangs while the followers keep committing. The leader must
- * then step down, because it cannot apply entries. If the followers cannot commit either, it
- * stays and serves reads, because no election could succeed. */
+ * then step down, because its unwritten entries pile up in memory. If the followers cannot commit
+ * either, it stays and serves reads, because no election could succeed. */
 static bool disk_hangs(const struct raft *r)
 {
 	return !core_only_voter(r) && r->saves_count > 0 &&
@@ -268,6 +268,28 @@ static void send_heartbeat(struct raft *r, struct progress *p, uint64_t round, u
 	}
 }
 
+/* Tells a follower of a new commit index. A heartbeat can commit only what the follower has
+ * acknowledged. Beyond that it takes an empty append, with which the follower compares its log. */
+static void send_commit(struct raft *r, struct progress *p)
+{
+	/* A removed member is dismissed after this message, so it must have the entries. */
+	const bool ahead = p->state == PROGRESS_REPLICATE && !p->departing;
+	const uint64_t commit = least(r->commit, ahead ? p->next - 1 : p->match);
+	if (commit <= p->commit_sent)
+		return;
+	if (commit <= p->match) {
+		send_heartbeat(r, p, 0, r->everywhere);
+		return;
+	}
+	core_send(r, (struct raft_message){.type = RAFT_APPEND,
+					   .to = p->id,
+					   .log_index = commit,
+					   .log_term = log_view_term(&r->log, commit),
+					   .commit = commit,
+					   .hint_term = 1});
+	p->commit_sent = commit;
+}
+
 static void flush_to(struct raft *r, struct progress *p)
 {
 	enum pace pace = core_pace(r, p);
@@ -278,8 +300,8 @@ static void flush_to(struct raft *r, struct progress *p)
 	replicate_to(r, p);
 	if (p->round_deferred)
 		send_heartbeat(r, p, r->round, r->everywhere);
-	else if (pace == PACE_ALL && least(r->commit, p->match) > p->commit_sent)
-		send_heartbeat(r, p, 0, r->everywhere);
+	if (pace == PACE_ALL)
+		send_commit(r, p);
 	p->round_deferred = false;
 }
 

@@ -61,6 +61,9 @@ int raft_install(struct raft *r, uint64_t index, uint64_t term, const struct raf
 			core_commit_to(r, index);
 		return -EALREADY;
 	}
+	/* The new `stored` would pass these entries off as durable before the snapshot is. */
+	if (r->applied > r->stored)
+		return -EBUSY;
 	if (term > r->term)
 		core_become_follower(r, term, 0);
 	else if (r->role != RAFT_FOLLOWER)

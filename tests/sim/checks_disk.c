@@ -13,6 +13,10 @@ int __real_wal_append(struct wal *w, uint8_t *records, size_t size, size_t *done
 int __real_wal_reset(struct wal *w, uint64_t index, uint64_t term);
 int __real_raft_new(const struct raft_config *config, struct raft **out);
 int __real_raft_restore(struct raft *r, const struct raft_entry *entry);
+int __real_backend_commit(struct backend *b, const struct buffer *changes,
+			  const struct state *state);
+int __wrap_backend_commit(struct backend *b, const struct buffer *changes,
+			  const struct state *state);
 uint64_t __real_trim_point(const struct trim_facts *facts);
 uint64_t __wrap_trim_point(const struct trim_facts *facts);
 void __real_committer_request(struct mvcc *m, enum commit_urgency urgency);
@@ -135,6 +139,22 @@ int __wrap_raft_restore(struct raft *r, const struct raft_entry *e)
 	return __real_raft_restore(r, e);
 }
 
+/* A member's store must never get ahead of its durable log. A snapshot that is being received is
+ * not that store yet. */
+int __wrap_backend_commit(struct backend *b, const struct buffer *changes,
+			  const struct state *state)
+{
+	const struct machine *m = machine_now();
+	if (m->is_mirror || m->damaged || !m->store || b != m->store->mvcc->backend)
+		return __real_backend_commit(b, changes, state);
+	const struct view *v = checks_view(m);
+	if (state->applied > v->base &&
+	    (state->applied > v->last || v->terms[state->applied] != state->term))
+		violated("machine %u commits entry %llu to its store, which its log lacks",
+			 m->number, (unsigned long long)state->applied);
+	return __real_backend_commit(b, changes, state);
+}
+
 /* Retains few log entries, so that members that were away need snapshots. */
 uint64_t __wrap_trim_point(const struct trim_facts *facts)
 {
@@ -169,7 +189,7 @@ int __wrap_raft_new(const struct raft_config *config, struct raft **out)
 	v->read_id_base = c.read_id_base;
 	v->listed = c.applied;
 	v->votes_count = 0;
-	v->saved = v->stored = 0;
+	v->saved = v->stored = v->install_save = 0;
 	v->commit = 0;
 	v->term = 0;
 	v->role = RAFT_FOLLOWER;

@@ -187,6 +187,7 @@ const struct raft_ready *__wrap_raft_ready(struct raft *r)
 	note_saved(m, r, ready);
 	if (ready->install) {
 		checks_view(m)->listed = ready->install_index;
+		checks_view(m)->install_save = ready->save;
 		happened(HAPPENED_installed, m->number, ready->install_index, ready->install_term);
 	}
 	__real_raft_status(r, &now);
@@ -194,12 +195,19 @@ const struct raft_ready *__wrap_raft_ready(struct raft *r)
 		checks_view(m)->led = *raft_members_now(r);
 		checks_view(m)->led_term = now.term;
 	}
+	if (ready->committed_count > 0 && checks_view(m)->stored < checks_view(m)->install_save)
+		violated("machine %u applies entries while it installs a snapshot", m->number);
 	for (uint32_t i = 0; i < ready->committed_count; i++)
 		note_committed(m, r, now.term, &ready->committed[i]);
+	if (ready->committed_count > 0 && checks_view(m)->listed > now.stored)
+		happened(HAPPENED_applied_ahead, m->number, checks_view(m)->listed, now.stored);
 	for (uint32_t i = 0; i < ready->snapshot_count; i++)
 		happened(HAPPENED_snapshot, m->number, ready->snapshot[i], 0);
 	for (uint32_t i = 0; i < ready->fetch_count; i++)
 		happened(HAPPENED_fetch, m->number, ready->fetch[i].lo, 0);
+	/* A kept mount takes a log that ends before this index for an earlier copy of DATA. */
+	if (m->store && !m->damaged && store_index(m->store) > checks_view(m)->last)
+		violated("machine %u claims to have entries that its log lacks", m->number);
 	checks_leases();
 	checks_read_index(m, ready);
 	checks_view(m)->before = *raft_members_now(r);

@@ -57,7 +57,8 @@ struct view {
 	uint32_t votes_count;
 	uint64_t saved; /* The last save that Raft requested. `stored` is the last durable save. */
 	uint64_t stored;
-	uint64_t listed; /* The last entry that Raft returned as committed. */
+	uint64_t install_save; /* The last save that installs a snapshot, or 0. */
+	uint64_t listed;       /* The last entry that Raft returned as committed. */
 	uint64_t commit;
 	uint64_t first;
 	uint64_t term;

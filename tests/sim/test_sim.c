@@ -25,6 +25,7 @@ static void nothing_is_violated_in_any_schedule(void **state)
 	assert_int_equal(c.runs, seeds);
 	assert_true(c.counts[HAPPENED_write_done] > 50 * seeds);
 	assert_true(c.counts[HAPPENED_read_done] > 50 * seeds);
+	assert_true(c.counts[HAPPENED_applied_ahead] > 10 * seeds);
 	assert_true(c.counts[HAPPENED_leased_read] > seeds);
 	assert_true(c.counts[HAPPENED_lease_renewed] > 10 * seeds);
 	assert_true(c.counts[HAPPENED_lease_expired] > seeds);

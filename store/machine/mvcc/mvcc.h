@@ -216,13 +216,18 @@ uint64_t mvcc_cluster_id(struct mvcc *m);
 /* Commits the buffered changes to LMDB, and closes the store. */
 void mvcc_close(struct mvcc *m);
 /* Commits the buffered changes, and waits until they are durable. Returns -ENOSPC if the disk is
- * full. */
+ * full, and -ETIMEDOUT if the log does not catch up (mvcc_note_logged). */
 int mvcc_flush(struct mvcc *m);
 /* Asks the backend thread to commit and sync the buffered changes, without waiting for it. */
 void mvcc_flush_soon(struct mvcc *m);
 /* Commits the current command within MVCC_COMMIT_MS, however small it is. Use it for changes that
  * the next start reads before it replays the log. Call it between mvcc_begin and mvcc_end. */
 void mvcc_commit_soon(struct mvcc *m);
+/* Reports that the log is durable up to `index`. From the first call on, a commit to LMDB waits
+ * until the log has all of its entries. The reporting thread must not call mvcc_flush. */
+void mvcc_note_logged(struct mvcc *m, uint64_t index);
+/* Returns the last index that is both applied and durable in the log. Any thread may call it. */
+uint64_t mvcc_logged(const struct mvcc *m);
 /* Makes later commits allocate up to `bytes` beyond the end of LMDB's file, as far as the disk
  * allows. Other programs then can't take the space that deleting needs. Any thread may call it. */
 void mvcc_allocate_ahead(struct mvcc *m, uint64_t bytes);
@@ -232,8 +237,8 @@ void mvcc_compact_soon(struct mvcc *m);
 /* Takes the pages of the LMDB file out of the resident set, and leaves them in the page cache. Call
  * it after reading most of the store once. Any thread may call this function. */
 void mvcc_release_pages(struct mvcc *m);
-/* Stops the store from waiting for free disk space, in preparation for mvcc_close. If the disk is
- * full, nothing more is committed. */
+/* Stops the store from waiting for free disk space or for the log, in preparation for mvcc_close.
+ * If the disk is full or the log is behind, nothing more is committed. */
 void mvcc_stop_waiting(struct mvcc *m);
 
 /* --- Writes. Only the apply thread may call these functions. --- */

@@ -24,7 +24,7 @@ static void boots_cb_state(void *ctx, struct boots_state *out)
 	struct raft_status raft;
 	raft_status(s->raft, &raft);
 	*out = (struct boots_state){.term = raft.term,
-				    .applied = mvcc_applied(s->mvcc),
+				    .applied = mvcc_logged(s->mvcc),
 				    .last = {raft_term_at(s->raft, raft.log_last), raft.log_last},
 				    .commit = {raft_term_at(s->raft, raft.commit), raft.commit}};
 }

@@ -164,6 +164,7 @@ static void replica_cb_apply(void *ctx, const struct raft_entry *entries, uint32
 		    id.origin != s->identity.id)
 			read_lease_note_remote_write(&s->read_lease, clock_mono_ns());
 	}
+	mvcc_note_logged(s->mvcc, raft_logged(s->raft));
 	applier_add(s->applier, entries, count);
 }
 
@@ -427,8 +428,10 @@ static void take_events(struct store *s, struct turns *t)
 {
 	uint64_t now_stored = atomic_load(&s->loop.stored);
 	take_fetched(s);
-	if (now_stored > t->stored)
+	if (now_stored > t->stored) {
 		replica_stored(s->replica, t->stored = now_stored);
+		mvcc_note_logged(s->mvcc, raft_logged(s->raft));
+	}
 	if (!t->failed && atomic_load(&s->health.disk_error) != 0) {
 		replica_fail(s->replica);
 		t->failed = true;

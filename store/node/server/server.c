@@ -337,6 +337,15 @@ int store_start_replica(struct store *s, struct error *why)
 	return 0;
 }
 
+/* Lets the log writer finish. The loop has stopped, so this reports the last writes to the store,
+ * which could otherwise not commit all that it has applied. */
+static void stop_log_writer(struct store *s)
+{
+	wal_writer_stop(s->writer);
+	raft_stored(s->raft, atomic_load(&s->loop.stored));
+	mvcc_note_logged(s->mvcc, raft_logged(s->raft));
+}
+
 /* Stops all threads that were started, with each producer before its consumer. */
 static void end_threads(struct store *s)
 {
@@ -346,7 +355,7 @@ static void end_threads(struct store *s)
 	if (s->pending)
 		inflight_finish(inflight_take_all(s->pending, -ESHUTDOWN));
 	if (s->writer)
-		wal_writer_stop(s->writer);
+		stop_log_writer(s);
 	loop_drop_fetched(s);
 	if (s->mvcc)
 		mvcc_stop_waiting(s->mvcc);
@@ -781,7 +790,7 @@ void store_interrupt(struct store *s, struct store_op *op, int64_t at_ns)
 
 uint64_t store_index(struct store *s)
 {
-	return s->mirror ? mvcc_stored_revision(s->mvcc) : mvcc_applied(s->mvcc);
+	return s->mirror ? mvcc_stored_revision(s->mvcc) : mvcc_logged(s->mvcc);
 }
 
 struct store_opening store_opening(const struct store *s)

@@ -118,8 +118,6 @@ static void act_crash(struct net *n, uint64_t id)
 	} else {
 		/* The applied index may be behind the stored log. */
 		struct net_node *node = net_at(n, id);
-		if (node->applied > node->log_last)
-			node->applied = node->log_last;
 		node->applied -= below(node->applied - (node->log_first - 1) + 1);
 		net_start(n, id);
 	}

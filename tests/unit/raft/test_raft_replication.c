@@ -87,21 +87,6 @@ static void a_leader_counts_itself_only_up_to_what_it_has_stored(void **unused)
 	net_free(n);
 }
 
-static void the_leader_applies_an_entry_that_others_committed_once_it_has_stored_it(void **unused)
-{
-	(void)unused;
-	struct net *n = net_new(3, 1);
-	uint64_t term = net_lead_alone(n);
-	net_propose(n, 1, "x");
-	net_acknowledge(n, 2, term, 2);
-	net_acknowledge(n, 3, term, 2);
-	assert_int_equal(net_status(n, 1).commit, 2);
-	assert_int_equal(net_at(n, 1)->applied, 1);
-	net_store(n, 1);
-	assert_int_equal(net_at(n, 1)->applied, 2);
-	net_free(n);
-}
-
 /* Figure 3.7 of the dissertation (figure 8 of the paper). */
 static void a_leader_commits_only_entries_of_its_own_term_by_counting(void **unused)
 {
@@ -411,8 +396,8 @@ static void a_lost_append_is_sent_again_when_the_next_heartbeat_is_answered(void
 	struct net *n = net_new_led(3);
 	n->cut[1][2] = true;
 	net_propose(n, 1, "lost");
-	n->cut[1][2] = false;
 	net_settle(n);
+	n->cut[1][2] = false;
 	uint64_t last = net_status(n, 1).log_last;
 	assert_int_equal(net_status(n, 2).log_last, last - 1);
 	net_run(n, 70);
@@ -675,8 +660,6 @@ int main(void)
 		cmocka_unit_test(a_new_leader_appends_a_no_op),
 		cmocka_unit_test(an_entry_is_committed_once_a_majority_has_it_on_disk),
 		cmocka_unit_test(a_leader_counts_itself_only_up_to_what_it_has_stored),
-		cmocka_unit_test(
-			the_leader_applies_an_entry_that_others_committed_once_it_has_stored_it),
 		cmocka_unit_test(a_leader_commits_only_entries_of_its_own_term_by_counting),
 		cmocka_unit_test(an_append_is_acknowledged_only_once_it_is_stored),
 		cmocka_unit_test(a_heartbeat_is_acknowledged_without_waiting_for_the_disk),
