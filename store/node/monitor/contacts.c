@@ -1,14 +1,21 @@
 /* contacts.c: counts each member's working links, and picks a better leader.
  *
- * The payload of a PEER_CONTACTS frame is two bytes. The first is 1 if the sender receives the
- * addressee's frames, else 0. The second is the number of the sender's contacts.
+ * The payload of a PEER_CONTACTS frame, a note:
  *
- * A payload of one byte is 1 if the sender is a witness, else 0.
+ *	u32  the sender's offer_us (see struct contact)
+ *	u8   1 if the sender is a witness, else 0
+ *	u8   1 if the sender receives the addressee's frames, else 0
+ *	u8   the number of the sender's contacts
  *
- * A payload of four bytes is the sender's offer_us (see struct contact). */
+ * Version 0.6.0 knows a note only as three frames, of four, one and two bytes. So a node sends it
+ * in these parts until it is upgraded to format 8. */
 #include "store/node/monitor/contacts.h"
 
+#include "store/machine/mvcc/mvcc.h"
+
 #include <string.h>
+
+enum { OFFER_BYTES = 4, WITNESS_BYTES = 1, COUNT_BYTES = 2, NOTE_BYTES = 7 };
 
 static struct contact *contacts_find(struct contacts *c, uint64_t id)
 {
@@ -34,16 +41,15 @@ void contacts_take_note(struct contacts *c, uint64_t from, struct span payload)
 {
 	struct reader r = reader_over(payload.data, payload.size);
 	struct contact *member = contacts_find(c, from);
-	if (member && payload.size == 1) {
-		member->witness = reader_u8(&r) == 1;
+	bool whole = payload.size == NOTE_BYTES;
+	if (!member)
 		return;
-	}
-	if (member && payload.size == sizeof(uint32_t)) {
+	if (whole || payload.size == OFFER_BYTES)
 		member->offer_us = reader_u32(&r);
-		return;
-	}
+	if (whole || payload.size == WITNESS_BYTES)
+		member->witness = reader_u8(&r) == 1;
 	uint8_t hears_us = reader_u8(&r), count = reader_u8(&r);
-	if (!member || !reader_done(&r) || hears_us > 1 || count >= RAFT_MEMBERS_MAX)
+	if (!reader_done(&r) || hears_us > 1 || count >= RAFT_MEMBERS_MAX)
 		return;
 	member->hears_us = hears_us;
 	member->count = count;
@@ -67,18 +73,6 @@ static uint8_t contacts_count(const struct contacts *c, int64_t now_ns)
 	for (uint32_t i = 0; i < RAFT_MEMBERS_MAX; i++)
 		count += contact_is_mutual(c, &c->of[i], now_ns);
 	return count;
-}
-
-void contacts_encode_note(const struct contacts *c, const struct contact *to, bool fit,
-			  int64_t now_ns, struct writer *out)
-{
-	writer_u8(out, contact_is_heard(c, to, now_ns));
-	writer_u8(out, fit ? contacts_count(c, now_ns) : 0);
-}
-
-void contacts_encode_witness(const struct contacts *c, struct writer *out)
-{
-	writer_u8(out, c->witness);
 }
 
 bool contacts_reaches_more(struct contacts *c, uint64_t id, int64_t now_ns)
@@ -108,11 +102,15 @@ uint32_t contacts_round_trip_us(struct contacts *c, uint64_t id, int64_t now_ns)
 	return member && contact_is_mutual(c, member, now_ns) ? member->trip.median_us : 0;
 }
 
-void contacts_encode_offer(const struct contacts *c, int64_t now_ns, struct writer *out)
+void contacts_encode_note(const struct contacts *c, const struct contact *to, bool fit,
+			  int64_t now_ns, struct writer *out)
 {
 	uint64_t offer_us = c->majority_us + UINT64_C(1000) * c->self.disk_delay_ms;
 	bool offers = c->majority_us != 0 && !c->self.sick && now_ns >= c->return_ns;
 	writer_u32(out, offers && offer_us <= UINT32_MAX ? (uint32_t)offer_us : 0);
+	writer_u8(out, c->witness);
+	writer_u8(out, contact_is_heard(c, to, now_ns));
+	writer_u8(out, fit ? contacts_count(c, now_ns) : 0);
 }
 
 /* Updates c->majority_us. Returns the part of that time that load can't explain. */
@@ -207,22 +205,28 @@ uint64_t contacts_better_leader(struct contacts *c, const struct raft_status *st
 	return best->id;
 }
 
-void contacts_send_notes(const struct contacts *c, const struct peers *peers, bool fit,
-			 int64_t now_ns)
+static void send_note_in_parts(const struct peers *peers, uint64_t to, const uint8_t *note)
+{
+	const uint8_t *witness = note + OFFER_BYTES, *count = witness + WITNESS_BYTES;
+	peers_send(peers, to, PEER_CONTACTS, (struct span){note, OFFER_BYTES});
+	peers_send(peers, to, PEER_CONTACTS, (struct span){witness, WITNESS_BYTES});
+	peers_send(peers, to, PEER_CONTACTS, (struct span){count, COUNT_BYTES});
+}
+
+void contacts_send_notes(const struct contacts *c, const struct peers *peers, uint32_t format,
+			 bool fit, int64_t now_ns)
 {
 	struct writer note = {0};
 	for (const struct contact *to = c->of; to < c->of + RAFT_MEMBERS_MAX; to++) {
 		if (to->id == 0)
 			continue;
 		writer_clear(&note);
-		contacts_encode_offer(c, now_ns, &note);
-		peers_send(peers, to->id, PEER_CONTACTS, (struct span){note.data, note.size});
-		writer_clear(&note);
-		contacts_encode_witness(c, &note);
-		peers_send(peers, to->id, PEER_CONTACTS, (struct span){note.data, note.size});
-		writer_clear(&note);
 		contacts_encode_note(c, to, fit, now_ns, &note);
-		peers_send(peers, to->id, PEER_CONTACTS, (struct span){note.data, note.size});
+		if (format >= MVCC_FORMAT_8)
+			peers_send(peers, to->id, PEER_CONTACTS,
+				   (struct span){note.data, note.size});
+		else
+			send_note_in_parts(peers, to->id, note.data);
 	}
 	writer_free(&note);
 }

@@ -90,17 +90,12 @@ struct contacts {
 
 /* Updates the table to list the members in Raft's `status`, except this node. */
 void contacts_set_members(struct contacts *c, const struct raft_status *status);
-/* Records how many members the sender of a PEER_CONTACTS frame reaches, and whether it hears this
- * node. A malformed payload is ignored. */
+/* Records a note, or a part of one, from a PEER_CONTACTS frame. Other lengths are ignored. */
 void contacts_take_note(struct contacts *c, uint64_t from, struct span payload);
-/* Encodes the PEER_CONTACTS payload that tells a member how many members this node reaches. A node
- * that is not `fit` to lead reports 0. */
+/* Encodes the note that tells a member how fast this node would be as leader, whether it is a
+ * witness, and how many members it reaches. A node that is not `fit` to lead reports 0 members. */
 void contacts_encode_note(const struct contacts *c, const struct contact *to, bool fit,
 			  int64_t now_ns, struct writer *out);
-/* Encodes the PEER_CONTACTS payload that tells a member whether this node is a witness. */
-void contacts_encode_witness(const struct contacts *c, struct writer *out);
-/* Encodes the PEER_CONTACTS payload that tells a member how fast this node would be as leader. */
-void contacts_encode_offer(const struct contacts *c, int64_t now_ns, struct writer *out);
 /* Records how long a member took to answer. A negative time is ignored. */
 void contacts_take_round_trip(struct contacts *c, uint64_t from, int64_t trip_ns);
 /* Returns the usual round trip to the member `id`, or 0 if it is unknown. */
@@ -115,8 +110,8 @@ uint64_t contacts_better_leader(struct contacts *c, const struct raft_status *st
 				int64_t now_ns);
 
 /* Tells each other member how many members this node reaches. `fit` says whether this node is able
- * to lead. */
-void contacts_send_notes(const struct contacts *c, const struct peers *peers, bool fit,
-			 int64_t now_ns);
+ * to lead. `format` is the result of cluster_version_format. */
+void contacts_send_notes(const struct contacts *c, const struct peers *peers, uint32_t format,
+			 bool fit, int64_t now_ns);
 
 #endif

@@ -599,7 +599,8 @@ static void loop_watch_contacts(struct store *s, const struct raft_status *statu
 	bool fit = store_complete(s) && !s->monitors.disks.unfit_to_lead &&
 		   atomic_load(&s->health.disk_error) == 0 &&
 		   !atomic_load(&s->health.disk_stalls) && !atomic_load(&s->loop.closing);
-	contacts_send_notes(&s->monitors.contacts, &s->monitors.peers, fit, now_ns);
+	contacts_send_notes(&s->monitors.contacts, &s->monitors.peers, store_format(s), fit,
+			    now_ns);
 	const struct member *better =
 		members_find(membership_now(s->membership),
 			     contacts_better_leader(&s->monitors.contacts, status, now_ns));

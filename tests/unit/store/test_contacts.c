@@ -56,12 +56,6 @@ static void run_node(struct world *w, uint64_t id)
 			int64_t own_ns = end_ns(w, id);
 			contacts_take_round_trip(c, to->id, own_ns + end_ns(w, to->id));
 		}
-		contacts_encode_offer(c, w->now_ns, &note);
-		contacts_take_note(&w->contacts[to->id], id, (struct span){note.data, note.size});
-		writer_clear(&note);
-		contacts_encode_witness(c, &note);
-		contacts_take_note(&w->contacts[to->id], id, (struct span){note.data, note.size});
-		writer_clear(&note);
 		contacts_encode_note(c, to, !w->unfit[id], w->now_ns, &note);
 		liveness_record(&w->heard[to->id], id, w->now_ns);
 		contacts_take_note(&w->contacts[to->id], id, (struct span){note.data, note.size});
@@ -284,6 +278,23 @@ static void a_delay_that_follows_the_leader_does_not_bring_leadership_back(void 
 	assert_int_equal(w.hand_overs, NODES - 1);
 }
 
+static void a_note_is_understood_whole_and_in_the_parts_of_0_6_0(void **state)
+{
+	static const uint8_t note[] = {200, 0, 0, 0, 1, 1, 4};
+	struct contacts c = {.of = {{.id = 1}, {.id = 2}}};
+	(void)state;
+	contacts_take_note(&c, 1, (struct span){note, sizeof(note)});
+	contacts_take_note(&c, 2, (struct span){note + 5, 2});
+	contacts_take_note(&c, 2, (struct span){note, 4});
+	contacts_take_note(&c, 2, (struct span){note + 4, 1});
+	for (const struct contact *member = c.of; member < c.of + 2; member++) {
+		assert_int_equal(member->offer_us, 200);
+		assert_true(member->witness);
+		assert_true(member->hears_us);
+		assert_int_equal(member->count, 4);
+	}
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -303,6 +314,7 @@ int main(void)
 		cmocka_unit_test(the_end_of_a_long_queue_moves_nothing),
 		cmocka_unit_test(a_near_member_must_be_as_fit_as_the_leader),
 		cmocka_unit_test(a_delay_that_follows_the_leader_does_not_bring_leadership_back),
+		cmocka_unit_test(a_note_is_understood_whole_and_in_the_parts_of_0_6_0),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }
