@@ -192,6 +192,7 @@ struct raft {
 	/* The time at which a follower last received a message from its leader. */
 	uint64_t heard_ms;
 	uint64_t heartbeat_due_ms; /* The time at which a leader sends its next heartbeats. */
+	uint64_t idle_beats; /* The heartbeat intervals in a row at whose end a leader was idle. */
 	/* After the leader's process was paused, it does not step down for lack of a quorum until
 	 * this time. */
 	uint64_t grace_ms;
@@ -230,6 +231,9 @@ struct raft {
 	uint64_t listed;
 	uint64_t stored; /* The last index that is durable on this member. */
 	uint64_t everywhere;
+	/* At `aging_due_ms`, the entries up to `aging_index` leave the log cache. */
+	uint64_t aging_index;
+	uint64_t aging_due_ms;
 	uint64_t uncommitted_bytes;
 	/* True if a snapshot has reset the log, and raft_ready has not reported that yet. */
 	bool install;

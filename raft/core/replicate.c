@@ -5,6 +5,12 @@
 
 /* The leader's disk counts as hung if a log write takes more than this many election timeouts. */
 #define DISK_ELECTIONS_MAX 4
+/* A leader sends fewer heartbeats once it has been idle for this many heartbeat intervals. */
+#define IDLE_AFTER_BEATS 20
+/* It still sends this many per election timeout. */
+#define IDLE_BEATS_PER_ELECTION 5
+/* They are at most this many intervals apart, because they also drive the followers' timers. */
+#define IDLE_INTERVALS_MAX 3
 
 #include <stdlib.h>
 #include <string.h>
@@ -54,7 +60,7 @@ void core_lead(struct raft *r)
 		p->lease_request = (struct lease_request){0};
 		p->heard_ms = r->now_ms;
 	}
-	r->round = r->pace.load_ms = 0;
+	r->round = r->pace.load_ms = r->idle_beats = 0;
 	r->heartbeat_due_ms = r->now_ms + r->heartbeat_ms;
 	r->grace_ms = r->now_ms;
 	r->uncommitted_bytes = 0;
@@ -109,6 +115,27 @@ static bool disk_hangs(const struct raft *r)
 	       others_commit(r);
 }
 
+/* Returns true if all members are up to date, and have answered the last round of heartbeats. */
+static bool leader_is_idle(const struct raft *r)
+{
+	for (uint32_t i = 0; i < r->members_count; i++) {
+		const struct progress *p = &r->members[i];
+		if (i != r->self && (p->round_acked < r->round || p->match < r->log.last))
+			return false;
+	}
+	return r->commit == r->log.last && !core_lease_wanted(r);
+}
+
+/* Returns true if the heartbeat that is due can be left out. An idle leader's heartbeats only keep
+ * the followers from campaigning, and fewer suffice for that. One late answer restores the full
+ * rate, so a bad link tolerates as many losses as under load. */
+static bool skips_heartbeat(const struct raft *r)
+{
+	uint64_t intervals = least(r->election_ms / IDLE_BEATS_PER_ELECTION / r->heartbeat_ms,
+				   IDLE_INTERVALS_MAX);
+	return r->idle_beats > IDLE_AFTER_BEATS && intervals > 1 && r->idle_beats % intervals != 0;
+}
+
 void core_leader_tick(struct raft *r, uint64_t slept_ms)
 {
 	/* After the process was paused, replies from followers may still be unread. So wait one
@@ -125,7 +152,9 @@ void core_leader_tick(struct raft *r, uint64_t slept_ms)
 	if (r->now_ms < r->heartbeat_due_ms)
 		return;
 	r->heartbeat_due_ms = r->now_ms + r->heartbeat_ms;
-	r->heartbeat_wanted = r->flush = true;
+	r->idle_beats = leader_is_idle(r) ? r->idle_beats + 1 : 0;
+	r->heartbeat_wanted |= !skips_heartbeat(r);
+	r->flush = true;
 	if (r->transfer_to)
 		core_transfer_go(r, core_member(r, r->transfer_to));
 }
@@ -235,9 +264,8 @@ static void send_pipelined(struct raft *r, struct progress *p)
 
 static void replicate_to(struct raft *r, struct progress *p)
 {
-	if (p->state == PROGRESS_SNAPSHOT ||
-	    (p->departing && p->next < log_view_window_first(&r->log)))
-		return; /* The leader reads no entries from disk for a removed member. */
+	if (p->state == PROGRESS_SNAPSHOT || (p->departing && p->next < r->log.first))
+		return; /* The leader sends no snapshot to a removed member. */
 	if (p->next < r->log.first) {
 		core_need_snapshot(r, p);
 		return;

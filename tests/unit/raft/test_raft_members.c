@@ -780,6 +780,19 @@ static void a_removed_member_is_told(void **unused)
 	net_free(n);
 }
 
+static void a_removed_member_that_lags_behind_the_cache_is_told(void **unused)
+{
+	(void)unused;
+	struct net *n = net_new_led(3);
+	net_isolate(n, 3, true);
+	net_changed(n, "12");
+	net_run(n, 200);
+	net_heal(n);
+	net_run(n, 200);
+	assert_string_equal(net_config(n, 3), "12");
+	net_free(n);
+}
+
 static void a_member_that_is_told_of_its_removal_does_not_count(void **unused)
 {
 	(void)unused;
@@ -934,6 +947,7 @@ int main(void)
 		TEST(answers_of_a_removed_member_mean_nothing),
 		TEST(a_removed_member_that_knows_it_stays_quiet),
 		TEST(a_removed_member_is_told),
+		TEST(a_removed_member_that_lags_behind_the_cache_is_told),
 		TEST(a_member_that_is_told_of_its_removal_does_not_count),
 		TEST(a_removed_member_that_is_away_is_given_up),
 		TEST(a_removed_member_that_comes_back_is_taken_in_again),

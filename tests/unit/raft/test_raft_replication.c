@@ -539,6 +539,62 @@ static void a_fetch_that_finds_nothing_is_asked_again(void **unused)
 	net_free(n);
 }
 
+/* Returns whether member 3 gets an entry without a read from disk, after it was away so long. */
+static bool stays_cached(uint64_t away_ms)
+{
+	struct net *n = net_new(3, 1);
+	n->election_ms = 2000;
+	net_restart_all(n);
+	net_elect(n, 1);
+	net_isolate(n, 3, true);
+	net_propose(n, 1, "x");
+	net_run(n, away_ms);
+	n->slow_fetch = true;
+	net_isolate(n, 3, false);
+	net_run(n, 200);
+	bool cached = net_at(n, 3)->applied == net_status(n, 1).log_last;
+	net_free(n);
+	return cached;
+}
+
+static void entries_that_an_absent_member_lacks_are_cached_only_briefly(void **unused)
+{
+	(void)unused;
+	assert_true(stays_cached(300));
+	assert_false(stays_cached(1200));
+}
+
+/* Counts the heartbeats that member 1 sends to member 2 in 1.2 seconds. */
+static int count_heartbeats(struct net *n)
+{
+	int count = 0;
+	for (int i = 0; i < 24; i++) {
+		n->now_ms += 50;
+		net_tick_one(n, 1);
+		count += net_sent(n, 2, RAFT_HEARTBEAT).type == RAFT_HEARTBEAT;
+		net_settle(n);
+	}
+	return count;
+}
+
+static void an_idle_leader_skips_heartbeats_while_all_members_answer(void **unused)
+{
+	(void)unused;
+	static const int expected[][2] = {{450, 24}, {500, 12}, {750, 8}, {2000, 8}};
+	for (size_t i = 0; i < sizeof(expected) / sizeof(expected[0]); i++) {
+		struct net *n = net_new(3, 1);
+		n->election_ms = (uint32_t)expected[i][0];
+		net_restart_all(n);
+		net_elect(n, 1);
+		net_run(n, 1200);
+		assert_int_equal(count_heartbeats(n), expected[i][1]);
+		net_isolate(n, 3, true);
+		net_run(n, 200);
+		assert_int_equal(count_heartbeats(n), 24);
+		net_free(n);
+	}
+}
+
 static void all_members_learn_what_is_stored_everywhere(void **unused)
 {
 	(void)unused;
@@ -687,6 +743,8 @@ int main(void)
 		cmocka_unit_test(
 			entries_older_than_the_cache_are_fetched_for_a_follower_that_is_behind),
 		cmocka_unit_test(a_fetch_that_finds_nothing_is_asked_again),
+		cmocka_unit_test(entries_that_an_absent_member_lacks_are_cached_only_briefly),
+		cmocka_unit_test(an_idle_leader_skips_heartbeats_while_all_members_answer),
 		cmocka_unit_test(all_members_learn_what_is_stored_everywhere),
 		cmocka_unit_test(a_save_that_was_overwritten_proves_nothing_about_what_replaced_it),
 		cmocka_unit_test(a_restarted_member_lists_what_was_not_applied_and_nothing_twice),
