@@ -37,6 +37,7 @@
 
 #include <errno.h>
 #include <fcntl.h>
+#include <malloc.h>
 #include <signal.h>
 #include <stdatomic.h>
 #include <stdio.h>
@@ -790,6 +791,17 @@ static void warn_hidden_loopback(const char *option, const char *address)
 			 option, address, numeric);
 }
 
+/* After a large block is freed, glibc raises its thresholds, and keeps up to 64 MiB at the top of
+ * each thread's heap, where malloc_trim(3) does not release it. Fixed thresholds prevent that. On a
+ * member, they exceed the 1 MiB of a large read, which would otherwise cost an mmap(2) and its page
+ * faults. A mirror accepts that cost, because it should stay small. */
+static void limit_free_memory(bool is_mirror)
+{
+	const int threshold_bytes = is_mirror ? 512 << 10 : 2 << 20;
+	mallopt(M_MMAP_THRESHOLD, threshold_bytes);
+	mallopt(M_TRIM_THRESHOLD, threshold_bytes);
+}
+
 int main(int argc, char **argv)
 {
 	static struct daemon d;
@@ -835,6 +847,7 @@ int main(int argc, char **argv)
 	warn_hidden_loopback("metrics", d.options.metrics);
 	warn_hidden_loopback("etcd", d.options.etcd.address);
 	fd_limit_raise();
+	limit_free_memory(d.options.store.upstreams_count > 0);
 	poison_watch();
 	block_signals(d.secret_file[0] || d.etcd_paths.tls_dir[0], &ends);
 	d.ends = &ends;

@@ -16,7 +16,7 @@
 
 /* A buffer of queued log writes that has grown beyond this size is freed after use, instead of
  * being reused. */
-#define BUFFER_KEEP_BYTES (4u << 20)
+#define BUFFER_KEEP_BYTES (2u << 20)
 /* The pause before a log write is retried while the disk is full. */
 #define FULL_PAUSE_NS 100000000
 

@@ -3,7 +3,6 @@
 #include "base/assertion.h"
 #include "store/machine/mvcc/internal.h"
 
-#include <malloc.h>
 #include <stdlib.h>
 
 #define EXCHANGE(a, b)                                                                             \
@@ -93,7 +92,6 @@ static void free_replaced_store(struct mvcc *old)
 	writer_free(&old->leaps);
 	pthread_rwlock_destroy(&old->lock);
 	free(old);
-	malloc_trim(0);
 }
 
 void mvcc_replace(struct mvcc *m, struct mvcc *with)

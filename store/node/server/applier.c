@@ -15,6 +15,8 @@
 /* This pseudo entry type tells the apply thread to install a snapshot. The queue item holds a
  * pointer to the store that was built from the snapshot. */
 #define REPLACE 0xff
+/* A queue that has grown beyond this size is freed after use. */
+#define BUFFER_KEEP_BYTES (2u << 20)
 
 /* Queued entries lie in one buffer, each as a struct raft_entry and its data, padded to 8 bytes.
  * The apply thread swaps the buffer out, and processes it without the mutex. */
@@ -183,7 +185,7 @@ static void *applier_run(void *arg)
 				inflight_take_reads(a->pending, mvcc_applied(a->mvcc)));
 		batch = full;
 		writer_clear(&batch);
-		if (batch.capacity > MVCC_COMMIT_BYTES)
+		if (batch.capacity > BUFFER_KEEP_BYTES)
 			writer_free(&batch);
 		pthread_mutex_lock(&a->mutex);
 		a->in_work = 0;

@@ -121,6 +121,23 @@ static void the_kernel_is_made_to_forget_inodes(void **state)
 	assert_in_range(memory_mib(c), 0, before + 160);
 }
 
+static bool uses_little_memory(void *cluster)
+{
+	return memory_mib(cluster) <= 30;
+}
+
+static void memory_is_released_after_large_writes(void **state)
+{
+	(void)state;
+	static char content[30 << 20];
+	struct cluster *c = measured_cluster();
+	memset(content, 'x', sizeof(content));
+	assert_int_equal(file_put("large", O_TRUNC, content, sizeof(content)), 0);
+	assert_int_equal(file_put("smaller", O_TRUNC, content, sizeof(content) / 3), 0);
+	assert_true(wait_until(uses_little_memory, c, CLUSTER_WAIT_MS));
+	note("%ld MiB", memory_mib(c));
+}
+
 static int leave(void **state)
 {
 	assert_int_equal(chdir("/"), 0);
@@ -133,6 +150,7 @@ int main(void)
 		cmocka_unit_test_teardown(open_directories_keep_no_names, leave),
 		cmocka_unit_test_teardown(a_user_can_open_only_so_many_control_files, leave),
 		cmocka_unit_test_teardown(the_kernel_is_made_to_forget_inodes, leave),
+		cmocka_unit_test_teardown(memory_is_released_after_large_writes, leave),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }
