@@ -105,14 +105,27 @@ static bool others_commit(const struct raft *r)
 	return true;
 }
 
-/* Returns true if the leader's disk hangs while the followers keep committing. The leader must
- * then step down, because its unwritten entries pile up in memory. If the followers cannot commit
- * either, it stays and serves reads, because no election could succeed. */
+/* Returns true if a voter that answers waits for entries that must be read from the log's disk. */
+static bool voter_awaits_disk(const struct raft *r)
+{
+	for (uint32_t i = 0; i < r->members_count; i++) {
+		const struct progress *p = &r->members[i];
+		if (p->fetching && r->now_ms - p->heard_ms < r->election_ms &&
+		    (p->voter || p->outgoing))
+			return true;
+	}
+	return false;
+}
+
+/* Returns true if the leader's disk hangs, and another member could do better. That is so if the
+ * followers keep committing, because unwritten entries then pile up in the leader's memory, or if
+ * one of them can't catch up without that disk. Otherwise the followers' disks hang too, so no
+ * election could succeed, and the leader stays to serve reads. */
 static bool disk_hangs(const struct raft *r)
 {
 	return !core_only_voter(r) && r->saves_count > 0 &&
 	       r->now_ms - r->saves[0].listed_ms > (uint64_t)DISK_ELECTIONS_MAX * r->election_ms &&
-	       others_commit(r);
+	       (others_commit(r) || voter_awaits_disk(r));
 }
 
 /* Returns true if all members are up to date, and have answered the last round of heartbeats. */

@@ -410,12 +410,9 @@ static void a_leader_that_hears_no_majority_for_an_election_timeout_steps_down(v
 	net_free(n);
 }
 
-static void a_leader_whose_disk_hangs_steps_down_though_the_others_go_on_committing(void **unused)
+/* Runs for five election timeouts, or until member 1 steps down. */
+static void run_while_the_disk_of_1_hangs(struct net *n)
 {
-	(void)unused;
-	struct net *n = net_new_led(3);
-	uint64_t commit = net_status(n, 1).commit;
-	assert_int_equal(net_propose(n, 1, "x"), 0);
 	for (int ms = 0; ms < 500 * 5 && net_status(n, 1).role == RAFT_LEADER; ms += 10) {
 		n->now_ms += 10;
 		for (uint64_t id = 1; id <= 3; id++)
@@ -426,7 +423,31 @@ static void a_leader_whose_disk_hangs_steps_down_though_the_others_go_on_committ
 			net_store(n, 3);
 		}
 	}
+}
+
+static void a_leader_whose_disk_hangs_steps_down_though_the_others_go_on_committing(void **unused)
+{
+	(void)unused;
+	struct net *n = net_new_led(3);
+	uint64_t commit = net_status(n, 1).commit;
+	assert_int_equal(net_propose(n, 1, "x"), 0);
+	run_while_the_disk_of_1_hangs(n);
 	assert_true(net_status(n, 1).commit > commit); /* The followers have committed the entry. */
+	assert_int_not_equal(net_status(n, 1).role, RAFT_LEADER);
+	net_free(n);
+}
+
+static void a_leader_whose_disk_hangs_steps_down_if_a_follower_needs_that_disk(void **unused)
+{
+	(void)unused;
+	struct net *n = net_new_led(3);
+	net_crash(n, 3);
+	assert_int_equal(net_propose(n, 1, "missed"), 0);
+	net_run(n, 2000); /* The entry leaves the cache. */
+	n->slow_fetch = true;
+	net_start(n, 3);
+	assert_int_equal(net_propose(n, 1, "x"), 0);
+	run_while_the_disk_of_1_hangs(n);
 	assert_int_not_equal(net_status(n, 1).role, RAFT_LEADER);
 	net_free(n);
 }
@@ -674,6 +695,8 @@ static void a_configuration_that_breaks_a_rule_is_refused(void **unused)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
+		cmocka_unit_test(
+			a_leader_whose_disk_hangs_steps_down_if_a_follower_needs_that_disk),
 		cmocka_unit_test(a_cluster_elects_one_leader_that_all_follow),
 		cmocka_unit_test(a_single_member_leads_at_its_first_tick_once_its_vote_is_stored),
 		cmocka_unit_test(
