@@ -403,6 +403,9 @@ void raft_save_commit(struct raft *r);
 /* Returns the last index that raft_ready has returned for applying and that is also durable on this
  * member. It never falls. A snapshot counts from raft_install on. */
 uint64_t raft_logged(const struct raft *r);
+/* While `waits` is true, only entries that are durable on this member are applied. Set it if the
+ * log may be unable to take them for long, because a restart would then forget what was applied. */
+void raft_apply_waits(struct raft *r, bool waits);
 /* Delivers the log entries [lo, lo + count) that the core asked to have read from disk for member
  * `to` (struct raft_fetch). Pass a count of 0 if they cannot be read now. The core then asks again,
  * as it does after an election timeout without an answer. Outdated answers are ignored. */

@@ -211,6 +211,7 @@ struct raft {
 	uint64_t known_term;
 	struct raft_counters counters;
 	uint64_t saved_commit; /* The commit index in the newest write to the log. */
+	bool apply_waits;      /* See raft_apply_waits. */
 	bool hard_changed;
 	bool transfer_campaign; /* True if a leadership transfer started the current election. */
 	/* The id of the member to which leadership is being transferred, or 0. */

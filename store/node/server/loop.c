@@ -563,8 +563,9 @@ static void check_disk_space(struct store *s, struct turns *t, int64_t now_ns)
 		return;
 	watch_full_disk(s, t, now_ns);
 	quota_limit_holds(&s->admission, &stats);
-	if (quota_needs_compaction(&s->admission, &stats) ||
-	    atomic_load(&s->monitors.disks.full_member) == s->identity.id)
+	const bool nearly_full = atomic_load(&s->monitors.disks.full_member) == s->identity.id;
+	raft_apply_waits(s->raft, nearly_full);
+	if (nearly_full || quota_needs_compaction(&s->admission, &stats))
 		mvcc_compact_soon(s->mvcc);
 }
 

@@ -40,6 +40,21 @@ static void a_member_applies_what_the_two_others_have_stored(void **state)
 	}
 }
 
+static void a_member_that_is_told_to_wait_applies_only_what_it_has_stored(void **state)
+{
+	(void)state;
+	struct net *n = net_new_led(3);
+	raft_apply_waits(net_raft(n, 2), true);
+	uint64_t index = propose(n);
+	store(n, 1);
+	store(n, 3);
+	assert_int_equal(net_status(n, 2).commit, index);
+	assert_int_equal(net_at(n, 2)->applied, index - 1);
+	store(n, 2);
+	assert_int_equal(net_at(n, 2)->applied, index);
+	net_free(n);
+}
+
 static void a_commit_costs_a_slow_follower_one_message(void **state)
 {
 	(void)state;
@@ -158,6 +173,7 @@ static void nothing_is_applied_while_a_snapshot_is_installed(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
+		cmocka_unit_test(a_member_that_is_told_to_wait_applies_only_what_it_has_stored),
 		cmocka_unit_test(a_member_applies_what_the_two_others_have_stored),
 		cmocka_unit_test(a_commit_costs_a_slow_follower_one_message),
 		cmocka_unit_test(a_follower_with_another_entry_at_that_index_commits_nothing),
