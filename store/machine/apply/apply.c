@@ -510,6 +510,7 @@ void apply_entry(struct apply *a, uint64_t index, uint64_t term, struct span com
 	ASSERT(a->plan.count == 0);
 	*out = (struct apply_outcome){.type = c.type, .result.error = err};
 	out->fresh = command.size > 0 && command_peek_id(command, &out->id) == 0;
+	mvcc_note_command_size(a->m, command.size);
 	name_resolve_dirs(a->m, &c, a->paths);
 	if (a->plan.broken) {
 		outcome_stop(out, -EIO);

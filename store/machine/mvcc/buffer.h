@@ -76,6 +76,7 @@ struct buffer {
 	/* The space that the buffered records and blocks will take in LMDB (cost.h). */
 	uint64_t cost;
 	uint64_t commands;
+	uint64_t command_bytes;        /* The size of these commands in the log. */
 	bool urgent;                   /* See mvcc_commit_soon. */
 	struct buffer_record *records; /* The buffered records, in order of revision. */
 	size_t records_count;

@@ -220,6 +220,9 @@ void mvcc_close(struct mvcc *m);
 int mvcc_flush(struct mvcc *m);
 /* Asks the backend thread to commit and sync the buffered changes, without waiting for it. */
 void mvcc_flush_soon(struct mvcc *m);
+/* Reports the size of the next command in the caller's log, before mvcc_begin. A large command may
+ * change little, but the log can't be trimmed until it is committed, and a restart replays it. */
+void mvcc_note_command_size(struct mvcc *m, size_t bytes);
 /* Commits the current command within MVCC_COMMIT_MS, however small it is. Use it for changes that
  * the next start reads before it replays the log. Call it between mvcc_begin and mvcc_end. */
 void mvcc_commit_soon(struct mvcc *m);

@@ -3,6 +3,7 @@
 #include "base/error.h"
 #include "tests/unit/fixtures/mvcc.h"
 
+#include "base/clock.h"
 #include "base/crc32c.h"
 #include "store/machine/mvcc/internal.h"
 #include "store/machine/mvcc/state.h"
@@ -121,12 +122,21 @@ static void await_commits(struct fixture *f, uint64_t commits)
 static void the_last_commit_is_not_called_durable_as_a_power_cut_may_undo_it(void **state)
 {
 	struct fixture *f = *state;
+	const int64_t began_ns = clock_mono_ns();
 	put_file(f, "a", "1");
 	await_commits(f, 1);
-	assert_int_equal(mvcc_durable(f->m), 0);
+	const uint64_t first = mvcc_durable(f->m);
 	commit_soon(f);
 	await_commits(f, 2);
-	assert_int_equal(mvcc_durable(f->m), 1);
+	const uint64_t second = mvcc_durable(f->m);
+	/* After two quiet seconds, the store syncs by itself. */
+	if (clock_mono_ns() - began_ns < 2000000000) {
+		assert_int_equal(first, 0);
+		assert_int_equal(second, 1);
+	}
+	for (int i = 0; i < 10000 && mvcc_durable(f->m) < 2; i++)
+		nanosleep(&(struct timespec){.tv_nsec = 1000000}, NULL);
+	assert_int_equal(mvcc_durable(f->m), 2);
 }
 
 static void small_changes_and_unfinished_writes_wait_for_a_lazy_commit(void **state)
@@ -150,6 +160,11 @@ static void small_changes_and_unfinished_writes_wait_for_a_lazy_commit(void **st
 	mvcc_stage_drop_one(f->m, &id);
 	end(f);
 	await_commits(f, 2);
+	/* A save of the same content changes nothing, but fills the log. */
+	mvcc_note_command_size(f->m, MVCC_COMMIT_LAZY_BYTES);
+	begin(f);
+	end(f);
+	await_commits(f, 3);
 }
 
 static void a_shortage_of_space_ends_the_wait_for_a_commit(void **state)
