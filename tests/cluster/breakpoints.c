@@ -6,6 +6,8 @@
 #include <limits.h>
 #include <linux/fuse.h>
 #include <poll.h>
+#include <pthread.h>
+#include <stdbool.h>
 #include <stdio.h>
 #include <string.h>
 #include <sys/prctl.h>
@@ -20,6 +22,7 @@ static __typeof__(writev) *real_writev;
 static __typeof__(pwritev) *real_pwritev;
 static __typeof__(fdatasync) *real_fdatasync;
 static __typeof__(poll) *real_poll;
+static __typeof__(pthread_rwlock_wrlock) *real_wrlock;
 static char data[PATH_MAX / 2];
 /* The opcodes of the recent requests, by their ids. The kernel counts ids in steps of 2. */
 static _Atomic uint32_t opcodes[RECENT];
@@ -94,11 +97,26 @@ int fdatasync(int fd)
 	return real_fdatasync(fd);
 }
 
-int poll(struct pollfd *fds, nfds_t count, int limit_ms)
+static bool thread_is(const char *name)
 {
 	char thread[16];
 
-	if (prctl(PR_GET_NAME, thread) == 0 && strcmp(thread, "replica") == 0)
+	return prctl(PR_GET_NAME, thread) == 0 && strcmp(thread, name) == 0;
+}
+
+int poll(struct pollfd *fds, nfds_t count, int limit_ms)
+{
+	if (thread_is("replica"))
 		pass("looping", 0);
 	return real_poll(fds, count, limit_ms);
+}
+
+int pthread_rwlock_wrlock(pthread_rwlock_t *lock)
+{
+	/* The constructor of another library makes the first call, before any thread exists. */
+	if (!real_wrlock)
+		*(void **)&real_wrlock = dlsym(RTLD_NEXT, "pthread_rwlock_wrlock");
+	if (thread_is("apply"))
+		pass("applying", 0);
+	return real_wrlock(lock);
 }

@@ -66,9 +66,10 @@ void victim_await_log(const char *words, int count);
 #define AT_REPLYING(opcode) path("replying%d", opcode) /* A request lacks only its reply. */
 #define AT_REPLYING_TO_ANY "replying" /* Without keep_mount=, any request lacks only its reply. */
 #define AT_EXPIRING "expiring"        /* The kernel is about to be told of a stale name. */
-#define AT_LOGGING "logging" /* A command is not in the Raft log yet, so a kill loses it. */
-#define AT_SYNCING "syncing" /* It is in the log, so a single node commits it after a kill. */
-#define AT_LOOPING "looping" /* The store sends no command, and lets none time out. */
+#define AT_LOGGING "logging"   /* A command is not in the Raft log yet, so a kill loses it. */
+#define AT_SYNCING "syncing"   /* It is in the log, so a single node commits it after a kill. */
+#define AT_APPLYING "applying" /* It is committed, perhaps by the others alone, but not applied. */
+#define AT_LOOPING "looping"   /* The store sends no command, and lets none time out. */
 
 /* Skips the test if the programs are static. A test that holds a lock by then must call
  * preload_require at its start, because the daemon would wait for a majority in the teardown. */

@@ -638,14 +638,16 @@ def plant_a_bug_in_apply(library):
         n[i].run("systemctl restart tallyfs@shared")
 
 
-def crash_all_members_twice():
-    """Returns the index that they name. The loop restarts the daemons, as systemd would."""
+def crash_a_majority_twice():
+    """Returns the index that they name. The loop restarts the daemons, as systemd would. Once two
+    members know that the entry is committed, they crash before they can tell the third."""
+    n[1].run(f"{MOUNTED}; tallyctl move-leader n1")
     n[1].run("mkdir /etc/shared/poison >/dev/null 2>&1 &")
     line = r"log entry at index (\d+); .* tallyctl help poison-entry"
     end = time.monotonic() + LIMIT_S
     while True:
         named = [re.findall(line, machine.run("journalctl")) for machine in n.values()]
-        if min(map(len, named)) >= 2:
+        if named[0] and sum(len(indexes) >= 2 for indexes in named) >= 2:
             break
         assert time.monotonic() < end, named
         for machine in n.values():
@@ -693,7 +695,7 @@ def a_poison_entry():
     plant_a_bug_in_apply(args.build / "tests/cluster/poison.so")
     for i in n:
         n[i].run(f"{MOUNTED}; for i in $(seq {i} 3 30); do echo $i >/etc/shared/save$i; done")
-    index = crash_all_members_twice()
+    index = crash_a_majority_twice()
     assert f"at index {index}; " in follow("poison-entry", 0)
     follow("poison-entry", 1)
     n[1].run("systemctl stop tallyfs-keeper@shared")

@@ -68,8 +68,8 @@ static int salvage_check_data(const struct salvage *s)
 	return rc;
 }
 
-/* Truncates a damaged log. Little is lost, because the store has all but the most recent
- * changes. */
+/* Truncates a damaged log. The store has all changes but those of about the last 30
+ * seconds (MVCC_COMMIT_LAZY_MS), so only these can be lost. */
 static int salvage_log(struct salvage *s)
 {
 	char dir[DATADIR_PATH_BYTES], line[160];
@@ -89,7 +89,7 @@ static int salvage_log(struct salvage *s)
 	if (wal_last(log) < applied)
 		rc = wal_reset(log, applied, mvcc_applied_term(s->store));
 	snprintf(line, sizeof(line),
-		 "the log from entry %llu on: changes of the last moments before the node stopped",
+		 "the log from entry %llu on: changes of up to 30 s before the node crashed",
 		 (unsigned long long)wal_last(log) + 1);
 	s->events->lost(s->events->ctx, line);
 	wal_close(log);

@@ -551,8 +551,9 @@ static void no_old_save_overwrites_a_later_one_of_another_machine(void **state)
 	fds[3] = begin_held_save(names[3], "mine");
 	assert_int_equal(write_text(fds[2], "mine"), 0);
 	cluster_settle(victim.cluster);
-	/* The others commit the command, and the victim can't apply what its own log lacks. */
+	/* The others commit the command, and the victim neither logs nor applies it. */
 	breakpoint_set(AT_LOGGING);
+	breakpoint_set(AT_APPLYING);
 	struct blocked_call *call = blocked_begin((struct blocked_call){CALL_FSYNC, .fd = fds[2]});
 	breakpoint_await(AT_LOGGING);
 	assert_true(wait_until(says_mine, (void *)on_other(names[2]), CLUSTER_WAIT_MS));
@@ -641,6 +642,7 @@ static bool ends_with_2(void *name)
 static struct blocked_call *die_with_committed_append(int log)
 {
 	breakpoint_set(AT_LOGGING);
+	breakpoint_set(AT_APPLYING);
 	struct blocked_call *call = blocked_begin((struct blocked_call){CALL_FSYNC, .fd = log});
 	breakpoint_await(AT_LOGGING);
 	assert_true(wait_until(ends_with_2, (void *)on_other("log"), CLUSTER_WAIT_MS));

@@ -59,6 +59,7 @@ struct node {
 	uint64_t applied;
 	uint64_t *ids; /* The applied operations, without duplicates. */
 	uint64_t ids_count;
+	struct raft_fetch fetches[NODES]; /* The pending read for each member, if `to` is set. */
 	uint64_t dated; /* The number of commands that the node was asked to timestamp. */
 };
 
@@ -138,8 +139,25 @@ static void port_save(void *ctx, uint64_t number, const struct raft_hard_state *
 
 static void port_fetch(void *ctx, uint64_t to, uint64_t lo, uint64_t hi)
 {
-	(void)ctx, (void)to, (void)lo, (void)hi;
-	fail_msg("the log is small enough to be kept at hand");
+	struct node *n = ctx;
+	n->fetches[to - 1] = (struct raft_fetch){.to = to, .lo = lo, .hi = hi};
+}
+
+/* Delivers up to 16 entries for each pending read of the log. */
+static void answer_fetches(struct node *n)
+{
+	for (struct raft_fetch *f = n->fetches; f < n->fetches + NODES; f++) {
+		struct raft_entry entries[16];
+		uint32_t count = 0;
+		for (uint64_t i = f->lo; i < f->hi && i <= n->log_count && count < 16; i++) {
+			const struct saved_entry *e = &n->log[i - 1];
+			entries[count++] =
+				(struct raft_entry){e->term, e->index, e->type, e->size, e->data};
+		}
+		if (f->to)
+			replica_fetched(n->replica, f->to, entries, count);
+		*f = (struct raft_fetch){0};
+	}
 }
 
 static bool known(const struct node *n, uint64_t id)
@@ -269,6 +287,7 @@ static void stop_node(struct node *n)
 {
 	inflight_finish(inflight_take_all(n->pending, -ESHUTDOWN));
 	n->up = false;
+	memset(n->fetches, 0, sizeof(n->fetches));
 	replica_free(n->replica);
 	raft_free(n->raft);
 	inflight_free(n->pending);
@@ -350,6 +369,7 @@ static void step(struct world *w)
 			replica_stored(n->replica, s->number);
 			free_save(s);
 		}
+		answer_fetches(n);
 		replica_run(n->replica);
 		inflight_finish(inflight_take_reads(n->pending, n->applied));
 	}
