@@ -317,6 +317,35 @@ static void a_full_disk_costs_no_new_copy(void **state)
 	assert_int_equal(node_number(c, mirror, "jumps"), 1);
 }
 
+static bool mirror_is_nearly_empty(void *c)
+{
+	return node_number(c, 1, "used_bytes") < 500 << 10;
+}
+
+/* The store has free pages. The disk has space for a few batches, but not for their padding. */
+static void the_journal_gives_its_space_back_to_a_full_disk(void **state)
+{
+	struct cluster *c = mirrors_cluster(1, "");
+
+	(void)state;
+	script_says(c, "head -c 1M /dev/urandom >$m1/big", "");
+	const int mirror = mirror_add(c, mirror_key_file(c, 0, "web"), "1", NULL);
+	disk_mount(c->nodes[mirror].data, 16);
+	node_start(c, mirror);
+	script_says(c, "cmp $m1/big $m2/big; rm $m1/big; ctl1 compact now", NULL);
+	mirror_sync(c, mirror);
+	if (!wait_until(mirror_is_nearly_empty, c, CLUSTER_WAIT_MS))
+		cluster_fail("the mirror keeps its history");
+	node_end(c, mirror);
+	node_start(c, mirror);
+	disk_fill(c->nodes[mirror].data);
+	script_says(c, "truncate -s -24K $d2/ballast", "");
+	for (int i = 0; i < 10; i++) {
+		script_says(c, path("head -c 4000 /dev/urandom >$m1/g; echo %d >$m1/f", i), "");
+		await_file(c, mirror, "f", path("%d\n", i));
+	}
+}
+
 /* Saves versions of 2 MiB, and waits until the mirror n2 has the last. */
 static void save_large_versions(struct cluster *c, int count)
 {
@@ -428,6 +457,7 @@ int main(void)
 		TEST(a_check_repairs_a_damaged_copy),
 		TEST(on_a_full_disk_a_mirror_serves_what_it_has),
 		TEST(a_full_disk_costs_no_new_copy),
+		TEST(the_journal_gives_its_space_back_to_a_full_disk),
 		TEST(a_mirror_gives_up_history_for_its_disk),
 		TEST(a_mirror_gives_free_pages_back_to_a_full_disk),
 		TEST(an_idle_mirror_uses_its_reserve_to_delete_history),
