@@ -3,9 +3,13 @@
  * name, and then renamed. Owners and modes are set through descriptors, because a user who owns the
  * directory can replace any name at any time.
  *
- * All temporary files are written and synced before the first is renamed. So a power cut tears no
- * file, and old and new files are mixed only briefly. Directories are not deferred, because a new
- * mode must already protect the temporary files in them.
+ * An install writes and syncs all temporary files before it deletes or renames anything. So a power
+ * cut tears no file, and old and new files are mixed only briefly. Only new directories and mount
+ * points are not deferred. A directory's mode is narrowed first, to protect the temporary files,
+ * and widened last, when the old files that it has protected are gone.
+ *
+ * A rollback deletes first, and then syncs and renames one file at a time. So it works on a nearly
+ * full disk, and neither waits for the data of other programs nor fails with their errors.
  */
 #include "cmd/tallyctl/copy/install.h"
 
@@ -38,8 +42,11 @@ struct install {
 	const struct copy_files *seen;
 	bool back;
 	bool *written; /* For each change, true if its temporary file is ready to be renamed. */
+	int error;     /* The last error, which `why` describes. */
 	struct error *why;
 };
+
+enum order { PARENTS_FIRST, PARENTS_LAST };
 
 /* One local file. */
 struct target {
@@ -83,12 +90,17 @@ static void target_clean(const struct target *t)
 		unlinkat(t->dir, t->temporary, AT_REMOVEDIR);
 }
 
-static bool target_is_mount_point(const struct target *t)
+/* Returns `unknown` if the kernel can't tell, which is the case before Linux 5.8. */
+static bool target_is_mount_point(const struct target *t, bool unknown)
 {
 	struct statx st;
 
-	return S_ISREG(t->st.st_mode) && statx(t->old, "", AT_EMPTY_PATH, 0, &st) == 0 &&
-	       (st.stx_attributes & STATX_ATTR_MOUNT_ROOT);
+	if (!S_ISREG(t->st.st_mode))
+		return false;
+	if (statx(t->old, "", AT_EMPTY_PATH, 0, &st) < 0 ||
+	    !(st.stx_attributes_mask & STATX_ATTR_MOUNT_ROOT))
+		return unknown;
+	return st.stx_attributes & STATX_ATTR_MOUNT_ROOT;
 }
 
 /* Some programs compare mtimes in whole seconds. time(2) reads the clock that stamps files. */
@@ -128,7 +140,7 @@ static int remove_old(const struct install *in, const struct target *t, const st
 	if (target_is_edited(t))
 		return -ESTALE;
 	if (unlinkat(t->dir, t->name, directory ? AT_REMOVEDIR : 0) < 0)
-		return errno == ENOTEMPTY && !f->mode ? 0 : -errno;
+		return errno == ENOENT || (errno == ENOTEMPTY && !f->mode) ? 0 : -errno;
 	return 0;
 }
 
@@ -268,6 +280,28 @@ static int set_attributes(const struct target *t, const struct copy_file *f, con
 	return error;
 }
 
+/* Returns the directory `f` without the access that the mode `old` denies to other users. */
+static struct copy_file narrowed(const struct copy_file *f, uint32_t old)
+{
+	struct copy_file narrow = *f;
+
+	narrow.mode &= old | ~(uint32_t)(S_IRWXG | S_IRWXO);
+	narrow.mode |= copy_mode(old) & S_ISVTX;
+	return narrow;
+}
+
+/* Gives its full mode to a directory that write_new has narrowed. */
+static int widen(const struct install *in, const struct target *t, const struct copy_file *f)
+{
+	(void)in;
+	if (!S_ISDIR(f->mode) || !S_ISDIR(t->st.st_mode) || copy_mode(t->st.st_mode) == f->mode)
+		return 0;
+	const struct copy_file narrow = narrowed(f, t->seen ? t->seen->mode : t->st.st_mode);
+	struct target expected = *t;
+	expected.seen = t->seen ? &narrow : NULL;
+	return set_attributes(&expected, f, expected.name);
+}
+
 static int write_temporary(const struct target *t, const struct copy_file *f, struct writer *bytes)
 {
 	target_clean(t);
@@ -286,9 +320,10 @@ static int put_in_place(const struct install *in, const struct target *t, const 
 	int error = target_is_edited(t) ? -ESTALE : 0;
 
 	if (!error && renameat(t->dir, t->temporary, t->dir, t->name) < 0)
-		error = -errno;
+		error = errno == ENOENT ? -ECANCELED : -errno;
+	/* EBUSY can also mean that a user has mounted something on the temporary name. */
+	const bool in_place = error == -EBUSY && S_ISREG(f->mode) && target_is_mount_point(t, true);
 	/* The temporary file stays until a mount point is whole, for copy_install_is_torn. */
-	const bool in_place = error == -EBUSY && S_ISREG(f->mode);
 	if (in_place)
 		error = fsync(t->dir) < 0 ? -errno : copy_content_get(in->copy, f, &bytes);
 	if (in_place && !error)
@@ -305,9 +340,14 @@ static int write_new(const struct install *in, const struct target *t, const str
 
 	if (!f->mode)
 		return 0;
-	if (S_ISDIR(t->st.st_mode))
-		return S_ISDIR(f->mode) ? set_attributes(t, f, t->name) : -ENOTEMPTY;
-	int error = S_ISDIR(f->mode) ? 0 : copy_content_get(in->copy, f, &bytes);
+	if (S_ISDIR(t->st.st_mode) && S_ISDIR(f->mode)) {
+		const struct copy_file narrow = narrowed(f, t->st.st_mode);
+		return set_attributes(t, &narrow, t->name);
+	}
+	/* A rollback has already tried to remove this directory. */
+	if (S_ISDIR(t->st.st_mode) && in->back)
+		return -ENOTEMPTY;
+	int error = S_ISDIR(f->mode) ? remove_old(in, t, f) : copy_content_get(in->copy, f, &bytes);
 	if (!error)
 		error = write_temporary(t, f, &bytes);
 	writer_free(&bytes);
@@ -316,55 +356,62 @@ static int write_new(const struct install *in, const struct target *t, const str
 		return error;
 	}
 	/* While a mount point has a temporary file, a rollback takes an edit for a torn write. */
-	if (S_ISDIR(f->mode) || target_is_mount_point(t))
+	if (in->back || S_ISDIR(f->mode) || target_is_mount_point(t, false))
 		return put_in_place(in, t, f);
 	in->written[f - in->changes->items] = true;
 	return 0;
 }
 
+static bool is_written(const struct install *in, const struct copy_file *f)
+{
+	return in->written[f - in->changes->items];
+}
+
 static int check_written(const struct install *in, const struct target *t,
 			 const struct copy_file *f)
 {
-	const int error = copy_check_written(t->dir, t->temporary);
-
-	if (error) {
-		target_clean(t);
-		in->written[f - in->changes->items] = false;
-	}
-	return error;
+	return is_written(in, f) ? copy_check_written(t->dir, t->temporary) : 0;
 }
 
-static int install_each(const struct install *in,
-			int (*step)(const struct install *, const struct target *,
-				    const struct copy_file *))
+static int rename_written(const struct install *in, const struct target *t,
+			  const struct copy_file *f)
+{
+	return is_written(in, f) ? put_in_place(in, t, f) : 0;
+}
+
+static bool syncs_file_systems(const struct copy_files *files, bool back)
+{
+	return !back && files->count > COPY_SINGLE_SYNCS_MAX;
+}
+
+/* Does one step for each change. After an error, only a rollback continues. */
+static void install_each(struct install *in, enum order order,
+			 int (*step)(const struct install *, const struct target *,
+				     const struct copy_file *))
 {
 	const size_t count = in->changes->count;
 	const bool back = in->back;
-	int result = 0;
 
-	for (size_t i = 0; i < count && (back || !result); i++) {
-		if ((step == check_written || step == put_in_place) && !in->written[i])
-			continue;
-		/* The entries of a directory are removed before it, and written after it. */
+	for (size_t i = 0; i < count && (back || !in->error); i++) {
 		const struct copy_file *f =
-			&in->changes->items[step == remove_old ? count - 1 - i : i];
+			&in->changes->items[order == PARENTS_LAST ? count - 1 - i : i];
 		struct target t;
 		int error = target_open(f->path, &t);
 		t.seen = in->seen ? copy_files_find(in->seen, f->path) : NULL;
-		t.syncs = count <= COPY_SINGLE_SYNCS_MAX;
+		t.syncs = !syncs_file_systems(in->changes, back);
 		if (!error)
 			error = step(in, &t, f);
 		target_close(&t);
 		if (!error || ((error == -ENOTEMPTY || error == -ESTALE) && back) ||
-		    (error == -ENOENT && (back || step == remove_old || !f->mode)))
+		    (error == -ENOENT && (back || !f->mode)))
 			continue;
 		error_set(in->why, "%s: %s", f->path,
-			  error == -EBADMSG  ? "its content in the state directory is damaged"
-			  : error == -ESTALE ? "it was edited meanwhile"
-					     : strerror(-error));
-		result = error;
+			  error == -EBADMSG     ? "its content in the state directory is damaged"
+			  : error == -ESTALE    ? "it was edited meanwhile"
+			  : error == -ECANCELED ? "its temporary file was removed meanwhile"
+						: strerror(-error));
+		in->error = error;
 	}
-	return result;
 }
 
 /* Syncs the file system of `dir`, unless the list of devices has it. Adds it to the list. */
@@ -381,7 +428,7 @@ static int sync_file_system(int dir, struct writer *devices)
 	return copy_sync_directory(dir, true);
 }
 
-int copy_install_sync(const struct copy_files *files, struct error *why)
+int copy_install_sync(const struct copy_files *files, bool back, struct error *why)
 {
 	struct writer devices = {0};
 	int error = 0;
@@ -392,9 +439,8 @@ int copy_install_sync(const struct copy_files *files, struct error *why)
 		if (dir < 0) {
 			error = dir == -ENOENT ? 0 : dir;
 		} else {
-			error = files->count > COPY_SINGLE_SYNCS_MAX
-					? sync_file_system(dir, &devices)
-					: copy_sync_directory(dir, false);
+			error = syncs_file_systems(files, back) ? sync_file_system(dir, &devices)
+								: copy_sync_directory(dir, false);
 			close(dir);
 		}
 		if (error)
@@ -404,40 +450,33 @@ int copy_install_sync(const struct copy_files *files, struct error *why)
 	return error;
 }
 
-/* Returns false if the install must stop after a step with this result. Keeps the last error. */
-static bool install_continues(const struct install *in, int result, int *error)
-{
-	if (result)
-		*error = result;
-	return in->back || !result;
-}
-
 int copy_install(const struct copy *c, const struct copy_files *changes,
 		 const struct copy_files *seen, bool back, struct error *why)
 {
-	const struct install in = {
-		c, changes, seen, back, xcalloc(changes->count + 1, sizeof(bool)), why};
-	int error = 0;
-	bool renames = install_continues(&in, install_each(&in, remove_old), &error) &&
-		       install_continues(&in, install_each(&in, write_new), &error);
+	struct install in = {.copy = c, .changes = changes, .seen = seen, .back = back, .why = why};
 
-	if (renames && changes->count > COPY_SINGLE_SYNCS_MAX) {
-		const int unsynced = copy_install_sync(changes, why);
-		if (unsynced)
-			error = unsynced;
-		renames = !unsynced &&
-			  install_continues(&in, install_each(&in, check_written), &error);
+	in.written = xcalloc(changes->count + 1, sizeof(bool));
+	if (back) {
+		install_each(&in, PARENTS_LAST, remove_old);
+		install_each(&in, PARENTS_FIRST, write_new);
+	} else {
+		install_each(&in, PARENTS_FIRST, write_new);
+		if (!in.error && syncs_file_systems(changes, back)) {
+			in.error = copy_install_sync(changes, back, why);
+			install_each(&in, PARENTS_FIRST, check_written);
+		}
+		install_each(&in, PARENTS_LAST, remove_old);
+		install_each(&in, PARENTS_FIRST, rename_written);
 	}
-	if (renames)
-		install_continues(&in, install_each(&in, put_in_place), &error);
+	install_each(&in, PARENTS_LAST, widen);
 	free(in.written);
-	return error;
+	return in.error;
 }
 
 bool copy_install_is_torn(const char *path)
 {
 	struct target t;
-	const bool torn = target_open(path, &t) == 0 && target_is_mount_point(&t) &&
+	const bool torn = target_open(path, &t) == 0 && target_is_mount_point(&t, false) &&
 			  faccessat(t.dir, t.temporary, F_OK, AT_SYMLINK_NOFOLLOW) == 0;
 
 	target_close(&t);

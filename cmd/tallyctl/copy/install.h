@@ -14,7 +14,7 @@ void copy_install_await(const struct copy_files *changes);
 int copy_install(const struct copy *c, const struct copy_files *changes,
 		 const struct copy_files *seen, bool back, struct error *why);
 /* Makes durable what copy_install and copy_install_clean have done to these paths. */
-int copy_install_sync(const struct copy_files *files, struct error *why);
+int copy_install_sync(const struct copy_files *files, bool back, struct error *why);
 /* Returns true if `path` is a mount point whose write in place did not finish. */
 bool copy_install_is_torn(const char *path);
 /* Removes the temporary file that an unfinished install has left beside `path`. */

@@ -87,7 +87,7 @@ static int journal_select(const struct copy_files *before, const struct copy_fil
 
 /* On a full disk, one restored file can make room for another. So this repeats while it gains. */
 static int journal_restore(const struct copy *c, const struct copy_files *before,
-			   const struct copy_files *after)
+			   const struct copy_files *after, bool *restored)
 {
 	struct error why;
 	size_t left = SIZE_MAX, earlier;
@@ -104,19 +104,21 @@ static int journal_restore(const struct copy *c, const struct copy_files *before
 		copy_files_free(&now);
 		copy_files_free(&changes);
 	} while (error && left < earlier);
+	*restored = !error;
 	/* Sync all paths, because an earlier rollback may have been killed before its sync. */
 	if (!error)
-		error = copy_install_sync(before, &why);
+		error = copy_install_sync(before, true, &why);
 	if (error)
 		ctl_message("the rollback is incomplete, and will be retried: %s", why.text);
 	return error;
 }
 
-int copy_journal_undo(const struct copy *c, bool *ran, struct writer *units)
+int copy_journal_undo(const struct copy *c, bool *ran, bool *restored, struct writer *units)
 {
 	struct copy_files before = {0}, after = {0};
 	struct writer bytes = {0};
 
+	*restored = false;
 	*ran = faccessat(c->fd, COPY_JOURNAL_RAN, F_OK, 0) == 0;
 	int error = copy_record_read(c, *ran ? COPY_JOURNAL_RAN : COPY_JOURNAL, &bytes);
 	if (error == -ENOENT)
@@ -138,7 +140,7 @@ int copy_journal_undo(const struct copy *c, bool *ran, struct writer *units)
 		copy_journal_remove(c);
 		error = -ENOENT;
 	} else {
-		error = journal_restore(c, &before, &after);
+		error = journal_restore(c, &before, &after, restored);
 	}
 	copy_files_free(&before);
 	copy_files_free(&after);

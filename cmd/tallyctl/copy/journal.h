@@ -17,9 +17,10 @@ int copy_journal_note_commands(const struct copy *c, struct writer *units);
 /* Records that the commands have run with the old files, which needs no free space. */
 void copy_journal_note_reloaded(const struct copy *c);
 /* Restores the old files, except those that were edited since. *ran tells whether the commands had
- * begun, and the empty `units` gets their units. The journal stays. Returns -ENOENT if no install
- * is unfinished, and prints other errors. */
-int copy_journal_undo(const struct copy *c, bool *ran, struct writer *units);
+ * begun, and the empty `units` gets their units. *restored tells whether the old files are back,
+ * which can be true after an error if they are not durable. The journal stays. Returns -ENOENT if
+ * no install is unfinished, and prints other errors. */
+int copy_journal_undo(const struct copy *c, bool *ran, bool *restored, struct writer *units);
 void copy_journal_remove(const struct copy *c);
 
 #endif

@@ -103,9 +103,9 @@ static bool load_old(const struct ctl_options *o, const struct copy *c, const st
 	return loaded;
 }
 
-static int restore_old(const struct copy *c, bool *ran, struct writer *units)
+static int restore_old(const struct copy *c, bool *ran, bool *restored, struct writer *units)
 {
-	const int error = copy_journal_undo(c, ran, units);
+	const int error = copy_journal_undo(c, ran, restored, units);
 
 	if (!error)
 		ctl_message("the previous files are back in %s",
@@ -119,9 +119,11 @@ static int roll_back(const struct ctl_options *o, struct copy *c, bool *ran, boo
 {
 	struct writer units = {0};
 	struct error why;
-	const int error = restore_old(c, ran, &units);
+	bool restored;
+	const int error = restore_old(c, ran, &restored, &units);
 
-	if (!error && *ran)
+	/* A failed sync keeps the journal, but must not keep a bad change loaded. */
+	if (restored && *ran)
 		*loaded = load_old(o, c, &units, &why);
 	writer_free(&units);
 	if (error)
@@ -148,7 +150,7 @@ int copy_recover(const struct ctl_options *o, struct copy *c)
 int copy_repair(const struct copy *c)
 {
 	struct writer units = {0};
-	const int error = restore_old(c, &(bool){false}, &units);
+	const int error = restore_old(c, &(bool){false}, &(bool){false}, &units);
 
 	writer_free(&units);
 	return !error || error == -ENOENT ? CTL_DONE : CTL_REFUSED;
@@ -450,7 +452,7 @@ static bool pass_install(struct pass *p)
 
 	int error = copy_install(c, &p->plan.changes, &p->plan.have, false, &why);
 	if (!error)
-		error = copy_install_sync(&p->plan.changes, &why);
+		error = copy_install_sync(&p->plan.changes, false, &why);
 	if (error)
 		return pass_end(p, error == -ESTALE ? COPY_CONFLICT : COPY_FAILED, "%s", why.text);
 	const uint64_t installed = copy_local_fingerprint(&c->options);

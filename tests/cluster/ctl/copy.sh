@@ -136,6 +136,67 @@ batches() {
 	traced_pass
 }
 
+# Installs three old files, and publishes new ones.
+three_files() {
+	mkdir -p $m1/app
+	echo old | tee $m1/app/a $m1/app/b >$m1/app/c
+	once
+	$age
+	echo new | tee $m1/app/a $m1/app/b >$m1/app/c
+}
+# Makes strace inject the fault $1 into calls on the copy's directory.
+inject() { wrapper="env ASAN_OPTIONS=detect_leaks=0 strace -o trace -P $copy -e inject=$1"; }
+
+# The install makes two calls of syncfs and fsync each, and three renames. Then a call fails.
+faulty_rollbacks() {
+	three_files
+	for fault in syncfs:error=EIO:when=3+ fsync:error=EIO:when=3+ /^rename:error=ENOENT:when=4
+	do
+		inject $fault
+		refuses --force --verify "$age; false" -- cp $copy/a loaded
+		echo $(cat $copy/* loaded) $(grep -c 'rollback is incomplete' said)
+		wrapper=
+		start_alone
+		$age
+	done
+}
+
+# The verification leaves one free page. Each file is written once.
+rollback_on_a_full_disk() {
+	mount -t tmpfs -o size=1m,mode=755 disk etc
+	mounts=$PWD/etc
+	three_files
+	wrapper="env ASAN_OPTIONS=detect_leaks=0 strace -o trace -y -Z -e trace=write"
+	fill="cat /dev/zero >etc/filler; truncate -s -$(getconf PAGESIZE) etc/filler"
+	refuses --verify "$age; $fill; false"
+	echo $(cat $copy/*) $(grep -c ENOSPC trace)
+}
+
+# The pass is killed in its sync. It opens `d` up, closes `e`, and renames `gone`.
+early_changes() {
+	mkdir -p $m1/app/d $m1/app/e
+	chmod 700 $m1/app/d
+	echo old >$m1/app/gone
+	three_files
+	chmod 755 $m1/app/d
+	chmod 700 $m1/app/e
+	mv $m1/app/gone $m1/app/moved
+	inject syncfs:signal=KILL
+	(once) 2>/dev/null && wrong "the pass was not killed"
+	echo $(ls $copy) $(stat -c %a $copy/d $copy/e)
+	wrapper=
+	once
+	echo $(ls $copy) $(stat -c %a $copy/d $copy/e)
+}
+
+# A rename also gives EBUSY if its source is a mount point.
+busy_temporary() {
+	three_files
+	inject /^rename:error=EBUSY
+	refuses
+	echo $(cat $copy/*)
+}
+
 # A mount point is edited after a crash in which other files were waiting for their renames.
 edited_mount_point() {
 	mkdir $m1/app

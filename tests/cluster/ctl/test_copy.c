@@ -45,8 +45,8 @@ static void many_files_are_synced_together_before_any_is_renamed(void **state)
 {
 	(void)state;
 	story(1, "batches",
-	      "failed: 4 fchmod 4 syncfs\n"
-	      "failed: 4 fchmod 4 syncfs\n"
+	      "failed: 4 fchmod 2 syncfs\n"
+	      "failed: 4 fchmod 2 syncfs\n"
 	      "4 fchmod 2 syncfs 4 rename 2 syncfs\n"
 	      "1 fchmod 1 fsync 1 rename\n");
 }
@@ -55,6 +55,30 @@ static void an_edit_of_a_mount_point_is_not_taken_for_a_torn_write(void **state)
 {
 	(void)state;
 	story(1, "edited_mount_point", "a b c old old mine\n");
+}
+
+static void a_rollback_survives_failed_syncs_and_lost_temporary_files(void **state)
+{
+	(void)state;
+	story(1, "faulty_rollbacks", "old old old old 0\nold old old old 1\nold old old old 0\n");
+}
+
+static void a_rollback_needs_space_for_only_one_file(void **state)
+{
+	(void)state;
+	story(1, "rollback_on_a_full_disk", "old old old 0\n");
+}
+
+static void deletions_and_wider_modes_wait_for_the_sync(void **state)
+{
+	(void)state;
+	story(1, "early_changes", "a b c d e gone 700 700\na b c d e moved 755 700\n");
+}
+
+static void only_a_mount_point_is_written_in_place(void **state)
+{
+	(void)state;
+	story(1, "busy_temporary", "old old old\n");
 }
 
 static void a_full_disk_leaves_the_old_tree(void **state)
@@ -343,6 +367,11 @@ static const struct CMUnitTest tests[] = {
 				  cluster_teardown),
 	cmocka_unit_test_teardown(an_edit_of_a_mount_point_is_not_taken_for_a_torn_write,
 				  cluster_teardown),
+	cmocka_unit_test_teardown(a_rollback_survives_failed_syncs_and_lost_temporary_files,
+				  cluster_teardown),
+	cmocka_unit_test_teardown(a_rollback_needs_space_for_only_one_file, cluster_teardown),
+	cmocka_unit_test_teardown(deletions_and_wider_modes_wait_for_the_sync, cluster_teardown),
+	cmocka_unit_test_teardown(only_a_mount_point_is_written_in_place, cluster_teardown),
 	cmocka_unit_test_teardown(a_full_disk_leaves_the_old_tree, cluster_teardown),
 	cmocka_unit_test_teardown(a_user_who_races_with_links_reaches_nothing_outside,
 				  cluster_teardown),
