@@ -22,7 +22,8 @@ from scale import base64_of, seconds_of
 BUILDS = {"old": BASELINE, "new": BUILD}
 HISTORIES = {"young": "retain=7d", "full history": "retain=20"}
 SLOW_MEMBER_SYNC_MS = 50
-SLOW_COPY_SYNC_MS = 10
+# A flush takes 10 ms. On ext4, most syncs of an install flush twice, because they change metadata.
+SLOW_COPY_SYNC_MS = 20
 # After this time, a node has finished its background work.
 REST_SECONDS = 5
 
