@@ -1,4 +1,5 @@
 /* A library for LD_PRELOAD that simulates a slow disk. Each sync takes SLOW_SYNC_MS longer. */
+#include <poll.h>
 #include <stdlib.h>
 #include <sys/syscall.h>
 #include <unistd.h>
@@ -8,7 +9,7 @@ static int sync_slowly(long call, int fd)
 	const char *ms = getenv("SLOW_SYNC_MS");
 
 	if (ms)
-		usleep(1000 * (useconds_t)strtoul(ms, NULL, 10));
+		poll(NULL, 0, (int)strtol(ms, NULL, 10));
 	return (int)syscall(call, fd);
 }
 
