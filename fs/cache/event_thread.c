@@ -16,7 +16,7 @@
 /* The thread copies about this many bytes of events in one batch. */
 #define BATCH_BYTES 65536u
 
-struct follow {
+struct event_thread {
 	struct watch_listener listener;
 	struct watch_hub *hub;
 	struct watch watch;
@@ -30,7 +30,7 @@ struct follow {
 	bool joined;
 };
 
-static void wake(struct follow *f)
+static void wake(struct event_thread *f)
 {
 	pthread_mutex_lock(&f->lock);
 	f->woken = true;
@@ -40,7 +40,7 @@ static void wake(struct follow *f)
 
 static void on_moved(struct watch_listener *l)
 {
-	wake((struct follow *)((char *)l - offsetof(struct follow, listener)));
+	wake((struct event_thread *)((char *)l - offsetof(struct event_thread, listener)));
 }
 
 /* Copies an event into the batch: first the struct, then its keys. The original is valid only while
@@ -68,7 +68,7 @@ static struct mvcc_event event_decode(struct reader *in)
 
 /* Waits until the store's watch hub has announced this revision to its listeners. Returns false if
  * the thread must stop. */
-static bool wait_announced(struct follow *f, uint64_t revision)
+static bool wait_announced(struct event_thread *f, uint64_t revision)
 {
 	pthread_mutex_lock(&f->lock);
 	while (!f->stop && watch_notified_revision(f->hub) < revision) {
@@ -80,7 +80,7 @@ static bool wait_announced(struct follow *f, uint64_t revision)
 	return !f->stop;
 }
 
-static void deliver_batch(struct follow *f)
+static void deliver_batch(struct event_thread *f)
 {
 	struct reader in = reader_over(f->batch.out.data, f->batch.out.size);
 
@@ -94,7 +94,7 @@ static void deliver_batch(struct follow *f)
 
 /* Skips to the newest revision, because compaction has removed the events that the thread would
  * have delivered next. */
-static void skip_lost_events(struct follow *f)
+static void skip_lost_events(struct event_thread *f)
 {
 	uint64_t revision = watch_notified_revision(f->hub);
 
@@ -102,7 +102,7 @@ static void skip_lost_events(struct follow *f)
 	f->events.lost(f->events.ctx, revision);
 }
 
-static void process_batch(struct follow *f)
+static void process_batch(struct event_thread *f)
 {
 	writer_clear(&f->batch.out);
 	f->batch.events = 0;
@@ -115,7 +115,7 @@ static void process_batch(struct follow *f)
 }
 
 /* Sleeps until the thread is woken, or for at most `wait_ms`. -1 means no timeout. */
-static void wait_moved(struct follow *f, int wait_ms)
+static void wait_moved(struct event_thread *f, int wait_ms)
 {
 	int64_t until_ns = clock_mono_ns() + wait_ms * 1000000ll;
 	const struct timespec until = {.tv_sec = until_ns / 1000000000,
@@ -132,7 +132,7 @@ static void wait_moved(struct follow *f, int wait_ms)
 
 static void *event_thread_main(void *arg)
 {
-	struct follow *f = arg;
+	struct event_thread *f = arg;
 
 	if (f->events.begun)
 		f->events.begun(f->events.ctx);
@@ -145,7 +145,7 @@ static void *event_thread_main(void *arg)
 	return NULL;
 }
 
-static void event_thread_free(struct follow *f)
+static void event_thread_free(struct event_thread *f)
 {
 	if (f->events.event)
 		watch_unlisten(f->hub, &f->listener);
@@ -157,9 +157,9 @@ static void event_thread_free(struct follow *f)
 }
 
 int event_thread_start(struct watch_hub *hub, const char *name,
-		       const struct event_callbacks *events, struct follow **out)
+		       const struct event_callbacks *events, struct event_thread **out)
 {
-	struct follow *f = xcalloc(1, sizeof(*f));
+	struct event_thread *f = xcalloc(1, sizeof(*f));
 	pthread_condattr_t monotonic;
 
 	f->hub = hub;
@@ -185,13 +185,13 @@ int event_thread_start(struct watch_hub *hub, const char *name,
 	return error;
 }
 
-void event_thread_wake(struct follow *f)
+void event_thread_wake(struct event_thread *f)
 {
 	if (f)
 		wake(f);
 }
 
-void event_thread_stop(struct follow *f)
+void event_thread_stop(struct event_thread *f)
 {
 	if (!f)
 		return;
@@ -199,12 +199,12 @@ void event_thread_stop(struct follow *f)
 	wake(f);
 }
 
-bool event_thread_stopping(const struct follow *f)
+bool event_thread_stopping(const struct event_thread *f)
 {
 	return f->stop;
 }
 
-void event_thread_join(struct follow *f)
+void event_thread_join(struct event_thread *f)
 {
 	event_thread_stop(f);
 	if (!f->joined)
@@ -212,7 +212,7 @@ void event_thread_join(struct follow *f)
 	f->joined = true;
 }
 
-void event_thread_end(struct follow *f)
+void event_thread_end(struct event_thread *f)
 {
 	if (!f)
 		return;

@@ -9,7 +9,7 @@
 
 #include "store/machine/watch/watch.h"
 
-struct follow;
+struct event_thread;
 
 struct event_callbacks {
 	void *ctx;
@@ -35,17 +35,17 @@ struct event_callbacks {
  * the thread, in at most 15 characters. On failure it returns a negative errno, and *out is
  * NULL. */
 int event_thread_start(struct watch_hub *hub, const char *name,
-		       const struct event_callbacks *events, struct follow **out);
+		       const struct event_callbacks *events, struct event_thread **out);
 /* Wakes the thread, so that it calls `idle` soon. Callbacks may call this too. `f` may be NULL. */
-void event_thread_wake(struct follow *f);
+void event_thread_wake(struct event_thread *f);
 /* Asks the thread to stop before the next event, without waiting. `f` may be NULL. */
-void event_thread_stop(struct follow *f);
+void event_thread_stop(struct event_thread *f);
 /* Stops the thread, and waits for its current callback. event_thread_wake may still be called. */
-void event_thread_join(struct follow *f);
+void event_thread_join(struct event_thread *f);
 /* Stops the thread, waits for its current callback, and frees it. Call this before the store is
  * closed. `f` may be NULL. */
-void event_thread_end(struct follow *f);
+void event_thread_end(struct event_thread *f);
 /* Returns whether the thread was asked to stop. Slow callbacks should poll this. */
-bool event_thread_stopping(const struct follow *f);
+bool event_thread_stopping(const struct event_thread *f);
 
 #endif

@@ -8,7 +8,7 @@
 struct moved_dirs {
 	pthread_mutex_t lock; /* This lock guards the fields below. */
 	STAILQ_HEAD(, inode) dirs;
-	struct follow *thread;
+	struct event_thread *thread;
 };
 
 struct fs_cache {

@@ -43,7 +43,7 @@ struct inode *moved_dirs_take(struct fs *fs)
 	return n;
 }
 
-void moved_dirs_serve(struct fs *fs, struct follow *thread)
+void moved_dirs_serve(struct fs *fs, struct event_thread *thread)
 {
 	pthread_mutex_lock(&fs->cache->moved_dirs.lock);
 	fs->cache->moved_dirs.thread = thread;

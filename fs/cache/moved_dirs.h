@@ -1,14 +1,14 @@
 /* moved_dirs.h: the queue of directories whose dentry is not where the store has them.
  *
  * getcwd(3) and ".." go by the kernel's dentries, and send no request. So the daemon itself looks
- * up the new name of each such directory (fs/inotify/follow.c). A directory is queued once, so the
- * inode table bounds the queue. Any thread may call these functions. */
+ * up the new name of each such directory (fs/inotify/dir_mover.c). A directory is queued once, so
+ * the inode table bounds the queue. Any thread may call these functions. */
 #ifndef TALLY_FS_CACHE_MOVED_DIRS_H
 #define TALLY_FS_CACHE_MOVED_DIRS_H
 
 #include "fs/fuse/mount.h"
 
-struct follow;
+struct event_thread;
 
 /* Queues the directory `n`, and wakes the thread that serves the queue. `n` may be NULL. */
 void moved_dirs_add(struct fs *fs, struct inode *n);
@@ -18,6 +18,6 @@ void moved_dirs_check(struct fs *fs, struct inode *n);
  * queue is empty. The caller must end the directory's job (jobs.h). */
 struct inode *moved_dirs_take(struct fs *fs);
 /* Sets the thread that moved_dirs_add wakes. `thread` may be NULL. */
-void moved_dirs_serve(struct fs *fs, struct follow *thread);
+void moved_dirs_serve(struct fs *fs, struct event_thread *thread);
 
 #endif

@@ -453,7 +453,7 @@ struct inode *inode_dir(struct inodes *t, struct inode *parent, const char *name
 		dir_hide(t, before);
 	if (n) {
 		/* A program whose move has failed must still be recognized at its next LOOKUP. */
-		bool stays = thread == INODE_FOLLOWER && n->parent == parent;
+		bool stays = thread == INODE_DIR_MOVER && n->parent == parent;
 		if (!stays && (n->dir.moved_by || (n->parent != parent && n->lookups)))
 			n->dir.moved_by = repeats ? -1 : thread + 1;
 		n->lookups++;

@@ -25,7 +25,7 @@
 #define INODE_KEY_SIZE (MVCC_KEY_MAX + 1)
 #define INODE_NO_THREAD (-1)
 /* This stands for the thread that moves dentries. It tries again if the kernel refuses a move. */
-#define INODE_FOLLOWER (-2)
+#define INODE_DIR_MOVER (-2)
 /* Users other than root share this much memory for inodes. */
 #define INODES_BYTES_MAX (UINT64_C(320) << 20)
 
@@ -42,7 +42,7 @@ enum inode_kind {
 };
 
 struct handle;
-struct journal;
+struct file_journal;
 struct request;
 
 /* The permissions that the kernel has cached for an inode (fs/cache/permission.h). */
@@ -121,7 +121,7 @@ struct inode_dir {
 	/* These link the queue of fs/cache/moved_dirs.h, whose lock guards them. */
 	STAILQ_ENTRY(inode) moved;
 	bool queued;
-	/* True while fs/inotify/follow.c tries to move the dentry. Only its thread uses this. */
+	/* True while fs/inotify/dir_mover.c tries to move the dentry. Only its thread uses this. */
 	bool attempted;
 };
 
@@ -314,7 +314,7 @@ struct inode {
 	/* Flags that say what fs/keep has recorded of the file. file.lock guards them. */
 	uint16_t recorded;
 	/* The malloc'ed state of the file's journal (fs/keep), or NULL. file.lock guards it. */
-	struct journal *journal;
+	struct file_journal *journal;
 
 	/* --- INODE_FILE. --- */
 	struct inode_creation creation;
@@ -396,7 +396,7 @@ void inode_forget(struct inodes *t, struct inode *n, uint64_t lookups);
  * itself, or if the caller is in a rename(2) between directories. In the second case `thread`
  * repeats its LOOKUP without having used the directory. In both cases the result is a new inode,
  * and processes that hold the old inode can go on using it. `thread` may be INODE_NO_THREAD or
- * INODE_FOLLOWER. */
+ * INODE_DIR_MOVER. */
 struct inode *inode_dir(struct inodes *t, struct inode *parent, const char *name, uint64_t ino,
 			pid_t thread);
 /* Creates another inode for the directory `ino`, which no later lookup gets. */

@@ -38,14 +38,14 @@ struct deleted_dir {
 
 struct inotify {
 	struct fs *fs;
-	struct follow *follow;
+	struct event_thread *event_thread;
 	struct fuse_lowlevel_ops operations;
 	/* True once the FUSE handlers have shown that they recognise this thread's requests, which
 	 * must change nothing. */
 	atomic_bool seen;
 	pthread_mutex_t replay_lock;
-	struct replay replay;
-	struct follower follower;
+	struct event_replay replay;
+	struct dir_mover dir_mover;
 	/* Only the replay thread uses the fields below. */
 	struct deleted_dir *deleted_dir;
 	/* The writable clone of a read-only mount, or -1. It lasts for one batch of events. */
@@ -60,7 +60,7 @@ struct inotify {
 	bool lost_logged;
 };
 
-struct replay *inotify_replay_lock(struct inotify *i)
+struct event_replay *inotify_replay_lock(struct inotify *i)
 {
 	pthread_mutex_lock(&i->replay_lock);
 	return &i->replay;
@@ -71,9 +71,9 @@ void inotify_replay_unlock(struct inotify *i)
 	pthread_mutex_unlock(&i->replay_lock);
 }
 
-struct follower *inotify_follower(struct inotify *i)
+struct dir_mover *inotify_dir_mover(struct inotify *i)
 {
-	return &i->follower;
+	return &i->dir_mover;
 }
 
 void inotify_seen(struct inotify *i)
@@ -88,13 +88,13 @@ const struct fuse_lowlevel_ops *inotify_operations(struct inotify *i)
 
 /* --- replays --- */
 
-static void replay_begin(struct inotify *i, const struct replay *s)
+static void replay_begin(struct inotify *i, const struct event_replay *s)
 {
 	/* rename(2) and rmdir(2) lock the parent, and then wait for the requests in the directory.
 	 * Those may be waiting for an expiry, which needs the parent's lock. */
 	if (S_ISDIR(s->name.mode))
 		dentry_inval_dir_and_wait(i->fs, s->name.ino);
-	struct replay *to = inotify_replay_lock(i);
+	struct event_replay *to = inotify_replay_lock(i);
 
 	*to = *s;
 	to->on = true;
@@ -103,7 +103,7 @@ static void replay_begin(struct inotify *i, const struct replay *s)
 
 /* Queues the directory that has a replayed name now, if the replay has shown another file there.
  * The kernel has then dropped its dentry. */
-static void restore_name(struct fs *fs, const struct replay *s, const struct replay_name *n)
+static void restore_name(struct fs *fs, const struct event_replay *s, const struct replay_name *n)
 {
 	struct rev stored;
 	uint64_t ino;
@@ -120,10 +120,10 @@ static void restore_name(struct fs *fs, const struct replay *s, const struct rep
 
 static void replay_end(struct inotify *i, int error)
 {
-	struct replay *locked = inotify_replay_lock(i);
+	struct event_replay *locked = inotify_replay_lock(i);
 
 	locked->on = false;
-	const struct replay s = *locked;
+	const struct event_replay s = *locked;
 	inotify_replay_unlock(i);
 	restore_name(i->fs, &s, &s.name);
 	restore_name(i->fs, &s, &s.name2);
@@ -133,8 +133,8 @@ static void replay_end(struct inotify *i, int error)
 	else if (dir)
 		moved_dirs_check(i->fs, dir);
 	inode_put(&i->fs->inodes, dir);
-	if (error && error != -ENOENT && error != -EXDEV && !event_thread_stopping(i->follow) &&
-	    i->refused++ == 0)
+	if (error && error != -ENOENT && error != -EXDEV &&
+	    !event_thread_stopping(i->event_thread) && i->refused++ == 0)
 		log_warn("a change made elsewhere raises no inotify event on this mount: %s",
 			 strerror(-error));
 }
@@ -215,7 +215,7 @@ static void end_eviction(struct inotify *i, uint64_t ino)
 	struct inode *n = ino ? inode_find_dir(&i->fs->inodes, ino) : NULL;
 
 	if (n)
-		follower_move(&i->follower, n);
+		dir_mover_move(&i->dir_mover, n);
 	inode_put(&i->fs->inodes, n);
 }
 
@@ -231,12 +231,12 @@ static int call_replay(struct inotify *i, struct call c)
 	inotify_replay_unlock(i);
 	for (;;) {
 		error = call_mount(i, c);
-		struct replay *s = inotify_replay_lock(i);
+		struct event_replay *s = inotify_replay_lock(i);
 		bool again = error && s->postponed, second = !s->name.occupant;
 		uint64_t occupant = second ? s->name2.occupant : s->name.occupant;
 		s->postponed = s->name.looked_up = s->name2.looked_up = false;
 		inotify_replay_unlock(i);
-		if (!again || event_thread_stopping(i->follow))
+		if (!again || event_thread_stopping(i->event_thread))
 			break;
 		if (occupant) {
 			evicted[second] = occupant;
@@ -318,7 +318,7 @@ static bool place_parent(struct fs *fs, struct split_path *p)
 	if (current_path(fs, p->known, p->directory))
 		return true;
 	if (p->known)
-		follower_move(&fs->inotify->follower, p->known);
+		dir_mover_move(&fs->inotify->dir_mover, p->known);
 	if (current_path(fs, p->known, p->directory))
 		return true;
 	size_t size = strlen(p->directory);
@@ -478,7 +478,7 @@ static void replay_delete(struct inotify *i, const struct mvcc_event *e,
 static void replay_put(struct inotify *i, const struct mvcc_event *e, const struct split_path *p)
 {
 	struct fs *fs = i->fs;
-	struct replay s = {
+	struct event_replay s = {
 		.before = e->rev.main - 1, .at = e->rev.main, .ino = e->ino, .mode = e->mode};
 	struct calls_target target = target_of(i, p);
 	struct call c = {.what = MAKE, .target = &target, .mode = e->mode};
@@ -514,7 +514,7 @@ static void replay_put(struct inotify *i, const struct mvcc_event *e, const stru
 
 static void replay_delete(struct inotify *i, const struct mvcc_event *e, const struct split_path *p)
 {
-	struct replay s = {.before = e->rev.main - 1, .at = e->rev.main};
+	struct event_replay s = {.before = e->rev.main - 1, .at = e->rev.main};
 	struct calls_target target = target_of(i, p);
 
 	s.name = name_at(i->fs, p, e->key, e->rev.main - 1);
@@ -527,7 +527,7 @@ static void replay_delete(struct inotify *i, const struct mvcc_event *e, const s
 static void replay_rename(struct inotify *i, const struct mvcc_event *e, struct split_path *p,
 			  struct split_path *p2)
 {
-	struct replay s = {
+	struct event_replay s = {
 		.before = e->rev.main - 1, .at = e->rev.main, .ino = e->ino, .mode = e->mode};
 	struct calls_target target = target_of(i, p), target2 = target_of(i, p2);
 
@@ -605,7 +605,7 @@ static void replay_deleted_dirs(struct inotify *i)
 	while (i->deleted_dir) {
 		struct deleted_dir *d = i->deleted_dir;
 		i->deleted_dir = d->next;
-		if (!event_thread_stopping(i->follow))
+		if (!event_thread_stopping(i->event_thread))
 			replay_put_or_delete(i, &d->event);
 		free(d);
 	}
@@ -651,7 +651,7 @@ static void replay_event(void *ctx, const struct mvcc_event *e)
 		postpone_dir_delete(i, e);
 	else
 		replay_put_or_delete(i, e);
-	follower_run(&i->follower, e->rev.main - 1);
+	dir_mover_run(&i->dir_mover, e->rev.main - 1);
 }
 
 static int replay_idle(void *ctx)
@@ -659,18 +659,18 @@ static int replay_idle(void *ctx)
 	struct inotify *i = ctx;
 
 	replay_deleted_dirs(i);
-	if (!event_thread_stopping(i->follow))
+	if (!event_thread_stopping(i->event_thread))
 		KEEP(i->fs, inotify_passed, i->fs, i->passed);
 	close_clone(i);
 	jobs_set_replayed(i->fs, i->passed);
-	return follower_run(&i->follower, i->passed);
+	return dir_mover_run(&i->dir_mover, i->passed);
 }
 
 static int follow_idle(void *ctx)
 {
 	struct inotify *i = ctx;
 
-	return follower_run(&i->follower, UINT64_MAX);
+	return dir_mover_run(&i->dir_mover, UINT64_MAX);
 }
 
 static void replay_passed(void *ctx, uint64_t revision)
@@ -681,7 +681,7 @@ static void replay_passed(void *ctx, uint64_t revision)
 	KEEP(i->fs, inotify_passed, i->fs,
 	     i->deleted_dir ? i->deleted_dir->event.rev.main - 1 : revision);
 	close_clone(i);
-	follower_run(&i->follower, revision);
+	dir_mover_run(&i->dir_mover, revision);
 }
 
 /* Raises an inotify event for a name whose change events were lost. A regular file is reported as
@@ -691,10 +691,10 @@ static void replay_changed_name(void *ctx, const struct mvcc_event *e)
 	struct inotify *i = ctx;
 	struct split_path p;
 
-	if (!i->seen || event_thread_stopping(i->follow) || !split_key(i->fs, e->key, 0, &p) ||
-	    !p.known)
+	if (!i->seen || event_thread_stopping(i->event_thread) ||
+	    !split_key(i->fs, e->key, 0, &p) || !p.known)
 		return;
-	const struct replay s = {
+	const struct event_replay s = {
 		.name = name_at(i->fs, &p, e->key, 0), .ino = e->ino, .mode = e->mode};
 	struct calls_target target = target_of(i, &p);
 	if (place_parent(i->fs, &p)) {
@@ -726,7 +726,7 @@ static void allow_replays(struct inotify *i)
 	int error = clone < 0 ? clone : call_mount(i, (struct call){.what = ALLOW_WRITES});
 
 	close_clone(i);
-	if (error && !event_thread_stopping(i->follow))
+	if (error && !event_thread_stopping(i->event_thread))
 		log_warn("remote changes raise no inotify events: on a read-only mount, that needs "
 			 "root and Linux 5.12 (%s)",
 			 strerror(-error));
@@ -740,7 +740,7 @@ static void replay_thread_started(void *ctx)
 	struct fs *fs = i->fs;
 
 	int error = call_mount(i, (struct call){.what = STATFS});
-	if (!i->seen && !event_thread_stopping(i->follow))
+	if (!i->seen && !event_thread_stopping(i->event_thread))
 		log_warn("remote changes raise no inotify events: the mount does not recognise its "
 			 "own process (%s)",
 			 error ? strerror(-error) : "another pid namespace?");
@@ -756,7 +756,7 @@ struct inotify *inotify_start(struct fs *fs, uint64_t after)
 	i->clone = -1;
 	i->passed = after;
 	pthread_mutex_init(&i->replay_lock, NULL);
-	follower_init(&i->follower, fs);
+	dir_mover_init(&i->dir_mover, fs);
 	if (fs->config.inotify)
 		own_revisions_start(fs);
 	inotify_recognise(fs->operations, &i->operations, fs->config.inotify);
@@ -769,8 +769,8 @@ struct inotify *inotify_start(struct fs *fs, uint64_t after)
 					       .passed = replay_passed,
 					       .lost = replay_lost};
 	int error = event_thread_start(store_watch(fs->store), "inotify",
-				       fs->config.inotify ? &events : &no_events, &i->follow);
-	moved_dirs_serve(fs, i->follow);
+				       fs->config.inotify ? &events : &no_events, &i->event_thread);
+	moved_dirs_serve(fs, i->event_thread);
 	if (!error)
 		return i;
 	log_warn("remote changes raise no inotify events, and getcwd(3) follows no move: no thread "
@@ -784,8 +784,8 @@ void inotify_stop(struct inotify *i)
 {
 	if (!i)
 		return;
-	i->follower.stopping = true;
-	event_thread_stop(i->follow);
+	i->dir_mover.stopping = true;
+	event_thread_stop(i->event_thread);
 }
 
 void inotify_end(struct inotify *i)
@@ -793,8 +793,8 @@ void inotify_end(struct inotify *i)
 	if (!i)
 		return;
 	moved_dirs_serve(i->fs, NULL);
-	event_thread_end(i->follow);
-	follower_done(&i->follower);
+	event_thread_end(i->event_thread);
+	dir_mover_done(&i->dir_mover);
 	close_clone(i);
 	while (i->deleted_dir) {
 		struct deleted_dir *next = i->deleted_dir->next;

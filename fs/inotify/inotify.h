@@ -9,7 +9,7 @@
  * watches. Changes made through this mount are skipped.
  *
  * Without the option, the thread reads no events. It only moves the dentries of directories that
- * other machines have moved (follow.h). */
+ * other machines have moved (dir_mover.h). */
 #ifndef TALLY_FS_INOTIFY_INOTIFY_H
 #define TALLY_FS_INOTIFY_INOTIFY_H
 

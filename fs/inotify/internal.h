@@ -1,14 +1,14 @@
 /* internal.h: the replay in progress, which the replay thread shares with the FUSE handlers.
  * Private to fs/inotify.
  *
- * The thread fills in struct replay and makes its system calls. The handlers of those calls read
- * the struct on worker threads. The kernel's cached dentries may be newer or older than the
+ * The thread fills in struct event_replay and makes its system calls. The handlers of those calls
+ * read the struct on worker threads. The kernel's cached dentries may be newer or older than the
  * replayed revision. So UNLINK, RMDIR and RENAME fail with ESTALE until their names were looked up
  * during the replay. The kernel then walks the path again, and looks up each name. */
 #ifndef TALLY_FS_INOTIFY_INTERNAL_H
 #define TALLY_FS_INOTIFY_INTERNAL_H
 
-#include "fs/inotify/follow.h"
+#include "fs/inotify/dir_mover.h"
 #include "fs/inotify/inotify.h"
 
 #include <sys/stat.h>
@@ -25,7 +25,7 @@ struct replay_name {
 	uint64_t occupant;
 };
 
-struct replay {
+struct event_replay {
 	/* True while a remote change is being replayed as system calls on this mount. */
 	bool on;
 	/* The revision before the change. `name` and `name2` describe that revision. */
@@ -45,9 +45,9 @@ struct replay {
 };
 
 /* Lock and unlock the state of the replay in progress. Any access to that state needs the lock. */
-struct replay *inotify_replay_lock(struct inotify *i);
+struct event_replay *inotify_replay_lock(struct inotify *i);
 void inotify_replay_unlock(struct inotify *i);
-struct follower *inotify_follower(struct inotify *i);
+struct dir_mover *inotify_dir_mover(struct inotify *i);
 /* Records that a FUSE handler has recognised the STATFS request that the replay thread sends as a
  * test at startup. */
 void inotify_seen(struct inotify *i);

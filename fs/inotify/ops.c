@@ -123,10 +123,10 @@ static bool is_replayed_name(struct fs *fs, const struct replay_name *n, fuse_in
 
 /* Returns the replay in progress, locked. If there is none, it fails the request and returns
  * NULL. */
-static struct replay *lock_replay_or_fail(fuse_req_t req)
+static struct event_replay *lock_replay_or_fail(fuse_req_t req)
 {
 	struct inotify *i = fs_of(req)->inotify;
-	struct replay *s = inotify_replay_lock(i);
+	struct event_replay *s = inotify_replay_lock(i);
 
 	if (s->on)
 		return s;
@@ -231,10 +231,10 @@ static bool would_drop_used_dentry(struct fs *fs, struct inode *parent, const st
 
 /* Returns the inode number of the directory whose dentry the kernel would drop at the answer to the
  * replay's LOOKUP, or 0. A directory that the replay creates gets its dentry back from that. */
-static uint64_t occupant_of(struct fs *fs, struct inode *parent, const struct replay *s,
+static uint64_t occupant_of(struct fs *fs, struct inode *parent, const struct event_replay *s,
 			    const struct replay_name *n)
 {
-	uint64_t ino = follower_occupant(fs, parent, n->name, 0);
+	uint64_t ino = dir_mover_obstacle(fs, parent, n->name, 0);
 
 	/* The source of a rename gets a separate inode if the directory belongs there by now. */
 	if (s->name2.name)
@@ -257,7 +257,7 @@ static uint64_t leaving_dir(struct fs *fs, struct inode *parent, const char *nam
 }
 
 /* Returns whether the replay's LOOKUP of `n` must be postponed, and sets n->occupant. */
-static bool must_wait(struct fs *fs, struct inode *parent, const struct replay *s,
+static bool must_wait(struct fs *fs, struct inode *parent, const struct event_replay *s,
 		      struct replay_name *n)
 {
 	if (would_drop_used_dentry(fs, parent, n))
@@ -271,7 +271,7 @@ static bool must_wait(struct fs *fs, struct inode *parent, const struct replay *
 
 /* A program's lookup moves a directory in the table before the kernel does. So a directory that the
  * table has at the target of a rename may still be at the source, until it is evicted. */
-static bool must_wait_for_target(struct fs *fs, struct replay *s)
+static bool must_wait_for_target(struct fs *fs, struct event_replay *s)
 {
 	if (!s->name2.name || !S_ISDIR(s->mode))
 		return false;
@@ -293,8 +293,8 @@ static struct found evict(struct fs *fs, struct inode *parent, const char *name,
 
 	dentry_spare_name(fs, n->occupant, spare);
 	if (n->occupant && parent->ino == n->parent && strcmp(name, spare) == 0 &&
-	    follower_occupant(fs, parent, n->name, 0) == n->occupant) {
-		f.inode = inode_dir(&fs->inodes, parent, name, n->occupant, INODE_FOLLOWER);
+	    dir_mover_obstacle(fs, parent, n->name, 0) == n->occupant) {
+		f.inode = inode_dir(&fs->inodes, parent, name, n->occupant, INODE_DIR_MOVER);
 		stat_replay_dir(fs, f.inode, &f.st);
 	}
 	return f;
@@ -308,11 +308,11 @@ static void recognise_lookup(fuse_req_t req, fuse_ino_t parent, const char *name
 		op_lookup(req, parent, name);
 		return;
 	}
-	if (inotify_follower(fs->inotify)->calling) {
-		follower_lookup(inotify_follower(fs->inotify), req, parent, name);
+	if (inotify_dir_mover(fs->inotify)->calling) {
+		dir_mover_lookup(inotify_dir_mover(fs->inotify), req, parent, name);
 		return;
 	}
-	struct replay *s = inotify_replay_lock(fs->inotify);
+	struct event_replay *s = inotify_replay_lock(fs->inotify);
 	struct replay_name *n = !s->on                                          ? NULL
 				: is_replayed_name(fs, &s->name, parent, name)  ? &s->name
 				: is_replayed_name(fs, &s->name2, parent, name) ? &s->name2
@@ -353,7 +353,7 @@ static struct found replay_create(fuse_req_t req, fuse_ino_t parent, const char 
 {
 	struct fs *fs = fs_of(req);
 	struct found f = {0};
-	struct replay *s = lock_replay_or_fail(req);
+	struct event_replay *s = lock_replay_or_fail(req);
 
 	if (!s)
 		return f;
@@ -431,7 +431,7 @@ static void recognise_open(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info
 		fs_of(req)->plain.open(req, ino, file);
 		return;
 	}
-	struct replay *s = lock_replay_or_fail(req);
+	struct event_replay *s = lock_replay_or_fail(req);
 	if (!s)
 		return;
 	bool right = inode_of(fs, ino)->ino == s->ino;
@@ -460,7 +460,7 @@ static void recognise_setattr(fuse_req_t req, fuse_ino_t ino, struct stat *attr,
 		fs_of(req)->plain.setattr(req, ino, attr, set, file);
 		return;
 	}
-	struct replay *s = lock_replay_or_fail(req);
+	struct event_replay *s = lock_replay_or_fail(req);
 	if (!s)
 		return;
 	struct inode *n = inode_of(fs, ino);
@@ -493,7 +493,7 @@ static void remove_dir(struct fs *fs, struct inode *parent, const char *name, ui
 static void remove_name(fuse_req_t req, fuse_ino_t parent, const char *name)
 {
 	struct fs *fs = fs_of(req);
-	struct replay *s = lock_replay_or_fail(req);
+	struct event_replay *s = lock_replay_or_fail(req);
 	int error = -ECANCELED;
 
 	if (!s)
@@ -521,7 +521,8 @@ static void recognise_rmdir(fuse_req_t req, fuse_ino_t parent, const char *name)
 /* Moves a renamed directory's inode to its new parent and name in the inode table. Files need no
  * such move: committed files have no name in the table, and an uncommitted new file keeps its
  * name. */
-static void move_dir(struct fs *fs, const struct replay *s, fuse_ino_t parent, fuse_ino_t parent2)
+static void move_dir(struct fs *fs, const struct event_replay *s, fuse_ino_t parent,
+		     fuse_ino_t parent2)
 {
 	if (S_ISDIR(s->mode))
 		inode_rename_dir(&fs->inodes, inode_of(fs, parent), s->name.name, s->name.ino,
@@ -532,7 +533,7 @@ static void rename_names(fuse_req_t req, fuse_ino_t parent, const char *name, fu
 			 const char *name2)
 {
 	struct fs *fs = fs_of(req);
-	struct replay *s = lock_replay_or_fail(req);
+	struct event_replay *s = lock_replay_or_fail(req);
 	int error = -ECANCELED;
 
 	if (!s)

@@ -2,7 +2,7 @@
  * up to date. A file has a journal while it has unpublished changes. One record names both the
  * version and the journal, so they change in one step. The caller holds file.lock, or is the only
  * thread. */
-#include "fs/keep/journal.h"
+#include "fs/keep/file_journal.h"
 
 #include "base/alloc.h"
 #include "base/clock.h"
@@ -204,10 +204,12 @@ static bool is_final(const struct inode *n)
 	return n->recorded & RECORDED_FINAL;
 }
 
-static void file_rewrite(struct fs *fs, struct inode *n, enum journal_rewrite how)
+static void file_rewrite(struct fs *fs, struct inode *n, enum file_journal_rewrite how)
 {
 	if (!is_final(n))
-		file_put(fs, n, is_dirty(n) ? journal_rewrite(fs, n, how) : journal_remove(fs, n));
+		file_put(fs, n,
+			 is_dirty(n) ? file_journal_rewrite(fs, n, how)
+				     : file_journal_remove(fs, n));
 }
 
 /* Commits the journal's new records. `written_by` is the id of the WRITE that has made them, or 0.
@@ -217,9 +219,9 @@ static void file_commit(struct fs *fs, struct inode *n, uint64_t written_by, boo
 	if (is_final(n))
 		return;
 	if (!is_dirty(n)) {
-		file_put(fs, n, journal_remove(fs, n));
+		file_put(fs, n, file_journal_remove(fs, n));
 	} else {
-		journal_commit(fs, n, written_by);
+		file_journal_commit(fs, n, written_by);
 		if (always || !(n->recorded & RECORDED_DIRTY) || n->journal->log.overflowed)
 			file_put(fs, n, (struct shared_log){0});
 	}
@@ -227,7 +229,7 @@ static void file_commit(struct fs *fs, struct inode *n, uint64_t written_by, boo
 	/* A command that has just ended leaves its bytes in `sent` until it is settled. A rewrite
 	 * from the buffer would miss them. */
 	bool settling = !writeback_in_flight(n) && !write_buffer_empty(&n->file.sent);
-	if (!settling && n->journal && journal_is_bloated(n)) {
+	if (!settling && n->journal && file_journal_is_bloated(n)) {
 		file_rewrite(fs, n, JOURNAL_COMPACT);
 		shared_blocks_trim(&fs->keep->blocks);
 	}
@@ -238,7 +240,7 @@ void kept_file_edited(void *fs, struct file *f, const struct file_edit *edit)
 	struct inode *n = (struct inode *)((char *)f - offsetof(struct inode, file));
 
 	if (!is_final(n))
-		journal_edit(fs, n, edit);
+		file_journal_edit(fs, n, edit);
 }
 
 void kept_file_written(struct fs *fs, struct inode *n)
@@ -256,13 +258,13 @@ void kept_file_sent(struct fs *fs, struct inode *n, const struct command *c)
 	if (is_final(n))
 		return;
 	kept_progress(fs);
-	journal_checkpoint(fs, n, c);
+	file_journal_checkpoint(fs, n, c);
 	file_commit(fs, n, 0, false);
 }
 
 void kept_file_settled(struct fs *fs, struct inode *n, enum kept_outcome outcome)
 {
-	struct journal *j = n->journal;
+	struct file_journal *j = n->journal;
 
 	if (!j)
 		return;
@@ -301,7 +303,7 @@ void kept_file_hand_over(struct fs *fs, struct inode *n)
 
 void kept_file_forget(struct fs *fs, struct inode *n)
 {
-	struct shared_log old = is_final(n) ? (struct shared_log){0} : journal_remove(fs, n);
+	struct shared_log old = is_final(n) ? (struct shared_log){0} : file_journal_remove(fs, n);
 
 	log_free(fs, &old);
 }
@@ -360,7 +362,7 @@ void kept_file_replace_version(struct fs *fs, struct inode *n)
 /* Restores the changes of a file whose record says that it has some. */
 static void changes_restore(struct fs *fs, struct inode *n, uint32_t journal)
 {
-	int error = journal ? journal_replay(fs, n, journal) : -EBADMSG;
+	int error = journal ? file_journal_replay(fs, n, journal) : -EBADMSG;
 
 	/* The kernel's size is unknown, and must not shrink. */
 	if (error == -EBADMSG)

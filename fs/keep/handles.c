@@ -1,5 +1,5 @@
 /* handles.c: records and restores open files, open directories and @watch streams. */
-#include "fs/keep/journal.h"
+#include "fs/keep/file_journal.h"
 
 #include "base/alloc.h"
 #include "fs/ops/directory.h"

@@ -4,7 +4,7 @@
  * has published since. To send those bytes again would double an append, or undo a later save of
  * another machine. A command gives its file the times of the last change, in nanoseconds. So the
  * store's history tells whether the command has taken effect, as it does in applied.c. */
-#include "fs/keep/journal.h"
+#include "fs/keep/file_journal.h"
 
 #include "base/alloc.h"
 #include "base/clock.h"
@@ -19,7 +19,7 @@
 struct search {
 	struct fs *fs;
 	const struct inode *n;
-	const struct journal_content *content;
+	const struct file_journal_content *content;
 	int found;            /* The index of that checkpoint, or -1. */
 	struct record record; /* The record that its command has made. */
 };
@@ -128,7 +128,7 @@ static void take_version(struct inode *n, struct record *r)
 		file_switch_to(&n->file, r);
 }
 
-static int replay_content(struct fs *fs, struct inode *n, struct journal_content *content)
+static int replay_content(struct fs *fs, struct inode *n, struct file_journal_content *content)
 {
 	struct search s = {.fs = fs, .n = n, .content = content, .found = -1};
 	bool known = content->checkpoints_count == 0 || search_history(&s), fits = true;
@@ -137,13 +137,13 @@ static int replay_content(struct fs *fs, struct inode *n, struct journal_content
 		take_version(n, &s.record);
 		forget_attr(&n->file.attr, &content->checkpoints[s.found].attr);
 		n->journal->holder = content->checkpoints[s.found].holder;
-		journal_skip(content, (uint32_t)s.found);
+		file_journal_skip(content, (uint32_t)s.found);
 	}
 	record_done(&s.record);
 	/* The writers of an abandoned command have got its error, so it must not come late. */
 	known &= !(n->recorded & RECORDED_ABANDONED) || s.found >= 0;
 	while (content->checkpoints_count)
-		fits &= journal_merge(content, 0);
+		fits &= file_journal_merge(content, 0);
 	n->file.written = content->parts[0];
 	write_buffer_init(&content->parts[0]);
 	if (s.found >= 0 && write_buffer_empty(&n->file.written))
@@ -151,9 +151,9 @@ static int replay_content(struct fs *fs, struct inode *n, struct journal_content
 	return !fits ? -EBADMSG : known ? 0 : -ETIMEDOUT;
 }
 
-int journal_replay(struct fs *fs, struct inode *n, uint32_t first_block)
+int file_journal_replay(struct fs *fs, struct inode *n, uint32_t first_block)
 {
-	struct journal_content content = {0};
+	struct file_journal_content content = {0};
 	struct shared_log log;
 	struct fields c;
 	int error = -EBADMSG;
@@ -162,7 +162,7 @@ int journal_replay(struct fs *fs, struct inode *n, uint32_t first_block)
 		goto out;
 	n->journal = xcalloc(1, sizeof(*n->journal));
 	n->journal->log = log;
-	if (!journal_decode(&content))
+	if (!file_journal_decode(&content))
 		goto out;
 	fields_decode(&c, content.state, fs->keep->gap_ns);
 	kept_changes_fields(&c, n);
@@ -171,6 +171,6 @@ int journal_replay(struct fs *fs, struct inode *n, uint32_t first_block)
 	kept_write_is_journaled(fs, content.written_by);
 	error = replay_content(fs, n, &content);
 out:
-	journal_content_done(&content);
+	file_journal_content_done(&content);
 	return error;
 }

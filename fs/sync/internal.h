@@ -7,7 +7,7 @@
 struct fs_sync {
 	/* The thread that applies the store's change events to this mount
 	 * (fs/sync/revalidate.c). */
-	struct follow *changes;
+	struct event_thread *changes;
 	/* True if the idle timer is armed. That timer writes back dirty files that have had no
 	 * recent write. */
 	atomic_bool writeback_timer;

@@ -678,7 +678,7 @@ int revalidate_start(struct fs *fs)
 	return event_thread_start(store_watch(fs->store), "changes", &events, &fs->sync->changes);
 }
 
-struct follow *revalidate_thread(const struct fs *fs)
+struct event_thread *revalidate_thread(const struct fs *fs)
 {
 	return fs->sync->changes;
 }

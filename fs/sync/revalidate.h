@@ -12,7 +12,7 @@
 
 #include "fs/fuse/request.h"
 
-struct follow;
+struct event_thread;
 
 /* Starts the thread that follows the store's events after permission_followed. Returns 0 or a
  * negative errno. */
@@ -67,6 +67,6 @@ void revalidate_published(struct fs *fs, struct inode *n);
 void revalidate_before_truncation(struct fs *fs, struct inode *n, uint64_t size);
 
 /* Returns the thread of revalidate_start (event_thread.h), or NULL if it has not started. */
-struct follow *revalidate_thread(const struct fs *fs);
+struct event_thread *revalidate_thread(const struct fs *fs);
 
 #endif

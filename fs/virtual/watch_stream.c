@@ -82,7 +82,7 @@ struct streams {
 	pthread_mutex_t lock; /* This lock guards the fields below. */
 	struct watchers watchers;
 	/* The event thread. It starts when the first stream is opened. */
-	struct follow *follow;
+	struct event_thread *event_thread;
 	/* The streams that the event thread must serve. The queue holds a reference to each. */
 	struct stream *queue;
 	/* The event thread has compared all events before this position in the store's history with
@@ -150,7 +150,7 @@ static void stream_schedule(struct stream *s)
 
 	pthread_mutex_lock(&t->lock);
 	stream_enqueue(s);
-	event_thread_wake(t->follow);
+	event_thread_wake(t->event_thread);
 	pthread_mutex_unlock(&t->lock);
 }
 
@@ -415,13 +415,13 @@ void streams_end(struct streams *t)
 	if (!t)
 		return;
 	pthread_mutex_lock(&t->lock);
-	struct follow *follow = t->follow;
-	t->follow = NULL;
+	struct event_thread *event_thread = t->event_thread;
+	t->event_thread = NULL;
 	t->over = -ESHUTDOWN;
 	pthread_mutex_unlock(&t->lock);
 	/* The event thread, which normally answers blocked reads, stops here. So this function
 	 * fails the remaining reads itself. */
-	event_thread_end(follow);
+	event_thread_end(event_thread);
 	pthread_mutex_lock(&t->lock);
 	struct rev from = t->seen;
 	watchers_each(&t->watchers, stream_matched, &from);
@@ -473,7 +473,9 @@ static int streams_admit(struct streams *t, uint32_t uid)
 		return t->over;
 	if (!streams_have_capacity(t, uid))
 		return -ENFILE;
-	return t->follow ? 0 : event_thread_start(t->hub, "tally-watch", &events, &t->follow);
+	return t->event_thread
+		       ? 0
+		       : event_thread_start(t->hub, "tally-watch", &events, &t->event_thread);
 }
 
 /* Adds the stream to the table of watchers (watch_index.h), so that the event thread matches new

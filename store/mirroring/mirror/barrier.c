@@ -69,7 +69,7 @@ static void give_up(struct mirror *m, int error)
 	pthread_mutex_lock(&m->lock);
 	m->failed_serial = b->route.serial;
 	pthread_mutex_unlock(&m->lock);
-	mirror_wake_follower(m);
+	mirror_wake_subscriber(m);
 }
 
 static void ask(struct mirror *m, uint64_t read_id)
@@ -110,7 +110,7 @@ static void await_answer(struct mirror *m, int wake_fd, int64_t until_ns)
 	b->asked_id = 0;
 	barrier_settle(m);
 	if (barrier_waits(m))
-		mirror_wake_follower(m);
+		mirror_wake_subscriber(m);
 }
 
 void mirror_run_barrier(struct mirror *m, uint64_t read_id, int wake_fd, int64_t until_ns)

@@ -3,7 +3,7 @@
 #include "base/assertion.h"
 #include "base/clock.h"
 #include "base/log.h"
-#include "store/mirroring/mirror/follower.h"
+#include "store/mirroring/mirror/subscriber.h"
 
 #include <errno.h>
 
@@ -12,7 +12,7 @@
  * would cause endless repairs. */
 #define AFTER_REPAIR_NS (600000 * MS)
 
-bool follow_check_is_due(struct follower *f)
+bool follow_check_is_due(struct subscriber *f)
 {
 	const int64_t since_repair_ns = clock_wall_ns() - f->m->note.repaired_ns;
 	char key[MVCC_DAMAGED_BYTES];
@@ -24,16 +24,16 @@ bool follow_check_is_due(struct follower *f)
 		 mvcc_damaged(f->m->mvcc, key)));
 }
 
-void follow_check_begin(struct follower *f)
+void follow_check_begin(struct subscriber *f)
 {
 	f->check_position = mirror_request(f->m, FEED_JUMP, f->m->labels.birth).position;
 	check_begin(&f->check, f->m->mvcc, f->check_position.revision);
 	f->check_place.cursor = (struct feed_cursor){.rev.main = f->check_position.revision};
 	f->checks = true;
-	f->check_ns = follower_time_around(CHECK_AGAIN_NS);
+	f->check_ns = subscriber_time_around(CHECK_AGAIN_NS);
 }
 
-void follow_check_repair(struct follower *f)
+void follow_check_repair(struct subscriber *f)
 {
 	struct mirror *m = f->m;
 
@@ -42,11 +42,11 @@ void follow_check_repair(struct follower *f)
 	m->status.may_feed = false;
 	m->status.repairs++;
 	pthread_mutex_unlock(&m->lock);
-	follower_want_jump(f, JUMP_REPAIR);
+	subscriber_want_jump(f, JUMP_REPAIR);
 }
 
 /* A check that fails for any reason but a difference is tried again later. */
-void follow_check_turn(struct follower *f)
+void follow_check_turn(struct subscriber *f)
 {
 	struct mirror *m = f->m;
 	struct feed_request r = mirror_request(m, FEED_JUMP, m->labels.birth);
@@ -57,23 +57,23 @@ void follow_check_turn(struct follower *f)
 	ASSERT(f->check.revision == f->check_position.revision);
 	r.position = f->check_position;
 	r.cursor = f->check_place.cursor;
-	int error = follower_ask(f, &r, &a);
+	int error = subscriber_ask(f, &r, &a);
 	if (!error)
 		error = a.status != FEED_OK
 				? -ENODATA
 				: check_add(&f->check, m->mvcc, &m->note.paths, a.items, a.more);
 	f->checks = !error && a.more;
 	if (f->checks) {
-		follower_set_place(&f->check_place, &a.cursor);
+		subscriber_set_place(&f->check_place, &a.cursor);
 	} else if (error == -EILSEQ) {
 		follow_check_repair(f);
 	} else if (error && error != -ENODATA) {
-		follower_upstream_failed(f, error, 0);
+		subscriber_upstream_failed(f, error, 0);
 	} else if (!error) {
 		pthread_mutex_lock(&m->lock);
 		m->status.checks++;
 		pthread_mutex_unlock(&m->lock);
-		f->check_ns = follower_time_around(CHECK_NS);
+		f->check_ns = subscriber_time_around(CHECK_NS);
 		/* Failovers move mirrors to the upstreams that have never failed. A new random
 		 * choice after each check spreads the load again. */
 		source_choose_anew(&f->source);

@@ -87,7 +87,7 @@ struct mirror {
 };
 
 /* Wakes the `follow` thread. */
-void mirror_wake_follower(struct mirror *m);
+void mirror_wake_subscriber(struct mirror *m);
 /* Returns a request of this type with the mirror's sender and position. */
 struct feed_request mirror_request(struct mirror *m, uint8_t type, uint64_t birth);
 /* Returns true if the mirror's current key has these paths. Call it after each answer: SIGHUP may

@@ -169,7 +169,7 @@ int mirror_start(struct mirror *m)
 	return error;
 }
 
-void mirror_wake_follower(struct mirror *m)
+void mirror_wake_subscriber(struct mirror *m)
 {
 	(void)!write(m->wake_fd, &(uint64_t){1}, sizeof(uint64_t));
 }
@@ -179,7 +179,7 @@ void mirror_stop(struct mirror *m)
 	if (!m || !m->runs)
 		return;
 	m->stopping = true;
-	mirror_wake_follower(m);
+	mirror_wake_subscriber(m);
 	mvcc_stop_waiting(m->mvcc);
 	pthread_join(m->thread, NULL);
 	m->runs = false;
@@ -235,7 +235,7 @@ void mirror_reset(struct mirror *m, uint32_t wait_ms)
 	pthread_mutex_lock(&m->lock);
 	m->reset_ns = clock_mono_ns() + wait_ms * MS;
 	pthread_mutex_unlock(&m->lock);
-	mirror_wake_follower(m);
+	mirror_wake_subscriber(m);
 }
 
 void mirror_status(struct mirror *m, struct mirror_status *out)

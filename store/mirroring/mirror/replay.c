@@ -18,7 +18,7 @@
 #define FLUSH_BYTES (4u << 20)
 
 /* The state of one pass over a batch. */
-struct replay {
+struct batch_replay {
 	struct mvcc *m;
 	struct journal *journal;
 	const struct mirror_paths *paths;
@@ -50,12 +50,12 @@ void replay_stamp_above(const struct mirror_paths *paths, struct record *r, int6
 		r->atime_ns = r->mtime_ns = r->ctime_ns = time_ns;
 }
 
-static bool is_applying(const struct replay *r)
+static bool is_applying(const struct batch_replay *r)
 {
 	return r->writes && r->revision > mvcc_revision(r->m);
 }
 
-static int count_written(struct replay *r, size_t bytes)
+static int count_written(struct batch_replay *r, size_t bytes)
 {
 	r->journal->unflushed += bytes + MVCC_KEY_COST;
 	if (r->journal->unflushed < FLUSH_BYTES)
@@ -67,7 +67,7 @@ static int count_written(struct replay *r, size_t bytes)
 /* --- blocks --- */
 
 /* Stores a block ahead of its revision, unless the file has the same block already. */
-static int put_block(struct replay *r, uint32_t block, struct span data)
+static int put_block(struct batch_replay *r, uint32_t block, struct span data)
 {
 	struct mvcc_block old;
 
@@ -83,7 +83,7 @@ static int put_block(struct replay *r, uint32_t block, struct span data)
 	return count_written(r, data.size);
 }
 
-static int put_delta(struct replay *r, const struct item *i)
+static int put_delta(struct batch_replay *r, const struct item *i)
 {
 	uint8_t data[MVCC_BLOCK_BYTES];
 	const ssize_t size = deltas_unpack(r->m, i, data);
@@ -92,7 +92,7 @@ static int put_delta(struct replay *r, const struct item *i)
 }
 
 /* Finds the store's version of the file. */
-static void load_old(struct replay *r)
+static void load_old(struct batch_replay *r)
 {
 	char key[MVCC_KEY_MAX];
 	const int size = mvcc_key_of(r->m, r->ino, key);
@@ -105,7 +105,7 @@ static void load_old(struct replay *r)
 /* Counts the blocks that the upstream must send, because neither the store nor the journal can have
  * them. Otherwise a lying upstream could declare a huge file in a few bytes, and later steps would
  * visit all its blocks. */
-static void expect_blocks(struct replay *r)
+static void expect_blocks(struct batch_replay *r)
 {
 	if (r->blocks <= r->blocks_known || r->revision <= mvcc_revision(r->m))
 		return;
@@ -116,7 +116,7 @@ static void expect_blocks(struct replay *r)
 }
 
 /* If the file shrinks, its last blocks become holes, so that compaction can free them. */
-static int begin_file(struct replay *r)
+static int begin_file(struct batch_replay *r)
 {
 	int error = 0;
 
@@ -129,7 +129,8 @@ static int begin_file(struct replay *r)
 /* --- records --- */
 
 /* Calls `fn` for each record of the revision. */
-static void each_record(struct replay *r, void (*fn)(struct replay *r, struct record *record))
+static void each_record(struct batch_replay *r,
+			void (*fn)(struct batch_replay *r, struct record *record))
 {
 	struct reader in = reader_over(r->records.data, r->records.size);
 	struct item i;
@@ -143,7 +144,7 @@ static void each_record(struct replay *r, void (*fn)(struct replay *r, struct re
 	ASSERT(reader_left(&in) == 0);
 }
 
-static void put_record(struct replay *r, struct record *record)
+static void put_record(struct batch_replay *r, struct record *record)
 {
 	struct rev stored;
 	uint64_t ino;
@@ -158,7 +159,7 @@ static void put_record(struct replay *r, struct record *record)
 /* The feed does not tell when an ancestor directory of the mirror's paths gains or loses a child.
  * So the mirror updates the directory's times itself, when a child that it sees is created or
  * deleted. */
-static void touch_parent(struct replay *r, struct record *child)
+static void touch_parent(struct batch_replay *r, struct record *child)
 {
 	const char *slash = memrchr(child->key.data, '/', child->key.size);
 	const struct span key = {child->key.data,
@@ -180,7 +181,7 @@ static int by_key(const void *a, const void *b)
 }
 
 /* The store relies on each key having at most one record in a revision. */
-static bool has_repeated_key(const struct replay *r)
+static bool has_repeated_key(const struct batch_replay *r)
 {
 	struct span *keys = xcalloc(r->records_count, sizeof(*keys));
 	struct reader in = reader_over(r->records.data, r->records.size);
@@ -196,12 +197,12 @@ static bool has_repeated_key(const struct replay *r)
 	return repeated;
 }
 
-static void announce_record(struct replay *r, struct record *record)
+static void announce_record(struct batch_replay *r, struct record *record)
 {
 	r->observer->record(r->observer->ctx, record);
 }
 
-static int end_revision(struct replay *r)
+static int end_revision(struct batch_replay *r)
 {
 	if (r->blocks_missing > 0)
 		return -ENODATA;
@@ -225,7 +226,7 @@ static int end_revision(struct replay *r)
 
 /* --- items --- */
 
-static int read_revision(struct replay *r, const struct item *i)
+static int read_revision(struct batch_replay *r, const struct item *i)
 {
 	int error = i->revision <= r->revision ? -EPROTO : end_revision(r);
 
@@ -239,7 +240,7 @@ static int read_revision(struct replay *r, const struct item *i)
 	return error;
 }
 
-static int read_record(struct replay *r, const struct item *i)
+static int read_record(struct batch_replay *r, const struct item *i)
 {
 	if (r->revision == 0 || i->record.stored.main > r->revision)
 		return -EPROTO;
@@ -257,7 +258,7 @@ static int read_record(struct replay *r, const struct item *i)
 	return is_applying(r) && S_ISREG(i->record.mode) ? begin_file(r) : 0;
 }
 
-static int read_block(struct replay *r, const struct item *i)
+static int read_block(struct batch_replay *r, const struct item *i)
 {
 	if (i->block < r->next_block || i->block >= r->blocks)
 		return -EPROTO;
@@ -273,7 +274,7 @@ static int read_block(struct replay *r, const struct item *i)
 static int read_items(void *ctx, struct span items)
 {
 	struct reader in = reader_over(items.data, items.size);
-	struct replay *r = ctx;
+	struct batch_replay *r = ctx;
 	unsigned deltas = 0;
 	int error = 0;
 
@@ -291,7 +292,7 @@ static int read_items(void *ctx, struct span items)
 	return error;
 }
 
-static int run_pass(struct replay r)
+static int run_pass(struct batch_replay r)
 {
 	int error = journal_each(r.journal, read_items, &r);
 
@@ -312,7 +313,7 @@ int replay_journal_observed(struct mvcc *m, const struct mirror_paths *paths, st
 			    const struct mirror_observer *observer)
 {
 	ASSERT(j->sealed);
-	struct replay r = {.m = m, .journal = j, .paths = paths, .observer = observer};
+	struct batch_replay r = {.m = m, .journal = j, .paths = paths, .observer = observer};
 	const int error = run_pass(r);
 
 	r.writes = true;

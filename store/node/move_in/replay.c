@@ -25,7 +25,7 @@
 #define RELEASE_WORK 32768u
 #define ADVICE "in etcd, run `etcdctl compact --physical REVISION`, and save again"
 
-struct replay {
+struct etcd_replay {
 	struct etcd_db *s;
 	struct mvcc *m;
 	struct apply *apply;
@@ -68,7 +68,7 @@ int replay_check_store(const struct etcd_db *s, struct mvcc *m, uint64_t done_by
 }
 
 /* Keeps LMDB's pages out of the resident set. */
-static void replay_release(struct replay *r, uint64_t work)
+static void replay_release(struct etcd_replay *r, uint64_t work)
 {
 	if ((r->unreleased += work) < RELEASE_WORK)
 		return;
@@ -76,7 +76,7 @@ static void replay_release(struct replay *r, uint64_t work)
 	mvcc_release_pages(r->m);
 }
 
-static int replay_account(struct replay *r, uint64_t work)
+static int replay_account(struct etcd_replay *r, uint64_t work)
 {
 	replay_release(r, work);
 	if ((r->unchecked += work) < CHECK_WORK)
@@ -86,14 +86,14 @@ static int replay_account(struct replay *r, uint64_t work)
 	return error ? error : etcd_db_progress(r->s, "restoring", r->done_bytes, r->s->row_bytes);
 }
 
-static int replay_too_large(const struct replay *r, uint64_t number)
+static int replay_too_large(const struct etcd_replay *r, uint64_t number)
 {
 	return error_fail(r->s->why, -E2BIG,
 			  "%s: revision %" PRIu64 " changes too much at once: " ADVICE,
 			  r->s->request->file, number);
 }
 
-static int replay_apply(struct replay *r, const struct import_revision *revision)
+static int replay_apply(struct etcd_replay *r, const struct import_revision *revision)
 {
 	size_t failed = 0;
 	r->like.time_ns = clock_wall_ns();
@@ -111,7 +111,7 @@ static int replay_apply(struct replay *r, const struct import_revision *revision
 }
 
 /* Stores an empty revision for each readable one up to `last` that had no row. */
-static int replay_fill(struct replay *r, uint64_t last)
+static int replay_fill(struct etcd_replay *r, uint64_t last)
 {
 	int error = 0;
 	for (uint64_t number = MAX(mvcc_revision(r->m) + 1, r->s->summary.compact_revision);
@@ -149,7 +149,7 @@ static size_t changes_keep_last(struct import_change *changes, size_t count)
 }
 
 /* Stores the gathered revision, and begins to gather the revision `next`. */
-static int replay_advance(struct replay *r, uint64_t next)
+static int replay_advance(struct etcd_replay *r, uint64_t next)
 {
 	struct import_change *changes = (struct import_change *)r->changes.data;
 	const size_t count = r->changes.size / sizeof(*changes);
@@ -172,7 +172,7 @@ static int replay_advance(struct replay *r, uint64_t next)
 	return error ? error : replay_fill(r, next - 1);
 }
 
-static int replay_gather(struct replay *r, const struct import_change *change)
+static int replay_gather(struct etcd_replay *r, const struct import_change *change)
 {
 	if (change->key.size == 0)
 		return 0;
@@ -188,7 +188,7 @@ static int replay_gather(struct replay *r, const struct import_change *change)
 /* A watch from the compact revision gets its deletions, but etcd has dropped the deleted keys. So
  * this function puts them in the revision before. That revision is compacted, so no client sees
  * these puts. */
-static int replay_revive(struct replay *r)
+static int replay_revive(struct etcd_replay *r)
 {
 	const struct writer *keys = &r->s->deleted_at_compaction;
 	const uint64_t before = r->s->summary.compact_revision - 1;
@@ -204,7 +204,7 @@ static int replay_revive(struct replay *r)
 
 static int replay_row(void *ctx, const struct etcd_db_row *row)
 {
-	struct replay *r = ctx;
+	struct etcd_replay *r = ctx;
 	int error = 0;
 	if (row->revision > r->s->summary.revision)
 		return bolt_damaged(r->s->bolt, "it changed while it was read");
@@ -219,7 +219,7 @@ static int replay_row(void *ctx, const struct etcd_db_row *row)
 /* Old rows name leases that have ended, but a current key must not. */
 static int replay_check_lease(void *ctx, const struct record *record)
 {
-	struct replay *r = ctx;
+	struct etcd_replay *r = ctx;
 	char key[MVCC_KEY_MAX];
 	if (record->lease == 0 || leases_scope(r->leases, record->lease) != 0)
 		return replay_account(r, 1 + record->data.size / WORK_BYTES);
@@ -230,7 +230,7 @@ static int replay_check_lease(void *ctx, const struct record *record)
 }
 
 struct lease_check {
-	struct replay *replay;
+	struct etcd_replay *replay;
 	int error;
 };
 
@@ -240,7 +240,7 @@ static int replay_visit_key(void *ctx, const struct record *record)
 	return (c->error = replay_check_lease(c->replay, record)) != 0;
 }
 
-static int replay_check_leases(struct replay *r)
+static int replay_check_leases(struct etcd_replay *r)
 {
 	const struct span all = {"", 0};
 	struct lease_check c = {.replay = r};
@@ -253,7 +253,7 @@ static int replay_check_leases(struct replay *r)
 
 int replay_rows(struct etcd_db *s, struct mvcc *m, struct apply *a, struct leases *leases)
 {
-	struct replay r = {
+	struct etcd_replay r = {
 		.s = s,
 		.m = m,
 		.apply = a,

@@ -12,7 +12,7 @@
 struct followed {
 	struct world w; /* This field must be first, for the world's setup and teardown. */
 	struct watch_hub *h;
-	struct follow *f;
+	struct event_thread *f;
 	pthread_mutex_t lock;
 	struct writer lines;
 	sem_t seen; /* Posted once for each event. */

@@ -1,6 +1,6 @@
 /* test_journal.c: after any series of edits, writebacks and rewrites, a decoded journal gives the
  * content that the file's buffers give. */
-#include "fs/keep/journal.h"
+#include "fs/keep/file_journal.h"
 #include "tests/unit/fixtures/mvcc.h"
 
 #include <sys/mman.h>
@@ -29,7 +29,7 @@ static size_t below(size_t limit)
 static void edited(void *ctx, struct file *f, const struct file_edit *edit)
 {
 	(void)f;
-	journal_edit(ctx, &inode, edit);
+	file_journal_edit(ctx, &inode, edit);
 }
 
 static void resize(size_t size)
@@ -57,9 +57,9 @@ static void edit(void)
 	assert_int_equal(file_write_at(file, expected.bytes + at, size, &at, appends, 0), 0);
 }
 
-static void rewrite(enum journal_rewrite how)
+static void rewrite(enum file_journal_rewrite how)
 {
-	struct shared_log old = journal_rewrite(&fs, &inode, how);
+	struct shared_log old = file_journal_rewrite(&fs, &inode, how);
 
 	shared_log_free(&fs.keep->blocks, &old);
 }
@@ -69,7 +69,7 @@ static void take_off(void)
 	sent = expected;
 	inode.writeback.state = WRITEBACK_SENDING;
 	file_freeze(file);
-	journal_checkpoint(&fs, &inode, &(struct command){0});
+	file_journal_checkpoint(&fs, &inode, &(struct command){0});
 }
 
 /* Ends the writeback as kept_file_settled does. */
@@ -95,21 +95,21 @@ static void land(enum kept_outcome outcome)
 static void expect_replay(const struct image *base, bool skips)
 {
 	static struct image got;
-	struct journal_content content = {0};
+	struct file_journal_content content = {0};
 
 	shared_log_read(&fs.keep->blocks, &inode.journal->log, &content.bytes);
-	assert_true(journal_decode(&content));
+	assert_true(file_journal_decode(&content));
 	if (skips)
-		journal_skip(&content, content.checkpoints_count - 1);
+		file_journal_skip(&content, content.checkpoints_count - 1);
 	while (content.checkpoints_count)
-		assert_true(journal_merge(&content, 0));
+		assert_true(file_journal_merge(&content, 0));
 	got.size = write_buffer_size(&content.parts[0], base->size);
 	assert_int_equal(got.size, expected.size);
 	memset(got.bytes, 0, got.size);
 	memcpy(got.bytes, base->bytes, MIN(base->size, got.size));
 	write_buffer_overlay(&content.parts[0], base->size, 0, got.bytes, got.size);
 	assert_true(memcmp(got.bytes, expected.bytes, got.size) == 0);
-	journal_content_done(&content);
+	file_journal_content_done(&content);
 }
 
 static void run(void)
@@ -128,14 +128,14 @@ static void run(void)
 		else
 			land((enum kept_outcome[]){KEPT_PUBLISHED, KEPT_HELD,
 						   KEPT_FAILED}[below(3)]);
-		journal_commit(&fs, &inode, 0);
-		if (journal_is_bloated(&inode) || below(30) == 0)
+		file_journal_commit(&fs, &inode, 0);
+		if (file_journal_is_bloated(&inode) || below(30) == 0)
 			rewrite(JOURNAL_COMPACT);
 		expect_replay(&stored, false);
 		if (writeback_in_flight(&inode))
 			expect_replay(&sent, true);
 	}
-	struct shared_log last = journal_remove(&fs, &inode);
+	struct shared_log last = file_journal_remove(&fs, &inode);
 	shared_log_free(&fs.keep->blocks, &last);
 	file_done(file);
 	assert_int_equal(fs.keep->state->undecided, 0);

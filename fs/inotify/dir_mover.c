@@ -1,6 +1,6 @@
-/* follow.c: looks up the new name of each directory that another machine has moved, so that the
+/* dir_mover.c: looks up the new name of each directory that another machine has moved, so that the
  * kernel moves its dentry. Every mount does this, also without -o inotify. */
-#include "fs/inotify/follow.h"
+#include "fs/inotify/dir_mover.h"
 
 #include "base/alloc.h"
 #include "base/clock.h"
@@ -47,7 +47,7 @@ static bool is_removed(struct fs *fs, const struct inode *n)
 /* --- The answers, on worker threads --- */
 
 /* Returns whether the dentry of the directory `n` may get a name in `parent` now. */
-static bool may_move(struct follower *f, struct inode *n, const struct inode *parent)
+static bool may_move(struct dir_mover *f, struct inode *n, const struct inode *parent)
 {
 	struct rev stored;
 
@@ -59,7 +59,7 @@ static bool may_move(struct follower *f, struct inode *n, const struct inode *pa
 	       mvcc_locate_inode(f->fs->mvcc, n->ino, &stored) != 0 || stored.main <= f->replayed;
 }
 
-static void reply_dir(struct follower *f, fuse_req_t req, struct inode *parent, const char *name,
+static void reply_dir(struct dir_mover *f, fuse_req_t req, struct inode *parent, const char *name,
 		      const struct record *r)
 {
 	struct fs *fs = f->fs;
@@ -69,7 +69,7 @@ static void reply_dir(struct follower *f, fuse_req_t req, struct inode *parent, 
 	if (known && !may_move(f, known, parent)) {
 		request_refuse(req, LATER);
 	} else {
-		struct inode *n = inode_dir(&fs->inodes, parent, name, r->ino, INODE_FOLLOWER);
+		struct inode *n = inode_dir(&fs->inodes, parent, name, r->ino, INODE_DIR_MOVER);
 		permission_shown(fs, n, r);
 		entry_stat_dir(n, r, &st);
 		entry_reply(request_new(fs, req), n, &st, 0, 0);
@@ -77,7 +77,7 @@ static void reply_dir(struct follower *f, fuse_req_t req, struct inode *parent, 
 	inode_put(&fs->inodes, known);
 }
 
-uint64_t follower_occupant(struct fs *fs, struct inode *parent, const char *name, uint64_t ino)
+uint64_t dir_mover_obstacle(struct fs *fs, struct inode *parent, const char *name, uint64_t ino)
 {
 	struct inode *n = inode_at(&fs->inodes, parent, name);
 	bool occupies =
@@ -99,7 +99,7 @@ static int get_evicted(struct fs *fs, uint64_t ino, struct record *r)
 	return placed ? LATER : file_newest_record(fs->mvcc, ino, r);
 }
 
-void follower_lookup(struct follower *f, fuse_req_t req, fuse_ino_t parent_id, const char *name)
+void dir_mover_lookup(struct dir_mover *f, fuse_req_t req, fuse_ino_t parent_id, const char *name)
 {
 	struct fs *fs = f->fs;
 	struct inode *parent = inode_of(fs, parent_id);
@@ -112,7 +112,7 @@ void follower_lookup(struct follower *f, fuse_req_t req, fuse_ino_t parent_id, c
 	int error = parent->kind != INODE_DIR  ? -ENOTDIR
 		    : strcmp(name, spare) == 0 ? get_evicted(fs, evicted, &r)
 					       : entry_get(fs, parent, name, &r);
-	uint64_t occupant = follower_occupant(fs, parent, name, r.ino);
+	uint64_t occupant = dir_mover_obstacle(fs, parent, name, r.ino);
 	if (occupant)
 		f->occupant = occupant;
 	if (occupant || (error && error != -ENOENT))
@@ -149,7 +149,8 @@ static int lookup_call(void *ctx)
 
 /* Walks the store's path of the directory `dir`, and then `name` unless that is NULL. Returns
  * LATER if the walk has ended at another file than `expected`, unless that is 0. */
-static int look_up(struct follower *f, const struct inode *dir, const char *name, uint64_t expected)
+static int look_up(struct dir_mover *f, const struct inode *dir, const char *name,
+		   uint64_t expected)
 {
 	struct lookup l = {.fs = f->fs};
 	int error = entry_key(f->fs, dir, name, l.path);
@@ -165,7 +166,7 @@ static int look_up(struct follower *f, const struct inode *dir, const char *name
 }
 
 /* Moves the dentry of `n` to its spare name. */
-static int evict(struct follower *f, struct inode *n)
+static int evict(struct dir_mover *f, struct inode *n)
 {
 	struct inode *parent = inode_parent(&f->fs->inodes, n);
 	char spare[NAME_MAX + 1];
@@ -180,7 +181,7 @@ static int evict(struct follower *f, struct inode *n)
 
 /* Moves the dentry of `n` to its place. A directory that is in the way moves to its own place
  * first. If that one is taken too, as after an exchange, its occupant is evicted. */
-static int move_dentry(struct follower *f, struct inode *n, bool evicts)
+static int move_dentry(struct dir_mover *f, struct inode *n, bool evicts)
 {
 	struct inodes *t = &f->fs->inodes;
 
@@ -199,13 +200,13 @@ static int move_dentry(struct follower *f, struct inode *n, bool evicts)
 	}
 	inode_put(t, occupant);
 	if (!error)
-		inode_reached(n, INODE_FOLLOWER);
+		inode_reached(n, INODE_DIR_MOVER);
 	return error;
 }
 
 /* Makes the kernel look `name` up in the directory `dir`, whatever it finds there. Returns LATER if
  * the path has led to another directory, or nowhere. */
-static int look_up_in(struct follower *f, const struct inode *dir, const char *name)
+static int look_up_in(struct dir_mover *f, const struct inode *dir, const char *name)
 {
 	int error = look_up(f, dir, name, 0);
 
@@ -216,7 +217,7 @@ static int look_up_in(struct follower *f, const struct inode *dir, const char *n
 
 /* Makes the kernel drop the dentry of a removed directory, so that getcwd(3) fails there. A LOOKUP
  * spares a successor with the same name. No path leads into a removed parent, which has none. */
-static int drop_dentry(struct follower *f, struct inode *n)
+static int drop_dentry(struct dir_mover *f, struct inode *n)
 {
 	struct fs *fs = f->fs;
 	struct inode *parent = inode_parent(&fs->inodes, n);
@@ -234,7 +235,7 @@ static int drop_dentry(struct follower *f, struct inode *n)
 }
 
 /* Returns whether another attempt is needed. */
-static bool attempt_fails(struct follower *f, struct attempt *a)
+static bool attempt_fails(struct dir_mover *f, struct attempt *a)
 {
 	struct inode *n = a->dir;
 
@@ -258,7 +259,7 @@ static bool attempt_fails(struct follower *f, struct attempt *a)
 	return again && a->count < ATTEMPTS_MAX;
 }
 
-static void attempt_end(struct follower *f, struct attempt *a)
+static void attempt_end(struct dir_mover *f, struct attempt *a)
 {
 	a->dir->dir.attempted = false;
 	inode_put(&f->fs->inodes, a->dir);
@@ -267,7 +268,7 @@ static void attempt_end(struct follower *f, struct attempt *a)
 }
 
 /* Makes one attempt, and schedules the next if that is needed. */
-static void attempt_run(struct follower *f, struct attempt *a, uint64_t replayed)
+static void attempt_run(struct dir_mover *f, struct attempt *a, uint64_t replayed)
 {
 	if (a->due_ns <= clock_mono_ns()) {
 		f->replayed = a->count < ATTEMPTS_FOR_REPLAY ? replayed : UINT64_MAX;
@@ -282,7 +283,7 @@ static void attempt_run(struct follower *f, struct attempt *a, uint64_t replayed
 }
 
 /* Takes the new directories from the queue. One that awaits another attempt starts over. */
-static void take_queue(struct follower *f)
+static void take_queue(struct dir_mover *f)
 {
 	struct attempt *a;
 
@@ -303,7 +304,7 @@ static void take_queue(struct follower *f)
 	}
 }
 
-int follower_run(struct follower *f, uint64_t replayed)
+int dir_mover_run(struct dir_mover *f, uint64_t replayed)
 {
 	take_queue(f);
 	if (f->due_ns && f->due_ns <= clock_mono_ns()) {
@@ -318,20 +319,20 @@ int follower_run(struct follower *f, uint64_t replayed)
 	return f->due_ns ? (int)(MAX(f->due_ns - clock_mono_ns(), 0) / 1000000 + 1) : -1;
 }
 
-void follower_move(struct follower *f, struct inode *n)
+void dir_mover_move(struct dir_mover *f, struct inode *n)
 {
 	f->replayed = UINT64_MAX;
 	if (!is_removed(f->fs, n) && move_dentry(f, n, false) != 0)
 		moved_dirs_add(f->fs, n);
 }
 
-void follower_init(struct follower *f, struct fs *fs)
+void dir_mover_init(struct dir_mover *f, struct fs *fs)
 {
 	f->fs = fs;
 	STAILQ_INIT(&f->attempts);
 }
 
-void follower_done(struct follower *f)
+void dir_mover_done(struct dir_mover *f)
 {
 	for (struct attempt *a; (a = STAILQ_FIRST(&f->attempts));) {
 		STAILQ_REMOVE_HEAD(&f->attempts, link);

@@ -1,6 +1,6 @@
 /* Sends the requests of a mirror's `follow` thread, and handles failures of the upstream and the
  * disk. */
-#include "store/mirroring/mirror/follower.h"
+#include "store/mirroring/mirror/subscriber.h"
 
 #include "base/assertion.h"
 #include "base/clock.h"
@@ -21,7 +21,7 @@
 #define DISK_PAUSES 3
 #define DISK_PAUSE_NS_MAX (300000 * MS)
 
-void follower_set_place(struct place *p, const struct feed_cursor *cursor)
+void subscriber_set_place(struct place *p, const struct feed_cursor *cursor)
 {
 	ASSERT(cursor->key.size <= sizeof(p->key));
 	p->cursor = *cursor;
@@ -29,12 +29,12 @@ void follower_set_place(struct place *p, const struct feed_cursor *cursor)
 		p->cursor.key.data = memcpy(p->key, cursor->key.data, cursor->key.size);
 }
 
-int64_t follower_time_around(int64_t around_ns)
+int64_t subscriber_time_around(int64_t around_ns)
 {
 	return clock_mono_ns() + around_ns / 2 + (int64_t)(random_nonzero() % (uint64_t)around_ns);
 }
 
-void follower_end_writing(struct mirror *m)
+void subscriber_end_writing(struct mirror *m)
 {
 	m->events.applied(m->events.ctx);
 	pthread_mutex_unlock(&m->writing);
@@ -43,14 +43,14 @@ void follower_end_writing(struct mirror *m)
 
 /* --- failures --- */
 
-void follower_drop_revision(struct follower *f)
+void subscriber_drop_revision(struct subscriber *f)
 {
 	if (f->m->journal.size > 0 && !f->m->journal.sealed)
 		journal_drop(&f->m->journal);
 	f->revision.cursor = (struct feed_cursor){0};
 }
 
-void follower_drop_jump(struct follower *f)
+void subscriber_drop_jump(struct subscriber *f)
 {
 	jump_free(f->jump);
 	f->jump = NULL;
@@ -59,25 +59,25 @@ void follower_drop_jump(struct follower *f)
 	labels_done(&f->jump_labels);
 }
 
-void follower_want_jump(struct follower *f, enum jump_reason reason)
+void subscriber_want_jump(struct subscriber *f, enum jump_reason reason)
 {
-	follower_drop_revision(f);
-	follower_drop_jump(f);
+	subscriber_drop_revision(f);
+	subscriber_drop_jump(f);
 	f->reason = MAX(f->reason, reason);
 	f->checks = false;
 	source_offer_route(&f->source, 0);
 }
 
-void follower_upstream_failed(struct follower *f, int error, uint8_t status)
+void subscriber_upstream_failed(struct subscriber *f, int error, uint8_t status)
 {
-	follower_drop_revision(f);
+	subscriber_drop_revision(f);
 	if (error == -EINTR)
 		source_close(&f->source);
 	else
 		source_failed(&f->source, error, status);
 }
 
-void follower_disk_failed(struct follower *f, int error)
+void subscriber_disk_failed(struct subscriber *f, int error)
 {
 	const int64_t now_ns = clock_mono_ns();
 	const bool full = error == -ENOSPC || error == -EDQUOT;
@@ -86,7 +86,7 @@ void follower_disk_failed(struct follower *f, int error)
 	const int64_t pause_ns =
 		kept ? 0 : MIN(DISK_PAUSES * (now_ns - f->work_began_ns), DISK_PAUSE_NS_MAX);
 
-	follower_drop_revision(f);
+	subscriber_drop_revision(f);
 	source_close(&f->source);
 	if (full)
 		source_set_health(&f->source, true,
@@ -105,7 +105,7 @@ void follower_disk_failed(struct follower *f, int error)
 
 /* --- requests --- */
 
-bool follower_accepts_any(const struct follower *f)
+bool subscriber_accepts_any(const struct subscriber *f)
 {
 	return f->reason == JUMP_RESET || !f->m->note.exists;
 }
@@ -128,10 +128,10 @@ static bool is_encoding_of(struct span bytes, const struct labels *l)
 /* Adopts the upstream's table of revoked labels, unless it is older than the mirror's. An equal
  * version can differ, because a mirror gets only the part for its label, and SIGHUP can change the
  * label. */
-static int take_labels(struct follower *f, const struct feed_answer *a)
+static int take_labels(struct subscriber *f, const struct feed_answer *a)
 {
 	struct mirror *m = f->m;
-	struct labels *own = follower_accepts_any(f) ? &f->jump_labels : &m->labels, got;
+	struct labels *own = subscriber_accepts_any(f) ? &f->jump_labels : &m->labels, got;
 
 	if (labels_decode(a->labels, &got) != 0)
 		return -EPROTO;
@@ -147,19 +147,19 @@ static int take_labels(struct follower *f, const struct feed_answer *a)
 		 * memory, and the store retries the commit. */
 		pthread_mutex_lock(&m->writing);
 		mirror_write_meta(m->mvcc, &m->note, own);
-		follower_end_writing(m);
+		subscriber_end_writing(m);
 	}
 	return 0;
 }
 
-int follower_ask(struct follower *f, struct feed_request *r, struct feed_answer *a)
+int subscriber_ask(struct subscriber *f, struct feed_request *r, struct feed_answer *a)
 {
-	const struct labels *labels = follower_accepts_any(f) ? &f->jump_labels : &f->m->labels;
+	const struct labels *labels = subscriber_accepts_any(f) ? &f->jump_labels : &f->m->labels;
 	const struct feed_position expected = f->jump ? f->jump_to : r->position;
 	const int64_t patience_ns = r->wait_ms ? r->wait_ms * MS + GRACE_NS : BULK_PATIENCE_NS;
 
 	r->labels_version = f->source.answers > 0 ? labels->version : 0;
-	if (follower_accepts_any(f))
+	if (subscriber_accepts_any(f))
 		r->position = (struct feed_position){0};
 	int error = source_ask(&f->source, r, patience_ns, a);
 	if (error)
@@ -167,11 +167,11 @@ int follower_ask(struct follower *f, struct feed_request *r, struct feed_answer 
 	if (!mirror_key_has_paths(f->m, &f->grant.paths))
 		return -EINTR;
 	const bool fits =
-		(follower_accepts_any(f) && !f->jump) || is_same_cluster(&a->position, &expected);
+		(subscriber_accepts_any(f) && !f->jump) || is_same_cluster(&a->position, &expected);
 	if (fits && a->members.size > 0)
 		source_learn(&f->source, a->members);
 	if (fits)
-		return a->labels.size > 0 && (a->status == FEED_OK || !follower_accepts_any(f))
+		return a->labels.size > 0 && (a->status == FEED_OK || !subscriber_accepts_any(f))
 			       ? take_labels(f, a)
 			       : 0;
 	if (a->status == FEED_OK)

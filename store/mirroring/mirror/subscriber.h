@@ -1,7 +1,7 @@
-/* follower.h: the state of a mirror's `follow` thread, and the steps that following, jumping and
- * checking share. Only follower.c and follow*.c include it. */
-#ifndef TALLY_STORE_MIRRORING_MIRROR_FOLLOWER_H
-#define TALLY_STORE_MIRRORING_MIRROR_FOLLOWER_H
+/* subscriber.h: the state of a mirror's `follow` thread, and the steps that following, jumping and
+ * checking share. Only subscriber.c and follow*.c include it. */
+#ifndef TALLY_STORE_MIRRORING_MIRROR_SUBSCRIBER_H
+#define TALLY_STORE_MIRRORING_MIRROR_SUBSCRIBER_H
 
 #include "store/mirroring/mirror/check.h"
 #include "store/mirroring/mirror/jump.h"
@@ -19,7 +19,7 @@ struct place {
 	char key[MVCC_KEY_MAX];
 };
 
-struct follower {
+struct subscriber {
 	struct mirror *m;
 	struct source source;
 	struct grant grant;
@@ -51,40 +51,40 @@ struct follower {
 };
 
 /* Copies a cursor out of an answer. */
-void follower_set_place(struct place *p, const struct feed_cursor *cursor);
+void subscriber_set_place(struct place *p, const struct feed_cursor *cursor);
 /* Returns a random monotonic time between 0.5 and 1.5 times `around_ns` from now. */
-int64_t follower_time_around(int64_t around_ns);
+int64_t subscriber_time_around(int64_t around_ns);
 /* Wakes the watchers, releases the mutex `writing`, and lets waiting reads pass. */
-void follower_end_writing(struct mirror *m);
+void subscriber_end_writing(struct mirror *m);
 
 /* Forgets the part of a revision that has arrived so far. */
-void follower_drop_revision(struct follower *f);
+void subscriber_drop_revision(struct subscriber *f);
 /* Forgets the part of a jump that has arrived so far. The reason for the jump stays. */
-void follower_drop_jump(struct follower *f);
+void subscriber_drop_jump(struct subscriber *f);
 /* Starts a jump from the beginning. If a jump is pending for a reason later in enum jump_reason,
  * that reason stays. */
-void follower_want_jump(struct follower *f, enum jump_reason reason);
+void subscriber_want_jump(struct subscriber *f, enum jump_reason reason);
 /* Turns to another upstream. The arguments are those of source_failed. */
-void follower_upstream_failed(struct follower *f, int error, uint8_t status);
+void subscriber_upstream_failed(struct subscriber *f, int error, uint8_t status);
 /* Reports an error of this machine's disk in the health text, and pauses. A full disk also costs
  * the history (room_free_all). */
-void follower_disk_failed(struct follower *f, int error);
+void subscriber_disk_failed(struct subscriber *f, int error);
 
 /* Returns true during the first copy and during a reset, when the mirror accepts any cluster. */
-bool follower_accepts_any(const struct follower *f);
+bool subscriber_accepts_any(const struct subscriber *f);
 /* Works like source_ask, and adopts the revoked labels in the answer. An answer from another
  * cluster gets FEED_OTHER_CLUSTER, whatever the upstream says. */
-int follower_ask(struct follower *f, struct feed_request *r, struct feed_answer *a);
+int subscriber_ask(struct subscriber *f, struct feed_request *r, struct feed_answer *a);
 
 /* Fetches one page of a jump, and switches to the new store after the last (follow_jump.c). */
-void follow_jump_turn(struct follower *f);
+void follow_jump_turn(struct subscriber *f);
 
 /* These functions compare the store's checksums with the upstream's (follow_check.c). They tell
  * whether a check is due, begin it, and compare one page. */
-bool follow_check_is_due(struct follower *f);
-void follow_check_begin(struct follower *f);
-void follow_check_turn(struct follower *f);
+bool follow_check_is_due(struct subscriber *f);
+void follow_check_begin(struct subscriber *f);
+void follow_check_turn(struct subscriber *f);
 /* Reports that the store differs from the upstream's, and begins to fetch all files again. */
-void follow_check_repair(struct follower *f);
+void follow_check_repair(struct subscriber *f);
 
 #endif

@@ -1,4 +1,4 @@
-/* journal.h: the journal of a file's unpublished changes, in the keeper's memory.
+/* file_journal.h: the journal of a file's unpublished changes, in the keeper's memory.
  *
  * A journal records effects: each write, append and truncation, and after them the file's pending
  * attributes. Before a command carries content to the cluster, the journal gets a checkpoint. The
@@ -7,12 +7,12 @@
  *
  * The file's record in the table names its journal. The caller of each function holds the file's
  * lock, or is the only thread. Private to fs/keep. */
-#ifndef TALLY_FS_KEEP_JOURNAL_H
-#define TALLY_FS_KEEP_JOURNAL_H
+#ifndef TALLY_FS_KEEP_FILE_JOURNAL_H
+#define TALLY_FS_KEEP_FILE_JOURNAL_H
 
 #include "fs/keep/internal.h"
 
-struct journal {
+struct file_journal {
 	struct shared_log log;
 	uint32_t rewritten_size; /* The size of the log after its last rewrite. */
 	/* Checkpoints are numbered from 1. These are the newest one, that of the command in flight,
@@ -38,7 +38,7 @@ struct checkpoint {
 
 /* This struct holds a decoded journal. Each checkpoint ends the part with the same index, and one
  * more part follows. */
-struct journal_content {
+struct file_journal_content {
 	struct writer bytes;
 	struct write_buffer parts[JOURNAL_CHECKPOINTS_MAX + 1];
 	struct checkpoint checkpoints[JOURNAL_CHECKPOINTS_MAX];
@@ -48,24 +48,24 @@ struct journal_content {
 };
 
 /* Decodes content->bytes into the other fields, which are zeroed. Returns false if the bytes are
- * invalid. journal_content_done is due in both cases. */
-bool journal_decode(struct journal_content *content);
+ * invalid. file_journal_content_done is due in both cases. */
+bool file_journal_decode(struct file_journal_content *content);
 /* Merges part `index` with the next one, and removes the checkpoint between them. Returns false if
  * no buffer can hold both. */
-bool journal_merge(struct journal_content *content, uint32_t index);
+bool file_journal_merge(struct file_journal_content *content, uint32_t index);
 /* Removes the parts up to `index`, with their checkpoints. */
-void journal_skip(struct journal_content *content, uint32_t index);
-void journal_content_done(struct journal_content *content);
+void file_journal_skip(struct file_journal_content *content, uint32_t index);
+void file_journal_content_done(struct file_journal_content *content);
 
 /* The next three functions append, and create the journal if the file has none. Only
- * journal_commit makes the records count. `written_by` is the id of a WRITE, or 0. */
-void journal_edit(struct fs *fs, struct inode *n, const struct file_edit *edit);
-void journal_checkpoint(struct fs *fs, struct inode *n, const struct command *c);
-void journal_commit(struct fs *fs, struct inode *n, uint64_t written_by);
+ * file_journal_commit makes the records count. `written_by` is the id of a WRITE, or 0. */
+void file_journal_edit(struct fs *fs, struct inode *n, const struct file_edit *edit);
+void file_journal_checkpoint(struct fs *fs, struct inode *n, const struct command *c);
+void file_journal_commit(struct fs *fs, struct inode *n, uint64_t written_by);
 /* Returns whether the journal has twice the size that the file's buffers need. */
-bool journal_is_bloated(const struct inode *n);
+bool file_journal_is_bloated(const struct inode *n);
 
-enum journal_rewrite {
+enum file_journal_rewrite {
 	JOURNAL_COMPACT,      /* The new journal has the same content. */
 	JOURNAL_AFTER_SENT,   /* The new journal starts after the checkpoint `sent`. */
 	JOURNAL_WITHOUT_LAST, /* The new journal ends at the last checkpoint. */
@@ -73,13 +73,14 @@ enum journal_rewrite {
 };
 /* Gives the file a new, committed journal. Returns the old log, which the caller frees once the
  * file's record names the new one. */
-struct shared_log journal_rewrite(struct fs *fs, struct inode *n, enum journal_rewrite how);
-/* Takes the journal from the file, if it has one. Returns the log, as journal_rewrite does. */
-struct shared_log journal_remove(struct fs *fs, struct inode *n);
+struct shared_log file_journal_rewrite(struct fs *fs, struct inode *n,
+				       enum file_journal_rewrite how);
+/* Takes the journal from the file, if it has one. Returns the log, as file_journal_rewrite does. */
+struct shared_log file_journal_remove(struct fs *fs, struct inode *n);
 
 /* Puts the changes that are not published into the buffer of a restored file (replay.c). Returns
  * -EBADMSG if the journal is damaged, and -ETIMEDOUT if the history does not tell what is
  * published. The buffer then has all changes. */
-int journal_replay(struct fs *fs, struct inode *n, uint32_t first_block);
+int file_journal_replay(struct fs *fs, struct inode *n, uint32_t first_block);
 
 #endif

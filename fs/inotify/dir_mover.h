@@ -1,22 +1,22 @@
-/* follow.h: makes the kernel's dentries follow the directories that other machines move or remove.
- * Private to fs/inotify.
+/* dir_mover.h: makes the kernel's dentries follow the directories that other machines move or
+ * remove. Private to fs/inotify.
  *
  * The replay thread walks the new path of each directory in fs/cache/moved_dirs.h. Its LOOKUPs are
  * answered from this node's state. They change no file, raise no event, and cache no name. */
-#ifndef TALLY_FS_INOTIFY_FOLLOW_H
-#define TALLY_FS_INOTIFY_FOLLOW_H
+#ifndef TALLY_FS_INOTIFY_DIR_MOVER_H
+#define TALLY_FS_INOTIFY_DIR_MOVER_H
 
 #include "fs/fuse/mount.h"
 
 STAILQ_HEAD(attempts, attempt);
 
 /* The replay thread shares the atomic fields with other threads. */
-struct follower {
+struct dir_mover {
 	struct fs *fs;
 	struct attempts attempts; /* The directories that await another attempt. */
 	int64_t due_ns;           /* The monotonic time of the next attempt, or 0. */
 	atomic_bool stopping;     /* True if no further attempt may begin. */
-	atomic_bool calling;      /* True while the thread's LOOKUPs belong to follower_lookup. */
+	atomic_bool calling;      /* True while the thread's LOOKUPs belong to dir_mover_lookup. */
 	/* A directory stays where it is if it has changed after this revision. */
 	_Atomic uint64_t replayed;
 	/* The inode number of the directory that was in the way of the last walk, or 0. */
@@ -28,17 +28,17 @@ struct follower {
 };
 
 /* Initializes a zeroed struct. */
-void follower_init(struct follower *f, struct fs *fs);
-void follower_done(struct follower *f);
+void dir_mover_init(struct dir_mover *f, struct fs *fs);
+void dir_mover_done(struct dir_mover *f);
 /* Makes the attempts that are due. No replay is left for the revisions up to `replayed`. Returns
  * the milliseconds until the next attempt, or -1 if there is none. It blocks in system calls. */
-int follower_run(struct follower *f, uint64_t replayed);
+int dir_mover_run(struct dir_mover *f, uint64_t replayed);
 /* Tries at once to move the dentry of the directory `n` to its present place. */
-void follower_move(struct follower *f, struct inode *n);
+void dir_mover_move(struct dir_mover *f, struct inode *n);
 /* Returns the inode number of the existing directory that the kernel has at this name, unless that
  * is `ino`, or else 0. A LOOKUP that finds `ino` would drop its dentry, and detach its mounts. */
-uint64_t follower_occupant(struct fs *fs, struct inode *parent, const char *name, uint64_t ino);
+uint64_t dir_mover_obstacle(struct fs *fs, struct inode *parent, const char *name, uint64_t ino);
 /* Answers a LOOKUP of the replay thread while f->calling is set. */
-void follower_lookup(struct follower *f, fuse_req_t req, fuse_ino_t parent, const char *name);
+void dir_mover_lookup(struct dir_mover *f, fuse_req_t req, fuse_ino_t parent, const char *name);
 
 #endif

@@ -1,4 +1,4 @@
-/* journal.c: writes, rewrites and decodes journals.
+/* file_journal.c: writes, rewrites and decodes journals.
  *
  * A journal is a series of records in the encoding of fields.h. Each begins with its type:
  *
@@ -8,7 +8,7 @@
  *   CHECKPOINT               struct checkpoint
  *
  * A valid journal has a STATE. */
-#include "fs/keep/journal.h"
+#include "fs/keep/file_journal.h"
 
 #include "base/alloc.h"
 #include "base/assertion.h"
@@ -39,8 +39,8 @@ static void checkpoint_fields(struct fields *c, struct checkpoint *p)
 /* --- Writing --- */
 
 /* Appends any record but a checkpoint. Each has two numbers and bytes. */
-static void put(struct fs *fs, struct journal *j, uint64_t type, uint64_t first, uint64_t second,
-		struct span bytes)
+static void put(struct fs *fs, struct file_journal *j, uint64_t type, uint64_t first,
+		uint64_t second, struct span bytes)
 {
 	const uint64_t head[] = {type, first, second, bytes.size};
 
@@ -48,7 +48,7 @@ static void put(struct fs *fs, struct journal *j, uint64_t type, uint64_t first,
 	shared_log_append(&fs->keep->blocks, &j->log, bytes);
 }
 
-static void put_checkpoint(struct fs *fs, struct journal *j, struct checkpoint *p)
+static void put_checkpoint(struct fs *fs, struct file_journal *j, struct checkpoint *p)
 {
 	struct fields c;
 
@@ -59,7 +59,7 @@ static void put_checkpoint(struct fs *fs, struct journal *j, struct checkpoint *
 	writer_free(&c.out);
 }
 
-static void put_buffer(struct fs *fs, struct journal *j, const struct write_buffer *b)
+static void put_buffer(struct fs *fs, struct file_journal *j, const struct write_buffer *b)
 {
 	put(fs, j, RECORD_SHAPE, b->truncate_to, b->extend_to, (struct span){0});
 	for (uint32_t i = 0; i < b->count; i++)
@@ -68,7 +68,7 @@ static void put_buffer(struct fs *fs, struct journal *j, const struct write_buff
 	put(fs, j, FILE_EDIT_APPEND, 0, 0, (struct span){b->tail.data, b->tail.size});
 }
 
-static struct journal *journal_of(struct inode *n)
+static struct file_journal *journal_of(struct inode *n)
 {
 	if (!n->journal)
 		n->journal = xcalloc(1, sizeof(*n->journal));
@@ -76,20 +76,20 @@ static struct journal *journal_of(struct inode *n)
 }
 
 /* Sets the number of the newest checkpoint, and counts the journals that have one. */
-static void set_newest(struct fs *fs, struct journal *j, uint64_t number)
+static void set_newest(struct fs *fs, struct file_journal *j, uint64_t number)
 {
 	fs->keep->state->undecided += (number != 0) - (j->newest != 0);
 	j->newest = number;
 }
 
-void journal_edit(struct fs *fs, struct inode *n, const struct file_edit *edit)
+void file_journal_edit(struct fs *fs, struct inode *n, const struct file_edit *edit)
 {
 	put(fs, journal_of(n), edit->kind, edit->size_before, edit->offset, edit->bytes);
 }
 
-void journal_checkpoint(struct fs *fs, struct inode *n, const struct command *c)
+void file_journal_checkpoint(struct fs *fs, struct inode *n, const struct command *c)
 {
-	struct journal *j = journal_of(n);
+	struct file_journal *j = journal_of(n);
 	const struct request *next = held_save_next(n);
 	struct checkpoint p = {.number = j->newest + 1,
 			       .held = held_save_has_parts(n) ? j->held : 0,
@@ -111,9 +111,9 @@ void journal_checkpoint(struct fs *fs, struct inode *n, const struct command *c)
 	put_checkpoint(fs, j, &p);
 }
 
-void journal_commit(struct fs *fs, struct inode *n, uint64_t written_by)
+void file_journal_commit(struct fs *fs, struct inode *n, uint64_t written_by)
 {
-	struct journal *j = journal_of(n);
+	struct file_journal *j = journal_of(n);
 	struct fields c;
 
 	fields_encode(&c);
@@ -124,9 +124,9 @@ void journal_commit(struct fs *fs, struct inode *n, uint64_t written_by)
 	file_charge_journal(&n->file, roundup((uint64_t)j->log.size, COST_MIN));
 }
 
-bool journal_is_bloated(const struct inode *n)
+bool file_journal_is_bloated(const struct inode *n)
 {
-	const struct journal *j = n->journal;
+	const struct file_journal *j = n->journal;
 	uint64_t needed = write_buffer_cost(&n->file.sent) + write_buffer_cost(&n->file.written);
 
 	/* The parts before and after a held save can together be larger than the buffer. */
@@ -134,12 +134,12 @@ bool journal_is_bloated(const struct inode *n)
 	       j->log.size > MAX(2 * needed, j->rewritten_size * UINT64_C(3) / 2) + SLACK_BYTES;
 }
 
-static void put_content(struct fs *fs, struct journal *j, struct journal_content *content,
-			enum journal_rewrite how)
+static void put_content(struct fs *fs, struct file_journal *j, struct file_journal_content *content,
+			enum file_journal_rewrite how)
 {
 	for (uint32_t i = 0; how == JOURNAL_AFTER_SENT && i < content->checkpoints_count; i++)
 		if (content->checkpoints[i].number == j->sent)
-			journal_skip(content, i);
+			file_journal_skip(content, i);
 	const uint32_t last = content->checkpoints_count;
 	for (uint32_t i = 0; i < last; i++) {
 		put_buffer(fs, j, &content->parts[i]);
@@ -149,10 +149,11 @@ static void put_content(struct fs *fs, struct journal *j, struct journal_content
 		put_buffer(fs, j, &content->parts[last]);
 }
 
-struct shared_log journal_rewrite(struct fs *fs, struct inode *n, enum journal_rewrite how)
+struct shared_log file_journal_rewrite(struct fs *fs, struct inode *n,
+				       enum file_journal_rewrite how)
 {
-	struct journal *j = journal_of(n);
-	struct journal_content content = {0};
+	struct file_journal *j = journal_of(n);
+	struct file_journal_content content = {0};
 	const struct shared_log old = j->log;
 
 	if (how == JOURNAL_COMPACT && !j->newest && !writeback_in_flight(n))
@@ -160,22 +161,22 @@ struct shared_log journal_rewrite(struct fs *fs, struct inode *n, enum journal_r
 	if (how == JOURNAL_FROM_BUFFER) {
 		ASSERT(write_buffer_empty(&n->file.sent));
 		set_newest(fs, j, 0);
-		*j = (struct journal){0};
+		*j = (struct file_journal){0};
 		put_buffer(fs, j, &n->file.written);
 	} else {
 		shared_log_read(&fs->keep->blocks, &old, &content.bytes);
-		j->log = (struct shared_log){.overflowed =
-						     old.overflowed || !journal_decode(&content)};
+		j->log = (struct shared_log){.overflowed = old.overflowed ||
+							   !file_journal_decode(&content)};
 		if (!j->log.overflowed)
 			put_content(fs, j, &content, how);
-		journal_content_done(&content);
+		file_journal_content_done(&content);
 	}
-	journal_commit(fs, n, 0);
+	file_journal_commit(fs, n, 0);
 	j->rewritten_size = j->log.size;
 	return old;
 }
 
-struct shared_log journal_remove(struct fs *fs, struct inode *n)
+struct shared_log file_journal_remove(struct fs *fs, struct inode *n)
 {
 	struct shared_log old = {0};
 
@@ -192,7 +193,7 @@ struct shared_log journal_remove(struct fs *fs, struct inode *n)
 /* --- Decoding --- */
 
 /* Moves the parts and checkpoints after `index` one place forward. */
-static void close_gap(struct journal_content *content, uint32_t part, uint32_t checkpoint)
+static void close_gap(struct file_journal_content *content, uint32_t part, uint32_t checkpoint)
 {
 	uint32_t count = content->checkpoints_count--;
 
@@ -203,7 +204,7 @@ static void close_gap(struct journal_content *content, uint32_t part, uint32_t c
 		content->checkpoints[i] = content->checkpoints[i + 1];
 }
 
-bool journal_merge(struct journal_content *content, uint32_t index)
+bool file_journal_merge(struct file_journal_content *content, uint32_t index)
 {
 	struct write_buffer *part = &content->parts[index];
 	uint64_t base_size = content->checkpoints[index].size - part->tail.size;
@@ -216,7 +217,7 @@ bool journal_merge(struct journal_content *content, uint32_t index)
 	return fits;
 }
 
-void journal_skip(struct journal_content *content, uint32_t index)
+void file_journal_skip(struct file_journal_content *content, uint32_t index)
 {
 	ASSERT(index < content->checkpoints_count);
 	for (uint32_t i = 0; i <= index; i++) {
@@ -226,14 +227,14 @@ void journal_skip(struct journal_content *content, uint32_t index)
 }
 
 /* Ends the last part. Of the earlier checkpoints, only that of a held save can still count. */
-static void decode_checkpoint(struct fields *c, struct journal_content *content)
+static void decode_checkpoint(struct fields *c, struct file_journal_content *content)
 {
 	struct checkpoint p = {0};
 
 	checkpoint_fields(c, &p);
 	for (uint32_t i = content->checkpoints_count; i-- > 0;)
 		if (content->checkpoints[i].number != p.held)
-			fields_check(c, journal_merge(content, i));
+			fields_check(c, file_journal_merge(content, i));
 	if (fields_check(c, content->checkpoints_count < JOURNAL_CHECKPOINTS_MAX))
 		content->checkpoints[content->checkpoints_count++] = p;
 }
@@ -256,7 +257,7 @@ static bool repeat_edit(struct write_buffer *b, uint64_t type, uint64_t size_bef
 	return type == FILE_EDIT_APPEND;
 }
 
-static void decode_record(struct fields *c, struct journal_content *content, uint64_t type)
+static void decode_record(struct fields *c, struct file_journal_content *content, uint64_t type)
 {
 	struct write_buffer *part = &content->parts[content->checkpoints_count];
 	uint64_t first = fields_get(c), second = fields_get(c);
@@ -278,7 +279,7 @@ static void decode_record(struct fields *c, struct journal_content *content, uin
 	}
 }
 
-bool journal_decode(struct journal_content *content)
+bool file_journal_decode(struct file_journal_content *content)
 {
 	struct fields c;
 
@@ -295,7 +296,7 @@ bool journal_decode(struct journal_content *content)
 	return reader_done(&c.in) && content->state.size > 0;
 }
 
-void journal_content_done(struct journal_content *content)
+void file_journal_content_done(struct file_journal_content *content)
 {
 	for (uint32_t i = 0; i <= JOURNAL_CHECKPOINTS_MAX; i++)
 		write_buffer_done(&content->parts[i]);
