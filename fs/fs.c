@@ -343,7 +343,7 @@ static int mount_once(struct store *s, const struct fs_config *config, struct fs
 	struct fs *fs = xcalloc(1, sizeof(*fs));
 
 	fs->store = s;
-	fs->repeater = -1;
+	fs->replay_tid = -1;
 	fs->mvcc = store_mvcc(s);
 	fs->settings = store_settings(s);
 	fs->config = *config;

@@ -27,7 +27,7 @@ void dentry_inval_queue(struct fs *fs, struct inode *parent, const char *name,
 bool dentry_is_current(struct fs *fs, const struct inode *n);
 /* Writes the name under which the directory `ino` waits while another file takes its place. The
  * name has the form of a past revision, so no file can have it. The kernel never caches it. */
-void dentry_spare_name(struct fs *fs, uint64_t ino, char name[NAME_MAX + 1]);
+void dentry_temporary_name(struct fs *fs, uint64_t ino, char name[NAME_MAX + 1]);
 /* Returns whether the inode table has the directory `n` under that name. */
 bool dentry_is_evicted(struct fs *fs, const struct inode *n);
 /* Queues the dentry of the directory `n` for expiry, ahead of all files, if the kernel may have it

@@ -132,7 +132,7 @@ void entry_reply(struct request *rq, struct inode *n, const struct stat *st, dou
 		inode_note_name(n, rq->inode, rq->name);
 	struct fuse_entry_param e = entry_param(rq->fs, n, st, name_seconds, attr_seconds);
 	n->dentry.looked_up_by = rq->pid;
-	if (rq->pid != rq->fs->repeater) {
+	if (rq->pid != rq->fs->replay_tid) {
 		if (!n->dentry.first_walked_ns)
 			n->dentry.first_walked_ns = n->dentry.looked_up_ns;
 		n->dentry.walked_ns = n->dentry.looked_up_ns;
@@ -202,15 +202,16 @@ struct inode *entry_dir(struct fs *fs, struct inode *parent, const char *name, u
 	dentry_inval_dir(fs, known);
 	/* A replay for inotify moves a directory in the table before the kernel does. So the kernel
 	 * may still use a name that is expiring, wherever the table has the directory. */
-	bool apart = known && (known != here || known->dir.expiring) && thread != INODE_NO_THREAD &&
-		     (stale_dir_may_be_source(fs, known, thread) ||
-		      stale_dir_must_stay(fs, known, parent));
-	if (!apart && (!known || known != here) && thread != INODE_NO_THREAD)
-		apart = stale_dir_keeps_apart(fs, parent, thread);
+	bool unhashed = known && (known != here || known->dir.expiring) &&
+			thread != INODE_NO_THREAD &&
+			(stale_dir_may_be_source(fs, known, thread) ||
+			 stale_dir_must_stay(fs, known, parent));
+	if (!unhashed && (!known || known != here) && thread != INODE_NO_THREAD)
+		unhashed = stale_dir_stays_unhashed(fs, parent, thread);
 	inode_put(t, known);
 	inode_put(t, here);
-	return apart ? inode_dir_apart(t, parent, name, ino)
-		     : inode_dir(t, parent, name, ino, thread);
+	return unhashed ? inode_dir_unhashed(t, parent, name, ino)
+			: inode_dir(t, parent, name, ino, thread);
 }
 
 struct inode *entry_live(struct request *rq, const char *name, const struct record *r,
@@ -229,7 +230,7 @@ struct inode *entry_live(struct request *rq, const char *name, const struct reco
 	/* For a shared inode the kernel may send no request to refuse. It caches the target of a
 	 * link, and the attributes from a reply to another caller. */
 	if (rq->defers_refusal)
-		return inode_file_apart(t, r);
+		return inode_file_unhashed(t, r);
 	/* A lookup may find a version of a file that this mount has just committed, while that
 	 * writeback still counts as in flight. The lookup must then return the writer's inode. The
 	 * case can't arise after a read barrier that a quorum has confirmed. */

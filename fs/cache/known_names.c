@@ -61,7 +61,7 @@ void known_names_changed(struct fs *fs, uint64_t since,
 	size_t count = inodes_live(&fs->inodes, &live);
 
 	for (size_t i = 0; i < count; i++) {
-		if (live[i]->kind == INODE_DIR && !live[i]->dir.apart)
+		if (live[i]->kind == INODE_DIR && !live[i]->dir.unhashed)
 			known_names_visit_dir(&v, live[i]);
 		inode_put(&fs->inodes, live[i]);
 	}

@@ -10,7 +10,7 @@ void moved_dirs_add(struct fs *fs, struct inode *n)
 {
 	struct moved_dirs *q = &fs->cache->moved_dirs;
 
-	if (!n || n == &fs->inodes.root || n->dir.apart || n->dir.gone)
+	if (!n || n == &fs->inodes.root || n->dir.unhashed || n->dir.gone)
 		return;
 	pthread_mutex_lock(&q->lock);
 	if (!n->dir.queued) {

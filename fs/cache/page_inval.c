@@ -208,7 +208,7 @@ static void drop_pages(struct page_inval *p, struct inode *n)
 	 * first and the set-ID bits later, and a user can stall it in between. So this inode stops
 	 * showing set-ID bits, and later lookups get a new inode. */
 	if (n->open.executors)
-		n->version.apart = n->file.changed_while_run = true;
+		n->version.unhashed = n->file.changed_while_run = true;
 	if (n->file.changed_while_run)
 		st.st_mode = mode_without_privileges(st.st_mode);
 	if (n->pages.drop_due) {

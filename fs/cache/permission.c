@@ -104,7 +104,7 @@ static bool permission_is_settled(const struct request *rq, struct inode *n)
 {
 	int64_t changed_ns = inode_permissions(&rq->fs->inodes, n).changed_ns;
 	bool looked_up = n->kind != INODE_FILE ||
-			 (!n->version.apart && n->dentry.looked_up_ns >= changed_ns);
+			 (!n->version.unhashed && n->dentry.looked_up_ns >= changed_ns);
 
 	return permission_cached(rq->fs, n, looked_up ? rq->arrived_ns : PERMISSION_EVER_NS).ino;
 }
@@ -228,7 +228,7 @@ static int permission_check_set_id(struct fs *fs, struct inode *n, const struct 
 	if (!n->version.had_set_id ||
 	    (!replaced && permission_matches(fs, n, r, PERMISSION_EVER_NS)))
 		return 0;
-	n->version.apart = true;
+	n->version.unhashed = true;
 	return -ESTALE;
 }
 

@@ -41,9 +41,9 @@ void prune_superseded(struct fs *fs, struct inode *n, struct span key)
 	struct inode *dir = inode_find_dir(&fs->inodes, entry_parent_at(fs, key, 0));
 	if (!dir)
 		return;
-	if (!dir->dir.spared_ino || !kernel_knows(&fs->inodes, dir->dir.spared_ino))
-		dir->dir.spared_ino = n->ino;
-	if (n->ino != dir->dir.spared_ino)
+	if (!dir->dir.exempt_ino || !kernel_knows(&fs->inodes, dir->dir.exempt_ino))
+		dir->dir.exempt_ino = n->ino;
+	if (n->ino != dir->dir.exempt_ino)
 		connection_prune(fs, inode_id(&fs->inodes, n));
 	inode_put(&fs->inodes, dir);
 }

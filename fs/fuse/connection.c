@@ -127,7 +127,7 @@ int connection_call(struct fs *fs, int (*call)(void *ctx), void *ctx, int fd)
 	return result;
 }
 
-int connection_call_apart(struct fs *fs, int (*call)(void *ctx), void *ctx)
+int connection_call_in_subprocess(struct fs *fs, int (*call)(void *ctx), void *ctx)
 {
 	int result =
 		fs->fuse->notifying++ & CLOSED ? -ENOTCONN : subprocess_call(call, ctx, -1, -1);

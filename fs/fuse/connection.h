@@ -19,7 +19,7 @@ int connection_open(struct fs *fs, struct writer *init);
 int connection_call(struct fs *fs, int (*call)(void *ctx), void *ctx, int fd);
 /* Works like connection_call, but uses a subprocess on every mount, and gives it no descriptor. So
  * a killed daemon closes /dev/fuse even while the function waits for a reply. */
-int connection_call_apart(struct fs *fs, int (*call)(void *ctx), void *ctx);
+int connection_call_in_subprocess(struct fs *fs, int (*call)(void *ctx), void *ctx);
 /* Returns whether such a function or a notification is under way. */
 bool connection_has_calls(struct fs *fs);
 

@@ -49,7 +49,7 @@ struct fs {
 
 	/* The id of the thread that calls into this mount (fs/inotify), or -1. Its requests never
 	 * wait for the cluster. */
-	_Atomic pid_t repeater;
+	_Atomic pid_t replay_tid;
 	/* True if unmounting must leave a disconnected mount behind, so that programs can't write
 	 * into the directory underneath. */
 	bool keeps_mountpoint;

@@ -225,7 +225,7 @@ void request_read(struct request *rq, request_step *next)
 
 	/* A new node that is still catching up lacks files. It must not serve reads, even when it
 	 * has no quorum. */
-	if ((rq->fs->config.linearizable || !complete) && rq->pid != rq->fs->repeater)
+	if ((rq->fs->config.linearizable || !complete) && rq->pid != rq->fs->replay_tid)
 		request_start_op(rq, NULL, NULL, complete ? store_read : store_barrier, next);
 	else
 		next(rq, store_readable(rq->fs->store));

@@ -186,7 +186,7 @@ static struct inode *dir_find_ino(const struct inodes *t, uint64_t ino)
 {
 	struct inode *n = dirs_first(t, ino);
 
-	while (n && (n->ino != ino || n->dir.gone || n->dir.apart))
+	while (n && (n->ino != ino || n->dir.gone || n->dir.unhashed))
 		n = HASH_NEXT(n, dir.by_ino);
 	return n;
 }
@@ -423,15 +423,15 @@ static struct inode *dir_create(struct inodes *t, struct inode *parent, const ch
 	return n;
 }
 
-struct inode *inode_dir_apart(struct inodes *t, struct inode *parent, const char *name,
-			      uint64_t ino)
+struct inode *inode_dir_unhashed(struct inodes *t, struct inode *parent, const char *name,
+				 uint64_t ino)
 {
 	pthread_mutex_lock(&t->lock);
 	struct inode *before = dir_find(t, parent, name);
 	if (before)
 		dir_hide(t, before);
 	struct inode *n = dir_create(t, parent, name, ino);
-	n->dir.apart = true;
+	n->dir.unhashed = true;
 	pthread_mutex_unlock(&t->lock);
 	return n;
 }
@@ -442,7 +442,7 @@ struct inode *inode_dir(struct inodes *t, struct inode *parent, const char *name
 	pthread_mutex_lock(&t->lock);
 	struct inode *n = dir_find_ino(t, ino), *before = dir_find(t, parent, name);
 	if (n && !dir_can_move(n, parent, thread)) {
-		n->dir.apart = true;
+		n->dir.unhashed = true;
 		n->dir.moved_by = 0;
 		n = NULL;
 	}
@@ -471,7 +471,7 @@ static struct inode *version_find(const struct inodes *t, uint64_t ino, uint64_t
 	struct inode *best = NULL;
 
 	for (struct inode *n = table_first(t, hash_number(ino)); n; n = HASH_NEXT(n, link)) {
-		bool stands = n->kind == INODE_FILE && n->ino == ino && !n->version.apart &&
+		bool stands = n->kind == INODE_FILE && n->ino == ino && !n->version.unhashed &&
 			      (n->file.version == version || (mine && writeback_in_flight(n)));
 		if (stands && (!best || n->open.writers > best->open.writers))
 			best = n;
@@ -516,11 +516,11 @@ struct inode *inode_file(struct inodes *t, const struct record *r, bool mine)
 	return n;
 }
 
-struct inode *inode_file_apart(struct inodes *t, const struct record *r)
+struct inode *inode_file_unhashed(struct inodes *t, const struct record *r)
 {
 	pthread_mutex_lock(&t->lock);
 	struct inode *n = version_create(t, r);
-	n->version.apart = true;
+	n->version.unhashed = true;
 	pthread_mutex_unlock(&t->lock);
 	return n;
 }
@@ -693,7 +693,7 @@ static bool mode_only_widens(mode_t old, mode_t mode)
 	       (old & S_IRWXG || !(old & S_IRWXO));
 }
 
-void inode_set_apart(struct inode *n, const struct record *newer)
+void inode_unhash(struct inode *n, const struct record *newer)
 {
 	const struct stat *st = &n->file.st;
 	struct stat shown;
@@ -702,7 +702,7 @@ void inode_set_apart(struct inode *n, const struct record *newer)
 	bool safe = st->st_mode == newer->mode || (mode_only_widens(st->st_mode, newer->mode) &&
 						   mode_only_widens(shown.st_mode, newer->mode));
 	if (n->open.writers && (!safe || st->st_uid != newer->uid || st->st_gid != newer->gid))
-		n->version.apart = true;
+		n->version.unhashed = true;
 }
 
 void inode_remove(struct inodes *t, struct inode *n)
@@ -788,14 +788,14 @@ size_t inodes_of(struct inodes *t, uint64_t ino, struct inode ***out)
 	return count;
 }
 
-size_t inodes_apart_from(struct inodes *t, const struct inode *file, struct inode ***out)
+size_t inodes_unhashed_of(struct inodes *t, const struct inode *file, struct inode ***out)
 {
 	size_t count = 0;
 
 	*out = NULL;
 	pthread_mutex_lock(&t->lock);
 	for (struct inode *n = table_first(t, hash_inode(file)); n; n = HASH_NEXT(n, link))
-		if (n != file && n->ino == file->ino && n->version.apart && n->open.writers)
+		if (n != file && n->ino == file->ino && n->version.unhashed && n->open.writers)
 			add_held(out, &count, n);
 	pthread_mutex_unlock(&t->lock);
 	return count;
@@ -842,7 +842,7 @@ static bool has_twin(const struct inodes *t, const struct inode *n)
 	const struct inode *other = table_first(t, hash_number(n->ino));
 
 	while (other && (other == n || other->kind != INODE_FILE || other->ino != n->ino ||
-			 other->version.apart || other->file.version != n->file.version))
+			 other->version.unhashed || other->file.version != n->file.version))
 		other = HASH_NEXT(other, link);
 	return other != NULL;
 }
@@ -851,7 +851,7 @@ bool inodes_hide_changes(struct inodes *t)
 {
 	pthread_mutex_lock(&t->lock);
 	const struct inode *n = LIST_FIRST(&t->changed);
-	while (n && !n->version.apart && !has_twin(t, n))
+	while (n && !n->version.unhashed && !has_twin(t, n))
 		n = LIST_NEXT(n, changed);
 	pthread_mutex_unlock(&t->lock);
 	return n != NULL;

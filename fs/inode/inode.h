@@ -86,7 +86,7 @@ struct inode_dir {
 	bool found;
 	/* True if lookups get another inode for this directory (inode_dir). It is set under the
 	 * table's lock. */
-	atomic_bool apart;
+	atomic_bool unhashed;
 	/* The thread whose LOOKUP has given the directory another parent, plus 1. It is 0 once the
 	 * kernel is known to have moved the dentry, and -1 if it will try at the next LOOKUP. */
 	_Atomic pid_t moved_by;
@@ -117,7 +117,7 @@ struct inode_dir {
 	/* The inode number of one file in this directory that is never pruned, or 0. The kernel
 	 * would forget the directory with its last child. Only the thread that calls
 	 * prune_superseded uses this field. */
-	uint64_t spared_ino;
+	uint64_t exempt_ino;
 	/* These link the queue of fs/cache/moved_dirs.h, whose lock guards them. */
 	STAILQ_ENTRY(inode) moved;
 	bool queued;
@@ -192,8 +192,8 @@ struct inode_creation {
 /* Tells whether a file's inode still stands for the newest version. file.lock guards the field that
  * is not atomic. */
 struct inode_version {
-	/* True if lookups must not return this inode any more (inode_set_apart). */
-	atomic_bool apart;
+	/* True if lookups must not return this inode any more (inode_unhash). */
+	atomic_bool unhashed;
 	/* True once the inode has been opened. Only the first open asks the store whether a newer
 	 * version exists (fs/sync/revalidate.c). */
 	atomic_bool opened;
@@ -202,7 +202,7 @@ struct inode_version {
 	/* True if the store has a newer version of the file. */
 	atomic_bool superseded;
 	/* True if the inode has switched to a shorter version while it was not open. The kernel may
-	 * still have the old size (fs/cache/README.md). Such an inode is also apart. */
+	 * still have the old size (fs/cache/README.md). Such an inode is also unhashed. */
 	atomic_bool shrunk;
 	/* The monotonic time of the last SETATTR, or 0. The kernel takes the size in that reply
 	 * however late it is. So a switch to a longer version soon afterwards sets `shrunk` too. */
@@ -400,14 +400,14 @@ void inode_forget(struct inodes *t, struct inode *n, uint64_t lookups);
 struct inode *inode_dir(struct inodes *t, struct inode *parent, const char *name, uint64_t ino,
 			pid_t thread);
 /* Creates another inode for the directory `ino`, which no later lookup gets. */
-struct inode *inode_dir_apart(struct inodes *t, struct inode *parent, const char *name,
-			      uint64_t ino);
+struct inode *inode_dir_unhashed(struct inodes *t, struct inode *parent, const char *name,
+				 uint64_t ino);
 /* Finds or creates the inode for the file version `r`. Of several matches, it picks the inode with
  * the most writers. If `mine` is true, `r` may be the result of a writeback still in flight on this
  * mount, so an inode with such a writeback also matches. */
 struct inode *inode_file(struct inodes *t, const struct record *r, bool mine);
 /* Creates an inode for the file version `r` that no other lookup returns. */
-struct inode *inode_file_apart(struct inodes *t, const struct record *r);
+struct inode *inode_file_unhashed(struct inodes *t, const struct record *r);
 /* Finds or creates the inode for the record `r` at the old revision `rev`. A directory gets a
  * separate inode for each `parent`. Otherwise the kernel would move its dentry, which fails with
  * ESTALE while the other parent is locked. */
@@ -458,7 +458,7 @@ void inode_set_ino(struct inodes *t, struct inode *n, uint64_t ino);
  *
  * The kernel discards attribute replies that race with a write. During constant writes it would
  * otherwise go on using the old permissions. The caller holds n->file.lock. */
-void inode_set_apart(struct inode *n, const struct record *newer);
+void inode_unhash(struct inode *n, const struct record *newer);
 /* Removes the inode's name from the tree. A directory is marked as gone permanently. */
 void inode_remove(struct inodes *t, struct inode *n);
 /* Moves the inode at the first name to the second name. An inode at the second name is removed, or
@@ -510,8 +510,8 @@ size_t inodes_named(struct inodes *t, uint64_t name_hash, struct inode ***out);
 /* Collects references to all in-memory inodes that stand for versions of the file `ino`, in a
  * malloc'ed array *out. Returns their count. A count of 0 allocates nothing. */
 size_t inodes_of(struct inodes *t, uint64_t ino, struct inode ***out);
-/* Like inodes_of, for the other inodes of `file` that have writers and are set apart. */
-size_t inodes_apart_from(struct inodes *t, const struct inode *file, struct inode ***out);
+/* Like inodes_of, for the other inodes of `file` that have writers and are unhashed. */
+size_t inodes_unhashed_of(struct inodes *t, const struct inode *file, struct inode ***out);
 /* Collects references to the inodes of the directory `ino`. The result is as for inodes_of. */
 size_t inodes_of_dir(struct inodes *t, uint64_t ino, struct inode ***out);
 /* Collects references to the inodes of all dirty files. The result is as for inodes_of. */

@@ -80,16 +80,16 @@ static void reply_dir(struct dir_mover *f, fuse_req_t req, struct inode *parent,
 uint64_t dir_mover_obstacle(struct fs *fs, struct inode *parent, const char *name, uint64_t ino)
 {
 	struct inode *n = inode_at(&fs->inodes, parent, name);
-	bool occupies =
-		n && n->kind == INODE_DIR && n->ino != ino && !n->dir.apart && !is_removed(fs, n);
-	uint64_t occupant = occupies ? n->ino : 0;
+	bool occupies = n && n->kind == INODE_DIR && n->ino != ino && !n->dir.unhashed &&
+			!is_removed(fs, n);
+	uint64_t obstacle = occupies ? n->ino : 0;
 
 	inode_put(&fs->inodes, n);
-	return occupant;
+	return obstacle;
 }
 
-/* Reads the record of the directory that is to get its spare name. Returns LATER if a program has
- * taken the directory to its place meanwhile. */
+/* Reads the record of the directory that is to get its temporary name. Returns LATER if a program
+ * has taken the directory to its place meanwhile. */
 static int get_evicted(struct fs *fs, uint64_t ino, struct record *r)
 {
 	struct inode *n = inode_find_dir(&fs->inodes, ino);
@@ -104,18 +104,18 @@ void dir_mover_lookup(struct dir_mover *f, fuse_req_t req, fuse_ino_t parent_id,
 	struct fs *fs = f->fs;
 	struct inode *parent = inode_of(fs, parent_id);
 	struct record r = {0};
-	char spare[NAME_MAX + 1];
+	char temporary[NAME_MAX + 1];
 	uint64_t evicted = f->evicted;
 
 	f->searched = parent->ino;
-	dentry_spare_name(fs, evicted, spare);
-	int error = parent->kind != INODE_DIR  ? -ENOTDIR
-		    : strcmp(name, spare) == 0 ? get_evicted(fs, evicted, &r)
-					       : entry_get(fs, parent, name, &r);
-	uint64_t occupant = dir_mover_obstacle(fs, parent, name, r.ino);
-	if (occupant)
-		f->occupant = occupant;
-	if (occupant || (error && error != -ENOENT))
+	dentry_temporary_name(fs, evicted, temporary);
+	int error = parent->kind != INODE_DIR      ? -ENOTDIR
+		    : strcmp(name, temporary) == 0 ? get_evicted(fs, evicted, &r)
+						   : entry_get(fs, parent, name, &r);
+	uint64_t obstacle = dir_mover_obstacle(fs, parent, name, r.ino);
+	if (obstacle)
+		f->obstacle = obstacle;
+	if (obstacle || (error && error != -ENOENT))
 		request_refuse(req, LATER);
 	else if (!error && S_ISDIR(r.mode))
 		reply_dir(f, req, parent, name, &r);
@@ -143,7 +143,7 @@ static int lookup_call(void *ctx)
 					    .clone = -1,
 					    .directory = slash ? l->path : "",
 					    .name = slash ? slash + 1 : l->path};
-	l->fs->repeater = gettid();
+	l->fs->replay_tid = gettid();
 	return calls_look_up(&target, &l->found);
 }
 
@@ -155,50 +155,50 @@ static int look_up(struct dir_mover *f, const struct inode *dir, const char *nam
 	struct lookup l = {.fs = f->fs};
 	int error = entry_key(f->fs, dir, name, l.path);
 
-	f->occupant = f->searched = 0;
+	f->obstacle = f->searched = 0;
 	if (error < 0)
 		return error;
 	f->calling = true;
-	error = connection_call_apart(f->fs, lookup_call, &l);
-	f->fs->repeater = -1;
+	error = connection_call_in_subprocess(f->fs, lookup_call, &l);
+	f->fs->replay_tid = -1;
 	f->calling = false;
 	return !error && expected && l.found && l.found != expected ? LATER : error;
 }
 
-/* Moves the dentry of `n` to its spare name. */
+/* Moves the dentry of `n` to its temporary name. */
 static int evict(struct dir_mover *f, struct inode *n)
 {
 	struct inode *parent = inode_parent(&f->fs->inodes, n);
-	char spare[NAME_MAX + 1];
+	char temporary[NAME_MAX + 1];
 
-	dentry_spare_name(f->fs, n->ino, spare);
+	dentry_temporary_name(f->fs, n->ino, temporary);
 	f->evicted = n->ino;
-	int error = look_up(f, parent, spare, n->ino);
+	int error = look_up(f, parent, temporary, n->ino);
 	f->evicted = 0;
 	inode_put(&f->fs->inodes, parent);
 	return error;
 }
 
 /* Moves the dentry of `n` to its place. A directory that is in the way moves to its own place
- * first. If that one is taken too, as after an exchange, its occupant is evicted. */
+ * first. If that one is taken too, as after an exchange, its obstacle is evicted. */
 static int move_dentry(struct dir_mover *f, struct inode *n, bool evicts)
 {
 	struct inodes *t = &f->fs->inodes;
 
 	dentry_inval_dir_and_wait(f->fs, n->ino);
 	int error = look_up(f, n, NULL, n->ino);
-	struct inode *occupant = f->occupant ? inode_find_dir(t, f->occupant) : NULL;
-	if (occupant) {
-		dentry_inval_dir_and_wait(f->fs, occupant->ino);
-		error = evicts ? evict(f, occupant) : move_dentry(f, occupant, true);
-		/* An occupant that can't reach its place must not keep this one. */
+	struct inode *obstacle = f->obstacle ? inode_find_dir(t, f->obstacle) : NULL;
+	if (obstacle) {
+		dentry_inval_dir_and_wait(f->fs, obstacle->ino);
+		error = evicts ? evict(f, obstacle) : move_dentry(f, obstacle, true);
+		/* An obstacle that can't reach its place must not keep this one. */
 		if (!evicts && error && error != LATER)
-			error = evict(f, occupant);
+			error = evict(f, obstacle);
 		if (!error)
-			moved_dirs_check(f->fs, occupant);
+			moved_dirs_check(f->fs, obstacle);
 		error = error ? error : look_up(f, n, NULL, n->ino);
 	}
-	inode_put(t, occupant);
+	inode_put(t, obstacle);
 	if (!error)
 		inode_reached(n, INODE_DIR_MOVER);
 	return error;
@@ -239,7 +239,7 @@ static bool attempt_fails(struct dir_mover *f, struct attempt *a)
 {
 	struct inode *n = a->dir;
 
-	if (n->dir.gone || n->dir.apart || !inode_lookups(&f->fs->inodes, n))
+	if (n->dir.gone || n->dir.unhashed || !inode_lookups(&f->fs->inodes, n))
 		return false;
 	bool removed = is_removed(f->fs, n);
 	/* The event of this mount's own rmdir(2) can come before the directory counts as gone. */

@@ -20,10 +20,10 @@ struct dir_mover {
 	/* A directory stays where it is if it has changed after this revision. */
 	_Atomic uint64_t replayed;
 	/* The inode number of the directory that was in the way of the last walk, or 0. */
-	_Atomic uint64_t occupant;
+	_Atomic uint64_t obstacle;
 	/* The inode number of the directory in which the last walk made its last LOOKUP, or 0. */
 	_Atomic uint64_t searched;
-	/* The inode number of the directory whose spare name is being looked up, or 0. */
+	/* The inode number of the directory whose temporary name is being looked up, or 0. */
 	_Atomic uint64_t evicted;
 };
 

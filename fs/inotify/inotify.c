@@ -179,12 +179,12 @@ static int call_dispatch(const struct call *c)
 	}
 }
 
-static int call_as_repeater(void *ctx)
+static int call_as_replay_thread(void *ctx)
 {
 	const struct call *c = ctx;
 	struct fs *fs = c->i->fs;
 
-	fs->repeater = gettid();
+	fs->replay_tid = gettid();
 	KEEP(fs, inotify_calls, fs);
 	return call_dispatch(c);
 }
@@ -193,19 +193,19 @@ static int call_as_repeater(void *ctx)
 static int call_mount(struct inotify *i, struct call c)
 {
 	c.i = i;
-	int error = connection_call(i->fs, call_as_repeater, &c, i->clone);
-	i->fs->repeater = -1;
+	int error = connection_call(i->fs, call_as_replay_thread, &c, i->clone);
+	i->fs->replay_tid = -1;
 	return error;
 }
 
-/* Moves the dentry of the directory `ino` from the name of `target` to its spare name. */
+/* Moves the dentry of the directory `ino` from the name of `target` to its temporary name. */
 static void evict(struct inotify *i, const struct calls_target *target, uint64_t ino)
 {
 	struct calls_target beside = *target;
-	char spare[NAME_MAX + 1];
+	char temporary[NAME_MAX + 1];
 
-	dentry_spare_name(i->fs, ino, spare);
-	beside.name = spare;
+	dentry_temporary_name(i->fs, ino, temporary);
+	beside.name = temporary;
 	dentry_inval_dir_and_wait(i->fs, ino);
 	call_mount(i, (struct call){.what = LOOK_UP, .target = &beside});
 }
@@ -232,21 +232,21 @@ static int call_replay(struct inotify *i, struct call c)
 	for (;;) {
 		error = call_mount(i, c);
 		struct event_replay *s = inotify_replay_lock(i);
-		bool again = error && s->postponed, second = !s->name.occupant;
-		uint64_t occupant = second ? s->name2.occupant : s->name.occupant;
+		bool again = error && s->postponed, second = !s->name.obstacle;
+		uint64_t obstacle = second ? s->name2.obstacle : s->name.obstacle;
 		s->postponed = s->name.looked_up = s->name2.looked_up = false;
 		inotify_replay_unlock(i);
 		if (!again || event_thread_stopping(i->event_thread))
 			break;
-		if (occupant) {
-			evicted[second] = occupant;
-			evict(i, second ? c.target2 : c.target, occupant);
+		if (obstacle) {
+			evicted[second] = obstacle;
+			evict(i, second ? c.target2 : c.target, obstacle);
 		} else {
 			nanosleep(&pause, NULL);
 		}
 		s = inotify_replay_lock(i);
-		s->name.occupant = s->name2.occupant = 0;
-		s->evictions -= occupant != 0;
+		s->name.obstacle = s->name2.obstacle = 0;
+		s->evictions -= obstacle != 0;
 		inotify_replay_unlock(i);
 	}
 	end_eviction(i, evicted[0]);

@@ -22,7 +22,7 @@ struct replay_name {
 	uint32_t mode;
 	bool looked_up;
 	/* The inode number of the directory that a LOOKUP has found in the way, or 0. */
-	uint64_t occupant;
+	uint64_t obstacle;
 };
 
 struct event_replay {
@@ -54,7 +54,7 @@ void inotify_seen(struct inotify *i);
 /* Returns whether this request comes from the thread that replays remote changes for inotify. */
 static inline bool inotify_is_replay(fuse_req_t req)
 {
-	return fuse_req_ctx(req)->pid == fs_of(req)->repeater;
+	return fuse_req_ctx(req)->pid == fs_of(req)->replay_tid;
 }
 /* Copies the FUSE handlers from `from` to `to`, and wraps those that must recognise the replay
  * thread. Without `replays`, that is only LOOKUP. */

@@ -18,7 +18,7 @@
 /* A call may use a dentry for this long after its LOOKUP. */
 #define IN_USE_NS INT64_C(100000000)
 /* A dentry is spared for at most this long after its first LOOKUP, because events must wait. */
-#define SPARED_NS INT64_C(1000000000)
+#define DENTRY_GRACE_NS INT64_C(1000000000)
 
 /* Reads the record of the file `ino` at the path n->key. It is the current record if the file is
  * still at that path, or else the record at revision `rev`. */
@@ -82,10 +82,10 @@ static struct inode *replay_dir(struct fs *fs, struct inode *parent, const char 
 
 	if (!late)
 		n = entry_dir(fs, parent, name, ino, INODE_NO_THREAD);
-	else if (here && here->ino == ino && here->dir.apart)
+	else if (here && here->ino == ino && here->dir.unhashed)
 		inode_remember(t, here);
 	else
-		n = inode_dir_apart(t, parent, name, ino);
+		n = inode_dir_unhashed(t, parent, name, ino);
 	inode_put(t, known);
 	inode_put(t, here);
 	return n;
@@ -199,7 +199,7 @@ static bool is_in_use(const struct inode *n)
 	int64_t now_ns = clock_mono_ns();
 
 	return now_ns - n->dentry.walked_ns < IN_USE_NS &&
-	       now_ns - n->dentry.first_walked_ns < SPARED_NS;
+	       now_ns - n->dentry.first_walked_ns < DENTRY_GRACE_NS;
 }
 
 /* Returns whether the answer to the replay's LOOKUP would make the kernel drop a dentry that a
@@ -231,7 +231,7 @@ static bool would_drop_used_dentry(struct fs *fs, struct inode *parent, const st
 
 /* Returns the inode number of the directory whose dentry the kernel would drop at the answer to the
  * replay's LOOKUP, or 0. A directory that the replay creates gets its dentry back from that. */
-static uint64_t occupant_of(struct fs *fs, struct inode *parent, const struct event_replay *s,
+static uint64_t obstacle_of(struct fs *fs, struct inode *parent, const struct event_replay *s,
 			    const struct replay_name *n)
 {
 	uint64_t ino = dir_mover_obstacle(fs, parent, n->name, 0);
@@ -256,17 +256,17 @@ static uint64_t leaving_dir(struct fs *fs, struct inode *parent, const char *nam
 	return ino;
 }
 
-/* Returns whether the replay's LOOKUP of `n` must be postponed, and sets n->occupant. */
+/* Returns whether the replay's LOOKUP of `n` must be postponed, and sets n->obstacle. */
 static bool must_wait(struct fs *fs, struct inode *parent, const struct event_replay *s,
 		      struct replay_name *n)
 {
 	if (would_drop_used_dentry(fs, parent, n))
 		return true;
-	n->occupant = s->evictions > 0 ? occupant_of(fs, parent, s, n) : 0;
+	n->obstacle = s->evictions > 0 ? obstacle_of(fs, parent, s, n) : 0;
 	/* The eviction waits for the parent's lock, and so for the end of the rename. */
-	if (s->evictions > 0 && !n->occupant)
-		n->occupant = leaving_dir(fs, parent, n->name);
-	return n->occupant != 0;
+	if (s->evictions > 0 && !n->obstacle)
+		n->obstacle = leaving_dir(fs, parent, n->name);
+	return n->obstacle != 0;
 }
 
 /* A program's lookup moves a directory in the table before the kernel does. So a directory that the
@@ -282,19 +282,19 @@ static bool must_wait_for_target(struct fs *fs, struct event_replay *s)
 	return waits;
 }
 
-/* Returns the occupant of `n` under its spare name, with its lookup count raised. The inode is NULL
- * if the LOOKUP is for another name, or if the occupant has left since it was found. No rename(2)
- * can take it away now, because the kernel holds the parent's lock for this LOOKUP. */
+/* Returns the obstacle of `n` under its temporary name, with its lookup count raised. The inode is
+ * NULL if the LOOKUP is for another name, or if the obstacle has left since it was found. No
+ * rename(2) can take it away now, because the kernel holds the parent's lock for this LOOKUP. */
 static struct found evict(struct fs *fs, struct inode *parent, const char *name,
 			  const struct replay_name *n)
 {
 	struct found f = {0};
-	char spare[NAME_MAX + 1];
+	char temporary[NAME_MAX + 1];
 
-	dentry_spare_name(fs, n->occupant, spare);
-	if (n->occupant && parent->ino == n->parent && strcmp(name, spare) == 0 &&
-	    dir_mover_obstacle(fs, parent, n->name, 0) == n->occupant) {
-		f.inode = inode_dir(&fs->inodes, parent, name, n->occupant, INODE_DIR_MOVER);
+	dentry_temporary_name(fs, n->obstacle, temporary);
+	if (n->obstacle && parent->ino == n->parent && strcmp(name, temporary) == 0 &&
+	    dir_mover_obstacle(fs, parent, n->name, 0) == n->obstacle) {
+		f.inode = inode_dir(&fs->inodes, parent, name, n->obstacle, INODE_DIR_MOVER);
 		stat_replay_dir(fs, f.inode, &f.st);
 	}
 	return f;
@@ -332,7 +332,7 @@ static void recognise_lookup(fuse_req_t req, fuse_ino_t parent, const char *name
 			f = replay_inode(fs, inode_of(fs, parent), n, s->before, n->ino, n->mode,
 					 s->name2.name != NULL);
 	} else if (s->on) {
-		f = evict(fs, inode_of(fs, parent), name, s->name.occupant ? &s->name : &s->name2);
+		f = evict(fs, inode_of(fs, parent), name, s->name.obstacle ? &s->name : &s->name2);
 	}
 	inotify_replay_unlock(fs->inotify);
 	if (!n && !f.inode) {

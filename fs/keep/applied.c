@@ -183,8 +183,9 @@ static int reply_made(const struct change *c)
 	if (mvcc_get_stored(fs->mvcc, c->found, &r) != 0)
 		return -ETIMEDOUT;
 	attr_from_record(&r, 0, &st);
-	struct inode *n = S_ISDIR(r.mode) ? inode_dir_apart(&fs->inodes, c->inode, c->name, r.ino)
-					  : inode_file(&fs->inodes, &r, false);
+	struct inode *n = S_ISDIR(r.mode)
+				  ? inode_dir_unhashed(&fs->inodes, c->inode, c->name, r.ino)
+				  : inode_file(&fs->inodes, &r, false);
 	const struct fuse_entry_param e = entry_param(fs, n, &st, 0, 0);
 	reply.entry = (struct fuse_entry_out){.nodeid = e.ino,
 					      .generation = e.generation,

@@ -142,7 +142,7 @@ static void file_fields(struct fields *c, struct inode *n, uint32_t *journal)
 	FIELD(c, n->file.unlinked);
 	FIELD(c, n->file.changed_while_run);
 	FIELD(c, n->creation.reservation);
-	FIELD(c, n->version.apart);
+	FIELD(c, n->version.unhashed);
 	FIELD(c, n->version.superseded);
 	FIELD(c, n->open.merged);
 	FIELD(c, w.lost);
@@ -339,7 +339,7 @@ void kept_file_replace_version(struct fs *fs, struct inode *n)
 		/* Writers go on in the newest version. Readers must not take it for theirs. */
 		if (r.rewritten > f->version && f->written.truncate_to != 0) {
 			f->lost_size = MAX(MAX(f->lost_size, file_size(f)), 1);
-			n->version.apart = true;
+			n->version.unhashed = true;
 		}
 		f->cut_overtaken |= r.rewritten > f->version;
 		n->recorded |= RECORDED_STALE;
@@ -353,7 +353,7 @@ void kept_file_replace_version(struct fs *fs, struct inode *n)
 	n->kind = INODE_FILE;
 	f->version = 0;
 	f->unlinked = true;
-	n->version.apart = true;
+	n->version.unhashed = true;
 	n->cached = (struct cached_permissions){.changed_ns = clock_mono_ns()};
 	n->recorded = (n->recorded | RECORDED_LOST) & ~RECORDED_STALE;
 	f->st.st_mode &= S_IFMT;

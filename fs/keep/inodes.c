@@ -39,7 +39,7 @@ static void shown_fields(struct fields *c, struct inode *n)
 static void dir_fields(struct fields *c, struct inode *n)
 {
 	FIELD(c, n->dir.found);
-	FIELD(c, n->dir.apart);
+	FIELD(c, n->dir.unhashed);
 	FIELD(c, n->dir.gone);
 	FIELD(c, n->dir.moved_by);
 	FIELD(c, n->dir.names_ns);

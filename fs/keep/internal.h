@@ -18,7 +18,7 @@
 #define KEPT_OFFSET_MAX (UINT64_C(1) << 48)
 /* The kernel accepts only error numbers below this one. */
 #define KEPT_ERRNO_END 512
-#define KEPT_REPEATERS 16u
+#define KEPT_REPLAY_THREADS 16u
 #define KEPT_RETRIES 1024u
 /* The table begins at this offset in handover.state, which suits all sizes of pages. */
 #define KEPT_RECORDS_ALIGN (UINT64_C(1) << 20)
@@ -48,7 +48,7 @@ struct kept_state {
 	atomic_uint stopped;  /* This is 1 if the daemon has ended with no command in flight. */
 	atomic_uint attempts; /* The number of daemons in a row that died early (crash_loop.c). */
 	/* The subprocess that each recent daemon has last used to raise inotify events. */
-	_Atomic pid_t repeaters[KEPT_REPEATERS];
+	_Atomic pid_t replay_tids[KEPT_REPLAY_THREADS];
 	_Atomic uint64_t shown_index; /* No reply or record depends on a later store_index. */
 	_Atomic int64_t shown_ns;     /* The time of the newest revision that was shown. */
 	/* The random id of the mount, which DATA has too, or 0. While a daemon replaces it, DATA
@@ -102,9 +102,9 @@ struct keep {
 	/* True if no command of the earlier daemon can still take effect, and this node has applied
 	 * all that did. */
 	bool settled;
-	int64_t gap_ns;     /* The time that the mount was without a daemon. */
-	int64_t resumed_ns; /* The monotonic time at which that gap has ended. */
-	unsigned repeater;  /* This daemon's index in state->repeaters. */
+	int64_t gap_ns;       /* The time that the mount was without a daemon. */
+	int64_t resumed_ns;   /* The monotonic time at which that gap has ended. */
+	unsigned replay_slot; /* This daemon's index in state->replay_tids. */
 	/* The slots of the requests that the earlier daemon has not answered, oldest first. */
 	struct request_slot **left;
 	size_t left_count;

@@ -92,9 +92,9 @@ static void note_lease(struct fs *fs, uint64_t id)
 	fs->keep->state->lease = id;
 }
 
-static void note_repeater(struct fs *fs)
+static void note_replay_thread(struct fs *fs)
 {
-	fs->keep->state->repeaters[fs->keep->repeater] = fs->repeater;
+	fs->keep->state->replay_tids[fs->keep->replay_slot] = fs->replay_tid;
 }
 
 static void note_raised(struct fs *fs, uint64_t revision)
@@ -127,7 +127,7 @@ static const struct keep_hooks hooks = {.request_begun = kept_request_begun,
 					.closed = kept_closed,
 					.stream_read = kept_stream_read,
 					.lease_chosen = note_lease,
-					.inotify_calls = note_repeater,
+					.inotify_calls = note_replay_thread,
 					.inotify_passed = note_raised,
 					.trim = trim_memory};
 
@@ -420,9 +420,9 @@ static int take_over(struct fs *fs)
 	k->gap_ns = k->resumed_ns - k->state->alive_ns;
 	permission_set_followed(fs, MIN(k->state->followed, mvcc_revision(fs->mvcc)));
 	page_inval_set_root_getattrs(fs, k->state->root_getattrs);
-	while (k->repeater + 1 < KEPT_REPEATERS &&
-	       subprocess_exists(k->state->repeaters[k->repeater]))
-		k->repeater++;
+	while (k->replay_slot + 1 < KEPT_REPLAY_THREADS &&
+	       subprocess_exists(k->state->replay_tids[k->replay_slot]))
+		k->replay_slot++;
 	if (kept_requests_find(fs) != 0 || kept_inodes_restore(fs) != 0 ||
 	    kept_handles_restore(fs) != 0 || kept_marks_restore(fs) != 0)
 		return -EBADMSG;

@@ -191,14 +191,14 @@ int keep_receive(struct fs *fs, struct fuse_buf *request)
 
 /* Returns whether `pid` raised inotify events for an earlier daemon. Its calls only pretend to
  * change files, so they must never be carried out. */
-static bool is_old_repeater(struct keep *k, pid_t pid)
+static bool is_old_replay_thread(struct keep *k, pid_t pid)
 {
-	for (unsigned i = 0; i < KEPT_REPEATERS; i++) {
-		if (i == k->repeater || k->state->repeaters[i] != pid)
+	for (unsigned i = 0; i < KEPT_REPLAY_THREADS; i++) {
+		if (i == k->replay_slot || k->state->replay_tids[i] != pid)
 			continue;
 		if (subprocess_exists(pid))
 			return true;
-		k->state->repeaters[i] = 0;
+		k->state->replay_tids[i] = 0;
 	}
 	return false;
 }
@@ -207,8 +207,8 @@ static bool is_old_repeater(struct keep *k, pid_t pid)
 static int refusal_of(struct fs *fs, const struct fuse_in_header *in)
 {
 	pid_t pid = (pid_t)in->pid;
-	bool is_old =
-		fs->config.inotify && pid && pid != fs->repeater && is_old_repeater(fs->keep, pid);
+	bool is_old = fs->config.inotify && pid && pid != fs->replay_tid &&
+		      is_old_replay_thread(fs->keep, pid);
 
 	return is_old ? -ECANCELED : 0;
 }

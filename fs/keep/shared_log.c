@@ -46,12 +46,12 @@ static uint32_t stack_pop(struct writer *stack)
 	return number;
 }
 
-/* Returns the number of a free block, or 0. `*is_spare` tells whether it has its pages. */
-static uint32_t block_take(struct shared_blocks *b, bool *is_spare)
+/* Returns the number of a free block, or 0. `*is_resident` tells whether it has its pages. */
+static uint32_t block_take(struct shared_blocks *b, bool *is_resident)
 {
 	pthread_mutex_lock(&b->lock);
-	*is_spare = b->spare.size > 0;
-	uint32_t number = stack_pop(*is_spare ? &b->spare : &b->free);
+	*is_resident = b->resident.size > 0;
+	uint32_t number = stack_pop(*is_resident ? &b->resident : &b->free);
 	if (!number && *b->count < b->count_max)
 		number = ++*b->count;
 	pthread_mutex_unlock(&b->lock);
@@ -87,24 +87,24 @@ void shared_blocks_sweep(struct shared_blocks *b)
 void shared_blocks_trim(struct shared_blocks *b)
 {
 	pthread_mutex_lock(&b->lock);
-	struct writer spare = b->spare;
-	b->spare = (struct writer){0};
+	struct writer resident = b->resident;
+	b->resident = (struct writer){0};
 	pthread_mutex_unlock(&b->lock);
 	/* A log's blocks mostly follow each other, in either direction. */
-	for (uint32_t next = stack_pop(&spare); next;) {
+	for (uint32_t next = stack_pop(&resident); next;) {
 		uint32_t low = next, high = next;
-		while ((next = stack_pop(&spare)) && (next == low - 1 || next == high + 1)) {
+		while ((next = stack_pop(&resident)) && (next == low - 1 || next == high + 1)) {
 			low = MIN(low, next);
 			high = MAX(high, next);
 		}
 		blocks_free(b, low, high);
 	}
-	writer_free(&spare);
+	writer_free(&resident);
 }
 
 void shared_blocks_close(struct shared_blocks *b)
 {
-	writer_free(&b->spare);
+	writer_free(&b->resident);
 	writer_free(&b->free);
 	free(b->adopted);
 	*b = (struct shared_blocks){0};
@@ -193,7 +193,7 @@ void shared_log_free(struct shared_blocks *b, struct shared_log *log)
 
 	pthread_mutex_lock(&b->lock);
 	for (size_t left = log->size; left; left -= MIN(left, ROOM)) {
-		writer_raw(&b->spare, &number, sizeof(number));
+		writer_raw(&b->resident, &number, sizeof(number));
 		number = block_at(b, number)->next;
 	}
 	pthread_mutex_unlock(&b->lock);

@@ -2,7 +2,7 @@
  * is killed.
  *
  * A log is a chain of blocks. One word in its first block has the committed length and a checksum.
- * The blocks of a freed log are spare. They keep their pages until shared_blocks_trim.
+ * The blocks of a freed log are resident. They keep their pages until shared_blocks_trim.
  *
  * One thread at a time may use a log. No lock is taken under that of the pool (fs/LOCKING.md). */
 #ifndef TALLY_FS_KEEP_SHARED_LOG_H
@@ -25,9 +25,10 @@ struct shared_blocks {
 	uint32_t count_max;
 	_Atomic uint32_t *count; /* This shared word says how many blocks were ever used. */
 	pthread_mutex_t lock;    /* This lock guards the fields below. */
-	struct writer spare; /* A stack of the numbers of the free blocks that have their pages. */
-	struct writer free;  /* A stack of the numbers of the other free blocks. */
-	bool *adopted;       /* For each block, whether shared_log_adopt has found it in use. */
+	struct writer
+		resident;   /* A stack of the numbers of the free blocks that have their pages. */
+	struct writer free; /* A stack of the numbers of the other free blocks. */
+	bool *adopted;      /* For each block, whether shared_log_adopt has found it in use. */
 };
 
 /* A zeroed struct is an empty log. */
@@ -40,7 +41,7 @@ struct shared_log {
 /* Frees all blocks that an earlier writer has used, except those of the adopted logs. Call it once,
  * before the first append. */
 void shared_blocks_sweep(struct shared_blocks *b);
-/* Gives the pages of the spare blocks back to the system. */
+/* Gives the pages of the resident blocks back to the system. */
 void shared_blocks_trim(struct shared_blocks *b);
 /* Frees the pool's own memory, and leaves all logs as they are. */
 void shared_blocks_close(struct shared_blocks *b);

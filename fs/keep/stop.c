@@ -35,7 +35,7 @@ static bool is_served(struct fs *fs, const struct fuse_in_header *in)
 	if (in->opcode == FUSE_READ)
 		return inode_of(fs, in->nodeid)->kind != INODE_CONTROL && !(read->flags & O_DIRECT);
 	return in->opcode == FUSE_WRITE || in->opcode == FUSE_RELEASE ||
-	       (pid_t)in->pid == fs->repeater ||
+	       (pid_t)in->pid == fs->replay_tid ||
 	       in->len > sizeof(((struct request_slot *)NULL)->body) || !handover_needs_reply(in);
 }
 

@@ -89,11 +89,11 @@ uint64_t mapping_claimant(struct fs *fs, uint64_t ino)
 }
 
 /* Returns whether a program may have mapped the file through another inode, which lookups no longer
- * get (inode_set_apart). An inode that has lost bytes does not count, because its reads fail. */
-static bool is_mapped_apart(struct fs *fs, const struct inode *n)
+ * get (inode_unhash). An inode that has lost bytes does not count, because its reads fail. */
+static bool is_mapped_unhashed(struct fs *fs, const struct inode *n)
 {
 	struct inode **found;
-	size_t count = inodes_apart_from(&fs->inodes, n, &found);
+	size_t count = inodes_unhashed_of(&fs->inodes, n, &found);
 	bool mapped = false;
 
 	for (size_t i = 0; i < count; i++) {
@@ -113,7 +113,7 @@ void mapping_claim_check(struct fs *fs, struct handle *h)
 	bool claimed = h->mappable && mapping_claimant(fs, n->ino);
 	bool reads = h->mappable || !(h->writable || h->executes);
 
-	if (!claimed && !(reads && is_mapped_apart(fs, n)))
+	if (!claimed && !(reads && is_mapped_unhashed(fs, n)))
 		return;
 	pthread_mutex_lock(&n->file.lock);
 	bool logged = n->mapping.refusal_logged;

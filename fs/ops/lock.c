@@ -1,7 +1,7 @@
 /* lock.c: flock(2), and fcntl(2) with F_SETLK, F_SETLKW and F_GETLK. */
 #include "fs/ops/ops.h"
 
-#include "fs/locks/courtesy.h"
+#include "fs/locks/expired_lease.h"
 #include "fs/locks/lock_lease.h"
 #include "fs/locks/lock_owners.h"
 #include "fs/locks/locks.h"
@@ -92,7 +92,7 @@ static void getlk_now(struct request *rq, int error)
 	want->lease = lock_lease_current(lock_lease_of(rq->fs));
 	want->ino = rq->inode->ino;
 	if (want->ino && locks_conflict(store_locks(rq->fs->store), want, &found)) {
-		if (courtesy_end(rq, found.lease, getlk_now))
+		if (expired_lease_revoke(rq, found.lease, getlk_now))
 			return;
 		out.l_type = found.exclusive ? F_WRLCK : F_RDLCK;
 		out.l_start = (off_t)found.start;

@@ -10,7 +10,7 @@
 #include "fs/cache/prune.h"
 #include "fs/fuse/caller.h"
 #include "fs/fuse/ino_alloc.h"
-#include "fs/locks/courtesy.h"
+#include "fs/locks/expired_lease.h"
 #include "fs/locks/fence.h"
 #include "fs/locks/mapping_claim.h"
 #include "fs/stale/retry.h"
@@ -176,7 +176,7 @@ static void open_now(struct request *rq, int error)
 	if (!error && rq->inode->kind == INODE_FILE)
 		error = check_access(rq);
 	if (!error && rq->inode->kind == INODE_FILE && (rq->file.flags & O_ACCMODE) == O_RDWR &&
-	    courtesy_end(rq, mapping_claimant(rq->fs, rq->inode->ino), open_live))
+	    expired_lease_revoke(rq, mapping_claimant(rq->fs, rq->inode->ino), open_live))
 		return;
 	if (!error)
 		error = open_file(rq, rq->inode, &h);

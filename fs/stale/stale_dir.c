@@ -203,7 +203,8 @@ static struct inode *find_stale(const struct request *rq, struct inode *from, in
 	struct inode *stale = NULL;
 	struct rev stored;
 
-	if (!from || from->kind != INODE_DIR || from == &fs->inodes.root || rq->pid == fs->repeater)
+	if (!from || from->kind != INODE_DIR || from == &fs->inodes.root ||
+	    rq->pid == fs->replay_tid)
 		return NULL;
 	uint64_t state = placement_state(fs);
 	if (from->dir.placed == state && mvcc_locate_inode(fs->mvcc, from->ino, &stored) == 0)
@@ -385,7 +386,7 @@ bool stale_dir_may_be_source(struct fs *fs, const struct inode *n, pid_t thread)
 {
 	/* A rename locks its directories, so a cached source can't expire meanwhile. A source that
 	 * is not cached was looked up just before the target, which may be looked up twice. That
-	 * lookup has also taken it from its spare name. */
+	 * lookup has also taken it from its temporary name. */
 	return n->dir.expiring ||
 	       (retry_has_dir(fs, thread, n->number, 2, clock_mono_ns() - IN_FLIGHT_NS) &&
 		!dentry_is_evicted(fs, n));
@@ -415,15 +416,15 @@ bool stale_dir_must_stay(struct fs *fs, struct inode *n, const struct inode *par
 	return false;
 }
 
-bool stale_dir_keeps_apart(struct fs *fs, struct inode *parent, pid_t thread)
+bool stale_dir_stays_unhashed(struct fs *fs, struct inode *parent, pid_t thread)
 {
-	if (!parent->dir.apart)
+	if (!parent->dir.unhashed)
 		return false;
 	bool keeps = retry_is_walking(fs, thread, IN_FLIGHT_NS);
 	struct inode *n = parent;
 
 	inode_hold(&fs->inodes, n);
-	for (struct inode *above; !keeps && n && n->dir.apart; n = above) {
+	for (struct inode *above; !keeps && n && n->dir.unhashed; n = above) {
 		keeps = is_below_stale(fs, inode_find_dir(&fs->inodes, n->ino));
 		above = inode_parent(&fs->inodes, n);
 		inode_put(&fs->inodes, n);
@@ -454,7 +455,7 @@ bool stale_dir_may_cache(const struct inode *n)
 {
 	int64_t rewalked_ns = n->dentry.rewalked_ns;
 
-	if (n->dir.moved_by || n->dir.apart)
+	if (n->dir.moved_by || n->dir.unhashed)
 		return false;
 	if (!rewalked_ns && !n->dir.left_ns)
 		return true;

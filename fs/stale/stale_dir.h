@@ -59,7 +59,7 @@ bool stale_dir_must_stay(struct fs *fs, struct inode *n, const struct inode *par
 /* Returns whether a directory that `thread` finds in `parent` needs a separate inode, because the
  * parent is one. Another lookup could otherwise move it below a name that is or may become stale.
  * The call of `thread` would then get ESTALE for a name that it has not used, perhaps twice. */
-bool stale_dir_keeps_apart(struct fs *fs, struct inode *parent, pid_t thread);
+bool stale_dir_stays_unhashed(struct fs *fs, struct inode *parent, pid_t thread);
 /* Records that a reply gives the caller a name of the directory `n`. Returns whether the kernel may
  * cache that name. */
 bool stale_dir_found(const struct request *rq, struct inode *n);

@@ -424,7 +424,7 @@ void held_save_await_closed(struct request *rq, request_step *next)
 {
 	struct fs *fs = rq->fs;
 
-	if (!fs->sync->holds || store_cut_off(fs->store) || rq->pid == fs->repeater ||
+	if (!fs->sync->holds || store_cut_off(fs->store) || rq->pid == fs->replay_tid ||
 	    !held_save_has_closed(fs)) {
 		next(rq, 0);
 		return;

@@ -55,7 +55,7 @@ static void note_linked(struct fs *fs, struct inode *n)
  * n->file.lock. */
 static void switch_inode(struct fs *fs, struct inode *n, struct record *r)
 {
-	inode_set_apart(n, r);
+	inode_unhash(n, r);
 	permission_shown(fs, n, r);
 	mapping_save_bases(fs, n, r, fence_exists(fs, n->ino));
 	file_switch_to(&n->file, r);
@@ -87,7 +87,7 @@ static void advance_closed_inode(struct fs *fs, struct inode *n)
 	advance_inode(fs, n);
 	bool may_be_cut = file_size(&n->file) > size && is_recent(n->version.setattr_ns);
 	if (file_size(&n->file) < size || may_be_cut)
-		n->version.shrunk = n->version.apart = true;
+		n->version.shrunk = n->version.unhashed = true;
 }
 
 /* Switches the inode to the newer version `r` if that version leaves the existing bytes unchanged,
@@ -130,7 +130,7 @@ static bool advance_in_flight(struct fs *fs, struct inode *n)
 	bool taken = behind && file_has_content_of(f, &r);
 
 	if (taken) {
-		inode_set_apart(n, &r);
+		inode_unhash(n, &r);
 		permission_shown(fs, n, &r);
 		file_switch_to(f, &r);
 		page_inval_attr(fs, n);
@@ -157,7 +157,7 @@ void revalidate_made_here(struct fs *fs, struct inode *told, const struct record
 			if (n == told) {
 				permission_set_here(fs, n, &r);
 			} else {
-				inode_set_apart(n, &r);
+				inode_unhash(n, &r);
 				permission_shown(fs, n, &r);
 			}
 			file_switch_to(&n->file, &r);
@@ -236,7 +236,7 @@ void revalidate_published(struct fs *fs, struct inode *n)
 
 	for (size_t i = 0; i < count; i++) {
 		struct inode *other = found[i];
-		if (other != n && (n->version.apart || other->version.apart) &&
+		if (other != n && (n->version.unhashed || other->version.unhashed) &&
 		    is_updated_in_place(other))
 			revalidate_refresh(fs, other);
 		inode_put(&fs->inodes, other);
@@ -303,7 +303,7 @@ static void follow_now(struct fs *fs, struct inode *n)
 	bool taken = false;
 
 	if (n->open.handles && file_newest_record(fs->mvcc, n->ino, &r) == 0) {
-		inode_set_apart(n, &r);
+		inode_unhash(n, &r);
 		taken = advance_if_forced(fs, n, &r) || advance_if_appended(fs, n, &r);
 		n->version.superseded = n->version.superseded && !taken;
 	}
@@ -372,7 +372,7 @@ static bool open_inode_reaches(struct fs *fs, struct inode *n, uint64_t version)
 	if (behind && !writeback_in_flight(n))
 		follow_now(fs, n);
 	uint64_t reached = f->version;
-	bool reaches = n->open.handles && !n->version.apart &&
+	bool reaches = n->open.handles && !n->version.unhashed &&
 		       (reached >= version || is_new_and_forced(fs, n));
 	pthread_mutex_unlock(&f->lock);
 	/* The command's result can be older than the version that the inode has now. */
@@ -406,7 +406,7 @@ static bool opening_inode_reaches(struct fs *fs, struct inode *n, const struct r
 		       connection_has_inode(fs, n->id) &&
 		       mvcc_get_stored(fs->mvcc, r->stored, &newer) == 0;
 	pthread_mutex_lock(&n->file.lock);
-	reaches = reaches && n->file.version == file_version_of(&old) && !n->version.apart &&
+	reaches = reaches && n->file.version == file_version_of(&old) && !n->version.unhashed &&
 		  writeback_state_of(n) == WRITEBACK_CLEAN;
 	if (reaches)
 		switch_inode(fs, n, &newer);

@@ -208,7 +208,7 @@ static int switch_to_committed(struct fs *fs, struct inode *n, const struct comm
 	if (!f->loaded)
 		r = result->attr;
 	if (merged) {
-		inode_set_apart(n, &r);
+		inode_unhash(n, &r);
 		permission_forget(fs, n);
 	}
 	if (merged && f->loaded)
@@ -477,7 +477,7 @@ static void settle_published(struct request *rq, const struct flight *flight)
 	if (flight->state == WRITEBACK_ABANDONED)
 		writeback_forgive(fs, n);
 	writeback_update(fs, n);
-	if (flight->next_save && !n->version.apart && file_pending(&n->file))
+	if (flight->next_save && !n->version.unhashed && file_pending(&n->file))
 		held_save_adopt_next(fs, n, flight->next_save);
 	struct request *waiting = unlock_and_take_waiters(n);
 	revalidate_published(fs, n);

@@ -124,7 +124,7 @@ static void drop(struct fs *fs, struct inode *n, struct write_buffer *buffer, bo
 	if ((buffer->bytes || buffer->extend_to) && n->open.handles)
 		f->lost_size = MAX(f->lost_size, file_size(f));
 	if (f->lost_size)
-		n->version.apart = true;
+		n->version.unhashed = true;
 	/* The kernel may have cached an owner or a mode that the file will now never have. */
 	if (f->unlinked || (sent ? f->sent_attr.mask : f->attr.mask) & SET_PERMISSIONS)
 		permission_forget(fs, n);
@@ -296,7 +296,7 @@ void writeback_drop_by_keeper(struct fs *fs, struct handle *h, bool is_page)
 	/* The kernel has dropped any mapped page that the keeper has refused. */
 	if (is_page && file_size(&n->file) > 0) {
 		n->file.lost_size = MAX(n->file.lost_size, file_size(&n->file));
-		n->version.apart = true;
+		n->version.unhashed = true;
 	}
 	/* The handle's close will drop and report what is pending. */
 	if (file_pending(&n->file) || n->file.unlinked)

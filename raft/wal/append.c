@@ -61,7 +61,7 @@ int wal_apply_frame(struct wal *w, struct wal_segment *s, uint64_t frame_offset,
 
 bool wal_prepare_due(const struct wal *w, bool idle)
 {
-	if (w->error != 0 || w->spare.gave_up || w->spare.filled >= w->segment_bytes)
+	if (w->error != 0 || w->next_segment.gave_up || w->next_segment.filled >= w->segment_bytes)
 		return false;
 	if (w->frames_until_zeros > 0)
 		return false;
@@ -69,70 +69,70 @@ bool wal_prepare_due(const struct wal *w, bool idle)
 	return w->offset > bytes / 4 * (idle ? 2 : 3);
 }
 
-void wal_drop_spare(struct wal *w)
+void wal_drop_next(struct wal *w)
 {
-	if (w->spare.fd < 0)
+	if (w->next_segment.fd < 0)
 		return;
-	wal_file_close(w->spare.fd);
+	wal_file_close(w->next_segment.fd);
 	wal_disk_remove_temporary(&w->disk);
-	w->spare = (struct wal_spare){.fd = -1, .gave_up = true};
+	w->next_segment = (struct wal_next_segment){.fd = -1, .gave_up = true};
 }
 
 /* Extends the file that will become the next log segment to the size `bytes`. Creates the file if
  * needed. Without `zeros`, the space is only allocated, and reads as zeros all the same. */
-static int fill_spare(struct wal *w, uint64_t bytes, bool zeros)
+static int fill_next(struct wal *w, uint64_t bytes, bool zeros)
 {
-	if (w->spare.fd < 0) {
+	if (w->next_segment.fd < 0) {
 		int fd = wal_disk_open_temporary(&w->disk);
 		if (fd < 0)
 			return fd;
-		w->spare = (struct wal_spare){.fd = fd};
+		w->next_segment = (struct wal_next_segment){.fd = fd};
 	}
-	uint64_t from = zeros ? w->spare.filled : w->spare.bytes;
+	uint64_t from = zeros ? w->next_segment.filled : w->next_segment.bytes;
 	if (from >= bytes)
 		return 0;
-	int rc = zeros ? wal_file_zero(w->spare.fd, from, bytes)
-		       : wal_file_allocate(w->spare.fd, from, bytes);
+	int rc = zeros ? wal_file_zero(w->next_segment.fd, from, bytes)
+		       : wal_file_allocate(w->next_segment.fd, from, bytes);
 	if (rc != 0)
 		return rc;
-	w->spare.bytes = MAX(w->spare.bytes, bytes);
+	w->next_segment.bytes = MAX(w->next_segment.bytes, bytes);
 	if (zeros)
-		w->spare.filled = bytes;
+		w->next_segment.filled = bytes;
 	return 0;
 }
 
 void wal_reserve(struct wal *w)
 {
-	if (w->spare.gave_up || w->offset <= wal_current(w)->bytes / 2)
+	if (w->next_segment.gave_up || w->offset <= wal_current(w)->bytes / 2)
 		return;
-	if (fill_spare(w, w->segment_bytes, false) != 0) {
-		wal_drop_spare(w);
-		w->spare.gave_up = true;
+	if (fill_next(w, w->segment_bytes, false) != 0) {
+		wal_drop_next(w);
+		w->next_segment.gave_up = true;
 	}
 }
 
 int wal_prepare(struct wal *w)
 {
-	uint64_t from = w->spare.filled;
+	uint64_t from = w->next_segment.filled;
 	uint64_t slice_end = from + PREPARE_SLICE_BYTES;
 	uint64_t target = slice_end < w->segment_bytes ? slice_end : w->segment_bytes;
 
 	int rc = w->error;
 	if (rc == 0 && from < target)
-		rc = fill_spare(w, target, true);
+		rc = fill_next(w, target, true);
 	if (rc == 0 && from < target)
-		wal_file_start_writing(w->spare.fd, from, target);
+		wal_file_start_writing(w->next_segment.fd, from, target);
 	if (rc == 0 && target == w->segment_bytes)
-		rc = wal_file_sync(w->spare.fd);
+		rc = wal_file_sync(w->next_segment.fd);
 	if (rc != 0) {
 		/* After an error, delete the file that was being prepared as the next segment. A
 		 * failed sync may have lost its zeros, and on a full disk other files need the
 		 * space. */
-		wal_drop_spare(w);
-		w->spare.gave_up = true;
+		wal_drop_next(w);
+		w->next_segment.gave_up = true;
 		return rc;
 	}
-	return w->spare.filled < w->segment_bytes;
+	return w->next_segment.filled < w->segment_bytes;
 }
 
 /* Encodes the Raft hard state and the node's boot epoch, which counts its starts. Every segment
@@ -165,9 +165,9 @@ static int write_head(struct wal *w, struct wal_segment *s, struct wal_sealed *s
 			      {sealed->head, sizeof(sealed->head)},
 			      {state->data, state->size},
 			      {sealed->tail, sealed->tail_size}};
-	int rc = wal_file_write(w->spare.fd, 0, iov, 4);
+	int rc = wal_file_write(w->next_segment.fd, 0, iov, 4);
 	if (rc == 0)
-		rc = wal_file_sync(w->spare.fd);
+		rc = wal_file_sync(w->next_segment.fd);
 	return rc;
 }
 
@@ -186,19 +186,19 @@ static int begin_segment(struct wal *w, struct wal_segment s, uint64_t extent)
 	if (s.bytes < used + extent)
 		s.bytes = (used + extent + WAL_HEAD_BYTES - 1) / WAL_HEAD_BYTES * WAL_HEAD_BYTES;
 	ASSERT(s.bytes <= UINT32_MAX);
-	int rc = fill_spare(w, s.bytes, w->frames_until_zeros == 0);
+	int rc = fill_next(w, s.bytes, w->frames_until_zeros == 0);
 	if (rc == 0)
 		rc = write_head(w, &s, &sealed, &state);
 	if (rc == 0)
 		rc = wal_disk_install(&w->disk, &s);
 	if (rc != 0) {
-		wal_drop_spare(w);
+		wal_drop_next(w);
 		goto out;
 	}
 	wal_file_close(w->fd);
-	w->fd = w->spare.fd;
-	w->unwritten_bytes = s.bytes - MIN(w->spare.filled, s.bytes);
-	w->spare = (struct wal_spare){.fd = -1};
+	w->fd = w->next_segment.fd;
+	w->unwritten_bytes = s.bytes - MIN(w->next_segment.filled, s.bytes);
+	w->next_segment = (struct wal_next_segment){.fd = -1};
 	wal_push_segment(w, &s);
 	w->offset = used;
 	w->seq++;

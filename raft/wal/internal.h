@@ -12,9 +12,9 @@
 
 #include <stdbool.h>
 
-/* The spare segment: a temporary file that becomes the next segment. Its first `filled` bytes have
+/* The next segment: a temporary file that becomes the next segment. Its first `filled` bytes have
  * been filled with zeros. */
-struct wal_spare {
+struct wal_next_segment {
 	uint64_t bytes; /* The space that the file has allocated. */
 	/* The descriptor of the file that is being prepared as the next segment, or -1 if there is
 	 * no such file. */
@@ -60,7 +60,7 @@ struct wal {
 	uint64_t offset;
 	uint64_t seq;  /* The sequence number of the next frame. */
 	uint32_t prev; /* The CRC of the last frame that was written. */
-	struct wal_spare spare;
+	struct wal_next_segment next_segment;
 	/* The number of small frames that must still be appended before log segments are filled
 	 * with zeros in advance again. */
 	uint32_t frames_until_zeros;
@@ -105,7 +105,7 @@ int wal_cut_damage(struct wal *w);
  * all later saves fail. */
 int wal_append(struct wal *w, uint8_t *records, size_t size, size_t *done);
 /* Deletes the file that was prepared as the next segment, to free its disk space. */
-void wal_drop_spare(struct wal *w);
+void wal_drop_next(struct wal *w);
 /* Applies the records of a frame to the log's in-memory index, hard state and boot epoch. Returns
  * -EBADMSG if a record is malformed or an entry leaves a gap. */
 int wal_apply_frame(struct wal *w, struct wal_segment *s, uint64_t frame_offset,

@@ -131,7 +131,7 @@ static int sync_existing_log(struct wal *w, struct error *why)
 static struct wal *wal_new(void)
 {
 	struct wal *w = xcalloc(1, sizeof(*w));
-	w->disk.dir_fd = w->fd = w->spare.fd = w->window.fd = -1;
+	w->disk.dir_fd = w->fd = w->next_segment.fd = w->window.fd = -1;
 	return w;
 }
 
@@ -208,7 +208,7 @@ void wal_close(struct wal *w)
 	if (!w)
 		return;
 	wal_file_close(w->fd);
-	wal_drop_spare(w);
+	wal_drop_next(w);
 	wal_window_free(&w->window);
 	wal_index_free(&w->index);
 	writer_free(&w->scratch);
@@ -244,7 +244,7 @@ uint64_t wal_base_term(const struct wal *w)
 
 uint64_t wal_bytes(const struct wal *w)
 {
-	uint64_t sum = w->spare.bytes;
+	uint64_t sum = w->next_segment.bytes;
 	for (uint32_t i = 0; i < w->segments_count; i++)
 		sum += w->segments[i].bytes;
 	return sum;

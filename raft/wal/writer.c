@@ -83,7 +83,7 @@ struct wal_writer {
 static void update_wal_metrics(struct wal_writer *t)
 {
 	const struct wal *w = t->wal;
-	uint64_t next = w->spare.bytes >= w->segment_bytes ? w->spare.bytes : 0;
+	uint64_t next = w->next_segment.bytes >= w->segment_bytes ? w->next_segment.bytes : 0;
 	atomic_store_explicit(&t->room, wal_current(w)->bytes - w->offset + next,
 			      memory_order_relaxed);
 	atomic_store_explicit(&t->bytes, wal_bytes(t->wal), memory_order_relaxed);

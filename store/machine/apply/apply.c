@@ -497,7 +497,7 @@ static bool is_blocked_by_hold(struct apply *a, const struct command *c)
 		return false;
 	/* The end of a lease conflicts with every held save, whichever command causes it. */
 	return hold_table_blocks(&a->holds, a->m, c) ||
-	       (!c->settled && courtesy_may_end_lease(&a->plan, c));
+	       (!c->settled && expired_lease_may_be_revoked(&a->plan, c));
 }
 
 void apply_entry(struct apply *a, uint64_t index, uint64_t term, struct span command,

@@ -95,8 +95,8 @@ static struct hold_usage budget_held(const struct plan *p, const struct command 
 	return held;
 }
 
-static bool budget_spares_history(struct plan *p, const struct command *c, uint64_t live,
-				  const struct hold_usage *held)
+static bool budget_keeps_history(struct plan *p, const struct command *c, uint64_t live,
+				 const struct hold_usage *held)
 {
 	const struct command_budget *b = p->budget;
 	const struct ledger_state state = {b->capacity, live, p->time_ns,
@@ -120,7 +120,7 @@ bool plan_budget_allows(struct plan *p, const struct command *c, struct hold_roo
 		return false;
 	mvcc_stats(p->m, &stats);
 	return budget_allows_growth(p, c->uid, stats.live_bytes, more.growth) &&
-	       budget_spares_history(p, c, stats.live_bytes, &held);
+	       budget_keeps_history(p, c, stats.live_bytes, &held);
 }
 
 int plan_check_budget(struct plan *p, const struct command *c)

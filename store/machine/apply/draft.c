@@ -97,7 +97,7 @@ static int drafting_begin(struct plan *p, const struct command *c, struct drafti
 	const struct draft_step *s = &g->step;
 	if (plan_check_lease(p, c->lease.id) == 0)
 		return -EEXIST;
-	if (g->drafts.count == DRAFTS_MAX || !courtesy_find_lease_slot(p))
+	if (g->drafts.count == DRAFTS_MAX || !expired_lease_find_slot(p))
 		return -EMFILE;
 	if (s->revision == 0 || s->revision > mvcc_revision(p->m))
 		return -ERANGE;

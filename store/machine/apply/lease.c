@@ -11,7 +11,7 @@ int apply_lease_grant(struct plan *p, const struct command *c)
 		return -EINVAL;
 	if (leases_renewals(p->leases, c->lease.id, &ttl_s) > 0)
 		return -EEXIST;
-	if (c->lease.scope ? leases_full_for_scopes(p->leases) : !courtesy_find_lease_slot(p))
+	if (c->lease.scope ? leases_full_for_scopes(p->leases) : !expired_lease_find_slot(p))
 		return -ENOSPC;
 	p->lease = c;
 	p->done = c->lease.ttl_s;
@@ -55,7 +55,7 @@ int apply_lease_revoke(struct plan *p, const struct command *c)
 		return -ENOENT;
 	if (c->lease.renewals != 0 && c->lease.renewals != renewals)
 		return -ESTALE;
-	if (c->type == COMMAND_LEASE_EXPIRE && courtesy_applies(p, c->lease.id)) {
+	if (c->type == COMMAND_LEASE_EXPIRE && expired_lease_keeps_locks(p, c->lease.id)) {
 		p->expires = c->lease.id;
 		return 0;
 	}

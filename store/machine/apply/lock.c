@@ -22,7 +22,7 @@ int apply_lock(struct plan *p, const struct command *c)
 {
 	if (lock_lease_ended(p, c->locking.lock.lease))
 		return -EIO;
-	int waits = courtesy_check_lock(p, c, &p->ended);
+	int waits = expired_lease_check_lock(p, c, &p->ended);
 	if (waits < 0)
 		return waits;
 	p->lock = c;

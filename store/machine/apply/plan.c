@@ -472,7 +472,7 @@ void plan_commit(struct plan *p)
 	commit_moves(p);
 	commit_all(p, CHANGE_TOUCH, commit_touch);
 	plan_commit_reserved(p);
-	plan_commit_courtesy(p);
+	plan_commit_expired_leases(p);
 	commit_leases(p);
 	plan_commit_locks(p);
 	plan_commit_draft(p);

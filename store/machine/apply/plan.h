@@ -73,7 +73,7 @@ struct change {
 	bool replaced;
 	/* True if `tallyctl publish` or `rollback` must not delete this key, although the new tree
 	 * lacks it. That applies to keys with a lease, and to their ancestors. */
-	bool spared;
+	bool exempt;
 	/* The amount by which the command changes this key's link count (record.nlink). */
 	int32_t links;
 	/* True if the command keeps count of the entries of this implicit directory, in
@@ -345,16 +345,16 @@ int plan_check_fence(struct plan *p, const struct command *c);
 void plan_commit_locks(struct plan *p);
 
 /* Returns true if an existing lease whose timer has run out may keep its locks. */
-bool courtesy_applies(struct plan *p, uint64_t lease);
+bool expired_lease_keeps_locks(struct plan *p, uint64_t lease);
 /* Works like locks_check for a COMMAND_LOCK. Adds the expired leases that must end for that result
  * to `ended`. */
-int courtesy_check_lock(struct plan *p, const struct command *c, struct lease_set *ended);
+int expired_lease_check_lock(struct plan *p, const struct command *c, struct lease_set *ended);
 /* Returns true if another lease fits into the table. Plans to end an expired lease if need be. */
-bool courtesy_find_lease_slot(struct plan *p);
+bool expired_lease_find_slot(struct plan *p);
 /* Returns true if a LOCK or LEASE_GRANT may end an expired lease. The plan stays unchanged. */
-bool courtesy_may_end_lease(struct plan *p, const struct command *c);
+bool expired_lease_may_be_revoked(struct plan *p, const struct command *c);
 /* Stores p->ended and p->expires. plan_commit calls this before it adds a lease or a lock. */
-void plan_commit_courtesy(struct plan *p);
+void plan_commit_expired_leases(struct plan *p);
 
 /* Looks up the stored but unapplied write (held save) that the command refers to, if any. Returns
  * the command to plan. That is `c`, unless `c` is a HOLD_END that makes the stored WRITE take

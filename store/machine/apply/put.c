@@ -17,7 +17,7 @@ static int put_whole(struct plan *p, const struct command *c, struct span key, s
 	/* The lease of a draft ends without deleting any key, so no key may rely on it. */
 	if (lease != 0 && draft_cache_has(p->drafts, lease))
 		return -ENOENT;
-	/* The same holds for an expired lease (courtesy.c). */
+	/* The same holds for an expired lease (expired_lease.c). */
 	int err = lease != 0 && leases_expired(p->leases, lease) ? -ENOENT
 								 : plan_check_lease(p, lease);
 	if (err < 0 || (err = plan_at(p, key, &at)) < 0)

@@ -171,7 +171,7 @@ static int swap_put(struct swap *s, const struct command *c, struct wanted *w)
 
 /* Keeps `tallyctl publish` and `rollback` from deleting a key that is attached to a lease, although
  * the new tree lacks the key. Its parent directories stay too. */
-static int swap_spare(struct swap *s, struct span key)
+static int swap_exempt(struct swap *s, struct span key)
 {
 	const struct wanted *above = NULL;
 	struct span top = key;
@@ -185,7 +185,7 @@ static int swap_spare(struct swap *s, struct span key)
 		int err = plan_at(s->p, key, &at);
 		if (err < 0)
 			return err;
-		at->spared = true;
+		at->exempt = true;
 	}
 	return 0;
 }
@@ -194,7 +194,7 @@ static int swap_delete(struct swap *s, struct span key)
 {
 	struct change *at;
 	int err = plan_at(s->p, key, &at);
-	if (err < 0 || at->spared)
+	if (err < 0 || at->exempt)
 		return err;
 	ASSERT(at->action != CHANGE_PUT);
 	int32_t links = change_is_dir(at) ? -1 : 0;
@@ -214,7 +214,7 @@ int swap_plan(struct swap *s, const struct command *c)
 		if (s->wanted[s->wanted[i].first].fate != FATE_KEEP)
 			err = swap_put(s, c, &s->wanted[i]);
 	for (struct reader r = unwanted; reader_left(&r) > 0 && err == 0;)
-		err = swap_spare(s, reader_bytes(&r, MVCC_KEY_MAX));
+		err = swap_exempt(s, reader_bytes(&r, MVCC_KEY_MAX));
 	while (reader_left(&unwanted) > 0 && err == 0)
 		err = swap_delete(s, reader_bytes(&unwanted, MVCC_KEY_MAX));
 	return err;

@@ -842,7 +842,7 @@ uint32_t command_format(const struct command *c)
 {
 	if (c->format7)
 		return c->format8 ? MVCC_FORMAT_8 : MVCC_FORMAT_7;
-	return c->format6 ? MVCC_FORMAT_COURTESY : MVCC_FORMAT_INODES;
+	return c->format6 ? MVCC_FORMAT_6 : MVCC_FORMAT_INODES;
 }
 
 void command_done(struct command *c)

@@ -88,8 +88,8 @@ enum command_type {
 	 * and with -ENODATA unless the oldest revision rises. */
 	COMMAND_KV_COMPACT = 60,
 	/* Reports that the leader's timer of lease.id has run out. The lease becomes expired if it
-	 * may keep its file locks (store/machine/apply/courtesy.c). Otherwise the command works
-	 * like LEASE_REVOKE. Needs format 6. */
+	 * may keep its file locks (store/machine/apply/expired_lease.c). Otherwise the command
+	 * works like LEASE_REVOKE. Needs format 6. */
 	COMMAND_LEASE_EXPIRE = 61,
 	/* Changes the users and roles of etcd's clients below the directory `key`. `value` has the
 	 * change (store/machine/auth/change.h). Needs format 6. */

@@ -408,7 +408,7 @@ static void examine_block(struct pruning *p, uint64_t end, bool newest)
 	} else if (redundant) {
 		needed = false;
 	} else if (!needed && content && pins_between(&p->m->pins, b->id.ino, b->id.main, end)) {
-		c->to.spared = true;
+		c->to.exempt = true;
 		needed = true;
 	}
 	if (needed)
@@ -436,11 +436,11 @@ static int next_block(void *ctx, const struct stored_block *b)
  * still pin some of these blocks, the file is revisited when a pin is released. */
 static void end_prune(struct mvcc *m, struct compaction *c, struct prune task)
 {
-	if (c->to.spared || c->to.has_base)
+	if (c->to.exempt || c->to.has_base)
 		prunes_add(&c->deferred, task);
-	if (c->to.spared && !pins_await(&m->pins, task.ino))
+	if (c->to.exempt && !pins_await(&m->pins, task.ino))
 		atomic_store(&c->released, true);
-	c->to.spared = c->to.has_base = c->to.older_kept = false;
+	c->to.exempt = c->to.has_base = c->to.older_kept = false;
 	c->to.block = (struct block_id){0};
 	c->to.prune++;
 }

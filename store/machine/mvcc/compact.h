@@ -63,7 +63,7 @@ struct pruned_to {
 	 * newer hole must then be kept too, because it hides that version. */
 	bool older_kept;
 	/* True if a block of the current file was retained only because a reader pins it. */
-	bool spared;
+	bool exempt;
 	/* True if a block of the current file is the base of a pinned block. */
 	bool has_base;
 };

@@ -76,7 +76,7 @@ static int fill_manifest(struct mvcc_dump *d, uint64_t compacted, struct dump_ma
 static void encode_manifest(struct mvcc_dump *d, struct dump_manifest *m)
 {
 	struct writer state = {0};
-	if (d->state.format == MVCC_FORMAT_COURTESY)
+	if (d->state.format == MVCC_FORMAT_6)
 		d->state.format = MVCC_FORMAT_7;
 	state_encode(&d->state, &state);
 	m->state = (struct span){state.data, state.size};

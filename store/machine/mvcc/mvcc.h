@@ -63,11 +63,11 @@
 #define MVCC_FORMAT_INODES 5u
 /* The format of release 0.5.0. An expired lease can keep its file locks. A new cluster of 0.6.0
  * begins with this format too. */
-#define MVCC_FORMAT_COURTESY 6u
+#define MVCC_FORMAT_6 6u
 /* From the same format on, the history of a member may be packed (pack/pack.h). */
-#define MVCC_FORMAT_PACKED MVCC_FORMAT_COURTESY
+#define MVCC_FORMAT_PACKED MVCC_FORMAT_6
 /* From the same format on, etcd's clients can have users and roles. */
-#define MVCC_FORMAT_AUTH MVCC_FORMAT_COURTESY
+#define MVCC_FORMAT_AUTH MVCC_FORMAT_6
 /* The format of release 0.6.0. All commands and records that are new in it need this format. */
 #define MVCC_FORMAT_7 7u
 /* The format of release 0.7.0. Editors' swap files are no keys of etcd's API, and the history of a

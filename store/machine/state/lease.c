@@ -423,8 +423,7 @@ void leases_attach(struct leases *l, struct mvcc *m, uint64_t id, struct span ke
 static void restart_ttl(struct lease *one, int64_t now_ns)
 {
 	one->noted = one->renewals;
-	one->until_ns =
-		now_ns + (int64_t)(one->expired ? LEASE_COURTESY_S : one->ttl_s) * 1000000000;
+	one->until_ns = now_ns + (int64_t)(one->expired ? LEASE_GRACE_S : one->ttl_s) * 1000000000;
 	one->asked_ns = now_ns - LEASE_AGAIN_NS;
 	one->expiring = false;
 }

@@ -8,7 +8,7 @@
  *
  * A lease with file locks can outlive its TTL. It is then *expired*, which is replicated state too.
  * An expired lease exists and keeps its locks, but has no keys. Only a command revives it.
- * store/machine/apply/courtesy.c has the rules.
+ * store/machine/apply/expired_lease.c has the rules.
  *
  * A client of etcd's API sees only the leases of its scope, a nonzero number that stands for its
  * etcd_root=. The leases of locks, drafts and tallyctl have the scope 0.
@@ -23,7 +23,7 @@
 #define LEASES_MAX 65536u
 #define LEASE_TTL_S_MAX (365u * 86400u)
 /* An expired lease ends after this time, which a new leader counts from the start. */
-#define LEASE_COURTESY_S 86400u
+#define LEASE_GRACE_S 86400u
 /* The leader proposes a lease's expiry again if it has not been applied within this time. */
 #define LEASE_AGAIN_NS INT64_C(2000000000)
 

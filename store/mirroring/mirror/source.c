@@ -21,27 +21,27 @@
 
 _Static_assert(MIRROR_ADDRESSES_MAX <= 32, "source.second_keys has a bit for each upstream");
 
-enum gravity { GRAVITY_UNREACHABLE = 1, GRAVITY_PASSING, GRAVITY_LASTING };
+enum severity { SEVERITY_UNREACHABLE = 1, SEVERITY_TRANSIENT, SEVERITY_PERMANENT };
 
 /* Why an upstream has failed. In the health text, `text` follows the upstream's address. */
 struct reason {
-	enum gravity gravity;
+	enum severity severity;
 	const char *text;
 };
 
 static const struct reason refusals[FEED_STATUSES] = {
-	[FEED_OK] = {GRAVITY_PASSING, "has lost touch with the cluster"},
-	[FEED_UNAVAILABLE] = {GRAVITY_PASSING, "is busy, or has no current data"},
-	[FEED_OTHER_FORMAT] = {GRAVITY_LASTING,
+	[FEED_OK] = {SEVERITY_TRANSIENT, "has lost touch with the cluster"},
+	[FEED_UNAVAILABLE] = {SEVERITY_TRANSIENT, "is busy, or has no current data"},
+	[FEED_OTHER_FORMAT] = {SEVERITY_PERMANENT,
 			       "has another version of tallyfs; upgrade the older of the two"},
-	[FEED_OLD_MEMBERS] = {GRAVITY_LASTING, "runs version 0.3.0; upgrade it through 0.6.0"},
+	[FEED_OLD_MEMBERS] = {SEVERITY_PERMANENT, "runs version 0.3.0; upgrade it through 0.6.0"},
 	[FEED_REVOKED] =
-		{GRAVITY_LASTING,
+		{SEVERITY_PERMANENT,
 		 "says that this key is revoked; get a new one with `tallyctl mirror key LABEL`"},
-	[FEED_OTHER_CLUSTER] = {GRAVITY_LASTING, "belongs to another cluster; " RESET_ADVICE},
-	[FEED_OTHER_HISTORY] = {GRAVITY_LASTING, "has another history; " RESET_ADVICE},
-	[FEED_BEHIND] = {GRAVITY_PASSING, "is behind this mirror; " RESET_ADVICE},
-	[FEED_COMPACTED] = {GRAVITY_PASSING,
+	[FEED_OTHER_CLUSTER] = {SEVERITY_PERMANENT, "belongs to another cluster; " RESET_ADVICE},
+	[FEED_OTHER_HISTORY] = {SEVERITY_PERMANENT, "has another history; " RESET_ADVICE},
+	[FEED_BEHIND] = {SEVERITY_TRANSIENT, "is behind this mirror; " RESET_ADVICE},
+	[FEED_COMPACTED] = {SEVERITY_TRANSIENT,
 			    "deletes history faster than this mirror copies; raise retain="},
 };
 
@@ -52,24 +52,24 @@ static struct reason reason_of(int error, uint8_t status)
 		ASSERT(status < FEED_STATUSES);
 		return refusals[status];
 	case EAGAIN:
-		return (struct reason){GRAVITY_PASSING, "did not confirm a read"};
+		return (struct reason){SEVERITY_TRANSIENT, "did not confirm a read"};
 	case EACCES:
-		return (struct reason){GRAVITY_LASTING,
+		return (struct reason){SEVERITY_PERMANENT,
 				       "refuses this key: it is wrong, of another cluster, or of a "
 				       "label that this upstream can't feed"};
 	case EPROTONOSUPPORT:
-		return (struct reason){GRAVITY_LASTING,
+		return (struct reason){SEVERITY_PERMANENT,
 				       "has a newer version of tallyfs; upgrade this machine"};
 	case EBADMSG:
 	case EPROTO:
 		return (struct reason){
-			GRAVITY_LASTING,
+			SEVERITY_PERMANENT,
 			"sends invalid answers; is that the client= of a node of this "
 			"cluster?"};
 	case ENOENT:
-		return (struct reason){GRAVITY_UNREACHABLE, "does not resolve"};
+		return (struct reason){SEVERITY_UNREACHABLE, "does not resolve"};
 	default:
-		return (struct reason){GRAVITY_UNREACHABLE, NULL};
+		return (struct reason){SEVERITY_UNREACHABLE, NULL};
 	}
 }
 
@@ -235,7 +235,7 @@ void source_set_health(struct source *s, bool cut_off, const char *format, ...)
 
 void source_succeeded(struct source *s)
 {
-	s->failures = s->gravity = 0;
+	s->failures = s->severity = 0;
 	s->pause_ns = 0;
 	source_set_health(s, false, "ok");
 }
@@ -245,11 +245,11 @@ void source_failed(struct source *s, int error, uint8_t status)
 	const unsigned count = s->addresses.count;
 	const struct reason reason = reason_of(error, status);
 
-	if (reason.gravity > s->gravity)
+	if (reason.severity > s->severity)
 		snprintf(s->problem, sizeof(s->problem), "%s %s%s", upstream_name(s),
 			 reason.text ? reason.text : "does not answer: ",
 			 reason.text ? "" : strerror(-error));
-	s->gravity = MAX(s->gravity, reason.gravity);
+	s->severity = MAX(s->severity, reason.severity);
 	/* While the cluster's key is being changed, an upstream may know only one of the two
 	 * keys. */
 	if (error == -EACCES)
@@ -265,7 +265,7 @@ void source_failed(struct source *s, int error, uint8_t status)
 	if (++s->failures % count != 0)
 		return;
 	source_set_health(s, true, "not following: %s", s->problem);
-	s->gravity = 0;
+	s->severity = 0;
 	s->pause_ns = MIN(MAX(2 * s->pause_ns, PAUSE_NS_MIN), PAUSE_NS_MAX);
 	const int64_t half_ns = s->pause_ns / 2;
 	source_sleep(s, clock_mono_ns() + half_ns + (int64_t)(random_nonzero() % (uint64_t)half_ns),

@@ -25,7 +25,7 @@ struct source {
 
 	unsigned failures; /* The number of failures since the last success. */
 	int64_t pause_ns;
-	unsigned gravity; /* How grave `problem` is, or 0 if this round has had no failure. */
+	unsigned severity; /* How grave `problem` is, or 0 if this round has had no failure. */
 	char problem[STORE_HEALTH_BYTES];
 };
 

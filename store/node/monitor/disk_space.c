@@ -106,7 +106,7 @@ struct free_space disk_space_of(const struct disk_measurement *d)
 	uint64_t promised = d->buffered + d->deleting + beyond(log_most, d->log);
 	uint64_t free = disk_is_full(d) ? 0 : beyond(d->free + d->reusable, promised);
 	return (struct free_space){.left = beyond(free, held),
-				   .spare = beyond(free, held / 4),
+				   .left_with_reserve = beyond(free, held / 4),
 				   .size = d->size,
 				   .compacted = d->compacted,
 				   .written = d->written};
@@ -171,9 +171,10 @@ struct disk_limits disk_table_limits(const struct disk_table *r, const struct ra
 			continue;
 		const struct free_space *b = &m->bytes;
 		/* The bytes that the member has yet to store pass through its log first. */
-		most[count] = b->written + beyond(b->spare, beyond(written, b->written));
+		most[count] =
+			b->written + beyond(b->left_with_reserve, beyond(written, b->written));
 		/* The reserve decides only among disks that have nothing else left. */
-		room[count] = b->left > 0 ? b->left + HELD_MAX : b->spare;
+		room[count] = b->left > 0 ? b->left + HELD_MAX : b->left_with_reserve;
 		known[count++] = m;
 	}
 	if (count == 0)
@@ -229,7 +230,7 @@ bool disk_table_majority_is_full(const struct disk_table *r, const struct raft_m
 void disk_space_encode(struct writer *w, struct free_space bytes)
 {
 	writer_u64(w, bytes.left);
-	writer_u64(w, bytes.spare);
+	writer_u64(w, bytes.left_with_reserve);
 	writer_u64(w, bytes.size);
 	writer_u64(w, bytes.compacted);
 	if (bytes.written > 0)
@@ -240,7 +241,7 @@ int disk_space_decode(struct span payload, struct free_space *out)
 {
 	struct reader r = reader_over(payload.data, payload.size);
 	struct free_space bytes = {.left = reader_u64(&r)};
-	bytes.spare = reader_u64(&r);
+	bytes.left_with_reserve = reader_u64(&r);
 	bytes.size = reader_u64(&r);
 	bytes.compacted = reader_u64(&r);
 	if (!reader_done(&r))
@@ -354,7 +355,7 @@ void disk_monitor_receive(struct disk_monitor *m, uint64_t id, struct free_space
 bool disk_monitor_reports_full(const struct disk_monitor *m, uint64_t id, int64_t now_ns)
 {
 	const struct disk_table_entry *report = report_of(&m->room, id, now_ns);
-	return report && report->bytes.spare == 0;
+	return report && report->bytes.left_with_reserve == 0;
 }
 
 /* Returns whether a member has lately reported room for new data. */
@@ -386,7 +387,9 @@ struct disk_limits disk_monitor_limits(const struct disk_monitor *m,
 	bool hears = now_ns - m->heard_ns <= CONTACT_NS && m->heard_ns - m->contact_ns > CONTACT_NS;
 	struct disk_limits limits =
 		disk_table_limits(&m->room, members, hears ? NULL : self, own->written, now_ns);
-	return limits.fullest.id ? limits : (struct disk_limits){*self, own->written + own->spare};
+	return limits.fullest.id
+		       ? limits
+		       : (struct disk_limits){*self, own->written + own->left_with_reserve};
 }
 
 static void publish_limits(struct disk_monitor *m, struct free_space own, int64_t now_ns)
@@ -395,12 +398,12 @@ static void publish_limits(struct disk_monitor *m, struct free_space own, int64_
 	const struct raft_members *members = peers_members(m->peers);
 	struct disk_limits limits = disk_monitor_limits(m, members, &self, now_ns);
 	atomic_store(&m->lacks_quorum,
-		     limits.fullest.bytes.spare == 0 &&
+		     limits.fullest.bytes.left_with_reserve == 0 &&
 			     !disk_table_majority_is_full(&m->room, members, now_ns));
 	atomic_store(&m->fullest_member, limits.fullest.id);
 	atomic_store(&m->fullest_size, limits.fullest.bytes.size);
 	atomic_store(&m->left, limits.fullest.bytes.left);
-	atomic_store(&m->spare, limits.fullest.bytes.spare);
+	atomic_store(&m->left_with_reserve, limits.fullest.bytes.left_with_reserve);
 	atomic_store(&m->written_max, limits.written_max);
 	atomic_store(&m->full_member, find_full_member(m, now_ns));
 }
@@ -431,7 +434,7 @@ static void pace_catching_up(struct disk_monitor *m, const struct disk_measureme
 static void judge_own_disk(struct disk_monitor *m, const struct disk_measurement *d,
 			   bool snapshot_failed)
 {
-	m->unfit_to_lead = disk_space_of(d).spare == 0 && atomic_load(&m->left) > 0;
+	m->unfit_to_lead = disk_space_of(d).left_with_reserve == 0 && atomic_load(&m->left) > 0;
 	m->full = disk_is_full(d);
 	bool left_out = m->full && m->unfit_to_lead;
 	if (left_out && d->no_segment)

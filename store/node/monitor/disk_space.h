@@ -42,7 +42,7 @@ struct free_space {
 	uint64_t left; /* How many more bytes of data the disk can take. */
 	/* How many more bytes the disk can take, including the usable part of the space that it
 	 * keeps in reserve. */
-	uint64_t spare;
+	uint64_t left_with_reserve;
 	uint64_t size; /* The size of the disk in bytes. */
 	/* The member has physically deleted the history below this revision. If the cluster's
 	 * compact revision is higher, the member will soon free more space. */
@@ -114,8 +114,9 @@ uint64_t disk_table_history_limit(const struct disk_table *r, const struct raft_
 bool disk_table_majority_is_full(const struct disk_table *r, const struct raft_members *members,
 				 int64_t now_ns);
 
-/* The payload of a PEER_DISK_SPACE frame is u64 left, spare, size and compacted, and then u64
- * written unless that is 0. A longer payload is a status report (PEER_REPORT in report.h). */
+/* The payload of a PEER_DISK_SPACE frame is u64 left, left_with_reserve, size and compacted, and
+ * then u64 written unless that is 0. A longer payload is a status report (PEER_REPORT in
+ * report.h). */
 void disk_space_encode(struct writer *w, struct free_space bytes);
 /* Decodes a member's message about its free disk space. Returns -EBADMSG if the payload is
  * malformed. */
@@ -165,7 +166,7 @@ struct disk_monitor {
 	atomic_uint_fast64_t left;           /* How much new data the fullest disk can take. */
 	/* How much new data the fullest disk can take if the space that it keeps in reserve is used
 	 * too. */
-	atomic_uint_fast64_t spare;
+	atomic_uint_fast64_t left_with_reserve;
 	atomic_uint_fast64_t live; /* The size of the live data at the last measurement. */
 	/* The limit for live data plus history, or 0 for no limit. */
 	atomic_uint_fast64_t capacity;

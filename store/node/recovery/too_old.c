@@ -34,7 +34,7 @@ static uint32_t format_of(const struct raft_entry *entry)
 bool too_old_to_send(const struct raft_entry *entry)
 {
 	uint32_t format = format_of(entry);
-	return format != 0 && format < MVCC_FORMAT_COURTESY;
+	return format != 0 && format < MVCC_FORMAT_6;
 }
 
 static int note_entry(void *ctx, const struct raft_entry *entry)
@@ -63,7 +63,7 @@ static const char *store_folder(const char *data)
 static uint32_t oldest_format(const char *dir)
 {
 	bool is_recent = datadir_has(dir, "data.mdb") && !datadir_has(dir, "lock.mdb");
-	return is_recent ? MVCC_FORMAT_COURTESY : MVCC_FORMAT_OLDEST;
+	return is_recent ? MVCC_FORMAT_6 : MVCC_FORMAT_OLDEST;
 }
 
 /* The store lags behind the log. So after a crash, only the log may show which version ran last. */

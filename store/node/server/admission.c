@@ -90,7 +90,7 @@ static void count_replacements(struct admission *a, const struct command *c, uin
 {
 	const uint32_t count = atomic_load(&a->replacements);
 
-	if (atomic_load(&a->disks->spare) >= REPLACEMENT_BYTES)
+	if (atomic_load(&a->disks->left_with_reserve) >= REPLACEMENT_BYTES)
 		atomic_store(&a->replacements, 0);
 	else if (c->uid == 0 && c->type == COMMAND_UNLINK && count < REPLACEMENTS_MAX)
 		atomic_store(&a->replacements, count + 1);
@@ -102,7 +102,7 @@ static void count_replacements(struct admission *a, const struct command *c, uin
 uint64_t admission_quota(const struct admission *a, uint32_t uid)
 {
 	uint64_t quota = a->config->quota;
-	uint64_t free = atomic_load(uid == 0 ? &a->disks->spare : &a->disks->left);
+	uint64_t free = atomic_load(uid == 0 ? &a->disks->left_with_reserve : &a->disks->left);
 	uint64_t most = atomic_load(&a->disks->live) + MAX(free, replacement_bytes(a, uid)) + 1;
 	return atomic_load(&a->disks->known) && (quota == 0 || most < quota) ? most : quota;
 }
@@ -118,7 +118,8 @@ static bool disks_have_space(const struct admission *a, uint64_t bytes, uint64_t
 	uint64_t in_flight =
 		atomic_load(&a->disks->admitted_before) + atomic_load(&a->disks->admitted) + staged;
 	uint64_t held = uid == 0 ? 0 : disk_reserve(a, uid) + MEMBERS * in_flight;
-	return !atomic_load(&a->disks->known) || bytes + held <= atomic_load(&a->disks->spare);
+	return !atomic_load(&a->disks->known) ||
+	       bytes + held <= atomic_load(&a->disks->left_with_reserve);
 }
 
 /* Adds a command's `bytes` of new content to the count of accepted writes, or returns -ENOSPC if a
@@ -129,7 +130,7 @@ static int admit_disk_space(struct admission *a, const struct command *c, uint64
 	 * ignore an error now, so only a user's save that really does not fit is refused. */
 	const bool fits =
 		c->type == COMMAND_WRITE && bytes <= REPLACEMENT_BYTES
-			? c->uid == 0 || bytes <= atomic_load(&a->disks->spare)
+			? c->uid == 0 || bytes <= atomic_load(&a->disks->left_with_reserve)
 			: disks_have_space(a, bytes, atomic_load(&a->disks->staged), c->uid);
 
 	if (bytes > 0 && !fits)
@@ -316,7 +317,8 @@ void quota_stamp_budget(struct admission *a, struct command *c, uint64_t disk_li
 	mvcc_stats(a->mvcc, &stats);
 	uint64_t kept = quota_kept(&stats), capacity = atomic_load(&a->disks->capacity);
 	c->space.quota = admission_quota(a, 0);
-	c->space.room = atomic_load(&a->disks->known) ? atomic_load(&a->disks->spare) : UINT64_MAX;
+	c->space.room = atomic_load(&a->disks->known) ? atomic_load(&a->disks->left_with_reserve)
+						      : UINT64_MAX;
 	c->checks.budget = (struct command_budget){
 		.live_max = command_may_revoke(c->type) ? 0 : quota_live_max(a, &stats, c->uid),
 		.shared = quota_shared(a, &stats, c->uid),
@@ -366,7 +368,8 @@ bool quota_awaits_compaction(struct admission *a, uint64_t bytes, uint32_t uid, 
 		return true;
 	/* The write also waits if only recent writes make it too large. Another member's next disk
 	 * report may show that it fits. */
-	if (bytes > on_disks && bytes + disk_reserve(a, uid) <= atomic_load(&a->disks->spare))
+	if (bytes > on_disks &&
+	    bytes + disk_reserve(a, uid) <= atomic_load(&a->disks->left_with_reserve))
 		return true;
 	bool fits =
 		quota_kept(&stats) + bytes <= capacity && bytes + capacity / WAIT_PART <= on_disks;

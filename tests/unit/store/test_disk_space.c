@@ -30,7 +30,7 @@ static void a_part_of_a_disk_is_held_back_for_the_log_and_for_deleting(void **st
 	d.buffered = 7 * MIB;
 	assert_int_equal(disk_space_of(&d).left, left);
 	/* Rewrites of files may use a part of the reserve, but not all of it. */
-	assert_in_range(disk_space_of(&d).spare - left, 2 * MIB, 6 * MIB);
+	assert_in_range(disk_space_of(&d).left_with_reserve - left, 2 * MIB, 6 * MIB);
 	d.free = d.reusable = 0;
 	assert_int_equal(disk_space_of(&d).left, 0);
 }
@@ -38,10 +38,10 @@ static void a_part_of_a_disk_is_held_back_for_the_log_and_for_deleting(void **st
 static void room_is_kept_for_deleting_every_key(void **state)
 {
 	struct disk_measurement d = {.size = 96 * MIB, .free = 60 * MIB};
-	uint64_t spare = disk_space_of(&d).spare;
+	uint64_t left_with_reserve = disk_space_of(&d).left_with_reserve;
 	(void)state;
 	d.deleting = 9 * MIB;
-	assert_int_equal(disk_space_of(&d).spare, spare - 9 * MIB);
+	assert_int_equal(disk_space_of(&d).left_with_reserve, left_with_reserve - 9 * MIB);
 }
 
 static void a_full_log_stops_writes_unless_it_is_about_to_be_trimmed(void **state)
@@ -49,9 +49,9 @@ static void a_full_log_stops_writes_unless_it_is_about_to_be_trimmed(void **stat
 	struct disk_measurement d = {
 		.size = 96 * MIB, .reusable = 40 * MIB, .log = 18 * MIB, .log_full = true};
 	(void)state;
-	assert_int_equal(disk_space_of(&d).spare, 0);
+	assert_int_equal(disk_space_of(&d).left_with_reserve, 0);
 	d.log = 21 * MIB;
-	assert_true(disk_space_of(&d).spare > 30 * MIB);
+	assert_true(disk_space_of(&d).left_with_reserve > 30 * MIB);
 }
 
 static void a_long_log_matters_only_on_a_disk_with_little_room(void **state)
@@ -106,8 +106,8 @@ static void the_majority_with_the_most_room_sets_the_limits(void **state)
 	assert_int_equal(fullest(&r, &five, SECOND), 3);
 	assert_int_equal(fullest(&r, &two, SECOND), 1);
 	/* With the third voter silent, the majority needs the fullest one. */
-	disk_table_record(&r, 1, (struct free_space){.spare = 9}, later);
-	disk_table_record(&r, 2, (struct free_space){.left = 1, .spare = 2}, later);
+	disk_table_record(&r, 1, (struct free_space){.left_with_reserve = 9}, later);
+	disk_table_record(&r, 2, (struct free_space){.left = 1, .left_with_reserve = 2}, later);
 	assert_int_equal(fullest(&r, &three, later), 1);
 	/* Of two full disks, the fullest is the one with less spare space. */
 	disk_table_record(&r, 2, (struct free_space){0}, later);
@@ -118,7 +118,8 @@ static void the_majority_with_the_most_room_sets_the_limits(void **state)
  * limits writes after such a report. */
 static uint64_t limiting_member(struct disk_monitor *m, int64_t now_ns)
 {
-	const struct disk_table_entry self = {1, {.left = 100 * MIB, .spare = 110 * MIB}, now_ns};
+	const struct disk_table_entry self = {
+		1, {.left = 100 * MIB, .left_with_reserve = 110 * MIB}, now_ns};
 	disk_table_record(&m->room, self.id, self.bytes, now_ns);
 	disk_monitor_receive(m, 3, (struct free_space){0}, now_ns);
 	return disk_monitor_limits(m, &three, &self, now_ns).fullest.id;
@@ -168,7 +169,7 @@ static void only_reports_prove_that_a_majority_is_full(void **state)
 	assert_false(disk_table_majority_is_full(&r, &three, SECOND));
 	disk_table_record(&r, 1, (struct free_space){.left = 1}, SECOND);
 	assert_false(disk_table_majority_is_full(&r, &three, SECOND));
-	disk_table_record(&r, 2, (struct free_space){.spare = 1}, SECOND);
+	disk_table_record(&r, 2, (struct free_space){.left_with_reserve = 1}, SECOND);
 	assert_true(disk_table_majority_is_full(&r, &three, SECOND));
 }
 
@@ -199,13 +200,16 @@ static void writes_that_a_member_has_not_seen_count_against_its_disk(void **stat
 {
 	struct disk_table r = {0};
 	(void)state;
-	disk_table_record(&r, 1, (struct free_space){.spare = 50, .written = 1000}, SECOND);
-	disk_table_record(&r, 2, (struct free_space){.spare = 80, .written = 900}, SECOND);
+	disk_table_record(&r, 1, (struct free_space){.left_with_reserve = 50, .written = 1000},
+			  SECOND);
+	disk_table_record(&r, 2, (struct free_space){.left_with_reserve = 80, .written = 900},
+			  SECOND);
 	assert_int_equal(disk_table_limits(&r, &three, NULL, 900, SECOND).written_max, 980);
 	/* Such writes count twice: for the log and for the store. */
 	assert_int_equal(disk_table_limits(&r, &three, NULL, 930, SECOND).written_max, 950);
 	/* A member that lags is no part of the majority. */
-	disk_table_record(&r, 3, (struct free_space){.spare = 40, .written = 1000}, SECOND);
+	disk_table_record(&r, 3, (struct free_space){.left_with_reserve = 40, .written = 1000},
+			  SECOND);
 	assert_int_equal(disk_table_limits(&r, &three, NULL, 1000, SECOND).written_max, 1040);
 }
 
@@ -238,7 +242,7 @@ static void a_frame_of_another_length_is_refused(void **state)
 	assert_int_equal(bytes.left, 7);
 	assert_int_equal(disk_space_decode((struct span){w.data, w.size}, &bytes), 0);
 	assert_int_equal(bytes.left, 12345);
-	assert_int_equal(bytes.spare, 23456);
+	assert_int_equal(bytes.left_with_reserve, 23456);
 	assert_int_equal(bytes.size, 34567);
 	assert_int_equal(bytes.compacted, 45678);
 	assert_int_equal(bytes.written, 56789);

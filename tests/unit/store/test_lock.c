@@ -633,7 +633,7 @@ static void an_expired_lease_keeps_its_locks_also_after_a_restart(void **state)
 	assert_int_equal(mvcc_format(x->w.m), MVCC_FORMAT_INODES);
 	assert_int_equal(expire(x, 1), EXPIRED);
 	restart(x);
-	assert_int_equal(mvcc_format(x->w.m), MVCC_FORMAT_COURTESY);
+	assert_int_equal(mvcc_format(x->w.m), MVCC_FORMAT_6);
 	assert_int_equal(get(x, posix(2, 1, true, 10, 19), 0), 0);
 	assert_true(holds(x, whole(1, true)));
 	assert_int_equal(fenced_write(x, 1), 0);

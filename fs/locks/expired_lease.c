@@ -1,17 +1,17 @@
-/* courtesy.c: revokes an expired lease of another mount. */
-#include "fs/locks/courtesy.h"
+/* expired_lease.c: revokes an expired lease of another mount. */
+#include "fs/locks/expired_lease.h"
 
 #include "fs/locks/lock_lease.h"
 #include "store/machine/state/lease.h"
 
 #include <errno.h>
 
-static void courtesy_ended(struct request *rq, int error)
+static void expired_lease_revoked(struct request *rq, int error)
 {
 	request_resume(rq, error == -ENOENT || error == -ESTALE ? 0 : error);
 }
 
-bool courtesy_end(struct request *rq, uint64_t lease, request_step *next)
+bool expired_lease_revoke(struct request *rq, uint64_t lease, request_step *next)
 {
 	uint64_t renewals = lease ? leases_expired(store_leases(rq->fs->store), lease) : 0;
 
@@ -21,6 +21,6 @@ bool courtesy_end(struct request *rq, uint64_t lease, request_step *next)
 	c.lease.id = lease;
 	c.lease.renewals = renewals;
 	request_push(rq, next);
-	request_submit(rq, &c, courtesy_ended);
+	request_submit(rq, &c, expired_lease_revoked);
 	return true;
 }

@@ -1,5 +1,5 @@
-/* courtesy.c: lets an expired lease keep its file locks until another lease needs them. Linux's
- * NFS server treats its silent clients like this, and calls them courtesy clients.
+/* expired_lease.c: lets an expired lease keep its file locks until another lease needs them.
+ * Linux's NFS server treats its silent clients like this, and calls them courtesy clients.
  *
  * An expired lease has no keys, no draft and no waiters, and it blocks no waiter. So any command
  * can end it: that makes no revision, needs no space, and grants no other lock. */
@@ -9,7 +9,7 @@
 #include <errno.h>
 #include <stdlib.h>
 
-bool courtesy_applies(struct plan *p, uint64_t lease)
+bool expired_lease_keeps_locks(struct plan *p, uint64_t lease)
 {
 	return leases_may_linger(p->leases, lease) && locks_uncontended(p->locks, lease) &&
 	       !draft_cache_has(p->drafts, lease);
@@ -23,7 +23,7 @@ static void add_if_expired(struct plan *p, const struct lock *want, uint64_t lea
 		lease_set_add(ended, lease);
 }
 
-int courtesy_check_lock(struct plan *p, const struct command *c, struct lease_set *ended)
+int expired_lease_check_lock(struct plan *p, const struct command *c, struct lease_set *ended)
 {
 	const struct lock *want = &c->locking.lock;
 	bool waits = c->locking.flags & LOCK_WAITS;
@@ -41,7 +41,7 @@ int courtesy_check_lock(struct plan *p, const struct command *c, struct lease_se
 	return verdict;
 }
 
-bool courtesy_find_lease_slot(struct plan *p)
+bool expired_lease_find_slot(struct plan *p)
 {
 	if (!leases_full(p->leases))
 		return true;
@@ -51,18 +51,18 @@ bool courtesy_find_lease_slot(struct plan *p)
 	return lease != 0;
 }
 
-bool courtesy_may_end_lease(struct plan *p, const struct command *c)
+bool expired_lease_may_be_revoked(struct plan *p, const struct command *c)
 {
 	struct lease_set ended = {0};
 	if (c->type == COMMAND_LEASE_GRANT)
 		return leases_full(p->leases) && leases_first_expired(p->leases) != 0;
-	bool ends = c->type == COMMAND_LOCK && courtesy_check_lock(p, c, &ended) >= 0 &&
+	bool ends = c->type == COMMAND_LOCK && expired_lease_check_lock(p, c, &ended) >= 0 &&
 		    ended.count > 0;
 	free(ended.ids);
 	return ends;
 }
 
-void plan_commit_courtesy(struct plan *p)
+void plan_commit_expired_leases(struct plan *p)
 {
 	for (uint32_t i = 0; i < p->ended.count; i++) {
 		leases_revoke(p->leases, p->m, p->ended.ids[i]);
