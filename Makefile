@@ -2,7 +2,8 @@
 #
 # For users:
 #   make                  builds build/tallyfs and build/tallyctl; V=1 shows the commands
-#   make demo             installs what it needs, builds quickly, and walks through three nodes
+#   make demo             installs what it needs, shows three nodes, and opens a shell on them
+#   make site             builds the manual as static pages with search, in build/site/
 #   make install          installs the programs: PREFIX=/usr/local DESTDIR=
 #   make deb              builds the Debian package, and checks it with lintian
 #   make static           builds build/static/tallyfs and tallyctl, for Linux 5.10 or later
@@ -79,7 +80,7 @@ PKG_LIBS   = $(eval PKG_LIBS := $(shell $(PKG_CONFIG) --libs $(PKGS)) $(ETCD_LIB
 DEBUG_INFO ?= -g
 CFLAGS  ?= $(DEBUG_INFO) $(OPT)
 # A new compiler has new warnings, which must not stop a user or a packager.
-USER_GOALS := all demo install deb static static-programs dist clean help \
+USER_GOALS := all demo site install deb static static-programs dist clean help \
 	$(BUILD)/tallyfs $(BUILD)/tallyctl
 export WERROR ?= $(if $(filter-out $(USER_GOALS),$(MAKECMDGOALS)),-Werror)
 ALL_CFLAGS = -std=c11 -D_GNU_SOURCE -DFUSE_USE_VERSION=314 -I. \
@@ -486,8 +487,14 @@ mutants:
 
 demo:
 	@$(DEPS) demo
-	@$(MAKE) $(QUICK_FLAGS) all
+	@echo "Building tallyfs, which takes a few minutes the first time."
+	@$(MAKE) $(QUICK_FLAGS) all $(if $V,,>/dev/null)
 	@BUILD="$(QUICK_BUILD)" tests/scripts/demo.sh
+
+.PHONY: site
+site:
+	@$(DEPS) site
+	@cmd/packaging/site/build.sh $(BUILD)
 
 # The sanitizers run all tests but those below, or what T or TESTS select. The simulator has its own
 # heap and threads, and the power cuts replace system calls in the daemon.
@@ -588,9 +595,9 @@ bench: deps $(if $(BENCH_BASELINE),,$(BUILD)/baseline/tallyfs)
 	@BUILD="$(BUILD)" tests/bench/run.sh $(BENCH_ONLY)
 
 # Side by side with Debian's etcd, GlusterFS and MooseFS, and with BASE=COMMIT of tallyfs.
-# It needs root.
+# It needs root. PARTS=files runs only the part that redraws the README's chart, docs/speed.svg.
 bench-peers:
-	@$(DEPS)
+	@$(DEPS) peers
 	@$(MAKE) --no-print-directory -j$$(nproc) all $(BUILD)/tests/bench/compare/wire \
 		$(BUILD)/tests/bench/peers/etcd_load $(BUILD)/tests/bench/peers/mount_load
 	@BUILD="$(BUILD)" tests/bench/peers/run.sh

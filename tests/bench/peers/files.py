@@ -2,6 +2,7 @@
 
 Each system has three machines, ROUND_TRIP_MS=1 apart. The work runs on the second one. The first
 one is tallyfs's leader, and drops off the network at the end. BENCH_SCALE scales the trees.
+A run at full scale also writes its times to speed.tsv, from which chart.sh draws docs/speed.svg.
 """
 import contextlib
 import itertools
@@ -9,13 +10,14 @@ import os
 import sys
 import time
 from concurrent.futures import ThreadPoolExecutor, wait
+from pathlib import Path
 from statistics import median
 
 from cluster import BUILD, run, wait_for
 from everyday import prepare_changes, prepare_walks
 from machines import WiredCluster
 from pairs import in_turns, timed, verdict
-from runner import run_parts, scaled
+from runner import SCALE, run_parts, scaled
 from scale import seconds_of
 from systems import Gluster, Moose, use_packages
 
@@ -121,6 +123,16 @@ def nginx_script(work):
             f"nginx -t -e stderr -c {work}/nginx.conf")
 
 
+def save_for_chart(systems, groups):
+    version = run(f"{BUILD}/tallyfs", "-V").split()[1]
+    lines = [f"Measured with tallyfs {version}: three machines per system, "
+             f"{ROUND_TRIP_MS:g} ms apart", "\t".join(["command", "group", *systems])]
+    for group, times in groups.items():
+        for name, seconds in times.items():
+            lines.append("\t".join([name, group, *(f"{1000 * seconds[s]:.0f}" for s in systems)]))
+    Path(__file__).with_name("speed.tsv").write_text("\n".join(lines) + "\n")
+
+
 def files(work):
     use_packages()
     walks = prepare_walks(work) | {"nginx -t": nginx_script(work)}
@@ -136,12 +148,14 @@ def files(work):
         row("", systems)
         row("---", ["---"] * len(systems))
         times = {name: compare(systems, name, script, WALKS) for name, script in walks.items()}
-        for name, script in prepare_changes(work).items():
-            compare(systems, name, script, 1)
+        changes = {name: compare(systems, name, script, 1)
+                   for name, script in prepare_changes(work).items()}
         for how in "overwrite", "rename", "create":
             row(f"{how}: stale reads of {SAVES}",
                 at_once(systems, lambda system: stale_reads(system, how)))
         outage(systems)
+    if SCALE == 1:
+        save_for_chart(systems, {"read": times, "write": changes})
     for name, seconds in times.items():
         verdict(f"{name}, leased: times as fast as the better peer",
                 min(seconds["GlusterFS"], seconds["MooseFS"]) / seconds["leased"], ">= 1")

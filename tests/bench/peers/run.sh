@@ -38,6 +38,7 @@ if [ "${1:-}" != inside ]; then
 	if wanted files; then
 		[ -e build-peers/complete ] || unpack_peers
 		PYTHONPATH=tests/bench/compare python3 -B tests/bench/peers/files.py
+		tests/bench/peers/chart.sh
 		[ "${PARTS:-}" != files ] || exit 0
 	fi
 	if [ -n "$base" ] && [ ! -x "build-$BASE/build/tallyfs" ]; then
