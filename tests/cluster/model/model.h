@@ -1,4 +1,4 @@
-/* model.h: judges the history of a round by the guarantees of the top-level README.md, and reports
+/* model.h: judges the history of a round by the guarantees of docs/semantics.md, and reports
  * to verdict.h.
  *
  * The model knows only what programs can know: their calls, the results, and the faults. A call
