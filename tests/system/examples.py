@@ -70,7 +70,7 @@ def nginx():
     all_members(f"[ $({status}) = 200 ]")
 
     follow()
-    all_members(f"{log} | tee /dev/stderr | grep -E 'all machines stop|lease revoke'")
+    all_members(f"{log} | tee /dev/stderr | grep -E 'paused on all machines|lease revoke'")
     broken, = (name for name in members if "error: 404" in n[name].run(log))
     for name in members.keys() - {broken}:
         n[name].run(f"{log} | grep 'the run on {broken} failed'")

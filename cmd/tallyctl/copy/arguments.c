@@ -101,8 +101,8 @@ static void point_to_local_diff(void)
 
 	copy_list_read(&all);
 	if (all.count > 0 && all.items[0].paths[0])
-		ctl_message("this is the cluster's last save; to see unpublished edits, name a "
-			    "copy: tallyctl diff %s",
+		ctl_message("showing the cluster's last change; to see the unpublished edits of a "
+			    "copy, run: tallyctl diff %s",
 			    all.items[0].paths[0]);
 	copy_list_free(&all);
 }
@@ -169,8 +169,8 @@ static int refuse_whole_publish(const char *directory, struct span path)
 	const struct span key = {o.name, o.name ? strlen(o.name) : 0};
 	const bool overlaps = o.name && (tree_has(key, path) || tree_has(path, key));
 	if (overlaps)
-		ctl_message("that would delete the variants and newer files of %s; to send the "
-			    "edits of this copy, run: tallyctl publish %s",
+		ctl_message("publishing the whole directory would delete the variants and newer "
+			    "files of %s; to send the edits of this copy, run: tallyctl publish %s",
 			    o.name, real);
 	copy_options_free(&o);
 	return overlaps ? CTL_REFUSED : CTL_DONE;
@@ -217,7 +217,8 @@ int ctl_publish_begin(struct ctl *ctl)
 		ctl_message("--exclude needs DIR and PATH; for a copy, publish only the paths that "
 			    "you want, or run: tallyctl adopt PATH --exclude NAME");
 	else if (o->override.has_uid || o->override.has_gid || o->override.clauses_count > 0)
-		ctl_message("--chown and --chmod need DIR and PATH; in a copy, change the files");
+		ctl_message("--chown and --chmod need DIR and PATH; for a copy, run chown or chmod "
+			    "on the local files, and publish them");
 	else
 		return recover_first(ctl);
 	return CTL_USAGE;
@@ -235,7 +236,7 @@ int ctl_publish(struct ctl *ctl)
 	if (status == CTL_DONE)
 		status = refuse_whole_publish(ctl->args[0], path);
 	if (status == CTL_DONE && ctl->options->force) {
-		ctl_message("--force is only for a copy, which takes no PATH");
+		ctl_message("--force is only for a copy; to publish one, give only its local path");
 		status = CTL_USAGE;
 	}
 	return status == CTL_DONE ? publish_directory(ctl, path) : status;

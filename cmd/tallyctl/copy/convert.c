@@ -93,7 +93,7 @@ static void decode_numbers(struct reader *r, struct conversion *v)
 	if (uid != COPY_UNKNOWN_ID || gid != COPY_UNKNOWN_ID)
 		o->warning =
 			"--chown could not be converted; the files keep their owners, and a new "
-			"file gets its owner on the publishing machine, or else its directory's";
+			"file gets the owner that it was published with, or else its directory's";
 	v->copy.origin = reader_u64(r);
 	v->copy.installs = reader_u64(r);
 }

@@ -407,8 +407,8 @@ static void install_each(struct install *in, enum order order,
 			continue;
 		error_set(in->why, "%s: %s", f->path,
 			  error == -EBADMSG     ? "its content in the state directory is damaged"
-			  : error == -ESTALE    ? "it was edited meanwhile"
-			  : error == -ECANCELED ? "its temporary file was removed meanwhile"
+			  : error == -ESTALE    ? "it was edited during the update"
+			  : error == -ECANCELED ? "its temporary file was removed during the update"
 						: strerror(-error));
 		in->error = error;
 	}

@@ -87,7 +87,8 @@ static bool unit_has_survived(const char *unit, const char *invocation, struct e
 	if ((strcmp(state, "active") == 0 || strcmp(state, "reloading") == 0) &&
 	    strcmp(now, invocation) == 0)
 		return true;
-	return error_fail(why, false, "%s did not survive its reload: see journalctl -u %s", unit,
+	return error_fail(why, false,
+			  "%s stopped or restarted after its reload: see journalctl -u %s", unit,
 			  unit);
 }
 
@@ -113,7 +114,7 @@ bool copy_load(const struct copy_runner *r, const struct writer *units, struct e
 		return loaded;
 	ctl_pause(UNIT_SETTLE_MS);
 	if (ctl_interrupted())
-		return error_fail(why, false, "a signal has interrupted the reload");
+		return error_fail(why, false, "the reload was interrupted by a signal");
 	for (size_t i = 0; i < count && loaded; i++)
 		loaded = unit_has_survived(names[i], invocations[i], why);
 	return loaded;

@@ -95,7 +95,8 @@ static int local_get(struct copy_file *f, struct writer *content)
 static int local_fail(const char *path, int error, struct error *why)
 {
 	return error_fail(why, error, "%.300s: %s", path,
-			  error == -ESTALE ? "it changed while it was read" : strerror(-error));
+			  error == -ESTALE ? "it changed while it was being read"
+					   : strerror(-error));
 }
 
 int copy_local_look(struct copy_files *files, struct error *why)

@@ -199,7 +199,7 @@ static const char *store_value(struct copy_options *o, const struct option_key *
 	while (count < k->count_max && texts[count])
 		count++;
 	if (count == k->count_max)
-		return "this key is given too often";
+		return "this key appears too many times";
 	texts[count] = *value ? value : NULL;
 	return NULL;
 }

@@ -57,14 +57,14 @@ pass_end(struct pass *p, enum copy_outcome outcome, const char *format, ...)
 static bool pass_stored(struct pass *p, int error)
 {
 	if (error == -ESTALE)
-		return pass_end(p, COPY_CONFLICT, "a local file was edited meanwhile");
+		return pass_end(p, COPY_CONFLICT, "a local file was edited during the update");
 	return !error || pass_end(p, COPY_FAILED, "%s: %s", p->copy->directory, strerror(-error));
 }
 
 static bool pass_save(struct pass *p)
 {
 	return copy_save(p->copy) == CTL_DONE ||
-	       pass_end(p, COPY_FAILED, "%s can't be written", p->copy->directory);
+	       pass_end(p, COPY_FAILED, "cannot write to %s", p->copy->directory);
 }
 
 static bool pass_command_failed(struct pass *p, const struct error *why)
@@ -131,7 +131,7 @@ static int roll_back(const struct ctl_options *o, struct copy *c, bool *ran, boo
 	if (*ran && !*loaded && ctl_interrupted())
 		return CTL_REFUSED;
 	if (*ran && !*loaded)
-		ctl_message("with the previous files too, %s", why.text);
+		ctl_message("even with the previous files, %s", why.text);
 	if (c->good.count > 0)
 		copy_files_assign(&c->base, &c->good);
 	int status = copy_save(c);
@@ -225,14 +225,14 @@ static bool pass_check_top(struct pass *p, const char *top)
 		o, copy_source_key(o, &p->source, &(struct copy_file){.path = (char *)top}, key),
 		shared);
 	if (!want)
-		return pass_end(p, COPY_REFUSED, "%s is missing, so %s stays as it is", shared,
+		return pass_end(p, COPY_REFUSED, "%s is missing, so %s was left unchanged", shared,
 				top);
 	if (S_ISLNK(want->mode) || (have && S_ISLNK(have->mode)))
-		return pass_end(p, COPY_REFUSED, "%s is a link: adopt the path that it leads to",
+		return pass_end(p, COPY_REFUSED, "%s is a link: adopt its target instead",
 				S_ISLNK(want->mode) ? shared : top);
 	if (have && (have->mode & S_IFMT) != (want->mode & S_IFMT))
-		return pass_end(p, COPY_REFUSED, "%s and %s must be two files or two directories",
-				shared, top);
+		return pass_end(p, COPY_REFUSED,
+				"%s and %s must both be files or both be directories", shared, top);
 	const int dir = copy_local_parent(top, &(const char *){NULL});
 	if (dir < 0)
 		return pass_end(p, COPY_REFUSED,
@@ -269,7 +269,7 @@ static void pass_tell_conflicts(const struct pass *p)
 	if (copy_local_is_locked(&p->plan.conflicts.items[0]))
 		why = "another program has locked it, and the cluster has changed it";
 	else if (c->origin != p->source.origin)
-		why = c->origin ? "differs, and the cluster was restored or this node renamed"
+		why = c->origin ? "differs, and the cluster was restored or this node was renamed"
 				: "differs from the shared file";
 	for (size_t i = 0; i < p->plan.conflicts.count; i++) {
 		const char *path = p->plan.conflicts.items[i].path;
@@ -296,7 +296,7 @@ static bool pass_hold(struct pass *p)
 	if (!p->source.mirror)
 		ctl_message("to send yours to all machines: tallyctl publish %s --force", top);
 	if (strcmp(top, first->path) != 0)
-		ctl_message("to leave a name out: tallyctl adopt %s --exclude NAME", top);
+		ctl_message("to exclude a file: tallyctl adopt %s --exclude NAME", top);
 	return false;
 }
 
@@ -315,7 +315,8 @@ static bool pass_judge(struct pass *p)
 	    copy_is_rejected(c, &p->source.files, rejection, sizeof(rejection))) {
 		pass_end(p, COPY_FAILED, "%s", rejection);
 		if (!r->quiet)
-			ctl_message("that was in an earlier pass; to try again: tallyctl pull %s",
+			ctl_message("this failure is from an earlier attempt; to try again: "
+				    "tallyctl pull %s",
 				    c->options.paths[0]);
 		return false;
 	}
@@ -328,8 +329,8 @@ static bool pass_judge(struct pass *p)
 	r->outcome = COPY_DRIFT;
 	const bool built = c->self_edits >= COPY_SELF_EDITS_MAX;
 	snprintf(r->message, sizeof(r->message), "%.250s%s unpublished edits%s%.100s",
-		 edits->items[0].path, edits->count > 1 ? " and more have" : " has",
-		 built ? ", which the copy's own commands seem to make: exclude such files"
+		 edits->items[0].path, edits->count > 1 ? " and others have" : " has",
+		 built ? ", probably made by the copy's own commands: exclude generated files"
 		       : "; see tallyctl diff ",
 		 built ? "" : c->options.paths[0]);
 	if (!r->quiet)
@@ -364,7 +365,9 @@ static bool pass_gather(struct pass *p)
 			continue;
 		if (changes && have->size > PROTOCOL_VALUE_MAX)
 			return pass_end(p, COPY_CONFLICT,
-					"%s is too large to be kept: move it away", have->path);
+					"%s is too large to back up before it is replaced: move it "
+					"elsewhere",
+					have->path);
 		if ((changes || same) && !pass_stored(p, copy_content_put_local(c, have)))
 			return false;
 		if (!same && want && copy_has_content(want->mode) && !p->result->only_revert &&
@@ -386,7 +389,8 @@ static bool pass_look_again(struct pass *p)
 	for (size_t i = 0; i < now.count && same; i++) {
 		const struct copy_file *f = &now.items[i];
 		if (!copy_file_same(f, copy_files_find(&p->plan.have, f->path)))
-			same = pass_end(p, COPY_CONFLICT, "%s was edited meanwhile", f->path);
+			same = pass_end(p, COPY_CONFLICT, "%s was edited during the update",
+					f->path);
 	}
 	copy_files_free(&now);
 	return same;
@@ -542,7 +546,8 @@ static void pass_run(struct pass *p)
 	p->runner = (struct copy_runner){p->ctl->options, o, o->max_time_ns};
 	p->result->has_news = true;
 	if (copy_recover(p->ctl->options, p->copy) != CTL_DONE)
-		pass_end(p, COPY_FAILED, "the rollback in %s can't be finished: is a disk full?",
+		pass_end(p, COPY_FAILED,
+			 "the rollback in %s can't be finished: check for a full disk",
 			 o->paths[0]);
 	else if (pass_plan(p) && pass_judge(p))
 		pass_act(p);

@@ -168,11 +168,10 @@ static int check_opened_directory(const struct planner *n, const struct copy_fil
 		const char *path = all.items[i].path;
 		if (!copy_files_find(&n->source->files, path) &&
 		    !copy_files_find(&n->plan->changes, path))
-			error = error_fail(
-				why, -EPERM,
-				"%.200s holds files that are not shared, and a user could have put "
-				"it there: set its owner and mode by hand",
-				want->path);
+			error = error_fail(why, -EPERM,
+					   "%.200s contains unshared files, and another user could "
+					   "have moved it there: set its owner and mode by hand",
+					   want->path);
 	}
 	copy_files_free(&all);
 	return error;

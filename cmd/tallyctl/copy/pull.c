@@ -136,7 +136,7 @@ static void follow_publish(struct follower *f, struct copy *c, struct copy_pass 
 	if (status == CTL_REFUSED && look->outcome == COPY_DRIFT)
 		snprintf(look->message, sizeof(look->message), "not published: %.490s",
 			 request.message[0] ? request.message
-					    : "the node has refused it; see the service's journal");
+					    : "the node refused it; see the service's journal");
 	if (status == CTL_DONE && request.count > 0)
 		look->outcome = COPY_PENDING;
 	/* After an outage, the next look tries again. */
@@ -286,7 +286,7 @@ static void follow_poll(struct change_loop *l)
 	f->options = now;
 	l->rolls = now.rolling;
 	if (strcmp(now.name, f->first.name) != 0 || strcmp(now.node, f->first.node) != 0) {
-		ctl_message("the copy has another name or node now, so this process must restart");
+		ctl_message("the copy's name or node has changed, so this process must restart");
 		l->status = CTL_REFUSED;
 	} else if (l->unanswered && now.edits == EDITS_REVERT) {
 		follow_revert_in_outage(f);

@@ -62,8 +62,8 @@ static int send_check_top(const struct sending *s, const char *top)
 		return send_refuse(s, "%s is %s", top,
 				   here ? "a link or a special file" : "missing");
 	if (there && S_ISDIR(here->mode) != S_ISDIR(there->mode))
-		return send_refuse(s, "%s and its shared file must be two files or two directories",
-				   top);
+		return send_refuse(
+			s, "%s and its shared file must both be files or both be directories", top);
 	return CTL_DONE;
 }
 
@@ -71,7 +71,8 @@ static int send_check_top(const struct sending *s, const char *top)
 static int send_check_origin(const struct sending *s)
 {
 	const char *missing = copy_source_missing(s->options, &s->source);
-	const char *top = s->options->paths[0], *why = "the cluster lacks a path of the copy";
+	const char *top = s->options->paths[0],
+		   *why = "one of the copy's paths is missing in the cluster";
 
 	if (s->source.mirror)
 		return send_refuse(s, "a mirror can't write: %s",
@@ -84,7 +85,7 @@ static int send_check_origin(const struct sending *s)
 	    (s->ctl->options->force && !s->request->below))
 		return CTL_DONE;
 	if (!missing)
-		why = s->copy->origin ? "the cluster was restored, or this node renamed"
+		why = s->copy->origin ? "the cluster was restored, or this node was renamed"
 				      : "the copy has never been in sync";
 	return send_refuse(s,
 			   "%s; to send all local files that differ: tallyctl publish %s --force",
@@ -167,8 +168,8 @@ static void send_list(const struct sending *s)
 		const struct copy_file *there = copy_files_find(&s->source.files, edit->path);
 		copy_diff_name(there, edit, s->request->list);
 		if (send_is_single_file(s) && copy_file_aspects(there, edit) & ASPECT_OWNER)
-			ctl_message("warning: a copy of one file shares no owner, so run chown on "
-				    "the other machines too");
+			ctl_message("warning: the owner of a single-file copy is not shared, so "
+				    "run chown on the other machines too");
 	}
 	fflush(stdout);
 }
@@ -201,7 +202,7 @@ static int send_keep_contents(const struct sending *s, const struct copy_files *
 		const int error = copy_content_put_local(s->copy, &files->items[i]);
 		if (error == -ESTALE || error == -EFBIG)
 			return send_refuse(s, "%s: %s", files->items[i].path,
-					   error == -ESTALE ? "it changed while it was read"
+					   error == -ESTALE ? "it changed while it was being read"
 							    : strerror(-error));
 		if (error)
 			return send_refuse(s, "%s: %s", s->copy->directory, strerror(-error));
@@ -237,7 +238,8 @@ static int send_until_committed(struct sending *s)
 		    (status = send_check_conflicts(s)) != CTL_DONE)
 			return status;
 	}
-	return send_refuse(s, "the shared files keep changing; `tallyctl log` shows the writer");
+	return send_refuse(
+		s, "the shared files keep changing; `tallyctl log` shows who is writing them");
 }
 
 static int send_record(struct sending *s)

@@ -184,7 +184,7 @@ int send_check_edits(const struct sending *s)
 	if (status == CTL_DONE)
 		status = send_check(
 			s, needs_its_acl, "its mode would allow more than its ACL does",
-			"ACLs are not shared, so narrow the mode, or use adopt --exclude");
+			"ACLs are not shared, so restrict the mode, or use adopt --exclude");
 	if (status == CTL_DONE)
 		status =
 			send_check(s, is_new_secret, "a new private file",
@@ -195,7 +195,7 @@ int send_check_edits(const struct sending *s)
 				    "publish the directory too, or run chmod o= on the file");
 	if (status == CTL_DONE)
 		status = send_check(s, takes_over_secret,
-				    "its new owner or mode could give a user someone's secret",
+				    "its new owner or mode could expose a secret to another user",
 				    "check it with `diff`, and run `publish` yourself");
 	return status == CTL_DONE ? check_hidden_tops(s) : status;
 }
@@ -224,9 +224,9 @@ int send_check_conflicts(const struct sending *s)
 
 	if (status != CTL_DONE || s->ctl->options->force)
 		return status;
-	return send_check(
-		s, conflicts, "conflict: changed here and in the cluster",
-		"with `publish --force` your edits win, and with `pull --force` the cluster");
+	return send_check(s, conflicts, "conflict: changed here and in the cluster",
+			  "use `publish --force` to send your version, or `pull --force` to take "
+			  "the cluster's");
 }
 
 static size_t count_files(const struct copy_files *l, const char *top)

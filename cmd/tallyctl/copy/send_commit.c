@@ -63,7 +63,8 @@ static int keep_others(const struct sending *s, const struct listing *shared,
 		else if (!orphan)
 			tree_entry_encode(&wanted->bytes, e);
 	}
-	return send_refuse_files(s, &in_the_way, "conflict: your edits leave no place for it",
+	return send_refuse_files(s, &in_the_way,
+				 "conflict: your edits delete its directory or change its type",
 				 "delete it in the mount first");
 }
 
@@ -228,7 +229,7 @@ static void warn_if_missed(const struct sending *s, struct span key)
 	char shown[COPY_KEY_BYTES];
 
 	if (edit && !edit->variant && !edit_replaces(s, edit, key))
-		ctl_message("warning: your edit does not reach the variant %s",
+		ctl_message("warning: your edit does not change the variant %s",
 			    copy_shown_key(s->options, key, shown));
 }
 

@@ -100,7 +100,7 @@ static void source_check_above(const struct copy_options *o, struct copy_source 
 
 	if (e->mode & S_ISVTX ? !owner_trusted(e->uid) : others_can_write(e))
 		source_refuse_unsafe(o, s, e->key,
-				     "not only root can write this directory above the shared "
+				     "users other than root can write to this parent of the shared "
 				     "files: change its owner or mode");
 	if (!top || !(top->mode & S_IRWXO) || e->mode & S_IXOTH)
 		return;
@@ -125,7 +125,7 @@ static int source_check_parent(struct ctl *ctl, const struct copy_options *o, st
 	if (status == CTL_DONE && (page.size > 0 || s->files.count > 0)) {
 		tree_entry_decode(&page, &e);
 		if (page.failed || e.key.size != key.size || e.source != TREE_DIGESTS)
-			source_refuse_unsafe(o, s, key, "the node has not listed this directory");
+			source_refuse_unsafe(o, s, key, "the node did not list this directory");
 		else
 			for (const char *const *top = o->paths; *top; top++)
 				source_check_above(o, s, &e, copy_files_find(&s->files, *top));
@@ -197,7 +197,8 @@ static void source_find_owner(const struct copy_options *o, struct copy_source *
 	if (!unknown)
 		return;
 	snprintf(why, sizeof(why),
-		 "its owner is %.100s, and this machine lacks that user or group: create it",
+		 "its owner is %.100s, but that user or group does not exist on this machine: "
+		 "create it",
 		 unknown);
 	source_refuse(o, s, key, why);
 }
@@ -210,14 +211,15 @@ static void source_add(const struct copy_options *o, struct copy_source *s,
 	const char *node;
 
 	if (!command_key_valid(e->key)) {
-		source_refuse_unsafe(o, s, span_of(o->name), "the node has listed an invalid name");
+		source_refuse_unsafe(o, s, span_of(o->name), "the node listed an invalid name");
 		return;
 	}
 	if ((!S_ISDIR(e->mode) && !copy_has_content(e->mode)) ||
 	    !copy_path_of_key(o, e->key, path, &node) || copy_excludes(o, path))
 		return;
 	if (others_can_write(e))
-		source_refuse(o, s, e->key, "not only root can write it: change its owner or mode");
+		source_refuse(o, s, e->key,
+			      "users other than root can write to it: change its owner or mode");
 	if (node && S_ISDIR(e->mode))
 		source_refuse(o, s, e->key,
 			      "a directory can't be a variant: make variants of its files");
@@ -253,7 +255,7 @@ static void source_select(const struct copy_options *o, struct copy_source *s,
 		if (copy_file_is_directory(f))
 			source_refuse(
 				o, s, copy_source_key(o, s, f, key),
-				"a directory can have no variant: make variants of its files");
+				"a directory can't have a variant: make variants of its files");
 	}
 	copy_files_update(&s->files, &variants);
 	copy_files_free(&variants);
@@ -296,11 +298,12 @@ int copy_source_fetch(struct ctl *ctl, const struct copy_options *o, uint64_t re
 					       S_ISDIR(out->listing.items[0].entry.mode));
 	const struct span variant = span_of(copy_key(o, o->paths[0], out->node, key));
 	if (out->mirror && !mirror_has(paths, directory ? whole : parent))
-		source_refuse_unsafe(o, out, whole,
-				     directory
-					     ? "this mirror has only a part of it: see its --only"
-					     : "it is missing, or this mirror lacks its directory, "
-					       "which holds the variants: see its --only");
+		source_refuse_unsafe(
+			o, out, whole,
+			directory ? "this mirror has only a part of it: check the mirror's --only "
+				    "paths"
+				  : "it is missing, or this mirror lacks its directory, which "
+				    "holds the variants: check the mirror's --only paths");
 	else if (!directory && command_key_valid(variant))
 		status = listing_fetch(ctl, variant, out->revision, 0, &beside);
 	if (status == CTL_DONE && (status = source_read_owners(ctl, o, out)) == CTL_DONE)

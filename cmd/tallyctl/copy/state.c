@@ -229,7 +229,7 @@ int copy_lock_directory(struct copy *c)
 		if (ctl_interrupted() || clock_mono_ns() > end_ns)
 			return -EBUSY;
 		if (polls == LOCK_QUIET_POLLS)
-			ctl_message("waiting for another process that works on this copy");
+			ctl_message("waiting for another process that is working on this copy");
 		ctl_pause(LOCK_POLL_MS);
 	}
 	return error;
@@ -254,7 +254,7 @@ static bool find_directory(const char *id, struct copy *c)
 
 	*c = (struct copy){.fd = -1};
 	if (sodium_init() < 0)
-		abort_because("libsodium cannot start");
+		abort_because("cannot initialize libsodium");
 	int error =
 		mkdir(copy_state_root(), 0700) < 0 ? -errno : dir_sync_parent(copy_state_root());
 	if ((error && error != -EEXIST) || (error = realpath(copy_state_root(), root) ? 0 : -errno))

@@ -187,8 +187,8 @@ bool copy_view_test(const struct copy *c, const struct copy_files *changes, bool
 	alloc_check(pthread_create(&thread, NULL, view_run, &v) == 0);
 	pthread_join(thread, NULL);
 	if (v.why.text[0])
-		ctl_message("warning: %s has no private view (%s), so the test runs only after the "
-			    "install",
+		ctl_message("warning: %s can't be tested in a private mount namespace (%s), so the "
+			    "test runs only after the install",
 			    c->options.paths[0], v.why.text);
 	return v.passed;
 }

@@ -9,7 +9,7 @@ static void check_names(struct findings *f, const struct copy_options *a,
 {
 	if (a->problem[0] || b->problem[0] || !copy_paths_overlap(a->name, b->name))
 		return;
-	findings_add(f, FINDING_FAULT, "copies", "%s and %s share the files of the name %s",
+	findings_add(f, FINDING_FAULT, "copies", "%s and %s overlap in the shared directory %s",
 		     a->paths[0], b->paths[0], a->name);
 	findings_remedy(f, "run `tallyctl unadopt PATH` on one, remove the other's files from it, "
 			   "and adopt it again");

@@ -37,10 +37,10 @@ static void report_watcher(struct findings *f, struct watcher_walk *at)
 	findings_add(f, outcome == WATCHER_DRIFT ? FINDING_WARNING : FINDING_FAULT, "reloads", "%s",
 		     watchers_describe(at));
 	if (outcome == WATCHER_FAILED)
-		findings_remedy(f,
-				"correct the files, or take the change back with `tallyctl undo`");
+		findings_remedy(f, "correct the files, or revert the change with `tallyctl undo`");
 	else if (outcome == WATCHER_STOPPED)
-		findings_remedy(f, "on that machine, start the on-change or the copy's service");
+		findings_remedy(f, "on that machine, start the service of the copy or of the "
+				   "on-change command");
 	else
 		findings_remedy(
 			f,
@@ -60,7 +60,7 @@ void check_watchers(struct findings *f, struct ctl *ctl)
 		if (named[at.watcher.outcome]++ < WATCHERS_NAMED_MAX)
 			report_watcher(f, &at);
 	if (watchers_next(&(struct watcher_walk){.census = &c}))
-		findings_pass(f, "reloads", "no copy or on-change reports a problem");
+		findings_pass(f, "reloads", "no copy or on-change command reports a problem");
 	census_done(&c);
 	client_call_done(&call);
 }

@@ -19,8 +19,8 @@ static int check_label(const char *label)
 {
 	if (label_valid(label))
 		return CTL_DONE;
-	ctl_message("\"%.200s\" is not a label: give a word of letters, digits, '.', '_' and '-', "
-		    "such as web, or up to %u with slashes between them",
+	ctl_message("\"%.200s\" is not a label: use letters, digits, '.', '_' and '-', in up to %u "
+		    "parts separated by slashes, such as web or web/eu",
 		    label, LABEL_DEPTH_MAX);
 	return CTL_USAGE;
 }
@@ -38,7 +38,8 @@ static void note_missing_paths(struct ctl *ctl)
 
 		if (client_call(ctl->client, &call, &r) == 0 && call.response.kvs_count == 0 &&
 		    (call.response.error == 0 || call.response.error == -ENOENT))
-			ctl_message("note: %s does not exist yet; the mirrors get it once it does",
+			ctl_message("note: %s does not exist yet; the mirrors will receive it when "
+				    "it is created",
 				    path);
 		client_call_done(&call);
 	}

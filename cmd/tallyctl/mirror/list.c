@@ -100,10 +100,9 @@ int ctl_mirror_list(struct ctl *ctl)
 	fflush(stdout);
 	for (unsigned i = 0; i < c.members_count; i++)
 		if (!c.members[i].answered)
-			ctl_message(
-				"the member %s does not answer: the mirrors that it feeds may be "
-				"missing",
-				c.members[i].name);
+			ctl_message("the member %s does not answer, so its mirrors may be missing "
+				    "from this list",
+				    c.members[i].name);
 	census_done(&c);
 	client_call_done(&call);
 	return status;

@@ -38,7 +38,7 @@ static int await_new_mount(struct ctl *ctl, struct sighting *now)
 		    (is_copying(now) && strcmp(now->health, before.health) != 0))
 			moved_ns = clock_mono_ns();
 	}
-	ctl_message("the mirror has got no new copy from an upstream; its health is: %s",
+	ctl_message("the mirror received no new data from an upstream; its health is: %s",
 		    now->health);
 	return CTL_NO_ANSWER;
 }
@@ -49,7 +49,7 @@ static int await_following(struct ctl *ctl, struct sighting *now)
 {
 	if (sighting_await_following(ctl, NULL, now))
 		return CTL_DONE;
-	ctl_message("the new copy may be out of date (%s); if the upstream is a mirror, reset that "
+	ctl_message("the new data may be out of date (%s); if the upstream is a mirror, reset that "
 		    "one first, and then this one again",
 		    now->health);
 	return CTL_NO_ANSWER;
@@ -85,9 +85,8 @@ int ctl_mirror_reset(struct ctl *ctl)
 {
 	struct sighting now = {0};
 
-	if (question_ask(ctl,
-			 "This mirror drops its files and history, and copies its upstream's.\n"
-			 "Reset it?") != CTL_DONE)
+	if (question_ask(ctl, "This discards the mirror's files and history, and downloads them "
+			      "again.\nReset it?") != CTL_DONE)
 		return CTL_REFUSED;
 	const int status = mirror_reset_and_wait(ctl, &now);
 

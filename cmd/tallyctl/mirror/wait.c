@@ -78,7 +78,7 @@ static void wait_print(const struct census *c, uint64_t revision, json_t *result
 	for (const struct census_member *m = c->members; m < c->members + c->members_count; m++) {
 		if (m->answered)
 			continue;
-		ctl_message("the member %s does not answer: the mirrors that it feeds are unknown",
+		ctl_message("the member %s does not answer, so the state of its mirrors is unknown",
 			    m->name);
 		json_array_append_new(unanswered, ctl_json_string_or_null(m->name));
 	}

@@ -61,7 +61,7 @@ void change_loop_request(struct change_loop *l)
  */
 static void loop_skip_to(struct change_loop *l, uint64_t next, const char *why)
 {
-	loop_say(l, "%s; that counts as a change", why);
+	loop_say(l, "%s; treating that as a change", why);
 	l->next = next;
 	writer_clear(&l->sub);
 	/* A restore can take revisions back. */
@@ -148,7 +148,7 @@ static void loop_check_reads(struct change_loop *l, const struct response *statu
 	const uint64_t count = strtoull(text, NULL, 10);
 	if (l->next != 0 && !l->changed &&
 	    count > (status->mount_id == l->mount ? l->failed_reads : 0)) {
-		loop_say(l, "the mount has failed reads; that counts as a change");
+		loop_say(l, "some reads of the mount have failed; treating that as a change");
 		change_loop_request(l);
 	}
 	l->failed_reads = count;
@@ -172,8 +172,8 @@ bool change_loop_check_node(struct change_loop *l)
 	if (!loop_call(l, &(struct rpc_request){.type = REQUEST_STATUS, .wants_mount_id = 1}))
 		return false;
 	if (l->rolls && ctl_status_is_mirror(answer->text)) {
-		loop_say(l, "this machine is a mirror, so it can't take turns: leave "
-			    "out --rolling, or run this on a member");
+		loop_say(l, "this machine is a mirror, so it can't take turns: omit --rolling, or "
+			    "run this on a member");
 		l->status = CTL_REFUSED;
 		return false;
 	}
@@ -208,7 +208,7 @@ static bool loop_is_quiet(struct change_loop *l, bool checks_node)
 	uint64_t newest = l->call.response.revision;
 	l->quorum_check_ns = clock_mono_ns() + QUORUM_CHECK_TIMEOUTS * l->ctl->options->timeout_ns;
 	if (l->unanswered) {
-		loop_say(l, "the cluster answers again");
+		loop_say(l, "the cluster is reachable again");
 		l->unanswered = false;
 		/*
 		 * Restart the quiet period before the next run, because writers that the outage has
@@ -242,7 +242,9 @@ void change_loop_end_run(struct change_loop *l, bool succeeded)
 	if (succeeded)
 		rolling_lift_stop(&l->rolling);
 	else
-		loop_say(l, "revision %" PRIu64 ": all machines stop until the next change",
+		loop_say(l,
+			 "revision %" PRIu64
+			 ": the rollout is paused on all machines until the next change",
 			 l->changed);
 }
 
@@ -459,7 +461,8 @@ int change_loop_run(struct change_loop *l, const char *shown)
 		if (l->handler->poll)
 			l->handler->poll(l);
 		if (l->once && loop_continues(l) && clock_mono_ns() > limit_ns) {
-			loop_say(l, "this machine has got no turn: see tallyctl status");
+			loop_say(l, "timed out waiting for this machine's turn in the rollout: see "
+				    "tallyctl status");
 			l->status = CTL_NO_ANSWER;
 		}
 	}

@@ -33,7 +33,7 @@ static int local_refuse(const struct local_tree *tree, struct span key, const ch
 static int local_status(const struct local_tree *tree, struct span key, int result)
 {
 	if (result == -ESTALE)
-		return local_refuse(tree, key, "it changed while it was read");
+		return local_refuse(tree, key, "it changed while it was being read");
 	if (result == -ENAMETOOLONG)
 		return local_refuse(tree, key, "a path in it would be longer than 4095 bytes");
 	return result < 0 ? local_refuse(tree, key, strerror(-result)) : result;
@@ -107,7 +107,7 @@ int listing_scan(const struct local_tree *tree, struct listing *out)
 	struct local_walk walk = {.skips = local_is_excluded, .visit = local_add, .ctx = out};
 
 	if (sodium_init() < 0)
-		abort_because("libsodium cannot start");
+		abort_because("cannot initialize libsodium");
 	out->tree = tree;
 	memcpy(walk.path, tree->path.data, tree->path.size);
 	const int result = local_walk(&walk, tree->fd, ".");

@@ -75,8 +75,8 @@ static bool owners_warn_of(const struct listing *local, const struct listing *sh
 	const struct span key =
 		first->entry.key.size > 0 ? first->entry.key : (struct span){"/", 1};
 	if (count > 1)
-		snprintf(more, sizeof(more), ", and so does that of %zu more", count - 1);
-	ctl_message("warning: the %s of %.*s changes from %s to %s%s; to choose it, give --chown "
+		snprintf(more, sizeof(more), ", and likewise for %zu more", count - 1);
+	ctl_message("warning: the %s of %.*s changes from %s to %s%s; to set it, use --chown "
 		    "USER:GROUP",
 		    kind_names[kind], (int)MIN(key.size, 256), (const char *)key.data,
 		    account_text(first, kind, before),

@@ -197,8 +197,8 @@ int publish_report(struct ctl *ctl, const struct published *p, const char *shown
 	terminal_print_name(path);
 	putchar('\n');
 	if (changed && confirm_s > 0)
-		printf("the cluster undoes this in %u s, unless you run: tallyctl publish confirm "
-		       "%" PRIu64 "\n",
+		printf("the cluster will undo this in %u s, unless you run: "
+		       "tallyctl publish confirm %" PRIu64 "\n",
 		       confirm_s, p->revision);
 	else if (changed)
 		question_way_back(ctl, "undo %" PRIu64, p->revision);
@@ -296,7 +296,7 @@ static int upload_ask(const struct ctl *ctl, const struct listing *now,
 		printf("and %zu more: --dry-run lists all changes\n", deleted - SHOWN_KEYS_MAX);
 	return wanted->tree ? question_ask(ctl, "Publish, and delete these on all machines?")
 			    : question_ask(ctl,
-					   "Go back to revision %" PRIu64
+					   "Roll back to revision %" PRIu64
 					   ", and delete these on all machines?",
 					   wanted->revision);
 }
@@ -572,8 +572,8 @@ static void publish_override(struct upload *u)
 			(e->uid != was.uid ? S_ISUID : 0) | (e->gid != was.gid ? S_ISGID : 0);
 		if (warned || !S_ISREG(e->mode) || !(was.mode & e->mode & moved))
 			continue;
-		ctl_message("warning: %.*s keeps its set-ID bit, and so runs as %" PRIu32
-			    ":%" PRIu32 " now: --chmod Fug-s removes such bits",
+		ctl_message("warning: %.*s keeps its set-ID bit, so it now runs as %" PRIu32
+			    ":%" PRIu32 ": --chmod Fug-s removes such bits",
 			    (int)MIN(e->key.size, 300), (const char *)e->key.data, e->uid, e->gid);
 		warned = true;
 	}

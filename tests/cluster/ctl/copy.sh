@@ -464,7 +464,7 @@ parents() {
 	name=a/b/f
 	for directory in $m1 $m1/a $m1/a/b; do
 		chmod o+w $directory
-		once || grep -o '[ab/]*: not only root' said
+		once || grep -o '[ab/]*: users other than root' said
 		chmod +t $directory
 		once
 	done

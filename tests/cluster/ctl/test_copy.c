@@ -168,7 +168,9 @@ static void files_come_back_with_their_xattrs_and_set_id_bits(void **state)
 static void no_user_may_write_a_directory_above_the_shared_files(void **state)
 {
 	(void)state;
-	story(1, "parents", "/: not only root\na: not only root\na/b: not only root\nowner\n");
+	story(1, "parents",
+	      "/: users other than root\na: users other than root\n"
+	      "a/b: users other than root\nowner\n");
 }
 
 static void a_start_retries_no_failed_verification(void **state)

@@ -150,9 +150,9 @@ static void adopt_shares_nothing_that_a_user_can_replace(void **state)
 	says("mkdir etc home vault $m1/u $m1/u/x; touch etc/f vault/f $m1/u/x/f;"
 	     "ln -s ../vault home/conf; give home home/conf $m1/u",
 	     "");
-	refuses("ctl1 adopt etc --name u/etc", 1, "not only root");
-	says("ctl1 adopt missing --name u/x >out 2>&1 || grep -c 'not only root' out; test ! -e "
-	     "missing",
+	refuses("ctl1 adopt etc --name u/etc", 1, "users other than root");
+	says("ctl1 adopt missing --name u/x >out 2>&1 || grep -c 'users other than root' out; "
+	     "test ! -e missing",
 	     "1\n");
 	refuses("ctl1 adopt home/conf", 1, "is a link to");
 	refuses("ctl1 adopt home/conf/f", 1, "symlink of another user");

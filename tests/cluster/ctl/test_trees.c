@@ -174,7 +174,7 @@ static void publish_warns_of_an_owner_that_nobody_has_chosen(void **state)
 	says("ctl1 publish a new --chown 0:0 --chmod Fo+r --dry-run | grep new/x",
 	     "changed new/x (mode 0750 -> 0754)\n");
 	refuses("ctl1 publish a new --dry-run >out", 0,
-		"owner of new changes from root (0) to no name (4711), and so does that of 7 more");
+		"owner of new changes from root (0) to no name (4711), and likewise for 7 more");
 	refuses("ctl1 publish a new --chown :0 --json >out", 0, "the owner of new changes");
 	says("cut -d, -f3 out; ctl1 publish a new --chown :0 | grep nothing",
 	     "\"changed\":8\nnothing to change\n");
@@ -243,8 +243,8 @@ static void the_cluster_undoes_what_is_not_confirmed(void **state)
 	(void)state;
 	c = cluster_up(3, PATIENT);
 	says("mkdir a b; seq 9000 > a/old; echo > b/new; ctl1 publish a t --confirm 1h",
-	     "revision 2\n2 added, 0 changed, 0 deleted\npath t\nthe cluster undoes this in 3600 "
-	     "s, unless "
+	     "revision 2\n2 added, 0 changed, 0 deleted\npath t\nthe cluster will undo this in "
+	     "3600 s, unless "
 	     "you run: tallyctl publish confirm 2\n");
 	refuses("ctl2 publish b t/below", 1, "revision 2 is unconfirmed");
 	refuses("ctl2 compact 2", 1, "unconfirmed publish");

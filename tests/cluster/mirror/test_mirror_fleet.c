@@ -89,8 +89,8 @@ static void each_member_shows_the_whole_fleet(void **state)
 	node_stop(c, 1);
 	cluster_leader(c);
 	script_says(c, "ctl1 mirror list 2>&1 | sed 1,3d",
-		    "tallyctl: the member n2 does not answer: the mirrors that it feeds may be "
-		    "missing\n");
+		    "tallyctl: the member n2 does not answer, so its mirrors may be missing from "
+		    "this list\n");
 	node_continue(c, 1);
 	script_says(c, "ctl1 mirror revoke site >/dev/null; ctl1" STATES, "n6 db current\n");
 }
