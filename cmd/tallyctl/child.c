@@ -79,7 +79,7 @@ int child_run(char *const argv[], bool to_stderr, int64_t limit_ns, int64_t grac
 	}
 	if (status >= 0)
 		return status;
-	ctl_message("%s: ended after %.3g s (--max-time)", argv[0], (double)limit_ns / 1e9);
+	ctl_message("%s: timed out after %.3g s (--max-time)", argv[0], (double)limit_ns / 1e9);
 	return TIMED_OUT;
 }
 

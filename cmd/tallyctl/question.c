@@ -42,7 +42,7 @@ void question_way_back(const struct ctl *ctl, const char *format, ...)
 	if (ctl->options->json || !isatty(STDERR_FILENO))
 		return;
 	fflush(stdout);
-	fputs("the way back: tallyctl ", stderr);
+	fputs("to undo this: tallyctl ", stderr);
 	va_start(arguments, format);
 	vfprintf(stderr, format, arguments);
 	va_end(arguments);

@@ -42,7 +42,7 @@ int revision_arg_resolve(struct ctl *ctl, const char *text, uint64_t *revision)
 	if (w.time_ns > clock_wall_ns() + 1000000000) {
 		char now[TIMESTAMP_BYTES];
 		timestamp_format(clock_wall_ns(), w.informal, now);
-		ctl_message("%s is still to come: it is now %s", text, now);
+		ctl_message("%s is in the future: it is now %s", text, now);
 		return CTL_REFUSED;
 	}
 	int status = ctl_call(ctl, &call,

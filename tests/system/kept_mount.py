@@ -169,7 +169,8 @@ def ask_doctor_while_the_daemon_is_away():
         n[2].run(f"systemctl stop {NODE}")
         status, out = n[2].attempt("timeout 10 tallyctl doctor")
         assert status == 1 and f"`systemctl start {NODE}`" in out, out
-        assert "calls in /etc/shared wait" in out and f"`systemctl stop {KEEPER}`" in out, out
+        assert "programs that use /etc/shared wait" in out, out
+        assert f"`systemctl stop {KEEPER}`" in out, out
         n[2].run(f"systemctl start {NODE}")
 
 

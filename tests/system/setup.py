@@ -69,7 +69,8 @@ def a_failed_init_leaves_the_files_where_they_were():
              "chmod 640 /etc/shared/conf/a")
     for options, words in (("-o nonsense", "unknown option 'nonsense'"),
                            ("--address 10.9.9.9", "10.9.9.9"),
-                           ("--data /etc/shared/data", "would hide"), ("--name a/b", "not a name")):
+                           ("--data /etc/shared/data", "would hide"),
+                           ("--name a/b", "not a valid node name")):
         n[1].fails("tallyctl init /etc/shared " + options, words)
         n[1].prints(TRACES + "; cat /etc/shared/conf/a", "/etc/shared\none")
     n[1].fails("tallyctl init /etc", "would hide /etc/tallyfs")

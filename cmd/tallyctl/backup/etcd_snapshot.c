@@ -95,7 +95,9 @@ int etcd_snapshot_restore(const struct ctl *ctl, const char *path, const char *d
 		return status;
 	ctl_print_restored(ctl, &got);
 	if (o->quota)
-		ctl_message("note: give each node quota=%s, or it may delete history", o->quota);
+		ctl_message(
+			"note: give each node quota=%s, or it may compact history to make space",
+			o->quota);
 	return CTL_DONE;
 }
 

@@ -25,7 +25,7 @@ static void print_lost_record(void *ctx, const char *line)
 static void print_dropped_entry(uint64_t index, const struct command *c)
 {
 	if (!c) {
-		ctl_message("dropping entry %" PRIu64 ": no change of a file", index);
+		ctl_message("dropping entry %" PRIu64 ": it changes no file", index);
 		return;
 	}
 	char what[32];
@@ -46,12 +46,12 @@ int ctl_recover(struct ctl *ctl)
 	char address[STORE_ADDRESS_MAX];
 	if (mirror_owns_data(data)) {
 		ctl_message("%s belongs to a mirror, which has no vote and may lack files: recover "
-			    "a member, and then run tallyctl mirror reset here",
+			    "a member instead, and then run tallyctl mirror reset here",
 			    data);
 		return CTL_REFUSED;
 	}
 	if (typed && host_port_parse_known(typed, HOST_PORT_MEMBER, address, sizeof(address))) {
-		ctl_message("--address: '%s' is not HOST:PORT, nor a known host", typed);
+		ctl_message("--address: '%s' is not HOST:PORT or a known host", typed);
 		return CTL_USAGE;
 	}
 	const struct recover_options options = {.address = typed ? address : NULL,
@@ -59,9 +59,11 @@ int ctl_recover(struct ctl *ctl)
 						.dropped = print_dropped_entry,
 						.salvage = &events};
 	if (question_ask(ctl,
-			 "This node leaves its cluster for good, and becomes a new one.\n"
-			 "Changes that have not reached it are lost.\n%sRecover %s?",
-			 options.before ? "So is its log from the entry in --before on.\n" : "",
+			 "This node leaves its cluster permanently, and becomes a new cluster.\n"
+			 "Changes that have not reached it are lost.\n"
+			 "%sRecover %s?",
+			 options.before ? "Its log entries from --before onward are lost too.\n"
+					: "",
 			 data) != CTL_DONE)
 		return CTL_REFUSED;
 	poison_watch();
@@ -88,7 +90,8 @@ int ctl_recover(struct ctl *ctl)
 		"  5. On each mirror, run: tallyctl mirror reset\n"
 		"A cluster without secret= has no tokens. In place of steps 3 and 4, add each\n"
 		"machine with: tallyctl --endpoints %s member add NAME HOST:PORT\n"
-		"Before its start, change its cluster=: it must name that machine and this node.\n"
+		"Before you start a machine, change its cluster=: it must name that machine and "
+		"this node.\n"
 		"For the details, run: tallyctl help lost-majority\n",
 		data, data);
 	return CTL_DONE;

@@ -32,8 +32,8 @@ int ctl_renumber(struct ctl *ctl)
 	int rc, tries = 0;
 
 	if (mirror_owns_data(data)) {
-		ctl_message("%s belongs to a mirror, which knows the members only by its option "
-			    "mirror=: change that, and restart it",
+		ctl_message("%s belongs to a mirror, which knows the members only from its mirror= "
+			    "option: change that option, and restart it",
 			    data);
 		return CTL_REFUSED;
 	}

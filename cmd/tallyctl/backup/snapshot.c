@@ -112,7 +112,7 @@ static int download_store_page(struct download *f, bool *more)
 	if (r->text.size > 0 && snapshot_file_add(f->file, r->text, &f->why))
 		return download_failed(f);
 	if (snapshot_file_progress(f->file)->sum != r->checksum || r->next.size > sizeof(f->from)) {
-		error_set(&f->why, "what was received is damaged");
+		error_set(&f->why, "the received data is damaged");
 		return download_failed(f);
 	}
 	dump_count_add(f->count, r->text);

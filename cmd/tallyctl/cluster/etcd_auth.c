@@ -33,8 +33,7 @@ static int auth_disable(struct ctl *ctl, struct span root)
 	if (status == CTL_DONE && ctl->options->json)
 		ctl_json_print_line(json_pack("{s:b}", "changed", true));
 	else if (status == CTL_DONE)
-		printf("authentication is off for%.*s: each client can now read and write all "
-		       "keys\n"
+		printf("authentication is off for%.*s: any client can now read and write all keys\n"
 		       "set a password with `etcdctl user passwd root`, and run `etcdctl auth "
 		       "enable`\n",
 		       (int)name.size, name.data);

@@ -95,8 +95,10 @@ static int print_rows(const struct response *response, bool current, bool json)
 	table_end(&t);
 	if (!rows.failed && !(response->flags & PROTOCOL_MORE))
 		return CTL_DONE;
-	ctl_message("locks: %s", rows.failed ? "the node's answer is malformed"
-					     : "the list is too long, and was cut: give a PATH");
+	ctl_message("locks: %s",
+		    rows.failed
+			    ? "the node's answer is malformed"
+			    : "the list is too long and was truncated: give a PATH to narrow it");
 	return CTL_REFUSED;
 }
 

@@ -85,7 +85,7 @@ static int request_member_change(struct ctl *ctl, const struct rpc_request *r, c
 	struct client_call call = {.endpoint = CLIENT_ANY};
 	if (r->type == REQUEST_MEMBER_REMOVE &&
 	    question_ask(ctl,
-			 "A removed member can only join anew, without its data.\n"
+			 "A removed member can only rejoin as a new member, without its data.\n"
 			 "Remove %s?",
 			 ctl->args[1]) != CTL_DONE)
 		return CTL_REFUSED;
@@ -118,11 +118,11 @@ static int member_address_command(struct ctl *ctl, uint8_t type, const char *don
 	if (ctl->args_count != 3)
 		return ctl_usage(ctl->options);
 	if (!cluster_option_name(ctl->args[1])) {
-		ctl_message("member %s: '%s' is not a name for a node", ctl->args[0], ctl->args[1]);
+		ctl_message("member %s: '%s' is not a valid node name", ctl->args[0], ctl->args[1]);
 		return CTL_USAGE;
 	}
 	if (host_port_parse_known(ctl->args[2], HOST_PORT_MEMBER, address, sizeof(address))) {
-		ctl_message("member %s: '%s' is not HOST:PORT, nor a known host", ctl->args[0],
+		ctl_message("member %s: '%s' is not HOST:PORT or a known host", ctl->args[0],
 			    ctl->args[2]);
 		return CTL_USAGE;
 	}

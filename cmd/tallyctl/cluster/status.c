@@ -69,7 +69,8 @@ static enum colour status_verdict(const struct overview *v, char *text, size_t s
 		return COLOUR_RED;
 	}
 	if (overview_lacks_space(v)) {
-		snprintf(text, size, "Down: the voters that are up and not full are no majority.");
+		snprintf(text, size,
+			 "Down: the running voters with free disk space do not form a majority.");
 		return COLOUR_RED;
 	}
 	if (down)

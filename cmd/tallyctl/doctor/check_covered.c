@@ -67,9 +67,10 @@ static void check_child_mount(struct covered_check *c, const char *process,
 	c->count++;
 	if (strcmp(process, "self") != 0)
 		snprintf(where, sizeof(where), " (as pid %s sees it)", process);
-	findings_add(c->findings, FINDING_WARNING, "mount",
-		     "%s%s is a mount over a file, and falls off when another machine changes %s",
-		     m->target, where, key);
+	findings_add(
+		c->findings, FINDING_WARNING, "mount",
+		"%s%s is a mount over a file, which is detached when another machine changes %s",
+		m->target, where, key);
 	findings_remedy(c->findings, "use a local copy of the directory, with a variant NAME##NODE "
 				     "for this machine; see tallyctl help adopt");
 }
@@ -113,7 +114,7 @@ void check_covered(struct findings *f, struct ctl *ctl, const struct node_config
 		closedir(processes);
 	if (c.incomplete)
 		findings_add(f, FINDING_SKIPPED, "mount",
-			     "the search for mounts over files has ended early");
+			     "the search for mounts over files was incomplete");
 	json_decref(c.namespaces);
 	json_decref(c.keys);
 }

@@ -10,12 +10,12 @@ static void check_root(struct findings *f, struct span root, bool admits_others)
 		return;
 	writer_u8(&name, '/');
 	escape_name(&name, root);
-	findings_add(
-		f, FINDING_WARNING, "etcd-auth",
-		"etcd's authentication is on for %.*s, but users other than its owner may enter "
-		"that directory of the mount",
-		(int)name.size, name.data);
-	findings_remedy(f, "run `chmod 700` on the directory, because roles guard only the port");
+	findings_add(f, FINDING_WARNING, "etcd-auth",
+		     "etcd's authentication is on for %.*s, but users other than its owner can "
+		     "access that directory through the mount",
+		     (int)name.size, name.data);
+	findings_remedy(
+		f, "run `chmod 700` on the directory, because etcd's roles protect only the port");
 	writer_free(&name);
 }
 

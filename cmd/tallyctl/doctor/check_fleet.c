@@ -82,12 +82,13 @@ void check_fleet(struct findings *f, struct ctl *ctl)
 		    faults++ < MIRRORS_NAMED_MAX)
 			report_mirror(f, &c.rows[i]);
 	if (faults > MIRRORS_NAMED_MAX) {
-		findings_add(f, FINDING_FAULT, "mirrors", "%u more mirrors do not follow",
+		findings_add(f, FINDING_FAULT, "mirrors",
+			     "%u more mirrors are not following the cluster",
 			     faults - MIRRORS_NAMED_MAX);
 		findings_remedy(f, "`tallyctl mirror list` names them");
 	}
 	if (!taken)
-		findings_skip(f, "mirrors", "the node gives no list of mirrors");
+		findings_skip(f, "mirrors", "the node did not return a list of mirrors");
 	findings_pass(f, "mirrors", "no mirror is missing");
 	census_done(&c);
 	client_call_done(&call);

@@ -49,8 +49,8 @@ static void report_shortage(struct findings *f, struct span status, const char *
 	const uint64_t age_s = strtoull(digits, NULL, 10);
 	const uint64_t unit_s = age_s < 120 ? 1 : age_s < 7200 ? 60 : 3600;
 	findings_add(f, FINDING_WARNING, "history",
-		     "the history is shorter than retain=%.*s: it reaches back %" PRIu64
-		     " %s; these files take the most, with their old versions: %s%s%s",
+		     "the history is shorter than retain=%.*s: it covers %" PRIu64
+		     " %s; these files use the most space, including old versions: %s%s%s",
 		     (int)strcspn(cause, ";"), cause, age_s / unit_s,
 		     unit_s == 1    ? "s"
 		     : unit_s == 60 ? "min"
@@ -62,7 +62,7 @@ static void report_shortage(struct findings *f, struct span status, const char *
 			"move, the warning can stay for a day or more; see "
 			"tallyctl help disk-space",
 			strstr(cause, "quota") ? "raise quota= on all members"
-					       : "make room on the disks");
+					       : "free some disk space");
 }
 
 static void check_answer(struct findings *f, struct span status)
@@ -74,7 +74,7 @@ static void check_answer(struct findings *f, struct span status)
 		findings_skip(f, "history", "the node runs an older version");
 	else if (strncmp(text, STORE_HISTORY_SHORT, strlen(STORE_HISTORY_SHORT)) == 0)
 		report_shortage(f, status, text);
-	findings_pass(f, "history", "lack of room does not shorten the history");
+	findings_pass(f, "history", "the history is not limited by a lack of space");
 }
 
 void check_history(struct findings *f, struct ctl *ctl)

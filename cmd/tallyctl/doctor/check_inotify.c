@@ -80,13 +80,13 @@ static void report_watchers(struct findings *f, const struct node_config *c,
 			    const struct writer *names, unsigned count)
 {
 	findings_add(f, FINDING_WARNING, "inotify",
-		     "the mount option inotify is off, so these programs watch %s, but miss the "
-		     "changes of other machines: %.*s%s",
+		     "the mount option inotify is off, so these programs watch %s, but miss "
+		     "changes made on other machines: %.*s%s",
 		     c->mountpoint[0] ? c->mountpoint : "the mount", (int)names->size,
 		     (const char *)names->data, count > WATCHERS_SHOWN ? ", ..." : "");
 	findings_remedy(f, "add inotify to OPTIONS= in the node's file in /etc/tallyfs, and "
-			   "restart the node; that replaces the mount, so then restart all "
-			   "programs that use the mount; tallyctl help reload shows another way");
+			   "restart the node; this remounts, so also restart all programs that use "
+			   "the mount; tallyctl help reload shows another way");
 }
 
 void check_inotify(struct findings *f, const struct node_config *c, int64_t timeout_ns)
@@ -98,8 +98,7 @@ void check_inotify(struct findings *f, const struct node_config *c, int64_t time
 	int stopped_at = 0;
 
 	if (!c->device || !c->options_known) {
-		findings_skip(f, "inotify",
-			      "no mount on this machine with known options was found");
+		findings_skip(f, "inotify", "found no mount with known options on this machine");
 		return;
 	}
 	if (c->inotify) {
@@ -121,12 +120,12 @@ void check_inotify(struct findings *f, const struct node_config *c, int64_t time
 		report_watchers(f, c, &names, count);
 	if (stopped_at)
 		findings_add(f, FINDING_SKIPPED, "inotify",
-			     "the search has used up --timeout at pid %d, so later processes are "
-			     "unchecked",
+			     "the search exceeded --timeout at pid %d, so later processes were not "
+			     "checked",
 			     stopped_at);
 	if (private > 0)
 		findings_add(f, FINDING_SKIPPED, "inotify",
 			     "doctor lacks the privilege to examine %u of the processes", private);
-	findings_pass(f, "inotify", "no process that doctor sees watches the mount with inotify");
+	findings_pass(f, "inotify", "no process visible to doctor watches the mount with inotify");
 	writer_free(&names);
 }

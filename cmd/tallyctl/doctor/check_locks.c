@@ -20,8 +20,8 @@ void check_locks(struct findings *f, struct span status)
 			break;
 		findings_add(f, FINDING_WARNING, "locks",
 			     "%s; that user's changes in its directory fail with EIO", text);
-		findings_remedy(f, "on its machine, end that process, its children, and all that "
-				   "have the file open; ls -l /proc/*/fd shows them");
+		findings_remedy(f, "on its machine, stop that process, its children, and any "
+				   "others that have the file open; ls -l /proc/*/fd shows them");
 	}
 	if (shown < count)
 		findings_add(f, FINDING_WARNING, "locks", "%lu more locks are lost", count - shown);

@@ -109,16 +109,16 @@ static void check_hidden_files(struct findings *f, const struct node_config *c)
 				 count > 1 ? ", " : "", e->d_name);
 	closedir(below);
 	if (count == 0) {
-		findings_pass(f, "mount", "the mount point covers no local files");
+		findings_pass(f, "mount", "the mount point hides no local files");
 		return;
 	}
 	findings_add(f, FINDING_FAULT, "mount",
-		     "local files %s hidden below %s, and reach no other machine: %s%s",
+		     "local files %s hidden below %s, and are not replicated: %s%s",
 		     c->mounted ? "are" : "will be", c->mountpoint, names,
 		     count > NAMES_SHOWN ? ", ..." : "");
 	findings_remedy(f,
-			"move them away while nothing is mounted there (`%s` ends the mount); "
-			"`chattr +i %s` then keeps new files out",
+			"move them away while nothing is mounted there (`%s` unmounts it); `chattr "
+			"+i %s` then keeps new files out",
 			c->unmount, c->mountpoint);
 }
 
@@ -134,11 +134,11 @@ static void check_data_directory(struct findings *f, const struct node_config *c
 				   "tallyctl help replace");
 	} else if (disk.f_flag & ST_RDONLY) {
 		findings_add(f, FINDING_FAULT, "disks", "the disk of %s is read-only", c->data);
-		findings_remedy(f, "look for disk errors in `dmesg`, and mount it for writing");
+		findings_remedy(f, "look for disk errors in `dmesg`, and remount it read-write");
 	} else {
 		check_disk(f, c->data, (uint64_t)disk.f_bavail * disk.f_frsize,
 			   (uint64_t)disk.f_blocks * disk.f_frsize);
-		findings_pass(f, "disks", "the disk of the data directory has room");
+		findings_pass(f, "disks", "the disk of the data directory has enough free space");
 	}
 }
 

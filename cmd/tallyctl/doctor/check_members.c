@@ -41,14 +41,14 @@ static void check_voters(struct findings *f, const struct overview *v)
 				   "see tallyctl help lost-majority");
 	} else if (overview_lacks_space(v)) {
 		findings_add(f, FINDING_FAULT, "majority",
-			     "no majority: the voters that are up and not full are too few");
+			     "no majority: too few voters are up and have free disk space");
 		findings_remedy(f, "free space on the full disk, or bring the other members back");
 	} else {
 		findings_add(f, FINDING_OK, "majority", "%u of %u voters are up", up, voters);
 	}
 	if (voters % 2 == 0) {
 		findings_add(f, FINDING_WARNING, "voters",
-			     "an even number of voters: %u survive no more failures than %u",
+			     "an even number of voters: %u tolerate no more failures than %u",
 			     voters, voters - 1);
 		findings_remedy(f, "add a voter; a witness without a mount is enough");
 	}
@@ -60,8 +60,8 @@ void check_keeper(struct findings *f, const char *name, const char *health)
 	if (!starts_with(health, STORE_KEEPER_DEAD))
 		return;
 	findings_add(f, FINDING_WARNING, "health", "%s: %s", name, health + strlen(STORE_WARNING));
-	findings_remedy(f, "at a good time, restart that node, and then the programs that use its "
-			   "mount");
+	findings_remedy(
+		f, "when convenient, restart that node, and then the programs that use its mount");
 }
 
 static void check_health(struct findings *f, const struct overview_member *m)
@@ -80,9 +80,10 @@ static void check_health(struct findings *f, const struct overview_member *m)
 		findings_remedy(f, "give all members the same key file in secret=, and restart the "
 				   "nodes that you changed");
 	else if (starts_with(health, "no leader: a majority"))
-		findings_remedy(f, "mend the faults of keys and addresses first");
+		findings_remedy(f, "first fix the faults listed under keys and addresses");
 	else
-		findings_remedy(f, "tallyctl help monitoring has the steps for this message");
+		findings_remedy(f,
+				"tallyctl help monitoring explains what to do about this message");
 }
 
 static void check_clock(struct findings *f, const struct overview_member *m)
@@ -141,7 +142,7 @@ static void check_small_disk(struct findings *f, const struct overview *v,
 	findings_add(f, FINDING_WARNING, "disks",
 		     "the store can outgrow the disk of %s, which has only %s", m->who.name,
 		     quantity_size_text(m->report.disk_bytes, size));
-	findings_remedy(f, "enlarge it, or set quota= to a third of it on all members");
+	findings_remedy(f, "enlarge the disk, or set quota= to a third of its size on all members");
 }
 
 static void check_certificate(struct findings *f, const struct overview_member *m)
@@ -200,8 +201,9 @@ void check_members(struct findings *f, const struct overview *v)
 		check_options(f, self, m);
 	}
 	findings_pass(f, "health", "the members that are up are healthy");
-	findings_pass(f, "tls", "nothing in etcd_tls= of the members that are up is about to end");
-	findings_pass(f, "disks", "the members that are up have room");
+	findings_pass(f, "tls",
+		      "no certificate in etcd_tls= expires soon on the members that are up");
+	findings_pass(f, "disks", "the members that are up have enough free space");
 	if (up < 2)
 		findings_skip(f, "clocks versions options",
 			      "no other member is up to compare with");

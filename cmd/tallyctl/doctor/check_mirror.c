@@ -10,15 +10,15 @@
 static const char *health_remedy(const char *health)
 {
 	if (strstr(health, " is revoked") || strstr(health, "refuses this key"))
-		return "run `tallyctl token --mirror LABEL` on a member, and the line that it "
-		       "prints here";
+		return "run `tallyctl token --mirror LABEL` on a member, then run the command that "
+		       "it prints on this machine";
 	if (strstr(health, "mirror reset"))
 		return "if the cluster was restored or recovered, run `tallyctl mirror reset`";
 	if (strstr(health, "the disk of "))
-		return "make room on the disk of the data directory";
-	return "check that the nodes in mirror= run with client=, and the firewall on the way; if "
-	       "they are gone, run `tallyctl token --mirror LABEL` on a member, and the line that "
-	       "it prints here";
+		return "free some space on the disk of the data directory";
+	return "check that the nodes in mirror= run with client=, and that no firewall blocks that "
+	       "port; if they are gone, run `tallyctl token --mirror LABEL` on a member, then run "
+	       "the command that it prints on this machine";
 }
 
 void check_mirror(struct findings *f, struct span status)

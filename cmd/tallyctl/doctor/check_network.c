@@ -12,8 +12,8 @@ static void link_remedy(struct findings *f, uint8_t state, const char *from,
 {
 	if (state == LINK_WRONG_KEY || state == LINK_KEY_MISSING)
 		findings_remedy(f,
-				"give %s and %s the key file of the majority in secret=, and "
-				"restart the node that you changed",
+				"give %s and %s the same key file in secret= as the other members, "
+				"and restart the node that you changed",
 				from, to->name);
 	else if (state == LINK_OTHER_CLUSTER)
 		findings_remedy(f,
@@ -30,9 +30,9 @@ static void link_remedy(struct findings *f, uint8_t state, const char *from,
 				to->name, to->address);
 	else
 		findings_remedy(f,
-				"check that %s is on and has the address %s, and that firewalls "
-				"let %s connect to it by TCP; if it is gone for good, run "
-				"`tallyctl join TOKEN --replace %s` on a new machine",
+				"check that %s is powered on and has the address %s, and that "
+				"firewalls let %s connect to it by TCP; if it is gone for good, "
+				"run `tallyctl join TOKEN --replace %s` on a new machine",
 				to->name, to->address, from, to->name);
 }
 
@@ -88,7 +88,7 @@ static void check_direction(struct findings *f, const struct overview_member *fr
 	} else if (back.state != LINK_UNKNOWN && !back.heard) {
 		bool keys = back.state == LINK_WRONG_KEY;
 		findings_add(f, FINDING_FAULT, keys ? "keys" : "addresses",
-			     "the messages of %s do not reach %s at %s%s", from->who.name,
+			     "messages from %s do not reach %s at %s%s", from->who.name,
 			     to->who.name, to->who.address, keys ? ": wrong key" : "");
 		link_remedy(f, keys ? LINK_WRONG_KEY : LINK_NO_ANSWER, from->who.name, &to->who);
 	} else if (state == LINK_UNKNOWN) {

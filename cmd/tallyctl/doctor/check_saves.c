@@ -26,16 +26,15 @@ static void check_dropped(struct findings *f, struct span status, const char *lo
 		return;
 	ctl_status_field(status, "dropped_reasons", reasons, sizeof(reasons));
 	findings_add(f, recent ? FINDING_WARNING : FINDING_OK, "saves",
-		     "this node has dropped %" PRIu64 " save%s since its start (%s), last %" PRIu64
-		     " %s ago",
+		     "this node has dropped %" PRIu64
+		     " save%s since it started (%s), most recently %" PRIu64 " %s ago",
 		     count, count == 1 ? "" : "s", reasons, age_s / (age_s < 3600 ? 60 : 3600),
 		     age_s < 3600 ? "min" : "h");
 	if (recent)
-		findings_remedy(
-			f,
-			"search %s on its machine for \"is dropped\", and do what those lines "
-			"say; this warning ends after a day",
-			log);
+		findings_remedy(f,
+				"search %s on its machine for \"is dropped\", and do what those "
+				"lines say; this warning clears after a day",
+				log);
 }
 
 static void check_marked(struct findings *f, struct span status)
@@ -49,7 +48,8 @@ static void check_marked(struct findings *f, struct span status)
 	findings_add(f, FINDING_WARNING, "saves",
 		     "%" PRIu64 " %s lost a save, and can't be renamed or linked on this node: %s",
 		     count, count == 1 ? "file has" : "files have", paths);
-	findings_remedy(f, "write each file anew on that machine, as with `>`, or remove it");
+	findings_remedy(
+		f, "write each file again on that machine, for example with `>`, or remove it");
 }
 
 void check_saves(struct findings *f, struct span status, const char *log)
@@ -61,5 +61,5 @@ void check_saves(struct findings *f, struct span status, const char *log)
 		findings_skip(f, "saves", "the node has no mount yet");
 	check_dropped(f, status, log);
 	check_marked(f, status);
-	findings_pass(f, "saves", "this node has dropped no save since its start");
+	findings_pass(f, "saves", "this node has dropped no save since it started");
 }

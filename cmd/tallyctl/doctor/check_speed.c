@@ -33,10 +33,10 @@ static void check_delays(struct findings *f, const struct overview *v,
 		findings_add(f, FINDING_WARNING, "speed",
 			     "%s is slow: its daemon usually runs %" PRIu32 " ms late", m->who.name,
 			     m->report.timer_delay_ms);
-		findings_remedy(f, "check the load, the swapping and the processor limits there");
+		findings_remedy(f, "check the load, swapping and CPU limits on that machine");
 	} else if (disk) {
 		findings_add(f, FINDING_WARNING, "speed",
-			     "%s is slow: its disk usually takes over %" PRIu32 " ms for a write",
+			     "%s is slow: its disk usually takes over %" PRIu32 " ms per write",
 			     m->who.name, m->report.disk_delay_ms);
 		findings_remedy(f, "check that disk, and what else writes to it");
 	}
@@ -102,5 +102,5 @@ void check_speed(struct findings *f, const struct overview *v)
 	}
 	if (up < 2)
 		findings_skip(f, "speed", "no other member is up to compare with");
-	findings_pass(f, "speed", "the members that are up keep pace with each other");
+	findings_pass(f, "speed", "no running member is slower than the others");
 }

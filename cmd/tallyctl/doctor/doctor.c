@@ -59,13 +59,14 @@ static void doctor_report_stopped(struct findings *f, const struct node_config *
 	if (kept) {
 		keeper_message_close(&held);
 		findings_add(f, FINDING_WARNING, "mount",
-			     "calls in %s wait for the node, and fail once keep_mount= has passed",
+			     "programs that use %s wait for the node, and get errors when "
+			     "keep_mount= expires",
 			     c->mountpoint);
-		findings_remedy(f, "start the node, or end the mount with `%s`", c->unmount);
+		findings_remedy(f, "start the node, or unmount with `%s`", c->unmount);
 	}
 	findings_add(f, FINDING_FAULT, "node", "the node in %s is not running%s", c->data,
 		     c->mounted && !kept ? ", and has left a dead mount" : "");
-	findings_remedy(f, "%s%s%s; %s tells why it has stopped",
+	findings_remedy(f, "%s%s%s; %s shows why it stopped",
 			c->start[0] ? "run `" : "start it again", c->start, c->start[0] ? "`" : "",
 			doctor_log());
 }
@@ -97,7 +98,7 @@ static bool doctor_ask(struct ctl *ctl, struct findings *f, struct overview *out
 	if (error) {
 		doctor_report_silent(f, &call);
 	} else if (!answered) {
-		findings_add(f, FINDING_FAULT, "node", "the node gives no status reports");
+		findings_add(f, FINDING_FAULT, "node", "the node does not provide status reports");
 		findings_remedy(f, "restart it, so that it runs the same version as tallyctl");
 	}
 	client_call_done(&call);
@@ -167,7 +168,7 @@ static int doctor_mirror(struct ctl *ctl, struct findings *f, const struct node_
 		check_watchers(f, ctl);
 	}
 	findings_skip(f, "upstream", NEEDS_ANSWER);
-	findings_skip(f, "members", "only doctor on a member checks the members");
+	findings_skip(f, "members", "run doctor on a member to check the members");
 	client_call_done(&call);
 	findings_print(f, ctl->options->json, ctl->options->verbose);
 	return f->faults > 0 ? CTL_REFUSED : CTL_DONE;
@@ -208,8 +209,8 @@ int ctl_doctor(struct ctl *ctl)
 		check_machine(&f, &config, answers);
 	} else {
 		findings_add(&f, FINDING_SKIPPED, "keys",
-			     "only doctor on the node's machine sees its key file");
-		findings_skip(&f, "mount", "only doctor on the node's machine sees its files");
+			     "run doctor on the node's machine to check its key file");
+		findings_skip(&f, "mount", "run doctor on the node's machine to check its files");
 	}
 	if (answers)
 		check_covered(&f, ctl, &config);

@@ -130,8 +130,8 @@ static int log_saves(struct log_output *out, struct changes *page)
 			table_end(&out->table);
 			out->table = table_begin(NULL);
 			fflush(stdout);
-			ctl_message("the history goes on from revision %" PRIu64
-				    " back: --since 1 lists all of it",
+			ctl_message("older changes, from revision %" PRIu64
+				    " back, are not shown: --since 1 lists them",
 				    page->revision);
 			break;
 		}
@@ -212,7 +212,7 @@ static int log_reversed(struct ctl *ctl, struct changes page, uint64_t limit)
 	out.held = xcalloc(out.limit, sizeof(*out.held));
 	int status = log_saves(&out, &page);
 	if (out.lines == FOLLOW_LINES_MAX)
-		ctl_message("only the last %u changes follow: log without -f lists all",
+		ctl_message("only the last %u changes are shown: leave out -f to list all",
 			    FOLLOW_LINES_MAX);
 	for (uint64_t i = out.lines; i-- > 0; writer_free(&out.held[i])) {
 		struct name_change c;
@@ -229,7 +229,8 @@ static int log_follow(struct ctl *ctl, struct changes page)
 	const struct ctl_options *o = ctl->options;
 
 	if (o->all) {
-		ctl_message("-f does not go with --all: for each revision, run tallyctl watch KEY");
+		ctl_message("-f can't be combined with --all: to follow every revision, run "
+			    "tallyctl watch KEY");
 		return CTL_USAGE;
 	}
 	int status = revision_arg_resolve(ctl, "now", &page.revision);
@@ -262,7 +263,8 @@ static void log_explain_empty(const struct ctl *ctl)
 		ctl_message("%s: no such path is in the history: did you mean --since '%s'?", path,
 			    name);
 	else
-		ctl_message("%s: no change of it is in the history: tallyctl log lists all paths%s",
+		ctl_message("%s: the history has no changes to this path: tallyctl log lists all "
+			    "paths%s",
 			    path, ctl->options->all ? "" : ", and --all adds short-lived files");
 }
 
@@ -280,7 +282,7 @@ int ctl_log(struct ctl *ctl)
 	    since.time_ns == 0)
 		since.time_ns = clock_wall_ns();
 	if (since.informal && since.time_ns > clock_wall_ns())
-		ctl_message("warning: %s is still to come: give a date, or an age such as 1d",
+		ctl_message("warning: %s is in the future: give a date, or an age such as 1d",
 			    o->since);
 	page.query = (struct change_query){ASK_LOG, 0, since.revision, since.time_ns};
 	if (o->follow)
@@ -321,11 +323,11 @@ static int log_require_last(struct ctl *ctl, const char *path, struct changes *s
 	    save->query.since > 0)
 		return status;
 	if (save->path.size == 0) {
-		ctl_message("no change is in the history");
+		ctl_message("the history has no changes");
 		return CTL_REFUSED;
 	}
-	ctl_message("%s: not a revision or a time, nor a path with a change in the history: give a "
-		    "path of tallyctl log, or " REVISION_ARG_EXAMPLES,
+	ctl_message("%s: not a revision or a time, nor a path that has changed: give a path that "
+		    "tallyctl log lists, or " REVISION_ARG_EXAMPLES,
 		    path);
 	return CTL_USAGE;
 }

@@ -60,8 +60,8 @@ static int undo_review(struct ctl *ctl, struct changes *plan, struct name_change
 		bool repeated = kept > 0 && span_equal(plan->all[kept - 1].key, c->key);
 		if (c->role == ROLE_REPLACED &&
 		    !(repeated && plan->all[kept - 1].role == ROLE_CHANGED)) {
-			ctl_message("%.300s has been replaced by a directory that lets other users "
-				    "in: nothing was undone; move it away first",
+			ctl_message("%.300s has been replaced by a directory that other users can "
+				    "access: nothing was undone; move it away first",
 				    shown);
 			return CTL_REFUSED;
 		}
@@ -87,7 +87,7 @@ static int undo_review(struct ctl *ctl, struct changes *plan, struct name_change
 	if (leased.size > 0)
 		ctl_message(ONLY_LEASES);
 	else
-		ctl_message("%s: nothing to undo: the history has no change of this path, apart "
+		ctl_message("%s: nothing to undo: the history has no change to this path, apart "
 			    "from timestamps",
 			    ctl->args_count > 0 ? ctl->args[0] : "/");
 	return CTL_REFUSED;
@@ -185,7 +185,7 @@ static void undo_print_text(struct ctl *ctl, const struct changes *plan,
 			diff_print_change(&opposite, undo_shown(ctl, c->key, shown));
 	}
 	if (done->revision)
-		printf("revision %" PRIu64 "\nthe way back: tallyctl undo %" PRIu64 "\n",
+		printf("revision %" PRIu64 "\nto undo this: tallyctl undo %" PRIu64 "\n",
 		       done->revision, done->revision);
 }
 
@@ -238,10 +238,9 @@ int ctl_undo(struct ctl *ctl)
 
 	if (by_revision && when.revision == 0) {
 		const char *quote = strchr(text, ' ') ? "'" : "";
-		ctl_message(
-			"undo takes back one change, not a span of time: to go back to then, run "
-			"`tallyctl rollback PATH %s%s%s`",
-			quote, text, quote);
+		ctl_message("undo reverts one change, not a span of time: to return to that time, "
+			    "run `tallyctl rollback PATH %s%s%s`",
+			    quote, text, quote);
 		return CTL_USAGE;
 	}
 	struct changes plan = {.query.question = by_revision ? ASK_UNDO_REVISION : ASK_UNDO_PATH};

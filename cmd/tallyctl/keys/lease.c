@@ -31,7 +31,7 @@ static int lease_revoke_command(struct ctl *ctl)
 		return CTL_USAGE;
 	}
 	if (question_ask(ctl,
-			 "The lease's holder loses its locks and keys for good.\n"
+			 "The lease's holder loses its locks and keys permanently.\n"
 			 "Revoke %016" PRIx64 "?",
 			 id) != CTL_DONE)
 		return CTL_REFUSED;

@@ -56,7 +56,8 @@ int ctl_put(struct ctl *ctl)
 				.value = {value, strlen(value)}};
 
 	if (ctl_key_reserved(r.key)) {
-		ctl_message("%s: a name reserved for revision and control paths", ctl->args[0]);
+		ctl_message("%s: this name is reserved for revision and control paths",
+			    ctl->args[0]);
 		return CTL_REFUSED;
 	}
 	if (strcmp(value, "-") == 0) {

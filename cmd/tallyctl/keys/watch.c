@@ -126,10 +126,9 @@ static int watch_until_interrupted(struct ctl *ctl, struct rpc_request *r, struc
 			status = ctl_report_failure(ctl, &call);
 		} else {
 			if (!warned)
-				ctl_message(
-					"nobody answers; watching goes on from revision %" PRIu64
-					" once somebody does",
-					at->rev);
+				ctl_message("no node answers; the watch will resume from revision "
+					    "%" PRIu64 " when one does",
+					    at->rev);
 			warned = true;
 			ctl_pause(100);
 		}

@@ -50,7 +50,8 @@ static int resolve(const struct search *s, const char *path, char real[PATH_MAX]
 	}
 	if (error) {
 		ctl_message("%.300s: %s", path,
-			    error == -ENOENT ? "the working directory is gone" : strerror(-error));
+			    error == -ENOENT ? "the working directory no longer exists"
+					     : strerror(-error));
 		return CTL_REFUSED;
 	}
 	*mount = tallyfs_mount(s, real);
@@ -124,7 +125,7 @@ static int use_only_node(struct search *s)
 			 i ? ", " : "",
 			 nodes[i].mountpoint[0] ? nodes[i].mountpoint : nodes[i].data);
 	if (count == 0)
-		ctl_message("no endpoint: this machine runs no node; make one with tallyctl init "
+		ctl_message("no endpoint: this machine runs no node; create one with tallyctl init "
 			    "or join, start a stopped one (tallyfs@NAME.service), or give a node's "
 			    "client= address in --endpoints or TALLYCTL_ENDPOINTS");
 	else if (count > 1)
@@ -364,9 +365,9 @@ static int translate_only(struct search *s, const char *typed, bool *whole)
 	else if (key.size == 0 && typed[0] != '/')
 		ctl_message("--only %s: give a key, an absolute path, or / for everything", typed);
 	else if (key.size > 0 && paths_add(&s->out->only, key) != 0)
-		ctl_message(
-			"--only: the paths have more than %u bytes: give directories further up",
-			MIRROR_PATHS_BYTES);
+		ctl_message("--only: the paths exceed %u bytes in total: give their parent "
+			    "directories instead",
+			    MIRROR_PATHS_BYTES);
 	else {
 		*whole |= key.size == 0;
 		s->there = s->there ? s->there : earlier;

@@ -21,7 +21,7 @@ int outside_require(const struct ctl_options *o, const char *path, const char *s
 		ctl_message("%.300s: can't check that it is outside the mounts of tallyfs: %s",
 			    path, strerror(-error));
 	if (inside)
-		ctl_message("%.300s is inside a mount of tallyfs, which would give %s to other "
+		ctl_message("%.300s is inside a mount of tallyfs, which would expose %s to other "
 			    "machines: give a path on a local disk",
 			    path, secret);
 	return error || inside ? CTL_REFUSED : CTL_DONE;

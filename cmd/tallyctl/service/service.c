@@ -217,7 +217,7 @@ int daemon_launch(const struct service_conf *c)
 	if (run_quietly(argv, launch_interrupted, c->data, line))
 		return CTL_DONE;
 	if (!ctl_interrupted())
-		ctl_message("the node does not start: %s", line);
+		ctl_message("the node failed to start: %s", line);
 	return CTL_REFUSED;
 }
 

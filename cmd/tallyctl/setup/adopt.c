@@ -110,7 +110,8 @@ int ctl_adopt_begin(struct ctl *ctl)
 	if (ctl->args_count == 0)
 		return o->own_count > 0 || o->command ? ctl_usage(o) : list_copies(ctl);
 	if (ctl->args_count > COPY_PATHS_MAX) {
-		ctl_message("a copy has at most %d PATHs: adopt directories", COPY_PATHS_MAX);
+		ctl_message("a copy has at most %d PATHs: adopt their directories instead",
+			    COPY_PATHS_MAX);
 		return CTL_USAGE;
 	}
 	if (o->edits && !copy_edits_parse(o->edits, &(enum copy_edits){0})) {
@@ -271,7 +272,7 @@ static int check_options(const struct adoption *a)
 	char state[SERVICE_VALUE_BYTES];
 
 	if (mirror && o->rolling)
-		return refuse("a mirror can't take turns: leave out --rolling");
+		return refuse("a mirror can't take part in a rolling update: leave out --rolling");
 	if (mirror && o->edits == EDITS_PUBLISH)
 		return refuse("a mirror can't write: use --edits keep or --edits revert");
 	for (const char *const *unit = a->ctl->options->reloads; *unit; unit++) {
@@ -338,8 +339,8 @@ static void print_result(const struct adoption *a, const struct copy_options *o,
 	if (!o->test)
 		puts("This copy has no test, so any change is installed. To add one: --test CMD");
 	if (!o->command && !o->reloads[0])
-		puts("This copy has no reload, so no service loads a change. To add one: --reload "
-		     "UNIT");
+		puts("This copy has no reload, so no service is notified of changes. To add one: "
+		     "--reload UNIT");
 	if (mirror_owns_data(o->node) || o->edits == EDITS_REVERT)
 		setup_say(a->ctl, "To change the files, edit %s on a member.", shared);
 	else if (o->edits == EDITS_PUBLISH)

@@ -25,8 +25,9 @@ static int refuse_if_needed(const char *directory, const char *path, const char 
 	if (!path[0] || !realpath(path, real) ||
 	    (!path_below(directory, real) && !path_below(directory, path)))
 		return CTL_DONE;
-	ctl_message("%s holds %s, the %s that the node needs in order to start: it must stay local",
-		    directory, path, what);
+	ctl_message(
+		"%s contains %s, the %s that the node needs in order to start: it must stay local",
+		directory, path, what);
 	return CTL_REFUSED;
 }
 
@@ -138,7 +139,7 @@ static bool overlaps_copy(const struct copy_options *o, const struct copy_option
 				return true;
 	if (!other->name || !other->paths[0] || !copy_paths_overlap(o->name, other->name))
 		return false;
-	ctl_message("the name %s overlaps %s, which the copy %s has: give another in --name",
+	ctl_message("the name %s overlaps %s, which the copy %s uses: give a different --name",
 		    o->name, other->name, other->paths[0]);
 	return true;
 }

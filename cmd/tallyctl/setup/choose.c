@@ -39,7 +39,7 @@ int setup_path(const struct setup *s, const char *path, char out[PATH_MAX])
 			  : -ENOENT;
 	mount_table_free(&mounts);
 	if (error == -EPERM) {
-		ctl_message("%s leads through a symlink of another user: give the real path", path);
+		ctl_message("%s goes through a symlink of another user: give the real path", path);
 		return CTL_REFUSED;
 	}
 	if (!error && path_trust_parents(out, &why) != 0) {
@@ -49,7 +49,7 @@ int setup_path(const struct setup *s, const char *path, char out[PATH_MAX])
 	if (!error && !strpbrk(out, "',\n"))
 		return CTL_DONE;
 	ctl_message("%s: %s", path,
-		    error ? strerror(-error) : "choose a path without commas, quotes and newlines");
+		    error ? strerror(-error) : "choose a path without commas, quotes or newlines");
 	return CTL_USAGE;
 }
 
@@ -101,7 +101,8 @@ int setup_choose_address(struct setup *s, const char *member)
 	if (given && (host_port_parse(given, HOST_PORT_MEMBER, address, sizeof(s->who.address)) ||
 		      address[0] == '*' || !strncmp(address, "0.0.0.0:", 8) ||
 		      !strncmp(address, "[::]:", 5))) {
-		ctl_message("--address %s: give HOST[:PORT] at which the others reach this machine",
+		ctl_message("--address %s: give the HOST[:PORT] at which other members reach this "
+			    "machine",
 			    given);
 		return CTL_USAGE;
 	}
@@ -118,7 +119,7 @@ static int choose_name(struct setup *s)
 	gethostname(host, sizeof(host) - 1);
 	const char *name = s->options.name ? s->options.name : host;
 	if (!cluster_option_name(name) || strchr(name, '\'')) {
-		ctl_message("'%s' is not a name for a node: give another --name", name);
+		ctl_message("'%s' is not a valid node name: give another --name", name);
 		return CTL_USAGE;
 	}
 	memcpy(s->who.name, name, strlen(name) + 1);
@@ -129,14 +130,14 @@ static int check_mount_options(const char *list)
 {
 	static const char *const reserved[][2] = {{"name", "give --name"},
 						  {"cluster", "the token names the members"},
-						  {"existing", "it is set anyway"},
+						  {"existing", "it is set automatically"},
 						  {"secret", "the key is written to --config"},
-						  {"nomount", "give join --witness"}};
+						  {"nomount", "use join --witness instead"}};
 	char value[PATH_MAX];
 
 	for (size_t i = 0; i < sizeof(reserved) / sizeof(*reserved); i++) {
 		if (option_list_get(list, reserved[i][0], value)) {
-			ctl_message("-o %s is not for this command: %s", reserved[i][0],
+			ctl_message("-o %s can't be used with this command: %s", reserved[i][0],
 				    reserved[i][1]);
 			return CTL_USAGE;
 		}
@@ -174,10 +175,9 @@ static int choose_data(struct setup *s)
 			    "point: run tallyctl leave first, or give another --data",
 			    data);
 	else if (used && setup_in_foreground(s) && datadir_has(data, "node"))
-		ctl_message(
-			"%s has a node, but its configuration is not in %s: give the --config of "
-			"its set-up",
-			data, s->config.dir);
+		ctl_message("%s has a node, but its configuration is not in %s: give the --config "
+			    "that it was set up with",
+			    data, s->config.dir);
 	else if (used)
 		ctl_message("%s is not empty: run tallyctl leave if a node of another cluster uses "
 			    "it, or move it away, or give another --data",

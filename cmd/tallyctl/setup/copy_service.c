@@ -119,7 +119,7 @@ static int unadopt(const struct ctl *ctl, const char *id, const char *path)
 	if (status == CTL_DONE && (status = copy_remove(&c)) == CTL_DONE) {
 		setup_say(ctl, "%s is no longer a copy. Its files stay.", path);
 		for (size_t i = 1; c.options.paths[i]; i++)
-			setup_say(ctl, "The same holds for %s.", c.options.paths[i]);
+			setup_say(ctl, "The same applies to %s.", c.options.paths[i]);
 		copy_service_forget_report(c.options.node, id);
 	}
 	copy_close(&c);
@@ -135,7 +135,7 @@ void copy_service_unadopt_all(const struct ctl *ctl, const char *data)
 		const struct copy_options *o = &all.items[i];
 		if (o->node && o->paths[0] && same_directory(o->node, data) &&
 		    unadopt(ctl, o->id, o->paths[0]) != CTL_DONE)
-			ctl_message("warning: a copy is left: run tallyctl unadopt %s",
+			ctl_message("warning: a copy could not be removed: run tallyctl unadopt %s",
 				    o->paths[0]);
 	}
 	copy_list_free(&all);
@@ -154,7 +154,7 @@ int ctl_unadopt(struct ctl *ctl)
 	/* The unit is named after the first PATH, unless an editor has changed that. */
 	const bool intact = o.paths[0] && strcmp(copy_id_of_path(o.paths[0], id), o.id) == 0;
 	if (argument.is_part)
-		ctl_message("%s is only a part of the copy %s: unadopt that, or leave a name out "
+		ctl_message("%s is only a part of the copy %s: unadopt that, or exclude a name "
 			    "with adopt --exclude",
 			    argument.path, copy_top(&o, argument.path));
 	else

@@ -67,7 +67,7 @@ void setup_describe_service(const struct setup *s)
 	char file[NODE_FILE_BYTES];
 
 	if (s->enabled)
-		setup_say(&s->ctl, "The service tallyfs@%s runs the node, as %s describes it.",
+		setup_say(&s->ctl, "The service tallyfs@%s runs the node, as configured in %s.",
 			  c->instance, service_conf_path(c, "conf", file));
 	else if (!setup_in_foreground(s))
 		setup_say(&s->ctl, "No service runs the node: repeat this command after a reboot.");

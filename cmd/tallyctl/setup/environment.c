@@ -77,9 +77,10 @@ int setup_take_token(char *argument, struct token *out, struct error *why)
 	error = token_parse(word, out);
 	explicit_bzero(line, sizeof(line));
 	if (error == -EBADMSG)
-		error_set(why, "the token is mistyped or cut off: copy it again");
+		error_set(why, "the token is mistyped or truncated: copy it again");
 	else if (error)
-		error_set(why, "the token is of a newer version of tallyfs: upgrade this machine");
+		error_set(why,
+			  "the token is from a newer version of tallyfs: upgrade this machine");
 	return error;
 }
 

@@ -99,7 +99,7 @@ int setup_continue_init(struct setup *s)
 		status = init_finish(s);
 	if (status == CTL_DONE)
 		setup_say(&s->ctl, "%s is set up now.%s%s", s->config.mountpoint,
-			  s->kept[0] ? " A copy of its earlier files stays in " : "", s->kept);
+			  s->kept[0] ? " A copy of its earlier files is kept in " : "", s->kept);
 	return status;
 }
 
@@ -129,7 +129,7 @@ static int init_new(struct setup *s)
 		setup_report_kept_files(s);
 	else if (s->kept[0])
 		setup_say(&s->ctl,
-			  "The files that were there are the first revision. A copy stays in %s.",
+			  "The existing files became the first revision. A copy is kept in %s.",
 			  s->kept);
 	return CTL_DONE;
 }

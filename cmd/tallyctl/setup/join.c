@@ -73,10 +73,11 @@ static int change_member(struct setup *s, uint8_t type, const char *name, int do
 		s->changed |= error == 0;
 		s->removed = !done && error == -ENOENT;
 		if (!done && !again && !s->removed)
-			ctl_message(
-				"the node runs, but may not vote yet; run this command again: %.*s",
-				call.error ? (int)strlen(call.why) : (int)call.response.text.size,
-				call.error ? call.why : (const char *)call.response.text.data);
+			ctl_message("the node is running, but may not be a voter yet; run this "
+				    "command again: %.*s",
+				    call.error ? (int)strlen(call.why)
+					       : (int)call.response.text.size,
+				    call.error ? call.why : (const char *)call.response.text.data);
 		client_call_done(&call);
 		if (done || !again)
 			return done ? CTL_DONE : error == -ENOENT ? CTL_REFUSED : CTL_NO_ANSWER;
@@ -129,8 +130,7 @@ static int choose_place(struct joining *j, const char *mountpoint)
 
 	s->config.mountpoint[0] = '\0';
 	if (!witness && !mountpoint[0]) {
-		ctl_message(
-			"the member that answers knows no mount point: give one after the token");
+		ctl_message("the cluster reported no mount point: give one after the token");
 		return CTL_REFUSED;
 	}
 	if (!witness)
@@ -305,7 +305,7 @@ static int check_arguments(const struct joining *j)
 	if (o->witness && j->mountpoint)
 		ctl_message("a witness has no mount point");
 	else if (o->replace && !cluster_option_name(o->replace))
-		ctl_message("--replace: '%s' is not the name of a node", o->replace);
+		ctl_message("--replace: '%s' is not a valid node name", o->replace);
 	else
 		return CTL_DONE;
 	return CTL_USAGE;
@@ -347,8 +347,8 @@ static void warn_of_small_disks(struct setup *s)
 		m->voter |= strcmp(m->who.name, v.node) == 0;
 	for (const struct overview_member *m = v.members; m < v.members + v.count; m++)
 		if (store_can_outgrow(&v, m))
-			ctl_message("warning: the store can outgrow the disk of %s; enlarge it, "
-				    "or set quota= to a third of it on all members",
+			ctl_message("warning: the store can outgrow the disk of %s; enlarge the "
+				    "disk, or set quota= to a third of its size on all members",
 				    m->who.name);
 }
 
@@ -439,7 +439,7 @@ static void drop_foreign_token(struct joining *j)
 
 	if (fits)
 		return;
-	ctl_message("warning: the token is of another cluster, key or role, and is not used: this "
+	ctl_message("warning: the token is for another cluster, key or role, and is ignored: this "
 		    "node stays as it is set up in %s",
 		    j->setup.config.data);
 	j->has_token = false;

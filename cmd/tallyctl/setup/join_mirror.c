@@ -75,7 +75,7 @@ static int fetch_key(struct mirror_join *j, struct error *why)
 	     mirror_key_parse((struct span){lines.data, (size_t)(end - (const char *)lines.data)},
 			      &j->key) == 0))
 		return error;
-	return error_fail(why, -EPERM, "the key is of a newer version: upgrade this machine");
+	return error_fail(why, -EPERM, "the key is from a newer version: upgrade this machine");
 }
 
 /* Copies those of the cluster's options that concern the mount. The others concern Raft or
@@ -110,8 +110,7 @@ static int choose_place(struct mirror_join *j)
 		return CTL_USAGE;
 	}
 	if (mounts && !mountpoint[0]) {
-		ctl_message(
-			"the member that answers knows no mount point: give one after the token");
+		ctl_message("the cluster reported no mount point: give one after the token");
 		return CTL_REFUSED;
 	}
 	s->config.mountpoint[0] = '\0';
@@ -195,7 +194,8 @@ static int take_addresses(struct mirror_join *j)
 		return CTL_REFUSED;
 	}
 	if (s->is_child) {
-		ctl_message("the mirror does not follow, and stops: its next start asks %s",
+		ctl_message("the mirror is not following the cluster and will stop: at its next "
+			    "start it will connect to %s",
 			    wanted);
 		return CTL_REFUSED;
 	}
@@ -215,12 +215,13 @@ static int mend_mirror(struct mirror_join *j)
 	sighting_await_verdict(&s->ctl, &now);
 	if (now.cluster_id != j->reply.cluster_id || sighting_has_other_history(&now)) {
 		setup_say(&s->ctl,
-			  "The cluster has another history, so the mirror replaces its copy.");
+			  "The cluster has a different history, so the mirror replaces its copy.");
 		return mirror_reset_and_wait(&s->ctl, &now);
 	}
 	if (sighting_await_following(&s->ctl, &j->key.grant.paths, &now))
 		return CTL_DONE;
-	ctl_message("the mirror still does not follow (%s): see tallyctl doctor", now.health);
+	ctl_message("the mirror is still not following the cluster (%s): see tallyctl doctor",
+		    now.health);
 	return CTL_NO_ANSWER;
 }
 
@@ -289,7 +290,7 @@ static int check_arguments(struct mirror_join *j, const char *mountpoint)
 	int status = s->options.data ? setup_path(s, s->options.data, j->data) : CTL_DONE;
 
 	if (s->options.replace || s->options.witness || s->options.address) {
-		ctl_message("this token makes a mirror, which %s",
+		ctl_message("this token creates a mirror, which %s",
 			    s->options.replace ? "replaces no member: leave out --replace"
 			    : s->options.witness
 				    ? "does not vote: leave out --witness; -o nomount makes it "

@@ -106,8 +106,8 @@ static int dismantle(struct ctl *ctl, const char *name, const char *data,
 		mountpoint_detach_dead(config->mountpoint);
 	int error = config ? service_conf_delete(config) : 0;
 	if (error) {
-		ctl_message("%s has left, but its files in %s stay: %s", name, config->dir,
-			    strerror(-error));
+		ctl_message("%s has left, but its files in %s could not be removed: %s", name,
+			    config->dir, strerror(-error));
 		return CTL_REFUSED;
 	}
 	setup_say(ctl, "%s has left the cluster, and its node is stopped.", name);
@@ -125,7 +125,8 @@ static int ask_to_leave(const struct ctl *ctl, const char *name)
 	return question_ask(
 		ctl,
 		"The node stops, and its files are unmounted. The other machines keep theirs.\n"
-		"To come back, it must join anew.\nTake %s out of its cluster?",
+		"To come back, it must join as a new node.\n"
+		"Take %s out of its cluster?",
 		name);
 }
 
@@ -144,8 +145,8 @@ static int leave_as_mirror(struct ctl *ctl, const char *data)
 	int status = dismantle(ctl, name, data, configured ? &config : NULL);
 	if (status == CTL_DONE)
 		setup_say(ctl,
-			  "The members will miss it until you run this there: tallyctl mirror "
-			  "forget %s",
+			  "The members will report it as missing until you run this on one of "
+			  "them: tallyctl mirror forget %s",
 			  name);
 	if (status == CTL_DONE && ctl->options->json)
 		ctl_json_print_line(json_pack("{s:s}", "left", name));
@@ -194,8 +195,9 @@ static int leave_as_only_member(struct ctl *ctl, const char *data)
 	store_read_name(data, name);
 	int status = question_ask(
 		ctl,
-		"%s is the only member, so its cluster ends, and its files are unmounted.\n"
-		"%sThe data in %s is set aside.\nEnd this cluster?",
+		"%s is the only member, so its cluster is shut down, and its files are unmounted.\n"
+		"%sThe data in %s is set aside.\n"
+		"Shut down this cluster?",
 		name,
 		configured ? "Its configuration is deleted, and its key stays with the data.\n"
 			   : "",

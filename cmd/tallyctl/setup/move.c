@@ -124,7 +124,7 @@ static void report_move(struct setup *s)
 {
 	s->moves = false;
 	s->changed = true;
-	setup_say(&s->ctl, "%s has the address %s now.", s->who.name, s->who.address);
+	setup_say(&s->ctl, "%s now has the address %s.", s->who.name, s->who.address);
 }
 
 bool setup_move_running(struct setup *s)

@@ -12,9 +12,9 @@
 
 static int refuse_change(const char *what, const char *is, const char *given)
 {
-	ctl_message(
-		"this node is set up with %s %s, which can't become %s: run tallyctl leave first",
-		what, is, given);
+	ctl_message("this node is set up with %s %s, which can't be changed to %s: run tallyctl "
+		    "leave first",
+		    what, is, given);
 	return CTL_REFUSED;
 }
 
@@ -43,7 +43,7 @@ static int merge_name(struct setup *s)
 			       ? refuse_change("the name", name, given)
 			       : CTL_DONE;
 	if (given && (!cluster_option_name(given) || strchr(given, '\''))) {
-		ctl_message("'%s' is not a name for a node: give another --name", given);
+		ctl_message("'%s' is not a valid node name: give another --name", given);
 		return CTL_USAGE;
 	}
 	snprintf(option, sizeof(option), "name=%s", given ? given : s->who.name);
@@ -97,7 +97,8 @@ static int await_working(struct setup *s)
 	    sighting_await_following(&s->ctl, NULL, &now))
 		return status;
 	if (!ctl_interrupted())
-		ctl_message("with the new options, the mirror does not follow: %s", now.health);
+		ctl_message("with the new options, the mirror does not follow the cluster: %s",
+			    now.health);
 	return CTL_REFUSED;
 }
 
@@ -157,7 +158,7 @@ static int restart(struct setup *s)
 	else if (status != CTL_DONE && !ran)
 		daemon_stop_for_restart(data);
 	else if (status != CTL_DONE && start_saved(s, by_service) == CTL_DONE)
-		ctl_message("the node runs again with its earlier options");
+		ctl_message("the node was restarted with its earlier options");
 	ctl_defer_interrupts(false);
 	return status;
 }
@@ -179,6 +180,6 @@ int setup_repeat(struct setup *s, const char *mountpoint)
 	const bool exists = daemon_runs(s->config.data) || store_read_name(s->config.data, name);
 	status = exists ? restart(s) : setup_save(s);
 	if (status == CTL_DONE)
-		setup_say(&s->ctl, "The node has the new configuration.");
+		setup_say(&s->ctl, "The node now uses the new configuration.");
 	return status;
 }

@@ -122,7 +122,7 @@ static int make_directory(struct setup *s, const char *path, mode_t mode)
 		if (access(part, F_OK) == 0)
 			continue;
 		if (mkdir(part, path[size] ? 0755 : mode) != 0 && errno != EEXIST) {
-			ctl_message("cannot make %s: %s%s", part, strerror(errno),
+			ctl_message("cannot create %s: %s%s", part, strerror(errno),
 				    errno == EACCES ? "; run this command as root" : "");
 			return CTL_REFUSED;
 		}

@@ -352,8 +352,8 @@ static void a_firewall_that_blocks_one_direction_is_named_from_all_sides(void **
 		  netns_name(2), netns_address(1), c->nodes[2].port);
 	assert_int_equal(r.status, 0);
 	run_done(&r);
-	await_fault(
-		0, "addresses +(the messages of n2 do not reach n3|n3 runs, but n2 can't connect)");
+	await_fault(0,
+		    "addresses +(messages from n2 do not reach n3|n3 runs, but n2 can't connect)");
 	await_fault(2, "addresses +n2 runs and reaches n1, but not n3 at");
 }
 

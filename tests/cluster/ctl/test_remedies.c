@@ -96,7 +96,7 @@ static void remedy_for_a_mount_that_waits_for_its_daemon(void **state)
 	cluster_require();
 	c = cluster_new(1, PATIENT);
 	says("mkdir m; tallyfs a.data m -o keep_mount=60s; at=$PWD/a.data; stop a.data\n"
-	     "fails tallyctl doctor; remedy 'end the mount with `'\n"
+	     "fails tallyctl doctor; remedy 'unmount with `'\n"
 	     "soon '[ ! -e a.data/keeper ]'; ls m",
 	     "");
 }
@@ -152,7 +152,7 @@ static void remedies_for_doctor_on_a_stopped_node(void **state)
 		  "name=a,cluster=a=127.0.0.1:$1\" >/etc/fstab\n"
 		  "tallyfs $at -o nomount,name=a,cluster=a=127.0.0.1:$1; stop $at\n"
 		  "touch disk/m/local; fails tallyctl doctor; rm disk/m/local\n"
-		  "remedy 'the mount\\); `'\n"
+		  "remedy 'unmounts it\\); `'\n"
 		  "fails touch disk/m/local; tallyfs $at disk/m -o timeout=30s\n"
 		  "for i in 1 2 3; do head -c 1M /dev/urandom >disk/m/f; done\n"
 		  "field() { sed -n \"s/^$1: //p\" disk/m/@status; }\n"

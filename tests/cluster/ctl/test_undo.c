@@ -124,7 +124,7 @@ static void undo_restores_every_kind_of_file_and_has_a_way_back(void **state)
 	     "sh $tmp/state . > $tmp/before; cd $far; ctl del d/sub --recursive > /dev/null;"
 	     "ctl undo d --dry-run | grep -c '^added'; ls d; ctl undo d > $tmp/said;"
 	     "sh $tmp/state $far | diff $tmp/before -;"
-	     "ctl $(sed -n 's/^the way back: tallyctl //p' $tmp/said) | grep -c '^deleted'; ls d",
+	     "ctl $(sed -n 's/^to undo this: tallyctl //p' $tmp/said) | grep -c '^deleted'; ls d",
 	     "8\n8\n");
 	/* One change is undone, and a later change of another name stays. */
 	says("echo 1 > f; (cd $far; chmod 600 f; ctl log f --limit 1 | cut -d' ' -f1 > $tmp/rev);"

@@ -50,12 +50,12 @@ static void a_terminal_is_asked_and_told_the_way_back(void **state)
 	typed("mirror revoke web", "n\n", 1, "nothing has changed");
 	typed("mirror reset", "n\n", 1, "nothing has changed");
 	typed(path("recover %s", c->nodes[0].data), "n\n", 1, "nothing has changed");
-	typed("rollback t 1", "y\n", 0, "the way back: tallyctl undo 3");
-	typed("undo 3", NULL, 0, "the way back: tallyctl undo 4");
-	typed("del t --recursive --yes", NULL, 0, "the way back: tallyctl undo 5");
+	typed("rollback t 1", "y\n", 0, "to undo this: tallyctl undo 3");
+	typed("undo 3", NULL, 0, "to undo this: tallyctl undo 4");
+	typed("del t --recursive --yes", NULL, 0, "to undo this: tallyctl undo 5");
 	says("ctl1 undo 5 >out; ls $m1/t", "f\ng\n");
-	typed(path("publish %s/a t", c->dir), NULL, 0, "the way back: tallyctl undo 7");
-	typed("put k v", NULL, 0, "the way back: tallyctl undo 8");
+	typed(path("publish %s/a t", c->dir), NULL, 0, "to undo this: tallyctl undo 7");
+	typed("put k v", NULL, 0, "to undo this: tallyctl undo 8");
 	typed("compact 2 </dev/null", NULL, 0, "compacted");
 	typed("compact 3 | cat", NULL, 0, "compacted");
 	typed("compact 4 --json", NULL, 0, "compact_revision");
@@ -70,7 +70,7 @@ static void leave_asks_any_member_and_an_empty_log_leads_on(void **state)
 	typed("member list", NULL, 0, "n1");
 	typed("log yesterday", NULL, 1, "did you mean --since 'yesterday'?");
 	typed("log a.conf", NULL, 1, "tallyctl log lists all paths");
-	typed("log --since '2200-01-01 10:00'", NULL, 0, "still to come");
+	typed("log --since '2200-01-01 10:00'", NULL, 0, "is in the future");
 }
 
 static void rollback_counts_back_and_undo_refuses_times(void **state)

@@ -532,7 +532,7 @@ static void the_remedies_of_join_on_a_mirror_work_as_printed(void **state)
 	     "soon '[ $(date +%s) -gt $((made + 1)) ]'; fails enter w5 join $(cat brief); again w5",
 	     "a\na\na\na\n");
 	says("leave() { at=$1.data; remedy 'run ' ' first' >left; mv left said; at=$d1; remedy "
-	     "'there: '; }\n"
+	     "'one of them: '; }\n"
 	     "fails enter w5 join $(token --mirror db); leave w5; enter w5 join $(token --mirror "
 	     "db) >found\n"
 	     "fails enter w4 init; leave w4; enter w4 init --address $(cat free) >found\n"

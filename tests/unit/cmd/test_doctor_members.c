@@ -39,7 +39,7 @@ static void a_member_without_a_report_is_not_said_to_agree(void **state)
 	v.members[1].clock_ahead_ns = OVERVIEW_UNKNOWN;
 	assert_false(finds(&v, "agree on the time"));
 	assert_true(finds(&v, "n2 has not sent its time"));
-	assert_false(finds(&v, "have room"));
+	assert_false(finds(&v, "have enough free space"));
 	assert_true(finds(&v, "the size of the disk of n2 is unknown"));
 }
 
@@ -81,7 +81,7 @@ static void no_stray_word_chooses_the_remedy_for_a_mirror(void **state)
 	assert_true(proposes(CUT_OFF("a:1 does not answer: Connection reset by peer"), "firewall"));
 	assert_true(proposes(CUT_OFF("keystone:1 does not resolve"), "firewall"));
 	assert_true(proposes(CUT_OFF("disk1:1 does not resolve"), "firewall"));
-	assert_true(proposes(CUT_OFF("the disk of /srv/keys is full"), "make room"));
+	assert_true(proposes(CUT_OFF("the disk of /srv/keys is full"), "free some space"));
 	assert_false(proposes(CUT_OFF("a:1 refuses this key: it is wrong"), "firewall"));
 }
 
