@@ -46,7 +46,7 @@ static struct contexts *own_contexts(void)
 	c = xmalloc(sizeof(*c));
 	*c = (struct contexts){ZSTD_createCCtx(), ZSTD_createDCtx()};
 	if (!c->make || !c->apply || pthread_setspecific(contexts_key, c) != 0)
-		abort_because("there is no memory for zstd");
+		abort_because("out of memory for zstd");
 	ZSTD_CCtx_setParameter(c->make, ZSTD_c_compressionLevel, LEVEL);
 	return c;
 }

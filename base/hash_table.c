@@ -21,7 +21,7 @@ static struct {
 static void secret_draw(void)
 {
 	if (sodium_init() < 0)
-		abort_because("libsodium cannot start");
+		abort_because("cannot initialize libsodium");
 	randombytes_buf(&secret, sizeof(secret));
 }
 

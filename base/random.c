@@ -11,6 +11,6 @@ uint64_t random_nonzero(void)
 
 	while (drawn == 0)
 		if (getrandom(&drawn, sizeof(drawn), 0) != sizeof(drawn))
-			abort_because("the kernel gives no random numbers");
+			abort_because("cannot get random numbers from the kernel");
 	return drawn;
 }

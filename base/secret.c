@@ -171,7 +171,7 @@ int secret_file_read(const char *file, struct span *out, struct error *why)
 		return secret_fail(why, -errno, file, strerror(errno));
 	if (sodium_init() < 0) {
 		close(fd);
-		return secret_fail(why, -EIO, file, "libsodium finds no randomness");
+		return secret_fail(why, -EIO, file, "libsodium has no source of randomness");
 	}
 	int error = read_secret_file(fd, file, out, why);
 	close(fd);

@@ -71,7 +71,7 @@ static void report_mount_ready(struct fs *fs)
 static void root_claimed(struct request *rq, int error)
 {
 	if (error)
-		log_warn("the root directory could not be given to the mounting user: error %d",
+		log_warn("cannot make the mounting user the owner of the root directory: error %d",
 			 -error);
 	report_mount_ready(rq->fs);
 	request_end(rq);
@@ -270,7 +270,7 @@ static int mount_session(struct fs *fs, struct error *why)
 	if (error)
 		error_set(why, "cannot mount on %s: %s%s", fs->config.mountpoint,
 			  libfuse_message[0] ? libfuse_message
-					     : "is /dev/fuse there, and may this user mount?",
+					     : "does /dev/fuse exist, and may this user mount?",
 			  context_advice(&fs->config));
 	else if (!keep_inherits(fs) && !mountpoint_device(fs->config.mountpoint, &fs->device))
 		log_warn("/proc/self/mountinfo does not show %s", fs->config.mountpoint);
@@ -427,9 +427,9 @@ int fs_serve(struct fs *fs, const sigset_t *ends)
 							   .process = process_request,
 							   .ctx = fs});
 	if (read(end_fd, &told, sizeof(told)) > 0)
-		log_info("signal %u: ending", told.ssi_signo);
+		log_info("signal %u: shutting down", told.ssi_signo);
 	else
-		log_info("unmounted, or cut off from the kernel: ending");
+		log_info("unmounted, or disconnected from the kernel: shutting down");
 	close(end_fd);
 	/* ECONNABORTED is a normal end: the kernel closed the connection while a worker was reading
 	 * a request. */

@@ -85,7 +85,7 @@ int datadir_lock(const char *data, int *fd, struct error *why)
 
 	if (mkdir(data, 0700) < 0 && errno != EEXIST) {
 		int error = -errno;
-		return error_fail(why, error, "%s: cannot make the data directory: %s", data,
+		return error_fail(why, error, "%s: cannot create the data directory: %s", data,
 				  strerror(-error));
 	}
 	if (stat(data, &st) < 0)

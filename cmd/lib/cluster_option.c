@@ -54,7 +54,7 @@ static int parse_member(const char *text, size_t size, struct store_member *m, s
 	memcpy(typed, equals + 1, address_size);
 	typed[address_size] = '\0';
 	if (!cluster_option_name(m->name))
-		return error_fail(why, -EINVAL, "cluster=: '%s' is not a name for a node", m->name);
+		return error_fail(why, -EINVAL, "cluster=: '%s' is not a valid node name", m->name);
 	if (host_port_parse(typed, HOST_PORT_MEMBER, m->address, sizeof(m->address)))
 		return error_fail(why, -EINVAL, "cluster=: '%s' of %s is not HOST:PORT", typed,
 				  m->name);
@@ -72,7 +72,7 @@ int cluster_option_parse(const char *text, struct store_config *c, struct error 
 			return error;
 		if (cluster_option_find(c, m.name) || address_used(c, m.address)) {
 			bool same_name = cluster_option_find(c, m.name);
-			return error_fail(why, -EINVAL, "cluster=: %s is there twice",
+			return error_fail(why, -EINVAL, "cluster=: %s is listed twice",
 					  same_name ? m.name : m.address);
 		}
 		if (c->members_count == STORE_MEMBERS_MAX)

@@ -5,7 +5,7 @@
 #include <limits.h>
 #include <stdbool.h>
 
-#define ETCD_ROOT_ADVICE "give a directory from the top of the mount, without '..'"
+#define ETCD_ROOT_ADVICE "give a directory relative to the mount point, without '..'"
 
 /* Returns the rest of `path` after `top`, or NULL if the path is neither `top` nor below it. */
 const char *path_after(const char *path, const char *top);

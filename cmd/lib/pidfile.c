@@ -96,7 +96,7 @@ void pidfile_describe_owner(const char *data, struct error *why)
 		error_set(why,
 			  "%s is in use by the tallyfs daemon with process ID %d. It was unmounted "
 			  "here, but another mount namespace (a container?) or an open file still "
-			  "holds its mount: let go of that, or kill %d",
+			  "holds its mount: release the mount, or kill %d",
 			  data, pid, pid);
 	else
 		error_set(

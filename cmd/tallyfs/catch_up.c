@@ -46,7 +46,8 @@ int catch_up(struct store *s, const struct daemonize *background, const sigset_t
 			message_ns = now + MESSAGE_INTERVAL_NS;
 		}
 		if (catch_up_cancelled(background, signals))
-			return error_fail(why, -EINTR, "ended before it had anything to show: %s",
+			return error_fail(why, -EINTR,
+					  "stopped before the node had data to mount: %s",
 					  p.health);
 		now = clock_mono_ns();
 		if (p.moved != moved)
@@ -55,10 +56,9 @@ int catch_up(struct store *s, const struct daemonize *background, const sigset_t
 	}
 	if (p.complete || p.heard || !p.joins)
 		return 0;
-	return error_fail(
-		why, -ETIMEDOUT,
-		"nobody answers, and this node has no data yet: start another member, or name one "
-		"that runs in cluster=");
+	return error_fail(why, -ETIMEDOUT,
+			  "no member answers, and this node has no data yet: start another member, "
+			  "or list a running one in cluster=");
 }
 
 void catch_up_warn_if_behind(struct store *s, const char *mountpoint)
@@ -67,6 +67,6 @@ void catch_up_warn_if_behind(struct store *s, const char *mountpoint)
 
 	store_progress(s, &p);
 	if (!p.complete)
-		fprintf(stderr, "tallyfs: %s is mounted, and waits for the cluster (%s)\n",
+		fprintf(stderr, "tallyfs: %s is mounted, and is waiting for the cluster (%s)\n",
 			mountpoint, p.health);
 }

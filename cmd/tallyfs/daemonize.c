@@ -51,7 +51,7 @@ static void wait_for_child(int fd, void (*last)(const void *ctx), const void *ct
 		last(ctx);
 		_exit(0);
 	}
-	fprintf(stderr, "tallyfs: %s%s", size ? line : "the daemon ended before it was ready",
+	fprintf(stderr, "tallyfs: %s%s", size ? line : "the daemon exited before it was ready",
 		size && line[size - 1] == '\n' ? "" : "\n");
 	_exit(1);
 }
@@ -65,7 +65,7 @@ void daemonize_start(struct daemonize *d, bool foreground, void (*last)(const vo
 	if (foreground)
 		return;
 	if (pipe2(ends, O_CLOEXEC) != 0) {
-		fprintf(stderr, "tallyfs: cannot make a pipe: %s\n", strerror(errno));
+		fprintf(stderr, "tallyfs: cannot create a pipe: %s\n", strerror(errno));
 		exit(1);
 	}
 	pid_t child = fork();
@@ -81,7 +81,7 @@ void daemonize_start(struct daemonize *d, bool foreground, void (*last)(const vo
 	d->pipe = ends[1];
 	setsid();
 	if (chdir("/") != 0)
-		daemonize_failed(d, "cannot enter /");
+		daemonize_failed(d, "cannot change directory to /");
 }
 
 bool daemonize_parent_waits(const struct daemonize *d)

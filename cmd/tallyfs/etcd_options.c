@@ -30,7 +30,7 @@ int etcd_options_check(const struct etcd_options *o, char url[STORE_URL_MAX], st
 		return error_fail(
 			why, -EINVAL,
 			"etcd=%s needs etcd_tls=DIR, with ca.crt, server.crt and server.key; or "
-			"etcd_tls=off, which lets in anybody who reaches the port",
+			"etcd_tls=off, which admits anybody who can reach the port",
 			o->address);
 	if (o->client_certs[0] && (!o->address[0] || !has_tls(o)))
 		return error_fail(why, -EINVAL,

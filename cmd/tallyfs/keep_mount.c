@@ -36,7 +36,8 @@ int keep_mount_run_keeper(char **argv)
 	int error = 0;
 
 	if ((mkdir(path, 0700) != 0 && errno != EEXIST) || !realpath(path, data))
-		error = error_fail(&why, -errno, "cannot make DATA %s: %s", path, strerror(errno));
+		error = error_fail(&why, -errno, "cannot create DATA %s: %s", path,
+				   strerror(errno));
 	if (!error)
 		error = path_trust_name(path, &why);
 	if (!error)
@@ -75,7 +76,7 @@ bool keep_mount_is_held(const char *data, const char *mountpoint, bool keeps, ch
 		return false;
 	if (!holds && mountpoint_shows(device, data))
 		log_warn("the mount on %s is not kept, because DATA has no keeper for it: mounting "
-			 "anew; restart the programs that use it",
+			 "again; restart the programs that use it",
 			 real);
 	return holds && held.device == device;
 }

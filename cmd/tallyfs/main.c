@@ -57,8 +57,8 @@ static const char usage[] =
 	"       tallyfs DATA -o nomount[,OPTION...]\n"
 	"       tallyfs --keeper DATA [-f]\n"
 	"\n"
-	"DATA is the directory for the data of this node. It is created if it is missing.\n"
-	"Without options, the node is a cluster of its own and uses no network.\n"
+	"DATA is this node's data directory. It is created if it does not exist.\n"
+	"Without options, tallyfs runs a one-node cluster and does not use the network.\n"
 	"\"tallyctl init\" and \"tallyctl join\" set up a cluster, and take these options.\n"
 	"\n"
 	"  -f  stay in the foreground      -d  the same, and print each request\n"
@@ -67,13 +67,13 @@ static const char usage[] =
 	"\n"
 	"options in common use (times take ms, s, m, h, d; sizes take K, M, G):\n"
 	"  consistency=linearizable|leased|serial\n"
-	"                        how this mount reads (linearizable)\n"
-	"  degraded=fail|serial  what reads do without a majority (fail)\n"
-	"  inotify               changes of other machines raise inotify events here\n"
-	"  keep_mount=T          keep the mount for the next daemon; calls wait T (0)\n"
+	"                        how up to date reads must be (linearizable)\n"
+	"  degraded=fail|serial  what reads do without a quorum (fail)\n"
+	"  inotify               raise inotify events for changes on other machines\n"
+	"  keep_mount=T          stay mounted across restarts; calls wait up to T (0)\n"
 	"  retain=T or N         how long history is kept, or how many revisions (7d)\n"
-	"  max_file=SIZE         the largest file (64M)\n"
-	"  quota=SIZE            the largest store (8G)\n"
+	"  max_file=SIZE         maximum size of a file (64M)\n"
+	"  quota=SIZE            maximum size of the store (8G)\n"
 	"  metrics=HOST:PORT     serve /metrics, /livez and /readyz over HTTP here\n"
 	"\n"
 	"etcd's API:\n"
@@ -81,37 +81,37 @@ static const char usage[] =
 	"  etcd_tls=DIR          ca.crt, server.crt and server.key, or off; required\n"
 	"  etcd_client_certs=required|optional\n"
 	"                        whether clients need a certificate (required)\n"
-	"  etcd_root=DIR         the directory of etcd's keys (the whole mount)\n"
+	"  etcd_root=DIR         the directory that holds etcd's keys (the whole mount)\n"
 	"\n"
 	"setting up a cluster by hand:\n"
 	"  name=NAME             the name of this node (from DATA, or the host name)\n"
 	"  cluster=NAME=HOST:PORT/...\n"
-	"                        the first members; read only when DATA is new\n"
+	"                        the initial members; used only when DATA is new\n"
 	"  secret=FILE           the key of the cluster, or of this mirror;\n"
-	"                        required for client=, and beyond loopback\n"
+	"                        required for client= and non-loopback addresses\n"
 	"  listen=HOST:PORT      accept other nodes here (the address in cluster=)\n"
 	"  client=HOST:PORT      accept tallyctl and mirrors here\n"
 	"  mirror=HOST:PORT/...  be a read-only mirror of these nodes (their client=)\n"
-	"  existing              never found a cluster, even if DATA is empty\n"
+	"  existing              never create a new cluster, even if DATA is empty\n"
 	"  nomount               run a node without a file system\n"
 	"\n"
 	"tuning:\n"
 	"  timeout=T             how long an operation waits for the cluster (5s)\n"
-	"  lock_ttl=T            how long the locks of a dead node stay (10s)\n"
-	"  publish_idle=T        publish an open file after this pause (1s; 0: never)\n"
+	"  lock_ttl=T            how long a dead node keeps its locks (10s)\n"
+	"  publish_idle=T        publish an open file after T idle (1s; 0: never)\n"
 	"  heartbeat=T, election=T\n"
-	"                        the timers of Raft (50ms, 500ms)\n"
-	"  snapshot_rate=SIZE    bytes a second for sending snapshots (128M; 0: no limit)\n"
-	"  max_threads=N         threads that take requests (4)\n"
+	"                        Raft heartbeat interval and timeout (50ms, 500ms)\n"
+	"  snapshot_rate=SIZE    snapshot bytes sent per second (128M; 0: no limit)\n"
+	"  max_threads=N         threads that serve FUSE requests (4)\n"
 	"\n"
 	"the mount:\n"
 	"  allow_other, noallow_other\n"
-	"                        let other users in, or not (root's mount does)\n"
+	"                        allow or deny other users (root's mounts allow them)\n"
 	"  allow_suid, allow_dev\n"
-	"                        lift the default nosuid, nodev\n"
+	"                        override the default nosuid and nodev\n"
 	"  noacl                 ignore POSIX ACLs on this mount\n"
-	"  auto_unmount          leave no dead mount if the daemon is killed\n"
-	"  rev_mark=C            the mark of revision paths and control files (@)\n"
+	"  auto_unmount          unmount automatically if the daemon is killed\n"
+	"  rev_mark=C            the character that marks revisions and control files (@)\n"
 	"  context=C, fscontext=C, defcontext=C, rootcontext=C\n"
 	"                        SELinux labels, as in mount(8)\n"
 	"  ro, fsname=NAME, max_read=N, and options of mount(8)\n";
@@ -180,7 +180,7 @@ static int prepare_data(struct daemon *d)
 	struct stat st;
 
 	if (mkdir(path, 0700) != 0 && errno != EEXIST)
-		return error_fail(&d->why, -errno, "cannot make DATA %s: %s", path,
+		return error_fail(&d->why, -errno, "cannot create DATA %s: %s", path,
 				  strerror(errno));
 	int error = check_path_owners(d, path);
 	if (error)
@@ -382,8 +382,8 @@ static bool mount_cancelled(void *ctx)
 
 	if (d->mounting_ns && clock_mono_ns() - d->mounting_ns >= d->options.store.timeout_ns) {
 		fprintf(stderr,
-			"tallyfs: %s has shown more than this node has now, and waits for the "
-			"cluster: start the other members, or make room if DATA is full\n",
+			"tallyfs: %s is waiting for this node to regain revisions that it served "
+			"before: start the other members, or free space if DATA is full\n",
 			d->mountpoint);
 		d->mounting_ns = 0;
 		daemonize_ready(&d->background);
@@ -531,7 +531,7 @@ static int await_own_name(struct daemon *d)
 	identity_read_address(d->data, address);
 	if (foreground_await_name(o->listen[0] ? o->listen : address, start_cancelled, d))
 		return 0;
-	return error_fail(&d->why, -EINTR, "ended before its address resolved");
+	return error_fail(&d->why, -EINTR, "stopped before its address resolved");
 }
 
 static int daemon_start(struct daemon *d, const sigset_t *signals)
@@ -616,7 +616,7 @@ static int daemon_serve(struct daemon *d, const sigset_t *ends)
 	daemon_ready(d);
 	while (sigwait(ends, &number) != 0)
 		;
-	log_info("signal %d: ending", number);
+	log_info("signal %d: shutting down", number);
 	return 0;
 }
 
@@ -648,7 +648,7 @@ static void free_fs_or_exit(struct daemon *d)
 		return;
 	log_warn(
 		"a program keeps a directory or file of the old mount locked: the node has stopped "
-		"and can be started again, but this process remains until that program ends");
+		"and can be started again, but this process remains until that program exits");
 	close_range(0, ~0u, 0);
 	_exit(d->went_back ? 1 : 0);
 }

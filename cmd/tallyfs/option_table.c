@@ -52,8 +52,9 @@ static int parse_duration(int64_t *to, const char *name, const char *value, stru
 	if (require_value(value, name, why))
 		return -EINVAL;
 	if (quantity_duration(value, to) || *to <= 0)
-		return error_fail(why, -EINVAL, "option %s: '%s' is not a time (as 50ms, 5s, 2m)",
-				  name, value);
+		return error_fail(why, -EINVAL,
+				  "option %s: '%s' is not a time (such as 50ms, 5s, 2m)", name,
+				  value);
 	return 0;
 }
 
@@ -154,8 +155,8 @@ static int set_size(struct options *o, const struct option_rule *r, const char *
 	if (require_value(value, r->name, why))
 		return -EINVAL;
 	if (quantity_size(value, to) || *to == 0)
-		return error_fail(why, -EINVAL, "option %s: '%s' is not a size (as 64M)", r->name,
-				  value);
+		return error_fail(why, -EINVAL, "option %s: '%s' is not a size (such as 64M)",
+				  r->name, value);
 	return 0;
 }
 
@@ -209,7 +210,7 @@ static int set_name(struct options *o, const struct option_rule *r, const char *
 	int error = set_text(o, r, value, why);
 
 	if (!error && !cluster_option_name(o->name)) {
-		error_set(why, "option name: '%s' is not a name for a node", o->name);
+		error_set(why, "option name: '%s' is not a valid node name", o->name);
 		error = -EINVAL;
 	}
 	return error;
@@ -300,11 +301,10 @@ static int set_retain(struct options *o, const struct option_rule *r, const char
 	int error = value[strspn(value, "0123456789")] ? quantity_duration(value, &ns)
 						       : quantity_size(value, &revisions);
 	if (error || (ns <= 0 && revisions == 0))
-		return error_fail(
-			why, -EINVAL,
-			"option retain: '%s' is neither a time (as 7d, 12h) nor a number of "
-			"revisions, above 0",
-			value);
+		return error_fail(why, -EINVAL,
+				  "option retain: '%s' is neither a time (such as 7d, 12h) nor a "
+				  "positive number of revisions",
+				  value);
 	o->store.retain_ns = ns;
 	o->store.retain_revisions = revisions;
 	return 0;
@@ -328,7 +328,7 @@ static int set_max_read(struct options *o, const struct option_rule *r, const ch
 
 	if (!value || value[strspn(value, "0123456789")] || quantity_size(value, &n) || n < 4096 ||
 	    n > UINT32_MAX)
-		return option_reject(why, r->name, "must be a number of bytes, from 4096");
+		return option_reject(why, r->name, "must be a number of bytes, at least 4096");
 	/* The kernel fills its cache in whole pages. A larger page is no reason to refuse the
 	 * value, because a machine that joins inherits it from another. */
 	*(uint32_t *)field_of(o, r, sizeof(uint32_t)) = (uint32_t)MAX(n, (uint64_t)getpagesize());

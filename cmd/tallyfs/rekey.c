@@ -14,7 +14,7 @@ static void reload_secret_file(struct rekey *r)
 			      : keyring_reload(r->keyring, r->file, &why);
 
 	if (count < 0)
-		log_error("%s; the keys stay as they were", why.text);
+		log_error("%s; the old keys stay in use", why.text);
 	else
 		log_info("secret=%s: read again, %s", r->file,
 			 count == 2 ? "two keys: the first one is used to send" : "one key");

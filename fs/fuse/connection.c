@@ -269,7 +269,7 @@ static void connection_end_notifications(struct fs *fs)
 
 	for (fs->fuse->notifying |= CLOSED; fs->fuse->notifying != CLOSED;) {
 		if (clock_mono_ns() >= end_ns) {
-			log_warn("a notification still waits in the kernel");
+			log_warn("a notification is still blocked in the kernel");
 			break;
 		}
 		if (fuse_session_receive_buf(fs->session, &request) <= 0 ||

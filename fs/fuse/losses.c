@@ -21,9 +21,9 @@ static const struct {
 	[LOSS_TIMEOUT] = {"timeout", "the cluster did not answer in time"},
 	[LOSS_LOCK] = {"lock", "its lock was lost"},
 	[LOSS_NAME] = {"name", "another machine has taken its name or its directory"},
-	[LOSS_KEEPER] = {"keeper", "no daemon came within keep_mount="},
-	[LOSS_CRASH] = {"crash", "it can't be restored after the last daemon's end"},
-	[LOSS_UNMOUNT] = {"unmount", "the mount ends while the file is open"},
+	[LOSS_KEEPER] = {"keeper", "no daemon started within keep_mount="},
+	[LOSS_CRASH] = {"crash", "it can't be recovered from the previous daemon"},
+	[LOSS_UNMOUNT] = {"unmount", "the file was still open at unmount"},
 	[LOSS_DELETED] = {"deleted", "another machine has deleted or replaced the file"},
 };
 
@@ -37,7 +37,7 @@ static const char *advice_for(enum loss_reason reason)
 	if (reason == LOSS_LOCK)
 		return "the lock's next holder may own the file now";
 	if (reason == LOSS_DELETED)
-		return "later writes are lost too, so let the writer open the file again";
+		return "later writes are lost too, so make the writer reopen the file";
 	return "write the file again";
 }
 
@@ -60,8 +60,8 @@ void losses_report_unnamed(struct fs *fs, uint64_t count)
 {
 	fs->fuse->losses.counts[LOSS_UNMOUNT] += count;
 	fs->fuse->losses.reported_ns = clock_mono_ns();
-	log_error("%llu saves are dropped with the old mount on %s; write the files again that "
-		  "were open there",
+	log_error("%llu saves are dropped with the old mount on %s; rewrite the files that were "
+		  "open there",
 		  (unsigned long long)count, fs->config.mountpoint);
 }
 

@@ -189,9 +189,8 @@ static int check_waits(struct error *why)
 		if (set)
 			return error_fail(
 				why, -EINVAL,
-				"fs.fuse.%s is %u: Linux would end this mount once a program "
-				"waits %u s for a lock; run sysctl "
-				"fs.fuse.%s=0 first",
+				"fs.fuse.%s is %u: Linux would abort this mount once a program "
+				"waits %u s for a lock; run sysctl fs.fuse.%s=0 first",
 				names[i], seconds, seconds, names[i]);
 	}
 	return 0;
@@ -248,11 +247,10 @@ int mountpoint_check(const char *path, char *real, struct error *why)
 		state = probe_mount(path);
 	}
 	if (state == SILENT)
-		return error_fail(
-			why, -ETIMEDOUT,
-			"nobody answers behind the mount point %s: continue or end the process "
-			"that serves it; umount -f frees it",
-			path);
+		return error_fail(why, -ETIMEDOUT,
+				  "the mount on %s does not respond: resume or kill the process "
+				  "that serves it; umount -f frees it",
+				  path);
 	if (stat(path, &st) != 0) {
 		int error = errno;
 		error_set(why, "mount point %s: %s", path, strerror(error));
@@ -265,7 +263,7 @@ int mountpoint_check(const char *path, char *real, struct error *why)
 		return error_fail(why, error, "mount point %s: %s", path, strerror(-error));
 	/* A container's volume is a mount point too, so other file systems may lie below. */
 	if (strcmp(real, "/") == 0 || (find_mounted(real, 0, &below) && below.fuse))
-		return error_fail(why, -EBUSY, "%s is a mount point already", path);
+		return error_fail(why, -EBUSY, "%s is already a mount point", path);
 	return check_waits(why);
 }
 

@@ -254,7 +254,7 @@ static bool attempt_fails(struct dir_mover *f, struct attempt *a)
 	bool again = error == LATER || error == -ESTALE || error == -ENOENT || error == -ENOTDIR ||
 		     error == -ELOOP;
 	if (error && (!again || a->count == ATTEMPTS_MAX))
-		log_debug("the dentry of directory %" PRIu64 " stays behind: %s", (uint64_t)n->ino,
+		log_debug("cannot move the dentry of directory %" PRIu64 ": %s", (uint64_t)n->ino,
 			  strerror(-error));
 	return again && a->count < ATTEMPTS_MAX;
 }

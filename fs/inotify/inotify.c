@@ -773,8 +773,8 @@ struct inotify *inotify_start(struct fs *fs, uint64_t after)
 	moved_dirs_serve(fs, i->event_thread);
 	if (!error)
 		return i;
-	log_warn("remote changes raise no inotify events, and getcwd(3) follows no move: no thread "
-		 "can be made: %s",
+	log_warn("remote changes raise no inotify events, and getcwd(3) follows no move: cannot "
+		 "start a thread: %s",
 		 strerror(-error));
 	inotify_end(i);
 	return NULL;

@@ -24,7 +24,7 @@
 /* If this many daemons in a row die early (crash_loop.c), the next one mounts anew. */
 #define ATTEMPTS_MAX 5u
 #define INIT_BYTES_MAX 4096u
-#define DAMAGED "what the last daemon has left is damaged"
+#define DAMAGED "the previous daemon's state is damaged"
 
 /* --- Records --- */
 
@@ -282,7 +282,7 @@ static const char *obstacle_of(struct fs *fs)
 		return "it is not at the mount point";
 	int error = memory_open(k);
 	if (!k->memory || !kept_is_readable(k->state))
-		return "this version of tallyfs can't read what the last daemon has left";
+		return "this version of tallyfs can't read the previous daemon's state";
 	if (!error && kept_get(fs, KEPT_MOUNT, 0, &c))
 		mount_fields(&c, k, &options);
 	if (error || !options.size || !reader_done(&c.in) || k->state->alive_ns < 0 ||
@@ -291,7 +291,7 @@ static const char *obstacle_of(struct fs *fs)
 	if (k->state->attempts >= ATTEMPTS_MAX)
 		return "each daemon that took it over has crashed";
 	if (!span_equal(options, (struct span){k->options.data, k->options.size}))
-		return "it has other options";
+		return "its options differ";
 	if ((k->state->cluster && k->state->cluster != mvcc_cluster_id(fs->mvcc)) ||
 	    kept_history_went_back(fs->store, k->state))
 		return "DATA was reset or restored";
@@ -300,7 +300,7 @@ static const char *obstacle_of(struct fs *fs)
 
 static void warn_anew(const struct keep *k, const char *reason)
 {
-	log_warn("the mount on %s is not kept, because %s: mounting anew; restart the programs "
+	log_warn("the mount on %s is not kept, because %s: mounting again; restart the programs "
 		 "that use it",
 		 k->mount.mountpoint, reason);
 }
@@ -329,8 +329,8 @@ static int memory_create(struct fs *fs, struct error *why)
 	int error = k->mount.memory_fd < 0 ? k->mount.memory_fd : memory_open(k);
 	if (error)
 		return error_fail(why, error,
-				  "keep_mount= gets no shared memory: %s; lift ulimit -v and -f, "
-				  "or give keep_mount=0",
+				  "keep_mount= cannot get shared memory: %s; raise ulimit -v and "
+				  "-f, or give keep_mount=0",
 				  strerror(-error));
 	k->state->version = KEPT_VERSION;
 	k->state->raised = mvcc_revision(fs->mvcc);
@@ -349,11 +349,11 @@ int keep_open(struct fs *fs, struct error *why)
 		int error = obstacle ? 0 : await_store(fs);
 		if (error == -EINTR)
 			return error_fail(why, error,
-					  "ended before the node had caught up with its mount");
+					  "stopped before the node had caught up with its mount");
 		k->inherits = !obstacle && !error;
 		if (k->inherits)
 			return 0;
-		end_old_mount(fs, obstacle ? obstacle : "it has shown revisions that DATA lacks");
+		end_old_mount(fs, obstacle ? obstacle : "it has served revisions that DATA lacks");
 	}
 	if (fs->config.keep_ns)
 		return memory_create(fs, why);
@@ -470,7 +470,7 @@ int keep_start(struct fs *fs, struct error *why)
 	if (error && error != -ENOSPC)
 		return error_fail(why, error,
 				  "no keeper answers at %s/" KEEPER_SOCKET
-				  ": %s; end the process " KEEPER_NAME ", or give keep_mount=0",
+				  ": %s; kill the process " KEEPER_NAME ", or give keep_mount=0",
 				  fs->settings->data, strerror(-error));
 	k->owns = true;
 	store_watch_keeper(fs->store, keeper_is_dead);

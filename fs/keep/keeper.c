@@ -249,7 +249,7 @@ int keeper_start(const char *data, bool foreground, struct error *why)
 
 	close_range(STDERR_FILENO + 1, ~0u, 0);
 	if (keeper_socket(data, false) >= 0)
-		return foreground ? error_fail(why, -EBUSY, "%s has a keeper already", data) : 0;
+		return foreground ? error_fail(why, -EBUSY, "%s already has a keeper", data) : 0;
 	umask(077);
 	snprintf(k.path, sizeof(k.path), "%s/" KEEPER_SOCKET, data);
 	k.listener = keeper_socket(data, true);

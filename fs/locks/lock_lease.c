@@ -272,7 +272,7 @@ static void submit_lease_command(struct lock_lease *s, enum command_type type, u
 static void start_lease_thread(struct lock_lease *s)
 {
 	if (!s->runs && thread_start(&s->thread, "locks", lease_thread_main, s) != 0)
-		abort_because("a thread cannot start; raise the limit of processes");
+		abort_because("cannot start a thread; raise the process limit (ulimit -u)");
 	s->runs = true;
 }
 

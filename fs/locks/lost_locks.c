@@ -37,7 +37,7 @@ static void describe(struct fs *fs, const struct lost_fence *lost, struct writer
 	if (process)
 		snprintf(who, sizeof(who), "process %d", (int)process);
 	else if (lost->lock.pid)
-		snprintf(who, sizeof(who), "a child of the ended process %u", lost->lock.pid);
+		snprintf(who, sizeof(who), "a child of the exited process %u", lost->lock.pid);
 	else
 		snprintf(who, sizeof(who), "a process in another PID namespace");
 	snprintf(who + strlen(who), sizeof(who) - strlen(who), " of user %u", lost->lock.uid);
@@ -56,14 +56,14 @@ void lost_locks_log(struct fs *fs)
 
 	for (size_t i = 0; i < MIN(count, LOCKS_SHOWN); i++) {
 		describe(fs, &lost[i], &text);
-		log_warn("%s; that user's changes in its directory fail with EIO: end the process, "
-			 "its children, and all that have the file open",
+		log_warn("%s; that user's changes in its directory fail with EIO: stop the "
+			 "process, its children, and all that have the file open",
 			 (const char *)text.data);
 	}
 	if (count > LOCKS_SHOWN)
-		log_warn(
-			"%zu more locks are lost; tallyctl doctor names them once these have ended",
-			count - LOCKS_SHOWN);
+		log_warn("%zu more locks are lost; tallyctl doctor lists them once these processes "
+			 "exit",
+			 count - LOCKS_SHOWN);
 	writer_free(&text);
 }
 

@@ -773,7 +773,7 @@ static void background_writeback_failed(struct fs *fs, struct inode *n, int erro
 		n->writeback.lost = 0;
 	if (!again && writeback_has_failed(n))
 		writeback_warn(fs, n, "could not be published", error,
-			       "its writer's close tries again");
+			       "retrying when the writer closes it");
 	pthread_mutex_unlock(&n->file.lock);
 }
 

@@ -268,7 +268,7 @@ void writeback_refuse(struct fs *fs, struct handle *h, int error, enum loss_reas
 						   .bars = ends ? BARS_ALL : BARS_REPLACING});
 	if (!ends && !was_marked && losses_get(fs, n->ino).ino)
 		writeback_warn(fs, n, "has missed a write", error,
-			       "it can't be renamed over another file until it is written anew");
+			       "it can't be renamed over another file until it is rewritten");
 	if (n->writeback.save.kind == SAVE_REWRITES)
 		n->writeback.save.kind = SAVE_FILLS;
 	if (ends) {

@@ -51,7 +51,7 @@ static void log_kept(struct fs *fs, struct inode *n)
 {
 	pthread_mutex_lock(&n->file.lock);
 	if (writeback_state_of(n) != WRITEBACK_CLEAN)
-		log_save(fs, n, "waits for the next daemon, and is lost if the mount ends first");
+		log_save(fs, n, "waits for the next daemon, and is lost if unmounted before then");
 	pthread_mutex_unlock(&n->file.lock);
 }
 

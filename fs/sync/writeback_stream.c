@@ -154,7 +154,7 @@ void writeback_retry_later(struct fs *fs, struct inode *n, int error)
 		return;
 	if (!writeback_is_retried(n)) {
 		w->failed_unfenced = !writeback_fenced_by(n);
-		writeback_warn(fs, n, "could not be published", error, "it is tried again");
+		writeback_warn(fs, n, "could not be published", error, "retrying");
 	}
 	w->written_ns = w->unsent_ns = clock_mono_ns() + retry_delay_ns(n, error);
 	writeback_move(&fs->inodes, n,

@@ -62,7 +62,7 @@ static void histogram(struct writer *out, const char *name, const char *label,
 static void write_node_metrics(const char *consistency, const struct store_metrics *f,
 			       struct writer *out)
 {
-	family(out, "info", "gauge", "What this node is; always 1.");
+	family(out, "info", "gauge", "Information about this node; always 1.");
 	writer_line(out, "tallyfs_info{name=\"%s\",version=\"%s\",consistency=\"%s\"} 1",
 		    f->status.name, TALLYFS_VERSION, consistency);
 	gauge(out, "healthy", store_health_is_ok(f->status.health),
@@ -83,16 +83,16 @@ static void write_role_metrics(const struct store_metrics *f, struct writer *out
 
 static void write_raft_metrics(const struct store_metrics *f, struct writer *out)
 {
-	gauge(out, "raft_term", f->status.term, "The term of Raft.");
+	gauge(out, "raft_term", f->status.term, "The current Raft term.");
 	gauge(out, "raft_last_index", f->status.raft_index, "The last entry of this node's log.");
 	gauge(out, "raft_commit_index", f->status.commit_index,
 	      "The last entry that is known to be committed.");
 	gauge(out, "raft_applied_index", f->status.applied_index,
 	      "The last entry that this node has applied.");
 	counter(out, "raft_elections_total", f->elections_begun,
-		"Elections that this node stood in.");
+		"Elections in which this node was a candidate.");
 	counter(out, "raft_leader_changes_total", f->leaders_seen,
-		"Leaders that this node came to know, each new term counted.");
+		"Leader changes seen by this node, counting each new term.");
 	counter(out, "raft_read_rounds_total", f->read_rounds_begun,
 		"Rounds of heartbeats that this node began as the leader, for reads.");
 	counter(out, "raft_read_questions_total", f->read_questions_asked,
@@ -108,7 +108,7 @@ static void write_raft_metrics(const struct store_metrics *f, struct writer *out
 
 static void write_peers_metrics(const struct store_metrics *f, struct writer *out)
 {
-	gauge(out, "raft_members", f->peers_count, "Members of the configuration in force.");
+	gauge(out, "raft_members", f->peers_count, "Members in the current configuration.");
 	if (!f->leads)
 		return;
 	family(out, "raft_peer_match_index", "gauge",
@@ -138,7 +138,7 @@ static void write_network_metrics(const struct store_metrics *f, struct writer *
 		"Frames received from other members.");
 	counter(out, "peer_frames_dropped_total", f->frames_dropped,
 		"Frames not sent: no connection, or its queue was full.");
-	family(out, "peer_frames_refused_total", "counter", "Frames received and not taken.");
+	family(out, "peer_frames_refused_total", "counter", "Frames received and rejected.");
 	for (size_t i = 0; i < sizeof(refused) / sizeof(*refused); i++)
 		writer_line(out, "tallyfs_peer_frames_refused_total{reason=\"%s\"} %" PRIu64,
 			    refused[i].reason, refused[i].count);
@@ -146,8 +146,8 @@ static void write_network_metrics(const struct store_metrics *f, struct writer *
 
 static void write_wal_metrics(const struct store_metrics *f, struct writer *out)
 {
-	gauge(out, "wal_size_bytes", f->status.wal_bytes, "The log on disk.");
-	counter(out, "wal_saves_total", f->saves_made, "Saves that the log has taken.");
+	gauge(out, "wal_size_bytes", f->status.wal_bytes, "The size of the log on disk.");
+	counter(out, "wal_saves_total", f->saves_made, "Saves written to the log.");
 	counter(out, "wal_syncs_total", f->syncs_made, "Syncs of the log.");
 	family(out, "wal_sync_duration_seconds", "histogram",
 	       "How long a batch of saves took to be written and synced.");
@@ -160,13 +160,14 @@ static void write_store_metrics(const struct store_metrics *f, struct writer *ou
 	gauge(out, "store_compact_revision", f->status.compact_revision,
 	      "The oldest revision that can be read; 0: all can.");
 	gauge(out, "store_deleted_revision", f->status.deleted_revision,
-	      "What was below this revision has been deleted.");
+	      "History below this revision has been deleted.");
 	gauge(out, "history_seconds", (uint64_t)f->history_ns / 1000000000,
 	      "How far back the history reaches.");
-	gauge(out, "store_keys", f->status.keys, "Keys that are there now.");
-	gauge(out, "store_live_bytes", f->live_bytes, "What the live keys take of the quota.");
-	gauge(out, "store_db_size_bytes", f->status.db_bytes, "The file of the store.");
-	gauge(out, "store_db_used_bytes", f->status.used_bytes, "What of that file is in use.");
+	gauge(out, "store_keys", f->status.keys, "Keys that currently exist.");
+	gauge(out, "store_live_bytes", f->live_bytes, "The part of the quota that live keys use.");
+	gauge(out, "store_db_size_bytes", f->status.db_bytes, "The size of the store's file.");
+	gauge(out, "store_db_used_bytes", f->status.used_bytes,
+	      "The part of the store's file that is in use.");
 	gauge(out, "store_watchers", f->watchers, "Watchers of this node.");
 	family(out, "store_apply_duration_seconds", "histogram",
 	       "How long an entry took to be applied.");
@@ -220,10 +221,10 @@ static void write_fleet_metrics(struct store *s, struct writer *out)
 	gauge(out, "on_change_problems", watchers_count_problems(watchers_span(&own)),
 	      "On-change commands here that failed or died, or have a conflict or local edits.");
 	gauge(out, "fleet_on_change_problems", n.watcher_problems,
-	      "The same on the mirrors that this node feeds.");
+	      "On-change commands with problems on the mirrors that this node feeds.");
 	gauge(out, "fleet_mirrors", n.mirrors - n.silent,
 	      "Mirrors that this node feeds, directly or through other mirrors.");
-	gauge(out, "fleet_mirrors_behind", n.behind, "Those that lack a change in their paths.");
+	gauge(out, "fleet_mirrors_behind", n.behind, "Mirrors that lack a change in their paths.");
 	gauge(out, "fleet_mirrors_silent", n.silent,
 	      "Mirrors that have stopped asking this node within a day; another may feed them "
 	      "now.");
@@ -258,9 +259,7 @@ static void write_kinds_metrics(struct writer *out, const char *prefix, const ch
 			    kinds[i].requests);
 	snprintf(name, sizeof(name), "%s_errors_total", prefix);
 	snprintf(help, sizeof(help),
-		 "Requests of %s that were answered with an error, a name that is not there among "
-		 "them.",
-		 who);
+		 "Requests of %s that were answered with an error, including ENOENT.", who);
 	family(out, name, "counter", help);
 	for (size_t i = 0; i < count; i++)
 		writer_line(out, "tallyfs_%s{%s} %" PRIu64, name, kinds[i].label, kinds[i].errors);
@@ -310,9 +309,9 @@ static void write_clients_metrics(const struct endpoint *e, const struct store_s
 	}
 	write_kinds_metrics(out, "client", "clients", kinds, count);
 	counter(out, "client_refused_total", t->requests_refused,
-		"Requests of clients over TCP that were refused for their seal.");
+		"Requests of clients over TCP that failed authentication.");
 	counter(out, "client_replayed_total", t->requests_replayed,
-		"Requests of clients over TCP that were dropped as seen before.");
+		"Requests of clients over TCP that were dropped as replays.");
 }
 
 static uint64_t count_unpublished(struct inodes *t)

@@ -284,8 +284,7 @@ static void widen_if_unreachable(struct peer_net *n, const struct peer_config *c
 	} else if (host_port_hides_loopback(listen, numeric)) {
 		error_set(warning,
 			  "%s resolves to the loopback address %s, where no other machine can "
-			  "connect; "
-			  "mend /etc/hosts, or give an IP address in listen=",
+			  "connect; fix /etc/hosts, or give an IP address in listen=",
 			  listen, numeric);
 	}
 }

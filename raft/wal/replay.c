@@ -37,13 +37,13 @@ static int check_owner(const struct wal *w, const struct image *m, const struct 
 	if (h->cluster_id != w->cluster_id)
 		return error_fail(why, -EPERM,
 				  "%s belongs to cluster %016" PRIx64 ", not to %016" PRIx64
-				  ": check cluster= (it is as it was when the data folder was "
-				  "new), or use another data folder",
+				  ": check cluster= (it must be the same as at the first start), "
+				  "or use another data directory",
 				  m->path, h->cluster_id, w->cluster_id);
 	if (h->node_id != w->node_id)
 		return error_fail(why, -EPERM,
 				  "%s belongs to node %016" PRIx64 ", not to %016" PRIx64
-				  ": check name=, or use another data folder",
+				  ": check name=, or use another data directory",
 				  m->path, h->node_id, w->node_id);
 	return 0;
 }
@@ -60,17 +60,17 @@ static int check_head(const struct wal *w, const struct image *m, const struct w
 	if (rc == -EPROTONOSUPPORT)
 		return error_fail(
 			why, rc,
-			"%s is of log format %" PRIu32
-			", and this program knows format %u: use the version that wrote it",
+			"%s has log format %" PRIu32
+			", but this version supports format %u: use the version that wrote it",
 			m->path, h->number, WAL_FORMAT);
 	if (rc != 0)
-		return damage_at(why, m, 0, "the head fails its check");
+		return damage_at(why, m, 0, "the header has a bad checksum");
 	rc = check_owner(w, m, h, why);
 	if (rc != 0)
 		return rc;
 	if (h->bytes != m->size)
 		return error_fail(why, -EBADMSG,
-				  "%s is %" PRIu64 " bytes long where %" PRIu64
+				  "%s is %" PRIu64 " bytes long, but %" PRIu64
 				  " were written; " REMEDY,
 				  m->path, m->size, h->bytes);
 	if (h->number != s->number || h->first != s->first)
@@ -107,7 +107,7 @@ static int check_segment_tail(struct wal *w, const struct image *m, uint64_t off
 			wal_tail_classify(wal_current(w)->seed, m->data, m->size, offset, w->seq);
 		if (tail == WAL_TAIL_DAMAGED)
 			return damage_at(why, m, offset,
-					 "a frame that had been made durable fails its check");
+					 "a frame that was already synced has a bad checksum");
 		if (tail == WAL_TAIL_CLEAN || w->disk.read_only)
 			return 0;
 		int rc = wal_file_zero(w->fd, offset, m->size);
@@ -119,9 +119,10 @@ static int check_segment_tail(struct wal *w, const struct image *m, uint64_t off
 		return 0;
 	}
 	if (offset == WAL_HEAD_BYTES)
-		return damage_at(why, m, offset, "its first frame fails its check");
+		return damage_at(why, m, offset, "its first frame has a bad checksum");
 	if (!wal_all_zero(m->data + offset, m->size - offset))
-		return damage_at(why, m, offset, "a frame fails its check and segments follow");
+		return damage_at(why, m, offset,
+				 "a frame before the last segment has a bad checksum");
 	return 0;
 }
 
@@ -192,7 +193,7 @@ static int read_segment_file(struct wal *w, struct image *m, const struct wal_se
 	int rc = *fd < 0 ? *fd : wal_file_size(*fd, &size);
 	if (rc == 0 && size > UINT32_MAX)
 		return error_fail(why, -EBADMSG,
-				  "%s is %" PRIu64 " bytes long, which no segment is; " REMEDY,
+				  "%s is %" PRIu64 " bytes long, not a valid segment size; " REMEDY,
 				  m->path, size);
 	if (rc == 0 && size > m->size) {
 		free(m->data);
@@ -213,7 +214,7 @@ static int check_names(const struct wal *w, const struct wal_segment *list, uint
 		if (list[i].number != list[i - 1].number + 1)
 			return error_fail(why, -EBADMSG,
 					  "%s: segment %08" PRIx32
-					  " is missing (or doubled) between %08" PRIx32
+					  " is missing (or duplicated) between %08" PRIx32
 					  " and %08" PRIx32 "; " REMEDY,
 					  w->disk.path, list[i - 1].number + 1, list[i - 1].number,
 					  list[i].number);
@@ -239,8 +240,8 @@ int wal_replay(struct wal *w, struct error *why)
 	}
 	if (rc == 0 && w->needs_removed_segment)
 		rc = error_fail(why, -EBADMSG,
-				"%s: an entry was replaced that lay before the first segment: "
-				"segments are missing; " REMEDY,
+				"%s: an entry before the first segment was replaced: segments are "
+				"missing; " REMEDY,
 				w->disk.path);
 	free(m.data);
 	free(list);

@@ -103,7 +103,7 @@ static bool is_in_place(void *ctx)
 	const struct asked *a = ctx;
 	size_t size;
 	char *log = file_load(a->c->nodes[a->node].log, &size);
-	bool in_place = log && strstr(log, "a snapshot is in place");
+	bool in_place = log && strstr(log, "installed a snapshot");
 	free(log);
 	return in_place;
 }
@@ -121,8 +121,10 @@ static double resumed_from_mib(const struct cluster *c, int node)
 	size_t size;
 	unsigned long long from = 0;
 	char *log = file_load(c->nodes[node].log, &size);
-	for (char *at = log; at && (at = strstr(at, "taking a snapshot")); at++)
-		sscanf(at, "taking a snapshot as of entry %*u, about %*u bytes, from %llu", &from);
+	for (char *at = log; at && (at = strstr(at, "receiving a snapshot")); at++)
+		sscanf(at,
+		       "receiving a snapshot as of entry %*u, about %*u bytes, from offset %llu",
+		       &from);
 	free(log);
 	return (double)from / (1 << 20);
 }

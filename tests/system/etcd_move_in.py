@@ -133,11 +133,11 @@ def cluster():
 def other_root():
     s = move_in(BUILD, as_file(HISTORY))
     s.stop()
-    assert b"moved in" not in read(s.log)
+    assert b"imported" not in read(s.log)
     for root in "other", "/":
         wrong = start_tallyfs(BUILD, s.data, ",etcd_root=" + root)
         wrong.stop()
-        assert b"moved in with etcd_root=/etcd," in read(wrong.log), read(wrong.log)
+        assert b"imported with etcd_root=/etcd," in read(wrong.log), read(wrong.log)
 
 
 def init_in(place, path, options):
@@ -189,7 +189,7 @@ def damage():
     for data, words in (
             (patched(with_digest(good), leaf + 2000, "B", 7), "SHA-256 does not match"),
             (with_digest(good)[:-1], "neither a whole page"),
-            (good[:-PAGE], "cut short"), (good[:30], "cut short"), (b"", "no regular file with"),
+            (good[:-PAGE], "truncated"), (good[:30], "truncated"), (b"", "not a regular file with"),
             (patched(good, PAGE + 64, "<Q", 9), "meta page 1"),
             (patched(good, branch + 24, "<Q", 6), "used twice"),
             (patched(good, branch + 40, "<Q", 2), "used twice"),

@@ -161,7 +161,7 @@ def change_the_key_of_mirrors():
     n[1].run("tallyctl init /etc/shared; mkdir /etc/shared/nginx")
     follow("keys: Give mirrors new keys", 0, 1)
     n[4].attempt("systemctl start tallyfs-snapshot@shared.service")
-    n[4].until("journalctl | grep 'is a mirror, whose copy is no backup'")
+    n[4].until("journalctl | grep 'is a mirror, so its copy is not a full backup'")
     daemon = n[4].run("cat /var/lib/tallyfs/lock")
     step("head -c 32 /dev/urandom | base64 >>", 1)
     step("sed -i '1{h;d};2G'", 2)
@@ -293,7 +293,7 @@ def start_and_stop_and_logs():
     share(1, 2, 3)
     follow("restart: End the mount")
     share(1, 2, 3)
-    n[2].until("journalctl -t tallyfs | grep -E '(^<6>|]: )n2: signal 15: ending'")
+    n[2].until("journalctl -t tallyfs | grep -E '(^<6>|]: )n2: signal 15: shutting down'")
     assert "n1: " in follow("find-a-fault: Logs")
 
 
@@ -666,7 +666,7 @@ def a_failed_recovery_changes_nothing(index):
         n[1].fails(f"{fresh} tallyctl recover d {option}", words)
         n[1].run(same)
     n[1].fails("cd /run; mkdir small; mount -t tmpfs -o size=$(($(du -sk d | cut -f1) + 999))k "
-               "tmpfs small; cp -a d small; tallyctl recover small/d", "make room")
+               "tmpfs small; cp -a d small; tallyctl recover small/d", "free space")
     n[1].run("diff -r -x ctl /run/d /run/small/d; umount /run/small")
     # After a kill at any rename, the data is either the old one, or starts as the new cluster.
     outcomes = []

@@ -109,7 +109,7 @@ def each_failed_join_is_one_line_and_leaves_nothing():
     refused(2, "tallyctl --timeout 200ms join " + foreign, "another cluster")
     n[4].run("read pid rest </run/d/lock; kill $pid; flock /run/d/lock true")
     refused(2, "tallyctl join " + token[:-1], "mistyped")
-    refused(2, f"tallyctl join {token} --name n1", "n1 is a member already")
+    refused(2, f"tallyctl join {token} --name n1", "n1 is already a member")
     refused(2, f"tallyctl join {token} --address 10.0.0.9", "does not have that address")
     refused(2, f"tallyctl join {token} --replace n9", "no such member")
     refused(2, f"tallyctl join {token} -o nonsense", "unknown option 'nonsense'")

@@ -67,7 +67,7 @@ def volumes_serve_as_data_and_mount_point():
     n[1].prints(f"echo one >{MOUNT}/f; cut -d' ' -f1 /var/lib/tallyfs/lock; tallyctl token list | "
                 "sed 1d; grep -o 'retain=2d\\|election=1s' /var/lib/tallyfs/config/m.conf",
                 "1\nelection=1s\nretain=2d")
-    n[1].fails(f"tallyfs /run/other {MOUNT}", "is a mount point already")
+    n[1].fails(f"tallyfs /run/other {MOUNT}", "is already a mount point")
     n[1].fails(f"tallyctl init {MOUNT} -o retain=3d", "runs in the foreground")
 
 

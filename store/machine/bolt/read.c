@@ -69,7 +69,7 @@ static int bolt_read(const struct bolt *b, uint64_t offset, void *out, size_t si
 	for (size_t done = 0; done < size;) {
 		ssize_t got = pread(b->fd, (char *)out + done, size - done, (off_t)(offset + done));
 		if (got == 0)
-			return bolt_damaged(b, "it is cut short");
+			return bolt_damaged(b, "it is truncated");
 		if (got < 0 && errno != EINTR)
 			return bolt_failed(b, -errno);
 		done += (size_t)MAX(got, 0);
@@ -127,7 +127,7 @@ static int bolt_choose_meta(struct bolt *b)
 	b->pages = m->pages;
 	b->root = m->root;
 	if (b->pages > b->size / b->page_bytes)
-		return bolt_damaged(b, "it is cut short");
+		return bolt_damaged(b, "it is truncated");
 	if (b->size % b->page_bytes != 0 && !bolt_has_digest(b))
 		return bolt_damaged(b, "it ends with neither a whole page nor a SHA-256");
 	return 0;
@@ -139,8 +139,8 @@ static int bolt_start(struct bolt *b)
 	if (b->fd < 0 || fstat(b->fd, &st) < 0)
 		return bolt_failed(b, -errno);
 	if (!bolt_detect(b->path))
-		return error_fail(b->why, -EBADMSG, "%s is no regular file with a snapshot of etcd",
-				  b->path);
+		return error_fail(b->why, -EBADMSG,
+				  "%s is not a regular file with an etcd snapshot", b->path);
 	if (flock(b->fd, LOCK_SH | LOCK_NB) < 0 && errno == EWOULDBLOCK)
 		return error_fail(b->why, -EBUSY,
 				  "%s is in use: stop etcd, or run `etcdctl snapshot save FILE`",

@@ -26,8 +26,8 @@ void kv_origin_check(struct mvcc *m, struct span root)
 	if (mvcc_get_meta(m, name, &value, &size) != 0)
 		return;
 	if (size > 0 && !span_equal(root, (struct span){(const char *)value + 1, size - 1}))
-		log_warn("etcd's data was moved in with etcd_root=%.*s, so clients miss their keys "
-			 "and leases here: start this node with that option",
+		log_warn("etcd's data was imported with etcd_root=%.*s, so clients won't find "
+			 "their keys and leases: start this node with that option",
 			 (int)size, (const char *)value);
 	free(value);
 }

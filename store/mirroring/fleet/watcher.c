@@ -68,8 +68,9 @@ static int compare_worst_first(const void *x, const void *y)
 
 void watchers_encode(struct watcher *list, size_t count, struct watchers *out)
 {
-	static const struct watcher overflow = {.outcome = WATCHER_STOPPED,
-						.message = "too many run here to report them all"};
+	static const struct watcher overflow = {
+		.outcome = WATCHER_STOPPED,
+		.message = "too many are running here to report them all"};
 	struct writer w = {0};
 	size_t fitting = 0;
 

@@ -95,7 +95,7 @@ void subscriber_disk_failed(struct subscriber *f, int error)
 	else
 		source_set_health(
 			&f->source, true,
-			"not following: the disk of %s has failed: %s; mend it, and restart",
+			"not following: the disk of %s has failed: %s; repair it, and restart",
 			f->m->config->data, strerror(-error));
 	if (full)
 		room_free_all(f->m);

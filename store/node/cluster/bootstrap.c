@@ -284,18 +284,18 @@ void join_waits_for(const struct join *j, char *out, size_t size)
 			 j->last_name);
 	else if (j->needs_slot && j->last == 0)
 		snprintf(out, size,
-			 "this node has lost its data: waits for a leader to give it a place%s%s%s",
+			 "this node has lost its data: waiting for a leader to readmit it%s%s%s",
 			 silent[0] ? " (no answer from " : "", silent, silent[0] ? ")" : "");
 	else if (j->needs_slot && j->last == JOIN_WAIT)
-		snprintf(out, size, "waits to be let in as %s", j->self.name);
+		snprintf(out, size, "waiting to be admitted as %s", j->self.name);
 	else if (j->needs_slot && j->last == JOIN_RUNS)
 		snprintf(out, size,
-			 "new: waits for the leader of the cluster to let it in, as %s says",
+			 "new: waiting for the leader to admit it to the cluster, according to %s",
 			 j->last_name);
 	else if (j->needs_slot)
 		snprintf(out, size,
-			 "its data is new, but %s took part before, says %s: waits for a leader to "
-			 "give it a place%s%s%s",
+			 "its data is new, but %s took part before, says %s: waiting for a leader "
+			 "to readmit it%s%s%s",
 			 j->self.name, j->last_name, silent[0] ? " (no answer from " : "", silent,
 			 silent[0] ? ")" : "");
 	else

@@ -49,7 +49,7 @@ static void member_health(const struct membership *m, char *out, size_t size)
 	if (m->removed)
 		snprintf(out, size,
 			 "removed from the cluster (as of its configuration %" PRIu64
-			 "); serial reads are answered, nothing else; to join anew it needs new "
+			 "); serial reads are answered, nothing else; to rejoin, it needs an empty "
 			 "DATA",
 			 m->gossiped.version > m->now.version ? m->gossiped.version
 							      : m->now.version);
@@ -58,8 +58,7 @@ static void member_health(const struct membership *m, char *out, size_t size)
 	else if (status.leader == 0 && wiped > 0 && voters - wiped < voters / 2 + 1)
 		snprintf(out, size,
 			 "no leader: a majority of the %u voters is needed, but %s lost %s data: "
-			 "bring such data back, or make a "
-			 "new cluster with tallyctl recover DATA",
+			 "restore that data, or create a new cluster with tallyctl recover DATA",
 			 voters, names, wiped > 1 ? "their" : "its");
 	else if (status.leader == 0 && wiped > 0)
 		snprintf(out, size,

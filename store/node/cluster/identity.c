@@ -143,7 +143,7 @@ static int read_node_file(const char *path, struct identity *i, struct error *wh
 		rc = -EBADMSG;
 	if (rc < 0)
 		identity_error(why, rc, path,
-			       "is damaged or of another version; put it back as it was");
+			       "is damaged or from another version; restore the original file");
 	return rc;
 }
 
@@ -243,11 +243,10 @@ static int describe_restored(const struct store_config *config, struct identity 
 	i->cluster_id = cluster_id;
 	if (i->first_count == 1)
 		return 0;
-	return error_fail(
-		why, -EINVAL,
-		"%s: was restored from a snapshot and begins as a cluster of one: name only this "
-		"node in cluster=; the others join later",
-		config->data);
+	return error_fail(why, -EINVAL,
+			  "%s: was restored from a snapshot and starts as a one-node cluster: name "
+			  "only this node in cluster=; the others join later",
+			  config->data);
 }
 
 void identity_withdraw(const struct identity *i, const char *data)
@@ -288,9 +287,8 @@ static int complete_identity(const struct store_config *config, struct identity 
 	if (i->fresh && config->existing && config->members_count <= 1)
 		return identity_error(
 			why, -ENODATA, config->data,
-			"has lost its data: mount its disk, or run the line that "
-			"`tallyctl token` prints on a member; to begin with no files, "
-			"remove the option `existing`");
+			"has lost its data: mount its disk, or run the line that `tallyctl token` "
+			"prints on a member; to start with no files, remove the option `existing`");
 	if (i->fresh) {
 		describe_new(config, i);
 		return 0;
@@ -425,12 +423,10 @@ int identity_forget(struct identity *i, const struct store_config *config, struc
 	if (config->members_count > 1)
 		set_first(&now, config);
 	if (now.first_count == 1 && now.peers_count == 0)
-		return error_fail(
-			why, -ENODATA,
-			"%s: this node had data, but no log and no store are there: mount or put "
-			"them back; to begin with nothing, remove "
-			"%s/node",
-			config->data, config->data);
+		return error_fail(why, -ENODATA,
+				  "%s: this node had data, but its log and store are missing: "
+				  "mount or restore them; to start empty, remove %s/node",
+				  config->data, config->data);
 	now.id = now.cluster_id = 0;
 	now.incarnation = random_nonzero();
 	now.origin = origin_of(&now);

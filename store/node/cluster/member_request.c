@@ -151,21 +151,20 @@ static int execute_add(struct member_judge *j, const struct member_request *q, c
 		if (one->added == q->id)
 			return j->committed ? 0 : -EINPROGRESS;
 		if (strcmp(one->who.name, q->who.name) == 0)
-			return refuse_change(why, -EEXIST, "%s is a member already, at %s",
+			return refuse_change(why, -EEXIST, "%s is already a member, at %s",
 					     one->who.name, one->who.address);
 		if (strcmp(one->who.address, q->who.address) == 0)
 			return refuse_change(why, -EEXIST, "%s is the address of %s",
 					     q->who.address, one->who.name);
 		if (one->id == j->status->id && one->who.address[0] == '\0')
-			return refuse_change(
-				why, -EINVAL,
-				"%s listens on no network: start it with listen=HOST:PORT",
-				one->who.name);
+			return refuse_change(why, -EINVAL,
+					     "%s is not listening on the network: start it with "
+					     "listen=HOST:PORT",
+					     one->who.name);
 	}
 	int rc = members_add(j->now, q->id, &q->who, q->votes, &next);
 	if (rc == -ENOSPC)
-		return refuse_change(why, rc,
-				     "there are %d members already, and no room for another",
+		return refuse_change(why, rc, "the cluster already has the maximum of %d members",
 				     STORE_MEMBERS_MAX);
 	if (rc == 0)
 		rc = j->look(j->look_ctx, q, why);
@@ -196,7 +195,7 @@ static int execute_promote(struct member_judge *j, const struct member_asked *se
 	const struct raft_progress *p = members_progress(j->status, who->id);
 	struct members next;
 	if (members_is_voter(j->now, who->id) && !begun)
-		return refuse_change(why, -EEXIST, "%s votes already", who->who.name);
+		return refuse_change(why, -EEXIST, "%s is already a voter", who->who.name);
 	if (members_is_voter(j->now, who->id))
 		return j->committed ? 0 : -EINPROGRESS;
 	if (p && p->recent && !is_usable(j, who->id))
@@ -217,11 +216,10 @@ static int execute_remove(struct member_judge *j, const struct member_asked *see
 		return -EINPROGRESS;
 	if (members_is_voter(j->now, who->id) &&
 	    !members_quorum_without(j->now, who->id, j->status))
-		return refuse_change(
-			why, -EPERM,
-			"without %s the voters that answer now would be no majority: nothing "
-			"could be written any more",
-			who->who.name);
+		return refuse_change(why, -EPERM,
+				     "without %s, the voters that answer now would be no majority, "
+				     "so all writes would fail",
+				     who->who.name);
 	/* To remove a member that is unusable itself makes nothing worse. */
 	if (unusable && members_is_voter(j->now, who->id) && is_usable(j, who->id) &&
 	    !members_quorum_without(j->now, who->id, &j->usable))
@@ -233,7 +231,7 @@ static int execute_remove(struct member_judge *j, const struct member_asked *see
 		rc = raft_transfer(j->raft, members_successor(&j->usable));
 		return rc == 0 || rc == -EAGAIN
 			       ? -EINPROGRESS
-			       : refuse_change(why, rc, "there is nobody to hand leadership to");
+			       : refuse_change(why, rc, "no other member can take over as leader");
 	}
 	return propose_change(j, &next, who, why);
 }

@@ -190,8 +190,8 @@ static void set_clock_error(struct clock_monitor *m, int64_t error_ns)
 	if (error_ns != 0 && before_ns == 0 && clock_monitor_health(m, text, sizeof(text)))
 		log_error("%s", text);
 	if (error_ns == 0 && before_ns != 0)
-		log_info("this node's clock agrees with a majority of the members again; it takes "
-			 "writes");
+		log_info("this node's clock agrees with a majority of the members again; it "
+			 "accepts writes");
 }
 
 /* After a suspend, this node's clock seems wrong until the other members have sent their time
@@ -221,7 +221,7 @@ bool clock_monitor_health(struct clock_monitor *m, char *out, size_t size)
 		return false;
 	snprintf(out, size,
 		 "this node's clock is %lld s %s a majority of the members, so it refuses writes: "
-		 "set the clock, and see that NTP runs",
+		 "set the clock, and check that NTP is running",
 		 (llabs(error_ns) + 500000000) / 1000000000, error_ns > 0 ? "ahead of" : "behind");
 	return true;
 }

@@ -104,7 +104,7 @@ static int etcd_db_each(struct etcd_db *s, const char *bucket,
 	int found = bolt_each(s->bolt, bucket, fn, ctx);
 	if (found == 0)
 		return error_fail(s->why, -EBADMSG,
-				  "%s is damaged, or no database of etcd: it has no bucket \"%s\"",
+				  "%s is damaged, or not an etcd database: it has no bucket \"%s\"",
 				  s->request->file, bucket);
 	return MIN(found, 0);
 }

@@ -255,8 +255,8 @@ static int recover_through_copy(const char *data, const struct recover_options *
 	datadir_path(data, DATADIR_RECOVERY, copy);
 	int rc = datadir_settle(data);
 	if (rc < 0)
-		return error_fail(why, rc, "%s: cannot put log and store in their places: %s", data,
-				  strerror(-rc));
+		return error_fail(why, rc, "%s: cannot move the log and the store into place: %s",
+				  data, strerror(-rc));
 	rc = working_copy_make(data, why);
 	if (rc == 0 && (rc = recover_in_place(copy, options, out, why)) < 0)
 		working_copy_name_originals(data, why);

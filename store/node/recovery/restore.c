@@ -98,10 +98,9 @@ static int create_temporary_dir(struct restoring *r, const char *data)
 	while (size > 1 && data[size - 1] == '/')
 		size--;
 	if (!path_is_vacant(data))
-		return restore_error(
-			r, -EEXIST, data,
-			"exists already, and is no empty directory: give the name of a new "
-			"data directory");
+		return restore_error(r, -EEXIST, data,
+				     "already exists, and is not an empty directory: give the name "
+				     "of a new data directory");
 	if ((size_t)snprintf(r->part, sizeof(r->part), "%.*s" PART, (int)size, data) >=
 	    sizeof(r->part))
 		return restore_error(r, -ENAMETOOLONG, data, "the path is too long");

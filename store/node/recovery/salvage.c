@@ -39,7 +39,7 @@ static int salvage_settle(const struct salvage *s)
 	if (rc == 0 && (rc = wal_exists(dir)) == 0)
 		rc = datadir_put_back(s->data);
 	if (rc < 0)
-		error_set(s->why, "%s: cannot put log and store in their places: %s", s->data,
+		error_set(s->why, "%s: cannot move the log and the store into place: %s", s->data,
 			  strerror(-rc));
 	return rc < 0 ? rc : 0;
 }
@@ -63,7 +63,7 @@ static int salvage_check_data(const struct salvage *s)
 	int rc = startup_check_data(s->store, s->data, s->why);
 	if (rc == -ENODATA)
 		error_set(s->why,
-			  "%s: neither a log nor a store is there, so there is nothing to recover",
+			  "%s: has neither a log nor a store, so there is nothing to recover",
 			  s->data);
 	return rc;
 }

@@ -11,8 +11,7 @@
 #include <string.h>
 
 #define RECOVER_LOST                                                                               \
-	"if it is lost and another member leads, remove all in DATA and start this node with "     \
-	"cluster="
+	"if it is lost and another member leads, empty DATA and start this node with cluster="
 
 static int note_term(void *ctx, const struct raft_entry *entry)
 {
@@ -34,7 +33,7 @@ static int term_of(struct wal *w, uint64_t index, uint64_t *term)
 
 static int reset_log_to_snapshot(struct wal *w, uint64_t index, uint64_t term)
 {
-	log_info("the store is a snapshot as of entry %llu: the log begins behind it",
+	log_info("the store is a snapshot as of entry %llu: the log starts after it",
 		 (unsigned long long)index);
 	return wal_reset(w, index, term);
 }
@@ -51,7 +50,7 @@ int startup_check_data(const struct mvcc *m, const char *data, struct error *why
 	if (mvcc_applied(m) == 0)
 		return -ENODATA;
 	return error_fail(why, -EBADMSG,
-			  "%s: no log is there, but %s/store has data: mount or put back the "
+			  "%s: the log is missing, but %s/store has data: mount or restore the "
 			  "log; " RECOVER_LOST,
 			  dir, data);
 }
@@ -59,11 +58,10 @@ int startup_check_data(const struct mvcc *m, const char *data, struct error *why
 /* Reports the error that the store is empty although the start of the log has been trimmed. */
 static int refuse_without_store(struct wal *w, const char *data, struct error *why)
 {
-	return error_fail(
-		why, -EBADMSG,
-		"%s/store: no data is there, but the log in wal/ begins at entry %llu: put back "
-		"the store; " RECOVER_LOST,
-		data, (unsigned long long)wal_first(w));
+	return error_fail(why, -EBADMSG,
+			  "%s/store: has no data, but the log in wal/ begins at entry %llu: "
+			  "restore the store; " RECOVER_LOST,
+			  data, (unsigned long long)wal_first(w));
 }
 
 int startup_check_log(struct wal *w, struct mvcc *m, const char *data, struct error *why)
@@ -89,8 +87,8 @@ int startup_check_log(struct wal *w, struct mvcc *m, const char *data, struct er
 	if (rc == -EBADMSG)
 		error_set(why,
 			  "%s: the store has applied entry %llu of term %llu, but the log in wal/ "
-			  "holds %llu to %llu%s: one of them is not the "
-			  "latest; put the latest of both back",
+			  "holds %llu to %llu%s: one of them is out of date; restore the latest "
+			  "version of both",
 			  data, (unsigned long long)applied,
 			  (unsigned long long)mvcc_applied_term(m),
 			  (unsigned long long)wal_first(w), (unsigned long long)wal_last(w),

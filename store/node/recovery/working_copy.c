@@ -94,7 +94,7 @@ int working_copy_make(const char *data, struct error *why)
 	}
 	if (rc < 0)
 		error_set(why,
-			  "%s: cannot copy log and store: %s; make room for a copy, or move the "
+			  "%s: cannot copy log and store: %s; free space for a copy, or move the "
 			  "directory to another disk",
 			  data, strerror(-rc));
 	return rc;

@@ -208,7 +208,7 @@ struct applier *applier_start(struct mvcc *m, struct apply *apply, struct inflig
 	pthread_mutex_init(&a->mutex, NULL);
 	pthread_cond_init(&a->work, NULL);
 	if (pthread_create(&a->thread, NULL, applier_run, a) != 0)
-		abort_because("a thread cannot start; raise the limit of processes");
+		abort_because("cannot start a thread; raise the process limit (ulimit -u)");
 	pthread_setname_np(a->thread, "apply");
 	return a;
 }

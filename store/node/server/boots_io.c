@@ -92,8 +92,8 @@ bool loop_boots_health(struct store *s, char *out, size_t size)
 			 s->author_node);
 	else if (verdict != BOOTS_OK)
 		snprintf(out, size,
-			 "this node went back to older data, as after a rollback to a snapshot; it "
-			 "asks for a new place");
+			 "this node went back to older data, as after a rollback to a snapshot; "
+			 "asking to be readmitted");
 	return verdict != BOOTS_OK;
 }
 

@@ -33,7 +33,7 @@ static void membership_cb_links(void *ctx, const struct peer_member *members, ui
 {
 	struct store *s = ctx;
 	if (s->net && peer_net_set_members(s->net, members, count) < 0)
-		log_warn("an address of a member cannot be used");
+		log_warn("a member's address cannot be used");
 }
 
 /* Persists the node's identity. This is the loop's only disk write. It happens when the node gets
@@ -67,7 +67,7 @@ static int membership_cb_listen(void *ctx, const char *address)
 		log_info("the address of this node is now %s%s", address,
 			 s->config.listen ? "; listen= must match it" : "");
 	if (why.text[0] && rc != s->loop.listen_error)
-		log_warn("this node cannot listen at its member address, and tries again: %s",
+		log_warn("this node cannot listen at its member address, and will retry: %s",
 			 why.text);
 	s->loop.listen_error = rc;
 	return rc;
@@ -168,7 +168,7 @@ static void start_replica_late(struct store *s, int64_t now_ns)
 	mvcc_adopt(s->mvcc, s->identity.cluster_id);
 	int rc = store_start_replica(s, &why);
 	if (rc == -ENOSPC && !s->wal) {
-		log_warn("%s; this node tries again", why.text);
+		log_warn("%s; this node will retry", why.text);
 		s->loop.begin_again_ns = now_ns + BEGIN_AGAIN_NS;
 		return;
 	}
@@ -217,7 +217,7 @@ static void read_transport_status(struct store *s, struct cluster_status *now)
 static void log_status_changes(const struct cluster_status *was, const struct cluster_status *now)
 {
 	if (strcmp(now->silent, was->silent) != 0 && was->silent[0])
-		log_info("members that are not heard: %s", now->silent);
+		log_info("members that are silent: %s", now->silent);
 	if (strcmp(now->unresolved, was->unresolved) != 0 && now->unresolved[0])
 		log_warn("the host name of the member address %s does not resolve",
 			 now->unresolved);

@@ -18,7 +18,7 @@ static void on_compaction_done(struct store_op *op)
 	 * next periodic check tries to compact again. */
 	if (error < 0 && error != -ENODATA && error != -EALREADY && error != -ETIMEDOUT &&
 	    error != -ESHUTDOWN && error != -EIO)
-		log_warn("compaction by itself was refused: %d", error);
+		log_warn("automatic compaction failed: error %d", error);
 	writer_free(&op->result.reply);
 	ASSERT(atomic_load(&compactor->compacting));
 	atomic_store(&compactor->compacting, false);

@@ -443,13 +443,13 @@ static void hold_sync_ended(struct store_op *op)
 	struct hold_ending *e = (struct hold_ending *)op;
 	int error = op->result.error;
 	if (op->result.changed)
-		log_warn("node %016llx did not tell whether it has closed inode %llu: what it had "
-			 "saved is published",
+		log_warn("node %016llx did not report whether it closed inode %llu: publishing its "
+			 "pending save",
 			 (unsigned long long)e->command.hold.id.origin, (unsigned long long)e->ino);
 	else if (error && error != -ETIMEDOUT && error != -ESHUTDOWN && error != -ESTALE &&
 		 error != -EINTR)
-		log_error("what node %016llx had saved to inode %llu cannot be published, and is "
-			  "dropped: %s",
+		log_error("the pending save of node %016llx to inode %llu cannot be published, and "
+			  "is dropped: %s",
 			  (unsigned long long)e->command.hold.id.origin, (unsigned long long)e->ino,
 			  strerror(-error));
 	ASSERT(e->owner->endings > 0);

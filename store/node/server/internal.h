@@ -43,7 +43,8 @@
 	"with cluster="
 
 /* The health of a node whose apply thread has met a command that is too old. */
-#define STORE_LOG_TOO_OLD "this node takes no more part: the log has a command " MVCC_TOO_OLD_TEXT
+#define STORE_LOG_TOO_OLD                                                                          \
+	"this node has stopped participating: the log has a command " MVCC_TOO_OLD_TEXT
 
 /* Log entries that the log writer has read from disk for a follower. */
 struct fetched {

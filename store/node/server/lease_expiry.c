@@ -30,26 +30,27 @@ static void on_ended(struct store_op *op)
 {
 	struct ending *e = (struct ending *)op;
 	if (op->result.error == -ENOSPC && !atomic_exchange(&e->expiry->undo_waits, true))
-		log_warn("the undo of an unconfirmed publish waits for disk space: make room, or "
-			 "confirm the publish");
+		log_warn("the undo of an unconfirmed publish is waiting for disk space: free some, "
+			 "or confirm the publish");
 	else if (op->result.error == 0 && e->undoes)
 		atomic_store(&e->expiry->undo_waits, false);
 	if (op->result.error == 0 && op->result.abandoned)
-		log_warn("revision %llu was not confirmed, and cannot be undone: a file is above "
-			 "its path, or history is damaged",
+		log_warn("revision %llu was not confirmed, and cannot be undone: a parent of its "
+			 "path is now a file, or history is damaged",
 			 (unsigned long long)op->result.abandoned);
 	else if (op->result.error == 0 && op->result.undone)
 		log_warn("revision %llu was not confirmed in time, and is undone",
 			 (unsigned long long)op->result.undone);
 	else if (op->result.error == 0 && leases_get(e->expiry->leases, e->id, 0, &(uint32_t){0},
 						     &(int64_t){0}, NULL) == -ENOENT)
-		log_info("lease %016llx has run out: %llu keys deleted", (unsigned long long)e->id,
+		log_info("lease %016llx has expired: %llu keys deleted", (unsigned long long)e->id,
 			 (unsigned long long)op->result.count);
 	else if (op->result.error == 0 && leases_expired(e->expiry->leases, e->id))
-		log_info("lease %016llx has expired, and keeps its locks until they are asked for",
+		log_info("lease %016llx has expired, and keeps its locks until someone else "
+			 "requests them",
 			 (unsigned long long)e->id);
 	if (op->result.undone && op->result.left_alone)
-		log_warn("the undo of revision %llu has left %llu keys alone because of leases",
+		log_warn("the undo of revision %llu skipped %llu keys because of leases",
 			 (unsigned long long)op->result.undone,
 			 (unsigned long long)op->result.left_alone);
 	ASSERT(atomic_load(&e->expiry->endings) > 0);

@@ -37,7 +37,8 @@ static void on_failed(void *ctx, int error)
 {
 	struct store *s = ctx;
 	atomic_store(&s->health.disk_error, error);
-	log_error("the log cannot be written: %s; this node takes no more part", strerror(-error));
+	log_error("the log cannot be written: %s; this node has stopped participating",
+		  strerror(-error));
 	waker_wake(&s->waker);
 }
 
@@ -49,7 +50,7 @@ static void on_apply_stopped(void *ctx, int error)
 	if (first && error == -EPROTONOSUPPORT)
 		log_error(STORE_LOG_TOO_OLD);
 	else if (first)
-		log_error("the store cannot be read: %s; this node takes no more part",
+		log_error("the store cannot be read: %s; this node has stopped participating",
 			  strerror(-error));
 	waker_wake(&s->waker);
 }
@@ -83,7 +84,7 @@ static void on_blocked(void *ctx, uint64_t sequence, uint64_t own_hold)
 static void on_replaced(void *ctx)
 {
 	struct store *s = ctx;
-	log_info("a snapshot is in place: revision %llu, entry %llu",
+	log_info("installed a snapshot: revision %llu, entry %llu",
 		 (unsigned long long)mvcc_revision(s->mvcc),
 		 (unsigned long long)mvcc_applied(s->mvcc));
 	atomic_store(&s->health.damaged, false);
@@ -328,10 +329,8 @@ static void check_hashes(struct store *s)
 	int none = 0;
 	atomic_compare_exchange_strong(&s->health.disk_error, &none, -EIO);
 	watch_hub_wake(s->watch);
-	log_error("diverged at index %llu: a majority of the members agrees on what was applied up "
-		  "to there, and this node holds something "
-		  "else; it "
-		  "takes no more part",
+	log_error("diverged at index %llu: this node's data differs from what a majority of the "
+		  "members has applied up to that index; it has stopped participating",
 		  (unsigned long long)index);
 }
 
@@ -340,7 +339,7 @@ static void run_each_second(struct store *s, const struct raft_status *status, u
 	struct mvcc_stats stats;
 	mvcc_stats(s->mvcc, &stats);
 	if (stats.error < 0 && atomic_exchange(&s->health.disk_error, stats.error) == 0)
-		log_error("the store cannot be written: %s; this node takes no more part",
+		log_error("the store cannot be written: %s; this node has stopped participating",
 			  strerror(-stats.error));
 	loop_trim_log(s, status, trimmed);
 	export_expire(s->dumps, clock_mono_ns());
@@ -517,11 +516,11 @@ static void watch_disk(struct store *s)
 		return;
 	atomic_store(&s->health.disk_stalls, stalls);
 	if (stalls)
-		log_warn("the disk of %s has taken no write for %d s; check the device and its "
+		log_warn("the disk of %s has completed no write for %d s; check the device and its "
 			 "free space",
 			 s->config.data, STORE_STALL_S);
 	else
-		log_info("the disk of %s takes writes again", s->config.data);
+		log_info("the disk of %s accepts writes again", s->config.data);
 }
 
 /* Asks another voter to lead. Writes wait during an attempt, so a failed one is not repeated
@@ -613,7 +612,8 @@ static void loop_watch_contacts(struct store *s, const struct raft_status *statu
 			"the network of this node",
 			better->who.name);
 	else if (!s->config.witness)
-		log_info("%s is nearer to a majority, so it is asked to lead", better->who.name);
+		log_info("%s has lower latency to a majority, so it is asked to lead",
+			 better->who.name);
 	else
 		log_info("this node has no mount, so %s is asked to lead", better->who.name);
 	waker_wake(&s->waker);

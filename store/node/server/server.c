@@ -97,7 +97,7 @@ static int open_mvcc(struct store *s, struct error *why)
 	char dir[DATADIR_PATH_BYTES];
 	int rc = datadir_settle(s->config.data);
 	if (rc < 0)
-		return error_fail(why, rc, "%s: cannot put the store in its place: %s",
+		return error_fail(why, rc, "%s: cannot move the store into place: %s",
 				  s->config.data, strerror(-rc));
 	datadir_path(s->config.data, DATADIR_STORE, dir);
 	struct mvcc_config config = {.dir = dir, .cluster_id = s->identity.cluster_id};
@@ -205,9 +205,9 @@ static int check_data(struct store *s, struct error *why)
 		return rc;
 	rc = identity_forget(&s->identity, &s->config, why);
 	if (rc == 0)
-		log_warn("%s has lost the data of this node: it asks the other members for a new "
-			 "place",
-			 s->config.data);
+		log_warn(
+			"%s has lost the data of this node: asking the other members to readmit it",
+			s->config.data);
 	return rc;
 }
 

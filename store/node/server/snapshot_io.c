@@ -69,7 +69,7 @@ static void on_snapshot_received(void *ctx, struct mvcc *store, uint64_t index, 
 		return;
 	}
 	log_info("a snapshot as of entry %llu is not used: %s", (unsigned long long)index,
-		 rc == -EALREADY ? "the log has as much by now" : strerror(-rc));
+		 rc == -EALREADY ? "the log has caught up meanwhile" : strerror(-rc));
 	snapshots_settled(s->snapshots, store);
 }
 

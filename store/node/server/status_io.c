@@ -28,7 +28,7 @@ static bool describe_keys(const struct store *s, const struct cluster_status *sh
 {
 	const char *why = NULL;
 	if (is_recent(shown, shown->forged_ns))
-		why = "their secret= differs from the one of this node";
+		why = "their secret= differs from this node's";
 	else if (is_recent(shown, shown->unsealed_ns))
 		why = s->config.secret ? "this node has a secret=, and they have none"
 				       : "they have a secret=, and this node has none";
@@ -41,13 +41,13 @@ static bool describe_keys(const struct store *s, const struct cluster_status *sh
 static const char *damage_advice(const struct store *s)
 {
 	return s->net ? STORE_DAMAGED_ADVICE
-		      : "stop this node and run `tallyctl recover DATA`, which names what is lost";
+		      : "stop this node and run `tallyctl recover DATA`, which lists what is lost";
 }
 
 void store_note_damage(struct store *s)
 {
 	if (!atomic_exchange(&s->health.damaged, true))
-		log_error("the store in %s is damaged: something in it fails its checks; %s",
+		log_error("the store in %s is damaged: part of it fails its checks; %s",
 			  s->config.data, damage_advice(s));
 }
 
@@ -60,10 +60,10 @@ static bool describe_damage(struct store *s, struct store_status *out)
 	if (found)
 		snprintf(out->health, sizeof(out->health),
 			 "this node's store is damaged: '%s' fails its checks; %s", key,
-			 s->net ? STORE_DAMAGED_ADVICE : "delete it, or write it anew");
+			 s->net ? STORE_DAMAGED_ADVICE : "delete or rewrite it");
 	else if (atomic_load(&s->health.damaged))
 		snprintf(out->health, sizeof(out->health),
-			 "this node's store is damaged: something in it fails its checks; %s",
+			 "this node's store is damaged: part of it fails its checks; %s",
 			 damage_advice(s));
 	return found || atomic_load(&s->health.damaged);
 }
@@ -80,7 +80,7 @@ static bool catch_up_describe(struct store *s, const struct raft_status *raft, c
 			 taken < total ? taken * 100 / total : 100, (double)total / 1e6);
 	else if (stuck)
 		snprintf(out, size,
-			 "this node cannot catch up: its disk seems full; make room for a second "
+			 "this node cannot catch up: its disk seems full; free space for a second "
 			 "copy of the store");
 	else if (!store_complete(s))
 		snprintf(out, size, "catching up: %" PRIu64 " of %" PRIu64 " log entries applied",
@@ -121,11 +121,11 @@ static bool describe_full_member(const struct store *s, const struct cluster_sta
 			 "disk is nearly full: %s %s; remove other files from its disk",
 			 m->who.name,
 			 atomic_load(&s->monitors.disks.left_out)
-				 ? "refuses its own saves, and the others go on"
-				 : "lives on its reserve");
+				 ? "refuses its own saves, but the others continue"
+				 : "is using its reserve");
 	else if (m)
 		snprintf(out->health, sizeof(out->health),
-			 STORE_WARNING "%s is full: make room on its disk", m->who.name);
+			 STORE_WARNING "%s is full: free space on its disk", m->who.name);
 	return m;
 }
 
@@ -138,23 +138,23 @@ static void describe_health(struct store *s, const struct raft_status *raft,
 	if (loop_boots_health(s, out->health, sizeof(out->health)))
 		return;
 	if (diverged != 0)
-		snprintf(
-			out->health, sizeof(out->health),
-			"diverged at index %" PRIu64
-			": this node holds something else than the majority; it takes no more part",
-			diverged);
+		snprintf(out->health, sizeof(out->health),
+			 "diverged at index %" PRIu64 ": this node's data differs from the "
+			 "majority's; it has stopped participating",
+			 diverged);
 	else if (describe_damage(s, out))
 		return;
 	else if (error == -EPROTONOSUPPORT)
 		snprintf(out->health, sizeof(out->health), STORE_LOG_TOO_OLD);
 	else if (error < 0)
 		snprintf(out->health, sizeof(out->health),
-			 "this node's disk failed: %s; it takes no more part", strerror(-error));
+			 "this node's disk failed: %s; it has stopped participating",
+			 strerror(-error));
 	else if (atomic_load(&s->health.disk_stalls) &&
 		 atomic_load(&s->monitors.disks.full_member) != shown->id)
 		snprintf(out->health, sizeof(out->health),
-			 "this node's disk has stalled: it has taken no write for over %d s; check "
-			 "the device and its free space",
+			 "this node's disk has stalled: it has completed no write for over %d s; "
+			 "check the device and its free space",
 			 STORE_STALL_S);
 	else if (raft->leader == 0 && describe_keys(s, shown, out))
 		return;

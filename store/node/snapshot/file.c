@@ -131,7 +131,7 @@ int snapshot_file_create(const char *path, struct span manifest, struct span set
 		return snapshot_error(why, -EINVAL, path,
 				      "not a regular file: give the name of a new file");
 	if (dump_manifest_decode(manifest, &m))
-		return snapshot_error(why, -EBADMSG, path, "what was received is no snapshot");
+		return snapshot_error(why, -EBADMSG, path, "the received data is not a snapshot");
 	struct snapshot_file *f = file_new(path);
 	writer_raw(&f->manifest_bytes, manifest.data, manifest.size);
 	dump_manifest_decode((struct span){f->manifest_bytes.data, f->manifest_bytes.size},
@@ -153,7 +153,7 @@ int snapshot_file_add(struct snapshot_file *f, struct span chunk, struct error *
 {
 	struct writer w = {0};
 	if (chunk.size == 0 || dump_chunk_check(&f->manifest, chunk, &f->progress))
-		return snapshot_error(why, -EBADMSG, f->path, "what was received is damaged");
+		return snapshot_error(why, -EBADMSG, f->path, "the received snapshot is damaged");
 	writer_u32(&w, (uint32_t)chunk.size);
 	writer_u32(&w, crc32c(0, chunk.data, chunk.size));
 	bool done = write_exactly(f, w.data, w.size) && write_exactly(f, chunk.data, chunk.size);
@@ -178,8 +178,7 @@ int snapshot_file_finish(struct snapshot_file *f, struct error *why)
 {
 	int rc = 0;
 	if (dump_end_check(&f->manifest, &f->progress, f->progress.sum))
-		rc = snapshot_error(why, -EBADMSG, f->path,
-				    "what was received is not the whole snapshot");
+		rc = snapshot_error(why, -EBADMSG, f->path, "the received snapshot is incomplete");
 	else if (!put_end(f) || fflush(f->stream) != 0 || fsync(fileno(f->stream)) != 0 ||
 		 rename(f->temporary, f->path) != 0 || dir_sync_parent(f->path) < 0)
 		rc = snapshot_io_error(why, f->path);
@@ -228,7 +227,7 @@ static int read_settings(struct snapshot_file *f, uint8_t magic[8], struct error
 	    !read_exactly(f, writer_reserve(&f->settings, size), size) ||
 	    !read_exactly(f, &crc, sizeof(crc)) || crc != crc32c(0, f->settings.data, size) ||
 	    !read_exactly(f, magic, 8))
-		return snapshot_damaged(f, why, "its key and options fail their check");
+		return snapshot_damaged(f, why, "its key and options have a bad checksum");
 	return 0;
 }
 
@@ -245,22 +244,21 @@ static int read_head(struct snapshot_file *f, struct error *why)
 	uint32_t format = reader_u32(&r);
 	uint32_t size = reader_u32(&r);
 	if (magic != MAGIC)
-		return snapshot_error(why, -EBADMSG, f->path, "not a snapshot of tallyfs");
+		return snapshot_error(why, -EBADMSG, f->path, "not a tallyfs snapshot");
 	bool whole =
 		size <= DUMP_MANIFEST_BYTES_MAX && read_exactly(f, bytes + HEAD_BYTES, size + 4);
 	bool ours = whole && head_is_ours(bytes, HEAD_BYTES + size);
 	if (format != FORMAT && !ours)
-		return error_fail(
-			why, -EBADMSG,
-			"%s is in format %u, this program knows format %u: use the version that "
-			"wrote it",
-			f->path, format, FORMAT);
+		return error_fail(why, -EBADMSG,
+				  "%s is in format %u, but this version supports format %u: use "
+				  "the version that wrote it",
+				  f->path, format, FORMAT);
 	if (!whole)
-		return snapshot_damaged(f, why, "its head is not whole");
+		return snapshot_damaged(f, why, "its header is incomplete");
 	writer_raw(&f->manifest_bytes, bytes + HEAD_BYTES, size);
 	if (format != FORMAT || !ours ||
 	    dump_manifest_decode((struct span){f->manifest_bytes.data, size}, &f->manifest))
-		return snapshot_damaged(f, why, "its head fails its check");
+		return snapshot_damaged(f, why, "its header has a bad checksum");
 	if (mvcc_is_too_old(f->manifest.format, f->manifest.revision))
 		return snapshot_error(
 			why, -EPROTONOSUPPORT, f->path,
@@ -308,16 +306,16 @@ static int read_end(struct snapshot_file *f, uint8_t bytes[END_BYTES], struct er
 {
 	const struct load_progress *p = &f->progress;
 	if (!read_exactly(f, bytes + 8, END_BYTES - 8))
-		return snapshot_damaged(f, why, "it is cut off");
+		return snapshot_damaged(f, why, "it is truncated");
 	struct reader r = reader_over(bytes + 4, END_BYTES - 4);
 	uint32_t sum = reader_u32(&r);
 	uint64_t size = reader_u64(&r);
 	uint64_t chunks = reader_u64(&r);
 	if (reader_u32(&r) != crc32c(0, bytes, END_BYTES - 4) || size != p->bytes ||
 	    chunks != p->chunks || dump_end_check(&f->manifest, p, sum))
-		return snapshot_damaged(f, why, "the checksum of the whole is not right");
+		return snapshot_damaged(f, why, "its overall checksum does not match");
 	if (fgetc(f->stream) != EOF)
-		return snapshot_damaged(f, why, "something follows its end");
+		return snapshot_damaged(f, why, "it has trailing data");
 	f->over = true;
 	return 0;
 }
@@ -328,17 +326,17 @@ int snapshot_file_next(struct snapshot_file *f, struct span *chunk, struct error
 	if (f->over)
 		return 0;
 	if (!read_exactly(f, bytes, 8))
-		return snapshot_damaged(f, why, "it is cut off");
+		return snapshot_damaged(f, why, "it is truncated");
 	struct reader r = reader_over(bytes, 8);
 	uint32_t size = reader_u32(&r);
 	uint32_t crc = reader_u32(&r);
 	if (size == 0)
 		return read_end(f, bytes, why);
 	if (size > DUMP_CHUNK_BYTES_MAX || !read_exactly(f, f->chunk, size))
-		return snapshot_damaged(f, why, "a chunk is cut off");
+		return snapshot_damaged(f, why, "a chunk is truncated");
 	*chunk = (struct span){f->chunk, size};
 	if (crc32c(0, f->chunk, size) != crc ||
 	    dump_chunk_check(&f->manifest, *chunk, &f->progress))
-		return snapshot_damaged(f, why, "a chunk fails its check");
+		return snapshot_damaged(f, why, "a chunk has a bad checksum");
 	return 1;
 }

@@ -152,8 +152,10 @@ static void discard_transfer(struct receiver *k, uint8_t outcome)
 
 static void fail_transfer(struct receiver *k, int error)
 {
-	const char *what = error == -EBADMSG ? "what was sent fails its checks" : strerror(-error);
-	receiver_log(k, "a snapshot could not be taken: %s", k->why.text[0] ? k->why.text : what);
+	const char *what =
+		error == -EBADMSG ? "the received data fails its checks" : strerror(-error);
+	receiver_log(k, "a snapshot could not be received: %s",
+		     k->why.text[0] ? k->why.text : what);
 	k->stuck_at = k->callbacks.applied(k->callbacks.ctx) + 1;
 	discard_transfer(k, TRANSFER_FAILED);
 	k->lacked_bytes = error == -EBADMSG ? 0 : lacking_bytes(k, k->manifest.bytes);
@@ -235,7 +237,7 @@ static void begin_transfer(struct receiver *k, uint64_t from, const struct trans
 	}
 	k->state = PULLING;
 	k->resumed_bytes = mvcc_load_progress(k->load)->bytes;
-	receiver_log(k, "taking a snapshot as of entry %llu, about %llu bytes, from %llu on",
+	receiver_log(k, "receiving a snapshot as of entry %llu, about %llu bytes, from offset %llu",
 		     (unsigned long long)k->manifest.index, (unsigned long long)k->manifest.bytes,
 		     (unsigned long long)k->resumed_bytes);
 	if (mvcc_load_is_complete(k->load))
@@ -345,8 +347,8 @@ void receiver_run(struct receiver *k, int64_t now_ns)
 		request_chunks(k, true, now_ns);
 		return;
 	}
-	receiver_log(k, "the member that sends a snapshot does not answer any more: what was taken "
-			"is kept");
+	receiver_log(k, "the member that was sending a snapshot no longer answers: keeping the "
+			"received part");
 	become_idle(k);
 }
 

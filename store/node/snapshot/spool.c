@@ -146,7 +146,7 @@ static void *spool_thread_main(void *arg)
 		spool_end_dump(s);
 	}
 	if (s->given_up)
-		log_warn("a slow snapshot is given up: %s has no room for a copy of %llu bytes; "
+		log_warn("abandoned a slow snapshot: %s has no space for a copy of %llu bytes; "
 			 "free some space there",
 			 s->dir, (unsigned long long)s->bytes);
 	while (!s->closed)

@@ -268,7 +268,7 @@ struct snapshots *snapshots_start(const struct snapshots_config *config)
 	pthread_cond_init(&t->work, &attr);
 	pthread_condattr_destroy(&attr);
 	if (thread_start(&t->thread, "snapshot", snapshot_thread_main, t) != 0)
-		abort_because("a thread cannot start; raise the limit of processes");
+		abort_because("cannot start a thread; raise the process limit (ulimit -u)");
 	return t;
 }
 

@@ -43,7 +43,7 @@ void handler_refuse_read(struct store *s, struct span key, uint64_t rev, int err
 	const char *name = key.data ? key.data : "";
 
 	if (error == -ENOENT && rev > mvcc_revision(m))
-		answer_refuse(out, error, "revision %llu is still to come: the store is at %llu",
+		answer_refuse(out, error, "revision %llu does not exist yet: the store is at %llu",
 			      (unsigned long long)rev, (unsigned long long)mvcc_revision(m));
 	else if (error == -ENOENT)
 		answer_refuse(out, error, "%.*s: no such key", size, name);
@@ -61,20 +61,20 @@ const char *handler_error_text(int error)
 	case -ENOENT:
 		return "no such key";
 	case -ENOTEMPTY:
-		return "a directory that is not empty: use --recursive";
+		return "the directory is not empty: use --recursive";
 	case -ENOTDIR:
 		return "a part of its path is a file";
 	case -EISDIR:
 		return "is a directory";
 	case -ENOSPC:
-		return "no room: this does not fit quota=, the disk of a member, or one revision; "
+		return "no space: this does not fit quota=, the disk of a member, or one revision; "
 		       "nothing has changed";
 	case -ETIMEDOUT:
 		return "the cluster did not answer in time; the write may still take effect";
 	case -ESHUTDOWN:
 		return "the node is stopping; the write may still take effect";
 	case -EIO:
-		return "this node takes no writes: see its health";
+		return "this node accepts no writes: see tallyctl status";
 	default:
 		return strerror(-error);
 	}

@@ -44,34 +44,34 @@ static const char *draft_error_text(int error)
 {
 	switch (error) {
 	case -ENOSPC:
-		return "no room: the tree does not fit quota=, or the disk of a member; nothing "
+		return "no space: the tree does not fit quota=, or the disk of a member; nothing "
 		       "has changed";
 	case -EDQUOT:
-		return "the undo would not fit the disk of a member, or one revision: make room, "
+		return "the undo would not fit the disk of a member, or one revision: free space, "
 		       "or publish without --confirm";
 	case -E2BIG:
-		return "too many small files change for one revision: take the subdirectories one "
-		       "by one";
+		return "too many small files change for one revision: handle the subdirectories "
+		       "one by one";
 	case -EMFILE:
-		return "too many trees are on their way or unconfirmed: confirm some, or try again "
-		       "later";
+		return "too many publishes are in progress or unconfirmed: confirm some, or try "
+		       "again later";
 	case -ESRCH:
-		return "the cluster has dropped the prepared tree, because its lease ended: try "
+		return "the cluster has dropped the prepared tree, because its lease expired: try "
 		       "again";
 	case -ESTALE:
 		return "one of the names has just been changed again; nothing was undone";
 	case -ENOTEMPTY:
-		return "a directory that would go has files that were added later; nothing was "
-		       "undone";
+		return "a directory that would be removed has files that were added later; nothing "
+		       "was undone";
 	case -EEXIST:
 		return "a key of etcd's API would get two paths, such as NAME and %NAME=; nothing "
-		       "has changed: take the other files one by one";
+		       "has changed: handle the other files one by one";
 	case -EMLINK:
 		return "a file has more than 1000 hard links";
 	case -ENOENT:
 		return "the path did not exist at that revision, and does not exist now";
 	case -ENOTDIR:
-		return "a file is in the place of a directory above the path";
+		return "a parent of the path is a file, not a directory";
 	default:
 		return handler_error_text(error);
 	}
@@ -109,12 +109,12 @@ void handler_draft_done(struct store *s, const struct rpc_request *r,
 		answer_refuse(out, error,
 			      "revision %" PRIu64
 			      " awaits no confirmation: if it was undone, `tallyctl log` shows a "
-			      "later change, by the user - if its time ran out",
+			      "later change (with '-' as the user, if it timed out)",
 			      step.revision);
 	else if (error == -EEXIST && step.verb == DRAFT_COMMIT_NEW)
-		answer_refuse(out, error, "the path has just been filled, and is not replaced");
+		answer_refuse(out, error, "the path has just been filled, so it was not replaced");
 	else if (error == -ESTALE && step.verb == DRAFT_COMMIT_IF_UNCHANGED)
-		answer_refuse(out, error, "the path has just been changed, and is not replaced");
+		answer_refuse(out, error, "the path has just been changed, so it was not replaced");
 	else if (error)
 		answer_refuse(out, error, "%s", draft_error_text(error));
 	if (error)

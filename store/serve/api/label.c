@@ -52,8 +52,8 @@ static int derive_next(struct mvcc *m, const struct labels *revoked, const struc
 	int error = strcmp(name, w->label) == 0 ? 0 : issued_paths(m, name, &paths);
 	if (error) {
 		answer_refuse(out, error,
-			      "%s is derived from the key of %s, which this node has not made: run "
-			      "tallyctl mirror key %s first, or ask a mirror with that label",
+			      "%s is derived from the key of %s, which this node did not create: "
+			      "run tallyctl mirror key %s first, or ask a mirror with that label",
 			      w->label, name, name);
 		return error;
 	}
@@ -77,8 +77,8 @@ static int derive_wanted(struct mvcc *m, const struct wanted *w, struct mirror_k
 		answer_refuse(out, error, "cannot read the labels: %s", strerror(-error));
 	else if (own[0] && !label_is_below(w->label, own))
 		answer_refuse(out, error = -EACCES,
-			      "this mirror makes keys only below its own label, such as %s/%s", own,
-			      strrchr(w->label, '/') ? strrchr(w->label, '/') + 1 : w->label);
+			      "this mirror creates keys only below its own label, such as %s/%s",
+			      own, strrchr(w->label, '/') ? strrchr(w->label, '/') + 1 : w->label);
 	else if (labels_revoked(&revoked, &k->grant.label))
 		answer_refuse(out, error = -EKEYREVOKED, "the key of this mirror is revoked");
 	while (!error && strcmp(own, w->label) != 0)

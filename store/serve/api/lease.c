@@ -25,7 +25,8 @@ int handler_grant_command(struct store *s, const struct rpc_request *r, struct c
 {
 	(void)s;
 	if (r->ttl_s == 0 || r->ttl_s > LEASE_TTL_S_MAX) {
-		answer_refuse(out, -EINVAL, "a lease lives 1 s to %u s", LEASE_TTL_S_MAX);
+		answer_refuse(out, -EINVAL, "a lease's TTL must be from 1 s to %u s",
+			      LEASE_TTL_S_MAX);
 		return -EINVAL;
 	}
 	c->type = COMMAND_LEASE_GRANT;
@@ -39,7 +40,7 @@ int handler_lease_command(struct store *s, const struct rpc_request *r, struct c
 {
 	(void)s;
 	if (r->lease_id == 0) {
-		answer_refuse(out, -EINVAL, "no lease has the id 0");
+		answer_refuse(out, -EINVAL, "0 is not a valid lease ID");
 		return -EINVAL;
 	}
 	c->type = r->type == REQUEST_LEASE_REVOKE ? COMMAND_LEASE_REVOKE : COMMAND_LEASE_KEEPALIVE;
@@ -51,12 +52,12 @@ static void refuse_lease(struct answer *out, int error, uint64_t id)
 {
 	if (error == -ENOENT)
 		answer_refuse(out, error,
-			      "lease %016llx: there is none (it may have expired, or been revoked)",
+			      "lease %016llx: not found (it may have expired, or been revoked)",
 			      (unsigned long long)id);
 	else if (error == -EEXIST)
-		answer_refuse(out, error, "lease %016llx is there already", (unsigned long long)id);
+		answer_refuse(out, error, "lease %016llx already exists", (unsigned long long)id);
 	else if (error == -ENOSPC)
-		answer_refuse(out, error, "there are %u leases already", LEASES_MAX);
+		answer_refuse(out, error, "the limit of %u leases is reached", LEASES_MAX);
 	else
 		answer_refuse(out, error, "lease: %s", handler_error_text(error));
 }
@@ -69,14 +70,14 @@ void handler_lease_done(struct store *s, const struct rpc_request *r,
 	(void)s;
 	if (error == -ENOSPC && r->type == REQUEST_LEASE_REVOKE)
 		answer_refuse(out, error,
-			      "the undo of this publish does not fit the disk of a member: make "
-			      "room, or confirm the publish");
+			      "the undo of this publish does not fit the disk of a member: free "
+			      "space, or confirm the publish");
 	else if (error)
 		refuse_lease(out, error, r->lease_id);
 	else if (result->abandoned)
 		answer_refuse(out, -ENOTDIR,
-			      "the lease has ended, but revision %llu cannot be undone: a file is "
-			      "above its path, or history is damaged",
+			      "the lease is revoked, but revision %llu cannot be undone: a parent "
+			      "of its path is now a file, or history is damaged",
 			      (unsigned long long)result->abandoned);
 	if (error || result->abandoned)
 		return;

@@ -42,8 +42,8 @@ int handler_member_request(const struct rpc_request *r, uint64_t fresh_id, struc
 	if (fits && member_request_valid(q))
 		return 0;
 	answer_refuse(out, -EINVAL,
-		      q->id != 0 ? "not a name for a node and its HOST:PORT"
-				 : "not a name or an id of a member");
+		      q->id != 0 ? "not a valid node name and HOST:PORT"
+				 : "not a valid member name or ID");
 	return -EINVAL;
 }
 

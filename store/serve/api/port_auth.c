@@ -44,7 +44,7 @@ int handler_port_auth_command(struct store *s, const struct rpc_request *r, stru
 	(void)s;
 	if (r->key.size > 0 && !command_key_valid(r->key)) {
 		answer_refuse(out, -EINVAL,
-			      "etcd-auth: authentication is not on for that directory");
+			      "etcd-auth: authentication is not enabled for that directory");
 		return -EINVAL;
 	}
 	c->type = COMMAND_AUTH;

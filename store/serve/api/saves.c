@@ -136,8 +136,8 @@ static int saves_undo(struct mvcc *m, const struct rpc_request *r, bool by_path,
 		return 0;
 	if (error == -E2BIG)
 		answer_refuse(out, error,
-			      "no change is among the recent revisions: find one with `tallyctl "
-			      "log`, and undo that revision");
+			      "no change was found in the recent revisions: find one with "
+			      "`tallyctl log`, and undo that revision");
 	if (error == -EFBIG || (!error && out->kvs.size > PROTOCOL_VALUE_MAX))
 		answer_refuse(out, -EFBIG,
 			      "the save is too large to undo name by name: use `tallyctl rollback "

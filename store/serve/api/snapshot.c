@@ -70,14 +70,14 @@ static void answer_snapshot_page(struct store *s, const struct rpc_request *r, s
 	}
 	if (rc == -ENOSPC) {
 		answer_refuse(out, rc,
-			      "snapshot: the node has no room to keep it during so many writes: "
+			      "snapshot: the node has no space to keep it during so many writes: "
 			      "free some space there, or use another endpoint");
 		return;
 	}
 	if (rc < 0) {
 		answer_refuse(out, rc, "snapshot: %s",
-			      rc == -ENOENT ? "the node does not have it any more (it waits for a "
-					      "minute, an hour in all)"
+			      rc == -ENOENT ? "it has expired on the node (after a minute idle, or "
+					      "an hour in total)"
 					    : strerror(-rc));
 		return;
 	}

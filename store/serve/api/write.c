@@ -30,7 +30,7 @@ int handler_put_command(struct store *s, const struct rpc_request *r, struct com
 	int rc = store_admit_value(s, r->key, r->value.size, 0);
 	if (rc)
 		return refuse_key(out, rc, r->key,
-				  "no room: the store is at its quota= (deleting still works)");
+				  "no space: the store is at its quota= (deleting still works)");
 	c->type = COMMAND_PUT;
 	c->key = r->key;
 	c->value = r->value;
@@ -85,15 +85,15 @@ static void refuse_compact(const struct rpc_request *r, const struct command_res
 
 	if (error == -ENOENT)
 		answer_refuse(out, error,
-			      "compact: revision %llu is still to come: the store is at %llu", rev,
-			      (unsigned long long)result->revision);
+			      "compact: revision %llu does not exist yet: the store is at %llu",
+			      rev, (unsigned long long)result->revision);
 	else if (error == -EALREADY)
 		answer_refuse(out, error,
 			      "compact: a rollback or an unconfirmed publish needs history before "
 			      "revision %llu: try again later",
 			      rev);
 	else if (error == -ENODATA)
-		answer_refuse(out, error, "compact: revision %llu has been compacted already", rev);
+		answer_refuse(out, error, "compact: revision %llu has already been compacted", rev);
 	else
 		answer_refuse(out, error, "compact: %s", handler_error_text(error));
 }

@@ -73,10 +73,10 @@ static const struct etcd_error_info errors[] = {
 				 "tallyfs: the password is empty; give one, or no_password"},
 	[ETCD_PASSWORD_TOO_LONG] = {INVALID_ARGUMENT, "tallyfs: the password exceeds 72 bytes"},
 	[ETCD_PASSWORD_HASHED] = {INVALID_ARGUMENT,
-				  "tallyfs takes no hashedPassword; send the password"},
+				  "tallyfs accepts no hashedPassword; send the password"},
 	[ETCD_NAME_TOO_LONG] = {INVALID_ARGUMENT, "tallyfs: the name exceeds 255 bytes"},
 	[ETCD_AUTH_FULL] = {RESOURCE_EXHAUSTED,
-			    "tallyfs: there is no room for more users, roles or grants"},
+			    "tallyfs: there is no space for more users, roles or grants"},
 	[ETCD_ROOT_CLOSED] = {PERMISSION_DENIED,
 			      "tallyfs: authentication is on above or below this etcd_root"},
 	[ETCD_UNKNOWN_SERVICE] = {NOT_FOUND, "unknown service"},
@@ -113,10 +113,10 @@ static const struct etcd_error_info errors[] = {
 				    "tallyfs changes members with tallyctl join, leave and member"},
 	[ETCD_NO_ALARM_CHANGES] =
 		{UNIMPLEMENTED,
-		 "tallyfs ends an alarm when its cause is gone; see tallyctl doctor"},
+		 "tallyfs clears an alarm when its cause is gone; see tallyctl doctor"},
 	[ETCD_NO_V2] = {UNIMPLEMENTED, "tallyfs does not serve the v2 API; use the v3 API"},
 	[ETCD_NO_COMPRESSION] = {UNIMPLEMENTED,
-				 "tallyfs takes no compressed requests; turn compression off"},
+				 "tallyfs accepts no compressed requests; turn compression off"},
 };
 
 const struct etcd_error_info *etcd_error_info(enum etcd_error error)

@@ -120,8 +120,7 @@ int tls_credentials_load(const char *dir, bool certs_optional, struct tls_creden
 		else
 			return error_fail(why, -EINVAL,
 					  "etcd_tls=%s: cannot read %s: %s; tallyctl help etcd "
-					  "shows how to make "
-					  "it",
+					  "shows how to create it",
 					  dir, file_names[i], strerror(errno));
 	}
 	/* The CA in ca.crt decides which clients are admitted. So a ca.crt that another user can
@@ -279,7 +278,7 @@ static const char *session_fail(struct tls_session *t, int code)
 	if (code == GNUTLS_E_CERTIFICATE_VERIFICATION_ERROR)
 		return "its certificate is not from ca.crt, not valid now, or not for a client";
 	if (code == GNUTLS_E_CERTIFICATE_REQUIRED || code == GNUTLS_E_NO_CERTIFICATE_FOUND)
-		return "it has shown no certificate of the CA in ca.crt";
+		return "it presented no certificate from the CA in ca.crt";
 	return gnutls_strerror(code);
 }
 

@@ -178,7 +178,7 @@ int admit_learner(struct store *s, const struct token_terms *terms, const struct
 
 	*done = (struct admission){.added = true};
 	if (!member_request_valid(&add)) {
-		snprintf(why, JOIN_WHY_BYTES, "not a name for a node and its HOST:PORT");
+		snprintf(why, JOIN_WHY_BYTES, "not a valid node name and HOST:PORT");
 		return -EINVAL;
 	}
 	bool once = false;

@@ -116,12 +116,13 @@ static void explain_silence(const struct attempt *a, const struct token *t, cons
 		error_set(why, "the token expired at %s: run tallyctl token on a member", date);
 	else if (a->reached)
 		error_set(why,
-			  "%s does not answer this token: either the token is of another cluster "
+			  "%s does not answer this token: either the token is from another cluster "
 			  "(run tallyctl token there), or that machine cannot reach %s (see "
 			  "--address)",
 			  a->reached, address);
 	else
-		error_set(why, "cannot reach %s%s: %s; check that the node runs, and the firewall",
+		error_set(why,
+			  "cannot reach %s%s: %s; check the firewall, and that the node is running",
 			  t->addresses[0], t->addresses_count > 1 ? " or another member" : "",
 			  a->first_error == -ENOENT ? "unknown host" : strerror(-a->first_error));
 }
@@ -184,7 +185,7 @@ int join_admit(struct join_conn *c, const struct admit_request *q, struct admit_
 	if (!error)
 		error = admit_reply_decode(reply, out);
 	if (error)
-		error_set(why, "the member broke off the join: %s; try again", strerror(-error));
+		error_set(why, "the member aborted the join: %s; try again", strerror(-error));
 	else if (out->refusal[0])
 		error_set(why, "%s", out->refusal);
 	return !error && out->refusal[0] ? -EPERM : error;

@@ -64,7 +64,7 @@ void handshake_knock(struct handshake *h, const struct token *t, const char *add
 	size_t begin = out->size;
 
 	if (sodium_init() < 0)
-		abort_because("libsodium cannot start");
+		abort_because("cannot initialize libsodium");
 	*h = (struct handshake){.knock.terms = t->terms};
 	snprintf(h->knock.address, sizeof(h->knock.address), "%s", address);
 	memcpy(h->knock.psk, t->psk, TOKEN_PSK_BYTES);

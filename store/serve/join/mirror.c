@@ -227,13 +227,13 @@ int join_mirror_ask(struct join_conn *c, const struct token *t, int64_t timeout_
 		join_conn_close(c);
 	}
 	if (denier)
-		error_set(
-			why,
-			"%s does not accept this token: it is of another cluster, or the cluster's "
-			"key has changed; run tallyctl token --mirror LABEL again",
-			denier);
+		error_set(why,
+			  "%s does not accept this token: it is from another cluster, or the "
+			  "cluster's key has changed; run tallyctl token --mirror LABEL again",
+			  denier);
 	else
-		error_set(why, "cannot reach %s%s: %s; check that the node runs, and the firewall",
+		error_set(why,
+			  "cannot reach %s%s: %s; check the firewall, and that the node is running",
 			  t->addresses[0], t->addresses_count > 1 ? " or another member" : "",
 			  first_error == -ENOENT ? "unknown host" : strerror(-first_error));
 	return denier ? -EACCES : -ETIMEDOUT;

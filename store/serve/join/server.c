@@ -126,7 +126,7 @@ static void await_outcome(struct join_server *j, struct join_conn *c, const stru
 	/* A member that has only asked to move leaves nothing to take back. */
 	if (admission->added)
 		log_info("join of %s was not finished: %s", q->who.name,
-			 error ? "it may still be a member" : "it is taken back");
+			 error ? "it may still be a member" : "it was rolled back");
 	if (error)
 		return;
 	writer_u8(&done, ADMIT_UNDO);

@@ -22,7 +22,7 @@
 #include <unistd.h>
 
 #define MS INT64_C(1000000)
-#define DENIED "the endpoint did not accept the secret: it has another one, or none"
+#define DENIED "the endpoint did not accept the secret: it has a different one, or none"
 /*
  * The intervals at which a call checks for a refused or broken connection, while no descriptor
  * would report that (channel_is_armed).
@@ -325,7 +325,7 @@ static void call_connecting(struct client *c, struct client_call *call, int64_t 
 	if (channel_denied(call->channel)) {
 		try_denied(c, call, now, DENIED);
 	} else if (now >= call->try_deadline_ns) {
-		try_failed(c, call, now, "no connection in time");
+		try_failed(c, call, now, "connection timed out");
 	} else if (channel_refused(call->channel)) {
 		/*
 		 * The endpoint has refused the connection. If other connections to it work, its
@@ -434,7 +434,7 @@ static void call_expired(struct client *c, struct client_call *call, int64_t now
 		/* Keep the error of an earlier attempt: it says more than this timeout. */
 		if (sent || !call->why[0])
 			call_set_error_text(c, call,
-					    sent ? "no answer in time" : "no connection in time");
+					    sent ? "no answer in time" : "connection timed out");
 		c->endpoints[call->on].failed++;
 		balance_failed(&c->balance, call->on, now);
 		balance_finished(&c->balance, call->on);

@@ -210,7 +210,7 @@ static void a_changed_file_is_refused_with_one_line(void **state)
 	assert_int_equal(access(path("%s/restored", c->dir), F_OK), -1);
 	bytes[size / 2] ^= 1;
 	assert_int_equal(file_put(file, O_TRUNC, bytes, size - 5), 0);
-	assert_non_null(strstr(ctl(1, path("snapshot status %s", file)), "cut off"));
+	assert_non_null(strstr(ctl(1, path("snapshot status %s", file)), "is truncated"));
 	assert_non_null(strstr(ctl(1, "snapshot status /nowhere"), "No such file"));
 	ctl(2, "snapshot status");
 	free(bytes);

@@ -223,7 +223,7 @@ static void what_is_refused_changes_nothing(void **state)
 	refuses("ctl1 publish a .", 1, "or / for everything");
 	refuses("ctl1 rollback ./ 3 --dry-run", 1, "or / for everything");
 	refuses("ctl1 publish a $PWD/t", 1, "below the mount point");
-	refuses("ctl1 publish a f/t", 1, "a file is in the place");
+	refuses("ctl1 publish a f/t", 1, "a parent of the path is a file");
 	refuses("touch a/x@1; ctl1 publish a t", 1, "a/x@1: a name reserved");
 	refuses("rm a/*; truncate -s 2M a/x; ctl1 publish a t", 1, "t/x: larger than max_file=");
 	refuses("cd a; truncate -s 1M x $(seq 16); ctl1 publish . t", 1, "quota=");
@@ -232,7 +232,7 @@ static void what_is_refused_changes_nothing(void **state)
 	refuses("ctl1 publish a t --exclude './logs/*.tmp'", 2, "write a name without a slash");
 	refuses("ctl1 publish a t --exclude /", 2, "write a name without a slash");
 	refuses("ctl1 rollback f 2", 1, "compacted");
-	refuses("ctl1 rollback f 4", 1, "still to come");
+	refuses("ctl1 rollback f 4", 1, "does not exist yet");
 	refuses("ctl1 rollback g 3", 1, "did not exist");
 	refuses("ctl1 diff nothing", 2, "not a revision or a time");
 	says("ctl1 lease list; grep ^revision $m1/@status", "found 0 leases\nrevision: 3\n");

@@ -44,7 +44,7 @@ static void a_terminal_is_asked_and_told_the_way_back(void **state)
 	typed("compact 2 --dry-run", NULL, 0, "would erase");
 	typed("rollback t 1 --dry-run", NULL, 0, "nothing has changed");
 	typed(path("publish %s/a t --dry-run", c->dir), NULL, 0, "nothing has changed");
-	typed("compact 9", NULL, 1, "still to come");
+	typed("compact 9", NULL, 1, "does not exist yet");
 	typed("member remove n1", "n\n", 1, "Remove n1?");
 	typed("lease revoke 1", "n\n", 1, "nothing has changed");
 	typed("mirror revoke web", "n\n", 1, "nothing has changed");

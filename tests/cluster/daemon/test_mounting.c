@@ -500,7 +500,7 @@ static void a_start_that_fails_at_any_step_leaves_no_mount(void **state)
 static void auto_unmount_covers_a_death_at_any_step_of_the_start(void **state)
 {
 	(void)state;
-	fail_each_step("DEATH=1", "-o auto_unmount", "ended before it was ready");
+	fail_each_step("DEATH=1", "-o auto_unmount", "exited before it was ready");
 }
 
 static void odd_names_of_data_are_shown_as_they_are(void **state)

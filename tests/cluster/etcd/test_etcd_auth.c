@@ -146,7 +146,7 @@ static void users_outlast_a_restore_and_reach_a_new_member(void **state)
 	story("guarded", "1");
 	script_says(c, path("ctl1 member add n2 127.0.0.1:%d 2>&1", c->nodes[1].port), NULL);
 	node_start(c, 1);
-	script_says(c, path("grep -c 'a snapshot is in place' %s", c->nodes[1].log), "1\n");
+	script_says(c, path("grep -c 'installed a snapshot' %s", c->nodes[1].log), "1\n");
 	story("guarded", "12");
 }
 

@@ -51,7 +51,7 @@ static void expect_published(const char *name, const char *text)
 static void expect_no_loss(void)
 {
 	assert_int_equal(victim_logged(DROPPED), 0);
-	assert_int_equal(victim_logged("mounting anew"), 0);
+	assert_int_equal(victim_logged("mounting again"), 0);
 }
 
 /* Kills the daemon once the call has brought it to the point. Returns the result of the call. */
@@ -827,9 +827,9 @@ static void expect_loss_by_crash(int torn)
 	assert_int_equal(errno_of(close(torn)), -EIO);
 	expect_published("torn", "old");
 	assert_int_equal(errno_of(rename(on_victim("torn"), on_victim("app"))), -EIO);
-	assert_int_equal(victim_logged(DROPPED "it can't be restored"), 1);
+	assert_int_equal(victim_logged(DROPPED "it can't be recovered"), 1);
 	assert_int_equal(victim_logged("of 0 bytes"), 0);
-	assert_int_equal(victim_logged("mounting anew"), 0);
+	assert_int_equal(victim_logged("mounting again"), 0);
 }
 
 static void a_damaged_journal_costs_one_file(void **state)

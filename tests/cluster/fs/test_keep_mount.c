@@ -724,7 +724,7 @@ static void other_options_or_other_data_get_a_new_mount(void **state)
 	up(1, "");
 	int fd = end_with_open_root();
 	snprintf(c->nodes[kept].options, sizeof(c->nodes[kept].options), "noacl");
-	expect_new_mount(fd, "because it has other options");
+	expect_new_mount(fd, "because its options differ");
 	fd = end_with_open_root();
 	dir_remove(c->nodes[kept].data);
 	expect_new_mount(fd, "because DATA has no keeper");
@@ -1038,7 +1038,7 @@ static void damaged_records_get_a_new_mount(void **state)
 	for (enum kept_kind kind = KEPT_MOUNT; kind <= KEPT_DIRECTORY; kind++) {
 		int status = opened(here("@status"), O_RDONLY), fd = end_with_open_root();
 		damage_records(kind);
-		expect_new_mount(fd, "is damaged: mounting anew");
+		expect_new_mount(fd, "is damaged: mounting again");
 		close(status);
 	}
 }

@@ -149,7 +149,7 @@ static void expect_loss(int error)
 	victim_crash();
 	assert_int_equal(link(t, on_victim("link")) || rename(t, on_victim("app")), 0);
 	assert_true(file_is(on_victim("app"), "new"));
-	int kept = victim_logged(path("if the mount ends first: %s\n", t));
+	int kept = victim_logged(path("if unmounted before then: %s\n", t));
 	assert_int_equal(victim_logged(path(": %s\n", t)) - kept, 1);
 }
 
@@ -256,7 +256,7 @@ static void a_refusal_by_the_keeper_is_a_loss(void **state)
 	assert_int_equal(errno_of(close(save.writer)), -ENOTCONN);
 	victim.cluster->nodes[0].options[0] = '\0';
 	victim_start();
-	expect_report("no daemon came within keep_mount=", -EIO);
+	expect_report("no daemon started within keep_mount=", -EIO);
 	expect_loss(-EIO);
 }
 

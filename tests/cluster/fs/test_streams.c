@@ -210,7 +210,7 @@ static void only_a_deletion_elsewhere_is_a_loss(void **state)
 	int log = must_open(on_victim("f"), O_WRONLY | O_APPEND);
 	assert_int_equal(write_text(own, "a") || write_text(log, "b"), 0);
 	assert_int_equal(unlink(on_victim("lock")) || unlink(on_other("f")), 0);
-	victim_await_log(path("open the file again: %s\n", on_victim("f")), 1);
+	victim_await_log(path("reopen the file: %s\n", on_victim("f")), 1);
 	assert_int_equal(write_text(log, "c") || close(log) || close(own), 0);
 	assert_int_equal(victim_logged(DROPPED), 1);
 }

@@ -337,7 +337,7 @@ static void one_backup_is_enough_for_a_new_machine(void **state)
 		"is damaged");
 	refuses("printf '!' | dd of=cut bs=1 seek=20 conv=notrunc status=none\n"
 		"enter four init --from cut --address 127.0.0.1",
-		1, "key and options fail");
+		1, "key and options have a bad checksum");
 	says("find . -maxdepth 1 -name 'four*'", "");
 }
 

@@ -235,7 +235,7 @@ static void damage_and_heal(void)
 	node_start(t.c, VICTIM);
 	save_versions(4);
 	check_all_nodes();
-	script_says(t.c, "grep -q 'a snapshot is in place' log3", "");
+	script_says(t.c, "grep -q 'installed a snapshot' log3", "");
 }
 
 static void every_kept_version_reads_back_right_or_gives_an_error(void **state)

@@ -122,7 +122,7 @@ static void wait_for_part(struct cluster *c, int node)
 	struct asked a = {c, node, NULL};
 	if (!wait_until(has_part, &a, WAIT_MS))
 		cluster_fail("no snapshot came to n%d", node + 1);
-	assert_false(log_says(c, node, "a snapshot is in place"));
+	assert_false(log_says(c, node, "installed a snapshot"));
 }
 
 /* Returns the offset at which the last snapshot transfer resumed, according to the daemon's log. */
@@ -131,8 +131,10 @@ static unsigned long long resumed_from(const struct cluster *c, int node)
 	size_t size;
 	unsigned long long from = 0;
 	char *log = file_load(c->nodes[node].log, &size);
-	for (char *at = log; at && (at = strstr(at, "taking a snapshot")); at++)
-		sscanf(at, "taking a snapshot as of entry %*u, about %*u bytes, from %llu", &from);
+	for (char *at = log; at && (at = strstr(at, "receiving a snapshot")); at++)
+		sscanf(at,
+		       "receiving a snapshot as of entry %*u, about %*u bytes, from offset %llu",
+		       &from);
 	free(log);
 	return from;
 }
@@ -170,7 +172,7 @@ static void a_node_away_for_long_gets_a_snapshot_while_writing_goes_on(void **st
 	assert_int_equal(pthread_create(&thread, NULL, keep_writing, &w), 0);
 	double began = now_seconds();
 	node_start(c, away);
-	wait_for_log(c, away, "a snapshot is in place");
+	wait_for_log(c, away, "installed a snapshot");
 	double took = now_seconds() - began;
 	int done = atomic_load(&w.done);
 	atomic_store(&w.over, true);
@@ -202,7 +204,7 @@ static void a_receiver_killed_in_the_middle_goes_on_from_there(void **state)
 	wait_for_part(c, away);
 	node_kill(c, away);
 	node_start(c, away);
-	wait_for_log(c, away, "a snapshot is in place");
+	wait_for_log(c, away, "installed a snapshot");
 	unsigned long long from = resumed_from(c, away);
 	if (from == 0)
 		cluster_fail("it began anew");
@@ -222,7 +224,7 @@ static void the_leader_killed_in_the_middle_is_no_more_than_a_delay(void **state
 	node_kill(c, leader);
 	node_start(c, leader);
 	node_wait(c, away);
-	wait_for_log(c, away, "a snapshot is in place");
+	wait_for_log(c, away, "installed a snapshot");
 	cluster_settle(c);
 	must_hold_large(c, away, LARGE_FILES);
 }
@@ -248,7 +250,7 @@ static void a_mount_that_missed_changes_shows_its_root_as_it_is(void **state)
 	/* Add and remove no name in the root, because that would cause a notification. */
 	outgrow_log(c, leader);
 	node_continue(c, away);
-	wait_for_log(c, away, "a snapshot is in place");
+	wait_for_log(c, away, "installed a snapshot");
 	cluster_settle(c);
 	assert_int_equal(stat(c->nodes[away].mount, &st), 0);
 	if ((st.st_mode & 07777) != 0700)

@@ -50,8 +50,8 @@ static void the_floor_is_the_same_on_every_node_and_path(void **state)
 	cluster_settle(c);
 	uint64_t last = node_number(c, 0, "revision");
 	expect(c, 1, 0, "compacted revision", "compact", number(last - 1), NULL);
-	expect(c, 2, 1, "has been compacted already", "compact", number(last - 1), NULL);
-	expect(c, 2, 1, "still to come", "compact", number(last + 1), NULL);
+	expect(c, 2, 1, "has already been compacted", "compact", number(last - 1), NULL);
+	expect(c, 2, 1, "does not exist yet", "compact", number(last + 1), NULL);
 	cluster_settle(c);
 	for (int i = 0; i < 3; i++) {
 		const char *mount = c->nodes[i].mount;

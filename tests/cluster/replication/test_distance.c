@@ -42,7 +42,7 @@ static void a_distant_leader_hands_over_and_status_shows_why(void **state)
 	struct cluster *c = up_with_a_distant_leader();
 	assert_true(wait_until(first_follows, c, CLUSTER_WAIT_MS));
 	run_shell(&r,
-		  "grep -q 'is nearer to a majority' %s && %s --endpoints %s status | "
+		  "grep -q 'lower latency to a majority' %s && %s --endpoints %s status | "
 		  "grep -E '^n1 .* ([4-9]|[0-9]{2})[0-9]{2}ms$'",
 		  c->nodes[0].log, tallyctl_binary(), c->nodes[1].data);
 	assert_int_equal(r.status, 0);

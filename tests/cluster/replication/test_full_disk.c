@@ -558,7 +558,7 @@ static void logs_go_on_after_their_writes_came_within_a_snapshot(void **state)
 		assert_true(write(logs[i], "c", 1) == 1 && close(logs[i]) == 0);
 	script_says(
 		c,
-		path("grep -q 'snapshot is in place' %s; cat $m2/[01] $m3/[01]", c->nodes[2].log),
+		path("grep -q 'installed a snapshot' %s; cat $m2/[01] $m3/[01]", c->nodes[2].log),
 		"abca-bcabca-bc");
 }
 

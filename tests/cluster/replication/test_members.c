@@ -453,9 +453,9 @@ static void what_cannot_be_done_is_refused_with_the_reason(void **state)
 		node_wait(c, i);
 	int leader = cluster_leader(c), a = (leader + 1) % 3, b = (leader + 2) % 3;
 	expect(c, a, 1, "no such member", "member", "remove", "n9");
-	expect(c, a, 1, "member already", "member", "add", "n1", "127.0.0.1:1");
+	expect(c, a, 1, "already a member", "member", "add", "n1", "127.0.0.1:1");
 	expect(c, a, 1, "address of", "member", "add", "n8", address(c, 0));
-	expect(c, a, 1, "votes already", "member", "promote", "n2");
+	expect(c, a, 1, "already a voter", "member", "promote", "n2");
 	expect(c, a, 2, "HOST:PORT", "member", "add", "n8", "nowhere");
 	expect(c, a, 0, "", "member", "add", "n4", address(c, 3), "--learner");
 	expect(c, a, 1, "has not caught up", "member", "promote", "n4");
@@ -618,7 +618,7 @@ static void a_node_that_joins_is_mounted_once_it_has_the_files(void **state)
 	argv[4] = options;
 	argv[5] = NULL;
 	run_command(&r, argv, NULL, 0, CLUSTER_WAIT_MS);
-	check(&r, __LINE__, 1, "nobody answers");
+	check(&r, __LINE__, 1, "no member answers");
 }
 
 static void a_node_with_a_cluster_of_its_own_is_not_added(void **state)
@@ -654,8 +654,9 @@ static void the_first_members_say_that_they_are_mounted_and_wait(void **state)
 	node_spawn(c, 0);
 	node_start(c, 1);
 	expect_logged(c, 1, "tallyfs: waiting for the members to elect a leader\n");
-	expect_logged(c, 1,
-		      path("tallyfs: %s is mounted, and waits for the cluster", c->nodes[1].mount));
+	expect_logged(
+		c, 1,
+		path("tallyfs: %s is mounted, and is waiting for the cluster", c->nodes[1].mount));
 }
 
 int main(void)

@@ -146,7 +146,7 @@ static void a_node_with_another_secret_cannot_join(void **state)
 	node_start(c, 2);
 	assert_true(file_is(path("%s/f", c->nodes[2].mount), "without it"));
 	struct said old = {c, 2,
-			   "their secret= differs from the one of this node; reads are answered "
+			   "their secret= differs from this node's; reads are answered "
 			   "from this node's own state"};
 	if (!wait_until(is_said, &old, CLUSTER_WAIT_MS))
 		cluster_fail("the health of n3 does not say that reads may be old");

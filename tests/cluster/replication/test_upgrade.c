@@ -216,7 +216,7 @@ static void a_new_member_gets_a_snapshot_instead_of_old_commands(void **state)
 	script_says(c, path("ctl1 member add n2 127.0.0.1:%d 2>&1", c->nodes[added].port), NULL);
 	node_start(c, added);
 	script_says(c, "echo new >$m2/f; cat $m1/f $m2/stored/conf@-2", "new\none");
-	script_says(c, path("grep -c 'a snapshot is in place' %s", c->nodes[added].log), "1\n");
+	script_says(c, path("grep -c 'installed a snapshot' %s", c->nodes[added].log), "1\n");
 }
 
 static void old_snapshot_is_restored(void **state)

@@ -176,8 +176,8 @@ static void a_wrong_cluster_is_refused_by_its_fault(void **state)
 	assert_refused("name=a,cluster=a", "'a'");
 	assert_refused("name=a,cluster=a=host:x", "'host:x'");
 	assert_refused("name=a,cluster=a=127.0.0.1:1/", "''");
-	assert_refused("name=a,cluster=a=127.0.0.1:1/a=127.0.0.1:2", "a is there twice");
-	assert_refused("name=a,cluster=a=127.0.0.1:1/b=127.0.0.1:1", "127.0.0.1:1 is there twice");
+	assert_refused("name=a,cluster=a=127.0.0.1:1/a=127.0.0.1:2", "a is listed twice");
+	assert_refused("name=a,cluster=a=127.0.0.1:1/b=127.0.0.1:1", "127.0.0.1:1 is listed twice");
 	assert_refused("name=z,cluster=a=127.0.0.1:1", "'z'");
 	assert_refused("name=a,cluster=a=127.0.0.1:99999", "127.0.0.1:99999");
 }
@@ -207,8 +207,8 @@ static void unknown_and_malformed_options_are_refused_by_name(void **state)
 	assert_refused("snapshot_rate=fast", "snapshot_rate");
 	assert_refused("snapshot_rate=100", "snapshot_rate");
 	assert_refused("quota=0", "quota");
-	assert_refused("retain=0", "option retain: '0' is neither a time (as 7d, 12h) nor a number "
-				   "of revisions, above 0");
+	assert_refused("retain=0", "option retain: '0' is neither a time (such as 7d, 12h) nor a "
+				   "positive number of revisions");
 	assert_refused("retain=0s", "retain");
 	assert_refused("retain=-5", "retain");
 	assert_refused("retain=soon", "retain");

@@ -225,7 +225,7 @@ static void a_truncated_segment_is_refused(void **state)
 	int fd = open(t.path, O_WRONLY | O_APPEND);
 	assert_int_equal(write(fd, "x", 1), 1);
 	close(fd);
-	must_refuse(f, "16385 bytes long where 16384 were written");
+	must_refuse(f, "16385 bytes long, but 16384 were written");
 	free(t.data);
 }
 
@@ -287,7 +287,7 @@ static void damage_in_the_middle_of_an_earlier_segment_is_refused(void **state)
 	uint8_t *data = load(path, &size);
 	memset(data + 8192, 0, 512);
 	store(path, data, size);
-	must_refuse(f, "segments follow");
+	must_refuse(f, "before the last segment");
 	free(data);
 }
 

@@ -200,7 +200,7 @@ static void each_refusal_says_what_is_wrong(void **state)
 	assert_int_equal(error_of(&(struct rpc_request){.type = REQUEST_GET,
 							.key = span_of("dir/file"),
 							.rev = revision + 9},
-				  "still to come"),
+				  "does not exist yet"),
 			 -ENOENT);
 	assert_int_equal(
 		error_of(&(struct rpc_request){.type = REQUEST_GET, .key = span_of("/etc")},

@@ -476,7 +476,7 @@ static void nodes_that_know_that_they_lost_their_data_begin_no_cluster(void **st
 	assert_int_equal(count_first(w), 0);
 	assert_int_equal(w->keeps, 0);
 	membership_health(w->nodes[0].membership, text, sizeof(text));
-	assert_non_null(strstr(text, "waits for a leader to give it a place"));
+	assert_non_null(strstr(text, "waiting for a leader to readmit it"));
 	free_world(w);
 }
 
@@ -990,7 +990,7 @@ static void a_request_that_is_repeated_is_done_once(void **state)
 	q.id = 78; /* Another id makes a new request. */
 	ask(w, &a, &q);
 	assert_int_equal(a.error, -EEXIST);
-	assert_non_null(strstr(a.why, "n2 is a member already"));
+	assert_non_null(strstr(a.why, "n2 is already a member"));
 	struct member_request gone = {.type = MEMBER_REMOVE, .target = "n2"};
 	ask(w, &a, &gone);
 	assert_int_equal(a.error, 0);

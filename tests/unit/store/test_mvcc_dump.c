@@ -356,7 +356,7 @@ static void what_is_not_finished_is_no_store_and_what_is_of_another_stream_goes(
 	mvcc_load_close(l);
 	target_dir(f, g.dir, sizeof g.dir);
 	assert_int_equal(store_try(&g, CLUSTER, &why), -EBADMSG);
-	assert_non_null(strstr(why.text, "not a store"));
+	assert_non_null(strstr(why.text, "not a tallyfs store"));
 	assert_int_equal(try_load(f, &s, text("another"), CLUSTER, &l), 0);
 	assert_int_equal(mvcc_load_progress(l)->chunks, 0);
 	load_rest(l, &s);

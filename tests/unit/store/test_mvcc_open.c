@@ -318,7 +318,7 @@ static void a_file_of_another_program_is_refused(void **state)
 	assert_int_equal(mdb_dbi_open(txn, "strangers", MDB_CREATE, &dbi), 0);
 	assert_int_equal(mdb_txn_commit(txn), 0);
 	mdb_env_close(env);
-	expect_refusal(f, CLUSTER, -EBADMSG, "not a store of tallyfs");
+	expect_refusal(f, CLUSTER, -EBADMSG, "not a tallyfs store");
 }
 
 static void fill(struct fixture *f, int count)
@@ -341,7 +341,7 @@ static void a_file_that_was_cut_off_is_refused(void **state)
 	mvcc_close(f->m);
 	file_of(f, path, sizeof path);
 	assert_int_equal(truncate(path, 512 * 1024), 0);
-	expect_refusal(f, CLUSTER, -EBADMSG, "cut off");
+	expect_refusal(f, CLUSTER, -EBADMSG, "truncated");
 }
 
 /* Closes the store, and replaces the first occurrence of `words` in its file with `others`, of the
@@ -480,7 +480,7 @@ static void a_directory_that_cannot_be_made_is_told(void **state)
 	(void)f;
 	assert_int_equal(mvcc_open(&config, &m, &why), -ENOENT);
 	assert_string_equal(why.text,
-			    "/proc/no/such/place: cannot be made: No such file or directory");
+			    "/proc/no/such/place: cannot be created: No such file or directory");
 	config.dir = "/dev/null";
 	assert_int_equal(mvcc_open(&config, &m, &why), -ENOTDIR);
 	assert_string_equal(why.text, "/dev/null/data.mdb: cannot open: Not a directory");

@@ -104,7 +104,7 @@ static void a_part_of_a_snapshot_gets_no_name_and_leaves_nothing(void **state)
 	struct fixture *f = *state;
 	write_some(f);
 	assert_int_equal(save(f, 2), -EBADMSG);
-	assert_non_null(strstr(why.text, "not the whole"));
+	assert_non_null(strstr(why.text, "is incomplete"));
 	assert_int_equal(access(file_path(f), F_OK), -1);
 	assert_int_equal(access(temporary_path(f), F_OK), -1);
 }
@@ -166,7 +166,7 @@ static void no_byte_of_it_changes_unseen_and_none_may_be_missing(void **state)
 	bytes[size] = 0;
 	put_bytes(f, bytes, size + 1);
 	assert_int_equal(read_all(f, NULL), -EBADMSG);
-	assert_non_null(strstr(why.text, "follows"));
+	assert_non_null(strstr(why.text, "trailing data"));
 	put_bytes(f, bytes, size);
 	assert_int_equal(read_all(f, NULL), 0);
 	unlink(file_path(f));

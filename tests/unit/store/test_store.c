@@ -453,10 +453,10 @@ static void a_node_alone_whose_data_is_gone_does_not_begin_with_nothing(void **s
 	put(s, "a", "1", 1);
 	store_close(s);
 	move_part("wal", true);
-	expect_refusal(-EBADMSG, "no log is there");
+	expect_refusal(-EBADMSG, "the log is missing");
 	move_part("store", true);
 	for (int again = 0; again < 2; again++)
-		expect_refusal(-ENODATA, "this node had data, but no log and no store are there");
+		expect_refusal(-ENODATA, "this node had data, but its log and store are missing");
 	move_part("wal", false);
 	move_part("store", false);
 	s = start();
@@ -735,7 +735,7 @@ static void a_file_that_cannot_be_read_shows_in_health(void **state)
 	record_done(&r);
 	store_status(s, &status);
 	assert_string_equal(status.health, "this node's store is damaged: 'large' fails its "
-					   "checks; delete it, or write it anew");
+					   "checks; delete or rewrite it");
 	store_close(s);
 }
 
@@ -777,7 +777,7 @@ static void a_snapshot_that_meets_damage_says_so_and_shows_it_in_health(void **s
 	assert_non_null(strstr(why.text, "is damaged: use another endpoint"));
 	store_status(s, &status);
 	assert_non_null(strstr(status.health,
-			       "this node's store is damaged: something in it fails its checks; "));
+			       "this node's store is damaged: part of it fails its checks; "));
 	assert_non_null(strstr(status.health, "tallyctl recover"));
 	store_close(s);
 }

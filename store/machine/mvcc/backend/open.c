@@ -75,10 +75,9 @@ static int env_open(struct backend *b, const struct opening *o)
 		rc = env_try(b, o, map_bytes);
 	}
 	if (rc == MDB_VERSION_MISMATCH)
-		return open_fail(
-			o, -EPROTONOSUPPORT,
-			"made by another version of LMDB; start the tallyfs that wrote it, "
-			"or move it away to begin anew");
+		return open_fail(o, -EPROTONOSUPPORT,
+				 "made by another version of LMDB; start the tallyfs that wrote "
+				 "it, or move it away to start empty");
 	if (rc == MDB_INVALID)
 		return open_fail(o, -EBADMSG,
 				 "not an LMDB file, or its header is damaged; " BACKEND_REMEDY);
@@ -96,7 +95,7 @@ static int check_length(struct backend *b, const struct opening *o)
 	struct stat st;
 	mdb_filehandle_t fd;
 	if (mdb_env_get_fd(b->env, &fd) || fstat(fd, &st))
-		return open_fail(o, -EIO, "cannot tell its length");
+		return open_fail(o, -EIO, "cannot determine its size");
 	MDB_stat stat;
 	mdb_env_stat(b->env, &stat);
 	uint64_t pages = backend_file_bytes(b) / stat.ms_psize;
@@ -104,7 +103,7 @@ static int check_length(struct backend *b, const struct opening *o)
 	    pages * stat.ms_psize)
 		return 0;
 	return error_fail(o->why, -EBADMSG,
-			  "%s: cut off: %" PRIu64 " bytes long, but %" PRIu64
+			  "%s: truncated: %" PRIu64 " bytes long, but %" PRIu64
 			  " are in use; " BACKEND_REMEDY,
 			  o->file, (uint64_t)st.st_size, pages * stat.ms_psize);
 }
@@ -166,8 +165,7 @@ static int open_existing(struct backend *b, const struct opening *o, struct stat
 	if (rc == 0)
 		rc = mdb_get(txn, b->metas, &key, &value);
 	if (rc)
-		error = open_fail(o, -EBADMSG,
-				  "not a store of tallyfs; move it away to begin anew");
+		error = open_fail(o, -EBADMSG, "not a tallyfs store; move it away to start empty");
 	else
 		error = check_state(o, value, out);
 	if (!error && open_databases(b, txn, 0))
@@ -208,7 +206,7 @@ static int make_folder(const struct opening *o)
 	if (mkdir(o->config->dir, 0700) == 0 || errno == EEXIST)
 		return 0;
 	int error = -errno;
-	return error_fail(o->why, error, "%s: cannot be made: %s", o->config->dir,
+	return error_fail(o->why, error, "%s: cannot be created: %s", o->config->dir,
 			  strerror(-error));
 }
 

@@ -39,7 +39,7 @@ static void bases_add(struct pack_bases *bases, const struct block_id *id)
 	struct block_id *copy = xmalloc(sizeof *copy);
 	*copy = *id;
 	if (!tsearch(copy, &bases->tree, by_block_id))
-		abort_because("there is no memory for the bases of open files");
+		abort_because("out of memory for the base versions of open files");
 }
 
 /* Adds the chain of one block, as far as it can be read. Sets *some if the block has a base. */
