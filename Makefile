@@ -200,13 +200,13 @@ $(ETCD_OBJ): private ALL_CFLAGS += -I$(BUILD)
 $(ETCD_OBJ): $(ETCD_PB).h
 
 # These pages are built into tallyctl, for `tallyctl help TOPIC`. Each line becomes a C string.
-TOPICS := $(sort $(wildcard docs/tasks/*.md)) $(sort $(wildcard docs/reference/*.md)) docs/etcd.md \
-	docs/semantics.md
-$(BUILD)/topics.inc: $(TOPICS) docs/tasks docs/reference
+TOPICS := $(foreach pages,tasks/* reference/* examples/* etcd* security* semantics tutorial, \
+	$(sort $(wildcard docs/$(pages).md)))
+$(BUILD)/topics.inc: $(TOPICS) docs docs/tasks docs/reference docs/examples Makefile
 	@mkdir -p $(@D)
 	@echo "  GEN  $@"
 	$(Q)set -e; for page in $(TOPICS:docs/%.md=%); do \
-		echo "{\"$$page\", (const char *const[]){"; \
+		echo "{\"$$page\", \"docs/$$page\", (const char *const[]){"; \
 		sed 's/[\\"?]/\\&/g; s/^/"/; s/$$/",/' docs/$$page.md; \
 		echo 'NULL}},'; \
 	done >$@.new; mv $@.new $@
@@ -226,7 +226,7 @@ $(BUILD)/tallyfs: $(BUILD)/cmd/tallyfs/main.o $(BUILD)/libcmd.a $(BUILD)/libtall
 	@echo "  LD   $@"
 	$(Q)$(CC) $(or $(LTO),-fno-lto) $(PROGRAM_LDFLAGS) -o $@ $^ $(LIBS)
 
-$(BUILD)/tallyctl $(BUILD)/tests/unit/cmd/test_doctor_members: \
+$(BUILD)/tallyctl $(addprefix $(BUILD)/tests/unit/cmd/test_,doctor_members config_files): \
 	private LIBS += $(shell $(PKG_CONFIG) --libs $(CTL_PKGS))
 $(BUILD)/tallyctl: $(BUILD)/cmd/tallyctl/main.o $(BUILD)/libcmd.a $(BUILD)/libtally.a
 	@echo "  LD   $@"

@@ -6,8 +6,9 @@
 #include "cmd/tallyctl/cli/advice.h"
 #include "cmd/tallyctl/cli/complete.h"
 #include "cmd/tallyctl/cli/help.h"
-#include "cmd/tallyctl/cli/topics.h"
 #include "cmd/tallyctl/cli/options.h"
+#include "cmd/tallyctl/cli/page.h"
+#include "cmd/tallyctl/cli/search.h"
 #include "cmd/tallyctl/copy/arguments.h"
 #include "cmd/tallyctl/doctor/doctor.h"
 #include "cmd/tallyctl/history/reading.h"
@@ -27,40 +28,57 @@ static const struct ctl_command *find_command(const struct ctl_options *o)
 {
 	const struct ctl_command *e = ctl_command_find(o->args[0]);
 
-	if (!e && o->help)
-		e = ctl_command_find_by_action(o->args[0]);
 	if (!e) {
-		advise_command(o->args[0]);
+		advise_command(o->args[0], "no such command");
 		return NULL;
 	}
-	if (!o->help &&
-	    (o->args_count - 1 < e->arguments_min || o->args_count - 1 > e->arguments_max)) {
+	if (o->args_count - 1 < e->arguments_min || o->args_count - 1 > e->arguments_max) {
 		ctl_usage(o);
 		return NULL;
 	}
 	return e;
 }
 
+/* Answers a word that is neither a command nor a page. It may be an action, like `remove`. */
+static int search_help(const struct ctl_options *o)
+{
+	const struct ctl_command *owner =
+		o->args_count == 1 ? ctl_command_find_by_action(o->args[0]) : NULL;
+
+	if (owner) {
+		ctl_command_help(owner);
+		putchar('\n');
+	}
+	if (search_print(o->args) || owner)
+		return CTL_DONE;
+	if (o->args_count > 1)
+		ctl_message("no passage of the manual has all of these words: try fewer");
+	else
+		advise_command(o->args[0], "no such command, and not in the manual");
+	return CTL_USAGE;
+}
+
 static int print_requested_help(const struct ctl_options *o)
 {
+	const char *word = o->args[0];
+
 	if (o->args_count == 0) {
-		ctl_commands_help(stdout);
+		ctl_short_help(stdout);
 		return CTL_DONE;
 	}
-	if (strcmp(o->args[0], "topics") == 0) {
-		pager_start(o);
+	if (ctl_command_find(word)) {
+		ctl_command_help(ctl_command_find(word));
+		return CTL_DONE;
+	}
+	pager_start(o);
+	if (strcmp(word, "all") == 0)
+		ctl_full_help();
+	else if (strcmp(word, "topics") == 0)
 		topics_list();
-		return CTL_DONE;
-	}
-	if (!ctl_command_find(o->args[0]) && topic_find(o->args[0])) {
-		pager_start(o);
-		topic_print(topic_find(o->args[0]));
-		return CTL_DONE;
-	}
-	const struct ctl_command *e = find_command(o);
-	if (!e)
-		return CTL_USAGE;
-	ctl_command_help(e);
+	else if (o->args_count == 1 && topic_find(word))
+		page_show(topic_find(word));
+	else
+		return search_help(o);
 	return CTL_DONE;
 }
 
@@ -101,7 +119,10 @@ static int connect_and_run(struct ctl_options *o, const struct ctl_command *e)
 		return CTL_NO_ANSWER;
 	}
 	if (o->secret && secret_load(o->secret, &ctl.secret, &why)) {
-		ctl_message("%s", why.text);
+		if (access_is_denied(o->secret))
+			ctl_message("%s needs root to read the key file %s", o->args[0], o->secret);
+		else
+			ctl_message("%s", why.text);
 		return CTL_USAGE;
 	}
 	if (ctl_connect(&ctl, &ctl.client, &why)) {
@@ -144,7 +165,7 @@ int main(int argc, char **argv)
 		return CTL_USAGE;
 	}
 	if (o.args_count == 0) {
-		ctl_commands_help(stderr);
+		ctl_short_help(stderr);
 		return CTL_USAGE;
 	}
 	const struct ctl_command *e = find_command(&o);
@@ -154,6 +175,10 @@ int main(int argc, char **argv)
 	const int status = e->begin ? e->begin(&offline) : CTL_CONTINUE;
 	if (status != CTL_CONTINUE)
 		return flush_output(status);
+	if ((e->run == ctl_recover || e->run == ctl_renumber) && access_is_denied(o.args[1])) {
+		ctl_message("%s needs root, or the user who owns %s", o.args[0], o.args[1]);
+		return CTL_REFUSED;
+	}
 	/* These commands write DATA/node, which must be closed to other users. */
 	if (e->run == ctl_recover || e->run == ctl_renumber)
 		umask(077);
@@ -162,9 +187,11 @@ int main(int argc, char **argv)
 		return e->run(&offline);
 	if (e->run == ctl_doctor)
 		doctor_find_stopped_node(&o);
-	if (e->run == ctl_leave && !o.endpoints)
-		o.endpoints = node_config_only_stopped();
-	if (!o.endpoints && node_config_report_stopped(node_config_only_stopped()))
+	const char *stopped = o.endpoints ? NULL : node_config_only_stopped();
+	/* Without root, a node that has no mount only looks stopped. Asking it shows why. */
+	if (stopped && (e->run == ctl_leave || access_is_denied(stopped)))
+		o.endpoints = stopped;
+	if (!o.endpoints && node_config_report_stopped(stopped))
 		return e->run == ctl_pull ? CTL_NO_ANSWER : CTL_USAGE;
 	return connect_and_run(&o, e);
 }

@@ -11,5 +11,8 @@
  * form, so it must survive a change of address. A port that can't be bound is then only logged. */
 const char *client_address_choose(const struct store_config *config, const char *option,
 				  char buffer[STORE_ADDRESS_MAX]);
+/* Writes the address to bind for `port`, which is ":PORT", on the host of the node's address `own`.
+ * Returns 0, or a negative errno if that can't be bound. It may block on DNS. */
+int client_address_complete(const char *own, const char *port, char buffer[STORE_ADDRESS_MAX]);
 
 #endif

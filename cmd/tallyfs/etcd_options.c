@@ -5,6 +5,7 @@
 #include "base/log.h"
 #include "base/path_trust.h"
 #include "cmd/lib/etcd_root.h"
+#include "cmd/tallyfs/client_address.h"
 
 #include <errno.h>
 #include <stdio.h>
@@ -38,6 +39,21 @@ int etcd_options_check(const struct etcd_options *o, char url[STORE_URL_MAX], st
 	if (o->address[0])
 		snprintf(url, STORE_URL_MAX, "%s://%s", has_tls(o) ? "https" : "http", o->address);
 	return 0;
+}
+
+int etcd_options_complete(struct etcd_options *o, const char *own, char url[STORE_URL_MAX],
+			  struct error *why)
+{
+	char whole[STORE_ADDRESS_MAX];
+
+	if (o->address[0] != ':')
+		return 0;
+	const int error = client_address_complete(own[0] ? own : "127.0.0.1:1", o->address, whole);
+	if (error)
+		return error_fail(why, error, "etcd=%s: cannot listen: %s", o->address,
+				  strerror(-error));
+	memcpy(o->address, whole, sizeof(whole));
+	return etcd_options_check(o, url, why);
 }
 
 int etcd_options_resolve(const struct etcd_options *o, const char *mountpoint,

@@ -520,16 +520,22 @@ static bool start_cancelled(void *ctx)
 	return catch_up_cancelled(&d->background, d->ends);
 }
 
-static int await_own_name(struct daemon *d)
+/* Returns the address at which this node listens for members, or "". It may be in `address`. */
+static const char *own_address(const struct daemon *d, char address[STORE_ADDRESS_MAX])
 {
 	const struct options *o = &d->options;
 	const struct store_member *self = cluster_option_find(&o->store, o->name);
-	char address[STORE_ADDRESS_MAX] = "";
 
-	if (self)
-		memcpy(address, self->address, sizeof(address));
+	snprintf(address, STORE_ADDRESS_MAX, "%s", self ? self->address : "");
 	identity_read_address(d->data, address);
-	if (foreground_await_name(o->listen[0] ? o->listen : address, start_cancelled, d))
+	return o->listen[0] ? o->listen : address;
+}
+
+static int await_own_name(struct daemon *d)
+{
+	char address[STORE_ADDRESS_MAX];
+
+	if (foreground_await_name(own_address(d, address), start_cancelled, d))
 		return 0;
 	return error_fail(&d->why, -EINTR, "stopped before its address resolved");
 }
@@ -537,7 +543,7 @@ static int await_own_name(struct daemon *d)
 static int daemon_start(struct daemon *d, const sigset_t *signals)
 {
 	struct store_config config = d->options.store;
-	char client[STORE_ADDRESS_MAX];
+	char own[STORE_ADDRESS_MAX], client[STORE_ADDRESS_MAX];
 
 	config.data = d->data;
 	config.machine = machine_fingerprint(d->data);
@@ -549,6 +555,9 @@ static int daemon_start(struct daemon *d, const sigset_t *signals)
 		config.mirror_hold_ns = FS_MISSING_NAME_NS;
 	d->pages = (struct pages){&d->readiness, write_metrics, d, clock_wall_ns()};
 	int error = d->options.foreground ? await_own_name(d) : 0;
+	if (!error)
+		error = etcd_options_complete(&d->options.etcd, own_address(d, own),
+					      config.etcd_url, &d->why);
 	if (!error)
 		error = load_keys(d);
 	config.secret = d->secret;

@@ -241,15 +241,15 @@ static int set_mirror(struct options *o, const struct option_rule *r, const char
 	return error;
 }
 
-static int set_client(struct options *o, const struct option_rule *r, const char *value,
-		      struct error *why)
+static int set_port_or_address(struct options *o, const struct option_rule *r, const char *value,
+			       struct error *why)
 {
 	char whole[STORE_ADDRESS_MAX];
 
 	/* :PORT stands for that port at the node's member address (client_address.h). */
 	if (value && value[0] == ':' && value[1] != ':' &&
 	    host_port_join("*:1", value, whole, sizeof(whole)) == 0) {
-		snprintf(o->client, sizeof(o->client), "%s", strrchr(whole, ':'));
+		snprintf((char *)o + r->offset, r->size, "%s", strrchr(whole, ':'));
 		return 0;
 	}
 	return set_address(o, r, value, why);
@@ -359,9 +359,9 @@ const struct option_rule option_table[] = {
 	{"cluster", set_cluster, .size = 0},
 	{"mirror", set_mirror, .port = HOST_PORT_CLIENT},
 	{"listen", set_address, AT(listen), .port = HOST_PORT_MEMBER},
-	{"client", set_client, AT(client), .port = HOST_PORT_CLIENT},
+	{"client", set_port_or_address, AT(client), .port = HOST_PORT_CLIENT},
 	{"metrics", set_address, AT(metrics)},
-	{"etcd", set_address, AT(etcd.address), .port = ETCD_PORT},
+	{"etcd", set_port_or_address, AT(etcd.address), .port = ETCD_PORT},
 	{"etcd_root", set_text, AT(etcd.root)},
 	{"etcd_tls", set_text, AT(etcd.tls), .value = "DIR|off"},
 	{"etcd_client_certs", set_client_certs, AT(etcd.client_certs),

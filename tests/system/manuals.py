@@ -63,7 +63,7 @@ def actions(command):
 
 DOCUMENTS = glob.glob("*.md") + glob.glob("docs/**/*.md", recursive=True)
 MANUAL = "".join(map(read, glob.glob("docs/tasks/*") + glob.glob("docs/reference/*")))
-HELP = run("tallyctl", "--help").stdout
+HELP = run("tallyctl", "help", "all").stdout
 COMMON = long_options(HELP)
 COMMANDS = {name: run("tallyctl", name, "--help").stdout
             for name in find(r"^  ([a-z][a-z-]*) ", HELP)}
@@ -93,7 +93,7 @@ def accepts(words, option):
 def check_groups():
     """The help and the man page have the same groups of commands, in the same order."""
     page = read("docs/man/tallyctl.1").replace("\\-", "-").split("\n.SH COMMANDS\n")[1]
-    same("the groups of tallyctl --help",
+    same("the groups of tallyctl help all",
          [(title, re.findall(r"^  (\S+)", lines, re.M))
           for title, lines in re.findall(r"^(.+):\n((?:  [a-z].*\n)+)", HELP, re.M)],
          [(group.split("\n")[0], list(dict.fromkeys(re.findall(r"\.TP\n\\fB([a-z-]+)", group))))
@@ -122,7 +122,7 @@ def check_command(name, tags):
 def check_tallyctl():
     check_groups()
     tags = man_entries("tallyctl.1", "COMMANDS")
-    same("tallyctl --help", COMMON | long_options(" ".join(USAGE.values())), PARSED)
+    same("tallyctl help all", COMMON | long_options(" ".join(USAGE.values())), PARSED)
     same("tallyctl.1", long_options(" ".join(man_entries("tallyctl.1", "OPTIONS"))), COMMON)
     same("tallyctl.1", {tag.split()[0] for tag in tags}, set(COMMANDS))
     same("the manual", long_options(MANUAL) & PARSED, PARSED)
@@ -132,27 +132,55 @@ def check_tallyctl():
         check_command(name, [tag for tag in tags if tag.split()[0] == name])
 
 
+def check_page(page, name):
+    """A page has all its words and its code, but no markup, and only code exceeds 80 columns."""
+    shown = run("tallyctl", "help", name).stdout
+    fenced = find(".+", read(page)) - find(".+", prose(page))
+    # After a list item, an indented block continues the item. Elsewhere it is code.
+    indented = find(".+", "".join(
+        find(r"\n\n(?![-*\d ])(?:\w.*\n)+\n((?:    .+\n)+)", prose(page))))
+    code = fenced | find(r"^    .+", read(page))
+    same(f"wide lines in help {name}", find(r"^.{81,}", shown) - code, set())
+    same(f"markup in help {name}", find(r"^\|.*\|$|^.*\]\([\w./#:-]+\).*", shown) - code, set())
+    same(f"help {name}",
+         {line for line in (fenced | indented) - find(".+", shown) if "```" not in line}, set())
+    words = find(r"\w+", re.sub(r"\]\(.*?\)|```\w*", " ", read(page)))
+    same(f"help {name}", find(r"\w+", shown) & words, words)
+
+
+def check_search():
+    """A page's title finds that page, and a word is found whatever its case."""
+    title = find(r"\w+", read("docs/tasks/lost-majority.md").split("\n")[0].upper())
+    found = run("tallyctl", "help", *sorted(title)).stdout
+    same("the best page for a title", found.split(":")[0], "tallyctl help lost-majority")
+    for word in "quorum", "firewall", "fstab":
+        found = run("tallyctl", "help", word)
+        same(f"help {word}", (found.returncode, find(r"^.{81,}", found.stdout)), (0, set()))
+
+
 def check_help():
     """All help fits 80 columns, a topic has the code of its page, and messages name topics."""
     listed = run("tallyctl", "help", "topics").stdout
-    texts = {"help": HELP, "topics": listed, "tallyfs": MOUNT_HELP, **COMMANDS}
+    short = run("tallyctl", "help").stdout
+    same("help fits one screen", short.count("\n") < 24, True)
+    same("tallyctl without arguments", run("tallyctl").stderr, short)
+    texts = {"help": short, "help all": HELP, "topics": listed, "tallyfs": MOUNT_HELP,
+             **COMMANDS}
     for name in set(COMMANDS) - {"on-change"}:
         texts["usage of " + name] = run("tallyctl", name, *"123456789").stderr
     for name, text in texts.items():
         same(f"wide lines in {name}", find(r"^.{81,}", text), set())
     topics = find(r"^  (\S+)", listed)
-    for page in glob.glob("docs/tasks/*"):
-        (name,) = topics & {page[5:-3], os.path.basename(page)[:-3]}
-        shown = run("tallyctl", "help", name).stdout
-        code = find(".+", read(page)) - find(r"^(?!    ).+", prose(page))
-        same(f"wide lines in help {name}", find(r"^.{81,}", shown) - code, set())
-        same(f"help {name}", {line for line in code - find(".+", shown) if "```" not in line},
-             set())
-        words = find(r"\w+", re.sub(r"\]\(.*?\)|```\w*", " ", read(page)))
-        same(f"help {name}", find(r"\w+", shown) & words, words)
+    for page in glob.glob("docs/tasks/*") + glob.glob("docs/reference/*"):
+        same(f"help topics has {page}", bool(topics & {page[5:-3], os.path.basename(page)[:-3]}),
+             True)
+        check_page(page, page[5:-3])
     for name, text in messages():
         for topic in find(r"tallyctl help ([a-z][a-z/-]*)", text):
-            same(f"{name}: help {topic}", run("tallyctl", "help", topic).returncode, 0)
+            # The exit status would prove nothing, because a search succeeds too.
+            same(f"{name}: help {topic} exists",
+                 topic in topics | set(COMMANDS) | {"all", "topics"}
+                 or os.path.exists(f"docs/{topic}.md"), True)
         same(f"{name}: write tallyctl help TOPIC", find(r"docs/tasks/\S+", text), set())
 
 
@@ -208,7 +236,7 @@ def messages():
 def check_commands_in_messages():
     """Each command that a message proposes is complete, so it gets as far as its dead endpoint."""
     verbs = "|".join(set().union(*map(actions, COMMANDS)))
-    argument = r"--?[a-z][a-z-]*|[A-Z][A-Z:]+|%[\w.*]*"
+    argument = r"--consistency serial|--?[a-z][a-z-]*|[A-Z][A-Z:]+|%[\w.*]*"
     # These texts only name commands, or describe them. init would also act without an endpoint.
     others = "tallyctl init or join", "tallyctl join, leave and", "usage: tally"
     lines = {(name, line) for name, text in messages() if not any(o in text for o in others)
@@ -319,6 +347,7 @@ class Fish:
 def check_completion(shell):
     shell.offers("tallyctl", "", set(COMMANDS) | {"help"})
     shell.completes("tallyctl help lost-", "majority")
+    shell.completes("tallyctl help al", "l")
     for name in COMMANDS:
         shell.offers(f"tallyctl {name}", "--", COMMON | long_options(USAGE[name]))
         if actions(name):
@@ -362,6 +391,6 @@ def check_shells():
 
 
 for check in (check_tallyctl, check_commands_in_docs, check_links, check_commands_in_messages,
-              check_help, check_mount_options, check_pages, check_shells):
+              check_help, check_search, check_mount_options, check_pages, check_shells):
     check()
 sys.exit("\n".join(failures) or 0)

@@ -86,16 +86,26 @@ def a_killed_init_is_finished_by_the_next():
 
 
 def init_makes_the_files_the_first_revision():
+    n[1].run("mkdir /etc/.git; printf '*.old' >/etc/.gitignore")
     out = n[1].run("tallyctl init /etc/shared "
                    "-o retain=3d,timeout=30s,metrics=10.0.0.1:7702,degraded=fail,snapshot_rate=64M,"
-                   "etcd=10.0.0.1,etcd_tls=off,etcd_root=/etc/shared/keys")
+                   "etcd=:2379,etcd_tls=off,etcd_root=/etc/shared/keys")
     assert len(out.split("\ntallyctl join ")[1]) == 48 and "/etc/shared.local" in out, out
     n[1].prints("stat -c %a /etc/shared/conf/a /etc/tallyfs/shared.key; "
                 "grep ^revision /etc/shared/@status", "640\n600\nrevision: 2")
     before = n[1].run("cat /etc/tallyfs/* /var/lib/tallyfs/lock")
     assert "tallyctl join " not in n[1].run("tallyctl init /etc/shared")
     n[1].prints("cat /etc/tallyfs/* /var/lib/tallyfs/lock", before)
-    n[1].fails("setpriv --reuid 1000 tallyctl --endpoints /var/lib/tallyfs token", "tallyctl: ")
+    n[1].fails("setpriv --reuid 1000 tallyctl --endpoints /var/lib/tallyfs token", "needs root")
+    n[1].fails("setpriv --reuid 1000 tallyctl init /etc/shared", "init needs root")
+    status, out = n[1].attempt("setpriv --reuid 1000 tallyctl doctor")
+    assert status == 1 and "needs root" in out and "key" not in out, out
+    n[1].prints("grep -v '^#' /etc/.gitignore", "*.old\n/shared")
+    n[1].run("tallyctl doctor | grep '^ok  *etckeeper'; rm /etc/.gitignore")
+    out = n[1].run("mkdir -p /run/systemd/system; tallyctl doctor | grep ^warning; "
+                   "rmdir /etc/.git /run/systemd/system")
+    assert all(words in out for words in
+               ("(etckeeper)", "no backup timer", "http://10.0.0.1:2379")), out
 
 
 def each_failed_join_is_one_line_and_leaves_nothing():

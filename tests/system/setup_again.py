@@ -162,7 +162,7 @@ def a_backup_is_restored_into_a_volume_once():
     logs(4, "is a new cluster")
     n[4].prints(f"cat {MOUNT}/f; echo three >{MOUNT}/f; stop TERM; move 10.0.0.44; {init}",
                 "two\n0")
-    logs(4, "its node runs")
+    logs(4, "its node has been restarted")
     n[4].prints(f"cat {MOUNT}/f", "three")
     assert "10.0.0.44:7701" in members(4), members(4)
     n[4].prints("stop TERM; start tallyfs --keeper /var/lib/tallyfs -f", "0")

@@ -131,5 +131,7 @@ VERBS = {"start": [start], "stop": [stop], "restart": [stop, start], "reload": [
          "status": [status],
          "enable": [start] if "--now" in flags else [],
          "disable": [stop] if "--now" in flags else []}
+if (verb, kind) == ("is-enabled", "timer"):
+    sys.exit(1)
 for step in VERBS[verb] if kind != "timer" else []:
     step()

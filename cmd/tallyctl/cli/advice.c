@@ -14,7 +14,8 @@ struct guess {
 static const struct guess command_guesses[] = {
 	{" history reflog changes whatchanged audit versions ", "use tallyctl log [PATH]"},
 	{" revert checkout redo ", "use undo, rollback, or pull PATH --force"},
-	{" restore ", "use undo, rollback, or snapshot restore"},
+	{" restore ", "for a backup, use init --from FILE MOUNTPOINT; for files, use undo, "
+		      "rollback, or pull --force"},
 	{" reset ", "use undo, rollback, leave, or mirror reset"},
 	{" annotate who ", "use tallyctl blame FILE"},
 	{" commit push apply deploy import ", "save in the mount, or use tallyctl publish PATH"},
@@ -55,7 +56,7 @@ static const struct guess option_guesses[] = {
 	{" n check ", "dry-run"},
 	{" r R rf ", "recursive"},
 	{" r R recursive ", "prefix"},
-	{" f follow ", "watch"},
+	{" f w follow ", "watch"},
 	{" f force y ", "yes"},
 	{" S after from ", "since"},
 	{" stat name-only name-status ", "keys-only"},
@@ -95,7 +96,7 @@ static void suggest_command(const char *word, char *out, size_t size)
 			 !ctl_command_find(s.best) && topic_find(s.best) ? "help " : "", s.best);
 }
 
-void advise_command(const char *word)
+void advise_command(const char *word, const char *problem)
 {
 	const struct guess *g = command_guesses;
 	char meant[128] = "";
@@ -104,23 +105,41 @@ void advise_command(const char *word)
 		g++;
 	suggest_command(word, meant, sizeof(meant));
 	if (g->words)
-		ctl_message("%s: no such command: %s", word, g->advice);
+		ctl_message("%s: %s: %s", word, problem, g->advice);
 	else if (meant[0])
-		ctl_message("%s: no such command: did you mean %s?", word, meant);
+		ctl_message("%s: %s: did you mean %s?", word, problem, meant);
 	else
-		ctl_message("%s: no such command: try tallyctl --help", word);
+		ctl_message("%s: %s: try tallyctl help all", word, problem);
 }
 
 static void consider_options(struct suggestion *s, const struct ctl_option *row)
 {
-	for (; row && row->name; row++) {
-		if (!row->help)
-			continue;
-		suggestion_consider(s, row->name);
-		for (const struct guess *g = option_guesses; g->words; g++)
-			if (guess_matches(g, s->typed) && strcmp(g->advice, row->name) == 0)
-				*s = (struct suggestion){.typed = s->typed, .best = row->name};
-	}
+	for (; row && row->name; row++)
+		if (row->help)
+			suggestion_consider(s, row->name);
+}
+
+/* Returns the option in `row` that other tools call `typed`, or NULL. */
+static const char *guess_option(const char *typed, const struct ctl_option *row)
+{
+	for (; row && row->name; row++)
+		for (const struct guess *g = option_guesses; row->help && g->words; g++)
+			if (guess_matches(g, typed) && strcmp(g->advice, row->name) == 0)
+				return row->name;
+	return NULL;
+}
+
+/* A known guess beats a similar spelling, and the command's own options beat the common ones. */
+static const char *suggest_option(const char *typed, const struct ctl_option *own)
+{
+	struct suggestion s = {.typed = typed};
+	const char *guessed = guess_option(typed, own);
+
+	if (!guessed)
+		guessed = guess_option(typed, ctl_common_options);
+	consider_options(&s, own);
+	consider_options(&s, ctl_common_options);
+	return guessed ? guessed : s.best;
 }
 
 void advise_option(const struct ctl_command *command, const char *typed, char *out, size_t size)
@@ -128,13 +147,16 @@ void advise_option(const struct ctl_command *command, const char *typed, char *o
 	const char *start = typed + strspn(typed, "-");
 	const bool counts = ctl_number_parse(typed + 1, &(uint64_t){0});
 	char name[64];
-	struct suggestion s = {.typed = name};
 
 	snprintf(name, sizeof(name), "%.*s", (int)strcspn(start, "="), start);
-	consider_options(&s, command ? command->options : NULL);
-	consider_options(&s, ctl_common_options);
-	if (s.best)
-		snprintf(out, size, "unknown option: did you mean --%s?", s.best);
+	const char *meant = suggest_option(name, command ? command->options : NULL);
+	if (command && (command->run == ctl_join || command->run == ctl_init) &&
+	    strcmp(name, "mirror") == 0)
+		snprintf(out, size,
+			 "unknown option: for a mirror, join with a token from tallyctl token "
+			 "--mirror LABEL");
+	else if (meant)
+		snprintf(out, size, "unknown option: did you mean --%s?", meant);
 	else if (counts && command && command->reads_history)
 		snprintf(out, size, "to see the last changes, run tallyctl log -n %.9s", start);
 	else if (counts)
@@ -146,5 +168,5 @@ void advise_option(const struct ctl_command *command, const char *typed, char *o
 		snprintf(out, size, "unknown option: see the usage in tallyctl help %s",
 			 command->name);
 	else
-		snprintf(out, size, "unknown option: try tallyctl --help");
+		snprintf(out, size, "unknown option: try tallyctl help all");
 }

@@ -4,8 +4,8 @@
 
 #include "cmd/tallyctl/cli/commands.h"
 
-/* Prints one line about `word`, which names no command. */
-void advise_command(const char *word);
+/* Prints one line about `word`, which names no command: `problem`, and then what to try. */
+void advise_command(const char *word, const char *problem);
 /* Writes why `command`, which may be NULL, refuses the option `typed`, and what may be meant. */
 void advise_option(const struct ctl_command *command, const char *typed, char *out, size_t size);
 

@@ -10,19 +10,21 @@
 
 const struct ctl_option ctl_common_options[] = {
 	{"endpoints", "E[,E...]",
-	 "HOST:PORT, or a mount point or DATA directory here (default: TALLYCTL_ENDPOINTS, else "
+	 "the nodes to ask: HOST:PORT, or a local mount point or data directory (default: "
+	 "TALLYCTL_ENDPOINTS, else "
 	 "the node of PATH, of the working directory, or of this machine)",
 	 .set = option_set_endpoints},
-	{"secret", "FILE", "the key of the cluster, for HOST:PORT (default: TALLYCTL_SECRET)",
-	 FIELD(secret)},
+	{"secret", "FILE",
+	 "the cluster's key file, needed with HOST:PORT (default: TALLYCTL_SECRET)", FIELD(secret)},
 	{"balance", "round_robin|random|least_connections|weighted",
-	 "how to choose an endpoint; a weight is HOST:PORT*WEIGHT", .set = option_set_balance},
-	{"timeout", "T", "how long to wait for an answer (5s)", .set = option_set_timeout},
-	{"output", "text|json", "json is for programs", .set = option_set_output},
+	 "how to choose among endpoints; give weights as HOST:PORT*WEIGHT",
+	 .set = option_set_balance},
+	{"timeout", "T", "how long to wait for an answer (default: 5s)", .set = option_set_timeout},
+	{"output", "text|json", "the output format (default: text)", .set = option_set_output},
 	{"json", NULL, "the same as --output json", FIELD(json)},
 	{"no-pager", NULL, "do not send long output to $PAGER or less", FIELD(no_pager)},
-	{"yes", NULL, "ask no question on a terminal", FIELD(yes), .letter = 'y'},
-	{"help", NULL, "after COMMAND: its arguments, options and an example", FIELD(help),
+	{"yes", NULL, "do not ask for confirmation", FIELD(yes), .letter = 'y'},
+	{"help", NULL, "show a command's arguments, options and an example", FIELD(help),
 	 .letter = 'h'},
 	{"version", NULL, "print the version", FIELD(version), .letter = 'V'},
 	{0},
@@ -31,31 +33,32 @@ const struct ctl_option ctl_common_options[] = {
 /* `init` and `join` share these rows. */
 /* clang-format off */
 #define SETUP_OPTIONS \
-	{"name", "NAME", "the name of this node (the host name)", FIELD(name)}, \
+	{"name", "NAME", "this node's name (default: the host name)", FIELD(name)}, \
 	{"address", "HOST[:PORT]", \
-	 "where others reach it (on the default route, port 7701)", \
+	 "the address that other members connect to (default: " \
+	 "this machine's address on the default route, port 7701)", \
 	 FIELD(address)}, \
-	{"data", "DIR", "where it stores the files (/var/lib/tallyfs)", FIELD(data)}, \
+	{"data", "DIR", "the data directory (default: /var/lib/tallyfs)", FIELD(data)}, \
 	{"config", "DIR", \
-	 "where its key and configuration go (/etc/tallyfs)", \
+	 "the directory for the key and the configuration (default: /etc/tallyfs)", \
 	 FIELD(config)}, \
-	{"options", "LIST", "mount options, as in tallyfs -h", \
+	{"options", "LIST", "mount options; see tallyctl help options", \
 	 .set = option_set_options, .letter = 'o'}, \
 	{"no-service", NULL, \
-	 "start the daemon itself, not a systemd service", \
+	 "start the daemon directly instead of as a systemd service", \
 	 FIELD(no_service)}, \
 	{"foreground", NULL, \
-	 "become the daemon, as in a container; key and configuration then go to DATA/config", \
+	 "run the daemon in the foreground, as in a container; " \
+	 "the key and the configuration are then kept in DATA/config", \
 	 FIELD(foreground)}
 /* clang-format on */
 #define SETUP_HELP                                                                                 \
-	"Repeat the command to change options or address. TALLYCTL_NAME, TALLYCTL_ADDRESS\n"       \
-	"and TALLYCTL_OPTIONS stand in for --name, --address and --options.\n"
+	"To change the options or the address later, run the command again. You can also\n"        \
+	"set TALLYCTL_NAME, TALLYCTL_ADDRESS and TALLYCTL_OPTIONS in the environment.\n"
 
 static const struct ctl_option init_options[] = {
 	{"from", "FILE",
-	 "begin with the files, key and options of this backup, or with a snapshot of etcd",
-	 FIELD(from)},
+	 "restore this backup or etcd snapshot; - reads a backup from standard input", FIELD(from)},
 	SETUP_OPTIONS,
 	{0},
 };
@@ -67,19 +70,21 @@ static const struct ctl_command init_command = {
 	.options = init_options,
 	.run = ctl_init,
 	.heading = "Set up machines",
-	.summary = "make this machine a new cluster",
-	.help = "Makes a key and a configuration, starts the node, and prints the command with\n"
-		"which other machines join. Files in MOUNTPOINT become the first "
-		"revision.\n" SETUP_HELP,
+	.everyday = true,
+	.summary = "create a new cluster on this machine",
+	.help = "Creates a cluster with this machine as its first member, and mounts it at\n"
+		"MOUNTPOINT. Files that are already in MOUNTPOINT become the first revision.\n"
+		"When it is done, init prints the command that other machines run to "
+		"join.\n" SETUP_HELP,
 	.example = "  tallyctl init /etc/shared\n",
 };
 
 static const struct ctl_option token_options[] = {
-	{"once", NULL, "only one machine can join with it", FIELD(once)},
-	{"ttl", "T", "how long the token lasts (24h)", .set = option_set_ttl},
-	{"mirror", "LABEL", "the machines become mirrors, which can only read",
+	{"once", NULL, "let only one machine join with the token", FIELD(once)},
+	{"ttl", "T", "how long the token is valid (default: 24h)", .set = option_set_ttl},
+	{"mirror", "LABEL", "let machines join as read-only mirrors with this label",
 	 .set = option_set_mirror},
-	{"only", "PATH", "the mirrors get only this file or directory; may be repeated",
+	{"only", "PATH", "limit the mirrors to this file or directory; may be repeated",
 	 .set = option_set_only},
 	{0},
 };
@@ -89,17 +94,19 @@ static const struct ctl_command token_command = {
 	.arguments_max = 2,
 	.options = token_options,
 	.run = ctl_token,
-	.summary = "print the command with which a machine joins",
-	.help = "Prints a line \"tallyctl join TOKEN\". Until the token expires, anybody who has\n"
-		"it can join, and so read and change all files.\n"
-		"list shows the tokens that are valid, and revoke ends one.\n",
+	.everyday = true,
+	.summary = "print the command that lets another machine join",
+	.help = "Prints a \"tallyctl join TOKEN\" command to run on the new machine. Keep the\n"
+		"token secret: until it expires, anyone who has it can join the cluster, and\n"
+		"then read and change all files.\n"
+		"\"token list\" shows the valid tokens, and \"token revoke\" cancels one.\n",
 	.example = "  tallyctl token --ttl 10m\n"
 		   "  tallyctl token --mirror web --only nginx --only tls/web\n",
 };
 
 static const struct ctl_option join_options[] = {
-	{"replace", "NAME", "take the place of this dead member", FIELD(replace)},
-	{"witness", NULL, "vote, but mount nothing", FIELD(witness)},
+	{"replace", "NAME", "replace this failed member", FIELD(replace)},
+	{"witness", NULL, "count towards the quorum, but do not mount the files", FIELD(witness)},
 	SETUP_OPTIONS,
 	{0},
 };
@@ -109,12 +116,15 @@ static const struct ctl_command join_command = {
 	.arguments_max = 2,
 	.options = join_options,
 	.run = ctl_join,
-	.summary = "add this machine to a cluster",
-	.help = "Fetches the key, starts the node, and returns when the files can be read. Mount\n"
-		"point and options are those of the cluster, unless you give others. With - as\n"
-		"TOKEN, reads the token from standard input, where other users can't see it.\n"
-		"Without TOKEN, takes TALLYCTL_TOKEN, or reads the file TALLYCTL_TOKEN_FILE.\n"
-		"A machine that has joined needs no token.\n" SETUP_HELP,
+	.everyday = true,
+	.summary = "add this machine to an existing cluster",
+	.help = "Fetches the cluster's key, starts the node, and waits until the files can be\n"
+		"read. The mount point and the options default to those of the cluster.\n"
+		"Get TOKEN by running \"tallyctl token\" on a member. To hide it from other "
+		"users,\n"
+		"give - and pass it on standard input, or set TALLYCTL_TOKEN or\n"
+		"TALLYCTL_TOKEN_FILE. A machine that has already joined needs no "
+		"token.\n" SETUP_HELP,
 	.example = "  tallyctl join AcBxNGv3kX0aT5mVq8Zr1uYw7LhEo2sdiQAKAAABFR4x9Kfe\n",
 };
 
@@ -122,10 +132,12 @@ static const struct ctl_command leave_command = {
 	.name = "leave",
 	.arguments = "",
 	.run = ctl_leave,
-	.summary = "take this machine out of its cluster",
-	.help = "Removes this machine from the members, stops its node, and deletes its key and\n"
-		"configuration. Its data directory is renamed, and stays until you delete it.\n"
-		"The only member can leave too, even while it is stopped. That ends its cluster.\n",
+	.everyday = true,
+	.summary = "remove this machine from its cluster",
+	.help = "Removes this machine from the cluster, stops its node, and deletes its key and\n"
+		"configuration. The data directory is renamed and kept until you delete it.\n"
+		"The last member can leave too, even if its node is stopped. The cluster then no\n"
+		"longer exists.\n",
 	.example = "  tallyctl leave\n",
 };
 
@@ -133,19 +145,21 @@ static const struct ctl_command leave_command = {
 
 static const struct ctl_option adopt_options[] = {
 	{"name", "NAME", "the name in the mount (default: PATH without /etc/)", FIELD(name)},
-	{"test", "CMD", "install a change only if this shell command accepts it", FIELD(test)},
+	{"test", "CMD", "install a change only if this shell command succeeds", FIELD(test)},
 	{"reload", "UNIT", "reload this systemd unit after a change; may be repeated",
 	 .set = option_set_reload},
-	{"verify", "CMD", "run this last; if it fails, the change is rolled back", FIELD(verify)},
-	{"edits", "keep|publish|revert", "what happens to local edits (default: keep)",
+	{"verify", "CMD", "run this shell command last, and roll back if it fails", FIELD(verify)},
+	{"edits", "keep|publish|revert", "what to do with local edits (default: keep)",
 	 FIELD(edits)},
-	{"exclude", "PATTERN", "share no name that matches this; may be repeated",
+	{"exclude", "PATTERN", "do not share names that match; may be repeated",
 	 .set = option_set_exclude},
-	{"private", NULL, "also share new files that other users may not read", FIELD(private)},
-	{"rolling", NULL, "one member at a time; all stop at the first failure", FIELD(rolling)},
+	{"private", NULL, "also share new files that are not world-readable", FIELD(private)},
+	{"rolling", NULL, "update one member at a time, and stop at the first failure",
+	 FIELD(rolling)},
 	{"max-time", "T", "kill a command after T, and roll back (default: 5m)",
 	 FIELD(max_time_ns)},
-	{"no-service", NULL, "start no service, but print its command", FIELD(no_service)},
+	{"no-service", NULL, "print the service's command instead of starting it",
+	 FIELD(no_service)},
 	{"force", .replacement = "use tallyctl pull PATH --force"},
 	{"all", .replacement = "use --private"},
 	{"chown", "USER", .replacement = OWNERS_TRAVEL},
@@ -163,23 +177,26 @@ static const struct ctl_command adopt_command = {
 	.run = ctl_adopt,
 	.path = MARK_COPY,
 	.heading = "Share files, and react to changes",
-	.summary = "keep local files in sync with the cluster, or list such copies",
-	.help = "Makes the files or directories PATH a copy of shared files, and imports those\n"
-		"that the cluster lacks. A service then tests and installs each change, runs\n"
-		"COMMAND and reloads the units. If anything fails, the old files return.\n"
-		"Several PATHs form one copy, and need --name. Run adopt again to change options.\n"
-		"Without PATH, it lists the copies of this machine. See also diff, publish, pull\n"
-		"and unadopt.\n",
+	.everyday = true,
+	.summary = "keep local files, such as /etc/nginx, in sync with the cluster",
+	.help = "Turns the files or directories PATH into a local copy of shared files, and\n"
+		"imports the files that the cluster does not have yet. From then on, a service\n"
+		"tests and installs each change, runs COMMAND, and reloads the units. If any\n"
+		"step fails, it restores the previous files.\n"
+		"Several PATHs form a single copy, which needs --name. To change the options,\n"
+		"run adopt again. Without PATH, adopt lists the copies on this machine.\n"
+		"See also diff, publish, pull and unadopt.\n",
 	.example = "  tallyctl adopt /etc/nginx --test 'nginx -t' --reload nginx\n"
 		   "  tallyctl adopt /etc/nginx /etc/letsencrypt --name web --private\n",
 };
 
 static const struct ctl_option pull_options[] = {
-	{"force", NULL, "discard the local edits at or below PATH, and say where they are kept",
+	{"force", NULL, "discard local edits at or below PATH, and print where they were saved",
 	 FIELD(force)},
 	{"follow", NULL, "keep the copy in sync until interrupted, as its service does",
 	 FIELD(follow)},
-	{"repair", NULL, "only roll back an install that a crash has interrupted", FIELD(repair)},
+	{"repair", NULL, "only roll back an install that was interrupted by a crash",
+	 FIELD(repair)},
 	{0},
 };
 static const struct ctl_command pull_command = {
@@ -191,9 +208,10 @@ static const struct ctl_command pull_command = {
 	.begin = ctl_pull_begin,
 	.run = ctl_pull,
 	.path = MARK_COPY,
-	.summary = "update a copy now, or discard its local edits",
-	.help = "Tests, installs and loads what is new in the cluster for the copy that has PATH.\n"
-		"Local edits stay, unless you give --force.\n",
+	.everyday = true,
+	.summary = "update an adopted copy now, or discard its local edits",
+	.help = "Tests, installs and loads the cluster's latest changes for the adopted copy\n"
+		"that contains PATH. Local edits are kept unless you give --force.\n",
 	.example = "  tallyctl pull /etc/nginx/nginx.conf --force\n",
 };
 
@@ -204,26 +222,27 @@ static const struct ctl_command unadopt_command = {
 	.arguments_max = 1,
 	.begin = ctl_unadopt,
 	.path = MARK_COPY,
-	.summary = "stop syncing a copy, and leave its files",
-	.help = "Stops and disables the service of the copy, and deletes its options. The local\n"
-		"and the shared files stay as they are, and other machines continue to sync.\n",
+	.summary = "stop syncing an adopted copy, but keep its files",
+	.help = "Stops and disables the copy's service, and deletes its settings. Neither the\n"
+		"local nor the shared files change, and other machines continue to sync.\n",
 	.example = "  tallyctl unadopt /etc/nginx\n",
 };
 
 static const struct ctl_option publish_options[] = {
-	{"chown", "USER[:GROUP]", "give all files to USER, USER:GROUP or :GROUP",
+	{"chown", "USER[:GROUP]", "set the owner of all files to USER, USER:GROUP or :GROUP",
 	 .set = option_set_chown},
 	{"chmod", "MODES", "change all modes as rsync does: D755,F644 or go-w,a+rX",
 	 .set = option_set_chmod},
 	{"dry-run", NULL, "only list what would change", FIELD(dry_run)},
-	{"confirm", "T", "the cluster undoes it after T, unless you confirm its revision",
+	{"confirm", "T", "undo the change after T unless you run publish confirm REV",
 	 .set = option_set_confirm},
-	{"force", NULL, "let the edits of a copy win a conflict", FIELD(force)},
+	{"force", NULL, "resolve conflicts in favour of your local edits", FIELD(force)},
 	{"exclude", "NAME", "treat names that match this pattern as absent from DIR",
 	 .set = option_set_exclude},
 	{"all", .replacement = "new and deleted files are sent without it"},
 	{"wait", NULL,
-	 "return when all mirrors and each on-change have it, or fail and name the others; waits "
+	 "wait until all mirrors, copies and on-change commands have the change, and name any that "
+	 "don't; waits "
 	 "at most 30s, or --timeout",
 	 FIELD(wait)},
 	{0},
@@ -237,29 +256,34 @@ static const struct ctl_command publish_command = {
 	.begin = ctl_publish_begin,
 	.run = ctl_publish,
 	.path = MARK_PATH_SECOND,
-	.summary = "send a local directory, or the edits of a copy",
-	.help = "Makes PATH what the local directory DIR holds, as one revision, with modes,\n"
-		"owners and links. It deletes from PATH what DIR lacks.\n"
-		"Without PATH, DIR is a directory or file in an adopted copy. Then publish runs\n"
-		"the copy's test, and lists and sends the local edits at or below DIR.\n",
+	.everyday = true,
+	.summary = "send your local edits, or a whole directory, to the cluster",
+	.help = "With one argument, DIR is a file or directory in an adopted copy. publish runs\n"
+		"the copy's test, and then lists and sends your edits at or below DIR.\n"
+		"With two arguments, it replaces the shared PATH with the contents of the local\n"
+		"directory DIR in a single revision, including modes, owners and links. Files\n"
+		"that are not in DIR are deleted from PATH.\n",
 	.example = "  tallyctl publish ./checkout nginx --chown root:root --confirm 10m\n"
 		   "  tallyctl publish confirm 121\n",
 };
 
 static const struct ctl_option on_change_options[] = {
-	{"initial", NULL, "also run once at the start, for changes that came before it",
-	 FIELD(initial)},
+	{"initial", NULL, "also run once at startup, to cover earlier changes", FIELD(initial)},
 	{"exclude", "PATTERN", "ignore names that match this pattern; may be repeated",
 	 .set = option_set_exclude},
-	{"settle", "T", "how long nothing must change (1s)", .set = option_set_settle},
+	{"settle", "T", "wait until nothing has changed for T (default: 1s)",
+	 .set = option_set_settle},
 	{"test", "CMD", "run this shell command first, and COMMAND only if it succeeds",
 	 FIELD(test)},
-	{"verify", "CMD", "run this shell command afterwards; its failure fails the run",
+	{"verify", "CMD", "run this shell command last; if it fails, the run has failed",
 	 FIELD(verify)},
-	{"rolling", NULL, "one machine at a time; all stop at the first failure", FIELD(rolling)},
-	{"max-time", "T", "end each command after T, as failed (5m with --rolling)",
+	{"rolling", NULL, "run on one machine at a time, and stop at the first failure",
+	 FIELD(rolling)},
+	{"max-time", "T",
+	 "kill a command after T, and count it as failed (default with --rolling: 5m)",
 	 FIELD(max_time_ns)},
-	{"ttl", "SECONDS", "how long a dead machine keeps its turn (15)", .set = option_set_ttl},
+	{"ttl", "SECONDS", "how long a rollout waits for a dead machine (default: 15)",
+	 .set = option_set_ttl},
 	{"copy-to", "LOCAL", .replacement = "use tallyctl adopt PATH, and tallyctl pull PATH"},
 	{"once", .replacement = "use tallyctl pull PATH"},
 	{"force", .replacement = "use tallyctl adopt PATH --edits revert"},
@@ -274,17 +298,18 @@ static const struct ctl_command on_change_command = {
 	.options = on_change_options,
 	.run = ctl_on_change,
 	.path = MARK_PATH_FIRST,
-	.summary = "run a command when changes have settled",
-	.help = "Runs COMMAND each time that changes of PATH, or below it, have settled. It goes\n"
-		"on until you interrupt it. A change during COMMAND leads to one more run.\n"
-		"The temporary files of editors do not count.\n",
+	.summary = "run a command whenever files change",
+	.help = "Watches PATH and everything below it until you interrupt it, and runs COMMAND\n"
+		"after each burst of changes. If files change while COMMAND is running, it runs\n"
+		"once more afterwards. Temporary files of editors are ignored.\n",
 	.example = "  tallyctl on-change nginx --test 'nginx -t' -- systemctl reload nginx\n",
 };
 
 static const struct ctl_option watch_options[] = {
-	{"prefix", NULL, "all keys that begin with KEY; end a directory with a slash",
+	{"prefix", NULL,
+	 "match all keys that start with KEY; for a directory, add a trailing slash",
 	 FIELD(prefix)},
-	{"rev", "N", "begin at a revision (120), a time, or 10m ago", .set = option_set_rev},
+	{"rev", "N", "start at a revision (120), a time, or an age (10m)", .set = option_set_rev},
 	{0},
 };
 static const struct ctl_command watch_command = {
@@ -296,28 +321,30 @@ static const struct ctl_command watch_command = {
 	.run = ctl_watch,
 	.path = MARK_KEY_FIRST,
 	.summary = "print changes as they happen",
-	.help = "Prints a line for each change at or below KEY, until you interrupt it.\n",
+	.help = "Prints one line per change at or below KEY, until you interrupt it.\n",
 	.example = "  tallyctl watch nginx\n",
 };
 
 /* clang-format off */
 #define HISTORY_CONSISTENCY \
 	{"consistency", "serial|linearizable", \
-	 "serial does not wait for a majority; linearizable fails without one", \
+	 "serial does not wait for a quorum; linearizable fails without one", \
 	 .set = option_set_consistency}
 /* clang-format on */
 static const struct ctl_option history_options[] = {HISTORY_CONSISTENCY, {0}};
 
 static const struct ctl_option log_options[] = {
 	{"patch", NULL, "also print the changed lines", FIELD(patch), .letter = 'p'},
-	{"all", NULL, "list each revision, also those of temporary files", FIELD(all)},
-	{"since", "T", "from a revision (120), a time (yesterday, 10:00), or 1h30m ago",
+	{"all", NULL, "list every revision, including those of temporary files", FIELD(all)},
+	{"since", "T", "start at a revision (120), a time (yesterday, 10:00), or an age (1h30m)",
 	 .set = option_set_since},
-	{"limit", "N", "at most N changes", FIELD(limit)},
-	{"lines", "N", "the same, but 0 means none", .set = option_set_lines, .letter = 'n'},
+	{"limit", "N", "show at most N changes", FIELD(limit)},
+	{"lines", "N", "like --limit, except that 0 shows none", .set = option_set_lines,
+	 .letter = 'n'},
 	{"follow", NULL, "print the last 10 changes, oldest first, and then each new one",
 	 FIELD(follow), .letter = 'f'},
-	{"user", "USER", "only the changes of this name or uid, also after sudo", FIELD(user)},
+	{"user", "USER", "show only changes by this user name or uid, even through sudo",
+	 FIELD(user)},
 	HISTORY_CONSISTENCY,
 	{0},
 };
@@ -330,8 +357,9 @@ static const struct ctl_command log_command = {
 	.reads_history = true,
 	.path = MARK_PATH_FIRST,
 	.heading = "See and undo changes",
-	.summary = "show who changed what, when and from which node",
-	.help = "Prints a line for each save and name at or below PATH, newest first:\n"
+	.everyday = true,
+	.summary = "show who changed what, when, and on which machine",
+	.help = "Lists the changes at or below PATH, newest first. The columns are\n"
 		"REV TIME NODE USER WHAT KEY.\n",
 	.example = "  tallyctl log -p nginx --since 2h\n",
 };
@@ -344,8 +372,10 @@ static const struct ctl_command show_command = {
 	.run = ctl_show,
 	.reads_history = true,
 	.path = MARK_PATH_OR_REVISION_LAST,
-	.summary = "show one change with its lines",
-	.help = "Prints the last save at or below PATH, or the change REV, with its lines.\n",
+	.everyday = true,
+	.summary = "show one change as a diff",
+	.help = "Prints the change with revision REV, or the latest change at or below PATH,\n"
+		"including the lines that were added and removed.\n",
 	.example = "  tallyctl show 121\n",
 };
 
@@ -358,8 +388,8 @@ static const struct ctl_command blame_command = {
 	.run = ctl_blame,
 	.reads_history = true,
 	.path = MARK_PATH_FIRST,
-	.summary = "show who wrote each line of a file",
-	.help = "Prints each line of FILE with the change that brought it:\n"
+	.summary = "show who last changed each line of a file",
+	.help = "Prints each line of FILE with the change that introduced it. The columns are\n"
 		"REV TIME NODE USER LINE.\n",
 	.example = "  tallyctl blame nginx/site.conf\n",
 };
@@ -375,9 +405,11 @@ static const struct ctl_command undo_command = {
 	.options = undo_options,
 	.run = ctl_undo,
 	.path = MARK_PATH_OR_REVISION_LAST,
-	.summary = "take back the last save, or one change",
-	.help = "Takes back the last save at or below PATH, or the change that `show REV` prints,\n"
-		"as one new revision. It refuses if one of the names has changed again.\n",
+	.everyday = true,
+	.summary = "revert the latest change, or a specific one",
+	.help = "Reverts the latest change at or below PATH, or the change that \"show REV\"\n"
+		"prints. The result is a new revision, so you can undo it too. undo refuses if\n"
+		"one of the affected files has changed again since.\n",
 	.example = "  tallyctl undo nginx\n",
 };
 
@@ -395,11 +427,12 @@ static const struct ctl_command diff_command = {
 	.run = ctl_diff,
 	.reads_history = true,
 	.path = MARK_PATH_OR_REVISION_LAST,
-	.summary = "show the local edits of a copy, or changes between revisions",
-	.help = "Shows what was added, changed or deleted from REV to REV2 (default: now). Each\n"
-		"is a revision (120), a time (2026-11-22T10:00:00Z), or 10m for so long ago.\n"
-		"Without REV, it shows what the last save at or below PATH changed, or for the\n"
-		"local path of an adopted copy, your unpublished edits.\n",
+	.everyday = true,
+	.summary = "show your unpublished edits, or compare two revisions",
+	.help = "Shows what was added, changed or deleted between REV and REV2 (default: now).\n"
+		"Each can be a revision (120), a time (2026-11-22T10:00:00Z), or an age (10m).\n"
+		"Without REV, diff shows the latest change at or below PATH. If PATH is in an\n"
+		"adopted copy, it shows your unpublished edits instead.\n",
 	.example = "  tallyctl diff 120 nginx\n",
 };
 
@@ -415,11 +448,12 @@ static const struct ctl_command rollback_command = {
 	.options = rollback_options,
 	.run = ctl_rollback,
 	.path = MARK_PATH_AND_REVISION,
-	.summary = "bring back an earlier state of a file or directory",
-	.help = "Makes PATH what it was at REV, as one new revision. It deletes what was added\n"
-		"since. REV is a revision (120), a time (2026-11-22T10:00:00Z), or 10m for so\n"
-		"long ago. -1 is a file's previous content, or a directory before its last save.\n"
-		"The PATH / means everything. REV may also come first.\n",
+	.everyday = true,
+	.summary = "restore a file or directory to an earlier revision",
+	.help = "Restores PATH to its state at REV, in one new revision. Files that were added\n"
+		"since then are deleted. Give / as PATH to roll back everything.\n"
+		"REV can be a revision (120), a time (2026-11-22T10:00:00Z), an age (10m), or -1\n"
+		"for the state before the latest change. It may also come before PATH.\n",
 	.example = "  tallyctl rollback nginx 120\n",
 };
 
@@ -434,18 +468,18 @@ static const struct ctl_command compact_command = {
 	.arguments_max = 1,
 	.options = compact_options,
 	.run = ctl_compact,
-	.summary = "delete old history",
-	.help = "Deletes the history before revision REV on all members. You can't undo this.\n"
-		"REV may be a time (2026-11-22T10:00:00Z), or 7d for so long ago.\n",
+	.summary = "delete old history to free disk space",
+	.help = "Permanently deletes the history before REV on all members. REV can be a\n"
+		"revision (120), a time (2026-11-22T10:00:00Z), or an age (7d).\n",
 	.example = "  tallyctl compact 120\n",
 };
 
 static const struct ctl_option status_options[] = {
-	{"watch", NULL, "show it again every second, until you interrupt it", FIELD(watch)},
+	{"watch", NULL, "refresh every second until you interrupt it", FIELD(watch)},
 	{"health", NULL, "check that each endpoint can serve; exit with 1 if one can't",
 	 FIELD(health)},
 	{"hash", NULL, "print each endpoint's data hash, revision and log index", FIELD(hash)},
-	{"raw", NULL, "print each endpoint's @status, which needs no mount", FIELD(raw)},
+	{"raw", NULL, "print each endpoint's @status file, without using the mount", FIELD(raw)},
 	{0},
 };
 static const struct ctl_command status_command = {
@@ -454,15 +488,19 @@ static const struct ctl_command status_command = {
 	.options = status_options,
 	.run = ctl_status,
 	.heading = "Find faults",
-	.summary = "show all members in one table",
-	.help = "Shows each member: up or down, role, lag in log entries, progress of catching\n"
-		"up, clock offset, version and disk. Any node can answer, even without a leader.\n"
-		"If there are mirrors, a last line sums them up.\n",
+	.everyday = true,
+	.summary = "show the health of the cluster and of each member",
+	.help = "Says whether the cluster is healthy, and shows each member's state, role, lag\n"
+		"in log entries, catch-up progress, clock offset, version and disk space. A\n"
+		"final line summarizes the mirrors, if there are any.\n"
+		"Any node can answer, even without a leader. The exit status is 3 if the cluster\n"
+		"has no quorum, or if no node answers.\n",
 	.example = "  tallyctl status --watch\n",
 };
 
 static const struct ctl_option doctor_options[] = {
-	{"verbose", NULL, "show all checks on a terminal too", FIELD(verbose), .letter = 'v'},
+	{"verbose", NULL, "also list the checks that passed or were skipped", FIELD(verbose),
+	 .letter = 'v'},
 	{0},
 };
 static const struct ctl_command doctor_command = {
@@ -470,11 +508,13 @@ static const struct ctl_command doctor_command = {
 	.arguments = "",
 	.options = doctor_options,
 	.run = ctl_doctor,
-	.summary = "find faults, and say how to mend them",
-	.help = "Checks keys, each address in both directions, clocks, disks, versions, options\n"
-		"that differ between members, files hidden below the mount point, and the number\n"
-		"of voters. It works without a majority, and while the local node is down.\n"
-		"The exit status is 1 if there is a fault.\n",
+	.everyday = true,
+	.summary = "check for problems, and explain how to fix them",
+	.help = "Checks the keys, the network in both directions, clocks, disks, versions,\n"
+		"options that differ between members, files hidden below the mount point, the\n"
+		"number of voters, the backup timer, access to etcd's port, and etckeeper.\n"
+		"Run it as root. It also works without a quorum, and while the local node is\n"
+		"stopped. The exit status is 1 if it finds a fault; warnings don't count.\n",
 	.example = "  tallyctl doctor\n",
 };
 
@@ -484,10 +524,11 @@ static const struct ctl_command locks_command = {
 	.arguments_max = 1,
 	.run = ctl_locks,
 	.path = MARK_PATH_FIRST,
-	.summary = "show who holds each lock, and who waits",
-	.help = "Prints a line for each lock and waiter at or below PATH:\n"
-		"STATE NODE USER PID KIND MODE BYTES PATH. The state is held, waiting, or\n"
-		"expired if the holder's machine is silent. A dash stands for what is unknown.\n",
+	.summary = "show who holds or waits for file locks",
+	.help = "Lists the locks at or below PATH, and the processes that wait for them. The\n"
+		"columns are STATE NODE USER PID KIND MODE BYTES PATH.\n"
+		"STATE is held, waiting, or expired if the holder's machine has stopped\n"
+		"responding. Unknown values are shown as a dash.\n",
 	.example = "  tallyctl locks /etc/shared/backup\n",
 };
 
@@ -506,9 +547,10 @@ static const struct ctl_command member_command = {
 	.run = ctl_member,
 	.heading = "Manage members and mirrors",
 	.summary = "list, add, update, promote or remove members",
-	.help = "Lists or changes the members of the cluster. Start a node after you have added\n"
-		"it. It copies the data and then becomes a voter. update changes the address of\n"
-		"a member, before or after its machine has moved.\n",
+	.help = "Lists or changes the members of the cluster. New machines normally use\n"
+		"\"tallyctl join\" instead. After \"member add\", start the new node yourself; it\n"
+		"copies the data and then becomes a voter. \"member update\" changes a member's\n"
+		"address, either before or after its machine has moved.\n",
 	.example = "  tallyctl member add n4 10.0.0.4:7701\n",
 };
 
@@ -519,8 +561,8 @@ static const struct ctl_command move_leader_command = {
 	.arguments_max = 1,
 	.run = ctl_move_leader,
 	.summary = "make another member the leader",
-	.help = "Makes this voter the leader, for example before you stop the present one.\n"
-		"It then keeps the lead even if it is far from the others.\n",
+	.help = "Transfers leadership to the given voter, for example before you stop the\n"
+		"current leader. It remains the leader even if it is far from the others.\n",
 	.example = "  tallyctl move-leader n2\n",
 };
 
@@ -530,14 +572,15 @@ static const struct ctl_command renumber_command = {
 	.arguments_min = 2,
 	.arguments_max = 2,
 	.run = ctl_renumber,
-	.summary = "tell a stopped node the new addresses of all members",
-	.help = "Use it when a majority of the machines change their addresses at once. Run it\n"
-		"with the same list on each machine, and start the nodes. No data is lost.\n",
+	.summary = "give a stopped node the new addresses of all members",
+	.help = "Use this when a majority of the machines change their addresses at the same\n"
+		"time. Stop the nodes, run renumber with the same list on every machine, and\n"
+		"start them again. No data is lost.\n",
 	.example = "  tallyctl renumber /var/lib/tallyfs n1=10.1.0.1/n2=10.1.0.2/n3=10.1.0.3\n",
 };
 
 static const struct ctl_option mirror_options[] = {
-	{"only", "PATH", "the key opens only this file or directory; may be repeated",
+	{"only", "PATH", "limit the key to this file or directory; may be repeated",
 	 .set = option_set_only, .action = "key"},
 	{"missing", NULL, "forget all mirrors that are silent or missing", FIELD(missing),
 	 .action = "forget"},
@@ -550,18 +593,18 @@ static const struct ctl_command mirror_command = {
 	.arguments_max = 2,
 	.options = mirror_options,
 	.run = ctl_mirror,
-	.summary = "manage mirrors, the machines that only read",
-	.help = "key prints the key for the mirrors of a label, which is their secret= file.\n"
-		"list shows each mirror: label, lag in revisions, version and last contact.\n"
-		"revoke ends the keys and tokens of a label, and of the labels below it.\n"
-		"forget tells the members that a mirror is gone for good.\n"
-		"reset, on a mirror, accepts a cluster that was restored, recovered or wiped.\n",
+	.summary = "manage mirrors, which are read-only machines",
+	.help = "key     prints the key for mirrors with this label, to use as their secret=.\n"
+		"list    shows each mirror's label, lag in revisions, version and last contact.\n"
+		"revoke  invalidates the keys and tokens of a label and of the labels below it.\n"
+		"forget  removes a mirror that is permanently gone from the list.\n"
+		"reset   makes this mirror accept a restored, recovered or wiped cluster.\n",
 	.example = "  tallyctl mirror key web --only nginx --only tls/web\n",
 };
 
 static const struct ctl_option backup_options[] = {
-	{"consistency", "serial|linearizable", "serial needs no majority, but can save old data",
-	 .set = option_set_consistency},
+	{"consistency", "serial|linearizable",
+	 "serial works without a quorum, but may save stale data", .set = option_set_consistency},
 	{0},
 };
 static const struct ctl_command backup_command = {
@@ -572,17 +615,19 @@ static const struct ctl_command backup_command = {
 	.options = backup_options,
 	.run = ctl_backup,
 	.heading = "Back up and recover",
-	.summary = "save all that new machines need in one file",
-	.help = "Writes the files, their history, the cluster's key and its options to FILE.\n"
-		"Guard FILE like the key. \"init MOUNTPOINT --from FILE\" makes a cluster of it.\n"
-		"FILE must be outside all mounts of tallyfs.\n",
+	.everyday = true,
+	.summary = "save the files, history and key to a backup file",
+	.help = "Writes the files, their history, and the cluster's key and options to FILE, or\n"
+		"to standard output if FILE is -. FILE must be outside any tallyfs mount.\n"
+		"The backup contains the key, so keep it secret. To restore it, run\n"
+		"\"tallyctl init MOUNTPOINT --from FILE\".\n",
 	.example = "  tallyctl backup /var/backups/shared.snap\n",
 };
 
 static const struct ctl_option snapshot_options[] = {
-	{"consistency", "serial|linearizable", "serial needs no majority, but can save old data",
-	 .set = option_set_consistency},
-	{"etcd-root", "DIR", "the directory for the keys of etcd; the node's etcd_root=",
+	{"consistency", "serial|linearizable",
+	 "serial works without a quorum, but may save stale data", .set = option_set_consistency},
+	{"etcd-root", "DIR", "the directory for etcd's keys, as in the node's etcd_root=",
 	 .set = option_set_etcd_root, .action = "restore"},
 	{"quota", "SIZE", "the node's quota=, if etcd's data needs more than 8G", FIELD(quota),
 	 .action = "restore"},
@@ -595,17 +640,18 @@ static const struct ctl_command snapshot_command = {
 	.arguments_max = 3,
 	.options = snapshot_options,
 	.run = ctl_snapshot,
-	.summary = "save, check or restore the store alone",
-	.help = "save writes the whole store with its history to FILE. status checks FILE.\n"
-		"restore makes the data directory DATA of a new cluster of one node from it.\n"
-		"status and restore also take a snapshot of etcd.\n",
+	.summary = "save, check or restore the data without the key",
+	.help = "save     writes all files and their history to FILE.\n"
+		"restore  creates the data directory DATA of a new one-node cluster from FILE.\n"
+		"status   checks that FILE is intact.\n"
+		"restore and status also accept etcd snapshots. For regular backups, use\n"
+		"\"tallyctl backup\", which includes the key.\n",
 	.example = "  tallyctl snapshot save /var/backups/shared.snap\n",
 };
 
 static const struct ctl_option recover_options[] = {
-	{"address", "HOST[:PORT]", "the address of this machine, if it has changed",
-	 FIELD(address)},
-	{"before", "INDEX", "drop the log from this entry on, if it crashes members",
+	{"address", "HOST[:PORT]", "this machine's address, if it has changed", FIELD(address)},
+	{"before", "INDEX", "discard this log entry and all later ones, if it crashes the members",
 	 .set = option_set_before},
 	{0},
 };
@@ -616,9 +662,10 @@ static const struct ctl_command recover_command = {
 	.arguments_max = 1,
 	.options = recover_options,
 	.run = ctl_recover,
-	.summary = "make a new cluster from one survivor",
-	.help = "Makes the stopped node in DATA a cluster of its own. Use it only if the majority\n"
-		"is lost for good. Changes that had not reached this node are lost.\n",
+	.summary = "rebuild a cluster from one surviving member",
+	.help = "Turns the stopped node in DATA into a new one-node cluster. Use this only if a\n"
+		"majority of the members is permanently lost, because changes that had not\n"
+		"reached this node are lost too.\n",
 	.example = "  tallyctl recover /var/lib/tallyfs\n",
 };
 
@@ -628,20 +675,22 @@ static const struct ctl_command etcd_auth_command = {
 	.arguments_min = 1,
 	.arguments_max = 2,
 	.run = ctl_etcd_auth,
-	.summary = "let etcd's clients in without a password",
-	.help = "Turns etcd's authentication off, for a lost password of the user root. Users and\n"
-		"roles stay. Give the etcd_root= as DIR if it is on for several.\n",
+	.summary = "turn off password authentication for etcd clients",
+	.help = "Turns off etcd's authentication, for example when the password of etcd's root\n"
+		"user is lost. Users and roles are kept. If authentication is on for several\n"
+		"etcd_root= directories, give the one you mean as DIR.\n",
 	.example = "  tallyctl etcd-auth disable\n",
 };
 
 static const struct ctl_option get_options[] = {
-	{"prefix", NULL, "all keys that begin with KEY; end a directory with a slash",
+	{"prefix", NULL,
+	 "match all keys that start with KEY; for a directory, add a trailing slash",
 	 FIELD(prefix)},
-	{"rev", "N", "as of a revision (120), a time, or 10m ago", .set = option_set_rev},
-	{"consistency", "serial|linearizable", "serial needs no majority, but can return old data",
-	 .set = option_set_consistency},
-	{"limit", "N", "at most N keys", FIELD(limit)},
-	{"keys-only", NULL, "print no content", FIELD(keys_only)},
+	{"rev", "N", "read as of a revision (120), a time, or an age (10m)", .set = option_set_rev},
+	{"consistency", "serial|linearizable",
+	 "serial works without a quorum, but may return stale data", .set = option_set_consistency},
+	{"limit", "N", "print at most N keys", FIELD(limit)},
+	{"keys-only", NULL, "print only the keys, not their contents", FIELD(keys_only)},
 	{"count-only", NULL, "print only the number of keys", FIELD(count_only)},
 	{0},
 };
@@ -654,9 +703,9 @@ static const struct ctl_command get_command = {
 	.run = ctl_get,
 	.path = MARK_KEY_FIRST,
 	.heading = "Use files as keys, without a mount",
-	.summary = "print a file, or list files",
-	.help = "Prints the content of the file KEY: its path below the mount, without a leading\n"
-		"slash.\n",
+	.summary = "print or list files without using the mount",
+	.help = "Prints the contents of the file KEY. A key is the file's path relative to the\n"
+		"mount point, without a leading slash.\n",
 	.example = "  tallyctl get conf/ --prefix --keys-only\n",
 };
 
@@ -668,8 +717,8 @@ static const struct ctl_command put_command = {
 	.run = ctl_put,
 	.path = MARK_KEY_FIRST,
 	.summary = "write a file",
-	.help = "Writes VALUE to the file KEY, and creates missing directories. Without VALUE,\n"
-		"or with \"-\", it reads standard input.\n",
+	.help = "Writes VALUE to the file KEY, creating missing directories. If VALUE is - or is\n"
+		"omitted, put reads standard input.\n",
 	.example = "  tallyctl put conf/app colour=green\n",
 };
 
@@ -688,7 +737,7 @@ static const struct ctl_command del_command = {
 	.run = ctl_del,
 	.path = MARK_KEY_FIRST,
 	.summary = "delete a file or a directory",
-	.help = "Deletes KEY. Its earlier versions stay in the history.\n",
+	.help = "Deletes KEY. Its earlier versions remain in the history.\n",
 	.example = "  tallyctl del conf --recursive\n",
 };
 
@@ -698,9 +747,10 @@ static const struct ctl_command lease_command = {
 	.arguments_min = 1,
 	.arguments_max = 2,
 	.run = ctl_lease,
-	.summary = "list leases, or end one",
-	.help = "list prints the IDs of all leases: those of locks, unconfirmed publishes,\n"
-		"on-change --rolling and etcd's clients. revoke ends one, and deletes its keys.\n",
+	.summary = "list or revoke leases",
+	.help = "\"lease list\" prints the IDs of all leases. They belong to locks, unconfirmed\n"
+		"publishes, on-change --rolling, and etcd clients. \"lease revoke\" cancels a\n"
+		"lease and deletes its keys.\n",
 	.example = "  tallyctl lease list\n",
 };
 

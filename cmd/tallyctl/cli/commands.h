@@ -44,19 +44,20 @@ struct ctl_command {
 	 * CTL_CONTINUE to have `run` called. */
 	int (*begin)(struct ctl *ctl);
 	int (*run)(struct ctl *ctl);
-	/* The first command of each group has the group's heading in `tallyctl --help`. */
+	/* The first command of each group has the group's heading in `tallyctl help all`. */
 	const char *heading;
-	/* A short description for the list of commands in `tallyctl --help`. */
+	/* A short description for the list of commands in `tallyctl help all`. */
 	const char *summary;
 	const char *help; /* The help text of the command, in whole lines of at most 80 columns. */
 	const char *example; /* An example of the command, in whole indented lines. */
 	/* Tells which argument of the command is a file's path, which is converted to a key before
 	 * the command runs. */
 	enum ctl_path_mark path;
+	bool everyday;      /* True if the one-screen `tallyctl help` lists the command. */
 	bool reads_history; /* True if the command has a pager, and needs no majority. */
 };
 
-/* All commands in the order of `tallyctl --help`, and then NULL. */
+/* All commands in the order of `tallyctl help all`, and then NULL. */
 extern const struct ctl_command *const ctl_commands[];
 /* The options that all commands take. */
 extern const struct ctl_option ctl_common_options[];

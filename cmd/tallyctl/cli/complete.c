@@ -153,6 +153,8 @@ int ctl_complete(int argc, char **argv)
 		complete_argument(&o, c, typed);
 	} else if (o.args_count == 0) {
 		completion_begin(typed, o.help ? "topics" : "help");
+		if (o.help)
+			completion_offer(typed, "all");
 		for (size_t i = 0; ctl_commands[i]; i++)
 			completion_offer(typed, "%s", ctl_commands[i]->name);
 		for (const struct topic *t = topics; o.help && t->path; t++)

@@ -9,6 +9,13 @@
 /* The help of an option with a longer label begins on the next line. */
 #define LABEL_COLUMNS_MAX 24
 
+#define USAGE "usage: tallyctl [OPTION...] COMMAND [ARG...]\n"
+#define MORE_HELP                                                                                  \
+	"tallyctl help all       lists every command and global option\n"                          \
+	"tallyctl help COMMAND   explains a command, with an example\n"                            \
+	"tallyctl help topics    lists the pages of the manual\n"                                  \
+	"tallyctl help WORD      searches the manual, for example for quorum or firewall\n"
+
 static void print_form(struct paragraph *p, const struct ctl_option *row,
 		       const struct ctl_form *form, bool first)
 {
@@ -93,25 +100,39 @@ void ctl_command_help(const struct ctl_command *command)
 	}
 	printf("Example:\n%s\n", command->example);
 	if (topic_find(command->name))
-		printf("tallyctl help %s shows the page of the manual.\n",
-		       topic_find(command->name)->path);
-	printf("tallyctl --help lists the options that all commands take.\n");
+		printf("For the manual's page on this, see tallyctl help %s\n",
+		       topic_name(topic_find(command->name)));
+	printf("For the options that all commands accept, see tallyctl help all\n");
 }
 
-void ctl_commands_help(FILE *to)
+static void print_summary(FILE *to, const struct ctl_command *command)
 {
-	fprintf(to, "usage: tallyctl [OPTION...] COMMAND [ARG...]\n");
+	fprintf(to, "  %-12s %s\n", command->name, command->summary);
+}
+
+void ctl_short_help(FILE *to)
+{
+	fprintf(to, USAGE "\n");
+	for (size_t i = 0; ctl_commands[i]; i++)
+		if (ctl_commands[i]->everyday)
+			print_summary(to, ctl_commands[i]);
+	fprintf(to, "\n" MORE_HELP);
+}
+
+void ctl_full_help(void)
+{
+	printf(USAGE);
 	for (size_t i = 0; ctl_commands[i]; i++) {
 		if (ctl_commands[i]->heading)
-			fprintf(to, "\n%s:\n", ctl_commands[i]->heading);
-		fprintf(to, "  %-12s %s\n", ctl_commands[i]->name, ctl_commands[i]->summary);
+			printf("\n%s:\n", ctl_commands[i]->heading);
+		print_summary(stdout, ctl_commands[i]);
 	}
-	fprintf(to, "\nOptions:\n");
-	print_options(to, ctl_common_options);
-	fprintf(to,
-		"\n"
-		"A PATH in a mount means what it means to the shell. Others start at the top.\n"
-		"\"tallyctl help [COMMAND]\" and \"tallyctl version\" work too.\n"
-		"\"tallyctl help topics\" lists the pages of the manual, such as lost-majority.\n"
-		"Exit status: 0 done; 1 refused or not found; 2 bad usage; 3 no answer in time.\n");
+	printf("\nOptions:\n");
+	print_options(stdout, ctl_common_options);
+	printf("\n"
+	       "A PATH that leads into a mount means the same as in the shell. Any other PATH\n"
+	       "is relative to the top of the shared files.\n"
+	       "Exit status: 0 success, 1 refused or not found, 2 usage error, 3 no answer in\n"
+	       "time or no quorum.\n"
+	       "\n" MORE_HELP);
 }

@@ -8,7 +8,9 @@
 void ctl_command_usage(const struct ctl_command *command, const char *word, char *out, size_t size);
 /* Prints the text of `tallyctl COMMAND --help` on stdout. */
 void ctl_command_help(const struct ctl_command *command);
-/* Prints the text of `tallyctl --help`, which lists all commands. */
-void ctl_commands_help(FILE *to);
+/* Prints the text of `tallyctl help`: the everyday commands, on one screen of 80x24. */
+void ctl_short_help(FILE *to);
+/* Prints the text of `tallyctl help all` on stdout: every command and common option. */
+void ctl_full_help(void);
 
 #endif

@@ -4,6 +4,7 @@
 
 struct topic {
 	const char *path; /* The file below docs/, without ".md". It is NULL in the last row. */
+	const char *long_path;    /* The same with "docs/" in front, which no command can hide. */
 	const char *const *lines; /* The Markdown, without newlines. The array ends with NULL. */
 };
 
@@ -13,8 +14,7 @@ extern const struct topic topics[];
 const struct topic *topic_find(const char *name);
 /* Returns the shortest name that means this page, and neither a command nor another page. */
 const char *topic_name(const struct topic *t);
-/* Prints a page within 80 columns. Lines of code stay whole, so that they can be copied. */
-void topic_print(const struct topic *t);
+const char *topic_title(const struct topic *t);
 void topics_list(void);
 
 #endif

@@ -1,4 +1,6 @@
 /* tallyctl status: shows all members in one table, as one node sees them. */
+#include "cmd/tallyctl/cluster/status.h"
+
 #include "base/escape.h"
 #include "cmd/lib/quantity.h"
 #include "cmd/lib/timestamp.h"
@@ -37,8 +39,9 @@ static bool status_is_unhealthy(const struct overview_member *m)
 	return *status_health(m) && strcmp(status_health(m), "ok") != 0;
 }
 
-/* --- the verdict, which only a terminal gets --- */
+/* --- the verdict --- */
 
+/* Writes one sentence about the whole cluster. Red means that it has no working quorum. */
 static enum colour status_verdict(const struct overview *v, char *text, size_t size)
 {
 	const struct overview_member *self = overview_self(v);
@@ -93,13 +96,17 @@ static void status_print_verdict(struct ctl *ctl, int endpoint, const struct ove
 	const enum colour colour = status_verdict(v, text, sizeof(text));
 
 	printf("%s%s%s\n", colour_code(colour), text, colour_code(COLOUR_NONE));
+	if (colour == COLOUR_RED)
+		terminal_print_wrapped(0, SERIAL_READ_ADVICE);
+	if (!isatty(STDOUT_FILENO))
+		return;
 	client_stats(ctl->client, (unsigned)endpoint, &asked);
 	if (address_is_local(asked.name))
 		node_config_read(asked.name, &config);
 	snprintf(text, sizeof(text), "This is node %s, %s %s.%s", v->node,
 		 config.mounted ? "mounted on" : "at",
 		 config.mounted ? config.mountpoint : asked.name,
-		 colour == COLOUR_GREEN ? "" : " `tallyctl doctor` tells what to do.");
+		 colour == COLOUR_GREEN ? "" : " Run `tallyctl doctor` for advice.");
 	escape_message(text);
 	terminal_print_wrapped(0, text);
 	putchar('\n');
@@ -299,13 +306,17 @@ static int status_print(struct ctl *ctl, int endpoint, const struct overview *v)
 {
 	struct client_call call = {.endpoint = endpoint, .only = true};
 	struct census mirrors;
-	int status = CTL_DONE;
+	char verdict[128];
+	const bool down = status_verdict(v, verdict, sizeof(verdict)) == COLOUR_RED;
+	int status = down ? CTL_NO_ANSWER : CTL_DONE;
 
 	if (!census_take(ctl, &call, &mirrors))
 		census_done(&mirrors);
 	client_call_done(&call);
-	if (!ctl->options->json && isatty(STDOUT_FILENO))
+	if (!ctl->options->json)
 		status_print_verdict(ctl, endpoint, v);
+	else if (down && !ctl->options->watch)
+		ctl_message("%s", verdict);
 	if (strcmp(overview_self(v)->report.role, "mirror") == 0)
 		status = mirror_status_print(ctl, &call, &mirrors);
 	else

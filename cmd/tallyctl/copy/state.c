@@ -239,7 +239,9 @@ static bool state_fail(struct copy *c, const char *path, int error)
 {
 	c->options.problem[0] = '\0';
 	if (error != -EBADMSG)
-		return copy_options_fail(&c->options, "%s: %s", path, strerror(-error));
+		return copy_options_fail(
+			&c->options, "%s: %s%s", path, strerror(-error),
+			error == -EACCES && geteuid() != 0 ? "; this command needs root" : "");
 	return copy_options_fail(
 		&c->options,
 		"%s is damaged, or from a newer tallyctl: unadopt the copy, and adopt it again",

@@ -1,6 +1,9 @@
-/* The check of doctor for keys that roles guard at the port, but that lie open on the mount. */
+/* The checks of doctor for who can reach etcd's keys, through the port or through the mount. */
 #include "base/escape.h"
+#include "base/loopback.h"
 #include "cmd/tallyctl/doctor/checks.h"
+
+#include <string.h>
 
 static void check_root(struct findings *f, struct span root, bool admits_others)
 {
@@ -19,7 +22,29 @@ static void check_root(struct findings *f, struct span root, bool admits_others)
 	writer_free(&name);
 }
 
-void check_etcd_auth(struct findings *f, struct ctl *ctl)
+/* Members report their URL, but not etcd_client_certs=, which only the local node reveals. */
+static void check_ports(struct findings *f, const struct overview *v,
+			const struct node_config *local)
+{
+	for (const struct overview_member *m = v->members; m < v->members + v->count; m++) {
+		const char *url = m->report.etcd_url, *separator = strstr(url, "://");
+		const bool plain = strncmp(url, "http:", 5) == 0;
+		if (!separator || is_loopback(separator + 3) ||
+		    !(plain || (m == overview_self(v) && local->etcd_certs_optional)))
+			continue;
+		findings_add(f, FINDING_WARNING, "etcd-auth",
+			     "the etcd port of %s is open to all: anyone who can reach %s can read "
+			     "and change files without a password or certificate",
+			     m->who.name, url);
+		findings_remedy(f,
+				"%s, turn on etcd's authentication, or restrict the port with a "
+				"firewall; see tallyctl help etcd",
+				plain ? "set etcd_tls=DIR" : "remove etcd_client_certs=optional");
+	}
+}
+
+void check_etcd_auth(struct findings *f, struct ctl *ctl, const struct overview *v,
+		     const struct node_config *local)
 {
 	const struct rpc_request r = {.type = REQUEST_ETCD_AUTH, .flags = REQUEST_SERIAL};
 	struct client_call call = {.endpoint = 0, .only = true};
@@ -33,6 +58,8 @@ void check_etcd_auth(struct findings *f, struct ctl *ctl)
 		}
 		findings_pass(f, "etcd-auth",
 			      "only their owner may enter the directories of the keys");
+	} else if (!call.error && !call.response.error) {
+		check_ports(f, v, local);
 	}
 	client_call_done(&call);
 }

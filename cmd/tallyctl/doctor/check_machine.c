@@ -180,6 +180,9 @@ void check_machine(struct findings *f, const struct node_config *c, bool answers
 {
 	check_key_file(f, c);
 	check_copy_on_write(f, c);
+	check_etckeeper(f, c);
+	if (!c->mirror)
+		check_backup_timer(f, c);
 	if (!answers || c->mirror)
 		check_data_directory(f, c);
 	if (answers && c->mountpoint[0] && !c->mounted) {

@@ -2,6 +2,7 @@
 #include "base/clock.h"
 #include "cmd/lib/quantity.h"
 #include "cmd/tallyctl/cluster/capacity.h"
+#include "cmd/tallyctl/cluster/status.h"
 #include "cmd/tallyctl/doctor/checks.h"
 #include "store/store.h"
 
@@ -38,7 +39,7 @@ static void check_voters(struct findings *f, const struct overview *v)
 			     "no majority: %s hears %u of %u voters, and needs %u", v->node, up,
 			     voters, voters / 2 + 1);
 		findings_remedy(f, "bring the other members back; only if they are lost for good, "
-				   "see tallyctl help lost-majority");
+				   "see tallyctl help lost-majority. " SERIAL_READ_ADVICE);
 	} else if (overview_lacks_space(v)) {
 		findings_add(f, FINDING_FAULT, "majority",
 			     "no majority: too few voters are up and have free disk space");

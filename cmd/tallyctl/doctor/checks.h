@@ -9,6 +9,10 @@
 
 /* Checks the key file and the mount point of a local node. `answers` tells whether it runs. */
 void check_machine(struct findings *f, const struct node_config *c, bool answers);
+/* Warns if the node is a systemd service whose backup timer is not enabled. */
+void check_backup_timer(struct findings *f, const struct node_config *c);
+/* Warns if a git repository in /etc, such as etckeeper's, includes the mount. */
+void check_etckeeper(struct findings *f, const struct node_config *c);
 /* Warns of mounts over files of the mount. The local node must answer. */
 void check_covered(struct findings *f, struct ctl *ctl, const struct node_config *config);
 /* Checks the options and the services of this machine's copies. It needs no running node. */
@@ -40,8 +44,10 @@ void check_saves(struct findings *f, struct span status, const char *log);
 void check_locks(struct findings *f, struct span status);
 /* Checks, through a member, that lack of room does not keep the history shorter than retain=. */
 void check_history(struct findings *f, struct ctl *ctl);
-/* Checks, through a member, that the mount does not show keys that etcd's roles guard. */
-void check_etcd_auth(struct findings *f, struct ctl *ctl);
+/* Checks, through a member, that the mount does not show keys that etcd's roles guard. If etcd's
+ * authentication is off, checks instead that no member's etcd port is open to everyone. */
+void check_etcd_auth(struct findings *f, struct ctl *ctl, const struct overview *v,
+		     const struct node_config *local);
 
 /* Checks a running mirror, from the text of its @status file. */
 void check_mirror(struct findings *f, struct span status);

@@ -147,6 +147,12 @@ static void doctor_check_losses(struct ctl *ctl, struct findings *f)
 	client_call_done(&call);
 }
 
+static int doctor_finish(struct ctl *ctl, struct findings *f)
+{
+	findings_print(f, ctl->options->json, ctl->options->verbose);
+	return f->faults > 0 ? CTL_REFUSED : CTL_DONE;
+}
+
 static int doctor_mirror(struct ctl *ctl, struct findings *f, const struct node_config *config)
 {
 	struct client_call call = {.endpoint = 0, .only = true};
@@ -170,8 +176,15 @@ static int doctor_mirror(struct ctl *ctl, struct findings *f, const struct node_
 	findings_skip(f, "upstream", NEEDS_ANSWER);
 	findings_skip(f, "members", "run doctor on a member to check the members");
 	client_call_done(&call);
-	findings_print(f, ctl->options->json, ctl->options->verbose);
-	return f->faults > 0 ? CTL_REFUSED : CTL_DONE;
+	return doctor_finish(ctl, f);
+}
+
+/* Without access to the node's files, the checks would report faults that don't exist. */
+static int doctor_without_root(struct ctl *ctl, struct findings *f, const char *data)
+{
+	findings_add(f, FINDING_FAULT, "node", "doctor needs root to examine the node in %s", data);
+	findings_remedy(f, "run it with sudo, or as the user who started the node");
+	return doctor_finish(ctl, f);
 }
 
 int ctl_doctor(struct ctl *ctl)
@@ -184,6 +197,8 @@ int ctl_doctor(struct ctl *ctl)
 
 	client_stats(ctl->client, 0, &endpoint);
 	bool local = address_is_local(endpoint.name);
+	if (local && access_is_denied(endpoint.name))
+		return doctor_without_root(ctl, &f, endpoint.name);
 	if (local)
 		node_config_read(endpoint.name, &config);
 	if (config.mirror)
@@ -200,7 +215,7 @@ int ctl_doctor(struct ctl *ctl)
 		check_members(&f, &overview);
 		check_fleet(&f, ctl);
 		check_watchers(&f, ctl);
-		check_etcd_auth(&f, ctl);
+		check_etcd_auth(&f, ctl, &overview, &config);
 		check_history(&f, ctl);
 		doctor_check_losses(ctl, &f);
 	}
@@ -228,6 +243,5 @@ int ctl_doctor(struct ctl *ctl)
 			"addresses speed majority voters health clocks disks versions options "
 			"mirrors tls",
 			NEEDS_ANSWER);
-	findings_print(&f, ctl->options->json, ctl->options->verbose);
-	return f.faults > 0 ? CTL_REFUSED : CTL_DONE;
+	return doctor_finish(ctl, &f);
 }

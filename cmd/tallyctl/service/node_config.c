@@ -7,10 +7,12 @@
 #include "cmd/tallyctl/service/service.h"
 #include "store/store.h"
 
+#include <errno.h>
 #include <mntent.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <unistd.h>
 
 /* Compares a path with a node's paths. It resolves only DATA, because a mount point may hang. */
 static bool paths_match(const char *data, const char *mountpoint, const char *path)
@@ -27,6 +29,8 @@ static void read_options(const char *list, struct node_config *c)
 
 	option_list_get(list, "secret", c->secret);
 	c->inotify |= option_list_get(list, "inotify", value);
+	if (option_list_get(list, "etcd_client_certs", value))
+		c->etcd_certs_optional = strcmp(value, "optional") == 0;
 	c->options_known = true;
 }
 
@@ -42,6 +46,7 @@ static bool find_service(const char *path, struct node_config *out)
 	if (!service_conf_find(&c, service_matches, path))
 		return false;
 	*out = (struct node_config){0};
+	memcpy(out->instance, c.instance, sizeof(out->instance));
 	memcpy(out->data, c.data, sizeof(out->data));
 	memcpy(out->mountpoint, c.mountpoint, sizeof(out->mountpoint));
 	if (service_manager_runs())
@@ -214,6 +219,11 @@ const char *node_config_only_stopped(void)
 	size_t running = local_nodes_list(&nodes);
 	free(nodes);
 	return running == 0 ? c.data : NULL;
+}
+
+bool access_is_denied(const char *path)
+{
+	return geteuid() != 0 && access(path, R_OK) != 0 && errno == EACCES;
 }
 
 bool node_config_report_stopped(const char *data)

@@ -15,10 +15,12 @@ struct node_config {
 	bool mirror;               /* True if the data directory is that of a mirror. */
 	bool options_known;        /* True if the daemon or a file has told the mount options. */
 	bool inotify;              /* True if they include inotify. */
+	bool etcd_certs_optional;  /* True if they include etcd_client_certs=optional. */
 	dev_t device;              /* The device number of the mount, or 0 if it is unknown. */
 	char secret[PATH_MAX];     /* The path of the key file. */
 	char start[PATH_MAX + 32]; /* The command that starts the node. */
 	char unmount[PATH_MAX + 32]; /* The command that ends the mount, also without a daemon. */
+	char instance[64]; /* The NAME of /etc/tallyfs/NAME.conf, if the node has that file. */
 	char name[STORE_NAME_MAX];
 	/* The members when the node joined, from DATA/node. The cluster may have changed since. */
 	struct store_member members[2 * STORE_MEMBERS_MAX];
@@ -38,5 +40,7 @@ const char *node_config_only_stopped(void);
 /* If `data` belongs to a stopped node, prints that and how to start it, and returns true. `data`
  * may be NULL, or any endpoint. */
 bool node_config_report_stopped(const char *data);
+/* Returns true if this user lacks the permission to read `path`, which root would have. */
+bool access_is_denied(const char *path);
 
 #endif

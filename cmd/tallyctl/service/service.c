@@ -151,13 +151,17 @@ int service_control(const char *verb, const char *unit)
 	return CTL_REFUSED;
 }
 
-bool service_is_enabled(const char *unit)
+bool program_succeeds(const char *const argv[])
 {
 	const int64_t deadline_ns = clock_mono_ns() + SYSTEMCTL_NS;
 	char line[LINE_BYTES];
 
-	return run_quietly((const char *[]){"systemctl", "is-enabled", unit, NULL}, is_late,
-			   &deadline_ns, line);
+	return run_quietly(argv, is_late, &deadline_ns, line);
+}
+
+bool service_is_enabled(const char *unit)
+{
+	return program_succeeds((const char *[]){"systemctl", "is-enabled", unit, NULL});
 }
 
 bool service_property(const char *unit, const char *name, char out[SERVICE_VALUE_BYTES])

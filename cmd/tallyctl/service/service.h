@@ -20,6 +20,8 @@ void service_disable(const struct service_conf *c);
 /* Runs `systemctl VERB UNIT` for any unit. */
 int service_control(const char *verb, const char *unit);
 bool service_is_enabled(const char *unit);
+/* Runs a program with a time limit, discards its output, and returns true if it exits with 0. */
+bool program_succeeds(const char *const argv[]);
 /* Asks for a property of any unit, such as "ActiveState". If systemctl fails, returns false and its
  * last line in `out`. Prints nothing. */
 #define SERVICE_VALUE_BYTES 128

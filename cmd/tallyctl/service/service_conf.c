@@ -163,12 +163,70 @@ static void write_setting(struct writer *w, const char *name, const char *value)
 	writer_u8(w, '\n');
 }
 
-static struct span write_settings(struct writer *w, const struct service_conf *c)
+struct setting {
+	const char *name;
+	const char *value; /* NULL if the file must not have this setting. */
+	const char *comment;
+	bool written;
+};
+
+#define CONF_HEADER                                                                                \
+	"# The configuration of a tallyfs node, created by tallyctl. After a change, run\n"        \
+	"#     systemctl restart tallyfs@%s\n"                                                     \
+	"# Both systemd and sh read this file, so keep each setting on a single line.\n"
+#define CONF_DATA "\n# The directory in which this node stores the files and their history.\n"
+#define CONF_MOUNTPOINT "\n# The directory in which the shared files appear.\n"
+#define CONF_OPTIONS                                                                               \
+	"\n# Mount options, separated by commas. To list them all: tallyctl help options\n"        \
+	"#     name      the name of this node\n"                                                  \
+	"#     secret    the key file that authenticates and encrypts its traffic\n"               \
+	"#     cluster   the members to contact first; only read while DATA is empty\n"            \
+	"#     client    the port for mirrors and for remote administration\n"                     \
+	"#     existing  never create a new cluster, even if DATA is empty\n"
+
+/* Copies the old file with new values, so that the operator's comments and settings survive. */
+static void copy_lines(struct writer *w, FILE *old, struct setting *settings)
 {
-	write_setting(w, "DATA=", c->data);
-	if (c->mountpoint[0])
-		write_setting(w, "MOUNTPOINT=", c->mountpoint);
-	write_setting(w, "OPTIONS=", c->options);
+	char *line = NULL;
+	size_t size = 0;
+
+	while (getline(&line, &size, old) > 0) {
+		struct setting *s = settings;
+		while (s->name && strncmp(line, s->name, strlen(s->name)) != 0)
+			s++;
+		if (!s->name) {
+			writer_raw(w, line, strcspn(line, "\n"));
+			writer_u8(w, '\n');
+		} else if (s->value && !s->written) {
+			write_setting(w, s->name, s->value);
+			s->written = true;
+		}
+	}
+	free(line);
+}
+
+/* Writes the content of NAME.conf. `old` is the present file, or NULL for a new one. */
+static struct span write_settings(struct writer *w, const struct service_conf *c, FILE *old)
+{
+	struct setting settings[] = {
+		{"DATA=", c->data, CONF_DATA, false},
+		{"MOUNTPOINT=", c->mountpoint[0] ? c->mountpoint : NULL, CONF_MOUNTPOINT, false},
+		{"OPTIONS=", c->options, CONF_OPTIONS, false},
+		{0},
+	};
+	char header[sizeof(CONF_HEADER) + sizeof(c->instance)];
+
+	if (old)
+		copy_lines(w, old, settings);
+	else
+		writer_raw(w, header,
+			   (size_t)snprintf(header, sizeof(header), CONF_HEADER, c->instance));
+	for (const struct setting *s = settings; s->name; s++) {
+		if (!s->value || s->written)
+			continue;
+		writer_raw(w, s->comment, strlen(s->comment));
+		write_setting(w, s->name, s->value);
+	}
 	return (struct span){w->data, w->size};
 }
 
@@ -181,7 +239,7 @@ int service_conf_create(const struct service_conf *c, struct span key)
 	if (error)
 		return error;
 	error = durable_file_create(service_conf_path(c, "conf", conf), 0644,
-				    write_settings(&w, c));
+				    write_settings(&w, c, NULL));
 	if (error)
 		unlink(key_file);
 	writer_free(&w);
@@ -199,9 +257,16 @@ static int replace_file(const struct service_conf *c, const char *extension, mod
 
 int service_conf_replace(const struct service_conf *c)
 {
+	char path[NODE_FILE_BYTES];
 	struct writer w = {0};
-	int error = replace_file(c, "conf", 0644, write_settings(&w, c));
+	FILE *old = fopen(service_conf_path(c, "conf", path), "re");
 
+	if (!old && errno != ENOENT)
+		return -errno;
+	const struct span content = write_settings(&w, c, old);
+	const int error = old && ferror(old) ? -EIO : replace_file(c, "conf", 0644, content);
+	if (old)
+		fclose(old);
 	writer_free(&w);
 	return error;
 }

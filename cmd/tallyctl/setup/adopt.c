@@ -13,6 +13,7 @@
 #include "cmd/tallyctl/mirror/outcome.h"
 #include "cmd/tallyctl/revision_arg.h"
 #include "cmd/tallyctl/service/service.h"
+#include "cmd/tallyctl/service/node_config.h"
 #include "cmd/tallyctl/setup/adopt_check.h"
 #include "cmd/tallyctl/setup/copy_service.h"
 #include "cmd/tallyctl/setup/setup.h"
@@ -96,7 +97,9 @@ static int list_copies(const struct ctl *ctl)
 	if (list)
 		ctl_json_print_line(list);
 	else if (all.count == 0)
-		ctl_message("this user sees no copy on this machine; see tallyctl help adopt");
+		ctl_message("%s", access_is_denied(copy_state_root())
+					  ? "adopt needs root to list the copies on this machine"
+					  : "this machine has no copies; see tallyctl help adopt");
 	copy_list_free(&all);
 	return CTL_DONE;
 }

@@ -61,6 +61,11 @@ void setup_describe(const struct setup *s, const char *what)
 	setup_describe_service(s);
 }
 
+const char *setup_node_state(const struct setup *s)
+{
+	return s->restarted || s->is_child ? "its node has been restarted" : "its node is running";
+}
+
 void setup_describe_service(const struct setup *s)
 {
 	const struct service_conf *c = &s->config;

@@ -160,8 +160,9 @@ static int init_again(struct setup *s)
 	const int status = setup_resume(s);
 
 	if (status == CTL_DONE)
-		setup_say(&s->ctl, "%s is set up already, and its node runs.%s",
-			  s->config.mountpoint,
+		setup_say(&s->ctl, "%s %s, and %s.%s", s->config.mountpoint,
+			  s->restarted || s->is_child ? "was set up earlier" : "is set up already",
+			  setup_node_state(s),
 			  s->is_child ? "" : " For a new token, run tallyctl token.");
 	if (s->removed)
 		ctl_message("this node was removed from the cluster: run tallyctl join "

@@ -9,6 +9,7 @@
 #include "cmd/tallyctl/mirror/sighting.h"
 #include "cmd/tallyctl/setup/copy_service.h"
 #include "cmd/tallyctl/setup/data.h"
+#include "cmd/tallyctl/service/etckeeper.h"
 #include "cmd/tallyctl/service/service.h"
 #include "store/datadir.h"
 
@@ -79,6 +80,12 @@ int setup_begin(struct setup *s, const struct ctl *ctl)
 	setup_clear_environment();
 	if (status == CTL_DONE)
 		status = choose_config_dir(s);
+	/* Otherwise the first symptom would be an existing node's unreadable key file. */
+	if (status == CTL_DONE && !setup_in_foreground(s) && access(s->config.dir, W_OK) != 0 &&
+	    errno == EACCES) {
+		ctl_message("%s needs root to write to %s", s->options.args[0], s->config.dir);
+		status = CTL_REFUSED;
+	}
 	return status == CTL_DONE ? check_trust(path_trust_content, s->config.dir) : status;
 }
 
@@ -394,9 +401,8 @@ bool setup_wants_service(const struct setup *s)
 	return !s->options.no_service && !s->options.foreground && service_possible(&s->config);
 }
 
-int setup_enable(struct setup *s)
+static int hand_to_service(struct setup *s)
 {
-	copy_service_register_all(s->config.data);
 	if (!setup_wants_service(s))
 		return ctl_interrupted() ? CTL_REFUSED : CTL_DONE;
 	int status = daemon_terminate(s->config.data);
@@ -404,6 +410,41 @@ int setup_enable(struct setup *s)
 	if (status == CTL_DONE)
 		status = service_enable(&s->config);
 	return status == CTL_DONE ? setup_await_readable(s) : status;
+}
+
+/* A failure here is only a warning, because the node works, and doctor repeats the advice. */
+static void hide_from_etckeeper(const struct setup *s)
+{
+	const char *name = path_below(ETCKEEPER_DIR, s->config.mountpoint);
+
+	if (!name || !*name)
+		return;
+	if (!etckeeper_ignores(ETCKEEPER_DIR, name)) {
+		const int error = etckeeper_ignore(ETCKEEPER_DIR, name);
+		if (!error)
+			setup_say(&s->ctl,
+				  "Added /%s to /etc/.gitignore, so that etckeeper leaves the "
+				  "mount alone.",
+				  name);
+		else if (error != -ENOENT)
+			ctl_message("warning: cannot add /%s to /etc/.gitignore (%s); add that "
+				    "line yourself",
+				    name, strerror(-error));
+	}
+	if (etckeeper_tracks(ETCKEEPER_DIR, name))
+		ctl_message("warning: git in /etc already tracks files in %s; run `tallyctl "
+			    "doctor` for the fix",
+			    s->config.mountpoint);
+}
+
+int setup_enable(struct setup *s)
+{
+	copy_service_register_all(s->config.data);
+	const int status = hand_to_service(s);
+
+	if (status == CTL_DONE)
+		hide_from_etckeeper(s);
+	return status;
 }
 
 int setup_wake(struct setup *s)
@@ -418,6 +459,7 @@ int setup_wake(struct setup *s)
 	}
 	const bool starts = !daemon_runs(s->config.data);
 	s->changed |= starts;
+	s->restarted |= starts;
 	if (starts)
 		status = setup_wants_service(s) ? service_enable(&s->config)
 						: daemon_launch(&s->config);

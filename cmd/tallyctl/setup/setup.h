@@ -26,6 +26,7 @@ struct setup {
 	char listen[PATH_MAX]; /* The address to bind: that of -o listen=, or who.address. */
 	bool removed;          /* True once the node is known to be no member any more. */
 	bool changed;          /* True if this command has changed the machine or the cluster. */
+	bool restarted; /* True if this command has started a node that was set up, but stopped. */
 	/* True in the child process that goes on after the command has become the daemon. */
 	bool is_child;
 	bool unsaved; /* True if `config` is to be written once the daemon has started with it. */
@@ -81,7 +82,8 @@ int setup_finish(struct setup *s);
  * cluster=. Any old data is moved aside. The daemon must be stopped. setup_undo leaves the
  * configuration in place. */
 int setup_reinstall(struct setup *s, const char *cluster);
-/* Hands the running node over to systemd, if that is possible and wanted. */
+/* Hands the running node over to systemd, if that is possible and wanted. Then hides the mount from
+ * etckeeper. */
 int setup_enable(struct setup *s);
 /* Starts the node of an existing configuration unless it runs, and waits until it can be read. If
  * the node was removed, fails without a message, and sets s->removed. */
@@ -165,6 +167,8 @@ void setup_say(const struct ctl *ctl, const char *format, ...)
 	__attribute__((format(printf, 2, 3)));
 /* Tells the user about the new node. `what` is a verb phrase, such as "has joined". */
 void setup_describe(const struct setup *s, const char *what);
+/* Returns the words that tell whether the node was running already, or had to be started. */
+const char *setup_node_state(const struct setup *s);
 /* Tells the user whether a service runs the node. */
 void setup_describe_service(const struct setup *s);
 /* Tells the user where the mount point's old files are, and how the cluster's files differ. */

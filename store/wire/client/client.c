@@ -305,8 +305,8 @@ static void call_try(struct client *c, struct client_call *call, int64_t now)
 	int barred = address_check_access(&c->endpoints[call->on].address);
 	if (barred) {
 		try_denied(c, call, now,
-			   barred == -EACCES ? "permission denied: this needs the user who started "
-					       "the node, or root"
+			   barred == -EACCES ? "permission denied: this command needs root, or the "
+					       "user who started the node"
 					     : "there is no such data directory");
 		return;
 	}

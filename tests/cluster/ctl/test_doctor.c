@@ -61,7 +61,7 @@ static void await_fault(int node, const char *pattern)
 
 static void await_reason(const char *pattern)
 {
-	await((struct awaited){0, "status", "text", 0, pattern});
+	await((struct awaited){0, "status", "text", 3, pattern});
 }
 
 static void expect(const char *pattern)
@@ -301,7 +301,7 @@ static void each_reason_for_a_member_that_is_down_is_named_without_a_majority(vo
 
 	assert_int_equal(node_end(c, 1), 0);
 	await_reason("^n2: down: connection refused");
-	await((struct awaited){0, "status", "json", 0, "\"reason\":\"connection refused"});
+	await((struct awaited){0, "status", "json", 3, "\"reason\":\"connection refused"});
 	await_fault(1, "node +the node in .* is not running");
 	expect("^ok +addresses +n1 accepts connections");
 	await_fault(0, "addresses +n2 .* connection refused");
@@ -315,6 +315,7 @@ static void each_reason_for_a_member_that_is_down_is_named_without_a_majority(vo
 	assert_int_equal(chmod(key, 0644), 0);
 	await_fault(0, "keys +n2 at .* wrong key");
 	expect("^fault +majority +no majority: n1 hears 1 of 2 voters");
+	expect("get --consistency serial.*degraded=serial");
 	expect("^skipped +members +n2 is down");
 	expect_all_checks();
 	expect("^fault +keys +the node can't start with its key file");

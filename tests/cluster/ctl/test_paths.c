@@ -203,8 +203,8 @@ static void help_and_suggestions(void **state)
 	says("t help remove | head -1 | cut -d' ' -f1-3; t help remove | grep -c 'remove NAME'",
 	     "usage: tallyctl member\n1\n");
 	refuses("t remove n3", 2, "remove: no such command: did you mean member remove?");
-	refuses("t help revoke", 2, "did you mean token revoke or mirror revoke or lease revoke?");
-	refuses("t help REV", 2, "try tallyctl --help");
+	refuses("t revoke", 2, "did you mean token revoke or mirror revoke or lease revoke?");
+	refuses("t help frobnicate", 2, "not in the manual: try tallyctl help all");
 	says("t help status | head -1",
 	     "usage: tallyctl status [--watch] [--health] [--hash] [--raw]\n");
 	says("${ctl%ctl}fs --help | grep -A1 '^options' | cut -c1-21",
@@ -224,11 +224,14 @@ static void help_and_suggestions(void **state)
 	refuses("t uninit", 2, "help leave");
 	refuses("t revert", 2, "use undo");
 	refuses("t restore app", 2, "use undo, rollback");
+	refuses("t restore backup.snap", 2, "init --from FILE");
+	refuses("t status -w", 2, "did you mean --watch?");
+	refuses("t join --mirror", 2, "tallyctl token --mirror LABEL");
 	refuses("t stop", 2, "use systemctl stop");
-	refuses("t help lost", 2, "did you mean help lost-majority?");
+	refuses("t lost", 2, "did you mean help lost-majority?");
 	refuses("t member", 2, "usage: tallyctl member list|add|update|promote|remove;");
 	refuses("t snapshot restore", 2, "usage: tallyctl snapshot restore FILE DATA;");
-	refuses("t frobnicate", 2, "try tallyctl --help");
+	refuses("t frobnicate", 2, "try tallyctl help all");
 	refuses("${ctl%ctl}fs $d1 $m1 -o alow_other", 1, "did you mean 'allow_other'?");
 }
 

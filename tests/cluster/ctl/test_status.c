@@ -99,9 +99,11 @@ static void one_node_shows_all_members_also_without_a_majority(void **state)
 	await(&table, "^n2 +down +voter( +-){8}\r$");
 	interrupt(&table);
 	tallyctl(c, 0, &r, "status", NULL);
-	assert_int_equal(r.status, 0);
+	assert_int_equal(r.status, 3);
 	assert_non_null(strstr(r.out, "\nn3    down "));
-	assert_ptr_equal(strstr(r.out, "NAME "), r.out);
+	assert_ptr_equal(strstr(r.out, "Down: no majority"), r.out);
+	assert_non_null(strstr(r.out, "get --consistency serial"));
+	assert_non_null(strstr(r.out, "degraded=serial"));
 	assert_null(strchr(r.out, '\033'));
 	run_done(&r);
 }

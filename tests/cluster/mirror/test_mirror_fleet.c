@@ -73,7 +73,7 @@ static void each_member_shows_the_whole_fleet(void **state)
 		    "\"mirrors\":{\"count\":3,\"current\":3,\"behind\":0,\"silent\":0,"
 		    "\"old_key\":0,\"unanswered\":[]}}\n");
 	script_says(c, "ctl4 status | awk '{ print $1, $2, $3 }' | xargs",
-		    "NAME ROLE LABEL n4 mirror site 1 mirror: 1\n");
+		    "Healthy: this mirror NAME ROLE LABEL n4 mirror site 1 mirror: 1\n");
 	script_says(c, "grep -h ^tallyfs_fleet_mirrors $m1/@metrics $m4/@metrics | xargs",
 		    "tallyfs_fleet_mirrors 2 tallyfs_fleet_mirrors_behind 0 "
 		    "tallyfs_fleet_mirrors_silent 0 tallyfs_fleet_mirrors 1 "

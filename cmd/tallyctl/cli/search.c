@@ -1,0 +1,157 @@
+/* Ranks the pages of the manual by where and how often they mention the user's words. */
+#include "cmd/tallyctl/cli/search.h"
+
+#include "base/alloc.h"
+#include "cmd/tallyctl/cli/page.h"
+#include "cmd/tallyctl/cli/paragraph.h"
+
+#include <ctype.h>
+#include <stdlib.h>
+#include <string.h>
+
+/* So many excerpts of this size usually fit on one screen. Further pages are only named. */
+#define EXCERPTS_MAX 5
+#define EXCERPT_BYTES 220
+#define STEM_BYTES_MIN 4
+
+/* A word in a title or heading says more about a page than many passing mentions do. */
+enum { SCORE_MENTION = 1, SCORE_ROW_NAME = 6, SCORE_HEADING = 30, SCORE_TITLE = 100 };
+
+struct result {
+	const struct topic *topic;
+	char *const *words;
+	int score;
+	char heading[COLUMNS]; /* The heading of the section that is being read. */
+	int excerpt_rank;
+	char excerpt[COLUMNS + EXCERPT_BYTES + 16];
+};
+
+/* Returns the size of a word without its ending, so that "encryption" also finds "encrypted". */
+static size_t stem_size(const char *word)
+{
+	static const char *const endings[] = {"ion", "ing", "ed", "s"};
+	const size_t size = strlen(word);
+
+	for (size_t i = 0; i < sizeof(endings) / sizeof(*endings); i++) {
+		const size_t ending = strlen(endings[i]);
+		if (size >= STEM_BYTES_MIN + ending &&
+		    strcasecmp(word + size - ending, endings[i]) == 0)
+			return size - ending;
+	}
+	return size;
+}
+
+/* Finds a word that begins with the stem of `word`, in any case: "ports" finds "Port", but not
+ * "import". Returns NULL if there is none. */
+static const char *find_word(const char *text, const char *word)
+{
+	const size_t size = stem_size(word);
+
+	for (const char *at = text; size > 0 && *at; at++)
+		if ((at == text || !isalnum((unsigned char)at[-1])) &&
+		    strncasecmp(at, word, size) == 0)
+			return at;
+	return NULL;
+}
+
+static bool mentions_all(char *const *words, const char *text, const char *heading)
+{
+	while (*words && (find_word(text, *words) || find_word(heading, *words)))
+		words++;
+	return !*words;
+}
+
+/* Copies the section's heading, and the sentence of `text` that contains `match`. */
+static void take_excerpt(struct result *r, const char *text, const char *match)
+{
+	const char *start = text + strspn(text, " *"), *end = strstr(match, ". ");
+
+	for (const char *at = start; (at = strstr(at, ". ")) && at < match; at++)
+		start = at + 2;
+	const bool late = match - start > EXCERPT_BYTES * 2 / 3;
+	if (late)
+		start = match - EXCERPT_BYTES / 3 + strcspn(match - EXCERPT_BYTES / 3, " \n");
+	int size = end ? (int)(end + 1 - start) : (int)strlen(start);
+	const bool cut = size > EXCERPT_BYTES;
+	if (cut)
+		for (size = EXCERPT_BYTES; size > 0 && start[size] != ' ';)
+			size--;
+	snprintf(r->excerpt, sizeof(r->excerpt), "%s%s%s%.*s%s", r->heading,
+		 r->heading[0] ? ": " : "", late ? "..." : "", size, start, cut ? " ..." : "");
+}
+
+static void score_block(const struct block *b, void *ctx)
+{
+	struct result *r = ctx;
+
+	if (b->kind == BLOCK_HEADING) {
+		const bool is_title = strcmp(b->text, topic_title(r->topic)) == 0;
+		snprintf(r->heading, sizeof(r->heading), "%s", is_title ? "" : b->text);
+		if (mentions_all(r->words, b->text, ""))
+			r->score += is_title ? SCORE_TITLE : SCORE_HEADING;
+		return;
+	}
+	if (!b->text[0] || !mentions_all(r->words, b->text, r->heading))
+		return;
+	const char *match = find_word(b->text, r->words[0]);
+	const bool names_row =
+		b->kind == BLOCK_ROW && match && (size_t)(match - b->text) < strcspn(b->text, "\n");
+	/* The best excerpt is prose that has the word, in a section that is about the word. */
+	const int rank = 1 + (b->kind != BLOCK_CODE) + (match != NULL) + names_row +
+			 2 * mentions_all(r->words, r->heading, "");
+
+	r->score += names_row ? SCORE_ROW_NAME : match ? SCORE_MENTION : 0;
+	if (rank > r->excerpt_rank) {
+		r->excerpt_rank = rank;
+		take_excerpt(r, b->text, match ? match : b->text + strspn(b->text, " *"));
+	}
+}
+
+static int compare_results(const void *left, const void *right)
+{
+	const struct result *a = left, *b = right;
+
+	return a->score != b->score ? b->score - a->score : (int)(a->topic - b->topic);
+}
+
+static void print_result(struct result *r)
+{
+	struct paragraph p = {stdout, printf("tallyctl help %s:", topic_name(r->topic)), 4, true};
+
+	paragraph_add_words(&p, topic_title(r->topic));
+	p.column = COLUMNS; /* The excerpt starts on a new line. */
+	for (char *rest = r->excerpt, *cell; (cell = strsep(&rest, "\n"));) {
+		char text[sizeof(r->excerpt) + 1];
+		snprintf(text, sizeof(text), "%s%s", cell, rest ? ";" : "");
+		paragraph_add_words(&p, text);
+	}
+	putchar('\n');
+}
+
+bool search_print(char *const *words)
+{
+	struct result *results = NULL;
+	size_t count = 0;
+
+	for (const struct topic *t = topics; t->path; t++) {
+		struct result r = {.topic = t, .words = words};
+		page_walk(t, score_block, &r);
+		if (r.score == 0)
+			continue;
+		results = xreallocarray(results, count + 1, sizeof(*results));
+		results[count++] = r;
+	}
+	if (count == 0)
+		return false;
+	qsort(results, count, sizeof(*results), compare_results);
+	for (size_t i = 0; i < count && i < EXCERPTS_MAX; i++)
+		print_result(&results[i]);
+	if (count > EXCERPTS_MAX) {
+		struct paragraph p = {stdout, printf("\nMore pages:"), 4, true};
+		for (size_t i = EXCERPTS_MAX; i < count; i++)
+			paragraph_add_words(&p, topic_name(results[i].topic));
+		putchar('\n');
+	}
+	free(results);
+	return true;
+}

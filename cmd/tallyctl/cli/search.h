@@ -1,0 +1,11 @@
+/* search.h: the full-text search of the built-in manual, for `tallyctl help WORD...`. */
+#ifndef TALLY_CMD_TALLYCTL_CLI_SEARCH_H
+#define TALLY_CMD_TALLYCTL_CLI_SEARCH_H
+
+#include <stdbool.h>
+
+/* Prints the pages in which one passage mentions all `words`, best first, each with an excerpt.
+ * `words` has at least one word, and ends with NULL. Returns false if nothing was printed. */
+bool search_print(char *const *words);
+
+#endif

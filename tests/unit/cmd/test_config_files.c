@@ -1,0 +1,101 @@
+/* Tests the files that init and join edit: the node's configuration, and etckeeper's .gitignore. */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+#include <cmocka.h>
+
+#include "cmd/tallyctl/service/etckeeper.h"
+#include "cmd/tallyctl/service/service_conf.h"
+
+#include <errno.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+static char dir[] = "/tmp/tallyfs-config-XXXXXX";
+
+static void put(const char *name, const char *text)
+{
+	FILE *f = fopen(name, "we");
+
+	assert_non_null(f);
+	fputs(text, f);
+	assert_int_equal(fclose(f), 0);
+}
+
+static const char *get(const char *name)
+{
+	static char text[4096];
+	FILE *f = fopen(name, "re");
+
+	assert_non_null(f);
+	text[fread(text, 1, sizeof(text) - 1, f)] = '\0';
+	fclose(f);
+	return text;
+}
+
+static void a_new_configuration_has_comments_and_reads_back(void **state)
+{
+	static struct service_conf c = {".", "m", "/data", "/a b", "name=n1"};
+
+	(void)state;
+	assert_int_equal(service_conf_create(&c, (struct span){"key", 3}), 0);
+	assert_non_null(strstr(get("m.conf"), "\n#     systemctl restart tallyfs@m\n"));
+	assert_int_equal(service_conf_read(&c), 0);
+	assert_string_equal(c.data, "/data");
+	assert_string_equal(c.mountpoint, "/a b");
+	assert_string_equal(c.options, "name=n1");
+	assert_int_equal(service_conf_delete(&c), 0);
+}
+
+static void new_options_preserve_the_lines_of_the_operator(void **state)
+{
+	static struct service_conf c = {.dir = ".", .instance = "m"};
+
+	(void)state;
+	put("m.conf", "DATA=/data\n# OPTIONS=old\nOPTIONS=a\nOPTIONS=b\nKEEP=30");
+	assert_int_equal(service_conf_read(&c), 0);
+	option_list_merge(c.options, "ro");
+	assert_int_equal(service_conf_replace(&c), 0);
+	assert_string_equal(get("m.conf"), "DATA=/data\n# OPTIONS=old\nOPTIONS=b,ro\nKEEP=30\n");
+	assert_int_equal(service_conf_delete(&c), 0);
+}
+
+static void gitignore_is_understood_and_extended_but_never_created(void **state)
+{
+	static const char *const covering[] = {"/a/shared\n", "shared/", "a/shared/*", "/a/",
+					       "sh*"};
+	static const char *const others[] = {"/shared",         "#shared",        "shared.local",
+					     "shared\n!shared", "a/shared/*.bak", "\n/\n*.old"};
+
+	(void)state;
+	assert_int_equal(etckeeper_ignore(".", "shared"), -ENOENT);
+	for (size_t i = 0; i < sizeof(covering) / sizeof(*covering); i++) {
+		put(".gitignore", covering[i]);
+		assert_true(etckeeper_ignores(".", "a/shared"));
+	}
+	for (size_t i = 0; i < sizeof(others) / sizeof(*others); i++) {
+		put(".gitignore", others[i]);
+		assert_false(etckeeper_ignores(".", "a/shared"));
+	}
+	assert_int_equal(etckeeper_ignore(".", "a[1]"), 0);
+	assert_true(etckeeper_ignores(".", "a[1]"));
+	assert_true(etckeeper_ignores(".", "x.old"));
+	assert_int_equal(unlink(".gitignore"), 0);
+}
+
+int main(void)
+{
+	const struct CMUnitTest tests[] = {
+		cmocka_unit_test(a_new_configuration_has_comments_and_reads_back),
+		cmocka_unit_test(new_options_preserve_the_lines_of_the_operator),
+		cmocka_unit_test(gitignore_is_understood_and_extended_but_never_created),
+	};
+
+	if (!mkdtemp(dir) || chdir(dir) != 0)
+		return 1;
+	const int failed = cmocka_run_group_tests(tests, NULL, NULL);
+	return rmdir(dir) == 0 ? failed : 1;
+}
