@@ -1,4 +1,4 @@
-/* Implements alloc.h. */
+/* Allocates memory, and aborts the process if there is none, so callers need no checks. */
 #include "base/alloc.h"
 
 #include <stdio.h>

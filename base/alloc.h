@@ -4,8 +4,7 @@
  * result. None returns NULL, not even for a size of 0. If memory runs out, or a product of sizes
  * overflows, the function prints one line to stderr and aborts. Any thread may call them.
  *
- * Code that can go on without the memory calls the C library, and returns -ENOMEM.
- */
+ * Code that can recover from a failed allocation calls the C library, and returns -ENOMEM. */
 #ifndef TALLY_BASE_ALLOC_H
 #define TALLY_BASE_ALLOC_H
 
@@ -45,7 +44,7 @@ size_t array_capacity(size_t capacity, size_t count, size_t max);
 /* Prints that memory has run out, and aborts. */
 _Noreturn void alloc_failed(void);
 
-/* Ends the process in the same way unless `ok`. It checks other allocators, such as a library's. */
+/* Calls alloc_failed unless `ok`. Use it to check other allocators, such as a library's. */
 static inline void alloc_check(bool ok)
 {
 	if (!ok)

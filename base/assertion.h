@@ -1,11 +1,11 @@
 /* assertion.h: checks of our own invariants, which no compiler flag turns off.
  *
- * A node whose invariant is broken must not go on to write, vote or answer. So a failed assertion
- * logs one line and aborts, and the other members carry on. The line has the node's name, the file
- * and line of the check, the Raft term, and the index of the entry that apply began last.
+ * A node whose invariant is broken must not write, vote or answer again. So a failed assertion logs
+ * one line and aborts, and the other members continue. The line has the node's name, the source
+ * location, the Raft term, and the index of the entry most recently passed to apply.
  *
  * Never assert on input from a user, a peer, the kernel or a disk: return an error for it. A
- * condition has no side effect. assert(3) is not used, because NDEBUG removes it, and because its
+ * condition must have no side effects. assert(3) is not used, because NDEBUG removes it, and its
  * message does not reach the log of a daemon in the background. */
 #ifndef TALLY_BASE_ASSERTION_H
 #define TALLY_BASE_ASSERTION_H
@@ -19,8 +19,8 @@
 _Noreturn void assertion_failed(const char *file, int line, const char *condition)
 	__attribute__((cold));
 
-/* Logs `reason` and aborts. This is for a failure of the machine, after which no caller could go on
- * safely. It is no bug of ours, so it is not an assertion. */
+/* Logs `reason` and aborts. Use it instead of ASSERT when the cause is not a bug, but a system
+ * failure that no caller could handle safely. */
 _Noreturn void abort_because(const char *reason) __attribute__((cold));
 
 /* These functions set what a failed assertion reports for the whole process. Both values start at

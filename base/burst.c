@@ -1,4 +1,4 @@
-/* burst.c: the rule by which a burst begins and ends. */
+/* burst.c: detects a burst, a quick series of reads, for which a read lease is worth requesting. */
 #include "base/burst.h"
 
 #include "base/clock.h"

@@ -1,7 +1,7 @@
-/* burst.h: finds bursts in the requests of one caller, for consistency=leased.
+/* burst.h: detects bursts of reads by one caller, which make a read lease worth its cost.
  *
- * A burst is a run of requests without a gap. The time for which the caller waits for a reply is no
- * gap. A zeroed struct has no burst. The owner serializes all calls, and passes monotonic times. */
+ * A burst ends when the caller pauses for BURST_GAP_NS, not counting its waits for replies. A
+ * zeroed struct has no burst. The owner serializes all calls, and passes monotonic times. */
 #ifndef TALLY_BASE_BURST_H
 #define TALLY_BASE_BURST_H
 
@@ -10,12 +10,12 @@
 
 #define BURST_GAP_NS INT64_C(5000000)
 #define BURST_READS 8u /* A burst with fewer reads is not worth a read lease. */
-/* On a busy machine, a wait for a processor splits a burst. So a burst that follows one of
- * BURST_READS within this time is worth a new lease at once. */
+/* On a busy machine, scheduling delays can split a burst. So one that starts within this time after
+ * a burst of BURST_READS qualifies for a lease immediately. */
 #define BURST_RESUME_NS INT64_C(100000000)
 
 struct burst {
-	int64_t began_ns; /* This time alone is from clock_boot_ns, as those of a lease are. */
+	int64_t began_ns; /* Unlike the other times, this is from clock_boot_ns, as for leases. */
 	int64_t last_ns;
 	uint32_t reads;
 	bool resumes;

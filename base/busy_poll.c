@@ -1,4 +1,4 @@
-/* busy_poll.c: the time limit and the backoff of polling. */
+/* busy_poll.c: limits how long a thread polls before it sleeps, and backs off after failures. */
 #include "base/busy_poll.h"
 
 #include "base/clock.h"

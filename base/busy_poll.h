@@ -1,8 +1,8 @@
 /* busy_poll.h: limits how long a thread polls for a request before it sleeps.
  *
- * Waking a thread can take longer than serving its request. But polling finds nothing if the caller
- * is slow, or waits for this processor. So after attempts in vain, the thread skips the next 1, 3,
- * 7, ... of them. A zeroed struct is ready for use. The owner serializes all calls. */
+ * Waking a thread can take longer than serving its request. But polling wastes CPU if the caller is
+ * slow or needs this CPU. So after each failed attempt, the thread backs off and skips the next 1,
+ * 3, 7, ... attempts. A zeroed struct is ready for use. The owner serializes all calls. */
 #ifndef TALLY_BASE_BUSY_POLL_H
 #define TALLY_BASE_BUSY_POLL_H
 
@@ -17,7 +17,7 @@ struct busy_poll {
 	uint32_t skips;
 };
 
-/* Begins an attempt of at most `limit_ns`. Returns false if the thread should sleep at once. */
+/* Begins an attempt of at most `limit_ns`. Returns false if the thread should sleep instead. */
 bool busy_poll_begin(struct busy_poll *b, int64_t limit_ns);
 /* Takes the result of one poll. Returns whether the thread should poll again. */
 bool busy_poll_again(struct busy_poll *b, bool found);

@@ -32,13 +32,12 @@ void writer_u8(struct writer *w, uint8_t v);
 void writer_u16(struct writer *w, uint16_t v);
 void writer_u32(struct writer *w, uint32_t v);
 void writer_u64(struct writer *w, uint64_t v);
-/* Appends a varint of protobuf, which has 7 bits in each byte, and the lowest bits first. */
+/* Appends a protobuf varint: 7 bits per byte, lowest bits first. */
 void writer_varint(struct writer *w, uint64_t v);
 void writer_raw(struct writer *w, const void *data, size_t size);
 /* Appends formatted text, truncated to 511 bytes, and a newline to the writer's buffer. */
 void writer_line(struct writer *w, const char *format, ...) __attribute__((format(printf, 2, 3)));
-/* Appends `size` as a u32, and then the bytes, to the writer's buffer. `size` must be below 4
- * GiB. */
+/* Appends `size` as a u32, and then the bytes. `size` must be below 4 GiB. */
 void writer_bytes(struct writer *w, const void *data, size_t size);
 void writer_string(struct writer *w, const char *s);
 /* Appends `size` uninitialized bytes to the writer's buffer, and returns their address. The caller
@@ -67,12 +66,11 @@ uint8_t reader_u8(struct reader *r);
 uint16_t reader_u16(struct reader *r);
 uint32_t reader_u32(struct reader *r);
 uint64_t reader_u64(struct reader *r);
-/* Reads a varint of protobuf. The reader fails if the varint has over 10 bytes. */
+/* Reads a protobuf varint. The reader fails if it is longer than 10 bytes. */
 uint64_t reader_varint(struct reader *r);
 /* Returns the next `size` bytes. The span points into the reader's input. */
 struct span reader_raw(struct reader *r, size_t size);
-/* Reads a u32 length and that many bytes. A length over `size_max` puts the reader into its error
- * state. */
+/* Reads a u32 length and that many bytes. The reader fails if the length exceeds `size_max`. */
 struct span reader_bytes(struct reader *r, size_t size_max);
 /* Reads a u32 length and that many bytes into `out`, as a C string. The reader fails if the bytes
  * contain a NUL, or if the string does not fit into `size` bytes. Returns false if the reader has

@@ -1,4 +1,5 @@
-/* Finds the inbound TCP connections of a port through /proc/self/fd, and closes the excess. */
+/* Limits the inbound TCP connections of a port. nanomsg hides its sockets, so they are found
+ * through /proc/self/fd. The idlest connections of the host with the most are closed first. */
 #include "base/conn_limit.h"
 
 #include "base/alloc.h"

@@ -6,7 +6,7 @@
  * If there are too many connections, the hosts that have the most lose some. Connections that sent
  * only nanomsg's greeting are closed first, and then those that have been idle longest. So a host
  * that floods the port does not displace other hosts. A member or client that is disconnected by
- * mistake reconnects at once.
+ * mistake reconnects immediately.
  *
  * Each IPv4 or IPv6 address counts as one host. The struct belongs to one thread. */
 #ifndef TALLY_BASE_CONN_LIMIT_H
@@ -28,11 +28,10 @@ struct conn_limit {
 /* Sets up a limit of `max` connections for `address`, which ends in :PORT. Call it in the listening
  * process, after the last fork. Without /proc, the limit is not enforced. */
 void conn_limit_open(struct conn_limit *v, const char *address, unsigned max);
-/* Releases the limiter's descriptor of /proc/self/fd. The call is also safe on a zeroed limiter
- * that was never opened. */
+/* Closes the descriptor of /proc/self/fd. It is safe on a zeroed limiter too. */
 void conn_limit_close(struct conn_limit *v);
-/* Gives the port the longest queue of new connections that the kernel allows. nanomsg asks for 100.
- * If more clients connect at once, the kernel drops their SYNs, and they lose a second or more. */
+/* Raises the listen(2) backlog from nanomsg's 100 to the kernel's maximum. When the backlog
+ * overflows, the kernel drops SYNs, which delays those clients by a second or more. */
 void conn_limit_raise_backlog(struct conn_limit *v);
 /* The minimum time between two scans of the connections. */
 #define CONN_LIMIT_PAUSE_NS INT64_C(200000000)

@@ -1,4 +1,4 @@
-/* cow.c: detects and disables copy-on-write. */
+/* cow.c: detects and disables copy-on-write, under which overwriting a file needs free space. */
 #include "base/cow.h"
 
 #include <fcntl.h>
@@ -22,6 +22,7 @@ static unsigned long file_system_of(int fd)
 	return fstatfs(fd, &st) == 0 ? (unsigned long)st.f_type : 0;
 }
 
+/* Returns true if the file shares an extent with another file, such as a snapshot or a reflink. */
 static bool shares_blocks(int fd)
 {
 	union {

@@ -1,4 +1,4 @@
-/* delta.c: makes and applies deltas with libzstd. */
+/* delta.c: compresses data against a similar `base`, such as another version, with libzstd. */
 #include "base/delta.h"
 
 #include "base/alloc.h"
@@ -55,7 +55,7 @@ size_t delta_make(struct span data, struct span base, void *out, size_t room)
 {
 	ZSTD_CCtx *c = own_contexts()->make;
 
-	/* A call that ran out of room has left its frame unfinished. */
+	/* A call that ran out of space has left its frame unfinished. */
 	ZSTD_CCtx_reset(c, ZSTD_reset_session_only);
 	ZSTD_CCtx_refPrefix(c, base.data, base.size);
 	size_t size = ZSTD_compress2(c, out, room, data.data, data.size);

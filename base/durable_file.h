@@ -12,7 +12,7 @@
 
 #include <sys/types.h>
 
-/* Creates `path`, or returns -EEXIST. A failure leaves no new file, but a crash may leave a part of
+/* Creates `path`, or returns -EEXIST. An error leaves no file, but a crash may leave a partial
  * one. */
 int durable_file_create(const char *path, mode_t mode, struct span content);
 

@@ -1,4 +1,4 @@
-/* Implements error.h. */
+/* Formats the message in a struct error, and preserves errno. */
 #include "base/error.h"
 
 #include <errno.h>

@@ -52,6 +52,7 @@ static void escape_byte(struct writer *out, unsigned char c)
 	writer_raw(out, text, strlen(text));
 }
 
+/* Escapes unprintable bytes, and spaces and backslashes in names. Content keeps \t and \n. */
 static void escape_span(struct writer *out, struct span text, bool is_name)
 {
 	const unsigned char *p = text.data;

@@ -1,4 +1,4 @@
-/* fd_limit.h: copes with a shortage of file descriptors or memory.
+/* fd_limit.h: handles a shortage of file descriptors or memory.
  *
  * EMFILE, ENFILE and ENOMEM are temporary, and do not mean that the disk has failed. So the daemon
  * raises its descriptor limit at startup. The log and the store also retry after these errors

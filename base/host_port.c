@@ -61,6 +61,7 @@ bool host_port_split(const char *text, char host[HOST_BYTES], uint16_t *port)
 	return *port != 0;
 }
 
+/* Writes HOST:PORT, with an IPv6 address in brackets and in canonical form. */
 static int join_host_port(const char *host, uint16_t port, char *out, size_t out_size)
 {
 	char canonical[INET6_ADDRSTRLEN];
@@ -186,6 +187,7 @@ static int rank_local(const struct addrinfo *a)
 	return 4 * is_local(a) + 2 * !is_loopback(numeric) + (a->ai_family == AF_INET);
 }
 
+/* Resolves HOST:PORT, and writes the address that `rank` rates highest. */
 static int resolve_best(const char *text, int (*rank)(const struct addrinfo *),
 			char numeric[HOST_PORT_NUMERIC_BYTES])
 {

@@ -30,7 +30,7 @@ int host_port_parse(const char *text, uint16_t default_port, char *out, size_t o
 int host_port_parse_known(const char *text, uint16_t default_port, char *out, size_t out_size);
 /* Writes the HOST of `address` with `port`, which is ":PORT". Fails like host_port_parse. */
 int host_port_join(const char *address, const char *port, char *out, size_t out_size);
-/* Returns true if a HOST, as host_port_split gives it, stands for all addresses of the machine. */
+/* Returns true if a HOST from host_port_split means all addresses of this machine. */
 bool host_is_wildcard(const char *host);
 /* Returns true if HOST is an IP address, so that resolving it never blocks. */
 bool host_port_is_numeric(const char *text);
@@ -47,8 +47,8 @@ int host_port_can_bind(const char *numeric);
 /* Returns a non-blocking socket that listens on HOST:PORT. Blocks like host_port_resolve. On
  * failure, returns a negative errno and writes one line about the option `option` into `why`. */
 int host_port_listen(const char *option, const char *text, int backlog, struct error *why);
-/* Returns true if `text` is a name other than localhost, but `numeric`, its address, is loopback.
- * Debian maps a machine's own name to 127.0.1.1, where no other machine can connect. */
+/* Returns true if the name `text` is not localhost, but resolves to the loopback address `numeric`.
+ * Debian maps a machine's own name to 127.0.1.1, which other machines cannot reach. */
 bool host_port_hides_loopback(const char *text, const char *numeric);
 /* Writes the source address that this machine uses to reach the numeric address `to`, with `port`
  * as its port. Sends nothing, and never blocks. Returns false if there is no route. */

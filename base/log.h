@@ -13,8 +13,8 @@ enum log_level { LOG_LEVEL_ERROR, LOG_LEVEL_WARN, LOG_LEVEL_INFO, LOG_LEVEL_DEBU
 /* Configures the log. Call it before any thread starts. Every line carries `node_name`. Messages
  * less important than `level` are dropped. With `to_syslog`, lines go to syslog(3). */
 void log_setup(const char *node_name, enum log_level level, bool to_syslog);
-/* Logs one line. The format must not end in a newline. A text of more than 511 bytes is cut, and
- * ends in "...". Any thread may call this function. */
+/* Logs one line. The format must not end in a newline. A text of more than 511 bytes is truncated
+ * with "...". Any thread may call this function. */
 void log_event(enum log_level level, const char *format, ...) __attribute__((format(printf, 2, 3)));
 
 #define log_error(...) log_event(LOG_LEVEL_ERROR, __VA_ARGS__)

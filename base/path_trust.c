@@ -1,4 +1,5 @@
-/* Checks the owners and modes along a path, as StrictModes of sshd(8) does. */
+/* Checks the owners and modes along a path, as StrictModes of sshd(8) does, so that root does not
+ * use a path that another user could redirect. */
 #include "base/path_trust.h"
 
 #include "base/error.h"

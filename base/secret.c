@@ -65,6 +65,7 @@ static unsigned split_keys(struct span content, struct span keys[SECRET_KEYS_MAX
 	return 2;
 }
 
+/* Derives one key per use from each key in the file, into guarded, read-only memory. */
 static int derive_keys(struct span content, struct derived_keys **out)
 {
 	struct span keys[SECRET_KEYS_MAX];
@@ -183,6 +184,7 @@ void secret_file_free(struct span content)
 	sodium_free((void *)content.data);
 }
 
+/* Reads the secret file, ignores one final newline, and derives the keys. */
 static int load_keys(const char *file, struct derived_keys **out, struct error *why)
 {
 	struct span content = {0};

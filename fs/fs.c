@@ -1,4 +1,6 @@
-/* fs.c: mounts, serves and unmounts the file system, and wires the modules of fs/ together. */
+/* fs.c: mounts, serves and unmounts the file system, and wires the modules of fs/ together. With
+ * keep_mount=, a small "keeper" process (fs/keep) holds the mount open between two daemons, so a
+ * daemon may inherit its mount at startup, and hand it over at shutdown. */
 #include "fs/fs.h"
 
 #include "base/alloc.h"
@@ -44,11 +46,11 @@
 #include <time.h>
 #include <unistd.h>
 
-/* Callers that repeat failed calls can keep the kernel's queue from getting empty. At shutdown,
- * this many requests count as all of it. */
+/* Callers that retry failed calls can keep the kernel's queue from ever emptying, so shutdown stops
+ * draining it after this many requests. */
 #define QUEUED_MAX (1u << 17)
 
-/* The last message that libfuse logged. The log is libfuse's only way to say why a mount failed. */
+/* libfuse's last log message, which is its only way to say why a mount failed. */
 static char libfuse_message[256];
 
 static void save_libfuse_message(enum fuse_log_level level, const char *format, va_list arguments)
@@ -77,12 +79,12 @@ static void root_claimed(struct request *rq, int error)
 	request_end(rq);
 }
 
+/* Returns whether a user other than root is mounting a new store, whose root is still untouched. */
 static bool should_claim_root(struct fs *fs)
 {
 	struct record r = {0};
 
-	/* Only the root directory of a new store is given to the mounting user. A node that is
-	 * still copying the cluster's data cannot tell whether the store is new. */
+	/* A node that is still copying the cluster's data cannot tell whether the store is new. */
 	if (geteuid() == 0 || fs->config.read_only || !store_complete(fs->store) ||
 	    mvcc_get(fs->mvcc, (struct span){"", 0}, 0, &r) != 0)
 		return false;
@@ -194,7 +196,8 @@ static const struct fuse_lowlevel_ops operations = {
 	.retrieve_reply = held_save_marker_arrived,
 };
 
-/* Returns the counter of what a RELEASE ends and the next call must not see. */
+/* Returns the counter for workers_config.ordered: the number of held saves, or of locks on a
+ * mirror. RELEASE ends these, and a call that follows the close must not still see them. */
 static const atomic_uint *awaited_releases(struct fs *fs)
 {
 	return store_mirror(fs->store) ? mirror_locks_held(fs) : held_save_counter(fs);
@@ -250,6 +253,7 @@ static const char *context_advice(const struct fs_config *c)
 		       : "";
 }
 
+/* Creates the libfuse session, and mounts it or attaches it to the mount that the keeper holds. */
 static int mount_session(struct fs *fs, struct error *why)
 {
 	struct fuse_args args = FUSE_ARGS_INIT(0, NULL);
@@ -277,9 +281,8 @@ static int mount_session(struct fs *fs, struct error *why)
 	return error;
 }
 
-/* Ends the connection, and detaches the mount. libfuse is not asked to do this. It would unmount
- * another file system at the mount point, and would leave the dead mount of an aborted connection.
- */
+/* Closes the connection and detaches the mount. libfuse can't do this for us: it would unmount
+ * another file system at the mount point, and leave the dead mount of an aborted connection. */
 static void detach_mount(struct fs *fs)
 {
 	/* Without the mount table, only the connection tells whether the mount is still there. */
@@ -323,6 +326,7 @@ static int start_mount(struct fs *fs, struct error *why)
 	return error;
 }
 
+/* Starts raising inotify events for remote changes, which needs the mount's device number. */
 static void begin_inotify(struct fs *fs)
 {
 	if (!fs->device) {
@@ -377,7 +381,7 @@ int fs_mount(struct store *s, const struct fs_config *config, struct fs **out, s
 {
 	int error = mount_once(s, config, out, why);
 
-	/* The state of an earlier daemon was damaged, and its mount is gone now. */
+	/* The previous daemon's state was damaged and its mount is gone, so mount again. */
 	return error == -EBADMSG ? mount_once(s, config, out, why) : error;
 }
 
@@ -431,8 +435,7 @@ int fs_serve(struct fs *fs, const sigset_t *ends)
 	else
 		log_info("unmounted, or disconnected from the kernel: shutting down");
 	close(end_fd);
-	/* ECONNABORTED is a normal end: the kernel closed the connection while a worker was reading
-	 * a request. */
+	/* ECONNABORTED is normal: the kernel closed the connection during a worker's read. */
 	return error < 0 && error != -ECONNABORTED ? error : 0;
 }
 
@@ -444,15 +447,15 @@ static bool has_dirty_files(struct fs *fs)
 	return any;
 }
 
-/* Works off the kernel's queue until it is empty and all accepted requests are answered. While
- * files are dirty, it goes on for `linger_ns`. Returns false if requests are left at `end_ns`. */
+/* Drains the kernel's queue until all accepted requests are answered. While files are dirty, it
+ * waits another `linger_ns` for their RELEASE. Returns false if requests are left at `end_ns`. */
 static bool wind_down(struct fs *fs, int64_t linger_ns, int64_t end_ns)
 {
 	int64_t busy_ns = clock_mono_ns();
 	uint32_t served = 0;
 
 	for (int64_t now_ns = busy_ns; now_ns < end_ns; now_ns = clock_mono_ns()) {
-		/* A parked request waits for the lock lease, whose end releases all locks. */
+		/* Parked requests wait for a lock. They end later, along with the lock lease. */
 		bool busy = requests_in_flight(fs) > requests_parked(fs),
 		     open = connection_is_open(fs);
 		busy_ns = busy ? now_ns : busy_ns;
@@ -472,6 +475,11 @@ void fs_keep_mountpoint(struct fs *fs)
 	fs->keeps_mountpoint = true;
 }
 
+/* Shuts the mount down without losing a finished save or committing half of one. The daemon calls
+ * this after fs_serve has returned, while the store is still running. The workers are gone by then,
+ * but close(2) does not wait for RELEASE, so the kernel's queue may still hold the RELEASE of a
+ * finished save. This thread therefore drains the queue itself before it decides which files are
+ * still open. With keep_mount=, it normally hands everything to the keeper instead. */
 bool fs_unmount(struct fs *fs)
 {
 	int64_t end_ns = clock_mono_ns() + fs->settings->timeout_ns + 2 * RELEASE_WAIT_NS;
@@ -485,7 +493,7 @@ bool fs_unmount(struct fs *fs)
 	if (kept)
 		return !connection_has_calls(fs);
 	keep_release(fs);
-	/* A request that never ends must not hold the appends back, so they go first. */
+	/* Send closed files and appends first, so that a stuck request cannot delay them. */
 	writeback_send_whole(fs);
 	/* Waiting callers can get their replies only while the connection is open. */
 	if (wind_down(fs, RELEASE_WAIT_NS, end_ns)) {
@@ -515,8 +523,7 @@ void fs_free(struct fs *fs)
 	event_thread_end(revalidate_thread(fs));
 	dentry_inval_end(fs);
 	missing_names_end(fs);
-	/* Stopping the page invalidation thread also answers the requests that were waiting for an
-	 * invalidation. */
+	/* This also answers the requests that were waiting for a page invalidation. */
 	page_inval_end(fs);
 	ASSERT(requests_in_flight(fs) == 0);
 	if (fs->session)

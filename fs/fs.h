@@ -41,10 +41,11 @@ struct fs_config {
 	int64_t publish_idle_ns;
 	uint32_t max_read; /* The largest READ request in bytes, or 0 for no limit. */
 	bool sync;         /* True if mount_options has `sync`. */
-	/* The value of keep_mount=, or 0. The keeper's socket is in the store's data directory. */
+	/* The value of keep_mount=, or 0. The keeper is the process that holds the mount open
+	 * between two daemons. Its socket is in the store's data directory. */
 	int64_t keep_ns;
-	/* fs_mount calls this function while the store is behind what an earlier daemon has shown.
-	 * It pauses briefly, and returns true to give up. Its argument is `ready_ctx`. */
+	/* fs_mount calls this with `ready_ctx` while it waits for the store to catch up with what
+	 * an earlier daemon has served. It should sleep briefly, and return true to give up. */
 	bool (*cancelled)(void *ctx);
 	/* Called once when the mount is usable, on a thread of the file system or the store. It
 	 * must not block. */
@@ -54,8 +55,9 @@ struct fs_config {
 
 struct fs;
 
-/* Call this at once after store_open, even if no mount follows. If a keeper holds a mount that has
- * shown more than DATA has, no daemon will take that mount over, however far DATA catches up. */
+/* Call this immediately after store_open, even if no mount follows. If the keeper's mount has
+ * served revisions that the data directory lacks, this ensures that no daemon takes that mount
+ * over, even after the data directory has caught up. */
 void fs_check_kept_mount(struct store *s);
 /* Mounts the file system. Requests wait until fs_serve runs. On failure nothing stays mounted, and
  * `why` explains the error in one line. If a keeper holds the mount of an earlier daemon, that
@@ -70,8 +72,8 @@ void fs_show_clients(struct fs *fs, const struct endpoint *clients);
 /* Writes the text of @metrics to `out`. `fs` is NULL on a node without a mount, and `clients` may
  * be NULL too. Any thread may call this, and it never waits. */
 void fs_metrics(struct store *s, struct fs *fs, const struct endpoint *clients, struct writer *out);
-/* Writes the lines about dropped saves that REQUEST_STATUS can ask for. They have paths of all
- * users, so @status lacks them. Any thread may call this until fs_free, and it never waits. */
+/* Writes the report on dropped saves for REQUEST_STATUS. @status omits it, because it contains the
+ * paths of all users. Any thread may call this until fs_free, and it never waits. */
 void fs_losses_text(struct fs *fs, struct writer *out);
 /* Writes the lines about lost locks for REQUEST_STATUS, under the rules of fs_losses_text. */
 void fs_lost_locks_text(struct fs *fs, struct writer *out);
@@ -107,7 +109,7 @@ bool mountpoint_shows(dev_t device, const char *source);
  * options that are not flags are ignored. */
 int mountpoint_remount(const char *path, bool read_only, const char *words, struct error *why);
 
-/* A missing name that a mirror's kernel has cached is gone this long after its LOOKUP. */
+/* On a mirror, a negative dentry (a cached ENOENT) is gone this long after its LOOKUP. */
 #define FS_MISSING_NAME_NS INT64_C(2000000000)
 /* Returns whether a mirror with these options lets the kernel cache missing names. */
 bool fs_caches_missing_names(bool linearizable, bool inotify);

@@ -9,7 +9,7 @@
  * raft_ready once. It carries out the effects in this order:
  *
  * 1. If `save` is not 0, write `install`, `hard` and `entries` to the log, as one save.
- * 2. Pass `members` to the transport unless it is NULL. Send `send` at once, in order.
+ * 2. Pass `members` to the transport unless it is NULL. Send `send` immediately, in order.
  * 3. Send `send_stored` when the save of step 1 and all earlier saves are durable.
  * 4. Apply `committed`.
  * 5. Read each `fetch` from the log, and answer it with raft_fetched.
@@ -70,7 +70,7 @@ enum raft_entry_type { RAFT_ENTRY_NOOP = 0, RAFT_ENTRY_COMMAND = 1, RAFT_ENTRY_C
  * - No id is in both `voters` and `learners`. `outgoing` may overlap with either.
  * - There are at most RAFT_MEMBERS_MAX distinct ids.
  * - Without voters, all arrays are empty. A member has this until it learns its first
- * configuration. */
+ *   configuration. */
 struct raft_members {
 	uint64_t voters[RAFT_MEMBERS_MAX];
 	uint64_t outgoing[RAFT_MEMBERS_MAX];
@@ -107,19 +107,16 @@ enum raft_message_type {
 	 * `log_index` and `log_term` name its last entry. `transfer` marks a leadership
 	 * transfer. */
 	RAFT_PREVOTE = 1,
-	/* Answers a pre-vote. `term` is the requested term, or the voter's own if `reject` is
-	 * set. */
+	/* Answers a pre-vote. `term` is the requested term, or with `reject` the voter's own. */
 	RAFT_PREVOTE_REPLY = 2,
 	RAFT_VOTE = 3, /* Asks for a real vote, with the same fields as RAFT_PREVOTE. */
 	RAFT_VOTE_REPLY = 4,
 	/* Appends `entries` after the entry (`log_index`, `log_term`), and carries the commit
-	 * index. If `hint_term` is 1, it is sent only for that index, and needs no reply. */
+	 * index. If `hint_term` is 1, the message only announces that index, and needs no reply. */
 	RAFT_APPEND = 5,
-	RAFT_APPEND_REPLY =
-		/* Answers an append. `log_index` is the last matching entry that is durable on
-		 * the follower. With `reject`, it is the refused index, and the hint fields tell
-		 * where to retry. */
-	6,
+	/* Answers an append. `log_index` is the last matching entry that is durable on the
+	 * follower. With `reject`, it is the refused index, and the hints say where to retry. */
+	RAFT_APPEND_REPLY = 6,
 	/* The leader's heartbeat. `round` numbers it; round 0 only announces a commit index, and
 	 * gets no reply. `commit` is capped at the receiver's match index. `hint_index` is the
 	 * index that all members have stored. If `hint_term` is 1, the leader asks the receiver not
@@ -128,7 +125,7 @@ enum raft_message_type {
 	RAFT_HEARTBEAT = 7,
 	/* Answers a heartbeat, and echoes its `round`. `log_index` is the follower's last index.
 	 * `hint_term` is 1 if the follower promises not to vote while read leases last.
-	 * `hint_index` is the follower's last durable index, or 0 if it does not tell. */
+	 * `hint_index` is the follower's last durable index, or 0 if it is not reported. */
 	RAFT_HEARTBEAT_REPLY = 8,
 	/* A follower asks the leader for a read index. `round` is the id of the follower's newest
 	 * linearizable read. `hint_index` is as in RAFT_HEARTBEAT_REPLY. `commit` is 0, or the
@@ -137,7 +134,7 @@ enum raft_message_type {
 	/* The leader returns the read index in `log_index`. `round` echoes the id of the read from
 	 * the follower's request. */
 	RAFT_READ_INDEX_REPLY = 10,
-	/* Transfers leadership: the receiver starts an election at once (3.10). */
+	/* Transfers leadership: the receiver starts an election immediately (3.10). */
 	RAFT_TIMEOUT_NOW = 11,
 	/* A member asks the leader for a read lease. `round` identifies the member's current
 	 * process run, and `hint_index` is the time of the request. */
@@ -148,8 +145,7 @@ enum raft_message_type {
 	/* A follower asks a voter whether it is still in this term. `round` is the id of the
 	 * follower's newest linearizable read. */
 	RAFT_POLL = 14,
-	/* Answers a poll, and echoes its `round`. The leader adds its commit index in
-	 * `log_index`. */
+	/* Answers a poll and echoes its `round`. A leader puts its commit index in `log_index`. */
 	RAFT_POLL_REPLY = 15
 };
 
@@ -196,12 +192,10 @@ struct raft_config {
 	uint64_t abandon_ms;
 	uint64_t seed;   /* The seed for the random election timeouts. */
 	uint64_t now_ms; /* The current time on the calling code's monotonic clock. */
-	uint64_t
-		/* The ids of linearizable reads count up from this value. It must exceed all such
-		 * ids from before this member's restart, so that a late reply cannot confirm a new
-		 * read. The calling code puts its boot epoch, which rises with each start, in the
-		 * high bits. */
-		read_id_base;
+	/* Read ids count up from this value. It must exceed all read ids from before a restart, so
+	 * that a late reply cannot confirm a new read. The calling code puts its boot epoch, which
+	 * increases with each start, in the high bits. */
+	uint64_t read_id_base;
 	/* The hard state that was recovered from disk, or zeros for a new member. */
 	struct raft_hard_state hard;
 	/* The index of the first entry in the durable log, or 1 for a new member. */
@@ -240,8 +234,7 @@ struct raft_ready {
 	bool hard_changed;
 	/* The current hard state, which is part of every write. */
 	struct raft_hard_state hard;
-	/* Consecutive entries to write. They replace all stored entries from their first index
-	 * on. */
+	/* Consecutive entries to write. They replace any stored entries from that index on. */
 	const struct raft_entry *entries;
 	uint32_t entries_count;
 	/* The current configuration if it changed since the last call, or else NULL. Truncating
@@ -264,8 +257,7 @@ struct raft_ready {
 	bool read_ready;
 	/* All linearizable reads with an id up to this value have a confirmed read index. */
 	uint64_t read_id;
-	/* The linearizable reads that the leader has confirmed may be served once this log index
-	 * has been applied. */
+	/* The confirmed reads may be served once this log index has been applied. */
 	uint64_t read_index;
 	/* The ids of live members that need a snapshot, because the entries they lack were trimmed.
 	 * A member is listed only once until raft_snapshot_over is called. In a new term, or after
@@ -281,8 +273,7 @@ struct raft_progress {
 	uint64_t match;
 	/* True if the member replied within the last election timeout. Only a leader sets this. */
 	bool recent;
-	/* True if the member is a voter, in the current configuration or in the old half of a joint
-	 * configuration. */
+	/* True for a voter, including an outgoing voter of a joint configuration. */
 	bool voter;
 	/* True if the member needs a snapshot or is receiving one. Only a leader sets this. */
 	bool snapshot;
@@ -291,8 +282,7 @@ struct raft_progress {
 /* Counts this member's Raft events since startup. */
 struct raft_counters {
 	uint64_t elections; /* The number of terms that this member started as a candidate. */
-	/* The number of times that this member saw a new leader, or the same leader in a new
-	 * term. */
+	/* How often this member saw a new leader, or the same leader in a new term. */
 	uint64_t leader_changes;
 	/* The number of heartbeat rounds that this member started as leader to confirm reads. */
 	uint64_t read_rounds;
@@ -312,8 +302,7 @@ struct raft_status {
 	/* The last log index that all current members have stored. It falls when a member is added.
 	 * If the calling code trims the log beyond it, some members may need a snapshot. */
 	uint64_t everywhere;
-	/* True if this member has no vote, because it is a learner or is not in the
-	 * configuration. */
+	/* True if this node is a learner, or is not in the configuration. */
 	bool learner;
 	bool joint; /* True if the configuration is joint, so decisions need two majorities. */
 	struct raft_counters counters;
@@ -362,12 +351,12 @@ void raft_step(struct raft *r, const struct raft_message *m);
  * -EMSGSIZE  The command exceeds RAFT_ENTRY_BYTES_MAX. */
 int raft_propose(struct raft *r, const void *data, uint32_t size);
 
-/* Tells the leader that clients on member `id` wait for a commit. For a while, the leader then
- * sends to that member at once, instead of batching messages under load. */
+/* Tells the leader that clients of member `id` are waiting for a commit. For a while, messages to
+ * that member are then sent immediately, even if load would otherwise batch them. */
 void raft_attend(struct raft *r, uint64_t id);
-/* Tells the leader that the commands which were just proposed came from member `id`. If these two
- * are a majority, that member can commit them one round trip before it would hear of the commit.
- * So a follower's commit index can be ahead of the leader's. */
+/* Tells the leader that member `id` forwarded the commands just proposed. If the two form a
+ * majority, that member may commit them as soon as both have stored them, which saves a round trip.
+ * A follower's commit index can therefore be ahead of the leader's. */
 void raft_forwarded(struct raft *r, uint64_t id);
 
 /* Requests a read index for a linearizable read (6.4), and returns an id for that read. The ids
@@ -397,14 +386,14 @@ struct raft_lease raft_lease(const struct raft *r);
 /* Reports that all log writes up to the number `save` (from raft_ready) are durable. Entries that
  * were truncated from the log in the meantime do not count as stored. */
 void raft_stored(struct raft *r, uint64_t save);
-/* Asks for a write of the hard state, if the commit index has risen since the last write. Each
- * write records the commit of the previous one, so this is needed only after the last of them. */
+/* Requests a write of the hard state if the commit index has advanced since the last write. Every
+ * log write includes the commit index, so this is needed only when the log becomes idle. */
 void raft_save_commit(struct raft *r);
 /* Returns the last index that raft_ready has returned for applying and that is also durable on this
  * member. It never falls. A snapshot counts from raft_install on. */
 uint64_t raft_logged(const struct raft *r);
-/* While `waits` is true, only entries that are durable on this member are applied. Set it if the
- * log may be unable to take them for long, because a restart would then forget what was applied. */
+/* While `waits` is true, only entries that are durable on this member are applied. Set it when log
+ * writes may stall, as on a nearly full disk, because a restart would forget the others. */
 void raft_apply_waits(struct raft *r, bool waits);
 /* Delivers the log entries [lo, lo + count) that the core asked to have read from disk for member
  * `to` (struct raft_fetch). Pass a count of 0 if they cannot be read now. The core then asks again,
@@ -416,13 +405,13 @@ void raft_trimmed(struct raft *r, uint64_t first);
 
 /* Proposes the configuration `next`, which is borrowed and has no outgoing voters. It may differ
  * from the current configuration only in its opaque context data. Adding or removing one voter
- * takes effect at once (4.1). Larger changes pass through a joint configuration (4.3), which the
+ * takes effect directly (4.1). Larger changes pass through a joint configuration (4.3), which the
  * leader leaves automatically. The change is complete when a non-joint RAFT_ENTRY_CONFIG with these
  * members commits. It can be lost if the leader fails.
  *
  * A leader that loses its vote leads until the change commits, and then transfers leadership
  * (4.2.2). Removed members get the entry until they know that it is committed, for at most two
- * election timeouts. A member that was down meanwhile keeps asking for votes in vain.
+ * election timeouts. A member that was down meanwhile keeps requesting votes without success.
  *
  * Errors, in the order in which they are checked:
  *
@@ -436,8 +425,7 @@ void raft_trimmed(struct raft *r, uint64_t first);
  *           commits and elections until it has the log. So add it as a learner first.
  * -ENOBUFS  See raft_propose. */
 int raft_change(struct raft *r, const struct raft_members *next);
-/* Returns the current configuration, never NULL. It is valid until the next call that changes
- * `r`. */
+/* Returns the current configuration, never NULL. It is valid until `r` next changes. */
 const struct raft_members *raft_members_now(const struct raft *r);
 
 /* Tells the leader that the snapshot transfer to member `to` has ended, successfully or not. The
@@ -475,8 +463,7 @@ struct raft_counters raft_counters(const struct raft *r);
 uint64_t raft_term_at(const struct raft *r, uint64_t index);
 const char *raft_role_name(enum raft_role role);
 
-/* Encodes a valid configuration as the data of a RAFT_ENTRY_CONFIG. core/members.c has the
- * format. */
+/* Encodes a valid configuration for a RAFT_ENTRY_CONFIG. core/members.c has the format. */
 void raft_members_encode(struct writer *w, const struct raft_members *m);
 /* Decodes a configuration, whose opaque context data points into `bytes`. Returns -EBADMSG and
  * leaves `out` unchanged if the input is invalid. */

@@ -36,11 +36,11 @@ struct store_config {
 	 * directory uses this list. */
 	struct store_member members[STORE_MEMBERS_MAX];
 	uint32_t members_count;
-	/* True if the cluster exists already, so that a node without data must not found one. */
+	/* True if the cluster exists already, so that a node without data must not create one. */
 	bool existing;
 	const char *listen; /* The address to listen on, or NULL for this node's member address. */
-	/* The URL at which this node serves etcd's API, or an empty string. The store only tells it
-	 * to the other members. */
+	/* The URL at which this node serves etcd's API, or an empty string. The store only
+	 * advertises it to the other members. */
 	char etcd_url[STORE_URL_MAX];
 	/* The value of client=, or an empty string. The store does not listen there, but reports
 	 * the value to the other members. */
@@ -50,7 +50,7 @@ struct store_config {
 	uint32_t election_ms;
 	uint64_t max_file;
 	uint64_t quota;
-	/* This node sends snapshots at no more than this many bytes a second. 0 means no limit. */
+	/* The rate limit for sending snapshots, in bytes per second, or 0 for none. */
 	uint64_t snapshot_rate;
 	int64_t retain_ns; /* History is retained for this duration. With 0, age sets no limit. */
 	/* This many revisions are retained. With 0, their number sets no limit. */
@@ -63,22 +63,23 @@ struct store_config {
 	 * `secret`. */
 	struct keyring *keyring;
 	/* The absolute path of the key file, and the mount options that do not depend on the
-	 * machine. The store only tells them to `tallyctl backup`. Each is NULL, or borrowed until
-	 * store_close. */
+	 * machine. The store only passes them on to `tallyctl backup`. Each is NULL, or borrowed
+	 * until store_close. */
 	const char *secret_file;
 	const char *shared_options;
 	/* The addresses from the option mirror=. The node is a mirror if there are any. */
 	char upstreams[STORE_UPSTREAMS_MAX][STORE_ADDRESS_MAX];
 	uint32_t upstreams_count;
-	/* A mirror that has a copy changes no file for this long after it has locked DATA. The
-	 * kernel of a kept mount may still cache missing names that only the last daemon knew. */
+	/* A restarted mirror changes no file for this long after locking the data directory. If the
+	 * mount survived the restart, the kernel may still cache negative lookups that only the
+	 * previous daemon knew about and could invalidate. */
 	int64_t mirror_hold_ns;
 	/* A number that differs between a mirror and its clone, or 0 if that is unknown. */
 	uint64_t machine;
 	/* True if the mount reads this node's state without a read barrier, so reads may be stale.
 	 * The store uses the flag only for its status text. */
 	bool serial;
-	bool witness; /* The node has no mount, so it leaves leadership to a member with one. */
+	bool witness; /* The node has no mount, so it prefers another member as leader. */
 	bool leased;  /* The node takes a read lease for a burst of reads (store_op.burst_ns). */
 	bool degraded_serial; /* store_read succeeds even without a quorum. */
 	/* The store calls this once if this node's disk or machine was rolled back to an earlier

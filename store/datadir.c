@@ -1,4 +1,5 @@
-/* datadir.c: renames and removes the directories of log and store, safely across crashes. */
+/* datadir.c: locks the data directory (DATA), and replaces the log and store directories in it so
+ * that a crash at any point is recoverable. Damaged ones are "set aside" under other names. */
 #include "store/datadir.h"
 
 #include "base/cow.h"
@@ -265,6 +266,7 @@ static int folder_replace(const char *data, const char *folder, const char *with
 	return rc < 0 ? rc : dir_sync_entries(data);
 }
 
+/* Moves the log and store of a committed recovery into place. Safe to repeat after a crash. */
 static int install_recovered(const char *data)
 {
 	char path[DATADIR_PATH_BYTES];
@@ -299,7 +301,7 @@ static int settle_recovery(const char *data)
 {
 	char path[DATADIR_PATH_BYTES];
 	int rc = 0;
-	/* The directory is renamed before its removal. Half of it could look committed. */
+	/* Rename the directory first, because a half-removed one could look committed. */
 	if (datadir_has(data, DATADIR_RECOVERED) && (rc = install_recovered(data)) == 0)
 		rc = folder_rename(data, DATADIR_RECOVERED, DATADIR_RECOVERY);
 	datadir_path(data, DATADIR_RECOVERY, path);

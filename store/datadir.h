@@ -42,7 +42,7 @@
 #define DATADIR_RESERVE "reserve"
 #define DATADIR_SOCKET_RESERVE "ctl.reserve"
 #define DATADIR_KEPT_MOUNT "kept_mount"
-/* tallyctl can keep key and configuration here, so that one volume holds the whole node. */
+/* tallyctl can store the key and configuration here, so that one volume holds the whole node. */
 #define DATADIR_CONFIG "config"
 /* This file has the path in --config, so that `tallyctl leave` finds it without a daemon. */
 #define DATADIR_CONFIG_PATH "config-path"
@@ -73,7 +73,7 @@ int datadir_write_file(const char *data, const char *name, struct span content);
 /* Removes a directory inside DATA, with its files. Errors are ignored. */
 void datadir_remove(const char *data, const char *folder);
 
-/* Removes the id of the kept mount, so that no daemon takes that mount over. */
+/* Prevents any later daemon from taking over the existing mount, by removing the mount's id. */
 void datadir_forget_mount(const char *data);
 
 /* Durably renames store to store.old, and store.new to store. Both stores may be open. */
@@ -87,8 +87,9 @@ int datadir_set_aside(const char *data);
 int datadir_put_back(const char *data);
 /* Removes wal.damaged and store.damaged. */
 void datadir_drop_aside(const char *data);
-/* Replaces DATA/node by that of DATA/recovery. This one rename decides the recovery, and
- * datadir_settle then moves log and store. After an error, the node has its old data. */
+/* Replaces DATA/node by that of DATA/recovery. This rename is the commit point of the recovery,
+ * after which datadir_settle moves the log and the store. After an error, the node has its old
+ * data. */
 int datadir_commit_recovery(const char *data);
 /* Completes the renames that a crash has interrupted. Removes store.old, and a recovery that was
  * not committed. Call it at startup. */

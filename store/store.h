@@ -1,9 +1,9 @@
 /* store.h: the replicated store, as the file system and the client API use it.
  *
- * Reads (store/machine/mvcc/mvcc.h) are answered at once from this node's applied state. A
- * linearizable reader first passes a store_barrier. Its reads then include every write that had
- * completed on any node before the barrier began. A write is a command, which store_submit
- * proposes. The write is complete once this node has applied it.
+ * Reads (store/machine/mvcc/mvcc.h) use this node's local state, which may be stale. A linearizable
+ * reader first waits for store_barrier. Its reads then include every write that had completed on
+ * any node before the barrier began. A write is a command, which store_submit proposes. The write
+ * is complete once this node has applied it.
  *
  * Operations are asynchronous. A thread of the store calls op->done exactly once. That callback may
  * read, but must not block. Errors are negative errnos. Any thread may call these functions, unless
@@ -27,12 +27,12 @@ struct watch_hub;
  * not wait for a leader. On failure, `why` holds one line that says what is wrong and what to do.
  * `why` must not be NULL. Call it after the process's last fork. */
 int store_open(const struct store_config *config, struct store **out, struct error *why);
-/* Waits up to timeout= until the log is replayed, because after a crash LMDB can be 30 seconds
- * behind it. A read without a barrier then finds the earlier data. A single node replays its whole
- * log, and other members the entries that they know to be committed. A thread of the store must not
- * call it. */
+/* Waits up to timeout= for the log to be replayed. After a crash, LMDB can be 30 seconds behind the
+ * log, and a read without a barrier would see files go back in time. A single node replays its
+ * whole log, and a cluster member the entries that it knows to be committed. Do not call this on
+ * one of the store's threads. */
 void store_settle(struct store *s);
-/* Transfers leadership, fails all operations in flight with -ESHUTDOWN, and ends the threads.
+/* Transfers leadership, fails all operations in flight with -ESHUTDOWN, and stops the threads.
  * Records that were read earlier stay valid until record_done. No operation may be submitted
  * afterwards. */
 void store_stop(struct store *s);
@@ -47,8 +47,8 @@ void store_barrier(struct store *s, struct store_op *op);
  * thread before this function returns. */
 void store_leased_barrier(struct store *s, struct store_op *op);
 /* Works like store_leased_barrier, for the reads of a mount. With degraded_serial, the barrier also
- * succeeds while this node has no quorum. Reads then see this node's own state, which never goes
- * back. */
+ * succeeds while this node has no quorum. Reads then see this node's own state, which may be stale
+ * but never moves backwards. */
 void store_read(struct store *s, struct store_op *op);
 /* Works like store_barrier, and also fetches the timer of a lease from the leader. Without this,
  * leases_get on a follower knows only of the renewals that this node has made. */
@@ -62,7 +62,8 @@ void store_await_held_saves(struct store *s, struct store_op *op);
 /* Returns whether this node has recently been without a quorum. Operations may then time out. With
  * degraded_serial, a disk that takes no writes has the same effect. */
 bool store_cut_off(struct store *s);
-/* Returns whether this node is cut off, or its disk has stalled or failed. */
+/* Returns whether this node cannot keep up to date, because it has no quorum (store_cut_off) or its
+ * disk has stalled or failed. */
 bool store_cannot_follow(struct store *s);
 /* Returns the index of the last log entry that this node has received. A mirror returns 0. */
 uint64_t store_log_last(struct store *s);
@@ -73,9 +74,9 @@ uint64_t store_log_last(struct store *s);
  *
  * A LEASE_KEEPALIVE enters the log only to revive an expired lease
  * (store/node/server/lease_renewal.h). If it succeeds, the lease does not expire within its TTL
- * from the start of this call. It fails with -ENOENT if the lease has ended. */
+ * from the start of this call. It fails with -ENOENT if the lease no longer exists. */
 void store_submit(struct store *s, const struct command *c, struct store_op *op);
-/* Sends a command that was submitted with op->deferred now, without further delay. */
+/* Immediately sends any command that is being delayed for batching (op->deferred). */
 void store_hurry(struct store *s);
 /* Makes `op` wait for the command that `successor` took over from a timed-out or cancelled
  * operation (op.h). If `op` times out too, `successor` takes the command back. Returns false if
@@ -100,18 +101,19 @@ void store_interrupt(struct store *s, struct store_op *op, int64_t at_ns);
 
 /* Registers the callback through which the store asks the mount which of its held saves
  * (store/machine/state/hold.h) belong to files that are still open. `ask` must not block, and NULL
- * removes it. Each call expects one call of store_answer_holds, from any thread. A file counts as
- * open only if its last close(2) had not returned when `ask` was called. The cluster publishes the
- * other held saves after a second. */
+ * removes it. Answer each call with one store_answer_holds, from any thread. A file counts as open
+ * only if its last close(2) had not returned when `ask` was called. The cluster publishes the other
+ * held saves after a second. */
 void store_on_hold_question(struct store *s, void (*ask)(void *ctx), void *ctx);
 void store_answer_holds(struct store *s, const uint64_t *open, size_t count);
 
 /* Returns this node's key-value store, for reading. */
 struct mvcc *store_mvcc(struct store *s);
-/* Returns how far this node has come in the cluster's history. On a member that is mvcc_logged,
- * and on a mirror the newest revision that changed its paths. DATA has all up to there. */
+/* Returns the position in the cluster's history up to which the data directory is complete. On a
+ * member this is a log index (mvcc_logged), and on a mirror the newest revision that changed the
+ * mirrored paths. */
 uint64_t store_index(struct store *s);
-/* This struct tells what DATA had when the store was opened, before any other node was heard. */
+/* The state of the data directory at store_open, before any contact with other nodes. */
 struct store_opening {
 	uint64_t index; /* The value of store_index. */
 	uint64_t revision;
@@ -126,8 +128,7 @@ struct mirror *store_mirror(struct store *s);
 struct exports *store_dumps(struct store *s);
 /* Returns the leases that this node has applied, for reading only. */
 struct leases *store_leases(struct store *s);
-/* Returns the users and roles of etcd's clients, for reading only. A mirror has none, and gets
- * NULL. */
+/* Returns the users and roles of etcd's clients, for reading only. Returns NULL on a mirror. */
 struct auth_table *store_auth(struct store *s);
 /* Returns the locks that this node has applied, for reading only. */
 struct locks *store_locks(struct store *s);
@@ -140,7 +141,7 @@ const struct store_config *store_settings(const struct store *s);
 uint64_t store_quota(const struct store *s, uint32_t uid);
 /* These two functions return -ENOSPC if a write would take the live data beyond store_quota. The
  * first checks `bytes` more, and the second a new value for `key`. Users other than root must also
- * leave root's reserve free, and keep to their share (store/machine/state/user_share.h). */
+ * leave root's reserve free, and stay within their share (store/machine/state/user_share.h). */
 int store_admit(struct store *s, uint64_t bytes, uint32_t uid);
 int store_admit_value(struct store *s, struct span key, uint64_t size, uint32_t uid);
 /* What a file's pending changes would take if they were written back now. Sizes are in bytes. */
@@ -169,12 +170,12 @@ uint32_t store_format(struct store *s);
 int store_check_clock(struct store *s);
 /* Returns the error that each change of a file would get now, or 0. Besides those of
  * store_check_clock and store_readable, that is -EIO if this node's disk has failed. It is -ENOSPC
- * if that disk is full, or if full and silent members together leave no quorum. */
+ * if that disk is full, or if too many members are full or unreachable to form a quorum. */
 int store_writable(struct store *s);
 
 /* Counts, for @status, a TCP request that failed authentication or was a replay. */
 void store_count_refused(struct store *s, bool replayed);
-/* These functions raise and get the number of reads that the mount has failed in outages. */
+/* Increment and read the count of the mount's reads that failed during outages. */
 void store_count_failed_read(struct store *s);
 uint64_t store_failed_reads(struct store *s);
 
@@ -183,7 +184,7 @@ uint64_t store_failed_reads(struct store *s);
 void store_note_damage(struct store *s);
 
 /* Returns whether this node has ever caught up with the cluster. Until then its state is partial,
- * so even readers that accept stale data must pass a store_barrier first. */
+ * so even readers that accept stale data must wait for store_barrier first. */
 bool store_complete(struct store *s);
 
 struct store_progress {
@@ -202,7 +203,7 @@ struct store_progress {
 	uint64_t moved;
 	char health[STORE_HEALTH_BYTES];
 };
-/* Reports how far this node's startup has come. */
+/* Reports the progress of this node's startup. */
 void store_progress(struct store *s, struct store_progress *out);
 
 /* store_member_request runs a user's request to change the membership (member_request.h). It calls
@@ -240,17 +241,18 @@ struct store_status {
 	uint64_t frames_replayed;
 	uint64_t requests_refused;
 	uint64_t requests_replayed;
-	/* The names of the members that have gone silent, or "none". */
+	/* The names of the members that are not responding, or "none". */
 	char silent[STORE_HEALTH_BYTES];
 };
 /* A health text that starts with these words is a warning. The node serves as usual. */
 #define STORE_WARNING "ok, but "
 #define STORE_HISTORY_SHORT STORE_WARNING "the history is shorter than retain="
 #define STORE_KEEPER_DEAD STORE_WARNING "the keeper has died, so the mount ends with this daemon"
-/* Makes a healthy node report STORE_KEEPER_DEAD while `is_dead` returns true. Any thread calls that
- * function, and it must not block. */
+/* Makes a healthy node report STORE_KEEPER_DEAD while `is_dead` returns true. The keeper is the
+ * process that holds the mount open across restarts of the daemon. `is_dead` may be called on any
+ * thread, and must not block. */
 void store_watch_keeper(struct store *s, bool (*is_dead)(void));
-/* Returns true if a health text names no fault. */
+/* Returns true if a health text reports no failure. A warning counts as healthy. */
 bool store_health_is_ok(const char *health);
 /* Returns a recent status of this node, without waiting for the cluster or a write to the disk. */
 void store_status(struct store *s, struct store_status *out);

@@ -25,16 +25,16 @@ void dentry_inval_queue(struct fs *fs, struct inode *parent, const char *name,
 /* Returns whether the store has the directory `n` under the parent and name that the inode table
  * has for it. The destination of a rename that this mount is making counts too. */
 bool dentry_is_current(struct fs *fs, const struct inode *n);
-/* Writes the name under which the directory `ino` waits while another file takes its place. The
- * name has the form of a past revision, so no file can have it. The kernel never caches it. */
+/* Writes the temporary name that the directory `ino` has while fs/inotify needs its real name for
+ * another file. It looks like a past revision, so no file can have it. It is never cached. */
 void dentry_temporary_name(struct fs *fs, uint64_t ino, char name[NAME_MAX + 1]);
-/* Returns whether the inode table has the directory `n` under that name. */
+/* Returns whether the inode table has the directory `n` under its temporary name. */
 bool dentry_is_evicted(struct fs *fs, const struct inode *n);
 /* Queues the dentry of the directory `n` for expiry, ahead of all files, if the kernel may have it
  * cached and the store no longer has the directory there. `n` may be NULL, or a file. */
 void dentry_inval_dir(struct fs *fs, struct inode *n);
-/* Does the same for the directory `ino`. It then blocks until no directory's dentry is queued, or
- * for half a second. */
+/* Like dentry_inval_dir, for the directory `ino`. It then blocks until no directory's dentry is
+ * queued, or for half a second. */
 void dentry_inval_dir_and_wait(struct fs *fs, uint64_t ino);
 /* Calls `next` on another thread once no directory's dentry is queued, or after half a second. */
 void dentry_inval_await(struct request *rq, request_step *next);

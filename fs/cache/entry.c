@@ -1,5 +1,5 @@
-/* entry.c: builds the replies that give the kernel a dentry (fuse_reply_entry), and chooses their
- * cache timeouts. */
+/* entry.c: builds the replies that give the kernel a dentry, and chooses their cache timeouts. A
+ * key is a path in the store. An unhashed inode is one that later lookups do not find. */
 #include "fs/cache/entry.h"
 
 #include "base/assertion.h"
@@ -30,8 +30,8 @@ int entry_admissible(const struct fs *fs, const struct inode *parent, const char
 	return entry_parse(fs, parent, name).shape == PATH_PLAIN ? 0 : -EINVAL;
 }
 
-/* Returns whether a regular file has this path: unpublished on this mount, or with `stored`, in
- * the store. The key must be followed by a NUL. */
+/* Returns whether a regular file has this path: new and not yet written back, or, if `stored` is
+ * set, in the store. The key must be followed by a NUL. */
 static bool is_regular_file(struct fs *fs, struct span key, bool stored)
 {
 	const char *text = key.data, *slash = memrchr(text, '/', key.size);
@@ -47,6 +47,7 @@ static bool is_regular_file(struct fs *fs, struct span key, bool stored)
 	return found;
 }
 
+/* An etcd key can have a plain and an escaped file name. Only one of the two may exist. */
 int entry_check_spelling(struct fs *fs, struct inode *parent, const char *name, bool stored)
 {
 	char key[INODE_KEY_SIZE];
@@ -193,6 +194,8 @@ void entry_stat_dir(struct inode *n, const struct record *r, struct stat *st)
 		st->st_mtim = st->st_ctim = attr_time(names_ns);
 }
 
+/* The directory gets a separate, unhashed inode if moving its usual one here would hide a stale
+ * name, or confuse a rename in progress (stale_dir.h). */
 struct inode *entry_dir(struct fs *fs, struct inode *parent, const char *name, uint64_t ino,
 			pid_t thread)
 {
@@ -214,6 +217,7 @@ struct inode *entry_dir(struct fs *fs, struct inode *parent, const char *name, u
 			: inode_dir(t, parent, name, ino, thread);
 }
 
+/* Returns the inode for a current record, as opposed to one of an old revision, and fills *st. */
 struct inode *entry_live(struct request *rq, const char *name, const struct record *r,
 			 struct stat *st)
 {
@@ -227,8 +231,8 @@ struct inode *entry_live(struct request *rq, const char *name, const struct reco
 		return n;
 	}
 	attr_from_record(r, 0, st);
-	/* For a shared inode the kernel may send no request to refuse. It caches the target of a
-	 * link, and the attributes from a reply to another caller. */
+	/* The caller's next request must get ESTALE, but for a shared inode the kernel may send
+	 * none: it caches link targets, and attributes from replies to other callers. */
 	if (rq->defers_refusal)
 		return inode_file_unhashed(t, r);
 	/* A lookup may find a version of a file that this mount has just committed, while that

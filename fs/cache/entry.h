@@ -5,25 +5,25 @@
 
 #include "fs/fuse/request.h"
 
-/* The kernel may cache a dentry for this long. A notification normally expires a stale dentry at
- * once (dentry_inval.h), but it can race with a reply. */
+/* The kernel may cache a dentry for this long. A notification normally expires a stale dentry
+ * promptly (dentry_inval.h), but it can race with a reply. */
 #define ENTRY_NAME_SECONDS 10.0
 /* The kernel may cache a directory's attributes from a LOOKUP for this short time. The time is
  * short because the kernel drops invalidations for an inode that it has not created yet. The
  * GETATTR that the kernel sends after this time has no such race. */
 #define ENTRY_DIR_ATTR_SECONDS 0.02
 
-/* Tells an ordinary name from a special name such as NAME@120 or @watch, in a directory of the
- * current tree. The option rev_mark= can replace the character @. */
+/* Classifies a name in a directory of the current tree as ordinary or special (NAME@120, @watch).
+ * The option rev_mark= can replace the character @. */
 struct path_name entry_parse(const struct fs *fs, const struct inode *parent, const char *name);
 /* Checks whether `name` may be created in `parent`. Returns -EROFS inside an old revision, such as
  * @120/. Returns -EINVAL if the name looks like NAME@120 or a control file such as @status. It can
  * also return -ENAMETOOLONG. */
 int entry_admissible(const struct fs *fs, const struct inode *parent, const char *name);
-/* Checks whether a regular file may get `name` in `parent`. Returns -EEXIST if an unpublished
- * file of this mount has the other spelling of that name (store/machine/kv/key.h). With `stored`, a
- * regular file in the store counts too. Callers that submit a command at once leave that check to
- * apply. */
+/* An etcd key has a plain and an escaped file name (store/machine/kv/key.h), and only one may
+ * exist. Returns -EEXIST if a new file that is not yet written back has the other form of `name`.
+ * With `stored`, regular files in the store count too. Callers that submit a command immediately
+ * leave that check to the state machine. */
 int entry_check_spelling(struct fs *fs, struct inode *parent, const char *name, bool stored);
 /* The next three functions find `name` in the directory `parent`, wherever the store has that
  * directory now. A NULL `name` means the directory itself. They return -ENOENT if it was removed.
@@ -46,8 +46,9 @@ struct fuse_entry_param entry_param(struct fs *fs, struct inode *n, const struct
 void entry_reply(struct request *rq, struct inode *n, const struct stat *st, double name_seconds,
 		 double attr_seconds);
 
-/* Does inode_dir, and first expires a stale name that the kernel has for the directory. While
- * stale_dir_may_be_source holds for a moved directory, the result is a separate inode. */
+/* Like inode_dir, but first expires any stale name that the kernel has for the directory. If the
+ * directory's existing inode must not move to this name yet (stale_dir.h), the result is an
+ * unhashed inode: a second one, which later lookups do not find. */
 struct inode *entry_dir(struct fs *fs, struct inode *parent, const char *name, uint64_t ino,
 			pid_t thread);
 /* Returns the inode for the record `r`, found as `name` in rq->inode, and increments its lookup

@@ -1,5 +1,6 @@
 /* event_thread.c: a thread that reads the store's change events in batches, and passes them to
- * callbacks. */
+ * callbacks. The store's watch hub wakes it after each revision. Callbacks may block, because they
+ * get copies of the events and the hub is not locked meanwhile. */
 #include "fs/cache/event_thread.h"
 
 #include "base/alloc.h"
@@ -66,8 +67,7 @@ static struct mvcc_event event_decode(struct reader *in)
 	return e;
 }
 
-/* Waits until the store's watch hub has announced this revision to its listeners. Returns false if
- * the thread must stop. */
+/* Waits until the watch hub has announced this revision. Returns false if the thread must stop. */
 static bool wait_announced(struct event_thread *f, uint64_t revision)
 {
 	pthread_mutex_lock(&f->lock);
@@ -92,8 +92,7 @@ static void deliver_batch(struct event_thread *f)
 	}
 }
 
-/* Skips to the newest revision, because compaction has removed the events that the thread would
- * have delivered next. */
+/* Skips to the newest revision, because compaction has removed the next events. */
 static void skip_lost_events(struct event_thread *f)
 {
 	uint64_t revision = watch_notified_revision(f->hub);

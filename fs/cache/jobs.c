@@ -1,4 +1,4 @@
-/* jobs.c: the counters of background jobs. */
+/* jobs.c: counts background work, so that the metric tallyfs_settled can tell when it is done. */
 #include "fs/cache/jobs.h"
 
 #include "fs/cache/internal.h"

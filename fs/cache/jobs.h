@@ -8,8 +8,8 @@
 /* Call the first before a job is queued, and the second after the job has queued its successors. */
 void jobs_begin(struct fs *fs);
 void jobs_end(struct fs *fs);
-/* These count the jobs so far. If jobs_ended equals a later result of jobs_begun, no job existed
- * between the two calls. */
+/* These return running totals. If jobs_ended equals a later result of jobs_begun, the queues were
+ * idle between the two calls. */
 uint64_t jobs_begun(const struct fs *fs);
 uint64_t jobs_ended(const struct fs *fs);
 

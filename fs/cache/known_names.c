@@ -1,5 +1,5 @@
-/* known_names.c: finds changed keys, by listing in the store each directory that the kernel
- * knows. */
+/* known_names.c: finds what has changed when the change events were lost. It lists, in the store,
+ * each directory that the kernel knows, and makes up an event for each newer entry. */
 #include "fs/cache/known_names.h"
 
 #include "fs/cache/entry.h"
@@ -7,8 +7,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-/* A directory is listed in batches of this many names, to bound how long the store's lock is
- * held. */
+/* Directories are listed in batches of this size, so that the store's lock is held briefly. */
 #define NAMES_AT_ONCE 256u
 
 struct visit {

@@ -1,12 +1,12 @@
-/* known_names.h: reconstructs change events that were lost, because history was compacted or a new
- * copy has replaced the store. */
+/* known_names.h: reconstructs change events that were lost, because history was compacted or the
+ * store was replaced by a snapshot. */
 #ifndef TALLY_FS_CACHE_KNOWN_NAMES_H
 #define TALLY_FS_CACHE_KNOWN_NAMES_H
 
 #include "fs/fuse/mount.h"
 
-/* Calls `fn` with a put event for each key that has changed after the revision `since`, and lies in
- * a directory that the kernel knows. The event has the key's newest record. Deleted keys give no
+/* Calls `fn` with a put event for each key that has changed after the revision `since`, and is in a
+ * directory that the kernel knows. The event has the key's newest record. Deleted keys give no
  * event. The event is valid only during the call, and `fn` runs without any lock. */
 void known_names_changed(struct fs *fs, uint64_t since,
 			 void (*fn)(void *ctx, const struct mvcc_event *e), void *ctx);

@@ -1,4 +1,5 @@
-/* last_lookup.c: notes and checks each thread's last LOOKUP of a file. */
+/* last_lookup.c: remembers each thread's last LOOKUP of a file. That LOOKUP has already waited for
+ * the cluster (a read barrier), so an open that follows it closely need not wait again. */
 #include "fs/cache/last_lookup.h"
 
 /* A LOOKUP always counts for this long, which is too short for a save on another machine. */

@@ -1,4 +1,4 @@
-/* last_lookup.h: tells whether a request belongs to a system call that has looked its file up.
+/* last_lookup.h: saves a second read barrier for a system call that began with a LOOKUP.
  *
  * On a linearizable mount, LOOKUP passes the read barrier for the whole call. The kernel sends no
  * LOOKUP for a bind mount of a file, or for a link such as /proc/self/fd/3. FUSE does not tell

@@ -1,4 +1,6 @@
-/* mapping.c: finds the bytes that programs have changed in a mapped page. */
+/* mapping.c: finds the bytes that programs have changed through mmap(2). The kernel writes whole
+ * pages, and storing them whole could undo another machine's changes. So each page is compared with
+ * its base: a saved copy of what the kernel had cached, or else the file's current content. */
 #include "fs/cache/mapping.h"
 
 #include "base/alloc.h"
@@ -86,10 +88,9 @@ void mapping_save_bases(struct fs *fs, struct inode *n, const struct record *new
 	int error = 0;
 
 	n->mapping.grown = n->mapping.grown || newer->size > size;
-	/* Copies of the file's old pages serve to find the bytes that a program changes through
-	 * mmap(2). They are made only if this mount has locked the file, or the kernel has already
-	 * written back a mapped page of it. Pages that were dirty before a lock are flushed when
-	 * the lock is requested. */
+	/* Bases are saved only if this mount has locked the file, or the kernel has already written
+	 * back a mapped page of it. Pages that were dirty before a lock are flushed when the lock
+	 * is requested. */
 	if (!mapping_possible(n) || !(n->mapping.writebacks || locked))
 		return;
 	uint8_t *old = xmalloc(2 * COMPARE_BYTES);
@@ -137,8 +138,7 @@ void mapping_cached(struct inode *n, uint64_t offset, const void *data, size_t s
 	}
 }
 
-/* Adds to the file's write buffer each run of bytes in which the page `data` differs from its
- * earlier content `base`. */
+/* Buffers each run of bytes in which the page `data` differs from its earlier content `base`. */
 static int mapping_write_runs(struct file *f, uint64_t offset, const uint8_t *data,
 			      const uint8_t *base, size_t size, uint32_t uid)
 {
@@ -154,7 +154,7 @@ static int mapping_write_runs(struct file *f, uint64_t offset, const uint8_t *da
 	return error;
 }
 
-/* Buffers the changed bytes of a range that lies within one page. */
+/* Buffers the changed bytes of a range that is within one page. */
 static int mapping_write_page(struct fs *fs, struct inode *n, uint64_t offset, const uint8_t *data,
 			      size_t size, uint32_t uid)
 {

@@ -1,5 +1,6 @@
-/* missing_names.c: the table of the kernel's negative dentries, and the thread that expires them.
- */
+/* missing_names.c: lets the kernel of a mirror (a read-only replica) cache failed lookups. A table
+ * lists these negative dentries, and a thread expires them before the mirror applies a change that
+ * could create the name. A jump is the loading of a snapshot, and expires them all. */
 #include "fs/cache/missing_names.h"
 
 #include "base/alloc.h"
@@ -24,7 +25,7 @@
 /* A name can be in one of the WAYS slots of its set. Without a free slot, it is not cached. */
 #define SLOTS 16384u
 #define WAYS 4u
-/* A name gives way to another one this long after its last reply. */
+/* A name can be evicted from the table this long after its last reply. */
 #define EVICT_NS (5 * FS_MISSING_NAME_NS)
 /* After the mirror has waited for an expiry, it caches no name for this multiple of that wait. So a
  * process that keeps a directory locked can take only a small share of the mirror's time. */
@@ -102,8 +103,9 @@ static bool missing_add(struct missing_names *t, const struct request *rq, int64
 	return true;
 }
 
-/* The store is read again under the lock, because a change may have passed since the LOOKUP has
- * read it. A later expiry can't overtake the reply: the caller holds the directory's lock. */
+/* Returns whether the kernel may cache this failed LOOKUP. The store is read again under the lock,
+ * because it may have changed since. A later expiry can't overtake the reply, because the caller
+ * holds the directory's lock. */
 static bool missing_admit(struct missing_names *t, const struct request *rq)
 {
 	struct rev stored;
@@ -161,8 +163,9 @@ static void missing_expire_key(struct missing_names *t, struct span key)
 			missing_expire(t, &set[i]);
 }
 
-/* A directory that leaves its key loses all its missing names. The kernel may still reach it by its
- * old path, where another directory can have these names. */
+/* Notes what a coming change makes stale: a new name, or all missing names in a directory that
+ * leaves its path. The kernel may still reach it by that path, where another can have these
+ * names. */
 static void missing_on_record(void *ctx, const struct record *r)
 {
 	struct missing_names *t = ctx;

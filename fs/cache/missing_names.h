@@ -1,7 +1,7 @@
 /* missing_names.h: lets the kernel of a mirror cache that a name is missing (a negative dentry).
  *
- * The mirror applies a revision only after the kernel has forgotten the missing names that it
- * concerns. So no open misses a file of a revision that was reported. README.md tells how. */
+ * The mirror applies a revision only after the affected negative dentries have expired, so a
+ * program that has learnt of a revision can open its files. See README.md. */
 #ifndef TALLY_FS_CACHE_MISSING_NAMES_H
 #define TALLY_FS_CACHE_MISSING_NAMES_H
 
@@ -10,8 +10,9 @@
 /* Starts the thread that expires missing names, if this mount may cache them. Call it before the
  * first request. If no thread can be started, the mount caches none. */
 void missing_names_start(struct fs *fs);
-/* Undoes missing_names_start, and stops the mirror, because a kept mount still has its names. The
- * thread may be blocked in the kernel until the FUSE connection is closed. */
+/* Stops the thread. It also stops the mirror, because a kept mount's negative dentries remain and
+ * nothing would expire them. The thread may be blocked in the kernel until the FUSE connection is
+ * closed. */
 void missing_names_end(struct fs *fs);
 
 /* Answers the LOOKUP of an ordinary name with ENOENT, and ends the request. The kernel may cache

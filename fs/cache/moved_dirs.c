@@ -1,4 +1,5 @@
-/* moved_dirs.c: the queue of directories whose dentry must move. */
+/* moved_dirs.c: queues the directories that were moved or removed elsewhere. A thread then updates
+ * their dentries (fs/inotify/dir_mover.h), so that getcwd(3) stays correct. */
 #include "fs/cache/moved_dirs.h"
 
 #include "fs/cache/dentry_inval.h"

@@ -1,8 +1,8 @@
 /* moved_dirs.h: the queue of directories whose dentry is not where the store has them.
  *
- * getcwd(3) and ".." go by the kernel's dentries, and send no request. So the daemon itself looks
- * up the new name of each such directory (fs/inotify/dir_mover.c). A directory is queued once, so
- * the inode table bounds the queue. Any thread may call these functions. */
+ * getcwd(3) and ".." use the kernel's dentries without sending a request. So the daemon itself
+ * looks up the new name of each such directory (fs/inotify/dir_mover.c). A directory is queued
+ * once, so the inode table bounds the queue. Any thread may call these functions. */
 #ifndef TALLY_FS_CACHE_MOVED_DIRS_H
 #define TALLY_FS_CACHE_MOVED_DIRS_H
 

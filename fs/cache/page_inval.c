@@ -1,4 +1,6 @@
-/* page_inval.c: the queues of inodes with stale pages, and the threads that invalidate them. */
+/* page_inval.c: drops the kernel's cached pages and attributes of changed files. Dropping pages can
+ * block, so threads do it. Meanwhile, replies with the file's attributes wait in pages.answers,
+ * because the kernel must not learn the new size while it has the old pages. */
 #include "fs/cache/page_inval.h"
 
 #include "base/alloc.h"
@@ -48,6 +50,8 @@ bool page_inval_attr_is_paused(const struct inode *n)
 	       clock_mono_ns() < n->dir.uncached_until_ns;
 }
 
+/* The kernel discards a reply that an invalidation overtakes. So a directory's attributes are not
+ * cached just after its permissions have changed, nor at the root's first GETATTR. */
 bool page_inval_attr_may_cache(struct fs *fs, struct inode *n)
 {
 	/* Once the permissions are settled, no GETATTR from before their invalidation arrives. */
@@ -68,7 +72,8 @@ void page_inval_attr(struct fs *fs, struct inode *n)
 	connection_invalidate(fs, inode_id(&fs->inodes, n), -1, 0);
 }
 
-/* Chooses the queue of an inode. The caller holds n->file.lock. */
+/* Chooses a queue by the user who may have mapped the file, because dirty mapped pages can stall an
+ * invalidation. The caller holds n->file.lock. */
 static struct page_queue *page_queue_of(struct page_inval *p, const struct inode *n)
 {
 	for (const struct handle *h = LIST_FIRST(&n->open.writing); h; h = LIST_NEXT(h, writing))
@@ -93,10 +98,14 @@ static void page_inval_enqueue(struct page_inval *p, struct inode *n)
 	pthread_mutex_unlock(&p->lock);
 }
 
+/* A remote change rarely needs this, because a new version gets a new node id. The exceptions
+ * include a locked file that switches versions, and a dropped save. Callers include workers and
+ * store threads, which must not wait for the kernel, so it only queues the inode. From now on,
+ * page_inval_await delays replies with the inode's attributes. A call during a running invalidation
+ * causes one more, since the first may have missed the change. */
 void page_inval(struct fs *fs, struct inode *n)
 {
-	/* The invalidation threads no longer exist when the daemon closes leftover handles after
-	 * the unmount. */
+	/* The threads are gone when the daemon closes leftover handles after the unmount. */
 	if (!fs->cache->page_inval)
 		return;
 	ASSERT(n->kind == INODE_FILE);
@@ -181,7 +190,7 @@ static void resume_requests(struct request *answers, const struct stat *st)
 
 /* Invalidates the pages, and resumes the requests that have waited since before the start. Those
  * requests must not wait for a later invalidation too, because a user can cause invalidations
- * without end. If another is due, they get the attributes from the start, which fit the pages. */
+ * indefinitely. If another is due, they get the attributes from the start, which fit the pages. */
 static void drop_pages(struct page_inval *p, struct inode *n)
 {
 	struct request *later = NULL;

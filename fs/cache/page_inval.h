@@ -34,11 +34,11 @@ void page_inval_attr(struct fs *fs, struct inode *n);
  * keep its initial mode 0, and the caller would get EACCES
  * (findings/fuse-first-root-getattr-lost.sh). */
 bool page_inval_attr_may_cache(struct fs *fs, struct inode *n);
-/* Makes sure that the kernel takes the new permissions of the directory `n`. After a dropped reply,
- * it would check the call by the old ones, however old they are. So only the next invalidation is
- * sent, and no attributes are cached until a reply has had the time to arrive undisturbed. */
+/* Call this when the permissions of the directory `n` change. The kernel discards a reply that an
+ * invalidation overtakes, and then checks the call against the old permissions. So this pauses
+ * attribute caching, and all invalidations but the next, until a reply has had time to arrive. */
 void page_inval_new_permissions(struct inode *n);
-/* Returns whether that time lasts. `n` may be any inode. */
+/* Returns whether that pause is in effect. `n` may be any inode. */
 bool page_inval_attr_is_paused(const struct inode *n);
 
 /* These get and set the count of the root's GETATTR requests, which fs/keep passes on. */

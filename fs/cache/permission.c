@@ -1,4 +1,6 @@
-/* permission.c: tracks the permissions that the kernel has cached, and rechecks calls. */
+/* permission.c: repeats the kernel's permission check, which may have used cached permissions that
+ * another machine has changed since. Cached permissions are "certain" if that has never happened to
+ * the inode, and "settled" if it has not happened for a second. */
 #include "fs/cache/permission.h"
 
 #include "base/assertion.h"
@@ -92,14 +94,14 @@ struct permissions permission_cached(struct fs *fs, struct inode *n, int64_t sin
 								 : cached.permissions;
 }
 
-/* Returns whether the kernel has certainly checked by the permissions that `n` has cached. */
+/* Returns whether the kernel has certainly checked against the permissions cached in `n`. */
 static bool permission_is_certain(struct fs *fs, struct inode *n)
 {
 	return permission_cached(fs, n, PERMISSION_EVER_NS).ino != 0;
 }
 
-/* Returns whether it has probably done so. A file that only descriptors reach never settles,
- * because a stalled write can make the kernel discard its attributes for any time. */
+/* Returns whether the kernel has probably checked against the cached permissions. A file that only
+ * descriptors reach never settles: a stalled write can make the kernel discard new attributes. */
 static bool permission_is_settled(const struct request *rq, struct inode *n)
 {
 	int64_t changed_ns = inode_permissions(&rq->fs->inodes, n).changed_ns;
@@ -168,7 +170,7 @@ int permission_check(const struct request *rq, struct inode *n, const struct rec
 		return 0;
 	caller_init(&caller, rq->fs, rq->uid, rq->gid);
 	int error = permission_decide(rq, &caller, r, want);
-	/* Only the kernel knows the groups and capabilities of a hidden caller. */
+	/* If the daemon can't read the caller's groups and capabilities, the kernel decides. */
 	if (error && permission_is_settled(rq, n) &&
 	    permission_matches(rq->fs, n, r, rq->arrived_ns) && caller_is_hidden(rq->uid, rq->pid))
 		return 0;
@@ -294,6 +296,7 @@ static int permission_check_one(const struct request *rq, struct inode *n, unsig
 	return error;
 }
 
+/* Each ancestor is checked only if its permissions may just have changed on another machine. */
 int permission_check_above(const struct request *rq, struct inode *n)
 {
 	struct fs *fs = rq->fs;
@@ -308,8 +311,8 @@ int permission_check_above(const struct request *rq, struct inode *n)
 		if (behind || !permission_is_settled(rq, n))
 			error = permission_check_one(rq, n, X_OK);
 		bool refused = error == -EACCES || error == -ESTALE;
-		/* A directory that is removed has no permissions to check. One that was closed
-		 * long ago does not stop a caller who holds a directory below it. */
+		/* A removed directory has no permissions to check. One whose access was revoked
+		 * long ago does not stop a caller who has a directory below it open. */
 		if (error == -ENOENT || (refused && permission_is_settled(rq, n)))
 			error = 0;
 		struct inode *above = error ? NULL : inode_parent(&fs->inodes, n);
@@ -332,8 +335,7 @@ int permission_check_found(const struct request *rq, struct inode *n)
 	struct fs *fs = rq->fs;
 	uint64_t followed = fs->cache->followed, directories = mvcc_directories_revision(fs->mvcc);
 
-	/* A successful permission check of this directory stays valid until any directory changes
-	 * in the store. */
+	/* A successful check stays valid until any directory changes in the store. */
 	if (rq->uid == 0 || n->checked == directories + 1)
 		return 0;
 	bool quiet = directories <= followed &&
@@ -346,6 +348,8 @@ int permission_check_found(const struct request *rq, struct inode *n)
 
 /* --- Data for the state machine's permission check, which commands carry --- */
 
+/* Adds the caller and the kernel's cached permissions of `n` to the command. Supplementary groups
+ * are read only if the state machine is likely to need them. */
 static void permission_attach_since(const struct request *rq, struct inode *n, int64_t since_ns,
 				    struct command *c)
 {

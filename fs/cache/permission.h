@@ -7,9 +7,9 @@
  * record. Otherwise the daemon decides by the newest record and the caller's credentials, because
  * the kernel does not tell whether it has taken new attributes.
  *
- * Permissions are "settled" if they have not changed for PERMISSION_SETTLE_NS. That must do where
- * the daemon can't repeat the check: for hidden callers (caller.h), and for the directories above
- * the one that a request names.
+ * Permissions are "settled" if they have not changed for PERMISSION_SETTLE_NS. This weaker test is
+ * used where the daemon can't repeat the check: for callers whose credentials it can't read
+ * (caller_is_hidden), and for the directories above the one that a request names.
  *
  * For requests that change the store, the state machine does this check (permission_attach). Root
  * passes every check. Any thread may call these functions. docs/security-details.md describes the
@@ -44,9 +44,9 @@ void permission_follow(struct fs *fs, struct inode *n, const struct record *r);
  * the inode existed. Does nothing if `n` is no directory. */
 void permission_follow_since(struct fs *fs, struct inode *n, uint64_t revision);
 
-/* Decides by the permission rules of Linux whether a caller other than root has the access `want`
- * to the record `r`. It reads the caller's groups into `c` once, and only if the answer needs them.
- * It fails as permission_check does. */
+/* Applies Linux's permission rules to the access `want` to `r`, for a caller other than root. It
+ * reads the caller's groups into `c` once, and only if the answer needs them. It fails as
+ * permission_check does. */
 int permission_decide(const struct request *rq, struct credentials *c, const struct record *r,
 		      unsigned want);
 /* Checks the access `want` (bits as for access(2)) to `n`, whose newest record is `r`. Returns 0,

@@ -1,4 +1,5 @@
-/* prune.c: chooses the inodes that the kernel is asked to forget. */
+/* prune.c: bounds the memory of the inode table. Only the kernel can release an inode, so the
+ * daemon asks it to forget ("prune") old ones, and those of replaced file versions. */
 #include "fs/cache/prune.h"
 
 #include "base/assertion.h"

@@ -1,4 +1,5 @@
-/* caller.c: reads a caller's process, supplementary groups and capabilities from /proc. */
+/* caller.c: reads a caller's process, supplementary groups and capabilities from /proc, because a
+ * FUSE request carries only a thread id, a uid and a gid. */
 #include "fs/fuse/caller.h"
 
 #include "base/alloc.h"
@@ -51,6 +52,7 @@ pid_t caller_process(pid_t thread)
 	return process;
 }
 
+/* Parses /proc/PID/status. Groups and capabilities count only if the thread runs as `uid`. */
 static struct caller_status caller_read_status(pid_t thread, uint32_t uid)
 {
 	FILE *f = caller_open(thread, "status");
@@ -149,8 +151,7 @@ static bool caller_shares_user_namespace(pid_t thread)
 	       theirs.st_ino == ours.st_ino;
 }
 
-/* Returns whether the thread's user namespace has the daemon's `id`. `map` is "uid_map" or
- * "gid_map". */
+/* Returns whether `id` is mapped in the thread's user namespace. `map` is uid_map or gid_map. */
 static bool caller_maps(pid_t thread, const char *map, uint32_t id)
 {
 	FILE *f = caller_open(thread, map);

@@ -1,4 +1,5 @@
-/* calling_thread.c: a set-associative table of records, by thread id. */
+/* calling_thread.c: a set-associative cache with one record per calling thread, in which a request
+ * leaves notes for later requests of the same system call. */
 #include "fs/fuse/calling_thread.h"
 
 #include "base/clock.h"
@@ -34,7 +35,8 @@ static int64_t needed_until_ns(const struct calling_thread *c)
 	return MAX(c->claimed_ns, c->protected_ns ? c->protected_ns + PROTECTION_NS : 0);
 }
 
-/* Resets the fields that make the others count. A memset would race with readers. */
+/* Empties a record by resetting only the fields that make the others valid, because a memset would
+ * race with readers. */
 static void clear(struct calling_thread *c)
 {
 	c->protected_ns = 0;
@@ -80,7 +82,7 @@ static uint32_t way_to_replace(const struct calling_thread *set)
 	return best;
 }
 
-/* The caller holds claim_lock. */
+/* Returns the thread's record, evicting another if it has none. The caller holds claim_lock. */
 static struct calling_thread *find_or_replace(struct calling_threads *t, pid_t thread)
 {
 	struct calling_thread *own = calling_thread_find(t, thread);

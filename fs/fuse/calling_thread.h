@@ -1,13 +1,13 @@
 /* calling_thread.h: what the daemon remembers about each thread that calls the mount.
  *
- * One system call sends several requests, and FUSE does not tell which belong together. It does
- * tell the calling thread, which makes one call at a time. So a request leaves in its thread's
- * record what the later requests of the call must know. FUSE does not report the end of a call
- * either, so each fact has a time, and counts only for a while. All times are monotonic.
+ * One system call can send several requests, and FUSE does not say which belong together. It does
+ * identify the calling thread, which makes one call at a time, so a request can leave notes in that
+ * thread's record for later requests. FUSE does not report the end of a call either, so each note
+ * has a monotonic timestamp and expires.
  *
- * The table has a fixed size. A thread can lose its record to another one, and its next request
- * then counts as a new call. All callers outside the daemon's PID namespace are thread 0, and share
- * a record. Any thread may call these functions, and a record's fields need no lock. */
+ * The table has a fixed size. If a thread's record is evicted, its next request counts as a new
+ * call. All callers outside the daemon's PID namespace appear as thread 0, and share a record. Any
+ * thread may call these functions, and a record's fields need no lock. */
 #ifndef TALLY_FS_FUSE_CALLING_THREAD_H
 #define TALLY_FS_FUSE_CALLING_THREAD_H
 
@@ -80,7 +80,7 @@ struct calling_thread {
 	struct retry retry;
 };
 
-/* A zeroed table is empty. The ids stand apart, so that a search reads little memory. */
+/* A zeroed table is empty. The ids have their own array, so that a search reads little memory. */
 struct calling_threads {
 	_Atomic pid_t ids[CALLING_THREADS];
 	struct calling_thread records[CALLING_THREADS];
@@ -90,11 +90,11 @@ struct calling_threads {
 struct calling_thread *calling_thread_find(struct calling_threads *t, pid_t thread);
 /* Returns the thread's record. If it has none, an empty one replaces that of another thread. */
 struct calling_thread *calling_thread_claim(struct calling_threads *t, pid_t thread);
-/* Works like calling_thread_claim, for a fact whose loss could fail a call. For a minute, the
- * user's records that were only claimed are replaced first. So it outlasts ordinary calls. */
+/* Like calling_thread_claim, for a note whose loss could fail a call. For the next minute, the
+ * user's unprotected records are evicted before this one. */
 struct calling_thread *calling_thread_protect(struct calling_threads *t, pid_t thread);
-/* Counts the thread's record, if it has one, as this user's. The user who has the most records
- * loses one first, so one user's threads can't push out all records of another. */
+/* Attributes the thread's record, if it has one, to `uid`. Eviction starts with the user who has
+ * the most records, so that one user cannot push out all records of another. */
 void calling_thread_charge(struct calling_threads *t, pid_t thread, uint32_t uid);
 
 #endif

@@ -1,9 +1,7 @@
-/* connection.c: the first and the last messages on /dev/fuse, and the notifications between them.
- *
- * libfuse writes to the descriptor number that it got at the mount, and has no hook for that in all
- * versions. So this file changes what the number stands for, with dup3(2). During INIT the number
- * is a pipe, from which the reply is taken. After the end it is that pipe again, without a reader.
- */
+/* connection.c: opens and closes the connection on /dev/fuse, and sends notifications to the
+ * kernel. Not all versions of libfuse have a hook for their writes, so this file redirects
+ * libfuse's descriptor with dup3(2). During INIT it is a pipe, so that the reply can be amended.
+ * After shutdown it is that pipe without a reader, so that late replies are dropped. */
 #include "fs/fuse/connection.h"
 
 #include "base/clock.h"
@@ -40,6 +38,7 @@ struct notify_prune {
 	uint64_t node_id;
 };
 
+/* Makes /dev/fuse non-blocking, and reads the kernel's first request, which must be INIT. */
 static int connection_receive_init(struct fuse_session *session, struct fuse_buf *request)
 {
 	struct pollfd device = {.fd = fuse_session_fd(session), .events = POLLIN};
@@ -74,8 +73,8 @@ static int connection_divert_reply(struct fuse_session *session, const struct fu
 	return error;
 }
 
-/* Passes libfuse's reply to INIT on to the kernel, with two more flags. libfuse before 3.17 can't
- * ask for them. All versions take this way, so that all give the kernel the same flags. */
+/* Forwards libfuse's INIT reply to the kernel, with two flags that libfuse before 3.17 can't
+ * request. This is done with every version, so that the kernel always gets the same flags. */
 static int connection_amend_init(struct fuse_session *session, int pipe_fd)
 {
 	/* The reply is larger than the struct if libfuse is newer than the kernel's headers. */
@@ -262,6 +261,7 @@ bool connection_wind_down(struct fs *fs, int wait_ms)
 	return came;
 }
 
+/* Bars new notifications, and fails requests until those blocked in the kernel have returned. */
 static void connection_end_notifications(struct fs *fs)
 {
 	int64_t end_ns = clock_mono_ns() + CLOSE_NS;

@@ -7,10 +7,10 @@
 
 /* Answers the kernel's INIT request, and makes the descriptor of fs->session non-blocking. Call it
  * once after the session is mounted, before another thread uses the session. Returns 0 or a
- * negative errno. connection_close and connection_free are due in both cases.
+ * negative errno. Either way, the caller must later call connection_close and connection_free.
  *
- * An empty `init` gets the request. Otherwise it has the request that an earlier daemon has
- * answered, and only libfuse sees it again. */
+ * If `init` is empty, it receives a copy of the request. Otherwise it holds the request that an
+ * earlier daemon answered, which is replayed to libfuse without involving the kernel. */
 int connection_open(struct fs *fs, struct writer *init);
 
 /* Runs a function that may wait in the kernel until this daemon answers a request. With keep_mount=
@@ -59,7 +59,7 @@ bool connection_wind_down(struct fs *fs, int wait_ms);
  * connection open for ever. So this function first fails requests with ENOTCONN until no
  * notification is in flight, for at most 5 seconds. */
 void connection_close(struct fs *fs);
-/* Takes the place of connection_close if the keeper holds the connection. It refuses nothing. */
+/* Replaces connection_close when the keeper holds the connection. It fails no requests. */
 void connection_leave(struct fs *fs);
 /* Destroys fs->session after connection_close, and unmounts nothing. No other thread may use the
  * session any more. */

@@ -1,5 +1,4 @@
-/* counters.h: the request counters, which metrics.c updates and fs/virtual/metrics_text.c
- * prints. */
+/* counters.h: request counters, updated by metrics.c and printed by fs/virtual/metrics_text.c. */
 #ifndef TALLY_FS_FUSE_COUNTERS_H
 #define TALLY_FS_FUSE_COUNTERS_H
 

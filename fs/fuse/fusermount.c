@@ -1,4 +1,4 @@
-/* fusermount.c: redirects standard error to a memory file while libfuse mounts. */
+/* fusermount.c: captures standard error while libfuse mounts, to get fusermount3's message. */
 #include "fs/fuse/fusermount.h"
 
 #include <fcntl.h>
@@ -9,6 +9,7 @@
 
 #define PROGRAM "fusermount3: "
 
+/* Copies fusermount3's last message to `said`, and passes all other lines to standard error. */
 static void filter_stderr(FILE *caught, char *said, size_t said_size)
 {
 	char line[1024];

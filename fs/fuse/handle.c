@@ -1,4 +1,4 @@
-/* handle.c: creates and frees handles, and finds out which process owns a handle. */
+/* handle.c: creates and frees handles, one per open(2), and finds the process that owns one. */
 #include "fs/fuse/handle.h"
 
 #include "base/alloc.h"
@@ -12,8 +12,7 @@
 #include <stdlib.h>
 #include <unistd.h>
 
-/* handle_opened_by compares at most this many threads that opened a file with the calling
- * thread. */
+/* handle_opened_by compares the caller with at most this many openers. */
 #define OPENERS_MAX 256u
 
 void *handle_of(struct fs *fs, const struct fuse_file_info *file)
@@ -76,6 +75,7 @@ static int load_past(struct fs *fs, struct inode *n)
 	return error;
 }
 
+/* Adds a writer. The first one resets the flag that says other machines have changed the file. */
 static void add_writing(struct inode *n, struct handle *h)
 {
 	h->opened_ns = clock_mono_ns();
@@ -229,8 +229,7 @@ bool handle_same_process(pid_t thread, pid_t other)
 
 bool handle_writes(const struct inode *n, pid_t thread, uint32_t uid)
 {
-	/* Comparing the processes of two threads is slow. So the loop remembers the last opener
-	 * that belongs to a different process, and skips that opener's further handles. */
+	/* Comparing processes is slow, so remember the last opener that did not match. */
 	pid_t other = -1;
 
 	for (const struct handle *h = LIST_FIRST(&n->open.writing); h; h = LIST_NEXT(h, writing)) {
@@ -270,6 +269,7 @@ bool handle_has_changes(const struct handle *h)
 	       (h->mappable && !writeback_is_published(n, n->mapping.wrote));
 }
 
+/* Returns whether the handle seems closed with all changes committed, and only awaits RELEASE. */
 static bool handle_is_finished(const struct handle *h)
 {
 	return h->may_end_empty && h->inode->file.version &&

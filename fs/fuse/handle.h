@@ -28,11 +28,11 @@ struct handle {
 	/* True if execve(2) opened the file. The program runs until the handle is released. */
 	bool executes;
 	bool appends; /* True if the file was opened with O_APPEND. */
-	/* True if the handle has emptied the file, or has found it empty and does not append. Its
-	 * writes are then the file's new content (losses.h). */
+	/* True if the handle truncated the file to zero, or found it empty and does not append. Its
+	 * writes are then the file's whole content, so losing them marks the file (losses.h). */
 	bool fills;
-	/* During a replacing save, this is the sequence number of the writeback whose success ends
-	 * it. It is 0 if the handle writes a stream (fs/sync/writeback_stream.c). */
+	/* During an all-or-nothing ("replacing") save, the sequence number of the writeback that
+	 * completes it. It is 0 for a stream, such as a log (fs/sync/writeback_stream.c). */
 	uint64_t replaces;
 	bool syncs;        /* True with O_SYNC, O_DSYNC, or the mount option `sync`. */
 	int64_t opened_ns; /* The monotonic time of the open(2). Only writers set it. */
@@ -44,8 +44,7 @@ struct handle {
 	/* The function that handle_close calls to end the event stream of an @watch file. */
 	void (*close_stream)(struct stream *s);
 
-	/* The memory that this handle counts against the budget for open files
-	 * (handles_budget). */
+	/* The handle's charge against handles_budget. */
 	struct budget_part part;
 
 	/* The inode's file.lock guards the fields from here on. */
@@ -64,28 +63,28 @@ struct handle {
 	/* The sequence number (writeback_next) of the writeback that includes this handle's
 	 * last change. It is 0 if the handle has changed nothing. */
 	uint64_t wrote;
-	/* True if the next close sends even a mere truncation. The first close does not, because a
-	 * shell closes a duplicate of `> f` before any write. That first close, or ftruncate(2),
-	 * sets the flag. */
+	/* True if the next close must send a truncation even though no data follows it. The first
+	 * close does not, because a shell closes a duplicate of `> f` before any write. That first
+	 * close, or ftruncate(2), sets the flag. */
 	bool may_end_empty;
 	/* True if the handle's last close or fsync(2) timed out, and no write has followed. */
 	bool timed_out;
 	/* True after the handle's first FLUSH, that is, after a descriptor was closed. */
 	bool flushed;
-	/* True if the cluster has published the first part of the handle's save, because an earlier
-	 * daemon had crashed. The rest must not be sent alone (held_save_prepare). */
+	/* True if the cluster committed the first part of this handle's save when an earlier daemon
+	 * crashed. The rest must not be sent alone (held_save_prepare). */
 	bool resumes;
-	/* The error with which the handle has lost its replacing save or bytes in place, or 0. Each
-	 * later write, fsync(2) and close(2) fails. */
+	/* The error that cost this handle its replacing save or an overwrite, or 0. Once it is set,
+	 * every write, fsync(2) and close(2) fails. */
 	int refused;
-	/* These are true once an fsync(2), and a child's close, have reported dropped appends. */
+	/* True once dropped appends were reported to an fsync(2), or to a child's close(2). */
 	bool told_by_sync, told_child;
 	/* The handle's id in lock commands, or 0 if it never requested a lock. */
 	uint64_t lock_number;
 	/* The id of the lease to which this handle's file locks belong (lock_lease.h), or 0. */
 	uint64_t lock_lease;
-	/* True while the handle holds a file lock, and for good once it has lost one. Only fence.c
-	 * clears the flag, and needs no file.lock for that. */
+	/* True while the handle holds a file lock, and permanently once it has lost one. Only
+	 * fence.c clears the flag, and needs no file.lock for that. */
 	atomic_bool locked;
 	struct entry_id opened_as; /* The file was opened by this name. */
 	uint32_t lock_asks;        /* The number of this handle's lock requests in flight. */
@@ -133,8 +132,8 @@ int handle_charge(struct fs *fs, struct handle *h, uint32_t uid);
 void handle_hold(struct handle *h);
 /* Call this once a new or restored handle of a control file has its text. */
 void handle_add_reader(struct fs *fs, struct handle *h);
-/* Returns the size of the text in the newest handle of the control file `n` that `thread` has
- * opened, or else `uid`. Returns 0 if there is none. fstat(2) needs this, as it names no handle. */
+/* Returns the size that fstat(2) shows for the control file `n`. Its request names no handle, so
+ * this uses the newest handle opened by `thread`, or else by `uid`. Returns 0 if there is none. */
 size_t handle_text_size(struct fs *fs, const struct inode *n, pid_t thread, uint32_t uid);
 /* Frees the handle. Call it when the kernel has sent RELEASE. */
 void handle_close(struct fs *fs, struct handle *h);

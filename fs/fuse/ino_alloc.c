@@ -1,5 +1,5 @@
-/* ino_alloc.c: hands out inode numbers from a batch that the cluster has reserved for this
- * mount. */
+/* ino_alloc.c: hands out inode numbers from a batch that the cluster has reserved for this mount. A
+ * new file needs its number at open(2), before the cluster knows the file. */
 #include "fs/fuse/ino_alloc.h"
 
 #include "fs/fuse/internal.h"

@@ -1,7 +1,7 @@
-/* keep_hooks.h: the calls by which the rest of fs/ tells fs/keep what the next daemon must know.
+/* keep_hooks.h: hooks through which fs/keep records what the next daemon needs to take over the
+ * mount (keep_mount=, see fs/keep/README.md). They let lower folders call it without including it.
  *
- * Each hook runs before the kernel learns of the change. No hook waits. fs/keep/README.md explains
- * keep_mount=. */
+ * Each hook runs before the kernel learns of the change, and none of them waits. */
 #ifndef TALLY_FS_FUSE_KEEP_HOOKS_H
 #define TALLY_FS_FUSE_KEEP_HOOKS_H
 
@@ -33,7 +33,7 @@ struct handle_kept {
 	struct stream_position before, after;
 };
 
-/* The outcome tells what has become of a command with changes of a file. */
+/* The outcome of a command that carried a file's changes. */
 enum kept_outcome { KEPT_PUBLISHED, KEPT_HELD, KEPT_FAILED };
 
 struct keep_hooks {
@@ -56,14 +56,14 @@ struct keep_hooks {
 	void (*file_dropped)(struct fs *fs, struct inode *n);
 	/* A writer has made its first change since a writeback, or has got an error. */
 	void (*handle_changed)(struct fs *fs, struct handle *h);
-	/* A slot of the table of marks has changed (losses.h). */
+	/* A slot in the table of loss marks has changed (losses.h). */
 	void (*mark_changed)(struct fs *fs, uint32_t slot, const struct loss_mark *mark);
 	/* A slot of the table of delayed unlocks has changed. `u` is NULL if the slot is free. */
 	void (*unlock_changed)(struct fs *fs, uint32_t slot, const struct unlock *u);
 	/* A CREATE is about to reserve its name under this id. Or an UNLINK is about to remove a
 	 * new file, whose reservation has this id if it has one. */
 	void (*reserving)(struct request *rq, uint64_t id);
-	/* Returns whether an earlier daemon has made the change of this thread's WRITE. */
+	/* Returns whether an earlier daemon already applied the WRITE that this thread serves. */
 	bool (*write_is_done)(void);
 	/* The open file or directory with this id is closed. */
 	void (*closed)(struct fs *fs, uint64_t id);

@@ -1,4 +1,6 @@
-/* losses.c: counts and logs dropped saves, and keeps the table of marks. */
+/* losses.c: counts and logs saves whose data was dropped. It also "marks" their files as incomplete
+ * in a fixed table, so that rename(2) and link(2) fail and a script can't install a partial
+ * file. */
 #include "fs/fuse/losses.h"
 
 #include "base/assertion.h"
@@ -77,6 +79,7 @@ static uint32_t slot_of(const struct losses *t, uint64_t ino)
 	return slot;
 }
 
+/* Returns whether `a` is evicted before `b`: marks on names first, and then the oldest. */
 static bool goes_before(const struct loss_mark *a, const struct loss_mark *b)
 {
 	return !a->name == !b->name ? a->made_ns < b->made_ns : a->name != 0;
@@ -166,10 +169,10 @@ struct loss_mark losses_get(struct fs *fs, uint64_t ino)
 	return mark;
 }
 
-/* Returns whether this mount may have made the last rewrite of a file. That can be the first part
- * of the lost save, which the cluster has published late. A local client has the same author. But a
- * tree command has `own_save`, and a put gives the file the current time. A save has the time of
- * its last write(2), which is before `made_ns`, because each writeback renews the mark. */
+/* Returns whether the file's last rewrite may come from this mount. It could then be the first part
+ * of the lost save, committed late, and must not clear the mark. Local clients have the same
+ * author, but their tree commands set `own_save`, and a put sets the current time. A save has the
+ * time of its last write(2), which precedes `made_ns` because each writeback renews the mark. */
 static bool may_be_rewritten_here(struct fs *fs, const struct record *r, int64_t made_ns)
 {
 	struct store_status node;

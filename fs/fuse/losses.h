@@ -1,9 +1,9 @@
-/* losses.h: what a mount remembers of the saves that it has dropped: their counts, and marks.
+/* losses.h: counts the saves that this mount has dropped, and marks their files.
  *
- * A file is marked if it has lost a save that was to be its new content. rename(2) and link(2) of a
- * marked file fail on this mount, so that no script puts an empty or half file into place. Marks go
- * by inode number. fs/sync/writeback_drop.c decides when a save is dropped. A mark is cleared when
- * this mount publishes a complete content, or when anyone else rewrites the file (losses_review).
+ * A script that writes a temporary file and renames it may not notice a failed save. So a file that
+ * has lost its new content is marked by inode number, and rename(2) and link(2) of it fail on this
+ * mount. The mark is cleared when this mount writes back a complete content, or when anyone else
+ * rewrites the file (losses_review). fs/sync/writeback_drop.c decides when a save is dropped.
  *
  * A new file loses its name with its content. A later step of the script, such as `echo end >> t`,
  * would create the name again without a mark. So the mark stays with the name for a while.
@@ -17,15 +17,15 @@
 #include <pthread.h>
 #include <stddef.h>
 
-/* Each user has a share of the marks (user_share.h). A full share loses its oldest mark.
- * The marks of names go before those of files. */
+/* Each user has a share of the marks (user_share.h). When it is full, the oldest mark is evicted,
+ * starting with marks on names. */
 #define LOSSES_MARKS_MAX 4096u
 /* A name keeps a mark for this long. */
 #define LOSSES_NAME_NS (INT64_C(600) * 1000000000)
 
 struct fs;
 
-/* These values say which calls of rename(2) and link(2) a mark makes fail. */
+/* Which rename(2) and link(2) calls a mark blocks. */
 enum loss_bars {
 	BARS_ALL,
 	BARS_WHILE_EMPTY, /* The file has lost an append. All calls fail while it is empty. */
@@ -58,10 +58,10 @@ void losses_mark(struct fs *fs, struct loss_mark mark);
 void losses_restore(struct fs *fs, uint32_t slot, struct loss_mark mark);
 /* Clears the mark of a file, if it has one. */
 void losses_unmark(struct fs *fs, uint64_t ino);
-/* Clears the mark of a file if another machine or a client, such as tallyctl, has rewritten it
- * since. A record does not tell whether all bytes were replaced, so any change of the content other
- * than an append counts. The two checks below call it, and so does the thread that follows events,
- * because compaction removes the author of a revision. */
+/* Clears a file's mark if another machine, or a client such as tallyctl, has since rewritten the
+ * file. Any change of content other than an append counts, because a record does not show whether
+ * all bytes were replaced. The two checks below call this. So does the event thread, because
+ * compaction later removes a revision's author. */
 void losses_review(struct fs *fs, uint64_t ino);
 /* Moves the mark of a new file, if it has one, to the inode number that the store has given it. */
 void losses_renumber(struct fs *fs, uint64_t from, uint64_t to);
@@ -72,9 +72,9 @@ uint64_t losses_name(uint64_t dir, const char *name);
 /* Removes and returns the mark that this user has left on a name. Its `ino` is 0 if there is none,
  * or if it is older than LOSSES_NAME_NS. */
 struct loss_mark losses_take_name(struct fs *fs, uint64_t name, uint32_t uid);
-/* Returns the error of the file's mark, or 0 if the file may get a name that is free. */
+/* Returns the mark's error if the file must not be renamed or linked to an unused name, or 0. */
 int losses_check(struct fs *fs, uint64_t ino);
-/* Works like losses_check, for a name that another file has. */
+/* Like losses_check, for a rename that replaces another file. */
 int losses_check_replacing(struct fs *fs, uint64_t ino);
 /* Copies the inode numbers of all marks to `inos`, and returns their count. */
 uint32_t losses_marked(struct fs *fs, uint64_t inos[LOSSES_MARKS_MAX]);

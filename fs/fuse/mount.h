@@ -47,8 +47,8 @@ struct fs {
 
 	/* These three fields change later. */
 
-	/* The id of the thread that calls into this mount (fs/inotify), or -1. Its requests never
-	 * wait for the cluster. */
+	/* The id of the daemon's own thread that replays remote changes as system calls on this
+	 * mount (fs/inotify), or -1. Its requests never wait for the cluster. */
 	_Atomic pid_t replay_tid;
 	/* True if unmounting must leave a disconnected mount behind, so that programs can't write
 	 * into the directory underneath. */
@@ -56,8 +56,8 @@ struct fs {
 	/* True during shutdown. Writes and closes then fail with ENOTCONN. */
 	atomic_bool ending;
 
-	/* These are the parts. All folders work on the first two. Each other part is private to
-	 * the folder that creates and frees it. */
+	/* All folders share the next two fields. Each of the others is private to the folder that
+	 * creates and frees it. */
 
 	struct inodes inodes;
 	struct calling_threads callers;

@@ -1,4 +1,6 @@
-/* mountpoint.c: checks a mount point before mounting, detaches dead mounts, and remounts. */
+/* mountpoint.c: checks a mount point before mounting, detaches dead mounts, and remounts. A mount
+ * is "dead" if its daemon is gone. A "pin" is an O_PATH descriptor that keeps referring to one
+ * mount. */
 #include "fs/fuse/mountpoint.h"
 
 #include "base/alloc.h"
@@ -73,7 +75,7 @@ struct pin {
 	char path[PATH_MAX];
 };
 
-/* Returns false if the canonical path `real` is missing, or a symlink has come into it. */
+/* Pins the mount at the canonical path `real`. Fails if that is missing, or now has a symlink. */
 static bool pin_take(struct pin *p, const char *real)
 {
 	char reached[PATH_MAX] = "";
@@ -215,9 +217,8 @@ static enum state probe_mount(const char *path)
 	bool silent = ended.fd >= 0 && poll(&ended, 1, SILENCE_MS) == 0;
 	if (ended.fd >= 0)
 		close(ended.fd);
-	/* If the child process that probes the mount hangs in statfs(2), it is killed but not
-	 * waited for. Once a FUSE daemon has read the STATFS request, the child can't exit until
-	 * that daemon replies. */
+	/* Kill a hung child, but don't wait for it: once a daemon has read its STATFS request, it
+	 * can't exit until that daemon replies. */
 	if (silent)
 		kill(child, SIGKILL);
 	else if (child > 0)
@@ -261,7 +262,7 @@ int mountpoint_check(const char *path, char *real, struct error *why)
 	int error = resolve_mountpoint(path, real);
 	if (error)
 		return error_fail(why, error, "mount point %s: %s", path, strerror(-error));
-	/* A container's volume is a mount point too, so other file systems may lie below. */
+	/* A container's volume is a mount point too, so other file systems may be underneath. */
 	if (strcmp(real, "/") == 0 || (find_mounted(real, 0, &below) && below.fuse))
 		return error_fail(why, -EBUSY, "%s is already a mount point", path);
 	return check_waits(why);

@@ -1,4 +1,5 @@
-/* offload.c: a thread that runs users' expensive requests, and serves their queues round-robin. */
+/* offload.c: a thread that runs users' expensive requests, so that they can't occupy the FUSE
+ * workers. Requests are queued by uid, and the queues are served round-robin. */
 #include "fs/fuse/offload.h"
 
 #include "base/alloc.h"
@@ -57,6 +58,7 @@ static struct offload_queue *offload_queue_of(const struct request *rq)
 	return &rq->fs->fuse->offload->queues[rq->uid % OFFLOAD_QUEUES];
 }
 
+/* Runs the request's next step, with -EBUSY if its user's backlog has used too much CPU time. */
 static void offload_serve(struct request *rq)
 {
 	struct offload_queue *q = offload_queue_of(rq);

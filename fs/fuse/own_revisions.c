@@ -1,4 +1,5 @@
-/* own_revisions.c: a ring buffer of the revisions that this mount created. */
+/* own_revisions.c: a ring buffer of the revisions that this mount created. The inotify thread skips
+ * them, because the kernel has already raised events for local changes. */
 #include "fs/fuse/own_revisions.h"
 
 #include "base/alloc.h"
@@ -9,8 +10,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-/* The ring buffer holds at most this many revisions that the inotify thread has not processed
- * yet. */
+/* The maximum number of revisions that the inotify thread has not processed yet. */
 #define OWN_MAX 65536u
 
 struct own_revisions {

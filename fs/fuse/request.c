@@ -1,4 +1,5 @@
-/* request.c: passes requests to the store, handles their interrupts, and sends their replies. */
+/* request.c: passes requests to the store, handles their interrupts, and sends their replies. A
+ * request never blocks a thread: it pushes its next "step", a callback that runs after the wait. */
 #include "fs/fuse/request.h"
 
 #include "base/alloc.h"
@@ -115,6 +116,7 @@ static void request_on_interrupt(fuse_req_t req, void *data)
 	pthread_mutex_unlock(&rq->lock);
 }
 
+/* The store's completion callback. It stops listening for signals, and runs the next step. */
 static void request_op_done(struct store_op *op)
 {
 	struct request *rq = (struct request *)((char *)op - offsetof(struct request, op));
@@ -134,7 +136,7 @@ static void request_read_done(struct store_op *op)
 {
 	const struct request *rq = (struct request *)((char *)op - offsetof(struct request, op));
 
-	/* Any user can interrupt a read, which must not make `on-change` run its command. */
+	/* Failed reads make `on-change` run its command, so skip EINTR: any user can cause it. */
 	if (op->result.error && op->result.error != -EINTR)
 		store_count_failed_read(rq->fs->store);
 	request_op_done(op);
@@ -163,10 +165,11 @@ static bool request_scope(struct store_op *op, struct store_scope *out)
 	return size >= 0;
 }
 
-/* Starts a store operation for the request. It submits the command `c`, or waits for the command of
- * the background request `detached`, or calls `wait`. Another thread may complete the operation
- * before this function returns. So the function holds a reference to `rq`, and detects the
- * completion by a change of rq->stage. */
+/* Hands a request to the store, so that the calling thread need not wait for the cluster. It
+ * submits the command `c`, joins the command of the background request `detached`, or calls `wait`.
+ * The step `next` may run on a store thread, and even reply, before this function returns. So it
+ * holds its own reference to `rq`, and detects completion by a change of rq->stage. Returns false,
+ * without calling `next`, only if there was no command to join. */
 static bool request_start_op(struct request *rq, struct request *detached, const struct command *c,
 			     void (*wait)(struct store *s, struct store_op *op), request_step *next)
 {
@@ -330,9 +333,7 @@ void request_data(struct request *rq, const void *data, size_t size)
 
 void request_end(struct request *rq)
 {
-	/* Requests normally record their metrics before the reply (request_record_reply). This call
-	 * is the fallback for those that did not, and may come after the program has got its
-	 * reply. */
+	/* A fallback for requests that did not call request_record_reply before replying. */
 	metrics_answer(&rq->call, 0);
 	request_unref(rq);
 }

@@ -1,12 +1,13 @@
-/* request.h: a FUSE request that is answered asynchronously, in steps.
+/* request.h: a FUSE request that is answered asynchronously, so that no worker waits for the
+ * cluster.
  *
- * A FUSE worker creates the request. Each step may start a read barrier or a command, and the next
- * step then runs on a store thread. The last step sends the only reply. So no worker waits for the
- * cluster. A signal to the caller ends the current wait and later ones (interrupt.h), unless the
- * request is uninterruptible.
+ * A worker creates the request, which then passes through callbacks called steps. A step may start
+ * a read barrier or a command, and the next step then runs on a store thread. The last step sends
+ * the only reply. A signal to the caller interrupts the current and all later waits (interrupt.h),
+ * unless the request is uninterruptible.
  *
- * A function that waits takes the step `next` as its last argument. It saves that step with
- * request_push, and goes on with it by request_resume. So waits nest as calls do. */
+ * A function that waits takes the step `next` as its last argument, saves it with request_push, and
+ * later runs it with request_resume. The saved steps form a stack, so waits can nest. */
 #ifndef TALLY_FS_FUSE_REQUEST_H
 #define TALLY_FS_FUSE_REQUEST_H
 
@@ -77,7 +78,7 @@ struct request {
 	uint32_t gid;
 	int64_t arrived_ns; /* The monotonic time at which the request arrived. */
 	unsigned dir_use;   /* The kind of call that stale_dir_check checks (stale_dir.h). */
-	/* True if this LOOKUP leaves its ESTALE to the next request of the call (stale_dir.h). */
+	/* True if the call's next request returns ESTALE instead of this LOOKUP (stale_dir.h). */
 	bool defers_refusal;
 	/* The monotonic time at which dentry_inval_await stops waiting. */
 	int64_t awaits_until_ns;
@@ -108,8 +109,8 @@ struct request {
 	/* True if this close(2) may only store the changes in the cluster, without making them
 	 * visible yet (held_save.h). */
 	bool holds;
-	/* True if this close(2) comes from another process than the opener, and the file's writers
-	 * have got no error yet. */
+	/* True if this close(2) comes from a process other than the opener, such as a child that
+	 * inherited the descriptor, and the file's writers have not received an error yet. */
 	bool in_child;
 	/* True if the request's command may wait briefly, to share a log commit with the next
 	 * command (struct store_op). */
@@ -150,8 +151,8 @@ void request_barrier(struct request *rq, request_step *next);
 void request_read(struct request *rq, request_step *next);
 /* Returns how long ago the request arrived from the kernel. */
 int64_t request_age_ns(const struct request *rq);
-/* Returns whether each LOOKUP on this mount passes a read barrier with a quorum. The rest of the
- * same system call then needs no other barrier. */
+/* Returns whether the system call's LOOKUP can be assumed to have passed a read barrier, so that
+ * the call needs no other. That is the case on a linearizable mount with a quorum. */
 bool request_has_looked(const struct request *rq);
 /* Returns whether a call that changes the file rq->inode needs its own read barrier, because the
  * call may have sent no LOOKUP. For example, a user can reach an open file without a LOOKUP,
@@ -170,8 +171,7 @@ bool request_join(struct request *rq, struct request *detached, request_step *ne
 /* If the caller is root, returns its login uid: the user who ran sudo or su. Otherwise it returns
  * 0. Call it before the reply, while the calling process still exists. */
 uint32_t request_login_uid(const struct request *rq);
-/* Returns a command of this type with the caller's uid and gid, and defaults in all other
- * fields. */
+/* Returns a command of this type with the caller's uid and gid, and defaults elsewhere. */
 struct command request_command(const struct request *rq, enum command_type type);
 
 /* Each of these three functions sends a reply, if there is a caller, and ends the request. `error`
@@ -188,7 +188,7 @@ void request_end(struct request *rq);
 
 /* Returns the number of requests that have not ended. */
 uint64_t requests_in_flight(const struct fs *fs);
-/* Returns how many of them wait without a time limit: for a lock, or for lines of @watch. */
+/* Returns how many of them are parked: waiting without a timeout for a lock or @watch events. */
 uint64_t requests_parked(const struct fs *fs);
 /* These two functions count a request that begins or ends such a wait. */
 void requests_park(struct fs *fs);

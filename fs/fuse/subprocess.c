@@ -1,5 +1,5 @@
-/* subprocess.c: starts a process that shares the memory and suspends its parent, as
- * posix_spawn(3) does. */
+/* subprocess.c: runs a call that may hang in the kernel in a child process, which shares the
+ * daemon's memory and suspends the calling thread, as posix_spawn(3) does. */
 #include "fs/fuse/subprocess.h"
 
 #include <errno.h>
@@ -32,6 +32,7 @@ static void close_between(int after, int before)
 		close_range((unsigned)(after + 1), (unsigned)(before - 1), 0);
 }
 
+/* Runs in the child. It keeps two descriptors, and makes the call unless the daemon died. */
 static int subprocess_main(void *arg)
 {
 	struct subprocess *p = arg;

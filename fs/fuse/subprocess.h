@@ -1,9 +1,9 @@
-/* subprocess.h: runs a function in a process of its own, which shares the daemon's memory.
+/* subprocess.h: runs a function in a separate process that shares the daemon's memory.
  *
  * Not even SIGKILL ends a thread that waits in the kernel for a FUSE reply, or for a lock whose
- * owner does. With keep_mount=, only the next daemon can send that reply. It could not start,
- * because the waiting thread would keep DATA locked and the ports open. A subprocess holds neither,
- * and the thread that waits for it can be killed. See vfork(2). */
+ * owner does. With keep_mount=, only the next daemon can send that reply, but it could not start
+ * while the stuck thread kept the data directory locked and the ports open. A subprocess holds
+ * neither, and the thread that waits for it can be killed. See vfork(2). */
 #ifndef TALLY_FS_FUSE_SUBPROCESS_H
 #define TALLY_FS_FUSE_SUBPROCESS_H
 

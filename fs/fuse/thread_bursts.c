@@ -1,4 +1,5 @@
-/* thread_bursts.c: a set-associative table of bursts, by thread id. */
+/* thread_bursts.c: a set-associative cache of each calling thread's "burst", which is its current
+ * run of closely spaced reads (base/burst.h). Only consistency=leased uses it. */
 #include "fs/fuse/thread_bursts.h"
 
 #include "base/burst.h"
@@ -13,7 +14,7 @@ static struct thread_burst {
 	struct burst burst;
 } table[SETS][WAYS];
 
-/* A new thread replaces the least recent one of its set, and inherits nothing from it. */
+/* Returns the thread's burst. A new thread starts empty, in the set's least recent slot. */
 static struct burst *burst_of(pid_t thread)
 {
 	struct thread_burst *set = table[(uint32_t)thread % SETS], *oldest = set;

@@ -1,4 +1,5 @@
-/* thread_bursts.h: the burst (base/burst.h) of each thread that calls a leased mount.
+/* thread_bursts.h: tracks each calling thread's run of closely spaced reads (base/burst.h), for
+ * consistency=leased.
  *
  * FUSE reports thread 0 for all callers outside the daemon's PID namespace, so they share one
  * burst. The daemon's background requests have none. Any thread may call these functions. */

@@ -1,5 +1,5 @@
-/* workers.c: the pool of FUSE worker threads, and the supervisor thread that wakes another worker
- * if all stay busy. */
+/* workers.c: the pool of FUSE worker threads. One worker, the "listener", waits on /dev/fuse, and
+ * idle ones sleep until they are "called". A supervisor thread calls another if all stay busy. */
 #include "fs/fuse/workers.h"
 
 #include "base/alloc.h"
@@ -25,8 +25,7 @@
 /* The supervisor thread checks the workers at this interval. It wakes a sleeping worker if all
  * others were busy since the last check. More frequent checks slow down a lone caller. */
 #define CHECK_NS 5000000
-/* After a reply, the worker that waits on /dev/fuse (the listener) busy-polls for this long before
- * it sleeps. */
+/* After a reply, the listener busy-polls for this long before it sleeps. */
 #define SPIN_NS 50000
 /* A worker that waits for another worker yields this many times before it sleeps. */
 #define YIELDS_MAX 256
@@ -40,8 +39,7 @@ struct progress {
 
 struct workers {
 	const struct workers_config *config;
-	/* One progress counter for each worker thread, which shows whether it may be serving a
-	 * RELEASE. */
+	/* One counter per worker thread. */
 	struct progress *progress;
 	atomic_uint started;
 	struct fuse_session *session;
@@ -53,8 +51,7 @@ struct workers {
 	atomic_uint on_duty;
 	atomic_bool listening;
 	atomic_bool check_due;
-	/* True if a worker that waited on /dev/fuse has received a request since the supervisor
-	 * thread's last check. */
+	/* True if a listener has received a request since the supervisor's last check. */
 	atomic_bool listened;
 	atomic_bool stopped;
 	atomic_int error;
@@ -81,8 +78,7 @@ static void workers_stop(struct workers *w, int error)
 		sem_post(&w->calls);
 }
 
-/* Wakes a sleeping worker, unless a worker is waiting on /dev/fuse, or `limit` workers are already
- * awake. */
+/* Wakes a sleeping worker, unless there is a listener or `limit` workers are already awake. */
 static void workers_call(struct workers *w, uint32_t limit)
 {
 	unsigned on_duty = w->on_duty;
@@ -180,6 +176,7 @@ static int worker_spin(struct workers *w, struct fuse_buf *request)
 	return size;
 }
 
+/* Waits for a request. After a reply it busy-polls first, as the caller's next one may follow. */
 static int worker_listen(struct workers *w, struct fuse_buf *request)
 {
 	struct pollfd fds[] = {{.fd = fuse_session_fd(w->session), .events = POLLIN},
@@ -254,6 +251,7 @@ static void workers_supervise(struct workers *w, int end_fd)
 			workers_check(w);
 }
 
+/* Starts the workers, supervises them on this thread until the mount ends, and joins them. */
 static int workers_run(struct workers *w, const struct workers_config *config)
 {
 	pthread_t *threads = xcalloc(w->count, sizeof(*threads));

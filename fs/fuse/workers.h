@@ -18,8 +18,8 @@ struct workers_config {
 	struct fuse_session *session; /* Its descriptor must be non-blocking. */
 	uint32_t count;               /* The number of threads. */
 	int end_fd;                   /* The workers end when it is readable. It is not read. */
-	/* While this is not 0, no operation but RELEASE begins before all earlier RELEASEs are
-	 * done. */
+	/* While this counter is nonzero, other operations wait for all earlier RELEASEs to finish,
+	 * so that a call made after close(2) sees the file as closed. */
 	const atomic_uint *ordered;
 	/* The calling thread runs this function once, when at least one worker has started. */
 	void (*started)(void *ctx);
@@ -33,8 +33,8 @@ struct workers_config {
  * supervises the workers. On return, no worker is left in an operation. Returns 0, or a negative
  * errno if no worker can start or the connection fails. */
 int workers_serve(const struct workers_config *config);
-/* Hints that this thread's request is answered later, so the caller's next request can't follow at
- * once. Any thread may call it, but it affects only workers. */
+/* Hints that the current request will be answered later, so that busy-polling for the caller's next
+ * one is pointless. Any thread may call it, but it affects only workers. */
 void workers_reply_later(void);
 /* Returns true if each RELEASE that a worker has read from the kernel is done. It never waits. It
  * returns false when in doubt, and so always if the calling thread is not a worker. */

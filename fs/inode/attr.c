@@ -1,4 +1,5 @@
-/* attr.c: converts and merges file attributes. */
+/* attr.c: converts file attributes between the kernel's and the store's formats, and merges pending
+ * changes of them (struct attr_change). A chown clears set-ID bits, as on any file system. */
 #include "fs/inode/attr.h"
 
 #include "base/assertion.h"

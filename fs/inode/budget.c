@@ -1,4 +1,5 @@
-/* budget.c: accounts for the memory that each user holds. */
+/* budget.c: a memory limit that users share, with an account per user so that none can take it all.
+ * A budget_part is the number of bytes charged to one user, in total or for one object. */
 #include "fs/inode/budget.h"
 
 #include "base/alloc.h"
@@ -28,6 +29,7 @@ static struct budget_part *budget_find(const struct budget *b, uint32_t uid)
 	return NULL;
 }
 
+/* Checks the user's share. Root always gets a fraction, even if others have filled the budget. */
 static bool budget_has_room(const struct budget *b, uint32_t uid, uint64_t more)
 {
 	const struct budget_part *user = budget_find(b, uid);

@@ -1,6 +1,6 @@
-/* dentry.c: follows the kernel's dentry of an inode. For a directory that moves, it records a
- * rename that is under way, and the expiry of the name that the directory has left. inode.h
- * declares the functions. */
+/* dentry.c: tracks the name under which the kernel caches an inode (its dentry). When a directory
+ * moves, it "leaves" its old name, which the daemon must then expire in the kernel's cache. inode.h
+ * declares and documents the functions. */
 #include "fs/inode/inode.h"
 
 #include "base/alloc.h"
@@ -15,8 +15,8 @@
 
 struct entry_id entry_id_of(uint64_t dir, struct span name)
 {
-	/* The key is fixed, because a digest outlives the daemon. With a CRC, a user could make up
-	 * a name that stands for the name of another user's file. */
+	/* The key is fixed, because a digest outlives the daemon. A CRC would let a user construct
+	 * a name with the same digest as another user's file. */
 	static const uint8_t key[crypto_shorthash_KEYBYTES];
 	struct entry_id id = {.dir = dir};
 

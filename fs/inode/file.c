@@ -1,4 +1,7 @@
-/* file.c: overlays a stored file version with local changes, and turns them into a command. */
+/* file.c: overlays a stored file version with local changes, and turns them into a command. Changes
+ * collect in the buffer `written`. A writeback "freezes" them into `sent`, and "thaws" them back if
+ * it fails or only stores a hidden copy (a held save). Version 0 means a new file that is not in
+ * the store yet, and "privileges" are the set-user-ID and set-group-ID bits. */
 #include "fs/inode/file.h"
 
 #include "base/alloc.h"
@@ -36,8 +39,7 @@ void file_init(struct file *f, const struct record *r, uint64_t rev)
 		writer_raw(&f->inherited, r->xattrs.data, r->xattrs.size);
 }
 
-/* Updates how much the file counts against the memory budget for dirty data. Call it after each
- * change to a write buffer. */
+/* Updates the file's charge against the dirty data budget. Call it after each buffer change. */
 static void charge_dirty_bytes(struct file *f)
 {
 	if (f->dirty_budget)
@@ -102,6 +104,7 @@ int file_record(struct file *f, struct mvcc *m, struct record *out)
 	return created ? 0 : get_stored(m, stored, out);
 }
 
+/* An open file needs only its access ACL, so other large xattrs are dropped to save memory. */
 void file_keep_record(struct file *f, const struct record *r)
 {
 	const struct span name = {ACL_ACCESS, strlen(ACL_ACCESS)}, acl = acl_access(r->xattrs);
@@ -169,6 +172,7 @@ static bool is_changed(const struct file *f)
 	       !write_buffer_empty(&f->written);
 }
 
+/* Shows the stored attributes as they will be once the local changes are committed. */
 void file_stat(const struct file *f, struct stat *st)
 {
 	*st = f->st;
@@ -234,7 +238,7 @@ static uint64_t live_cost(const struct file *f, uint64_t size)
 	return records_cost(f, size) + (size > MVCC_INLINE_MAX ? cost_of_blocks(size) : 0);
 }
 
-/* Describes the writeback that would follow a write of `bytes` that leaves the file this size. */
+/* Estimates the space that a writeback needs after writing `bytes` more, at this file size. */
 static struct store_save describe_save(const struct file *f, uint32_t uid, uint64_t size,
 				       uint64_t bytes)
 {
@@ -250,6 +254,7 @@ static struct store_save describe_save(const struct file *f, uint32_t uid, uint6
 		.growth = (int64_t)(live_cost(f, size) - before)};
 }
 
+/* Checks the limits now, so that write(2) reports a lack of space rather than a later close(2). */
 int file_admit(struct file *f, struct store *s, uint32_t uid, uint64_t size, uint64_t bytes)
 {
 	int error = store_writable(s);
@@ -289,7 +294,7 @@ ssize_t file_read_at(const struct file *f, struct mvcc *m, uint64_t offset, void
 		return 0;
 	if (size > end - offset)
 		size = (size_t)(end - offset);
-	/* The version of an open file can be lost between two daemons (fs/keep). */
+	/* An open file's version can be lost in a daemon restart (fs/keep). */
 	if (!f->version && offset < below)
 		return -ESTALE;
 	if (f->loaded && offset < below) {
@@ -431,9 +436,8 @@ void file_override_attr(struct file *f, const struct attr_change *a)
 	/* A user's uncommitted chmod is dropped when the file is given to a different user. */
 	if (a->mask & SET_UID && setter && a->uid != setter)
 		pending &= ~(uint32_t)SET_MODE;
-	/* Writing back the file's pending content would overwrite an mtime that was set in the
-	 * meantime, as by utimes(2). So that mtime also stays pending, and is sent again with the
-	 * content. */
+	/* Writing back the pending content would overwrite an mtime set meanwhile, as by utimes(2).
+	 * So that mtime also stays pending, and is sent again with the content. */
 	if (!write_buffer_empty(&f->written))
 		pending |= SET_MTIME;
 	f->attr.mask &= pending;
@@ -506,8 +510,8 @@ void file_command(const struct file *f, struct command *c)
 	ASSERT(c->write.ranges_count <= COMMAND_RANGES_MAX);
 	c->write.truncate_to = sent->truncate_to;
 	c->write.extend_to = sent->extend_to;
-	/* A truncation without data yields to what was saved after `base`. No file is older than
-	 * revision 1. */
+	/* The cluster discards a truncation without data if the file was saved after the revision
+	 * `base`. Revision 1 precedes every save, and so forces that. */
 	bool yields = f->cut_overtaken && sent->truncate_to != COMMAND_NO_TRUNCATE && !sent->bytes;
 	c->write.base = yields ? 1 : f->version;
 	c->write.base_size = (uint64_t)f->st.st_size;
@@ -532,8 +536,7 @@ void file_command(const struct file *f, struct command *c)
 		c->author.uid = f->sent_writer ? f->sent_writer : setter;
 		c->uid = write_buffer_empty(sent) ? c->author.uid : f->sent_writer;
 	}
-	/* The file keeps the times that stat(2) has shown: those of the last write, not of the
-	 * commit. */
+	/* Keep the times that stat(2) has shown: those of the last write, not of the commit. */
 	struct attr_change attr = f->sent_attr;
 	struct attr_change own = {.atime_ns = attr_time_ns(f->st.st_atim),
 				  .mtime_ns = f->sent_written_ns};
@@ -545,6 +548,7 @@ void file_command(const struct file *f, struct command *c)
 	attr_change_command(&attr, c);
 }
 
+/* Merges `sent` back under the later changes in `written`, which take precedence. */
 void file_thaw_held(struct file *f)
 {
 	struct attr_change attr = f->sent_attr;
@@ -610,9 +614,8 @@ void file_show_attr(struct file *f, const struct record *r)
 	struct stat now;
 
 	attr_from_record(r, 0, &now);
-	/* The inode takes the attributes of a newer version but keeps its old content. It must not
-	 * show that version's set-ID bits, or the old content could run with privileges meant for
-	 * the new. */
+	/* The inode keeps its old content, which must not run with the set-ID bits that were meant
+	 * for the newer version. */
 	now.st_mode = mode_without_privileges(now.st_mode);
 	now.st_size = f->st.st_size;
 	now.st_blocks = f->st.st_blocks;

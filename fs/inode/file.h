@@ -31,7 +31,7 @@ struct file_edit {
 };
 
 struct file;
-/* Learns of each edit of a mount's files, under the file's lock. `edited` may be NULL. */
+/* A callback for every edit of a mount's files, run under the file's lock. `edited` may be NULL. */
 struct file_observer {
 	void (*edited)(void *ctx, struct file *f, const struct file_edit *edit);
 	void *ctx;
@@ -62,8 +62,8 @@ struct file {
 	const struct file_observer *observer; /* This may be NULL. */
 	struct attr_change sent_attr;
 	struct attr_change attr;
-	/* The user whose quota is charged for keeping this version from compaction while the file
-	 * is open (record_pin_for). */
+	/* The user whose quota pays for keeping this open version from compaction
+	 * (record_pin_for). */
 	uint32_t holder;
 	uint32_t sent_writer;
 	/* A user other than root who has changed the content, or 0. Such a write clears
@@ -81,7 +81,7 @@ struct file {
 	/* True if another machine has saved the file since the pending truncation, and the file has
 	 * switched to that version. */
 	bool cut_overtaken;
-	/* True if the last write has ended with a page, where the kernel may split a write(2). */
+	/* True if the last write ended on a page boundary, so it may be only part of a write(2). */
 	bool mid_write;
 	/* True if this mount is removing a name of the file, or has removed its last one. */
 	bool removed_here;
@@ -140,9 +140,9 @@ bool file_cuts(const struct file *f);
 bool file_overwrites(const struct file *f);
 
 /* Checks whether `uid` may write `bytes` bytes that give the file this `size`. On success the
- * file's dirty data is charged to `uid`. Returns -EFBIG if the size exceeds max_file=. Returns
- * -ENOSPC if the change exceeds the user's share of memory (budget.h). It also returns the errors
- * of store_writable and store_admit_save, so that a write fails if its close is bound to. */
+ * file's dirty data is charged to `uid`. Returns -EFBIG if the size exceeds max_file=, or -ENOSPC
+ * if the change exceeds the user's share of memory (budget.h). It also returns the errors of
+ * store_writable and store_admit_save, so that write(2) fails early if close(2) certainly would. */
 int file_admit(struct file *f, struct store *s, uint32_t uid, uint64_t size, uint64_t bytes);
 
 /* Reads up to `size` bytes at `offset` from a loaded file, including local changes. Returns the
@@ -154,8 +154,8 @@ ssize_t file_read_at(const struct file *f, struct mvcc *m, uint64_t offset, void
 int file_write_at(struct file *f, const void *data, size_t size, uint64_t *at, bool append,
 		  uint32_t uid);
 int file_truncate(struct file *f, uint64_t size, uint32_t uid);
-/* Makes the pending changes replace the whole file, by adding the stored bytes to them. What the
- * file reads as stays the same. Returns -EIO and changes nothing if those bytes can't be read. */
+/* Copies the stored bytes into the write buffer, so that the next writeback replaces the whole
+ * file. Reads are unaffected. Returns -EIO and changes nothing if those bytes cannot be read. */
 int file_buffer_all(struct file *f, struct mvcc *m);
 /* Clears set-group-ID. Call it before a user outside the file's group changes the content. */
 void file_drop_setgid(struct file *f);

@@ -1,4 +1,5 @@
-/* held_state.c: the moves of a file's held save, and the questions that others ask of it. */
+/* held_state.c: the state machine of a held save, and its accessors. A held save is a copy of a
+ * file's changes that the cluster stores at close(2), but hides until the last close. */
 #include "fs/inode/held_state.h"
 
 #include "base/assertion.h"

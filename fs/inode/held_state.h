@@ -13,13 +13,14 @@ struct handle;
 struct inode;
 struct request;
 
-/* held_state.c has the table of the allowed moves, and fs/sync/README.md draws it. */
+/* held_state.c lists the allowed transitions, and fs/sync/README.md draws them. A "mark" is a hold
+ * without content, sent after a bare truncation, which only flags the file as being saved. */
 enum held_state {
 	HELD_NONE, /* The file has no held save. */
 	/* In the next three states, the handle whose close(2) has begun the save is still open. */
 	HELD_STORING,    /* The command in flight stores a part of the save, or a mark. */
 	HELD_OPEN,       /* The save waits for another part, or for RELEASE. */
-	HELD_COMMITTING, /* The command in flight publishes the save as it is stored. */
+	HELD_COMMITTING, /* The command in flight commits the save as it is stored. */
 	/* The three states above become these at the RELEASE of the save's handle. */
 	HELD_STORING_CLOSED,
 	HELD_CLOSED,
@@ -37,9 +38,9 @@ struct held_save {
 	/* --- What the cluster has stored. --- */
 	uint32_t parts;    /* Each close can add a part. A mark is no part. */
 	uint64_t revision; /* The store's revision when it last accepted the save. */
-	/* The time of the last write in the stored parts. It identifies the version that the
-	 * cluster makes of them if this daemon is silent. If a program has chosen another mtime,
-	 * the ctime does. */
+	/* The times of the last change in the stored parts. If the cluster commits them because
+	 * this daemon is unresponsive, the mtime identifies the resulting version, or the ctime
+	 * does if a program has set the mtime. */
 	int64_t mtime_ns, ctime_ns;
 	uint64_t forced; /* The revision of the last such version that was noticed, or 0. */
 
@@ -56,8 +57,8 @@ bool held_save_may_move(enum held_state from, enum held_state to);
 const char *held_state_name(enum held_state state);
 
 bool held_save_exists(const struct inode *n);
-/* These return whether the command in flight stores the save, and whether it publishes the save as
- * it is stored. Neither is true of a writeback that carries newer changes. */
+/* These return whether the command in flight stores the save, and whether it commits the stored
+ * save unchanged. Neither is true of a writeback that carries newer changes. */
 bool held_save_is_storing(const struct inode *n);
 bool held_save_is_committing(const struct inode *n);
 /* Returns whether the file has a held save whose handle has had its RELEASE. */
@@ -66,7 +67,7 @@ bool held_save_is_closed(const struct inode *n);
 const struct handle *held_save_handle(const struct inode *n);
 /* Returns whether the file has a held save that stands for exactly its pending changes. */
 bool held_save_is_current(const struct inode *n);
-/* Returns whether the cluster has stored content, which it can publish without this mount. */
+/* Returns whether the cluster has stored content, which it can commit without this mount. */
 bool held_save_has_parts(const struct inode *n);
 /* Returns the store's revision when it last accepted the save. */
 uint64_t held_save_revision(const struct inode *n);

@@ -1,4 +1,6 @@
-/* inode.c: the hash table of inodes, their reference counts, and the tree of directory names. */
+/* inode.c: the hash table of inodes, their reference counts, and the tree of directory names. A
+ * file has one inode per version in use. A "created" file is new and not in the store yet, a "past"
+ * inode shows an old revision, and an "unhashed" inode is one that lookups no longer return. */
 #include "fs/inode/inode.h"
 
 #include "base/alloc.h"
@@ -10,8 +12,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-/* The bytes that an inode needs besides its struct: node id slot, hash bucket and malloc
- * overhead. */
+/* An inode's memory besides its struct: node id slot, hash bucket and malloc overhead. */
 #define INODE_OVERHEAD 96u
 #define CHAIN_USUAL 16u
 #define CHAIN_COST 256u
@@ -121,8 +122,7 @@ static void inode_free(struct inode *n)
 	free(n);
 }
 
-/* Frees the inode if it has no lookups and no references, and then does the same for its
- * ancestors. */
+/* Frees the inode if it has no lookups or references, and then likewise its ancestors. */
 static void inode_free_unused(struct inodes *t, struct inode *n)
 {
 	while (n && !n->lookups && !n->refs) {
@@ -197,8 +197,7 @@ static bool is_created_in(const struct inode *n, const struct inode *dir)
 	return n->parent && n->parent->ino == dir->ino;
 }
 
-/* Finds a file that is not in the store yet. A linear search suffices, because few files are
- * dirty. */
+/* Finds a file that is not in the store yet. Few files are dirty, so a linear search suffices. */
 static struct inode *created_find(const struct inodes *t, const struct inode *parent,
 				  const char *name)
 {
@@ -239,6 +238,7 @@ static void dir_hide(struct inodes *t, struct inode *n)
 	inode_observe(t, n);
 }
 
+/* Removes the inode's name. A directory keeps its parent, but can no longer be found. */
 static void inode_unlink(struct inodes *t, struct inode *n)
 {
 	if (n->kind == INODE_DIR) {
@@ -253,6 +253,7 @@ static void inode_unlink(struct inodes *t, struct inode *n)
 	inode_free_unused(t, parent);
 }
 
+/* Gives the inode a new parent and name, and frees the old parent if that is now unused. */
 static void inode_move(struct inodes *t, struct inode *n, struct inode *parent, const char *name)
 {
 	struct inode *before = n->parent;
@@ -403,7 +404,8 @@ static bool is_at_or_below(const struct inode *n, const struct inode *dir)
 	return n != NULL;
 }
 
-/* Returns whether the kernel can give the dentry of the directory `n` this parent. */
+/* Returns whether the kernel can move the dentry of the directory `n` into `parent`. It can't if
+ * that makes a cycle, or if `thread` is repeating a LOOKUP whose move has just failed. */
 static bool dir_can_move(const struct inode *n, const struct inode *parent, pid_t thread)
 {
 	if (n->parent != parent)
@@ -466,6 +468,7 @@ struct inode *inode_dir(struct inodes *t, struct inode *parent, const char *name
 	return n;
 }
 
+/* Finds the inode of a file version, as inode_file describes, and counts a lookup of it. */
 static struct inode *version_find(const struct inodes *t, uint64_t ino, uint64_t version, bool mine)
 {
 	struct inode *best = NULL;
@@ -685,8 +688,8 @@ void inode_set_ino(struct inodes *t, struct inode *n, uint64_t ino)
 	pthread_mutex_unlock(&t->lock);
 }
 
-/* Returns whether a kernel that goes on using the mode `old` grants nothing that `mode` refuses.
- * The kernel ignores an ACL while the group has no bits, so others must have none then. */
+/* Returns whether the kernel can safely keep using the mode `old`, which must grant nothing that
+ * `mode` refuses. It ignores an ACL while the group has no bits, so others must then have none. */
 static bool mode_only_widens(mode_t old, mode_t mode)
 {
 	return !(old & ~mode) && !((old ^ mode) & (S_ISUID | S_ISGID)) &&

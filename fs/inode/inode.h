@@ -24,7 +24,7 @@
 
 #define INODE_KEY_SIZE (MVCC_KEY_MAX + 1)
 #define INODE_NO_THREAD (-1)
-/* This stands for the thread that moves dentries. It tries again if the kernel refuses a move. */
+/* Identifies the thread that moves dentries, which retries if the kernel refuses a move. */
 #define INODE_DIR_MOVER (-2)
 /* Users other than root share this much memory for inodes. */
 #define INODES_BYTES_MAX (UINT64_C(320) << 20)
@@ -87,8 +87,9 @@ struct inode_dir {
 	/* True if lookups get another inode for this directory (inode_dir). It is set under the
 	 * table's lock. */
 	atomic_bool unhashed;
-	/* The thread whose LOOKUP has given the directory another parent, plus 1. It is 0 once the
-	 * kernel is known to have moved the dentry, and -1 if it will try at the next LOOKUP. */
+	/* One plus the id of the thread whose LOOKUP gave the directory a new parent. It is 0 once
+	 * the kernel is known to have moved the dentry, and -1 if it will try at the next
+	 * LOOKUP. */
 	_Atomic pid_t moved_by;
 	/* True if this mount has removed or replaced the directory. It is set under the table's
 	 * lock. */
@@ -111,8 +112,8 @@ struct inode_dir {
 	/* The monotonic time when a LOOKUP last let the kernel cache a dentry that it may have had
 	 * already, or 0. */
 	_Atomic int64_t renewed_ns;
-	/* The state of the tree in which stale_dir.c last found no stale name at or above this
-	 * directory. It saves repeated checks. */
+	/* Caches the state of the tree at which stale_dir.c last found no stale name at or above
+	 * this directory, to avoid repeating the check. */
 	_Atomic uint64_t placed;
 	/* The inode number of one file in this directory that is never pruned, or 0. The kernel
 	 * would forget the directory with its last child. Only the thread that calls
@@ -189,8 +190,7 @@ struct inode_creation {
 	bool shared;
 };
 
-/* Tells whether a file's inode still stands for the newest version. file.lock guards the field that
- * is not atomic. */
+/* Tracks whether a file's inode is still the newest version. file.lock guards superseded_ns. */
 struct inode_version {
 	/* True if lookups must not return this inode any more (inode_unhash). */
 	atomic_bool unhashed;
@@ -204,8 +204,8 @@ struct inode_version {
 	/* True if the inode has switched to a shorter version while it was not open. The kernel may
 	 * still have the old size (fs/cache/README.md). Such an inode is also unhashed. */
 	atomic_bool shrunk;
-	/* The monotonic time of the last SETATTR, or 0. The kernel takes the size in that reply
-	 * however late it is. So a switch to a longer version soon afterwards sets `shrunk` too. */
+	/* The monotonic time of the last SETATTR, or 0. The kernel accepts the size in that reply
+	 * however late it arrives, so growing soon afterwards also sets `shrunk`. */
 	_Atomic int64_t setattr_ns;
 	/* The monotonic time at which `superseded` was set. */
 	int64_t superseded_ns;
@@ -236,8 +236,8 @@ struct inode_dentry {
 	_Atomic int64_t looked_up_ns;
 	/* The thread that has last looked the inode up, or 0 if an open has followed since. */
 	_Atomic pid_t looked_up_by;
-	/* The monotonic times of the first and the last LOOKUP by a program, or 0. An open resets
-	 * the second. The replay for inotify spares a dentry that a call may still be using. */
+	/* The monotonic times of the first and last LOOKUP by a program, or 0. An open resets the
+	 * last. fs/inotify uses them to leave alone a dentry that a call may still be using. */
 	_Atomic int64_t first_walked_ns;
 	_Atomic int64_t walked_ns;
 	/* The monotonic time when the kernel last got a cacheable dentry for this inode. It is 0
@@ -392,11 +392,10 @@ void inode_forget(struct inodes *t, struct inode *n, uint64_t lookups);
 /* The functions from here to inode_create return an inode with its lookup count incremented.
  *
  * inode_dir finds or creates the inode of the directory `ino`, and gives it `name` in `parent`. The
- * kernel moves its dentry there when it gets the reply. It can't if the dentry would be below
- * itself, or if the caller is in a rename(2) between directories. In the second case `thread`
- * repeats its LOOKUP without having used the directory. In both cases the result is a new inode,
- * and processes that hold the old inode can go on using it. `thread` may be INODE_NO_THREAD or
- * INODE_DIR_MOVER. */
+ * kernel moves its dentry there when it gets the reply, unless that would create a cycle or the
+ * caller is in a rename(2) between directories. The latter shows as `thread` repeating its LOOKUP
+ * without having used the directory. In both cases the result is a new inode, and processes that
+ * hold the old one can keep using it. `thread` may be INODE_NO_THREAD or INODE_DIR_MOVER. */
 struct inode *inode_dir(struct inodes *t, struct inode *parent, const char *name, uint64_t ino,
 			pid_t thread);
 /* Creates another inode for the directory `ino`, which no later lookup gets. */
@@ -448,16 +447,14 @@ struct inode *inode_parent(struct inodes *t, struct inode *n);
 struct cached_permissions inode_permissions(struct inodes *t, const struct inode *n);
 void inode_set_permissions(struct inodes *t, struct inode *n,
 			   const struct cached_permissions *cached);
-/* Sets n->version.had_set_id if the kernel, which may have `mode`, would change IDs by it. */
+/* Sets n->version.had_set_id if executing a file with `mode` would change the user or group ID. */
 void inode_note_set_id(struct inode *n, uint32_t mode);
 /* Sets the inode number that the store gave a new file. It is usually the preallocated number. */
 void inode_set_ino(struct inodes *t, struct inode *n, uint64_t ino);
-/* Call this before the file switches to the record `newer` from another machine. If the file has
- * writers, and gets a narrower mode or another owner, group or set-ID bit, later lookups get a new
- * inode.
- *
- * The kernel discards attribute replies that race with a write. During constant writes it would
- * otherwise go on using the old permissions. The caller holds n->file.lock. */
+/* Makes later lookups return a new inode if this one has writers, and another machine's record
+ * `newer` narrows its mode or changes its owner, group or set-ID bits. The kernel discards
+ * attribute replies that race with a write, so under constant writes it would otherwise keep using
+ * the old permissions. Call this with n->file.lock held, before switching to `newer`. */
 void inode_unhash(struct inode *n, const struct record *newer);
 /* Removes the inode's name from the tree. A directory is marked as gone permanently. */
 void inode_remove(struct inodes *t, struct inode *n);
@@ -478,8 +475,8 @@ void inode_place(struct inodes *t, const struct inode *n, struct inode_place *ou
 /* Records that this mount begins to rename the directory `n` to `name` in `parent`. */
 void inode_begin_rename(struct inodes *t, struct inode *n, const struct inode *parent,
 			const char *name);
-/* Ends that rename. The kernel may have taken a cached name along that was about to expire. So that
- * name counts as cached again. */
+/* Finishes that rename. The kernel may have moved a cached dentry that was about to be expired, so
+ * the name counts as cached again. */
 void inode_end_rename(struct inodes *t, struct inode *n);
 /* Returns whether this mount is renaming the directory, and writes its destination. */
 bool inode_destination(struct inodes *t, const struct inode *n, struct inode_place *out);
@@ -520,7 +517,7 @@ size_t inodes_changed(struct inodes *t, struct inode ***out);
  * table's lock, and may read only atomic fields. */
 size_t inodes_changed_if(struct inodes *t, bool (*wanted)(const struct inode *n),
 			 struct inode ***out);
-/* Returns whether any dirty file has an inode that a lookup may fail to return. */
+/* Returns whether any dirty file's inode may be hidden from lookups. */
 bool inodes_hide_changes(struct inodes *t);
 /* Collects references to the inodes of all directories and files of the current tree, without old
  * revisions and control files. The result is as for inodes_of. */

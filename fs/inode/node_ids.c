@@ -1,4 +1,5 @@
-/* node_ids.c: allocates FUSE node ids from a table of slots. */
+/* node_ids.c: allocates FUSE node ids from a table of slots with a free list. An id has the slot's
+ * index in its low 32 bits and the slot's use count in its high bits, so no id repeats. */
 #include "fs/inode/node_ids.h"
 
 #include "base/alloc.h"
@@ -78,8 +79,7 @@ void node_ids_remove(struct node_ids *t, uint64_t id)
 	struct node_slot *slot = node_ids_slot(t, id);
 
 	slot->object = NULL;
-	/* A node id consists of a slot and the count of that slot's uses. A slot whose count would
-	 * wrap is never used again, so that no node id repeats. */
+	/* Retire a slot whose use count would wrap, so that no node id repeats. */
 	if (slot->uses == UINT32_MAX)
 		return;
 	slot->next_free = t->first_free;

@@ -1,10 +1,11 @@
-/* node_ids.h: the numbers by which the kernel knows inodes, and also open files.
+/* node_ids.h: allocates the ids by which the kernel refers to inodes and open files.
  *
- * A file handle (name_to_handle_at(2), NFS) is a node id and a generation, and outlives its inode.
- * So a mount never gives an id twice. The low half of an id is a slot of a table, and the high half
- * counts the uses of that slot. The generation is random, and tells this daemon from earlier ones.
+ * A file handle (name_to_handle_at(2), NFS) consists of a node id and a generation, and can outlive
+ * its inode, so a mount never reuses an id. The low half of an id is a table index, and the high
+ * half counts the uses of that slot. The random generation distinguishes this daemon from earlier
+ * ones.
  *
- * The caller does the locking. The process ends if memory runs out. */
+ * The caller does the locking. The process aborts if memory runs out. */
 #ifndef TALLY_FS_INODE_NODE_IDS_H
 #define TALLY_FS_INODE_NODE_IDS_H
 

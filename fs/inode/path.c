@@ -7,6 +7,7 @@
 #include <string.h>
 #include <time.h>
 
+/* Parses a string that has only decimal digits. A value that overflows becomes UINT64_MAX. */
 static bool parse_number(const char *s, uint64_t *number)
 {
 	if (!*s)
@@ -22,8 +23,7 @@ static bool parse_number(const char *s, uint64_t *number)
 	return true;
 }
 
-/* Returns whether `s` has the syntax of an RFC 3339 time in UTC, with up to nine fractional
- * digits. */
+/* Returns whether `s` is an RFC 3339 time in UTC, with up to nine fractional digits. */
 static bool is_time(const char *s)
 {
 	static const char shape[] = "dddd-dd-ddTdd:dd:dd";
@@ -83,6 +83,7 @@ static void read_time(const char *s, struct path_name *p)
 		p->time_ns = seconds < 0 ? INT64_MIN : INT64_MAX;
 }
 
+/* Identifies a control file by the text `after` the @. Only @watch exists outside the root. */
 static enum path_shape control_shape(const char *after, size_t base_len, bool in_root)
 {
 	if (strcmp(after, "watch") == 0)

@@ -1,4 +1,6 @@
-/* write_buffer.c: merges writes and truncations into a sorted array of byte ranges. */
+/* write_buffer.c: merges writes and truncations into a sorted array of disjoint byte ranges, which
+ * apply on top of a file of `base_size` bytes. O_APPEND data is kept apart as the "tail", because
+ * it goes wherever the file ends when the cluster commits it. */
 #include "fs/inode/write_buffer.h"
 
 #include "base/alloc.h"
@@ -49,8 +51,7 @@ static void range_reserve(struct written_range *r, size_t size)
 	huge_pages_advise(r->data, capacity);
 }
 
-/* Shrinks the allocation if the range uses at most half. It copies, because realloc(3) could keep a
- * whole page. */
+/* Shrinks an allocation that is at most half used. It copies, as realloc(3) could keep a page. */
 static void range_shrink(struct written_range *r)
 {
 	ASSERT(r->size > 0);
@@ -86,8 +87,7 @@ static int range_insert(struct write_buffer *d, uint32_t at, uint64_t offset)
 {
 	ASSERT(at <= d->count);
 	ASSERT(at == 0 || range_end(&d->ranges[at - 1]) < offset);
-	/* A write command holds a limited number of byte ranges. One of them is reserved for the
-	 * O_APPEND data (the tail). */
+	/* A write command holds a limited number of ranges, and one is reserved for the tail. */
 	if (d->count == COMMAND_RANGES_MAX - 1)
 		return -EFBIG;
 	ARRAY_RESERVE(d->ranges, d->capacity, d->count + 1);
@@ -123,8 +123,7 @@ static void range_grow(struct write_buffer *d, uint32_t at, uint64_t end)
 			d->bytes -= other->size;
 			continue;
 		}
-		/* This buffered range extends beyond the end of the new write. Its bytes after that
-		 * end are copied into the merged range. */
+		/* This range extends beyond the new write, so keep its remaining bytes. */
 		size_t kept = (size_t)(range_end(other) - end);
 		range_reserve(r, (size_t)(range_end(other) - r->offset));
 		memcpy(r->data + (end - r->offset), other->data + (other->size - kept), kept);
@@ -141,6 +140,7 @@ static void range_grow(struct write_buffer *d, uint32_t at, uint64_t end)
 	ASSERT(at + 1 == d->count || range_end(r) < d->ranges[at + 1].offset);
 }
 
+/* Stores the data at `offset`, merging it with the ranges that it touches. */
 static int write_range(struct write_buffer *d, uint64_t offset, const void *data, size_t size)
 {
 	if (size == 0)
@@ -170,8 +170,7 @@ static uint64_t end_before_tail(const struct write_buffer *d, uint64_t base_size
 	return d->extend_to > end ? d->extend_to : end;
 }
 
-/* Converts the buffered O_APPEND data (the tail) into an ordinary range at the current end of the
- * file. */
+/* Converts the tail into an ordinary range at the current end of the file. */
 static int fix_tail(struct write_buffer *d, uint64_t base_size)
 {
 	if (!d->tail.size)
@@ -188,8 +187,7 @@ static int fix_tail(struct write_buffer *d, uint64_t base_size)
 int write_buffer_write(struct write_buffer *d, uint64_t base_size, uint64_t offset,
 		       const void *data, size_t size)
 {
-	/* O_APPEND data normally goes to wherever the file ends at commit time. A write that
-	 * reaches this data fixes it at its current offset. */
+	/* A write that reaches the tail fixes it at its current offset. */
 	int error = offset + size > end_before_tail(d, base_size) ? fix_tail(d, base_size) : 0;
 	return error ? error : write_range(d, offset, data, size);
 }
@@ -204,6 +202,7 @@ void write_buffer_append(struct write_buffer *d, const void *data, size_t size)
 	d->bytes += size;
 }
 
+/* Records a truncation to `size`, and discards the buffered ranges beyond it. */
 static void write_buffer_cut(struct write_buffer *d, uint64_t size)
 {
 	if (size < d->truncate_to)
@@ -253,8 +252,7 @@ bool write_buffer_pending(const struct write_buffer *d, uint64_t base_size)
 	return d->count || d->tail.size || d->truncate_to < base_size || d->extend_to > base_size;
 }
 
-/* Copies the bytes of `r`, which starts at file offset `at`, that fall in [offset, offset +
- * size). */
+/* Copies the part of `r` that falls in [offset, offset + size). `r` starts at file offset `at`. */
 static void overlay_range(const struct written_range *r, uint64_t at, uint64_t offset,
 			  uint8_t *buffer, size_t size)
 {

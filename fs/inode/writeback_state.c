@@ -1,4 +1,4 @@
-/* writeback_state.c: the moves of a file's writeback, and the questions that others ask of it. */
+/* writeback_state.c: the state machine that sends a file's changes to the cluster (writeback). */
 #include "fs/inode/writeback_state.h"
 
 #include "base/assertion.h"

@@ -1,4 +1,5 @@
-/* writeback_state.h: where a file's local changes are on their way to the cluster.
+/* writeback_state.h: the state machine for sending a file's local changes to the cluster.
+ * fs/sync/README.md draws it.
  *
  * Only this module and fs/sync/writeback*.c use the fields of struct inode_writeback. The caller of
  * each function holds the file's lock, unless the function reads only atomic fields. */
@@ -19,8 +20,7 @@ enum writeback_state {
 	WRITEBACK_CLEAN,  /* The file has no pending changes. */
 	WRITEBACK_DIRTY,  /* A close, fsync(2) or the idle timer will send the pending changes. */
 	WRITEBACK_FAILED, /* A writer has got an error. The idle timer skips the file. */
-	/* The timer tries again, because the changes are a stream or no program knows of the
-	 * error. */
+	/* The idle timer retries: the changes are a stream, or no program has seen the error. */
 	WRITEBACK_RETRY,
 	/* In the other states, a command is in flight, and later changes are pending behind it. The
 	 * first three return to the three states above when the outcome is known. */
@@ -32,17 +32,17 @@ enum writeback_state {
 	WRITEBACK_STATES
 };
 
-/* The kind tells what a save does to its file. A dropped save that fills or rewrites the file
- * leaves a mark. */
+/* What a save does to its file. Dropping one that fills or rewrites the file marks the file as
+ * incomplete (fs/fuse/losses.h). */
 enum save_kind {
 	SAVE_EDITS,   /* The save changes or appends to content that stays. */
 	SAVE_FILLS,   /* The save's writer began with an empty file. */
-	SAVE_REWRITES /* The save has emptied the file, so it clears a mark when it is published. */
+	SAVE_REWRITES /* The save emptied the file, so its writeback clears any mark. */
 };
 
-/* The reason tells why a save is dropped. */
+/* Why a save was dropped. */
 enum loss_reason {
-	LOSS_REFUSED, /* This mount or the cluster has refused a write, as for lack of room. */
+	LOSS_REFUSED, /* This mount or the cluster refused a write, e.g. for lack of space. */
 	LOSS_TIMEOUT, /* The cluster did not answer in time, or the outcome is unknown. */
 	LOSS_LOCK,    /* The save was made under a lock that is lost. */
 	LOSS_NAME,    /* Another machine has taken the name or the directory of a new file. */
@@ -57,8 +57,8 @@ enum loss_reason {
 struct writeback_save {
 	enum save_kind kind;
 	uint32_t uid; /* This user made the last change to the file. */
-	/* The lease that the pending writes name because a fence covers them, or 0. The cluster
-	 * commits them only while that lease lasts. */
+	/* The lease of the file lock that protects the pending writes (fs/locks/fence.h), or 0. The
+	 * cluster commits them only while that lease is valid. */
 	uint64_t lease;
 	/* The monotonic time at which the file was created or truncated without O_APPEND. A
 	 * writeback resets it to 0. */
@@ -73,7 +73,7 @@ struct inode_writeback {
 	struct writeback_save save;
 	uint64_t sent_lease;    /* The command in flight took this value from save.lease. */
 	uint64_t sent_revision; /* The store's revision when the command in flight was sent. */
-	/* This value tells fs/locks/fence.c which fences have given those leases, or is 0. */
+	/* Identifies the fences that supplied those leases (fs/locks/fence.c), or is 0. */
 	_Atomic uint64_t fenced_by;
 	/* True if the file itself was locked when it was changed, and not only a neighbour. */
 	bool under_lock;
@@ -87,8 +87,8 @@ struct inode_writeback {
 	/* The number of the writeback with the last change of a handle that is closed, or 0. No
 	 * program can be told if that writeback fails, so its command never expires. */
 	uint64_t orphaned;
-	/* The error of bytes that were dropped while their writers go on, or 0. It lasts until
-	 * the last writer has closed the file (writeback_take_error). */
+	/* The error to report if bytes were dropped while the file still has writers, or 0. It
+	 * lasts until the last writer has closed the file (writeback_take_error). */
 	int lost;
 	/* The requests that wait for the end of the writeback. */
 	struct request *waiting;
@@ -101,8 +101,8 @@ struct inode_writeback {
 	int64_t unsent_ns;
 };
 
-/* Gives the file another state, and asserts that the move is allowed. A file that is not clean is
- * on the table's list of dirty files. */
+/* Changes the state, and asserts that the transition is allowed. It also keeps every file that is
+ * not clean on the table's list of dirty files. */
 void writeback_move(struct inodes *t, struct inode *n, enum writeback_state to);
 bool writeback_may_move(enum writeback_state from, enum writeback_state to);
 const char *writeback_state_name(enum writeback_state state);
@@ -113,7 +113,7 @@ bool writeback_in_flight(const struct inode *n);
 bool writeback_has_failed(const struct inode *n);
 /* Returns whether a writeback has failed, and the timer repeats it. */
 bool writeback_is_retried(const struct inode *n);
-/* Returns whether the changes of a closed handle are not published yet. */
+/* Returns whether a closed handle has changes that are not written back yet. */
 bool writeback_has_orphans(const struct inode *n);
 /* Returns the sequence number of the writeback that will carry a change that is made now. */
 uint64_t writeback_next(const struct inode *n);
@@ -126,10 +126,10 @@ int64_t writeback_emptied_ns(const struct inode *n);
 /* Returns the user ID behind the file's last pending change. */
 uint32_t writeback_user(const struct inode *n);
 
-/* These return the lease that the pending writes name, and that those in flight name, or 0. */
+/* These return the lock lease that the pending writes, or those in flight, depend on, or 0. */
 uint64_t writeback_lease(const struct inode *n);
 uint64_t writeback_sent_lease(const struct inode *n);
-/* Returns whether the file has unpublished changes that were made while it was locked. */
+/* Returns whether the file has uncommitted changes that were made while it was locked. */
 bool writeback_is_under_lock(const struct inode *n);
 uint64_t writeback_fenced_by(const struct inode *n);
 void writeback_set_lease(struct inode *n, uint64_t lease, uint64_t fenced_by, bool under_lock);

@@ -1,4 +1,6 @@
-/* calls.c: makes the system calls that cause the kernel to raise inotify events. */
+/* calls.c: makes the system calls on the daemon's own mount that cause the kernel to raise inotify
+ * events for a remote change. The FUSE handlers only pretend to carry them out, so each call must
+ * be confined to this mount, or it would change real files. */
 #include "fs/inotify/calls.h"
 
 #include "fs/fuse/connection.h"
@@ -19,8 +21,7 @@ static int errno_of_call(int rc)
 	return rc < 0 ? -errno : 0;
 }
 
-/* Returns 0 if the file is on the mount with this device number, or -EXDEV if not. It sends no FUSE
- * request. */
+/* Returns -EXDEV unless the file is on the mount with this device number. Sends no FUSE request. */
 static int check_on_mount(int directory, const char *name, dev_t device)
 {
 	struct statx st;
@@ -87,6 +88,8 @@ static int change_and_close(int fd, bool content, bool (*is_open)(void *ctx), vo
 	return error;
 }
 
+/* Creates a file of the given type. Link targets and device numbers are dummies, and are
+ * ignored. */
 static int make_in(int directory, const struct calls_target *s, uint32_t mode, bool content,
 		   bool (*is_open)(void *ctx), void *ctx)
 {

@@ -1,5 +1,7 @@
-/* dir_mover.c: looks up the new name of each directory that another machine has moved, so that the
- * kernel moves its dentry. Every mount does this, also without -o inotify. */
+/* dir_mover.c: keeps getcwd(3) correct after another machine has moved a directory, by looking up
+ * the new name so that the kernel moves its dentry. Another directory that the kernel still has at
+ * that name is an obstacle, and may be evicted: moved to a temporary name. A replay is the
+ * imitation of a remote change for -o inotify, but this file runs without that option too. */
 #include "fs/inotify/dir_mover.h"
 
 #include "base/alloc.h"
@@ -59,6 +61,7 @@ static bool may_move(struct dir_mover *f, struct inode *n, const struct inode *p
 	       mvcc_locate_inode(f->fs->mvcc, n->ino, &stored) != 0 || stored.main <= f->replayed;
 }
 
+/* Replies with the directory, which moves its dentry here, or with LATER if it may not move yet. */
 static void reply_dir(struct dir_mover *f, fuse_req_t req, struct inode *parent, const char *name,
 		      const struct record *r)
 {
@@ -99,6 +102,7 @@ static int get_evicted(struct fs *fs, uint64_t ino, struct record *r)
 	return placed ? LATER : file_newest_record(fs->mvcc, ino, r);
 }
 
+/* Answers a LOOKUP that look_up has caused. If there is an obstacle, it reports that and fails. */
 void dir_mover_lookup(struct dir_mover *f, fuse_req_t req, fuse_ino_t parent_id, const char *name)
 {
 	struct fs *fs = f->fs;
@@ -179,8 +183,8 @@ static int evict(struct dir_mover *f, struct inode *n)
 	return error;
 }
 
-/* Moves the dentry of `n` to its place. A directory that is in the way moves to its own place
- * first. If that one is taken too, as after an exchange, its obstacle is evicted. */
+/* Moves the dentry of `n` to its current path. An obstacle moves to its own path first. If that is
+ * taken too, as after an exchange, the directory there is evicted. */
 static int move_dentry(struct dir_mover *f, struct inode *n, bool evicts)
 {
 	struct inodes *t = &f->fs->inodes;
@@ -191,7 +195,7 @@ static int move_dentry(struct dir_mover *f, struct inode *n, bool evicts)
 	if (obstacle) {
 		dentry_inval_dir_and_wait(f->fs, obstacle->ino);
 		error = evicts ? evict(f, obstacle) : move_dentry(f, obstacle, true);
-		/* An obstacle that can't reach its place must not keep this one. */
+		/* An obstacle that can't reach its own path must not block `n`. */
 		if (!evicts && error && error != LATER)
 			error = evict(f, obstacle);
 		if (!error)
@@ -215,8 +219,9 @@ static int look_up_in(struct dir_mover *f, const struct inode *dir, const char *
 	return f->searched == dir->ino ? 0 : LATER;
 }
 
-/* Makes the kernel drop the dentry of a removed directory, so that getcwd(3) fails there. A LOOKUP
- * spares a successor with the same name. No path leads into a removed parent, which has none. */
+/* Makes the kernel drop the dentry of a removed directory, so that getcwd(3) fails there. It uses a
+ * LOOKUP, which leaves a new directory of the same name alone. A removed parent can't be reached by
+ * path, but contains no such directory. */
 static int drop_dentry(struct dir_mover *f, struct inode *n)
 {
 	struct fs *fs = f->fs;
@@ -234,7 +239,7 @@ static int drop_dentry(struct dir_mover *f, struct inode *n)
 	return error;
 }
 
-/* Returns whether another attempt is needed. */
+/* Tries once to move or drop the directory's dentry. Returns whether to try again. */
 static bool attempt_fails(struct dir_mover *f, struct attempt *a)
 {
 	struct inode *n = a->dir;

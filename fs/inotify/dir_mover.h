@@ -30,13 +30,15 @@ struct dir_mover {
 /* Initializes a zeroed struct. */
 void dir_mover_init(struct dir_mover *f, struct fs *fs);
 void dir_mover_done(struct dir_mover *f);
-/* Makes the attempts that are due. No replay is left for the revisions up to `replayed`. Returns
- * the milliseconds until the next attempt, or -1 if there is none. It blocks in system calls. */
+/* Tries to move each queued directory that is due. All changes up to the revision `replayed` must
+ * have been replayed. Returns the milliseconds until the next attempt, or -1 if there is none. It
+ * blocks in system calls. */
 int dir_mover_run(struct dir_mover *f, uint64_t replayed);
-/* Tries at once to move the dentry of the directory `n` to its present place. */
+/* Tries to move the dentry of the directory `n` to its current path immediately. */
 void dir_mover_move(struct dir_mover *f, struct inode *n);
-/* Returns the inode number of the existing directory that the kernel has at this name, unless that
- * is `ino`, or else 0. A LOOKUP that finds `ino` would drop its dentry, and detach its mounts. */
+/* Returns the inode number of the directory that is in the way of `ino` at this name, or 0. That is
+ * a directory which still exists, and which the kernel has under the name. A LOOKUP that returned
+ * `ino` would drop its dentry, and detach its mounts. */
 uint64_t dir_mover_obstacle(struct fs *fs, struct inode *parent, const char *name, uint64_t ino);
 /* Answers a LOOKUP of the replay thread while f->calling is set. */
 void dir_mover_lookup(struct dir_mover *f, fuse_req_t req, fuse_ino_t parent, const char *name);

@@ -1,5 +1,7 @@
-/* inotify.c: the thread that replays remote changes as system calls on this mount, so that the
- * kernel raises inotify events. */
+/* inotify.c: the kernel raises inotify events only for local system calls. So this thread "replays"
+ * each remote change as a call on the daemon's own mount, which ops.c only pretends to carry out. A
+ * directory that now has the replayed name (an obstacle) is evicted to a temporary name meanwhile.
+ * A key is a path in the store. */
 #include "base/alloc.h"
 #include "fs/inotify/internal.h"
 
@@ -24,8 +26,8 @@
 #include <time.h>
 #include <unistd.h>
 
-/* A program's lookup takes an evicted directory back. After this many evictions, a replay lets the
- * kernel drop the dentry. */
+/* A program's lookup undoes an eviction. After this many evictions, a replay lets the kernel drop
+ * the dentry. */
 #define EVICTIONS_MAX 50
 
 /* A deleted directory whose replay is postponed until the deletions inside it, from the same
@@ -50,10 +52,8 @@ struct inotify {
 	struct deleted_dir *deleted_dir;
 	/* The writable clone of a read-only mount, or -1. It lasts for one batch of events. */
 	int clone;
-	/* The old path of the last directory whose rename was replayed. */
+	/* The old path of the last directory whose rename was replayed, and that revision. */
 	struct writer renamed;
-	/* The revision of the last replayed directory rename. That revision's events for paths
-	 * below the old path `renamed` are skipped. */
 	uint64_t renamed_at;
 	uint64_t passed;  /* All events up to this revision have been handled. */
 	uint64_t refused; /* The number of replays whose system call failed. */
@@ -118,6 +118,8 @@ static void restore_name(struct fs *fs, const struct event_replay *s, const stru
 	inode_put(&fs->inodes, dir);
 }
 
+/* Ends the replay, and queues the directories whose dentries it may have left in the wrong
+ * place. */
 static void replay_end(struct inotify *i, int error)
 {
 	struct event_replay *locked = inotify_replay_lock(i);
@@ -179,6 +181,7 @@ static int call_dispatch(const struct call *c)
 	}
 }
 
+/* Notes this thread's id, by which the FUSE handlers recognise the call, and makes the call. */
 static int call_as_replay_thread(void *ctx)
 {
 	const struct call *c = ctx;
@@ -210,6 +213,7 @@ static void evict(struct inotify *i, const struct calls_target *target, uint64_t
 	call_mount(i, (struct call){.what = LOOK_UP, .target = &beside});
 }
 
+/* Moves an evicted directory back to its real name. `ino` may be 0. */
 static void end_eviction(struct inotify *i, uint64_t ino)
 {
 	struct inode *n = ino ? inode_find_dir(&i->fs->inodes, ino) : NULL;
@@ -220,7 +224,7 @@ static void end_eviction(struct inotify *i, uint64_t ino)
 }
 
 /* Makes the calls of the replay in progress, and repeats them while a LOOKUP postpones them. A
- * directory that has a replayed name by now steps aside meanwhile, so that it keeps its mounts. */
+ * directory that has a replayed name by now is evicted meanwhile, so that it keeps its mounts. */
 static int call_replay(struct inotify *i, struct call c)
 {
 	static const struct timespec pause = {.tv_nsec = 10000000};
@@ -314,7 +318,7 @@ static bool place_parent(struct fs *fs, struct split_path *p)
 {
 	char name[NAME_MAX + 1];
 
-	/* Only a parent that can't get its present path gets the one that it had at the change. */
+	/* The current path is preferred. The path at the time of the change is the fallback. */
 	if (current_path(fs, p->known, p->directory))
 		return true;
 	if (p->known)
@@ -418,8 +422,7 @@ static bool split_key(struct fs *fs, struct span key, uint64_t rev, struct split
 	return true;
 }
 
-/* Returns the directory entry that the key had at revision `rev`. Its inode number is 0 if the key
- * did not exist. */
+/* Returns the directory entry of the key at revision `rev`. Its `ino` is 0 if there was none. */
 static struct replay_name name_at(struct fs *fs, const struct split_path *p, struct span key,
 				  uint64_t rev)
 {
@@ -475,6 +478,11 @@ static struct calls_target target_of(struct inotify *i, const struct split_path 
 static void replay_delete(struct inotify *i, const struct mvcc_event *e,
 			  const struct split_path *p);
 
+/* Raises the inotify events for a file that another machine created or changed. It runs on the
+ * inotify thread, describes the name as it was before the change, and then creates, truncates or
+ * touches the file through the mount. Workers answer those calls from that description (ops.c), so
+ * the kernel sees a real change while the store is untouched. If the name now belongs to another
+ * inode, watchers see a deletion followed by a creation. */
 static void replay_put(struct inotify *i, const struct mvcc_event *e, const struct split_path *p)
 {
 	struct fs *fs = i->fs;
@@ -553,6 +561,7 @@ static bool is_below_dir(const struct writer *directory, struct span key)
 	       ((const char *)key.data)[directory->size] == '/';
 }
 
+/* Replays a rename, unless the file has only moved along with a renamed directory. */
 static void replay_rename_event(struct inotify *i, const struct mvcc_event *e)
 {
 	struct split_path p, p2;
@@ -582,6 +591,7 @@ static bool has_arrived(struct fs *fs, const struct split_path *p, const struct 
 	return before != 0 && before != p->parent;
 }
 
+/* Replays the event if the kernel knows its directory. No other directory can have watches. */
 static void replay_put_or_delete(struct inotify *i, const struct mvcc_event *e)
 {
 	struct split_path p;
@@ -637,6 +647,7 @@ static void postpone_dir_delete(struct inotify *i, const struct mvcc_event *e)
 	i->deleted_dir = d;
 }
 
+/* Replays one event of the store. Changes made through this mount have raised their own events. */
 static void replay_event(void *ctx, const struct mvcc_event *e)
 {
 	struct inotify *i = ctx;
@@ -654,6 +665,7 @@ static void replay_event(void *ctx, const struct mvcc_event *e)
 	dir_mover_run(&i->dir_mover, e->rev.main - 1);
 }
 
+/* Runs when no event is left. Returns the milliseconds until it must run again, or -1. */
 static int replay_idle(void *ctx)
 {
 	struct inotify *i = ctx;
@@ -673,6 +685,7 @@ static int follow_idle(void *ctx)
 	return dir_mover_run(&i->dir_mover, UINT64_MAX);
 }
 
+/* Records how far the replay has got, so that a restarted daemon can continue there. */
 static void replay_passed(void *ctx, uint64_t revision)
 {
 	struct inotify *i = ctx;

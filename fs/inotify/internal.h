@@ -38,7 +38,7 @@ struct event_replay {
 	/* True once the replay thread has opened the changed file. Its handle is a dummy that
 	 * writes nothing. */
 	bool opened;
-	/* True if a LOOKUP was refused to spare a dentry in use. The thread then tries again. */
+	/* True if a LOOKUP was refused so as not to drop a dentry in use. The thread retries. */
 	bool postponed;
 	/* The number of times that the thread may still move directories out of the way. */
 	int evictions;

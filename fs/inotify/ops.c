@@ -1,4 +1,7 @@
-/* ops.c: the FUSE handlers that answer the replay thread without changing anything.
+/* ops.c: to raise inotify events, a thread "replays" each remote change as a system call on this
+ * mount. These handlers recognise that thread, show it the state before the change, and change
+ * nothing. Other callers get the normal handlers. An obstacle is a directory that now has the
+ * replayed name; it is evicted to a temporary name, so that the kernel does not drop its dentry.
  *
  * The thread's file handles are 0, so FLUSH and RELEASE recognise them whichever thread sends the
  * request. */
@@ -17,7 +20,8 @@
 
 /* A call may use a dentry for this long after its LOOKUP. */
 #define IN_USE_NS INT64_C(100000000)
-/* A dentry is spared for at most this long after its first LOOKUP, because events must wait. */
+/* A replay waits for a dentry in use until at most this long after its first LOOKUP, because all
+ * later events are delayed meanwhile. */
 #define DENTRY_GRACE_NS INT64_C(1000000000)
 
 /* Reads the record of the file `ino` at the path n->key. It is the current record if the file is
@@ -91,6 +95,8 @@ static struct inode *replay_dir(struct fs *fs, struct inode *parent, const char 
 	return n;
 }
 
+/* Returns the inode and attributes to show to the replay. If the record can't be read, they are
+ * made up from `ino` and `mode`, which suffice for the event. */
 static struct found replay_inode(struct fs *fs, struct inode *parent, const struct replay_name *n,
 				 uint64_t rev, uint64_t ino, uint32_t mode, bool renames)
 {
@@ -121,8 +127,7 @@ static bool is_replayed_name(struct fs *fs, const struct replay_name *n, fuse_in
 	return n->name && inode_of(fs, parent)->ino == n->parent && strcmp(n->name, name) == 0;
 }
 
-/* Returns the replay in progress, locked. If there is none, it fails the request and returns
- * NULL. */
+/* Returns the replay in progress, locked. Without one, it fails the request and returns NULL. */
 static struct event_replay *lock_replay_or_fail(fuse_req_t req)
 {
 	struct inotify *i = fs_of(req)->inotify;
@@ -194,6 +199,7 @@ static void lookup_ancestor(fuse_req_t req, fuse_ino_t parent, const char *name)
 	inode_put(&fs->inodes, n);
 }
 
+/* Returns whether a program has just looked `n` up, and the replay has not yet waited too long. */
 static bool is_in_use(const struct inode *n)
 {
 	int64_t now_ns = clock_mono_ns();
@@ -282,9 +288,10 @@ static bool must_wait_for_target(struct fs *fs, struct event_replay *s)
 	return waits;
 }
 
-/* Returns the obstacle of `n` under its temporary name, with its lookup count raised. The inode is
- * NULL if the LOOKUP is for another name, or if the obstacle has left since it was found. No
- * rename(2) can take it away now, because the kernel holds the parent's lock for this LOOKUP. */
+/* Returns the directory n->obstacle for the LOOKUP that moves it to its temporary name, and
+ * increments its lookup count. The inode is NULL if the LOOKUP is for another name, or if the
+ * obstacle has left since it was found. No rename(2) can take it away now, because the kernel holds
+ * the parent's lock for this LOOKUP. */
 static struct found evict(struct fs *fs, struct inode *parent, const char *name,
 			  const struct replay_name *n)
 {
@@ -300,6 +307,7 @@ static struct found evict(struct fs *fs, struct inode *parent, const char *name,
 	return f;
 }
 
+/* Shows the replay its names as they were before the change, or postpones it (must_wait). */
 static void recognise_lookup(fuse_req_t req, fuse_ino_t parent, const char *name)
 {
 	struct fs *fs = fs_of(req);
@@ -346,9 +354,8 @@ static void recognise_lookup(fuse_req_t req, fuse_ino_t parent, const char *name
 		request_reply(rq, -ENOENT);
 }
 
-/* Answers a creation by the inotify replay thread: returns the inode of the file that another
- * machine has created under this name. For any other name, it fails the request and returns a NULL
- * inode. */
+/* Returns the inode of the file that another machine has created under this name. For any other
+ * name, it fails the request and returns a NULL inode. */
 static struct found replay_create(fuse_req_t req, fuse_ino_t parent, const char *name)
 {
 	struct fs *fs = fs_of(req);
@@ -423,6 +430,7 @@ static void recognise_create(fuse_req_t req, fuse_ino_t parent, const char *name
 	request_end(rq);
 }
 
+/* Lets the replay open only the changed file itself, and gives it a dummy handle. */
 static void recognise_open(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *file)
 {
 	struct fs *fs = fs_of(req);
@@ -448,8 +456,7 @@ static void recognise_open(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info
 	request_end(rq);
 }
 
-/* The replay thread's SETATTR changes nothing. The reply has the current attributes, with a cache
- * timeout of 0. */
+/* The replay's SETATTR changes nothing, and gets the current attributes, uncached. */
 static void recognise_setattr(fuse_req_t req, fuse_ino_t ino, struct stat *attr, int set,
 			      struct fuse_file_info *file)
 {
@@ -490,6 +497,7 @@ static void remove_dir(struct fs *fs, struct inode *parent, const char *name, ui
 	inode_put(&fs->inodes, n);
 }
 
+/* Pretends to remove the name. ESTALE makes the kernel look it up first, if it has not. */
 static void remove_name(fuse_req_t req, fuse_ino_t parent, const char *name)
 {
 	struct fs *fs = fs_of(req);
@@ -518,9 +526,8 @@ static void recognise_rmdir(fuse_req_t req, fuse_ino_t parent, const char *name)
 			       : fs_of(req)->plain.rmdir(req, parent, name);
 }
 
-/* Moves a renamed directory's inode to its new parent and name in the inode table. Files need no
- * such move: committed files have no name in the table, and an uncommitted new file keeps its
- * name. */
+/* Moves a renamed directory in the inode table. Files need no such move: committed files have no
+ * name in the table, and an uncommitted new file keeps its name. */
 static void move_dir(struct fs *fs, const struct event_replay *s, fuse_ino_t parent,
 		     fuse_ino_t parent2)
 {
@@ -529,6 +536,7 @@ static void move_dir(struct fs *fs, const struct event_replay *s, fuse_ino_t par
 				 inode_of(fs, parent2), s->name2.name, s->name2.ino);
 }
 
+/* Pretends to rename. ESTALE makes the kernel look both names up first, if it has not. */
 static void rename_names(fuse_req_t req, fuse_ino_t parent, const char *name, fuse_ino_t parent2,
 			 const char *name2)
 {
@@ -559,6 +567,7 @@ static void recognise_flush(fuse_req_t req, fuse_ino_t ino, struct fuse_file_inf
 	file->fh ? op_flush(req, ino, file) : request_refuse(req, 0);
 }
 
+/* The replay's dummy handles have the id 0, and need no release. */
 static void recognise_release(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *file)
 {
 	if (file->fh)

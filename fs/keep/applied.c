@@ -1,4 +1,5 @@
-/* applied.c: finds out from the store's history whether a daemon has made a change before it died.
+/* applied.c: after a restart, finds out from the store's history whether a request that the
+ * previous daemon left unanswered has already taken effect. Its slot is its copy in shared memory.
  *
  * The kernel keeps the directory or the inode locked until the reply. So if this node has made just
  * that change since the request began, the request has made it. Running the request again would
@@ -28,6 +29,7 @@ struct change {
 	uint64_t ino;
 };
 
+/* Reads the kind of change, and its inodes and names, from the raw FUSE request. */
 static void change_parse(struct change *c)
 {
 	static const struct {
@@ -70,6 +72,7 @@ bool kept_is_entry(struct fs *fs, struct span key, uint64_t revision, uint64_t d
 	       entry_parent_at(fs, key, revision) == dir;
 }
 
+/* Returns whether the record has all the attributes that the SETATTR asks for. */
 static bool has_attributes(const struct fuse_setattr_in *set, const struct record *r)
 {
 	int64_t atime_ns = attr_time_ns((struct timespec){(time_t)set->atime, set->atimensec});
@@ -120,6 +123,7 @@ static bool replaces_file(struct fs *fs, const struct mvcc_event *e)
 	return replaces;
 }
 
+/* Returns whether the event is exactly the change that the request asks for. */
 static bool is_change(const struct change *c, const struct mvcc_event *e)
 {
 	uint64_t revision = e->rev.main;
@@ -200,7 +204,7 @@ static int reply_made(const struct change *c)
 	return write(fuse_session_fd(fs->session), &reply, sizeof(reply)) < 0 ? -EIO : 0;
 }
 
-/* Does in the inode table what the kernel does with the reply, unless the earlier daemon has. */
+/* Applies a removal or rename to the inode table, unless the previous daemon already has. */
 static void follow_change(const struct change *c)
 {
 	struct inodes *t = &c->fs->inodes;
@@ -229,8 +233,8 @@ static void follow_version(const struct change *c)
 }
 
 /* Returns whether a SETATTR must run again, whatever the history has. The version that seems to
- * have the change can be a held save, which the cluster has published after the crash. The file's
- * unpublished changes are newer, and would undo the call. Only a chmod or chown that they leave
+ * have the change can be an unfinished (held) save that the cluster committed after the crash. The
+ * file's buffered changes are newer, and would undo the call. Only a chmod or chown that they leave
  * alone is looked for. ftruncate(2) sends no command, and also changes its handle. */
 static bool must_run_again(const struct change *c)
 {

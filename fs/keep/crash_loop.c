@@ -1,4 +1,5 @@
-/* crash_loop.c: counts the daemons in a row that die soon after they have taken a mount over.
+/* crash_loop.c: counts consecutive daemons that die soon after taking over the mount from their
+ * predecessor. If there are too many, the next one discards the inherited state and remounts.
  *
  * What a daemon inherits can crash it, and each later daemon too. A timer may touch that state only
  * after a minute. SIGKILL comes from outside, so it counts only during the takeover itself. */
@@ -28,6 +29,7 @@ void kept_crashes_unwatch(void)
 		sigaction(signals[i], &watched.before[i], NULL);
 }
 
+/* Handles a fatal signal: counts the crash if it is early, and lets the signal take its course. */
 static void count_crash(int number, siginfo_t *info, void *context)
 {
 	(void)context;

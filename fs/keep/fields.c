@@ -1,4 +1,6 @@
-/* fields.c: numbers, times and bytes in both directions. */
+/* fields.c: encodes and decodes the records that a daemon leaves in shared memory for the next one.
+ * One function per record does both, so that the two directions can't differ. Decoded times are
+ * shifted by gap_ns, the time without a daemon. */
 #include "fs/keep/fields.h"
 
 #include "base/alloc.h"

@@ -1,4 +1,7 @@
-/* file_journal.c: writes, rewrites and decodes journals.
+/* file_journal.c: logs a file's uncommitted changes in shared memory, so that they survive a crash
+ * of the daemon. Each writeback adds a checkpoint, by which the next daemon finds out whether it
+ * was committed. A part is the changes between two checkpoints. A held save is one that the cluster
+ * has stored, and commits when the file is closed or this node dies.
  *
  * A journal is a series of records in the encoding of fields.h. Each begins with its type:
  *
@@ -87,6 +90,7 @@ void file_journal_edit(struct fs *fs, struct inode *n, const struct file_edit *e
 	put(fs, journal_of(n), edit->kind, edit->size_before, edit->offset, edit->bytes);
 }
 
+/* Notes the timestamps that `c` will give the file, before that command is sent. */
 void file_journal_checkpoint(struct fs *fs, struct inode *n, const struct command *c)
 {
 	struct file_journal *j = journal_of(n);
@@ -134,6 +138,7 @@ bool file_journal_is_bloated(const struct inode *n)
 	       j->log.size > MAX(2 * needed, j->rewritten_size * UINT64_C(3) / 2) + SLACK_BYTES;
 }
 
+/* Writes a decoded journal out again, without the parts that `how` excludes. */
 static void put_content(struct fs *fs, struct file_journal *j, struct file_journal_content *content,
 			enum file_journal_rewrite how)
 {
@@ -192,7 +197,7 @@ struct shared_log file_journal_remove(struct fs *fs, struct inode *n)
 
 /* --- Decoding --- */
 
-/* Moves the parts and checkpoints after `index` one place forward. */
+/* Removes the part and the checkpoint at these indexes, and moves the later ones down. */
 static void close_gap(struct file_journal_content *content, uint32_t part, uint32_t checkpoint)
 {
 	uint32_t count = content->checkpoints_count--;
@@ -239,8 +244,8 @@ static void decode_checkpoint(struct fields *c, struct file_journal_content *con
 		content->checkpoints[content->checkpoints_count++] = p;
 }
 
-/* Repeats an edit. The file may have grown on other machines between two edits, so each record
- * tells the size on which it has worked. */
+/* Repeats an edit. The file may have grown on other machines between two edits, so each record has
+ * the file's size before the edit. */
 static bool repeat_edit(struct write_buffer *b, uint64_t type, uint64_t size_before,
 			uint64_t offset, struct span bytes)
 {

@@ -1,4 +1,4 @@
-/* file_journal.h: the journal of a file's unpublished changes, in the keeper's memory.
+/* file_journal.h: the journal of a file's uncommitted changes, in the keeper's memory.
  *
  * A journal records effects: each write, append and truncation, and after them the file's pending
  * attributes. Before a command carries content to the cluster, the journal gets a checkpoint. The
@@ -15,16 +15,16 @@
 struct file_journal {
 	struct shared_log log;
 	uint32_t rewritten_size; /* The size of the log after its last rewrite. */
-	/* Checkpoints are numbered from 1. These are the newest one, that of the command in flight,
-	 * and that of the held save which the cluster stores. Each is 0 if there is none. */
+	/* The numbers (from 1) of the newest checkpoint, that of the command in flight, and that of
+	 * the held save (fs/sync/held_save.h). Each is 0 if there is none. */
 	uint64_t newest, sent, held;
-	uint64_t holder; /* After a replay, this is `holder` of the published checkpoint, or 0. */
+	uint64_t holder; /* After a replay, the `holder` of the committed checkpoint, or 0. */
 };
 
-/* A checkpoint describes a command by the times that the command gives the file. */
+/* A checkpoint identifies a writeback in the store's history by the timestamps that it sets. */
 struct checkpoint {
 	uint64_t number;
-	uint64_t held;     /* The one earlier checkpoint that may still be published, or 0. */
+	uint64_t held;     /* The one earlier checkpoint that may still be committed, or 0. */
 	uint64_t revision; /* The command's revision comes after this one. */
 	uint64_t size;     /* The size of the file with the command's changes. */
 	uint64_t dir;      /* The inode number of a new file's directory, or 0. */
@@ -48,7 +48,7 @@ struct file_journal_content {
 };
 
 /* Decodes content->bytes into the other fields, which are zeroed. Returns false if the bytes are
- * invalid. file_journal_content_done is due in both cases. */
+ * invalid. Call file_journal_content_done in either case. */
 bool file_journal_decode(struct file_journal_content *content);
 /* Merges part `index` with the next one, and removes the checkpoint between them. Returns false if
  * no buffer can hold both. */
@@ -57,8 +57,8 @@ bool file_journal_merge(struct file_journal_content *content, uint32_t index);
 void file_journal_skip(struct file_journal_content *content, uint32_t index);
 void file_journal_content_done(struct file_journal_content *content);
 
-/* The next three functions append, and create the journal if the file has none. Only
- * file_journal_commit makes the records count. `written_by` is the id of a WRITE, or 0. */
+/* The next three functions append, and create the journal if the file has none. The next daemon
+ * sees the records only after file_journal_commit. `written_by` is the id of a WRITE, or 0. */
 void file_journal_edit(struct fs *fs, struct inode *n, const struct file_edit *edit);
 void file_journal_checkpoint(struct fs *fs, struct inode *n, const struct command *c);
 void file_journal_commit(struct fs *fs, struct inode *n, uint64_t written_by);
@@ -75,12 +75,12 @@ enum file_journal_rewrite {
  * file's record names the new one. */
 struct shared_log file_journal_rewrite(struct fs *fs, struct inode *n,
 				       enum file_journal_rewrite how);
-/* Takes the journal from the file, if it has one. Returns the log, as file_journal_rewrite does. */
+/* Detaches the file's journal, if any, and returns its log as file_journal_rewrite does. */
 struct shared_log file_journal_remove(struct fs *fs, struct inode *n);
 
-/* Puts the changes that are not published into the buffer of a restored file (replay.c). Returns
- * -EBADMSG if the journal is damaged, and -ETIMEDOUT if the history does not tell what is
- * published. The buffer then has all changes. */
+/* Loads the changes that the cluster lacks into the buffer of a restored file (replay.c). Returns
+ * -EBADMSG if the journal is damaged, and -ETIMEDOUT if the history does not show which changes
+ * were committed. The buffer then has all changes. */
 int file_journal_replay(struct fs *fs, struct inode *n, uint32_t first_block);
 
 #endif

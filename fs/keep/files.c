@@ -1,7 +1,7 @@
-/* files.c: records and restores the version that a file's inode stands for, and keeps its journal
- * up to date. A file has a journal while it has unpublished changes. One record names both the
- * version and the journal, so they change in one step. The caller holds file.lock, or is the only
- * thread. */
+/* files.c: records each file's version in shared memory, and restores it after a restart of the
+ * daemon. A file with uncommitted changes also has a journal of them; one record names both, so
+ * they change in one step. A record is final once it is handed over to the next daemon. The caller
+ * holds file.lock, or is the only thread. */
 #include "fs/keep/file_journal.h"
 
 #include "base/alloc.h"
@@ -83,7 +83,8 @@ static void creation_fields(struct fields *c, struct inode_creation *made)
 		FIELD(c, user->groups[i]);
 }
 
-/* The changes of a command in flight count as pending, as they do again if it fails. */
+/* Encodes or decodes the state of a file's uncommitted changes, except for the bytes. The changes
+ * of a command in flight count as pending, as they do again if it fails. */
 void kept_changes_fields(struct fields *c, struct inode *n)
 {
 	struct file *f = &n->file;
@@ -127,7 +128,7 @@ void kept_changes_fields(struct fields *c, struct inode *n)
 	writeback_restore(n, &w);
 }
 
-/* `journal` is the first block of the file's journal, or 0. */
+/* Encodes or decodes a file's record. `journal` is the first block of its journal, or 0. */
 static void file_fields(struct fields *c, struct inode *n, uint32_t *journal)
 {
 	/* The next daemon counts writebacks from 0, so pending pages are in its writeback 1. */
@@ -262,6 +263,8 @@ void kept_file_sent(struct fs *fs, struct inode *n, const struct command *c)
 	file_commit(fs, n, 0, false);
 }
 
+/* Trims the journal after a writeback. A held save (stored by the cluster, but not yet committed)
+ * keeps its checkpoint, since the next daemon must find out what became of it. */
 void kept_file_settled(struct fs *fs, struct inode *n, enum kept_outcome outcome)
 {
 	struct file_journal *j = n->journal;
@@ -310,8 +313,8 @@ void kept_file_forget(struct fs *fs, struct inode *n)
 
 /* --- Restoring --- */
 
-/* Returns false if the file's place in the store has another record now. A mirror that has
- * crashed may store the changes that it fetches again in another way. */
+/* Returns false if the file's place in the store has another record now. A mirror that has crashed
+ * may store the refetched changes in other places. */
 static bool version_is_same(struct fs *fs, const struct inode *n)
 {
 	const struct file *f = &n->file;
@@ -328,6 +331,8 @@ static bool version_is_same(struct fs *fs, const struct inode *n)
 	return same;
 }
 
+/* The inode's version is gone from the store. It switches to the newest one if that has the same
+ * content, or if the file is being written. Otherwise it becomes unreadable. */
 void kept_file_replace_version(struct fs *fs, struct inode *n)
 {
 	struct file *f = &n->file;
@@ -336,7 +341,7 @@ void kept_file_replace_version(struct fs *fs, struct inode *n)
 	if (n->kind == INODE_FILE && file_newest_record(fs->mvcc, n->ino, &r) == 0 &&
 	    (r.rewritten <= f->version || f->written.truncate_to == 0 ||
 	     n->recorded & RECORDED_WRITTEN)) {
-		/* Writers go on in the newest version. Readers must not take it for theirs. */
+		/* Writers continue in the newest version. Readers must not take it for theirs. */
 		if (r.rewritten > f->version && f->written.truncate_to != 0) {
 			f->lost_size = MAX(MAX(f->lost_size, file_size(f)), 1);
 			n->version.unhashed = true;
@@ -348,7 +353,7 @@ void kept_file_replace_version(struct fs *fs, struct inode *n)
 		return;
 	}
 	record_done(&r);
-	/* The inode becomes a deleted file whose reads fail. Programs that run from it can go on
+	/* The inode becomes a deleted file whose reads fail. Programs that run from it can continue
 	 * with the pages that the kernel has. */
 	n->kind = INODE_FILE;
 	f->version = 0;

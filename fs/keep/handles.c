@@ -1,4 +1,6 @@
-/* handles.c: records and restores open files, open directories and @watch streams. */
+/* handles.c: records open files, directories and @watch streams in shared memory, and restores them
+ * after a restart of the daemon. The keeper is the process that holds the mount in between. Each
+ * *_fields function both encodes and decodes (fields.h). */
 #include "fs/keep/file_journal.h"
 
 #include "base/alloc.h"
@@ -53,7 +55,7 @@ static void stream_writer_fields(struct fields *c, struct handle *h)
 		h->replaces = replaces;
 }
 
-/* `lock` describes the handle's fence, and has the lease of its locks. */
+/* `lock` describes the handle's first file lock (its fence, fence.h), and has the lease. */
 static void handle_fields(struct fields *c, struct handle *h, struct lock *lock, bool *has_fence)
 {
 	if (h->in_writing) {
@@ -117,7 +119,7 @@ static void stream_fields(struct fields *c, struct handle_kept *kept, struct acl
 	}
 }
 
-/* The offsets of a listing count the new files too, which its revision lacks. */
+/* A listing's uncommitted new files count in its offsets, but can't be reread from the store. */
 static void created_fields(struct fields *c, struct mvcc_list *list)
 {
 	size_t count = list->count, used = 0;
@@ -145,7 +147,7 @@ static void created_fields(struct fields *c, struct mvcc_list *list)
 	}
 }
 
-/* Only the newest listing is kept. It goes on after the same name, at the same revision. */
+/* Only the newest listing is kept. It continues after the same name, at the same revision. */
 static void listing_fields(struct fields *c, struct directory_listing *l)
 {
 	FIELD(c, l->number);
@@ -239,7 +241,7 @@ static void stream_note_position(struct fs *fs, struct handle *h)
 	pthread_mutex_unlock(&fs->keep->streams_lock);
 }
 
-/* Some calls change what goes with a file's pending bytes, such as their mode or their lock. */
+/* Updates a file's journal after a call that may have changed its pending mode or its lock. */
 static void changes_record(struct fs *fs, struct inode *n)
 {
 	if (!n || n->kind != INODE_FILE)
@@ -250,6 +252,7 @@ static void changes_record(struct fs *fs, struct inode *n)
 	pthread_mutex_unlock(&n->file.lock);
 }
 
+/* Records what the reply will tell the kernel. It runs first, so that no record lags behind. */
 void kept_replying(struct request *rq, int error)
 {
 	struct fs *fs = rq->fs;
@@ -321,13 +324,14 @@ void kept_handles_record(struct fs *fs)
 
 /* --- Restoring --- */
 
+/* Ties a restored handle to the lease of its locks again. The cluster still has the locks. */
 static void locks_restore(struct fs *fs, struct handle *h, struct lock *lock, bool has_fence)
 {
 	lock->ino = h->inode->ino;
 	lock->handle = h->lock_number;
 	h->lock_lease = lock->lease;
 	h->locked = lock->lease != 0;
-	/* A handle without locks gets a new number. The sweep of locks.c may come late, and must
+	/* A handle without locks gets a new number. The cleanup in locks.c may come late, and must
 	 * not release a lock that this daemon has granted. */
 	if (h->locked)
 		lock_lease_use(lock_lease_of(fs), 1);
@@ -339,6 +343,7 @@ static void locks_restore(struct fs *fs, struct handle *h, struct lock *lock, bo
 		fence_add(fs, h, lock, lock->uid);
 }
 
+/* Reopens a file's handle, on a newer version if its own is gone. Returns NULL if that fails. */
 static struct handle *file_reopen(struct fs *fs, struct inode *n, const struct opening *o,
 				  struct fields *c)
 {
@@ -371,6 +376,7 @@ static bool has_waiting_read(const struct fs *fs, uint64_t handle)
 	return false;
 }
 
+/* Reopens a @watch stream where its reader was: before the last read, if that got no reply. */
 static void stream_reopen(struct fs *fs, struct handle *h, struct fields *c)
 {
 	const struct inode_virtual *virt = &h->inode->virt;
@@ -408,8 +414,8 @@ static struct handle *control_reopen(struct fs *fs, struct inode *n, const struc
 	return h;
 }
 
-/* The two functions below charge the user without asking the budget. Shares depend on the order of
- * the opens, and all of them were allowed once. */
+/* Restores an open file. The user's budget is charged but not checked: shares depend on the order
+ * of the opens, and all of them were allowed once. */
 static bool handle_restore(struct fs *fs, struct inode *n, const struct opening *o,
 			   struct fields *c)
 {
@@ -424,6 +430,7 @@ static bool handle_restore(struct fs *fs, struct inode *n, const struct opening 
 	return reader_done(&c->in);
 }
 
+/* Restores an open directory and its listing. As for files, the budget is not checked. */
 static bool directory_restore(struct fs *fs, struct inode *n, const struct opening *o,
 			      struct fields *c)
 {
@@ -441,6 +448,7 @@ static bool directory_restore(struct fs *fs, struct inode *n, const struct openi
 	return !c->in.failed;
 }
 
+/* Restores one handle, unless its open was never answered. Returns false for a damaged record. */
 static bool slot_restore(struct fs *fs, uint32_t index)
 {
 	struct opening o = {0};

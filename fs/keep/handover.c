@@ -1,4 +1,5 @@
-/* handover.c: creates and maps the shared memory, and reads the requests in its slots. */
+/* handover.c: creates and maps the shared memory that passes from one daemon to the next, and reads
+ * and answers raw FUSE requests without libfuse. */
 #include "fs/keep/handover.h"
 
 #include <errno.h>

@@ -1,7 +1,8 @@
 /* handover.h: the shared memory that the keeper holds from one daemon to the next.
  *
  * The memory is a sparse memfd of mode 0600, so only the parts in use take space. One process uses
- * it at a time: the daemon, or else the keeper. A process can be killed between any two stores.
+ * it at a time: the daemon, or else the keeper. A process can be killed between any two writes to
+ * it.
  *
  * A keeper may be older than the daemon. So `struct handover` must never change, except for its
  * last field, whose layout has a version of its own. */
@@ -43,7 +44,7 @@ struct handover {
 	_Atomic uint64_t forgotten[HANDOVER_IDS]; /* The lookups that the kernel has forgotten. */
 	_Atomic uint64_t released[HANDOVER_IDS];  /* The id of a handle that was closed. */
 	/* The id of a handle whose write or close has failed. Its bits are inverted if no mapped
-	 * page was refused, which a keeper of 0.5.0 does not tell. A keeper outlives upgrades. */
+	 * page was refused. A keeper of 0.5.0, which may still run, never inverts them. */
 	_Atomic uint64_t refused[HANDOVER_IDS];
 	_Alignas(HANDOVER_SLOT_BYTES / 2) struct request_slot slots[HANDOVER_REQUESTS];
 	char state[HANDOVER_STATE_BYTES]; /* Only daemons use this part (internal.h). */

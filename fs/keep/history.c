@@ -1,4 +1,5 @@
-/* history.c: finds out whether the store still has the history that the mount has shown.
+/* history.c: checks, before a restarted daemon takes over the mount, that the store still has all
+ * the revisions that programs have seen ("shown"). DATA is the node's data directory.
  *
  * If DATA or the whole cluster is put back to other data, revisions and inode numbers are given out
  * again. A descriptor of the kept mount would then lead to another file. Three checks prevent that:
@@ -38,8 +39,8 @@ static uint64_t id_read(const char *data)
 	return whole ? id : 0;
 }
 
-/* The file needs no sync, because the keeper does not outlive a power cut either. On a full disk
- * the mount keeps its old id. If it has none, the other two checks must do. */
+/* The file needs no sync, because the mount does not outlive a power cut either. On a full disk the
+ * mount keeps its old id. If it has none, the other two checks must suffice. */
 void kept_history_begin(struct fs *fs)
 {
 	struct kept_state *state = fs->keep->state;

@@ -1,5 +1,6 @@
-/* inodes.c: records and restores the inode table. The table's lock guards all that these records
- * hold. files.c has the part of an inode that file.lock guards. */
+/* inodes.c: records the inode table in shared memory, and restores it after a restart of the
+ * daemon, so that the kernel's node ids stay valid. Each *_fields function both encodes and
+ * decodes. The table's lock guards these records; files.c has the part that file.lock guards. */
 #include "fs/keep/internal.h"
 
 #include "base/alloc.h"
@@ -93,6 +94,8 @@ static void inode_fields(struct fields *c, struct decoded *d)
 
 /* --- Recording --- */
 
+/* Updates an inode's record after each change in the table, or deletes it if the inode is
+ * unused. */
 void kept_inode_observer(struct inodes *t, struct inode *n)
 {
 	struct fs *fs = (struct fs *)((char *)t - offsetof(struct fs, inodes));
@@ -105,7 +108,7 @@ void kept_inode_observer(struct inodes *t, struct inode *n)
 		kept_file_forget(fs, n);
 		return;
 	}
-	/* No time in a record may lie in the future once the gap is added. */
+	/* No time in a record may be in the future once the gap is added. */
 	if (!fs->keep->slots_frozen && (n->dir.left_ns || n->cached.changed_ns))
 		fs->keep->state->alive_ns = clock_mono_ns();
 	fields_encode(&c);
@@ -287,6 +290,7 @@ static void expire_again(struct fs *fs, struct inode *n)
 	n->dir.left_ns = left_ns;
 }
 
+/* Brings a restored file up to date: drops stale pages, and writes it back if it was closed. */
 static void revalidate_file(struct fs *fs, struct inode *n)
 {
 	struct rev newest;
@@ -321,8 +325,7 @@ void keep_revalidate(struct fs *fs)
 	struct inode **live;
 	size_t count = inodes_live(&fs->inodes, &live);
 
-	/* Requests that have waited in the kernel may have passed permissions that are out of
-	 * date. */
+	/* Requests that have waited in the kernel may have been checked by old permissions. */
 	permission_forget(fs, &fs->inodes.root);
 	for (size_t i = 0; i < count; i++) {
 		if (live[i]->kind == INODE_FILE) {

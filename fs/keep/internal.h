@@ -79,8 +79,8 @@ enum {
 	RECORDED_STALE = 4, /* The kernel may have pages that differ from the file. */
 	/* The next daemon has the file's changes, so record and journal must stay. */
 	RECORDED_FINAL = 8,
-	/* The other flags say what has become of a restored file's changes. */
-	RECORDED_LOST = 16,      /* The changes can't be published. */
+	/* The other flags describe the fate of a restored file's changes. */
+	RECORDED_LOST = 16,      /* The changes can't be written back. */
 	RECORDED_FAILED = 32,    /* A writer has got an error for the changes. */
 	RECORDED_ABANDONED = 64, /* The file was in WRITEBACK_ABANDONED. */
 	RECORDED_WRITTEN = 128,  /* A handle may still add to the changes. */
@@ -123,11 +123,11 @@ struct keep {
 
 /* --- keep.c --- */
 
-/* Does shared_table_open for the records in `memory`. */
+/* Opens the table of records in `memory`. */
 int kept_records_open(struct handover *memory, struct shared_table *out);
 /* Returns whether this daemon can read the state. */
 bool kept_is_readable(const struct kept_state *state);
-/* Notes how far the daemon has come. Call it before each reply and record. */
+/* Records the revision that the mount has reached. Call it before each reply and record. */
 void kept_progress(struct fs *fs);
 /* Stores the record that `c` has encoded, and frees `c`. */
 void kept_put(struct fs *fs, enum kept_kind kind, uint64_t id, struct fields *c);
@@ -165,7 +165,7 @@ void kept_looked_up(struct fs *fs, struct inode *n);
 /* Restores all inodes, each with a reference that kept_inodes_release drops. */
 int kept_inodes_restore(struct fs *fs);
 void kept_inodes_release(struct fs *fs);
-/* Lets the restored changes of all files go on, or drops them. The handles must be restored. */
+/* Resumes or drops the restored changes of all files. Restore the handles first. */
 void kept_inodes_resume(struct fs *fs);
 /* Records all inodes again. With `final`, no later change is recorded. */
 void kept_inodes_record(struct fs *fs, bool final);
@@ -174,7 +174,7 @@ struct inode *kept_inode_find(struct fs *fs, uint64_t id);
 
 void kept_permissions_fields(struct fields *c, struct permissions *p);
 void kept_attr_fields(struct fields *c, struct attr_change *a);
-/* Encodes or decodes all that belongs to a file's unpublished changes, except for the bytes. */
+/* Encodes or decodes all that belongs to a file's uncommitted changes, except for the bytes. */
 void kept_changes_fields(struct fields *c, struct inode *n);
 void kept_file_edited(void *fs, struct file *f, const struct file_edit *edit);
 void kept_file_written(struct fs *fs, struct inode *n);
@@ -188,7 +188,7 @@ void kept_file_record(struct fs *fs, struct inode *n);
 void kept_file_hand_over(struct fs *fs, struct inode *n);
 /* Frees the journal of an inode that is about to be freed. */
 void kept_file_forget(struct fs *fs, struct inode *n);
-/* Counts and logs the unpublished saves of a mount that is not taken over, if its records can be
+/* Counts and logs the uncommitted saves of a mount that is not taken over, if its records can be
  * read. */
 void kept_files_report_lost(struct fs *fs);
 /* Decodes the record `c` into the file of `n`, and checks its version against the store. */
@@ -220,7 +220,7 @@ int kept_handles_restore(struct fs *fs);
 void kept_handles_refuse(struct fs *fs);
 /* Records all open files and directories again. */
 void kept_handles_record(struct fs *fs);
-/* Adopts the lock lease if it has lasted, and ends the waits and locks that no handle knows of. */
+/* Adopts the lock lease if it is still valid, and cancels waits and locks that have no handle. */
 void kept_locks_restore(struct fs *fs);
 /* Begins to renew that lease, and reports the locks that are lost. Call it after the restore. */
 void kept_locks_resume(struct fs *fs);
@@ -239,7 +239,7 @@ uint64_t kept_write_in_progress(void);
 /* Notes in its slot that this WRITE is in a journal. `unique` is the id of the request that this
  * thread is processing, or of one that the earlier daemon has left. */
 void kept_write_is_journaled(struct fs *fs, uint64_t unique);
-/* Gives the read buffers of the first `count` threads their pages. */
+/* Allocates the pages of the first `count` read buffers. */
 void kept_buffers_prepare(struct fs *fs, uint32_t count);
 /* Gives the pages of the free slots back to the system. */
 void kept_slots_trim(struct keep *k);
@@ -249,11 +249,11 @@ int kept_requests_find(struct fs *fs);
 bool kept_is_unanswered(const struct fs *fs, uint64_t unique);
 /* Returns whether the earlier daemon has left an OPEN of the inode unanswered. */
 bool kept_is_being_opened(const struct fs *fs, const struct inode *n);
-/* Takes back what the earlier daemon has done for each unanswered CREATE, and answers each UNLINK
- * that has removed a new file. Call it after kept_inodes_resume, because only a dirty file can be
- * found by its new name. */
+/* Undoes what the earlier daemon has done for each unanswered CREATE, and answers each UNLINK that
+ * has removed a new file. Call it after kept_inodes_resume, because only a dirty file can be found
+ * by its new name. */
 void kept_new_files_settle(struct fs *fs);
-/* Answers the left requests that must not run again. Call it before the caches are corrected. */
+/* Answers the inherited requests that must not run again. Call it before keep_revalidate. */
 void kept_requests_settle(struct fs *fs);
 /* Leaves the request that this thread has just received to the next daemon. */
 void kept_request_postpone(void);

@@ -1,4 +1,6 @@
-/* keep.c: decides whether a daemon takes a mount over, and does so step by step. */
+/* keep.c: lets a mount survive a restart of its daemon (keep_mount=). A small process, the keeper,
+ * holds /dev/fuse and shared memory in which the daemon records its state. This file decides
+ * whether a new daemon can take that mount over, and does so. DATA is the node's data directory. */
 #include "fs/keep/internal.h"
 
 #include "base/alloc.h"
@@ -21,7 +23,7 @@
 #define REPLAY_WAIT_NS INT64_C(3000000000)
 #define REPLAY_CHECK_MS 10
 
-/* If this many daemons in a row die early (crash_loop.c), the next one mounts anew. */
+/* If this many daemons in a row die early (crash_loop.c), the next one remounts. */
 #define ATTEMPTS_MAX 5u
 #define INIT_BYTES_MAX 4096u
 #define DAMAGED "the previous daemon's state is damaged"
@@ -165,7 +167,7 @@ int kept_submit(struct fs *fs, const struct command *commands, size_t count)
 	return error;
 }
 
-/* Waits for a read barrier, which covers all held saves. */
+/* Waits for a read barrier, which also waits for the saves that the cluster holds for this node. */
 static int await_barrier(struct fs *fs)
 {
 	sem_t done;
@@ -179,16 +181,15 @@ static int await_barrier(struct fs *fs)
 	return barrier.op.result.error;
 }
 
-/* Commits a command that changes nothing. The cluster ignores all commands of earlier boots after
- * it. Then waits until their held saves are published. Returns false if the cluster does not
- * answer. */
+/* Commits an empty command, after which the cluster ignores those of earlier daemons, and waits
+ * until their unfinished saves are committed. Returns false if the cluster does not answer. */
 static bool shut_out_earlier_boots(struct fs *fs)
 {
 	return kept_submit(fs, &COMMAND_NOTHING, 1) == -ENOENT && await_barrier(fs) == 0;
 }
 
 /* A member that has stopped on a full disk has its last revisions only in its Raft log. This waits
- * while it applies them again. A command would instead wait for room, until timeout=. */
+ * while it applies them again. A command would instead wait for free space, until timeout=. */
 static void await_replay(struct fs *fs)
 {
 	int64_t end_ns = clock_mono_ns() + REPLAY_WAIT_NS;
@@ -197,9 +198,9 @@ static void await_replay(struct fs *fs)
 		poll(NULL, 0, REPLAY_CHECK_MS);
 }
 
-/* Waits until the store has all that the mount has shown, and tells what has become of the last
- * daemon's writebacks. Returns -ESTALE if the mount has shown more than there will be. A mount that
- * could serve without the cluster waits only for keep_mount=. */
+/* Waits until the store has all that programs have seen, and shows the outcome of the last daemon's
+ * writebacks. Returns -ESTALE if it never will. A mount that could serve without the cluster waits
+ * only for keep_mount=. */
 static int await_store(struct fs *fs)
 {
 	struct keep *k = fs->keep;
@@ -310,6 +311,7 @@ static void tell_keeper_to_close(struct fs *fs)
 	keeper_own(fs->settings->data, &(struct keeper_message){.fuse_fd = -1});
 }
 
+/* Gives up a mount that can't be taken over, and reports the saves that are lost with it. */
 static void end_old_mount(struct fs *fs, const char *reason)
 {
 	struct keep *k = fs->keep;
@@ -391,6 +393,7 @@ uint64_t keep_inotify_revision(const struct fs *fs)
 
 /* --- Taking over --- */
 
+/* Installs the hooks that copy each change of the mount's state into shared memory. */
 static void begin_recording(struct fs *fs)
 {
 	kept_history_begin(fs);
@@ -411,6 +414,12 @@ static void record_mount(struct fs *fs)
 	kept_put(fs, KEPT_MOUNT, 0, &c);
 }
 
+/* Rebuilds the previous daemon's state from shared memory, so that the node ids and handles that
+ * the kernel holds stay valid. keep_start calls it on the main thread before any request is read,
+ * after keep_open has waited for the store to catch up. Order matters: handles refer to inodes, and
+ * buffered changes can resume only when their handles and locks are back. The attempt is counted
+ * first, so that records which crash the daemon lead to a fresh mount and not to an endless
+ * loop. */
 static int take_over(struct fs *fs)
 {
 	struct keep *k = fs->keep;

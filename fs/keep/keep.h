@@ -8,8 +8,8 @@
 #include "fs/fuse/mount.h"
 
 /* Looks for the mount of an earlier daemon, and waits until the store can serve it. A mount that
- * this daemon can't use is ended, with a warning. Sets fs->keep if the option is on. Returns -EINTR
- * if the wait was cancelled, which leaves the mount with the keeper. */
+ * this daemon can't use is detached, with a warning. Sets fs->keep if the option is on. Returns
+ * -EINTR if the wait was cancelled, which leaves the mount with the keeper. */
 int keep_open(struct fs *fs, struct error *why);
 /* Returns whether this daemon takes a mount over. fs->keep may be NULL. */
 bool keep_inherits(const struct fs *fs);
@@ -24,7 +24,7 @@ int keep_start(struct fs *fs, struct error *why);
 void keep_revalidate(struct fs *fs);
 /* Returns the revision up to which inotify events were raised. */
 uint64_t keep_inotify_revision(const struct fs *fs);
-/* Goes on with the requests that the earlier daemon has read. Call it before any keep_receive. */
+/* Resumes the requests that the earlier daemon left unanswered. Call it before any keep_receive. */
 void keep_resume_requests(struct fs *fs);
 
 /* These take the place of fuse_session_receive_buf and fuse_session_process_buf. */

@@ -1,5 +1,7 @@
-/* keeper.c: the keeper process. It sleeps while a daemon owns the mount. Without a daemon it lets
- * calls wait for keep_mount=, and then fails them until the next daemon comes. */
+/* keeper.c: the keeper, a process that holds /dev/fuse open so that the mount outlives its daemon
+ * (the owner). Without an owner it lets calls wait for keep_mount=, and then fails ("refuses")
+ * them. It notes closes and unlocks in shared memory for the next daemon; a slot there holds one
+ * request. */
 #include "fs/keep/keeper.h"
 
 #include "base/clock.h"
@@ -26,7 +28,7 @@
 #define OWNER_END_MS 15000
 /* The keeper refuses at most this many requests before it looks for a daemon again. */
 #define REFUSALS_MAX 1024
-/* The kernel wants room for its largest request, whatever the daemon's version has allowed. */
+/* The kernel needs a buffer for its largest request, whatever the daemon's version has allowed. */
 #define REQUEST_BYTES (16u << 20)
 /* The keeper passes at most this many unlocks on to the next daemon. Users share them. */
 #define UNLOCKS_MAX 2048u
@@ -42,6 +44,7 @@ struct keeper {
 	bool refuses;
 };
 
+/* Adds up the lookups that a FORGET releases, for the next daemon to subtract. */
 static void count_forgotten(struct handover *h, const struct fuse_in_header *in)
 {
 	const struct fuse_forget_in *one = (const void *)(in + 1);
@@ -149,6 +152,7 @@ static void keeper_set_owner(struct keeper *k, int connection)
 	k->refuses = false;
 }
 
+/* Serves one connection. m.owner is positive to take the mount, 0 to query, or negative to exit. */
 static void keeper_answer(struct keeper *k)
 {
 	struct keeper_message m;
@@ -188,8 +192,7 @@ static bool keeper_is_reachable(const struct keeper *k)
 	return lstat(k->path, &st) == 0 && st.st_ino == k->socket_ino;
 }
 
-/* Holds the mount until it has ended, or no daemon can come. Returns true if a signal came
- * first. */
+/* Holds the mount until it is gone, or no daemon can come. Returns true after a signal. */
 static bool keeper_hold(struct keeper *k, int signals)
 {
 	for (;;) {
@@ -198,8 +201,8 @@ static bool keeper_hold(struct keeper *k, int signals)
 			return false;
 		if (alone && k->memory && clock_mono_ns() - k->alone_ns >= k->held.wait_ns)
 			keeper_refuse_all(k);
-		/* Each request wakes all who poll the device, so the keeper does that only
-		 * alone. */
+		/* Each request wakes all pollers of the device, so poll it only without an
+		 * owner. */
 		struct pollfd fds[] = {
 			{.fd = signals, .events = POLLIN},
 			{.fd = alone ? k->held.fuse_fd : -1, .events = k->refuses ? POLLIN : 0},
@@ -215,6 +218,7 @@ static bool keeper_hold(struct keeper *k, int signals)
 	}
 }
 
+/* Holds the mount, and at the end stops the owner. After a signal, it also detaches the mount. */
 static _Noreturn void keeper_run(struct keeper *k, const sigset_t *ends)
 {
 	bool told = keeper_hold(k, signalfd(-1, ends, SFD_CLOEXEC));

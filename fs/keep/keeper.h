@@ -18,13 +18,13 @@
 #define KEEPER_EXIT_FULL 3
 /* The program tallyfs becomes a keeper if this is its first argument, and DATA its second. */
 #define KEEPER_FLAG "--keeper"
-/* The name of the process, which `killall tallyfs` spares. */
+/* The name of the process, chosen so that `killall tallyfs` does not match it. */
 #define KEEPER_NAME "tally-keeper"
 
 struct keeper_message {
-	/* In a request, 0 only asks, and -1 has the effect of SIGTERM. The process id of a daemon
-	 * makes that daemon the owner until it closes the connection, and replaces all that the
-	 * keeper holds. In a reply, this is the owner or 0. */
+	/* In a request, 0 is a query and -1 acts like SIGTERM. A daemon's process id makes it the
+	 * owner until it closes the connection, and replaces what the keeper holds. In a reply,
+	 * this is the owner or 0. */
 	int64_t owner;
 	int64_t wait_ns; /* Calls wait this long for the next owner. */
 	uint64_t device; /* The device number of the mount. */
@@ -46,11 +46,12 @@ bool keeper_ask(const char *data, struct keeper_message *out);
  * reads no request after that. If `m` has a mount, a keeper is started if necessary. The caller
  * must have locked DATA. */
 int keeper_own(const char *data, struct keeper_message *m);
-/* Returns whether the keeper has ended since keeper_own. Any thread may call this. */
+/* Returns whether the keeper has exited since keeper_own. Any thread may call this. */
 bool keeper_is_dead(void);
-/* Returns true if this owner is process 1 of the keeper's PID namespace, which ends with it. */
+/* Returns true if this owner is process 1 of the keeper's PID namespace, so its exit kills the
+ * keeper. */
 bool keeper_dies_with_owner(void);
-/* Ends the keeper of DATA, if there is one, with its mount and its daemon. Waits up to 10
+/* Stops the keeper of DATA, if there is one, with its mount and its daemon. Waits up to 10
  * seconds. */
 void keeper_end(const char *data);
 void keeper_message_close(struct keeper_message *m);

@@ -1,4 +1,5 @@
-/* keeper_socket.c: the messages between a daemon and its keeper. */
+/* keeper_socket.c: passes /dev/fuse and the shared memory between a daemon and its keeper, the
+ * process that holds the mount across restarts. The socket is in the data directory (DATA). */
 #include "fs/keep/keeper.h"
 
 #include "store/datadir.h"

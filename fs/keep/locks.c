@@ -1,8 +1,8 @@
-/* locks.c: takes over the file locks of an earlier daemon. The cluster has the locks themselves, so
- * only their lease, the numbers of their handles and the delayed unlocks are recorded.
+/* locks.c: takes over the file locks of the previous daemon after a restart. The cluster has the
+ * locks themselves, so only their lease, their handles' numbers and unsent unlocks are recorded.
  *
- * The lease is adopted in doubt, so its locks count as held even if the cluster does not answer. A
- * sweep then removes what the earlier daemon has left in the cluster's lock table. */
+ * The lease is adopted unconfirmed, so its locks count as held even without the cluster. A sweep
+ * then removes the waiters, and the locks without a handle, that the earlier daemon has left. */
 #include "fs/keep/internal.h"
 
 #include "fs/locks/delayed_unlock.h"
@@ -26,7 +26,7 @@ static int by_number(const void *a, const void *b)
 	return memcmp(a, b, sizeof(uint64_t));
 }
 
-/* A request that was waiting asks for its lock again. */
+/* Cancels a lock request that the previous daemon left queued. If still wanted, it runs again. */
 static void cancel_waiter(void *ctx, const struct lock *lock, uint64_t request)
 {
 	struct sweep *s = ctx;
@@ -37,7 +37,7 @@ static void cancel_waiter(void *ctx, const struct lock *lock, uint64_t request)
 		writer_raw(&s->commands, &c, sizeof(c));
 }
 
-/* The file of an unknown handle was closed, or its program has not heard of the lock. */
+/* Releases a lock without a restored handle: its file was closed, or its grant never reported. */
 static void release_unknown(void *ctx, const struct lock *lock, uint64_t request)
 {
 	struct sweep *s = ctx;

@@ -1,4 +1,5 @@
-/* marks.c: records and restores the marks of the files that have lost a save (losses.h). */
+/* marks.c: carries marks over a restart of the daemon. A mark makes rename(2) and link(2) fail for
+ * a file whose save was dropped, so that a script can't install an incomplete file (losses.h). */
 #include "fs/keep/internal.h"
 
 #include "fs/cache/permission.h"

@@ -1,9 +1,10 @@
-/* replay.c: gives a restored file those changes of its journal that the cluster lacks.
+/* replay.c: after a restart, restores a file's uncommitted changes from its journal in shared
+ * memory. The journal has a checkpoint for each writeback, with the timestamps that it sets.
  *
- * The last daemon may have died with a command in flight, or with a held save, which the cluster
- * has published since. To send those bytes again would double an append, or undo a later save of
- * another machine. A command gives its file the times of the last change, in nanoseconds. So the
- * store's history tells whether the command has taken effect, as it does in applied.c. */
+ * The last daemon may have died with a command in flight, or with an unfinished (held) save, which
+ * the cluster has committed since. Sending those bytes again would double an append, or undo a
+ * later save of another machine. So the store's history is searched for those timestamps, and only
+ * what follows the last committed checkpoint is restored. */
 #include "fs/keep/file_journal.h"
 
 #include "base/alloc.h"
@@ -15,7 +16,7 @@
 
 #define BATCH_RECORDS 4096u
 
-/* The search for the last checkpoint that is published. */
+/* The search for the last checkpoint that was committed. */
 struct search {
 	struct fs *fs;
 	const struct inode *n;
@@ -77,7 +78,7 @@ static void compare_event(void *ctx, const struct mvcc_event *e)
 		compare_record(s, &r);
 }
 
-/* Returns whether the history tells which checkpoint is published. */
+/* Returns whether the history shows which checkpoint was committed. */
 static bool search_history(struct search *s)
 {
 	struct mvcc *m = s->fs->mvcc;
@@ -97,7 +98,7 @@ static bool search_history(struct search *s)
 	return s->found == last || (!error && s->fs->keep->settled);
 }
 
-/* Takes the attributes that a published command has set out of the pending ones. */
+/* Removes from `pending` the attributes that a committed command has already set. */
 static void forget_attr(struct attr_change *pending, const struct attr_change *set)
 {
 	uint32_t same = (pending->mode == set->mode ? SET_MODE : 0) |
@@ -128,6 +129,8 @@ static void take_version(struct inode *n, struct record *r)
 		file_switch_to(&n->file, r);
 }
 
+/* Restores the changes after the last committed checkpoint. Returns -ETIMEDOUT if that is
+ * unknown. */
 static int replay_content(struct fs *fs, struct inode *n, struct file_journal_content *content)
 {
 	struct search s = {.fs = fs, .n = n, .content = content, .found = -1};

@@ -1,5 +1,5 @@
-/* requests.c: reads the kernel's requests into the shared slots, and goes on with those that an
- * earlier daemon has left there.
+/* requests.c: reads the kernel's requests into slots of shared memory, so that the next daemon can
+ * finish them after a crash. The keeper is the process that holds the mount in between.
  *
  * A slot is freed some time after its reply. So the next daemon asks the kernel which of the
  * requests still wait.
@@ -77,6 +77,7 @@ static struct read_buffer *buffer_take(struct keep *k)
 	return &k->buffers[index];
 }
 
+/* Returns a free slot whose pages are allocated. */
 static struct request_slot *slot_take(struct keep *k)
 {
 	struct request_slot *slot;
@@ -218,7 +219,7 @@ static bool slot_process(struct fs *fs, struct request_slot *slot, const struct 
 {
 	int error = refusal_of(fs, &slot->in);
 
-	/* This is the marker of an earlier daemon. libfuse would never free its request. */
+	/* This answers an earlier daemon's notification. libfuse would never free the request. */
 	if (slot->in.opcode == FUSE_NOTIFY_REPLY && !held_save_awaits_marker(fs))
 		return true;
 	if (error) {
@@ -271,6 +272,7 @@ static bool slot_waits(struct fs *fs, const struct request_slot *slot)
 			      -EAGAIN);
 }
 
+/* Keeps the slots whose callers still wait, or that the keeper has answered, and frees the rest. */
 int kept_requests_find(struct fs *fs)
 {
 	struct keep *k = fs->keep;
@@ -367,7 +369,7 @@ static bool slot_is_usable(struct fs *fs, struct request_slot *slot)
 	return !handle || handle_id_search(fs, handle);
 }
 
-/* Releases the reservation that a CREATE or an UNLINK has noted. Returns false if it noted none. */
+/* Releases the name that a CREATE or UNLINK had reserved in the cluster. Returns false if none. */
 static bool release_noted(struct fs *fs, struct request_slot *slot)
 {
 	const struct command release = {.type = COMMAND_RESERVE,
@@ -380,7 +382,8 @@ static bool release_noted(struct fs *fs, struct request_slot *slot)
 	return true;
 }
 
-/* The kernel has kept the directory locked, so no other call has seen the new file. */
+/* Undoes an unanswered CREATE so that it can run again. The kernel has kept the directory locked,
+ * so no other call has seen the new file. */
 static void create_undo(struct fs *fs, struct request_slot *slot, struct inode *dir)
 {
 	const char *name = slot->body + sizeof(struct fuse_create_in);
@@ -397,7 +400,7 @@ static void create_undo(struct fs *fs, struct request_slot *slot, struct inode *
 	release_noted(fs, slot);
 }
 
-/* The removal of a new file leaves no trace in the history, so applied.c would not find it. */
+/* Answers an UNLINK that has removed an uncommitted file, which leaves no trace in the history. */
 static void unlink_finish(struct fs *fs, struct request_slot *slot, struct inode *dir)
 {
 	if (strnlen(slot->body, NAME_MAX + 1) > NAME_MAX)
@@ -441,6 +444,7 @@ static void release_if_closed(struct fs *fs, uint32_t op, const struct inode *n,
 			fs->session, &(struct fuse_buf){.mem = &request, .size = sizeof(request)});
 }
 
+/* Wakes the pollers of restored handles, and closes the handles that were closed in between. */
 static void resume_handles(struct fs *fs)
 {
 	for (struct handle *h = handles_first(fs), *next; h; h = next) {
@@ -479,6 +483,7 @@ void kept_requests_settle(struct fs *fs)
 	k->left_count = count;
 }
 
+/* Runs the requests that the previous daemon left unanswered, oldest first. */
 void keep_resume_requests(struct fs *fs)
 {
 	struct keep *k = fs->keep;

@@ -1,5 +1,5 @@
-/* retries.c: records and restores the threads that have got ESTALE, or are yet to get it
- * (fs/stale/retry.h). One system call can span two daemons, and must get ESTALE exactly once.
+/* retries.c: records which threads have got ESTALE or are yet to get it (fs/stale/retry.h). One
+ * system call can span a restart of the daemon, and must get ESTALE exactly once.
  *
  * A thread has a KEPT_RETRY, and a KEPT_RETRY_FILE if a file was refused. Both have this format:
  *
@@ -76,6 +76,7 @@ static uint64_t subject_of(const struct retry *r)
 	return r->state == RETRY_REFUSED_FILE ? SUBJECT_FILE : SUBJECT_NONE;
 }
 
+/* Records a thread's retry state, unless its index belongs to a more recently active thread. */
 static void thread_record(struct fs *fs, pid_t thread, struct calling_thread *caller)
 {
 	struct retry *r = &caller->retry;
@@ -111,6 +112,7 @@ void kept_retries_record(struct fs *fs)
 		thread_record(fs, fs->callers.ids[i], &fs->callers.records[i]);
 }
 
+/* Restores a thread's retry state from one record, in the format above. */
 static void thread_restore(struct fs *fs, enum kept_kind kind, struct fields *c)
 {
 	struct head h = {0};

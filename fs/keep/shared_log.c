@@ -1,4 +1,6 @@
-/* shared_log.c: chains blocks of shared memory into logs, and gives their pages back.
+/* shared_log.c: append-only logs in shared memory, which survive a crash of the daemon. A log is a
+ * linked list of blocks, and one atomic store commits what was appended. The next daemon adopts the
+ * logs that it needs, and sweeps (frees) all other blocks.
  *
  * block: u64 commit, u32 number of the next block, u32 unused, the bytes
  * commit: in a log's first block, its length in the low half, and the CRC32C of its bytes above
@@ -46,7 +48,7 @@ static uint32_t stack_pop(struct writer *stack)
 	return number;
 }
 
-/* Returns the number of a free block, or 0. `*is_resident` tells whether it has its pages. */
+/* Returns the number of a free block, or 0. *is_resident is set if its pages are allocated. */
 static uint32_t block_take(struct shared_blocks *b, bool *is_resident)
 {
 	pthread_mutex_lock(&b->lock);
@@ -58,8 +60,7 @@ static uint32_t block_take(struct shared_blocks *b, bool *is_resident)
 	return number;
 }
 
-/* Frees the blocks from `low` to `high` with one system call. They are taken again in this
- * order. */
+/* Frees the blocks from `low` to `high` with one system call. They are reused in this order. */
 static void blocks_free(struct shared_blocks *b, uint32_t low, uint32_t high)
 {
 	madvise(block_at(b, low), (size_t)(high - low + 1) * SHARED_BLOCK_BYTES, MADV_REMOVE);
@@ -69,6 +70,7 @@ static void blocks_free(struct shared_blocks *b, uint32_t low, uint32_t high)
 	pthread_mutex_unlock(&b->lock);
 }
 
+/* Frees each run of blocks that no restored log has adopted. */
 void shared_blocks_sweep(struct shared_blocks *b)
 {
 	*b->count = MIN(*b->count, b->count_max);

@@ -1,8 +1,8 @@
-/* shared_log.h: append-only logs of bytes in shared memory, which are valid whenever their writer
- * is killed.
+/* shared_log.h: append-only logs of bytes in shared memory, which stay consistent even if their
+ * writer is killed at any point.
  *
  * A log is a chain of blocks. One word in its first block has the committed length and a checksum.
- * The blocks of a freed log are resident. They keep their pages until shared_blocks_trim.
+ * Freed blocks stay resident, ready for reuse, until shared_blocks_trim releases their pages.
  *
  * One thread at a time may use a log. No lock is taken under that of the pool (fs/LOCKING.md). */
 #ifndef TALLY_FS_KEEP_SHARED_LOG_H
@@ -25,17 +25,16 @@ struct shared_blocks {
 	uint32_t count_max;
 	_Atomic uint32_t *count; /* This shared word says how many blocks were ever used. */
 	pthread_mutex_t lock;    /* This lock guards the fields below. */
-	struct writer
-		resident;   /* A stack of the numbers of the free blocks that have their pages. */
-	struct writer free; /* A stack of the numbers of the other free blocks. */
-	bool *adopted;      /* For each block, whether shared_log_adopt has found it in use. */
+	struct writer resident;  /* A stack of the free blocks whose pages are still allocated. */
+	struct writer free;      /* A stack of the numbers of the other free blocks. */
+	bool *adopted;           /* For each block, whether shared_log_adopt has found it in use. */
 };
 
 /* A zeroed struct is an empty log. */
 struct shared_log {
 	uint32_t first, last; /* The first block is the log's name for shared_log_adopt. */
 	uint32_t size, crc;   /* These include the bytes that are not committed yet. */
-	bool overflowed;      /* True once the pool had no room. The log is useless then. */
+	bool overflowed;      /* True if the pool ran out of blocks. The log is then unusable. */
 };
 
 /* Frees all blocks that an earlier writer has used, except those of the adopted logs. Call it once,
@@ -47,7 +46,7 @@ void shared_blocks_trim(struct shared_blocks *b);
 void shared_blocks_close(struct shared_blocks *b);
 
 void shared_log_append(struct shared_blocks *b, struct shared_log *log, struct span bytes);
-/* Makes the appended bytes a part of what the next process reads. */
+/* Makes the appended bytes visible to the next process. */
 void shared_log_commit(struct shared_blocks *b, const struct shared_log *log);
 /* Appends all bytes of the log to `out`. */
 void shared_log_read(const struct shared_blocks *b, const struct shared_log *log,

@@ -1,4 +1,6 @@
-/* shared_table.c: appends, copies and checks the entries of the table.
+/* shared_table.c: a table of records in shared memory that survives a crash of the daemon. Each
+ * change is appended to one half of the memory, and committed by an atomic store of the head.
+ * Compaction copies the live entries to the other half. A sealed table ignores all changes.
  *
  * head:  bits 0 to 35 the end, bit 36 the half, and above them a part of the CRC32C of those bits
  * entry: u32 CRC32C of the rest, u32 kind << 24 | index, u64 size, the value, padding to 8 bytes
@@ -51,6 +53,7 @@ static uint64_t table_head(const struct shared_table *t)
 	return place | (uint64_t)crc32c(0, &place, sizeof(place)) << (END_BITS + 1);
 }
 
+/* Makes `e` the current entry for its kind and index. An empty value deletes the record. */
 static void table_index(struct shared_table *t, struct table_entry *e)
 {
 	uint32_t kind = e->key / SHARED_TABLE_INDEXES, index = e->key % SHARED_TABLE_INDEXES;
@@ -101,6 +104,7 @@ void shared_table_close(struct shared_table *t)
 	*t = (struct shared_table){0};
 }
 
+/* Copies the live entries to the other half. The old half stays valid until the head switches. */
 static void table_compact(struct shared_table *t)
 {
 	char *old = (char *)table_at(t, 0);
@@ -126,6 +130,7 @@ static void table_compact(struct shared_table *t)
 		madvise(old + needed, old_end - needed, MADV_REMOVE);
 }
 
+/* Appends an entry. If it does not fit, the table becomes invalid, so the next daemon remounts. */
 static void table_append(struct shared_table *t, uint32_t kind, uint32_t index, struct span value)
 {
 	if (index >= SHARED_TABLE_INDEXES || entry_bytes(value.size) > t->used_max - t->end) {

@@ -1,5 +1,5 @@
-/* shared_table.h: a table of records in shared memory, which is valid whenever its writer is
- * killed.
+/* shared_table.h: a table of records in shared memory, which stays consistent even if its writer is
+ * killed at any point.
  *
  * A record is found by its kind and index. Each change appends an entry, and then advances one word
  * that says where the entries end. The memory has two halves. When most entries of one half are
@@ -34,8 +34,8 @@ struct shared_table {
 };
 
 /* Reads the table in `memory`, which is aligned to a page and has two halves. It is empty if *head
- * is 0. Returns -EBADMSG if it is damaged or has overflowed. shared_table_close is due in both
- * cases. */
+ * is 0. Returns -EBADMSG if it is damaged or has overflowed. Call shared_table_close in either
+ * case. */
 int shared_table_open(struct shared_table *t, _Atomic uint64_t *head, char *memory,
 		      size_t half_bytes, size_t used_max);
 void shared_table_close(struct shared_table *t);

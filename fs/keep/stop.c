@@ -1,4 +1,7 @@
-/* stop.c: brings a mount to rest, so that the next daemon can go on without a failed call. */
+/* stop.c: drains the mount when the daemon stops, so that the next daemon can continue without a
+ * failed call. New requests are postponed to that daemon; parked ones wait for a lock or for
+ * @watch. A held save is content that the cluster has stored, and would commit once this node
+ * stops. */
 #include "fs/keep/internal.h"
 
 #include "base/clock.h"
@@ -85,7 +88,7 @@ static bool is_known_open(const struct stop *s, const struct handle *h)
 
 /* The next two functions return whether they have found something to do. */
 
-/* Finds a held save whose last close may have returned. It must be published, not withdrawn. */
+/* Finds a held save whose last close may have returned. It must be committed, not withdrawn. */
 static bool may_be_closed(struct stop *s, struct inode *n)
 {
 	const struct handle *h = held_save_handle(n);
@@ -93,7 +96,7 @@ static bool may_be_closed(struct stop *s, struct inode *n)
 	return h && held_save_is_current(n) && !is_known_open(s, h);
 }
 
-/* Takes back the held save of an open file. The cluster would publish it once this node is gone. */
+/* Withdraws the held save of an open file, which the cluster would commit after this node stops. */
 static bool withdraw(struct stop *s, struct inode *n)
 {
 	bool holds = held_save_handle(n);
@@ -140,7 +143,7 @@ static bool stop_drain(struct stop *s)
 			(now_ns - rested_ns < RELEASE_WAIT_NS && stop_each_dirty(s, may_be_closed));
 		if (!waits && !stop_each_dirty(s, withdraw))
 			return true;
-		/* A user can prevent the rest. The saves of others must not suffer from that. */
+		/* One user can keep the mount busy. The others' saves are withdrawn regardless. */
 		closed_ns = closed_ns || is_closing(fs->keep->memory) ? closed_ns : now_ns;
 		if (!rests && closed_ns && now_ns - closed_ns >= 2 * RELEASE_WAIT_NS)
 			stop_each_dirty(s, withdraw);
@@ -167,7 +170,7 @@ bool keep_hand_over(struct fs *fs, int64_t end_ns)
 	if (!connection_is_open(fs) || !keeper_has_mount(fs) || keeper_dies_with_owner())
 		return false;
 	event_thread_join(revalidate_thread(fs));
-	/* A command without an answer would make the next daemon wait for a majority. */
+	/* A command without an answer would make the next daemon wait for a quorum. */
 	if (store_ids(fs->store).leader != 0)
 		writeback_send_whole(fs);
 	bool rests = stop_drain(&s);

@@ -1,4 +1,7 @@
-/* delayed_unlock.c: the table of delayed unlocks, and the background request that sends them. */
+/* delayed_unlock.c: completes unlocks in the background, because programs never retry one. An
+ * unlock waits while the cluster is unreachable, or while a failed write under the lock (a blocker)
+ * may still be retried, which would overwrite the next holder's data. A lock covers its file, and
+ * its user's files in the same directory (its fence group, fence.h). */
 #include "fs/locks/delayed_unlock.h"
 
 #include "base/alloc.h"
@@ -15,7 +18,7 @@
 #include <string.h>
 #include <sys/param.h>
 
-/* A user's share of this number leaves room to unlock each of its locks. */
+/* A user's share of this number is enough to unlock all of that user's locks. */
 #define UNLOCKS_MAX (2 * LOCKS_PER_LEASE_MAX)
 
 struct delayed {
@@ -82,6 +85,7 @@ static bool may_block(const struct inode *n)
 	return (state == WRITEBACK_RETRY || state > WRITEBACK_SENDING) && writeback_fenced_by(n);
 }
 
+/* Collects the files whose failed writes may still be retried. blockers_done frees the result. */
 static struct blockers blockers_find(struct fs *fs)
 {
 	struct inode **failed;
@@ -130,7 +134,7 @@ static bool blockers_hold_back(struct blockers *b, const struct unlock *u)
 	       by_file;
 }
 
-/* Hurries the files for which an unlock waits, and frees the entries. */
+/* Speeds up the retry of the writes for which an unlock waits, and frees the entries. */
 static void blockers_done(struct fs *fs, struct blockers *b)
 {
 	for (size_t i = 0; i < b->count; i++) {
@@ -189,8 +193,7 @@ static bool releases_part_of(const struct delayed *d, const struct lock *lock)
 	       lock_overlaps(own, lock);
 }
 
-/* Removes the idle unlocks that lie within `range`, so that a loop of locks can't fill the
- * table. */
+/* Removes the idle unlocks within `range`, so that a loop of locks can't fill the table. */
 static void table_remove_within(struct fs *fs, const struct lock *range)
 {
 	/* The first entry is the unlock of `range` itself. */
@@ -222,7 +225,8 @@ static void table_split(struct fs *fs, struct delayed *d, const struct lock *ran
 
 /* --- Sending --- */
 
-/* A mount that is ending leaves the entry to the next daemon, or revokes its lease. */
+/* Removes the entry, unless the unlock has failed and its lease is still valid. A mount that is
+ * stopping leaves a failed one to the next daemon, or revokes its lease. */
 static void unlock_answered(struct request *rq, int error)
 {
 	struct fs *fs = rq->fs;
@@ -291,6 +295,7 @@ static void send_unlocks(struct fs *fs, uint64_t request)
 		delayed_unlocks_start(fs);
 }
 
+/* Tries the delayed unlocks again, now that the cluster has answered. */
 static void run_round(struct request *rq, int error)
 {
 	struct delayed_unlocks *t = rq->fs->locks->unlocks;

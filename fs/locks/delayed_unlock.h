@@ -1,9 +1,9 @@
-/* delayed_unlock.h: the unlocks for which no caller waits.
+/* delayed_unlock.h: unlocks that complete in the background.
  *
- * No program repeats an unlock, so an unlock does not fail for lack of room or of a majority. It
- * enters this table instead, as does the release of a closed handle's locks. The cluster keeps the
- * lock until the writes that have failed under its fence have landed or are dropped. So no retried
- * write can overwrite those of the next holder. With keep_mount=, the table outlives the daemon.
+ * Programs do not retry an unlock, so it must not fail for lack of space or of a quorum. It enters
+ * this table instead, as does the release of a closed handle's locks. The cluster keeps the lock
+ * until the failed writes under its fence (fence.h) are committed or dropped, so that a retried
+ * write can't overwrite the next holder's data. With keep_mount=, the table outlives the daemon.
  *
  * Any thread may call these functions, but must hold no mutex. */
 #ifndef TALLY_FS_LOCKS_DELAYED_UNLOCK_H
@@ -22,7 +22,8 @@ struct unlock {
 struct delayed_unlocks *delayed_unlocks_new(void);
 void delayed_unlocks_free(struct delayed_unlocks *t);
 
-/* Returns whether writes have failed under the lock's fence, and may still land. */
+/* Returns whether writes have failed under the lock's fence, and may still be committed by a
+ * retry. */
 bool delayed_unlock_is_needed(struct fs *fs, const struct unlock *u);
 /* Adds an unlock. If the id `request` is not 0, the unlock waits for delayed_unlock_resume. Returns
  * -ENOLCK if the user's share of the table is full, but never for an unlock by handle. */
@@ -31,11 +32,11 @@ int delayed_unlock_add(struct fs *fs, const struct unlock *u, uint64_t request);
  * range then wait for delayed_unlock_resume. Returns -EAGAIN if one of them is already on its way,
  * and -ENOLCK if there is no room to split one. Otherwise it returns how many wait. */
 int delayed_unlock_suspend(struct fs *fs, const struct lock *wanted, uint64_t request);
-/* Lets the unlocks go on that have waited for `request`. If that request has got its lock, they are
- * forgotten instead. */
+/* Resumes the unlocks that have waited for `request`. If that request was `granted` its lock, they
+ * are cancelled instead. */
 void delayed_unlock_resume(struct fs *fs, uint64_t request, bool granted);
 
-/* Puts an unlock of an earlier daemon back. Call it in the order of the slots. */
+/* Restores an unlock that an earlier daemon left. Call it in slot order. */
 void delayed_unlock_restore(struct fs *fs, uint32_t slot, const struct unlock *u);
 /* Makes sure that the unlocks are tried whenever the cluster has answered. */
 void delayed_unlocks_start(struct fs *fs);

@@ -1,4 +1,5 @@
-/* expired_lease.c: revokes an expired lease of another mount. */
+/* expired_lease.c: revokes another mount's expired lease, which keeps its locks until someone wants
+ * one. The command has the count of renewals, so that it fails if the lease was renewed since. */
 #include "fs/locks/expired_lease.h"
 
 #include "fs/locks/lock_lease.h"

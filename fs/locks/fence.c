@@ -1,4 +1,7 @@
-/* fence.c: the table of fences, and the checks of changes against it. */
+/* fence.c: keeps a machine that has lost a lock from overwriting the next holder's data. Each
+ * handle with locks has a fence, which covers the locked file, and that user's changes in its
+ * directory. A covered change names the lease that owns the mount's locks, and the cluster rejects
+ * it if the lease has ended. The fence is then "lost", and further changes fail with EIO. */
 #include "fs/locks/fence.h"
 
 #include "base/alloc.h"
@@ -101,7 +104,8 @@ static uint64_t group_of(const struct fence *f)
 	return fence_group(f->entry.dir, f->lock.uid);
 }
 
-/* Returns whether a group has another fence than `but`. The caller holds the table's mutex. */
+/* Returns whether a group (one user's fences in one directory) has a fence other than `but`. The
+ * caller holds the table's mutex. */
 static bool group_has_fence(struct fences *t, uint64_t group, const struct fence *but)
 {
 	const struct fence *f = first_by_dir(t, group >> 32);
@@ -111,11 +115,12 @@ static bool group_has_fence(struct fences *t, uint64_t group, const struct fence
 	return f != NULL;
 }
 
+/* A group is the fences of one user in one directory. Delayed unlocks wait by group. */
 uint64_t fence_group_of_writer(const struct inode *n)
 {
 	uint64_t group = writeback_fenced_by(n);
 	uint32_t uid = (uint32_t)group;
-	/* One user's lack of room must not hold back the other locks of another user. */
+	/* One user's lack of space must not hold back the other locks of another user. */
 	bool own = uid == writeback_user(n) || (uid && uid == n->file.writer);
 
 	return own ? group : fence_group(inode_entry(n).dir, writeback_user(n));
@@ -218,9 +223,8 @@ int fence_check(struct fs *fs, const struct handle *h, uint32_t uid, bool *locke
  * n->file.lock. */
 static void name_lease(struct fs *fs, struct inode *n, const struct check *c)
 {
-	/* If the file's pending writes were made under an earlier file lock that is lost, they are
-	 * dropped first. Pending writes under the same lock lease stay: the cluster accepts or
-	 * rejects them together with the new ones. */
+	/* Pending writes under a lost lock are dropped first. Those under the same lease stay: the
+	 * cluster accepts or rejects them together with the new ones. */
 	if (writeback_lease(n) != c->lease || writeback_fenced_by(n) != c->group)
 		writeback_drop_unlocked(fs, n);
 	if (writeback_state_of(n) == WRITEBACK_CLEAN)
@@ -230,6 +234,11 @@ static void name_lease(struct fs *fs, struct inode *n, const struct check *c)
 				    c->locked || writeback_is_under_lock(n));
 }
 
+/* A machine can lose its locks during a partition while its programs keep writing. The handlers in
+ * fs/ops therefore call this before they buffer a change. It tags the file's pending changes with
+ * the lease of any lock that covers them, and the state machine rejects their writeback if that
+ * lease has ended. Safety rests on that rejection; the EIO here only reports a known loss early.
+ * Older pending changes made under a lost lock are dropped here. */
 int fence_write(struct fs *fs, struct inode *n, struct handle *h, uint32_t uid)
 {
 	const struct check c = check_write(fs, n, h, uid);
@@ -340,7 +349,7 @@ void fence_refresh(struct fs *fs, struct inode *n)
 
 	if (writeback_state_of(n) == WRITEBACK_CLEAN || (!named && !fence_any(fs)))
 		return;
-	/* A new lock must not cost a closed file the appends that are waiting to land. */
+	/* A closed file's retried appends must not be tied to a new lock, which could be lost. */
 	bool may_tie = n->open.writers || !writeback_is_retried(n);
 	pthread_mutex_lock(&t->lock);
 	uint64_t lease = t->lease;
@@ -355,7 +364,8 @@ void fence_refresh(struct fs *fs, struct inode *n)
 		KEEP(fs, file_changed, fs, n);
 }
 
-/* Drops the pending changes that name a lost lease. Those in flight keep their lease for good. */
+/* Drops the pending changes that name a lost lease. Those in flight keep their lease
+ * permanently. */
 static void drop_lost_changes(struct fs *fs)
 {
 	struct inode **changed;
@@ -415,7 +425,7 @@ static void fence_insert(struct fences *t, struct handle *h, const struct lock *
 {
 	struct fence *f = xcalloc(1, sizeof(*f));
 
-	/* A fence without a lease would count as lost at once. */
+	/* A fence without a lease would count as lost immediately. */
 	ASSERT(lock->lease != 0);
 	*f = (struct fence){.handle = h, .lock = *lock, .entry = entry};
 	LIST_INSERT_HEAD(&t->all, f, link);
@@ -451,6 +461,8 @@ static struct entry_id opened_name(struct fs *fs, const struct handle *h)
 	return size > 0 ? entry_of_key(fs, (struct span){key, (size_t)size}) : h->opened_as;
 }
 
+/* Creates the handle's fence at its first lock. An exclusive lock of someone who may write the file
+ * covers that file for all users. */
 void fence_add(struct fs *fs, struct handle *h, const struct lock *lock, uint32_t uid)
 {
 	struct fences *t = fs->locks->fences;
@@ -518,7 +530,7 @@ void fence_close(struct fs *fs, struct handle *h)
 /* Says whether the fence `f` of the file of->ino ends. The caller holds the table's mutex. */
 typedef bool fence_test(struct fs *fs, const struct fence *f, const struct lock *of);
 
-/* The fence of an open handle must stay if its locks were lost. The state machine ends a lease
+/* Returns whether the handle has no locks left, and has lost none. The state machine ends a lease
  * before it removes the lease's locks, so the locks are checked first. */
 static bool is_released(struct fs *fs, const struct fence *f, const struct lock *of)
 {
@@ -527,6 +539,7 @@ static bool is_released(struct fs *fs, const struct fence *f, const struct lock 
 	       !(f->handle && is_lost(fs, f));
 }
 
+/* Returns whether `f` is a lost fence whose handle and owner are those of the unlock `of`. */
 static bool is_let_go(struct fs *fs, const struct fence *f, const struct lock *of)
 {
 	return f->handle && f->lock.handle == of->handle && f->lock.owner == of->owner &&
@@ -587,6 +600,8 @@ void fence_unlocked(struct fs *fs, uint64_t ino)
 		end_fence(fs, is_released, &copy, n, false);
 }
 
+/* Ends a lost fence because its owner has unlocked. If `bars` is true, the handle stays
+ * unusable. */
 static void end_lost_fence(struct fs *fs, const struct lock *of, bool bars)
 {
 	struct fence copy;

@@ -34,14 +34,14 @@ void fence_add(struct fs *fs, struct handle *h, const struct lock *lock, uint32_
 void fence_add_closed(struct fs *fs, const struct lock *lock, uint64_t dir);
 /* Call this at a restart with the earlier daemon's lease, once its fences are restored. */
 void fence_adopt(struct fs *fs, uint64_t lease);
-/* Parts the fence from its handle at RELEASE, and clears the handle's fields about locks. The fence
- * stays until fence_unlocked. */
+/* Detaches the fence from its handle at RELEASE, and clears the handle's fields about locks. The
+ * fence stays until fence_unlocked. */
 void fence_close(struct fs *fs, struct handle *h);
 /* Call this after a release of locks on the file. It ends the fences of handles that have no lock
  * left. */
 void fence_unlocked(struct fs *fs, uint64_t ino);
-/* Ends the fence of the handle `of->handle` on the file `of->ino`, if the fence is lost and all its
- * locks belonged to `of->owner`. */
+/* Call this when the owner `of` unlocks or closes the file. It removes the lost fence of of->handle
+ * if all its locks belonged to of->owner. The handle itself remains unusable for writes. */
 void fence_let_go(struct fs *fs, const struct lock *of);
 /* Works like fence_let_go, if `of` has unlocked the whole file before its lock was lost. The
  * program does not rely on that lock, so the handle can be used again. */
@@ -49,7 +49,7 @@ void fence_forget(struct fs *fs, const struct lock *of);
 /* Call this after a lease has ended. It drops the pending changes that name such a lease. */
 void fence_lease_ended(struct fs *fs);
 
-/* --- Looking --- */
+/* --- Queries --- */
 
 /* Returns whether this mount has any fence. It takes no mutex. */
 bool fence_any(const struct fs *fs);
@@ -84,12 +84,12 @@ size_t fence_list_lost(struct fs *fs, struct lost_fence *out, size_t max);
  * parameter `lease` receives the lease that the command must name, if there is one. --- */
 
 /* Call this before a change of `n` by the user `uid` becomes pending, with n->file.lock held. `h`
- * is the handle that makes the change, or NULL. A handle that holds a valid lock passes the lost
- * fences of its own file and name. A handle that has lost bytes gets its error again. */
+ * is the handle that makes the change, or NULL. A handle with a valid lock is exempt from lost
+ * fences on its own file and name. A handle whose writes were dropped gets that error again. */
 int fence_write(struct fs *fs, struct inode *n, struct handle *h, uint32_t uid);
-/* Makes the pending changes of `n` name a lease if a fence covers them now, and none if their
- * fences have ended. A lock does not visit the dirty files, so call this before that lease matters.
- * The caller holds n->file.lock. */
+/* Ties the pending changes of `n` to the lease if a fence now covers them, and unties them if their
+ * fences have ended. Locks and unlocks do not update dirty files, so call this before using the
+ * file's lease. The caller holds n->file.lock. */
 void fence_refresh(struct fs *fs, struct inode *n);
 /* Works like fence_write, for a mapped page. The kernel does not tell which user has changed the
  * page. So the check covers the user of each handle that allows a writable mapping. */

@@ -1,4 +1,6 @@
-/* lock_lease.c: obtains, renews and revokes the lease to which this mount's file locks belong. */
+/* lock_lease.c: obtains, renews and revokes the one lease that owns all file locks of this mount,
+ * so that a dead machine's locks can expire. A lease that was not renewed in time is "in doubt"
+ * until the cluster confirms it. A request "joins" the lease by becoming one of its users. */
 #include "fs/locks/lock_lease.h"
 
 #include "base/alloc.h"
@@ -27,8 +29,7 @@ struct lock_lease {
 	char member[STORE_NAME_MAX]; /* The name of this node. */
 	pthread_mutex_t lock;        /* Guards all fields below. */
 	pthread_cond_t changed;
-	/* The thread that renews the lease of this mount's file locks. It starts with the first
-	 * lease. */
+	/* The thread that renews the lease. It starts with the first lease. */
 	pthread_t thread;
 	bool runs;
 	bool closing;
@@ -51,8 +52,7 @@ struct lock_lease {
 
 /* A lease command in flight: a grant, a renewal or a revocation. */
 struct lease_command {
-	/* This field must be first: the completion callback casts its address to the whole
-	 * struct. */
+	/* This field must be first: the callback casts its address to the whole struct. */
 	struct store_op op;
 	struct lock_lease *s;
 	uint8_t type;
@@ -308,8 +308,8 @@ static void request_new_lease(struct lock_lease *s)
 	submit_lease_command(s, COMMAND_LEASE_GRANT, s->granting);
 }
 
-/* Returns whether an unpublished save may name the lease. The cluster would refuse that save after
- * a revocation. A held save keeps the lease that it was stored with. */
+/* Returns whether an uncommitted save may depend on the lease, and so would be refused after a
+ * revocation. That includes held saves, which the cluster has stored but not yet applied. */
 static bool saves_need_lease(struct fs *fs, uint64_t id)
 {
 	struct inode **changed;
@@ -380,6 +380,7 @@ static void *lease_thread_main(void *ctx)
 
 /* --- Requests --- */
 
+/* Handles the reply to a renewal. -ENOENT means that the lease has ended, and is no error here. */
 static void lease_confirmed(struct request *rq, int error)
 {
 	struct lock_lease *s = lock_lease_of(rq->fs);
@@ -394,6 +395,7 @@ static void lease_confirmed(struct request *rq, int error)
 	request_resume(rq, error == -ENOENT ? 0 : error);
 }
 
+/* Renews the lease first if it is in its last third, or if this node is cut off. */
 void lock_lease_confirm(struct request *rq, request_step *next)
 {
 	struct lock_lease *s = lock_lease_of(rq->fs);
@@ -415,6 +417,7 @@ void lock_lease_confirm(struct request *rq, request_step *next)
 	request_submit(rq, &renewal, lease_confirmed);
 }
 
+/* Gives the request the mount's lease, or queues it until a new one is granted. */
 static void join_confirmed(struct request *rq, int error)
 {
 	struct lock_lease *s = lock_lease_of(rq->fs);
@@ -465,8 +468,7 @@ void lock_lease_await_cluster(struct request *rq, request_step *next)
 
 /* --- Ending --- */
 
-/* Returns how long to wait for the revocation: until the deadline, or until the lease expires
- * anyway. */
+/* Returns when to stop waiting for the revocation: at `until`, or when the lease expires anyway. */
 static struct timespec revoke_deadline(const struct lock_lease *s, const struct timespec *until)
 {
 	struct timespec runs_out = {s->until_ns / 1000000000, s->until_ns % 1000000000};

@@ -4,10 +4,9 @@
  * revoked when nothing has needed it for timeout=, and at unmount.
  *
  * Only the cluster ends a lease that is in use. A lease is "in doubt" while its last renewal is
- * older than two thirds of its lifetime. That is a third before the cluster can end it. It is also
- * in doubt while the node is cut off. In doubt, its locks count as held, and the renewal is
- * repeated until the cluster answers. That is safe, because the cluster rejects each change that
- * names an ended lease (fence.h).
+ * older than two thirds of its lifetime. It is also in doubt while the node is cut off. Its locks
+ * then still count as held, and the renewal is repeated until the cluster answers. That is safe,
+ * because the cluster rejects each change that names an ended lease (fence.h).
  *
  * The lease is "lost" once this node has applied its end. All its locks are then gone, and the next
  * lock obtains a new lease.
@@ -34,9 +33,9 @@ void lock_lease_join(struct request *rq, request_step *next);
 /* Asks the cluster about a lease in doubt. `next` gets 0 if there was no doubt, or once the lease
  * is renewed or lost. Without an answer it gets -ETIMEDOUT, or -EINTR after a signal. */
 void lock_lease_confirm(struct request *rq, request_step *next);
-/* Parks a background request whose command got no answer. Without a majority, commands fail at
- * once, so a retry must wait. `next` gets 0 after the next renewal, or once the lease has ended. It
- * gets -ESHUTDOWN if the mount stops first. */
+/* Parks a background request whose command got no answer. Without a quorum, commands fail
+ * immediately, so a retry loop would spin. `next` gets 0 after the next renewal, or once the lease
+ * has ended. It gets -ESHUTDOWN if the mount stops first. */
 void lock_lease_await_cluster(struct request *rq, request_step *next);
 /* Returns whether `id` is the mount's lease, and this node has not applied its end. */
 bool lock_lease_valid(struct lock_lease *s, uint64_t id);

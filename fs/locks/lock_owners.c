@@ -1,5 +1,5 @@
-/* lock_owners.c: polls the processes that own fcntl(2) read locks, and unlocks for those that have
- * exited. */
+/* lock_owners.c: releases the fcntl(2) read locks of processes that have exited. A read-only
+ * descriptor sends no FLUSH when it is closed, so a thread polls the owning processes instead. */
 #include "fs/locks/lock_owners.h"
 
 #include "base/alloc.h"
@@ -22,14 +22,12 @@
 #include <unistd.h>
 
 #define CHECK_NS INT64_C(50000000)
-/* The longest wait, in milliseconds, for a calling thread to fall asleep after it has sent its FUSE
- * request. */
+/* The longest wait for a calling thread to block after it has sent its FUSE request. */
 #define ASLEEP_MS_MAX 100
 
 struct lock_owner {
 	LIST_ENTRY(lock_owner) link;
-	/* The watched read lock. It identifies the lease, the file, the lock owner and the owning
-	 * process. */
+	/* The watched read lock, which names the lease, file, lock owner and process. */
 	struct lock lock;
 	/* The request that releases the locks after the process has exited, or NULL. */
 	struct request *release;
@@ -39,8 +37,7 @@ struct lock_owners {
 	struct fs *fs;
 	pthread_mutex_t lock; /* Guards all fields below. */
 	pthread_cond_t changed;
-	/* The thread that polls for exited processes. It starts with the first read lock whose
-	 * owner must be watched. */
+	/* The polling thread. It starts with the first read lock that must be watched. */
 	pthread_t thread;
 	bool runs;
 	bool ending;
@@ -141,6 +138,7 @@ static bool thread_locks_for_process(pid_t thread)
 
 static void owner_release(struct request *rq, int error);
 
+/* Retries after a timeout. Otherwise it forgets the owner, and rechecks the waiting requests. */
 static void owner_released(struct request *rq, int error)
 {
 	struct lock_owners *t = rq->fs->locks->owners;
@@ -257,8 +255,7 @@ static void owners_check(struct lock_owners *t)
 	pthread_mutex_lock(&t->lock);
 }
 
-/* Returns whether the polling thread already checks if the process that owns this lock has exited.
- * The caller holds t->lock. */
+/* Returns whether the owner of this lock is already watched. The caller holds t->lock. */
 static bool owners_have(const struct lock_owners *t, const struct lock *lock)
 {
 	for (const struct lock_owner *o = LIST_FIRST(&t->owners); o; o = LIST_NEXT(o, link))

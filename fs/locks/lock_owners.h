@@ -1,4 +1,4 @@
-/* lock_owners.h: releases the fcntl(2) read locks of processes that have ended.
+/* lock_owners.h: releases the fcntl(2) read locks of processes that have exited.
  *
  * The kernel reports no close of a read-only descriptor (FOPEN_NOFLUSH), which saves each reader a
  * request. It only sends RELEASE after the last duplicate is closed. So a lock that was set through

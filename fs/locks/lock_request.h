@@ -35,7 +35,7 @@ struct lock_ask {
 	uint64_t request; /* Identifies the request in the cluster's queue of lock waiters. */
 	bool waits;
 	bool had;     /* True if the owner had a lock in the range before this request. */
-	bool retakes; /* True if a delayed unlock of the owner lies in the range. */
+	bool retakes; /* True if a delayed unlock of the owner overlaps the range. */
 	bool closes;  /* True if close(2) caused this unlock. */
 	/* True while the request is in the list of lock waiters. The mutex of struct lock_waits
 	 * guards this field and `interrupted`. */

@@ -1,5 +1,7 @@
-/* lock_sync.c: visits the in-memory inodes for all versions of a file, before and after a lock on
- * the file is taken or released. */
+/* lock_sync.c: writes back and refreshes files around a lock or unlock, so that each holder sees
+ * what the previous one wrote. A mount has one inode per version of a file in use, so each step is
+ * an asynchronous loop over inodes. Neighbours are other files whose changes a lock covers
+ * (fence.h). */
 #include "fs/locks/lock_sync.h"
 
 #include "fs/cache/mapping.h"
@@ -12,8 +14,8 @@
 
 #include <stdlib.h>
 
-/* A mount has one inode for each version of a file that is in use. This continues the loop over the
- * inodes of a locked file, and points rq->inode at each in turn. */
+/* Continues the loop, with rq->inode set to each inode in turn. A visit that returns true has taken
+ * the request, and calls this function again later. */
 static void sync_continue(struct request *rq, int error)
 {
 	struct lock_sync *s = &rq->ask->sync;
@@ -164,6 +166,7 @@ void lock_sync_neighbours(struct request *rq, uint64_t dir, request_step *next)
 	sync_continue(rq, 0);
 }
 
+/* Switches rq->inode to the file's newest version, after any writeback in flight. */
 static void sync_advance(struct request *rq, int error)
 {
 	if (error)
@@ -174,6 +177,7 @@ static void sync_advance(struct request *rq, int error)
 		writeback_await(rq, sync_advance);
 }
 
+/* Refreshes another version of the locked file, but only if the caller may have mapped it. */
 static bool sync_refresh(struct request *rq)
 {
 	struct inode *n = rq->inode;

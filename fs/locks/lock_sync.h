@@ -18,12 +18,12 @@
  * under it are then committed, except those of rq->inode, which the caller commits. */
 void lock_sync_write_back(struct request *rq, request_step *next);
 /* Call this before a close(2) releases fcntl(2) locks, and before a user's last unlock in the
- * directory `dir`. It publishes what the calling process has written beside its locked files,
- * because those bytes could otherwise overwrite those of the next holder. An explicit unlock leaves
- * out replacing saves and appends. `next` always gets 0. */
+ * directory `dir`. It writes back what the calling process has written to other files under its
+ * fences, such as a journal, which could otherwise overwrite the next holder's data. An explicit
+ * unlock skips appends, and saves that replace a whole file. `next` always gets 0. */
 void lock_sync_neighbours(struct request *rq, uint64_t dir, request_step *next);
-/* Leaves to the timer what an unlock could not publish, because of `error`. `own` is true if that
- * includes all changes of rq->inode. */
+/* Call this if the writeback before an unlock has failed with `error`. A timer then retries it. If
+ * `own` is true, that includes all changes of rq->inode. */
 void lock_sync_leave(struct request *rq, bool own, int error);
 /* Call this after a lock is granted. The caller may have mapped older versions of the file, which
  * have their own in-memory inodes. This function switches those inodes to the newest version. */

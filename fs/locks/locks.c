@@ -1,4 +1,7 @@
-/* locks.c: takes, waits for, cancels and releases file locks through the cluster. */
+/* locks.c: takes, waits for, cancels and releases file locks, each by a command in the Raft log.
+ * All locks of a mount belong to one lease, and are lost if it ends. A lock's fence (fence.h) makes
+ * the writes under it depend on that lease. A waiting request is parked, without a thread.
+ * ask->publishes means that the writeback includes all users' changes of the file. */
 #include "fs/locks/locks.h"
 
 #include "base/alloc.h"
@@ -112,6 +115,7 @@ bool locks_lost(const struct fs *fs, const struct handle *h)
 
 /* --- a handle's use of the lock lease --- */
 
+/* Ties the handle to the request's lease. Returns -EIO if it has locks of an earlier, lost one. */
 static int begin_lock_request(struct request *rq)
 {
 	struct handle *h = rq->handle;
@@ -126,8 +130,7 @@ static int begin_lock_request(struct request *rq)
 		h->lock_asks++;
 	}
 	pthread_mutex_unlock(&h->inode->file.lock);
-	/* Each handle with file locks holds one reference to the mount's lock lease. If the handle
-	 * already has one, the extra reference that this lock request took is dropped. */
+	/* A handle needs only one reference to the lease, so the request's own is dropped. */
 	if (uses)
 		lock_lease_use(lock_lease_of(rq->fs), -1);
 	return lost ? -EIO : 0;
@@ -144,14 +147,14 @@ static void release_unused_lease(struct fs *fs, struct handle *h, const struct l
 	lock_lease_use(lock_lease_of(fs), -1);
 }
 
+/* Undoes begin_lock_request, and ends the fence if the handle is left without locks. */
 static void end_lock_request(struct request *rq)
 {
 	struct handle *h = rq->handle;
 
 	delayed_unlock_resume(rq->fs, rq->ask->request, false);
-	/* A failed flock(2) conversion between shared and exclusive gives up the handle's earlier
-	 * lock. So even a lock request can leave the handle without locks, and its fence must then
-	 * go. */
+	/* A failed flock(2) conversion gives up the handle's earlier lock. So even a lock request
+	 * can leave the handle without locks, and its fence must then end. */
 	if (locks_of_handle(lock_table_of(rq->fs), &rq->ask->lock) == 0)
 		fence_unlocked(rq->fs, rq->ask->lock.ino);
 	pthread_mutex_lock(&h->inode->file.lock);
@@ -209,6 +212,7 @@ static bool asks_again(const struct request *rq)
 	       (rq->ask->waits || request_age_ns(rq) < rq->fs->settings->timeout_ns);
 }
 
+/* Continues after the cluster's decision. A grant whose lease has ended since does not count. */
 static void lock_decided(struct request *rq, int error)
 {
 	bool lost = (!error || error == -EIO) &&
@@ -231,8 +235,8 @@ static void grant_confirmed(struct request *rq, int error)
 	lock_decided(rq, error);
 }
 
-/* A node that catches up can find a grant whose lease has ended since. So a grant counts only while
- * the lease is not in doubt. */
+/* A node that catches up can find a grant whose lease has ended since. So a grant counts only if
+ * the lease was recently renewed, or is confirmed. */
 static void finish_lock_request(struct request *rq, int error)
 {
 	if (rq->req)
@@ -281,8 +285,7 @@ static void end_background_lock_request(struct request *rq)
 	request_end(rq);
 }
 
-/* Returns the number of background requests that may still release locks of this owner on this
- * file. */
+/* Counts the background requests that may still release this owner's locks on this file. */
 static uint32_t releases_outstanding(struct lock_waits *w, const struct lock *of)
 {
 	uint32_t count = 0;
@@ -397,6 +400,7 @@ static void parked_interrupted(fuse_req_t req, void *data)
 
 static void fail_lost_waiters(struct fs *fs);
 
+/* Parks the request until its lock is granted, unless a signal or a shutdown came first. */
 static void park_waiter(struct request *rq)
 {
 	struct lock_waits *w = rq->fs->locks->waits;
@@ -421,8 +425,7 @@ static void park_waiter(struct request *rq)
 		fail_lost_waiters(rq->fs);
 }
 
-/* Moves the waiting lock requests that the predicate `over` selects to the empty list `taken`,
- * oldest first. */
+/* Moves the waiting requests that `over` selects to the empty list `taken`, oldest first. */
 static void take_waiters(struct fs *fs, bool (*over)(struct fs *fs, const struct lock_ask *ask),
 			 struct waiter_list *taken)
 {
@@ -458,8 +461,8 @@ static bool any_waiter(struct fs *fs, const struct lock_ask *ask)
 
 static void lock_after_releases(struct request *rq, int error);
 
-/* Goes on with a request that has left the cluster's queue. It was granted its lock, or its lease
- * has ended. Or its lease has expired and kept its other locks, and the request queues again. */
+/* Continues a request that has left the cluster's queue. It was granted its lock, or its lease has
+ * ended. Or its lease has expired and kept its other locks, and the request queues again. */
 static void resume_waiter(struct request *rq)
 {
 	const struct lock *lock = &rq->ask->lock;
@@ -527,6 +530,8 @@ void lock_waits_end(struct fs *fs)
 
 /* --- taking a lock --- */
 
+/* Handles the reply to a lock command: granted, refused or queued (a count of 0). A request without
+ * a reply is cancelled, because it could still be granted. */
 static void lock_command_done(struct request *rq, int error)
 {
 	struct lock_ask *ask = rq->ask;
@@ -619,6 +624,7 @@ static void writeback_for_lock(struct request *rq, request_step *next)
 		writeback_by_handle(rq, next);
 }
 
+/* Obtains the lease and asks for the lock, unless the handle has lost an earlier one. */
 static void lock_after_writeback(struct request *rq, int error)
 {
 	if (!error && handle_lost(rq->fs, rq->handle))
@@ -661,7 +667,7 @@ static void lock_after_page_flush(struct request *rq, int error)
 	bool resized = rq->handle->writable && f->written.truncate_to != COMMAND_NO_TRUNCATE &&
 		       f->written.extend_to;
 	bool bare = is_bare_lock_file(rq);
-	/* A lock ends a replacing save even if it has nothing to publish, as of an empty
+	/* A lock ends a replacing save even if there is nothing to write back, as with an empty
 	 * database. */
 	if (!handle_has_changes(rq->handle))
 		rq->handle->replaces = 0;
@@ -695,6 +701,12 @@ static bool downgrades(const struct request *rq)
 	       found.lease == held.lease && found.owner == held.owner;
 }
 
+/* fs/ops/lock.c calls this on a worker for flock(2) and fcntl(2). It starts a chain of callbacks,
+ * which are defined above in roughly reverse order: write back mapped pages and pending creations
+ * or truncations, obtain the lease, submit the lock command, and park if the lock is taken. After
+ * the grant, the inode switches to the newest version and gets a fence before the reply, so the new
+ * holder reads what the previous one wrote. A downgrade to a read lock admits other readers, so it
+ * writes back as an unlock does. */
 void locks_get(struct request *rq)
 {
 	rq->ask->publishes = downgrades(rq);
@@ -725,6 +737,7 @@ static bool delays_unlock(int error)
 	return lock_is_unanswered(error) || error == -ENOSPC;
 }
 
+/* Describes an unlock with the user and directory of the handle's fence, for delayed_unlock.h. */
 static struct unlock unlock_of(struct fs *fs, struct handle *h, const struct lock *range)
 {
 	const struct lock fenced = fence_lock(fs, h);
@@ -737,8 +750,7 @@ static struct unlock unlock_of(struct fs *fs, struct handle *h, const struct loc
 	return u;
 }
 
-/* Answers an unlock, and leaves it to the background. Only a close reports its writeback's
- * error. */
+/* Answers an unlock, and leaves it to the background. Only a close reports a writeback error. */
 static void unlock_later(struct request *rq)
 {
 	const struct unlock u = unlock_of(rq->fs, rq->handle, &rq->ask->lock);
@@ -749,6 +761,7 @@ static void unlock_later(struct request *rq)
 	request_reply(rq, rq->ask->closes ? rq->ask->error : error);
 }
 
+/* Replies to an unlock. A timeout or a full disk delays the unlock instead of failing it. */
 static void unlock_done(struct request *rq, int error)
 {
 	struct handle *h = rq->handle;
@@ -774,7 +787,7 @@ static void unlock_done(struct request *rq, int error)
 		mapping_claim(rq, request_reply);
 }
 
-/* Sends the unlock after the writeback, unless writes under the lock have yet to land. */
+/* Sends the unlock after the writeback, unless writes under the lock are still uncommitted. */
 static void unlock_after_writeback(struct request *rq, int error)
 {
 	struct lock_ask *ask = rq->ask;
@@ -825,6 +838,8 @@ static void unlock_after_neighbours(struct request *rq, int error)
 		lock_sync_write_back(rq, unlock_after_page_flush);
 }
 
+/* Writes back what the lock covers, and then unlocks. At a close, or the user's last unlock in a
+ * directory, that includes the caller's changes of other files (neighbours). */
 void locks_unlock(struct request *rq, int error)
 {
 	rq->ask->publishes = fence_is_for_all(rq->fs, rq->handle);
@@ -867,7 +882,7 @@ static void release_after_writeback(struct request *rq, int error)
 	request_end(rq);
 }
 
-/* Another handle's unfinished writes are published only if the releasing handle was open for
+/* Another handle's unfinished writes are written back only if the releasing handle was open for
  * writing, or if its lock protects those writes. */
 static void release_after_page_flush(struct request *rq, int error)
 {
@@ -878,7 +893,7 @@ static void release_after_page_flush(struct request *rq, int error)
 	writeback_quietly(rq, always ? NULL : has_no_writer, release_after_writeback);
 }
 
-/* Publishes what was written under the locks, and then releases them. */
+/* Writes back what was written under the locks, and then releases them. */
 static void release_start(struct request *rq, int error)
 {
 	(void)error;
@@ -914,13 +929,15 @@ void locks_unlock_answered(struct fs *fs, struct handle *h, struct lock range)
 	struct request *rq = release_new(fs, h, &u, fence_is_for_all(fs, h));
 	rq->uid = range.uid;
 	rq->pid = (pid_t)range.pid;
-	/* Any of the unlocks that the keeper has answered may have been the user's last one. */
+	/* An unlock that was answered while no daemon ran may have been the user's last one. */
 	if (is_whole(&range))
 		lock_sync_neighbours(rq, u.dir, release_start);
 	else
 		release_start(rq, 0);
 }
 
+/* Releases the lock by which the handle has reserved its file as shared memory
+ * (mapping_claim.h). */
 static void drop_claim(struct fs *fs, const struct handle *h)
 {
 	const struct lock claim = {.lease = h->claim_lease,

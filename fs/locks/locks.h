@@ -35,14 +35,14 @@ struct lock_ask *locks_request_new(struct request *rq, enum lock_kind kind, uint
 void locks_get(struct request *rq);
 /* Releases the file lock that the request describes, replies to the kernel, and ends the request.
  * The file's uncommitted changes are written back first, unless `error` is already set. Without
- * room or a majority, the unlock succeeds and takes effect later (delayed_unlock.h). */
+ * free space or a quorum, the unlock succeeds and takes effect later (delayed_unlock.h). */
 void locks_unlock(struct request *rq, int error);
 
-/* Goes on with the waiting lock requests that are not in the cluster's queue. */
+/* Resumes the parked requests that have left the cluster's queue, usually by being granted. */
 void lock_waits_wake(struct fs *fs);
 
-/* Carries out an unlock through `h` that the keeper has answered. `range` has its kind, owner and
- * bytes, and the user and thread of its caller. */
+/* Carries out an unlock through `h` that the keeper acknowledged while no daemon was running.
+ * `range` has its kind, owner and byte range, and the user and thread of its caller. */
 void locks_unlock_answered(struct fs *fs, struct handle *h, struct lock range);
 
 /* Returns whether this lock owner has fcntl(2) locks on the file, through any handle. POSIX

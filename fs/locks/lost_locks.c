@@ -1,5 +1,5 @@
-/* lost_locks.c: tells the log and tallyctl doctor which processes have lost a lock. rpc/protocol.h
- * has the format for doctor. */
+/* lost_locks.c: reports, in the log and to tallyctl doctor (rpc/protocol.h), which processes have
+ * lost a lock because the mount's lease ended. Their writes fail until they close the file. */
 #include "fs/locks/lost_locks.h"
 
 #include "base/escape.h"

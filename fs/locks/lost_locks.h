@@ -1,4 +1,4 @@
-/* lost_locks.h: names the processes that have lost a lock, and so keep its directory fenced.
+/* lost_locks.h: lists the processes whose lost lock makes writes in its directory fail (fence.h).
  *
  * Any thread may call these functions, with no mutex held. They never wait for the cluster. */
 #ifndef TALLY_FS_LOCKS_LOST_LOCKS_H

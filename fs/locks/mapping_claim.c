@@ -1,5 +1,6 @@
-/* mapping_claim.c: keeps a file that programs use as shared memory mapped on only one machine, by a
- * special lock called a claim. */
+/* mapping_claim.c: keeps a file that is used as shared memory mapped on only one machine, because
+ * mapped pages are not coherent between machines. Pages that change under mere read locks reveal
+ * such a file. The mount then takes a claim, a special lock that makes others refuse mmap(2). */
 #include "fs/locks/mapping_claim.h"
 
 #include "base/assertion.h"
@@ -10,9 +11,8 @@
 
 #include <stdlib.h>
 
-/* An open checks at most this many claims, the locks by which machines reserve a file as shared
- * memory. One is not enough: a claim whose handle has unlocked the file no longer counts, but may
- * not be released yet. */
+/* An open checks at most this many claims. One is not enough: a claim whose handle has unlocked the
+ * file no longer counts, but may not be released yet. */
 #define CLAIMS_CHECKED_MAX 16
 
 static bool has_only_read_locks(struct fs *fs, const struct lock *lock)
@@ -55,9 +55,8 @@ void mapping_claim(struct request *rq, request_step *next)
 		next(rq, 0);
 		return;
 	}
-	/* A mount reserves a file as shared memory by a read lock on one byte, whose offset is the
-	 * handle's id. So each handle has a separate lock, although all these locks of a mount have
-	 * the same lock owner. */
+	/* A claim is a read lock on one byte, whose offset is the handle's id. So each handle has
+	 * its own, although all claims of a mount have the same lock owner. */
 	struct command c = request_command(rq, COMMAND_LOCK);
 	c.locking.lock = (struct lock){.lease = lock->lease,
 				       .ino = lock->ino | MAPPING_CLAIM_BIT,

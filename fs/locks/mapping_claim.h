@@ -1,4 +1,4 @@
-/* mapping_claim.h: keeps a file that programs use as shared memory to one machine.
+/* mapping_claim.h: confines a file that programs use as shared memory to one machine.
  *
  * LMDB and SQLite's WAL mode keep mutexes and counters in a mapped file. They hold a read lock on
  * it for as long as they run, and change it without a write lock. No lock marks a moment at which

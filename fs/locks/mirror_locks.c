@@ -1,4 +1,6 @@
-/* mirror_locks.c: decides the file locks of a mirror, and refreshes the locked files. */
+/* mirror_locks.c: file locks on a mirror, a read-only replica. flock(2) excludes only programs on
+ * this mount, and fcntl(2) locks never conflict, since all are read locks. The daemon handles them
+ * so that the holder gets the file's newest version. */
 #include "fs/locks/mirror_locks.h"
 
 #include "base/alloc.h"
@@ -71,7 +73,7 @@ static bool try_flock(struct mirror_locks *t, const struct request *rq)
 	/* All holders of a file have the same mode, so any of them decides. */
 	while (h && (h == rq->handle || !is_same_file(h->inode, rq->inode)))
 		h = LIST_NEXT(h, mirror_holders);
-	/* The holder moves to the front, so that the file's other waiters find it at once. */
+	/* The holder moves to the front, so that the file's other waiters find it quickly. */
 	if (h) {
 		LIST_REMOVE(h, mirror_holders);
 		LIST_INSERT_HEAD(&t->holders, h, mirror_holders);
@@ -124,8 +126,8 @@ static void mirror_lock_decided(struct request *rq, int error)
 		request_read(rq, reply_with_newest);
 }
 
-/* Grants what the waiters for the file `n` can have now, or fails all waiters after the end. The
- * caller holds t->lock, which this function releases. */
+/* Grants the waiting locks on `n` that are free now, or fails all waiters at shutdown. The caller
+ * holds t->lock, which this function releases. */
 static void wake_and_unlock(struct mirror_locks *t, const struct inode *n)
 {
 	const int error = t->ended ? -EIO : 0;
@@ -168,6 +170,7 @@ static void flock_interrupted(fuse_req_t req, void *data)
 		offload_always(rq, reply_interrupted);
 }
 
+/* Takes the lock or waits. A failed conversion releases the old lock, so others may get theirs. */
 static void take_flock(struct request *rq)
 {
 	struct mirror_locks *t = locks_of_mirror(rq->fs);

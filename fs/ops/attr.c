@@ -1,4 +1,6 @@
-/* attr.c: GETATTR, SETATTR, READLINK and STATFS. */
+/* attr.c: GETATTR, SETATTR, READLINK and STATFS. An attribute change is either its own command, or
+ * "joins" the file's pending content and is sent with its writeback. Functions that take (rq,
+ * error) are steps of an asynchronous request, and `error` is the previous step's result. */
 #include "fs/ops/ops.h"
 
 #include "fs/cache/entry.h"
@@ -27,7 +29,7 @@
 
 #define STATFS_BLOCK 4096u
 /* How long the kernel may cache the attributes of a file version that a newer one has replaced. It
- * is short, so that a bind mount of the file sees the next version. It also holds for a shrunk
+ * is short, so that a bind mount of the file sees the next version. It also applies to a shrunk
  * inode, whose attributes are not invalidated when a newer version comes. */
 #define SUPERSEDED_SECONDS 1.0
 
@@ -64,14 +66,14 @@ static void stat_file(struct inode *n, struct stat *st)
 	pthread_mutex_unlock(&n->file.lock);
 }
 
+/* Replies with rq->attr, and chooses how long the kernel may cache these attributes. */
 static void getattr_file(struct request *rq, int error)
 {
 	if (error) {
 		request_reply(rq, error);
 		return;
 	}
-	/* With O_DIRECT handles the kernel must not cache attributes, so that each read sees
-	 * whether the file has grown. */
+	/* With O_DIRECT, nothing is cached, so that each read sees whether the file has grown. */
 	if (rq->inode->open.direct_handles)
 		request_attr(rq, &rq->attr, 0);
 	else if (rq->inode->version.superseded || rq->inode->version.shrunk)
@@ -80,6 +82,7 @@ static void getattr_file(struct request *rq, int error)
 		request_attr(rq, &rq->attr, ATTR_DAY_SECONDS);
 }
 
+/* Replies with a directory's attributes, and lets the kernel cache them if that is safe. */
 static void getattr_dir(struct request *rq)
 {
 	struct stat st;
@@ -110,9 +113,9 @@ void op_getattr(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *file)
 	case INODE_FILE:
 		revalidate_catch_up(fs, n, fs->config.linearizable && !last_lookup_counts(rq));
 		rq->handle = file ? handle_of(fs, file) : NULL;
-		/* An inode can lose its version between two daemons (fs/keep), while the kernel has
-		 * its name cached. ESTALE makes the kernel look that name up again. The refusal
-		 * names no file, because no later request of a stat(2) would end it. */
+		/* A restart (fs/keep) can lose an inode's version while the kernel has its name
+		 * cached. ESTALE makes the kernel look the name up again. The refusal records no
+		 * file, because no later request of a stat(2) would clear that record. */
 		if (!n->file.version && entry_may_be_cached(rq, n))
 			request_reply(rq, retry_refuse(fs, rq->pid, (struct refusal){0}));
 		else if (rq->handle && rq->handle->direct)
@@ -171,9 +174,8 @@ static void setattr_deleted(struct request *rq)
 	struct stat st;
 
 	revalidate_names(rq->fs, n->ino);
-	/* An attribute change of a deleted file never reaches the state machine, so the caller's
-	 * permissions are checked here. They still matter, because a deleted file can be
-	 * executed. */
+	/* The state machine never sees this change, so permissions are checked here. They still
+	 * matter, because a deleted file can be executed. */
 	int error = permission_check_setattr(rq, n, &a);
 	pthread_mutex_lock(&n->file.lock);
 	file_stat(&n->file, &st);
@@ -187,6 +189,7 @@ static void setattr_deleted(struct request *rq)
 	setattr_reply(rq, error);
 }
 
+/* Replies once the cluster has answered a SETATTR command, and updates the cached attributes. */
 static void setattr_done(struct request *rq, int error)
 {
 	if (error == -ESTALE && revalidate_is_deleted(rq->fs, rq->inode)) {
@@ -391,8 +394,7 @@ enum route {
 	/* The attribute change gives no user new access to the file's old content in the store. So
 	 * it is sent at once as its own command, ahead of the pending content. */
 	ROUTE_AHEAD,
-	/* The attribute change is written back now, in one command with the file's pending
-	 * content. */
+	/* The attribute change is written back now, in one command with the pending content. */
 	ROUTE_NOW,
 	/* The change would give more users access to the old content in the store, so the new
 	 * content is committed first. */
@@ -407,8 +409,8 @@ static bool changes_owner(const struct record *now, const struct attr_change *a)
 
 /* Chooses when to commit the attribute change `a` of a file whose writer has uncommitted content.
  * `now` is the record in the store. `exposes` is true if `a` would open the content that the writer
- * has overwritten. A chmod or chown that changes nothing is removed from `a`. No other waits for
- * the close, because it could then undo a later change. */
+ * has overwritten. A chmod or chown that changes nothing is removed from `a`. A real one never
+ * waits for the close, because it could then undo a later change. */
 static enum route route_of(const struct record *now, struct attr_change *a, bool exposes)
 {
 	uint32_t old = now->mode & 07777, mode = a->mask & SET_MODE ? a->mode : old;
@@ -422,15 +424,16 @@ static enum route route_of(const struct record *now, struct attr_change *a, bool
 	return ROUTE_CLOSE;
 }
 
-/* Chooses when to commit a permission change of a file in the store, so that no user gains access
- * to overwritten content. The store may still have content that this mount has overwritten, or this
- * mount may have content that another machine has overwritten. The caller holds n->file.lock. */
+/* Chooses when to commit a permission change of a stored file, so that no user gains access to
+ * overwritten content. `along` is true if the change may join the pending content. The store may
+ * still have content that this mount has overwritten, or this mount may have content that another
+ * machine has overwritten. The caller holds n->file.lock. */
 static enum route route_permissions(struct fs *fs, const struct inode *n, struct attr_change *a,
 				    bool along)
 {
 	struct record now = {0};
 	enum route route = ROUTE_AHEAD;
-	/* A new file keeps its pending permissions if the cluster publishes its held save. A change
+	/* A new file keeps its pending permissions if the cluster commits its held save. A change
 	 * back to those of the record must replace them. */
 	uint32_t replaced = a->mask & n->file.attr.mask & SET_PERMISSIONS;
 
@@ -447,6 +450,7 @@ static enum route route_permissions(struct fs *fs, const struct inode *n, struct
 	return route;
 }
 
+/* Applies a chmod, chown or utimes to a file, by the route (enum route) that suits it. */
 static void setattr_file(struct request *rq, int error)
 {
 	struct inode *n = rq->inode;

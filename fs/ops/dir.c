@@ -1,4 +1,5 @@
-/* dir.c: OPENDIR, READDIR, READDIRPLUS and RELEASEDIR. */
+/* dir.c: OPENDIR, READDIR, READDIRPLUS and RELEASEDIR; directory.c supplies the names. A "live"
+ * directory is in the current tree, and a "past" one shows an old revision. */
 #include "base/alloc.h"
 #include "fs/ops/ops.h"
 
@@ -40,6 +41,7 @@ static void opendir_reply(struct request *rq)
 	request_end(rq);
 }
 
+/* Checks read permission and replies, once the directory's path is known to be current. */
 static void opendir_checked(struct request *rq, int error)
 {
 	if (!error)
@@ -181,6 +183,7 @@ struct answer {
 	size_t used;
 };
 
+/* Appends one entry to the reply. Returns false if it does not fit. */
 static bool add_entry(void *ctx, const char *name, const struct stat *st, off_t next)
 {
 	struct answer *a = ctx;
@@ -195,6 +198,7 @@ static bool add_entry(void *ctx, const char *name, const struct stat *st, off_t 
 	return size <= left;
 }
 
+/* Replies with as many entries as fit. A read at offset 0 takes a new snapshot of the names. */
 static void readdir_now(struct request *rq, int error)
 {
 	struct directory *d = rq->directory;
@@ -227,6 +231,7 @@ static void readdir_versions(struct request *rq, int error)
 	readdir_now(rq, error ? error : may_list(rq));
 }
 
+/* Starts READDIR or READDIRPLUS. A user's costly listings and seeks run on the offload thread. */
 static void read_directory(fuse_req_t req, fuse_ino_t ino, size_t size, off_t offset,
 			   struct fuse_file_info *file, bool plus)
 {

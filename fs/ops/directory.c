@@ -1,5 +1,6 @@
-/* directory.c: reads the names of an open directory from the store, in parts and at stable
- * offsets. */
+/* directory.c: reads the names of an open directory from the store, in batches ("parts"). Each read
+ * at offset 0 begins a "listing": a snapshot at one revision, which keeps offsets stable. It
+ * includes this mount's "created" files, which are new and not in the store yet. */
 #include "fs/ops/directory.h"
 
 #include "base/alloc.h"
@@ -21,8 +22,7 @@
 #define PART_NAMES 64u
 /* A change of attributes compares its caller with at most this many openers of the directory. */
 #define OPENERS_MAX 64u
-/* An open directory remembers at most this many listings. Each read at offset 0 begins a new
- * listing. */
+/* An open directory remembers at most this many listings. */
 #define LISTINGS_MAX 64u
 /* A readdir offset consists of the low bits of the entry's index, then the number of its listing,
  * then the index's high bits. So the offsets of up to 16 million names fit the 31 bits that
@@ -108,6 +108,8 @@ void directories_free(struct fs *fs)
 	free(fs->directories);
 }
 
+/* Checks that an attribute change has not reached the directory by an outdated name. The check is
+ * skipped if the caller's process has the directory open, as it may be using the descriptor. */
 static void revalidate_now(struct request *rq, int error)
 {
 	struct fs *fs = rq->fs;
@@ -238,6 +240,7 @@ static void add_listing(struct directory *d, struct directory_listing *l)
 	drop_listings(end);
 }
 
+/* Charges the opener for the memory of all listings. Returns false if that exceeds the budget. */
 static bool charge_directory(struct fs *fs, struct directory *d)
 {
 	size_t bytes = DIRECTORY_COST + (d->versions ? malloc_usable_size(d->versions) : 0);
@@ -304,8 +307,7 @@ struct reading {
 	struct directory_listing *l;
 	size_t index;  /* The index of the next entry to emit, counting "." and "..". */
 	size_t wanted; /* The index of the first name to emit, not counting "." and "..". */
-	/* How many of the directory's uncommitted new files (l->created) the listing has already
-	 * passed. */
+	/* The index of the next file in l->created. */
 	size_t created;
 	directory_take *take;
 	void *ctx;
@@ -317,6 +319,7 @@ struct reading {
 	struct span after;
 };
 
+/* Adds an entry to the reply and advances r->index, or sets r->full if it does not fit. */
 static void emit_entry(struct reading *r, const char *name, uint64_t ino, uint64_t rev, mode_t mode)
 {
 	r->st.st_ino = attr_ino(ino, rev);
@@ -333,8 +336,7 @@ static void emit_versions(struct reading *r)
 	while (!r->full && r->index - 2 < d->versions_count) {
 		uint64_t rev = d->versions[r->index - 2].rev.main;
 		snprintf(text, sizeof(text), "%" PRIu64, rev);
-		/* Mode 0 reports an unknown file type, since the type may differ between
-		 * versions. */
+		/* Mode 0 means an unknown file type: versions may differ in type. */
 		emit_entry(r, text, d->inode->number, rev, 0);
 	}
 }
@@ -345,6 +347,7 @@ static void set_position(struct directory_position *p, const struct directory_po
 	set_text(&p->after, to->after.data, to->after.size);
 }
 
+/* Copies the last name read into the listing, because the batch that holds it will be freed. */
 static void save_position(struct reading *r)
 {
 	struct writer *after = &r->l->end.after;
@@ -360,7 +363,7 @@ static struct span name_of(const struct mvcc_name *n)
 }
 
 /* Advances the listing's read position (l->end) past a name. It adds the name to the reply, unless
- * the name lies before the requested offset. */
+ * the name comes before the requested offset. */
 static void pass_name(struct reading *r, const struct mvcc_name *n)
 {
 	struct directory_listing *l = r->l;
@@ -405,6 +408,8 @@ static void pass_part(struct reading *r, const struct mvcc_list *part)
 	}
 }
 
+/* Emits names from r->index on, until the reply is full. A backward seek restarts from the previous
+ * reply's start, or from the first name. After compaction it uses the current revision. */
 static int emit_names(struct fs *fs, struct reading *r)
 {
 	struct directory_listing *l = r->l;

@@ -31,8 +31,7 @@ struct directory_position {
 struct directory_listing {
 	/* The previous listing of the same open directory, or NULL. */
 	struct directory_listing *older;
-	/* The number that identifies this listing. Each readdir offset in the listing contains
-	 * it. */
+	/* Identifies the listing, and is part of each of its readdir offsets. */
 	uint32_t number;
 	struct writer key; /* The path of the directory at revision `rev`. */
 	uint64_t rev;

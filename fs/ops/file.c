@@ -1,5 +1,7 @@
-/* file.c: the operations on an open file: READ, WRITE, FALLOCATE, POLL, FSYNC, FLUSH and
- * RELEASE. */
+/* file.c: the operations on an open file: READ, WRITE, FALLOCATE, POLL, FSYNC, FLUSH and RELEASE.
+ * Writes are buffered until a writeback commits them. A close that may not be the last only "holds"
+ * them: the cluster stores them, but hides them until RELEASE. The fence_ calls fail a change if
+ * the cluster-wide file lock that protected it has been lost. */
 #include "base/alloc.h"
 #include "fs/ops/ops.h"
 
@@ -70,7 +72,7 @@ void op_read(fuse_req_t req, fuse_ino_t ino, size_t size, off_t offset, struct f
 
 	rq->size = size;
 	rq->offset = offset;
-	/* A READ without an owner fills the page cache, in which readers would mix their texts. */
+	/* A READ without an owner fills the page cache, but each open has different content. */
 	if (rq->inode->kind == INODE_CONTROL && !file->lock_owner)
 		request_reply(rq, -EINVAL);
 	else if (rq->handle->stream)
@@ -83,7 +85,7 @@ void op_read(fuse_req_t req, fuse_ino_t ino, size_t size, off_t offset, struct f
 		read_file(rq, size, offset);
 }
 
-/* Tells why this mount itself has refused a write or a close. */
+/* Maps the error with which this mount refused a write or close to the reason that is logged. */
 static enum loss_reason reason_of(int error)
 {
 	return error == -EIO ? LOSS_LOCK : error == -ENOTCONN ? LOSS_UNMOUNT : LOSS_REFUSED;
@@ -128,9 +130,9 @@ static void write_page_held(struct request *rq, int error)
 	write_synced(rq, 0);
 }
 
-/* Finishes the write of a mapped page after a close(2), which no FLUSH may follow. The page is held
- * before the reply, so munmap(2) waits for it as a close would. No program would learn of an error,
- * so the timer retries. */
+/* Finishes the write of a mapped page after close(2), when no FLUSH may follow. The reply waits
+ * until the cluster holds the page, so munmap(2) is as durable as a close. No program would see an
+ * error, so the timer retries. */
 static void write_page_of_closed(struct request *rq, size_t size)
 {
 	rq->size = size;
@@ -150,8 +152,8 @@ static bool fills_by_appending(const struct handle *h)
 	       (exclusive || h->resumes || writeback_is_replacing(n));
 }
 
-/* Makes the change of a WRITE. *at is its offset, and receives the offset that the bytes have got.
- * The caller holds the file's lock. */
+/* Checks the locks and limits for a WRITE, and buffers its data. *at is the requested offset, and
+ * receives the actual one, which can differ for O_APPEND. The caller holds the file's lock. */
 static int write_to_buffer(fuse_req_t req, struct handle *h, const struct fuse_file_info *file,
 			   struct span data, uint64_t *at)
 {
@@ -307,8 +309,8 @@ void op_poll(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *file,
 	fuse_reply_poll(req, POLLIN | POLLOUT | POLLRDNORM | POLLWRNORM);
 }
 
-/* Replies to FSYNC or FLUSH, with an error if earlier writes were lost. Later writes are still
- * committed, as on a disk that has lost a page. */
+/* Replies to FSYNC or FLUSH, with an error if earlier writes were lost; *told records that it was
+ * reported. Later writes are still committed, as on a disk that has lost a page. */
 static void sync_reply(struct request *rq, int error, bool *told)
 {
 	struct inode *n = rq->inode;
@@ -336,7 +338,7 @@ static void flush_reply(struct request *rq, int error)
 	sync_reply(rq, error, rq->in_child ? &rq->handle->told_child : NULL);
 }
 
-/* Returns the error with which an fsync(2) fails at once. *locked is as for fence_check. */
+/* Returns the error of an earlier refused write or a lost lock, or 0. fence_check sets *locked. */
 static int fsync_refusal(const struct request *rq, bool *locked)
 {
 	const struct handle *h = rq->handle;
@@ -358,8 +360,8 @@ static void fsync_confirmed(struct request *rq, int error)
 		writeback_by_handle(rq, fsync_reply);
 }
 
-/* An fsync(2) of a locked file is how a holder asks whether its lock lasts. If the cluster does not
- * answer that question, no writeback begins, and so none fails. */
+/* Programs use fsync(2) on a locked file to verify that they still hold the lock, so its lease is
+ * confirmed first. If the cluster does not answer, the call fails without starting a writeback. */
 void op_fsync(fuse_req_t req, fuse_ino_t ino, int data_only, struct fuse_file_info *file)
 {
 	struct request *rq = file_request(req, ino, file);
@@ -396,8 +398,8 @@ static bool flush_waits(const struct handle *h)
 	return h->may_end_empty || held_save_has_content(n);
 }
 
-/* Guesses whether a FLUSH is the last one of its handle, which the kernel does not tell. A wrong
- * guess costs a log entry, or shows a part of the file. It never costs data.
+/* Guesses whether a FLUSH is the last one of its handle, which the kernel does not report. A wrong
+ * guess costs an extra log entry or exposes a partial file, but never loses data.
  *
  * After a first FLUSH, the descriptor is known to have duplicates. A child closes a duplicate that
  * it has inherited, and a shell closes one before any write. */
@@ -406,8 +408,12 @@ static bool flush_seems_last(const struct handle *h, bool by_opener)
 	return by_opener && !h->flushed && (h->may_end_empty || file_has_data(&h->inode->file));
 }
 
-/* A FLUSH ignores signals, because the kernel closes the files of a killed program with that signal
- * still pending. The program's next close may release its lock, so its bytes must come first. */
+/* Handles close(2), starting on a FUSE worker. This is the last chance to report an error to the
+ * program, so the reply waits until a majority has the handle's changes. The kernel sends FLUSH for
+ * every duplicate of a descriptor, so a close that may not be the last only stores them, hidden
+ * until RELEASE (held_save.h). Signals are ignored, because the kernel closes a killed program's
+ * files with the signal still pending, and its data must reach the cluster before a later close
+ * releases its lock. */
 void op_flush(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *file)
 {
 	struct fs *fs = fs_of(req);
@@ -423,7 +429,7 @@ void op_flush(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *file)
 
 	locks_close(fs, h, file->lock_owner);
 	pthread_mutex_lock(&n->file.lock);
-	/* A daemon that stops refuses each close, so that the RELEASE publishes nothing. */
+	/* During shutdown every close fails, so that its RELEASE writes nothing back. */
 	if (fs->ending && !h->refused)
 		h->refused = -ENOTCONN;
 	int error = h->refused          ? h->refused
@@ -436,8 +442,7 @@ void op_flush(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *file)
 	/* A thread of another PID namespace has the id 0, so it may always be a child. */
 	bool holds = thread <= 0 || h->opener <= 0 || !flush_seems_last(h, by_opener),
 	     in_child = !by_opener && !writeback_has_failed(n);
-	/* If a write through this handle failed, other machines must not see the incomplete
-	 * file. */
+	/* After a failed write, other machines must not see the incomplete file. */
 	if (error)
 		writeback_drop_at_close(fs, h, error, reason_of(error));
 	else if (h->writes && !waits && !unlocks && !writeback_is_refused(n))
@@ -458,8 +463,7 @@ void op_flush(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *file)
 	}
 }
 
-/* RELEASE arrives after the last duplicate of a descriptor is closed. No program waits for the
- * reply. */
+/* RELEASE follows the close of a descriptor's last duplicate. No program waits for the reply. */
 void op_release(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *file)
 {
 	struct fs *fs = fs_of(req);

@@ -1,4 +1,5 @@
-/* lock.c: flock(2), and fcntl(2) with F_SETLK, F_SETLKW and F_GETLK. */
+/* lock.c: flock(2), and fcntl(2) with F_SETLK, F_SETLKW and F_GETLK; fs/locks does the work. Locks
+ * are cluster-wide and expire with their mount's lease, except on a read-only mirror. */
 #include "fs/ops/ops.h"
 
 #include "fs/locks/expired_lease.h"
@@ -41,8 +42,8 @@ static void lock_or_unlock(struct request *rq, bool unlock)
 	}
 	if (!can_lock(rq))
 		return;
-	/* A successful unlock would say that the writes are published. The close releases the
-	 * lock. */
+	/* Writes were lost in a restart, and a successful unlock would imply that they are
+	 * committed. The close releases the lock. */
 	if (rq->handle->kept.lost)
 		request_reply(rq, -EIO);
 	else if (unlock)
@@ -51,8 +52,7 @@ static void lock_or_unlock(struct request *rq, bool unlock)
 		locks_get(rq);
 }
 
-/* Converts libfuse's lock range. It counts from the start of the file, and length 0 means no upper
- * limit. */
+/* Converts libfuse's lock range, which counts from the start of the file. Length 0 is unlimited. */
 static void set_range(struct lock *to, const struct flock *from)
 {
 	to->start = (uint64_t)from->l_start;
@@ -80,6 +80,7 @@ void op_flock(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *file, int o
 	lock_or_unlock(rq, operation & LOCK_UN);
 }
 
+/* Replies to F_GETLK. If the conflicting lock's lease has expired, it revokes that and retries. */
 static void getlk_now(struct request *rq, int error)
 {
 	struct lock *want = &rq->ask->lock, found;

@@ -1,4 +1,7 @@
-/* lookup.c: LOOKUP and FORGET. */
+/* lookup.c: LOOKUP and FORGET. A "live" name is in the current tree, unlike NAME@120. If a call has
+ * used an outdated cached name, the daemon "refuses" it with ESTALE, and the kernel repeats its
+ * path "walk" (fs/stale/retry.h). A read barrier waits until this node has all committed
+ * changes. */
 #include "fs/ops/ops.h"
 
 #include "base/clock.h"
@@ -52,6 +55,7 @@ static int find_name(struct request *rq, struct record *r, struct inode **there)
  * same name. */
 #define SAME_CALL_NS INT64_C(100000000)
 
+/* Remembers that this thread's LOOKUP has timed out, for call_has_timed_out. */
 static void timeout_note(struct request *rq, uint64_t name, uint64_t dir)
 {
 	struct timed_out *last = &calling_thread_protect(&rq->fs->callers, rq->pid)->timed_out;
@@ -82,6 +86,7 @@ static bool answer_known_dir(struct request *rq)
 	return same;
 }
 
+/* Handles a read barrier's timeout. Some kernels repeat the LOOKUP, which must not wait again. */
 static void lookup_timed_out(struct request *rq)
 {
 	if (answer_known_dir(rq))
@@ -115,6 +120,7 @@ static bool may_name_a_time(const struct request *rq)
 
 static void lookup_live(struct request *rq, int error);
 
+/* Finds an ordinary name in local state, checks the caller's permission, and replies. */
 static void lookup_now(struct request *rq, int error)
 {
 	struct inode *there = NULL;
@@ -123,7 +129,7 @@ static void lookup_now(struct request *rq, int error)
 
 	if (!error)
 		error = find_name(rq, &r, &there);
-	/* The name has gone since the check, so no later request could be refused. */
+	/* ESTALE was left to the call's next request, but none follows for a missing name. */
 	if (error == -ENOENT && rq->defers_refusal) {
 		rq->defers_refusal = false;
 		lookup_live(rq, 0);
@@ -146,8 +152,8 @@ static void lookup_now(struct request *rq, int error)
 		offload(rq, lookup_revision);
 		return;
 	}
-	/* A failed walk ends the call. But link(2) finds its file, and then a name that is
-	 * missing. */
+	/* A failed walk ends the call, except that link(2) finds its file and then expects the new
+	 * name to be missing. */
 	if (error && error != -ESTALE && retry_is_walking(rq->fs, rq->pid, INT64_MAX))
 		retry_end_call(rq->fs, rq->pid);
 	if (!error && there->kind != INODE_DIR)
@@ -192,6 +198,7 @@ static void lookup_revision_checked(struct request *rq, int error)
 		offload_read_always(rq, lookup_revision_now);
 }
 
+/* Starts the lookup of a name such as NAME@120, after checking a possibly stale parent. */
 static void lookup_revision(struct request *rq, int error)
 {
 	bool repeated = retry_is_walking(rq->fs, rq->pid, PERMISSION_SETTLE_NS);
@@ -216,6 +223,7 @@ static void lookup_watch(struct request *rq, int error)
 		stale_dir_check(rq, STALE_DIR_SPECIAL, lookup_watch_now);
 }
 
+/* Dispatches a LOOKUP by the syntax of its name, with a read barrier where one is needed. */
 static void lookup_in_live(struct request *rq)
 {
 	struct path_name p = entry_parse(rq->fs, rq->inode, rq->name);
@@ -259,6 +267,11 @@ static void lookup_special(struct request *rq, int error)
 	lookup_in_live(rq);
 }
 
+/* Resolves one path component, starting on a FUSE worker. This is where reads become linearizable:
+ * on such a mount the kernel caches no file names, so a system call by path comes here first, and
+ * the read barrier in request_read covers the OPEN, GETATTR and READ that follow. The same name can
+ * return a different node id each time, because an id stands for one version of a file. Special
+ * names such as NAME@120 and @status are passed on to fs/virtual. */
 void op_lookup(fuse_req_t req, fuse_ino_t parent, const char *name)
 {
 	struct fs *fs = fs_of(req);

@@ -1,4 +1,7 @@
-/* name.c: the operations on names: MKDIR, MKNOD, SYMLINK, LINK, RMDIR, UNLINK and RENAME. */
+/* name.c: the operations on names: MKDIR, MKNOD, SYMLINK, LINK, RMDIR, UNLINK and RENAME. Each runs
+ * as a chain of steps that take (rq, error), and submits a command. A "created" file is new on this
+ * mount and not in the store yet, so the cluster can't check or remove it. rq->held and rq->held2
+ * are inode references that last until the request ends. */
 #include "base/alloc.h"
 #include "fs/ops/ops.h"
 
@@ -40,8 +43,8 @@ static void check_parents_ancestors(struct request *rq, int error)
 	request_resume(rq, error);
 }
 
-/* Checks that the call has passed no directory by a stale name or by old permissions, and calls
- * `next`. `looked_up` says whether the kernel has sent a LOOKUP for rq->name. */
+/* Checks that the call's path used no outdated directory name or permissions, and calls `next`.
+ * `looked_up` says whether the kernel has sent a LOOKUP for rq->name. */
 static void check_dirs(struct request *rq, bool looked_up, request_step *next)
 {
 	struct inode *root = &rq->fs->inodes.root;
@@ -84,15 +87,13 @@ static void make_name_done(struct request *rq, int error)
 		request_reply(rq, error);
 		return;
 	}
-	/* The command's result lacks the ACL, which permission checks need, so the full record is
-	 * read. */
+	/* Read the full record: permission checks need the ACL, which the result lacks. */
 	bool whole = mvcc_get_stored(rq->fs->mvcc, attr->stored, &r) == 0;
 	entry_reply_live(rq, revalidate_entry(rq, rq->name, whole ? &r : attr, &rq->attr));
 	record_done(&r);
 }
 
-/* Submits the command rq->make_command, which makes a directory, a symbolic link or another
- * node. */
+/* Submits rq->make_command, which creates a directory, a symbolic link or another node. */
 static void make_name_submit(struct request *rq, int error)
 {
 	struct command c = request_command(rq, rq->make_command);
@@ -148,8 +149,7 @@ void op_mknod(fuse_req_t req, fuse_ino_t parent, const char *name, mode_t mode, 
 	make_name(rq, COMMAND_MKNOD);
 }
 
-/* Completes a LINK. The in-memory inodes that stand for versions of the file get the new link
- * count. */
+/* Completes a LINK, and gives the file's in-memory inodes the new link count. */
 static void link_done(struct request *rq, int error)
 {
 	if (!error)
@@ -159,6 +159,7 @@ static void link_done(struct request *rq, int error)
 	make_name_done(rq, error);
 }
 
+/* Submits the LINK, unless the file is incomplete because one of its saves was lost. */
 static void link_submit(struct request *rq, int error)
 {
 	struct command c = request_command(rq, COMMAND_LINK);
@@ -180,10 +181,9 @@ static bool link_disturbs_no_writer(const struct request *rq)
 	return rq->uid == 0 || rq->uid == rq->inode->file.st.st_uid || !rq->inode->open.writers;
 }
 
-/* Writes the file back before a link(2), if the caller may publish its pending changes. With
- * fs.protected_hardlinks=0, the kernel allows link(2) to callers without write permission. Their
- * calls must not publish another process's unfinished writes. The state machine would reject the
- * link only after the writeback. */
+/* Writes the file back before a link(2), if the caller may commit its pending changes. With
+ * fs.protected_hardlinks=0, a caller without write permission gets this far. It must not commit
+ * another process's unfinished writes, and the cluster would reject the link only afterwards. */
 static void link_write_back(struct request *rq, int error)
 {
 	struct inode *n = rq->inode;
@@ -201,14 +201,14 @@ static void link_write_back(struct request *rq, int error)
 		link_submit(rq, n->file.version ? 0 : -EPERM);
 }
 
+/* Makes the file rq->inode, as its writeback requires, and saves the directory in rq->held2. */
 static void link_begin(struct request *rq, int error)
 {
 	if (error) {
 		request_reply(rq, error);
 		return;
 	}
-	/* Pending changes are written back first, so that they are visible under the new name
-	 * too. */
+	/* Write back pending changes first, so that they are visible under the new name too. */
 	rq->held2 = rq->inode;
 	inode_hold(&rq->fs->inodes, rq->held2);
 	rq->inode = rq->inode2;
@@ -236,8 +236,7 @@ void op_link(fuse_req_t req, fuse_ino_t ino, fuse_ino_t parent, const char *name
 
 /* --- removing --- */
 
-/* Returns 0 if the name may be removed or renamed, or -EROFS for a past revision or a control
- * file. */
+/* Returns 0 if the name may be removed or renamed, or -EROFS for a revision or control file. */
 static int check_removable(const struct fs *fs, const struct inode *parent, const char *name)
 {
 	return parent->kind == INODE_DIR && entry_parse(fs, parent, name).shape == PATH_PLAIN
@@ -253,6 +252,7 @@ static void dir_removed(struct request *rq, int error)
 	request_reply(rq, error);
 }
 
+/* Submits RMDIR, unless the directory has new files that the cluster does not know yet. */
 static void rmdir_submit(struct request *rq, int error)
 {
 	struct command c = request_command(rq, COMMAND_RMDIR);
@@ -285,8 +285,8 @@ static void name_changed(struct request *rq, uint64_t ino)
 	revalidate_names(rq->fs, ino);
 }
 
-/* Notes that this mount begins or ceases to remove a name of the file `ino`. Unpublished bytes are
- * no loss if their own machine deletes the file. */
+/* Flags the file `ino` while this mount removes one of its names, or clears the flag. Uncommitted
+ * data is not reported as lost if its own machine deletes the file. */
 static void note_removing(struct fs *fs, uint64_t ino, bool begins)
 {
 	struct inode **found;
@@ -330,8 +330,8 @@ static void unlink_rest(struct request *rq, int error)
 		request_reply(rq, 0);
 }
 
-/* Unlinks a file that was new on this mount. It waits for a writeback in flight, which would create
- * the name again. */
+/* Unlinks a file that was new on this mount, and releases its name and any hidden copy (held save)
+ * in the cluster. It first waits for a writeback in flight, which would create the name again. */
 static void unlink_created(struct request *rq, int error)
 {
 	struct command c = request_command(rq, COMMAND_RESERVE);
@@ -395,6 +395,7 @@ static void unlink_check_created(struct request *rq, int error)
 	writeback_await(rq, unlink_created);
 }
 
+/* Unlinks a stored file by a command, and a created file locally after a permission check. */
 static void unlink_begin(struct request *rq, int error)
 {
 	if (error) {
@@ -446,7 +447,7 @@ static struct inode *begin_move(struct fs *fs, struct inode *parent, const char 
 	return NULL;
 }
 
-/* Undoes begin_move. The store may have renamed another directory than the kernel. */
+/* Undoes begin_move, and rechecks the dentry: the store may have renamed a different directory. */
 static void end_move(struct fs *fs, struct inode *n)
 {
 	if (!n)
@@ -469,6 +470,7 @@ static void dentry_moved(struct fs *fs, uint64_t ino, const struct inode *parent
 	free(found);
 }
 
+/* Updates the inode table and the files involved after the cluster's answer, and replies. */
 static void rename_done(struct request *rq, int error)
 {
 	struct fs *fs = rq->fs;
@@ -515,8 +517,8 @@ static bool is_known_dir(struct fs *fs, struct inode *parent, const char *name)
 	return known;
 }
 
-/* Returns the error of a file that the rename would move, if that file has lost a save. If the file
- * may only get a free name, the cluster checks that again. */
+/* Fails the rename of a file that is incomplete because it lost a save (losses.h). Some such files
+ * may still move to an unused name, which RENAME_NOREPLACE makes the cluster enforce. */
 static int rename_check_losses(struct request *rq)
 {
 	struct fs *fs = rq->fs;
@@ -534,6 +536,7 @@ static int rename_check_losses(struct request *rq)
 	return losses_check(fs, ino);
 }
 
+/* Builds and submits the RENAME command, once the files involved have been written back. */
 static void rename_submit(struct request *rq, int error)
 {
 	char key[INODE_KEY_SIZE], key2[INODE_KEY_SIZE];
@@ -625,8 +628,7 @@ static struct inode *changed_at(struct request *rq, struct inode *parent, const 
 	return n;
 }
 
-/* Writes back `n` before a rename, unless it is NULL, and calls `next`. Takes over the reference to
- * `n`. */
+/* Writes back `n` unless it is NULL, and calls `next`. Takes over the reference to `n`. */
 static void rename_write_back(struct request *rq, struct inode *n, request_step *next)
 {
 	inode_put(&rq->fs->inodes, rq->held);
@@ -663,9 +665,9 @@ static bool replaces_created(struct request *rq)
 	return has;
 }
 
-/* Returns whether the kernel has sent a LOOKUP that serves the source of the rename. That of the
- * target does if it has passed a barrier. But the kernel can take a directory from its cache also
- * as the target, as it does for an exchange (findings/fuse-exchange-skips-target-lookup.sh). */
+/* Returns whether a LOOKUP of this call has passed a read barrier that covers the source. If that
+ * is a cached directory, the target's LOOKUP will do. But the target may be a cached directory too,
+ * as in an exchange (findings/fuse-exchange-skips-target-lookup.sh). */
 static bool rename_has_looked_up(struct request *rq)
 {
 	bool source_may_be_cached = rq->held && rq->held->kind == INODE_DIR;

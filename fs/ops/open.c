@@ -1,4 +1,7 @@
-/* open.c: OPEN and CREATE. */
+/* open.c: OPEN and CREATE, as chains of asynchronous steps that take (rq, error). A new file exists
+ * only on this mount until its first writeback, but its name may be "reserved" in the cluster. A
+ * read barrier waits until this node has applied all committed changes. Linearizable mounts pass
+ * one at each LOOKUP, and serial mounts let the kernel cache names. */
 #include "base/alloc.h"
 #include "fs/ops/ops.h"
 
@@ -53,9 +56,9 @@ static void fill_open_reply(struct fuse_file_info *file, struct handle *h)
 	file->noflush = !h->writes;
 }
 
-/* The kernel ignores a new size if a write(2) to the file ends while it asks for that size. So
- * beside a busy appender it does not learn what other machines have added, and cuts a read short.
- * A read that bypasses the page cache does not depend on the size. */
+/* Makes a reader bypass the page cache if both this and another machine append to the file. The
+ * kernel ignores a new size if a local write(2) finishes while it asks for that size, so cached
+ * reads would miss what other machines have added. */
 static void bypass_cache_of_shared_log(struct handle *h)
 {
 	struct inode *n = h->inode;
@@ -70,7 +73,7 @@ static void bypass_cache_of_shared_log(struct handle *h)
 	pthread_mutex_unlock(&n->file.lock);
 }
 
-/* A writer without O_APPEND that finds the file empty gives it new content, as after O_TRUNC. */
+/* Like O_TRUNC, opening an empty file to write without O_APPEND begins an all-or-nothing save. */
 static void replace_if_empty(struct request *rq, struct handle *h)
 {
 	if (!h->writes || h->appends)
@@ -141,6 +144,7 @@ static int open_file(struct request *rq, struct inode *n, struct handle **out)
 
 static void open_live(struct request *rq, int error);
 
+/* Replies with the new handle, unless the inode has shrunk and the kernel may have its old size. */
 static void open_answer(struct request *rq, int error)
 {
 	struct handle *h = rq->handle;
@@ -169,6 +173,8 @@ static int check_access(const struct request *rq)
 	return error;
 }
 
+/* Checks permission and opens rq->inode. O_RDWR first revokes the expired lease of a machine that
+ * had claimed the file for shared mappings. */
 static void open_now(struct request *rq, int error)
 {
 	struct handle *h = NULL;
@@ -242,7 +248,7 @@ static void open_named(struct request *rq)
 	request_step *next = unchecked      ? open_without_lookup
 			     : linearizable ? open_live
 					    : open_newest;
-	/* A truncation must know the newest version, or it would yield to an earlier save. */
+	/* A truncation needs the newest version, or the cluster would discard it as outdated. */
 	bool reopens = may_lack_lookup(rq) && rq->file.flags & O_TRUNC;
 
 	if (reopens || (opens_for_writing(rq->file.flags) && request_may_be_behind(rq)))
@@ -256,6 +262,7 @@ static void open_named(struct request *rq)
 		next(rq, store_readable(rq->fs->store));
 }
 
+/* Opens a file of an old revision, which is read-only, after checking the caller's permission. */
 static void open_past(struct request *rq, int error)
 {
 	const struct inode *n = rq->inode;
@@ -271,9 +278,8 @@ static void open_past(struct request *rq, int error)
 	open_now(rq, error);
 }
 
-/* Opens a control file. It runs after the cluster has committed the held saves of files that were
- * closed on this mount. The order matters because @status shows the current revision, and @watch
- * starts from that revision. */
+/* Opens a control file, once the saves of files closed on this mount are committed. The order
+ * matters because @status shows the current revision, and @watch starts from it. */
 static void open_control(struct request *rq, int error)
 {
 	(void)error;
@@ -313,6 +319,7 @@ static int refuse_create(const struct request *rq)
 	return retry_refuse(rq->fs, rq->pid, (struct refusal){.file = REFUSAL_UNSEEN_FILE});
 }
 
+/* Replies to CREATE, and undoes the open if the kernel has aborted the call (-ENOENT). */
 static void create_answer(struct request *rq, int error)
 {
 	struct inode *n = rq->handle->inode;
@@ -360,7 +367,8 @@ static struct credentials *creator_of(const struct request *rq)
 	return c;
 }
 
-/* A new file continues one that was lost under its name, unless its open begins anew (losses.h). */
+/* If this user has just lost a new file of the same name, marks this one as incomplete too
+ * (losses.h), as for `echo end >> t`. O_TRUNC and O_EXCL start over, and inherit nothing. */
 static void inherit_mark(struct request *rq, const struct inode *n)
 {
 	if (!losses_has_marks(rq->fs))
@@ -373,7 +381,7 @@ static void inherit_mark(struct request *rq, const struct inode *n)
 }
 
 /* Creates a file that exists only on this mount until its first writeback, so that no other machine
- * sees it empty. Then it replies to the CREATE. `lease` comes from fence_name. */
+ * sees it empty. Then it replies to the CREATE. `lease` is that of a lock covering the name. */
 static void create_new(struct request *rq, const struct record *dir, uint64_t reservation,
 		       uint64_t lease)
 {
@@ -421,7 +429,8 @@ static void create_new(struct request *rq, const struct record *dir, uint64_t re
 }
 
 /* Reads the record of the parent directory into *dir. Returns -ENOENT if the directory was removed,
- * and -EACCES if the caller may not create a file there. Then it calls fence_name. */
+ * and -EACCES if the caller may not create a file there. *lease gets the lease of any file lock
+ * that covers the name. */
 static int find_directory(struct request *rq, struct record *dir, uint64_t *lease)
 {
 	int error = entry_get(rq->fs, rq->inode, NULL, dir);
@@ -511,6 +520,7 @@ static void create_reserved(struct request *rq, int error)
 	record_done(&dir);
 }
 
+/* Asks the cluster to reserve the new file's name, so that no other machine can create it first. */
 static void reserve_name(struct request *rq)
 {
 	struct command c = request_command(rq, COMMAND_RESERVE);
@@ -556,6 +566,7 @@ static void create_current(struct request *rq, int error)
 		stale_dir_check(rq, STALE_DIR_CALL, create_checked);
 }
 
+/* Continues a CREATE that has its inode number, with a read barrier if it needs one. */
 static void create_numbered(struct request *rq, int error)
 {
 	/* The kernel caches no negative dentries, so a LOOKUP in this same open(2) may just have
@@ -566,6 +577,12 @@ static void create_numbered(struct request *rq, int error)
 		request_barrier(rq, create_current);
 }
 
+/* Handles open(2) with O_CREAT when the kernel has found no such name, starting on a FUSE worker.
+ * The file is not created in the cluster: it exists only in this mount's memory until its first
+ * writeback, so that other machines never see it empty. The name is reserved in the cluster only
+ * with O_EXCL, or if another user may write to the directory. If the name has appeared since the
+ * LOOKUP, a call without O_EXCL usually gets ESTALE, so that the kernel retries and checks the
+ * permissions of the existing file. */
 void op_create(fuse_req_t req, fuse_ino_t parent, const char *name, mode_t mode,
 	       struct fuse_file_info *file)
 {

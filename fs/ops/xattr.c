@@ -1,4 +1,5 @@
-/* xattr.c: GETXATTR, LISTXATTR, SETXATTR and REMOVEXATTR, including POSIX ACLs. */
+/* xattr.c: GETXATTR, LISTXATTR, SETXATTR and REMOVEXATTR, including POSIX ACLs. The read-only
+ * "virtual" attributes user.tallyfs.* are computed from the file's record in the store. */
 #include "fs/ops/ops.h"
 
 #include "fs/cache/permission.h"
@@ -36,6 +37,7 @@ static int name_supported(const struct fs *fs, const char *name)
 		       : -EOPNOTSUPP;
 }
 
+/* Replies as getxattr(2) requires: with only the size if the caller's buffer size is 0. */
 static void reply_sized(struct request *rq, const void *data, size_t size)
 {
 	if (rq->size == 0) {
@@ -134,6 +136,7 @@ static int check_live(struct request *rq, const struct record *r)
 	return error ? error : permission_check_above(rq, n);
 }
 
+/* Reads the inode's record and checks the caller's permission, then lets `reply` answer. */
 static void reply_from_record(struct request *rq,
 			      void (*reply)(struct request *rq, const struct record *r))
 {
@@ -151,8 +154,7 @@ static void reply_from_record(struct request *rq,
 	record_done(&r);
 }
 
-/* Adjusts an ACL to the mode that stat(2) shows, which may include an uncommitted chmod on this
- * mount. */
+/* Adjusts an ACL to the mode that stat(2) shows, which may include an uncommitted chmod. */
 static struct span fit_to_mode(struct request *rq, struct span acl)
 {
 	struct file *f = &rq->inode->file;
@@ -166,6 +168,7 @@ static struct span fit_to_mode(struct request *rq, struct span acl)
 	return (struct span){rq->value.data, rq->value.size};
 }
 
+/* Replies to GETXATTR with a virtual attribute, or with one stored in the record `r`. */
 static void reply_value(struct request *rq, const struct record *r)
 {
 	char text[INODE_KEY_SIZE];
@@ -263,6 +266,7 @@ void op_listxattr(fuse_req_t req, fuse_ino_t ino, size_t size)
 		get_names(rq, 0);
 }
 
+/* Returns whether the kernel's cached owner, group and sticky bit match the command's result. */
 static bool has_cached_owner(const struct request *rq)
 {
 	const struct permissions cached = inode_permissions(&rq->fs->inodes, rq->inode).permissions;
@@ -296,6 +300,7 @@ static void attach_groups(const struct request *rq, struct command *c)
 	caller_complete(&c->checks.rights.caller, rq->pid);
 }
 
+/* Submits the command that sets or removes the attribute, unless a lock on the file was lost. */
 static void change_submit(struct request *rq, int error)
 {
 	struct command c = request_command(rq, rq->to_set ? COMMAND_SETXATTR : COMMAND_REMOVEXATTR);
@@ -422,6 +427,7 @@ static void change_directory(struct request *rq, int error)
 		change_submit(rq, error);
 }
 
+/* Changes a file's attribute: as a pending chmod, after a writeback, or directly by a command. */
 static void change_file(struct request *rq, int error)
 {
 	if (!error && defer_as_mode(rq))

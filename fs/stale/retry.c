@@ -1,4 +1,6 @@
-/* retry.c: the states of a call that gets ESTALE. */
+/* retry.c: tracks, per calling thread, the retry that the kernel makes after ESTALE (a "refusal").
+ * The kernel walks the path again only once, so a second ESTALE would reach the program. FUSE does
+ * not mark retries, so they are recognised by thread and time. */
 #include "fs/stale/retry.h"
 
 #include "base/clock.h"
@@ -34,6 +36,7 @@ static bool is_walking(const struct retry *r, int64_t limit_ns)
 	return r && r->state != RETRY_IDLE && is_within(r->refused_ns, limit_ns);
 }
 
+/* Returns what the thread got ESTALE for, or zeros if `state` is not directly after a refusal. */
 static struct refusal refusal_in(const struct retry *r, enum retry_state state)
 {
 	if (state == RETRY_REFUSED_FILE)

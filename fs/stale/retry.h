@@ -1,9 +1,9 @@
-/* retry.h: refuses a call that has used an outdated name, and follows the kernel's retry.
+/* retry.h: fails ("refuses") a call that used an outdated name, and tracks the kernel's retry.
  *
- * The kernel repeats a call by path once after ESTALE, with a LOOKUP for each name. A second ESTALE
- * reaches the program. So the calling thread's record tells how far the retry has come
- * (fs/fuse/calling_thread.h has the states). An event that is older than a function's `limit_ns`
- * belongs to an earlier call, and does not count. Any thread may call these functions. */
+ * After ESTALE, the kernel repeats a call by path once, with a LOOKUP for each name. A second
+ * ESTALE reaches the program. FUSE does not mark retries, so the daemon tracks them per calling
+ * thread (fs/fuse/calling_thread.h has the states). Events older than a function's `limit_ns` are
+ * taken to belong to an earlier call, and ignored. Any thread may call these functions. */
 #ifndef TALLY_FS_STALE_RETRY_H
 #define TALLY_FS_STALE_RETRY_H
 
@@ -12,7 +12,7 @@
 /* This stands for a file that the kernel has not looked up. No inode has this serial number. */
 #define REFUSAL_UNSEEN_FILE UINT64_MAX
 
-/* What is refused. At most one field is set. Without `file`, it counts as a directory. */
+/* The cause of an ESTALE. At most one field is set. If `file` is 0, the cause is a directory. */
 struct refusal {
 	uint64_t file;      /* The serial number of a file whose own name or version is outdated. */
 	uint64_t name_hash; /* The name in a LOOKUP that the kernel repeats before it retries. */
@@ -22,22 +22,23 @@ struct refusal {
 /* --- Changes of state --- */
 
 /* Records the refusal, and returns -ESTALE for the reply. The kernel retries only once, so a
- * refusal of a file counts for its directories too. Any refusal settles a deferred one. */
+ * refusal of a file counts for its directories too. It also cancels any deferred refusal
+ * (retry_defer). */
 int retry_refuse(struct fs *fs, pid_t thread, struct refusal what);
-/* Records that a request for a directory has come. Returns the thread's refusal if this is the
- * first such request since, and otherwise zeros. */
+/* Call this for each request on a directory. Returns the thread's refusal if this is the first such
+ * request after it, and otherwise zeros. */
 struct refusal retry_advance(struct fs *fs, pid_t thread, int64_t limit_ns);
-/* Makes the thread's last ESTALE count as sent now. */
+/* Resets the time of the thread's last ESTALE to now. */
 void retry_renew(struct fs *fs, pid_t thread);
 /* Records that a LOOKUP has found a file. Call it before retry_end_walk. */
 void retry_note_file(struct fs *fs, pid_t thread, const struct inode *dir, const char *name,
 		     uint64_t node_id);
-/* Records that the thread's call walks no further path. */
+/* Records that the thread's path walk is over. */
 void retry_end_walk(struct fs *fs, pid_t thread);
 /* Works like retry_end_walk, and records that no request for a file follows either. */
 void retry_end_call(struct fs *fs, pid_t thread);
 
-/* --- Questions --- */
+/* --- Queries --- */
 
 /* Returns when the thread last got ESTALE, even if that call has ended, or 0. */
 int64_t retry_refused_ns(struct fs *fs, pid_t thread);
@@ -54,12 +55,12 @@ uint64_t retry_refused_file(struct fs *fs, pid_t thread, int64_t limit_ns, int64
  * fail a retry without a request, so a request for another inode belongs to a later call. */
 bool retry_may_have_found(struct fs *fs, pid_t thread, uint64_t node_id);
 
-/* --- What decides about the next refusal --- */
+/* --- Facts that affect the next refusal --- */
 
-/* Records that the thread is yet to get ESTALE for the file with this node id. */
+/* Records that the thread's next request for the file with this node id must get ESTALE. */
 void retry_defer(struct fs *fs, pid_t thread, uint64_t node_id);
 bool retry_is_deferred(struct fs *fs, pid_t thread, uint64_t node_id, int64_t limit_ns);
-/* Records that the thread has waited in vain for the expiry of a stale name. */
+/* Records that the thread has timed out waiting for a stale name to expire. */
 void retry_note_gave_up(struct fs *fs, pid_t thread);
 /* Returns whether it has done so after `since_ns`, and has got no ESTALE after `since_ns`. */
 bool retry_gave_up(struct fs *fs, pid_t thread, int64_t since_ns);

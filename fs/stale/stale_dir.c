@@ -1,4 +1,6 @@
-/* stale_dir.c: decides which calls may have come through the stale name of a directory. */
+/* stale_dir.c: a directory's cached name is stale once another machine has moved or removed it. A
+ * call that may have used that name waits until the dentry has expired, and gets ESTALE once (a
+ * "refusal"), so that the kernel starts the call over with fresh lookups. */
 #include "fs/stale/stale_dir.h"
 
 #include "base/clock.h"
@@ -50,8 +52,7 @@ static int walk_may_search(struct walk *w)
 	return w->rq->uid ? permission_decide(w->rq, &w->caller, &w->at, X_OK) : 0;
 }
 
-/* Advances a path walk in the store by one path component, `name`, without following a symbolic
- * link. */
+/* Advances the walk by one path component, without following a symbolic link. */
 static int walk_step(struct walk *w, const char *name, size_t size)
 {
 	size_t from = w->size + (w->size > 0);
@@ -131,8 +132,8 @@ enum likeness {
 	NAMES_DIFFER
 };
 
-/* Compares rq->name in its directory with that name at the path that the directory had before
- * `left` moved. What lies at that path is never returned. */
+/* Compares rq->name in its directory with the same name at the path that the directory had before
+ * `left` moved. If they are alike, the LOOKUP can do without ESTALE. */
 static enum likeness compare_names(const struct request *rq, const struct inode *left)
 {
 	struct fs *fs = rq->fs;
@@ -236,7 +237,7 @@ bool stale_dir_is_possible(const struct request *rq, struct inode *n)
 	return stale != NULL;
 }
 
-/* Does find_stale for each directory of the request, and returns the first result. */
+/* Runs find_stale on each directory of the request, and returns the first result. */
 static struct inode *find_any_stale(const struct request *rq)
 {
 	struct inode *const dirs[] = {rq->inode, rq->inode2, rq->held}, *first = NULL;
@@ -257,7 +258,7 @@ static bool is_lookup(const struct request *rq)
 	return rq->dir_use == STALE_DIR_LOOKUP || rq->dir_use == STALE_DIR_SPECIAL;
 }
 
-/* Returns whether the kernel has an inode that it has got under this name. */
+/* Returns whether the kernel still has an inode that it looked up under this name. */
 static bool kernel_has_name(struct fs *fs, uint64_t name_hash)
 {
 	struct inode **found;
@@ -282,7 +283,7 @@ static uint64_t repeated_lookup(const struct request *rq)
 	return kernel_has_name(rq->fs, hash) ? hash : 0;
 }
 
-/* Ends the check once the stale names are expired, or the wait for that is over. */
+/* Decides between ESTALE now, ESTALE later and ENOENT, once the wait for the expiry is over. */
 static void check_expired(struct request *rq, int error)
 {
 	struct inode *stale = find_any_stale(rq);
@@ -304,6 +305,7 @@ static void check_expired(struct request *rq, int error)
 	request_resume(rq, names == NAMES_MISSING ? -ENOENT : error);
 }
 
+/* Resumes the request unless it may have used a stale name; then it first waits for the expiry. */
 static void check_now(struct request *rq, int error)
 {
 	struct fs *fs = rq->fs;
@@ -317,7 +319,7 @@ static void check_now(struct request *rq, int error)
 	/* The call has already started over, so it is past the names that are stale now. */
 	if (stale && refused.file)
 		retry_renew(fs, rq->pid);
-	/* A call that has waited in vain probably holds the lock that the expiry needs. It keeps
+	/* A call whose wait has timed out probably holds the lock that the expiry needs. It keeps
 	 * that lock until it gets ESTALE, so another wait would only stall other callers. */
 	bool blocks =
 		stale && stale->dir.expiring && retry_gave_up(fs, rq->pid, stale->dir.left_ns);
@@ -330,6 +332,12 @@ static void check_now(struct request *rq, int error)
 		dentry_inval_await(rq, check_expired);
 }
 
+/* A read barrier updates the store, but not the dentries that the kernel used to reach this
+ * directory. So the handlers in fs/ops call this after their barrier, on whichever thread the
+ * request is running. Usually nothing has moved, and `next` runs immediately. Otherwise the request
+ * waits up to half a second for the stale dentry to expire, and `next` runs on another thread. A
+ * process whose working directory has moved looks the same as a stale path, so it gets ESTALE too,
+ * which the kernel's retry hides. */
 void stale_dir_check(struct request *rq, enum stale_dir_use use, request_step *next)
 {
 	rq->dir_use = use;
@@ -386,7 +394,7 @@ bool stale_dir_may_be_source(struct fs *fs, const struct inode *n, pid_t thread)
 {
 	/* A rename locks its directories, so a cached source can't expire meanwhile. A source that
 	 * is not cached was looked up just before the target, which may be looked up twice. That
-	 * lookup has also taken it from its temporary name. */
+	 * lookup has also moved it back from its temporary name. */
 	return n->dir.expiring ||
 	       (retry_has_dir(fs, thread, n->number, 2, clock_mono_ns() - IN_FLIGHT_NS) &&
 		!dentry_is_evicted(fs, n));

@@ -24,17 +24,17 @@ enum stale_dir_use {
 	STALE_DIR_LOOKUP,
 	/* The request is a LOOKUP of a name such as NAME@120, which no record has. */
 	STALE_DIR_SPECIAL,
-	/* The call may be fchmod(2) or the like, which the kernel does not repeat. It is refused
-	 * only if it has arrived before the expiry. */
+	/* The call may be fchmod(2) or the like, which the kernel does not repeat. It gets ESTALE
+	 * only if it arrived before the expiry. */
 	STALE_DIR_DESCRIPTOR
 };
 
 /* Calls `next` with -ESTALE if the call may have come through a stale name, and otherwise with 0.
  * It checks the directories among rq->inode, rq->inode2 and rq->held, and all those above them. It
- * goes by this node's state, so pass a read barrier first. */
+ * uses this node's state, so pass a read barrier first. */
 void stale_dir_check(struct request *rq, enum stale_dir_use use, request_step *next);
-/* Passes a read barrier, and then does stale_dir_check. Use it for a change that may have sent no
- * LOOKUP with a barrier. */
+/* Passes a read barrier, and then does stale_dir_check. Use it for a change whose system call may
+ * not have passed a barrier in a LOOKUP. */
 void stale_dir_revalidate(struct request *rq, enum stale_dir_use use, request_step *next);
 /* Returns whether a call in the directory `n` may have come through a stale name. */
 bool stale_dir_is_possible(const struct request *rq, struct inode *n);
@@ -52,13 +52,14 @@ bool stale_dir_refuses_link(fuse_req_t req, fuse_ino_t id);
  * directory `n`, under a name that `n` has lost. If that LOOKUP returned `n`, the kernel would
  * report success without sending the rename. */
 bool stale_dir_may_be_source(struct fs *fs, const struct inode *n, pid_t thread);
-/* Returns whether the directory `n` must not move to `parent`, which is a second inode of its own
- * parent. It must stay while a name above it is stale. Otherwise the calls that have passed that
- * name would no longer be recognized. */
+/* Returns whether the directory `n` must not be moved under `parent`, a second inode for its own
+ * parent directory. While a name above `n` is stale, moving it would hide which calls have come
+ * through that name. */
 bool stale_dir_must_stay(struct fs *fs, struct inode *n, const struct inode *parent);
-/* Returns whether a directory that `thread` finds in `parent` needs a separate inode, because the
- * parent is one. Another lookup could otherwise move it below a name that is or may become stale.
- * The call of `thread` would then get ESTALE for a name that it has not used, perhaps twice. */
+/* Returns whether a directory that `thread` finds in `parent` needs an unhashed inode (one that
+ * later lookups do not find), because `parent` is unhashed. Another lookup could otherwise move it
+ * below a stale name, and `thread` would get ESTALE for a name that it never used, perhaps
+ * twice. */
 bool stale_dir_stays_unhashed(struct fs *fs, struct inode *parent, pid_t thread);
 /* Records that a reply gives the caller a name of the directory `n`. Returns whether the kernel may
  * cache that name. */

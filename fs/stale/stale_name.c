@@ -1,5 +1,6 @@
-/* stale_name.c: detects calls that reached a file through an outdated dentry, and fails them with
- * ESTALE. */
+/* stale_name.c: detects calls that reached a file through a cached name after another machine
+ * renamed, deleted or replaced it. Such a call is "refused" with ESTALE, which makes the kernel
+ * look the path up again. That works once per system call, so the retry must always pass. */
 #include "fs/stale/stale_name.h"
 
 #include "base/clock.h"
@@ -66,12 +67,11 @@ static bool stale_name_is_lost(const struct request *rq)
 	bool lost = error == -ENOENT ||
 		    (changed > n->dentry.named_revision && !stale_name_has_moved_along(rq, r.key));
 	record_done(&r);
-	/* A LOOKUP in a moved directory renews named_revision, but not the path that leads
-	 * there. */
+	/* A LOOKUP in a moved directory renews named_revision, but not the path to it. */
 	return lost || stale_name_is_in_stale_dir(rq);
 }
 
-/* Does retry_refused_file for the call that `rq` may be repeating. */
+/* Returns the serial number of the file for which this call has already got ESTALE, or 0. */
 static uint64_t refused_file(const struct request *rq, int64_t *at_ns)
 {
 	return retry_refused_file(rq->fs, rq->pid, REPEAT_NS + request_age_ns(rq), at_ns);
@@ -165,6 +165,7 @@ void stale_name_check(struct request *rq, request_step *next)
 		request_resume(rq, 0);
 }
 
+/* A caller who has the file open may be in fchmod(2), which the kernel would not retry. */
 static void stale_name_attributes_checked(struct request *rq, int error)
 {
 	if (!error)
@@ -174,8 +175,7 @@ static void stale_name_attributes_checked(struct request *rq, int error)
 	request_resume(rq, error);
 }
 
-/* Returns whether the caller has the file open for writing. Such a caller sets attributes without a
- * read barrier. */
+/* Returns whether the caller has the file open for writing, and so needs no read barrier. */
 static bool stale_name_is_writer(const struct request *rq)
 {
 	struct inode *n = rq->inode;

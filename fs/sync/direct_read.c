@@ -44,8 +44,7 @@ static ssize_t direct_read_newest(struct request *rq, void *buffer)
 	return got < 0 ? got : (ssize_t)size;
 }
 
-/* A read waits for the file's writeback in flight, because the newest record may or may not contain
- * that writeback. */
+/* Reads and replies. It first waits for a writeback in flight, which the store may already show. */
 static void direct_read_now(struct request *rq, int error)
 {
 	struct inode *n = rq->inode;
@@ -75,6 +74,7 @@ void direct_read(struct request *rq)
 	direct_read_size(rq, direct_read_now);
 }
 
+/* Switches the inode to the newest version if its size differs, and waits for invalidation. */
 static void direct_read_resize(struct request *rq, int error)
 {
 	struct inode *n = rq->inode;

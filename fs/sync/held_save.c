@@ -1,5 +1,7 @@
-/* held_save.c: stores a file's pending changes in the cluster at close, unseen by readers until
- * RELEASE. */
+/* held_save.c: makes close(2) durable without exposing a file that may be incomplete. A close that
+ * may not be the last stores the pending changes in the cluster as a hidden "held save", which
+ * RELEASE commits. Each such close can add a "part", and a "mark" is a hold without content. A save
+ * is "forced" if the cluster commits it because this daemon is unresponsive. */
 #include "fs/sync/held_save.h"
 
 #include "base/assertion.h"
@@ -16,19 +18,18 @@
  * not wait if they replace the whole content with at most this many bytes. A larger save takes so
  * long that the wait hardly counts. */
 #define NEXT_BYTES_MAX (64u << 10)
-/* A request waits at most this long for the held saves of closed files to be committed
- * (held_save_await_closed). */
+/* The timeout of held_save_await_closed. */
 #define AWAIT_NS INT64_C(1000000000)
 
 /* --- commands --- */
 
+/* Returns whether the pending changes can be held for `h`. Appends never are. */
 static bool held_save_suits(const struct inode *n, const struct handle *h)
 {
 	if (n->file.written.tail.size)
 		return false;
-	/* A close commits the changes at once, instead of holding them until RELEASE, if a
-	 * different handle also has uncommitted writes. This handle's RELEASE would commit those
-	 * writes unfinished. */
+	/* Nor are they if another handle has uncommitted writes, because this handle's RELEASE
+	 * would commit those writes unfinished. */
 	for (const struct handle *other = LIST_FIRST(&n->open.writing); other;
 	     other = LIST_NEXT(other, writing))
 		if (other != h && other->writes && !writeback_is_published(n, other->wrote))
@@ -67,8 +68,8 @@ static void held_save_date_parent(struct fs *fs, struct inode *n)
 	inode_put(&fs->inodes, parent);
 }
 
-/* Puts the first part of a save back in front of its rest, if a crash has published that part.
- * Alone, the rest would land in the middle of what another machine has saved since. */
+/* If a daemon crash made the cluster commit the first part of a save, buffers the whole file again.
+ * Sent alone, the rest could land in the middle of what another machine has saved since. */
 static int held_save_resume(struct fs *fs, struct inode *n)
 {
 	const struct write_buffer *w = &n->file.written;
@@ -170,6 +171,7 @@ void held_save_fill(const struct inode *n, struct command *c)
 	c->write.ranges_count = count;
 }
 
+/* Ends the held save on this mount, without telling the cluster. */
 static void held_save_forget(struct fs *fs, struct inode *n)
 {
 	ASSERT(!writeback_in_flight(n));
@@ -180,6 +182,7 @@ static void held_save_forget(struct fs *fs, struct inode *n)
 	n->held = (struct held_save){.changed = n->held.changed};
 }
 
+/* The forced version is recognized by its size, and by the mtime or ctime of the stored parts. */
 bool held_save_was_forced(struct fs *fs, struct inode *n, const struct record *r)
 {
 	struct held_save *held = &n->held;
@@ -199,8 +202,8 @@ bool held_save_was_forced(struct fs *fs, struct inode *n, const struct record *r
 	return whole && held->forced == r->rewritten;
 }
 
-/* Notes that the cluster has stored the changes in `sent`. It may have published the earlier parts
- * before, which only their own times can tell. */
+/* Records that the cluster has stored the changes in `sent`. Earlier parts may have been forced,
+ * and only their timestamps reveal that, so it checks before overwriting them. */
 static void held_save_note_part(struct fs *fs, struct inode *n)
 {
 	struct held_save *held = &n->held;
@@ -214,14 +217,14 @@ static void held_save_note_part(struct fs *fs, struct inode *n)
 	held->parts = held->from > 0 ? held->parts + 1 : 1;
 }
 
-/* Gives up the save that was sent ahead. Its changes are still pending. */
+/* Gives up the save that held_save_send_next sent early. Its changes are still pending. */
 static void held_save_disown_next(struct inode *n)
 {
 	n->held.next = NULL;
 	n->held.changed = true;
 }
 
-/* Ends the flight of a command, whatever its outcome. */
+/* Returns the save to its open or closed state when a command finishes, whatever the outcome. */
 static void held_save_land(struct inode *n)
 {
 	if (held_save_is_storing(n) || held_save_is_committing(n))
@@ -246,6 +249,7 @@ static void held_save_published(struct fs *fs, struct inode *n)
 	held_save_end_resumed(fs, n);
 }
 
+/* Handles a failed command. Unless it was the commit, the next one resends all pending changes. */
 static void held_save_failed(struct fs *fs, struct inode *n, int error)
 {
 	bool was_committing = held_save_is_committing(n);
@@ -319,6 +323,8 @@ bool held_save_admits_next(const struct inode *n)
 	return n->held.state == HELD_COMMITTING_CLOSED && n->file.version;
 }
 
+/* Completes a hold that held_save_send_next sent early. If it has not become the file's command in
+ * flight (held_save_adopt_next), the cluster is told to drop it. */
 static void held_save_next_done(struct request *rq, int error)
 {
 	struct inode *n = rq->inode;
@@ -376,6 +382,7 @@ void held_save_adopt_next(struct fs *fs, struct inode *n, struct request *next)
 
 /* --- waiting until the held saves of closed files are committed --- */
 
+/* Returns whether any closed file has a held save that is not committed yet. */
 static bool held_save_has_closed(struct fs *fs)
 {
 	struct inode **changed;
@@ -410,6 +417,7 @@ bool held_save_is_hidden_from(struct fs *fs, const struct inode *n)
 	return hidden;
 }
 
+/* Ends the wait of held_save_await_closed, which succeeds even after a timeout. */
 static void held_save_awaited(struct request *rq, int error)
 {
 	(void)error;
@@ -438,8 +446,7 @@ void held_save_await_closed(struct request *rq, request_step *next)
 
 /* --- telling the cluster which held files are still open --- */
 
-/* Returns the id of the changes that the cluster stores invisibly for the file (its held save).
- * Returns 0 once the handle that wrote them has had its RELEASE. */
+/* Returns the id of the file's held save, or 0 if it has none or its handle is released. */
 static uint64_t held_save_if_open(struct inode *n)
 {
 	pthread_mutex_lock(&n->file.lock);

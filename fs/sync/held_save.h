@@ -1,25 +1,24 @@
 /* held_save.h: held saves, which the cluster stores at a close(2) but shows only after the last
  * close. store/machine/state/hold.h has the cluster's side.
  *
- * The kernel does not tell which close(2) is the last one of an open file. So a FLUSH that may not
- * be the last only "holds" the pending changes. The cluster then stores the changes, but shows them
- * to no reader. RELEASE commits them. A hold is sent like a writeback (writeback.h), but its
- * changes stay pending on this mount.
+ * close(2) must make data durable, but the kernel does not say whether it is the last close, so the
+ * file may still be incomplete. A FLUSH that may not be the last therefore only "holds" the pending
+ * changes: the cluster stores them but hides them from readers until RELEASE commits them. A hold
+ * is sent like a writeback (writeback.h), but its changes stay pending on this mount.
  *
- * Only this module changes a held save. fs/inode/held_state.h has its states, and the questions
- * that other code may ask. The caller holds file.lock of any inode that it passes. */
+ * Only this module changes a held save. fs/inode/held_state.h has its states and accessors. The
+ * caller holds file.lock of any inode that it passes. */
 #ifndef TALLY_FS_SYNC_HELD_SAVE_H
 #define TALLY_FS_SYNC_HELD_SAVE_H
 
 #include "fs/fuse/handle.h"
 #include "fs/fuse/request.h"
 
-/* These register and remove the callback by which the store asks which files with stored but
- * invisible changes (held saves) are still open on this mount. */
+/* These register and remove the callback by which the store asks which held files are open. */
 void held_save_start(struct fs *fs);
 void held_save_stop(struct fs *fs);
-/* Handles FUSE_NOTIFY_REPLY, which shows that the daemon has seen all earlier closes. It tells the
- * store which files with stored but invisible changes (held saves) are still open. */
+/* Handles FUSE_NOTIFY_REPLY. The daemon requests this "marker" because it queues behind all earlier
+ * RELEASEs, so on its arrival the store can be told which held files are still open. */
 void held_save_marker_arrived(fuse_req_t req, void *cookie, fuse_ino_t ino, off_t offset,
 			      struct fuse_bufvec *data);
 
@@ -31,8 +30,7 @@ void held_save_await_closed(struct request *rq, request_step *next);
  * no file's lock. */
 bool held_save_is_hidden_from(struct fs *fs, const struct inode *n);
 
-/* Returns whether a close of this handle may store the pending changes in the cluster unseen (a
- * held save), instead of committing them. */
+/* Returns whether a close of this handle may hold the changes instead of committing them. */
 bool held_save_is_possible(const struct inode *n, const struct handle *h);
 /* Returns whether a close(2) must make the pending changes durable. It need not if they only empty
  * the file, as after the first close of `> f`. That includes a new file with O_TRUNC and without
@@ -41,30 +39,27 @@ bool held_save_has_content(const struct inode *n);
 /* Notes that the held save no longer stands for the pending changes, so they are sent again. */
 void held_save_note_change(struct inode *n);
 /* Prepares the file's next write command. Call it before file_freeze. With a handle `by`, the
- * cluster keeps the changes invisible until that handle's RELEASE. With NULL, it commits them.
- * Returns -EIO if a crash has published the first part of the save, and that part is compacted. The
- * caller must then fail the command without sending it. */
+ * changes are held until that handle's RELEASE; with NULL, they are committed. Returns -EIO if the
+ * first part of the save was committed after a crash, and has since been compacted. The caller must
+ * then fail the command without sending it. */
 int held_save_prepare(struct fs *fs, struct inode *n, const struct handle *by);
-/* Call this when all changes of the file are published on purpose. A save that a crash has split
- * (`resumes` in struct handle) then ends, and later writes are sent without its bytes. */
+/* Call this when all changes of the file were committed deliberately. It ends a save that a crash
+ * has split (`resumes` in struct handle), so later writes no longer resend its first part. */
 void held_save_end_resumed(struct fs *fs, struct inode *n);
-/* Makes a write command refer to the changes that the cluster stored at an earlier close (the held
- * save), and omits the byte ranges that are stored already. */
+/* Makes a write command refer to the held save, and omits the ranges that it already has. */
 void held_save_fill(const struct inode *n, struct command *c);
 /* Call this with the result of each write command of a file. The save becomes open or closed again,
- * and ends if the command has published the file. `revision` counts only after a success. */
+ * or ends if the command committed the file. `revision` is valid only on success. */
 void held_save_settle(struct fs *fs, struct inode *n, int error, uint64_t revision);
 /* Returns whether the content of the record `r` is the file's own held save, which the cluster
- * has published because this daemon was silent. The pending changes still contain that save. */
+ * committed because this daemon was unresponsive. The pending changes still contain that save. */
 bool held_save_was_forced(struct fs *fs, struct inode *n, const struct record *r);
-/* Call this at RELEASE of a handle. Returns whether that handle's closes have sent changes that the
- * cluster stores but does not show yet (a held save). */
+/* Call this at RELEASE. Returns whether the file has a held save that this handle began. */
 bool held_save_release(struct inode *n, const struct handle *h);
 
-/* Each turn of a shell loop of `echo x > f` would wait for two log commits: one stores the held
- * save, and one makes it visible. The functions below save one of these waits. The command that
- * makes a save visible is delayed briefly, so that it shares a log commit with the next turn's held
- * save. */
+/* In a shell loop, each `echo x > f` would wait for two log commits: one to store the held save,
+ * and one to make it visible. The functions below avoid one of them, by briefly delaying the second
+ * command so that it shares a log commit with the next iteration's first. */
 
 /* Call this at RELEASE of a handle with a held save. Returns whether the handle was opened right
  * after the previous such RELEASE, as in a shell loop that rewrites a file. */
@@ -81,21 +76,19 @@ void held_save_send_next(struct request *rq, request_step *done);
  * The caller must get `next` from held_save_next before held_save_settle. */
 void held_save_adopt_next(struct fs *fs, struct inode *n, struct request *next);
 
-/* Returns the command that ends the file's held save: the changes that the cluster stores but does
- * not show yet. The command commits them if `publishes` is set, and drops them otherwise. The inode
- * forgets the save. */
+/* Returns the command that commits the file's held save if `publishes` is set, or else drops it.
+ * The inode forgets the save. */
 struct command held_save_take(struct fs *fs, struct inode *n, bool publishes);
-/* Tells the cluster in the background to commit or drop the changes that it stores invisibly for
- * the file (a held save), if there are any. `publishes` chooses the commit. */
+/* Submits the command of held_save_take in the background, if the file has a held save. */
 void held_save_end(struct fs *fs, struct inode *n, bool publishes);
 
 /* Returns whether any file of the mount has a held save. */
 bool held_save_any(const struct fs *fs);
 /* Returns the counter of those files, for workers_config.ordered. */
 const atomic_uint *held_save_counter(const struct fs *fs);
-/* Returns whether one of this daemon's markers is yet to come back. */
+/* Returns whether a marker (held_save_marker_arrived) is outstanding. */
 bool held_save_awaits_marker(const struct fs *fs);
-/* These get and set whether a stop withdraws held saves. Mapped pages are then not held. */
+/* These get and set whether shutdown withdraws held saves. Mapped pages are then not held. */
 bool held_save_is_withdrawing(const struct fs *fs);
 void held_save_set_withdrawing(struct fs *fs, bool withdraws);
 

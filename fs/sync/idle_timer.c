@@ -1,4 +1,5 @@
-/* idle_timer.c: decides when a file that stays open is written back. */
+/* idle_timer.c: periodically writes back files that stay open, and retries failed writebacks. It
+ * also renews the reservations that keep other machines from taking the names of new files. */
 #include "fs/sync/idle_timer.h"
 
 #include "base/clock.h"
@@ -15,7 +16,7 @@
 #define CHECK_MAX_NS INT64_C(250000000)
 /* With publish_idle=0, the timer only retries failed background writebacks, after this delay. */
 #define WRITEBACK_RETRY_NS INT64_C(1000000000)
-/* The idle timer renews the reservation of a new file's name at this age. It ends at 60 seconds. */
+/* The reservation of a new file's name is renewed at this age. It expires after 60 seconds. */
 #define RENEW_NS INT64_C(10000000000)
 
 void idle_timer_arm(struct fs *fs)
@@ -24,8 +25,7 @@ void idle_timer_arm(struct fs *fs)
 		event_thread_wake(fs->sync->changes);
 }
 
-/* Keeps the name of a new file reserved for as long as the file is not committed. The caller
- * holds n->file.lock. */
+/* Keeps a new file's name reserved until the file is committed. The caller holds n->file.lock. */
 static void renew_reservation(struct fs *fs, struct inode *n, int64_t now_ns)
 {
 	if (!n->creation.reservation || now_ns - n->creation.reserved_ns < RENEW_NS)

@@ -1,4 +1,8 @@
-/* revalidate.c: applies the store's events to this mount's inodes and to the kernel's caches. */
+/* revalidate.c: applies the store's events to this mount's inodes and to the kernel's caches. An
+ * inode represents one version of a file. When the file changes, the inode either "advances" to the
+ * new version, as after an append, or is "superseded" and keeps its old content. A "held save" is
+ * content stored hidden at close(2); it is "forced" if the cluster commits it without this
+ * daemon. */
 #include "fs/sync/revalidate.h"
 
 #include "base/assertion.h"
@@ -51,8 +55,7 @@ static void note_linked(struct fs *fs, struct inode *n)
 		n->file.unlinked = false;
 }
 
-/* Switches the inode to the version `r`, and invalidates its pages. The caller holds
- * n->file.lock. */
+/* Switches the inode to the version `r` and invalidates its pages. The caller holds file.lock. */
 static void switch_inode(struct fs *fs, struct inode *n, struct record *r)
 {
 	inode_unhash(n, r);
@@ -64,7 +67,7 @@ static void switch_inode(struct fs *fs, struct inode *n, struct record *r)
 	page_inval(fs, n);
 }
 
-/* Does switch_inode with the file's newest version. */
+/* Switches the inode to the file's newest version, if it is behind. */
 static void advance_inode(struct fs *fs, struct inode *n)
 {
 	struct record r = {0};
@@ -78,8 +81,8 @@ static void advance_inode(struct fs *fs, struct inode *n)
 	record_done(&r);
 }
 
-/* Does advance_inode for an inode that is not open. If it becomes shorter, calls by path get a new
- * inode from now on, for which the kernel has no old size. The caller holds n->file.lock. */
+/* Advances an inode that is not open. If it shrinks, or a late SETATTR reply could restore its old
+ * size, later lookups get a new inode with no cached size. The caller holds n->file.lock. */
 static void advance_closed_inode(struct fs *fs, struct inode *n)
 {
 	uint64_t size = file_size(&n->file);
@@ -219,6 +222,7 @@ bool revalidate_refresh(struct fs *fs, struct inode *n)
 	return ready;
 }
 
+/* Returns whether the file is open with O_RDWR, as a database is, and has lost no writes. */
 static bool is_updated_in_place(struct inode *n)
 {
 	pthread_mutex_lock(&n->file.lock);
@@ -253,13 +257,14 @@ void revalidate_before_truncation(struct fs *fs, struct inode *n, uint64_t size)
 		advance_inode(fs, n);
 }
 
+/* Marks the inode as outdated. It keeps its content, and the next LOOKUP gets a new inode. */
 static void supersede(struct fs *fs, struct inode *n)
 {
 	if (!n->version.superseded)
 		n->version.superseded_ns = clock_mono_ns();
 	n->version.superseded = true;
-	/* The inode keeps its attributes, which must only expire soon. Those of a shrunk inode do
-	 * so anyway, and an invalidation could make the kernel discard the reply with its size. */
+	/* Make the kernel refetch the attributes, with a short timeout. A shrunk inode has one
+	 * already, and an invalidation could make the kernel discard the reply with its size. */
 	if (!n->version.shrunk)
 		page_inval_attr(fs, n);
 }
@@ -284,6 +289,7 @@ static void follow_special(struct fs *fs, struct inode *n)
 
 static void follow_again(struct request *rq, int error);
 
+/* Repeats follow_file in the background, once the writeback in flight has finished. */
 static void follow_after_writeback(struct fs *fs, struct inode *n, uint64_t revision)
 {
 	struct request *rq = request_new(fs, NULL);
@@ -349,8 +355,7 @@ static void follow_newest(struct fs *fs, struct inode *n)
 	record_done(&r);
 }
 
-/* Returns whether the store has nothing of the new file `n` but its own held save. The caller holds
- * n->file.lock. */
+/* Returns whether the store has only the new file's own forced save. The caller holds file.lock. */
 static bool is_new_and_forced(struct fs *fs, struct inode *n)
 {
 	struct record r = {0};
@@ -361,7 +366,7 @@ static bool is_new_and_forced(struct fs *fs, struct inode *n)
 	return forced;
 }
 
-/* Returns whether `n` is open, and has advanced to `version` or beyond. */
+/* Tries to advance `n` if it is open, and returns whether a LOOKUP of `version` may return it. */
 static bool open_inode_reaches(struct fs *fs, struct inode *n, uint64_t version)
 {
 	struct file *f = &n->file;
@@ -392,9 +397,10 @@ static bool only_appends(struct fs *fs, const struct record *old, const struct r
 	       mvcc_extends(fs->mvcc, old, newer) == 1;
 }
 
-/* Returns whether an OPEN of `n` may be on its way, and `n` has advanced to the appended version
- * `r`. That OPEN would advance it anyway, and `r` would then have two inodes. No invalidation stops
- * the old size in a reply to a SETATTR, or in one that creates the kernel's inode. */
+/* Advances `n` to the appended version `r` if an OPEN of `n` may be on its way, and returns whether
+ * it did. That OPEN would advance it anyway, and `r` would then have two inodes. It does not if a
+ * reply with the old size may still arrive, since no invalidation overrides a reply to SETATTR, or
+ * one that creates the kernel's inode. */
 static bool opening_inode_reaches(struct fs *fs, struct inode *n, const struct record *r)
 {
 	struct record old = {0}, newer = {0};
@@ -419,6 +425,8 @@ static bool opening_inode_reaches(struct fs *fs, struct inode *n, const struct r
 	return reaches;
 }
 
+/* Prefers the inode of exactly this version, then an open one that can advance to it, and then one
+ * that is about to be opened. Only if there is none does the version get a new inode. */
 struct inode *revalidate_entry(struct request *rq, const char *name, const struct record *r,
 			       struct stat *st)
 {
@@ -488,6 +496,7 @@ void revalidate_names(struct fs *fs, uint64_t ino)
 	record_done(&r);
 }
 
+/* Updates all inodes of the event's file, and asks the kernel to forget the outdated ones. */
 static void follow_files(struct fs *fs, const struct mvcc_event *e)
 {
 	struct inode **found;
@@ -576,6 +585,11 @@ static void follow_names(struct fs *fs, const struct mvcc_event *e)
 		follow_name(fs, e->to, e->rev.main, e);
 }
 
+/* Applies one change in the store to the inodes and kernel caches that it affects. The `changes`
+ * thread calls this for each event in revision order, including this mount's own. An open file
+ * follows appends and attribute changes; after a rewrite it keeps its old content, and the next
+ * LOOKUP returns a new inode. The thread can lag behind the store, so a LOOKUP does not rely on it
+ * (revalidate_entry). If events were missed, revalidate_all runs instead. */
 static void revalidate_event(void *ctx, const struct mvcc_event *e)
 {
 	struct fs *fs = ctx;
@@ -634,11 +648,10 @@ void revalidate_inode(struct fs *fs, struct inode *n)
 		page_inval_attr(fs, n);
 		return;
 	}
-	/* A deleted file's permissions may have changed before the deletion, so its cached
-	 * attributes are invalidated. */
+	/* The permissions may have changed before the deletion, so invalidate the attributes. */
 	if (revalidate_is_deleted(fs, n) && !is_unlinked(n))
 		follow_file(fs, n, UINT64_MAX);
-	/* The store lacks a new file, which must keep its mark all the same. */
+	/* A new file is not in the store, but is not deleted: it must keep its loss mark. */
 	if (n->file.version)
 		revalidate_names(fs, n->ino);
 	follow_newest(fs, n);

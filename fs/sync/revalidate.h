@@ -32,8 +32,8 @@ void revalidate_made_here(struct fs *fs, struct inode *told, const struct record
  * removed or renamed. If no name is left, the inodes are marked as unlinked. */
 void revalidate_names(struct fs *fs, uint64_t ino);
 /* Like entry_live, but it first lets the file's open inodes advance, and may return one of a later
- * version. The thread that follows the store's events may lag. The file would then get a second
- * inode, and programs on this machine would not see each other's writes. */
+ * version. Otherwise a lagging event thread would give the file a second inode, and programs on
+ * this machine would not see each other's writes. */
 struct inode *revalidate_entry(struct request *rq, const char *name, const struct record *r,
 			       struct stat *st);
 /* Call this after a file is opened. If bytes were appended to the file since its LOOKUP, the inode
@@ -60,10 +60,10 @@ bool revalidate_refresh(struct fs *fs, struct inode *n);
  * inodes that are open read-write, the others switch to the new version. SQLite's WAL mode needs
  * that, because it reads its files under a lock on another file. */
 void revalidate_published(struct fs *fs, struct inode *n);
-/* Switches the inode to the file's newest version before a truncation to `size`. A truncation
- * without a write yields to every later version, so the caller must have passed a read barrier. If
- * it is not known yet whether a truncation follows, `size` is COMMAND_NO_TRUNCATE. The caller holds
- * n->file.lock. */
+/* Switches the inode to the file's newest version before a truncation to `size`. The cluster
+ * discards a bare truncation if the file has a later version, so the caller must have passed a read
+ * barrier. `size` is COMMAND_NO_TRUNCATE if it is not known yet whether a truncation follows. The
+ * caller holds n->file.lock. */
 void revalidate_before_truncation(struct fs *fs, struct inode *n, uint64_t size);
 
 /* Returns the thread of revalidate_start (event_thread.h), or NULL if it has not started. */

@@ -1,6 +1,7 @@
-/* writeback.c: sends a file's pending changes to the cluster as one command, and handles the
- * result.
- *
+/* writeback.c: sends a file's pending changes to the cluster as one command, and "settles" the
+ * result. The command either commits them, or only "holds" them: stores them hidden until the last
+ * close (held_save.h). A file has one command in flight, whose changes are in the buffer `sent`. If
+ * the caller stops waiting, a "detached" background request receives the outcome.
  * fs/inode/writeback_state.h has the states, and writeback_drop.c the rules for giving up. */
 #include "fs/sync/writeback_internal.h"
 
@@ -20,6 +21,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+/* Renews or releases the reservation of a new file's name, without waiting for the result. */
 static void send_reserve(struct fs *fs, uint64_t reservation, uint8_t flags)
 {
 	struct request *rq = request_new(fs, NULL);
@@ -41,19 +43,18 @@ void writeback_renew_name(struct fs *fs, uint64_t reservation)
 	send_reserve(fs, reservation, RESERVE_RENEWS);
 }
 
-/* Returns whether the wait ended without an answer from the cluster, so that the outcome is
- * unknown. */
+/* Returns whether the cluster gave no answer, so that the command's outcome is unknown. */
 static bool is_unanswered(int error)
 {
 	return error == -ETIMEDOUT || error == -EINTR || error == -ESHUTDOWN;
 }
 
+/* Makes the changes in `sent` pending again, after a command that did not commit them. */
 static void restore_pending(struct inode *n, void (*thaw)(struct file *f))
 {
 	ASSERT(!writeback_in_flight(n));
 	thaw(&n->file);
-	/* The changes of the unfinished writeback are pending again. If they were made under a file
-	 * lock, their next writeback must also fail once that lock's lease has ended. */
+	/* Changes made under a file lock still depend on that lock's lease. */
 	if (n->writeback.sent_lease)
 		n->writeback.save.lease = n->writeback.sent_lease;
 }
@@ -62,12 +63,13 @@ static void restore_pending(struct inode *n, void (*thaw)(struct file *f))
 struct flight {
 	enum writeback_state state; /* The writeback had this state until then. */
 	enum { FLIGHT_PUBLISHES, FLIGHT_HOLDS } purpose;
-	/* The request that stood by to take the command over, or NULL if it has got the outcome. */
+	/* The detached request if it was not needed, or NULL if it has received the outcome. */
 	struct request *standby;
 	struct request *next_save; /* The request of a held save that was sent ahead, or NULL. */
 };
 
-/* Ends the flight of the command whose outcome `rq` has got. The outcome may move the file on. */
+/* Takes the file out of its sending state when `rq` gets the command's outcome, and returns what
+ * the settle_ functions need to know about that command. */
 static struct flight land(struct request *rq, int error)
 {
 	struct inode *n = rq->inode;
@@ -113,7 +115,7 @@ bool writeback_is_carried_by(const struct inode *n, const struct request *rq)
 	return n->writeback.detached == rq;
 }
 
-/* Tells why the cluster has rejected a command. */
+/* Returns why the cluster rejected a command, for the log and the metrics. */
 static enum loss_reason reason_of(const struct inode *n, int error)
 {
 	if (error == -EIO && n->writeback.sent_lease)
@@ -149,8 +151,8 @@ static void take_back_sent(struct request *rq, int error, bool abandoned)
 	writeback_drop_deleted(fs, n);
 }
 
-/* Returns whether `sent` is a complete content for a file of `size` bytes. Its save has emptied the
- * file or overwritten all of it. A rewrite that has missed a write has the kind SAVE_FILLS. */
+/* Returns whether `sent` is the whole content of a file of `size` bytes, because its writer emptied
+ * or overwrote the file. A rewrite with a failed write (SAVE_FILLS) is incomplete. */
 static bool sent_is_complete(const struct inode *n, uint64_t size)
 {
 	const struct write_buffer *sent = &n->file.sent;
@@ -161,8 +163,9 @@ static bool sent_is_complete(const struct inode *n, uint64_t size)
 	return kind != SAVE_FILLS && sent->count == 1 && sent->ranges[0].size == size;
 }
 
-/* Notes that the changes in `sent` are published. Those behind them are an edit, unless they belong
- * to a writer that fills the file. So a busy log is not marked because it was once truncated. */
+/* Records that the changes in `sent` are committed. Later changes count as SAVE_EDITS unless a
+ * writer is still filling the file, so that losing them does not flag a log as incomplete
+ * (losses.h) merely because it was once truncated. */
 static void note_published(struct fs *fs, struct inode *n, uint64_t size)
 {
 	struct inode_writeback *w = &n->writeback;
@@ -243,7 +246,7 @@ static void note_timeout(struct request *rq, int error)
 	}
 	if (writeback_has_orphans(n))
 		return;
-	/* A child that closes an inherited descriptor, as at execve(2), tells no writer. */
+	/* No writer sees the error when a child closes an inherited descriptor at execve(2). */
 	if (!rq->in_child)
 		writeback_fail(rq->fs, n, error == -ETIMEDOUT ? error : -ENOTCONN,
 			       error == -ETIMEDOUT ? LOSS_TIMEOUT : LOSS_UNMOUNT);
@@ -264,8 +267,8 @@ static void complete_waiter(struct request *rq, int error)
 	request_resume(rq, error);
 }
 
-/* Returns whether a lost lock has dropped the changes that the waiting request was to publish. The
- * request would find nothing pending, and report success. */
+/* Returns whether the changes that a queued request was to commit were dropped because their lock
+ * was lost. Without this check, it would find nothing pending and report success. */
 static bool has_lost_its_changes(const struct request *rq)
 {
 	struct inode *n = rq->inode;
@@ -353,7 +356,9 @@ static bool learn_groups(const struct request *rq, struct inode *n)
 	return n->creation.creator->complete;
 }
 
-/* Returns whether a command that the state machine has rejected is rebuilt and sent at once. */
+/* Returns whether a rejected command is rebuilt and resent immediately. That happens if the cluster
+ * can't build on the held parts (-ERANGE), has no space for a held save (-EBUSY), or needs the
+ * groups of the file's creator (-EAGAIN). */
 static bool is_retried(struct request *rq, const struct flight *flight, int error)
 {
 	if (flight->state == WRITEBACK_ABANDONED)
@@ -362,7 +367,7 @@ static bool is_retried(struct request *rq, const struct flight *flight, int erro
 	       (error == -EAGAIN && learn_groups(rq, rq->inode));
 }
 
-/* Returns the error that programs get for a command that has failed for good. */
+/* Translates the final error of a command into the errno that programs get. */
 static int error_for_programs(const struct inode *n, int error)
 {
 	if (error == -ESTALE && !n->file.version)
@@ -400,9 +405,9 @@ static void resume_all(struct request *rq, struct request *waiting, int error)
 	resume_waiters(waiting, error);
 }
 
-/* Each of the next four functions handles one outcome of a command. The caller holds n->file.lock,
- * and the function releases it. */
+/* Each settle_ function below is called with n->file.lock held, and releases it. */
 
+/* Makes the changes pending again, and resends them for one of the reasons in is_retried. */
 static void settle_retried(struct request *rq, const struct flight *flight, int error)
 {
 	/* The cluster has reached its limit of held saves, so the retry commits the changes. */
@@ -414,6 +419,7 @@ static void settle_retried(struct request *rq, const struct flight *flight, int 
 	send_writeback(rq);
 }
 
+/* Handles a failure: the changes become pending again, or are dropped if nobody will retry them. */
 static void settle_failed(struct request *rq, const struct flight *flight, int error)
 {
 	struct fs *fs = rq->fs;
@@ -441,8 +447,8 @@ static void settle_failed(struct request *rq, const struct flight *flight, int e
 	resume_all(rq, waiting, error);
 }
 
-/* The save is closed already if its close(2) has timed out, and RELEASE has arrived since. No later
- * request would commit it then. */
+/* Handles a successful hold, whose changes stay pending. If close(2) timed out and RELEASE has
+ * arrived since, no later request would commit the save, so that is started here. */
 static void settle_held(struct request *rq, const struct flight *flight)
 {
 	struct fs *fs = rq->fs;
@@ -462,6 +468,7 @@ static void settle_held(struct request *rq, const struct flight *flight)
 	resume_all(rq, waiting, 0);
 }
 
+/* Handles a commit. If the next save was already sent, it becomes the command in flight. */
 static void settle_published(struct request *rq, const struct flight *flight)
 {
 	struct fs *fs = rq->fs;
@@ -484,7 +491,10 @@ static void settle_published(struct request *rq, const struct flight *flight)
 	resume_all(rq, waiting, 0);
 }
 
-/* Handles the outcome of a writeback or of a hold (held_save.h). */
+/* Handles the outcome of a writeback or a hold (held_save.h), and resumes the requests that were
+ * queued behind it. It normally runs on a store thread, but send_writeback calls it directly for a
+ * command that could not be sent. `rq` need not be the request that started the writeback: after a
+ * timeout or signal, it is the detached background request or a later one that joined it.  */
 static void settle_writeback(struct request *rq, int error)
 {
 	pthread_mutex_lock(&rq->inode->file.lock);
@@ -504,6 +514,7 @@ static void settle_writeback(struct request *rq, int error)
 		request_end(flight.standby);
 }
 
+/* Called when the wait for a command ends. With `inherited`, the command is still in flight. */
 static void writeback_command_done(struct request *rq, int error)
 {
 	ASSERT(rq->op.inherited || writeback_in_flight(rq->inode));
@@ -540,8 +551,8 @@ static void fill_setter(const struct attr_change *a, struct rights *rights)
 	rights->cached_count = a->cached.ino != 0;
 }
 
-/* Renews the mark of a file that is being sent, so that the command can't pass for a client's
- * rewrite. A rewrite that came before still clears the mark. */
+/* Renews the mark of a file that has lost a save (losses.h), so that this command is not mistaken
+ * for a client's rewrite, which would clear it. An earlier rewrite still clears the mark. */
 static void renew_mark(struct fs *fs, uint64_t ino)
 {
 	losses_review(fs, ino);
@@ -550,9 +561,8 @@ static void renew_mark(struct fs *fs, uint64_t ino)
 		losses_mark(fs, mark);
 }
 
-/* Builds the write command from the file's write buffer `sent`, which holds the changes of this
- * writeback. They belong to this request until the command completes. The caller holds
- * n->file.lock. */
+/* Builds the write command from the buffer `sent`, which belongs to this request until the command
+ * completes. A new file is identified by its path. The caller holds n->file.lock. */
 static int fill_write_command(struct request *rq, struct command *c, char key[INODE_KEY_SIZE])
 {
 	struct inode *n = rq->inode;
@@ -597,7 +607,7 @@ static void send_writeback(struct request *rq)
 	n->writeback.save.emptied_ns = holds ? n->writeback.save.emptied_ns : 0;
 	rq->generation = n->writeback.generation += !holds;
 	writeback_take_off(rq->fs, n, detached);
-	/* A new file whose directory is gone must not wait for room, so that check comes first. */
+	/* A new file whose directory is gone must not wait for space, so check that first. */
 	if (!error)
 		error = fill_write_command(rq, &c, key);
 	if (!error && !held_save_is_committing(n))
@@ -647,6 +657,11 @@ void writeback_await(struct request *rq, request_step *next)
 		request_resume(rq, 0);
 }
 
+/* Every writeback starts here, whether for close(2), fsync(2), rename(2), an unlock or the idle
+ * timer. Any thread may call it, without file.lock, and it never waits for the cluster. A file has
+ * only one command in flight, so a request that finds one queues behind it, and resume_waiters may
+ * call this function again later. Changes made under a lock whose lease is no longer valid fail
+ * with -EIO without being sent. If there is nothing to send, `after` runs before this returns. */
 void writeback_start_if(struct request *rq, writeback_condition *condition, request_step *after)
 {
 	struct inode *n = rq->inode;
@@ -699,8 +714,8 @@ void writeback_by_handle(struct request *rq, request_step *after)
 	writeback_start_if(rq, handle_allows, after);
 }
 
-/* Has the cluster judge the held save of a new file again if its directory has changed. Without a
- * majority the close still succeeds, because the save is stored. */
+/* Makes the cluster check a new file's held save again if its directory has changed. Without a
+ * quorum the close still succeeds, because the save is already stored. */
 static void recheck_held(struct request *rq, int error)
 {
 	struct inode *n = rq->inode;
@@ -734,6 +749,7 @@ void writeback_at_close(struct request *rq, writeback_condition *condition, requ
 		writeback_start_if(rq, condition, request_pop(rq));
 }
 
+/* Returns whether the file is new, and another file has taken its name in the store. */
 static bool has_lost_its_name(const struct request *rq)
 {
 	char key[INODE_KEY_SIZE];
@@ -759,8 +775,8 @@ void writeback_before_truncation(struct request *rq, request_step *after)
 	request_barrier(rq, merge_before_truncation);
 }
 
-/* Handles the failure of a background writeback. The timer retries it if the cluster did not
- * answer. After a refusal, writeback_fail has decided on that. */
+/* Handles a failure that no program sees. The timer retries if the cluster did not answer, or if
+ * writeback_fail has chosen to. Otherwise the changes are dropped, unless a writer remains. */
 static void background_writeback_failed(struct fs *fs, struct inode *n, int error)
 {
 	pthread_mutex_lock(&n->file.lock);

@@ -29,9 +29,9 @@ void writeback_by_handle(struct request *rq, request_step *after);
 /* Like writeback_start_if, for a close(2). If a new file is held already, the request checks that
  * the file can still get its name, because no later call could report that it can't. */
 void writeback_at_close(struct request *rq, writeback_condition *condition, request_step *after);
-/* Passes a read barrier for a truncation of rq->inode, and then calls `after`. If the file is new,
- * and another machine has taken its name, the files first become one. The truncation would
- * otherwise yield to that earlier save. */
+/* Passes a read barrier before a truncation of rq->inode, and then calls `after`. If the file is
+ * new and another machine has taken its name, a writeback first merges the two files. Otherwise the
+ * cluster would discard the truncation in favour of that earlier save. */
 void writeback_before_truncation(struct request *rq, request_step *after);
 /* Like writeback_start_if, for a request that cannot report an error to a program. A failure is
  * logged, and retried if the cluster did not answer. */
@@ -51,27 +51,30 @@ void writeback_note_change(struct fs *fs, struct inode *n, struct handle *h, uin
 /* Call this before writeback_note_change if the file was created or made shorter. Unless the writer
  * `appends`, the idle timer gives it a minute to fill the file. The caller holds n->file.lock. */
 void writeback_note_cut(struct inode *n, bool appends);
-/* Call this when `thread` has emptied the file through `h`, or has opened it empty and without
- * O_APPEND. The caller holds n->file.lock, as for the next four functions. */
+/* Begins an all-or-nothing ("replacing") save, as opposed to a stream (writeback_stream.c). Call it
+ * when `thread` has emptied the file through `h`, or has opened it empty without O_APPEND. The
+ * caller holds n->file.lock, as for the next four functions. */
 void writeback_begin_replacing(struct fs *fs, struct handle *h, pid_t thread);
 /* Turns into streams the replacing saves that began with the writeback `number` or earlier. */
 void writeback_end_replacing(struct fs *fs, struct inode *n, uint64_t number);
 /* Returns whether the file is being written, and none of its changes are all or nothing. */
 bool writeback_is_stream(const struct inode *n);
-/* Returns whether the unpublished changes are those of a stream that only grows at its end. */
+/* Returns whether the uncommitted changes are a stream that only grows at its end. */
 bool writeback_only_appends(const struct inode *n);
-/* Makes the moves that no call causes. The idle timer calls this for each dirty file. */
+/* Makes the state transitions that no system call triggers, such as turning a slow replacing save
+ * into a stream. The idle timer calls this for each dirty file. */
 void writeback_age(struct fs *fs, struct inode *n);
-/* Call this when an unlock has succeeded without publishing the file, because of `error`. The
- * changes become a stream that the timer sends again. The caller holds n->file.lock. */
+/* Call this when an unlock has succeeded although its writeback failed with `error`. The changes
+ * become a stream, which the idle timer retries. The caller holds n->file.lock. */
 void writeback_after_unlock(struct fs *fs, struct inode *n, int error);
-/* Returns whether the failed changes keep the locks held whose fences cover them. Appends don't if
- * they had failed before a lock was taken beside them. The caller holds n->file.lock. */
+/* Returns whether the locks that protect the failed changes must stay held. Appends that had
+ * already failed before a neighbouring file was locked do not count. The caller holds
+ * n->file.lock. */
 bool writeback_delays_unlocks(const struct inode *n);
-/* Call this while an unlock waits for the file. It repeats a failed writeback without awaiting a
- * pause, or drops changes that are still refused after their last close. Takes n->file.lock. */
+/* Call this while an unlock waits for the file. It retries a failed writeback even if writes
+ * continue, or drops changes that still lack space after their last close. Takes n->file.lock. */
 void writeback_hurry(struct fs *fs, struct inode *n);
-/* Lets the idle timer publish the changes again after an error. The caller holds n->file.lock. */
+/* Clears the failed state, so that the idle timer resumes. The caller holds n->file.lock. */
 void writeback_forgive(struct fs *fs, struct inode *n);
 /* Returns whether the idle timer should start a writeback: after idle_ns without a change, or for
  * appends that have become too old. The caller holds n->file.lock. */
@@ -86,8 +89,8 @@ bool writeback_is_replacing(const struct inode *n);
  * records whether a user other than the creator has done so. Returns false if the caller must first
  * wait for the writeback in flight. Takes n->file.lock. */
 bool writeback_note_user(struct inode *n, uint32_t uid);
-/* Call this at the RELEASE of a file. It publishes or drops the handle's changes, and the handle no
- * longer counts as a writer. Takes n->file.lock. */
+/* Call this at RELEASE. It writes back or drops the handle's changes, and the handle no longer
+ * counts as a writer. Takes n->file.lock. */
 void writeback_release(struct fs *fs, struct handle *h);
 /* Call this after a handle is closed. It drops the buffered data and cached pages that no other
  * handle needs. The caller holds n->file.lock. */
@@ -105,8 +108,9 @@ void writeback_release_name(struct fs *fs, uint64_t reservation);
 /* Renews the reservation of a new file's name, in the background. */
 void writeback_renew_name(struct fs *fs, uint64_t reservation);
 
-/* Freezes the pending changes for a command, whose outcome the background request `detached` gets
- * if no caller waits. The caller holds n->file.lock, as for the next function. */
+/* Moves the pending changes to `sent`, and enters a sending state. The background request
+ * `detached` gets the outcome if no caller waits. The caller holds n->file.lock, as for the next
+ * function. */
 void writeback_take_off(struct fs *fs, struct inode *n, struct request *detached);
 /* Returns whether `rq` is the background request of the file's command in flight. */
 bool writeback_is_carried_by(const struct inode *n, const struct request *rq);
@@ -121,13 +125,13 @@ struct writeback_kept {
 struct writeback_kept writeback_keep(const struct inode *n);
 /* Gives a restored inode the state in `kept`. The file stays clean until writeback_resume. */
 void writeback_restore(struct inode *n, const struct writeback_kept *kept);
-/* Lets the restored changes of a file go on their way. Its handles must be restored. `failed` is
- * true if a writer has got an error, and `retried` if the timer was to try again. The caller holds
+/* Resumes the writeback of a file's restored changes, once its handles are restored. `failed` is
+ * true if a writer had received an error, and `retried` if a retry was due. The caller holds
  * n->file.lock. */
 void writeback_resume(struct fs *fs, struct inode *n, bool failed, bool retried);
 
-/* A daemon that stops calls the next three functions. The first starts a writeback of each file
- * whose changes can't be half a save: it is closed, or has only appends. */
+/* The next three functions are for shutdown. This one starts the writeback of every file that
+ * cannot be half saved, because it is closed or has only appends. */
 void writeback_send_whole(struct fs *fs);
 /* Logs each file whose changes pass to the next daemon (fs/keep). */
 void writeback_log_kept(struct fs *fs);

@@ -1,34 +1,34 @@
 /* writeback_drop.c: decides when bytes that a program has written are dropped.
  *
- * No other file drops any. A signal never does, and with keep_mount= a crash does not. Bytes go
- * only on these occasions, which have one function each:
+ * No other file discards written data. A signal never loses any, nor does a crash with keep_mount=.
+ * Data is dropped only in these cases, which have one writeback_drop_ function each:
  *
  *   at_close, at_release  The handle's replacing save or mapped page was refused, its lock is lost,
  *                         or its last close has failed.
  *   unwanted              The cluster has refused a writeback, or its command has expired after a
  *                         timeout, and the writers have closed the file.
  *   truncation            A truncation has failed, and its caller has got the error.
- *   sent                  A command has expired, or its result is unknown. To send it again could
+ *   sent                  A command has expired, or its result is unknown. Resending it could
  *                         undo later saves. Or a new file has lost its name.
- *   unlocked              The bytes name the lease of a lock that is lost (fs/locks/fence.h).
+ *   unlocked              The bytes were written under a lock that is lost (fs/locks/fence.h).
  *   for_unlock            The bytes are still refused after their last close, and keep a lock held.
  *   removed               Another machine has deleted or replaced the file.
- *   by_keeper             The keeper has refused a replacing save or a page, as no daemon came.
- *   at_restart            The last daemon has left the save in a state that can't be restored.
- *   at_unmount            The mount ends while the file is open. The bytes go with the process.
- *   copied, deleted       The cluster has a copy, or the file has no name and no descriptor any
- *                         more. That is no loss.
+ *   by_keeper             The keeper, which holds the mount between daemons (fs/keep), gave up
+ *                         waiting for one, and refused a replacing save or a page.
+ *   at_restart            The previous daemon left the save in a state that can't be restored.
+ *   at_unmount            The mount ends while the file is open.
+ *   copied, deleted       No loss: the cluster has a copy, or the file is deleted and closed.
  *
  * The programs of a mount share one buffer for a file. So the first three rows drop nothing while
  * another handle is writing the file, unless all pending bytes come from refused handles. Nor
- * do they drop appends that can still land (writeback_may_land_late).
+ * do they drop appends that can safely be retried (writeback_may_land_late).
  *
- * A held save is a copy that the cluster has stored at a close(2), but does not show yet
- * (held_save.h). The cluster publishes it unless this mount withdraws it.
+ * A replacing save fills an empty file, as `generate > f` does, and is all or nothing. A held save
+ * is a hidden copy that the cluster stores at close(2), and commits unless this mount withdraws it.
  *
- * A loss belongs to the file. report() logs and counts it, and marks the file (losses.h). drop()
- * makes the kernel's inode unreadable, because its readers would otherwise find less than was
- * written. New opens get another inode, with the content that the cluster has. */
+ * report() logs a loss and "marks" the file, so that rename(2) and link(2) of it fail (losses.h).
+ * drop() makes the kernel's inode unreadable, because its readers would otherwise find less than
+ * was written. New opens get another inode, with the content that the cluster has. */
 #include "fs/sync/writeback_drop.h"
 
 #include "base/log.h"
@@ -45,7 +45,7 @@
 #include <string.h>
 #include <sys/param.h>
 
-/* --- What a loss does --- */
+/* --- The effects of a loss --- */
 
 /* Returns whether the file is deleted for good. Nothing would ever clear a mark of such a file. */
 static bool is_gone(struct fs *fs, const struct inode *n)
@@ -53,7 +53,7 @@ static bool is_gone(struct fs *fs, const struct inode *n)
 	return n->file.unlinked && !writeback_may_be_stored(fs, n);
 }
 
-/* Marks the file if the save was to be its new content. The save has lost `bytes` bytes. */
+/* Marks the file as incomplete after losing `bytes` bytes that were to be its new content. */
 static void mark(struct fs *fs, struct inode *n, uint64_t bytes)
 {
 	struct writeback_save *save = &n->writeback.save;
@@ -100,7 +100,7 @@ void writeback_warn(struct fs *fs, struct inode *n, const char *what, int error,
 	log_warn("%s/%s %s: %s; %s", fs->config.mountpoint, path, what, strerror(-error), outcome);
 }
 
-/* Tells the operator that the save is lost, for the error that writeback_fail has noted. */
+/* Logs and counts a lost save with its recorded error, and marks the file if it still exists. */
 static void report(struct fs *fs, struct inode *n, uint64_t bytes)
 {
 	const struct writeback_save *save = &n->writeback.save;
@@ -137,8 +137,8 @@ static void drop(struct fs *fs, struct inode *n, struct write_buffer *buffer, bo
 	page_inval(fs, n);
 }
 
-/* Takes the name from a new file, so that no retry can publish it. The name keeps the file's mark,
- * unless a program that repeats its whole save would seem to continue the lost one. */
+/* Unlinks a new file, so that no retry can commit it. Its mark moves to the name, unless a program
+ * that repeats its whole save with the same open flags would seem to continue the lost one. */
 static void unlink_new_file(struct fs *fs, struct inode *n)
 {
 	struct loss_mark mark = losses_get(fs, n->ino);
@@ -155,7 +155,7 @@ static void unlink_new_file(struct fs *fs, struct inode *n)
 	}
 }
 
-/* Makes all later writes through the handle fail. They would lie behind a hole. */
+/* Makes all later writes through the handle fail, because they would follow a gap in the data. */
 static void fence_handle(struct fs *fs, struct handle *h, int error)
 {
 	h->fenced = true;
@@ -163,8 +163,8 @@ static void fence_handle(struct fs *fs, struct handle *h, int error)
 	KEEP(fs, handle_changed, fs, h);
 }
 
-/* Tells the handles whose unpublished bytes are being dropped. An append needs no earlier bytes, so
- * its handle goes on if `appends_go_on` is true and the file keeps its name. */
+/* Arranges for `error` to reach each handle whose changes are being dropped. Such a handle can't
+ * write any more, unless `appends_go_on` is true and it appends, which needs no earlier bytes. */
 static void tell_writers(struct fs *fs, struct inode *n, int error, bool appends_go_on)
 {
 	for (struct handle *h = LIST_FIRST(&n->open.writing); h; h = LIST_NEXT(h, writing)) {
@@ -180,8 +180,8 @@ static void tell_writers(struct fs *fs, struct inode *n, int error, bool appends
 	}
 }
 
-/* Gives up a file whose command is in flight. That command can't be cancelled, so it may still be
- * committed. It goes on if it carries bytes of a program that has closed the file without error. */
+/* Drops the changes behind a command in flight, which can't be cancelled and may still commit. The
+ * command is never resent, unless it has data from a program that closed the file without error. */
 static void give_up_in_flight(struct fs *fs, struct inode *n)
 {
 	struct file *f = &n->file;
@@ -191,8 +191,8 @@ static void give_up_in_flight(struct fs *fs, struct inode *n)
 		writeback_move(&fs->inodes, n, WRITEBACK_ABANDONED);
 }
 
-/* Gives up a file without a command in flight. If `publishes` is true, the cluster is told to
- * publish its held save. A new file loses its name, unless another handle is still writing it. */
+/* Drops the changes of a file with no command in flight. Its held save is committed if `publishes`,
+ * or else withdrawn. A new file is unlinked, unless it is `shared` with another writer. */
 static void give_up_idle(struct fs *fs, struct inode *n, bool publishes, bool shared)
 {
 	bool is_copied = publishes && held_save_has_parts(n);
@@ -205,8 +205,8 @@ static void give_up_idle(struct fs *fs, struct inode *n, bool publishes, bool sh
 	held_save_end(fs, n, false);
 }
 
-/* Gives up the pending changes, unless other handles than `told` still write the file. `told` is
- * the handle that has got the error, or NULL. */
+/* Drops the pending changes after an error, unless other handles are still writing the file. `told`
+ * is the handle that received the error, or NULL. */
 static void give_up(struct fs *fs, struct inode *n, struct handle *told)
 {
 	struct file *f = &n->file;
@@ -228,7 +228,7 @@ static void give_up(struct fs *fs, struct inode *n, struct handle *told)
 	writeback_update(fs, n);
 }
 
-/* Leaves appends to the timer if they can still land. Returns whether they can. */
+/* Leaves appends to the idle timer if they can safely be retried, and returns whether it did. */
 static bool keep_appends(struct fs *fs, struct inode *n)
 {
 	if (writeback_state_of(n) == WRITEBACK_ABANDONED || !writeback_may_land_late(fs, n))
@@ -248,8 +248,9 @@ int writeback_take_error(struct fs *fs, struct handle *h, bool *told)
 	return h->fenced && (h->refused == -EIO || handle_has_changes(h)) ? h->refused : lost;
 }
 
-/* --- The occasions --- */
+/* --- The cases in which data is dropped --- */
 
+/* Marks a file that was being filled, and blocks the handle if its save is all or nothing. */
 void writeback_refuse(struct fs *fs, struct handle *h, int error, enum loss_reason reason,
 		      bool is_page)
 {
@@ -260,7 +261,7 @@ void writeback_refuse(struct fs *fs, struct handle *h, int error, enum loss_reas
 	if (h->refused)
 		return;
 	bool was_marked = losses_get(fs, n->ino).ino;
-	/* The file can't be whole any more, even if an earlier part of it is published. */
+	/* The file can no longer be complete, even if an earlier part of it is committed. */
 	if ((fills || n->file.st.st_size == 0) && !is_gone(fs, n))
 		losses_mark(fs, (struct loss_mark){.ino = n->ino,
 						   .uid = h->uid,
@@ -341,7 +342,7 @@ void writeback_drop_unwanted(struct fs *fs, struct inode *n)
 
 void writeback_drop_for_unlock(struct fs *fs, struct inode *n)
 {
-	/* A script that builds a file by appends must not put it into place without these. */
+	/* A script that builds a file by appending must not install it without these bytes. */
 	losses_mark(fs, (struct loss_mark){.ino = n->ino,
 					   .uid = n->writeback.save.uid,
 					   .error = n->writeback.save.error,
@@ -386,7 +387,7 @@ void writeback_drop_sent(struct fs *fs, struct inode *n, int error, bool is_unkn
 
 void writeback_drop_truncation(struct fs *fs, struct inode *n, int error)
 {
-	/* The timer still owes the changes of an earlier writer. */
+	/* Keep the buffer if it also has other writers' changes, which must still be sent. */
 	if (writeback_is_retried(n) || writeback_has_orphans(n) || handle_others_write(n, NULL))
 		return;
 	writeback_note_error(n, error, error == -ETIMEDOUT ? LOSS_TIMEOUT : LOSS_REFUSED);
@@ -411,7 +412,7 @@ void writeback_drop_unlocked(struct fs *fs, struct inode *n)
 	writeback_set_lease(n, 0, 0, false);
 	if (!file_pending(&n->file))
 		return;
-	/* A log beside the locked file goes on, and its writer may be another user. */
+	/* A log beside the locked file stays writable; its writer may be another user. */
 	tell_writers(fs, n, -EIO, !under_lock && n->file.version);
 	n->writeback.lock_losses++;
 	writeback_fail(fs, n, -EIO, LOSS_LOCK);

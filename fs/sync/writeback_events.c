@@ -1,5 +1,7 @@
-/* writeback_events.c: moves a file's writeback when programs write, fail and close. writeback.c has
- * the moves that a command causes. */
+/* writeback_events.c: the writeback state transitions caused by programs that write, fail and
+ * close; writeback.c has those caused by a command. A "held save" is a hidden copy that the cluster
+ * stores at close(2). "Orphans" are unsent changes of closed handles, whose failure no program can
+ * see. KEEP records state for the next daemon of a keep_mount= mount. */
 #include "fs/sync/writeback_internal.h"
 
 #include "base/clock.h"
@@ -12,6 +14,7 @@
 #include <errno.h>
 #include <sys/param.h>
 
+/* Moves a clean file with pending changes to the dirty state, and arms the idle timer if needed. */
 static void become_dirty(struct fs *fs, struct inode *n)
 {
 	if (n->writeback.state != WRITEBACK_CLEAN || !file_pending(&n->file))
@@ -78,7 +81,7 @@ void writeback_note_change(struct fs *fs, struct inode *n, struct handle *h, uin
 		save->kind = SAVE_REWRITES;
 	if (h && h->fills)
 		save->kind = MAX(save->kind, SAVE_FILLS);
-	/* The idle timer spares the rest of a save as it would have spared the whole. */
+	/* Give the rest of a save that a crash has split the same grace period as a new one. */
 	if (h && h->resumes && !save->emptied_ns)
 		save->emptied_ns = clock_mono_ns();
 	if (h) {
@@ -156,6 +159,11 @@ uint64_t writeback_unlink(struct fs *fs, struct inode *n)
 	return reservation;
 }
 
+/* Finishes a handle's save once its last descriptor is closed. op_release calls this on a FUSE
+ * worker. RELEASE is the only proof that a save is complete, so this is where a held save is
+ * committed. But close(2) does not wait for RELEASE, so the writeback runs in the background and
+ * cannot report an error. Changes that the cluster does not have yet are therefore recorded as
+ * `orphaned`, which keeps their command from expiring after a timeout. */
 void writeback_release(struct fs *fs, struct handle *h)
 {
 	struct inode *n = h->inode;
@@ -166,15 +174,14 @@ void writeback_release(struct fs *fs, struct handle *h)
 	if (h->writes && !writeback_drop_at_release(fs, h, held)) {
 		bool wrote = held || !writeback_was_sent(n, h->wrote);
 		publish = (wrote || n->open.writers <= 1) && file_pending(&n->file);
-		/* The timer first checks that changes whose close has failed still erase
-		 * nothing. */
+		/* After a failed close, the timer first checks that a retry erases nothing. */
 		publish = publish && (held || !h->timed_out || !writeback_is_retried(n));
 		/* Changes that the cluster stores as a held save can't get lost any more. */
 		if (!(held && held_save_has_parts(n)) &&
 		    (writeback_in_flight(n) || file_pending(&n->file)))
 			n->writeback.orphaned = MAX(n->writeback.orphaned, h->wrote);
 	}
-	/* Another handle's close, or the idle timer, publishes any later changes. */
+	/* Another handle's close, or the idle timer, writes back any later changes. */
 	n->open.writers -= h->writes;
 	h->writes = false;
 	pthread_mutex_unlock(&n->file.lock);

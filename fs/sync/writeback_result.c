@@ -1,7 +1,7 @@
-/* writeback_result.c: finds the result of a writeback that this node has got within a snapshot.
- *
- * A command gives its file the time of the last write, in nanoseconds. So the history tells whether
- * it has taken effect, as it does after a crash (fs/keep/replay.c). */
+/* writeback_result.c: finds the result of a writeback that this node never applied, because it
+ * caught up by Raft snapshot. A command sets the file's mtime to that of the last write, in
+ * nanoseconds, so the history shows whether it took effect. fs/keep/replay.c does the same after a
+ * crash. */
 #include "fs/sync/writeback_internal.h"
 
 #include "fs/fuse/own_revisions.h"
@@ -10,7 +10,7 @@
 #include <sys/param.h>
 
 #define BATCH_RECORDS 1024u
-/* The apply thread waits for the search. */
+/* The search is limited, because it blocks the apply thread. */
 #define BATCHES_MAX 256
 
 struct search {
@@ -19,6 +19,7 @@ struct search {
 	struct rev found;
 };
 
+/* Notes the first version of the file that this node wrote with the writeback's mtime. */
 static void compare_event(void *ctx, const struct mvcc_event *e)
 {
 	struct search *s = ctx;
@@ -50,7 +51,7 @@ bool writeback_find_result(struct fs *fs, const struct inode *n, struct command_
 	struct rev from = {MAX(n->writeback.sent_revision, mvcc_compact_revision(m)) + 1, 0};
 	struct record r = {0};
 
-	/* Only new bytes have a time of their own. Others can publish a held save. */
+	/* Only new data has a unique mtime, and another node could have committed a held save. */
 	if (!n->file.version || !n->file.sent.bytes || n->file.sent_attr.mask ||
 	    held_save_is_storing(n) || held_save_is_committing(n) || held_save_has_parts(n))
 		return false;

@@ -1,4 +1,4 @@
-/* writeback_stop.c: what a daemon does with unpublished changes when it stops. */
+/* writeback_stop.c: sends, drops or logs the changes that are still pending at shutdown. */
 #include "fs/sync/writeback_internal.h"
 
 #include "base/log.h"
@@ -20,6 +20,7 @@ static void each_dirty(struct fs *fs, void (*visit)(struct fs *fs, struct inode 
 	free(dirty);
 }
 
+/* Returns whether the save is safe to commit: it only appends, or was closed without error. */
 static bool is_whole(const struct request *rq)
 {
 	const struct inode *n = rq->inode;
@@ -60,6 +61,7 @@ void writeback_log_kept(struct fs *fs)
 	each_dirty(fs, log_kept);
 }
 
+/* Drops the file's changes at unmount. A command in flight may still commit, so is only logged. */
 static void give_up(struct fs *fs, struct inode *n)
 {
 	bool connected = connection_is_open(fs);

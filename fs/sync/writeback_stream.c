@@ -1,7 +1,8 @@
-/* writeback_stream.c: tells replacing saves from streams, and decides when the timer sends either.
+/* writeback_stream.c: classifies changes as replacing saves or streams, and decides when the idle
+ * timer sends them.
  *
  * A replacing save, as by `./generate > app`, is all or nothing. It begins when a handle empties
- * the file or finds it empty, and ends with its first publication. All other writing is a stream,
+ * the file or finds it empty, and ends with its first commit. All other writing is a stream,
  * as to a log or a database. An error fails only one call of a stream, and the timer sends the
  * accepted bytes again. */
 #include "fs/sync/writeback_internal.h"
@@ -22,9 +23,9 @@
  * while a write(2) may be half done, so that another machine's append does not split a line. */
 #define APPEND_AGE_NS INT64_C(3000000000)
 #define APPEND_AGE_MAX_NS INT64_C(4250000000)
-/* Each byte of a failed writeback delays its next try by this long, or 1 s for 4 MB. */
+/* Each byte of a failed writeback delays its retry by this long: 1 s per 4 MB. */
 #define RETRY_NS_PER_BYTE 250
-/* A closed file without room waits an eighth of its age longer, but at most this long. */
+/* After ENOSPC, a closed file waits another eighth of its age, but at most this long. */
 #define BACKOFF_MAX_NS INT64_C(10000000000)
 /* A writeback for which an unlock waits is repeated this long after its failure. */
 #define HURRIED_RETRY_NS INT64_C(500000000)
@@ -36,12 +37,12 @@ void writeback_begin_replacing(struct fs *fs, struct handle *h, pid_t thread)
 	struct inode *n = h->inode;
 
 	h->fills = true;
-	/* A database makes its journal beside the file that it has locked. */
+	/* A database's journal, created beside the file that it has locked, is a stream. */
 	if ((h->kept.flags & (O_ACCMODE | O_TRUNC)) == O_RDWR &&
 	    fence_has_record_lock(fs, h, thread))
 		return;
 	h->replaces = writeback_next(n);
-	/* The bytes that waited for another try are cut off, and their error goes with them. */
+	/* Emptying the file has removed the bytes that awaited a retry, so forget their error. */
 	if (n->writeback.state == WRITEBACK_RETRY && n->writeback.save.error) {
 		n->writeback.orphaned = n->writeback.save.error = 0;
 		writeback_move(&fs->inodes, n, WRITEBACK_DIRTY);
@@ -58,7 +59,7 @@ void writeback_end_replacing(struct fs *fs, struct inode *n, uint64_t number)
 	}
 }
 
-/* Returns a handle whose unpublished changes are all or nothing, or NULL. */
+/* Returns a handle whose uncommitted changes are all or nothing, or NULL. */
 static const struct handle *replacing_handle(const struct inode *n)
 {
 	const struct handle *h = LIST_FIRST(&n->open.writing);
@@ -86,7 +87,7 @@ static bool has_truncation(const struct file *f)
 	       f->written.truncate_to != COMMAND_NO_TRUNCATE;
 }
 
-/* Returns whether the local changes add bytes behind the stored ones, and overwrite none. A writer
+/* Returns whether the local changes add bytes after the stored ones, and overwrite none. A writer
  * with O_APPEND may have emptied its log first. */
 static bool only_grows(const struct file *f)
 {
@@ -98,7 +99,7 @@ bool writeback_only_appends(const struct inode *n)
 	return only_grows(&n->file) && !replacing_handle(n);
 }
 
-/* Returns whether the local changes are appends that would erase nothing if they landed now. Bytes
+/* Returns whether the local changes are appends that would erase nothing if committed now. Bytes
  * without O_APPEND have fixed offsets, where another machine may have written meanwhile. */
 static bool erases_nothing(struct fs *fs, const struct inode *n)
 {
@@ -136,7 +137,7 @@ bool writeback_is_sent_again(struct fs *fs, const struct inode *n)
 	       (writeback_is_stream(n) && (error == -ENOSPC || (error == -ETIMEDOUT && locked)));
 }
 
-/* Each try can cost a log entry, and thousands of closed files may wait for room. */
+/* Backs off by size and age: each retry can cost a log entry, and many files may wait for space. */
 static int64_t retry_delay_ns(const struct inode *n, int error)
 {
 	const struct file *f = &n->file;
@@ -184,6 +185,7 @@ static bool is_hurried(const struct request *rq)
 	return rq->inode->writeback.state == WRITEBACK_RETRY;
 }
 
+/* An unlock is waiting for this file, so a failed writeback is retried sooner than usual. */
 void writeback_hurry(struct fs *fs, struct inode *n)
 {
 	const struct inode_writeback *w = &n->writeback;
@@ -201,7 +203,7 @@ void writeback_hurry(struct fs *fs, struct inode *n)
 
 /* --- The timer --- */
 
-/* Returns whether a replacing save of a new or empty file has had its minute. */
+/* Returns whether a replacing save of an empty file has lasted long enough to be a stream. */
 static bool becomes_stream(const struct inode *n, int64_t now_ns)
 {
 	const struct handle *h = replacing_handle(n);

@@ -1,4 +1,5 @@
-/* control.c: serves LOOKUP, OPEN and READ for @status, @members and @metrics. */
+/* control.c: serves @status, @members and @metrics. Their text is generated at open and stored in
+ * the handle, so that all reads of one descriptor see the same text. */
 #include "fs/virtual/control.h"
 
 #include "base/alloc.h"

@@ -6,13 +6,14 @@
 #include "fs/fuse/handle.h"
 #include "fs/fuse/request.h"
 
-/* Adds a size to the attributes, also for @watch. `size` is 0 if it is unknown. The file never
- * shows 0, or sendfile(2) would report its end without asking the daemon. */
+/* Sets the size in `st` for a control file or @watch. Pass 0 if it is unknown. The size shown is
+ * never 0, because sendfile(2) would then report end of file without asking the daemon. */
 void control_show_size(size_t size, struct stat *st);
 
 /* Each function below replies and ends the request. */
 void control_lookup(struct request *rq, enum path_shape shape);
-/* Shows each reader the size of its own text. `h` is NULL if the kernel names no handle. */
+/* Reports the size of the text that was generated for `h`. `h` is NULL if the kernel names no
+ * handle. */
 void control_getattr(struct request *rq, const struct handle *h);
 /* Generates the file's text once, so that all reads of this handle see one consistent snapshot. */
 void control_open(struct request *rq);

@@ -1,5 +1,5 @@
-/* history.c: maps a name such as NAME@120 or NAME@-2 to a revision, and replies with an inode for
- * the file at that revision. */
+/* history.c: resolves NAME@120 or NAME@-2 to a read-only inode for the file at that revision, and
+ * NAME@ to a directory of its versions. A key is a path in the store; a tombstone is a deletion. */
 #include "fs/virtual/history.h"
 
 #include "base/clock.h"
@@ -26,6 +26,7 @@ static void drop_tombstones(struct mvcc_version *v, size_t *count)
 	*count = kept;
 }
 
+/* Returns whether the caller may read this version, and charges the walk for the check. */
 static bool step_may_read(struct content_walk *w, uint64_t revision)
 {
 	struct past_reader *reader = w->ctx;
@@ -38,7 +39,7 @@ static bool step_may_read(struct content_walk *w, uint64_t revision)
 	return may;
 }
 
-/* Finds the revision that lies `back` different contents before the present. For a deleted key, one
+/* Finds the revision that is `back` different contents before the present. For a deleted key, one
  * step back is its last content. Only versions that the caller may read are compared. */
 static int step_back(const struct request *rq, struct span key, uint64_t back, uint64_t *rev)
 {
@@ -94,8 +95,7 @@ bool history_reached(struct fs *fs, const struct path_name *p)
 	return p->shape == PATH_TIME && (p->no_date || time_passed(fs, p->time_ns));
 }
 
-/* Finds the revision for a time. A time between the newest revision and now selects the newest
- * revision. */
+/* Finds the revision for a time. A time since the newest revision selects that revision. */
 static int find_time(struct fs *fs, const struct path_name *p, uint64_t *rev)
 {
 	if (p->no_date)
@@ -109,7 +109,6 @@ static int find_time(struct fs *fs, const struct path_name *p, uint64_t *rev)
 	return mvcc_revision_at(fs->mvcc, p->time_ns, rev);
 }
 
-/* Finds the revision that the parsed name selects. */
 static int find_revision(const struct request *rq, const struct path_name *p, struct span key,
 			 uint64_t *rev)
 {

@@ -5,9 +5,9 @@
 #include "fs/fuse/request.h"
 #include "fs/inode/path.h"
 
-/* These three look up rq->name in rq->inode in the local store, reply, and end the request. In this
- * order, they are for a directory of the current tree, a directory of an old revision, and a
- * version list (NAME@). */
+/* These look up rq->name in the local store, reply, and end the request. rq->inode is a directory
+ * of the current tree for history_lookup, of an old revision for history_lookup_below, and a
+ * version list (NAME@) for history_lookup_version. */
 void history_lookup(struct request *rq, int error);
 void history_lookup_below(struct request *rq, int error);
 void history_lookup_version(struct request *rq, int error);

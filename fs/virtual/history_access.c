@@ -1,5 +1,6 @@
-/* history_access.c: checks access to old revisions by both the old and the current permissions. It
- * follows files through renames to find the current ones. */
+/* history_access.c: to read an old revision, a user needs permission both then and now, so that a
+ * later chmod also protects the history. Files are followed through renames to find their current
+ * permissions. A key is a path in the store. A check that reads too many records denies access. */
 #include "fs/virtual/history_access.h"
 
 #include "fs/fuse/caller.h"
@@ -22,8 +23,7 @@
 /* The state of one permission check. */
 struct check {
 	struct past_reader *reader;
-	/* The permission check denies access once the number of records read (reader->reads)
-	 * reaches this value. */
+	/* The check denies access once reader->reads reaches this value. */
 	uint64_t reads_end;
 	unsigned nesting;
 	/* `passed` caches a path in the current tree whose ancestor directories the reader may all
@@ -63,8 +63,7 @@ static bool past_permits(const struct check *c, const struct record *r, unsigned
 	return acl_permits(&p->user, &g, want);
 }
 
-/* Counts `reads` record reads against the limit of one permission check. Returns false if the check
- * has exceeded its limit. */
+/* Counts record reads against the check's limit. Returns false once the limit is reached. */
 static bool past_spend(struct check *c, size_t reads)
 {
 	c->reader->reads += reads;
@@ -88,8 +87,7 @@ static int past_departure(struct check *c, struct span key, uint64_t rev, uint64
 	size_t high = count;
 
 	past_spend(c, 1 + count / VERSIONS_PER_READ);
-	/* This binary search finds the version at which the file left the key. The key still holds
-	 * the file in version `low`, and no longer in version `high`. */
+	/* Binary search: the key holds the file in version `low`, but not in version `high`. */
 	while (!error && low + 1 < high) {
 		size_t middle = (low + high) / 2;
 		struct record r = {0};
@@ -359,8 +357,7 @@ bool past_names(struct past_reader *p, struct span key, uint64_t rev, unsigned w
 	uint64_t compact_rev;
 	bool may;
 
-	/* A check that denied access is repeated if a concurrent compaction may have caused the
-	 * denial. */
+	/* A denial is checked again if a concurrent compaction may have caused it. */
 	do {
 		struct check c = {.reader = p, .reads_end = p->reads + PAST_READS_MAX};
 		compact_rev = mvcc_compact_revision(p->m);

@@ -1,5 +1,5 @@
-/* losses_text.c: tells tallyctl doctor which saves the mount has dropped. rpc/protocol.h has the
- * format. */
+/* losses_text.c: reports to tallyctl doctor the saves that the mount has dropped, and the files
+ * that are "marked" as incomplete and so can't be renamed. rpc/protocol.h has the format. */
 #include "base/alloc.h"
 #include "base/clock.h"
 #include "base/escape.h"
@@ -36,7 +36,7 @@ static void write_counts(struct fs *fs, struct writer *out)
 		    (clock_mono_ns() - losses_reported_ns(fs)) / 1000000000);
 }
 
-/* Appends a blank and a file's path. Returns false if the line has no room for all of it. */
+/* Appends a space and a file's path. Returns false if it does not fit into the line. */
 static bool append_path(struct fs *fs, struct writer *paths, struct span key)
 {
 	size_t before = paths->size;

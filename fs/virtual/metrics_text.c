@@ -244,8 +244,7 @@ struct kind {
 	struct histogram_snapshot durations;
 };
 
-/* Writes the counts of requests and errors for each type. Only types that have occurred get a
- * histogram. */
+/* Writes request and error counts per type. Only types that have occurred get a histogram. */
 static void write_kinds_metrics(struct writer *out, const char *prefix, const char *who,
 				const struct kind *kinds, size_t count)
 {
@@ -297,8 +296,7 @@ static void write_clients_metrics(const struct endpoint *e, const struct store_s
 	size_t count = 0;
 
 	for (unsigned type = 0; endpoint_metrics(e, type, &f); type++) {
-		/* Request type numbers that the client protocol does not define are skipped,
-		 * because such requests are counted as malformed. */
+		/* Undefined request types are skipped, because they are counted as malformed. */
 		if (type > 0 && strcmp(f.type, request_type_name(0)) == 0)
 			continue;
 		struct kind *k = &kinds[count++];

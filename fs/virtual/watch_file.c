@@ -1,4 +1,5 @@
-/* watch_file.c: serves LOOKUP, GETATTR, OPEN, READ and POLL for @watch files. */
+/* watch_file.c: serves @watch, a virtual file that yields one line per change of the file or
+ * directory that it watches. watch_stream.c produces the lines. */
 #include "fs/virtual/watch_file.h"
 
 #include "fs/cache/entry.h"
@@ -110,6 +111,7 @@ void watch_file_getattr(struct request *rq)
 	request_attr(rq, &st, 0);
 }
 
+/* Opens the stream. The @watch of an old revision starts after it, and any other starts now. */
 static void open_now(struct request *rq, int error)
 {
 	struct inode *n = rq->inode;
@@ -169,9 +171,8 @@ static void poll_now(struct request *rq, int error)
 	request_end(rq);
 }
 
-/* Passes the request to the offload thread, as a request of the user who opened the @watch file.
- * The stream checks that user's permissions, and the kernel may report no caller for this
- * request. */
+/* Passes the request to the offload thread on behalf of the user who opened the file. The stream
+ * checks that user's permissions, and the kernel may report no caller for this request. */
 static void offload_as_opener(struct request *rq, request_step *next)
 {
 	rq->uid = rq->handle->uid;

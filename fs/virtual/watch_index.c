@@ -1,5 +1,5 @@
-/* watch_index.c: finds the @watch streams that watch a changed key or one of its ancestor
- * directories. */
+/* watch_index.c: finds the @watch streams that watch a changed path (key), or everything `below`
+ * one of its ancestor directories. */
 #include "fs/virtual/watch_index.h"
 
 #include <stdint.h>
@@ -37,7 +37,6 @@ void watchers_remove(struct watcher *w)
 	LIST_REMOVE(w, link);
 }
 
-/* The arguments of one search for matching watchers. */
 struct look {
 	struct watchers *t;
 	void (*fn)(void *ctx, struct watcher *w);

@@ -1,4 +1,7 @@
-/* watch_stream.c: fills @watch streams from the store's history, and answers their reads. */
+/* watch_stream.c: answers reads of @watch. Each open file is a stream: a position in the store's
+ * history, from which it formats events as lines. A read that finds none is parked, without a
+ * thread, until the event thread sees a match. Users take turns, since permission checks can be
+ * slow. */
 #include "fs/virtual/watch_stream.h"
 
 #include "base/alloc.h"
@@ -19,14 +22,11 @@
 /* A stream reads at most this many batches of past events at a time, so that a long scan delays no
  * other stream. The event thread continues the scan later. */
 #define LOOKS_MAX 16
-/* The event thread serves users in turn. It moves on to the next user once the permission checks
- * for one user's streams have read this many records. */
+/* A user's turn ends once permission checks have read this many records. */
 #define TURN_READS 4096u
-/* The event thread serves users' streams in turn. Users whose uids are equal modulo this number
- * count as one user. */
+/* Users whose uids are equal modulo this number share one turn. */
 #define TURN_USERS 61u
-/* The event thread answers the reads of streams with matching events after at most this many
- * events, even if more events are ready. */
+/* Waiting reads are answered after at most this many events, even if more are ready. */
 #define ANSWER_EVENTS 256u
 /* A line buffer larger than this is freed when it becomes empty. */
 #define KEEP_BYTES 4096u
@@ -215,6 +215,7 @@ static bool stream_refill(struct stream *s)
 	return has_lines(s) || s->error;
 }
 
+/* Returns the position of the next unread byte, from which a restarted daemon can continue. */
 static struct stream_position position_of(const struct stream *s)
 {
 	return has_lines(s) ? (struct stream_position){s->lines_from, s->taken}
@@ -259,8 +260,7 @@ static bool waiter_is_interrupted(struct streams *t, const struct waiter *w)
 	return t->checks_signals && interrupt_of(w->rq->pid) != INTERRUPT_IGNORED;
 }
 
-/* Answers each blocked read that has data, an error or a signal. The buffer is refilled between
- * reads. */
+/* Answers each blocked read that has data, an error or a signal. */
 static void answer_waiting(struct stream *s)
 {
 	struct waiter **at = &s->waiting;
@@ -286,8 +286,7 @@ static bool unfinished(const struct stream *s)
 
 /* --- The event thread --- */
 
-/* Serves a stream's blocked reads and its poller. Returns the number of records read for permission
- * checks. */
+/* Serves a stream's blocked reads and its poller. Returns how many records its checks read. */
 static uint64_t stream_serve(struct stream *s)
 {
 	struct fuse_pollhandle *due = NULL;
@@ -312,8 +311,7 @@ static uint64_t stream_serve(struct stream *s)
 	return reads;
 }
 
-/* Serves the queued streams. Each user gets one turn in a call, however many streams the user
- * has. */
+/* Serves the queued streams. Each user gets one turn per call, however many streams they have. */
 static void streams_serve_queue(struct streams *t)
 {
 	uint64_t reads[TURN_USERS] = {0};
@@ -339,6 +337,7 @@ static void streams_serve_queue(struct streams *t)
 	pthread_mutex_unlock(&t->lock);
 }
 
+/* Queues a stream that may have events from the position *ctx on. The caller holds t->lock. */
 static void stream_matched(void *ctx, struct watcher *w)
 {
 	struct stream *s = (struct stream *)((char *)w - offsetof(struct stream, watcher));
@@ -360,8 +359,7 @@ static void on_event(void *ctx, const struct mvcc_event *e)
 	watchers_match(&t->watchers, e->key, stream_matched, &rev);
 	if (rename)
 		watchers_match(&t->watchers, e->to, stream_matched, &rev);
-	/* The position in the store's history advances past this event: by two records for a
-	 * rename, and by one otherwise. */
+	/* A rename takes two records in the history, and any other event one. */
 	t->seen = (struct rev){rev.main, rev.sub + (rename ? 2u : 1u)};
 	bool enough = ++t->events >= ANSWER_EVENTS;
 	pthread_mutex_unlock(&t->lock);
@@ -369,6 +367,7 @@ static void on_event(void *ctx, const struct mvcc_event *e)
 		streams_serve_queue(t);
 }
 
+/* The thread has missed compacted events, so each stream must scan the history itself. */
 static void on_lost(void *ctx, uint64_t revision)
 {
 	struct streams *t = ctx;
@@ -380,6 +379,7 @@ static void on_lost(void *ctx, uint64_t revision)
 	pthread_mutex_unlock(&t->lock);
 }
 
+/* Serves the queued streams: all of them if the store has failed, or a signal check is due. */
 static int on_idle(void *ctx)
 {
 	struct streams *t = ctx;
@@ -419,8 +419,7 @@ void streams_end(struct streams *t)
 	t->event_thread = NULL;
 	t->over = -ESHUTDOWN;
 	pthread_mutex_unlock(&t->lock);
-	/* The event thread, which normally answers blocked reads, stops here. So this function
-	 * fails the remaining reads itself. */
+	/* Without the event thread, this function must fail the remaining reads itself. */
 	event_thread_end(event_thread);
 	pthread_mutex_lock(&t->lock);
 	struct rev from = t->seen;
@@ -622,8 +621,7 @@ void stream_read(struct stream *s, struct request *rq, size_t size, bool wait)
 	struct waiter *w = xcalloc(1, sizeof(*w));
 
 	*w = (struct waiter){.rq = rq, .stream = s, .size = size};
-	/* The extra reference is needed because the reader may close the stream as soon as it has
-	 * the reply. */
+	/* The reader may close the stream as soon as it has the reply. */
 	atomic_fetch_add(&s->refs, 1);
 	pthread_mutex_lock(&s->lock);
 	begin_turn(s);

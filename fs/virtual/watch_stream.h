@@ -38,8 +38,8 @@ void streams_free(struct streams *t);
 
 /* Opens a stream for `key`, or with `below` for all keys under it. It starts at `at`, or after the
  * present if that is zeroed. It takes ownership of `reader`, and reports only names that this user
- * may list. Returns -ENFILE if the user has too many streams, unless an earlier daemon has
- * `admitted` this one. */
+ * may list. Returns -ENFILE if the user has too many streams, unless `admitted` says that the
+ * stream is being restored after a restart. */
 int stream_open(struct streams *t, struct past_reader reader, struct span key, bool below,
 		struct stream_position at, bool admitted, struct stream **out);
 /* Returns the position of the next byte that a read gets. */

@@ -63,6 +63,7 @@ static bool entries_valid(const struct raft_message *m)
 	return true;
 }
 
+/* Rejects an append, with a hint at the last entry where the two logs may still match. */
 static void reject_append(struct raft *r, const struct raft_message *m)
 {
 	uint64_t hint = log_view_at_most(&r->log, m->log_index, m->log_term);

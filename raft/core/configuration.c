@@ -1,5 +1,6 @@
 /* configuration.c: tracks the membership configurations in the Raft log, changes them, and computes
- * their majorities. */
+ * their majorities. A joint configuration needs a majority of both the new and the old ("outgoing")
+ * voters. A "departing" member was removed, but may not know that yet. */
 #include "base/alloc.h"
 #include "base/assertion.h"
 #include "raft/core/core.h"
@@ -187,6 +188,7 @@ static uint32_t voters_count(const struct raft *r, bool outgoing)
 	return outgoing ? raft_members_now(r)->outgoing_count : raft_members_now(r)->voters_count;
 }
 
+/* Returns the highest of `values` that a majority of the new, or the outgoing, voters reaches. */
 static uint64_t reached_by(const struct raft *r, const uint64_t *values, bool outgoing)
 {
 	uint64_t of[RAFT_MEMBERS_MAX];
@@ -215,6 +217,7 @@ bool configuration_majority_with(const struct raft *r, const struct progress *p)
 	return configuration_reached(r, agrees) != 0;
 }
 
+/* Counts the votes of the new voters, or of the outgoing ones. */
 static enum quorum_outcome outcome_of(const struct raft *r, bool outgoing)
 {
 	enum quorum_vote of[RAFT_MEMBERS_MAX];

@@ -19,6 +19,7 @@ void core_reset_election(struct raft *r)
 	r->election_due_ms = r->now_ms + r->timeout_ms;
 }
 
+/* Switches the role, and resets the votes, the election timer and the reads in progress. */
 static void enter_role(struct raft *r, enum raft_role role, uint64_t leader)
 {
 	ASSERT((role == RAFT_LEADER) == (leader == r->id));
@@ -88,6 +89,7 @@ static void ask_votes(struct raft *r)
 	r->resend_due_ms = r->now_ms + resend_ms(r);
 }
 
+/* Starts an election in a new term. The node's own vote counts only once it is durable. */
 static void become_candidate(struct raft *r, bool transfer)
 {
 	ASSERT(r->role != RAFT_LEADER);
@@ -121,6 +123,7 @@ static void become_leader(struct raft *r)
 	core_lead(r);
 }
 
+/* Acts on the votes so far. A won pre-vote starts the real election, and a lost one ends it. */
 static void count_votes(struct raft *r)
 {
 	enum quorum_outcome outcome = configuration_outcome(r);
@@ -276,7 +279,7 @@ int raft_transfer(struct raft *r, uint64_t to)
 	return 0;
 }
 
-/* A leader that is no longer a voter tells its successor to campaign at once. So the cluster does
+/* A leader that is no longer a voter tells its successor to campaign now. So the cluster does
  * not wait for an election timeout (4.2.2). */
 void core_retire(struct raft *r)
 {

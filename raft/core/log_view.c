@@ -1,4 +1,5 @@
-/* log_view.c: the terms of all log entries, and the cache of the newest entries. */
+/* log_view.c: the Raft log in memory. It knows the terms of all entries, as "runs" of entries with
+ * the same term, and caches the newest entries (the "window"). */
 #include "raft/core/log_view.h"
 
 #include "base/alloc.h"

@@ -1,4 +1,4 @@
-/* pace.c: under load, the leader sends only urgent messages at once. It batches the rest every
+/* pace.c: under load, the leader sends only urgent messages directly. It batches the rest every
  * pace_ms, in one message per member.
  *
  * Messages are the main cost of small writes and reads. So entries and heartbeats go first to

@@ -116,6 +116,7 @@ static uint64_t earlier(uint64_t a, uint64_t b)
 	return a < b ? a : b;
 }
 
+/* Returns the time at which the next timer of this member's role expires. */
 static uint64_t role_deadline_ms(const struct raft *r)
 {
 	const uint64_t hour_ms = 3600u * 1000;
@@ -208,6 +209,7 @@ static bool meet_term(struct raft *r, const struct raft_message *m)
 	return true;
 }
 
+/* Handles a follower's message on the leader. Any of them may let a read lease be granted. */
 static void step_leader(struct raft *r, struct progress *p, const struct raft_message *m)
 {
 	ASSERT(m->term == r->term);
@@ -272,6 +274,10 @@ static bool message_sound(const struct raft *r, const struct raft_message *m)
 	return term_sound(r, m->term) && index_sound(r, m->log_index) && index_sound(r, m->commit);
 }
 
+/* The entry point for every message from another member, called on the server's loop thread. It
+ * checks the sender and the term before it dispatches, so the handlers need not. Nothing is sent or
+ * written here: handlers only change state and queue effects for raft_ready. An invalid message is
+ * dropped silently, which to Raft is the same as a lost one. */
 void raft_step(struct raft *r, const struct raft_message *m)
 {
 	struct progress *p = sender(r, m);

@@ -1,4 +1,6 @@
-/* read_index.c: confirms linearizable reads with the ReadIndex protocol (6.4). */
+/* read_index.c: confirms linearizable reads with the ReadIndex protocol (Raft thesis, 6.4). A
+ * "round" of heartbeats that a majority answers proves that the leader still leads. A read may then
+ * proceed once its member has applied the log up to the round's index, the read index. */
 #include "base/assertion.h"
 #include "raft/core/core.h"
 
@@ -97,6 +99,11 @@ static void add_asker(struct read_round *round, uint64_t id, uint64_t read_id)
 	round->askers[round->askers_count++].read_id = read_id;
 }
 
+/* Starts one heartbeat round for all reads that are waiting on the leader or its followers, and
+ * returns true if the caller must send the heartbeats. It runs when raft_ready flushes the leader's
+ * output. A read never joins a round in progress, because only replies sent after the read began
+ * prove that no newer leader existed then. The round's index can exceed the leader's commit index,
+ * because a follower may have committed first (early_commit.c). */
 bool core_read_begin_round(struct raft *r)
 {
 	/* A leader's commit index may be out of date until it has committed in its own term
@@ -137,6 +144,7 @@ static bool commit_covers(const struct raft *r, const struct read_round *round)
 	return true;
 }
 
+/* Gives the read index of a confirmed round to each member that waits for it. */
 static void end_round(struct raft *r, const struct read_round *round)
 {
 	/* A read index must be committed. Otherwise a new leader's log might never reach it. */
@@ -201,8 +209,7 @@ void core_read_tick(struct raft *r)
 	if (r->asks_count == 0 || r->now_ms < r->ask_due_ms)
 		return;
 	read_poll_overdue(r);
-	/* The read index request or its reply was lost. Send one new request for all waiting
-	 * reads. */
+	/* The request or its reply was lost. Send one new request for all waiting reads. */
 	r->asks_count = 0;
 	r->read_asked = r->read_done;
 	r->flush = true;

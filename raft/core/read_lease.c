@@ -96,6 +96,7 @@ bool core_lease_wanted(const struct raft *r)
 	return false;
 }
 
+/* Grants the requested lease, and records how long commits must wait for its holder. */
 static void lease_grant(struct raft *r, struct progress *p)
 {
 	const struct lease_request q = p->lease_request;

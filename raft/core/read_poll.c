@@ -6,7 +6,7 @@
  * 3. With the echoes of a majority, the leader's commit index is a read index. */
 #include "raft/core/core.h"
 
-/* A follower that reads chooses the quickest voters anew after this time. */
+/* A follower that reads chooses the fastest voters again after this time. */
 #define CHOICE_MS 1000
 
 /* --- The side of the leader and the voters --- */

@@ -1,4 +1,7 @@
-/* replicate.c: the leader's appends, heartbeats and commit index. */
+/* replicate.c: the leader's appends, heartbeats and commit index. The leader "probes" a follower
+ * with one append at a time until it knows where their logs match, and then pipelines appends.
+ * Entries that are no longer cached are "fetched" from disk. Numbers like 6.2 cite the Raft
+ * thesis. */
 #include "base/alloc.h"
 #include "base/assertion.h"
 #include "raft/core/core.h"
@@ -172,6 +175,11 @@ void core_leader_tick(struct raft *r, uint64_t slept_ms)
 		core_transfer_go(r, core_member(r, r->transfer_to));
 }
 
+/* Advances the leader's commit index to what a majority has stored, for example after a follower's
+ * acknowledgement or the leader's own sync. The leader counts only its durable entries, so the
+ * followers can commit an entry before the leader's disk has it. Only an entry of the current term
+ * is committed this way (3.6.2). Unlike in plain Raft, a majority is not always enough: every
+ * holder of a read lease must have stored the entry too. */
 bool core_advance_commit(struct raft *r)
 {
 	uint64_t stored[MEMBER_SLOTS_MAX];
@@ -188,6 +196,7 @@ bool core_advance_commit(struct raft *r)
 	return true;
 }
 
+/* Sends entries from p->next on, and records which entries and commit index were sent. */
 static void send_append(struct raft *r, struct progress *p, const struct raft_entry *entries,
 			uint32_t count)
 {
@@ -260,6 +269,7 @@ static void ask_fetch(struct raft *r, struct progress *p)
 	p->fetch_due_ms = r->now_ms + r->election_ms;
 }
 
+/* Sends appends up to the limits on those in flight. Requests uncached entries from disk. */
 static void send_pipelined(struct raft *r, struct progress *p)
 {
 	if (p->fetching && r->now_ms < p->fetch_due_ms)
@@ -275,6 +285,8 @@ static void send_pipelined(struct raft *r, struct progress *p)
 	}
 }
 
+/* Sends a follower what it needs next: a snapshot, entries, or a probe. A "nudge" is an empty
+ * append that asks for an overdue acknowledgement. */
 static void replicate_to(struct raft *r, struct progress *p)
 {
 	if (p->state == PROGRESS_SNAPSHOT || (p->departing && p->next < r->log.first))
@@ -292,6 +304,7 @@ static void replicate_to(struct raft *r, struct progress *p)
 	p->nudge = false;
 }
 
+/* Sends a heartbeat. Round 0 needs no reply. The reply to another round can reveal lost appends. */
 static void send_heartbeat(struct raft *r, struct progress *p, uint64_t round, uint64_t everywhere)
 {
 	uint64_t commit = least(r->commit, p->match);
@@ -331,6 +344,7 @@ static void send_commit(struct raft *r, struct progress *p)
 	p->commit_sent = commit;
 }
 
+/* Sends a follower the messages that are due, as far as batching (pace.c) allows now. */
 static void flush_to(struct raft *r, struct progress *p)
 {
 	enum pace pace = core_pace(r, p);
@@ -375,8 +389,7 @@ void core_leader_flush(struct raft *r)
 static void back_off(struct raft *r, struct progress *p, const struct raft_message *m)
 {
 	if (p->state == PROGRESS_REPLICATE ? m->log_index <= p->match : m->log_index != p->next - 1)
-		/* Ignore an outdated rejection, which answers an append that the leader has moved
-		 * past. */
+		/* Ignore an outdated rejection of an append that the leader has moved past. */
 		return;
 	if (m->hint_index < p->match)
 		/* The follower has lost entries that it acknowledged. Do not resend the append now,
@@ -445,6 +458,7 @@ void core_handle_heartbeat_reply(struct raft *r, struct progress *p, const struc
 	}
 }
 
+/* Returns true if entries that were read from disk are still the ones that the follower needs. */
 static bool still_fits(const struct raft *r, const struct progress *p,
 		       const struct raft_entry *entries, uint32_t count)
 {
@@ -493,7 +507,7 @@ void raft_fetched(struct raft *r, uint64_t to, const struct raft_entry *entries,
 		core_keep_fetched(r, copy);
 		send_ahead(r, p, copy, fit);
 	}
-	/* If the follower needs more log entries from disk, the leader may read them at once. Only
+	/* If the follower needs more log entries from disk, the leader may read them now. Only
 	 * after a failed read does it wait for a heartbeat interval. */
 	p->fetching = p->fetching && count == 0;
 	p->fetch_due_ms = r->now_ms + r->heartbeat_ms;

@@ -1,4 +1,4 @@
-/* frame.c: encodes, encrypts and verifies frames. */
+/* frame.c: encodes, encrypts and verifies the frames between members. peer.c has the format. */
 #include "raft/transport/frame.h"
 
 #include "base/crc32c.h"

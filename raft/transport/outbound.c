@@ -1,4 +1,5 @@
-/* outbound.c: finds a link's TCP socket through /proc/self/fd. */
+/* outbound.c: sets a timeout on the TCP connection to a peer, and reads its statistics. nanomsg
+ * hides its sockets, so they are found through /proc/self/fd. */
 #include "raft/transport/outbound.h"
 
 #include "base/host_port.h"

@@ -95,14 +95,12 @@ struct link {
 	struct peer_window window;
 	/* The nanomsg endpoint id of the connection, or -1 before the first connect. */
 	int connection;
-	/* The running DNS lookup of the peer's host name, which precedes each reconnect, or
-	 * NULL. */
+	/* The running DNS lookup of the peer's name, which precedes each reconnect, or NULL. */
 	struct peer_lookup *lookup;
 	char url[PEER_URL_BYTES]; /* The URL of the connection, or an empty string. */
 	/* The local address from which the connection was opened, or an empty string. */
 	char source[HOST_PORT_NUMERIC_BYTES];
-	/* The time of the last check that this machine still reaches the peer from the connection's
-	 * local address. */
+	/* The time of the last check that the peer is still reached from `source`. */
 	int64_t source_checked_ns;
 	bool unresolved; /* True if the last DNS lookup failed. */
 	int64_t sent_ns; /* The time at which this node last sent a frame to the peer. */
@@ -142,8 +140,7 @@ struct peer_net {
 	/* The address at which peers can reach this node (see peer_net_address). */
 	char address[PEER_ADDRESS_BYTES];
 	int socket; /* The nanomsg PULL socket that receives all frames. */
-	/* This descriptor polls the receiving socket, and the sending socket of each peer that has
-	 * queued frames. */
+	/* Polls the receiving socket, and the sending socket of each peer with queued frames. */
 	int epoll_fd;
 	struct conn_limit inbound;
 	struct link *links;
@@ -190,8 +187,7 @@ static int address_error(struct error *why, int error, const char *option, const
 	return error_fail(why, error, "%s%s: %s", option, address, what);
 }
 
-/* Refuses any address but loopback if there is no secret, so unencrypted frames never leave the
- * machine. */
+/* Without a secret, refuses all but loopback, so unencrypted frames never leave the machine. */
 static int check_open(const struct peer_net *n, const char *option, const char *address,
 		      struct error *why)
 {
@@ -289,6 +285,7 @@ static void widen_if_unreachable(struct peer_net *n, const struct peer_config *c
 	}
 }
 
+/* Resolves the listen address and binds it. On success, `why` may hold a warning. */
 static int open_listener(struct peer_net *n, const struct peer_config *config, struct error *why)
 {
 	const char *listen = config->listen;
@@ -448,6 +445,7 @@ static void watch_tcp(struct link *l, int64_t now)
 	l->tcp_connections = connections;
 }
 
+/* Runs before each send, and reconnects if the peer has not replied for too long. */
 static void watch_silence(struct peer_net *n, struct link *l, size_t bytes)
 {
 	int64_t now = clock_mono_ns();
@@ -539,6 +537,7 @@ int peer_net_open(const struct peer_config *config, struct peer_net **out, struc
 	return 0;
 }
 
+/* Queues a frame, and polls the socket until the queue is empty. Returns false if it is full. */
 static bool backlog_push(struct peer_net *n, struct link *l, struct queued q)
 {
 	if (l->backlog_count == BACKLOG_FRAMES_MAX || l->backlog_bytes + q.size > BACKLOG_BYTES_MAX)
@@ -712,6 +711,7 @@ static struct queued build_frame(struct peer_net *n, uint64_t to, enum peer_kind
 	return q;
 }
 
+/* Sends a frame, or queues it if the connection is busy. Returns -EAGAIN if it was dropped. */
 static int send_over(struct peer_net *n, struct link *l, uint64_t to, enum peer_kind kind,
 		     struct span payload)
 {
@@ -781,8 +781,7 @@ static bool is_new(struct peer_net *n, struct link *l, const struct peer_frame_h
 	return verdict == PEER_WINDOW_NEW;
 }
 
-/* Returns true if the frame is valid and meant for this node. Otherwise counts it in the
- * statistics. */
+/* Returns true if the frame is valid and meant for this node. Otherwise counts it as rejected. */
 static bool is_for_us(struct peer_net *n, uint8_t *message, size_t size,
 		      struct peer_frame_head *head)
 {

@@ -38,8 +38,8 @@ enum peer_kind {
 	PEER_CLOCK = 7,
 	PEER_DISK_SPACE = 8,
 	/* PEER_CONTACTS reports how many members the sender reaches. PEER_HOLD asks or answers
-	 * about file content that the cluster stores but does not show yet. PEER_LEASE renews a
-	 * lease on the leader. PEER_FLEET asks for, or brings, a part of a member's table of
+	 * whether a file with a held save (stored, but not yet visible) is still open. PEER_LEASE
+	 * renews a lease on the leader. PEER_FLEET transfers part of a member's table of
 	 * mirrors. */
 	PEER_CONTACTS = 9,
 	PEER_HOLD = 10,
@@ -88,8 +88,7 @@ struct peer_frame {
 	/* True if the sender is a member that this node has a connection to. It can be false only
 	 * for PEER_JOIN and PEER_MEMBERS frames. */
 	bool known;
-	/* The number of store format upgrades that the sender has made (see peer_net_upgrade), or
-	 * 0. */
+	/* The sender's number of store format upgrades (see peer_net_upgrade), or 0. */
 	uint8_t upgrades;
 	struct span payload;
 	void *memory; /* The receive buffer, which peer_frame_done frees. */
@@ -107,8 +106,7 @@ struct peer_stats {
 	/* Counts frames dropped because they come from an earlier run of their sender, or from a
 	 * run that the `accepts` callback rejected. */
 	uint64_t stale;
-	/* Counts unencrypted frames if this node has a secret, and encrypted frames if it has
-	 * none. */
+	/* Counts frames dropped because only one of the two nodes has a secret. */
 	uint64_t unsealed;
 	/* Counts frames that failed authentication, because of another secret or tampering. */
 	uint64_t forged;
@@ -121,10 +119,10 @@ struct peer_net;
  * a message to `why`. -EADDRINUSE means that the port is taken. -EACCES means that a
  * non-loopback address lacks a secret. On success, `why` is unchanged or holds a warning. */
 int peer_net_open(const struct peer_config *config, struct peer_net **out, struct error *why);
-/* Listens at another member address, in place of the present one. Never blocks: returns -EAGAIN
- * while a DNS lookup runs, so call it again. Other errors are those of peer_net_open, and leave the
- * present listener open. If the machine has lost the present address too, the transport listens
- * at its source address instead, so that members can still answer (see peer_net_address). */
+/* Moves the listener to a new member address. Never blocks: returns -EAGAIN during a DNS lookup, so
+ * call it again. Other errors are those of peer_net_open, and leave the old listener open. If the
+ * machine has lost the old address too, the transport listens on the source address of its outgoing
+ * connections, so that members can still answer (see peer_net_address). */
 int peer_net_listen(struct peer_net *n, const char *address, struct error *why);
 void peer_net_close(struct peer_net *n);
 /* Returns a descriptor that is readable when peer_net_receive has frames to receive or queued

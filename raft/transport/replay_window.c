@@ -1,4 +1,4 @@
-/* replay_window.c: a sliding bitmap of the sequence numbers that were received. */
+/* replay_window.c: detects replayed frames, with a sliding bitmap of received sequence numbers. */
 #include "raft/transport/replay_window.h"
 
 #include <string.h>

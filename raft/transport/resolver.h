@@ -9,7 +9,7 @@
 
 struct peer_lookup;
 
-/* Starts a DNS lookup of a valid HOST:PORT. A numeric address is resolved at once. Set
+/* Starts a DNS lookup of a valid HOST:PORT. A numeric address is resolved inline. Set
  * `listening` for an address to bind. */
 struct peer_lookup *resolver_start(const char *address, bool listening);
 /* Polls a DNS lookup. Returns 0 and writes a numeric URL, -EAGAIN while it runs, or -ENOENT if

@@ -1,4 +1,5 @@
-/* Appends frames to the write-ahead log, and prepares and starts its segments. */
+/* Appends frames to the write-ahead log, and prepares and starts its segment files. A frame is the
+ * unit of one write and sync. wal.c describes the format. */
 #include "base/alloc.h"
 #include "base/assertion.h"
 #include "raft/wal/internal.h"
@@ -23,6 +24,7 @@ void wal_push_segment(struct wal *w, const struct wal_segment *s)
 	w->segments[w->segments_count++] = *s;
 }
 
+/* Records where an entry is on disk. It replaces any entries with the same or a higher index. */
 static int index_log_entry(struct wal *w, struct wal_segment *s, uint64_t frame_offset,
 			   const struct wal_record *record)
 {
@@ -143,6 +145,7 @@ static void state_records(const struct wal *w, struct writer *out)
 	wal_record_epoch(out, w->epoch);
 }
 
+/* Writes and syncs the header and the first frame (`state`) of the next segment's file. */
 static int write_head(struct wal *w, struct wal_segment *s, struct wal_sealed *sealed,
 		      struct writer *state)
 {
@@ -171,6 +174,7 @@ static int write_head(struct wal *w, struct wal_segment *s, struct wal_sealed *s
 	return rc;
 }
 
+/* Durably starts a new segment, large enough for a frame of `extent` bytes, and switches to it. */
 static int begin_segment(struct wal *w, struct wal_segment s, uint64_t extent)
 {
 	struct writer state = {0};
@@ -234,6 +238,7 @@ static int zero_ahead(struct wal *w, uint64_t frame_end)
 	return frame_end < to ? wal_file_zero(w->fd, frame_end, to) : 0;
 }
 
+/* Writes and syncs one frame, in a new segment if necessary, and indexes its records. */
 static int append_frame(struct wal *w, uint8_t *payload, uint32_t size)
 {
 	struct wal_sealed sealed;

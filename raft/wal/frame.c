@@ -1,4 +1,5 @@
-/* Encodes and verifies segment headers and frames, and tells a torn write from corruption. */
+/* Encodes and verifies segment headers and frames (one write and sync each). It tells a torn write,
+ * which a crash cut short, from corruption. wal.c describes the format. */
 #include "raft/wal/frame.h"
 
 #include "base/assertion.h"
@@ -14,7 +15,7 @@
 /* These bytes end each log frame, so that its last byte is never zero. A zero there reveals a torn
  * write. */
 #define FRAME_END 0xa5444e4557594c54u
-/* This flag in a segment header says that the log starts anew with this segment, so all earlier
+/* This flag in a segment header says that the log restarts with this segment, so all earlier
  * segments are obsolete. */
 #define HEAD_RESET 1u
 #define MASK_STEP 0x9e3779b97f4a7c15u
@@ -271,7 +272,7 @@ enum wal_tail wal_tail_classify(uint32_t seed, const uint8_t *segment, uint64_t 
 		bool torn = partly_unwritten(segment, offset, offset + extent);
 		return torn ? WAL_TAIL_TORN : WAL_TAIL_DAMAGED;
 	}
-	/* The frame header is invalid, and lies within one sector. The frame is torn if that sector
+	/* The frame header is invalid, and is within one sector. The frame is torn if that sector
 	 * is unwritten, or if the write ended inside the header. Otherwise the header is
 	 * corrupt. */
 	uint64_t sector_end = (offset / WAL_SECTOR_BYTES + 1) * WAL_SECTOR_BYTES;

@@ -19,7 +19,7 @@
 #define WAL_FRAME_TAIL_BYTES 8u
 
 struct wal_head {
-	/* True if the log starts anew with this segment, as after a snapshot. All earlier segments
+	/* True if the log restarts with this segment, as after a snapshot. All earlier segments
 	 * are then obsolete. */
 	bool resets_log;
 	uint32_t number;

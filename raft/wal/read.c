@@ -105,6 +105,7 @@ static int read_frame(struct wal *w, const struct wal_segment *s, uint32_t block
 	return 0;
 }
 
+/* Reads one entry. Its data points into the read cache, and is valid until the next read. */
 static int read_log_entry(struct wal *w, uint64_t index, struct raft_entry *out)
 {
 	const struct wal_position *position = wal_index_find(&w->index, index);

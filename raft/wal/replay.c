@@ -1,5 +1,5 @@
-/* Replays the write-ahead log at startup. It reads each segment once, and verifies each frame and
- * the chain of CRCs. */
+/* Replays the write-ahead log at startup. The log is a series of segment files, which hold frames:
+ * one write and sync each. A frame includes the CRC of the previous one, so gaps are detected. */
 #include "base/error.h"
 #include "raft/wal/internal.h"
 
@@ -48,6 +48,7 @@ static int check_owner(const struct wal *w, const struct image *m, const struct 
 	return 0;
 }
 
+/* Decodes a segment's header, and checks it against this node and the file's name and size. */
 static int check_head(const struct wal *w, const struct image *m, const struct wal_segment *s,
 		      struct wal_head *h, struct error *why)
 {
@@ -81,6 +82,7 @@ static int check_head(const struct wal *w, const struct image *m, const struct w
 	return 0;
 }
 
+/* Checks that a segment continues exactly where the previous one ended. */
 static int check_follows(const struct wal *w, const struct image *m, const struct wal_head *h,
 			 struct error *why)
 {
@@ -126,6 +128,7 @@ static int check_segment_tail(struct wal *w, const struct image *m, uint64_t off
 	return 0;
 }
 
+/* Verifies and indexes each frame of the current segment, and then checks what follows them. */
 static int scan_frames(struct wal *w, struct image *m, struct error *why)
 {
 	struct wal_segment *s = wal_current(w);
@@ -149,6 +152,7 @@ static int scan_frames(struct wal *w, struct image *m, struct error *why)
 	return check_segment_tail(w, m, offset, why);
 }
 
+/* Checks a segment against the previous one, adds it to the log, and indexes its frames. */
 static int replay_segment(struct wal *w, struct image *m, const struct wal_segment *listed,
 			  struct error *why)
 {
@@ -221,6 +225,11 @@ static int check_names(const struct wal *w, const struct wal_segment *list, uint
 	return 0;
 }
 
+/* Rebuilds the in-memory index and hard state from the segment files, for wal_open and wal_peek. It
+ * verifies every frame, so that a member finds damage at startup, before it votes with an
+ * incomplete log. Only a torn frame at the very end is tolerated, because it was never
+ * acknowledged. After an error, `w` still describes the valid prefix, which wal_peek reads and
+ * wal_cut_damage keeps. */
 int wal_replay(struct wal *w, struct error *why)
 {
 	struct wal_segment *list = NULL;

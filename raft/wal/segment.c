@@ -74,6 +74,7 @@ void wal_disk_close(struct wal_disk *d)
 	*d = (struct wal_disk){.dir_fd = -1};
 }
 
+/* Parses a segment's file name. Formatting it again rejects all but the exact spelling. */
 static bool parse_name(const char *name, struct wal_segment *out)
 {
 	char expected[WAL_NAME_BYTES];

@@ -50,8 +50,7 @@ int wal_open(const struct wal_config *config, struct wal **out, struct error *wh
 /* Returns 1 if the directory holds a log, 0 if not, or a negative errno. A missing directory is
  * created. Startup uses this function to tell a lost log from a new one. */
 int wal_exists(const char *dir);
-/* Closes the log without a sync, since every completed write is durable already. `w` may be
- * NULL. */
+/* Closes the log, which may be NULL. Completed writes are already durable. */
 void wal_close(struct wal *w);
 
 struct raft_hard_state wal_hard_state(const struct wal *w);
@@ -62,9 +61,8 @@ struct raft_hard_state wal_hard_state(const struct wal *w);
 uint64_t wal_epoch(const struct wal *w);
 /* Extracts from a boot epoch how many times the log had been opened. */
 uint64_t wal_epoch_count(uint64_t epoch);
-/* Compares two boot epochs, each of which identifies one run of a node. Returns true if `other`
- * differs from `epoch` but counts at least as many starts. `other` then cannot be an earlier run on
- * the same log. */
+/* Returns true if `other` differs from `epoch` but counts at least as many starts. It then cannot
+ * be an earlier run on the same log, so the log was rolled back or copied. */
 bool wal_epoch_conflicts(uint64_t epoch, uint64_t other);
 /* Returns the index of the first entry in the log, or wal_last + 1 if the log is empty. */
 uint64_t wal_first(const struct wal *w);
@@ -149,9 +147,8 @@ void wal_writer_fetch(struct wal_writer *t, uint64_t to, uint64_t lo, uint64_t h
 void wal_writer_trim(struct wal_writer *t, uint64_t index);
 /* The metrics of the log, for the virtual files @status and @metrics. */
 struct wal_writer_stats {
-	uint64_t room; /* The bytes that the log can take without more space from the disk. */
-	/* The disk space that the log takes. */
-	uint64_t bytes;
+	uint64_t room;  /* Free bytes in the segments that are already allocated. */
+	uint64_t bytes; /* The total size of the log on disk. */
 	uint64_t saves;
 	uint64_t syncs;
 	/* The index of the first entry in the log. */
@@ -168,8 +165,8 @@ struct wal_writer_stats {
 #define WAL_KEEP_SEGMENTS 4u
 /* Reads the log's metrics without blocking. Any thread may call this function. */
 void wal_writer_stats(struct wal_writer *t, struct wal_writer_stats *out);
-/* Writes the queued entries and hard state unless the disk is full, and ends the thread. The caller
- * then owns the log again. */
+/* Writes the queued saves unless the disk is full, and stops the thread. The caller then owns the
+ * log again. */
 void wal_writer_stop(struct wal_writer *t);
 
 #endif

@@ -14,8 +14,7 @@
 #include <stdatomic.h>
 #include <stdlib.h>
 
-/* A buffer of queued log writes that has grown beyond this size is freed after use, instead of
- * being reused. */
+/* A buffer of queued log writes that has grown beyond this size is freed after use. */
 #define BUFFER_KEEP_BYTES (2u << 20)
 /* The pause before a log write is retried while the disk is full. */
 #define FULL_PAUSE_NS 100000000
@@ -102,6 +101,7 @@ static void fail_once(struct wal_writer *t, int error)
 	t->events.failed(t->events.ctx, error);
 }
 
+/* Writes the records before the reset, makes the snapshot durable, and then empties the log. */
 static int reset_in_batch(struct wal_writer *t, struct batch *b)
 {
 	int rc = wal_append(t->wal, b->records.data, b->reset_at, &b->done);
@@ -134,6 +134,11 @@ static void clear_batch(struct batch *b)
 	*b = (struct batch){.records = records};
 }
 
+/* Writes and syncs one batch, on the `wal` thread and without the mutex. Saves that arrive
+ * meanwhile form the next batch, which gives group commit without a timer. The `stored` callback is
+ * what allows votes and acknowledgements to be sent. A full disk is not a failure: the batch stays
+ * in `taken`, and is resumed later. Any other error is permanent, because after a failed sync it is
+ * unknown what the disk holds. */
 static void store_batch(struct wal_writer *t)
 {
 	struct batch *b = &t->taken;
@@ -176,6 +181,7 @@ static int collect_fetched_entry(void *ctx, const struct raft_entry *entry)
 	return t->entries_count == RAFT_APPEND_ENTRIES_MAX;
 }
 
+/* Reads entries that a lagging follower needs. A trimmed range gives an empty answer. */
 static void answer_fetch(struct wal_writer *t, const struct fetch *f)
 {
 	size_t offset = 0;
@@ -198,13 +204,11 @@ static void run_wal_trim(struct wal_writer *t, uint64_t below)
 	if (rc != 0)
 		fail_once(t, rc);
 	update_wal_metrics(t);
-	/* Trimming the log may have freed disk space, so at once retry any writes that failed on a
-	 * full disk. */
+	/* Trimming may have freed space, so retry a write that hit a full disk right away. */
 	t->retry_ns = 0;
 }
 
-/* Returns true if the queued log writes should go to disk now. The caller holds the writer's
- * mutex. */
+/* Returns true if the queued log writes should go to disk now. The caller holds the mutex. */
 static bool has_saves(const struct wal_writer *t)
 {
 	return t->taken.saves > 0 ? clock_mono_ns() >= t->retry_ns : t->pending.saves > 0;

@@ -1,4 +1,6 @@
-/* apply.c: takes one log entry through decoding, deduplication, planning and commit. */
+/* apply.c: takes one log entry through decoding, deduplication, planning and commit. Planning
+ * collects a command's changes without writing any. A node's "window" records which of its commands
+ * were applied. A "hold" (held save) is a write that is stored but not yet visible. */
 #include "base/alloc.h"
 #include "base/assertion.h"
 #include "raft/raft.h"
@@ -260,6 +262,7 @@ static int check_stage(const struct dedup_window *s, const struct command *c)
 		       : 0;
 }
 
+/* Runs the checks that all commands share, and then the planning function of the command's type. */
 static int plan_command(struct plan *p, const struct command *c)
 {
 	ASSERT(c->type < sizeof(commands) / sizeof(commands[0]));
@@ -275,6 +278,7 @@ static int plan_command(struct plan *p, const struct command *c)
 	return err != 0 ? err : spelling_check(p, c);
 }
 
+/* Records the command in its node's window and, unless it is a duplicate, plans its changes. */
 static void step_plan(struct step *s)
 {
 	struct plan *p = &s->a->plan;
@@ -360,6 +364,7 @@ static void commit_numbers(struct step *s)
 	dedup_allocate_inos(s->window, p->done);
 }
 
+/* Stores the plan if it succeeded and is not held, and the node's window even if it failed. */
 static void step_commit(struct step *s)
 {
 	struct apply *a = s->a;
@@ -428,7 +433,10 @@ static void assert_may_change(struct plan *p, const struct command *c)
 	ASSERT(plan_check_lease(p, c->checks.fence) == 0);
 }
 
-/* Plans and commits the command. Returns false if the disk failed before anything was stored. */
+/* Runs a command for apply_entry, in two phases. Planning does the validation and nearly all of the
+ * reading before mvcc_begin, so it does not block readers, and an error leaves nothing to roll
+ * back. A failed command still goes through the commit phase, because its id must be stored in the
+ * dedup window. Returns false if the disk failed before anything was stored. */
 static bool step_run(struct step *s, uint64_t index, uint64_t term, struct apply_outcome *out)
 {
 	struct plan *p = &s->a->plan;
@@ -490,6 +498,7 @@ static bool is_from_non_member(const struct apply *a, const struct command *c)
 	       !raft_members_has(&a->members, c->id.origin);
 }
 
+/* Returns true if the command must be resent after the held saves that it conflicts with. */
 static bool is_blocked_by_hold(struct apply *a, const struct command *c)
 {
 	if (a->holds.count == 0 || c->type == 0 ||
@@ -500,6 +509,12 @@ static bool is_blocked_by_hold(struct apply *a, const struct command *c)
 	       (!c->settled && expired_lease_may_be_revoked(&a->plan, c));
 }
 
+/* Applies one committed log entry. The apply thread calls this in log order, and so does offline
+ * recovery. Every node must reach the same result, so a command that fails or is skipped still
+ * advances the applied index. A command that is blocked by a held save is not recorded in the dedup
+ * window, which lets its node resend it under the same id. Only a local problem, a disk error or a
+ * format that is too old, stops the state machine: skipping such an entry would make this node
+ * diverge from those that can apply it. */
 void apply_entry(struct apply *a, uint64_t index, uint64_t term, struct span command,
 		 struct apply_outcome *out)
 {

@@ -1,4 +1,5 @@
-/* attr.c: plans changes of mode, owner, times, size and extended attributes. */
+/* attr.c: plans changes of mode, owner, times, size and extended attributes. An "outsider" is a
+ * caller who is not in the file's group, and so must not keep its set-group-ID bit. */
 #include "store/machine/apply/commands.h"
 #include "store/machine/apply/content.h"
 #include "store/machine/command/acl.h"
@@ -93,6 +94,8 @@ static void put_xattrs(struct plan *p, struct change *at, struct writer *xattrs)
 	p->target = at;
 }
 
+/* Builds the xattrs with the new ACL and updates the mode. The command's outsider flag is trusted
+ * only if the caller's kernel saw the current permissions. */
 static int set_acl(const struct command *c, struct change *at, struct writer *xattrs)
 {
 	uint32_t mode = at->record.mode;

@@ -1,5 +1,6 @@
-/* auth.c: checks the rights of etcd's clients, and applies changes of their users and roles. The
- * errors are those of store/machine/auth/rights.h and change.h. */
+/* auth.c: checks the rights of etcd clients, and applies changes to their users and roles. A "root"
+ * is the directory that holds a client's keys. For the errors, see auth/rights.h and
+ * auth/change.h. */
 #include "store/machine/apply/commands.h"
 #include "store/machine/auth/change.h"
 

@@ -1,5 +1,6 @@
-/* budget.c: refuses a plan that needs more space than the limits (the budget) in its command
- * allow.
+/* budget.c: refuses a command whose planned changes exceed the space limits (the budget) that it
+ * carries. The ledger counts the bytes ever stored, and each user's recent history. A held save is
+ * a write that is stored now and made visible later.
  *
  * The decision depends only on the command, the index and the ledger, so all nodes decide alike.
  * docs/design/quota.md has the rules and their reasons. */
@@ -56,6 +57,7 @@ static bool budget_is_within(uint64_t bytes, uint64_t most)
 	return most == 0 || bytes <= most;
 }
 
+/* Returns true if the plan's growth plus `more` fits the quota and the user's share of it. */
 static bool budget_allows_growth(struct plan *p, uint32_t uid, uint64_t live, uint64_t more)
 {
 	const struct command_budget *b = p->budget;
@@ -95,6 +97,8 @@ static struct hold_usage budget_held(const struct plan *p, const struct command 
 	return held;
 }
 
+/* Returns true if the store has free space for the command, or its user has history allowance
+ * left. */
 static bool budget_keeps_history(struct plan *p, const struct command *c, uint64_t live,
 				 const struct hold_usage *held)
 {

@@ -1,4 +1,6 @@
-/* content.c: turns an edit of a file into new inline content or new blocks. */
+/* content.c: turns an edit of a file into new inline content or new blocks. Files up to
+ * MVCC_INLINE_MAX are stored inline in their record. `cut` is the offset up to which the old
+ * content survives. */
 #include "store/machine/apply/content.h"
 
 #include "base/alloc.h"
@@ -135,6 +137,7 @@ static int block_own(const struct result *r, uint64_t number)
 	return err;
 }
 
+/* Applies one written range to the blocks. A fully covered block borrows the range's bytes. */
 static int lay_range(const struct result *r, const struct command_range *range)
 {
 	uint64_t from = range->offset;
@@ -182,6 +185,8 @@ static void blocks_span(const struct result *r, bool old_block, uint64_t old_num
 	content->blocks = xcalloc(content->count, sizeof(*content->blocks));
 }
 
+/* Builds the changed blocks of a large file. One block may be needed although no write touches it:
+ * the formerly inline content, or the block in which a truncation ends. */
 static int build_blocks(const struct result *r)
 {
 	const struct record *old = &r->at->record;

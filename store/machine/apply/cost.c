@@ -1,4 +1,5 @@
-/* cost.c: sums up the bytes that a plan will store, and its effect on the size of the live data.
+/* cost.c: sums up the bytes that a command's planned changes will store, and their effect on the
+ * size of the live (current) data. A "follower" is a hard link that the command updates indirectly.
  *
  * The plan has no struct change for moved keys, recursively deleted keys, or the other hard
  * links of a file. These keys are counted during planning, and all other keys at the end. */
@@ -109,6 +110,8 @@ static void cost_content(struct plan *p, const struct change *at)
 	}
 }
 
+/* Counts a created or rewritten key, less what it replaces. A draft (publish or rollback) stores
+ * every hard link itself, so each link counts an equal share of the file. */
 static void cost_put(struct plan *p, const struct change *at)
 {
 	const struct record *r = &at->record;

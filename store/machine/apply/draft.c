@@ -1,6 +1,7 @@
-/* draft.c: applies the steps of a draft, which is a tree that is prepared for an atomic publish
- * or rollback (store/machine/state/draft.h). A draft is begun, filled, and then committed or
- * dropped. */
+/* draft.c: applies the steps of a draft, which is a tree prepared for an atomic publish or rollback
+ * (store/machine/state/draft.h). A draft is begun, filled, and then swapped in or dropped. It is
+ * identified by its lease. A draft with undo_ns is the pending automatic rollback of a publish that
+ * has not been confirmed. */
 #include "base/alloc.h"
 #include "base/assertion.h"
 #include "store/machine/apply/commands.h"
@@ -92,6 +93,8 @@ static bool drafting_cancels_undo(const struct drafting *g)
 	return false;
 }
 
+/* Validates the first step and adds the new draft to the table. A rollback counts its entries at
+ * the old revision, whereas other drafts announce their count. */
 static int drafting_begin(struct plan *p, const struct command *c, struct drafting *g)
 {
 	const struct draft_step *s = &g->step;
@@ -137,6 +140,7 @@ static int drafting_add_entries(struct drafting *g)
 	return g->draft->entries_bytes > DRAFT_RECORDS_BYTES_MAX ? -E2BIG : 0;
 }
 
+/* Accepts uploaded file blocks, which must arrive in order and without gaps within each file. */
 static int drafting_add_blocks(const struct command *c, struct drafting *g)
 {
 	struct draft *d = g->draft;
@@ -155,6 +159,7 @@ static int drafting_add_blocks(const struct command *c, struct drafting *g)
 	return c->space.quota > 0 && d->blocks_bytes > c->space.quota ? -ENOSPC : 0;
 }
 
+/* Checks that the swap fits the quota and the disk, as must its rollback if it needs confirming. */
 static int drafting_admit(struct plan *p, const struct command *c, struct drafting *g)
 {
 	struct swap *s = &g->swap;
@@ -221,6 +226,8 @@ static int drafting_check_unchanged(struct plan *p, const struct drafting *g)
 	return old.count == then && old.count == g->swap.present ? 0 : -ESTALE;
 }
 
+/* Plans to replace the present tree with the draft. If old content remains to be copied into the
+ * draft, this command only copies the next portion. */
 static int drafting_swap(struct plan *p, const struct command *c, struct drafting *g)
 {
 	struct swap *s = &g->swap;
@@ -251,6 +258,7 @@ static int drafting_swap(struct plan *p, const struct command *c, struct draftin
 	return err;
 }
 
+/* Confirms the publish at step.revision by dropping its pending rollback. */
 static int drafting_confirm(struct drafting *g)
 {
 	g->action = DRAFTING_DROP;
@@ -359,6 +367,7 @@ static void drafting_close(struct plan *p, struct draft *d, const struct swap *s
 	d->lease = 0;
 }
 
+/* Closes a committed draft. If it needs confirming, its slot becomes the pending rollback. */
 static void drafting_swapped(struct plan *p, struct drafting *g)
 {
 	const struct draft undo = {.lease = g->draft->lease,

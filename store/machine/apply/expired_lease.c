@@ -15,7 +15,8 @@ bool expired_lease_keeps_locks(struct plan *p, uint64_t lease)
 	       !draft_cache_has(p->drafts, lease);
 }
 
-/* The lease of the request itself never yields, because the request revives it. */
+/* Adds an expired lease to those to revoke, except the requester's own, which the request
+ * revives. */
 static void add_if_expired(struct plan *p, const struct lock *want, uint64_t lease,
 			   struct lease_set *ended)
 {

@@ -1,5 +1,6 @@
-/* hold.c: plans the commands that store, extend or publish a held save
- * (store/machine/state/hold.h).
+/* hold.c: plans the commands that store, extend or publish a held save: a write that is durable but
+ * not yet visible, because its file may still be open (store/machine/state/hold.h). Each command
+ * that adds data to it is a "part".
  *
  * A WRITE with WRITE_HOLD is planned like a normal WRITE, so it fails with the same errors. Then
  * the plan is dropped, and the command itself is stored. hold_room.c reserves the space for its
@@ -18,8 +19,8 @@
  * that, the writing node must resend all the data in one command. */
 #define PARTS_MAX 1024u
 
-/* Builds the WRITE command that finally applies a write that was stored earlier (a held save).
- * Returns false if that write creates a file whose path is no longer valid. */
+/* Builds the WRITE that publishes a held save on behalf of its writer. Returns false if the save
+ * creates a file whose path is no longer valid. */
 static bool hold_plan_forced(struct plan *p)
 {
 	struct plan_hold *ph = &p->hold;
@@ -46,9 +47,8 @@ const struct command *plan_hold_begin(struct plan *p, const struct command *c)
 	ph->entry = hold_find(p->holds, &id);
 	if (c->type != COMMAND_HOLD_END || !ph->entry)
 		return c;
-	/* This command ends a stored but unapplied write (a held save), because its writing node
-	 * seemed dead. If that node has added data to the save since, the node is alive, and the
-	 * command does nothing. */
+	/* This command ends a held save because its writing node seemed dead. If that node has
+	 * added data to the save since, the node is alive, and the command does nothing. */
 	if (c->hold.index != 0 && c->hold.index != ph->entry->index)
 		ph->entry = NULL;
 	bool publishes = ph->entry && c->hold.publishes && ph->entry->parts > 0;
@@ -72,8 +72,7 @@ bool plan_hold_was_checked(const struct plan *p, const struct command *c)
 	return c->write.flags & WRITE_AS_HELD && c->hold.parts > 0 && p->hold.entry;
 }
 
-/* Puts the byte ranges that earlier commands have stored for this write (its held save) in front of
- * the current command's ranges in `e`. */
+/* Puts the byte ranges of the save's earlier parts in front of the command's own ranges in `e`. */
 static int hold_prepend(struct plan *p, struct edit *e)
 {
 	struct plan_hold *ph = &p->hold;

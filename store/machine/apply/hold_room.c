@@ -1,4 +1,6 @@
-/* hold_room.c: reserves the space that a held save needs when it is published.
+/* hold_room.c: reserves space ("room") for publishing a held save, which is a write that is durable
+ * but not yet visible. `cost` is the bytes it will store, and `growth` its addition to the live
+ * data.
  *
  * close(2) has reported success for a held save, so its publication must not fail for lack of
  * space. But other machines can make the publication larger: they can rename, shrink, fill or link
@@ -91,6 +93,7 @@ static bool hold_room_fits(struct plan *p, const struct command *c, struct hold_
 	       (c->write.flags & WRITE_MARK || plan_budget_allows(p, c, more));
 }
 
+/* Computes the room for the save that `c` starts or extends, and checks the user's share of it. */
 static int hold_admit(struct plan *p, const struct command *c)
 {
 	struct hold_part *part = &p->hold.part;

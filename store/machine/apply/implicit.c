@@ -1,4 +1,5 @@
-/* implicit.c: removes the directories that puts of etcd's API have made, with their last entry.
+/* implicit.c: removes a directory that an etcd put created implicitly, once its last entry is
+ * deleted.
  *
  * The record of such an implicit directory counts its entries. Only transactions of etcd's API
  * and the end of a lease keep that count. Any other change of the directory or its entries clears

@@ -4,7 +4,7 @@
 #include "store/machine/apply/commands.h"
 #include "store/machine/mvcc/copy.h"
 
-/* The search by time needs a record in each revision (mvcc/time_search.c). */
+/* Updates the root directory, because the search by time needs a record in each revision. */
 static int import_touch_top(struct plan *p)
 {
 	struct change *top;
@@ -22,7 +22,7 @@ static void import_detach(struct plan *p)
 			leases_detach(p->leases, p->m, at->key);
 }
 
-/* A daemon without root's rights would claim the top directory in a revision of its own. */
+/* Sets the root directory's owner now, or an unprivileged daemon would spend a revision on that. */
 static int import_claim_top(struct plan *p, const struct command *like)
 {
 	int err = import_touch_top(p);

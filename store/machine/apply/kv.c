@@ -1,5 +1,6 @@
-/* kv.c: plans a transaction of etcd's API (store/machine/kv/txn.h). The reply is only its outcome.
- * The node that was asked reads the results from the revisions before and after.
+/* kv.c: plans an etcd transaction (store/machine/kv/txn.h). Keys are files below a root directory,
+ * and each segment of a key has a plain or an escaped name ("spelling"). The reply holds only the
+ * outcome; the node that was asked reads the results from the revisions before and after.
  *
  * A transaction changes only regular files below its root, and the directories above these files.
  * Besides the errors of store/machine/kv/txn.h and -ENOSPC, it can fail with:
@@ -289,6 +290,7 @@ static int kv_check_put(struct transaction *t, const struct kv_step *s)
 	return lease_exists ? 0 : -ENOENT;
 }
 
+/* Evaluates the comparisons, validates the chosen steps, and then plans their puts and deletes. */
 static int kv_run(struct transaction *t)
 {
 	const struct kv_txn *txn = &t->txn;

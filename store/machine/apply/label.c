@@ -1,5 +1,6 @@
-/* label.c: applies COMMAND_LABEL. The command issues or revokes a label of mirrors, or sets the
- * random birth number that tells this cluster from a wiped one. It also changes the registry. */
+/* label.c: applies COMMAND_LABEL, which issues or revokes a label (the hierarchical name under
+ * which a mirror gets access). It also sets the random "birth" number that distinguishes this
+ * cluster from a wiped one, and changes the registry of join tokens and mirrors. */
 #include "store/machine/apply/commands.h"
 #include "store/machine/state/registry.h"
 

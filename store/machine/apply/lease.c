@@ -46,6 +46,8 @@ static int delete_attached(void *ctx, struct span key)
 	return 0;
 }
 
+/* Plans the revocation or expiry of a lease, which deletes its keys or ends its draft (a prepared
+ * publish). An expiry is ignored if the lease was renewed after it was proposed. */
 int apply_lease_revoke(struct plan *p, const struct command *c)
 {
 	uint32_t ttl_s;

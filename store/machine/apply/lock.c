@@ -1,4 +1,5 @@
-/* lock.c: applies lock commands, and refuses writes that were made under a lease that has ended. */
+/* lock.c: applies file lock commands. It also "fences" writes: a write made under a lock fails with
+ * EIO once that lock's lease has ended, because another process may hold the lock by then. */
 #include "base/assertion.h"
 #include "store/machine/apply/commands.h"
 #include "store/machine/state/lock.h"

@@ -4,6 +4,7 @@
 #include <errno.h>
 #include <string.h>
 
+/* Rewrites `key` to the current path of its directory `ino`, which may have been renamed. */
 static void resolve_dir(struct mvcc *m, uint64_t ino, struct span *key, char *path)
 {
 	char name[MVCC_KEY_MAX + 1];
@@ -23,6 +24,7 @@ void name_resolve_dirs(struct mvcc *m, struct command *c, char paths[2][MVCC_KEY
 	resolve_dir(m, c->dir2_ino, &c->key2, paths[1]);
 }
 
+/* Returns -ESTALE unless the parent of `key` is still the directory `ino` that the caller meant. */
 static int check_dir(struct plan *p, struct span key, uint64_t ino)
 {
 	struct change *at;

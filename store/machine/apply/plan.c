@@ -1,4 +1,5 @@
-/* plan.c: the table of planned changes, path lookups through it, and the final commit. */
+/* plan.c: the plan, which collects a command's changes so that an error can simply discard them.
+ * Lookups see the planned state. A "touch" updates only a directory's times and link count. */
 #include "base/alloc.h"
 #include "base/assertion.h"
 #include "store/machine/apply/content.h"
@@ -458,6 +459,10 @@ static void commit_leases(struct plan *p)
 	plan_commit_leases(p);
 }
 
+/* Writes a validated plan to the store and to the replicated tables. The apply thread, or the
+ * offline import, calls it between mvcc_begin and mvcc_end. It cannot fail, because mvcc has no
+ * rollback. The order of the calls assigns the sub-revisions, which are part of the hash that nodes
+ * compare, so it must be the same on all of them. */
 void plan_commit(struct plan *p)
 {
 	ASSERT(!p->broken);

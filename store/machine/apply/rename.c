@@ -24,6 +24,7 @@ static void place_record(struct plan *p, struct change *at, const struct record 
 	plan_put(p, at);
 }
 
+/* Plans an ordinary rename: the record moves to the target key, replacing any file there. */
 static void rename_replace(struct plan *p, struct rename *r)
 {
 	ASSERT(r->from != r->to);
@@ -57,6 +58,7 @@ struct moving {
 	int err;
 };
 
+/* Appends the old and new path of one key below a renamed directory to plan->moves. */
 static int move_one(void *ctx, const struct record *r)
 {
 	struct moving *m = ctx;
@@ -102,6 +104,7 @@ static int check_flags(uint32_t flags)
 	return flags == (RENAME_NOREPLACE | RENAME_EXCHANGE) ? -EINVAL : 0;
 }
 
+/* Looks up both names and their parents, and checks them against the rename flags. */
 static int find_both(struct plan *p, const struct command *c, struct rename *r)
 {
 	int err;

@@ -1,5 +1,6 @@
 /* reserve.c: reserves names for open(2) with O_CREAT. The reservation decides at open whose file
- * gets the name, although the file is created only at close. */
+ * gets the name, although the file is created only at close. Reservations expire, and each has a
+ * "weight" in the table that grows with the length of its path. */
 #include "base/assertion.h"
 #include "store/machine/apply/commands.h"
 #include "store/machine/command/acl.h"
@@ -211,8 +212,9 @@ int reserved_record(const struct reservation *r, const struct record *dir, struc
 	return permissions_equal(&now, file) ? 0 : -EACCES;
 }
 
-/* Judges an open without O_EXCL whose name is reserved, as its WRITE will be judged. Returns
- * -EEXIST if the caller may write into the reserved file, and otherwise -EACCES. */
+/* Checks an open without O_EXCL of a name that another caller has reserved, as its WRITE will be
+ * checked. Returns -EEXIST if the caller may write into the reserved file, and otherwise
+ * -EACCES. */
 static int judge_later_creator(struct plan *p, const struct command *c, const struct reservation *r)
 {
 	struct writer xattrs[2] = {0};
@@ -229,6 +231,7 @@ static int judge_later_creator(struct plan *p, const struct command *c, const st
 	return may ? -EEXIST : -EACCES;
 }
 
+/* Plans to reserve a free name, and notes the permissions that its file will have. */
 static int plan_reservation(struct plan *p, const struct command *c)
 {
 	const struct reservation *first = plan_reserved(p, c, c->key);

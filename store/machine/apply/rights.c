@@ -108,6 +108,8 @@ static int rights_check_xattr(const struct command *c, const struct record *r)
 	return acl_is_name(c->key2) ? 0 : rights_permit(c, r, W_OK);
 }
 
+/* Checks a link, setattr or xattr command against the file itself. rights_stand is true if the
+ * kernel's own check is still valid. */
 static int rights_check_target(struct plan *p, const struct command *c)
 {
 	struct change *at;

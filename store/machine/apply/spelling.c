@@ -1,4 +1,5 @@
-/* spelling.c: keeps one key of etcd's API from getting two paths (store/machine/kv/README.md).
+/* spelling.c: keeps an etcd key from existing under both of its "spellings", the plain and the
+ * escaped path (store/machine/kv/README.md).
  *
  * The rule holds in the whole store, because any directory can become a node's etcd_root=. */
 #include "store/machine/apply/commands.h"
@@ -43,6 +44,7 @@ static int spelling_check_path(struct plan *p, const struct command *c, struct s
 	return err < 0 ? err : at->live && (at->record.mode & S_IFMT) == type ? -EEXIST : 0;
 }
 
+/* Returns true if the path's last name is a non-final piece of a long escaped segment. */
 static bool spelling_continues(struct span path)
 {
 	size_t begin = key_parent(path).size;

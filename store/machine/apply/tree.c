@@ -1,5 +1,7 @@
-/* tree.c: adds the differences that swap_judge found between a draft and the present tree to the
- * plan. Each directory is planned before its children. */
+/* tree.c: plans a "swap", which replaces a directory tree with a draft (the tree prepared by a
+ * publish or rollback). tree_diff.c has given each wanted entry a "fate": keep the file, change its
+ * attributes, edit it in place, or create a new inode. Directories are planned before their
+ * children. */
 #include "store/machine/apply/tree.h"
 
 #include "base/alloc.h"
@@ -124,6 +126,7 @@ static int swap_first_record(struct swap *s, struct wanted *w, struct change *at
 	return err;
 }
 
+/* Plans to store one entry of the draft. `first` is the first hard link of the same file. */
 static int swap_put(struct swap *s, const struct command *c, struct wanted *w)
 {
 	struct plan *p = s->p;

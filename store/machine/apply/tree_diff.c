@@ -1,5 +1,7 @@
-/* tree_diff.c: compares a draft with the present tree, and copies the old content that new
- * inodes need. */
+/* tree_diff.c: compares a draft (the tree prepared by a publish or rollback) with the present tree,
+ * and copies the old content that new inodes need. `now` is a present record, and `want` the
+ * draft's. A file's "fate" is to be kept, get new attributes, be edited in place, or get a new
+ * inode. */
 #include "store/machine/apply/content.h"
 #include "store/machine/apply/tree.h"
 #include "store/machine/command/acl.h"
@@ -74,6 +76,7 @@ static struct span judge_read(struct swap *s, const struct record *r, uint64_t n
 	return (struct span){block, size > 0 ? (size_t)size : 0};
 }
 
+/* Returns true if the content is known to be equal. Uploaded large files count as different. */
 static bool judge_same_content(struct swap *s, const struct record *now, const struct record *want)
 {
 	uint8_t a[MVCC_BLOCK_BYTES], b[MVCC_BLOCK_BYTES];
@@ -159,6 +162,7 @@ static bool judge_may_relabel(const struct swap *s, const struct record *now,
 	return S_ISDIR(now->mode) || !(other_file || other_writers);
 }
 
+/* Chooses the smallest safe change that turns the existing file into the wanted one. */
 static enum fate judge_fate(struct swap *s, struct wanted *w, const struct record *now,
 			    const struct record *want)
 {
@@ -253,6 +257,7 @@ static size_t judge_published_xattrs(struct swap *s, struct wanted *w, const str
 	return keeps ? now->xattrs.size : w->inherited_bytes;
 }
 
+/* Decides the fate of one file of the draft, and adds the space that it needs to the totals. */
 static int judge_file(struct swap *s, struct wanted *w)
 {
 	struct record now = {0}, want = {0};

@@ -1,6 +1,7 @@
-/* tree_leases.c: finds the entries of a draft that a commit must leave alone because of a lease.
+/* tree_leases.c: finds the entries of a draft (the tree prepared by a publish or rollback) that its
+ * commit must skip ("leave") because of a lease. A "living" key is one that has a lease now.
  *
- * A key with a lease tells that its owner is alive. A commit that deleted a living key would give
+ * A key with a lease shows that its owner is alive. A commit that deleted a living key would give
  * its lock to a second holder. A commit that stored such a key would store it without the lease,
  * and nobody would ever delete it. */
 #include "store/machine/apply/tree.h"

@@ -1,5 +1,6 @@
-/* tree_names.c: loads a draft that restores single names, as `tallyctl undo` sends it. The names
- * come from a client, so this file checks that the result is a valid tree. */
+/* tree_names.c: loads the draft (prepared change) of a `tallyctl undo`: a sorted list of paths,
+ * each with the revision to restore. The list comes from a client, so it is checked to form a valid
+ * tree. */
 #include "base/alloc.h"
 #include "store/machine/apply/tree.h"
 
@@ -31,6 +32,7 @@ static bool names_have(const struct names *n, struct span key)
 	return bsearch(&key, n->all, n->count, sizeof(*n->all), names_by_key);
 }
 
+/* Decodes the list, which must start with the root, be sorted, and include each path's parent. */
 static int names_decode(struct swap *s, struct names *n)
 {
 	struct reader r = reader_over(s->entries.data, s->entries.size);
@@ -55,6 +57,7 @@ static int names_get(struct swap *s, struct span key, uint64_t revision, struct 
 	return err == -ENOENT ? 0 : err;
 }
 
+/* Adds a path's old record to the wanted tree. Its parent must be a directory in that tree. */
 static int names_want(struct swap *s, const struct draft_name *name, const struct record *then)
 {
 	const struct wanted *parent = swap_find(s, key_parent(name->key));
@@ -103,6 +106,8 @@ static bool names_are_unconfirmed(const struct drafts *drafts, struct span key)
 	return false;
 }
 
+/* Adds one path to the undo. Returns -ESTALE if it has changed since the client looked, and
+ * -EALREADY if the undo would change a tree whose publish is still unconfirmed. */
 static int names_add(struct swap *s, const struct names *n, const struct draft_name *name,
 		     const struct drafts *drafts)
 {

@@ -1,5 +1,5 @@
-/* tree_read.c: loads the entries of a draft. They come from a client, so this file checks that
- * they form a valid tree. */
+/* tree_read.c: loads the entries of a draft (the tree prepared by a publish or rollback) into the
+ * sorted array swap->wanted. They come from a client, so they are checked to form a valid tree. */
 #include "base/alloc.h"
 #include "store/machine/apply/tree.h"
 
@@ -29,6 +29,7 @@ const struct wanted *swap_find(const struct swap *s, struct span key)
 	return bsearch(&key, s->wanted, s->count, sizeof(*s->wanted), swap_by_key);
 }
 
+/* Returns true if `key` may be the next entry: in sorted order, and below a listed directory. */
 static bool swap_may_follow(const struct swap *s, struct span key)
 {
 	if (s->count == 0)

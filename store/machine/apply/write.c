@@ -1,5 +1,7 @@
 /* write.c: plans a WRITE, which turns the data written to an open file into the file's next
- * version. */
+ * version. The write's "base" is the revision of the file that the writer last saw. A "held save"
+ * is a WRITE that was stored earlier without becoming visible. Large data is "staged" in earlier
+ * log entries. */
 #include "store/machine/apply/commands.h"
 #include "store/machine/apply/content.h"
 #include "store/machine/command/acl.h"
@@ -158,6 +160,7 @@ static int join_reserved(struct plan *p, const struct command *c, const struct r
 	return err == -EEXIST && c->reserve.id == 0 ? -EACCES : err;
 }
 
+/* Plans to create the WRITE's file, or to merge it into the file that has reserved the name. */
 static int make_target(struct plan *p, const struct command *c, struct change *at)
 {
 	struct change *parent;
@@ -182,6 +185,7 @@ bool write_by_ino(const struct command *c)
 	return c->ino != 0 && !(c->write.flags & WRITE_NUMBERED);
 }
 
+/* Finds or creates the file that a WRITE changes, by inode number or by path. */
 static int write_target(struct plan *p, const struct command *c, struct change **out)
 {
 	if (write_by_ino(c))
@@ -253,6 +257,11 @@ static void write_yield(const struct command *c, struct edit *e, const struct re
 	e->extend_to = 0;
 }
 
+/* Plans a WRITE, the command that carries an open file's buffered changes from a mount. It runs on
+ * the apply thread. Creation, truncation, data and attributes come in one command, so that readers
+ * never see half a save. The system calls behind it have usually returned already, so a concurrent
+ * change is merged rather than refused where possible, and p->merged then tells the mount that its
+ * cached content may be stale. */
 int apply_write(struct plan *p, const struct command *c)
 {
 	struct edit e = {.truncate_to = c->write.truncate_to,

@@ -1,4 +1,5 @@
-/* change.c: the format and the rules of changes to users and roles.
+/* change.c: encodes and applies changes to the users and roles of the etcd API, following etcd's
+ * rules.
  *
  *   u8 action, u8 no_password, bytes user, bytes role, bytes secret, u8 access, bytes key,
  *   bytes end
@@ -59,12 +60,13 @@ static void remove_element(void *array, uint32_t *count, size_t size, size_t ind
 	memmove(place, place + size, (--*count - index) * size);
 }
 
-/* Voids the tokens that the user has got before the change that is being made. */
+/* Invalidates the tokens that were issued to the user before the current change. */
 static void end_tokens(const struct auth_state *s, struct auth_user *u)
 {
 	u->generation = s->revision + 1;
 }
 
+/* The user and the role "root" can't be removed while authentication is enabled. */
 static bool is_guarded(const struct auth_state *s, struct span name)
 {
 	return s->enabled && span_equal(name, AUTH_ROOT);

@@ -1,4 +1,5 @@
-/* realm.c: merges the grants of each role into sorted intervals, and looks ranges up in them. */
+/* realm.c: a realm is a read-only, reference-counted copy of the etcd users and roles of one key
+ * directory. Each role's grants are merged into sorted intervals, for fast permission checks. */
 #include "store/machine/auth/realm.h"
 
 #include "base/alloc.h"
@@ -16,6 +17,7 @@ static bool ends_after(const struct auth_interval *i, struct span key)
 	return i->end.size == 0 || span_compare(i->end, key) > 0;
 }
 
+/* Converts a grant to an interval. A single key ends at that key plus a zero byte. */
 static struct auth_interval interval_of(struct auth_state *s, const struct auth_grant *g)
 {
 	struct auth_interval i = {g->key, g->end};
@@ -31,6 +33,7 @@ static struct auth_interval interval_of(struct auth_state *s, const struct auth_
 	return i;
 }
 
+/* Merges the role's grants of this access, which are sorted by key, into disjoint intervals. */
 static void key_set_fill(struct auth_key_set *set, struct auth_state *s, const struct auth_role *r,
 			 enum auth_access access)
 {

@@ -1,4 +1,4 @@
-/* state.c: builds, encodes and decodes the users and roles of one root.
+/* state.c: builds, encodes and decodes the etcd users and roles of one root (a directory of keys).
  *
  * The metadata value is named "auth/SCOPE". SCOPE is the root's kv_lease_scope, in 16 hex digits.
  *
@@ -338,8 +338,9 @@ static bool may_have_been_state(struct span name, struct span value)
 	return may;
 }
 
-/* An intact state of the top directory stays if it is enabled, because it closes the other roots
- * already. Otherwise its users must go, or they could log in and read the keys of all roots. */
+/* Builds a state for the top directory that locks out all etcd clients, after a salvage has lost a
+ * state. An intact, enabled state stays, because it closes the other roots already. Otherwise its
+ * users must go, or they could log in and read the keys of all roots. */
 static void encode_closed(struct span present, struct writer *out)
 {
 	struct auth_state s = {0};

@@ -54,7 +54,7 @@ struct auth_state {
 	struct span root; /* The directory of the keys (etcd_root=), without a slash at an end. */
 	bool enabled;
 	uint64_t revision; /* The auth revision, which counts changes. It is 1 in a new state. */
-	/* These random bytes sign tokens. Code that sets `enabled` must fill them anew. */
+	/* These random bytes sign tokens. Code that sets `enabled` must regenerate them. */
 	uint8_t secret[AUTH_SECRET_BYTES];
 	struct auth_user *users; /* The users are sorted by name. */
 	uint32_t users_count;

@@ -1,4 +1,5 @@
-/* table.c: holds the realms, and tells other threads when they have changed. */
+/* table.c: holds one realm (the etcd users and roles) per root, which is a directory of keys. Other
+ * threads cache their realm in a "view", and refresh it when the table's version changes. */
 #include "store/machine/auth/table.h"
 
 #include "base/assertion.h"
@@ -33,7 +34,7 @@ static uint32_t find_realm(const struct auth_table *t, struct span root)
 	return i;
 }
 
-/* Ends a change. The caller holds the mutex. */
+/* Makes a change visible to the views. The caller holds the mutex. */
 static void announce(struct auth_table *t)
 {
 	bool any = false;

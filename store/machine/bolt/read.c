@@ -1,4 +1,5 @@
-/* read.c: walks the B+ trees of a bbolt file, and checks each number before it is used. */
+/* read.c: reads a bbolt file, the format of etcd's snapshots. The file is untrusted, so each number
+ * is checked before it is used. */
 #include "store/machine/bolt/read.h"
 
 #include "base/alloc.h"
@@ -304,6 +305,7 @@ struct search {
 	bool found;
 };
 
+/* Visits one bucket of the top-level tree, and walks it if it has the wanted name. */
 static int search_visit(void *ctx, struct span name, struct span value)
 {
 	struct search *s = ctx;

@@ -1,6 +1,7 @@
-/* write.c: builds each tree from its leaves up. A full page is appended to the file, and its first
- * key becomes an element of the level above. The meta pages are written last. The file has no free
- * list, which bbolt then computes by a scan. */
+/* write.c: writes a bbolt file, the format of etcd's snapshots, building each tree from its leaves
+ * (level 0) up. A full page is appended, and its first key becomes an element of the level above.
+ * The meta pages are written last. The file has no free list, which bbolt then computes by a
+ * scan. */
 #include "store/machine/bolt/write.h"
 
 #include "base/assertion.h"

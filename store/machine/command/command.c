@@ -1,4 +1,6 @@
-/* command.c: the wire format of commands.
+/* command.c: the wire format of commands, the entries of the Raft log. "Checks" are the space
+ * limits and credentials that apply enforces, and a "bare" command has none. A "hold" is a write
+ * that is stored but not yet visible, and a "staged" write sends its data ahead in chunks.
  *
  *   offset  size  field
  *        0     1  format, COMMAND_FORMAT
@@ -481,6 +483,7 @@ static void decode_hold(struct reader *r, struct command *c)
 		reader_fail(r);
 }
 
+/* Decodes the hold that a WRITE refers to, and rejects invalid combinations of its flags. */
 static void decode_write_hold(struct reader *r, struct command *c)
 {
 	uint32_t kind = c->write.flags & (WRITE_HOLD | WRITE_MARK | WRITE_AS_HELD);
@@ -703,6 +706,7 @@ static bool without_nul(struct span s)
 	return s.size == 0 || !memchr(s.data, 0, s.size);
 }
 
+/* Returns true if the keys and other arguments are valid for the command's type. */
 static bool names_valid(const struct command *c)
 {
 	switch (c->type) {

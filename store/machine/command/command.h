@@ -49,8 +49,8 @@ enum command_type {
 	/* Creates the lease lease.id with a TTL of lease.ttl_s. Fails with -EEXIST, or with -ENOSPC
 	 * at LEASES_MAX leases. */
 	COMMAND_LEASE_GRANT = 18,
-	/* Ends lease.id, and deletes its keys. Fails with -ESTALE if lease.renewals is nonzero and
-	 * differs from the lease's renewal count. */
+	/* Revokes lease.id, and deletes its keys. Fails with -ESTALE if lease.renewals is nonzero
+	 * and differs from the lease's renewal count. */
 	COMMAND_LEASE_REVOKE = 19,
 	COMMAND_LEASE_KEEPALIVE = 20, /* Restarts the TTL of lease.id, and revives it if expired. */
 	/* The three file lock commands (lock.h) use `locking`. They fail with -EIO if the lock's
@@ -94,13 +94,13 @@ enum command_type {
 	/* Changes the users and roles of etcd's clients below the directory `key`. `value` has the
 	 * change (store/machine/auth/change.h). Needs format 6. */
 	COMMAND_AUTH = 62,
-	/* Works like COMPACT, and records that lack of room was the reason. space.quota is the
+	/* Works like COMPACT, and records that lack of space was the reason. space.quota is the
 	 * leader's quota=, and space.room its limit for live data plus history. Needs format 6. */
 	COMMAND_COMPACT_EARLY = 63,
 };
 
 enum command_label_action {
-	LABEL_BIRTH = 1, /* Sets the cluster's birth number to label.birth, unless it has one. */
+	LABEL_BIRTH = 1, /* Sets the cluster's birth number (labels.h), unless it has one. */
 	/* Records that the label `key2` has a key for the encoded paths in `value`. Fails with
 	 * -ENOSPC at LABELS_ISSUED_MAX labels. */
 	LABEL_ISSUE = 2,
@@ -144,8 +144,8 @@ enum command_write_flag {
 	/* The WRITE fails with -EIO if lease.id has ended, because the writer's file locks are
 	 * then lost. */
 	WRITE_FENCED = 64,
-	/* The file's name was reserved without O_EXCL. So the file may merge into another one,
-	 * although reserve.id is set. */
+	/* The file was opened without O_EXCL. So although its name is reserved (reserve.id), its
+	 * data may go into another file that was created under that name. */
 	WRITE_MERGES = 1 << 16,
 	/* The ranges of a WRITE, or the value of a PUT or KV, were sent earlier in COMMAND_STAGE
 	 * chunks. */
@@ -238,8 +238,8 @@ struct command_budget {
 	 * With 0, the history that the command creates is not charged to its user. */
 	uint64_t capacity;
 	/* Users may create old versions (history) without a per-user limit while space is
-	 * plentiful. That ends when the count of all bytes ever stored (ledger.h) exceeds this
-	 * value. */
+	 * plentiful. The limit applies once the count of all bytes ever stored (ledger.h) exceeds
+	 * this value. */
 	uint64_t written_free;
 };
 
@@ -283,8 +283,8 @@ struct command_attributes {
  * COMMAND_NO_TRUNCATE. It then writes the ranges in order, and pads the file with zeros to
  * extend_to. With WRITE_APPEND, the last range is appended after all of that.
  *
- * A WRITE without ranges may be sent after its close(2) has returned. So it does not change the
- * size of a file that was rewritten since `base`. */
+ * A WRITE without ranges may be sent after its close(2) has returned, so it must not undo a later
+ * save: it does not change the size of a file that was rewritten since `base`. */
 struct command_write {
 	uint32_t flags; /* enum command_write_flag and enum command_hold_flag */
 	uint64_t truncate_to;
@@ -361,10 +361,10 @@ enum command_reserve_flag {
 	/* The open has no O_EXCL. If the name is reserved, the command fails with -EEXIST if the
 	 * caller may write into the reserved file, and otherwise with -EACCES. */
 	RESERVE_MERGES = 1,
-	/* A RESERVE with an empty key starts the reservation's 60 s again, instead of ending it. */
+	/* A RESERVE with an empty key restarts the reservation's 60 s instead of releasing it. */
 	RESERVE_RENEWS = 2,
-	/* With RESERVE_RENEWS, the reservation passes to the later boots of its node. Its id
-	 * becomes the inode number of its file, with RESERVE_INHERITED_BIT. */
+	/* With RESERVE_RENEWS, the reservation survives restarts of its node. Its id becomes the
+	 * inode number of its file, with RESERVE_INHERITED_BIT. */
 	RESERVE_BEQUEATHS = 4
 };
 #define RESERVE_INHERITED_BIT (UINT64_C(1) << 63)
@@ -436,9 +436,9 @@ struct command_client {
 	uint64_t token_revision;
 };
 
-/* A command sets only the parts of its type. The other parts stay zero, but for write.truncate_to,
- * which is COMMAND_NO_TRUNCATE in a decoded command. The parts form no union, because a WRITE uses
- * several, and code that serves several types reads those zeros. */
+/* A command sets only the parts that its type uses. The others stay zero, except for
+ * write.truncate_to, which is COMMAND_NO_TRUNCATE in a decoded command. The parts are not a union,
+ * because a WRITE uses several, and code shared between types relies on the zeros. */
 struct command {
 	/* --- All types: who issued the command, and when. --- */
 	uint8_t type; /* enum command_type */
@@ -465,8 +465,9 @@ struct command {
 	bool format7;
 	/* True if the issuer knew that all members apply format 8 (store_format). */
 	bool format8;
-	/* True if the command is encoded without `checks`, and without a mark of its format. Every
-	 * STAGE is encoded so. The only other such command is a withdrawal (COMMAND_NOTHING). */
+	/* True if the command is encoded without `checks`, and without a mark of its format. This
+	 * applies only to STAGE, and to the no-op that replaces a timed-out command
+	 * (COMMAND_NOTHING). */
 	bool bare;
 	/* Apply skips a command that conflicts with a stored but unapplied write (a held save). The
 	 * issuing node then waits for that save (hold_sync.h), and resends the command with this
@@ -477,10 +478,10 @@ struct command {
 	struct span key;
 	struct span key2;
 	struct span value;
-	/* The inode numbers of the parent directories of `key` and `key2`, or 0 to go by the path.
-	 * Only the last name of a key counts, and the directory may have moved. If it is not found,
-	 * the command fails with -ESTALE, before any other error. A WRITE that finds its file by
-	 * `ino` ignores them. */
+	/* The inode numbers of the parent directories of `key` and `key2`, or 0 to use the full
+	 * path. If set, only the key's last component is used, so the directory may have been
+	 * renamed. If it is not found, the command fails with -ESTALE, before any other error. A
+	 * WRITE that finds its file by `ino` ignores them. */
 	uint64_t dir_ino;
 	uint64_t dir2_ino;
 	/* The inode number of the target file, which finds it even after a rename. The command

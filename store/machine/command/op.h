@@ -8,8 +8,8 @@
  * path `key` and its directory entries. */
 struct store_scope {
 	uint64_t ino;
-	/* True if the path may lead to another inode than the one that has this mount's held save.
-	 * The read then waits for that save, as for the save of another node. */
+	/* True if the path may resolve to a different inode than the one with this mount's own held
+	 * save. The read then waits for that save, as it would for another node's. */
 	bool may_miss_own_save;
 	size_t key_size;
 	char key[MVCC_KEY_MAX + 1];
@@ -69,15 +69,16 @@ struct store_op {
 	/* The store sets this if a store_read succeeded without a quorum, so the data may be
 	 * stale. */
 	bool unconfirmed;
-	/* An optional second operation that takes over the command if this one ends with -ETIMEDOUT
-	 * or -EINTR. Such a detached command keeps its id. successor->done is called once the
-	 * outcome is known, or with -ESHUTDOWN. It may run before this operation's `done`. */
+	/* An optional second operation that takes over the command if this one fails with
+	 * -ETIMEDOUT or -EINTR. Such a detached command keeps its id. successor->done is called
+	 * once the outcome is known, or with -ESHUTDOWN. It may run before this operation's
+	 * `done`. */
 	struct store_op *successor;
-	/* The caller of store_submit sets this to let the command wait up to STORE_DEFER_NS.
-	 * The command then shares a Raft round and a sync with the next one. */
+	/* The caller of store_submit sets this to let the command wait up to STORE_DEFER_NS. It can
+	 * then share a Raft round trip and an fsync with the next command. */
 	bool deferred;
 	/* The leader may set this to its Raft term before store_submit. The command then enters the
-	 * log in this term or never, and a later term ends the operation with -EINTR. */
+	 * log in this term or never, and a later term fails the operation with -EINTR. */
 	uint64_t only_in_term;
 	/* The store sets this if the operation has timed out or was cancelled, but its command
 	 * stays in flight. The operation `successor` then receives the outcome. */

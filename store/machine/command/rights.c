@@ -1,4 +1,5 @@
-/* rights.c: encodes a caller's credentials, and checks them against records. */
+/* rights.c: encodes a caller's credentials, and checks them against records. A caller's group list
+ * may be incomplete; a denial that a missing group could reverse is -ESTALE. */
 #include "store/machine/command/rights.h"
 
 #include "base/crc32c.h"

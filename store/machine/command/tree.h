@@ -42,7 +42,7 @@ void tree_entry_decode(struct reader *r, struct tree_entry *out);
 /* Returns a TREE_PAST entry that describes a record, and borrows the record's key. */
 struct tree_entry tree_entry_of(const struct record *r);
 
-/* Returns true if `key` equals `path` or lies below it. The empty path is the root. */
+/* Returns true if `key` equals `path` or is below it. The empty path is the root. */
 bool tree_has(struct span path, struct span key);
 /* Calls fn for each record in the tree `path` at a revision (0 for the current one), like
  * mvcc_range. A missing tree has no records. To resume, pass the last key plus a NUL as `from`. */

@@ -1,4 +1,5 @@
-/* change.c: compares two states of a name, and encodes the messages of a SAVES request.
+/* change.c: compares two states of a path for `tallyctl log` and `undo`, and encodes the messages
+ * of a SAVES request. A "save" is a quick run of revisions by one user. "Aspects" are what differs.
  *
  * query   u8 question, u32 sub, u64 since, i64 since_ns
  * change  bytes key, u8 role, u8 aspects, u64 expected, i64 time_ns, i64 save_duration_ns;

@@ -49,8 +49,8 @@ struct name_change {
 	/* The ways in which the old and the new file differ, as bits of enum aspect. It is 0 if
 	 * only timestamps have changed. */
 	uint8_t aspects;
-	/* The two revisions that are compared: the one before a run of changes (a save), and the
-	 * last one of that run that touched this path. */
+	/* The two revisions that are compared: the one before the save, and the last one in the
+	 * save that touched this path. */
 	uint64_t revision[SIDES];
 	/* The file's attributes before and after the change. The mode is 0 on a side where the path
 	 * did not exist. */
@@ -71,8 +71,8 @@ int change_aspects(struct mvcc *m, const struct record *a, const struct record *
  * kinds of difference in `c`. Adds the number of reads to *work. Returns 0 or an error of
  * mvcc.h. */
 int change_compare(struct mvcc *m, struct name_change *c, uint64_t *work);
-/* Fills *out with what the run of revisions `s` did to the path `n`, by comparing the file before
- * and after. *out borrows the key of `n`. */
+/* Fills *out with what the save `s` did to the path `n`, by comparing the file before and after.
+ * *out borrows the key of `n`. */
 int change_of(struct mvcc *m, const struct save *s, const struct save_name *n,
 	      struct name_change *out, uint64_t *work);
 /* Returns true if the path existed neither before nor after the change, as for a short-lived
@@ -98,19 +98,17 @@ void change_encode(struct writer *w, const struct name_change *c);
 int change_decode(struct span bytes, struct name_change *out);
 
 enum change_question {
-	/* Asks for the paths that each save (a quick run of revisions by one user) has changed,
-	 * newest save first. */
+	/* Asks for the paths that each save has changed, newest save first. */
 	ASK_LOG,
 	/* Asks for the paths that one revision has changed. Each is compared with its state before
-	 * the run of revisions (the save) that led up to that change. */
+	 * the save that led up to that change. */
 	ASK_REVISION,
 	/* Asks for the different contents that a file has had, each with the revision that first
 	 * stored it. */
 	ASK_CONTENTS,
-	/* Asks for the paths that `tallyctl undo PATH` must restore to take back the last run of
-	 * changes. */
+	/* Asks for the paths that `tallyctl undo PATH` must restore to revert the last save. */
 	ASK_UNDO_PATH,
-	/* Asks for the paths that `tallyctl undo` must restore to take back a given revision. */
+	/* Asks for the paths that `tallyctl undo` must restore to revert a given revision. */
 	ASK_UNDO_REVISION,
 };
 

@@ -1,4 +1,5 @@
-/* content.c: finds the previous different content of a key. */
+/* content.c: compares versions of a file, and walks back to its previous different content. "Work"
+ * counts the reads of a request, so that its cost can be limited. */
 #include "store/machine/history/content.h"
 
 #include <errno.h>
@@ -57,8 +58,7 @@ int history_same_content(struct mvcc *m, const struct record *a, const struct re
 	return content_compare_blocks(m, a, b, work);
 }
 
-/* Notes that the older version `r`, which is being visited, has the same content as the version
- * that the walk back through the file's history has reached. */
+/* Notes that the visited version `r` has the same content as the walk's current result. */
 static void content_walk_note_equal(struct content_walk *w, const struct record *r)
 {
 	w->equal = true;
@@ -95,8 +95,8 @@ static bool content_walk_may_read(struct content_walk *w, uint64_t revision)
 	return !w->may_read || w->may_read(w, revision);
 }
 
-/* Returns 1 if the older version `r` has the same content as the version that the walk back through
- * the file's history has reached. */
+/* Returns 1 if the older version `r` has the same content as the walk's current result. Bytes are
+ * compared only if the caller may read both versions. */
 static int content_walk_repeats(struct content_walk *w, const struct record *r)
 {
 	if (S_ISDIR(r->mode) || !content_same_shape(r, &w->record))

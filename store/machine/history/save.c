@@ -1,5 +1,6 @@
 /* save.c: reads revisions backwards, groups each quick run of revisions by one user into a "save",
- * and collects the paths that it changed. */
+ * and collects the paths that it changed. "Work" counts the reads of a request, so that its cost
+ * can be limited. */
 #include "store/machine/history/save.h"
 
 #include "base/alloc.h"
@@ -53,6 +54,7 @@ static struct save_name *save_name_new(struct save *s, struct span key)
 	return s->names[s->count++] = n;
 }
 
+/* Notes that the revision changed `key`, and adds the key to the save if the revision joins it. */
 static void save_touch(struct reading *r, struct span key, bool renamed_away)
 {
 	struct save *s = r->save;
@@ -85,9 +87,8 @@ static void save_add_event(void *ctx, const struct mvcc_event *e)
 		save_touch(r, e->to, false);
 }
 
-/* Reads one revision's changes from the position w->at on, and advances that position. It stops
- * early if the revision does not belong to the current run of revisions (a save), or if that run
- * has reached its size limit. */
+/* Reads one revision's changes from w->at on, and advances that position. It stops early if the
+ * revision does not belong to the save, or if the save has reached its size limit. */
 static int save_add_revision(struct reading *r)
 {
 	struct save_walk *w = r->walk;
@@ -128,8 +129,7 @@ static bool save_same_author(const struct author *a, const struct author *b)
 	       strcmp(a->node, b->node) == 0;
 }
 
-/* Reads the time and the author of the revision at w->at, and decides whether it belongs to the
- * current run of revisions (a save). */
+/* Reads the time and author of the revision at w->at, and decides whether it joins the save. */
 static int save_begin_revision(struct reading *r, int64_t previous_ns)
 {
 	struct save_walk *w = r->walk;
@@ -156,6 +156,8 @@ static void save_add_own_key(struct reading *r)
 	r->walk->at.main -= r->joins;
 }
 
+/* Reads the next older save, or just one revision if `single`. Sets s->cut if a limit stopped
+ * it. */
 static int save_read_some(struct save_walk *w, struct save *s, bool single)
 {
 	int64_t previous_ns = 0;

@@ -1,5 +1,6 @@
-/* undo.c: finds the run of revisions (the save) that `tallyctl undo` takes back, and checks whether
- * its paths have changed again since. */
+/* undo.c: lists what `tallyctl undo` reverts: the last "save" (a quick run of revisions by one
+ * user), or one revision. Each path gets a role, such as changed, temporary, or in conflict with a
+ * later change. */
 #include "store/machine/history/undo.h"
 
 #include "store/machine/command/acl.h"
@@ -148,6 +149,7 @@ static int undo_add_ancestor(struct undo *u, const struct name_change *child, st
 	return error;
 }
 
+/* Lists the directories above a restored path, except those listed for the previous path. */
 static int undo_add_ancestors(struct undo *u, const struct name_change *c)
 {
 	const char *key = c->key.data;
@@ -166,6 +168,7 @@ static int undo_add_ancestors(struct undo *u, const struct name_change *c)
 	return error;
 }
 
+/* Lists a path to restore, as a conflict if it has changed again since the save. */
 static int undo_add(struct undo *u, struct name_change *c)
 {
 	struct name_change since = {.key = c->key, .revision = {c->revision[NEW], u->now}};
@@ -180,8 +183,9 @@ static int undo_add(struct undo *u, struct name_change *c)
 	return undo_add_ancestors(u, c);
 }
 
-/* Reports a key that had a lease. The search passes a mere sign of life. It ends at a change from
- * or to a plain file, or of the path itself, because the user means that change. */
+/* Reports a key that had a lease, which an undo skips. The search continues past such heartbeats,
+ * but stops if the key was a plain file before or after, or is the very path that the user
+ * named. */
 static void undo_leave_leased(struct undo *u, struct span path, struct name_change *c)
 {
 	for (int side = OLD; side < SIDES; side++)

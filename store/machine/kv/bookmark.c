@@ -1,4 +1,5 @@
-/* bookmark.c: the table of bookmarks, which is a ring. */
+/* bookmark.c: a ring of bookmarks. A bookmark remembers how many keys follow one page of an etcd
+ * range request, so that the next page need not count them again. */
 #include "store/machine/kv/bookmark.h"
 
 #include "base/assertion.h"

@@ -1,7 +1,7 @@
-/* bookmark.h: what one page of a range tells about the next page.
+/* bookmark.h: state that is carried from one page of a range to the next.
  *
  * Each page must report how many keys remain in the range. Counting them for each page would make
- * paging quadratic. A bookmark has this count, and tells where the scan's order differs from the
+ * paging quadratic. A bookmark has this count, and records where the scan's order differs from the
  * order of the keys. So the next page reads little more than the keys that it returns.
  *
  * A bookmark describes one revision, which never changes. Losing a bookmark costs only time. One

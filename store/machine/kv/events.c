@@ -1,4 +1,5 @@
-/* events.c: translates the store's events on paths into events on keys. */
+/* events.c: translates the store's events on paths into the puts and deletes that etcd watchers
+ * see. */
 #include "store/machine/kv/events.h"
 
 #include "base/alloc.h"
@@ -84,6 +85,7 @@ static int events_by_key(const void *left, const void *right)
 			    (*(struct kv_event *const *)right)->key);
 }
 
+/* Points the events at their keys, sorts them by revision, and builds the index by key. */
 static void batch_sort(struct kv_batch *b)
 {
 	const uint8_t *key = b->keys.data;

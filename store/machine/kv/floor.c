@@ -1,5 +1,6 @@
-/* floor.c: stores the metadata value "floor/SCOPE", which is a u64 revision. SCOPE is the root's
- * kv_lease_scope, in 16 hex digits. */
+/* floor.c: the floor is the oldest revision that the etcd clients of a root directory may read. It
+ * is stored as a u64 in the metadata value "floor/SCOPE", where SCOPE is kv_lease_scope in 16 hex
+ * digits. It is never below the last "leap", the jump in revisions after a restore. */
 #include "store/machine/kv/floor.h"
 
 #include "store/machine/kv/space.h"

@@ -1,4 +1,5 @@
-/* key.c: converts between the segments of keys and the names of files. */
+/* key.c: converts between etcd keys and paths. Each slash-separated segment of a key has a plain or
+ * an escaped "spelling" (README.md). A long escaped segment is split into nested "pieces". */
 #include "store/machine/kv/key.h"
 
 #include <limits.h>

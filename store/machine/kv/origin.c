@@ -1,4 +1,5 @@
-/* origin.c: stores the metadata value "etcd_origin", which is a slash and then the root. */
+/* origin.c: remembers the directory into which an etcd snapshot was imported, to warn if etcd_root=
+ * differs. The metadata value "etcd_origin" is a slash and then that directory. */
 #include "store/machine/kv/origin.h"
 
 #include "base/log.h"

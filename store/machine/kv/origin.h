@@ -8,7 +8,7 @@
 
 /* Stores the root. Call it between mvcc_begin and mvcc_end. */
 void kv_origin_set(struct mvcc *m, struct span root);
-/* Logs a warning if the store began as a snapshot of etcd, and its keys lie in another root. */
+/* Logs a warning if the store began as a snapshot of etcd, and its keys are in another root. */
 void kv_origin_check(struct mvcc *m, struct span root);
 
 #endif

@@ -1,5 +1,7 @@
-/* query.c: collects the keys of a scan. With a limit, it sorts and trims them whenever it has twice
- * as many as it needs. So the memory depends on the limit, and not on the size of the range. */
+/* query.c: runs an etcd range request in bounded steps. With a limit, it sorts and trims the keys
+ * whenever it has twice as many as it needs, so memory depends on the limit and not on the range. A
+ * "run" is a stretch of paths whose keys ascend. A "bookmark" passes the runs and the count to the
+ * next page. */
 #include "store/machine/kv/query.h"
 
 #include "base/alloc.h"
@@ -77,6 +79,8 @@ static bool query_within(uint64_t revision, int64_t least, int64_t most)
 	       (most == 0 || (int64_t)revision <= most);
 }
 
+/* Counts an item that passes the revision filters. Returns true if it may also be within the
+ * limit. */
 static bool query_wants(struct kv_query *q, const struct kv_item *item)
 {
 	struct kv_request *r = &q->request;
@@ -154,6 +158,7 @@ static int query_add_puts(struct kv_query *q, size_t *steps)
 	return error;
 }
 
+/* Returns true if an earlier step of the same transaction has put or deleted the key. */
 static bool query_is_overwritten(const struct kv_request *r, struct span key, size_t *steps)
 {
 	*steps -= MIN(*steps, r->step / 8);
@@ -216,6 +221,7 @@ static void query_end_page(struct kv_query *q)
 	kv_bookmarks_add(q->request.bookmarks, b);
 }
 
+/* Takes one step of the scan. After the last key, it sorts and trims the result. */
 static int query_scan(struct kv_query *q, size_t *steps)
 {
 	struct kv_request *r = &q->request;
@@ -242,6 +248,7 @@ static int query_scan(struct kv_query *q, size_t *steps)
 	return error;
 }
 
+/* Loads the record and value of a result that the scan has kept without them. */
 static int query_complete(struct kv_query *q, struct kv_item *item, size_t *steps)
 {
 	struct kv_item whole = {.stored = item->stored};

@@ -1,4 +1,4 @@
-/* space.c: looks keys up, and scans ranges of keys.
+/* space.c: looks up etcd keys, which are files below a root directory, and scans ranges of them.
  *
  * A scan walks the index once, forward, and decodes each path. Outside of the range it seeks.
  * A directory is a border if its key, with a slash, is a prefix of the range's start or end. Any
@@ -65,8 +65,8 @@ bool kv_is_swap_path(struct span path)
 		space_from(path, slash ? (size_t)(slash + 1 - (const char *)path.data) : 0));
 }
 
-/* From format 8 on, a put escapes such a name, so a newer file with the plain name is no client's.
- * An older file may be one, and stays a key. */
+/* From format 8 on, a put escapes such a name, so a newer file with a swap file's plain name was
+ * not made by an etcd client. An older file may have been, and stays a key. */
 int kv_is_hidden(const struct kv_space *s, struct span path, struct rev stored)
 {
 	struct record r = {0};
@@ -217,6 +217,7 @@ static void scan_pass_plain(struct kv_scan *scan, size_t path_size, size_t key_s
 	}
 }
 
+/* Returns true if the directory in scan->key lies only partly within the range. */
 static bool scan_is_border(const struct kv_scan *scan)
 {
 	return space_has_prefix(scan->range.key, scan->key) ||

@@ -103,7 +103,7 @@ static void step_decode(struct reader *r, struct kv_step *s)
 		reader_fail(r);
 }
 
-/* Returns true if the steps in [from, end) form a branch. */
+/* Returns true if the steps in [from, end) are well nested, with comparisons only after a KV_IF. */
 static bool txn_is_branch(const struct kv_txn *t, uint32_t from, uint32_t end, uint32_t depth)
 {
 	for (uint32_t i = from; i < end;) {

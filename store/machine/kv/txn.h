@@ -25,8 +25,8 @@ struct kv_step {
 	uint8_t target;   /* The enum kv_target of a comparison. */
 	uint8_t relation; /* The enum kv_relation of a comparison. */
 	uint8_t flags;    /* The enum kv_put_flag of a put. */
-	/* True for a range, and for a write that returns previous values, if apply shall check the
-	 * right to read the keys. Needs format 6. */
+	/* True for a range, and for a write that returns previous values, if apply must check read
+	 * permission for the keys. Needs format 6. */
 	bool reads;
 	/* For a KV_IF: the indexes at which its two branches begin, and the index after them. */
 	uint16_t success;
@@ -37,7 +37,7 @@ struct kv_step {
 	/* The number to compare with, a put's lease, or a range's revision (0: the newest). */
 	int64_t number;
 	/* The fields below are the outcome. */
-	bool runs;        /* True if the step lies in the branches that were taken. */
+	bool runs;        /* True if the step is in a branch that was taken. */
 	bool succeeded;   /* True if all comparisons of a KV_IF hold. */
 	uint64_t deleted; /* The number of keys that a KV_DELETE has deleted. */
 };
@@ -58,8 +58,8 @@ size_t kv_txn_put_bytes(struct span bytes);
 /* Decodes into the zeroed `out`, which needs kv_txn_done also after an error. Returns -EBADMSG if
  * the input is malformed, and -EINVAL if kv_txn_has_duplicate. */
 int kv_txn_decode(struct span bytes, struct kv_txn *out);
-/* These functions carry the outcome from apply to the node that was asked. The second returns
- * -EBADMSG if the bytes belong to no such transaction. */
+/* These functions carry the outcome from apply to the node that received the request. The second
+ * returns -EBADMSG if the bytes belong to no such transaction. */
 void kv_outcome_encode(struct writer *w, const struct kv_txn *t);
 int kv_outcome_decode(struct span bytes, struct kv_txn *t);
 

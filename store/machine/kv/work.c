@@ -17,6 +17,7 @@
 /* A deletion compares each key with all earlier steps. This many of them count as one visit. */
 #define STEPS_PER_VISIT 8u
 
+/* Returns the total length of a key and of all the directory paths above it. */
 static uint64_t work_path_bytes(struct span key)
 {
 	size_t size = MIN(key.size, MVCC_KEY_MAX);

@@ -1,4 +1,5 @@
-/* Takes the store's lock for readers, and accesses the few fields that all modules here need. */
+/* Takes the store's lock for readers, and accesses the few fields that all modules here need. The
+ * writer thread already holds the lock exclusively, so it skips it. */
 #include "base/assertion.h"
 #include "base/escape.h"
 #include "store/machine/mvcc/internal.h"

@@ -1,5 +1,6 @@
 /* Stores and reads the content of files. A small file is stored in its record. A large file is
- * stored in blocks, each under the revision that changed it. */
+ * stored in blocks, each under the revision that changed it. A record's `hold` is its pin, which
+ * keeps compaction from deleting those blocks. */
 #include "base/assertion.h"
 #include "base/crc32c.h"
 #include "store/machine/mvcc/internal.h"
@@ -76,6 +77,7 @@ static size_t fill_buffered(const struct mvcc *m, const struct record *r, struct
 	return left;
 }
 
+/* Serves the remaining parts of a read from LMDB. A missing block is a hole, and reads as zeros. */
 static int fill_stored(struct backend *b, MDB_txn *txn, const struct record *r,
 		       const struct piece *pieces, size_t count)
 {

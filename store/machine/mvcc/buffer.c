@@ -1,4 +1,5 @@
-/* Implements the write buffer as arrays in an arena, with hash tables for blocks and metadata. */
+/* buffer.c: the write buffer, which holds applied changes until they are committed to LMDB. A
+ * "stage" is the numbered chunks of a large write that spans several log entries. */
 #include "store/machine/mvcc/buffer.h"
 
 #include "base/alloc.h"
@@ -99,6 +100,7 @@ static void grow_blocks(struct buffer *b)
 		chain_block(b, i);
 }
 
+/* Returns the newest version of a block at or before id->main. Hash chains are newest first. */
 static struct buffer_block *find_buffered_block(const struct buffer *b, const struct block_id *id)
 {
 	if (b->blocks_count == 0)
@@ -111,6 +113,7 @@ static struct buffer_block *find_buffered_block(const struct buffer *b, const st
 	return NULL;
 }
 
+/* References the data if it is inside `shared`, and otherwise copies it into the buffer. */
 static void set_block_data(struct buffer *b, struct buffer_block *block, struct span data,
 			   struct stage_memory *shared)
 {

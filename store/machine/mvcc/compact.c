@@ -1,5 +1,8 @@
-/* Implements compaction, as described in compact.h. The progress is stored in LMDB in this
- * little-endian format:
+/* compact.c: deletes history below the compact revision (compact.h). A "pass" scans all old
+ * records, and its "victims" are those to delete. A "prune" is the task of deleting one file's
+ * blocks that are obsolete at a bound revision. It spares blocks that an open file has "pinned",
+ * and the "bases" that their deltas need. The progress is stored in LMDB in this little-endian
+ * format:
  *
  *   u64  the compact revision of the pass
  *   u64  the main revision of the next record, or UINT64_MAX if the pass has finished
@@ -39,6 +42,7 @@ static void prunes_append(struct prunes *p, struct prune item)
 	p->items[p->count++] = item;
 }
 
+/* Queues a file for pruning, or raises its bound if it is queued already. */
 static void prunes_add(struct prunes *p, struct prune item)
 {
 	for (size_t i = p->count; i-- > 0;) {
@@ -114,9 +118,9 @@ static int sweep_block(void *ctx, const struct stored_block *b)
 	return 0;
 }
 
-/* Queues the files with erased blocks. A snapshot of 0.5.0 had the blocks that its sender had
- * pinned, and no record leads a pass to them. A store can still have them after a short time with
- * 0.6.0. Damage only ends this search. */
+/* Queues the files with blocks that no readable revision needs. Snapshots from 0.5.0 included the
+ * blocks that their sender had pinned, and no record leads a pass to those. A store can still have
+ * them after a short time with 0.6.0. Corruption only ends this search. */
 static void sweep_erased_blocks(struct mvcc *m, MDB_txn *txn)
 {
 	struct sweep s = {.erased = {.backend = m->backend,
@@ -186,6 +190,7 @@ struct chunk {
 	bool over;
 };
 
+/* Adds one scanned record to the chunk. Returns 1 to stop, if it is full or the pass is over. */
 static int add_record(void *ctx, struct rev rev, struct span bytes)
 {
 	struct chunk *k = ctx;
@@ -249,6 +254,8 @@ static bool has_blocks(const struct record_outline *r)
 
 /* --- Telling a deleted file from a renamed one --- */
 
+/* Collects the inodes for which the revision c->moved_main stored a record other than a
+ * tombstone. */
 static int note_moved(void *ctx, struct rev rev, struct span bytes)
 {
 	struct compaction *c = ctx;
@@ -292,7 +299,8 @@ static int inode_has_record_at(struct mvcc *m, MDB_txn *txn, uint64_t main, uint
 	return 0;
 }
 
-/* Queues the deletion of the blocks that become obsolete when a record is deleted. */
+/* Queues the blocks that become obsolete with a record. If the file no longer exists, the key's
+ * next record shows whether it was changed, renamed or deleted then. */
 static int plan_prune(struct mvcc *m, MDB_txn *txn, const struct candidate *j)
 {
 	ASSERT(j->next.main > 0);
@@ -323,6 +331,7 @@ static int plan_prune(struct mvcc *m, MDB_txn *txn, const struct candidate *j)
 	return error;
 }
 
+/* Picks the obsolete records of a chunk as victims, and queues their files for pruning. */
 static int examine_chunk(struct mvcc *m, MDB_txn *txn, struct chunk *k)
 {
 	struct compaction *c = &m->committer.compaction;
@@ -417,6 +426,8 @@ static void examine_block(struct pruning *p, uint64_t end, bool newest)
 		p->to_delete[p->to_delete_count++] = *b;
 }
 
+/* Decides on the previous block version, now that its successor `b` is known. Returns 1 at the end
+ * of the file, 2 if the transaction is large enough, and otherwise 0. */
 static int next_block(void *ctx, const struct stored_block *b)
 {
 	struct pruning *p = ctx;
@@ -470,6 +481,7 @@ static int prune_file(struct pruning *p, MDB_txn *txn)
 	return 0;
 }
 
+/* Deletes one transaction's worth of blocks. On a full disk, it rewinds so as to retry them. */
 static int delete_obsolete_blocks(struct mvcc *m)
 {
 	struct compaction *c = &m->committer.compaction;
@@ -563,6 +575,10 @@ static void requeue_deferred(struct compaction *c)
 	c->deferred.count = 0;
 }
 
+/* Does one bounded piece of compaction. The backend thread calls it between commits, so that a long
+ * pass never holds them up. A pass repeatedly scans for obsolete records, deletes their blocks, and
+ * then deletes the records. It uses only a compact revision that is already committed to LMDB.
+ * Blocks that an open file has pinned are skipped, and revisited once a pin is released. */
 int compaction_step(struct mvcc *m)
 {
 	struct compaction *c = &m->committer.compaction;

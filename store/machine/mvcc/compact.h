@@ -97,9 +97,9 @@ struct compaction {
 	/* A direct-mapped cache of the inode numbers whose blocks this compaction pass has already
 	 * queued for deletion. */
 	uint64_t pruned[COMPACT_PRUNED];
-	/* Compaction tells a renamed file from a deleted one by whether the same revision stored
-	 * another record of its inode. The array `moved` caches the sorted inode numbers with such
-	 * a record for one revision, which is this one. */
+	/* Compaction distinguishes a renamed file from a deleted one by whether the same revision
+	 * stored another record of its inode. The array `moved` caches the sorted inode numbers
+	 * with such a record for one revision, which is this one. */
 	uint64_t moved_main;
 	uint64_t *moved;
 	size_t moved_count;

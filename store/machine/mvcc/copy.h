@@ -2,7 +2,7 @@
  *
  * The receiving store is opened with mvcc_config.copy. It holds some of the source's keys, under
  * the source's revision numbers. So its history has gaps: revisions without any record. An inode
- * number can also leave such a store, and come back.
+ * number can also disappear from such a store and reappear later.
  *
  * Threads and errors are as in mvcc.h. */
 #ifndef TALLY_STORE_MACHINE_MVCC_COPY_H

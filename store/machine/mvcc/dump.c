@@ -1,4 +1,5 @@
-/* Produces a snapshot stream, chunk by chunk, from one LMDB read transaction. */
+/* Produces a snapshot stream, chunk by chunk, from one LMDB read transaction. The stream starts
+ * with a manifest, which has the store's counters and the number of entries. */
 #include "base/alloc.h"
 #include "base/assertion.h"
 #include "store/machine/mvcc/dump_chunk.h"
@@ -19,6 +20,7 @@ struct mvcc_dump {
 	uint64_t file_bytes; /* The size of the LMDB file when the dump was opened. */
 };
 
+/* Returns true for entries that only await compaction, and for the store's internal metadata. */
 static bool is_left_out(const struct mvcc_dump *d, enum backend_database which, struct span key)
 {
 	const uint8_t *k = key.data;
@@ -49,7 +51,8 @@ static int discount_left_out(void *ctx, struct span key, struct span value)
 	return 0;
 }
 
-/* `compacted` is the compact revision of a pass that had finished before the dump began. */
+/* Counts the entries and bytes that the stream will have. `compacted` is the compact revision of a
+ * compaction pass that had finished before the dump began. */
 static int fill_manifest(struct mvcc_dump *d, uint64_t compacted, struct dump_manifest *m)
 {
 	int error = backend_find_internal(d->backend, d->txn, META_STATE, &m->state);
@@ -151,6 +154,7 @@ static bool receiver_accepts(const struct filling *f, struct span key, struct sp
 	       dump_entry_is_valid(&f->dump->state, database, key, value);
 }
 
+/* Appends one entry to the chunk. Returns 1 if the chunk is full, and -EIO for a corrupt entry. */
 static int dump_entry(void *ctx, struct span key, struct span value)
 {
 	struct filling *f = ctx;

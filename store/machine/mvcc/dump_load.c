@@ -226,6 +226,7 @@ bool mvcc_load_is_complete(const struct mvcc_load *l)
 	return l->complete;
 }
 
+/* Stores one entry. With a `keep` filter, staged chunks and rejected metadata are skipped. */
 static int load_append_entry(void *ctx, uint8_t database, struct span key, struct span value)
 {
 	struct mvcc_load *l = ctx;
@@ -285,6 +286,7 @@ static int put_state(struct mvcc_load *l)
 	return error;
 }
 
+/* Writes the store's counters, which make it usable, and then syncs everything. */
 static int load_complete(struct mvcc_load *l)
 {
 	/* Only a store with all entries of its snapshot may get a state. */

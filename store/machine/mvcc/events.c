@@ -110,6 +110,7 @@ static int batch_fill_and_unlock(struct mvcc *m, struct batch *b)
 	return error ? error : b->error;
 }
 
+/* Reads records from b->from on. Returns -ENODATA if compacted, and -EAGAIN if none exist yet. */
 static int batch_fill(struct mvcc *m, struct batch *b)
 {
 	struct rev asked;
@@ -195,6 +196,7 @@ static size_t deliver_events(const struct batch *b, size_t count,
 	return i;
 }
 
+/* Delivers one batch of events, and advances *from past them, possibly within a revision. */
 static int read_events(struct mvcc *m, struct batch b, struct rev *from, uint32_t records_max,
 		       void (*fn)(void *ctx, const struct mvcc_event *e), void *ctx)
 {

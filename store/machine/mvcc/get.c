@@ -1,4 +1,5 @@
-/* Reads single records by key, by inode number or by revision. */
+/* Reads single records by key, by inode number or by revision. The index lists each key's revisions
+ * ("marks"). Reading a large file's record "pins" its blocks against compaction. */
 #include "base/alloc.h"
 #include "base/assertion.h"
 #include "store/machine/mvcc/internal.h"
@@ -62,13 +63,17 @@ static int load_xattrs(struct mvcc *m, struct record *r, size_t record_size, uin
 	return bound < mvcc_compact_revision(m) ? -ENODATA : error;
 }
 
+/* A record that the index has but LMDB lacks was either just compacted, or is lost (-EIO). */
 static int missing_record_error(struct mvcc *m, uint64_t bound, int error)
 {
 	return error != -ENOENT ? error : bound < mvcc_compact_revision(m) ? -ENODATA : -EIO;
 }
 
-/* Reads and decodes the record at `rev`. The caller holds the store's lock, and this function
- * releases it. */
+/* Reads and decodes the record at `rev` for mvcc_get and its variants, on the reader's thread. The
+ * caller holds the shared lock, and this function releases it before reading LMDB, so that a slow
+ * disk read does not block apply. The LMDB transaction starts before the unlock, while the record
+ * is known to exist. Compaction may still overtake the read before the file's blocks are pinned, so
+ * `bound`, the revision being read, is checked again afterwards (-ENODATA). */
 static int load_and_unlock(struct mvcc *m, struct rev rev, uint64_t bound, struct record *out)
 {
 	struct span found;
@@ -248,7 +253,8 @@ int mvcc_key_of(struct mvcc *m, uint64_t ino, char *key)
 
 /* --- Names in a directory that is given by its inode number --- */
 
-/* The caller holds the store's lock. */
+/* Builds the path of `name` in the directory `dir`, and returns its size. Needs the store's
+ * lock. */
 static int key_in(const struct mvcc *m, uint64_t dir, const char *name, char *key)
 {
 	const struct index_node *n = ino_index_find(&m->index.inodes, dir);
@@ -276,7 +282,7 @@ int mvcc_key_in(struct mvcc *m, uint64_t dir, const char *name, char *key, uint6
 	return size;
 }
 
-/* The caller holds the store's lock. `key` receives the path. */
+/* Finds `name` in the directory `dir`, and puts its path in `key`. Needs the store's lock. */
 static int locate_in(const struct mvcc *m, uint64_t dir, const char *name, char *key, uint64_t *ino,
 		     struct rev *stored)
 {

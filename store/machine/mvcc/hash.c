@@ -1,4 +1,5 @@
-/* Computes the running hash of the store's changes, and remembers its recent values. */
+/* Computes the running hash of the store's changes, and remembers its recent values. Nodes compare
+ * the hash at equal log indexes, to detect replicas that have diverged. */
 #include "store/machine/mvcc/hash.h"
 
 #include "base/crc32c.h"

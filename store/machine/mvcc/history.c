@@ -1,4 +1,5 @@
-/* Lists the retained versions of a key from the in-memory index. */
+/* Lists the retained versions of a key from the in-memory index. A "mark" is one entry in a key's
+ * list of revisions. */
 #include "base/alloc.h"
 #include "store/machine/mvcc/internal.h"
 

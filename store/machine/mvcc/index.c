@@ -1,4 +1,6 @@
-/* Implements the B+ tree of the in-memory index: search, insertion, removal and directory scans. */
+/* Implements the B+ tree of the in-memory index: search, insertion, removal and directory scans. A
+ * "branch" is an inner node of the tree, and an index_node holds one key and its revisions
+ * ("marks"). */
 #include "store/machine/mvcc/index.h"
 
 #include "base/alloc.h"
@@ -143,6 +145,7 @@ static void leaf_insert(struct index *x, struct index_leaf *leaf, unsigned slot,
 	x->hint = leaf;
 }
 
+/* Splits a full leaf to insert `n`. Appending leaves the old leaf full, to suit ascending keys. */
 static void leaf_split_insert(struct index *x, struct index_leaf *leaf, unsigned slot,
 			      struct index_node *n, const struct path *path)
 {
@@ -238,6 +241,7 @@ static unsigned share_of_left(unsigned a, unsigned b)
 	return a + b <= FANOUT ? a + b : (a + b) / 2;
 }
 
+/* Merges two sibling leaves into the left one if they fit, and otherwise balances them. */
 static void leaf_share(struct index_leaf *left, struct index_leaf *right)
 {
 	ASSERT(left->next == right);

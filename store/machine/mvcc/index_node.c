@@ -1,4 +1,5 @@
-/* Maintains the index node of one key: its list of revisions and its cached attributes. */
+/* index_node.c: the index node of one key: its revisions ("marks"), oldest first, and the cached
+ * attributes of its newest record. A single mark is stored in the node itself. */
 #include "base/alloc.h"
 #include "base/assertion.h"
 #include "store/machine/mvcc/index.h"
@@ -181,6 +182,7 @@ static void node_unregister(struct index *x, struct index_node *n)
 	x->live--;
 }
 
+/* Caches the attributes of a key's new record, and enters the key in the inode index. */
 static void node_register(struct index *x, struct index_node *n, const struct index_put *put)
 {
 	n->ino = put->ino;

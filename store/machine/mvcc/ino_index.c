@@ -1,5 +1,5 @@
 /* Implements the hash table from an inode number to the index nodes of its paths, with linear
- * probing. */
+ * probing. It also keeps the totals of used space, for the store and per user. */
 #include "store/machine/mvcc/ino_index.h"
 
 #include "base/alloc.h"

@@ -1,8 +1,8 @@
-/* leap.h: the jump of the revision in a restore or a recovery.
+/* leap.h: a leap is a large jump in the revision number after a restore or a recovery.
  *
- * Clients of the old cluster may have seen revisions that the new one lacks. A leap keeps these
- * numbers from being used again. It leaves a gap in the history, as in a mirror's store (copy.h).
- * Errors are those of mvcc.h. */
+ * Clients of the old cluster may have seen revisions that the restored data lacks. The leap
+ * prevents those numbers from being reused for different changes. It leaves a gap in the history,
+ * as in a mirror's store (copy.h). Errors are those of mvcc.h. */
 #ifndef TALLY_STORE_MACHINE_MVCC_LEAP_H
 #define TALLY_STORE_MACHINE_MVCC_LEAP_H
 
@@ -18,7 +18,7 @@ int mvcc_leap(struct mvcc *m, int64_t now_ns);
 uint64_t mvcc_last_leap(struct mvcc *m);
 /* Returns the number that a revision would have without the gaps of leaps. */
 uint64_t mvcc_without_gaps(struct mvcc *m, uint64_t revision);
-/* Reverses mvcc_without_gaps. The result never lies in a gap. */
+/* Reverses mvcc_without_gaps. The result is never in a gap. */
 uint64_t mvcc_with_gaps(struct mvcc *m, uint64_t count);
 /* Returns `revision`, or the last revision before the gap if a leap has skipped it. */
 static inline uint64_t mvcc_before_gap(struct mvcc *m, uint64_t revision)

@@ -31,6 +31,8 @@ struct listing {
 	struct writer last;
 };
 
+/* Adds a child if it exists at the listed revision. Returns true once the visit limit is
+ * reached. */
 static bool add_child(void *ctx, const struct index_node *n, struct span name)
 {
 	struct listing *l = ctx;

@@ -39,7 +39,7 @@
 #define MVCC_INLINE_MAX 4096u
 /* A file block is eight LMDB pages minus the page header, so it fills its pages exactly. */
 #define MVCC_BLOCK_BYTES (8u * 4096u - 16u)
-/* Changes wait this long for their commit to LMDB, while they are smaller than this together. */
+/* Buffered changes may wait this long for their LMDB commit, while they total less than this. */
 #define MVCC_COMMIT_LAZY_MS 30000
 #define MVCC_COMMIT_LAZY_BYTES (1u << 20)
 /* Larger changes wait this long. At this many commands or bytes, the commit starts immediately. */
@@ -61,8 +61,8 @@
 #define MVCC_FORMAT_CHECKS 4u
 /* The format of release 0.4.0. Its commands name a directory by its inode number. */
 #define MVCC_FORMAT_INODES 5u
-/* The format of release 0.5.0. An expired lease can keep its file locks. A new cluster of 0.6.0
- * begins with this format too. */
+/* The format of release 0.5.0, in which an expired lease can keep its file locks. A new 0.6.0
+ * cluster also starts in this format. */
 #define MVCC_FORMAT_6 6u
 /* From the same format on, the history of a member may be packed (pack/pack.h). */
 #define MVCC_FORMAT_PACKED MVCC_FORMAT_6
@@ -70,13 +70,13 @@
 #define MVCC_FORMAT_AUTH MVCC_FORMAT_6
 /* The format of release 0.6.0. All commands and records that are new in it need this format. */
 #define MVCC_FORMAT_7 7u
-/* The format of release 0.7.0. Editors' swap files are no keys of etcd's API, and the history of a
+/* The format of release 0.7.0. Editors' swap files are hidden from etcd's API, and the history of a
  * member can have gaps (leap.h). */
 #define MVCC_FORMAT_8 8u
 /* The oldest and the newest format that this release issues. */
 #define MVCC_FORMAT_OLDEST MVCC_FORMAT_7
 #define MVCC_FORMAT_LATEST MVCC_FORMAT_8
-/* The message about data that is too old. It follows the name of that data. */
+/* The error text for data in an unsupported old format. Print it after the data's name. */
 #define MVCC_TOO_OLD_TEXT                                                                          \
 	"in the format of tallyfs 0.5.0 or older; upgrade through 0.6.0: run that version on all " \
 	"members, and change a file"
@@ -175,7 +175,6 @@ struct mvcc_config {
  * failure, writes a message to `why` and returns a negative errno. -EBADMSG means corruption,
  * -EPROTONOSUPPORT an unknown format, and -EPERM a store of another cluster. */
 int mvcc_open(const struct mvcc_config *config, struct mvcc **out, struct error *why);
-/* mvcc_peek describes a store with this struct. */
 struct mvcc_summary {
 	uint32_t format;
 	uint64_t applied;
@@ -192,11 +191,11 @@ struct mvcc_salvage_events {
 	void *ctx;
 	void (*lost)(void *ctx, const char *line);
 };
-/* A metadata value that takes the place of corrupt ones whose mere absence would do harm. It is
- * written in the transaction that deletes them, so an interrupted salvage can't leave it out. */
+/* A replacement for corrupt metadata values that would be unsafe simply to delete. It is written in
+ * the transaction that deletes them, so an interrupted salvage can't leave it out. */
 struct mvcc_stand_in {
 	uint32_t format; /* A store of an older format never gets the stand-in. */
-	/* Returns true if a corrupt value calls for the stand-in. Its name may be corrupt too. */
+	/* Returns true if a corrupt value requires the stand-in. Its name may be corrupt too. */
 	bool (*replaces)(struct span name, struct span value);
 	struct span name;
 	/* Appends the stand-in to `out`. `present` is the intact value of its name, or empty. */
@@ -209,7 +208,7 @@ struct mvcc_stand_in {
 int mvcc_salvage(const struct mvcc_config *config, const struct mvcc_stand_in *stand_in,
 		 const struct mvcc_salvage_events *events, struct error *why);
 /* Sets the store's cluster id, which the next commit persists. Use it for a store that was opened
- * before its cluster was known, or that founds a new cluster (force_new_cluster.h). */
+ * before its cluster was known, or that starts a new cluster (force_new_cluster.h). */
 void mvcc_adopt(struct mvcc *m, uint64_t cluster_id);
 /* Returns the id of the store's cluster. Any thread may call this function. */
 uint64_t mvcc_cluster_id(struct mvcc *m);
@@ -231,8 +230,9 @@ void mvcc_commit_soon(struct mvcc *m);
 void mvcc_note_logged(struct mvcc *m, uint64_t index);
 /* Returns the last index that is both applied and durable in the log. Any thread may call it. */
 uint64_t mvcc_logged(const struct mvcc *m);
-/* Makes later commits allocate up to `bytes` beyond the end of LMDB's file, as far as the disk
- * allows. Other programs then can't take the space that deleting needs. Any thread may call it. */
+/* Makes later commits preallocate up to `bytes` beyond the end of LMDB's file, if the disk allows.
+ * Even deleting needs free pages, which other programs could otherwise use up. Any thread may call
+ * this function. */
 void mvcc_allocate_ahead(struct mvcc *m, uint64_t bytes);
 /* Commits the write buffer and starts a pending compaction pass immediately, even if it frees
  * little. Call it when space is short. */
@@ -276,8 +276,9 @@ void mvcc_tombstone(struct mvcc *m, struct span key);
 /* Stores one block of a file at the current command's revision. Empty data makes the block a
  * hole. */
 void mvcc_put_block(struct mvcc *m, uint64_t ino, uint32_t block, struct span data);
-/* Takes the place of mvcc_put_block if the file's current version already has `data` in this block.
- * Nothing is stored. Reads and the hash of changes are the same, so each node may choose freely. */
+/* Use this instead of mvcc_put_block if the file's current version already has `data` in this
+ * block. It stores nothing, but gives the same reads and the same hash, so nodes may choose
+ * differently. */
 void mvcc_keep_block(struct mvcc *m, uint64_t ino, uint32_t block, struct span data);
 /* Stores an orphan block: a block of a file that gets its first record only in a later command.
  * Each block of the file must be stored once, in order and without gaps. */
@@ -307,8 +308,8 @@ void mvcc_stage_put(struct mvcc *m, const struct stage_id *id, uint32_t chunk, s
  * call it outside of a command. */
 int mvcc_stage_read(struct mvcc *m, const struct stage_id *id,
 		    int (*fn)(void *ctx, struct span data), void *ctx);
-/* Gets a large write of `chunks` chunks without a copy, or returns false if its chunks do not lie
- * side by side in memory. *out is valid until the next mvcc_end, and mvcc_put_block does not copy
+/* Gets a large write of `chunks` chunks without a copy, or returns false if its chunks are not
+ * contiguous in memory. *out is valid until the next mvcc_end, and mvcc_put_block does not copy
  * from it. Only the apply thread may call this, before mvcc_begin. */
 bool mvcc_stage_borrow(struct mvcc *m, const struct stage_id *id, uint32_t chunks,
 		       struct span *out);
@@ -483,7 +484,8 @@ int mvcc_history_part(struct mvcc *m, struct span key, size_t limit, struct mvcc
 int mvcc_version_at(struct mvcc *m, struct span key, uint64_t rev_main, struct mvcc_version *out);
 /* Returns the newest revision up to `rev_main` that made a version of `path` or of a key below it,
  * or 0. `path` must not be the root. *keys gets the number of keys below the path, including
- * deleted keys. If *keys exceeds `keys_max`, the search was given up, and the result is void. */
+ * deleted keys. If *keys exceeds `keys_max`, the search was abandoned, and the result is
+ * meaningless. */
 uint64_t mvcc_last_change(struct mvcc *m, struct span path, uint64_t rev_main, size_t keys_max,
 			  size_t *keys);
 
@@ -540,7 +542,8 @@ struct mvcc_stats {
 	uint64_t db_bytes; /* The size of the LMDB file. */
 	/* The size of the LMDB file minus its free pages, as of the last commit. */
 	uint64_t used_bytes;
-	/* Overwriting the free pages needs new blocks (base/cow.h), so they are no free space. */
+	/* True on a copy-on-write file system (base/cow.h). Reusing LMDB's free pages then needs
+	 * new disk blocks, so they do not count as free space. */
 	bool copy_on_write;
 	/* The part of the used LMDB space that holds chunks of large writes which span several log
 	 * entries. */
@@ -564,7 +567,7 @@ struct mvcc_stats {
 	/* The error that stopped the store, or 0. -ENOSPC means that LMDB's memory map is full. */
 	int error;
 	/* True while the disk is full. The store then buffers changes in memory, and retries the
-	 * commit ten times a second. */
+	 * commit ten times per second. */
 	bool full;
 };
 void mvcc_stats(struct mvcc *m, struct mvcc_stats *out);

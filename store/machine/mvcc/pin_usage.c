@@ -1,5 +1,5 @@
-/* Charges users for the blocks of old file versions that only their open files keep alive
- * (pins.h). */
+/* Charges users for the blocks of old file versions that only their open files keep alive (pins.h).
+ * Such a version is "pinned", and is "superseded" once the file changes or is deleted. */
 #include "base/assertion.h"
 #include "store/machine/mvcc/internal.h"
 

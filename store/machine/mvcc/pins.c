@@ -1,5 +1,7 @@
 /* Implements the reference-counted pins that keep compaction from deleting open file versions. The
- * pins are in a hash table with one mutex. */
+ * pins are in a hash table with one mutex. A "superseded" version's blocks are charged to the
+ * reader. A "revoked" pin protects nothing, and its reads fail. Releasing an "awaited" pin wakes
+ * compaction. */
 #include "store/machine/mvcc/pins.h"
 
 #include "base/alloc.h"
@@ -82,6 +84,7 @@ static void pin_charge(struct pin *h, uint32_t uid, uint64_t bytes)
 	h->charged = bytes;
 }
 
+/* Raises the pin's charge to the size of the replaced part: the whole file or its last block. */
 static void pin_supersede(struct pin *h, uint32_t uid, enum pin_part part)
 {
 	ASSERT(h->count > 0);

@@ -48,6 +48,7 @@ static bool version_is_gone(void *ctx, uint64_t ino, uint64_t main)
 	return true;
 }
 
+/* Makes reads fail for the open file versions that the snapshot lacks. */
 static void revoke_lost_pins(struct mvcc *m)
 {
 	struct pin_check j = {.m = m};
@@ -94,6 +95,10 @@ static void free_replaced_store(struct mvcc *old)
 	free(old);
 }
 
+/* Installs a snapshot while readers keep running, on the thread that writes the store. A node needs
+ * this when it has fallen too far behind to catch up entry by entry. The contents of the two
+ * structs are swapped under the write lock, so `with` ends up with the old data and is freed. An
+ * open file stays readable if the snapshot has its version, and otherwise gets -ESTALE. */
 void mvcc_replace(struct mvcc *m, struct mvcc *with)
 {
 	ASSERT(!mvcc_is_writer(m));

@@ -1,5 +1,6 @@
 /* Repairs a corrupt store by deleting the entries that fail their checksums, so that the store
- * opens again. */
+ * opens again. A "stand-in" is a safe substitute for a lost metadata value, such as etcd's
+ * users. */
 #include "base/error.h"
 #include "base/escape.h"
 #include "store/machine/mvcc/internal.h"

@@ -1,4 +1,5 @@
-/* Implements stage_memory.h. A large write reserves address space for its chunks in advance. */
+/* stage_memory.c: reference-counted memory for the chunks of a write that spans several log
+ * entries. A large write reserves address space in advance, so that its chunks are contiguous. */
 #include "store/machine/mvcc/stage_memory.h"
 
 #include "base/alloc.h"

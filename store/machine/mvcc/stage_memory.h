@@ -1,6 +1,6 @@
 /* stage_memory.h: reference-counted memory for the chunks of a large write, in a write buffer.
  *
- * Consecutive chunks lie side by side and never move. So apply reads the whole write in place, and
+ * Consecutive chunks are contiguous and never move. So apply reads the whole write in place, and
  * the file's blocks point into the same memory. Only the apply thread appends. Any thread may drop
  * a reference. The process aborts if memory runs out. */
 #ifndef TALLY_STORE_MACHINE_MVCC_STAGE_MEMORY_H
@@ -19,7 +19,7 @@ struct stage_memory {
 	size_t size;
 };
 
-/* Returns memory with a copy of the chunk, and with one reference. `first` tells that the chunk
+/* Returns memory with a copy of the chunk, and with one reference. `first` is true if the chunk
  * begins its write. Only the first chunk of a large write gets room for more. */
 struct stage_memory *stage_memory_new(struct span chunk, bool first);
 /* Copies a chunk to the end. Returns false if there is no room. */

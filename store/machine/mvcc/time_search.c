@@ -32,9 +32,9 @@ static int read_commit(struct mvcc *m, uint64_t revision, struct mvcc_commit *ou
 	return error;
 }
 
-/* Gives a revision in a gap (copy.h, leap.h) the time of the next revision that has a record. So
- * times still rise with revisions, and a search by time ends before the gap. The revision itself
- * may be the compact revision, whose events can't be read. */
+/* Gives a revision without records (on a mirror, or skipped by a restore) the time of the next one
+ * that has some. So times still rise with revisions, and a search by time ends before the gap. The
+ * revision itself may be the compact revision, whose events can't be read. */
 static int read_gap_commit(struct mvcc *m, uint64_t revision, struct mvcc_commit *out)
 {
 	struct mvcc_commit next = {.time_ns = mvcc_last_time(m)};
@@ -81,6 +81,7 @@ static struct revision_range begin_search(struct mvcc *m, int64_t time_ns)
 	return b;
 }
 
+/* Finds the last revision made by `time_ns`. Returns -ENODATA if compacted, or -ENOENT if none. */
 static int search_by_time(struct mvcc *m, int64_t time_ns, uint64_t *out)
 {
 	struct revision_range b = begin_search(m, time_ns);

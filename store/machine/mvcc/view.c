@@ -1,4 +1,6 @@
-/* Implements views, which delay compaction, and the walk over the index. */
+/* view.c: a view keeps the revisions from its `floor` on readable, by delaying compaction. A walk
+ * iterates over a view's keys, and copies them in batches so that it holds the lock only
+ * briefly. */
 #include "base/assertion.h"
 #include "store/machine/mvcc/internal.h"
 
@@ -127,6 +129,7 @@ void mvcc_walk_seek(struct mvcc_walk *w, struct span path)
 	w->stride = 0;
 }
 
+/* Copies the next batch of index entries, doubling the batch size each time up to STRIDE_MAX. */
 static int walk_copy(struct mvcc_walk *w)
 {
 	struct mvcc *m = w->view->m;

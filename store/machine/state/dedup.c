@@ -1,5 +1,6 @@
-/* dedup.c: the dedup windows. Each is stored as the metadata value "session/ORIGIN", with the
- * node id in decimal:
+/* dedup.c: a node's "window" records which of its commands were applied, so that none runs twice.
+ * `epoch` counts the node's boots, and all sequences below `low_water` are finished. Each window is
+ * stored as the metadata value "session/ORIGIN", with the node id in decimal:
  *
  * u64  epoch
  * u64  low_water
@@ -31,6 +32,7 @@ static uint64_t *word_of(struct dedup_window *s, uint64_t sequence)
 	return &s->seen[sequence / 64 % DEDUP_WORDS];
 }
 
+/* Slides the window forward, and clears the bits that leave it so that the ring can reuse them. */
 static void raise_low_water(struct dedup_window *s, uint64_t low_water)
 {
 	uint64_t last = low_water / 64;
@@ -45,6 +47,10 @@ static void raise_low_water(struct dedup_window *s, uint64_t low_water)
 		s->end = low_water;
 }
 
+/* Decides whether a command may run, and records that it has. A node resends commands after a
+ * leader change, so the log can contain one twice. The apply thread calls this before planning, so
+ * the duplicate of a failed command is not retried either. Commands can arrive out of order, which
+ * is why the window is a bitmap rather than just the highest sequence number. */
 bool dedup_admit(struct dedup_window *s, const struct command_id *id, bool *moved)
 {
 	*moved = false;

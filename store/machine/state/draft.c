@@ -1,4 +1,5 @@
-/* draft.c: encodes and stores drafts. The formats are:
+/* draft.c: encodes and stores drafts. A draft is a tree that a publish, rollback or undo prepares
+ * in several steps, and then commits atomically. The formats are:
  *
  * step     u8 verb, u32 count, u32 confirm_s, u64 revision, u64 growth, bytes path, bytes data
  * block    u32 entry, u32 number, bytes data

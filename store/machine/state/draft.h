@@ -49,9 +49,9 @@ enum draft_verb {
 	/* Confirms the tree that was published as `revision`, which cancels its undo. The
 	 * command's lease is ignored. */
 	DRAFT_CONFIRM,
-	/* Starts a draft that restores `count` single names. `revision` is the
-	 * oldest revision that a name refers to. The commit fails with -ESTALE if a name has
-	 * changed, and with -ENOTEMPTY if a directory that must go has other children. */
+	/* Starts a draft that restores `count` individual paths. `revision` is the oldest revision
+	 * that a name refers to. The commit fails with -ESTALE if a name has changed, and with
+	 * -ENOTEMPTY if a directory to be removed has other children. */
 	DRAFT_REVERT,
 	/* Adds the names in `data` (struct draft_name) to such a draft. Can fail with -E2BIG. */
 	DRAFT_NAMES,
@@ -107,7 +107,7 @@ struct draft_outcome {
 	uint64_t added; /* The numbers of keys that the draft adds, changes and deletes. */
 	uint64_t changed;
 	uint64_t deleted;
-	uint64_t leased; /* The number of keys that the draft leaves alone because of a lease. */
+	uint64_t leased; /* The number of keys that the draft skips because they have a lease. */
 	/* The first DRAFT_LEASED_KEYS_MAX of these keys, each with a length prefix. In a decoded
 	 * outcome, they are borrowed from the input. */
 	struct span leased_keys;

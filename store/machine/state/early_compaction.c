@@ -1,5 +1,5 @@
-/* early_compaction.c: stores one metadata value: u64 revision, i64 time_ns, u64 quota, u64 limit.
- */
+/* early_compaction.c: records the last compaction for lack of space, which explains a short
+ * history. The metadata value is: u64 revision, i64 time_ns, u64 quota, u64 limit. */
 #include "store/machine/state/early_compaction.h"
 
 #include <errno.h>

@@ -1,7 +1,7 @@
-/* early_compaction.h: the record of the last compaction that the leader proposed for lack of room.
+/* early_compaction.h: records the last compaction that was forced by a lack of space.
  *
- * The record is replicated, so each member can tell why its history is short, also after a restart.
- * No command depends on it. */
+ * The record is replicated, so each member can report why its history is short, even after a
+ * restart. No command depends on it. */
 #ifndef TALLY_STORE_MACHINE_STATE_EARLY_COMPACTION_H
 #define TALLY_STORE_MACHINE_STATE_EARLY_COMPACTION_H
 

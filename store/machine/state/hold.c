@@ -1,4 +1,5 @@
-/* hold.c: the table of held saves, and how it is stored.
+/* hold.c: the table of "holds" (held saves): writes that are durable but not yet visible, because
+ * their file may still be open. Each command that adds data to a hold is a "part".
  *
  *   name   hold/SLOT in decimal. A new hold takes the lowest free slot.
  *   value  u64 index, u64 stage, u32 chunks, u32 parts, u32 ranges, u64 bytes, u64 growth, u64
@@ -162,9 +163,8 @@ bool hold_affects(const struct hold_entry *h, const struct hold_target *target)
 		span_equal(target->name, hold_last_name(h->command.key)));
 }
 
-/* Returns true if the command may depend on a write that is stored but not applied yet (the held
- * save `h`). `targets` holds the results of looking up the command's two paths, `key` and
- * `key2`. */
+/* Returns true if the command may depend on the held save `h`. `targets` holds the results of
+ * looking up the command's two paths, `key` and `key2`. */
 static bool hold_conflicts(const struct hold_entry *h, const struct command *c,
 			   const struct hold_target targets[2])
 {
@@ -251,6 +251,7 @@ void hold_persist(const struct hold_entry *h, struct mvcc *m)
 	writer_free(&w);
 }
 
+/* Appends a part's byte ranges to the hold's data, which is stored as staged chunks. */
 static void hold_add_ranges(struct hold_entry *h, struct mvcc *m, const struct hold_part *part)
 {
 	struct writer w = {0};

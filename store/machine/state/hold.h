@@ -16,9 +16,8 @@
 #include <pthread.h>
 #include <stdatomic.h>
 
-/* The limit on the total size of held saves: file content that the cluster has stored at a
- * close(2), but does not show until the last close. Each user gets a share of these bytes, and of
- * the allowed number of held saves (user_share.h). */
+/* The limit on the total size of held saves. Each user gets a share of these bytes, and of the
+ * allowed number of held saves (user_share.h). */
 #define HOLD_BYTES_MAX (UINT64_C(256) << 20)
 
 struct hold_entry {
@@ -49,16 +48,13 @@ struct hold_entry {
 	 * still open. These queries have rising ids. This is the highest id whose answer a local
 	 * operation waits for. */
 	uint64_t wanted;
-	/* The writing node has confirmed that this held save's file is still open. This is the id
-	 * of the newest query that got that answer. */
+	/* The id of the newest query that was answered with "still open". */
 	uint64_t answered;
-	/* The number of timer ticks for which the writing node has not answered whether this held
-	 * save's file is still open. */
+	/* The number of timer ticks for which the writing node has not answered a query. */
 	uint32_t waited;
 	/* The number of timer ticks since a command last added to this held save. */
 	uint32_t age;
-	/* True if a read or write is blocked until the writing node says whether this held save's
-	 * file is still open. False if only the leader's periodic check is asking. */
+	/* True if a read or write awaits the answer, and not only the leader's periodic check. */
 	bool urgent;
 };
 

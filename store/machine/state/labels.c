@@ -1,4 +1,6 @@
-/* Stores the table of revoked labels in the metadata value "labels":
+/* labels.c: a label is the hierarchical name under which a mirror gets access. Revoking it raises
+ * its "stamp", which invalidates keys with an older one. `birth` is a random number that identifies
+ * the cluster. The revoked labels are stored in the metadata value "labels":
  *
  *   u64 birth, u64 version, u32 count, then count times: bytes name, u64 stamp
  *

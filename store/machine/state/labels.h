@@ -43,8 +43,8 @@ struct revocation {
 };
 
 struct labels {
-	/* A random number that tells this cluster from a wiped one with the same members. It is 0
-	 * until the first mirror connects. */
+	/* A random number that distinguishes this cluster from one that was wiped and recreated
+	 * with the same members. It is 0 until the first mirror connects. */
 	uint64_t birth;
 	uint64_t version; /* This number grows with each change of the table. */
 	uint32_t count;

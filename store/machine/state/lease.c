@@ -1,4 +1,6 @@
-/* lease.c: the table of leases. It is stored in these metadata values:
+/* lease.c: the table of leases. A "scope" identifies the etcd root that owns a lease. An "expired"
+ * lease has timed out, but keeps its file locks until another needs them. The table is stored in
+ * these metadata values:
  *
  * lease/ID       u32 ttl_s, u64 renewals       ID has 16 hex digits, and is not 0
  * lease/ID/SLOT  a key attached to the lease   SLOT is decimal
@@ -205,6 +207,7 @@ static bool name_parse(struct span name, uint64_t *id, int64_t *slot)
 	return *end == '\0' && *slot < UINT32_MAX / 2;
 }
 
+/* Loads one metadata value, if it is a lease or an attached key. They can come in any order. */
 static int load_one(void *ctx, struct span name, struct span value)
 {
 	struct leases *l = ctx;

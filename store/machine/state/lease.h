@@ -1,9 +1,9 @@
-/* lease.h: leases as in etcd. A lease has a TTL, and a put can attach a key to it. When the
- * lease is revoked or expires, its keys are deleted in one revision.
+/* lease.h: leases as in etcd. A lease has a TTL, and a put can attach a key to it. When the lease
+ * is revoked or expires, its keys are deleted in one revision.
  *
  * Leases and attached keys are replicated state. Timers are not: only the leader's timers count,
  * and most renewals change nothing else (leases_prolong). A new leader restarts all timers, so no
- * lease ends early. A renewal through the log raises the lease's replicated renewal count. A
+ * lease expires early. A renewal through the log raises the lease's replicated renewal count. A
  * proposed expiry carries that count, and apply ignores the expiry if the count has changed.
  *
  * A lease with file locks can outlive its TTL. It is then *expired*, which is replicated state too.
@@ -22,7 +22,7 @@
 
 #define LEASES_MAX 65536u
 #define LEASE_TTL_S_MAX (365u * 86400u)
-/* An expired lease ends after this time, which a new leader counts from the start. */
+/* An expired lease is revoked after this time. A new leader restarts the count. */
 #define LEASE_GRACE_S 86400u
 /* The leader proposes a lease's expiry again if it has not been applied within this time. */
 #define LEASE_AGAIN_NS INT64_C(2000000000)
@@ -39,7 +39,8 @@ int leases_load(struct leases *l, struct mvcc *m);
 /* Returns a lease's renewal count, or 0 if the lease does not exist. */
 uint64_t leases_renewals(struct leases *l, uint64_t id, uint32_t *ttl_s);
 bool leases_full(struct leases *l);
-/* Returns true if no further lease with a scope fits. The remaining slots are for locks. */
+/* Returns true if no further lease with a scope fits. The remaining slots are reserved for
+ * locks. */
 bool leases_full_for_scopes(struct leases *l);
 /* Returns the lowest id of an expired lease, or 0. */
 uint64_t leases_first_expired(struct leases *l);

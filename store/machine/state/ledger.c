@@ -1,6 +1,7 @@
-/* ledger.c: stores the metadata value "ledger":
- * u64 written, i64 decayed_ns, u64 replaced_revision, u32 replaced_uid,
- * u64 other_revision, u32 count; then count times: u32 uid, u64 bytes, u64 revision.
+/* ledger.c: counts the bytes ever stored, and the history that each user has recently created, so
+ * that no user can push out the history of others. The metadata value "ledger" is: u64 written, i64
+ * decayed_ns, u64 replaced_revision, u32 replaced_uid, u64 other_revision, u32 count; then count
+ * times: u32 uid, u64 bytes, u64 revision.
  *
  * It is valid if the count is at most LEDGER_ACCOUNTS_MAX, and no byte is missing or left over. */
 #include "store/machine/state/ledger.h"

@@ -1,4 +1,6 @@
-/* lock.c: acquires, queues and releases file locks. */
+/* lock.c: acquires, queues and releases file locks. Each lock belongs to the lease of its mount. A
+ * table entry with a nonzero `request` is a waiter. `ended` lists the leases that the current
+ * command revokes, whose entries are ignored. */
 #include "base/alloc.h"
 #include "base/assertion.h"
 #include "base/crc32c.h"
@@ -264,6 +266,7 @@ void locks_wait(struct locks *l, struct mvcc *m, const struct lock *want, uint64
 	unlock_and_persist(l, m);
 }
 
+/* Drops all locks of an open file handle if `all` is set. Returns how many the handle has left. */
 static uint64_t drop_handle(struct locks *l, const struct lock *what, bool all)
 {
 	const struct locked_file *f;

@@ -72,6 +72,7 @@ static uint64_t rank(const struct entry *e)
 	return e->request ? e->order : e->slot;
 }
 
+/* Inserts in an order that all nodes share: held locks by slot, and waiters by arrival. */
 static void list_add(struct list *list, struct entry *e)
 {
 	uint32_t at = list->count;

@@ -1,4 +1,5 @@
-/* Stores page N of the registry in the metadata value "registry/N". A page is a list of records:
+/* registry.c: the registry holds the join tokens and the mirrors that the cluster remembers. Its
+ * page N is the metadata value "registry/N", which is a list of records:
  *
  *   bytes name, u64 expires_ns, bytes value
  *
@@ -87,6 +88,7 @@ bool registry_decode_label(struct reader *r, struct label *out)
 	return !r->failed;
 }
 
+/* Returns true if a record has expired, or is for a mirror whose label is invalid or revoked. */
 static bool registry_is_over(const struct registry_record *record, const struct labels *labels,
 			     uint64_t now_ns)
 {

@@ -1,8 +1,8 @@
 /* registry.h: small named records in which the cluster remembers its join tokens and its mirrors.
  *
- * The records make no revision, and no mount shows them. They lie in pages of bounded size, each of
- * which is a metadata value. Tokens have a page of their own, so mirrors can't crowd them out. Only
- * members have a registry. Any thread may read it. */
+ * The records make no revision, and no mount shows them. They are stored in pages of bounded size,
+ * each of which is a metadata value. Tokens have a page of their own, so mirrors can't crowd them
+ * out. Only members have a registry. Any thread may read it. */
 #ifndef TALLY_STORE_MACHINE_STATE_REGISTRY_H
 #define TALLY_STORE_MACHINE_STATE_REGISTRY_H
 

@@ -1,5 +1,6 @@
-/* reservation.c: the table of reservations. Each is stored as the metadata value "reserve/SLOT",
- * with SLOT in decimal. A new one takes the lowest free slot, so that names are reused.
+/* reservation.c: a reservation claims a name from open(O_CREAT) until the file is stored. Each is
+ * the metadata value "reserve/SLOT", with SLOT in decimal. A new one takes the lowest free slot, so
+ * that names are reused. A stored "delegation" is loaded, but reserves nothing.
  *
  * u64 origin, u64 epoch, u64 sequence, i64 time_ns, bytes key,
  * u32 uid (missing in older values, which means 0),

@@ -6,8 +6,8 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-/* Users of etcd's API pay for their writes under these uids, by a hash of their name. The range
- * lies far above the uids that systems assign, and ends before (uid_t)-2. */
+/* Writes by users of etcd's API are charged to a uid in this range, chosen by a hash of the user
+ * name. The range is far above the uids that systems assign, and ends before (uid_t)-2. */
 #define ETCD_UID_FIRST 0xff000000u
 #define ETCD_UID_COUNT 0x00fffffeu
 

@@ -1,4 +1,5 @@
-/* watch.c: the shared ring of recent events, and the watchers that read it. */
+/* watch.c: the shared ring of recent events, and the watchers that read it. A watcher that falls
+ * behind the ring reads its events from the store instead. */
 #include "store/machine/watch/watch.h"
 
 #include "base/alloc.h"
@@ -213,6 +214,8 @@ struct reading {
 	struct rev resume; /* The position at which the next read continues if the batch is full. */
 };
 
+/* Adds a matching event to the batch. Past the soft size limit, the current revision is taken out
+ * again unless it is the only one. Only the hard limit or a pause splits a revision. */
 static void batch_add_event(void *ctx, const struct mvcc_event *e)
 {
 	struct reading *r = ctx;
@@ -283,6 +286,10 @@ static void read_ring(struct watch_hub *h, struct watch *w, struct reading *r)
 	w->next = r->full ? r->resume : h->next;
 }
 
+/* Fetches a watcher's next events on the caller's thread, for the mount's cache invalidation,
+ * @watch files and clients' long polls. The apply thread never fills the shared ring: the first
+ * watcher that finds it out of date does, so apply does no work per event. A watcher that is behind
+ * the ring reads the store directly, and only then can it fail because of compaction. */
 int watch_read(struct watch_hub *h, struct watch *w, struct watch_batch *b)
 {
 	struct reading r = {.w = w, .b = b, .bytes = b->out.size, .events = b->events};

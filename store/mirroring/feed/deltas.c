@@ -1,4 +1,6 @@
-/* Chooses the base of a file, makes and caches the deltas of its blocks, and unpacks them. */
+/* Shrinks what is sent to mirrors. A delta is one block of a file, compressed against the same
+ * block of the base: a similar file that the mirror already has, usually the previous version. This
+ * file chooses the base, makes and caches deltas, and unpacks them on the mirror. */
 #include "store/mirroring/feed/deltas.h"
 
 #include "base/alloc.h"
@@ -86,8 +88,8 @@ static bool has_same_access(const struct record *file, const struct record *base
 	       span_equal(acl_of(file), acl_of(base));
 }
 
-/* rsync and mkstemp(3) keep a temporary file private until it is complete. Such a file may build on
- * the file that it is named after, if only their common owner can write to that one. */
+/* rsync and mkstemp(3) keep a temporary file private until it is complete. Such a file may use as
+ * its base the file that it is named after, if only their common owner can write to that one. */
 static bool may_replace(const struct record *file, const struct record *base)
 {
 	return has_same_access(file, base) ||
@@ -166,6 +168,9 @@ static void search_directory(struct deltas *d, const struct record *file, struct
 	*c = (struct cached_base){at, d->base.stored};
 }
 
+/* Prefers the previous version under the same name, then the names that editors and rsync use while
+ * saving (NAME~, or NAME for NAME.SUFFIX), and last the directory's file that is nearest in
+ * size. */
 static void find_base(struct deltas *d, const struct record *file)
 {
 	const char *text = file->key.data, *slash = memrchr(text, '/', file->key.size);
@@ -210,7 +215,7 @@ static void make_delta(struct delta_cache *c, struct span data, struct span base
 	writer_raw(&c->bytes, delta, size);
 }
 
-/* Returns NULL if the store can't read the block or its base. */
+/* Returns a block's delta from the cache, making it if needed, or NULL after a read error. */
 static const struct cached_delta *get_delta(struct deltas *d, const struct record *file,
 					    uint32_t block)
 {

@@ -1,10 +1,11 @@
-/* Encrypts the requests of mirrors, and their answers (keyring.h).
+/* Encrypts ("seals") the requests of mirrors, and their answers. Each request carries tickets, from
+ * which the server derives the mirror's secret and its grant: its label and permitted paths.
  *
  *   request  4 "\xf1" "TMq", bytes tickets, 24 nonce, encrypted body, 16 tag
  *   answer   4 "\xf1" "TMa", 24 nonce, encrypted body, 16 tag
  *   denial   4 "\xf1" "TMd"
  *
- * The cipher is XChaCha20-Poly1305, with one key for each direction. The tag of a request also
+ * The cipher is XChaCha20-Poly1305, with one secret key per direction. The tag of a request also
  * covers all bytes before the body. The tag of an answer also covers the request's nonce. An answer
  * has a nonce of its own, because a replayed request may get a different answer. */
 #include "store/mirroring/feed/keyring.h"
@@ -18,7 +19,7 @@
 static const struct span request_magic = {"\xf1TMq", MAGIC_BYTES},
 			 answer_magic = {"\xf1TMa", MAGIC_BYTES}, denial = {"\xf1TMd", MAGIC_BYTES};
 
-/* Derives the key for the request, and stores the key for its answer in *x. */
+/* Derives the secret key for the request, and stores the one for its answer in *x. */
 static void exchange_keys(const struct mirror_key *key, uint8_t request_key[MIRROR_KEY_BYTES],
 			  struct exchange *x)
 {
@@ -57,6 +58,8 @@ void exchange_seal_request_with(const struct mirror_key *key, struct span body, 
 	sodium_memzero(request_key, sizeof(request_key));
 }
 
+/* While the secret is being rotated, `second` selects the other one, if it grants the same
+ * paths. */
 void exchange_seal_request(struct keyring *k, bool second, struct span body, struct exchange *x,
 			   struct writer *out)
 {
@@ -68,8 +71,8 @@ void exchange_seal_request(struct keyring *k, bool second, struct span body, str
 	keyring_keys_wipe(keys);
 }
 
-/* Derives the keys of an exchange from the request's tickets. Returns false if the tickets do not
- * stem from the keyring. */
+/* Derives the secret keys of an exchange from the request's tickets. Returns false if the tickets
+ * do not stem from the keyring. */
 static bool exchange_admit(struct keyring *k, struct span tickets,
 			   uint8_t request_key[MIRROR_KEY_BYTES], struct exchange *x,
 			   struct grant *grant)

@@ -1,4 +1,7 @@
-/* Admits the requests of mirrors, keeps them in queues, and decides when each is answered. */
+/* The feed: the server that supplies mirrors with changes. It queues their requests, and decides
+ * when each is answered. A mirror long-polls for new revisions, or jumps: it fetches the full state
+ * of its paths at one revision. Answers come in pages, and a round is one pass over all long polls.
+ * A label is the name of a mirror's secret, by which that secret can be revoked. */
 #include "store/mirroring/feed/feed.h"
 
 #include "base/alloc.h"
@@ -167,7 +170,8 @@ void feed_free(struct feed *f)
 
 /* --- answers --- */
 
-/* The first request of a connection has the labels_version 0. */
+/* The member list is sent after a change, and for a connection's first request (labels_version
+ * 0). */
 static bool needs_members(const struct feed *f, const struct feed_request *r)
 {
 	return r->labels_version == 0 || f->now_ns - f->members_changed_ns < MEMBERS_NEWS_NS;
@@ -223,6 +227,8 @@ static void reply_page(struct feed *f, struct waiter *w, int error, const struct
 				    .items = {p->items.data, p->items.size}});
 }
 
+/* Sends a page of changes with the mirror's new position: this node's newest revision after the
+ * last page, or else the page's last complete revision. A partial revision leaves it unchanged. */
 static void reply_history(struct feed *f, struct waiter *w, int error, const struct page *p)
 {
 	struct feed_position position = p->more ? w->request.position : f->head;
@@ -259,8 +265,11 @@ static bool has_same_history(struct feed *f, const struct feed_position *p)
 	return p->time_ns < c.time_ns && mvcc_last_stored(f->m, p->revision) != p->revision;
 }
 
-/* Returns FEED_OK if the request may be answered now. Each answer is preceded by this check, since
- * a key can be revoked while its request waits. */
+/* Returns FEED_OK if the request may be answered now, or else the reason to refuse it. This locks
+ * out revoked mirrors, and prevents a mirror from mixing the histories of two clusters. It runs on
+ * the `feed` thread when a request is admitted and again before data is sent, because a secret can
+ * be revoked while its request waits. The mirror's position is verified only once; as a side
+ * effect, success is remembered in w->scanned. */
 static uint8_t verdict(struct feed *f, struct waiter *w)
 {
 	const struct feed_position *p = &w->request.position;
@@ -335,6 +344,7 @@ bool feed_receive(struct feed *f, struct span route, struct span message, int64_
 	return true;
 }
 
+/* Queues a long poll, and asks for a round if there may already be something to send. */
 static void park_poll(struct feed *f, struct waiter *w)
 {
 	const int64_t wait_ns = MIN(w->request.wait_ms * MS, FEED_WAIT_NS_MAX);
@@ -346,6 +356,8 @@ static void park_poll(struct feed *f, struct waiter *w)
 	TAILQ_INSERT_TAIL(&f->polls, w, link);
 }
 
+/* Queues a jump request. One for the mirror's own revision is only a periodic comparison of
+ * checksums, which can wait, so it is refused much sooner under load. */
 static void queue_jump(struct feed *f, struct waiter *w)
 {
 	const struct feed_request *r = &w->request;
@@ -361,6 +373,8 @@ static void queue_jump(struct feed *f, struct waiter *w)
 	TAILQ_INSERT_TAIL(&f->jumps, w, link);
 }
 
+/* Refuses a new request, or moves it to the queue for its type. A report is answered
+ * immediately. */
 static void admit(struct feed *f, struct waiter *w)
 {
 	const struct feed_request *r = &w->request;
@@ -395,6 +409,8 @@ static bool is_quiet(const struct shared_page *s)
 	return !s->error && !s->page.more && s->page.items.size == 0;
 }
 
+/* Returns the page of changes for a long poll. Mirrors with the same paths and position share
+ * it. */
 static const struct shared_page *read_shared(struct feed *f, const struct waiter *w)
 {
 	const bool deltas = w->request.deltas;
@@ -487,6 +503,8 @@ void feed_set_members(struct feed *f, const char *members, int64_t now_ns)
 
 /* --- bulk requests: jumps and catch-up reads --- */
 
+/* Sends one page of a jump. The first fixes the revision, and the cursor carries it to later
+ * ones. */
 static void serve_jump(struct feed *f, struct waiter *w)
 {
 	const struct feed_request *r = &w->request;
@@ -559,6 +577,7 @@ void feed_barrier_done(struct feed *f, int error)
 		f->confirmed_ns = f->barrier_began_ns;
 }
 
+/* After a read barrier, tells a mirror which revision it needs before it may serve its reads. */
 static void answer_barrier(struct feed *f, struct waiter *w)
 {
 	const uint8_t status = f->barrier_error ? FEED_UNAVAILABLE : verdict(f, w);
@@ -591,6 +610,8 @@ static void end_barrier(struct feed *f)
 	f->barrier_runs = f->barrier_ended = false;
 }
 
+/* Starts a read barrier if requests wait for one, or if a member is due to check that it is current
+ * (a probe). If the cluster has no birth number (a random id) yet, this also sets one. */
 static void begin_barrier(struct feed *f)
 {
 	const bool probe =
@@ -656,6 +677,11 @@ static int64_t next_run_ns(const struct feed *f)
 	return MIN(next_ns, f->polls_due_ns);
 }
 
+/* The feed's scheduler, which the `feed` thread calls after each event and when the returned time
+ * is reached. feed_receive only queues valid requests, so that they can be answered here in batches
+ * that share pages and read barriers. Long polls are served before jumps and catch-up reads, which
+ * get one short time slice per call, so that new mirrors don't starve those that are in sync. On a
+ * node that has never heard from a mirror, it does nothing. */
 int64_t feed_run(struct feed *f, int64_t now_ns)
 {
 	f->now_ns = now_ns;

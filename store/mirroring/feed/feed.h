@@ -1,8 +1,8 @@
 /* feed.h: answers the requests of mirrors, on a member or on another mirror.
  *
- * The feed keeps nothing about a mirror but its open request. It has no socket, thread or clock of
- * its own. One thread owns it, passes it messages and the time, and supplies the callbacks in
- * struct feed_ports.
+ * The feed's only state per mirror is its open request. It has no socket, thread or clock of its
+ * own. One thread owns it, passes it messages and the time, and supplies the callbacks in struct
+ * feed_ports.
  *
  * The feed limits its own processor time, so a thousand mirrors don't slow their upstream down.
  * After each round of long polls it pauses, which lets the next round carry more changes. */
@@ -13,7 +13,7 @@
 #include "store/mirroring/feed/message.h"
 
 /* The limit for open requests. A request gets FEED_UNAVAILABLE if its label already holds as many
- * slots as are still free. So one label takes at most half, and leaves room for the others. */
+ * slots as are still free. So one label takes at most half, and leaves slots for the others. */
 #define FEED_REQUESTS_MAX 8192u
 /* The owner of the feed must call feed_barrier_done within this time after a read barrier has
  * begun. */
@@ -38,15 +38,15 @@ struct feed_ports {
 	void (*describe)(void *ctx, struct feed_source *out);
 	/* Sends an answer to the place that `route` names. */
 	void (*reply)(void *ctx, struct span route, struct span message);
-	/* Begins a read barrier, which the owner ends with feed_barrier_done. If `birth` is true,
-	 * the owner must also propose the cluster's birth number (store/machine/state/labels.h).
-	 * Only one barrier runs at a time. */
+	/* Begins a read barrier, whose result the owner passes to feed_barrier_done. If `birth` is
+	 * true, the owner must also propose the cluster's birth number
+	 * (store/machine/state/labels.h). Only one barrier runs at a time. */
 	void (*barrier)(void *ctx, bool birth);
 	/* Reports each request that was admitted, or `refused` because its mirror has another
 	 * history. This callback may be NULL. */
 	void (*heard)(void *ctx, const struct feed_request *r, const struct grant *g,
 		      const struct exchange *x, bool refused, int64_t now_ns);
-	/* Reports that no revision above `after`, up to `last`, concerns the paths of a long poll.
+	/* Reports that no revision above `after`, up to `last`, changes the paths of a long poll.
 	 * This callback may be NULL. */
 	void (*quiet)(void *ctx, const struct mirror_paths *paths, uint64_t after, uint64_t last);
 	/* Returns the processor time that the owner's thread has used. */
@@ -59,11 +59,11 @@ struct feed;
 struct feed *feed_new(struct mvcc *m, struct keyring *keyring, const struct feed_ports *ports);
 /* Frees the feed, which may be NULL. Open requests get no answer. */
 void feed_free(struct feed *f);
-/* Takes a copy of a message from the network, which feed_run will answer. Returns false if the
- * message was denied, because it has no valid key. */
+/* Copies and queues a message from the network, which feed_run will answer. Returns false if the
+ * message was denied, because it was not encrypted with a valid secret. */
 bool feed_receive(struct feed *f, struct span route, struct span message, int64_t now_ns);
-/* On a member, sets the addresses that mirrors learn (feed_answer.members). A change ends the long
- * polls at the next feed_run. */
+/* On a member, sets the addresses that mirrors learn (feed_answer.members). A change completes the
+ * long polls at the next feed_run. */
 void feed_set_members(struct feed *f, const char *members, int64_t now_ns);
 void feed_barrier_done(struct feed *f, int error);
 /* Does a bounded amount of work, and returns the monotonic time at which to call it again. Also

@@ -1,5 +1,6 @@
-/* Encodes and decodes the items of the feed. Integers are little-endian, and `bytes` have a u32
- * length prefix. Each item begins with its type as a u8.
+/* Encodes, validates and checksums items, the units in which changes are sent to a mirror. A view
+ * is a record as a mirror may see it, with little detail for directories above its paths. Integers
+ * are little-endian, and `bytes` have a u32 length prefix. Each item begins with a u8 type.
  *
  *   ITEM_REVISION  u64 revision, i64 time_ns, bytes author
  *   ITEM_RECORD    u8 flags, bytes key; unless it is a tombstone: u64 stored, u32 digest, fields
@@ -125,6 +126,7 @@ static int accept_xattr(void *ctx, struct span name, struct span value)
 	return 0;
 }
 
+/* A mirror does not trust its upstream, so it rejects records that would corrupt its store. */
 static bool record_is_valid(const struct record *r, enum path_place place)
 {
 	const bool is_root = r->key.size == 0;

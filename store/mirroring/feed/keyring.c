@@ -1,4 +1,5 @@
-/* Holds the keys of a member or a mirror, and loads a mirror's key file. */
+/* Holds the secrets that authenticate mirror traffic; there are two during a rotation. A member
+ * derives its own (root keys) from the cluster's secret, and a mirror loads them from a file. */
 #include "store/mirroring/feed/keyring.h"
 
 #include "base/alloc.h"
@@ -14,7 +15,7 @@
 
 _Static_assert(MIRROR_KEY_BYTES == SECRET_KEY_BYTES, "a root key is a key of the secret");
 
-/* The content of a mirror's key file, in locked memory. */
+/* The content of a mirror's secret file, in locked memory. */
 struct key_file {
 	unsigned count;
 	struct mirror_key keys[SECRET_KEYS_MAX];
@@ -64,7 +65,7 @@ static struct span next_word(struct span *text)
 	return (struct span){word, (size_t)(at - word)};
 }
 
-/* Parses a key file. Returns NULL, or the reason why the content is refused. */
+/* Parses a secret file. Returns NULL, or the reason why the content is refused. */
 static const char *key_file_parse(struct span content, struct key_file *out)
 {
 	out->count = 0;

@@ -1,5 +1,6 @@
-/* Encodes and decodes the messages of the feed. Integers are little-endian, and `bytes` and `text`
- * have a u32 length prefix.
+/* Encodes and decodes the messages between a mirror and the node that feeds it. Wishes are a
+ * request's option flags. Integers are little-endian; `bytes` and `text` have a u32 length
+ * prefix.
  *
  *   request   u8 format, u8 type, sender, position, u64 labels_version, u32 wait_ms,
  *             u8 wishes (1 everything, 2 deltas), cursor, bytes report

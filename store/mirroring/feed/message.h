@@ -1,8 +1,8 @@
 /* message.h: the requests of a mirror, and the answers of its upstream. message.c has the formats.
  *
  * Each request gets one answer, and changes nothing in the store. The paths are not part of a
- * request: the server takes them from the request's key (keyring.h). Decoded spans point into the
- * message. The functions are pure. */
+ * request: the server takes them from the tickets of the mirror's secret (keyring.h). Decoded spans
+ * point into the message. The functions are pure. */
 #ifndef TALLY_STORE_MIRRORING_FEED_MESSAGE_H
 #define TALLY_STORE_MIRRORING_FEED_MESSAGE_H
 
@@ -13,7 +13,7 @@
 /* Revisions and inode numbers stay below this limit, so adding to them never overflows. */
 #define FEED_NUMBER_MAX (UINT64_C(1) << 62)
 #define FEED_VERSION_BYTES 16u
-/* The items of an answer end soon after they exceed this size. */
+/* The soft limit on the items of one answer, which may be slightly exceeded. */
 #define FEED_PAGE_BYTES (256u << 10)
 #define FEED_ANSWER_BYTES_MAX (1u << 20)
 #define FEED_MEMBERS_BYTES (STORE_UPSTREAMS_MAX * STORE_ADDRESS_MAX)
@@ -39,7 +39,7 @@ enum feed_status {
 	FEED_UNAVAILABLE,
 	FEED_OTHER_FORMAT,  /* The upstream can't decode the request. */
 	FEED_OLD_MEMBERS,   /* Only an upstream of version 0.3.0 sends this. */
-	FEED_REVOKED,       /* The request's key is revoked. */
+	FEED_REVOKED,       /* The mirror's secret is revoked. */
 	FEED_OTHER_CLUSTER, /* The position names another cluster, or another birth number. */
 	/* The upstream has another time for the position's revision, so the two histories have
 	 * diverged. */
@@ -52,14 +52,16 @@ enum feed_status {
 /* A revision in the history of one cluster. A zeroed position matches any cluster. */
 struct feed_position {
 	uint64_t cluster_id;
-	uint64_t birth; /* The cluster's birth number (store/machine/state/labels.h). */
+	/* A random number that distinguishes a cluster from one that was wiped and recreated with
+	 * the same members (store/machine/state/labels.h). */
+	uint64_t birth;
 	uint64_t revision;
 	int64_t time_ns; /* The time at which the revision was made. */
 };
 
-/* The place at which a revision or a jump continues, if it takes several answers. The mirror sends
- * the cursor back unchanged. A zeroed cursor stands for the beginning. Only a jump can continue at
- * another upstream, because upstreams may number the records of a revision differently. */
+/* Where to resume a revision or a jump that spans several answers. The mirror sends the cursor back
+ * unchanged. A zeroed cursor stands for the beginning. Only a jump can continue at another
+ * upstream, because upstreams may number the records of a revision differently. */
 struct feed_cursor {
 	struct rev rev;  /* The next record of a revision, or in `main` the revision of a jump. */
 	struct span key; /* The next key of a jump. */
@@ -67,12 +69,12 @@ struct feed_cursor {
 	uint32_t part;
 };
 
-/* What a mirror tells about itself in each request, for `tallyctl mirror list`. */
+/* What a mirror reports about itself in each request, for `tallyctl mirror list`. */
 struct feed_sender {
 	uint64_t id; /* A random number, drawn when the mirror's data directory was new. */
 	/* This number grows with each request. It starts at the wall-clock time in nanoseconds. */
 	uint64_t sequence;
-	uint64_t revision; /* The revision that the mirror serves, or 0 before its first copy. */
+	uint64_t revision; /* The revision that the mirror serves, or 0 before its initial sync. */
 	char name[STORE_NAME_MAX];
 	char version[FEED_VERSION_BYTES];
 };
@@ -91,7 +93,7 @@ struct feed_request {
 
 struct feed_answer {
 	uint8_t status; /* An enum feed_status. */
-	/* True if the mirror should ask again at once. If `cursor` is not zeroed, the items end
+	/* True if the mirror should ask again immediately. If `cursor` is not zeroed, the items end
 	 * within a revision or a jump. */
 	bool more;
 	/* True if the upstream has lost touch with the cluster, so another one may know more. */
@@ -118,7 +120,7 @@ struct feed_answer {
 void feed_request_encode(struct writer *w, const struct feed_request *r);
 /* Encodes all of an answer but a->items, which the caller sends directly after these bytes. */
 void feed_answer_encode_head(struct writer *w, const struct feed_answer *a);
-/* The decoders return -EPROTONOSUPPORT for another FEED_FORMAT, and -EBADMSG for other faults. */
+/* The decoders return -EPROTONOSUPPORT for another FEED_FORMAT, and -EBADMSG if malformed. */
 int feed_request_decode(struct span bytes, struct feed_request *out);
 int feed_answer_decode(struct span bytes, struct feed_answer *out);
 

@@ -1,4 +1,6 @@
-/* Derives the keys of mirrors. A ticket has this form:
+/* Derives each mirror's secret from its parent's secret and a ticket. The ticket holds the grant: a
+ * label such as site/web, a stamp by which the label can be revoked, and the permitted paths. A
+ * ticket has this format:
  *
  *   u16  the size of the rest
  *   24   nonce: BLAKE2b of the plain text, keyed by the parent, so equal grants give equal tickets
@@ -7,7 +9,7 @@
  *
  * The child's secret is BLAKE2b of the nonce, the encrypted text and the tag, keyed by the parent.
  *
- * The text of a key is "tallyfs-mirror:LABEL:" and then base64url, without padding, of:
+ * The text of a secret key is "tallyfs-mirror:LABEL:" and then base64url, without padding, of:
  *
  *   32    the secret
  *   u64   a stamp for each component of the label
@@ -33,8 +35,8 @@
 _Static_assert((2 + TICKET_OVERHEAD + TICKET_TEXT_BYTES) * LABEL_DEPTH_MAX <= MIRROR_TICKETS_BYTES,
 	       "the largest tickets fit");
 
-/* Each use of a key has its own BLAKE2b personalization, so a hash for one use is never valid for
- * another. */
+/* Each use of a secret has its own BLAKE2b personalization, so a hash for one use is never valid
+ * for another. */
 static const uint8_t for_nonce[16] = "tallyfs 1 nonce", for_ticket[16] = "tallyfs 1 seal",
 		     for_child[16] = "tallyfs 1 child";
 
@@ -64,7 +66,7 @@ static int grant_narrow(struct grant *g, const char *component, uint64_t stamp,
 	return 0;
 }
 
-/* Appends a ticket to the key's tickets, and replaces the secret by that of the child. */
+/* Appends a ticket to the chain, and replaces the secret by that of the child. */
 static void key_add_ticket(struct mirror_key *k, struct span ticket)
 {
 	uint8_t child[MIRROR_KEY_BYTES];
@@ -103,8 +105,8 @@ int mirror_key_derive(struct mirror_key *k, const char *component, uint64_t stam
 	return 0;
 }
 
-/* Replaces *k by the child that the ticket describes. Unless `twin` is NULL, it is replaced by its
- * own child with the same label and paths. */
+/* Replaces *k by the child that the ticket describes. `twin`, unless NULL, is the second secret
+ * during a rotation, and is replaced by its own child with the same label and paths. */
 static bool key_open_ticket(struct mirror_key *k, struct mirror_key *twin, struct span ticket)
 {
 	uint8_t text[TICKET_TEXT_BYTES], key[MIRROR_KEY_BYTES];
@@ -180,7 +182,7 @@ void mirror_key_format(const struct mirror_key *k, struct writer *out)
 	writer_wipe(&w);
 }
 
-/* Decodes the bytes of a key whose label is already in *k. */
+/* Decodes the bytes of a secret key whose label is already in *k. */
 static bool key_decode(const uint8_t *bytes, size_t size, struct mirror_key *k)
 {
 	struct reader r = reader_over(bytes, size);

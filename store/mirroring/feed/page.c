@@ -1,4 +1,6 @@
-/* Fills the pages of the feed from the store: revision by revision, or key by key for a jump. */
+/* Reads from the store one page (one answer of limited size) for a mirror. A page holds either the
+ * next revisions, or a piece of a jump: the full state of the mirror's paths at one revision.
+ * Within a file, `part` is the position to resume at: 0 for its record, and N + 1 for block N. */
 #include "store/mirroring/feed/page.h"
 
 #include "base/alloc.h"
@@ -103,7 +105,7 @@ static void add_block(struct reading *r, const struct record *file, uint32_t ind
 }
 
 /* Adds a record and its blocks, from *part on (struct feed_cursor). Returns false if the page is
- * full first, and then *part is the place to go on. */
+ * full first, and then *part is where to resume. */
 static bool add_file(struct reading *r, const struct item *file, struct known known, uint32_t *part)
 {
 	if (*part == 0) {
@@ -154,6 +156,7 @@ static struct known find_known(struct reading *r, const struct record *file)
 	return known;
 }
 
+/* Calls `fn` for each record from `at` on, until the page ends or r->last is passed. */
 static void scan_records(struct reading *r, struct rev at,
 			 void (*fn)(void *ctx, const struct mvcc_event *e))
 {
@@ -173,6 +176,7 @@ static int by_ino(const void *a, const void *b)
 	return (x->ino > y->ino) - (x->ino < y->ino);
 }
 
+/* Remembers the first hard link under which the revision stores each file in the mirror's paths. */
 static void note_first_name(void *ctx, const struct mvcc_event *e)
 {
 	const struct first_name name = {e->ino, e->rev.sub};
@@ -243,6 +247,8 @@ static void end_within_revision(struct reading *r, struct rev at, uint32_t part)
 		r->page->cursor = (struct feed_cursor){.rev = at, .part = part};
 }
 
+/* Adds one changed record, and the blocks that the mirror lacks. A file that replaces a directory
+ * above the mirror's paths is sent as a deletion, because the mirror may not read it. */
 static void add_change(struct reading *r, const struct mvcc_event *e)
 {
 	const bool resumes = e->rev.main == r->from->rev.main && e->rev.sub == r->from->rev.sub;
@@ -317,6 +323,7 @@ int page_history(struct mvcc *m, const struct mirror_paths *paths, uint64_t afte
 	return finish(&r);
 }
 
+/* Keeps in r->base the last revision that concerns the mirror, but gives up on a long history. */
 static void note_change(void *ctx, const struct mvcc_event *e)
 {
 	struct reading *r = ctx;
@@ -341,6 +348,7 @@ int page_last_change(struct mvcc *m, const struct mirror_paths *paths, uint64_t 
 
 /* --- jumps --- */
 
+/* Ends a full page, with a cursor from which the next request resumes. */
 static void end_within_jump(struct reading *r, struct span key, uint32_t part)
 {
 	struct page *p = r->page;
@@ -403,6 +411,7 @@ static bool add_state(struct reading *r, const struct record *stored, uint32_t *
 	return true;
 }
 
+/* Adds a record to a jump's page if the mirror may see it. Returns nonzero to stop the scan. */
 static int jump_record(void *ctx, const struct record *stored)
 {
 	struct reading *r = ctx;

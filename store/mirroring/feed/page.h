@@ -1,8 +1,8 @@
 /* page.h: reads one answer's worth of items from the store, for a mirror with given paths.
  *
  * These functions alone decide what leaves a node through the feed. They check each key against the
- * paths as they add it, so no cursor can lead outside. They keep no state, and any thread may call
- * them. They return 0, -ENODATA if the store lacks the history, or -EIO. */
+ * paths as they add it, so even a forged cursor reveals nothing outside them. They keep no state,
+ * and any thread may call them. They return 0, -ENODATA if the store lacks the history, or -EIO. */
 #ifndef TALLY_STORE_MIRRORING_FEED_PAGE_H
 #define TALLY_STORE_MIRRORING_FEED_PAGE_H
 
@@ -18,7 +18,7 @@ struct page {
 	/* If `more` is set after page_history, this is the last revision that the page covers in
 	 * full. */
 	uint64_t revision;
-	/* The place to go on, if the page ends within a revision or a jump. Otherwise zeroed. */
+	/* Where to resume, if the page ends within a revision or a jump. Otherwise zeroed. */
 	struct feed_cursor cursor;
 	struct writer key;     /* The memory of cursor.key. */
 	struct writer scratch; /* The memory for item_view. */

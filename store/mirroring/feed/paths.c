@@ -1,5 +1,5 @@
-/* Builds the sets of paths that mirrors may read, and tells whether a key is inside, above or
- * outside a set. */
+/* Builds the sets of paths that mirrors may read; an empty set means the whole tree. A key is
+ * inside a set (at or below one of its paths), above it (an ancestor of one), or outside. */
 #include "store/mirroring/feed/paths.h"
 
 #include "base/assertion.h"
@@ -14,7 +14,7 @@ static struct span span_of(const char *text)
 	return (struct span){text, strlen(text)};
 }
 
-/* Returns true if `key` is the directory `top`, or lies below it. */
+/* Returns true if `key` is the directory `top`, or is below it. */
 static bool is_within(struct span top, struct span key)
 {
 	if (top.size == 0)

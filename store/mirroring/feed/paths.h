@@ -9,15 +9,15 @@
 
 #define MIRROR_PATHS_BYTES 1024u
 
-/* A set of paths. They are sorted, each ends in a NUL, and no path lies below another. So two equal
- * sets have equal bytes. The empty set, which a zeroed struct holds, stands for the whole tree. */
+/* A set of paths. They are sorted, each ends in a NUL, and none is below another, so equal sets
+ * have equal bytes. The empty set, which a zeroed struct holds, stands for the whole tree. */
 struct mirror_paths {
 	size_t size;
 	char bytes[MIRROR_PATHS_BYTES];
 };
 
-/* Adds a path to a set. Returns -EINVAL if `path` is not a valid key, and -E2BIG if the set has no
- * room for it. */
+/* Adds a path to a set. Returns -EINVAL if `path` is not a valid key, and -E2BIG if the set is
+ * full. */
 int paths_add(struct mirror_paths *p, struct span path);
 /* Returns the path at byte offset *at, and advances *at. Start with 0. Returns NULL at the end. */
 const char *paths_next(const struct mirror_paths *p, size_t *at);
@@ -28,7 +28,7 @@ bool paths_cover(const struct mirror_paths *outer, const struct mirror_paths *in
 enum path_place {
 	PATH_OUTSIDE, /* A mirror learns nothing about the key. */
 	PATH_ABOVE,   /* The key is the root, or another ancestor of one of the paths. */
-	PATH_INSIDE   /* The key is one of the paths, or lies below one. */
+	PATH_INSIDE   /* The key is one of the paths, or is below one. */
 };
 enum path_place paths_place(const struct mirror_paths *p, struct span key);
 

@@ -1,8 +1,10 @@
-/* The table of mirrors. Each entry has a fixed slot in an array, and the index of a slot serves as
- * the cursor for paging.
+/* The in-memory table behind `tallyctl mirror list`, with one row per mirror. A mirror reports the
+ * rows of those it feeds to its upstream. A row's `reached` is the revision up to which the mirror
+ * lacks nothing, and its watchers are its `tallyctl on-change` processes. Each entry has a fixed
+ * slot in an array, whose index serves as the cursor for paging.
  *
- * The hash tables do not compare keys. A mirror can't choose keys whose hashes collide, so keys
- * with equal hashes count as equal. */
+ * The hash tables compare only hashes. This is safe because a mirror can't choose values whose
+ * hashes collide. */
 #include "store/mirroring/fleet/fleet.h"
 
 #include "base/alloc.h"
@@ -179,6 +181,8 @@ static struct fleet_row entry_row(const struct entry *e, int64_t now_ns)
 	return row;
 }
 
+/* Overwrites an entry's row. A lower sequence number means that the mirror has restarted its
+ * numbering, so the sequence numbers of its reports are reset too. */
 static void entry_store(struct fleet *f, struct entry *e, const struct fleet_row *row,
 			uint64_t paths_hash, int64_t now_ns)
 {
@@ -199,6 +203,8 @@ static void entry_store(struct fleet *f, struct entry *e, const struct fleet_row
 
 /* --- taking requests --- */
 
+/* Adds a row, evicting one if the table is full, or updates it if it is newer. A mirror that
+ * returns after a silence, or with a reissued secret, is reported and registered again. */
 static void fleet_merge(struct fleet *f, const struct fleet_row *row, uint64_t paths_hash,
 			int64_t now_ns)
 {
@@ -221,7 +227,7 @@ static void fleet_merge(struct fleet *f, const struct fleet_row *row, uint64_t p
 		}
 		entry_store(f, e, row, paths_hash, now_ns);
 	} else if (row->sender.sequence == known.sender.sequence && !known.refused) {
-		/* The row tells of no new request. But the reporting mirror may have learned that
+		/* The row shows no new request. But the reporting mirror may have learned that
 		 * later revisions change nothing in the paths, which raises `reached`. */
 		e->row.reached = MAX(e->row.reached, row->reached);
 	}
@@ -261,6 +267,8 @@ static void fleet_merge_watchers(struct fleet *f, const struct fleet_row *row, u
 	e->watchers_reported = false;
 }
 
+/* Merges the rows that a mirror reports. Rows outside its own label are ignored, so that a
+ * compromised mirror can't forge those of others. */
 static void fleet_merge_report(struct fleet *f, const struct fleet_contact *c,
 			       const struct fleet_row *sender, uint64_t paths_hash)
 {
@@ -362,6 +370,7 @@ static bool listing_take(void *ctx, struct entry *e, const struct fleet_row *row
 	return l->out->size + FLEET_ROW_BYTES_MAX <= l->end;
 }
 
+/* Lists a row for the upstream, unless only changes are wanted and it has none. */
 static bool listing_take_changed(void *ctx, struct entry *e, const struct fleet_row *row)
 {
 	const struct listing *l = ctx;
@@ -373,6 +382,7 @@ static bool listing_take_changed(void *ctx, struct entry *e, const struct fleet_
 	return listing_take(ctx, e, row);
 }
 
+/* Lists a row with its watchers. Returns false once another such row might not fit the page. */
 static bool listing_take_watchers(void *ctx, struct entry *e, const struct fleet_row *row)
 {
 	const struct listing *l = ctx;
@@ -388,6 +398,7 @@ static bool listing_take_watchers(void *ctx, struct entry *e, const struct fleet
 	return l->out->size + 2 * FLEET_ROW_BYTES_MAX + WATCHERS_BYTES_MAX <= l->end;
 }
 
+/* Fills one page with rows, or with watchers if the cursor has FLEET_CURSOR_WATCHERS set. */
 static uint32_t listing_fill(struct fleet *f, const struct fleet_view *view, uint32_t cursor,
 			     struct listing *l)
 {

@@ -20,7 +20,7 @@ struct fleet *fleet_new(size_t rows_max);
 /* Frees a table, which may be NULL. */
 void fleet_free(struct fleet *f);
 
-/* This struct holds what a node learns about a mirror from one authenticated request. */
+/* What a node learns about a mirror from one authenticated request. */
 struct fleet_contact {
 	const struct feed_request *request;
 	const struct grant *grant;
@@ -29,7 +29,7 @@ struct fleet_contact {
 	int64_t now_ns;
 };
 /* Records the sender of a request, and the rows of a FEED_REPORT. Replays change nothing. A row is
- * ignored unless its label is the sender's or lies below it. Each row takes constant time. */
+ * ignored unless its label is the sender's or below it. Each row takes constant time. */
 void fleet_heard(struct fleet *f, const struct fleet_contact *c);
 /* Records that no revision above `after`, up to `last`, concerns these paths. A mirror of these
  * paths that has the revision `after` then counts as having reached `last`. */
@@ -38,7 +38,7 @@ void fleet_note_quiet(struct fleet *f, const struct mirror_paths *paths, uint64_
 
 /* The revocations and the time that apply to one reading of the table. */
 struct fleet_view {
-	const struct labels *labels; /* The rows with revoked keys are left out. */
+	const struct labels *labels; /* The rows with revoked secrets are omitted. */
 	int64_t now_ns;
 };
 
@@ -53,7 +53,7 @@ uint32_t fleet_list(struct fleet *f, const struct fleet_view *view, uint32_t cur
 uint32_t fleet_report(struct fleet *f, const struct fleet_view *view, bool all, uint32_t cursor,
 		      struct writer *out);
 
-/* Finds a mirror that is new to the table, or back from silence, and was not passed to
+/* Finds a mirror that is new to the table, or was silent and has returned, and was not passed to
  * fleet_mark_seen since. Returns false if there is none, which usually takes constant time. */
 bool fleet_find_unseen(struct fleet *f, int64_t now_ns, struct fleet_row *out);
 void fleet_mark_seen(struct fleet *f, const struct fleet_row *row);

@@ -1,4 +1,5 @@
-/* Asks and answers questions for pages of the fleet table. A PEER_FLEET frame is one of these:
+/* Fetches a page of another member's table of mirrors, so that tallyctl needs to reach only one
+ * member. A question is resent until it is answered or times out. A PEER_FLEET frame is one of:
  *
  *   question  u8 1, u64 id, u32 cursor
  *   answer    u8 2, u64 id, a page (row.c) up to the end */

@@ -1,7 +1,7 @@
-/* relay.h: fetches a page of another member's fleet table for a client, over the members' port.
+/* relay.h: fetches a page of another member's fleet table for a client, over the Raft port.
  *
- * A member keeps no copy of other tables, so a fleet causes no traffic between members until a
- * client asks. Frames may be lost, and a question is repeated until it times out. */
+ * Tables are not replicated, so mirrors cause no traffic between members until a client asks.
+ * Frames may be lost, and a question is repeated until it times out. */
 #ifndef TALLY_STORE_MIRRORING_FLEET_RELAY_H
 #define TALLY_STORE_MIRRORING_FLEET_RELAY_H
 
@@ -44,8 +44,8 @@ struct relay {
 void relay_init(struct relay *r, const struct relay_ports *ports, uint64_t first_id);
 /* Frees the relay's resources. No question may be pending. */
 void relay_done(struct relay *r);
-/* Asks a member for the page at `cursor`. op->done gets the page in result.reply, -ETIMEDOUT, or at
- * once -EBUSY. Any thread may call this, and must then make the loop call relay_run. */
+/* Asks a member for the page at `cursor`. op->done gets the page in result.reply, -ETIMEDOUT, or an
+ * immediate -EBUSY. Any thread may call this, and must then make the loop call relay_run. */
 void relay_ask(struct relay *r, uint64_t member, uint32_t cursor, struct store_op *op,
 	       int64_t now_ns);
 /* Sends the questions that are due, and fails the overdue ones. Returns when to call it again, or

@@ -1,4 +1,5 @@
-/* A record has the name "mirror/LABEL NAME". Its value has the label, and then the name. */
+/* Converts between a mirror's row and the replicated record by which the cluster remembers it, to
+ * notice when it goes missing. The record is named "mirror/LABEL NAME", and holds both parts. */
 #include "store/mirroring/fleet/roster.h"
 
 #include "base/assertion.h"

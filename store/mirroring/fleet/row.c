@@ -1,5 +1,6 @@
-/* Encodes and compares the rows of the fleet table. Integers are little-endian, and `text` has a
- * u32 length prefix. The content of a FEED_REPORT is rows alone.
+/* Encodes and compares the rows of the table of mirrors. A row's level is the number of hops to its
+ * mirror. Integers are little-endian, and `text` has a u32 length prefix. A FEED_REPORT holds only
+ * rows.
  *
  *   page  u64 revision, u32 next, u8 flags (1 of_mirror, 2 unused), rows up to the end
  *   row   u64 id, u64 sequence, u64 revision, u64 reached, u32 age_ms, u8 level,

@@ -35,19 +35,19 @@ struct fleet_row {
 	uint64_t reached;
 	int64_t age_ns; /* The time since the mirror's last request. */
 	uint8_t level; /* 1 if the node feeds the mirror itself, 2 through one mirror, and so on. */
-	/* True if the mirror still uses the old key during a key rotation. Its upstream has that
-	 * key as its second one. */
+	/* True if the mirror still uses the old secret during a rotation, which is the second one
+	 * in its upstream's keyring. */
 	bool old_key;
 	bool refused; /* The mirror has another history than its upstream, and does not follow. */
 	/* The sequence number of the request in which the mirror has sent `watchers`, or 0 if the
-	 * row does not tell of watchers. */
+	 * row has no information on watchers. */
 	uint64_t watchers_sequence;
 	struct span watchers; /* See watcher.h. The bytes are borrowed. */
 };
 
 /* Returns true if the mirror has made no request for too long. Each level adds FLEET_REFRESH_NS. */
 bool fleet_row_is_silent(const struct fleet_row *row);
-/* Returns true if `a` tells of a later request than `b`. Both must be rows of the same mirror. */
+/* Returns true if `a` reflects a later request than `b`. Both must be rows of the same mirror. */
 bool fleet_row_is_newer(const struct fleet_row *a, const struct fleet_row *b);
 /* Returns by how many revisions the mirror is behind `revision`. */
 uint64_t fleet_row_lag(const struct fleet_row *row, uint64_t revision);

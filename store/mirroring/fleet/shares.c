@@ -1,4 +1,6 @@
-/* Counts the rows of the fleet table in a tree of their labels. */
+/* Chooses the row that a full table of mirrors evicts, so that one label can't crowd out others.
+ * Labels such as site/web form a tree. A share is a node of that tree, and counts the rows at and
+ * below it. A seat is one row's place in its share's least-recently-used list. */
 #include "store/mirroring/fleet/shares.h"
 
 #include "base/alloc.h"

@@ -16,7 +16,7 @@ struct share_seat {
 	TAILQ_ENTRY(share_seat) link;
 };
 
-/* This struct stands for one label in the tree of labels. Only shares.c uses the fields. */
+/* One label in the tree of labels. Only shares.c uses the fields. */
 struct share {
 	struct hash_link link;
 	struct share *parent;

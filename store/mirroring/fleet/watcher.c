@@ -1,4 +1,5 @@
-/* Encodes the reports of watchers. A `text` is a varint length, and so many bytes.
+/* Encodes the status of watchers, which are running `tallyctl on-change` processes. A `text` is a
+ * varint length followed by that many bytes.
  *
  *   watcher  u8 outcome, varint revision, text path, text message
  *   file     u32 CRC-32C of the rest, a watcher, zeros up to WATCHER_FILE_BYTES

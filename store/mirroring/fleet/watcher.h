@@ -1,4 +1,4 @@
-/* watcher.h: what a `tallyctl on-change`, a watcher, reports to the cluster.
+/* watcher.h: the status that a watcher (a running `tallyctl on-change`) reports to the cluster.
  *
  * Reports are only displayed. A message can quote a secret, so it must not reach @status or the
  * metrics. Texts may hold any byte but NUL, and must be escaped. The functions are pure. */
@@ -16,7 +16,7 @@
 enum watcher_outcome {
 	WATCHER_OK,
 	WATCHER_WAITING, /* A change is not handled yet. */
-	WATCHER_DRIFT,   /* The change is installed, but the copy has local edits. */
+	WATCHER_DRIFT,   /* The change is installed, but the adopted path has local edits. */
 	WATCHER_STOPPED, /* The process has died. */
 	WATCHER_CONFLICT,
 	WATCHER_FAILED,
@@ -41,8 +41,9 @@ static inline struct span watchers_span(const struct watchers *all)
 }
 
 const char *watcher_outcome_name(enum watcher_outcome outcome);
-/* Sorts and encodes a list. If it is too long, messages are cut. If that is not enough, the best
- * outcomes give way to one stopped watcher of the whole tree, whose message tells of them. */
+/* Sorts and encodes a list. If it is too long, messages are truncated. If that is not enough, the
+ * healthiest watchers are replaced by one placeholder: a stopped watcher of the whole tree, whose
+ * message says that some were omitted. */
 void watchers_encode(struct watcher *list, size_t count, struct watchers *out);
 /* Decodes the next watcher. Returns false at the end, or at a malformed one. */
 bool watcher_next(struct reader *r, struct watcher *out);

@@ -1,4 +1,6 @@
-/* Merges the configured and the learned upstreams, and reads and writes DATA/upstreams. */
+/* Keeps the list of nodes that a mirror may fetch from (upstreams): those of mirror=, and then the
+ * members that it has learned of. DATA/upstreams has one line for each of the two lists, and is
+ * ignored once mirror= changes. */
 #include "store/mirroring/mirror/addresses.h"
 
 #include "base/host_port.h"
@@ -19,6 +21,7 @@ unsigned mirror_addresses_find(const struct mirror_addresses *a, const char *add
 	return i;
 }
 
+/* Rebuilds a->all: the configured addresses first, and then the learned ones without duplicates. */
 static void addresses_merge(struct mirror_addresses *a, const struct store_config *config)
 {
 	char list[FEED_MEMBERS_BYTES], *rest = NULL;
@@ -33,6 +36,7 @@ static void addresses_merge(struct mirror_addresses *a, const struct store_confi
 			a->count++;
 }
 
+/* Formats the addresses of mirror= as the first line of DATA/upstreams. */
 static void addresses_first_line(const struct store_config *config, char out[LINE_BYTES])
 {
 	size_t used = 0;

@@ -1,6 +1,6 @@
 /* addresses.h: the upstreams that a mirror may ask: those of mirror=, and then the members that it
  * has learned of. The text file DATA/upstreams has two lines: the value of mirror=, and the learned
- * addresses in the same form. A change of mirror= voids the learned ones. */
+ * addresses in the same form. A change of mirror= discards the learned addresses. */
 #ifndef TALLY_STORE_MIRRORING_MIRROR_ADDRESSES_H
 #define TALLY_STORE_MIRRORING_MIRROR_ADDRESSES_H
 
@@ -11,7 +11,7 @@
 struct mirror_addresses {
 	char all[MIRROR_ADDRESSES_MAX][STORE_ADDRESS_MAX];
 	unsigned count;
-	char learned[FEED_MEMBERS_BYTES]; /* The members, as an upstream has last named them. */
+	char learned[FEED_MEMBERS_BYTES]; /* The members, as last reported by an upstream. */
 };
 
 /* Takes the addresses from mirror=, and from DATA/upstreams if that can be read. */

@@ -1,8 +1,7 @@
-/* Passes read barriers on a mirror, over a connection of their own.
- *
- * The upstream passes a barrier, and names the last revision that concerns the mirror's paths. Once
- * the mirror has that revision, it adopts the upstream's revision number, and the reads proceed.
- * One barrier runs at a time, and all reads that arrive meanwhile share the next. */
+/* Runs read barriers on a mirror, so that its reads see all completed writes. The upstream runs a
+ * barrier, and names the last revision that concerns the mirror's paths (the target). Once the
+ * mirror has that revision, it adopts the upstream's revision number, and the reads proceed. One
+ * barrier runs at a time, on its own connection; reads that arrive meanwhile share the next. */
 #include "base/assertion.h"
 #include "base/clock.h"
 #include "store/mirroring/feed/feed.h"
@@ -34,8 +33,8 @@ static bool get_reached_target(struct mirror *m, struct target *out)
 	return out->read_id != 0 && out->needs <= mvcc_revision(m->mvcc);
 }
 
-/* This function never waits for the mutex `writing`. If another thread holds the mutex, that thread
- * calls this function after releasing it. */
+/* Releases the waiting reads if the store has reached the target. It never waits for the mutex
+ * `writing`: a thread that holds the mutex calls this function after releasing it. */
 void barrier_settle(struct mirror *m)
 {
 	for (struct target t; get_reached_target(m, &t) && !pthread_mutex_trylock(&m->writing);) {
@@ -72,6 +71,7 @@ static void give_up(struct mirror *m, int error)
 	mirror_wake_subscriber(m);
 }
 
+/* Sends a barrier request for the reads up to `read_id`, connecting first if needed. */
 static void ask(struct mirror *m, uint64_t read_id)
 {
 	struct barrier *b = &m->barrier;
@@ -90,6 +90,8 @@ static void ask(struct mirror *m, uint64_t read_id)
 	b->asked_id = read_id;
 }
 
+/* Receives the upstream's answer, and makes it the target. Wakes the `follow` thread if that must
+ * fetch the revision first. */
 static void await_answer(struct mirror *m, int wake_fd, int64_t until_ns)
 {
 	struct barrier *b = &m->barrier;
@@ -113,6 +115,11 @@ static void await_answer(struct mirror *m, int wake_fd, int64_t until_ns)
 		mirror_wake_subscriber(m);
 }
 
+/* Makes reads on a mirror linearizable, although it is not part of Raft. The `barrier` thread
+ * (mirror_io.c) calls this in a loop, and each call sends a request, waits for its answer, or
+ * sleeps. It always asks the upstream that the subscriber is using, and starts over when that
+ * changes. An answer only sets a target revision: if the store has not reached it yet, the reads
+ * are released later by barrier_settle, usually on the `follow` thread. */
 void mirror_run_barrier(struct mirror *m, uint64_t read_id, int wake_fd, int64_t until_ns)
 {
 	struct barrier *b = &m->barrier;

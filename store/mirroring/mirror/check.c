@@ -15,6 +15,8 @@ void check_begin(struct check *c, struct mvcc *m, uint64_t revision)
 	*c = (struct check){.revision = revision, .keys_left = stats.keys + 1};
 }
 
+/* Compares one file with the upstream's checksum. Returns -EILSEQ if they differ, and -ENODATA if
+ * the revision has been compacted meanwhile. */
 static int check_file(struct check *c, struct mvcc *m, const struct mirror_paths *paths,
 		      const struct item *i)
 {

@@ -1,7 +1,8 @@
 /* check.h: compares a mirror's store with its upstream, by the checksum of each file.
  *
- * The mirror asks for a jump from its revision to the same revision, and builds nothing. It reads
- * all its own blocks, so a check also finds a damaged disk. One thread owns a check. */
+ * The mirror requests a jump (jump.h) to the revision that it already has, so the upstream sends
+ * only checksums. It reads all its own blocks, so a check also finds a damaged disk. One thread
+ * owns a check. */
 #ifndef TALLY_STORE_MIRRORING_MIRROR_CHECK_H
 #define TALLY_STORE_MIRRORING_MIRROR_CHECK_H
 
@@ -9,8 +10,7 @@
 
 struct check {
 	uint64_t revision;
-	uint64_t
-		keys_left; /* The number of the store's keys that the upstream has not named yet. */
+	uint64_t keys_left; /* Local keys that the upstream has not listed yet. */
 };
 
 /* Begins a check of the store's current revision. The store must not change during this call. */

@@ -1,5 +1,5 @@
-/* Compares the mirror's checksums with the upstream's, one page between two requests for changes. A
- * difference starts a repair, which fetches all files again. */
+/* Periodically compares a mirror's checksums with its upstream's (a check), one page between two
+ * requests for changes. A difference starts a repair, which fetches all files again. */
 #include "base/assertion.h"
 #include "base/clock.h"
 #include "base/log.h"
@@ -12,6 +12,8 @@
  * would cause endless repairs. */
 #define AFTER_REPAIR_NS (600000 * MS)
 
+/* A check needs a mirror that has caught up and was not just repaired. Damage in the store starts
+ * one early, unless the next is due soon anyway. */
 bool follow_check_is_due(struct subscriber *f)
 {
 	const int64_t since_repair_ns = clock_wall_ns() - f->m->note.repaired_ns;
@@ -45,7 +47,8 @@ void follow_check_repair(struct subscriber *f)
 	subscriber_want_jump(f, JUMP_REPAIR);
 }
 
-/* A check that fails for any reason but a difference is tried again later. */
+/* Fetches and compares one page. A check that fails without finding a difference is retried
+ * later. */
 void follow_check_turn(struct subscriber *f)
 {
 	struct mirror *m = f->m;

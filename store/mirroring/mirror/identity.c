@@ -1,4 +1,5 @@
-/* Reads and writes the file DATA/mirror. */
+/* Reads and writes DATA/mirror, which holds a mirror's random id. A new name or machine gets a new
+ * id, so that a cloned data directory is not mistaken for the original. */
 #include "store/mirroring/mirror/identity.h"
 
 #include "base/error.h"

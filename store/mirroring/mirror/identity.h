@@ -19,9 +19,9 @@ struct mirror_identity {
 
 /* Reads DATA/mirror without locking DATA. Returns false if the file is missing or malformed. */
 bool mirror_identity_read(const char *data, struct mirror_identity *out);
-/* Reads DATA/mirror, and writes it if it is missing or out of date. Another name or machine means
- * that DATA is a clone, which gets a new id. The caller has locked DATA.
- * On failure, returns a negative errno and writes one line to `why`. */
+/* Reads DATA/mirror, and writes it if it is missing or out of date. If the name or machine differs,
+ * DATA must have been cloned, and gets a new id. The caller has locked DATA. On failure, returns a
+ * negative errno and writes one line to `why`. */
 int mirror_identity_open(const struct store_config *config, struct mirror_identity *out,
 			 struct error *why);
 

@@ -17,8 +17,7 @@
 
 #define MS INT64_C(1000000)
 
-/* Describes the copy that a mirror's store holds. Each jump writes it into the new store's
- * metadata. */
+/* Describes what a mirror's store holds. Each jump writes it into the new store's metadata. */
 struct copy_note {
 	bool exists;
 	struct mirror_paths paths;
@@ -90,8 +89,9 @@ struct mirror {
 void mirror_wake_subscriber(struct mirror *m);
 /* Returns a request of this type with the mirror's sender and position. */
 struct feed_request mirror_request(struct mirror *m, uint8_t type, uint64_t birth);
-/* Returns true if the mirror's current key has these paths. Call it after each answer: SIGHUP may
- * have replaced the key since the request, and the answer covers only the old key's paths. */
+/* Returns true if the mirror's current secret grants these paths. Call it after each answer: SIGHUP
+ * may have replaced the secret since the request, and the answer covers only the old secret's
+ * paths. */
 bool mirror_key_has_paths(struct mirror *m, const struct mirror_paths *paths);
 /* Stores the note and the table of labels in a store, and flushes it. The caller must be that
  * store's only writer. */
@@ -103,8 +103,8 @@ void *follow_run(void *mirror);
 
 /* Returns true if reads wait for a revision that the store does not have yet (barrier.c). */
 bool barrier_waits(struct mirror *m);
-/* Lets the waiting reads pass, if the store has their revision. Call it after each release of
- * `writing`. */
+/* Completes the barrier of the waiting reads if the store has reached their revision. Call it after
+ * each release of `writing`. */
 void barrier_settle(struct mirror *m);
 
 #endif

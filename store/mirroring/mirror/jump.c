@@ -1,4 +1,6 @@
-/* Writes the items of a jump, and the unchanged parts of the old store, into a new store. */
+/* Builds a mirror's new store during a jump, which fetches the full state at one revision. The
+ * upstream leaves out what the mirror already has, so that is taken from the old store. Each file
+ * is verified against the upstream's checksum (digest). */
 #include "store/mirroring/mirror/jump.h"
 
 #include "base/alloc.h"
@@ -84,6 +86,7 @@ void jump_free(struct jump *j)
 	free(j);
 }
 
+/* Blames the upstream if it was to send everything, and otherwise the old store. */
 static int mismatch(const struct jump *j)
 {
 	return j->everything ? -EPROTO : -EILSEQ;
@@ -117,6 +120,7 @@ static int copy_blocks(struct jump *j, uint32_t end)
 	return error;
 }
 
+/* Takes the current file's remaining blocks from the old store, and verifies its checksum. */
 static int end_file(struct jump *j)
 {
 	int error = j->repeated ? 0 : copy_blocks(j, j->blocks);
@@ -172,6 +176,7 @@ static bool is_in_order(const struct jump *j, const struct item *i)
 	return span_compare(i->record.key, (struct span){j->last_key.data, j->last_key.size}) > 0;
 }
 
+/* Ends the previous file, and begins the next. For ITEM_SAME, the old store's record is reused. */
 static int add_record(struct jump *j, struct item *i)
 {
 	struct record *r = i->type == ITEM_SAME ? &j->before : &i->record;
@@ -202,6 +207,7 @@ static int add_record(struct jump *j, struct item *i)
 	return error ? error : mvcc_build_record(j->build, r);
 }
 
+/* Adds a record or a block. Blocks that the upstream has skipped come from the old store. */
 static int add_item(struct jump *j, struct item *i)
 {
 	if (i->type == ITEM_RECORD || i->type == ITEM_SAME)

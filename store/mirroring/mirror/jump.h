@@ -1,10 +1,11 @@
 /* jump.h: builds a new store for a mirror, with the state of its paths at one revision.
  *
- * A mirror jumps for its first copy, if its upstream lacks the history in between, for a repair,
- * and for a reset. The new store grows in DATA/store.new, while the old one goes on serving. What
- * has not changed is copied from the old store. A checksum verifies each file.
+ * A "jump" is the alternative to replaying each change. It is used for the initial sync, when the
+ * upstream has compacted the missing history, and for a repair or reset. The new store is built in
+ * DATA/store.new while the old one continues to serve reads and supplies the unchanged files. A
+ * checksum verifies each file.
  *
- * One thread owns a jump. Errors are negative errnos, and each ends the jump. */
+ * One thread owns a jump. Errors are negative errnos, and each aborts the jump. */
 #ifndef TALLY_STORE_MIRRORING_MIRROR_JUMP_H
 #define TALLY_STORE_MIRRORING_MIRROR_JUMP_H
 
@@ -18,7 +19,8 @@ struct jump;
 int jump_begin(struct mvcc *old, const char *data, const struct mirror_paths *paths,
 	       const struct feed_position *to, bool everything, struct jump **out);
 /* Adds the items of one answer. Returns -EPROTO if they are invalid. Returns -EILSEQ if the old
- * store differs from what the upstream has assumed, and a jump with `everything` is then needed. */
+ * store differs from what the upstream has assumed, in which case the caller must start over with
+ * `everything`. */
 int jump_add(struct jump *j, struct span items);
 /* Makes the new store durable, and opens it. Errors are those of jump_add. */
 int jump_finish(struct jump *j, struct mvcc **out);

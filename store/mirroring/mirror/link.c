@@ -1,5 +1,5 @@
-/* Exchanges messages with a nanomsg REP socket, following nanomsg's RFC "TCP Mapping for
- * Scalability Protocols". Integers are big-endian.
+/* A mirror's TCP connection to its upstream. It speaks to a nanomsg REP socket directly, following
+ * nanomsg's RFC "TCP Mapping for Scalability Protocols". Integers are big-endian.
  *
  *   header   0, 'S', 'P', 0, u16 protocol (48 for REQ, 49 for REP), u16 0; each side sends it first
  *   message  u64 size of the rest, u32 request id with its top bit set, body */

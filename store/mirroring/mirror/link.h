@@ -1,8 +1,8 @@
-/* link.h: a mirror's TCP connection to the port client= of an upstream.
+/* link.h: a mirror's TCP connection to the client= port of an upstream.
  *
  * The link speaks the framing of nanomsg's REQ socket, with one request at a time. It does not use
- * nanomsg, because that library hides broken connections, and a mirror must notice them at once.
- * One thread owns a link. Times are monotonic. */
+ * nanomsg, because that library hides broken connections, and a mirror must notice them
+ * immediately. One thread owns a link. Times are monotonic. */
 #ifndef TALLY_STORE_MIRRORING_MIRROR_LINK_H
 #define TALLY_STORE_MIRRORING_MIRROR_LINK_H
 
@@ -25,11 +25,11 @@ struct link {
 /* Begins to connect a closed link to a numeric HOST:PORT. Returns 0 or a negative errno. */
 int link_open(struct link *l, const char *address);
 void link_close(struct link *l);
-/* Queues a copy of a request. The upstream may be silent for `patience_ns` before it answers. */
+/* Copies and queues a request, which times out after `patience_ns` of silence. */
 void link_send(struct link *l, struct span message, int64_t patience_ns);
 /* Sends the request, and waits for the answer, which stays valid until the next link_send. Returns
  * -EAGAIN once `wake_fd` is readable or `until_ns` has come, and the call may then be repeated.
- * After any other error, close the link. -EPROTO means that the peer is no tallyfs node. */
+ * After any other error, close the link. -EPROTO means that the peer is not a tallyfs node. */
 int link_receive(struct link *l, int wake_fd, int64_t until_ns, uint8_t **answer, size_t *size);
 
 #endif

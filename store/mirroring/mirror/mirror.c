@@ -1,4 +1,5 @@
-/* Opens and closes a mirror, and holds the state that its threads share. */
+/* Opens and closes a mirror, a read-only node outside Raft, and holds the state that its threads
+ * share. The note is a metadata value that marks the store as complete, and names its paths. */
 #include "base/alloc.h"
 #include "base/assertion.h"
 #include "base/clock.h"
@@ -26,7 +27,7 @@ int mirror_write_meta(struct mvcc *store, const struct copy_note *note, const st
 {
 	struct writer w = {0};
 
-	/* The next start takes any stored note as proof of a whole copy. */
+	/* The next start takes any stored note as proof of a complete store. */
 	ASSERT(note->exists);
 	paths_encode(&w, &note->paths);
 	writer_u64(&w, (uint64_t)note->repaired_ns);
@@ -38,6 +39,8 @@ int mirror_write_meta(struct mvcc *store, const struct copy_note *note, const st
 	return mvcc_flush(store);
 }
 
+/* Loads the note and the revoked labels. A store without a note is incomplete, which is no
+ * error. */
 static int read_meta(struct mirror *m)
 {
 	void *value;
@@ -61,7 +64,7 @@ static int disk_failure(const struct mirror *m, int error, struct error *why)
 	return error;
 }
 
-/* A damaged store is removed, since a mirror has nothing that its upstreams lack. */
+/* Opens the store. A damaged one is removed, since a mirror has nothing that its upstreams lack. */
 static int open_store(struct mirror *m, struct error *why)
 {
 	const char *data = m->config->data;
@@ -114,8 +117,8 @@ static void set_first_status(struct mirror *m)
 	struct grant grant;
 
 	keyring_grant(m->config->keyring, &grant);
-	/* If the key's paths differ from those of the stored copy, the copy is not served. It may
-	 * hold files that the key no longer allows. */
+	/* Don't serve a store that was fetched for other paths. It may hold files that the current
+	 * secret no longer grants. */
 	m->complete = m->note.exists && paths_equal(&m->note.paths, &grant.paths);
 	*s = (struct mirror_status){.id = m->identity.id,
 				    .paths = grant.paths,
@@ -125,8 +128,8 @@ static void set_first_status(struct mirror *m)
 	memcpy(s->label, grant.label.name, sizeof(s->label));
 	snprintf(s->health, sizeof(s->health), "%s",
 		 m->complete ? "ok" : "fetching the first copy");
-	/* Until an upstream answers, the copy counts as current as of its last revision. The
-	 * absolute value keeps a clock that is set too early from making the copy look fresh. */
+	/* Until an upstream answers, the store counts as current as of its last revision. The
+	 * absolute value keeps a clock that is set too early from making the store look fresh. */
 	s->current_ns = clock_mono_ns() - llabs(clock_wall_ns() - mvcc_last_time(m->mvcc));
 }
 

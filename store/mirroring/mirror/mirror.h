@@ -1,8 +1,9 @@
-/* mirror.h: keeps a local store equal to some paths of a cluster, from outside Raft.
+/* mirror.h: keeps a local store in sync with selected paths of a cluster, without joining Raft.
  *
- * A thread of the mirror follows one upstream at a time, and is the only writer of files. The owner
- * lends a second thread for read barriers, so that a slow disk or a long download delays none of
- * their timeouts. Any thread may call the other functions. Times are monotonic. */
+ * The mirror's `follow` thread fetches changes from one upstream (a member or another mirror) at a
+ * time, and is the only writer of files. The caller provides a second thread for read barriers, so
+ * that they time out punctually even during a slow write or a long download. Any thread may call
+ * the other functions. Times are monotonic. */
 #ifndef TALLY_STORE_MIRRORING_MIRROR_MIRROR_H
 #define TALLY_STORE_MIRRORING_MIRROR_MIRROR_H
 
@@ -22,8 +23,9 @@ struct mirror_events {
 	void (*confirmed)(void *ctx, uint64_t read_id);
 	/* The owner must call mirror_run_barrier again soon. */
 	void (*wake)(void *ctx);
-	/* A new store is in DATA, but can't replace the open one, because the revision does not
-	 * grow. The mirror has stopped following. The owner closes it, and opens it again. */
+	/* A new store is in DATA, but can't replace the open one, because the mount notices only
+	 * higher revisions. The mirror has stopped following. The owner must close and reopen
+	 * it. */
 	void (*restart)(void *ctx);
 };
 
@@ -36,26 +38,28 @@ int mirror_open(const struct store_config *config, const struct mirror_events *e
 		struct mirror **out, struct error *why);
 /* Starts the `follow` thread. Returns 0 or a negative errno. */
 int mirror_start(struct mirror *m);
-/* Ends the `follow` thread. Does nothing for NULL, or if the thread does not run. */
+/* Stops the `follow` thread. Does nothing for NULL, or if the thread does not run. */
 void mirror_stop(struct mirror *m);
 /* Stops the mirror, which may be NULL, and closes its store. All records must have been
  * released. */
 void mirror_close(struct mirror *m);
 struct mvcc *mirror_mvcc(struct mirror *m);
-/* Announces all later changes to `observer`, which is borrowed until mirror_stop. No change is
- * under way when the call returns, unless it was announced. */
+/* Announces all later changes to `observer`, which is borrowed until mirror_stop. Any change that
+ * is in progress when this returns has been announced. */
 void mirror_observe(struct mirror *m, const struct mirror_observer *observer);
 
-/* Makes the mirror replace its copy by that of the next upstream that answers, whatever cluster and
- * history that has. The reset is abandoned if no upstream answers within `wait_ms`. */
+/* Makes the mirror refetch its whole store from the next upstream that answers, even if that
+ * belongs to another cluster or has a different history. The reset is abandoned if no upstream
+ * answers within `wait_ms`. */
 void mirror_reset(struct mirror *m, uint32_t wait_ms);
 
-/* Works on the barrier for all reads up to `read_id`, which have begun before this call. 0 means
- * that no read waits. Returns once `wake_fd` is readable, or `until_ns` has come, or earlier. Only
- * one thread may call it. */
+/* Advances the read barrier for all reads up to `read_id`, which must have begun before this call.
+ * Pass 0 if no read is waiting. Blocks at most until `wake_fd` is readable or `until_ns` is
+ * reached. Only one thread may call it. */
 void mirror_run_barrier(struct mirror *m, uint64_t read_id, int wake_fd, int64_t until_ns);
 
-/* Returns true if the store holds a whole copy of the key's paths, or has done so in this run. */
+/* Returns true if the store holds all paths that the mirror's secret grants, or has done so since
+ * mirror_open. */
 bool mirror_complete(struct mirror *m);
 
 struct mirror_status {
@@ -65,14 +69,14 @@ struct mirror_status {
 	struct mirror_paths paths;        /* The paths that the store holds. */
 	char upstream[STORE_ADDRESS_MAX]; /* The upstream that is being followed, or "none". */
 	char health[STORE_HEALTH_BYTES];  /* The text "ok", or a description of the problem. */
-	/* True if other mirrors may copy from this store. It is false before the first copy, and
+	/* True if this mirror may serve as an upstream. It is false before the initial sync, and
 	 * during a repair. */
 	bool may_feed;
 	bool cut_off; /* Every upstream has failed since the last good answer. */
 	/* The monotonic time at which the store last had every completed write to its paths. The
 	 * value may be negative. */
 	int64_t current_ns;
-	uint64_t received_bytes; /* These four fields count since the daemon has started. */
+	uint64_t received_bytes; /* These four count from the start of the daemon. */
 	uint64_t jumps;
 	uint64_t checks;
 	uint64_t repairs;

@@ -1,4 +1,4 @@
-/* observer.h: tells a mirror's mount of each change before any reader can see it.
+/* observer.h: warns a mirror's mount of each change before any reader can see it.
  *
  * The callbacks run on the `follow` thread, while the store still has its old state. Only `after`
  * sees the new one. */
@@ -11,10 +11,10 @@ struct mirror_observer {
 	void *ctx;
 	/* Announces one record or tombstone of the next revision. */
 	void (*record)(void *ctx, const struct record *r);
-	/* Follows the last record, and may delay the change for a bounded time. A jump announces no
-	 * records, and can change any key. */
+	/* Runs after the last record, and may delay the change for a bounded time. A jump announces
+	 * no records, and can change any key. */
 	void (*before)(void *ctx, bool jumps);
-	/* Follows each `before`, once the change is visible or has failed. */
+	/* Runs after each `before`, once the change is visible or has failed. */
 	void (*after)(void *ctx);
 };
 

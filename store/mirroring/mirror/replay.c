@@ -1,4 +1,6 @@
-/* Turns the items of the journal into revisions of the store. */
+/* Applies a batch of received changes (items) from a mirror's journal to its store, in two passes:
+ * the first validates, and the second writes. A revision's blocks are stored first, invisibly, and
+ * then all its records together, so readers never see half a revision. */
 #include "store/mirroring/mirror/replay.h"
 
 #include "base/alloc.h"
@@ -55,6 +57,7 @@ static bool is_applying(const struct batch_replay *r)
 	return r->writes && r->revision > mvcc_revision(r->m);
 }
 
+/* Counts bytes written to the store, and flushes it after each FLUSH_BYTES. */
 static int count_written(struct batch_replay *r, size_t bytes)
 {
 	r->journal->unflushed += bytes + MVCC_KEY_COST;
@@ -202,6 +205,8 @@ static void announce_record(struct batch_replay *r, struct record *record)
 	r->observer->record(r->observer->ctx, record);
 }
 
+/* Finishes the revision that was being read. The first pass checks it, and the second makes it
+ * visible, telling the mount (the observer) beforehand. */
 static int end_revision(struct batch_replay *r)
 {
 	if (r->blocks_missing > 0)
@@ -226,6 +231,7 @@ static int end_revision(struct batch_replay *r)
 
 /* --- items --- */
 
+/* Finishes the previous revision, and begins the next, whose number must be higher. */
 static int read_revision(struct batch_replay *r, const struct item *i)
 {
 	int error = i->revision <= r->revision ? -EPROTO : end_revision(r);
@@ -240,6 +246,7 @@ static int read_revision(struct batch_replay *r, const struct item *i)
 	return error;
 }
 
+/* Buffers a record until its revision ends, and prepares for the file's blocks, which follow it. */
 static int read_record(struct batch_replay *r, const struct item *i)
 {
 	if (r->revision == 0 || i->record.stored.main > r->revision)
@@ -258,6 +265,7 @@ static int read_record(struct batch_replay *r, const struct item *i)
 	return is_applying(r) && S_ISREG(i->record.mode) ? begin_file(r) : 0;
 }
 
+/* Checks that a block is in order and within its file, and stores it in the second pass. */
 static int read_block(struct batch_replay *r, const struct item *i)
 {
 	if (i->block < r->next_block || i->block >= r->blocks)
@@ -309,6 +317,11 @@ int replay_journal(struct mvcc *m, const struct mirror_paths *paths, struct jour
 	return replay_journal_observed(m, paths, j, NULL);
 }
 
+/* Turns received changes into visible revisions. The `follow` thread calls it with `writing` held,
+ * and mirror_open reaches it during crash recovery. The batch is read twice: the first pass only
+ * validates, because the upstream is not trusted and a visible revision can't be withdrawn, and the
+ * second pass writes. Revisions that the store already has are skipped, so it is safe to replay a
+ * batch again after a crash or a full disk. */
 int replay_journal_observed(struct mvcc *m, const struct mirror_paths *paths, struct journal *j,
 			    const struct mirror_observer *observer)
 {

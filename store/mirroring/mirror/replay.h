@@ -16,12 +16,12 @@
 /* Verifies the whole current batch, and then applies the revisions that the store does not have
  * yet. The caller must be the store's only writer.
  *
- * Returns -EPROTO for invalid items, -E2BIG for too many, and -ENODATA if blocks are left out that
- * the store can't have. Nothing has changed then.
+ * Returns -EPROTO for invalid items, -E2BIG if the records exceed the limit above, and -ENODATA if
+ * the upstream omitted blocks that the store can't have. In these cases the store is unchanged.
  *
- * Returns -EILSEQ if a delta does not fit the store. The revisions before that delta are applied
- * then, and the store needs a repair. After any other error, such as -ENOSPC, the same batch must
- * be replayed again before any other. */
+ * Returns -EILSEQ if a delta does not fit the store. The revisions before that delta have been
+ * applied, and the store needs a repair. After any other error, such as -ENOSPC, the same batch
+ * must be replayed again before any other. */
 int replay_journal(struct mvcc *m, const struct mirror_paths *paths, struct journal *j);
 /* Works like replay_journal, and announces each revision to `observer`, which may be NULL. */
 int replay_journal_observed(struct mvcc *m, const struct mirror_paths *paths, struct journal *j,

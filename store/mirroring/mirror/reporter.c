@@ -1,5 +1,5 @@
-/* The thread that reports this mirror's watchers, and the mirrors below it, to its upstream
- * (store/mirroring/fleet/README.md).
+/* The thread that reports this mirror's `tallyctl on-change` processes (watchers), and the mirrors
+ * that it feeds, to its upstream, for `tallyctl mirror list` (store/mirroring/fleet/README.md).
  *
  * It has a connection of its own, so a report delays neither changes nor read barriers. */
 #include "store/mirroring/mirror/reporter.h"
@@ -46,7 +46,7 @@ static bool reporter_send(struct fleet_reporter *r, struct span rows)
 }
 
 /* Sends the changed rows of the table of mirrors, or all rows if a full report is due. Rows of
- * revoked keys are sent too, because each node filters them out when it lists its table. */
+ * revoked secrets are sent too, because each node filters them out when it lists its table. */
 static bool reporter_send_table(struct fleet_reporter *r, bool all, uint32_t cursor)
 {
 	const struct labels none = {0};
@@ -63,6 +63,7 @@ static bool reporter_send_table(struct fleet_reporter *r, bool all, uint32_t cur
 	return sent;
 }
 
+/* Sends the status of this mirror's own watchers, if it has changed or a full report is due. */
 static bool reporter_send_own(struct fleet_reporter *r, bool all)
 {
 	struct fleet_row row = {
@@ -81,7 +82,7 @@ static bool reporter_send_own(struct fleet_reporter *r, bool all)
 	return sent;
 }
 
-/* Watchers travel in requests of their own. */
+/* Sends what has changed, or periodically everything. Watchers go in separate requests. */
 static bool reporter_send_due(struct fleet_reporter *r)
 {
 	const bool all = clock_mono_ns() >= r->full_ns;
@@ -99,7 +100,8 @@ static void reporter_start_over(struct fleet_reporter *r)
 	r->full_ns = 0;
 }
 
-/* Returns the pause before the next turn, in milliseconds. */
+/* Reports to the current upstream, if any. Returns the pause until the next turn, in
+ * milliseconds. */
 static int reporter_turn(struct fleet_reporter *r)
 {
 	pthread_mutex_lock(&r->m->lock);

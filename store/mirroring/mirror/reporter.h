@@ -1,4 +1,4 @@
-/* reporter.h: tells a mirror's upstream about its watchers, and the mirrors that it feeds. */
+/* reporter.h: reports a mirror's watchers and downstream mirrors to its upstream. */
 #ifndef TALLY_STORE_MIRRORING_MIRROR_REPORTER_H
 #define TALLY_STORE_MIRRORING_MIRROR_REPORTER_H
 
@@ -10,7 +10,7 @@ struct fleet_reporter;
 /* Starts the thread that reports. Both arguments are borrowed until reporter_stop. Returns NULL if
  * the system has no thread or descriptor left. */
 struct fleet_reporter *reporter_start(struct mirror *m, struct fleet *fleet);
-/* Ends the thread, and frees the reporter, which may be NULL. */
+/* Stops the thread, and frees the reporter, which may be NULL. */
 void reporter_stop(struct fleet_reporter *r);
 
 #endif

@@ -1,4 +1,5 @@
-/* Decides how much history a mirror keeps, and holds the space that deleting history needs. */
+/* Limits a mirror's history by quota= and by free disk space. Deleting history needs space too, so
+ * the mirror preallocates a file (the reserve), which it removes when the disk is full. */
 #include "store/mirroring/mirror/room.h"
 
 #include "base/clock.h"
@@ -13,12 +14,12 @@
 #include <sys/statvfs.h>
 #include <unistd.h>
 
-/* A lack of disk space never costs a history of this size, because that would free too little. */
+/* A history this small is kept even on a full disk, because deleting it would free too little. */
 #define SMALL_BYTES (UINT64_C(1) << 20)
-/* History may take this part of its space even if no second copy fits then. Without any history,
- * the mirrors below would need a jump for each change. */
+/* History may take 1/N of the available space even if a jump's new store then does not fit. Without
+ * any history, downstream mirrors would need a jump for each change. */
 #define HISTORY_PART_MIN 16u
-/* One step deletes this part of the revisions. */
+/* One step deletes 1/N of the revisions. */
 #define STEP_PART 4u
 /* Compaction can begin only after the commit that has found the disk full. The reserve holds that
  * commit (FLUSH_BYTES in replay.c), and later the journal. */
@@ -56,7 +57,7 @@ static uint64_t store_bytes(const struct mirror *m, const struct mvcc_stats *s)
 	return stat(path, &st) == 0 ? MAX(s->db_bytes, (uint64_t)st.st_blocks * 512) : s->db_bytes;
 }
 
-/* History may take half of the space that is left beside the files and a jump's copy of them. */
+/* History may take half of the space that is left after the files and a jump's new store. */
 static uint64_t history_bytes_max(const struct mirror *m, const struct mvcc_stats *s)
 {
 	const uint64_t space =
@@ -81,7 +82,8 @@ bool room_compact(struct mirror *m, uint64_t revision)
 	return true;
 }
 
-/* Returns false if no history is left. A step that ends in the first gap deletes nothing. */
+/* Compacts the oldest quarter of the history, or more if the mirror has stored no revision in that
+ * range. Returns false if no history is left. */
 static bool delete_oldest(struct mirror *m)
 {
 	const uint64_t newest = mvcc_revision(m->mvcc);
@@ -130,7 +132,8 @@ void room_limit_history(struct mirror *m, uint64_t quota)
 		mvcc_stats(m->mvcc, &stats);
 		const uint64_t history = history_bytes(&stats);
 		crowds_disk = history > history_bytes_max(m, &stats);
-		/* Compaction needs room too, and no write may come that finds the disk full. */
+		/* Compaction needs space too, and there may be no later write to notice a full
+		 * disk. */
 		if (crowds_disk && disk_free_bytes(m) < SMALL_BYTES)
 			free_reserve(m);
 		if (stats.full || stats.error || !(crowds_disk || (quota > 0 && history > quota)))
@@ -155,7 +158,7 @@ void room_reserve(struct mirror *m)
 	datadir_path(m->config->data, DATADIR_RESERVE, path);
 	if (stat(path, &st) == 0 && (uint64_t)st.st_size >= RESERVE_BYTES)
 		return;
-	/* After an error the mirror goes on without a reserve, and the next call tries again. */
+	/* After an error the mirror continues without a reserve, and the next call tries again. */
 	const int fd = open(path, O_WRONLY | O_CREAT | O_CLOEXEC, 0600);
 	if (fd < 0)
 		return;
@@ -168,7 +171,7 @@ void room_free_all(struct mirror *m)
 	struct mvcc_stats stats;
 
 	free_reserve(m);
-	/* Behind a commit that still fails, a command could wait for ever. */
+	/* While commits still fail, a compaction could block forever. */
 	if (mvcc_flush(m->mvcc) != 0)
 		return;
 	mvcc_stats(m->mvcc, &stats);

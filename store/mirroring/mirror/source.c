@@ -1,4 +1,6 @@
-/* Rotates through the upstreams of a mirror, backs off, and writes the health text. */
+/* Chooses the node that a mirror fetches from (its upstream). After a failure it tries the next,
+ * and once all have failed, it backs off and shows the most severe problem as the health text. The
+ * route is the current choice, as published to the barrier and report threads. */
 #include "store/mirroring/mirror/source.h"
 
 #include "base/assertion.h"
@@ -45,6 +47,8 @@ static const struct reason refusals[FEED_STATUSES] = {
 			    "deletes history faster than this mirror copies; raise retain="},
 };
 
+/* Explains a failed request: by `error`, or if that is 0, by the status in the upstream's
+ * answer. */
 static struct reason reason_of(int error, uint8_t status)
 {
 	switch (-error) {
@@ -147,7 +151,7 @@ static int connect_upstream(struct source *s)
 	return error ? error : link_open(&s->upstream.link, s->address);
 }
 
-/* After the key file was read again, each upstream is asked with the first key once more. */
+/* After the secret file is reloaded, each upstream is tried with the first secret again. */
 static void notice_reload(struct source *s)
 {
 	const unsigned reloads = keyring_reloads(s->m->config->keyring);
@@ -250,8 +254,7 @@ void source_failed(struct source *s, int error, uint8_t status)
 			 reason.text ? reason.text : "does not answer: ",
 			 reason.text ? "" : strerror(-error));
 	s->severity = MAX(s->severity, reason.severity);
-	/* While the cluster's key is being changed, an upstream may know only one of the two
-	 * keys. */
+	/* During a rotation of the secret, an upstream may know only one of the two. */
 	if (error == -EACCES)
 		s->second_keys ^= UINT32_C(1) << s->index;
 	source_close(s);

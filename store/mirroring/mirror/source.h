@@ -1,7 +1,7 @@
-/* source.h: chooses among a mirror's upstreams, asks the chosen one, and says what is wrong.
+/* source.h: chooses among a mirror's upstreams, sends it requests, and reports failures.
  *
- * After a failure, the mirror turns to the next upstream at once. After a whole round of failures,
- * it pauses for a random and growing time, and its health text names the gravest of them. Only the
+ * After a failure, the mirror immediately fails over to the next upstream. Once all have failed, it
+ * backs off for a random, growing time, and its health text shows the most severe failure. Only the
  * `follow` thread uses a struct source. */
 #ifndef TALLY_STORE_MIRRORING_MIRROR_SOURCE_H
 #define TALLY_STORE_MIRRORING_MIRROR_SOURCE_H
@@ -17,15 +17,15 @@ struct source {
 	char address[HOST_PORT_NUMERIC_BYTES];
 	uint64_t serial;  /* The number of connections so far. */
 	uint64_t answers; /* The number of answers on this connection. */
-	/* A bit for each upstream. It is set if requests to that upstream use the second key in the
-	 * key file. */
+	/* A bit for each upstream. It is set if requests to that upstream use the second secret in
+	 * the secret file. */
 	uint32_t second_keys;
 	/* The value of keyring_reloads when `second_keys` was last cleared. */
 	unsigned key_reloads;
 
 	unsigned failures; /* The number of failures since the last success. */
 	int64_t pause_ns;
-	unsigned severity; /* How grave `problem` is, or 0 if this round has had no failure. */
+	unsigned severity; /* The rank of `problem`, or 0 if this round has had no failure. */
 	char problem[STORE_HEALTH_BYTES];
 };
 
@@ -43,21 +43,21 @@ int source_ask(struct source *s, const struct feed_request *r, int64_t patience_
  * barriers wait for another upstream. */
 void source_offer_route(struct source *s, uint64_t birth);
 
-/* Takes the members that an answer names as further upstreams. */
+/* Adds the members listed in an answer to the possible upstreams. */
 void source_learn(struct source *s, struct span members);
 
 /* Records that the store has caught up with the upstream. */
 void source_succeeded(struct source *s);
-/* Turns to the next upstream after a failure. `error` is an error of source_ask, or -EPROTO for
- * invalid content. If `error` is 0, `status` is the upstream's refusal, and FEED_OK means that the
- * upstream is stale. */
+/* Fails over to the next upstream. `error` is an error of source_ask, or -EPROTO for invalid
+ * content. If `error` is 0, `status` is the upstream's refusal, and FEED_OK means that the upstream
+ * is stale. */
 void source_failed(struct source *s, int error, uint8_t status);
 
 /* Sets the health text, and logs it if it is new. */
 void source_set_health(struct source *s, bool cut_off, const char *format, ...)
 	__attribute__((format(printf, 3, 4)));
 /* Sleeps until `until_ns`, unless the mirror stops or is reset. With `yields`, a read barrier that
- * waits for a revision ends the sleep too. */
+ * waits for a revision also interrupts the sleep. */
 void source_sleep(struct source *s, int64_t until_ns, bool yields);
 
 #endif

@@ -1,5 +1,6 @@
-/* Sends the requests of a mirror's `follow` thread, and handles failures of the upstream and the
- * disk. */
+/* Sends the requests of a mirror's `follow` thread (the subscriber), and handles failures of the
+ * upstream and the disk. A jump is a download of the full state at one revision, and a place is a
+ * cursor that owns its key. */
 #include "store/mirroring/mirror/subscriber.h"
 
 #include "base/assertion.h"

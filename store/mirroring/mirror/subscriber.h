@@ -1,5 +1,6 @@
-/* subscriber.h: the state of a mirror's `follow` thread, and the steps that following, jumping and
- * checking share. Only subscriber.c and follow*.c include it. */
+/* subscriber.h: the subscriber is the part of a mirror that pulls changes from the upstream, on the
+ * `follow` thread. This header has its state, and the steps shared by following, jumping and
+ * checking. Only subscriber.c and follow*.c include it. */
 #ifndef TALLY_STORE_MIRRORING_MIRROR_SUBSCRIBER_H
 #define TALLY_STORE_MIRRORING_MIRROR_SUBSCRIBER_H
 
@@ -13,7 +14,7 @@
  * the old store. The later reasons fetch all files. */
 enum jump_reason { JUMP_NONE, JUMP_BEHIND, JUMP_COPY, JUMP_REPAIR, JUMP_RESET };
 
-/* A cursor from the upstream's last answer, with its own copy of the key. */
+/* A cursor from the upstream's last answer, with a buffer that keeps its key valid. */
 struct place {
 	struct feed_cursor cursor;
 	char key[MVCC_KEY_MAX];
@@ -23,11 +24,11 @@ struct subscriber {
 	struct mirror *m;
 	struct source source;
 	struct grant grant;
-	/* True if a new store in DATA needs a restart of the node. The thread then ends. */
+	/* True if a new store in DATA needs a restart of the node. The thread then exits. */
 	bool ended;
 	/* True if the upstream has more changes than its last answer held. */
 	bool behind;
-	struct place revision;     /* The place within a revision that takes several answers. */
+	struct place revision;     /* The cursor in a revision that spans several answers. */
 	uint64_t compact_revision; /* The compact revision that was last wanted for the store. */
 	int64_t work_began_ns;     /* The time at which the batch or the jump was begun. */
 
@@ -38,8 +39,7 @@ struct subscriber {
 	struct feed_position jump_to;
 	struct place jump_place;
 	uint64_t jump_bytes;
-	/* During a first copy or a reset, the revoked labels of the cluster that is being
-	 * copied. */
+	/* During the initial sync or a reset, the revoked labels of the new cluster. */
 	struct labels jump_labels;
 
 	bool checks;
@@ -54,23 +54,23 @@ struct subscriber {
 void subscriber_set_place(struct place *p, const struct feed_cursor *cursor);
 /* Returns a random monotonic time between 0.5 and 1.5 times `around_ns` from now. */
 int64_t subscriber_time_around(int64_t around_ns);
-/* Wakes the watchers, releases the mutex `writing`, and lets waiting reads pass. */
+/* Wakes the watchers, releases the mutex `writing`, and completes waiting read barriers. */
 void subscriber_end_writing(struct mirror *m);
 
-/* Forgets the part of a revision that has arrived so far. */
+/* Discards a partly received revision. */
 void subscriber_drop_revision(struct subscriber *f);
-/* Forgets the part of a jump that has arrived so far. The reason for the jump stays. */
+/* Discards a partly received jump. The jump remains pending, and starts over. */
 void subscriber_drop_jump(struct subscriber *f);
-/* Starts a jump from the beginning. If a jump is pending for a reason later in enum jump_reason,
- * that reason stays. */
+/* Starts a jump from the beginning. A pending jump keeps its reason if that comes later in enum
+ * jump_reason. */
 void subscriber_want_jump(struct subscriber *f, enum jump_reason reason);
-/* Turns to another upstream. The arguments are those of source_failed. */
+/* Fails over to another upstream. The arguments are those of source_failed. */
 void subscriber_upstream_failed(struct subscriber *f, int error, uint8_t status);
-/* Reports an error of this machine's disk in the health text, and pauses. A full disk also costs
- * the history (room_free_all). */
+/* Reports an error of this machine's disk in the health text, and pauses. If the disk is full, also
+ * deletes the history (room_free_all). */
 void subscriber_disk_failed(struct subscriber *f, int error);
 
-/* Returns true during the first copy and during a reset, when the mirror accepts any cluster. */
+/* Returns true during the initial sync and during a reset, when the mirror accepts any cluster. */
 bool subscriber_accepts_any(const struct subscriber *f);
 /* Works like source_ask, and adopts the revoked labels in the answer. An answer from another
  * cluster gets FEED_OTHER_CLUSTER, whatever the upstream says. */
@@ -79,7 +79,7 @@ int subscriber_ask(struct subscriber *f, struct feed_request *r, struct feed_ans
 /* Fetches one page of a jump, and switches to the new store after the last (follow_jump.c). */
 void follow_jump_turn(struct subscriber *f);
 
-/* These functions compare the store's checksums with the upstream's (follow_check.c). They tell
+/* These functions compare the store's checksums with the upstream's (follow_check.c). They decide
  * whether a check is due, begin it, and compare one page. */
 bool follow_check_is_due(struct subscriber *f);
 void follow_check_begin(struct subscriber *f);

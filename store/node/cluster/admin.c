@@ -86,6 +86,7 @@ uint64_t membership_successor(const struct membership *m)
 	return members_successor(&status);
 }
 
+/* Gives member_request.c the current state of the cluster, and lets it execute the request. */
 static int execute_on_leader(struct membership *m, const struct raft_status *status, uint64_t from,
 			     uint64_t number, bool begun, const struct member_request *q, char *why)
 {
@@ -177,6 +178,7 @@ static void send_request(struct membership *m, struct store_op *op, uint64_t lea
 	op->resend_ns = m->now_ns + RESEND_NS;
 }
 
+/* Executes a request if this node leads, or else sends it to the leader when that is due. */
 static void advance_admin_request(struct membership *m, struct store_op *op,
 				  const struct raft_status *status)
 {

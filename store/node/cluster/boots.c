@@ -1,5 +1,5 @@
 /* boots.c: the hello messages by which members detect that a node's machine was rolled back to a
- * snapshot, or cloned.
+ * snapshot, or cloned. A boot is one run of a node, and its epoch identifies it.
  *
  * A hello is the payload of a PEER_JOIN. Integers are little-endian.
  *
@@ -28,8 +28,8 @@
 
 #define MS INT64_C(1000000)
 #define HELLO_NS (500 * MS)
-/* Until a member has completed the handshake that detects rolled-back machines, this node repeats
- * its message at this short interval. This lasts for HURRY_NS after either node has started. */
+/* Until the handshake with a member is complete, hellos are repeated at this short interval, for
+ * HURRY_NS after either node has started. */
 #define HELLO_SOON_NS (25 * MS)
 #define HURRY_NS (2000 * MS)
 #define GRACE_NS_MAX (2000 * MS)
@@ -40,11 +40,9 @@
 
 enum { FLAG_ASKS = 1, FLAG_CLONE = 2 };
 
-/* What one member remembers about another member, so that it can detect a rollback of that
- * member. */
+/* What one member remembers about another, so that it can detect a rollback of that member. */
 struct boot_record {
-	/* Each start of a member has its own ID, the epoch. Only messages with this epoch are
-	 * accepted from the member. It is 0 if none is accepted yet. */
+	/* Only messages with this epoch are accepted from the member. It is 0 if none is yet. */
 	uint64_t epoch;
 	struct boots_position acked; /* The member has acknowledged this term and index. */
 	uint64_t applied;            /* The member has applied the log up to this index. */
@@ -58,15 +56,12 @@ struct hello {
 	uint64_t epoch;
 	/* The sequence number of this handshake message. It rises until the sender restarts. */
 	uint64_t serial;
-	/* Each start of a node has its own ID, the epoch. This is the receiver's epoch in the last
-	 * handshake message (hello) that the sender got from the receiver. */
+	/* The receiver's epoch in the last hello that the sender got from the receiver. */
 	uint64_t heard_epoch;
-	/* The highest sequence number that the sender has seen in the receiver's handshake messages
-	 * (hellos). It refers to the receiver's start with the ID `heard_epoch`. */
+	/* The highest serial that the sender has seen in the receiver's hellos of that epoch. */
 	uint64_t heard_serial;
-	/* The sender confirms here that it was not rolled back, judging by what the receiver
-	 * remembers about it. The value is the ID (epoch) of the receiver's run that supplied those
-	 * facts. */
+	/* The sender confirms that it was not rolled back, judging by the receiver's record of it.
+	 * The value is the receiver's epoch that supplied that record. */
 	uint64_t passed_epoch;
 	/* What the sender remembers about the receiver. The receiver compares this with its own
 	 * state to detect a rollback. */
@@ -89,9 +84,8 @@ struct boot_peer {
 	/* The ID (epoch) of a second run of the member, whose messages are not accepted yet. The
 	 * member has either restarted or been cloned. */
 	uint64_t rival_epoch;
-	/* The sequence number of this node's last handshake message (hello) when a second process
-	 * with the member's id first appeared. If the first process answers a later hello, both are
-	 * running, so the second is a clone. */
+	/* The serial of this node's last hello when a second process with the member's id appeared.
+	 * If the first process answers a later hello, the second is a clone. */
 	uint64_t rival_serial;
 	char rival_address[PEER_ADDRESS_BYTES];
 };
@@ -235,6 +229,7 @@ static bool handshake_done(const struct boot_peer *p)
 	return p->accepts_self && p->record.epoch == p->heard_epoch;
 }
 
+/* Sends a hello if one is due. It asks for an answer until the handshake is complete. */
 static void send_due_hello(struct boots *b, struct boot_peer *p, int64_t now_ns)
 {
 	int64_t pause_ns =
@@ -280,9 +275,11 @@ int64_t boots_deadline_ns(const struct boots *b)
 
 /* --- receiving --- */
 
-/* Checks whether this node was rolled back to an earlier state, by comparing its log with what
- * another member remembers about it. A leader of a later term may legitimately have truncated the
- * log, but never below an applied entry. */
+/* Checks whether this node was rolled back or cloned. Its own disk cannot show that, so the loop
+ * thread compares its state with what another member remembers, in each hello that answers this
+ * boot. Everything in that record was durable here before it was reported, so a crash never
+ * triggers the check. A shorter log alone proves nothing: a leader of a later term may have
+ * truncated it, though never below an applied entry. */
 static enum boots_verdict check_own_record(const struct boots *b, const struct hello *h)
 {
 	struct boots_state now;
@@ -331,6 +328,7 @@ static void accept_checked_boot(struct boots *b, struct boot_peer *p, const stru
 	p->record.applied = MAX(p->record.applied, h->state.applied);
 }
 
+/* Checks this node against the sender's record of it, looks for a clone, and replies if needed. */
 static void receive_hello(struct boots *b, const struct hello *h, int64_t now_ns)
 {
 	struct boot_peer *p = boot_peer_of(b, h->from, now_ns);
@@ -367,8 +365,7 @@ bool boots_receive(struct boots *b, struct span payload, int64_t now_ns)
 	if (!hello_decode(payload, &h))
 		return false;
 	/* A clone from an old machine snapshot may address this node by an earlier member id.
-	 * Process its handshake message, but do not use what it remembers about that id to decide
-	 * whether this node was rolled back. */
+	 * Process its hello, but ignore its record, which is about that id. */
 	if (h.to != b->config.self)
 		h.heard_epoch = 0;
 	if (b->verdict == BOOTS_OK && h.cluster_id == b->config.cluster_id &&

@@ -1,4 +1,6 @@
-/* bootstrap.c: encodes join requests and their answers, and decides how a new node gets its id.
+/* bootstrap.c: encodes join requests and their answers, and decides how a new node gets its id. An
+ * incarnation is the random ID of a data directory, and the origin is a hash of cluster=. Nodes
+ * note which incarnation first used each name, to recognize a member that lost its data.
  *
  * Both messages are payloads of PEER_JOIN. Integers are little-endian, and `bytes` is a u32
  * length followed by the data.
@@ -160,6 +162,11 @@ static bool is_founder(const struct join_heard *o)
 	return o->answered && o->noted && !o->runs;
 }
 
+/* Decides whether an empty node may use the member id derived from its name. The loop thread calls
+ * it after an answer to a join request, and as time passes. The danger is a member that lost its
+ * disk, and would vote again under its old id. So a founder counts itself towards the majority, but
+ * a node that finds the cluster running without it needs a majority of others. README.md has the
+ * proof. Founding waits for all answers or for `waited`, in case a slow member has data. */
 enum join_outcome join_decide(const struct join *j, bool waited)
 {
 	uint32_t founders = 0, running = 0, noted = 0, noted_running = 0;

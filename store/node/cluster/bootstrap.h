@@ -23,20 +23,17 @@
 
 /* The answer to a join request. */
 enum join_verdict {
-	/* The answering node has durably recorded that the joining node's name belongs to its data
-	 * directory, whose random ID is the incarnation. It has seen no other data directory under
-	 * that name. */
+	/* The responder has durably recorded the requester's incarnation, and has seen no other
+	 * under that name. */
 	JOIN_NOTED = 1,
-	/* The answering node has founded the cluster, and counted the joining node with its present
-	 * data directory as a founding member. */
+	/* The responder has founded the cluster, with this incarnation as a founding member. */
 	JOIN_FOUNDED = 2,
 	/* A node with another data directory (incarnation) has used the requester's name before, so
 	 * only the leader can admit the requester. */
 	JOIN_TAKEN = 3,
 	/* The join request can't be decided yet, and the joining node must repeat it. */
 	JOIN_WAIT = 4,
-	/* The requester is now a member. Its member id is its incarnation, the random ID of its
-	 * data directory. */
+	/* The requester is now a member, and its incarnation is its member id. */
 	JOIN_GRANTED = 5,
 	JOIN_STRANGER = 6, /* The cluster has no member with the requester's name. */
 	/* A member with the requester's name is still alive, so it cannot be replaced. */
@@ -69,8 +66,7 @@ struct join_request {
 };
 
 struct join_answer {
-	/* The requester's incarnation (the random ID of its data directory), copied from the
-	 * request. */
+	/* The requester's incarnation, copied from the request. */
 	uint64_t asked;
 	/* The responder's incarnation, the random ID of its data directory. */
 	uint64_t incarnation;
@@ -126,8 +122,7 @@ struct join_heard {
 	uint64_t incarnation;
 	bool answered;
 	bool noted;
-	/* True if the other member counts this node, with its present data directory, as a founder
-	 * of its cluster. */
+	/* True if the other member counts this incarnation as a founder of its cluster. */
 	bool founded;
 	bool runs; /* True if the other member already belongs to a cluster. */
 };

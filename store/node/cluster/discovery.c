@@ -1,4 +1,5 @@
-/* discovery.c: tells the transport where the members are, and gossips the configuration to them. */
+/* discovery.c: tells the transport where the members are, and sends them the configuration outside
+ * the Raft log (gossip). So a member that was away or removed ("departed") learns of changes. */
 #include "store/node/cluster/internal.h"
 
 #include <stdlib.h>

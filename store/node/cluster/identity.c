@@ -1,4 +1,6 @@
-/* identity.c: locks the data directory, and reads and writes DATA/node. */
+/* identity.c: locks the data directory, and reads and writes the node's identity in DATA/node. The
+ * incarnation is a random ID of the data directory. `first` lists the initial members, from
+ * cluster=. Notes record which incarnation first used each of their names. */
 #include "store/node/cluster/identity.h"
 
 #include "base/error.h"
@@ -44,6 +46,7 @@ static int compare_initial_members(const void *a, const void *b)
 	return strcmp(x->name, y->name);
 }
 
+/* Hashes the list of initial members. That is the cluster id if they found a cluster together. */
 static uint64_t origin_of(const struct identity *i)
 {
 	uint64_t id = 0x6c62272e07bb0142u;
@@ -66,6 +69,7 @@ static int parse_note(struct identity *i, const char *line)
 	return 0;
 }
 
+/* Parses one line of DATA/node into `i`. Returns -EBADMSG for an unknown line. */
 static int parse_line(struct identity *i, const char *line)
 {
 	struct store_member *m = &i->first[i->first_count];
@@ -177,8 +181,8 @@ int identity_persist(const struct identity *i, const char *data)
 {
 	struct writer w = {0};
 	if (i->notes.lost)
-		/* Leave the identity file DATA/node unchanged if it has the old format 1, or while
-		 * this node waits to be admitted again after losing its data. */
+		/* Don't write a file of format 1, or while this node waits to rejoin after losing
+		 * its data. */
 		return 0;
 	print_node_file(&w, i);
 	int rc = datadir_write_file(data, "node", (struct span){w.data, w.size});
@@ -199,7 +203,7 @@ static void set_first(struct identity *i, const struct store_config *config)
 	qsort(i->first, i->first_count, sizeof(i->first[0]), compare_initial_members);
 }
 
-/* Creates the identity of a new node. A single node gets its cluster id and member id at once.
+/* Creates the identity of a new node. A single node gets its cluster id and member id here.
  * Other nodes get them when the initial members have reached each other (bootstrap.h). */
 static void describe_new(const struct store_config *config, struct identity *i)
 {
@@ -260,6 +264,8 @@ void identity_withdraw(const struct identity *i, const char *data)
 	unlink(path);
 }
 
+/* Sets i->address from the initial members or listen=, unless the node has moved. Returns false if
+ * this node is not an initial member. */
 static bool find_self(struct identity *i, const char *listen)
 {
 	for (uint32_t m = 0; m < i->first_count; m++) {

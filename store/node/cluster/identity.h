@@ -41,8 +41,7 @@ struct identity {
 	uint64_t cluster_id; /* The cluster id, or 0 until the node has joined a cluster. */
 	uint64_t id;         /* The member id, or 0 until the node has joined a cluster. */
 	uint64_t incarnation;
-	/* The hash of the members in cluster=. It becomes the cluster id if these members found a
-	 * cluster. */
+	/* The hash of the members in cluster=, which is the id of any cluster that they found. */
 	uint64_t origin;
 	char name[STORE_NAME_MAX];
 	/* The address at which other members reach this node. It comes from cluster=, or from

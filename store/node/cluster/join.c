@@ -1,4 +1,6 @@
-/* join.c: sends and answers join requests, for nodes that need a member id or have no leader. */
+/* join.c: sends and answers join requests, for nodes that need a member id or have no leader. An
+ * initial member (from cluster=) derives its id from its name. Any other node is admitted by the
+ * leader, and its id is its incarnation, the random ID of its data directory. */
 #include "base/assertion.h"
 #include "store/node/cluster/internal.h"
 
@@ -89,6 +91,7 @@ static void adopt_identity(struct membership *m, const struct identity *wanted)
 	membership_set_links(m);
 }
 
+/* Adopts the ids that follow from cluster= and this node's name, and records the founders. */
 static void become_initial_member(struct membership *m)
 {
 	struct identity wanted = *m->identity;
@@ -99,6 +102,7 @@ static void become_initial_member(struct membership *m)
 	adopt_identity(m, &wanted);
 }
 
+/* Adopts the identity under which the leader has admitted this node, and records its peers. */
 static void become_member(struct membership *m, const struct join_answer *a)
 {
 	struct identity wanted = *m->identity;
@@ -106,9 +110,8 @@ static void become_member(struct membership *m, const struct join_answer *a)
 	wanted.id = wanted.incarnation;
 	wanted.unused = true;
 	wanted.lost = false;
-	/* Forget which data directory has used each member name. Only initial members need those
-	 * records, to answer join requests. This node is not an initial member now, because the
-	 * leader has admitted it under a new id. */
+	/* Only initial members need the records of who has used each name. This node is none now,
+	 * because the leader has admitted it under a new id. */
 	wanted.notes = (struct join_notes){0};
 	wanted.admitted = m->gossiped.version;
 	wanted.peers_count = 0;
@@ -266,6 +269,7 @@ static bool is_initial_member(const struct identity *me, const char *name)
 	return false;
 }
 
+/* Durably records which data directory uses an initial member's name, to detect a lost disk. */
 static enum join_verdict note_incarnation(struct membership *m, const struct join_request *a)
 {
 	struct identity wanted = *m->identity;
@@ -283,6 +287,7 @@ static enum join_verdict note_incarnation(struct membership *m, const struct joi
 	return verdict;
 }
 
+/* Decides how a running member answers the join request of a node without a member id. */
 static enum join_verdict decide_join(struct membership *m, const struct join_request *a,
 				     uint64_t *challenge)
 {
@@ -322,7 +327,7 @@ static void send_join_answer(struct membership *m, const struct join_request *as
 			     (struct span){m->payload.data, m->payload.size});
 }
 
-/* Sends the next join request at once, because another new node has just appeared. */
+/* Sends the next join request immediately, because another new node has just appeared. */
 static void hurry_join_request(struct membership *m)
 {
 	if (m->ask_ns <= m->now_ns + ask_young_ns(m))
@@ -336,8 +341,7 @@ void membership_take_ask(struct membership *m, const struct join_request *a)
 	if (a->incarnation == m->identity->incarnation)
 		return;
 	if (a->id != 0 && a->cluster_id != m->identity->cluster_id) {
-		/* The leader of another cluster is asking which cluster this node belongs to
-		 * (probe.c). */
+		/* Another cluster's leader asks which cluster this node belongs to (probe.c). */
 		out.verdict = JOIN_STRANGER;
 		membership_note_claim(m, a);
 	} else if (a->id != 0) {

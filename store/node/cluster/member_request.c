@@ -141,6 +141,7 @@ static int propose_change(struct member_judge *j, const struct members *next,
 	return refuse_change(why, rc, "%s", strerror(-rc));
 }
 
+/* Adds a member as a learner, unless its name or address is taken or a probe of it objects. */
 static int execute_add(struct member_judge *j, const struct member_request *q, char *why)
 {
 	struct members next;
@@ -173,6 +174,7 @@ static int execute_add(struct member_judge *j, const struct member_request *q, c
 	return rc < 0 ? rc : propose_change(j, &next, NULL, why);
 }
 
+/* Changes a member's address, after probing the new one. -EINPROGRESS means "ask again". */
 static int execute_update(struct member_judge *j, const struct member_request *q,
 			  const struct member *who, char *why)
 {
@@ -189,6 +191,7 @@ static int execute_update(struct member_judge *j, const struct member_request *q
 	return rc < 0 ? rc : propose_change(j, &next, NULL, why);
 }
 
+/* Makes a learner a voter. `begun` marks a repeated request, which may have succeeded already. */
 static int execute_promote(struct member_judge *j, const struct member_asked *seen, bool begun,
 			   const struct member *who, char *why)
 {
@@ -204,6 +207,7 @@ static int execute_promote(struct member_judge *j, const struct member_asked *se
 							   : propose_change(j, &next, who, why);
 }
 
+/* Removes a member, unless the remaining voters could not form a working majority. */
 static int execute_remove(struct member_judge *j, const struct member_asked *seen,
 			  const struct member *who, char *why)
 {
@@ -236,6 +240,7 @@ static int execute_remove(struct member_judge *j, const struct member_asked *see
 	return propose_change(j, &next, who, why);
 }
 
+/* Transfers leadership to `who`. The request succeeds when it is repeated to the new leader. */
 static int execute_move_leader(struct member_judge *j, const struct member_asked *seen,
 			       const struct member *who, char *why)
 {

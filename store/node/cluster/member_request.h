@@ -51,8 +51,7 @@ struct member_judge {
 	const struct raft_status *status;
 	struct raft_status usable; /* The result of membership_usable. */
 	const struct members *now;
-	/* True if the current Raft configuration, `now`, is committed and is not a joint
-	 * configuration. */
+	/* True if the configuration `now` is committed and not joint. */
 	bool committed;
 	int64_t now_ns;
 	/* A leadership transfer that has not succeeded after this time is started again. */
@@ -60,7 +59,7 @@ struct member_judge {
 	struct member_asked asked[MEMBER_ASKED_MAX];
 	uint32_t asked_next;
 	bool chosen; /* See membership_is_chosen_leader. */
-	/* Checks whether the node at the address of a new or moved member fits. Returns 0 if so,
+	/* Probes the address of a new or moved member. Returns 0 if the node there is acceptable,
 	 * -EINPROGRESS while the probe runs, or another error with one line in `why`. */
 	int (*look)(void *ctx, const struct member_request *q, char why[MEMBER_WHY_BYTES]);
 	void *look_ctx;

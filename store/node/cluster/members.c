@@ -178,6 +178,7 @@ static void list_drop(uint64_t *ids, uint32_t *count, uint64_t id)
 	*count = kept;
 }
 
+/* Copies the table for a change. Returns -EBUSY while a joint configuration is in force. */
 static int begin_next_version(const struct members *now, struct members *next)
 {
 	if (now->raft.outgoing_count > 0)

@@ -31,11 +31,9 @@ struct member {
 };
 
 struct members {
-	/* The version of the member table, which rises with each change. A new cluster starts with
-	 * version 0. */
+	/* The version of the table, which starts at 0 and increases with each change. */
 	uint64_t version;
-	/* The Raft configuration, without its `context` field, which holds the encoded member
-	 * table. */
+	/* The Raft configuration, without the encoded table in its `context` field. */
 	struct raft_members raft;
 	struct member table[STORE_MEMBERS_MAX];
 	uint32_t count;

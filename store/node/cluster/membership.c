@@ -133,6 +133,7 @@ void membership_frame(struct membership *m, const struct peer_frame *f)
 	}
 }
 
+/* Proposes at most one due change (a learner's promotion, or a new address), and gossips. */
 static void tick_leader(struct membership *m, const struct raft_status *status)
 {
 	const struct member *self = members_find(&m->now, m->identity->id);

@@ -37,7 +37,7 @@ struct membership_callbacks {
 	/* Returns true if `epoch` identifies the process that currently acts as the member `id`,
 	 * and not an earlier boot or a clone. */
 	bool (*is_current_boot)(void *ctx, uint64_t id, uint64_t epoch);
-	/* See monitors_member_is_usable. If the callback is NULL, each member that answers is. */
+	/* See monitors_member_is_usable. If this is NULL, every responsive member is usable. */
 	bool (*is_usable)(void *ctx, const struct raft_progress *member, uint64_t commit);
 };
 
@@ -85,7 +85,8 @@ const struct members *membership_now(const struct membership *m);
 const struct members *membership_newest(const struct membership *m);
 /* Returns true if the current configuration is committed and not joint. */
 bool membership_is_committed(const struct membership *m);
-/* Returns true if this node has no member id yet, and knows of no running cluster. */
+/* Returns true if this node may be founding a cluster: it has no id, and knows of no running
+ * one. */
 bool membership_begins(const struct membership *m);
 /* Returns true if this node was removed from the cluster. It must then not request votes. */
 bool membership_is_removed(const struct membership *m);

@@ -13,6 +13,7 @@
 #define CLAIM_NS (3 * GOSSIP_NS)
 #define KEEP_CURRENT "keep the one whose files are current (compare revision in @status)"
 
+/* Returns the probe with this id. A new probe replaces the oldest one. */
 static struct probe *probe_of(struct membership *m, uint64_t id)
 {
 	struct probe *oldest = &m->probes[0];
@@ -26,6 +27,7 @@ static struct probe *probe_of(struct membership *m, uint64_t id)
 	return oldest;
 }
 
+/* Asks the node at `address` who it is, by a join request. `added` means it is a member by now. */
 static void send_probe(struct membership *m, struct probe *g, const char *address, bool added)
 {
 	const struct member *self = members_find(&m->now, m->identity->id);

@@ -1,4 +1,5 @@
-/* clock_skew.c: exchanges the time with the other members, and checks this node's clock.
+/* clock_skew.c: exchanges the time with the other members, and checks this node's clock against a
+ * majority. Commands get the majority's time, so one wrong clock cannot misdate files.
  *
  * The payload of a PEER_CLOCK frame is i64 asked_ns and i64 wall_ns, little-endian. Neither is
  * negative, and no bytes follow. */

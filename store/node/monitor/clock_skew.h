@@ -2,7 +2,7 @@
  *
  * Once a second, each node asks every other member for its time, and corrects for half of the round
  * trip. It stores the answers as offsets from its own monotonic clock. A jump of its own wall clock
- * then shows at once, and the clock of an absent member still counts. */
+ * is then obvious, and the clock of an absent member still counts. */
 #ifndef TALLY_STORE_NODE_MONITOR_CLOCK_SKEW_H
 #define TALLY_STORE_NODE_MONITOR_CLOCK_SKEW_H
 
@@ -15,7 +15,7 @@
 #include <stdatomic.h>
 
 /* A clock that is off by more than five minutes counts as wrong. Even a clock without NTP drifts
- * only seconds a day. */
+ * only seconds per day. */
 #define CLOCKS_APART_NS INT64_C(300000000000)
 
 /* A request for a member's time, or the answer to that request. */
@@ -93,8 +93,7 @@ bool clock_monitor_agree(struct clock_monitor *m, int64_t *least_ns, int64_t *mo
 /* Writes the cluster's time into an encoded command. Returns false if the command is malformed, or
  * if no majority has reported its time yet. */
 bool clock_monitor_stamp(struct clock_monitor *m, struct span command);
-/* Writes a health message and returns true if this node's clock is wrong. Any thread may call
- * it. */
+/* Writes a health message and returns true if this node's clock is wrong. Thread-safe. */
 bool clock_monitor_health(struct clock_monitor *m, char *out, size_t size);
 
 #endif

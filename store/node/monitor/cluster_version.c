@@ -31,6 +31,7 @@ static void upgrade_to(struct cluster_version *v, uint32_t format)
 	atomic_store(&v->format, format);
 }
 
+/* Stores an offer in its sender's slot, or else in the slot of the oldest offer. */
 static void upgrade_note_offer(struct cluster_version *v, const struct upgrade_offer *offer)
 {
 	struct upgrade_offer *place = v->offers, *end = v->offers + STORE_MEMBERS_MAX;

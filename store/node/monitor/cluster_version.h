@@ -21,12 +21,11 @@ struct upgrade_offer {
 struct cluster_version {
 	const struct peers *peers;
 	struct upgrade_offer offers[STORE_MEMBERS_MAX];
-	/* The monotonic time at which this node next announces its newest command format to the
-	 * other members. */
+	/* The monotonic time at which this node next announces its newest format. */
 	int64_t offer_ns;
 	/* The monotonic time of the last frame in a format that is too old, or 0. */
 	int64_t old_frame_ns;
-	int64_t warn_ns; /* If such frames go on until this time, a warning is due. */
+	int64_t warn_ns; /* A warning is due if such frames continue until this time. */
 	_Atomic uint32_t format;
 };
 

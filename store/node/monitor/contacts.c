@@ -1,4 +1,6 @@
-/* contacts.c: counts each member's working links, and picks a better leader.
+/* contacts.c: picks a better leader: one that reaches more members, or is nearer to a majority. A
+ * contact is a member with which frames pass in both directions. A witness is a member without a
+ * mount. Members tell each other about these facts in notes.
  *
  * The payload of a PEER_CONTACTS frame, a note:
  *
@@ -113,7 +115,7 @@ void contacts_encode_note(const struct contacts *c, const struct contact *to, bo
 	writer_u8(out, fit ? contacts_count(c, now_ns) : 0);
 }
 
-/* Updates c->majority_us. Returns the part of that time that load can't explain. */
+/* Updates c->majority_us, the round trip to a majority. Returns the part not caused by load. */
 static int64_t measure_distance_us(struct contacts *c, const struct raft_status *status,
 				   int64_t now_ns)
 {
@@ -125,7 +127,7 @@ static int64_t measure_distance_us(struct contacts *c, const struct raft_status 
 			continue;
 		voters++;
 		if (!member) {
-			count++; /* This node reaches itself at once. */
+			count++; /* This node reaches itself instantly. */
 		} else if (contacts_round_trip_us(c, member->id, now_ns) != 0) {
 			median_us[count] = member->trip.median_us;
 			shortest_us[count++] = member->trip.shortest_us;

@@ -32,7 +32,7 @@
 /* A leader asks a member with as many contacts again only after this time, unless another node has
  * led since. So a transfer that keeps failing rarely makes writes wait. */
 #define CONTACTS_RETRY_NS INT64_C(600000000000)
-/* A node that has handed over for its distance does not offer to lead for this time. */
+/* After a transfer because of its distance, a node does not offer to lead for this time. */
 #define CONTACTS_RETURN_NS INT64_C(600000000000)
 /* A leader is distant if it needs twice a voter's time to reach a majority, and this much more. */
 #define CONTACTS_MARGIN_US 2000
@@ -56,15 +56,14 @@ struct contact {
 	int64_t retry_ns; /* The end of CONTACTS_RETRY_NS. */
 	struct round_trip trip;
 	bool trip_queued; /* The last round trip may have waited behind large frames. */
-	/* The time in which the member would reach a majority, or 0 if it does not offer to
-	 * lead. */
+	/* The member's round trip to a majority, or 0 if it does not offer to lead. */
 	uint32_t offer_us;
 };
 
-/* What bears on a transfer for distance, apart from round trips. */
+/* This node's state, as far as it affects a leadership transfer because of distance. */
 struct contacts_self {
 	bool chosen;             /* This node leads because of `move-leader`. */
-	bool sick;               /* This node could lead, but has a fault. */
+	bool sick;               /* This node could lead, but is unhealthy. */
 	bool sends_bulk;         /* Large frames may be filling this node's links. */
 	uint32_t timer_delay_ms; /* See struct member_report. */
 	uint32_t disk_delay_ms;
@@ -78,13 +77,11 @@ struct contacts {
 	uint64_t commit; /* The commit index at the last call of contacts_better_leader. */
 	struct contact of[RAFT_MEMBERS_MAX];
 	struct contacts_self self; /* The owner keeps this current. */
-	/* This node's usual round trip to a majority, or 0 if it is unknown. Any thread may read
-	 * it. */
+	/* This node's usual round trip to a majority, or 0 if unknown. Any thread may read it. */
 	_Atomic uint32_t majority_us;
 	int64_t return_ns;  /* The end of CONTACTS_RETURN_NS. */
 	int64_t attempt_ns; /* This node attempts no leadership transfer before this time. */
-	/* The monotonic time at which this node next tells the other members how many members it
-	 * reaches. */
+	/* When this node next sends its number of contacts to the other members. */
 	int64_t due_ns;
 };
 

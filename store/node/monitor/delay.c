@@ -1,4 +1,4 @@
-/* delay.c: a ring of samples, and its median. */
+/* delay.c: keeps recent delays of the timer or the disk, and their median. */
 #include "store/node/monitor/delay.h"
 
 #include <stdlib.h>

@@ -1,4 +1,6 @@
-/* disk_space.c: measures this node's disk, and derives limits from a majority's disks. */
+/* disk_space.c: measures this node's disk, exchanges the result with the other members, and derives
+ * write limits from a majority's disks. Each disk keeps a reserve: `left` is the space without it.
+ * Capacity is the limit on current files plus their history. */
 #include "store/node/monitor/disk_space.h"
 
 #include "raft/wal/wal.h"
@@ -286,6 +288,7 @@ static bool may_use_reserved_blocks(const char *data)
 	return geteuid() == 0 && statfs(data, &st) == 0 && st.f_type != BTRFS_SUPER_MAGIC;
 }
 
+/* Measures the disk, and the store's and the log's use of it. Returns false if statvfs fails. */
 static bool disk_measure(struct disk_monitor *m, struct wal_writer *writer,
 			 const struct mvcc_stats *stats, struct disk_measurement *out)
 {
@@ -358,7 +361,7 @@ bool disk_monitor_reports_full(const struct disk_monitor *m, uint64_t id, int64_
 	return report && report->bytes.left_with_reserve == 0;
 }
 
-/* Returns whether a member has lately reported room for new data. */
+/* Returns whether a member has recently reported space for new data. */
 static bool disk_monitor_has_room(const struct disk_monitor *m, uint64_t id, int64_t now_ns)
 {
 	const struct disk_table_entry *report = report_of(&m->room, id, now_ns);
@@ -392,6 +395,7 @@ struct disk_limits disk_monitor_limits(const struct disk_monitor *m,
 		       : (struct disk_limits){*self, own->written + own->left_with_reserve};
 }
 
+/* Computes the limits from a majority's disks, and stores them for the threads that write. */
 static void publish_limits(struct disk_monitor *m, struct free_space own, int64_t now_ns)
 {
 	const struct disk_table_entry self = {m->peers->self, own, now_ns};
@@ -408,9 +412,8 @@ static void publish_limits(struct disk_monitor *m, struct free_space own, int64_
 	atomic_store(&m->full_member, find_full_member(m, now_ns));
 }
 
-/* The majority has not waited for a member that lags. Its backlog may fit on its disk only if it
- * deletes history on the way, so it takes entries no faster than that. It takes some each second
- * all the same, because a reader can hold compaction up. */
+/* Slows the log down while this node catches up on a tight disk, so that compaction can free space
+ * on the way. It still takes some entries each second, because a reader can hold compaction up. */
 static void pace_catching_up(struct disk_monitor *m, const struct disk_measurement *d,
 			     int64_t now_ns)
 {
@@ -429,8 +432,8 @@ static void pace_catching_up(struct disk_monitor *m, const struct disk_measureme
 	m->log_growth_left = MIN(m->log_growth_left, waits ? 0 : MAX(most, segment / 2));
 }
 
-/* Decides what this node still does on its disk. If the majority needs this node, it uses up all
- * that it has, so that deleting works. */
+/* Decides whether this node's disk is too full to lead or to take entries. If the majority needs
+ * this node, it uses all of its space, so that deleting still works. */
 static void judge_own_disk(struct disk_monitor *m, const struct disk_measurement *d,
 			   bool snapshot_failed)
 {

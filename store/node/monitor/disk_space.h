@@ -1,7 +1,7 @@
 /* disk_space.h: tracks how much more data the members' disks can take.
  *
  * Each node measures its own disk ten times a second, and informs the others. The majority of the
- * voters with the most room caps quota=, so writes are refused before those disks are full. Any
+ * voters with the most free space caps quota=, so writes are refused before those disks fill. Any
  * other member that is full counts as down.
  *
  * Each disk keeps a reserve, because even deleting needs log entries and copies of LMDB's pages.
@@ -40,8 +40,7 @@ struct disk_measurement {
 
 struct free_space {
 	uint64_t left; /* How many more bytes of data the disk can take. */
-	/* How many more bytes the disk can take, including the usable part of the space that it
-	 * keeps in reserve. */
+	/* The same, plus the usable part of the reserve. */
 	uint64_t left_with_reserve;
 	uint64_t size; /* The size of the disk in bytes. */
 	/* The member has physically deleted the history below this revision. If the cluster's
@@ -92,21 +91,22 @@ struct disk_table {
 
 void disk_table_record(struct disk_table *r, uint64_t id, struct free_space bytes, int64_t now_ns);
 
-/* The limits for writes, which the majority of the voters with the most room sets. */
+/* The limits for writes, set by the majority of the voters that has the most free space. */
 struct disk_limits {
 	struct disk_table_entry fullest; /* The fullest disk of that majority. */
-	/* The count of all bytes ever stored (apply_written) up to which a majority has room. */
+	/* That majority is full when apply_written, the total of bytes stored, reaches this. */
 	uint64_t written_max;
 };
-/* `written` is the present count. A silent voter counts like `assumed`. If that is NULL, a silent
- * voter is no part of the majority. Returns zeros if no voter counts. */
+/* Computes the limits. `written` is the current apply_written. A voter without a recent report is
+ * assumed to have the disk `assumed`, or is left out if that is NULL. Returns zeros if no voter is
+ * left. */
 struct disk_limits disk_table_limits(const struct disk_table *r, const struct raft_members *members,
 				     const struct disk_table_entry *assumed, uint64_t written,
 				     int64_t now_ns);
 
-/* Returns the highest disk_history_limit that a majority of the voters allows. A silent voter
- * allows any size, so a minority of full disks never cuts the history. So does a voter that has yet
- * to delete the history below `compact_rev`. */
+/* Returns the highest disk_history_limit that a majority of the voters allows, so that a minority
+ * of full disks never shortens the history. A voter sets no limit if it has no recent report, or
+ * has not yet deleted the history below `compact_rev`. */
 uint64_t disk_table_history_limit(const struct disk_table *r, const struct raft_members *members,
 				  struct store_usage usage, uint64_t compact_rev, int64_t now_ns);
 /* Returns whether so many voters have reported a full disk that the others are no majority, even if
@@ -118,8 +118,7 @@ bool disk_table_majority_is_full(const struct disk_table *r, const struct raft_m
  * then u64 written unless that is 0. A longer payload is a status report (PEER_REPORT in
  * report.h). */
 void disk_space_encode(struct writer *w, struct free_space bytes);
-/* Decodes a member's message about its free disk space. Returns -EBADMSG if the payload is
- * malformed. */
+/* Decodes that payload. Returns -EBADMSG if it is malformed. */
 int disk_space_decode(struct span payload, struct free_space *out);
 
 /* The number of disk measurements in one second. */
@@ -135,8 +134,8 @@ struct disk_monitor {
 	struct apply *apply;
 	struct disk_table room;
 	bool full;          /* The result of disk_is_full for this node. */
-	bool log_stands;    /* This node's log takes no entries for lack of space. */
-	bool unfit_to_lead; /* This node has no room for new data, but a majority has. */
+	bool log_stands;    /* The log accepts no entries for lack of space. */
+	bool unfit_to_lead; /* This node is full, but a majority has free space. */
 	int64_t sent_ns;    /* The time at which this node last reported its free space. */
 	int64_t heard_ns;   /* The time of the last report from any other member. */
 	int64_t contact_ns; /* The time since which such reports have come without a long pause. */
@@ -150,12 +149,11 @@ struct disk_monitor {
 	/* The bytes that the Raft log may still take before the next measurement. */
 	uint64_t log_growth_left;
 
-	/* This node's disk is full, and a majority goes on without it. It changes no files. */
+	/* This node's disk is full and a majority continues without it, so it refuses writes. */
 	atomic_bool left_out;
-	/* The voters with free space would be a majority only together with silent ones. This node
-	 * then changes no files either. */
+	/* The reachable voters with free space are not a quorum, so this node refuses writes. */
 	atomic_bool lacks_quorum;
-	/* The id of a member that has no room for new data, or 0. This node comes first. */
+	/* The id of a member with no space for new data (this node if it is one), or 0. */
 	atomic_uint_fast64_t full_member;
 	atomic_bool known;             /* The disk has been measured at least once. */
 	atomic_uint_fast64_t own_size; /* The size of this node's disk. */
@@ -164,14 +162,12 @@ struct disk_monitor {
 	atomic_uint_fast64_t fullest_member; /* The id in disk_limits.fullest. */
 	atomic_uint_fast64_t fullest_size;   /* The size of that member's disk. */
 	atomic_uint_fast64_t left;           /* How much new data the fullest disk can take. */
-	/* How much new data the fullest disk can take if the space that it keeps in reserve is used
-	 * too. */
+	/* The same, plus the usable part of the reserve. */
 	atomic_uint_fast64_t left_with_reserve;
 	atomic_uint_fast64_t live; /* The size of the live data at the last measurement. */
 	/* The limit for live data plus history, or 0 for no limit. */
 	atomic_uint_fast64_t capacity;
-	/* A disk is full when the count of all bytes ever stored (apply_written) reaches this
-	 * value. */
+	/* A disk is full when apply_written, the total of bytes stored, reaches this value. */
 	atomic_uint_fast64_t written_max;
 	/* The count of all bytes ever stored (apply_written) at the last disk measurement. */
 	atomic_uint_fast64_t written_last;
@@ -183,8 +179,7 @@ struct disk_monitor {
 	atomic_uint_fast64_t log_taken;
 	/* The bytes of file content that this node has accepted since the last disk measurement. */
 	atomic_uint_fast64_t admitted;
-	/* The bytes of file content that this node accepted between the last two disk
-	 * measurements. */
+	/* The same for the previous interval between two measurements. */
 	atomic_uint_fast64_t admitted_before;
 	/* The disk space that large writes in progress, which are sent in chunks, still need. */
 	atomic_uint_fast64_t staged;
@@ -198,14 +193,14 @@ bool disk_monitor_tick(struct disk_monitor *m, struct wal_writer *writer, bool s
 /* Records the free space that another member has reported. */
 void disk_monitor_receive(struct disk_monitor *m, uint64_t id, struct free_space bytes,
 			  int64_t now_ns);
-/* Returns the limits that the disks of a majority set. `self` is this node's own measurement.
- * A silent voter counts as down only while this node keeps hearing other members. Otherwise the
- * silence may be this node's own, and the voter's disk counts like this node's. So a full member
- * whose report comes first does not pass for a part of the majority. */
+/* Returns the limits set by the disks of a majority. `self` is this node's own measurement. A
+ * silent voter counts as down only while other members are still heard. Otherwise this node may be
+ * the one that is cut off, so it assumes that the voter's disk is like its own. This keeps a full
+ * member from counting towards the majority just because its report arrived first. */
 struct disk_limits disk_monitor_limits(const struct disk_monitor *m,
 				       const struct raft_members *members,
 				       const struct disk_table_entry *self, int64_t now_ns);
-/* Returns whether a member has lately reported that even its reserve is used up. */
+/* Returns whether a member has recently reported that even its reserve is used up. */
 bool disk_monitor_reports_full(const struct disk_monitor *m, uint64_t id, int64_t now_ns);
 /* Counts a frame of this size, whose entries or commands go into the Raft log. */
 void disk_monitor_note_received(struct disk_monitor *m, uint64_t bytes);

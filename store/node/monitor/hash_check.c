@@ -1,4 +1,5 @@
-/* hash_check.c: exchanges hashes with the other members, and compares them.
+/* hash_check.c: detects that this node's data differs from the majority's. Members exchange
+ * "points": a log index, with the hash of their data as of that index.
  *
  * The payload of a PEER_HASH frame (little-endian):
  *
@@ -45,6 +46,7 @@ int divergence_decode(struct span frame, struct divergence_point points[DIVERGEN
 	return 0;
 }
 
+/* Returns a member's slot, and takes a free one for a new member. Returns NULL if none is free. */
 static struct divergence_member *member_of(struct divergence *d, uint64_t id)
 {
 	struct divergence_member *vacant = NULL;

@@ -15,7 +15,7 @@ static bool counter_rises(struct link_counter *c, uint64_t count, int64_t now_ns
 	return c->rose_ns != 0 && now_ns - c->rose_ns < RECENT_NS;
 }
 
-/* Returns the state of a member that accepts connections but is not heard. */
+/* Guesses why a connected member is not heard, from the kinds of frames rejected recently. */
 static enum link_state link_blame(struct link_monitor *m, struct peer_net *net, int64_t now_ns)
 {
 	struct peer_stats stats;

@@ -1,4 +1,4 @@
-/* liveness.c: the table of each member's last frame, and the text of @members. */
+/* liveness.c: records when each member was last heard from, and writes the text of @members. */
 #include "store/node/monitor/liveness.h"
 
 #include <inttypes.h>

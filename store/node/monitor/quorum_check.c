@@ -1,4 +1,6 @@
-/* quorum_check.c: counts the voters that this node has recently heard from. */
+/* quorum_check.c: decides whether this node has lost contact with a majority of the voters. Silence
+ * is measured in time spent listening (`listened_ns`), so a pause of this process is not blamed on
+ * others. */
 #include "store/node/monitor/quorum_check.h"
 
 /* A member's silence is measured only while this node is reading from the network. Each iteration
@@ -38,6 +40,7 @@ void quorum_check_record(struct quorum_check *r, uint64_t id)
 	r->of[at].at_ns = r->now_ns;
 }
 
+/* Returns true if `id` was heard within `silence_ns`, or if it is too early to tell. */
 static bool quorum_check_hears(const struct quorum_check *r, uint64_t id, int64_t silence_ns)
 {
 	if (r->listened_ns - r->paused_ns < silence_ns)

@@ -1,4 +1,5 @@
-/* report.c: encodes, exchanges and interprets status reports.
+/* report.c: encodes, exchanges and interprets status reports. Each member regularly sends its
+ * report to all others. An overview is one node's collection of the latest reports.
  *
  * A report (little-endian; text and bytes: a u32 length, then so many bytes):
  *
@@ -35,8 +36,7 @@
 #include <stdio.h>
 #include <string.h>
 
-/* A member counts as catching up if it lags by more entries than this. A small lag is normal under
- * load. */
+/* A member counts as catching up above this lag in entries. A small lag is normal under load. */
 #define LAG_USUAL_MAX 1000
 
 void member_report_encode(struct writer *w, const struct member_report *r)
@@ -371,7 +371,7 @@ void report_monitor_receive(struct report_monitor *monitor, uint64_t from, struc
 	struct reporter *place = report_monitor_find(monitor, from);
 	if (!place)
 		place = oldest_report_slot(monitor);
-	/* The sender has not reported lately, so it may have just started. Send this node's status
+	/* The sender has no recent report, so it may have just started. Send this node's status
 	 * report at once, so that the sender need not wait. */
 	if (now_ns - place->at_ns > 2 * REPORT_NS)
 		monitor->due_ns = 0;

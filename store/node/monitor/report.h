@@ -1,7 +1,7 @@
 /* report.h: the members' status reports, which `tallyctl status` shows.
  *
  * Each member sends a report about itself to all others twice a second. An overview is the set of
- * reports that one node has. So every node can answer at once, with or without a leader. Reports
+ * reports that one node has. So every node can answer immediately, even without a leader. Reports
  * are only displayed, and affect no decision. report.c describes the formats. */
 #ifndef TALLY_STORE_NODE_MONITOR_REPORT_H
 #define TALLY_STORE_NODE_MONITOR_REPORT_H
@@ -20,7 +20,7 @@
 /* A member counts as down after this time without a frame. */
 #define OVERVIEW_DOWN_NS INT64_C(3000000000)
 #define OVERVIEW_UNKNOWN INT64_MIN
-/* The health begins like this while full and silent members together leave no quorum. */
+/* The prefix of the health message when too many voters are full or unreachable for a quorum. */
 #define STORE_NO_QUORUM_WITH_SPACE "no quorum has free space: "
 
 /* The status report that a member sends about itself. */
@@ -97,7 +97,7 @@ const struct overview_member *overview_self(const struct overview *v);
 /* Returns why a member is down, or "" if the member is up or the reason is unknown. */
 const char *overview_down_reason(const struct overview *v, const struct overview_member *m);
 bool overview_is_up(const struct overview_member *m);
-/* Returns whether the reporting node says that full and silent members leave no quorum. */
+/* Returns whether the reporting node says that too many voters are full or down for a quorum. */
 bool overview_lacks_space(const struct overview *v);
 /* Returns "leader", "follower", "candidate" or "learner". A voter that is down gives "voter". */
 const char *overview_role(const struct overview *v, const struct overview_member *m);
@@ -137,20 +137,19 @@ struct report_monitor {
 	uint64_t reported_leader; /* The leader at the time of the last report, or 0. */
 };
 
-/* Returns true if this node's status report is due, which it is at once when `leader` changes. The
- * caller then calls report_monitor_send. `members` is the newest known list of members, which may
- * be newer than Raft's configuration. */
+/* Returns true if a report is due, because of the interval or because `leader` changed. The caller
+ * then calls report_monitor_send. `members` is the newest known member list, which may be newer
+ * than Raft's configuration. */
 bool report_monitor_begin(struct report_monitor *monitor, const struct members *members,
 			  uint64_t leader, int64_t now_ns);
-/* Updates `links` after report_monitor_begin. `heard` tells when each member was last heard. */
+/* Updates `links` with the state of each connection. Call it after report_monitor_begin. */
 void report_monitor_sample_links(struct report_monitor *monitor, struct contacts *contacts,
 				 int64_t now_ns);
 void report_monitor_send(struct report_monitor *monitor, const struct member_report *own);
 /* Stores the report in a PEER_REPORT frame. A malformed report is ignored. */
 void report_monitor_receive(struct report_monitor *monitor, uint64_t from, struct span payload,
 			    int64_t now_ns);
-/* Returns a member's last report, or NULL. Threads other than the loop must hold the status
- * mutex. */
+/* Returns a member's last report, or NULL. Outside the loop thread, hold the status mutex. */
 struct reporter *report_monitor_find(struct report_monitor *monitor, uint64_t id);
 
 #endif

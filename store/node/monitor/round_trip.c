@@ -1,4 +1,4 @@
-/* round_trip.c: a ring of round trips, with its minimum and its median. */
+/* round_trip.c: keeps the recent round-trip times to a member, with their minimum and median. */
 #include "store/node/monitor/round_trip.h"
 
 #include <stdlib.h>

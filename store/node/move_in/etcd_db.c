@@ -1,4 +1,5 @@
-/* etcd_db.c: decodes the rows, the leases and the compact revision of etcd's snapshot. */
+/* etcd_db.c: decodes the rows (one per change of a key), the leases and the compact revision of an
+ * etcd snapshot. The survey_* callbacks total them up in a first pass, before the import. */
 #include "store/node/move_in/etcd_db.h"
 
 #include "base/escape.h"
@@ -44,6 +45,7 @@ int etcd_db_progress(const struct etcd_db *s, const char *step, uint64_t done, u
 	return error_fail(s->why, -EINTR, "interrupted");
 }
 
+/* Reads a revision in etcd's big-endian form, and skips its sub-revision. */
 static uint64_t etcd_db_revision(struct reader *r)
 {
 	const uint64_t main = __builtin_bswap64(reader_u64(r));
@@ -53,6 +55,7 @@ static uint64_t etcd_db_revision(struct reader *r)
 	return main;
 }
 
+/* Decodes etcd's protobuf KeyValue into `row`. Returns false if it is invalid. */
 static bool etcd_db_decode_pair(struct span value, struct etcd_db_row *row)
 {
 	struct import_change *c = &row->change;
@@ -83,6 +86,7 @@ static bool etcd_db_decode_pair(struct span value, struct etcd_db_row *row)
 	       c->create_revision <= modified && version > 0 && version <= UINT32_MAX;
 }
 
+/* Decodes a row, whose key is its revision, followed by a marker if the row is a deletion. */
 static int etcd_db_visit_row(void *ctx, struct span key, struct span value)
 {
 	const struct visit *v = ctx;
@@ -159,6 +163,7 @@ static int survey_meta(void *ctx, struct span key, struct span value)
 	return 0;
 }
 
+/* Counts a row and any revisions missing before it, and saves keys for replay_revive. */
 static int survey_row(void *ctx, const struct etcd_db_row *row)
 {
 	struct etcd_db *s = ctx;

@@ -98,6 +98,7 @@ static int move_in_check_disk(struct moving *mv, const char *dir, const struct m
 		s->request->file);
 }
 
+/* Imports leases, history and users, and then checks that they fit the quota and the disk. */
 static int move_in_fill(struct moving *mv, const char *dir, struct restored *out)
 {
 	struct etcd_db *s = &mv->db;

@@ -12,7 +12,7 @@ struct move_in {
 	const char *file;
 	struct span root; /* The value of etcd_root=, without a slash at either end. */
 	uint64_t quota;   /* The quota= that the node will have, or 0 for none. */
-	/* The text before a size with which the user raises the quota, such as "--quota ". */
+	/* The option that error messages suggest for raising the quota, such as "--quota ". */
 	const char *quota_option;
 	/* This optional callback runs often. `step` is a constant. It returns false to stop. */
 	bool (*progress)(const char *step, uint64_t done_bytes, uint64_t total_bytes);
@@ -33,11 +33,11 @@ struct move_in_summary {
 /* Checks and describes the file. Only `file` and `progress` of the request matter. */
 int move_in_inspect(const struct move_in *request, struct move_in_summary *out, struct error *why);
 
-/* Creates DATA as store_restore does. The keys lie below the root, and belong to the calling user.
+/* Creates DATA as store_restore does. The keys go under the root, and belong to the calling user.
  * out->keys counts etcd's keys and their directories.
  *
- * Returns -EDQUOT or -ENOSPC if the node would delete history at once, because of the quota or the
- * disk. */
+ * Returns -EDQUOT or -ENOSPC if the node would delete history immediately, because of the quota or
+ * the disk. */
 int move_in(const struct move_in *request, const char *data, struct restored *out,
 	    struct error *why);
 

@@ -1,4 +1,5 @@
-/* replay.c: gathers the rows of each revision, and hands them to apply. */
+/* replay.c: imports the history in an etcd snapshot. Each row is one change of a key. The rows of a
+ * revision are gathered, and then applied as one revision with the same number. */
 #include "store/node/move_in/replay.h"
 
 #include "base/clock.h"
@@ -76,6 +77,7 @@ static void replay_release(struct etcd_replay *r, uint64_t work)
 	mvcc_release_pages(r->m);
 }
 
+/* Counts work, and periodically checks the store's size and reports progress. */
 static int replay_account(struct etcd_replay *r, uint64_t work)
 {
 	replay_release(r, work);
@@ -93,6 +95,7 @@ static int replay_too_large(const struct etcd_replay *r, uint64_t number)
 			  r->s->request->file, number);
 }
 
+/* Stores one revision, and turns an error into advice for the user. */
 static int replay_apply(struct etcd_replay *r, const struct import_revision *revision)
 {
 	size_t failed = 0;
@@ -202,6 +205,7 @@ static int replay_revive(struct etcd_replay *r)
 	return error;
 }
 
+/* Adds a row to its revision, after storing the previous revision if this row begins a new one. */
 static int replay_row(void *ctx, const struct etcd_db_row *row)
 {
 	struct etcd_replay *r = ctx;
@@ -216,7 +220,7 @@ static int replay_row(void *ctx, const struct etcd_db_row *row)
 	return error ? error : replay_gather(r, &row->change);
 }
 
-/* Old rows name leases that have ended, but a current key must not. */
+/* Refuses a current key whose lease does not exist. Only old rows may name such a lease. */
 static int replay_check_lease(void *ctx, const struct record *record)
 {
 	struct etcd_replay *r = ctx;

@@ -42,6 +42,7 @@ static int users_read_setting(void *ctx, struct span key, struct span value)
 	return reader_done(&r) ? 0 : bolt_damaged(s->bolt, "its bucket \"auth\" is invalid");
 }
 
+/* Decodes etcd's protobuf message for one user, and adds the user and its roles to `auth`. */
 static int users_add(struct auth_state *auth, struct span name, struct span message)
 {
 	struct reader r = reader_over(message.data, message.size);

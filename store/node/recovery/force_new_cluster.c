@@ -1,4 +1,5 @@
-/* force_new_cluster.c: the steps by which store_recover makes one node a new cluster.
+/* force_new_cluster.c: the steps by which store_recover makes one node (the survivor) a new
+ * cluster.
  *
  * 1. Identity, log and store are copied. The steps 2 to 4 change only the copy.
  * 2. The store applies the rest of the log. Then its revision leaps ahead, and it gets the new
@@ -134,6 +135,7 @@ static void survivor_drop_entry(const struct survivor *s, const struct raft_entr
 		command_done(&c);
 }
 
+/* Applies an entry, or reports it as dropped if its index is at or after --before. */
 static int survivor_apply(void *ctx, const struct raft_entry *e)
 {
 	struct survivor *s = ctx;
@@ -147,6 +149,7 @@ static int survivor_apply(void *ctx, const struct raft_entry *e)
 	return rc;
 }
 
+/* Checks that --before names an entry that is not applied yet, and not beyond the log's end. */
 static int survivor_check_before(const struct survivor *s)
 {
 	uint64_t before = s->options->before, applied = mvcc_applied(s->store);
@@ -225,6 +228,7 @@ static int survivor_run(struct survivor *s)
 	return rc < 0 ? rc : survivor_persist(s);
 }
 
+/* Runs the steps 2 to 4 on the directory `data`, after salvaging it if that was requested. */
 static int recover_in_place(const char *data, const struct recover_options *options,
 			    struct restored *out, struct error *why)
 {
@@ -248,6 +252,7 @@ static int recover_in_place(const char *data, const struct recover_options *opti
 	return rc;
 }
 
+/* Recovers a copy of the data directory, and replaces the original only if that succeeds. */
 static int recover_through_copy(const char *data, const struct recover_options *options,
 				struct restored *out, struct error *why)
 {
@@ -268,6 +273,10 @@ static int recover_through_copy(const char *data, const struct recover_options *
 	return rc;
 }
 
+/* Implements `tallyctl recover`, the last resort after the quorum is permanently lost. It runs in
+ * tallyctl, and locks the data directory to keep the daemon out. This may be the only data left, so
+ * all work is done on a copy, which one rename commits. The result is a new cluster rather than a
+ * smaller old one, so that old members which come back cannot exchange entries with it. */
 int store_recover(const char *data, const struct recover_options *options, struct restored *out,
 		  struct error *why)
 {

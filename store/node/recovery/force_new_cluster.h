@@ -1,5 +1,4 @@
-/* force_new_cluster.h: makes a new cluster from one node's data after the quorum is lost for
- * good. */
+/* force_new_cluster.h: makes a new cluster from one member's data after a permanent quorum loss. */
 #ifndef TALLY_STORE_NODE_RECOVERY_FORCE_NEW_CLUSTER_H
 #define TALLY_STORE_NODE_RECOVERY_FORCE_NEW_CLUSTER_H
 

@@ -1,4 +1,5 @@
-/* poison.c: implements poison.h. A failed assertion and a failed allocation both raise SIGABRT. */
+/* poison.c: if the process crashes while it applies a log entry (a poison entry), logs that entry's
+ * index. A failed assertion and a failed allocation both raise SIGABRT. */
 #include "store/node/recovery/poison.h"
 
 #include "base/log.h"
@@ -16,6 +17,7 @@ static bool watches;
 static _Thread_local volatile uint64_t applying;
 static _Thread_local bool has_signal_stack;
 
+/* The signal handler. Logs the entry, and passes the signal on to the previous handler. */
 static void report_crash(int number, siginfo_t *info, void *context)
 {
 	(void)context;

@@ -1,4 +1,5 @@
-/* renumber.c: checks new addresses against the members in the store, and writes DATA/node. */
+/* renumber.c: implements `tallyctl renumber`, which records new member addresses in DATA/node of a
+ * stopped node. It also reads the members of a stopped node for other commands. */
 #include "store/node/recovery/renumber.h"
 
 #include "base/error.h"
@@ -43,6 +44,7 @@ static int read_members(const char *data, const struct identity *me, struct memb
 	return rc;
 }
 
+/* Rejects unknown member names, and new addresses that two members would share. */
 static int check_moves(const struct members *now, const struct store_member *moves, uint32_t count,
 		       struct error *why)
 {

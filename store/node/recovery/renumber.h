@@ -11,7 +11,7 @@
  * changes nothing. -EBUSY means that a daemon is running. */
 int store_renumber(const char *data, const struct store_member *moves, uint32_t count,
 		   struct error *why);
-/* Lists the voters besides this stopped node, at the addresses that it knows last. Fails like
+/* Lists the other voters that this stopped node knows, with their last known addresses. Fails like
  * store_renumber. */
 int store_read_other_voters(const char *data, struct store_member out[STORE_MEMBERS_MAX],
 			    uint32_t *count, struct error *why);

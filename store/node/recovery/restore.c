@@ -91,6 +91,7 @@ static bool path_is_vacant(const char *path)
 	return !e;
 }
 
+/* Creates DATA.restoring for a vacant DATA, after removing what an interrupted restore left. */
 static int create_temporary_dir(struct restoring *r, const char *data)
 {
 	struct stat st;
@@ -137,6 +138,8 @@ static int load_file_chunks(struct loading *r)
 	return rc < 0 ? error_fail(r->why, rc, "%s: %s", r->store, strerror(-rc)) : 0;
 }
 
+/* Raises the restored store's revision by a large step (mvcc_leap), so that it does not reuse
+ * revision numbers that the old cluster issued after the snapshot. */
 static int leap_ahead(const char *store, struct restored *out, struct error *why)
 {
 	struct mvcc *m;
@@ -153,6 +156,7 @@ static int leap_ahead(const char *store, struct restored *out, struct error *why
 	return rc < 0 ? error_fail(why, rc, "%s: %s", store, strerror(-rc)) : 0;
 }
 
+/* Loads the snapshot file into a new store, and then raises its revision (leap_ahead). */
 static int fill_store(void *ctx, const char *store, struct restored *out, struct error *why)
 {
 	struct loading *r = ctx;

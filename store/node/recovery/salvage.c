@@ -44,6 +44,7 @@ static int salvage_settle(const struct salvage *s)
 	return rc < 0 ? rc : 0;
 }
 
+/* Opens the store. If it is damaged, first deletes the records that fail their checksums. */
 static int salvage_open_store(struct salvage *s)
 {
 	char dir[DATADIR_PATH_BYTES];
@@ -98,6 +99,7 @@ static int salvage_log(struct salvage *s)
 	return rc;
 }
 
+/* Reads a file to its end, and reports it as lost if that fails. */
 static int salvage_read(void *ctx, const struct record *r)
 {
 	struct salvage *s = ctx;

@@ -1,4 +1,5 @@
-/* too_old.c: reads the store and the log without changing them, and judges their formats. */
+/* too_old.c: refuses a data directory whose format is too old for this version. It only reads the
+ * store and the log, so that an older version can still open them. */
 #include "store/node/recovery/too_old.h"
 
 #include "raft/wal/wal.h"
@@ -66,7 +67,8 @@ static uint32_t oldest_format(const char *dir)
 	return is_recent ? MVCC_FORMAT_6 : MVCC_FORMAT_OLDEST;
 }
 
-/* The store lags behind the log. So after a crash, only the log may show which version ran last. */
+/* Returns true if a member's store or log is too old for this version. The store lags behind the
+ * log, so after a crash only the log may show which version ran last. */
 static bool member_is_too_old(const char *data)
 {
 	char dir[DATADIR_PATH_BYTES];

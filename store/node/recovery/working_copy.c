@@ -1,4 +1,5 @@
-/* working_copy.c: implements working_copy.h. */
+/* working_copy.c: copies a node's identity, log and store, so that `tallyctl recover` can work on
+ * the copy. A failed recovery then leaves the original intact. */
 #include "store/node/recovery/working_copy.h"
 
 #include "base/dir_sync.h"
@@ -27,7 +28,7 @@ static int copy_content(int from, int to)
 	return n < 0 || fsync(to) < 0 ? -errno : 0;
 }
 
-/* Ignores all but regular files. */
+/* Copies a regular file durably. Other kinds of file are skipped. */
 static int copy_file(const char *from_dir, const char *to_dir, const char *name)
 {
 	char path[DATADIR_PATH_BYTES];

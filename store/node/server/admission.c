@@ -1,4 +1,6 @@
-/* admission.c: turns quota= and the members' free disk space into limits for one command.
+/* admission.c: turns quota= and the members' free disk space into limits for one command (its
+ * budget). Live data is the current files, and history is their old versions. Pinned bytes are old
+ * versions that open files keep alive. A draft is a pending `tallyctl publish` or `rollback`.
  *
  * Apply compares the limits with what the command really costs (store/machine/apply/budget.c). The
  * checks here only give a caller an early error. */
@@ -84,8 +86,8 @@ static uint64_t replacement_bytes(const struct admission *a, uint32_t uid)
 	return uid == 0 && atomic_load(&a->replacements) > 0 ? REPLACEMENT_BYTES : 0;
 }
 
-/* Only deletions on full disks count, or an old one would let a later outage admit saves. The count
- * need not be exact if commands are submitted at the same moment. */
+/* Counts the files that root may recreate on full disks (replacement_bytes). Only deletions on full
+ * disks count, or an old one would admit saves in a later outage. Races here are harmless. */
 static void count_replacements(struct admission *a, const struct command *c, uint64_t bytes)
 {
 	const uint32_t count = atomic_load(&a->replacements);
@@ -107,7 +109,7 @@ uint64_t admission_quota(const struct admission *a, uint32_t uid)
 	return atomic_load(&a->disks->known) && (quota == 0 || most < quota) ? most : quota;
 }
 
-/* Returns whether a majority's disks have room for a write of `bytes`. `staged` is the space that
+/* Returns whether a majority's disks have space for a write of `bytes`. `staged` is the space that
  * other large writes in progress still need. */
 static bool disks_have_space(const struct admission *a, uint64_t bytes, uint64_t staged,
 			     uint32_t uid)
@@ -214,6 +216,7 @@ static uint64_t quota_shared(struct admission *a, const struct mvcc_stats *stats
 	return MAX(beyond(total, quota_reserve(a, uid) + stats->pinned_bytes + own), 1);
 }
 
+/* Returns whether `bytes` more of live data fit into the quota, less root's reserve. */
 static bool quota_fits(struct admission *a, const struct mvcc_stats *stats, uint64_t bytes,
 		       uint32_t uid)
 {
@@ -286,6 +289,7 @@ static bool quota_swaps_trees(const struct command *c)
 	return c->type == COMMAND_DRAFT || command_may_revoke(c->type);
 }
 
+/* Returns the value that the store's counter of written bytes may reach with this command. */
 static uint64_t quota_written_max(struct admission *a, const struct command *c, uint64_t disks,
 				  uint64_t written, uint64_t kept)
 {
@@ -301,6 +305,7 @@ static uint64_t quota_written_max(struct admission *a, const struct command *c, 
 	return MIN(disks, written + beyond(quota_store_max(a, c->uid), kept));
 }
 
+/* Returns the limit on the bytes of the command's revision, or 0 for no limit. */
 static uint64_t quota_revision_max(struct admission *a, const struct command *c, uint64_t live)
 {
 	uint64_t memory = quota_trusts(a, c->uid) ? REVISION_BYTES_ROOT : REVISION_BYTES_USER;
@@ -492,7 +497,8 @@ static bool save_fits_budget(struct admission *a, const struct store_save *save)
 			     state);
 }
 
-/* A large write is stored as chunks and as the file, but only after its wait for compaction. */
+/* Returns whether a save fits on the disks. A large one needs twice its size, as chunks and as the
+ * file, but is also admitted if compaction is about to free space. */
 static bool save_fits_disks(struct admission *a, const struct store_save *save)
 {
 	const bool chunked = save->bytes > RAFT_ENTRY_BYTES_MAX - ENTRY_OVERHEAD;

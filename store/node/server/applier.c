@@ -1,4 +1,5 @@
-/* applier.c: queues committed entries, and applies them on a thread of its own. */
+/* applier.c: queues committed Raft entries, and applies them to the store on a thread of its own.
+ * It also completes the writes and reads of this node that wait for those entries. */
 #include "store/node/server/applier.h"
 
 #include "base/alloc.h"
@@ -18,7 +19,7 @@
 /* A queue that has grown beyond this size is freed after use. */
 #define BUFFER_KEEP_BYTES (2u << 20)
 
-/* Queued entries lie in one buffer, each as a struct raft_entry and its data, padded to 8 bytes.
+/* Queued entries are in one buffer, each as a struct raft_entry and its data, padded to 8 bytes.
  * The apply thread swaps the buffer out, and processes it without the mutex. */
 struct applier {
 	pthread_t thread;
@@ -76,6 +77,11 @@ static void report_stopped(struct applier *a, int error)
 	a->events.stopped(a->events.ctx, error);
 }
 
+/* Applies one committed entry, on the apply thread. Every member does this for every entry, but
+ * only the process that issued the command has a caller waiting, whose op->done runs here. A resent
+ * command can be in the log twice, and only its first application (`fresh`) completes the
+ * operation. An entry that has this node's id but cannot be its own reveals that the machine was
+ * rolled back. */
 static void apply_one(struct applier *a, const struct raft_entry *e)
 {
 	struct apply_outcome outcome = {0};
@@ -139,6 +145,7 @@ static void install_snapshot(struct applier *a, struct mvcc *with)
 	a->events.replaced(a->events.ctx);
 }
 
+/* Applies a log entry or installs a snapshot. A crash in an entry logs its index (poison.h). */
 static void process_item(struct applier *a, const struct raft_entry *e)
 {
 	struct mvcc *with;
@@ -163,6 +170,8 @@ static void apply_all(struct applier *a, const struct writer *batch)
 	}
 }
 
+/* The apply thread. It applies the queue in batches, and completes the reads that each batch
+ * satisfies. It starts no batch while a reader has paused it (applier_hold). */
 static void *applier_run(void *arg)
 {
 	struct applier *a = arg;

@@ -13,8 +13,7 @@ struct applier_events {
 	void *ctx;
 	/* A snapshot has replaced the store. All these callbacks run on the apply thread. */
 	void (*replaced)(void *ctx);
-	/* Nothing more is applied, with the error of apply_outcome.stopped. The applier calls this
-	 * once. */
+	/* Apply has stopped permanently, with the error of apply_outcome.stopped. Called once. */
 	void (*stopped)(void *ctx, int error);
 	/* The log holds a command with this node's id that this process did not issue. So the node
 	 * was rolled back to an earlier state. */
@@ -47,7 +46,7 @@ bool applier_hold(struct applier *a, uint64_t index);
 void applier_release(struct applier *a);
 /* Returns whether more than APPLIER_BYTES_MAX bytes are queued. Any thread may call it. */
 bool applier_is_full(struct applier *a);
-/* Applies the queued entries, ends the thread, and frees the applier. */
+/* Applies the queued entries, stops the thread, and frees the applier. */
 void applier_stop(struct applier *a);
 
 #define APPLIER_BYTES_MAX (64u << 20)

@@ -69,6 +69,7 @@ bool loop_boots_passes(void *ctx, const struct raft_message *m)
 	return boots_allows(s->boots, m, clock_mono_ns());
 }
 
+/* Returns the log text for what another member knows that proves this node's rollback. */
 static const char *evidence(enum boots_verdict verdict)
 {
 	switch (verdict) {

@@ -1,4 +1,4 @@
-/* catch_up.c: runs the read barrier that shows that a node has caught up. */
+/* catch_up.c: finds out when a new node has caught up, by one linearizable read (a barrier). */
 #include "store/node/server/catch_up.h"
 
 static void caught_up(struct store_op *op)

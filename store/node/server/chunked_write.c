@@ -28,8 +28,7 @@
 /* A write above this size is split into large chunks even in a small store. Each chunk takes a
  * sequence number, and a node may have only COMMAND_WINDOW numbers in flight. */
 #define SMALL_CONTENT_BYTES (16u << 20)
-/* All chunks and the final command must fit in the dedup window, which limits a write to 512
- * MiB. */
+/* The chunks and the final command must fit in the dedup window, so a write is at most 512 MiB. */
 #define CHUNKS_MAX (COMMAND_WINDOW / 2)
 
 struct chunk {
@@ -70,6 +69,7 @@ static void staging_free(struct staging *g)
 	free(g);
 }
 
+/* Submits the next chunk as a command of its own. The caller holds g->mutex. */
 static void send_chunk(struct staging *g)
 {
 	size_t size = MIN(g->content.size - g->sent, g->chunk_bytes);
@@ -106,6 +106,7 @@ static bool send_more_chunks(struct staging *g)
 	return g->in_flight == 0;
 }
 
+/* Sends the command that applies the chunks, or fails the write after an error. Frees `g`. */
 static void send_final_command(struct staging *g)
 {
 	ASSERT(g->in_flight == 0);
@@ -124,6 +125,7 @@ static void send_final_command(struct staging *g)
 	staging_free(g);
 }
 
+/* Runs when a chunk is applied or has failed. Sends more chunks, or finishes the write. */
 static void chunk_done(struct store_op *op)
 {
 	struct chunk *k = (struct chunk *)op;
@@ -152,6 +154,7 @@ static size_t stage_chunk_bytes(struct chunked_writes *owner, size_t content_byt
 	return small && content_bytes <= SMALL_CONTENT_BYTES ? SMALL_CHUNK_BYTES : CHUNK_BYTES;
 }
 
+/* Checks the quota, and sends the first chunks, or the final command if there are none. */
 static void stage_begin(struct staging *g)
 {
 	if (g->content.size > 0 &&

@@ -54,6 +54,7 @@ static void membership_cb_foreign(void *ctx)
 		peer_net_count_foreign(s->net);
 }
 
+/* Moves the listener to a new member address, unless listen= fixes it. Logs each error once. */
 static int membership_cb_listen(void *ctx, const char *address)
 {
 	struct store *s = ctx;
@@ -182,8 +183,7 @@ static void start_replica_late(struct store *s, int64_t now_ns)
 	atomic_store(&s->health.disk_error, rc);
 }
 
-/* A health message is logged only if it lasts this long, because every start is briefly
- * leaderless. */
+/* A health message is logged only if it lasts this long, as every start is briefly leaderless. */
 #define NEWS_NS INT64_C(1000000000)
 
 static void log_health(struct store *s, const char *health, int64_t now_ns)
@@ -223,6 +223,7 @@ static void log_status_changes(const struct cluster_status *was, const struct cl
 			 now->unresolved);
 }
 
+/* Copies the membership's state to where other threads can read it, and logs what changed. */
 static void publish_cluster_status(struct store *s, int64_t now_ns)
 {
 	struct cluster_status was = s->status.cluster;
@@ -247,6 +248,7 @@ static void publish_cluster_status(struct store *s, int64_t now_ns)
 	log_status_changes(&was, &now);
 }
 
+/* Passes queued admin requests to the membership. Without a quorum, they time out immediately. */
 static void take_requests(struct store *s)
 {
 	pthread_mutex_lock(&s->loop.requests_mutex);

@@ -8,8 +8,7 @@
 #include "store/node/server/submitter.h"
 
 struct compactor {
-	/* `op` must be the first field, because its callback casts the pointer to struct
-	 * compactor. */
+	/* This must be the first field, because its callback casts it to struct compactor. */
 	struct store_op op;
 	atomic_bool compacting; /* A compaction command is in flight. */
 	struct retention retention;

@@ -6,7 +6,7 @@
 #include "store/mirroring/fleet/fleet.h"
 #include "store/store.h"
 
-/* Returns the table of the mirrors below this node. It is valid until store_close. */
+/* Returns the table of the mirrors downstream of this node. It is valid until store_close. */
 struct fleet *store_fleet(struct store *s);
 /* Counts the mirrors in this node's table. */
 struct fleet_counts store_fleet_counts(struct store *s);

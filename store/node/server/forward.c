@@ -1,4 +1,5 @@
-/* forward.c: the format of a PEER_PROPOSE frame. Integers are little-endian.
+/* forward.c: the format of a PEER_PROPOSE frame, in which a follower forwards writes to the leader.
+ * Expiry times are on the leader's clock. Integers are little-endian.
  *
  *   u32 0, u64 term, then for each command: i64 expires_ns, u32 length, the command
  *

@@ -1,4 +1,5 @@
-/* group_commit.c: adapts the size of a group to the load. */
+/* group_commit.c: delays operations briefly, so that a group of them shares messages and one log
+ * sync. The size of a group adapts to the load. */
 #include "store/node/server/group_commit.h"
 
 #define GROUP_MIN 4

@@ -56,6 +56,7 @@ struct space_lines {
 	unsigned directories;
 };
 
+/* Writes one line for doctor, with the space that a file or directory takes. */
 static void history_write_share(void *ctx, const struct cost_share *share)
 {
 	struct space_lines *l = ctx;

@@ -1,4 +1,7 @@
-/* hold_sync.c: asks the nodes that have held saves whether their files are still open.
+/* hold_sync.c: makes operations wait for held saves. A held save is a file's new content, stored in
+ * the cluster but not visible until the file's last close. An operation that it could affect asks
+ * the writing node (the holder) whether the file is still open. If the holder does not answer, the
+ * save is published (made visible) without it. An epoch identifies one run of a node.
  *
  *   question  u8 1, u64 epoch of the asker, u64 question id
  *   answer    u8 2, u64 epoch of the asker, u64 question id, u64 epoch of the holder, then a u64
@@ -47,9 +50,8 @@ struct question {
 	uint64_t peer; /* The id of the other node, or 0 if the slot is free. */
 	uint64_t epoch;
 	uint64_t question_id;
-	/* To answer another node's question about open files, this node asks its own mount, in
-	 * numbered rounds. Only this round and later ones are recent enough to answer the
-	 * question. */
+	/* To answer, this node asks its own mount, in numbered rounds. Only this round and later
+	 * ones are recent enough. */
 	uint64_t round;
 	bool open;
 	int64_t used_ns;
@@ -60,8 +62,7 @@ struct hold_sync {
 	struct hold_sync_config node;
 	/* The id of the last question about held saves that this node has asked. */
 	_Atomic uint64_t question_id;
-	/* True if an operation is blocked by a stored but unapplied write (a held save), so this
-	 * node must ask the writing node again whether the file is still open. */
+	/* True if a held save blocks an operation, so its holder must be asked again. */
 	atomic_bool asks;
 	atomic_uint endings; /* The number of COMMAND_HOLD_END commands in flight. */
 
@@ -70,8 +71,7 @@ struct hold_sync {
 	struct question received[PEERS_MAX];
 	int64_t tick_ns;
 	uint64_t boot_log_last; /* The last index of the log that this boot has found. */
-	/* The number of the latest query to the local mount, which asks which of its stored but
-	 * unapplied writes (held saves) belong to files that are still open. */
+	/* The number of the latest query to the local mount about its open files. */
 	uint64_t round;
 	bool in_round;
 
@@ -131,9 +131,8 @@ static bool hold_sync_is_own(const struct hold_sync *s, const struct hold_entry 
 	return h->id.origin == s->node.self && h->id.epoch == s->node.epoch;
 }
 
-/* Returns whether this node's mount already shows readers the data of its own stored but unapplied
- * write (held save). The mount does not if the file has changed in the store since the writer
- * began. */
+/* Returns whether this node's mount already shows readers the data of its own held save. It does
+ * not if the file has changed in the store since the writer began. */
 static bool hold_sync_mount_shows(const struct hold_entry *h, const struct store_scope *scope,
 				  const struct hold_target *target)
 {
@@ -168,9 +167,8 @@ static void hold_sync_find_target(struct hold_sync *s, struct store_scope *scope
 		hold_target_find(s->node.mvcc, (struct span){scope->key, (size_t)size}, target);
 }
 
-/* Returns whether the operation must wait for a write that is stored but not applied yet (a held
- * save). If `asks` is true, also arranges to ask the writing node whether that file is still
- * open. */
+/* Returns whether the operation must wait for a held save. If `asks` is true, also arranges to ask
+ * the holder whether that file is still open. */
 static bool hold_sync_waits(struct hold_sync *s, struct store_op *op, bool asks)
 {
 	struct hold_table *t = apply_holds(s->node.apply);
@@ -200,6 +198,7 @@ static bool hold_sync_waits(struct hold_sync *s, struct store_op *op, bool asks)
 	return waits;
 }
 
+/* Lets `op` wait only for saves that exist now, and accept only answers to later questions. */
 static void hold_sync_begin(struct hold_sync *s, struct store_op *op)
 {
 	op->hold_sync_index = mvcc_applied(s->node.mvcc);
@@ -228,6 +227,7 @@ bool hold_sync_needed(struct hold_sync *s, struct store_op *op)
 	return hold_sync_waits(s, op, false);
 }
 
+/* Completes each operation in `list`, or parks it if it must wait for a held save. */
 static void hold_sync_each(struct hold_sync *s, struct store_op *list, bool begins)
 {
 	for (struct store_op *op = list, *next; op; op = next) {
@@ -276,6 +276,7 @@ static struct question *hold_sync_slot(struct question *all, uint64_t peer)
 	return q;
 }
 
+/* Records a question. Only a round that starts later may answer it. A repeat keeps its round. */
 static void hold_sync_take_question(struct hold_sync *t, uint64_t from, uint64_t epoch,
 				    uint64_t question_id, bool relayed)
 {
@@ -286,6 +287,7 @@ static void hold_sync_take_question(struct hold_sync *t, uint64_t from, uint64_t
 	q->relayed |= relayed;
 }
 
+/* Marks the saves that `from` reports as still open, and wakes the waiting operations. */
 static void hold_sync_take_answer(struct hold_sync *s, uint64_t from, uint64_t question_id,
 				  struct reader *r)
 {
@@ -348,6 +350,7 @@ void hold_sync_frame(struct hold_sync *s, uint64_t from, struct span payload)
 	}
 }
 
+/* Sends a frame through all other members, in case the direct link is broken. */
 static void hold_sync_relay(struct hold_sync *s, uint64_t recipient, struct span frame)
 {
 	struct writer w = {0};
@@ -359,6 +362,7 @@ static void hold_sync_relay(struct hold_sync *s, uint64_t recipient, struct span
 	writer_free(&w);
 }
 
+/* Sends a question or its answer. A frame for this node itself is handled directly. */
 static void hold_sync_send(struct hold_sync *s, const struct question *q, uint8_t type)
 {
 	struct writer w = {0};
@@ -400,6 +404,8 @@ void hold_sync_set_answer(struct hold_sync *s, const uint64_t *open, size_t coun
 	waker_wake(s->node.waker);
 }
 
+/* Sends the mount's list of open files to the nodes that asked before it was made. Asks the mount
+ * again if questions remain. */
 static void hold_sync_answer(struct hold_sync *s)
 {
 	bool asked = false;
@@ -430,14 +436,14 @@ static void hold_sync_answer(struct hold_sync *s)
 /* --- asking about held saves, and ending those without an answer --- */
 
 struct hold_ending {
-	/* `op` must be the first field, because its callback casts the pointer to struct
-	 * hold_ending. */
+	/* `op` must be first, because its callback casts the pointer to struct hold_ending. */
 	struct store_op op;
 	struct hold_sync *owner;
 	struct command command;
 	uint64_t ino;
 };
 
+/* Logs the result of publishing a silent holder's save. Transient errors are not logged. */
 static void hold_sync_ended(struct store_op *op)
 {
 	struct hold_ending *e = (struct hold_ending *)op;
@@ -505,6 +511,7 @@ static bool hold_sync_is_cut_off(const struct hold_sync *s, const struct raft_st
 				       QUORUM_CHECK_SILENCE_NS));
 }
 
+/* Sends the questions that are due, and publishes the saves whose holders remain silent. */
 static void hold_sync_ask(struct hold_sync *s, const struct raft_status *status, bool ticks)
 {
 	struct hold_table *t = apply_holds(s->node.apply);

@@ -1,4 +1,7 @@
-/* inflight.c: the queues of reads and writes in flight, with their deadlines. */
+/* inflight.c: the queues of reads and writes in flight, with their deadlines. Each write gets a
+ * sequence number from a bounded window, by which apply detects a resent command. A large write is
+ * sent as chunks ("parts"), and is "held" until they are stored. A "successor" is an operation that
+ * takes over the command of a write that timed out, to learn its result. */
 #include "store/node/server/inflight.h"
 
 #include "base/alloc.h"
@@ -29,12 +32,11 @@ struct inflight {
 	struct queue writes; /* The writes, ordered by sequence number. */
 	/* The writes that have no sequence number yet, because this node's dedup window is full. */
 	struct queue waiting;
-	/* The operations that are blocked by a write that is stored but not applied yet (a held
-	 * save). */
+	/* The operations that wait for a held save (hold_sync.c). */
 	struct queue parked;
 	/* The operations that have passed their barrier, and ask the leader about a lease. */
 	struct queue lease_ops;
-	/* The writes that were refused at once, each with its error in op->refusal. */
+	/* The writes that were refused at submission, each with its error in op->refusal. */
 	struct queue failed;
 	/* The writes, indexed by sequence number modulo COMMAND_WINDOW. */
 	struct store_op *window[COMMAND_WINDOW];
@@ -195,6 +197,7 @@ static bool window_has_room(const struct inflight *p, uint32_t reserve)
 	       p->next_sequence + reserve - lowest_open_sequence(p) < COMMAND_WINDOW;
 }
 
+/* Writes the id by which apply detects duplicates into the encoded command. */
 static void stamp_command_id(struct inflight *p, const struct store_op *op)
 {
 	struct command_id id = {p->origin, p->epoch, op->sequence, lowest_open_sequence(p)};
@@ -206,6 +209,7 @@ static void stamp_command_id(struct inflight *p, const struct store_op *op)
 	command_stamp_id(op->bytes.data, &id);
 }
 
+/* Gives a write its sequence number, and reserves the following numbers for its chunks. */
 static void enter_window(struct inflight *p, struct store_op *op)
 {
 	op->sequence = p->next_sequence;
@@ -218,6 +222,7 @@ static void enter_window(struct inflight *p, struct store_op *op)
 		stamp_command_id(p, op);
 }
 
+/* Numbers the waiting writes that fit into the window, and lists the large ones in `news`. */
 static void fill_window(struct inflight *p, struct news *news)
 {
 	while (p->waiting.head && window_has_room(p, p->waiting.head->reserve) &&
@@ -283,6 +288,7 @@ bool inflight_hurry(struct inflight *p)
 	return atomic_exchange(&p->deferred_ns, 0) != 0;
 }
 
+/* A deferred write waits only while it is the newest write, and until p->deferred_ns. */
 static bool is_deferred(struct inflight *p, const struct store_op *op, int64_t now_ns)
 {
 	if (op->deferred && op->sequence + 1 == p->next_sequence && now_ns < p->deferred_ns)
@@ -409,14 +415,14 @@ void inflight_interrupt(struct inflight *p, struct store_op *op, int64_t at_ns)
 	pthread_mutex_unlock(&p->mutex);
 }
 
+/* Expires the operations in `q`, except those without a deadline and reads that may be stale. */
 static void time_out(struct inflight *p, const struct queue *q)
 {
 	for (struct store_op *op = q->head; op; op = op->next) {
 		if (op->deadline_ns == 0 || op->deadline_ns == INT64_MAX ||
 		    (op->kind == KIND_READ && op->allow_stale))
 			continue;
-		/* Make the operation time out at once, with a deadline in the past. The value is 1,
-		 * because 0 would mean that the operation was cancelled. */
+		/* The deadline 1 is in the past. A deadline of 0 would mean cancelled. */
 		op->deadline_ns = 1;
 		p->cancelled++;
 	}
@@ -506,8 +512,7 @@ void inflight_send(struct inflight *p, int64_t now_ns,
 		struct store_op *op = find_write(p, p->unsent_from);
 		if (!op || op->state != STATE_NEW)
 			continue;
-		/* An overdue write is not sent. The process may have been paused since the write
-		 * began. */
+		/* Don't send an overdue write. The process may have been paused meanwhile. */
 		if (op->deadline_ns <= now_ns)
 			continue;
 		if (is_deferred(p, op, now_ns))
@@ -531,6 +536,7 @@ void inflight_resend(struct inflight *p, int64_t before_ns)
 	pthread_mutex_unlock(&p->mutex);
 }
 
+/* Cancels the writes that are valid only in a Raft term before `term`. */
 static void cancel_earlier_terms(struct inflight *p, const struct queue *q, uint64_t term)
 {
 	for (struct store_op *op = q->head; op; op = op->next) {
@@ -654,6 +660,7 @@ void inflight_unblock(struct inflight *p, uint64_t sequence, bool settled)
 	pthread_mutex_unlock(&p->mutex);
 }
 
+/* Moves the uncancelled reads whose allow_stale equals `stale` to `taken`. */
 static void take_reads_from(struct inflight *p, struct queue *from, bool stale, struct queue *taken)
 {
 	for (struct store_op *op = from->head, *next; op; op = next) {
@@ -769,8 +776,7 @@ bool inflight_join(struct inflight *p, struct store_op *successor, struct store_
 	return waits;
 }
 
-/* Ends an overdue write. If its command may have been sent, op->successor takes
- * the command over. */
+/* Ends an overdue write. If its command may have been sent, op->successor takes it over. */
 static void end_write(struct inflight *p, struct store_op *op, int64_t now_ns)
 {
 	op->inherited = op->successor && op->state != STATE_HELD && now_ns != INT64_MAX;
@@ -785,6 +791,7 @@ static void end_write(struct inflight *p, struct store_op *op, int64_t now_ns)
 		p->unsent_from = op->sequence;
 }
 
+/* Moves the operations whose deadline has passed to `taken`, and sets their errors. */
 static void take_overdue_from(struct inflight *p, struct queue *from, int64_t now_ns,
 			      struct queue *taken)
 {

@@ -13,9 +13,9 @@
 
 #include "store/store.h"
 
-/* An expired command is replaced by a no-op of this type, which releases a name reservation that
- * does not exist. All versions refuse the no-op with -ENOENT. No command that op->successor takes
- * over has this type. */
+/* To learn the outcome of an expired command, a node sends a no-op with the same id. The no-op has
+ * this type, and releases a name reservation that does not exist, so all versions fail it with
+ * -ENOENT. A command that op->successor takes over never has this type. */
 #define INFLIGHT_WITHDRAWAL COMMAND_RESERVE
 
 struct inflight;
@@ -31,7 +31,7 @@ void inflight_free(struct inflight *p); /* Frees the table, which must be empty.
 
 /* Adds a read barrier to the table. The loop thread requests its Raft read index later. */
 void inflight_add_read(struct inflight *p, struct store_op *op, int64_t now_ns);
-/* Adds a read barrier that does not end its operation. The operation then waits for the leader's
+/* Adds a read barrier after which the operation does not complete, but waits for the leader's
  * answer about `lease` (inflight_take_lease_ops). */
 void inflight_add_lease(struct inflight *p, struct store_op *op, uint64_t lease, bool renews,
 			int64_t now_ns);
@@ -62,7 +62,7 @@ bool inflight_join(struct inflight *p, struct store_op *successor, struct store_
 /* Limits how long a command is resent after its caller has timed out. `successor` is the operation
  * that holds the command. store_expire in store.h has the contract. */
 void inflight_expire(struct inflight *p, struct store_op *successor, int64_t began_ns);
-/* Adds a write that was refused at once. inflight_take_overdue returns it with `error`. */
+/* Adds a write that admission refused. inflight_take_overdue returns it with `error`. */
 void inflight_add_failed(struct inflight *p, struct store_op *op, int error);
 /* Marks the operation to be returned by inflight_take_overdue with -EINTR. */
 void inflight_cancel(struct inflight *p, struct store_op *op);
@@ -72,8 +72,8 @@ void inflight_interrupt(struct inflight *p, struct store_op *op, int64_t at_ns);
  * Returns whether any operation is overdue now. */
 bool inflight_time_out(struct inflight *p, bool writes);
 
-/* Passes the unsent writes to `send` in order, until `send` returns false. A command must not enter
- * a log from its `expires_ns` on. */
+/* Passes the unsent writes to `send` in order, until it returns false. A command must not enter a
+ * log at or after its `expires_ns`. */
 void inflight_send(struct inflight *p, int64_t now_ns,
 		   bool (*send)(void *ctx, struct span command, int64_t expires_ns), void *ctx);
 /* A write with op->deferred waits to share a Raft round with the next write. Returns the time at
@@ -85,7 +85,7 @@ bool inflight_hurry(struct inflight *p);
 void inflight_resend(struct inflight *p, int64_t before_ns);
 /* Cancels the writes whose op->only_in_term names a term before `term`. */
 void inflight_begin_term(struct inflight *p, uint64_t term);
-/* Returns whether a write still waits that was last sent before `before_ns`. */
+/* Returns whether any pending write was last sent before `before_ns`. */
 bool inflight_has_sent(struct inflight *p, int64_t before_ns);
 
 bool inflight_has_new_reads(struct inflight *p);
@@ -110,7 +110,7 @@ struct store_op *inflight_take_reads(struct inflight *p, uint64_t applied);
 struct store_op *inflight_take_parked(struct inflight *p);
 /* Calls `ends`, under the table's mutex, for each lease renewal or lease query that has passed its
  * read barrier. Removes and returns the operations for which `ends` has set a result and returned
- * true. If `ends` encodes a command into op->bytes instead, the operation goes on as that write. */
+ * true. If `ends` encodes a command into op->bytes instead, the operation becomes that write. */
 struct store_op *inflight_take_lease_ops(struct inflight *p,
 					 bool (*ends)(void *ctx, struct store_op *op), void *ctx);
 /* Removes and returns the reads that accept stale data when there is no quorum. Each is marked as

@@ -63,8 +63,7 @@ struct loop {
 	atomic_bool closing; /* The node is shutting down, so a leader transfers its leadership. */
 	_Atomic uint64_t log_last; /* The index of the last entry in the log. */
 	atomic_bool stopping;      /* The loop thread must exit. */
-	/* The id of the last batch of Raft state and log entries that the log writer has made
-	 * durable. */
+	/* The id of the last save that the log writer has made durable. */
 	atomic_uint_fast64_t stored;
 	pthread_mutex_t fetched_mutex;
 	struct fetched *fetched;
@@ -108,8 +107,7 @@ struct store {
 	struct membership *membership;
 	struct monitors monitors;
 
-	/* The fields of this group are set once the node knows its id and starts Raft (the
-	 * replica). */
+	/* The following group is set once the node has a member id and starts Raft. */
 	/* True once Raft has started, so other threads may use the fields of this group. */
 	atomic_bool is_started;
 	atomic_bool alone; /* This node was the only voter when its replica started. */
@@ -146,7 +144,7 @@ struct store {
 /* Opens the log, and starts Raft and the threads that need the node's id. Call it on the loop
  * thread, or before that thread runs. */
 int store_start_replica(struct store *s, struct error *why);
-/* Fills s->opening. Call it before the threads start that hear other nodes. */
+/* Fills s->opening. Call it before starting the threads that receive from other nodes. */
 void store_note_opening(struct store *s);
 
 int loop_start(struct store *s);
@@ -221,8 +219,7 @@ void loop_trim_log(struct store *s, const struct raft_status *status, uint64_t *
 void loop_reset_log(void *ctx, uint64_t index, uint64_t term);
 void loop_installed(void *ctx);
 void loop_want_snapshot(void *ctx, uint64_t to);
-/* Replaces the store's directory on disk by a received snapshot. The log writer's thread calls
- * it. */
+/* Replaces the store's directory with a received snapshot, on the log writer's thread. */
 int loop_switch_stores(void *ctx, uint64_t index, uint64_t term);
 
 #endif

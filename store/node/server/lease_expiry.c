@@ -21,11 +21,11 @@ struct ending {
 	struct store_op op;
 	struct lease_expiry *expiry;
 	uint64_t id;
-	/* True if this command rolls back a `tallyctl publish --confirm` that was not confirmed in
-	 * time. */
+	/* True if this command undoes a `tallyctl publish --confirm` that was not confirmed. */
 	bool undoes;
 };
 
+/* Logs the result of a lease's expiry, which may have undone an unconfirmed `tallyctl publish`. */
 static void on_ended(struct store_op *op)
 {
 	struct ending *e = (struct ending *)op;

@@ -1,4 +1,5 @@
-/* lease_renewal.c: the questions to the leader about a lease's timer, and their answers.
+/* lease_renewal.c: renews a client's lease, or reads its remaining time, by asking the leader,
+ * whose timer decides. Neither needs a log entry, unless the lease has already expired.
  *
  * The payload of a PEER_LEASE frame is:
  *
@@ -88,8 +89,7 @@ static bool renewal_answer(struct lease_renewal *r, const struct raft_status *st
 	return leases_get(r->leases, f->lease, now_ns, &(uint32_t){0}, &f->remaining_ns, NULL) == 0;
 }
 
-/* Fills in the result of a lease renewal or query from this node's lease table. Returns false if
- * the lease is gone. */
+/* Fills in the result from this node's lease table. Returns false if the lease is gone. */
 static bool renewal_set_result(const struct lease_renewal *r, struct store_op *op)
 {
 	uint32_t ttl_s = 0;
@@ -122,7 +122,7 @@ static bool renewal_ask(void *ctx, struct store_op *op)
 		.renews = op->renews, .lease = op->lease, .read_id = op->request_id};
 	if (op->renews && leases_expired(r->leases, op->lease)) {
 		renewal_revive(op);
-		/* The loop must turn again at once, to send the command. */
+		/* The loop must run again immediately, to send the command. */
 		op->resend_ns = pass->now_ns;
 	} else if (pass->now_ns >= op->resend_ns) {
 		if (!renewal_set_result(r, op) || renewal_answer(r, &pass->status, &f))
@@ -147,6 +147,7 @@ void lease_renewal_run(struct lease_renewal *r, int64_t now_ns)
 	inflight_finish(inflight_take_lease_ops(r->pending, renewal_ask, &pass));
 }
 
+/* If the leader's answer in `ctx` is for `op`, sets the result of `op` and returns true. */
 static bool renewal_is_answered(void *ctx, struct store_op *op)
 {
 	const struct pass *pass = ctx;

@@ -10,7 +10,7 @@
 #define TRIM_KEEP_ENTRIES 10000u
 /* While a snapshot is sent to a member, the log retains the entries after that snapshot, until it
  * exceeds the store by TRIM_HELD_BYTES, or reaches the maximum. A second snapshot is cheaper then.
- * A member whose line is faster than the writes needs less log than the size of the store. */
+ * If the network is faster than the writes, the log grows by less than the size of the store. */
 #define TRIM_HELD_BYTES (UINT64_C(128) << 20)
 #define TRIM_HELD_BYTES_MAX (UINT64_C(1) << 30)
 
@@ -19,8 +19,8 @@ struct trim_facts {
 	uint64_t durable;    /* The last index that the store would still have after a power cut. */
 	uint64_t everywhere; /* The last index that every member has stored. */
 	uint64_t recent;     /* The first index in the newest WAL_KEEP_SEGMENTS segments. */
-	/* The index of a snapshot that is being sent, or of a member that lags and answers.
-	 * It is UINT64_MAX for none. */
+	/* The index of a snapshot that is being sent, or the last index of a member that lags but
+	 * still responds. UINT64_MAX means none. */
 	uint64_t held;
 	uint64_t bytes;       /* The size of the log. */
 	uint64_t store_bytes; /* The used part of the store. */

@@ -1,4 +1,5 @@
-/* loop.c: the thread that owns Raft and the network, and runs all periodic jobs. */
+/* loop.c: the thread that owns Raft and the network, and runs all periodic jobs. One iteration is a
+ * "turn". The "replica" drives Raft, and exists only once the node has a member id. */
 #include "base/alloc.h"
 #include "base/assertion.h"
 #include "base/clock.h"
@@ -42,6 +43,7 @@ static void on_failed(void *ctx, int error)
 	waker_wake(&s->waker);
 }
 
+/* Takes the node out of service after apply has failed. Only the first failure is logged. */
 static void on_apply_stopped(void *ctx, int error)
 {
 	struct store *s = ctx;
@@ -103,6 +105,7 @@ struct applier_events loop_applier_events(struct store *s)
 				       .durations = &s->counts.applies};
 }
 
+/* Copies entries that were read from disk for the member `to`, and queues them for the loop. */
 static void on_fetched(void *ctx, uint64_t to, const struct raft_entry *entries, uint32_t count)
 {
 	struct store *s = ctx;
@@ -155,6 +158,7 @@ static void replica_cb_fetch(void *ctx, uint64_t to, uint64_t lo, uint64_t hi)
 	wal_writer_fetch(s->writer, to, lo, hi, FETCH_BYTES_MAX);
 }
 
+/* Queues committed entries for apply. Other nodes' writes count against taking a read lease. */
 static void replica_cb_apply(void *ctx, const struct raft_entry *entries, uint32_t count)
 {
 	struct store *s = ctx;
@@ -234,7 +238,7 @@ static void take_replica_frame(struct store *s, const struct peer_frame *frame)
 }
 
 /* Handles a frame of the handshake that detects rolled-back or cloned machines (boots.h). The
- * verdict is updated at once, because it decides whether the next frame is accepted. */
+ * verdict is updated immediately, because it decides whether the next frame is accepted. */
 static bool take_hello(struct store *s, const struct peer_frame *frame)
 {
 	if (frame->kind != PEER_JOIN || !s->boots ||
@@ -255,6 +259,7 @@ static void warn_of_old_member(struct store *s, const struct peer_frame *frame)
 			 m->who.name);
 }
 
+/* Receives a bounded number of frames, and passes each to the module that handles its kind. */
 static void take_frames(struct store *s)
 {
 	struct peer_frame frame;
@@ -301,6 +306,7 @@ static void take_fetched(struct store *s)
 	}
 }
 
+/* Copies Raft's status for other threads, and announces a change of role, leader or term. */
 static void publish_status(struct store *s, const struct raft_status *now)
 {
 	atomic_store(&s->loop.log_last, now->log_last);
@@ -321,6 +327,7 @@ static void publish_status(struct store *s, const struct raft_status *now)
 	}
 }
 
+/* Takes this node out of service if its data differs from that of a majority. */
 static void check_hashes(struct store *s)
 {
 	uint64_t index = hash_monitor_tick(&s->monitors.hashes);
@@ -334,6 +341,7 @@ static void check_hashes(struct store *s)
 		  (unsigned long long)index);
 }
 
+/* Checks the store for write errors, trims the log, expires downloads and compares hashes. */
 static void run_each_second(struct store *s, const struct raft_status *status, uint64_t *trimmed)
 {
 	struct mvcc_stats stats;
@@ -405,13 +413,11 @@ struct turns {
 	struct raft_status status;
 	uint64_t stored;
 	uint64_t trimmed;
-	/* The value of clock_boot_ns at the start of this loop iteration, read before Raft is given
-	 * the time. */
+	/* clock_boot_ns at the start of this turn, read before Raft is given the time. */
 	int64_t began_boot_ns;
 	int64_t house_ns;
 	int64_t disk_check_ns;
-	/* While no majority is reachable, the next batch of waiting writes is failed at this
-	 * time. */
+	/* While no majority is reachable, the next batch of writes fails at this time. */
 	int64_t fail_writes_ns;
 	uint64_t applied;      /* The applied index at the last disk measurement. */
 	int64_t followed_ns;   /* The last time at which no full disk held apply up. */
@@ -423,6 +429,7 @@ struct turns {
 	bool handed_over;
 };
 
+/* Tells Raft what other threads have reported: log reads and syncs, a failed disk, a shutdown. */
 static void take_events(struct store *s, struct turns *t)
 {
 	uint64_t now_stored = atomic_load(&s->loop.stored);
@@ -454,7 +461,7 @@ static bool majority_timed_out(struct store *s)
 }
 
 /* Expires the operations in flight, which the next turn then fails. Writes fail in batches, because
- * callers that retry at once would keep the loop busy. */
+ * callers that retry immediately would keep the loop busy. */
 static void fail_at_once(struct store *s, struct turns *t)
 {
 	bool writes = s->monitors.liveness.reach.now_ns >= t->fail_writes_ns;
@@ -509,6 +516,7 @@ static void group_commit_operations(struct store *s, int64_t now_ns)
 	replica_defer(s->replica, group_commit_waits(&s->loop.gather, reads + writes, now_ns));
 }
 
+/* Flags and logs a disk that has finished no log write for STORE_STALL_S, and its recovery. */
 static void watch_disk(struct store *s)
 {
 	bool stalls = replica_disk_wait_ns(s->replica) >= STORE_STALL_S * INT64_C(1000000000);
@@ -535,6 +543,8 @@ static void hand_over_for_room(struct store *s, struct turns *t, int64_t now_ns)
 	waker_wake(&s->waker);
 }
 
+/* Detects whether a full disk holds up this node or the whole cluster. A leader with a full disk
+ * tries to transfer leadership. */
 static void watch_full_disk(struct store *s, struct turns *t, int64_t now_ns)
 {
 	const struct disk_monitor *disks = &s->monitors.disks;
@@ -554,6 +564,7 @@ static void watch_full_disk(struct store *s, struct turns *t, int64_t now_ns)
 		hand_over_for_room(s, t, now_ns);
 }
 
+/* Measures the disk. When space is short, compacts soon, and applies only durable entries. */
 static void check_disk_space(struct store *s, struct turns *t, int64_t now_ns)
 {
 	struct mvcc_stats stats;
@@ -568,6 +579,7 @@ static void check_disk_space(struct store *s, struct turns *t, int64_t now_ns)
 		mvcc_compact_soon(s->mvcc);
 }
 
+/* Collects the facts about this node that decide whether it should lead (contacts.c). */
 static struct contacts_self describe_self(struct store *s, int64_t now_ns)
 {
 	const struct monitors *m = &s->monitors;
@@ -583,6 +595,7 @@ static struct contacts_self describe_self(struct store *s, int64_t now_ns)
 	};
 }
 
+/* Tells the members how well this node is connected, and lets a better-placed one lead. */
 static void loop_watch_contacts(struct store *s, const struct raft_status *status, int64_t now_ns)
 {
 	if (now_ns < s->monitors.contacts.due_ns)
@@ -619,6 +632,7 @@ static void loop_watch_contacts(struct store *s, const struct raft_status *statu
 	waker_wake(&s->waker);
 }
 
+/* Runs Raft once, and then each periodic job that is due. */
 static void run_replica_turn(struct store *s, struct turns *t, int64_t now_ns)
 {
 	loop_boots_run(s, now_ns);
@@ -658,6 +672,11 @@ static void run_replica_turn(struct store *s, struct turns *t, int64_t now_ns)
 	loop_send_report(s, now_ns);
 }
 
+/* The main loop of a member, which runs on the thread named "replica". Only this thread drives
+ * Raft, the transport and the membership, so they need no locks. It leaves log writes and apply to
+ * other threads, because blocking here would delay heartbeats. Each iteration takes its input
+ * before it runs Raft's output, so that requests share messages and syncs. The loop also runs
+ * before the node has a member id: `s->replica` is then NULL, and operations wait or time out. */
 static void *loop_run(void *arg)
 {
 	struct store *s = arg;

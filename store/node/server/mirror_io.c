@@ -1,5 +1,5 @@
-/* mirror_io.c: runs a struct store as a mirror (store/mirroring/mirror). Raft, the log and the
- * apply thread are not started, and the loop thread only passes read barriers. */
+/* mirror_io.c: runs a struct store as a mirror: a read-only copy that follows another node, its
+ * upstream (store/mirroring/mirror). Raft, the log and the apply thread are not started. */
 #include "base/clock.h"
 #include "base/error.h"
 #include "base/thread.h"
@@ -62,6 +62,7 @@ static void end_reads(struct store *s, int64_t *cut_off_ns)
 	inflight_finish(inflight_take_overdue(s->pending, now_ns));
 }
 
+/* The mirror's loop thread. It has the upstream confirm waiting reads, and times them out. */
 static void *run_barriers(void *ctx)
 {
 	struct store *s = ctx;

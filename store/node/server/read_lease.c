@@ -1,4 +1,5 @@
-/* read_lease.c: renews the read lease, and checks it against the clock. */
+/* read_lease.c: renews this node's read lease, and checks it against the clock. While the lease
+ * lasts, reads are linearizable without asking the leader. Only a burst of reads requests one. */
 #include "store/node/server/read_lease.h"
 
 #include "base/assertion.h"
@@ -28,7 +29,7 @@ void read_lease_renew(struct read_lease *l, struct raft *raft, int64_t now_ns, i
 	if (now_ns >= l->due_ns)
 		l->due_ns = 0;
 	bool early = l->due_ns != 0;
-	/* A refused wish is forgotten, because the burst may end before the reason does. */
+	/* Drop a request that is refused, because the burst may end before the reason does. */
 	if ((early && l->late >= LATE_MAX) || l->drained_ns - now_ns > BUCKET_NS / 2) {
 		atomic_store(&l->wanted_ns, 0);
 		return;

@@ -17,7 +17,7 @@ struct read_lease {
 	/* The start of the newest burst that has read since the last request, or 0. */
 	_Atomic int64_t wanted_ns;
 	int64_t asked_ns; /* The clock_boot_ns of the last request. */
-	/* A leaky bucket of other nodes' writes is empty at this monotonic time. */
+	/* A leaky bucket measures other nodes' write rate. It is empty at this monotonic time. */
 	int64_t drained_ns;
 	int64_t due_ns; /* The monotonic time of the next renewal, or 0 on an idle node. */
 	uint32_t late;  /* The number of consecutive leases that had expired when they arrived. */
@@ -33,9 +33,9 @@ void read_lease_publish(struct read_lease *l, struct raft_lease lease);
 /* Returns true while the lease is valid. A read that began before this call is linearizable once
  * *index is applied. */
 bool read_lease_holds(const struct read_lease *l, uint64_t *index);
-/* Notes that the burst which began at `burst_ns` wants a lease. Then works like read_lease_holds,
- * but accepts only a lease that was requested after that time. If the machine was paused with its
- * clock, its old lease therefore serves no later burst. Returns false if `burst_ns` is 0. */
+/* Requests a lease for the burst that began at `burst_ns`, and then works like read_lease_holds.
+ * Only a lease requested after that time counts, because an older one can look valid after the
+ * machine was paused together with its clock. Returns false if `burst_ns` is 0. */
 bool read_lease_serves(struct read_lease *l, int64_t burst_ns, uint64_t *index);
 
 #endif

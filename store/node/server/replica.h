@@ -30,8 +30,7 @@ struct replica_callbacks {
 	/* The snapshot is now durable. The applier must switch to it after the entries already
 	 * passed to `apply`. */
 	void (*installed)(void *ctx);
-	/* Sends a snapshot to a member. The owner calls replica_snapshot_over when the transfer
-	 * ends. */
+	/* Sends a snapshot to a member. The owner calls replica_snapshot_over afterwards. */
 	void (*snapshot)(void *ctx, uint64_t to);
 	/* Reads entries from the log on disk. The owner then calls replica_fetched. */
 	void (*fetch)(void *ctx, uint64_t to, uint64_t lo, uint64_t hi);
@@ -83,7 +82,7 @@ int replica_install(struct replica *r, uint64_t index, uint64_t term,
 void replica_keep_quiet(struct replica *r, bool quiet);
 /* While `defer` is set, replica_run does not send new operations. */
 void replica_defer(struct replica *r, bool defer);
-/* Gives up leadership and stops the replica for good, because this node's disk has failed. */
+/* Steps down and stops the replica permanently, because this node's disk has failed. */
 void replica_fail(struct replica *r);
 
 /* Sends new operations, performs Raft's output, and fails the operations that are overdue. */

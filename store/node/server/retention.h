@@ -53,7 +53,7 @@ struct retention_history {
 	uint64_t capacity; /* The current limit for live data plus history, or 0 for none. */
 	struct early_compaction early;
 };
-/* Returns true if lack of room has made the history shorter than the rules ask, and still limits
+/* Returns true if lack of space made the history shorter than the rules ask, and still limits
  * it. rules->quota is the option quota=. The result is false once the limit was raised, another
  * compaction has followed, or the store has long needed no early compaction. */
 bool retention_falls_short(const struct retention_rules *rules, const struct retention_history *h);

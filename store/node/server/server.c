@@ -1,4 +1,6 @@
-/* server.c: opens and closes a node, connects its parts, and implements most of store.h. */
+/* server.c: opens and closes a node, connects its components, and implements most of store.h. A
+ * barrier waits until the local store has all writes that completed before it. A mirror is a
+ * read-only node without Raft. For held saves, see hold_sync.c. */
 #include "base/alloc.h"
 #include "base/assertion.h"
 #include "base/clock.h"
@@ -92,6 +94,7 @@ static int open_apply(struct store *s, const char *dir, struct error *why)
 	return rc;
 }
 
+/* Opens the store, after completing any interrupted switch to a snapshot or a recovered copy. */
 static int open_mvcc(struct store *s, struct error *why)
 {
 	char dir[DATADIR_PATH_BYTES];
@@ -211,8 +214,7 @@ static int check_data(struct store *s, struct error *why)
 	return rc;
 }
 
-/* Opens the log and Raft. The membership comes from the store, and from the log entries after
- * it. */
+/* Opens the log and Raft. The membership comes from the store and from later log entries. */
 static int open_log_and_raft(struct store *s, struct error *why)
 {
 	struct writer bytes = {0};
@@ -368,6 +370,7 @@ static void end_threads(struct store *s)
 	s->loop.ended = true;
 }
 
+/* Stops and frees whatever exists, so it also cleans up after an open that failed halfway. */
 static void teardown(struct store *s)
 {
 	if (!s->loop.ended)
@@ -464,6 +467,8 @@ void store_note_opening(struct store *s)
 					    .unapplied = logged > applied ? logged - applied : 0};
 }
 
+/* Opens a cluster member and starts its threads. If its data is damaged and it knows other members,
+ * it starts again without that data, to get a copy from them. */
 static int open_member(const struct store_config *config, struct store **out, struct error *why)
 {
 	struct store *s = store_new(config);
@@ -491,8 +496,7 @@ static int open_member(const struct store_config *config, struct store **out, st
 	if (rc < 0) {
 		struct identity identity = s->identity;
 		char *data = strdup(config->data);
-		/* Keep the data directory locked until the files that this failed start has created
-		 * are removed. */
+		/* Keep DATA locked until the files of this failed start are removed. */
 		s->identity.lock_fd = -1;
 		bool damaged = s->unreadable,
 		     replaceable = damaged && knows_others(&identity, config);
@@ -617,8 +621,7 @@ void store_barrier(struct store *s, struct store_op *op)
 	begin_read(s, op, false);
 }
 
-/* Asks the leader about a lease (lease_renewal.h). Returns false on a mirror, and for the
- * lease 0. */
+/* Asks the leader about a lease (lease_renewal.h). Returns false on a mirror, or for lease 0. */
 static bool begin_lease_op(struct store *s, uint64_t lease, bool renews, struct store_op *op)
 {
 	if (lease == 0 || s->mirror)
@@ -673,6 +676,11 @@ void store_leased_barrier(struct store *s, struct store_op *op)
 		store_barrier(s, op);
 }
 
+/* Despite its name, this reads no data. It calls op->done when the caller may read the local
+ * store and see all writes that completed before the call. Any thread may call it. Normally that
+ * takes a read index from Raft, and op->done runs on another thread. Under a read lease, it runs on
+ * the caller's thread before this function returns. With degraded=serial, the operation also
+ * succeeds without a quorum, and the data may then be stale (op->unconfirmed). */
 void store_read(struct store *s, struct store_op *op)
 {
 	if (!s->config.leased || !read_under_lease(s, op))
@@ -695,6 +703,7 @@ uint64_t store_log_last(struct store *s)
 	return atomic_load(&s->loop.log_last);
 }
 
+/* Adds what only this node knows to a command: its clock, the author, and the space limits. */
 static void store_stamp(struct store *s, struct command *c, uint64_t disk_limit)
 {
 	struct author *a = &c->author;
@@ -721,6 +730,7 @@ static void store_stamp(struct store *s, struct command *c, uint64_t disk_limit)
 		users_name(a->login_uid, a->login);
 }
 
+/* Returns true if the write must wait for space (throttle.c). `need` then says how much. */
 static bool store_must_wait(struct store *s, const struct command *c, uint64_t disk_limit,
 			    struct throttle_need *need)
 {
@@ -731,6 +741,11 @@ static bool store_must_wait(struct store *s, const struct command *c, uint64_t d
 	return !throttle_passes(&s->throttle, need, disk_limit);
 }
 
+/* The entry point for writes from the mount and the client APIs, called on any thread. Apply must
+ * give the same result on every member, so whatever depends on this node (its clock, user names,
+ * space limits) is stamped into a copy of the command here. The command is then only queued for the
+ * loop thread. Even a refused command goes through the queue, so its error arrives through op->done
+ * like any other result. */
 void store_submit(struct store *s, const struct command *c, struct store_op *op)
 {
 	struct command stamped = *c;

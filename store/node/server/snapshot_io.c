@@ -40,8 +40,7 @@ static void on_store_damaged(void *ctx)
 		s->loop.gave_way_ns = now_ns;
 }
 
-/* Reads the configuration in a snapshot. If the snapshot holds none, the current configuration is
- * used. */
+/* Reads the configuration in a snapshot, or uses the current one if the snapshot has none. */
 static int members_of(struct store *s, struct mvcc *m, void **bytes, struct raft_members *out)
 {
 	size_t size = 0;
@@ -54,6 +53,7 @@ static int members_of(struct store *s, struct mvcc *m, void **bytes, struct raft
 	return rc == -ENOENT ? 0 : rc;
 }
 
+/* Offers a received snapshot to Raft. If accepted, it replaces the store in loop_installed. */
 static void on_snapshot_received(void *ctx, struct mvcc *store, uint64_t index, uint64_t term)
 {
 	struct store *s = ctx;
@@ -129,7 +129,7 @@ static void note_caught_up(struct store *s, const struct raft_status *status,
 #define LAGGING_FREE_TIMES 8u
 
 /* Returns the index after which members need the log. That can spare a member a snapshot, for
- * which its disk may have no room. */
+ * which its disk may have no space. */
 static uint64_t held_index(struct store *s, const struct raft_status *status, uint64_t log_bytes)
 {
 	uint64_t held = snapshots_retain_index(s->snapshots);

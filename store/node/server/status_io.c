@@ -1,4 +1,5 @@
-/* status_io.c: reads all parts of the node to build its status, reports and metrics. */
+/* status_io.c: builds the node's status, its one-line health text, its metrics, and the overview of
+ * all members. Most describe_* functions write the health text for one kind of problem. */
 #include "base/clock.h"
 #include "base/log.h"
 #include "store/mirroring/mirror/mirror.h"
@@ -68,6 +69,7 @@ static bool describe_damage(struct store *s, struct store_status *out)
 	return found || atomic_load(&s->health.damaged);
 }
 
+/* Writes a health message and returns true if this node is still catching up, or cannot. */
 static bool catch_up_describe(struct store *s, const struct raft_status *raft, char *out,
 			      size_t size)
 {
@@ -88,6 +90,7 @@ static bool catch_up_describe(struct store *s, const struct raft_status *raft, c
 	return total > 0 || stuck || !store_complete(s);
 }
 
+/* Writes the health text for a full disk that limits the whole cluster's writes. */
 static void describe_full_disk(const struct store *s, const struct cluster_status *shown,
 			       struct store_status *out)
 {
@@ -129,6 +132,7 @@ static bool describe_full_member(const struct store *s, const struct cluster_sta
 	return m;
 }
 
+/* Writes the health text for the most serious problem, or "ok". */
 static void describe_health(struct store *s, const struct raft_status *raft,
 			    const struct cluster_status *shown, const struct mvcc_stats *mvcc,
 			    struct store_status *out)
@@ -188,6 +192,7 @@ void store_watch_keeper(struct store *s, bool (*is_dead)(void))
 	s->health.keeper_is_dead = is_dead;
 }
 
+/* Warns if the keeper, the process that holds the mount open across restarts, has died. */
 static void describe_keeper(struct store *s, struct store_status *out)
 {
 	bool (*is_dead)(void) = s->health.keeper_is_dead;
@@ -427,6 +432,7 @@ void store_progress(struct store *s, struct store_progress *out)
 
 /* --- status reports --- */
 
+/* Fills in the status report that this node sends to the other members. */
 static void build_own_report(struct store *s, struct member_report *r)
 {
 	struct store_status status;
@@ -472,6 +478,7 @@ static const struct members *overview_member_list(const struct store *s)
 		       : &s->monitors.reports.reported_to;
 }
 
+/* Returns how far a member's clock is ahead of the cluster's time, or OVERVIEW_UNKNOWN. */
 static int64_t overview_clock_ahead(const struct store *s, uint64_t id, struct clocks_now now)
 {
 	int64_t agreed_ns = now.wall_ns, most_ns, wall_ns = now.wall_ns;
@@ -483,6 +490,7 @@ static int64_t overview_clock_ahead(const struct store *s, uint64_t id, struct c
 		       : OVERVIEW_UNKNOWN;
 }
 
+/* Fills in one member's row of the overview. The caller holds the status mutex. */
 static void overview_describe(struct store *s, const struct member *m, struct clocks_now now,
 			      struct overview_member *out)
 {

@@ -25,6 +25,7 @@ struct throttled {
 	int64_t until_ns;
 };
 
+/* Returns true if the write must wait, because the Raft log is too long or is growing too fast. */
 static bool throttle_awaits_log(struct throttle *throttle, const struct throttle_need *need)
 {
 	const struct disk_monitor *disks = throttle->admission->disks;

@@ -1,4 +1,4 @@
-/* export.c: the table of snapshots that clients are fetching. */
+/* export.c: the table of snapshots that clients are downloading, page by page, as for a backup. */
 #include "store/node/snapshot/export.h"
 
 #include "base/alloc.h"
@@ -10,8 +10,7 @@
 #include <stdlib.h>
 
 struct slot {
-	/* The id by which the client names this snapshot download, or 0 if the table entry is
-	 * free. */
+	/* The id by which the client names this download, or 0 if the slot is free. */
 	uint64_t id;
 	struct spool *dump;
 	int64_t begun_ns;
@@ -84,6 +83,7 @@ int export_begin(struct exports *d, int64_t now_ns, uint64_t *id, struct writer 
 	return rc;
 }
 
+/* Reads the next page, or the last one again for a retry, and updates the running checksum. */
 static int read_page(struct slot *s, uint64_t number, struct dump_position *at,
 		     struct writer *chunk)
 {

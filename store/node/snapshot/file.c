@@ -231,6 +231,7 @@ static int read_settings(struct snapshot_file *f, uint8_t magic[8], struct error
 	return 0;
 }
 
+/* Reads and verifies the header and the manifest. Tells damage from an unsupported format. */
 static int read_head(struct snapshot_file *f, struct error *why)
 {
 	uint8_t bytes[HEAD_BYTES + DUMP_MANIFEST_BYTES_MAX + 4];

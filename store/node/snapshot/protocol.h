@@ -28,7 +28,7 @@ enum transfer_outcome {
 	TRANSFER_GONE = 5
 };
 
-/* No snapshot has this id. An OVER with it tells the sender that the receiver has room again, so
+/* No snapshot has this id. An OVER with it tells the sender that the receiver has space again, so
  * that the next offer need not wait. */
 #define TRANSFER_ID_ROOM 0u
 

@@ -1,4 +1,5 @@
-/* receive.c: pulls a snapshot from another member, and loads it into DATA/store.new. */
+/* receive.c: pulls a snapshot from another member in chunks, and loads it into DATA/store.new. The
+ * finished store is "handed over" to the loop thread, which decides whether to install it. */
 #include "store/node/snapshot/receive.h"
 
 #include "base/alloc.h"
@@ -110,8 +111,8 @@ static uint64_t lacking_bytes(const struct receiver *k, uint64_t bytes)
 	return needed - MIN(room, needed);
 }
 
-/* Each attempt without room fills the disk for other programs. But the size of a snapshot is only
- * an estimate, so another attempt is due once half of the lacking room is there. */
+/* Each attempt without space fills the disk for other programs. But the size of a snapshot is only
+ * an estimate, so another attempt is due once half of the missing space is free. */
 static bool still_lacks_room(struct receiver *k)
 {
 	if (k->lacked_bytes > 0 && lacking_bytes(k, k->manifest.bytes) <= k->lacked_bytes / 2)
@@ -119,6 +120,7 @@ static bool still_lacks_room(struct receiver *k)
 	return k->lacked_bytes > 0;
 }
 
+/* Requests the next chunks. With `again`, the sender restarts at the first missing one. */
 static void request_chunks(struct receiver *k, bool again, int64_t now_ns)
 {
 	ASSERT(k->state == PULLING);
@@ -150,6 +152,7 @@ static void discard_transfer(struct receiver *k, uint8_t outcome)
 	mvcc_load_remove(k->dir);
 }
 
+/* Logs and discards a failed transfer, and records missing disk space to delay the next one. */
 static void fail_transfer(struct receiver *k, int error)
 {
 	const char *what =
@@ -172,6 +175,7 @@ static int try_apply(struct mvcc *m)
 	return rc;
 }
 
+/* Opens and checks the received store, and passes it to the loop thread for installation. */
 static void hand_over(struct receiver *k)
 {
 	struct mvcc_config config = {.dir = k->dir,
@@ -246,6 +250,7 @@ static void begin_transfer(struct receiver *k, uint64_t from, const struct trans
 		request_chunks(k, true, now_ns);
 }
 
+/* Starts to fetch an offered snapshot, or tells the sender why it is declined. */
 static void receive_offer(struct receiver *k, uint64_t from, const struct transfer_frame *f,
 			  int64_t now_ns)
 {
@@ -280,6 +285,7 @@ static void receive_offer(struct receiver *k, uint64_t from, const struct transf
 	begin_transfer(k, from, f, now_ns);
 }
 
+/* Stores a chunk if it is the next in order, and requests more before the sender runs out. */
 static void receive_chunk(struct receiver *k, const struct transfer_frame *f, int64_t now_ns)
 {
 	const struct load_progress *p = mvcc_load_progress(k->load);

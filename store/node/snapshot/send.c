@@ -1,4 +1,5 @@
-/* send.c: offers snapshots to members, and sends their chunks at a limited rate. */
+/* send.c: offers snapshots to lagging members, and sends the chunks that they request (pull) at a
+ * limited rate. Each member has at most one transfer. */
 #include "store/node/snapshot/send.h"
 
 #include "base/alloc.h"
@@ -11,8 +12,7 @@
 #include <sys/param.h>
 
 #define TRANSFERS_MAX 16
-/* If the rate-limited sender of snapshots wakes late, it may send extra bytes to make up for at
- * most this much lost time. */
+/* A sender that wakes late may exceed the rate limit to make up for this much lost time. */
 #define CATCH_UP_NS INT64_C(5000000)
 
 enum transfer_state {
@@ -58,8 +58,7 @@ struct sender {
 	uint64_t last_id;
 	bool leads;
 	uint64_t bytes_per_s; /* The rate limit, or 0 for none. */
-	/* The rate limit allows the sender to send the next snapshot chunk only from this time
-	 * on. */
+	/* The rate limit allows the next chunk only from this time on. */
 	int64_t pace_ns;
 	/* The index of the transfer that is served first, for round-robin scheduling. */
 	size_t turn;
@@ -115,6 +114,7 @@ static void send_to_receiver(struct sender *s, uint64_t to, const struct transfe
 	s->callbacks.send(s->callbacks.ctx, to, (struct span){s->payload.data, s->payload.size});
 }
 
+/* Returns the transfer to a member, or else a free slot, or else NULL. */
 static struct transfer *transfer_of(struct sender *s, uint64_t to)
 {
 	struct transfer *unused = NULL;
@@ -185,6 +185,7 @@ static void defer_transfer(struct sender *s, struct transfer *x, int64_t until_n
 		s->callbacks.over(s->callbacks.ctx, to);
 }
 
+/* Takes a snapshot of the store and offers it, or schedules a retry if that fails. */
 static void open_transfer(struct sender *s, struct transfer *x, int64_t now_ns)
 {
 	struct dump_manifest m;
@@ -207,6 +208,8 @@ static void open_transfer(struct sender *s, struct transfer *x, int64_t now_ns)
 	send_offer(s, x, now_ns);
 }
 
+/* Acts on the receiver's outcome: retries later, or ends the transfer. After a success, the log is
+ * retained for a while (LINGERING), so that the member can catch up. */
 static void finish_transfer(struct sender *s, struct transfer *x, int64_t now_ns, uint8_t outcome)
 {
 	uint64_t to = x->to;
@@ -286,6 +289,7 @@ static bool has_chunk(const struct transfer *x)
 	return x->state == SENDING && x->next < x->until && x->next < x->chunks;
 }
 
+/* Reads and sends the next chunk, and charges its size to the rate limit. */
 static void send_chunk(struct sender *s, struct transfer *x, int64_t now_ns)
 {
 	/* The checksum covers the chunks in their order, so none may be left out. */
@@ -321,6 +325,7 @@ static void send_chunk(struct sender *s, struct transfer *x, int64_t now_ns)
 			     (int64_t)(s->chunk.size * UINT64_C(1000000000) / s->bytes_per_s);
 }
 
+/* Sends one chunk. The transfers take turns, so that they share the rate limit. */
 static void send_one(struct sender *s, int64_t now_ns)
 {
 	for (size_t i = 0; i < TRANSFERS_MAX; i++) {
@@ -341,6 +346,7 @@ static size_t open_count(const struct sender *s)
 	return count;
 }
 
+/* Handles a transfer's timer: starts it, repeats its offer, or ends it after a long silence. */
 static void run_transfer(struct sender *s, struct transfer *x, int64_t now_ns)
 {
 	uint64_t to = x->to;

@@ -1,4 +1,5 @@
-/* spool.c: moves a snapshot that is read slowly from LMDB to a temporary file. */
+/* spool.c: moves a snapshot that is read slowly from LMDB to a temporary file. The open snapshot
+ * (the dump) keeps LMDB from reusing pages, so the store's file would keep growing. */
 #include "store/node/snapshot/spool.h"
 
 #include "base/alloc.h"
@@ -73,6 +74,7 @@ static bool spool_has_room(const struct spool *s, uint64_t written)
 	return (uint64_t)disk.f_bavail * disk.f_frsize + written >= s->bytes + left;
 }
 
+/* Copies all chunks to the file, locking for only one at a time. Returns true if all fit. */
 static bool spool_write_chunks(struct spool *s)
 {
 	struct spooled_chunk c = {0};
@@ -133,7 +135,8 @@ static bool spool_await(struct spool *s, bool (*due)(const struct spool *s))
 	return s->dump != NULL;
 }
 
-/* The thread also frees the spool, because freeing a large file takes long. */
+/* Copies the dump to a file once it costs too much, or gives up if the disk has no space. The
+ * thread also frees the spool, because freeing a large file takes long. */
 static void *spool_thread_main(void *arg)
 {
 	struct spool *s = arg;
@@ -196,6 +199,7 @@ static bool position_equal(const struct dump_position *a, const struct dump_posi
 	       span_equal((struct span){a->key, a->key_size}, (struct span){b->key, b->key_size});
 }
 
+/* Reads the chunk at `at` from the file. Returns 1 if more follow, 0 if not, or an error. */
 static int spool_read_file(const struct spool *s, struct dump_position *at, struct writer *out)
 {
 	const struct spooled_chunk *c = (const struct spooled_chunk *)s->chunks.data;

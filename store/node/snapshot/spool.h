@@ -3,7 +3,7 @@
  *
  * A dump keeps LMDB from reusing pages, so each write makes the store's file grow. A spool begins
  * as a dump. Once the store has moved on, a thread copies the chunks to a file without a name, and
- * closes the dump. If the disk has no room for that file, the snapshot is given up when the store's
+ * closes the dump. If the disk has no space for that file, the snapshot is dropped when the store's
  * file gets too large. One thread at a time may use a spool. */
 #ifndef TALLY_STORE_NODE_SNAPSHOT_SPOOL_H
 #define TALLY_STORE_NODE_SNAPSHOT_SPOOL_H
@@ -18,7 +18,7 @@ struct span spool_manifest(const struct spool *s);
 /* *at must be the start of the stream, or the end of a chunk. Otherwise the result may be -EINVAL.
  * Returns -ENOSPC if the snapshot was given up, and -ESTALE if its file cannot be read. */
 int spool_read(struct spool *s, struct dump_position *at, struct writer *out);
-/* Releases the store at once, and the file in the background. `s` may be NULL. */
+/* Releases the store immediately, and the file in the background. `s` may be NULL. */
 void spool_close(struct spool *s);
 
 #endif

@@ -205,6 +205,7 @@ static void dispatch_frame(struct snapshots *t, const struct frame *frame, int64
 	receiver_frame(t->receiver, frame->member, &f, now_ns);
 }
 
+/* Passes the queued input to the sender and the receiver, runs them, and publishes progress. */
 static void process_input(struct snapshots *t, struct work *w)
 {
 	struct receiver_stats stats;

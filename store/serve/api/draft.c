@@ -1,7 +1,5 @@
-/*
- * Handles DRAFT requests. With these, `tallyctl publish` and `tallyctl rollback` build a hidden
- * tree step by step, and commit it as one revision.
- */
+/* Handles DRAFT requests. With these, `tallyctl publish` and `tallyctl rollback` build a hidden
+ * tree (a draft) step by step, and commit it as one revision. */
 #include "store/serve/api/handler.h"
 
 #include "store/machine/state/draft.h"
@@ -9,6 +7,7 @@
 #include <errno.h>
 #include <inttypes.h>
 
+/* Refuses malformed entries, and files above max_file= unless they come from history. */
 static int draft_check_sizes(struct store *s, struct span entries, struct answer *out)
 {
 	struct tree_entry e;
@@ -77,6 +76,7 @@ static const char *draft_error_text(int error)
 	}
 }
 
+/* Explains that an earlier `publish --confirm` blocks the path, and how to keep or undo it. */
 static void draft_refuse_unconfirmed(struct store *s, struct span path, struct answer *out)
 {
 	struct drafts drafts;

@@ -1,6 +1,7 @@
-/*
- * The thread that serves clients: it receives requests, dispatches them, and sends the responses.
- */
+/* The endpoint: the thread that serves tallyctl on the unix socket and the client= port. It never
+ * waits for the cluster: a request that needs a commit or a read barrier stays pending until the
+ * store completes it. A held save is a write from this node's mount that is stored but not yet
+ * applied; reads wait for it, so that a machine sees its own writes. */
 #include "store/serve/api/endpoint.h"
 
 #include "base/alloc.h"
@@ -73,10 +74,8 @@ struct endpoint {
 	/* The descriptor of the unix socket connection whose user matched the last request's
 	 * author. It is checked first for the next request (local_author.h). */
 	int local_client_fd;
-	/*
-	 * A descriptor of the data directory, through which the unix socket is reached if its path
-	 * is too long. Otherwise -1.
-	 */
+	/* A descriptor of the data directory, through which the unix socket is reached if its path
+	 * is too long. Otherwise -1. */
 	int dir_fd;
 	char socket_path[ADDRESS_URL_MAX];
 	int64_t bind_ns; /* When to retry creating the unix socket, or 0 if it exists. */
@@ -92,17 +91,16 @@ struct endpoint {
 	/* Authenticates the requests that arrive over TCP, and rejects replays. */
 	struct replay_guard *replay_guard;
 	struct writer sealed;
-	/* The thread that answers mirrors. It is NULL if the node has no TCP port or no keyring. */
+	/* The thread that reads the reports of `tallyctl on-change`. */
 	struct watcher_thread *watchers;
+	/* The thread that answers mirrors. It is NULL if the node has no TCP port or no keyring. */
 	struct feed_thread *feed;
 	struct long_polls long_polls;
 	bool (*mount_present)(void *ctx);
 	void (*mount_losses)(void *ctx, struct writer *out);
 	void *mount_ctx;
-	/*
-	 * A random ID by which clients can tell this FUSE mount from an earlier one. It is 0 until
-	 * the three fields above are set.
-	 */
+	/* A random ID by which clients can tell this FUSE mount from an earlier one. It is 0 until
+	 * the three fields above are set. */
 	_Atomic uint64_t mount_id;
 	/* All requests that wait for the store. Only the endpoint thread uses this list. */
 	LIST_HEAD(, pending_request) pending;
@@ -115,9 +113,8 @@ struct endpoint {
 static void endpoint_wake(struct endpoint *e)
 {
 	uint64_t one = 1;
-	/*
-	 * A write to an eventfd fails only on overflow, and then the eventfd is already readable.
-	 */
+	/* A write to an eventfd fails only on overflow, and then the eventfd is already
+	 * readable. */
 	(void)!write(e->wake_fd, &one, sizeof(one));
 }
 
@@ -131,15 +128,14 @@ static void pending_completed(struct store_op *op)
 	bool first = STAILQ_EMPTY(&e->completed);
 	w->completed = true;
 	STAILQ_INSERT_TAIL(&e->completed, w, completed_link);
-	/*
-	 * Wake the endpoint thread before unlocking, because the endpoint may be freed right after
-	 * the unlock.
-	 */
+	/* Wake the endpoint thread before unlocking, because the endpoint may be freed right after
+	 * the unlock. */
 	if (first)
 		endpoint_wake(e);
 	pthread_mutex_unlock(&e->lock);
 }
 
+/* Sends e->answer to the client, encrypted if its request was. */
 static void send_response(struct endpoint *e, struct pending_request *incoming)
 {
 	const struct span none = {NULL, 0};
@@ -150,10 +146,8 @@ static void send_response(struct endpoint *e, struct pending_request *incoming)
 	writer_clear(&e->head);
 	response_encode_head(&e->head, &a->head);
 	struct span head = {e->head.data, e->head.size}, kvs = {a->kvs.data, a->kvs.size};
-	/*
-	 * Update the request counters before sending the response. A client that has its response
-	 * then finds the request in the metrics.
-	 */
+	/* Update the request counters before sending the response. A client that has its response
+	 * then finds the request in the metrics. */
 	call->error = a->head.error;
 	call->response_bytes = e->head.size + a->kvs.size;
 	call->ended_ns = clock_mono_ns();
@@ -191,10 +185,8 @@ static void pending_request_remove(struct pending_request *w)
 	free(w);
 }
 
-/*
- * Starts a WATCH request. Returns true if it must wait for an event, and false if its response is
- * ready.
- */
+/* Starts a WATCH request. Returns true if it must wait for an event, and false if its response is
+ * ready. */
 static bool start_long_poll(struct endpoint *e, struct pending_request *incoming)
 {
 	struct long_polls *ws = &e->long_polls;
@@ -215,6 +207,7 @@ static bool start_long_poll(struct endpoint *e, struct pending_request *incoming
 	return true;
 }
 
+/* Sends the response to a WATCH request that has been waiting, and frees the request. */
 static void watch_answered(void *ctx, struct long_poll *w)
 {
 	struct endpoint *e = ctx;
@@ -237,10 +230,8 @@ static bool submit_member_change(struct endpoint *e, struct pending_request *inc
 	return true;
 }
 
-/*
- * Limits how long a health check waits for its read barrier. A node without a quorum can then
- * report that problem before tallyctl times out.
- */
+/* Limits how long a health check waits for its read barrier. A node without a quorum can then
+ * report that problem before tallyctl times out. */
 static void limit_health_wait(struct endpoint *e, struct pending_request *w)
 {
 	pthread_mutex_lock(&e->lock);
@@ -249,10 +240,8 @@ static void limit_health_wait(struct endpoint *e, struct pending_request *w)
 	pthread_mutex_unlock(&e->lock);
 }
 
-/*
- * Submits a write to the store. A node that has never caught up first passes a read barrier, to
- * learn the cluster's command format and free space.
- */
+/* Submits a write to the store. A node that has never caught up first passes a read barrier, to
+ * learn the cluster's command format and free space. */
 static void submit_write(struct endpoint *e, struct pending_request *w, const struct command *c)
 {
 	if (store_complete(e->store)) {
@@ -288,10 +277,8 @@ static bool start_write(struct endpoint *e, struct pending_request *incoming)
 	return true;
 }
 
-/*
- * Starts a health check. A known problem is reported at once, without a read barrier. The barrier
- * would wait for a quorum, or for the node to catch up.
- */
+/* Starts a health check. A known problem is reported immediately, without a read barrier. The
+ * barrier would wait for a quorum, or for the node to catch up. */
 static bool start_health_check(struct endpoint *e, struct pending_request *incoming)
 {
 	handler_read(e->store, &incoming->request, &e->answer);
@@ -303,6 +290,7 @@ static bool start_health_check(struct endpoint *e, struct pending_request *incom
 	return true;
 }
 
+/* Answers STATUS. Despite its name, `wants_mount_id` selects one of several extra reports. */
 static void answer_status(struct endpoint *e, const struct rpc_request *r)
 {
 	handler_read(e->store, r, &e->answer);
@@ -353,10 +341,11 @@ static bool start_read(struct endpoint *e, struct pending_request *incoming)
 	return false;
 }
 
-/*
- * Handles one request. Returns true if the request must wait for its result. The waiting request
- * then owns the buffer of the received message.
- */
+/* Starts one client request; every authenticated RPC passes through here, on the endpoint thread.
+ * That thread serves all clients, so it does not wait for the cluster: a request is either answered
+ * now, or parked until answer_completed or long_polls_serve responds. Returns true if it was
+ * parked, in which case it has been copied from *incoming and owns the message buffer. Malformed
+ * and refused requests also pass the hooks, so that they appear in the metrics. */
 static bool dispatch_request(struct endpoint *e, struct pending_request *incoming, bool stopping)
 {
 	struct hook_call *call = &incoming->call;
@@ -416,10 +405,8 @@ static bool answer_mirror_join(struct endpoint *e, struct pending_request *incom
 static bool authenticate_request(struct endpoint *e, struct pending_request *incoming, size_t size)
 {
 	incoming->body = (struct span){incoming->message, size};
-	/*
-	 * The first listener is the unix socket. Its messages are not authenticated, because the
-	 * socket's file mode is the only access check.
-	 */
+	/* The first listener is the unix socket. Its messages are not authenticated, because the
+	 * socket's file mode is the only access check. */
 	if (incoming->listener == &e->listeners[0])
 		return true;
 	if (answer_mirror_join(e, incoming))
@@ -433,10 +420,8 @@ static bool authenticate_request(struct endpoint *e, struct pending_request *inc
 	enum replay_guard_verdict verdict =
 		replay_guard_check(e->replay_guard, incoming->message, size, &incoming->sealed,
 				   &incoming->body, &e->sealed);
-	/*
-	 * Count the rejected message before replying, so that a client that has the reply finds the
-	 * rejection in the metrics.
-	 */
+	/* Count the rejected message before replying, so that a client that has the reply finds the
+	 * rejection in the metrics. */
 	if (verdict == REPLAY_GUARD_REFUSED || verdict == REPLAY_GUARD_REPLAYED)
 		store_count_refused(e->store, verdict == REPLAY_GUARD_REPLAYED);
 	if (verdict == REPLAY_GUARD_REPLY || verdict == REPLAY_GUARD_REFUSED)
@@ -463,6 +448,8 @@ static void receive_requests(struct endpoint *e, struct listener *l, bool stoppi
 	}
 }
 
+/* Responds to the requests that the store has finished. A write that has only passed its read
+ * barrier (submit_write) is submitted now instead. */
 static void answer_completed(struct endpoint *e)
 {
 	uint64_t count;
@@ -573,6 +560,7 @@ static void *endpoint_run(void *ctx)
 	return NULL;
 }
 
+/* Replaces any stale unix socket by a new one. A full disk only causes a warning (listen_local). */
 static int bind_local(struct endpoint *e, const char *data_dir, struct error *why)
 {
 	char url[ADDRESS_URL_MAX];
@@ -635,10 +623,8 @@ static void endpoint_free(struct endpoint *e)
 		listener_close(&e->listeners[i]);
 	if (e->socket_path[0])
 		unlink(e->socket_path);
-	/*
-	 * Close the descriptor of the data directory after the listeners, because nanomsg unlinks
-	 * the unix socket through this descriptor.
-	 */
+	/* Close the descriptor of the data directory after the listeners, because nanomsg unlinks
+	 * the unix socket through this descriptor. */
 	if (e->dir_fd >= 0)
 		close(e->dir_fd);
 	if (e->wake_fd >= 0)
@@ -667,10 +653,8 @@ static struct endpoint *endpoint_new(struct store *s)
 	e->limit = (struct hook_limit){.in_flight_max = ENDPOINT_IN_FLIGHT_MAX,
 				       .bytes_max = ENDPOINT_IN_FLIGHT_BYTES_MAX,
 				       .watches_max = ENDPOINT_WATCHES_MAX};
-	/*
-	 * The hook that limits the requests in flight comes last, so that rejected requests are
-	 * still counted and traced.
-	 */
+	/* The hook that limits the requests in flight comes last, so that rejected requests are
+	 * still counted and traced. */
 	hooks_add(&e->hooks, hook_count(&e->counters));
 	hooks_add(&e->hooks, hook_trace());
 	hooks_add(&e->hooks, hook_limit(&e->limit));

@@ -2,9 +2,10 @@
  * endpoint.h: serves the clients of this node, such as tallyctl and the benchmarks.
  *
  * One thread receives requests from the unix socket DATA/ctl and, optionally, from TCP. Each
- * request passes a chain of hooks (count, trace, limit). The thread answers serializable reads at
- * once from local state. It answers other requests when the store has finished their read barrier
- * or command. The threads of the store only signal completion, so a long listing never delays them.
+ * request passes a chain of hooks (count, trace, limit). The thread answers serial reads
+ * immediately from local state. It answers other requests when the store has finished their read
+ * barrier or command. The threads of the store only signal completion, so a long listing never
+ * delays them.
  *
  * Requests over TCP must be encrypted with the secret of the cluster (replay_guard.h). The unix
  * socket is protected by its mode 0600.

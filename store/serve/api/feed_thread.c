@@ -1,5 +1,6 @@
-/* Runs the feed for mirrors (store/mirroring/feed) on a thread, and connects it to the listener,
- * the store and the clock. */
+/* Runs the feed, the server for mirrors (store/mirroring/feed), on a thread, and connects it to the
+ * listener, the store and the clock. On a member, the thread also tells mirrors the members'
+ * addresses, and records new mirrors in the replicated registry. */
 #include "store/serve/api/feed_thread.h"
 
 #include "base/alloc.h"
@@ -27,7 +28,7 @@
 /* A mirror tells the mirrors below it that it is stale once it has not been current for this long.
  * Otherwise mirrors that follow each other in a circle would never turn to another upstream. */
 #define MIRROR_STALE_NS INT64_C(20000000000)
-/* A member looks this often whether the members have changed. */
+/* A member checks this often whether the members have changed. */
 #define MEMBERS_NS INT64_C(250000000)
 /* A member records new mirrors one by one, with this pause. So even a mirror that invents others
  * adds little to the log. After a failure, the pause is longer. */
@@ -85,6 +86,8 @@ static void on_barrier_done(struct store_op *op)
 	pthread_mutex_unlock(&t->lock);
 }
 
+/* Starts a read barrier for the feed. With `birth`, sets the cluster's random birth number
+ * instead. */
 static void begin_barrier(void *ctx, bool birth)
 {
 	struct feed_thread *t = ctx;
@@ -105,6 +108,7 @@ static void begin_barrier(void *ctx, bool birth)
 	store_interrupt(t->store, &t->barrier, clock_mono_ns() + FEED_BARRIER_NS);
 }
 
+/* Tells the feed whether this node may serve mirrors, and on a mirror also how current it is. */
 static void describe(void *ctx, struct feed_source *out)
 {
 	struct feed_thread *t = ctx;
@@ -155,6 +159,7 @@ static int compare_addresses(const void *a, const void *b)
 	return strcmp(a, b);
 }
 
+/* Gives the feed the members' client addresses, sorted so that only a real change counts as one. */
 static void announce_members(struct feed_thread *t, int64_t now_ns)
 {
 	char list[FEED_MEMBERS_BYTES] = "";
@@ -172,7 +177,7 @@ static void announce_members(struct feed_thread *t, int64_t now_ns)
 static void on_record_done(struct store_op *op)
 {
 	struct feed_thread *t = THREAD_OF(op, record);
-	/* A mirror for which the registry has no room is not tried again. */
+	/* A mirror for which the registry has no space is not tried again. */
 	const bool settled = op->result.error == 0 || op->result.error == -ENOSPC;
 
 	writer_free(&op->result.reply);
@@ -331,6 +336,7 @@ void feed_thread_add(struct feed_thread *t, const struct listener_route *route, 
 	pthread_mutex_unlock(&t->lock);
 }
 
+/* Stops the thread, and waits for its store operations, whose callbacks still use *t. */
 static void end_thread(struct feed_thread *t)
 {
 	watch_unlisten(store_watch(t->store), &t->watcher);

@@ -13,11 +13,11 @@ struct feed_thread;
 
 /* The store must have a keyring. It and the listener are borrowed until feed_thread_free. */
 struct feed_thread *feed_thread_new(struct store *s, struct listener *l);
-/* Queues a copy of a message. If too many wait, it is dropped, and its mirror asks again. Only one
- * thread may call this function. */
+/* Copies and queues a message. If the queue is full, the message is dropped and its mirror retries.
+ * Only one thread may call this function. */
 void feed_thread_add(struct feed_thread *t, const struct listener_route *route,
 		     struct span message);
-/* Ends the thread, and frees it. `t` may be NULL. The store must still run. */
+/* Stops the thread, and frees it. `t` may be NULL. The store must still run. */
 void feed_thread_free(struct feed_thread *t);
 
 #endif

@@ -1,4 +1,6 @@
-/* Finds the handler of a request, and applies the rules that request_info gives for its type. */
+/* Finds the handler of a client's request, and applies the rules that request_info gives for its
+ * type: whether a mirror refuses it, and whether it needs a read barrier, which serial reads
+ * skip. */
 #include "store/serve/api/handler.h"
 
 #include "base/assertion.h"
@@ -51,8 +53,8 @@ static const struct {
 	[REQUEST_MOVE_LEADER] = {.done = handler_member_done},
 };
 
-/* Returns true for the forms of a request that a mirror serves, although it refuses the type: a key
- * without a token, and the report on the members. */
+/* Returns true for the two variants that a mirror serves although it refuses their request type:
+ * making a secret key (but not a token), and the report on the members. */
 static bool mirror_serves_form(const struct rpc_request *r)
 {
 	return (r->type == REQUEST_MIRROR_KEY && r->ttl_s == 0) ||

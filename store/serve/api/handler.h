@@ -38,10 +38,8 @@ bool handler_refuses(struct store *s, const struct rpc_request *r, struct answer
 void handler_mirror_consistency(struct store *s, struct rpc_request *r);
 /* Returns true if the request must pass a read barrier before handler_read. */
 bool handler_needs_barrier(const struct rpc_request *r);
-/*
- * Returns true if this node must not serve the read, because its data differs from that of the
- * other members, or it has not caught up yet. `out` then holds the error.
- */
+/* Returns true if this node must not serve the read, because it has diverged from the other
+ * members, or it has not caught up yet. `out` then holds the error. */
 bool handler_read_blocked(struct store *s, const struct rpc_request *r, struct answer *out);
 /* Answers any read request except WATCH. The work is bounded: a response holds at most one page. */
 void handler_read(struct store *s, const struct rpc_request *r, struct answer *out);
@@ -86,7 +84,8 @@ handler_done_fn handler_key_done, handler_compact_done, handler_draft_done, hand
 
 /* --- what several handlers share --- */
 
-/* Answers with a token for a mirror with the key `mirror`, or for a member if `mirror` is NULL. */
+/* Answers with a token for a mirror with the secret `mirror`, or for a member if `mirror` is
+ * NULL. */
 struct mirror_key;
 void handler_token(struct store *s, const struct rpc_request *r, const struct mirror_key *mirror,
 		   struct answer *out);

@@ -1,4 +1,5 @@
-/* Handles the requests that read history: LOG, TREE and REVISION. */
+/* Handles the requests that read history: LOG lists changes, TREE lists a directory tree with
+ * digests, and REVISION finds the revision of a time. Long results are split into pages. */
 #include "store/serve/api/handler.h"
 
 #include "store/machine/command/tree.h"
@@ -10,10 +11,8 @@
 #include <sodium.h>
 #include <string.h>
 
-/*
- * A LOG request reads the changes of each revision in batches, and the first batch is small. Most
- * revisions change few keys, and a large batch would read on into later revisions.
- */
+/* A LOG request reads the changes of each revision in batches, and the first batch is small. Most
+ * revisions change few keys, and a large batch would read on into later revisions. */
 #define LOG_FIRST_RECORDS 4u
 #define LOG_MORE_RECORDS 256u
 /* These limits bound the work for one response to a LOG or TREE request. */
@@ -29,6 +28,7 @@ struct log_page {
 	struct answer *out;
 };
 
+/* Adds a change of the current revision to the response, if it affects the requested path. */
 static void history_log_event(void *ctx, const struct mvcc_event *e)
 {
 	struct log_page *p = ctx;
@@ -49,6 +49,8 @@ static void history_log_event(void *ctx, const struct mvcc_event *e)
 	writer_free(&value);
 }
 
+/* Fills one page of a LOG response, newest revision first, and says where the next page starts.
+ * Reaching compacted history ends the listing without an error. */
 static int history_log(struct mvcc *m, const struct rpc_request *r, struct answer *out)
 {
 	struct reader in = reader_over(r->value.data, r->value.size);
@@ -88,10 +90,8 @@ static int history_log(struct mvcc *m, const struct rpc_request *r, struct answe
 
 struct tree_page {
 	struct mvcc *m;
-	/*
-	 * A second revision, against which a TREE request compares the listed one. Keys that are
-	 * the same at both revisions are left out of the listing. With 0, all keys are listed.
-	 */
+	/* A second revision, against which a TREE request compares the listed one. Keys that are
+	 * the same at both revisions are left out of the listing. With 0, all keys are listed. */
 	uint64_t other;
 	uint32_t seen;
 	uint32_t seen_max;
@@ -106,6 +106,8 @@ static void history_tree_mark(struct answer *out, struct span key)
 	out->head.kvs_count++;
 }
 
+/* Lists a record with digests of its content and xattrs, so that the client can compare it without
+ * downloading it. Keys with a lease and directories made by etcd's API are also named in `kvs`. */
 static int history_tree_add(struct tree_page *p, const struct record *r)
 {
 	uint8_t block[MVCC_BLOCK_BYTES], digests[2 * TREE_DIGEST_BYTES];
@@ -131,15 +133,14 @@ static int history_tree_add(struct tree_page *p, const struct record *r)
 	return 0;
 }
 
+/* Lists one record, unless it is the same at p->other. Returns nonzero to end the page. */
 static int history_tree_record(void *ctx, const struct record *r)
 {
 	struct tree_page *p = ctx;
 	struct answer *out = p->out;
 	struct record other = {0};
-	/*
-	 * A listing that compares two revisions normally omits unchanged files. A file with hard
-	 * links is always listed, so that the client sees which names share a file.
-	 */
+	/* A listing that compares two revisions normally omits unchanged files. A file with hard
+	 * links is always listed, so that the client sees which names share a file. */
 	int error = p->other && tree_entry_of(r).file == 0
 			    ? mvcc_get(p->m, r->key, p->other, &other)
 			    : -ENOENT;
@@ -156,6 +157,7 @@ static int history_tree_record(void *ctx, const struct record *r)
 	return 1;
 }
 
+/* Names in `kvs` those of the client's files that duplicate a key with a lease. */
 static int history_tree_copies(struct tree_page *p, struct span entries)
 {
 	uint64_t versions_read = 0;

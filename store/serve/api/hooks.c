@@ -1,4 +1,5 @@
-/* The chain of request hooks, and the three hooks: limit, trace and count. */
+/* Hooks run before each client request, which they may refuse, and in reverse order after it. The
+ * three hooks here limit, log and count requests. */
 #include "store/serve/api/hooks.h"
 
 #include "base/assertion.h"
@@ -32,6 +33,8 @@ void hooks_after(const struct hooks *h, struct hook_call *call)
 	}
 }
 
+/* Refuses a request if too many are in flight. Long waits, such as watches, have their own
+ * limit. */
 static int limit_before(void *ctx, struct hook_call *call)
 {
 	struct hook_limit *l = ctx;
@@ -44,10 +47,8 @@ static int limit_before(void *ctx, struct hook_call *call)
 	}
 	if (l->in_flight >= l->in_flight_max)
 		return -EBUSY;
-	/*
-	 * The limit on bytes in flight does not apply if no other request is in flight. The
-	 * request's handler still rejects an oversized request.
-	 */
+	/* The limit on bytes in flight does not apply if no other request is in flight. The
+	 * request's handler still rejects an oversized request. */
 	if (l->in_flight > 0 && l->bytes + call->request_bytes > l->bytes_max)
 		return -EBUSY;
 	l->in_flight++;
@@ -93,6 +94,7 @@ static void counter_add(_Atomic uint64_t *counter, uint64_t n)
 	atomic_fetch_add_explicit(counter, n, memory_order_relaxed);
 }
 
+/* Adds a finished request to the metrics. Latency buckets are powers of two, in microseconds. */
 static void count_after(void *ctx, const struct hook_call *call)
 {
 	struct hook_counters *counters = ctx;

@@ -1,4 +1,5 @@
-/* Answers the requests that make keys for mirrors, and that record and revoke their labels. */
+/* Answers the requests that make and revoke secret keys for mirrors. Each secret has a label, such
+ * as site/web, and a set of permitted paths, and is derived from the secret of the parent label. */
 #include "store/serve/api/handler.h"
 #include "store/mirroring/feed/keyring.h"
 
@@ -26,6 +27,7 @@ static bool wanted_decode(const struct rpc_request *r, struct wanted *w, struct 
 	return false;
 }
 
+/* Reads the paths with which the label's newest secret was issued. */
 static int issued_paths(struct mvcc *m, const char *label, struct mirror_paths *out)
 {
 	struct writer bytes = {0};
@@ -39,7 +41,7 @@ static int issued_paths(struct mvcc *m, const char *label, struct mirror_paths *
 }
 
 /* Replaces *k by its child, one step down towards the requested label. An intermediate label gets
- * the paths of its newest key. The requested label gets the requested paths, or without any its
+ * the paths of its newest secret. The requested label gets the requested paths, or without any its
  * parent's. */
 static int derive_next(struct mvcc *m, const struct labels *revoked, const struct wanted *w,
 		       struct mirror_key *k, struct answer *out)
@@ -65,7 +67,7 @@ static int derive_next(struct mvcc *m, const struct labels *revoked, const struc
 	return error;
 }
 
-/* Replaces *k, a key of this node, by the key for the requested label and paths. */
+/* Replaces *k, a secret of this node, by the secret for the requested label and paths. */
 static int derive_wanted(struct mvcc *m, const struct wanted *w, struct mirror_key *k,
 			 struct answer *out)
 {
@@ -101,6 +103,8 @@ static void ask_to_record(struct mvcc *m, const struct grant *g, struct answer *
 	writer_free(&w);
 }
 
+/* Answers with the mirror's secret (two during a rotation), or with a join token if a TTL is
+ * given. */
 static void answer_key(struct store *s, const struct rpc_request *r, const struct wanted *w,
 		       struct keyring *keyring, struct answer *out)
 {

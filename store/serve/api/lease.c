@@ -7,10 +7,8 @@
 #include <string.h>
 #include <sys/random.h>
 
-/*
- * The node that proposes the grant picks the random lease ID, so that applying the command stays
- * deterministic.
- */
+/* The node that proposes the grant picks the random lease ID, so that applying the command stays
+ * deterministic. */
 static uint64_t random_lease_id(void)
 {
 	uint64_t id = 0;

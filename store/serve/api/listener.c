@@ -1,4 +1,5 @@
-/* Receives requests and sends replies on a raw nanomsg REP socket. */
+/* Receives requests and sends replies on a raw nanomsg REP socket. Raw mode allows replies in any
+ * order: each request has a route, the header that leads its reply back to the client. */
 #include "store/serve/api/listener.h"
 
 #include "base/alloc.h"
@@ -21,10 +22,8 @@ union route_control {
 
 static void listener_set_option(int s, int level, int option, int value)
 {
-	/*
-	 * Errors from setting the socket option are ignored: a transport that lacks the option is
-	 * only slower.
-	 */
+	/* Errors from setting the socket option are ignored: a transport that lacks the option is
+	 * only slower. */
 	(void)nn_setsockopt(s, level, option, &value, sizeof(value));
 }
 
@@ -76,10 +75,8 @@ int listener_receive(struct listener *l, struct listener_route *route, void **bo
 	if (rc < 0)
 		return 0;
 	memcpy(&route->size, control.bytes + sizeof(struct nn_cmsghdr), sizeof(route->size));
-	/*
-	 * nanomsg leaves the control data empty if the request's routing header does not fit. The
-	 * route back to the client then has size 0, and nanomsg drops the reply.
-	 */
+	/* nanomsg leaves the control data empty if the request's routing header does not fit. The
+	 * route back to the client then has size 0, and nanomsg drops the reply. */
 	if (route->size > LISTENER_ROUTE_MAX)
 		route->size = 0;
 	memcpy(route->bytes, control.bytes + sizeof(struct nn_cmsghdr) + sizeof(size_t),

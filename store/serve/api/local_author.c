@@ -1,4 +1,5 @@
-/* Finds the clients of the unix socket among this process's descriptors, and asks who they are. */
+/* Verifies the user that a client of the unix socket names as the author of a write. nanomsg hides
+ * the connection, so this file searches the process's descriptors for it, and asks SO_PEERCRED. */
 #include "store/serve/api/local_author.h"
 
 #include "base/login_uid.h"

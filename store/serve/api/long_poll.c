@@ -1,7 +1,5 @@
-/*
- * Serves WATCH requests as long polls. The events come from the watch hub, which distributes the
- * store's changes to all watchers.
- */
+/* Serves WATCH requests as long polls: each waits until an event matches or its timeout expires.
+ * The events come from the watch hub, which distributes the store's changes to all watchers. */
 #include "store/serve/api/long_poll.h"
 
 #include "base/assertion.h"
@@ -13,13 +11,13 @@
 /* The events of one revision are split over several responses only if they exceed this size. */
 #define REVISION_BYTES_MAX (64u << 20)
 
+/* Called by the watch hub after a change. Wakes the endpoint thread once, if any poll is open. */
 static void long_polls_wake(struct watch_listener *l)
 {
 	struct long_polls *ws = (struct long_polls *)l;
 	uint64_t one = 1;
-	/*
-	 * A write to an eventfd fails only on overflow, and then the eventfd is already readable.
-	 */
+	/* A write to an eventfd fails only on overflow, and then the eventfd is already
+	 * readable. */
 	if (atomic_load(&ws->count) > 0 && !atomic_exchange(&ws->wake_pending, true))
 		(void)!write(ws->wake_fd, &one, sizeof(one));
 }
@@ -41,10 +39,8 @@ void long_polls_close(struct long_polls *ws)
 	ws->hub = NULL;
 }
 
-/*
- * Decodes from a WATCH request how far the client has read within a revision whose events were
- * split over several responses. Returns false if that offset is malformed.
- */
+/* Decodes from a WATCH request how far the client has read within a revision whose events were
+ * split over several responses. Returns false if that offset is malformed. */
 static bool decode_sub_revision(const struct rpc_request *r, uint32_t *out)
 {
 	struct reader in = reader_over(r->value.data, r->value.size);
@@ -79,20 +75,16 @@ bool long_poll_begin(struct long_polls *ws, struct long_poll *w, const struct rp
 			      prefix ? "prefix" : "key");
 		return false;
 	}
-	/*
-	 * Refuse a new watch that starts at a compacted revision, even if this node still has those
+	/* Refuse a new watch that starts at a compacted revision, even if this node still has those
 	 * events in memory. So all nodes give the same answer. A watch that is already running may
-	 * still read such events.
-	 */
+	 * still read such events. */
 	uint64_t first = r->rev == 1 ? 2 : r->rev;
 	if (wait_ms == 0 && r->value.size == 0 && first > 0 && first < watch_oldest(ws->hub)) {
 		refuse_compacted_watch(ws, first, out);
 		return false;
 	}
-	/*
-	 * Count this long poll as active before reading events. Otherwise an event that arrives in
-	 * between might not wake the endpoint thread.
-	 */
+	/* Count this long poll as active before reading events. Otherwise an event that arrives in
+	 * between might not wake the endpoint thread. */
 	atomic_fetch_add(&ws->count, 1);
 	*w = (struct long_poll){.deadline_ns = now_ns + (int64_t)wait_ms * 1000000};
 	watch_begin(ws->hub, &w->watch, r->key, prefix, r->rev);
@@ -145,10 +137,8 @@ bool long_poll_answer(struct long_polls *ws, struct long_poll *w, int64_t now_ns
 	out->head.revision = w->watch.next.main;
 	out->head.next_sub = w->watch.next.sub;
 	out->head.kvs_count = b.events;
-	/*
-	 * While a watch is still reading old revisions, respond with its new position even if no
-	 * event matched. The client can then continue from that position on another node.
-	 */
+	/* While a watch is still reading old revisions, respond with its new position even if no
+	 * event matched. The client can then continue from that position on another node. */
 	bool moved = before.main != w->watch.next.main || before.sub != w->watch.next.sub;
 	return b.events > 0 || now_ns >= w->deadline_ns ||
 	       (moved && watch_ready(ws->hub, &w->watch));

@@ -6,8 +6,8 @@
 #include <errno.h>
 #include <sys/stat.h>
 
-/* Returns true if users other than the owner may enter the directory of the keys. With an ACL, the
- * group's bits are its mask. A directory above it may keep them out. */
+/* Returns true if users other than the owner may enter `root` (an etcd_root=) and every directory
+ * above it. With an ACL, the group's bits are its mask. */
 static bool root_admits_others(struct mvcc *m, struct span root)
 {
 	bool admits = true;

@@ -10,10 +10,8 @@
 
 #define LINE_MAX 512
 
-/*
- * Encodes the value for a GET: the content of a file, or the target of a symlink. Other file types
- * have an empty value.
- */
+/* Encodes the value for a GET: the content of a file, or the target of a symlink. Other file types
+ * have an empty value. */
 static int encode_value(struct mvcc *m, const struct record *r, const struct kv *kv,
 			struct writer *w)
 {
@@ -37,6 +35,7 @@ static int encode_value(struct mvcc *m, const struct record *r, const struct kv 
 	return 0;
 }
 
+/* Appends a record to a GET response as a key-value pair. After an error, nothing is appended. */
 static int encode_record(struct mvcc *m, const struct record *r, bool keys_only, struct answer *out)
 {
 	struct kv kv = {.key = r->key,
@@ -61,6 +60,8 @@ static int encode_record(struct mvcc *m, const struct record *r, bool keys_only,
 	return 0;
 }
 
+/* Answers a GET of one key. If only a count is wanted, a missing key gives 0 instead of an
+ * error. */
 static void answer_get_key(struct store *s, const struct rpc_request *r, struct answer *out)
 {
 	struct mvcc *m = store_mvcc(s);
@@ -96,15 +97,14 @@ struct page {
 	struct answer *out;
 	uint64_t seen;
 	size_t last_size; /* The length of the last key visited. The key itself is in out->next. */
-	/*
-	 * True once this page of the key listing is full. The scan then only checks whether another
-	 * key follows, which means that there is a next page.
-	 */
+	/* True once this page of the key listing is full. The scan then only checks whether another
+	 * key follows, which means that there is a next page. */
 	bool full;
 	bool more;
 	int error;
 };
 
+/* Adds one key to a page of a prefix listing. Returns nonzero to stop the scan. */
 static int prefix_page_add(void *ctx, const struct record *r)
 {
 	struct page *p = ctx;
@@ -149,9 +149,8 @@ static void answer_get_prefix(struct store *s, const struct rpc_request *r, stru
 	}
 	out->head.revision = revision;
 	if (page.more || page.seen >= PROTOCOL_PAGE_KEYS) {
-		/*
-		 * The next page starts at the successor of the last key: that key plus a NUL byte.
-		 */
+		/* The next page starts at the successor of the last key: that key plus a NUL
+		 * byte. */
 		out->next[page.last_size] = '\0';
 		out->head.next = (struct span){out->next, page.last_size + 1};
 		out->head.flags |= PROTOCOL_MORE;
@@ -195,10 +194,8 @@ void handler_health(struct store *s, const struct rpc_request *r, struct answer 
 	out->head.revision = status.revision;
 }
 
-/*
- * Answers a HASH request with the hash of the applied state. The hash is the first field, so that
- * the lines of several nodes are easy to compare.
- */
+/* Answers a HASH request with the hash of the applied state. The hash is the first field, so that
+ * the lines of several nodes are easy to compare. */
 void handler_hash(struct store *s, const struct rpc_request *r, struct answer *out)
 {
 	struct mvcc_hash now;

@@ -1,4 +1,5 @@
-/* Probes whether the node can serve reads. */
+/* Probes whether the node can serve reads, for /readyz and systemd. If readiness needs a quorum,
+ * the probe is a real read with a one-second timeout. */
 #include "store/serve/api/readiness.h"
 
 #include "base/clock.h"

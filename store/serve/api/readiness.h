@@ -23,7 +23,7 @@ struct readiness {
 void readiness_probe(struct readiness *r, struct store_op *op);
 /* Returns whether the result of a probe means ready. If not, writes the reason into `why`. */
 bool readiness_judge(struct readiness *r, int probe_error, char why[STORE_HEALTH_BYTES]);
-/* Starts a probe, waits for it, and judges it. */
+/* Runs readiness_probe, waits for its result, and passes that to readiness_judge. */
 bool readiness_check(struct readiness *r, char why[STORE_HEALTH_BYTES]);
 
 #endif

@@ -1,4 +1,5 @@
-/* Handles the requests that read and change the registry of tokens and mirrors. */
+/* Handles the requests that read and change the registry: the replicated records of join tokens and
+ * known mirrors, which are stored in numbered pages. */
 #include "store/mirroring/fleet/roster.h"
 #include "store/serve/api/handler.h"
 
@@ -24,7 +25,7 @@ int handler_register_command(struct store *s, const struct rpc_request *r, struc
 	return 0;
 }
 
-/* Appends the records of a page, except for the mirrors whose keys are revoked. */
+/* Appends the records of a page, except for the mirrors whose secrets are revoked. */
 static int add_page(struct mvcc *m, unsigned number, const struct labels *labels,
 		    struct writer *out)
 {

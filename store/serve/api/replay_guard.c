@@ -1,4 +1,6 @@
-/* The table of RPC sessions, with which an endpoint rejects forged and replayed requests. */
+/* Rejects forged and replayed requests over TCP. Each client gets a randomly named session, and
+ * numbers its encrypted (sealed) requests; each number is accepted only once. A large request
+ * arrives in pieces (parts), which its session buffers. */
 #include "store/serve/api/replay_guard.h"
 
 #include "base/alloc.h"
@@ -10,19 +12,15 @@
 #include <stdlib.h>
 #include <string.h>
 
-/*
- * The session of one TCP client, within which its requests are numbered. The first four bytes of
- * the session's name are its index in the session table.
- */
+/* The session of one TCP client, within which its requests are numbered. The first four bytes of
+ * the session's name are its index in the session table. */
 struct rpc_session {
 	uint8_t name[SEALED_SESSION_BYTES];
 	/* The sequence number of the last request that was accepted in this session. */
 	uint64_t seq;
-	/*
-	 * A logical timestamp of the session's last use, by which the least recently used session
+	/* A logical timestamp of the session's last use, by which the least recently used session
 	 * is evicted. It is the count of messages that the endpoint had received by then. 0 marks a
-	 * free slot.
-	 */
+	 * free slot. */
 	uint64_t used;
 	int64_t used_ns; /* The session was created or last used at this monotonic time. */
 	struct writer parts;
@@ -31,10 +29,8 @@ struct rpc_session {
 struct replay_guard {
 	const struct secret *secret;
 	uint64_t messages;
-	/*
-	 * The longest time that a request may take from the client to this endpoint, or 0 for no
-	 * limit.
-	 */
+	/* The longest time that a request may take from the client to this endpoint, or 0 for no
+	 * limit. */
 	int64_t delay_ns_max;
 	/* The total bytes that all sessions have buffered for large requests, which arrive in
 	 * several pieces and are not complete yet. */
@@ -80,6 +76,7 @@ static struct rpc_session *find_rpc_session(struct replay_guard *g, const uint8_
 	return s->used > 0 && secret_equal(s->name, name, SEALED_SESSION_BYTES) ? s : NULL;
 }
 
+/* Creates a session in a free slot, or else in that of the least recently used session. */
 static struct rpc_session *new_rpc_session(struct replay_guard *g)
 {
 	uint32_t oldest = 0;
@@ -96,10 +93,9 @@ static struct rpc_session *new_rpc_session(struct replay_guard *g)
 	return s;
 }
 
-/*
- * Builds the reply to a message that failed authentication. The reply is not encrypted, because the
- * client lacks the secret key. A client trusts such a reply only during the handshake (channel.h).
- */
+/* Builds the reply to a message that failed authentication. The reply is not encrypted, because the
+ * client lacks the secret key. A client trusts such a reply only during the handshake
+ * (channel.h). */
 static enum replay_guard_verdict reject_unsealed(struct writer *reply, const char *text)
 {
 	writer_clear(reply);
@@ -130,11 +126,9 @@ static struct rpc_session *oldest_session_with_parts(struct replay_guard *g)
 	return s;
 }
 
-/*
- * Buffers one piece of a request that is too large for one message. If the buffered pieces exceed
+/* Buffers one piece of a request that is too large for one message. If the buffered pieces exceed
  * their memory limit, a client's whole session is evicted, never a single piece. So a request with
- * a missing piece is never executed.
- */
+ * a missing piece is never executed. */
 static enum replay_guard_verdict accept_part(struct replay_guard *g, struct rpc_session *s,
 					     const struct sealed_head *received, struct span piece,
 					     struct writer *reply)
@@ -155,6 +149,8 @@ static enum replay_guard_verdict accept_part(struct replay_guard *g, struct rpc_
 	return REPLAY_GUARD_REPLY;
 }
 
+/* Accepts an authenticated request unless it is a replay. If its session is unknown, or the request
+ * was delayed too long, it is not executed, and the client gets a new session. */
 static enum replay_guard_verdict accept_request(struct replay_guard *g,
 						const struct sealed_head *received,
 						struct span body, struct writer *reply)
@@ -165,11 +161,9 @@ static enum replay_guard_verdict accept_request(struct replay_guard *g,
 		return reply_new_session(g, received, reply);
 	if (received->seq <= s->seq)
 		return REPLAY_GUARD_REPLAYED;
-	/*
-	 * Compute a lower bound for the time that the network has delayed this request. A client
-	 * sends a session's first request at once, and each later request within CHANNEL_IDLE_NS of
-	 * the previous one. Any time beyond that was spent in transit.
-	 */
+	/* Compute a lower bound for the time that the network has delayed this request. A client
+	 * sends a session's first request immediately, and each later request within
+	 * CHANNEL_IDLE_NS of the previous one. Any time beyond that was spent in transit. */
 	int64_t now_ns = clock_mono_ns();
 	int64_t delay_ns = now_ns - s->used_ns - (s->seq == 0 ? 0 : CHANNEL_IDLE_NS);
 	if (g->delay_ns_max > 0 && delay_ns > g->delay_ns_max) {

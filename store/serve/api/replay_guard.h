@@ -27,7 +27,7 @@ struct replay_guard;
  */
 struct replay_guard *replay_guard_new(const struct secret *secret);
 void replay_guard_free(struct replay_guard *g);
-/* Makes the guard reject a request that was in transit for longer than `delay_ns`, and end its
+/* Makes the guard reject a request that was in transit for longer than `delay_ns`, and discard its
  * session. The client has probably given up on such a request. */
 void replay_guard_limit_delay(struct replay_guard *g, int64_t delay_ns);
 

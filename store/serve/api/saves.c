@@ -1,4 +1,5 @@
-/* Handles SAVES requests, which serve `tallyctl log`, `show`, `blame` and `undo`. */
+/* Handles SAVES requests, which serve `tallyctl log`, `show`, `blame` and `undo`. A save is a run
+ * of revisions that a user sees as one change, such as an editor's write and rename. */
 #include "store/serve/api/handler.h"
 
 #include "store/machine/history/content.h"
@@ -11,11 +12,9 @@
 #include <string.h>
 #include <sys/stat.h>
 
-/* A response to `tallyctl log` starts no further run of revisions (a save) once it has read this
- * many records. */
+/* A response to `tallyctl log` starts no further save once it has read this many records. */
 #define PAGE_WORK 8192u
-/* A listing splits a run of revisions (a save) whose changes exceed this size, which is about 7,000
- * changes. */
+/* A listing splits a save whose changes exceed this size, which is about 7,000 changes. */
 #define SAVE_BYTES_MAX (1u << 20)
 
 static void saves_add(void *ctx, const struct name_change *c)
@@ -41,6 +40,7 @@ static void saves_continue_at(struct answer *out, struct rev at)
 	out->head.next_sub = at.sub;
 }
 
+/* Adds what a save did to one name, unless it had no net effect or the file was only temporary. */
 static int saves_log_name(struct save_walk *w, const struct save *s, const struct save_name *n,
 			  struct answer *out)
 {
@@ -54,6 +54,8 @@ static int saves_log_name(struct save_walk *w, const struct save *s, const struc
 	return result < 0 ? result : 0;
 }
 
+/* Fills one page of `tallyctl log`. Reaching compacted history ends the listing without an
+ * error. */
 static int saves_log(struct save_walk *w, const struct rpc_request *r, struct answer *out)
 {
 	int error = 0;
@@ -72,6 +74,7 @@ static int saves_log(struct save_walk *w, const struct rpc_request *r, struct an
 	return error == -ENODATA ? 0 : error;
 }
 
+/* Lists the changes of a single revision, and says where to continue if they don't all fit. */
 static int saves_revision(struct save_walk *w, struct answer *out)
 {
 	struct name_change c;
@@ -107,6 +110,7 @@ static int saves_add_content(struct content_walk *w, struct name_change *c, int 
 	return error;
 }
 
+/* Lists the contents that a file has had, newest first. */
 static int saves_contents(struct mvcc *m, const struct rpc_request *r, struct answer *out)
 {
 	struct content_walk w = {.m = m, .key = r->key};
@@ -124,6 +128,7 @@ static int saves_contents(struct mvcc *m, const struct rpc_request *r, struct an
 	return error;
 }
 
+/* Lists the changes that undo a path's last save, or one revision. Nothing is written here. */
 static int saves_undo(struct mvcc *m, const struct rpc_request *r, bool by_path, struct answer *out)
 {
 	const struct change_sink sink = {saves_add, out};

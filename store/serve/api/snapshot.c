@@ -10,6 +10,7 @@ _Static_assert(DUMP_CHUNK_BYTES_MAX <= PROTOCOL_PAGE_BYTES &&
 		       DUMP_POSITION_BYTES_MAX <= PROTOCOL_KEY_MAX,
 	       "a page is a response");
 
+/* Adds the secret file's path and the shared mount options to the response, if they fit. */
 static void answer_backup_settings(const struct store_config *config, struct answer *out)
 {
 	struct writer w = {0};
@@ -53,6 +54,7 @@ static void refuse_damaged_store(struct store *s, struct answer *out)
 		status.name);
 }
 
+/* Sends the page at the position in `from`, with its checksum and the position of the next page. */
 static void answer_snapshot_page(struct store *s, const struct rpc_request *r, struct answer *out)
 {
 	struct dump_position at = {0};

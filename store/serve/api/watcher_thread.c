@@ -1,5 +1,6 @@
-/* Polls DATA/watchers, and passes the files on to the node's table (store/mirroring/fleet). A
- * watcher locks its file, so a file without a lock belongs to a process that has died. */
+/* Polls DATA/watchers, where each running `tallyctl on-change` (a watcher) keeps a status file, and
+ * passes the results to the node's table (store/mirroring/fleet). A watcher locks its file, so a
+ * file without a lock belongs to a process that has died. */
 #include "store/serve/api/watcher_thread.h"
 
 #include "base/alloc.h"
@@ -57,7 +58,7 @@ static bool read_watcher(const struct watcher_thread *t, DIR *directory, const c
 	return valid;
 }
 
-/* Returns false if there is no directory to read. */
+/* Encodes the status of all watchers into *out. Returns false if the directory can't be opened. */
 static bool read_watchers(const struct watcher_thread *t, struct watchers *out)
 {
 	DIR *directory = opendir(t->directory);
@@ -81,6 +82,8 @@ static bool read_watchers(const struct watcher_thread *t, struct watchers *out)
 	return true;
 }
 
+/* On a mirror, this also starts the thread that reports upstream, once there is anything to
+ * report. */
 static void *watcher_thread_run(void *ctx)
 {
 	const struct watcher_thread *t = ctx;

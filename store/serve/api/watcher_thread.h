@@ -7,14 +7,14 @@
 
 #include "store/store.h"
 
-/* The report of a copy has a file name with this prefix. */
+/* The file name prefix for the report of a copy (an adopted path). */
 #define WATCHER_COPY_PREFIX "copy-"
 
 struct watcher_thread;
 
 /* Starts the thread, which borrows the store. Returns 0 or a negative errno. */
 int watcher_thread_start(struct store *s, const char *data, struct watcher_thread **out);
-/* Ends and frees the thread, which may be NULL. */
+/* Stops and frees the thread, which may be NULL. */
 void watcher_thread_stop(struct watcher_thread *t);
 
 #endif

@@ -1,4 +1,6 @@
-/* passwords.c: a fair queue in front of crypt(3). */
+/* Hashes and checks the passwords of etcd's clients on a separate thread, because bcrypt is slow.
+ * The thread uses at most half of a CPU, after an initial burst. For fairness, jobs run in rounds,
+ * with at most one job per party (a client host and user name) in each. */
 #include "store/serve/auth/passwords.h"
 
 #include "base/alloc.h"
@@ -52,7 +54,7 @@ static void job_free(struct password_job *job)
 	free(job);
 }
 
-/* Returns true for a bcrypt hash of a bearable cost. crypt(3) would also take weaker methods. */
+/* Returns true for a bcrypt hash of an acceptable cost. crypt(3) would also take weaker methods. */
 static bool hash_is_usable(const char *hash)
 {
 	return strlen(hash) == 60 && strncmp(hash, "$2", 2) == 0 && strchr("aby", hash[2]) &&
@@ -97,6 +99,7 @@ static void job_dequeue(struct passwords *p, struct password_job *job)
 	p->queued_count--;
 }
 
+/* Queues a job's result for its owner, or frees the job if it was cancelled while it ran. */
 static void job_end(struct passwords *p, struct password_job *job, int error)
 {
 	if (!job->result.owner) {

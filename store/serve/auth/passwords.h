@@ -1,8 +1,9 @@
 /* passwords.h: hashes and checks passwords with bcrypt, on a thread of their own.
  *
- * A client needs no login to ask for a check, which takes about 85 ms. So the queue has a
- * bound, and after a burst the thread uses at most half of a processor. Each job has a party, and
- * the parties take turns. A flood from one party therefore delays the others very little.
+ * A check takes about 85 ms, and any unauthenticated client can request one. The queue is therefore
+ * bounded, and after a burst the thread uses at most half a CPU. Jobs are grouped by `party` (a
+ * hash of the host and user) and served round robin, so a flood from one party barely delays the
+ * others.
  *
  * One thread, the owner, calls all functions. */
 #ifndef TALLY_STORE_SERVE_AUTH_PASSWORDS_H
@@ -16,7 +17,7 @@
 struct passwords;
 struct password_job;
 
-/* The thread calls `wake` when a job has ended. It is started with the first job. */
+/* The thread calls `wake` when a job has finished. It is started with the first job. */
 struct passwords *passwords_new(void (*wake)(void *ctx), void *ctx);
 /* Drops all jobs, and waits for the thread. */
 void passwords_free(struct passwords *p);
@@ -34,7 +35,7 @@ struct password_result {
 	int error;
 	char hash[AUTH_HASH_MAX + 1]; /* The new hash. */
 };
-/* Takes the result of a job that has ended, and frees the job. Returns false if there is none. */
+/* Takes the result of a finished job, and frees the job. Returns false if there is none. */
 bool passwords_take(struct passwords *p, struct password_result *out);
 
 #endif

@@ -1,4 +1,4 @@
-/* token.c: signs and verifies tokens, and remembers their last use.
+/* Signs and verifies the login tokens of etcd's clients, and expires those that are not used.
  *
  * The text of a token is these fields in URL-safe base64 without padding:
  *

@@ -1,6 +1,6 @@
-/* token.h: the tokens that etcd's clients get for a password.
+/* token.h: the tokens that etcd clients receive when they log in.
  *
- * A token is signed with the replicated secret of its root, so it holds on all members at once. A
+ * A token is signed with a replicated secret (one per etcd_root=), so it is valid on all members. A
  * node accepts a token that was issued, or that the node has seen, within AUTH_TOKEN_IDLE_S. */
 #ifndef TALLY_STORE_SERVE_AUTH_TOKEN_H
 #define TALLY_STORE_SERVE_AUTH_TOKEN_H
@@ -11,7 +11,7 @@
 /* The text of a token fits into this many bytes, with a NUL or with "Bearer " before it. */
 #define AUTH_TOKEN_TEXT_BYTES 416u
 
-/* A token as the client has sent it. Nothing in it counts before auth_token_verify. */
+/* A token as the client has sent it. Trust none of its fields before auth_token_verify. */
 struct auth_token {
 	uint64_t revision; /* The auth revision at the login. It is 0 in a malformed token. */
 	uint64_t issued_s; /* The time of the login, in seconds since 1970. */
@@ -31,8 +31,8 @@ bool auth_token_verify(const struct auth_state *s, uint64_t cluster_id, const st
 struct auth_token_uses {
 	struct auth_token_use *slots;
 };
-/* Notes a use of a verified token, or returns false if the token has lapsed. `now_s` is the time
- * since 1970, and `mono_s` the monotonic time. If the table is full, the idlest tokens lapse. */
+/* Notes a use of a verified token, or returns false if the token has expired. `now_s` is the time
+ * since 1970, and `mono_s` the monotonic time. If the table is full, the idlest tokens expire. */
 bool auth_token_use(struct auth_token_uses *uses, const struct auth_token *t, uint64_t now_s,
 		    int64_t mono_s);
 void auth_token_uses_done(struct auth_token_uses *uses);

@@ -1,6 +1,6 @@
-/* auth.c: logins, and the methods of the service Auth that change users and roles.
- *
- * A call that waits for a password or for the members has no step. So it ends with its client. */
+/* Logins, and the methods of etcd's Auth service that change users and roles. Passwords are hashed
+ * on another thread, and each change is one Raft command. A call that waits for a password has no
+ * pending store operation (step), so it is freed as soon as its client leaves. */
 #include "store/serve/etcd/auth.h"
 
 #include "base/alloc.h"
@@ -68,7 +68,8 @@ void etcd_auth_release(struct etcd_call *call)
 	explicit_bzero(a, sizeof(*a));
 }
 
-/* The jobs of one host for one user take turns with all others. */
+/* Queues a password for checking against `hash`, or for hashing if there is none, and then calls
+ * `then`. Each pair of host and user gets a fair share of the queue. */
 static void
 await_password(struct etcd_call *call, struct span user, const char *password, struct span hash,
 	       void (*then)(struct etcd_call *call, const struct password_result *result))
@@ -83,6 +84,7 @@ await_password(struct etcd_call *call, struct span user, const char *password, s
 
 /* --- Logins --- */
 
+/* Finishes a login once its password has been checked, and issues a token if it was right. */
 static void login_answer(struct etcd_call *call, const struct password_result *result)
 {
 	Etcd__ResponseHeader header = etcd_current_header(call->service);
@@ -110,6 +112,7 @@ static void login_answer(struct etcd_call *call, const struct password_result *r
 	}
 }
 
+/* Begins a login after the read barrier: looks up the user, and queues the password check. */
 static void login_check(struct etcd_call *call)
 {
 	const Etcd__AuthUserRequest *r = (const void *)call->request;
@@ -117,7 +120,7 @@ static void login_check(struct etcd_call *call)
 	const struct auth_user *u =
 		view->enabled ? auth_find_user(&view->realm->state, etcd_text(r->name)) : NULL;
 
-	/* A client with a password in its settings goes on without one after "not enabled". */
+	/* A client with a password in its settings continues without it after "not enabled". */
 	if (!view->enabled) {
 		etcd_call_finish(call, view->closed ? ETCD_ROOT_CLOSED : ETCD_AUTH_NOT_ENABLED);
 	} else if (u && u->no_password) {

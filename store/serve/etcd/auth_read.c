@@ -1,4 +1,5 @@
-/* auth_read.c: the methods of the service Auth that list users and roles. All pass a barrier. */
+/* The methods of etcd's Auth service that list users, roles and permissions (grants). All wait for
+ * a read barrier first, so that they see every completed change. */
 #include "base/alloc.h"
 #include "store/serve/etcd/auth.h"
 
@@ -61,6 +62,7 @@ static void send_roles(struct etcd_call *call, const void *array, size_t count, 
 	free_names(response.roles);
 }
 
+/* Sends a user's roles. Only root may ask about other users. */
 static void user_answer(struct etcd_call *call)
 {
 	const struct span name = etcd_text(((const Etcd__AuthNameRequest *)call->request)->name);
@@ -115,6 +117,7 @@ static void send_grants(struct etcd_call *call, const struct auth_grant *grants,
 	free(all);
 }
 
+/* Sends a role's permissions, to root or to a user who has that role. */
 static void role_answer(struct etcd_call *call)
 {
 	const struct span name = etcd_text(((const Etcd__AuthRoleRequest *)call->request)->role);

@@ -1,4 +1,5 @@
-/* The methods that tell about the cluster and this node: members, status, alarms and health. */
+/* The methods of etcd's API that describe the cluster and this node: members, status, alarms and
+ * health. A "serializable" health check looks only at this node, and needs no quorum. */
 #include "store/serve/etcd/cluster.h"
 
 #include "base/host_port.h"
@@ -199,8 +200,8 @@ void etcd_ready_alone(struct etcd_call *call)
 		ready_answer(call);
 }
 
-/* The port of metrics= judges the mount. This page judges the reads of etcd's clients, which need a
- * majority whatever the options say. */
+/* Answers /readyz on the etcd= port. Unlike that of metrics=, which describes the mount, it needs a
+ * quorum whatever the mount options say, because the reads of etcd's clients do. */
 void etcd_ready(struct etcd_call *call)
 {
 	if (call->serializable)

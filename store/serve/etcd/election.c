@@ -1,4 +1,5 @@
-/* election.c: the services Election and Lock. A lock is an election without a value. */
+/* etcd's Election and Lock services; a lock is an election without a value. Candidates queue up by
+ * creating keys under a common prefix (queue.c). The oldest key, the head, is the leader. */
 #include "store/serve/etcd/queue.h"
 
 #include <sys/param.h>
@@ -95,6 +96,7 @@ static void proclaim_answer(struct etcd_call *call, const struct command_result 
 		send_header(call, result);
 }
 
+/* Changes the leader's value, provided that its key still has the create revision it was given. */
 static void proclaim_put(struct etcd_call *call)
 {
 	const Etcd__ProclaimRequest *r = (const void *)call->request;
@@ -158,7 +160,7 @@ void etcd_leader(struct etcd_call *call)
 
 static void observe_read(struct etcd_call *call);
 
-/* Only a change of the head's key changes the head. In an empty queue, any new key does. */
+/* Sends the leader, if any, and waits for a change: of its key, or of any key in an empty queue. */
 static void observe_answer(struct etcd_call *call, const struct kv_pair *head)
 {
 	const struct etcd_queue *q = call->state;
@@ -177,7 +179,7 @@ static void observe_read(struct etcd_call *call)
 
 void etcd_observe(struct etcd_call *call)
 {
-	/* Only the responses are a stream, so a second request is a fault. */
+	/* Only the responses are a stream, so a second request is an error. */
 	if (((const struct etcd_queue *)call->state)->prefix.size > 0)
 		etcd_call_finish(call, ETCD_MALFORMED);
 	else if (queue_name(call, ((const Etcd__LeaderRequest *)call->request)->name))

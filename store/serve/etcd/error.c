@@ -1,4 +1,5 @@
-/* The codes and texts of etcd's errors. */
+/* The gRPC codes, HTTP statuses and texts of etcd's errors. Clients compare the texts, so those
+ * that come from etcd must match it exactly. */
 #include "store/serve/etcd/error.h"
 
 #include <errno.h>

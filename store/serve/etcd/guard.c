@@ -1,4 +1,6 @@
-/* guard.c: admits calls by their token or certificate. */
+/* Identifies an etcd client by its token or TLS certificate, and checks its permissions. The view
+ * is this node's cached state of users and roles. Since it can lag behind the cluster, a call
+ * usually waits for a read barrier before it is refused. */
 #include "store/serve/etcd/guard.h"
 
 #include "base/clock.h"

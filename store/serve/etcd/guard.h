@@ -1,14 +1,15 @@
 /* guard.h: identifies the user of a call, and checks that user's rights on this node. This header
  * is private to store/serve/etcd/.
  *
- * These checks decide reads. Apply decides writes, by the client that etcd_command names. */
+ * These checks authorize only reads. Writes are authorized when they are applied, against the
+ * client that etcd_command puts into the command. */
 #ifndef TALLY_STORE_SERVE_ETCD_GUARD_H
 #define TALLY_STORE_SERVE_ETCD_GUARD_H
 
 #include "store/machine/auth/rights.h"
 #include "store/serve/etcd/service.h"
 
-/* Returns the newest view of the service's root. It is valid until the next call of this header. */
+/* Returns the newest view of the service's root. It is valid until the next guard_* call. */
 const struct auth_view *guard_view(struct etcd_service *service);
 /* Verifies the client's token, and gets its newest rights. They are valid as long as the view. */
 enum etcd_error guard_identify(struct etcd_call *call, struct auth_rights *out);
@@ -16,14 +17,15 @@ enum etcd_error guard_identify(struct etcd_call *call, struct auth_rights *out);
 bool guard_require_user(struct etcd_call *call, struct auth_rights *out);
 /* Finishes the call with "permission denied" unless `allowed` is true. Returns `allowed`. */
 bool guard_require(struct etcd_call *call, bool allowed);
-/* Calls `then` once this node knows the client. A node that lags would refuse a new token, so a
- * refusal counts only after a barrier. Without a valid user, the call is finished. */
+/* Calls `then` once this node knows the client. A node that lags would refuse a new token, so it
+ * passes a read barrier before refusing. Without a valid user, the call is finished. */
 void guard_admit(struct etcd_call *call, void (*then)(struct etcd_call *call));
 /* Returns true if a barrier should come before the rights are checked. That holds unless
- * authentication is off, or the node has lost the majority. */
+ * authentication is off, or the node has no quorum. */
 bool guard_wants_barrier(struct etcd_call *call);
-/* Checks a range for a client that guard_identify has accepted earlier. The token need not hold any
- * more, so a watch and a wait for a lock outlast it. They never outlast the token's user. */
+/* Checks a range for a client that guard_identify has accepted earlier. The token may have expired
+ * since, so that a watch or a wait for a lock can outlive it, but the user must still exist and
+ * have the permission. */
 enum etcd_error guard_recheck(struct etcd_call *call, enum auth_access access,
 			      const struct kv_range *range);
 /* Returns the client of a call, as far as it was verified. */

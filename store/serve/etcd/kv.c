@@ -1,4 +1,4 @@
-/* kv.c: runs the calls of the service KV.
+/* Runs the calls of etcd's KV service. Each is a transaction, whose operations are called steps.
  *
  * A call that can write becomes one command, and apply chooses its branches. Any other call chooses
  * them here, usually after a barrier. In both cases this node then reads the results from the
@@ -65,6 +65,7 @@ enum etcd_error kv_error(int error)
 	}
 }
 
+/* Translates a Range's options. A read at an explicit revision ignores the transaction's writes. */
 static void kv_describe_range(const Etcd__RangeRequest *r, struct kv_request *out)
 {
 	bool filters = r->min_mod_revision || r->max_mod_revision || r->min_create_revision ||
@@ -118,7 +119,8 @@ static bool kv_begin_query(struct etcd_call *call, struct etcd_kv *kv)
 	return true;
 }
 
-/* Frees the view and the results at once, because a slow client can delay the end of the call. */
+/* Frees the view and the results immediately, because a slow client can delay the end of the
+ * call. */
 void etcd_kv_release(struct etcd_call *call)
 {
 	struct etcd_kv *kv = call->state;
@@ -139,6 +141,8 @@ static void kv_fail(struct etcd_call *call, enum etcd_error error)
 	etcd_kv_release(call);
 }
 
+/* Reads each operation's results, and responds. A long read yields to other calls, and resumes
+ * here. */
 static void kv_read_results(struct etcd_call *call)
 {
 	struct etcd_kv *kv = call->state;
@@ -166,6 +170,7 @@ static void kv_open_space(struct etcd_call *call, struct etcd_kv *kv)
 	mvcc_view_open(store_mvcc(call->service->store), &kv->space.view);
 }
 
+/* Runs a read-only transaction on this node's current revision, without a Raft command. */
 static void kv_read(struct etcd_call *call)
 {
 	struct etcd_kv *kv = call->state;
@@ -189,6 +194,7 @@ static void kv_read(struct etcd_call *call)
 		kv_read_results(call);
 }
 
+/* Continues a write after apply: learns which branches ran, and reads their results. */
 static void kv_written(struct etcd_call *call, const struct command_result *result)
 {
 	struct etcd_kv *kv = call->state;
@@ -220,6 +226,7 @@ uint32_t kv_payer(const struct etcd_call *call)
 	return ETCD_UID_FIRST + crc32c(0, client.name.data, client.name.size) % ETCD_UID_COUNT;
 }
 
+/* Submits a transaction that may write as one Raft command. */
 static void kv_write(struct etcd_call *call)
 {
 	struct etcd_kv *kv = call->state;
@@ -241,7 +248,8 @@ static void kv_write(struct etcd_call *call)
 	writer_free(&bytes);
 }
 
-/* Returns true if this node would refuse a read. The node may only lag behind a grant. */
+/* Returns true if this node would refuse a read, perhaps only because it has yet to apply a
+ * grant. */
 static bool kv_seems_denied(struct etcd_call *call, const struct etcd_kv *kv)
 {
 	struct auth_rights rights;

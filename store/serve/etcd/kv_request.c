@@ -1,5 +1,5 @@
-/* kv_request.c: validates a request of the service KV, and turns it into the steps of a
- * transaction. The checks have etcd's order, so a request with two faults gets etcd's error. */
+/* Validates a request of etcd's KV service, and flattens it into one array of operations (steps).
+ * The checks run in etcd's order, so a request with two mistakes gets the same error as there. */
 #include "base/alloc.h"
 #include "store/serve/etcd/methods.h"
 
@@ -9,6 +9,7 @@
 /* etcd's limit for each list of a Txn. A nested Txn gets what its parent's longest list leaves. */
 #define LIST_MAX 128u
 
+/* Appends a step, and remembers the request message that it came from. */
 static enum etcd_error translate_add(struct etcd_kv *kv, const void *request,
 				     const struct kv_step *step)
 {
@@ -58,7 +59,7 @@ static enum etcd_error translate_delete(struct etcd_kv *kv, const Etcd__DeleteRa
 				  .range = {etcd_span(r->key), etcd_span(r->range_end)}});
 }
 
-/* An operand that does not belong to the comparison's target counts as 0, or as empty. */
+/* Adds a comparison. An operand that does not match the compared field counts as 0, or as empty. */
 static enum etcd_error translate_compare(struct etcd_kv *kv, const Etcd__Compare *c)
 {
 	struct kv_step step = {.type = KV_COMPARE,
@@ -108,7 +109,8 @@ static enum etcd_error translate_branch(struct etcd_kv *kv, Etcd__RequestOp *con
 	return error;
 }
 
-/* ETCD_REQUEST_DEPTH_MAX bounds the recursion. */
+/* Adds a KV_IF step followed by the comparisons and both branches, and stores in it where each
+ * branch begins. ETCD_REQUEST_DEPTH_MAX bounds the recursion. */
 static enum etcd_error translate_txn(struct etcd_kv *kv, const Etcd__TxnRequest *r, size_t list_max)
 {
 	size_t longest = MAX(r->n_compare, MAX(r->n_success, r->n_failure));

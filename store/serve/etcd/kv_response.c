@@ -1,4 +1,5 @@
-/* kv_response.c: builds the response of the service KV from the results of its steps. */
+/* Builds the response of etcd's KV service from the results of a transaction's operations
+ * (steps). */
 #include "base/alloc.h"
 #include "store/serve/etcd/methods.h"
 
@@ -40,6 +41,7 @@ Etcd__KeyValue etcd_key_value(const struct kv_pair *pair)
 	return kv;
 }
 
+/* Converts a result into protobuf's array of pointers, in one allocation that a->memory owns. */
 static Etcd__KeyValue **answer_pairs(struct answer *a, const struct kv_result *result,
 				     bool keys_only)
 {
@@ -93,6 +95,7 @@ static void answer_deletion(struct answer *a, const struct etcd_kv_step *step, u
 
 static uint32_t answer_step(struct response *r, uint32_t index);
 
+/* Builds a Txn's response from the steps of the branch that ran. */
 static void answer_txn(struct response *r, struct answer *a, const struct kv_step *s)
 {
 	uint32_t index = s->succeeded ? s->success : s->failure,

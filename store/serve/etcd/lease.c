@@ -1,5 +1,5 @@
-/* lease.c: the service Lease. A client sees only the leases of its scope
- * (store/machine/state/lease.h). */
+/* etcd's Lease service. Each lease has a scope, derived from etcd_root=, and a client sees only the
+ * leases of its own scope (store/machine/state/lease.h). */
 #include "base/alloc.h"
 #include "store/serve/etcd/methods.h"
 
@@ -108,7 +108,7 @@ static int64_t keep_alive_id(const struct etcd_call *call)
 	return ((const Etcd__LeaseKeepAliveRequest *)call->request)->id;
 }
 
-/* An unknown lease gets the TTL 0, and no error. */
+/* Answers a renewal. An unknown lease gets the TTL 0, and no error. */
 static void keep_alive_answer(struct etcd_call *call, const struct command_result *result)
 {
 	Etcd__ResponseHeader header = etcd_current_header(call->service);
@@ -162,7 +162,7 @@ static void lease_keys(struct span root, struct writer *paths, struct writer *li
 	}
 }
 
-/* Checks the very keys of the response, because the lease can get others at any time. */
+/* Checks read access to the keys in the response itself, since the lease's keys can change. */
 static bool time_to_live_allowed(struct etcd_call *call, const Etcd__LeaseTimeToLiveResponse *r)
 {
 	struct auth_rights rights;
@@ -174,7 +174,7 @@ static bool time_to_live_allowed(struct etcd_call *call, const Etcd__LeaseTimeTo
 	return allowed;
 }
 
-/* An unknown lease gets the TTL -1, and no error. */
+/* Sends a lease's remaining time, and its keys if asked. An unknown lease gets the TTL -1. */
 static void time_to_live_answer(struct etcd_call *call)
 {
 	const Etcd__LeaseTimeToLiveRequest *r = (const void *)call->request;
@@ -215,6 +215,7 @@ void etcd_lease_time_to_live(struct etcd_call *call)
 			    etcd_call_await(call, time_to_live_known));
 }
 
+/* Lists the leases of the client's scope, but only if it may read the keys of all of them. */
 static void leases_answer(struct etcd_call *call)
 {
 	Etcd__ResponseHeader header = etcd_current_header(call->service);

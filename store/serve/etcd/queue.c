@@ -1,4 +1,5 @@
-/* queue.c: joins, reads and leaves the queue of a lock or an election.
+/* The queue behind an etcd lock or election. Each candidate creates a key under a common prefix,
+ * and watches the key created just before its own. The oldest key, the head, holds the lock.
  *
  * A candidate needs no read barrier. This node has applied the candidate's put, and no key with a
  * lower create revision can appear later. So a key that is the head here is the true head. */
@@ -89,6 +90,7 @@ static void queue_end_search(struct etcd_queue *q)
 	q->space = (struct kv_space){0};
 }
 
+/* Runs a search for one time slice, and then yields or passes its result to q->found. */
 static void queue_continue_search(struct etcd_call *call)
 {
 	struct etcd_queue *q = call->state;
@@ -150,13 +152,14 @@ void queue_head(struct etcd_call *call, uint64_t revision,
 
 /* --- Writes --- */
 
+/* Submits a transaction as a Raft command, on behalf of the call's client. */
 static void queue_submit(struct etcd_call *call, struct kv_step *steps, uint32_t count,
 			 struct store_op *op)
 {
 	struct command c = etcd_command(call, COMMAND_KV);
 	struct writer bytes = {0};
 
-	/* The token of a candidate that leaves may have ended while it waited. */
+	/* The token of a candidate that leaves may have expired while it waited. */
 	if (((const struct etcd_queue *)call->state)->waits)
 		c.client.token_revision = 0;
 	kv_txn_encode(&bytes, &(struct kv_txn){.steps = steps, .count = count});
@@ -214,6 +217,7 @@ void queue_write(struct etcd_call *call, const struct kv_step *step, const int64
 
 static void queue_look_ahead(struct etcd_call *call);
 
+/* Waits for the preceding candidate's key to change. If there is none, this candidate has won. */
 static void queue_wait_behind(struct etcd_call *call, const struct kv_pair *predecessor)
 {
 	struct etcd_queue *q = call->state;

@@ -47,7 +47,7 @@ struct etcd_call {
 	/* The next two fields belong to guard.c. */
 	bool token_verified;
 	void (*admitted)(struct etcd_call *call);
-	bool serializable; /* True if the URL of a probe says that it needs no majority. */
+	bool serializable; /* True if the URL of a probe says that it needs no quorum. */
 	/* The decoded request. That of a unary call lives as long as the call. That of a stream
 	 * lives until the next request is delivered. */
 	const ProtobufCMessage *request;
@@ -75,8 +75,9 @@ struct etcd_method {
 	bool stream; /* True if the call carries any number of requests and responses. */
 	/* True for a stream that has exactly one request, as a unary call has. */
 	bool one_request;
-	/* True for a unary call that may wait for other clients without a limit in time. It counts
-	 * as a stream does, so that such calls can't keep out the call that they wait for. */
+	/* True for a unary call that may wait for other clients indefinitely. It is counted as a
+	 * stream, so that waiting calls can't use up the slots needed by the call that would
+	 * release them. */
 	bool waits;
 	bool uncounted; /* True if the hooks, and so the metrics, do not see its calls. */
 	size_t state_size;
@@ -141,7 +142,7 @@ void etcd_call_barrier(struct etcd_call *call, void (*then)(struct etcd_call *ca
 void etcd_call_submit(struct etcd_call *call, const struct command *command,
 		      void (*then)(struct etcd_call *call, const struct command_result *result));
 /* Works like etcd_call_submit for any operation of the store. The caller must start the returned
- * operation at once. */
+ * operation immediately. */
 struct store_op *etcd_call_await(struct etcd_call *call,
 				 void (*then)(struct etcd_call *call,
 					      const struct command_result *result));

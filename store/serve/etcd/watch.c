@@ -1,4 +1,5 @@
-/* watch.c: the service Watch: streams, their watchers, and progress notifications.
+/* etcd's Watch service. A stream is one client call, with any number of watchers, each for one key
+ * range. A round is one pass over all watchers that sends them their next events.
  *
  * Apply only posts a task here. That task runs one round (watcher.h), and posts itself again while
  * any watcher lags whose client still reads. */
@@ -71,8 +72,8 @@ static void stream_remove(struct etcd_watch_stream *s, size_t index)
 	s->watchers[index] = s->watchers[--s->count];
 }
 
-/* Returns the oldest revision at which a watch may start. If the disk fails, the watch goes on, and
- * meets that error when it reads its events. */
+/* Returns the oldest revision at which a watch may start. If the disk fails, the watch continues,
+ * and gets that error when it reads its events. */
 static uint64_t watch_oldest_revision(const struct etcd_call *call)
 {
 	struct mvcc *m = store_mvcc(call->service->store);
@@ -150,7 +151,7 @@ static void stream_answer_progress(struct etcd_watch_stream *s)
 		watch_send_progress(s->call, NO_WATCHER, revision);
 }
 
-/* Returns true if a watcher of the stream needs another round. */
+/* Sends a stream's watchers their events in turn. Returns true if one needs another round. */
 static bool stream_serve(struct etcd_watch_stream *s, struct watch_round *round)
 {
 	bool lags = false;
@@ -174,7 +175,8 @@ static bool stream_serve(struct etcd_watch_stream *s, struct watch_round *round)
 	return lags;
 }
 
-/* Works like stream_serve, for a call that waits in etcd_watch_once. */
+/* Wakes a lock or election call (etcd_watch_once) if its range has changed. Returns true if it
+ * needs another round. */
 static bool stream_serve_waiter(struct etcd_watch_stream *s, struct watch_round *round)
 {
 	struct etcd_watcher *w = s->count > 0 ? s->watchers[0] : NULL;
@@ -282,6 +284,7 @@ static struct etcd_watcher *stream_add(struct etcd_watch_stream *s, const struct
 	return s->watchers[s->count++] = w;
 }
 
+/* Returns the reason why the stream can't take this watcher, or NULL. */
 static const char *stream_refusal(const struct etcd_watch_stream *s, const struct kv_range *range,
 				  int64_t id)
 {
@@ -305,6 +308,7 @@ static const char *watch_check_rights(struct etcd_call *call, const struct kv_ra
 	return watch_denial(error);
 }
 
+/* Creates a watcher and confirms it. As in etcd, a refusal is sent as both created and canceled. */
 static void watch_create(struct etcd_call *call)
 {
 	const Etcd__WatchCreateRequest *r =

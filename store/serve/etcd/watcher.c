@@ -1,4 +1,6 @@
-/* watcher.c: matches the events of a batch against watchers, and encodes their responses. */
+/* Sends etcd watchers their events. A round is one pass over all watchers, which share the batches
+ * of events that it reads from the store. An event's rank is its key's position in the batch's key
+ * order, so a watcher's key range becomes a range of ranks. */
 #include "store/serve/etcd/watcher.h"
 
 #include "base/alloc.h"
@@ -103,6 +105,7 @@ static int round_encode(struct watch_round *r, const struct kv_event *e, bool pr
 	return error;
 }
 
+/* Appends an event to r->response, and caches its encoding for other watchers if memory allows. */
 static int round_add_event(struct watch_round *r, struct watch_round_batch *b, size_t index,
 			   bool prev_kv)
 {
@@ -166,7 +169,7 @@ static int round_collect(struct watch_round *r, struct cursor *c, const struct e
 	return error;
 }
 
-/* Sends r->response. Clients join fragments only if no other response lies between them. */
+/* Sends r->response, split into fragments at r->cuts. Clients join only consecutive fragments. */
 static void round_send(struct watch_round *r, struct etcd_call *call, int64_t id, uint64_t revision)
 {
 	Etcd__ResponseHeader header = etcd_header(call->service, revision);

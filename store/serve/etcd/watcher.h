@@ -17,7 +17,7 @@ struct etcd_watcher {
 	bool no_deletions;
 	bool progress_notify;
 	bool fragment; /* True if the client accepts a response in several messages. */
-	/* True from the creation of a watcher in the past until it has reached the present. */
+	/* True while a watcher that started at a past revision has not reached the current one. */
 	bool catching_up;
 	bool active; /* True if events were sent since the last periodic progress notification. */
 	char keys[];

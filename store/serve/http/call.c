@@ -1,5 +1,6 @@
-/* The life of a call: delivers requests to its method, and passes responses to gRPC or the JSON
- * gateway. A call is freed once that protocol has let go of it, and it waits for no step. */
+/* The life of a call (one RPC or stream): delivers its requests to the method, and passes responses
+ * to gRPC or the JSON gateway. A call is freed once that protocol has detached from it, and it
+ * waits for no step: a read barrier, a command, or the next turn of the event loop. */
 #include "base/alloc.h"
 #include "base/clock.h"
 #include "store/serve/http/internal.h"
@@ -122,6 +123,7 @@ void call_detach(struct call *call)
 	call_wake(call);
 }
 
+/* Queues a response for the client. Unless the call is a stream, this finishes it. */
 static void call_send(struct call *call, const struct outgoing *response)
 {
 	if (response->size > ETCD_RESPONSE_BYTES_MAX)
@@ -211,6 +213,7 @@ static void call_free_request(struct call *call)
 	call->request_memory = 0;
 }
 
+/* Frees a call. One that never got a request still passes the hooks, so that it is counted. */
 static void call_release(struct call *call)
 {
 	const struct etcd_method *method = call->public.method;

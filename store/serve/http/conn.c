@@ -1,4 +1,5 @@
-/* A client's connection: moves bytes between the socket, TLS, and the protocol. */
+/* A client's connection: moves bytes between the socket, TLS, and the protocol (gRPC or HTTP/1). It
+ * is a newcomer, with separate limits, until its first plaintext bytes reveal the protocol. */
 #include "base/alloc.h"
 #include "base/escape.h"
 #include "store/serve/http/internal.h"
@@ -40,6 +41,7 @@ static void conn_leave(struct conn *c)
 	set->per_host[c->host_bucket]--;
 }
 
+/* Updates epoll. A connection with blocked output is not read, which slows its client down. */
 static bool conn_poll(struct conn *c, int operation)
 {
 	uint32_t reading = c->input_ended ? 0 : EPOLLIN;
@@ -119,6 +121,8 @@ static bool conn_greet(struct conn *c, struct span bytes)
 	return ok;
 }
 
+/* Decrypts received bytes, and passes them to the protocol. Returns false to close the
+ * connection. */
 static bool conn_receive(struct conn *c, struct span bytes)
 {
 	struct writer *plain = &c->server->decrypted;

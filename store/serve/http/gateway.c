@@ -1,5 +1,5 @@
-/* etcd's JSON gateway and the pages over HTTP/1.1, by http-parser. A connection has one call at a
- * time.
+/* etcd's JSON gateway, and pages such as /metrics, over HTTP/1.1 with http-parser. A connection has
+ * one call at a time.
  *
  * The body of a request is collected whole. That of a stream may hold several JSON messages. Each
  * response of a stream is one HTTP chunk, because some clients parse each chunk alone. */
@@ -97,6 +97,7 @@ static size_t body_begin(struct call *call, unsigned status, const char *content
 	return out->size;
 }
 
+/* Fills in Content-Length, and drops the body again if the request was a HEAD. */
 static void body_end(struct call *call, size_t offset)
 {
 	struct writer *out = &call->output.buffer;
@@ -106,6 +107,7 @@ static void body_end(struct call *call, size_t offset)
 		out->size = offset;
 }
 
+/* Writes the headers of a streamed response, unless they have been written already. */
 static void stream_begin(struct call *call)
 {
 	struct gateway *g = call->connection->session;
@@ -141,6 +143,7 @@ static void chunk_end(struct call *call, size_t offset)
 	write_text(out, "\r\n");
 }
 
+/* Writes a response as JSON, unpacking it first if it is already encoded as protobuf. */
 static void write_message(struct writer *out, const struct outgoing *response)
 {
 	if (response->message) {
@@ -196,6 +199,7 @@ static void finish_with_error_page(struct call *call, const struct etcd_error_in
 	body_end(call, offset);
 }
 
+/* Ends a response. An error becomes the HTTP status, or the last chunk if the stream has begun. */
 static void gateway_finish(struct call *call)
 {
 	const struct etcd_error_info *error = etcd_error_info(call->status);
@@ -253,6 +257,7 @@ static const struct etcd_method *route(bool pages_only, unsigned http_method, co
 	return m ? m : find_method(page_methods, http_method, path);
 }
 
+/* Converts the JSON body into gRPC messages for the call. A page gets one empty message. */
 static enum etcd_error feed_call(struct call *call, const struct http_request *request)
 {
 	const struct etcd_method *method = call->public.method;
@@ -305,6 +310,7 @@ static int on_header_name(http_parser *parser, const char *data, size_t size)
 	return 0;
 }
 
+/* Notes the few headers that matter. The parser may deliver a value in several pieces. */
 static int on_header_value(http_parser *parser, const char *data, size_t size)
 {
 	struct http_request *request = &gateway_of(parser)->request;
@@ -352,6 +358,7 @@ static int on_body(http_parser *parser, const char *data, size_t size)
 	return 0;
 }
 
+/* Starts the call for a complete request, and pauses the parser until that call has ended. */
 static int on_message_complete(http_parser *parser)
 {
 	struct gateway *g = gateway_of(parser);
@@ -410,6 +417,7 @@ static bool gateway_receive(struct conn *c, struct span bytes)
 	return gateway_parse(c);
 }
 
+/* Moves the call's output to `out`. After its last byte, parses the next pipelined request. */
 static bool gateway_produce(struct conn *c, struct writer *out)
 {
 	struct gateway *g = c->session;

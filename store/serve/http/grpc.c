@@ -55,6 +55,7 @@ static size_t status_headers(const struct call *call, nghttp2_nv *out)
 	return call->status == ETCD_OK ? 1 : 2;
 }
 
+/* Gives libnghttp2 a call's next output bytes, and the trailers once the call has finished. */
 static ssize_t on_read_output(nghttp2_session *session, int32_t stream_id, uint8_t *out,
 			      size_t room, uint32_t *flags, nghttp2_data_source *source, void *ctx)
 {

@@ -170,7 +170,7 @@ struct http_server {
 	int newcomers_fd;
 	int listen_fd;
 	int wake_fd;
-	/* The server's certificates and key, or NULL without TLS. */
+	/* The server's certificates and secret key, or NULL without TLS. */
 	struct tls_credentials *tls;
 	struct hooks hooks;
 	struct hook_limit limit;
@@ -254,7 +254,7 @@ void call_receive(struct call *call, struct span bytes);
 void call_end_input(struct call *call);
 /* Removes bytes that the protocol has taken from call->output. */
 void call_take_output(struct call *call, size_t size);
-/* Tells that gRPC or the JSON gateway no longer refers to the call. An unfinished call is
+/* Records that gRPC or the JSON gateway no longer refers to the call. An unfinished call is
  * finished. */
 void call_detach(struct call *call);
 /* Queues the call to run in the event loop. */

@@ -12,6 +12,8 @@
 static enum etcd_error convert_message(const ProtobufCMessageDescriptor *type, json_t *object,
 				       unsigned depth, struct writer *out);
 
+/* Accepts a JSON number or a decimal string, which is how protobuf's JSON writes 64-bit
+ * integers. */
 static bool parse_integer(const json_t *value, bool is_signed, uint64_t *out)
 {
 	const char *text = json_string_value(value);
@@ -114,6 +116,7 @@ static json_t *find_member(const json_t *object, const char *name)
 	return value ? value : json_object_get(object, camel);
 }
 
+/* Encodes the fields of `type` that a JSON object has. Unknown members are ignored. */
 static enum etcd_error convert_message(const ProtobufCMessageDescriptor *type, json_t *object,
 				       unsigned depth, struct writer *out)
 {

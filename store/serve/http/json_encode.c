@@ -86,6 +86,7 @@ static size_t value_size(ProtobufCType type)
 									    : sizeof(int64_t);
 }
 
+/* Returns false for a field with its default value, which protobuf's JSON leaves out. */
 static bool is_present(const char *message, const ProtobufCFieldDescriptor *field)
 {
 	static const char zero[sizeof(int64_t)];

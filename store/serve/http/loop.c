@@ -1,4 +1,6 @@
-/* The server's thread. Each turn reads the sockets, runs the tasks and calls, and then writes. */
+/* The event loop of the etcd= or metrics= port. Each turn reads the sockets, runs the tasks that
+ * were posted to it and the calls that are ready, and then writes. Newcomers are connections that
+ * are still in their handshake. */
 #include "base/clock.h"
 #include "store/node/monitor/report.h"
 #include "store/serve/http/internal.h"
@@ -89,7 +91,8 @@ static void loop_flush(struct http_server *s)
 	}
 }
 
-/* This runs before each new connection, and once a second so that errors and the expiry show. */
+/* Reloads changed certificates: before each new connection, and once per second to report
+ * errors. */
 static void loop_refresh_tls(struct http_server *s, bool retry)
 {
 	if (!s->tls)
@@ -98,6 +101,8 @@ static void loop_refresh_tls(struct http_server *s, bool retry)
 	store_set_certificate_expiry(s->service.store, tls_credentials_expiry(s->tls));
 }
 
+/* Accepts one connection. Without descriptors or memory, it pauses accepting instead of
+ * spinning. */
 static void loop_accept(struct http_server *s)
 {
 	struct sockaddr_storage address;
@@ -160,7 +165,8 @@ static bool loop_set_asleep(struct http_server *s, bool asleep)
 	return asleep;
 }
 
-/* Waits for events until `due_ns`. In a burst, the next request usually follows at once. */
+/* Waits for events until `due_ns`. While a client sends reads back to back (a burst), it busy-polls
+ * briefly first, because the next request usually follows immediately. */
 static int loop_wait(struct http_server *s, struct epoll_event *events, int64_t due_ns)
 {
 	int count = 0;
@@ -176,6 +182,7 @@ static int loop_wait(struct http_server *s, struct epoll_event *events, int64_t 
 	return epoll_wait(s->epoll_fd, events, EVENTS_MAX, timeout_ms);
 }
 
+/* Handles the sockets' events. It sleeps only if no call, task or output is waiting. */
 static void loop_poll(struct http_server *s)
 {
 	struct epoll_event events[EVENTS_MAX];
@@ -258,6 +265,11 @@ void http_loop_stop(struct http_server *s)
 	etcd_post(&s->service, &s->stop_task);
 }
 
+/* The thread of one etcd= or metrics= port, started by http_server_start. It runs all network I/O
+ * and all methods, which therefore need no locks and must not block. The order of the phases is
+ * what batches the work: all reads that arrived in one iteration share a read barrier, and each
+ * socket is written once, at the end. After a stop request, the loop continues until every closed
+ * connection has been freed, because pending store operations may still refer to their calls. */
 void *http_loop_run(void *server)
 {
 	struct http_server *s = server;

@@ -33,6 +33,7 @@ static struct span skip_value(struct reader *r, unsigned wire_type)
 	return (struct span){0};
 }
 
+/* Walks an encoded message without allocating, and refuses excessive nesting or too many fields. */
 static enum etcd_error check_shape(const ProtobufCMessageDescriptor *type, struct span packed,
 				   unsigned depth, struct shape *shape)
 {

@@ -59,6 +59,7 @@ static struct http_server *server_new(struct store *store, const struct http_con
 	return s;
 }
 
+/* Waits for threads that are still inside etcd_post, because they write to wake_fd. */
 static void server_free(struct http_server *s)
 {
 	const int fds[] = {s->epoll_fd, s->newcomers_fd, s->listen_fd, s->wake_fd};

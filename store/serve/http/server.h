@@ -1,5 +1,5 @@
-/* server.h: serves one TCP port. The port of etcd= has etcd's v3 API, as gRPC and as JSON, with or
- * without TLS. The port of metrics= has only /metrics, /livez and /readyz, in HTTP/1.
+/* server.h: serves one TCP port. The etcd= port serves etcd's v3 API, as gRPC and as JSON, with or
+ * without TLS. The metrics= port serves only /metrics, /livez and /readyz, in HTTP/1.
  *
  * One thread does all the work of a port. The store never waits for that thread, so no client can
  * delay the mount. README.md describes the thread, and how the limits below are enforced. */

@@ -1,4 +1,6 @@
-/* The steps that a call can wait for: a read barrier, a command, or the next turn of the loop. */
+/* Suspends a call until a step completes: a read barrier, a Raft command, or the next turn of the
+ * event loop. Calls share barriers. A burst is a run of back-to-back reads on one connection, which
+ * a read lease may serve without asking the leader. */
 #include "base/alloc.h"
 #include "base/assertion.h"
 #include "store/serve/http/internal.h"
@@ -31,6 +33,7 @@ void etcd_call_barrier(struct etcd_call *public, void (*then)(struct etcd_call *
 	TAILQ_INSERT_TAIL(&call->server->barrier_wanted, call, barrier_link);
 }
 
+/* Resumes the calls that shared a completed barrier, or fails them all with its error. */
 static void barrier_continue(struct etcd_task *task)
 {
 	struct barrier *b = CONTAINER_OF(task, struct barrier, task);
@@ -56,6 +59,7 @@ static void barrier_done(struct store_op *op)
 	etcd_post(&b->server->service, &b->task);
 }
 
+/* Starts one read barrier for all of `calls`, and empties that list. */
 static void barrier_start(struct http_server *s, struct call_list *calls, int64_t burst_ns)
 {
 	if (TAILQ_EMPTY(calls))

@@ -1,4 +1,5 @@
-/* The server's side of TLS, over buffers. */
+/* The server's side of TLS for the etcd= port, with GnuTLS. It works on memory buffers, and leaves
+ * the socket to conn.c. Credentials are reference-counted, so a reload spares open sessions. */
 #include "store/serve/http/tls.h"
 
 #include "base/alloc.h"
@@ -46,8 +47,8 @@ struct tls_session {
 	bool established;
 };
 
-/* Loads the certificates and the key. Returns NULL on success, or a text that says what is wrong
- * with the files. */
+/* Loads the certificates and the secret key. Returns NULL on success, or a text that says what is
+ * wrong with the files. */
 static const char *credentials_read(struct tls_credentials *c, const char *ca, const char *crt,
 				    const char *key)
 {
@@ -272,6 +273,7 @@ void tls_session_free(struct tls_session *t)
 	free(t);
 }
 
+/* Queues a TLS alert for the client, and returns the reason for the log. */
 static const char *session_fail(struct tls_session *t, int code)
 {
 	gnutls_alert_send_appropriate(t->session, code);

@@ -32,8 +32,8 @@ void tls_credentials_free(struct tls_credentials *credentials);
 struct tls_session *tls_session_new(struct tls_credentials *credentials, struct writer *wire);
 void tls_session_free(struct tls_session *t); /* Accepts NULL. */
 /* Consumes all of `bytes`, and appends the data in them to `plain`. Data appears only after the
- * handshake has admitted the client. Returns NULL while the session goes on. Otherwise the
- * result is a static text that says why it has ended, and is empty if the client has closed it. */
+ * handshake has admitted the client. Returns NULL while the session continues. Otherwise the result
+ * is a static text that says why it has ended, and is empty if the client has closed it. */
 const char *tls_session_decrypt(struct tls_session *t, struct span bytes, struct writer *plain);
 /* Encrypts data for the client. Returns false if the session has failed. */
 bool tls_session_encrypt(struct tls_session *t, struct span plain);

@@ -1,4 +1,5 @@
-/* Adds the learner of a new machine, and removes it if the machine's set-up fails. */
+/* Makes the membership changes for `tallyctl join`: adds the new machine as a Raft learner, and
+ * removes it again if its setup fails. These functions block, and run on the join's own thread. */
 #include "store/serve/join/admit.h"
 
 #include "base/clock.h"
@@ -78,7 +79,7 @@ static int move_member(struct store *s, const char *name, const char *address,
 }
 
 /* Moves a dead member to an unused port of its host, because no two members may share an address.
- * Unlike a removal, this can be taken back. */
+ * Unlike a removal, this can be undone. */
 static int displace_member(struct store *s, const struct store_member *m, char why[JOIN_WHY_BYTES])
 {
 	char address[STORE_ADDRESS_MAX];
@@ -136,6 +137,7 @@ static int make_way(struct store *s, const struct admit_request *q, struct admis
 	return done->displaced ? displace_member(s, &old->who, why) : 0;
 }
 
+/* Formats the voters as NAME=ADDRESS/..., without the member that is being replaced. */
 static void list_voters(struct store *s, const struct admit_request *q, char *out, size_t size)
 {
 	struct overview v;
@@ -196,7 +198,7 @@ int admit_learner(struct store *s, const struct token_terms *terms, const struct
 	/* If adding the learner has timed out, it may still have taken effect, and must be undone
 	 * too. */
 	done->added &= error == 0 || error == -ETIMEDOUT;
-	/* Of two machines with a token of one use, only one can delete its record. */
+	/* Of two machines with a single-use token, only one can delete its record. */
 	if (!error && once)
 		error = admit_use_token(s, terms, why);
 	if (error)
@@ -206,6 +208,7 @@ int admit_learner(struct store *s, const struct token_terms *terms, const struct
 	return error;
 }
 
+/* Removes the learner of a failed join, unless it has become a voter or has another address. */
 static int remove_learner(struct store *s, const struct admit_request *q, char why[JOIN_WHY_BYTES])
 {
 	struct overview v;

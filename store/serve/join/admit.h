@@ -1,4 +1,4 @@
-/* admit.h: the changes of the membership that a member makes for a new machine.
+/* admit.h: the membership changes that a member makes for a new machine.
  *
  * The functions wait for the cluster, so no thread of the store may call them. */
 #ifndef TALLY_STORE_SERVE_JOIN_ADMIT_H
@@ -27,7 +27,8 @@ int admit_learner(struct store *s, const struct token_terms *terms, const struct
 /* Undoes the membership changes for a machine whose join has failed. Returns 0 if its learner is
  * gone. Never removes a voter. */
 int admit_undo(struct store *s, const struct admit_request *q, const struct admission *done);
-/* Deletes the record of a token of one use. Returns -ENOENT if another machine has done that. */
+/* Deletes the record of a single-use token. Returns -ENOENT if another machine has already used
+ * it. */
 int admit_use_token(struct store *s, const struct token_terms *terms, char why[JOIN_WHY_BYTES]);
 
 #endif

@@ -1,5 +1,5 @@
-/* The new machine's side of a join: asks a member to connect back (the knock), exchanges keys with
- * it, and requests admission. */
+/* The new machine's side of `tallyctl join`. It asks a member to connect back (the knock), agrees
+ * on session keys through the member's reply (the hello), and requests admission. */
 #include "store/serve/join/client.h"
 
 #include "base/clock.h"
@@ -14,7 +14,7 @@
 /* The joining machine asks the token's members, one by one, to connect back. It asks the next
  * member if none has connected after this time. */
 #define NEXT_KNOCK_NS SECOND_NS
-/* A member that connects back to the joining machine sends its handshake message at once. A
+/* A member that connects back to the joining machine sends its handshake message immediately. A
  * connection that stays silent for this time is not from such a member, and is closed. */
 #define HELLO_NS (2 * SECOND_NS)
 /* The joining machine waits this long for the answer to its request. The member may need several
@@ -83,6 +83,7 @@ static int await_hello(struct attempt *a, struct join_conn *c, int64_t wait_ns)
 	return error;
 }
 
+/* Knocks at each member that the token names, until one connects back on *c. */
 static int knock_in_turn(struct attempt *a, struct join_conn *c, const struct token *t,
 			 int64_t timeout_ns)
 {
@@ -104,6 +105,7 @@ static int knock_in_turn(struct attempt *a, struct join_conn *c, const struct to
 			   token_expired(&t->terms, clock_wall_ns()) ? SECOND_NS : timeout_ns);
 }
 
+/* Explains why no member has connected back. Members ignore bad tokens, so this must guess. */
 static void explain_silence(const struct attempt *a, const struct token *t, const char *address,
 			    struct error *why)
 {

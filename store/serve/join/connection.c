@@ -22,6 +22,7 @@ void join_conn_allow(struct join_conn *c, int64_t wait_ns)
 	c->deadline_ns = clock_mono_ns() + wait_ns;
 }
 
+/* Waits for the socket until the deadline, in short slices so that a cancellation is noticed. */
 static int join_conn_wait(struct join_conn *c, short events)
 {
 	struct pollfd p = {.fd = c->fd, .events = events};

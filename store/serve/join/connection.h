@@ -10,9 +10,9 @@
 
 struct join_conn {
 	int fd;              /* The socket, or -1. */
-	int64_t deadline_ns; /* Waits end at this monotonic time. */
+	int64_t deadline_ns; /* Waits time out at this monotonic time. */
 	/* An optional callback that is polled 20 times a second during each wait. If it returns
-	 * true, the wait ends with -EINTR. */
+	 * true, the wait fails with -EINTR. */
 	bool (*cancelled)(void *ctx);
 	void *ctx;
 	/* The session keys with which the connection's messages are encrypted and decrypted. */
@@ -28,7 +28,8 @@ void join_conn_allow(struct join_conn *c, int64_t wait_ns);
 int join_conn_connect(struct join_conn *c, const char *address);
 int join_conn_listen(struct join_conn *c, const char *address);
 int join_conn_accept(struct join_conn *listener, struct join_conn *c);
-/* Closes the socket, and wipes the keys and the last message. The struct can be used again. */
+/* Closes the socket, and wipes the session keys and the last message. The struct can be used
+ * again. */
 void join_conn_close(struct join_conn *c);
 
 /* These two functions transfer exactly `size` bytes, unencrypted. */

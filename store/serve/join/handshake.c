@@ -1,4 +1,6 @@
-/* The key exchange of the join protocol, with libsodium's crypto_kx. Integers are little-endian.
+/* The key exchange of `tallyctl join`, with libsodium's crypto_kx. The new machine sends the knock,
+ * and a member replies with the hello. The PSK is the token's pre-shared key, and the terms are its
+ * role, expiry and salt. Integers are little-endian.
  *
  *   knock   "tlyJ", terms (token.c), bytes address, 32 public key, 16 MAC
  *   hello   "tlyJ", 32 public key, 16 tag
@@ -46,6 +48,7 @@ int session_open(struct session *s, uint8_t *message, size_t size, struct span *
 	return 0;
 }
 
+/* Makes both session keys depend on the PSK, so that only a holder of the token can derive them. */
 static void session_mix_psk(struct session *s, const uint8_t psk[TOKEN_PSK_BYTES])
 {
 	struct session raw = *s;

@@ -1,8 +1,9 @@
 /* handshake.h: the key exchange between a new machine and a member, and the encryption after it.
  *
- * Each side draws an X25519 key pair for one handshake, and wipes its secret key afterwards. The
- * session keys depend on both pairs and on the token's PSK. So the token authenticates both sides,
- * but a token that leaks later decrypts no recorded session. The functions do no I/O. */
+ * Each side generates an X25519 key pair for one handshake, and wipes its secret key afterwards.
+ * The session keys depend on both pairs and on the token's PSK. So the token authenticates both
+ * sides, but a token that leaks later can't decrypt a recorded session (forward secrecy). The
+ * functions do no I/O. */
 #ifndef TALLY_STORE_SERVE_JOIN_HANDSHAKE_H
 #define TALLY_STORE_SERVE_JOIN_HANDSHAKE_H
 
@@ -19,7 +20,7 @@ struct knock {
 	struct token_terms terms;
 	char address[TOKEN_ADDRESS_BYTES]; /* The numeric HOST:PORT of the new machine. */
 	uint8_t public_key[HANDSHAKE_KEY_BYTES];
-	/* The token's pre-shared key. Each side has its own copy, and the key is never sent. */
+	/* The token's pre-shared key. It is never sent: the member derives it from the terms. */
 	uint8_t psk[TOKEN_PSK_BYTES];
 };
 
@@ -30,7 +31,7 @@ struct handshake {
 	uint8_t secret_key[HANDSHAKE_KEY_BYTES];
 };
 
-/* The keys and message counters of one connection. */
+/* The secret keys and message counters of one connection. */
 struct session {
 	uint8_t receive_key[HANDSHAKE_KEY_BYTES];
 	uint8_t send_key[HANDSHAKE_KEY_BYTES];
@@ -43,8 +44,8 @@ struct session {
 void handshake_knock(struct handshake *h, const struct token *t, const char *address,
 		     struct writer *out);
 /* Checks, on a member, the first message of a joining machine (the knock). Returns -EBADMSG for any
- * other message, -EACCES if its token was not made with this cluster's key, and -EKEYEXPIRED if the
- * token has expired at `wall_ns`. */
+ * other message, -EACCES if its token was not made with this cluster's secret, and -EKEYEXPIRED if
+ * the token has expired at `wall_ns`. */
 int handshake_check(const struct secret *key, struct span message, int64_t wall_ns,
 		    struct knock *out);
 /* Works like handshake_check, but accepts only a mirror's token, which handshake_check refuses. The

@@ -1,7 +1,7 @@
 /* Encodes the messages of a join. `bytes` is a little-endian u32 length followed by the data.
  *
  *   request   bytes name, bytes address, bytes replaces
- *   reply     bytes refusal, bytes key, bytes mountpoint, bytes options, bytes voters,
+ *   reply     bytes refusal, bytes secret, bytes mountpoint, bytes options, bytes voters,
  *             u64 cluster_id
  *
  * A message is valid if each text fits its field and has no NUL, and no byte is left over. */

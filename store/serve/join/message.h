@@ -21,7 +21,7 @@ struct admit_request {
 /* A member's answer to a request to join. If `refusal` is set, the other fields are empty. */
 struct admit_reply {
 	char refusal[JOIN_WHY_BYTES]; /* One line that says why the machine was not admitted. */
-	/* The cluster's secret key, as stored in its key file. The bytes are borrowed. */
+	/* The cluster's secret key, as stored in its file. The bytes are borrowed. */
 	struct span key;
 	char mountpoint[PATH_MAX]; /* The cluster's mount point, or empty if it is unknown. */
 	char options[JOIN_OPTIONS_BYTES]; /* The mount options for the new node. */

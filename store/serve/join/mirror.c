@@ -1,5 +1,6 @@
-/* Both sides of a mirror's join. If the first message has a wrong MAC, the member answers only with
- * the magic bytes "tlyJ". */
+/* Both sides of a mirror's join. The new machine sends one message (the knock) with a MAC made from
+ * its token, and the member answers with the mirror's secret, encrypted. If the MAC is wrong, it
+ * answers only with the magic bytes "tlyJ". */
 #include "store/serve/join/mirror.h"
 
 #include "base/clock.h"
@@ -23,8 +24,8 @@
 
 /* --- the member --- */
 
-/* Appends the key that the token's tickets describe. While the cluster has two keys, the mirror
- * gets a key for each. Returns NULL, or the reason for a refusal. */
+/* Appends the secret that the token's tickets describe. While the cluster has two secrets, the
+ * mirror gets one for each. Returns NULL, or the reason for a refusal. */
 static const char *format_keys(const struct secret *secret, struct mvcc *m,
 			       const struct token_terms *terms, struct writer *out)
 {
@@ -60,6 +61,7 @@ static void list_upstreams(struct store *s, char out[JOIN_OPTIONS_BYTES])
 			 u.addresses[i]);
 }
 
+/* Returns NULL if the token is valid, or else the reason, which may be to ask again shortly. */
 static const char *token_refusal(const struct join_gate *gate, const struct knock *k)
 {
 	if (token_expired(&k->terms, clock_wall_ns()))
@@ -70,6 +72,7 @@ static const char *token_refusal(const struct join_gate *gate, const struct knoc
 	return error ? ASK_AGAIN : NULL;
 }
 
+/* Encodes a refusal, or what the mirror needs to start. `voters` carries its upstreams here. */
 static void encode_reply(const struct join_offer *offer, const struct join_gate *gate,
 			 struct store *s, const struct knock *k, struct writer *out)
 {
@@ -153,6 +156,7 @@ static int receive_answer(struct join_conn *c)
 	return join_conn_read(c, writer_reserve(&c->received, size), size);
 }
 
+/* Completes the handshake, and decrypts the member's reply. Returns -EPERM if that is a refusal. */
 static int open_answer(struct join_conn *c, struct handshake *h, struct admit_reply *out)
 {
 	uint8_t *answer = c->received.data;
@@ -168,7 +172,7 @@ static int open_answer(struct join_conn *c, struct handshake *h, struct admit_re
 	return out->refusal[0] ? -EPERM : 0;
 }
 
-/* Sends one knock. `h` is a copy, because a successful handshake wipes it. */
+/* Sends one knock. `h` is passed by value, because a successful handshake wipes it. */
 static int ask_once(struct join_conn *c, const char *numeric, struct span knock, struct handshake h,
 		    struct admit_reply *out)
 {
@@ -184,6 +188,7 @@ static int ask_once(struct join_conn *c, const char *numeric, struct span knock,
 	return error;
 }
 
+/* Asks one member, repeating the same knock while the member is consuming a single-use token. */
 static int ask_member(struct join_conn *c, const struct token *t, const char *member,
 		      int64_t patience_ns, struct admit_reply *out)
 {

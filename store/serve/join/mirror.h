@@ -1,8 +1,8 @@
-/* mirror.h: how a machine with a mirror's token gets its key, in one round trip.
+/* mirror.h: how a machine with a mirror's token gets its secret, in one round trip.
  *
  * The machine sends the first message of the handshake (the knock) to a member's client= port. The
  * answer is the handshake's second message (the hello), followed by one encrypted struct
- * admit_reply. The membership does not change. A token of one use takes more round trips. */
+ * admit_reply. The membership does not change. A single-use token takes more round trips. */
 #ifndef TALLY_STORE_SERVE_JOIN_MIRROR_H
 #define TALLY_STORE_SERVE_JOIN_MIRROR_H
 
@@ -11,7 +11,7 @@
 #include "store/serve/join/message.h"
 #include "store/serve/join/server.h"
 
-/* The refusal of a token whose record is gone. Keys that it has fetched stay valid. */
+/* The error for a token whose record is gone. Secrets already fetched with it stay valid. */
 #define JOIN_MIRROR_TOKEN_GONE                                                                     \
 	"the token was revoked or used: run tallyctl token --mirror LABEL on a member"
 

@@ -1,4 +1,6 @@
-/* A member's side of a join: connects back to the new machine, admits it, and hands it the key. */
+/* A member's side of `tallyctl join`. The new machine's first message (the knock) proves that it
+ * has a token. A thread, in one of a few slots, then connects back, admits the machine as a Raft
+ * learner, and sends it the cluster's secret. */
 #include "store/serve/join/server.h"
 
 #include "base/alloc.h"
@@ -33,7 +35,7 @@ struct slot {
 	bool used;
 	bool admits;       /* True once the thread may change the membership. */
 	atomic_bool ended; /* True once the thread has done its work. */
-	/* For a mirror's token of one use: -EAGAIN, and then the result of using it up. */
+	/* For a mirror's single-use token: -EAGAIN, and then the result of using it up. */
 	atomic_int used_up;
 	atomic_bool told; /* True once the machine has asked for that result. */
 };
@@ -52,8 +54,7 @@ static bool server_stopping(void *ctx)
 }
 
 /* Connects back to the joining machine, and receives its request. The request is encrypted with
- * keys that are new for this handshake. So an attacker who replays the machine's first message gets
- * no further. */
+ * fresh session keys, so an attacker who replays the machine's first message gets no further. */
 static int receive_request(struct join_conn *c, const struct knock *k, struct admit_request *out)
 {
 	uint8_t hello[HANDSHAKE_HELLO_BYTES];
@@ -123,7 +124,7 @@ static void await_outcome(struct join_server *j, struct join_conn *c, const stru
 	    (!error && span_equal(outcome, (struct span){&(uint8_t){ADMIT_KEEP}, 1})))
 		return;
 	error = admit_undo(j->store, q, admission);
-	/* A member that has only asked to move leaves nothing to take back. */
+	/* A member that has only asked to move leaves nothing to undo. */
 	if (admission->added)
 		log_info("join of %s was not finished: %s", q->who.name,
 			 error ? "it may still be a member" : "it was rolled back");
@@ -153,6 +154,7 @@ static void await_earlier_join(struct slot *own)
 	}
 }
 
+/* The thread of one join, from connecting back until the new node serves or its join is undone. */
 static void *slot_run(void *ctx)
 {
 	struct slot *slot = ctx;
@@ -192,6 +194,11 @@ static struct slot *slot_for(struct join_server *j, const struct knock *k)
 	return found;
 }
 
+/* The entry point of a join on a member. The Raft transport calls it for each message that is not a
+ * Raft frame, so the input is unauthenticated and the call must not block. It only checks the MAC
+ * and the expiry, and leaves the rest to a new thread (slot_run). A valid knock is silently dropped
+ * if it is a duplicate, all slots are busy, or the server is not running. It still returns true
+ * then, as for an expired token, so that the message is not counted as malformed. */
 bool join_server_knock(void *server, struct span message)
 {
 	struct join_server *j = server;
@@ -224,7 +231,8 @@ static void *slot_use_token(void *ctx)
 	return NULL;
 }
 
-/* A token of one use needs a write, for which the caller can't wait. So a thread does that. */
+/* Checks a mirror's token without blocking. Consuming a single-use token is a write, so a thread
+ * does it, and the repeated knock gets -EAGAIN until the result is known. */
 static int pass_mirror_token(void *server, const struct knock *k)
 {
 	struct join_server *j = server;

@@ -9,8 +9,8 @@
 /* The limit on joins in progress at one member. Further requests to join are dropped. */
 #define JOIN_SERVER_SESSIONS_MAX 16u
 
-/* The cluster's key and settings, which a member hands to each joining machine. The server borrows
- * all of them until join_server_free. */
+/* The cluster's secret and settings, which a member hands to each joining machine. The server
+ * borrows all of them until join_server_free. */
 struct join_offer {
 	const struct secret *key;
 	const char *key_file;
@@ -32,7 +32,8 @@ bool join_server_knock(void *server, struct span message);
  * mirror's token (mirror.h). Returns true if `answer` holds the reply. Call it only between
  * join_server_start and join_server_stop. It never blocks. */
 bool join_server_knock_mirror(void *server, struct span message, struct writer *answer);
-/* Ends all joins in progress. Call it before store_stop. It can wait for a few times timeout=. */
+/* Aborts all joins in progress. Call it before store_stop. It can block for several timeout=
+ * periods. */
 void join_server_stop(struct join_server *j);
 /* Frees the server. Call this after store_close, when no request to join can arrive any more. */
 void join_server_free(struct join_server *j);

@@ -1,4 +1,6 @@
-/* Derives, formats and parses join tokens. The text is base64url, without padding, of:
+/* Derives, formats and parses join tokens. A token's terms (the first fields below) and the
+ * cluster's secret determine its pre-shared key (PSK). Its record in the replicated registry lets
+ * it be revoked. The text is base64url, without padding, of:
  *
  *   u8   role        enum token_role; the role decides what follows
  *   u32  expires_s

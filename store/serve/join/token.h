@@ -1,7 +1,7 @@
 /* token.h: the token with which a new machine joins a cluster.
  *
  * A token holds a pre-shared key (PSK), its terms, and the addresses of some members. The PSK is a
- * one-way function of the cluster's key and the terms. So no PSK is stored anywhere, and every
+ * one-way function of the cluster's secret and the terms, so it is not stored anywhere, and every
  * member can check a token. A token with altered terms fails that check. A token is valid only
  * while the registry (store/machine/state/registry.h) has a record for it. Any thread may call
  * these functions. */
@@ -24,13 +24,13 @@
 enum token_role { TOKEN_MEMBER = 1, TOKEN_MIRROR = 2 };
 
 /* The public part of a join token: its role, expiry and salt. A member derives the token's
- * pre-shared key from these and the cluster's key. */
+ * pre-shared key from these and the cluster's secret. */
 struct token_terms {
 	/* What the token's holder may become, as an enum token_role. */
 	uint8_t role;
-	uint32_t expires_s; /* The token is void from this time on, in seconds since 1970. */
+	uint32_t expires_s; /* The token expires at this time, in seconds since 1970. */
 	uint32_t salt;      /* A random number, which makes each token different. */
-	/* For TOKEN_MIRROR, the tickets from which a member derives the mirror's key. */
+	/* For TOKEN_MIRROR, the tickets from which a member derives the mirror's secret. */
 	size_t tickets_size;
 	uint8_t tickets[MIRROR_TICKETS_BYTES];
 };
@@ -48,23 +48,23 @@ struct token {
 /* Makes a join token that names no member yet. The caller must add at least one member's
  * address. */
 void token_issue(const struct secret *key, uint32_t expires_s, struct token *out);
-/* Works like token_issue, for a machine that is to become a mirror with the key `mirror`. */
+/* Works like token_issue, for a machine that is to become a mirror with the secret `mirror`. */
 void token_issue_mirror(const struct secret *key, uint32_t expires_s,
 			const struct mirror_key *mirror, struct token *out);
 void token_derive_psk(const struct secret *key, const struct token_terms *terms,
 		      uint8_t psk[TOKEN_PSK_BYTES]);
-/* Returns true if the token was issued under this cluster key, even if it has expired. */
+/* Returns true if the token was issued under this cluster secret, even if it has expired. */
 bool token_is_of(const struct token *t, const struct secret *key);
 bool token_expired(const struct token_terms *terms, int64_t wall_ns);
 
-/* Changes a new token into one that is valid only with a record in the registry, or without. */
+/* Sets whether a newly issued token is valid only while it has a record in the registry. */
 void token_set_needs_record(const struct secret *key, bool needs, struct token *t);
 bool token_needs_record(const struct token_terms *terms);
 /* Writes the name of the token's record. Its part after the prefix is the ID that users see. The
- * record's value is one byte that is 1 for a token of one use, and then the label of any
+ * record's value is one byte that is 1 for a single-use token, and then the label of any
  * mirrors. */
 struct span token_record_name(const struct token_terms *terms, char out[TOKEN_RECORD_NAME_BYTES]);
-/* Returns 0 if the token needs no record or has one, and sets *once for a token of one use. Returns
+/* Returns 0 if the token needs no record or has one, and sets *once for a single-use token. Returns
  * -ENOENT if it was revoked or used, or an error of mvcc.h. It passes no read barrier. */
 struct mvcc;
 int token_check_record(struct mvcc *m, const struct token_terms *terms, bool *once);

@@ -1,4 +1,5 @@
-/* Turns the client= options that the members report into addresses to connect to. */
+/* Turns the client= options that the members report into addresses that mirrors can fetch from
+ * (upstreams). A wildcard host is replaced by the host of the member's Raft address. */
 #include "store/serve/join/upstreams.h"
 
 #include "base/host_port.h"

@@ -1,4 +1,5 @@
-/* The load balancing policies of the client, and the back-off for failed endpoints. */
+/* Chooses the node (endpoint) for a client's next request, and backs off exponentially from those
+ * that have failed. Sets of endpoints, such as `among` and `avoid`, are bit masks. */
 #include "store/wire/client/balance.h"
 
 #include "base/assertion.h"
@@ -53,6 +54,7 @@ static unsigned pick_random(struct balance *b, uint64_t among)
 	return (unsigned)__builtin_ctzll(among);
 }
 
+/* Picks the endpoint with the fewest requests in flight, and breaks ties by round robin. */
 static unsigned pick_least(struct balance *b, uint64_t among)
 {
 	uint64_t least = 0;
@@ -69,6 +71,7 @@ static unsigned pick_least(struct balance *b, uint64_t among)
 	return pick_round_robin(b, least);
 }
 
+/* Smooth weighted round robin: each endpoint gains its weight, and the richest pays the total. */
 static unsigned pick_weighted(struct balance *b, uint64_t among)
 {
 	int64_t total = 0;
@@ -169,10 +172,8 @@ void balance_started(struct balance *b, unsigned i, int64_t now_ns)
 
 	ASSERT(i < b->count);
 	e->outstanding++;
-	/*
-	 * This request tests whether an endpoint that has failed works again. Other requests avoid
-	 * the endpoint meanwhile.
-	 */
+	/* This request tests whether an endpoint that has failed works again. Other requests avoid
+	 * the endpoint meanwhile. */
 	if (e->failures > 0) {
 		e->trial = true;
 		e->until_ns = now_ns + backoff_ns(e->failures);

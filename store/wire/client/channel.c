@@ -1,4 +1,5 @@
-/* One client connection over a raw nanomsg REQ socket, with the session handshake for TCP. */
+/* A channel: one client connection over a raw nanomsg REQ socket, with one request in flight. Over
+ * TCP, messages are encrypted (sealed), and the client first asks for a session with a HELLO. */
 #include "store/wire/client/channel.h"
 
 #include "base/alloc.h"
@@ -14,16 +15,12 @@
 #include <string.h>
 #include <sys/epoll.h>
 
-/*
- * The nanomsg header of a request is its ID as a big-endian u32. The top bit marks the end of the
- * routing stack (nanomsg RFC sp-request-reply).
- */
+/* The nanomsg header of a request is its ID as a big-endian u32. The top bit marks the end of the
+ * routing stack (nanomsg RFC sp-request-reply). */
 #define HEADER_BYTES 4u
 #define HEADER_END 0x80000000u
-/*
- * This reconnect interval is so long that nanomsg in effect never reconnects. The client opens a
- * new connection (channel) instead.
- */
+/* This reconnect interval is so long that nanomsg in effect never reconnects. The client opens a
+ * new connection (channel) instead. */
 #define RECONNECT_MS 86400000
 #define SEALED_KEPT_BYTES (1u << 20)
 
@@ -35,10 +32,8 @@ union header_control {
 
 static void channel_set_option(int s, int level, int option, int value)
 {
-	/*
-	 * Errors from setting the socket option are ignored: a transport that lacks the option is
-	 * only slower.
-	 */
+	/* Errors from setting the socket option are ignored: a transport that lacks the option is
+	 * only slower. */
 	(void)nn_setsockopt(s, level, option, &value, sizeof(value));
 }
 
@@ -85,6 +80,7 @@ void channel_close(struct channel *c)
 	free(c);
 }
 
+/* Sends a message under a new request ID. Returns -EAGAIN if the socket can't take it yet. */
 static int send_bytes(struct channel *c, struct span bytes)
 {
 	union header_control control = {0};
@@ -107,10 +103,8 @@ static int send_bytes(struct channel *c, struct span bytes)
 	return 0;
 }
 
-/*
- * Returns 1 if the reply to the last sent message has arrived, or else 0. Other replies are
- * dropped.
- */
+/* Returns 1 if the reply to the last sent message has arrived, or else 0. Other replies are
+ * dropped. */
 static int receive_bytes(struct channel *c, void **out, size_t *size)
 {
 	union header_control control = {0};
@@ -158,11 +152,9 @@ static void send_hello(struct channel *c)
 		c->seal = CHANNEL_HELLO_SENT;
 }
 
-/*
- * Reads the endpoint's reply to HELLO, the client's request for a session. A reply that fails
+/* Reads the endpoint's reply to HELLO, the client's request for a session. A reply that fails
  * authentication may be forged, and is ignored. An unencrypted reply means that the node could not
- * decrypt the HELLO.
- */
+ * decrypt the HELLO. */
 static void receive_session(struct channel *c)
 {
 	struct sealed_head head;
@@ -277,10 +269,8 @@ bool channel_refused(const struct channel *c)
 	       has_statistic(c, NN_STAT_CONNECT_ERRORS);
 }
 
-/*
- * nanomsg signals no descriptor when a connection is lost. But it then resets `send_fd` by reading
- * that eventfd, and each read is an edge of EPOLLOUT. It may count the loss only later.
- */
+/* nanomsg signals no descriptor when a connection is lost. But it then resets `send_fd` by reading
+ * that eventfd, and each read is an edge of EPOLLOUT. It may count the loss only later. */
 void channel_set_alarm(struct channel *c, int alarm)
 {
 	struct epoll_event reset = {.events = EPOLLOUT | EPOLLET, .data.fd = c->send_fd};

@@ -84,12 +84,11 @@ bool channel_refused(const struct channel *c);
  * channel then, even if nanomsg has reconnected.
  */
 bool channel_broken(const struct channel *c);
-/* Adds the channel to the epoll descriptor `alarm`. Its events have `send_fd` as their data. */
+/* Registers the channel with the epoll descriptor `alarm`, so that a lost connection wakes the
+ * caller. Its events have `send_fd` as their data. */
 void channel_set_alarm(struct channel *c, int alarm);
-/*
- * Returns true if a loss of the connection from now on causes an event of the alarm. Ask again
- * after each event. While this is false, the caller has to poll channel_broken.
- */
+/* Returns true if a loss of the connection will cause an event on the `alarm` descriptor. Check
+ * again after each event. While this is false, the caller has to poll channel_broken. */
 bool channel_is_armed(const struct channel *c);
 
 #endif

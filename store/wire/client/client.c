@@ -1,7 +1,6 @@
-/*
- * The client library. It has a state machine for each call and a pool of connections (channels),
- * and handles failover and retries.
- */
+/* The client library. A call is one request, which is retried on the configured nodes (endpoints)
+ * until it is answered or times out; each attempt is a try. Connections (channels) are pooled. A
+ * write is never resent if it may have been applied. */
 #include "store/wire/client/client.h"
 
 #include "base/alloc.h"
@@ -23,16 +22,12 @@
 
 #define MS INT64_C(1000000)
 #define DENIED "the endpoint did not accept the secret: it has a different one, or none"
-/*
- * The intervals at which a call checks for a refused or broken connection, while no descriptor
- * would report that (channel_is_armed).
- */
+/* The intervals at which a call checks for a refused or broken connection, while no descriptor
+ * would report that (channel_is_armed). */
 #define CHECK_CONNECTING_NS (2 * MS)
 #define CHECK_SENT_NS (20 * MS)
-/*
- * A call pauses for ROUND_PAUSE_NS after all endpoints have failed. It pauses for BACKLOG_PAUSE_NS
- * if the listen backlog of an endpoint is full.
- */
+/* A call pauses for ROUND_PAUSE_NS after all endpoints have failed. It pauses for BACKLOG_PAUSE_NS
+ * if the listen backlog of an endpoint is full. */
 #define ROUND_PAUSE_NS (50 * MS)
 #define BACKLOG_PAUSE_NS (5 * MS)
 #define TRY_MIN_NS (500 * MS)
@@ -49,10 +44,8 @@ enum call_state {
 struct client_endpoint {
 	struct address address;
 	struct channel *idle;
-	/*
-	 * The number of open connections to this endpoint that are known to work, because they have
-	 * carried a request. Idle connections count too.
-	 */
+	/* The number of open connections to this endpoint that are known to work, because they have
+	 * carried a request. Idle connections count too. */
 	unsigned connected;
 	uint64_t answered;
 	uint64_t failed;
@@ -60,10 +53,8 @@ struct client_endpoint {
 
 struct client {
 	bool signs;
-	/*
-	 * The encoded uid and name of the user who runs this process. Writes carry it as their
-	 * author. It is looked up at the first write.
-	 */
+	/* The encoded uid and name of the user who runs this process. Writes carry it as their
+	 * author. It is looked up at the first write. */
 	struct writer author;
 	int64_t timeout_ns;
 	const struct secret *secret;
@@ -165,6 +156,7 @@ static void drop_channel(struct client *c, struct client_call *call)
 	c->channels--;
 }
 
+/* Returns a call's channel to the idle pool, or closes it if too many are open. */
 static void release_channel(struct client *c, struct client_call *call)
 {
 	struct client_endpoint *e = &c->endpoints[call->on];
@@ -178,10 +170,8 @@ static void release_channel(struct client *c, struct client_call *call)
 	call->channel = NULL;
 }
 
-/*
- * Returns an idle channel to the endpoint, or else opens a new channel. Broken idle channels are
- * closed.
- */
+/* Returns an idle channel to the endpoint, or else opens a new channel. Broken idle channels are
+ * closed. */
 static struct channel *acquire_channel(struct client *c, struct client_endpoint *e, int *error)
 {
 	char url[ADDRESS_URL_MAX];
@@ -213,10 +203,8 @@ static void call_finish(struct client *c, struct client_call *call, int error)
 	c->calls_count--;
 }
 
-/*
- * Ends a failed attempt to send a call, and schedules the next attempt. If `other` is true, the
- * call moves to another endpoint.
- */
+/* Ends a failed attempt to send a call, and schedules the next attempt. If `other` is true, the
+ * call moves to another endpoint. */
 static void call_schedule_retry(struct client *c, struct client_call *call, int64_t now, bool other)
 {
 	if (call->channel)
@@ -235,6 +223,11 @@ static void call_schedule_retry(struct client *c, struct client_call *call, int6
 	}
 }
 
+/* Decides what happens after an attempt fails without a usable response, on the thread that owns
+ * the client. The balancer backs off from the endpoint, and the call normally moves to another. The
+ * exception is a write that was already sent: the node may have applied it, so a retry could apply
+ * it twice. Such a call finishes immediately with `may_have_applied`, and with -ETIMEDOUT even if
+ * the cause was a lost connection. */
 static void try_failed(struct client *c, struct client_call *call, int64_t now, const char *why)
 {
 	call_set_error_text(c, call, why);
@@ -250,10 +243,8 @@ static void try_failed(struct client *c, struct client_call *call, int64_t now, 
 	call_schedule_retry(c, call, now, true);
 }
 
-/*
- * Handles an endpoint that rejects the client's secret, or denies its user access. The call tries
- * the other endpoints, and fails with -EACCES when all have rejected it.
- */
+/* Handles an endpoint that rejects the client's secret, or denies its user access. The call tries
+ * the other endpoints, and fails with -EACCES when all have rejected it. */
 static void try_denied(struct client *c, struct client_call *call, int64_t now, const char *why)
 {
 	call->denied |= endpoint_bit(call->on);
@@ -286,6 +277,8 @@ static bool call_send(struct client *c, struct client_call *call, int64_t now)
 	return true;
 }
 
+/* Starts an attempt on the next endpoint. It gets only a share of the timeout, to leave time for
+ * the others, unless the call is tied to one endpoint. */
 static void call_try(struct client *c, struct client_call *call, int64_t now)
 {
 	int64_t share = c->timeout_ns / c->count;
@@ -317,6 +310,7 @@ static void call_try(struct client *c, struct client_call *call, int64_t now)
 		call_send(c, call, now);
 }
 
+/* Sends the request if the connection is ready, and otherwise checks whether it has failed. */
 static void call_connecting(struct client *c, struct client_call *call, int64_t now)
 {
 	if (call_send(c, call, now))
@@ -327,10 +321,8 @@ static void call_connecting(struct client *c, struct client_call *call, int64_t 
 	} else if (now >= call->try_deadline_ns) {
 		try_failed(c, call, now, "connection timed out");
 	} else if (channel_refused(call->channel)) {
-		/*
-		 * The endpoint has refused the connection. If other connections to it work, its
-		 * listen backlog is merely full, so retry the same endpoint.
-		 */
+		/* The endpoint has refused the connection. If other connections to it work, its
+		 * listen backlog is merely full, so retry the same endpoint. */
 		if (c->endpoints[call->on].connected > 0)
 			call_schedule_retry(c, call, now, false);
 		else
@@ -351,15 +343,14 @@ static bool should_fail_over(const struct client *c, const struct client_call *c
 	return error == -ESHUTDOWN || error == -ETIMEDOUT || error == -EIO || error == -ENOSPC;
 }
 
-/*
- * Returns true if a reply has the type of the call's request. An error of type 0 also matches: an
- * endpoint sends it if it cannot decode the request.
- */
+/* Returns true if a reply has the type of the call's request. An error of type 0 also matches: an
+ * endpoint sends it if it cannot decode the request. */
 static bool is_answer_to(const struct client_call *call, const struct response *r)
 {
 	return r->type == call->type || (r->type == 0 && r->error);
 }
 
+/* Finishes a call with its response, or retries it if the error calls for another endpoint. */
 static void call_answered(struct client *c, struct client_call *call, int64_t now, void *message,
 			  struct span body)
 {
@@ -393,15 +384,15 @@ static void call_answered(struct client *c, struct client_call *call, int64_t no
 	call_finish(c, call, 0);
 }
 
+/* Checks a sent call for its response, a lost connection, or, for a read, the end of its
+ * attempt. */
 static void call_sent(struct client *c, struct client_call *call, int64_t now)
 {
 	void *message = NULL;
 	struct span body = {NULL, 0};
 
-	/*
-	 * Check for a broken connection before reading the reply. In the opposite order, a reply
-	 * that arrives just before the connection breaks could be missed.
-	 */
+	/* Check for a broken connection before reading the reply. In the opposite order, a reply
+	 * that arrives just before the connection breaks could be missed. */
 	bool broken = false;
 	if (now >= call->check_ns) {
 		call->check_ns = call_next_check(call, now);
@@ -409,10 +400,8 @@ static void call_sent(struct client *c, struct client_call *call, int64_t now)
 	}
 	size_t sent = call->channel->rest_at;
 	int received = channel_receive(call->channel, &message, &body);
-	/*
-	 * The endpoint has acknowledged one piece of a large request. Extend the call's deadline,
-	 * because the network may just be slow.
-	 */
+	/* The endpoint has acknowledged one piece of a large request. Extend the call's deadline,
+	 * because the network may just be slow. */
 	if (received == 0 && call->channel->rest_at != sent)
 		call->deadline_ns = call->try_deadline_ns = now + c->timeout_ns;
 	if (received > 0)
@@ -426,6 +415,7 @@ static void call_sent(struct client *c, struct client_call *call, int64_t now)
 		try_failed(c, call, now, "no answer in time");
 }
 
+/* Fails a call whose overall deadline has passed. A write that was sent may still be applied. */
 static void call_expired(struct client *c, struct client_call *call, int64_t now)
 {
 	bool sent = call->state == CALL_SENT;
@@ -444,6 +434,7 @@ static void call_expired(struct client *c, struct client_call *call, int64_t now
 	call_finish(c, call, -ETIMEDOUT);
 }
 
+/* Runs one step of a call's state machine, if its socket is ready or a timer is due. */
 static void call_advance(struct client *c, struct client_call *call, int64_t now)
 {
 	if (call->ready || now >= call->check_ns || now >= call->try_deadline_ns) {
@@ -457,11 +448,9 @@ static void call_advance(struct client *c, struct client_call *call, int64_t now
 	}
 }
 
-/*
- * Encodes a request. A request that changes files also names this process's user as the author.
- * Other requests skip the user lookup, because the user database may lie on a tallyfs mount that is
- * blocked until a membership change.
- */
+/* Encodes a request. A request that changes files also names this process's user as the author.
+ * Other requests skip the user lookup, because the user database may be on a tallyfs mount that is
+ * blocked until a membership change. */
 static void client_encode(struct client *c, struct rpc_request r, struct writer *out)
 {
 	if (c->signs && request_info(r.type)->access == WRITES_FILES) {
@@ -532,7 +521,7 @@ static void read_alarm(struct client *c, int64_t now)
 				call->check_ns = now;
 }
 
-/* Returns false if a signal has interrupted the wait. */
+/* Waits for a socket or the next timer, and marks the ready calls. Returns false after a signal. */
 static bool poll_channels(struct client *c, int64_t now, int64_t until, const sigset_t *mask)
 {
 	struct pollfd fds[CLIENT_CALLS_MAX + 1];

@@ -3,7 +3,7 @@
  *
  * A read that gets no reply is retried on another endpoint until its timeout. A write is resent
  * only if it was certainly not applied: it was never sent, or the reply was -EBUSY. A write that
- * was sent and got no reply ends with -ETIMEDOUT and `may_have_applied`.
+ * was sent and got no reply fails with -ETIMEDOUT and `may_have_applied`.
  *
  * The interface is asynchronous, with up to CLIENT_CALLS_MAX calls in flight. One thread owns a
  * client, and drives it with client_run.
@@ -29,10 +29,8 @@ struct client_config {
 	const char *endpoints;
 	enum balance_policy policy;
 	int64_t timeout_ns; /* The timeout of one call, including all its retries. */
-	/*
-	 * The key that encrypts traffic to TCP endpoints, or NULL for no encryption. It is borrowed
-	 * until client_close.
-	 */
+	/* The secret that encrypts traffic to TCP endpoints, or NULL for no encryption. It is
+	 * borrowed until client_close. */
 	const struct secret *secret;
 	/*
 	 * The seed of the load balancer. Short-lived clients need different seeds to spread their

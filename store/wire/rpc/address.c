@@ -1,4 +1,5 @@
-/* Parses endpoint addresses, and turns them into nanomsg URLs. */
+/* Parses the addresses of nodes (endpoints), and turns them into nanomsg URLs. An address is either
+ * HOST[:PORT], or a data directory, which stands for the unix socket `ctl` in it. */
 #include "store/wire/rpc/address.h"
 
 #include "base/alloc.h"
@@ -60,7 +61,7 @@ int address_ipc_url(const char *data, char *url, int *dir_fd)
 	return 0;
 }
 
-/* A name without a slash counts only if it belongs to root or the caller, also through sudo.
+/* Returns true for a directory. A name without a slash must belong to root or the (sudo) caller.
  * Otherwise another user could make a directory named like a host, and get its requests. */
 static bool is_directory(const char *path)
 {

@@ -151,9 +151,8 @@ static void response_head_decode(struct reader *in, struct response *r)
 	r->text = reader_bytes(in, PROTOCOL_PAGE_BYTES);
 	r->next = reader_bytes(in, PROTOCOL_KEY_MAX);
 	r->kvs_count = reader_u32(in);
-	/*
-	 * Check the count against the message size, so that a forged count cannot exhaust memory.
-	 */
+	/* Check the count against the message size, so that a forged count cannot exhaust
+	 * memory. */
 	if (r->kvs_count > reader_left(in) / KV_BYTES_MIN)
 		reader_fail(in);
 }

@@ -1,12 +1,13 @@
 /*
- * protocol.h: the messages between a client and an endpoint. Each request gets one response.
+ * protocol.h: the messages between a client and an endpoint (the server in each node). Each request
+ * gets one response.
  *
  * protocol.c has both wire formats as tables. Decoded structs point into the message. A malformed
  * message gives -EBADMSG.
  *
  * A long listing comes in pages. A response with PROTOCOL_MORE has the key to continue from in
- * `next`. The client sends this key as `from`, and the revision of the first page as `rev`. So all
- * pages show the same revision.
+ * `next`. The client sends this key as `from`, and the revision of the first page as `rev`. This
+ * makes all pages show the same revision.
  */
 #ifndef TALLY_STORE_WIRE_RPC_PROTOCOL_H
 #define TALLY_STORE_WIRE_RPC_PROTOCOL_H
@@ -28,10 +29,8 @@
  * The size limit for a request or response. It leaves room for the largest value and all headers.
  */
 #define PROTOCOL_MESSAGE_MAX (80u << 20)
-/*
- * A page of a listing ends once it exceeds PROTOCOL_PAGE_BYTES, or after PROTOCOL_PAGE_KEYS keys
- * were scanned.
- */
+/* A page of a listing is complete once it exceeds PROTOCOL_PAGE_BYTES, or after PROTOCOL_PAGE_KEYS
+ * keys were scanned. */
 #define PROTOCOL_PAGE_BYTES (512u << 10)
 #define PROTOCOL_PAGE_KEYS 4096u
 
@@ -42,7 +41,8 @@
 #define PROTOCOL_WANTS_LOSSES 2u /* See REQUEST_STATUS. */
 #define PROTOCOL_WANTS_SPACE 3u  /* See REQUEST_STATUS. */
 
-/* A number never changes its meaning. The numbers 4, 7, 8 and 12 are retired. */
+/* These numbers are part of the wire format, and must never be reused. The numbers 4, 7, 8 and 12
+ * are retired. */
 enum request_type {
 	/* Reads `key`. With REQUEST_PREFIX, reads all files and links whose key begins with `key`.
 	 * A mirror with consistency=serial passes a read barrier only if `value` is not empty.
@@ -54,27 +54,27 @@ enum request_type {
 	REQUEST_DELETE = 3,
 	/*
 	 * Returns the text of the @status file, without a read barrier. If `wants_mount_id` is 1,
-	 * the response's `mount_id` is a random ID that tells the node's FUSE mount from earlier
-	 * mounts. Without a mount, it is PROTOCOL_UNMOUNTED. The added line failed_reads counts the
-	 * reads that this mount has failed in outages.
+	 * the response's `mount_id` is a random ID that distinguishes the node's FUSE mount from
+	 * earlier mounts. Without a mount, it is PROTOCOL_UNMOUNTED. The added line failed_reads
+	 * counts the reads that this mount has failed in outages.
 	 *
-	 * With PROTOCOL_WANTS_LOSSES in its place, a node with a mount adds the lines dropped_saves
-	 * and marked_files, which are counts. If the first is not 0, dropped_reasons and
-	 * dropped_seconds_ago follow. If the second is not 0, marked_paths has the first paths,
-	 * escaped as by ls -b. The line lost_locks is a count too, and is missing if the node
-	 * can't tell. The lines lost_lock_0, lost_lock_1 and so on describe the newest of them.
+	 * If `wants_mount_id` is PROTOCOL_WANTS_LOSSES, a node with a mount adds the lines
+	 * dropped_saves and marked_files, which are counts. If dropped_saves is not 0,
+	 * dropped_reasons and dropped_seconds_ago follow. If marked_files is not 0, marked_paths
+	 * has the first paths, escaped as by ls -b. The line lost_locks is a count too, and is
+	 * missing if the node does not know. The lines lost_lock_0, lost_lock_1 and so on describe
+	 * the newest of them.
 	 *
-	 * With PROTOCOL_WANTS_SPACE, a node adds the line history, which is "ok" or the warning of
-	 * its health. After a warning come history_seconds, space_file_0 and so on, and
+	 * With PROTOCOL_WANTS_SPACE, a node adds the line history, which is "ok" or the node's
+	 * health warning. After a warning come history_seconds, space_file_0 and so on, and
 	 * space_directory_0 and so on. These have a size in bytes and an escaped path, largest
 	 * first.
 	 */
 	REQUEST_STATUS = 5,
-	/*
-	 * Checks the health of the node. A known problem is returned at once as an error. Otherwise
-	 * a read barrier follows, and `text` is "ok". The names of any members that the node has
-	 * not heard from recently come after it. `next` has the node's warning, if it has one.
-	 */
+	/* Checks the health of the node. A known problem is returned immediately as an error.
+	 * Otherwise a read barrier follows, and `text` is "ok". The names of any members that the
+	 * node has not heard from recently come after it. `next` has the node's warning, if it has
+	 * one. */
 	REQUEST_HEALTH = 6,
 	/*
 	 * Grants a lease with the TTL `ttl_s`. If `lease_id` is 0, the node picks one. The
@@ -136,7 +136,8 @@ enum request_type {
 	/*
 	 * Downloads a snapshot. With `snapshot_id` 0, the node takes a snapshot, and returns its
 	 * manifest in `text` and its `snapshot_id`. Since 0.4.0, `next` has the path of the node's
-	 * key file and its options for other machines, each with a length prefix.
+	 * secret file and the mount options that apply to other machines too, each with a length
+	 * prefix.
 	 *
 	 * With that `snapshot_id`, the node returns the page `page_number` (from 0), which starts
 	 * after the position `from` (at first empty). The response has a chunk
@@ -146,12 +147,10 @@ enum request_type {
 	 * With REQUEST_COUNT_ONLY, the client releases the snapshot.
 	 */
 	REQUEST_SNAPSHOT = 22,
-	/*
-	 * Issues a join token (store/serve/join/token.h) that lasts `ttl_s`. The response has the
+	/* Issues a join token (store/serve/join/token.h) that lasts `ttl_s`. The response has the
 	 * token in `text`, and its expiry in `expires_s`, in seconds since 1970. If `can_register`
-	 * is 1, the token may be one that the client must put into the registry
-	 * (token_needs_record).
-	 */
+	 * is 1, the node may issue a token that is valid only after the client has recorded it in
+	 * the registry (token_needs_record). */
 	REQUEST_TOKEN = 23,
 	/*
 	 * Lists up to `limit` changes at or below `key`, from revision `rev` backwards. An empty
@@ -165,15 +164,13 @@ enum request_type {
 	 * With PROTOCOL_MORE, continue at the response's `revision`, with `next_sub` as the offset.
 	 */
 	REQUEST_LOG = 24,
-	/*
-	 * Lists the directory tree `key` at revision `rev` in pages, as entries
+	/* Lists the directory tree `key` at revision `rev` in pages, as entries
 	 * (store/machine/command/tree.h) in `text`. `other_rev` is a revision to compare with.
 	 * Entries that are the same at both revisions may be omitted, but `count` includes them.
-	 * The pairs name the listed files that have a lease, and the implicit directories.
-	 * With REQUEST_KEYS_ONLY, the page may end after its first entry.
-	 * If `value` holds the entries of regular files, nothing is listed. The pairs then name
-	 * those for which tree_is_leased_copy holds.
-	 */
+	 * The key-value entries name the listed files that have a lease, and the implicit
+	 * directories. With REQUEST_KEYS_ONLY, the page may end after its first entry. If `value`
+	 * holds the entries of regular files, nothing is listed. The key-value entries then name
+	 * those for which tree_is_leased_copy holds. */
 	REQUEST_TREE = 25,
 	/*
 	 * Returns the revision that was current at `time_ns`. If `time_ns` is 0, checks that
@@ -188,28 +185,24 @@ enum request_type {
 	REQUEST_DRAFT = 27,
 	/* Gives the member whose name or ID is in `key` the HOST:PORT in `value`. */
 	REQUEST_MEMBER_UPDATE = 28,
-	/* Lists past changes at or below `key`, from revision `rev` backwards. Each quick run of
-	 * revisions by one user is merged into one "save". `value` is a struct change_query, and
-	 * the value of each kv is a struct name_change (store/machine/history/change.h). Pages
-	 * continue as for LOG. */
+	/* Lists past changes at or below `key`, from revision `rev` backwards. Revisions that one
+	 * user made in quick succession are merged into one "save". `value` is a struct
+	 * change_query, and the value of each kv is a struct name_change
+	 * (store/machine/history/change.h). Pages continue as for LOG. */
 	REQUEST_SAVES = 29,
-	/*
-	 * Makes a mirror accept the history of an upstream that answers within `wait_ms`. The
-	 * response does not wait for the new copy.
-	 */
+	/* Makes a mirror accept the history of an upstream that answers within `wait_ms`. The
+	 * response does not wait until the new store has been fetched. */
 	REQUEST_MIRROR_RESET = 30,
-	/* Records that the label in `key` has a key for the paths in `value`
+	/* Records that the label in `key` was issued a secret for the paths in `value`
 	 * (store/mirroring/feed/paths.h). */
 	REQUEST_MIRROR_ISSUE = 31,
-	/*
-	 * Returns in `text` the key file for the label in `key` and the paths in `value`. If
-	 * `ttl_s` is not 0, the response is that of REQUEST_TOKEN, with a token for this key. If
-	 * the response has `next`, the client must send it as the `value` of a
-	 * REQUEST_MIRROR_ISSUE.
-	 */
+	/* Returns in `text` the mirror's secret file for the label in `key` and the paths in
+	 * `value`. If `ttl_s` is not 0, the response is that of REQUEST_TOKEN, with a token for
+	 * this secret. If the response has `next`, the client must send it as the `value` of a
+	 * REQUEST_MIRROR_ISSUE. */
 	REQUEST_MIRROR_KEY = 32,
-	/* Revokes the keys of the label in `key`. After -ENOENT, `text` has all issued labels, each
-	 * with a NUL. */
+	/* Revokes the secrets of the label in `key`. After -ENOENT, `text` has all issued labels,
+	 * each terminated by a NUL. */
 	REQUEST_MIRROR_REVOKE = 33,
 	/*
 	 * Returns a page of a table of mirrors (store/mirroring/fleet/row.h) in `text`, from
@@ -221,10 +214,8 @@ enum request_type {
 	 * and the expiry `expires_ns`. An empty value deletes the record, or fails with -ENOENT.
 	 */
 	REQUEST_REGISTER = 35,
-	/*
-	 * Returns in `text` the records of the registry's pages from `first_page` on, and before
-	 * `end_page`. The response's `next_page` is the first page that it lacks.
-	 */
+	/* Returns in `text` the records of the registry's pages from `first_page` on, and before
+	 * `end_page`. The response's `next_page` is the first page that was not returned. */
 	REQUEST_REGISTRY = 36,
 	/*
 	 * Lists the roots for which etcd's authentication is on, and has their number in `count`.
@@ -234,7 +225,7 @@ enum request_type {
 	REQUEST_ETCD_AUTH = 37,
 	REQUEST_ETCD_AUTH_DISABLE = 38, /* Turns etcd's authentication off for the root `key`. */
 	/* Lists the locks and waiters at or below `key` in `text`, as rows of lock_row.h. The list
-	 * has no pages: PROTOCOL_MORE means that it was cut. */
+	 * has no pages: PROTOCOL_MORE means that it was truncated. */
 	REQUEST_LOCKS = 39
 };
 /*
@@ -245,17 +236,17 @@ enum request_type {
 
 enum request_flag {
 	REQUEST_PREFIX = 1,
-	/* Reads the local state of the node at once. Without this flag, reads are linearizable. */
+	/* Reads the node's local state without a read barrier, so the result may be stale. Without
+	 * this flag, reads are linearizable. */
 	REQUEST_SERIAL = 2,
 	REQUEST_KEYS_ONLY = 4,
 	REQUEST_COUNT_ONLY = 8,
 	REQUEST_RECURSIVE = 16 /* A delete with this flag also deletes all keys below its key. */
 };
 
-/*
- * A request carries two numbers, and a response carries one beside its revision. Each is a union
- * with a name for each use. All members of a union are uint64_t, so the codec handles them as one.
- */
+/* On the wire, a request has two general-purpose numbers, and a response has one besides its
+ * revision. Each is a union that names its meaning per request type. All union members are
+ * uint64_t, so the codec need not know which is in use. */
 struct rpc_request {
 	uint8_t type;
 	uint8_t flags;
@@ -270,7 +261,7 @@ struct rpc_request {
 		uint64_t can_register; /* TOKEN, MIRROR_KEY: 0 or 1. */
 	};
 	union {
-		uint64_t limit;          /* GET, LOG, SAVES: the most results, or 0 for all. */
+		uint64_t limit;          /* GET, LOG, SAVES: the maximum count, or 0 for all. */
 		uint64_t ttl_s;          /* LEASE_GRANT, TOKEN, MIRROR_KEY */
 		uint64_t wait_ms;        /* WATCH, MIRROR_RESET */
 		uint64_t other_rev;      /* TREE */
@@ -333,7 +324,7 @@ struct response {
 	uint32_t kvs_count;
 };
 
-/* The access tells what the requests of a type read or change. */
+/* What a type of request reads or changes, which determines when a node may serve it. */
 enum request_access {
 	/* The request reads no files. Even a node that has diverged serves it. */
 	READS_NODE,
@@ -341,17 +332,18 @@ enum request_access {
 	 * serial request until it has caught up. */
 	READS_STORE,
 	/* The request reads files or their history. It is refused like READS_STORE. Without a read
-	 * barrier, it waits for held saves. A mirror with consistency=serial makes it serial. */
+	 * barrier, it waits for held saves (store/machine/state/README.md). A mirror with
+	 * consistency=serial makes it serial. */
 	READS_FILES,
 	WRITES_STORE,   /* The request becomes a command that makes no revision. */
 	WRITES_FILES,   /* The request can make a revision, so the client names its author. */
 	WRITES_MEMBERS, /* The request changes the membership or the leader. */
 };
 
-/* Tells when a read must pass a read barrier first. */
+/* Whether a read must first pass a read barrier, which makes it linearizable. */
 enum request_barrier { BARRIER_NEVER, BARRIER_UNLESS_SERIAL, BARRIER_ALWAYS };
 
-/* This struct describes one type of request. The table of all types is in request_info.c. */
+/* Describes one type of request. The table of all types is in request_info.c. */
 struct request_info {
 	const char *name; /* The name for logs and metrics. */
 	enum request_access access;

@@ -13,8 +13,8 @@
  *   ..  tag          16 bytes
  *
  * The tag covers the header and the body. In a SESSION or ANSWER, it also covers the nonce of the
- * client's message. Messages from the client use the request key, and messages from the endpoint
- * use the answer key (base/secret.h).
+ * client's message. Messages from the client are encrypted with the secret key for requests, and
+ * messages from the endpoint with that for answers (base/secret.h).
  */
 #include "store/wire/rpc/sealed.h"
 

@@ -1,4 +1,5 @@
-/* Encodes LMDB keys, maps LMDB's error codes, and manages the pool of read transactions. */
+/* Encodes LMDB keys, maps LMDB's error codes, and manages the pool of read transactions. A backend
+ * whose file was replaced is "retired", and closes when its last reader finishes. */
 #include "store/machine/mvcc/backend/backend.h"
 
 #include "base/assertion.h"

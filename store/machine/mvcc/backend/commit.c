@@ -1,4 +1,5 @@
-/* Commits a write buffer to LMDB in one transaction. */
+/* Commits a write buffer to LMDB in one transaction. The buffer holds records (versions of keys),
+ * file blocks, "metas" (small named values), and "stages" (chunks of unfinished large writes). */
 #include "base/assertion.h"
 #include "base/crc32c.h"
 #include "store/machine/mvcc/backend/backend.h"
@@ -91,6 +92,7 @@ static int drop_block(struct backend *b, MDB_txn *txn, uint64_t from, uint64_t e
 	return mdb_del(txn, b->blocks, &k, NULL);
 }
 
+/* Deletes all blocks in the inode ranges that mvcc_drop_orphan_blocks has listed. */
 static int commit_dropped(struct backend *b, MDB_txn *txn, const struct buffer *changes)
 {
 	for (struct reader r = reader_over(changes->dropped.data, changes->dropped.size);
@@ -105,6 +107,7 @@ static int commit_dropped(struct backend *b, MDB_txn *txn, const struct buffer *
 	return 0;
 }
 
+/* Stores each metadata value under its name with the prefix 'u'. An empty value deletes it. */
 static int commit_metas(struct backend *b, MDB_txn *txn, const struct buffer *changes)
 {
 	int rc = 0;
@@ -135,6 +138,7 @@ static int drop_stage(struct backend *b, MDB_txn *txn, const struct buffer_stage
 	return rc;
 }
 
+/* Stores or deletes staged chunks. A dead chunk was dropped while buffered, and is skipped. */
 static int commit_stages(struct backend *b, MDB_txn *txn, const struct buffer *changes)
 {
 	int rc = 0;

@@ -1,4 +1,5 @@
-/* Finds the records and blocks that LMDB still has, although the compact revision hides them. */
+/* erased.c: finds the "erased" records and blocks: those that no readable revision needs, but that
+ * compaction has not deleted from LMDB yet. Snapshots omit them. */
 #include "store/machine/mvcc/backend/erased.h"
 
 #include "store/machine/mvcc/index.h"
@@ -49,6 +50,7 @@ static bool array_has(const struct writer *w, const void *item, size_t size,
 	return w->size > 0 && bsearch(item, w->data, w->size / size, size, order);
 }
 
+/* Collects a record that may be erased, or else notes that its inode is still needed. */
 static int erased_note_record(void *ctx, struct rev rev, struct span bytes)
 {
 	struct erased_scan *s = ctx;

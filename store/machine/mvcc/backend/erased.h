@@ -1,4 +1,4 @@
-/* erased.h: tells which entries of one LMDB commit no readable revision needs. Private to
+/* erased.h: finds the entries in an LMDB commit that no readable revision needs. Private to
  * store/machine/mvcc.
  *
  * LMDB has such entries until compaction reaches them, and while an open file pins them. The rules

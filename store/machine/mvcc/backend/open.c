@@ -108,6 +108,7 @@ static int check_length(struct backend *b, const struct opening *o)
 			  o->file, (uint64_t)st.st_size, pages * stat.ms_psize);
 }
 
+/* Decodes the store's global counters, and refuses an unknown format or another cluster's store. */
 static int check_state(const struct opening *o, MDB_val stored, struct state *out)
 {
 	if (state_decode((struct span){stored.mv_data, stored.mv_size}, out))

@@ -1,4 +1,5 @@
-/* Looks up and scans the entries in LMDB, and verifies their checksums. */
+/* Looks up and scans the entries in LMDB, and verifies their checksums. A block is keyed by inode,
+ * block number, the revision that wrote it (`main`), and the checksum of its content. */
 #include "base/crc32c.h"
 #include "store/machine/mvcc/backend/backend.h"
 
@@ -52,6 +53,7 @@ static int seek_block_at_most(MDB_cursor *cursor, const struct block_id *id, MDB
 	return mdb_cursor_get(cursor, key, value, rc == MDB_NOTFOUND ? MDB_LAST : MDB_PREV);
 }
 
+/* Finds the newest version of a block at or before the revision id->main. */
 static int lmdb_find_block(struct backend *b, MDB_txn *txn, const struct block_id *id, MDB_val *key,
 			   MDB_val *value)
 {
@@ -312,6 +314,7 @@ struct meta_walk {
 	void *ctx;
 };
 
+/* Passes on a verified metadata value. Keys without the prefix 'u' are the store's own. */
 static int walk_meta(void *ctx, struct span key, struct span value)
 {
 	struct meta_walk *walk = ctx;

@@ -1,4 +1,5 @@
-/* Reads single blocks for another store, and handles the gaps in the history of a copy. */
+/* copy.c: reads single blocks for a mirror, and supports the mirror's own store (a "copy"). A copy
+ * has only some paths, so its history has gaps: revisions without any record. */
 #include "base/assertion.h"
 #include "store/machine/mvcc/copy.h"
 

@@ -1,5 +1,6 @@
-/* leap.c: makes leaps, and lists them in the metadata value "leaps". For each leap, oldest first,
- * the value has the u64 revisions before and after it. */
+/* leap.c: a "leap" advances the revision far ahead after a restore or recovery, so that lost
+ * revision numbers are not reused. The metadata value "leaps" has, for each leap, oldest first, the
+ * u64 revisions before and after it. */
 #include "store/machine/mvcc/leap.h"
 
 #include "store/machine/mvcc/internal.h"
@@ -78,8 +79,8 @@ static int leap_read_top(struct mvcc *m, struct record *out)
 	return error == -ENOENT ? 0 : error;
 }
 
-/* The revision does not take its time from the clock, because a wrong time would stay in all later
- * revisions. */
+/* Leaps to the revision that equals the clock in microseconds. The revision's time does not come
+ * from the clock, because a wrong time would stay in all later revisions. */
 static void leap_commit(struct mvcc *m, struct record *top, uint64_t now_us)
 {
 	const uint64_t before = mvcc_revision(m);

@@ -81,6 +81,7 @@ static char *key_copy(const void *key, size_t size)
 	return memcpy(xcalloc(size + 1, 1), key, size);
 }
 
+/* Charges one sampled record to its path. Returns 1 when the range or its sample is complete. */
 static int survey_record(void *ctx, struct rev rev, struct span bytes)
 {
 	struct survey *s = ctx;
@@ -100,7 +101,7 @@ static int survey_record(void *ctx, struct rev rev, struct span bytes)
 	return 1;
 }
 
-/* Samples the revisions in [from, end), in at most `ranges` ranges. */
+/* Samples the revisions in [from, end) in at most `ranges` ranges, and scales each sample up. */
 static int survey_revisions(struct survey *s, struct backend *b, MDB_txn *txn, uint64_t from,
 			    uint64_t end, unsigned ranges)
 {

@@ -1,5 +1,6 @@
-/* Finds the blocks that open files need as bases, so that compaction spares them. That takes no
- * write, so an open file outlives a compaction also on a full disk.
+/* bases.c: old blocks are stored as deltas against a "base" block, which may be a delta too,
+ * forming a "chain". This file finds the bases that open ("pinned") file versions need, so that
+ * compaction spares them. That takes no write, so it works on a full disk too.
  *
  * The set stays right for a whole pass. A later pin is for a readable revision, whose bases the
  * pass keeps anyway. A chain that grows later gets a current base, which the pass keeps too. */
@@ -84,6 +85,7 @@ static int scan_end_version(struct file_scan *s, uint64_t end)
 	return bases_add_chain(s->bases, s->m->backend, s->txn, &id, &s->some);
 }
 
+/* Visits one block version, whose revision also ends the lifetime of the previous version. */
 static int scan_block(void *ctx, const struct stored_block *b)
 {
 	struct file_scan *s = ctx;

@@ -1,4 +1,5 @@
-/* Encodes and decodes packed blocks, and reads a block through its chain of bases. */
+/* entry.c: encodes and reads "packed" blocks, which are stored as a delta against a "base" block. A
+ * base may be packed too, forming a "chain". A "plain" block holds its content as is. */
 #include "store/machine/mvcc/pack/entry.h"
 
 #include "base/crc32c.h"
@@ -70,6 +71,7 @@ struct chain {
 	struct span end; /* The plain block at the end, if there is one. */
 };
 
+/* Collects the deltas from `e` to the end of its chain. A broken or overlong chain gives -EIO. */
 static int chain_follow(struct backend *b, MDB_txn *txn, struct block_entry e, struct chain *c)
 {
 	struct packed p;
@@ -88,6 +90,7 @@ static int chain_follow(struct backend *b, MDB_txn *txn, struct block_entry e, s
 	return 0;
 }
 
+/* Rebuilds a block by applying the deltas from last to first, and verifies its checksum. */
 static int chain_apply(const struct chain *c, uint32_t crc, struct writer *memory, struct span *out)
 {
 	struct span content = c->end;

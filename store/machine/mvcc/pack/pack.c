@@ -1,4 +1,7 @@
-/* Packs the blocks that a commit has replaced.
+/* pack.c: "packs" the blocks that a commit has replaced, by storing each as a delta against its
+ * successor (its "base"). Deltas of deltas form a "chain", whose "weight" grows with their number
+ * and size, and is limited. A file's "note" records the weight of chains that enter it from other
+ * files.
  *
  * Packing has its own transaction, so a full disk never makes the commit itself fail. Also, LMDB
  * does not write pages that one transaction fills and frees again. The file could then end before
@@ -102,6 +105,7 @@ static unsigned weight_from_other_files(struct packer *p, const struct block_id 
 	return note.block.id.main >= id->main ? note_weight(&note) : 0;
 }
 
+/* Returns the weight of the chain that ends at this block, from the block's previous version. */
 static unsigned weight_from_own_file(struct packer *p, struct block_id id)
 {
 	struct block_entry before;
@@ -181,6 +185,7 @@ static int packer_block(struct packer *p, struct block_id old_id, struct block_i
 
 /* --- Packing a write buffer --- */
 
+/* Packs the previous version of a newly written block against the new one. */
 static int packer_overwritten(struct packer *p, const struct buffer_block *block)
 {
 	struct block_id before = block->id;
@@ -194,6 +199,7 @@ static int packer_overwritten(struct packer *p, const struct buffer_block *block
 	return MIN(weight, 0);
 }
 
+/* Packs each block of a deleted or replaced file against the same block of its successor. */
 static int packer_file(struct packer *p, const struct replaced_file *f)
 {
 	int heaviest = 0;

@@ -39,8 +39,8 @@ void pack_end_command(struct mvcc *m);
 /* --- Only the thread that writes to LMDB may call the functions below. --- */
 
 /* Packs the blocks that a write buffer has replaced, in one transaction. Call it right after the
- * commit of that buffer, before any compaction. Blocks stay plain if there is no room to pack them.
- * An error means that the disk has failed. */
+ * commit of that buffer, before any compaction. Blocks stay unpacked if space is short. An error
+ * means that the disk has failed. */
 int pack_replaced(struct backend *b, const struct buffer *changes);
 /* Stores the blocks of all current files plainly. Salvage needs this, because the loss of a record
  * makes an older version current again. */
@@ -50,8 +50,8 @@ int pack_restore_current(struct backend *b);
 struct pack_bases {
 	void *tree;
 };
-/* Fills the set anew, for the versions that are pinned now and older than `compact_rev`. When such
- * a pin with a base is released, committer_unpinned runs. */
+/* Rebuilds the set for the versions that are pinned now and older than `compact_rev`. When such a
+ * pin with a base is released, committer_unpinned runs. */
 int pack_bases_find(struct mvcc *m, uint64_t compact_rev, struct pack_bases *bases);
 bool pack_bases_has(const struct pack_bases *bases, const struct block_id *id);
 void pack_bases_free(struct pack_bases *bases);

@@ -1,5 +1,6 @@
-/* Unpacks the versions that salvage has made current again. Compaction could otherwise delete
- * their bases, which belong to the versions that were lost. */
+/* restore.c: after a salvage has dropped corrupt records, older versions become current again.
+ * Their blocks may be deltas ("packed") against blocks of the lost versions, which compaction could
+ * delete. So this file rewrites them in full. */
 #include "store/machine/mvcc/index.h"
 #include "store/machine/mvcc/pack/entry.h"
 
@@ -18,7 +19,7 @@ static int restore_index(void *ctx, struct rev rev, struct span bytes)
 	return 0;
 }
 
-/* A block that can't be read stays as it is. */
+/* Rewrites a packed block in full. A block that can't be read stays as it is. */
 static int restore_block(struct restorer *r, MDB_txn *txn, const struct block_id *id)
 {
 	uint8_t key[BLOCK_KEY_BYTES];

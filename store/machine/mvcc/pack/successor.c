@@ -1,4 +1,5 @@
-/* Finds the successor of a large file that loses its last name. The file is packed against it. */
+/* successor.c: finds the file that takes the place of a deleted or replaced large file, so that the
+ * old blocks can be stored as deltas against it ("packed"). */
 #include "store/machine/mvcc/internal.h"
 
 #include <string.h>

@@ -1,4 +1,6 @@
-/* export.c: fills etcd's buckets (store/machine/bolt/format.h) from a view of the store.
+/* Writes the keys, leases and users of etcd_root= as an etcd database
+ * (store/machine/bolt/format.h). A bucket is one of its tables, and a row is one version of a key.
+ * Numbers passed to proto_* are the field numbers of etcd's protobuf messages.
  *
  * The bucket `key` gets the pairs that are older than the oldest readable revision, and then the
  * events that a watcher would get from that revision on. */
@@ -109,7 +111,7 @@ static int lease_order(const void *left, const void *right)
 	return (a->id > b->id) - (a->id < b->id);
 }
 
-/* Runs between two commands, so the leases are those of the revision. */
+/* Records the revision and all leases. It runs between two commands, so that they match. */
 static void capture_leases(void *ctx)
 {
 	struct exporter *x = ctx;
@@ -132,8 +134,9 @@ static void capture_leases(void *ctx)
 	writer_free(&ids);
 }
 
-/* Fixes the revision, and reads all that has no history. Users and roles are read before and after
- * the revision, and belong to it if both reads agree. Returns -EBUSY otherwise. */
+/* Chooses the snapshot's revision, and reads the state that has no history. Users and roles are
+ * read before and after the revision, and belong to it if both reads agree. Returns -EBUSY
+ * otherwise. */
 static int capture(struct exporter *x)
 {
 	struct mvcc *m = x->job->mvcc;
@@ -210,7 +213,7 @@ static struct span revision_encode(struct rev rev, bool deletes,
 	return (struct span){out, ETCD_REVISION_BYTES + deletes};
 }
 
-/* Returns the key of the next row. The rows of one revision are numbered anew. */
+/* Returns the key of the next row. The rows of one revision are renumbered. */
 static struct span row_next(struct exporter *x, uint64_t revision, bool deletes,
 			    uint8_t out[ETCD_REVISION_BYTES + 1])
 {
@@ -238,6 +241,7 @@ static void row_put_blocks(struct exporter *x, struct span row, const struct rec
 	}
 }
 
+/* Writes one stored version of a key as etcd's KeyValue, and marks its lease for export. */
 static void row_put(struct exporter *x, struct rev stored)
 {
 	uint8_t bytes[ETCD_REVISION_BYTES + 1];
@@ -283,7 +287,7 @@ static int revision_order(const void *left, const void *right)
 	return (a->sub > b->sub) - (a->sub < b->sub);
 }
 
-/* Writes the pairs of the revision `oldest` that were put before it. */
+/* Writes the keys that exist at the revision `oldest` but were put earlier, in revision order. */
 static void export_old_pairs(struct exporter *x, uint64_t oldest)
 {
 	const struct kv_range all = {{"", 1}, {"", 1}};
@@ -305,6 +309,7 @@ static void export_old_pairs(struct exporter *x, uint64_t oldest)
 	writer_free(&list);
 }
 
+/* Writes each put and deletion from the revision `from` up to the snapshot's revision. */
 static void export_events(struct exporter *x, uint64_t from)
 {
 	while (from <= x->job->revision && export_goes_on(x)) {
@@ -348,6 +353,7 @@ static void export_leases(struct exporter *x)
 	}
 }
 
+/* Records the compact revision, so that etcd refuses reads of the missing history. */
 static void export_meta(struct exporter *x)
 {
 	uint8_t bytes[ETCD_REVISION_BYTES + 1];

@@ -1,4 +1,5 @@
-/* snapshot.c: has a thread write the database to a file without a name, and sends that file. */
+/* Serves `etcdctl snapshot save`. A worker thread writes an etcd database to an unlinked temporary
+ * file, and the etcd thread then streams that file to the client. */
 #include "store/serve/etcd/snapshot/snapshot.h"
 
 #include "base/alloc.h"
@@ -47,8 +48,8 @@ struct etcd_snapshots {
 	struct etcd_snapshot slots[ETCD_SNAPSHOTS_MAX];
 };
 
-/* Returns a file that only this process can reach, or a negative errno. The file lies beside the
- * store, which has the same secrets. It loses its name while it is still empty. */
+/* Returns a file that only this process can reach, or a negative errno. The file is next to the
+ * store, which has the same secrets. It is unlinked while it is still empty. */
 static int snapshot_open_file(const char *data)
 {
 	char path[PATH_MAX];
@@ -101,7 +102,7 @@ void etcd_snapshot_release(struct etcd_call *call)
 	sem_post(&s->abandoned);
 }
 
-/* Gives the file up at once, because a slow client can delay the release of the call. */
+/* Finishes the call and frees the file now, because a slow client can delay the call's release. */
 static void snapshot_finish(struct etcd_call *call, enum etcd_error error)
 {
 	etcd_call_finish(call, error);
@@ -153,7 +154,7 @@ static void snapshot_send(struct etcd_call *call)
 	s->sent += (uint64_t)count;
 	crypto_hash_sha256_update(&s->digest, blob, (size_t)count);
 	snapshot_send_blob(s, (struct span){blob, (size_t)count});
-	/* A congested call has no step, and goes on in etcd_snapshot_drained. */
+	/* A congested call does not yield, but continues in etcd_snapshot_drained. */
 	if (!etcd_call_closed(call) && !etcd_call_congested(call))
 		etcd_call_yield(call, snapshot_send);
 }
@@ -171,6 +172,7 @@ static void snapshot_join(struct etcd_snapshot *s)
 	atomic_store(&s->phase, SNAPSHOT_UNUSED);
 }
 
+/* Runs after a worker changes its phase: starts sending finished files, and joins ended threads. */
 static void snapshots_advance(struct etcd_task *task)
 {
 	struct etcd_snapshots *all = (struct etcd_snapshots *)task;
@@ -189,6 +191,7 @@ static void snapshots_advance(struct etcd_task *task)
 	}
 }
 
+/* Starts a worker thread in a free slot, or refuses the call if there is none. */
 static void snapshot_begin(struct etcd_call *call)
 {
 	struct etcd_service *service = call->service;
