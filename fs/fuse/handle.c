@@ -265,15 +265,15 @@ bool handle_has_changes(const struct handle *h)
 {
 	const struct inode *n = h->inode;
 
-	return !writeback_is_published(n, h->wrote) ||
-	       (h->mappable && !writeback_is_published(n, n->mapping.wrote));
+	return !writeback_is_committed(n, h->wrote) ||
+	       (h->mappable && !writeback_is_committed(n, n->mapping.wrote));
 }
 
 /* Returns whether the handle seems closed with all changes committed, and only awaits RELEASE. */
 static bool handle_is_finished(const struct handle *h)
 {
 	return h->may_end_empty && h->inode->file.version &&
-	       writeback_is_published(h->inode, h->wrote);
+	       writeback_is_committed(h->inode, h->wrote);
 }
 
 bool handle_others_write(const struct inode *n, const struct handle *but)

@@ -34,7 +34,7 @@ struct handle_kept {
 };
 
 /* The outcome of a command that carried a file's changes. */
-enum kept_outcome { KEPT_PUBLISHED, KEPT_HELD, KEPT_FAILED };
+enum kept_outcome { KEPT_COMMITTED, KEPT_HELD, KEPT_FAILED };
 
 struct keep_hooks {
 	void (*request_begun)(struct request *rq);

@@ -77,7 +77,7 @@ bool writeback_is_retried(const struct inode *n)
 
 bool writeback_has_orphans(const struct inode *n)
 {
-	return !writeback_is_published(n, n->writeback.orphaned);
+	return !writeback_is_committed(n, n->writeback.orphaned);
 }
 
 uint64_t writeback_next(const struct inode *n)
@@ -90,9 +90,9 @@ bool writeback_was_sent(const struct inode *n, uint64_t number)
 	return number <= n->writeback.generation;
 }
 
-bool writeback_is_published(const struct inode *n, uint64_t number)
+bool writeback_is_committed(const struct inode *n, uint64_t number)
 {
-	return number <= n->writeback.published;
+	return number <= n->writeback.committed;
 }
 
 int64_t writeback_emptied_ns(const struct inode *n)

@@ -81,7 +81,7 @@ struct inode_writeback {
 	bool failed_unfenced;
 	/* Each writeback of the file has a sequence number. These are the number of the last one
 	 * that was sent, and of the last one that succeeded. */
-	uint64_t generation, published;
+	uint64_t generation, committed;
 	/* Counts how often pending changes were dropped for a lost lock. */
 	uint32_t lock_losses;
 	/* The number of the writeback with the last change of a handle that is closed, or 0. No
@@ -119,7 +119,7 @@ bool writeback_has_orphans(const struct inode *n);
 uint64_t writeback_next(const struct inode *n);
 /* These return whether the writeback with this sequence number has begun, and has succeeded. */
 bool writeback_was_sent(const struct inode *n, uint64_t number);
-bool writeback_is_published(const struct inode *n, uint64_t number);
+bool writeback_is_committed(const struct inode *n, uint64_t number);
 /* Returns the monotonic time at which a writer has emptied the file to fill it, or 0. */
 int64_t writeback_emptied_ns(const struct inode *n);
 

@@ -132,7 +132,7 @@ void kept_changes_fields(struct fields *c, struct inode *n)
 static void file_fields(struct fields *c, struct inode *n, uint32_t *journal)
 {
 	/* The next daemon counts writebacks from 0, so pending pages are in its writeback 1. */
-	bool mapping_wrote = !writeback_is_published(n, n->mapping.wrote);
+	bool mapping_wrote = !writeback_is_committed(n, n->mapping.wrote);
 	struct writeback_kept w = writeback_keep(n);
 
 	FIELD(c, n->recorded);
@@ -274,7 +274,7 @@ void kept_file_settled(struct fs *fs, struct inode *n, enum kept_outcome outcome
 	/* A later checkpoint than `sent` is that of the next held save (held_save_send_next). */
 	if (outcome == KEPT_HELD)
 		j->held = j->sent = j->newest;
-	else if (outcome == KEPT_PUBLISHED)
+	else if (outcome == KEPT_COMMITTED)
 		file_rewrite(fs, n,
 			     j->newest == j->sent ? JOURNAL_FROM_BUFFER : JOURNAL_AFTER_SENT);
 	else if (!held_save_has_parts(n) && j->newest == j->sent)

@@ -59,7 +59,7 @@ static void stream_writer_fields(struct fields *c, struct handle *h)
 static void handle_fields(struct fields *c, struct handle *h, struct lock *lock, bool *has_fence)
 {
 	if (h->in_writing) {
-		bool wrote = !writeback_is_published(h->inode, h->wrote);
+		bool wrote = !writeback_is_committed(h->inode, h->wrote);
 		FIELD(c, wrote);
 		/* The next daemon counts writebacks from 0. */
 		if (c->decodes)

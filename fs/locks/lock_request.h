@@ -53,7 +53,7 @@ struct lock_ask {
 	struct lock_sync sync;
 	/* True if the lock protects the writes of all users of this mount, not only of the locking
 	 * user. Releasing the lock then commits all pending writes to the file. */
-	bool publishes;
+	bool commits;
 	/* True if the kernel wrote dirty mapped pages back when this request made it drop the
 	 * file's pages. */
 	bool found_dirty;

@@ -50,7 +50,7 @@ static bool sync_commit(struct request *rq, bool dirty)
 	pthread_mutex_lock(&n->file.lock);
 	bool under_lock = dirty || writeback_is_under_lock(n);
 	pthread_mutex_unlock(&n->file.lock);
-	if (!under_lock || !rq->ask->publishes || n == rq->ask->sync.locked)
+	if (!under_lock || !rq->ask->commits || n == rq->ask->sync.locked)
 		return false;
 	writeback_start(rq, sync_continue);
 	return true;
@@ -99,7 +99,7 @@ void lock_sync_leave(struct request *rq, bool own, int error)
 	for (size_t i = 0; i < count; i++) {
 		struct inode *n = found[i];
 		pthread_mutex_lock(&n->file.lock);
-		if ((own && n == rq->inode) || (rq->ask->publishes && writeback_is_under_lock(n)))
+		if ((own && n == rq->inode) || (rq->ask->commits && writeback_is_under_lock(n)))
 			writeback_after_unlock(rq->fs, n, error);
 		pthread_mutex_unlock(&n->file.lock);
 		inode_put(&rq->fs->inodes, n);
@@ -141,11 +141,11 @@ static bool sync_neighbour(struct request *rq)
 	struct inode *n = rq->inode;
 
 	pthread_mutex_lock(&n->file.lock);
-	bool publishes = n != rq->ask->sync.locked && has_own_fenced_changes(rq);
+	bool commits = n != rq->ask->sync.locked && has_own_fenced_changes(rq);
 	pthread_mutex_unlock(&n->file.lock);
-	if (publishes)
+	if (commits)
 		writeback_quietly(rq, NULL, sync_neighbour_done);
-	return publishes;
+	return commits;
 }
 
 static bool was_fenced(const struct inode *n)

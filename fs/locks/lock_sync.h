@@ -14,7 +14,7 @@
 /* Collects the changes made through mmap(2) before a file is locked or unlocked. The mount has one
  * inode for each version of the file that is in use. The kernel writes out and drops the pages of
  * each such inode that may be mapped writable. The request notes whether a page was dirty
- * (`found_dirty`). If the lock protects the writes of all users (`publishes`), the changes made
+ * (`found_dirty`). If the lock protects the writes of all users (`commits`), the changes made
  * under it are then committed, except those of rq->inode, which the caller commits. */
 void lock_sync_write_back(struct request *rq, request_step *next);
 /* Call this before a close(2) releases fcntl(2) locks, and before a user's last unlock in the

@@ -613,7 +613,7 @@ static bool covers_writes(struct request *rq)
 	pthread_mutex_lock(&n->file.lock);
 	bool under_lock = rq->ask->found_dirty || writeback_is_under_lock(n);
 	pthread_mutex_unlock(&n->file.lock);
-	return under_lock && rq->ask->publishes;
+	return under_lock && rq->ask->commits;
 }
 
 static void writeback_for_lock(struct request *rq, request_step *next)
@@ -661,7 +661,7 @@ static void lock_after_page_flush(struct request *rq, int error)
 
 	pthread_mutex_lock(&f->lock);
 	writeback_drop_unlocked(rq->fs, rq->inode);
-	bool publishes = !f->version || file_cuts(f);
+	bool commits = !f->version || file_cuts(f);
 	/* A pending ftruncate(2), as programs call before mmap(2), is committed too. It would keep
 	 * the inode from switching to the file's newest version once the lock is granted. */
 	bool resized = rq->handle->writable && f->written.truncate_to != COMMAND_NO_TRUNCATE &&
@@ -674,7 +674,7 @@ static void lock_after_page_flush(struct request *rq, int error)
 	pthread_mutex_unlock(&f->lock);
 	if (!error && bare)
 		writeback_start_if(rq, may_commit_lock_file, lock_after_writeback);
-	else if (!error && (publishes || resized || rq->ask->publishes))
+	else if (!error && (commits || resized || rq->ask->commits))
 		writeback_for_lock(rq, lock_after_writeback);
 	else
 		lock_after_writeback(rq, error);
@@ -709,7 +709,7 @@ static bool downgrades(const struct request *rq)
  * writes back as an unlock does. */
 void locks_get(struct request *rq)
 {
-	rq->ask->publishes = downgrades(rq);
+	rq->ask->commits = downgrades(rq);
 	if (rq->ask->lock.kind == LOCK_KIND_POSIX)
 		lock_owners_settle(rq, lock_after_owner_check);
 	else
@@ -842,7 +842,7 @@ static void unlock_after_neighbours(struct request *rq, int error)
  * directory, that includes the caller's changes of other files (neighbours). */
 void locks_unlock(struct request *rq, int error)
 {
-	rq->ask->publishes = fence_is_for_all(rq->fs, rq->handle);
+	rq->ask->commits = fence_is_for_all(rq->fs, rq->handle);
 	rq->ask->error = error;
 	if (rq->ask->closes || (is_whole(&rq->ask->lock) && fence_is_last(rq->fs, rq->handle)))
 		lock_sync_neighbours(rq, rq->handle->opened_as.dir, unlock_after_neighbours);
@@ -901,15 +901,15 @@ static void release_start(struct request *rq, int error)
 }
 
 /* Returns a background request for release_start, which is to release locks of `h`.
- * `publishes` is true if they protect the writes of all users. */
+ * `commits` is true if they protect the writes of all users. */
 static struct request *release_new(struct fs *fs, const struct handle *h, const struct unlock *u,
-				   bool publishes)
+				   bool commits)
 {
 	struct request *rq = request_new(fs, NULL);
 
 	rq->ask = xcalloc(1, sizeof(*rq->ask));
 	rq->ask->request = ++fs->locks->waits->requests;
-	rq->ask->publishes = publishes;
+	rq->ask->commits = commits;
 	rq->inode = rq->held = h->inode;
 	inode_hold(&fs->inodes, h->inode);
 	rq->was_writer = h->opened_ns != 0;
@@ -961,14 +961,14 @@ void locks_drop_handle(struct fs *fs, struct handle *h)
 				 .end = UINT64_MAX,
 				 .kind = LOCK_KIND_POSIX};
 	struct unlock u = unlock_of(fs, h, &all);
-	bool publishes = fence_is_for_all(fs, h);
+	bool commits = fence_is_for_all(fs, h);
 	u.by_handle = true;
 	fence_close(fs, h);
 	if (!all.lease)
 		return;
 	if (lock_lease_valid(lock_lease_of(fs), all.lease) &&
 	    locks_of_handle(lock_table_of(fs), &all))
-		release_start(release_new(fs, h, &u, publishes), 0);
+		release_start(release_new(fs, h, &u, commits), 0);
 	else
 		fence_unlocked(fs, all.ino);
 	lock_lease_use(lock_lease_of(fs), -1);

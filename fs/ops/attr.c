@@ -344,11 +344,11 @@ static void truncate_file(struct request *rq, int error)
 		writeback_note_cut(n, !h || h->appends);
 	if (!error)
 		writeback_note_change(fs, n, h, rq->uid);
-	bool publish = !error && !h && !truncation_joins_save(rq);
+	bool writes_back = !error && !h && !truncation_joins_save(rq);
 	pthread_mutex_unlock(&n->file.lock);
 	/* The file is truncated now, and a signal could not take that back. */
 	rq->uninterruptible = true;
-	if (publish)
+	if (writes_back)
 		writeback_start(rq, truncate_reply);
 	else
 		truncate_reply(rq, error);

@@ -343,8 +343,8 @@ static void unlink_created(struct request *rq, int error)
 		return;
 	}
 	pthread_mutex_lock(&n->file.lock);
-	bool published = n->file.version, writing_back = !published && writeback_in_flight(n);
-	if (!published && !writing_back) {
+	bool committed = n->file.version, writing_back = !committed && writeback_in_flight(n);
+	if (!committed && !writing_back) {
 		KEEP(rq->fs, reserving, rq, n->ino | RESERVE_INHERITED_BIT);
 		if (held_save_exists(n))
 			c = held_save_take(rq->fs, n, false);
@@ -355,7 +355,7 @@ static void unlink_created(struct request *rq, int error)
 	if (writing_back) {
 		rq->inode = n;
 		writeback_await(rq, unlink_created);
-	} else if (published) {
+	} else if (committed) {
 		unlink_submit(rq);
 	} else if (c.reserve.id || c.hold.id.number) {
 		if (c.reserve.id && c.hold.id.number)

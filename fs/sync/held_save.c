@@ -32,7 +32,7 @@ static bool held_save_suits(const struct inode *n, const struct handle *h)
 	 * would commit those writes unfinished. */
 	for (const struct handle *other = LIST_FIRST(&n->open.writing); other;
 	     other = LIST_NEXT(other, writing))
-		if (other != h && other->writes && !writeback_is_published(n, other->wrote))
+		if (other != h && other->writes && !writeback_is_committed(n, other->wrote))
 			return false;
 	return true;
 }
@@ -78,7 +78,7 @@ static int held_save_resume(struct fs *fs, struct inode *n)
 	while (h && !h->resumes)
 		h = LIST_NEXT(h, writing);
 	if (h && w->count && w->truncate_to != 0 && !w->tail.size &&
-	    !writeback_is_published(n, h->wrote))
+	    !writeback_is_committed(n, h->wrote))
 		return file_buffer_all(&n->file, fs->mvcc);
 	return 0;
 }
@@ -241,7 +241,7 @@ static void held_save_stored(struct fs *fs, struct inode *n, uint64_t revision)
 	held_save_land(n);
 }
 
-static void held_save_published(struct fs *fs, struct inode *n)
+static void held_save_committed(struct fs *fs, struct inode *n)
 {
 	held_save_land(n);
 	if (held_save_exists(n))
@@ -274,24 +274,24 @@ void held_save_settle(struct fs *fs, struct inode *n, int error, uint64_t revisi
 	else if (held_save_is_storing(n))
 		held_save_stored(fs, n, revision);
 	else
-		held_save_published(fs, n);
+		held_save_committed(fs, n);
 }
 
-struct command held_save_take(struct fs *fs, struct inode *n, bool publishes)
+struct command held_save_take(struct fs *fs, struct inode *n, bool commits)
 {
 	const struct command c = {.type = COMMAND_HOLD_END,
 				  .hold.id.number = n->held.number,
-				  .hold.publishes = publishes};
+				  .hold.commits = commits};
 
 	held_save_forget(fs, n);
 	return c;
 }
 
-void held_save_end(struct fs *fs, struct inode *n, bool publishes)
+void held_save_end(struct fs *fs, struct inode *n, bool commits)
 {
 	if (!held_save_exists(n))
 		return;
-	const struct command c = held_save_take(fs, n, publishes);
+	const struct command c = held_save_take(fs, n, commits);
 	request_submit(request_new(fs, NULL), &c, request_reply);
 }
 

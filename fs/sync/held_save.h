@@ -76,11 +76,11 @@ void held_save_send_next(struct request *rq, request_step *done);
  * The caller must get `next` from held_save_next before held_save_settle. */
 void held_save_adopt_next(struct fs *fs, struct inode *n, struct request *next);
 
-/* Returns the command that commits the file's held save if `publishes` is set, or else drops it.
+/* Returns the command that commits the file's held save if `commits` is set, or else drops it.
  * The inode forgets the save. */
-struct command held_save_take(struct fs *fs, struct inode *n, bool publishes);
+struct command held_save_take(struct fs *fs, struct inode *n, bool commits);
 /* Submits the command of held_save_take in the background, if the file has a held save. */
-void held_save_end(struct fs *fs, struct inode *n, bool publishes);
+void held_save_end(struct fs *fs, struct inode *n, bool commits);
 
 /* Returns whether any file of the mount has a held save. */
 bool held_save_any(const struct fs *fs);

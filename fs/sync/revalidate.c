@@ -233,7 +233,7 @@ static bool is_updated_in_place(struct inode *n)
 	return h != NULL;
 }
 
-void revalidate_published(struct fs *fs, struct inode *n)
+void revalidate_committed(struct fs *fs, struct inode *n)
 {
 	struct inode **found = NULL;
 	size_t count = is_updated_in_place(n) ? inodes_of(&fs->inodes, n->ino, &found) : 0;

@@ -59,7 +59,7 @@ bool revalidate_refresh(struct fs *fs, struct inode *n);
 /* Call this after a writeback of `n` has succeeded. If new permissions have given the file several
  * inodes that are open read-write, the others switch to the new version. SQLite's WAL mode needs
  * that, because it reads its files under a lock on another file. */
-void revalidate_published(struct fs *fs, struct inode *n);
+void revalidate_committed(struct fs *fs, struct inode *n);
 /* Switches the inode to the file's newest version before a truncation to `size`. The cluster
  * discards a bare truncation if the file has a later version, so the caller must have passed a read
  * barrier. `size` is COMMAND_NO_TRUNCATE if it is not known yet whether a truncation follows. The

@@ -62,7 +62,7 @@ static void restore_pending(struct inode *n, void (*thaw)(struct file *f))
 /* What is known of a command when its outcome arrives. */
 struct flight {
 	enum writeback_state state; /* The writeback had this state until then. */
-	enum { FLIGHT_PUBLISHES, FLIGHT_HOLDS } purpose;
+	enum { FLIGHT_COMMITS, FLIGHT_HOLDS } purpose;
 	/* The detached request if it was not needed, or NULL if it has received the outcome. */
 	struct request *standby;
 	struct request *next_save; /* The request of a held save that was sent ahead, or NULL. */
@@ -75,7 +75,7 @@ static struct flight land(struct request *rq, int error)
 	struct inode *n = rq->inode;
 	const struct flight flight = {
 		.state = n->writeback.state,
-		.purpose = held_save_is_storing(n) ? FLIGHT_HOLDS : FLIGHT_PUBLISHES,
+		.purpose = held_save_is_storing(n) ? FLIGHT_HOLDS : FLIGHT_COMMITS,
 		.standby = writeback_is_carried_by(n, rq) ? NULL : n->writeback.detached,
 		.next_save = held_save_next(n),
 	};
@@ -166,14 +166,14 @@ static bool sent_is_complete(const struct inode *n, uint64_t size)
 /* Records that the changes in `sent` are committed. Later changes count as SAVE_EDITS unless a
  * writer is still filling the file, so that losing them does not flag a log as incomplete
  * (losses.h) merely because it was once truncated. */
-static void note_published(struct fs *fs, struct inode *n, uint64_t size)
+static void note_committed(struct fs *fs, struct inode *n, uint64_t size)
 {
 	struct inode_writeback *w = &n->writeback;
 	const struct handle *h = LIST_FIRST(&n->open.writing);
 
-	w->published = w->generation;
+	w->committed = w->generation;
 	w->save.error = 0;
-	writeback_end_replacing(fs, n, w->published);
+	writeback_end_replacing(fs, n, w->committed);
 	if (w->state == WRITEBACK_RETRY)
 		writeback_move(&fs->inodes, n, WRITEBACK_DIRTY);
 	if (sent_is_complete(n, size))
@@ -193,8 +193,8 @@ static int switch_to_committed(struct fs *fs, struct inode *n, const struct comm
 	bool made = !f->version, other = result->attr.version > 1 || result->attr.ino != n->ino;
 	bool merged = result->merged || (made && other);
 
-	ASSERT(n->writeback.published < n->writeback.generation);
-	note_published(fs, n, result->attr.size);
+	ASSERT(n->writeback.committed < n->writeback.generation);
+	note_committed(fs, n, result->attr.size);
 	if (made) {
 		losses_renumber(fs, n->ino, result->attr.ino);
 		inode_set_ino(&fs->inodes, n, result->attr.ino);
@@ -469,7 +469,7 @@ static void settle_held(struct request *rq, const struct flight *flight)
 }
 
 /* Handles a commit. If the next save was already sent, it becomes the command in flight. */
-static void settle_published(struct request *rq, const struct flight *flight)
+static void settle_committed(struct request *rq, const struct flight *flight)
 {
 	struct fs *fs = rq->fs;
 	struct inode *n = rq->inode;
@@ -479,7 +479,7 @@ static void settle_published(struct request *rq, const struct flight *flight)
 		settle_failed(rq, flight, error);
 		return;
 	}
-	KEEP(fs, file_settled, fs, n, KEPT_PUBLISHED);
+	KEEP(fs, file_settled, fs, n, KEPT_COMMITTED);
 	/* What is pending now comes from a later writer, which has got no error. */
 	if (flight->state == WRITEBACK_ABANDONED)
 		writeback_forgive(fs, n);
@@ -487,7 +487,7 @@ static void settle_published(struct request *rq, const struct flight *flight)
 	if (flight->next_save && !n->version.unhashed && file_pending(&n->file))
 		held_save_adopt_next(fs, n, flight->next_save);
 	struct request *waiting = unlock_and_take_waiters(n);
-	revalidate_published(fs, n);
+	revalidate_committed(fs, n);
 	resume_all(rq, waiting, 0);
 }
 
@@ -509,7 +509,7 @@ static void settle_writeback(struct request *rq, int error)
 	else if (flight.purpose == FLIGHT_HOLDS)
 		settle_held(rq, &flight);
 	else
-		settle_published(rq, &flight);
+		settle_committed(rq, &flight);
 	if (flight.standby)
 		request_end(flight.standby);
 }

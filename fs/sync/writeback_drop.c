@@ -191,14 +191,14 @@ static void give_up_in_flight(struct fs *fs, struct inode *n)
 		writeback_move(&fs->inodes, n, WRITEBACK_ABANDONED);
 }
 
-/* Drops the changes of a file with no command in flight. Its held save is committed if `publishes`,
+/* Drops the changes of a file with no command in flight. Its held save is committed if `commits`,
  * or else withdrawn. A new file is unlinked, unless it is `shared` with another writer. */
-static void give_up_idle(struct fs *fs, struct inode *n, bool publishes, bool shared)
+static void give_up_idle(struct fs *fs, struct inode *n, bool commits, bool shared)
 {
-	bool is_copied = publishes && held_save_has_parts(n);
+	bool is_copied = commits && held_save_has_parts(n);
 
 	drop(fs, n, &n->file.written, !is_copied);
-	if (publishes)
+	if (commits)
 		held_save_end(fs, n, true);
 	if (!n->file.version && !n->file.unlinked && !shared)
 		unlink_new_file(fs, n);
@@ -461,13 +461,13 @@ void writeback_drop_at_restart(struct fs *fs, struct inode *n)
 
 void writeback_drop_at_unmount(struct fs *fs, struct inode *n, bool connected)
 {
-	bool publishes = held_save_has_parts(n) && (!connected || held_save_is_closed(n));
+	bool commits = held_save_has_parts(n) && (!connected || held_save_is_closed(n));
 
 	writeback_note_error(n, -ENOTCONN, LOSS_UNMOUNT);
-	if (file_pending(&n->file) && !(publishes && held_save_is_current(n)))
+	if (file_pending(&n->file) && !(commits && held_save_is_current(n)))
 		report(fs, n, n->file.written.bytes);
-	held_save_end(fs, n, publishes);
-	if (n->creation.reservation && !publishes)
+	held_save_end(fs, n, commits);
+	if (n->creation.reservation && !commits)
 		writeback_release_name(fs, n->creation.reservation);
 }
 

@@ -71,7 +71,7 @@ void writeback_forgive(struct fs *fs, struct inode *n)
 void writeback_note_change(struct fs *fs, struct inode *n, struct handle *h, uint32_t uid)
 {
 	struct writeback_save *save = &n->writeback.save;
-	bool first = h && writeback_is_published(n, h->wrote), timed_out = h && h->timed_out;
+	bool first = h && writeback_is_committed(n, h->wrote), timed_out = h && h->timed_out;
 
 	if (n->writeback.state == WRITEBACK_CLEAN || writeback_is_retried(n))
 		save->error = 0;
@@ -167,15 +167,15 @@ uint64_t writeback_unlink(struct fs *fs, struct inode *n)
 void writeback_release(struct fs *fs, struct handle *h)
 {
 	struct inode *n = h->inode;
-	bool publish = false;
+	bool writes_back = false;
 
 	pthread_mutex_lock(&n->file.lock);
 	bool held = held_save_release(n, h) && held_save_is_current(n) && !writeback_in_flight(n);
 	if (h->writes && !writeback_drop_at_release(fs, h, held)) {
 		bool wrote = held || !writeback_was_sent(n, h->wrote);
-		publish = (wrote || n->open.writers <= 1) && file_pending(&n->file);
+		writes_back = (wrote || n->open.writers <= 1) && file_pending(&n->file);
 		/* After a failed close, the timer first checks that a retry erases nothing. */
-		publish = publish && (held || !h->timed_out || !writeback_is_retried(n));
+		writes_back = writes_back && (held || !h->timed_out || !writeback_is_retried(n));
 		/* Changes that the cluster stores as a held save can't get lost any more. */
 		if (!(held && held_save_has_parts(n)) &&
 		    (writeback_in_flight(n) || file_pending(&n->file)))
@@ -185,9 +185,9 @@ void writeback_release(struct fs *fs, struct handle *h)
 	n->open.writers -= h->writes;
 	h->writes = false;
 	pthread_mutex_unlock(&n->file.lock);
-	if (publish && held && held_save_in_loop(fs, h))
+	if (writes_back && held && held_save_in_loop(fs, h))
 		writeback_deferred(fs, n);
-	else if (publish)
+	else if (writes_back)
 		writeback_background(fs, n);
 }
 

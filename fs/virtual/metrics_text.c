@@ -312,7 +312,7 @@ static void write_clients_metrics(const struct endpoint *e, const struct store_s
 		"Requests of clients over TCP that were dropped as replays.");
 }
 
-static uint64_t count_unpublished(struct inodes *t)
+static uint64_t count_uncommitted(struct inodes *t)
 {
 	uint64_t count = 0;
 
@@ -328,7 +328,7 @@ static void write_mount_metrics(struct fs *fs, struct writer *out)
 	write_fuse_metrics(metrics_of(fs), out);
 	gauge(out, "fuse_requests_under_way", requests_in_flight(fs),
 	      "Requests of the kernel that are being answered.");
-	gauge(out, "unpublished_files", count_unpublished(&fs->inodes),
+	gauge(out, "unpublished_files", count_uncommitted(&fs->inodes),
 	      "Files with changes that only this mount shows so far.");
 	family(out, "dropped_saves_total", "counter",
 	       "Saves that this mount has dropped. The log names each file.");

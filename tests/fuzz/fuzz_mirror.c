@@ -51,7 +51,7 @@ static int open_store(struct copy *c)
 	struct error why;
 
 	datadir_path(c->data, DATADIR_STORE, dir);
-	return mvcc_open(&(struct mvcc_config){.dir = dir, .copy = true}, &c->m, &why);
+	return mvcc_open(&(struct mvcc_config){.dir = dir, .sparse = true}, &c->m, &why);
 }
 
 /* --- the steps, which do what store/mirroring/mirror/follow*.c do with an answer --- */

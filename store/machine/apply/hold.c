@@ -51,7 +51,7 @@ const struct command *plan_hold_begin(struct plan *p, const struct command *c)
 	 * added data to the save since, the node is alive, and the command does nothing. */
 	if (c->hold.index != 0 && c->hold.index != ph->entry->index)
 		ph->entry = NULL;
-	bool publishes = ph->entry && c->hold.publishes && ph->entry->parts > 0;
+	bool publishes = ph->entry && c->hold.commits && ph->entry->parts > 0;
 	return publishes && hold_plan_forced(p) ? &ph->forced : c;
 }
 

@@ -1,7 +1,7 @@
 /* import.h: stores the history of another server of etcd's API, under that server's numbers.
  *
  * The changes follow the rules of COMMAND_KV, but come from no log entry. So only an offline tool
- * may call these functions, on a store that is opened with mvcc_config.copy and has no node yet.
+ * may call these functions, on a store that is opened with mvcc_config.sparse and has no node yet.
  * A call that fails has stored no change. -EIO means that the disk has failed. */
 #ifndef TALLY_STORE_MACHINE_APPLY_IMPORT_H
 #define TALLY_STORE_MACHINE_APPLY_IMPORT_H

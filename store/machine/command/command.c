@@ -222,7 +222,7 @@ static void encode_hold(struct writer *w, const struct command *c)
 	writer_u64(w, c->hold.id.epoch);
 	writer_u64(w, c->hold.id.number);
 	writer_u64(w, c->hold.index);
-	writer_u8(w, c->hold.publishes);
+	writer_u8(w, c->hold.commits);
 }
 
 static void encode_write(struct writer *w, const struct command *c)
@@ -478,7 +478,7 @@ static void decode_hold(struct reader *r, struct command *c)
 	c->hold.id.number = reader_u64(r);
 	c->hold.index = reader_u64(r);
 	uint8_t publishes = reader_u8(r);
-	c->hold.publishes = publishes;
+	c->hold.commits = publishes;
 	if (c->hold.id.number == 0 || publishes > 1)
 		reader_fail(r);
 }

@@ -334,7 +334,7 @@ struct command_hold {
 	 * log index. */
 	uint64_t index;
 	/* In a HOLD_END, true to apply the held save, and false to discard it. */
-	bool publishes;
+	bool commits;
 };
 
 /* Refers to the reservation of a name. A reservation lasts 60 s, or until its node restarts.

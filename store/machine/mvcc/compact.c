@@ -145,7 +145,7 @@ int compaction_load(struct mvcc *m)
 		error = compaction_decode(progress, c);
 	else if (error == -ENOENT)
 		error = 0;
-	if (!error && !m->copy && m->origin_index > 0)
+	if (!error && !m->sparse && m->origin_index > 0)
 		sweep_erased_blocks(m, txn);
 	backend_end(m->backend, txn);
 	c->committed = m->state.compact_revision;

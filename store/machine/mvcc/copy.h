@@ -1,6 +1,6 @@
 /* copy.h: copies records and blocks from one store to another, as the feed for mirrors does.
  *
- * The receiving store is opened with mvcc_config.copy. It holds some of the source's keys, under
+ * The receiving store is opened with mvcc_config.sparse. It holds some of the source's keys, under
  * the source's revision numbers. So its history has gaps: revisions without any record. An inode
  * number can also disappear from such a store and reappear later.
  *

@@ -168,7 +168,7 @@ struct mvcc_config {
 	uint64_t map_bytes;
 	bool no_sync; /* If true, nothing is synced to disk. Only tests set this flag. */
 	/* True for a mirror's store (copy.h). It may belong to any cluster. */
-	bool copy;
+	bool sparse;
 };
 
 /* Opens or creates the store, rebuilds the index by one scan, and starts the backend thread. On

@@ -32,7 +32,7 @@ static int open_backend(struct mvcc *m, const struct mvcc_config *config, struct
 					 .map_bytes = config->map_bytes,
 					 .cluster_id = config->cluster_id,
 					 .no_sync = config->no_sync};
-	if (config->copy)
+	if (config->sparse)
 		backend.cluster_id = BACKEND_ANY_CLUSTER;
 	struct state fresh = {.format = MVCC_FORMAT,
 			      .cluster_id = config->cluster_id,
@@ -143,7 +143,7 @@ int mvcc_open(const struct mvcc_config *config, struct mvcc **out, struct error 
 	lock_init(m);
 	pins_init(&m->pins, committer_unpinned, m);
 	m->active = &m->generations[0];
-	m->copy = config->copy;
+	m->sparse = config->sparse;
 	int error = open_backend(m, config, why);
 	if (error)
 		goto out;

@@ -107,7 +107,7 @@ void mvcc_replace(struct mvcc *m, struct mvcc *with)
 	committer_stop(with);
 	ASSERT(!with->committing);
 	ASSERT(!pins_any(&with->pins));
-	ASSERT(with->copy == m->copy);
+	ASSERT(with->sparse == m->sparse);
 	committer_pause(m);
 	pthread_rwlock_wrlock(&m->lock);
 	exchange_stores(m, with);

@@ -50,7 +50,7 @@ static int read_gap_commit(struct mvcc *m, uint64_t revision, struct mvcc_commit
 int mvcc_commit_of(struct mvcc *m, uint64_t revision, struct mvcc_commit *out)
 {
 	int error = read_commit(m, revision, out);
-	if (error == -ENOENT && (m->copy || mvcc_before_gap(m, revision) != revision))
+	if (error == -ENOENT && (m->sparse || mvcc_before_gap(m, revision) != revision))
 		error = read_gap_commit(m, revision, out);
 	if (error == -ENOENT)
 		return revision < mvcc_compact_revision(m) ? -ENODATA : -EIO;

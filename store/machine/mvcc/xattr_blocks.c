@@ -41,7 +41,7 @@ bool xattr_blocks_put(struct mvcc *m, const struct record *r)
 		return false;
 	/* A file can be moved out of a mirror's paths and back (copy.h). Compaction deletes its
 	 * earlier blocks, so they must be written again. */
-	const bool returns = m->copy && !before;
+	const bool returns = m->sparse && !before;
 	struct reader in = reader_over(r->xattrs.data, in_blocks ? r->xattrs.size : 0);
 	for (uint32_t i = 0; i < XATTR_BLOCKS; i++) {
 		const struct block_id id = {.ino = r->ino,

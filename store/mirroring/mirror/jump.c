@@ -242,5 +242,5 @@ int jump_finish(struct jump *j, struct mvcc **out)
 	mvcc_build_close(j->build);
 	j->build = NULL;
 	return error ? error
-		     : mvcc_open(&(struct mvcc_config){.dir = j->dir, .copy = true}, out, NULL);
+		     : mvcc_open(&(struct mvcc_config){.dir = j->dir, .sparse = true}, out, NULL);
 }

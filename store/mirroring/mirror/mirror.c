@@ -69,7 +69,7 @@ static int open_store(struct mirror *m, struct error *why)
 {
 	const char *data = m->config->data;
 	char dir[DATADIR_PATH_BYTES];
-	const struct mvcc_config config = {.dir = dir, .copy = true};
+	const struct mvcc_config config = {.dir = dir, .sparse = true};
 	int error = disk_failure(m, datadir_settle(data), why);
 
 	if (error)

@@ -125,7 +125,8 @@ static int move_in_fill(struct moving *mv, const char *dir, struct restored *out
 static int move_in_store(void *ctx, const char *dir, struct restored *out, struct error *why)
 {
 	/* Below the compact revision, the history has gaps like that of a mirror. */
-	const struct mvcc_config config = {.dir = dir, .cluster_id = out->cluster_id, .copy = true};
+	const struct mvcc_config config = {
+		.dir = dir, .cluster_id = out->cluster_id, .sparse = true};
 	struct moving mv = {0};
 	int error = etcd_db_open(&mv.db, ctx, why);
 	if (!error)

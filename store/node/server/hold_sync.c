@@ -470,7 +470,7 @@ static struct hold_ending *hold_sync_ending_new(struct hold_sync *s, const struc
 	e->command = (struct command){.type = COMMAND_HOLD_END,
 				      .hold.id = h->id,
 				      .hold.index = h->index,
-				      .hold.publishes = true};
+				      .hold.commits = true};
 	s->endings++;
 	return e;
 }

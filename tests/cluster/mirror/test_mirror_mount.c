@@ -270,7 +270,7 @@ static void on_change_runs_without_an_upstream(void **state)
 /* Adds a revision to the store of a stopped mirror, after a million revisions in other paths. */
 static void add_gap(const char *data)
 {
-	const struct mvcc_config config = {.dir = path("%s/store", data), .copy = true};
+	const struct mvcc_config config = {.dir = path("%s/store", data), .sparse = true};
 	struct record r;
 	struct mvcc *m;
 	struct error why;

@@ -57,7 +57,7 @@ static void arrive(struct world *w, struct file *f)
 	file_writeback_done(f, &r);
 }
 
-static void publish(struct world *w, struct file *f)
+static void writes_back(struct world *w, struct file *f)
 {
 	file_freeze(f);
 	send(w, f);
@@ -77,7 +77,7 @@ static void what_is_written_is_seen_here_and_published_as_one_version(void **sta
 	assert_shows(w, &f, "01ab45end");
 	assert_content(w, "f", "0123456789");
 	assert_true(file_pending(&f));
-	publish(w, &f);
+	writes_back(w, &f);
 	assert_false(file_pending(&f));
 	assert_shows(w, &f, "01ab45end");
 	assert_content(w, "f", "01ab45end");
@@ -100,7 +100,7 @@ static void what_is_written_during_a_publication_is_the_next_one(void **state)
 	arrive(w, &f);
 	assert_shows(w, &f, "ontwo");
 	assert_true(file_pending(&f));
-	publish(w, &f);
+	writes_back(w, &f);
 	assert_content(w, "f", "ontwo");
 	file_done(&f);
 }
@@ -120,7 +120,7 @@ static void what_was_not_published_stays_below_what_came_after(void **state)
 	file_set_attr(&f, &b);
 	file_thaw(&f);
 	assert_shows(w, &f, "old+one+two");
-	publish(w, &f);
+	writes_back(w, &f);
 	assert_content(w, "f", "old+one+two");
 	assert_int_equal(stat_of(w, "f").mode & 07777, 0640);
 	assert_int_equal(stat_of(w, "f").version, 2);
@@ -169,7 +169,7 @@ static void attributes_are_what_they_were_when_others_see_them(void **state)
 	/* A write to an executable clears its set-user-ID bit. */
 	assert_int_equal(here.st_mode, S_IFREG | 0755);
 	assert_int_equal(here.st_uid, USER);
-	publish(w, &f);
+	writes_back(w, &f);
 	file_stat(&f, &there);
 	assert_memory_equal(&here, &there, sizeof(here));
 	file_done(&f);
@@ -186,7 +186,7 @@ static void a_truncation_spares_what_others_append_meanwhile(void **state)
 	add(&f, 0, "new");
 	assert_int_equal(rename_flags(w, "f", "g", 0), 0);
 	assert_int_equal(write_at(w, "g", WRITE_APPEND, 0, "line"), 0);
-	publish(w, &f);
+	writes_back(w, &f);
 	assert_content(w, "g", "newline");
 	assert_shows(w, &f, "newline");
 	file_done(&f);
@@ -276,7 +276,7 @@ static void what_others_appended_survives_a_truncation_here(void **state)
 	assert_int_equal(file_truncate(&f, 0, 0), 0);
 	assert_int_equal(write_at(w, "f", WRITE_APPEND, 0, "more\n"), 0);
 	assert_int_equal(take_over(w, &f, "f"), 0);
-	publish(w, &f);
+	writes_back(w, &f);
 	assert_shows(w, &f, "more\n");
 	assert_content(w, "f", "more\n");
 	file_done(&f);
@@ -290,7 +290,7 @@ static void emptying_an_empty_file_takes_nothing_from_others(void **state)
 	file_open(w, &f, "f");
 	assert_int_equal(file_truncate(&f, 0, 0), 0);
 	put(w, "f", "text");
-	publish(w, &f);
+	writes_back(w, &f);
 	assert_content(w, "f", "text");
 	file_done(&f);
 }

@@ -76,7 +76,7 @@ static void take_off(void)
 static void land(enum kept_outcome outcome)
 {
 	inode.writeback.state = WRITEBACK_DIRTY;
-	if (outcome == KEPT_PUBLISHED) {
+	if (outcome == KEPT_COMMITTED) {
 		stored = sent;
 		file->st.st_size = (off_t)stored.size;
 		file_discard_sent(file);
@@ -126,7 +126,7 @@ static void run(void)
 		else if (!writeback_in_flight(&inode))
 			take_off();
 		else
-			land((enum kept_outcome[]){KEPT_PUBLISHED, KEPT_HELD,
+			land((enum kept_outcome[]){KEPT_COMMITTED, KEPT_HELD,
 						   KEPT_FAILED}[below(3)]);
 		file_journal_commit(&fs, &inode, 0);
 		if (file_journal_is_bloated(&inode) || below(30) == 0)

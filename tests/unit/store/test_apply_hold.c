@@ -84,8 +84,8 @@ static void assert_published(struct world *w, const char *key, uint64_t offset)
 	world_restart(w);
 	const struct hold_entry save = *apply_holds(w->a)->entries[0];
 	uint64_t written = apply_written(w->a), live = live_bytes(w);
-	assert_int_equal(
-		RUN(w, .type = COMMAND_HOLD_END, .hold.id = save.id, .hold.publishes = true), 0);
+	assert_int_equal(RUN(w, .type = COMMAND_HOLD_END, .hold.id = save.id, .hold.commits = true),
+			 0);
 	assert_in_range(apply_written(w->a), written + 1, written + save.cost);
 	assert_in_range(live_bytes(w), 0, live + save.growth);
 	char *content = content_at(w, key, 0, &size);

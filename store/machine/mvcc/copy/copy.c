@@ -42,7 +42,7 @@ uint64_t mvcc_last_stored(struct mvcc *m, uint64_t revision)
 	uint64_t low = mvcc_compact_revision(m), next;
 	if (revision <= low)
 		return revision;
-	if (!m->copy)
+	if (!m->sparse)
 		return MAX(mvcc_before_gap(m, revision), low);
 	/* A binary search, which tries `revision` itself first. */
 	for (uint64_t high = revision, middle = high; low < high;
@@ -121,7 +121,7 @@ int mvcc_get_block(struct mvcc *m, const struct record *r, uint32_t block, struc
 void mvcc_begin_at(struct mvcc *m, uint64_t revision)
 {
 	mvcc_begin(m, mvcc_applied(m) + 1, 0);
-	ASSERT(m->copy);
+	ASSERT(m->sparse);
 	ASSERT(revision > m->state.revision);
 	m->writing.main = revision;
 }
@@ -130,7 +130,7 @@ void mvcc_skip(struct mvcc *m, uint64_t revision, int64_t time_ns)
 {
 	ASSERT(!mvcc_is_writer(m));
 	pthread_rwlock_wrlock(&m->lock);
-	ASSERT(m->copy);
+	ASSERT(m->sparse);
 	ASSERT(revision > m->state.revision);
 	m->state.revision = m->gap_end = revision;
 	if (time_ns > m->state.last_time_ns)
