@@ -129,9 +129,9 @@ static bool conn_receive(struct conn *c, struct span bytes)
 
 	if (c->tls) {
 		writer_clear(plain);
-		const char *problem = tls_session_decrypt(c->tls, bytes, plain);
-		if (problem) {
-			if (*problem)
+		const char *problem;
+		if (!tls_session_decrypt(c->tls, bytes, plain, &problem)) {
+			if (problem)
 				limits_warn(c, problem);
 			/* Before the connection is closed, the pending TLS alert is sent to tell
 			 * the client why. It is lost if the socket is full. */

@@ -299,7 +299,8 @@ static int session_step(struct tls_session *t, struct writer *plain)
 	return (int)size;
 }
 
-const char *tls_session_decrypt(struct tls_session *t, struct span bytes, struct writer *plain)
+bool tls_session_decrypt(struct tls_session *t, struct span bytes, struct writer *plain,
+			 const char **problem)
 {
 	size_t left;
 	int code;
@@ -313,8 +314,9 @@ const char *tls_session_decrypt(struct tls_session *t, struct span bytes, struct
 	bool consumed = reader_left(&t->input) == 0;
 	t->input = reader_over(NULL, 0);
 	if (code == GNUTLS_E_AGAIN && consumed)
-		return NULL;
-	return code == 0 ? "" : session_fail(t, code);
+		return true;
+	*problem = code == 0 ? NULL : session_fail(t, code);
+	return false;
 }
 
 bool tls_session_encrypt(struct tls_session *t, struct span plain)

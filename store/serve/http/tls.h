@@ -32,9 +32,10 @@ void tls_credentials_free(struct tls_credentials *credentials);
 struct tls_session *tls_session_new(struct tls_credentials *credentials, struct writer *wire);
 void tls_session_free(struct tls_session *t); /* Accepts NULL. */
 /* Consumes all of `bytes`, and appends the data in them to `plain`. Data appears only after the
- * handshake has admitted the client. Returns NULL while the session continues. Otherwise the result
- * is a static text that says why it has ended, and is empty if the client has closed it. */
-const char *tls_session_decrypt(struct tls_session *t, struct span bytes, struct writer *plain);
+ * handshake has admitted the client. Returns false if the session is over. *problem is then a
+ * static text that says why, or NULL if the client has closed the session normally. */
+bool tls_session_decrypt(struct tls_session *t, struct span bytes, struct writer *plain,
+			 const char **problem);
 /* Encrypts data for the client. Returns false if the session has failed. */
 bool tls_session_encrypt(struct tls_session *t, struct span plain);
 /* Writes the exact common name of the client's verified certificate. Of several names, the last one

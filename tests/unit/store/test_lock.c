@@ -60,8 +60,10 @@ static void restart(struct locked *x)
 	leases_free(leases);
 }
 
-static struct lock posix(uint64_t lease, uint64_t owner, bool exclusive, uint64_t start,
-			 uint64_t end)
+enum { READ_LOCK, WRITE_LOCK };
+
+static struct lock posix_lock(uint64_t lease, uint64_t owner, bool exclusive, uint64_t start,
+			      uint64_t end)
 {
 	return (struct lock){.lease = lease,
 			     .ino = 50,
@@ -76,7 +78,7 @@ static struct lock posix(uint64_t lease, uint64_t owner, bool exclusive, uint64_
 
 static struct lock whole(uint64_t lease, bool exclusive)
 {
-	struct lock l = posix(lease, 1, exclusive, 0, UINT64_MAX);
+	struct lock l = posix_lock(lease, 1, exclusive, 0, UINT64_MAX);
 	l.kind = LOCK_KIND_FLOCK;
 	return l;
 }
@@ -141,7 +143,7 @@ static void one_writer_or_many_readers(void **state)
 	assert_int_equal(get(x, whole(3, true), 0), 0);
 	assert_int_equal(get(x, whole(1, false), 0), -EAGAIN);
 	/* fcntl locks do not conflict with flock locks. */
-	assert_int_equal(get(x, posix(1, 1, true, 0, 5), 0), 0);
+	assert_int_equal(get(x, posix_lock(1, 1, WRITE_LOCK, 0, 5), 0), 0);
 	assert_int_equal(mvcc_revision(x->w.m), 1);
 }
 
@@ -167,44 +169,45 @@ static void waiters_are_granted_in_the_order_in_which_they_came(void **state)
 static void nobody_overtakes_a_waiter_that_conflicts(void **state)
 {
 	struct locked *x = *state;
-	assert_int_equal(get(x, posix(1, 1, false, 0, 9), 1), 0);
-	assert_int_equal(get(x, posix(2, 1, true, 0, 4), 1), WAITS);
-	assert_int_equal(get(x, posix(3, 1, false, 0, 9), 0), -EAGAIN);
-	assert_int_equal(get(x, posix(3, 1, false, 0, 9), 1), WAITS);
-	assert_int_equal(get(x, posix(3, 2, false, 5, 9), 0), 0);
-	assert_int_equal(give(x, posix(1, 1, false, 0, 9)), 0);
-	assert_true(holds(x, posix(2, 1, true, 0, 4)) && !holds(x, posix(3, 1, false, 0, 9)));
-	assert_int_equal(give(x, posix(2, 1, true, 0, 4)), 0);
-	assert_true(holds(x, posix(3, 1, false, 0, 9)));
+	assert_int_equal(get(x, posix_lock(1, 1, READ_LOCK, 0, 9), 1), 0);
+	assert_int_equal(get(x, posix_lock(2, 1, WRITE_LOCK, 0, 4), 1), WAITS);
+	assert_int_equal(get(x, posix_lock(3, 1, READ_LOCK, 0, 9), 0), -EAGAIN);
+	assert_int_equal(get(x, posix_lock(3, 1, READ_LOCK, 0, 9), 1), WAITS);
+	assert_int_equal(get(x, posix_lock(3, 2, READ_LOCK, 5, 9), 0), 0);
+	assert_int_equal(give(x, posix_lock(1, 1, READ_LOCK, 0, 9)), 0);
+	assert_true(holds(x, posix_lock(2, 1, WRITE_LOCK, 0, 4)) &&
+		    !holds(x, posix_lock(3, 1, READ_LOCK, 0, 9)));
+	assert_int_equal(give(x, posix_lock(2, 1, WRITE_LOCK, 0, 4)), 0);
+	assert_true(holds(x, posix_lock(3, 1, READ_LOCK, 0, 9)));
 }
 
 static void who_holds_a_part_does_not_stand_behind_those_who_wait_for_it(void **state)
 {
 	struct locked *x = *state;
-	assert_int_equal(get(x, posix(1, 1, false, 0, 9), 1), 0);
-	assert_int_equal(get(x, posix(2, 1, true, 0, 9), 1), WAITS);
-	assert_int_equal(get(x, posix(1, 1, true, 0, 9), 0), 0);
+	assert_int_equal(get(x, posix_lock(1, 1, READ_LOCK, 0, 9), 1), 0);
+	assert_int_equal(get(x, posix_lock(2, 1, WRITE_LOCK, 0, 9), 1), WAITS);
+	assert_int_equal(get(x, posix_lock(1, 1, WRITE_LOCK, 0, 9), 0), 0);
 	assert_true(locks_waits(x->l, 50, 2, 1));
 }
 
 static void ranges_are_split_joined_and_replaced(void **state)
 {
 	struct locked *x = *state;
-	assert_int_equal(get(x, posix(1, 1, true, 0, UINT64_MAX), 0), 0);
-	assert_int_equal(give(x, posix(1, 1, true, 10, 19)), 2);
-	assert_int_equal(get(x, posix(2, 1, true, 10, 19), 0), 0);
-	assert_int_equal(get(x, posix(2, 1, true, 9, 9), 0), -EAGAIN);
-	assert_int_equal(get(x, posix(2, 1, true, 20, 20), 0), -EAGAIN);
-	assert_int_equal(give(x, posix(2, 1, true, 0, UINT64_MAX)), 0);
-	assert_int_equal(get(x, posix(1, 1, true, 10, 19), 0), 0);
+	assert_int_equal(get(x, posix_lock(1, 1, WRITE_LOCK, 0, UINT64_MAX), 0), 0);
+	assert_int_equal(give(x, posix_lock(1, 1, WRITE_LOCK, 10, 19)), 2);
+	assert_int_equal(get(x, posix_lock(2, 1, WRITE_LOCK, 10, 19), 0), 0);
+	assert_int_equal(get(x, posix_lock(2, 1, WRITE_LOCK, 9, 9), 0), -EAGAIN);
+	assert_int_equal(get(x, posix_lock(2, 1, WRITE_LOCK, 20, 20), 0), -EAGAIN);
+	assert_int_equal(give(x, posix_lock(2, 1, WRITE_LOCK, 0, UINT64_MAX)), 0);
+	assert_int_equal(get(x, posix_lock(1, 1, WRITE_LOCK, 10, 19), 0), 0);
 	assert_counts(x, 1, 0);
-	assert_true(holds(x, posix(1, 1, true, 0, UINT64_MAX)));
+	assert_true(holds(x, posix_lock(1, 1, WRITE_LOCK, 0, UINT64_MAX)));
 	/* A part of the range is downgraded to shared. */
-	assert_int_equal(get(x, posix(1, 1, false, 100, 199), 0), 0);
+	assert_int_equal(get(x, posix_lock(1, 1, READ_LOCK, 100, 199), 0), 0);
 	assert_counts(x, 3, 0);
-	assert_int_equal(get(x, posix(2, 1, false, 100, 199), 0), 0);
-	assert_int_equal(get(x, posix(2, 1, false, 99, 100), 0), -EAGAIN);
-	struct lock found, want = posix(3, 1, true, 150, 160);
+	assert_int_equal(get(x, posix_lock(2, 1, READ_LOCK, 100, 199), 0), 0);
+	assert_int_equal(get(x, posix_lock(2, 1, READ_LOCK, 99, 100), 0), -EAGAIN);
+	struct lock found, want = posix_lock(3, 1, WRITE_LOCK, 150, 160);
 	assert_true(locks_conflict(x->l, &want, &found));
 	assert_int_equal(found.start, 100);
 	assert_int_equal(found.pid, 101);
@@ -244,18 +247,18 @@ static void two_flocks_can_be_upgraded_one_after_the_other(void **state)
 static void a_circle_of_waiting_is_a_deadlock(void **state)
 {
 	struct locked *x = *state;
-	assert_int_equal(get(x, posix(1, 1, true, 0, 0), 1), 0);
-	assert_int_equal(get(x, posix(2, 1, true, 1, 1), 1), 0);
-	assert_int_equal(get(x, posix(3, 1, true, 2, 2), 1), 0);
-	assert_int_equal(get(x, posix(1, 1, true, 1, 1), 2), WAITS);
-	assert_int_equal(get(x, posix(2, 1, true, 2, 2), 2), WAITS);
-	assert_int_equal(get(x, posix(3, 1, true, 0, 0), 0), -EAGAIN);
-	assert_int_equal(get(x, posix(3, 1, true, 0, 0), 2), -EDEADLK);
+	assert_int_equal(get(x, posix_lock(1, 1, WRITE_LOCK, 0, 0), 1), 0);
+	assert_int_equal(get(x, posix_lock(2, 1, WRITE_LOCK, 1, 1), 1), 0);
+	assert_int_equal(get(x, posix_lock(3, 1, WRITE_LOCK, 2, 2), 1), 0);
+	assert_int_equal(get(x, posix_lock(1, 1, WRITE_LOCK, 1, 1), 2), WAITS);
+	assert_int_equal(get(x, posix_lock(2, 1, WRITE_LOCK, 2, 2), 2), WAITS);
+	assert_int_equal(get(x, posix_lock(3, 1, WRITE_LOCK, 0, 0), 0), -EAGAIN);
+	assert_int_equal(get(x, posix_lock(3, 1, WRITE_LOCK, 0, 0), 2), -EDEADLK);
 	assert_counts(x, 3, 2);
 	/* Another owner under the same lock lease does not close the cycle. */
-	assert_int_equal(get(x, posix(3, 2, true, 0, 0), 2), WAITS);
+	assert_int_equal(get(x, posix_lock(3, 2, WRITE_LOCK, 0, 0), 2), WAITS);
 	/* Two readers both try to upgrade to a write lock. */
-	struct lock a = posix(1, 5, false, 9, 9), b = posix(2, 5, false, 9, 9);
+	struct lock a = posix_lock(1, 5, READ_LOCK, 9, 9), b = posix_lock(2, 5, READ_LOCK, 9, 9);
 	assert_int_equal(get(x, a, 0), 0);
 	assert_int_equal(get(x, b, 0), 0);
 	a.exclusive = b.exclusive = true;
@@ -267,8 +270,8 @@ static void a_circle_of_waiting_is_a_deadlock(void **state)
 static void what_an_open_file_description_waits_for_is_no_deadlock(void **state)
 {
 	struct locked *x = *state;
-	struct lock a = posix(1, 1, true, 0, 0), b = posix(1, 2, true, 1, 1),
-		    c = posix(2, 1, true, 2, 2);
+	struct lock a = posix_lock(1, 1, WRITE_LOCK, 0, 0), b = posix_lock(1, 2, WRITE_LOCK, 1, 1),
+		    c = posix_lock(2, 1, WRITE_LOCK, 2, 2);
 	b.pid = a.pid;
 	assert_int_equal(get(x, a, 0), 0);
 	assert_int_equal(get(x, b, 0), 0);
@@ -306,15 +309,15 @@ static void a_lease_takes_all_its_locks_with_it_and_the_next_get_theirs(void **s
 	other.ino = 51;
 	assert_int_equal(get(x, whole(1, true), 1), 0);
 	assert_int_equal(get(x, other, 2), 0);
-	assert_int_equal(get(x, posix(1, 4, true, 0, 9), 3), 0);
-	assert_int_equal(get(x, posix(2, 1, true, 5, 5), 1), WAITS);
-	assert_int_equal(get(x, posix(1, 5, true, 5, 5), 4), WAITS);
+	assert_int_equal(get(x, posix_lock(1, 4, WRITE_LOCK, 0, 9), 3), 0);
+	assert_int_equal(get(x, posix_lock(2, 1, WRITE_LOCK, 5, 5), 1), WAITS);
+	assert_int_equal(get(x, posix_lock(1, 5, WRITE_LOCK, 5, 5), 4), WAITS);
 	assert_int_equal(get(x, whole(2, true), 2), WAITS);
 	other.lease = 3;
 	assert_int_equal(get(x, other, 1), WAITS);
 	restart(x);
 	assert_int_equal(end_lease(x, 1), 0);
-	assert_true(holds(x, posix(2, 1, true, 5, 5)) && holds(x, whole(2, true)) &&
+	assert_true(holds(x, posix_lock(2, 1, WRITE_LOCK, 5, 5)) && holds(x, whole(2, true)) &&
 		    holds(x, other));
 	assert_counts(x, 3, 0);
 	assert_int_equal(get(x, whole(1, true), 0), -EIO);
@@ -325,14 +328,14 @@ static void a_lease_takes_all_its_locks_with_it_and_the_next_get_theirs(void **s
 static void the_last_close_takes_what_was_set_through_its_handle(void **state)
 {
 	struct locked *x = *state;
-	struct lock through_other = posix(1, 1, true, 5, 9);
+	struct lock through_other = posix_lock(1, 1, WRITE_LOCK, 5, 9);
 	through_other.handle = 77;
 	assert_int_equal(get(x, whole(1, false), 0), 0);
-	assert_int_equal(get(x, posix(1, 1, true, 0, 9), 0), 0);
+	assert_int_equal(get(x, posix_lock(1, 1, WRITE_LOCK, 0, 9), 0), 0);
 	assert_int_equal(get(x, through_other, 0), 0);
-	assert_int_equal(drop_handle(x, posix(1, 1, false, 0, 0)), 0);
+	assert_int_equal(drop_handle(x, posix_lock(1, 1, READ_LOCK, 0, 0)), 0);
 	assert_counts(x, 1, 0);
-	assert_true(holds(x, posix(1, 1, true, 5, 9)));
+	assert_true(holds(x, posix_lock(1, 1, WRITE_LOCK, 5, 9)));
 }
 
 static int fenced_write(struct locked *x, uint64_t lease)
@@ -376,14 +379,15 @@ static void locks_are_bounded(void **state)
 {
 	struct locked *x = *state;
 	for (uint64_t i = 0; i < LOCKS_PER_LEASE_MAX - 1; i++)
-		assert_int_equal(get(x, posix(1, 1, true, 4 * i, 4 * i + 2), 0), 0);
-	assert_int_equal(get(x, posix(1, 1, true, UINT32_MAX, UINT32_MAX), 0), -ENOLCK);
-	assert_int_equal(get(x, posix(2, 1, true, UINT32_MAX, UINT32_MAX), 0), 0);
+		assert_int_equal(get(x, posix_lock(1, 1, WRITE_LOCK, 4 * i, 4 * i + 2), 0), 0);
+	assert_int_equal(get(x, posix_lock(1, 1, WRITE_LOCK, UINT32_MAX, UINT32_MAX), 0), -ENOLCK);
+	assert_int_equal(get(x, posix_lock(2, 1, WRITE_LOCK, UINT32_MAX, UINT32_MAX), 0), 0);
 	/* Unlocking the middle of a range splits one lock into two. */
-	assert_int_equal(give(x, posix(1, 1, true, 1, 1)), LOCKS_PER_LEASE_MAX);
-	assert_int_equal(give(x, posix(1, 1, true, 5, 5)), -ENOLCK);
-	assert_int_equal(give(x, posix(1, 1, true, 0, UINT32_MAX)), 0);
-	assert_int_equal(get(x, posix(1, 1, true, UINT32_MAX - 1, UINT32_MAX - 1), 0), 0);
+	assert_int_equal(give(x, posix_lock(1, 1, WRITE_LOCK, 1, 1)), LOCKS_PER_LEASE_MAX);
+	assert_int_equal(give(x, posix_lock(1, 1, WRITE_LOCK, 5, 5)), -ENOLCK);
+	assert_int_equal(give(x, posix_lock(1, 1, WRITE_LOCK, 0, UINT32_MAX)), 0);
+	assert_int_equal(get(x, posix_lock(1, 1, WRITE_LOCK, UINT32_MAX - 1, UINT32_MAX - 1), 0),
+			 0);
 }
 
 /* Takes one-byte locks as this user until one is refused. Returns the number granted. */
@@ -393,8 +397,9 @@ static uint32_t fill(struct locked *x, uint32_t uid)
 	int err;
 	x->w.uid = uid;
 	while ((err = get(x,
-			  posix(1, uid + 1, true, 2 * (count + uid * LOCKS_PER_LEASE_MAX),
-				2 * (count + uid * LOCKS_PER_LEASE_MAX)),
+			  posix_lock(1, uid + 1, WRITE_LOCK,
+				     2 * (count + uid * LOCKS_PER_LEASE_MAX),
+				     2 * (count + uid * LOCKS_PER_LEASE_MAX)),
 			  0)) == 0)
 		count++;
 	assert_int_equal(err, -ENOLCK);
@@ -412,7 +417,7 @@ static void each_user_has_a_share_of_the_locks(void **state)
 	assert_in_range(fill(x, 0), LOCKS_PER_LEASE_MAX / 4 - 2, LOCKS_PER_LEASE_MAX / 4 + 2);
 	/* Other users can take the locks that one user releases. */
 	x->w.uid = 1;
-	assert_int_equal(give(x, posix(1, 2, true, 0, UINT64_MAX)), 0);
+	assert_int_equal(give(x, posix_lock(1, 2, WRITE_LOCK, 0, UINT64_MAX)), 0);
 	assert_true(fill(x, 2) > 0);
 }
 
@@ -482,8 +487,8 @@ static void model_turn(struct model *m)
 
 static struct lock lock_of(const struct model_waiter *w)
 {
-	return posix(1 + (uint64_t)w->owner % LEASES, (uint64_t)w->owner, w->exclusive,
-		     (uint64_t)w->start, (uint64_t)w->end);
+	return posix_lock(1 + (uint64_t)w->owner % LEASES, (uint64_t)w->owner, w->exclusive,
+			  (uint64_t)w->start, (uint64_t)w->end);
 }
 
 static uint32_t draw(uint32_t *seed, uint32_t below)
@@ -629,15 +634,15 @@ static void an_expired_lease_keeps_its_locks_also_after_a_restart(void **state)
 {
 	struct locked *x = *state;
 	assert_int_equal(get(x, whole(1, true), 0), 0);
-	assert_int_equal(get(x, posix(1, 1, true, 0, 9), 0), 0);
+	assert_int_equal(get(x, posix_lock(1, 1, WRITE_LOCK, 0, 9), 0), 0);
 	assert_int_equal(mvcc_format(x->w.m), MVCC_FORMAT_INODES);
 	assert_int_equal(expire(x, 1), EXPIRED);
 	restart(x);
 	assert_int_equal(mvcc_format(x->w.m), MVCC_FORMAT_6);
-	assert_int_equal(get(x, posix(2, 1, true, 10, 19), 0), 0);
+	assert_int_equal(get(x, posix_lock(2, 1, WRITE_LOCK, 10, 19), 0), 0);
 	assert_true(holds(x, whole(1, true)));
 	assert_int_equal(fenced_write(x, 1), 0);
-	assert_int_equal(give(x, posix(1, 1, true, 0, 9)), 1);
+	assert_int_equal(give(x, posix_lock(1, 1, WRITE_LOCK, 0, 9)), 1);
 	assert_int_equal(cancel(x, whole(1, true), 1), 1);
 	assert_int_equal(RUN(&x->w, .type = COMMAND_PUT, .key = text("k"),
 			     .write.flags = WRITE_LEASED, .lease.id = 1),
@@ -666,8 +671,8 @@ static void expiry_drops_the_waiters_of_its_lease_and_wakes_the_listener(void **
 {
 	struct locked *x = *state;
 	int calls = 0;
-	assert_int_equal(get(x, posix(1, 1, true, 0, 9), 0), 0);
-	assert_int_equal(get(x, posix(1, 2, true, 0, 9), 1), WAITS);
+	assert_int_equal(get(x, posix_lock(1, 1, WRITE_LOCK, 0, 9), 0), 0);
+	assert_int_equal(get(x, posix_lock(1, 2, WRITE_LOCK, 0, 9), 1), WAITS);
 	assert_int_equal(get(x, whole(2, false), 0), 0);
 	assert_int_equal(get(x, whole(1, true), 2), WAITS);
 	assert_int_equal(get(x, whole(3, false), 1), WAITS);
@@ -686,7 +691,7 @@ static void a_conflicting_request_ends_each_expired_lease_in_its_way(void **stat
 {
 	struct locked *x = *state;
 	assert_int_equal(get(x, whole(1, false), 0), 0);
-	assert_int_equal(get(x, posix(1, 1, true, 0, 9), 0), 0);
+	assert_int_equal(get(x, posix_lock(1, 1, WRITE_LOCK, 0, 9), 0), 0);
 	assert_int_equal(get(x, whole(2, false), 0), 0);
 	assert_int_equal(expire(x, 1), EXPIRED);
 	assert_int_equal(expire(x, 2), EXPIRED);
@@ -704,7 +709,7 @@ static void a_refused_request_ends_no_lease_but_a_waiter_does(void **state)
 	assert_int_equal(get(x, whole(2, false), 0), 0);
 	assert_int_equal(expire(x, 1), EXPIRED);
 	assert_int_equal(get(x, whole(3, true), 0), -EAGAIN);
-	assert_int_equal(give(x, posix(3, 1, true, 0, 0)), 0);
+	assert_int_equal(give(x, posix_lock(3, 1, WRITE_LOCK, 0, 0)), 0);
 	assert_int_equal(fate(x, 1), EXPIRED);
 	assert_int_equal(get(x, whole(3, true), 1), WAITS);
 	assert_int_equal(fate(x, 1), ENDED);
@@ -715,7 +720,7 @@ static void a_refused_request_ends_no_lease_but_a_waiter_does(void **state)
 static void a_renewal_or_a_lock_revives_a_lease_and_voids_a_late_revoke(void **state)
 {
 	struct locked *x = *state;
-	assert_int_equal(get(x, posix(1, 1, true, 0, 9), 0), 0);
+	assert_int_equal(get(x, posix_lock(1, 1, WRITE_LOCK, 0, 9), 0), 0);
 	assert_int_equal(expire(x, 1), EXPIRED);
 	uint64_t seen = leases_expired(x->leases, 1);
 	assert_int_equal(RUN(&x->w, .type = COMMAND_LEASE_KEEPALIVE, .lease.id = 1), 0);
@@ -723,9 +728,9 @@ static void a_renewal_or_a_lock_revives_a_lease_and_voids_a_late_revoke(void **s
 	assert_int_equal(
 		RUN(&x->w, .type = COMMAND_LEASE_REVOKE, .lease.id = 1, .lease.renewals = seen),
 		-ESTALE);
-	assert_int_equal(get(x, posix(2, 1, true, 0, 9), 0), -EAGAIN);
+	assert_int_equal(get(x, posix_lock(2, 1, WRITE_LOCK, 0, 9), 0), -EAGAIN);
 	assert_int_equal(expire(x, 1), EXPIRED);
-	assert_int_equal(get(x, posix(1, 2, true, 0, 9), 1), WAITS);
+	assert_int_equal(get(x, posix_lock(1, 2, WRITE_LOCK, 0, 9), 1), WAITS);
 	assert_int_equal(fate(x, 1), LIVE);
 	assert_int_equal(expire(x, 1), EXPIRED);
 	assert_int_equal(RUN(&x->w, .type = COMMAND_LEASE_REVOKE, .lease.id = 1,
@@ -813,7 +818,7 @@ static void held_saves_are_settled_before_a_request_ends_a_lease(void **state)
 			     .hold.id.number = 1, .lease.id = 1, .write.ranges = &range,
 			     .write.ranges_count = 1),
 			 0);
-	assert_int_equal(get(x, posix(2, 1, true, 0, 9), 0), 0);
+	assert_int_equal(get(x, posix_lock(2, 1, WRITE_LOCK, 0, 9), 0), 0);
 	struct writer bytes = {0};
 	uint64_t sequence = ++x->w.sequence;
 	command_encode(&bytes, &(struct command){.type = COMMAND_LOCK,

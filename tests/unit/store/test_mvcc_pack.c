@@ -219,7 +219,9 @@ static struct census census(void)
 	return census_of(BACKEND_BLOCKS, 0);
 }
 
-/* Flips one bit in the value of an entry, which counts from 1. A `bit` of -1 deletes the entry. */
+#define DELETE_ENTRY (-1)
+
+/* Flips one bit in the value of an entry, which counts from 1. `bit` may be DELETE_ENTRY. */
 static void damage(enum backend_database which, size_t entry, ssize_t bit)
 {
 	struct census c = census_of(which, entry);
@@ -377,7 +379,7 @@ static void a_missing_base_is_damage_and_no_hole(void **state)
 	char key[MVCC_DAMAGED_BYTES];
 	(void)state;
 	save_edits(IN_PLACE, 4);
-	damage(BACKEND_BLOCKS, 3, -1);
+	damage(BACKEND_BLOCKS, 3, DELETE_ENTRY);
 	struct record r = open_version(0);
 	assert_false(reads_back(&r, 0));
 	record_done(&r);
