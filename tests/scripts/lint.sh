@@ -30,7 +30,7 @@ cmd/packaging"
 # shellcheck disable=SC2086
 awk -v order="$(echo $order)" '
 function layer(path) { return substr(path, 1, index(path, "/") - 1) }
-# The folders of store/ lie in wings, one level deeper than others. A folder below one of the list,
+# The folders of store/ are one level deeper than the others. A folder below one of the list,
 # such as store/machine/mvcc/backend, counts as a part of its parent.
 function folder(path,    part, count) {
 	count = split(path, part, "/")
