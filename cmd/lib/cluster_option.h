@@ -5,15 +5,11 @@
 #include "base/error.h"
 #include "store/store.h"
 
-/*
- * Fills c->members. Returns -EINVAL and writes one line into `why` if the list is malformed, too
- * long, or repeats a name or an address.
- */
+/* Fills c->members. Returns -EINVAL and writes one line into `why` if the list is malformed, too
+ * long, or repeats a name or an address. */
 int cluster_option_parse(const char *text, struct store_config *c, struct error *why);
-/*
- * Returns true if `name` is a valid member name. A name has 1 to STORE_NAME_MAX - 1 printable ASCII
- * characters. Blanks and the characters = / , : @ are not allowed.
- */
+/* Returns true if `name` is a valid member name. A name has 1 to STORE_NAME_MAX - 1 printable ASCII
+ * characters. Blanks and the characters = / , : @ are not allowed. */
 bool cluster_option_name(const char *name);
 /* Returns the member with this name, or NULL. */
 const struct store_member *cluster_option_find(const struct store_config *c, const char *name);

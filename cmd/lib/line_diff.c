@@ -100,7 +100,8 @@ static int sequence_id(struct sequence s, int index, bool backward)
 	return s.at[backward ? s.count - 1 - index : index].id;
 }
 
-/* Finds a point in the middle of a shortest edit script. Returns false after STEPS_MAX. */
+/* Finds a point in the middle of a shortest edit script, by searching from both ends in turn until
+ * the two paths overlap on a diagonal. Returns false after STEPS_MAX. */
 static bool search_middle(struct search *s, struct sequence a, struct sequence b, int *x_out,
 			  int *y_out)
 {
@@ -161,10 +162,8 @@ static int text_skip_changed(const struct diff_text *t, int line)
 	return line;
 }
 
-/*
- * Among repeated lines, a run of changes fits in several places. This moves each run down until it
- * faces a change of the other text. So an added paragraph appears in one piece.
- */
+/* Among repeated lines, a run of changes fits in several places. This moves each run down until it
+ * faces a change of the other text. So an added paragraph appears in one piece. */
 static void text_slide(struct diff_text *t, const struct diff_text *other)
 {
 	for (int start = 0, end = 0, facing = 0; (end = text_skip_changed(t, end)) < t->count;
@@ -230,6 +229,7 @@ static void unified_line(struct writer *out, uint8_t sign, struct span line)
 		writer_raw(out, note, strlen(note));
 }
 
+/* Appends one hunk, for the old lines [x, x_end) and the new lines [y, y_end). */
 static void unified_hunk(const struct line_diff *d, int x, int y, int x_end, int y_end,
 			 struct writer *out)
 {

@@ -18,10 +18,8 @@ struct line_diff {
 	struct diff_text from, to;
 };
 
-/*
- * Compares two texts of less than 256 MiB, which the result borrows. As few lines as possible count
- * as changed. The work is bounded, so more may count if thousands of lines have moved.
- */
+/* Compares two texts of less than 256 MiB, which the result borrows. As few lines as possible count
+ * as changed. The work is bounded, so more may count if thousands of lines have moved. */
 struct line_diff line_diff_compare(struct span from, struct span to);
 /* Appends the hunks in the format of `diff -u`, without the two lines that name the files. */
 void line_diff_unified(const struct line_diff *d, struct writer *out);

@@ -1,11 +1,9 @@
-/*
- * pidfile.h: records which daemon uses a data directory. The store holds a lock on DATA/lock, and
+/* pidfile.h: records which daemon uses a data directory. The store holds a lock on DATA/lock, and
  * the daemon writes its process ID into this file. A second daemon that finds the directory locked
  * can then name this process in its error message.
  *
  * That number is only valid in the daemon's PID namespace. So the daemon also takes an fcntl(2)
- * lock on the file, whose holder the kernel names in the namespace of each reader.
- */
+ * lock on the file, whose holder the kernel names in the namespace of each reader. */
 #ifndef TALLY_CMD_LIB_PIDFILE_H
 #define TALLY_CMD_LIB_PIDFILE_H
 
@@ -16,10 +14,8 @@
 #include <stddef.h>
 #include <sys/types.h>
 
-/*
- * The file holds the line "PID MAJOR:MINOR SOURCE". The device number alone does not identify the
- * mount. A daemon outlives its mount, and the kernel gives the number to the next mount at once.
- */
+/* The file holds the line "PID MAJOR:MINOR SOURCE". The device number alone does not identify the
+ * mount. A daemon outlives its mount, and the kernel gives the number to the next mount at once. */
 struct pidfile {
 	int pid;      /* The daemon in the caller's PID namespace, or 0 if none is known. */
 	bool hidden;  /* True if the daemon runs outside that namespace. */
@@ -34,16 +30,12 @@ void pidfile_write(const char *data, dev_t device, const char *source);
 struct pidfile pidfile_read(const char *data);
 /* Returns only the field `pid` of the record. */
 int pidfile_read_pid(const char *data);
-/*
- * Sleeps briefly before the caller tries again to lock the data directory. The previous daemon may
+/* Sleeps briefly before the caller tries again to lock the data directory. The previous daemon may
  * still hold the lock, because umount returns before that daemon has exited. *tries starts at 0.
- * Returns false without sleeping after a total of 5 seconds.
- */
+ * Returns false without sleeping after a total of 5 seconds. */
 bool pidfile_wait_for_exit(int *tries);
-/*
- * Writes into `why` which daemon uses DATA, and what the user can do. Leaves `why` unchanged if no
- * daemon is recorded.
- */
+/* Writes into `why` which daemon uses DATA, and what the user can do. Leaves `why` unchanged if no
+ * daemon is recorded. */
 void pidfile_describe_owner(const char *data, struct error *why);
 
 #endif

@@ -1,4 +1,4 @@
-/* Parses durations, sizes and addresses, and formats sizes. */
+/* Parses durations and sizes, and formats sizes. */
 #include "cmd/lib/quantity.h"
 
 #include <errno.h>
@@ -7,15 +7,15 @@
 #include <stdlib.h>
 #include <string.h>
 
-/*
- * A unit suffix, such as "ms" or "K", and the factor by which it multiplies a number. The empty
- * suffix stands for a number without a unit.
- */
+/* A unit suffix, such as "ms" or "K", and the factor by which it multiplies a number. The empty
+ * suffix stands for a number without a unit. */
 struct unit {
 	const char *name;
 	uint64_t factor;
 };
 
+/* Parses digits followed by one of `units`. Returns -EINVAL, or -ERANGE if the product exceeds
+ * `max`. */
 static int number_with_unit(const char *text, const struct unit *units, uint64_t max, uint64_t *out)
 {
 	char *end;

@@ -58,6 +58,7 @@ static bool take_unit(const char **at, int64_t *ns)
 	return false;
 }
 
+/* Parses a sum of numbers with units, such as "1h30m" or "2 days ago". */
 static bool timestamp_parse_age(const char *at, int64_t *age_ns)
 {
 	*age_ns = 0;
@@ -90,6 +91,7 @@ static bool take_date(const char **text, struct tm *tm)
 	return true;
 }
 
+/* Takes HH:MM[:SS[.FRACTION]], which follows a "T" or a space if `after_day`. */
 static bool take_clock(const char **text, bool after_day, struct tm *tm, int64_t *ns)
 {
 	const char *at = *text;
@@ -108,7 +110,8 @@ static bool take_clock(const char **text, bool after_day, struct tm *tm, int64_t
 	return true;
 }
 
-/* An offset needs a time of day before it, because 2026-11-22-01 is more likely a file's name. */
+/* Parses "UTC", "Z" or an offset such as "+01:00". An offset needs a time of day before it, because
+ * 2026-11-22-01 is more likely a file's name. */
 static bool timestamp_parse_zone(const char *at, bool after_clock, int *east_s)
 {
 	int hours, minutes = 0;
@@ -157,7 +160,8 @@ bool timestamp_parse(const char *text, int64_t now_ns, int64_t *out_ns)
 	struct tm tm = typed;
 	tm.tm_isdst = -1;
 	const time_t seconds = local ? mktime(&tm) : timegm(&tm) - east_s;
-	/* Both calls move February 30, and mktime moves the hour that summer time skips. */
+	/* Both calls normalize times that don't exist, such as February 30 or an hour that daylight
+	 * saving time skips. Reject those. */
 	if (tm.tm_mon != typed.tm_mon || (clock && tm.tm_hour != typed.tm_hour) ||
 	    __builtin_mul_overflow(seconds, SECOND_NS, &ns) ||
 	    __builtin_add_overflow(ns, fraction_ns, &ns))

@@ -15,7 +15,7 @@
 #define WAIT_MS_MIN 100
 #define WAIT_MS_MAX 30000
 
-/* A serial mirror passes a barrier only for a GET with a value. Any key will do. */
+/* A mirror with consistency=serial checks the quorum only for a GET with a value, of any key. */
 const struct rpc_request ctl_quorum_read = {
 	.type = REQUEST_GET, .flags = REQUEST_KEYS_ONLY, .key = {"-", 1}, .value = {"-", 1}};
 
@@ -121,10 +121,8 @@ int ctl_connect(const struct ctl *ctl, struct client **out, struct error *why)
 	struct timespec now;
 
 	clock_gettime(CLOCK_REALTIME, &now);
-	/*
-	 * Each process gets its own random seed for the load balancer. Otherwise all tallyctl calls
-	 * from a script would go to the first endpoint.
-	 */
+	/* Each process gets its own random seed for the load balancer. Otherwise all tallyctl calls
+	 * from a script would go to the first endpoint. */
 	const struct client_config config = {.endpoints = ctl->options->endpoints,
 					     .policy = ctl->options->policy,
 					     .timeout_ns = ctl->options->timeout_ns,

@@ -39,7 +39,8 @@ static int child_spawn(char *const argv[], int output, int errors, pid_t *pid)
 	return rc;
 }
 
-/* Returns the exit status of the child, or -1 if it was ended at the time limit. */
+/* Relays the child's output until it exits. On a timeout or interrupt, signals its process group,
+ * and kills it after `grace_ns`. Returns the exit status, or -1 after a timeout. */
 static int child_wait(pid_t pid, struct tee *output, int64_t limit_ns, int64_t grace_ns)
 {
 	int64_t end_ns = limit_ns ? clock_mono_ns() + limit_ns : INT64_MAX;

@@ -122,10 +122,8 @@ struct ctl {
 /* Opens a client for the endpoints in the options. Returns the errors of client_open. */
 int ctl_connect(const struct ctl *ctl, struct client **out, struct error *why);
 
-/*
- * Each function from here to ctl_leave runs one tallyctl command, and returns its exit status (enum
- * ctl_exit).
- */
+/* Each function from here to ctl_leave runs one tallyctl command, and returns its exit status (enum
+ * ctl_exit). */
 int ctl_get(struct ctl *ctl);
 int ctl_put(struct ctl *ctl);
 int ctl_del(struct ctl *ctl);
@@ -134,10 +132,8 @@ int ctl_show(struct ctl *ctl);
 int ctl_blame(struct ctl *ctl);
 int ctl_undo(struct ctl *ctl);
 int ctl_diff(struct ctl *ctl);
-/*
- * Prints the differences of `path` between two revisions or times, given as the user wrote them.
- * With `content`, also prints the changed lines.
- */
+/* Prints the differences of `path` between two revisions or times, given as the user wrote them.
+ * With `content`, also prints the changed lines. */
 int ctl_diff_between(struct ctl *ctl, const char *path, const char *from, const char *to,
 		     bool content);
 int ctl_rollback(struct ctl *ctl);
@@ -152,10 +148,8 @@ int ctl_snapshot(struct ctl *ctl);
 int ctl_restore(const char *path, const char *data, struct restored *out);
 /* Returns true for `snapshot save`. The other snapshot commands work offline on a file. */
 bool ctl_snapshot_needs_node(const struct ctl_options *o);
-/*
- * Prints the cluster ID, revision and key count of the cluster that `tallyctl snapshot restore` or
- * `tallyctl recover` has created.
- */
+/* Prints the cluster ID, revision and key count of the cluster that `tallyctl snapshot restore` or
+ * `tallyctl recover` has created. */
 void ctl_print_restored(const struct ctl *ctl, const struct restored *r);
 /* Runs `tallyctl recover`, which works offline on a data directory. */
 int ctl_recover(struct ctl *ctl);
@@ -180,12 +174,10 @@ int ctl_pull_begin(struct ctl *ctl);
 int ctl_publish_begin(struct ctl *ctl);
 int ctl_diff_begin(struct ctl *ctl);
 
-/*
- * Sends a request and waits for the response. Returns CTL_DONE, or prints the error and returns an
- * exit status. The caller must always call client_call_done.
- */
+/* Sends a request and waits for the response. Returns CTL_DONE, or prints the error and returns an
+ * exit status. The caller must always call client_call_done. */
 int ctl_call(struct ctl *ctl, struct client_call *call, const struct rpc_request *r);
-/* Works like client_call, but obeys ctl->serial. */
+/* Works like client_call, but honours ctl->serial. */
 int ctl_call_quietly(struct ctl *ctl, struct client_call *call, const struct rpc_request *r);
 /* Prints on stderr why a call has timed out or was rejected. Returns the matching exit status. */
 int ctl_report_failure(struct ctl *ctl, const struct client_call *call);
@@ -193,10 +185,8 @@ int ctl_report_failure(struct ctl *ctl, const struct client_call *call);
 /* A read that needs a quorum, even on a mirror that is mounted with consistency=serial. */
 extern const struct rpc_request ctl_quorum_read;
 
-/*
- * Returns how long an endpoint may wait for a change before it must respond to a WATCH request (a
- * long poll) of this client.
- */
+/* Returns how long an endpoint may wait for a change before it must respond to a WATCH request (a
+ * long poll) of this client. */
 uint64_t ctl_watch_wait_ms(const struct ctl *ctl);
 
 /* Copies the value of one line of a node's status. The value is empty if there is no such line. */
@@ -208,26 +198,21 @@ bool ctl_status_is_mirror(struct span status);
 /* Asks the endpoints for their cluster ID, with a client of its own. Returns 0 after a failure. */
 uint64_t ctl_ask_cluster_id(const struct ctl *ctl);
 
-/*
- * Catches SIGINT, SIGTERM and SIGHUP. After such a signal, ctl_interrupted returns its number
- * instead of 0. Under nohup(1), SIGHUP stays ignored.
- */
+/* Catches SIGINT, SIGTERM and SIGHUP. After such a signal, ctl_interrupted returns its number
+ * instead of 0. Under nohup(1), SIGHUP stays ignored. */
 void ctl_catch_interrupts(void);
 int ctl_interrupted(void);
-/* While `defers` is true, ctl_interrupted returns 0. It reports a signal of that time later. */
+/* While `defers` is true, ctl_interrupted returns 0. A signal that arrives is reported later. */
 void ctl_defer_interrupts(bool defers);
-/*
- * Sends a request and waits for the response, like client_call, but returns -EINTR after a signal.
- * It is then unknown whether the request was executed.
- */
+/* Sends a request and waits for the response, like client_call, but returns -EINTR after a signal.
+ * It is then unknown whether the request was executed. */
 int ctl_call_interruptible(struct ctl *ctl, struct client_call *call, const struct rpc_request *r);
-/* Sleeps for `ms` milliseconds. A caught signal, past or new, ends the sleep at once. */
+/* Sleeps for `ms` milliseconds. A caught signal, past or new, ends the sleep immediately. */
 void ctl_pause(int64_t ms);
 
-/*
- * Returns true if a component of the key has a name that the mount reserves for old revisions or
- * for control files such as @status. A file with such a key could not be reached through a mount.
- */
+/* Returns true if a component of the key has a name that the mount reserves for old revisions or
+ * for control files such as @status. A file with such a key could not be reached through a
+ * mount. */
 bool ctl_key_reserved(struct span key);
 /* Returns true if `name` matches one of the shell patterns in a list that ends with NULL. */
 bool ctl_name_matches(const char *const *patterns, const char *name);

@@ -67,11 +67,9 @@ void ctl_json_set_bytes(json_t *object, const char *name, struct span bytes)
 	free(base64);
 }
 
-/*
- * Prints a piece of Jansson's output. Jansson escapes only the C0 controls, so this function
+/* Prints a piece of Jansson's output. Jansson escapes only the C0 controls, so this function
  * escapes DEL and the C1 controls. *ctx is true if the previous byte was 0xc2, and is not printed
- * yet: in UTF-8, a C1 control is 0xc2 followed by its code.
- */
+ * yet: in UTF-8, a C1 control is 0xc2 followed by its code. */
 static int print_escaping_controls(const char *text, size_t size, void *ctx)
 {
 	bool *after_c2 = ctx;
@@ -137,6 +135,7 @@ void ctl_json_list_end(json_t *tail)
 	putchar('\n');
 }
 
+/* Accepts up to 15 digits without a leading zero, which any JSON parser reads exactly. */
 static bool is_json_integer(struct span s)
 {
 	const char *p = s.data;

@@ -1,10 +1,8 @@
-/*
- * json.h: builds JSON values with Jansson, and prints them on stdout.
+/* json.h: builds JSON values with Jansson, and prints them on stdout.
  *
  * Constructors return a new reference. A function that takes a value to print or to store takes
  * over its reference. The output has no blanks, and fields keep the order in which they were set.
- * Control characters (C0, DEL and C1) are always escaped, so the output is safe for a terminal.
- */
+ * Control characters (C0, DEL and C1) are always escaped, so the output is safe for a terminal. */
 #ifndef TALLY_CMD_TALLYCTL_JSON_H
 #define TALLY_CMD_TALLYCTL_JSON_H
 
@@ -21,15 +19,11 @@ json_t *ctl_json_string(struct span text);
 json_t *ctl_json_string_or_null(const char *text);
 /* Returns a JSON number. Jansson's integers are signed, so a value from 2^63 on is rounded. */
 json_t *ctl_json_u64(uint64_t number);
-/*
- * Returns a 64-bit identifier or hash as a JSON string of 16 hex digits, because most JSON parsers
- * would round such a large number.
- */
+/* Returns a 64-bit identifier or hash as a JSON string of 16 hex digits, because most JSON parsers
+ * would round such a large number. */
 json_t *ctl_json_hex(uint64_t id);
-/*
- * Stores `bytes` in the field NAME of a JSON object if they are valid UTF-8. Otherwise stores their
- * base64 encoding in the field NAME_base64.
- */
+/* Stores `bytes` in the field NAME of a JSON object if they are valid UTF-8. Otherwise stores their
+ * base64 encoding in the field NAME_base64. */
 void ctl_json_set_bytes(json_t *object, const char *name, struct span bytes);
 
 /* Prints a value without a newline. */
@@ -37,12 +31,10 @@ void ctl_json_print(json_t *value);
 /* Prints a value and a newline. */
 void ctl_json_print_line(json_t *value);
 
-/*
- * These functions print a JSON array of any length item by item, with one item on each line. If
+/* These functions print a JSON array of any length item by item, with one item on each line. If
  * `head` is not NULL, the array is the field `name` of an object, after the fields of `head`.
  * `tail` must be NULL exactly if `head` is NULL. It is an object with the fields that follow the
- * array, and may be empty.
- */
+ * array, and may be empty. */
 void ctl_json_list_begin(json_t *head, const char *name);
 void ctl_json_list_item(json_t *item, bool first);
 void ctl_json_list_end(json_t *tail);

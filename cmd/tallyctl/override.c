@@ -82,6 +82,7 @@ static bool override_parse_permissions(const char *text, uint32_t classes, struc
 	return text[strspn(text, "rwxXst")] == '\0';
 }
 
+/* Parses one item of --chmod, such as "D755" or "Fgo-w". D and F select directories or files. */
 static bool override_parse_clause(const char *text, uint32_t umask_bits, struct mode_clause *c)
 {
 	uint32_t classes = 0;
@@ -134,7 +135,8 @@ int override_add_modes(struct override *o, const char *text, uint32_t umask_bits
 	return 0;
 }
 
-/* `executable` tells whether the file had an x bit before the first clause. */
+/* Applies one clause to `mode`. `executable` says whether the file had an x bit before the first
+ * clause. */
 static uint32_t override_mode(const struct mode_clause *c, uint32_t mode, bool executable)
 {
 	uint32_t bits = c->bits;

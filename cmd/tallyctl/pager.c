@@ -28,6 +28,7 @@ static void pager_at_exit(void)
 	pager_wait();
 }
 
+/* Waits for the pager before exiting. SIGPIPE only means that the user has quit the pager. */
 static void pager_at_signal(int number)
 {
 	pager_wait();
@@ -37,6 +38,7 @@ static void pager_at_signal(int number)
 	raise(number);
 }
 
+/* Starts `command`, or less(1) if it is NULL, with `input` as its stdin. */
 static bool pager_spawn(char *command, int input)
 {
 	char *const less[] = {"less", "-R", NULL}, *const shell[] = {"sh", "-c", command, NULL};

@@ -1,4 +1,4 @@
-/* Asks a person before a change, and names the way back after it. */
+/* Asks for confirmation before a change, and prints how to undo it afterwards. */
 #include "cmd/tallyctl/question.h"
 
 #include <stdarg.h>
@@ -6,7 +6,7 @@
 #include <string.h>
 #include <unistd.h>
 
-/* A terminal passes no longer line, so no rest of the answer reaches the shell. */
+/* This fits a terminal's longest line, so that no leftover input reaches the shell. */
 #define ANSWER_BYTES 4097
 
 bool question_wanted(const struct ctl *ctl)

@@ -1,4 +1,4 @@
-/* question.h: asks a person before a change, and names the way back after it. */
+/* question.h: asks for confirmation before a change, and prints how to undo it. */
 #ifndef TALLY_CMD_TALLYCTL_QUESTION_H
 #define TALLY_CMD_TALLYCTL_QUESTION_H
 
@@ -6,11 +6,12 @@
 
 /* Returns true if all three standard streams are terminals, without --yes and --json. */
 bool question_wanted(const struct ctl *ctl);
-/* Prints the text and " [y/N] ", and reads the answer. Returns CTL_DONE after a yes, and at once
- * if no question is wanted. Otherwise says that nothing has changed, and returns CTL_REFUSED. */
+/* Prints the text and " [y/N] ", and reads the answer. Returns CTL_DONE after a yes, and
+ * immediately if no question is wanted. Otherwise says that nothing has changed, and returns
+ * CTL_REFUSED. */
 int question_ask(const struct ctl *ctl, const char *format, ...)
 	__attribute__((format(printf, 2, 3)));
-/* Prints the arguments of the tallyctl command that takes a change back, if standard error is a
+/* Prints the arguments of the tallyctl command that reverts a change, if standard error is a
  * terminal. */
 void question_way_back(const struct ctl *ctl, const char *format, ...)
 	__attribute__((format(printf, 2, 3)));

@@ -1,4 +1,4 @@
-/* Sends the changes of the registry. */
+/* Changes the registry, in which the cluster records its join tokens and mirrors. */
 #include "cmd/tallyctl/registry.h"
 
 #include <errno.h>

@@ -35,10 +35,8 @@ int revision_arg_resolve(struct ctl *ctl, const char *text, uint64_t *revision)
 		ctl_message("%s: not a revision or a time: write " REVISION_ARG_EXAMPLES, text);
 		return CTL_USAGE;
 	}
-	/*
-	 * A time in the future probably means that the user gave local time instead of UTC. One
-	 * second is allowed for rounding.
-	 */
+	/* A time in the future probably means that the user gave local time instead of UTC. One
+	 * second is allowed for rounding. */
 	if (w.time_ns > clock_wall_ns() + 1000000000) {
 		char now[TIMESTAMP_BYTES];
 		timestamp_format(clock_wall_ns(), w.informal, now);
@@ -77,10 +75,8 @@ int ctl_tree_path(const char *text, struct span *out)
 	while (size > 0 && key[slashes + size - 1] == '/')
 		size--;
 	*out = (struct span){key + slashes, size};
-	/*
-	 * Reject an empty path, which is probably an unset shell variable. ctl_locate has already
-	 * turned each valid absolute path into a key.
-	 */
+	/* Reject an empty path, which is probably an unset shell variable. ctl_locate has already
+	 * turned each valid absolute path into a key. */
 	if (size == 0 ? text[0] != '\0'
 		      : text[0] != '/' && command_key_valid(*out) && !ctl_key_reserved(*out))
 		return CTL_DONE;

@@ -1,7 +1,5 @@
-/*
- * revision_arg.h: parses the arguments of commands that read history: revisions, times and paths. A
- * function that returns an int returns an enum ctl_exit, and has printed any error.
- */
+/* revision_arg.h: parses the arguments of commands that read history: revisions, times and paths. A
+ * function that returns an int returns an enum ctl_exit, and has printed any error. */
 #ifndef TALLY_CMD_TALLYCTL_REVISION_ARG_H
 #define TALLY_CMD_TALLYCTL_REVISION_ARG_H
 
@@ -15,11 +13,9 @@ struct revision_arg {
 	bool informal;   /* True for a form that paths don't take, such as "today". */
 };
 
-/*
- * Parses a revision ("120"), a time ("2026-11-22T10:00:00Z"), a date at 00:00 UTC ("2026-11-22"),
- * an age ("10m"), or "now". An "@" may come first, as in a path. Any other text may have a form
- * of cmd/lib/timestamp.h.
- */
+/* Parses a revision ("120"), a time ("2026-11-22T10:00:00Z"), a date at 00:00 UTC ("2026-11-22"),
+ * an age ("10m"), or "now". An "@" may come first, as in a path. Any other text may have a form of
+ * cmd/lib/timestamp.h. */
 bool revision_arg_parse(const char *text, struct revision_arg *out);
 /* Returns N for "-N" or "@-N", which count versions back. Returns 0 for any other text. */
 uint64_t revision_arg_steps(const char *text);
@@ -27,10 +23,8 @@ uint64_t revision_arg_steps(const char *text);
 int revision_arg_resolve(struct ctl *ctl, const char *text, uint64_t *revision);
 /* Works like revision_arg_resolve, but takes any number as it is, without asking the cluster. */
 int revision_arg_number(struct ctl *ctl, const char *text, uint64_t *revision);
-/*
- * Turns a path argument into a key, which points into `text`. A leading "./" and trailing slashes
- * are dropped. "/" and "." give the empty key of the root.
- */
+/* Turns a path argument into a key, which points into `text`. A leading "./" and trailing slashes
+ * are dropped. "/" and "." give the empty key of the root. */
 int ctl_tree_path(const char *text, struct span *out);
 
 #endif

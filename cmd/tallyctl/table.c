@@ -15,10 +15,8 @@
 
 /* The buffered rows of an aligned table are printed whenever they reach this many bytes. */
 #define PART_BYTES (1u << 20)
-/*
- * Each buffered cell counts as this many bytes in addition to its text. So the number of buffered
- * cells is bounded even if they are empty.
- */
+/* Each buffered cell counts as this many bytes in addition to its text. So the number of buffered
+ * cells is bounded even if they are empty. */
 #define CELL_BYTES 9u
 
 bool terminal_output(void)
@@ -74,6 +72,7 @@ void terminal_print_content(struct span content)
 	terminal_print(content, escape_content);
 }
 
+/* Buffers a cell in libsmartcols, and adds a row or an unnamed column if it needs one. */
 static void table_add_aligned(struct table *t, enum colour colour, const char *text)
 {
 	if (t->column == scols_table_get_ncols(t->columns))
@@ -87,10 +86,8 @@ static void table_add_aligned(struct table *t, enum colour colour, const char *t
 	t->part_bytes += strlen(text) + CELL_BYTES;
 }
 
-/*
- * Creates the columns. libsmartcols must neither truncate nor escape a cell. The heading is an
- * ordinary row, because the library would pad its own heading up to the last, unnamed column.
- */
+/* Creates the columns. libsmartcols must neither truncate nor escape a cell. The heading is an
+ * ordinary row, because the library would pad its own heading up to the last, unnamed column. */
 static void table_create_columns(struct table *t)
 {
 	char name[32];
@@ -115,10 +112,8 @@ static void table_create_columns(struct table *t)
 	t->column = 0;
 }
 
-/*
- * Adds a cell with the already escaped `text` to the current row, and frees `text`. If the table is
- * not aligned, the cell is printed at once.
- */
+/* Adds a cell with the already escaped `text` to the current row, and frees `text`. If the table is
+ * not aligned, the cell is printed at once. */
 static void table_add(struct table *t, enum colour colour, struct writer *text)
 {
 	writer_u8(text, '\0');

@@ -33,6 +33,7 @@ void tee_open(struct tee *t, int output)
 	}
 }
 
+/* Forwards one read from a pipe, and appends it to t->text, with line breaks as spaces. */
 static void tee_copy(struct tee *t, int stream)
 {
 	char bytes[PIPE_BYTES];
@@ -57,7 +58,7 @@ void tee_pass(struct tee *t, int ms)
 }
 
 /* A daemon that the child has started would die of SIGPIPE without a reader. So cat(1) takes the
- * pipe over, and ends with that daemon. */
+ * pipe over, and exits with that daemon. */
 static void tee_hand_over(int from, int to)
 {
 	const pid_t pid = fork();

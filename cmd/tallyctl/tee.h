@@ -18,7 +18,7 @@ struct tee {
 void tee_open(struct tee *t, int output);
 /* Waits at most `ms` milliseconds for output, and passes it on. */
 void tee_pass(struct tee *t, int ms);
-/* Passes on the rest, after the child has ended. Processes that it has left can go on printing. */
+/* Passes on the rest, after the child has exited. Its background processes can still print. */
 void tee_close(struct tee *t);
 
 #endif

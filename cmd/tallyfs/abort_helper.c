@@ -39,10 +39,8 @@ static int mount_fusectl(void)
 	return mounted;
 }
 
-/*
- * Opens the abort file of the FUSE connection, and closes `fusectl`. The open file keeps referring
- * to this connection, even if a later mount gets the same device number.
- */
+/* Opens the abort file of the FUSE connection, and closes `fusectl`. The open file keeps referring
+ * to this connection, even if a later mount gets the same device number. */
 static int open_abort_file(int fusectl, dev_t device)
 {
 	char name[32];
@@ -55,10 +53,8 @@ static int open_abort_file(int fusectl, dev_t device)
 	return fd;
 }
 
-/*
- * Changes the helper's name in ps(1) by overwriting its arguments. The arguments are contiguous in
- * memory, but getopt(3) may have reordered argv.
- */
+/* Changes the helper's name in ps(1) by overwriting its arguments. The arguments are contiguous in
+ * memory, but getopt(3) may have reordered argv. */
 static void rename_process(int argc, char **argv)
 {
 	char *end = argv[0];
@@ -72,7 +68,8 @@ static void rename_process(int argc, char **argv)
 	snprintf(argv[0], (size_t)(end - argv[0]) + 1, "%s", NAME);
 }
 
-/* Waits until the daemon dies, and aborts its connection. Returns false if the kernel refuses. */
+/* Waits until the daemon dies, and aborts its connection. Exits instead if a new daemon takes over
+ * the mount (keep_mount=). Returns false if the kernel refuses the abort. */
 static bool abort_at_death(dev_t device, const char *data, pid_t daemon)
 {
 	sigset_t signals;
@@ -95,9 +92,8 @@ static _Noreturn void abort_helper_main(int daemon, const char *unmount, const c
 	sigset_t signals;
 	dev_t device;
 
-	/*
-	 * Block all signals, so that the helper survives a signal to the whole terminal or service.
-	 */
+	/* Block all signals, so that the helper survives a signal to the whole terminal or
+	 * service. */
 	sigfillset(&signals);
 	sigprocmask(SIG_BLOCK, &signals, NULL);
 	/* A SIGKILL to the daemon's process group must not reach the helper either. */
@@ -106,7 +102,7 @@ static _Noreturn void abort_helper_main(int daemon, const char *unmount, const c
 	dup2(daemon, STDIN_FILENO);
 	if (close_range(STDIN_FILENO + 1, ~0u, 0) != 0 || chdir("/") != 0)
 		_exit(0);
-	/* The socket ends early if the daemon dies before it has told the device of its mount. */
+	/* The socket closes early if the daemon dies before it has sent its mount's device. */
 	bool failed = write(STDIN_FILENO, "", 1) == 1 &&
 		      read(STDIN_FILENO, &device, sizeof(device)) == sizeof(device) &&
 		      !abort_at_death(device, data, parent);
@@ -135,10 +131,8 @@ void abort_helper_start(struct abort_helper *g, const char *unmount, const char 
 		return;
 	}
 	*g = (struct abort_helper){.pid = child, .socket = ends[0]};
-	/*
-	 * Wait until the helper has set its parent-death signal. If the daemon died earlier, the
-	 * helper would not notice.
-	 */
+	/* Wait until the helper has set its parent-death signal. If the daemon died earlier, the
+	 * helper would not notice. */
 	if (read(g->socket, &ready, 1) != 1)
 		abort_helper_stop(g);
 }

@@ -1,5 +1,4 @@
-/*
- * abort_helper.h: a helper process that aborts the FUSE connection when the daemon is killed.
+/* abort_helper.h: a helper process that aborts the FUSE connection when the daemon is killed.
  *
  * The kernel aborts a connection when its last descriptor is closed. But a daemon thread that
  * invalidates a dentry can wait in the kernel for a directory lock. The process that holds this
@@ -13,8 +12,7 @@
  * With the option auto_unmount, the helper then detaches the dead mount. fusermount3 would do that
  * only if it wins a race (findings/fusermount-auto-unmount-order.sh).
  *
- * If the keeper of DATA holds the mount, the helper does all this only if the keeper dies too.
- */
+ * If the keeper of DATA holds the mount, the helper does all this only if the keeper dies too. */
 #ifndef TALLY_CMD_TALLYFS_ABORT_HELPER_H
 #define TALLY_CMD_TALLYFS_ABORT_HELPER_H
 
@@ -25,12 +23,10 @@ struct abort_helper {
 	int socket; /* The daemon's end of a socket pair to the helper. */
 };
 
-/*
- * Forks the helper, and waits until it is ready. Call this from the main thread, before other
+/* Forks the helper, and waits until it is ready. Call this from the main thread, before other
  * threads exist. The helper overwrites its copy of argv with its name. If the fork fails, the
  * daemon runs without a helper. `unmount` is the mount point to detach after a death, or NULL.
- * `data` is DATA if a keeper can hold the mount, or NULL. The helper then needs no disk.
- */
+ * `data` is DATA if a keeper can hold the mount, or NULL. The helper then needs no disk. */
 void abort_helper_start(struct abort_helper *g, const char *unmount, const char *data, int argc,
 			char **argv);
 /* Tells the helper the device number of the mount to abort. Call this once. */

@@ -19,10 +19,9 @@ bool catch_up_cancelled(const struct daemonize *background, const sigset_t *sign
 	return sigtimedwait(signals, NULL, &pause) > 0 || !daemonize_parent_waits(background);
 }
 
-/*
- * Returns how long the daemon waits at startup while the node makes no progress in catching up. The
- * initial members of a new cluster wait only two election timeouts, as they have no data to fetch.
- */
+/* Returns how long the daemon waits at startup while the node makes no progress in catching up. The
+ * initial members of a new cluster wait only two election timeouts, as they have no data to
+ * fetch. */
 static int64_t stall_timeout_ns(struct store *s, const struct store_progress *p)
 {
 	const struct store_config *config = store_settings(s);

@@ -5,7 +5,7 @@
 #include "store/config.h"
 
 /* Returns the address to bind for the value of client=, or NULL for none. The result is `option`
- * itself, or lies in `buffer`. Call it once the store is open. It may block on DNS.
+ * itself, or points into `buffer`. Call it once the store is open. It may block on DNS.
  *
  * client=:PORT takes its host from the node's member address. `tallyctl init` and `join` write this
  * form, so it must survive a change of address. A port that can't be bound is then only logged. */

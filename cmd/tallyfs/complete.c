@@ -1,4 +1,4 @@
-/* Finds candidates in the table of mount options. */
+/* Shell completion for the daemon's flags and mount options. */
 #include "cmd/tallyfs/complete.h"
 
 #include "cmd/lib/completion.h"
@@ -14,6 +14,7 @@ static size_t list_flag_size(const char *word)
 	return size > 0 && word[size] == 'o' ? size + 1 : 0;
 }
 
+/* Completes the last option name or value in a comma-separated -o list. */
 static void complete_list(char *list)
 {
 	char *value = strrchr(list, ',') ? strrchr(list, ',') + 1 : list;

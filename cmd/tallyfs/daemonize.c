@@ -1,7 +1,5 @@
-/*
- * Forks the daemon into the background. A pipe tells the waiting parent process whether the daemon
- * has started.
- */
+/* Forks the daemon into the background. A pipe tells the waiting parent process whether the daemon
+ * has started. */
 #include "cmd/tallyfs/daemonize.h"
 
 #include <errno.h>
@@ -29,10 +27,8 @@ static void write_to_parent(int fd, const char *text, size_t size)
 	}
 }
 
-/*
- * Runs in the parent, and exits with the result of the start. The child sends a newline on success,
- * or an error message. It sends nothing if it crashes.
- */
+/* Runs in the parent, and exits with the result of the start. The child sends a newline on success,
+ * or an error message. It sends nothing if it crashes. */
 static void wait_for_child(int fd, void (*last)(const void *ctx), const void *ctx)
 {
 	char line[3 * PATH_MAX];

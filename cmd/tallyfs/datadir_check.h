@@ -6,11 +6,9 @@
 
 #include <stddef.h>
 
-/*
- * Returns -ENOTEMPTY and writes one line into `why` if no node has used the data directory yet, but
+/* Returns -ENOTEMPTY and writes one line into `why` if no node has used the data directory yet, but
  * it holds unrelated files. lost+found and a directory that leads to the mount point are allowed.
- * Both paths are absolute, and `mountpoint` may be empty.
- */
+ * Both paths are absolute, and `mountpoint` may be empty. */
 int datadir_check_unused(const char *data, const char *mountpoint, struct error *why);
 
 #endif

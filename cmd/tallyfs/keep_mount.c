@@ -1,4 +1,5 @@
-/* Starts a keeper, and asks it about its mount. */
+/* Starts and queries the keeper: a separate process that holds the FUSE connection open, so that
+ * the mount survives a restart of the daemon (keep_mount=). */
 #include "cmd/tallyfs/keep_mount.h"
 
 #include "base/log.h"

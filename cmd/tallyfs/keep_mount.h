@@ -1,4 +1,5 @@
-/* keep_mount.h: what the program does for keep_mount= outside of the file system (fs/keep). */
+/* keep_mount.h: starts and queries the keeper, the process that holds the FUSE connection open
+ * while the daemon restarts (keep_mount=, fs/keep). */
 #ifndef TALLY_CMD_TALLYFS_KEEP_MOUNT_H
 #define TALLY_CMD_TALLYFS_KEEP_MOUNT_H
 

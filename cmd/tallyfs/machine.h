@@ -1,4 +1,4 @@
-/* machine.h: tells a machine from its clones. */
+/* machine.h: distinguishes a machine from its clones. */
 #ifndef TALLY_CMD_TALLYFS_MACHINE_H
 #define TALLY_CMD_TALLYFS_MACHINE_H
 

@@ -1,6 +1,6 @@
-/*
- * The main function of the daemon. One process runs a node of the store and its FUSE file system.
- */
+/* Starts, runs and stops the daemon: one node of the store and its FUSE file system. DATA is the
+ * node's data directory. A mount is "kept" if the keeper, a separate process, holds it open while
+ * the daemon restarts (keep_mount=). */
 #include "base/clock.h"
 #include "base/error.h"
 #include "base/host_port.h"
@@ -147,10 +147,8 @@ struct daemon {
 	/* True if the store has found that this node's disk or machine was rolled back to an
 	 * earlier state. The daemon must then close the store and open it again. */
 	atomic_bool went_back;
-	/*
-	 * True if the daemon has restarted in this process, and its old, disconnected mount still
-	 * covers the mount point.
-	 */
+	/* True if the daemon has restarted in this process, and its old, disconnected mount still
+	 * covers the mount point. */
 	bool dead_mount;
 	/* True if a keeper held the mount at the start. Nothing may then touch the mount point. */
 	bool kept;
@@ -161,8 +159,9 @@ struct daemon {
 	struct error why;
 };
 
-/* Refuses a path whose last name belongs to another user. A directory on the way that another user
- * can change gives only a warning, because an existing node must still start after an upgrade. */
+/* Refuses a path whose last component belongs to another user. A directory above it that another
+ * user can change gives only a warning, because an existing node must still start after an
+ * upgrade. */
 static int check_path_owners(struct daemon *d, const char *path)
 {
 	struct error why;
@@ -199,11 +198,9 @@ static int prepare_data(struct daemon *d)
 	return 0;
 }
 
-/*
- * Makes the path of the secret file absolute, before the daemon changes its directory. The file is
+/* Makes the path of the secret file absolute, before the daemon changes its directory. The file is
  * read after the fork, because a child does not inherit memory locks. Symlinks are not resolved,
- * since a key rotation may redirect them.
- */
+ * since a key rotation may redirect them. */
 static int prepare_secret(struct daemon *d)
 {
 	const char *file = d->options.secret;
@@ -229,10 +226,8 @@ static bool path_is_within(const char *path, const char *top)
 	return strncmp(path, top, size) == 0 && (path[size] == '\0' || path[size] == '/');
 }
 
-/*
- * Returns true if the mount would hide the log or the database in DATA, which the daemon opens by
- * path.
- */
+/* Returns true if the mount would hide the log or the database in DATA, which the daemon opens by
+ * path. */
 static bool mount_hides_data(const struct daemon *d)
 {
 	size_t size = strlen(d->data);
@@ -242,10 +237,8 @@ static bool mount_hides_data(const struct daemon *d)
 	       (strncmp(inside, "wal", 3) == 0 || strncmp(inside, "store", 5) == 0);
 }
 
-/*
- * Returns true if the mount point is a node's data directory. The user has then swapped the DATA
- * and mount point arguments.
- */
+/* Returns true if the mount point is a node's data directory. The user has then swapped the DATA
+ * and mount point arguments. */
 static bool is_data_directory(const char *mountpoint)
 {
 	char node[PATH_MAX + 8], wal[PATH_MAX + 8];
@@ -255,6 +248,8 @@ static bool is_data_directory(const char *mountpoint)
 	return access(node, F_OK) == 0 && access(wal, F_OK) == 0;
 }
 
+/* Resolves the mount point, and rejects one that is a data directory or would hide DATA. A kept
+ * mount is not examined, because any access would wait for this very daemon. */
 static int prepare_mountpoint(struct daemon *d)
 {
 	d->kept = keep_mount_is_held(d->data, d->options.mountpoint, d->options.keep_mount_ns != 0,
@@ -293,10 +288,8 @@ static int refuse_tallyctl_command(struct daemon *d)
 			  word);
 }
 
-/*
- * Runs all checks of the path arguments that are possible before the daemon forks into the
- * background.
- */
+/* Runs all checks of the path arguments that are possible before the daemon forks into the
+ * background. */
 static int check_paths(struct daemon *d)
 {
 	int error = refuse_tallyctl_command(d);
@@ -313,12 +306,10 @@ static int check_paths(struct daemon *d)
 	return error ? error : datadir_check_unused(d->data, d->mountpoint, &d->why);
 }
 
-/*
- * Blocks signals for sigwait, here and in all later threads. `ends` receives the signals that stop
- * the daemon. With the option secret=, SIGHUP reloads the key instead of stopping the daemon.
- * With etcd_tls= it must not stop the daemon either, which notices new certificates by itself.
- * Otherwise a SIGHUP that nohup(1) ignores is left unblocked, so that it stays ignored.
- */
+/* Blocks signals for sigwait, here and in all later threads. `ends` receives the signals that stop
+ * the daemon. With the option secret=, SIGHUP reloads the key instead of stopping the daemon. With
+ * etcd_tls= it must not stop the daemon either, which notices new certificates by itself. Otherwise
+ * a SIGHUP that nohup(1) ignores is left unblocked, so that it stays ignored. */
 static void block_signals(bool reloads, sigset_t *ends)
 {
 	struct sigaction hangup;
@@ -345,6 +336,7 @@ static void daemon_ready(void *ctx)
 	daemonize_ready(&d->background);
 }
 
+/* Detaches the disconnected mount that a restart within this process has left, if any. */
 static int clear_dead_mount(struct daemon *d, struct error *why)
 {
 	char real[PATH_MAX];
@@ -354,6 +346,8 @@ static int clear_dead_mount(struct daemon *d, struct error *why)
 	return dead ? mountpoint_check(d->mountpoint, real, why) : 0;
 }
 
+/* Mounts the file system. When it replaces a dead mount, the underlying directory is immutable in
+ * between, so that no program can save a file to the local disk by accident. */
 static int replace_mount(struct daemon *d, const struct fs_config *config)
 {
 	if (!d->dead_mount)
@@ -375,7 +369,8 @@ static const char *mount_source(const struct daemon *d)
 }
 
 /* Runs while a kept mount waits for this node to catch up. That can take until other members are
- * started, so the caller of the daemon is let go after timeout=. */
+ * started, so the waiting parent process is released after timeout=. Returns true to abort the
+ * start. */
 static bool mount_cancelled(void *ctx)
 {
 	struct daemon *d = ctx;
@@ -452,10 +447,8 @@ static void write_metrics(void *ctx, struct writer *out)
 	fs_metrics(d->store, d->measured_fs, d->endpoint, out);
 }
 
-/*
- * Starts the HTTP server and the systemd notifications. Both already work while the node catches
- * up.
- */
+/* Starts the HTTP server and the systemd notifications. Both already work while the node catches
+ * up. */
 static int start_reporting(struct daemon *d)
 {
 	const struct options *o = &d->options;
@@ -473,6 +466,7 @@ static int start_reporting(struct daemon *d)
 	return error;
 }
 
+/* The store calls this if the node's disk was rolled back. It triggers an in-process restart. */
 static void went_back(void *ctx)
 {
 	struct daemon *d = ctx;
@@ -481,6 +475,7 @@ static void went_back(void *ctx)
 	kill(getpid(), SIGNAL_AGAIN);
 }
 
+/* Creates the server that answers `tallyctl join`, with the key and options that it hands out. */
 static void prepare_joins(struct daemon *d, struct store_config *config)
 {
 	struct options *o = &d->options;
@@ -540,6 +535,7 @@ static int await_own_name(struct daemon *d)
 	return error_fail(&d->why, -EINTR, "stopped before its address resolved");
 }
 
+/* Starts all parts in order, from the keys to the mount. Call daemon_stop even after a failure. */
 static int daemon_start(struct daemon *d, const sigset_t *signals)
 {
 	struct store_config config = d->options.store;
@@ -590,10 +586,8 @@ static int daemon_start(struct daemon *d, const sigset_t *signals)
 	return error;
 }
 
-/*
- * Tells the client endpoint whether the FUSE mount still exists. The endpoint must ask, because it
- * keeps serving tallyctl after an unmount.
- */
+/* Tells the client endpoint whether the FUSE mount still exists. The endpoint must ask, because it
+ * keeps serving tallyctl after an unmount. */
 static bool mount_present(void *ctx)
 {
 	const struct daemon *d = ctx;
@@ -611,6 +605,7 @@ static void write_losses(void *ctx, struct writer *out)
 	fs_lost_locks_text(d->fs, out);
 }
 
+/* Serves until a signal in `ends` arrives or the file system is unmounted. */
 static int daemon_serve(struct daemon *d, const sigset_t *ends)
 {
 	int number;
@@ -635,13 +630,11 @@ static void *run_fs_free(void *fs)
 	return NULL;
 }
 
-/*
- * Frees the file system, or exits if one of its threads does not end. Such a thread waits in the
+/* Frees the file system, or exits if one of its threads does not end. Such a thread waits in the
  * kernel for an inode lock, which any user can hold without limit. Not even SIGKILL ends the wait.
  *
  * The blocked thread would keep all descriptors open after the exit. Closing them first frees DATA
- * and the ports for a new daemon. The abort helper then ends the FUSE connection.
- */
+ * and the ports for a new daemon. The abort helper then ends the FUSE connection. */
 static void free_fs_or_exit(struct daemon *d)
 {
 	struct timespec until;
@@ -672,7 +665,7 @@ static void daemon_stop(struct daemon *d)
 	join_server_stop(d->join);
 	if (d->store)
 		store_stop(d->store);
-	/* A thread waits for the next daemon, which needs DATA. */
+	/* A blocked thread waits for the next daemon, so exit now to release DATA. */
 	if (blocked) {
 		mvcc_flush(store_mvcc(d->store));
 		_exit(0);
@@ -686,10 +679,8 @@ static void daemon_stop(struct daemon *d)
 	secret_free(d->secret);
 }
 
-/*
- * Opens /dev/null on any closed standard stream. Otherwise a file of the store could get descriptor
- * 1 or 2, and receive log output.
- */
+/* Opens /dev/null on any closed standard stream. Otherwise a file of the store could get descriptor
+ * 1 or 2, and receive log output. */
 static void hold_standard_streams(void)
 {
 	int fd = open("/dev/null", O_RDWR);
@@ -699,15 +690,13 @@ static void hold_standard_streams(void)
 		close(fd);
 }
 
-/*
- * Looks up the control files, such as @status, once, so that the kernel caches their dentries. An
+/* Looks up the control files, such as @status, once, so that the kernel caches their dentries. An
  * uncached lookup needs the directory lock, which a blocked create can hold while there is no
  * quorum. The control files must be readable especially then.
  *
  * This runs in the parent process. A process that holds the FUSE connection could not be killed
  * while it waits for its own mount. Only root does the lookup, because a user's mount on the path
- * may block.
- */
+ * may block. */
 static void cache_control_dentries(const void *ctx)
 {
 	static const char *const names[] = {"status", "members", "metrics"};
@@ -725,10 +714,8 @@ static void cache_control_dentries(const void *ctx)
 	}
 }
 
-/*
- * Returns true if the daemon has stopped in order to restart in this process. If the restart signal
- * is still pending, something else has stopped the daemon, and it must exit.
- */
+/* Returns true if the daemon has stopped in order to restart in this process. If the restart signal
+ * is still pending, something else has stopped the daemon, and it must exit. */
 static bool starts_again(const struct daemon *d)
 {
 	sigset_t pending;
@@ -764,6 +751,7 @@ static void daemon_start_helper(struct daemon *d, int argc, char **argv)
 				   has_keeper ? d->data : NULL, argc, argv);
 }
 
+/* Runs the node until it stops, and restarts it in this process after a rollback of its disk. */
 static int daemon_run(struct daemon *d, const sigset_t *ends, int argc, char **argv)
 {
 	for (;;) {

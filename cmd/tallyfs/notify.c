@@ -37,6 +37,7 @@ static int notify_send(const char *name, const char *text)
 	return error;
 }
 
+/* Polls readiness and sends each new status to systemd, until it has sent READY=1. */
 static void *notify_run(void *ctx)
 {
 	const struct timespec pause = {.tv_nsec = CHECK_NS};

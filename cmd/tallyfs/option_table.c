@@ -1,4 +1,5 @@
-/* option_table.c: the kinds of mount options, and one row for each option. */
+/* The table of mount options, and their parsers. An option's "kind" is the set_* function that
+ * validates its value and stores it in struct options. */
 #include "cmd/tallyfs/option_table.h"
 
 #include "base/assertion.h"
@@ -223,6 +224,7 @@ static int set_cluster(struct options *o, const struct option_rule *r, const cha
 						  : cluster_option_parse(value, &o->store, why);
 }
 
+/* Parses mirror=HOST:PORT/..., the upstream nodes from which a mirror replicates. */
 static int set_mirror(struct options *o, const struct option_rule *r, const char *value,
 		      struct error *why)
 {
@@ -272,7 +274,7 @@ static int set_lock_ttl(struct options *o, const struct option_rule *r, const ch
 	return 0;
 }
 
-/* The lowest allowed rate limit for sending snapshots, in bytes a second. At a lower rate, the
+/* The lowest allowed rate limit for sending snapshots, in bytes per second. At a lower rate, the
  * receiver would time out between two chunks. */
 #define SNAPSHOT_RATE_MIN (64u << 10)
 

@@ -1,7 +1,5 @@
-/*
- * options.h: the parsed and checked command line of the daemon. An error names the unknown or
- * malformed option. docs/reference/options.md lists the options.
- */
+/* options.h: the parsed and checked command line of the daemon. An error names the unknown or
+ * malformed option. docs/reference/options.md lists the options. */
 #ifndef TALLY_CMD_TALLYFS_OPTIONS_H
 #define TALLY_CMD_TALLYFS_OPTIONS_H
 
@@ -24,9 +22,8 @@ struct options {
 	bool help;
 	bool version;
 	bool nomount;
-	/*
-	 * True for `mount -o remount`. Only ro, rw and the generic mount options then take effect.
-	 */
+	/* True for `mount -o remount`. Only ro, rw and the generic mount options then take
+	 * effect. */
 	bool remount;
 	/* True if user_id= or group_id= was given. Only a remount may repeat them. */
 	bool mount_owner_given;
@@ -73,34 +70,26 @@ struct options {
 	struct etcd_options etcd;
 	/* The mount options that a machine inherits if it joins the cluster through this node. */
 	struct inherited inherited;
-	/*
-	 * The configuration of the store, without its fields `data` and `secret`. Its strings point
-	 * into this struct options, so the strings of a copy still point into the original.
-	 */
+	/* The configuration of the store, without its fields `data` and `secret`. Its strings point
+	 * into this struct options, so the strings of a copy still point into the original. */
 	struct store_config store;
 };
 
-/*
- * Parses the command line. On an error, returns -EINVAL and writes one line into `why`. With -h or
+/* Parses the command line. On an error, returns -EINVAL and writes one line into `why`. With -h or
  * -V, the paths and the combination of options are not checked. The function uses getopt, so it may
- * reorder argv and is not thread-safe.
- */
+ * reorder argv and is not thread-safe. */
 int options_parse(int argc, char **argv, struct options *out, struct error *why);
-/*
- * Compares the command line of a remount, which options_parse has accepted, with the options of the
+/* Compares the command line of a remount, which options_parse has accepted, with the options of the
  * running daemon. Returns -EINVAL if it changes an option that needs a new mount. `why` then names
- * this option.
- */
+ * this option. */
 int options_check_remount(int argc, char **argv, const struct options *running, struct error *why);
 
 #define OPTIONS_WORDS_MAX                                                                          \
 	(OPTIONS_TEXT_MAX + 16 + OPTIONS_CONTEXTS * (2 * OPTIONS_CONTEXT_MAX + 16))
 
-/*
- * Writes the mount options for the kernel into `out`, separated by commas. They contain nosuid and
+/* Writes the mount options for the kernel into `out`, separated by commas. They contain nosuid and
  * nodev, unless allow_suid and allow_dev are set. An explicit nosuid or nodev always stays. The
- * SELinux contexts come last, escaped for libfuse.
- */
+ * SELinux contexts come last, escaped for libfuse. */
 void options_mount_words(const struct options *o, char out[OPTIONS_WORDS_MAX]);
 /* Returns whether the kernel gets the option `sync`. */
 bool options_are_synchronous(const struct options *o);

@@ -17,11 +17,9 @@ struct rekey {
 	const char *file;
 };
 
-/*
- * Starts the thread that waits for SIGHUP. All threads must block SIGHUP, and no other thread may
+/* Starts the thread that waits for SIGHUP. All threads must block SIGHUP, and no other thread may
  * wait for it. It reloads `secret`, or `keyring` if `secret` is NULL. All three arguments are
- * borrowed until rekey_stop. Returns 0 or a negative errno.
- */
+ * borrowed until rekey_stop. Returns 0 or a negative errno. */
 int rekey_start(struct rekey *r, struct secret *secret, struct keyring *keyring, const char *file);
 /* Stops the thread that reloads the secret file on SIGHUP. It does nothing for a zeroed struct,
  * whose thread never started. */

@@ -14,10 +14,8 @@
 #define ARGUMENTS_MAX 64
 #define COMMAND_LINE_MAX (64u << 10)
 
-/*
- * Reads the options of the daemon that uses DATA from /proc. Returns false if no daemon is found,
- * for example if `data` is only the fsname= of the mount.
- */
+/* Reads the options of the daemon that uses DATA from /proc. Returns false if no daemon is found,
+ * for example if `data` is only the fsname= of the mount. */
 static bool read_running_options(const char *data, struct options *out)
 {
 	static char line[COMMAND_LINE_MAX];
@@ -48,11 +46,9 @@ int remount(const struct options *o, int argc, char **argv, struct error *why)
 		int error = options_check_remount(argc, argv, &running, why);
 		if (error)
 			return error;
-		/*
-		 * Keep allow_suid and allow_dev as the running daemon has them. Without an fstab
+		/* Keep allow_suid and allow_dev as the running daemon has them. Without an fstab
 		 * line, mount(8) passes only the options that the kernel knows, and so omits these
-		 * two.
-		 */
+		 * two. */
 		wanted.allow_suid = running.allow_suid;
 		wanted.allow_dev = running.allow_dev;
 		wanted.read_only |= running.store.upstreams_count > 0;

@@ -1,4 +1,6 @@
-/* A thread that waits for the child process of a set-up, and stops the daemon if that refuses. */
+/* With --foreground, `tallyctl init` and `join` exec the daemon, and leave a child process to
+ * finish the setup. A thread here reaps that child, and stops the daemon if the setup has
+ * failed. */
 #include "cmd/tallyfs/setup_child.h"
 
 #include "base/log.h"
@@ -11,7 +13,7 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-/* With this status of tallyctl, the cluster has not answered. It may need this node's vote. */
+/* tallyctl's exit status for a timeout. The daemon stays up, as the cluster may need its vote. */
 #define NO_ANSWER 3
 
 static atomic_bool refused;

@@ -1,4 +1,4 @@
-/* Checks the arguments for a snapshot of etcd, and prints what store/node/move_in has done. */
+/* Inspects or imports a snapshot file of etcd. The conversion itself is in store/node/move_in. */
 #include "cmd/tallyctl/backup/etcd_snapshot.h"
 
 #include "cmd/lib/etcd_root.h"
@@ -59,7 +59,7 @@ static int restore(struct move_in *request, const char *root, const char *quota,
 	}
 	request->root = (struct span){root, strlen(root)};
 	request->progress = show_step;
-	/* A limit on the size of files must not end the process before it has cleaned up. */
+	/* A limit on the size of files must not kill the process before it has cleaned up. */
 	const sighandler_t before = signal(SIGXFSZ, SIG_IGN);
 	const int error = move_in(request, data, out, &why);
 	signal(SIGXFSZ, before);

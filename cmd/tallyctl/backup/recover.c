@@ -1,7 +1,5 @@
-/*
- * tallyctl recover: makes a new cluster from the data of one node, after the quorum is lost for
- * good.
- */
+/* tallyctl recover: makes a new cluster from the data of one node, after the quorum is lost for
+ * good. */
 #include "base/error.h"
 #include "store/config.h"
 #include "base/host_port.h"

@@ -1,4 +1,5 @@
-/* Answers guesses from git, systemctl, journalctl and etcdctl. No guess is ever run. */
+/* Suggests the right command or option when a user mistypes one, or "guesses" one from git,
+ * systemctl, journalctl or etcdctl. A suggestion is only printed, never run. */
 #include "cmd/tallyctl/cli/advice.h"
 
 #include "cmd/lib/suggest.h"
@@ -129,7 +130,8 @@ static const char *guess_option(const char *typed, const struct ctl_option *row)
 	return NULL;
 }
 
-/* A known guess beats a similar spelling, and the command's own options beat the common ones. */
+/* Returns the option that was probably meant, or NULL. A known guess beats a similar spelling, and
+ * the command's own options beat the common ones. */
 static const char *suggest_option(const char *typed, const struct ctl_option *own)
 {
 	struct suggestion s = {.typed = typed};

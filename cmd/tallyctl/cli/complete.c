@@ -1,4 +1,5 @@
-/* Finds candidates in the tables of commands.c. The name of an argument tells what it takes. */
+/* Shell completion for tallyctl, driven by the tables of commands.c. An argument's name in the
+ * usage, such as KEY or FILE, determines what is offered. */
 #include "cmd/tallyctl/cli/complete.h"
 
 #include "cmd/lib/completion.h"
@@ -14,6 +15,7 @@
 #define TIMEOUT_NS INT64_C(1000000000)
 #define KEYS_MAX 10000
 
+/* Offers each key up to the next slash after `typed`, as a shell completes directories. */
 static void offer_keys(const char *typed, const struct response *r)
 {
 	for (const struct kv *kv = r->kvs; kv < r->kvs + r->kvs_count; kv++) {
@@ -42,6 +44,7 @@ static void offer_members(const char *typed, const struct response *r)
 	}
 }
 
+/* Sends `r` to the node with a short default timeout, and passes a good response to `offer`. */
 static void ask_node(struct ctl_options o, const char *typed, const struct rpc_request *r,
 		     void (*offer)(const char *typed, const struct response *r))
 {
@@ -74,6 +77,8 @@ static bool works_in_a_mount(void)
 	return inside;
 }
 
+/* Completes an argument whose usage name is `value`. The shell completes file system paths, and the
+ * node supplies keys and member names. */
 static void complete_value(const struct ctl_options *o, const char *typed, const char *value)
 {
 	const bool path = strstr(value, "PATH"), key = path || strstr(value, "KEY");

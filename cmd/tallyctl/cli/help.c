@@ -1,4 +1,5 @@
-/* Lays out the usage and the help. */
+/* Lays out the usage and the help. A "form" is one usage line of a command, such as `member
+ * add`. */
 #include "cmd/tallyctl/cli/help.h"
 
 #include "cmd/tallyctl/cli/paragraph.h"
@@ -16,6 +17,7 @@
 	"tallyctl help topics    lists the pages of the manual\n"                                  \
 	"tallyctl help WORD      searches the manual, for example for quorum or firewall\n"
 
+/* Prints a form with its options, which go before any " -- COMMAND" part. */
 static void print_form(struct paragraph *p, const struct ctl_option *row,
 		       const struct ctl_form *form, bool first)
 {
@@ -69,6 +71,7 @@ static int option_label(const struct ctl_option *row, char out[static COLUMNS])
 			row->value ? " " : "", row->value ? row->value : "");
 }
 
+/* Prints the documented options in two columns: the label, and its wrapped help. */
 static void print_options(FILE *to, const struct ctl_option *rows)
 {
 	char label[COLUMNS];

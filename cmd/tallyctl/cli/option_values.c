@@ -16,10 +16,8 @@ bool option_duration_parse(const char *text, int64_t *out)
 	return quantity_duration(text, out) == 0 && *out > 0 && *out <= TIMEOUT_MAX_NS;
 }
 
-/*
- * Parses an option value that must be one of the two words passed in `no` and `yes`. *out becomes
- * true for the word in `yes`.
- */
+/* Parses an option value that must be one of the two words passed in `no` and `yes`. *out becomes
+ * true for the word in `yes`. */
 static bool choice_parse(const char *text, const char *no, const char *yes, bool *out)
 {
 	*out = strcmp(text, yes) == 0;
@@ -32,11 +30,9 @@ void option_error(struct ctl_options *o, const char *what, const char *text)
 		snprintf(o->wrong, sizeof(o->wrong), "%s: %.150s", text, what);
 }
 
-/*
- * Rejects an --exclude pattern with a slash, because patterns match file names and not paths. The
+/* Rejects an --exclude pattern with a slash, because patterns match file names and not paths. The
  * message suggests a corrected pattern only for trailing slashes, since one component of a longer
- * path would match too many files.
- */
+ * path would match too many files. */
 static void option_refuse_slash(struct ctl_options *o, const char *text)
 {
 	size_t size = strcspn(text, "/");

@@ -17,10 +17,8 @@
 /* getopt_long returns this number plus the index in `rows` for a long option. */
 #define OPTION_CODE_FIRST 256
 
-/*
- * The options in the form that getopt_long takes: the command's own, the common ones, and those of
- * the other commands. The last are there so that their values are not taken for arguments.
- */
+/* The options in the form that getopt_long takes: the command's own, the common ones, and those of
+ * the other commands. The last are there so that their values are not taken for arguments. */
 struct getopt_table {
 	const struct ctl_command *command; /* NULL while the command is unknown. */
 	const struct ctl_option *rows[OPTIONS_MAX];
@@ -29,7 +27,7 @@ struct getopt_table {
 	char letters[2 * OPTIONS_MAX + 3];
 };
 
-/* Adds the rows. Of several options with the same name or letter, the first counts. */
+/* Adds the rows. Of several options with the same name or letter, the first wins. */
 static void getopt_table_add(struct getopt_table *t, const struct ctl_option *row)
 {
 	for (; row && row->name; row++) {
@@ -49,7 +47,7 @@ static void getopt_table_add(struct getopt_table *t, const struct ctl_option *ro
 	}
 }
 
-/* Fills the table, and makes getopt_long begin anew. */
+/* Fills the table, and makes getopt_long start over. */
 static void getopt_table_fill(struct getopt_table *t, const struct ctl_command *command)
 {
 	*t = (struct getopt_table){.command = command, .letters = "+:"};
@@ -75,6 +73,7 @@ static const struct ctl_command *find_command(int argc, char **argv)
 	return optind + 1 < argc ? ctl_command_find(argv[optind + 1]) : NULL;
 }
 
+/* Parses `text` into the field that `row` names. Returns false if the value is malformed. */
 static bool option_store(struct ctl_options *o, const struct ctl_option *row, const char *text)
 {
 	void *field = (char *)o + row->offset;
@@ -171,10 +170,8 @@ static bool command_begins(char **args, int count)
 	return count >= 2 && strcmp(args[0], "on-change") == 0;
 }
 
-/*
- * Parses the options, and moves the other arguments to the front of argv. getopt_long is not
- * allowed to reorder argv, because it would take the options of a child command.
- */
+/* Parses the options, and moves the other arguments to the front of argv. getopt_long is not
+ * allowed to reorder argv, because it would take the options of a child command. */
 static void parse_arguments(int argc, char **argv, const struct ctl_command *command,
 			    struct ctl_options *o)
 {
@@ -196,7 +193,7 @@ static void parse_arguments(int argc, char **argv, const struct ctl_command *com
 			option_take(o, &table, optopt, NULL);
 		else if (code == '?')
 			option_unknown(o, &table, argv[unknown = before]);
-		/* After an unknown option such as -since=1h, getopt_long goes on through its
+		/* After an unknown option such as -since=1h, getopt_long continues through its
 		 * letters. They must not count as options such as -h. */
 		else if (code != -1 && before != unknown)
 			option_take(o, &table, code, optarg);

@@ -4,11 +4,9 @@
 
 #include "cmd/tallyctl/ctl.h"
 
-/*
- * Parses the command line, and reorders argv. Options may precede or follow the command name. For
+/* Parses the command line, and reorders argv. Options may precede or follow the command name. For
  * `on-change`, all words from COMMAND on belong to the child process. Always fills *out, and
- * reports an error in out->wrong.
- */
+ * reports an error in out->wrong. */
 void ctl_options_parse(int argc, char **argv, struct ctl_options *out);
 
 #endif

@@ -171,6 +171,7 @@ void page_walk(const struct topic *t, void (*visit)(const struct block *b, void 
 	}
 }
 
+/* Prints a table row with one wrapped line per cell. All cells but the first are indented. */
 static void print_row(const char *text)
 {
 	for (int indent = 0; *text; indent = 4) {

@@ -9,7 +9,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-/* So many excerpts of this size usually fit on one screen. Further pages are only named. */
+/* This many excerpts of this size usually fit on one screen. Further pages are only named. */
 #define EXCERPTS_MAX 5
 #define EXCERPT_BYTES 220
 #define STEM_BYTES_MIN 4
@@ -80,6 +80,7 @@ static void take_excerpt(struct result *r, const char *text, const char *match)
 		 r->heading[0] ? ": " : "", late ? "..." : "", size, start, cut ? " ..." : "");
 }
 
+/* Adds a heading, paragraph or table row to its page's score, and keeps the best excerpt so far. */
 static void score_block(const struct block *b, void *ctx)
 {
 	struct result *r = ctx;

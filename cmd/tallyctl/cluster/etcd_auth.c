@@ -42,7 +42,8 @@ static int auth_disable(struct ctl *ctl, struct span root)
 	return status;
 }
 
-/* Chooses among the roots in the response to REQUEST_ETCD_AUTH. */
+/* Disables authentication for the etcd_root= directory that the user named, or for the only one.
+ * `list` has the directories for which it is on. */
 static int auth_disable_one(struct ctl *ctl, const struct response *list)
 {
 	const bool named = ctl->args_count == 2;

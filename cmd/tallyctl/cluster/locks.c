@@ -73,6 +73,7 @@ static void row_print(struct table *t, const struct lock_row *row)
 	table_row(t);
 }
 
+/* Prints the locks. `current` is false if they were read without a quorum, and may be stale. */
 static int print_rows(const struct response *response, bool current, bool json)
 {
 	struct reader rows = reader_over(response->text.data, response->text.size);

@@ -31,6 +31,7 @@ static json_t *member_json(const char *line, size_t size)
 	return member;
 }
 
+/* Prints the lines of @members as a table, with one cell per space-separated field. */
 static void member_list_table(const char *at, const char *end)
 {
 	struct table t = table_begin("ID NAME ADDRESS ROLE >HEARD >MATCH");
@@ -76,10 +77,8 @@ static int member_list_command(struct ctl *ctl)
 	return rc;
 }
 
-/*
- * Sends a membership request for the member that r->key names. On success, prints the verb in
- * `done` and the member's name.
- */
+/* Sends a membership request for the member that r->key names. On success, prints the verb in
+ * `done` and the member's name. */
 static int request_member_change(struct ctl *ctl, const struct rpc_request *r, const char *done)
 {
 	struct client_call call = {.endpoint = CLIENT_ANY};

@@ -25,10 +25,8 @@
 #define SECOND_NS INT64_C(1000000000)
 #define CLEAR_SCREEN "\033[H\033[J"
 
-/*
- * Returns the health problem that a member has reported about itself. The text is empty if the
- * member is down, because its last report is stale.
- */
+/* Returns the health problem that a member has reported about itself. The text is empty if the
+ * member is down, because its last report is stale. */
 static const char *status_health(const struct overview_member *m)
 {
 	return overview_is_up(m) ? m->report.health : "";
@@ -88,6 +86,7 @@ static enum colour status_verdict(const struct overview *v, char *text, size_t s
 	return down || unhealthy ? COLOUR_YELLOW : COLOUR_GREEN;
 }
 
+/* Prints the cluster's one-line summary and, on a terminal, which node was asked. */
 static void status_print_verdict(struct ctl *ctl, int endpoint, const struct overview *v)
 {
 	struct node_config config = {0};
@@ -166,6 +165,8 @@ static void status_row(struct table *t, const struct overview *v, const struct o
 	table_row(t);
 }
 
+/* Prints the members, a note for each one with a problem, and then on-change reports and
+ * mirrors. */
 static void status_table(const struct overview *v, const struct census *mirrors)
 {
 	struct table t = table_begin(
@@ -265,11 +266,9 @@ static void status_json(const struct overview *v, const struct census *mirrors)
 
 /* --- fetching the status --- */
 
-/*
- * Fetches the status of all members from one node. The function prefers an endpoint that knows a
+/* Fetches the status of all members from one node. The function prefers an endpoint that knows a
  * leader, because a partitioned node reports all other members as down. If it returns false, `call`
- * holds the error. Otherwise call->endpoint is the node whose status was fetched.
- */
+ * holds the error. Otherwise call->endpoint is the node whose status was fetched. */
 static bool status_fetch(struct ctl *ctl, struct client_call *call, struct overview *v)
 {
 	const struct rpc_request r = {.type = REQUEST_MEMBER_LIST, .wants_report = 1};

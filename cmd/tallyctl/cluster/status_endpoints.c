@@ -19,10 +19,8 @@ static void call_all_endpoints(struct ctl *ctl, struct client_call *calls, uint8
 
 	for (unsigned i = 0; i < count; i++) {
 		calls[i] = (struct client_call){.endpoint = (int)i, .only = true};
-		/*
-		 * Submitting the request cannot fail: each endpoint gets one call, and there are
-		 * fewer endpoints than the client's limit, CLIENT_CALLS_MAX.
-		 */
+		/* Submitting the request cannot fail: each endpoint gets one call, and there are
+		 * fewer endpoints than the client's limit, CLIENT_CALLS_MAX. */
 		client_submit(ctl->client, &calls[i], &r);
 	}
 	while (done < count)
@@ -41,20 +39,16 @@ static struct span endpoint_error_text(const struct client_call *call, const cha
 	return (struct span){why, strlen(why)};
 }
 
-/*
- * Returns the names of the members that the node has not heard from recently. They follow "ok" in a
- * health response.
- */
+/* Returns the names of the members that the node has not heard from recently. They follow "ok" in a
+ * health response. */
 static struct span silent_members(struct span text)
 {
 	return text.size > 3 ? (struct span){(const char *)text.data + 3, text.size - 3}
 			     : (struct span){"", 0};
 }
 
-/*
- * Adds the fields of a node's hash response, "HASH REVISION INDEX", to a JSON object. The hash is a
- * string, because most JSON parsers cannot hold 64-bit numbers.
- */
+/* Adds the fields of a node's hash response, "HASH REVISION INDEX", to a JSON object. The hash is a
+ * string, because most JSON parsers cannot hold 64-bit numbers. */
 static void hash_add_json(json_t *object, const struct response *r)
 {
 	char hash[17];

@@ -4,11 +4,9 @@
 
 #include "cmd/tallyctl/ctl.h"
 
-/*
- * Sends REQUEST_HEALTH, REQUEST_HASH or REQUEST_STATUS to all endpoints in parallel, and prints
+/* Sends REQUEST_HEALTH, REQUEST_HASH or REQUEST_STATUS to all endpoints in parallel, and prints
  * their answers in order. Returns an exit status, which is CTL_DONE only if all have succeeded. A
- * failed health check is always CTL_REFUSED, because container runtimes expect 0 or 1.
- */
+ * failed health check is always CTL_REFUSED, because container runtimes expect 0 or 1. */
 int status_endpoints(struct ctl *ctl, uint8_t type);
 
 #endif

@@ -1,4 +1,5 @@
-/* Keeps file contents in the folder "contents" of a copy's state directory. */
+/* Keeps file contents in the folder "contents" of a copy's state directory, each named after its
+ * digest. Installs, rollbacks and `diff` read from there, so they work without the cluster. */
 #include "cmd/tallyctl/copy/content.h"
 
 #include "base/alloc.h"
@@ -126,6 +127,8 @@ static int content_sync_file(const struct copy *c, const char *path)
 	return error;
 }
 
+/* Only the first few contents are synced here. Beyond that, copy_content_sync syncs the whole file
+ * system, which takes fewer disk flushes. */
 int copy_content_put(struct copy *c, const struct copy_file *f, const struct writer *bytes)
 {
 	char path[sizeof(FOLDER) + HEX_BYTES];

@@ -1,10 +1,8 @@
-/*
- * content.h: the contents that a copy keeps in its state directory, each under its digest. They
- * are those of the last good files and of what this machine has published since, and during a pass
- * also those of the files that change.
+/* content.h: the contents that a copy keeps in its state directory, each under its digest. They are
+ * those of the last good files and of what this machine has published since, and during a pass also
+ * those of the files that change.
  *
- * The functions print nothing, and return 0 or a negative errno.
- */
+ * The functions print nothing, and return 0 or a negative errno. */
 #ifndef TALLY_CMD_TALLYCTL_COPY_CONTENT_H
 #define TALLY_CMD_TALLYCTL_COPY_CONTENT_H
 

@@ -1,5 +1,4 @@
-/*
- * Converts a copy of version 0.6.0, which kept its options in the file "state" of a directory named
+/* Converts a copy of version 0.6.0, which kept its options in the file "state" of a directory named
  * after a hash of its path. There, a text is a byte string with its NUL, or is empty for NULL:
  *
  *	u32    1
@@ -11,8 +10,7 @@
  *	list   good, base, whose paths are relative to that of the copy
  *
  * The last step renames the directory, so after a crash the conversion is simply repeated. A
- * service of 0.6.0 that is still running then finds its copy gone, and exits.
- */
+ * service of 0.6.0 that is still running then finds its copy gone, and exits. */
 #include "cmd/tallyctl/copy/convert.h"
 
 #include "base/alloc.h"
@@ -78,6 +76,8 @@ static void forget_owners(struct copy_files *l)
 		l->items[i].uid = l->items[i].gid = COPY_UNKNOWN_ID;
 }
 
+/* Reads the fixed-size fields of the old state. It skips settle_ns and ttl_s, which a copy no
+ * longer has. */
 static void decode_numbers(struct reader *r, struct conversion *v)
 {
 	struct copy_options *o = &v->copy.options;
@@ -201,7 +201,8 @@ static bool is_old_name(const char *name)
 	       strspn(dash + 1, "0123456789abcdef") == HASH_DIGITS;
 }
 
-/* Moves the old file and its PATH to `failed`. The other options point to memory that goes away. */
+/* Fills `failed` with the reason why the conversion failed. It takes over only the PATH and the
+ * buffer that holds it, because the other options point to memory that is about to be freed. */
 static void describe_failure(struct copy *c, struct copy_options *failed)
 {
 	*failed = (struct copy_options){.paths = {c->options.paths[0]}, .text = c->options.text};

@@ -1,4 +1,5 @@
-/* Lists the options files of the copies, and matches paths against them. */
+/* Finds the copies of this machine (local files that `tallyctl adopt` keeps in sync with the
+ * cluster) by reading their options files. A PATH is a file or directory that was adopted. */
 #include "cmd/tallyctl/copy/copies.h"
 
 #include "base/alloc.h"
@@ -82,7 +83,7 @@ static int resolve_step(const struct mount_table *mounts, char out[PATH_MAX], co
 	}
 	if (snprintf(next, sizeof(next), "%s/%s", out[1] ? out : "", name) >= PATH_MAX)
 		return -ENAMETOOLONG;
-	/* A tallyfs mount may not answer, and no copy lies in it. */
+	/* Skip lstat in a tallyfs mount: it could hang, and no copy is there. */
 	const struct mount_entry *m = mount_table_find(mounts, next);
 	if (!follows || (m && m->tallyfs) || lstat(next, &st) < 0 || !S_ISLNK(st.st_mode)) {
 		snprintf(out, PATH_MAX, "%s", next);
@@ -159,7 +160,8 @@ bool copy_find(const char *path, struct copy_options *out, char real[PATH_MAX])
 	return listed || find_by_id(real, out);
 }
 
-/* A damaged options file may be that of the copy which the user means. */
+/* Prints why no copy contains `real`. A damaged options file is reported first, because it may
+ * belong to the copy that the user means. */
 static void explain_no_copy(const char *real)
 {
 	char directory[COPY_FILE_BYTES];

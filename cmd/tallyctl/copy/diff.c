@@ -1,4 +1,6 @@
-/* tallyctl diff PATH: compares the local files with those that were last installed or published. */
+/* tallyctl diff PATH: compares the local files of a copy with those that were last installed or
+ * published (`base`). A copy that has never been in sync (`origin` is 0) is compared with the
+ * cluster. */
 #include "cmd/tallyctl/copy/diff.h"
 
 #include "cmd/tallyctl/copy/content.h"
@@ -39,6 +41,7 @@ void copy_diff_name(const struct copy_file *from, const struct copy_file *to, js
 		diff_print_change(&change, change.key);
 }
 
+/* Reads the old side of a diff, from the state directory or else from the cluster. */
 static bool read_old(const struct comparison *d, const struct copy_file *f, struct writer *out)
 {
 	char key[COPY_KEY_BYTES];
@@ -104,7 +107,8 @@ static void print_edits(const struct comparison *d, const struct copy_files *old
 	copy_files_free(&all);
 }
 
-/* The edits alone would look harmless, and `publish --force` would erase the other change. */
+/* Warns if the copy's service has reported a conflict. The diff shows only the local edits, so the
+ * user might otherwise erase the cluster's change with `publish --force`. */
 static void warn_of_conflict(const struct copy_options *o, const char *path)
 {
 	char key[COPY_KEY_BYTES], shared[COPY_KEY_BYTES];

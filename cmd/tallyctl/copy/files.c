@@ -1,5 +1,5 @@
-/*
- * The lists of a copy's files. An encoded list is a u32 count, and for each item:
+/* Sorted lists of a copy's files, in which mode 0 means that a file is missing or deleted. An
+ * encoded list is a u32 count, and for each item:
  *
  *	bytes  path
  *	u32    mode, with VARIANT_BIT for a variant
@@ -59,6 +59,8 @@ struct copy_file *copy_files_parent(const struct copy_files *l, const char *path
 	return f;
 }
 
+/* Merges two sorted lists into `l`; for equal paths, `changes` wins. Items with mode 0 are dropped
+ * unless `keeps_missing` is set. */
 static void merge(struct copy_files *l, const struct copy_files *changes, bool keeps_missing)
 {
 	struct copy_files merged = {0};

@@ -1,5 +1,4 @@
-/*
- * Writes the local files of a copy. Each file, link and directory is completed under a temporary
+/* Writes the local files of a copy. Each file, link and directory is completed under a temporary
  * name, and then renamed. Owners and modes are set through descriptors, because a user who owns the
  * directory can replace any name at any time.
  *
@@ -9,8 +8,7 @@
  * and widened last, when the old files that it has protected are gone.
  *
  * A rollback deletes first, and then syncs and renames one file at a time. So it works on a nearly
- * full disk, and neither waits for the data of other programs nor fails with their errors.
- */
+ * full disk, and neither waits for the data of other programs nor fails with their errors. */
 #include "cmd/tallyctl/copy/install.h"
 
 #include "base/alloc.h"
@@ -59,7 +57,8 @@ struct target {
 	bool syncs;                   /* False if a sync of the file system will follow. */
 };
 
-/* Always call target_close. */
+/* Opens the directory of `path` and the existing file, if any, and derives the temporary name. Call
+ * target_close even after an error. */
 static int target_open(const char *path, struct target *t)
 {
 	uint8_t hash[HASH_BYTES];
@@ -103,7 +102,8 @@ static bool target_is_mount_point(const struct target *t, bool unknown)
 	return st.stx_attributes & STATX_ATTR_MOUNT_ROOT;
 }
 
-/* Some programs compare mtimes in whole seconds. time(2) reads the clock that stamps files. */
+/* Some programs compare mtimes in whole seconds, and would miss a second change within the same
+ * second. time(2) reads the same clock that the kernel uses for mtimes. */
 void copy_install_await(const struct copy_files *changes)
 {
 	const time_t limit = time(NULL) + 1;
@@ -119,7 +119,8 @@ void copy_install_await(const struct copy_files *changes)
 	}
 }
 
-/* An install can take seconds, so each file is compared once more just before it goes. */
+/* Returns true if the file has changed since the caller saw it. An install can take seconds, so
+ * this is checked just before each file is replaced or removed. */
 static bool target_is_edited(const struct target *t)
 {
 	if (!t->seen)
@@ -189,7 +190,8 @@ static int keep_xattrs(const struct target *t, const struct copy_file *f, int fd
 	return 0;
 }
 
-/* On the way back, the old xattrs return, and the old set-ID bits replace `set_id`. */
+/* Sets the mode of `f`, plus the bits `set_id`. In a rollback, f->extras holds the file's old
+ * set-ID bits and xattrs, and those are restored instead. */
 static int set_mode(const struct copy_file *f, int fd, uint32_t set_id, bool syncs)
 {
 	struct reader r = reader_over(f->extras.data, f->extras.size);
@@ -211,6 +213,8 @@ static int set_mode(const struct copy_file *f, int fd, uint32_t set_id, bool syn
 											 : 0;
 }
 
+/* Writes content, owner and mode to the temporary file. With `in_place` it overwrites the target
+ * itself, which is needed for a mount point because rename can't replace one. */
 static int write_file(const struct target *t, const struct copy_file *f, const struct writer *bytes,
 		      bool in_place)
 {
@@ -246,7 +250,8 @@ static bool is_empty(int fd)
 	return count <= 2;
 }
 
-/* A user who owns the parent can swap in one of root's directories, to have it opened up. */
+/* Checks that `fd` is our new, empty directory, or the one that the caller saw. The owner of the
+ * parent could otherwise swap in a private directory of root, and have us give access to it. */
 static bool is_expected_directory(const struct target *t, const char *name, int fd,
 				  const struct stat *st)
 {
@@ -313,7 +318,8 @@ static int write_temporary(const struct target *t, const struct copy_file *f, st
 	return rc < 0 ? -errno : set_attributes(t, f, t->temporary);
 }
 
-/* Renames the temporary file, or else removes it. */
+/* Renames the temporary file over the target, or removes it if that fails. A target that is a mount
+ * point, such as a file bind-mounted into a container, is overwritten in place. */
 static int put_in_place(const struct install *in, const struct target *t, const struct copy_file *f)
 {
 	struct writer bytes = {0};
@@ -334,6 +340,8 @@ static int put_in_place(const struct install *in, const struct target *t, const 
 	return error;
 }
 
+/* Writes the new version of a file under its temporary name, for rename_written to rename later.
+ * Directories, mount points and the files of a rollback are put in place immediately. */
 static int write_new(const struct install *in, const struct target *t, const struct copy_file *f)
 {
 	struct writer bytes = {0};
@@ -355,7 +363,8 @@ static int write_new(const struct install *in, const struct target *t, const str
 		target_clean(t);
 		return error;
 	}
-	/* While a mount point has a temporary file, a rollback takes an edit for a torn write. */
+	/* Don't defer a mount point: while its temporary file exists, a rollback would mistake a
+	 * local edit for an unfinished write. */
 	if (in->back || S_ISDIR(f->mode) || target_is_mount_point(t, false))
 		return put_in_place(in, t, f);
 	in->written[f - in->changes->items] = true;
@@ -384,7 +393,8 @@ static bool syncs_file_systems(const struct copy_files *files, bool back)
 	return !back && files->count > COPY_SINGLE_SYNCS_MAX;
 }
 
-/* Does one step for each change. After an error, only a rollback continues. */
+/* Calls `step` for each change. An install stops at the first error. A rollback (`back`) continues,
+ * and ignores errors that only mean that a file was edited or removed locally. */
 static void install_each(struct install *in, enum order order,
 			 int (*step)(const struct install *, const struct target *,
 				     const struct copy_file *))

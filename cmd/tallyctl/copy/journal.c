@@ -1,14 +1,12 @@
-/*
- * The journal of an install. Once written, it is only renamed and removed, which works on a full
- * disk. It holds:
+/* The journal lets an unfinished install of a copy's files be rolled back. Once written, it is only
+ * renamed and removed, which works on a full disk. It holds:
  *
  *	u64   the state's `installs`
  *	list  the files before the install, and after it (files.c)
  *	bytes for each file before the install, its set-ID bits and xattrs (copy_local_extras)
  *
  * The rename records that the commands have begun. The units that they load are written to a file
- * of their own before it, because a bad reload can leave a unit inactive.
- */
+ * of their own before it, because a bad reload can leave a unit inactive. */
 #include "cmd/tallyctl/copy/journal.h"
 
 #include "cmd/tallyctl/copy/install.h"
@@ -85,7 +83,8 @@ static int journal_select(const struct copy_files *before, const struct copy_fil
 	return error;
 }
 
-/* On a full disk, one restored file can make room for another. So this repeats while it gains. */
+/* Restores the old files. On a full disk, restoring one file can free space for another, so it
+ * retries as long as each round leaves fewer files to restore. */
 static int journal_restore(const struct copy *c, const struct copy_files *before,
 			   const struct copy_files *after, bool *restored)
 {

@@ -1,4 +1,5 @@
-/* Runs the test, COMMAND and the reloads of a copy. */
+/* Runs the commands of a copy: its test, the user's COMMAND, and the reloads of systemd units. To
+ * load the files means to run the last two, so that the services use them. */
 #include "cmd/tallyctl/copy/load.h"
 
 #include "base/clock.h"
@@ -78,6 +79,8 @@ static bool reload_unit(const struct copy_runner *r, const char *unit, struct er
 	return run(r, what, (const char *[]){"systemctl", verb, "--", unit, NULL}, why);
 }
 
+/* Returns true if the unit is still running as `invocation`. A new invocation ID means that it has
+ * restarted since its reload, perhaps after a crash. */
 static bool unit_has_survived(const char *unit, const char *invocation, struct error *why)
 {
 	char state[SERVICE_VALUE_BYTES], now[SERVICE_VALUE_BYTES];

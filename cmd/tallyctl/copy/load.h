@@ -1,10 +1,8 @@
-/*
- * load.h: runs the commands of a copy, and checks that the machine still works afterwards. This
+/* load.h: runs the commands of a copy, and checks that the machine still works afterwards. This
  * header is private to the folder.
  *
  * The commands print to this process's output. A function that takes `why` prints nothing else, and
- * returns false after a failure. A list of units is a series of C strings in a writer.
- */
+ * returns false after a failure. A list of units is a series of C strings in a writer. */
 #ifndef TALLY_CMD_TALLYCTL_COPY_LOAD_H
 #define TALLY_CMD_TALLYCTL_COPY_LOAD_H
 

@@ -1,4 +1,6 @@
-/* Reads the local files of a copy. */
+/* Reads the local files of a copy. It never follows a symbolic link, because it runs as root in
+ * directories that other users may write. A fingerprint is a cheap checksum of the files'
+ * attributes. */
 #include "cmd/tallyctl/copy/local.h"
 
 #include "base/alloc.h"
@@ -79,6 +81,7 @@ static int local_describe(int fd, const struct stat *st, struct copy_file *f,
 	return 0;
 }
 
+/* Fills *f from the file at f->path. A missing file is no error, and gets mode 0. */
 static int local_get(struct copy_file *f, struct writer *content)
 {
 	struct stat st;
@@ -117,6 +120,8 @@ int copy_local_read(const struct copy_file *f, struct writer *out)
 	return error || copy_file_same(f, &now) ? error : -ESTALE;
 }
 
+/* Encodes the set-ID bits and xattrs that a rollback must restore. It leaves out integrity xattrs,
+ * and privileges that another user could gain by writing to the file. */
 static int local_encode_extras(int fd, const struct stat *st, struct writer *out)
 {
 	char names[XATTR_LIST_MAX], value[XATTR_SIZE_MAX];
@@ -218,7 +223,8 @@ static bool scan_skips(void *ctx, const char *name)
 	return too_long || (s->options && copy_excludes_name(s->options, name));
 }
 
-/* A directory's times are left out, because they also change with its excluded entries. */
+/* Adds a file to the fingerprint, and to the list if there is one. A directory's times are left
+ * out, because they also change with its excluded entries. */
 static int scan_visit(void *ctx, const char *path, int fd, const struct stat *st)
 {
 	struct scan *s = ctx;

@@ -1,8 +1,6 @@
-/*
- * local.h: reads the local files of a copy, and follows no link (tree/local_walk.h).
+/* local.h: reads the local files of a copy, and follows no link (tree/local_walk.h).
  *
- * The functions print nothing. One that returns an int returns a negative errno after a failure.
- */
+ * The functions print nothing. One that returns an int returns a negative errno after a failure. */
 #ifndef TALLY_CMD_TALLYCTL_COPY_LOCAL_H
 #define TALLY_CMD_TALLYCTL_COPY_LOCAL_H
 

@@ -1,4 +1,5 @@
-/* The names of a copy's files, here and in the cluster. */
+/* Maps the local paths of a copy to keys in the cluster, and back. A top (or PATH) is a file or
+ * directory that was adopted. KEY##NODE is a variant, which replaces KEY on that node only. */
 #include "cmd/tallyctl/copy/names.h"
 
 #include "base/assertion.h"

@@ -1,11 +1,9 @@
-/*
- * names.h: converts between the local paths of a copy and the keys of its shared files.
+/* names.h: converts between the local paths of a copy and the keys of its shared files.
  *
  * A copy with one PATH shares it as NAME. With several, NAME is a directory, in which each PATH is
  * at its default name. So /etc/ssl/key of the copy "site" has the key site/ssl/key.
  *
- * The functions are pure. The options must be valid, and local paths absolute.
- */
+ * The functions are pure. The options must be valid, and local paths absolute. */
 #ifndef TALLY_CMD_TALLYCTL_COPY_NAMES_H
 #define TALLY_CMD_TALLYCTL_COPY_NAMES_H
 

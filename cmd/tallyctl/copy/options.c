@@ -1,9 +1,7 @@
-/*
- * The options file of a copy. Each line has the form "key = value", is empty, or is a comment that
+/* The options file of a copy. Each line has the form "key = value", is empty, or is a comment that
  * begins with "#". A key of a list may be repeated. A value is taken literally, so that a shell
  * command needs no second level of quoting. A line that begins with a tab continues the value of
- * the line before it, after a newline.
- */
+ * the line before it, after a newline. */
 #include "cmd/tallyctl/copy/options.h"
 
 #include "base/crc32c.h"
@@ -84,7 +82,7 @@ const char *copy_options_file(const char *id, char out[COPY_FILE_BYTES])
 	return out;
 }
 
-/* If the ID does not spell out the whole path, a checksum keeps it unique. */
+/* A checksum is appended if the ID is truncated or ambiguous, as for /a-b and /a/b. */
 const char *copy_id_of_path(const char *path, char out[COPY_ID_BYTES])
 {
 	const char *at = path + 1;

@@ -1,9 +1,7 @@
-/*
- * options.h: the options of a copy, and the text file that holds them.
+/* options.h: the options of a copy, and the text file that holds them.
  *
  * Only `adopt` and the administrator's editor write that file, and each pass reads it. It is the
- * only source of a copy's commands, so nobody who can write the cluster can choose them.
- */
+ * only source of a copy's commands, so nobody who can write the cluster can choose them. */
 #ifndef TALLY_CMD_TALLYCTL_COPY_OPTIONS_H
 #define TALLY_CMD_TALLYCTL_COPY_OPTIONS_H
 

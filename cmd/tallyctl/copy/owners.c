@@ -1,11 +1,10 @@
-/*
- * The record of owners. Each line has a name, a blank, and USER:GROUP:
+/* The record of owners is a shared file that gives the owner of each file of a copy by name,
+ * because numeric IDs differ between machines. Each line has a file name, a space, and USER:GROUP:
  *
  *	/sites/my\040site www-data:www-data
  *
  * The name is escaped (base/escape.h), so a user's file name with a line break can't forge a line.
- * Names are only ever compared in their escaped form.
- */
+ * Names are only ever compared in their escaped form. */
 #include "cmd/tallyctl/copy/owners.h"
 
 #include "base/alloc.h"

@@ -1,10 +1,8 @@
-/*
- * owners.h: the record of a copy's owners, which is the file COPY_OWNERS in the shared directory.
+/* owners.h: the record of a copy's owners, which is the file COPY_OWNERS in the shared directory.
  *
  * The shared files themselves stay root's, because a user ID means another user on each machine.
  * The record names the owner and group that each file had on the machine that published it. This
- * header is private to the folder. The functions print nothing.
- */
+ * header is private to the folder. The functions print nothing. */
 #ifndef TALLY_CMD_TALLYCTL_COPY_OWNERS_H
 #define TALLY_CMD_TALLYCTL_COPY_OWNERS_H
 

@@ -1,4 +1,7 @@
-/* One pass of a copy: plan, private test, journal, install, test, COMMAND, units, verification. */
+/* A pass brings the local files of a copy up to date with the cluster: it plans the changes, tests
+ * them in a private view, writes a journal, installs them, and runs the test, the reload and the
+ * verification. A failure rolls back to `good`, the files that last passed all these steps. "News"
+ * means that the shared files differ from those. */
 #include "cmd/tallyctl/copy/pass.h"
 
 #include "cmd/tallyctl/child.h"
@@ -54,6 +57,7 @@ pass_end(struct pass *p, enum copy_outcome outcome, const char *format, ...)
 	return false;
 }
 
+/* Returns true if `error`, from a write to the state directory, is 0. Otherwise ends the pass. */
 static bool pass_stored(struct pass *p, int error)
 {
 	if (error == -ESTALE)
@@ -164,12 +168,13 @@ static bool pass_read(struct pass *p, int status)
 	return status == CTL_DONE;
 }
 
+/* Fills p->source with the files to install: the cluster's, or for a revert the last good ones. */
 static bool pass_fetch(struct pass *p)
 {
 	const struct copy *c = p->copy;
 	struct copy_pass *r = p->result;
 
-	/* What this machine has published since the last good pass may be what has failed. */
+	/* Use `good`, not `base`: what was published since may be the cause of the failure. */
 	if (r->only_revert) {
 		for (size_t i = 0; i < c->good.count; i++) {
 			const struct copy_file *f = &c->good.items[i];
@@ -200,8 +205,9 @@ static bool pass_has_news(const struct pass *p)
 	return false;
 }
 
-/* With `--edits revert`, news does not wait until the files are at rest, or a file that keeps
- * changing would block it. The edits of other files are then reverted later. */
+/* Decides which local edits the pass overwrites. With `--edits revert`, news is installed even
+ * while local files keep changing, or one busy file would block it. Edits of the other files are
+ * then reverted later. */
 static void pass_choose_force(struct pass *p)
 {
 	const struct copy *c = p->copy;
@@ -214,6 +220,8 @@ static void pass_choose_force(struct pass *p)
 	p->plan.spares_files = spares && !r->only_revert && !r->force;
 }
 
+/* Refuses the pass unless the adopted path `top` exists in the cluster, is no link, has the same
+ * type on both sides, and has a local parent directory. */
 static bool pass_check_top(struct pass *p, const char *top)
 {
 	const struct copy_options *o = &p->copy->options;
@@ -259,7 +267,8 @@ static bool pass_plan(struct pass *p)
 	       pass_end(p, COPY_REFUSED, "%s", why.text);
 }
 
-/* The files that only this machine has are named apart, because `pull --force` removes them. */
+/* Prints the conflicts. Files that only this machine has are listed separately, because `pull
+ * --force` would remove them. */
 static void pass_tell_conflicts(const struct pass *p)
 {
 	const struct copy *c = p->copy;
@@ -281,6 +290,7 @@ static void pass_tell_conflicts(const struct pass *p)
 	copy_files_free(&lists[1]);
 }
 
+/* Ends the pass because of a conflict, and prints the commands that can resolve it. */
 static bool pass_hold(struct pass *p)
 {
 	const struct copy_file *first = &p->plan.conflicts.items[0];
@@ -300,7 +310,8 @@ static bool pass_hold(struct pass *p)
 	return false;
 }
 
-/* Names conflicts and local edits. Returns true if the pass continues. */
+/* Decides whether to carry out the plan. It stops at a conflict, at files that have failed before,
+ * and if the caller only wants to look. Local edits without a conflict are reported as drift. */
 static bool pass_judge(struct pass *p)
 {
 	const struct copy *c = p->copy;
@@ -350,8 +361,8 @@ static bool pass_download(struct pass *p, const struct copy_file *f)
 	return done;
 }
 
-/* Stores the contents of the new files and of those that they replace. The node is not needed
- * afterwards. */
+/* Saves the contents of the new files, and of those that they replace, in the state directory. The
+ * install and a rollback then work without the cluster. */
 static bool pass_gather(struct pass *p)
 {
 	struct copy *c = p->copy;
@@ -396,12 +407,14 @@ static bool pass_look_again(struct pass *p)
 	return same;
 }
 
-/* Does all that precedes the first change of a local file. */
+/* Does everything before the first local file changes: tests the new files in a private view, backs
+ * up the edits that will be overwritten, and writes the journal. */
 static bool pass_prepare(struct pass *p)
 {
 	struct copy *c = p->copy;
 
-	/* On a member, fetching the files was a linearizable read. A mirror serves them alone. */
+	/* Require the cluster after the reload only if it is reachable now. On a member, the fetch
+	 * has proved that, but a mirror answers without the cluster. */
 	if (!p->result->only_revert)
 		p->checks_cluster = (c->options.command || c->options.reloads[0]) &&
 				    (!p->source.mirror || copy_reaches_cluster(p->ctl, 0));
@@ -420,6 +433,8 @@ static bool pass_prepare(struct pass *p)
 	return pass_look_again(p);
 }
 
+/* Runs COMMAND and reloads the units, after noting in the journal that a rollback must do so
+ * too. */
 static bool pass_load(struct pass *p)
 {
 	const struct copy *c = p->copy;
@@ -435,6 +450,8 @@ static bool pass_load(struct pass *p)
 	return loaded;
 }
 
+/* Runs --verify, and checks that the reload has not cut this machine off from the cluster, as a bad
+ * firewall rule would. */
 static bool pass_verify(struct pass *p)
 {
 	struct error why;
@@ -449,6 +466,8 @@ static bool pass_verify(struct pass *p)
 			"after the reload, this machine could no longer reach the cluster");
 }
 
+/* Installs, tests, loads and verifies the files. It also counts the consecutive passes whose own
+ * commands have modified the copy (see COPY_SELF_EDITS_MAX). */
 static bool pass_install(struct pass *p)
 {
 	struct copy *c = p->copy;
@@ -517,6 +536,8 @@ static void pass_say_installed(const struct pass *p)
 			    paths[1] ? " and the copy's other paths" : "");
 }
 
+/* Carries out the plan. If nothing is new (!plan.runs), it only saves the state, after running the
+ * test if this is the copy's first pass. */
 static void pass_act(struct pass *p)
 {
 	struct copy *c = p->copy;
@@ -560,7 +581,8 @@ static void pass_free(struct pass *p)
 	writer_free(&p->units);
 }
 
-/* Returns true if a failure has outlasted the rollback, and updates p->cut_off. */
+/* Returns true if the reload, the verification or the connection to the cluster still fails after
+ * the rollback. Updates p->cut_off. */
 static bool pass_left_broken(struct pass *p)
 {
 	p->cut_off = p->ran && p->checks_cluster && !copy_reaches_cluster(p->ctl, RECONNECT_NS);
@@ -568,11 +590,9 @@ static bool pass_left_broken(struct pass *p)
 	       (p->rejects && !copy_run_script(&p->runner, "", p->copy->options.verify, NULL));
 }
 
-/*
- * A reload also loads the local edits, and a rollback leaves them in place. So a draft can keep
- * sshd down or the firewall closed, although nobody has published it. If the machine is still
- * broken, this tries the last good files alone. Should that fail too, the edits return.
- */
+/* If the machine is still broken after a rollback, tries the last good files without the local
+ * edits. A reload also loads those edits and a rollback keeps them, so an unpublished edit could
+ * keep sshd down or the firewall closed. If this attempt fails too, the edits are put back. */
 static void pass_rescue(struct pass *p)
 {
 	struct copy *c = p->copy;

@@ -1,4 +1,7 @@
-/* The three-way comparison of a pass. */
+/* Plans an update of a copy by a three-way comparison. For each path, `have` is the local file,
+ * `want` the cluster's, and `base` the one last installed or published here. A file that changed on
+ * both sides is a conflict unless it is forced. `good` is the version that last loaded
+ * successfully. */
 #include "cmd/tallyctl/copy/plan.h"
 
 #include "cmd/tallyctl/copy/local.h"
@@ -19,7 +22,8 @@ struct planner {
 	struct copy_files spared; /* The local files and directories that even force leaves. */
 };
 
-/* Force also covers the missing directories above its path, without which it could do nothing. */
+/* Returns true if the shared file is forced over a local edit. That includes missing directories
+ * above the forced path, which must be created first. */
 static bool shared_wins(const struct planner *n, const struct copy_file *have)
 {
 	const char *force = n->plan->force;
@@ -44,7 +48,7 @@ static bool will_have_parent(const struct planner *n, const char *path)
 	       copy_file_is_directory(f ? f : copy_files_parent(&n->plan->have, path));
 }
 
-/* Records what a rollback makes of a path. */
+/* Adds a path to the journal's lists: a rollback restores `old` in place of `want`. */
 static void plan_rollback(struct copy_plan *p, const struct copy_file *have,
 			  const struct copy_file *old, const struct copy_file *want)
 {
@@ -59,6 +63,7 @@ static void plan_rollback(struct copy_plan *p, const struct copy_file *have,
 	copy_files_add(&p->after, have->path, want);
 }
 
+/* Classifies one path, and adds it to the plan's lists of edits, changes and conflicts. */
 static void plan_path(const struct planner *n, const struct copy_file *have)
 {
 	const struct copy *c = n->copy;
@@ -93,7 +98,8 @@ static void plan_path(const struct planner *n, const struct copy_file *have)
 	copy_files_add(&p->changes, path, want);
 }
 
-/* A directory can only become a file or link if it is empty, so even its excluded files must go. */
+/* Lists the contents of local directories that a shared file or link replaces. Such a directory
+ * must be emptied first, even of its excluded files. */
 static int find_in_the_way(const struct planner *n, struct error *why)
 {
 	struct copy_plan *p = n->plan;
@@ -110,8 +116,9 @@ static int find_in_the_way(const struct planner *n, struct error *why)
 	return error;
 }
 
-/* A file that is too large to be kept stays as an edit, so that it blocks no other. The directories
- * above a spared file stay too, or each pass would try again to remove them. */
+/* Lists the local edits that even force leaves in place: those too large to back up, and with
+ * `spares_files` all that the cluster has not changed. Their unshared parent directories stay too,
+ * or each pass would try again to remove them. */
 static void find_spared(struct planner *n)
 {
 	const struct copy_files *local = &n->plan->have, *shared = &n->source->files;
@@ -135,6 +142,7 @@ static void find_spared(struct planner *n)
 	copy_files_sort(&n->spared);
 }
 
+/* Returns true if an untrusted user may be able to write to the directory that holds `path`. */
 static bool user_can_replace(const char *path)
 {
 	const int dir = copy_local_parent(path, &(const char *){NULL});
@@ -148,11 +156,9 @@ static bool user_can_replace(const char *path)
 	return !closed;
 }
 
-/*
- * Refuses to give more users access to a directory with files that the pass leaves in it, if a user
+/* Refuses to give more users access to a directory with files that the pass leaves in it, if a user
  * can write its parent. That user could have renamed one of root's private directories to this
- * path, in order to get it with the owner and mode of the shared one.
- */
+ * path, in order to get it with the owner and mode of the shared one. */
 static int check_opened_directory(const struct planner *n, const struct copy_file *want,
 				  struct error *why)
 {

@@ -1,9 +1,8 @@
-/*
- * tallyctl pull. The service follows the cluster with a watch (on_change/loop.h). It finds local
- * edits by polling a fingerprint of the files' attributes, because inotify(7) would need a watch
- * per directory and can overflow. Only a new fingerprint leads to a *look*, which is a pass that
- * reads all files but runs nothing.
- */
+/* tallyctl pull, and the service that keeps a copy in sync. A pass (pass.h) updates the local
+ * files, and a look is a pass that only compares them. The service watches the cluster
+ * (on_change/loop.h), and finds local edits by polling a fingerprint of the files' attributes,
+ * because inotify(7) needs a watch per directory and can overflow. Files are at rest once the
+ * fingerprint stops changing. */
 #include "cmd/tallyctl/copy/pull.h"
 
 #include "base/clock.h"
@@ -18,7 +17,7 @@
 #define SECOND_NS INT64_C(1000000000)
 /* Edits are published or reverted only after the files have been unchanged for this long. */
 #define REST_NS (2 * SECOND_NS)
-/* Fingerprints take at most one part in this many of the time, however large the copy is. */
+/* Fingerprints take at most 1/SCAN_SHARE of the time, however large the copy is. */
 #define SCAN_SHARE 20
 /* The intervals of looks while files keep changing or a conflict lasts, and otherwise. A failure
  * that may be temporary is retried at the second interval. */
@@ -73,6 +72,7 @@ static void follow_set_outcome(struct follower *f, const struct copy_pass *p)
 	snprintf(f->loop.message, sizeof(f->loop.message), "%s", p->message);
 }
 
+/* Returns true if a change of `key` in the cluster can affect the copy. */
 static bool follow_counts(const struct change_loop *l, struct span key)
 {
 	const struct follower *f = l->ctx;
@@ -121,6 +121,7 @@ static void refuse_for_problem(const struct copy *c, struct copy_pass *p)
 		ctl_message("%s", p->message);
 }
 
+/* Publishes the local edits that a look has found, for `--edits publish`. */
 static void follow_publish(struct follower *f, struct copy *c, struct copy_pass *look)
 {
 	struct copy_send request = {.unattended = true,
@@ -160,7 +161,8 @@ static void follow_revert(struct follower *f, struct copy *c)
 	f->dirty |= f->loop.unanswered;
 }
 
-/* A pair has no quorum while one machine is down, and there are then no looks. */
+/* Reverts local edits while the cluster is unreachable, when no looks are made. A cluster of two is
+ * in that state whenever one machine is down. */
 static void follow_revert_in_outage(struct follower *f)
 {
 	struct copy c;
@@ -173,11 +175,9 @@ static void follow_revert_in_outage(struct follower *f)
 	copy_close(&c);
 }
 
-/*
- * Makes a pass at the revision that has settled. Returns false if none has settled. The revision is
+/* Makes a pass at the revision that has settled. Returns false if none has settled. The revision is
  * chosen under the copy's lock, because the last holder may have published or installed newer
- * files, and a pass at an older revision would revert them.
- */
+ * files, and a pass at an older revision would revert them. */
 static bool follow_pass(struct follower *f, struct copy_pass *p)
 {
 	struct change_loop *l = &f->loop;
@@ -233,7 +233,8 @@ static void follow_handle(struct change_loop *l)
 	f->look_ns = MIN(f->look_ns, clock_mono_ns() + LOOK_SOON_NS);
 }
 
-/* Looks at the copy though the cluster has no news, and asks for a pass if one could succeed. */
+/* Looks for local edits and cleared problems while the cluster is unchanged. It requests a pass if
+ * there is something to install or load, and otherwise reports any new outcome. */
 static void follow_idle(struct change_loop *l)
 {
 	struct follower *f = l->ctx;
@@ -327,6 +328,7 @@ int copy_follow(struct ctl *ctl, const char *id)
 	return follow_run(&f, ctl, id);
 }
 
+/* Makes one pass of a --rolling copy, after waiting for this machine's turn in the rollout. */
 static int pull_in_turn(struct ctl *ctl, const char *id, struct copy_pass *pass)
 {
 	static const struct change_handler handler = {

@@ -1,4 +1,4 @@
-/* Keeps the local edits that a pass overwrites. */
+/* Backs up the local edits that an update of a copy overwrites, in the copy's state directory. */
 #include "cmd/tallyctl/copy/replaced.h"
 
 #include "base/alloc.h"
@@ -16,7 +16,7 @@
 #define REVERTED "reverted"
 #define KEPT_FILES_MAX 100
 
-/* The name includes the digest, so a retry adds no further file. */
+/* Saves `f` in `folder`. The name includes part of the digest, so a retry adds no second file. */
 static int keep_file(const struct copy *c, const struct copy_file *f, const char *folder, bool sync)
 {
 	char path[PATH_MAX + 256];

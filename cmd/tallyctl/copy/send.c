@@ -1,4 +1,7 @@
-/* Finds the edits of a copy, tests them, and repeats their commit until no other one intervenes. */
+/* tallyctl publish for a copy: finds the local edits, tests them, and commits them, with retries if
+ * another writer commits first. An edit is a difference from `base`, the files last installed or
+ * published here. A top (or PATH) is an adopted path, and an import uploads those that the cluster
+ * lacks. The origin identifies the cluster that the copy was last in sync with. */
 #include "cmd/tallyctl/copy/send_internal.h"
 
 #include "base/random.h"
@@ -47,6 +50,8 @@ static bool is_requested(const struct sending *s, const char *path)
 	return !s->request->below || path_below(s->request->below, path);
 }
 
+/* Refuses a top that is to be sent if it is missing, is neither a file nor a directory, or has
+ * another type in the cluster. */
 static int send_check_top(const struct sending *s, const char *top)
 {
 	const struct copy_file *here = copy_files_find(&s->local, top);
@@ -92,8 +97,9 @@ static int send_check_origin(const struct sending *s)
 			   why, top);
 }
 
-/* Without a common past, each difference counts as an edit. But before its first install, a copy
- * has not deleted the files that it lacks. */
+/* Chooses the files to compare with. If the origin differs, those are the cluster's, so each
+ * difference is an edit. But a copy that was never in sync has not deleted the files that it
+ * lacks. */
 static void send_choose_base(struct sending *s)
 {
 	const struct copy *c = s->copy;
@@ -107,6 +113,8 @@ static void send_choose_base(struct sending *s)
 	}
 }
 
+/* Adds `path` to the edits if the local file `here` (NULL if deleted) differs from both the base
+ * and the cluster, and may be shared. */
 static void send_consider(struct sending *s, const char *path, const struct copy_file *here)
 {
 	const struct copy_file *there = copy_files_find(&s->source.files, path);
@@ -181,6 +189,7 @@ static bool is_outdated(const struct sending *s, const struct copy_file *edit)
 	return !copy_file_same(edit, copy_files_find(&s->local, edit->path));
 }
 
+/* Runs the copy's test, and refuses edits that changed meanwhile, because they are untested. */
 static int send_test(struct sending *s)
 {
 	const struct copy_runner runner = {s->ctl->options, s->options, s->options->max_time_ns};
@@ -211,7 +220,8 @@ static int send_keep_contents(const struct sending *s, const struct copy_files *
 	return error ? send_refuse(s, "%s: %s", s->copy->directory, strerror(-error)) : CTL_DONE;
 }
 
-/* Another machine may import the same PATH at the same moment. The first pass then compares. */
+/* Drops the files of each top that another machine has just imported. The first pull then compares
+ * them with the cluster's. */
 static void send_drop_imported(struct sending *s)
 {
 	for (size_t i = 0; i < s->edits.count; i++)
@@ -242,6 +252,7 @@ static int send_until_committed(struct sending *s)
 		s, "the shared files keep changing; `tallyctl log` shows who is writing them");
 }
 
+/* Saves the published edits in the copy's state, so that they no longer count as edits. */
 static int send_record(struct sending *s)
 {
 	struct copy *c = s->copy;

@@ -1,4 +1,5 @@
-/* The reasons for which `publish` refuses the edits of a copy. */
+/* The checks by which `publish` refuses the local edits of a copy. Most of them keep a private file
+ * from becoming readable on other machines. `there` is the cluster's version of a file. */
 #include "cmd/tallyctl/copy/send_internal.h"
 
 #include "base/path_trust.h"
@@ -78,7 +79,8 @@ static bool is_open_to_all(const struct sending *s, const struct copy_file *edit
 	return !S_ISLNK(edit->mode) && edit->mode & S_IWOTH;
 }
 
-/* An ACL does not travel, so on other machines its mask would become the group's permissions. */
+/* Returns true if the edit would grant access that only its local ACL denies. ACLs are not shared,
+ * so on other machines the ACL's mask would become the group's permissions. */
 static bool needs_its_acl(const struct sending *s, const struct copy_file *edit)
 {
 	const struct copy_file *there = copy_files_find(&s->source.files, edit->path);
@@ -91,6 +93,8 @@ static bool keeps_others_out(const struct copy_file *f)
 	return !(f->mode & (S_ISDIR(f->mode) ? S_IXOTH : S_IROTH));
 }
 
+/* Returns true for a new file that other users can't read, such as a private key. Sharing one
+ * requires adopt --private, unless the file itself was adopted. */
 static bool is_new_secret(const struct sending *s, const struct copy_file *edit)
 {
 	const struct copy_file *there = copy_files_find(&s->source.files, edit->path);
@@ -104,7 +108,8 @@ static bool is_new_secret(const struct sending *s, const struct copy_file *edit)
 	return edit;
 }
 
-/* This can hold if only a part of the copy is sent, or if the cluster has opened the directory. */
+/* Returns true if a private directory hides the file here, but none would in the cluster. That
+ * happens if only part of the copy is sent, or if the shared directory's mode was widened. */
 static bool would_be_exposed(const struct sending *s, const struct copy_file *edit)
 {
 	bool hidden_here = false;
@@ -122,11 +127,9 @@ static bool would_be_exposed(const struct sending *s, const struct copy_file *ed
 	return hidden_here;
 }
 
-/*
- * A user who can write a directory can replace any file in it. If the service published that, the
+/* A user who can write a directory can replace any file in it. If the service published that, the
  * user would get the next version of a secret on every machine, under the new owner or mode. The
- * mode of a deleted file is unknown, but its line in the record counts, because `undo` uses it.
- */
+ * mode of a deleted file is unknown, but its line in the record counts, because `undo` uses it. */
 static bool takes_over_secret(const struct sending *s, const struct copy_file *edit)
 {
 	const struct copy_file *there = copy_files_find(&s->source.files, edit->path);
@@ -152,7 +155,8 @@ static bool has_edits_below(const struct sending *s, const char *top)
 	return false;
 }
 
-/* The directories above a PATH are not shared, so they protect nothing in the mount. */
+/* Refuses an adopted path that only a directory above it keeps private. That directory is not
+ * shared, so it protects nothing in the mount. */
 static int check_hidden_tops(const struct sending *s)
 {
 	char parent[PATH_MAX];
@@ -200,7 +204,8 @@ int send_check_edits(const struct sending *s)
 	return status == CTL_DONE ? check_hidden_tops(s) : status;
 }
 
-/* What this machine has published is no conflict, so that a correction can follow a rollback. */
+/* Returns true if the cluster has also changed the file. This machine's own publish is no conflict,
+ * so that a correction can follow a rollback. */
 static bool conflicts(const struct sending *s, const struct copy_file *edit)
 {
 	const struct copy_file *there = copy_files_find(&s->source.files, edit->path);
@@ -238,7 +243,8 @@ static size_t count_files(const struct copy_files *l, const char *top)
 	return count;
 }
 
-/* Such a deletion is more often the purge of a package than a wish to empty all machines. */
+/* Deleting most files is more often the result of purging a package than intended for all
+ * machines. */
 int send_check_deletions(const struct sending *s)
 {
 	struct copy_files result = {0};

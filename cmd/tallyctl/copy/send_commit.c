@@ -1,4 +1,6 @@
-/* Builds the tree that `publish` commits: the shared keys, with the edits and their owners. */
+/* Builds and commits the tree that `publish` sends for a copy: the cluster's keys with the local
+ * edits applied, and the record of owners (owners.h), which has one line per file. KEY##NODE is a
+ * variant, which replaces KEY on that node only. */
 #include "cmd/tallyctl/copy/send_internal.h"
 
 #include "base/assertion.h"
@@ -40,7 +42,8 @@ static bool edit_removes_parent(const struct sending *s, char *path)
 	return false;
 }
 
-/* Adds the shared keys that stay as they are to `wanted`. */
+/* Adds the keys that no edit replaces to `wanted`. Refuses if an edit removes the directory of such
+ * a key, or turns a file that has variants into a directory. */
 static int keep_others(const struct sending *s, const struct listing *shared,
 		       struct listing *wanted)
 {
@@ -110,8 +113,8 @@ static void add_directories(const struct sending *s, const struct listing *share
 	json_decref(added);
 }
 
-/* A user who loses a directory also loses the lines of the files that are gone from it. Otherwise
- * that user would own a file that root later creates under one of those names. */
+/* When a directory changes its owner, reassigns the old owner's lines for deleted files in it. That
+ * user would otherwise own a file that root later creates under one of those names. */
 static void transfer_stale_lines(struct sending *s, const struct copy_file *edit)
 {
 	const struct copy_file *there = copy_files_find(&s->source.files, edit->path);
@@ -131,8 +134,8 @@ static void transfer_stale_lines(struct sending *s, const struct copy_file *edit
 	}
 }
 
-/* No line is ever deleted, so that a file which `undo` brings back has its owner again. The record
- * is private, because it also lists the names in private directories. */
+/* Adds the updated record of owners to `wanted`. Lines are never deleted, so a file that `undo`
+ * brings back has its owner again. The record has mode 0600, because it lists private names. */
 static void add_owners(struct sending *s, const struct listing *shared, struct listing *wanted)
 {
 	struct copy_file record = {.mode = S_IFREG | 0600};
@@ -169,7 +172,8 @@ static int read_content(void *ctx, struct span key, struct writer *out)
 	return error ? send_refuse(s, "%s: %s", s->copy->directory, strerror(-error)) : CTL_DONE;
 }
 
-/* The cluster's counts include the record of owners, and miss a file whose owner alone is new. */
+/* Recounts the changes for the user. The cluster's counts include the record of owners, and miss a
+ * file of which only the owner has changed. */
 static void count_edits(const struct sending *s, struct draft_outcome *o)
 {
 	if (o->added + o->changed + o->deleted == 0)

@@ -1,4 +1,7 @@
-/* Reads the shared files of a copy from the node. It never touches the mount. */
+/* Reads the shared files of a copy from the node, not through the mount, and records a refusal if
+ * they must not be installed, for example because a user other than root could have written them. A
+ * PATH is an adopted path, NAME is the copy's key, and KEY##NODE is a variant of KEY for one
+ * node. */
 #include "cmd/tallyctl/copy/source.h"
 
 #include "base/crc32c.h"
@@ -33,6 +36,7 @@ static void source_refuse(const struct copy_options *o, struct copy_source *s, s
 			 copy_shown_key(o, key, shown), why);
 }
 
+/* Records a refusal that also forbids publishing. It takes precedence over an ordinary one. */
 static void source_refuse_unsafe(const struct copy_options *o, struct copy_source *s,
 				 struct span key, const char *why)
 {
@@ -42,6 +46,8 @@ static void source_refuse_unsafe(const struct copy_options *o, struct copy_sourc
 	source_refuse(o, s, key, why);
 }
 
+/* Gets the node's name and role, and a mirror's paths. It also computes the origin, which changes
+ * with the cluster ID, the node's name or NAME. */
 static int source_ask_node(struct ctl *ctl, const struct copy_options *o, struct copy_source *s,
 			   char paths[PATHS_TEXT_BYTES])
 {
@@ -81,7 +87,8 @@ static bool has_xattrs(const struct tree_entry *e)
 	return memcmp((const uint8_t *)e->data.data + TREE_DIGEST_BYTES, none, sizeof(none)) != 0;
 }
 
-/* With an ACL, the group's bits are its mask. A listing does not tell an ACL from other xattrs. */
+/* Returns true if an untrusted user may be able to write the entry. With an ACL, the group's bits
+ * are its mask, and a listing has only a digest of the xattrs, so any xattr counts as an ACL. */
 static bool others_can_write(const struct tree_entry *e)
 {
 	const bool own_group = e->gid == 0 || e->gid == getegid();
@@ -92,7 +99,8 @@ static bool others_can_write(const struct tree_entry *e)
 	       (e->mode & S_IWOTH || (e->mode & S_IWGRP && (!own_group || has_xattrs(e))));
 }
 
-/* Checks a directory above a PATH. `top` is that PATH's file, or NULL. */
+/* Refuses a directory above a PATH if other users can replace its entries, or if it alone keeps the
+ * PATH private. `top` is that PATH's file, or NULL. */
 static void source_check_above(const struct copy_options *o, struct copy_source *s,
 			       const struct tree_entry *e, const struct copy_file *top)
 {
@@ -185,7 +193,8 @@ static int source_read_owners(struct ctl *ctl, const struct copy_options *o, str
 	return status;
 }
 
-/* A variant has a line of its own, so that its owner gets no file on another machine. */
+/* Sets the owner of `f` from the record of owners. A variant has its own line there, so that its
+ * owner gets no file on another machine. */
 static void source_find_owner(const struct copy_options *o, struct copy_source *s, struct span key,
 			      struct copy_file *f)
 {
@@ -238,6 +247,8 @@ static void source_add(const struct copy_options *o, struct copy_source *s,
 		memcpy(f->digest, e->data.data, sizeof(f->digest));
 }
 
+/* Fills s->files from the listing, with this node's variants in place of the common files. `beside`
+ * holds the variant of a single-file copy, which is outside NAME. */
 static void source_select(const struct copy_options *o, struct copy_source *s,
 			  const struct listing *beside)
 {

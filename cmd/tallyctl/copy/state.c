@@ -1,5 +1,4 @@
-/*
- * The state directory of a copy. It holds "index", "contents" (content.c), "replaced" (replaced.c),
+/* The state directory of a copy. It holds "index", "contents" (content.c), "replaced" (replaced.c),
  * a journal (journal.c) and "rejected". Each of its own files ends with a CRC-32C. The index has:
  *
  *	u32    the version of this format
@@ -9,8 +8,7 @@
  *	list   good, base, sent (files.c)
  *
  * "rejected" has a u32 checksum of the files that have last failed, a u8 that is 1 if they must not
- * be tried again, and the message.
- */
+ * be tried again, and the message. */
 #include "cmd/tallyctl/copy/state.h"
 
 #include "base/assertion.h"
@@ -77,7 +75,7 @@ int copy_record_write(const struct copy *c, const char *name, struct writer *byt
 
 /* --- the index --- */
 
-/* The lists describe certain paths and keys. With others, each file would look edited. */
+/* Detects a change of the copy's paths or name, after which every file would look edited. */
 static uint32_t identity_checksum(const struct copy_options *o)
 {
 	uint32_t sum = crc32c(0, o->name, strlen(o->name) + 1);
@@ -268,7 +266,8 @@ static bool find_directory(const char *id, struct copy *c)
 	       state_fail(c, root, -ENAMETOOLONG);
 }
 
-/* The options file alone may be missing for a moment, while an editor saves it. */
+/* Reads the options and the index. Either one shows that the copy exists, because the options file
+ * may be missing for a moment while an editor saves it. */
 static bool load(const char *id, struct copy *c)
 {
 	const bool has_options = copy_options_read(id, &c->options);
@@ -295,7 +294,8 @@ int copy_open_to_read(const char *id, struct copy *out)
 	return copy_options_refuse(&out->options);
 }
 
-/* The index goes first. Options without an index are a new copy, which loses no file. */
+/* Removes the index first. After a crash, options without an index count as a new copy, which loses
+ * no file. */
 int copy_remove(struct copy *c)
 {
 	char file[COPY_FILE_BYTES];

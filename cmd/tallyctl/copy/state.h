@@ -1,9 +1,7 @@
-/*
- * state.h: what a machine remembers of a copy, in a directory below copy_state_root().
+/* state.h: what a machine remembers of a copy, in a directory below copy_state_root().
  *
  * Unless it says otherwise, a function that returns an int returns an enum ctl_exit, and has
- * printed any error.
- */
+ * printed any error. */
 #ifndef TALLY_CMD_TALLYCTL_COPY_STATE_H
 #define TALLY_CMD_TALLYCTL_COPY_STATE_H
 

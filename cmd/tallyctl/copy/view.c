@@ -1,8 +1,6 @@
-/*
- * The private view of a test. A thread takes a mount namespace of its own, mounts an overlay on
- * each outermost directory of the PATHs, and installs the changes there. The upper layers are in a
- * tmpfs, so the view goes away with the thread, and a crash leaves nothing behind.
- */
+/* Lets a copy's test see the new files before they are installed. A thread enters its own mount
+ * namespace (the view), mounts an overlay on each outermost adopted directory, and installs the
+ * changes there. The upper layers are in a tmpfs, so even a crash leaves nothing behind. */
 #include "cmd/tallyctl/copy/view.h"
 
 #include "base/alloc.h"
@@ -63,7 +61,7 @@ static bool view_add(struct view *v, const char *path)
 	return o->lower >= 0 || view_fail(v, o->top, -o->lower);
 }
 
-/* Of equal directories, the first counts as the outermost. */
+/* Returns true if no other overlay contains this one. Of equal directories, the first counts. */
 static bool view_is_outermost(const struct view *v, size_t index)
 {
 	for (size_t i = 0; i < v->count; i++) {
@@ -74,8 +72,8 @@ static bool view_is_outermost(const struct view *v, size_t index)
 	return true;
 }
 
-/* The top of an overlay shows the xattrs of its upper layer. With the SELinux label of a tmpfs, a
- * confined test could not enter it. */
+/* Copies a directory's xattrs to the upper layer, whose xattrs the overlay's root shows. With the
+ * SELinux label of a tmpfs, a confined test could not enter it. */
 static void view_copy_xattrs(int from, const char *to)
 {
 	char names[XATTR_LIST_MAX], value[XATTR_SIZE_MAX];
@@ -88,7 +86,7 @@ static void view_copy_xattrs(int from, const char *to)
 	}
 }
 
-/* The layers are made in the working directory, which is the tmpfs. */
+/* Mounts one overlay. Its layers are created in the working directory, which is the tmpfs. */
 static bool view_mount(struct view *v, const struct overlay *o)
 {
 	char lower[32], upper[32], work[32], options[160];
@@ -107,7 +105,8 @@ static bool view_mount(struct view *v, const struct overlay *o)
 	       view_fail(v, "overlay", errno);
 }
 
-/* Shows a mount that the overlay hides, unless the view has a new file in its place. */
+/* Bind-mounts `target`, a mount point that the overlay hides, back into the view, unless a new file
+ * replaces it. Fails if a change is inside that mount. */
 static bool view_bind(struct view *v, const struct overlay *o, const char *target)
 {
 	const char *below = path_below(o->top, target);

@@ -1,9 +1,11 @@
-/* Checks the copies of this machine, from their files alone. */
+/* Checks this machine's copies, the local files that `tallyctl adopt` keeps in sync with shared
+ * ones. It reads only local files, so it needs no running node. */
 #include "cmd/tallyctl/copy/copies.h"
 #include "cmd/tallyctl/doctor/checks.h"
 #include "cmd/tallyctl/mirror/outcome.h"
 
-/* adopt refuses such names, but version 0.6.0 gave them to any two directories called conf.d. */
+/* Reports two copies that sync with overlapping shared directories. adopt refuses that, but version
+ * 0.6.0 gave the same name to any two directories called conf.d. */
 static void check_names(struct findings *f, const struct copy_options *a,
 			const struct copy_options *b)
 {

@@ -1,6 +1,6 @@
-/* Finds mounts over files of the mount, in all mount namespaces. The kernel detaches such a mount
- * when another machine changes the file. The node tells which paths are files, so that the check
- * does not touch the mount. */
+/* Finds bind mounts that cover a file inside the tallyfs mount, in all mount namespaces. The kernel
+ * detaches such a mount when another machine changes the file. The check asks the node which paths
+ * are files, so that it never touches the mount. */
 #include "base/clock.h"
 #include "cmd/tallyctl/doctor/checks.h"
 #include "cmd/tallyctl/locate/mount_table.h"
@@ -52,6 +52,7 @@ static bool is_shared_file(struct covered_check *c, const char *key)
 	return found;
 }
 
+/* Warns, once per file, if the mount `m` covers a file of the tallyfs mount `parent`. */
 static void check_child_mount(struct covered_check *c, const char *process,
 			      const struct mount_entry *parent, const struct mount_entry *m)
 {
@@ -75,7 +76,7 @@ static void check_child_mount(struct covered_check *c, const char *process,
 				     "for this machine; see tallyctl help adopt");
 }
 
-/* `process` is a name in /proc. */
+/* Examines the mount namespace of /proc/`process`, unless it was examined already. */
 static void check_namespace(struct covered_check *c, const char *process)
 {
 	char path[NAME_MAX + 32], name[64] = "";

@@ -5,6 +5,7 @@
 
 #include <string.h>
 
+/* Warns if other users can bypass etcd's roles by entering the keys' directory in the mount. */
 static void check_root(struct findings *f, struct span root, bool admits_others)
 {
 	struct writer name = {0};
@@ -22,7 +23,8 @@ static void check_root(struct findings *f, struct span root, bool admits_others)
 	writer_free(&name);
 }
 
-/* Members report their URL, but not etcd_client_certs=, which only the local node reveals. */
+/* Warns of etcd ports that are reachable without credentials. Members report their URL, but not
+ * etcd_client_certs=, which only the local node reveals. */
 static void check_ports(struct findings *f, const struct overview *v,
 			const struct node_config *local)
 {

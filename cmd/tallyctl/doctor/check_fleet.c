@@ -1,4 +1,5 @@
-/* Checks the mirrors that the members know, and the reports of `on-change`. */
+/* Checks the mirrors (read-only nodes) and the watchers (`on-change` commands and local copies).
+ * Both come from a "census", the list of their latest reports that a node returns. */
 #include "cmd/tallyctl/doctor/checks.h"
 #include "cmd/tallyctl/mirror/watchers.h"
 

@@ -8,11 +8,12 @@
 #include <stdlib.h>
 #include <string.h>
 
-/* A path is named unless the largest one takes this many times its space. */
+/* A path is omitted if the largest one uses over this many times as much space. */
 #define NEGLIGIBLE 50u
 #define LIST_BYTES 900u
 
-/* Lists the lines space_KIND_0, space_KIND_1 and so on, as far as they fit. */
+/* Formats the status fields space_KIND_0, space_KIND_1, ... as "PATH (SIZE), ...", as far as they
+ * fit. These name the biggest users of space. *largest tracks the maximum across calls. */
 static void list_shares(struct span status, const char *kind, uint64_t *largest,
 			char list[LIST_BYTES])
 {

@@ -1,10 +1,8 @@
-/*
- * Finds the processes that watch the mount with inotify(7), while the option inotify is off.
+/* Finds the processes that watch the mount with inotify(7), while the option inotify is off.
  *
  * /proc/PID/fdinfo has the device of each watch, in any namespace. The kernel answers without the
  * daemon. The check follows no link in /proc/PID/fd, and reads no /proc/PID/cmdline, because both
- * can wait for a mount that hangs.
- */
+ * can wait for a mount that hangs. */
 #include "base/clock.h"
 #include "cmd/tallyctl/doctor/checks.h"
 

@@ -1,4 +1,5 @@
-/* The check of doctor for the locks that processes on a node's mount have lost. */
+/* The check of doctor for lost file locks. Changes by a process that has lost its lock fail with
+ * EIO, because another machine may hold the lock now. */
 #include "cmd/tallyctl/doctor/checks.h"
 
 #include <stdio.h>

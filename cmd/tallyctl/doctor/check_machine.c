@@ -16,7 +16,7 @@
 #include <sys/statvfs.h>
 #include <unistd.h>
 
-/* A node needs room for a few segments of its log. */
+/* A node needs space for a few segments of its log. */
 #define DISK_FREE_BYTES_MIN (UINT64_C(64) << 20)
 #define NAMES_SHOWN 3
 
@@ -63,10 +63,8 @@ static void check_key_file(struct findings *f, const struct node_config *c)
 	secret_free(secret);
 }
 
-/*
- * Opens the local directory that the mount covers, or returns NULL and sets errno. A clone of the
- * parent's mount lacks the mounts on top of it. Only root may make such a clone.
- */
+/* Opens the local directory that the mount covers, or returns NULL and sets errno. A clone of the
+ * parent's mount lacks the mounts on top of it. Only root may make such a clone. */
 static DIR *open_below_mount(const struct node_config *c)
 {
 	char parent[PATH_MAX];
@@ -85,6 +83,8 @@ static DIR *open_below_mount(const struct node_config *c)
 	return fd < 0 ? NULL : fdopendir(fd);
 }
 
+/* Reports local files in the directory underneath the mount, which are hidden and not
+ * replicated. */
 static void check_hidden_files(struct findings *f, const struct node_config *c)
 {
 	char names[NAMES_SHOWN * (NAME_MAX + 2) + 1] = "";
@@ -142,6 +142,7 @@ static void check_data_directory(struct findings *f, const struct node_config *c
 	}
 }
 
+/* Warns if the database is copy-on-write, because even overwriting it then needs free space. */
 static void check_copy_on_write(struct findings *f, const struct node_config *c)
 {
 	const char *data = c->data;

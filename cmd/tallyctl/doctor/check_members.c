@@ -22,6 +22,7 @@ static bool starts_with(const char *text, const char *start)
 	return strncmp(text, start, strlen(start)) == 0;
 }
 
+/* Checks that a majority of voters is up and has disk space, and warns of an even number. */
 static void check_voters(struct findings *f, const struct overview *v)
 {
 	unsigned voters = 0, up = 0;
@@ -65,6 +66,7 @@ void check_keeper(struct findings *f, const char *name, const char *health)
 		f, "when convenient, restart that node, and then the programs that use its mount");
 }
 
+/* Reports a member's own health message as a fault, or as a warning if it is only catching up. */
 static void check_health(struct findings *f, const struct overview_member *m)
 {
 	const char *health = m->report.health;
@@ -165,7 +167,7 @@ static void check_certificate(struct findings *f, const struct overview_member *
 			"needs no restart");
 }
 
-/* A member that has just started has sent no report. */
+/* Marks checks as skipped for a member that has just started, and has sent no report yet. */
 static void skip_report(struct findings *f, const struct overview_member *m)
 {
 	static const char *const checks[] = {"health", "disks", "versions", "options"};

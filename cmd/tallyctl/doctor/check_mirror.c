@@ -1,12 +1,13 @@
-/* The checks of `tallyctl doctor` on a mirror. They replace the checks of the network and the
- * members. */
+/* The checks of `tallyctl doctor` on a mirror, a read-only node that follows an upstream node. They
+ * replace the checks of the network and the members. */
 #include "cmd/tallyctl/doctor/checks.h"
 #include "cmd/tallyctl/mirror/mirror.h"
 #include "store/store.h"
 
 #include <string.h>
 
-/* Single words would also match host names, paths, and "Connection reset by peer". */
+/* Chooses advice for a health message. It matches phrases, because single words would also match
+ * host names, paths, and "Connection reset by peer". */
 static const char *health_remedy(const char *health)
 {
 	if (strstr(health, " is revoked") || strstr(health, "refuses this key"))

@@ -6,7 +6,7 @@
 #include <stdio.h>
 #include <string.h>
 
-/* Says how to mend the link of the member named `from` to the member `to`. */
+/* Says how to fix the link of the member named `from` to the member `to`. */
 static void link_remedy(struct findings *f, uint8_t state, const char *from,
 			const struct store_member *to)
 {
@@ -45,6 +45,8 @@ static const struct overview_member *find_listener(const struct overview *v, uin
 	return NULL;
 }
 
+/* Explains why `m` appears down. If another member still hears it, it is running, and the fault is
+ * in its link to this node. */
 static void check_down_member(struct findings *f, const struct overview *v,
 			      const struct overview_member *m)
 {

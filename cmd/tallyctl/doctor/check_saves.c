@@ -1,4 +1,5 @@
-/* The check of doctor for the saves that a node's mount has dropped. */
+/* The check of doctor for dropped saves: writes to a file that the mount had to discard instead of
+ * committing. Such a file can be "marked", which blocks renaming and linking it. */
 #include "cmd/tallyctl/doctor/checks.h"
 
 #include <inttypes.h>

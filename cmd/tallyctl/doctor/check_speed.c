@@ -3,8 +3,8 @@
 
 #include <inttypes.h>
 
-/* A member is slow if it waits this long, and SLOW_FACTOR times as long as another member. So a
- * load that all members share names none. */
+/* A member is slow if it waits this long, and SLOW_FACTOR times as long as another member. So no
+ * member is blamed for a load that all of them share. */
 #define SLOW_MS 100
 #define SLOW_FACTOR 4
 
@@ -18,6 +18,7 @@ static bool has_reported(const struct overview_member *m)
 	return overview_is_up(m) && m->report.version[0];
 }
 
+/* Warns if the timers or the disk of `m` are much slower than those of another member. */
 static void check_delays(struct findings *f, const struct overview *v,
 			 const struct overview_member *m)
 {
@@ -64,7 +65,8 @@ static unsigned count_troubled_links(const struct overview *v, const struct over
 	return count;
 }
 
-/* Of the two ends of a bad link, the one with more bad links is named as its cause. */
+/* Reports the slow or lossy links of `m`. The end with more bad links is blamed. If both have
+ * equally many, the link itself is reported, once per pair. */
 static void check_link_quality(struct findings *f, const struct overview *v,
 			       const struct overview_member *m)
 {

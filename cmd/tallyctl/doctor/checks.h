@@ -7,7 +7,7 @@
 #include "cmd/tallyctl/service/node_config.h"
 #include "store/node/monitor/report.h"
 
-/* Checks the key file and the mount point of a local node. `answers` tells whether it runs. */
+/* Checks the key file and the mount point of a local node. `answers` says whether it runs. */
 void check_machine(struct findings *f, const struct node_config *c, bool answers);
 /* Warns if the node is a systemd service whose backup timer is not enabled. */
 void check_backup_timer(struct findings *f, const struct node_config *c);
@@ -32,7 +32,7 @@ void check_listener(struct findings *f, const struct overview *v);
 /* Tries the addresses in DATA/node, for a local node that is down or knows no members yet. */
 void check_known_addresses(struct findings *f, const struct node_config *c, bool answers);
 
-/* Warns if the health text of the node `name` says that its keeper has died. */
+/* Warns if the health text of the node `name` says that its keeper (keep_mount=) has died. */
 void check_keeper(struct findings *f, const char *name, const char *health);
 /* Checks the majority, and the members' health, clocks, disks, versions and options. */
 void check_members(struct findings *f, const struct overview *v);
@@ -42,9 +42,9 @@ void check_members(struct findings *f, const struct overview *v);
 void check_saves(struct findings *f, struct span status, const char *log);
 /* Checks for processes that have lost a lock, from the same answer. */
 void check_locks(struct findings *f, struct span status);
-/* Checks, through a member, that lack of room does not keep the history shorter than retain=. */
+/* Checks, through a member, that lack of space does not keep the history shorter than retain=. */
 void check_history(struct findings *f, struct ctl *ctl);
-/* Checks, through a member, that the mount does not show keys that etcd's roles guard. If etcd's
+/* Checks, through a member, that the mount does not show keys that etcd's roles protect. If etcd's
  * authentication is off, checks instead that no member's etcd port is open to everyone. */
 void check_etcd_auth(struct findings *f, struct ctl *ctl, const struct overview *v,
 		     const struct node_config *local);

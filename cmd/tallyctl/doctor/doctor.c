@@ -105,6 +105,7 @@ static bool doctor_ask(struct ctl *ctl, struct findings *f, struct overview *out
 	return answered;
 }
 
+/* Returns true if there is no leader, or if a trial run of check_network finds a fault. */
 static bool doctor_sees_network_fault(const struct overview *v)
 {
 	struct findings trial = {.list = json_array()};
@@ -134,6 +135,7 @@ static bool doctor_fetch(struct ctl *ctl, struct findings *f, struct overview *o
 	return doctor_ask(ctl, f, out);
 }
 
+/* Asks the node for the writes that it has discarded and the locks that it has lost. */
 static void doctor_check_losses(struct ctl *ctl, struct findings *f)
 {
 	const struct rpc_request r = {.type = REQUEST_STATUS,
@@ -153,6 +155,7 @@ static int doctor_finish(struct ctl *ctl, struct findings *f)
 	return f->faults > 0 ? CTL_REFUSED : CTL_DONE;
 }
 
+/* Runs the checks for a mirror: a read-only node that doesn't vote, and reports on no members. */
 static int doctor_mirror(struct ctl *ctl, struct findings *f, const struct node_config *config)
 {
 	struct client_call call = {.endpoint = 0, .only = true};

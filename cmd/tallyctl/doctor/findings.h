@@ -16,7 +16,7 @@ struct findings {
 /* Adds a result. `check` is one word that names its subject, such as "clocks". */
 void findings_add(struct findings *f, enum finding_level level, const char *check,
 		  const char *format, ...) __attribute__((format(printf, 4, 5)));
-/* Says how to mend the fault or warning that was added last. */
+/* Says how to fix the fault or warning that was added last. */
 void findings_remedy(struct findings *f, const char *format, ...)
 	__attribute__((format(printf, 2, 3)));
 /* Records that a check has passed, with the message `text`, unless the check has already recorded a

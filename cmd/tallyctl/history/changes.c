@@ -54,10 +54,8 @@ void changes_done(struct changes *c)
 	c->more = false;
 }
 
-/*
- * Looks a missing user name up on this machine. A daemon records only the uid if it has not cached
- * the name yet.
- */
+/* Looks a missing user name up on this machine. A daemon records only the uid if it has not cached
+ * the name yet. */
 static void changes_complete_name(uint32_t uid, char name[USERS_NAME_BYTES])
 {
 	static uint32_t last_uid = AUTHOR_NOBODY;

@@ -9,7 +9,7 @@
 #include <stdio.h>
 
 /* Prints what a compaction would erase, with the time of the newest such change. Fails if the
- * revision is compacted already, or still to come. */
+ * revision is compacted already, or does not exist yet. */
 static int compact_preview(struct ctl *ctl, uint64_t revision)
 {
 	struct client_call call = {.endpoint = CLIENT_ANY};

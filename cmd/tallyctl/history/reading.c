@@ -1,4 +1,5 @@
-/* Decides whether history is read with a majority, or from one node alone. */
+/* Prepares the commands that read history. Without a quorum, they fall back to "serial" reads from
+ * a single node, which may be stale. */
 #include "cmd/tallyctl/history/reading.h"
 
 #include "cmd/tallyctl/locate/locate.h"
@@ -7,7 +8,7 @@
 #include <errno.h>
 #include <inttypes.h>
 
-/* Returns true if a read barrier times out. The command itself will report any other error. */
+/* Returns true if a trial read times out. The command itself will report any other error. */
 static bool reading_lacks_majority(struct ctl *ctl, struct client_call *call)
 {
 	const struct rpc_request usual = {.type = REQUEST_REVISION};

@@ -1,5 +1,6 @@
-/* tallyctl undo: asks the node which paths the last run of revisions (a save) has changed, and
- * restores them in one revision. */
+/* tallyctl undo: reverts a "save", the run of revisions that make up one edit, such as an editor's
+ * write and rename. The node lists the changed paths (the "plan"), and tallyctl restores them all
+ * in one new revision. */
 #include "base/alloc.h"
 #include "cmd/tallyctl/tree/diff.h"
 #include "cmd/tallyctl/history/changes.h"
@@ -13,7 +14,7 @@
 #include <string.h>
 #include <sys/stat.h>
 
-/* Undo warns if the run of revisions that it takes back lasted longer than this. Such a run may
+/* Undo warns if the run of revisions that it reverts lasted longer than this. Such a run may
  * include changes by a busy program of the same user. */
 #define LONG_SAVE_NS INT64_C(10000000000)
 #define SHOWN_BYTES (PATH_MAX + MVCC_KEY_MAX + 2)
@@ -93,10 +94,8 @@ static int undo_review(struct ctl *ctl, struct changes *plan, struct name_change
 	return CTL_REFUSED;
 }
 
-/*
- * Refuses to delete the symlink PATH if its target file has been written since. The user has
- * probably edited that file through the link, as is usual in nginx's sites-enabled.
- */
+/* Refuses to delete the symlink PATH if its target file has been written since. The user has
+ * probably edited that file through the link, as is usual in nginx's sites-enabled. */
 static int undo_check_link(const struct ctl *ctl, const struct changes *plan,
 			   const struct name_change *newest)
 {
@@ -120,8 +119,8 @@ static int undo_check_link(const struct ctl *ctl, const struct changes *plan,
 	return CTL_REFUSED;
 }
 
-/* Asks on a terminal before an undo that deletes a directory, or whose run of revisions lasted
- * unusually long. A script gets only a warning of the latter. */
+/* Asks on a terminal before an undo that deletes a directory, or whose save lasted unusually long.
+ * Without a terminal, it only warns of a long save. */
 static int undo_confirm(const struct ctl *ctl, const struct changes *plan,
 			const struct name_change *newest)
 {
@@ -145,6 +144,7 @@ static int undo_confirm(const struct ctl *ctl, const struct changes *plan,
 	return long_save ? question_ask(ctl, "Undo all of it?") : CTL_DONE;
 }
 
+/* Restores each path to its old revision, provided that it has not changed since the plan. */
 static int undo_commit(struct ctl *ctl, const struct changes *plan, struct published *out)
 {
 	struct draft_name *names = xcalloc(plan->count, sizeof(*names));

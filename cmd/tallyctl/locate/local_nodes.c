@@ -1,7 +1,5 @@
-/*
- * Lists the nodes of this machine. The mount table names most of them. The running daemons add the
- * nodes without a mount, and the data directories that fsname= hides.
- */
+/* Lists the nodes of this machine. The mount table names most of them. The running daemons add the
+ * nodes without a mount, and the data directories that fsname= hides. */
 #include "cmd/tallyctl/locate/local_nodes.h"
 
 #include "base/alloc.h"
@@ -34,6 +32,7 @@ static struct local_node *node_of_device(struct node_list *l, dev_t device)
 	return NULL;
 }
 
+/* Adds one node per tallyfs mount of root or this user. Bind mounts share a device and a node. */
 static void add_mounts(struct node_list *l)
 {
 	struct mount_table t;
@@ -54,10 +53,8 @@ static void add_mounts(struct node_list *l)
 	mount_table_free(&t);
 }
 
-/*
- * Returns true if the process is named tallyfs, and has a trusted real user. The effective user
- * proves nothing, because any user can run a set-user-ID program under that name.
- */
+/* Returns true if the process is named tallyfs, and has a trusted real user. The effective user
+ * proves nothing, because any user can run a set-user-ID program under that name. */
 static bool is_trusted_daemon(pid_t pid)
 {
 	char path[64], line[128];
@@ -122,6 +119,7 @@ static struct local_node *node_of_daemon(struct node_list *l, const char *data,
 	return NULL;
 }
 
+/* If `pid` is a trusted daemon, attaches it to its mount's node, or adds a node without a mount. */
 static void add_daemon(struct node_list *l, pid_t pid)
 {
 	char data[PATH_MAX];
@@ -141,7 +139,8 @@ static void add_daemon(struct node_list *l, pid_t pid)
 	n->pid = certain ? pid : 0;
 }
 
-/* A container's mount names DATA by the container's path, where the host may have another node. */
+/* Clears n->data if that directory's daemon serves another mount. A container's mount names DATA by
+ * the container's path, where the host may have another node. */
 static void drop_foreign_data(struct local_node *n)
 {
 	if (n->daemons || !n->data[0])

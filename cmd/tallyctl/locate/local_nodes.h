@@ -1,7 +1,5 @@
-/*
- * local_nodes.h: lists the nodes of this machine that belong to root or to the calling user. No
- * function here touches a mount, so a dead or hung mount blocks none of them.
- */
+/* local_nodes.h: lists the nodes of this machine that belong to root or to the calling user. No
+ * function here touches a mount, so a dead or hung mount blocks none of them. */
 #ifndef TALLY_CMD_TALLYCTL_LOCATE_LOCAL_NODES_H
 #define TALLY_CMD_TALLYCTL_LOCATE_LOCAL_NODES_H
 
@@ -21,11 +19,9 @@ struct local_node {
 	pid_t pid;             /* The daemon, or 0 if it has died or this user can't examine it. */
 };
 
-/*
- * Lists each node that is mounted, even if its daemon has died, and each running node without a
+/* Lists each node that is mounted, even if its daemon has died, and each running node without a
  * mount. A node appears once, however many bind mounts it has. Returns the number of nodes. The
- * caller frees *out.
- */
+ * caller frees *out. */
 size_t local_nodes_list(struct local_node **out);
 
 /* Returns true if a mirror has used this data directory. */

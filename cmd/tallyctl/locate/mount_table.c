@@ -74,10 +74,8 @@ void mount_table_free(struct mount_table *t)
 	*t = (struct mount_table){0};
 }
 
-/*
- * Returns the first mount that a walk of `path` enters after `parent`, or NULL. Without a parent,
- * it returns the outermost mount on the path.
- */
+/* Returns the first mount that a walk of `path` enters after `parent`, or NULL. Without a parent,
+ * it returns the outermost mount on the path. */
 static const struct mount_entry *next_mount(const struct mount_table *t,
 					    const struct mount_entry *parent, const char *path)
 {

@@ -85,10 +85,8 @@ static void key_read(const char *path, struct link *out)
 		out->error = -errno;
 }
 
-/*
- * Calls `reader` in a child process, because a hung FUSE mount can block its caller even after
- * SIGKILL. The child closes the other descriptors, so that it can't keep a shell's pipe open.
- */
+/* Calls `reader` in a child process, because a hung FUSE mount can block its caller even after
+ * SIGKILL. The child closes the other descriptors, so that it can't keep a shell's pipe open. */
 static void read_until(void (*reader)(const char *, struct link *), const char *path,
 		       int64_t deadline_ns, struct link *out)
 {
@@ -132,10 +130,8 @@ static int walk_follow(struct walk *w, const char *target)
 	return 0;
 }
 
-/*
- * Returns true if fs.protected_symlinks forbids following the link at w->done. Such a link belongs
- * to another user, and lies in a sticky directory that all can write, such as /tmp.
- */
+/* Returns true if fs.protected_symlinks forbids following the link at w->done. Such a link belongs
+ * to another user, and is in a sticky directory that all can write, such as /tmp. */
 static bool walk_link_protected(const struct walk *w, uid_t owner)
 {
 	char parent[PATH_MAX];
@@ -147,7 +143,8 @@ static bool walk_link_protected(const struct walk *w, uid_t owner)
 	       owner != directory.st_uid && !owner_trusted(owner);
 }
 
-/* Follows the last resolved component if it is a symlink. */
+/* Follows the last resolved component if it is a symlink. It skips mount points and other users'
+ * FUSE mounts, and a final link inside tallyfs, because that link has its own history. */
 static int walk_examine(struct walk *w)
 {
 	const struct mount_entry *m = mount_table_find(w->mounts, w->done);
@@ -169,6 +166,7 @@ static int walk_examine(struct walk *w)
 	return walk_link_protected(w, link.owner) ? -EACCES : walk_follow(w, link.target);
 }
 
+/* Consumes the next component of the path, and handles ".", ".." and symlinks. */
 static int walk_step(struct walk *w)
 {
 	const char *name = w->next + strspn(w->next, "/");

@@ -1,4 +1,6 @@
-/* Fetches each member's table of mirrors page by page, from all members at once. */
+/* Builds the census, a list of all mirrors. Each member has a table of the mirrors that it feeds,
+ * and this file fetches those page by page, from the other members in parallel. It also fetches the
+ * roster: the mirrors that the cluster remembers, even if no table has them. */
 #include "cmd/tallyctl/mirror/census.h"
 
 #include <errno.h>
@@ -27,7 +29,8 @@ static bool census_take_page(struct census *c, const struct client_call *call,
 	return true;
 }
 
-/* Returns the cursor that follows `cursor`, or 0 at the end. The watchers follow the rows. */
+/* Returns the next page's cursor, or 0 at the end. After the rows of the mirrors come the pages of
+ * their watchers (the reports of `on-change` commands and copies). */
 static uint32_t census_next_cursor(uint32_t cursor, const struct fleet_page *page)
 {
 	if (page->next != 0 || (cursor & FLEET_CURSOR_WATCHERS) ||

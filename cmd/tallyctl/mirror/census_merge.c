@@ -1,5 +1,6 @@
-/* Merges several members' tables of mirrors. A mirror that has changed its upstream can have a row
- * in more than one table. */
+/* Merges the members' tables of mirrors into one list. A mirror that has changed its upstream can
+ * have a row in several tables. A row is silent if its mirror has not been heard from recently, and
+ * missing if it comes only from the roster, the cluster's record of known mirrors. */
 #include "base/alloc.h"
 #include "cmd/tallyctl/mirror/census.h"
 
@@ -98,7 +99,8 @@ static bool same_name(const struct fleet_row *a, const struct fleet_row *b)
 	       strcmp(a->sender.name, b->sender.name) == 0;
 }
 
-/* Keeps those of the rows [first, end) of one label and name that should be shown. */
+/* Filters the rows [first, end), which have the same label and name. It drops silent rows if one
+ * row is live or the mirror was forgotten, and the roster's row if there is any other. */
 static void census_keep(struct census *c, size_t first, size_t end, size_t *kept)
 {
 	bool hides_silent = false;

@@ -7,6 +7,8 @@
 #include <stdio.h>
 #include <string.h>
 
+/* Marks a mirror as forgotten by giving its record in the registry an expiry time. Until then, the
+ * record hides the mirror's old rows in the members' tables. */
 static int forget_row(struct ctl *ctl, const struct fleet_row *row, json_t *names)
 {
 	struct writer bytes = {0};

@@ -1,4 +1,5 @@
-/* tallyctl mirror key and tallyctl mirror revoke. */
+/* tallyctl mirror key and mirror revoke. A key lets mirrors read from the cluster. It is issued for
+ * a label, such as web/eu, and revoking a label also revokes the labels below it. */
 #include "cmd/lib/suggest.h"
 #include "cmd/tallyctl/locate/locate.h"
 #include "cmd/tallyctl/locate/outside.h"

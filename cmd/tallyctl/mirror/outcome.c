@@ -1,4 +1,6 @@
-/* Keeps the file of one `on-change` or copy in DATA/watchers.
+/* Reports the result of an `on-change` or a copy to the local node, through a file in
+ * DATA/watchers. The process holds a lock on the file, so an unlocked file means that it has
+ * stopped.
  *
  * The name of an `on-change` is a hash of the key, and the lowest number whose file is not locked.
  * So a restarted process takes its old file over. A copy has one name only. The file has a fixed
@@ -70,6 +72,8 @@ static void outcome_close(struct outcome_file *f)
 	f->is_open = false;
 }
 
+/* Opens and locks the report file, which is created if needed. An `on-change` takes the first
+ * number that no other process has locked. */
 static bool outcome_open(struct outcome_file *f)
 {
 	struct stat data, file;

@@ -1,7 +1,5 @@
-/* tallyctl mirror reset: makes a mirror accept the history that its upstream has now.
- *
- * The daemon starts again once it has the new copy. So a new mount ID shows that the reset is
- * done. */
+/* tallyctl mirror reset: makes a mirror discard its data and download its upstream's again. The
+ * daemon restarts once it has the new data, so a new mount ID shows that the reset is done. */
 #include "base/clock.h"
 #include "cmd/tallyctl/mirror/mirror.h"
 #include "cmd/tallyctl/mirror/sighting.h"

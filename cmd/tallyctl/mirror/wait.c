@@ -1,4 +1,5 @@
-/* Polls the members' tables of mirrors until each mirror has the revision, or has gone silent. */
+/* tallyctl publish --wait: polls the members until each mirror has the revision or has gone silent,
+ * and the watchers (`on-change` commands and copies) have handled it. */
 #include "cmd/tallyctl/mirror/wait.h"
 
 #include "base/clock.h"
@@ -18,8 +19,8 @@
 #define SECOND_NS INT64_C(1000000000)
 
 /* Returns true if each mirror has the revision or is silent. Each member that is up must have
- * answered, since its mirrors may lack the revision. Members that are down are ignored. A missing
- * mirror gets the time of a silence, because its upstream may have just restarted. */
+ * answered, since its mirrors may lack the revision. A mirror that no member lists is awaited for
+ * FLEET_SILENT_NS, because its upstream may have just restarted. */
 static bool wait_is_over(const struct census *c, uint64_t revision, int64_t waited_ns)
 {
 	for (unsigned i = 0; i < c->members_count; i++)

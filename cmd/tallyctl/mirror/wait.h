@@ -13,10 +13,9 @@ struct awaited_change {
 };
 
 /* Waits until each mirror that is not silent has every change up to `revision` in its paths, and
- * each `on-change` that covers a changed name has handled it. The
- * wait lasts at most --timeout, or 30 seconds without that option. Names the mirrors that lack the
- * revision on stderr, and returns the exit status. If `result` is not NULL, the outcome is also
- * added to this JSON object. */
+ * each `on-change` that covers a changed name has handled it. The limit is --timeout, or 30 seconds
+ * by default. Names the mirrors that lack the revision on stderr, and returns the exit status.
+ * Unless `result` is NULL, the outcome is added to that JSON object. */
 int mirror_wait(struct ctl *ctl, const struct awaited_change *p, json_t *result);
 
 #endif

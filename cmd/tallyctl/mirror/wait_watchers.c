@@ -1,7 +1,6 @@
-/* Finds the watchers that cover a changed name, and the revision that each must report.
- *
- * If a publish has changed nothing, each watcher of its path must have handled the last change. So
- * a second publish of a broken file fails too. */
+/* Decides for `publish --wait` whether the watchers (`on-change` commands and copies) have handled
+ * a change. If the publish changed nothing, they must have handled the last change of its path, so
+ * that publishing a broken file a second time fails too. */
 #include "cmd/tallyctl/mirror/wait_watchers.h"
 
 #include "cmd/tallyctl/mirror/watchers.h"
@@ -13,7 +12,7 @@
 
 enum verdict { IGNORED, HANDLED, LATE, LOST, REFUSED };
 
-/* Returns true if `key` is `path`, lies below it, or is a variant of it. */
+/* Returns true if `key` is `path`, is below it, or is a per-node variant of it (PATH##NODE). */
 static bool covers(struct span path, struct span key)
 {
 	if (path.size == 0)
@@ -73,6 +72,8 @@ static uint64_t last_change(const struct watcher_wait *w, struct span path)
 	return revision;
 }
 
+/* Returns the revision that a watcher of `watched` must report, or NOT_CONCERNED if the publish
+ * does not affect it. The result is cached, because it can take requests to the node. */
 static json_int_t needed_revision(struct watcher_wait *w, const char *watched)
 {
 	const struct awaited_change *p = w->published;
@@ -93,6 +94,8 @@ static json_int_t needed_revision(struct watcher_wait *w, const char *watched)
 	return needed;
 }
 
+/* A watcher is LATE if it may still report, LOST if it has stopped or its machine is silent, and
+ * REFUSED if it has reported a conflict or a failure. */
 static enum verdict judge(struct watcher_wait *w, const struct watcher_walk *at)
 {
 	const struct watcher *x = &at->watcher;
@@ -120,7 +123,8 @@ bool watcher_wait_is_over(struct watcher_wait *w, const struct census *c, int64_
 	return true;
 }
 
-/* A restart makes a node forget the watchers of a member that is down. So it must assume some. */
+/* Names the members that have not reported since this node started. They may have watchers, so the
+ * wait must not count as a success. */
 static int name_unknown_members(const struct overview *v)
 {
 	int status = CTL_DONE;

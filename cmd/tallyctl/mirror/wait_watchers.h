@@ -11,8 +11,8 @@ struct watcher_wait {
 	json_t *needed; /* The caller's object, which caches a revision for each watched path. */
 };
 
-/* Returns true if waiting can change no outcome of the watchers that the change concerns. A member
- * that has never reported gets the time of a silence, because this node may have just restarted. */
+/* Returns true if no affected watcher can still report. A member that is down and has never
+ * reported is awaited for FLEET_SILENT_NS, because this node may have just restarted. */
 bool watcher_wait_is_over(struct watcher_wait *w, const struct census *c, int64_t waited_ns);
 /* Names the watchers that have not handled the change, and returns the exit status. The counts go
  * into `result`, or to stdout if it is NULL. */

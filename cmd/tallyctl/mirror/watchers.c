@@ -1,4 +1,5 @@
-/* Shows the reports of `on-change`. A mirror can lie, so each text is escaped. */
+/* Shows the reports of watchers, which are the `on-change` commands and copies on all machines.
+ * Mirrors are not trusted, so each text is escaped. */
 #include "cmd/tallyctl/mirror/watchers.h"
 
 #include "base/escape.h"

@@ -1,4 +1,4 @@
-/* A thread of tallyctl that keeps a lease alive. */
+/* A thread that renews a lease while the main thread waits for the user's command. */
 #include "cmd/tallyctl/on_change/keepalive.h"
 
 #include "base/alloc.h"
@@ -20,10 +20,7 @@ struct keepalive {
 	struct client *client;
 	uint64_t lease;
 	uint64_t ttl_s;
-	/*
-	 * The lease is certain to live until this monotonic time. The renewal thread owns this
-	 * field.
-	 */
+	/* The lease lives at least until this monotonic time. Only the thread updates it. */
 	int64_t until_ns;
 	pthread_t thread;
 	pthread_mutex_t lock;
@@ -53,10 +50,8 @@ static bool keepalive_sleep_until(struct keepalive *k, int64_t until_ns)
 static int64_t keepalive_renew(struct keepalive *k)
 {
 	struct client_call call = {.endpoint = CLIENT_ANY};
-	/*
-	 * Count the lease's TTL from before the renewal is sent. The leader starts counting later,
-	 * so the lease lives at least as long as this process assumes.
-	 */
+	/* Count the lease's TTL from before the renewal is sent. The leader starts counting later,
+	 * so the lease lives at least as long as this process assumes. */
 	int64_t asked_ns = clock_mono_ns();
 	int rc = client_call(
 		k->client, &call,

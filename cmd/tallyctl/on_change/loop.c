@@ -1,10 +1,10 @@
-/*
- * Waits until files below a path have changed, and have then stayed unchanged for a quiet period.
+/* The main loop of `on-change` and of a copy's service: calls a handler once changed files have
+ * stayed unchanged for a quiet period. In a rollout (--rolling), machines take turns, and a failure
+ * records a stop that holds back the others until the next change.
  *
  * The watch is a position in the history, so no change is lost while a command runs or the cluster
  * is down. An endpoint that reports no changes may be lagging or partitioned. So a linearizable
- * read confirms the quiet period before each run.
- */
+ * read confirms the quiet period before each run. */
 #include "cmd/tallyctl/on_change/loop.h"
 
 #include "base/clock.h"
@@ -41,6 +41,7 @@ static __attribute__((format(printf, 2, 3))) void loop_say(const struct change_l
 	ctl_message("%s: %s", l->handler->name, text);
 }
 
+/* Marks `revision` as pending, and restarts the quiet period. */
 static void loop_note(struct change_loop *l, uint64_t revision)
 {
 	l->changed = revision;
@@ -55,10 +56,8 @@ void change_loop_request(struct change_loop *l)
 	loop_note(l, l->missed ? MAX(l->changed, 1) : l->next - 1);
 }
 
-/*
- * Moves the watch past revisions that cannot be read. The gap counts as a change, because an extra
- * run of the user's command is safer than a missed run.
- */
+/* Moves the watch past revisions that cannot be read. The gap counts as a change, because an extra
+ * run of the user's command is safer than a missed run. */
 static void loop_skip_to(struct change_loop *l, uint64_t next, const char *why)
 {
 	loop_say(l, "%s; treating that as a change", why);
@@ -71,10 +70,8 @@ static void loop_skip_to(struct change_loop *l, uint64_t next, const char *why)
 	change_loop_request(l);
 }
 
-/*
- * Sends a request. Returns true if l->call holds a successful response. Otherwise the failure has
- * already been handled.
- */
+/* Sends a request. Returns true if l->call holds a successful response. Otherwise the failure has
+ * already been handled. */
 static bool loop_call(struct change_loop *l, const struct rpc_request *r)
 {
 	client_call_done(&l->call);
@@ -90,10 +87,8 @@ static bool loop_call(struct change_loop *l, const struct rpc_request *r)
 	} else if (l->next == 0 || l->once) {
 		l->status = ctl_report_failure(l->ctl, &l->call);
 	} else {
-		/*
-		 * Retry the request after any error. Even the node's data directory is missing
-		 * while the node is being restored.
-		 */
+		/* Retry the request after any error. Even the node's data directory is missing
+		 * while the node is being restored. */
 		if (!l->unanswered) {
 			ctl_report_failure(l->ctl, &l->call);
 			loop_say(l, "waiting for the cluster");
@@ -139,7 +134,8 @@ static bool loop_read(struct change_loop *l, uint64_t wait_ms)
 	return true;
 }
 
-/* A service may have taken a failed read for a missing file, so such an outage calls for a run. */
+/* Requests a run if reads of the mount have failed since the last check, because a service may have
+ * mistaken such an error for a missing file. */
 static void loop_check_reads(struct change_loop *l, const struct response *status)
 {
 	char text[32];
@@ -154,7 +150,7 @@ static void loop_check_reads(struct change_loop *l, const struct response *statu
 	l->failed_reads = count;
 }
 
-/* Returns true if one of a mirror's paths may lie below the watched path. */
+/* Returns true if the node is a mirror that may have only a part of the watched path. */
 static bool loop_is_partial(const struct change_loop *l, struct span status)
 {
 	char paths[4 * PROTOCOL_KEY_MAX], below[PROTOCOL_KEY_MAX + 2];
@@ -210,10 +206,8 @@ static bool loop_is_quiet(struct change_loop *l, bool checks_node)
 	if (l->unanswered) {
 		loop_say(l, "the cluster is reachable again");
 		l->unanswered = false;
-		/*
-		 * Restart the quiet period before the next run, because writers that the outage has
-		 * blocked may continue now.
-		 */
+		/* Restart the quiet period before the next run, because writers that the outage has
+		 * blocked may continue now. */
 		loop_note(l, l->changed);
 	}
 	if (l->next > newest + 1)
@@ -221,10 +215,8 @@ static bool loop_is_quiet(struct change_loop *l, bool checks_node)
 	while (l->next <= newest)
 		if (!loop_read(l, 1))
 			return false;
-	/*
-	 * Check the node's mount and cluster ID again, because the node may have restarted while
-	 * the watch was read.
-	 */
+	/* Check the node's mount and cluster ID again, because the node may have restarted while
+	 * the watch was read. */
 	if (l->changed && !change_loop_check_node(l))
 		return false;
 	if (l->mount == PROTOCOL_UNMOUNTED)
@@ -321,10 +313,8 @@ static bool loop_search_files(struct change_loop *l, uint64_t *found)
 	return false;
 }
 
-/*
- * Sets l->changed to the last change that can be proved. A deletion leaves no trace once its
- * history is compacted, so it then ends no stop. Returns false after a failure.
- */
+/* Sets l->changed to the last change found in the history, or else in the files. A deletion leaves
+ * no trace once it is compacted, so it then can't lift a stop. Returns false after a failure. */
 static bool loop_find_last(struct change_loop *l)
 {
 	uint64_t found = 0;
@@ -362,10 +352,8 @@ static void loop_act_in_turn(struct change_loop *l)
 		clock_mono_ns() + (verdict == ROLLING_STOPPED ? STOP_POLL_NS : TURN_POLL_NS);
 }
 
-/*
- * Returns the timeout for the next long poll. It is never 0, because the node treats a request with
- * timeout 0 as a new watch.
- */
+/* Returns the timeout for the next long poll. It is never 0, because the node treats a request with
+ * timeout 0 as a new watch. */
 static uint64_t loop_wait_ms(const struct change_loop *l)
 {
 	uint64_t most_ms = MIN(ctl_watch_wait_ms(l->ctl), l->handler->poll ? POLL_MS : UINT64_MAX);
@@ -374,8 +362,8 @@ static uint64_t loop_wait_ms(const struct change_loop *l)
 	return l->changed && left_ms < most_ms ? left_ms : most_ms;
 }
 
-/* Reports to the cluster. A problem stays until the next run has ended, so a retry does not
- * interrupt an alert. */
+/* Reports the loop's outcome to the node. A problem stays reported until the next run has ended, so
+ * that a retry does not interrupt an alert. */
 static void loop_tell(struct change_loop *l)
 {
 	char stop[WATCHER_MESSAGE_MAX];
@@ -409,14 +397,12 @@ static void loop_begin(struct change_loop *l, const char *shown)
 	loop_say(l, "watching %s", shown);
 }
 
-/*
- * Works like change_loop_is_quiet after a read of the watch, but saves requests in an idle loop,
+/* Works like change_loop_is_quiet after a read of the watch, but saves requests in an idle loop,
  * because each causes about five context switches.
  *
  * A node restarts to enter another cluster, so its status can matter only if the watch has failed
  * or was retried. The linearizable read fails on a partitioned endpoint, and the watch then moves
- * to another. If there is no other, that failure only causes a warning, which is not urgent.
- */
+ * to another. If there is no other, that failure only causes a warning, which is not urgent. */
 static bool loop_confirm(struct change_loop *l)
 {
 	if (l->changed || l->handler->reads_mount || l->unanswered || l->call.why[0])
@@ -426,6 +412,7 @@ static bool loop_confirm(struct change_loop *l)
 	return loop_is_quiet(l, false);
 }
 
+/* Waits for changes once, and calls the handler if the quiet period is over. */
 static void loop_step(struct change_loop *l)
 {
 	if (!loop_read(l, loop_wait_ms(l)))

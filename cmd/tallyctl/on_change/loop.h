@@ -1,10 +1,8 @@
-/*
- * loop.h: calls a handler whenever changes below a key have settled. This is the main loop of both
+/* loop.h: calls a handler whenever changes below a key have settled. This is the main loop of both
  * `tallyctl on-change` and `tallyctl pull --follow`.
  *
  * The loop outlasts outages and restores of the cluster, takes turns with other machines if asked
- * to, and reports the handler's outcome to the node. Everything runs in the caller's thread.
- */
+ * to, and reports the handler's outcome to the node. Everything runs in the caller's thread. */
 #ifndef TALLY_CMD_TALLYCTL_ON_CHANGE_LOOP_H
 #define TALLY_CMD_TALLYCTL_ON_CHANGE_LOOP_H
 
@@ -97,11 +95,11 @@ int change_loop_run(struct change_loop *l, const char *shown);
 bool change_loop_is_quiet(struct change_loop *l);
 /* Asks for a call of `handle`, although the watch has shown no change. */
 void change_loop_request(struct change_loop *l);
-/* Looks whether the mount or the cluster was replaced. Returns true if the node has answered. */
+/* Checks whether the mount or the cluster was replaced. Returns true if the node has answered. */
 bool change_loop_check_node(struct change_loop *l);
 /* Returns true while a failure on some machine keeps this one from taking its turn. */
 bool change_loop_is_paused(const struct change_loop *l);
-/* After rolling_record_stop, lets the other machines continue or says that they don't. */
+/* Ends a run of a rollout: lifts the stop after a success, or else prints that it stays. */
 void change_loop_end_run(struct change_loop *l, bool succeeded);
 
 #endif

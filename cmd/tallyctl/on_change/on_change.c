@@ -102,10 +102,8 @@ static void on_change_act(struct change_loop *l)
 {
 	const struct ctl_options *o = l->ctl->options;
 	int status = o->test ? on_change_shell(l, o->test) : 0;
-	/*
-	 * Start again if watched files have changed during the user's --test command, or while this
-	 * machine got its turn.
-	 */
+	/* Start again if watched files have changed during the user's --test command, or while this
+	 * machine got its turn. */
 	if ((o->test || o->rolling) && !change_loop_is_quiet(l))
 		return;
 	if (o->rolling && !rolling_record_stop(&l->rolling, l->next - 1))

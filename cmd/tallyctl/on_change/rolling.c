@@ -1,6 +1,6 @@
-/*
- * The turns and stops of `on-change --rolling`. The ID of each lease has a tag in its upper half,
- * which is a hash of the group and the kind. The lower half holds a value:
+/* Coordinates `on-change --rolling` through leases. A turn is the right to run the command, and a
+ * stop records a failure that holds back the other machines. The upper half of a lease ID is a hash
+ * of the cluster, the watched path and the kind. The lower half holds a value:
  *
  *	kind     value                  lives
  *	turn     a random number        while its process renews it
@@ -8,8 +8,7 @@
  *	suspect  a hash of a node name  as long as the stop; it tells which machine failed
  *
  * A process grants its own turn lease, and then lists all leases. It has the turn if the list shows
- * no other turn lease. The list is linearizable, so two processes can't both miss each other.
- */
+ * no other turn lease. The list is linearizable, so two processes can't both miss each other. */
 #include "cmd/tallyctl/on_change/rolling.h"
 
 #include "base/clock.h"
@@ -34,8 +33,7 @@ struct rolling_state {
 	/* The ID of a lease which records that the command failed for this revision or a later one,
 	 * or 0. Such a lease stops all machines. */
 	uint64_t stop;
-	/* The ID of the lease that identifies the machine on which the command last failed, or
-	 * 0. */
+	/* The lease that identifies the machine on which the command last failed, or 0. */
 	uint64_t suspect;
 };
 

@@ -1,13 +1,11 @@
-/*
- * rolling.h: lets the machines of `on-change --rolling` take turns, and stops all at a failure.
+/* rolling.h: lets the machines of `on-change --rolling` take turns, and stops all at a failure.
  *
  * All processes that watch the same path form a group. The group's state consists of leases without
  * keys. So it makes no revision and no event, and the users of a mount can't touch it.
  *
  * A machine records a stop before it runs the command, and lifts the stop after a success. So a
  * machine that dies in its turn stops the others, as a failure does. A stop holds only for the
- * changes that the failed run could see. So only a later change of the watched files ends it.
- */
+ * changes that the failed run could see. So only a later change of the watched files ends it. */
 #ifndef TALLY_CMD_TALLYCTL_ON_CHANGE_ROLLING_H
 #define TALLY_CMD_TALLYCTL_ON_CHANGE_ROLLING_H
 
@@ -15,8 +13,7 @@
 #include "store/config.h"
 
 enum rolling_verdict {
-	/* It is this process's turn to run the command. It must call rolling_end_turn
-	 * afterwards. */
+	/* This process may run the command, and must then call rolling_end_turn. */
 	ROLLING_GO,
 	/* This process must ask again later: another machine runs the command first, or the cluster
 	 * has not answered. */
@@ -67,7 +64,7 @@ void rolling_end_turn(struct rolling *r);
 
 /* Returns the newest revision that a failed run saw. Its lease `id` has only the lower 32 bits, so
  * the others come from `now`, the cluster's current revision. The last change of the watched path
- * would not do, because it can lie before the leap of a restore. */
+ * can't supply them, because a restore may have advanced the revision far beyond it. */
 static inline uint64_t rolling_stop_revision(uint64_t id, uint64_t now)
 {
 	return now + (uint64_t)(int64_t)(int32_t)(uint32_t)(id - now);

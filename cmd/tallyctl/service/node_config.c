@@ -114,6 +114,7 @@ static void read_arguments(pid_t pid, struct node_config *c)
 	fclose(f);
 }
 
+/* Overrides the configured values with those of the mount table and the running daemon. */
 static void read_running_node(struct node_config *c)
 {
 	struct local_node *nodes;

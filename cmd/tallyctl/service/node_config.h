@@ -13,13 +13,13 @@ struct node_config {
 	char mountpoint[PATH_MAX];
 	bool mounted;              /* True if the mount table shows the mount, which may be dead. */
 	bool mirror;               /* True if the data directory is that of a mirror. */
-	bool options_known;        /* True if the daemon or a file has told the mount options. */
+	bool options_known;        /* True if the daemon or a file gave the mount options. */
 	bool inotify;              /* True if they include inotify. */
 	bool etcd_certs_optional;  /* True if they include etcd_client_certs=optional. */
 	dev_t device;              /* The device number of the mount, or 0 if it is unknown. */
 	char secret[PATH_MAX];     /* The path of the key file. */
 	char start[PATH_MAX + 32]; /* The command that starts the node. */
-	char unmount[PATH_MAX + 32]; /* The command that ends the mount, also without a daemon. */
+	char unmount[PATH_MAX + 32]; /* The command that unmounts, even without a daemon. */
 	char instance[64]; /* The NAME of /etc/tallyfs/NAME.conf, if the node has that file. */
 	char name[STORE_NAME_MAX];
 	/* The members when the node joined, from DATA/node. The cluster may have changed since. */
@@ -27,10 +27,8 @@ struct node_config {
 	unsigned members_count;
 };
 
-/*
- * Looks in /etc/tallyfs and /etc/fstab for the node whose DATA or mount point is `path`. NULL
- * matches the first node. Returns false and zeroes *out if there is none.
- */
+/* Looks in /etc/tallyfs and /etc/fstab for the node whose DATA or mount point is `path`. NULL
+ * matches the first node. Returns false and zeroes *out if there is none. */
 bool node_config_find(const char *path, struct node_config *out);
 /* Collects what the files, the mount table and a running daemon tell about the node in `data`. */
 void node_config_read(const char *data, struct node_config *out);

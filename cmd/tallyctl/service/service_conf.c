@@ -69,6 +69,8 @@ void option_list_append(char *list, const char *options, size_t size)
 			 (int)size, options);
 }
 
+/* Adds each option of `given` to `list`, replacing another value or its opposite (ro and rw, X and
+ * noX). An option that already has the same value keeps its position. */
 static void merge_in_order(char *list, const char *given)
 {
 	char name[64], opposite[sizeof(name) + 2], has[PATH_MAX];

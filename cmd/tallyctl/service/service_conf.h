@@ -1,7 +1,5 @@
-/*
- * service_conf.h: the file NAME.conf that describes a node to the service tallyfs@NAME. Functions
- * return 0 or a negative errno, and print nothing.
- */
+/* service_conf.h: the file NAME.conf that describes a node to the service tallyfs@NAME. Functions
+ * return 0 or a negative errno, and print nothing. */
 #ifndef TALLY_CMD_TALLYCTL_SERVICE_SERVICE_CONF_H
 #define TALLY_CMD_TALLYCTL_SERVICE_SERVICE_CONF_H
 

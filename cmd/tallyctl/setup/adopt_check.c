@@ -1,4 +1,5 @@
-/* Finds what `tallyctl adopt` must not share. */
+/* Rejects paths that `tallyctl adopt` must not turn into a copy (local files that are kept in sync
+ * with shared ones), such as a node's own data or key. */
 #include "cmd/tallyctl/setup/adopt_check.h"
 
 #include "cmd/tallyctl/copy/copies.h"
@@ -88,7 +89,7 @@ static bool overlaps(const char *path, const char *what, const char *other, cons
 	return true;
 }
 
-/* A mount may not answer, so its path is compared as it is. */
+/* Refuses a path that overlaps a tallyfs mount. Paths are compared as text, as a mount may hang. */
 static int check_mounts(const char *path)
 {
 	struct mount_table mounts;

@@ -1,4 +1,5 @@
-/* Starts and stops the service of a copy, and runs `tallyctl unadopt`. */
+/* Starts and stops the service of a copy, and runs `tallyctl unadopt`. A copy is a local file or
+ * directory that `tallyctl adopt` keeps in sync with a shared one. */
 #include "cmd/tallyctl/setup/copy_service.h"
 
 #include "cmd/tallyctl/copy/copies.h"
@@ -47,7 +48,7 @@ int copy_service_start(const struct ctl *ctl, const struct copy_options *o)
 	char unit[COPY_UNIT_BYTES];
 	struct writer line = {0};
 
-	/* A service that runs is not restarted, because it reads the options for each pass. */
+	/* A service that runs is not restarted, because it reads the options before each sync. */
 	if (uses_unit(ctl, o)) {
 		if (service_control("enable", copy_service_unit(o->paths[0], unit)) != CTL_DONE ||
 		    service_control("start", unit) != CTL_DONE)
@@ -86,7 +87,8 @@ void copy_service_register_all(const char *data)
 	copy_list_free(&all);
 }
 
-/* If the options no longer name the node, any node of this machine may have the report. */
+/* Removes a copy's status report from the node in `data`, or from all local nodes if that is
+ * NULL. */
 static void copy_service_forget_report(const char *data, const char *id)
 {
 	struct local_node *nodes;
@@ -99,7 +101,8 @@ static void copy_service_forget_report(const char *data, const char *id)
 	free(nodes);
 }
 
-/* Works even if the options or the state are damaged, because that is their remedy. */
+/* Stops a copy's service and deletes its records, but leaves its files. This must work even if the
+ * options or the state are damaged, because unadopting is the remedy for that. */
 static int unadopt(const struct ctl *ctl, const char *id, const char *path)
 {
 	char unit[COPY_UNIT_BYTES];

@@ -13,8 +13,8 @@
 int data_is_used(const char *data);
 /* Deletes all that data_is_used counts. */
 void data_delete(const char *data);
-/* Moves all that to a new directory, and writes its name into `old`. The directory lies beside
- * DATA, or in DATA if that is a volume or has the configuration. Returns 0 or -errno. */
+/* Moves all that to a new directory, and writes its name into `old`. The directory is next to DATA,
+ * or in DATA if that is a volume or has the configuration. Returns 0 or -errno. */
 int data_set_aside(const char *data, char old[DATA_ASIDE_BYTES]);
 /* Fills DATA from a backup, unless it has a node. Completes an earlier call that was killed.
  * Returns an enum ctl_exit, and has printed any error. */

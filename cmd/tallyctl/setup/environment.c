@@ -1,4 +1,4 @@
-/* Reads the variables that stand in for the arguments of `init` and `join`. */
+/* Reads the TALLYCTL_* environment variables that can replace arguments of `init` and `join`. */
 #include "base/error.h"
 #include "cmd/tallyctl/setup/setup.h"
 
@@ -38,6 +38,7 @@ int setup_read_environment(struct ctl_options *o)
 	return CTL_DONE;
 }
 
+/* Reads the token from the argument, TALLYCTL_TOKEN or TALLYCTL_TOKEN_FILE. "-" means stdin. */
 static int read_token_line(const char *argument, char line[LINE_BYTES], struct error *why)
 {
 	const char *text = argument ? argument : variable("TALLYCTL_TOKEN");

@@ -33,6 +33,7 @@ int setup_take_over(const struct setup *s)
 	return CTL_DONE;
 }
 
+/* Execs the daemon, passing it the PID of `child`. Returns only on failure, and kills the child. */
 static int exec_daemon(const struct setup *s, pid_t child)
 {
 	struct service_conf c = s->config;
@@ -51,7 +52,7 @@ static int exec_daemon(const struct setup *s, pid_t child)
 }
 
 /* Waits until the daemon has mounted. The daemon bounds this wait, because it gives up if it makes
- * no progress, and its end kills this process. */
+ * no progress, and its exit kills this process. */
 static int await_start(struct setup *s)
 {
 	struct sighting node = {0};
@@ -68,6 +69,7 @@ static int await_start(struct setup *s)
 	return CTL_DONE;
 }
 
+/* Runs in the forked child: arranges to die with the daemon, and waits until that has started. */
 static int continue_as_child(struct setup *s, pid_t daemon, const sigset_t *mask)
 {
 	prctl(PR_SET_PDEATHSIG, SIGKILL);

@@ -1,4 +1,6 @@
-/* tallyctl join: makes this machine a member of the cluster that has issued a token. */
+/* tallyctl join: makes this machine a member of the cluster that issued a token. A member admits it
+ * as a learner, which does not vote. The node then starts, catches up, and is promoted to a voter.
+ * Running the command again resumes an interrupted join. */
 #include "base/clock.h"
 #include "base/error.h"
 #include "cmd/lib/cluster_option.h"
@@ -142,6 +144,7 @@ static int choose_place(struct joining *j, const char *mountpoint)
 	return setup_check_place(s);
 }
 
+/* Asks a member to admit this machine as a learner. j->reply gets the key and the options. */
 static int ask_for_place(struct joining *j)
 {
 	struct setup *s = &j->setup;
@@ -162,6 +165,7 @@ static int ask_for_place(struct joining *j)
 	return error == 0 ? CTL_DONE : error == -ETIMEDOUT ? CTL_NO_ANSWER : CTL_REFUSED;
 }
 
+/* Tells the admitting member that the node has been set up, so that it keeps the new learner. */
 static int keep_place(struct joining *j)
 {
 	if (join_keep(&j->connection) == 0)
@@ -170,6 +174,7 @@ static int keep_place(struct joining *j)
 	return CTL_NO_ANSWER;
 }
 
+/* Writes the configuration from the member's reply, starts the node, and confirms the admission. */
 static int install_admitted(struct joining *j)
 {
 	struct setup *s = &j->setup;
@@ -279,7 +284,7 @@ static int resume(struct joining *j, unsigned *voters)
 {
 	struct setup *s = &j->setup;
 
-	/* A node without data joins anew if the token is still valid. Otherwise it is started
+	/* A node without data joins again if the token is still valid. Otherwise it is started
 	 * anyway, because it can still contact the members listed in its cluster= option. */
 	if (identity_read_cluster_id(s->config.data) == 0 && j->has_token &&
 	    !token_expired(&j->token.terms, clock_wall_ns())) {
@@ -311,8 +316,8 @@ static int check_arguments(const struct joining *j)
 	return CTL_USAGE;
 }
 
-/* A dead voter still counts for the majority, so the new one adds less safety than it seems. A new
- * node has not heard all members at once, so each gets the time after which it counts as down. */
+/* Warns of voters that are down, because they still count towards the quorum. A new node has not
+ * heard from everyone yet, so this first waits up to OVERVIEW_DOWN_NS. */
 static void warn_of_dead_voters(struct setup *s)
 {
 	const int64_t deadline_ns = clock_mono_ns() + OVERVIEW_DOWN_NS;
@@ -335,7 +340,8 @@ static void warn_of_dead_voters(struct setup *s)
 	}
 }
 
-/* A new large disk can also put an older small one outside the majority. */
+/* Warns of each disk that the store can outgrow. Old members are checked too, because the new disk
+ * may complete a majority of larger ones. */
 static void warn_of_small_disks(struct setup *s)
 {
 	struct overview v;
@@ -374,6 +380,7 @@ static void report_joined(struct setup *s, bool again, unsigned voters)
 			"kept", ctl_json_string_or_null(s->kept), "changed", s->changed));
 }
 
+/* Resumes the node if it is configured. Otherwise, or if it was removed, joins with the token. */
 static int join_member(struct joining *j)
 {
 	struct setup *s = &j->setup;
@@ -429,8 +436,8 @@ static int find_by_place(struct joining *j)
 	return CTL_DONE;
 }
 
-/* A container must start even with a token from before a change of the key. Such a token looks
- * like that of another cluster. */
+/* Ignores a token that does not match the configured node, with a warning. A container must still
+ * start with a token from before a key rotation, which looks like another cluster's. */
 static void drop_foreign_token(struct joining *j)
 {
 	const bool fits =
@@ -446,7 +453,8 @@ static void drop_foreign_token(struct joining *j)
 	j->has_token = false;
 }
 
-/* `error` and `why` are the result of setup_take_token. */
+/* Joins as a member or as a mirror, as the existing configuration or else the token says. `error`
+ * and `why` come from setup_take_token; a configured node needs no valid token. */
 static int join_by_role(struct joining *j, int error, const struct error *why)
 {
 	struct setup *s = &j->setup;

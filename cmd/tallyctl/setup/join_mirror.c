@@ -1,4 +1,6 @@
-/* tallyctl join with a mirror's token: fetches the key, and starts a mirror or mends it. */
+/* tallyctl join with a mirror's token: fetches the key, and sets up or repairs a mirror. A mirror
+ * is a read-only node that "follows" (replicates from) upstream nodes, and its key has a label. A
+ * "sighting" is one sample of its status. */
 #include "base/clock.h"
 #include "base/error.h"
 #include "cmd/lib/pidfile.h"
@@ -63,6 +65,7 @@ static bool is_this_mirror(const struct service_conf *c, const void *join)
 	       key_file_matches(j, service_conf_path(c, "key", file));
 }
 
+/* Asks a member for the mirror's keys, and parses the first line of the reply into j->key. */
 static int fetch_key(struct mirror_join *j, struct error *why)
 {
 	int error = join_mirror_ask(&j->connection, j->token, j->setup->options.timeout_ns,
@@ -98,6 +101,7 @@ static void inherit_options(const char *all, char out[JOIN_OPTIONS_BYTES])
 	}
 }
 
+/* Chooses and checks the mount point (the user's, or else the cluster's) and the service name. */
 static int choose_place(struct mirror_join *j)
 {
 	struct setup *s = j->setup;
@@ -203,7 +207,8 @@ static int take_addresses(struct mirror_join *j)
 	return status == CTL_DONE ? setup_resume(s) : status;
 }
 
-/* Makes a mirror that does not follow use the token's cluster, whatever became of that. */
+/* Repairs a mirror that is not following: points it at the token's cluster, and discards its data
+ * if that cluster has a different ID or history. */
 static int mend_mirror(struct mirror_join *j)
 {
 	struct setup *s = j->setup;
@@ -237,7 +242,7 @@ static int resume_mirror(struct mirror_join *j, bool *renewed)
 	int status = setup_repeat(s, j->mountpoint[0] ? j->mountpoint : NULL);
 	if (status == CTL_DONE && j->reply.key.size == 0)
 		return setup_resume(s);
-	/* Without a copy, the mirror can't serve before it is mended. */
+	/* Don't wait for a read: a mirror without data can't serve until it is repaired. */
 	if (status != CTL_DONE || (status = setup_wake(s)) != CTL_DONE)
 		return status;
 	sighting_await_verdict(&s->ctl, &now);
@@ -310,7 +315,7 @@ static bool reply_fits(const struct mirror_join *j)
 	return key_file_matches(j, service_conf_path(&j->setup->config, "key", file));
 }
 
-/* Starts a mirror that was found by its place. It needs no token, so a bad one is only a note. */
+/* Starts a mirror that was found by its DATA or mount point. A bad token only causes a note. */
 static int resume_found(struct mirror_join *j)
 {
 	struct error why;
@@ -331,6 +336,7 @@ static int resume_found(struct mirror_join *j)
 	return status;
 }
 
+/* Fetches the key, and then resumes the local mirror that matches it, or installs a new one. */
 static int join_or_resume(struct mirror_join *j)
 {
 	struct setup *s = j->setup;

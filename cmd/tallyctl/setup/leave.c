@@ -91,6 +91,8 @@ static void warn_of_link(void *mountpoint, const char *link, const char *target)
 		    link, (const char *)mountpoint);
 }
 
+/* Removes the node from this machine: stops its services and daemon, deletes its configuration (if
+ * `config` is not NULL), and moves its data aside. */
 static int dismantle(struct ctl *ctl, const char *name, const char *data,
 		     const struct service_conf *config)
 {
@@ -184,7 +186,7 @@ static int keep_key(const struct service_conf *config, const char *data)
 	return error ? CTL_REFUSED : CTL_DONE;
 }
 
-/* The cluster ends with its only member, so there is no membership to change. */
+/* Shuts down a one-member cluster. There is no membership to change, but the key is preserved. */
 static int leave_as_only_member(struct ctl *ctl, const char *data)
 {
 	char name[STORE_NAME_MAX] = "this node";

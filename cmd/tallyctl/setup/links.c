@@ -1,4 +1,4 @@
-/* Walks through /etc. fts(3) is of no use here, because it calls stat(2) on mount points. */
+/* Finds symlinks in /etc that point into a mount. fts(3) won't do: it would stat a hung mount. */
 #include "cmd/tallyctl/setup/links.h"
 
 #include "cmd/tallyctl/locate/mount_table.h"

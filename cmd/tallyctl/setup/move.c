@@ -1,4 +1,5 @@
-/* Gives a member that is set up another address, and tells the cluster. */
+/* "Moves" an existing member, that is, changes its network address: in its configuration, in its
+ * data directory, and in the cluster's membership. */
 #include "base/clock.h"
 #include "base/error.h"
 #include "base/host_port.h"
@@ -52,6 +53,7 @@ static void update_cluster_option(struct setup *s)
 	s->unsaved = true;
 }
 
+/* Returns true if the address does not resolve, or does not belong to this machine. */
 static bool is_foreign(const char *address)
 {
 	char numeric[HOST_PORT_NUMERIC_BYTES];
@@ -145,7 +147,7 @@ static bool is_interrupted(void *ctx)
 	return ctl_interrupted();
 }
 
-/* Makes a token from the node's own key. It names the other voters from number `first` on. */
+/* Makes a join token from the node's own key. It lists the other voters, starting at `first`. */
 static int issue_token(const struct setup *s, unsigned first, struct token *out, struct error *why)
 {
 	char file[PATH_MAX] = "";
@@ -239,7 +241,8 @@ int setup_move_late(struct setup *s)
 
 	spare_address(s->who.address, answer_at);
 	spare_address(s->listen, listen);
-	/* The end of the daemon ends this loop. The node serves if an operator has moved it. */
+	/* This process dies with the daemon, which bounds the loop. The node starts serving if an
+	 * operator has updated its address. */
 	for (unsigned first = 0; ask_others(s, first, answer_at, listen, &why) != 0; first++) {
 		if (setup_member_serves(s) && setup_move_running(s))
 			break;

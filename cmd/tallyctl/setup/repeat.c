@@ -1,4 +1,5 @@
-/* Compares the arguments of `init` or `join` with a node that is set up, and applies new ones. */
+/* Handles `init` or `join` on a node that is already set up. It refuses arguments that can't
+ * change, and applies new options by a restart, which is rolled back if they don't work. */
 #include "cmd/lib/cluster_option.h"
 #include "cmd/tallyctl/mirror/sighting.h"
 #include "cmd/tallyctl/service/service.h"
@@ -29,7 +30,7 @@ static int check_same_path(const struct setup *s, const char *what, const char *
 	return refuse_change(what, is[0] ? is : "(none)", path);
 }
 
-/* A member's name is its identity. A mirror can take another name. */
+/* Applies --name. A mirror can be renamed, but a member can't, because its name is its identity. */
 static int merge_name(struct setup *s)
 {
 	const char *given = s->options.name;
@@ -88,6 +89,7 @@ static bool node_works(struct setup *s)
 	return now.follows;
 }
 
+/* Waits until the restarted node serves reads and, if it is a mirror, follows the cluster. */
 static int await_working(struct setup *s)
 {
 	struct sighting now = {.health = "it does not answer"};
@@ -103,7 +105,7 @@ static int await_working(struct setup *s)
 }
 
 /* Starts the daemon with the new configuration, and saves that if the node works as well as before.
- * This start is never left to systemd, which would hide an error and retry for ever. */
+ * This start is never left to systemd, which would hide an error and retry forever. */
 static int try_config(struct setup *s, bool by_service, bool worked)
 {
 	struct service_conf trial = s->config;
@@ -126,6 +128,8 @@ static int start_saved(struct setup *s, bool by_service)
 	return by_service ? service_enable(&s->config) : daemon_launch(&s->config);
 }
 
+/* Restarts the node with its new options or address. If that fails, a node that was running is
+ * started again with its saved configuration. */
 static int restart(struct setup *s)
 {
 	const char *data = s->config.data;

@@ -1,7 +1,5 @@
-/*
- * setup.h: the steps that `init` and `join` share, and their undo. Functions that return an int
- * return an enum ctl_exit. They have printed any error, unless a signal has interrupted them.
- */
+/* setup.h: the steps that `init` and `join` share, and their undo. Functions that return an int
+ * return an enum ctl_exit. They have printed any error, unless a signal has interrupted them. */
 #ifndef TALLY_CMD_TALLYCTL_SETUP_SETUP_H
 #define TALLY_CMD_TALLYCTL_SETUP_SETUP_H
 
@@ -27,11 +25,11 @@ struct setup {
 	bool removed;          /* True once the node is known to be no member any more. */
 	bool changed;          /* True if this command has changed the machine or the cluster. */
 	bool restarted; /* True if this command has started a node that was set up, but stopped. */
-	/* True in the child process that goes on after the command has become the daemon. */
+	/* True in the child process that continues after the command has become the daemon. */
 	bool is_child;
 	bool unsaved; /* True if `config` is to be written once the daemon has started with it. */
 	bool moves;   /* True until the cluster knows this node's new address. */
-	/* The remaining fields record what setup_undo must take back. */
+	/* The remaining fields record what setup_undo must revert. */
 	/* The directory to which the mount point's old files were moved, or an empty string. */
 	char kept[PATH_MAX + 32];
 	char *made[SETUP_MADE_MAX]; /* The directories that were created, in this order. */
@@ -45,8 +43,8 @@ struct setup {
 int setup_begin(struct setup *s, const struct ctl *ctl);
 /* Closes the client, and returns `status`. Reports an interruption that has caused a failure. */
 int setup_end(struct setup *s, int status);
-/* Makes a path absolute, and checks that it can stand in the configuration. Refuses a path that
- * another user can redirect. */
+/* Makes a path absolute, and checks that it can be written to the configuration. Refuses a path
+ * that another user can redirect. */
 int setup_path(const struct setup *s, const char *path, char out[PATH_MAX]);
 /* Chooses name, address and DATA of a new node. `member` is HOST:PORT of a member, or NULL. */
 int setup_choose(struct setup *s, const char *member);
@@ -90,7 +88,7 @@ int setup_enable(struct setup *s);
 int setup_resume(struct setup *s);
 /* Works like setup_resume, but only connects to the node, and does not wait for a read. */
 int setup_wake(struct setup *s);
-/* Stops the new node, and takes back all that setup_install and the later steps have done. Does
+/* Stops the new node, and reverts all that setup_install and the later steps have done. Does
  * nothing in the child of a daemon: the next start completes the set-up. */
 void setup_undo(struct setup *s);
 
@@ -106,7 +104,7 @@ bool setup_is_mirror(const struct setup *s);
 /* Returns true if systemd can run the node, and the user has not asked for something else. */
 bool setup_wants_service(const struct setup *s);
 
-/* repeat.c: a command that finds the node set up already. */
+/* repeat.c: `init` or `join` on a node that is already set up. */
 
 /* Refuses the arguments that differ from the configuration and can't be changed. `mountpoint` is
  * the user's argument, or NULL. Then merges the user's options into `config`, in memory. */
@@ -141,13 +139,13 @@ static inline bool setup_in_foreground(const struct setup *s)
 /* Makes sure that no daemon uses DATA. Stops a daemon that runs in the background. */
 int setup_take_over(const struct setup *s);
 /* Waits up to 30 seconds until this node's host name resolves. Without --foreground, the function
- * returns at once. */
+ * returns immediately. */
 int setup_await_name(const struct setup *s);
 /* Replaces this process by the daemon. The function returns in a child process, once the daemon has
- * started. The child ends with the daemon, and stops it by exiting with CTL_REFUSED. */
+ * started. The child exits with the daemon, and stops it by exiting with CTL_REFUSED. */
 int setup_become_daemon(struct setup *s);
 
-/* environment.c: the variables that stand in for arguments. */
+/* environment.c: the environment variables that can replace arguments. */
 
 /* Fills in the name, address and options that the arguments lack. */
 int setup_read_environment(struct ctl_options *o);

@@ -17,7 +17,8 @@
 #define SECOND_NS UINT64_C(1000000000)
 #define PREFIX_BYTES (sizeof(REGISTRY_TOKEN_PREFIX) - 1)
 
-/* Puts a new token into the registry, if it needs that. `name` then gets the name of its record. */
+/* Stores a new token in the cluster's registry, so that it can be listed, revoked or limited to one
+ * use. `name` gets the record's name. A token that needs no record is skipped. */
 static int token_record(struct ctl *ctl, struct span text, char name[TOKEN_RECORD_NAME_BYTES])
 {
 	const bool once = ctl->options->once;
@@ -63,6 +64,7 @@ int setup_print_token(struct ctl *ctl, uint64_t ttl_s, bool for_init)
 	return status;
 }
 
+/* Adds a token to `list`, or to `t` if that is NULL. Its value is a --once byte and a label. */
 static void token_list_add(const struct registry_record *record, struct table *t, json_t *list)
 {
 	const char *value = record->value.data;

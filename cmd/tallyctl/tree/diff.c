@@ -15,20 +15,15 @@
 
 struct difference {
 	struct span key;
-	/*
-	 * The key's entries in the old and the new listing. An entry is NULL if its listing lacks
-	 * the key.
-	 */
+	/* The key's entries in the old and the new listing, or NULL where it is missing. */
 	const struct listing_item *item[SIDES];
 	uint64_t revision[SIDES];
 	/* For each side of the comparison, the local directory that its files come from, or NULL if
 	 * they come from the cluster. */
 	const struct local_tree *local[SIDES];
 	const char *what;
-	/*
-	 * The properties in which the old and the new file differ, as bits of enum aspect. The
-	 * value is 0 for an added or deleted key.
-	 */
+	/* The properties in which the old and the new file differ, as bits of enum aspect. The
+	 * value is 0 for an added or deleted key. */
 	unsigned aspects;
 };
 
@@ -128,6 +123,7 @@ void diff_print_lines(struct span name, const char *const labels[SIDES],
 	line_diff_free(&lines);
 }
 
+/* Prints the changed lines of a file, or only its sizes if it is binary or large. */
 static int diff_content(struct ctl *ctl, const struct difference *d)
 {
 	struct writer texts[SIDES] = {0};

@@ -1,8 +1,6 @@
-/*
- * import.h: compares a local directory with a key, and copies the directory in as one revision.
+/* import.h: compares a local directory with a key, and copies the directory in as one revision.
  * Nothing here changes the local directory. A function that returns an int returns an enum
- * ctl_exit, and has printed any error. `ctl` needs only its options and a connected client.
- */
+ * ctl_exit, and has printed any error. `ctl` needs only its options and a connected client. */
 #ifndef TALLY_CMD_TALLYCTL_TREE_IMPORT_H
 #define TALLY_CMD_TALLYCTL_TREE_IMPORT_H
 
@@ -19,10 +17,8 @@ struct import {
 	struct listing shared;
 };
 
-/*
- * Lists `directory`, and `key` in the cluster. The empty key is the top. Both are borrowed until
- * import_close, which the caller must call after an error too.
- */
+/* Lists `directory`, and `key` in the cluster. The empty key is the top. Both are borrowed until
+ * import_close, which the caller must call after an error too. */
 int import_open(struct ctl *ctl, const char *directory, struct span key, struct import *out);
 void import_close(struct import *i);
 

@@ -1,4 +1,5 @@
-/* Fetches the listing of a tree from the cluster, sorts it, and compares its entries. */
+/* Fetches, sorts and compares listings. A listing has the attributes and content digest of each key
+ * in a tree, so trees can be compared without downloading their files. */
 #include "cmd/tallyctl/tree/listing.h"
 
 #include "base/alloc.h"
@@ -56,6 +57,7 @@ static int listing_by_file(const void *a, const void *b)
 	return (x > y) - (x < y);
 }
 
+/* Links the items that are hard links to the same file through `first` and `next`, in key order. */
 static void listing_group_hard_links(struct listing *l)
 {
 	struct listing_item **linked = xcalloc(l->count + 1, sizeof(*linked));

@@ -1,10 +1,8 @@
-/*
- * listing.h: the attributes and content digests of all keys in a tree, for comparing trees. A
+/* listing.h: the attributes and content digests of all keys in a tree, for comparing trees. A
  * listing comes from the cluster or from a local directory.
  *
  * A function that returns an int returns an enum ctl_exit, and has printed any error. A listing
- * starts zeroed, and always needs listing_free.
- */
+ * starts zeroed, and always needs listing_free. */
 #ifndef TALLY_CMD_TALLYCTL_TREE_LISTING_H
 #define TALLY_CMD_TALLYCTL_TREE_LISTING_H
 
@@ -12,14 +10,11 @@
 #include "store/machine/command/tree.h"
 
 struct listing_item {
-	/*
-	 * The attributes of the file. `entry.data` holds the digests of its content and its xattrs.
-	 */
+	/* The attributes of the file. `entry.data` holds the digests of its content and its
+	 * xattrs. */
 	struct tree_entry entry;
-	/*
-	 * `first` is the first listing item among all hard links to this file. `next` leads through
-	 * the other links.
-	 */
+	/* `first` is the first listing item among all hard links to this file. `next` leads through
+	 * the other links. */
 	const struct listing_item *first;
 	const struct listing_item *next;
 	bool left; /* True if --dry-run omits the key, because a commit would leave it alone. */
@@ -30,10 +25,8 @@ struct listing {
 	size_t count;
 	/* The revision of the listing. It is 0 for a local directory, whose xattrs are not read. */
 	uint64_t revision;
-	/*
-	 * True if the listed path exists in the cluster, even if the node has omitted all its
-	 * entries as unchanged.
-	 */
+	/* True if the listed path exists in the cluster, even if the node has omitted all its
+	 * entries as unchanged. */
 	bool exists;
 	/* The borrowed directory of a local listing, or NULL for a listing from the cluster. */
 	const struct local_tree *tree;
@@ -42,10 +35,8 @@ struct listing {
 	struct writer marked;
 };
 
-/*
- * Fetches the listing of `path` at `revision`, where 0 means now. `other` is a revision to compare
- * with, or 0. The node may omit keys that are the same at both revisions.
- */
+/* Fetches the listing of `path` at `revision`, where 0 means now. `other` is a revision to compare
+ * with, or 0. The node may omit keys that are the same at both revisions. */
 int listing_fetch(struct ctl *ctl, struct span path, uint64_t revision, uint64_t other,
 		  struct listing *out);
 /* Builds the sorted items from the encoded entries in l->bytes, which may be in any order. */
@@ -71,10 +62,8 @@ struct local_tree {
 	const char *const *excludes;
 };
 int listing_scan(const struct local_tree *tree, struct listing *out);
-/*
- * Reads a local file or symlink again after the directory scan, and calls `fn` for each block of
- * MVCC_BLOCK_BYTES. Fails if `fn` fails, or if the content has changed since the scan.
- */
+/* Reads a local file or symlink again after the directory scan, and calls `fn` for each block of
+ * MVCC_BLOCK_BYTES. Fails if `fn` fails, or if the content has changed since the scan. */
 int listing_read(const struct local_tree *tree, const struct tree_entry *e,
 		 int (*fn)(void *ctx, struct span block), void *ctx);
 
@@ -86,10 +75,8 @@ void listing_leave_leased(struct listing *now, struct listing *wanted);
 
 /* --- output (diff.c) --- */
 
-/*
- * Prints the changes that turn `from` into `to`. With `content`, also prints the changed lines.
- * If one side is local, it prints no line of a file that other users may not read.
- */
+/* Prints the changes that turn `from` into `to`. With `content`, also prints the changed lines. If
+ * one side is local, it prints no line of a file that other users may not read. */
 int listing_print_changes(struct ctl *ctl, const struct listing *from, const struct listing *to,
 			  bool content);
 

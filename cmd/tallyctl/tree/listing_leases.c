@@ -1,5 +1,6 @@
-/* Predicts for --dry-run which keys a commit leaves alone because of a lease. The rules are those
- * of store/machine/apply/tree_leases.c. */
+/* Predicts for --dry-run which keys a commit leaves alone because of a lease, and sets `left` for
+ * them. The rules are those of store/machine/apply/tree_leases.c. The marked keys of a listing are
+ * its files with a lease, and its implicit directories, which exist only to hold their entries. */
 #include "cmd/tallyctl/tree/listing.h"
 
 #include "base/alloc.h"
@@ -43,7 +44,8 @@ static void say_left(struct span key)
 		    (const char *)key.data);
 }
 
-/* A living key stays, and so do the directories above it. */
+/* Leaves alone a key that has a lease now, and the directories above it that `wanted` would delete
+ * or replace. */
 static void leave_living(struct listing *now, struct listing *wanted, struct listing_item *item)
 {
 	for (; item; item = parent_of(now, item)) {
@@ -58,7 +60,7 @@ static void leave_living(struct listing *now, struct listing *wanted, struct lis
 	}
 }
 
-/* An implicit directory does not come back without any entry. */
+/* Leaves out the implicit directories that the commit would restore without any entry. */
 static void leave_empty_directories(struct listing *now, struct listing *wanted)
 {
 	struct reader keys = reader_over(wanted->marked.data, wanted->marked.size);

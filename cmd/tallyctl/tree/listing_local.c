@@ -57,10 +57,8 @@ int listing_read(const struct local_tree *tree, const struct tree_entry *e,
 	return local_status(tree, e->key, result);
 }
 
-/*
- * Returns an ID that all hard links to a file share, or 0 for a file with one link. The ID mixes
- * device and inode number, and is unique within one device.
- */
+/* Returns an ID that all hard links to a file share, or 0 for a file with one link. The ID mixes
+ * device and inode number, and is unique within one device. */
 static uint64_t local_file_number(const struct stat *st)
 {
 	return st->st_nlink > 1 && !S_ISDIR(st->st_mode)

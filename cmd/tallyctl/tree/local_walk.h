@@ -1,13 +1,11 @@
-/*
- * local_walk.h: reads local files and directory trees, for `publish` and for copies.
+/* local_walk.h: reads local files and directory trees, for `publish` and for copies.
  *
  * root reads directories that other users may change at any time. So no function here follows a
  * symbolic link, even if the link replaces a directory meanwhile. The owner, mode and content of a
  * file all come from one descriptor, so a rename can't give one file's content another's owner.
  *
  * The functions print nothing. They return a negative errno after a failure, where -ESTALE means
- * that a file changed while it was read.
- */
+ * that a file changed while it was read. */
 #ifndef TALLY_CMD_TALLYCTL_TREE_LOCAL_WALK_H
 #define TALLY_CMD_TALLYCTL_TREE_LOCAL_WALK_H
 

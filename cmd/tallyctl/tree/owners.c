@@ -51,7 +51,8 @@ static bool *owners_find_leased(const struct listing *l)
 	return leased;
 }
 
-/* Returns true if it has warned. A publish leaves the files with leases alone. */
+/* Warns if a publish changes the owner or the group (`kind`) of any file, and returns true if so.
+ * Files with leases don't count, because a publish leaves them alone. */
 static bool owners_warn_of(const struct listing *local, const struct listing *shared,
 			   enum account_kind kind)
 {

@@ -1,7 +1,6 @@
-/*
- * tallyctl publish and rollback: both build a tree in the cluster that readers cannot see yet (a
- * draft, store/machine/state/draft.h). They then commit the draft as one revision.
- */
+/* Changes many files in one revision, for publish, rollback and undo. Each builds a draft in the
+ * cluster, which is a tree that readers cannot see yet (store/machine/state/draft.h), and then
+ * commits it. The draft has a lease, so it is discarded if tallyctl dies. */
 #include "cmd/tallyctl/tree/publish.h"
 
 #include "base/clock.h"
@@ -23,15 +22,9 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-/*
- * The space that one more block of file content, or one more directory entry, can need in a
- * request.
- */
+/* The space that one more block or directory entry can need in a request. */
 #define ITEM_BYTES_MAX (MVCC_BLOCK_BYTES + 64u)
-/*
- * Buffered data is sent at least this often. Otherwise a slow local disk could let the lease of the
- * unfinished tree (the draft) expire.
- */
+/* Buffered data is sent this often, so that a slow disk can't let the draft's lease expire. */
 #define SEND_EVERY_NS INT64_C(1000000000)
 /* A node of 0.6.0 refuses a conditional commit until it has heard all members of a new cluster. */
 #define FORMAT_ATTEMPTS 20
@@ -42,33 +35,24 @@
 struct upload {
 	struct ctl *ctl;
 	struct span path;
-	/*
-	 * The ID of the lease that identifies the unfinished tree (the draft) in the cluster. It is
-	 * 0 until the first request.
-	 */
+	/* The lease that identifies the draft, or 0 before the first request. */
 	uint64_t lease;
 	bool begun;
 	bool quiet; /* True if the caller prints the result itself. */
-	/* True if the commit must fail if the target path already holds files
-	 * (DRAFT_COMMIT_NEW). */
+	/* True if the commit must fail if the target has files (DRAFT_COMMIT_NEW). */
 	bool only_new;
 	const struct publish_update *update; /* NULL unless the commit is conditional. */
 	bool stale;   /* True if a conditional commit must be repeated with a newer listing. */
 	int endpoint; /* The index of the endpoint that answered the last request. */
 	int64_t sent_ns;
-	/*
-	 * `revision` and `outcome` hold the result that the cluster reported for the last request
-	 * of the upload.
-	 */
+	/* These two fields hold the cluster's answer to the last request. */
 	uint64_t revision;
 	struct draft_outcome outcome;
 	/* Only `tallyctl publish` uses the remaining fields; `tallyctl rollback` does not. */
 	struct local_tree tree;
 	struct listing local;
 	struct listing shared;
-	/*
-	 * The directory entries or blocks of file content that are buffered for the next request.
-	 */
+	/* The directory entries or blocks that are buffered for the next request. */
 	struct writer data;
 	struct draft_block block;
 	/* The progress of the upload. Only file content that is sent in blocks counts. */
@@ -95,6 +79,8 @@ static void upload_report_leased(struct draft_outcome *o)
 			    o->leased - named);
 }
 
+/* Sends one request. For a conditional commit, it retries while the node refuses the format (see
+ * FORMAT_ATTEMPTS), and sets u->stale instead of printing an error if the listing is outdated. */
 static int upload_call(struct upload *u, struct client_call *call, const struct rpc_request *r)
 {
 	int rc = ctl_call_quietly(u->ctl, call, r);
@@ -120,6 +106,7 @@ static int upload_call(struct upload *u, struct client_call *call, const struct 
 	return error ? ctl_report_failure(u->ctl, call) : CTL_DONE;
 }
 
+/* Sends one step of the draft, and stores the answer in `u`. The first step picks the lease ID. */
 static int upload_step(struct upload *u, struct draft_step step)
 {
 	struct client_call call = {.endpoint = u->lease ? u->endpoint : CLIENT_ANY};
@@ -210,6 +197,8 @@ static struct published upload_result(const struct upload *u)
 	return (struct published){u->path, u->endpoint, u->revision, u->outcome};
 }
 
+/* Commits the draft. The request is repeated while the cluster still has content to copy into
+ * it. */
 static int upload_commit(struct upload *u)
 {
 	const struct draft_step step = {.verb = u->update     ? DRAFT_COMMIT_IF_UNCHANGED
@@ -235,10 +224,8 @@ static int upload_commit(struct upload *u)
 			: publish_report(u->ctl, &result, u->ctl->location->whole_path, NULL);
 }
 
-/*
- * Frees the upload. After an error, it revokes the lease of the unfinished tree (the draft), which
- * discards the tree. If the cluster is unreachable, that lease expires instead.
- */
+/* Frees the upload. After a refusal, it revokes the draft's lease, which discards the draft. If the
+ * cluster is unreachable, the lease expires instead. */
 static int upload_end(struct upload *u, int status)
 {
 	struct client_call call = {.endpoint = CLIENT_ANY};
@@ -330,10 +317,8 @@ int publish_revision(struct ctl *ctl, struct span path, uint64_t revision)
 
 /* --- tallyctl publish --- */
 
-/*
- * Sends the buffered part of the upload to the cluster if the buffer is nearly full, or if `all` is
- * set. It also sends if the last request is older than SEND_EVERY_NS.
- */
+/* Sends the buffered part of the upload to the cluster if the buffer is nearly full, or if `all` is
+ * set. It also sends if the last request is older than SEND_EVERY_NS. */
 static int publish_flush(struct upload *u, enum draft_verb verb, bool all)
 {
 	bool due = all || u->data.size > DRAFT_DATA_MAX - ITEM_BYTES_MAX ||
@@ -347,10 +332,8 @@ static int publish_flush(struct upload *u, enum draft_verb verb, bool all)
 	return status;
 }
 
-/*
- * Decides how the content of a file reaches the cluster. Unchanged content is not uploaded, and a
- * file with hard links is uploaded only once.
- */
+/* Decides how the content of a file reaches the cluster. Unchanged content is not uploaded, and a
+ * file with hard links is uploaded only once. */
 static enum tree_source publish_source(const struct upload *u, const struct listing_item *item)
 {
 	const struct listing_item *there = listing_find(&u->shared, item->entry.key);
@@ -418,6 +401,7 @@ static int publish_block(void *ctx, struct span content)
 	return publish_flush(u, DRAFT_BLOCKS, u->done_bytes == u->total_bytes);
 }
 
+/* Estimates the space that a tree takes in the store. Hard links count their content once. */
 static uint64_t publish_live_bytes(const struct listing *l)
 {
 	uint64_t bytes = 0;
@@ -430,6 +414,8 @@ static uint64_t publish_live_bytes(const struct listing *l)
 	return bytes;
 }
 
+/* Uploads u->local as a draft, first all entries and then the blocks of large files, and commits
+ * it. */
 static int publish_send(struct upload *u)
 {
 	uint64_t before = publish_live_bytes(&u->shared), after = publish_live_bytes(&u->local);
@@ -464,6 +450,8 @@ static int publish_find_copies(struct upload *u)
 	return status;
 }
 
+/* Prints what a publish would change. It sends the entries of changed files to the node only to
+ * learn which of them a commit would leave alone because of a lease. */
 static int publish_dry_run(struct upload *u)
 {
 	int status = CTL_DONE;
