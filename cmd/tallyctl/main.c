@@ -12,6 +12,7 @@
 #include "cmd/tallyctl/copy/arguments.h"
 #include "cmd/tallyctl/doctor/doctor.h"
 #include "cmd/tallyctl/history/reading.h"
+#include "cmd/tallyctl/history/version_arg.h"
 #include "cmd/tallyctl/pager.h"
 #include "cmd/tallyctl/service/node_config.h"
 #include "store/store.h"
@@ -33,7 +34,9 @@ static const struct ctl_command *find_command(const struct ctl_options *o)
 		return NULL;
 	}
 	if (o->args_count - 1 < e->arguments_min || o->args_count - 1 > e->arguments_max) {
-		ctl_usage(o);
+		if (e->run != ctl_rollback || o->args_count != 2 ||
+		    !version_arg_refuse(e->name, o->args[1]))
+			ctl_usage(o);
 		return NULL;
 	}
 	return e;
@@ -99,6 +102,13 @@ static int flush_output(int status)
 	return CTL_REFUSED;
 }
 
+static enum version_use version_use_of(const struct ctl_command *e)
+{
+	if (e->run == ctl_get || e->run == ctl_watch)
+		return VERSIONS_OF_KEY;
+	return e->reads_history ? VERSIONS_OF_PATH : VERSIONS_REFUSED;
+}
+
 static int connect_and_run(struct ctl_options *o, const struct ctl_command *e)
 {
 	struct error why;
@@ -134,6 +144,8 @@ static int connect_and_run(struct ctl_options *o, const struct ctl_command *e)
 		status = reading_begin(&ctl);
 	if (status == CTL_DONE)
 		status = ctl_location_check(&ctl);
+	if (status == CTL_DONE)
+		status = version_arg_take(&ctl, version_use_of(e), &location);
 	if (status == CTL_DONE)
 		status = copy_locate_variant(&ctl, &location);
 	if (status == CTL_DONE)

@@ -4,26 +4,47 @@
 #include "cmd/tallyctl/progress.h"
 #include "cmd/tallyctl/table.h"
 
+#include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
 #include <sys/ioctl.h>
 #include <unistd.h>
 
+#define LEFT_S_MAX (100 * 3600)
 #define DRAW_NS INT64_C(100000000)
 /* The width of the progress line without its label and the bar itself. */
-#define NUMBERS_COLUMNS 26
+#define NUMBERS_COLUMNS 37
 
 static struct {
 	const char *label; /* The label of the current progress bar, or NULL if no bar is shown. */
 	uint64_t done_bytes;
+	uint64_t total_bytes;
+	uint64_t began_bytes; /* The amount that was done at `began_ns`. */
 	int64_t began_ns;
 	int64_t drawn_ns;
 } bar;
 
+/* Writes the time left at the average rate so far, such as 1:05 or 2:10:00. */
+static void format_time_left(int percent, uint64_t bytes_per_s, char out[16])
+{
+	const uint64_t bytes = percent < 100 && bar.total_bytes > bar.done_bytes
+				       ? bar.total_bytes - bar.done_bytes
+				       : 0;
+	const uint64_t s = bytes == 0 ? 0 : bytes_per_s ? bytes / bytes_per_s + 1 : LEFT_S_MAX;
+
+	if (s >= LEFT_S_MAX)
+		snprintf(out, 16, "-:--");
+	else if (s >= 3600)
+		snprintf(out, 16, "%" PRIu64 ":%02" PRIu64 ":%02" PRIu64, s / 3600, s / 60 % 60,
+			 s % 60);
+	else
+		snprintf(out, 16, "%" PRIu64 ":%02" PRIu64, s / 60, s % 60);
+}
+
 static void progress_draw(int percent)
 {
 	static const char full[] = "########################################";
-	char done[QUANTITY_TEXT_BYTES], rate[QUANTITY_TEXT_BYTES];
+	char done[QUANTITY_TEXT_BYTES], rate[QUANTITY_TEXT_BYTES] = "-", left[16], line[256];
 	struct winsize window;
 	int columns = ioctl(STDERR_FILENO, TIOCGWINSZ, &window) == 0 && window.ws_col > 0
 			      ? window.ws_col
@@ -33,20 +54,36 @@ static void progress_draw(int percent)
 
 	bar.drawn_ns = clock_mono_ns();
 	int64_t took_ms = (bar.drawn_ns - bar.began_ns) / 1000000;
-	fprintf(stderr, "\r%s [%-*.*s] %3d%% %6s %6s/s\033[K", bar.label, width,
-		width * percent / 100, full, percent, quantity_size_text(bar.done_bytes, done),
-		took_ms > 0 ? quantity_size_text(bar.done_bytes * 1000 / (uint64_t)took_ms, rate)
-			    : "-");
+	uint64_t bytes_per_s =
+		took_ms > 0 ? (bar.done_bytes - bar.began_bytes) * 1000 / (uint64_t)took_ms : 0;
+	if (bytes_per_s > 0)
+		quantity_size_text(bytes_per_s, rate);
+	quantity_size_text(bar.done_bytes, done);
+	format_time_left(percent, bytes_per_s, left);
+	if (bar.total_bytes == 0 && percent < 100)
+		snprintf(line, sizeof(line), "%s %6s %6s/s", bar.label, done, rate);
+	else
+		snprintf(line, sizeof(line), "%s [%-*.*s] %3d%% %5s left %6s %6s/s", bar.label,
+			 width, width * percent / 100, full, percent, left, done, rate);
+	/* A line that wraps could not be drawn over. */
+	fprintf(stderr, "\r%.*s\033[K", columns - 1, line);
 }
 
 void progress_show(const char *label, uint64_t done_bytes, uint64_t total_bytes)
 {
-	bar.done_bytes = done_bytes;
-	if (bar.label ? clock_mono_ns() - bar.drawn_ns < DRAW_NS : !terminal_capable(STDERR_FILENO))
-		return;
-	if (!bar.label)
+	/* Each step of a task has its own rate. */
+	if (!bar.label || strcmp(label, bar.label) != 0 || done_bytes < bar.done_bytes) {
 		bar.began_ns = clock_mono_ns();
+		bar.began_bytes = done_bytes;
+	}
+	bar.done_bytes = done_bytes;
+	bar.total_bytes = total_bytes;
+	if (!bar.label && !terminal_capable(STDERR_FILENO))
+		return;
+	const bool due = !bar.label || clock_mono_ns() - bar.drawn_ns >= DRAW_NS;
 	bar.label = label;
+	if (!due)
+		return;
 	progress_draw(done_bytes < total_bytes ? (int)(done_bytes * 100 / total_bytes) : 99);
 }
 

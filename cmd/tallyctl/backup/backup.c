@@ -7,7 +7,11 @@
 
 #include <limits.h>
 #include <string.h>
-#include <sys/stat.h>
+#include <unistd.h>
+
+/* The file whose settings backup_read has read. It stays open for the restore, because a pipe can
+ * be read only once. */
+static struct snapshot_file *already_open;
 
 int backup_collect(const struct ctl *ctl, const struct client_call *begun, struct writer *out)
 {
@@ -39,24 +43,44 @@ int backup_collect(const struct ctl *ctl, const struct client_call *begun, struc
 	return CTL_DONE;
 }
 
+bool backup_is_of_etcd(const char *path)
+{
+	return !snapshot_path_is_stream(path) && bolt_detect(path);
+}
+
+const char *backup_name(const char *path)
+{
+	return snapshot_path_is_stream(path) ? "the backup on standard input" : path;
+}
+
+int backup_open(const char *path, struct snapshot_file **out)
+{
+	struct error why;
+
+	*out = already_open;
+	already_open = NULL;
+	if (*out)
+		return CTL_DONE;
+	if (snapshot_path_is_stream(path) && isatty(STDIN_FILENO)) {
+		ctl_message(
+			"standard input is a terminal: pipe the backup in, or give its file name");
+		return CTL_USAGE;
+	}
+	if (snapshot_file_open(path, out, &why) == 0)
+		return CTL_DONE;
+	ctl_message("%s", why.text);
+	return CTL_REFUSED;
+}
+
 int backup_read(const char *path, struct backup_settings *out)
 {
 	struct snapshot_file *file;
-	struct error why;
-	struct stat st;
 
-	/* The restore reads the file a second time, which a pipe does not allow. */
-	if (stat(path, &st) == 0 && !S_ISREG(st.st_mode)) {
-		ctl_message("%s is not a regular file: put the backup into one, and give that",
-			    path);
-		return CTL_REFUSED;
-	}
-	if (bolt_detect(path))
+	if (backup_is_of_etcd(path))
 		return CTL_DONE;
-	if (snapshot_file_open(path, &file, &why) != 0) {
-		ctl_message("%s", why.text);
-		return CTL_REFUSED;
-	}
+	const int status = backup_open(path, &file);
+	if (status != CTL_DONE)
+		return status;
 	const struct span settings = snapshot_file_settings(file);
 	struct reader r = reader_over(settings.data, settings.size);
 	const struct span key = reader_bytes(&r, SECRET_FILE_MAX + 1);
@@ -64,9 +88,9 @@ int backup_read(const char *path, struct backup_settings *out)
 	/* The options go into a file that a shell may read. */
 	const bool valid = settings.size == 0 || (reader_done(&r) && !strpbrk(out->options, "'\n"));
 	if (!valid)
-		ctl_message("%s: its key and options are malformed", path);
+		ctl_message("%s: its key and options are malformed", backup_name(path));
 	else if (key.size > 0)
 		writer_raw(&out->key, key.data, key.size);
-	snapshot_file_close(file);
+	already_open = file;
 	return valid ? CTL_DONE : CTL_REFUSED;
 }

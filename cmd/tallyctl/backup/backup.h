@@ -7,6 +7,8 @@
 
 #define BACKUP_OPTIONS_BYTES 4096
 
+struct snapshot_file;
+
 struct backup_settings {
 	/* The content of the cluster's key file. It is empty if the node had no key. */
 	struct writer key;
@@ -20,5 +22,12 @@ int backup_collect(const struct ctl *ctl, const struct client_call *begun, struc
 /* Reads the settings of a backup into the zeroed *out, whose key the caller wipes. They stay empty
  * for a plain snapshot. */
 int backup_read(const char *path, struct backup_settings *out);
+/* Opens a backup or snapshot for reading its chunks. The path "-" is standard input. After
+ * backup_read, this returns the file that it has opened. The caller closes the file. */
+int backup_open(const char *path, struct snapshot_file **out);
+/* Returns true if `path` is a snapshot of etcd. Those are read only from regular files. */
+bool backup_is_of_etcd(const char *path);
+/* Returns what messages call the backup that is read from `path`. */
+const char *backup_name(const char *path);
 
 #endif

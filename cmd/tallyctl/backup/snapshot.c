@@ -8,7 +8,6 @@
 #include "cmd/tallyctl/backup/etcd_snapshot.h"
 #include "cmd/tallyctl/locate/outside.h"
 #include "cmd/tallyctl/progress.h"
-#include "store/machine/bolt/read.h"
 #include "store/node/recovery/restore.h"
 #include "store/node/snapshot/file.h"
 
@@ -17,6 +16,7 @@
 #include <stdio.h>
 #include <string.h>
 #include <time.h>
+#include <unistd.h>
 
 #define PAGE_ATTEMPTS 5
 #define STORE_SECRETS "all files and the hashes of passwords"
@@ -98,6 +98,11 @@ static int download_begin(struct download *f, const char *path)
 	writer_wipe(&settings);
 	if (status)
 		return status;
+	/* The snapshot now has its own descriptor. The summary must not end up behind it. */
+	if (snapshot_path_is_stream(path) && dup2(STDERR_FILENO, STDOUT_FILENO) < 0) {
+		error_set(&f->why, "standard error: %s", strerror(errno));
+		return download_failed(f);
+	}
 	f->request.flags = 0;
 	f->request.snapshot_id = r->snapshot_id;
 	f->request.from = (struct span){f->from, 0};
@@ -145,15 +150,26 @@ static int download_pages(struct download *f)
 	return CTL_DONE;
 }
 
+static int check_destination(const struct ctl *ctl, const char *path, const char *secret)
+{
+	if (!snapshot_path_is_stream(path))
+		return outside_require(ctl->options, path, secret);
+	if (!isatty(STDOUT_FILENO))
+		return outside_require_output(secret);
+	ctl_message("standard output is a terminal: pipe it into a command, or give a file name");
+	return CTL_USAGE;
+}
+
 static int snapshot_save_command(struct ctl *ctl, const char *path, bool backup)
 {
-	if (outside_require(ctl->options, path, backup ? "the cluster's key" : STORE_SECRETS))
-		return CTL_REFUSED;
+	int status = check_destination(ctl, path, backup ? "the cluster's key" : STORE_SECRETS);
+	if (status != CTL_DONE)
+		return status;
 	struct download f = {.ctl = ctl,
 			     .backup = backup,
 			     .call = {.endpoint = CLIENT_ANY},
 			     .count = dump_count_new()};
-	int status = download_begin(&f, path);
+	status = download_begin(&f, path);
 	if (status == CTL_DONE)
 		status = download_pages(&f);
 	if (status == CTL_DONE) {
@@ -178,13 +194,11 @@ static int snapshot_status_command(struct ctl *ctl, const char *path)
 	struct error why;
 	struct snapshot_file *file;
 	struct span chunk;
-	if (bolt_detect(path))
+	if (backup_is_of_etcd(path))
 		return etcd_snapshot_status(ctl, path);
-	int rc = snapshot_file_open(path, &file, &why);
-	if (rc < 0) {
-		ctl_message("%s", why.text);
-		return CTL_REFUSED;
-	}
+	int rc = backup_open(path, &file);
+	if (rc != CTL_DONE)
+		return rc;
 	struct dump_count *count = dump_count_new();
 	while ((rc = snapshot_file_next(file, &chunk, &why)) == 1)
 		dump_count_add(count, chunk);
@@ -203,10 +217,18 @@ static int snapshot_status_command(struct ctl *ctl, const char *path)
 
 static int snapshot_restore_command(struct ctl *ctl, const char *path, const char *data)
 {
+	const bool for_etcd = ctl->options->etcd_root || ctl->options->quota;
 	struct restored got;
+	if (for_etcd && snapshot_path_is_stream(path)) {
+		ctl_message(
+			"a snapshot of etcd can't be read from standard input: give its file name");
+		return CTL_USAGE;
+	}
+	if (outside_refuse_dash(data))
+		return CTL_USAGE;
 	if (outside_require(ctl->options, data, STORE_SECRETS))
 		return CTL_REFUSED;
-	if (bolt_detect(path) || (ctl->options->etcd_root || ctl->options->quota))
+	if (for_etcd || backup_is_of_etcd(path))
 		return etcd_snapshot_restore(ctl, path, data);
 	int status = ctl_restore(path, data, &got);
 	if (status == CTL_DONE)

@@ -360,7 +360,8 @@ static const struct ctl_command log_command = {
 	.everyday = true,
 	.summary = "show who changed what, when, and on which machine",
 	.help = "Lists the changes at or below PATH, newest first. The columns are\n"
-		"REV TIME NODE USER WHAT KEY.\n",
+		"REV TIME NODE USER WHAT KEY. A save of more than 20 paths is shown as one row\n"
+		"with a count; --all lists them.\n",
 	.example = "  tallyctl log -p nginx --since 2h\n",
 };
 
@@ -645,7 +646,8 @@ static const struct ctl_command snapshot_command = {
 		"restore  creates the data directory DATA of a new one-node cluster from FILE.\n"
 		"status   checks that FILE is intact.\n"
 		"restore and status also accept etcd snapshots. For regular backups, use\n"
-		"\"tallyctl backup\", which includes the key.\n",
+		"\"tallyctl backup\", which includes the key.\n"
+		"Give - as FILE to use standard output or standard input.\n",
 	.example = "  tallyctl snapshot save /var/backups/shared.snap\n",
 };
 

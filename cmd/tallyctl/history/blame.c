@@ -6,6 +6,7 @@
 #include "cmd/lib/line_diff.h"
 #include "cmd/tallyctl/tree/diff.h"
 #include "cmd/tallyctl/history/changes.h"
+#include "cmd/tallyctl/locate/locate.h"
 #include "cmd/tallyctl/revision_arg.h"
 
 #include <inttypes.h>
@@ -150,7 +151,9 @@ static int blame_run(struct blame *b)
 int ctl_blame(struct ctl *ctl)
 {
 	struct blame b = {.ctl = ctl,
-			  .contents = {.query.question = ASK_CONTENTS, .limit = CONTENTS_MAX}};
+			  .contents = {.query.question = ASK_CONTENTS,
+				       .revision = ctl->location->revision,
+				       .limit = CONTENTS_MAX}};
 	int status = ctl_tree_path(ctl->args[0], &b.contents.path);
 
 	if (status == CTL_DONE)

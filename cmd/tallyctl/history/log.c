@@ -5,6 +5,8 @@
 #include "cmd/tallyctl/locate/locate.h"
 #include "cmd/tallyctl/tree/diff.h"
 #include "cmd/tallyctl/history/changes.h"
+#include "cmd/tallyctl/history/summary.h"
+#include "cmd/tallyctl/history/version_arg.h"
 #include "cmd/tallyctl/revision_arg.h"
 
 #include <inttypes.h>
@@ -31,7 +33,8 @@ struct log_output {
 	struct table table;
 	uint64_t lines;
 	uint64_t limit; /* The largest number of lines, or 0. */
-	/* Unless this is NULL, it gets each encoded change in place of the output. */
+	/* Unless this is NULL, it gets each row in place of the output: a u64 with the number of
+	 * paths, and the encoded change. */
 	struct writer *held;
 };
 
@@ -53,9 +56,10 @@ static int log_end(struct log_output *out, int status)
 	return status;
 }
 
-/* Prints the row of a change. `to` is the new key of a rename, or empty. */
+/* Prints the row of a change. `to` is the new key of a rename, or empty. `paths` is above 1 if the
+ * row stands for a whole save. */
 static void log_print_row(struct log_output *out, const struct name_change *c, const char *what,
-			  struct span to)
+			  struct span to, uint64_t paths)
 {
 	struct table *t = &out->table;
 
@@ -78,11 +82,13 @@ static void log_print_row(struct log_output *out, const struct name_change *c, c
 	table_name(t, COLOUR_NONE, c->key);
 	if (to.size > 0)
 		table_name(t, COLOUR_NONE, to);
+	if (paths > 1)
+		table_cell(t, COLOUR_DIM, "(%" PRIu64 " paths)", paths);
 	table_row(t);
 	out->lines++;
 }
 
-static int log_print_change(struct log_output *out, const struct name_change *c)
+static int log_print_change(struct log_output *out, const struct name_change *c, uint64_t paths)
 {
 	char what[80] = "times";
 	int size = 0;
@@ -91,7 +97,7 @@ static int log_print_change(struct log_output *out, const struct name_change *c)
 		if (c->aspects >> bit & 1)
 			size += snprintf(what + size, sizeof(what) - (size_t)size, "%s%s",
 					 size ? "," : "", aspect_name(bit));
-	log_print_row(out, c, what, (struct span){0});
+	log_print_row(out, c, what, (struct span){0}, paths);
 	if (out->patch && c->aspects & (ASPECT_MODE | ASPECT_OWNER))
 		diff_print_change(c, c->key);
 	return out->patch && c->aspects ? diff_print_change_lines(out->ctl, c) : CTL_DONE;
@@ -105,24 +111,40 @@ static bool log_wants(const struct log_output *out, const struct name_change *c)
 	       (!user || changes_made_by(&c->author, user));
 }
 
+/* Prints a row, or holds it for `log -f`. Rows beyond the limit are dropped. */
+static int log_add_row(void *output, const struct name_change *c, uint64_t paths)
+{
+	struct log_output *out = output;
+
+	if (!log_wants(out, c))
+		return CTL_DONE;
+	if (!out->held)
+		return log_print_change(out, c, paths);
+	writer_u64(&out->held[out->lines], paths);
+	change_encode(&out->held[out->lines++], c);
+	return CTL_DONE;
+}
+
 static int log_saves(struct log_output *out, struct changes *page)
 {
 	const struct ctl_options *o = out->ctl->options;
+	const bool summarizes = !out->patch && !o->json;
 	bool bounded = page->query.question == ASK_LOG && !o->since && !out->limit;
+	struct summary save = {.row = log_add_row, .ctx = out};
 	int status;
 
 	for (unsigned pages = 1;; pages++) {
-		page->limit = out->limit && !o->user ? out->limit - out->lines : 0;
+		/* With a limit, the node would cut a save short, and its count would be wrong. */
+		page->limit = out->limit && !o->user && !summarizes ? out->limit - out->lines : 0;
 		status = changes_fetch(out->ctl, page);
 		for (uint32_t i = 0; i < page->count && status == CTL_DONE; i++) {
 			bounded &= span_equal(page->all[i].key, page->path);
-			if (!log_wants(out, &page->all[i]))
-				continue;
-			if (out->held)
-				change_encode(&out->held[out->lines++], &page->all[i]);
-			else
-				status = log_print_change(out, &page->all[i]);
+			status = summarizes ? summary_add(&save, &page->all[i])
+					    : log_add_row(out, &page->all[i], 1);
 		}
+		/* A large revision continues on the next page. */
+		if (status == CTL_DONE && (!page->more || page->query.sub == 0))
+			status = summary_flush(&save);
 		if (status != CTL_DONE || !page->more || ferror(stdout) ||
 		    (out->limit && out->lines >= out->limit))
 			break;
@@ -136,6 +158,7 @@ static int log_saves(struct log_output *out, struct changes *page)
 			break;
 		}
 	}
+	summary_free(&save);
 	changes_done(page);
 	return status;
 }
@@ -169,7 +192,7 @@ static int log_print_revision(struct log_output *out, const struct kv *kv)
 	author_decode_all(&r, &c.author);
 	if (!log_wants(out, &c))
 		return CTL_DONE;
-	log_print_row(out, &c, to.size > 0 ? "rename" : c.aspects ? "delete" : "put", to);
+	log_print_row(out, &c, to.size > 0 ? "rename" : c.aspects ? "delete" : "put", to, 1);
 	c.key = to.size > 0 ? to : c.key;
 	return out->patch ? log_print_revision_lines(out, &c) : CTL_DONE;
 }
@@ -177,7 +200,8 @@ static int log_print_revision(struct log_output *out, const struct kv *kv)
 static int log_revisions(struct log_output *out, struct span path, const struct revision_arg *since)
 {
 	uint64_t limit = out->ctl->options->limit ? out->ctl->options->limit : UINT64_MAX;
-	struct rpc_request r = {.type = REQUEST_LOG, .key = path};
+	struct rpc_request r = {
+		.type = REQUEST_LOG, .key = path, .rev = out->ctl->location->revision};
 	struct writer value = {0};
 	int status = CTL_DONE;
 
@@ -215,10 +239,13 @@ static int log_reversed(struct ctl *ctl, struct changes page, uint64_t limit)
 		ctl_message("only the last %u changes are shown: leave out -f to list all",
 			    FOLLOW_LINES_MAX);
 	for (uint64_t i = out.lines; i-- > 0; writer_free(&out.held[i])) {
+		struct reader r = reader_over(out.held[i].data, out.held[i].size);
+		const uint64_t paths = reader_u64(&r);
+		const struct span encoded = {out.held[i].data + sizeof(paths),
+					     out.held[i].size - sizeof(paths)};
 		struct name_change c;
-		if (status == CTL_DONE &&
-		    change_decode((struct span){out.held[i].data, out.held[i].size}, &c) == 0)
-			status = log_print_change(&out, &c);
+		if (status == CTL_DONE && change_decode(encoded, &c) == 0)
+			status = log_print_change(&out, &c, paths);
 	}
 	free(out.held);
 	return fflush(stdout) == 0 ? status : CTL_REFUSED;
@@ -273,7 +300,7 @@ int ctl_log(struct ctl *ctl)
 	const struct ctl_options *o = ctl->options;
 	bool all = o->all;
 	struct revision_arg since = {0};
-	struct changes page = {0};
+	struct changes page = {.revision = ctl->location->revision};
 	int status = ctl_tree_path(ctl->args_count > 0 ? ctl->args[0] : "/", &page.path);
 
 	if (status != CTL_DONE)
@@ -298,11 +325,12 @@ int ctl_log(struct ctl *ctl)
 	return log_end(&out, status);
 }
 
-/* Limits the listing `save`, which has a path, to the last save. If there is none,
- * save->query.since stays 0. */
+/* Limits the listing `save`, which has a path, to the last save, or to the last one up to the
+ * version that the user gave. If there is none, save->query.since stays 0. */
 static int log_find_last(struct ctl *ctl, struct changes *save)
 {
-	int status = revision_arg_resolve(ctl, "now", &save->revision);
+	save->revision = ctl->location->revision;
+	int status = save->revision ? CTL_DONE : revision_arg_resolve(ctl, "now", &save->revision);
 	struct changes page = {
 		.path = save->path, .revision = save->revision, .limit = 1, .more = true};
 
@@ -376,6 +404,43 @@ int ctl_show(struct ctl *ctl)
 	return log_end(&out, log_saves(&out, &page));
 }
 
+/* Resolves a revision argument of `diff`. It may repeat the path, as in `diff app@-2 app@-1`. */
+static int diff_resolve(struct ctl *ctl, const char *path, const char *text, uint64_t *revision)
+{
+	const char *mark = strrchr(text, '@'), *typed = ctl->location->typed;
+	const size_t size = mark ? (size_t)(mark - text) : 0;
+	struct span key;
+
+	if (size > 0 &&
+	    (!typed || strncmp(text, typed, size) != 0 || (typed[size] && typed[size] != '@'))) {
+		ctl_message("%.300s: diff compares versions of one path, as in `tallyctl diff "
+			    "app@-2 app@-1`",
+			    text);
+		return CTL_USAGE;
+	}
+	const int status = ctl_tree_path(path, &key);
+	return status == CTL_DONE ? version_arg_resolve(ctl, key, text + size, revision) : status;
+}
+
+/* Compares the first `count` arguments, followed by the version in the path, followed by now. */
+static int diff_revisions(struct ctl *ctl, const char *path, int count)
+{
+	const uint64_t of_path = ctl->location->revision;
+	char sides[SIDES][24] = {"now", "now"};
+
+	if (count + (of_path > 0) > SIDES)
+		return ctl_usage(ctl->options);
+	for (int i = 0; i < count + (of_path > 0); i++) {
+		uint64_t revision = of_path;
+		const int status =
+			i < count ? diff_resolve(ctl, path, ctl->args[i], &revision) : CTL_DONE;
+		if (status != CTL_DONE)
+			return status;
+		snprintf(sides[i], sizeof(sides[i]), "%" PRIu64, revision);
+	}
+	return ctl_diff_between(ctl, path, sides[OLD], sides[NEW], !ctl->options->keys_only);
+}
+
 int ctl_diff(struct ctl *ctl)
 {
 	const bool content = !ctl->options->keys_only;
@@ -383,11 +448,10 @@ int ctl_diff(struct ctl *ctl)
 	int revisions, status = log_split_arguments(ctl, &revisions, path);
 	struct changes save = {0};
 
-	if (ctl->args_count == 1 && ctl->location->copy_path[0])
+	if (ctl->args_count == 1 && ctl->location->copy_path[0] && !ctl->location->revision)
 		return copy_diff(ctl, ctl->location->copy_path);
-	if (status == CTL_DONE && revisions > 0)
-		return ctl_diff_between(ctl, path, ctl->args[0],
-					revisions > 1 ? ctl->args[1] : "now", content);
+	if (status == CTL_DONE && (revisions > 0 || ctl->location->revision))
+		return diff_revisions(ctl, path, revisions);
 	if (status != CTL_DONE || (status = log_require_last(ctl, path, &save)) != CTL_DONE)
 		return status;
 	snprintf(from, sizeof(from), "%" PRIu64, save.query.since - 1);

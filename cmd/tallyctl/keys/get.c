@@ -1,5 +1,6 @@
 /* tallyctl get: prints a file, or the files whose keys have a prefix. */
 #include "cmd/tallyctl/ctl.h"
+#include "cmd/tallyctl/locate/locate.h"
 #include "cmd/tallyctl/revision_arg.h"
 #include "cmd/tallyctl/table.h"
 
@@ -112,6 +113,8 @@ int ctl_get(struct ctl *ctl)
 				.key = {ctl->args[0], strlen(ctl->args[0])}};
 	int status = revision_arg_number(ctl, o->rev, &r.rev);
 
+	if (ctl->location->revision)
+		r.rev = ctl->location->revision;
 	if (o->consistency_given && !o->serial)
 		r.value = (struct span){"linearizable", strlen("linearizable")};
 	if (status != CTL_DONE)

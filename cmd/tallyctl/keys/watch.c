@@ -169,6 +169,8 @@ int ctl_watch(struct ctl *ctl)
 	 * the following revision. */
 	if (revision_arg_parse(o->rev, &given) && given.revision == 0)
 		at.rev++;
+	if (ctl->location->revision)
+		at.rev = ctl->location->revision + 1;
 	/* An empty key is probably an unset shell variable, unless it comes from a mount point. */
 	if (!o->prefix && (r.key.size > 0 || ctl->args[0] == ctl->location->argument))
 		watch_whole_tree(ctl, &r);

@@ -39,7 +39,7 @@ static int resolve(const struct search *s, const char *path, char real[PATH_MAX]
 {
 	int error = path_walk(&s->mounts, path, s->options->timeout_ns, LINKS_LIKE_KERNEL, real);
 
-	if (error == -ETIMEDOUT && s->only_reads) {
+	if (error == -ETIMEDOUT && (s->only_reads || s->out->ambiguous)) {
 		s->out->unresolved = true;
 		error = path_walk(&s->mounts, path, 0, LINKS_LOCAL, real);
 	}
@@ -313,6 +313,24 @@ static bool is_in_copy(const struct search *s, const char *path)
 	return s->find_copy(path, &found);
 }
 
+static bool starts_with_dots(const char *text)
+{
+	return strncmp(text, "./", 2) == 0 || strncmp(text, "../", 3) == 0;
+}
+
+/* Returns true if a relative path leads into a mount, as shared/app does in /etc. Inside a mount,
+ * where that is true of every key, it must start with ./ or ../ to count. No mount is asked. */
+static bool leads_into_mount(const struct search *s, const char *text)
+{
+	char real[PATH_MAX];
+
+	if (!text[0] || (s->here && !starts_with_dots(text)) ||
+	    path_walk(&s->mounts, text, 0, LINKS_LOCAL, real) != 0)
+		return false;
+	const struct mount_entry *m = tallyfs_mount(s, real);
+	return m && owner_trusted(m->owner);
+}
+
 /* Converts the command's path argument into a key. An argument that is a key already stays as it
  * is. */
 static int translate(struct search *s, char **argument, bool is_path)
@@ -322,6 +340,10 @@ static int translate(struct search *s, char **argument, bool is_path)
 	bool absolute = text[0] == '/';
 	bool relative = is_path && (s->here || s->lost || strncmp(text, "../", 3) == 0);
 
+	if (!absolute && !relative && leads_into_mount(s, text)) {
+		relative = true;
+		s->out->ambiguous = !is_path && !starts_with_dots(text);
+	}
 	if (s->takes_copies && !absolute && !relative)
 		relative = is_in_copy(s, ".") || is_in_copy(s, text);
 	if (text[strspn(text, "/")] == '\0' || (!absolute && !relative))
@@ -353,7 +375,8 @@ static int translate_only(struct search *s, const char *typed, bool *whole)
 	struct span key;
 
 	s->there = NULL;
-	int status = typed[0] == '/' ? translate(s, &text, true) : CTL_DONE;
+	int status = typed[0] == '/' || leads_into_mount(s, typed) ? translate(s, &text, true)
+								   : CTL_DONE;
 	if (status != CTL_DONE || (status = ctl_tree_path(text, &key)) != CTL_DONE)
 		return status;
 	if (s->out->also_local)
@@ -362,7 +385,7 @@ static int translate_only(struct search *s, const char *typed, bool *whole)
 			    typed);
 	else if (earlier && s->there && earlier->device != s->there->device)
 		ctl_message("--only %s is in another mount than the paths before it", typed);
-	else if (key.size == 0 && typed[0] != '/')
+	else if (key.size == 0 && text[0] != '/' && typed[0] != '/')
 		ctl_message("--only %s: give a key, an absolute path, or / for everything", typed);
 	else if (key.size > 0 && paths_add(&s->out->only, key) != 0)
 		ctl_message("--only: the paths exceed %u bytes in total: give their parent "
@@ -411,7 +434,7 @@ int ctl_locate(struct ctl_options *o, enum ctl_path_mark mark, int arguments_max
 	char **argument = marked_argument(o, mark, arguments_max);
 	char directory[PATH_MAX];
 
-	*out = (struct ctl_location){0};
+	*out = (struct ctl_location){.typed = argument ? *argument : NULL, .slot = argument};
 	mount_table_read(&s.mounts);
 	s.lost = !path_working_directory(&s.mounts, directory);
 	s.here = s.lost ? NULL : tallyfs_mount(&s, directory);
@@ -448,10 +471,32 @@ static int check_cluster(struct ctl *ctl)
 	client_call_done(&call);
 	if (id == 0 || id == ctl->location->cluster_id)
 		return status;
+	/* The mount has nothing to do with these endpoints, so the user has meant a key. */
+	if (ctl->location->ambiguous) {
+		*ctl->location->slot = (char *)ctl->location->typed;
+		return CTL_DONE;
+	}
 	ctl_message("%s belongs to another cluster than %s: leave out --endpoints and "
 		    "TALLYCTL_ENDPOINTS",
 		    ctl->location->whole_path, ctl->location->endpoints);
 	return CTL_REFUSED;
+}
+
+int ctl_key_exists(struct ctl *ctl, struct span key, bool *exists)
+{
+	struct client_call call = {.endpoint = CLIENT_ANY};
+	const struct rpc_request r = {.type = REQUEST_GET,
+				      .flags = REQUEST_KEYS_ONLY |
+					       (ctl->options->serial ? REQUEST_SERIAL : 0),
+				      .key = key};
+	const bool answered = ctl_call_quietly(ctl, &call, &r) == 0;
+	const int error = call.response.error;
+	const bool known = answered && (!error || error == -ENOENT || error == -EISDIR);
+	const int status = known ? CTL_DONE : ctl_report_failure(ctl, &call);
+
+	*exists = known && (error == -EISDIR || call.response.kvs_count > 0);
+	client_call_done(&call);
+	return status;
 }
 
 /*
@@ -461,27 +506,39 @@ static int check_cluster(struct ctl *ctl)
 static int check_top_directory(struct ctl *ctl)
 {
 	const char *key = ctl->location->argument;
-	struct client_call call = {.endpoint = CLIENT_ANY};
-	const struct rpc_request r = {
-		.type = REQUEST_GET, .flags = REQUEST_KEYS_ONLY, .key = {key, strcspn(key, "/")}};
-	int error = ctl_call_quietly(ctl, &call, &r);
-	int status = error ? ctl_report_failure(ctl, &call) : CTL_DONE;
+	bool exists;
+	const int status = ctl_key_exists(ctl, (struct span){key, strcspn(key, "/")}, &exists);
 
-	if (!error && call.response.error && call.response.error != -ENOENT) {
-		status = ctl_report_failure(ctl, &call);
-	} else if (!error && call.response.kvs_count == 0) {
-		ctl_message("/%s is not in a tallyfs mount: give a path below the mount point, or "
-			    "a key without the first slash",
-			    key);
-		status = CTL_REFUSED;
-	}
-	client_call_done(&call);
+	if (status != CTL_DONE || exists)
+		return status;
+	ctl_message("/%s is not in a tallyfs mount: give a path below the mount point, or a key "
+		    "without the first slash",
+		    key);
+	return CTL_REFUSED;
+}
+
+/*
+ * Keeps a KEY such as shared/app as it was typed if the cluster has a top directory "shared". So a
+ * script that uses such keys works in every directory, including the one above the mount.
+ */
+static int prefer_existing_key(struct ctl *ctl)
+{
+	const char *key = ctl->location->typed;
+	bool exists;
+	const int status = ctl_key_exists(ctl, (struct span){key, strcspn(key, "/")}, &exists);
+
+	if (exists)
+		*ctl->location->slot = (char *)key;
 	return status;
 }
 
 int ctl_location_check(struct ctl *ctl)
 {
-	if (ctl->location->cluster_id)
-		return check_cluster(ctl);
+	const int status = ctl->location->cluster_id ? check_cluster(ctl) : CTL_DONE;
+
+	if (status == CTL_DONE && ctl->location->ambiguous)
+		return prefer_existing_key(ctl);
+	if (status != CTL_DONE || ctl->location->cluster_id)
+		return status;
 	return ctl->location->also_local ? check_top_directory(ctl) : CTL_DONE;
 }

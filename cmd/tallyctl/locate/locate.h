@@ -12,7 +12,8 @@
 #include <limits.h>
 
 /* Tells which argument of a command names a file, and whether it is a PATH or a KEY. A relative
- * PATH starts at the working directory, and a KEY at the cluster's root. */
+ * PATH starts at the working directory, and a KEY at the cluster's root. Outside a mount, both
+ * start at the root unless they lead into a mount. */
 enum ctl_path_mark {
 	MARK_NONE,
 	MARK_KEY_FIRST,
@@ -40,7 +41,13 @@ struct ctl_location {
 	char directory[2 * PATH_MAX];
 	bool unresolved;          /* True if the links in a mount could not be read. */
 	char copy_path[PATH_MAX]; /* The path argument if it is in a copy, or an empty string. */
-	/* The remaining fields are private to locate.c and copy/arguments.c. */
+	const char *typed; /* The path argument as the user wrote it, or NULL if there is none. */
+	/* The revision that a path argument such as app@-1 names, or 0 (history/version_arg.h). */
+	uint64_t revision;
+	/* The remaining fields are private to locate.c, copy/arguments.c and version_arg.c. */
+	char **slot; /* The element of the command's arguments that holds the path, or NULL. */
+	/* True if the argument is a valid KEY, and also a relative path into a mount. */
+	bool ambiguous;
 	char argument[2 * PATH_MAX];
 	uint64_t cluster_id; /* The cluster that the endpoints must belong to, or 0 for any. */
 	bool copied_file;    /* True if the path argument lies in a copy, and is no directory. */
@@ -64,7 +71,10 @@ struct copied_path {
 int ctl_locate(struct ctl_options *o, enum ctl_path_mark mark, int arguments_max, bool only_reads,
 	       bool (*find_copy)(const char *path, struct copied_path *out),
 	       struct ctl_location *out);
-/* Refuses a path that does not belong to the cluster which `ctl` has connected to. */
+/* Refuses a path that does not belong to the cluster which `ctl` has connected to. Also decides
+ * whether an ambiguous KEY is a key or a path. */
 int ctl_location_check(struct ctl *ctl);
+/* Asks the cluster whether a valid key exists now. */
+int ctl_key_exists(struct ctl *ctl, struct span key, bool *exists);
 
 #endif

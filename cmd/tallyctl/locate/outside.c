@@ -27,19 +27,43 @@ int outside_require(const struct ctl_options *o, const char *path, const char *s
 	return error || inside ? CTL_REFUSED : CTL_DONE;
 }
 
-void outside_warn_of_output(const char *secret)
+static bool output_is_in_mount(void)
 {
 	struct mount_table mounts;
 	struct stat st;
 	bool inside = false;
 
 	if (fstat(STDOUT_FILENO, &st) < 0 || !S_ISREG(st.st_mode))
-		return;
+		return false;
 	mount_table_read(&mounts);
 	for (size_t i = 0; i < mounts.count; i++)
 		inside |= mounts.entries[i].tallyfs && mounts.entries[i].device == st.st_dev;
 	mount_table_free(&mounts);
-	if (inside)
+	return inside;
+}
+
+int outside_require_output(const char *secret)
+{
+	if (!output_is_in_mount())
+		return CTL_DONE;
+	ctl_message("standard output is a file in a mount of tallyfs, which would give %s to other "
+		    "machines: redirect it to a local disk",
+		    secret);
+	return CTL_REFUSED;
+}
+
+bool outside_refuse_dash(const char *path)
+{
+	if (strcmp(path, "-") != 0)
+		return false;
+	ctl_message("-: standard input or output can't be used here: give a path, or ./- for that "
+		    "name");
+	return true;
+}
+
+void outside_warn_of_output(const char *secret)
+{
+	if (output_is_in_mount())
 		ctl_message("warning: the output goes into a mount of tallyfs, so other machines "
 			    "and the history get %s",
 			    secret);

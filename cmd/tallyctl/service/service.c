@@ -187,11 +187,21 @@ bool daemon_runs(const char *data)
 	return locked;
 }
 
+struct launch {
+	const char *data;
+	void (*poll)(void *ctx);
+	void *ctx;
+};
+
 /* A signal ends the wait only once the daemon has recorded its process ID, so that the caller can
  * stop the daemon. */
-static bool launch_interrupted(const void *data)
+static bool launch_interrupted(const void *launch)
 {
-	return ctl_interrupted() && pidfile_read_pid(data) > 0;
+	const struct launch *l = launch;
+
+	if (l->poll)
+		l->poll(l->ctx);
+	return ctl_interrupted() && pidfile_read_pid(l->data) > 0;
 }
 
 /* Returns the tallyfs that lies beside this program, or else a name to look up in PATH. */
@@ -210,6 +220,11 @@ static const char *daemon_program(char path[PATH_MAX + 8])
 
 int daemon_launch(const struct service_conf *c)
 {
+	return daemon_launch_polling(c, NULL, NULL);
+}
+
+int daemon_launch_polling(const struct service_conf *c, void (*poll_fn)(void *ctx), void *ctx)
+{
 	char program[PATH_MAX + 8], line[LINE_BYTES];
 	const char *argv[] = {daemon_program(program),
 			      "-o",
@@ -218,7 +233,7 @@ int daemon_launch(const struct service_conf *c)
 			      c->mountpoint[0] ? c->mountpoint : NULL,
 			      NULL};
 
-	if (run_quietly(argv, launch_interrupted, c->data, line))
+	if (run_quietly(argv, launch_interrupted, &(struct launch){c->data, poll_fn, ctx}, line))
 		return CTL_DONE;
 	if (!ctl_interrupted())
 		ctl_message("the node failed to start: %s", line);

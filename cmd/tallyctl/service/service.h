@@ -32,6 +32,8 @@ bool daemon_runs(const char *data);
 /* Starts the daemon in the background, and waits until it has mounted. The daemon itself gives up
  * if it makes no progress. After a signal, the daemon can be left running. */
 int daemon_launch(const struct service_conf *c);
+/* Works like daemon_launch, and calls `poll_fn` every few milliseconds while it waits. */
+int daemon_launch_polling(const struct service_conf *c, void (*poll_fn)(void *ctx), void *ctx);
 /* Asks the daemon's program whether it understands the options. Changes nothing. */
 int daemon_check_options(const struct service_conf *c);
 /* Replaces this process by the daemon, in the foreground. Returns only after an error. */

@@ -17,6 +17,7 @@
 #include "cmd/tallyctl/setup/adopt_check.h"
 #include "cmd/tallyctl/setup/copy_service.h"
 #include "cmd/tallyctl/setup/setup.h"
+#include "cmd/tallyctl/locate/outside.h"
 
 #include <inttypes.h>
 #include <stdio.h>
@@ -167,7 +168,8 @@ static int read_arguments(struct adoption *a)
 	struct span key;
 
 	for (int i = 0; i < a->ctl->args_count; i++)
-		if (copy_resolve_argument(a->ctl->args[i], a->paths[i]) != CTL_DONE)
+		if (outside_refuse_dash(a->ctl->args[i]) ||
+		    copy_resolve_argument(a->ctl->args[i], a->paths[i]) != CTL_DONE)
 			return CTL_REFUSED;
 	qsort(a->paths, (size_t)a->ctl->args_count, sizeof(*a->paths), by_text);
 	if (!name)

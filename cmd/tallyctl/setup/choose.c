@@ -8,6 +8,7 @@
 #include "cmd/tallyctl/locate/path_walk.h"
 #include "cmd/tallyctl/setup/data.h"
 #include "cmd/tallyctl/setup/setup.h"
+#include "cmd/tallyctl/locate/outside.h"
 #include "fs/fs.h"
 #include "store/datadir.h"
 
@@ -34,6 +35,8 @@ int setup_path(const struct setup *s, const char *path, char out[PATH_MAX])
 	struct mount_table mounts;
 	struct error why;
 
+	if (outside_refuse_dash(path))
+		return CTL_USAGE;
 	mount_table_read(&mounts);
 	int error = *path ? path_walk(&mounts, path, s->options.timeout_ns, LINKS_TRUSTED, out)
 			  : -ENOENT;

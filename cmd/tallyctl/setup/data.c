@@ -4,9 +4,9 @@
 #include "base/dir_sync.h"
 #include "cmd/tallyctl/ctl.h"
 #include "cmd/tallyctl/backup/etcd_snapshot.h"
+#include "cmd/tallyctl/backup/backup.h"
 #include "fs/keep/keeper.h"
 #include "store/datadir.h"
-#include "store/machine/bolt/read.h"
 
 #include <dirent.h>
 #include <errno.h>
@@ -116,7 +116,7 @@ int data_set_aside(const char *data, char old[DATA_ASIDE_BYTES])
 
 static int restore_into(const char *backup, const struct service_conf *c, const char *dir)
 {
-	return bolt_detect(backup)
+	return backup_is_of_etcd(backup)
 		       ? etcd_snapshot_restore_for(backup, dir, c->options, c->mountpoint)
 		       : ctl_restore(backup, dir, &(struct restored){0});
 }

@@ -2,7 +2,7 @@
 #include "base/escape.h"
 #include "cmd/tallyctl/tree/import.h"
 #include "cmd/tallyctl/setup/setup.h"
-#include "store/machine/bolt/read.h"
+#include "cmd/tallyctl/backup/backup.h"
 
 #include <stdarg.h>
 #include <stdio.h>
@@ -40,7 +40,7 @@ void setup_report_kept_files(struct setup *s)
 	setup_say(&s->ctl, "The local files that were there are now in %s.", s->kept);
 	/* A comparison with a snapshot of etcd would only list all of its keys. */
 	if (s->options.json || setup_in_foreground(s) ||
-	    (s->options.from && bolt_detect(s->options.from)))
+	    (s->options.from && backup_is_of_etcd(s->options.from)))
 		return;
 	if (import_open(&s->ctl, s->kept, (struct span){"", 0}, &files) == CTL_DONE) {
 		bool differ = import_count_differences(&files) > 0;

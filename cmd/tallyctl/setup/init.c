@@ -3,7 +3,6 @@
 #include "cmd/tallyctl/tree/import.h"
 #include "cmd/tallyctl/service/service.h"
 #include "cmd/tallyctl/setup/setup.h"
-#include "store/machine/bolt/read.h"
 #include "store/serve/join/token.h"
 
 #include <sodium.h>
@@ -52,9 +51,10 @@ static int install_new_cluster(struct setup *s)
 		make_key(&settings.key);
 	if (status == CTL_DONE)
 		status = install_first_node(s, &settings);
-	if (status == CTL_DONE && s->options.from && !has_key && !bolt_detect(s->options.from))
+	if (status == CTL_DONE && s->options.from && !has_key &&
+	    !backup_is_of_etcd(s->options.from))
 		setup_say(&s->ctl, "%s holds no key, so the cluster has a new one.",
-			  s->options.from);
+			  backup_name(s->options.from));
 	writer_wipe(&settings.key);
 	return status;
 }
@@ -118,13 +118,13 @@ static int init_new(struct setup *s)
 		return status;
 	}
 	setup_describe(s, "is a new cluster");
-	if (s->options.from && bolt_detect(s->options.from))
+	if (s->options.from && backup_is_of_etcd(s->options.from))
 		setup_say(&s->ctl, "It has the keys, history, leases and users of %s.",
-			  s->options.from);
+			  backup_name(s->options.from));
 	else if (s->options.from)
 		setup_say(&s->ctl,
 			  "It has the files of %s. Let each mirror join again, with a new token.",
-			  s->options.from);
+			  backup_name(s->options.from));
 	if (s->kept[0] && s->options.from)
 		setup_report_kept_files(s);
 	else if (s->kept[0])
@@ -156,7 +156,7 @@ static int init_again(struct setup *s)
 	/* A container starts with the same arguments each time. */
 	if (s->options.from)
 		ctl_message("note: %s is set up already, so %s is not restored",
-			    s->config.mountpoint, s->options.from);
+			    s->config.mountpoint, backup_name(s->options.from));
 	const int status = setup_resume(s);
 
 	if (status == CTL_DONE)

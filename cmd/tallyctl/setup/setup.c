@@ -9,6 +9,8 @@
 #include "cmd/tallyctl/mirror/sighting.h"
 #include "cmd/tallyctl/setup/copy_service.h"
 #include "cmd/tallyctl/setup/data.h"
+#include "cmd/tallyctl/setup/join_progress.h"
+#include "cmd/tallyctl/progress.h"
 #include "cmd/tallyctl/service/etckeeper.h"
 #include "cmd/tallyctl/service/service.h"
 #include "store/datadir.h"
@@ -99,17 +101,6 @@ int setup_end(struct setup *s, int status)
 	while (s->made_count > 0)
 		free(s->made[--s->made_count]);
 	return status;
-}
-
-bool setup_overview(struct ctl *ctl, struct overview *out)
-{
-	const struct rpc_request r = {.type = REQUEST_MEMBER_LIST, .wants_report = 1};
-	struct client_call call = {.endpoint = CLIENT_ANY};
-	bool read = client_call(ctl->client, &call, &r) == 0 && call.response.error == 0 &&
-		    overview_decode(call.response.text, out) == 0;
-
-	client_call_done(&call);
-	return read;
 }
 
 bool setup_health_removed(const char *health)
@@ -247,7 +238,7 @@ static bool node_serves(struct setup *s, uint64_t *progress, char health[STORE_H
 	return mirror.has_copy && mirror.mount_id != PROTOCOL_UNMOUNTED;
 }
 
-int setup_await_readable(struct setup *s)
+static int await_readable(struct setup *s, struct join_progress *bar)
 {
 	char health[STORE_HEALTH_BYTES] = "it does not answer";
 	int64_t moved_ns = clock_mono_ns();
@@ -265,11 +256,29 @@ int setup_await_readable(struct setup *s)
 			return CTL_REFUSED;
 		moved_ns = now != progress ? clock_mono_ns() : moved_ns;
 		progress = now;
+		join_progress_poll(bar);
 		ctl_pause(stalled ? STALLED_RETRY_MS : RETRY_MS);
 		stalled = clock_mono_ns() - moved_ns >= STALL_TIMEOUTS * s->options.timeout_ns;
 	}
 	ctl_message("the node in %s cannot be read: %s", s->config.data, health);
 	return CTL_NO_ANSWER;
+}
+
+/* Waits until the node can be read, and completes the progress bar, if there is one. */
+static int await_and_finish(struct setup *s, struct join_progress *bar)
+{
+	const int status = await_readable(s, bar);
+
+	if (status == CTL_DONE)
+		progress_finish();
+	progress_break();
+	return status;
+}
+
+int setup_await_readable(struct setup *s)
+{
+	return await_and_finish(s,
+				&(struct join_progress){&s->options, .mirror = setup_is_mirror(s)});
 }
 
 /* Writes the configuration with a new key, or replaces the configuration if `key` is NULL. */
@@ -348,8 +357,10 @@ int setup_start(struct setup *s)
 		return status;
 	/* The first start is never left to systemd, which would hide an error and retry forever. */
 	s->launched = s->changed = true;
-	status = setup_in_foreground(s) ? start_in_foreground(s) : daemon_launch(c);
-	return status == CTL_DONE ? setup_await_readable(s) : status;
+	struct join_progress bar = {&s->options, .mirror = setup_is_mirror(s)};
+	status = setup_in_foreground(s) ? start_in_foreground(s)
+					: daemon_launch_polling(c, join_progress_poll, &bar);
+	return status == CTL_DONE ? await_and_finish(s, &bar) : status;
 }
 
 int setup_install(struct setup *s, struct span key, const char *own, const char *inherited)

@@ -31,6 +31,7 @@ struct undo {
 	uint64_t leased;
 	/* True if the search must end at the present save, although it may have nothing to undo. */
 	bool found;
+	bool whole; /* True if the present save can be undone without knowing its beginning. */
 	/* The directories that the present save has added or deleted, as an array of struct
 	 * name_change. They wait until its files are known. */
 	struct writer directories;
@@ -59,8 +60,34 @@ static int change_stop_at_previous_content(struct mvcc *m, struct name_change *c
 	return error == -ENOENT || error == -ENODATA ? 0 : error;
 }
 
-int change_in_revision(struct mvcc *m, const struct save *s, const struct save_name *n,
-		       struct name_change *out, uint64_t *work)
+/* Returns -ENOLINK if the save `s`, which `w` has just read, may have begun in compacted revisions.
+ * An undo would then restore a state from the middle of the save, such as the moment at which an
+ * editor had moved the file away. Only the time of the last compacted revision is still known. */
+static int check_beginning(const struct save_walk *w, const struct save *s)
+{
+	const uint64_t compacted = mvcc_compact_revision(w->m);
+	struct mvcc_commit before;
+
+	if (!w->ended || s->count == 0 || s->author.own_save || compacted < 2)
+		return 0;
+	const int error = mvcc_commit_of(w->m, compacted, &before);
+	/* The gap that a restore leaves has no author, and belongs to no save. */
+	if (error || before.author_size == 0)
+		return error;
+	const int64_t began_ns = s->names[0]->time_ns - s->duration_ns;
+	return began_ns - before.time_ns < SAVE_PAUSE_NS ? -ENOLINK : 0;
+}
+
+/* Returns true if undoing `c` gives a single file its previous content. It then does not matter how
+ * the save began. */
+static bool restores_previous_content(const struct name_change *c)
+{
+	return c->aspects & ASPECT_CONTENT && c->entry[OLD].size > 0;
+}
+
+/* Works like change_in_revision. With `for_undo`, it also applies check_beginning. */
+static int find_change(struct mvcc *m, const struct save *s, const struct save_name *n,
+		       bool for_undo, struct name_change *out, uint64_t *work)
 {
 	struct save_walk w = {.m = m, .path = n->key, .at = {n->last, 0}, .bytes_max = SIZE_MAX};
 	struct save own = {0};
@@ -89,8 +116,16 @@ int change_in_revision(struct mvcc *m, const struct save *s, const struct save_n
 		if (!error && !(n->renamed_away && out->entry[OLD].size == 0))
 			error = change_stop_at_previous_content(m, out, work);
 	}
+	if (!error && for_undo && !restores_previous_content(out))
+		error = check_beginning(&w, &own);
 	save_done(&own);
 	return error;
+}
+
+int change_in_revision(struct mvcc *m, const struct save *s, const struct save_name *n,
+		       struct name_change *out, uint64_t *work)
+{
+	return find_change(m, s, n, false, out, work);
 }
 
 /* Records in c->expected the revision that last changed the path, so that the undo can detect a
@@ -234,26 +269,42 @@ static int undo_classify(struct undo *u, struct span path, const struct save_nam
 	return 0;
 }
 
-static int undo_add_name(struct undo *u, struct span path, const struct save *s,
+static int undo_add_name(struct undo *u, const struct save_walk *w, const struct save *s,
 			 const struct save_name *n)
 {
+	const bool single = s->count == 1 && span_equal(w->path, n->key);
 	struct name_change c;
 	int result = change_of(u->m, s, n, &c, &u->work);
 
-	if (!result && s->count == 1 && span_equal(path, n->key))
+	if (!result && single)
 		result = change_stop_at_previous_content(u->m, &c, &u->work);
-	return result ? result : undo_classify(u, path, n, &c);
+	if (!result)
+		result = undo_classify(u, w->path, n, &c);
+	u->whole = !result && single && restores_previous_content(&c);
+	return result;
 }
 
-/* Skips the newest versions of a file that changed only its timestamps, as touch(1) does. This
- * reads one record for each version, which is much cheaper than listing each revision's changes. */
+/* Skips the newest saves of a file that changed only its timestamps, as touch(1) does. This reads
+ * each version and its time, which is much cheaper than listing each revision's changes. The walk
+ * moves only to the end of a save, because `tallyctl log` shows that revision. An editor such as
+ * vim ends its save with a chmod(2) that changes nothing. */
 static int undo_skip_equal_versions(struct undo *u, struct save_walk *w)
 {
 	struct record now = {0}, older = {0};
+	struct mvcc_commit commit;
+	int64_t newer_ns = INT64_MAX;
+	unsigned repeats = 0;
 	int aspects = mvcc_get(u->m, w->path, u->now, &now);
 
 	for (uint64_t at = now.modified.main; aspects == 0 && !S_ISDIR(now.mode);) {
-		w->at.main = at;
+		const bool known =
+			at > mvcc_compact_revision(u->m) && mvcc_commit_of(u->m, at, &commit) == 0;
+		if (!known || commit.time_ns <= newer_ns - SAVE_PAUSE_NS ||
+		    ++repeats == SAVE_REPEATS_MAX) {
+			w->at.main = at;
+			repeats = 0;
+		}
+		newer_ns = known ? commit.time_ns : INT64_MAX;
 		if (at <= 1 || ++u->work > HISTORY_WORK_MAX ||
 		    mvcc_get(u->m, w->path, at - 1, &older) != 0)
 			break;
@@ -280,9 +331,11 @@ int undo_last_save(struct mvcc *m, struct span path, const struct change_sink *o
 		else if (!(error = save_read(&w, &s)) && s.cut)
 			error = s.count > 0 ? -EFBIG : -E2BIG;
 		for (size_t i = 0; i < s.count && !error; i++)
-			error = undo_add_name(&u, path, &s, s.names[i]);
+			error = undo_add_name(&u, &w, &s, s.names[i]);
 		if (!error)
 			error = undo_add_directories(&u, leased_before);
+		if (!error && u.changed > 0 && !u.whole)
+			error = check_beginning(&w, &s);
 		save_done(&s);
 	}
 	writer_free(&u.directory);
@@ -301,7 +354,7 @@ int undo_revision(struct mvcc *m, uint64_t revision, const struct change_sink *o
 		error = -EFBIG;
 	for (size_t i = 0; i < s.count && !error; i++) {
 		struct name_change c;
-		if (!(error = change_in_revision(m, &s, s.names[i], &c, &u.work)))
+		if (!(error = find_change(m, &s, s.names[i], true, &c, &u.work)))
 			error = undo_classify(&u, s.count == 1 ? c.key : w.path, s.names[i], &c);
 	}
 	if (!error)

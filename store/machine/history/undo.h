@@ -4,7 +4,8 @@
  * Any thread may call these functions. Besides the errors of mvcc.h, they return:
  *   -ESRCH   There is nothing to undo.
  *   -E2BIG   The search has spent HISTORY_WORK_MAX without finding a change.
- *   -EFBIG   The save has too many changes for one undo. */
+ *   -EFBIG   The save has too many changes for one undo.
+ *   -ENOLINK The beginning of the save may have been compacted. */
 #ifndef TALLY_STORE_MACHINE_HISTORY_UNDO_H
 #define TALLY_STORE_MACHINE_HISTORY_UNDO_H
 

@@ -31,7 +31,6 @@ struct restoring {
 };
 
 struct loading {
-	const char *path;
 	const char *store;
 	struct error *why;
 	struct snapshot_file *file;
@@ -162,20 +161,16 @@ static int fill_store(void *ctx, const char *store, struct restored *out, struct
 	struct loading *r = ctx;
 	r->store = store;
 	r->why = why;
-	int rc = snapshot_file_open(r->path, &r->file, r->why);
-	if (rc < 0)
-		return rc;
 	struct mvcc_load_config config = {
 		.dir = r->store, .cluster_id = out->cluster_id, .keep = restores_meta};
 	r->count = dump_count_new();
-	rc = mvcc_load_open(&config, (struct span){"restore", 7},
-			    snapshot_file_manifest_bytes(r->file), &r->load, r->why);
+	int rc = mvcc_load_open(&config, (struct span){"restore", 7},
+				snapshot_file_manifest_bytes(r->file), &r->load, r->why);
 	if (rc == 0)
 		rc = load_file_chunks(r);
 	out->keys = dump_count_keys(r->count);
 	mvcc_load_close(r->load);
 	dump_count_free(r->count);
-	snapshot_file_close(r->file);
 	return rc < 0 ? rc : leap_ahead(store, out, why);
 }
 
@@ -214,10 +209,10 @@ int store_create(const char *data,
 	return 0;
 }
 
-int store_restore(const char *file, const char *data,
+int store_restore(struct snapshot_file *file, const char *data,
 		  void (*progress)(uint64_t done_bytes, uint64_t total_bytes), struct restored *out,
 		  struct error *why)
 {
-	return store_create(data, fill_store, &(struct loading){.path = file, .progress = progress},
+	return store_create(data, fill_store, &(struct loading){.file = file, .progress = progress},
 			    out, why);
 }

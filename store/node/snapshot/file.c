@@ -44,6 +44,7 @@ struct snapshot_file {
 	FILE *stream;
 	char path[PATH_MAX];
 	char temporary[PATH_MAX + 8];
+	bool is_stream;         /* True for standard input or output. */
 	struct writer settings; /* The settings of a backup, which hold a key. */
 	struct writer manifest_bytes;
 	/* The snapshot's decoded description (manifest), which points into manifest_bytes. */
@@ -69,11 +70,17 @@ static int snapshot_damaged(const struct snapshot_file *f, struct error *why, co
 	return error_fail(why, -EBADMSG, "%s is damaged: %s", f->path, what);
 }
 
-static struct snapshot_file *file_new(const char *path)
+bool snapshot_path_is_stream(const char *path)
+{
+	return strcmp(path, "-") == 0;
+}
+
+static struct snapshot_file *file_new(const char *path, const char *stream_name)
 {
 	struct snapshot_file *f = xcalloc(1, sizeof(*f));
-	snprintf(f->path, sizeof(f->path), "%s", path);
-	snprintf(f->temporary, sizeof(f->temporary), "%s.tmp", f->path);
+	f->is_stream = snapshot_path_is_stream(path);
+	snprintf(f->path, sizeof(f->path), "%s", f->is_stream ? stream_name : path);
+	snprintf(f->temporary, sizeof(f->temporary), "%s%s", f->path, f->is_stream ? "" : ".tmp");
 	return f;
 }
 
@@ -119,6 +126,15 @@ static bool put_head(struct snapshot_file *f)
 	return done;
 }
 
+static int open_for_writing(const struct snapshot_file *f)
+{
+	if (f->is_stream)
+		return fcntl(STDOUT_FILENO, F_DUPFD_CLOEXEC, STDERR_FILENO + 1);
+	/* An existing file or symlink of this name may be another user's, so it is never opened. */
+	unlink(f->temporary);
+	return open(f->temporary, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
+}
+
 int snapshot_file_create(const char *path, struct span manifest, struct span settings,
 			 struct snapshot_file **out, struct error *why)
 {
@@ -127,18 +143,17 @@ int snapshot_file_create(const char *path, struct span manifest, struct span set
 	if (strlen(path) >= PATH_MAX)
 		return snapshot_error(why, -ENAMETOOLONG, "the file", "its name is too long");
 	/* The final rename would replace a name such as /dev/null or /dev/stdout. */
-	if (lstat(path, &st) == 0 && !S_ISREG(st.st_mode))
+	if (!snapshot_path_is_stream(path) && lstat(path, &st) == 0 && !S_ISREG(st.st_mode))
 		return snapshot_error(why, -EINVAL, path,
-				      "not a regular file: give the name of a new file");
+				      "not a regular file: give the name of a new file, or - for "
+				      "standard output");
 	if (dump_manifest_decode(manifest, &m))
 		return snapshot_error(why, -EBADMSG, path, "the received data is not a snapshot");
-	struct snapshot_file *f = file_new(path);
+	struct snapshot_file *f = file_new(path, "standard output");
 	writer_raw(&f->manifest_bytes, manifest.data, manifest.size);
 	dump_manifest_decode((struct span){f->manifest_bytes.data, f->manifest_bytes.size},
 			     &f->manifest);
-	/* An existing file or symlink of this name may be another user's, so it is never opened. */
-	unlink(f->temporary);
-	int fd = open(f->temporary, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
+	int fd = open_for_writing(f);
 	f->stream = fd < 0 ? NULL : fdopen(fd, "w");
 	if (!f->stream || (settings.size > 0 && !put_settings(f, settings)) || !put_head(f)) {
 		int rc = snapshot_io_error(why, f->temporary);
@@ -174,13 +189,22 @@ static bool put_end(struct snapshot_file *f)
 	return done;
 }
 
+static bool make_durable(const struct snapshot_file *f)
+{
+	const bool synced = fsync(fileno(f->stream)) == 0;
+
+	/* A pipe or a socket can't be synced. */
+	if (f->is_stream)
+		return synced || errno == EINVAL;
+	return synced && rename(f->temporary, f->path) == 0 && dir_sync_parent(f->path) >= 0;
+}
+
 int snapshot_file_finish(struct snapshot_file *f, struct error *why)
 {
 	int rc = 0;
 	if (dump_end_check(&f->manifest, &f->progress, f->progress.sum))
 		rc = snapshot_error(why, -EBADMSG, f->path, "the received snapshot is incomplete");
-	else if (!put_end(f) || fflush(f->stream) != 0 || fsync(fileno(f->stream)) != 0 ||
-		 rename(f->temporary, f->path) != 0 || dir_sync_parent(f->path) < 0)
+	else if (!put_end(f) || fflush(f->stream) != 0 || !make_durable(f))
 		rc = snapshot_io_error(why, f->path);
 	if (rc < 0)
 		snapshot_file_abandon(f);
@@ -193,7 +217,8 @@ void snapshot_file_abandon(struct snapshot_file *f)
 {
 	if (!f)
 		return;
-	unlink(f->temporary);
+	if (!f->is_stream)
+		unlink(f->temporary);
 	snapshot_file_close(f);
 }
 
@@ -245,7 +270,10 @@ static int read_head(struct snapshot_file *f, struct error *why)
 	uint32_t format = reader_u32(&r);
 	uint32_t size = reader_u32(&r);
 	if (magic != MAGIC)
-		return snapshot_error(why, -EBADMSG, f->path, "not a tallyfs snapshot");
+		return snapshot_error(why, -EBADMSG, f->path,
+				      f->is_stream ? "not a tallyfs snapshot; for a snapshot of "
+						     "etcd, give the name of its file"
+						   : "not a tallyfs snapshot");
 	bool whole =
 		size <= DUMP_MANIFEST_BYTES_MAX && read_exactly(f, bytes + HEAD_BYTES, size + 4);
 	bool ours = whole && head_is_ours(bytes, HEAD_BYTES + size);
@@ -270,10 +298,12 @@ static int read_head(struct snapshot_file *f, struct error *why)
 
 int snapshot_file_open(const char *path, struct snapshot_file **out, struct error *why)
 {
-	struct snapshot_file *f = file_new(path);
-	f->stream = fopen(path, "re");
+	struct snapshot_file *f = file_new(path, "standard input");
+	f->stream = f->is_stream
+			    ? fdopen(fcntl(STDIN_FILENO, F_DUPFD_CLOEXEC, STDERR_FILENO + 1), "r")
+			    : fopen(path, "re");
 	f->chunk = xmalloc(DUMP_CHUNK_BYTES_MAX);
-	int rc = f->stream ? read_head(f, why) : snapshot_io_error(why, path);
+	int rc = f->stream ? read_head(f, why) : snapshot_io_error(why, f->path);
 	if (rc < 0) {
 		snapshot_file_close(f);
 		return rc;

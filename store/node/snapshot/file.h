@@ -12,6 +12,11 @@
 
 struct snapshot_file;
 
+/* Returns true for the path "-", which means standard output for snapshot_file_create, and
+ * standard input for snapshot_file_open. A stream that was abandoned lacks its end, so every reader
+ * rejects it. */
+bool snapshot_path_is_stream(const char *path);
+
 /* Starts writing a snapshot to PATH.tmp, and removes any leftover of an earlier attempt. With
  * `settings`, the file is a backup. The functions here do not look into the settings.
  * Returns -EINVAL if PATH exists and is not a regular file. */

@@ -143,6 +143,13 @@ static int saves_undo(struct mvcc *m, const struct rpc_request *r, bool by_path,
 		answer_refuse(out, error,
 			      "no change was found in the recent revisions: find one with "
 			      "`tallyctl log`, and undo that revision");
+	if (error == -ENOLINK)
+		answer_refuse(out, -ENODATA,
+			      "nothing was undone, because the beginning of this save may have "
+			      "been compacted: "
+			      "the oldest state is at revision %" PRIu64
+			      "; see `tallyctl diff %" PRIu64 " PATH`",
+			      mvcc_compact_revision(m), mvcc_compact_revision(m));
 	if (error == -EFBIG || (!error && out->kvs.size > PROTOCOL_VALUE_MAX))
 		answer_refuse(out, -EFBIG,
 			      "the save is too large to undo name by name: use `tallyctl rollback "

@@ -105,10 +105,10 @@ static void only_a_terminal_gets_progress_bars(void **state)
 	struct cluster *c = cluster_shared(1, NULL);
 	expect(c, 0, NULL, "put", "k", "v");
 	expect_on_terminal(c, "", path("snapshot save %s/snap", c->dir),
-			   "\rsaving [########################################] 100% ");
-	expect_on_terminal(c, "stty cols 40;",
+			   "\rsaving [#####################################] 100%  0:00 left ");
+	expect_on_terminal(c, "stty cols 51;",
 			   path("snapshot restore %s/snap %s/a", c->dir, c->dir),
-			   "\rrestoring [#####] 100% ");
+			   "\rrestoring [#####] 100%  0:00 left ");
 	expect(c, 0, NULL, "snapshot", "save", path("%s/snap2", c->dir));
 	expect(c, 0, NULL, "snapshot", "restore", path("%s/snap2", c->dir), path("%s/b", c->dir));
 }

@@ -80,6 +80,43 @@ static void a_path_follows_a_working_directory_that_another_machine_has_moved(vo
 	     "a\nold/d old/d/a\nb\nold/d old/d/a\nadded   old/d/a\n");
 }
 
+static void a_relative_path_can_lead_into_a_mount(void **state)
+{
+	(void)state;
+	c = cluster_up(1, PATIENT);
+	says("m=${m1##*/}; mkdir new; echo 1 >new/f; t publish new $m/site >/dev/null; ls $m1\n"
+	     "keys $m/site/f; t put $m/k 2 >/dev/null; t get $m/k; ctl1 get k; (cd $m/site; t get "
+	     "./f)",
+	     "site\nsite/f\n221\n");
+	refuses("t del ${m1##*/} --recursive", 1, "not a valid key");
+	/* A key that the cluster has stays a key. */
+	says("m=${m1##*/}; mkdir $m/$m; t put $m/k 3 >/dev/null; t get $m/k; t get ./$m/k", "32");
+}
+
+static void commands_that_read_take_the_path_of_an_old_version(void **state)
+{
+	(void)state;
+	c = cluster_up(1, PATIENT);
+	says("cd $m1; for v in a b c; do echo $v | t put d/f; done >/dev/null\n"
+	     "t get d/f@-1; t get d/f@2; t get d/@3/f; t get d/f@/2; t get d/f@now\n"
+	     "t get d/f@-2 --consistency serial; t get d@2/ --prefix --keys-only",
+	     "b\na\nb\na\nc\na\nd/f\n");
+	says("cd $m1/d; for a in f@-1 'f@-2 f@-1' 'f@2 f' '@-1 f'; do t diff $a | grep '^[-+].$'; "
+	     "done | xargs -d'\\n'\n"
+	     "t blame f@-1 | cut -d' ' -f1,5; t show f@-1 | tail -1; t log f@-1 --all | cut -c1",
+	     "-b +c -a +b -a +c -b +c\n3 b\n+b\n3\n2\n");
+	says("cd $m1; for k in x@1d getty@a; do t put $k $k; done >/dev/null; t get x@1d; t get "
+	     "getty@ --prefix --keys-only",
+	     "x@1dgetty@a\n");
+	refuses("ctl1 get d/f@-9", 1, "no version -9");
+	refuses("ctl1 get d/f@-1 --rev 2", 2, "leave out --rev");
+	refuses("ctl1 diff x@-1 d/f", 2, "one path");
+	refuses("ctl1 rollback d/f@-1", 2, "tallyctl rollback d/f -1");
+	refuses("ctl1 undo d/f@-1", 1, "tallyctl rollback d/f -1");
+	refuses("ctl1 del d/f@2", 1, "old version");
+	refuses("ctl1 put d/f@1s x", 1, "old version");
+}
+
 /* Starts two nodes with these options. Each is a cluster of its own. */
 static void start_two_clusters(const char *first, const char *second)
 {
@@ -249,6 +286,9 @@ int main(void)
 {
 #define STORY(f) cmocka_unit_test_teardown(f, cluster_teardown)
 	const struct CMUnitTest tests[] = {
+		cmocka_unit_test_teardown(commands_that_read_take_the_path_of_an_old_version,
+					  cluster_teardown),
+		cmocka_unit_test_teardown(a_relative_path_can_lead_into_a_mount, cluster_teardown),
 		STORY(a_path_means_what_it_means_to_the_shell),
 		STORY(a_path_follows_a_working_directory_that_another_machine_has_moved),
 		STORY(the_node_is_that_of_the_path_of_the_directory_or_of_the_machine),

@@ -264,6 +264,25 @@ static void a_backup_does_not_replace_a_device_a_pipe_or_a_link(void **state)
 	script_says(c, "test -c null; test -p pipe; test -L stdout", "");
 }
 
+static void a_dash_is_standard_output_or_input(void **state)
+{
+	(void)state;
+	struct cluster *c = cluster_up(1, NULL);
+	script_says(
+		c,
+		"echo 1 >$m1/f; ctl1 backup - 2>said | tee piped | $ctl snapshot status - >seen\n"
+		"cmp said seen; ctl1 snapshot save - --json 2>said >plain; grep -c checksum said\n"
+		"cat plain | $ctl snapshot restore - new | grep keys",
+		"1\nkeys: 1\n");
+	script_refuses(c, "ctl1 backup - >/dev/full", 1, "standard output: No space");
+	script_refuses(c, "ctl1 backup - >$m1/leak", 1, "in a mount");
+	script_refuses(c, "head -c -1 piped | $ctl snapshot status -", 1,
+		       "standard input is damaged");
+	script_refuses(c, "$ctl snapshot restore piped -", 2, "give a path");
+	script_refuses(c, "$ctl init - --no-service --config conf --data data", 2, "give a path");
+	script_says(c, "test ! -e ./-; test ! -s $m1/leak", "");
+}
+
 int main(void)
 {
 #define STORY(f) cmocka_unit_test_teardown(f, cluster_teardown)
@@ -273,6 +292,7 @@ int main(void)
 		STORY(a_changed_file_is_refused_with_one_line),
 		STORY(without_a_majority_a_serial_snapshot_can_still_be_had),
 		STORY(what_a_user_has_planted_under_a_temporary_name_is_not_used),
+		STORY(a_dash_is_standard_output_or_input),
 		STORY(a_backup_does_not_replace_a_device_a_pipe_or_a_link),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -256,6 +256,20 @@ static void history_is_read_as_with_git_and_journalctl(void **state)
 	     "d/e\nd/e\nd/e\nd2\n");
 }
 
+static void a_large_change_is_one_row_of_the_log(void **state)
+{
+	(void)state;
+	c = cluster_up(1, PATIENT);
+	/* The long names make the change span several pages. */
+	says("mkdir -p $tmp/t/a; (cd $tmp/t/a; seq -f %0250g 3000 | xargs touch)\n"
+	     "ctl publish $tmp/t top >/dev/null; mkdir last; ctl log | cut -d' ' -f5-\n"
+	     "ctl log top/a -n 1 | cut -d' ' -f5-; ctl log top --json | grep -o '\"key\"' | wc -l\n"
+	     "mkfifo $tmp/p; $exe log -f >$tmp/p & head -1 $tmp/p | cut -d' ' -f5-; kill $! || "
+	     "true",
+	     "added last\nadded top (3002 paths)\nadded top/a (3001 paths)\n3002\nadded top (3002 "
+	     "paths)\n");
+}
+
 static void a_terminal_gets_a_pager_and_local_times(void **state)
 {
 	(void)state;
@@ -296,6 +310,7 @@ static void history_is_read_without_a_majority(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
+		cmocka_unit_test_teardown(a_large_change_is_one_row_of_the_log, cluster_teardown),
 		cmocka_unit_test_teardown(history_is_read_as_with_git_and_journalctl,
 					  cluster_teardown),
 		cmocka_unit_test_teardown(a_terminal_gets_a_pager_and_local_times,

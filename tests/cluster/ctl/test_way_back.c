@@ -35,6 +35,8 @@ static void a_terminal_is_asked_and_told_the_way_back(void **state)
 	(void)state;
 	c = cluster_up(1, "timeout=30s");
 	says("mkdir a empty; echo 1 >a/f; echo 1 >a/g; ctl1 publish a t; rm a/g", NULL);
+	typed("backup -", NULL, 2, "standard output is a terminal");
+	typed("snapshot status -", NULL, 2, "standard input is a terminal");
 	typed("rollback t 1", "\n", 1, "would delete t/g");
 	typed(path("publish %s/empty /", c->dir), "n\n", 1, "would delete t/f");
 	typed(path("publish %s/empty t", c->dir), "\004", 1, "nothing has changed");

@@ -320,7 +320,7 @@ static void one_backup_is_enough_for_a_new_machine(void **state)
 		  "saved\n"
 		  "on one snapshot save plain >/dev/null; $ctl snapshot status saved | tail -n 1\n"
 		  "stop one.data; mkdir two; touch two/local\n"
-		  "enter two init --from saved --address 127.0.0.1:%d >/dev/null\n"
+		  "cat saved | enter two init --from - --address 127.0.0.1:%d >/dev/null\n"
 		  "cat two/f two/f@-1; ls two two.local; cmp one.conf/one.key two.conf/two.key\n"
 		  "grep -o retain=30d two.conf/two.conf\n"
 		  "enter three init --from plain --address 127.0.0.1:%d | grep -c 'no key'; cat "
@@ -328,8 +328,8 @@ static void one_backup_is_enough_for_a_new_machine(void **state)
 		  free_port(), free_port(), free_port()),
 	     "600\nchecksum: ok\n2\n1\ntwo:\nf\n\ntwo.local:\nlocal\nretain=30d\n1\n2\n");
 	refuses("enter two init --from saved", 1, "is set up already");
-	refuses("cat saved | enter four init --from /dev/stdin --address 127.0.0.1", 1,
-		"is not a regular file");
+	refuses("head -c -9 saved | enter four init --from - --address 127.0.0.1", 1,
+		"standard input is damaged");
 	says("on two --secret three.conf/three.key backup again >/dev/null\n"
 	     "grep -cFf two.conf/two.key again",
 	     "1\n");

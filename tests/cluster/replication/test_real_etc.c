@@ -50,9 +50,9 @@ static void a_real_etc_survives_the_death_of_the_leader(void **state)
 	script_says(c,
 		    "ctl1 log etc --all >history\n"
 		    "for n in 2 3; do ctl$n log etc --all | diff history -; done\n"
-		    "ctl1 log etc >saves; cd original\n"
+		    "ctl1 log etc --json >saves; cd original\n"
 		    "find . -type f -printf 'etc/%P\\n' | grep -x '[A-Za-z0-9/._-]*' >../files\n"
-		    "cd ..; tr ' ' '\\n' <saves | grep -vxFf - files || true\n"
+		    "cd ..; tr '\"' '\\n' <saves | grep -vxFf - files || true\n"
 		    "first=$(ctl1 log etc/passwd --all | awk 'END { print $1 }')\n"
 		    "for m in $m1 $m2 $m3; do cmp $m/etc/passwd@$first original/passwd; done",
 		    "");

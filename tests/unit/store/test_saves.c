@@ -408,6 +408,44 @@ static void the_first_versions_of_a_key_can_be_listed_alone(void **state)
 	world_end(&w);
 }
 
+static void undo_names_the_revision_that_the_log_shows(void **state)
+{
+	(void)state;
+	struct world w;
+	begin(&w, "f>f~ +f:new ~f ~f -f~");
+	assert_true(ask(&w, ASK_LOG, "d/f", 0) > 0);
+	const uint64_t logged = changes[0].revision[NEW];
+	play(&w, "... ~f ... ~f");
+	assert_true(ask(&w, ASK_UNDO_PATH, "d/f", 0) > 0);
+	assert_int_equal(changes[0].revision[NEW], logged);
+	world_end(&w);
+}
+
+static void a_save_whose_beginning_was_compacted_is_not_undone(void **state)
+{
+	(void)state;
+	static const struct {
+		const char *compacted, *kept, *path;
+		int error;
+	} cases[] = {{"f>f~", "+f:new", "d/f", -ENODATA}, {"=f:", "=f:new", "d/f", -ENODATA},
+		     {"+g:1", "=f:new", "d", -ENODATA},   {"-f", "+f:new", NULL, -ENODATA},
+		     {"+g:1", "=f:new", "d/f", 0},        {"+g:1", "... +h:1", "d", 0}};
+	for (size_t i = 0; i < sizeof(cases) / sizeof(*cases); i++) {
+		struct world w;
+		begin(&w, cases[i].compacted);
+		const uint64_t compacted = mvcc_revision(w.m);
+		play(&w, cases[i].kept);
+		mvcc_begin(w.m, ++w.index, 1);
+		mvcc_compact(w.m, compacted);
+		mvcc_end(w.m, 0);
+		assert_int_equal(mvcc_flush(w.m), 0);
+		const char *path = cases[i].path;
+		ask(&w, path ? ASK_UNDO_PATH : ASK_UNDO_REVISION, path ? path : "", 0);
+		assert_int_equal(answer.head.error, cases[i].error);
+		world_end(&w);
+	}
+}
+
 static int end(void **state)
 {
 	(void)state;
@@ -418,6 +456,8 @@ static int end(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
+		cmocka_unit_test(a_save_whose_beginning_was_compacted_is_not_undone),
+		cmocka_unit_test(undo_names_the_revision_that_the_log_shows),
 		cmocka_unit_test(every_tool_makes_one_save_that_can_be_undone),
 		cmocka_unit_test(a_save_of_two_contents_is_undone_whole_only_with_its_directory),
 		cmocka_unit_test(a_request_stops_comparing_bytes_once_its_work_is_spent),
