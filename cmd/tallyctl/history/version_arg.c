@@ -21,8 +21,8 @@ struct versioned_path {
 	bool reserved;              /* False for a name that files may have too, such as app@10m. */
 };
 
-/* Returns true if the path has a content now. A directory or a deleted file has none. */
-static bool has_content(struct ctl *ctl, struct span path)
+/* Returns 0 if the path is a file at `revision` (0 for now), and otherwise -EISDIR or -ENOENT. */
+static int probe_content(struct ctl *ctl, struct span path, uint64_t revision)
 {
 	struct client_call call = {.endpoint = CLIENT_ANY};
 	struct writer query = {0};
@@ -31,27 +31,55 @@ static bool has_content(struct ctl *ctl, struct span path)
 	int error = ctl_call_quietly(ctl, &call,
 				     &(struct rpc_request){.type = REQUEST_SAVES,
 							   .key = path,
+							   .rev = revision,
 							   .limit = 1,
 							   .value = {query.data, query.size}});
 	/* After any other error, the caller's next request fails too, and reports it. */
-	bool lacks = !error && (call.response.error == -EISDIR || call.response.error == -ENOENT);
+	const bool lacks =
+		!error && (call.response.error == -EISDIR || call.response.error == -ENOENT);
+	const int result = lacks ? call.response.error : 0;
 	client_call_done(&call);
 	writer_free(&query);
-	return !lacks;
+	return result;
+}
+
+/* For a path that is gone, finds the last revision at which it was a file. Otherwise gives 0. */
+static int find_deleted_file(struct ctl *ctl, struct span path, uint64_t *revision)
+{
+	static const uint8_t whole_history[sizeof(uint32_t) + 2 * sizeof(uint64_t)];
+	struct client_call call = {.endpoint = CLIENT_ANY};
+	const struct rpc_request r = {.type = REQUEST_LOG,
+				      .key = path,
+				      .limit = 1,
+				      .value = {whole_history, sizeof(whole_history)}};
+	const int status = ctl_call(ctl, &call, &r);
+	const uint64_t deleted = status == CTL_DONE && call.response.kvs_count > 0
+					 ? call.response.kvs[0].mod_revision
+					 : 0;
+
+	client_call_done(&call);
+	*revision = deleted > 1 && probe_content(ctl, path, deleted - 1) == 0 ? deleted - 1 : 0;
+	return status;
 }
 
 /* Finds the revision for -N. A file counts its contents, as NAME@-N does. Other paths count the
  * saves that changed more than times. */
 static int count_back(struct ctl *ctl, struct span path, uint64_t steps, uint64_t *revision)
 {
-	const bool file = path.size > 0 && has_content(ctl, path);
+	const int kind = path.size > 0 ? probe_content(ctl, path, 0) : -EISDIR;
+	uint64_t last = 0;
+	int status = kind == -ENOENT ? find_deleted_file(ctl, path, &last) : CTL_DONE;
+	const bool file = kind == 0 || last > 0;
 	struct changes page = {.path = path,
+			       .revision = last,
 			       .query.question = file ? ASK_CONTENTS : ASK_LOG,
 			       .limit = file ? steps : 0};
-	uint64_t found = 0;
-	int status;
+	/* Version -1 of a deleted file is its last content. */
+	uint64_t found = last > 0;
 
-	*revision = UINT64_MAX;
+	*revision = last ? last : UINT64_MAX;
+	if (status != CTL_DONE || found == steps)
+		return status;
 	do {
 		status = changes_fetch(ctl, &page);
 		for (uint32_t i = 0; i < page.count && found < steps; i++) {

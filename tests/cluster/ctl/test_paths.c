@@ -115,6 +115,7 @@ static void commands_that_read_take_the_path_of_an_old_version(void **state)
 	refuses("ctl1 undo d/f@-1", 1, "tallyctl rollback d/f -1");
 	refuses("ctl1 del d/f@2", 1, "old version");
 	refuses("ctl1 put d/f@1s x", 1, "old version");
+	says("cd $m1; rm d/f; t get d/f@-1; t get d/f@-2; cat d/f@-1 d/f@-2", "c\nb\nc\nb\n");
 }
 
 /* Starts two nodes with these options. Each is a cluster of its own. */
