@@ -167,7 +167,7 @@ static void status_row(struct table *t, const struct overview *v, const struct o
 
 /* Prints the members, a note for each one with a problem, and then on-change reports and
  * mirrors. */
-static void status_table(const struct overview *v, const struct census *mirrors)
+static void status_table(const struct overview *v, const struct inventory *mirrors)
 {
 	struct table t = table_begin(
 		"NAME STATE ROLE >LAG >CATCH-UP >CLOCK VERSION >DATA >FREE >HEARD >RTT");
@@ -246,7 +246,7 @@ static json_t *status_member_json(const struct overview *v, const struct overvie
 	return object;
 }
 
-static void status_json(const struct overview *v, const struct census *mirrors)
+static void status_json(const struct overview *v, const struct inventory *mirrors)
 {
 	const char *leader = "";
 	json_t *object = json_pack("{s:o}", "cluster_id", ctl_json_hex(v->cluster_id));
@@ -304,13 +304,13 @@ static int status_report_failure(struct ctl *ctl, const struct client_call *call
 static int status_print(struct ctl *ctl, int endpoint, const struct overview *v)
 {
 	struct client_call call = {.endpoint = endpoint, .only = true};
-	struct census mirrors;
+	struct inventory mirrors;
 	char verdict[128];
 	const bool down = status_verdict(v, verdict, sizeof(verdict)) == COLOUR_RED;
 	int status = down ? CTL_NO_ANSWER : CTL_DONE;
 
-	if (!census_take(ctl, &call, &mirrors))
-		census_done(&mirrors);
+	if (!inventory_take(ctl, &call, &mirrors))
+		inventory_done(&mirrors);
 	client_call_done(&call);
 	if (!ctl->options->json)
 		status_print_verdict(ctl, endpoint, v);
@@ -320,7 +320,7 @@ static int status_print(struct ctl *ctl, int endpoint, const struct overview *v)
 		status = mirror_status_print(ctl, &call, &mirrors);
 	else
 		(ctl->options->json ? status_json : status_table)(v, &mirrors);
-	census_done(&mirrors);
+	inventory_done(&mirrors);
 	client_call_done(&call);
 	return status;
 }

@@ -7,7 +7,7 @@
 #include "cmd/tallyctl/child.h"
 #include "cmd/tallyctl/copy/content.h"
 #include "cmd/tallyctl/copy/install.h"
-#include "cmd/tallyctl/copy/journal.h"
+#include "cmd/tallyctl/copy/rollback_journal.h"
 #include "cmd/tallyctl/copy/load.h"
 #include "cmd/tallyctl/copy/local.h"
 #include "cmd/tallyctl/copy/plan.h"
@@ -213,11 +213,11 @@ static void pass_choose_force(struct pass *p)
 	const struct copy *c = p->copy;
 	const struct copy_pass *r = p->result;
 	const bool reverts = c->options.edits == EDITS_REVERT && c->origin;
-	const bool spares = r->spares_edits || c->self_edits >= COPY_SELF_EDITS_MAX;
+	const bool keeps = r->keeps_edits || c->self_edits >= COPY_SELF_EDITS_MAX;
 
-	p->plan.force = r->only_revert || (reverts && (!spares || r->has_news)) ? "/" : r->force;
+	p->plan.force = r->only_revert || (reverts && (!keeps || r->has_news)) ? "/" : r->force;
 	p->plan.limits_kept = r->only_revert;
-	p->plan.spares_files = spares && !r->only_revert && !r->force;
+	p->plan.keeps_edits = keeps && !r->only_revert && !r->force;
 }
 
 /* Refuses the pass unless the adopted path `top` exists in the cluster, is no link, has the same
@@ -322,7 +322,7 @@ static bool pass_judge(struct pass *p)
 	r->has_edits = edits->count > 0 && c->origin == p->source.origin;
 	if (p->plan.conflicts.count > 0)
 		return pass_hold(p);
-	if (r->spares_rejected && p->plan.runs &&
+	if (r->skips_rejected && p->plan.runs &&
 	    copy_is_rejected(c, &p->source.files, rejection, sizeof(rejection))) {
 		pass_end(p, COPY_FAILED, "%s", rejection);
 		if (!r->quiet)

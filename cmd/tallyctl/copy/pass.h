@@ -19,12 +19,12 @@ struct copy_pass {
 	/* The caller sets these fields, and zeroes the others. */
 	const char *force; /* The path at and below which the shared files win, or NULL. */
 	/* With `--edits revert`, leave local edits alone unless the shared files have changed. */
-	bool spares_edits;
+	bool keeps_edits;
 	/* Only return to the last good files. The pass then reads nothing from the cluster. */
 	bool only_revert;
-	bool spares_rejected; /* Do not try files again that were rejected (copy_reject). */
-	bool only_look;       /* Stop with COPY_PENDING before any command or install. */
-	bool quiet;           /* Do not print the outcome. */
+	bool skips_rejected; /* Do not try files again that were rejected (copy_reject). */
+	bool only_look;      /* Stop with COPY_PENDING before any command or install. */
+	bool quiet;          /* Do not print the outcome. */
 	uint64_t revision; /* The revision to install, or 0 for the newest. The pass fills it in. */
 
 	enum copy_outcome outcome;

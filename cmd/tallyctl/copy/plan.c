@@ -19,7 +19,7 @@ struct planner {
 	 * files. Each difference is then a change, and each local file that it touches an edit. */
 	bool related;
 	struct copy_plan *plan;
-	struct copy_files spared; /* The local files and directories that even force leaves. */
+	struct copy_files exempt; /* The local files and directories that even force leaves. */
 };
 
 /* Returns true if the shared file is forced over a local edit. That includes missing directories
@@ -76,7 +76,7 @@ static void plan_path(const struct planner *n, const struct copy_file *have)
 	const bool unedited = copy_file_same(have, base);
 	const bool edited = differs && (!unedited || !n->related) && (c->origin || have->mode);
 	const bool in_the_way = copy_files_find(&p->in_the_way, path);
-	const bool stays = !in_the_way && copy_files_find(&n->spared, path);
+	const bool stays = !in_the_way && copy_files_find(&n->exempt, path);
 	const bool changes = differs && !stays && (in_the_way || takes_shared(n, have, want));
 	const bool wins = !stays && shared_wins(n, have);
 	/* The cluster has this file, but it has not been loaded here. It may be the bad one. */
@@ -117,9 +117,9 @@ static int find_in_the_way(const struct planner *n, struct error *why)
 }
 
 /* Lists the local edits that even force leaves in place: those too large to back up, and with
- * `spares_files` all that the cluster has not changed. Their unshared parent directories stay too,
+ * `keeps_edits` all that the cluster has not changed. Their unshared parent directories stay too,
  * or each pass would try again to remove them. */
-static void find_spared(struct planner *n)
+static void find_exempt(struct planner *n)
 {
 	const struct copy_files *local = &n->plan->have, *shared = &n->source->files;
 	uint64_t bytes_left = n->plan->limits_kept ? COPY_KEPT_BYTES_MAX : UINT64_MAX;
@@ -132,14 +132,14 @@ static void find_spared(struct planner *n)
 		if (fits && !want)
 			bytes_left -= f->size;
 		if ((fits || (want && news)) &&
-		    (!n->plan->spares_files || news || !copy_has_content(f->mode)))
+		    (!n->plan->keeps_edits || news || !copy_has_content(f->mode)))
 			continue;
 		do
-			copy_files_add(&n->spared, f->path, NULL);
+			copy_files_add(&n->exempt, f->path, NULL);
 		while ((f = copy_files_parent(local, f->path)) &&
 		       !copy_files_find(shared, f->path));
 	}
-	copy_files_sort(&n->spared);
+	copy_files_sort(&n->exempt);
 }
 
 /* Returns true if an untrusted user may be able to write to the directory that holds `path`. */
@@ -200,7 +200,7 @@ int copy_plan_make(const struct copy *c, const struct copy_source *s, struct cop
 {
 	struct planner n = {.copy = c, .source = s, .related = c->origin == s->origin, .plan = p};
 
-	find_spared(&n);
+	find_exempt(&n);
 	add_missing(&p->have, &c->good);
 	add_missing(&p->have, &c->base);
 	add_missing(&p->have, &s->files);
@@ -211,7 +211,7 @@ int copy_plan_make(const struct copy *c, const struct copy_source *s, struct cop
 		error = check_opened_directory(&n, &p->changes.items[i], why);
 	/* What this machine has published before its first good pass is not loaded yet. */
 	p->runs |= c->good.count == 0 && c->sent.count > 0;
-	copy_files_free(&n.spared);
+	copy_files_free(&n.exempt);
 	return error;
 }
 

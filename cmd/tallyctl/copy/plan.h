@@ -8,7 +8,7 @@
 struct copy_plan {
 	/* The caller sets these four fields, and zeroes the others. */
 	const char *force; /* The path at and below which the shared files win, or NULL. */
-	bool spares_files; /* True to leave the edits of files that the cluster has not changed. */
+	bool keeps_edits;  /* True to leave the edits of files that the cluster has not changed. */
 	bool limits_kept;  /* True to displace no more than 64 MiB of files that are not shared. */
 	/* The local files from copy_source_compare. The plan adds each missing one. */
 	struct copy_files have;

@@ -25,7 +25,7 @@
 #define LOOK_NS (60 * SECOND_NS)
 #define UNREAD_RETRY_MS 1000
 
-struct follower {
+struct pull_service {
 	struct change_loop loop;
 	struct copy_options first;   /* The options at the start, which the watch relies on. */
 	struct copy_options options; /* The last valid options, for use without the lock. */
@@ -59,7 +59,7 @@ void copy_print_pass(const struct copy_pass *p)
 	fflush(stdout);
 }
 
-static void follow_set_outcome(struct follower *f, const struct copy_pass *p)
+static void follow_set_outcome(struct pull_service *f, const struct copy_pass *p)
 {
 	static const enum watcher_outcome outcomes[COPY_UNREAD + 1] = {
 		[COPY_DRIFT] = WATCHER_DRIFT,
@@ -75,7 +75,7 @@ static void follow_set_outcome(struct follower *f, const struct copy_pass *p)
 /* Returns true if a change of `key` in the cluster can affect the copy. */
 static bool follow_counts(const struct change_loop *l, struct span key)
 {
-	const struct follower *f = l->ctx;
+	const struct pull_service *f = l->ctx;
 	char path[COPY_KEY_BYTES];
 
 	if (copy_is_owners_key(&f->options, key))
@@ -90,14 +90,14 @@ static bool follow_counts(const struct change_loop *l, struct span key)
 	return false;
 }
 
-static void follow_note_change(struct follower *f)
+static void follow_note_change(struct pull_service *f)
 {
 	f->dirty = true;
 	f->look_ns = MIN(f->look_ns, clock_mono_ns() + LOOK_SOON_NS);
 }
 
 /* Takes a fingerprint. Returns true if nobody seems to be in the middle of changing the files. */
-static bool follow_is_at_rest(struct follower *f)
+static bool follow_is_at_rest(struct pull_service *f)
 {
 	const int64_t began_ns = clock_mono_ns();
 	const uint64_t fingerprint = copy_local_fingerprint(&f->options);
@@ -122,7 +122,7 @@ static void refuse_for_problem(const struct copy *c, struct copy_pass *p)
 }
 
 /* Publishes the local edits that a look has found, for `--edits publish`. */
-static void follow_publish(struct follower *f, struct copy *c, struct copy_pass *look)
+static void follow_publish(struct pull_service *f, struct copy *c, struct copy_pass *look)
 {
 	struct copy_send request = {.unattended = true,
 				    .list = f->loop.ctl->options->json ? json_array() : NULL};
@@ -145,7 +145,7 @@ static void follow_publish(struct follower *f, struct copy *c, struct copy_pass 
 }
 
 /* Reverts local edits while no ordinary pass would, because the shared files can't be installed. */
-static void follow_revert(struct follower *f, struct copy *c)
+static void follow_revert(struct pull_service *f, struct copy *c)
 {
 	struct copy_pass pass = {.only_revert = true, .revision = f->pass.revision};
 	const bool stalled = f->pass.outcome >= COPY_REFUSED || f->loop.unanswered ||
@@ -163,7 +163,7 @@ static void follow_revert(struct follower *f, struct copy *c)
 
 /* Reverts local edits while the cluster is unreachable, when no looks are made. A cluster of two is
  * in that state whenever one machine is down. */
-static void follow_revert_in_outage(struct follower *f)
+static void follow_revert_in_outage(struct pull_service *f)
 {
 	struct copy c;
 
@@ -178,7 +178,7 @@ static void follow_revert_in_outage(struct follower *f)
 /* Makes a pass at the revision that has settled. Returns false if none has settled. The revision is
  * chosen under the copy's lock, because the last holder may have published or installed newer
  * files, and a pass at an older revision would revert them. */
-static bool follow_pass(struct follower *f, struct copy_pass *p)
+static bool follow_pass(struct pull_service *f, struct copy_pass *p)
 {
 	struct change_loop *l = &f->loop;
 	struct copy c;
@@ -192,7 +192,7 @@ static bool follow_pass(struct follower *f, struct copy_pass *p)
 		refuse_for_problem(&c, p);
 	} else if (settled) {
 		const bool at_rest = l->once || follow_is_at_rest(f);
-		p->spares_edits = !at_rest;
+		p->keeps_edits = !at_rest;
 		f->dirty &= !(at_rest && p->only_look);
 		copy_pass(l->ctl, &c, p);
 		const bool acts = p->only_look && at_rest && c.self_edits < COPY_SELF_EDITS_MAX;
@@ -208,9 +208,9 @@ static bool follow_pass(struct follower *f, struct copy_pass *p)
 /* Brings the copy up to date. Only the failure of a change pauses a rollout. */
 static void follow_handle(struct change_loop *l)
 {
-	struct follower *f = l->ctx;
+	struct pull_service *f = l->ctx;
 	/* After a failure, a rollout gives no turn until the operator asks for one. */
-	struct copy_pass pass = {.force = f->force, .spares_rejected = !l->fresh && !l->rolls};
+	struct copy_pass pass = {.force = f->force, .skips_rejected = !l->fresh && !l->rolls};
 
 	if (!follow_pass(f, &pass))
 		return;
@@ -237,8 +237,8 @@ static void follow_handle(struct change_loop *l)
  * there is something to install or load, and otherwise reports any new outcome. */
 static void follow_idle(struct change_loop *l)
 {
-	struct follower *f = l->ctx;
-	struct copy_pass look = {.only_look = true, .quiet = true, .spares_rejected = true};
+	struct pull_service *f = l->ctx;
+	struct copy_pass look = {.only_look = true, .quiet = true, .skips_rejected = true};
 	const uint64_t stamp = copy_state_stamp(l->copy_id);
 
 	if (clock_mono_ns() < f->scan_ns)
@@ -265,7 +265,7 @@ static void follow_idle(struct change_loop *l)
 /* Reads the options again. A problem with them is left to the next look, which reports it. */
 static void follow_poll(struct change_loop *l)
 {
-	struct follower *f = l->ctx;
+	struct pull_service *f = l->ctx;
 	struct copy_options now;
 
 	if (!copy_options_read(l->copy_id, &now) && !copy_state_stamp(l->copy_id)) {
@@ -294,7 +294,7 @@ static void follow_poll(struct change_loop *l)
 	}
 }
 
-static int follow_run(struct follower *f, struct ctl *ctl, const char *id)
+static int follow_run(struct pull_service *f, struct ctl *ctl, const char *id)
 {
 	char shown[COPY_KEY_BYTES];
 	int status = CTL_REFUSED;
@@ -323,7 +323,7 @@ int copy_follow(struct ctl *ctl, const char *id)
 						      .handle = follow_handle,
 						      .poll = follow_poll,
 						      .idle = follow_idle};
-	struct follower f = {.loop = {.handler = &handler, .settle_ns = CTL_SETTLE_DEFAULT_NS}};
+	struct pull_service f = {.loop = {.handler = &handler, .settle_ns = CTL_SETTLE_DEFAULT_NS}};
 
 	return follow_run(&f, ctl, id);
 }
@@ -333,9 +333,9 @@ static int pull_in_turn(struct ctl *ctl, const char *id, struct copy_pass *pass)
 {
 	static const struct change_handler handler = {
 		.name = "pull", .counts = follow_counts, .handle = follow_handle};
-	struct follower f = {.loop = {.handler = &handler, .once = true},
-			     .force = pass->force,
-			     .pass.outcome = COPY_PENDING};
+	struct pull_service f = {.loop = {.handler = &handler, .once = true},
+				 .force = pass->force,
+				 .pass.outcome = COPY_PENDING};
 	const int status = follow_run(&f, ctl, id);
 
 	*pass = f.pass;

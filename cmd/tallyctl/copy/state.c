@@ -1,5 +1,6 @@
 /* The state directory of a copy. It holds "index", "contents" (content.c), "replaced" (replaced.c),
- * a journal (journal.c) and "rejected". Each of its own files ends with a CRC-32C. The index has:
+ * a journal (rollback_journal.c) and "rejected". Each of its own files ends with a CRC-32C. The
+ * index has:
  *
  *	u32    the version of this format
  *	u32    a checksum of the PATHs and the name

@@ -12,7 +12,7 @@
  * its files, as postmap does. Publishing or reverting those would then never stop. */
 #define COPY_SELF_EDITS_MAX 3
 
-/* The files of journal.c in the state directory. */
+/* The files of rollback_journal.c in the state directory. */
 #define COPY_JOURNAL "journal"
 #define COPY_JOURNAL_RAN "journal-ran"
 #define COPY_JOURNAL_UNITS "journal-units"

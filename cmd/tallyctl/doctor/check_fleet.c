@@ -1,5 +1,5 @@
 /* Checks the mirrors (read-only nodes) and the watchers (`on-change` commands and local copies).
- * Both come from a "census", the list of their latest reports that a node returns. */
+ * Both come from a "inventory", the list of their latest reports that a node returns. */
 #include "cmd/tallyctl/doctor/checks.h"
 #include "cmd/tallyctl/mirror/watchers.h"
 
@@ -7,7 +7,7 @@
 /* Mirrors ask again within this time after their upstream has restarted. */
 #define RECONNECT_MS 3500
 
-static bool has_missing(const struct census *c)
+static bool has_missing(const struct inventory *c)
 {
 	for (size_t i = 0; i < c->count; i++)
 		if (roster_is_missing(&c->rows[i]))
@@ -54,15 +54,15 @@ void check_watchers(struct findings *f, struct ctl *ctl)
 {
 	struct client_call call = {.endpoint = 0};
 	unsigned named[WATCHER_FAILED + 1] = {0};
-	struct census c;
+	struct inventory c;
 
-	census_take(ctl, &call, &c);
-	for (struct watcher_walk at = {.census = &c}; watchers_next_problem(&at);)
+	inventory_take(ctl, &call, &c);
+	for (struct watcher_walk at = {.inventory = &c}; watchers_next_problem(&at);)
 		if (named[at.watcher.outcome]++ < WATCHERS_NAMED_MAX)
 			report_watcher(f, &at);
-	if (watchers_next(&(struct watcher_walk){.census = &c}))
+	if (watchers_next(&(struct watcher_walk){.inventory = &c}))
 		findings_pass(f, "reloads", "no copy or on-change command reports a problem");
-	census_done(&c);
+	inventory_done(&c);
 	client_call_done(&call);
 }
 
@@ -70,13 +70,13 @@ void check_fleet(struct findings *f, struct ctl *ctl)
 {
 	struct client_call call = {.endpoint = 0};
 	unsigned faults = 0;
-	struct census c;
-	bool taken = census_take(ctl, &call, &c);
+	struct inventory c;
+	bool taken = inventory_take(ctl, &call, &c);
 
 	if (taken && has_missing(&c)) {
 		ctl_pause(RECONNECT_MS);
-		census_done(&c);
-		taken = census_take(ctl, &call, &c);
+		inventory_done(&c);
+		taken = inventory_take(ctl, &call, &c);
 	}
 	for (size_t i = 0; taken && i < c.count; i++)
 		if ((fleet_row_is_silent(&c.rows[i]) || c.rows[i].refused) &&
@@ -91,6 +91,6 @@ void check_fleet(struct findings *f, struct ctl *ctl)
 	if (!taken)
 		findings_skip(f, "mirrors", "the node did not return a list of mirrors");
 	findings_pass(f, "mirrors", "no mirror is missing");
-	census_done(&c);
+	inventory_done(&c);
 	client_call_done(&call);
 }

@@ -1,6 +1,6 @@
 /* tallyctl mirror forget: tells the members that a mirror is gone for good. */
 #include "base/clock.h"
-#include "cmd/tallyctl/mirror/census.h"
+#include "cmd/tallyctl/mirror/inventory.h"
 #include "cmd/tallyctl/mirror/mirror.h"
 #include "cmd/tallyctl/registry.h"
 
@@ -29,8 +29,9 @@ int ctl_mirror_forget(struct ctl *ctl)
 	const char *name = ctl->args[1]; /* With --missing, `name` is NULL. */
 	struct client_call call = {.endpoint = CLIENT_ANY};
 	json_t *names = json_array();
-	struct census c;
-	int status = census_take(ctl, &call, &c) ? CTL_DONE : census_report_failure(ctl, &call);
+	struct inventory c;
+	int status =
+		inventory_take(ctl, &call, &c) ? CTL_DONE : inventory_report_failure(ctl, &call);
 
 	if (c.of_mirror) {
 		ctl_message("this machine is a mirror, so it can't forget mirrors: run this on a "
@@ -48,7 +49,7 @@ int ctl_mirror_forget(struct ctl *ctl)
 	if (status == CTL_DONE && ctl->options->json)
 		ctl_json_print_line(json_pack("{s:O}", "forgotten", names));
 	json_decref(names);
-	census_done(&c);
+	inventory_done(&c);
 	client_call_done(&call);
 	return status;
 }

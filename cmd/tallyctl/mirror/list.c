@@ -15,7 +15,7 @@ struct mirror_state {
 	enum colour colour;
 };
 
-static struct mirror_state list_state(const struct census *c, const struct fleet_row *row)
+static struct mirror_state list_state(const struct inventory *c, const struct fleet_row *row)
 {
 	if (roster_is_missing(row))
 		return (struct mirror_state){"missing", COLOUR_RED};
@@ -33,7 +33,7 @@ static struct mirror_state list_state(const struct census *c, const struct fleet
 	return (struct mirror_state){"current", COLOUR_GREEN};
 }
 
-static void list_print_table(const struct census *c)
+static void list_print_table(const struct inventory *c)
 {
 	struct table t = table_begin("NAME LABEL >LAG VERSION >HEARD STATE KEY");
 
@@ -59,12 +59,12 @@ static void list_print_table(const struct census *c)
 	}
 	table_end(&t);
 	fflush(stdout);
-	for (struct watcher_walk at = {.census = c}; watchers_next_problem(&at);)
+	for (struct watcher_walk at = {.inventory = c}; watchers_next_problem(&at);)
 		if (at.is_mirror)
 			ctl_message("%s", watchers_describe(&at));
 }
 
-static json_t *list_row_json(const struct census *c, const struct fleet_row *row)
+static json_t *list_row_json(const struct inventory *c, const struct fleet_row *row)
 {
 	json_t *lag = row->refused || roster_is_missing(row)
 			      ? json_null()
@@ -80,7 +80,7 @@ static json_t *list_row_json(const struct census *c, const struct fleet_row *row
 	return object;
 }
 
-static void list_print_json(const struct census *c)
+static void list_print_json(const struct inventory *c)
 {
 	ctl_json_list_begin(NULL, NULL);
 	for (size_t i = 0; i < c->count; i++)
@@ -91,9 +91,9 @@ static void list_print_json(const struct census *c)
 int ctl_mirror_list(struct ctl *ctl)
 {
 	struct client_call call = {.endpoint = CLIENT_ANY};
-	struct census c;
+	struct inventory c;
 	const int status =
-		census_take(ctl, &call, &c) ? CTL_DONE : census_report_failure(ctl, &call);
+		inventory_take(ctl, &call, &c) ? CTL_DONE : inventory_report_failure(ctl, &call);
 
 	if (status == CTL_DONE)
 		(ctl->options->json ? list_print_json : list_print_table)(&c);
@@ -103,14 +103,14 @@ int ctl_mirror_list(struct ctl *ctl)
 			ctl_message("the member %s does not answer, so its mirrors may be missing "
 				    "from this list",
 				    c.members[i].name);
-	census_done(&c);
+	inventory_done(&c);
 	client_call_done(&call);
 	return status;
 }
 
 /* --- the summary --- */
 
-static struct fleet_counts summary_count(const struct census *c, uint64_t *old_keys)
+static struct fleet_counts summary_count(const struct inventory *c, uint64_t *old_keys)
 {
 	struct fleet_counts counts = {0};
 
@@ -123,7 +123,7 @@ static struct fleet_counts summary_count(const struct census *c, uint64_t *old_k
 	return counts;
 }
 
-void mirror_summary_print(const struct census *c)
+void mirror_summary_print(const struct inventory *c)
 {
 	uint64_t old_keys;
 	const struct fleet_counts n = summary_count(c, &old_keys);
@@ -146,7 +146,7 @@ void mirror_summary_print(const struct census *c)
 	printf("%s\n", colour_code(COLOUR_NONE));
 }
 
-void mirror_summary_set(json_t *object, const struct census *c)
+void mirror_summary_set(json_t *object, const struct inventory *c)
 {
 	uint64_t old_keys;
 	const struct fleet_counts n = summary_count(c, &old_keys);

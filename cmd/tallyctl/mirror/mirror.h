@@ -17,8 +17,8 @@ int ctl_mirror_reset(struct ctl *ctl);
 int mirror_issue(struct ctl *ctl, const char *label, uint64_t ttl_s, struct client_call *call);
 
 /* Does the work of `mirror reset`, and leaves the mirror's last status in *now. */
-struct sighting;
-int mirror_reset_and_wait(struct ctl *ctl, struct sighting *now);
+struct mirror_poll;
+int mirror_reset_and_wait(struct ctl *ctl, struct mirror_poll *now);
 int ctl_mirror_forget(struct ctl *ctl);
 
 #endif

@@ -2,7 +2,7 @@
  * daemon restarts once it has the new data, so a new mount ID shows that the reset is done. */
 #include "base/clock.h"
 #include "cmd/tallyctl/mirror/mirror.h"
-#include "cmd/tallyctl/mirror/sighting.h"
+#include "cmd/tallyctl/mirror/mirror_poll.h"
 #include "cmd/tallyctl/question.h"
 
 #include <inttypes.h>
@@ -14,22 +14,22 @@
 #define STALL_TIMEOUTS 3
 #define COPYING "catching up"
 
-static bool is_copying(const struct sighting *s)
+static bool is_copying(const struct mirror_poll *s)
 {
 	return strncmp(s->health, COPYING, strlen(COPYING)) == 0;
 }
 
 /* Polls the mirror's status into *now until the mount ID differs from the one that *now had on
  * entry. */
-static int await_new_mount(struct ctl *ctl, struct sighting *now)
+static int await_new_mount(struct ctl *ctl, struct mirror_poll *now)
 {
 	const uint64_t old_id = now->mount_id;
 	int64_t moved_ns = clock_mono_ns();
 
 	while (clock_mono_ns() - moved_ns < STALL_TIMEOUTS * ctl->options->timeout_ns) {
-		const struct sighting before = *now;
+		const struct mirror_poll before = *now;
 		ctl_pause(RETRY_MS);
-		sighting_take(ctl, now);
+		mirror_poll_once(ctl, now);
 		if (now->mount_id != old_id && now->mount_id != PROTOCOL_UNMOUNTED)
 			return CTL_DONE;
 		if (now->mount_id != before.mount_id ||
@@ -43,9 +43,9 @@ static int await_new_mount(struct ctl *ctl, struct sighting *now)
 
 /* Waits until the reset mirror follows an upstream. This can fail if the upstream is a mirror that
  * still has the old history, because it has not been reset yet. */
-static int await_following(struct ctl *ctl, struct sighting *now)
+static int await_following(struct ctl *ctl, struct mirror_poll *now)
 {
-	if (sighting_await_following(ctl, NULL, now))
+	if (mirror_poll_until_following(ctl, NULL, now))
 		return CTL_DONE;
 	ctl_message("the new data may be out of date (%s); if the upstream is a mirror, reset that "
 		    "one first, and then this one again",
@@ -64,14 +64,14 @@ static int refuse_silent(struct ctl *ctl, struct client_call *call)
 	return status == CTL_DONE ? CTL_NO_ANSWER : status;
 }
 
-int mirror_reset_and_wait(struct ctl *ctl, struct sighting *now)
+int mirror_reset_and_wait(struct ctl *ctl, struct mirror_poll *now)
 {
 	const struct rpc_request r = {.type = REQUEST_MIRROR_RESET,
 				      .wait_ms = (uint64_t)(STALL_TIMEOUTS - 1) *
 						 (uint64_t)ctl->options->timeout_ns / 1000000};
 	struct client_call call = {.endpoint = 0, .only = true};
 
-	sighting_take(ctl, now);
+	mirror_poll_once(ctl, now);
 	int status = now->mount_id != 0 ? ctl_call(ctl, &call, &r) : refuse_silent(ctl, &call);
 	client_call_done(&call);
 	if (status == CTL_DONE)
@@ -81,7 +81,7 @@ int mirror_reset_and_wait(struct ctl *ctl, struct sighting *now)
 
 int ctl_mirror_reset(struct ctl *ctl)
 {
-	struct sighting now = {0};
+	struct mirror_poll now = {0};
 
 	if (question_ask(ctl, "This discards the mirror's files and history, and downloads them "
 			      "again.\nReset it?") != CTL_DONE)

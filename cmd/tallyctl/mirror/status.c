@@ -14,7 +14,7 @@ static const char *field_text(const json_t *status, const char *name)
 	return text ? text : "-";
 }
 
-static void mirror_status_table(const json_t *status, const struct census *below)
+static void mirror_status_table(const json_t *status, const struct inventory *below)
 {
 	struct table t = table_begin("NAME ROLE LABEL UPSTREAM >REVISION >CURRENT VERSION");
 	struct table notes = table_begin(NULL);
@@ -46,7 +46,7 @@ static void mirror_status_table(const json_t *status, const struct census *below
 }
 
 /* The object has the fields of a member's status too, so one program can read both. */
-static void mirror_status_json(const json_t *status, const struct census *below)
+static void mirror_status_json(const json_t *status, const struct inventory *below)
 {
 	static const char *const names[] = {"id",       "name",   "label",    "paths",
 					    "upstream", "health", "revision", "version"};
@@ -64,7 +64,7 @@ static void mirror_status_json(const json_t *status, const struct census *below)
 	ctl_json_print_line(object);
 }
 
-int mirror_status_print(struct ctl *ctl, struct client_call *call, const struct census *below)
+int mirror_status_print(struct ctl *ctl, struct client_call *call, const struct inventory *below)
 {
 	const int result = ctl_call(ctl, call, &(struct rpc_request){.type = REQUEST_STATUS});
 

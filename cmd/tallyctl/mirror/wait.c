@@ -21,7 +21,7 @@
 /* Returns true if each mirror has the revision or is silent. Each member that is up must have
  * answered, since its mirrors may lack the revision. A mirror that no member lists is awaited for
  * FLEET_SILENT_NS, because its upstream may have just restarted. */
-static bool wait_is_over(const struct census *c, uint64_t revision, int64_t waited_ns)
+static bool wait_is_over(const struct inventory *c, uint64_t revision, int64_t waited_ns)
 {
 	for (unsigned i = 0; i < c->members_count; i++)
 		if (c->members[i].up && !c->members[i].answered)
@@ -36,7 +36,7 @@ static bool wait_is_over(const struct census *c, uint64_t revision, int64_t wait
 	return true;
 }
 
-static bool wait_reached_all(const struct census *c, uint64_t revision)
+static bool wait_reached_all(const struct inventory *c, uint64_t revision)
 {
 	for (size_t i = 0; i < c->count; i++)
 		if (fleet_row_lag(&c->rows[i], revision) > 0)
@@ -61,7 +61,7 @@ static void wait_name_mirror(const struct fleet_row *row, uint64_t revision)
 		    row->label.name, revision, reason);
 }
 
-static void wait_print(const struct census *c, uint64_t revision, json_t *result)
+static void wait_print(const struct inventory *c, uint64_t revision, json_t *result)
 {
 	json_t *behind = json_array(), *silent = json_array(), *unanswered = json_array();
 	size_t reached = 0;
@@ -76,7 +76,8 @@ static void wait_print(const struct census *c, uint64_t revision, json_t *result
 		json_array_append_new(fleet_row_is_silent(row) ? silent : behind,
 				      json_string(row->sender.name));
 	}
-	for (const struct census_member *m = c->members; m < c->members + c->members_count; m++) {
+	for (const struct inventory_member *m = c->members; m < c->members + c->members_count;
+	     m++) {
 		if (m->answered)
 			continue;
 		ctl_message("the member %s does not answer, so the state of its mirrors is unknown",
@@ -102,14 +103,14 @@ int mirror_wait(struct ctl *ctl, const struct awaited_change *p, json_t *result)
 		start_ns +
 		(ctl->options->timeout_given ? ctl->options->timeout_ns : WAIT_DEFAULT_NS);
 	struct client_call call = {.endpoint = p->endpoint};
-	struct census c = {0};
+	struct inventory c = {0};
 	bool taken, over;
 
 	fflush(stdout);
 	for (;;) {
 		const int64_t began_ns = clock_mono_ns();
-		census_done(&c);
-		taken = census_take(ctl, &call, &c);
+		inventory_done(&c);
+		taken = inventory_take(ctl, &call, &c);
 		over = taken && wait_is_over(&c, revision, began_ns - start_ns);
 		const bool handled = over && began_ns - start_ns >= WAIT_MIN_NS &&
 				     watcher_wait_is_over(&watchers, &c, began_ns - start_ns);
@@ -129,10 +130,10 @@ int mirror_wait(struct ctl *ctl, const struct awaited_change *p, json_t *result)
 		if (of_watchers != CTL_DONE)
 			status = of_watchers;
 	} else {
-		status = census_report_failure(ctl, &call);
+		status = inventory_report_failure(ctl, &call);
 	}
 	json_decref(watchers.needed);
-	census_done(&c);
+	inventory_done(&c);
 	client_call_done(&call);
 	return status;
 }

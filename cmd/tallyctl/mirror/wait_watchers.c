@@ -110,9 +110,9 @@ static enum verdict judge(struct watcher_wait *w, const struct watcher_walk *at)
 	return x->outcome >= WATCHER_CONFLICT ? REFUSED : HANDLED;
 }
 
-bool watcher_wait_is_over(struct watcher_wait *w, const struct census *c, int64_t waited_ns)
+bool watcher_wait_is_over(struct watcher_wait *w, const struct inventory *c, int64_t waited_ns)
 {
-	for (struct watcher_walk at = {.census = c}; watchers_next(&at);)
+	for (struct watcher_walk at = {.inventory = c}; watchers_next(&at);)
 		if (judge(w, &at) == LATE)
 			return false;
 	for (unsigned i = 0; i < c->overview.count; i++) {
@@ -138,13 +138,13 @@ static int name_unknown_members(const struct overview *v)
 	return status;
 }
 
-int watcher_wait_print(struct watcher_wait *w, const struct census *c, json_t *result)
+int watcher_wait_print(struct watcher_wait *w, const struct inventory *c, json_t *result)
 {
 	json_t *others = json_array();
 	size_t handled = 0;
 	int status = name_unknown_members(&c->overview);
 
-	for (struct watcher_walk at = {.census = c}; watchers_next(&at);) {
+	for (struct watcher_walk at = {.inventory = c}; watchers_next(&at);) {
 		const enum verdict verdict = judge(w, &at);
 		handled += verdict == HANDLED;
 		if (verdict == IGNORED || (verdict == HANDLED && at.watcher.outcome == WATCHER_OK))

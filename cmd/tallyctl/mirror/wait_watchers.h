@@ -2,7 +2,7 @@
 #ifndef TALLY_CMD_TALLYCTL_MIRROR_WAIT_WATCHERS_H
 #define TALLY_CMD_TALLYCTL_MIRROR_WAIT_WATCHERS_H
 
-#include "cmd/tallyctl/mirror/census.h"
+#include "cmd/tallyctl/mirror/inventory.h"
 #include "cmd/tallyctl/mirror/wait.h"
 
 struct watcher_wait {
@@ -13,9 +13,9 @@ struct watcher_wait {
 
 /* Returns true if no affected watcher can still report. A member that is down and has never
  * reported is awaited for FLEET_SILENT_NS, because this node may have just restarted. */
-bool watcher_wait_is_over(struct watcher_wait *w, const struct census *c, int64_t waited_ns);
+bool watcher_wait_is_over(struct watcher_wait *w, const struct inventory *c, int64_t waited_ns);
 /* Names the watchers that have not handled the change, and returns the exit status. The counts go
  * into `result`, or to stdout if it is NULL. */
-int watcher_wait_print(struct watcher_wait *w, const struct census *c, json_t *result);
+int watcher_wait_print(struct watcher_wait *w, const struct inventory *c, json_t *result);
 
 #endif

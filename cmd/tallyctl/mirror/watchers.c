@@ -11,7 +11,7 @@
 
 bool watchers_next(struct watcher_walk *at)
 {
-	const struct census *c = at->census;
+	const struct inventory *c = at->inventory;
 
 	while (!watcher_next(&at->rest, &at->watcher)) {
 		const size_t i = at->next_machine++;
@@ -71,15 +71,15 @@ json_t *watchers_json(const struct watcher_walk *at)
 
 /* A fleet can have a thousand mirrors, so only the first of them get rows. Problems on the others
  * are still named below the table. */
-static void watchers_print_table(const struct census *c)
+static void watchers_print_table(const struct inventory *c)
 {
 	struct table t = table_begin("COPY MACHINE STATE >REVISION");
 	unsigned on_mirrors = 0;
 
 	t.aligned = true;
-	if (watchers_next(&(struct watcher_walk){.census = c}))
+	if (watchers_next(&(struct watcher_walk){.inventory = c}))
 		putchar('\n');
-	for (struct watcher_walk at = {.census = c}; watchers_next(&at);) {
+	for (struct watcher_walk at = {.inventory = c}; watchers_next(&at);) {
 		const struct watcher *w = &at.watcher;
 		const char *name = w->path[0] ? w->path : "/";
 		if (at.is_mirror && ++on_mirrors > WATCHERS_NAMED_MAX)
@@ -99,12 +99,12 @@ static void watchers_print_table(const struct census *c)
 		printf("and %u more on mirrors\n", on_mirrors - WATCHERS_NAMED_MAX);
 }
 
-void watchers_print(const struct census *c)
+void watchers_print(const struct inventory *c)
 {
 	unsigned count = 0;
 
 	watchers_print_table(c);
-	for (struct watcher_walk at = {.census = c}; watchers_next_problem(&at); count++)
+	for (struct watcher_walk at = {.inventory = c}; watchers_next_problem(&at); count++)
 		if (count < WATCHERS_NAMED_MAX)
 			printf("%s%s%s%s\n", count ? "" : "\n", colour_code(COLOUR_YELLOW),
 			       watchers_describe(&at), colour_code(COLOUR_NONE));

@@ -1,15 +1,15 @@
-/* watchers.h: walks and shows the reports of `on-change` in a census. */
+/* watchers.h: walks and shows the reports of `on-change` in an inventory. */
 #ifndef TALLY_CMD_TALLYCTL_MIRROR_WATCHERS_H
 #define TALLY_CMD_TALLYCTL_MIRROR_WATCHERS_H
 
-#include "cmd/tallyctl/mirror/census.h"
+#include "cmd/tallyctl/mirror/inventory.h"
 
 /* `status` and doctor name at most this many problems. */
 #define WATCHERS_NAMED_MAX 20u
 
-/* A position among the watchers of all members and mirrors. Start with {.census = c}. */
+/* A position among the watchers of all members and mirrors. Start with {.inventory = c}. */
 struct watcher_walk {
-	const struct census *census;
+	const struct inventory *inventory;
 	struct watcher watcher;
 	const char *machine;
 	bool is_mirror;
@@ -28,7 +28,7 @@ const char *watchers_describe(struct watcher_walk *at);
 json_t *watchers_json(const struct watcher_walk *at);
 
 /* Prints the table of copies by machine, and then their problems, for `tallyctl status`. */
-void watchers_print(const struct census *c);
+void watchers_print(const struct inventory *c);
 /* Adds the watchers of one machine to its JSON object, if it has any. */
 void watchers_set(json_t *object, struct span watchers);
 

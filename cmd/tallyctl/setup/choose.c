@@ -24,11 +24,11 @@
 /* These addresses are reserved for documentation, so only a default route leads to them. */
 #define FAR_IPV4 "203.0.113.1:9"
 #define FAR_IPV6 "[2001:db8:ffff::1]:9"
-/* A member that does not get the default client port takes a spare port from this range. By
+/* A member that does not get the default client port takes a fallback port from this range. By
  * default, Linux uses none of these ports for outgoing connections. */
-#define SPARE_PORT_FIRST 61000u
-#define SPARE_PORTS 4500u
-#define SPARE_TRIES 100u
+#define FALLBACK_PORT_FIRST 61000u
+#define FALLBACK_PORTS 4500u
+#define FALLBACK_TRIES 100u
 
 int setup_path(const struct setup *s, const char *path, char out[PATH_MAX])
 {
@@ -240,11 +240,11 @@ void setup_choose_client(const struct setup *s, char out[SETUP_CLIENT_BYTES])
 	if (option_list_get(s->options.mount_options, "client", given) ||
 	    !host_port_split(s->listen, host, &own))
 		return;
-	/* The spare client port is computed from the member's Raft port, so several nodes on one
+	/* The fallback client port is computed from the member's Raft port, so several nodes on one
 	 * machine get different ports. */
-	for (unsigned i = own != HOST_PORT_MEMBER; i < SPARE_TRIES && !out[0]; i++) {
-		unsigned port =
-			i == 0 ? HOST_PORT_CLIENT : SPARE_PORT_FIRST + (own + i) % SPARE_PORTS;
+	for (unsigned i = own != HOST_PORT_MEMBER; i < FALLBACK_TRIES && !out[0]; i++) {
+		unsigned port = i == 0 ? HOST_PORT_CLIENT
+				       : FALLBACK_PORT_FIRST + (own + i) % FALLBACK_PORTS;
 		if (port != own && port_is_free(s, port))
 			snprintf(out, SETUP_CLIENT_BYTES, ",client=:%u", port);
 	}

@@ -2,7 +2,7 @@
 #include "cmd/lib/foreground.h"
 
 #include "cmd/lib/pidfile.h"
-#include "cmd/tallyctl/mirror/sighting.h"
+#include "cmd/tallyctl/mirror/mirror_poll.h"
 #include "cmd/tallyctl/service/service.h"
 #include "cmd/tallyctl/setup/setup.h"
 
@@ -55,7 +55,7 @@ static int exec_daemon(const struct setup *s, pid_t child)
  * no progress, and its exit kills this process. */
 static int await_start(struct setup *s)
 {
-	struct sighting node = {0};
+	struct mirror_poll node = {0};
 	char socket[PATH_MAX + 8];
 
 	snprintf(socket, sizeof(socket), "%s/ctl", s->config.data);
@@ -63,8 +63,9 @@ static int await_start(struct setup *s)
 		ctl_pause(RETRY_MS);
 	if (setup_connect(s) != CTL_DONE)
 		return CTL_REFUSED;
-	for (sighting_take(&s->ctl, &node); !node.mount_id || node.mount_id == PROTOCOL_UNMOUNTED;
-	     sighting_take(&s->ctl, &node))
+	for (mirror_poll_once(&s->ctl, &node);
+	     !node.mount_id || node.mount_id == PROTOCOL_UNMOUNTED;
+	     mirror_poll_once(&s->ctl, &node))
 		ctl_pause(RETRY_MS);
 	return CTL_DONE;
 }

@@ -1,11 +1,11 @@
 /* tallyctl join with a mirror's token: fetches the key, and sets up or repairs a mirror. A mirror
  * is a read-only node that "follows" (replicates from) upstream nodes, and its key has a label. A
- * "sighting" is one sample of its status. */
+ * "poll result" is one sample of its status. */
 #include "base/clock.h"
 #include "base/error.h"
 #include "cmd/lib/pidfile.h"
 #include "cmd/tallyctl/mirror/mirror.h"
-#include "cmd/tallyctl/mirror/sighting.h"
+#include "cmd/tallyctl/mirror/mirror_poll.h"
 #include "cmd/tallyctl/service/service.h"
 #include "cmd/tallyctl/setup/setup.h"
 #include "store/mirroring/feed/keyring.h"
@@ -212,18 +212,18 @@ static int take_addresses(struct mirror_join *j)
 static int mend_mirror(struct mirror_join *j)
 {
 	struct setup *s = j->setup;
-	struct sighting now = {.health = "it does not answer"};
+	struct mirror_poll now = {.health = "it does not answer"};
 	int status = take_addresses(j);
 
 	if (status != CTL_DONE)
 		return status;
-	sighting_await_verdict(&s->ctl, &now);
-	if (now.cluster_id != j->reply.cluster_id || sighting_has_other_history(&now)) {
+	mirror_poll_until_verdict(&s->ctl, &now);
+	if (now.cluster_id != j->reply.cluster_id || mirror_poll_has_other_history(&now)) {
 		setup_say(&s->ctl,
 			  "The cluster has a different history, so the mirror replaces its copy.");
 		return mirror_reset_and_wait(&s->ctl, &now);
 	}
-	if (sighting_await_following(&s->ctl, &j->key.grant.paths, &now))
+	if (mirror_poll_until_following(&s->ctl, &j->key.grant.paths, &now))
 		return CTL_DONE;
 	ctl_message("the mirror is still not following the cluster (%s): see tallyctl doctor",
 		    now.health);
@@ -235,7 +235,7 @@ static int resume_mirror(struct mirror_join *j, bool *renewed)
 {
 	struct setup *s = j->setup;
 	char file[NODE_FILE_BYTES];
-	struct sighting now = {0};
+	struct mirror_poll now = {0};
 
 	*renewed = j->reply.key.size > 0 &&
 		   !file_holds(service_conf_path(&s->config, "key", file), j->reply.key);
@@ -245,7 +245,7 @@ static int resume_mirror(struct mirror_join *j, bool *renewed)
 	/* Don't wait for a read: a mirror without data can't serve until it is repaired. */
 	if (status != CTL_DONE || (status = setup_wake(s)) != CTL_DONE)
 		return status;
-	sighting_await_verdict(&s->ctl, &now);
+	mirror_poll_until_verdict(&s->ctl, &now);
 	if (now.follows && now.cluster_id != j->reply.cluster_id) {
 		ctl_message("the mirror at %s follows another cluster: run tallyctl leave first",
 			    s->config.mountpoint);
@@ -255,7 +255,7 @@ static int resume_mirror(struct mirror_join *j, bool *renewed)
 		return status;
 	/* A mirror that needs only the new key keeps its upstreams, which may be other mirrors. */
 	if (now.cluster_id != j->reply.cluster_id || (!now.follows && !*renewed) ||
-	    !sighting_await_following(&s->ctl, &j->key.grant.paths, &now))
+	    !mirror_poll_until_following(&s->ctl, &j->key.grant.paths, &now))
 		status = mend_mirror(j);
 	return status;
 }

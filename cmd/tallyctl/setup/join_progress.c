@@ -2,7 +2,7 @@
 #include "cmd/tallyctl/setup/join_progress.h"
 
 #include "base/clock.h"
-#include "cmd/tallyctl/mirror/sighting.h"
+#include "cmd/tallyctl/mirror/mirror_poll.h"
 #include "cmd/tallyctl/progress.h"
 #include "cmd/tallyctl/table.h"
 
@@ -39,9 +39,9 @@ static void show_member(struct join_progress *p, struct ctl *ctl)
 /* A mirror is not told in advance how much it will receive. */
 static void show_mirror(struct ctl *ctl)
 {
-	struct sighting mirror = {0};
+	struct mirror_poll mirror = {0};
 
-	sighting_take(ctl, &mirror);
+	mirror_poll_once(ctl, &mirror);
 	if (mirror.received_bytes > 0)
 		progress_show(LABEL, mirror.received_bytes, 0);
 }

@@ -16,7 +16,7 @@
 
 #define RETRY_MS 1000
 /* While the daemon has the member's port, the answer comes to a port that is this much higher. */
-#define SPARE_PORT_OFFSET 1000u
+#define TEMPORARY_PORT_OFFSET 1000u
 
 /* The voters that this node knew when it stopped. Only a stopped node's store can be read, so
  * setup_move_stopped leaves them here for setup_move_late. */
@@ -222,15 +222,15 @@ int setup_move_stopped(struct setup *s, bool told)
 	return error == -ETIMEDOUT ? CTL_NO_ANSWER : CTL_REFUSED;
 }
 
-static void spare_address(const char *address, char out[STORE_ADDRESS_MAX])
+static void temporary_address(const char *address, char out[STORE_ADDRESS_MAX])
 {
 	char host[HOST_BYTES], suffix[16];
 	uint16_t port = 0;
 
 	host_port_split(address, host, &port);
 	snprintf(suffix, sizeof(suffix), ":%u",
-		 port + SPARE_PORT_OFFSET > UINT16_MAX ? port - SPARE_PORT_OFFSET
-						       : port + SPARE_PORT_OFFSET);
+		 port + TEMPORARY_PORT_OFFSET > UINT16_MAX ? port - TEMPORARY_PORT_OFFSET
+							   : port + TEMPORARY_PORT_OFFSET);
 	host_port_join(address, suffix, out, STORE_ADDRESS_MAX);
 }
 
@@ -239,8 +239,8 @@ int setup_move_late(struct setup *s)
 	char answer_at[STORE_ADDRESS_MAX] = "", listen[STORE_ADDRESS_MAX] = "";
 	struct error why;
 
-	spare_address(s->who.address, answer_at);
-	spare_address(s->listen, listen);
+	temporary_address(s->who.address, answer_at);
+	temporary_address(s->listen, listen);
 	/* This process dies with the daemon, which bounds the loop. The node starts serving if an
 	 * operator has updated its address. */
 	for (unsigned first = 0; ask_others(s, first, answer_at, listen, &why) != 0; first++) {

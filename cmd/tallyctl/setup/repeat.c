@@ -1,7 +1,7 @@
 /* Handles `init` or `join` on a node that is already set up. It refuses arguments that can't
  * change, and applies new options by a restart, which is rolled back if they don't work. */
 #include "cmd/lib/cluster_option.h"
-#include "cmd/tallyctl/mirror/sighting.h"
+#include "cmd/tallyctl/mirror/mirror_poll.h"
 #include "cmd/tallyctl/service/service.h"
 #include "cmd/tallyctl/setup/setup.h"
 
@@ -79,24 +79,24 @@ int setup_merge(struct setup *s, const char *mountpoint)
 /* Returns true if the node is in touch with its cluster. */
 static bool node_works(struct setup *s)
 {
-	struct sighting now = {0};
+	struct mirror_poll now = {0};
 
 	if (setup_connect(s) != CTL_DONE)
 		return false;
 	if (!setup_is_mirror(s))
 		return setup_member_serves(s);
-	sighting_take(&s->ctl, &now);
+	mirror_poll_once(&s->ctl, &now);
 	return now.follows;
 }
 
 /* Waits until the restarted node serves reads and, if it is a mirror, follows the cluster. */
 static int await_working(struct setup *s)
 {
-	struct sighting now = {.health = "it does not answer"};
+	struct mirror_poll now = {.health = "it does not answer"};
 	const int status = setup_await_readable(s);
 
 	if (status != CTL_DONE || !setup_is_mirror(s) ||
-	    sighting_await_following(&s->ctl, NULL, &now))
+	    mirror_poll_until_following(&s->ctl, NULL, &now))
 		return status;
 	if (!ctl_interrupted())
 		ctl_message("with the new options, the mirror does not follow the cluster: %s",

@@ -6,7 +6,7 @@
 #include "base/error.h"
 #include "base/path_trust.h"
 #include "cmd/tallyctl/locate/mount_table.h"
-#include "cmd/tallyctl/mirror/sighting.h"
+#include "cmd/tallyctl/mirror/mirror_poll.h"
 #include "cmd/tallyctl/setup/copy_service.h"
 #include "cmd/tallyctl/setup/data.h"
 #include "cmd/tallyctl/setup/join_progress.h"
@@ -224,14 +224,14 @@ bool setup_is_mirror(const struct setup *s)
  * that rises while the node catches up. */
 static bool node_serves(struct setup *s, uint64_t *progress, char health[STORE_HEALTH_BYTES])
 {
-	struct sighting mirror = {0};
+	struct mirror_poll mirror = {0};
 
 	if (!setup_is_mirror(s)) {
 		const bool serves = setup_member_serves(s);
 		*progress = serves || ctl_interrupted() ? 0 : node_progress(s, health);
 		return serves;
 	}
-	sighting_take(&s->ctl, &mirror);
+	mirror_poll_once(&s->ctl, &mirror);
 	if (mirror.health[0])
 		memcpy(health, mirror.health, STORE_HEALTH_BYTES);
 	*progress = mirror.received_bytes;

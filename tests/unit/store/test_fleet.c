@@ -1,5 +1,5 @@
 /* Tests the table of mirrors, its reports and its relay, and how tallyctl merges several tables. */
-#include "cmd/tallyctl/mirror/census.h"
+#include "cmd/tallyctl/mirror/inventory.h"
 #include "store/mirroring/fleet/relay.h"
 
 #include <errno.h>
@@ -98,7 +98,7 @@ static size_t report(bool all)
 	return bytes;
 }
 
-static void add_table(struct census *c, struct fleet *f)
+static void add_table(struct inventory *c, struct fleet *f)
 {
 	uint32_t cursor = 0;
 
@@ -106,7 +106,7 @@ static void add_table(struct census *c, struct fleet *f)
 		struct writer rows = {0};
 		cursor = fleet_list(f, &(struct fleet_view){&labels, now_ns}, cursor, &rows);
 		assert_true(rows.size <= FLEET_PAGE_BYTES_MAX);
-		census_add(c, (struct span){rows.data, rows.size});
+		inventory_add(c, (struct span){rows.data, rows.size});
 		writer_free(&rows);
 	} while (cursor != 0);
 }
@@ -114,19 +114,19 @@ static void add_table(struct census *c, struct fleet *f)
 /* Expects the merged tables to hold these mirrors, each as NAME:LABEL:LAG and its marks. */
 static void expect_both(struct fleet *f, struct fleet *other, const char *expected)
 {
-	struct census c = {0};
+	struct inventory c = {0};
 	char text[512] = "";
 
 	add_table(&c, f);
 	if (other)
 		add_table(&c, other);
-	census_merge(&c);
+	inventory_merge(&c);
 	for (const struct fleet_row *r = c.rows; r < c.rows + c.count; r++)
 		snprintf(text + strlen(text), sizeof(text) - strlen(text), "%s%s:%s:%d%s%s%s",
 			 r == c.rows ? "" : " ", r->sender.name, r->label.name,
 			 (int)fleet_row_lag(r, REVISION), fleet_row_is_silent(r) ? ":silent" : "",
 			 r->old_key ? ":old" : "", r->refused ? ":refused" : "");
-	census_done(&c);
+	inventory_done(&c);
 	assert_string_equal(text, expected);
 }
 
@@ -137,13 +137,13 @@ static void expect(const char *expected)
 
 static size_t count_label(const char *label)
 {
-	struct census c = {0};
+	struct inventory c = {0};
 	size_t count = 0;
 
 	add_table(&c, member);
 	for (size_t i = 0; i < c.count; i++)
 		count += strcmp(c.rows[i].label.name, label) == 0;
-	census_done(&c);
+	inventory_done(&c);
 	return count;
 }
 

@@ -7,7 +7,7 @@
  *
  * The rename records that the commands have begun. The units that they load are written to a file
  * of their own before it, because a bad reload can leave a unit inactive. */
-#include "cmd/tallyctl/copy/journal.h"
+#include "cmd/tallyctl/copy/rollback_journal.h"
 
 #include "cmd/tallyctl/copy/install.h"
 #include "cmd/tallyctl/copy/local.h"

@@ -2,18 +2,18 @@
  * have a row in several tables. A row is silent if its mirror has not been heard from recently, and
  * missing if it comes only from the roster, the cluster's record of known mirrors. */
 #include "base/alloc.h"
-#include "cmd/tallyctl/mirror/census.h"
+#include "cmd/tallyctl/mirror/inventory.h"
 
 #include <stdlib.h>
 #include <string.h>
 
-static void census_append(struct census *c, const struct fleet_row *row)
+static void inventory_append(struct inventory *c, const struct fleet_row *row)
 {
 	ARRAY_RESERVE(c->rows, c->capacity, c->count + 1);
 	c->rows[c->count++] = *row;
 }
 
-void census_add(struct census *c, struct span rows)
+void inventory_add(struct inventory *c, struct span rows)
 {
 	struct fleet_row row;
 
@@ -23,7 +23,7 @@ void census_add(struct census *c, struct span rows)
 	c->pages[c->pages_count] = memcpy(xmalloc(rows.size), rows.data, rows.size);
 	struct reader r = reader_over(c->pages[c->pages_count++], rows.size);
 	while (fleet_row_next(&r, &row))
-		census_append(c, &row);
+		inventory_append(c, &row);
 }
 
 static int compare_machines(const struct fleet_row *a, const struct fleet_row *b)
@@ -71,7 +71,7 @@ static void row_take_watchers(struct fleet_row *to, const struct fleet_row *from
 	to->watchers_sequence = from->watchers_sequence;
 }
 
-void census_merge(struct census *c)
+void inventory_merge(struct inventory *c)
 {
 	size_t last = 0;
 
@@ -101,7 +101,7 @@ static bool same_name(const struct fleet_row *a, const struct fleet_row *b)
 
 /* Filters the rows [first, end), which have the same label and name. It drops silent rows if one
  * row is live or the mirror was forgotten, and the roster's row if there is any other. */
-static void census_keep(struct census *c, size_t first, size_t end, size_t *kept)
+static void inventory_keep(struct inventory *c, size_t first, size_t end, size_t *kept)
 {
 	bool hides_silent = false;
 
@@ -116,7 +116,7 @@ static void census_keep(struct census *c, size_t first, size_t end, size_t *kept
 	}
 }
 
-void census_apply_roster(struct census *c, struct span records)
+void inventory_apply_roster(struct inventory *c, struct span records)
 {
 	struct registry_record record;
 	struct fleet_row row;
@@ -126,25 +126,25 @@ void census_apply_roster(struct census *c, struct span records)
 	     registry_next(&r, &record);) {
 		if (!roster_row(&record, &row))
 			continue;
-		/* Until census_keep has dropped the row, this flag marks a forgotten mirror. */
+		/* Until inventory_keep has dropped the row, this flag marks a forgotten mirror. */
 		row.refused = record.expires_ns != 0;
-		census_append(c, &row);
+		inventory_append(c, &row);
 	}
 	if (c->count > 0)
 		qsort(c->rows, c->count, sizeof(*c->rows), compare_by_label);
 	for (size_t first = 0, end = 0; first < c->count; first = end) {
 		while (end < c->count && same_name(&c->rows[first], &c->rows[end]))
 			end++;
-		census_keep(c, first, end, &kept);
+		inventory_keep(c, first, end, &kept);
 	}
 	c->count = kept;
 }
 
-void census_done(struct census *c)
+void inventory_done(struct inventory *c)
 {
 	for (size_t i = 0; i < c->pages_count; i++)
 		free(c->pages[i]);
 	free(c->pages);
 	free(c->rows);
-	*c = (struct census){0};
+	*c = (struct inventory){0};
 }

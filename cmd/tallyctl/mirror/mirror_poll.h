@@ -1,14 +1,13 @@
-/* sighting.h: polls the status of a mirror, for `tallyctl join` and `tallyctl mirror reset`. A
- * sighting is the result of one poll. */
-#ifndef TALLY_CMD_TALLYCTL_MIRROR_SIGHTING_H
-#define TALLY_CMD_TALLYCTL_MIRROR_SIGHTING_H
+/* mirror_poll.h: polls the status of a mirror, for `tallyctl join` and `tallyctl mirror reset`. */
+#ifndef TALLY_CMD_TALLYCTL_MIRROR_MIRROR_POLL_H
+#define TALLY_CMD_TALLYCTL_MIRROR_MIRROR_POLL_H
 
 #include "cmd/tallyctl/ctl.h"
 #include "store/config.h"
 #include "store/mirroring/feed/paths.h"
 
 /* What a mirror has last said about itself. */
-struct sighting {
+struct mirror_poll {
 	uint64_t cluster_id; /* The cluster of the mirror's copy, or 0. */
 	/* The ID changes with each start of the daemon. It is PROTOCOL_UNMOUNTED until the mount is
 	 * up. */
@@ -22,16 +21,16 @@ struct sighting {
 };
 
 /* Asks the first endpoint for its status. *out stays unchanged if the mirror does not answer. */
-void sighting_take(struct ctl *ctl, struct sighting *out);
+void mirror_poll_once(struct ctl *ctl, struct mirror_poll *out);
 
 /* Waits until the mirror follows an upstream, with `paths` unless that is NULL. Returns false after
  * a signal, or if the mirror has received nothing for twice --timeout. Prints nothing. *now holds
  * the last answer. */
-bool sighting_await_following(struct ctl *ctl, const struct mirror_paths *paths,
-			      struct sighting *now);
+bool mirror_poll_until_following(struct ctl *ctl, const struct mirror_paths *paths,
+				 struct mirror_poll *now);
 /* Polls the status into *now until the mirror follows, or says why not, or the time is up. */
-void sighting_await_verdict(struct ctl *ctl, struct sighting *now);
+void mirror_poll_until_verdict(struct ctl *ctl, struct mirror_poll *now);
 /* Returns true if an upstream refuses the mirror's copy, so that only a reset helps. */
-bool sighting_has_other_history(const struct sighting *s);
+bool mirror_poll_has_other_history(const struct mirror_poll *s);
 
 #endif

@@ -1,5 +1,5 @@
 /* Reads the status of a mirror, and waits until the mirror follows an upstream. */
-#include "cmd/tallyctl/mirror/sighting.h"
+#include "cmd/tallyctl/mirror/mirror_poll.h"
 
 #include "base/clock.h"
 #include "store/store.h"
@@ -10,7 +10,7 @@
 #define RETRY_MS 20
 #define STALL_TIMEOUTS 2
 
-static void read_status(struct span text, struct sighting *out)
+static void read_status(struct span text, struct mirror_poll *out)
 {
 	char value[STORE_ADDRESS_MAX];
 
@@ -24,7 +24,7 @@ static void read_status(struct span text, struct sighting *out)
 	out->follows = store_health_is_ok(out->health) && strcmp(value, "none") != 0;
 }
 
-void sighting_take(struct ctl *ctl, struct sighting *out)
+void mirror_poll_once(struct ctl *ctl, struct mirror_poll *out)
 {
 	const struct rpc_request r = {.type = REQUEST_STATUS, .wants_mount_id = 1};
 	struct client_call call = {.endpoint = 0, .only = true};
@@ -37,25 +37,25 @@ void sighting_take(struct ctl *ctl, struct sighting *out)
 	client_call_done(&call);
 }
 
-void sighting_await_verdict(struct ctl *ctl, struct sighting *now)
+void mirror_poll_until_verdict(struct ctl *ctl, struct mirror_poll *now)
 {
 	const int64_t deadline_ns = clock_mono_ns() + STALL_TIMEOUTS * ctl->options->timeout_ns;
 
 	while (!ctl_interrupted() && clock_mono_ns() < deadline_ns) {
-		sighting_take(ctl, now);
+		mirror_poll_once(ctl, now);
 		if (now->follows || strstr(now->health, "not following"))
 			return;
 		ctl_pause(RETRY_MS);
 	}
 }
 
-bool sighting_has_other_history(const struct sighting *s)
+bool mirror_poll_has_other_history(const struct mirror_poll *s)
 {
 	return strstr(s->health, "belongs to another cluster") ||
 	       strstr(s->health, "has another history");
 }
 
-static bool has_paths(const struct sighting *s, const struct mirror_paths *paths)
+static bool has_paths(const struct mirror_poll *s, const struct mirror_paths *paths)
 {
 	struct writer w = {0};
 
@@ -66,15 +66,15 @@ static bool has_paths(const struct sighting *s, const struct mirror_paths *paths
 	return same;
 }
 
-bool sighting_await_following(struct ctl *ctl, const struct mirror_paths *paths,
-			      struct sighting *now)
+bool mirror_poll_until_following(struct ctl *ctl, const struct mirror_paths *paths,
+				 struct mirror_poll *now)
 {
 	int64_t moved_ns = clock_mono_ns();
 
 	while (!ctl_interrupted() &&
 	       clock_mono_ns() - moved_ns < STALL_TIMEOUTS * ctl->options->timeout_ns) {
 		const uint64_t before = now->received_bytes;
-		sighting_take(ctl, now);
+		mirror_poll_once(ctl, now);
 		if (now->follows && now->mount_id != PROTOCOL_UNMOUNTED &&
 		    (!paths || has_paths(now, paths)))
 			return true;

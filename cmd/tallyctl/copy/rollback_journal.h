@@ -1,9 +1,9 @@
-/* journal.h: the record from which an unfinished install is rolled back. This header is private to
- * the folder. A function that returns an int returns 0 or a negative errno.
+/* rollback_journal.h: the record from which an unfinished install is rolled back. This header is
+ * private to the folder. A function that returns an int returns 0 or a negative errno.
  *
  * An install is finished when the state is saved with a higher `installs`. */
-#ifndef TALLY_CMD_TALLYCTL_COPY_JOURNAL_H
-#define TALLY_CMD_TALLYCTL_COPY_JOURNAL_H
+#ifndef TALLY_CMD_TALLYCTL_COPY_ROLLBACK_JOURNAL_H
+#define TALLY_CMD_TALLYCTL_COPY_ROLLBACK_JOURNAL_H
 
 #include "cmd/tallyctl/copy/state.h"
 

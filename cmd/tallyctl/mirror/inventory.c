@@ -1,7 +1,7 @@
-/* Builds the census, a list of all mirrors. Each member has a table of the mirrors that it feeds,
- * and this file fetches those page by page, from the other members in parallel. It also fetches the
- * roster: the mirrors that the cluster remembers, even if no table has them. */
-#include "cmd/tallyctl/mirror/census.h"
+/* Builds the inventory, a list of all mirrors. Each member has a table of the mirrors that it
+ * feeds, and this file fetches those page by page, from the other members in parallel. It also
+ * fetches the roster: the mirrors that the cluster remembers, even if no table has them. */
+#include "cmd/tallyctl/mirror/inventory.h"
 
 #include <errno.h>
 #include <string.h>
@@ -11,27 +11,27 @@
 struct download {
 	struct client_call call; /* This field must be first. */
 	struct client *client;
-	struct census *census;
-	struct census_member *member;
+	struct inventory *inventory;
+	struct inventory_member *member;
 	uint64_t id;
 	uint32_t cursor;
 	bool runs;
 };
 
-/* Adds the rows in the response of a finished RPC to the census. Returns false if the RPC has
+/* Adds the rows in the response of a finished RPC to the inventory. Returns false if the RPC has
  * failed. */
-static bool census_take_page(struct census *c, const struct client_call *call,
-			     struct fleet_page *page)
+static bool inventory_take_page(struct inventory *c, const struct client_call *call,
+				struct fleet_page *page)
 {
 	if (call->error || call->response.error || fleet_page_decode(call->response.text, page))
 		return false;
-	census_add(c, page->rows);
+	inventory_add(c, page->rows);
 	return true;
 }
 
 /* Returns the next page's cursor, or 0 at the end. After the rows of the mirrors come the pages of
  * their watchers (the reports of `on-change` commands and copies). */
-static uint32_t census_next_cursor(uint32_t cursor, const struct fleet_page *page)
+static uint32_t inventory_next_cursor(uint32_t cursor, const struct fleet_page *page)
 {
 	if (page->next != 0 || (cursor & FLEET_CURSOR_WATCHERS) ||
 	    (cursor == 0 && page->rows.size == 0))
@@ -51,20 +51,20 @@ static void download_continue(struct client_call *call)
 {
 	struct download *d = (struct download *)call;
 	struct fleet_page page;
-	const bool taken = census_take_page(d->census, call, &page);
+	const bool taken = inventory_take_page(d->inventory, call, &page);
 
 	client_call_done(call);
 	d->runs = false;
 	if (!taken)
 		return;
-	page.next = census_next_cursor(d->cursor, &page);
+	page.next = inventory_next_cursor(d->cursor, &page);
 	d->member->answered = page.next == 0;
 	if (page.next != 0)
 		download_ask(d, page.next);
 }
 
-static void census_take_others(struct ctl *ctl, int endpoint, const struct overview *v,
-			       struct census *c)
+static void inventory_take_others(struct ctl *ctl, int endpoint, const struct overview *v,
+				  struct inventory *c)
 {
 	struct download downloads[STORE_MEMBERS_MAX + 1];
 
@@ -75,7 +75,7 @@ static void census_take_others(struct ctl *ctl, int endpoint, const struct overv
 		*d = (struct download){
 			.call = {.done = download_continue, .endpoint = endpoint, .only = true},
 			.client = ctl->client,
-			.census = c,
+			.inventory = c,
 			.member = &c->members[c->members_count++],
 			.id = m->id};
 		memcpy(d->member->name, m->who.name, sizeof(d->member->name));
@@ -90,8 +90,8 @@ static void census_take_others(struct ctl *ctl, int endpoint, const struct overv
 
 /* Fetches the table of the node that tallyctl is connected to. `page` gets the header of the last
  * page. */
-static bool census_take_own(struct ctl *ctl, struct client_call *call, struct census *c,
-			    struct fleet_page *page)
+static bool inventory_take_own(struct ctl *ctl, struct client_call *call, struct inventory *c,
+			       struct fleet_page *page)
 {
 	uint32_t cursor = 0;
 
@@ -99,18 +99,19 @@ static bool census_take_own(struct ctl *ctl, struct client_call *call, struct ce
 		client_call_done(call);
 		client_call(ctl->client, call,
 			    &(struct rpc_request){.type = REQUEST_FLEET, .cursor = cursor});
-		if (!census_take_page(c, call, page))
+		if (!inventory_take_page(c, call, page))
 			return false;
 		if (cursor == 0)
 			c->revision = page->revision;
 		call->only = true;
-		cursor = census_next_cursor(cursor, page);
+		cursor = inventory_next_cursor(cursor, page);
 	} while (cursor != 0);
 	return true;
 }
 
 /* Appends the registry's records of mirrors. Returns false if the node does not answer. */
-static bool census_fetch_roster(struct ctl *ctl, struct client_call *call, struct writer *records)
+static bool inventory_fetch_roster(struct ctl *ctl, struct client_call *call,
+				   struct writer *records)
 {
 	struct rpc_request r = {.type = REQUEST_REGISTRY,
 				.flags = REQUEST_SERIAL,
@@ -127,14 +128,14 @@ static bool census_fetch_roster(struct ctl *ctl, struct client_call *call, struc
 	return true;
 }
 
-bool census_take(struct ctl *ctl, struct client_call *call, struct census *out)
+bool inventory_take(struct ctl *ctl, struct client_call *call, struct inventory *out)
 {
 	const struct rpc_request members = {.type = REQUEST_MEMBER_LIST, .wants_report = 1};
 	struct fleet_page page;
 	struct writer records = {0};
 
-	*out = (struct census){0};
-	bool taken = census_take_own(ctl, call, out, &page);
+	*out = (struct inventory){0};
+	bool taken = inventory_take_own(ctl, call, out, &page);
 	out->of_mirror = taken && page.of_mirror;
 	if (taken) {
 		client_call_done(call);
@@ -143,17 +144,17 @@ bool census_take(struct ctl *ctl, struct client_call *call, struct census *out)
 			overview_decode(call->response.text, &out->overview) == 0;
 	}
 	if (taken && !page.of_mirror && !page.unused) {
-		census_take_others(ctl, call->endpoint, &out->overview, out);
-		taken = census_fetch_roster(ctl, call, &records);
+		inventory_take_others(ctl, call->endpoint, &out->overview, out);
+		taken = inventory_fetch_roster(ctl, call, &records);
 	}
 	call->only = false;
-	census_merge(out);
-	census_apply_roster(out, (struct span){records.data, records.size});
+	inventory_merge(out);
+	inventory_apply_roster(out, (struct span){records.data, records.size});
 	writer_free(&records);
 	return taken;
 }
 
-int census_report_failure(struct ctl *ctl, const struct client_call *call)
+int inventory_report_failure(struct ctl *ctl, const struct client_call *call)
 {
 	if (call->error || call->response.error)
 		return ctl_report_failure(ctl, call);
