@@ -15,6 +15,7 @@
 #include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
+#include <sys/stat.h>
 #include <time.h>
 #include <unistd.h>
 
@@ -150,12 +151,28 @@ static int download_pages(struct download *f)
 	return CTL_DONE;
 }
 
+/* The shell creates the file of `backup - >FILE` with its umask, which usually lets all users read
+ * the key. */
+static int make_output_private(void)
+{
+	struct stat st;
+
+	if (fstat(STDOUT_FILENO, &st) < 0 || !S_ISREG(st.st_mode) || !(st.st_mode & 077) ||
+	    fchmod(STDOUT_FILENO, st.st_mode & 0700) == 0)
+		return CTL_DONE;
+	ctl_message("standard output is a file that other users can access, and chmod failed: %s; "
+		    "use umask 077",
+		    strerror(errno));
+	return CTL_REFUSED;
+}
+
 static int check_destination(const struct ctl *ctl, const char *path, const char *secret)
 {
 	if (!snapshot_path_is_stream(path))
 		return outside_require(ctl->options, path, secret);
 	if (!isatty(STDOUT_FILENO))
-		return outside_require_output(secret);
+		return outside_require_output(secret) == CTL_DONE ? make_output_private()
+								  : CTL_REFUSED;
 	ctl_message("standard output is a terminal: pipe it into a command, or give a file name");
 	return CTL_USAGE;
 }

@@ -226,7 +226,7 @@ static int refuse_unless_new(struct ctl *ctl, const char *text, const struct ver
 				   ? ctl_key_exists(ctl, base, &is_version)
 				   : CTL_DONE;
 
-	if (status != CTL_DONE || !is_version)
+	if (status != CTL_DONE || !is_version || (!v->reserved && probe_content(ctl, base, 0) != 0))
 		return status;
 	/* The version may come from the working directory, and not from what the user typed. */
 	if (!version_arg_refuse(command, ctl->location->typed))

@@ -39,7 +39,7 @@ static int resolve(const struct search *s, const char *path, char real[PATH_MAX]
 {
 	int error = path_walk(&s->mounts, path, s->options->timeout_ns, LINKS_LIKE_KERNEL, real);
 
-	if (error == -ETIMEDOUT && (s->only_reads || s->out->ambiguous)) {
+	if (error == -ETIMEDOUT && s->only_reads) {
 		s->out->unresolved = true;
 		error = path_walk(&s->mounts, path, 0, LINKS_LOCAL, real);
 	}
@@ -318,16 +318,23 @@ static bool starts_with_dots(const char *text)
 	return strncmp(text, "./", 2) == 0 || strncmp(text, "../", 3) == 0;
 }
 
-/* Returns true if a relative path leads into a mount, as shared/app does in /etc. Inside a mount,
- * where that is true of every key, it must start with ./ or ../ to count. No mount is asked. */
-static bool leads_into_mount(const struct search *s, const char *text)
+/* Returns true if a relative argument is a path into a mount, and not a key. With ./ or ../ in
+ * front, that follows links as the shell does. A bare PATH, such as shared/app in /etc, must spell
+ * out the mount point, or a user's link in the working directory could redirect root's keys. A bare
+ * KEY is always a key. */
+static bool leads_into_mount(const struct search *s, const char *text, bool is_path)
 {
-	char real[PATH_MAX];
+	char directory[PATH_MAX], path[2 * PATH_MAX];
 
-	if (!text[0] || (s->here && !starts_with_dots(text)) ||
-	    path_walk(&s->mounts, text, 0, LINKS_LOCAL, real) != 0)
-		return false;
-	const struct mount_entry *m = tallyfs_mount(s, real);
+	if (starts_with_dots(text)) {
+		if (path_walk(&s->mounts, text, 0, LINKS_LOCAL, path) != 0)
+			return false;
+	} else {
+		if (!is_path || !text[0] || !path_working_directory(&s->mounts, directory))
+			return false;
+		snprintf(path, sizeof(path), "%s/%s", directory[1] ? directory : "", text);
+	}
+	const struct mount_entry *m = tallyfs_mount(s, path);
 	return m && owner_trusted(m->owner);
 }
 
@@ -340,9 +347,9 @@ static int translate(struct search *s, char **argument, bool is_path)
 	bool absolute = text[0] == '/';
 	bool relative = is_path && (s->here || s->lost || strncmp(text, "../", 3) == 0);
 
-	if (!absolute && !relative && leads_into_mount(s, text)) {
+	if (!absolute && !relative && leads_into_mount(s, text, is_path)) {
 		relative = true;
-		s->out->ambiguous = !is_path && !starts_with_dots(text);
+		s->out->ambiguous = !s->only_reads && !starts_with_dots(text);
 	}
 	if (s->takes_copies && !absolute && !relative)
 		relative = is_in_copy(s, ".") || is_in_copy(s, text);
@@ -375,8 +382,7 @@ static int translate_only(struct search *s, const char *typed, bool *whole)
 	struct span key;
 
 	s->there = NULL;
-	int status = typed[0] == '/' || leads_into_mount(s, typed) ? translate(s, &text, true)
-								   : CTL_DONE;
+	int status = typed[0] == '/' ? translate(s, &text, true) : CTL_DONE;
 	if (status != CTL_DONE || (status = ctl_tree_path(text, &key)) != CTL_DONE)
 		return status;
 	if (s->out->also_local)
@@ -385,7 +391,7 @@ static int translate_only(struct search *s, const char *typed, bool *whole)
 			    typed);
 	else if (earlier && s->there && earlier->device != s->there->device)
 		ctl_message("--only %s is in another mount than the paths before it", typed);
-	else if (key.size == 0 && text[0] != '/' && typed[0] != '/')
+	else if (key.size == 0 && typed[0] != '/')
 		ctl_message("--only %s: give a key, an absolute path, or / for everything", typed);
 	else if (key.size > 0 && paths_add(&s->out->only, key) != 0)
 		ctl_message("--only: the paths exceed %u bytes in total: give their parent "
@@ -471,11 +477,6 @@ static int check_cluster(struct ctl *ctl)
 	client_call_done(&call);
 	if (id == 0 || id == ctl->location->cluster_id)
 		return status;
-	/* The mount has nothing to do with these endpoints, so the user has meant a key. */
-	if (ctl->location->ambiguous) {
-		*ctl->location->slot = (char *)ctl->location->typed;
-		return CTL_DONE;
-	}
 	ctl_message("%s belongs to another cluster than %s: leave out --endpoints and "
 		    "TALLYCTL_ENDPOINTS",
 		    ctl->location->whole_path, ctl->location->endpoints);
@@ -517,19 +518,21 @@ static int check_top_directory(struct ctl *ctl)
 	return CTL_REFUSED;
 }
 
-/*
- * Keeps a KEY such as shared/app as it was typed if the cluster has a top directory "shared". So a
- * script that uses such keys works in every directory, including the one above the mount.
- */
-static int prefer_existing_key(struct ctl *ctl)
+/* In /etc, "shared/app" is a path into the mount, but could also be meant as a key. A command that
+ * writes must not guess if the cluster has a directory "shared", or if the path is the whole
+ * mount. */
+static int refuse_ambiguous(struct ctl *ctl)
 {
-	const char *key = ctl->location->typed;
-	bool exists;
-	const int status = ctl_key_exists(ctl, (struct span){key, strcspn(key, "/")}, &exists);
+	const struct ctl_location *l = ctl->location;
+	const struct span top = {l->typed, strcspn(l->typed, "/")};
+	bool refuses = l->argument[strspn(l->argument, "./")] == '\0';
+	const int status = refuses ? CTL_DONE : ctl_key_exists(ctl, top, &refuses);
 
-	if (exists)
-		*ctl->location->slot = (char *)key;
-	return status;
+	if (status != CTL_DONE || !refuses)
+		return status;
+	ctl_message("%.200s can mean %.200s or %.200s/%.200s: give the full path that you mean",
+		    l->typed, l->whole_path, l->mountpoint, l->typed);
+	return CTL_REFUSED;
 }
 
 int ctl_location_check(struct ctl *ctl)
@@ -537,7 +540,7 @@ int ctl_location_check(struct ctl *ctl)
 	const int status = ctl->location->cluster_id ? check_cluster(ctl) : CTL_DONE;
 
 	if (status == CTL_DONE && ctl->location->ambiguous)
-		return prefer_existing_key(ctl);
+		return refuse_ambiguous(ctl);
 	if (status != CTL_DONE || ctl->location->cluster_id)
 		return status;
 	return ctl->location->also_local ? check_top_directory(ctl) : CTL_DONE;

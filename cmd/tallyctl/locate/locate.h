@@ -12,8 +12,8 @@
 #include <limits.h>
 
 /* Tells which argument of a command names a file, and whether it is a PATH or a KEY. A relative
- * PATH starts at the working directory, and a KEY at the cluster's root. Outside a mount, both
- * start at the root unless they lead into a mount. */
+ * PATH starts at the working directory, and a KEY at the cluster's root. Outside a mount, a
+ * PATH starts at the root too, unless it leads into a mount. */
 enum ctl_path_mark {
 	MARK_NONE,
 	MARK_KEY_FIRST,
@@ -46,7 +46,7 @@ struct ctl_location {
 	uint64_t revision;
 	/* The remaining fields are private to locate.c, copy/arguments.c and version_arg.c. */
 	char **slot; /* The element of the command's arguments that holds the path, or NULL. */
-	/* True if the argument is a valid KEY, and also a relative path into a mount. */
+	/* True if a command that writes got a path such as shared/app, which is a valid key too. */
 	bool ambiguous;
 	char argument[2 * PATH_MAX];
 	uint64_t cluster_id; /* The cluster that the endpoints must belong to, or 0 for any. */
@@ -71,8 +71,8 @@ struct copied_path {
 int ctl_locate(struct ctl_options *o, enum ctl_path_mark mark, int arguments_max, bool only_reads,
 	       bool (*find_copy)(const char *path, struct copied_path *out),
 	       struct ctl_location *out);
-/* Refuses a path that does not belong to the cluster which `ctl` has connected to. Also decides
- * whether an ambiguous KEY is a key or a path. */
+/* Refuses a path that does not belong to the cluster which `ctl` has connected to. Also refuses a
+ * PATH to write to that could be meant as a key. */
 int ctl_location_check(struct ctl *ctl);
 /* Asks the cluster whether a valid key exists now. */
 int ctl_key_exists(struct ctl *ctl, struct span key, bool *exists);

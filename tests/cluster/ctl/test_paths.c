@@ -85,12 +85,17 @@ static void a_relative_path_can_lead_into_a_mount(void **state)
 	(void)state;
 	c = cluster_up(1, PATIENT);
 	says("m=${m1##*/}; mkdir new; echo 1 >new/f; t publish new $m/site >/dev/null; ls $m1\n"
-	     "keys $m/site/f; t put $m/k 2 >/dev/null; t get $m/k; ctl1 get k; (cd $m/site; t get "
-	     "./f)",
-	     "site\nsite/f\n221\n");
-	refuses("t del ${m1##*/} --recursive", 1, "not a valid key");
-	/* A key that the cluster has stays a key. */
-	says("m=${m1##*/}; mkdir $m/$m; t put $m/k 3 >/dev/null; t get $m/k; t get ./$m/k", "32");
+	     "keys $m/site/f; t get ./$m/site/f; (cd $m/site; t get ./f)",
+	     "site\nsite/f\n1\n1\n");
+	/* Somebody else's link in the working directory does not redirect a key. */
+	says("ln -s $m1/site link; echo 2 >new/f; t publish new link >/dev/null; cat $m1/site/f "
+	     "$m1/link/f",
+	     "1\n2\n");
+	refuses("t publish new ${m1##*/}", 1, "give the full path");
+	/* A bare KEY stays a key, and a PATH that could be one is not written to. */
+	says("m=${m1##*/}; t put $m/k 3 >/dev/null; cat $m1/$m/k; t get $m/k", "33");
+	refuses("t publish new ${m1##*/}/site", 1, "give the full path");
+	says("t put site@2026-11-22 4 >/dev/null; cat $m1/site/f", "1\n");
 }
 
 static void commands_that_read_take_the_path_of_an_old_version(void **state)

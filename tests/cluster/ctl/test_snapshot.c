@@ -274,6 +274,7 @@ static void a_dash_is_standard_output_or_input(void **state)
 		"cmp said seen; ctl1 snapshot save - --json 2>said >plain; grep -c checksum said\n"
 		"cat plain | $ctl snapshot restore - new | grep keys",
 		"1\nkeys: 1\n");
+	script_says(c, "umask 022; ctl1 backup - >open 2>said; stat -c %a open", "600\n");
 	script_refuses(c, "ctl1 backup - >/dev/full", 1, "standard output: No space");
 	script_refuses(c, "ctl1 backup - >$m1/leak", 1, "in a mount");
 	script_refuses(c, "head -c -1 piped | $ctl snapshot status -", 1,
