@@ -410,7 +410,8 @@ static const struct ctl_command undo_command = {
 	.summary = "revert the latest change, or a specific one",
 	.help = "Reverts the latest change at or below PATH, or the change that \"show REV\"\n"
 		"prints. The result is a new revision, so you can undo it too. undo refuses if\n"
-		"one of the affected files has changed again since.\n",
+		"one of the affected files has changed again since. To go further back, find the\n"
+		"revision with \"tallyctl log\", and use \"tallyctl rollback\".\n",
 	.example = "  tallyctl undo nginx\n",
 };
 
@@ -551,7 +552,9 @@ static const struct ctl_command member_command = {
 	.help = "Lists or changes the members of the cluster. New machines normally use\n"
 		"\"tallyctl join\" instead. After \"member add\", start the new node yourself; it\n"
 		"copies the data and then becomes a voter. \"member update\" changes a member's\n"
-		"address, either before or after its machine has moved.\n",
+		"address, either before or after its machine has moved.\n"
+		"To remove a working machine, run \"tallyctl leave\" on it. For a dead one, run\n"
+		"\"member remove NAME\" on another member, or see \"tallyctl help replace\".\n",
 	.example = "  tallyctl member add n4 10.0.0.4:7701\n",
 };
 

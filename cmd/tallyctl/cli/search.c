@@ -41,6 +41,17 @@ static size_t stem_size(const char *word)
 	return size;
 }
 
+/* Compares like strncasecmp, but "readonly" also matches "read-only". */
+static bool starts_with(const char *text, const char *word, size_t size)
+{
+	for (size_t i = 0; i < size; i++, text++) {
+		text += i > 0 && *text == '-' && word[i] != '-';
+		if (tolower((unsigned char)*text) != tolower((unsigned char)word[i]))
+			return false;
+	}
+	return true;
+}
+
 /* Finds a word that begins with the stem of `word`, in any case: "ports" finds "Port", but not
  * "import". Returns NULL if there is none. */
 static const char *find_word(const char *text, const char *word)
@@ -48,8 +59,7 @@ static const char *find_word(const char *text, const char *word)
 	const size_t size = stem_size(word);
 
 	for (const char *at = text; size > 0 && *at; at++)
-		if ((at == text || !isalnum((unsigned char)at[-1])) &&
-		    strncasecmp(at, word, size) == 0)
+		if ((at == text || !isalnum((unsigned char)at[-1])) && starts_with(at, word, size))
 			return at;
 	return NULL;
 }

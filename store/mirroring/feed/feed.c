@@ -227,8 +227,8 @@ static void reply_page(struct feed *f, struct waiter *w, int error, const struct
 				    .items = {p->items.data, p->items.size}});
 }
 
-/* Sends a page of changes with the mirror's new position: this node's newest revision after the
- * last page, or else the page's last complete revision. A partial revision leaves it unchanged. */
+/* Sends a page of changes with the mirror's new position: this node's newest revision if no page
+ * follows, or else the page's last complete revision. A partial revision leaves it unchanged. */
 static void reply_history(struct feed *f, struct waiter *w, int error, const struct page *p)
 {
 	struct feed_position position = p->more ? w->request.position : f->head;

@@ -56,6 +56,7 @@ uint32_t fleet_report(struct fleet *f, const struct fleet_view *view, bool all, 
 /* Finds a mirror that is new to the table, or was silent and has returned, and was not passed to
  * fleet_mark_seen since. Returns false if there is none, which usually takes constant time. */
 bool fleet_find_unseen(struct fleet *f, int64_t now_ns, struct fleet_row *out);
+/* Records that the caller has dealt with this row, so that fleet_find_unseen skips it. */
 void fleet_mark_seen(struct fleet *f, const struct fleet_row *row);
 
 struct fleet_counts {

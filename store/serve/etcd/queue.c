@@ -274,6 +274,7 @@ static void queue_joined(struct etcd_call *call, const struct command_result *re
 {
 	struct etcd_queue *q = call->state;
 
+	/* The put has made a revision, unless the key existed already. */
 	q->before_join = result->revision - result->changed;
 	if (result->error)
 		etcd_call_finish(call, kv_error(result->error));

@@ -61,7 +61,7 @@ static void a_refusal_sends_nothing(void **state)
 	     "mv e1/app away; no missing pub 1 --force; mv away e1/app\n"
 	     "test $(revision) = $before\n"
 	     "echo \"echo theirs >$m2/app/a\" >hook; no 'a: conflict' pub 1; cat $m1/app/a\n"
-	     ": >hook; rm -r $m1/app; no lacks pub 1\n"
+	     ": >hook; rm -r $m1/app; no 'missing in' pub 1\n"
 	     "pub 1 --force >out; diff -r -x .tallyfs-owners~ e1/app $m2/app\n",
 	     "theirs\n");
 }
