@@ -6,7 +6,7 @@
 #include "base/error.h"
 #include "tests/fuzz/fuzz.h"
 
-#include "store/node/snapshot/file.h"
+#include "store/node/snapshot/backup_file.h"
 #include "store/node/snapshot/protocol.h"
 
 #include <errno.h>
@@ -32,20 +32,20 @@ static void frame(struct span bytes)
 
 static void file(struct span bytes)
 {
-	struct snapshot_file *f;
+	struct backup_file *f;
 	struct error why = {0};
 	struct span chunk;
 	int rc;
 
 	fuzz_write(fuzz_path("snapshot"), bytes.data, bytes.size);
-	if (snapshot_file_open(fuzz_path("snapshot"), &f, &why) != 0) {
+	if (backup_file_open(fuzz_path("snapshot"), &f, &why) != 0) {
 		FUZZ_CHECK(why.text[0]);
 		return;
 	}
-	while ((rc = snapshot_file_next(f, &chunk, &why)) == 1)
+	while ((rc = backup_file_next(f, &chunk, &why)) == 1)
 		FUZZ_CHECK(chunk.size > 0 && chunk.size <= DUMP_CHUNK_BYTES_MAX);
 	FUZZ_CHECK(rc == 0 || why.text[0]);
-	snapshot_file_close(f);
+	backup_file_close(f);
 }
 
 static void open_store(const char *dir, uint64_t cluster_id)

@@ -19,7 +19,7 @@
 #include "store/serve/join/handshake.h"
 #include "store/serve/join/message.h"
 #include "store/wire/rpc/protocol.h"
-#include "store/node/snapshot/file.h"
+#include "store/node/snapshot/backup_file.h"
 #include "store/node/snapshot/protocol.h"
 #include "store/machine/state/dedup.h"
 #include "store/machine/state/draft.h"
@@ -462,7 +462,7 @@ static void add_frame(struct writer *all, const struct transfer_frame *f)
 static void snapshot_of(struct mvcc *m, uint8_t weak)
 {
 	struct mvcc_dump *d;
-	struct snapshot_file *f;
+	struct backup_file *f;
 	struct dump_position at = {0};
 	struct writer chunk = {0}, stream = {0}, frames = {0};
 	char path[512];
@@ -475,7 +475,7 @@ static void snapshot_of(struct mvcc *m, uint8_t weak)
 	struct span manifest = mvcc_dump_manifest(d);
 	seed("snapshot", weak, manifest.data, manifest.size);
 	snprintf(path, sizeof(path), "%s/file", top);
-	FUZZ_CHECK(snapshot_file_create(path, manifest, (struct span){0}, &f, &why) == 0);
+	FUZZ_CHECK(backup_file_create(path, manifest, (struct span){0}, &f, &why) == 0);
 	writer_bytes(&stream, manifest.data, manifest.size);
 	add_frame(&frames,
 		  &(struct transfer_frame){.kind = TRANSFER_OFFER, .id = 3, .manifest = manifest});
@@ -493,9 +493,9 @@ static void snapshot_of(struct mvcc *m, uint8_t weak)
 							    .last = more == 0,
 							    .sum = sum,
 							    .chunk = {chunk.data, chunk.size}});
-		FUZZ_CHECK(snapshot_file_add(f, (struct span){chunk.data, chunk.size}, &why) == 0);
+		FUZZ_CHECK(backup_file_add(f, (struct span){chunk.data, chunk.size}, &why) == 0);
 	}
-	FUZZ_CHECK(snapshot_file_finish(f, &why) == 0);
+	FUZZ_CHECK(backup_file_finish(f, &why) == 0);
 	seed("snapshot", (uint8_t)(4 + weak), stream.data, stream.size);
 	seed_writer("payload", (uint8_t)(4 + weak), &frames);
 	writer_free(&frames);

@@ -2,7 +2,7 @@
 #include "cmd/tallyctl/backup/backup.h"
 
 #include "store/machine/bolt/read.h"
-#include "store/node/snapshot/file.h"
+#include "store/node/snapshot/backup_file.h"
 #include "store/wire/rpc/address.h"
 
 #include <limits.h>
@@ -11,7 +11,7 @@
 
 /* The file whose settings backup_read has read. It stays open for the restore, because a pipe can
  * be read only once. */
-static struct snapshot_file *already_open;
+static struct backup_file *already_open;
 
 int backup_collect(const struct ctl *ctl, const struct client_call *begun, struct writer *out)
 {
@@ -45,15 +45,15 @@ int backup_collect(const struct ctl *ctl, const struct client_call *begun, struc
 
 bool backup_is_of_etcd(const char *path)
 {
-	return !snapshot_path_is_stream(path) && bolt_detect(path);
+	return !backup_path_is_stream(path) && bolt_detect(path);
 }
 
 const char *backup_name(const char *path)
 {
-	return snapshot_path_is_stream(path) ? "the backup on standard input" : path;
+	return backup_path_is_stream(path) ? "the backup on standard input" : path;
 }
 
-int backup_open(const char *path, struct snapshot_file **out)
+int backup_open(const char *path, struct backup_file **out)
 {
 	struct error why;
 
@@ -61,12 +61,12 @@ int backup_open(const char *path, struct snapshot_file **out)
 	already_open = NULL;
 	if (*out)
 		return CTL_DONE;
-	if (snapshot_path_is_stream(path) && isatty(STDIN_FILENO)) {
+	if (backup_path_is_stream(path) && isatty(STDIN_FILENO)) {
 		ctl_message(
 			"standard input is a terminal: pipe the backup in, or give its file name");
 		return CTL_USAGE;
 	}
-	if (snapshot_file_open(path, out, &why) == 0)
+	if (backup_file_open(path, out, &why) == 0)
 		return CTL_DONE;
 	ctl_message("%s", why.text);
 	return CTL_REFUSED;
@@ -74,14 +74,14 @@ int backup_open(const char *path, struct snapshot_file **out)
 
 int backup_read(const char *path, struct backup_settings *out)
 {
-	struct snapshot_file *file;
+	struct backup_file *file;
 
 	if (backup_is_of_etcd(path))
 		return CTL_DONE;
 	const int status = backup_open(path, &file);
 	if (status != CTL_DONE)
 		return status;
-	const struct span settings = snapshot_file_settings(file);
+	const struct span settings = backup_file_settings(file);
 	struct reader r = reader_over(settings.data, settings.size);
 	const struct span key = reader_bytes(&r, SECRET_FILE_MAX + 1);
 	reader_text(&r, out->options, sizeof(out->options));

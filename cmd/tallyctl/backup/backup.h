@@ -7,7 +7,7 @@
 
 #define BACKUP_OPTIONS_BYTES 4096
 
-struct snapshot_file;
+struct backup_file;
 
 struct backup_settings {
 	/* The content of the cluster's key file. It is empty if the node had no key. */
@@ -24,7 +24,7 @@ int backup_collect(const struct ctl *ctl, const struct client_call *begun, struc
 int backup_read(const char *path, struct backup_settings *out);
 /* Opens a backup or snapshot for reading its chunks. The path "-" is standard input. After
  * backup_read, this returns the file that it has opened. The caller closes the file. */
-int backup_open(const char *path, struct snapshot_file **out);
+int backup_open(const char *path, struct backup_file **out);
 /* Returns true if `path` is a snapshot of etcd. Those are read only from regular files. */
 bool backup_is_of_etcd(const char *path);
 /* Returns what messages call the backup that is read from `path`. */

@@ -2,7 +2,7 @@
 #include "cmd/tallyctl/backup/backup.h"
 #include "cmd/tallyctl/ctl.h"
 #include "cmd/tallyctl/progress.h"
-#include "store/node/snapshot/file.h"
+#include "store/node/snapshot/backup_file.h"
 
 #include <inttypes.h>
 #include <stdio.h>
@@ -25,14 +25,14 @@ static void show_restoring(uint64_t done_bytes, uint64_t total_bytes)
 
 int ctl_restore(const char *path, const char *data, struct restored *out)
 {
-	struct snapshot_file *file;
+	struct backup_file *file;
 	struct error why;
 	const int status = backup_open(path, &file);
 
 	if (status != CTL_DONE)
 		return status;
 	const int error = store_restore(file, data, show_restoring, out, &why);
-	snapshot_file_close(file);
+	backup_file_close(file);
 	if (error < 0) {
 		ctl_message("%s", why.text);
 		return CTL_REFUSED;

@@ -9,7 +9,7 @@
 #include "cmd/tallyctl/locate/outside.h"
 #include "cmd/tallyctl/progress.h"
 #include "store/node/recovery/restore.h"
-#include "store/node/snapshot/file.h"
+#include "store/node/snapshot/backup_file.h"
 
 #include <errno.h>
 #include <inttypes.h>
@@ -50,7 +50,7 @@ struct download {
 	bool backup; /* True if the file also gets the key and the options. */
 	struct client_call call;
 	struct rpc_request request;
-	struct snapshot_file *file;
+	struct backup_file *file;
 	struct dump_count *count;
 	struct snapshot_summary got;
 	uint8_t from[DUMP_POSITION_BYTES_MAX];
@@ -93,14 +93,14 @@ static int download_begin(struct download *f, const char *path)
 	if (f->backup)
 		status = backup_collect(f->ctl, &f->call, &settings);
 	if (!status &&
-	    snapshot_file_create(path, r->text, (struct span){settings.data, settings.size},
-				 &f->file, &f->why))
+	    backup_file_create(path, r->text, (struct span){settings.data, settings.size}, &f->file,
+			       &f->why))
 		status = download_failed(f);
 	writer_wipe(&settings);
 	if (status)
 		return status;
 	/* The snapshot now has its own descriptor. The summary must not end up behind it. */
-	if (snapshot_path_is_stream(path) && dup2(STDERR_FILENO, STDOUT_FILENO) < 0) {
+	if (backup_path_is_stream(path) && dup2(STDERR_FILENO, STDOUT_FILENO) < 0) {
 		error_set(&f->why, "standard error: %s", strerror(errno));
 		return download_failed(f);
 	}
@@ -115,15 +115,15 @@ static int download_begin(struct download *f, const char *path)
 static int download_store_page(struct download *f, bool *more)
 {
 	const struct response *r = &f->call.response;
-	if (r->text.size > 0 && snapshot_file_add(f->file, r->text, &f->why))
+	if (r->text.size > 0 && backup_file_add(f->file, r->text, &f->why))
 		return download_failed(f);
-	if (snapshot_file_progress(f->file)->sum != r->checksum || r->next.size > sizeof(f->from)) {
+	if (backup_file_progress(f->file)->sum != r->checksum || r->next.size > sizeof(f->from)) {
 		error_set(&f->why, "the received data is damaged");
 		return download_failed(f);
 	}
 	dump_count_add(f->count, r->text);
-	progress_show("saving", snapshot_file_progress(f->file)->bytes,
-		      snapshot_file_manifest(f->file)->bytes);
+	progress_show("saving", backup_file_progress(f->file)->bytes,
+		      backup_file_manifest(f->file)->bytes);
 	memcpy(f->from, r->next.data ? r->next.data : "", r->next.size);
 	f->request.from.size = r->next.size;
 	f->request.page_number++;
@@ -168,7 +168,7 @@ static int make_output_private(void)
 
 static int check_destination(const struct ctl *ctl, const char *path, const char *secret)
 {
-	if (!snapshot_path_is_stream(path))
+	if (!backup_path_is_stream(path))
 		return outside_require(ctl->options, path, secret);
 	if (!isatty(STDOUT_FILENO))
 		return outside_require_output(secret) == CTL_DONE ? make_output_private()
@@ -190,15 +190,15 @@ static int snapshot_save_command(struct ctl *ctl, const char *path, bool backup)
 	if (status == CTL_DONE)
 		status = download_pages(&f);
 	if (status == CTL_DONE) {
-		const struct load_progress *p = snapshot_file_progress(f.file);
-		f.got = (struct snapshot_summary){snapshot_file_manifest(f.file)->revision,
+		const struct load_progress *p = backup_file_progress(f.file);
+		f.got = (struct snapshot_summary){backup_file_manifest(f.file)->revision,
 						  dump_count_keys(f.count), p->bytes,
-						  snapshot_file_manifest(f.file)->hash};
-		if (snapshot_file_finish(f.file, &f.why))
+						  backup_file_manifest(f.file)->hash};
+		if (backup_file_finish(f.file, &f.why))
 			status = download_failed(&f);
 		f.file = NULL;
 	}
-	snapshot_file_abandon(f.file);
+	backup_file_abandon(f.file);
 	client_call_done(&f.call);
 	dump_count_free(f.count);
 	if (status == CTL_DONE)
@@ -209,7 +209,7 @@ static int snapshot_save_command(struct ctl *ctl, const char *path, bool backup)
 static int snapshot_status_command(struct ctl *ctl, const char *path)
 {
 	struct error why;
-	struct snapshot_file *file;
+	struct backup_file *file;
 	struct span chunk;
 	if (backup_is_of_etcd(path))
 		return etcd_snapshot_status(ctl, path);
@@ -217,13 +217,13 @@ static int snapshot_status_command(struct ctl *ctl, const char *path)
 	if (rc != CTL_DONE)
 		return rc;
 	struct dump_count *count = dump_count_new();
-	while ((rc = snapshot_file_next(file, &chunk, &why)) == 1)
+	while ((rc = backup_file_next(file, &chunk, &why)) == 1)
 		dump_count_add(count, chunk);
-	const struct load_progress *p = snapshot_file_progress(file);
-	struct snapshot_summary d = {snapshot_file_manifest(file)->revision, dump_count_keys(count),
-				     p->bytes, snapshot_file_manifest(file)->hash};
+	const struct load_progress *p = backup_file_progress(file);
+	struct snapshot_summary d = {backup_file_manifest(file)->revision, dump_count_keys(count),
+				     p->bytes, backup_file_manifest(file)->hash};
 	dump_count_free(count);
-	snapshot_file_close(file);
+	backup_file_close(file);
 	if (rc < 0) {
 		ctl_message("%s", why.text);
 		return CTL_REFUSED;
@@ -236,7 +236,7 @@ static int snapshot_restore_command(struct ctl *ctl, const char *path, const cha
 {
 	const bool for_etcd = ctl->options->etcd_root || ctl->options->quota;
 	struct restored got;
-	if (for_etcd && snapshot_path_is_stream(path)) {
+	if (for_etcd && backup_path_is_stream(path)) {
 		ctl_message(
 			"a snapshot of etcd can't be read from standard input: give its file name");
 		return CTL_USAGE;

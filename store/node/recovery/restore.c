@@ -8,7 +8,7 @@
 #include "base/path_trust.h"
 #include "base/random.h"
 #include "store/node/cluster/identity.h"
-#include "store/node/snapshot/file.h"
+#include "store/node/snapshot/backup_file.h"
 #include "store/machine/mvcc/leap.h"
 #include "store/machine/state/early_compaction.h"
 
@@ -33,7 +33,7 @@ struct restoring {
 struct loading {
 	const char *store;
 	struct error *why;
-	struct snapshot_file *file;
+	struct backup_file *file;
 	struct mvcc_load *load;
 	struct dump_count *count;
 	void (*progress)(uint64_t done_bytes, uint64_t total_bytes);
@@ -123,9 +123,9 @@ static int load_file_chunks(struct loading *r)
 {
 	struct span chunk;
 	int rc;
-	while ((rc = snapshot_file_next(r->file, &chunk, r->why)) == 1) {
-		r->progress(snapshot_file_progress(r->file)->bytes,
-			    snapshot_file_manifest(r->file)->bytes);
+	while ((rc = backup_file_next(r->file, &chunk, r->why)) == 1) {
+		r->progress(backup_file_progress(r->file)->bytes,
+			    backup_file_manifest(r->file)->bytes);
 		dump_count_add(r->count, chunk);
 		rc = mvcc_load_chunk(r->load, chunk);
 		if (rc < 0)
@@ -133,7 +133,7 @@ static int load_file_chunks(struct loading *r)
 	}
 	if (rc < 0)
 		return rc;
-	rc = mvcc_load_finish(r->load, snapshot_file_progress(r->file)->sum);
+	rc = mvcc_load_finish(r->load, backup_file_progress(r->file)->sum);
 	return rc < 0 ? error_fail(r->why, rc, "%s: %s", r->store, strerror(-rc)) : 0;
 }
 
@@ -165,7 +165,7 @@ static int fill_store(void *ctx, const char *store, struct restored *out, struct
 		.dir = r->store, .cluster_id = out->cluster_id, .keep = restores_meta};
 	r->count = dump_count_new();
 	int rc = mvcc_load_open(&config, (struct span){"restore", 7},
-				snapshot_file_manifest_bytes(r->file), &r->load, r->why);
+				backup_file_manifest_bytes(r->file), &r->load, r->why);
 	if (rc == 0)
 		rc = load_file_chunks(r);
 	out->keys = dump_count_keys(r->count);
@@ -209,7 +209,7 @@ int store_create(const char *data,
 	return 0;
 }
 
-int store_restore(struct snapshot_file *file, const char *data,
+int store_restore(struct backup_file *file, const char *data,
 		  void (*progress)(uint64_t done_bytes, uint64_t total_bytes), struct restored *out,
 		  struct error *why)
 {

@@ -6,7 +6,7 @@
 #include "store/machine/command/op.h"
 #include "store/config.h"
 
-struct snapshot_file;
+struct backup_file;
 
 struct restored {
 	uint64_t cluster_id; /* The random id of the new cluster that the restore has created. */
@@ -23,7 +23,7 @@ struct restored {
  * DATA appears complete and durable, or not at all. `progress` is called for each chunk, with an
  * estimated total. On failure, the function returns a negative errno and writes one line to
  * `why`. `file` must be open, with no chunk read yet. The caller closes it. */
-int store_restore(struct snapshot_file *file, const char *data,
+int store_restore(struct backup_file *file, const char *data,
 		  void (*progress)(uint64_t done_bytes, uint64_t total_bytes), struct restored *out,
 		  struct error *why);
 

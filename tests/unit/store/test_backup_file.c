@@ -1,8 +1,8 @@
-/* Tests snapshot files. A file appears complete or not at all, and any changed byte is detected. */
+/* Tests backup files. A file appears complete or not at all, and any changed byte is detected. */
 #include "base/error.h"
 #include "tests/unit/fixtures/mvcc.h"
 
-#include "store/node/snapshot/file.h"
+#include "store/node/snapshot/backup_file.h"
 #include "tests/lib/intern.h"
 
 #include <fcntl.h>
@@ -23,10 +23,10 @@ static const char *temporary_path(const struct fixture *f)
 	return intern(path);
 }
 
-static struct snapshot_file *create(struct fixture *f, struct span manifest)
+static struct backup_file *create(struct fixture *f, struct span manifest)
 {
-	struct snapshot_file *file = NULL;
-	if (snapshot_file_create(file_path(f), manifest, (struct span){0}, &file, &why))
+	struct backup_file *file = NULL;
+	if (backup_file_create(file_path(f), manifest, (struct span){0}, &file, &why))
 		fail_msg("%s", why.text);
 	return file;
 }
@@ -44,32 +44,32 @@ static int save(struct fixture *f, int chunks)
 	mvcc_end(f->m, mvcc_last_time(f->m));
 	assert_int_equal(mvcc_flush(f->m), 0);
 	assert_int_equal(mvcc_dump_open(f->m, &d), 0);
-	struct snapshot_file *file = create(f, mvcc_dump_manifest(d));
+	struct backup_file *file = create(f, mvcc_dump_manifest(d));
 	for (int more = 1; more && chunks > 0; chunks--) {
 		writer_clear(&w);
 		more = mvcc_dump_read(d, &at, &w);
-		assert_int_equal(snapshot_file_add(file, (struct span){w.data, w.size}, &why), 0);
+		assert_int_equal(backup_file_add(file, (struct span){w.data, w.size}, &why), 0);
 		assert_int_equal(access(file_path(f), F_OK), -1);
 	}
 	writer_free(&w);
 	mvcc_dump_close(d);
-	return snapshot_file_finish(file, &why);
+	return backup_file_finish(file, &why);
 }
 
 /* Reads the whole file. Returns 0, or the first error, which must come with a one-line message. */
 static int read_all(struct fixture *f, struct load_progress *out)
 {
-	struct snapshot_file *file;
+	struct backup_file *file;
 	struct span chunk;
 	why.text[0] = 0;
-	int rc = snapshot_file_open(file_path(f), &file, &why);
+	int rc = backup_file_open(file_path(f), &file, &why);
 	if (rc == 0) {
 		do
-			rc = snapshot_file_next(file, &chunk, &why);
+			rc = backup_file_next(file, &chunk, &why);
 		while (rc == 1);
 		if (out)
-			*out = *snapshot_file_progress(file);
-		snapshot_file_close(file);
+			*out = *backup_file_progress(file);
+		backup_file_close(file);
 	}
 	assert_true(rc == 0 || (why.text[0] && !strchr(why.text, '\n')));
 	assert_null(strstr(why.text, "use the version")); /* This version wrote the file. */
@@ -117,9 +117,9 @@ static void an_attempt_that_broke_off_leaves_the_last_file_as_it_was(void **stat
 	assert_int_equal(save(f, 100), 0);
 	put_file(f, "a", "2");
 	assert_int_equal(mvcc_dump_open(f->m, &d), 0);
-	struct snapshot_file *file = create(f, mvcc_dump_manifest(d));
-	assert_int_equal(snapshot_file_add(file, (struct span){"rubbish", 7}, &why), -EBADMSG);
-	snapshot_file_abandon(file);
+	struct backup_file *file = create(f, mvcc_dump_manifest(d));
+	assert_int_equal(backup_file_add(file, (struct span){"rubbish", 7}, &why), -EBADMSG);
+	backup_file_abandon(file);
 	mvcc_dump_close(d);
 	assert_int_equal(access(temporary_path(f), F_OK), -1);
 	assert_int_equal(read_all(f, NULL), 0);

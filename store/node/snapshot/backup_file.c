@@ -1,4 +1,4 @@
-/* file.c: reads and writes snapshot files.
+/* backup_file.c: reads and writes backup files.
  *
  * Integers are little-endian, and each field follows its offset. store/machine/mvcc/dump_chunk.c
  * describes the manifest and the chunks.
@@ -10,14 +10,14 @@
  *   end     0 u32 0                  4 u32 CRC32C of all chunks, concatenated
  *           8 u64 bytes of all chunks   16 u64 chunks   24 u32 CRC32C of bytes 0..23
  *
- * A backup is a snapshot with this part before its head:
+ * That is all that `tallyctl snapshot save` writes. `tallyctl backup` adds this before the head:
  *
  *           0 u64 magic "tallybak"   8 u32 bytes of the settings   12 settings, then u32 CRC32C of
  *           the settings
  *
  * In a valid file, nothing follows the end. The chunks are in order, hold only valid entries,
  * and match the manifest. */
-#include "store/node/snapshot/file.h"
+#include "store/node/snapshot/backup_file.h"
 
 #include "base/alloc.h"
 #include "base/crc32c.h"
@@ -40,51 +40,51 @@
 #define HEAD_BYTES 16u
 #define END_BYTES 28u
 
-struct snapshot_file {
+struct backup_file {
 	FILE *stream;
 	char path[PATH_MAX];
 	char temporary[PATH_MAX + 8];
 	bool is_stream;         /* True for standard input or output. */
-	struct writer settings; /* The settings of a backup, which hold a key. */
+	struct writer settings; /* The optional settings, which hold the secret. */
 	struct writer manifest_bytes;
-	/* The snapshot's decoded description (manifest), which points into manifest_bytes. */
+	/* The backup's decoded description (manifest), which points into manifest_bytes. */
 	struct dump_manifest manifest;
 	struct load_progress progress;
 	uint8_t *chunk;
 	bool over;
 };
 
-static int snapshot_error(struct error *why, int error, const char *path, const char *what)
+static int backup_error(struct error *why, int error, const char *path, const char *what)
 {
 	return error_fail(why, error, "%s: %s", path, what);
 }
 
-static int snapshot_io_error(struct error *why, const char *path)
+static int backup_io_error(struct error *why, const char *path)
 {
 	int error = errno ? -errno : -EIO;
-	return snapshot_error(why, error, path, strerror(-error));
+	return backup_error(why, error, path, strerror(-error));
 }
 
-static int snapshot_damaged(const struct snapshot_file *f, struct error *why, const char *what)
+static int backup_damaged(const struct backup_file *f, struct error *why, const char *what)
 {
 	return error_fail(why, -EBADMSG, "%s is damaged: %s", f->path, what);
 }
 
-bool snapshot_path_is_stream(const char *path)
+bool backup_path_is_stream(const char *path)
 {
 	return strcmp(path, "-") == 0;
 }
 
-static struct snapshot_file *file_new(const char *path, const char *stream_name)
+static struct backup_file *file_new(const char *path, const char *stream_name)
 {
-	struct snapshot_file *f = xcalloc(1, sizeof(*f));
-	f->is_stream = snapshot_path_is_stream(path);
+	struct backup_file *f = xcalloc(1, sizeof(*f));
+	f->is_stream = backup_path_is_stream(path);
 	snprintf(f->path, sizeof(f->path), "%s", f->is_stream ? stream_name : path);
 	snprintf(f->temporary, sizeof(f->temporary), "%s%s", f->path, f->is_stream ? "" : ".tmp");
 	return f;
 }
 
-void snapshot_file_close(struct snapshot_file *f)
+void backup_file_close(struct backup_file *f)
 {
 	if (!f)
 		return;
@@ -96,13 +96,13 @@ void snapshot_file_close(struct snapshot_file *f)
 	free(f);
 }
 
-static bool write_exactly(struct snapshot_file *f, const void *data, size_t size)
+static bool write_exactly(struct backup_file *f, const void *data, size_t size)
 {
 	errno = 0;
 	return fwrite(data, 1, size, f->stream) == size;
 }
 
-static bool put_settings(struct snapshot_file *f, struct span settings)
+static bool put_settings(struct backup_file *f, struct span settings)
 {
 	struct writer w = {0};
 	writer_u64(&w, BACKUP_MAGIC);
@@ -113,7 +113,7 @@ static bool put_settings(struct snapshot_file *f, struct span settings)
 	return done;
 }
 
-static bool put_head(struct snapshot_file *f)
+static bool put_head(struct backup_file *f)
 {
 	struct writer w = {0};
 	writer_u64(&w, MAGIC);
@@ -126,7 +126,7 @@ static bool put_head(struct snapshot_file *f)
 	return done;
 }
 
-static int open_for_writing(const struct snapshot_file *f)
+static int open_for_writing(const struct backup_file *f)
 {
 	if (f->is_stream)
 		return fcntl(STDOUT_FILENO, F_DUPFD_CLOEXEC, STDERR_FILENO + 1);
@@ -135,48 +135,48 @@ static int open_for_writing(const struct snapshot_file *f)
 	return open(f->temporary, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
 }
 
-int snapshot_file_create(const char *path, struct span manifest, struct span settings,
-			 struct snapshot_file **out, struct error *why)
+int backup_file_create(const char *path, struct span manifest, struct span settings,
+		       struct backup_file **out, struct error *why)
 {
 	struct dump_manifest m;
 	struct stat st;
 	if (strlen(path) >= PATH_MAX)
-		return snapshot_error(why, -ENAMETOOLONG, "the file", "its name is too long");
+		return backup_error(why, -ENAMETOOLONG, "the file", "its name is too long");
 	/* The final rename would replace a name such as /dev/null or /dev/stdout. */
-	if (!snapshot_path_is_stream(path) && lstat(path, &st) == 0 && !S_ISREG(st.st_mode))
-		return snapshot_error(why, -EINVAL, path,
-				      "not a regular file: give the name of a new file, or - for "
-				      "standard output");
+	if (!backup_path_is_stream(path) && lstat(path, &st) == 0 && !S_ISREG(st.st_mode))
+		return backup_error(why, -EINVAL, path,
+				    "not a regular file: give the name of a new file, or - for "
+				    "standard output");
 	if (dump_manifest_decode(manifest, &m))
-		return snapshot_error(why, -EBADMSG, path, "the received data is not a snapshot");
-	struct snapshot_file *f = file_new(path, "standard output");
+		return backup_error(why, -EBADMSG, path, "the received data is not a snapshot");
+	struct backup_file *f = file_new(path, "standard output");
 	writer_raw(&f->manifest_bytes, manifest.data, manifest.size);
 	dump_manifest_decode((struct span){f->manifest_bytes.data, f->manifest_bytes.size},
 			     &f->manifest);
 	int fd = open_for_writing(f);
 	f->stream = fd < 0 ? NULL : fdopen(fd, "w");
 	if (!f->stream || (settings.size > 0 && !put_settings(f, settings)) || !put_head(f)) {
-		int rc = snapshot_io_error(why, f->temporary);
-		snapshot_file_abandon(f);
+		int rc = backup_io_error(why, f->temporary);
+		backup_file_abandon(f);
 		return rc;
 	}
 	*out = f;
 	return 0;
 }
 
-int snapshot_file_add(struct snapshot_file *f, struct span chunk, struct error *why)
+int backup_file_add(struct backup_file *f, struct span chunk, struct error *why)
 {
 	struct writer w = {0};
 	if (chunk.size == 0 || dump_chunk_check(&f->manifest, chunk, &f->progress))
-		return snapshot_error(why, -EBADMSG, f->path, "the received snapshot is damaged");
+		return backup_error(why, -EBADMSG, f->path, "the received snapshot is damaged");
 	writer_u32(&w, (uint32_t)chunk.size);
 	writer_u32(&w, crc32c(0, chunk.data, chunk.size));
 	bool done = write_exactly(f, w.data, w.size) && write_exactly(f, chunk.data, chunk.size);
 	writer_free(&w);
-	return done ? 0 : snapshot_io_error(why, f->temporary);
+	return done ? 0 : backup_io_error(why, f->temporary);
 }
 
-static bool put_end(struct snapshot_file *f)
+static bool put_end(struct backup_file *f)
 {
 	struct writer w = {0};
 	writer_u32(&w, 0);
@@ -189,7 +189,7 @@ static bool put_end(struct snapshot_file *f)
 	return done;
 }
 
-static bool make_durable(const struct snapshot_file *f)
+static bool make_durable(const struct backup_file *f)
 {
 	const bool synced = fsync(fileno(f->stream)) == 0;
 
@@ -199,31 +199,31 @@ static bool make_durable(const struct snapshot_file *f)
 	return synced && rename(f->temporary, f->path) == 0 && dir_sync_parent(f->path) >= 0;
 }
 
-int snapshot_file_finish(struct snapshot_file *f, struct error *why)
+int backup_file_finish(struct backup_file *f, struct error *why)
 {
 	int rc = 0;
 	if (dump_end_check(&f->manifest, &f->progress, f->progress.sum))
-		rc = snapshot_error(why, -EBADMSG, f->path, "the received snapshot is incomplete");
+		rc = backup_error(why, -EBADMSG, f->path, "the received snapshot is incomplete");
 	else if (!put_end(f) || fflush(f->stream) != 0 || !make_durable(f))
-		rc = snapshot_io_error(why, f->path);
+		rc = backup_io_error(why, f->path);
 	if (rc < 0)
-		snapshot_file_abandon(f);
+		backup_file_abandon(f);
 	else
-		snapshot_file_close(f);
+		backup_file_close(f);
 	return rc;
 }
 
-void snapshot_file_abandon(struct snapshot_file *f)
+void backup_file_abandon(struct backup_file *f)
 {
 	if (!f)
 		return;
 	if (!f->is_stream)
 		unlink(f->temporary);
-	snapshot_file_close(f);
+	backup_file_close(f);
 }
 
 /* Reads exactly `size` bytes. Returns false at the end of the file, or after a read error. */
-static bool read_exactly(struct snapshot_file *f, void *out, size_t size)
+static bool read_exactly(struct backup_file *f, void *out, size_t size)
 {
 	return fread(out, 1, size, f->stream) == size;
 }
@@ -240,11 +240,11 @@ static bool head_is_ours(const uint8_t *bytes, size_t size)
 }
 
 /* Reads the first eight bytes of the head into `magic`, and before them any settings. */
-static int read_settings(struct snapshot_file *f, uint8_t magic[8], struct error *why)
+static int read_settings(struct backup_file *f, uint8_t magic[8], struct error *why)
 {
 	uint32_t size, crc;
 	if (!read_exactly(f, magic, 8))
-		return snapshot_damaged(f, why, "too short for a snapshot");
+		return backup_damaged(f, why, "too short for a snapshot");
 	struct reader r = reader_over(magic, 8);
 	if (reader_u64(&r) != BACKUP_MAGIC)
 		return 0;
@@ -252,28 +252,28 @@ static int read_settings(struct snapshot_file *f, uint8_t magic[8], struct error
 	    !read_exactly(f, writer_reserve(&f->settings, size), size) ||
 	    !read_exactly(f, &crc, sizeof(crc)) || crc != crc32c(0, f->settings.data, size) ||
 	    !read_exactly(f, magic, 8))
-		return snapshot_damaged(f, why, "its key and options have a bad checksum");
+		return backup_damaged(f, why, "its key and options have a bad checksum");
 	return 0;
 }
 
 /* Reads and verifies the header and the manifest. Tells damage from an unsupported format. */
-static int read_head(struct snapshot_file *f, struct error *why)
+static int read_head(struct backup_file *f, struct error *why)
 {
 	uint8_t bytes[HEAD_BYTES + DUMP_MANIFEST_BYTES_MAX + 4];
 	int rc = read_settings(f, bytes, why);
 	if (rc < 0)
 		return rc;
 	if (!read_exactly(f, bytes + 8, HEAD_BYTES - 8))
-		return snapshot_damaged(f, why, "too short for a snapshot");
+		return backup_damaged(f, why, "too short for a snapshot");
 	struct reader r = reader_over(bytes, HEAD_BYTES);
 	uint64_t magic = reader_u64(&r);
 	uint32_t format = reader_u32(&r);
 	uint32_t size = reader_u32(&r);
 	if (magic != MAGIC)
-		return snapshot_error(why, -EBADMSG, f->path,
-				      f->is_stream ? "not a tallyfs snapshot; for a snapshot of "
-						     "etcd, give the name of its file"
-						   : "not a tallyfs snapshot");
+		return backup_error(why, -EBADMSG, f->path,
+				    f->is_stream ? "not a tallyfs snapshot; for a snapshot of "
+						   "etcd, give the name of its file"
+						 : "not a tallyfs snapshot");
 	bool whole =
 		size <= DUMP_MANIFEST_BYTES_MAX && read_exactly(f, bytes + HEAD_BYTES, size + 4);
 	bool ours = whole && head_is_ours(bytes, HEAD_BYTES + size);
@@ -283,91 +283,91 @@ static int read_head(struct snapshot_file *f, struct error *why)
 				  "the version that wrote it",
 				  f->path, format, FORMAT);
 	if (!whole)
-		return snapshot_damaged(f, why, "its header is incomplete");
+		return backup_damaged(f, why, "its header is incomplete");
 	writer_raw(&f->manifest_bytes, bytes + HEAD_BYTES, size);
 	if (format != FORMAT || !ours ||
 	    dump_manifest_decode((struct span){f->manifest_bytes.data, size}, &f->manifest))
-		return snapshot_damaged(f, why, "its header has a bad checksum");
+		return backup_damaged(f, why, "its header has a bad checksum");
 	if (mvcc_is_too_old(f->manifest.format, f->manifest.revision))
-		return snapshot_error(
+		return backup_error(
 			why, -EPROTONOSUPPORT, f->path,
 			"in the format of tallyfs 0.5.0 or older; upgrade through 0.6.0: "
 			"restore it with that version, change a file, and save it again");
 	return 0;
 }
 
-int snapshot_file_open(const char *path, struct snapshot_file **out, struct error *why)
+int backup_file_open(const char *path, struct backup_file **out, struct error *why)
 {
-	struct snapshot_file *f = file_new(path, "standard input");
+	struct backup_file *f = file_new(path, "standard input");
 	f->stream = f->is_stream
 			    ? fdopen(fcntl(STDIN_FILENO, F_DUPFD_CLOEXEC, STDERR_FILENO + 1), "r")
 			    : fopen(path, "re");
 	f->chunk = xmalloc(DUMP_CHUNK_BYTES_MAX);
-	int rc = f->stream ? read_head(f, why) : snapshot_io_error(why, f->path);
+	int rc = f->stream ? read_head(f, why) : backup_io_error(why, f->path);
 	if (rc < 0) {
-		snapshot_file_close(f);
+		backup_file_close(f);
 		return rc;
 	}
 	*out = f;
 	return 0;
 }
 
-const struct dump_manifest *snapshot_file_manifest(const struct snapshot_file *f)
+const struct dump_manifest *backup_file_manifest(const struct backup_file *f)
 {
 	return &f->manifest;
 }
 
-struct span snapshot_file_manifest_bytes(const struct snapshot_file *f)
+struct span backup_file_manifest_bytes(const struct backup_file *f)
 {
 	return (struct span){f->manifest_bytes.data, f->manifest_bytes.size};
 }
 
-struct span snapshot_file_settings(const struct snapshot_file *f)
+struct span backup_file_settings(const struct backup_file *f)
 {
 	return (struct span){f->settings.data, f->settings.size};
 }
 
-const struct load_progress *snapshot_file_progress(const struct snapshot_file *f)
+const struct load_progress *backup_file_progress(const struct backup_file *f)
 {
 	return &f->progress;
 }
 
 /* Reads and verifies the file's trailer, whose first eight bytes are already in `bytes`. */
-static int read_end(struct snapshot_file *f, uint8_t bytes[END_BYTES], struct error *why)
+static int read_end(struct backup_file *f, uint8_t bytes[END_BYTES], struct error *why)
 {
 	const struct load_progress *p = &f->progress;
 	if (!read_exactly(f, bytes + 8, END_BYTES - 8))
-		return snapshot_damaged(f, why, "it is truncated");
+		return backup_damaged(f, why, "it is truncated");
 	struct reader r = reader_over(bytes + 4, END_BYTES - 4);
 	uint32_t sum = reader_u32(&r);
 	uint64_t size = reader_u64(&r);
 	uint64_t chunks = reader_u64(&r);
 	if (reader_u32(&r) != crc32c(0, bytes, END_BYTES - 4) || size != p->bytes ||
 	    chunks != p->chunks || dump_end_check(&f->manifest, p, sum))
-		return snapshot_damaged(f, why, "its overall checksum does not match");
+		return backup_damaged(f, why, "its overall checksum does not match");
 	if (fgetc(f->stream) != EOF)
-		return snapshot_damaged(f, why, "it has trailing data");
+		return backup_damaged(f, why, "it has trailing data");
 	f->over = true;
 	return 0;
 }
 
-int snapshot_file_next(struct snapshot_file *f, struct span *chunk, struct error *why)
+int backup_file_next(struct backup_file *f, struct span *chunk, struct error *why)
 {
 	uint8_t bytes[END_BYTES];
 	if (f->over)
 		return 0;
 	if (!read_exactly(f, bytes, 8))
-		return snapshot_damaged(f, why, "it is truncated");
+		return backup_damaged(f, why, "it is truncated");
 	struct reader r = reader_over(bytes, 8);
 	uint32_t size = reader_u32(&r);
 	uint32_t crc = reader_u32(&r);
 	if (size == 0)
 		return read_end(f, bytes, why);
 	if (size > DUMP_CHUNK_BYTES_MAX || !read_exactly(f, f->chunk, size))
-		return snapshot_damaged(f, why, "a chunk is truncated");
+		return backup_damaged(f, why, "a chunk is truncated");
 	*chunk = (struct span){f->chunk, size};
 	if (crc32c(0, f->chunk, size) != crc ||
 	    dump_chunk_check(&f->manifest, *chunk, &f->progress))
-		return snapshot_damaged(f, why, "a chunk has a bad checksum");
+		return backup_damaged(f, why, "a chunk has a bad checksum");
 	return 1;
 }
