@@ -484,8 +484,8 @@ static void prepare_joins(struct daemon *d, struct store_config *config)
 	if (d->etcd_paths.root[0])
 		inherited_add(&o->inherited, "etcd_root", d->etcd_paths.root);
 	d->join = join_server_new(&(struct join_offer){
-		.key = d->secret,
-		.key_file = d->secret_file,
+		.secret = d->secret,
+		.secret_file = d->secret_file,
 		.mountpoint = o->nomount ? o->inherited.mountpoint : d->mountpoint,
 		.options = o->inherited.list});
 	config->other_message = join_server_knock;

@@ -19,7 +19,7 @@
 
 static struct mvcc *store;
 static struct keyring *keyring;
-static struct mirror_key key;
+static struct mirror_secret key;
 
 struct session {
 	struct feed *feed;
@@ -36,15 +36,15 @@ struct session {
 static void setup(void)
 {
 	const struct mirror_paths paths = feed_store_paths();
-	struct mirror_key roots[SECRET_KEYS_MAX];
+	struct mirror_secret roots[SECRET_KEYS_MAX];
 	struct secret *secret;
 
 	store = feed_store_open();
 	FUZZ_CHECK(secret_new((struct span){"the secret of the cluster", 25}, &secret) == 0);
 	keyring = keyring_of_member(secret);
-	keyring_keys(keyring, roots);
+	keyring_secrets(keyring, roots);
 	key = roots[0];
-	FUZZ_CHECK(mirror_key_derive(&key, "web", 0, &paths) == 0);
+	FUZZ_CHECK(mirror_secret_derive(&key, "web", 0, &paths) == 0);
 }
 
 static int find_inside(void *ino, const struct record *r)
@@ -123,7 +123,7 @@ static void on_heard(void *ctx, const struct feed_request *r, const struct grant
 {
 	struct session *s = ctx;
 
-	fleet_heard(s->fleet, &(struct fleet_contact){r, g, x->second_key, refused, now_ns});
+	fleet_heard(s->fleet, &(struct fleet_contact){r, g, x->second_secret, refused, now_ns});
 }
 
 static int64_t on_cpu_ns(void *ctx)

@@ -93,7 +93,7 @@ static void join(void)
 	seed("join", 2, "\21\0\0\0seventeen bytes..", 21);
 	admit_request_encode(&w, &(struct admit_request){{"n2", "10.0.0.2:7701"}, "n3"});
 	seed_writer("join", 3, &w);
-	admit_reply_encode(&w, &(struct admit_reply){.key = {"key", 3}, .mountpoint = "/mnt"});
+	admit_reply_encode(&w, &(struct admit_reply){.secret = {"key", 3}, .mountpoint = "/mnt"});
 	seed_writer("join", 3, &w);
 	writer_free(&w);
 }

@@ -38,12 +38,12 @@ int secret_new(struct span content, struct secret **out)
 	return error;
 }
 
-int keyring_new_of(const struct mirror_key *key, struct keyring **out)
+int keyring_new_of(const struct mirror_secret *key, struct keyring **out)
 {
 	char file[32];
 	struct error why;
 	struct writer line = {0};
-	mirror_key_format(key, &line);
+	mirror_secret_format(key, &line);
 	int fd = key_file_new((struct span){line.data, line.size}, file);
 	writer_free(&line);
 	if (fd < 0)

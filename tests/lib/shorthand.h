@@ -10,7 +10,7 @@
 /* Loads a secret from a temporary file with this content. Returns 0 or a negative errno. */
 int secret_new(struct span content, struct secret **out);
 /* Loads a mirror's keyring from a temporary file with this key, in the same way. */
-int keyring_new_of(const struct mirror_key *key, struct keyring **out);
+int keyring_new_of(const struct mirror_secret *key, struct keyring **out);
 
 /* Appends a hard state, which may be NULL, and entries, without the WAL writer thread. They are
  * durable when the call returns 0. After an error, all later saves fail. */

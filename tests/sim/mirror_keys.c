@@ -11,7 +11,7 @@
 struct mirror_keys mirror_keys;
 
 /* Replaces *key by its child with these paths, which end with NULL, and returns its keyring. */
-static struct keyring *derive(struct mirror_key *key, const char *component,
+static struct keyring *derive(struct mirror_secret *key, const char *component,
 			      const char *const *names)
 {
 	struct mirror_paths paths = {0};
@@ -20,16 +20,17 @@ static struct keyring *derive(struct mirror_key *key, const char *component,
 	for (; *names; names++)
 		if (paths_add(&paths, (struct span){*names, strlen(*names)}) != 0)
 			abort();
-	if (mirror_key_derive(key, component, 0, &paths) != 0 || keyring_new_of(key, &keyring) != 0)
+	if (mirror_secret_derive(key, component, 0, &paths) != 0 ||
+	    keyring_new_of(key, &keyring) != 0)
 		abort();
 	return keyring;
 }
 
 static void derive_site(const char *const *paths, struct site_keys *out)
 {
-	struct mirror_key keys[SECRET_KEYS_MAX];
+	struct mirror_secret keys[SECRET_KEYS_MAX];
 
-	keyring_keys(mirror_keys.member, keys);
+	keyring_secrets(mirror_keys.member, keys);
 	out->site = derive(&keys[0], "site", paths);
 	out->leaf = derive(&keys[0], "leaf", (const char *[]){LEAF_PATHS, NULL});
 }

@@ -90,7 +90,7 @@ int backup_read(const char *path, struct backup_settings *out)
 	if (!valid)
 		ctl_message("%s: its key and options are malformed", backup_name(path));
 	else if (key.size > 0)
-		writer_raw(&out->key, key.data, key.size);
+		writer_raw(&out->secret, key.data, key.size);
 	already_open = file;
 	return valid ? CTL_DONE : CTL_REFUSED;
 }

@@ -10,8 +10,8 @@
 struct backup_file;
 
 struct backup_settings {
-	/* The content of the cluster's key file. It is empty if the node had no key. */
-	struct writer key;
+	/* The content of the cluster's key file. It is empty if the node had none. */
+	struct writer secret;
 	char options
 		[BACKUP_OPTIONS_BYTES]; /* The mount options that do not depend on the machine. */
 };
@@ -19,8 +19,8 @@ struct backup_settings {
 /* Encodes the settings for a new backup. `begun` is the call that has begun the snapshot. The
  * caller wipes `out`. */
 int backup_collect(const struct ctl *ctl, const struct client_call *begun, struct writer *out);
-/* Reads the settings of a backup into the zeroed *out, whose key the caller wipes. They stay empty
- * for a plain snapshot. */
+/* Reads the settings of a backup into the zeroed *out, whose secret the caller wipes. They stay
+ * empty for a plain snapshot. */
 int backup_read(const char *path, struct backup_settings *out);
 /* Opens a backup or snapshot for reading its chunks. The path "-" is standard input. After
  * backup_read, this returns the file that it has opened. The caller closes the file. */

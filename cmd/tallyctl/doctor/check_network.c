@@ -10,7 +10,7 @@
 static void link_remedy(struct findings *f, uint8_t state, const char *from,
 			const struct store_member *to)
 {
-	if (state == LINK_WRONG_KEY || state == LINK_KEY_MISSING)
+	if (state == LINK_WRONG_SECRET || state == LINK_SECRET_MISSING)
 		findings_remedy(f,
 				"give %s and %s the same key file in secret= as the other members, "
 				"and restart the node that you changed",
@@ -52,9 +52,9 @@ static void check_down_member(struct findings *f, const struct overview *v,
 {
 	const struct overview_member *self = overview_self(v), *listener = find_listener(v, m->id);
 	uint8_t state = member_report_link(&self->report, m->id).state;
-	bool keys = state == LINK_WRONG_KEY || state == LINK_KEY_MISSING;
+	bool keys = state == LINK_WRONG_SECRET || state == LINK_SECRET_MISSING;
 
-	if (listener && listener != self && state < LINK_WRONG_KEY) {
+	if (listener && listener != self && state < LINK_WRONG_SECRET) {
 		findings_add(f, FINDING_FAULT, "addresses",
 			     "%s runs and reaches %s, but not %s at %s", m->who.name,
 			     listener->who.name, v->node, self->who.address);
@@ -88,11 +88,11 @@ static void check_direction(struct findings *f, const struct overview_member *fr
 		link_remedy(f, state == LINK_UNRESOLVED ? state : LINK_NO_ANSWER, from->who.name,
 			    &to->who);
 	} else if (back.state != LINK_UNKNOWN && !back.heard) {
-		bool keys = back.state == LINK_WRONG_KEY;
+		bool keys = back.state == LINK_WRONG_SECRET;
 		findings_add(f, FINDING_FAULT, keys ? "keys" : "addresses",
 			     "messages from %s do not reach %s at %s%s", from->who.name,
 			     to->who.name, to->who.address, keys ? ": wrong key" : "");
-		link_remedy(f, keys ? LINK_WRONG_KEY : LINK_NO_ANSWER, from->who.name, &to->who);
+		link_remedy(f, keys ? LINK_WRONG_SECRET : LINK_NO_ANSWER, from->who.name, &to->who);
 	} else if (state == LINK_UNKNOWN) {
 		findings_add(f, FINDING_SKIPPED, "addresses", "%s has not reported its link to %s",
 			     from->who.name, to->who.name);

@@ -232,11 +232,11 @@ static struct span write_settings(struct writer *w, const struct service_conf *c
 	return (struct span){w->data, w->size};
 }
 
-int service_conf_create(const struct service_conf *c, struct span key)
+int service_conf_create(const struct service_conf *c, struct span secret)
 {
 	char conf[NODE_FILE_BYTES], key_file[NODE_FILE_BYTES];
 	struct writer w = {0};
-	int error = durable_file_create(service_conf_path(c, "key", key_file), 0600, key);
+	int error = durable_file_create(service_conf_path(c, "key", key_file), 0600, secret);
 
 	if (error)
 		return error;
@@ -273,9 +273,9 @@ int service_conf_replace(const struct service_conf *c)
 	return error;
 }
 
-int service_conf_replace_key(const struct service_conf *c, struct span key)
+int service_conf_replace_secret(const struct service_conf *c, struct span secret)
 {
-	return replace_file(c, "key", 0600, key);
+	return replace_file(c, "key", 0600, secret);
 }
 
 int service_conf_delete(const struct service_conf *c)

@@ -35,11 +35,11 @@ bool service_conf_find(struct service_conf *c,
 		       bool (*wanted)(const struct service_conf *c, const void *ctx),
 		       const void *ctx);
 /* Durably creates NAME.conf and NAME.key, or neither. Returns -EEXIST if one of them exists. */
-int service_conf_create(const struct service_conf *c, struct span key);
+int service_conf_create(const struct service_conf *c, struct span secret);
 /* Updates the settings in NAME.conf, atomically and durably. All other lines are preserved. */
 int service_conf_replace(const struct service_conf *c);
 /* Replaces NAME.key, atomically and durably. */
-int service_conf_replace_key(const struct service_conf *c, struct span key);
+int service_conf_replace_secret(const struct service_conf *c, struct span secret);
 /* Deletes NAME.conf and NAME.key. */
 int service_conf_delete(const struct service_conf *c);
 

@@ -36,7 +36,7 @@ static int install_first_node(struct setup *s, const struct backup_settings *set
 	 * listen= instead, it would keep its old address after a later `tallyctl member update`. */
 	snprintf(own, sizeof(own), "cluster=%s=%s%s," SETUP_UNFINISHED "=%s", s->who.name,
 		 s->who.address, client, kept);
-	status = setup_install(s, (struct span){settings->key.data, settings->key.size}, own,
+	status = setup_install(s, (struct span){settings->secret.data, settings->secret.size}, own,
 			       settings->options);
 	return status == CTL_DONE ? setup_start(s) : status;
 }
@@ -45,17 +45,17 @@ static int install_new_cluster(struct setup *s)
 {
 	struct backup_settings settings = {0};
 	int status = s->options.from ? backup_read(s->options.from, &settings) : CTL_DONE;
-	const bool has_key = settings.key.size > 0;
+	const bool has_key = settings.secret.size > 0;
 
 	if (!has_key)
-		make_key(&settings.key);
+		make_key(&settings.secret);
 	if (status == CTL_DONE)
 		status = install_first_node(s, &settings);
 	if (status == CTL_DONE && s->options.from && !has_key &&
 	    !backup_is_of_etcd(s->options.from))
 		setup_say(&s->ctl, "%s holds no key, so the cluster has a new one.",
 			  backup_name(s->options.from));
-	writer_wipe(&settings.key);
+	writer_wipe(&settings.secret);
 	return status;
 }
 

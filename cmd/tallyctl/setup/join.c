@@ -192,7 +192,7 @@ static int install_admitted(struct joining *j)
 		 witness && !strpbrk(a->mountpoint, "',\n") ? a->mountpoint : "");
 	if (status == CTL_DONE)
 		status = j->configured ? setup_reinstall(s, own)
-				       : setup_install(s, a->key, own, a->options);
+				       : setup_install(s, a->secret, own, a->options);
 	/* A daemon in the foreground undoes nothing, so its next start needs the learner. */
 	if (status == CTL_DONE && setup_in_foreground(s))
 		status = keep_place(j);

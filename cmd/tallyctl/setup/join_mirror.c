@@ -23,7 +23,7 @@ struct mirror_join {
 	struct join_conn connection;
 	struct admit_reply reply;
 	/* The first key in the member's reply. Its label is empty if there is no reply. */
-	struct mirror_key key;
+	struct mirror_secret key;
 	char data[PATH_MAX]; /* The data directory that the user has given, or an empty string. */
 	/* The mount point that the user has given, or an empty string. */
 	char mountpoint[PATH_MAX];
@@ -40,17 +40,17 @@ static bool is_interrupted(void *ctx)
 static bool key_file_matches(const struct mirror_join *j, const char *file)
 {
 	const struct span tickets = {j->token->terms.tickets, j->token->terms.tickets_size};
-	struct mirror_key keys[SECRET_KEYS_MAX];
+	struct mirror_secret keys[SECRET_KEYS_MAX];
 	struct keyring *keyring;
 	bool matches = false;
 
 	if (keyring_load(file, &keyring, NULL) != 0)
 		return false;
-	for (unsigned i = keyring_keys(keyring, keys); i-- > 0;)
+	for (unsigned i = keyring_secrets(keyring, keys); i-- > 0;)
 		matches |=
 			strcmp(keys[i].grant.label.name, j->key.grant.label.name) == 0 ||
 			span_equal(tickets, (struct span){keys[i].tickets, keys[i].tickets_size});
-	keyring_keys_wipe(keys);
+	keyring_secrets_wipe(keys);
 	keyring_free(keyring);
 	return matches;
 }
@@ -70,13 +70,13 @@ static int fetch_key(struct mirror_join *j, struct error *why)
 {
 	int error = join_mirror_ask(&j->connection, j->token, j->setup->options.timeout_ns,
 				    &j->reply, why);
-	const struct span lines = j->reply.key;
+	const struct span lines = j->reply.secret;
 	const char *end = error || lines.size == 0 ? NULL : memchr(lines.data, '\n', lines.size);
 
 	if (error ||
-	    (end &&
-	     mirror_key_parse((struct span){lines.data, (size_t)(end - (const char *)lines.data)},
-			      &j->key) == 0))
+	    (end && mirror_secret_parse(
+			    (struct span){lines.data, (size_t)(end - (const char *)lines.data)},
+			    &j->key) == 0))
 		return error;
 	return error_fail(why, -EPERM, "the key is from a newer version: upgrade this machine");
 }
@@ -142,7 +142,7 @@ static int install_mirror(struct mirror_join *j)
 	if (!option_list_get(s->options.mount_options, "mirror", given))
 		snprintf(own, sizeof(own), "mirror=%s", j->reply.voters);
 	inherit_options(j->reply.options, inherited);
-	status = setup_install(s, j->reply.key, own, inherited);
+	status = setup_install(s, j->reply.secret, own, inherited);
 	if (status == CTL_DONE)
 		status = setup_start(s);
 	if (status == CTL_DONE)
@@ -165,7 +165,7 @@ static bool file_holds(const char *file, struct span content)
 static int renew_key(struct mirror_join *j)
 {
 	struct setup *s = j->setup;
-	int error = service_conf_replace_key(&s->config, j->reply.key);
+	int error = service_conf_replace_secret(&s->config, j->reply.secret);
 	if (error) {
 		ctl_message("cannot write to %s: %s", s->config.dir, strerror(-error));
 		return CTL_REFUSED;
@@ -237,10 +237,10 @@ static int resume_mirror(struct mirror_join *j, bool *renewed)
 	char file[NODE_FILE_BYTES];
 	struct mirror_poll now = {0};
 
-	*renewed = j->reply.key.size > 0 &&
-		   !file_holds(service_conf_path(&s->config, "key", file), j->reply.key);
+	*renewed = j->reply.secret.size > 0 &&
+		   !file_holds(service_conf_path(&s->config, "key", file), j->reply.secret);
 	int status = setup_repeat(s, j->mountpoint[0] ? j->mountpoint : NULL);
-	if (status == CTL_DONE && j->reply.key.size == 0)
+	if (status == CTL_DONE && j->reply.secret.size == 0)
 		return setup_resume(s);
 	/* Don't wait for a read: a mirror without data can't serve until it is repaired. */
 	if (status != CTL_DONE || (status = setup_wake(s)) != CTL_DONE)
@@ -327,8 +327,8 @@ static int resume_found(struct mirror_join *j)
 	if (error && !ctl_interrupted())
 		ctl_message("note: this mirror keeps its key: %s", why.text);
 	if (error) {
-		j->reply.key.size = 0;
-		mirror_key_wipe(&j->key);
+		j->reply.secret.size = 0;
+		mirror_secret_wipe(&j->key);
 	}
 	const int status = resume_mirror(j, &renewed);
 	if (status == CTL_DONE)
@@ -373,6 +373,6 @@ int setup_join_mirror(struct setup *s, const struct token *token, const char *mo
 	if (status == CTL_DONE)
 		status = configured ? resume_found(&j) : join_or_resume(&j);
 	join_conn_close(&j.connection);
-	mirror_key_wipe(&j.key);
+	mirror_secret_wipe(&j.key);
 	return status;
 }

@@ -177,7 +177,7 @@ static int keep_key(const struct service_conf *config, const char *data)
 	if (secret_file_read(service_conf_path(config, "key", file), &key, &why) != 0)
 		return CTL_DONE;
 	snprintf(copy.dir, sizeof(copy.dir), "%s", data);
-	const int error = service_conf_replace_key(&copy, key);
+	const int error = service_conf_replace_secret(&copy, key);
 	secret_file_free(key);
 	if (error)
 		ctl_message("cannot copy the key into %s: %s: move %s to a safe place, and run "

@@ -281,8 +281,8 @@ int setup_await_readable(struct setup *s)
 				&(struct join_progress){&s->options, .mirror = setup_is_mirror(s)});
 }
 
-/* Writes the configuration with a new key, or replaces the configuration if `key` is NULL. */
-static int write_config(struct setup *s, const struct span *key)
+/* Writes the configuration with a new secret, or only replaces it if `secret` is NULL. */
+static int write_config(struct setup *s, const struct span *secret)
 {
 	struct service_conf later = s->config;
 	char value[PATH_MAX];
@@ -292,8 +292,8 @@ static int write_config(struct setup *s, const struct span *key)
 	 * disk. */
 	if (!option_list_get(later.options, SETUP_UNFINISHED, value) && !setup_is_mirror(s))
 		option_list_merge(later.options, "existing");
-	int error = key ? service_conf_create(&later, *key) : service_conf_replace(&later);
-	s->configured |= key && !error;
+	int error = secret ? service_conf_create(&later, *secret) : service_conf_replace(&later);
+	s->configured |= secret && !error;
 	s->changed |= !error;
 	s->unsaved = error != 0;
 	if (error)
@@ -363,7 +363,7 @@ int setup_start(struct setup *s)
 	return status == CTL_DONE ? await_and_finish(s, &bar) : status;
 }
 
-int setup_install(struct setup *s, struct span key, const char *own, const char *inherited)
+int setup_install(struct setup *s, struct span secret, const char *own, const char *inherited)
 {
 	compose_options(s, own, inherited);
 	/* Nothing is undone once this process has become the daemon. */
@@ -373,7 +373,7 @@ int setup_install(struct setup *s, struct span key, const char *own, const char 
 		status = make_directory(s, s->config.data, 0700);
 	if (status == CTL_DONE)
 		status = make_directory(s, s->config.dir, 0755);
-	return status == CTL_DONE ? write_config(s, &key) : status;
+	return status == CTL_DONE ? write_config(s, &secret) : status;
 }
 
 /* Empties the node's data directory by moving it aside. A directory that holds only the lock file

@@ -69,7 +69,7 @@ bool setup_is_in_tallyfs(const char *path);
 int setup_check_place(const struct setup *s);
 /* Writes the key file and the configuration. `own` holds the mount options for this node, and
  * `inherited` those from the cluster. The user's -o options override both. */
-int setup_install(struct setup *s, struct span key, const char *own, const char *inherited);
+int setup_install(struct setup *s, struct span secret, const char *own, const char *inherited);
 /* Writes the name to which the mount point's files will move, or an empty string if it has none. */
 int setup_name_kept(const struct setup *s, char out[PATH_MAX + 32]);
 /* Moves the mount point's files aside, starts the daemon, and waits until the node can be read. */

@@ -20,16 +20,16 @@ static const struct span request_magic = {"\xf1TMq", MAGIC_BYTES},
 			 answer_magic = {"\xf1TMa", MAGIC_BYTES}, denial = {"\xf1TMd", MAGIC_BYTES};
 
 /* Derives the secret key for the request, and stores the one for its answer in *x. */
-static void exchange_keys(const struct mirror_key *key, uint8_t request_key[MIRROR_KEY_BYTES],
+static void exchange_keys(const struct mirror_secret *key, uint8_t request_key[MIRROR_SECRET_BYTES],
 			  struct exchange *x)
 {
 	static const uint8_t use[16] = "tallyfs 1 feed";
-	uint8_t both[MIRROR_KEY_BYTES + sizeof(x->answer_key)];
+	uint8_t both[MIRROR_SECRET_BYTES + sizeof(x->answer_key)];
 
 	crypto_generichash_blake2b_salt_personal(both, sizeof(both), NULL, 0, key->secret,
 						 sizeof(key->secret), NULL, use);
-	memcpy(request_key, both, MIRROR_KEY_BYTES);
-	memcpy(x->answer_key, both + MIRROR_KEY_BYTES, sizeof(x->answer_key));
+	memcpy(request_key, both, MIRROR_SECRET_BYTES);
+	memcpy(x->answer_key, both + MIRROR_SECRET_BYTES, sizeof(x->answer_key));
 	sodium_memzero(both, sizeof(both));
 }
 
@@ -39,14 +39,14 @@ bool exchange_is_request(struct span message)
 	       memcmp(message.data, request_magic.data, MAGIC_BYTES) == 0;
 }
 
-void exchange_seal_request_with(const struct mirror_key *key, struct span body, struct exchange *x,
-				struct writer *out)
+void exchange_seal_request_with(const struct mirror_secret *key, struct span body,
+				struct exchange *x, struct writer *out)
 {
-	uint8_t request_key[MIRROR_KEY_BYTES];
+	uint8_t request_key[MIRROR_SECRET_BYTES];
 
 	exchange_keys(key, request_key, x);
 	secret_random(x->nonce, sizeof(x->nonce));
-	x->second_key = false;
+	x->second_secret = false;
 	writer_clear(out);
 	writer_raw(out, request_magic.data, MAGIC_BYTES);
 	writer_bytes(out, key->tickets, key->tickets_size);
@@ -63,32 +63,32 @@ void exchange_seal_request_with(const struct mirror_key *key, struct span body, 
 void exchange_seal_request(struct keyring *k, bool second, struct span body, struct exchange *x,
 			   struct writer *out)
 {
-	struct mirror_key keys[SECRET_KEYS_MAX];
-	const unsigned count = keyring_keys(k, keys);
+	struct mirror_secret keys[SECRET_KEYS_MAX];
+	const unsigned count = keyring_secrets(k, keys);
 
 	second = second && count > 1 && paths_equal(&keys[0].grant.paths, &keys[1].grant.paths);
 	exchange_seal_request_with(&keys[second], body, x, out);
-	keyring_keys_wipe(keys);
+	keyring_secrets_wipe(keys);
 }
 
 /* Derives the secret keys of an exchange from the request's tickets. Returns false if the tickets
  * do not stem from the keyring. */
 static bool exchange_admit(struct keyring *k, struct span tickets,
-			   uint8_t request_key[MIRROR_KEY_BYTES], struct exchange *x,
+			   uint8_t request_key[MIRROR_SECRET_BYTES], struct exchange *x,
 			   struct grant *grant)
 {
-	struct mirror_key keys[SECRET_KEYS_MAX];
-	const unsigned count = keyring_keys(k, keys);
+	struct mirror_secret keys[SECRET_KEYS_MAX];
+	const unsigned count = keyring_secrets(k, keys);
 	unsigned i = 0;
 
-	while (i < count && mirror_key_descend(&keys[i], tickets) != 0)
+	while (i < count && mirror_secret_descend(&keys[i], tickets) != 0)
 		i++;
 	if (i < count) {
 		exchange_keys(&keys[i], request_key, x);
-		x->second_key = i > 0;
+		x->second_secret = i > 0;
 		*grant = keys[i].grant;
 	}
-	keyring_keys_wipe(keys);
+	keyring_secrets_wipe(keys);
 	return i < count;
 }
 
@@ -96,7 +96,7 @@ int exchange_open_request(struct keyring *k, uint8_t *message, size_t size, stru
 			  struct grant *grant, struct span *body)
 {
 	struct reader r = reader_over(message, size);
-	uint8_t request_key[MIRROR_KEY_BYTES];
+	uint8_t request_key[MIRROR_SECRET_BYTES];
 
 	const struct span magic = reader_raw(&r, MAGIC_BYTES);
 	const struct span tickets = reader_bytes(&r, MIRROR_TICKETS_BYTES);

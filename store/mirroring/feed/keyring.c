@@ -13,12 +13,12 @@
 #include <stdlib.h>
 #include <string.h>
 
-_Static_assert(MIRROR_KEY_BYTES == SECRET_KEY_BYTES, "a root key is a key of the secret");
+_Static_assert(MIRROR_SECRET_BYTES == SECRET_KEY_BYTES, "a root key is a key of the secret");
 
 /* The content of a mirror's secret file, in locked memory. */
 struct key_file {
 	unsigned count;
-	struct mirror_key keys[SECRET_KEYS_MAX];
+	struct mirror_secret keys[SECRET_KEYS_MAX];
 };
 
 struct keyring {
@@ -72,7 +72,7 @@ static const char *key_file_parse(struct span content, struct key_file *out)
 	for (struct span word; (word = next_word(&content)).size > 0; out->count++) {
 		if (out->count == SECRET_KEYS_MAX)
 			return "a mirror's key file has at most two lines";
-		int error = mirror_key_parse(word, &out->keys[out->count]);
+		int error = mirror_secret_parse(word, &out->keys[out->count]);
 		if (error == -ENOKEY && out->count == 0)
 			return "not a mirror's key; a mirror does not take the cluster's key, but "
 			       "the output of `tallyctl mirror key LABEL` on a member";
@@ -145,7 +145,7 @@ void keyring_grant(struct keyring *k, struct grant *out)
 	pthread_rwlock_unlock(&k->lock);
 }
 
-static unsigned root_keys(const struct secret *secret, struct mirror_key out[SECRET_KEYS_MAX])
+static unsigned root_keys(const struct secret *secret, struct mirror_secret out[SECRET_KEYS_MAX])
 {
 	uint8_t roots[SECRET_KEYS_MAX][SECRET_KEY_BYTES];
 	const unsigned count = secret_keys(secret, SECRET_MIRROR, roots);
@@ -159,7 +159,7 @@ static unsigned root_keys(const struct secret *secret, struct mirror_key out[SEC
 	return count;
 }
 
-unsigned keyring_keys(struct keyring *k, struct mirror_key out[SECRET_KEYS_MAX])
+unsigned keyring_secrets(struct keyring *k, struct mirror_secret out[SECRET_KEYS_MAX])
 {
 	if (k->secret)
 		return root_keys(k->secret, out);
@@ -170,8 +170,8 @@ unsigned keyring_keys(struct keyring *k, struct mirror_key out[SECRET_KEYS_MAX])
 	return count;
 }
 
-void keyring_keys_wipe(struct mirror_key keys[SECRET_KEYS_MAX])
+void keyring_secrets_wipe(struct mirror_secret keys[SECRET_KEYS_MAX])
 {
 	for (unsigned i = 0; i < SECRET_KEYS_MAX; i++)
-		mirror_key_wipe(&keys[i]);
+		mirror_secret_wipe(&keys[i]);
 }

@@ -13,7 +13,7 @@
 
 #include "base/error.h"
 #include "base/secret.h"
-#include "store/mirroring/feed/mirror_key.h"
+#include "store/mirroring/feed/mirror_secret.h"
 
 struct keyring;
 
@@ -31,9 +31,9 @@ void keyring_free(struct keyring *k);
 /* Gets the label and the paths that the keyring's first secret grants. */
 void keyring_grant(struct keyring *k, struct grant *out);
 /* Copies the keyring's secrets to `out`, and returns their number. A member has the root secrets,
- * from which those of all mirrors are derived. Wipe `out` with keyring_keys_wipe. */
-unsigned keyring_keys(struct keyring *k, struct mirror_key out[SECRET_KEYS_MAX]);
-void keyring_keys_wipe(struct mirror_key keys[SECRET_KEYS_MAX]);
+ * from which those of all mirrors are derived. Wipe `out` with keyring_secrets_wipe. */
+unsigned keyring_secrets(struct keyring *k, struct mirror_secret out[SECRET_KEYS_MAX]);
+void keyring_secrets_wipe(struct mirror_secret keys[SECRET_KEYS_MAX]);
 
 /* The secret key and the nonce that tie an answer to its request. The answer's tag covers the
  * request's nonce, so an answer can't be replayed for another request. */
@@ -41,7 +41,7 @@ struct exchange {
 	uint8_t answer_key[32];
 	uint8_t nonce[SECRET_NONCE_BYTES];
 	/* True on the server if the request's secret derives from the keyring's second secret. */
-	bool second_key;
+	bool second_secret;
 };
 
 /* Returns true if the message begins like a request of a mirror. */
@@ -51,8 +51,8 @@ bool exchange_is_request(struct span message);
 void exchange_seal_request(struct keyring *k, bool second, struct span body, struct exchange *x,
 			   struct writer *out);
 /* Works like exchange_seal_request, for a secret that is not in a keyring. */
-void exchange_seal_request_with(const struct mirror_key *key, struct span body, struct exchange *x,
-				struct writer *out);
+void exchange_seal_request_with(const struct mirror_secret *key, struct span body,
+				struct exchange *x, struct writer *out);
 /* Decrypts a request in place, and stores in *grant what its secret allows. Returns -EBADMSG if it
  * is malformed. Returns -EACCES unless its secret is in this keyring, or was derived from one with
  * paths that each parent covers. Revocation is not checked here. */

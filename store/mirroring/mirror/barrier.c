@@ -85,7 +85,7 @@ static void ask(struct mirror *m, uint64_t read_id)
 		return;
 	}
 	const struct feed_request r = mirror_request(m, FEED_BARRIER, b->route.birth);
-	b->upstream.second_key = b->route.second_key;
+	b->upstream.second_secret = b->route.second_secret;
 	upstream_send(&b->upstream, m->config->keyring, &r, PATIENCE_NS);
 	b->asked_id = read_id;
 }
@@ -102,7 +102,7 @@ static void await_answer(struct mirror *m, int wake_fd, int64_t until_ns)
 	if (error == -EAGAIN)
 		return;
 	mirror_status(m, &status);
-	if (error || a.status != FEED_OK || !mirror_key_has_paths(m, &status.paths)) {
+	if (error || a.status != FEED_OK || !mirror_secret_has_paths(m, &status.paths)) {
 		give_up(m, error);
 		return;
 	}

@@ -29,7 +29,7 @@ struct copy_note {
 struct route {
 	uint64_t serial; /* This number changes with each new connection. It is 0 without one. */
 	char address[HOST_PORT_NUMERIC_BYTES];
-	bool second_key;
+	bool second_secret;
 	uint64_t birth;
 };
 
@@ -92,7 +92,7 @@ struct feed_request mirror_request(struct mirror *m, uint8_t type, uint64_t birt
 /* Returns true if the mirror's current secret grants these paths. Call it after each answer: SIGHUP
  * may have replaced the secret since the request, and the answer covers only the old secret's
  * paths. */
-bool mirror_key_has_paths(struct mirror *m, const struct mirror_paths *paths);
+bool mirror_secret_has_paths(struct mirror *m, const struct mirror_paths *paths);
 /* Stores the note and the table of labels in a store, and flushes it. The caller must be that
  * store's only writer. */
 int mirror_write_meta(struct mvcc *store, const struct copy_note *note,

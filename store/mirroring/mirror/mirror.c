@@ -248,7 +248,7 @@ void mirror_status(struct mirror *m, struct mirror_status *out)
 	pthread_mutex_unlock(&m->lock);
 }
 
-bool mirror_key_has_paths(struct mirror *m, const struct mirror_paths *paths)
+bool mirror_secret_has_paths(struct mirror *m, const struct mirror_paths *paths)
 {
 	struct grant grant;
 

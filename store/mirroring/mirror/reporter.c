@@ -39,7 +39,7 @@ static bool reporter_send(struct fleet_reporter *r, struct span rows)
 	if (!r->upstream.link.is_open && link_open(&r->upstream.link, r->route.address) != 0)
 		return false;
 	request.report = rows;
-	r->upstream.second_key = r->route.second_key;
+	r->upstream.second_secret = r->route.second_secret;
 	upstream_send(&r->upstream, r->m->config->keyring, &request, PATIENCE_NS);
 	return upstream_receive(&r->upstream, r->stop_fd, INT64_MAX, &answer) == 0 &&
 	       answer.status == FEED_OK;

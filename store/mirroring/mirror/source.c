@@ -21,7 +21,7 @@
 
 #define RESET_ADVICE "if the cluster was restored, recovered or wiped, run `tallyctl mirror reset`"
 
-_Static_assert(MIRROR_ADDRESSES_MAX <= 32, "source.second_keys has a bit for each upstream");
+_Static_assert(MIRROR_ADDRESSES_MAX <= 32, "source.second_secrets has a bit for each upstream");
 
 enum severity { SEVERITY_UNREACHABLE = 1, SEVERITY_TRANSIENT, SEVERITY_PERMANENT };
 
@@ -87,7 +87,7 @@ void source_offer_route(struct source *s, uint64_t birth)
 {
 	struct mirror *m = s->m;
 	struct route route = {.serial = birth != 0 ? s->serial : 0,
-			      .second_key = s->upstream.second_key,
+			      .second_secret = s->upstream.second_secret,
 			      .birth = birth};
 
 	/* Barriers go only to an upstream that has answered on the present connection. */
@@ -147,7 +147,7 @@ static int connect_upstream(struct source *s)
 	int error = host_port_resolve(upstream_name(s), s->address);
 
 	s->serial++;
-	s->upstream.second_key = s->second_keys >> s->index & 1;
+	s->upstream.second_secret = s->second_secrets >> s->index & 1;
 	return error ? error : link_open(&s->upstream.link, s->address);
 }
 
@@ -156,10 +156,10 @@ static void notice_reload(struct source *s)
 {
 	const unsigned reloads = keyring_reloads(s->m->config->keyring);
 
-	if (reloads != s->key_reloads) {
-		s->key_reloads = reloads;
-		s->second_keys = 0;
-		s->upstream.second_key = false;
+	if (reloads != s->secret_reloads) {
+		s->secret_reloads = reloads;
+		s->second_secrets = 0;
+		s->upstream.second_secret = false;
 	}
 }
 
@@ -202,7 +202,7 @@ void source_learn(struct source *s, struct span members)
 	else if (s->index == a->count)
 		a->count++;
 	memcpy(a->all[s->index], current, sizeof(current));
-	s->second_keys = (uint32_t)s->upstream.second_key << s->index;
+	s->second_secrets = (uint32_t)s->upstream.second_secret << s->index;
 }
 
 void source_sleep(struct source *s, int64_t until_ns, bool yields)
@@ -256,7 +256,7 @@ void source_failed(struct source *s, int error, uint8_t status)
 	s->severity = MAX(s->severity, reason.severity);
 	/* During a rotation of the secret, an upstream may know only one of the two. */
 	if (error == -EACCES)
-		s->second_keys ^= UINT32_C(1) << s->index;
+		s->second_secrets ^= UINT32_C(1) << s->index;
 	source_close(s);
 	/* Each upstream of mirror= gets its turn before the first learned one. */
 	const unsigned configured = s->m->config->upstreams_count;

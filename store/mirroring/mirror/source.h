@@ -19,9 +19,9 @@ struct source {
 	uint64_t answers; /* The number of answers on this connection. */
 	/* A bit for each upstream. It is set if requests to that upstream use the second secret in
 	 * the secret file. */
-	uint32_t second_keys;
-	/* The value of keyring_reloads when `second_keys` was last cleared. */
-	unsigned key_reloads;
+	uint32_t second_secrets;
+	/* The value of keyring_reloads when `second_secrets` was last cleared. */
+	unsigned secret_reloads;
 
 	unsigned failures; /* The number of failures since the last success. */
 	int64_t pause_ns;

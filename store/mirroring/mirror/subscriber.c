@@ -165,7 +165,7 @@ int subscriber_ask(struct subscriber *f, struct feed_request *r, struct feed_ans
 	int error = source_ask(&f->source, r, patience_ns, a);
 	if (error)
 		return error;
-	if (!mirror_key_has_paths(f->m, &f->grant.paths))
+	if (!mirror_secret_has_paths(f->m, &f->grant.paths))
 		return -EINTR;
 	const bool fits =
 		(subscriber_accepts_any(f) && !f->jump) || is_same_cluster(&a->position, &expected);

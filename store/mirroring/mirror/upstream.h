@@ -10,7 +10,7 @@
 
 struct upstream {
 	struct link link;
-	bool second_key; /* True if requests use the keyring's second secret. */
+	bool second_secret; /* True if requests use the keyring's second secret. */
 	struct exchange exchange;
 };
 

@@ -25,9 +25,9 @@ static enum link_state link_blame(struct link_monitor *m, struct peer_net *net, 
 	bool unsealed = counter_rises(&m->unsealed, stats.unsealed, now_ns);
 	bool foreign = counter_rises(&m->foreign, stats.foreign, now_ns);
 	if (forged)
-		return LINK_WRONG_KEY;
+		return LINK_WRONG_SECRET;
 	if (unsealed)
-		return LINK_KEY_MISSING;
+		return LINK_SECRET_MISSING;
 	return foreign ? LINK_OTHER_CLUSTER : LINK_CONNECTED;
 }
 
@@ -82,8 +82,8 @@ const char *link_state_text(uint8_t state)
 		[LINK_UNRESOLVED] = "its host name does not resolve",
 		[LINK_REFUSED] = "connection refused, or no route to it",
 		[LINK_NO_ANSWER] = "no answer from its address",
-		[LINK_WRONG_KEY] = "wrong key: its secret= differs",
-		[LINK_KEY_MISSING] = "wrong key: only one side has a secret=",
+		[LINK_WRONG_SECRET] = "wrong key: its secret= differs",
+		[LINK_SECRET_MISSING] = "wrong key: only one side has a secret=",
 		[LINK_OTHER_CLUSTER] = "it belongs to another cluster"};
 
 	return state < LINK_STATES ? texts[state] : "";

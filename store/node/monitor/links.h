@@ -16,8 +16,8 @@ enum link_state {
 	LINK_REFUSED = 3,    /* Attempts to connect fail. */
 	LINK_NO_ANSWER = 4,  /* Attempts to connect get no answer. */
 	/* In the following states the connection is up, but this node rejects frames. */
-	LINK_WRONG_KEY = 5,
-	LINK_KEY_MISSING = 6, /* Only one of the two nodes has a secret. */
+	LINK_WRONG_SECRET = 5,
+	LINK_SECRET_MISSING = 6, /* Only one of the two nodes has a secret. */
 	LINK_OTHER_CLUSTER = 7,
 	LINK_STATES
 };

@@ -144,7 +144,7 @@ static void on_heard(void *ctx, const struct feed_request *r, const struct grant
 	struct feed_thread *t = ctx;
 	struct fleet *fleet = store_fleet(t->store);
 
-	fleet_heard(fleet, &(struct fleet_contact){r, g, x->second_key, refused, now_ns});
+	fleet_heard(fleet, &(struct fleet_contact){r, g, x->second_secret, refused, now_ns});
 }
 
 static void on_quiet(void *ctx, const struct mirror_paths *paths, uint64_t after, uint64_t last)

@@ -86,8 +86,8 @@ handler_done_fn handler_key_done, handler_compact_done, handler_draft_done, hand
 
 /* Answers with a token for a mirror with the secret `mirror`, or for a member if `mirror` is
  * NULL. */
-struct mirror_key;
-void handler_token(struct store *s, const struct rpc_request *r, const struct mirror_key *mirror,
+struct mirror_secret;
+void handler_token(struct store *s, const struct rpc_request *r, const struct mirror_secret *mirror,
 		   struct answer *out);
 /* Answers a SAVES request, which lists past changes for `tallyctl log`, `show`, `blame` and `undo`.
  * Returns 0, or a negative errno for which the caller must still build the error response. */

@@ -44,7 +44,7 @@ static int issued_paths(struct mvcc *m, const char *label, struct mirror_paths *
  * the paths of its newest secret. The requested label gets the requested paths, or without any its
  * parent's. */
 static int derive_next(struct mvcc *m, const struct labels *revoked, const struct wanted *w,
-		       struct mirror_key *k, struct answer *out)
+		       struct mirror_secret *k, struct answer *out)
 {
 	struct mirror_paths paths = w->paths.size > 0 ? w->paths : k->grant.paths;
 	const struct label parent = k->grant.label;
@@ -60,7 +60,8 @@ static int derive_next(struct mvcc *m, const struct labels *revoked, const struc
 		return error;
 	}
 	const char *slash = strrchr(name, '/');
-	error = mirror_key_derive(k, slash ? slash + 1 : name, labels_stamp(revoked, name), &paths);
+	error = mirror_secret_derive(k, slash ? slash + 1 : name, labels_stamp(revoked, name),
+				     &paths);
 	if (error)
 		answer_refuse(out, error, "%s can't have paths beyond those of %s", name,
 			      parent.name);
@@ -68,7 +69,7 @@ static int derive_next(struct mvcc *m, const struct labels *revoked, const struc
 }
 
 /* Replaces *k, a secret of this node, by the secret for the requested label and paths. */
-static int derive_wanted(struct mvcc *m, const struct wanted *w, struct mirror_key *k,
+static int derive_wanted(struct mvcc *m, const struct wanted *w, struct mirror_secret *k,
 			 struct answer *out)
 {
 	const char *own = k->grant.label.name;
@@ -108,25 +109,25 @@ static void ask_to_record(struct mvcc *m, const struct grant *g, struct answer *
 static void answer_key(struct store *s, const struct rpc_request *r, const struct wanted *w,
 		       struct keyring *keyring, struct answer *out)
 {
-	struct mirror_key keys[SECRET_KEYS_MAX];
-	const unsigned count = keyring_keys(keyring, keys);
+	struct mirror_secret keys[SECRET_KEYS_MAX];
+	const unsigned count = keyring_secrets(keyring, keys);
 	struct answer ignored = {0};
 
 	if (derive_wanted(store_mvcc(s), w, &keys[0], out) != 0) {
-		keyring_keys_wipe(keys);
+		keyring_secrets_wipe(keys);
 		return;
 	}
 	if (r->ttl_s > 0) {
 		handler_token(s, r, &keys[0], out);
 	} else {
-		mirror_key_format(&keys[0], &out->text);
+		mirror_secret_format(&keys[0], &out->text);
 		if (count > 1 && derive_wanted(store_mvcc(s), w, &keys[1], &ignored) == 0)
-			mirror_key_format(&keys[1], &out->text);
+			mirror_secret_format(&keys[1], &out->text);
 	}
 	if (!out->head.error && store_settings(s)->secret)
 		ask_to_record(store_mvcc(s), &keys[0].grant, out);
 	answer_free(&ignored);
-	keyring_keys_wipe(keys);
+	keyring_secrets_wipe(keys);
 }
 
 void handler_mirror_key(struct store *s, const struct rpc_request *r, struct answer *out)

@@ -44,7 +44,7 @@ static void add_upstreams(struct store *s, struct token *t)
 		add_address(t, u.addresses[i]);
 }
 
-void handler_token(struct store *s, const struct rpc_request *r, const struct mirror_key *mirror,
+void handler_token(struct store *s, const struct rpc_request *r, const struct mirror_secret *mirror,
 		   struct answer *out)
 {
 	const struct secret *key = store_settings(s)->secret;

@@ -12,8 +12,8 @@
  * again afterwards. On failure, returns a negative errno and writes one line into `why`. */
 int join_connect(struct join_conn *c, const struct token *t, const char *address,
 		 const char *listen, int64_t timeout_ns, struct error *why);
-/* Asks the member to add this machine as a learner. The secret in out->key is valid until the next
- * call on `c`. Returns -EPERM if the member refuses. Fails like join_connect otherwise. */
+/* Asks the member to add this machine as a learner. The secret in out->secret is valid until the
+ * next call on `c`. Returns -EPERM if the member refuses. Fails like join_connect otherwise. */
 int join_admit(struct join_conn *c, const struct admit_request *q, struct admit_reply *out,
 	       struct error *why);
 /* Tells the admitting member that this machine's node has started, so that it stays a learner.

@@ -83,7 +83,7 @@ void handshake_knock(struct handshake *h, const struct token *t, const char *add
 
 /* Decodes the first message of a join (the knock), and verifies its MAC. Its token must have the
  * role `role`. */
-static int knock_open(const struct secret *key, struct span message, enum token_role role,
+static int knock_open(const struct secret *secret, struct span message, enum token_role role,
 		      struct knock *out)
 {
 	const struct span magic = {HANDSHAKE_MAGIC, HANDSHAKE_MAGIC_BYTES};
@@ -99,7 +99,7 @@ static int knock_open(const struct secret *key, struct span message, enum token_
 	struct span mac = reader_raw(&r, MAC_BYTES);
 	if (!reader_done(&r) || k.terms.role != role)
 		return -EBADMSG;
-	token_derive_psk(key, &k.terms, k.psk);
+	token_derive_psk(secret, &k.terms, k.psk);
 	crypto_generichash(expected, MAC_BYTES, message.data, message.size - MAC_BYTES, k.psk,
 			   TOKEN_PSK_BYTES);
 	if (!secret_equal(expected, mac.data, MAC_BYTES))
@@ -109,11 +109,11 @@ static int knock_open(const struct secret *key, struct span message, enum token_
 	return 0;
 }
 
-int handshake_check(const struct secret *key, struct span message, int64_t wall_ns,
+int handshake_check(const struct secret *secret, struct span message, int64_t wall_ns,
 		    struct knock *out)
 {
 	struct knock k;
-	int error = knock_open(key, message, TOKEN_MEMBER, &k);
+	int error = knock_open(secret, message, TOKEN_MEMBER, &k);
 
 	if (error)
 		return error;
@@ -125,9 +125,9 @@ int handshake_check(const struct secret *key, struct span message, int64_t wall_
 	return 0;
 }
 
-int handshake_check_mirror(const struct secret *key, struct span message, struct knock *out)
+int handshake_check_mirror(const struct secret *secret, struct span message, struct knock *out)
 {
-	return knock_open(key, message, TOKEN_MIRROR, out);
+	return knock_open(secret, message, TOKEN_MIRROR, out);
 }
 
 int handshake_answer(const struct knock *k, uint8_t hello[HANDSHAKE_HELLO_BYTES],

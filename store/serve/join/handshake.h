@@ -46,11 +46,11 @@ void handshake_knock(struct handshake *h, const struct token *t, const char *add
 /* Checks, on a member, the first message of a joining machine (the knock). Returns -EBADMSG for any
  * other message, -EACCES if its token was not made with this cluster's secret, and -EKEYEXPIRED if
  * the token has expired at `wall_ns`. */
-int handshake_check(const struct secret *key, struct span message, int64_t wall_ns,
+int handshake_check(const struct secret *secret, struct span message, int64_t wall_ns,
 		    struct knock *out);
 /* Works like handshake_check, but accepts only a mirror's token, which handshake_check refuses. The
  * caller must check the expiry. */
-int handshake_check_mirror(const struct secret *key, struct span message, struct knock *out);
+int handshake_check_mirror(const struct secret *secret, struct span message, struct knock *out);
 /* Derives a member's session keys from a joining machine's first message, and builds the answer
  * (the hello). Returns -EACCES for an unusable public key. */
 int handshake_answer(const struct knock *k, uint8_t hello[HANDSHAKE_HELLO_BYTES],

@@ -33,7 +33,7 @@ int admit_request_decode(struct span bytes, struct admit_request *out)
 void admit_reply_encode(struct writer *w, const struct admit_reply *a)
 {
 	writer_string(w, a->refusal);
-	writer_bytes(w, a->key.data, a->key.size);
+	writer_bytes(w, a->secret.data, a->secret.size);
 	writer_string(w, a->mountpoint);
 	writer_string(w, a->options);
 	writer_string(w, a->voters);
@@ -46,7 +46,7 @@ int admit_reply_decode(struct span bytes, struct admit_reply *out)
 	struct admit_reply a = {0};
 
 	reader_text(&r, a.refusal, sizeof(a.refusal));
-	a.key = reader_bytes(&r, SECRET_FILE_MAX + 1);
+	a.secret = reader_bytes(&r, SECRET_FILE_MAX + 1);
 	reader_text(&r, a.mountpoint, sizeof(a.mountpoint));
 	reader_text(&r, a.options, sizeof(a.options));
 	reader_text(&r, a.voters, sizeof(a.voters));

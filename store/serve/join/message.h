@@ -22,7 +22,7 @@ struct admit_request {
 struct admit_reply {
 	char refusal[JOIN_WHY_BYTES]; /* One line that says why the machine was not admitted. */
 	/* The cluster's secret key, as stored in its file. The bytes are borrowed. */
-	struct span key;
+	struct span secret;
 	char mountpoint[PATH_MAX]; /* The cluster's mount point, or empty if it is unknown. */
 	char options[JOIN_OPTIONS_BYTES]; /* The mount options for the new node. */
 	/* The voters, in the form of cluster=. A mirror gets the value of mirror= instead. */

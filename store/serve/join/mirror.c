@@ -31,12 +31,12 @@ static const char *format_keys(const struct secret *secret, struct mvcc *m,
 {
 	const struct span tickets = {terms->tickets, terms->tickets_size};
 	struct keyring *keyring = keyring_of_member(secret);
-	struct mirror_key keys[SECRET_KEYS_MAX];
-	const unsigned count = keyring_keys(keyring, keys);
+	struct mirror_secret keys[SECRET_KEYS_MAX];
+	const unsigned count = keyring_secrets(keyring, keys);
 	struct labels revoked = {0};
 	const char *refusal = NULL;
 
-	if (mirror_key_descend_twin(&keys[0], count > 1 ? &keys[1] : NULL, tickets) != 0 ||
+	if (mirror_secret_descend_twin(&keys[0], count > 1 ? &keys[1] : NULL, tickets) != 0 ||
 	    labels_load(m, &revoked) != 0)
 		refusal =
 			"the member cannot derive the key: run tallyctl token --mirror LABEL again";
@@ -44,9 +44,9 @@ static const char *format_keys(const struct secret *secret, struct mvcc *m,
 		refusal = "the token's label was revoked: run tallyctl token --mirror LABEL on a "
 			  "member";
 	for (unsigned i = 0; !refusal && i < count; i++)
-		mirror_key_format(&keys[i], out);
+		mirror_secret_format(&keys[i], out);
 	labels_done(&revoked);
-	keyring_keys_wipe(keys);
+	keyring_secrets_wipe(keys);
 	keyring_free(keyring);
 	return refusal;
 }
@@ -82,11 +82,11 @@ static void encode_reply(const struct join_offer *offer, const struct join_gate 
 	const char *refusal = token_refusal(gate, k);
 
 	if (!refusal)
-		refusal = format_keys(offer->key, store_mvcc(s), &k->terms, &key);
+		refusal = format_keys(offer->secret, store_mvcc(s), &k->terms, &key);
 	if (refusal) {
 		snprintf(reply.refusal, sizeof(reply.refusal), "%s", refusal);
 	} else {
-		reply.key = (struct span){key.data, key.size};
+		reply.secret = (struct span){key.data, key.size};
 		snprintf(reply.mountpoint, sizeof(reply.mountpoint), "%s", offer->mountpoint);
 		snprintf(reply.options, sizeof(reply.options), "%s", offer->options);
 		list_upstreams(s, reply.voters);
@@ -106,7 +106,7 @@ void join_mirror_answer(const struct join_offer *offer, const struct join_gate *
 	struct knock k;
 
 	writer_clear(out);
-	if (handshake_check_mirror(offer->key, message, &k) != 0 ||
+	if (handshake_check_mirror(offer->secret, message, &k) != 0 ||
 	    handshake_answer(&k, hello, &session) != 0) {
 		store_count_refused(s, false);
 		writer_raw(out, HANDSHAKE_MAGIC, HANDSHAKE_MAGIC_BYTES);

@@ -26,9 +26,9 @@ struct join_gate {
 void join_mirror_answer(const struct join_offer *offer, const struct join_gate *gate,
 			struct store *s, struct span message, struct writer *out);
 
-/* The new machine's side. Asks the members that the token names, in turn. out->key is valid until
- * join_conn_close, and out->voters has the members' client addresses in the form of mirror=. The
- * caller has set c->fd to -1, and may have set c->cancelled.
+/* The new machine's side. Asks the members that the token names, in turn. out->secret is valid
+ * until join_conn_close, and out->voters has the members' client addresses in the form of mirror=.
+ * The caller has set c->fd to -1, and may have set c->cancelled.
  *
  * On failure, writes one line into `why`. Returns -EPERM if a member refuses a token of its
  * cluster, -EACCES if the token is of another cluster, and -ETIMEDOUT if no member answers. */

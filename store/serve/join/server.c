@@ -89,23 +89,23 @@ static bool answer_request(struct join_server *j, struct join_conn *c, const str
 {
 	struct admit_reply reply = {0};
 	struct writer w = {0};
-	struct span key = {0};
+	struct span secret = {0};
 	struct error why;
 	int error = check_token(j, k, reply.refusal);
 
-	if (!error && (error = secret_file_read(j->offer.key_file, &key, &why)) != 0)
+	if (!error && (error = secret_file_read(j->offer.secret_file, &secret, &why)) != 0)
 		snprintf(reply.refusal, JOIN_WHY_BYTES, "%.*s", JOIN_WHY_BYTES - 1, why.text);
 	if (!error)
 		error = admit_learner(j->store, &k->terms, q, admission, &reply);
 	if (!error) {
-		reply.key = key;
+		reply.secret = secret;
 		snprintf(reply.mountpoint, sizeof(reply.mountpoint), "%s", j->offer.mountpoint);
 		snprintf(reply.options, sizeof(reply.options), "%s", j->offer.options);
 	}
 	log_info("join of %s at %s: %s", q->who.name, q->who.address,
 		 error ? reply.refusal : "it gets the key");
 	admit_reply_encode(&w, &reply);
-	secret_file_free(key);
+	secret_file_free(secret);
 	join_conn_allow(c, STEP_NS);
 	join_conn_send(c, &w);
 	return !error;
@@ -203,7 +203,7 @@ bool join_server_knock(void *server, struct span message)
 {
 	struct join_server *j = server;
 	struct knock k;
-	int error = handshake_check(j->offer.key, message, clock_wall_ns(), &k);
+	int error = handshake_check(j->offer.secret, message, clock_wall_ns(), &k);
 
 	if (error)
 		return error == -EKEYEXPIRED;

@@ -12,8 +12,8 @@
 /* The cluster's secret and settings, which a member hands to each joining machine. The server
  * borrows all of them until join_server_free. */
 struct join_offer {
-	const struct secret *key;
-	const char *key_file;
+	const struct secret *secret;
+	const char *secret_file;
 	const char *mountpoint; /* The cluster's mount point, or an empty string. */
 	const char *options;    /* The mount options that do not depend on the machine. */
 };

@@ -61,30 +61,30 @@ void token_terms_decode(struct reader *r, struct token_terms *out)
 		memcpy(out->tickets, tickets.data, out->tickets_size = tickets.size);
 }
 
-void token_derive_psk(const struct secret *key, const struct token_terms *terms,
+void token_derive_psk(const struct secret *secret, const struct token_terms *terms,
 		      uint8_t psk[TOKEN_PSK_BYTES])
 {
 	struct writer w = {0};
 
 	token_terms_encode(&w, terms);
-	secret_derive(key, SECRET_TOKEN, (struct span){w.data, w.size}, psk, TOKEN_PSK_BYTES);
+	secret_derive(secret, SECRET_TOKEN, (struct span){w.data, w.size}, psk, TOKEN_PSK_BYTES);
 	writer_free(&w);
 }
 
-void token_issue(const struct secret *key, uint32_t expires_s, struct token *out)
+void token_issue(const struct secret *secret, uint32_t expires_s, struct token *out)
 {
 	*out = (struct token){.terms = {.role = TOKEN_MEMBER, .expires_s = expires_s}};
 	secret_random(&out->terms.salt, sizeof(out->terms.salt));
-	token_derive_psk(key, &out->terms, out->psk);
+	token_derive_psk(secret, &out->terms, out->psk);
 }
 
-void token_issue_mirror(const struct secret *key, uint32_t expires_s,
-			const struct mirror_key *mirror, struct token *out)
+void token_issue_mirror(const struct secret *secret, uint32_t expires_s,
+			const struct mirror_secret *mirror, struct token *out)
 {
 	*out = (struct token){.terms = {.role = TOKEN_MIRROR, .expires_s = expires_s}};
 	secret_random(&out->terms.salt, sizeof(out->terms.salt));
 	memcpy(out->terms.tickets, mirror->tickets, out->terms.tickets_size = mirror->tickets_size);
-	token_derive_psk(key, &out->terms, out->psk);
+	token_derive_psk(secret, &out->terms, out->psk);
 }
 
 bool token_needs_record(const struct token_terms *terms)
@@ -92,13 +92,13 @@ bool token_needs_record(const struct token_terms *terms)
 	return terms->salt >> SALT_MARK_SHIFT == SALT_MARK;
 }
 
-void token_set_needs_record(const struct secret *key, bool needs, struct token *t)
+void token_set_needs_record(const struct secret *secret, bool needs, struct token *t)
 {
 	if (needs)
 		t->terms.salt = SALT_MARK << SALT_MARK_SHIFT | (uint16_t)t->terms.salt;
 	else if (token_needs_record(&t->terms))
 		t->terms.salt = ~t->terms.salt;
-	token_derive_psk(key, &t->terms, t->psk);
+	token_derive_psk(secret, &t->terms, t->psk);
 }
 
 struct span token_record_name(const struct token_terms *terms, char out[TOKEN_RECORD_NAME_BYTES])
@@ -123,11 +123,11 @@ int token_check_record(struct mvcc *m, const struct token_terms *terms, bool *on
 	return error;
 }
 
-bool token_is_of(const struct token *t, const struct secret *key)
+bool token_is_of(const struct token *t, const struct secret *secret)
 {
 	uint8_t psk[TOKEN_PSK_BYTES];
 
-	token_derive_psk(key, &t->terms, psk);
+	token_derive_psk(secret, &t->terms, psk);
 	return secret_equal(psk, t->psk, sizeof(psk));
 }
 

@@ -10,7 +10,7 @@
 
 #include "base/secret.h"
 #include "store/config.h"
-#include "store/mirroring/feed/mirror_key.h"
+#include "store/mirroring/feed/mirror_secret.h"
 
 #define TOKEN_PSK_BYTES 16u
 #define TOKEN_ADDRESSES_MAX 3u
@@ -47,18 +47,18 @@ struct token {
 
 /* Makes a join token that names no member yet. The caller must add at least one member's
  * address. */
-void token_issue(const struct secret *key, uint32_t expires_s, struct token *out);
+void token_issue(const struct secret *secret, uint32_t expires_s, struct token *out);
 /* Works like token_issue, for a machine that is to become a mirror with the secret `mirror`. */
-void token_issue_mirror(const struct secret *key, uint32_t expires_s,
-			const struct mirror_key *mirror, struct token *out);
-void token_derive_psk(const struct secret *key, const struct token_terms *terms,
+void token_issue_mirror(const struct secret *secret, uint32_t expires_s,
+			const struct mirror_secret *mirror, struct token *out);
+void token_derive_psk(const struct secret *secret, const struct token_terms *terms,
 		      uint8_t psk[TOKEN_PSK_BYTES]);
 /* Returns true if the token was issued under this cluster secret, even if it has expired. */
-bool token_is_of(const struct token *t, const struct secret *key);
+bool token_is_of(const struct token *t, const struct secret *secret);
 bool token_expired(const struct token_terms *terms, int64_t wall_ns);
 
 /* Sets whether a newly issued token is valid only while it has a record in the registry. */
-void token_set_needs_record(const struct secret *key, bool needs, struct token *t);
+void token_set_needs_record(const struct secret *secret, bool needs, struct token *t);
 bool token_needs_record(const struct token_terms *terms);
 /* Writes the name of the token's record. Its part after the prefix is the ID that users see. The
  * record's value is one byte that is 1 for a single-use token, and then the label of any

@@ -39,14 +39,14 @@ static struct span bytes_of(const struct writer *w)
 	return (struct span){w->data, w->size};
 }
 
-static struct mirror_key key_in(const char *file)
+static struct mirror_secret key_in(const char *file)
 {
-	struct mirror_key keys[SECRET_KEYS_MAX];
+	struct mirror_secret keys[SECRET_KEYS_MAX];
 	struct keyring *keyring;
 	struct error why;
 
 	assert_int_equal(keyring_load(file, &keyring, &why), 0);
-	keyring_keys(keyring, keys);
+	keyring_secrets(keyring, keys);
 	keyring_free(keyring);
 	return keys[0];
 }
@@ -58,7 +58,7 @@ static void connect_to(int port)
 }
 
 /* Queues any bytes as the body of a mirror's request. */
-static void send_body(const struct mirror_key *key, struct span body)
+static void send_body(const struct mirror_secret *key, struct span body)
 {
 	struct writer sealed = {0};
 
@@ -67,7 +67,7 @@ static void send_body(const struct mirror_key *key, struct span body)
 	writer_free(&sealed);
 }
 
-static void send_request(const struct mirror_key *key, struct feed_request r)
+static void send_request(const struct mirror_secret *key, struct feed_request r)
 {
 	struct writer body = {0};
 
@@ -85,14 +85,14 @@ static int receive(struct feed_answer *a)
 	return error ? error : a->status;
 }
 
-static int ask(const struct mirror_key *key, struct feed_request r, struct feed_answer *a)
+static int ask(const struct mirror_secret *key, struct feed_request r, struct feed_answer *a)
 {
 	send_request(key, r);
 	return receive(a);
 }
 
 struct served {
-	const struct mirror_key *key;
+	const struct mirror_secret *key;
 	struct feed_answer answer;
 };
 
@@ -104,7 +104,7 @@ static bool is_served(void *ctx)
 }
 
 /* Returns the position of the connected node, once that node serves the key. */
-static struct feed_position head_for(const struct mirror_key *key)
+static struct feed_position head_for(const struct mirror_secret *key)
 {
 	struct served s = {.key = key};
 
@@ -115,7 +115,7 @@ static struct feed_position head_for(const struct mirror_key *key)
 /* Starts the member n1, and n2 as the mirror `site`, which has `web` and `db`. Gets the key of
  * `site/web`, which opens only `web` and `tls/web`. Each other name or content has the word HIDDEN.
  */
-static struct cluster *member_and_mirror(struct mirror_key *key)
+static struct cluster *member_and_mirror(struct mirror_secret *key)
 {
 	struct cluster *c = mirrors_cluster(1, "");
 
@@ -146,7 +146,7 @@ static void send_message(struct span message)
 
 /* Sends a request of tallyctl plain, encrypted with `secret`, and as the body of a mirror's
  * request. A node counts the first two as refused. */
-static void try_rpc(const struct mirror_key *key, const struct secret *secret, uint8_t type)
+static void try_rpc(const struct mirror_secret *key, const struct secret *secret, uint8_t type)
 {
 	struct writer body = {0}, sealed = {0};
 	struct feed_answer a;
@@ -184,7 +184,7 @@ static void await_count(const struct cluster *c, int i, const char *field, uint6
 
 static void the_key_opens_no_other_request(void **state)
 {
-	struct mirror_key key;
+	struct mirror_secret key;
 	struct cluster *c = member_and_mirror(&key);
 	const uint64_t revision = node_number(c, 0, "revision");
 	struct writer hello = {0};
@@ -213,19 +213,19 @@ static void the_key_opens_no_other_request(void **state)
 
 static void forged_tickets_open_nothing(void **state)
 {
-	struct mirror_key key;
+	struct mirror_secret key;
 	struct cluster *c = member_and_mirror(&key);
-	const struct mirror_key db = key_in(mirror_key_file(c, 0, "site/db --only db"));
+	const struct mirror_secret db = key_in(mirror_key_file(c, 0, "site/db --only db"));
 	const struct mirror_paths none = {0};
 	struct mirror_paths wider = key.grant.paths;
-	struct mirror_key forged[] = {key, key, key, key, key};
+	struct mirror_secret forged[] = {key, key, key, key, key};
 	struct feed_answer a;
 
 	(void)state;
 	assert_int_equal(paths_add(&wider, text("db")), 0);
 	forged[0].grant.paths = forged[1].grant.paths = none;
-	assert_int_equal(mirror_key_derive(&forged[0], "x", 0, &wider), 0);
-	assert_int_equal(mirror_key_derive(&forged[1], "x", 0, &none), 0);
+	assert_int_equal(mirror_secret_derive(&forged[0], "x", 0, &wider), 0);
+	assert_int_equal(mirror_secret_derive(&forged[1], "x", 0, &none), 0);
 	/* The attacker sends the overheard tickets of another label, or only some of its own
 	 * tickets. */
 	memcpy(forged[2].tickets, db.tickets, forged[2].tickets_size = db.tickets_size);
@@ -242,7 +242,7 @@ static void forged_tickets_open_nothing(void **state)
 }
 
 /* Fails if the answer has anything from outside the paths. Returns true if it has a file. */
-static bool shows_own_file(const struct mirror_key *key, struct feed_request r)
+static bool shows_own_file(const struct mirror_secret *key, struct feed_request r)
 {
 	struct feed_answer a = {0};
 
@@ -254,8 +254,8 @@ static bool shows_own_file(const struct mirror_key *key, struct feed_request r)
 }
 
 /* Tries cursors at each record of a revision, and at keys in, between and outside the paths. */
-static void try_cursors(const struct mirror_key *key, struct feed_position from, uint64_t revision,
-			unsigned shown[FEED_JUMP + 1])
+static void try_cursors(const struct mirror_secret *key, struct feed_position from,
+			uint64_t revision, unsigned shown[FEED_JUMP + 1])
 {
 	static const char *const keys[] = {
 		"",          "db",         "db/HIDDEN",   "tls",      "tls/", "tls/HIDDEN",
@@ -278,7 +278,7 @@ static void try_cursors(const struct mirror_key *key, struct feed_position from,
 
 static void forged_positions_and_cursors_show_nothing_outside(void **state)
 {
-	struct mirror_key key;
+	struct mirror_secret key;
 	struct cluster *c = member_and_mirror(&key);
 	struct feed_answer a;
 
@@ -307,13 +307,13 @@ static void forged_positions_and_cursors_show_nothing_outside(void **state)
 
 static void a_revoked_key_and_its_children_get_nothing(void **state)
 {
-	struct mirror_key keys[2];
+	struct mirror_secret keys[2];
 	struct cluster *c = member_and_mirror(&keys[0]);
 	struct feed_answer a;
 
 	(void)state;
 	keys[1] = keys[0];
-	assert_int_equal(mirror_key_derive(&keys[1], "x", UINT64_MAX, &keys[0].grant.paths), 0);
+	assert_int_equal(mirror_secret_derive(&keys[1], "x", UINT64_MAX, &keys[0].grant.paths), 0);
 	connect_to(c->nodes[0].client_port);
 	struct feed_request r = {.position = head_for(&keys[1])};
 	script_says(c, "ctl1 mirror revoke site/web; echo later >$m1/web/f", NULL);
@@ -332,7 +332,7 @@ static void a_mirror_with_a_new_label_learns_its_revocations(void **state)
 {
 	struct cluster *c = mirrors_cluster(1, "");
 	const char *old = mirror_key_file(c, 0, "old"), *site = mirror_key_file(c, 0, "site");
-	const struct mirror_key key = key_in(mirror_key_file(c, 0, "site/web"));
+	const struct mirror_secret key = key_in(mirror_key_file(c, 0, "site/web"));
 	struct feed_answer a;
 
 	(void)state;
@@ -379,8 +379,8 @@ static void a_narrowed_key_confirms_no_stale_read(void **state)
 static void one_label_leaves_room_for_the_requests_of_others(void **state)
 {
 	struct cluster *c = mirrors_cluster(1, "");
-	const struct mirror_key key = key_in(mirror_key_file(c, 0, "web"));
-	const struct mirror_key other = key_in(mirror_key_file(c, 0, "db"));
+	const struct mirror_secret key = key_in(mirror_key_file(c, 0, "web"));
+	const struct mirror_secret other = key_in(mirror_key_file(c, 0, "db"));
 	struct feed_answer a;
 	uint8_t *reply;
 
@@ -391,9 +391,9 @@ static void one_label_leaves_room_for_the_requests_of_others(void **state)
 					  .labels_version = UINT64_MAX,
 					  .wait_ms = UINT32_MAX};
 	for (unsigned i = 0; i <= FEED_REQUESTS_MAX; i++) {
-		struct mirror_key child = key;
-		assert_int_equal(mirror_key_derive(&child, path("%u", i % 64), 0, &key.grant.paths),
-				 0);
+		struct mirror_secret child = key;
+		assert_int_equal(
+			mirror_secret_derive(&child, path("%u", i % 64), 0, &key.grant.paths), 0);
 		send_request(&child, poll);
 	}
 	/* The node counts this last message once it has taken all the polls. */
@@ -409,7 +409,7 @@ static void one_label_leaves_room_for_the_requests_of_others(void **state)
 
 static void the_key_feeds_no_other_label(void **state)
 {
-	struct mirror_key key;
+	struct mirror_secret key;
 	struct cluster *c = member_and_mirror(&key);
 	const char *const others[] = {"site --only web", "site/db --only web", "web --only web"};
 	struct feed_answer a;
@@ -420,14 +420,14 @@ static void the_key_feeds_no_other_label(void **state)
 	connect_to(c->nodes[web].client_port);
 	head_for(&key);
 	for (size_t i = 0; i < sizeof(others) / sizeof(*others); i++) {
-		const struct mirror_key other = key_in(mirror_key_file(c, 0, others[i]));
+		const struct mirror_secret other = key_in(mirror_key_file(c, 0, others[i]));
 		assert_int_equal(ask(&other, (struct feed_request){.type = FEED_JUMP}, &a),
 				 -EACCES);
 	}
 }
 
 /* Returns a file with the secret bytes of a mirror's key, which passes for a cluster's secret. */
-static const char *as_cluster_secret(const struct cluster *c, const struct mirror_key *key)
+static const char *as_cluster_secret(const struct cluster *c, const struct mirror_secret *key)
 {
 	const char *file = path("%s/stolen", c->dir);
 
@@ -440,7 +440,7 @@ static void the_key_makes_no_member(void **state)
 {
 	struct cluster *c = mirrors_cluster(2, "");
 	const char *file = mirror_key_file(c, 0, "web");
-	const struct mirror_key key = key_in(file);
+	const struct mirror_secret key = key_in(file);
 	struct feed_answer a;
 
 	(void)state;
@@ -471,7 +471,7 @@ static void the_key_opens_nothing_on_the_port_of_etcd(void **state)
 		 port, c->dir);
 	cluster_start(c);
 	const char *file = mirror_key_file(c, 0, "web");
-	const struct mirror_key key = key_in(file);
+	const struct mirror_secret key = key_in(file);
 	connect_to(port);
 	assert_true(ask(&key, (struct feed_request){.type = FEED_JUMP}, &a) < 0);
 	script_says(c,

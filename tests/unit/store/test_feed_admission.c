@@ -102,11 +102,11 @@ static int run_feed(void)
 static int ask(struct feed_request r)
 {
 	const struct mirror_paths paths = paths_of("web");
-	struct mirror_key keys[SECRET_KEYS_MAX];
+	struct mirror_secret keys[SECRET_KEYS_MAX];
 	struct writer body = {0}, sealed = {0};
 
-	keyring_keys(t.keyring, keys);
-	assert_int_equal(mirror_key_derive(&keys[0], "web", 0, &paths), 0);
+	keyring_secrets(t.keyring, keys);
+	assert_int_equal(mirror_secret_derive(&keys[0], "web", 0, &paths), 0);
 	feed_request_encode(&body, &r);
 	exchange_seal_request_with(&keys[0], (struct span){body.data, body.size}, &t.exchange,
 				   &sealed);

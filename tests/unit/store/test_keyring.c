@@ -43,19 +43,20 @@ static struct mirror_paths paths(const char *list)
 	return p;
 }
 
-static struct mirror_key first_key(struct keyring *k)
+static struct mirror_secret first_key(struct keyring *k)
 {
-	struct mirror_key keys[SECRET_KEYS_MAX];
+	struct mirror_secret keys[SECRET_KEYS_MAX];
 
-	keyring_keys(k, keys);
+	keyring_secrets(k, keys);
 	return keys[0];
 }
 
-static struct mirror_key child(struct mirror_key parent, const char *component, const char *list)
+static struct mirror_secret child(struct mirror_secret parent, const char *component,
+				  const char *list)
 {
 	const struct mirror_paths p = paths(list);
 
-	assert_int_equal(mirror_key_derive(&parent, component, 7, &p), 0);
+	assert_int_equal(mirror_secret_derive(&parent, component, 7, &p), 0);
 	return parent;
 }
 
@@ -74,21 +75,22 @@ static int load(struct span content, struct keyring **out)
 	return error;
 }
 
-static struct keyring *mirror_with(const struct mirror_key *first, const struct mirror_key *second)
+static struct keyring *mirror_with(const struct mirror_secret *first,
+				   const struct mirror_secret *second)
 {
 	struct writer w = {0};
 	struct keyring *k;
 
-	mirror_key_format(first, &w);
+	mirror_secret_format(first, &w);
 	if (second)
-		mirror_key_format(second, &w);
+		mirror_secret_format(second, &w);
 	assert_int_equal(load(bytes_of(&w), &k), 0);
 	writer_free(&w);
 	return k;
 }
 
 /* Sends a request with the key, and returns what the server says. */
-static int ask(struct keyring *server, struct mirror_key key, struct grant *grant)
+static int ask(struct keyring *server, struct mirror_secret key, struct grant *grant)
 {
 	struct exchange sent, received;
 	struct writer w = {0};
@@ -105,7 +107,8 @@ static int ask(struct keyring *server, struct mirror_key key, struct grant *gran
 static void a_member_learns_label_and_paths_from_the_request(void **state)
 {
 	(void)state;
-	const struct mirror_key web = child(child(first_key(member), "site", "a b"), "web", "a/x");
+	const struct mirror_secret web =
+		child(child(first_key(member), "site", "a b"), "web", "a/x");
 	const struct mirror_paths expected = paths("a/x");
 	struct grant g;
 
@@ -120,8 +123,8 @@ static void a_member_learns_label_and_paths_from_the_request(void **state)
 static void a_mirror_serves_only_its_own_key_and_keys_below(void **state)
 {
 	(void)state;
-	const struct mirror_key root = first_key(member), site = child(root, "site", "a b");
-	const struct mirror_key web = child(site, "web", "a");
+	const struct mirror_secret root = first_key(member), site = child(root, "site", "a b");
+	const struct mirror_secret web = child(site, "web", "a");
 	struct keyring *at_site = mirror_with(&site, NULL), *at_web = mirror_with(&web, NULL);
 
 	assert_int_equal(ask(at_site, site, NULL), 0);
@@ -137,17 +140,17 @@ static void a_mirror_serves_only_its_own_key_and_keys_below(void **state)
 static void a_hacked_mirror_gets_no_wider_key(void **state)
 {
 	(void)state;
-	struct mirror_key web = child(first_key(member), "web", "a");
-	const struct mirror_key all = child(first_key(member), "all", "");
+	struct mirror_secret web = child(first_key(member), "web", "a");
+	const struct mirror_secret all = child(first_key(member), "all", "");
 	const struct mirror_paths wider = paths("a b");
 
-	assert_int_equal(mirror_key_derive(&web, "x", 0, &wider), -EACCES);
+	assert_int_equal(mirror_secret_derive(&web, "x", 0, &wider), -EACCES);
 	/* The attacker ignores the limits of its grant. */
 	web.grant = (struct grant){0};
 	assert_int_equal(ask(member, child(web, "x", "a/b"), NULL), 0);
 	assert_int_equal(ask(member, child(web, "x", "a b"), NULL), -EACCES);
 	assert_int_equal(ask(member, child(web, "x", ""), NULL), -EACCES);
-	struct mirror_key deep = web;
+	struct mirror_secret deep = web;
 	for (unsigned i = 0; i < LABEL_DEPTH_MAX; i++)
 		deep = child(deep, "x", "a");
 	assert_int_equal(ask(member, deep, NULL), -EACCES);
@@ -160,11 +163,11 @@ static void keys_repeat_and_tickets_hide_their_content(void **state)
 {
 	(void)state;
 	const struct mirror_paths p = paths("passwords");
-	const struct mirror_key one = child(first_key(member), "database", "passwords");
-	const struct mirror_key again = child(first_key(member), "database", "passwords");
-	struct mirror_key later = first_key(member);
+	const struct mirror_secret one = child(first_key(member), "database", "passwords");
+	const struct mirror_secret again = child(first_key(member), "database", "passwords");
+	struct mirror_secret later = first_key(member);
 
-	assert_int_equal(mirror_key_derive(&later, "database", 8, &p), 0);
+	assert_int_equal(mirror_secret_derive(&later, "database", 8, &p), 0);
 	assert_memory_equal(one.secret, again.secret, sizeof(one.secret));
 	assert_memory_not_equal(one.secret, later.secret, sizeof(one.secret));
 	assert_null(memmem(one.tickets, one.tickets_size, "passwords", 9));
@@ -174,7 +177,7 @@ static void keys_repeat_and_tickets_hide_their_content(void **state)
 static void each_changed_or_truncated_request_is_refused(void **state)
 {
 	(void)state;
-	const struct mirror_key key = child(child(first_key(member), "site", ""), "web", "a");
+	const struct mirror_secret key = child(child(first_key(member), "site", ""), "web", "a");
 	struct exchange x;
 	struct writer w = {0};
 	struct grant g;
@@ -195,7 +198,7 @@ static void each_changed_or_truncated_request_is_refused(void **state)
 static void an_answer_opens_only_for_its_request(void **state)
 {
 	(void)state;
-	const struct mirror_key key = child(first_key(member), "web", "");
+	const struct mirror_secret key = child(first_key(member), "web", "");
 	struct exchange first, second, served;
 	struct writer request = {0}, answer = {0};
 	struct grant g;
@@ -220,15 +223,15 @@ static void an_answer_opens_only_for_its_request(void **state)
 static void both_keys_work_while_the_cluster_key_changes(void **state)
 {
 	(void)state;
-	const struct mirror_key old = child(child(first_key(member), "site", "a"), "web", "a/b");
-	struct mirror_key walked = first_key(member), twin = first_key(rotating_member);
+	const struct mirror_secret old = child(child(first_key(member), "site", "a"), "web", "a/b");
+	struct mirror_secret walked = first_key(member), twin = first_key(rotating_member);
 	struct exchange sent, received;
 	struct writer w = {0};
 	struct grant g;
 	struct span body;
 
-	assert_int_equal(mirror_key_descend_twin(&walked, &twin,
-						 (struct span){old.tickets, old.tickets_size}),
+	assert_int_equal(mirror_secret_descend_twin(&walked, &twin,
+						    (struct span){old.tickets, old.tickets_size}),
 			 0);
 	assert_int_equal(ask(member, twin, NULL), -EACCES);
 	struct keyring *mirror = mirror_with(&twin, &old);
@@ -237,7 +240,7 @@ static void both_keys_work_while_the_cluster_key_changes(void **state)
 		assert_int_equal(exchange_open_request(rotating_member, w.data, w.size, &received,
 						       &g, &body),
 				 0);
-		assert_int_equal(received.second_key, second);
+		assert_int_equal(received.second_secret, second);
 		assert_string_equal(g.label.name, "site/web");
 	}
 	keyring_free(mirror);
@@ -247,12 +250,12 @@ static void both_keys_work_while_the_cluster_key_changes(void **state)
 static void a_wrong_key_file_is_explained(void **state)
 {
 	(void)state;
-	const struct mirror_key key = child(first_key(member), "web", "a");
-	struct mirror_key parsed;
+	const struct mirror_secret key = child(first_key(member), "web", "a");
+	struct mirror_secret parsed;
 	struct writer w = {0};
 	struct keyring *k;
 
-	mirror_key_format(&key, &w);
+	mirror_secret_format(&key, &w);
 	assert_memory_equal(w.data, "tallyfs-mirror:web:", 19);
 	assert_int_equal(load(bytes_of(&w), NULL), -EINVAL);
 	assert_non_null(strstr(why.text, "this is a mirror's key"));
@@ -261,11 +264,11 @@ static void a_wrong_key_file_is_explained(void **state)
 	assert_int_equal(load((struct span){w.data, w.size - 9}, &k), -EINVAL);
 	assert_non_null(strstr(why.text, "truncated or mistyped"));
 	const struct span line = {w.data, w.size - 1};
-	assert_int_equal(mirror_key_parse(line, &parsed), 0);
+	assert_int_equal(mirror_secret_parse(line, &parsed), 0);
 	for (size_t i = 0; i < line.size; i++) {
-		assert_true(mirror_key_parse((struct span){w.data, i}, &parsed) < 0);
+		assert_true(mirror_secret_parse((struct span){w.data, i}, &parsed) < 0);
 		w.data[i] ^= 1;
-		assert_true(mirror_key_parse(line, &parsed) < 0);
+		assert_true(mirror_secret_parse(line, &parsed) < 0);
 		w.data[i] ^= 1;
 	}
 	writer_free(&w);
@@ -275,7 +278,7 @@ static void the_largest_key_fits_its_file_and_its_token(void **state)
 {
 	(void)state;
 	char component[32] = "", list[MIRROR_PATHS_BYTES] = "", printed[TOKEN_TEXT_BYTES];
-	struct mirror_key key = first_key(member);
+	struct mirror_secret key = first_key(member);
 	struct token t, parsed;
 
 	memset(component, 'c', sizeof(component) - 1);
@@ -311,8 +314,8 @@ static int knock(const struct token *t, bool client_port)
 static void a_token_keeps_its_role_and_its_ticket(void **state)
 {
 	(void)state;
-	const struct mirror_key web = child(first_key(member), "web", "a");
-	const struct mirror_key all = child(first_key(member), "all", "");
+	const struct mirror_secret web = child(first_key(member), "web", "a");
+	const struct mirror_secret all = child(first_key(member), "all", "");
 	struct token mirror, changed;
 
 	token_issue_mirror(secret, 100, &web, &mirror);

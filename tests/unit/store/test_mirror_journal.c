@@ -304,13 +304,13 @@ static void a_hard_link_in_a_jump_is_as_large_as_its_file(void **state)
 static struct keyring *keyring_for(const struct copy *c)
 {
 	const char *file = path("%s/key", c->dir);
-	struct mirror_key key = {0};
+	struct mirror_secret key = {0};
 	struct writer line = {0};
 	struct keyring *k;
 	struct error why;
 
-	assert_int_equal(mirror_key_derive(&key, "web", 0, &c->paths), 0);
-	mirror_key_format(&key, &line);
+	assert_int_equal(mirror_secret_derive(&key, "web", 0, &c->paths), 0);
+	mirror_secret_format(&key, &line);
 	assert_int_equal(file_put(file, O_EXCL, line.data, line.size), 0);
 	assert_int_equal(chmod(file, 0600), 0);
 	assert_int_equal(keyring_load(file, &k, &why), 0);

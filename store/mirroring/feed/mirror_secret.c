@@ -16,7 +16,7 @@
  *   bytes paths
  *   bytes tickets
  *   u32   CRC32C of the label and of all bytes before */
-#include "store/mirroring/feed/mirror_key.h"
+#include "store/mirroring/feed/mirror_secret.h"
 
 #include "base/assertion.h"
 #include "base/crc32c.h"
@@ -40,7 +40,7 @@ _Static_assert((2 + TICKET_OVERHEAD + TICKET_TEXT_BYTES) * LABEL_DEPTH_MAX <= MI
 static const uint8_t for_nonce[16] = "tallyfs 1 nonce", for_ticket[16] = "tallyfs 1 seal",
 		     for_child[16] = "tallyfs 1 child";
 
-static void key_hash(const struct mirror_key *k, const uint8_t use[16], struct span input,
+static void key_hash(const struct mirror_secret *k, const uint8_t use[16], struct span input,
 		     uint8_t *out, size_t size)
 {
 	crypto_generichash_blake2b_salt_personal(out, size, input.data, input.size, k->secret,
@@ -67,9 +67,9 @@ static int grant_narrow(struct grant *g, const char *component, uint64_t stamp,
 }
 
 /* Appends a ticket to the chain, and replaces the secret by that of the child. */
-static void key_add_ticket(struct mirror_key *k, struct span ticket)
+static void key_add_ticket(struct mirror_secret *k, struct span ticket)
 {
-	uint8_t child[MIRROR_KEY_BYTES];
+	uint8_t child[MIRROR_SECRET_BYTES];
 
 	ASSERT(k->tickets_size + 2 + ticket.size <= sizeof(k->tickets));
 	key_hash(k, for_child, ticket, child, sizeof(child));
@@ -81,10 +81,10 @@ static void key_add_ticket(struct mirror_key *k, struct span ticket)
 	k->tickets_size += ticket.size;
 }
 
-int mirror_key_derive(struct mirror_key *k, const char *component, uint64_t stamp,
-		      const struct mirror_paths *paths)
+int mirror_secret_derive(struct mirror_secret *k, const char *component, uint64_t stamp,
+			 const struct mirror_paths *paths)
 {
-	uint8_t ticket[TICKET_OVERHEAD + TICKET_TEXT_BYTES], key[MIRROR_KEY_BYTES];
+	uint8_t ticket[TICKET_OVERHEAD + TICKET_TEXT_BYTES], key[MIRROR_SECRET_BYTES];
 	struct writer text = {0};
 
 	if (sizeof(k->tickets) - k->tickets_size < 2 + sizeof(ticket))
@@ -107,9 +107,9 @@ int mirror_key_derive(struct mirror_key *k, const char *component, uint64_t stam
 
 /* Replaces *k by the child that the ticket describes. `twin`, unless NULL, is the second secret
  * during a rotation, and is replaced by its own child with the same label and paths. */
-static bool key_open_ticket(struct mirror_key *k, struct mirror_key *twin, struct span ticket)
+static bool key_open_ticket(struct mirror_secret *k, struct mirror_secret *twin, struct span ticket)
 {
-	uint8_t text[TICKET_TEXT_BYTES], key[MIRROR_KEY_BYTES];
+	uint8_t text[TICKET_TEXT_BYTES], key[MIRROR_SECRET_BYTES];
 	char component[LABEL_COMPONENT_MAX + 1];
 	const uint8_t *nonce = ticket.data;
 	struct mirror_paths paths;
@@ -130,10 +130,11 @@ static bool key_open_ticket(struct mirror_key *k, struct mirror_key *twin, struc
 	if (!reader_done(&r) || grant_narrow(&k->grant, component, stamp, &paths) != 0)
 		return false;
 	key_add_ticket(k, ticket);
-	return !twin || mirror_key_derive(twin, component, stamp, &paths) == 0;
+	return !twin || mirror_secret_derive(twin, component, stamp, &paths) == 0;
 }
 
-int mirror_key_descend_twin(struct mirror_key *k, struct mirror_key *twin, struct span tickets)
+int mirror_secret_descend_twin(struct mirror_secret *k, struct mirror_secret *twin,
+			       struct span tickets)
 {
 	struct reader r = reader_over(tickets.data, tickets.size);
 
@@ -147,12 +148,12 @@ int mirror_key_descend_twin(struct mirror_key *k, struct mirror_key *twin, struc
 	return 0;
 }
 
-int mirror_key_descend(struct mirror_key *k, struct span tickets)
+int mirror_secret_descend(struct mirror_secret *k, struct span tickets)
 {
-	return mirror_key_descend_twin(k, NULL, tickets);
+	return mirror_secret_descend_twin(k, NULL, tickets);
 }
 
-void mirror_key_wipe(struct mirror_key *k)
+void mirror_secret_wipe(struct mirror_secret *k)
 {
 	sodium_memzero(k->secret, sizeof(k->secret));
 }
@@ -162,7 +163,7 @@ static uint32_t text_checksum(const char *label, const uint8_t *bytes, size_t si
 	return crc32c(crc32c(0, label, strlen(label)), bytes, size);
 }
 
-void mirror_key_format(const struct mirror_key *k, struct writer *out)
+void mirror_secret_format(const struct mirror_secret *k, struct writer *out)
 {
 	const struct label *label = &k->grant.label;
 	struct writer w = {0};
@@ -183,7 +184,7 @@ void mirror_key_format(const struct mirror_key *k, struct writer *out)
 }
 
 /* Decodes the bytes of a secret key whose label is already in *k. */
-static bool key_decode(const uint8_t *bytes, size_t size, struct mirror_key *k)
+static bool key_decode(const uint8_t *bytes, size_t size, struct mirror_secret *k)
 {
 	struct reader r = reader_over(bytes, size);
 	struct label *label = &k->grant.label;
@@ -202,10 +203,10 @@ static bool key_decode(const uint8_t *bytes, size_t size, struct mirror_key *k)
 	return true;
 }
 
-int mirror_key_parse(struct span line, struct mirror_key *out)
+int mirror_secret_parse(struct span line, struct mirror_secret *out)
 {
 	const size_t prefix = strlen(SECRET_MIRROR_PREFIX);
-	uint8_t bytes[sizeof(struct mirror_key)];
+	uint8_t bytes[sizeof(struct mirror_secret)];
 	size_t size = 0;
 
 	if (line.size < prefix || memcmp(line.data, SECRET_MIRROR_PREFIX, prefix) != 0)
