@@ -332,7 +332,10 @@ static void the_journal_gives_its_space_back_to_a_full_disk(void **state)
 	const int mirror = mirror_add(c, mirror_key_file(c, 0, "web"), "1", NULL);
 	disk_mount(c->nodes[mirror].data, 16);
 	node_start(c, mirror);
-	script_says(c, "cmp $m1/big $m2/big; rm $m1/big; ctl1 compact now", NULL);
+	script_says(c, "cmp $m1/big $m2/big; rm $m1/big", "");
+	/* A mirror that missed the deletion would fetch a new store, which has no free pages. */
+	mirror_sync(c, mirror);
+	script_says(c, "ctl1 compact now", NULL);
 	mirror_sync(c, mirror);
 	if (!wait_until(mirror_is_nearly_empty, c, CLUSTER_WAIT_MS))
 		cluster_fail("the mirror keeps its history");
