@@ -104,5 +104,5 @@ void check_speed(struct findings *f, const struct overview *v)
 	}
 	if (up < 2)
 		findings_skip(f, "speed", "no other member is up to compare with");
-	findings_pass(f, "speed", "no running member is slower than the others");
+	findings_pass(f, "speed", "all running members are about equally fast");
 }
