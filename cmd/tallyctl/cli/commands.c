@@ -554,7 +554,7 @@ static const struct ctl_command member_command = {
 		"copies the data and then becomes a voter. \"member update\" changes a member's\n"
 		"address, either before or after its machine has moved.\n"
 		"To remove a working machine, run \"tallyctl leave\" on it. For a dead one, run\n"
-		"\"member remove NAME\" on another member, or see \"tallyctl help replace\".\n",
+		"\"member remove\" on another member, or see \"tallyctl help replace\".\n",
 	.example = "  tallyctl member add n4 10.0.0.4:7701\n",
 };
 
