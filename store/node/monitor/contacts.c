@@ -108,7 +108,7 @@ void contacts_encode_note(const struct contacts *c, const struct contact *to, bo
 			  int64_t now_ns, struct writer *out)
 {
 	uint64_t offer_us = c->majority_us + UINT64_C(1000) * c->self.disk_delay_ms;
-	bool offers = c->majority_us != 0 && !c->self.sick && now_ns >= c->return_ns;
+	bool offers = c->majority_us != 0 && !c->self.unhealthy && now_ns >= c->return_ns;
 	writer_u32(out, offers && offer_us <= UINT32_MAX ? (uint32_t)offer_us : 0);
 	writer_u8(out, c->witness);
 	writer_u8(out, contact_is_heard(c, to, now_ns));

@@ -63,7 +63,7 @@ struct contact {
 /* This node's state, as far as it affects a leadership transfer because of distance. */
 struct contacts_self {
 	bool chosen;             /* This node leads because of `move-leader`. */
-	bool sick;               /* This node could lead, but is unhealthy. */
+	bool unhealthy;          /* This node could lead, but has a disk, clock or data fault. */
 	bool sends_bulk;         /* Large frames may be filling this node's links. */
 	uint32_t timer_delay_ms; /* See struct member_report. */
 	uint32_t disk_delay_ms;

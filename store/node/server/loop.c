@@ -586,9 +586,9 @@ static struct contacts_self describe_self(struct store *s, int64_t now_ns)
 	char key[MVCC_DAMAGED_BYTES];
 	return (struct contacts_self){
 		.chosen = membership_is_chosen_leader(s->membership),
-		.sick = m->disks.full || atomic_load(&m->clocks.error_ns) != 0 ||
-			atomic_load(&m->hashes.diverged) != 0 || atomic_load(&s->health.damaged) ||
-			mvcc_damaged(s->mvcc, key),
+		.unhealthy = m->disks.full || atomic_load(&m->clocks.error_ns) != 0 ||
+			     atomic_load(&m->hashes.diverged) != 0 ||
+			     atomic_load(&s->health.damaged) || mvcc_damaged(s->mvcc, key),
 		.sends_bulk = peer_net_busy_since(s->net, now_ns - CONTACTS_NOTE_NS),
 		.timer_delay_ms = m->timer_delay.median_ms,
 		.disk_delay_ms = m->disk_delay.median_ms,

@@ -258,7 +258,7 @@ static void a_near_member_must_be_as_fit_as_the_leader(void **state)
 			w.lags[i] = fault == 1;
 			w.cut[i][i ^ 1] = fault == 2;
 			w.contacts[i].witness = fault == 3;
-			w.contacts[i].self.sick = fault == 4;
+			w.contacts[i].self.unhealthy = fault == 4;
 			w.contacts[i].self.disk_delay_ms = fault == 5 ? 20 : 0;
 		}
 		run_seconds(&w, 100);
