@@ -21,9 +21,10 @@ struct burst {
 	bool resumes;
 };
 
-/* Notes that the caller has waited for a request from `arrived_ns` until `now_ns`. */
+/* Records a request that arrived at `arrived_ns` and was answered at `now_ns`. After a pause, it
+ * starts a new burst, which `resumes` the last one if that was long enough and is recent. */
 void burst_note(struct burst *b, int64_t arrived_ns, int64_t now_ns);
-/* Works like burst_note, and counts a read. Returns began_ns, or 0 while the burst is too short. */
+/* Like burst_note, and counts a read. Returns began_ns if the burst merits a lease, or else 0. */
 int64_t burst_read(struct burst *b, int64_t arrived_ns, int64_t now_ns);
 
 #endif

@@ -19,7 +19,7 @@ struct busy_poll {
 
 /* Begins an attempt of at most `limit_ns`. Returns false if the thread should sleep instead. */
 bool busy_poll_begin(struct busy_poll *b, int64_t limit_ns);
-/* Takes the result of one poll. Returns whether the thread should poll again. */
+/* Returns whether to poll again. A timeout doubles the backoff, and `found` halves it. */
 bool busy_poll_again(struct busy_poll *b, bool found);
 
 #endif

@@ -32,7 +32,7 @@ void *writer_reserve(struct writer *w, size_t size)
 		if (capacity < w->size + size)
 			capacity = w->size + size;
 		if (capacity < 128)
-			capacity = 128;
+			capacity = 128; /* Avoids many tiny reallocations. */
 		w->data = xrealloc(w->data, capacity);
 		w->capacity = capacity;
 		huge_pages_advise(w->data, capacity);

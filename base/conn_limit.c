@@ -70,7 +70,7 @@ void conn_limit_raise_backlog(struct conn_limit *v)
 		if (getsockname(fd, &here.any, &here_size) == 0 && port_of(&here) == v->port &&
 		    getsockopt(fd, SOL_SOCKET, SO_ACCEPTCONN, &listens, &listens_size) == 0 &&
 		    listens)
-			listen(fd, SOMAXCONN);
+			listen(fd, SOMAXCONN); /* A second listen(2) only changes the backlog. */
 	}
 }
 
@@ -96,7 +96,7 @@ static bool inbound_from_fd(const struct conn_limit *v, int fd, struct inbound *
 	if (getsockopt(fd, IPPROTO_TCP, TCP_INFO, &info, &info_size) != 0 ||
 	    info.tcpi_state != ESTABLISHED || getpeername(fd, &there.any, &there_size) != 0)
 		return false;
-	bool only_greeted = info.tcpi_bytes_received <= GREETING_BYTES;
+	bool only_greeted = info.tcpi_bytes_received <= GREETING_BYTES; /* Counts as idlest. */
 	uint32_t idle_ms = only_greeted ? UINT32_MAX : info.tcpi_last_data_recv;
 	*out = (struct inbound){.fd = fd, .host = host_of(&there), .idle_ms = idle_ms};
 	return true;
@@ -136,7 +136,7 @@ static int highest_rank_first(const void *a, const void *b)
 	return (x->idle_ms < y->idle_ms) - (x->idle_ms > y->idle_ms);
 }
 
-/* Sorts the connections so that those to be closed come first. */
+/* Ranks the connections of each host by idle time, and sorts the highest ranks to the front. */
 static void inbound_sort(struct inbound *list, unsigned count)
 {
 	qsort(list, count, sizeof(*list), by_host);

@@ -6,9 +6,8 @@
 
 uint32_t crc32c(uint32_t crc, const void *data, size_t size)
 {
-	/* The cast drops const, which is safe because the ISA-L library only reads the bytes. ISA-L
-	 * takes an int as length and does not invert the CRC, so the loop splits the input and
-	 * inverts. */
+	/* ISA-L only reads the bytes, so dropping const is safe. It takes an int as length and does
+	 * not invert the CRC, so the loop splits the input and inverts. */
 	unsigned char *bytes = (unsigned char *)data;
 
 	while (size > 0) {

@@ -35,7 +35,7 @@ static void contexts_init(void)
 	ASSERT(error == 0);
 }
 
-static struct contexts *own_contexts(void)
+static struct contexts *thread_contexts(void)
 {
 	static pthread_once_t once = PTHREAD_ONCE_INIT;
 
@@ -53,7 +53,7 @@ static struct contexts *own_contexts(void)
 
 size_t delta_make(struct span data, struct span base, void *out, size_t room)
 {
-	ZSTD_CCtx *c = own_contexts()->make;
+	ZSTD_CCtx *c = thread_contexts()->make;
 
 	/* A call that ran out of space has left its frame unfinished. */
 	ZSTD_CCtx_reset(c, ZSTD_reset_session_only);
@@ -62,8 +62,8 @@ size_t delta_make(struct span data, struct span base, void *out, size_t room)
 	return ZSTD_isError(size) ? 0 : size;
 }
 
-/* Returns whether `delta` is exactly one frame of today's format. Debian's libzstd also has the
- * decoders of its early formats, which no delta needs. */
+/* Returns whether `delta` is exactly one frame of zstd's current format. This keeps untrusted input
+ * away from the decoders for legacy formats, which Debian's libzstd includes. */
 static bool is_one_frame(struct span delta)
 {
 	struct reader r = reader_over(delta.data, delta.size);
@@ -74,7 +74,7 @@ static bool is_one_frame(struct span delta)
 
 ssize_t delta_apply(struct span delta, struct span base, void *out, size_t room)
 {
-	ZSTD_DCtx *c = own_contexts()->apply;
+	ZSTD_DCtx *c = thread_contexts()->apply;
 
 	if (!is_one_frame(delta))
 		return -EBADMSG;

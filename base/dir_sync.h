@@ -6,7 +6,7 @@
 #ifndef TALLY_BASE_DIR_SYNC_H
 #define TALLY_BASE_DIR_SYNC_H
 
-/* Syncs a directory, so that all its entries are durable. Returns 0 or a negative errno. */
+/* Syncs a directory, waiting out a shortage of descriptors. Returns 0 or a negative errno. */
 int dir_sync_entries(const char *folder);
 /* Syncs the parent directory of `path`. Returns 0 or a negative errno. */
 int dir_sync_parent(const char *path);

@@ -4,7 +4,8 @@
 #include <stdio.h>
 #include <string.h>
 
-static size_t escape_announced_size(unsigned char first)
+/* Returns the length of the UTF-8 sequence that `first` starts, or 0 if it cannot start one. */
+static size_t utf8_size_from_lead_byte(unsigned char first)
 {
 	if (first < 0x80)
 		return 1;
@@ -15,7 +16,7 @@ static size_t escape_announced_size(unsigned char first)
 
 size_t escape_utf8_size(const unsigned char *p, size_t left)
 {
-	size_t size = escape_announced_size(p[0]);
+	size_t size = utf8_size_from_lead_byte(p[0]);
 
 	if (size > left)
 		return 0;
@@ -38,7 +39,7 @@ static size_t escape_printable_size(const unsigned char *p, size_t left)
 	return p[0] < ' ' || p[0] == 0x7f || c1 ? 0 : size;
 }
 
-static void escape_byte(struct writer *out, unsigned char c)
+static void escape_with_backslash(struct writer *out, unsigned char c)
 {
 	static const char from[] = "\a\b\f\n\r\t\v\\ ";
 	static const char to[] = "abfnrtv\\ ";
@@ -66,7 +67,7 @@ static void escape_span(struct writer *out, struct span text, bool is_name)
 		if (size > 0)
 			writer_raw(out, p + at, size);
 		else
-			escape_byte(out, p[at]);
+			escape_with_backslash(out, p[at]);
 		at += size > 0 ? size : 1;
 	}
 }

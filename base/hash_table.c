@@ -49,7 +49,7 @@ static struct hash_bucket *hash_bucket_of(const struct hash_table *t, uint64_t h
 	return &t->buckets[hash & (t->buckets_count - 1)];
 }
 
-/* Splits each chain in two, and preserves the order of its entries. */
+/* Doubles the buckets. The next hash bit splits each chain in two, preserving its order. */
 static void hash_table_grow(struct hash_table *t)
 {
 	const struct hash_table old = *t;

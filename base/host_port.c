@@ -22,6 +22,8 @@ static bool is_ipv6(const char *host)
 	return inet_pton(AF_INET6, host, &in6) == 1;
 }
 
+/* Accepts printable ASCII, except for the characters that delimit addresses in options and
+ * lists. */
 static bool is_name_or_ipv4(const char *host)
 {
 	for (const char *c = host; *c; c++)
@@ -130,6 +132,7 @@ bool host_port_is_numeric(const char *text)
 	       (is_ipv6(host) || inet_pton(AF_INET, host, &in) == 1);
 }
 
+/* Writes the IP address of a sockaddr_in or sockaddr_in6, and `port`, as HOST:PORT. */
 static void format_numeric(const void *socket_address, uint16_t port,
 			   char numeric[HOST_PORT_NUMERIC_BYTES])
 {
@@ -159,6 +162,7 @@ static bool find_source(const struct addrinfo *to, struct sockaddr_storage *sour
 	return found;
 }
 
+/* Returns true if the address belongs to this machine, which a test bind(2) shows. */
 static bool is_local(const struct addrinfo *a)
 {
 	int fd = socket(a->ai_family, SOCK_DGRAM | SOCK_CLOEXEC, 0);
@@ -183,7 +187,7 @@ static int rank_local(const struct addrinfo *a)
 {
 	char numeric[HOST_PORT_NUMERIC_BYTES];
 
-	format_numeric(a->ai_addr, 1, numeric);
+	format_numeric(a->ai_addr, 1, numeric); /* is_loopback needs a port, and any will do. */
 	return 4 * is_local(a) + 2 * !is_loopback(numeric) + (a->ai_family == AF_INET);
 }
 

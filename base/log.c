@@ -50,8 +50,8 @@ void log_setup(const char *node_name, enum log_level level, bool to_syslog)
 		openlog("tallyfs", LOG_PID, LOG_DAEMON);
 }
 
-/* This function takes no lock. A thread that libfuse has cancelled inside perror(3) keeps the lock
- * of stderr. One that has crashed inside malloc(3) keeps a lock that dprintf(3) needs. */
+/* Prints a line with one write(2), and takes no lock: a thread that libfuse cancelled in perror(3)
+ * still holds the lock of stderr, and one that crashed in malloc(3) holds one of dprintf(3). */
 static void log_to_stderr(enum log_level level, const char *text)
 {
 	char line[PREFIX_BYTES + TEXT_BYTES];

@@ -1,7 +1,7 @@
 /* login_uid.c: reads /proc/PID/loginuid.
  *
  * Opening the file costs more than reading it, so the descriptors of recent callers stay open. A
- * descriptor refers to one thread, not to its number. It fails once that thread has ended. */
+ * descriptor refers to one thread, not to its number. Reads fail once that thread has exited. */
 #include "base/login_uid.h"
 
 #include "base/fd_limit.h"
@@ -32,7 +32,7 @@ static unsigned slots_count;
 static pthread_once_t once = PTHREAD_ONCE_INIT;
 static bool proc_is_ours;
 
-/* /proc shows this process's own PID namespace if the line NSpid has a single number. */
+/* Sets up the cache, and checks that /proc shows our PID namespace: NSpid then has one number. */
 static void login_uid_init(void)
 {
 	FILE *status = fopen("/proc/self/status", "re");
@@ -57,7 +57,7 @@ static bool login_uid_read(int fd, uint32_t *out)
 	if (fd < 0 || pread(fd, text, sizeof(text) - 1, 0) <= 0)
 		return false;
 	unsigned long uid = strtoul(text, NULL, 10);
-	*out = uid < UINT32_MAX ? (uint32_t)uid : 0;
+	*out = uid < UINT32_MAX ? (uint32_t)uid : 0; /* The kernel reports "unset" as UINT32_MAX. */
 	return true;
 }
 

@@ -46,12 +46,12 @@ static int check_owner(const struct check *c, const char *path, uid_t owner)
 }
 
 /* On a file with an ACL, the group bits are the ACL's mask. So this test covers ACLs too. */
-static bool is_open_to_others(const struct stat *st)
+static bool is_writable_by_others(const struct stat *st)
 {
 	return st->st_mode & (S_IWGRP | S_IWOTH);
 }
 
-static int refuse_open(const struct check *c, const char *path)
+static int refuse_writable(const struct check *c, const char *path)
 {
 	return error_fail(
 		c->why, -EPERM,
@@ -60,7 +60,7 @@ static int refuse_open(const struct check *c, const char *path)
 		path);
 }
 
-/* Cached attributes are used, because the name may be a dead FUSE mount. */
+/* Checks the owner of `path`. It uses cached attributes, as `path` may be a dead FUSE mount. */
 static int check_name_owner(const struct check *c, const char *path)
 {
 	struct statx st;
@@ -78,14 +78,14 @@ static int check_name(const struct check *c, const char *parent, const char *pat
 	if (stat(parent, &st) != 0)
 		return check_failed(c, parent, -errno);
 	int error = check_owner(c, parent, st.st_uid);
-	if (error || !is_open_to_others(&st))
+	if (error || !is_writable_by_others(&st))
 		return error;
 	if (!(st.st_mode & S_ISVTX))
-		return refuse_open(c, parent);
-	return check_name_owner(c, path);
+		return refuse_writable(c, parent);
+	return check_name_owner(c, path); /* In a sticky directory, the name's owner matters too. */
 }
 
-/* Checks each name of `path`, which starts at the absolute directory `from` if it is relative. */
+/* Checks each component of `path`, recursing into symlinks. A relative path starts at `from`. */
 static int check_path(struct check *c, const char *from, const char *path)
 {
 	char all[PATH_MAX], parent[PATH_MAX], name[PATH_MAX], target[PATH_MAX];
@@ -145,5 +145,5 @@ int path_trust_content(const char *path, struct error *why)
 	if (stat(path, &st) != 0)
 		return check_failed(&c, path, -errno);
 	error = check_owner(&c, path, st.st_uid);
-	return !error && is_open_to_others(&st) ? refuse_open(&c, path) : error;
+	return !error && is_writable_by_others(&st) ? refuse_writable(&c, path) : error;
 }

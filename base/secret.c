@@ -152,7 +152,7 @@ static int read_secret_file(int fd, const char *file, struct span *out, struct e
 	int error = check_secret_file(fd, file, why);
 	if (error)
 		return error;
-	uint8_t *content = sodium_malloc(SECRET_FILE_MAX + 1);
+	uint8_t *content = sodium_malloc(SECRET_FILE_MAX + 1); /* One more reveals a longer file. */
 	alloc_check(content);
 	ssize_t size = read_secret_bytes(fd, content, SECRET_FILE_MAX + 1);
 	if (size < 0) {
@@ -234,8 +234,7 @@ int secret_reload(struct secret *s, const char *file, struct error *why)
 
 	if (error)
 		return error;
-	/* Reading the current keys needs no lock here, because only this thread, which reloads the
-	 * secret, replaces them. */
+	/* Only this thread replaces s->current, so it can read it without the lock. */
 	if (!share_a_key(d, s->current)) {
 		sodium_free(d);
 		return secret_fail(
@@ -267,9 +266,8 @@ bool secret_open(const struct secret *s, enum secret_use use, const uint8_t *non
 {
 	pthread_rwlock_rdlock(s->lock);
 	const struct derived_keys *d = s->current;
-	/* libsodium wipes the text if decryption fails, so a second key cannot be tried afterwards.
-	 * During key rotation, find the right one of the two keys by verifying the tag without
-	 * decrypting. */
+	/* libsodium wipes the text if decryption fails, so a second key cannot be tried later. With
+	 * two keys, first find the right one: a NULL output only verifies the tag. */
 	bool first = d->count == 1 || crypto_aead_xchacha20poly1305_ietf_decrypt(
 					      NULL, NULL, NULL, text, size + SECRET_TAG_BYTES,
 					      ad.data, ad.size, nonce, d->keys[0][use]) == 0;

@@ -53,6 +53,7 @@
 /* libfuse's last log message, which is its only way to say why a mount failed. */
 static char libfuse_message[256];
 
+/* libfuse's log callback. Saves the message, which is the only explanation of a failed mount. */
 static void save_libfuse_message(enum fuse_log_level level, const char *format, va_list arguments)
 {
 	if (level >= FUSE_LOG_DEBUG) {
@@ -116,8 +117,7 @@ static void begin_serving(void *ctx)
 		report_mount_ready(fs);
 }
 
-/* Returns all features that the mount asks for. The defaults of libfuse differ between its
- * versions, so none of them is kept. */
+/* Returns all features to request. libfuse's defaults vary by version, so none is kept. */
 static uint32_t wanted_features(const struct fs *fs)
 {
 	/* An inode represents one version of a file, so the kernel may cache pages and symlink
@@ -145,8 +145,8 @@ static void op_init(void *userdata, struct fuse_conn_info *conn)
 	/* Linux 6.18 (protocol 7.45) repeats a failed LOOKUP, and Linux 7.3 (7.46) does not. See
 	 * findings/fuse-hidden-error-unmounts.sh. */
 	fs->kernel.lookup_repeats = conn->proto_minor < 46;
-	fs->kernel.skips_flush = conn->proto_minor >= 35;
-	fs->kernel.prunes = conn->proto_minor >= 45;
+	fs->kernel.skips_flush = conn->proto_minor >= 35; /* FOPEN_NOFLUSH */
+	fs->kernel.prunes = conn->proto_minor >= 45;      /* FUSE_NOTIFY_PRUNE */
 	conn->max_write = MAX_WRITE;
 	/* max_background is as high as possible, because the kernel delays RELEASE requests beyond
 	 * that limit. A file's changes may become visible only at RELEASE (held_save.h), so RELEASE
@@ -196,8 +196,8 @@ static const struct fuse_lowlevel_ops operations = {
 	.retrieve_reply = held_save_marker_arrived,
 };
 
-/* Returns the counter for workers_config.ordered: the number of held saves, or of locks on a
- * mirror. RELEASE ends these, and a call that follows the close must not still see them. */
+/* Returns the number of things that a pending RELEASE may end: saves that stay invisible until
+ * then, or a mirror's locks. A call that follows the close(2) must not still see them. */
 static const atomic_uint *awaited_releases(struct fs *fs)
 {
 	return store_mirror(fs->store) ? mirror_locks_held(fs) : held_save_counter(fs);
@@ -307,7 +307,7 @@ static int start_threads(struct fs *fs)
 	return error ? error : revalidate_start(fs);
 }
 
-/* Prepares a new mount for its workers. If that fails, the mount is detached. */
+/* Answers FUSE_INIT, and starts the background threads. If that fails, detaches the mount. */
 static int start_mount(struct fs *fs, struct error *why)
 {
 	struct writer init = {0};
@@ -341,13 +341,14 @@ static void begin_inotify(struct fs *fs)
 		fs->operations = inotify_operations(fs->inotify);
 }
 
+/* Allocates the file system, initializes its modules, and makes one attempt to mount it. */
 static int mount_once(struct store *s, const struct fs_config *config, struct fs **out,
 		      struct error *why)
 {
 	struct fs *fs = xcalloc(1, sizeof(*fs));
 
 	fs->store = s;
-	fs->replay_tid = -1;
+	fs->replay_tid = -1; /* No thread raises inotify events yet. */
 	fs->mvcc = store_mvcc(s);
 	fs->settings = store_settings(s);
 	fs->config = *config;
@@ -448,7 +449,8 @@ static bool has_dirty_files(struct fs *fs)
 }
 
 /* Drains the kernel's queue until all accepted requests are answered. While files are dirty, it
- * waits another `linger_ns` for their RELEASE. Returns false if requests are left at `end_ns`. */
+ * waits another `linger_ns` for their RELEASE. Callers that keep retrying are cut off after
+ * QUEUED_MAX requests. Returns false if requests are left at `end_ns`. */
 static bool wind_down(struct fs *fs, int64_t linger_ns, int64_t end_ns)
 {
 	int64_t busy_ns = clock_mono_ns();
@@ -460,9 +462,9 @@ static bool wind_down(struct fs *fs, int64_t linger_ns, int64_t end_ns)
 		     open = connection_is_open(fs);
 		busy_ns = busy ? now_ns : busy_ns;
 		bool waits = busy || (open && now_ns - busy_ns < linger_ns && has_dirty_files(fs));
-		bool came = open && connection_wind_down(fs, waits ? 1 : 0);
+		bool received = open && connection_wind_down(fs, waits ? 1 : 0);
 		served = waits ? 0 : served + 1;
-		if (!waits && (!came || served > QUEUED_MAX))
+		if (!waits && (!received || served > QUEUED_MAX))
 			return true;
 		if (!open)
 			poll(NULL, 0, 1);
@@ -515,9 +517,8 @@ void fs_free(struct fs *fs)
 		return;
 	dentry_inval_end_waits(fs);
 	offload_end(fs);
-	/* fs_unmount has already failed the blocked reads of @watch files, but the offload thread
-	 * may have added one since. So this is repeated, while the FUSE session that the streams'
-	 * poll handles need still exists. */
+	/* Repeat this after fs_unmount, as the offload thread may have added a blocked @watch read
+	 * since. Its poll handle needs the FUSE session, which is freed below. */
 	streams_end(fs->streams);
 	inotify_end(fs->inotify);
 	event_thread_end(revalidate_thread(fs));

@@ -66,8 +66,8 @@ int datadir_protect(const char *data, struct error *why)
 	return check_entries(data, why);
 }
 
-/* Log and store must be overwritten in place to work on a full disk. Their directories inherit the
- * flag from DATA, unless an earlier release or a copy of DATA has created them. */
+/* Disables copy-on-write, because log and store must be overwritten in place to work on a full
+ * disk. Their directories inherit that from DATA, unless an older release or a copy made them. */
 static void disable_cow(const char *data)
 {
 	static const char *const folders[] = {".", DATADIR_LOG, DATADIR_STORE};
@@ -266,7 +266,8 @@ static int folder_replace(const char *data, const char *folder, const char *with
 	return rc < 0 ? rc : dir_sync_entries(data);
 }
 
-/* Moves the log and store of a committed recovery into place. Safe to repeat after a crash. */
+/* Moves the log and store that `tallyctl recover` built in DATA/recovered into place, if its `node`
+ * file has been moved out, which commits the recovery. Safe to repeat after a crash. */
 static int install_recovered(const char *data)
 {
 	char path[DATADIR_PATH_BYTES];
@@ -297,6 +298,7 @@ static int remove_entry(const char *path, const struct stat *st, int type, struc
 	return remove(path);
 }
 
+/* Installs the result of `tallyctl recover` if it was committed, and removes its work directory. */
 static int settle_recovery(const char *data)
 {
 	char path[DATADIR_PATH_BYTES];
@@ -313,12 +315,13 @@ static int settle_recovery(const char *data)
 int datadir_settle(const char *data)
 {
 	int rc = settle_recovery(data);
+	/* The log was set aside, but the store was not yet. */
 	if (rc == 0 && datadir_has(data, DATADIR_LOG_ASIDE) && !datadir_has(data, DATADIR_LOG) &&
 	    !datadir_has(data, DATADIR_STORE_ASIDE) && datadir_has(data, DATADIR_STORE))
 		rc = folder_rename(data, DATADIR_STORE, DATADIR_STORE_ASIDE);
 	if (rc < 0)
 		return rc;
-	if (!datadir_has(data, DATADIR_OLD))
+	if (!datadir_has(data, DATADIR_OLD)) /* No snapshot installation was interrupted. */
 		return 0;
 	if (!datadir_has(data, DATADIR_STORE))
 		rc = folder_rename(data, datadir_has(data, DATADIR_NEW) ? DATADIR_NEW : DATADIR_OLD,

@@ -14,8 +14,7 @@ bool completion_is_requested(int argc, char **argv)
 	return argc > 2 && strcmp(argv[1], "--complete") == 0;
 }
 
-/* Maps an argument's name in the usage, such as "FILE", to what the shell should complete
- * itself. */
+/* Maps a placeholder of the usage, such as "FILE", to what the shell should complete itself. */
 static const char *left_to_shell(const char *value)
 {
 	if (strstr(value, "FILE") || strstr(value, "LOCAL"))

@@ -9,8 +9,8 @@
 #define SETUP_PID_OPTION "x-setup-pid"
 
 /* Waits up to 30 seconds until the node's own HOST:PORT resolves, because a container can start
- * before its name is published. Says on stderr that it waits. Returns false as soon as `cancelled`
- * returns true. */
+ * before its name is published. Reports the wait on stderr. Returns false as soon as `cancelled`
+ * returns true. A timeout returns true, like success. */
 bool foreground_await_name(const char *address, bool (*cancelled)(void *ctx), void *ctx);
 
 #endif

@@ -34,7 +34,7 @@ struct search {
 static struct diff_text text_split(struct span text)
 {
 	const char *bytes = text.data;
-	size_t room = 2;
+	size_t room = 2; /* For a last line without a newline, and a sentinel in `changed`. */
 
 	for (size_t i = 0; i < text.size; i++)
 		room += bytes[i] == '\n';
@@ -54,7 +54,8 @@ static int line_order(const void *a, const void *b)
 	return span_compare(*(const struct span *)a, *(const struct span *)b);
 }
 
-/* Returns the lines of `t` that are in `sorted`, with their index there as ID. */
+/* Returns the lines of `t` that occur in `sorted`, the lines common to both texts. The index there
+ * serves as ID, so that the search compares integers. All other lines are certainly changed. */
 static struct sequence sequence_of(const struct diff_text *t, const struct span *sorted,
 				   size_t count)
 {
@@ -78,7 +79,7 @@ static struct span *text_sorted(const struct diff_text *t)
 	return sorted;
 }
 
-/* Returns the distinct lines that both texts have. Unlike hashing, sorting has no slow input. */
+/* Returns the distinct lines that both texts have, sorted. A hash table could be flooded. */
 static struct span *common_lines(const struct line_diff *d, size_t *count)
 {
 	struct span *a = text_sorted(&d->from), *b = text_sorted(&d->to);
@@ -100,8 +101,9 @@ static int sequence_id(struct sequence s, int index, bool backward)
 	return s.at[backward ? s.count - 1 - index : index].id;
 }
 
-/* Finds a point in the middle of a shortest edit script, by searching from both ends in turn until
- * the two paths overlap on a diagonal. Returns false after STEPS_MAX. */
+/* Finds the midpoint (x in `a`, y in `b`) of a shortest edit script: Myers's "middle snake". Rounds
+ * alternate between searching from the start and from the end, until the two paths overlap. own[k]
+ * is the furthest x reached on diagonal k = x - y. Returns false after STEPS_MAX. */
 static bool search_middle(struct search *s, struct sequence a, struct sequence b, int *x_out,
 			  int *y_out)
 {
@@ -162,8 +164,8 @@ static int text_skip_changed(const struct diff_text *t, int line)
 	return line;
 }
 
-/* Among repeated lines, a run of changes fits in several places. This moves each run down until it
- * faces a change of the other text. So an added paragraph appears in one piece. */
+/* Among repeated lines, a run of changes [start, end) fits in several places. Moves each run down
+ * until it lines up with a change in `other`, so that an added paragraph appears in one piece. */
 static void text_slide(struct diff_text *t, const struct diff_text *other)
 {
 	for (int start = 0, end = 0, facing = 0; (end = text_skip_changed(t, end)) < t->count;
@@ -186,6 +188,7 @@ struct line_diff line_diff_compare(struct span from, struct span to)
 	struct span *common = common_lines(&d, &count);
 	const struct sequence a = sequence_of(&d.from, common, count);
 	const struct sequence b = sequence_of(&d.to, common, count);
+	/* Each of the two search directions needs the diagonals from -reach to +reach. */
 	const size_t reach = (size_t)(a.count + b.count) / 2 + 3;
 	int *furthest = xcalloc(4 * reach, sizeof(int));
 
@@ -209,6 +212,7 @@ void line_diff_free(struct line_diff *d)
 
 /* --- the unified format --- */
 
+/* Appends the "START,COUNT" of a hunk header. An empty range names the line before it. */
 static void unified_range(struct writer *out, const char *before, int start, int count)
 {
 	char text[32];
@@ -269,6 +273,7 @@ void line_diff_unified(const struct line_diff *d, struct writer *out)
 			y = text_skip_changed(&d->to, y);
 			more = unified_skip(d, &x, &y, &same);
 		} while (more && same <= 2 * CONTEXT_LINES);
+		/* Changes close enough to share context are now in one hunk. Trim its end. */
 		const int excess = MAX(same - CONTEXT_LINES, 0);
 		unified_hunk(d, x_start, y_start, x - excess, y - excess, out);
 	}

@@ -36,7 +36,7 @@ void pidfile_write(const char *data, dev_t device, const char *source)
 	fcntl(fileno(f), F_SETLK, &(struct flock){.l_type = F_WRLCK});
 }
 
-/* Replaces the recorded process ID by the one that the daemon has in the caller's namespace. */
+/* Sets the PID to that of the file's lock holder. F_GETLK gives 0 for one outside our namespace. */
 static void identify_daemon(int fd, struct pidfile *record)
 {
 	struct flock lock = {.l_type = F_WRLCK};

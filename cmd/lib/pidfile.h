@@ -27,6 +27,7 @@ struct pidfile {
 /* Writes this process and its mount into DATA/lock. Errors are ignored, because the daemon itself
  * does not need the record. A process has only one DATA, and must not read its own record. */
 void pidfile_write(const char *data, dev_t device, const char *source);
+/* Parses the line "PID MAJOR:MINOR SOURCE" in DATA/lock. Returns zeros if the file is missing. */
 struct pidfile pidfile_read(const char *data);
 /* Returns only the field `pid` of the record. */
 int pidfile_read_pid(const char *data);

@@ -9,7 +9,7 @@
 int quantity_duration(const char *text, int64_t *ns);
 /* Parses a size such as 64M, where K, M and G are powers of 1024. Returns 0, -EINVAL or -ERANGE. */
 int quantity_size(const char *text, uint64_t *bytes);
-/* quantity_size_text formats a size for people, such as 512B, 1.5M or 64G, and returns `text`. */
+/* quantity_size_text returns `text` with a size such as 512B, 64G, or 1.5M (a decimal below 10). */
 #define QUANTITY_TEXT_BYTES 16
 const char *quantity_size_text(uint64_t bytes, char text[QUANTITY_TEXT_BYTES]);
 

@@ -35,7 +35,7 @@ void suggestion_consider(struct suggestion *s, const char *known)
 		return;
 	unsigned distance = edit_distance(s->typed, typed_size, known, known_size);
 	if (typed_size >= 3 && strncmp(s->typed, known, typed_size) == 0)
-		distance = MIN(distance, allowed);
+		distance = MIN(distance, allowed); /* An abbreviation is always close enough. */
 	if (distance <= allowed && (!s->best || distance < s->distance)) {
 		s->best = known;
 		s->distance = distance;

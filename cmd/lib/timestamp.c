@@ -1,4 +1,5 @@
-/* Parses and formats times and ages. */
+/* Parses and formats times and ages. Each take function consumes one element at the cursor in its
+ * first argument, and advances the cursor only if it returns true. */
 #include "cmd/lib/timestamp.h"
 
 #include <stdio.h>
@@ -9,7 +10,6 @@
 #define SECOND_NS INT64_C(1000000000)
 #define DIGITS "0123456789"
 
-/* Each take function advances *at only if it returns true. */
 static bool take(const char **at, const char *word)
 {
 	const bool found = strncmp(*at, word, strlen(word)) == 0;
@@ -62,7 +62,7 @@ static bool take_unit(const char **at, int64_t *ns)
 static bool timestamp_parse_age(const char *at, int64_t *age_ns)
 {
 	*age_ns = 0;
-	take(&at, "-");
+	take(&at, "-"); /* "-1h" means the same as "1h". */
 	do {
 		const size_t digits = strspn(at, DIGITS);
 		const uint64_t count = strtoull(at, NULL, 10);
@@ -136,7 +136,7 @@ static void timestamp_set_day(struct tm *tm, time_t now, bool local, int days_ba
 	tm->tm_year = today.tm_year;
 	tm->tm_mon = today.tm_mon;
 	tm->tm_mday = today.tm_mday - days_back;
-	timegm(tm);
+	timegm(tm); /* Only normalizes the date, because tm_mday may now be 0. */
 }
 
 bool timestamp_parse(const char *text, int64_t now_ns, int64_t *out_ns)

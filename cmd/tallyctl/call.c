@@ -81,6 +81,7 @@ int ctl_call(struct ctl *ctl, struct client_call *call, const struct rpc_request
 
 uint64_t ctl_watch_wait_ms(const struct ctl *ctl)
 {
+	/* Use half of one endpoint's share of the timeout, so the answer arrives well within it. */
 	int64_t ms = ctl->options->timeout_ns / 1000000 / client_endpoints(ctl->client) / 2;
 
 	return (uint64_t)(ms < WAIT_MS_MIN ? WAIT_MS_MIN : ms > WAIT_MS_MAX ? WAIT_MS_MAX : ms);
@@ -122,7 +123,7 @@ int ctl_connect(const struct ctl *ctl, struct client **out, struct error *why)
 
 	clock_gettime(CLOCK_REALTIME, &now);
 	/* Each process gets its own random seed for the load balancer. Otherwise all tallyctl calls
-	 * from a script would go to the first endpoint. */
+	 * from a script would go to the first endpoint. The factor is Knuth's hash multiplier. */
 	const struct client_config config = {.endpoints = ctl->options->endpoints,
 					     .policy = ctl->options->policy,
 					     .timeout_ns = ctl->options->timeout_ns,

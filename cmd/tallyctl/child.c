@@ -1,4 +1,4 @@
-/* Runs the commands of `tallyctl on-change` and of copies. */
+/* Runs user-supplied commands, such as tests and reloads, for `tallyctl on-change` and `adopt`. */
 #include "base/clock.h"
 #include "cmd/tallyctl/child.h"
 #include "cmd/tallyctl/ctl.h"

@@ -151,7 +151,8 @@ bool ctl_snapshot_needs_node(const struct ctl_options *o);
 /* Prints the cluster ID, revision and key count of the cluster that `tallyctl snapshot restore` or
  * `tallyctl recover` has created. */
 void ctl_print_restored(const struct ctl *ctl, const struct restored *r);
-/* Runs `tallyctl recover`, which works offline on a data directory. */
+/* Runs `tallyctl recover` on the data directory of a stopped node, after asking for
+ * confirmation. */
 int ctl_recover(struct ctl *ctl);
 int ctl_renumber(struct ctl *ctl);
 int ctl_member(struct ctl *ctl);
@@ -177,7 +178,7 @@ int ctl_diff_begin(struct ctl *ctl);
 /* Sends a request and waits for the response. Returns CTL_DONE, or prints the error and returns an
  * exit status. The caller must always call client_call_done. */
 int ctl_call(struct ctl *ctl, struct client_call *call, const struct rpc_request *r);
-/* Works like client_call, but honours ctl->serial. */
+/* Like client_call, and prints nothing. With ctl->serial, asks one fixed node, without a quorum. */
 int ctl_call_quietly(struct ctl *ctl, struct client_call *call, const struct rpc_request *r);
 /* Prints on stderr why a call has timed out or was rejected. Returns the matching exit status. */
 int ctl_report_failure(struct ctl *ctl, const struct client_call *call);
@@ -189,7 +190,7 @@ extern const struct rpc_request ctl_quorum_read;
  * long poll) of this client. */
 uint64_t ctl_watch_wait_ms(const struct ctl *ctl);
 
-/* Copies the value of one line of a node's status. The value is empty if there is no such line. */
+/* Copies VALUE from the line "NAME: VALUE" of a node's status, or "" if there is no such line. */
 void ctl_status_field(struct span status, const char *name, char *out, size_t size);
 /* Returns the cluster ID in the text of a node's status, or 0 if the text has none. */
 uint64_t ctl_status_cluster_id(struct span status);

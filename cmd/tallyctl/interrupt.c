@@ -49,7 +49,8 @@ int ctl_call_interruptible(struct ctl *ctl, struct client_call *call, const stru
 
 	if (rc)
 		return rc;
-	/* Otherwise a signal that arrives just before the wait would not end it. */
+	/* Signals are unblocked only during the wait, so one that arrives just before is not
+	 * lost. */
 	pthread_sigmask(SIG_BLOCK, &caught, &before);
 	while (!call->finished && !ctl_interrupted())
 		client_run_unblocking(ctl->client, ctl->options->timeout_ns, &before);

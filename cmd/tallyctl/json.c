@@ -27,7 +27,7 @@ json_t *ctl_json_string(struct span text)
 		if (size > 0)
 			writer_raw(&valid, bytes + at, size);
 		else
-			writer_raw(&valid, "\xef\xbf\xbd", 3);
+			writer_raw(&valid, "\xef\xbf\xbd", 3); /* U+FFFD */
 		at += size > 0 ? size : 1;
 	}
 	json_t *string = json_stringn(valid.size > 0 ? (const char *)valid.data : "", valid.size);
@@ -55,7 +55,7 @@ void ctl_json_set_bytes(json_t *object, const char *name, struct span bytes)
 	json_t *string = json_stringn(bytes.size > 0 ? bytes.data : "", bytes.size);
 	char field[32];
 
-	if (string) {
+	if (string) { /* Jansson returns NULL for invalid UTF-8. */
 		json_object_set_new(object, name, string);
 		return;
 	}
@@ -113,7 +113,7 @@ void ctl_json_list_begin(json_t *head, const char *name)
 {
 	if (head) {
 		putchar('{');
-		print_with_flags(head, JSON_EMBED);
+		print_with_flags(head, JSON_EMBED); /* JSON_EMBED omits the braces. */
 		printf(",\"%s\":", name);
 	}
 	putchar('[');

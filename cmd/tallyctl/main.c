@@ -1,6 +1,4 @@
-/*
- * The main function of tallyctl, the command-line client for keys and for cluster administration.
- */
+/* The main function of tallyctl, the command-line client for keys and cluster administration. */
 #include "base/error.h"
 #include "cmd/lib/completion.h"
 #include "cmd/tallyctl/cli/advice.h"
@@ -34,6 +32,7 @@ static const struct ctl_command *find_command(const struct ctl_options *o)
 		return NULL;
 	}
 	if (o->args_count - 1 < e->arguments_min || o->args_count - 1 > e->arguments_max) {
+		/* `rollback PATH@REV` gets specific advice instead of the usage. */
 		if (e->run != ctl_rollback || o->args_count != 2 ||
 		    !version_arg_refuse(e->name, o->args[1]))
 			ctl_usage(o);
@@ -42,7 +41,8 @@ static const struct ctl_command *find_command(const struct ctl_options *o)
 	return e;
 }
 
-/* Answers a word that is neither a command nor a page. It may be an action, like `remove`. */
+/* Runs `help WORD...` as a search of the manual. For a subcommand such as `remove`, first prints
+ * the help of its command. */
 static int search_help(const struct ctl_options *o)
 {
 	const struct ctl_command *owner =
@@ -109,6 +109,7 @@ static enum version_use version_use_of(const struct ctl_command *e)
 	return e->reads_history ? VERSIONS_OF_PATH : VERSIONS_REFUSED;
 }
 
+/* Finds the node, connects, resolves the path argument, and runs `e`. Returns the exit status. */
 static int connect_and_run(struct ctl_options *o, const struct ctl_command *e)
 {
 	struct error why;
@@ -122,7 +123,8 @@ static int connect_and_run(struct ctl_options *o, const struct ctl_command *e)
 
 	if (status != CTL_DONE)
 		return status;
-	/* A restore moves the data directory away. For a copy, that is an outage. */
+	/* The only endpoint is a missing directory, as during a restore. For `pull`, that is an
+	 * outage (CTL_NO_ANSWER) and not a usage error. */
 	if (e->run == ctl_pull && strchr(o->endpoints, '/') && !strchr(o->endpoints, ',') &&
 	    access(o->endpoints, F_OK) < 0 && errno == ENOENT) {
 		ctl_message("%s is missing: start or restore its node", o->endpoints);
@@ -150,7 +152,7 @@ static int connect_and_run(struct ctl_options *o, const struct ctl_command *e)
 		status = copy_locate_variant(&ctl, &location);
 	if (status == CTL_DONE)
 		status = e->run(&ctl);
-	/* The list of a dry run has the words of diff, such as "deleted", which scripts read. */
+	/* A dry run prints words such as "deleted" for scripts, which could alarm a person. */
 	if (status == CTL_DONE && o->dry_run && !o->json && isatty(STDERR_FILENO)) {
 		fflush(stdout);
 		ctl_message("this was a dry run, so nothing has changed");
@@ -160,6 +162,7 @@ static int connect_and_run(struct ctl_options *o, const struct ctl_command *e)
 	return flush_output(status);
 }
 
+/* Parses the command line, and runs the command offline or against a node. */
 int main(int argc, char **argv)
 {
 	struct ctl_options o;
@@ -194,13 +197,15 @@ int main(int argc, char **argv)
 	/* These commands write DATA/node, which must be closed to other users. */
 	if (e->run == ctl_recover || e->run == ctl_renumber)
 		umask(077);
+	/* These commands need no connection to a running node. */
 	if (e->run == ctl_init || e->run == ctl_join || e->run == ctl_recover ||
 	    e->run == ctl_renumber || (e->run == ctl_snapshot && !ctl_snapshot_needs_node(&o)))
 		return e->run(&offline);
 	if (e->run == ctl_doctor)
 		doctor_find_stopped_node(&o);
 	const char *stopped = o.endpoints ? NULL : node_config_only_stopped();
-	/* Without root, a node that has no mount only looks stopped. Asking it shows why. */
+	/* `leave` works on a stopped node. And without root, a running node that has no mount looks
+	 * stopped, so connect anyway to get the real error. */
 	if (stopped && (e->run == ctl_leave || access_is_denied(stopped)))
 		o.endpoints = stopped;
 	if (!o.endpoints && node_config_report_stopped(stopped))

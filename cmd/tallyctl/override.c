@@ -14,7 +14,7 @@
 #define EXECUTE_BITS 0111u
 #define WORD_BYTES 256
 
-static int override_find_id(const char *name, bool is_group, uint32_t *out, struct error *why)
+static int resolve_user_or_group(const char *name, bool is_group, uint32_t *out, struct error *why)
 {
 	const char *kind = is_group ? "group" : "user";
 	uint64_t id;
@@ -49,8 +49,8 @@ int override_add_owner(struct override *o, const char *text, struct error *why)
 		return -EINVAL;
 	}
 	snprintf(user, sizeof(user), "%.*s", (int)size, text);
-	if ((*user && override_find_id(user, false, &next.uid, why) < 0) ||
-	    (*group && override_find_id(group, true, &next.gid, why) < 0))
+	if ((*user && resolve_user_or_group(user, false, &next.uid, why) < 0) ||
+	    (*group && resolve_user_or_group(group, true, &next.gid, why) < 0))
 		return -EINVAL;
 	next.has_uid |= *user != '\0';
 	next.has_gid |= *group != '\0';
@@ -64,7 +64,7 @@ static uint32_t override_class_bits(char class)
 	return class == 'u' ? 04700 : class == 'g' ? 02070 : class == 'o' ? 01007 : 07777;
 }
 
-/* Parses what follows the operator. `classes` has the bits of the named classes, or is 0. */
+/* Parses the "rwxXst", or the class to copy, after +, - or =. `classes` masks the named classes. */
 static bool override_parse_permissions(const char *text, uint32_t classes, struct mode_clause *c)
 {
 	const uint32_t set_id = classes & (S_ISUID | S_ISGID);
@@ -100,11 +100,12 @@ static bool override_parse_clause(const char *text, uint32_t umask_bits, struct 
 		classes |= override_class_bits(*text);
 	if (!*text || !strchr("+-=", *text) || !override_parse_permissions(text + 1, classes, c))
 		return false;
-	c->bits &= ~ACCESSPERMS | (classes ? classes : ~umask_bits);
+	c->bits &= ~ACCESSPERMS | (classes ? classes : ~umask_bits); /* No class: use umask. */
 	c->removes = *text == '-';
 	/* Unlike chmod(1), rsync lets "=" keep the special bits, unless the clause copies. */
 	if (*text == '=')
 		c->cleared = (classes ? classes : ALLPERMS) & (c->source ? ALLPERMS : ACCESSPERMS);
+	/* If "=" sets a special bit, it also replaces the set-ID bits of the named classes. */
 	if (*text == '=' && c->bits & ~ACCESSPERMS)
 		c->cleared |= classes & (S_ISUID | S_ISGID);
 	return true;
@@ -135,15 +136,14 @@ int override_add_modes(struct override *o, const char *text, uint32_t umask_bits
 	return 0;
 }
 
-/* Applies one clause to `mode`. `executable` says whether the file had an x bit before the first
- * clause. */
+/* Applies one clause to `mode`. `executable` is true if the original mode had an x bit. */
 static uint32_t override_mode(const struct mode_clause *c, uint32_t mode, bool executable)
 {
 	uint32_t bits = c->bits;
 
 	if (c->only && (c->only == 'D') != S_ISDIR(mode))
 		return mode;
-	if (c->source)
+	if (c->source) /* As in "g=u": replicate the rwx bits of the source class to all three. */
 		bits &= (mode >> (c->source == 'u' ? 6 : c->source == 'g' ? 3 : 0) & 7) * 0111;
 	if (c->removes)
 		return mode & ~bits;

@@ -14,7 +14,8 @@
 
 static pid_t pager;
 
-/* The shell must not get the terminal back while the pager uses it. */
+/* Closes the pager's input and waits for it to exit, so the shell does not get the terminal
+ * early. */
 static void pager_wait(void)
 {
 	close(STDOUT_FILENO);
@@ -45,8 +46,9 @@ static bool pager_spawn(char *command, int input)
 	char *const *argv = !command ? less : strchr(command, ' ') ? shell : shell + 2;
 	posix_spawn_file_actions_t actions;
 
+	/* Unless LESS is set: quit on short output or ^C, show colours, do not clear the screen. */
 	setenv("LESS", "FRXK", false);
-	/* A user whom sudo lets read the log must not get root's shell from the pager. */
+	/* A user who may run tallyctl through sudo must not get a root shell from the pager. */
 	setenv("LESSSECURE", "1", true);
 	posix_spawn_file_actions_init(&actions);
 	posix_spawn_file_actions_adddup2(&actions, input, STDIN_FILENO);
@@ -65,9 +67,10 @@ void pager_start(const struct ctl_options *o)
 	int ends[2];
 
 	if (o->no_pager || o->json || !terminal_capable(STDOUT_FILENO) ||
-	    tcgetpgrp(STDIN_FILENO) != getpgrp() ||
+	    tcgetpgrp(STDIN_FILENO) != getpgrp() || /* We are not the foreground job. */
 	    (command && (!*command || strcmp(command, "cat") == 0)) || pipe2(ends, O_CLOEXEC) != 0)
 		return;
+	/* Under sudo, ignore $PAGER: only less(1) is kept from starting a root shell. */
 	if (pager_spawn(getenv("SUDO_UID") ? NULL : command, ends[0])) {
 		setvbuf(stdout, NULL, _IOLBF, 0);
 		dup2(ends[1], STDOUT_FILENO);

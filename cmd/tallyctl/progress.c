@@ -65,7 +65,7 @@ static void progress_draw(int percent)
 	else
 		snprintf(line, sizeof(line), "%s [%-*.*s] %3d%% %5s left %6s %6s/s", bar.label,
 			 width, width * percent / 100, full, percent, left, done, rate);
-	/* A line that wraps could not be drawn over. */
+	/* Truncate to the terminal's width, because \r cannot overwrite a line that has wrapped. */
 	fprintf(stderr, "\r%.*s\033[K", columns - 1, line);
 }
 

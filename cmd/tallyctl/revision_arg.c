@@ -22,7 +22,7 @@ bool revision_arg_parse(const char *text, struct revision_arg *out)
 	if (out->informal)
 		p.shape = PATH_TIME;
 	if (p.shape == PATH_TIME && !p.now)
-		out->time_ns = p.time_ns < 1 ? 1 : p.time_ns;
+		out->time_ns = p.time_ns < 1 ? 1 : p.time_ns; /* 0 would mean "now". */
 	return p.shape == PATH_TIME ? !p.no_date : out->revision > 0;
 }
 

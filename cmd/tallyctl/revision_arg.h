@@ -14,8 +14,8 @@ struct revision_arg {
 };
 
 /* Parses a revision ("120"), a time ("2026-11-22T10:00:00Z"), a date at 00:00 UTC ("2026-11-22"),
- * an age ("10m"), or "now". An "@" may come first, as in a path. Any other text may have a form of
- * cmd/lib/timestamp.h. */
+ * an age ("10m"), or "now". An "@" may come first, as in a path. Also accepts the forms of
+ * cmd/lib/timestamp.h, such as "today", and marks those as `informal`. */
 bool revision_arg_parse(const char *text, struct revision_arg *out);
 /* Returns N for "-N" or "@-N", which count versions back. Returns 0 for any other text. */
 uint64_t revision_arg_steps(const char *text);

@@ -113,7 +113,7 @@ static void table_create_columns(struct table *t)
 }
 
 /* Adds a cell with the already escaped `text` to the current row, and frees `text`. If the table is
- * not aligned, the cell is printed at once. */
+ * not aligned, the cell is printed immediately. */
 static void table_add(struct table *t, enum colour colour, struct writer *text)
 {
 	writer_u8(text, '\0');
@@ -157,7 +157,7 @@ void terminal_print_wrapped(int indent, const char *text)
 	struct winsize window;
 
 	if (ioctl(STDOUT_FILENO, TIOCGWINSZ, &window) != 0) {
-		puts(text);
+		puts(text); /* Not a terminal, so do not wrap. */
 		return;
 	}
 	const int width = window.ws_col ? window.ws_col : 80;
@@ -185,7 +185,7 @@ void table_cell(struct table *t, enum colour colour, const char *format, ...)
 	va_start(args, format);
 	vsnprintf(text, sizeof(text), format, args);
 	va_end(args);
-	for (char *rest = text; rest;) {
+	for (char *rest = text; rest;) { /* Escape word by word, so that spaces stay unescaped. */
 		const char *word = strsep(&rest, " ");
 		escape_name(&escaped, (struct span){word, strlen(word)});
 		if (rest)

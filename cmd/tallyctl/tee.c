@@ -57,8 +57,8 @@ void tee_pass(struct tee *t, int ms)
 			tee_copy(t, i);
 }
 
-/* A daemon that the child has started would die of SIGPIPE without a reader. So cat(1) takes the
- * pipe over, and exits with that daemon. */
+/* Leaves a detached cat(1) to forward the pipe `from` until all writers close it. Without a reader,
+ * a daemon that the child has started would die of SIGPIPE. */
 static void tee_hand_over(int from, int to)
 {
 	const pid_t pid = fork();
@@ -82,7 +82,7 @@ void tee_close(struct tee *t)
 		if (p->fd < 0)
 			continue;
 		close(t->child[i]);
-		if (poll(p, 1, 0) != 1 || p->revents != POLLHUP)
+		if (poll(p, 1, 0) != 1 || p->revents != POLLHUP) /* A writer or data remains. */
 			tee_hand_over(p->fd, t->to[i]);
 		close(p->fd);
 	}

@@ -14,11 +14,12 @@ struct tee {
 	size_t size;
 };
 
-/* The child's stdout will go to `output`. If no pipe can be made, it goes there directly. */
+/* Creates pipes to relay stdout to `output`, and stderr. If that fails, the child writes
+ * directly. */
 void tee_open(struct tee *t, int output);
 /* Waits at most `ms` milliseconds for output, and passes it on. */
 void tee_pass(struct tee *t, int ms);
-/* Passes on the rest, after the child has exited. Its background processes can still print. */
+/* Forwards the rest and closes the pipes, after the child exits. Its daemons can still print. */
 void tee_close(struct tee *t);
 
 #endif

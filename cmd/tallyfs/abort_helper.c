@@ -1,4 +1,5 @@
-/* The helper process that aborts the FUSE connection when the daemon is killed. */
+/* A helper process that aborts the FUSE connection when the daemon is killed. Otherwise a daemon
+ * thread that waits in the kernel for a directory lock could keep the mount hanging forever. */
 #include "cmd/tallyfs/abort_helper.h"
 
 #include "cmd/tallyfs/keep_mount.h"
@@ -86,14 +87,15 @@ static bool abort_at_death(dev_t device, const char *data, pid_t daemon)
 	return fd < 0 || write(fd, "1", 1) == 1;
 }
 
+/* Tells the daemon over the socket `daemon` that it is ready, reads the mount's device, and waits
+ * for the daemon's death. Then detaches `unmount`, unless a new daemon has taken over. */
 static _Noreturn void abort_helper_main(int daemon, const char *unmount, const char *data)
 {
 	pid_t parent = getppid();
 	sigset_t signals;
 	dev_t device;
 
-	/* Block all signals, so that the helper survives a signal to the whole terminal or
-	 * service. */
+	/* Block all signals, to survive one that is sent to the whole terminal or service. */
 	sigfillset(&signals);
 	sigprocmask(SIG_BLOCK, &signals, NULL);
 	/* A SIGKILL to the daemon's process group must not reach the helper either. */

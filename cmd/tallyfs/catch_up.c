@@ -19,9 +19,8 @@ bool catch_up_cancelled(const struct daemonize *background, const sigset_t *sign
 	return sigtimedwait(signals, NULL, &pause) > 0 || !daemonize_parent_waits(background);
 }
 
-/* Returns how long the daemon waits at startup while the node makes no progress in catching up. The
- * initial members of a new cluster wait only two election timeouts, as they have no data to
- * fetch. */
+/* Returns how long to wait while catching up makes no progress. The initial members of a new
+ * cluster (p->begins) wait only two election timeouts, as they have no data to fetch. */
 static int64_t stall_timeout_ns(struct store *s, const struct store_progress *p)
 {
 	const struct store_config *config = store_settings(s);
@@ -36,6 +35,7 @@ int catch_up(struct store *s, const struct daemonize *background, const sigset_t
 	int64_t now = clock_mono_ns(), moved_ns = now, message_ns = now + FIRST_MESSAGE_NS;
 	uint64_t moved = 0;
 
+	/* `unchecked`: the others have yet to confirm that our disk was not rolled back. */
 	for (store_progress(s, &p);
 	     (!p.complete || p.unchecked) && now - moved_ns < stall_timeout_ns(s, &p);
 	     store_progress(s, &p)) {

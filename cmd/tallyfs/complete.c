@@ -36,7 +36,7 @@ int complete_word(const char *previous, char *typed)
 					    "-h", "--version", "--help", NULL};
 
 	if (list_flag_size(typed) || (*previous && !previous[list_flag_size(previous)])) {
-		complete_list(typed + list_flag_size(typed));
+		complete_list(typed + list_flag_size(typed)); /* In or after a -o. */
 		return 0;
 	}
 	completion_begin(typed, typed[0] == '-' ? "" : "DIR");

@@ -1,4 +1,4 @@
-/* Checks that a new data directory holds no unrelated files. */
+/* Checks that a new data directory holds no unrelated files. One with DATA/node is not new. */
 #include "cmd/tallyfs/datadir_check.h"
 
 #include "base/error.h"

@@ -51,7 +51,7 @@ int keep_mount_run_keeper(char **argv)
 }
 
 /* Works like realpath(3), but sends no request to a FUSE mount on `path`. */
-static bool resolve_quietly(const char *path, char real[PATH_MAX])
+static bool realpath_without_fuse(const char *path, char real[PATH_MAX])
 {
 	char link[32];
 	int fd = open(path, O_PATH | O_CLOEXEC);
@@ -72,7 +72,7 @@ bool keep_mount_is_held(const char *data, const char *mountpoint, bool keeps, ch
 	bool holds = keeper_ask(data, &held);
 
 	keeper_message_close(&held);
-	if ((!holds && !keeps) || !resolve_quietly(mountpoint, real) ||
+	if ((!holds && !keeps) || !realpath_without_fuse(mountpoint, real) ||
 	    !mountpoint_device(real, &device))
 		return false;
 	if (!holds && mountpoint_shows(device, data))

@@ -7,9 +7,9 @@
 #include <stdbool.h>
 #include <sys/types.h>
 
-/* Returns whether the command line is `tallyfs --keeper DATA`. */
+/* Returns whether the command line is `tallyfs --keeper DATA`, with an optional -f anywhere. */
 bool keep_mount_is_keeper(int argc, char **argv);
-/* Starts the keeper for that command line, and returns the exit status. */
+/* Runs `tallyfs --keeper DATA [-f]`, where a third argument implies -f. Returns an exit status. */
 int keep_mount_run_keeper(char **argv);
 
 /* Returns whether the keeper of DATA holds the mount on `mountpoint`, and then writes its absolute

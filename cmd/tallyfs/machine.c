@@ -25,6 +25,6 @@ uint64_t machine_fingerprint(const char *data)
 					      "/sys/class/dmi/id/product_uuid");
 	struct stat st = {0};
 
-	stat(data, &st);
+	stat(data, &st); /* After a failure, the inode number counts as 0. */
 	return ((uint64_t)ids << 32 | crc32c(0, &st.st_ino, sizeof(st.st_ino))) | 1;
 }

@@ -288,8 +288,7 @@ static int refuse_tallyctl_command(struct daemon *d)
 			  word);
 }
 
-/* Runs all checks of the path arguments that are possible before the daemon forks into the
- * background. */
+/* Checks and resolves the path arguments, before the daemon forks into the background. */
 static int check_paths(struct daemon *d)
 {
 	int error = refuse_tallyctl_command(d);
@@ -386,6 +385,7 @@ static bool mount_cancelled(void *ctx)
 	return catch_up_cancelled(&d->background, d->ends);
 }
 
+/* Mounts the file system, and tells the abort helper and the pid file its device number. */
 static int daemon_mount(struct daemon *d)
 {
 	const struct options *o = &d->options;
@@ -423,7 +423,8 @@ static int daemon_mount(struct daemon *d)
 	return error;
 }
 
-/* Opens the store. Returns -EBUSY if another daemon still holds DATA after a short wait. */
+/* Opens the store, and writes the pid file, as yet without a mount. Returns -EBUSY if another
+ * daemon still holds DATA after a short wait. */
 static int daemon_open_store(struct daemon *d, const struct store_config *config)
 {
 	int tries = 0;
@@ -447,8 +448,7 @@ static void write_metrics(void *ctx, struct writer *out)
 	fs_metrics(d->store, d->measured_fs, d->endpoint, out);
 }
 
-/* Starts the HTTP server and the systemd notifications. Both already work while the node catches
- * up. */
+/* Starts the metrics server and systemd notifications, which work while the node catches up. */
 static int start_reporting(struct daemon *d)
 {
 	const struct options *o = &d->options;
@@ -458,9 +458,8 @@ static int start_reporting(struct daemon *d)
 	d->readiness.store = d->store;
 	d->readiness.needs_quorum = !o->store.serial;
 	int error = o->metrics[0] ? http_server_start(d->store, &port, &d->metrics, &d->why) : 0;
-	/* Notify systemd only if the daemon runs in the foreground. In the background,
-	 * NOTIFY_SOCKET is inherited from whichever service ran mount(8), and is not meant for this
-	 * daemon. */
+	/* Notify systemd only in the foreground. In the background, NOTIFY_SOCKET is inherited from
+	 * whichever service ran mount(8), and is not meant for this daemon. */
 	if (!error && o->foreground && (error = notify_start(&d->notify, &d->readiness)))
 		error_set(&d->why, "cannot start a thread: %s", strerror(-error));
 	return error;
@@ -480,7 +479,7 @@ static void prepare_joins(struct daemon *d, struct store_config *config)
 {
 	struct options *o = &d->options;
 
-	/* The resolved form of etcd_root= is passed on, because it contains no mount point. */
+	/* Pass on etcd_root= relative to the mount, as other machines may mount elsewhere. */
 	if (d->etcd_paths.root[0])
 		inherited_add(&o->inherited, "etcd_root", d->etcd_paths.root);
 	d->join = join_server_new(&(struct join_offer){
@@ -493,7 +492,7 @@ static void prepare_joins(struct daemon *d, struct store_config *config)
 	config->other_ctx = d->join;
 }
 
-/* Loads the file of secret=, and starts the thread that loads it again on SIGHUP. */
+/* Loads secret= (a keyring on a mirror), and starts the thread that reloads it on SIGHUP. */
 static int load_keys(struct daemon *d)
 {
 	if (!d->secret_file[0])
@@ -547,6 +546,7 @@ static int daemon_start(struct daemon *d, const sigset_t *signals)
 	config.shared_options = d->options.inherited.list;
 	config.went_back = went_back;
 	config.went_back_ctx = d;
+	/* Delay a mirror's updates until the previous daemon's negative dentries have expired. */
 	if (d->kept && fs_caches_missing_names(!config.serial, d->options.inotify))
 		config.mirror_hold_ns = FS_MISSING_NAME_NS;
 	d->pages = (struct pages){&d->readiness, write_metrics, d, clock_wall_ns()};
@@ -655,6 +655,7 @@ static void free_fs_or_exit(struct daemon *d)
 	_exit(d->went_back ? 1 : 0);
 }
 
+/* Stops and frees all that daemon_start has started, even if that failed halfway. */
 static void daemon_stop(struct daemon *d)
 {
 	notify_stop(&d->notify);
@@ -665,7 +666,7 @@ static void daemon_stop(struct daemon *d)
 	join_server_stop(d->join);
 	if (d->store)
 		store_stop(d->store);
-	/* A blocked thread waits for the next daemon, so exit now to release DATA. */
+	/* A thread is stuck in the kept mount until the next daemon serves it, so exit now. */
 	if (blocked) {
 		mvcc_flush(store_mvcc(d->store));
 		_exit(0);
@@ -742,7 +743,7 @@ static void daemon_reset(struct daemon *d)
 	memset(&d->notify, 0, sizeof(d->notify));
 }
 
-static void daemon_start_helper(struct daemon *d, int argc, char **argv)
+static void start_abort_helper(struct daemon *d, int argc, char **argv)
 {
 	bool has_keeper = d->options.keep_mount_ns || d->kept;
 
@@ -751,7 +752,8 @@ static void daemon_start_helper(struct daemon *d, int argc, char **argv)
 				   has_keeper ? d->data : NULL, argc, argv);
 }
 
-/* Runs the node until it stops, and restarts it in this process after a rollback of its disk. */
+/* Runs the node until it stops, and restarts it in this process after a rollback of its disk. A
+ * dead mount stays in between, so that programs can't write to the directory below it. */
 static int daemon_run(struct daemon *d, const sigset_t *ends, int argc, char **argv)
 {
 	for (;;) {
@@ -771,7 +773,7 @@ static int daemon_run(struct daemon *d, const sigset_t *ends, int argc, char **a
 		}
 		log_info("starting again");
 		daemon_reset(d);
-		daemon_start_helper(d, argc, argv);
+		start_abort_helper(d, argc, argv);
 	}
 }
 
@@ -820,12 +822,12 @@ int main(int argc, char **argv)
 	}
 	if (!error && d.options.check)
 		return 0;
-	bool changes = !error && d.options.remount;
-	if (changes)
+	bool remounts = !error && d.options.remount;
+	if (remounts)
 		error = remount(&d.options, argc, argv, &d.why);
 	else if (!error)
 		error = check_paths(&d);
-	if (!error && changes)
+	if (!error && remounts)
 		return 0;
 	if (error) {
 		fprintf(stderr, "tallyfs: %s\n", d.why.text);
@@ -836,7 +838,7 @@ int main(int argc, char **argv)
 	if (!d.options.nomount && !d.kept)
 		hidden_files_warn(d.mountpoint);
 	daemonize_start(&d.background, d.options.foreground, cache_control_dentries, &d);
-	daemon_start_helper(&d, argc, argv);
+	start_abort_helper(&d, argc, argv);
 	log_setup(d.options.name, d.options.debug ? LOG_LEVEL_DEBUG : LOG_LEVEL_INFO,
 		  !d.options.foreground);
 	options_warn_ignored(&d.options);
@@ -845,11 +847,11 @@ int main(int argc, char **argv)
 	warn_hidden_loopback("etcd", d.options.etcd.address);
 	fd_limit_raise();
 	limit_free_memory(d.options.store.upstreams_count > 0);
-	poison_watch();
+	poison_watch(); /* On a crash, log which Raft entry was being applied. */
 	block_signals(d.secret_file[0] || d.etcd_paths.tls_dir[0], &ends);
 	d.ends = &ends;
 	setup_child_watch(d.options.setup_pid);
-	users_start();
+	users_start(); /* Load user names, which must follow the last fork. */
 	error = daemon_run(&d, &ends, argc, argv);
 	if (error)
 		daemonize_failed(&d.background, d.why.text);

@@ -86,7 +86,7 @@ static int set_false(struct options *o, const struct option_rule *r, const char 
 	return 0;
 }
 
-/* Sets ro or rw, one of which mount(8) always gives. */
+/* Sets ro or rw. mount(8) always passes one of them, so this shows that it started the daemon. */
 static int set_access(struct options *o, const struct option_rule *r, const char *value,
 		      struct error *why)
 {
@@ -248,7 +248,8 @@ static int set_port_or_address(struct options *o, const struct option_rule *r, c
 {
 	char whole[STORE_ADDRESS_MAX];
 
-	/* :PORT stands for that port at the node's member address (client_address.h). */
+	/* Store :PORT without a host; the member address supplies it later (client_address.h).
+	 * Joining it to the dummy "*:1" only validates the port. */
 	if (value && value[0] == ':' && value[1] != ':' &&
 	    host_port_join("*:1", value, whole, sizeof(whole)) == 0) {
 		snprintf((char *)o + r->offset, r->size, "%s", strrchr(whole, ':'));
@@ -331,8 +332,8 @@ static int set_max_read(struct options *o, const struct option_rule *r, const ch
 	if (!value || value[strspn(value, "0123456789")] || quantity_size(value, &n) || n < 4096 ||
 	    n > UINT32_MAX)
 		return option_reject(why, r->name, "must be a number of bytes, at least 4096");
-	/* The kernel fills its cache in whole pages. A larger page is no reason to refuse the
-	 * value, because a machine that joins inherits it from another. */
+	/* The kernel reads whole pages, so round up to one. Refusing would break a machine with
+	 * larger pages that inherits this value when it joins. */
 	*(uint32_t *)field_of(o, r, sizeof(uint32_t)) = (uint32_t)MAX(n, (uint64_t)getpagesize());
 	return 0;
 }

@@ -21,8 +21,7 @@ struct rekey {
  * wait for it. It reloads `secret`, or `keyring` if `secret` is NULL. All three arguments are
  * borrowed until rekey_stop. Returns 0 or a negative errno. */
 int rekey_start(struct rekey *r, struct secret *secret, struct keyring *keyring, const char *file);
-/* Stops the thread that reloads the secret file on SIGHUP. It does nothing for a zeroed struct,
- * whose thread never started. */
+/* Stops the thread that reloads the secret file. It does nothing if that never started. */
 void rekey_stop(struct rekey *r);
 
 #endif

@@ -46,12 +46,11 @@ int remount(const struct options *o, int argc, char **argv, struct error *why)
 		int error = options_check_remount(argc, argv, &running, why);
 		if (error)
 			return error;
-		/* Keep allow_suid and allow_dev as the running daemon has them. Without an fstab
-		 * line, mount(8) passes only the options that the kernel knows, and so omits these
-		 * two. */
+		/* Keep the daemon's allow_suid and allow_dev. Without an fstab line, mount(8)
+		 * passes only the options that the kernel knows, and so omits these two. */
 		wanted.allow_suid = running.allow_suid;
 		wanted.allow_dev = running.allow_dev;
-		wanted.read_only |= running.store.upstreams_count > 0;
+		wanted.read_only |= running.store.upstreams_count > 0; /* A mirror. */
 	}
 	if (untrusted == -EPERM)
 		log_warn("%s. Until then, a remount ignores changed options of tallyfs, and keeps "

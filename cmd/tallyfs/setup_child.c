@@ -1,6 +1,5 @@
 /* With --foreground, `tallyctl init` and `join` exec the daemon, and leave a child process to
- * finish the setup. A thread here reaps that child, and stops the daemon if the setup has
- * failed. */
+ * finish the setup. A thread here reaps that child, and stops the daemon if the setup fails. */
 #include "cmd/tallyfs/setup_child.h"
 
 #include "base/log.h"
@@ -18,6 +17,7 @@
 
 static atomic_bool refused;
 
+/* A child that timed out or was killed is tolerated: the cluster may need this node's vote. */
 static void *setup_child_reap(void *pid)
 {
 	int status = 0;

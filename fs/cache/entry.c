@@ -1,5 +1,8 @@
 /* entry.c: builds the replies that give the kernel a dentry, and chooses their cache timeouts. A
- * key is a path in the store. An unhashed inode is one that later lookups do not find. */
+ * key is a path in the store. An unhashed inode is one that later lookups do not find. A name is
+ * stale if another machine has moved the directory; calls through it get ESTALE, sometimes only at
+ * the request after the LOOKUP (defers_refusal). To raise inotify events, the thread replay_tid
+ * replays remote changes as system calls. */
 #include "fs/cache/entry.h"
 
 #include "base/assertion.h"
@@ -47,7 +50,6 @@ static bool is_regular_file(struct fs *fs, struct span key, bool stored)
 	return found;
 }
 
-/* An etcd key can have a plain and an escaped file name. Only one of the two may exist. */
 int entry_check_spelling(struct fs *fs, struct inode *parent, const char *name, bool stored)
 {
 	char key[INODE_KEY_SIZE];
@@ -101,7 +103,7 @@ uint64_t entry_parent_at(struct fs *fs, struct span key, uint64_t revision)
 	if (revision == 0 || (ino && stored.main <= revision))
 		return ino;
 	int error = mvcc_get(fs->mvcc, key, revision, &r);
-	if (error != -ENODATA)
+	if (error != -ENODATA) /* If `revision` was compacted, keep the newest. */
 		ino = r.ino;
 	record_done(&r);
 	return ino;
@@ -113,7 +115,7 @@ struct fuse_entry_param entry_param(struct fs *fs, struct inode *n, const struct
 	int64_t now_ns = clock_mono_ns();
 
 	n->dentry.looked_up_ns = now_ns;
-	/* stale_dir_found has done this for a directory, which may have left the name since. */
+	/* stale_dir_found sets named_ns for a directory, which may have moved since then. */
 	if (name_seconds > 0 && n->kind != INODE_DIR)
 		n->dentry.named_ns = now_ns;
 	if (n->kind == INODE_FILE && st->st_nlink > 1)
@@ -133,7 +135,7 @@ void entry_reply(struct request *rq, struct inode *n, const struct stat *st, dou
 		inode_note_name(n, rq->inode, rq->name);
 	struct fuse_entry_param e = entry_param(rq->fs, n, st, name_seconds, attr_seconds);
 	n->dentry.looked_up_by = rq->pid;
-	if (rq->pid != rq->fs->replay_tid) {
+	if (rq->pid != rq->fs->replay_tid) { /* Only lookups by real programs count. */
 		if (!n->dentry.first_walked_ns)
 			n->dentry.first_walked_ns = n->dentry.looked_up_ns;
 		n->dentry.walked_ns = n->dentry.looked_up_ns;
@@ -175,7 +177,7 @@ double entry_attr_seconds(const struct inode *n)
 {
 	if (n->kind != INODE_DIR)
 		return ATTR_DAY_SECONDS;
-	/* The GETATTR that follows shows that the kernel has moved the dentry (inode_reached). */
+	/* After a move, force a GETATTR, which shows that the kernel has moved the dentry. */
 	return n->dir.moved_by || page_inval_attr_is_paused(n) ? 0 : ENTRY_DIR_ATTR_SECONDS;
 }
 
@@ -217,7 +219,7 @@ struct inode *entry_dir(struct fs *fs, struct inode *parent, const char *name, u
 			: inode_dir(t, parent, name, ino, thread);
 }
 
-/* Returns the inode for a current record, as opposed to one of an old revision, and fills *st. */
+/* `r` is a record of the current tree, not of an old revision. */
 struct inode *entry_live(struct request *rq, const char *name, const struct record *r,
 			 struct stat *st)
 {
@@ -242,6 +244,7 @@ struct inode *entry_live(struct request *rq, const char *name, const struct reco
 	return inode_file(t, r, !settled);
 }
 
+/* Replies with the file rq->held, once the kernel has dropped its stale pages. */
 static void reply_file(struct request *rq, int error)
 {
 	struct inode *n = rq->held;

@@ -39,6 +39,7 @@ uint64_t entry_ino(struct fs *fs, const struct inode *parent, const char *name);
  * is 0 or was compacted, the newest revision counts. */
 uint64_t entry_parent_at(struct fs *fs, struct span key, uint64_t revision);
 
+/* Builds an entry reply with these cache timeouts, and records the lookup in the inode. */
 struct fuse_entry_param entry_param(struct fs *fs, struct inode *n, const struct stat *st,
 				    double name_seconds, double attr_seconds);
 /* Replies with the inode, and ends the request. The caller has already incremented the lookup

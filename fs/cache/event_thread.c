@@ -67,7 +67,7 @@ static struct mvcc_event event_decode(struct reader *in)
 	return e;
 }
 
-/* Waits until the watch hub has announced this revision. Returns false if the thread must stop. */
+/* Waits until the hub announces `revision`, after its request completes. False means stop. */
 static bool wait_announced(struct event_thread *f, uint64_t revision)
 {
 	pthread_mutex_lock(&f->lock);
@@ -101,6 +101,7 @@ static void skip_lost_events(struct event_thread *f)
 	f->events.lost(f->events.ctx, revision);
 }
 
+/* Delivers one batch of events, and then reports the last revision that is fully delivered. */
 static void process_batch(struct event_thread *f)
 {
 	writer_clear(&f->batch.out);
@@ -114,7 +115,7 @@ static void process_batch(struct event_thread *f)
 }
 
 /* Sleeps until the thread is woken, or for at most `wait_ms`. -1 means no timeout. */
-static void wait_moved(struct event_thread *f, int wait_ms)
+static void wait_for_wakeup(struct event_thread *f, int wait_ms)
 {
 	int64_t until_ns = clock_mono_ns() + wait_ms * 1000000ll;
 	const struct timespec until = {.tv_sec = until_ns / 1000000000,
@@ -139,7 +140,7 @@ static void *event_thread_main(void *arg)
 		while (!f->stop && f->events.event && watch_ready(f->hub, &f->watch))
 			process_batch(f);
 		int wait_ms = !f->stop && f->events.idle ? f->events.idle(f->events.ctx) : -1;
-		wait_moved(f, wait_ms);
+		wait_for_wakeup(f, wait_ms);
 	}
 	return NULL;
 }

@@ -17,6 +17,7 @@ struct visit {
 	void *ctx;
 };
 
+/* Reports a made-up put event if the entry has changed after the revision v->since. */
 static void known_names_visit_name(const struct visit *v, struct inode *dir, const char *name)
 {
 	struct record r = {0};

@@ -14,7 +14,8 @@
 
 /* Records that the reply to `rq` gives the file `n` to the calling thread. */
 void last_lookup_note(const struct request *rq, const struct inode *n);
-/* Returns whether the calling thread has just looked up rq->inode. */
+/* Returns whether the calling thread has looked up rq->inode so recently that no second read
+ * barrier is needed. The time limit is longer if no Raft log entry has arrived since. */
 bool last_lookup_counts(const struct request *rq);
 /* Returns whether rq->inode is the last file that the calling thread has looked up, at any time. */
 bool last_lookup_matches(const struct request *rq);

@@ -87,10 +87,10 @@ void mapping_save_bases(struct fs *fs, struct inode *n, const struct record *new
 	uint64_t size = file_size(&n->file);
 	int error = 0;
 
-	n->mapping.grown = n->mapping.grown || newer->size > size;
-	/* Bases are saved only if this mount has locked the file, or the kernel has already written
-	 * back a mapped page of it. Pages that were dirty before a lock are flushed when the lock
-	 * is requested. */
+	n->mapping.grown = n->mapping.grown || newer->size > size; /* For page_inval.c. */
+	/* Comparing both versions is slow, so do it only if a program may be changing mapped pages:
+	 * this mount has locked the file, or the kernel has written back such a page. Pages that
+	 * were dirty before a lock are flushed when the lock is requested. */
 	if (!mapping_possible(n) || !(n->mapping.writebacks || locked))
 		return;
 	uint8_t *old = xmalloc(2 * COMPARE_BYTES);
@@ -154,7 +154,8 @@ static int mapping_write_runs(struct file *f, uint64_t offset, const uint8_t *da
 	return error;
 }
 
-/* Buffers the changed bytes of a range that is within one page. */
+/* Buffers the changed bytes of a range within one page. If the write buffer already has many byte
+ * ranges, it buffers the whole range instead, so that neighbouring ranges merge. */
 static int mapping_write_page(struct fs *fs, struct inode *n, uint64_t offset, const uint8_t *data,
 			      size_t size, uint32_t uid)
 {
@@ -185,7 +186,7 @@ int mapping_write(struct fs *fs, struct inode *n, uint64_t offset, const void *d
 		error = mapping_write_page(fs, n, offset + done, (const uint8_t *)data + done,
 					   piece, uid);
 	}
-	/* A user's change clears the set-ID bits, and the kernel does not expect that here. */
+	/* A non-root write clears set-ID bits, so the kernel's cached mode is now stale. */
 	if (uid != 0 && n->file.st.st_mode != mode_without_privileges(n->file.st.st_mode))
 		page_inval_attr(fs, n);
 	return error;

@@ -1,6 +1,7 @@
-/* missing_names.c: lets the kernel of a mirror (a read-only replica) cache failed lookups. A table
- * lists these negative dentries, and a thread expires them before the mirror applies a change that
- * could create the name. A jump is the loading of a snapshot, and expires them all. */
+/* missing_names.c: lets the kernel of a mirror (a read-only replica) cache failed lookups. A
+ * set-associative table lists these negative dentries. Before the mirror applies a change that
+ * could create a name, the name is queued for a thread that expires it in the kernel. A jump (the
+ * loading of a snapshot) expires all names. A key is a path in the store. */
 #include "fs/cache/missing_names.h"
 
 #include "base/alloc.h"
@@ -78,7 +79,7 @@ static bool missing_is(const struct missing_name *n, uint64_t dir, struct span n
 
 /* --- Replies --- */
 
-/* Enters the name of a LOOKUP into the table. Returns false if its set is full. */
+/* Adds or refreshes a LOOKUP's name, in a free or long unused slot. Fails if there is none. */
 static bool missing_add(struct missing_names *t, const struct request *rq, int64_t now_ns)
 {
 	const struct span name = {rq->name, strlen(rq->name)};
@@ -103,9 +104,10 @@ static bool missing_add(struct missing_names *t, const struct request *rq, int64
 	return true;
 }
 
-/* Returns whether the kernel may cache this failed LOOKUP. The store is read again under the lock,
- * because it may have changed since. A later expiry can't overtake the reply, because the caller
- * holds the directory's lock. */
+/* Returns whether the kernel may cache this failed LOOKUP, and if so records the name. It may not
+ * during or just after a change, or if the directory may have moved. The store is read again under
+ * the lock, because it may have changed. A later expiry can't overtake the reply, because the
+ * calling program holds the kernel's lock of the directory. */
 static bool missing_admit(struct missing_names *t, const struct request *rq)
 {
 	struct rev stored;
@@ -136,7 +138,8 @@ void missing_names_reply(struct request *rq)
 
 /* --- Changes --- */
 
-/* Moves a name from the table to the queue. The caller holds t->lock. */
+/* Moves a name from the table to the expiry queue, and updates the time by which all cached names
+ * time out by themselves, which bounds missing_await. The caller holds t->lock. */
 static void missing_expire(struct missing_names *t, struct missing_name **slot)
 {
 	if (t->cached) {
@@ -150,6 +153,7 @@ static void missing_expire(struct missing_names *t, struct missing_name **slot)
 	t->count--;
 }
 
+/* Queues the negative dentries of the path `key` for expiry. */
 static void missing_expire_key(struct missing_names *t, struct span key)
 {
 	const char *text = key.data, *slash = memrchr(text, '/', key.size);
@@ -163,9 +167,9 @@ static void missing_expire_key(struct missing_names *t, struct span key)
 			missing_expire(t, &set[i]);
 }
 
-/* Notes what a coming change makes stale: a new name, or all missing names in a directory that
- * leaves its path. The kernel may still reach it by that path, where another can have these
- * names. */
+/* Runs for each record that the mirror is about to apply. A new name is queued for expiry. An inode
+ * that loses its path is noted in t->leaving, so that all missing names in it are expired: the
+ * kernel may still reach it by that path, where another directory can now have those names. */
 static void missing_on_record(void *ctx, const struct record *r)
 {
 	struct missing_names *t = ctx;
@@ -205,7 +209,8 @@ static void missing_expire_dirs(struct missing_names *t, bool all)
 	writer_free(&t->leaving);
 }
 
-/* Waits until the queued names are expired, or have timed out. The caller holds t->lock. */
+/* Waits until the queued names are expired, or have timed out. Caching then pauses for a multiple
+ * of the wait, so that slow expiries can't stall the mirror. The caller holds t->lock. */
 static void missing_await(struct missing_names *t)
 {
 	const struct timespec until = attr_time(t->timed_out_ns);
@@ -219,6 +224,7 @@ static void missing_await(struct missing_names *t)
 	t->paused_until_ns = MAX(t->paused_until_ns, now_ns) + PAUSE_FACTOR * (now_ns - began_ns);
 }
 
+/* Delays a change on the mirror until the negative dentries that it affects are gone. */
 static void missing_before_change(void *ctx, bool jumps)
 {
 	struct missing_names *t = ctx;
@@ -257,7 +263,7 @@ static void *missing_names_main(void *arg)
 		const int error = connection_expire_entry(t->fs, n->node_id, n->name, false);
 		free(n);
 		pthread_mutex_lock(&t->lock);
-		t->failed |= error && error != -ENOENT;
+		t->failed |= error && error != -ENOENT; /* ENOENT: the kernel had no such dentry. */
 		if (--t->expiring == 0)
 			pthread_cond_signal(&t->done);
 	}

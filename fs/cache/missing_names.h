@@ -10,9 +10,9 @@
 /* Starts the thread that expires missing names, if this mount may cache them. Call it before the
  * first request. If no thread can be started, the mount caches none. */
 void missing_names_start(struct fs *fs);
-/* Stops the thread. It also stops the mirror, because a kept mount's negative dentries remain and
- * nothing would expire them. The thread may be blocked in the kernel until the FUSE connection is
- * closed. */
+/* Stops the thread. It also stops the mirror, because with keep_mount= the negative dentries
+ * outlive the daemon, and nothing would expire them. The thread may be blocked in the kernel until
+ * the FUSE connection is closed. */
 void missing_names_end(struct fs *fs);
 
 /* Answers the LOOKUP of an ordinary name with ENOENT, and ends the request. The kernel may cache

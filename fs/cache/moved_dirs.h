@@ -10,7 +10,8 @@
 
 struct event_thread;
 
-/* Queues the directory `n`, and wakes the thread that serves the queue. `n` may be NULL. */
+/* Queues the directory `n`, and wakes the thread that serves the queue. It skips NULL, the root,
+ * and directories that lookups no longer return or that this mount has removed. */
 void moved_dirs_add(struct fs *fs, struct inode *n);
 /* Queues the directory `n` if the kernel may have it under a wrong name, or under none. */
 void moved_dirs_check(struct fs *fs, struct inode *n);

@@ -50,11 +50,10 @@ bool page_inval_attr_is_paused(const struct inode *n)
 	       clock_mono_ns() < n->dir.uncached_until_ns;
 }
 
-/* The kernel discards a reply that an invalidation overtakes. So a directory's attributes are not
- * cached just after its permissions have changed, nor at the root's first GETATTR. */
 bool page_inval_attr_may_cache(struct fs *fs, struct inode *n)
 {
-	/* Once the permissions are settled, no GETATTR from before their invalidation arrives. */
+	/* INT64_MAX is the open-ended pause of page_inval_new_permissions. Give it an end once the
+	 * permissions are settled, because no GETATTR from before the change arrives then. */
 	if (n->dir.uncached_until_ns == INT64_MAX && permission_cached(fs, n, clock_mono_ns()).ino)
 		n->dir.uncached_until_ns = clock_mono_ns() + PERMISSION_SETTLE_NS;
 	if (page_inval_attr_is_paused(n))
@@ -63,6 +62,8 @@ bool page_inval_attr_may_cache(struct fs *fs, struct inode *n)
 	       ++fs->cache->root_getattrs >= 2;
 }
 
+/* An invalidation makes the kernel discard a GETATTR reply in flight. So none is sent before the
+ * root's second GETATTR, and only one just after a directory's permissions have changed. */
 void page_inval_attr(struct fs *fs, struct inode *n)
 {
 	if (n == &fs->inodes.root && fs->cache->root_getattrs < 2)
@@ -82,7 +83,7 @@ static struct page_queue *page_queue_of(struct page_inval *p, const struct inode
 	return &p->queues[0];
 }
 
-/* The caller holds n->file.lock. */
+/* Queues `n` for an invalidation thread, with a reference. The caller holds n->file.lock. */
 static void page_inval_enqueue(struct page_inval *p, struct inode *n)
 {
 	struct page_queue *q = page_queue_of(p, n);
@@ -164,14 +165,13 @@ static void push_size(struct page_inval *p, struct inode *n, uint64_t size, uint
 	uint64_t id = inode_id(&p->fs->inodes, n);
 
 	pthread_mutex_lock(&n->file.lock);
-	/* The daemon normally does not tell the kernel the new size of a file that is open for
-	 * writing here. It must if the file has grown and may be mapped: access to bytes that
-	 * another machine appended would raise SIGBUS. Storing the last byte in the page cache
-	 * overwrites no local change, because the appended bytes are not dirty. */
-	bool holds = size > 0 && (!n->open.writers || (grown && mapping_possible(n))) &&
-		     file_size(&n->file) >= size;
+	/* The exception is a file that has grown and may be mapped: access to the bytes that
+	 * another machine appended would raise SIGBUS. Those bytes are not dirty, so storing the
+	 * last one overwrites no local change. */
+	bool must_push = size > 0 && (!n->open.writers || (grown && mapping_possible(n))) &&
+			 file_size(&n->file) >= size;
 	pthread_mutex_unlock(&n->file.lock);
-	if (!holds)
+	if (!must_push)
 		return;
 	connection_store_byte(p->fs, id, (off_t)size - 1, last);
 	connection_invalidate(p->fs, id, (off_t)size - 1, 1);
@@ -188,9 +188,10 @@ static void resume_requests(struct request *answers, const struct stat *st)
 	}
 }
 
-/* Invalidates the pages, and resumes the requests that have waited since before the start. Those
- * requests must not wait for a later invalidation too, because a user can cause invalidations
- * indefinitely. If another is due, they get the attributes from the start, which fit the pages. */
+/* Invalidates the file's pages, and resumes the requests that were waiting before it began. If the
+ * file changes again meanwhile, it is queued again. Those requests still resume, because a user can
+ * cause invalidations indefinitely. They get the attributes from the start, which match the
+ * pages. */
 static void drop_pages(struct page_inval *p, struct inode *n)
 {
 	struct request *later = NULL;
@@ -208,7 +209,7 @@ static void drop_pages(struct page_inval *p, struct inode *n)
 	bool grown = n->mapping.grown;
 	n->mapping.grown = false;
 	if (size > 0 && file_read_at(&n->file, p->fs->mvcc, size - 1, &last, 1) < 0)
-		size = 0;
+		size = 0; /* This makes push_size do nothing. */
 	pthread_mutex_unlock(&n->file.lock);
 	connection_invalidate(p->fs, inode_id(&p->fs->inodes, n), 0, 0);
 	push_size(p, n, size, last, grown);

@@ -1,6 +1,8 @@
 /* permission.c: repeats the kernel's permission check, which may have used cached permissions that
  * another machine has changed since. Cached permissions are "certain" if that has never happened to
- * the inode, and "settled" if it has not happened for a second. */
+ * the inode, and "settled" if it has not happened for a second. Unknown ones are zeroed (ino 0).
+ * `followed` is the revision up to which the kernel has been notified of all changes. A record is
+ * one version of a file in the store, and the state machine applies commands to the store. */
 #include "fs/cache/permission.h"
 
 #include "base/assertion.h"
@@ -100,8 +102,8 @@ static bool permission_is_certain(struct fs *fs, struct inode *n)
 	return permission_cached(fs, n, PERMISSION_EVER_NS).ino != 0;
 }
 
-/* Returns whether the kernel has probably checked against the cached permissions. A file that only
- * descriptors reach never settles: a stalled write can make the kernel discard new attributes. */
+/* Returns whether the kernel has probably checked against the cached permissions. Without a LOOKUP
+ * since the change, a file never settles: a stalled write can make the kernel drop new ones. */
 static bool permission_is_settled(const struct request *rq, struct inode *n)
 {
 	int64_t changed_ns = inode_permissions(&rq->fs->inodes, n).changed_ns;
@@ -188,7 +190,7 @@ static int permission_newest(const struct request *rq, struct inode *n, struct r
 	uint64_t version = n->file.version;
 	bool certain = permission_is_certain(rq->fs, n);
 	uint64_t revision = mvcc_revision(rq->fs->mvcc);
-	if (certain && n->checked == revision)
+	if (certain && n->checked == revision) /* The store is unchanged since the last check. */
 		return -ENOENT;
 	if (certain && mvcc_locate_inode(rq->fs->mvcc, n->ino, &stored) == 0 &&
 	    stored.main == version) {
@@ -208,7 +210,7 @@ static int permission_newest(const struct request *rq, struct inode *n, struct r
 
 /* Checks access against the permissions of the file version that `n` stands for, which may not be
  * the newest. The kernel may combine newer permissions with this old content, but the old
- * permissions still protect the content. */
+ * permissions still decide who may read or execute it. They do not restrict writing. */
 static int permission_check_version(const struct request *rq, struct inode *n, unsigned want)
 {
 	struct record r = {0};
@@ -220,9 +222,9 @@ static int permission_check_version(const struct request *rq, struct inode *n, u
 	return error;
 }
 
-/* The kernel executes a file with its cached set-ID bits and owner. So an inode that has had such
- * bits must not run if they may be stale, or if its content was replaced. `r` is the newest record.
- * After ESTALE, a call by path gets a new inode. */
+/* Returns -ESTALE if executing `n` is unsafe: it has had set-ID bits, and they may be stale or the
+ * content was replaced (`r` is the newest record). The kernel would use its cached bits and owner.
+ * The inode is then hidden from lookups, so that the retry gets a new one. */
 static int permission_check_set_id(struct fs *fs, struct inode *n, const struct record *r)
 {
 	bool replaced = r->rewritten > n->file.version;
@@ -246,7 +248,7 @@ int permission_check_file(const struct request *rq, struct inode *n, unsigned wa
 	if (!error && want & X_OK)
 		error = permission_check_set_id(rq->fs, n, &r);
 	record_done(&r);
-	return error == -ENOENT ? 0 : error;
+	return error == -ENOENT ? 0 : error; /* ENOENT: the kernel's own check suffices. */
 }
 
 int permission_check_setattr(const struct request *rq, struct inode *n, const struct attr_change *a)
@@ -263,7 +265,7 @@ int permission_check_setattr(const struct request *rq, struct inode *n, const st
 		error = rights_check_setattr(&c, &r);
 	}
 	record_done(&r);
-	return error == -ENOENT ? 0 : error;
+	return error == -ENOENT ? 0 : error; /* ENOENT: the kernel's own check suffices. */
 }
 
 bool permission_is_public(const struct record *r)
@@ -274,7 +276,7 @@ bool permission_is_public(const struct record *r)
 /* --- Checks of directories --- */
 
 /* Checks that the caller has the access `want` to one directory. The directory's record is read
- * only if it may have changed. */
+ * only if the kernel's own check may have used outdated permissions. */
 static int permission_check_one(const struct request *rq, struct inode *n, unsigned want)
 {
 	struct fs *fs = rq->fs;
@@ -284,8 +286,8 @@ static int permission_check_one(const struct request *rq, struct inode *n, unsig
 
 	if (mvcc_locate_in(fs->mvcc, n->ino, NULL, &ino, &stored) != 0)
 		return -ENOENT;
-	bool known = stored.main <= followed || mvcc_directories_revision(fs->mvcc) <= followed;
-	if (known && permission_needs_no_check(rq, n, want))
+	bool notified = stored.main <= followed || mvcc_directories_revision(fs->mvcc) <= followed;
+	if (notified && permission_needs_no_check(rq, n, want))
 		return 0;
 	int error = file_newest_record(fs->mvcc, n->ino, &r);
 	if (!error) {
@@ -335,7 +337,7 @@ int permission_check_found(const struct request *rq, struct inode *n)
 	struct fs *fs = rq->fs;
 	uint64_t followed = fs->cache->followed, directories = mvcc_directories_revision(fs->mvcc);
 
-	/* A successful check stays valid until any directory changes in the store. */
+	/* n->checked caches a success until any directory changes. The + 1 keeps 0 as "never". */
 	if (rq->uid == 0 || n->checked == directories + 1)
 		return 0;
 	bool quiet = directories <= followed &&
@@ -348,8 +350,8 @@ int permission_check_found(const struct request *rq, struct inode *n)
 
 /* --- Data for the state machine's permission check, which commands carry --- */
 
-/* Adds the caller and the kernel's cached permissions of `n` to the command. Supplementary groups
- * are read only if the state machine is likely to need them. */
+/* Adds the caller and the kernel's cached permissions of `n` to the command. Reading supplementary
+ * groups is slow, so it is done only if the state machine is likely to need them. */
 static void permission_attach_since(const struct request *rq, struct inode *n, int64_t since_ns,
 				    struct command *c)
 {
@@ -370,8 +372,8 @@ static void permission_attach_since(const struct request *rq, struct inode *n, i
 
 void permission_attach(const struct request *rq, struct inode *n, struct command *c)
 {
-	/* The state machine knows no capabilities. So it gets permissions that are not certain too,
-	 * if the daemon's own check has passed. That check says nothing of set-group-ID. */
+	/* The state machine ignores capabilities. So if the daemon's own check passes, attach even
+	 * uncertain permissions, which it then trusts. That check does not cover set-group-ID. */
 	bool makes_setgid = c->type != COMMAND_RESERVE && c->mode & S_ISGID;
 	bool checked = rq->uid && !permission_is_certain(rq->fs, n) && !makes_setgid &&
 		       permission_check_one(rq, n, W_OK | X_OK) == 0;

@@ -31,7 +31,7 @@
  * the caller holds n->file.lock. */
 void permission_shown(struct fs *fs, struct inode *n, const struct record *r);
 /* Records the permissions after a local change, which the kernel learns from the reply. `r` is the
- * command's result, and may lack its xattrs. */
+ * command's result. It may lack its xattrs (the ACL), so the full record is read from the store. */
 void permission_set_here(struct fs *fs, struct inode *n, const struct record *r);
 /* Marks the kernel's cached permissions of `n` as unknown, so that the daemon checks each call
  * itself. */
@@ -81,7 +81,7 @@ int permission_check_found(const struct request *rq, struct inode *n);
 /* Adds to the command what the state machine needs to check the caller's rights on the directory
  * `n`. */
 void permission_attach(const struct request *rq, struct inode *n, struct command *c);
-/* Like permission_attach, for a command that links `n` or changes its attributes. */
+/* Adds what the state machine needs to check a command that links `n` or changes its attributes. */
 void permission_attach_target(const struct request *rq, struct inode *n, struct command *c);
 /* Returns the permissions that the kernel has used for `n` since the monotonic time `since_ns`.
  * They are zeroed if another machine has changed them meanwhile. */

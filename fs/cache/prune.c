@@ -57,7 +57,7 @@ void prune_charge(struct request *rq, struct inode *n)
 		inode_charge(&rq->fs->inodes, n, rq->uid);
 }
 
-/* Asks the kernel to forget up to `count` inodes, but at most PRUNE_BATCH. Returns their number. */
+/* Asks the kernel to forget up to `count` inodes of `uid` (0: of anyone). Returns how many. */
 static size_t prune_some(struct fs *fs, uint32_t uid, size_t count)
 {
 	uint64_t ids[PRUNE_BATCH];

@@ -52,7 +52,8 @@ pid_t caller_process(pid_t thread)
 	return process;
 }
 
-/* Parses /proc/PID/status. Groups and capabilities count only if the thread runs as `uid`. */
+/* Parses /proc/PID/status. Groups and capabilities count only if the thread runs as `uid`. They are
+ * `hidden` if the file is unreadable, or a thread of root acts for `uid`, as in an NFS server. */
 static struct caller_status caller_read_status(pid_t thread, uint32_t uid)
 {
 	FILE *f = caller_open(thread, "status");
@@ -66,7 +67,7 @@ static struct caller_status caller_read_status(pid_t thread, uint32_t uid)
 		return status;
 	}
 	while (getline(&line, &size, f) > 0) {
-		/* access(2) acts for the real user. */
+		/* The real uid counts too, because access(2) checks as the real user. */
 		if (strncmp(line, "Groups:", 7) == 0 && (fsuid == uid || real == uid))
 			status.groups = strdup(line + 7);
 		else if (strncmp(line, "CapEff:", 7) == 0 && fsuid == uid)
@@ -103,7 +104,7 @@ void caller_complete(struct credentials *c, pid_t thread)
 	c->groups_count = 1;
 	while (c->groups_count < RIGHTS_GROUPS_MAX && caller_next_group(&at, &gid))
 		c->groups[c->groups_count++] = gid;
-	c->complete = !caller_next_group(&at, &gid);
+	c->complete = !caller_next_group(&at, &gid); /* False if more groups exist than fit. */
 	free(groups);
 }
 

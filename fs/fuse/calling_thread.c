@@ -52,8 +52,8 @@ static void clear(struct calling_thread *c)
 	c->retry.dirs_count = 0;
 }
 
-/* Returns the record's rank for replacement: the number of its user's records in the set, or more
- * than any such number if the record is free. */
+/* Ranks a record for eviction, highest first. An idle record ranks highest. Any other ranks by how
+ * many records its user has in the set, so that one user can't push out all others. */
 static uint32_t rank_of(const struct calling_thread *set, uint32_t way, int64_t now_ns)
 {
 	uint32_t count = 0;

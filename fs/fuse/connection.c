@@ -152,8 +152,9 @@ static int connection_write(void *ctx)
 	return writev(n->device, n->parts, n->parts[2].iov_len ? 3 : 2) < 0 ? -errno : 0;
 }
 
-/* Sends the notification `code`, which consists of `body` and an optional `tail`. `blocks` says
- * whether the kernel takes a lock for it that a caller can hold. Returns the kernel's error. */
+/* Sends the notification `code` (in the header's error field, as FUSE requires), with `body` and an
+ * optional `tail`. `blocks` says whether the kernel may wait for a lock that a program holds.
+ * Returns the kernel's error. */
 static int connection_notify(struct fs *fs, int code, bool blocks, struct iovec body,
 			     struct iovec tail)
 {
@@ -296,8 +297,8 @@ void connection_leave(struct fs *fs)
 
 void connection_free(struct fs *fs)
 {
-	/* A broken pipe polls like a connection that has ended. libfuse then only frees its copy of
-	 * the path. Otherwise it would unmount whatever file system has that path by now. */
+	/* Despite its name, this unmounts nothing: libfuse takes the broken pipe for a closed
+	 * connection, and only frees its copy of the path, where another mount may be by now. */
 	if (fs->fuse->broken_pipe >= 0) {
 		fuse_session_unmount(fs->session);
 		close(fs->fuse->broken_pipe);

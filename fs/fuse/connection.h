@@ -48,9 +48,9 @@ void connection_wake_poll(struct fs *fs, uint64_t id);
 
 /* Returns false once the kernel has ended the connection, by an unmount or an abort. */
 bool connection_is_open(struct fs *fs);
-/* Serves the next request of the kernel after the workers have ended, and waits at most `wait_ms`
- * for one. Returns false if none came. Requests that end the use of a file reach their handlers,
- * and so does WRITE. All others fail with ENOTCONN. */
+/* Serves one request during shutdown, after the workers have exited. Returns false if none came
+ * within `wait_ms`. Requests that finish writing and closing a file reach their handlers, and so do
+ * two that need no reply. All others fail with ENOTCONN. */
 bool connection_wind_down(struct fs *fs, int wait_ms);
 /* Ends the connection, which fails all system calls that wait on it, and leaves the mount in place.
  * No worker may run. Other threads may still reply, and these replies are dropped.
@@ -59,7 +59,8 @@ bool connection_wind_down(struct fs *fs, int wait_ms);
  * connection open for ever. So this function first fails requests with ENOTCONN until no
  * notification is in flight, for at most 5 seconds. */
 void connection_close(struct fs *fs);
-/* Replaces connection_close when the keeper holds the connection. It fails no requests. */
+/* Disconnects this daemon from /dev/fuse without failing any request. It replaces connection_close
+ * when the keeper process holds the connection open for the next daemon. */
 void connection_leave(struct fs *fs);
 /* Destroys fs->session after connection_close, and unmounts nothing. No other thread may use the
  * session any more. */

@@ -38,7 +38,7 @@ int fusermount(struct fuse_session *session, const char *mountpoint, char *said,
 			close(fd);
 		if (before >= 0)
 			close(before);
-		return fuse_session_mount(session, mountpoint);
+		return fuse_session_mount(session, mountpoint); /* Mount without capturing. */
 	}
 	int result = fuse_session_mount(session, mountpoint);
 	dup2(before, STDERR_FILENO);

@@ -1,4 +1,5 @@
-/* handle.c: creates and frees handles, one per open(2), and finds the process that owns one. */
+/* handle.c: creates and frees handles, one per open(2), and finds the process that owns one. Each
+ * inode counts its handles by kind (n->open). KEEP records a change for a restarted daemon. */
 #include "fs/fuse/handle.h"
 
 #include "base/alloc.h"
@@ -18,9 +19,9 @@
 void *handle_of(struct fs *fs, const struct fuse_file_info *file)
 {
 	pthread_mutex_lock(&fs->fuse->handles.lock);
-	void *open = node_ids_find(&fs->fuse->handles.ids, file->fh);
+	void *object = node_ids_find(&fs->fuse->handles.ids, file->fh);
 	pthread_mutex_unlock(&fs->fuse->handles.lock);
-	return open;
+	return object;
 }
 
 struct handle *handle_new(struct fs *fs, struct inode *n, pid_t opener)
@@ -269,7 +270,8 @@ bool handle_has_changes(const struct handle *h)
 	       (h->mappable && !writeback_is_committed(n, n->mapping.wrote));
 }
 
-/* Returns whether the handle seems closed with all changes committed, and only awaits RELEASE. */
+/* Returns whether the handle seems closed (the first close sets may_end_empty) with all changes
+ * committed, and only awaits RELEASE. */
 static bool handle_is_finished(const struct handle *h)
 {
 	return h->may_end_empty && h->inode->file.version &&

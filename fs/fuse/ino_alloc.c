@@ -14,7 +14,7 @@ static void ino_batch_received(struct request *rq, int error)
 	pthread_mutex_lock(&batch->lock);
 	batch->coming = false;
 	if (!error) {
-		rq->new_ino = rq->op.result.count;
+		rq->new_ino = rq->op.result.count; /* This field holds the first number. */
 		batch->next = rq->new_ino + 1;
 		batch->end = rq->new_ino + COMMAND_NUMBERS_COUNT;
 	}
@@ -22,6 +22,7 @@ static void ino_batch_received(struct request *rq, int error)
 	request_resume(rq, error);
 }
 
+/* Tries again after waiting for another request's batch. The no-op command yields -ENOENT. */
 static void ino_batch_awaited(struct request *rq, int error)
 {
 	if (error && error != -ENOENT)
@@ -43,8 +44,8 @@ void ino_alloc_take(struct request *rq, request_step *next)
 	if (rq->new_ino) {
 		request_resume(rq, 0);
 	} else if (is_coming) {
-		/* A second batch would displace one that is in use. So this request waits behind a
-		 * command without effect, which signals and timeout= can end as usual. */
+		/* A batch is being fetched, and a second would displace one in use. Wait behind a
+		 * no-op command, which signals and timeout= can interrupt as usual. */
 		request_submit(rq, &COMMAND_NOTHING, ino_batch_awaited);
 	} else {
 		struct command c = request_command(rq, COMMAND_NUMBERS);

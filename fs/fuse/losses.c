@@ -1,6 +1,6 @@
 /* losses.c: counts and logs saves whose data was dropped. It also "marks" their files as incomplete
- * in a fixed table, so that rename(2) and link(2) fail and a script can't install a partial
- * file. */
+ * in a fixed table, so that rename(2) and link(2) fail and a script can't install a partial file. A
+ * mark's `bars` says which of those calls it blocks. A slot with ino 0 is free. */
 #include "fs/fuse/losses.h"
 
 #include "base/assertion.h"
@@ -170,9 +170,9 @@ struct loss_mark losses_get(struct fs *fs, uint64_t ino)
 }
 
 /* Returns whether the file's last rewrite may come from this mount. It could then be the first part
- * of the lost save, committed late, and must not clear the mark. Local clients have the same
- * author, but their tree commands set `own_save`, and a put sets the current time. A save has the
- * time of its last write(2), which precedes `made_ns` because each writeback renews the mark. */
+ * of the lost save, committed late, and must not clear the mark. Clients such as tallyctl on this
+ * node have the same author, but either set `own_save` or (for a put) an mtime later than the mark.
+ * A save through the mount has the mtime of its last write(2), which precedes `made_ns`. */
 static bool may_be_rewritten_here(struct fs *fs, const struct record *r, int64_t made_ns)
 {
 	struct store_status node;
@@ -251,11 +251,11 @@ int losses_check_replacing(struct fs *fs, uint64_t ino)
 	losses_review(fs, ino);
 	const struct loss_mark mark = losses_get(fs, ino);
 	struct record r = {0};
-	bool over = mark.bars == BARS_WHILE_EMPTY && file_newest_record(fs->mvcc, ino, &r) == 0 &&
-		    r.size > 0;
+	bool refilled = mark.bars == BARS_WHILE_EMPTY &&
+			file_newest_record(fs->mvcc, ino, &r) == 0 && r.size > 0;
 
 	record_done(&r);
-	return over ? 0 : mark.error;
+	return refilled ? 0 : mark.error;
 }
 
 uint32_t losses_marked(struct fs *fs, uint64_t inos[LOSSES_MARKS_MAX])

@@ -46,13 +46,14 @@ struct loss_mark {
 
 /* Returns one word for the reason, which is a label of a metric. */
 const char *loss_reason_name(enum loss_reason reason);
-/* Counts and logs a dropped save of `bytes` bytes. `path` lies below the mount point. */
+/* Counts and logs a dropped save of `bytes` bytes. `path` is relative to the mount point. */
 void losses_report(struct fs *fs, const char *path, uint32_t uid, uint64_t bytes,
 		   enum loss_reason reason, int error);
 /* Counts and logs `count` dropped saves of an earlier mount, whose files are unknown. */
 void losses_report_unnamed(struct fs *fs, uint64_t count);
 
-/* Adds a mark, or replaces that of the same file. */
+/* Adds a mark. If the file has one already, the two are merged: their `bars` combine, and the old
+ * name is kept unless the new mark has one. Without a slot for this user, nothing is marked. */
 void losses_mark(struct fs *fs, struct loss_mark mark);
 /* Puts a mark of an earlier daemon back into its slot. */
 void losses_restore(struct fs *fs, uint32_t slot, struct loss_mark mark);
@@ -74,7 +75,7 @@ uint64_t losses_name(uint64_t dir, const char *name);
 struct loss_mark losses_take_name(struct fs *fs, uint64_t name, uint32_t uid);
 /* Returns the mark's error if the file must not be renamed or linked to an unused name, or 0. */
 int losses_check(struct fs *fs, uint64_t ino);
-/* Like losses_check, for a rename that replaces another file. */
+/* Returns the mark's error if the file must not be renamed over another file, or 0. */
 int losses_check_replacing(struct fs *fs, uint64_t ino);
 /* Copies the inode numbers of all marks to `inos`, and returns their count. */
 uint32_t losses_marked(struct fs *fs, uint64_t inos[LOSSES_MARKS_MAX]);

@@ -13,7 +13,7 @@ static _Thread_local struct {
 	 * metrics_take. */
 	struct metrics_call call;
 	int error;
-} present;
+} current;
 
 struct metrics *metrics_new(void)
 {
@@ -31,28 +31,28 @@ void metrics_free(struct metrics *m)
 
 void metrics_begin(struct metrics *m, enum metrics_operation operation)
 {
-	ASSERT(!present.call.metrics);
-	present.call = (struct metrics_call){m, operation, clock_mono_ns()};
-	present.error = 0;
+	ASSERT(!current.call.metrics);
+	current.call = (struct metrics_call){m, operation, clock_mono_ns()};
+	current.error = 0;
 	atomic_fetch_add_explicit(&m->operations[operation].requests, 1, memory_order_relaxed);
 }
 
 void metrics_end(void)
 {
-	metrics_answer(&present.call, present.error);
+	metrics_answer(&current.call, current.error);
 }
 
 struct metrics_call metrics_take(void)
 {
-	struct metrics_call call = present.call;
+	struct metrics_call call = current.call;
 
-	present.call.metrics = NULL;
+	current.call.metrics = NULL;
 	return call;
 }
 
 void metrics_refuse(int error)
 {
-	present.error = error;
+	current.error = error;
 }
 
 void metrics_answer(struct metrics_call *call, int error)

@@ -84,7 +84,7 @@ static bool pin_take(struct pin *p, const char *real)
 	if (p->fd < 0)
 		return false;
 	snprintf(p->path, sizeof(p->path), "/proc/self/fd/%d", p->fd);
-	if (readlink(p->path, reached, sizeof(reached) - 1) < 0)
+	if (readlink(p->path, reached, sizeof(reached) - 1) < 0) /* No /proc: use the plain path. */
 		snprintf(p->path, sizeof(p->path), "%s", real);
 	else if (strcmp(reached, real) != 0)
 		return false;

@@ -78,6 +78,7 @@ static void *offload_run(void *arg)
 	return NULL;
 }
 
+/* Appends the request to its user's queue, unless the previous step has failed with `error`. */
 static void offload_put(struct request *rq, int error)
 {
 	struct offload *o = rq->fs->fuse->offload;

@@ -12,7 +12,8 @@ struct fs;
 void own_revisions_start(struct fs *fs);
 /* own_revisions_free and own_revisions_add do nothing before own_revisions_start. */
 void own_revisions_free(struct fs *fs);
-/* Records a revision. Any thread may call it, but revisions must be added in ascending order. */
+/* Records a revision. Any thread may call it, but revisions must be added in ascending order. If
+ * the ring is full, it is emptied, and all revisions up to this one count as this mount's. */
 void own_revisions_add(struct fs *fs, uint64_t revision);
 /* Returns whether this mount created the revision, and forgets all earlier revisions. Call it in
  * ascending order. If the ring buffer of revisions has overflowed, it returns true for all

@@ -1,5 +1,6 @@
 /* request.c: passes requests to the store, handles their interrupts, and sends their replies. A
- * request never blocks a thread: it pushes its next "step", a callback that runs after the wait. */
+ * request never blocks a thread: it pushes its next "step", a callback that runs after the wait.
+ * rq->stage counts its finished waits. KEEP records a change for a restarted daemon. */
 #include "fs/fuse/request.h"
 
 #include "base/alloc.h"
@@ -40,7 +41,7 @@ struct request *request_new(struct fs *fs, fuse_req_t req)
 		rq->pid = caller->pid;
 		rq->uid = caller->uid;
 		rq->gid = caller->gid;
-		users_expect(rq->uid);
+		users_expect(rq->uid); /* Prefetch the user's name. */
 		rq->call = metrics_take();
 		rq->arrived_ns = clock_mono_ns();
 		KEEP(fs, request_begun, rq);
@@ -132,11 +133,12 @@ static void request_op_done(struct store_op *op)
 	request_resume(rq, op->result.error);
 }
 
+/* The store's completion callback for a read. It also counts failures. */
 static void request_read_done(struct store_op *op)
 {
 	const struct request *rq = (struct request *)((char *)op - offsetof(struct request, op));
 
-	/* Failed reads make `on-change` run its command, so skip EINTR: any user can cause it. */
+	/* Failed reads trigger `tallyctl on-change`, so skip EINTR: any user can cause it. */
 	if (op->result.error && op->result.error != -EINTR)
 		store_count_failed_read(rq->fs->store);
 	request_op_done(op);
@@ -154,7 +156,7 @@ static bool request_scope(struct store_op *op, struct store_scope *out)
 	if (rq->awaits_all_saves)
 		return false;
 	out->may_miss_own_save = inodes_hide_changes(&rq->fs->inodes);
-	/* Another machine may hold a file with the name of a new one, under another number. */
+	/* A new file has no usable number: another machine may save its name under another one. */
 	out->ino = n && n->kind == INODE_FILE && n->file.version ? n->ino : 0;
 	out->key_size = 0;
 	if (!n || n->kind != INODE_DIR || !rq->name || strchr(rq->name, rq->fs->config.rev_mark) ||
@@ -226,8 +228,8 @@ void request_read(struct request *rq, request_step *next)
 {
 	bool complete = store_complete(rq->fs->store);
 
-	/* A new node that is still catching up lacks files. It must not serve reads, even when it
-	 * has no quorum. */
+	/* A new node that is still catching up lacks files, so it must not serve reads, even
+	 * without a quorum. The daemon's own inotify calls (replay_tid) never wait. */
 	if ((rq->fs->config.linearizable || !complete) && rq->pid != rq->fs->replay_tid)
 		request_start_op(rq, NULL, NULL, complete ? store_read : store_barrier, next);
 	else
@@ -251,9 +253,9 @@ bool request_may_be_behind(const struct request *rq)
 	if (rq->uid == 0)
 		return !request_has_looked(rq);
 	pthread_mutex_lock(&n->file.lock);
-	bool held = n->open.handles && n->file.version;
+	bool is_open = n->open.handles && n->file.version;
 	pthread_mutex_unlock(&n->file.lock);
-	return held || !request_has_looked(rq);
+	return is_open || !request_has_looked(rq);
 }
 
 void request_submit(struct request *rq, const struct command *c, request_step *next)

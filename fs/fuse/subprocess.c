@@ -39,7 +39,7 @@ static int subprocess_main(void *arg)
 
 	prctl(PR_SET_PDEATHSIG, SIGKILL);
 	prctl(PR_SET_NAME, NAME);
-	/* This copies only the low part of the daemon's table of descriptors. */
+	/* Unshare the descriptor table, copying only its low part, and close all but the two. */
 	if (close_range((unsigned)(p->high_fd + 1), ~0u, CLOSE_RANGE_UNSHARE) == 0) {
 		close_between(-1, p->low_fd);
 		close_between(p->low_fd, p->high_fd);
@@ -71,7 +71,7 @@ bool subprocess_exists(pid_t pid)
 	snprintf(path, sizeof(path), "/proc/%d/comm", (int)pid);
 	FILE *f = fopen(path, "re");
 	if (!f)
-		return errno != ENOENT;
+		return errno != ENOENT; /* If in doubt, assume that it exists. */
 	bool is = fgets(name, sizeof(name), f) && strcmp(name, NAME "\n") == 0;
 	fclose(f);
 	return is;

@@ -46,8 +46,8 @@ int64_t thread_bursts_read(const struct request *rq)
 
 void thread_bursts_reply(const struct request *rq)
 {
-	/* A thread that waits for a lock or a change is idle. The kernel's own requests, such as
-	 * RELEASE, also have thread 0. So that thread counts only if it has asked the store. */
+	/* Skip waits for a lock or a change (`impatient`), which are idle time. The kernel's own
+	 * requests also have thread 0, so that counts only if it has used the store (`stage`). */
 	if (!may_have_burst(rq) || rq->impatient || (rq->pid == 0 && rq->stage == 0))
 		return;
 	pthread_mutex_lock(&table_lock);

@@ -8,9 +8,9 @@
 
 #include "fs/fuse/request.h"
 
-/* Counts a read of the request's caller. Returns the value for store_op.burst_ns. */
+/* Counts a read of the request's caller. Returns when its burst began, or 0 if it is too short. */
 int64_t thread_bursts_read(const struct request *rq);
-/* Notes that the request is about to get its reply. */
+/* Extends the caller's burst to now, because the request is about to get its reply. */
 void thread_bursts_reply(const struct request *rq);
 
 #endif

@@ -1,5 +1,7 @@
 /* workers.c: the pool of FUSE worker threads. One worker, the "listener", waits on /dev/fuse, and
- * idle ones sleep until they are "called". A supervisor thread calls another if all stay busy. */
+ * idle ones sleep until they are "called". A supervisor thread calls another if all stay busy. Each
+ * worker has a progress counter (worker_advance), which is odd while it reads a request or serves a
+ * RELEASE. Other requests wait for it, so that a call after close(2) sees the file as closed. */
 #include "fs/fuse/workers.h"
 
 #include "base/alloc.h"
@@ -59,13 +61,13 @@ struct workers {
 };
 
 /* True if this worker has answered its last request, so that the caller's next one may follow. */
-static _Thread_local bool expects;
+static _Thread_local bool expects_next;
 static _Thread_local struct progress *own_progress;
 static _Thread_local const struct workers *own_pool;
 
 void workers_reply_later(void)
 {
-	expects = false;
+	expects_next = false;
 }
 
 static void workers_stop(struct workers *w, int error)
@@ -181,7 +183,7 @@ static int worker_listen(struct workers *w, struct fuse_buf *request)
 {
 	struct pollfd fds[] = {{.fd = fuse_session_fd(w->session), .events = POLLIN},
 			       {.fd = w->stop_fd, .events = POLLIN}};
-	int size = expects && w->processors > 1 ? worker_spin(w, request) : -EAGAIN;
+	int size = expects_next && w->processors > 1 ? worker_spin(w, request) : -EAGAIN;
 
 	while (size == -EAGAIN) {
 		poll(fds, 2, -1);
@@ -211,8 +213,8 @@ static void worker_serve(struct workers *w, struct fuse_buf *request)
 		}
 		workers_plan_check(w);
 		if (in_a_row % BACKLOG_REQUESTS == 0)
-			workers_call(w, w->processors);
-		expects = needs_reply(request);
+			workers_call(w, w->processors); /* A backlog: wake a helper. */
+		expects_next = needs_reply(request);
 		bool releases = is_release(request);
 		if (!releases && *w->config->ordered)
 			worker_await_releases(w);
@@ -239,6 +241,7 @@ static void *worker_run(void *ctx)
 	return NULL;
 }
 
+/* Wakes the first worker, and runs the timer's checks until the pool stops or `end_fd` fires. */
 static void workers_supervise(struct workers *w, int end_fd)
 {
 	struct pollfd fds[] = {{.fd = end_fd, .events = POLLIN},

@@ -79,7 +79,7 @@ static void budget_subtract(struct budget *b, const struct budget_part *part)
 	b->bytes -= part->bytes;
 	user->bytes -= part->bytes;
 	if (user->bytes == 0)
-		*user = b->users[--b->count];
+		*user = b->users[--b->count]; /* Fill the gap with the last entry. */
 	ASSERT((b->count == 0) == (b->bytes == 0));
 }
 

@@ -1,6 +1,6 @@
 /* dentry.c: tracks the name under which the kernel caches an inode (its dentry). When a directory
- * moves, it "leaves" its old name, which the daemon must then expire in the kernel's cache. inode.h
- * declares and documents the functions. */
+ * moves, it "leaves" its old name, which the daemon must then expire in the kernel's cache. That is
+ * needed if the kernel got the name (named_ns) after the directory last left one (left_ns). */
 #include "fs/inode/inode.h"
 
 #include "base/alloc.h"
@@ -80,8 +80,8 @@ void inode_place(struct inodes *t, const struct inode *n, struct inode_place *ou
 	pthread_mutex_unlock(&t->lock);
 }
 
-/* Writes `start`, followed by the names from below `top` down to `n`. Returns the length, or
- * -ENAMETOOLONG. The caller holds the table's lock. */
+/* Writes `start`, followed by the names from below `top` down to `n`, which are first collected at
+ * the buffer's end. Returns the length, or -ENAMETOOLONG. The caller holds the table's lock. */
 static int path_below(const struct inode *top, const char *start, const struct inode *n,
 		      char path[INODE_KEY_SIZE])
 {

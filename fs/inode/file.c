@@ -1,7 +1,9 @@
 /* file.c: overlays a stored file version with local changes, and turns them into a command. Changes
  * collect in the buffer `written`. A writeback "freezes" them into `sent`, and "thaws" them back if
  * it fails or only stores a hidden copy (a held save). Version 0 means a new file that is not in
- * the store yet, and "privileges" are the set-user-ID and set-group-ID bits. */
+ * the store yet, and "privileges" are the set-user-ID and set-group-ID bits. `writer` is a non-root
+ * user who changed the content, and `outsider` says that such a user is not in the file's group.
+ * `lost_size` is nonzero if written bytes were dropped while the file was open. */
 #include "fs/inode/file.h"
 
 #include "base/alloc.h"
@@ -254,7 +256,6 @@ static struct store_save describe_save(const struct file *f, uint32_t uid, uint6
 		.growth = (int64_t)(live_cost(f, size) - before)};
 }
 
-/* Checks the limits now, so that write(2) reports a lack of space rather than a later close(2). */
 int file_admit(struct file *f, struct store *s, uint32_t uid, uint64_t size, uint64_t bytes)
 {
 	int error = store_writable(s);
@@ -286,7 +287,7 @@ int file_admit_sent(const struct file *f, struct store *s)
 ssize_t file_read_at(const struct file *f, struct mvcc *m, uint64_t offset, void *buffer,
 		     size_t size)
 {
-	uint64_t end = file_size(f), below = (uint64_t)f->st.st_size;
+	uint64_t end = file_size(f), stored_size = (uint64_t)f->st.st_size;
 
 	if (f->lost_size)
 		return -EIO;
@@ -295,20 +296,20 @@ ssize_t file_read_at(const struct file *f, struct mvcc *m, uint64_t offset, void
 	if (size > end - offset)
 		size = (size_t)(end - offset);
 	/* An open file's version can be lost in a daemon restart (fs/keep). */
-	if (!f->version && offset < below)
+	if (!f->version && offset < stored_size)
 		return -ESTALE;
-	if (f->loaded && offset < below) {
-		size_t wanted = below - offset < size ? (size_t)(below - offset) : size;
+	if (f->loaded && offset < stored_size) {
+		size_t wanted = stored_size - offset < size ? (size_t)(stored_size - offset) : size;
 		ssize_t got = mvcc_read(m, &f->record, offset, buffer, wanted);
 		if (got < 0)
 			return got;
 	}
-	write_buffer_overlay(&f->sent, below, offset, buffer, size);
+	write_buffer_overlay(&f->sent, stored_size, offset, buffer, size);
 	write_buffer_overlay(&f->written, size_with_sent(f), offset, buffer, size);
 	return (ssize_t)size;
 }
 
-/* Records that `uid` has changed the content. This overrides an mtime that was set earlier. */
+/* Records a content change by `uid`. It cancels a pending mtime, and set-ID bits unless by root. */
 static void changed_by(struct file *f, uint32_t uid)
 {
 	f->attr.mask &= ~(uint32_t)SET_MTIME;
@@ -335,7 +336,7 @@ int file_write_at(struct file *f, const void *data, size_t size, uint64_t *at, b
 {
 	uint64_t before = file_size(f);
 
-	f->mid_write = (*at + size) % PAGE_BYTES_MIN == 0;
+	f->mid_write = (*at + size) % PAGE_BYTES_MIN == 0; /* More of this write(2) may follow. */
 	if (append) {
 		*at = before;
 		write_buffer_append(&f->written, data, size);
@@ -351,7 +352,7 @@ int file_write_at(struct file *f, const void *data, size_t size, uint64_t *at, b
 	tell_observer(
 		f, &(struct file_edit){
 			   append ? FILE_EDIT_APPEND : FILE_EDIT_WRITE, before, *at, {data, size}});
-	if (append || *at < f->changed_from)
+	if (append || *at < f->changed_from) /* A held save must resend from here. */
 		f->changed_from = append ? 0 : *at;
 	charge_dirty_bytes(f);
 	changed_by(f, uid);
@@ -375,7 +376,7 @@ int file_truncate(struct file *f, uint64_t size, uint32_t uid)
 		f->writer = 0;
 	changed_by(f, uid);
 	f->changed_from = 0;
-	f->cut_overtaken = false;
+	f->cut_overtaken = false; /* This truncation is newer than any remote save. */
 	f->lost_size = f->lost_size ? size : 0;
 	/* A truncation updates the mtime even if the size stays the same. */
 	if (!write_buffer_pending(&f->written, size_with_sent(f))) {
@@ -510,10 +511,11 @@ void file_command(const struct file *f, struct command *c)
 	ASSERT(c->write.ranges_count <= COMMAND_RANGES_MAX);
 	c->write.truncate_to = sent->truncate_to;
 	c->write.extend_to = sent->extend_to;
-	/* The cluster discards a truncation without data if the file was saved after the revision
-	 * `base`. Revision 1 precedes every save, and so forces that. */
-	bool yields = f->cut_overtaken && sent->truncate_to != COMMAND_NO_TRUNCATE && !sent->bytes;
-	c->write.base = yields ? 1 : f->version;
+	/* The cluster discards a truncation without data if the file was saved after `base`. If
+	 * another machine has saved it already, revision 1 (before any save) forces that. */
+	bool overtaken =
+		f->cut_overtaken && sent->truncate_to != COMMAND_NO_TRUNCATE && !sent->bytes;
+	c->write.base = overtaken ? 1 : f->version;
 	c->write.base_size = (uint64_t)f->st.st_size;
 	c->write.changed_ns = f->changed_ns;
 	c->checks.outsider = f->outsider;
@@ -528,9 +530,9 @@ void file_command(const struct file *f, struct command *c)
 		c->author.known = f->sent_writer != 0;
 		c->author.uid = f->sent_writer;
 	} else {
-		/* The quota of the user who changed the content is charged, even if another user's
-		 * call has started the writeback. A user who only set attributes does not pay for
-		 * root's content, but the log names that user. */
+		/* c->uid pays the quota: the user who changed the content, even if another user's
+		 * call started the writeback. A user who only set attributes does not pay for
+		 * root's content, but is still named as the author. */
 		uint32_t setter = f->sent_attr.mask ? f->sent_attr.setter : 0;
 		c->author.known = true;
 		c->author.uid = f->sent_writer ? f->sent_writer : setter;

@@ -153,6 +153,7 @@ ssize_t file_read_at(const struct file *f, struct mvcc *m, uint64_t offset, void
  * and *at receives their offset. Returns -EFBIG if the buffer has too many separate ranges. */
 int file_write_at(struct file *f, const void *data, size_t size, uint64_t *at, bool append,
 		  uint32_t uid);
+/* Buffers a truncation by user `uid`. Returns -EFBIG if the buffer has too many ranges. */
 int file_truncate(struct file *f, uint64_t size, uint32_t uid);
 /* Copies the stored bytes into the write buffer, so that the next writeback replaces the whole
  * file. Reads are unaffected. Returns -EIO and changes nothing if those bytes cannot be read. */

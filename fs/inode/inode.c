@@ -1,6 +1,8 @@
 /* inode.c: the hash table of inodes, their reference counts, and the tree of directory names. A
  * file has one inode per version in use. A "created" file is new and not in the store yet, a "past"
- * inode shows an old revision, and an "unhashed" inode is one that lookups no longer return. */
+ * inode shows an old revision, and an "unhashed" inode is one that lookups no longer return. A
+ * directory is `found` while it can be looked up by name, and `gone` once this mount has removed
+ * it. An inode lives while it has `lookups` (the kernel's references) or `refs` (the daemon's). */
 #include "fs/inode/inode.h"
 
 #include "base/alloc.h"
@@ -405,7 +407,7 @@ static bool is_at_or_below(const struct inode *n, const struct inode *dir)
 }
 
 /* Returns whether the kernel can move the dentry of the directory `n` into `parent`. It can't if
- * that makes a cycle, or if `thread` is repeating a LOOKUP whose move has just failed. */
+ * that makes a cycle, or if `thread` repeats a LOOKUP whose move failed (noted in moved_by). */
 static bool dir_can_move(const struct inode *n, const struct inode *parent, pid_t thread)
 {
 	if (n->parent != parent)
@@ -454,7 +456,8 @@ struct inode *inode_dir(struct inodes *t, struct inode *parent, const char *name
 	if (before && before != n)
 		dir_hide(t, before);
 	if (n) {
-		/* A program whose move has failed must still be recognized at its next LOOKUP. */
+		/* moved_by notes whose LOOKUP moves the dentry (thread + 1, or -1 for the next
+		 * one), to detect a failed move. The daemon's own LOOKUP must not overwrite it. */
 		bool stays = thread == INODE_DIR_MOVER && n->parent == parent;
 		if (!stays && (n->dir.moved_by || (n->parent != parent && n->lookups)))
 			n->dir.moved_by = repeats ? -1 : thread + 1;
@@ -468,15 +471,16 @@ struct inode *inode_dir(struct inodes *t, struct inode *parent, const char *name
 	return n;
 }
 
-/* Finds the inode of a file version, as inode_file describes, and counts a lookup of it. */
+/* Finds the inode of a file version, preferring the one with the most writers, and counts a lookup.
+ * With `mine`, an inode whose writeback in flight may have made that version matches too. */
 static struct inode *version_find(const struct inodes *t, uint64_t ino, uint64_t version, bool mine)
 {
 	struct inode *best = NULL;
 
 	for (struct inode *n = table_first(t, hash_number(ino)); n; n = HASH_NEXT(n, link)) {
-		bool stands = n->kind == INODE_FILE && n->ino == ino && !n->version.unhashed &&
-			      (n->file.version == version || (mine && writeback_in_flight(n)));
-		if (stands && (!best || n->open.writers > best->open.writers))
+		bool matches = n->kind == INODE_FILE && n->ino == ino && !n->version.unhashed &&
+			       (n->file.version == version || (mine && writeback_in_flight(n)));
+		if (matches && (!best || n->open.writers > best->open.writers))
 			best = n;
 	}
 	if (best) {
@@ -688,8 +692,9 @@ void inode_set_ino(struct inodes *t, struct inode *n, uint64_t ino)
 	pthread_mutex_unlock(&t->lock);
 }
 
-/* Returns whether the kernel can safely keep using the mode `old`, which must grant nothing that
- * `mode` refuses. It ignores an ACL while the group has no bits, so others must then have none. */
+/* Returns whether the kernel can safely keep using the mode `old`: it must grant nothing that
+ * `mode` refuses, and have the same set-ID bits. The kernel ignores an ACL while the group has no
+ * bits, so `old` must then grant nothing to others. */
 static bool mode_only_widens(mode_t old, mode_t mode)
 {
 	return !(old & ~mode) && !((old ^ mode) & (S_ISUID | S_ISGID)) &&
@@ -723,8 +728,8 @@ static struct inode *find_child(const struct inodes *t, const struct inode *pare
 	return n ? n : dir_find(t, parent, name);
 }
 
-/* Follows a rename in the kernel. A lookup may have put `parent` below `n` in the table meanwhile.
- * The table must have no cycle, so `n` then only loses its name. */
+/* Mirrors a rename in the table. A lookup may have put `parent` below `n` meanwhile. The table must
+ * have no cycle, so `n` then only loses its name. */
 static void follow_rename(struct inodes *t, struct inode *n, struct inode *parent, const char *name)
 {
 	n->dir.moved_by = 0;
@@ -838,8 +843,8 @@ size_t inodes_changed_if(struct inodes *t, bool (*wanted)(const struct inode *n)
 	return count;
 }
 
-/* Returns whether lookups can get another inode for the version of `n`. A lock switches an inode to
- * the newest version, which may have an inode already. The caller holds the table's lock. */
+/* Returns whether lookups can get another inode for the version of `n`. Locking a file switches its
+ * inode to the newest version, which may have one already. The caller holds the table's lock. */
 static bool has_twin(const struct inodes *t, const struct inode *n)
 {
 	const struct inode *other = table_first(t, hash_number(n->ino));

@@ -398,7 +398,7 @@ void inode_forget(struct inodes *t, struct inode *n, uint64_t lookups);
  * hold the old one can keep using it. `thread` may be INODE_NO_THREAD or INODE_DIR_MOVER. */
 struct inode *inode_dir(struct inodes *t, struct inode *parent, const char *name, uint64_t ino,
 			pid_t thread);
-/* Creates another inode for the directory `ino`, which no later lookup gets. */
+/* Creates another inode for the directory `ino` as `name` in `parent`. No later lookup gets it. */
 struct inode *inode_dir_unhashed(struct inodes *t, struct inode *parent, const char *name,
 				 uint64_t ino);
 /* Finds or creates the inode for the file version `r`. Of several matches, it picks the inode with
@@ -471,6 +471,7 @@ struct inode_place {
 	uint64_t dir; /* The inode number of the parent, or 0 if the inode has none. */
 	char name[NAME_MAX + 1];
 };
+/* Copies the parent's inode number and the name that the table has for `n`. */
 void inode_place(struct inodes *t, const struct inode *n, struct inode_place *out);
 /* Records that this mount begins to rename the directory `n` to `name` in `parent`. */
 void inode_begin_rename(struct inodes *t, struct inode *n, const struct inode *parent,
@@ -517,7 +518,7 @@ size_t inodes_changed(struct inodes *t, struct inode ***out);
  * table's lock, and may read only atomic fields. */
 size_t inodes_changed_if(struct inodes *t, bool (*wanted)(const struct inode *n),
 			 struct inode ***out);
-/* Returns whether any dirty file's inode may be hidden from lookups. */
+/* Returns whether a lookup could miss a dirty file's inode: it is unhashed, or has a duplicate. */
 bool inodes_hide_changes(struct inodes *t);
 /* Collects references to the inodes of all directories and files of the current tree, without old
  * revisions and control files. The result is as for inodes_of. */

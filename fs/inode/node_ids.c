@@ -49,7 +49,7 @@ void node_ids_reserve(struct node_ids *t, uint64_t id)
 		t->slots[added].next_free = t->first_free;
 		t->first_free = added + 1;
 	}
-	t->slots[index].uses = (uint32_t)(id >> 32) - 1;
+	t->slots[index].uses = (uint32_t)(id >> 32) - 1; /* node_ids_add adds the 1 back. */
 }
 
 void *node_ids_search(const struct node_ids *t, uint64_t id)

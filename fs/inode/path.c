@@ -52,6 +52,7 @@ static int number_at(const char *s, size_t digits_count)
 	return n;
 }
 
+/* Converts the optional fraction that ends a valid time, such as ".25Z", to nanoseconds. */
 static int64_t fraction_ns(const char *s)
 {
 	int64_t ns = 0;
@@ -152,6 +153,7 @@ struct path_name path_parse_revision(const char *text, int64_t now_ns)
 	char midnight[sizeof("2026-11-22T00:00:00Z") + 1];
 	int64_t age_ns;
 
+	/* Try `text` as a date. An 11th character is copied so that longer text fails is_time. */
 	snprintf(midnight, sizeof(midnight), "%.11sT00:00:00Z", text);
 	if (parse_number(text, &p.number))
 		p.shape = PATH_REVISION;

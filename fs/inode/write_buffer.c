@@ -51,7 +51,7 @@ static void range_reserve(struct written_range *r, size_t size)
 	huge_pages_advise(r->data, capacity);
 }
 
-/* Shrinks an allocation that is at most half used. It copies, as realloc(3) could keep a page. */
+/* Shrinks an allocation that is at most half used, by copying: realloc(3) may keep a whole page. */
 static void range_shrink(struct written_range *r)
 {
 	ASSERT(r->size > 0);
@@ -171,7 +171,7 @@ static uint64_t end_before_tail(const struct write_buffer *d, uint64_t base_size
 }
 
 /* Converts the tail into an ordinary range at the current end of the file. */
-static int fix_tail(struct write_buffer *d, uint64_t base_size)
+static int tail_to_range(struct write_buffer *d, uint64_t base_size)
 {
 	if (!d->tail.size)
 		return 0;
@@ -187,8 +187,8 @@ static int fix_tail(struct write_buffer *d, uint64_t base_size)
 int write_buffer_write(struct write_buffer *d, uint64_t base_size, uint64_t offset,
 		       const void *data, size_t size)
 {
-	/* A write that reaches the tail fixes it at its current offset. */
-	int error = offset + size > end_before_tail(d, base_size) ? fix_tail(d, base_size) : 0;
+	/* A write into or past the O_APPEND data needs that data to have a fixed offset. */
+	int error = offset + size > end_before_tail(d, base_size) ? tail_to_range(d, base_size) : 0;
 	return error ? error : write_range(d, offset, data, size);
 }
 
@@ -223,7 +223,7 @@ static void write_buffer_cut(struct write_buffer *d, uint64_t size)
 
 int write_buffer_truncate(struct write_buffer *d, uint64_t base_size, uint64_t size)
 {
-	int error = fix_tail(d, base_size);
+	int error = tail_to_range(d, base_size);
 	if (error)
 		return error;
 	write_buffer_cut(d, size);
@@ -267,9 +267,10 @@ void write_buffer_overlay(const struct write_buffer *d, uint64_t base_size, uint
 			  void *buffer, size_t size)
 {
 	uint64_t kept = base_size < d->truncate_to ? base_size : d->truncate_to;
-	size_t below = kept <= offset ? 0 : (kept - offset < size ? (size_t)(kept - offset) : size);
+	size_t base_bytes =
+		kept <= offset ? 0 : (kept - offset < size ? (size_t)(kept - offset) : size);
 
-	memset((uint8_t *)buffer + below, 0, size - below);
+	memset((uint8_t *)buffer + base_bytes, 0, size - base_bytes);
 	for (uint32_t i = range_find(d, offset);
 	     i < d->count && d->ranges[i].offset < offset + size; i++)
 		overlay_range(&d->ranges[i], d->ranges[i].offset, offset, buffer, size);
@@ -282,14 +283,14 @@ int write_buffer_merge(struct write_buffer *d, uint64_t base_size, struct write_
 	int error = 0;
 
 	if (later->truncate_to != COMMAND_NO_TRUNCATE) {
-		error = fix_tail(d, base_size);
+		error = tail_to_range(d, base_size);
 		write_buffer_cut(d, later->truncate_to);
 	}
 	for (uint32_t i = 0; i < later->count && !error; i++)
 		error = write_buffer_write(d, base_size, later->ranges[i].offset,
 					   later->ranges[i].data, later->ranges[i].size);
 	if (later->extend_to > d->extend_to && !error) {
-		error = fix_tail(d, base_size);
+		error = tail_to_range(d, base_size);
 		d->extend_to = later->extend_to;
 	}
 	if (!error)

@@ -39,6 +39,7 @@ void write_buffer_done(struct write_buffer *d);
 int write_buffer_write(struct write_buffer *d, uint64_t base_size, uint64_t offset,
 		       const void *data, size_t size);
 void write_buffer_append(struct write_buffer *d, const void *data, size_t size);
+/* Buffers a truncation or extension to `size`. Fails as write_buffer_write does. */
 int write_buffer_truncate(struct write_buffer *d, uint64_t base_size, uint64_t size);
 /* Returns how much the buffer counts against the memory budget: its bytes, plus
  * WRITE_BUFFER_RANGE_COST for each range but the first. The real memory use is at most twice the

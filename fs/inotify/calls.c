@@ -1,6 +1,7 @@
 /* calls.c: makes the system calls on the daemon's own mount that cause the kernel to raise inotify
  * events for a remote change. The FUSE handlers only pretend to carry them out, so each call must
- * be confined to this mount, or it would change real files. */
+ * be confined to this mount, or it would change real files. For the same reason, a file is
+ * truncated only if `is_open` confirms that those handlers have opened it. */
 #include "fs/inotify/calls.h"
 
 #include "fs/fuse/connection.h"
@@ -60,6 +61,7 @@ static int open_below(int directory, const char *name, int flags, mode_t mode)
 	return fd < 0 ? -errno : fd;
 }
 
+/* Opens the target's parent directory, in the writable clone of the mount if there is one. */
 static int open_directory(const struct calls_target *s)
 {
 	if (s->clone >= 0)
@@ -164,8 +166,8 @@ int calls_rename(const struct calls_target *s, const struct calls_target *s2)
 	int to = from < 0 ? from : open_directory(s2);
 	int error = to < 0 ? to : check_on_mount(from, s->name, s->fs->device);
 
-	/* The kernel may have had a directory under an earlier name. The check has moved its
-	 * dentry, which the kernel can't do during a rename. */
+	/* check_on_mount has also looked the name up. That moves a directory's dentry here from an
+	 * earlier name, which the kernel can't do during a rename. */
 	if (!error)
 		error = errno_of_call(renameat(from, s->name, to, s2->name));
 	if (to >= 0)

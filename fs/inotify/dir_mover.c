@@ -1,7 +1,8 @@
 /* dir_mover.c: keeps getcwd(3) correct after another machine has moved a directory, by looking up
  * the new name so that the kernel moves its dentry. Another directory that the kernel still has at
  * that name is an obstacle, and may be evicted: moved to a temporary name. A replay is the
- * imitation of a remote change for -o inotify, but this file runs without that option too. */
+ * imitation of a remote change for -o inotify, but this file runs without that option too. The
+ * error LATER means "try again". The FUSE handlers recognise these lookups by fs->replay_tid. */
 #include "fs/inotify/dir_mover.h"
 
 #include "base/alloc.h"
@@ -48,7 +49,8 @@ static bool is_removed(struct fs *fs, const struct inode *n)
 
 /* --- The answers, on worker threads --- */
 
-/* Returns whether the dentry of the directory `n` may get a name in `parent` now. */
+/* Returns whether the dentry of the directory `n` may move into `parent` now. It must wait until
+ * its old name is expired, which this function queues if needed. */
 static bool may_move(struct dir_mover *f, struct inode *n, const struct inode *parent)
 {
 	struct rev stored;
@@ -56,7 +58,7 @@ static bool may_move(struct dir_mover *f, struct inode *n, const struct inode *p
 	dentry_inval_dir(f->fs, n);
 	if (n->dir.expiring || stale_dir_must_stay(f->fs, n, parent))
 		return false;
-	/* The replay of a rename moves the dentry itself, and raises IN_MOVE_SELF with it. */
+	/* Leave a rename that is not replayed yet to its replay, which raises IN_MOVE_SELF. */
 	return dentry_is_current(f->fs, n) ||
 	       mvcc_locate_inode(f->fs->mvcc, n->ino, &stored) != 0 || stored.main <= f->replayed;
 }
@@ -75,7 +77,7 @@ static void reply_dir(struct dir_mover *f, fuse_req_t req, struct inode *parent,
 		struct inode *n = inode_dir(&fs->inodes, parent, name, r->ino, INODE_DIR_MOVER);
 		permission_shown(fs, n, r);
 		entry_stat_dir(n, r, &st);
-		entry_reply(request_new(fs, req), n, &st, 0, 0);
+		entry_reply(request_new(fs, req), n, &st, 0, 0); /* Timeouts 0: cache nothing. */
 	}
 	inode_put(&fs->inodes, known);
 }
@@ -102,7 +104,7 @@ static int get_evicted(struct fs *fs, uint64_t ino, struct record *r)
 	return placed ? LATER : file_newest_record(fs->mvcc, ino, r);
 }
 
-/* Answers a LOOKUP that look_up has caused. If there is an obstacle, it reports that and fails. */
+/* A directory is answered here, and anything else as usual. An obstacle is noted in f->obstacle. */
 void dir_mover_lookup(struct dir_mover *f, fuse_req_t req, fuse_ino_t parent_id, const char *name)
 {
 	struct fs *fs = f->fs;
@@ -136,6 +138,7 @@ struct lookup {
 	uint64_t found; /* The inode number that the kernel has at the path. */
 };
 
+/* Runs in a subprocess, and makes the kernel look up l->path on this mount. */
 static int lookup_call(void *ctx)
 {
 	struct lookup *l = ctx;
@@ -183,8 +186,8 @@ static int evict(struct dir_mover *f, struct inode *n)
 	return error;
 }
 
-/* Moves the dentry of `n` to its current path. An obstacle moves to its own path first. If that is
- * taken too, as after an exchange, the directory there is evicted. */
+/* Moves the dentry of `n` to its current path. An obstacle moves to its own path first, or with
+ * `evicts` to its temporary name. That ends the recursion if two directories were exchanged. */
 static int move_dentry(struct dir_mover *f, struct inode *n, bool evicts)
 {
 	struct inodes *t = &f->fs->inodes;
@@ -220,8 +223,8 @@ static int look_up_in(struct dir_mover *f, const struct inode *dir, const char *
 }
 
 /* Makes the kernel drop the dentry of a removed directory, so that getcwd(3) fails there. It uses a
- * LOOKUP, which leaves a new directory of the same name alone. A removed parent can't be reached by
- * path, but contains no such directory. */
+ * LOOKUP, which spares a new directory of the same name. If the parent is removed too, no path
+ * leads there and no such directory can exist, so a notification drops the dentry instead. */
 static int drop_dentry(struct dir_mover *f, struct inode *n)
 {
 	struct fs *fs = f->fs;
@@ -247,11 +250,11 @@ static bool attempt_fails(struct dir_mover *f, struct attempt *a)
 	if (n->dir.gone || n->dir.unhashed || !inode_lookups(&f->fs->inodes, n))
 		return false;
 	bool removed = is_removed(f->fs, n);
-	/* The event of this mount's own rmdir(2) can come before the directory counts as gone. */
+	/* Wait one round: this mount's own rmdir(2) may be about to mark the directory gone. */
 	if (removed && a->count == 0)
 		return true;
 	int error = removed ? drop_dentry(f, n) : move_dentry(f, n, false);
-	/* A daemon without root may be shut out of the new path. The old one must not remain. */
+	/* A non-root daemon may lack access to the new path. At least remove the old name. */
 	if (error == -EACCES && !removed && !dentry_is_current(f->fs, n))
 		evict(f, n);
 	/* The kernel gives ESTALE while it can't lock the old parent. The other errors mean that
@@ -272,7 +275,8 @@ static void attempt_end(struct dir_mover *f, struct attempt *a)
 	jobs_end(f->fs);
 }
 
-/* Makes one attempt, and schedules the next if that is needed. */
+/* Makes one attempt if it is due, and schedules the next if needed. The first few attempts leave a
+ * rename after the revision `replayed` to its replay. Later ones move the dentry regardless. */
 static void attempt_run(struct dir_mover *f, struct attempt *a, uint64_t replayed)
 {
 	if (a->due_ns <= clock_mono_ns()) {
@@ -287,7 +291,7 @@ static void attempt_run(struct dir_mover *f, struct attempt *a, uint64_t replaye
 	STAILQ_INSERT_TAIL(&f->attempts, a, link);
 }
 
-/* Takes the new directories from the queue. One that awaits another attempt starts over. */
+/* Schedules each queued directory immediately (due_ns 1). One already scheduled starts over. */
 static void take_queue(struct dir_mover *f)
 {
 	struct attempt *a;

@@ -1,7 +1,9 @@
 /* inotify.c: the kernel raises inotify events only for local system calls. So this thread "replays"
  * each remote change as a call on the daemon's own mount, which ops.c only pretends to carry out. A
  * directory that now has the replayed name (an obstacle) is evicted to a temporary name meanwhile.
- * A key is a path in the store. */
+ * A key is a path in the store, and revision 0 is the newest. The inode table mirrors the kernel's
+ * dentries, and moved_dirs queues directories whose dentries must be corrected. i->seen says that
+ * the FUSE handlers recognise this thread. KEEP records state for a restarted daemon. */
 #include "base/alloc.h"
 #include "fs/inotify/internal.h"
 
@@ -88,10 +90,11 @@ const struct fuse_lowlevel_ops *inotify_operations(struct inotify *i)
 
 /* --- replays --- */
 
+/* Shows the FUSE handlers the change `s` that the next system calls replay. */
 static void replay_begin(struct inotify *i, const struct event_replay *s)
 {
-	/* rename(2) and rmdir(2) lock the parent, and then wait for the requests in the directory.
-	 * Those may be waiting for an expiry, which needs the parent's lock. */
+	/* Finish expiring dentries first, to avoid a deadlock: rename(2) and rmdir(2) lock the
+	 * parent and wait for requests that may await an expiry, which needs the same lock. */
 	if (S_ISDIR(s->name.mode))
 		dentry_inval_dir_and_wait(i->fs, s->name.ino);
 	struct event_replay *to = inotify_replay_lock(i);
@@ -101,8 +104,8 @@ static void replay_begin(struct inotify *i, const struct event_replay *s)
 	inotify_replay_unlock(i);
 }
 
-/* Queues the directory that has a replayed name now, if the replay has shown another file there.
- * The kernel has then dropped its dentry. */
+/* After a replay, queues the directory that really has the name `n` now, so that its dentry is
+ * restored. The kernel has dropped that dentry if the replay showed another file there. */
 static void restore_name(struct fs *fs, const struct event_replay *s, const struct replay_name *n)
 {
 	struct rev stored;
@@ -118,8 +121,8 @@ static void restore_name(struct fs *fs, const struct event_replay *s, const stru
 	inode_put(&fs->inodes, dir);
 }
 
-/* Ends the replay, and queues the directories whose dentries it may have left in the wrong
- * place. */
+/* Ends the replay, and queues the directories whose dentries it may have left in the wrong place.
+ * The first failure is logged, unless the path has merely vanished or is on another mount. */
 static void replay_end(struct inotify *i, int error)
 {
 	struct event_replay *locked = inotify_replay_lock(i);
@@ -223,8 +226,9 @@ static void end_eviction(struct inotify *i, uint64_t ino)
 	inode_put(&i->fs->inodes, n);
 }
 
-/* Makes the calls of the replay in progress, and repeats them while a LOOKUP postpones them. A
- * directory that has a replayed name by now is evicted meanwhile, so that it keeps its mounts. */
+/* Makes the system call of the replay in progress, and retries while a LOOKUP handler postpones it.
+ * If the handler reports an obstacle at either name, that is evicted until the end, so that it
+ * keeps its dentry and mounts. Otherwise a dentry is in use, and the retry follows a pause. */
 static int call_replay(struct inotify *i, struct call c)
 {
 	static const struct timespec pause = {.tv_nsec = 10000000};
@@ -282,7 +286,7 @@ static struct inode *place_directory(struct fs *fs, struct inode *parent, const 
 		inode_put(&fs->inodes, n);
 		n = entry_dir(fs, parent, name, ino, INODE_NO_THREAD);
 		inode_hold(&fs->inodes, n);
-		inode_forget(&fs->inodes, n, 1);
+		inode_forget(&fs->inodes, n, 1); /* Undo entry_dir's count: no LOOKUP was sent. */
 		connection_expire_entry(fs, inode_id(&fs->inodes, parent), name, false);
 		moved_dirs_add(fs, n);
 	}
@@ -311,20 +315,21 @@ static bool current_path(struct fs *fs, struct inode *n, char path[INODE_KEY_SIZ
 	return size >= 0;
 }
 
-/* Makes the path p->directory lead the replay to the parent, and sets p->known. The kernel may have
- * the parent under another path, or another directory at this one. The watchers of that directory
- * must not get the event. Returns false if the path can't be read any more. */
+/* Sets p->directory to a path by which the kernel reaches the right parent, and p->known to its
+ * inode. Otherwise the watchers of another directory could get the event. Returns false if the path
+ * can't be read from the store any more. */
 static bool place_parent(struct fs *fs, struct split_path *p)
 {
 	char name[NAME_MAX + 1];
 
-	/* The current path is preferred. The path at the time of the change is the fallback. */
+	/* Prefer the parent's current path, moving its dentry there if necessary. */
 	if (current_path(fs, p->known, p->directory))
 		return true;
 	if (p->known)
 		dir_mover_move(&fs->inotify->dir_mover, p->known);
 	if (current_path(fs, p->known, p->directory))
 		return true;
+	/* Otherwise rebuild, in the inode table, the path at the time of the change. */
 	size_t size = strlen(p->directory);
 	struct inode *n = inode_walk(&fs->inodes, p->directory, size);
 
@@ -380,9 +385,9 @@ static bool find_parent(struct fs *fs, const struct split_path *p, uint64_t chan
 	return found;
 }
 
-/* Makes p->directory, and p2->directory unless p2 is NULL, lead to the parents of the file
- * `changed`. They stay where they are if possible. This mount may have renamed them since the
- * change, and no later replay would move them there again. */
+/* Sets p->directory, and p2->directory unless p2 is NULL, to paths that reach the parents of the
+ * file `changed`. It prefers the paths that the kernel already has, because this mount may have
+ * renamed the parents since, and no later replay would move their dentries back. */
 static bool reach_parents(struct fs *fs, uint64_t changed, struct split_path *p,
 			  struct split_path *p2)
 {
@@ -438,6 +443,7 @@ static struct replay_name name_at(struct fs *fs, const struct split_path *p, str
 	return n;
 }
 
+/* Returns whether the event's file was non-empty. If in doubt, it returns true. */
 static bool had_content(struct fs *fs, const struct mvcc_event *e)
 {
 	struct record r = {0};
@@ -503,7 +509,7 @@ static void replay_put(struct inotify *i, const struct mvcc_event *e, const stru
 		replay_delete(i, e, p);
 		s.name.ino = 0;
 	}
-	/* A directory that is in its present place gets new attributes there. */
+	/* Touch a directory at its current path, as ".", if the kernel has it there. */
 	char path[INODE_KEY_SIZE];
 	struct inode *dir = !made && S_ISDIR(e->mode) ? inode_find_dir(&fs->inodes, e->ino) : NULL;
 	if (current_path(fs, dir, path)) {
@@ -532,6 +538,7 @@ static void replay_delete(struct inotify *i, const struct mvcc_event *e, const s
 	replay_end(i, call_replay(i, (struct call){REMOVE, &target, .mode = s.name.mode}));
 }
 
+/* Replays a rename from `p` to `p2`, if the source name had this file before the change. */
 static void replay_rename(struct inotify *i, const struct mvcc_event *e, struct split_path *p,
 			  struct split_path *p2)
 {
@@ -543,7 +550,7 @@ static void replay_rename(struct inotify *i, const struct mvcc_event *e, struct 
 	s.name2 = name_at(i->fs, p2, e->to, e->rev.main - 1);
 	if (s.name.ino != e->ino)
 		return;
-	/* A file that has only moved along with its exchanged directory raises no event. */
+	/* Same parent, other path: the file only moved along with an exchanged directory. */
 	if (strcmp(p->directory, p2->directory) != 0 && p->parent == p2->parent)
 		return;
 	if (!reach_parents(i->fs, e->ino, p, p2))
@@ -583,7 +590,7 @@ static void replay_rename_event(struct inotify *i, const struct mvcc_event *e)
 		inode_put(&i->fs->inodes, p2.known);
 }
 
-/* Returns whether an exchange has brought the parent to its path in this very revision. */
+/* Returns whether this revision put the parent at its path, in place of another directory. */
 static bool has_arrived(struct fs *fs, const struct split_path *p, const struct mvcc_event *e)
 {
 	uint64_t before = entry_parent_at(fs, p->key, e->rev.main - 1);
@@ -591,7 +598,8 @@ static bool has_arrived(struct fs *fs, const struct split_path *p, const struct 
 	return before != 0 && before != p->parent;
 }
 
-/* Replays the event if the kernel knows its directory. No other directory can have watches. */
+/* Replays the event if the kernel knows its directory, since no other can have watches. A deleted
+ * path is resolved at the revision before the event. */
 static void replay_put_or_delete(struct inotify *i, const struct mvcc_event *e)
 {
 	struct split_path p;
@@ -685,7 +693,8 @@ static int follow_idle(void *ctx)
 	return dir_mover_run(&i->dir_mover, UINT64_MAX);
 }
 
-/* Records how far the replay has got, so that a restarted daemon can continue there. */
+/* Records how far the replay has got, so that a restarted daemon can continue there. A revision
+ * with postponed directory deletions does not count as done. */
 static void replay_passed(void *ctx, uint64_t revision)
 {
 	struct inotify *i = ctx;
@@ -718,6 +727,7 @@ static void replay_changed_name(void *ctx, const struct mvcc_event *e)
 	inode_put(&i->fs->inodes, p.known);
 }
 
+/* Runs when events were compacted before their replay. It reports what has changed since. */
 static void replay_lost(void *ctx, uint64_t revision)
 {
 	struct inotify *i = ctx;

@@ -73,9 +73,9 @@ static struct inode *known_file(struct fs *fs, uint64_t ino)
 	return best;
 }
 
-/* Returns the inode that a replay gets for the directory `ino`, with its lookup count raised. If
- * the kernel has the directory in its present place already, the replay must not take it from
- * there. It then gets a separate inode, which serves the events of the parents as well. */
+/* Returns the inode to show for the directory `ino`, with its lookup count raised. If the kernel
+ * already has the directory in its current place, replying with that inode would move it back. The
+ * replay then gets a separate (unhashed) inode, which still raises the parents' events. */
 static struct inode *replay_dir(struct fs *fs, struct inode *parent, const char *name, uint64_t ino,
 				bool renames)
 {
@@ -145,8 +145,8 @@ static void unlock_replay(fuse_req_t req)
 	inotify_replay_unlock(fs_of(req)->inotify);
 }
 
-/* Reads a directory's attributes. The kernel checks all users' calls by them. A deleted directory
- * is shown with mode 0700 and the daemon's user, so that only the daemon can enter it. */
+/* Reads a directory's attributes, which the kernel uses for all users' permission checks. So a
+ * deleted directory is shown as mode 0700 and owned by the daemon, to keep everyone else out. */
 static void stat_replay_dir(struct fs *fs, struct inode *n, struct stat *st)
 {
 	struct record r = {0};
@@ -231,12 +231,12 @@ static bool would_drop_used_dentry(struct fs *fs, struct inode *parent, const st
 	}
 	free(all);
 	if (answer)
-		inode_forget(&fs->inodes, answer, 1);
+		inode_forget(&fs->inodes, answer, 1); /* Undo the lookup count of known_file. */
 	return drops;
 }
 
-/* Returns the inode number of the directory whose dentry the kernel would drop at the answer to the
- * replay's LOOKUP, or 0. A directory that the replay creates gets its dentry back from that. */
+/* Returns the inode number of the directory whose dentry the replay's LOOKUP would drop, or 0. The
+ * replayed directory itself normally does not count, because the replay restores its dentry. */
 static uint64_t obstacle_of(struct fs *fs, struct inode *parent, const struct event_replay *s,
 			    const struct replay_name *n)
 {
@@ -248,9 +248,9 @@ static uint64_t obstacle_of(struct fs *fs, struct inode *parent, const struct ev
 	return ino != n->ino && ino != s->ino ? ino : 0;
 }
 
-/* Returns the inode number of the directory that a rename(2) of this mount is taking from this
- * name, or 0. The kernel revalidates a dentry without the parent's lock. A separate inode would
- * take the directory's name in the table, and the rename would move that inode instead. */
+/* Returns the inode number of the directory that a local rename(2) is moving away from this name,
+ * or 0. The replay's LOOKUP can race with it, because the kernel revalidates without the parent's
+ * lock. Its inode would then take the name in the table, and be renamed instead. */
 static uint64_t leaving_dir(struct fs *fs, struct inode *parent, const char *name)
 {
 	struct inode *n = inode_at(&fs->inodes, parent, name);
@@ -275,8 +275,8 @@ static bool must_wait(struct fs *fs, struct inode *parent, const struct event_re
 	return n->obstacle != 0;
 }
 
-/* A program's lookup moves a directory in the table before the kernel does. So a directory that the
- * table has at the target of a rename may still be at the source, until it is evicted. */
+/* Applies must_wait to the target of a replayed directory rename. The inode table can be ahead of
+ * the kernel, so a directory that it has at the target may still be at the source. */
 static bool must_wait_for_target(struct fs *fs, struct event_replay *s)
 {
 	if (!s->name2.name || !S_ISDIR(s->mode))
@@ -288,10 +288,9 @@ static bool must_wait_for_target(struct fs *fs, struct event_replay *s)
 	return waits;
 }
 
-/* Returns the directory n->obstacle for the LOOKUP that moves it to its temporary name, and
- * increments its lookup count. The inode is NULL if the LOOKUP is for another name, or if the
- * obstacle has left since it was found. No rename(2) can take it away now, because the kernel holds
- * the parent's lock for this LOOKUP. */
+/* Answers the LOOKUP of an obstacle's temporary name with that directory, which makes the kernel
+ * move its dentry there. Raises the lookup count. The inode is NULL for any other name, or if the
+ * obstacle has left. No rename(2) can interfere, because the kernel holds the parent's lock. */
 static struct found evict(struct fs *fs, struct inode *parent, const char *name,
 			  const struct replay_name *n)
 {
@@ -409,6 +408,7 @@ static void fill_replay_handle(struct fuse_file_info *file)
 	file->noflush = 1;
 }
 
+/* Answers the replay's CREATE with the existing file and a dummy handle. */
 static void recognise_create(fuse_req_t req, fuse_ino_t parent, const char *name, mode_t mode,
 			     struct fuse_file_info *file)
 {
@@ -426,7 +426,7 @@ static void recognise_create(fuse_req_t req, fuse_ino_t parent, const char *name
 	fill_replay_handle(file);
 	request_record_reply(rq, 0);
 	if (fuse_reply_create(req, &e, file) == -ENOENT)
-		inode_forget(&fs->inodes, f.inode, 1);
+		inode_forget(&fs->inodes, f.inode, 1); /* The call was interrupted. */
 	request_end(rq);
 }
 

@@ -72,7 +72,8 @@ bool kept_is_entry(struct fs *fs, struct span key, uint64_t revision, uint64_t d
 	       entry_parent_at(fs, key, revision) == dir;
 }
 
-/* Returns whether the record has all the attributes that the SETATTR asks for. */
+/* Returns whether the record has all the attributes that the SETATTR asks for. A time of "now" is
+ * unknown, so a record passes for ATIME_NOW if its atime equals its mtime. */
 static bool has_attributes(const struct fuse_setattr_in *set, const struct record *r)
 {
 	int64_t atime_ns = attr_time_ns((struct timespec){(time_t)set->atime, set->atimensec});
@@ -84,7 +85,7 @@ static bool has_attributes(const struct fuse_setattr_in *set, const struct recor
 
 	if (set->valid & FATTR_ATIME_NOW ? r->atime_ns != r->mtime_ns : atime_ns != r->atime_ns)
 		differs |= FATTR_ATIME;
-	/* Any save sets the mtime to about now, and so does the truncation that has this flag. */
+	/* Any save sets the mtime to now, so accept only a truncation or an attribute change. */
 	if (set->valid & FATTR_MTIME_NOW
 		    ? !(set->valid & FATTR_SIZE) && !(r->flags & RECORD_ATTRIBUTES)
 		    : mtime_ns != r->mtime_ns)
@@ -92,7 +93,7 @@ static bool has_attributes(const struct fuse_setattr_in *set, const struct recor
 	return !(set->valid & differs);
 }
 
-/* Returns whether the record of an event has the attribute that the request sets or removes. */
+/* Returns whether the version that `e` wrote reflects the SETATTR, SETXATTR or REMOVEXATTR. */
 static bool has_set(const struct change *c, const struct mvcc_event *e)
 {
 	const struct fuse_setxattr_in *xattr = (const void *)c->slot->body;
@@ -150,6 +151,7 @@ static bool is_change(const struct change *c, const struct mvcc_event *e)
 	}
 }
 
+/* Remembers the first matching event that this node has made for the requesting user. */
 static void change_compare(void *ctx, const struct mvcc_event *e)
 {
 	struct change *c = ctx;
@@ -161,7 +163,8 @@ static void change_compare(void *ctx, const struct mvcc_event *e)
 	c->ino = e->ino;
 }
 
-/* Returns 0 if the history tells whether the change was made, and otherwise -ETIMEDOUT. */
+/* Sets c->found if the change was made. Returns -ETIMEDOUT if that is unknown: the history is
+ * unreadable, or the old command could still commit (the store is not `settled`). */
 static int change_search(struct change *c)
 {
 	struct rev from = {c->slot->revision + 1, 0};
@@ -173,7 +176,7 @@ static int change_search(struct change *c)
 	return c->found.main || (!error && c->fs->keep->settled) ? 0 : -ETIMEDOUT;
 }
 
-/* Replies with the new name. The kernel may cache neither the name nor the attributes. */
+/* Answers a request that has created a name. The kernel may cache neither name nor attributes. */
 static int reply_made(const struct change *c)
 {
 	struct fs *fs = c->fs;
@@ -205,7 +208,7 @@ static int reply_made(const struct change *c)
 }
 
 /* Applies a removal or rename to the inode table, unless the previous daemon already has. */
-static void follow_change(const struct change *c)
+static void update_inode_table(const struct change *c)
 {
 	struct inodes *t = &c->fs->inodes;
 	struct inode *n = inode_at(t, c->inode, c->name);
@@ -224,6 +227,7 @@ static void follow_change(const struct change *c)
  * another machine's change, an open file would get a second inode. */
 static void follow_version(const struct change *c)
 {
+	/* The reply to a SETATTR gives the kernel this inode's new attributes. */
 	struct inode *told = c->slot->in.opcode == FUSE_SETATTR ? c->inode : NULL;
 	struct record r = {0};
 
@@ -232,10 +236,10 @@ static void follow_version(const struct change *c)
 	record_done(&r);
 }
 
-/* Returns whether a SETATTR must run again, whatever the history has. The version that seems to
- * have the change can be an unfinished (held) save that the cluster committed after the crash. The
- * file's buffered changes are newer, and would undo the call. Only a chmod or chown that they leave
- * alone is looked for. ftruncate(2) sends no command, and also changes its handle. */
+/* Returns whether a SETATTR must run again even if the history seems to have its change. That
+ * version may be an unfinished save, committed after the crash, which the file's newer buffered
+ * changes would overwrite. So with such changes (a journal), only a chmod or chown that they don't
+ * affect is searched for. ftruncate(2) sends no command, and also changes its handle. */
 static bool must_run_again(const struct change *c)
 {
 	const struct fuse_setattr_in *set = (const void *)c->slot->body;
@@ -274,7 +278,7 @@ bool kept_answer_if_applied(struct fs *fs, struct request_slot *slot)
 	if (!error && c.what == MAKES)
 		error = reply_made(&c);
 	else if (!error && c.what != SETS)
-		follow_change(&c);
+		update_inode_table(&c);
 	if (error || c.what != MAKES)
 		handover_reply(fuse_session_fd(fs->session), slot->in.unique, error);
 	return true;

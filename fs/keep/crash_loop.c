@@ -29,7 +29,7 @@ void kept_crashes_unwatch(void)
 		sigaction(signals[i], &watched.before[i], NULL);
 }
 
-/* Handles a fatal signal: counts the crash if it is early, and lets the signal take its course. */
+/* Handles a fatal signal: counts an early crash as a failed takeover, and lets the process die. */
 static void count_crash(int number, siginfo_t *info, void *context)
 {
 	(void)context;

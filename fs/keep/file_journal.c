@@ -62,6 +62,7 @@ static void put_checkpoint(struct fs *fs, struct file_journal *j, struct checkpo
 	writer_free(&c.out);
 }
 
+/* Writes a buffer as records from which decoding rebuilds it. */
 static void put_buffer(struct fs *fs, struct file_journal *j, const struct write_buffer *b)
 {
 	put(fs, j, RECORD_SHAPE, b->truncate_to, b->extend_to, (struct span){0});
@@ -90,7 +91,6 @@ void file_journal_edit(struct fs *fs, struct inode *n, const struct file_edit *e
 	put(fs, journal_of(n), edit->kind, edit->size_before, edit->offset, edit->bytes);
 }
 
-/* Notes the timestamps that `c` will give the file, before that command is sent. */
 void file_journal_checkpoint(struct fs *fs, struct inode *n, const struct command *c)
 {
 	struct file_journal *j = journal_of(n);
@@ -106,7 +106,7 @@ void file_journal_checkpoint(struct fs *fs, struct inode *n, const struct comman
 
 	if (c->write.flags & WRITE_HOLD && c->write.truncate_to == 0)
 		p.holder = (next ? next->handle : held_save_handle(n))->id;
-	/* The next held save can be sent while the previous save is still in flight. */
+	/* `next` is a held save that is sent while the previous save is still in flight. */
 	if (next)
 		p.held = j->sent;
 	else
@@ -133,12 +133,12 @@ bool file_journal_is_bloated(const struct inode *n)
 	const struct file_journal *j = n->journal;
 	uint64_t needed = write_buffer_cost(&n->file.sent) + write_buffer_cost(&n->file.written);
 
-	/* The parts before and after a held save can together be larger than the buffer. */
+	/* With a held save, even a rewritten log can exceed `needed`, so require growth too. */
 	return !j->log.overflowed &&
 	       j->log.size > MAX(2 * needed, j->rewritten_size * UINT64_C(3) / 2) + SLACK_BYTES;
 }
 
-/* Writes a decoded journal out again, without the parts that `how` excludes. */
+/* Re-encodes a journal. `how` can omit the parts up to checkpoint j->sent, or the last part. */
 static void put_content(struct fs *fs, struct file_journal *j, struct file_journal_content *content,
 			enum file_journal_rewrite how)
 {
@@ -198,7 +198,7 @@ struct shared_log file_journal_remove(struct fs *fs, struct inode *n)
 /* --- Decoding --- */
 
 /* Removes the part and the checkpoint at these indexes, and moves the later ones down. */
-static void close_gap(struct file_journal_content *content, uint32_t part, uint32_t checkpoint)
+static void remove_part(struct file_journal_content *content, uint32_t part, uint32_t checkpoint)
 {
 	uint32_t count = content->checkpoints_count--;
 
@@ -218,7 +218,7 @@ bool file_journal_merge(struct file_journal_content *content, uint32_t index)
 	bool fits =
 		base_size < KEPT_OFFSET_MAX && write_buffer_merge(part, base_size, part + 1) == 0;
 	write_buffer_done(part + 1);
-	close_gap(content, index + 1, index);
+	remove_part(content, index + 1, index);
 	return fits;
 }
 
@@ -227,11 +227,11 @@ void file_journal_skip(struct file_journal_content *content, uint32_t index)
 	ASSERT(index < content->checkpoints_count);
 	for (uint32_t i = 0; i <= index; i++) {
 		write_buffer_done(&content->parts[0]);
-		close_gap(content, 0, 0);
+		remove_part(content, 0, 0);
 	}
 }
 
-/* Ends the last part. Of the earlier checkpoints, only that of a held save can still count. */
+/* Decodes a checkpoint. It supersedes all earlier ones but p.held, so their parts are merged. */
 static void decode_checkpoint(struct fields *c, struct file_journal_content *content)
 {
 	struct checkpoint p = {0};
@@ -262,6 +262,7 @@ static bool repeat_edit(struct write_buffer *b, uint64_t type, uint64_t size_bef
 	return type == FILE_EDIT_APPEND;
 }
 
+/* Applies any record but a checkpoint to `content`. See the format at the top of the file. */
 static void decode_record(struct fields *c, struct file_journal_content *content, uint64_t type)
 {
 	struct write_buffer *part = &content->parts[content->checkpoints_count];

@@ -58,9 +58,11 @@ void file_journal_skip(struct file_journal_content *content, uint32_t index);
 void file_journal_content_done(struct file_journal_content *content);
 
 /* The next three functions append, and create the journal if the file has none. The next daemon
- * sees the records only after file_journal_commit. `written_by` is the id of a WRITE, or 0. */
+ * sees the records only after file_journal_commit. */
 void file_journal_edit(struct fs *fs, struct inode *n, const struct file_edit *edit);
+/* Appends the timestamps that the command `c` will give the file. Call it before `c` is sent. */
 void file_journal_checkpoint(struct fs *fs, struct inode *n, const struct command *c);
+/* Appends the file's STATE, and commits the journal. `written_by` is the id of a WRITE, or 0. */
 void file_journal_commit(struct fs *fs, struct inode *n, uint64_t written_by);
 /* Returns whether the journal has twice the size that the file's buffers need. */
 bool file_journal_is_bloated(const struct inode *n);
@@ -71,8 +73,8 @@ enum file_journal_rewrite {
 	JOURNAL_WITHOUT_LAST, /* The new journal ends at the last checkpoint. */
 	JOURNAL_FROM_BUFFER   /* The new journal has the pending changes, and no checkpoint. */
 };
-/* Gives the file a new, committed journal. Returns the old log, which the caller frees once the
- * file's record names the new one. */
+/* Replaces the file's journal with a compacted, committed one, whose content `how` selects. Returns
+ * the old log, which the caller frees once the file's record names the new one. */
 struct shared_log file_journal_rewrite(struct fs *fs, struct inode *n,
 				       enum file_journal_rewrite how);
 /* Detaches the file's journal, if any, and returns its log as file_journal_rewrite does. */

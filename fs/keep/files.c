@@ -1,7 +1,7 @@
 /* files.c: records each file's version in shared memory, and restores it after a restart of the
- * daemon. A file with uncommitted changes also has a journal of them; one record names both, so
- * they change in one step. A record is final once it is handed over to the next daemon. The caller
- * holds file.lock, or is the only thread. */
+ * daemon. A file with uncommitted changes also has a journal of them, and each *_fields function
+ * both encodes and decodes. A "final" record has been handed over to the next daemon, and must not
+ * change. The caller holds file.lock, or is the only thread. */
 #include "fs/keep/file_journal.h"
 
 #include "base/alloc.h"
@@ -60,6 +60,7 @@ void kept_attr_fields(struct fields *c, struct attr_change *a)
 	kept_permissions_fields(c, &a->cached);
 }
 
+/* Covers who created a new file, where and when. The creator's credentials are optional. */
 static void creation_fields(struct fields *c, struct inode_creation *made)
 {
 	bool by_user = made->creator;
@@ -151,7 +152,7 @@ static void file_fields(struct fields *c, struct inode *n, uint32_t *journal)
 	FIELD(c, n->mapping.shared_memory);
 	FIELD(c, mapping_wrote);
 	FIELD(c, n->version.had_set_id);
-	/* The record has four unused fields here. */
+	/* Four unused fields keep the layout compatible with other versions of the daemon. */
 	for (int i = 0; i < 4; i++)
 		FIELD(c, (uint64_t){0});
 	if (c->decodes && fields_check(c, w.lost <= 0 && w.lost > -KEPT_ERRNO_END)) {
@@ -185,13 +186,13 @@ static void log_free(struct fs *fs, struct shared_log *log)
 		idle_timer_arm(fs);
 }
 
-/* Records the file, and then frees the log that its last record has named. */
+/* Writes the file's record. Only then can `old`, the log that it named before, be freed. */
 static void file_put(struct fs *fs, struct inode *n, struct shared_log old)
 {
 	uint32_t journal = n->journal && !n->journal->log.overflowed ? n->journal->log.first : 0;
 	struct fields c;
 
-	/* Nothing reports the end of an invalidation here, so RECORDED_STALE stays set. */
+	/* STALE (the kernel may have old pages) stays set: no hook reports that they are gone. */
 	n->recorded = (n->recorded & RECORDED_STALE) | (n->pages.dropping ? RECORDED_STALE : 0) |
 		      RECORDED_FILE | (n->journal ? RECORDED_DIRTY : 0);
 	fields_encode(&c);
@@ -293,7 +294,7 @@ void kept_file_record(struct fs *fs, struct inode *n)
 
 void kept_file_hand_over(struct fs *fs, struct inode *n)
 {
-	/* The checkpoint of a withdrawn save goes, so that the next daemon need not look for it. */
+	/* Drop a checkpoint that can no longer commit, so the next daemon need not look for it. */
 	if (n->journal && n->journal->newest && !writeback_in_flight(n) && !held_save_exists(n))
 		kept_file_record(fs, n);
 	else
@@ -301,7 +302,7 @@ void kept_file_hand_over(struct fs *fs, struct inode *n)
 	if (!n->journal)
 		return;
 	n->recorded |= RECORDED_FINAL;
-	n->file.unlinked = true;
+	n->file.unlinked = true; /* This prevents any further writeback. */
 }
 
 void kept_file_forget(struct fs *fs, struct inode *n)
@@ -313,8 +314,8 @@ void kept_file_forget(struct fs *fs, struct inode *n)
 
 /* --- Restoring --- */
 
-/* Returns false if the file's place in the store has another record now. A mirror that has crashed
- * may store the refetched changes in other places. */
+/* Returns false if the store position f->stored now holds a different record. That can happen on a
+ * mirror (a read-only replica) that has refetched changes after a crash. */
 static bool version_is_same(struct fs *fs, const struct inode *n)
 {
 	const struct file *f = &n->file;
@@ -325,14 +326,13 @@ static bool version_is_same(struct fs *fs, const struct inode *n)
 	    newest.sub == f->stored.sub)
 		return true;
 	int error = mvcc_get_stored(fs->mvcc, f->stored, &r);
+	/* -ENODATA means that the record was compacted, not replaced. */
 	bool same = error == -ENODATA ||
 		    (!error && r.ino == n->ino && r.size == (uint64_t)f->st.st_size);
 	record_done(&r);
 	return same;
 }
 
-/* The inode's version is gone from the store. It switches to the newest one if that has the same
- * content, or if the file is being written. Otherwise it becomes unreadable. */
 void kept_file_replace_version(struct fs *fs, struct inode *n)
 {
 	struct file *f = &n->file;
@@ -341,7 +341,7 @@ void kept_file_replace_version(struct fs *fs, struct inode *n)
 	if (n->kind == INODE_FILE && file_newest_record(fs->mvcc, n->ino, &r) == 0 &&
 	    (r.rewritten <= f->version || f->written.truncate_to == 0 ||
 	     n->recorded & RECORDED_WRITTEN)) {
-		/* Writers continue in the newest version. Readers must not take it for theirs. */
+		/* The content differs: writers continue, but a nonzero lost_size fails reads. */
 		if (r.rewritten > f->version && f->written.truncate_to != 0) {
 			f->lost_size = MAX(MAX(f->lost_size, file_size(f)), 1);
 			n->version.unhashed = true;
@@ -364,12 +364,12 @@ void kept_file_replace_version(struct fs *fs, struct inode *n)
 	f->st.st_mode &= S_IFMT;
 }
 
-/* Restores the changes of a file whose record says that it has some. */
+/* Replays a dirty file's journal. On failure, it marks the changes as lost and the caches stale. */
 static void changes_restore(struct fs *fs, struct inode *n, uint32_t journal)
 {
 	int error = journal ? file_journal_replay(fs, n, journal) : -EBADMSG;
 
-	/* The kernel's size is unknown, and must not shrink. */
+	/* The size that the kernel has is unknown and must not shrink, so assume the maximum. */
 	if (error == -EBADMSG)
 		n->file.lost_size = fs->settings->max_file;
 	if (error)
@@ -400,13 +400,13 @@ int kept_file_restore(struct fs *fs, struct inode *n, struct fields *c)
 	file_fields(c, n, &journal);
 	if (!reader_done(&c->in) || f->version > mvcc_revision(fs->mvcc))
 		return -EBADMSG;
-	/* Any other reservation has ended with the earlier daemon, and its id is used again. */
+	/* A new file's name stays reserved in the cluster across a restart only with this bit. */
 	if (!(n->creation.reservation & RESERVE_INHERITED_BIT))
 		n->creation.reservation = 0;
 	if (n->recorded & RECORDED_DIRTY && n->kind == INODE_FILE)
 		changes_restore(fs, n, journal);
 	n->recorded &= ~RECORDED_DIRTY;
-	/* A new file loses its name in the inode's record first. */
+	/* An unlink of a new file updates the inode's record first, so this one may lag behind. */
 	f->unlinked |= n->kind == INODE_FILE && !f->version && !n->name;
 	f->dirty_budget = &fs->inodes.dirty_budget;
 	f->observer = &fs->inodes.edits;

@@ -43,6 +43,7 @@ static void opening_fields(struct fields *c, struct opening *o)
 	FIELD(c, o->uid);
 }
 
+/* Covers whether a writer replaces the file or streams to it, and which errors it was given. */
 static void stream_writer_fields(struct fields *c, struct handle *h)
 {
 	bool replaces = h->replaces;
@@ -55,7 +56,8 @@ static void stream_writer_fields(struct fields *c, struct handle *h)
 		h->replaces = replaces;
 }
 
-/* `lock` describes the handle's first file lock (its fence, fence.h), and has the lease. */
+/* Covers a regular file's handle. `lock` is its first file lock. *has_fence is true if the handle's
+ * writes depend on the lease of that lock (fence.h). */
 static void handle_fields(struct fields *c, struct handle *h, struct lock *lock, bool *has_fence)
 {
 	if (h->in_writing) {
@@ -103,6 +105,7 @@ static void position_fields(struct fields *c, struct stream_position *p)
 	FIELD(c, p->taken);
 }
 
+/* Covers an @watch stream: poll id, positions around the last READ, and the user's groups. */
 static void stream_fields(struct fields *c, struct handle_kept *kept, struct acl_user *user)
 {
 	struct span groups = {user->groups, user->groups_count * sizeof(*user->groups)};
@@ -119,7 +122,7 @@ static void stream_fields(struct fields *c, struct handle_kept *kept, struct acl
 	}
 }
 
-/* A listing's uncommitted new files count in its offsets, but can't be reread from the store. */
+/* Covers a listing's uncommitted new files, which affect its offsets but are not in the store. */
 static void created_fields(struct fields *c, struct mvcc_list *list)
 {
 	size_t count = list->count, used = 0;
@@ -163,7 +166,7 @@ static void listing_fields(struct fields *c, struct directory_listing *l)
 
 /* --- Recording --- */
 
-/* The caller holds the lock that handle_record takes. */
+/* Records a stream, a virtual text file or a regular file. See handle_record for the locking. */
 static void handle_put(struct fs *fs, struct handle *h)
 {
 	struct inode *n = h->inode;
@@ -180,7 +183,7 @@ static void handle_put(struct fs *fs, struct handle *h)
 	} else {
 		struct lock lock = h->lock_number ? fence_lock(fs, h) : (struct lock){0};
 		bool has_fence = lock.lease != 0;
-		/* A handle that only waits for a lock has nothing to lose with the lease. */
+		/* Record a lost lease only if the handle had a lock: a waiter loses nothing. */
 		if (locks_lost(fs, h))
 			lock.lease = h->lock_lease;
 		if (h->mirror_flock)
@@ -226,7 +229,7 @@ static void directory_record(struct fs *fs, struct directory *d, uint64_t opened
 }
 
 /* Clears what the keeper has noted of an earlier handle in the same slot. */
-static void clear_marks(struct handover *memory, uint64_t id)
+static void clear_keeper_notes(struct handover *memory, uint64_t id)
 {
 	atomic_store_explicit(&memory->released[id % HANDOVER_IDS], 0, memory_order_relaxed);
 	atomic_store_explicit(&memory->refused[id % HANDOVER_IDS], 0, memory_order_relaxed);
@@ -252,7 +255,8 @@ static void changes_record(struct fs *fs, struct inode *n)
 	pthread_mutex_unlock(&n->file.lock);
 }
 
-/* Records what the reply will tell the kernel. It runs first, so that no record lags behind. */
+/* Runs before each reply, and records the handles and changes that the reply reveals to the kernel,
+ * so that a crash can't lose them. rq->ask is set for a file lock request. */
 void kept_replying(struct request *rq, int error)
 {
 	struct fs *fs = rq->fs;
@@ -268,7 +272,7 @@ void kept_replying(struct request *rq, int error)
 	kept_progress(fs);
 	kept_retries_follow(rq);
 	if (opens)
-		clear_marks(fs->keep->memory, rq->file.fh);
+		clear_keeper_notes(fs->keep->memory, rq->file.fh);
 	if (opens && h && h->stream)
 		stream_note_position(fs, h);
 	if (in->opcode == FUSE_POLL) {
@@ -304,6 +308,7 @@ void kept_closed(struct fs *fs, uint64_t id)
 	kept_delete(fs, KEPT_DIRECTORY, id);
 }
 
+/* A callback that rewrites the record of a handle, unless its open is still unanswered. */
 static void handle_record_again(struct fs *fs, struct handle *h, const void *ctx)
 {
 	(void)ctx;
@@ -312,7 +317,7 @@ static void handle_record_again(struct fs *fs, struct handle *h, const void *ctx
 	if (h->stream)
 		stream_note_position(fs, h);
 	handle_record(fs, h, 0);
-	/* The record now tells what the keeper's refusal has done. */
+	/* Any write that the keeper failed is now in the record, so its note can be cleared. */
 	if (fs->keep->memory->refused[h->id % HANDOVER_IDS])
 		fs->keep->memory->refused[h->id % HANDOVER_IDS] = 0;
 }
@@ -359,8 +364,9 @@ static struct handle *file_reopen(struct fs *fs, struct inode *n, const struct o
 	h->uid = o->uid;
 	handle_hold(h);
 	handle_fields(c, h, &lock, &has_fence);
-	/* The record of a daemon that was killed does not tell whether a duplicate was closed. */
+	/* After a crash, the record may miss a close(2) of a duplicate, so assume one. */
 	h->flushed |= !fs->keep->state->stopped;
+	/* The cluster may have committed the first part of this handle's save at the crash. */
 	h->resumes |= h->fills && n->journal && n->journal->holder == o->id;
 	locks_restore(fs, h, &lock, has_fence && !c->in.failed);
 	/* A lock on a new file that is lost would exclude nobody. */
@@ -414,8 +420,8 @@ static struct handle *control_reopen(struct fs *fs, struct inode *n, const struc
 	return h;
 }
 
-/* Restores an open file. The user's budget is charged but not checked: shares depend on the order
- * of the opens, and all of them were allowed once. */
+/* Restores an open file. It counts against the user's limit on open files, but is never refused:
+ * that limit depends on the order of the opens, and each was allowed once. */
 static bool handle_restore(struct fs *fs, struct inode *n, const struct opening *o,
 			   struct fields *c)
 {
@@ -430,14 +436,14 @@ static bool handle_restore(struct fs *fs, struct inode *n, const struct opening 
 	return reader_done(&c->in);
 }
 
-/* Restores an open directory and its listing. As for files, the budget is not checked. */
+/* Restores an open directory and its listing. It opens as uid 0 and charges the user afterwards, so
+ * that the limit on open files can't refuse it. */
 static bool directory_restore(struct fs *fs, struct inode *n, const struct opening *o,
 			      struct fields *c)
 {
 	struct directory *d = directory_open(fs, n, 0, o->opener);
 
-	/* A list of versions is read again by its next READDIR, which checks the caller's
-	 * rights. */
+	/* A list of versions is left to the next READDIR, which checks the caller's rights. */
 	if (reader_left(&c->in) && n->kind != INODE_VERSIONS && directory_fill(fs, d) == 0) {
 		listing_fields(c, d->listing);
 		d->listing->rev = MIN(d->listing->rev, mvcc_revision(fs->mvcc));
@@ -470,7 +476,7 @@ static bool slot_restore(struct fs *fs, uint32_t index)
 	return is_dir ? directory_restore(fs, n, &o, &c) : handle_restore(fs, n, &o, &c);
 }
 
-/* Finds the files that have a writer, before any handle needs the version of its file. */
+/* Flags the files that are open for writing, which may switch to a newer version when reopened. */
 static void note_writers(struct fs *fs)
 {
 	struct opening o = {0};
@@ -489,6 +495,7 @@ static void note_writers(struct fs *fs)
 void kept_handles_refuse(struct fs *fs)
 {
 	for (struct handle *h = handles_first(fs); h; h = LIST_NEXT(h, link)) {
+		/* The keeper stores the id if it failed a mapped page, and otherwise ~id. */
 		uint64_t refused = fs->keep->memory->refused[h->id % HANDOVER_IDS];
 		if (!h->writes || h->refused || (refused != h->id && refused != ~h->id))
 			continue;

@@ -39,16 +39,15 @@ static uint64_t id_read(const char *data)
 	return whole ? id : 0;
 }
 
-/* The file needs no sync, because the mount does not outlive a power cut either. On a full disk the
- * mount keeps its old id. If it has none, the other two checks must suffice. */
 void kept_history_begin(struct fs *fs)
 {
 	struct kept_state *state = fs->keep->state;
 	int fd = id_open(fs->settings->data, O_WRONLY | O_CREAT);
 
+	/* On a full disk, the mount keeps its old id, or relies on checks 2 and 3. */
 	if (fd < 0)
 		return;
-	/* The last daemon may have been killed in this function. */
+	/* If the last daemon was killed in this function, DATA may already have next_id. */
 	if (state->id)
 		state->id = id_read(fs->settings->data);
 	uint64_t id = state->next_id = random_nonzero();

@@ -94,8 +94,7 @@ static void inode_fields(struct fields *c, struct decoded *d)
 
 /* --- Recording --- */
 
-/* Updates an inode's record after each change in the table, or deletes it if the inode is
- * unused. */
+/* Updates an inode's record after each change in the table, or deletes that of an unused inode. */
 void kept_inode_observer(struct inodes *t, struct inode *n)
 {
 	struct fs *fs = (struct fs *)((char *)t - offsetof(struct fs, inodes));
@@ -108,7 +107,7 @@ void kept_inode_observer(struct inodes *t, struct inode *n)
 		kept_file_forget(fs, n);
 		return;
 	}
-	/* No time in a record may be in the future once the gap is added. */
+	/* Restored times are shifted by now - alive_ns, so alive_ns must not precede them. */
 	if (!fs->keep->slots_frozen && (n->dir.left_ns || n->cached.changed_ns))
 		fs->keep->state->alive_ns = clock_mono_ns();
 	fields_encode(&c);
@@ -123,6 +122,7 @@ static void inode_record(struct fs *fs, struct inode *n)
 	pthread_mutex_unlock(&fs->inodes.lock);
 }
 
+/* Records an inode before a reply gives it to the kernel. Its file is recorded first. */
 void kept_looked_up(struct fs *fs, struct inode *n)
 {
 	if (has_file(n)) {
@@ -183,10 +183,11 @@ static bool inode_decode(struct fs *fs, uint32_t index, struct decoded *d)
 	struct inode *n = d->inode = xcalloc(1, sizeof(*n));
 	inode_fields(&c, d);
 	bool valid = reader_done(&c.in) && (uint32_t)n->id == index;
+	/* Subtract the lookups that the kernel forgot while no daemon was running. */
 	uint64_t forgotten = atomic_exchange(&fs->keep->memory->forgotten[index], 0);
 	n->lookups -= MIN(forgotten, n->lookups);
 	if (!valid)
-		n->id = UINT64_C(1) << 32 | index;
+		n->id = UINT64_C(1) << 32 | index; /* Any valid id for this slot will do. */
 	if (!has_file(n))
 		return valid;
 	file_init(&n->file, &(struct record){0}, 0);
@@ -213,7 +214,8 @@ static bool is_rooted(struct decoded *all, uint32_t count, struct decoded *d)
 	return true;
 }
 
-/* Gives a directory or a new file its parent. Returns false if the record has no valid parent. */
+/* Links a directory or an uncommitted new file to its parent; other inodes have none. Returns false
+ * if the recorded parents do not lead to the root. */
 static bool inode_link(struct fs *fs, struct decoded *all, uint32_t count, struct decoded *d)
 {
 	struct inode *n = d->inode;
@@ -276,8 +278,8 @@ void kept_inodes_release(struct fs *fs)
 		inode_put(&fs->inodes, n);
 }
 
-/* Queues the expiry of a directory's old name again, if the earlier daemon has not finished it
- * while it was connected. */
+/* Invalidates the dentry of a moved directory's old name again, if the earlier daemon may not have
+ * done so while connected. left_ns is cleared meanwhile, or dentry_inval_dir would skip it. */
 static void expire_again(struct fs *fs, struct inode *n)
 {
 	int64_t left_ns = n->dir.left_ns;
@@ -301,7 +303,7 @@ static void revalidate_file(struct fs *fs, struct inode *n)
 	/* An open that has truncated the file runs again, and its writer is still to come. */
 	bool closed = !n->open.writers && writeback_state_of(n) == WRITEBACK_DIRTY &&
 		      !kept_is_being_opened(fs, n);
-	/* A new file that was lost no longer needs its name. */
+	/* A new file that was lost no longer needs the cluster's reservation of its name. */
 	uint64_t unneeded = n->file.unlinked ? n->creation.reservation : 0;
 	if (unneeded)
 		n->creation.reservation = 0;
@@ -333,7 +335,7 @@ void keep_revalidate(struct fs *fs)
 		} else {
 			expire_again(fs, live[i]);
 			revalidate_inode(fs, live[i]);
-			/* The reply that moves the dentry may never have reached the kernel. */
+			/* The kernel may still have a moved directory under its old name. */
 			if (live[i]->dir.left_ns)
 				moved_dirs_add(fs, live[i]);
 		}

@@ -127,7 +127,8 @@ struct keep {
 int kept_records_open(struct handover *memory, struct shared_table *out);
 /* Returns whether this daemon can read the state. */
 bool kept_is_readable(const struct kept_state *state);
-/* Records the revision that the mount has reached. Call it before each reply and record. */
+/* Copies the revision and counters that the mount has reached into shared memory, so that the next
+ * daemon never goes back behind them. Call it before each reply and record. */
 void kept_progress(struct fs *fs);
 /* Stores the record that `c` has encoded, and frees `c`. */
 void kept_put(struct fs *fs, enum kept_kind kind, uint64_t id, struct fields *c);
@@ -147,15 +148,15 @@ void kept_crashes_unwatch(void);
 
 /* --- history.c --- */
 
-/* Gives the mount and its DATA a new id. */
+/* Stores a new random id in the mount and in DATA, unsynced: no mount survives a power cut. */
 void kept_history_begin(struct fs *fs);
-/* Notes which history the mount shows. It is a part of kept_progress. */
+/* Raises the recorded log index and commit time that programs may have seen. */
 void kept_history_note(struct fs *fs);
 /* Returns whether DATA lacked a part of the shown history when the store was opened. */
 bool kept_history_went_back(struct store *s, const struct kept_state *state);
 /* Returns whether the store has applied as much as the mount has shown. */
 bool kept_history_is_reached(const struct fs *fs);
-/* Returns whether the store has the same history. Call it once that history is reached. */
+/* Returns whether the newest revision shown still has its time (check 3). Call it once reached. */
 bool kept_history_is_same(const struct fs *fs);
 
 /* --- inodes.c, files.c and retries.c. The hooks are described in keep_hooks.h. --- */
@@ -184,7 +185,7 @@ void kept_file_settled(struct fs *fs, struct inode *n, enum kept_outcome outcome
 void kept_file_dropped(struct fs *fs, struct inode *n);
 /* Records a restored file, with a new journal. */
 void kept_file_record(struct fs *fs, struct inode *n);
-/* Records the file for the last time. This daemon then never writes its changes back. */
+/* Records the file for the last time. Only the next daemon may then write its changes back. */
 void kept_file_hand_over(struct fs *fs, struct inode *n);
 /* Frees the journal of an inode that is about to be freed. */
 void kept_file_forget(struct fs *fs, struct inode *n);
@@ -193,7 +194,8 @@ void kept_file_forget(struct fs *fs, struct inode *n);
 void kept_files_report_lost(struct fs *fs);
 /* Decodes the record `c` into the file of `n`, and checks its version against the store. */
 int kept_file_restore(struct fs *fs, struct inode *n, struct fields *c);
-/* Makes a file whose version is gone ready for handle_open. */
+/* Handles a file whose version is gone from the store. It switches to the newest version if that
+ * has the same content, or if the file is being written. Otherwise it becomes unreadable. */
 void kept_file_replace_version(struct fs *fs, struct inode *n);
 
 /* Records the state of the retry for the caller of a request that gets its reply. The
@@ -216,7 +218,7 @@ void kept_closed(struct fs *fs, uint64_t id);
 void kept_stream_read(struct request *rq, struct stream_position before,
 		      struct stream_position after);
 int kept_handles_restore(struct fs *fs);
-/* Fails the writers whose calls the keeper has refused. */
+/* Drops the changes of each handle whose write or close the keeper failed while no daemon ran. */
 void kept_handles_refuse(struct fs *fs);
 /* Records all open files and directories again. */
 void kept_handles_record(struct fs *fs);
@@ -225,7 +227,7 @@ void kept_locks_restore(struct fs *fs);
 /* Begins to renew that lease, and reports the locks that are lost. Call it after the restore. */
 void kept_locks_resume(struct fs *fs);
 void kept_unlock_changed(struct fs *fs, uint32_t slot, const struct unlock *u);
-/* Carries out an unlock that the keeper has answered. */
+/* Carries out an unlock that the keeper acknowledged while no daemon was running. */
 void kept_unlock_finish(struct fs *fs, const struct request_slot *slot);
 
 /* --- requests.c and applied.c --- */
@@ -243,7 +245,7 @@ void kept_write_is_journaled(struct fs *fs, uint64_t unique);
 void kept_buffers_prepare(struct fs *fs, uint32_t count);
 /* Gives the pages of the free slots back to the system. */
 void kept_slots_trim(struct keep *k);
-/* Finds the requests that the earlier daemon has not answered. */
+/* Collects the slots whose callers still wait, or that the keeper answered, and frees the rest. */
 int kept_requests_find(struct fs *fs);
 /* Returns whether the earlier daemon has left the request with this id unanswered. */
 bool kept_is_unanswered(const struct fs *fs, uint64_t unique);
@@ -257,8 +259,8 @@ void kept_new_files_settle(struct fs *fs);
 void kept_requests_settle(struct fs *fs);
 /* Leaves the request that this thread has just received to the next daemon. */
 void kept_request_postpone(void);
-/* Answers a request that the earlier daemon had begun, if its change has taken effect, and returns
- * true then. It turns such a SETATTR into a GETATTR instead. */
+/* Answers a request that the earlier daemon had begun, and returns true, if its change took effect
+ * or its outcome is unknown. An applied SETATTR is instead turned into a GETATTR, to be run. */
 bool kept_answer_if_applied(struct fs *fs, struct request_slot *slot);
 /* Returns whether `key` was `name` in the directory `dir` at this revision. */
 bool kept_is_entry(struct fs *fs, struct span key, uint64_t revision, uint64_t dir,

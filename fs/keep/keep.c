@@ -71,8 +71,8 @@ bool kept_get(struct fs *fs, enum kept_kind kind, uint32_t index, struct fields 
 	return record.size > 0;
 }
 
-/* Describes the options that the kernel got with the mount, or that its caches depend on. The
- * fourth field is unused. */
+/* Formats the options that a new daemon must share to take the mount over, because the kernel got
+ * them or its caches depend on them. The 0 is an unused field, kept for compatibility. */
 static void describe_options(struct fs *fs, struct writer *out)
 {
 	const struct fs_config *c = &fs->config;
@@ -167,7 +167,7 @@ int kept_submit(struct fs *fs, const struct command *commands, size_t count)
 	return error;
 }
 
-/* Waits for a read barrier, which also waits for the saves that the cluster holds for this node. */
+/* Waits for a read barrier, which also waits until this node's unfinished saves are committed. */
 static int await_barrier(struct fs *fs)
 {
 	sem_t done;
@@ -198,9 +198,9 @@ static void await_replay(struct fs *fs)
 		poll(NULL, 0, REPLAY_CHECK_MS);
 }
 
-/* Waits until the store has all that programs have seen, and shows the outcome of the last daemon's
- * writebacks. Returns -ESTALE if it never will. A mount that could serve without the cluster waits
- * only for keep_mount=. */
+/* Waits until the store has all that programs have seen, and the outcome of the last daemon's
+ * writebacks (`undecided`). Returns -ESTALE if it never will, and -EINTR if cancelled or unmounted.
+ * A mount that can serve without a quorum stops waiting after keep_mount= or timeout=. */
 static int await_store(struct fs *fs)
 {
 	struct keep *k = fs->keep;
@@ -211,6 +211,7 @@ static int await_store(struct fs *fs)
 	if (member && k->state->stopped)
 		await_replay(fs);
 	for (;;) {
+		/* After a clean stop, no command is in flight, so the cluster is not needed. */
 		bool quiet = k->state->stopped && kept_history_is_reached(fs);
 		k->settled = !member || quiet || shut_out_earlier_boots(fs);
 		bool ends = (member && k->settled) || (serves_alone && clock_mono_ns() > end_ns);
@@ -243,6 +244,7 @@ int kept_records_open(struct handover *memory, struct shared_table *out)
 				 HALF_BYTES, KEPT_RECORDS_BYTES);
 }
 
+/* Maps the shared memory, and opens its record table, read buffers and pool of journal blocks. */
 static int memory_open(struct keep *k)
 {
 	k->memory = handover_map(k->mount.memory_fd);
@@ -299,7 +301,7 @@ static const char *obstacle_of(struct fs *fs)
 	return NULL;
 }
 
-static void warn_anew(const struct keep *k, const char *reason)
+static void warn_remount(const struct keep *k, const char *reason)
 {
 	log_warn("the mount on %s is not kept, because %s: mounting again; restart the programs "
 		 "that use it",
@@ -316,7 +318,7 @@ static void end_old_mount(struct fs *fs, const char *reason)
 {
 	struct keep *k = fs->keep;
 
-	warn_anew(k, reason);
+	warn_remount(k, reason);
 	kept_files_report_lost(fs);
 	tell_keeper_to_close(fs);
 	memory_close(k);
@@ -335,7 +337,7 @@ static int memory_create(struct fs *fs, struct error *why)
 				  "-f, or give keep_mount=0",
 				  strerror(-error));
 	k->state->version = KEPT_VERSION;
-	k->state->raised = mvcc_revision(fs->mvcc);
+	k->state->raised = mvcc_revision(fs->mvcc); /* inotify events start from here. */
 	return 0;
 }
 
@@ -414,12 +416,11 @@ static void record_mount(struct fs *fs)
 	kept_put(fs, KEPT_MOUNT, 0, &c);
 }
 
-/* Rebuilds the previous daemon's state from shared memory, so that the node ids and handles that
- * the kernel holds stay valid. keep_start calls it on the main thread before any request is read,
- * after keep_open has waited for the store to catch up. Order matters: handles refer to inodes, and
- * buffered changes can resume only when their handles and locks are back. The attempt is counted
- * first, so that records which crash the daemon lead to a fresh mount and not to an endless
- * loop. */
+/* Rebuilds the previous daemon's state from shared memory, so that the kernel's node ids and
+ * handles stay valid. It runs on the main thread, after the store has caught up and before any
+ * request is read. Order matters: handles refer to inodes, and buffered changes can resume only
+ * when their handles and locks are back. The attempt is counted first, so that records which crash
+ * the daemon lead to a fresh mount, not to an endless loop. */
 static int take_over(struct fs *fs)
 {
 	struct keep *k = fs->keep;
@@ -429,6 +430,7 @@ static int take_over(struct fs *fs)
 	k->gap_ns = k->resumed_ns - k->state->alive_ns;
 	permission_set_followed(fs, MIN(k->state->followed, mvcc_revision(fs->mvcc)));
 	page_inval_set_root_getattrs(fs, k->state->root_getattrs);
+	/* Skip the entries of earlier daemons' inotify subprocesses that are still running. */
 	while (k->replay_slot + 1 < KEPT_REPLAY_THREADS &&
 	       subprocess_exists(k->state->replay_tids[k->replay_slot]))
 		k->replay_slot++;
@@ -485,7 +487,7 @@ int keep_start(struct fs *fs, struct error *why)
 	store_watch_keeper(fs->store, keeper_is_dead);
 	error = k->inherits ? take_over(fs) : 0;
 	if (error)
-		warn_anew(k, DAMAGED);
+		warn_remount(k, DAMAGED);
 	return error;
 }
 

@@ -7,9 +7,9 @@
 
 #include "fs/fuse/mount.h"
 
-/* Looks for the mount of an earlier daemon, and waits until the store can serve it. A mount that
- * this daemon can't use is detached, with a warning. Sets fs->keep if the option is on. Returns
- * -EINTR if the wait was cancelled, which leaves the mount with the keeper. */
+/* Asks the keeper for an earlier daemon's mount, and waits until the store can serve it. An
+ * unusable mount is detached, with a warning. Sets fs->keep if keep_mount= is on. Returns -EINTR if
+ * the wait was cancelled, which leaves the mount with the keeper. */
 int keep_open(struct fs *fs, struct error *why);
 /* Returns whether this daemon takes a mount over. fs->keep may be NULL. */
 bool keep_inherits(const struct fs *fs);
@@ -24,16 +24,16 @@ int keep_start(struct fs *fs, struct error *why);
 void keep_revalidate(struct fs *fs);
 /* Returns the revision up to which inotify events were raised. */
 uint64_t keep_inotify_revision(const struct fs *fs);
-/* Resumes the requests that the earlier daemon left unanswered. Call it before any keep_receive. */
+/* Runs the earlier daemon's unanswered requests, oldest first. Call it before any keep_receive. */
 void keep_resume_requests(struct fs *fs);
 
 /* These take the place of fuse_session_receive_buf and fuse_session_process_buf. */
 int keep_receive(struct fs *fs, struct fuse_buf *request);
 void keep_process(struct fs *fs, const struct fuse_buf *request);
 
-/* Finishes the requests in flight until the monotonic time `end_ns`, and leaves all else to the
- * next daemon. The workers must have ended. Returns false, and does nothing, without a keeper or a
- * connection. */
+/* Finishes the requests in flight until the monotonic time `end_ns`, disconnects, and records the
+ * final state for the next daemon. The workers must have exited. Returns false, and does nothing,
+ * without a connection or a keeper that will outlive this process. */
 bool keep_hand_over(struct fs *fs, int64_t end_ns);
 /* Makes the keeper close the connection, so that the mount can end. fs->keep may be NULL. */
 void keep_release(struct fs *fs);

@@ -73,6 +73,7 @@ static bool keeper_refuse(struct keeper *k, const struct fuse_in_header *in)
 		k->memory->released[handle % HANDOVER_IDS] = handle;
 	else if (handle && (op == FUSE_WRITE || op == FUSE_FLUSH || op == FUSE_SETATTR ||
 			    op == FUSE_FALLOCATE))
+		/* ~handle means that no mapped page was among the handle's failed writes. */
 		*refused = is_page || *refused == handle ? handle : ~handle;
 	return true;
 }
@@ -93,7 +94,8 @@ static void keeper_answer_slot(struct keeper *k, struct request_slot *slot)
 		slot->refused = 1;
 }
 
-/* Returns a slot that has a copy of the unlock `in`, or NULL if its user has had its share. */
+/* Copies the unlock `in` into a free slot, or over an identical one, for the next daemon. Returns
+ * the slot, or NULL if the user has reached its share of UNLOCKS_MAX. */
 static struct request_slot *keeper_store_unlock(struct keeper *k, const struct fuse_in_header *in)
 {
 	struct request_slot *slots = k->memory->slots, *found = NULL;
@@ -164,8 +166,8 @@ static void keeper_answer(struct keeper *k)
 		return;
 	}
 	if (valid && m.owner > 0) {
-		/* A subprocess of a dead daemon keeps the connection open until its call is
-		 * answered. */
+		/* A new daemon drops the mount. Fail its calls first, or a blocked subprocess of
+		 * the dead daemon would keep it open. */
 		if (k->memory && m.fuse_fd < 0 && m.owner != k->held.owner)
 			keeper_refuse_all(k);
 		keeper_message_close(&k->held);
@@ -192,7 +194,7 @@ static bool keeper_is_reachable(const struct keeper *k)
 	return lstat(k->path, &st) == 0 && st.st_ino == k->socket_ino;
 }
 
-/* Holds the mount until it is gone, or no daemon can come. Returns true after a signal. */
+/* Main loop. Returns true after a signal, or false if the mount is gone or no daemon can come. */
 static bool keeper_hold(struct keeper *k, int signals)
 {
 	for (;;) {
@@ -201,8 +203,7 @@ static bool keeper_hold(struct keeper *k, int signals)
 			return false;
 		if (alone && k->memory && clock_mono_ns() - k->alone_ns >= k->held.wait_ns)
 			keeper_refuse_all(k);
-		/* Each request wakes all pollers of the device, so poll it only without an
-		 * owner. */
+		/* Each request wakes all pollers of /dev/fuse, so poll it only without an owner. */
 		struct pollfd fds[] = {
 			{.fd = signals, .events = POLLIN},
 			{.fd = alone ? k->held.fuse_fd : -1, .events = k->refuses ? POLLIN : 0},
@@ -226,7 +227,7 @@ static _Noreturn void keeper_run(struct keeper *k, const sigset_t *ends)
 	if (keeper_is_reachable(k))
 		unlink(k->path);
 	close(k->listener);
-	/* The number in the owner's message is only valid in the owner's PID namespace. */
+	/* Ask the kernel for the owner's pid: the one it sent is from its own PID namespace. */
 	struct ucred owner = {0};
 	getsockopt(k->owner, SOL_SOCKET, SO_PEERCRED, &owner, &(socklen_t){sizeof(owner)});
 	/* A daemon in another container can't be stopped from here, so it keeps its mount. */
@@ -252,7 +253,7 @@ int keeper_start(const char *data, bool foreground, struct error *why)
 	sigset_t ends;
 
 	close_range(STDERR_FILENO + 1, ~0u, 0);
-	if (keeper_socket(data, false) >= 0)
+	if (keeper_socket(data, false) >= 0) /* It connects, so a keeper is running. */
 		return foreground ? error_fail(why, -EBUSY, "%s already has a keeper", data) : 0;
 	umask(077);
 	snprintf(k.path, sizeof(k.path), "%s/" KEEPER_SOCKET, data);

@@ -56,11 +56,11 @@ bool keeper_dies_with_owner(void);
 void keeper_end(const char *data);
 void keeper_message_close(struct keeper_message *m);
 
-/* Both ends use the next three functions. keeper_socket returns a new socket that is bound or
- * connected to DATA/keeper. The other two fail if the peer is another user, or silent for
- * seconds. */
+/* Returns a new socket that is bound to DATA/keeper (`binds`), or else connected to it. */
 int keeper_socket(const char *data, bool binds);
+/* Sends `m`, with its descriptors if it has any. Fails if the peer is another user. */
 int keeper_send(int socket, const struct keeper_message *m);
+/* Waits up to 10 seconds for a message from the same user, with both descriptors or none. */
 int keeper_receive(int socket, struct keeper_message *out);
 
 #endif

@@ -39,6 +39,7 @@ int keeper_socket(const char *data, bool binds)
 	if (binds)
 		unlink(address.sun_path);
 	int fd = socket(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
+	/* Free the disk space that is reserved for sockets, so that a full disk allows bind(2). */
 	bool released = binds && datadir_release_sockets(data);
 	bool failed = fd < 0 || (binds ? bind : connect)(fd, (struct sockaddr *)&address,
 							 sizeof(address)) != 0;

@@ -104,8 +104,8 @@ static void sweep_later(struct request *rq, int error)
 	writer_free(&commands);
 }
 
-/* Returns whether the store lacks the locks of a handle. After a crash, the store can be behind
- * until the cluster answers. No unlock or close would release a lock that the store lacks. */
+/* Returns whether a restored handle has locks that this node's store lacks, as it can after a crash
+ * until it catches up. No unlock or close would release such a lock. */
 static bool store_lacks_locks(struct fs *fs, uint64_t lease)
 {
 	for (const struct handle *h = handles_first(fs); h; h = LIST_NEXT(h, link)) {
@@ -145,7 +145,8 @@ void kept_unlock_changed(struct fs *fs, uint32_t slot, const struct unlock *u)
 	kept_put(fs, KEPT_UNLOCK, slot, &c);
 }
 
-/* Restores the delayed unlocks. The sweep must leave their handles alone, so `known` gets them. */
+/* Restores the unsent unlocks. Closed handles get their fence back (fence.h), and are added to
+ * `known`, so that the sweep does not release their locks ahead of their writes. */
 static void unlocks_restore(struct fs *fs, struct writer *known)
 {
 	struct fields c;
@@ -190,11 +191,11 @@ void kept_unlock_finish(struct fs *fs, const struct request_slot *slot)
 void kept_locks_restore(struct fs *fs)
 {
 	uint64_t lease = fs->keep->state->lease;
-	struct request *rq = request_new(fs, NULL);
+	struct request *rq = request_new(fs, NULL); /* It carries a background sweep. */
 	struct writer *known = &rq->value;
 
 	rq->lease = lease;
-	writer_u64(known, 0);
+	writer_u64(known, 0); /* No handle has 0; it keeps the array from being NULL. */
 	unlocks_restore(fs, known);
 	fence_adopt(fs, lease);
 	/* A lease that is not adopted counts as lost, and expires. */

@@ -25,9 +25,9 @@ struct search {
 	struct record record; /* The record that its command has made. */
 };
 
-/* Returns the index of the checkpoint whose command has made `r`, or -1. The store chooses another
- * ctime if the file had a later one. Programs can choose the mtime, so it counts only from this
- * node, and for the earliest checkpoint that has it. */
+/* Returns the index of the checkpoint whose command wrote `r`, or -1. It matches by ctime, and else
+ * by mtime, because the store changes a ctime that would go backwards. Programs can set any mtime,
+ * so that match counts only for this node's writes, and picks the earliest checkpoint. */
 static int checkpoint_of(const struct search *s, const struct record *r)
 {
 	const struct checkpoint *all = s->content->checkpoints;
@@ -44,7 +44,7 @@ static int checkpoint_of(const struct search *s, const struct record *r)
 	return -1;
 }
 
-/* Takes ownership of `r`. */
+/* Keeps `r` in the search if it matches a later checkpoint than any so far, and else frees it. */
 static void compare_record(struct search *s, struct record *r)
 {
 	int index = checkpoint_of(s, r);
@@ -112,7 +112,7 @@ static void forget_attr(struct attr_change *pending, const struct attr_change *s
 		*pending = (struct attr_change){0};
 }
 
-/* Switches the file to the version that its command has made, as the last daemon would have. */
+/* Switches the file to the committed version `r`. A new file also drops its creation state. */
 static void take_version(struct inode *n, struct record *r)
 {
 	if (!n->file.version) {
@@ -123,14 +123,13 @@ static void take_version(struct inode *n, struct record *r)
 		free(n->name);
 		n->name = NULL;
 	}
-	/* The version can have other machines' changes too. */
+	/* Forget the cached permissions: the version can include other machines' changes. */
 	n->cached = (struct cached_permissions){.changed_ns = clock_mono_ns()};
 	if (file_version_of(r) > n->file.version)
 		file_switch_to(&n->file, r);
 }
 
-/* Restores the changes after the last committed checkpoint. Returns -ETIMEDOUT if that is
- * unknown. */
+/* Restores the changes after the last committed checkpoint. -ETIMEDOUT means it is unknown. */
 static int replay_content(struct fs *fs, struct inode *n, struct file_journal_content *content)
 {
 	struct search s = {.fs = fs, .n = n, .content = content, .found = -1};
@@ -143,7 +142,7 @@ static int replay_content(struct fs *fs, struct inode *n, struct file_journal_co
 		file_journal_skip(content, (uint32_t)s.found);
 	}
 	record_done(&s.record);
-	/* The writers of an abandoned command have got its error, so it must not come late. */
+	/* An abandoned command's writers already got an error, so it must not be sent again. */
 	known &= !(n->recorded & RECORDED_ABANDONED) || s.found >= 0;
 	while (content->checkpoints_count)
 		fits &= file_journal_merge(content, 0);

@@ -52,7 +52,7 @@ static uint64_t *reservation_of(struct request_slot *slot)
 	return (uint64_t *)(slot + 1) - 1;
 }
 
-/* A page fault in read(2) would fail the request if the daemon is being killed. */
+/* Touches each page: a fault in read(2) would fail the request if the daemon is being killed. */
 static void buffer_populate(struct read_buffer *b)
 {
 	for (size_t at = 0; at < BUFFER_BYTES + 4096; at += 4096)
@@ -106,6 +106,7 @@ static void slot_clear(struct request_slot *slot)
 	atomic_store_explicit(&slot->refused, 0, memory_order_release);
 }
 
+/* Frees a slot, unless the daemon is stopping and its replies no longer reach the kernel. */
 static void slot_free(struct keep *k, struct request_slot *slot)
 {
 	pthread_mutex_lock(&k->slots_lock);
@@ -116,7 +117,6 @@ static void slot_free(struct keep *k, struct request_slot *slot)
 	pthread_mutex_unlock(&k->slots_lock);
 }
 
-/* madvise(2) would round a slot up to the size of a page, which can be larger. */
 void kept_slots_trim(struct keep *k)
 {
 	struct request_slot *slot;
@@ -124,6 +124,7 @@ void kept_slots_trim(struct keep *k)
 	pthread_mutex_lock(&k->slots_lock);
 	for (; k->trimmed_size < k->free_slots.size; k->trimmed_size += sizeof(slot)) {
 		memcpy(&slot, k->free_slots.data + k->trimmed_size, sizeof(slot));
+		/* Unlike madvise(2), this does not round up to a page, which may exceed a slot. */
 		fallocate(k->mount.memory_fd, FALLOC_FL_PUNCH_HOLE | FALLOC_FL_KEEP_SIZE,
 			  (char *)slot - (char *)k->memory, sizeof(*slot));
 	}
@@ -165,7 +166,7 @@ void kept_request_postpone(void)
 	reading = NULL;
 }
 
-/* request->mem gets only the part of the request that fits into a slot. */
+/* Reads the next request into a slot. request->mem gets a copy of only the part that fits there. */
 int keep_receive(struct fs *fs, struct fuse_buf *request)
 {
 	struct keep *k = fs->keep;
@@ -190,8 +191,8 @@ int keep_receive(struct fs *fs, struct fuse_buf *request)
 	return (int)size;
 }
 
-/* Returns whether `pid` raised inotify events for an earlier daemon. Its calls only pretend to
- * change files, so they must never be carried out. */
+/* Returns whether `pid` is the subprocess that raised inotify events for an earlier daemon. Its
+ * system calls only pretend to change files, so they must never be carried out. */
 static bool is_old_replay_thread(struct keep *k, pid_t pid)
 {
 	for (unsigned i = 0; i < KEPT_REPLAY_THREADS; i++) {
@@ -228,6 +229,7 @@ static bool slot_process(struct fs *fs, struct request_slot *slot, const struct 
 	}
 	if (slot->in.opcode == FUSE_CREATE || slot->in.opcode == FUSE_UNLINK)
 		*reservation_of(slot) = 0;
+	/* A nonzero revision tells the next daemon where to look for the request's effect. */
 	if (!slot->revision)
 		atomic_store_explicit(&slot->revision, MAX(mvcc_revision(fs->mvcc), 1),
 				      memory_order_release);
@@ -241,6 +243,7 @@ static bool slot_process(struct fs *fs, struct request_slot *slot, const struct 
 	return --slot->refs == 0;
 }
 
+/* Joins both parts of a large request, and runs it. A slot that is still in use is replaced. */
 void keep_process(struct fs *fs, const struct fuse_buf *request)
 {
 	struct fuse_buf whole = *request;
@@ -263,8 +266,9 @@ static int by_unique(const void *a, const void *b)
 	return (x > y) - (x < y);
 }
 
-/* Returns whether the caller still waits. EAGAIN for the request's INTERRUPT leaves the request
- * alone, and makes the kernel repeat an INTERRUPT that it has sent. */
+/* Returns whether the caller still waits. It probes with an EAGAIN reply to the request's
+ * INTERRUPT, which fails if the request is gone, and at most makes the kernel resend an
+ * INTERRUPT. */
 static bool slot_waits(struct fs *fs, const struct request_slot *slot)
 {
 	return slot->in.unique && handover_needs_reply(&slot->in) &&
@@ -272,7 +276,6 @@ static bool slot_waits(struct fs *fs, const struct request_slot *slot)
 			      -EAGAIN);
 }
 
-/* Keeps the slots whose callers still wait, or that the keeper has answered, and frees the rest. */
 int kept_requests_find(struct fs *fs)
 {
 	struct keep *k = fs->keep;
@@ -360,7 +363,7 @@ static bool slot_is_usable(struct fs *fs, struct request_slot *slot)
 	if (op == FUSE_WRITE ? !write_is_whole(fs->keep, slot)
 			     : size < sizeof(slot->in) || size + 2 > SLOT_ROOM)
 		return false;
-	/* Each name ends within the slot. */
+	/* Zero the rest, which has at least 2 bytes, so that both names are terminated. */
 	if (op != FUSE_WRITE)
 		memset(slot->body + size - sizeof(slot->in), 0, SLOT_ROOM - size);
 	if (!kept_inode_find(fs, slot->in.nodeid) ||
@@ -369,8 +372,9 @@ static bool slot_is_usable(struct fs *fs, struct request_slot *slot)
 	return !handle || handle_id_search(fs, handle);
 }
 
-/* Releases the name that a CREATE or UNLINK had reserved in the cluster. Returns false if none. */
-static bool release_noted(struct fs *fs, struct request_slot *slot)
+/* Releases the name that a CREATE or UNLINK had reserved in the cluster. Returns false if it had
+ * none. Unless `settled`, the cluster may be unreachable, so nothing is sent. */
+static bool release_reserved_name(struct fs *fs, struct request_slot *slot)
 {
 	const struct command release = {.type = COMMAND_RESERVE,
 					.reserve.id = *reservation_of(slot)};
@@ -397,7 +401,7 @@ static void create_undo(struct fs *fs, struct request_slot *slot, struct inode *
 		pthread_mutex_unlock(&n->file.lock);
 	}
 	inode_put(&fs->inodes, n);
-	release_noted(fs, slot);
+	release_reserved_name(fs, slot);
 }
 
 /* Answers an UNLINK that has removed an uncommitted file, which leaves no trace in the history. */
@@ -406,9 +410,9 @@ static void unlink_finish(struct fs *fs, struct request_slot *slot, struct inode
 	if (strnlen(slot->body, NAME_MAX + 1) > NAME_MAX)
 		return;
 	struct inode *n = inode_created_at(&fs->inodes, dir, slot->body);
-	if (!n && release_noted(fs, slot) && !entry_ino(fs, dir, slot->body)) {
+	if (!n && release_reserved_name(fs, slot) && !entry_ino(fs, dir, slot->body)) {
 		handover_reply(fuse_session_fd(fs->session), slot->in.unique, 0);
-		slot->refused = 1;
+		slot->refused = 1; /* This marks the request as answered. */
 	}
 	inode_put(&fs->inodes, n);
 }
@@ -427,7 +431,7 @@ void kept_new_files_settle(struct fs *fs)
 	}
 }
 
-/* Makes up the RELEASE or RELEASEDIR of a handle, if the keeper has answered the real one. */
+/* Runs a synthetic RELEASE or RELEASEDIR for a handle that was closed while no daemon ran. */
 static void release_if_closed(struct fs *fs, uint32_t op, const struct inode *n, uint64_t id)
 {
 	struct {
@@ -483,7 +487,6 @@ void kept_requests_settle(struct fs *fs)
 	k->left_count = count;
 }
 
-/* Runs the requests that the previous daemon left unanswered, oldest first. */
 void keep_resume_requests(struct fs *fs)
 {
 	struct keep *k = fs->keep;

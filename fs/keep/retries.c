@@ -1,5 +1,5 @@
-/* retries.c: records which threads have got ESTALE or are yet to get it (fs/stale/retry.h). One
- * system call can span a restart of the daemon, and must get ESTALE exactly once.
+/* retries.c: records which threads have got ESTALE, which makes the kernel retry their system call,
+ * or are yet to get it. A call can span a restart of the daemon, and must get ESTALE exactly once.
  *
  * A thread has a KEPT_RETRY, and a KEPT_RETRY_FILE if a file was refused. Both have this format:
  *
@@ -55,7 +55,7 @@ static void put(struct fs *fs, enum kept_kind kind, uint32_t index, struct head 
 	kept_put(fs, kind, index, &c);
 }
 
-/* Returns the thread's index. If it has none, returns the least recently used index of its set. */
+/* Returns the thread's index in a set-associative table, or else the oldest index of its set. */
 static uint32_t index_for(const struct keep *k, pid_t thread)
 {
 	uint32_t first = (uint32_t)thread * WAYS % KEPT_RETRIES, oldest = first;

@@ -60,7 +60,7 @@ static uint32_t block_take(struct shared_blocks *b, bool *is_resident)
 	return number;
 }
 
-/* Frees the blocks from `low` to `high` with one system call. They are reused in this order. */
+/* Releases the pages of the blocks `low` to `high`, and stacks them for reuse, lowest first. */
 static void blocks_free(struct shared_blocks *b, uint32_t low, uint32_t high)
 {
 	madvise(block_at(b, low), (size_t)(high - low + 1) * SHARED_BLOCK_BYTES, MADV_REMOVE);
@@ -70,7 +70,6 @@ static void blocks_free(struct shared_blocks *b, uint32_t low, uint32_t high)
 	pthread_mutex_unlock(&b->lock);
 }
 
-/* Frees each run of blocks that no restored log has adopted. */
 void shared_blocks_sweep(struct shared_blocks *b)
 {
 	*b->count = MIN(*b->count, b->count_max);
@@ -92,7 +91,7 @@ void shared_blocks_trim(struct shared_blocks *b)
 	struct writer resident = b->resident;
 	b->resident = (struct writer){0};
 	pthread_mutex_unlock(&b->lock);
-	/* A log's blocks mostly follow each other, in either direction. */
+	/* Merge adjacent blocks into runs, to need fewer madvise(2) calls. */
 	for (uint32_t next = stack_pop(&resident); next;) {
 		uint32_t low = next, high = next;
 		while ((next = stack_pop(&resident)) && (next == low - 1 || next == high + 1)) {
@@ -129,6 +128,7 @@ void shared_log_append(struct shared_blocks *b, struct shared_log *log, struct s
 		log->last = number;
 		piece = MIN(left, ROOM - used);
 		char *to = block_at(b, number)->bytes + used;
+		/* For new pages, pwrite(2) is faster than page faults. memcpy is the fallback. */
 		if (has_pages || piece < PWRITE_BYTES_MIN ||
 		    pwrite(b->fd, from, piece, b->offset + (to - b->memory)) != (ssize_t)piece)
 			memcpy(to, from, piece);

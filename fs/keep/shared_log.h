@@ -45,6 +45,7 @@ void shared_blocks_trim(struct shared_blocks *b);
 /* Frees the pool's own memory, and leaves all logs as they are. */
 void shared_blocks_close(struct shared_blocks *b);
 
+/* Appends uncommitted bytes, taking new blocks as needed. Sets log->overflowed if none is left. */
 void shared_log_append(struct shared_blocks *b, struct shared_log *log, struct span bytes);
 /* Makes the appended bytes visible to the next process. */
 void shared_log_commit(struct shared_blocks *b, const struct shared_log *log);

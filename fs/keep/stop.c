@@ -1,7 +1,6 @@
 /* stop.c: drains the mount when the daemon stops, so that the next daemon can continue without a
- * failed call. New requests are postponed to that daemon; parked ones wait for a lock or for
- * @watch. A held save is content that the cluster has stored, and would commit once this node
- * stops. */
+ * failed call. New requests are postponed to that daemon; parked ones wait for a lock or @watch. A
+ * held save is content of an open file that the cluster would commit once this node stops. */
 #include "fs/keep/internal.h"
 
 #include "base/clock.h"
@@ -29,8 +28,9 @@ struct stop {
 	struct writer open;
 };
 
-/* Returns whether the daemon still serves a request. Requests in flight can depend on these: on a
- * RELEASE for a held save, and on the READ or WRITE of a locked page. */
+/* Returns whether a request is served during the stop. Requests in flight may wait for a RELEASE,
+ * or for the READ or WRITE of a locked page. Also served are the daemon's own inotify calls,
+ * requests too large to be stored in a slot, and those that need no reply. */
 static bool is_served(struct fs *fs, const struct fuse_in_header *in)
 {
 	const struct fuse_read_in *read = (const void *)(in + 1);
@@ -60,7 +60,7 @@ static bool stop_take_request(struct stop *s)
 	return true;
 }
 
-static bool is_at_rest(struct fs *fs)
+static bool only_parked_left(struct fs *fs)
 {
 	uint64_t parked = requests_parked(fs);
 
@@ -86,9 +86,7 @@ static bool is_known_open(const struct stop *s, const struct handle *h)
 	return false;
 }
 
-/* The next two functions return whether they have found something to do. */
-
-/* Finds a held save whose last close may have returned. It must be committed, not withdrawn. */
+/* Returns whether a held save may have had its last close, and so must not be withdrawn yet. */
 static bool may_be_closed(struct stop *s, struct inode *n)
 {
 	const struct handle *h = held_save_handle(n);
@@ -96,7 +94,8 @@ static bool may_be_closed(struct stop *s, struct inode *n)
 	return h && held_save_is_current(n) && !is_known_open(s, h);
 }
 
-/* Withdraws the held save of an open file, which the cluster would commit after this node stops. */
+/* Cancels an open file's held save. Returns true if it did, or if a writeback is still in
+ * flight. */
 static bool withdraw(struct stop *s, struct inode *n)
 {
 	bool holds = held_save_handle(n);
@@ -125,27 +124,28 @@ static bool stop_each_dirty(struct stop *s, bool (*visit)(struct stop *s, struct
 	return any;
 }
 
-/* Works until only parked requests are in flight, and no save is held. Returns false at end_ns. */
+/* Serves requests until only parked ones are in flight (the mount is idle). It then waits briefly
+ * for notifications and late RELEASEs, and withdraws the held saves. Returns false at end_ns. */
 static bool stop_drain(struct stop *s)
 {
 	struct fs *fs = s->fs;
 	struct pollfd device = {.fd = fuse_session_fd(fs->session), .events = POLLIN};
-	int64_t begun_ns = clock_mono_ns(), rested_ns = 0, closed_ns = 0;
+	int64_t begun_ns = clock_mono_ns(), idle_ns = 0, flushed_ns = 0;
 
 	for (int64_t now_ns = begun_ns; now_ns < s->end_ns; now_ns = clock_mono_ns()) {
-		/* Programs that keep writing mapped pages would never let the mount rest. */
+		/* Programs that keep writing mapped pages would never let the mount go idle. */
 		held_save_set_withdrawing(fs, now_ns - begun_ns >= RELEASE_WAIT_NS);
-		bool came = stop_take_request(s), rests = is_at_rest(fs);
-		rested_ns = rests && !rested_ns ? now_ns : rested_ns;
+		bool came = stop_take_request(s), rests = only_parked_left(fs);
+		idle_ns = rests && !idle_ns ? now_ns : idle_ns;
 		bool waits =
 			!rests ||
 			(now_ns - begun_ns < CALLS_WAIT_NS && (came || connection_has_calls(fs))) ||
-			(now_ns - rested_ns < RELEASE_WAIT_NS && stop_each_dirty(s, may_be_closed));
+			(now_ns - idle_ns < RELEASE_WAIT_NS && stop_each_dirty(s, may_be_closed));
 		if (!waits && !stop_each_dirty(s, withdraw))
 			return true;
 		/* One user can keep the mount busy. The others' saves are withdrawn regardless. */
-		closed_ns = closed_ns || is_closing(fs->keep->memory) ? closed_ns : now_ns;
-		if (!rests && closed_ns && now_ns - closed_ns >= 2 * RELEASE_WAIT_NS)
+		flushed_ns = flushed_ns || is_closing(fs->keep->memory) ? flushed_ns : now_ns;
+		if (!rests && flushed_ns && now_ns - flushed_ns >= 2 * RELEASE_WAIT_NS)
 			stop_each_dirty(s, withdraw);
 		if (!came)
 			poll(&device, 1, 1);
@@ -178,7 +178,7 @@ bool keep_hand_over(struct fs *fs, int64_t end_ns)
 	writer_free(&s.open);
 	held_save_stop(fs);
 	pthread_mutex_lock(&k->slots_lock);
-	k->slots_frozen = true;
+	k->slots_frozen = true; /* Later replies are lost, so their slots must stay. */
 	pthread_mutex_unlock(&k->slots_lock);
 	k->state->alive_ns = clock_mono_ns();
 	connection_leave(fs);

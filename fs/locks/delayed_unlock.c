@@ -1,7 +1,7 @@
 /* delayed_unlock.c: completes unlocks in the background, because programs never retry one. An
  * unlock waits while the cluster is unreachable, or while a failed write under the lock (a blocker)
  * may still be retried, which would overwrite the next holder's data. A lock covers its file, and
- * its user's files in the same directory (its fence group, fence.h). */
+ * its user's files in that directory (a fence group). KEEP records a change for the next daemon. */
 #include "fs/locks/delayed_unlock.h"
 
 #include "base/alloc.h"
@@ -85,7 +85,8 @@ static bool may_block(const struct inode *n)
 	return (state == WRITEBACK_RETRY || state > WRITEBACK_SENDING) && writeback_fenced_by(n);
 }
 
-/* Collects the files whose failed writes may still be retried. blockers_done frees the result. */
+/* Collects the files whose failed writes may be retried. Each gets two entries, each with its own
+ * reference: one keyed by inode number, and one by fence group. Free them with blockers_done. */
 static struct blockers blockers_find(struct fs *fs)
 {
 	struct inode **failed;
@@ -193,7 +194,7 @@ static bool releases_part_of(const struct delayed *d, const struct lock *lock)
 	       lock_overlaps(own, lock);
 }
 
-/* Removes the idle unlocks within `range`, so that a loop of locks can't fill the table. */
+/* Removes the idle unlocks that `range` includes, so that a lock loop cannot fill the table. */
 static void table_remove_within(struct fs *fs, const struct lock *range)
 {
 	/* The first entry is the unlock of `range` itself. */
@@ -225,8 +226,8 @@ static void table_split(struct fs *fs, struct delayed *d, const struct lock *ran
 
 /* --- Sending --- */
 
-/* Removes the entry, unless the unlock has failed and its lease is still valid. A mount that is
- * stopping leaves a failed one to the next daemon, or revokes its lease. */
+/* Handles the reply to an unlock, and removes its entry. After a failure the entry stays, to be
+ * retried while its lease is valid, or for the next daemon if the mount is stopping. */
 static void unlock_answered(struct request *rq, int error)
 {
 	struct fs *fs = rq->fs;
@@ -267,8 +268,8 @@ static void unlock_send(struct fs *fs, const struct delayed *d)
 		unlock_answered(rq, -EIO);
 }
 
-/* Sends the unlocks that wait for `request`, or for none if that is 0. Those that failed writes
- * hold back are left to a later round. */
+/* Sends the unlocks that were suspended for the lock request with the id `request`, or with 0 those
+ * that are not suspended. Any that has a blocker is retried later. */
 static void send_unlocks(struct fs *fs, uint64_t request)
 {
 	struct blockers b = blockers_find(fs);

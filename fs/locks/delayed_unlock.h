@@ -28,9 +28,9 @@ bool delayed_unlock_is_needed(struct fs *fs, const struct unlock *u);
 /* Adds an unlock. If the id `request` is not 0, the unlock waits for delayed_unlock_resume. Returns
  * -ENOLCK if the user's share of the table is full, but never for an unlock by handle. */
 int delayed_unlock_add(struct fs *fs, const struct unlock *u, uint64_t request);
-/* Call this before the lock request with the id `request` is sent. Its owner's unlocks of that
- * range then wait for delayed_unlock_resume. Returns -EAGAIN if one of them is already on its way,
- * and -ENOLCK if there is no room to split one. Otherwise it returns how many wait. */
+/* Suspends the owner's pending unlocks of the range `wanted` until delayed_unlock_resume, because
+ * they would release the new lock that `request` asks for. Returns their count, -EAGAIN if one is
+ * already sent or suspended, or -ENOLCK if the table is too full to split one. */
 int delayed_unlock_suspend(struct fs *fs, const struct lock *wanted, uint64_t request);
 /* Resumes the unlocks that have waited for `request`. If that request was `granted` its lock, they
  * are cancelled instead. */
@@ -38,7 +38,7 @@ void delayed_unlock_resume(struct fs *fs, uint64_t request, bool granted);
 
 /* Restores an unlock that an earlier daemon left. Call it in slot order. */
 void delayed_unlock_restore(struct fs *fs, uint32_t slot, const struct unlock *u);
-/* Makes sure that the unlocks are tried whenever the cluster has answered. */
+/* Schedules one retry of the pending unlocks, for when the cluster next answers. */
 void delayed_unlocks_start(struct fs *fs);
 
 #endif

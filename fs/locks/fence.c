@@ -115,7 +115,6 @@ static bool group_has_fence(struct fences *t, uint64_t group, const struct fence
 	return f != NULL;
 }
 
-/* A group is the fences of one user in one directory. Delayed unlocks wait by group. */
 uint64_t fence_group_of_writer(const struct inode *n)
 {
 	uint64_t group = writeback_fenced_by(n);
@@ -146,8 +145,8 @@ struct check {
 	int error;
 };
 
-/* Notes what the fence `f` means for a change in its directory or of its file. `direct` is true for
- * the locked file and its name. The caller holds the table's mutex. */
+/* Applies one fence to the change `c`: a valid one supplies its lease, and a lost one fails it.
+ * `direct` is true for the locked file and its name. The caller holds the table's mutex. */
 static void check_fence(struct fs *fs, struct check *c, const struct fence *f, bool direct)
 {
 	if (f->lock.uid != c->caller && f->lock.uid != c->opener && !(direct && f->for_all))
@@ -161,7 +160,7 @@ static void check_fence(struct fs *fs, struct check *c, const struct fence *f, b
 	c->locked = c->locked || (direct && f->handle);
 }
 
-/* Checks a change of the name `entry`, or of the file `ino` that has this name. Either may be 0. */
+/* Checks a change against the fences on the file `ino` and in entry.dir. Either may be 0. */
 static void check_place(struct fs *fs, struct check *c, uint64_t ino, struct entry_id entry)
 {
 	struct fences *t = fs->locks->fences;
@@ -219,9 +218,8 @@ int fence_check(struct fs *fs, const struct handle *h, uint32_t uid, bool *locke
 	return c.error;
 }
 
-/* Makes the pending changes of `n` name the lease that `c` has found. The caller holds
- * n->file.lock. */
-static void name_lease(struct fs *fs, struct inode *n, const struct check *c)
+/* Tags the pending changes of `n` with the lease that `c` has found. The caller holds file.lock. */
+static void tag_with_lease(struct fs *fs, struct inode *n, const struct check *c)
 {
 	/* Pending writes under a lost lock are dropped first. Those under the same lease stay: the
 	 * cluster accepts or rejects them together with the new ones. */
@@ -245,7 +243,7 @@ int fence_write(struct fs *fs, struct inode *n, struct handle *h, uint32_t uid)
 
 	if (c.error)
 		return c.error;
-	name_lease(fs, n, &c);
+	tag_with_lease(fs, n, &c);
 	return !h ? 0 : h->fenced ? -EIO : h->refused;
 }
 
@@ -261,7 +259,7 @@ int fence_page(struct fs *fs, struct inode *n)
 		check_inode(fs, &c, n, last = h);
 	}
 	if (!c.error)
-		name_lease(fs, n, &c);
+		tag_with_lease(fs, n, &c);
 	return c.error;
 }
 
@@ -313,8 +311,7 @@ static bool covers_handle(const struct fence *f, const struct handle *h)
 					    : own && h->opened_as.dir == f->entry.dir;
 }
 
-/* The caller of the next two functions holds n->file.lock and the table's mutex. */
-
+/* Returns whether the fence covers the file's pending changes. Locking: see find_covering. */
 static bool covers_pending(const struct fence *f, const struct inode *n)
 {
 	for (const struct handle *h = LIST_FIRST(&n->open.writing); h; h = LIST_NEXT(h, writing))
@@ -324,7 +321,8 @@ static bool covers_pending(const struct fence *f, const struct inode *n)
 	       (n->ino == f->lock.ino || inode_entry(n).dir == f->entry.dir);
 }
 
-/* Returns a fence of `lease` that covers the pending changes, or NULL. */
+/* Returns a fence of `lease` that covers the pending changes, on the file itself or in its
+ * directory, or NULL. The caller holds n->file.lock and the table's mutex. */
 static const struct fence *find_covering(struct fences *t, const struct inode *n, uint64_t lease)
 {
 	const struct handle *h = LIST_FIRST(&n->open.writing);
@@ -364,8 +362,8 @@ void fence_refresh(struct fs *fs, struct inode *n)
 		KEEP(fs, file_changed, fs, n);
 }
 
-/* Drops the pending changes that name a lost lease. Those in flight keep their lease
- * permanently. */
+/* Drops the pending changes that name a lost lease. Changes already in flight are tagged with
+ * SEVERAL_GROUPS, so that fence_refresh never unties them from that lease. */
 static void drop_lost_changes(struct fs *fs)
 {
 	struct inode **changed;
@@ -546,8 +544,8 @@ static bool is_let_go(struct fs *fs, const struct fence *f, const struct lock *o
 	       is_lost(fs, f);
 }
 
-/* Finds a fence that passes the test, and copies it. Returns false if there is none. *n receives a
- * reference to the inode of its handle, or NULL. */
+/* Finds a fence on of->ino that passes the test `ends`, and copies it. Returns false if there is
+ * none. *n receives a reference to the inode of its handle, or NULL. */
 static bool find_ending(struct fs *fs, fence_test *ends, const struct lock *of, struct fence *copy,
 			struct inode **n)
 {
@@ -563,8 +561,9 @@ static bool find_ending(struct fs *fs, fence_test *ends, const struct lock *of, 
 	return f != NULL;
 }
 
-/* Ends the fence of which `copy` was made, if it still passes the test. The lock of the inode `n`
- * keeps its handle open meanwhile. If `bars` is true, the handle stays unusable. */
+/* Deletes the fence of which `copy` was made, if it still passes the test `ends`. With `bars`,
+ * writes through its handle keep failing. Locking `n`, which may be NULL, keeps the handle open
+ * meanwhile. Drops the caller's reference to `n`. */
 static void end_fence(struct fs *fs, fence_test *ends, const struct fence *copy, struct inode *n,
 		      bool bars)
 {
@@ -600,8 +599,7 @@ void fence_unlocked(struct fs *fs, uint64_t ino)
 		end_fence(fs, is_released, &copy, n, false);
 }
 
-/* Ends a lost fence because its owner has unlocked. If `bars` is true, the handle stays
- * unusable. */
+/* Ends a lost fence whose owner has unlocked. With `bars`, writes still fail. */
 static void end_lost_fence(struct fs *fs, const struct lock *of, bool bars)
 {
 	struct fence copy;

@@ -66,7 +66,8 @@ bool fence_is_for_all(struct fs *fs, const struct handle *h);
 
 /* The fences of one user in one directory form a group. This returns its number. */
 uint64_t fence_group(uint64_t dir, uint32_t uid);
-/* Returns the group of the file's writer that covers its changes. The caller holds n->file.lock. */
+/* Returns the group (one user's fences in one directory) whose unlocks must wait for the file's
+ * changes. It always belongs to the file's writer. The caller holds n->file.lock. */
 uint64_t fence_group_of_writer(const struct inode *n);
 /* Returns whether the handle has a fence, and no other handle has one in the same group. */
 bool fence_is_last(struct fs *fs, const struct handle *h);

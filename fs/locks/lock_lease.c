@@ -163,8 +163,8 @@ void lock_lease_notice_end(struct lock_lease *s)
 
 /* --- Granting and renewing --- */
 
-/* Notes a grant or renewal. The lifetime counts from a time before that command was sent. The
- * caller holds s->lock. */
+/* Extends the lease after a grant or renewal, counting from before that command was sent, to be
+ * safe. The next renewal is due after a third of the lifetime. The caller holds s->lock. */
 static void start_ttl(struct lock_lease *s, uint64_t id, int64_t sent_ns)
 {
 	if (id != s->id || sent_ns + s->ttl_ns <= s->until_ns)
@@ -212,6 +212,7 @@ static void lease_renewed(struct lock_lease *s, const struct lease_command *t, i
 		s->renew_ns = clock_mono_ns() + RENEW_RETRY_NS;
 }
 
+/* Gives the outcome of a grant to the requests that waited for it. */
 static void resume_lease_waiters(struct request *joins, uint64_t id, int error)
 {
 	while (joins) {
@@ -223,6 +224,7 @@ static void resume_lease_waiters(struct request *joins, uint64_t id, int error)
 	}
 }
 
+/* Completes a grant, renewal or revocation. -ENOENT means that the lease has ended. */
 static void lease_command_done(struct store_op *op)
 {
 	struct lease_command *t = (struct lease_command *)op;
@@ -395,7 +397,6 @@ static void lease_confirmed(struct request *rq, int error)
 	request_resume(rq, error == -ENOENT ? 0 : error);
 }
 
-/* Renews the lease first if it is in its last third, or if this node is cut off. */
 void lock_lease_confirm(struct request *rq, request_step *next)
 {
 	struct lock_lease *s = lock_lease_of(rq->fs);

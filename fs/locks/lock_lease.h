@@ -30,12 +30,12 @@ void lock_lease_free(struct lock_lease *s);
  * stores the lease's id in the request's lock parameters, and calls `next` with 0 or an error. A
  * lease in doubt is confirmed first. */
 void lock_lease_join(struct request *rq, request_step *next);
-/* Asks the cluster about a lease in doubt. `next` gets 0 if there was no doubt, or once the lease
- * is renewed or lost. Without an answer it gets -ETIMEDOUT, or -EINTR after a signal. */
+/* Renews the lease if it is in its last third, or this node has no quorum. `next` gets 0 if that
+ * was not needed, or once the lease is renewed or lost. Else it gets -ETIMEDOUT or -EINTR. */
 void lock_lease_confirm(struct request *rq, request_step *next);
-/* Parks a background request whose command got no answer. Without a quorum, commands fail
- * immediately, so a retry loop would spin. `next` gets 0 after the next renewal, or once the lease
- * has ended. It gets -ESHUTDOWN if the mount stops first. */
+/* Parks a background request until the cluster answers again, and schedules an early renewal to
+ * find out. (Without a quorum, commands fail immediately, so a retry loop would spin.) `next` gets
+ * 0 after that renewal or once the lease has ended, or -ESHUTDOWN if the mount stops first. */
 void lock_lease_await_cluster(struct request *rq, request_step *next);
 /* Returns whether `id` is the mount's lease, and this node has not applied its end. */
 bool lock_lease_valid(struct lock_lease *s, uint64_t id);

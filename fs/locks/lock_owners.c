@@ -138,7 +138,7 @@ static bool thread_locks_for_process(pid_t thread)
 
 static void owner_release(struct request *rq, int error);
 
-/* Retries after a timeout. Otherwise it forgets the owner, and rechecks the waiting requests. */
+/* Completes the unlock for an exited owner, or retries it, and rechecks the waiting requests. */
 static void owner_released(struct request *rq, int error)
 {
 	struct lock_owners *t = rq->fs->locks->owners;
@@ -289,6 +289,7 @@ static void owners_add(struct lock_owners *t)
 	pthread_mutex_lock(&t->lock);
 }
 
+/* The polling thread: checks the owners every CHECK_NS, and inspects new grants in between. */
 static void *owners_run(void *ctx)
 {
 	struct lock_owners *t = ctx;

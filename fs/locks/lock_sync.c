@@ -56,6 +56,7 @@ static bool sync_commit(struct request *rq, bool dirty)
 	return true;
 }
 
+/* Notes whether the kernel sent dirty pages while dropping them, and commits if needed. */
 static void sync_written_back(struct request *rq, int error)
 {
 	struct inode *n = rq->inode;
@@ -107,8 +108,9 @@ void lock_sync_leave(struct request *rq, bool own, int error)
 	free(found);
 }
 
-/* Returns whether the caller has pending changes of rq->inode that a fence covers. The opening
- * thread of a dying process may be gone already. */
+/* Returns whether the calling process has pending changes of rq->inode under a lock. An explicit
+ * unlock counts only in-place writes in the lock's directory. An opener that has exited may be a
+ * thread of the dying caller, so it counts. `stranger` caches an opener in another process. */
 static bool has_own_fenced_changes(const struct request *rq)
 {
 	struct inode *n = rq->inode;

@@ -1,7 +1,8 @@
 /* locks.c: takes, waits for, cancels and releases file locks, each by a command in the Raft log.
  * All locks of a mount belong to one lease, and are lost if it ends. A lock's fence (fence.h) makes
- * the writes under it depend on that lease. A waiting request is parked, without a thread.
- * ask->publishes means that the writeback includes all users' changes of the file. */
+ * the writes under it depend on that lease. A waiting request is parked, without a thread. rq->ask
+ * has the lock's parameters: `commits` means that all users' changes of the file are written back,
+ * and `retakes` that the owner has an unlock of the range pending in the background. */
 #include "fs/locks/locks.h"
 
 #include "base/alloc.h"
@@ -166,22 +167,22 @@ static void end_lock_request(struct request *rq)
 	pthread_mutex_unlock(&h->inode->file.lock);
 }
 
-static void finish_refreshed(struct request *rq, int error)
+static void reply_to_lock(struct request *rq, int error)
 {
 	end_lock_request(rq);
 	request_reply(rq, error);
 }
 
-static void finish_claimed(struct request *rq, int error)
+static void watch_owner_and_reply(struct request *rq, int error)
 {
 	(void)error;
-	lock_owners_watch(rq, finish_refreshed);
+	lock_owners_watch(rq, reply_to_lock);
 }
 
-static void finish_dropped(struct request *rq, int error)
+static void claim_mapping_and_reply(struct request *rq, int error)
 {
 	(void)error;
-	mapping_claim(rq, finish_claimed);
+	mapping_claim(rq, watch_owner_and_reply);
 }
 
 static void cancel_lock_request(struct fs *fs, const struct lock_ask *ask, struct request *caller);
@@ -192,11 +193,11 @@ static void refresh_locked_inode(struct request *rq, int error)
 {
 	if (error) {
 		cancel_lock_request(rq->fs, rq->ask, NULL);
-		finish_refreshed(rq, error);
+		reply_to_lock(rq, error);
 	} else if (revalidate_refresh(rq->fs, rq->inode)) {
 		delayed_unlock_resume(rq->fs, rq->ask->request, true);
 		fence_add(rq->fs, rq->handle, &rq->ask->lock, rq->uid);
-		page_inval_await(rq, rq->inode, finish_dropped);
+		page_inval_await(rq, rq->inode, claim_mapping_and_reply);
 	} else {
 		writeback_await(rq, refresh_locked_inode);
 	}
@@ -222,7 +223,7 @@ static void lock_decided(struct request *rq, int error)
 		end_lock_request(rq);
 		lock_lease_join(rq, submit_lock_command);
 	} else if (lost || error) {
-		finish_refreshed(rq, lost ? -EIO : error);
+		reply_to_lock(rq, lost ? -EIO : error);
 	} else {
 		lock_sync_refresh(rq, refresh_locked_inode);
 	}
@@ -235,8 +236,8 @@ static void grant_confirmed(struct request *rq, int error)
 	lock_decided(rq, error);
 }
 
-/* A node that catches up can find a grant whose lease has ended since. So a grant counts only if
- * the lease was recently renewed, or is confirmed. */
+/* Ends the wait for a lock. A node that is catching up can see a grant whose lease has since ended,
+ * so the lease is confirmed before a grant counts. */
 static void finish_lock_request(struct request *rq, int error)
 {
 	if (rq->req)
@@ -261,6 +262,7 @@ static struct command lock_command_of(const struct request *rq, enum command_typ
 	return c;
 }
 
+/* Creates a request without a caller, with a copy of `ask`, for a cancellation. */
 static struct request *background_lock_request(struct fs *fs, const struct lock_ask *ask)
 {
 	struct request *rq = request_new(fs, NULL);
@@ -331,10 +333,9 @@ static void cancel_again(struct request *rq, int error)
 		cancel_submit(rq);
 }
 
-/* Handles the result of the command that cancels a lock request. If the lock was granted before the
- * cancellation, a program that still waits keeps the lock. If no program waits, the lock is
- * released. The exception is an owner that had a lock in the range, which the new one may have
- * upgraded. */
+/* Handles the result of a cancellation. A nonzero count means that the lock was granted first. A
+ * caller that still waits then keeps it. Otherwise it is released, unless the owner already had a
+ * lock in the range, which the new one may have upgraded. */
 static void cancel_done(struct request *rq, int error)
 {
 	struct request *caller = rq->ask->rq;
@@ -461,8 +462,8 @@ static bool any_waiter(struct fs *fs, const struct lock_ask *ask)
 
 static void lock_after_releases(struct request *rq, int error);
 
-/* Continues a request that has left the cluster's queue. It was granted its lock, or its lease has
- * ended. Or its lease has expired and kept its other locks, and the request queues again. */
+/* Continues a request that has left the cluster's queue. If it was granted its lock, or its lease
+ * has ended, it finishes. Otherwise (say, its lease had expired for a while) it asks again. */
 static void resume_waiter(struct request *rq)
 {
 	const struct lock *lock = &rq->ask->lock;
@@ -554,9 +555,9 @@ static void lock_command_done(struct request *rq, int error)
 	finish_lock_request(rq, error);
 }
 
-/* Sends the lock command. An earlier call of the same owner may have given up, and left a release
- * in the background. That release would take the new lock away, so it must end first. Meanwhile
- * this request waits for commands that do nothing: cancellations of its own unused id. */
+/* Sends the lock command. A background release of the same owner would take the new lock away, so
+ * it is suspended. If it is already under way (`behind`), the request instead sends a harmless
+ * command, a cancellation of its own unused id, and then checks again. */
 static void lock_after_releases(struct request *rq, int error)
 {
 	struct lock_ask *ask = rq->ask;
@@ -582,6 +583,7 @@ static void lock_after_releases(struct request *rq, int error)
 	request_submit(rq, &c, behind ? lock_after_releases : lock_command_done);
 }
 
+/* Ties the handle to the lease that the request has obtained, and asks for the lock. */
 static void submit_lock_command(struct request *rq, int error)
 {
 	struct lock_ask *ask = rq->ask;
@@ -629,15 +631,15 @@ static void lock_after_writeback(struct request *rq, int error)
 {
 	if (!error && handle_lost(rq->fs, rq->handle))
 		error = -EIO;
-	rq->impatient = rq->ask->waits;
+	rq->impatient = rq->ask->waits; /* A signal interrupts a blocking lock immediately. */
 	if (error)
 		request_reply(rq, error);
 	else
 		lock_lease_join(rq, submit_lock_command);
 }
 
-/* Any caller may commit a new, empty lock file, because no unfinished content can be exposed. The
- * caller holds the inode's file.lock. */
+/* Returns whether the file is new and empty, so that committing it exposes no unfinished content.
+ * If a save is under way, only its owner's exclusive lock counts. The caller holds file.lock. */
 static bool is_bare_lock_file(const struct request *rq)
 {
 	const struct inode *n = rq->inode;
@@ -667,8 +669,7 @@ static void lock_after_page_flush(struct request *rq, int error)
 	bool resized = rq->handle->writable && f->written.truncate_to != COMMAND_NO_TRUNCATE &&
 		       f->written.extend_to;
 	bool bare = is_bare_lock_file(rq);
-	/* A lock ends a replacing save even if there is nothing to write back, as with an empty
-	 * database. */
+	/* A lock ends an all-or-nothing save even without changes, as of an empty database. */
 	if (!handle_has_changes(rq->handle))
 		rq->handle->replaces = 0;
 	pthread_mutex_unlock(&f->lock);
@@ -737,7 +738,7 @@ static bool delays_unlock(int error)
 	return lock_is_unanswered(error) || error == -ENOSPC;
 }
 
-/* Describes an unlock with the user and directory of the handle's fence, for delayed_unlock.h. */
+/* Describes a background unlock, with the user and directory whose writes it must wait for. */
 static struct unlock unlock_of(struct fs *fs, struct handle *h, const struct lock *range)
 {
 	const struct lock fenced = fence_lock(fs, h);
@@ -787,7 +788,8 @@ static void unlock_done(struct request *rq, int error)
 		mapping_claim(rq, request_reply);
 }
 
-/* Sends the unlock after the writeback, unless writes under the lock are still uncommitted. */
+/* Sends the unlock after the writeback. After a timeout or a full disk, or while writes under the
+ * lock await a retry, it is left to the background. Other errors fail it, except at a close. */
 static void unlock_after_writeback(struct request *rq, int error)
 {
 	struct lock_ask *ask = rq->ask;
@@ -829,8 +831,7 @@ static void unlock_after_page_flush(struct request *rq, int error)
 static void unlock_after_neighbours(struct request *rq, int error)
 {
 	(void)error;
-	/* No program learns of an error from an explicit unlock, so its writeback does not
-	 * expire. */
+	/* No program sees an error from an explicit unlock, so its writeback must not expire. */
 	rq->quiet = !rq->ask->closes;
 	if (rq->ask->error)
 		unlock_after_page_flush(rq, rq->ask->error);
@@ -900,8 +901,8 @@ static void release_start(struct request *rq, int error)
 	lock_sync_write_back(rq, release_after_page_flush);
 }
 
-/* Returns a background request for release_start, which is to release locks of `h`.
- * `commits` is true if they protect the writes of all users. */
+/* Queues the unlock `u`, suspended, and returns a background request for release_start, which
+ * writes back and then resumes it. `commits` is true if the locks protect all users' writes. */
 static struct request *release_new(struct fs *fs, const struct handle *h, const struct unlock *u,
 				   bool commits)
 {
@@ -912,7 +913,7 @@ static struct request *release_new(struct fs *fs, const struct handle *h, const 
 	rq->ask->commits = commits;
 	rq->inode = rq->held = h->inode;
 	inode_hold(&fs->inodes, h->inode);
-	rq->was_writer = h->opened_ns != 0;
+	rq->was_writer = h->opened_ns != 0; /* Only writers set opened_ns. */
 	delayed_unlock_add(fs, u, rq->ask->request);
 	return rq;
 }
@@ -936,8 +937,7 @@ void locks_unlock_answered(struct fs *fs, struct handle *h, struct lock range)
 		release_start(rq, 0);
 }
 
-/* Releases the lock by which the handle has reserved its file as shared memory
- * (mapping_claim.h). */
+/* Releases the extra lock that reserves a file used as shared memory for this machine. */
 static void drop_claim(struct fs *fs, const struct handle *h)
 {
 	const struct lock claim = {.lease = h->claim_lease,

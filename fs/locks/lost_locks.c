@@ -28,7 +28,7 @@ static void write_path(struct fs *fs, const struct lost_fence *lost, struct writ
 				  : (struct span){"(deleted)", strlen("(deleted)")});
 }
 
-/* Writes the NUL-terminated words that say which process has lost which lock. */
+/* Replaces `out` with the C string "process P of user U has lost its lock on PATH". */
 static void describe(struct fs *fs, const struct lost_fence *lost, struct writer *out)
 {
 	pid_t process = caller_process((pid_t)lost->lock.pid);
@@ -73,7 +73,7 @@ void fs_lost_locks_text(struct fs *fs, struct writer *out)
 	struct writer text = {0};
 	size_t count = fence_list_lost(fs, lost, LOCKS_SHOWN);
 
-	/* A node that is cut off can't tell that it has lost nothing. */
+	/* Omit a count of 0 if this node has locks but no quorum, as it may have lost them. */
 	if (count || !fence_any(fs) || !store_cut_off(fs->store))
 		writer_line(out, "lost_locks: %zu", count);
 	for (size_t i = 0; i < MIN(count, LOCKS_SHOWN); i++) {

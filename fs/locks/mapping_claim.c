@@ -31,7 +31,7 @@ static void mapping_claimed(struct request *rq, int error)
 			 "machine: error %d; "
 			 "do not use it on another machine",
 			 (unsigned long long)rq->inode->ino, -error);
-	request_resume(rq, 0);
+	request_resume(rq, 0); /* The program's own lock call has succeeded regardless. */
 }
 
 void mapping_claim(struct request *rq, request_step *next)
@@ -79,7 +79,7 @@ uint64_t mapping_claimant(struct fs *fs, uint64_t ino)
 				  .exclusive = true};
 
 	for (int i = 0; i < CLAIMS_CHECKED_MAX && locks_conflict(table, &all, &claim); i++) {
-		claim.ino = ino;
+		claim.ino = ino; /* A claim counts only while its handle locks the file itself. */
 		if (locks_of_handle(table, &claim) > 0)
 			return claim.lease;
 		all.start = claim.end + 1;
@@ -87,8 +87,8 @@ uint64_t mapping_claimant(struct fs *fs, uint64_t ino)
 	return 0;
 }
 
-/* Returns whether a program may have mapped the file through another inode, which lookups no longer
- * get (inode_unhash). An inode that has lost bytes does not count, because its reads fail. */
+/* Returns whether the file may be mapped through an "unhashed" inode, one that lookups no longer
+ * return. An inode that has lost data does not count, because its reads fail. */
 static bool is_mapped_unhashed(struct fs *fs, const struct inode *n)
 {
 	struct inode **found;

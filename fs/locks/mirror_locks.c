@@ -63,8 +63,8 @@ static void set_flock(struct mirror_locks *t, struct handle *h, int mode)
 	h->mirror_flock = mode;
 }
 
-/* Returns whether the request has got its lock. As in Linux, a conversion that does not succeed
- * gives up the earlier lock. */
+/* Tries to grant the flock(2) request, and returns whether it did. As in Linux, a failed conversion
+ * between shared and exclusive releases the earlier lock. */
 static bool try_flock(struct mirror_locks *t, const struct request *rq)
 {
 	const bool exclusive = rq->ask->lock.exclusive;
@@ -83,6 +83,7 @@ static bool try_flock(struct mirror_locks *t, const struct request *rq)
 	return granted;
 }
 
+/* Appends a blocked flock(2) request to the wait queue. The caller holds t->lock. */
 static void park_flock(struct mirror_locks *t, struct request *rq)
 {
 	struct lock_ask *last = LIST_FIRST(&t->waiters);
@@ -107,6 +108,7 @@ static void unpark_flock(struct lock_ask *ask)
 
 /* --- requests --- */
 
+/* Replies to a granted lock once the kernel sees the newest version, or undoes it on error. */
 static void reply_with_newest(struct request *rq, int error)
 {
 	if (error && rq->ask->lock.kind == LOCK_KIND_FLOCK)
@@ -119,7 +121,7 @@ static void reply_with_newest(struct request *rq, int error)
 
 static void mirror_lock_decided(struct request *rq, int error)
 {
-	fuse_req_interrupt_func(rq->req, NULL, NULL);
+	fuse_req_interrupt_func(rq->req, NULL, NULL); /* The wait is over. */
 	if (error || rq->inode->kind != INODE_FILE)
 		request_reply(rq, error);
 	else
@@ -153,7 +155,7 @@ static void reply_interrupted(struct request *rq, int error)
 	mirror_lock_decided(rq, -EINTR);
 }
 
-/* libfuse holds the mutex of `req` here, so another thread must reply. */
+/* Cancels a waiting flock(2) on a signal. libfuse holds req's mutex, so another thread replies. */
 static void flock_interrupted(fuse_req_t req, void *data)
 {
 	struct request *rq = data;

@@ -1,6 +1,7 @@
 /* attr.c: GETATTR, SETATTR, READLINK and STATFS. An attribute change is either its own command, or
- * "joins" the file's pending content and is sent with its writeback. Functions that take (rq,
- * error) are steps of an asynchronous request, and `error` is the previous step's result. */
+ * "joins" the file's pending (buffered) content and is committed by the same writeback. A file
+ * whose `version` is 0 is new, and not in the store yet. Functions that take (rq, error) are steps
+ * of an asynchronous request, and `error` is the previous step's result. */
 #include "fs/ops/ops.h"
 
 #include "fs/cache/entry.h"
@@ -99,6 +100,7 @@ static void getattr_dir(struct request *rq)
 		request_attr(rq, &st, cached ? ATTR_DAY_SECONDS : 0);
 }
 
+/* Handles stat(2). A file's reply waits for any page invalidation, so size and pages agree. */
 void op_getattr(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *file)
 {
 	if (stale_dir_refuses(req, ino))
@@ -113,9 +115,9 @@ void op_getattr(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *file)
 	case INODE_FILE:
 		revalidate_catch_up(fs, n, fs->config.linearizable && !last_lookup_counts(rq));
 		rq->handle = file ? handle_of(fs, file) : NULL;
-		/* A restart (fs/keep) can lose an inode's version while the kernel has its name
-		 * cached. ESTALE makes the kernel look the name up again. The refusal records no
-		 * file, because no later request of a stat(2) would clear that record. */
+		/* A daemon restart can lose an inode's version while the kernel has its name
+		 * cached. ESTALE forces a new lookup. The empty struct refusal names no file,
+		 * because no later request of a stat(2) would clear it again. */
 		if (!n->file.version && entry_may_be_cached(rq, n))
 			request_reply(rq, retry_refuse(fs, rq->pid, (struct refusal){0}));
 		else if (rq->handle && rq->handle->direct)
@@ -147,7 +149,7 @@ void op_getattr(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *file)
 
 static void setattr_reply(struct request *rq, int error)
 {
-	rq->inode->version.setattr_ns = rq->arrived_ns;
+	rq->inode->version.setattr_ns = rq->arrived_ns; /* A late reply can reset the size. */
 	if (error)
 		request_reply(rq, error);
 	else
@@ -192,7 +194,7 @@ static void setattr_deleted(struct request *rq)
 /* Replies once the cluster has answered a SETATTR command, and updates the cached attributes. */
 static void setattr_done(struct request *rq, int error)
 {
-	if (error == -ESTALE && revalidate_is_deleted(rq->fs, rq->inode)) {
+	if (error == -ESTALE && revalidate_is_deleted(rq->fs, rq->inode)) { /* Deleted meanwhile. */
 		setattr_deleted(rq);
 		return;
 	}
@@ -223,12 +225,13 @@ static void setattr_done(struct request *rq, int error)
 	}
 }
 
-/* Prepares a SETATTR command, and adjusts the file's uncommitted attribute changes so that their
- * writeback will not undo the command. The caller holds n->file.lock. */
+/* Adjusts the file's uncommitted attribute changes so that their writeback will not undo the
+ * SETATTR `c`. Flags a chown by an "outsider" to the group of a set-group-ID file. The caller holds
+ * n->file.lock. */
 static void setattr_prepare(struct request *rq, const struct attr_change *a, struct command *c)
 {
 	struct file *f = &rq->inode->file;
-	bool chowns = a->mask == 0 || a->mask & (SET_UID | SET_GID);
+	bool chowns = a->mask == 0 || a->mask & (SET_UID | SET_GID); /* 0 is chown(-1, -1). */
 	struct stat st;
 
 	file_stat(f, &st);
@@ -292,8 +295,8 @@ static void truncate_reply(struct request *rq, int error)
 	request_attr(rq, &st, ATTR_DAY_SECONDS);
 }
 
-/* Returns whether a truncate(2) is part of a save that a later close completes. It is if the caller
- * writes the file, or if a writer is replacing the content. The caller holds the file.lock. */
+/* Returns whether a later close will commit this truncate(2): the caller has the file open for
+ * writing, or a writer has emptied it and is refilling it. The caller holds the file.lock. */
 static bool truncation_joins_save(const struct request *rq)
 {
 	const struct inode *n = rq->inode;
@@ -303,7 +306,7 @@ static bool truncation_joins_save(const struct request *rq)
 }
 
 /* Records a truncation as a pending change of the content. No close follows truncate(2), so it is
- * written back at once unless it joins a save. The truncation first waits for a writeback in
+ * written back immediately unless a writer's close will do that. It first waits for a writeback in
  * flight, which may reveal appends by other machines. */
 static void truncate_file(struct request *rq, int error)
 {
@@ -335,7 +338,7 @@ static void truncate_file(struct request *rq, int error)
 		error = file_truncate(&n->file, size, rq->uid);
 	}
 	if (!error && h) {
-		h->may_end_empty = true;
+		h->may_end_empty = true; /* The next close commits this even without data. */
 		if (size == 0 && !h->appends)
 			writeback_begin_replacing(fs, h, rq->pid);
 		KEEP(fs, handle_changed, fs, h);
@@ -346,7 +349,7 @@ static void truncate_file(struct request *rq, int error)
 		writeback_note_change(fs, n, h, rq->uid);
 	bool writes_back = !error && !h && !truncation_joins_save(rq);
 	pthread_mutex_unlock(&n->file.lock);
-	/* The file is truncated now, and a signal could not take that back. */
+	/* The file is already truncated, so a signal must not fail the call with EINTR. */
 	rq->uninterruptible = true;
 	if (writes_back)
 		writeback_start(rq, truncate_reply);
@@ -408,9 +411,9 @@ static bool changes_owner(const struct record *now, const struct attr_change *a)
 }
 
 /* Chooses when to commit the attribute change `a` of a file whose writer has uncommitted content.
- * `now` is the record in the store. `exposes` is true if `a` would open the content that the writer
- * has overwritten. A chmod or chown that changes nothing is removed from `a`. A real one never
- * waits for the close, because it could then undo a later change. */
+ * `now` is the record in the store. `exposes` is true if `a` would let more users read the old
+ * content that is still stored. A chmod or chown that changes nothing is removed from `a`. A real
+ * one never waits for the close, because it could then undo a later change. */
 static enum route route_of(const struct record *now, struct attr_change *a, bool exposes)
 {
 	uint32_t old = now->mode & 07777, mode = a->mask & SET_MODE ? a->mode : old;
@@ -433,8 +436,8 @@ static enum route route_permissions(struct fs *fs, const struct inode *n, struct
 {
 	struct record now = {0};
 	enum route route = ROUTE_AHEAD;
-	/* A new file keeps its pending permissions if the cluster commits its held save. A change
-	 * back to those of the record must replace them. */
+	/* Pending permission changes may still get committed with a save that the cluster holds. So
+	 * `a` must override them, even if it only restores the stored values. */
 	uint32_t replaced = a->mask & n->file.attr.mask & SET_PERMISSIONS;
 
 	file_newest_record(fs->mvcc, n->ino, &now);
@@ -450,7 +453,8 @@ static enum route route_permissions(struct fs *fs, const struct inode *n, struct
 	return route;
 }
 
-/* Applies a chmod, chown or utimes to a file, by the route (enum route) that suits it. */
+/* Applies a chmod, chown or utimes to a file. The change is sent alone before (ROUTE_AHEAD) or
+ * after (ROUTE_AFTER) the pending content, or with it, either now or at close(2). */
 static void setattr_file(struct request *rq, int error)
 {
 	struct inode *n = rq->inode;
@@ -550,6 +554,8 @@ static void drop_privileges(struct request *rq)
 	}
 }
 
+/* Dispatches SETATTR. An `empty` one sets no attribute, and only asks to clear set-ID bits. Calls
+ * by path first check that the kernel's cached name is still valid. */
 void op_setattr(fuse_req_t req, fuse_ino_t ino, struct stat *attr, int to_set,
 		struct fuse_file_info *file)
 {
@@ -615,7 +621,7 @@ void op_statfs(fuse_req_t req, fuse_ino_t ino)
 {
 	struct fs *fs = fs_of(req);
 	struct mvcc_stats stats;
-	uint64_t quota = store_quota(fs->store, 1);
+	uint64_t quota = store_quota(fs->store, 1); /* The quota of any user but root. */
 
 	(void)ino;
 	mvcc_stats(fs->mvcc, &stats);

@@ -36,7 +36,7 @@ static void opendir_reply(struct request *rq)
 	/* A directory at a past revision never changes, so the kernel may cache its listing. */
 	rq->file.cache_readdir = rq->file.keep_cache = rq->inode->kind == INODE_PAST;
 	request_record_reply(rq, 0);
-	if (fuse_reply_open(rq->req, &rq->file) == -ENOENT)
+	if (fuse_reply_open(rq->req, &rq->file) == -ENOENT) /* The call was aborted. */
 		directory_close(rq->fs, d);
 	request_end(rq);
 }
@@ -47,7 +47,7 @@ static void opendir_checked(struct request *rq, int error)
 	if (!error)
 		error = permission_check_dir(rq, rq->inode, R_OK);
 	if (error != -ESTALE)
-		retry_end_walk(rq->fs, rq->pid);
+		retry_end_walk(rq->fs, rq->pid); /* The kernel will not retry this call. */
 	/* A directory that was removed can be opened, and is empty. */
 	if (error && error != -ENOENT)
 		request_reply(rq, error);
@@ -125,8 +125,8 @@ static bool stat_listed_file(struct inode *n, struct stat *st)
 	return ready;
 }
 
-/* Returns whether the kernel has the directory `ino` under another name. Only a LOOKUP may move
- * it, because the kernel does not report whether a listing could. */
+/* Returns whether the kernel has the directory `ino` under another name. Only a LOOKUP may move its
+ * dentry, because the kernel does not report whether a move by READDIRPLUS worked. */
 static bool is_known_elsewhere(struct request *rq, const char *name, uint64_t ino)
 {
 	struct inodes *t = &rq->fs->inodes;
@@ -138,8 +138,9 @@ static bool is_known_elsewhere(struct request *rq, const char *name, uint64_t in
 	return elsewhere;
 }
 
-/* Adds one READDIRPLUS entry, which counts as a lookup if it has attributes. Returns the entry's
- * size, which exceeds `left` if the entry does not fit. */
+/* Adds one READDIRPLUS entry. An entry with attributes counts as a lookup, so inode_forget undoes
+ * the count if they are not sent. Returns the entry's size, which exceeds `left` if it does not
+ * fit. */
 static size_t add_plus_entry(struct request *rq, char *at, size_t left, const char *name,
 			     const struct stat *st, off_t next)
 {
@@ -244,16 +245,17 @@ static void read_directory(fuse_req_t req, fuse_ino_t ino, size_t size, off_t of
 	rq->size = size;
 	rq->offset = offset;
 	rq->plus = plus;
-	/* A linearizable mount gets READDIRPLUS only if version 0.4.0 made it with stat=cached.
-	 * Such a mount can have been kept through all upgrades since. */
+	/* Send no attributes if the user has too many inodes, or on a linearizable mount. The
+	 * latter gets READDIRPLUS only if 0.4.0 mounted it with stat=cached, before live
+	 * upgrades. */
 	rq->names_only =
 		plus && (fs->config.linearizable || prune_admit(rq, size / PLUS_ENTRY_MIN) != 0);
 	pthread_mutex_lock(&d->lock);
 	bool again = offset == 0 && d->filled, begins = offset == 0 || !d->filled;
 	bool seeks = offset != 0 && !directory_is_near(d, offset);
 	pthread_mutex_unlock(&d->lock);
-	/* OPENDIR passed the read barrier for the first listing. A listing after rewinddir(3) needs
-	 * a new barrier. */
+	/* OPENDIR passed the read barrier for the first listing; rewinddir(3) needs a new one. For
+	 * a version list (NAME@), each new listing also rechecks a user's permission. */
 	if (rq->inode->kind == INODE_VERSIONS && (rq->uid ? begins : again))
 		offload_read(rq, readdir_versions);
 	else if (again && rq->inode->kind == INODE_DIR)

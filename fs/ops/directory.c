@@ -182,7 +182,7 @@ static void list_created(struct fs *fs, const struct directory *d, struct direct
 		inode_put(&fs->inodes, changed[i]);
 	}
 	free(changed);
-	for (size_t at = 0; at < text.size;) {
+	for (size_t at = 0; at < text.size;) { /* Each item is an inode number and a C string. */
 		struct mvcc_name n = {.mode = S_IFREG,
 				      .name = (const char *)text.data + at + sizeof(n.ino)};
 		memcpy(&n.ino, text.data + at, sizeof(n.ino));
@@ -220,8 +220,8 @@ static int find_live(struct fs *fs, struct directory *d, struct directory_listin
 	return 0;
 }
 
-/* Adds `l` as the newest listing (snapshot of names) of an open directory. If the directory has not
- * changed since the previous listing, `l` replaces that listing. */
+/* Makes `l` the newest listing, and keeps up to LISTINGS_MAX so that old seekdir(3) offsets stay
+ * valid. If the directory is unchanged, `l` replaces the previous listing and takes its number. */
 static void add_listing(struct directory *d, struct directory_listing *l)
 {
 	struct directory_listing *before = d->listing, **end = &d->listing;
@@ -269,7 +269,7 @@ int directory_fill(struct fs *fs, struct directory *d)
 	}
 	add_listing(d, l);
 	if (!error && !charge_directory(fs, d)) {
-		drop_listings(&l->older);
+		drop_listings(&l->older); /* Over budget: free the older listings and retry. */
 		error = charge_directory(fs, d) ? 0 : -ENOMEM;
 	}
 	if (error)
@@ -333,7 +333,7 @@ static void emit_versions(struct reading *r)
 	const struct directory *d = r->d;
 	char text[32];
 
-	while (!r->full && r->index - 2 < d->versions_count) {
+	while (!r->full && r->index - 2 < d->versions_count) { /* 2 skips "." and "..". */
 		uint64_t rev = d->versions[r->index - 2].rev.main;
 		snprintf(text, sizeof(text), "%" PRIu64, rev);
 		/* Mode 0 means an unknown file type: versions may differ in type. */
@@ -364,7 +364,7 @@ static struct span name_of(const struct mvcc_name *n)
 
 /* Advances the listing's read position (l->end) past a name. It adds the name to the reply, unless
  * the name comes before the requested offset. */
-static void pass_name(struct reading *r, const struct mvcc_name *n)
+static void visit_name(struct reading *r, const struct mvcc_name *n)
 {
 	struct directory_listing *l = r->l;
 
@@ -381,7 +381,7 @@ static void pass_name(struct reading *r, const struct mvcc_name *n)
 }
 
 /* Returns whether the next uncommitted new file sorts at or before `name`. */
-static bool created_is_due(const struct reading *r, struct span name)
+static bool created_comes_first(const struct reading *r, struct span name)
 {
 	const struct mvcc_list *created = &r->l->created;
 
@@ -389,10 +389,10 @@ static bool created_is_due(const struct reading *r, struct span name)
 	       span_compare(name_of(&created->names[r->created]), name) <= 0;
 }
 
-static void pass_created(struct reading *r, struct span up_to)
+static void visit_created(struct reading *r, struct span up_to)
 {
-	while (!r->full && created_is_due(r, up_to))
-		pass_name(r, &r->l->created.names[r->created++]);
+	while (!r->full && created_comes_first(r, up_to))
+		visit_name(r, &r->l->created.names[r->created++]);
 }
 
 /* Merges a batch of stored names with this mount's uncommitted new files. A file that was committed
@@ -401,27 +401,28 @@ static void pass_part(struct reading *r, const struct mvcc_list *part)
 {
 	for (size_t i = 0; i < part->count && !r->full; i++) {
 		const struct span name = name_of(&part->names[i]);
-		pass_created(r, name);
+		visit_created(r, name);
 		bool passed = r->created > 0 && span_equal(name, r->after);
 		if (!r->full && !passed)
-			pass_name(r, &part->names[i]);
+			visit_name(r, &part->names[i]);
 	}
 }
 
 /* Emits names from r->index on, until the reply is full. A backward seek restarts from the previous
- * reply's start, or from the first name. After compaction it uses the current revision. */
+ * reply's start, or from the first name. If the listing's revision was compacted (-ENODATA), it
+ * continues at the current one. */
 static int emit_names(struct fs *fs, struct reading *r)
 {
 	struct directory_listing *l = r->l;
 	struct writer last = {0};
 	int error = 0;
 
-	r->wanted = r->index - 2;
+	r->wanted = r->index - 2; /* Positions do not count "." and "..". */
 	if (r->wanted < l->end.index)
 		set_position(&l->end, r->wanted < l->start.index ? &(struct directory_position){0}
 								 : &l->start);
 	r->after = span_of(&l->end.after);
-	while (created_is_due(r, r->after))
+	while (created_comes_first(r, r->after))
 		r->created++;
 	for (bool more = true; more && !error && !r->full;) {
 		struct mvcc_list part = {0};
@@ -432,7 +433,7 @@ static int emit_names(struct fs *fs, struct reading *r)
 			error = find_live(fs, r->d, l);
 		} else if (!error) {
 			pass_part(r, &part);
-			pass_created(r, span_of(&last));
+			visit_created(r, span_of(&last));
 			more = last.size > 0;
 			if (more && !r->full)
 				r->after = span_of(&last);
@@ -441,7 +442,7 @@ static int emit_names(struct fs *fs, struct reading *r)
 		mvcc_list_done(&part);
 	}
 	while (!error && !r->full && r->created < l->created.count)
-		pass_name(r, &l->created.names[r->created++]);
+		visit_name(r, &l->created.names[r->created++]);
 	save_position(r);
 	writer_free(&last);
 	return error;
@@ -450,7 +451,7 @@ static int emit_names(struct fs *fs, struct reading *r)
 bool directory_is_near(const struct directory *d, off_t offset)
 {
 	const struct directory_listing *l = listing_of(d, offset);
-	size_t index = index_of(offset);
+	size_t index = index_of(offset); /* This counts "." and "..", hence the 2 below. */
 
 	if (d->inode->kind == INODE_VERSIONS || index <= 2)
 		return true;

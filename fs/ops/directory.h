@@ -78,10 +78,10 @@ void directory_close(struct fs *fs, struct directory *d);
 void directories_init(struct fs *fs);
 /* Closes the directories that got no RELEASEDIR before the unmount, and frees the list. */
 void directories_free(struct fs *fs);
-/* Prepares a change of the attributes of the directory rq->inode, and calls `next`. The kernel
- * caches the names of directories, so the call may have sent no LOOKUP (stale_dir.h). This function
- * checks the names and permissions of the directories above instead. FUSE does not tell chmod(2)
- * from fchmod(2), so a process that has the directory open never gets ESTALE for a stale name. */
+/* Prepares an attribute change of the directory rq->inode, and calls `next`. The kernel caches
+ * directory names, so the call may have sent no LOOKUP. Except for the root, this passes a read
+ * barrier and checks the names and permissions of the ancestors instead. FUSE can't distinguish
+ * chmod(2) from fchmod(2), so a process that has the directory open never gets ESTALE. */
 void directory_revalidate(struct request *rq, request_step *next);
 /* Begins a new listing. Returns -ENOENT if the directory was removed, or -ENOMEM if the user's
  * budget for open files is exhausted. The caller holds d->lock. */
@@ -94,7 +94,7 @@ bool directory_is_near(const struct directory *d, off_t offset);
 int directory_read(struct fs *fs, struct directory *d, off_t offset, directory_take *take,
 		   void *ctx);
 
-/* Works like handles_first, for the open directories. */
+/* Returns the first open directory, or NULL. It takes no lock, like handles_first. */
 struct directory *directories_first(struct fs *fs);
 
 #endif

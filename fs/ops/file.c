@@ -1,7 +1,7 @@
 /* file.c: the operations on an open file: READ, WRITE, FALLOCATE, POLL, FSYNC, FLUSH and RELEASE.
  * Writes are buffered until a writeback commits them. A close that may not be the last only "holds"
  * them: the cluster stores them, but hides them until RELEASE. The fence_ calls fail a change if
- * the cluster-wide file lock that protected it has been lost. */
+ * its cluster-wide file lock has been lost. Control files are virtual, like @status. */
 #include "base/alloc.h"
 #include "fs/ops/ops.h"
 
@@ -47,6 +47,8 @@ static struct request *uninterruptible_request(fuse_req_t req, fuse_ino_t ino,
 	return rq;
 }
 
+/* Replies with file data. mapping_cached notes what enters the page cache, so that those bytes are
+ * not later mistaken for changes made through mmap(2). */
 static void read_file(struct request *rq, size_t size, off_t offset)
 {
 	struct inode *n = rq->inode;
@@ -72,7 +74,8 @@ void op_read(fuse_req_t req, fuse_ino_t ino, size_t size, off_t offset, struct f
 
 	rq->size = size;
 	rq->offset = offset;
-	/* A READ without an owner fills the page cache, but each open has different content. */
+	/* Control files differ per open, so refuse page cache fills (READs without a lock
+	 * owner). */
 	if (rq->inode->kind == INODE_CONTROL && !file->lock_owner)
 		request_reply(rq, -EINVAL);
 	else if (rq->handle->stream)
@@ -91,7 +94,8 @@ static enum loss_reason reason_of(int error)
 	return error == -EIO ? LOSS_LOCK : error == -ENOTCONN ? LOSS_UNMOUNT : LOSS_REFUSED;
 }
 
-/* Records the result of a write. The caller holds n->file.lock. */
+/* Marks the file dirty, or records the failed write; returns `error`. The caller holds
+ * file.lock. */
 static int record_write_result(struct fs *fs, struct handle *h, int error, bool is_page)
 {
 	if (error)
@@ -101,7 +105,7 @@ static int record_write_result(struct fs *fs, struct handle *h, int error, bool 
 	return error;
 }
 
-static void write_synced(struct request *rq, int error)
+static void reply_written(struct request *rq, int error)
 {
 	if (error) {
 		request_reply(rq, error);
@@ -119,15 +123,15 @@ static void write_uncached(struct request *rq, size_t size)
 	rq->size = size;
 	page_inval_attr(rq->fs, rq->inode);
 	if (rq->file.flags & O_DSYNC)
-		writeback_start(rq, write_synced);
+		writeback_start(rq, reply_written);
 	else
-		write_synced(rq, 0);
+		reply_written(rq, 0);
 }
 
 static void write_page_held(struct request *rq, int error)
 {
 	(void)error;
-	write_synced(rq, 0);
+	reply_written(rq, 0);
 }
 
 /* Finishes the write of a mapped page after close(2), when no FLUSH may follow. The reply waits
@@ -192,6 +196,9 @@ static int write_to_buffer(fuse_req_t req, struct handle *h, const struct fuse_f
 	return error;
 }
 
+/* Buffers a write, and normally replies without waiting for the cluster. `done` means that the
+ * previous daemon applied this request before a restart. `closed` means a mapped page that is
+ * written after close(2), which must be made durable here. */
 void op_write(fuse_req_t req, fuse_ino_t ino, const char *data, size_t size, off_t offset,
 	      struct fuse_file_info *file)
 {
@@ -203,8 +210,8 @@ void op_write(fuse_req_t req, fuse_ino_t ino, const char *data, size_t size, off
 
 	pthread_mutex_lock(&n->file.lock);
 	int error = done ? 0 : write_to_buffer(req, h, file, (struct span){data, size}, &at);
-	/* Under a lock, the unlock waits for the page. An invalidation sends one page at a time,
-	 * and must not wait for a commit of each. */
+	/* A page need not wait under a file lock, as the unlock commits it. Nor may it during a
+	 * page invalidation, which sends one page at a time, or during shutdown. */
 	bool closed = file->writepage && h->flushed && !writeback_is_under_lock(n) &&
 		      !n->pages.dropping && !held_save_is_withdrawing(fs);
 	/* The kernel's pages are wrong after a rejected write or a direct_io write. They are also
@@ -258,7 +265,7 @@ static void fallocate_file(struct request *rq, int error)
 		return;
 	}
 	pthread_mutex_lock(&n->file.lock);
-	revalidate_before_truncation(fs, n, COMMAND_NO_TRUNCATE);
+	revalidate_before_truncation(fs, n, COMMAND_NO_TRUNCATE); /* Get the newest size. */
 	if (fence_write(fs, n, rq->handle, rq->uid) != 0)
 		error = -EIO;
 	else if (end > file_size(&n->file) && writeback_in_flight(n))
@@ -320,8 +327,8 @@ static void sync_reply(struct request *rq, int error, bool *told)
 		rq->handle->timed_out = false;
 		error = writeback_take_error(rq->fs, rq->handle, told);
 	}
-	/* The lock's next holder may have removed the file, as SQLite removes its log. The writes
-	 * to a deleted file go nowhere, so the cluster has not refused them. */
+	/* A deleted file sends no writes that the cluster could refuse, so check for a lost lock
+	 * here. Its next holder may have removed the file, as SQLite removes its log. */
 	if (!error && n->file.unlinked)
 		error = fence_check(rq->fs, rq->handle, rq->uid, &(bool){false});
 	pthread_mutex_unlock(&n->file.lock);
@@ -338,7 +345,7 @@ static void flush_reply(struct request *rq, int error)
 	sync_reply(rq, error, rq->in_child ? &rq->handle->told_child : NULL);
 }
 
-/* Returns the error of an earlier refused write or a lost lock, or 0. fence_check sets *locked. */
+/* Returns the error of an earlier failed write or lost lock, or 0. Sets *locked if it is locked. */
 static int fsync_refusal(const struct request *rq, bool *locked)
 {
 	const struct handle *h = rq->handle;
@@ -447,6 +454,7 @@ void op_flush(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *file)
 		writeback_drop_at_close(fs, h, error, reason_of(error));
 	else if (h->writes && !waits && !unlocks && !writeback_is_refused(n))
 		writeback_forgive(fs, n);
+	/* From now on, a close also commits a truncation that no data has followed. */
 	h->may_end_empty = h->flushed = true;
 	pthread_mutex_unlock(&n->file.lock);
 	if (unlocks) {

@@ -42,8 +42,8 @@ static void lock_or_unlock(struct request *rq, bool unlock)
 	}
 	if (!can_lock(rq))
 		return;
-	/* Writes were lost in a restart, and a successful unlock would imply that they are
-	 * committed. The close releases the lock. */
+	/* A daemon restart lost this handle's writes. A successful unlock would imply that they are
+	 * committed, so it fails too; close(2) releases the lock. */
 	if (rq->handle->kept.lost)
 		request_reply(rq, -EIO);
 	else if (unlock)
@@ -111,7 +111,8 @@ static void getlk_settled(struct request *rq, int error)
 	request_barrier(rq, getlk_now);
 }
 
-/* F_GETLK passes a read barrier even on a serial mount, because the cluster decides all locks. */
+/* F_GETLK fails with EIO if the handle has lost a lock. Otherwise it waits until exited processes'
+ * read locks are released, and passes a read barrier to see the cluster's current locks. */
 void op_getlk(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *file, struct flock *lock)
 {
 	struct request *rq = lock_request(req, ino, file, LOCK_KIND_POSIX);

@@ -55,7 +55,8 @@ static int find_name(struct request *rq, struct record *r, struct inode **there)
  * same name. */
 #define SAME_CALL_NS INT64_C(100000000)
 
-/* Remembers that this thread's LOOKUP has timed out, for call_has_timed_out. */
+/* Remembers that this thread's LOOKUP timed out, so that a next one of the same name hash, or in
+ * the directory with serial number `dir`, does not wait again. Either may be 0. */
 static void timeout_note(struct request *rq, uint64_t name, uint64_t dir)
 {
 	struct timed_out *last = &calling_thread_protect(&rq->fs->callers, rq->pid)->timed_out;
@@ -129,7 +130,7 @@ static void lookup_now(struct request *rq, int error)
 
 	if (!error)
 		error = find_name(rq, &r, &there);
-	/* ESTALE was left to the call's next request, but none follows for a missing name. */
+	/* A stale path's ESTALE was deferred to the next request, but none follows: check again. */
 	if (error == -ENOENT && rq->defers_refusal) {
 		rq->defers_refusal = false;
 		lookup_live(rq, 0);
@@ -198,7 +199,8 @@ static void lookup_revision_checked(struct request *rq, int error)
 		offload_read_always(rq, lookup_revision_now);
 }
 
-/* Starts the lookup of a name such as NAME@120, after checking a possibly stale parent. */
+/* Starts the lookup of a name such as NAME@120. It first checks the path to the parent if that may
+ * be outdated, or if the kernel is retrying the call after ESTALE. */
 static void lookup_revision(struct request *rq, int error)
 {
 	bool repeated = retry_is_walking(rq->fs, rq->pid, PERMISSION_SETTLE_NS);
@@ -223,7 +225,8 @@ static void lookup_watch(struct request *rq, int error)
 		stale_dir_check(rq, STALE_DIR_SPECIAL, lookup_watch_now);
 }
 
-/* Dispatches a LOOKUP by the syntax of its name, with a read barrier where one is needed. */
+/* Dispatches a LOOKUP by the syntax of its name, with a read barrier where one is needed. The
+ * offload_ calls move the costly history lookups to a separate thread. */
 static void lookup_in_live(struct request *rq)
 {
 	struct path_name p = entry_parse(rq->fs, rq->inode, rq->name);
@@ -285,6 +288,7 @@ void op_lookup(fuse_req_t req, fuse_ino_t parent, const char *name)
 	request_name(rq, inode_of(fs, parent), name);
 	switch (rq->inode->kind) {
 	case INODE_DIR:
+		/* Special names show revisions, so first let files just closed here commit. */
 		if (held_save_any(fs) &&
 		    (entry_parse(fs, rq->inode, name).shape != PATH_PLAIN || may_name_a_time(rq)))
 			held_save_await_closed(rq, lookup_special);

@@ -1,7 +1,8 @@
 /* name.c: the operations on names: MKDIR, MKNOD, SYMLINK, LINK, RMDIR, UNLINK and RENAME. Each runs
  * as a chain of steps that take (rq, error), and submits a command. A "created" file is new on this
- * mount and not in the store yet, so the cluster can't check or remove it. rq->held and rq->held2
- * are inode references that last until the request ends. */
+ * mount and not in the store yet, so the cluster can't check or remove it. rq->inode is the parent
+ * directory, but the file itself during a writeback. rq->inode2 is a link's file or a rename's
+ * target directory. rq->held and rq->held2 keep inodes referenced until the request ends. */
 #include "base/alloc.h"
 #include "fs/ops/ops.h"
 
@@ -32,8 +33,8 @@ static struct request *named_request(fuse_req_t req, fuse_ino_t parent, const ch
 	return rq;
 }
 
-/* The kernel sends no LOOKUP for a name that it has cached. So no request before this one may have
- * checked the directories above the name's parent. */
+/* Checks search permission on the ancestors of the parent directories. The kernel sends no LOOKUP
+ * for a cached name, so no earlier request may have checked them. */
 static void check_parents_ancestors(struct request *rq, int error)
 {
 	if (!error)
@@ -57,7 +58,7 @@ static void check_dirs(struct request *rq, bool looked_up, request_step *next)
 		stale_dir_revalidate(rq, STALE_DIR_CALL, check_parents_ancestors);
 }
 
-/* Submits `c` for rq->name. The command names the parent by its inode number. */
+/* Submits `c` for rq->name in the directory rq->inode, unless a lock covering the name was lost. */
 static void submit_named(struct request *rq, struct command *c, request_step *next)
 {
 	char key[INODE_KEY_SIZE];
@@ -98,6 +99,7 @@ static void make_name_submit(struct request *rq, int error)
 {
 	struct command c = request_command(rq, rq->make_command);
 
+	/* An etcd key has a plain and an escaped file name, and only one of them may exist. */
 	if (!error && S_ISREG(rq->mode))
 		error = entry_check_spelling(rq->fs, rq->inode, rq->name, false);
 	if (error) {
@@ -159,7 +161,7 @@ static void link_done(struct request *rq, int error)
 	make_name_done(rq, error);
 }
 
-/* Submits the LINK, unless the file is incomplete because one of its saves was lost. */
+/* Submits the LINK, unless the file is incomplete because earlier writes to it were lost. */
 static void link_submit(struct request *rq, int error)
 {
 	struct command c = request_command(rq, COMMAND_LINK);
@@ -201,7 +203,7 @@ static void link_write_back(struct request *rq, int error)
 		link_submit(rq, n->file.version ? 0 : -EPERM);
 }
 
-/* Makes the file rq->inode, as its writeback requires, and saves the directory in rq->held2. */
+/* Points rq->inode at the file for its writeback, and saves the directory in rq->held2. */
 static void link_begin(struct request *rq, int error)
 {
 	if (error) {
@@ -226,6 +228,7 @@ void op_link(fuse_req_t req, fuse_ino_t ino, fuse_ino_t parent, const char *name
 	rq->inode2 = inode_of(fs, ino);
 	if (!error && rq->inode2->kind != INODE_FILE)
 		error = -EPERM;
+	/* An etcd key has a plain and an escaped file name, and only one of them may exist. */
 	if (!error && rq->inode2->type == S_IFREG)
 		error = entry_check_spelling(fs, rq->inode, name, false);
 	if (error)
@@ -246,7 +249,7 @@ static int check_removable(const struct fs *fs, const struct inode *parent, cons
 
 static void dir_removed(struct request *rq, int error)
 {
-	/* The kernel now takes the inode for a removed directory, so no lookup may return it. */
+	/* The kernel now treats the inode as a removed directory, so no lookup may return it. */
 	if (!error && rq->held)
 		inode_remove(&rq->fs->inodes, rq->held);
 	request_reply(rq, error);
@@ -274,7 +277,7 @@ void op_rmdir(fuse_req_t req, fuse_ino_t parent, const char *name)
 	if (error)
 		request_reply(rq, error);
 	else
-		check_dirs(rq, false, rmdir_submit);
+		check_dirs(rq, false, rmdir_submit); /* The name may be cached: no LOOKUP. */
 }
 
 /* Updates the in-memory inodes for all versions of the file `ino`, after the request's command has
@@ -321,7 +324,7 @@ static void unlink_submit(struct request *rq)
 
 /* Finishes the unlink of an uncommitted new file. If another machine has created the same name
  * meanwhile, that file is removed too. */
-static void unlink_rest(struct request *rq, int error)
+static void unlink_stored_too(struct request *rq, int error)
 {
 	(void)error;
 	if (entry_ino(rq->fs, rq->inode, rq->name))
@@ -330,8 +333,10 @@ static void unlink_rest(struct request *rq, int error)
 		request_reply(rq, 0);
 }
 
-/* Unlinks a file that was new on this mount, and releases its name and any hidden copy (held save)
- * in the cluster. It first waits for a writeback in flight, which would create the name again. */
+/* Unlinks the new file rq->held from the directory rq->inode2. It first waits for a writeback in
+ * flight, which would create the name again. One command then releases the name's reservation, or
+ * drops the hidden copy (held save) that the cluster has; with both, the release goes
+ * separately. */
 static void unlink_created(struct request *rq, int error)
 {
 	struct command c = request_command(rq, COMMAND_RESERVE);
@@ -360,13 +365,13 @@ static void unlink_created(struct request *rq, int error)
 	} else if (c.reserve.id || c.hold.id.number) {
 		if (c.reserve.id && c.hold.id.number)
 			writeback_release_name(rq->fs, c.reserve.id);
-		request_submit(rq, &c, unlink_rest);
+		request_submit(rq, &c, unlink_stored_too);
 	} else {
-		unlink_rest(rq, 0);
+		unlink_stored_too(rq, 0);
 	}
 }
 
-/* Applies the rule of the sticky bit to the uncommitted new file rq->held. */
+/* Returns -EPERM if the directory is sticky and not the caller's. The file is another user's. */
 static int check_sticky(const struct request *rq)
 {
 	struct record dir = {0};
@@ -411,8 +416,8 @@ static void unlink_begin(struct request *rq, int error)
 	pthread_mutex_lock(&n->file.lock);
 	rq->of_other_user = rq->uid != 0 && rq->uid != n->file.st.st_uid;
 	pthread_mutex_unlock(&n->file.lock);
-	/* Removing another user's file needs the directory's latest permissions. So even a serial
-	 * mount waits for a read barrier. */
+	/* Removing another user's file needs the directory's latest permissions, so it waits for a
+	 * read barrier in every consistency mode. */
 	if (rq->of_other_user)
 		request_barrier(rq, unlink_check_created);
 	else
@@ -517,8 +522,8 @@ static bool is_known_dir(struct fs *fs, struct inode *parent, const char *name)
 	return known;
 }
 
-/* Fails the rename of a file that is incomplete because it lost a save (losses.h). Some such files
- * may still move to an unused name, which RENAME_NOREPLACE makes the cluster enforce. */
+/* Keeps a file whose writes were lost (losses.h) from replacing a good one. Some such files may
+ * still move to an unused name, which RENAME_NOREPLACE makes the cluster enforce. */
 static int rename_check_losses(struct request *rq)
 {
 	struct fs *fs = rq->fs;
@@ -536,7 +541,8 @@ static int rename_check_losses(struct request *rq)
 	return losses_check(fs, ino);
 }
 
-/* Builds and submits the RENAME command, once the files involved have been written back. */
+/* Builds and submits the RENAME command, once the files involved have been written back. The
+ * spelling checks keep one etcd key from getting both its plain and its escaped file name. */
 static void rename_submit(struct request *rq, int error)
 {
 	char key[INODE_KEY_SIZE], key2[INODE_KEY_SIZE];
@@ -653,8 +659,8 @@ static void rename_write_back_target(struct request *rq, int error)
 		rename_write_back(rq, created_at(rq, rq->inode2, rq->name2), rename_submit);
 }
 
-/* The store considers a directory empty while its new files are uncommitted, so the mount checks
- * for them. */
+/* Returns whether the rename's target is a directory with uncommitted new files. The store would
+ * consider it empty, and replace it. */
 static bool replaces_created(struct request *rq)
 {
 	struct inodes *t = &rq->fs->inodes;

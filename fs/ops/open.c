@@ -1,7 +1,8 @@
 /* open.c: OPEN and CREATE, as chains of asynchronous steps that take (rq, error). A new file exists
  * only on this mount until its first writeback, but its name may be "reserved" in the cluster. A
  * read barrier waits until this node has applied all committed changes. Linearizable mounts pass
- * one at each LOOKUP, and serial mounts let the kernel cache names. */
+ * one at each LOOKUP; "serial" mounts let the kernel cache names. ESTALE makes it retry the
+ * call. */
 #include "base/alloc.h"
 #include "fs/ops/ops.h"
 
@@ -159,11 +160,12 @@ static void open_answer(struct request *rq, int error)
 	}
 	fill_open_reply(&rq->file, h);
 	request_record_reply(rq, 0);
-	if (fuse_reply_open(rq->req, &rq->file) == -ENOENT)
+	if (fuse_reply_open(rq->req, &rq->file) == -ENOENT) /* The call was aborted. */
 		handle_close(rq->fs, h);
 	request_end(rq);
 }
 
+/* Checks the open's permissions. An ESTALE is recorded, so that the retry is recognised. */
 static int check_access(const struct request *rq)
 {
 	int error = permission_check_file(rq, rq->inode, access_for_flags(rq->file.flags));
@@ -229,8 +231,8 @@ static bool may_lack_lookup(struct request *rq)
 	return n->open.writers || thread == 0 || thread != rq->pid;
 }
 
-/* Opens a file on a linearizable mount, after the barrier that stands in for a LOOKUP. The caller
- * can't get another inode, so this one switches to the newest version. */
+/* Opens a file that was reached without a LOOKUP, after a read barrier. The caller can't get
+ * another inode, so this one switches to the newest version, even if its size differs (`true`). */
 static void open_without_lookup(struct request *rq, int error)
 {
 	if (!error)
@@ -238,8 +240,8 @@ static void open_without_lookup(struct request *rq, int error)
 	open_live(rq, error);
 }
 
-/* Opens a file of the current tree. On a linearizable mount, a LOOKUP of the same call has usually
- * passed a read barrier already. A writer needs a barrier on any mount. */
+/* Opens a file of the current tree. On a linearizable mount, the call's LOOKUP has usually passed a
+ * read barrier; `unchecked` means that there was none. A writer needs a barrier on any mount. */
 static void open_named(struct request *rq)
 {
 	bool linearizable = rq->fs->config.linearizable;
@@ -257,7 +259,7 @@ static void open_named(struct request *rq)
 		request_read(rq, next);
 	else if (!linearizable && store_readable(rq->fs->store) == 0 &&
 		 held_save_is_hidden_from(rq->fs, rq->inode))
-		held_save_await_closed(rq, next);
+		held_save_await_closed(rq, next); /* A close here is not visible yet. */
 	else
 		next(rq, store_readable(rq->fs->store));
 }
@@ -294,7 +296,7 @@ void op_open(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *file)
 	struct request *rq = request_new(fs, req);
 
 	rq->inode = inode_of(fs, ino);
-	rq->inode->dentry.walked_ns = 0;
+	rq->inode->dentry.walked_ns = 0; /* Tells fs/inotify that the path walk is over. */
 	rq->file = *file;
 	switch (rq->inode->kind) {
 	case INODE_CONTROL:
@@ -369,7 +371,7 @@ static struct credentials *creator_of(const struct request *rq)
 
 /* If this user has just lost a new file of the same name, marks this one as incomplete too
  * (losses.h), as for `echo end >> t`. O_TRUNC and O_EXCL start over, and inherit nothing. */
-static void inherit_mark(struct request *rq, const struct inode *n)
+static void inherit_loss_mark(struct request *rq, const struct inode *n)
 {
 	if (!losses_has_marks(rq->fs))
 		return;
@@ -420,7 +422,7 @@ static void create_new(struct request *rq, const struct record *dir, uint64_t re
 	if (rq->file.flags & O_TRUNC)
 		file_truncate(&n->file, 0, 0);
 	fence_created(rq->fs, n, rq->uid, lease);
-	inherit_mark(rq, n);
+	inherit_loss_mark(rq, n);
 	writeback_note_cut(n, rq->file.flags & O_APPEND);
 	writeback_note_change(rq->fs, n, NULL, rq->uid);
 	pthread_mutex_unlock(&n->file.lock);
@@ -468,7 +470,7 @@ static void create_now(struct request *rq, int error)
 	}
 	error = entry_get(rq->fs, rq->inode, rq->name, &r);
 	struct inode *made = error == -ENOENT ? inode_created_at(t, rq->inode, rq->name) : NULL;
-	if (!error && S_ISREG(r.mode) && rq->uid == 0 && r.uid == 0)
+	if (!error && S_ISREG(r.mode) && rq->uid == 0 && r.uid == 0) /* Needs no checks. */
 		create_reply(rq, revalidate_entry(rq, rq->name, &r, &rq->attr), false);
 	else if (!error || made)
 		/* The kernel has not checked the caller's permission on the existing file. */
@@ -484,8 +486,8 @@ static void create_now(struct request *rq, int error)
 	record_done(&r);
 }
 
-/* Returns the id of a reservation that the next daemon of a kept mount inherits. Any other
- * reservation has the number of its command, and ends with its daemon. */
+/* Returns a reservation id that survives a daemon restart with keep_mount=. Any other reservation
+ * is identified by its command's sequence number, and expires with its daemon. */
 static uint64_t lasting_reservation(const struct request *rq)
 {
 	return rq->new_ino | RESERVE_INHERITED_BIT;
@@ -498,8 +500,8 @@ static void create_reserved(struct request *rq, int error)
 	uint64_t reservation = rq->fs->keep ? lasting_reservation(rq) : rq->op.sequence;
 	uint64_t lease = 0;
 
-	/* Without O_EXCL, the caller opens the file that exists, or makes one that will merge into
-	 * the reserved file. It also needs no free slot for a reservation. */
+	/* Without O_EXCL, create the file unreserved if the name is taken (-EEXIST) or the cluster
+	 * has no free slot (-EBUSY). It then opens or merges into any other file. */
 	if ((error == -EEXIST || error == -EBUSY) && !(rq->file.flags & O_EXCL)) {
 		rq->reserve_failed = true;
 		create_now(rq, 0);

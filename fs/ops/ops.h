@@ -68,8 +68,8 @@ void op_setxattr(fuse_req_t req, fuse_ino_t ino, const char *name, const char *v
 		 int flags);
 void op_removexattr(fuse_req_t req, fuse_ino_t ino, const char *name);
 
-/* Makes the handlers in `ops` refuse every change with EROFS, and removes those of locks. The
- * kernel then keeps locks by itself, for this machine alone. */
+/* Makes the handlers in `ops` refuse every change with EROFS, for a read-only mirror. F_GETLK then
+ * never reports a conflict, because only read locks can exist. */
 void ops_restrict_to_mirror(struct fuse_lowlevel_ops *ops);
 
 #endif

@@ -82,9 +82,9 @@ static bool has_record(const struct inode *n)
 	       (n->kind == INODE_FILE && n->file.version);
 }
 
-/* Returns whether a request for a file gets the attributes of its newest version. On a serial
- * mount, a cached name can lead to an older one, which lacks what the caller has just set. ACLs and
- * virtual attributes describe the inode's own version. */
+/* Returns whether to read the xattrs of the file's newest version. With consistency=serial, a
+ * cached name can lead to an older one, which lacks what the caller has just set. ACLs and virtual
+ * attributes describe the inode's own version. */
 static bool shows_newest(const struct request *rq)
 {
 	return !rq->fs->config.linearizable && has_record(rq->inode) &&
@@ -207,7 +207,7 @@ void op_getxattr(fuse_req_t req, fuse_ino_t ino, const char *name, size_t size)
 		request_refuse(req, error);
 		return;
 	}
-	/* This comes second, because chown(2) asks for security.capability and ignores an error. */
+	/* Check for a stale path only now: chown(2) would swallow ESTALE on security.capability. */
 	if (stale_dir_refuses(req, ino))
 		return;
 	struct request *rq = request_new(fs, req);
@@ -216,11 +216,12 @@ void op_getxattr(fuse_req_t req, fuse_ino_t ino, const char *name, size_t size)
 	if (rq->inode->kind == INODE_PAST && !is_acl(name))
 		past_enter(rq, get_value);
 	else if (strncmp(name, OWN_PREFIX, sizeof(OWN_PREFIX) - 1) == 0)
-		held_save_await_closed(rq, get_value);
+		held_save_await_closed(rq, get_value); /* Count files just closed here. */
 	else
 		get_value(rq, 0);
 }
 
+/* Appends a name to the LISTXATTR reply. ACLs are hidden if the mount has them disabled. */
 static int gather_name(void *ctx, struct span name, struct span value)
 {
 	struct request *rq = ctx;
@@ -289,9 +290,9 @@ static void xattr_change_done(struct request *rq, int error)
 	request_reply(rq, error == -ESTALE && revalidate_is_deleted(rq->fs, rq->inode) ? 0 : error);
 }
 
-/* Adds what the state machine needs to decide whether a user's access ACL clears set-group-ID. The
- * flag counts if the record still has the permissions that the kernel has cached. Otherwise the
- * caller's groups count. */
+/* Adds what the state machine needs to decide whether setting an ACL clears set-group-ID. It uses
+ * COMMAND_XATTR_OUTSIDER (the caller is not in the file's group) if the kernel's cached permissions
+ * are still current, and otherwise the caller's list of groups. */
 static void attach_groups(const struct request *rq, struct command *c)
 {
 	if (c->checks.rights.cached_count == 0 ||

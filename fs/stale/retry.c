@@ -30,7 +30,8 @@ static void event_set(struct inode_event *e, uint64_t inode, int64_t at_ns)
 	e->inode = inode;
 }
 
-/* `r` may be NULL. */
+/* Returns whether the retry after an ESTALE less than limit_ns ago is under way. `r` may be
+ * NULL. */
 static bool is_walking(const struct retry *r, int64_t limit_ns)
 {
 	return r && r->state != RETRY_IDLE && is_within(r->refused_ns, limit_ns);

@@ -30,12 +30,13 @@ int retry_refuse(struct fs *fs, pid_t thread, struct refusal what);
 struct refusal retry_advance(struct fs *fs, pid_t thread, int64_t limit_ns);
 /* Resets the time of the thread's last ESTALE to now. */
 void retry_renew(struct fs *fs, pid_t thread);
-/* Records that a LOOKUP has found a file. Call it before retry_end_walk. */
+/* If the thread got ESTALE for a file, records which file its retry has found, for
+ * retry_may_have_found. Call it before retry_end_walk. */
 void retry_note_file(struct fs *fs, pid_t thread, const struct inode *dir, const char *name,
 		     uint64_t node_id);
 /* Records that the thread's path walk is over. */
 void retry_end_walk(struct fs *fs, pid_t thread);
-/* Works like retry_end_walk, and records that no request for a file follows either. */
+/* Records that the thread's retried system call is over, and forgets the file that got ESTALE. */
 void retry_end_call(struct fs *fs, pid_t thread);
 
 /* --- Queries --- */
@@ -46,7 +47,7 @@ int64_t retry_refused_ns(struct fs *fs, pid_t thread);
 bool retry_was_for_dir(struct fs *fs, pid_t thread);
 /* Returns whether the thread has got ESTALE, and its second walk is not over. */
 bool retry_is_walking(struct fs *fs, pid_t thread, int64_t limit_ns);
-/* Returns what retry_advance would return, and changes nothing. */
+/* Returns the cause of the thread's ESTALE if no directory request has followed it, or zeros. */
 struct refusal retry_peek(struct fs *fs, pid_t thread, int64_t limit_ns);
 /* Returns the serial number of the file for which the current call has got ESTALE, or 0. If there
  * is one, *at_ns gets the time, unless `at_ns` is NULL. */
@@ -66,8 +67,8 @@ void retry_note_gave_up(struct fs *fs, pid_t thread);
 bool retry_gave_up(struct fs *fs, pid_t thread, int64_t since_ns);
 /* Records that the thread has looked up the directory with this serial `number`. */
 void retry_note_dir(struct fs *fs, pid_t thread, uint64_t number);
-/* Returns whether the directory is among the last `count` that were noted for the thread, at a time
- * after `since_ns`. `count` is at most RETRY_DIRS. */
+/* Returns whether the directory with serial `number` is among the last `count` (at most RETRY_DIRS)
+ * that the thread has looked up, at a time after `since_ns`. */
 bool retry_has_dir(struct fs *fs, pid_t thread, uint64_t number, unsigned count, int64_t since_ns);
 
 #endif

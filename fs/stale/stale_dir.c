@@ -1,6 +1,8 @@
 /* stale_dir.c: a directory's cached name is stale once another machine has moved or removed it. A
  * call that may have used that name waits until the dentry has expired, and gets ESTALE once (a
- * "refusal"), so that the kernel starts the call over with fresh lookups. */
+ * "refusal"), so that the kernel starts the call over with fresh lookups. In n->dir, left_ns is
+ * when the move was noticed, `expiring` is set until the dentry has expired, at expired_ns, and
+ * moved_by is set while the kernel has yet to move the dentry to a new parent. */
 #include "fs/stale/stale_dir.h"
 
 #include "base/clock.h"
@@ -52,7 +54,7 @@ static int walk_may_search(struct walk *w)
 	return w->rq->uid ? permission_decide(w->rq, &w->caller, &w->at, X_OK) : 0;
 }
 
-/* Advances the walk by one path component, without following a symbolic link. */
+/* Advances the walk by one name, without following a symlink. -ESTALE means that it gave up. */
 static int walk_step(struct walk *w, const char *name, size_t size)
 {
 	size_t from = w->size + (w->size > 0);
@@ -133,7 +135,7 @@ enum likeness {
 };
 
 /* Compares rq->name in its directory with the same name at the path that the directory had before
- * `left` moved. If they are alike, the LOOKUP can do without ESTALE. */
+ * `left` (itself or an ancestor) moved. If they are alike, the LOOKUP needs no ESTALE. */
 static enum likeness compare_names(const struct request *rq, const struct inode *left)
 {
 	struct fs *fs = rq->fs;
@@ -162,9 +164,9 @@ static bool may_be_stale(const struct inode *n, int64_t at_ns, int64_t in_flight
 	return n->dir.expiring || (n->dir.left_ns && at_ns < n->dir.expired_ns + in_flight_ns);
 }
 
-/* Returns whether the thread has started over since the stale name of `n` was expired. An earlier
- * ESTALE counts only during the repetition itself, which uses no cached name. The thread's next
- * call could still have passed the name. */
+/* Returns whether the thread has got ESTALE, and so restarted its call, since the stale name of `n`
+ * expired. An ESTALE before the expiry counts only while the retry is under way, because that uses
+ * no cached names, whereas the thread's next call might. */
 static bool has_started_over(const struct request *rq, const struct inode *n)
 {
 	int64_t refused_ns = retry_refused_ns(rq->fs, rq->pid);
@@ -181,7 +183,7 @@ static bool has_started_over(const struct request *rq, const struct inode *n)
 
 /* Returns whether the thread's calls can't be using the stale name of `n`. Either the thread has
  * started over since that name was expired, or it has looked the directory up itself. */
-static bool is_past_name(const struct request *rq, const struct inode *n)
+static bool avoids_stale_name(const struct request *rq, const struct inode *n)
 {
 	int64_t named_ns = n->dentry.named_ns, since_ns = rq->arrived_ns - IN_FLIGHT_NS;
 
@@ -189,8 +191,7 @@ static bool is_past_name(const struct request *rq, const struct inode *n)
 							named_ns > since_ns ? named_ns : since_ns);
 }
 
-/* Returns a number that each move of a directory raises, and that is never 0. A removal does not
- * raise it. */
+/* Returns a nonzero counter that increases whenever a directory moves, but not on removal. */
 static uint64_t placement_state(struct fs *fs)
 {
 	return mvcc_directories_revision(fs->mvcc) + fs->inodes.moves + 1;
@@ -210,7 +211,7 @@ static struct inode *find_stale(const struct request *rq, struct inode *from, in
 	uint64_t state = placement_state(fs);
 	if (from->dir.placed == state && mvcc_locate_inode(fs->mvcc, from->ino, &stored) == 0)
 		return NULL;
-	bool quiet = true;
+	bool quiet = true; /* Nothing above is stale; dir.placed caches that until a move. */
 	inode_hold(&fs->inodes, from);
 	for (struct inode *n = from, *above; n; n = above) {
 		inode_reached(n, rq->pid);
@@ -219,7 +220,8 @@ static struct inode *find_stale(const struct request *rq, struct inode *from, in
 		quiet = quiet && !n->dir.moved_by &&
 			!may_be_stale(n, rq->arrived_ns - fs->settings->timeout_ns, IN_FLIGHT_NS);
 		above = inode_parent(&fs->inodes, n);
-		if (!stale && may_be_stale(n, rq->arrived_ns, in_flight_ns) && !is_past_name(rq, n))
+		if (!stale && may_be_stale(n, rq->arrived_ns, in_flight_ns) &&
+		    !avoids_stale_name(rq, n))
 			stale = n;
 		else
 			inode_put(&fs->inodes, n);
@@ -283,7 +285,8 @@ static uint64_t repeated_lookup(const struct request *rq)
 	return kernel_has_name(rq->fs, hash) ? hash : 0;
 }
 
-/* Decides between ESTALE now, ESTALE later and ENOENT, once the wait for the expiry is over. */
+/* Runs after the wait for a stale dentry's expiry. The call gets ESTALE, except that a LOOKUP with
+ * the same outcome at the old path gets ENOENT, or defers ESTALE to the call's next request. */
 static void check_expired(struct request *rq, int error)
 {
 	struct inode *stale = find_any_stale(rq);
@@ -312,11 +315,11 @@ static void check_now(struct request *rq, int error)
 	struct refusal refused = retry_advance(fs, rq->pid, IN_FLIGHT_NS + request_age_ns(rq));
 	struct inode *stale = error ? NULL : find_any_stale(rq);
 
-	/* The repeated LOOKUP is a part of the same refusal. */
+	/* The kernel repeats a refused LOOKUP before it restarts the call, so refuse that too. */
 	if (refused.name_hash && is_lookup(rq) &&
 	    refused.name_hash == inode_name_hash(rq->inode, rq->name))
 		error = -ESTALE;
-	/* The call has already started over, so it is past the names that are stale now. */
+	/* This call is already a retry, and must not get a second ESTALE for these names. */
 	if (stale && refused.file)
 		retry_renew(fs, rq->pid);
 	/* A call whose wait has timed out probably holds the lock that the expiry needs. It keeps
@@ -377,7 +380,7 @@ bool stale_dir_refuses_link(fuse_req_t req, fuse_ino_t id)
 	struct fs *fs = fs_of(req);
 	pid_t thread = fuse_req_ctx(req)->pid;
 
-	/* A call that has started over has sent a LOOKUP since, and is in RETRY_WALKING. */
+	/* If the GETATTR just got ESTALE and no LOOKUP followed, the kernel ignored that error. */
 	if (retry_peek(fs, thread, IN_FLIGHT_NS).node_id == id)
 		retry_defer(fs, thread, id);
 	return stale_dir_refuses(req, id);
@@ -445,8 +448,8 @@ bool stale_dir_found(const struct request *rq, struct inode *n)
 {
 	if (retry_is_walking(rq->fs, rq->pid, IN_FLIGHT_NS + request_age_ns(rq)))
 		n->dentry.rewalked_ns = clock_mono_ns();
-	/* The directory may have moved since it was read. The event of that move expires only a
-	 * name that counts as cached, and may have come already. */
+	/* The directory may have moved since it was read, and that event may have been ignored
+	 * because the name was not cached then. So mark it as cached, and check its place again. */
 	if (stale_dir_may_cache(n)) {
 		if (rq->name && n->dentry.looked_up_ns)
 			n->dir.renewed_ns = clock_mono_ns();
@@ -463,11 +466,11 @@ bool stale_dir_may_cache(const struct inode *n)
 {
 	int64_t rewalked_ns = n->dentry.rewalked_ns;
 
-	if (n->dir.moved_by || n->dir.unhashed)
+	if (n->dir.moved_by || n->dir.unhashed) /* In transit, or hidden from lookups. */
 		return false;
 	if (!rewalked_ns && !n->dir.left_ns)
 		return true;
 	int64_t now_ns = clock_mono_ns();
-	/* The last request that may have passed the old name gets ESTALE only after its barrier. */
+	/* Wait twice as long here: a late request gets its ESTALE only after its read barrier. */
 	return now_ns - rewalked_ns >= IN_FLIGHT_NS && !may_be_stale(n, now_ns, 2 * IN_FLIGHT_NS);
 }

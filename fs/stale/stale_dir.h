@@ -48,9 +48,9 @@ bool stale_dir_refuses(fuse_req_t req, fuse_ino_t id);
  * of fs.protected_hardlinks ignores that error for root and the owner. */
 bool stale_dir_refuses_link(fuse_req_t req, fuse_ino_t id);
 
-/* Returns whether a LOOKUP by `thread` may be for the target of a rename(2) whose source is the
- * directory `n`, under a name that `n` has lost. If that LOOKUP returned `n`, the kernel would
- * report success without sending the rename. */
+/* Returns whether the directory `n` may be the source of a rename(2) whose target `thread` is now
+ * looking up. If that LOOKUP returned `n` too, the kernel would see the same inode on both sides,
+ * and report success without sending the rename. */
 bool stale_dir_may_be_source(struct fs *fs, const struct inode *n, pid_t thread);
 /* Returns whether the directory `n` must not be moved under `parent`, a second inode for its own
  * parent directory. While a name above `n` is stale, moving it would hide which calls have come

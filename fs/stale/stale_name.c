@@ -25,8 +25,9 @@ static bool stale_name_is_cached(const struct request *rq)
 	return rq->inode->kind == INODE_FILE && entry_may_be_cached(rq, rq->inode);
 }
 
-/* Returns whether the file at `key` has only moved along with its directory, and the caller has not
- * come through that directory's old name. */
+/* Returns whether the file's path changed to `key` only because an ancestor was renamed, and the
+ * caller did not use the old path. The cached name is then valid. Hard-linked files never
+ * qualify. */
 static bool stale_name_has_moved_along(const struct request *rq, struct span key)
 {
 	const char *text = key.data, *slash = memrchr(text, '/', key.size);
@@ -67,7 +68,7 @@ static bool stale_name_is_lost(const struct request *rq)
 	bool lost = error == -ENOENT ||
 		    (changed > n->dentry.named_revision && !stale_name_has_moved_along(rq, r.key));
 	record_done(&r);
-	/* A LOOKUP in a moved directory renews named_revision, but not the path to it. */
+	/* Even a freshly looked-up name is wrong if the path to its directory was stale. */
 	return lost || stale_name_is_in_stale_dir(rq);
 }
 
@@ -124,8 +125,8 @@ int stale_name_check_open(const struct request *rq, bool writes)
 	bool stale = (writes && stale_name_is_lost(rq)) ||
 		     !revalidate_newest(rq->fs, rq->inode, stale_name_is_pinned(rq));
 
-	/* A reader that has started over for a directory takes the version that it has found. A
-	 * writer can't, because no barrier came before its LOOKUP. */
+	/* A reader that is already retrying after ESTALE for a directory accepts the version that
+	 * it found. A writer can't, because no read barrier came before its LOOKUP. */
 	if (stale && !writes && retry_was_for_dir(rq->fs, rq->pid) &&
 	    stale_name_follows_refusal(rq, rq->inode))
 		stale = false;
@@ -165,7 +166,7 @@ void stale_name_check(struct request *rq, request_step *next)
 		request_resume(rq, 0);
 }
 
-/* A caller who has the file open may be in fchmod(2), which the kernel would not retry. */
+/* Refuses a lost name, unless the caller has the file open: fchmod(2) would not be retried. */
 static void stale_name_attributes_checked(struct request *rq, int error)
 {
 	if (!error)
@@ -203,7 +204,7 @@ void stale_name_changed_here(struct fs *fs, uint64_t ino, uint64_t revision)
 	for (size_t i = 0; i < count; i++) {
 		found[i]->dentry.named_revision = revision;
 		if (revalidate_is_deleted(fs, found[i]))
-			found[i]->dentry.named_ns = 0;
+			found[i]->dentry.named_ns = 0; /* The kernel has dropped the name. */
 		inode_put(&fs->inodes, found[i]);
 	}
 	free(found);

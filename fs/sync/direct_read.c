@@ -44,7 +44,7 @@ static ssize_t direct_read_newest(struct request *rq, void *buffer)
 	return got < 0 ? got : (ssize_t)size;
 }
 
-/* Reads and replies. It first waits for a writeback in flight, which the store may already show. */
+/* Reads and replies. A writeback in flight is awaited first, or its data might be applied twice. */
 static void direct_read_now(struct request *rq, int error)
 {
 	struct inode *n = rq->inode;

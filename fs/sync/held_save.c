@@ -1,7 +1,8 @@
 /* held_save.c: makes close(2) durable without exposing a file that may be incomplete. A close that
  * may not be the last stores the pending changes in the cluster as a hidden "held save", which
- * RELEASE commits. Each such close can add a "part", and a "mark" is a hold without content. A save
- * is "forced" if the cluster commits it because this daemon is unresponsive. */
+ * RELEASE commits ("closed" means after RELEASE). Each such close can add a "part", and a "mark" is
+ * a hold without content. A save is "forced" if the cluster commits it because this daemon is
+ * unresponsive. held.next is the file's next save, sent before this one has committed. */
 #include "fs/sync/held_save.h"
 
 #include "base/assertion.h"
@@ -23,7 +24,7 @@
 
 /* --- commands --- */
 
-/* Returns whether the pending changes can be held for `h`. Appends never are. */
+/* Returns whether the pending changes can be held for `h`. Appends (written.tail) never are. */
 static bool held_save_suits(const struct inode *n, const struct handle *h)
 {
 	if (n->file.written.tail.size)
@@ -57,7 +58,7 @@ void held_save_note_change(struct inode *n)
 /* Advances the mtime and ctime of a new file's directory at close(2), although the file is
  * committed only at RELEASE. Otherwise the directory's times would change after close(2) has
  * returned, and tar would warn about that. */
-static void held_save_date_parent(struct fs *fs, struct inode *n)
+static void held_save_touch_parent(struct fs *fs, struct inode *n)
 {
 	struct inode *parent = inode_parent(&fs->inodes, n);
 
@@ -115,7 +116,7 @@ static void held_save_prepare_part(struct fs *fs, struct inode *n, const struct 
 	 * content. A crash of this machine then leaves no empty file behind. */
 	n->held.only_marks = !held_save_has_parts(n) && !held_save_has_content(n);
 	if (!n->file.version)
-		held_save_date_parent(fs, n);
+		held_save_touch_parent(fs, n);
 }
 
 int held_save_prepare(struct fs *fs, struct inode *n, const struct handle *by)
@@ -130,7 +131,7 @@ int held_save_prepare(struct fs *fs, struct inode *n, const struct handle *by)
 	else if (held_save_is_current(n))
 		held_save_move(n,
 			       held_save_is_closed(n) ? HELD_COMMITTING_CLOSED : HELD_COMMITTING);
-	held->from = held->parts > 0 ? n->file.changed_from : 0;
+	held->from = held->parts > 0 ? n->file.changed_from : 0; /* Skip stored bytes. */
 	held->changed = false;
 	n->file.changed_from = UINT64_MAX;
 	return error;
@@ -159,7 +160,7 @@ void held_save_fill(const struct inode *n, struct command *c)
 	if (held->from == 0)
 		return;
 	ASSERT(!held->only_marks);
-	c->hold.parts = held->parts;
+	c->hold.parts = held->parts; /* The cluster has the bytes before held->from; omit them. */
 	for (uint32_t i = 0; i < c->write.ranges_count; i++) {
 		const struct command_range r = ranges[i];
 		uint64_t skip = held->from > r.offset ? held->from - r.offset : 0;
@@ -202,8 +203,8 @@ bool held_save_was_forced(struct fs *fs, struct inode *n, const struct record *r
 	return whole && held->forced == r->rewritten;
 }
 
-/* Records that the cluster has stored the changes in `sent`. Earlier parts may have been forced,
- * and only their timestamps reveal that, so it checks before overwriting them. */
+/* Records that the cluster has stored another part. If it replaces the earlier parts, first check
+ * whether those were forced, because only their timestamps, overwritten here, can reveal that. */
 static void held_save_note_part(struct fs *fs, struct inode *n)
 {
 	struct held_save *held = &n->held;
@@ -225,7 +226,7 @@ static void held_save_disown_next(struct inode *n)
 }
 
 /* Returns the save to its open or closed state when a command finishes, whatever the outcome. */
-static void held_save_land(struct inode *n)
+static void held_save_command_done(struct inode *n)
 {
 	if (held_save_is_storing(n) || held_save_is_committing(n))
 		held_save_move(n, held_save_is_closed(n) ? HELD_CLOSED : HELD_OPEN);
@@ -238,25 +239,26 @@ static void held_save_stored(struct fs *fs, struct inode *n, uint64_t revision)
 	if (!n->held.only_marks)
 		held_save_note_part(fs, n);
 	n->held.revision = revision;
-	held_save_land(n);
+	held_save_command_done(n);
 }
 
 static void held_save_committed(struct fs *fs, struct inode *n)
 {
-	held_save_land(n);
+	held_save_command_done(n);
 	if (held_save_exists(n))
 		held_save_forget(fs, n);
 	held_save_end_resumed(fs, n);
 }
 
-/* Handles a failed command. Unless it was the commit, the next one resends all pending changes. */
+/* Handles a failed command. The next one resends all pending changes, unless this was the commit
+ * and the cluster still has the parts (-ERANGE means that it can't use them). */
 static void held_save_failed(struct fs *fs, struct inode *n, int error)
 {
 	bool was_committing = held_save_is_committing(n);
 
 	if (n->held.next)
 		held_save_disown_next(n);
-	held_save_land(n);
+	held_save_command_done(n);
 	if (was_committing && error != -ERANGE) {
 		/* close(2) has already reported success for the save. So the cluster is told to
 		 * commit its copy by the id, which works even if this mount can't find the file. */
@@ -347,7 +349,7 @@ void held_save_send_next(struct request *rq, request_step *done)
 {
 	struct fs *fs = rq->fs;
 	struct inode *n = rq->inode;
-	struct file frozen = n->file;
+	struct file frozen = n->file; /* A copy, as the real `sent` buffer is still in use. */
 	const struct write_buffer *w = &n->file.written;
 	bool replaces = w->truncate_to == 0 && w->bytes > 0 && w->bytes <= NEXT_BYTES_MAX;
 
@@ -364,7 +366,7 @@ void held_save_send_next(struct request *rq, request_step *done)
 	file_freeze(&frozen);
 	file_command(&frozen, &c);
 	c.ino = n->ino;
-	c.write.base = c.write.base_size = 0;
+	c.write.base = c.write.base_size = 0; /* Depend on no earlier version. */
 	c.write.flags |= WRITE_NAMES_HOLD | WRITE_HOLD;
 	c.hold.id.number = next->hold_number = ++fs->sync->hold_numbers;
 	n->held.changed = false;
@@ -438,7 +440,7 @@ void held_save_await_closed(struct request *rq, request_step *next)
 		return;
 	}
 	request_push(rq, next);
-	rq->awaits_all_saves = true;
+	rq->awaits_all_saves = true; /* The barrier below then waits for them. */
 	rq->interrupt_at_ns = clock_mono_ns() + AWAIT_NS;
 	store_hurry(fs->store);
 	request_barrier(rq, held_save_awaited);
@@ -477,9 +479,9 @@ void held_save_marker_arrived(fuse_req_t req, void *cookie, fuse_ino_t ino, off_
 	fuse_reply_none(req);
 }
 
-/* Sends FUSE_NOTIFY_RETRIEVE as a marker. The kernel queues RELEASE before the last close(2)
- * returns, and answers the marker at the end of the same queue. So when the answer arrives, the
- * daemon has seen all earlier closes, however busy the queue is. */
+/* Finds out which held files are still open, using FUSE_NOTIFY_RETRIEVE as a marker. The kernel
+ * queues RELEASE before the last close(2) returns, and its answer to the marker behind that. So
+ * when the answer arrives, the daemon has seen all earlier closes, however busy the queue is. */
 static void held_save_send_marker(void *ctx)
 {
 	struct fs *fs = ctx;

@@ -84,12 +84,12 @@ int idle_timer_run(struct fs *fs)
 		fs->sync->writeback_timer = false;
 		if (write_back_due_files(fs, now_ns))
 			fs->sync->writeback_timer = true;
-		KEEP(fs, trim, fs);
+		KEEP(fs, trim, fs); /* With keep_mount=, free unneeded restart state. */
 	}
 	if (!fs->sync->writeback_timer)
 		return -1;
 	if (!fs->sync->writeback_timer_ns)
 		fs->sync->writeback_timer_ns =
 			now_ns + MIN(idle_ns_of(fs) / CHECKS_PER_IDLE, CHECK_MAX_NS);
-	return (int)((fs->sync->writeback_timer_ns - now_ns) / 1000000) + 1;
+	return (int)((fs->sync->writeback_timer_ns - now_ns) / 1000000) + 1; /* Rounded up. */
 }

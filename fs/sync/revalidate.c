@@ -1,8 +1,8 @@
-/* revalidate.c: applies the store's events to this mount's inodes and to the kernel's caches. An
- * inode represents one version of a file. When the file changes, the inode either "advances" to the
- * new version, as after an append, or is "superseded" and keeps its old content. A "held save" is
- * content stored hidden at close(2); it is "forced" if the cluster commits it without this
- * daemon. */
+/* revalidate.c: applies ("follows") the store's events to this mount's inodes and to the kernel's
+ * caches. An inode represents one version of a file. When the file changes, the inode either
+ * "advances" to the new version, as after an append, or is "superseded" and keeps its old content.
+ * Lookups no longer return an "unhashed" inode. A "held save" is content stored hidden at close(2);
+ * it is "forced" if the cluster commits it without this daemon. */
 #include "fs/sync/revalidate.h"
 
 #include "base/assertion.h"
@@ -60,7 +60,7 @@ static void switch_inode(struct fs *fs, struct inode *n, struct record *r)
 {
 	inode_unhash(n, r);
 	permission_shown(fs, n, r);
-	mapping_save_bases(fs, n, r, fence_exists(fs, n->ino));
+	mapping_save_bases(fs, n, r, fence_exists(fs, n->ino)); /* To merge mmap changes. */
 	file_switch_to(&n->file, r);
 	note_linked(fs, n);
 	n->version.superseded = false;
@@ -99,7 +99,7 @@ static bool advance_if_appended(struct fs *fs, struct inode *n, struct record *r
 {
 	ASSERT(!writeback_in_flight(n));
 	uint64_t size = file_size(&n->file);
-	bool taken = file_take_over(&n->file, fs->mvcc, r) == 1;
+	bool taken = file_take_over(&n->file, fs->mvcc, r) == 1; /* 1: it now owns `r`. */
 
 	n->mapping.grown = n->mapping.grown || file_size(&n->file) > size;
 	n->open.merged = n->open.merged || file_size(&n->file) > size;
@@ -157,7 +157,7 @@ void revalidate_made_here(struct fs *fs, struct inode *told, const struct record
 			      !writeback_in_flight(n);
 		if (behind && file_has_content_of(&n->file, attr) &&
 		    mvcc_get_stored(fs->mvcc, attr->stored, &r) == 0) {
-			if (n == told) {
+			if (n == told) { /* The reply itself updates the kernel's attributes. */
 				permission_set_here(fs, n, &r);
 			} else {
 				inode_unhash(n, &r);
@@ -263,8 +263,9 @@ static void supersede(struct fs *fs, struct inode *n)
 	if (!n->version.superseded)
 		n->version.superseded_ns = clock_mono_ns();
 	n->version.superseded = true;
-	/* Make the kernel refetch the attributes, with a short timeout. A shrunk inode has one
-	 * already, and an invalidation could make the kernel discard the reply with its size. */
+	/* Make the kernel refetch the attributes, which then get a short timeout. A shrunk inode
+	 * has that already, and invalidating could make the kernel discard a reply with its new
+	 * size. */
 	if (!n->version.shrunk)
 		page_inval_attr(fs, n);
 }
@@ -397,10 +398,10 @@ static bool only_appends(struct fs *fs, const struct record *old, const struct r
 	       mvcc_extends(fs->mvcc, old, newer) == 1;
 }
 
-/* Advances `n` to the appended version `r` if an OPEN of `n` may be on its way, and returns whether
- * it did. That OPEN would advance it anyway, and `r` would then have two inodes. It does not if a
- * reply with the old size may still arrive, since no invalidation overrides a reply to SETATTR, or
- * one that creates the kernel's inode. */
+/* If `n` was just looked up, so that its OPEN may be coming, advances it to the appended version
+ * `r`, and returns whether it did. That OPEN would advance it anyway, and `r` would then have two
+ * inodes. It is skipped while a reply with the old size may still reach the kernel (to SETATTR, or
+ * one that creates the kernel's inode), since no invalidation overrides those. */
 static bool opening_inode_reaches(struct fs *fs, struct inode *n, const struct record *r)
 {
 	struct record old = {0}, newer = {0};
@@ -556,6 +557,7 @@ static void follow_name(struct fs *fs, struct span key, uint64_t revision,
 
 	snprintf(name, sizeof(name), "%.*s", (int)(key.size - from), text + from);
 	for (size_t i = 0; i < count; i++) {
+		/* Adding or removing a name changes the directory's times. */
 		if (e->type != MVCC_EVENT_PUT || e->created)
 			page_inval_attr(fs, found[i]);
 		if (*name)
@@ -578,6 +580,8 @@ static void follow_replaced(struct fs *fs, struct span key, const struct mvcc_ev
 	record_done(&r);
 }
 
+/* Invalidates the event's names. A removed name was in its directory until the previous
+ * revision. */
 static void follow_names(struct fs *fs, const struct mvcc_event *e)
 {
 	follow_name(fs, e->key, e->rev.main - (e->type != MVCC_EVENT_PUT), e);
@@ -594,8 +598,8 @@ static void revalidate_event(void *ctx, const struct mvcc_event *e)
 {
 	struct fs *fs = ctx;
 
-	/* After another machine's rename, the new name must get a new inode. The kernel takes a
-	 * rename between two names of one inode for a no-op, and would report a second success. */
+	/* A renamed file is superseded too, so that its new name gets a new inode. The kernel
+	 * treats a rename between two names of one inode as a no-op, and would report success. */
 	if (e->type == MVCC_EVENT_DELETE)
 		revalidate_names(fs, e->ino);
 	if (e->type != MVCC_EVENT_DELETE)
@@ -651,7 +655,7 @@ void revalidate_inode(struct fs *fs, struct inode *n)
 	/* The permissions may have changed before the deletion, so invalidate the attributes. */
 	if (revalidate_is_deleted(fs, n) && !is_unlinked(n))
 		follow_file(fs, n, UINT64_MAX);
-	/* A new file is not in the store, but is not deleted: it must keep its loss mark. */
+	/* Skip a new file: it would look deleted, and lose its lost-writes flag (losses.h). */
 	if (n->file.version)
 		revalidate_names(fs, n->ino);
 	follow_newest(fs, n);

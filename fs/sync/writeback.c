@@ -1,8 +1,9 @@
 /* writeback.c: sends a file's pending changes to the cluster as one command, and "settles" the
  * result. The command either commits them, or only "holds" them: stores them hidden until the last
  * close (held_save.h). A file has one command in flight, whose changes are in the buffer `sent`. If
- * the caller stops waiting, a "detached" background request receives the outcome.
- * fs/inode/writeback_state.h has the states, and writeback_drop.c the rules for giving up. */
+ * the caller stops waiting, a "detached" background request receives the outcome; the command is
+ * "abandoned" once its writers have got an error and closed the file. file.version is 0 for a new
+ * file. fs/inode/writeback_state.h has the states, and writeback_drop.c the rules for giving up. */
 #include "fs/sync/writeback_internal.h"
 
 #include "base/assertion.h"
@@ -136,7 +137,7 @@ static void take_back_sent(struct request *rq, int error, bool abandoned)
 		permission_forget(fs, n);
 		page_inval_attr(fs, n);
 	}
-	if (error == -ESTALE) {
+	if (error == -ESTALE) { /* The file was deleted meanwhile. */
 		writeback_drop_removed(fs, n, f->sent.bytes);
 		f->unlinked = true;
 		f->st.st_nlink = 0;
@@ -163,8 +164,8 @@ static bool sent_is_complete(const struct inode *n, uint64_t size)
 	return kind != SAVE_FILLS && sent->count == 1 && sent->ranges[0].size == size;
 }
 
-/* Records that the changes in `sent` are committed. Later changes count as SAVE_EDITS unless a
- * writer is still filling the file, so that losing them does not flag a log as incomplete
+/* Records that the changes in `sent` are committed. Unless a writer is still refilling the file,
+ * later changes count as plain edits. Otherwise losing them would flag a log file as incomplete
  * (losses.h) merely because it was once truncated. */
 static void note_committed(struct fs *fs, struct inode *n, uint64_t size)
 {
@@ -184,8 +185,8 @@ static void note_committed(struct fs *fs, struct inode *n, uint64_t size)
 		w->save.kind = SAVE_EDITS;
 }
 
-/* Switches the inode to the committed version, which may include changes of other machines. Returns
- * -ESTALE if that version is already gone. */
+/* Switches the inode to the committed version. If that is `merged` with other machines' changes,
+ * the kernel's caches are invalidated. Returns -ESTALE if that version is already gone. */
 static int switch_to_committed(struct fs *fs, struct inode *n, const struct command_result *result)
 {
 	struct file *f = &n->file;
@@ -195,7 +196,7 @@ static int switch_to_committed(struct fs *fs, struct inode *n, const struct comm
 
 	ASSERT(n->writeback.committed < n->writeback.generation);
 	note_committed(fs, n, result->attr.size);
-	if (made) {
+	if (made) { /* The file was new; from now on it is found by inode number, not by name. */
 		losses_renumber(fs, n->ino, result->attr.ino);
 		inode_set_ino(&fs->inodes, n, result->attr.ino);
 		inode_remove(&fs->inodes, n);
@@ -232,10 +233,10 @@ static int switch_to_committed(struct fs *fs, struct inode *n, const struct comm
 	return 0;
 }
 
-/* Notes that a program gets a timeout for the file's changes. The command must not commit much
- * later, so it expires. The timer may then send a stream again (writeback_is_sent_again). The
- * exception is a command with changes of a program that has already closed the file, and so cannot
- * get an error. */
+/* Records that a program gets a timeout for its changes, and expires the command so that it can't
+ * commit much later. The idle timer may resend them (writeback_is_sent_again). The command stays
+ * valid if it has "orphans": changes of a program that has closed the file and can't get an
+ * error. */
 static void note_timeout(struct request *rq, int error)
 {
 	struct inode *n = rq->inode;
@@ -371,8 +372,8 @@ static bool is_retried(struct request *rq, const struct flight *flight, int erro
 static int error_for_programs(const struct inode *n, int error)
 {
 	if (error == -ESTALE && !n->file.version)
-		return -ENOENT;
-	return error == -EAGAIN ? -EACCES : error;
+		return -ENOENT;                    /* A new file's directory was removed. */
+	return error == -EAGAIN ? -EACCES : error; /* The creator's groups are unknown. */
 }
 
 /* Returns whether a request is left that can report a failure, or send the changes again. Otherwise
@@ -400,7 +401,7 @@ static void resume_all(struct request *rq, struct request *waiting, int error)
 		rq->queued = waiting;
 		waiting = rq;
 	} else {
-		complete_waiter(rq, error == -ESTALE ? 0 : error);
+		complete_waiter(rq, error == -ESTALE ? 0 : error); /* Deleted: no error. */
 	}
 	resume_waiters(waiting, error);
 }
@@ -427,7 +428,7 @@ static void settle_failed(struct request *rq, const struct flight *flight, int e
 	/* A signal has ended the caller's wait before the command was sent. */
 	bool interrupted = error == -EINTR && rq->req;
 
-	/* A hold counts as a writeback only if it fails. */
+	/* A hold uses up a writeback number (`generation`) only if it fails. */
 	if (flight->purpose == FLIGHT_HOLDS)
 		n->writeback.generation++;
 	if (interrupted)
@@ -437,7 +438,7 @@ static void settle_failed(struct request *rq, const struct flight *flight, int e
 	KEEP(fs, file_settled, fs, n, KEPT_FAILED);
 	if (!is_awaited(rq, flight) && n->writeback.state != WRITEBACK_RETRY && error != -ESHUTDOWN)
 		writeback_drop_unwanted(fs, n);
-	/* A writer that has the file open now came later, and has got no error. */
+	/* Any current writer opened the file later and has got no error, so clear the failure. */
 	if (flight->state == WRITEBACK_ABANDONED && n->open.writers)
 		writeback_forgive(fs, n);
 	writeback_update(fs, n);
@@ -551,9 +552,10 @@ static void fill_setter(const struct attr_change *a, struct rights *rights)
 	rights->cached_count = a->cached.ino != 0;
 }
 
-/* Renews the mark of a file that has lost a save (losses.h), so that this command is not mistaken
- * for a client's rewrite, which would clear it. An earlier rewrite still clears the mark. */
-static void renew_mark(struct fs *fs, uint64_t ino)
+/* If the file is marked as incomplete after lost writes (losses.h), renews the mark. Otherwise this
+ * command could pass for another program's rewrite, which clears it. An earlier rewrite still
+ * does. */
+static void renew_loss_mark(struct fs *fs, uint64_t ino)
 {
 	losses_review(fs, ino);
 	const struct loss_mark mark = losses_get(fs, ino);
@@ -587,7 +589,7 @@ static int fill_write_command(struct request *rq, struct command *c, char key[IN
 		c->lease.id = n->writeback.sent_lease;
 	}
 	c->author.login_uid = n->file.login_uid;
-	renew_mark(rq->fs, n->ino);
+	renew_loss_mark(rq->fs, n->ino);
 	file_command(&n->file, c);
 	held_save_fill(n, c);
 	return 0;
@@ -605,7 +607,7 @@ static void send_writeback(struct request *rq)
 
 	int error = held_save_prepare(rq->fs, n, holds ? rq->handle : NULL);
 	n->writeback.save.emptied_ns = holds ? n->writeback.save.emptied_ns : 0;
-	rq->generation = n->writeback.generation += !holds;
+	rq->generation = n->writeback.generation += !holds; /* Only commits are numbered. */
 	writeback_take_off(rq->fs, n, detached);
 	/* A new file whose directory is gone must not wait for space, so check that first. */
 	if (!error)
@@ -714,8 +716,8 @@ void writeback_by_handle(struct request *rq, request_step *after)
 	writeback_start_if(rq, handle_allows, after);
 }
 
-/* Makes the cluster check a new file's held save again if its directory has changed. Without a
- * quorum the close still succeeds, because the save is already stored. */
+/* If a new file's directory has changed since its save was held, resends the save so that the
+ * cluster checks the name again. A barrier error is ignored, because the save is already stored. */
 static void recheck_held(struct request *rq, int error)
 {
 	struct inode *n = rq->inode;
@@ -786,7 +788,7 @@ static void background_writeback_failed(struct fs *fs, struct inode *n, int erro
 	else
 		writeback_drop_unwanted(fs, n);
 	if (!n->open.writers)
-		n->writeback.lost = 0;
+		n->writeback.lost = 0; /* No writer is left to report the error to. */
 	if (!again && writeback_has_failed(n))
 		writeback_warn(fs, n, "could not be published", error,
 			       "retrying when the writer closes it");

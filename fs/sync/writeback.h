@@ -45,8 +45,8 @@ void writeback_background_if(struct fs *fs, struct inode *n, writeback_condition
  * command (struct store_op). */
 void writeback_deferred(struct fs *fs, struct inode *n);
 
-/* Call this after each change of the file by the user `uid`. `h` is the handle that has made the
- * change, or NULL. The caller holds n->file.lock. */
+/* Call this after each change of the file by the user `uid`, through `h` or NULL. It makes the file
+ * dirty, clears an earlier failure, and restarts the idle time. The caller holds n->file.lock. */
 void writeback_note_change(struct fs *fs, struct inode *n, struct handle *h, uint32_t uid);
 /* Call this before writeback_note_change if the file was created or made shorter. Unless the writer
  * `appends`, the idle timer gives it a minute to fill the file. The caller holds n->file.lock. */
@@ -64,12 +64,11 @@ bool writeback_only_appends(const struct inode *n);
 /* Makes the state transitions that no system call triggers, such as turning a slow replacing save
  * into a stream. The idle timer calls this for each dirty file. */
 void writeback_age(struct fs *fs, struct inode *n);
-/* Call this when an unlock has succeeded although its writeback failed with `error`. The changes
- * become a stream, which the idle timer retries. The caller holds n->file.lock. */
+/* Call this if an unlock succeeded although its writeback failed with `error`. Unless a write was
+ * refused, the changes become a stream that the timer retries. The caller holds n->file.lock. */
 void writeback_after_unlock(struct fs *fs, struct inode *n, int error);
-/* Returns whether the locks that protect the failed changes must stay held. Appends that had
- * already failed before a neighbouring file was locked do not count. The caller holds
- * n->file.lock. */
+/* Returns whether locks that cover the failed changes must stay held. They need not for appends
+ * that already failed before a neighbouring file was locked. The caller holds n->file.lock. */
 bool writeback_delays_unlocks(const struct inode *n);
 /* Call this while an unlock waits for the file. It retries a failed writeback even if writes
  * continue, or drops changes that still lack space after their last close. Takes n->file.lock. */
@@ -85,9 +84,9 @@ bool writeback_is_refused(const struct inode *n);
 /* Returns whether a writer has emptied the file, and is still filling it. The caller holds
  * n->file.lock. */
 bool writeback_is_replacing(const struct inode *n);
-/* Call this when a user opens a new file that is not in the store yet, or sets its attributes. It
- * records whether a user other than the creator has done so. Returns false if the caller must first
- * wait for the writeback in flight. Takes n->file.lock. */
+/* Call this when a user opens, or sets attributes of, a new file that is not in the store yet. The
+ * command that creates it must say whether a user other than its owner or root did so. Returns
+ * false if that command is in flight, and the caller must wait for it. Takes n->file.lock. */
 bool writeback_note_user(struct inode *n, uint32_t uid);
 /* Call this at RELEASE. It writes back or drops the handle's changes, and the handle no longer
  * counts as a writer. Takes n->file.lock. */
@@ -108,9 +107,9 @@ void writeback_release_name(struct fs *fs, uint64_t reservation);
 /* Renews the reservation of a new file's name, in the background. */
 void writeback_renew_name(struct fs *fs, uint64_t reservation);
 
-/* Moves the pending changes to `sent`, and enters a sending state. The background request
- * `detached` gets the outcome if no caller waits. The caller holds n->file.lock, as for the next
- * function. */
+/* Starts a command: moves the pending changes to `sent`, and enters a sending state. The background
+ * request `detached` gets the outcome if no caller waits. The caller holds n->file.lock, as for the
+ * next function. */
 void writeback_take_off(struct fs *fs, struct inode *n, struct request *detached);
 /* Returns whether `rq` is the background request of the file's command in flight. */
 bool writeback_is_carried_by(const struct inode *n, const struct request *rq);
@@ -122,12 +121,13 @@ struct writeback_kept {
 	bool failed, retried, abandoned, has_orphans, under_lock;
 	int lost;
 };
+/* Returns the file's writeback state, for the next daemon to pass to writeback_restore. */
 struct writeback_kept writeback_keep(const struct inode *n);
 /* Gives a restored inode the state in `kept`. The file stays clean until writeback_resume. */
 void writeback_restore(struct inode *n, const struct writeback_kept *kept);
-/* Resumes the writeback of a file's restored changes, once its handles are restored. `failed` is
- * true if a writer had received an error, and `retried` if a retry was due. The caller holds
- * n->file.lock. */
+/* Resumes the writeback of a file's restored changes, once its handles are restored. If a writer
+ * had got an error (`failed`), they may be dropped. `retried` is true if a retry was due. The
+ * caller holds n->file.lock. */
 void writeback_resume(struct fs *fs, struct inode *n, bool failed, bool retried);
 
 /* The next three functions are for shutdown. This one starts the writeback of every file that

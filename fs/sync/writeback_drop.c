@@ -28,7 +28,8 @@
  *
  * report() logs a loss and "marks" the file, so that rename(2) and link(2) of it fail (losses.h).
  * drop() makes the kernel's inode unreadable, because its readers would otherwise find less than
- * was written. New opens get another inode, with the content that the cluster has. */
+ * was written. New opens get another inode, with the content that the cluster has. A "fenced"
+ * handle can't write any more. KEEP records state for the next daemon. */
 #include "fs/sync/writeback_drop.h"
 
 #include "base/log.h"
@@ -61,7 +62,7 @@ static void mark(struct fs *fs, struct inode *n, uint64_t bytes)
 
 	if (is_gone(fs, n))
 		return;
-	/* A file that has lost an edit keeps its content, unless it had none. */
+	/* Losing an edit leaves the old content intact, so mark only a file that is left empty. */
 	if (edits && (n->file.st.st_size || !(bytes || n->file.lost_size)))
 		return;
 	save->kind = edits ? SAVE_EDITS : SAVE_FILLS;
@@ -112,8 +113,8 @@ static void report(struct fs *fs, struct inode *n, uint64_t bytes)
 		mark(fs, n, bytes);
 }
 
-/* Drops `buffer`, which is the file's `written` or its `sent`, with its attributes. `is_loss` is
- * false if the cluster has a copy, if the file is deleted, or if no content would change. */
+/* Discards the file's unsent (`written`) or in-flight (`sent`) changes, with their attributes. Pass
+ * `is_loss` false if the cluster has a copy, the file is deleted, or no content would change. */
 static void drop(struct fs *fs, struct inode *n, struct write_buffer *buffer, bool is_loss)
 {
 	struct file *f = &n->file;
@@ -122,9 +123,9 @@ static void drop(struct fs *fs, struct inode *n, struct write_buffer *buffer, bo
 	if (is_loss)
 		report(fs, n, buffer->bytes);
 	if ((buffer->bytes || buffer->extend_to) && n->open.handles)
-		f->lost_size = MAX(f->lost_size, file_size(f));
+		f->lost_size = MAX(f->lost_size, file_size(f)); /* Reads now fail with EIO. */
 	if (f->lost_size)
-		n->version.unhashed = true;
+		n->version.unhashed = true; /* New opens get another inode. */
 	/* The kernel may have cached an owner or a mode that the file will now never have. */
 	if (f->unlinked || (sent ? f->sent_attr.mask : f->attr.mask) & SET_PERMISSIONS)
 		permission_forget(fs, n);
@@ -137,8 +138,9 @@ static void drop(struct fs *fs, struct inode *n, struct write_buffer *buffer, bo
 	page_inval(fs, n);
 }
 
-/* Unlinks a new file, so that no retry can commit it. Its mark moves to the name, unless a program
- * that repeats its whole save with the same open flags would seem to continue the lost one. */
+/* Unlinks a file that was never committed, so that no retry can commit it. Its mark moves to the
+ * name, so that a later `>> f` inherits it. That is skipped for a file created without the flags
+ * below, because a program that repeats its whole save would then seem to continue the lost one. */
 static void unlink_new_file(struct fs *fs, struct inode *n)
 {
 	struct loss_mark mark = losses_get(fs, n->ino);
@@ -163,14 +165,14 @@ static void fence_handle(struct fs *fs, struct handle *h, int error)
 	KEEP(fs, handle_changed, fs, h);
 }
 
-/* Arranges for `error` to reach each handle whose changes are being dropped. Such a handle can't
- * write any more, unless `appends_go_on` is true and it appends, which needs no earlier bytes. */
-static void tell_writers(struct fs *fs, struct inode *n, int error, bool appends_go_on)
+/* Arranges for `error` to reach each handle whose changes are being dropped, by fencing it. With
+ * `allow_appends`, an appending handle stays writable, and gets the error at fsync or close. */
+static void tell_writers(struct fs *fs, struct inode *n, int error, bool allow_appends)
 {
 	for (struct handle *h = LIST_FIRST(&n->open.writing); h; h = LIST_NEXT(h, writing)) {
 		if (!handle_has_changes(h))
 			continue;
-		if (appends_go_on && h->appends && !h->replaces && !n->file.unlinked) {
+		if (allow_appends && h->appends && !h->replaces && !n->file.unlinked) {
 			n->writeback.lost = error;
 			h->told_by_sync = h->told_child = false;
 			KEEP(fs, handle_changed, fs, h);
@@ -192,7 +194,7 @@ static void give_up_in_flight(struct fs *fs, struct inode *n)
 }
 
 /* Drops the changes of a file with no command in flight. Its held save is committed if `commits`,
- * or else withdrawn. A new file is unlinked, unless it is `shared` with another writer. */
+ * or else withdrawn. A never-committed file is unlinked, unless `shared` with another writer. */
 static void give_up_idle(struct fs *fs, struct inode *n, bool commits, bool shared)
 {
 	bool is_copied = commits && held_save_has_parts(n);
@@ -202,7 +204,7 @@ static void give_up_idle(struct fs *fs, struct inode *n, bool commits, bool shar
 		held_save_end(fs, n, true);
 	if (!n->file.version && !n->file.unlinked && !shared)
 		unlink_new_file(fs, n);
-	held_save_end(fs, n, false);
+	held_save_end(fs, n, false); /* Does nothing if the save was committed above. */
 }
 
 /* Drops the pending changes after an error, unless other handles are still writing the file. `told`
@@ -211,7 +213,7 @@ static void give_up(struct fs *fs, struct inode *n, struct handle *told)
 {
 	struct file *f = &n->file;
 	bool shared = handle_others_write(n, told), refused = told && told->refused;
-	/* A refused write can end a replacing save that has nothing pending. */
+	/* A refused write leaves a file that was being filled incomplete, pending data or not. */
 	bool is_cut_short = refused && told->fills && !told->fenced && !f->unlinked;
 
 	if (shared && !(refused && writeback_is_refused(n)))
@@ -250,12 +252,12 @@ int writeback_take_error(struct fs *fs, struct handle *h, bool *told)
 
 /* --- The cases in which data is dropped --- */
 
-/* Marks a file that was being filled, and blocks the handle if its save is all or nothing. */
+/* Marks a file that was being filled. If the save is all or nothing, the handle fails for good. */
 void writeback_refuse(struct fs *fs, struct handle *h, int error, enum loss_reason reason,
 		      bool is_page)
 {
 	struct inode *n = h->inode;
-	bool ends = h->replaces || is_page;
+	bool aborts = h->replaces || is_page;
 	bool fills = h->fills || n->writeback.save.kind != SAVE_EDITS;
 
 	if (h->refused)
@@ -266,13 +268,13 @@ void writeback_refuse(struct fs *fs, struct handle *h, int error, enum loss_reas
 		losses_mark(fs, (struct loss_mark){.ino = n->ino,
 						   .uid = h->uid,
 						   .error = error,
-						   .bars = ends ? BARS_ALL : BARS_REPLACING});
-	if (!ends && !was_marked && losses_get(fs, n->ino).ino)
+						   .bars = aborts ? BARS_ALL : BARS_REPLACING});
+	if (!aborts && !was_marked && losses_get(fs, n->ino).ino)
 		writeback_warn(fs, n, "has missed a write", error,
 			       "it can't be renamed over another file until it is rewritten");
 	if (n->writeback.save.kind == SAVE_REWRITES)
-		n->writeback.save.kind = SAVE_FILLS;
-	if (ends) {
+		n->writeback.save.kind = SAVE_FILLS; /* A rewrite would clear the mark. */
+	if (aborts) {
 		h->refused = error;
 		KEEP(fs, handle_changed, fs, h);
 		writeback_fail(fs, n, error, reason);
@@ -309,7 +311,7 @@ void writeback_drop_by_keeper(struct fs *fs, struct handle *h, bool is_page)
 void writeback_drop_at_close(struct fs *fs, struct handle *h, int error, enum loss_reason reason)
 {
 	if (writeback_state_of(h->inode) == WRITEBACK_CLEAN)
-		h->inode->writeback.save.uid = h->uid;
+		h->inode->writeback.save.uid = h->uid; /* A clean file has no user to report. */
 	writeback_note_error(h->inode, error, reason);
 	give_up(fs, h->inode, h);
 }
@@ -317,7 +319,7 @@ void writeback_drop_at_close(struct fs *fs, struct handle *h, int error, enum lo
 bool writeback_drop_at_release(struct fs *fs, struct handle *h, bool held)
 {
 	struct inode *n = h->inode;
-	/* If only another handle has got an error, the changes stay if this one wrote some. */
+	/* An earlier failure drops the changes only if this handle has none that are unsent. */
 	bool failed = writeback_has_failed(n) && !held && writeback_was_sent(n, h->wrote);
 	bool timed_out = h->timed_out && !held && !writeback_has_orphans(n);
 
@@ -369,6 +371,7 @@ void writeback_drop_sent(struct fs *fs, struct inode *n, int error, bool is_unkn
 	struct file *f = &n->file;
 	bool expired = error == -ECANCELED && abandoned && f->version;
 
+	/* Version 0 is a file that was never committed. These errors deny it its name. */
 	if (!f->version && (error == -EEXIST || error == -EACCES)) {
 		/* The descriptors keep the content, as those of any deleted file do. */
 		writeback_fail(fs, n, error, LOSS_NAME);
@@ -377,6 +380,7 @@ void writeback_drop_sent(struct fs *fs, struct inode *n, int error, bool is_unkn
 		unlink_new_file(fs, n);
 		page_inval_attr(fs, n);
 	} else if (expired || (is_unknown && (f->version || f->sent.tail.size))) {
+		/* Resending the command could undo later saves, or append the data twice. */
 		writeback_note_error(n, -ETIMEDOUT, LOSS_TIMEOUT);
 		n->writeback.sent_lease = 0;
 		if (!expired)
@@ -392,10 +396,10 @@ void writeback_drop_truncation(struct fs *fs, struct inode *n, int error)
 		return;
 	writeback_note_error(n, error, error == -ETIMEDOUT ? LOSS_TIMEOUT : LOSS_REFUSED);
 	/* The file keeps its content, and the caller knows that. So nothing is lost or marked. */
-	bool only_cuts = n->file.version && !n->file.written.bytes && !n->file.sent.bytes;
-	if (only_cuts)
+	bool only_truncates = n->file.version && !n->file.written.bytes && !n->file.sent.bytes;
+	if (only_truncates)
 		n->writeback.save.kind = SAVE_EDITS;
-	if (only_cuts && !writeback_in_flight(n) && file_pending(&n->file)) {
+	if (only_truncates && !writeback_in_flight(n) && file_pending(&n->file)) {
 		drop(fs, n, &n->file.written, false);
 		writeback_update(fs, n);
 	} else {
@@ -412,7 +416,8 @@ void writeback_drop_unlocked(struct fs *fs, struct inode *n)
 	writeback_set_lease(n, 0, 0, false);
 	if (!file_pending(&n->file))
 		return;
-	/* A log beside the locked file stays writable; its writer may be another user. */
+	/* A lock also covers neighbouring files. A log among them stays open for appends, because
+	 * its writer may be another user. */
 	tell_writers(fs, n, -EIO, !under_lock && n->file.version);
 	n->writeback.lock_losses++;
 	writeback_fail(fs, n, -EIO, LOSS_LOCK);

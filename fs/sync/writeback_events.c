@@ -31,7 +31,7 @@ void writeback_update(struct fs *fs, struct inode *n)
 	if (file_pending(&n->file) || writeback_in_flight(n))
 		return;
 	held_save_end(fs, n, false);
-	/* The next writer may hold no file lock, so the lease goes too. */
+	/* Nothing is pending. Also forget the lock lease, as the next writer may hold no lock. */
 	n->writeback.save = (struct writeback_save){0};
 	n->writeback.orphaned = 0;
 	n->writeback.unsent_ns = 0;
@@ -71,25 +71,25 @@ void writeback_forgive(struct fs *fs, struct inode *n)
 void writeback_note_change(struct fs *fs, struct inode *n, struct handle *h, uint32_t uid)
 {
 	struct writeback_save *save = &n->writeback.save;
-	bool first = h && writeback_is_committed(n, h->wrote), timed_out = h && h->timed_out;
+	bool was_clean = h && writeback_is_committed(n, h->wrote), timed_out = h && h->timed_out;
 
 	if (n->writeback.state == WRITEBACK_CLEAN || writeback_is_retried(n))
 		save->error = 0;
 	save->uid = uid;
-	/* A writer that begins to replace an empty file needs no truncation to rewrite it. */
+	/* Filling a file that was empty counts as a rewrite, even without a truncation. */
 	if (h && h->replaces && !h->appends && !h->refused && n->writeback.state == WRITEBACK_CLEAN)
 		save->kind = SAVE_REWRITES;
 	if (h && h->fills)
 		save->kind = MAX(save->kind, SAVE_FILLS);
-	/* Give the rest of a save that a crash has split the same grace period as a new one. */
+	/* If a crash split this save, the idle timer waits for the rest as for a new save. */
 	if (h && h->resumes && !save->emptied_ns)
 		save->emptied_ns = clock_mono_ns();
 	if (h) {
 		h->wrote = writeback_next(n);
 		h->timed_out = false;
 	}
-	if (first || timed_out)
-		KEEP(fs, handle_changed, fs, h);
+	if (was_clean || timed_out)
+		KEEP(fs, handle_changed, fs, h); /* Record it only if its state has changed. */
 	n->writeback.written_ns = clock_mono_ns();
 	if (!n->writeback.unsent_ns)
 		n->writeback.unsent_ns = n->writeback.written_ns;
@@ -150,7 +150,7 @@ uint64_t writeback_unlink(struct fs *fs, struct inode *n)
 	uint64_t reservation = n->creation.reservation;
 
 	if (losses_has_marks(fs) && !writeback_may_be_stored(fs, n))
-		losses_unmark(fs, n->ino);
+		losses_unmark(fs, n->ino); /* A deleted file needs no "incomplete" mark. */
 	n->file.unlinked = true;
 	n->file.st.st_nlink = 0;
 	n->creation.reservation = 0;
@@ -174,7 +174,7 @@ void writeback_release(struct fs *fs, struct handle *h)
 	if (h->writes && !writeback_drop_at_release(fs, h, held)) {
 		bool wrote = held || !writeback_was_sent(n, h->wrote);
 		writes_back = (wrote || n->open.writers <= 1) && file_pending(&n->file);
-		/* After a failed close, the timer first checks that a retry erases nothing. */
+		/* After a timed-out close, the timer decides whether a retry is safe. */
 		writes_back = writes_back && (held || !h->timed_out || !writeback_is_retried(n));
 		/* Changes that the cluster stores as a held save can't get lost any more. */
 		if (!(held && held_save_has_parts(n)) &&
@@ -203,7 +203,7 @@ void writeback_file_closed(struct fs *fs, struct inode *n)
 	if (!n->open.handles)
 		n->file.lost_size = 0;
 	if (stale)
-		page_inval(fs, n);
+		page_inval(fs, n); /* The kernel has cached content that is out of date. */
 	/* The kernel may keep the inode of a deleted file for a long time. */
 	writeback_drop_deleted(fs, n);
 }
@@ -251,6 +251,6 @@ void writeback_resume(struct fs *fs, struct inode *n, bool failed, bool retried)
 		writeback_drop_unwanted(fs, n);
 	}
 	if (!n->open.writers)
-		n->writeback.orphaned = writeback_next(n);
+		n->writeback.orphaned = writeback_next(n); /* No program can get an error. */
 	writeback_update(fs, n);
 }

@@ -5,19 +5,19 @@
 
 #include "fs/sync/writeback.h"
 
-/* Notes why the pending changes have failed. The timer then retries or skips them. */
+/* Records why the pending changes failed. The idle timer retries them if safe, or skips them. */
 void writeback_fail(struct fs *fs, struct inode *n, int error, enum loss_reason reason);
 /* Notes why the pending changes have failed, unless an error is known. The state stays. */
 void writeback_note_error(struct inode *n, int error, enum loss_reason reason);
-/* Returns whether the timer sends the changes again, after the error that is noted for them. */
+/* Returns whether the idle timer may retry the changes, given the error recorded for them. */
 bool writeback_is_sent_again(struct fs *fs, const struct inode *n);
-/* Returns whether the timer retries even after the last close has failed. It does so only for
- * appends that would overwrite nothing. */
+/* Returns whether the changes may be retried even after their last close has failed: the error must
+ * be transient, and they must be appends that would overwrite nothing. */
 bool writeback_may_land_late(struct fs *fs, const struct inode *n);
-/* Leaves the changes to the timer, which repeats their writeback. `error` is only logged. */
+/* Schedules a retry by the idle timer, with a backoff. Only the first failure is logged. */
 void writeback_retry_later(struct fs *fs, struct inode *n, int error);
-/* Moves an idle file to WRITEBACK_CLEAN if it has no pending changes, and away from there if it has
- * some. Call it at the end of each change of the state, which it also records (fs/keep). */
+/* Call this after each state change. It makes a file with pending changes dirty, resets one with
+ * nothing pending or in flight to clean, and records the state for the next daemon (fs/keep). */
 void writeback_update(struct fs *fs, struct inode *n);
 /* Returns whether the cluster has the file or may still get it, by committing a held save of a file
  * that is new on this mount. */
@@ -29,7 +29,7 @@ bool writeback_find_result(struct fs *fs, const struct inode *n, struct command_
 /* Writes the current path of a new file, and the inode number of its directory. Returns the length,
  * or a negative errno if the directory was removed. */
 int writeback_new_key(struct fs *fs, struct inode *n, char key[INODE_KEY_SIZE], uint64_t *dir);
-/* Writes the file's path below the mount point, for the log. */
+/* Writes the file's path below the mount point, for the log. A deleted file gets its last path. */
 void writeback_path(struct fs *fs, struct inode *n, char path[INODE_KEY_SIZE]);
 /* Logs a failure that loses no data, with the file's path. */
 void writeback_warn(struct fs *fs, struct inode *n, const char *what, int error,

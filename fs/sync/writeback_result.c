@@ -63,7 +63,7 @@ bool writeback_find_result(struct fs *fs, const struct inode *n, struct command_
 	result->error = 0;
 	result->revision = s.found.main;
 	result->merged = !follows_base(m, n, &r);
-	result->attr = r;
+	result->attr = r; /* Keep only the attributes: `r` and its buffers are freed below. */
 	result->attr.key = result->attr.xattrs = result->attr.data = (struct span){NULL, 0};
 	result->attr.memory = NULL;
 	result->attr.hold = NULL;

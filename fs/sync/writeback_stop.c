@@ -38,7 +38,7 @@ void writeback_send_whole(struct fs *fs)
 	each_dirty(fs, send_if_whole);
 }
 
-/* The caller holds n->file.lock. */
+/* Logs what becomes of the file's pending changes. The caller holds n->file.lock. */
 static void log_save(struct fs *fs, struct inode *n, const char *fate)
 {
 	char path[INODE_KEY_SIZE];

@@ -59,7 +59,8 @@ void writeback_end_replacing(struct fs *fs, struct inode *n, uint64_t number)
 	}
 }
 
-/* Returns a handle whose uncommitted changes are all or nothing, or NULL. */
+/* Returns a handle whose uncommitted changes are all or nothing, or NULL. One whose changes were
+ * dropped (`fenced`) does not count. */
 static const struct handle *replacing_handle(const struct inode *n)
 {
 	const struct handle *h = LIST_FIRST(&n->open.writing);
@@ -99,8 +100,8 @@ bool writeback_only_appends(const struct inode *n)
 	return only_grows(&n->file) && !replacing_handle(n);
 }
 
-/* Returns whether the local changes are appends that would erase nothing if committed now. Bytes
- * without O_APPEND have fixed offsets, where another machine may have written meanwhile. */
+/* Returns whether the local changes are appends that would erase nothing if committed now. Writes
+ * without O_APPEND (ranges) have fixed offsets, so the stored file must be unchanged. */
 static bool erases_nothing(struct fs *fs, const struct inode *n)
 {
 	const struct file *f = &n->file;
@@ -180,7 +181,7 @@ bool writeback_delays_unlocks(const struct inode *n)
 	       writeback_is_under_lock(n) || has_ranges(&n->file) || has_truncation(&n->file);
 }
 
-static bool is_hurried(const struct request *rq)
+static bool awaits_retry(const struct request *rq)
 {
 	return rq->inode->writeback.state == WRITEBACK_RETRY;
 }
@@ -192,13 +193,13 @@ void writeback_hurry(struct fs *fs, struct inode *n)
 
 	pthread_mutex_lock(&n->file.lock);
 	if (w->state == WRITEBACK_RETRY && w->save.error == -ENOSPC && !n->open.writers)
-		writeback_drop_for_unlock(fs, n);
+		writeback_drop_for_unlock(fs, n); /* A full store must not hold the lock forever. */
 	writeback_age(fs, n);
 	bool due =
 		w->state == WRITEBACK_RETRY && clock_mono_ns() - w->unsent_ns >= HURRIED_RETRY_NS;
 	pthread_mutex_unlock(&n->file.lock);
 	if (due)
-		writeback_background_if(fs, n, is_hurried);
+		writeback_background_if(fs, n, awaits_retry);
 }
 
 /* --- The timer --- */
@@ -220,14 +221,14 @@ void writeback_age(struct fs *fs, struct inode *n)
 	if (w->state == WRITEBACK_DIRTY && fs->config.publish_idle_ns &&
 	    becomes_stream(n, clock_mono_ns()))
 		writeback_end_replacing(fs, n, writeback_next(n));
-	/* A lock may have ended, or another machine may have written where an append would land. */
+	/* A retry may have become unsafe: its lock expired, or another machine wrote the file. */
 	if (w->state == WRITEBACK_RETRY && writeback_lease(n))
 		fence_refresh(fs, n);
 	if (w->state == WRITEBACK_RETRY && w->save.error && !replacing_handle(n) &&
 	    !writeback_is_sent_again(fs, n))
 		writeback_move(&fs->inodes, n, WRITEBACK_FAILED);
 	if (w->state == WRITEBACK_FAILED && !n->open.writers && writeback_has_orphans(n))
-		writeback_drop_unwanted(fs, n);
+		writeback_drop_unwanted(fs, n); /* No writer is left to retry. */
 }
 
 bool writeback_is_due(const struct inode *n, int64_t idle_ns, int64_t now_ns, bool retries_only)

@@ -72,11 +72,11 @@ void control_open(struct request *rq)
 	handle_add_reader(rq->fs, h);
 	rq->file.fh = h->id;
 	rq->handle = h;
-	rq->file.direct_io = 1;
+	rq->file.direct_io = 1; /* The page cache would mix the texts of different opens. */
 	rq->file.noflush = 1;
 	request_record_reply(rq, 0);
 	if (fuse_reply_open(rq->req, &rq->file) == -ENOENT)
-		handle_close(rq->fs, h);
+		handle_close(rq->fs, h); /* The open was interrupted, so no RELEASE will follow. */
 	request_end(rq);
 }
 

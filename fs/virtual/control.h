@@ -10,13 +10,14 @@
  * never 0, because sendfile(2) would then report end of file without asking the daemon. */
 void control_show_size(size_t size, struct stat *st);
 
-/* Each function below replies and ends the request. */
+/* Creates a control file's inode. Like all functions below, it replies and ends the request. */
 void control_lookup(struct request *rq, enum path_shape shape);
 /* Reports the size of the text that was generated for `h`. `h` is NULL if the kernel names no
  * handle. */
 void control_getattr(struct request *rq, const struct handle *h);
 /* Generates the file's text once, so that all reads of this handle see one consistent snapshot. */
 void control_open(struct request *rq);
+/* Replies with a part of the text that control_open generated. */
 void control_read(struct request *rq, const struct handle *h, size_t size, off_t offset);
 
 #endif

@@ -26,7 +26,7 @@ static void drop_tombstones(struct mvcc_version *v, size_t *count)
 	*count = kept;
 }
 
-/* Returns whether the caller may read this version, and charges the walk for the check. */
+/* Returns whether the caller may read this version. The check counts towards the walk's limit. */
 static bool step_may_read(struct content_walk *w, uint64_t revision)
 {
 	struct past_reader *reader = w->ctx;
@@ -64,6 +64,7 @@ static int get_at(const struct request *rq, struct span key, uint64_t rev, struc
 	return rev ? past_get(rq, key, rev, 0, out) : -ENOENT;
 }
 
+/* Answers the lookup of NAME@ with a directory, if the key has at least one retained version. */
 static void reply_versions(struct request *rq, struct span key)
 {
 	struct mvcc_version *v;
@@ -95,7 +96,7 @@ bool history_reached(struct fs *fs, const struct path_name *p)
 	return p->shape == PATH_TIME && (p->no_date || time_passed(fs, p->time_ns));
 }
 
-/* Finds the revision for a time. A time since the newest revision selects that revision. */
+/* Finds the revision that was current at the name's time. An invalid or future time has none. */
 static int find_time(struct fs *fs, const struct path_name *p, uint64_t *rev)
 {
 	if (p->no_date)
@@ -135,8 +136,8 @@ void history_lookup(struct request *rq, int error)
 	struct record r = {0};
 	uint64_t rev, newest;
 
-	bool unreserved = p.shape == PATH_PLAIN;
-	if (unreserved)
+	bool may_be_file = p.shape == PATH_PLAIN;
+	if (may_be_file)
 		p = path_parse_unreserved(rq->name, rq->fs->config.rev_mark, clock_wall_ns());
 	snprintf(base, sizeof(base), "%.*s", (int)p.base_len, rq->name);
 	int size =
@@ -148,7 +149,7 @@ void history_lookup(struct request *rq, int error)
 		if (p.base_len)
 			reply_versions(rq, key);
 		else
-			request_reply(rq, -ENOENT);
+			request_reply(rq, -ENOENT); /* A bare "@" names no file. */
 		return;
 	}
 	if (!error)
@@ -162,8 +163,8 @@ void history_lookup(struct request *rq, int error)
 		/* Names such as NAME@10m are also allowed for real files. If such a name selects no
 		 * readable old version, the error must be ENOENT, so that a file of that name can
 		 * be created. */
-		bool absent =
-			error == -ESTALE || (unreserved && (error == -ENODATA || error == -EACCES));
+		bool absent = error == -ESTALE ||
+			      (may_be_file && (error == -ENODATA || error == -EACCES));
 		request_reply(rq, absent ? -ENOENT : error);
 		return;
 	}
@@ -221,7 +222,7 @@ void history_lookup_version(struct request *rq, int error)
 	uint64_t rev = strtoull(rq->name, &end, 10);
 
 	if (!error && (*end || rq->name[0] < '1' || rq->name[0] > '9'))
-		error = -ENOENT;
+		error = -ENOENT; /* Only plain decimal numbers, without a sign or leading zeros. */
 	if (!error)
 		error = get_at(rq, (struct span){rq->inode->virt.key, rq->inode->virt.key_size},
 			       rev, &r);

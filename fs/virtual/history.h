@@ -5,11 +5,12 @@
 #include "fs/fuse/request.h"
 #include "fs/inode/path.h"
 
-/* These look up rq->name in the local store, reply, and end the request. rq->inode is a directory
- * of the current tree for history_lookup, of an old revision for history_lookup_below, and a
- * version list (NAME@) for history_lookup_version. */
+/* Looks up a name such as NAME@120 or NAME@ in a directory of the current tree. Like the next two
+ * functions, it replies and ends the request. A nonzero `error` comes from the preceding step. */
 void history_lookup(struct request *rq, int error);
+/* Looks up rq->name in a directory of an old revision. */
 void history_lookup_below(struct request *rq, int error);
+/* Looks up a revision number in a version list (NAME@). */
 void history_lookup_version(struct request *rq, int error);
 /* Writes the key of `name` in `n`, a directory of an old revision, or of `n` itself if `name` is
  * NULL. Returns the key's length, or -ENAMETOOLONG. */

@@ -1,6 +1,7 @@
 /* history_access.c: to read an old revision, a user needs permission both then and now, so that a
  * later chmod also protects the history. Files are followed through renames to find their current
- * permissions. A key is a path in the store. A check that reads too many records denies access. */
+ * permissions. A key is a path in the store, and revision 0 is the present. `want` has the bits of
+ * access(2). A check that reads too many records denies access. */
 #include "fs/virtual/history_access.h"
 
 #include "fs/fuse/caller.h"
@@ -53,6 +54,7 @@ void past_enter(struct request *rq, request_step *next)
 		offload_read(rq, next);
 }
 
+/* Returns whether the record's mode bits and ACL grant the reader the access `want`. */
 static bool past_permits(const struct check *c, const struct record *r, unsigned want)
 {
 	const struct past_reader *p = c->reader;
@@ -64,7 +66,7 @@ static bool past_permits(const struct check *c, const struct record *r, unsigned
 }
 
 /* Counts record reads against the check's limit. Returns false once the limit is reached. */
-static bool past_spend(struct check *c, size_t reads)
+static bool past_charge(struct check *c, size_t reads)
 {
 	c->reader->reads += reads;
 	return c->reader->reads < c->reads_end;
@@ -72,7 +74,7 @@ static bool past_spend(struct check *c, size_t reads)
 
 static int past_record(struct check *c, struct span key, uint64_t rev, struct record *out)
 {
-	return past_spend(c, 1) ? mvcc_get(c->reader->m, key, rev, out) : -EACCES;
+	return past_charge(c, 1) ? mvcc_get(c->reader->m, key, rev, out) : -EACCES;
 }
 
 /* --- Tracing an inode through renames --- */
@@ -86,7 +88,7 @@ static int past_departure(struct check *c, struct span key, uint64_t rev, uint64
 	int error = mvcc_history(c->reader->m, key, &v, &count);
 	size_t high = count;
 
-	past_spend(c, 1 + count / VERSIONS_PER_READ);
+	past_charge(c, 1 + count / VERSIONS_PER_READ);
 	/* Binary search: the key holds the file in version `low`, but not in version `high`. */
 	while (!error && low + 1 < high) {
 		size_t middle = (low + high) / 2;
@@ -114,6 +116,7 @@ struct search {
 	struct writer key; /* The key that was found. It is empty until then. */
 };
 
+/* Notes the key at which the first matching event puts the file. */
 static void past_search_event(void *ctx, const struct mvcc_event *e)
 {
 	struct search *s = ctx;
@@ -139,7 +142,7 @@ static int past_successor(struct check *c, const struct record *last,
 	from = (struct rev){s.rev, 0};
 	for (uint32_t batch = EVENTS_PER_READ;
 	     !error && anywhere && !s.key.size && from.main == s.rev; batch = EVENTS_BATCH) {
-		bool may = past_spend(c, batch / EVENTS_PER_READ);
+		bool may = past_charge(c, batch / EVENTS_PER_READ);
 		error = may ? mvcc_events(c->reader->m, &from, batch, past_search_event, &s)
 			    : -EACCES;
 	}
@@ -174,11 +177,11 @@ static int past_last(struct check *c, const struct record *then, uint64_t *rev, 
 
 /* --- The access rules --- */
 
-static int past_way(struct check *c, struct span key, uint64_t rev);
+static int past_ancestors(struct check *c, struct span key, uint64_t rev);
 
 /* Returns whether the reader has the access `want` to a key in the current tree. Ancestors shared
  * with the previous key are not checked again, so a moved tree is checked only once. */
-static bool past_live(struct check *c, struct span key, uint64_t ino, unsigned want)
+static bool past_current_path(struct check *c, struct span key, uint64_t ino, unsigned want)
 {
 	const char *at = key.data;
 	struct record r = {0};
@@ -202,8 +205,8 @@ static bool past_live(struct check *c, struct span key, uint64_t ino, unsigned w
 	return may;
 }
 
-/* Returns whether the reader had the access `want` to a deleted inode just before its deletion. The
- * owner passes the mode check, since an owner could have changed the mode. */
+/* Returns whether the reader had the access `want` to a deleted inode just before its deletion, and
+ * could reach it if it was moved. Its owner passes the mode check, being able to chmod it. */
 static bool past_deleted(struct check *c, const struct record *then, uint64_t rev, unsigned want)
 {
 	struct record last = {0};
@@ -211,7 +214,7 @@ static bool past_deleted(struct check *c, const struct record *then, uint64_t re
 
 	may = may && (last.uid == c->reader->user.uid || past_permits(c, &last, want));
 	if (may && !span_equal(last.key, then->key)) {
-		may = ++c->nesting <= NESTING_MAX && past_way(c, last.key, rev) == 0;
+		may = ++c->nesting <= NESTING_MAX && past_ancestors(c, last.key, rev) == 0;
 		c->nesting--;
 	}
 	record_done(&last);
@@ -226,10 +229,11 @@ static bool past_elsewhere(struct check *c, const struct record *then, uint64_t 
 
 	if (mvcc_names_of(c->reader->m, then->ino, &names) != 0)
 		return past_deleted(c, then, rev, want);
-	past_spend(c, names.count);
+	past_charge(c, names.count);
 	for (size_t i = 0; !may && i < names.count; i++)
-		may = past_live(c, (struct span){names.names[i].name, strlen(names.names[i].name)},
-				then->ino, want);
+		may = past_current_path(
+			c, (struct span){names.names[i].name, strlen(names.names[i].name)},
+			then->ino, want);
 	mvcc_list_done(&names);
 	return may;
 }
@@ -254,7 +258,7 @@ static int past_directory(struct check *c, struct span key, uint64_t rev, unsign
 }
 
 /* Checks that the reader may search all ancestors of the key. */
-static int past_way(struct check *c, struct span key, uint64_t rev)
+static int past_ancestors(struct check *c, struct span key, uint64_t rev)
 {
 	const char *at = key.data;
 	int error = key.size ? past_directory(c, (struct span){at, 0}, rev, X_OK) : 0;
@@ -265,8 +269,9 @@ static int past_way(struct check *c, struct span key, uint64_t rev)
 	return error;
 }
 
-/* Returns whether the current permissions allow `want` on a file of an old revision, by the rules
- * in history_access.h. */
+/* Returns whether the current permissions allow `want` on the old version `then`. The file now at
+ * its path decides, if it is the same inode or has the same owner and type (editors save by
+ * replacing). Otherwise only the old owner passes. A moved or deleted inode must allow it too. */
 static bool past_today(struct check *c, const struct record *then, uint64_t rev, unsigned want)
 {
 	struct record now = {0};
@@ -292,6 +297,7 @@ static bool past_device(struct check *c, const struct record *r, uint64_t rev)
 	return true;
 }
 
+/* Returns whether the reader has the access `want` to the record itself, both at `rev` and now. */
 static bool past_allows(struct check *c, const struct record *r, uint64_t rev, unsigned want)
 {
 	/* To stat a directory of an old revision, search permission on its ancestors suffices. This
@@ -312,7 +318,7 @@ int past_read(struct past_reader *p, struct span key, uint64_t rev, unsigned wan
 {
 	struct check c = {.reader = p, .reads_end = p->reads + PAST_READS_MAX};
 	struct record r = {0};
-	int error = rev ? past_way(&c, key, rev) : 0;
+	int error = rev ? past_ancestors(&c, key, rev) : 0;
 
 	if (!error)
 		error = past_record(&c, key, rev, &r);
@@ -347,7 +353,7 @@ static bool past_lists(struct check *c, struct span dir, uint64_t rev, uint64_t 
 
 	record_done(&r);
 	rev = rev > compact_rev ? rev : compact_rev;
-	return may && past_way(c, dir, rev) == 0 && past_directory(c, dir, rev, want) == 0;
+	return may && past_ancestors(c, dir, rev) == 0 && past_directory(c, dir, rev, want) == 0;
 }
 
 bool past_names(struct past_reader *p, struct span key, uint64_t rev, unsigned want)
@@ -362,8 +368,8 @@ bool past_names(struct past_reader *p, struct span key, uint64_t rev, unsigned w
 		struct check c = {.reader = p, .reads_end = p->reads + PAST_READS_MAX};
 		compact_rev = mvcc_compact_revision(p->m);
 		may = past_lists(&c, dir, rev, compact_rev, want);
-		if (!past_spend(&c, 0))
-			break;
+		if (!past_charge(&c, 0))
+			break; /* The read limit caused the denial. */
 	} while (!may && mvcc_compact_revision(p->m) != compact_rev);
 	return may;
 }

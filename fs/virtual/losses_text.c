@@ -14,6 +14,7 @@
 /* writer_line cuts a line at 511 bytes, and a cut path could name another file. */
 #define PATHS_BYTES_MAX 480u
 
+/* Writes the number of dropped saves and, if there are any, their reasons and age. */
 static void write_counts(struct fs *fs, struct writer *out)
 {
 	char reasons[LOSS_REASONS * 40] = "";
@@ -50,7 +51,8 @@ static bool append_path(struct fs *fs, struct writer *paths, struct span key)
 	return paths->size > before;
 }
 
-/* A marked file that has no name in the store can't be renamed anyway, so it is left out. */
+/* Writes the number of marked files and their first few paths. Files that have no name in the
+ * store, or whose mark currently allows a rename to a new name, are left out. */
 static void write_marks(struct fs *fs, struct writer *out)
 {
 	uint64_t *inos = xcalloc(LOSSES_MARKS_MAX, sizeof(*inos));

@@ -38,7 +38,7 @@ static void counter(struct writer *out, const char *name, uint64_t value, const 
 	writer_line(out, "tallyfs_%s %" PRIu64, name, value);
 }
 
-/* Writes the samples of one histogram. `label` has no braces, and may be empty. */
+/* Writes one histogram, whose bucket i ends at 2^i us. `label` has no braces, and may be empty. */
 static void histogram(struct writer *out, const char *name, const char *label,
 		      const struct histogram_snapshot *h)
 {
@@ -356,10 +356,10 @@ void fs_metrics(struct store *s, struct fs *fs, const struct endpoint *clients, 
 		write_clients_metrics(clients, &f.status, out);
 }
 
-/* Returns true if the mount has finished all that follows from the log up to the index `applied`,
- * and from earlier calls. Work passes from one stage to another, so the order of the checks
- * matters: an event or a RELEASE starts requests and jobs, a request starts commands and jobs, and
- * a command raises the applied index. Jobs can start anything, so none may exist meanwhile. */
+/* Returns true if the mount is idle: it has finished all work caused by the log up to `applied` and
+ * by earlier system calls. One kind of work starts another, so the order of the checks matters: an
+ * event or a RELEASE starts requests and background jobs, a request starts commands and jobs, and a
+ * command raises the applied index. Jobs can start anything, so none may run during the checks. */
 static bool is_settled(struct fs *fs, uint64_t applied)
 {
 	const uint64_t ended = jobs_ended(fs);
@@ -367,7 +367,7 @@ static bool is_settled(struct fs *fs, uint64_t applied)
 
 	if (jobs_revision(fs) < mvcc_revision(fs->mvcc) || !workers_have_released())
 		return false;
-	/* One request is the OPEN of @metrics. */
+	/* Ignore requests that wait indefinitely (parked), and this very OPEN of @metrics. */
 	if (requests_in_flight(fs) > requests_parked(fs) + 1)
 		return false;
 	store_metrics(fs->store, &f);

@@ -41,8 +41,9 @@ static int stat_watched_at(const struct request *rq, const struct inode *n, uint
 	return error;
 }
 
-/* Like stat_watched_at, at the revision that `n` shows. Another directory may have taken the path
- * since LOOKUP checked the parent. A read at a fixed revision then checks all ancestors. */
+/* Like stat_watched_at, at the revision that `n` shows (0 is the present). If a directory has
+ * changed since LOOKUP checked the parent, it repeats the read at an explicit revision, because
+ * only such a read checks the permissions of all ancestors. */
 static int stat_watched(const struct request *rq, const struct inode *n, unsigned want,
 			struct stat *st)
 {
@@ -83,7 +84,7 @@ void watch_file_lookup(struct request *rq, int error)
 	struct inode *n = inode_new(&fs->inodes, INODE_CONTROL, S_IFREG,
 				    (struct span){key, (size_t)size}, rq->inode->virt.rev);
 	n->virt.shape = PATH_WATCH;
-	n->virt.below = base_len == 0;
+	n->virt.below = base_len == 0; /* DIR/@watch covers everything below DIR. */
 	n->checked = rq->checked_revision;
 	error = stat_watched(rq, n, 0, &st);
 	if (!error) {
@@ -126,7 +127,7 @@ static void open_now(struct request *rq, int error)
 				    (struct span){n->virt.key, n->virt.key_size}, n->virt.below,
 				    start, false, &s);
 	if (error) {
-		request_reply(rq, error == -ENOENT ? -ESTALE : error);
+		request_reply(rq, error == -ENOENT ? -ESTALE : error); /* Redo the LOOKUP. */
 		return;
 	}
 	struct handle *h = handle_new(rq->fs, n, rq->pid);
@@ -140,7 +141,7 @@ static void open_now(struct request *rq, int error)
 	rq->file.noflush = 1;
 	request_record_reply(rq, 0);
 	if (fuse_reply_open(rq->req, &rq->file) == -ENOENT)
-		handle_close(rq->fs, h);
+		handle_close(rq->fs, h); /* The open was interrupted, so no RELEASE will follow. */
 	request_end(rq);
 }
 
@@ -165,7 +166,7 @@ static void poll_now(struct request *rq, int error)
 {
 	unsigned events = stream_poll(rq->handle->stream, rq->poll);
 
-	(void)error;
+	(void)error; /* The stream itself checks whether the store is readable. */
 	request_record_reply(rq, 0);
 	fuse_reply_poll(rq->req, events);
 	request_end(rq);

@@ -5,10 +5,9 @@
 
 #include "fs/fuse/request.h"
 
-/* Each function here replies and ends the request.
- *
- * For a LOOKUP in the current tree, rq->checked_revision is the store's revision from before the
- * permission check of the parent directory. */
+/* Creates the inode of a @watch file. In the current tree, rq->checked_revision is the store's
+ * revision from before the permission check of the parent directory. Each function here replies and
+ * ends the request. */
 void watch_file_lookup(struct request *rq, int error);
 void watch_file_getattr(struct request *rq);
 /* Opens a stream of all changes after this call. Below a revision path such as @120/, the stream

@@ -43,6 +43,7 @@ struct look {
 	void *ctx;
 };
 
+/* Calls l->fn for each watcher with this `below` whose key is the first `size` bytes of `key`. */
 static void match_bucket(const struct look *l, const char *key, size_t size, uint64_t hash,
 			 bool below)
 {
@@ -60,13 +61,13 @@ void watchers_match(struct watchers *t, struct span changed,
 	const char *key = changed.data;
 	uint64_t hash = FNV_BASIS;
 
-	match_bucket(&l, key, 0, hash, true);
+	match_bucket(&l, key, 0, hash, true); /* The watchers of the root directory. */
 	for (size_t i = 0; i < changed.size; i++) {
 		if (key[i] == '/')
-			match_bucket(&l, key, i, hash, true);
+			match_bucket(&l, key, i, hash, true); /* Those of an ancestor. */
 		hash = mix(hash, key[i]);
 	}
-	match_bucket(&l, key, changed.size, hash, false);
+	match_bucket(&l, key, changed.size, hash, false); /* Those of the key itself. */
 }
 
 void watchers_each(struct watchers *t, void (*fn)(void *ctx, struct watcher *w), void *ctx)

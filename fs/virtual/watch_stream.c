@@ -1,7 +1,7 @@
 /* watch_stream.c: answers reads of @watch. Each open file is a stream: a position in the store's
- * history, from which it formats events as lines. A read that finds none is parked, without a
- * thread, until the event thread sees a match. Users take turns, since permission checks can be
- * slow. */
+ * history, from which it formats events as lines. A stream is "behind" while it has history to
+ * scan. A read that finds no events is parked, without a thread, until the event thread sees a
+ * match. Permission checks can be slow, so each user gets a "turn" of limited work at a time. */
 #include "fs/virtual/watch_stream.h"
 
 #include "base/alloc.h"
@@ -174,7 +174,8 @@ static void begin_turn(struct stream *s)
 	s->lines.paused = false;
 }
 
-/* Advances the stream past the events that the event thread has seen and found irrelevant to it. */
+/* Prepares a scan: skips the events that the event thread has found irrelevant to this stream, and
+ * fails the stream if the mount is shutting down or the store is unreadable. */
 static void stream_advance(struct stream *s)
 {
 	struct streams *t = s->streams;
@@ -210,7 +211,7 @@ static bool stream_refill(struct stream *s)
 		if (s->behind)
 			s->error = watch_read(hub, &s->watch, &s->lines);
 		s->taken = s->skip < s->lines.out.size ? s->skip : s->lines.out.size;
-		s->skip -= s->taken;
+		s->skip -= s->taken; /* Skip what the previous daemon has delivered. */
 	}
 	return has_lines(s) || s->error;
 }
@@ -222,6 +223,7 @@ static struct stream_position position_of(const struct stream *s)
 			    : (struct stream_position){s->watch.next, s->skip};
 }
 
+/* Answers a read from the line buffer, and records the new position for the next daemon (KEEP). */
 static void stream_reply_lines(struct stream *s, struct request *rq, size_t size)
 {
 	const char *lines = (const char *)s->lines.out.data + s->taken;
@@ -249,8 +251,8 @@ static void waiter_reply(struct stream *s, struct waiter *w, int error)
 	free(w);
 }
 
-/* Returns whether a signal ends the blocked read. It plans the next check if the kernel reports no
- * more signals for this read. */
+/* Returns whether a signal interrupts the blocked read. The kernel sends only one FUSE_INTERRUPT
+ * per request, so after an ignored one the reader's signals are polled on a timer. */
 static bool waiter_is_interrupted(struct streams *t, const struct waiter *w)
 {
 	if (w->interrupted || !w->misses_signals)
@@ -337,7 +339,7 @@ static void streams_serve_queue(struct streams *t)
 	pthread_mutex_unlock(&t->lock);
 }
 
-/* Queues a stream that may have events from the position *ctx on. The caller holds t->lock. */
+/* Queues a stream that may have events at or after position *ctx. The caller holds t->lock. */
 static void stream_matched(void *ctx, struct watcher *w)
 {
 	struct stream *s = (struct stream *)((char *)w - offsetof(struct stream, watcher));
@@ -349,6 +351,7 @@ static void stream_matched(void *ctx, struct watcher *w)
 	stream_enqueue(s);
 }
 
+/* Queues the streams that watch a changed key, and serves them every ANSWER_EVENTS events. */
 static void on_event(void *ctx, const struct mvcc_event *e)
 {
 	struct streams *t = ctx;
@@ -379,7 +382,8 @@ static void on_lost(void *ctx, uint64_t revision)
 	pthread_mutex_unlock(&t->lock);
 }
 
-/* Serves the queued streams: all of them if the store has failed, or a signal check is due. */
+/* Serves the queued streams, or all streams if the store has failed or it is time to poll blocked
+ * readers for signals. Returns how many ms the event thread may sleep, or -1 for no limit. */
 static int on_idle(void *ctx)
 {
 	struct streams *t = ctx;
@@ -450,8 +454,8 @@ static void count_own(void *ctx, struct watcher *w)
 	own->count += s->reader.user.uid == own->uid;
 }
 
-/* Returns whether the user may open another stream. The user's own streams are counted only when
- * many are open. The caller holds t->lock. */
+/* Returns whether the user may open another stream. Counting the user's streams is slow, so the
+ * first test assumes that all streams are theirs. The caller holds t->lock. */
 static bool streams_have_capacity(struct streams *t, uint32_t uid)
 {
 	struct tally own = {.uid = uid};
@@ -477,8 +481,8 @@ static int streams_admit(struct streams *t, uint32_t uid)
 		       : event_thread_start(t->hub, "tally-watch", &events, &t->event_thread);
 }
 
-/* Adds the stream to the table of watchers (watch_index.h), so that the event thread matches new
- * events. The stream scans for earlier events itself. */
+/* Registers the stream, so that the event thread matches new events to it. An `admitted` stream is
+ * being restored after a restart, and counts as root's (uid 0) to bypass the per-user limit. */
 static int streams_add(struct streams *t, struct stream *s, bool admitted)
 {
 	pthread_mutex_lock(&t->lock);
@@ -498,7 +502,7 @@ static bool stream_may_see(struct stream *s, struct span key, uint64_t rev)
 	bool named = !s->watcher.below && span_equal(key, s->watcher.key);
 	bool may = past_names(&s->reader, key, rev, named ? X_OK : R_OK);
 
-	s->lines.paused = s->reader.reads >= TURN_READS;
+	s->lines.paused = s->reader.reads >= TURN_READS; /* The user's turn is used up. */
 	return may;
 }
 
@@ -535,7 +539,7 @@ int stream_open(struct streams *t, struct past_reader reader, struct span key, b
 	s->refs = 1;
 	pthread_mutex_init(&s->lock, NULL);
 	s->behind = true;
-	s->reader = reader;
+	s->reader = reader; /* Root (uid 0) needs no filter, and gets larger buffers. */
 	s->lines = (struct watch_batch){.format = watch_format_line,
 					.admit = uid ? stream_filter_event : NULL,
 					.ctx = s,
@@ -553,9 +557,8 @@ int stream_open(struct streams *t, struct past_reader reader, struct span key, b
 		stream_unref(s);
 		return error;
 	}
-	/* The new stream scans the store's history once now. If it finds nothing, its position
-	 * advances with the event thread from then on, so compaction can't remove the events at
-	 * that position. */
+	/* Scan the history once now. If that finds nothing, the stream's position advances with the
+	 * event thread from here on, so compaction can't overtake it. */
 	pthread_mutex_lock(&s->lock);
 	stream_refill(s);
 	pthread_mutex_unlock(&s->lock);
@@ -608,7 +611,7 @@ static void waiter_park(struct stream *s, struct waiter *w)
 
 	/* The metrics record the read now, because waiting for events is not latency. */
 	request_record_reply(w->rq, 0);
-	w->rq->impatient = true;
+	w->rq->impatient = true; /* Any caught signal interrupts the read. */
 	while (*at)
 		at = &(*at)->next;
 	*at = w;

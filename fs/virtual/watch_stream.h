@@ -55,8 +55,7 @@ void stream_read(struct stream *s, struct request *rq, size_t size, bool wait);
  * it when the stream becomes readable. */
 unsigned stream_poll(struct stream *s, struct fuse_pollhandle *handle);
 
-/* Returns how many of the `left` buffered bytes a read of `size` bytes gets. The function is
- * pure. */
+/* Returns how many of the `left` bytes a read of `size` gets: whole lines, if possible. */
 size_t stream_cut(const char *lines, size_t left, size_t size);
 
 #endif

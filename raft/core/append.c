@@ -16,9 +16,8 @@ static bool follow_leader(struct raft *r, uint64_t leader)
 		core_read_reset(r);
 	}
 	r->heard_ms = r->now_ms;
-	/* A follower that has a leader uses only the first half of the random range of election
-	 * timeouts. Clients then wait less for an election if that leader fails. Elections after a
-	 * split vote use the whole range. */
+	/* Use only the first half of the random range of election timeouts, so that a failed leader
+	 * is replaced sooner. Elections after a split vote use the whole range. */
 	r->election_due_ms = r->now_ms + (r->election_ms + r->timeout_ms) / 2;
 	return true;
 }
@@ -97,7 +96,7 @@ static void add_entries(struct raft *r, const struct raft_entry *entries, uint32
 	}
 }
 
-/* Tells the leader that the two logs are equal up to `index`, unless it wants no reply. */
+/* Tells the leader that the logs match up to `index`. A nonzero hint_term asks for no reply. */
 static void acknowledge(struct raft *r, const struct raft_message *m, uint64_t index)
 {
 	if (m->hint_term == 0)
@@ -141,13 +140,13 @@ void core_handle_heartbeat(struct raft *r, const struct raft_message *m)
 		return;
 	core_commit_to(r, m->commit);
 	if (m->log_index > r->leader_stored)
-		r->leader_stored = m->log_index;
+		r->leader_stored = m->log_index; /* The follower may commit this by itself. */
 	early_commit_follow(r);
 	uint64_t everywhere = m->hint_index < r->commit ? m->hint_index : r->commit;
 	if (everywhere > r->everywhere)
-		r->everywhere = everywhere;
+		r->everywhere = everywhere; /* All members have stored the log up to here. */
 	if (m->round == 0)
-		return;
+		return; /* It only announced an index, and needs no reply. */
 	bool promises = m->hint_term != 0 && core_promise(r);
 	core_send(r, (struct raft_message){.type = RAFT_HEARTBEAT_REPLY,
 					   .to = m->from,

@@ -40,7 +40,7 @@ static struct progress take_progress(struct raft *r, uint64_t id)
 	if (!old) {
 		struct progress fresh = {.id = id, .inflight = new_ring(r), .heard_ms = r->now_ms};
 		core_probe(&fresh, r->log.last + 1);
-		r->everywhere = 0;
+		r->everywhere = 0; /* No entry is known to be on all members any more. */
 		return fresh;
 	}
 	struct progress kept = *old;
@@ -55,7 +55,7 @@ static uint32_t keep_departing(struct raft *r, struct progress *next, uint32_t c
 	for (uint32_t i = 0; i < r->members_count && count < MEMBER_SLOTS_MAX; i++) {
 		struct progress *p = &r->members[i];
 		if (!p->inflight || r->role != RAFT_LEADER)
-			continue;
+			continue; /* take_progress has cleared `inflight` of those that stay. */
 		next[count] = *p;
 		next[count].voter = next[count].outgoing = false;
 		next[count].departed_ms = p->departing ? p->departed_ms : r->now_ms;
@@ -102,8 +102,7 @@ void configuration_dismiss(struct raft *r)
 	for (uint32_t i = 0; i < r->members_count; i++) {
 		const struct progress *p = &r->members[i];
 		bool knows = index <= r->commit && p->commit_sent >= index;
-		/* Reads depend on the slot of a member that may have committed more than the
-		 * leader. */
+		/* Keep a member that may have committed ahead of the leader, as reads check it. */
 		if (p->departing && !early_commit_possible(r, p, 0) &&
 		    (knows || r->now_ms - p->departed_ms >= known_by_ms)) {
 			free(p->inflight);
@@ -121,8 +120,7 @@ void configuration_dismiss(struct raft *r)
 
 static void push_configuration(struct raft *r, uint64_t index, const struct raft_members *members)
 {
-	/* Copy the new configuration first, because `members` may point into the array of
-	 * configurations, which realloc may move. */
+	/* Copy first, because `members` may point into the array that realloc may move. */
 	const struct raft_members m = *members;
 	ASSERT(members_valid(&m));
 	ARRAY_RESERVE(r->configurations, r->configurations_capacity, r->configurations_count + 1);
@@ -319,7 +317,7 @@ int raft_change(struct raft *r, const struct raft_members *next)
 	struct raft_members joined = *next;
 	if (members_voters_changed(now, next) > 1) {
 		memcpy(joined.outgoing, now->voters, sizeof(joined.outgoing));
-		joined.outgoing_count = now->voters_count;
+		joined.outgoing_count = now->voters_count; /* Use a joint configuration. */
 	}
 	if (!members_valid(&joined))
 		return -EINVAL;

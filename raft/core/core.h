@@ -350,9 +350,7 @@ void core_truncate(struct raft *r, uint64_t from);
 /* After a snapshot has replaced the log, discards the entries of pending log writes and their
  * queued acknowledgements. */
 void core_forget_saved(struct raft *r);
-/* Takes ownership of a buffer of log entries that were read back from disk for a follower. The next
- * raft_ready returns the messages that point to the buffer, and the raft_ready after that frees
- * it. */
+/* Takes ownership of entries read from disk, and frees them once their messages have been sent. */
 void core_keep_fetched(struct raft *r, void *memory);
 void core_queues_free(struct raft *r);
 
@@ -364,7 +362,7 @@ void core_election_tick(struct raft *r);
 /* Returns true if this member is the leader or has a live leader. It then ignores vote requests
  * (4.2.3, 6.4.1). */
 bool core_hears_leader(const struct raft *r);
-/* Lets a candidate count its own vote, once that vote is durable. */
+/* Lets a candidate count its own vote, once it is durable and no promise not to vote remains. */
 void core_vote_stored(struct raft *r);
 void core_handle_vote(struct raft *r, const struct raft_message *m);
 void core_handle_vote_reply(struct raft *r, struct progress *p, const struct raft_message *m);
@@ -374,22 +372,29 @@ void core_transfer_go(struct raft *r, const struct progress *p);
 /* Makes a leader that is no longer a voter step down, and tells the best successor to campaign. */
 void core_retire(struct raft *r);
 
-/* --- append.c --- */
+/* Handles AppendEntries: checks that the logs match, appends, commits, and replies. */
 void core_handle_append(struct raft *r, const struct raft_message *m);
+/* Follows the sender, and advances the commit index. If hint_term asks for it, the reply promises
+ * not to vote for a while, which lets the leader grant read leases. */
 void core_handle_heartbeat(struct raft *r, const struct raft_message *m);
+/* Raises the commit index to `commit`, but not beyond the end of the log. */
 void core_commit_to(struct raft *r, uint64_t commit);
 
 /* --- replicate.c --- */
 /* Starts a term as leader: resets the replication state of all members, and appends a no-op
  * entry. */
 void core_lead(struct raft *r);
+/* Runs the leader's timers, and steps down if it has lost its quorum or its disk hangs. `slept_ms`
+ * is the time since the last tick. */
 void core_leader_tick(struct raft *r, uint64_t slept_ms);
 /* Sends pending entries and heartbeats to the followers. raft_ready calls this, so that
  * proposals are batched. */
 void core_leader_flush(struct raft *r);
 /* Commits the entries that a majority has stored. Returns true if the commit index rose. */
 bool core_advance_commit(struct raft *r);
+/* Advances the follower's match index and the commit index, or backs off after a rejection. */
 void core_handle_append_reply(struct raft *r, struct progress *p, const struct raft_message *m);
+/* Detects lost appends, notes a promise not to vote (hint_term), and confirms waiting reads. */
 void core_handle_heartbeat_reply(struct raft *r, struct progress *p, const struct raft_message *m);
 /* Returns the highest log index that the leader knows all members to have stored. */
 uint64_t core_everywhere(const struct raft *r);
@@ -397,8 +402,8 @@ uint64_t core_everywhere(const struct raft *r);
 void core_probe(struct progress *p, uint64_t next);
 
 /* --- early_commit.c --- */
-/* Tells each follower that may commit its forwarded commands by itself that the leader has stored
- * them. */
+/* Tells each follower that forwarded commands how many of them the leader has stored. It does not
+ * if another member holds a read lease, because its reads could miss the commit. */
 void early_commit_announce(struct raft *r);
 /* Returns the highest index that any member may have committed under this leader. */
 uint64_t early_commit_bound(const struct raft *r);
@@ -446,7 +451,7 @@ bool configuration_left_out(const struct raft *r);
 uint64_t configuration_reached(const struct raft *r, const uint64_t *values);
 /* Returns true if this member and member `p` together are a majority. */
 bool configuration_majority_with(const struct raft *r, const struct progress *p);
-/* Returns whether the votes recorded in r->members win or lose the election. */
+/* Returns the outcome of the votes in r->members. A joint configuration needs both halves. */
 enum quorum_outcome configuration_outcome(const struct raft *r);
 
 /* --- snapshot.c --- */
@@ -463,19 +468,23 @@ bool core_read_begin_round(struct raft *r);
 /* Answers the reads of all heartbeat rounds that a quorum has acknowledged, unless a follower may
  * have committed more than the leader. */
 void core_read_confirm(struct raft *r);
-/* Sends a follower's read index request to the leader if reads are waiting. */
+/* Sends a follower's read index request to the leader if reads are waiting. A nonzero `commit` in
+ * it says that the follower also polls the voters itself (read_poll.c). */
 void core_read_ask(struct raft *r);
+/* Answers a follower's read index request now if it can, or else queues it for the next round. */
 void core_handle_read_index(struct raft *r, struct progress *p, const struct raft_message *m);
 /* Confirms a follower's reads up to `read_id` with the read index `index`. */
 void core_read_answered(struct raft *r, uint64_t read_id, uint64_t index);
 
 /* --- read_poll.c --- */
-/* Polls voters for a follower's newest read, if that is of use. Returns true if a majority is
- * expected to answer, so that the leader need not run a round. */
+/* Polls the voters that were fastest, or periodically all voters, for a follower's newest read.
+ * Returns true if a majority is expected to answer, so the leader need not send heartbeats. */
 bool read_poll_send(struct raft *r);
-/* Answers a RAFT_READ_INDEX as part of a poll. Returns false if the request needs a round. */
+/* Answers the RAFT_READ_INDEX of a follower that polls (m->commit is not 0) with the commit index.
+ * Returns false if that index or the follower's configuration may be stale. */
 bool read_poll_answer_as_leader(struct raft *r, const struct raft_message *m);
 void read_poll_answer(struct raft *r, const struct raft_message *m);
+/* Records an echo, and confirms the reads that the leader and a majority have echoed. */
 void read_poll_handle_reply(struct raft *r, struct progress *p, const struct raft_message *m);
 /* Makes the next request ask for a round, if the voters have let a read wait. */
 void read_poll_overdue(struct raft *r);
@@ -487,12 +496,11 @@ void read_poll_reset(struct raft *r);
  * load. PACE_URGENT allows entries and heartbeat rounds, but no message that only carries a commit
  * index. */
 enum pace { PACE_NOTHING, PACE_URGENT, PACE_ALL };
-/* Records which members formed the majority for a commit or heartbeat round, so that the leader
- * serves them first under load. These are the members whose slot in `values` is at least
- * `reached`. */
+/* Counts a commit or confirmed heartbeat round, to detect load. Voters whose slot in `values` is at
+ * least `reached` formed its majority, and are marked `quick`, to be served first under load. */
 void core_pace_quorum(struct raft *r, const uint64_t *values, uint64_t reached);
-/* Decides whether the leader is under enough load to delay messages that are not urgent. The leader
- * calls this before it sends a batch of messages. */
+/* Decides, before each batch of messages, whether the leader delays those that are not urgent. It
+ * does so only under load, and not while a heartbeat is due or leadership or membership changes. */
 void core_pace_begin(struct raft *r);
 enum pace core_pace(const struct raft *r, const struct progress *p);
 
@@ -503,6 +511,7 @@ bool core_promise(struct raft *r);
 /* Returns true while this member must not vote, because it promised that to keep read leases
  * valid. */
 bool core_promised(const struct raft *r);
+/* Records a lease request, and brings the next heartbeat forward to collect the promises. */
 void core_handle_lease(struct raft *r, struct progress *p, const struct raft_message *m);
 void core_handle_lease_reply(struct raft *r, const struct raft_message *m);
 /* Returns true if read lease requests are pending, so heartbeats must ask voters to promise not to

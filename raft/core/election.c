@@ -95,8 +95,7 @@ static void become_candidate(struct raft *r, bool transfer)
 	ASSERT(r->role != RAFT_LEADER);
 	enter_role(r, RAFT_CANDIDATE, 0);
 	r->transfer_campaign = transfer;
-	/* In a leadership transfer, extend the candidate's election timeout. To protect read
-	 * leases, voters may refuse to vote for longer than a normal timeout. */
+	/* Allow extra time, because voters may withhold their votes until read leases expire. */
 	if (transfer)
 		r->election_due_ms += RAFT_PROMISE_MS;
 	r->counters.elections++;
@@ -106,6 +105,7 @@ static void become_candidate(struct raft *r, bool transfer)
 	ask_votes(r);
 }
 
+/* Starts a pre-vote (9.6): asks whether it could win, without raising the term. */
 static void become_precandidate(struct raft *r)
 {
 	enter_role(r, RAFT_PRECANDIDATE, 0);
@@ -154,15 +154,14 @@ static void campaign(struct raft *r)
 
 void core_election_tick(struct raft *r)
 {
-	bool at_once = core_only_voter(r) && r->role == RAFT_FOLLOWER;
+	bool immediately = core_only_voter(r) && r->role == RAFT_FOLLOWER;
 	if (!configuration_eligible(r)) {
-		/* A member that may not campaign, such as a learner, starts no election when its
-		 * election timer expires. It just notes that it has no leader. */
+		/* A learner, for example, starts no election. It only forgets a silent leader. */
 		if (r->now_ms >= r->election_due_ms)
 			core_become_follower(r, r->term, 0);
 		return;
 	}
-	if (r->now_ms >= r->election_due_ms || at_once) {
+	if (r->now_ms >= r->election_due_ms || immediately) {
 		/* A candidate does not start another term while its own vote is not yet durable. */
 		if (r->role == RAFT_CANDIDATE && !own_vote_stored(r))
 			core_reset_election(r);
@@ -196,14 +195,13 @@ static bool up_to_date(const struct raft *r, const struct raft_message *m)
  * etcd-io/raft. */
 void core_handle_vote(struct raft *r, const struct raft_message *m)
 {
-	bool informed = raft_members_now(r)->voters_count > 0;
-	bool granted = informed && may_vote(r, m) && up_to_date(r, m);
+	bool has_configuration = raft_members_now(r)->voters_count > 0;
+	bool granted = has_configuration && may_vote(r, m) && up_to_date(r, m);
 	/* This member has promised not to vote while read leases last. So it drops the vote request
 	 * for now, and the candidate repeats it. The promise will expire: this member has moved to
 	 * the candidate's term, so the old leader cannot renew it. */
 	if (granted && m->type == RAFT_VOTE && core_promised(r)) {
-		/* Postpone this member's own election, which would disrupt the leadership
-		 * transfer. */
+		/* Postpone this member's own election, which would disrupt the transfer. */
 		if (m->transfer)
 			r->election_due_ms = r->now_ms + r->timeout_ms;
 		return;

@@ -25,8 +25,7 @@ void log_view_free(struct log_view *l)
 	*l = (struct log_view){0};
 }
 
-/* Returns the run of log entries with the same term that contains `index`, which must be in the
- * log. The newest run is tried first. */
+/* Returns the run that contains `index`, which must be in the log. The newest is tried first. */
 static size_t run_of(const struct log_view *l, uint64_t index)
 {
 	size_t lo = 0, hi = l->runs_count;

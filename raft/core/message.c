@@ -59,6 +59,7 @@ static void decode_entry(struct reader *r, uint64_t index, struct raft_entry *e)
 		reader_fail(r);
 }
 
+/* Decodes and validates all fields that precede the entries. An invalid one fails the reader. */
 static void decode_fields(struct reader *r, struct raft_message *m)
 {
 	m->type = reader_u8(r);

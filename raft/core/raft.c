@@ -44,11 +44,10 @@ int raft_new(const struct raft_config *config, struct raft **out)
 		config->hard.commit > config->applied ? config->hard.commit : config->applied;
 	r->applied = config->applied;
 	r->read_last = r->read_done = r->read_asked = r->read_id_base = config->read_id_base;
-	/* Do not vote right after startup. Just before the restart, this member may have promised
-	 * not to vote, to protect a read lease. */
+	/* Do not vote yet: before a restart, this member may have promised so for a read lease. */
 	core_promise(r);
 	log_view_init(&r->log, config->log_first, config->log_base_term);
-	r->commit = r->listed = r->stored = r->log.last;
+	r->commit = r->listed = r->stored = r->log.last; /* raft_restore loads the entries. */
 	configuration_begin(r, config->applied, config->members);
 	r->members_changed = false;
 	core_reset_election(r);
@@ -80,7 +79,7 @@ int raft_restore(struct raft *r, const struct raft_entry *entry)
 	log_view_append(&r->log, entry->term, entry->type, entry->data, entry->size);
 	r->listed = r->stored = r->log.last;
 	if (r->commit_hint >= r->log.last)
-		r->commit = r->log.last;
+		r->commit = r->log.last; /* It was committed before the restart. */
 	if (config && entry->index > r->applied)
 		configuration_push(r, entry->index, &members);
 	configuration_settle(r);
@@ -116,7 +115,8 @@ static uint64_t earlier(uint64_t a, uint64_t b)
 	return a < b ? a : b;
 }
 
-/* Returns the time at which the next timer of this member's role expires. */
+/* Returns when the next timer of this member's role expires. A leader's timers are for heartbeats,
+ * batched messages (pace) and a transfer. Others have election and read retry (ask) timers. */
 static uint64_t role_deadline_ms(const struct raft *r)
 {
 	const uint64_t hour_ms = 3600u * 1000;
@@ -128,10 +128,10 @@ static uint64_t role_deadline_ms(const struct raft *r)
 		return r->transfer_to ? earlier(due, r->transfer_due_ms) : due;
 	}
 	if (core_only_voter(r) && r->role == RAFT_FOLLOWER)
-		return r->now_ms;
+		return r->now_ms; /* A sole voter campaigns immediately. */
 	due = r->election_due_ms;
 	if (r->role != RAFT_FOLLOWER)
-		due = earlier(due, r->resend_due_ms);
+		due = earlier(due, r->resend_due_ms); /* A candidate repeats its requests. */
 	return r->asks_count > 0 ? earlier(due, r->ask_due_ms) : due;
 }
 
@@ -190,7 +190,7 @@ static void answer_stale(struct raft *r, const struct raft_message *m)
 
 /* Moves this member to the message's term if that is newer. Returns false if the message must be
  * dropped. */
-static bool meet_term(struct raft *r, const struct raft_message *m)
+static bool adopt_term(struct raft *r, const struct raft_message *m)
 {
 	if (m->term < r->term) {
 		answer_stale(r, m);
@@ -200,9 +200,8 @@ static bool meet_term(struct raft *r, const struct raft_message *m)
 		return true;
 	bool asks_vote = m->type == RAFT_PREVOTE || m->type == RAFT_VOTE;
 	if (asks_vote && !m->transfer && core_hears_leader(r))
-		return false;
-	/* A pre-vote carries a term that has not started yet, so it does not change this
-	 * member's term. */
+		return false; /* A candidate must not disrupt a live leader (4.2.3). */
+	/* A pre-vote's term has not started yet, so it is not adopted. */
 	if (m->type == RAFT_PREVOTE || (m->type == RAFT_PREVOTE_REPLY && !m->reject))
 		return true;
 	core_become_follower(r, m->term, 0);
@@ -255,7 +254,7 @@ static struct progress *sender(struct raft *r, const struct raft_message *m)
 /* Returns false for an implausibly high term. Terms never fall, so one corrupt value near the
  * maximum would end all elections. The allowed distance to this member's term doubles with each
  * election timeout without a leader, so a returning member can catch up. */
-static bool term_sound(const struct raft *r, uint64_t term)
+static bool term_plausible(const struct raft *r, uint64_t term)
 {
 	uint64_t silent = r->role == RAFT_LEADER ? 0 : (r->now_ms - r->heard_ms) / r->election_ms;
 	return term <= r->term ||
@@ -264,14 +263,15 @@ static bool term_sound(const struct raft *r, uint64_t term)
 			       << (silent < TERM_DOUBLINGS_MAX ? silent : TERM_DOUBLINGS_MAX);
 }
 
-static bool index_sound(const struct raft *r, uint64_t index)
+static bool index_plausible(const struct raft *r, uint64_t index)
 {
 	return index <= r->log.last || index - r->log.last <= RAFT_ENTRIES_AHEAD;
 }
 
-static bool message_sound(const struct raft *r, const struct raft_message *m)
+static bool message_plausible(const struct raft *r, const struct raft_message *m)
 {
-	return term_sound(r, m->term) && index_sound(r, m->log_index) && index_sound(r, m->commit);
+	return term_plausible(r, m->term) && index_plausible(r, m->log_index) &&
+	       index_plausible(r, m->commit);
 }
 
 /* The entry point for every message from another member, called on the server's loop thread. It
@@ -281,10 +281,10 @@ static bool message_sound(const struct raft *r, const struct raft_message *m)
 void raft_step(struct raft *r, const struct raft_message *m)
 {
 	struct progress *p = sender(r, m);
-	if (!message_sound(r, m))
+	if (!message_plausible(r, m))
 		return;
 	if (m->from == 0 || m->from == r->id || m->to != r->id || m->term == 0 ||
-	    (!p && !accepted_from_nonmembers(r, m)) || !meet_term(r, m))
+	    (!p && !accepted_from_nonmembers(r, m)) || !adopt_term(r, m))
 		return;
 	switch ((enum raft_message_type)m->type) {
 	case RAFT_PREVOTE:

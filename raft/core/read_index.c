@@ -61,9 +61,10 @@ static void confirm_own_reads(struct raft *r, uint64_t read_id, uint64_t index)
 
 /* --- The leader's side of ReadIndex --- */
 
-/* Returns true if a request for a read index needs no round. If the leader and the follower form a
- * majority, the request confirms leadership just as a heartbeat reply would. */
-static bool answers_at_once(const struct raft *r, const struct progress *asker, uint64_t stored)
+/* Returns true if a read index request can be answered immediately. If the leader and the follower
+ * form a majority, the request confirms leadership as a heartbeat reply would. But no follower may
+ * have committed ahead of the leader (early_commit.c). `stored` is the asker's durable index. */
+static bool needs_no_round(const struct raft *r, const struct progress *asker, uint64_t stored)
 {
 	for (const struct progress *p = r->members; p < r->members + r->members_count; p++)
 		if (early_commit_possible(r, p, p == asker ? stored : 0))
@@ -74,7 +75,7 @@ static bool answers_at_once(const struct raft *r, const struct progress *asker, 
 void core_handle_read_index(struct raft *r, struct progress *p, const struct raft_message *m)
 {
 	raft_attend(r, p->id);
-	if (answers_at_once(r, p, m->hint_index))
+	if (needs_no_round(r, p, m->hint_index))
 		core_send(r, (struct raft_message){.type = RAFT_READ_INDEX_REPLY,
 						   .to = p->id,
 						   .round = m->round,
@@ -106,8 +107,7 @@ static void add_asker(struct read_round *round, uint64_t id, uint64_t read_id)
  * because a follower may have committed first (early_commit.c). */
 bool core_read_begin_round(struct raft *r)
 {
-	/* A leader's commit index may be out of date until it has committed in its own term
-	 * (6.4, step 1). */
+	/* The commit index may be stale until the leader commits in its own term (6.4, step 1). */
 	bool committed = log_view_term(&r->log, r->commit) == r->term;
 	if (!committed || r->rounds_count == READ_ROUNDS_MAX || !anyone_waiting(r))
 		return false;
@@ -131,8 +131,8 @@ bool core_read_begin_round(struct raft *r)
 	return true;
 }
 
-/* Returns true if the commit index covers all that any member had committed when the round
- * began. */
+/* Returns true if the leader's commit index covers all that any member had committed when the round
+ * began. A follower can commit first (early_commit.c), but only what its reply shows as stored. */
 static bool commit_covers(const struct raft *r, const struct read_round *round)
 {
 	if (round->index <= r->commit)

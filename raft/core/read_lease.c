@@ -17,9 +17,8 @@
 
 bool core_promise(struct raft *r)
 {
-	/* A member keeps its promise not to vote across a restart by not voting for a while after
-	 * startup. It does that only if it finds a term on disk, so a member without a durable term
-	 * makes no promise. */
+	/* A restarted member keeps its promise by not voting for a while, but only if it finds a
+	 * term on disk. So a member without a durable term can't promise. */
 	if (r->durable_term == 0)
 		return false;
 	r->promised_ms = r->now_ms + RAFT_PROMISE_MS;
@@ -57,8 +56,9 @@ void core_handle_lease_reply(struct raft *r, const struct raft_message *m)
 
 struct raft_lease raft_lease(const struct raft *r)
 {
-	bool decides = r->role == RAFT_LEADER && core_term_committed(r);
-	uint64_t index = decides ? r->commit : greatest(r->commit, r->stored);
+	bool commit_is_current = r->role == RAFT_LEADER && core_term_committed(r);
+	/* Otherwise use `stored`, as no entry commits before lease holders have stored it. */
+	uint64_t index = commit_is_current ? r->commit : greatest(r->commit, r->stored);
 
 	return (struct raft_lease){.stamp = r->lease.stamp,
 				   .index = greatest(index, r->lease.index)};
@@ -111,7 +111,7 @@ static void lease_grant(struct raft *r, struct progress *p)
 	ASSERT(q.end_ms >= p->lease_end_ms);
 	p->lease_request = (struct lease_request){0};
 	p->lease_end_ms = q.end_ms;
-	r->promised_ms = greatest(r->promised_ms, q.end_ms);
+	r->promised_ms = greatest(r->promised_ms, q.end_ms); /* The leader promises too. */
 	if (p->id == r->id)
 		core_handle_lease_reply(r, &m);
 	else

@@ -3,7 +3,9 @@
  *
  * 1. The follower asks the leader for its commit index, and polls other voters at the same time.
  * 2. Each voter that is still in this term echoes the id of the read.
- * 3. With the echoes of a majority, the leader's commit index is a read index. */
+ * 3. With the echoes of a majority, the leader's commit index is a read index.
+ *
+ * To save messages, it polls only the "chosen" voters, which answered the last full poll first. */
 #include "raft/core/core.h"
 
 /* A follower that reads chooses the fastest voters again after this time. */
@@ -101,7 +103,7 @@ void read_poll_handle_reply(struct raft *r, struct progress *p, const struct raf
 	if (p->id != r->leader) {
 		p->poll_chosen |= m->round >= r->poll.choice_read_id && !enough_chosen(r);
 	} else if (m->log_index != 0 && m->round > r->poll.read_id) {
-		r->poll.read_id = m->round;
+		r->poll.read_id = m->round; /* Only the leader's echo has a commit index. */
 		r->poll.index = m->log_index;
 	}
 	if (configuration_committed_by(r, r->poll.index))

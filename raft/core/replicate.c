@@ -72,7 +72,7 @@ void core_lead(struct raft *r)
 	/* A new leader appends an entry of its own term. Earlier entries commit only through it
 	 * (3.6.2), and reads wait for it (6.4). */
 	if (r->log.last == 0)
-		configuration_append(r, raft_members_now(r));
+		configuration_append(r, raft_members_now(r)); /* Replay must find the members. */
 	else
 		log_view_append(&r->log, r->term, RAFT_ENTRY_NOOP, NULL, 0);
 	r->flush = true;
@@ -97,9 +97,8 @@ static bool quorum_silent(const struct raft *r)
 	return r->now_ms - configuration_reached(r, heard) >= r->election_ms;
 }
 
-/* Returns whether the followers still commit entries while the leader's own log writes are pending.
- * They do not if an entry that the leader began to write an election timeout ago is still
- * uncommitted. */
+/* Returns whether the followers still commit entries while the leader's own log writes are pending,
+ * that is, unless an entry whose write began an election timeout ago is still uncommitted. */
 static bool others_commit(const struct raft *r)
 {
 	for (size_t i = 0; i < r->saves_count; i++)
@@ -108,7 +107,7 @@ static bool others_commit(const struct raft *r)
 	return true;
 }
 
-/* Returns true if a voter that answers waits for entries that must be read from the log's disk. */
+/* Returns true if a live voter waits for entries that must be read from the leader's disk. */
 static bool voter_awaits_disk(const struct raft *r)
 {
 	for (uint32_t i = 0; i < r->members_count; i++) {
@@ -252,14 +251,14 @@ static uint32_t batch_count(const struct raft *r, uint64_t next)
 
 static void send_probe(struct raft *r, struct progress *p)
 {
-	/* An append that probes for the follower's match index carries only entries that are cached
-	 * in memory. The leader reads entries from disk only once the match index is known. */
-	bool at_hand = p->next <= r->log.last && p->next >= log_view_window_first(&r->log);
-	uint32_t count = at_hand ? batch_count(r, p->next) : 0;
+	/* Send only cached entries. Reading from disk waits until the match index is known. */
+	bool in_cache = p->next <= r->log.last && p->next >= log_view_window_first(&r->log);
+	uint32_t count = in_cache ? batch_count(r, p->next) : 0;
 	send_append(r, p, count > 0 ? log_view_at(&r->log, p->next) : NULL, count);
 	p->paused = true;
 }
 
+/* Asks the caller to read the follower's next entries from disk, as they are no longer cached. */
 static void ask_fetch(struct raft *r, struct progress *p)
 {
 	uint64_t hi = least(log_view_window_first(&r->log), p->next + RAFT_APPEND_ENTRIES_MAX);
@@ -304,7 +303,8 @@ static void replicate_to(struct raft *r, struct progress *p)
 	p->nudge = false;
 }
 
-/* Sends a heartbeat. Round 0 needs no reply. The reply to another round can reveal lost appends. */
+/* Sends a heartbeat. Round 0 needs no reply. For other rounds, the last index sent so far is noted
+ * (sample_sent), so that the reply can reveal lost appends. hint_term asks for a lease promise. */
 static void send_heartbeat(struct raft *r, struct progress *p, uint64_t round, uint64_t everywhere)
 {
 	uint64_t commit = least(r->commit, p->match);
@@ -340,7 +340,7 @@ static void send_commit(struct raft *r, struct progress *p)
 					   .log_index = commit,
 					   .log_term = log_view_term(&r->log, commit),
 					   .commit = commit,
-					   .hint_term = 1});
+					   .hint_term = 1}); /* Asks for no reply. */
 	p->commit_sent = commit;
 }
 
@@ -381,7 +381,7 @@ void core_leader_flush(struct raft *r)
 	}
 	configuration_dismiss(r);
 	if (configuration_left_out(r))
-		core_retire(r);
+		core_retire(r); /* This leader's removal as a voter is committed. */
 }
 
 /* Handles a rejected append. The leader moves the follower's next index back by whole terms, to
@@ -507,8 +507,7 @@ void raft_fetched(struct raft *r, uint64_t to, const struct raft_entry *entries,
 		core_keep_fetched(r, copy);
 		send_ahead(r, p, copy, fit);
 	}
-	/* If the follower needs more log entries from disk, the leader may read them now. Only
-	 * after a failed read does it wait for a heartbeat interval. */
+	/* Allow the next read from disk now, or after a heartbeat interval if this one failed. */
 	p->fetching = p->fetching && count == 0;
 	p->fetch_due_ms = r->now_ms + r->heartbeat_ms;
 	r->flush = true;

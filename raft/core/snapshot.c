@@ -61,7 +61,7 @@ int raft_install(struct raft *r, uint64_t index, uint64_t term, const struct raf
 			core_commit_to(r, index);
 		return -EALREADY;
 	}
-	/* The new `stored` would pass these entries off as durable before the snapshot is. */
+	/* Raising `stored` would make applied entries look durable before the snapshot is. */
 	if (r->applied > r->stored)
 		return -EBUSY;
 	if (term > r->term)

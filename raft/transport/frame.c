@@ -76,7 +76,7 @@ static bool is_known(const struct image *i)
 	       (i->seal == PEER_SEAL_NONE || i->seal == PEER_SEAL_XCHACHA20_POLY1305);
 }
 
-static bool is_regular(const struct image *i)
+static bool fields_valid(const struct image *i)
 {
 	return i->kind >= PEER_RAFT && i->kind <= PEER_FLEET && i->upgrades <= PEER_UPGRADES_MAX &&
 	       i->reserved1 == 0 && i->reserved2 == 0;
@@ -115,7 +115,7 @@ enum peer_frame_verdict peer_frame_decode(uint8_t *frame, size_t size, const str
 	enum peer_frame_verdict verdict = verify_frame(&i, frame, secret);
 	if (verdict != PEER_FRAME_GOOD)
 		return verdict;
-	if (!is_regular(&i))
+	if (!fields_valid(&i))
 		return PEER_FRAME_MALFORMED;
 	*out = (struct peer_frame_head){
 		.kind = i.kind,

@@ -15,7 +15,7 @@
  * bad link just often enough to prevent that. */
 #define UNACKNOWLEDGED_MS_MAX 8000
 
-/* Returns true and fills `info` if `fd` is a TCP connection to the address. */
+/* Returns true and fills `info` if `fd` is a TCP connection to the numeric HOST:PORT `address`. */
 static bool leads_to(int fd, const char *address, struct tcp_info *info)
 {
 	struct sockaddr_storage peer;
@@ -62,7 +62,7 @@ void outbound_measure(int fd, const char *address, struct peer_link *out)
 	if (!leads_to(fd, address, &info))
 		return;
 	out->packets = info.tcpi_data_segs_out;
-	/* A packet that has arrived twice was only late, as happens on a busy machine. */
+	/* Retransmissions that arrived as duplicates (DSACK) were only late, and not lost. */
 	out->packets_lost =
 		info.tcpi_total_retrans - MIN(info.tcpi_dsack_dups, info.tcpi_total_retrans);
 	out->round_trip_ms = info.tcpi_rtt / 1000;

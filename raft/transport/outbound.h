@@ -6,11 +6,11 @@
 
 #include "raft/transport/peer.h"
 
-/* Makes the kernel end each connection of this process to the numeric HOST:PORT once its data has
- * gone unacknowledged for 8 seconds. Returns the descriptor of the one that has sent last, or -1.
- * The call visits all descriptors of the process. */
+/* Sets TCP_USER_TIMEOUT, as a best effort, on each connection of this process to the numeric
+ * HOST:PORT, so that it closes after 8 s without an acknowledgement. Returns the descriptor that
+ * sent most recently, or -1. The call visits all descriptors of the process. */
 int outbound_set_timeout(const char *address);
-/* Fills the figures of TCP in `out`, if `fd` is still connected to the address. */
+/* Fills in the TCP statistics in `out`, if `fd` is still connected to the address. */
 void outbound_measure(int fd, const char *address, struct peer_link *out);
 
 #endif

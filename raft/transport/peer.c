@@ -188,8 +188,8 @@ static int address_error(struct error *why, int error, const char *option, const
 }
 
 /* Without a secret, refuses all but loopback, so unencrypted frames never leave the machine. */
-static int check_open(const struct peer_net *n, const char *option, const char *address,
-		      struct error *why)
+static int check_address_allowed(const struct peer_net *n, const char *option, const char *address,
+				 struct error *why)
 {
 	if (n->secret || is_loopback(address))
 		return 0;
@@ -296,7 +296,7 @@ static int open_listener(struct peer_net *n, const struct peer_config *config, s
 		return address_error(why, rc, "listen=", listen,
 				     rc == -EINVAL ? "not an address of the form HOST:PORT"
 						   : "the name has no address");
-	rc = check_open(n, "listen=", listen, why);
+	rc = check_address_allowed(n, "listen=", listen, why);
 	if (rc != 0)
 		return rc;
 	widen_if_unreachable(n, config, url, why);
@@ -329,7 +329,7 @@ int peer_net_listen(struct peer_net *n, const char *address, struct error *why)
 {
 	char url[PEER_URL_BYTES], all[PEER_URL_BYTES];
 
-	int rc = check_open(n, "listen=", address, why);
+	int rc = check_address_allowed(n, "listen=", address, why);
 	if (rc != 0)
 		return rc;
 	if (!n->listen_lookup || strcmp(n->listen_wanted, address) != 0) {
@@ -347,7 +347,7 @@ int peer_net_listen(struct peer_net *n, const char *address, struct error *why)
 	memcpy(all, url, sizeof(all));
 	peer_url_widen(all);
 	if (strcmp(n->listen_url, all) == 0)
-		return 0;
+		return 0; /* The listener already covers all addresses on this port. */
 	if (strcmp(n->listen_url, url) != 0 ||
 	    host_port_can_bind(peer_url_address(url)) == -EADDRNOTAVAIL)
 		rc = bind_listener(n, address, is_own_name_alias(address, url) ? all : url, why);
@@ -384,7 +384,7 @@ static void backlog_drop(struct peer_net *n, struct link *l)
 	}
 }
 
-/* Connects to the peer if the DNS lookup of its host name has finished. */
+/* If the DNS lookup of the peer has finished, replaces the connection with one to the result. */
 static void finish_lookup(struct peer_net *n, struct link *l)
 {
 	char url[PEER_URL_BYTES];
@@ -404,7 +404,7 @@ static void finish_lookup(struct peer_net *n, struct link *l)
 	l->connection = nn_connect(l->socket, url);
 	memcpy(l->url, url, sizeof(url));
 	if (!host_port_source(peer_url_address(url), 1, l->source))
-		l->source[0] = '\0';
+		l->source[0] = '\0'; /* Only the host matters, so the port above is a dummy. */
 	peer_address_toward(n->listen, url, n->address, sizeof(n->address));
 }
 
@@ -419,8 +419,8 @@ static void reconnect_link(struct peer_net *n, struct link *l, int64_t now)
 	finish_lookup(n, l);
 }
 
-/* Reconnects if this machine now reaches the peer from another address. A connection from a lost
- * address delivers nothing, while the peer's frames may still arrive and hide the silence. */
+/* Reconnects if this machine now reaches the peer from another address (port 1 is a dummy). A
+ * connection from a lost address delivers nothing, even while the peer's frames still arrive. */
 static void watch_source(struct peer_net *n, struct link *l, int64_t now)
 {
 	char source[HOST_PORT_NUMERIC_BYTES];
@@ -432,8 +432,8 @@ static void watch_source(struct peer_net *n, struct link *l, int64_t now)
 		reconnect_link(n, l, now);
 }
 
-/* Gives each new connection a timeout. A firewall may block it while the peer's frames still arrive
- * and hide the silence. TCP would then back off for up to two minutes. */
+/* Sets TCP_USER_TIMEOUT on each new connection. If a firewall blocks only this direction, the peer
+ * does not seem silent, and TCP would otherwise back off for up to two minutes. */
 static void watch_tcp(struct link *l, int64_t now)
 {
 	if (now - l->tcp_checked_ns < TCP_CHECK_NS)
@@ -446,7 +446,7 @@ static void watch_tcp(struct link *l, int64_t now)
 }
 
 /* Runs before each send, and reconnects if the peer has not replied for too long. */
-static void watch_silence(struct peer_net *n, struct link *l, size_t bytes)
+static void reconnect_if_silent(struct peer_net *n, struct link *l, size_t bytes)
 {
 	int64_t now = clock_mono_ns();
 
@@ -456,17 +456,14 @@ static void watch_silence(struct peer_net *n, struct link *l, size_t bytes)
 	    (l->unanswered_ns == 0 || now - l->unanswered_ns < SILENCE_NS))
 		l->busy_ns = MIN(MAX(l->busy_ns, now) + (int64_t)bytes * SLOW_BYTE_NS,
 				 now + BUSY_NS_MAX);
-	/* This node reconnects to a peer that stays silent while frames are sent to it. After a
-	 * pause in sending, that timer starts again, because an occasional frame may need no
-	 * reply. */
+	/* Restart the timer after a pause in sending, as an occasional frame may need no reply. */
 	if (l->unanswered_ns == 0 || now - l->sent_ns > SILENCE_NS)
 		l->unanswered_ns = now;
 	l->sent_ns = now;
 	watch_source(n, l, now);
 	watch_tcp(l, now);
-	/* While this node has no cluster yet, it waits longer before it reconnects to a silent
-	 * peer. In that phase replies carry member ids that match none of its connections, so even
-	 * a peer that answers seems silent. */
+	/* Wait longer while this node has no cluster yet. Replies then carry member ids that match
+	 * none of its connections, so even a peer that answers seems silent. */
 	int64_t silence_ns = n->cluster_id == 0 ? NEW_SILENCE_NS : SILENCE_NS;
 	if (now - l->unanswered_ns > silence_ns && now - l->connected_ns > silence_ns &&
 	    now >= l->busy_ns)
@@ -482,7 +479,7 @@ static int open_link(struct peer_net *n, const struct peer_member *m, struct err
 	if (!peer_address_valid(m->address) || strlen(m->address) >= sizeof(l->address))
 		return address_error(why, -EINVAL, "member address ", m->address,
 				     "not of the form HOST:PORT");
-	int rc = check_open(n, "member address ", m->address, why);
+	int rc = check_address_allowed(n, "member address ", m->address, why);
 	if (rc != 0)
 		return rc;
 	*l = (struct link){.id = m->id, .connection = -1, .tcp_fd = -1};
@@ -570,8 +567,7 @@ static void flush_backlog(struct peer_net *n, struct link *l)
 {
 	while (l->backlog_count > 0 && try_send(n, l, l->backlog[l->backlog_first].message))
 		backlog_shift(n, l);
-	/* Drop the queue of a disconnected peer, so that it gets no stale frames when it
-	 * returns. */
+	/* Drop a disconnected peer's queue, so that it gets no stale frames when it returns. */
 	if (l->backlog_count > 0 && !is_connected(l))
 		backlog_drop(n, l);
 }
@@ -625,12 +621,13 @@ static struct link *find_link(struct peer_net *n, uint64_t id)
 	return NULL;
 }
 
+/* Returns whether a connection stays open when the members change to `members`. */
 static bool is_wanted(const struct link *l, const struct peer_member *members, uint32_t count)
 {
 	for (uint32_t i = 0; i < count; i++)
 		if (members[i].id == l->id && strcmp(members[i].address, l->address) == 0)
 			return true;
-	return l->id == 0;
+	return l->id == 0; /* Connections to non-members are kept. */
 }
 
 int peer_net_set_members(struct peer_net *n, const struct peer_member *members,
@@ -687,6 +684,7 @@ static struct link *link_to(struct peer_net *n, const char *address)
 	return open_link(n, &nonmember, NULL) == 0 ? &n->links[n->links_count - 1] : NULL;
 }
 
+/* Encodes a frame with the next sequence number into a nanomsg buffer, which the caller owns. */
 static struct queued build_frame(struct peer_net *n, uint64_t to, enum peer_kind kind,
 				 struct span payload)
 {
@@ -717,7 +715,7 @@ static int send_over(struct peer_net *n, struct link *l, uint64_t to, enum peer_
 {
 	if (payload.size > PEER_PAYLOAD_MAX)
 		return -EMSGSIZE;
-	watch_silence(n, l, payload.size);
+	reconnect_if_silent(n, l, payload.size);
 	finish_lookup(n, l);
 	struct queued q = build_frame(n, to, kind, payload);
 	if (l->backlog_count > 0)
@@ -804,13 +802,13 @@ static bool is_for_us(struct peer_net *n, uint8_t *message, size_t size,
 	bool introduces = head->kind == PEER_JOIN || (head->kind == PEER_MEMBERS && ours && !l);
 	if (!introduces && (!ours || !l)) {
 		if (n->cluster_id != 0)
-			count(&n->foreign);
+			count(&n->foreign); /* Not before joining, when they are expected. */
 		return false;
 	}
 	if (!introduces && !is_new(n, l, head))
 		return false;
 	if (l)
-		l->unanswered_ns = 0;
+		l->unanswered_ns = 0; /* The peer is alive, so don't reconnect. */
 	count(&n->received);
 	return true;
 }

@@ -8,8 +8,7 @@ static uint64_t *word_of(struct peer_window *w, uint64_t seq)
 	return &w->seen[seq / 64 % PEER_WINDOW_WORDS];
 }
 
-/* Advances the replay window to the sequence number `top`, and clears the bitmap words that it
- * reuses. */
+/* Advances the window to the sequence number `top`, and clears the bitmap words that it reuses. */
 static void slide(struct peer_window *w, uint64_t top)
 {
 	uint64_t words = top / 64 - w->top / 64;

@@ -46,14 +46,14 @@ struct peer_lookup *resolver_start(const char *address, bool listening)
 	ASSERT(strlen(address) < sizeof(l->address));
 	memcpy(l->address, address, strlen(address) + 1);
 	l->listening = listening;
-	atomic_init(&l->users, 2);
+	atomic_init(&l->users, 2); /* The caller and the lookup thread. */
 	atomic_init(&l->result, -EAGAIN);
 	if (host_port_is_numeric(address)) {
 		lookup_thread(l);
 	} else if (thread_start(&thread, "lookup", lookup_thread, l) == 0) {
 		pthread_detach(thread);
 	} else {
-		atomic_store(&l->result, -ENOENT);
+		atomic_store(&l->result, -ENOENT); /* No thread: report a failed lookup. */
 		lookup_unref(l);
 	}
 	return l;

@@ -1,5 +1,7 @@
-/* Appends frames to the write-ahead log, and prepares and starts its segment files. A frame is the
- * unit of one write and sync. wal.c describes the format. */
+/* append.c: appends frames to the write-ahead log, and prepares its segment files. A frame is the
+ * unit of one write and sync; its `extent` is its size on disk. Segments are filled with zeros in
+ * advance, which makes syncs faster, except after large frames (frames_until_zeros > 0). wal.c
+ * describes the format. */
 #include "base/alloc.h"
 #include "base/assertion.h"
 #include "raft/wal/internal.h"
@@ -24,7 +26,8 @@ void wal_push_segment(struct wal *w, const struct wal_segment *s)
 	w->segments[w->segments_count++] = *s;
 }
 
-/* Records where an entry is on disk. It replaces any entries with the same or a higher index. */
+/* Records where an entry is on disk, replacing any entries from its index on. If replay meets an
+ * entry that overwrites a removed segment, indexing stops, because the log so far is obsolete. */
 static int index_log_entry(struct wal *w, struct wal_segment *s, uint64_t frame_offset,
 			   const struct wal_record *record)
 {
@@ -127,9 +130,8 @@ int wal_prepare(struct wal *w)
 	if (rc == 0 && target == w->segment_bytes)
 		rc = wal_file_sync(w->next_segment.fd);
 	if (rc != 0) {
-		/* After an error, delete the file that was being prepared as the next segment. A
-		 * failed sync may have lost its zeros, and on a full disk other files need the
-		 * space. */
+		/* Delete the file: a failed sync may have lost its zeros, and on a full disk other
+		 * files need the space. */
 		wal_drop_next(w);
 		w->next_segment.gave_up = true;
 		return rc;
@@ -266,7 +268,7 @@ static int append_frame(struct wal *w, uint8_t *payload, uint32_t size)
 	rc = wal_file_write(w->fd, w->offset, iov, 3);
 	if (rc == 0)
 		rc = wal_file_sync(w->fd);
-	wal_frame_mask(payload, size, sealed.frame.mask);
+	wal_frame_mask(payload, size, sealed.frame.mask); /* Undo wal_frame_seal's XOR. */
 	if (rc != 0)
 		return rc;
 	w->syncs++;

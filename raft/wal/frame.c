@@ -72,9 +72,8 @@ void wal_head_encode(struct wal_head *head, uint8_t *out)
 	memcpy(out, &image, sizeof(image));
 }
 
-/* A segment header with an unknown format number or flags is either corrupt or from a newer
- * release. Returns true if it is corrupt, which shows in a CRC that matches once a known format
- * number and known flags are put in. */
+/* Returns true if a segment header's unknown format or flags are due to corruption, not to a newer
+ * release. In that case the CRC matches once known values are put in. */
 static bool head_has_corrupt_format(struct head_image image)
 {
 	image.format = WAL_FORMAT;
@@ -126,9 +125,8 @@ bool wal_all_zero(const uint8_t *p, uint64_t size)
 	return size == 0 || (p[0] == 0 && memcmp(p, p + 1, size - 1) == 0);
 }
 
-/* Returns true if a frame's payload might fill a whole disk sector with zeros, which recovery would
- * mistake for a torn write. It suffices to look for an aligned block of 128 zero bytes, since any
- * sector of zeros contains one. */
+/* Returns true if the payload might fill a disk sector with zeros, which recovery would mistake for
+ * a torn write. Any such sector contains an aligned run of 128 zero bytes. */
 static bool has_long_zeros(const uint8_t *payload, size_t size)
 {
 	for (size_t i = 0; i + 128 <= size; i += 128)
@@ -180,7 +178,7 @@ void wal_frame_seal(uint32_t seed, uint64_t seq, uint32_t prev, uint8_t *payload
 	ASSERT(out->tail_size >= sizeof(end) && out->tail_size <= sizeof(out->tail));
 	memset(out->tail, 0, sizeof(out->tail));
 	memcpy(out->tail + out->tail_size - sizeof(end), &end, sizeof(end));
-	bool good = wal_frame_decode(seed, out->head, &out->frame);
+	bool good = wal_frame_decode(seed, out->head, &out->frame); /* Fills out->frame. */
 	ASSERT(good);
 	(void)good;
 }

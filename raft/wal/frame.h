@@ -68,16 +68,16 @@ struct wal_sealed {
 	size_t tail_size;
 };
 
-/* Encodes the bytes that precede and follow `payload` in a frame. The payload may be XORed in place
- * with a mask, so that no sector of zeros looks like a torn write. Calling wal_frame_mask with
- * out->frame.mask restores the payload. */
+/* Encodes the header and trailer of a frame. `seed` is the segment header's CRC, and `prev` the
+ * previous frame's. The payload may be XORed in place with a mask, so that no sector of zeros looks
+ * like a torn write. wal_frame_mask with out->frame.mask restores it. */
 void wal_frame_seal(uint32_t seed, uint64_t seq, uint32_t prev, uint8_t *payload, uint32_t size,
 		    struct wal_sealed *out);
 /* XORs a frame's payload with the repeated 8-byte mask. This removes long runs of zeros, which
  * would look like a torn write. A second call restores the payload, and a mask of 0 changes
  * nothing. */
 void wal_frame_mask(uint8_t *payload, size_t size, uint64_t mask);
-/* Decodes the frame header at `bytes`. Returns false if its magic number or CRC is wrong. */
+/* Decodes a frame header. `seed` is the segment header's CRC. Returns false if it is invalid. */
 bool wal_frame_decode(uint32_t seed, const uint8_t *bytes, struct wal_frame *out);
 /* Returns true if a complete, valid frame starts at `offset` in a segment that was read into
  * memory. The padding and the end mark are checked too. */
@@ -86,8 +86,8 @@ bool wal_frame_is_valid(uint32_t seed, const uint8_t *segment, uint64_t bytes, u
 
 enum wal_tail { WAL_TAIL_CLEAN, WAL_TAIL_TORN, WAL_TAIL_DAMAGED };
 
-/* Classifies the end of the last segment as clean, torn or corrupt. The caller expected the frame
- * with sequence number `seq` at `offset`, and found no valid frame there. */
+/* Classifies the end of the last segment, where no valid frame `seq` was found at `offset`: clean
+ * (only zeros follow), torn (the last frame has sectors that are still zero), or else corrupt. */
 enum wal_tail wal_tail_classify(uint32_t seed, const uint8_t *segment, uint64_t bytes,
 				uint64_t offset, uint64_t seq);
 bool wal_all_zero(const uint8_t *p, uint64_t size);

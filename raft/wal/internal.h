@@ -93,8 +93,8 @@ static inline struct wal_segment *wal_current(const struct wal *w)
 /* Reads and verifies all segments, and rebuilds the log's state in memory (replay.c). For a new
  * log, segments_count stays 0. */
 int wal_replay(struct wal *w, struct error *why);
-/* Truncates the log on disk at the corruption that wal_replay has found. The caller must then close
- * the log and open it again. */
+/* Truncates the log on disk at the corruption that wal_replay has found. Later segments are removed
+ * newest first, so that a crash leaves no gap. The caller must then reopen the log. */
 int wal_cut_damage(struct wal *w);
 
 /* Writes and syncs encoded records, in frames of at most about 4 MiB (append.c). `records` may

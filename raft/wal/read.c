@@ -25,6 +25,7 @@ void wal_window_forget(struct wal_window *v, uint32_t segment)
 		wal_window_free(v);
 }
 
+/* Points the read cache at segment `s`, and discards what it holds of another segment. */
 static int window_open_segment(struct wal *w, const struct wal_segment *s)
 {
 	struct wal_window *v = &w->window;
@@ -117,7 +118,7 @@ static int read_log_entry(struct wal *w, uint64_t index, struct raft_entry *out)
 	if (rc != 0)
 		return rc;
 	struct reader r = reader_over(w->window.payload.data, w->window.payload.size);
-	reader_raw(&r, position->record);
+	reader_raw(&r, position->record); /* Skip to the entry's record. */
 	if (!wal_record_next(&r, &record) || record.kind != WAL_RECORD_ENTRY ||
 	    record.entry.index != index)
 		return -EBADMSG;

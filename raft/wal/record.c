@@ -1,10 +1,12 @@
-/* Encodes and decodes the records in a frame's payload. wal.c describes the format. */
+/* Encodes and decodes the records in a frame's payload. wal.c describes the format.
+ * The body of a hard state has 24 bytes, and that of a boot epoch (the id of a run) has 8. */
 #include "raft/wal/record.h"
 
 #include <string.h>
 
 #define ENTRY_BODY_BYTES 16
 
+/* Writes the 8-byte record header: kind, entry type, two zero bytes, and the body's size. */
 static void record_head(struct writer *w, enum wal_record_kind kind, uint8_t type, uint32_t size)
 {
 	uint8_t *p = writer_reserve(w, 8);
@@ -73,7 +75,7 @@ bool wal_record_next(struct reader *r, struct wal_record *out)
 	*out = (struct wal_record){.offset = (uint32_t)r->offset};
 	out->kind = reader_u8(r);
 	uint8_t type = reader_u8(r);
-	reader_u16(r);
+	reader_u16(r); /* Skip the padding. */
 	uint32_t size = reader_u32(r);
 	if (out->kind == WAL_RECORD_HARD && size == 24)
 		decode_hard_state_record(r, &out->hard);

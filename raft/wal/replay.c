@@ -29,6 +29,7 @@ static int damage_at(struct error *why, const struct image *m, uint64_t offset, 
 			  m->path, offset, what);
 }
 
+/* Refuses a segment of another cluster or node. A read-only open (wal_peek) accepts any. */
 static int check_owner(const struct wal *w, const struct image *m, const struct wal_head *h,
 		       struct error *why)
 {
@@ -99,8 +100,9 @@ static int check_follows(const struct wal *w, const struct image *m, const struc
 	return 0;
 }
 
-/* Checks the bytes after a segment's last valid frame. A torn frame in the last segment is
- * overwritten with zeros and synced. Any other nonzero bytes are reported as corruption. */
+/* Checks the bytes after a segment's last valid frame. A torn frame in the last segment is zeroed
+ * and synced, and anything else but zeros is corruption. A first frame can't be torn, because it is
+ * synced before the segment gets its name. */
 static int check_segment_tail(struct wal *w, const struct image *m, uint64_t offset,
 			      struct error *why)
 {
@@ -211,6 +213,7 @@ static int read_segment_file(struct wal *w, struct image *m, const struct wal_se
 	return rc == 0 ? 0 : error_fail(why, rc, "%s: %s", m->path, strerror(-rc));
 }
 
+/* Checks that the sorted segments are numbered without gaps or duplicates. */
 static int check_names(const struct wal *w, const struct wal_segment *list, uint32_t count,
 		       struct error *why)
 {

@@ -97,6 +97,7 @@ static int by_segment_number(const void *a, const void *b)
 	return (x->number > y->number) - (x->number < y->number);
 }
 
+/* Returns the segment files in `dir` as an array sorted by number. Other files are ignored. */
 static int read_names(DIR *dir, struct wal_segment **out, uint32_t *count)
 {
 	struct wal_segment *list = NULL;

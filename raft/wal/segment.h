@@ -48,9 +48,9 @@ void wal_disk_close(struct wal_disk *d);
 int wal_disk_list(struct wal_disk *d, struct wal_segment **out, uint32_t *count);
 /* Opens a segment file. Returns the descriptor or a negative errno. */
 int wal_disk_open_segment(struct wal_disk *d, const struct wal_segment *s, int flags);
-/* Creates the temporary file for the next segment, and returns its descriptor. wal_disk_install
- * later renames the file to a segment and syncs the directory. */
+/* Creates the temporary file for the next segment, and returns its descriptor. */
 int wal_disk_open_temporary(struct wal_disk *d);
+/* Renames the temporary file to the name of segment `s`, and syncs the directory. */
 int wal_disk_install(struct wal_disk *d, const struct wal_segment *s);
 void wal_disk_remove_temporary(struct wal_disk *d);
 /* Removes a segment file and syncs the directory, so that segments always disappear in order. */

@@ -151,7 +151,7 @@ int wal_open(const struct wal_config *config, struct wal **out, struct error *wh
 		rc = wal_replay(w, why);
 	if (rc == -EBADMSG && config->salvage) {
 		struct wal_config rest = *config;
-		rest.salvage = false;
+		rest.salvage = false; /* Cut off the damage, and retry only once. */
 		rc = wal_cut_damage(w);
 		wal_close(w);
 		return rc == 0 ? wal_open(&rest, out, why)
@@ -303,8 +303,8 @@ int wal_trim(struct wal *w, uint64_t index)
 {
 	if (w->error != 0)
 		return w->error;
-	/* The entries are forgotten first. If a removal fails, the oldest remaining segment may
-	 * belong to a replaced tail, and so tells nothing about where the log begins. */
+	/* Trim the in-memory index first. If a removal fails, the oldest remaining segment may hold
+	 * overwritten entries, and so can't be used to find the log's first index. */
 	uint32_t keep = first_segment_to_retain(w, index);
 	if (w->segments[keep].first > w->index.first)
 		wal_index_trim(&w->index, w->segments[keep].first);

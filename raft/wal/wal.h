@@ -144,6 +144,7 @@ void wal_writer_reset(struct wal_writer *t, uint64_t index, uint64_t term);
  * members are pending. */
 void wal_writer_fetch(struct wal_writer *t, uint64_t to, uint64_t lo, uint64_t hi,
 		      size_t bytes_max);
+/* Asks the writer thread to remove the segments that hold only entries below `index`. */
 void wal_writer_trim(struct wal_writer *t, uint64_t index);
 /* The metrics of the log, for the virtual files @status and @metrics. */
 struct wal_writer_stats {

@@ -79,6 +79,8 @@ struct wal_writer {
 	struct histogram durations;
 };
 
+/* Publishes the log's metrics to other threads. `room` is the allocated space that is still free,
+ * and `recent` the first index in the newest WAL_KEEP_SEGMENTS segments. */
 static void update_wal_metrics(struct wal_writer *t)
 {
 	const struct wal *w = t->wal;
@@ -101,7 +103,8 @@ static void fail_once(struct wal_writer *t, int error)
 	t->events.failed(t->events.ctx, error);
 }
 
-/* Writes the records before the reset, makes the snapshot durable, and then empties the log. */
+/* Handles a batch in which a snapshot replaces the log: writes the earlier records, makes the
+ * snapshot durable, and empties the log. A retry after -ENOSPC skips the finished steps. */
 static int reset_in_batch(struct wal_writer *t, struct batch *b)
 {
 	int rc = wal_append(t->wal, b->records.data, b->reset_at, &b->done);
@@ -169,8 +172,8 @@ static void store_batch(struct wal_writer *t)
 		wal_prepare(t->wal);
 }
 
-/* Copies one log entry into the result of a read request. The caller sets the entries' data
- * pointers afterwards, because the result buffer may still move as it grows. */
+/* A wal_read callback that copies one entry, and stops the read when the array is full. The caller
+ * sets the data pointers afterwards, because the buffer may still move as it grows. */
 static int collect_fetched_entry(void *ctx, const struct raft_entry *entry)
 {
 	struct wal_writer *t = ctx;
@@ -208,7 +211,7 @@ static void run_wal_trim(struct wal_writer *t, uint64_t below)
 	t->retry_ns = 0;
 }
 
-/* Returns true if the queued log writes should go to disk now. The caller holds the mutex. */
+/* Returns true if a new batch or a retry is due for writing. The caller holds the mutex. */
 static bool has_saves(const struct wal_writer *t)
 {
 	return t->taken.saves > 0 ? clock_mono_ns() >= t->retry_ns : t->pending.saves > 0;
@@ -250,7 +253,7 @@ static bool wal_writer_wait(struct wal_writer *t)
 static void wal_writer_step(struct wal_writer *t)
 {
 	if (has_saves(t)) {
-		if (t->taken.saves == 0) {
+		if (t->taken.saves == 0) { /* Otherwise, retry the batch that hit a full disk. */
 			struct batch empty = t->taken;
 			ASSERT(empty.records.size == 0);
 			t->taken = t->pending;

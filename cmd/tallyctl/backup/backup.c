@@ -27,8 +27,8 @@ int backup_collect(const struct ctl *ctl, const struct client_call *begun, struc
 		ctl_message("backup: the node's answer is malformed: check its version");
 		return CTL_REFUSED;
 	}
-	/* A node on another machine answers only with --secret, which is then the cluster's key.
-	 * A local node does not check that file. */
+	/* A remote node has answered, which proves that --secret is the cluster's key. A local node
+	 * does not check --secret, so read the key file that it names. */
 	client_stats(ctl->client, (unsigned)begun->endpoint, &node);
 	const char *file = ctl->options->secret && !address_is_local(node.name)
 				   ? ctl->options->secret
@@ -85,7 +85,7 @@ int backup_read(const char *path, struct backup_settings *out)
 	struct reader r = reader_over(settings.data, settings.size);
 	const struct span key = reader_bytes(&r, SECRET_FILE_MAX + 1);
 	reader_text(&r, out->options, sizeof(out->options));
-	/* The options go into a file that a shell may read. */
+	/* Reject quotes and newlines, because the options go into a file that a shell may read. */
 	const bool valid = settings.size == 0 || (reader_done(&r) && !strpbrk(out->options, "'\n"));
 	if (!valid)
 		ctl_message("%s: its key and options are malformed", backup_name(path));

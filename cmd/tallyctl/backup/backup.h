@@ -16,8 +16,8 @@ struct backup_settings {
 		[BACKUP_OPTIONS_BYTES]; /* The mount options that do not depend on the machine. */
 };
 
-/* Encodes the settings for a new backup. `begun` is the call that has begun the snapshot. The
- * caller wipes `out`. */
+/* Encodes the cluster's key and mount options for a new backup. `begun` is the call that started
+ * the snapshot; its response has the key file's path and the options. The caller wipes `out`. */
 int backup_collect(const struct ctl *ctl, const struct client_call *begun, struct writer *out);
 /* Reads the settings of a backup into the zeroed *out, whose secret the caller wipes. They stay
  * empty for a plain snapshot. */

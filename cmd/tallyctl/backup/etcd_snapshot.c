@@ -47,7 +47,7 @@ int etcd_snapshot_status(const struct ctl *ctl, const char *path)
 	return CTL_DONE;
 }
 
-/* Completes the request with the root and the quota, and runs it. */
+/* Imports the snapshot into the new data directory `data`, with its keys below `root`. */
 static int restore(struct move_in *request, const char *root, const char *quota, const char *data,
 		   struct restored *out)
 {
@@ -106,7 +106,8 @@ int etcd_snapshot_restore_for(const char *path, const char *data, const char *mo
 {
 	char value[PATH_MAX], root[PATH_MAX];
 
-	/* The default root is the top of the mount, where each user could read the keys. */
+	/* Require etcd_root=: its default is the top of the mount, where any user could read
+	 * keys. */
 	if (!option_list_get(mount_options, "etcd", value) ||
 	    !option_list_get(mount_options, "etcd_root", value)) {
 		ctl_message("%s is a snapshot of etcd: give -o "

@@ -8,7 +8,7 @@
 int etcd_snapshot_status(const struct ctl *ctl, const char *path);
 /* Runs `tallyctl snapshot restore`. It also reports an interruption. */
 int etcd_snapshot_restore(const struct ctl *ctl, const char *path, const char *data);
-/* Makes DATA for a node with these mount options at this mount point. */
+/* Imports the snapshot into `data` for `init --from`, with etcd_root= and quota= of the options. */
 int etcd_snapshot_restore_for(const char *path, const char *data, const char *mount_options,
 			      const char *mountpoint);
 

@@ -1,5 +1,5 @@
-/* tallyctl recover: makes a new cluster from the data of one node, after the quorum is lost for
- * good. */
+/* tallyctl recover: makes a new cluster from the data of one node, after a permanent quorum
+ * loss. */
 #include "base/error.h"
 #include "store/config.h"
 #include "base/host_port.h"
@@ -64,7 +64,7 @@ int ctl_recover(struct ctl *ctl)
 					: "",
 			 data) != CTL_DONE)
 		return CTL_REFUSED;
-	poison_watch();
+	poison_watch(); /* If applying a log entry crashes this process, report which one. */
 	int tries = 0;
 	int rc = store_recover(data, &options, &got, &why);
 	while (rc == -EBUSY && pidfile_wait_for_exit(&tries))

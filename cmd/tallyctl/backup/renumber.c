@@ -9,7 +9,7 @@
 #include <errno.h>
 #include <stdio.h>
 
-static void print_moves(const struct ctl *ctl, const struct store_config *list)
+static void print_new_addresses(const struct ctl *ctl, const struct store_config *list)
 {
 	json_t *object = ctl->options->json ? json_object() : NULL;
 
@@ -50,6 +50,6 @@ int ctl_renumber(struct ctl *ctl)
 		ctl_message("%s", why.text);
 		return CTL_REFUSED;
 	}
-	print_moves(ctl, &list);
+	print_new_addresses(ctl, &list);
 	return CTL_DONE;
 }

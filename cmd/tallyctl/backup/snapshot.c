@@ -1,7 +1,5 @@
-/*
- * tallyctl snapshot and backup: save the store of a running node into a file, and check or restore
- * such a file offline.
- */
+/* tallyctl snapshot and backup: download the store of a running node page by page into a file, and
+ * check or restore such a file offline. A backup also has the key and the mount options. */
 #include "base/error.h"
 #include "cmd/tallyctl/backup/backup.h"
 #include "cmd/tallyctl/ctl.h"
@@ -63,10 +61,9 @@ static int download_failed(struct download *f)
 	return CTL_REFUSED;
 }
 
-/*
- * Sends the current request of a snapshot download. A request for a page is retried after a
- * timeout, since the node can send its last page again.
- */
+/* Sends the current request. A page request is retried after a timeout or -EBUSY, since the node
+ * can resend its last page. The first request, which has no snapshot_id yet, is not retried. Other
+ * errors and the last attempt go through ctl_call, which sends again and prints any error. */
 static int download_call(struct download *f)
 {
 	for (int attempt = 1;; attempt++) {
@@ -81,6 +78,7 @@ static int download_call(struct download *f)
 	}
 }
 
+/* Asks a node to take a snapshot, creates the file, and prepares the request for the first page. */
 static int download_begin(struct download *f, const char *path)
 {
 	f->request = (struct rpc_request){.type = REQUEST_SNAPSHOT,
@@ -99,7 +97,8 @@ static int download_begin(struct download *f, const char *path)
 	writer_wipe(&settings);
 	if (status)
 		return status;
-	/* The snapshot now has its own descriptor. The summary must not end up behind it. */
+	/* The snapshot goes to a duplicate of stdout. Send the summary to stderr, to keep it
+	 * out. */
 	if (backup_path_is_stream(path) && dup2(STDERR_FILENO, STDOUT_FILENO) < 0) {
 		error_set(&f->why, "standard error: %s", strerror(errno));
 		return download_failed(f);
@@ -107,7 +106,7 @@ static int download_begin(struct download *f, const char *path)
 	f->request.flags = 0;
 	f->request.snapshot_id = r->snapshot_id;
 	f->request.from = (struct span){f->from, 0};
-	f->call.only = true;
+	f->call.only = true; /* No failover: only this node has the snapshot. */
 	return CTL_DONE;
 }
 
@@ -141,18 +140,15 @@ static int download_pages(struct download *f)
 		if (status)
 			return status;
 	}
-	/*
-	 * Tell the node to release the downloaded snapshot. If this request fails, the node
-	 * releases it after a minute.
-	 */
+	/* Here this flag releases the snapshot. If the request fails, it expires after a minute. */
 	f->request.flags = REQUEST_COUNT_ONLY;
 	client_call_done(&f->call);
 	client_call(f->ctl->client, &f->call, &f->request);
 	return CTL_DONE;
 }
 
-/* The shell creates the file of `backup - >FILE` with its umask, which usually lets all users read
- * the key. */
+/* If stdout is a regular file, removes access for group and others. The shell creates the file of
+ * `backup - >FILE` with its umask, which usually lets all users read the key. */
 static int make_output_private(void)
 {
 	struct stat st;
@@ -166,6 +162,7 @@ static int make_output_private(void)
 	return CTL_REFUSED;
 }
 
+/* Refuses a terminal, or a file in a tallyfs mount. `secret` describes the content for messages. */
 static int check_destination(const struct ctl *ctl, const char *path, const char *secret)
 {
 	if (!backup_path_is_stream(path))
@@ -177,6 +174,7 @@ static int check_destination(const struct ctl *ctl, const char *path, const char
 	return CTL_USAGE;
 }
 
+/* Downloads a snapshot into `path`. With `backup`, adds the key and the mount options. */
 static int snapshot_save_command(struct ctl *ctl, const char *path, bool backup)
 {
 	int status = check_destination(ctl, path, backup ? "the cluster's key" : STORE_SECRETS);
@@ -196,7 +194,7 @@ static int snapshot_save_command(struct ctl *ctl, const char *path, bool backup)
 						  backup_file_manifest(f.file)->hash};
 		if (backup_file_finish(f.file, &f.why))
 			status = download_failed(&f);
-		f.file = NULL;
+		f.file = NULL; /* backup_file_finish has released it. */
 	}
 	backup_file_abandon(f.file);
 	client_call_done(&f.call);

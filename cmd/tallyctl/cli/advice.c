@@ -76,7 +76,7 @@ static bool guess_matches(const struct guess *g, const char *word)
 	return strstr(g->words, padded) != NULL;
 }
 
-/* Writes each command that has the action `word`, or else the closest name, or nothing. */
+/* Writes "COMMAND word" for each command with that subcommand, or else the closest name, if any. */
 static void suggest_command(const char *word, char *out, size_t size)
 {
 	struct suggestion s = {.typed = word};
@@ -120,7 +120,7 @@ static void consider_options(struct suggestion *s, const struct ctl_option *row)
 			suggestion_consider(s, row->name);
 }
 
-/* Returns the option in `row` that other tools call `typed`, or NULL. */
+/* Returns the visible option in the table `row` that other tools call `typed`, or NULL. */
 static const char *guess_option(const char *typed, const struct ctl_option *row)
 {
 	for (; row && row->name; row++)
@@ -147,7 +147,7 @@ static const char *suggest_option(const char *typed, const struct ctl_option *ow
 void advise_option(const struct ctl_command *command, const char *typed, char *out, size_t size)
 {
 	const char *start = typed + strspn(typed, "-");
-	const bool counts = ctl_number_parse(typed + 1, &(uint64_t){0});
+	const bool counts = ctl_number_parse(typed + 1, &(uint64_t){0}); /* As in `log -3`. */
 	char name[64];
 
 	snprintf(name, sizeof(name), "%.*s", (int)strcspn(start, "="), start);

@@ -1,4 +1,5 @@
-/* The table of each tallyctl command: its arguments, its options and its help. */
+/* The table of each tallyctl command: its arguments, its options and its help. A "form" is one
+ * usage line of a command, and its "action" is the subcommand word, such as `add` of `member`. */
 #include "cmd/tallyctl/cli/commands.h"
 
 #include "cmd/tallyctl/cli/option_values.h"

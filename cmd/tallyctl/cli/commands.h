@@ -67,10 +67,10 @@ struct ctl_form {
 	char text[128];
 	char action[32]; /* The lowercase word that begins the form, or an empty string. */
 };
-/* Fills *out with the form of this index. Returns false if the command has fewer forms. */
+/* Fills *out with form `index` of the usage, split at " | ". Returns false if there is none. */
 bool ctl_command_form(const struct ctl_command *command, unsigned index, struct ctl_form *out);
-/* Fills *out with the form whose action is `word`, or else with the first. Returns false if that
- * needs another action. `word` may be NULL. */
+/* Fills *out with the form whose action is `word`, which may be NULL. If none matches, falls back
+ * to the first form, and returns true only if that form has no action. */
 bool ctl_command_form_for(const struct ctl_command *command, const char *word,
 			  struct ctl_form *out);
 bool ctl_command_has_action(const struct ctl_command *command, const char *word);

@@ -29,7 +29,7 @@ static void offer_keys(const char *typed, const struct response *r)
 	}
 }
 
-/* A member's name is the second word of its line. */
+/* Offers the names in a member list, where the name is the second word of each line. */
 static void offer_members(const char *typed, const struct response *r)
 {
 	const char *text = r->text.data;
@@ -64,7 +64,7 @@ static void ask_node(struct ctl_options o, const char *typed, const struct rpc_r
 	secret_free(ctl.secret);
 }
 
-static bool works_in_a_mount(void)
+static bool cwd_is_in_tallyfs(void)
 {
 	struct mount_table table;
 	char here[PATH_MAX];
@@ -88,11 +88,11 @@ static void complete_value(const struct ctl_options *o, const char *typed, const
 					 .limit = KEYS_MAX,
 					 .key = {typed, strlen(typed)}};
 
-	if ((key && typed[0] == '/') || (path && (typed[0] == '.' || works_in_a_mount()))) {
+	if ((key && typed[0] == '/') || (path && (typed[0] == '.' || cwd_is_in_tallyfs()))) {
 		completion_begin(typed, "FILE");
 		return;
 	}
-	completion_begin(typed, strcmp(value, "E[,E...]") == 0 ? "DIR" : value);
+	completion_begin(typed, strcmp(value, "E[,E...]") == 0 ? "DIR" : value); /* --endpoints */
 	if (key)
 		ask_node(*o, typed, &keys, offer_keys);
 	else if (strcmp(value, "NAME|ID") == 0)
@@ -100,7 +100,8 @@ static void complete_value(const struct ctl_options *o, const char *typed, const
 			 offer_members);
 }
 
-/* Returns the name of the argument at `position`, which counts from 1. It may point into *form. */
+/* Returns the placeholder, such as "KEY", for argument `position` (from 1), or "". c->path decides
+ * for path arguments, and otherwise the words of the usage in *form do, not counting "--". */
 static const char *argument_name(const struct ctl_command *c, struct ctl_form *form, int position)
 {
 	char *rest = form->text, *name = NULL;
@@ -117,6 +118,7 @@ static const char *argument_name(const struct ctl_command *c, struct ctl_form *f
 	return name ? name : c->arguments_max == INT_MAX ? "FILE" : "";
 }
 
+/* Completes a positional argument. For the first one, also offers the subcommands. */
 static void complete_argument(const struct ctl_options *o, const struct ctl_command *c,
 			      const char *typed)
 {

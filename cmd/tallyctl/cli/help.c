@@ -1,5 +1,4 @@
-/* Lays out the usage and the help. A "form" is one usage line of a command, such as `member
- * add`. */
+/* Lays out usage and help. A "form" is one usage line, and its "action" a subcommand like `add`. */
 #include "cmd/tallyctl/cli/help.h"
 
 #include "cmd/tallyctl/cli/paragraph.h"
@@ -17,7 +16,8 @@
 	"tallyctl help topics    lists the pages of the manual\n"                                  \
 	"tallyctl help WORD      searches the manual, for example for quorum or firewall\n"
 
-/* Prints a form with its options, which go before any " -- COMMAND" part. */
+/* Prints a form with its options, before any " -- COMMAND". An option without an action belongs to
+ * the `first` form. */
 static void print_form(struct paragraph *p, const struct ctl_option *row,
 		       const struct ctl_form *form, bool first)
 {

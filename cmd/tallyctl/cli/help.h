@@ -4,7 +4,7 @@
 
 #include "cmd/tallyctl/cli/commands.h"
 
-/* Writes one line of usage, for a command whose first argument is `word`, which may be NULL. */
+/* Writes a one-line usage for the subcommand `word` (may be NULL), or lists the subcommands. */
 void ctl_command_usage(const struct ctl_command *command, const char *word, char *out, size_t size);
 /* Prints the text of `tallyctl COMMAND --help` on stdout. */
 void ctl_command_help(const struct ctl_command *command);

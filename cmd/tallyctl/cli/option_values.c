@@ -1,4 +1,5 @@
-/* Parses the values of those options that need more than FIELD() of commands.h. */
+/* Parses the option values that need more than FIELD() of commands.h. A setter returns false for a
+ * generic "malformed value" error, or records a more specific message with option_error. */
 #include "cmd/tallyctl/cli/option_values.h"
 
 #include "cmd/lib/quantity.h"
@@ -16,8 +17,7 @@ bool option_duration_parse(const char *text, int64_t *out)
 	return quantity_duration(text, out) == 0 && *out > 0 && *out <= TIMEOUT_MAX_NS;
 }
 
-/* Parses an option value that must be one of the two words passed in `no` and `yes`. *out becomes
- * true for the word in `yes`. */
+/* Accepts only the words `no` and `yes`, and sets *out to true for `yes`. */
 static bool choice_parse(const char *text, const char *no, const char *yes, bool *out)
 {
 	*out = strcmp(text, yes) == 0;
@@ -164,7 +164,7 @@ bool option_set_chown(struct ctl_options *o, const char *text)
 
 bool option_set_chmod(struct ctl_options *o, const char *text)
 {
-	const mode_t mask = umask(0);
+	const mode_t mask = umask(0); /* The umask can only be read by setting it. */
 	struct error why;
 
 	umask(mask);

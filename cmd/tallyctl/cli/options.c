@@ -47,9 +47,11 @@ static void getopt_table_add(struct getopt_table *t, const struct ctl_option *ro
 	}
 }
 
-/* Fills the table, and makes getopt_long start over. */
+/* Lists the command's options, the common ones, and then all others, so that their values are not
+ * taken for arguments. Also resets getopt_long. */
 static void getopt_table_fill(struct getopt_table *t, const struct ctl_command *command)
 {
+	/* "+" stops at the first non-option, and ":" reports a missing value separately. */
 	*t = (struct getopt_table){.command = command, .letters = "+:"};
 	getopt_table_add(t, command ? command->options : NULL);
 	t->own_count = t->count;
@@ -114,7 +116,7 @@ static void option_unknown(struct ctl_options *o, const struct getopt_table *t, 
 {
 	char what[96];
 
-	/* After a wrong command, the advice is about that command. */
+	/* If the command is unknown too, that error is reported instead. */
 	if (!t->command && o->args_count > 0)
 		return;
 	advise_option(t->command, typed, what, sizeof(what));
@@ -129,7 +131,8 @@ static void option_removed(struct ctl_options *o, const struct ctl_option *row, 
 	option_error(o, what, typed);
 }
 
-/* Stores an option. `text` is its value, or NULL if there is none. */
+/* Stores the option for which getopt_long returned `code`, or records why it is refused: it belongs
+ * to another command, was removed, or its value `text` is missing (NULL) or malformed. */
 static void option_take(struct ctl_options *o, const struct getopt_table *t, int code,
 			const char *text)
 {
@@ -181,6 +184,7 @@ static void parse_arguments(int argc, char **argv, const struct ctl_command *com
 	getopt_table_fill(&table, command);
 	o->args = argv + 1;
 	while (optind < argc) {
+		/* In `rollback PATH -1`, the negative number is an argument and not an option. */
 		if (command && command->path == MARK_PATH_AND_REVISION && o->args_count > 0 &&
 		    revision_arg_steps(argv[optind])) {
 			o->args[o->args_count++] = argv[optind++];
@@ -202,9 +206,10 @@ static void parse_arguments(int argc, char **argv, const struct ctl_command *com
 		bool rest = ended || command_begins(o->args, o->args_count);
 		o->options_ended = rest;
 		if (ended && command && command->run == ctl_adopt && o->args_count >= 2) {
-			o->command = optind < argc ? argv + optind : NULL;
+			o->command = optind < argc ? argv + optind : NULL; /* adopt PATH -- CMD */
 			break;
 		}
+		/* getopt_long stopped at an argument. Take it, or all the rest after "--". */
 		int take = rest ? argc - optind : optind < argc;
 		while (take-- > 0)
 			o->args[o->args_count++] = argv[optind++];

@@ -20,7 +20,7 @@ static const char *skip_spaces(const char *text)
 	return text + strspn(text, " ");
 }
 
-/* Replaces a link's target by something that a reader can use: a help command, or a URL. */
+/* Appends a link's target as " (help TOPIC)" or " (URL)". Other targets are dropped. */
 static void append_target(struct writer *out, const struct topic *from, const char *target)
 {
 	const int size = (int)strcspn(target, ")");
@@ -39,6 +39,7 @@ static void append_target(struct writer *out, const struct topic *from, const ch
 	append(out, text);
 }
 
+/* Returns true at the "[" or "![" that opens a Markdown link or image. */
 static bool starts_link(const char *at)
 {
 	const char *end = strchr(at, ']');
@@ -65,7 +66,7 @@ static void append_plain(struct writer *out, const struct topic *t, const char *
 	}
 }
 
-/* Finds the cell after the bar at *bar, without its padding, and moves *bar to the next bar. */
+/* Returns the trimmed table cell after the "|" at *bar, and moves *bar to the next "|". */
 static struct span next_cell(const char **bar)
 {
 	const char *start = skip_spaces(*bar + (**bar != '\0')), *end = start;
@@ -145,9 +146,11 @@ void page_walk(const struct topic *t, void (*visit)(const struct block *b, void 
 		struct writer plain = {0};
 		const bool item = !fenced && item_mark_width(text) > 0;
 
+		/* Track whether this line is in a ``` block, a table or a list. */
 		fenced ^= is_fence(text);
 		header = *text != '|' || fenced ? NULL : header ? header : text;
 		in_list = *text && b.indent == 0 ? item : in_list;
+		/* Skip ``` lines, a table's header row, and the |---| line below it. */
 		if (is_fence(text) || (header && (header == text || !text[strspn(text, "|-: ")])))
 			continue;
 		if (fenced ||
@@ -197,7 +200,7 @@ static void print_block(const struct block *b, void *unused)
 				      b->indent + item_mark_width(b->text), false};
 		paragraph_add_words(&p, b->text);
 		putchar('\n');
-		for (int i = 1; b->kind == BLOCK_HEADING && i <= p.column; i++)
+		for (int i = 1; b->kind == BLOCK_HEADING && i <= p.column; i++) /* Underline it. */
 			fputs(i < p.column ? "=" : "=\n", stdout);
 	}
 }

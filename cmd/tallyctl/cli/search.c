@@ -71,7 +71,8 @@ static bool mentions_all(char *const *words, const char *text, const char *headi
 	return !*words;
 }
 
-/* Copies the section's heading, and the sentence of `text` that contains `match`. */
+/* Sets r->excerpt to the section's heading and the sentence of `text` that contains `match`. A long
+ * sentence is trimmed at word boundaries, so that the match stays visible. */
 static void take_excerpt(struct result *r, const char *text, const char *match)
 {
 	const char *start = text + strspn(text, " *"), *end = strstr(match, ". ");
@@ -105,7 +106,7 @@ static void score_block(const struct block *b, void *ctx)
 	if (!b->text[0] || !mentions_all(r->words, b->text, r->heading))
 		return;
 	const char *match = find_word(b->text, r->words[0]);
-	const bool names_row =
+	const bool names_row = /* True if the match is in the first cell of a table row. */
 		b->kind == BLOCK_ROW && match && (size_t)(match - b->text) < strcspn(b->text, "\n");
 	/* The best excerpt is prose that has the word, in a section that is about the word. */
 	const int rank = 1 + (b->kind != BLOCK_CODE) + (match != NULL) + names_row +
@@ -125,6 +126,7 @@ static int compare_results(const void *left, const void *right)
 	return a->score != b->score ? b->score - a->score : (int)(a->topic - b->topic);
 }
 
+/* Prints a page's help command, title and excerpt. The cells of a table row are joined with ";". */
 static void print_result(struct result *r)
 {
 	struct paragraph p = {stdout, printf("tallyctl help %s:", topic_name(r->topic)), 4, true};

@@ -12,7 +12,7 @@ extern const struct topic topics[];
 
 /* Finds a page by a name such as "undo", "tasks/undo" or "docs/tasks/undo.md", or returns NULL. */
 const struct topic *topic_find(const char *name);
-/* Returns the shortest name that means this page, and neither a command nor another page. */
+/* Returns the shortest name that selects this page in `help NAME`, not a command or other page. */
 const char *topic_name(const struct topic *t);
 const char *topic_title(const struct topic *t);
 void topics_list(void);

@@ -4,7 +4,9 @@
 
 #include "store/node/monitor/report.h"
 
-/* Returns whether quota= and the disks of a majority allow more than this member's disk holds. */
+/* Returns whether the store can outgrow the disk of `m`: a majority of voters have clearly larger
+ * disks (by over 1/7), and quota= is 0 or above a third of this disk. A third is the safe limit,
+ * because catching up needs space for a second copy of the store. */
 bool store_can_outgrow(const struct overview *v, const struct overview_member *m);
 
 #endif

@@ -22,6 +22,7 @@ static void write_root(struct writer *out, struct span root)
 	escape_name(out, root);
 }
 
+/* Turns authentication off for the etcd_root= directory `root`, and prints the result. */
 static int auth_disable(struct ctl *ctl, struct span root)
 {
 	struct client_call call = {.endpoint = CLIENT_ANY};
@@ -51,7 +52,7 @@ static int auth_disable_one(struct ctl *ctl, const struct response *list)
 	int status = CTL_DONE;
 
 	for (struct reader r = reader_over(list->text.data, list->text.size);
-	     reader_left(&r) > 0 && !r.failed; reader_u8(&r)) {
+	     reader_left(&r) > 0 && !r.failed; reader_u8(&r)) { /* Skips a flag after each path. */
 		const struct span root = reader_bytes(&r, PROTOCOL_KEY_MAX);
 		if (named ? span_equal(root, root_of(ctl->args[1])) : list->count == 1) {
 			writer_free(&names);

@@ -114,7 +114,7 @@ int ctl_locks(struct ctl *ctl)
 	int error = client_call(ctl->client, &call, &r);
 	if (error == -ETIMEDOUT || (!error && call.response.error == -ETIMEDOUT)) {
 		client_call_done(&call);
-		r.flags = REQUEST_SERIAL;
+		r.flags = REQUEST_SERIAL; /* Perhaps no quorum: settle for one node's local view. */
 		error = client_call(ctl->client, &call, &r);
 	}
 	if (error || call.response.error) {

@@ -57,6 +57,7 @@ static void member_list_print(const struct ctl *ctl, struct span text)
 		member_list_table(at, end);
 		return;
 	}
+	/* A bare JSON array, without an enclosing object. */
 	ctl_json_list_begin(NULL, NULL);
 	for (bool first = true; at < end; first = false) {
 		const char *line_end = memchr(at, '\n', (size_t)(end - at));

@@ -132,6 +132,7 @@ static void status_clock_cell(struct table *t, int64_t ahead_ns)
 		table_cell(t, COLOUR_YELLOW, "%+.1fs", (double)ahead_ns / 1e9);
 }
 
+/* Adds a time in ms, with one decimal if it rounds to less than 10. 0 means unknown. */
 static void status_round_trip_cell(struct table *t, enum colour colour, uint32_t trip_us)
 {
 	if (trip_us == 0)
@@ -140,6 +141,7 @@ static void status_round_trip_cell(struct table *t, enum colour colour, uint32_t
 		table_cell(t, colour, "%.*fms", trip_us < 9950 ? 1 : 0, trip_us / 1e3);
 }
 
+/* Adds a member's row. An empty version means that there is no report from that member. */
 static void status_row(struct table *t, const struct overview *v, const struct overview_member *m)
 {
 	const struct member_report *r = &m->report;
@@ -165,8 +167,7 @@ static void status_row(struct table *t, const struct overview *v, const struct o
 	table_row(t);
 }
 
-/* Prints the members, a note for each one with a problem, and then on-change reports and
- * mirrors. */
+/* Prints the members, a note for each with a problem, and then on-change reports and mirrors. */
 static void status_table(const struct overview *v, const struct inventory *mirrors)
 {
 	struct table t = table_begin(
@@ -174,7 +175,7 @@ static void status_table(const struct overview *v, const struct inventory *mirro
 	struct table notes = table_begin(NULL);
 	bool first = true;
 
-	t.aligned = true;
+	t.aligned = true; /* Even in a pipe. */
 	for (unsigned i = 0; i < v->count; i++)
 		status_row(&t, v, &v->members[i]);
 	table_end(&t);
@@ -214,6 +215,7 @@ static void status_set_round_trip(json_t *object, const char *name, int64_t trip
 	status_set_number(object, name, trip_us ? trip_us : OVERVIEW_UNKNOWN, 1);
 }
 
+/* Unknown values become null. An empty version means that there is no report from the member. */
 static json_t *status_member_json(const struct overview *v, const struct overview_member *m)
 {
 	const struct member_report *r = &m->report;
@@ -310,7 +312,7 @@ static int status_print(struct ctl *ctl, int endpoint, const struct overview *v)
 	int status = down ? CTL_NO_ANSWER : CTL_DONE;
 
 	if (!inventory_take(ctl, &call, &mirrors))
-		inventory_done(&mirrors);
+		inventory_done(&mirrors); /* Empties the list: the status is printed without it. */
 	client_call_done(&call);
 	if (!ctl->options->json)
 		status_print_verdict(ctl, endpoint, v);
@@ -338,6 +340,7 @@ static void status_title(const struct overview *v, bool first)
 		fflush(stdout);
 }
 
+/* Prints the status once, or every second with --watch, which gives up if the first fetch fails. */
 static int status_members(struct ctl *ctl)
 {
 	static char screen[16384];
@@ -346,7 +349,7 @@ static int status_members(struct ctl *ctl)
 	struct overview v;
 	int status = CTL_DONE;
 
-	/* Buffer each screen and write it at once, so that the terminal does not flicker. */
+	/* Buffer each screen and write it in one go, so that the terminal does not flicker. */
 	setvbuf(stdout, screen, _IOFBF, sizeof(screen));
 	if (watch)
 		ctl_catch_interrupts();

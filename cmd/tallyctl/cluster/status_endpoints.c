@@ -19,8 +19,7 @@ static void call_all_endpoints(struct ctl *ctl, struct client_call *calls, uint8
 
 	for (unsigned i = 0; i < count; i++) {
 		calls[i] = (struct client_call){.endpoint = (int)i, .only = true};
-		/* Submitting the request cannot fail: each endpoint gets one call, and there are
-		 * fewer endpoints than the client's limit, CLIENT_CALLS_MAX. */
+		/* This cannot fail: there are fewer endpoints than CLIENT_CALLS_MAX. */
 		client_submit(ctl->client, &calls[i], &r);
 	}
 	while (done < count)
@@ -39,8 +38,7 @@ static struct span endpoint_error_text(const struct client_call *call, const cha
 	return (struct span){why, strlen(why)};
 }
 
-/* Returns the names of the members that the node has not heard from recently. They follow "ok" in a
- * health response. */
+/* Returns the members that the node has not heard from. They follow "ok " in a health answer. */
 static struct span silent_members(struct span text)
 {
 	return text.size > 3 ? (struct span){(const char *)text.data + 3, text.size - 3}
@@ -63,6 +61,7 @@ static void hash_add_json(json_t *object, const struct response *r)
 	json_object_set_new(object, "applied_index", ctl_json_u64(index));
 }
 
+/* Prints one endpoint's answer as a list item. A health answer has its warning in r->next. */
 static void endpoint_print_json(uint8_t type, const struct client_call *call, const char *name,
 				bool first)
 {

@@ -1,4 +1,6 @@
-/* The commands that take the local path of a copy: pull, publish, and those of the history. */
+/* The commands that take the local path of a copy (files that `tallyctl adopt` keeps in sync with
+ * the cluster). A *_begin function runs before the node is contacted, and returns CTL_CONTINUE to
+ * let the command proceed. KEY##NODE is a variant, which replaces KEY on that node only. */
 #include "cmd/tallyctl/copy/arguments.h"
 
 #include "cmd/tallyctl/copy/copies.h"
@@ -76,7 +78,8 @@ static int open_recovered(const struct ctl_options *o, const char *id, struct co
 	return status == CTL_DONE && !o->dry_run ? copy_recover(o, c) : status;
 }
 
-/* A rollback must not wait for the node. */
+/* Rolls back an interrupted install before connecting, because the node may be down. Also warns of
+ * a path that is neither on disk nor tracked. Returns CTL_CONTINUE or an exit status. */
 static int recover_first(const struct ctl *ctl)
 {
 	struct copy_argument argument;
@@ -107,6 +110,7 @@ static void point_to_local_diff(void)
 	copy_list_free(&all);
 }
 
+/* Shows the local edits if the only argument, or else ".", is a path in a copy. */
 int ctl_diff_begin(struct ctl *ctl)
 {
 	const char *path = ctl->args_count > 0 ? ctl->args[0] : ".";
@@ -198,7 +202,7 @@ static int publish_copy(struct ctl *ctl)
 			"--confirm needs a copy with --edits keep");
 		status = CTL_REFUSED;
 	}
-	/* The lock goes first, because --wait waits for this machine's pass too. */
+	/* Unlock first: --wait also waits for this machine's service, which needs the lock. */
 	copy_close(&c);
 	if (status == CTL_DONE && !o->dry_run)
 		status = publish_report(ctl, &request.result, shown, request.list);
@@ -208,6 +212,7 @@ static int publish_copy(struct ctl *ctl)
 	return status;
 }
 
+/* For `publish PATH`, rejects the options of `publish DIR PATH`, and runs recover_first. */
 int ctl_publish_begin(struct ctl *ctl)
 {
 	const struct ctl_options *o = ctl->options;

@@ -4,7 +4,7 @@
 
 #include "cmd/tallyctl/locate/locate.h"
 
-/* This is the `find_copy` of ctl_locate. */
+/* If `path` is in a usable copy, fills `out` with its key and node, and returns true. */
 bool copy_locate(const char *path, struct copied_path *out);
 /* Appends ##NODE to the key if the path argument names a copy of this node's variant. Returns an
  * enum ctl_exit, and has printed any error. */

@@ -71,7 +71,7 @@ int copy_check_written(int dir, const char *name)
 	const int fd = openat(dir, name, O_RDONLY | O_NOFOLLOW | O_NONBLOCK | O_NOCTTY | O_CLOEXEC);
 
 	if (fd < 0)
-		return errno == ELOOP ? 0 : -errno;
+		return errno == ELOOP ? 0 : -errno; /* A symlink has no data to check. */
 	const int error = sync_file_range(fd, 0, 0, SYNC_FILE_RANGE_WAIT_AFTER) < 0 ? -errno : 0;
 	close(fd);
 	return error;

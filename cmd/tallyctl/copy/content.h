@@ -14,12 +14,12 @@
 
 /* Reads the content of `f` into the empty `out`. A damaged content gives -EBADMSG. */
 int copy_content_get(const struct copy *c, const struct copy_file *f, struct writer *out);
-/* Keeps the content of `f`. It is durable after copy_content_sync. Other bytes give -EBADMSG. */
+/* Stores the content of `f`, durable after copy_content_sync. A wrong digest gives -EBADMSG. */
 int copy_content_put(struct copy *c, const struct copy_file *f, const struct writer *bytes);
 /* Keeps the content of `f` from the local file, if it has any. See copy_local_read. */
 int copy_content_put_local(struct copy *c, const struct copy_file *f);
 int copy_content_sync(struct copy *c);
-/* Removes all contents but those of c->good and c->base. */
+/* Removes the contents that neither file list of the state (c->good, c->base) refers to. */
 void copy_content_prune(const struct copy *c);
 
 /* Appends the whole file `name` in the directory `dir` to `out`. */

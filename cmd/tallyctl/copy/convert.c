@@ -46,6 +46,7 @@ static const char *decode_text(struct reader *r)
 	return s.size > 0 && memchr(s.data, '\0', s.size) ? s.data : NULL;
 }
 
+/* Reads the words of the command up to NULL, and joins them into one shell-quoted string. */
 static void decode_command(struct reader *r, struct conversion *v)
 {
 	const char **words = NULL;
@@ -76,8 +77,7 @@ static void forget_owners(struct copy_files *l)
 		l->items[i].uid = l->items[i].gid = COPY_UNKNOWN_ID;
 }
 
-/* Reads the fixed-size fields of the old state. It skips settle_ns and ttl_s, which a copy no
- * longer has. */
+/* Reads the old state's numbers. It skips settle_ns and ttl_s, which no longer exist. */
 static void decode_numbers(struct reader *r, struct conversion *v)
 {
 	struct copy_options *o = &v->copy.options;
@@ -98,6 +98,7 @@ static void decode_numbers(struct reader *r, struct conversion *v)
 	v->copy.installs = reader_u64(r);
 }
 
+/* Parses the old state file, in the format above, into v->copy. Returns false if it is damaged. */
 static bool decode_state(struct conversion *v)
 {
 	struct copy_options *o = &v->copy.options;
@@ -112,6 +113,7 @@ static bool decode_state(struct conversion *v)
 		*texts[i] = decode_text(&r);
 	if (!o->paths[0] || !o->name || !shared)
 		return false;
+	/* `shared` is MOUNTPOINT/KEY, so removing the key leaves the mount point. */
 	if (shared[0] == '/' && strlen(shared) > strlen(o->name) + 1) {
 		snprintf(v->mountpoint, sizeof(v->mountpoint), "%.*s",
 			 (int)(strlen(shared) - strlen(o->name) - 1), shared);
@@ -158,7 +160,8 @@ static int convert_journal(const struct copy *c, const char *name)
 	return error;
 }
 
-/* The journal comes last, because version 0.6.0 can't read it any more if a later step fails. */
+/* Writes the state and options in the new format, and renames the directory. The journal is
+ * converted last, because version 0.6.0 could no longer read it if a later step failed. */
 static bool convert_files(struct copy *c)
 {
 	struct copy_options *o = &c->options;

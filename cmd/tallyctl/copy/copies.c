@@ -65,9 +65,9 @@ void copy_list_free(struct copy_list *l)
 	free(l->items);
 }
 
-/* Appends one name to the resolved path `out`. With `follows`, a link is resolved if no user can
- * replace it. path_walk asks only who owns the link, but a copy's links belong to root even in a
- * user's directory. */
+/* Appends one name to the resolved path `out`. With `follows`, a symlink is resolved, or gives
+ * -EPERM if an untrusted user could replace it. Checking its owner, as path_walk does, is not
+ * enough: a copy's links belong to root even in a user's directory. */
 static int resolve_step(const struct mount_table *mounts, char out[PATH_MAX], const char *name,
 			bool follows)
 {
@@ -78,7 +78,7 @@ static int resolve_step(const struct mount_table *mounts, char out[PATH_MAX], co
 		return 0;
 	if (strcmp(name, "..") == 0) {
 		char *slash = strrchr(out, '/');
-		slash[slash == out] = '\0';
+		slash[slash == out] = '\0'; /* Keep the slash of the root. */
 		return 0;
 	}
 	if (snprintf(next, sizeof(next), "%s/%s", out[1] ? out : "", name) >= PATH_MAX)
@@ -89,12 +89,13 @@ static int resolve_step(const struct mount_table *mounts, char out[PATH_MAX], co
 		snprintf(out, PATH_MAX, "%s", next);
 		return 0;
 	}
-	snprintf(below, sizeof(below), "%s/x", next);
+	snprintf(below, sizeof(below), "%s/x", next); /* Makes the link a parent to check. */
 	if (path_trust_parents(below, NULL) < 0)
 		return -EPERM;
 	return realpath(next, out) ? 0 : -errno;
 }
 
+/* Like realpath(3), but allows missing files, and follows no final or untrusted symlink. */
 static int copy_resolve(const char *path, char out[PATH_MAX])
 {
 	char *names = xstrdup(path), *rest = NULL;
@@ -147,14 +148,14 @@ bool copy_find(const char *path, struct copy_options *out, char real[PATH_MAX])
 	if (copy_resolve(path, real) < 0)
 		return false;
 	copy_list_read(&all);
-	/* An unconverted copy comes first, and counts unless its path was adopted again. */
+	/* Unconverted 0.6.0 copies are listed first. A later match with saved state wins. */
 	for (size_t i = 0; i < all.count; i++)
 		if (copy_top(&all.items[i], real) && (!found || copy_state_stamp(all.items[i].id)))
 			found = &all.items[i];
 	const bool listed = found;
 	if (listed) {
 		*out = *found;
-		found->text = (struct writer){0};
+		found->text = (struct writer){0}; /* *out owns the buffer now. */
 	}
 	copy_list_free(&all);
 	return listed || find_by_id(real, out);

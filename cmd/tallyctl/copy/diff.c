@@ -1,6 +1,5 @@
-/* tallyctl diff PATH: compares the local files of a copy with those that were last installed or
- * published (`base`). A copy that has never been in sync (`origin` is 0) is compared with the
- * cluster. */
+/* tallyctl diff PATH: compares a copy's local files with those last installed or published
+ * (`base`), or with the cluster's if the copy has never been in sync (`origin` is 0). */
 #include "cmd/tallyctl/copy/diff.h"
 
 #include "cmd/tallyctl/copy/content.h"
@@ -59,6 +58,7 @@ static bool is_text(const struct writer *w)
 	return w->size == 0 || (w->size <= DIFF_TEXT_BYTES_MAX && !memchr(w->data, 0, w->size));
 }
 
+/* Prints the line diff of one file. A symlink's target is shown as one line of text. */
 static void print_lines(const struct comparison *d, const struct copy_file *old,
 			const struct copy_file *new)
 {
@@ -83,6 +83,7 @@ static void print_lines(const struct comparison *d, const struct copy_file *old,
 	writer_free(&texts[NEW]);
 }
 
+/* Prints each local file at or below `below` that differs from `old`, including deletions. */
 static void print_edits(const struct comparison *d, const struct copy_files *old, const char *below)
 {
 	const struct ctl_options *o = d->ctl->options;

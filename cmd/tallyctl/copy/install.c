@@ -130,7 +130,8 @@ static bool target_is_edited(const struct target *t)
 	       (now.mode && !copy_file_same(&now, t->seen));
 }
 
-/* Removes a file that is deleted, or that a rename can't replace. */
+/* Removes the existing file if `f` is a deletion (mode 0), or if only one of the two is a
+ * directory, which rename can't handle. A deleted directory that still holds files stays. */
 static int remove_old(const struct install *in, const struct target *t, const struct copy_file *f)
 {
 	const bool directory = S_ISDIR(t->st.st_mode);
@@ -162,7 +163,7 @@ static int remove_acls(int fd)
 	return error ? error : remove_acl(fd, ACL_DEFAULT);
 }
 
-/* Copies the present file's xattrs to `fd`, except those that vouch for its content. */
+/* Copies the old file's xattrs to `fd`, except capabilities and integrity signatures. */
 static int keep_xattrs(const struct target *t, const struct copy_file *f, int fd)
 {
 	char path[32], names[XATTR_LIST_MAX], value[XATTR_SIZE_MAX];
@@ -295,7 +296,8 @@ static struct copy_file narrowed(const struct copy_file *f, uint32_t old)
 	return narrow;
 }
 
-/* Gives its full mode to a directory that write_new has narrowed. */
+/* Gives a directory its final mode. write_new has only removed permissions from it so far, so that
+ * intermediate mode is the one to expect when checking for local edits. */
 static int widen(const struct install *in, const struct target *t, const struct copy_file *f)
 {
 	(void)in;
@@ -329,7 +331,7 @@ static int put_in_place(const struct install *in, const struct target *t, const 
 		error = errno == ENOENT ? -ECANCELED : -errno;
 	/* EBUSY can also mean that a user has mounted something on the temporary name. */
 	const bool in_place = error == -EBUSY && S_ISREG(f->mode) && target_is_mount_point(t, true);
-	/* The temporary file stays until a mount point is whole, for copy_install_is_torn. */
+	/* Until the overwrite is complete, the temporary file marks the target as torn. */
 	if (in_place)
 		error = fsync(t->dir) < 0 ? -errno : copy_content_get(in->copy, f, &bytes);
 	if (in_place && !error)
@@ -352,7 +354,7 @@ static int write_new(const struct install *in, const struct target *t, const str
 		const struct copy_file narrow = narrowed(f, t->st.st_mode);
 		return set_attributes(t, &narrow, t->name);
 	}
-	/* A rollback has already tried to remove this directory. */
+	/* A rollback (`back`) has already tried and failed to remove this directory. */
 	if (S_ISDIR(t->st.st_mode) && in->back)
 		return -ENOTEMPTY;
 	int error = S_ISDIR(f->mode) ? remove_old(in, t, f) : copy_content_get(in->copy, f, &bytes);

@@ -73,7 +73,7 @@ static bool reload_unit(const struct copy_runner *r, const char *unit, struct er
 		return false;
 	/* A unit that is starting may have read the old files, and can't be reloaded yet. */
 	const char *verb = strcmp(state, "activating") == 0 ? "restart" : "reload-or-restart";
-	/* Otherwise the unit's start limit could refuse the start that a rollback needs. */
+	/* Reset the start rate limit, which could block a rollback. Errors are ignored. */
 	run(r, "", (const char *[]){"systemctl", "reset-failed", "--", unit, NULL}, NULL);
 	snprintf(what, sizeof(what), "systemctl %s %s", verb, unit);
 	return run(r, what, (const char *[]){"systemctl", verb, "--", unit, NULL}, why);

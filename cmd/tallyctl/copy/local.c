@@ -1,6 +1,5 @@
-/* Reads the local files of a copy. It never follows a symbolic link, because it runs as root in
- * directories that other users may write. A fingerprint is a cheap checksum of the files'
- * attributes. */
+/* Reads the local files of a copy. It never follows a symlink, because it runs as root in
+ * directories that other users may write. A fingerprint is a checksum of the files' attributes. */
 #include "cmd/tallyctl/copy/local.h"
 
 #include "base/alloc.h"
@@ -15,7 +14,7 @@
 #include <sys/xattr.h>
 #include <unistd.h>
 
-/* Opens the directory `name` in `dir`, and closes `dir`. */
+/* Opens the directory `name` in `dir`, and closes `dir`. A symlink or file gives -ENOENT. */
 static int local_descend(int dir, const char *name, int flags)
 {
 	int fd = openat(dir, name, flags | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC);
@@ -39,7 +38,7 @@ int copy_local_parent(const char *path, const char **last)
 	return fd < 0 ? fd : local_descend(fd, ".", O_RDONLY);
 }
 
-/* Works like local_file_open. */
+/* Opens `path` and fills *st. A symlink or special file is opened with O_PATH. */
 static int local_open(const char *path, struct stat *st)
 {
 	const char *last;
@@ -216,10 +215,10 @@ struct scan {
 static bool scan_skips(void *ctx, const char *name)
 {
 	struct scan *s = ctx;
-	/* No such path can be shared. As an error, it would let a user block all passes. */
+	/* Skip rather than fail, or any user could block all updates by making a deep tree. */
 	const bool too_long = strlen(s->walk.path) + strlen("/") + strlen(name) >= PATH_MAX;
 
-	s->count += too_long;
+	s->count += too_long; /* Its directory must not look empty. */
 	return too_long || (s->options && copy_excludes_name(s->options, name));
 }
 
@@ -272,8 +271,8 @@ static bool directory_has_entries(const char *path)
 	return s.count > 1;
 }
 
-/* Drops the files that a copy ignores, unless `expected` has their paths. A directory that holds
- * nothing else goes too: no pass could remove it, so it would be reported as an edit forever. */
+/* Drops special files from the list, unless `expected` has their paths. Also drops a directory that
+ * holds only ignored files: no update could remove it, so it would count as an edit forever. */
 static void scan_drop_ignored(const struct copy_options *o, const struct copy_files *expected,
 			      struct copy_files *files)
 {
@@ -290,7 +289,7 @@ static void scan_drop_ignored(const struct copy_options *o, const struct copy_fi
 			has_listed_entry[parent - files->items] = true;
 	}
 	free(has_listed_entry);
-	copy_files_update(files, &(struct copy_files){0});
+	copy_files_update(files, &(struct copy_files){0}); /* Removes the items with mode 0. */
 }
 
 int copy_local_scan(const struct copy_options *o, const struct copy_files *expected,

@@ -40,7 +40,7 @@ const char *copy_shown_key(const struct copy_options *o, struct span key, char o
 
 /* Returns true if a file name matches a pattern of the copy, or is one that no copy shares. */
 bool copy_excludes_name(const struct copy_options *o, const char *name);
-/* Returns true if that holds for a component of `path` below its PATH. */
+/* Returns true if copy_excludes_name holds for any component of `path` below its PATH. */
 bool copy_excludes(const struct copy_options *o, const char *path);
 
 #endif

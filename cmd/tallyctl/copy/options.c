@@ -1,7 +1,7 @@
-/* The options file of a copy. Each line has the form "key = value", is empty, or is a comment that
- * begins with "#". A key of a list may be repeated. A value is taken literally, so that a shell
- * command needs no second level of quoting. A line that begins with a tab continues the value of
- * the line before it, after a newline. */
+/* The options file of a copy (local files that `tallyctl adopt` keeps in sync with the cluster).
+ * Each line is "key = value", empty, or a "#" comment. A key of a list may be repeated. A value is
+ * taken literally, so that a shell command needs no second level of quoting. A line that begins
+ * with a tab continues the value of the line before it, after a newline. */
 #include "cmd/tallyctl/copy/options.h"
 
 #include "base/crc32c.h"
@@ -127,6 +127,7 @@ static bool is_valid_key(const char *text)
 	return command_key_valid(key) && !ctl_key_reserved(key) && !strstr(text, COPY_VARIANT);
 }
 
+/* Checks that each path can be a key, and that no two overlap, locally or as keys. */
 static bool check_paths(struct copy_options *o)
 {
 	for (const char *const *path = o->paths; *path; path++) {
@@ -185,7 +186,7 @@ static const char *store_value(struct copy_options *o, const struct option_key *
 	void *field = (char *)o + k->offset;
 	size_t count = 0;
 
-	/* A pattern with an unseen blank would exclude nothing. */
+	/* Trim trailing whitespace, with which an exclude pattern would match nothing. */
 	for (size_t end = strlen(value);
 	     k->kind != KIND_TEXT && end-- > 0 && strchr(" \t\r", value[end]);)
 		value[end] = '\0';
@@ -202,6 +203,7 @@ static const char *store_value(struct copy_options *o, const struct option_key *
 	return NULL;
 }
 
+/* Parses and stores one "key = value" line. Returns what is wrong with it, or NULL. */
 static const char *parse_line(struct copy_options *o, char *line)
 {
 	const size_t size = strcspn(line, " =");
@@ -217,7 +219,8 @@ static const char *parse_line(struct copy_options *o, char *line)
 	return "unknown key";
 }
 
-/* Terminates the line at `at`, and joins its continuation lines to it. Returns the next line. */
+/* Terminates the line at `at`, after joining its continuation lines in place without their leading
+ * tabs, and counting them in *number. Returns the next line. */
 static char *split_line(char *at, unsigned *number)
 {
 	const bool comment = *at == '#';
@@ -233,7 +236,7 @@ static char *split_line(char *at, unsigned *number)
 	return next;
 }
 
-/* Continues after an error, so that the copy can still be found by its paths. */
+/* Parses all lines, even after an error, so that the copy can still be found by its paths. */
 static void parse_text(struct copy_options *o, char *text)
 {
 	for (unsigned number = 1; *text; number++) {
@@ -246,6 +249,7 @@ static void parse_text(struct copy_options *o, char *text)
 	}
 }
 
+/* Reads a file of limited size, and appends a NUL. O_NONBLOCK keeps a FIFO from hanging. */
 static int read_text(const char *file, struct writer *out)
 {
 	char block[4096];

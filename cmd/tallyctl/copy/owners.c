@@ -29,7 +29,7 @@ static json_t *lines_of(struct copy_owners *o)
 static char *end_of_name(char *line)
 {
 	while (*line && *line != ' ')
-		line += line[0] == '\\' && line[1] ? 2 : 1;
+		line += line[0] == '\\' && line[1] ? 2 : 1; /* Skip an escaped character. */
 	return line;
 }
 

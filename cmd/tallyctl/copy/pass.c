@@ -1,7 +1,8 @@
-/* A pass brings the local files of a copy up to date with the cluster: it plans the changes, tests
- * them in a private view, writes a journal, installs them, and runs the test, the reload and the
- * verification. A failure rolls back to `good`, the files that last passed all these steps. "News"
- * means that the shared files differ from those. */
+/* A pass updates a copy (local files kept in sync with the shared ones in the cluster): it plans
+ * the changes, tests them in a private mount namespace, writes a rollback journal, installs them,
+ * and runs the test, the reload ("load") and the verification. A failure rolls back to `good`, the
+ * files that last passed all steps. "News" means that the shared files differ from those. `origin`
+ * is 0 until the first successful pass. A step that returns false has ended the pass. */
 #include "cmd/tallyctl/copy/pass.h"
 
 #include "cmd/tallyctl/child.h"
@@ -42,6 +43,7 @@ struct pass {
 	int read_status;     /* The enum ctl_exit of the last request to the node. */
 };
 
+/* Records the outcome and its message, and prints it unless quiet. Always returns false. */
 static __attribute__((format(printf, 3, 4))) bool
 pass_end(struct pass *p, enum copy_outcome outcome, const char *format, ...)
 {
@@ -71,6 +73,7 @@ static bool pass_save(struct pass *p)
 	       pass_end(p, COPY_FAILED, "cannot write to %s", p->copy->directory);
 }
 
+/* Ends the pass as failed, and adds the command's last output to the stored message. */
 static bool pass_command_failed(struct pass *p, const struct error *why)
 {
 	pass_end(p, COPY_FAILED, "%s", why->text);
@@ -117,8 +120,8 @@ static int restore_old(const struct copy *c, bool *ran, bool *restored, struct w
 	return error;
 }
 
-/* Works like copy_recover. *ran tells whether it has run the commands, and *loaded whether they
- * have succeeded with the old files. */
+/* Undoes an unfinished install, if any. If it had begun the reload (*ran), reloads the old files,
+ * and sets *loaded on success. The journal stays after an error or a signal, for a retry. */
 static int roll_back(const struct ctl_options *o, struct copy *c, bool *ran, bool *loaded)
 {
 	struct writer units = {0};
@@ -126,7 +129,7 @@ static int roll_back(const struct ctl_options *o, struct copy *c, bool *ran, boo
 	bool restored;
 	const int error = restore_old(c, ran, &restored, &units);
 
-	/* A failed sync keeps the journal, but must not keep a bad change loaded. */
+	/* Reload even if syncing the old files has failed, so that no bad change stays loaded. */
 	if (restored && *ran)
 		*loaded = load_old(o, c, &units, &why);
 	writer_free(&units);
@@ -190,6 +193,7 @@ static bool pass_fetch(struct pass *p)
 	return !p->source.refusal[0] || pass_end(p, COPY_REFUSED, "%s", p->source.refusal);
 }
 
+/* Returns true if the shared files differ from the last good ones, ignoring excluded names. */
 static bool pass_has_news(const struct pass *p)
 {
 	const struct copy_files *good = &p->copy->good, *shared = &p->source.files;
@@ -269,7 +273,7 @@ static bool pass_plan(struct pass *p)
 
 /* Prints the conflicts. Files that only this machine has are listed separately, because `pull
  * --force` would remove them. */
-static void pass_tell_conflicts(const struct pass *p)
+static void pass_print_conflicts(const struct pass *p)
 {
 	const struct copy *c = p->copy;
 	struct copy_files lists[2] = {0};
@@ -291,13 +295,13 @@ static void pass_tell_conflicts(const struct pass *p)
 }
 
 /* Ends the pass because of a conflict, and prints the commands that can resolve it. */
-static bool pass_hold(struct pass *p)
+static bool pass_end_in_conflict(struct pass *p)
 {
 	const struct copy_file *first = &p->plan.conflicts.items[0];
 	const char *top = copy_top(&p->copy->options, first->path);
 
 	if (!p->result->quiet)
-		pass_tell_conflicts(p);
+		pass_print_conflicts(p);
 	pass_end(p, COPY_CONFLICT, "held back by a conflict in %s; see tallyctl diff %s",
 		 first->path, top);
 	if (p->result->quiet)
@@ -321,7 +325,7 @@ static bool pass_judge(struct pass *p)
 
 	r->has_edits = edits->count > 0 && c->origin == p->source.origin;
 	if (p->plan.conflicts.count > 0)
-		return pass_hold(p);
+		return pass_end_in_conflict(p);
 	if (r->skips_rejected && p->plan.runs &&
 	    copy_is_rejected(c, &p->source.files, rejection, sizeof(rejection))) {
 		pass_end(p, COPY_FAILED, "%s", rejection);
@@ -363,7 +367,7 @@ static bool pass_download(struct pass *p, const struct copy_file *f)
 
 /* Saves the contents of the new files, and of those that they replace, in the state directory. The
  * install and a rollback then work without the cluster. */
-static bool pass_gather(struct pass *p)
+static bool pass_store_contents(struct pass *p)
 {
 	struct copy *c = p->copy;
 
@@ -414,7 +418,7 @@ static bool pass_prepare(struct pass *p)
 	struct copy *c = p->copy;
 
 	/* Require the cluster after the reload only if it is reachable now. On a member, the fetch
-	 * has proved that, but a mirror answers without the cluster. */
+	 * has proved that, but a mirror (a read-only replica) answers on its own. */
 	if (!p->result->only_revert)
 		p->checks_cluster = (c->options.command || c->options.reloads[0]) &&
 				    (!p->source.mirror || copy_reaches_cluster(p->ctl, 0));
@@ -433,8 +437,8 @@ static bool pass_prepare(struct pass *p)
 	return pass_look_again(p);
 }
 
-/* Runs COMMAND and reloads the units, after noting in the journal that a rollback must do so
- * too. */
+/* Runs the user's command and reloads the units. It first notes in the journal that a rollback must
+ * do so too. If there is nothing to run, the connection to the cluster needs no check. */
 static bool pass_load(struct pass *p)
 {
 	const struct copy *c = p->copy;
@@ -466,8 +470,9 @@ static bool pass_verify(struct pass *p)
 			"after the reload, this machine could no longer reach the cluster");
 }
 
-/* Installs, tests, loads and verifies the files. It also counts the consecutive passes whose own
- * commands have modified the copy (see COPY_SELF_EDITS_MAX). */
+/* Installs, tests, loads and verifies the files. self_edits counts consecutive passes whose own
+ * commands modified the copy, as postmap does. At the limit, only a successful pass without local
+ * edits resets it. */
 static bool pass_install(struct pass *p)
 {
 	struct copy *c = p->copy;
@@ -489,8 +494,8 @@ static bool pass_install(struct pass *p)
 	return good;
 }
 
-/* Makes the shared files the last good ones. After a failure, the journal stays. The next pass then
- * learns from the index whether the install has finished. */
+/* Saves the shared files as the last good ones. Incrementing `installs` marks the journal as
+ * obsolete, so even after a failed save the next pass can tell whether to roll back. */
 static bool pass_commit(struct pass *p)
 {
 	struct copy *c = p->copy;
@@ -506,7 +511,8 @@ static bool pass_commit(struct pass *p)
 	return pass_save(p);
 }
 
-/* Rolls a failed install back. Returns false if the journal has to stay. */
+/* Rolls a failed install back. If the new files are to blame, records them as rejected, so that the
+ * service does not retry them. Returns false if the rollback is incomplete. */
 static bool pass_fail(struct pass *p)
 {
 	struct copy_pass *r = p->result;
@@ -536,14 +542,15 @@ static void pass_say_installed(const struct pass *p)
 			    paths[1] ? " and the copy's other paths" : "");
 }
 
-/* Carries out the plan. If nothing is new (!plan.runs), it only saves the state, after running the
- * test if this is the copy's first pass. */
+/* Prepares, installs, and commits or rolls back. If nothing is new (!plan.runs), it only saves the
+ * state, after the test in a first pass. A failed save or rollback keeps the stored contents. */
 static void pass_act(struct pass *p)
 {
 	struct copy *c = p->copy;
 	struct copy_pass *r = p->result;
 
-	if (!pass_gather(p) || (p->plan.runs ? !pass_prepare(p) : !c->origin && !pass_test(p))) {
+	if (!pass_store_contents(p) ||
+	    (p->plan.runs ? !pass_prepare(p) : !c->origin && !pass_test(p))) {
 		copy_journal_remove(c);
 	} else if (p->plan.runs && !pass_install(p)) {
 		if (!pass_fail(p))
@@ -565,7 +572,7 @@ static void pass_run(struct pass *p)
 	const struct copy_options *o = &p->copy->options;
 
 	p->runner = (struct copy_runner){p->ctl->options, o, o->max_time_ns};
-	p->result->has_news = true;
+	p->result->has_news = true; /* Assumed until pass_plan has compared the files. */
 	if (copy_recover(p->ctl->options, p->copy) != CTL_DONE)
 		pass_end(p, COPY_FAILED,
 			 "the rollback in %s can't be finished: check for a full disk",
@@ -608,7 +615,7 @@ static void pass_rescue(struct pass *p)
 	pass_free(&rescue);
 	if (result.installed == 0 || c->options.edits == EDITS_REVERT)
 		return;
-	/* The failure stays on record, because the author of the edits must hear of this. */
+	/* Still report a failure, so that the author learns that the edits were removed. */
 	pass_end(p, COPY_FAILED,
 		 "local edits broke the reload, and were moved to %s/replaced; to continue: "
 		 "tallyctl pull %s",
@@ -621,7 +628,8 @@ int copy_pass(struct ctl *ctl, struct copy *c, struct copy_pass *result)
 	struct pass p = {.ctl = ctl, .copy = c, .result = result};
 
 	pass_run(&p);
-	/* A machine that is left cut off could not repeat the rescue, so a signal has to wait. */
+	/* The rescue reverts local edits that have broken the machine. Signals must wait, because a
+	 * machine that is left cut off from the cluster could not repeat it. */
 	ctl_defer_interrupts(true);
 	if (!result->only_revert)
 		pass_rescue(&p);

@@ -1,7 +1,6 @@
 /* Plans an update of a copy by a three-way comparison. For each path, `have` is the local file,
- * `want` the cluster's, and `base` the one last installed or published here. A file that changed on
- * both sides is a conflict unless it is forced. `good` is the version that last loaded
- * successfully. */
+ * `want` the cluster's, `base` the one last installed or published here, and `good` the last that
+ * loaded successfully. A file that changed on both sides is a conflict unless it is forced. */
 #include "cmd/tallyctl/copy/plan.h"
 
 #include "cmd/tallyctl/copy/local.h"
@@ -32,6 +31,7 @@ static bool shared_wins(const struct planner *n, const struct copy_file *have)
 	       (path_below(force, have->path) || (!have->mode && path_below(have->path, force)));
 }
 
+/* Returns true if `want` applies: it is forced, differs from `base`, or no valid base exists. */
 static bool takes_shared(const struct planner *n, const struct copy_file *have,
 			 const struct copy_file *want)
 {
@@ -48,7 +48,8 @@ static bool will_have_parent(const struct planner *n, const char *path)
 	       copy_file_is_directory(f ? f : copy_files_parent(&n->plan->have, path));
 }
 
-/* Adds a path to the journal's lists: a rollback restores `old` in place of `want`. */
+/* Adds a path to the journal's lists: a rollback restores `old` in place of `want`. A special file
+ * can't be restored, so it counts as missing. An unknown owner is taken from the local file. */
 static void plan_rollback(struct copy_plan *p, const struct copy_file *have,
 			  const struct copy_file *old, const struct copy_file *want)
 {
@@ -63,7 +64,9 @@ static void plan_rollback(struct copy_plan *p, const struct copy_file *have,
 	copy_files_add(&p->after, have->path, want);
 }
 
-/* Classifies one path, and adds it to the plan's lists of edits, changes and conflicts. */
+/* Classifies one path, and adds it to the plan's lists of edits, changes and conflicts. It is
+ * `in_the_way` inside a directory that a file replaces, and `stays` if even force must leave it.
+ * p->runs becomes true if the test and reload commands have to run. */
 static void plan_path(const struct planner *n, const struct copy_file *have)
 {
 	const struct copy *c = n->copy;
@@ -79,7 +82,7 @@ static void plan_path(const struct planner *n, const struct copy_file *have)
 	const bool stays = !in_the_way && copy_files_find(&n->exempt, path);
 	const bool changes = differs && !stays && (in_the_way || takes_shared(n, have, want));
 	const bool wins = !stays && shared_wins(n, have);
-	/* The cluster has this file, but it has not been loaded here. It may be the bad one. */
+	/* Published but never loaded here. It may be faulty, so a rollback restores `good`. */
 	const bool published =
 		c->good.count > 0 && !copy_file_same(have, good) && (!differs || unedited);
 
@@ -118,7 +121,8 @@ static int find_in_the_way(const struct planner *n, struct error *why)
 
 /* Lists the local edits that even force leaves in place: those too large to back up, and with
  * `keeps_edits` all that the cluster has not changed. Their unshared parent directories stay too,
- * or each pass would try again to remove them. */
+ * or each update would try again to remove them. Unshared files also have a total size limit, if
+ * `limits_kept`. */
 static void find_exempt(struct planner *n)
 {
 	const struct copy_files *local = &n->plan->have, *shared = &n->source->files;
@@ -209,7 +213,7 @@ int copy_plan_make(const struct copy *c, const struct copy_source *s, struct cop
 		plan_path(&n, &p->have.items[i]);
 	for (size_t i = 0; i < p->changes.count && !error; i++)
 		error = check_opened_directory(&n, &p->changes.items[i], why);
-	/* What this machine has published before its first good pass is not loaded yet. */
+	/* Files published before the first successful update still need their reload. */
 	p->runs |= c->good.count == 0 && c->sent.count > 0;
 	copy_files_free(&n.exempt);
 	return error;

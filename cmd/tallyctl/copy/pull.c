@@ -1,8 +1,8 @@
-/* tallyctl pull, and the service that keeps a copy in sync. A pass (pass.h) updates the local
- * files, and a look is a pass that only compares them. The service watches the cluster
- * (on_change/loop.h), and finds local edits by polling a fingerprint of the files' attributes,
- * because inotify(7) needs a watch per directory and can overflow. Files are at rest once the
- * fingerprint stops changing. */
+/* tallyctl pull, and the service that keeps a copy (adopted local files) in sync. A pass (pass.h)
+ * updates the local files, and a look is a pass that only compares them. The service watches the
+ * cluster (on_change/loop.h), and polls a fingerprint of the files' attributes for local edits,
+ * because inotify(7) needs a watch per directory and can overflow. Files are at rest once it stops
+ * changing, and `dirty` means that a look is due. With `rolls`, machines update one at a time. */
 #include "cmd/tallyctl/copy/pull.h"
 
 #include "base/clock.h"
@@ -73,7 +73,7 @@ static void follow_set_outcome(struct pull_service *f, const struct copy_pass *p
 }
 
 /* Returns true if a change of `key` in the cluster can affect the copy. */
-static bool follow_counts(const struct change_loop *l, struct span key)
+static bool follow_key_matters(const struct change_loop *l, struct span key)
 {
 	const struct pull_service *f = l->ctx;
 	char path[COPY_KEY_BYTES];
@@ -112,6 +112,7 @@ static bool follow_is_at_rest(struct pull_service *f)
 	return now_ns - f->changed_ns >= REST_NS && !copy_local_packages_are_changing();
 }
 
+/* Ends the pass `p` as refused, because the copy's options or state are unusable or gone. */
 static void refuse_for_problem(const struct copy *c, struct copy_pass *p)
 {
 	p->outcome = COPY_REFUSED;
@@ -129,7 +130,7 @@ static void follow_publish(struct pull_service *f, struct copy *c, struct copy_p
 	const int status = copy_send(f->loop.ctl, c, &request);
 
 	json_decref(request.list);
-	/* A test that writes a file of the copy would otherwise cause its own next run. */
+	/* Count a test that modifies the copy, or it would trigger itself forever. */
 	if (status == CTL_REFUSED && copy_local_fingerprint(&c->options) != f->fingerprint) {
 		c->self_edits++;
 		copy_save(c);
@@ -144,7 +145,8 @@ static void follow_publish(struct pull_service *f, struct copy *c, struct copy_p
 	f->dirty |= status == CTL_NO_ANSWER;
 }
 
-/* Reverts local edits while no ordinary pass would, because the shared files can't be installed. */
+/* For `--edits revert`: restores the last good files if ordinary passes are stalled. It skips edits
+ * that the copy's own commands keep making (self_edits), and backs off after a failure. */
 static void follow_revert(struct pull_service *f, struct copy *c)
 {
 	struct copy_pass pass = {.only_revert = true, .revision = f->pass.revision};
@@ -175,15 +177,17 @@ static void follow_revert_in_outage(struct pull_service *f)
 	copy_close(&c);
 }
 
-/* Makes a pass at the revision that has settled. Returns false if none has settled. The revision is
- * chosen under the copy's lock, because the last holder may have published or installed newer
- * files, and a pass at an older revision would revert them. */
+/* Makes a pass at the newest revision, and after a look publishes or reverts local edits as
+ * configured. Returns false if the cluster is still changing or silent, or the rollout turn is
+ * lost. The revision is chosen under the copy's lock, because its last holder may have published or
+ * installed newer files, which a pass at an older revision would revert. */
 static bool follow_pass(struct pull_service *f, struct copy_pass *p)
 {
 	struct change_loop *l = &f->loop;
 	struct copy c;
 
 	copy_lock(l->copy_id, &c);
+	/* A rollout records a failure in advance, so that a crash stops the other machines. */
 	const bool settled =
 		change_loop_is_quiet(l) &&
 		(!l->rolls || p->only_look || rolling_record_stop(&l->rolling, l->next - 1));
@@ -205,11 +209,12 @@ static bool follow_pass(struct pull_service *f, struct copy_pass *p)
 	return settled;
 }
 
-/* Brings the copy up to date. Only the failure of a change pauses a rollout. */
+/* Called by the watch loop to update the copy. A failed pass pauses a rollout only if it had new
+ * shared files. Leaving l->changed set makes the loop call again. */
 static void follow_handle(struct change_loop *l)
 {
 	struct pull_service *f = l->ctx;
-	/* After a failure, a rollout gives no turn until the operator asks for one. */
+	/* Retry rejected files after a new change, or in a rollout, where the operator asked. */
 	struct copy_pass pass = {.force = f->force, .skips_rejected = !l->fresh && !l->rolls};
 
 	if (!follow_pass(f, &pass))
@@ -262,7 +267,8 @@ static void follow_idle(struct change_loop *l)
 	}
 }
 
-/* Reads the options again. A problem with them is left to the next look, which reports it. */
+/* Rereads the options every few seconds, and exits if the copy is gone or has another name or node.
+ * A change or a new problem schedules a look. It also reverts edits during an outage. */
 static void follow_poll(struct change_loop *l)
 {
 	struct pull_service *f = l->ctx;
@@ -294,6 +300,7 @@ static void follow_poll(struct change_loop *l)
 	}
 }
 
+/* Runs the watch loop. f->first keeps the initial options, while f->options is reloaded. */
 static int follow_run(struct pull_service *f, struct ctl *ctl, const char *id)
 {
 	char shown[COPY_KEY_BYTES];
@@ -319,7 +326,7 @@ static int follow_run(struct pull_service *f, struct ctl *ctl, const char *id)
 int copy_follow(struct ctl *ctl, const char *id)
 {
 	static const struct change_handler handler = {.name = "pull",
-						      .counts = follow_counts,
+						      .counts = follow_key_matters,
 						      .handle = follow_handle,
 						      .poll = follow_poll,
 						      .idle = follow_idle};
@@ -332,7 +339,7 @@ int copy_follow(struct ctl *ctl, const char *id)
 static int pull_in_turn(struct ctl *ctl, const char *id, struct copy_pass *pass)
 {
 	static const struct change_handler handler = {
-		.name = "pull", .counts = follow_counts, .handle = follow_handle};
+		.name = "pull", .counts = follow_key_matters, .handle = follow_handle};
 	struct pull_service f = {.loop = {.handler = &handler, .once = true},
 				 .force = pass->force,
 				 .pass.outcome = COPY_PENDING};

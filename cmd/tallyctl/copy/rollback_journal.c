@@ -61,8 +61,9 @@ void copy_journal_remove(const struct copy *c)
 	unlinkat(c->fd, COPY_JOURNAL_UNITS, 0);
 }
 
-/* Lists the items of `before` that must be written. `now` gets the local files. A file with the
- * installed content is rolled back even if a service has changed its mode or owner since. */
+/* Lists in `out` the files to roll back: those that are missing, half-written, or still have the
+ * installed content, even with another mode or owner. Others were edited since, and stay. `now`
+ * gets the local files. Temporary files are removed, unless they mark a half-written file. */
 static int journal_select(const struct copy_files *before, const struct copy_files *after,
 			  struct copy_files *now, struct copy_files *out, struct error *why)
 {
@@ -125,6 +126,7 @@ int copy_journal_undo(const struct copy *c, bool *ran, bool *restored, struct wr
 	if (*ran && copy_record_read(c, COPY_JOURNAL_UNITS, units) < 0)
 		writer_clear(units);
 	struct reader r = reader_over(bytes.data, bytes.size);
+	/* A completed install has incremented `installs`. An unadopted copy needs no rollback. */
 	const bool finished = reader_u64(&r) != c->installs || !c->recorded;
 	copy_files_decode(&r, &before);
 	copy_files_decode(&r, &after);

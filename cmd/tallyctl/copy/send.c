@@ -72,7 +72,8 @@ static int send_check_top(const struct sending *s, const char *top)
 	return CTL_DONE;
 }
 
-/* Refuses unless the state says which local files are edits, or the user forces the whole copy. */
+/* Refuses on a mirror (a read-only node), or if the shared files are unsafe. Also refuses if `base`
+ * is unusable (another origin, or a missing top), except for an import or a full --force. */
 static int send_check_origin(const struct sending *s)
 {
 	const char *missing = copy_source_missing(s->options, &s->source);
@@ -98,8 +99,7 @@ static int send_check_origin(const struct sending *s)
 }
 
 /* Chooses the files to compare with. If the origin differs, those are the cluster's, so each
- * difference is an edit. But a copy that was never in sync has not deleted the files that it
- * lacks. */
+ * difference is an edit. But a copy that was never in sync has not deleted the files it lacks. */
 static void send_choose_base(struct sending *s)
 {
 	const struct copy *c = s->copy;
@@ -124,7 +124,7 @@ static void send_consider(struct sending *s, const char *path, const struct copy
 	    copy_file_same(here, there) || copy_excludes(s->options, path) ||
 	    (here && !S_ISDIR(here->mode) && !copy_has_content(here->mode)))
 		return;
-	/* A file that came from a variant goes back there, even if a restore has lost that. */
+	/* A file from this node's variant (KEY##NODE) is sent there, even if that key is gone. */
 	copy_files_add(&s->edits, path, here)->variant =
 		!copy_file_is_directory(here) &&
 		((there && there->variant) || (installed && installed->variant));
@@ -227,9 +227,10 @@ static void send_drop_imported(struct sending *s)
 	for (size_t i = 0; i < s->edits.count; i++)
 		if (!cluster_lacks_top(s, s->edits.items[i].path))
 			s->edits.items[i].mode = 0;
-	copy_files_update(&s->edits, &(struct copy_files){0});
+	copy_files_update(&s->edits, &(struct copy_files){0}); /* Removes the items with mode 0. */
 }
 
+/* Commits the edits. If another writer was first, fetches and checks again, and retries. */
 static int send_until_committed(struct sending *s)
 {
 	const uint64_t origin = s->source.origin;
@@ -282,6 +283,7 @@ static int send_run(struct sending *s)
 	if (s->options->test && (s->edits.count > 0 || !s->copy->origin))
 		status = send_test(s);
 	if (status == CTL_DONE)
+		/* Without an origin, unedited files enter `base` too, so store them all. */
 		status = send_keep_contents(s, s->copy->origin || import ? &s->edits : &s->local);
 	if (status == CTL_DONE)
 		status = send_until_committed(s);

@@ -127,9 +127,9 @@ static bool would_be_exposed(const struct sending *s, const struct copy_file *ed
 	return hidden_here;
 }
 
-/* A user who can write a directory can replace any file in it. If the service published that, the
- * user would get the next version of a secret on every machine, under the new owner or mode. The
- * mode of a deleted file is unknown, but its line in the record counts, because `undo` uses it. */
+/* Returns true if an automatic publish would give a private file a new reader, in a directory that
+ * an untrusted user can write. That user could have replaced the file, to get its next version on
+ * every machine. For a deleted file, the recorded owner counts, because `undo` restores it. */
 static bool takes_over_secret(const struct sending *s, const struct copy_file *edit)
 {
 	const struct copy_file *there = copy_files_find(&s->source.files, edit->path);
@@ -243,8 +243,7 @@ static size_t count_files(const struct copy_files *l, const char *top)
 	return count;
 }
 
-/* Deleting most files is more often the result of purging a package than intended for all
- * machines. */
+/* Deleting most files is more often a package purge than a change meant for all machines. */
 int send_check_deletions(const struct sending *s)
 {
 	struct copy_files result = {0};

@@ -1,6 +1,7 @@
-/* Builds and commits the tree that `publish` sends for a copy: the cluster's keys with the local
- * edits applied, and the record of owners (owners.h), which has one line per file. KEY##NODE is a
- * variant, which replaces KEY on that node only. */
+/* Builds and commits the tree that `publish` sends for a copy: the cluster's keys (`shared`) with
+ * the local edits applied (`wanted`), and the record of owners (owners.h), which has one line per
+ * file. NAME is the copy's key, and a PATH is an adopted local path. KEY##NODE is a variant, which
+ * replaces KEY on that node only. An edit with mode 0 is a deletion. */
 #include "cmd/tallyctl/copy/send_internal.h"
 
 #include "base/assertion.h"
@@ -55,7 +56,7 @@ static int keep_others(const struct sending *s, const struct listing *shared,
 		const struct tree_entry *e = &shared->items[i].entry;
 		const bool inside = copy_path_of_key(s->options, e->key, path, &node);
 		const struct copy_file *edit = inside ? copy_files_find(&s->edits, path) : NULL;
-		/* Force removes only what this machine would have seen, had it been in sync. */
+		/* --force may remove only files that this machine would have installed. */
 		const bool may_remove = inside && !node && s->ctl->options->force &&
 					copy_files_find(&s->source.files, path);
 		const bool orphan = inside && edit_removes_parent(s, path);
@@ -71,7 +72,8 @@ static int keep_others(const struct sending *s, const struct listing *shared,
 				 "delete it in the mount first");
 }
 
-/* Adds a file to `wanted`. It becomes root's, and has no other hard link. */
+/* Adds a file to `wanted`, owned by root and without other hard links. Its data is the digest of
+ * its content followed by that of its xattrs. An existing directory keeps both. */
 static void add_entry(const struct listing *shared, struct span key, const struct copy_file *f,
 		      struct listing *wanted)
 {
@@ -246,6 +248,7 @@ int send_warn_of_variants(const struct sending *s)
 		warn_if_missed(s, s->source.listing.items[i].entry.key);
 	if (!send_is_single_file(s))
 		return CTL_DONE;
+	/* A single file's variants are outside the listing, so fetch the keys NAME##*. */
 	copy_key(s->options, s->options->paths[0], "", prefix);
 	const int status =
 		ctl_call(s->ctl, &call,

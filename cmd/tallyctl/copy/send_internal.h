@@ -32,7 +32,7 @@ int send_check(const struct sending *s,
 	       const char *what, const char *advice);
 /* Refuses edits that no machine would install, or that would let more users read a file. */
 int send_check_edits(const struct sending *s);
-/* Refuses edits that the cluster's present files contradict. */
+/* Refuses edits whose directory is gone, or without --force, that the cluster also changed. */
 int send_check_conflicts(const struct sending *s);
 /* Asks or refuses if fewer than half of a PATH's files would be left. */
 int send_check_deletions(const struct sending *s);
@@ -47,7 +47,7 @@ struct span send_line_name(const struct sending *s, const struct copy_file *f,
 /* Merges the edits into s->source, and commits the result. If the shared files have changed since
  * they were fetched, it only sets *stale. The contents must be in the state (content.h). */
 int send_commit(struct sending *s, bool *stale);
-/* Names the variants that an edit does not reach. */
+/* Warns of each variant of an edited file, because its node will not see the edit. */
 int send_warn_of_variants(const struct sending *s);
 
 #endif

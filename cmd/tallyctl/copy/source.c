@@ -1,7 +1,6 @@
 /* Reads the shared files of a copy from the node, not through the mount, and records a refusal if
  * they must not be installed, for example because a user other than root could have written them. A
- * PATH is an adopted path, NAME is the copy's key, and KEY##NODE is a variant of KEY for one
- * node. */
+ * PATH is an adopted path, NAME is the copy's key, and KEY##NODE is one node's variant of KEY. */
 #include "cmd/tallyctl/copy/source.h"
 
 #include "base/crc32c.h"
@@ -193,8 +192,8 @@ static int source_read_owners(struct ctl *ctl, const struct copy_options *o, str
 	return status;
 }
 
-/* Sets the owner of `f` from the record of owners. A variant has its own line there, so that its
- * owner gets no file on another machine. */
+/* Sets the owner of `f` from the shared record of owners, and refuses an unknown user or group. A
+ * variant has its own line there, so that it can't affect the owner on other machines. */
 static void source_find_owner(const struct copy_options *o, struct copy_source *s, struct span key,
 			      struct copy_file *f)
 {
@@ -212,7 +211,8 @@ static void source_find_owner(const struct copy_options *o, struct copy_source *
 	source_refuse(o, s, key, why);
 }
 
-/* Adds an entry to s->files, or to `variants` if it is this node's variant. */
+/* Validates an entry, and adds it to s->files, or to `variants` if it is this node's variant.
+ * Special files, excluded names and other nodes' variants are skipped. */
 static void source_add(const struct copy_options *o, struct copy_source *s,
 		       const struct tree_entry *e, struct copy_files *variants)
 {
@@ -301,13 +301,14 @@ int copy_source_fetch(struct ctl *ctl, const struct copy_options *o, uint64_t re
 
 	*out = (struct copy_source){0};
 	int status = listing_fetch(ctl, whole, revision, 0, &out->listing);
-	/* The status comes second, so that restored files never get the old cluster's ID. */
+	/* List first, so that files restored from a backup never get the old cluster's ID. */
 	if (status != CTL_DONE || (status = source_ask_node(ctl, o, out, paths)) != CTL_DONE)
 		return status;
 	out->revision = out->listing.revision;
 	const bool directory = o->paths[1] || (out->listing.count > 0 &&
 					       S_ISDIR(out->listing.items[0].entry.mode));
 	const struct span variant = span_of(copy_key(o, o->paths[0], out->node, key));
+	/* A mirror (a read-only node) may replicate only some paths. */
 	if (out->mirror && !mirror_has(paths, directory ? whole : parent))
 		source_refuse_unsafe(
 			o, out, whole,
@@ -328,7 +329,7 @@ static bool has_owner_for(const struct copy_file *f, const struct copy_file *fro
 	return from && from->uid != COPY_UNKNOWN_ID && (from->mode & S_IFMT) == (f->mode & S_IFMT);
 }
 
-/* Gives `f` the owner of the local directory above a PATH. If that is missing, so is the owner. */
+/* Gives `f` the owner of its local parent directory, if that exists. */
 static void take_local_parents_owner(struct copy_file *f)
 {
 	const int dir = copy_local_parent(f->path, &(const char *){NULL});
@@ -354,7 +355,7 @@ int copy_source_compare(const struct copy *c, struct copy_source *s, struct copy
 		const struct copy_file *here = copy_files_find(local, f->path), *from = base;
 		if (f->uid != COPY_UNKNOWN_ID)
 			continue;
-		/* A user must not get a new shared file by creating one of its name beforehand. */
+		/* A user must not come to own a new shared file by creating its name first. */
 		if (!has_owner_for(f, from))
 			from = base || !c->origin || copy_file_same_content(f, here) ? here : NULL;
 		if (!has_owner_for(f, from))

@@ -112,6 +112,7 @@ static int index_load(struct copy *c)
 int copy_write_index(struct copy *c)
 {
 	struct writer w = {0};
+	/* Before the first save, make the new state directory itself durable. */
 	int error = c->saved.size > 0 ? 0 : dir_sync_parent(c->directory);
 
 	writer_u32(&w, INDEX_VERSION);
@@ -144,6 +145,7 @@ int copy_save(struct copy *c)
 
 /* --- rejected files --- */
 
+/* Identifies an install by its files and options, so that a change of either allows a retry. */
 static uint32_t attempt_checksum(const struct copy *c, const struct copy_files *files)
 {
 	struct writer w = {0};
@@ -180,7 +182,7 @@ bool copy_reject(const struct copy *c, const struct copy_files *files, bool may_
 	writer_string(&w, message);
 	const int error = copy_record_write(c, REJECTED_FILE, &w);
 	writer_free(&w);
-	/* Without the record, each failure would look like the first. */
+	/* If the failure can't be recorded, treat it as final, or it would be retried forever. */
 	return final || error;
 }
 
@@ -234,6 +236,7 @@ int copy_lock_directory(struct copy *c)
 	return error;
 }
 
+/* Replaces c->options.problem with a message for `error` at `path`. Returns false. */
 static bool state_fail(struct copy *c, const char *path, int error)
 {
 	c->options.problem[0] = '\0';
@@ -247,7 +250,8 @@ static bool state_fail(struct copy *c, const char *path, int error)
 		path);
 }
 
-/* Sets c->directory. The path is absolute, because a private view changes its directory. */
+/* Initializes `c`, creates and checks the state root, and sets c->directory. That path is absolute,
+ * because the test's thread changes its working directory (view.c). */
 static bool find_directory(const char *id, struct copy *c)
 {
 	char root[PATH_MAX], relative[COPY_FILE_BYTES];

@@ -72,7 +72,7 @@ void copy_forget_rejection(const struct copy *c);
 
 /* Creates and locks c->directory, and sets c->fd. */
 int copy_lock_directory(struct copy *c);
-/* Works like copy_save. */
+/* Durably writes the index, unless it equals c->saved, the version on disk. */
 int copy_write_index(struct copy *c);
 /* These two read and atomically replace a file of the state directory. The file has a checksum. */
 int copy_record_read(const struct copy *c, const char *name, struct writer *out);

@@ -43,7 +43,8 @@ static bool view_fail(struct view *v, const char *what, int number)
 	return false;
 }
 
-/* Adds a PATH if it is a directory, and otherwise the directory that holds it. */
+/* Opens the directory to overlay: `path` if it is one, and otherwise its parent. The trailing slash
+ * makes copy_local_parent open `path` itself. */
 static bool view_add(struct view *v, const char *path)
 {
 	struct overlay *o = &v->overlays[v->count++];
@@ -126,6 +127,7 @@ static bool view_bind(struct view *v, const struct overlay *o, const char *targe
 	       view_fail(v, target, errno);
 }
 
+/* Mounts a tmpfs over the state directory, then the overlays. c->fd still reaches the state. */
 static bool view_mount_all(struct view *v)
 {
 	const char *scratch = v->copy->directory;
@@ -141,6 +143,7 @@ static bool view_mount_all(struct view *v)
 	return true;
 }
 
+/* Builds the view for this thread: overlays, new files, and the mounts that the overlays hide. */
 static bool view_enter(struct view *v)
 {
 	struct mount_table mounts;

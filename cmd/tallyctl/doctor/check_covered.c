@@ -31,12 +31,14 @@ static bool is_first(json_t *set, const char *name)
 	       json_object_set_new_nocheck(set, name, json_true()) == 0;
 }
 
-static bool search_goes_on(struct covered_check *c)
+/* Returns false, and marks the search incomplete, once the result or time limit is reached. */
+static bool search_may_continue(struct covered_check *c)
 {
 	c->incomplete |= c->count >= COVERED_SHOWN || clock_mono_ns() > c->end_ns;
 	return !c->incomplete;
 }
 
+/* Asks the node, without needing a quorum, whether `key` exists and is no directory. */
 static bool is_shared_file(struct covered_check *c, const char *key)
 {
 	struct client_call call = {.endpoint = 0, .only = true};
@@ -87,10 +89,10 @@ static void check_namespace(struct covered_check *c, const char *process)
 		return;
 	mount_table_read_of(process, &t);
 	const struct mount_entry *end = t.entries + t.count;
-	for (const struct mount_entry *p = t.entries; p < end && search_goes_on(c); p++)
+	for (const struct mount_entry *p = t.entries; p < end && search_may_continue(c); p++)
 		for (const struct mount_entry *m = t.entries; p->device == c->device && m < end;
 		     m++)
-			if (m->parent_id == p->id && search_goes_on(c))
+			if (m->parent_id == p->id && search_may_continue(c))
 				check_child_mount(c, process, p, m);
 	mount_table_free(&t);
 }
@@ -108,7 +110,8 @@ void check_covered(struct findings *f, struct ctl *ctl, const struct node_config
 	DIR *processes = opendir("/proc");
 
 	check_namespace(&c, "self");
-	for (const struct dirent *e; processes && search_goes_on(&c) && (e = readdir(processes));)
+	for (const struct dirent *e;
+	     processes && search_may_continue(&c) && (e = readdir(processes));)
 		if (strtol(e->d_name, NULL, 10) > 0)
 			check_namespace(&c, e->d_name);
 	if (processes)

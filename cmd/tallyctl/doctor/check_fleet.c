@@ -1,5 +1,5 @@
 /* Checks the mirrors (read-only nodes) and the watchers (`on-change` commands and local copies).
- * Both come from a "inventory", the list of their latest reports that a node returns. */
+ * Both come from an inventory, the list of their latest reports that a node returns. */
 #include "cmd/tallyctl/doctor/checks.h"
 #include "cmd/tallyctl/mirror/watchers.h"
 
@@ -31,6 +31,7 @@ static void report_mirror(struct findings *f, const struct fleet_row *row)
 		findings_remedy(f, "run `tallyctl mirror reset` on %s", name);
 }
 
+/* Reports a watcher's problem. Drift, which means unpublished local edits, is only a warning. */
 static void report_watcher(struct findings *f, struct watcher_walk *at)
 {
 	const enum watcher_outcome outcome = at->watcher.outcome;
@@ -73,6 +74,7 @@ void check_fleet(struct findings *f, struct ctl *ctl)
 	struct inventory c;
 	bool taken = inventory_take(ctl, &call, &c);
 
+	/* After a node restart, mirrors look missing until they reconnect, so ask again. */
 	if (taken && has_missing(&c)) {
 		ctl_pause(RECONNECT_MS);
 		inventory_done(&c);

@@ -14,8 +14,8 @@
 
 /* Formats the status fields space_KIND_0, space_KIND_1, ... as "PATH (SIZE), ...", as far as they
  * fit. These name the biggest users of space. *largest tracks the maximum across calls. */
-static void list_shares(struct span status, const char *kind, uint64_t *largest,
-			char list[LIST_BYTES])
+static void list_largest_users(struct span status, const char *kind, uint64_t *largest,
+			       char list[LIST_BYTES])
 {
 	char name[32], line[512], size[QUANTITY_TEXT_BYTES], *path;
 
@@ -38,14 +38,15 @@ static void list_shares(struct span status, const char *kind, uint64_t *largest,
 	}
 }
 
+/* Warns that the history is too short. `health` is STORE_HISTORY_SHORT followed by the cause. */
 static void report_shortage(struct findings *f, struct span status, const char *health)
 {
 	char files[LIST_BYTES], directories[LIST_BYTES], digits[24];
 	const char *cause = health + strlen(STORE_HISTORY_SHORT);
 	uint64_t largest = 0;
 
-	list_shares(status, "file", &largest, files);
-	list_shares(status, "directory", &largest, directories);
+	list_largest_users(status, "file", &largest, files);
+	list_largest_users(status, "directory", &largest, directories);
 	ctl_status_field(status, "history_seconds", digits, sizeof(digits));
 	const uint64_t age_s = strtoull(digits, NULL, 10);
 	const uint64_t unit_s = age_s < 120 ? 1 : age_s < 7200 ? 60 : 3600;
@@ -66,6 +67,7 @@ static void report_shortage(struct findings *f, struct span status, const char *
 					       : "free some disk space");
 }
 
+/* Checks the "history" field of a status. findings_pass does nothing after another result. */
 static void check_answer(struct findings *f, struct span status)
 {
 	char text[STORE_HEALTH_BYTES];

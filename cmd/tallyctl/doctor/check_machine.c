@@ -39,6 +39,7 @@ void check_disk(struct findings *f, const char *where, uint64_t free_bytes, uint
 			   "with `tallyctl compact REV`");
 }
 
+/* Checks that the node's key file loads. A mirror (a read-only node) has a keyring instead. */
 static void check_key_file(struct findings *f, const struct node_config *c)
 {
 	struct keyring *keyring = NULL;
@@ -83,8 +84,7 @@ static DIR *open_below_mount(const struct node_config *c)
 	return fd < 0 ? NULL : fdopendir(fd);
 }
 
-/* Reports local files in the directory underneath the mount, which are hidden and not
- * replicated. */
+/* Reports local files underneath the mount, which are hidden and not replicated. */
 static void check_hidden_files(struct findings *f, const struct node_config *c)
 {
 	char names[NAMES_SHOWN * (NAME_MAX + 2) + 1] = "";

@@ -114,8 +114,7 @@ static void check_version(struct findings *f, const struct overview_member *self
 			   "restart one node at a time");
 }
 
-/* Compares the mount options that two members have reported. Both lists name the same options in
- * the same order. */
+/* Compares two members' mount options. Both lists name the same options in the same order. */
 static void check_options(struct findings *f, const struct overview_member *self,
 			  const struct overview_member *m)
 {
@@ -148,6 +147,7 @@ static void check_small_disk(struct findings *f, const struct overview *v,
 	findings_remedy(f, "enlarge the disk, or set quota= to a third of its size on all members");
 }
 
+/* Reports an etcd TLS certificate that has expired or soon will. An expiry of 0 means none. */
 static void check_certificate(struct findings *f, const struct overview_member *m)
 {
 	const int64_t left_s =
@@ -192,7 +192,7 @@ void check_members(struct findings *f, const struct overview *v)
 		}
 		up++;
 		check_clock(f, m);
-		if (!m->report.version[0]) {
+		if (!m->report.version[0]) { /* Every report has a version. */
 			skip_report(f, m);
 			continue;
 		}

@@ -1,5 +1,5 @@
-/* The checks of `tallyctl doctor` on a mirror, a read-only node that follows an upstream node. They
- * replace the checks of the network and the members. */
+/* The checks of `tallyctl doctor` on a mirror, a read-only node that follows an upstream node.
+ * They replace the checks of the network and the members. */
 #include "cmd/tallyctl/doctor/checks.h"
 #include "cmd/tallyctl/mirror/mirror.h"
 #include "store/store.h"

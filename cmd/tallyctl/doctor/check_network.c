@@ -54,6 +54,7 @@ static void check_down_member(struct findings *f, const struct overview *v,
 	uint8_t state = member_report_link(&self->report, m->id).state;
 	bool keys = state == LINK_WRONG_SECRET || state == LINK_SECRET_MISSING;
 
+	/* States below LINK_WRONG_SECRET mean that this node is not rejecting its messages. */
 	if (listener && listener != self && state < LINK_WRONG_SECRET) {
 		findings_add(f, FINDING_FAULT, "addresses",
 			     "%s runs and reaches %s, but not %s at %s", m->who.name,

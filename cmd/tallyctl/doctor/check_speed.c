@@ -44,7 +44,7 @@ static void check_delays(struct findings *f, const struct overview *v,
 }
 
 /* Returns what is wrong between two members in either direction, or NULL. */
-static const char *link_trouble(const struct overview_member *a, const struct overview_member *b)
+static const char *link_problem(const struct overview_member *a, const struct overview_member *b)
 {
 	const struct link_report out = member_report_link(&a->report, b->id),
 				 back = member_report_link(&b->report, a->id);
@@ -56,12 +56,12 @@ static const char *link_trouble(const struct overview_member *a, const struct ov
 	return out.slow || back.slow ? "is slow" : NULL;
 }
 
-static unsigned count_troubled_links(const struct overview *v, const struct overview_member *m)
+static unsigned count_bad_links(const struct overview *v, const struct overview_member *m)
 {
 	unsigned count = 0;
 
 	for (const struct overview_member *o = v->members; o < v->members + v->count; o++)
-		count += link_trouble(m, o) != NULL;
+		count += link_problem(m, o) != NULL;
 	return count;
 }
 
@@ -70,24 +70,24 @@ static unsigned count_troubled_links(const struct overview *v, const struct over
 static void check_link_quality(struct findings *f, const struct overview *v,
 			       const struct overview_member *m)
 {
-	const unsigned own = count_troubled_links(v, m);
-	const char *own_trouble = NULL;
+	const unsigned own = count_bad_links(v, m);
+	const char *own_problem = NULL;
 
 	for (const struct overview_member *o = v->members; o < v->members + v->count; o++) {
-		const char *trouble = link_trouble(m, o);
-		const unsigned theirs = count_troubled_links(v, o);
-		if (trouble && own > theirs) {
-			own_trouble = trouble;
-		} else if (trouble && own == theirs && m < o) {
+		const char *problem = link_problem(m, o);
+		const unsigned theirs = count_bad_links(v, o);
+		if (problem && own > theirs) {
+			own_problem = problem;
+		} else if (problem && own == theirs && m < o) {
 			findings_add(f, FINDING_WARNING, "speed",
 				     "the network between %s and %s %s", m->who.name, o->who.name,
-				     trouble);
+				     problem);
 			findings_remedy(f, "check the route between them with ping(8)");
 		}
 	}
-	if (!own_trouble)
+	if (!own_problem)
 		return;
-	findings_add(f, FINDING_WARNING, "speed", "the network of %s %s", m->who.name, own_trouble);
+	findings_add(f, FINDING_WARNING, "speed", "the network of %s %s", m->who.name, own_problem);
 	findings_remedy(f, "check its cable, its switch port, its MTU and its other traffic");
 }
 

@@ -7,7 +7,8 @@
 #include "cmd/tallyctl/service/node_config.h"
 #include "store/node/monitor/report.h"
 
-/* Checks the key file and the mount point of a local node. `answers` says whether it runs. */
+/* Checks a local node's key file, disk, backups and mount point. `answers` is true if it runs. A
+ * running member reports its own disk space, but a mirror (a read-only node) does not. */
 void check_machine(struct findings *f, const struct node_config *c, bool answers);
 /* Warns if the node is a systemd service whose backup timer is not enabled. */
 void check_backup_timer(struct findings *f, const struct node_config *c);
@@ -32,7 +33,8 @@ void check_listener(struct findings *f, const struct overview *v);
 /* Tries the addresses in DATA/node, for a local node that is down or knows no members yet. */
 void check_known_addresses(struct findings *f, const struct node_config *c, bool answers);
 
-/* Warns if the health text of the node `name` says that its keeper (keep_mount=) has died. */
+/* Warns if the health text of the node `name` says that its keeper has died. That is the process
+ * that holds the mount open during a restart (keep_mount=). */
 void check_keeper(struct findings *f, const char *name, const char *health);
 /* Checks the majority, and the members' health, clocks, disks, versions and options. */
 void check_members(struct findings *f, const struct overview *v);
@@ -40,7 +42,7 @@ void check_members(struct findings *f, const struct overview *v);
 /* Checks for dropped saves and marked files, from a node's answer to PROTOCOL_WANTS_LOSSES. `log`
  * says where the daemon's log is. */
 void check_saves(struct findings *f, struct span status, const char *log);
-/* Checks for processes that have lost a lock, from the same answer. */
+/* Warns of each lost lock in a node's status answer to PROTOCOL_WANTS_LOSSES. */
 void check_locks(struct findings *f, struct span status);
 /* Checks, through a member, that lack of space does not keep the history shorter than retain=. */
 void check_history(struct findings *f, struct ctl *ctl);

@@ -15,8 +15,7 @@
 #include <sys/un.h>
 #include <unistd.h>
 
-/* Members exchange status reports twice a second. Doctor waits this long before it asks again, so
- * that all reports are new. */
+/* Members exchange status reports twice a second, so after this long all reports are new. */
 #define FRESH_REPORTS_MS 1500
 #define NEEDS_ANSWER "this check needs a node that answers"
 
@@ -51,6 +50,7 @@ static const char *doctor_log(void)
 	return service_manager_runs() ? "`journalctl -t tallyfs`" : "the system log";
 }
 
+/* Reports a stopped node, and warns if its keeper process still holds the mount open. */
 static void doctor_report_stopped(struct findings *f, const struct node_config *c)
 {
 	struct keeper_message held;
@@ -84,8 +84,7 @@ static void doctor_report_silent(struct findings *f, const struct client_call *c
 			doctor_log());
 }
 
-/* Fetches the status of all members from the first endpoint. If that fails, records a fault and
- * returns false. */
+/* Fetches all members' status from the first endpoint, or records a fault and returns false. */
 static bool doctor_ask(struct ctl *ctl, struct findings *f, struct overview *out)
 {
 	struct client_call call = {.endpoint = 0, .only = true};
@@ -182,7 +181,7 @@ static int doctor_mirror(struct ctl *ctl, struct findings *f, const struct node_
 	return doctor_finish(ctl, f);
 }
 
-/* Without access to the node's files, the checks would report faults that don't exist. */
+/* Reports only that root is needed, because without access the checks would find false faults. */
 static int doctor_without_root(struct ctl *ctl, struct findings *f, const char *data)
 {
 	findings_add(f, FINDING_FAULT, "node", "doctor needs root to examine the node in %s", data);
@@ -238,6 +237,7 @@ int ctl_doctor(struct ctl *ctl)
 	 * if the members report a network fault. */
 	if (local && answers && doctor_sees_network_fault(&overview))
 		check_listener(&f, &overview);
+	/* With no list of members from the node, probe the addresses stored on disk. */
 	if (local && (!answers || (overview.count == 1 && overview.leader == 0)))
 		check_known_addresses(&f, &config, answers);
 	if (!answers)

@@ -19,8 +19,7 @@ void findings_add(struct findings *f, enum finding_level level, const char *chec
 /* Says how to fix the fault or warning that was added last. */
 void findings_remedy(struct findings *f, const char *format, ...)
 	__attribute__((format(printf, 2, 3)));
-/* Records that a check has passed, with the message `text`, unless the check has already recorded a
- * result. */
+/* Records that `check` has passed, with the message `text`, unless it already has a result. */
 void findings_pass(struct findings *f, const char *check, const char *text);
 /* Records that each of `checks` was skipped because of `why`, unless it has a result already. The
  * names in `checks` are separated by spaces. */

@@ -42,7 +42,7 @@ static int probe_open(const char *address, bool binds)
 	return result;
 }
 
-/* Waits for a connection until the monotonic time `end_ns`, and closes the socket. */
+/* Waits for the connection until `end_ns`, closes `fd`, and returns 0 or a negative errno. */
 static int probe_finish(int fd, int64_t end_ns)
 {
 	int64_t left_ms = (end_ns - clock_mono_ns()) / 1000000;

@@ -1,7 +1,5 @@
-/*
- * tallyctl blame: finds the revision that brought each line of a file. It compares each content
- * with the previous one, newest first, until all lines are accounted for.
- */
+/* tallyctl blame: finds the revision that added each line of a file. It compares each version with
+ * the previous one, newest first, until all lines are accounted for. */
 #include "base/alloc.h"
 #include "cmd/lib/line_diff.h"
 #include "cmd/tallyctl/tree/diff.h"
@@ -13,14 +11,12 @@
 #include <stdlib.h>
 #include <string.h>
 
-/* Blame compares at most this many past contents of a file, because each costs a request.
- * Older lines are shown without an author. */
+/* Each version costs a request, so lines older than this many are shown without an author. */
 #define CONTENTS_MAX 1000u
 
 struct blame_line {
 	struct span text;
-	/* The line's number, from 0, in the oldest version of the file that blame has compared so
-	 * far. */
+	/* The line's number, from 0, in the oldest version compared so far. */
 	int number;
 	/* The change that added this line to the file, or NULL while it is unknown. */
 	const struct name_change *origin;
@@ -69,6 +65,7 @@ static void blame_take_diff(struct blame *b, const struct line_diff *d,
 			b->open--;
 			continue;
 		}
+		/* Advance both sides to this line, skipping deleted and added lines. */
 		while (d->from.changed[from] || to < l->number) {
 			if (d->from.changed[from])
 				from++;
@@ -79,8 +76,7 @@ static void blame_take_diff(struct blame *b, const struct line_diff *d,
 	}
 }
 
-/* Goes one version back: downloads the file's content before the change `newer`, and attributes the
- * lines that this change added. */
+/* Downloads the version before the change `newer`, and attributes the added lines. */
 static int blame_step(struct blame *b, const struct name_change *newer)
 {
 	struct writer older = {0};
@@ -96,6 +92,7 @@ static int blame_step(struct blame *b, const struct name_change *newer)
 	return status;
 }
 
+/* Prints each line with the change that added it, or with `oldest` if none was found. */
 static void blame_print(const struct blame *b, const struct name_change *oldest)
 {
 	struct table t = table_begin(">REV TIME NODE USER LINE");
@@ -120,6 +117,7 @@ static void blame_print(const struct blame *b, const struct name_change *oldest)
 		ctl_json_list_end(NULL);
 }
 
+/* Downloads the newest version, steps back through the older text versions, and prints. */
 static int blame_run(struct blame *b)
 {
 	struct name_change *c = b->contents.all, *end = c + b->contents.count;

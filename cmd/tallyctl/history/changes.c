@@ -1,4 +1,5 @@
-/* Fetches pages of changes, and formats their revision, time, node and user. */
+/* Fetches pages of changes, and formats their revision, time, node and user. If root made a change,
+ * `login_uid` is the user who ran sudo or su. Otherwise it is 0. */
 #include "cmd/tallyctl/history/changes.h"
 
 #include "base/alloc.h"
@@ -10,6 +11,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+/* Decodes the response into c->all, and records where the next page starts. */
 static int changes_decode(struct changes *c)
 {
 	const struct response *page = &c->call.response;
@@ -23,7 +25,7 @@ static int changes_decode(struct changes *c)
 	}
 	c->more = page->flags & PROTOCOL_MORE;
 	c->revision = page->revision;
-	c->query.sub = (uint32_t)page->next_sub;
+	c->query.sub = (uint32_t)page->next_sub; /* The next page starts here in `revision`. */
 	return CTL_DONE;
 }
 
@@ -68,7 +70,7 @@ static void changes_complete_name(uint32_t uid, char name[USERS_NAME_BYTES])
 	memcpy(name, last_name, USERS_NAME_BYTES);
 }
 
-static struct author changes_complete(const struct author *a)
+static struct author author_with_names(const struct author *a)
 {
 	struct author whole = *a;
 
@@ -80,7 +82,7 @@ static struct author changes_complete(const struct author *a)
 
 bool changes_made_by(const struct author *author, const char *user)
 {
-	const struct author a = changes_complete(author);
+	const struct author a = author_with_names(author);
 	uint64_t uid;
 
 	if (ctl_number_parse(user, &uid))
@@ -96,7 +98,7 @@ static void changes_name_cell(struct table *t, const char *name)
 
 void changes_cells(struct table *t, uint64_t revision, int64_t time_ns, const struct author *author)
 {
-	const struct author a = changes_complete(author);
+	const struct author a = author_with_names(author);
 	char time[TIMESTAMP_BYTES];
 
 	timestamp_format(time_ns, terminal_output(), time);
@@ -115,7 +117,7 @@ void changes_cells(struct table *t, uint64_t revision, int64_t time_ns, const st
 
 json_t *changes_json(uint64_t revision, int64_t time_ns, const struct author *author)
 {
-	const struct author a = changes_complete(author);
+	const struct author a = author_with_names(author);
 	json_t *o = json_pack("{s:o}", "revision", ctl_json_u64(revision));
 	char time[TIMESTAMP_BYTES];
 

@@ -1,4 +1,5 @@
-/* tallyctl log, show and diff: list what changed below a path, with the time, node and user. */
+/* tallyctl log, show and diff: list what changed below a path, with the time, node and user. A
+ * "save" is the run of revisions that make up one edit, such as an editor's write and rename. */
 #include "base/alloc.h"
 #include "base/clock.h"
 #include "cmd/tallyctl/copy/diff.h"
@@ -24,7 +25,6 @@
 /* `log -f` reverses the order of at most this many changes at a time. */
 #define FOLLOW_LINES_MAX 100000u
 #define FOLLOW_POLL_MS 250
-/* `log -f` waits this many polls for a pause, so that it seldom prints half of a save. */
 #define FOLLOW_POLLS_MAX 8
 
 struct log_output {
@@ -88,9 +88,10 @@ static void log_print_row(struct log_output *out, const struct name_change *c, c
 	out->lines++;
 }
 
+/* Prints a row that names what has changed (the "aspects"), and with --patch the differences. */
 static int log_print_change(struct log_output *out, const struct name_change *c, uint64_t paths)
 {
-	char what[80] = "times";
+	char what[80] = "times"; /* Without any aspect, only timestamps have changed. */
 	int size = 0;
 
 	for (unsigned bit = 0; bit < ASPECTS_COUNT; bit++)
@@ -111,7 +112,7 @@ static bool log_wants(const struct log_output *out, const struct name_change *c)
 	       (!user || changes_made_by(&c->author, user));
 }
 
-/* Prints a row, or holds it for `log -f`. Rows beyond the limit are dropped. */
+/* Prints a row, or buffers it so that `log -f` can reverse the order. Skips unwanted rows. */
 static int log_add_row(void *output, const struct name_change *c, uint64_t paths)
 {
 	struct log_output *out = output;
@@ -125,11 +126,13 @@ static int log_add_row(void *output, const struct name_change *c, uint64_t paths
 	return CTL_DONE;
 }
 
+/* Prints the changes page by page. A plain table summarizes each large save in one row. The history
+ * of a single file stops after FILE_PAGES_MAX pages, unless --since or --limit is given. */
 static int log_saves(struct log_output *out, struct changes *page)
 {
 	const struct ctl_options *o = out->ctl->options;
 	const bool summarizes = !out->patch && !o->json;
-	bool bounded = page->query.question == ASK_LOG && !o->since && !out->limit;
+	bool caps_pages = page->query.question == ASK_LOG && !o->since && !out->limit;
 	struct summary save = {.row = log_add_row, .ctx = out};
 	int status;
 
@@ -138,7 +141,7 @@ static int log_saves(struct log_output *out, struct changes *page)
 		page->limit = out->limit && !o->user && !summarizes ? out->limit - out->lines : 0;
 		status = changes_fetch(out->ctl, page);
 		for (uint32_t i = 0; i < page->count && status == CTL_DONE; i++) {
-			bounded &= span_equal(page->all[i].key, page->path);
+			caps_pages &= span_equal(page->all[i].key, page->path);
 			status = summarizes ? summary_add(&save, &page->all[i])
 					    : log_add_row(out, &page->all[i], 1);
 		}
@@ -148,7 +151,7 @@ static int log_saves(struct log_output *out, struct changes *page)
 		if (status != CTL_DONE || !page->more || ferror(stdout) ||
 		    (out->limit && out->lines >= out->limit))
 			break;
-		if (bounded && out->lines > 0 && pages >= FILE_PAGES_MAX) {
+		if (caps_pages && out->lines > 0 && pages >= FILE_PAGES_MAX) {
 			table_end(&out->table);
 			out->table = table_begin(NULL);
 			fflush(stdout);
@@ -180,6 +183,7 @@ static int log_print_revision_lines(struct log_output *out, const struct name_ch
 	return status;
 }
 
+/* Prints one entry of REQUEST_LOG, whose value holds the new key of a rename, and the author. */
 static int log_print_revision(struct log_output *out, const struct kv *kv)
 {
 	struct reader r = reader_over(kv->value.data, kv->value.size);
@@ -197,6 +201,7 @@ static int log_print_revision(struct log_output *out, const struct kv *kv)
 	return out->patch ? log_print_revision_lines(out, &c) : CTL_DONE;
 }
 
+/* Prints every revision below `path`, newest first, without grouping them into saves. */
 static int log_revisions(struct log_output *out, struct span path, const struct revision_arg *since)
 {
 	uint64_t limit = out->ctl->options->limit ? out->ctl->options->limit : UINT64_MAX;
@@ -205,7 +210,7 @@ static int log_revisions(struct log_output *out, struct span path, const struct 
 	struct writer value = {0};
 	int status = CTL_DONE;
 
-	writer_u32(&value, 0);
+	writer_u32(&value, 0); /* The offset within a revision. It is updated for each page. */
 	writer_u64(&value, (uint64_t)since->time_ns);
 	writer_u64(&value, since->revision);
 	r.value = (struct span){value.data, value.size};
@@ -251,6 +256,8 @@ static int log_reversed(struct ctl *ctl, struct changes page, uint64_t limit)
 	return fflush(stdout) == 0 ? status : CTL_REFUSED;
 }
 
+/* Prints the last changes, and then polls for new ones. While revisions keep arriving, printing is
+ * delayed for up to FOLLOW_POLLS_MAX polls, so that a save is seldom split. */
 static int log_follow(struct ctl *ctl, struct changes page)
 {
 	const struct ctl_options *o = ctl->options;
@@ -295,6 +302,7 @@ static void log_explain_empty(const struct ctl *ctl)
 			    path, ctl->options->all ? "" : ", and --all adds short-lived files");
 }
 
+/* Runs `tallyctl log`. A path without any history is an error, because it is probably mistyped. */
 int ctl_log(struct ctl *ctl)
 {
 	const struct ctl_options *o = ctl->options;
@@ -307,7 +315,7 @@ int ctl_log(struct ctl *ctl)
 		return status;
 	if (o->since && revision_arg_parse(o->since, &since) && since.revision == 0 &&
 	    since.time_ns == 0)
-		since.time_ns = clock_wall_ns();
+		since.time_ns = clock_wall_ns(); /* --since now */
 	if (since.informal && since.time_ns > clock_wall_ns())
 		ctl_message("warning: %s is in the future: give a date, or an age such as 1d",
 			    o->since);
@@ -360,10 +368,8 @@ static int log_require_last(struct ctl *ctl, const char *path, struct changes *s
 	return CTL_USAGE;
 }
 
-/*
- * Divides the arguments into *revisions revisions and a path, which is "/" by default. A last word
- * such as "today" is a path if the history has such a path.
- */
+/* Splits the arguments into revisions, which *revisions counts, and a path ("/" by default). A last
+ * word such as "today" is a path if the history has such a path. */
 static int log_split_arguments(struct ctl *ctl, int *revisions, char path[PATH_BYTES])
 {
 	const char *last = ctl->args_count > 0 ? ctl->args[ctl->args_count - 1] : "/";
@@ -389,6 +395,7 @@ static int log_split_arguments(struct ctl *ctl, int *revisions, char path[PATH_B
 	return status;
 }
 
+/* Prints the patch of the given revision, or else of the last save below the path. */
 int ctl_show(struct ctl *ctl)
 {
 	char path[PATH_BYTES];
@@ -422,7 +429,8 @@ static int diff_resolve(struct ctl *ctl, const char *path, const char *text, uin
 	return status == CTL_DONE ? version_arg_resolve(ctl, key, text + size, revision) : status;
 }
 
-/* Compares the first `count` arguments, followed by the version in the path, followed by now. */
+/* Compares two revisions. They are taken from the first `count` arguments, then from a version in
+ * the path (app@-1). Any that is still missing is "now". */
 static int diff_revisions(struct ctl *ctl, const char *path, int count)
 {
 	const uint64_t of_path = ctl->location->revision;
@@ -441,6 +449,7 @@ static int diff_revisions(struct ctl *ctl, const char *path, int count)
 	return ctl_diff_between(ctl, path, sides[OLD], sides[NEW], !ctl->options->keys_only);
 }
 
+/* Shows the edits in an adopted local copy, or compares revisions, or else shows the last save. */
 int ctl_diff(struct ctl *ctl)
 {
 	const bool content = !ctl->options->keys_only;

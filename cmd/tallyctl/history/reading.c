@@ -8,7 +8,7 @@
 #include <errno.h>
 #include <inttypes.h>
 
-/* Returns true if a trial read times out. The command itself will report any other error. */
+/* Returns true if a test read times out. The command itself will report any other error. */
 static bool reading_lacks_majority(struct ctl *ctl, struct client_call *call)
 {
 	const struct rpc_request usual = {.type = REQUEST_REVISION};
@@ -22,13 +22,13 @@ int reading_begin(struct ctl *ctl)
 {
 	const struct ctl_options *o = ctl->options;
 	struct client_call barrier = {.endpoint = CLIENT_ANY}, local = {.endpoint = CLIENT_ANY};
-	const bool alone = !o->serial && reading_lacks_majority(ctl, &barrier);
+	const bool no_quorum = !o->serial && reading_lacks_majority(ctl, &barrier);
 	int status = CTL_DONE;
 
-	if (alone && o->consistency_given) {
+	if (no_quorum && o->consistency_given) {
 		status = ctl_report_failure(ctl, &barrier);
-	} else if (alone || o->serial || (o->follow && !o->consistency_given)) {
-		local.endpoint = alone || o->serial ? CLIENT_ANY : barrier.endpoint;
+	} else if (no_quorum || o->serial || (o->follow && !o->consistency_given)) {
+		local.endpoint = no_quorum || o->serial ? CLIENT_ANY : barrier.endpoint;
 		status = ctl_call(
 			ctl, &local,
 			&(struct rpc_request){.type = REQUEST_REVISION, .flags = REQUEST_SERIAL});
@@ -37,7 +37,7 @@ int reading_begin(struct ctl *ctl)
 	}
 	if (status == CTL_DONE && !o->follow)
 		pager_start(o);
-	if (status == CTL_DONE && alone)
+	if (status == CTL_DONE && no_quorum)
 		ctl_message("warning: no majority answers, so changes after this node's revision "
 			    "%" PRIu64 " may be missing: see tallyctl status",
 			    local.response.revision);

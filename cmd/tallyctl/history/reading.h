@@ -4,8 +4,9 @@
 
 #include "cmd/tallyctl/ctl.h"
 
-/* Starts the pager. Without a majority, it warns and sets ctl->serial. Returns an enum ctl_exit,
- * and has printed any error. */
+/* Starts the pager, and pins reads to one node (ctl->serial) if the user wants serial reads, for
+ * --follow, or with a warning if there is no quorum. An explicit --consistency is never weakened.
+ * Returns an enum ctl_exit, and has printed any error. */
 int reading_begin(struct ctl *ctl);
 
 #endif

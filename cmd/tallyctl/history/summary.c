@@ -1,4 +1,5 @@
-/* Counts the paths of a save, and finds their common directory. */
+/* Turns the changes of a save (the revisions of one edit) into rows: one per path, or for a large
+ * save a single row with the common directory. */
 #include "cmd/tallyctl/history/summary.h"
 
 #include "base/assertion.h"

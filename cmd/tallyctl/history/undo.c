@@ -167,7 +167,7 @@ static struct name_change undo_opposite(const struct name_change *c)
 				    .entry = {c->entry[NEW], c->entry[OLD]}};
 }
 
-/* Prints the changes of the undo. `done` has the revision 0 after --dry-run. */
+/* Prints the changes that the undo makes. With --dry-run, done->revision is 0. */
 static void undo_print_text(struct ctl *ctl, const struct changes *plan,
 			    const struct name_change *newest, const struct published *done)
 {
@@ -189,6 +189,7 @@ static void undo_print_text(struct ctl *ctl, const struct changes *plan,
 		       done->revision, done->revision);
 }
 
+/* Prints the undo as JSON. Entries without `aspects` change nothing, and are skipped. */
 static void undo_print_json(const struct changes *plan, const struct name_change *newest,
 			    const struct published *done)
 {
@@ -208,6 +209,7 @@ static void undo_print_json(const struct changes *plan, const struct name_change
 	ctl_json_list_end(json_object());
 }
 
+/* Checks, commits and prints the plan. A commit changes nothing if all its files have leases. */
 static int undo_run(struct ctl *ctl, struct changes *plan)
 {
 	struct name_change newest = {0};

@@ -1,4 +1,5 @@
-/* Splits the path of an old version into a key and a revision, as the mount does. */
+/* Splits the path of an old version, such as app@-1, into a key and a revision, as the mount does.
+ * Such names are "reserved", except for forms like app@10m, which real files may have too. */
 #include "cmd/tallyctl/history/version_arg.h"
 
 #include "base/clock.h"
@@ -46,6 +47,7 @@ static int probe_content(struct ctl *ctl, struct span path, uint64_t revision)
 /* For a path that is gone, finds the last revision at which it was a file. Otherwise gives 0. */
 static int find_deleted_file(struct ctl *ctl, struct span path, uint64_t *revision)
 {
+	/* A zeroed query sets no earliest time or revision. */
 	static const uint8_t whole_history[sizeof(uint32_t) + 2 * sizeof(uint64_t)];
 	struct client_call call = {.endpoint = CLIENT_ANY};
 	const struct rpc_request r = {.type = REQUEST_LOG,
@@ -62,8 +64,8 @@ static int find_deleted_file(struct ctl *ctl, struct span path, uint64_t *revisi
 	return status;
 }
 
-/* Finds the revision for -N. A file counts its contents, as NAME@-N does. Other paths count the
- * saves that changed more than times. */
+/* Finds the revision for -N. For a file, it steps back through N earlier contents, as NAME@-N does.
+ * For other paths, it steps back N edits, skipping those that changed only timestamps. */
 static int count_back(struct ctl *ctl, struct span path, uint64_t steps, uint64_t *revision)
 {
 	const int kind = path.size > 0 ? probe_content(ctl, path, 0) : -EISDIR;
@@ -117,6 +119,7 @@ static void split_at(const char *text, const char *name, const char *mark,
 		rest = strchrnul(++version, '/');
 	out->name_size = (size_t)(rest - text);
 	snprintf(out->version, sizeof(out->version), "%.*s", (int)(rest - version), version);
+	/* If the component starts with the @, as in conf/@120/app, drop one adjacent slash too. */
 	out->base_size = (size_t)(mark - text) - (mark == name && name > text);
 	snprintf(out->path, sizeof(out->path), "%.*s%s", (int)out->base_size, text,
 		 rest + (mark == text && *rest));
@@ -169,9 +172,9 @@ static int choose_serial_node(struct ctl *ctl)
 	return status;
 }
 
-/* A real file wins over an old version of the same name. A name such as dump@2026-11-22 also wins
- * if its file has been deleted, so that its history stays readable. With rev_mark=, even a reserved
- * name can be a real file. */
+/* Sets *real if `text` names a real file, which takes precedence over an old version. Even a
+ * reserved name can be one, if rev_mark= has replaced the @. An unreserved name such as
+ * dump@2026-11-22 also counts after its deletion, so that its history stays readable. */
 static int is_real_name(struct ctl *ctl, const char *text, const struct versioned_path *v,
 			bool *real)
 {
@@ -191,6 +194,7 @@ static int is_real_name(struct ctl *ctl, const char *text, const struct versione
 	return status;
 }
 
+/* Resolves the version in `v` into l->revision. Only `log` accepts an empty version, as in app@. */
 static int find_revision(struct ctl *ctl, const struct versioned_path *v, struct ctl_location *l)
 {
 	const struct ctl_options *o = ctl->options;
@@ -216,7 +220,8 @@ static int find_revision(struct ctl *ctl, const struct versioned_path *v, struct
 				  : status;
 }
 
-/* As in the mount, a file such as dump@2026-11-22 can be created unless there is a file "dump". */
+/* Refuses a version for a command that takes none. As in the mount, an unreserved name such as
+ * dump@2026-11-22 counts as a version only if there is a file "dump". */
 static int refuse_unless_new(struct ctl *ctl, const char *text, const struct versioned_path *v)
 {
 	const struct span base = {v->path, v->base_size};

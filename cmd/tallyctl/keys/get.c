@@ -8,10 +8,7 @@
 #include <stdio.h>
 #include <string.h>
 
-/*
- * The state of printing the result of `tallyctl get`, which may arrive in several responses
- * (pages).
- */
+/* The state of printing a result, which may arrive in several responses (pages). */
 struct get_output {
 	const struct ctl_options *options;
 	uint64_t revision;
@@ -115,6 +112,7 @@ int ctl_get(struct ctl *ctl)
 
 	if (ctl->location->revision)
 		r.rev = ctl->location->revision;
+	/* An explicit request overrides a mirror that is mounted with consistency=serial. */
 	if (o->consistency_given && !o->serial)
 		r.value = (struct span){"linearizable", strlen("linearizable")};
 	if (status != CTL_DONE)
@@ -130,10 +128,8 @@ int ctl_get(struct ctl *ctl)
 		page_print(&l, &call.response);
 		l.count += call.response.count;
 		l.more = call.response.flags & PROTOCOL_MORE;
-		/*
-		 * Read the next page at the revision of the first page. Ask the same node again,
-		 * because it certainly has that revision.
-		 */
+		/* Read the next page at the revision of the first, from the same node, which
+		 * certainly has that revision. */
 		r.rev = l.revision;
 		r.limit = o->limit ? o->limit - l.count : 0;
 		r.from = (struct span){from, call.response.next.size};

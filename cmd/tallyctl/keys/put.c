@@ -13,8 +13,8 @@
 static int read_stdin(struct writer *w, size_t bytes_max)
 {
 	for (;;) {
-		char *room = writer_reserve(w, READ_BYTES);
-		size_t n = fread(room, 1, READ_BYTES, stdin);
+		char *buffer = writer_reserve(w, READ_BYTES);
+		size_t n = fread(buffer, 1, READ_BYTES, stdin);
 		w->size -= READ_BYTES - n;
 		if (w->size > bytes_max)
 			return -EFBIG;
@@ -23,6 +23,7 @@ static int read_stdin(struct writer *w, size_t bytes_max)
 	}
 }
 
+/* Prints the result of a put or del, and the command to undo it. `verb` is "put" or "deleted". */
 static void written_print(const struct ctl *ctl, const char *verb, const struct response *r)
 {
 	if (ctl->options->json)

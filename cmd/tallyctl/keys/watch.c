@@ -10,6 +10,7 @@
 #include <stdio.h>
 #include <string.h>
 
+/* Converts an entry of a WATCH response. For a rename, its value is the new key. */
 static struct mvcc_event event_from_kv(const struct kv *kv)
 {
 	struct mvcc_event e = {.type = MVCC_EVENT_PUT,
@@ -68,10 +69,6 @@ static bool print_watch_events(const struct ctl *ctl, struct span key, const str
 	return fflush(stdout) == 0;
 }
 
-/*
- * The client divides its timeout among the endpoints, and a long poll waits for half of one share.
- * So the endpoint responds before the client fails over to the next endpoint.
- */
 /* The position at which the watch continues: a revision, and an encoded offset within it. */
 struct position {
 	uint64_t rev;
@@ -86,10 +83,7 @@ static void position_set(struct position *p, const struct response *r)
 		writer_u32(&p->sub, (uint32_t)r->next_sub);
 }
 
-/*
- * Returns true if the watch should retry after this error. Another endpoint may answer, or this
- * endpoint may recover.
- */
+/* Returns true if a retry may succeed, on another endpoint or after this one has recovered. */
 static bool is_transient_error(const struct client_call *call)
 {
 	int error = call->error ? call->error : call->response.error;
@@ -97,6 +91,7 @@ static bool is_transient_error(const struct client_call *call)
 	return error == -ETIMEDOUT || error == -ESHUTDOWN || error == -EIO || error == -EBUSY;
 }
 
+/* Polls and prints events. Transient errors are retried, but only once the watch has begun. */
 static int watch_until_interrupted(struct ctl *ctl, struct rpc_request *r, struct position *at)
 {
 	struct client_call call = {.endpoint = CLIENT_ANY};
@@ -107,10 +102,7 @@ static int watch_until_interrupted(struct ctl *ctl, struct rpc_request *r, struc
 	while (status == CTL_DONE) {
 		r->rev = at->rev;
 		r->value = (struct span){at->sub.data, at->sub.size};
-		/*
-		 * The first WATCH request does not wait for an event, because tallyctl needs the
-		 * current revision from its response.
-		 */
+		/* The first request does not wait: it only fetches the current revision. */
 		r->wait_ms = begun ? ctl_watch_wait_ms(ctl) : 0;
 		call.endpoint = CLIENT_ANY;
 		int rc = ctl_call_interruptible(ctl, &call, r);
@@ -138,8 +130,8 @@ static int watch_until_interrupted(struct ctl *ctl, struct rpc_request *r, struc
 	return status;
 }
 
-/* Extends a watch to the keys below its key, which may become a directory later. An invalid key
- * stays, so that the node refuses it. */
+/* Extends a watch to the keys below its key, which may become a directory later. An invalid key is
+ * left unchanged, so that the node refuses it. */
 static void watch_whole_tree(const struct ctl *ctl, struct rpc_request *r)
 {
 	const char *text = strcmp(ctl->args[0], ".") == 0 ? ctl->location->directory : ctl->args[0];

@@ -1,4 +1,6 @@
-/* Finds the node that a command asks, and the key that its path argument names. */
+/* Finds the node to connect to, and the key (the path within the cluster) that a command's path
+ * argument names. s->here is the tallyfs mount of the working directory, and s->there that of the
+ * argument. A "copy" is a local path that `tallyctl adopt` keeps in sync with a shared one. */
 #include "cmd/tallyctl/locate/locate.h"
 
 #include "base/alloc.h"
@@ -33,7 +35,8 @@ static const struct mount_entry *tallyfs_mount(const struct search *s, const cha
 	return m && m->tallyfs ? m : NULL;
 }
 
-/* Resolves a local path into `real`. *mount becomes its tallyfs mount, or NULL. */
+/* Resolves a local path into `real`. *mount becomes its tallyfs mount, or NULL. If the mount hangs,
+ * a read-only command continues without following the links in it. */
 static int resolve(const struct search *s, const char *path, char real[PATH_MAX],
 		   const struct mount_entry **mount)
 {
@@ -90,6 +93,7 @@ static int endpoint_append(struct ctl_location *l, const char *endpoint, bool fi
 	return CTL_USAGE;
 }
 
+/* Appends the node's data directory, which holds its socket, to the endpoints. */
 static int use_node(struct search *s, const struct local_node *n, bool first)
 {
 	if (!n->data[0]) {
@@ -109,7 +113,7 @@ static int use_mount(struct search *s, const struct mount_entry *m, bool first)
 
 	if (!owner_trusted(m->owner))
 		return refuse_untrusted(m);
-	node_of_mount(m, &node);
+	node_of_mount(m, &node); /* use_node reports a failure. */
 	return use_node(s, &node, first);
 }
 
@@ -173,8 +177,7 @@ static uint64_t node_cluster_id(const struct search *s, const char *data)
 	return mirror_owns_data(data) ? mirror_cluster_id(s, data) : identity_read_cluster_id(data);
 }
 
-/* The user has given both endpoints and a path inside a mount. This records the mount's cluster ID,
- * so that endpoints of another cluster can be refused. */
+/* Records the cluster ID of the path's mount, so that endpoints of another one can be refused. */
 static int note_cluster(struct search *s)
 {
 	struct local_node node;
@@ -188,6 +191,8 @@ static int note_cluster(struct search *s)
 	return CTL_DONE;
 }
 
+/* Uses the user's endpoints, or else the node of the copy or mount, or the only local node. With
+ * the user's endpoints, it records the path's cluster ID, so that a mismatch can be refused. */
 static int choose_endpoints(struct search *s)
 {
 	const struct mount_entry *m = s->there ? s->there : s->here;
@@ -239,8 +244,9 @@ static char **marked_argument(struct ctl_options *o, enum ctl_path_mark mark, in
 		       : NULL;
 }
 
-/* Converts `real`, a resolved path inside a tallyfs mount, to its key, and stores that as the
- * command's argument. */
+/* Stores the key of `real`, a resolved path in a tallyfs mount, as the command's argument. "./"
+ * keeps a PATH from looking like a revision. A KEY keeps its trailing slash, as it may be a
+ * prefix. */
 static void take_file(struct search *s, const char *text, const char *real, bool is_path)
 {
 	const char *top = s->there->root + 1, *below = path_below(s->there->target, real);
@@ -258,8 +264,8 @@ static void take_file(struct search *s, const char *text, const char *real, bool
 	snprintf(s->out->whole_path, sizeof(s->out->whole_path), "%s", real);
 }
 
-/* Treats an absolute path outside all tallyfs mounts as a key relative to the cluster's root
- * directory. */
+/* Treats an absolute path outside all tallyfs mounts as a key. Sets also_local if its first
+ * component exists on this machine too, because the user may then have meant the local path. */
 static void take_key_from_top(struct search *s, const char *text)
 {
 	const char *key = text + strspn(text, "/");
@@ -285,10 +291,8 @@ static bool take_copy(struct search *s, const char *path)
 	return true;
 }
 
-/*
- * Refuses a local path for `undo` and `rollback`. Somebody who names one usually wants to discard a
- * local edit, but these commands would change the files of all machines.
- */
+/* Refuses a local path for `undo` and `rollback`. Somebody who names one usually wants to discard a
+ * local edit, but these commands would change the files of all machines. */
 static int refuse_local_path(struct search *s)
 {
 	const char *command = s->options->args[0];
@@ -338,8 +342,8 @@ static bool leads_into_mount(const struct search *s, const char *text, bool is_p
 	return m && owner_trusted(m->owner);
 }
 
-/* Converts the command's path argument into a key. An argument that is a key already stays as it
- * is. */
+/* Replaces *argument with its key if it is a file system path: absolute, or relative and leading
+ * into a mount or a copy. Anything else is a key already. `is_path` is false for a KEY argument. */
 static int translate(struct search *s, char **argument, bool is_path)
 {
 	const char *text = *argument;
@@ -417,8 +421,7 @@ static int translate_all_only(struct search *s)
 	return status;
 }
 
-/* Builds the path to show in messages for an argument that was given as a key, by putting the mount
- * point in front. */
+/* Builds the path that messages show for a key, by prepending the mount point. */
 static void describe_key(struct ctl_location *l, const char *text)
 {
 	const char *key = text + (strncmp(text, "./", 2) == 0 ? 2 : 0);
@@ -468,6 +471,7 @@ int ctl_locate(struct ctl_options *o, enum ctl_path_mark mark, int arguments_max
 	return status;
 }
 
+/* Refuses endpoints of another cluster than the path's. An unknown ID (0) is accepted. */
 static int check_cluster(struct ctl *ctl)
 {
 	struct client_call call = {.endpoint = CLIENT_ANY};
@@ -500,10 +504,8 @@ int ctl_key_exists(struct ctl *ctl, struct span key, bool *exists)
 	return status;
 }
 
-/*
- * Accepts a key such as /etc/nginx only if the cluster has a directory "etc" too. Otherwise the
- * user has meant a local path, perhaps in a mount that is missing.
- */
+/* Accepts a key such as /etc/nginx only if the cluster has a directory "etc" too. Otherwise the
+ * user meant a local path, perhaps in a mount that is missing. */
 static int check_top_directory(struct ctl *ctl)
 {
 	const char *key = ctl->location->argument;

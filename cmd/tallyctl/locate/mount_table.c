@@ -1,4 +1,4 @@
-/* Reads the kernel's mount table, and finds the mount that shows a path. */
+/* Reads the kernel's mount table, and finds the mount that contains a path. */
 #include "cmd/tallyctl/locate/mount_table.h"
 
 #include "base/alloc.h"

@@ -1,4 +1,4 @@
-/* Checks that a file for secrets lies outside all mounts of tallyfs. */
+/* Checks that a file for secrets is outside all tallyfs mounts, which would replicate it. */
 #include "cmd/tallyctl/locate/outside.h"
 
 #include "cmd/tallyctl/locate/path_walk.h"

@@ -58,8 +58,8 @@ bool path_working_directory(const struct mount_table *mounts, char out[PATH_MAX]
 	return shell && shell[0] == '/' && snprintf(out, PATH_MAX, "%s", shell) < PATH_MAX;
 }
 
-/* The target and the owner come from one descriptor, because a user may replace the link. Other
- * files are not opened, so that their attributes are not requested from a mount. */
+/* Reads a symlink's target and owner through one descriptor, because a user may replace the link.
+ * The first readlink avoids opening other files, which would ask a mount for their attributes. */
 static void link_read(const char *path, struct link *out)
 {
 	struct stat st = {0};
@@ -98,7 +98,7 @@ static void read_until(void (*reader)(const char *, struct link *), const char *
 		return;
 	}
 	if (child == 0) {
-		dup2(ends[1], 0);
+		dup2(ends[1], 0); /* Keep only the pipe, as descriptor 0. */
 		closefrom(1);
 		reader(path, out);
 		_exit(write(0, out, sizeof(*out)) < 0);
@@ -126,6 +126,7 @@ static int walk_follow(struct walk *w, const char *target)
 	if (snprintf(rest, sizeof(rest), "%s%s", target, w->next) >= (int)sizeof(rest))
 		return -ENAMETOOLONG;
 	w->next = memcpy(w->rest, rest, sizeof(rest));
+	/* An absolute target restarts at the root, and a relative one at the link's directory. */
 	*(target[0] == '/' ? w->done : strrchr(w->done, '/')) = '\0';
 	return 0;
 }

@@ -1,4 +1,5 @@
-/* tallyctl mirror forget: tells the members that a mirror is gone for good. */
+/* tallyctl mirror forget: tells the members that a mirror is gone permanently. With --missing, it
+ * forgets all silent mirrors, which are those that have not been heard from recently. */
 #include "base/clock.h"
 #include "cmd/tallyctl/mirror/inventory.h"
 #include "cmd/tallyctl/mirror/mirror.h"

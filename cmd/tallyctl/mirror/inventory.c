@@ -18,8 +18,7 @@ struct download {
 	bool runs;
 };
 
-/* Adds the rows in the response of a finished RPC to the inventory. Returns false if the RPC has
- * failed. */
+/* Adds the rows of a finished RPC to the inventory. Returns false if the RPC has failed. */
 static bool inventory_take_page(struct inventory *c, const struct client_call *call,
 				struct fleet_page *page)
 {
@@ -47,7 +46,7 @@ static void download_ask(struct download *d, uint32_t cursor)
 	d->runs = client_submit(d->client, &d->call, &r) == 0;
 }
 
-static void download_continue(struct client_call *call)
+static void download_page_done(struct client_call *call)
 {
 	struct download *d = (struct download *)call;
 	struct fleet_page page;
@@ -63,6 +62,7 @@ static void download_continue(struct client_call *call)
 		download_ask(d, page.next);
 }
 
+/* Downloads the tables of the other live members in parallel, relayed through `endpoint`. */
 static void inventory_take_others(struct ctl *ctl, int endpoint, const struct overview *v,
 				  struct inventory *c)
 {
@@ -73,7 +73,7 @@ static void inventory_take_others(struct ctl *ctl, int endpoint, const struct ov
 			continue;
 		struct download *d = &downloads[c->members_count];
 		*d = (struct download){
-			.call = {.done = download_continue, .endpoint = endpoint, .only = true},
+			.call = {.done = download_page_done, .endpoint = endpoint, .only = true},
 			.client = ctl->client,
 			.inventory = c,
 			.member = &c->members[c->members_count++],
@@ -103,7 +103,7 @@ static bool inventory_take_own(struct ctl *ctl, struct client_call *call, struct
 			return false;
 		if (cursor == 0)
 			c->revision = page->revision;
-		call->only = true;
+		call->only = true; /* All pages must come from the same node. */
 		cursor = inventory_next_cursor(cursor, page);
 	} while (cursor != 0);
 	return true;

@@ -49,9 +49,9 @@ static int compare_by_label(const void *x, const void *y)
 	return order ? order : compare_machines(a, b);
 }
 
-/* Returns true if row `a` makes row `b` of the same machine obsolete. A row of another label
- * replaces only a silent row. So the holder of one key can't hide the live mirrors of another
- * key. */
+/* Returns true if row `a` makes row `b` of the same machine obsolete. A row with another label (the
+ * name of a mirror's key) replaces only a silent row, so that the holder of one key can't hide the
+ * live mirrors of another. */
 static bool row_replaces(const struct fleet_row *a, const struct fleet_row *b)
 {
 	if (strcmp(a->label.name, b->label.name) != 0)
@@ -61,7 +61,7 @@ static bool row_replaces(const struct fleet_row *a, const struct fleet_row *b)
 	return fleet_row_is_newer(a, b);
 }
 
-/* Gives a row the newer watchers of another row of its mirror, unless only that row is silent. */
+/* Copies newer `on-change` reports between rows of one mirror, but not from silent to live. */
 static void row_take_watchers(struct fleet_row *to, const struct fleet_row *from)
 {
 	if (compare_by_machine(to, from) != 0 || from->watchers_sequence <= to->watchers_sequence ||
@@ -106,8 +106,9 @@ static void inventory_keep(struct inventory *c, size_t first, size_t end, size_t
 	bool hides_silent = false;
 
 	for (size_t i = first; i < end; i++)
-		hides_silent |= !fleet_row_is_silent(&c->rows[i]) ||
-				(roster_is_missing(&c->rows[i]) && c->rows[i].refused);
+		hides_silent |=
+			!fleet_row_is_silent(&c->rows[i]) ||
+			(roster_is_missing(&c->rows[i]) && c->rows[i].refused); /* forgotten */
 	for (size_t i = first; i < end; i++) {
 		const struct fleet_row *row = &c->rows[i];
 		if (!(hides_silent && fleet_row_is_silent(row)) &&

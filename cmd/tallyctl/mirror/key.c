@@ -76,7 +76,7 @@ int mirror_issue(struct ctl *ctl, const char *label, uint64_t ttl_s, struct clie
 int ctl_mirror_key(struct ctl *ctl)
 {
 	struct client_call call = {.endpoint = CLIENT_ANY};
-	int status = mirror_issue(ctl, ctl->args[1], 0, &call);
+	int status = mirror_issue(ctl, ctl->args[1], 0, &call); /* 0: a key, not a token. */
 	const struct span lines = call.response.text;
 
 	if (status == CTL_DONE)

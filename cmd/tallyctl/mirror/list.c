@@ -1,5 +1,6 @@
-/* tallyctl mirror list: prints one row for each mirror. This file also prints the counts of mirrors
- * for `tallyctl status`. */
+/* tallyctl mirror list, and the counts of mirrors in `tallyctl status`. A mirror is "silent" if it
+ * has not been heard from recently, "missing" if it is registered but no member lists it, and
+ * "refused" if its history differs from the cluster's. */
 #include "cmd/tallyctl/mirror/list.h"
 
 #include "cmd/tallyctl/mirror/watchers.h"
@@ -25,7 +26,7 @@ static struct mirror_state list_state(const struct inventory *c, const struct fl
 		return (struct mirror_state){"refused", COLOUR_RED};
 	if (fleet_row_lag(row, c->revision) > 0)
 		return (struct mirror_state){"behind", COLOUR_YELLOW};
-	/* A mirror sends its worst outcome first. */
+	/* A mirror lists the worst outcome of its `on-change` commands and copies first. */
 	struct reader watchers = reader_over(row->watchers.data, row->watchers.size);
 	struct watcher worst;
 	if (watcher_next(&watchers, &worst) && worst.outcome >= WATCHER_DRIFT)
@@ -110,6 +111,7 @@ int ctl_mirror_list(struct ctl *ctl)
 
 /* --- the summary --- */
 
+/* Counts the mirrors by state. *old_keys gets the number that still use an old key. */
 static struct fleet_counts summary_count(const struct inventory *c, uint64_t *old_keys)
 {
 	struct fleet_counts counts = {0};

@@ -1,4 +1,4 @@
-/* tallyctl mirror: the table of its subcommands. */
+/* tallyctl mirror: runs a subcommand. `forget --missing` is special, because it takes no name. */
 #include "cmd/tallyctl/mirror/mirror.h"
 
 #include "cmd/tallyctl/locate/locate.h"

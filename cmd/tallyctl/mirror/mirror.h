@@ -16,7 +16,7 @@ int ctl_mirror_reset(struct ctl *ctl);
  * The caller must always call client_call_done. */
 int mirror_issue(struct ctl *ctl, const char *label, uint64_t ttl_s, struct client_call *call);
 
-/* Does the work of `mirror reset`, and leaves the mirror's last status in *now. */
+/* Resets the mirror, and waits until it follows an upstream again. *now gets its last status. */
 struct mirror_poll;
 int mirror_reset_and_wait(struct ctl *ctl, struct mirror_poll *now);
 int ctl_mirror_forget(struct ctl *ctl);

@@ -10,6 +10,7 @@
 #define RETRY_MS 20
 #define STALL_TIMEOUTS 2
 
+/* Parses a mirror's status. It has a cluster ID only once it holds a copy of the data. */
 static void read_status(struct span text, struct mirror_poll *out)
 {
 	char value[STORE_ADDRESS_MAX];
@@ -69,17 +70,17 @@ static bool has_paths(const struct mirror_poll *s, const struct mirror_paths *pa
 bool mirror_poll_until_following(struct ctl *ctl, const struct mirror_paths *paths,
 				 struct mirror_poll *now)
 {
-	int64_t moved_ns = clock_mono_ns();
+	int64_t progress_ns = clock_mono_ns();
 
 	while (!ctl_interrupted() &&
-	       clock_mono_ns() - moved_ns < STALL_TIMEOUTS * ctl->options->timeout_ns) {
+	       clock_mono_ns() - progress_ns < STALL_TIMEOUTS * ctl->options->timeout_ns) {
 		const uint64_t before = now->received_bytes;
 		mirror_poll_once(ctl, now);
 		if (now->follows && now->mount_id != PROTOCOL_UNMOUNTED &&
 		    (!paths || has_paths(now, paths)))
 			return true;
 		if (now->received_bytes != before && !now->follows)
-			moved_ns = clock_mono_ns();
+			progress_ns = clock_mono_ns();
 		ctl_pause(RETRY_MS);
 	}
 	return false;

@@ -52,7 +52,7 @@ void outcome_begin(struct outcome_file *f, struct ctl *ctl, struct span key, con
 	}
 }
 
-/* DATA can belong to another user than the caller, so no link in it is followed. */
+/* Opens DATA/watchers. It must not be a symlink, because DATA may belong to another user. */
 static int open_directory(const char *data, bool create)
 {
 	char path[DATADIR_PATH_BYTES];
@@ -72,8 +72,8 @@ static void outcome_close(struct outcome_file *f)
 	f->is_open = false;
 }
 
-/* Opens and locks the report file, which is created if needed. An `on-change` takes the first
- * number that no other process has locked. */
+/* Opens and locks the report file, creating it if needed. An `on-change` takes the first unlocked
+ * number. Hard links are refused, because DATA may belong to another user. */
 static bool outcome_open(struct outcome_file *f)
 {
 	struct stat data, file;
@@ -103,7 +103,7 @@ static bool outcome_open(struct outcome_file *f)
 	return false;
 }
 
-static bool outcome_is_in_place(const struct outcome_file *f)
+static bool outcome_file_still_linked(const struct outcome_file *f)
 {
 	char path[DATADIR_PATH_BYTES];
 	struct stat named, held;
@@ -121,7 +121,7 @@ void outcome_report(struct outcome_file *f, uint64_t revision, enum watcher_outc
 
 	if (!f->data)
 		return;
-	if (!outcome_is_in_place(f))
+	if (!outcome_file_still_linked(f))
 		outcome_close(f);
 	else if (!f->warned && w->revision == revision && w->outcome == outcome &&
 		 strncmp(w->message, message, WATCHER_MESSAGE_MAX) == 0)

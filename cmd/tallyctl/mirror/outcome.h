@@ -29,7 +29,7 @@ void outcome_begin(struct outcome_file *f, struct ctl *ctl, struct span key, con
  * already. A restore removes the file, so call this regularly while the node answers. */
 void outcome_report(struct outcome_file *f, uint64_t revision, enum watcher_outcome outcome,
 		    const char *message);
-/* Ends the reports. Unless the end is `wanted`, the cluster then shows the outcome "stopped". */
+/* Closes the report file, and deletes it if the exit is `wanted`. A leftover shows as "stopped". */
 void outcome_end(struct outcome_file *f, bool wanted);
 
 /* The following functions take the data directory of a copy's node, which need not run. */

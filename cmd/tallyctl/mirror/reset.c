@@ -19,14 +19,14 @@ static bool is_copying(const struct mirror_poll *s)
 	return strncmp(s->health, COPYING, strlen(COPYING)) == 0;
 }
 
-/* Polls the mirror's status into *now until the mount ID differs from the one that *now had on
- * entry. */
+/* Polls the mirror's status into *now until it shows a new mount ID. Gives up if the download
+ * stalls, which shows as a health text that no longer changes. */
 static int await_new_mount(struct ctl *ctl, struct mirror_poll *now)
 {
 	const uint64_t old_id = now->mount_id;
-	int64_t moved_ns = clock_mono_ns();
+	int64_t progress_ns = clock_mono_ns();
 
-	while (clock_mono_ns() - moved_ns < STALL_TIMEOUTS * ctl->options->timeout_ns) {
+	while (clock_mono_ns() - progress_ns < STALL_TIMEOUTS * ctl->options->timeout_ns) {
 		const struct mirror_poll before = *now;
 		ctl_pause(RETRY_MS);
 		mirror_poll_once(ctl, now);
@@ -34,7 +34,7 @@ static int await_new_mount(struct ctl *ctl, struct mirror_poll *now)
 			return CTL_DONE;
 		if (now->mount_id != before.mount_id ||
 		    (is_copying(now) && strcmp(now->health, before.health) != 0))
-			moved_ns = clock_mono_ns();
+			progress_ns = clock_mono_ns();
 	}
 	ctl_message("the mirror received no new data from an upstream; its health is: %s",
 		    now->health);

@@ -14,6 +14,7 @@ static const char *field_text(const json_t *status, const char *name)
 	return text ? text : "-";
 }
 
+/* Prints this mirror's row and any health problem, then the watchers and the mirrors it feeds. */
 static void mirror_status_table(const json_t *status, const struct inventory *below)
 {
 	struct table t = table_begin("NAME ROLE LABEL UPSTREAM >REVISION >CURRENT VERSION");

@@ -44,7 +44,7 @@ static bool wait_reached_all(const struct inventory *c, uint64_t revision)
 	return true;
 }
 
-static void wait_name_mirror(const struct fleet_row *row, uint64_t revision)
+static void wait_report_lagging(const struct fleet_row *row, uint64_t revision)
 {
 	char reason[64];
 
@@ -61,6 +61,7 @@ static void wait_name_mirror(const struct fleet_row *row, uint64_t revision)
 		    row->label.name, revision, reason);
 }
 
+/* Reports the mirrors that lack `revision`. The totals go into `result`, or to stdout if NULL. */
 static void wait_print(const struct inventory *c, uint64_t revision, json_t *result)
 {
 	json_t *behind = json_array(), *silent = json_array(), *unanswered = json_array();
@@ -72,7 +73,7 @@ static void wait_print(const struct inventory *c, uint64_t revision, json_t *res
 			reached++;
 			continue;
 		}
-		wait_name_mirror(row, revision);
+		wait_report_lagging(row, revision);
 		json_array_append_new(fleet_row_is_silent(row) ? silent : behind,
 				      json_string(row->sender.name));
 	}

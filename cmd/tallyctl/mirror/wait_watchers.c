@@ -24,7 +24,8 @@ static bool covers(struct span path, struct span key)
 	       (key.size > path.size + 2 && memcmp(rest, "##", 2) == 0);
 }
 
-/* Returns false only if the history shows that the published revision leaves `path` alone. */
+/* Returns false only if the history shows that the published revision did not touch `path`. An
+ * error counts as a change, and so does a response that makes no progress. */
 static bool may_have_changed(const struct watcher_wait *w, struct span path)
 {
 	const uint64_t revision = w->published->revision;
@@ -56,7 +57,7 @@ static bool may_have_changed(const struct watcher_wait *w, struct span path)
 /* Returns the revision of the last change of `path`, or 0 if the history has none. */
 static uint64_t last_change(const struct watcher_wait *w, struct span path)
 {
-	uint8_t query[20] = {0};
+	uint8_t query[20] = {0}; /* No offset, earliest time or earliest revision. */
 	struct rpc_request r = {.type = REQUEST_LOG,
 				.key = path,
 				.rev = w->published->revision,
@@ -117,6 +118,7 @@ bool watcher_wait_is_over(struct watcher_wait *w, const struct inventory *c, int
 			return false;
 	for (unsigned i = 0; i < c->overview.count; i++) {
 		const struct overview_member *m = &c->overview.members[i];
+		/* Without a version, the member has not reported yet, and may have watchers. */
 		if (!m->report.version[0] && (overview_is_up(m) || waited_ns < FLEET_SILENT_NS))
 			return false;
 	}

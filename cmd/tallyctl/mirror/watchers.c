@@ -69,8 +69,8 @@ json_t *watchers_json(const struct watcher_walk *at)
 	return object;
 }
 
-/* A fleet can have a thousand mirrors, so only the first of them get rows. Problems on the others
- * are still named below the table. */
+/* Prints one row per watcher. There can be a thousand mirrors, so only WATCHERS_NAMED_MAX of their
+ * watchers get rows. Problems on the others are still listed below the table. */
 static void watchers_print_table(const struct inventory *c)
 {
 	struct table t = table_begin("COPY MACHINE STATE >REVISION");

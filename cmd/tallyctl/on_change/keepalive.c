@@ -46,7 +46,7 @@ static bool keepalive_sleep_until(struct keepalive *k, int64_t until_ns)
 	return !stop;
 }
 
-/* Renews the lease once. Returns the monotonic time of the next attempt. */
+/* Renews the lease, or sets k->lost if it may have expired. Returns when to try again. */
 static int64_t keepalive_renew(struct keepalive *k)
 {
 	struct client_call call = {.endpoint = CLIENT_ANY};
@@ -66,6 +66,7 @@ static int64_t keepalive_renew(struct keepalive *k)
 	return renewed ? asked_ns + keepalive_ttl_ns(k) / RENEWALS : clock_mono_ns() + RETRY_NS;
 }
 
+/* The renewal thread. The first renewal is due 1/RENEWALS of the TTL after the grant. */
 static void *keepalive_run(void *arg)
 {
 	struct keepalive *k = arg;

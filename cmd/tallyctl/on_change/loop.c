@@ -4,7 +4,8 @@
  *
  * The watch is a position in the history, so no change is lost while a command runs or the cluster
  * is down. An endpoint that reports no changes may be lagging or partitioned. So a linearizable
- * read confirms the quiet period before each run. */
+ * read confirms the quiet period before each run. l->changed is the newest revision that still
+ * needs a run, or 0, and l->next is the next revision to read. */
 #include "cmd/tallyctl/on_change/loop.h"
 
 #include "base/clock.h"
@@ -42,18 +43,18 @@ static __attribute__((format(printf, 2, 3))) void loop_say(const struct change_l
 }
 
 /* Marks `revision` as pending, and restarts the quiet period. */
-static void loop_note(struct change_loop *l, uint64_t revision)
+static void loop_mark_pending(struct change_loop *l, uint64_t revision)
 {
 	l->changed = revision;
 	l->settled_ns = clock_mono_ns() + l->settle_ns;
 }
 
-/* A request alone must not lift the stop of a rollout. So a rollout looks up the last real change
- * before it asks for its turn. */
+/* A request is no real change, so it must not resume a stopped rollout. `missed` makes the loop
+ * look up the last real change before it asks for its turn; until then, 1 is a placeholder. */
 void change_loop_request(struct change_loop *l)
 {
 	l->missed = l->rolls;
-	loop_note(l, l->missed ? MAX(l->changed, 1) : l->next - 1);
+	loop_mark_pending(l, l->missed ? MAX(l->changed, 1) : l->next - 1);
 }
 
 /* Moves the watch past revisions that cannot be read. The gap counts as a change, because an extra
@@ -63,15 +64,15 @@ static void loop_skip_to(struct change_loop *l, uint64_t next, const char *why)
 	loop_say(l, "%s; treating that as a change", why);
 	l->next = next;
 	writer_clear(&l->sub);
-	/* A restore can take revisions back. */
+	/* After a restore, the current revision can be lower than before. */
 	l->changed = MIN(l->changed, next - 1);
 	l->seen = next - 1;
 	l->handled = 0;
 	change_loop_request(l);
 }
 
-/* Sends a request. Returns true if l->call holds a successful response. Otherwise the failure has
- * already been handled. */
+/* Sends a request. Returns true if l->call holds a successful response. A failure is fatal before
+ * the watch has begun and in a one-shot loop. Otherwise it warns once, and the caller retries. */
 static bool loop_call(struct change_loop *l, const struct rpc_request *r)
 {
 	client_call_done(&l->call);
@@ -106,7 +107,8 @@ static bool loop_counts(const struct change_loop *l, const struct kv *event, str
 	return l->handler->counts(l, event->key) || (to.size > 0 && l->handler->counts(l, to));
 }
 
-/* Reads the next changes from the watch, and waits at most `wait_ms` for them. */
+/* Reads the next changes from the watch, waiting at most `wait_ms`. l->seen tracks the revision to
+ * report to `publish --wait`. On a mirror with only part of the path, every revision counts. */
 static bool loop_read(struct change_loop *l, uint64_t wait_ms)
 {
 	const struct rpc_request r = {.type = REQUEST_WATCH,
@@ -120,7 +122,7 @@ static bool loop_read(struct change_loop *l, uint64_t wait_ms)
 		return false;
 	for (uint32_t i = 0; i < answer->kvs_count; i++)
 		if (loop_counts(l, &answer->kvs[i], answer->kvs[i].value)) {
-			loop_note(l, answer->kvs[i].mod_revision);
+			loop_mark_pending(l, answer->kvs[i].mod_revision);
 			l->fresh = true;
 		}
 	if (answer->kvs_count > 0)
@@ -178,7 +180,7 @@ bool change_loop_check_node(struct change_loop *l)
 		loop_check_reads(l, answer);
 	if (l->handler->reads_mount && answer->mount_id != l->mount) {
 		l->mount = answer->mount_id;
-		loop_note(l, l->changed ? l->changed : l->ran);
+		loop_mark_pending(l, l->changed ? l->changed : l->ran);
 		if (l->mount == PROTOCOL_UNMOUNTED)
 			loop_say(l, "waiting for the mount");
 	}
@@ -191,7 +193,8 @@ bool change_loop_check_node(struct change_loop *l)
 	return true;
 }
 
-/* Works like change_loop_is_quiet, but without `checks_node` trusts the last status of the node. */
+/* Reads the watch up to the newest committed revision, which a linearizable GET finds. Returns true
+ * if the mount is up and no new change has appeared. `checks_node` first refreshes the status. */
 static bool loop_is_quiet(struct change_loop *l, bool checks_node)
 {
 	const struct rpc_request r = {.type = REQUEST_GET,
@@ -208,7 +211,7 @@ static bool loop_is_quiet(struct change_loop *l, bool checks_node)
 		l->unanswered = false;
 		/* Restart the quiet period before the next run, because writers that the outage has
 		 * blocked may continue now. */
-		loop_note(l, l->changed);
+		loop_mark_pending(l, l->changed);
 	}
 	if (l->next > newest + 1)
 		loop_skip_to(l, newest + 1, "the cluster was restored to an earlier revision");
@@ -245,7 +248,7 @@ bool change_loop_is_paused(const struct change_loop *l)
 	return l->changed && l->told == ROLLING_STOPPED && l->told_revision == l->changed;
 }
 
-static void loop_report_stop(const struct change_loop *l)
+static void loop_print_rollout_stop(const struct change_loop *l)
 {
 	const struct rolling *r = &l->rolling;
 
@@ -313,8 +316,8 @@ static bool loop_search_files(struct change_loop *l, uint64_t *found)
 	return false;
 }
 
-/* Sets l->changed to the last change found in the history, or else in the files. A deletion leaves
- * no trace once it is compacted, so it then can't lift a stop. Returns false after a failure. */
+/* Sets l->changed to the last change in the history, or else to the newest file. A compacted
+ * deletion leaves no trace, so it can't resume a stopped rollout. Returns false after a failure. */
 static bool loop_find_last(struct change_loop *l)
 {
 	uint64_t found = 0;
@@ -333,7 +336,7 @@ static void loop_act_in_turn(struct change_loop *l)
 	if (l->missed && !loop_find_last(l))
 		return;
 	enum rolling_verdict verdict = rolling_try_turn(&l->rolling, l->cluster_id, l->changed);
-	bool news = verdict != l->told || l->changed != l->told_revision;
+	bool is_new_verdict = verdict != l->told || l->changed != l->told_revision;
 
 	l->told = verdict;
 	l->told_revision = l->changed;
@@ -342,9 +345,9 @@ static void loop_act_in_turn(struct change_loop *l)
 		rolling_end_turn(&l->rolling);
 		return;
 	}
-	if (news && verdict == ROLLING_STOPPED)
-		loop_report_stop(l);
-	else if (news)
+	if (is_new_verdict && verdict == ROLLING_STOPPED)
+		loop_print_rollout_stop(l);
+	else if (is_new_verdict)
 		loop_say(l, "revision %" PRIu64 ": waiting for this machine's turn", l->changed);
 	if (l->once && verdict == ROLLING_STOPPED)
 		l->status = CTL_REFUSED;
@@ -364,7 +367,7 @@ static uint64_t loop_wait_ms(const struct change_loop *l)
 
 /* Reports the loop's outcome to the node. A problem stays reported until the next run has ended, so
  * that a retry does not interrupt an alert. */
-static void loop_tell(struct change_loop *l)
+static void loop_report_outcome(struct change_loop *l)
 {
 	char stop[WATCHER_MESSAGE_MAX];
 
@@ -382,6 +385,7 @@ static void loop_tell(struct change_loop *l)
 	}
 }
 
+/* Starts the watch at the current revision. Unless the loop runs once, it starts reporting too. */
 static void loop_begin(struct change_loop *l, const char *shown)
 {
 	l->call.endpoint = CLIENT_ANY;
@@ -393,16 +397,15 @@ static void loop_begin(struct change_loop *l, const char *shown)
 	if (l->once)
 		return;
 	outcome_begin(&l->report, l->ctl, l->key, l->copy_id);
-	loop_tell(l);
+	loop_report_outcome(l);
 	loop_say(l, "watching %s", shown);
 }
 
-/* Works like change_loop_is_quiet after a read of the watch, but saves requests in an idle loop,
- * because each causes about five context switches.
- *
- * A node restarts to enter another cluster, so its status can matter only if the watch has failed
- * or was retried. The linearizable read fails on a partitioned endpoint, and the watch then moves
- * to another. If there is no other, that failure only causes a warning, which is not urgent. */
+/* Confirms that the watch has missed nothing, like change_loop_is_quiet. An idle loop skips some
+ * requests, because each causes about five context switches. It skips the status unless the watch
+ * has failed or was retried, since a node must restart to change clusters. With one endpoint, it
+ * makes the linearizable read only now and then: there is no other endpoint to fail over to, so a
+ * partition would only cause a warning. */
 static bool loop_confirm(struct change_loop *l)
 {
 	if (l->changed || l->handler->reads_mount || l->unanswered || l->call.why[0])
@@ -417,17 +420,17 @@ static void loop_step(struct change_loop *l)
 {
 	if (!loop_read(l, loop_wait_ms(l)))
 		return;
-	loop_tell(l);
+	loop_report_outcome(l);
 	if (l->changed && clock_mono_ns() < l->settled_ns)
 		return;
 	if (!loop_confirm(l))
 		return;
 	if (l->changed)
 		(l->rolls ? loop_act_in_turn : l->handler->handle)(l);
-	loop_tell(l);
+	loop_report_outcome(l);
 	if (l->handler->idle && !ctl_interrupted()) {
 		l->handler->idle(l);
-		loop_tell(l);
+		loop_report_outcome(l);
 	}
 	l->done |= l->once && !l->changed;
 }

@@ -95,7 +95,9 @@ int change_loop_run(struct change_loop *l, const char *shown);
 bool change_loop_is_quiet(struct change_loop *l);
 /* Asks for a call of `handle`, although the watch has shown no change. */
 void change_loop_request(struct change_loop *l);
-/* Checks whether the mount or the cluster was replaced. Returns true if the node has answered. */
+/* Fetches the node's status. Schedules a run if the cluster was replaced or reads have failed, and
+ * repeats the last run if the mount was replaced during it. Returns true if the node has
+ * answered. */
 bool change_loop_check_node(struct change_loop *l);
 /* Returns true while a failure on some machine keeps this one from taking its turn. */
 bool change_loop_is_paused(const struct change_loop *l);

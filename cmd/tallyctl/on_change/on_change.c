@@ -13,7 +13,7 @@
 /* In a rollout each command has a time limit, because the other machines wait. */
 #define ROLLING_MAX_TIME_NS INT64_C(300000000000)
 
-/* Returns true if `key` is watched. Only the names below the watched path can be left out. */
+/* Returns true if `key` is watched. Excluded and temporary names below the path are ignored. */
 static bool on_change_watches(const struct change_loop *l, struct span key)
 {
 	char below[PROTOCOL_KEY_MAX], *rest = NULL;
@@ -33,6 +33,7 @@ static bool on_change_watches(const struct change_loop *l, struct span key)
 			  change_name_is_temporary((struct span){last, strlen(last)}));
 }
 
+/* Runs a command, and returns its status. Without --max-time, only --rolling limits its time. */
 static int on_change_spawn(const struct change_loop *l, char *const argv[])
 {
 	const struct ctl_options *o = l->ctl->options;
@@ -96,8 +97,8 @@ static void on_change_set_outcome(struct change_loop *l, const char *what, int s
 			 status, *child_last_output() ? ": " : "", child_last_output());
 }
 
-/* Runs --test, the user's command, and --verify. With --rolling, it must be this machine's turn to
- * run them. */
+/* Runs --test, the user's command, and --verify. With --rolling, it is this machine's turn, and a
+ * failure is recorded in advance, so that a crash also stops the other machines. */
 static void on_change_act(struct change_loop *l)
 {
 	const struct ctl_options *o = l->ctl->options;
@@ -121,7 +122,7 @@ static void on_change_act(struct change_loop *l)
 		change_loop_end_run(l, status == 0);
 	l->ran = l->changed;
 	l->changed = 0;
-	change_loop_check_node(l);
+	change_loop_check_node(l); /* Repeats the run if the mount was replaced meanwhile. */
 }
 
 int ctl_on_change(struct ctl *ctl)

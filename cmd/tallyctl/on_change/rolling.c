@@ -82,6 +82,7 @@ static bool rolling_set(struct rolling *r, uint64_t id, bool present)
 	return done;
 }
 
+/* Reads the turn, stop and suspect leases of this path. Returns false if the request fails. */
 static bool rolling_read(struct rolling *r, struct rolling_state *out)
 {
 	struct client_call call;

@@ -1,4 +1,4 @@
-/* Reads and extends the .gitignore of etckeeper. */
+/* Keeps a mount out of etckeeper's git repository in /etc, by means of its .gitignore. */
 #include "cmd/tallyctl/service/etckeeper.h"
 
 #include "cmd/tallyctl/service/service.h"
@@ -25,6 +25,7 @@ static bool pattern_covers(char *pattern, const char *name)
 	char *slash = strrchr(pattern, '/');
 	const bool anchored = slash && (slash[1] || slash != strchr(pattern, '/'));
 
+	/* Treat a trailing slash, with or without stars after it, as the directory itself. */
 	if (slash && !slash[1 + strspn(slash + 1, "*")])
 		*slash = '\0';
 	if (anchored)

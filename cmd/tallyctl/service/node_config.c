@@ -39,6 +39,7 @@ static bool service_matches(const struct service_conf *c, const void *path)
 	return paths_match(c->data, c->mountpoint, path);
 }
 
+/* Fills *out from the file in /etc/tallyfs whose DATA or mount point is `path`, if any. */
 static bool find_service(const char *path, struct node_config *out)
 {
 	struct service_conf c = {.dir = SERVICE_CONF_DIR};
@@ -56,6 +57,7 @@ static bool find_service(const char *path, struct node_config *out)
 			 "(. " SERVICE_CONF_DIR "/%s.conf; tallyfs \"$DATA\"%s -o \"$OPTIONS\")",
 			 c.instance, c.mountpoint[0] ? " \"$MOUNTPOINT\"" : "");
 	if (service_manager_runs())
+		/* The keeper is the process that holds the mount open across daemon restarts. */
 		snprintf(out->unmount, sizeof(out->unmount), "systemctl stop tallyfs-keeper@%s",
 			 c.instance);
 	read_options(c.options, out);
@@ -95,7 +97,7 @@ bool node_config_find(const char *path, struct node_config *out)
 	return false;
 }
 
-/* Reads the options in the daemon's arguments. A relative path of the key can't be resolved. */
+/* Reads the daemon's options. Drops a relative secret= path, because it can't be resolved. */
 static void read_arguments(pid_t pid, struct node_config *c)
 {
 	char file[64], *argument = NULL;
@@ -157,8 +159,7 @@ static void add_member(struct node_config *c, const struct store_member *m)
 	c->members_count += i == c->members_count;
 }
 
-/* Reads DATA/node (store/node/cluster/identity.h) without its lock, which a starting daemon
- * needs. */
+/* Reads the name and members from DATA/node, without the lock, which a starting daemon needs. */
 static void read_identity(struct node_config *c)
 {
 	char file[PATH_MAX + 8], line[512];

@@ -24,12 +24,13 @@
 #define SYSTEMCTL_NS INT64_C(120000000000)
 #define LINE_BYTES 640
 
+/* Starts a program in its own session, out of reach of Ctrl-C. `output` gets all its output. */
 static int spawn(const char *const argv[], int output, pid_t *pid)
 {
 	posix_spawn_file_actions_t files;
 	posix_spawnattr_t attributes;
 
-	signal(SIGCHLD, SIG_DFL);
+	signal(SIGCHLD, SIG_DFL); /* An inherited SIG_IGN would discard the exit status. */
 	posix_spawn_file_actions_init(&files);
 	posix_spawn_file_actions_adddup2(&files, output, STDOUT_FILENO);
 	posix_spawn_file_actions_adddup2(&files, output, STDERR_FILENO);
@@ -90,6 +91,7 @@ static bool is_late_or_interrupted(const void *deadline_ns)
 	return ctl_interrupted() || is_late(deadline_ns);
 }
 
+/* Runs `systemctl VERB tallyfs@NAME`. With --now, enable also starts it, and disable stops it. */
 static bool systemctl(const char *verb, const struct service_conf *c,
 		      bool (*give_up)(const void *deadline_ns), char line[LINE_BYTES])
 {
@@ -193,8 +195,8 @@ struct launch {
 	void *ctx;
 };
 
-/* A signal ends the wait only once the daemon has recorded its process ID, so that the caller can
- * stop the daemon. */
+/* Calls the poll hook, and returns true to give up. A signal counts only once the daemon has
+ * recorded its process ID, so that the caller can stop the daemon. */
 static bool launch_interrupted(const void *launch)
 {
 	const struct launch *l = launch;
@@ -204,7 +206,7 @@ static bool launch_interrupted(const void *launch)
 	return ctl_interrupted() && pidfile_read_pid(l->data) > 0;
 }
 
-/* Returns the tallyfs that lies beside this program, or else a name to look up in PATH. */
+/* Returns the tallyfs that is next to this program, or else a name to look up in PATH. */
 static const char *daemon_program(char path[PATH_MAX + 8])
 {
 	char self[PATH_MAX] = "";

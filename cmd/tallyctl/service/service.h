@@ -43,9 +43,9 @@ int daemon_exec(const struct service_conf *c);
 bool daemon_is_detached(const char *data);
 /* Refuses a daemon that this process can't signal, because it runs in another PID namespace. */
 int daemon_check_reachable(const char *data);
-/* Stops the daemon of this data directory, if one runs, and waits for its end. */
+/* Stops the daemon of this data directory, if one runs, and waits until it exits. */
 int daemon_stop_for_restart(const char *data);
-/* Does the same, and ends a mount with keep_mount= too. */
+/* Works like daemon_stop_for_restart, but also unmounts a mount that keep_mount= holds open. */
 int daemon_terminate(const char *data);
 
 #endif

@@ -56,7 +56,7 @@ void option_list_remove(char *list, const char *name)
 		else if (*next)
 			memmove(at, next + 1, strlen(next));
 		else
-			*(at -= at > list) = '\0';
+			*(at -= at > list) = '\0'; /* The last option: cut at its comma. */
 	}
 }
 

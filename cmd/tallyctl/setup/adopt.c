@@ -1,9 +1,7 @@
-/*
- * tallyctl adopt: makes local files a copy of shared ones (copy/README.md), or lists the copies.
- *
- * It imports the PATHs that the cluster lacks, records the options, makes one pass, and starts the
- * copy's service. After a crash, a second run finishes the work.
- */
+/* tallyctl adopt: makes local files a "copy" that is kept in sync with shared ones
+ * (copy/README.md), or lists the copies. It imports the PATHs that the cluster lacks, records the
+ * options, syncs once (a "pass"), and starts the copy's service. After a crash, a second run
+ * finishes the work. */
 #include "base/escape.h"
 #include "cmd/tallyctl/copy/copies.h"
 #include "cmd/tallyctl/copy/pull.h"
@@ -58,6 +56,7 @@ static void print_options(const struct copy_options *o)
 	writer_free(&text);
 }
 
+/* Prints the options and the state of a copy, and returns NULL. With `json`, returns them. */
 static json_t *list_copy(const struct copy_options *o, bool json)
 {
 	struct watcher report = {.outcome = WATCHER_STOPPED};
@@ -124,6 +123,7 @@ int ctl_adopt_begin(struct ctl *ctl)
 	}
 	if (ctl->args_count == 1 || o->name)
 		return CTL_CONTINUE;
+	/* Several PATHs need --name, unless they repeat an existing copy that has several. */
 	const bool known = copy_find(ctl->args[0], &existing, real);
 	const bool has_several = known && existing.paths[1];
 	if (known)
@@ -142,6 +142,7 @@ static int refuse(const char *text)
 	return CTL_REFUSED;
 }
 
+/* Sets a->node to the endpoint, normally a data directory, and finds that node's mount point. */
 static void find_node(struct adoption *a)
 {
 	const char *given = a->ctl->options->endpoints;
@@ -161,7 +162,8 @@ static int by_text(const void *a, const void *b)
 	return strcmp(a, b);
 }
 
-/* The PATHs are sorted, so that their order on the command line does not matter. */
+/* Resolves the PATHs, and turns --name into a key. The PATHs are sorted, so that their order on the
+ * command line does not matter. */
 static int read_arguments(struct adoption *a)
 {
 	const char *name = a->ctl->options->name;
@@ -181,6 +183,7 @@ static int read_arguments(struct adoption *a)
 	return key.size > 0 ? CTL_DONE : refuse("adopt needs a NAME below the top of the mount");
 }
 
+/* Refuses arguments that would change the PATHs or the name of an existing copy. */
 static int check_same_copy(const struct adoption *a)
 {
 	const struct copy_options *o = &a->copy.options;
@@ -227,6 +230,7 @@ static int open_copy(struct adoption *a)
 	return CTL_DONE;
 }
 
+/* Appends a pattern to the NULL-terminated list, unless it is empty or listed already. */
 static int add_exclude(struct copy_options *o, const char *pattern)
 {
 	size_t i = 0;
@@ -239,8 +243,8 @@ static int add_exclude(struct copy_options *o, const char *pattern)
 	return CTL_DONE;
 }
 
-/* Each option that is left out keeps its recorded value. Patterns are only ever added, because
- * dropping one could publish what it has kept secret. */
+/* Merges the command line into the recorded options. Omitted ones keep their values. Exclude
+ * patterns are never dropped, because that could publish a file that was meant to stay secret. */
 static int merge_options(struct adoption *a)
 {
 	const struct ctl_options *given = a->ctl->options;
@@ -291,7 +295,8 @@ static int check_options(const struct adoption *a)
 	return a->copy.recorded ? CTL_DONE : adopt_check_new(a->ctl, o);
 }
 
-/* A copy that was in sync imports nothing, or it would bring deleted files back unasked. */
+/* Uploads the PATHs that the cluster lacks. A copy that has synced before (it has an `origin`)
+ * imports nothing, because that would bring deleted files back. */
 static int import_paths(struct adoption *a)
 {
 	struct copy_send request = {.import = true};
@@ -304,6 +309,7 @@ static int import_paths(struct adoption *a)
 	return status;
 }
 
+/* Merges and checks the options, imports the local files, and saves the options and the state. */
 static int record_copy(struct adoption *a)
 {
 	struct copy *c = &a->copy;
@@ -356,7 +362,7 @@ static void print_result(const struct adoption *a, const struct copy_options *o,
 			  o->paths[0], o->paths[0]);
 }
 
-/* The service starts even after a failed pass, so that the cluster hears of the failure. */
+/* Syncs once, and starts the service even if that fails, so that the failure gets reported. */
 static int start_copy(const struct adoption *a)
 {
 	struct copy_pass pass = {0};

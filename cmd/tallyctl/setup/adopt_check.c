@@ -53,6 +53,7 @@ static void find_secret(pid_t pid, char out[PATH_MAX])
 		fclose(f);
 }
 
+/* Refuses a directory that is inside the node's data, or contains its data or its key file. */
 static int check_node(const char *directory, const struct local_node *n)
 {
 	char secret[PATH_MAX];
@@ -64,6 +65,7 @@ static int check_node(const char *directory, const struct local_node *n)
 	return status == CTL_DONE ? refuse_if_needed(directory, secret, "key") : status;
 }
 
+/* Refuses a path with files that a local node needs to start, which includes /etc/passwd. */
 static int check_nodes(const char *local)
 {
 	struct local_node *nodes;
@@ -78,6 +80,7 @@ static int check_nodes(const char *local)
 	return status;
 }
 
+/* Returns true, after printing an error, if `path` overlaps `other` or its resolved form. */
 static bool overlaps(const char *path, const char *what, const char *other, const char *remedy)
 {
 	char real[PATH_MAX];
@@ -132,7 +135,7 @@ static int check_path(const char *path)
 	return is_link ? CTL_REFUSED : CTL_DONE;
 }
 
-static bool overlaps_copy(const struct copy_options *o, const struct copy_options *other)
+static bool refuse_overlapping_copy(const struct copy_options *o, const struct copy_options *other)
 {
 	for (const char *const *path = o->paths; *path; path++)
 		for (const char *const *taken = other->paths; *taken; taken++)
@@ -156,7 +159,7 @@ int adopt_check_new(const struct ctl *ctl, const struct copy_options *o)
 		status = check_path(*path);
 	copy_list_read(&all);
 	for (size_t i = 0; i < all.count && status == CTL_DONE; i++)
-		if (overlaps_copy(o, &all.items[i]))
+		if (refuse_overlapping_copy(o, &all.items[i]))
 			status = CTL_REFUSED;
 	copy_list_free(&all);
 	return status;

@@ -78,7 +78,8 @@ static bool interface_address(int family, char out[HOST_PORT_NUMERIC_BYTES])
 	return found;
 }
 
-/* A machine that joins takes an address of the same family as the member's. */
+/* Picks the source address of the default route, or else of the route to `member`, or else of any
+ * interface. A joining machine prefers the address family of `member`. */
 static bool default_address(const char *member, char out[HOST_PORT_NUMERIC_BYTES])
 {
 	char to[HOST_PORT_NUMERIC_BYTES];
@@ -234,18 +235,18 @@ static bool port_is_free(const struct setup *s, unsigned port)
 void setup_choose_client(const struct setup *s, char out[SETUP_CLIENT_BYTES])
 {
 	char host[HOST_BYTES], given[PATH_MAX];
-	uint16_t own = 0;
+	uint16_t raft_port = 0;
 
 	out[0] = '\0';
 	if (option_list_get(s->options.mount_options, "client", given) ||
-	    !host_port_split(s->listen, host, &own))
+	    !host_port_split(s->listen, host, &raft_port))
 		return;
-	/* The fallback client port is computed from the member's Raft port, so several nodes on one
-	 * machine get different ports. */
-	for (unsigned i = own != HOST_PORT_MEMBER; i < FALLBACK_TRIES && !out[0]; i++) {
+	/* Only a node on the default Raft port tries the default client port (i = 0). Fallbacks
+	 * derive from the Raft port, so several nodes on one machine get different ports. */
+	for (unsigned i = raft_port != HOST_PORT_MEMBER; i < FALLBACK_TRIES && !out[0]; i++) {
 		unsigned port = i == 0 ? HOST_PORT_CLIENT
-				       : FALLBACK_PORT_FIRST + (own + i) % FALLBACK_PORTS;
-		if (port != own && port_is_free(s, port))
+				       : FALLBACK_PORT_FIRST + (raft_port + i) % FALLBACK_PORTS;
+		if (port != raft_port && port_is_free(s, port))
 			snprintf(out, SETUP_CLIENT_BYTES, ",client=:%u", port);
 	}
 }

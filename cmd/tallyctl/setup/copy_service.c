@@ -28,6 +28,7 @@ static bool serves_endpoint(const struct service_conf *c, const void *endpoint)
 	return same_directory(c->data, endpoint);
 }
 
+/* Returns true if systemd should run the copy. Its node must be configured in /etc/tallyfs. */
 static bool uses_unit(const struct ctl *ctl, const struct copy_options *o)
 {
 	struct service_conf node = {.dir = SERVICE_CONF_DIR};
@@ -36,7 +37,7 @@ static bool uses_unit(const struct ctl *ctl, const struct copy_options *o)
 	       service_conf_find(&node, serves_endpoint, o->node);
 }
 
-static bool is_followed(const struct copy_options *o)
+static bool service_is_reporting(const struct copy_options *o)
 {
 	struct watcher report;
 
@@ -54,16 +55,16 @@ int copy_service_start(const struct ctl *ctl, const struct copy_options *o)
 		    service_control("start", unit) != CTL_DONE)
 			return CTL_REFUSED;
 		/* Until its first report, `status` would call the service stopped. */
-		for (int polls = 0; polls < START_POLLS_MAX && !is_followed(o); polls++)
+		for (int polls = 0; polls < START_POLLS_MAX && !service_is_reporting(o); polls++)
 			ctl_pause(START_POLL_MS);
-		if (!is_followed(o)) {
+		if (!service_is_reporting(o)) {
 			ctl_message("the copy is recorded, but its service does not report; see: "
 				    "journalctl -u '%s'",
 				    unit);
 			return CTL_REFUSED;
 		}
 		setup_say(ctl, "Its service is %s.", unit);
-	} else if (!is_followed(o)) {
+	} else if (!service_is_reporting(o)) {
 		copy_quote_words(
 			(const char *[]){"tallyctl", "pull", o->paths[0], "--follow", NULL}, &line);
 		setup_say(ctl,
@@ -87,8 +88,7 @@ void copy_service_register_all(const char *data)
 	copy_list_free(&all);
 }
 
-/* Removes a copy's status report from the node in `data`, or from all local nodes if that is
- * NULL. */
+/* Removes a copy's report from the node in `data`, or from all local nodes if that is NULL. */
 static void copy_service_forget_report(const char *data, const char *id)
 {
 	struct local_node *nodes;
@@ -114,7 +114,8 @@ static int unadopt(const struct ctl *ctl, const char *id, const char *path)
 	     service_control("disable", unit) != CTL_DONE))
 		return CTL_REFUSED;
 	const bool readable = copy_lock(id, &c);
-	/* A recovery also fails if it can't save the state, which is of no use any more. */
+	/* Roll back an unfinished install. copy_recover also fails if it can't save the state,
+	 * which no longer matters, so fall back to copy_repair. */
 	if (readable && (c.options.problem[0] || copy_recover(ctl->options, &c) != CTL_DONE))
 		status = ctl_interrupted() ? CTL_REFUSED : copy_repair(&c);
 	else if (!c.locked)

@@ -1,4 +1,5 @@
-/* Works on the entries of DATA, because rename(2) can't move or replace a volume itself. */
+/* Fills, empties and moves the data directory (DATA). It works entry by entry where needed, because
+ * DATA may be a mounted volume, which rename(2) can't move or replace. */
 #include "cmd/tallyctl/setup/data.h"
 
 #include "base/dir_sync.h"
@@ -22,6 +23,7 @@
 #define RESTORED "store.restored"
 #define WALK_FDS 16
 
+/* Returns the next name that counts as data, or NULL. The skipped names may stay in a new DATA. */
 static const char *next_entry(DIR *dir)
 {
 	for (const struct dirent *e; (e = readdir(dir));) {
@@ -50,7 +52,7 @@ static int remove_entry(const char *path, const struct stat *st, int type, struc
 	(void)st;
 	(void)type;
 	(void)walk;
-	remove(path);
+	remove(path); /* Best effort: the walk continues after a failure. */
 	return 0;
 }
 
@@ -93,6 +95,7 @@ static int move_entries(const char *from, const char *to)
 	return error ? error : dir_sync_entries(from);
 }
 
+/* Renames DATA to DATA.old.XXXXXX. mkdtemp reserves the name, and rename replaces it. */
 static int rename_aside(const char *data, char old[DATA_ASIDE_BYTES])
 {
 	snprintf(old, DATA_ASIDE_BYTES, "%s.old.XXXXXX", data);

@@ -11,17 +11,17 @@
 /* Returns 1 if DATA holds a node's files or any other files, 0 if not, or -errno. The
  * configuration, a keeper's socket, lost+found and data that was set aside do not count. */
 int data_is_used(const char *data);
-/* Deletes all that data_is_used counts. */
+/* Deletes everything in DATA except the configuration and what else data_is_used ignores. */
 void data_delete(const char *data);
-/* Moves all that to a new directory, and writes its name into `old`. The directory is next to DATA,
- * or in DATA if that is a volume or has the configuration. Returns 0 or -errno. */
+/* Moves the node's files to a new directory, and writes its name into `old`. It is next to DATA, or
+ * inside DATA if that is a volume or holds the configuration. Returns 0 or -errno. */
 int data_set_aside(const char *data, char old[DATA_ASIDE_BYTES]);
 /* Fills DATA from a backup, unless it has a node. Completes an earlier call that was killed.
  * Returns an enum ctl_exit, and has printed any error. */
 int data_restore(const char *backup, const struct service_conf *c);
-/* Notes c->dir in a node's DATA. The note is only a hint, so a failure is ignored. */
+/* Records the configuration directory in DATA. This is only a hint, so failures are ignored. */
 void data_note_config(const struct service_conf *c);
-/* Reads that note into c->dir. Returns false if there is none. */
+/* Reads the directory that data_note_config recorded into c->dir. Returns false without one. */
 bool data_noted_config(const char *data, struct service_conf *c);
 
 #endif

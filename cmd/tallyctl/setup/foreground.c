@@ -41,7 +41,7 @@ static int exec_daemon(const struct setup *s, pid_t child)
 
 	snprintf(option, sizeof(option), SETUP_PID_OPTION "=%d", (int)child);
 	option_list_append(c.options, option, strlen(option));
-	/* DATA still has the old address, whose name may be gone. */
+	/* If the address changes, listen on the new one: the old name in DATA may be gone. */
 	snprintf(option, sizeof(option), "listen=%s", s->who.address);
 	if (s->moves && !option_list_get(c.options, "listen", value))
 		option_list_append(c.options, option, strlen(option));
@@ -88,15 +88,15 @@ static int continue_as_child(struct setup *s, pid_t daemon, const sigset_t *mask
 int setup_become_daemon(struct setup *s)
 {
 	const pid_t daemon = getpid();
-	sigset_t ends, before;
+	sigset_t stop_signals, before;
 	int status = CTL_REFUSED;
 
 	/* The kernel drops a signal for which process 1 has no handler. A blocked signal stays
 	 * pending across the exec, until the daemon waits for it. */
-	sigemptyset(&ends);
-	sigaddset(&ends, SIGTERM);
-	sigaddset(&ends, SIGINT);
-	sigprocmask(SIG_BLOCK, &ends, &before);
+	sigemptyset(&stop_signals);
+	sigaddset(&stop_signals, SIGTERM);
+	sigaddset(&stop_signals, SIGINT);
+	sigprocmask(SIG_BLOCK, &stop_signals, &before);
 	signal(SIGCHLD, SIG_DFL);
 	fflush(NULL);
 	const pid_t child = ctl_interrupted() ? -1 : fork();

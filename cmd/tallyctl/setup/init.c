@@ -1,4 +1,6 @@
-/* tallyctl init: makes this machine a new cluster of one, empty or from a backup. */
+/* tallyctl init: makes this machine a new cluster of one, empty or from a backup (--from). Files
+ * that are in the mount point already are moved to the directory s->kept. The option
+ * SETUP_UNFINISHED stays in the configuration until the end, so that a killed `init` can resume. */
 #include "cmd/tallyctl/backup/backup.h"
 #include "cmd/tallyctl/tree/import.h"
 #include "cmd/tallyctl/service/service.h"
@@ -12,6 +14,7 @@
 #define KEY_BYTES 32
 #define KEY_TEXT_BYTES sodium_base64_ENCODED_LEN(KEY_BYTES, sodium_base64_VARIANT_ORIGINAL)
 
+/* Appends a random cluster key as one line of base64. The newline replaces the NUL. */
 static void make_key(struct writer *out)
 {
 	uint8_t random[KEY_BYTES];
@@ -23,6 +26,7 @@ static void make_key(struct writer *out)
 	key[KEY_TEXT_BYTES - 1] = '\n';
 }
 
+/* Writes the key and configuration of the first member, and starts its daemon. */
 static int install_first_node(struct setup *s, const struct backup_settings *settings)
 {
 	char own[PATH_MAX + 512], kept[sizeof(s->kept)] = "", client[SETUP_CLIENT_BYTES];
@@ -90,7 +94,7 @@ int setup_continue_init(struct setup *s)
 
 	option_list_get(s->config.options, SETUP_UNFINISHED, kept);
 	snprintf(s->kept, sizeof(s->kept), "%s", kept);
-	/* A daemon that has mounted before has moved the files. Its mount may be kept or dead. */
+	/* If the node has mounted before, the files were moved already. Its mount may be dead. */
 	const bool started =
 		daemon_runs(s->config.data) || setup_is_in_tallyfs(s->config.mountpoint);
 	int status = started ? setup_resume(s) : setup_start(s);
@@ -153,7 +157,7 @@ static int refuse_restore(const struct setup *s)
 /* Runs `init` on a machine that is set up completely. */
 static int init_again(struct setup *s)
 {
-	/* A container starts with the same arguments each time. */
+	/* --from is no error here, because a container starts with the same arguments each time. */
 	if (s->options.from)
 		ctl_message("note: %s is set up already, so %s is not restored",
 			    s->config.mountpoint, backup_name(s->options.from));
@@ -170,7 +174,7 @@ static int init_again(struct setup *s)
 	return status;
 }
 
-/* Sets *founds if this run makes the cluster, or completes it. */
+/* Runs a new, interrupted or repeated `init`. Sets *founds unless the cluster was complete. */
 static int init_or_resume(struct setup *s, const char *mountpoint, bool *founds)
 {
 	char value[PATH_MAX];
@@ -205,7 +209,7 @@ int ctl_init(struct ctl *ctl)
 		status = setup_path(&s, ctl->args[0], mountpoint);
 	if (status == CTL_DONE)
 		status = init_or_resume(&s, mountpoint, &founds);
-	/* The output of a daemon is a log, where no token belongs. */
+	/* With --foreground the output goes to a log, which must not contain a token. */
 	if (status == CTL_DONE && founds && !setup_in_foreground(&s)) {
 		setup_say(&s.ctl, "Within 24 hours, run this as root on each other machine:");
 		status = setup_print_token(&s.ctl, TOKEN_TTL_S_DEFAULT, true);

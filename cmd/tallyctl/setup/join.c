@@ -1,6 +1,7 @@
 /* tallyctl join: makes this machine a member of the cluster that issued a token. A member admits it
- * as a learner, which does not vote. The node then starts, catches up, and is promoted to a voter.
- * Running the command again resumes an interrupted join. */
+ * as a learner, which catches up and is then promoted to a voter. Running the command again resumes
+ * an interrupted join. With --foreground (containers), this process becomes the daemon, and a child
+ * (is_child) finishes the join. A witness is a member without a mount. */
 #include "base/clock.h"
 #include "base/error.h"
 #include "cmd/lib/cluster_option.h"
@@ -58,8 +59,8 @@ static bool is_this_node(const struct service_conf *c, const void *join)
 		(setup_path(&j->setup, given, data) == CTL_DONE && strcmp(data, c->data) == 0));
 }
 
-/* Promotes or removes a member. The errno passed in `done_before` counts as success, because it
- * shows that the change was already made. */
+/* Promotes or removes a member, and retries while the learner lags (-ESTALE) or the call times out.
+ * The errno `done_before` counts as success: it shows that the change was already made. */
 static int change_member(struct setup *s, uint8_t type, const char *name, int done_before)
 {
 	const struct rpc_request r = {.type = type, .key = {name, strlen(name)}};
@@ -86,7 +87,7 @@ static int change_member(struct setup *s, uint8_t type, const char *name, int do
 	}
 }
 
-/* Removes the member to replace, and makes this node a voter. Counts the voters in *voters. */
+/* Removes the dead member that --replace names, promotes this node, and counts the voters. */
 static int become_voter(struct setup *s, unsigned *voters)
 {
 	const char *old = s->options.replace;
@@ -123,8 +124,8 @@ static void drop_stray_key(const struct joining *j)
 		unlink(file);
 }
 
-/* Sets the mount point and the name of the configuration. `mountpoint` may be empty. */
-static int choose_place(struct joining *j, const char *mountpoint)
+/* Sets the mount point, and names the configuration after it. A witness gets only the name. */
+static int choose_mountpoint(struct joining *j, const char *mountpoint)
 {
 	struct setup *s = &j->setup;
 	bool witness = s->options.witness;
@@ -145,7 +146,7 @@ static int choose_place(struct joining *j, const char *mountpoint)
 }
 
 /* Asks a member to admit this machine as a learner. j->reply gets the key and the options. */
-static int ask_for_place(struct joining *j)
+static int request_admission(struct joining *j)
 {
 	struct setup *s = &j->setup;
 	struct admit_request q = {.who = s->who};
@@ -166,7 +167,7 @@ static int ask_for_place(struct joining *j)
 }
 
 /* Tells the admitting member that the node has been set up, so that it keeps the new learner. */
-static int keep_place(struct joining *j)
+static int confirm_admission(struct joining *j)
 {
 	if (join_keep(&j->connection) == 0)
 		return CTL_DONE;
@@ -181,7 +182,8 @@ static int install_admitted(struct joining *j)
 	const struct admit_reply *a = &j->reply;
 	char own[JOIN_OPTIONS_BYTES + PATH_MAX + 256], client[SETUP_CLIENT_BYTES] = "";
 	bool witness = s->options.witness && !j->configured;
-	int status = j->mountpoint || j->configured ? CTL_DONE : choose_place(j, a->mountpoint);
+	int status =
+		j->mountpoint || j->configured ? CTL_DONE : choose_mountpoint(j, a->mountpoint);
 
 	if (!j->configured)
 		setup_choose_client(s, client);
@@ -193,14 +195,14 @@ static int install_admitted(struct joining *j)
 	if (status == CTL_DONE)
 		status = j->configured ? setup_reinstall(s, own)
 				       : setup_install(s, a->secret, own, a->options);
-	/* A daemon in the foreground undoes nothing, so its next start needs the learner. */
+	/* With --foreground nothing is undone, so confirm early: a restart needs the learner. */
 	if (status == CTL_DONE && setup_in_foreground(s))
-		status = keep_place(j);
+		status = confirm_admission(j);
 	if (status == CTL_DONE)
 		status = setup_start(s);
 	if (status == CTL_DONE)
 		status = setup_enable(s);
-	return status == CTL_DONE && !s->is_child ? keep_place(j) : status;
+	return status == CTL_DONE && !s->is_child ? confirm_admission(j) : status;
 }
 
 /* Asks a member to add this machine as a learner, and starts a node with no data. Undoes both after
@@ -208,7 +210,7 @@ static int install_admitted(struct joining *j)
 static int enter_cluster(struct joining *j)
 {
 	struct setup *s = &j->setup;
-	int status = ask_for_place(j);
+	int status = request_admission(j);
 
 	/* The first start may have used the token up, and the cluster may still list the node. */
 	if (status != CTL_DONE && j->configured && setup_in_foreground(s) && !ctl_interrupted())
@@ -232,12 +234,12 @@ static int join_new(struct joining *j)
 	int status = setup_choose(s, j->token.addresses[0]);
 
 	if (status == CTL_DONE && j->mountpoint)
-		status = choose_place(j, j->mountpoint);
+		status = choose_mountpoint(j, j->mountpoint);
 	return status == CTL_DONE ? enter_cluster(j) : status;
 }
 
-/* Takes the node's name and address from its existing configuration. --address overrides the
- * address. */
+/* Takes the node's name and address from its configuration, unless --address is given. They are
+ * passed to setup_choose_member by overriding s->options temporarily. */
 static int choose_as_configured(struct joining *j)
 {
 	struct setup *s = &j->setup;
@@ -278,8 +280,8 @@ static int rejoin(struct joining *j)
 	return status == CTL_DONE ? enter_cluster(j) : status;
 }
 
-/* Starts the node from its existing configuration, and promotes it to a voter. Sets setup.removed
- * if the node is no member any more, and must join again. */
+/* Starts the node from its existing configuration, and promotes it to a voter. If the node was
+ * removed or has lost its data, fails with setup.removed set, so that the caller joins again. */
 static int resume(struct joining *j, unsigned *voters)
 {
 	struct setup *s = &j->setup;
@@ -358,6 +360,7 @@ static void warn_of_small_disks(struct setup *s)
 				    m->who.name);
 }
 
+/* Prints the result and any warnings. `again` means that the node was already a member. */
 static void report_joined(struct setup *s, bool again, unsigned voters)
 {
 	if (again)
@@ -367,7 +370,7 @@ static void report_joined(struct setup *s, bool again, unsigned voters)
 		setup_describe(s, "has joined");
 	if (s->kept[0])
 		setup_report_kept_files(s);
-	/* All containers may be starting at once. */
+	/* Don't warn when a container restarts, because the others may be starting too. */
 	if (!again || !s->is_child)
 		warn_of_dead_voters(s);
 	if (!again)
@@ -420,8 +423,8 @@ static bool mounts_at(const struct service_conf *c, const void *mountpoint)
 	return !mountpoint || strcmp(c->mountpoint, mountpoint) == 0;
 }
 
-/* Looks for the node by its DATA, or without --data by its mount point. Sets j->configured. */
-static int find_by_place(struct joining *j)
+/* Finds the configuration by data directory, or else by mount point. Sets j->configured. */
+static int find_config_by_path(struct joining *j)
 {
 	struct setup *s = &j->setup;
 	char path[PATH_MAX];
@@ -454,11 +457,12 @@ static void drop_foreign_token(struct joining *j)
 }
 
 /* Joins as a member or as a mirror, as the existing configuration or else the token says. `error`
- * and `why` come from setup_take_token; a configured node needs no valid token. */
+ * and `why` describe a bad or missing (-ENOENT) token; a configured node needs none. */
 static int join_by_role(struct joining *j, int error, const struct error *why)
 {
 	struct setup *s = &j->setup;
-	const int status = error == -ENOENT || setup_in_foreground(s) ? find_by_place(j) : CTL_DONE;
+	const int status =
+		error == -ENOENT || setup_in_foreground(s) ? find_config_by_path(j) : CTL_DONE;
 
 	if (status != CTL_DONE)
 		return status;

@@ -1,6 +1,7 @@
-/* tallyctl join with a mirror's token: fetches the key, and sets up or repairs a mirror. A mirror
- * is a read-only node that "follows" (replicates from) upstream nodes, and its key has a label. A
- * "poll result" is one sample of its status. */
+/* tallyctl join with a mirror's token: fetches the secret key, and sets up or repairs a mirror, a
+ * read-only node that "follows" (replicates from) upstream nodes. A key is issued for a label,
+ * which names a group of mirrors. With --foreground, this process becomes the daemon, and a child
+ * (is_child) finishes the join. */
 #include "base/clock.h"
 #include "base/error.h"
 #include "cmd/lib/pidfile.h"
@@ -102,7 +103,7 @@ static void inherit_options(const char *all, char out[JOIN_OPTIONS_BYTES])
 }
 
 /* Chooses and checks the mount point (the user's, or else the cluster's) and the service name. */
-static int choose_place(struct mirror_join *j)
+static int choose_mountpoint(struct mirror_join *j)
 {
 	struct setup *s = j->setup;
 	const char *mountpoint = j->mountpoint[0] ? j->mountpoint : j->reply.mountpoint;
@@ -136,7 +137,7 @@ static int install_mirror(struct mirror_join *j)
 	int status = setup_choose_mirror(s);
 
 	if (status == CTL_DONE)
-		status = choose_place(j);
+		status = choose_mountpoint(j);
 	if (status != CTL_DONE)
 		return status;
 	if (!option_list_get(s->options.mount_options, "mirror", given))
@@ -161,7 +162,7 @@ static bool file_holds(const char *file, struct span content)
 	return same;
 }
 
-/* Replaces the key file of a mirror that is already set up by the key in the member's reply. */
+/* Replaces the mirror's key file by the member's reply. SIGHUP makes the daemon reload it. */
 static int renew_key(struct mirror_join *j)
 {
 	struct setup *s = j->setup;
@@ -177,8 +178,9 @@ static int renew_key(struct mirror_join *j)
 	return CTL_DONE;
 }
 
-/* Restarts the mirror with the upstreams of -o mirror=, or else with the members in the reply. */
-static int take_addresses(struct mirror_join *j)
+/* Restarts the mirror with the upstreams of -o mirror=, or else with the members in the reply. A
+ * child can't restart its daemon, so it saves the change and fails, which stops the daemon. */
+static int switch_upstreams(struct mirror_join *j)
 {
 	struct setup *s = j->setup;
 	char *options = s->config.options, given[PATH_MAX];
@@ -209,11 +211,11 @@ static int take_addresses(struct mirror_join *j)
 
 /* Repairs a mirror that is not following: points it at the token's cluster, and discards its data
  * if that cluster has a different ID or history. */
-static int mend_mirror(struct mirror_join *j)
+static int repair_mirror(struct mirror_join *j)
 {
 	struct setup *s = j->setup;
 	struct mirror_poll now = {.health = "it does not answer"};
-	int status = take_addresses(j);
+	int status = switch_upstreams(j);
 
 	if (status != CTL_DONE)
 		return status;
@@ -230,7 +232,8 @@ static int mend_mirror(struct mirror_join *j)
 	return CTL_NO_ANSWER;
 }
 
-/* Starts a mirror that is set up. If a member has replied, returns only once the mirror follows. */
+/* Starts a configured mirror. If a member has sent a key, also installs it if it differs
+ * (*renewed), and waits until the mirror follows that cluster, repairing it if necessary. */
 static int resume_mirror(struct mirror_join *j, bool *renewed)
 {
 	struct setup *s = j->setup;
@@ -256,7 +259,7 @@ static int resume_mirror(struct mirror_join *j, bool *renewed)
 	/* A mirror that needs only the new key keeps its upstreams, which may be other mirrors. */
 	if (now.cluster_id != j->reply.cluster_id || (!now.follows && !*renewed) ||
 	    !mirror_poll_until_following(&s->ctl, &j->key.grant.paths, &now))
-		status = mend_mirror(j);
+		status = repair_mirror(j);
 	return status;
 }
 
@@ -307,22 +310,21 @@ static int check_arguments(struct mirror_join *j, const char *mountpoint)
 	return status == CTL_DONE && mountpoint ? setup_path(s, mountpoint, j->mountpoint) : status;
 }
 
-/* Returns true if the member's reply has a key for the mirror that is set up. */
-static bool reply_fits(const struct mirror_join *j)
+static bool reply_matches_mirror(const struct mirror_join *j)
 {
 	char file[NODE_FILE_BYTES];
 
 	return key_file_matches(j, service_conf_path(&j->setup->config, "key", file));
 }
 
-/* Starts a mirror that was found by its DATA or mount point. A bad token only causes a note. */
+/* Starts a mirror whose configuration was found by path. A bad token only causes a note. */
 static int resume_found(struct mirror_join *j)
 {
 	struct error why;
 	bool renewed = false;
 	int error = j->token ? fetch_key(j, &why) : 0;
 
-	if (!error && j->token && !reply_fits(j))
+	if (!error && j->token && !reply_matches_mirror(j))
 		error = error_fail(&why, -EPERM, "the token is for another label");
 	if (error && !ctl_interrupted())
 		ctl_message("note: this mirror keeps its key: %s", why.text);
@@ -344,8 +346,8 @@ static int join_or_resume(struct mirror_join *j)
 	bool renewed = false;
 	const int error = fetch_key(j, &why);
 	const bool configured = service_conf_find(&s->config, is_this_mirror, j);
-	/* If this machine is a mirror already, `join` can start it even if no member answers or the
-	 * token has expired or is used up. */
+	/* An existing mirror starts even if no member answers, or the token has expired or is used
+	 * up (`gone`). Any other refusal by a member (`revoked`) is an error. */
 	const bool gone = error == -EPERM && strcmp(j->reply.refusal, JOIN_MIRROR_TOKEN_GONE) == 0;
 	const bool revoked =
 		error == -EPERM && !gone && !token_expired(&j->token->terms, clock_wall_ns());

@@ -13,6 +13,7 @@
 #define POLL_NS INT64_C(250000000)
 #define LABEL "copying"
 
+/* Draws a new member's progress. The largest store among the others estimates the total. */
 static void show_member(struct join_progress *p, struct ctl *ctl)
 {
 	const struct overview_member *own = NULL;

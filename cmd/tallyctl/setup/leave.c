@@ -1,4 +1,4 @@
-/* tallyctl leave: takes this machine out of its cluster, and stops its node. */
+/* tallyctl leave: removes this machine from its cluster. DATA is the node's data directory. */
 #include "base/error.h"
 #include "base/path_trust.h"
 #include "base/secret.h"
@@ -40,7 +40,7 @@ static bool find_config(const char *data, struct service_conf *c)
 {
 	struct node_config running;
 
-	/* A container's configuration names DATA by another path. */
+	/* Accept any configuration inside DATA: a container knows DATA by another path. */
 	if ((size_t)snprintf(c->dir, sizeof(c->dir), "%s/" DATADIR_CONFIG, data) < sizeof(c->dir) &&
 	    service_conf_find(c, is_any, NULL))
 		return true;
@@ -227,8 +227,8 @@ int ctl_leave(struct ctl *ctl)
 	struct error why;
 	unsigned voters = 0;
 
-	/* `tallyctl leave` kills the process that DATA/lock names. So it refuses a DATA that
-	 * another user can change. */
+	/* The endpoint is the path of DATA. This command kills the process that DATA/lock names, so
+	 * it refuses a DATA that another user can change. */
 	int error = path_trust_content(ctl->options->endpoints, &why);
 	if (error == -EPERM) {
 		ctl_message("%s. Or stop the node, and run tallyctl member remove NAME on another "

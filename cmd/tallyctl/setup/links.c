@@ -38,7 +38,7 @@ static void links_walk(const struct link_search *s, const char *directory, unsig
 		    is_mount_point(&s->mounts, path))
 			continue;
 		const bool is_link = readlink(path, target, sizeof(target) - 1) > 0;
-		if (!is_link)
+		if (!is_link) /* opendir fails harmlessly if it is no directory. */
 			links_walk(s, path, depth + 1);
 		else if (path_below(s->mountpoint, target))
 			s->fn(s->ctx, path, target);

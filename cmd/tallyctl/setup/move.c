@@ -1,5 +1,5 @@
 /* "Moves" an existing member, that is, changes its network address: in its configuration, in its
- * data directory, and in the cluster's membership. */
+ * data directory (DATA), and in the cluster's membership. --foreground implies a container. */
 #include "base/clock.h"
 #include "base/error.h"
 #include "base/host_port.h"
@@ -23,7 +23,7 @@
 static struct store_member others[STORE_MEMBERS_MAX];
 static uint32_t others_count;
 
-static bool read_first_members(const struct setup *s, struct store_config *out)
+static bool parse_cluster_option(const struct setup *s, struct store_config *out)
 {
 	char list[PATH_MAX];
 
@@ -37,12 +37,12 @@ static void update_cluster_option(struct setup *s)
 	char option[PATH_MAX] = "cluster";
 	struct store_config first = {0};
 
-	if (!read_first_members(s, &first))
+	if (!parse_cluster_option(s, &first))
 		return;
 	for (uint32_t i = 0; i < first.members_count; i++) {
 		const struct store_member *m = &first.members[i];
 		const bool own = strcmp(m->name, s->who.name) == 0;
-		/* The member that had this address before has left it. */
+		/* Drop another member's entry with the same address, which must be outdated. */
 		if (!own && strcmp(m->address, s->who.address) == 0)
 			continue;
 		snprintf(option + strlen(option), sizeof(option) - strlen(option), "%c%s=%s",
@@ -89,7 +89,7 @@ int setup_choose_move(struct setup *s)
 	const bool listens = option_list_get(s->config.options, "listen", listen);
 	struct store_config first = {0};
 	const struct store_member *own =
-		read_first_members(s, &first) ? cluster_option_find(&first, s->who.name) : NULL;
+		parse_cluster_option(s, &first) ? cluster_option_find(&first, s->who.name) : NULL;
 
 	if (own)
 		memcpy(old, own->address, sizeof(old));
@@ -147,7 +147,8 @@ static bool is_interrupted(void *ctx)
 	return ctl_interrupted();
 }
 
-/* Makes a join token from the node's own key. It lists the other voters, starting at `first`. */
+/* Makes a join token from the node's own key, valid without a record in the cluster. It lists the
+ * other voters, starting at index `first`, so that retries can rotate through them. */
 static int issue_token(const struct setup *s, unsigned first, struct token *out, struct error *why)
 {
 	char file[PATH_MAX] = "";
@@ -166,8 +167,8 @@ static int issue_token(const struct setup *s, unsigned first, struct token *out,
 	return 0;
 }
 
-/* Asks to replace the member of this node's own name, which moves that member. The node can't ask
- * for that itself, because the others ignore it at an address that they don't know. */
+/* Moves this member by a join request that replaces the member of the same name. The node can't ask
+ * through Raft, because the others ignore it at an address that they don't know. */
 static int ask_others(const struct setup *s, unsigned first, const char *answer_at,
 		      const char *listen, struct error *why)
 {
@@ -182,8 +183,8 @@ static int ask_others(const struct setup *s, unsigned first, const char *answer_
 		error = join_connect(&c, &token, answer_at, listen, s->options.timeout_ns, why);
 	if (!error)
 		error = join_admit(&c, &q, &reply, why);
-	/* The undo leaves the move in place. It keeps a member that was removed from being added
-	 * again with its old data. */
+	/* If this member had been removed, the request has added it as a learner, which must not
+	 * happen with its old data. join_undo reverts that, but leaves a move in place. */
 	if (!error)
 		join_undo(&c);
 	join_conn_close(&c);
@@ -222,6 +223,7 @@ int setup_move_stopped(struct setup *s, bool told)
 	return error == -ETIMEDOUT ? CTL_NO_ANSWER : CTL_REFUSED;
 }
 
+/* Derives an address on another port, for use while the daemon occupies the member's port. */
 static void temporary_address(const char *address, char out[STORE_ADDRESS_MAX])
 {
 	char host[HOST_BYTES], suffix[16];
@@ -241,8 +243,8 @@ int setup_move_late(struct setup *s)
 
 	temporary_address(s->who.address, answer_at);
 	temporary_address(s->listen, listen);
-	/* This process dies with the daemon, which bounds the loop. The node starts serving if an
-	 * operator has updated its address. */
+	/* This process dies with the daemon, which bounds the loop. If the node starts serving, an
+	 * operator has updated its address, and it can make the request itself. */
 	for (unsigned first = 0; ask_others(s, first, answer_at, listen, &why) != 0; first++) {
 		if (setup_member_serves(s) && setup_move_running(s))
 			break;

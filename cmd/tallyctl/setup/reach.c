@@ -39,8 +39,7 @@ bool setup_overview(struct ctl *ctl, struct overview *out)
 	return read;
 }
 
-/* Returns true if a member serves a linearizable read. The probe lists the leases, because that
- * read is small and needs no key to exist. */
+/* The probe lists the leases, because that read is small and needs no key to exist. */
 bool setup_member_serves(struct setup *s)
 {
 	const struct rpc_request read = {.type = REQUEST_LEASE_LIST};

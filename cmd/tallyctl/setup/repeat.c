@@ -30,7 +30,8 @@ static int check_same_path(const struct setup *s, const char *what, const char *
 	return refuse_change(what, is[0] ? is : "(none)", path);
 }
 
-/* Applies --name. A mirror can be renamed, but a member can't, because its name is its identity. */
+/* Applies --name. A mirror can be renamed, but a member can't, because its name is its identity. A
+ * mirror in a container (--foreground) saves its name, so as not to take each new host name. */
 static int merge_name(struct setup *s)
 {
 	const char *given = s->options.name;
@@ -104,8 +105,8 @@ static int await_working(struct setup *s)
 	return CTL_REFUSED;
 }
 
-/* Starts the daemon with the new configuration, and saves that if the node works as well as before.
- * This start is never left to systemd, which would hide an error and retry forever. */
+/* Starts the daemon with the new configuration, and saves that on success. If the node `worked`
+ * before, it must work again. systemd is bypassed, as it would hide an error and retry forever. */
 static int try_config(struct setup *s, bool by_service, bool worked)
 {
 	struct service_conf trial = s->config;
@@ -118,7 +119,7 @@ static int try_config(struct setup *s, bool by_service, bool worked)
 	return status == CTL_DONE ? setup_save(s) : status;
 }
 
-/* Starts the node from its saved configuration, in place of the daemon of a trial. */
+/* Stops the daemon that try_config started, and starts one from the saved configuration. */
 static int start_saved(struct setup *s, bool by_service)
 {
 	const int status = daemon_stop_for_restart(s->config.data);
@@ -146,7 +147,7 @@ static int restart(struct setup *s)
 	const bool worked = ran && node_works(s);
 	if (ctl_interrupted())
 		return CTL_REFUSED;
-	/* Only the node itself can move if the majority needs its vote. */
+	/* Change the address while the node still runs, because the quorum may need its vote. */
 	const bool told = s->moves && worked && setup_move_running(s);
 	/* A signal must not leave the node stopped. Each remaining step has a time limit. */
 	ctl_defer_interrupts(true);

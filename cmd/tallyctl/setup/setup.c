@@ -1,4 +1,6 @@
-/* Installs and starts a new node, and takes all of that back after a failure. */
+/* Installs and starts a new node for `init` and `join`, and reverts that after a failure. DATA is
+ * the node's data directory. With --foreground (containers), this process becomes the daemon, and a
+ * child (is_child) finishes the set-up. */
 #include "cmd/tallyctl/setup/setup.h"
 
 #include "base/clock.h"
@@ -47,7 +49,8 @@ static bool has_given_data(const struct service_conf *c, const void *data)
 	return !data || strcmp(c->data, data) == 0;
 }
 
-/* Chooses DATA/config if it exists. With --foreground, a new node gets that directory too. */
+/* Chooses the configuration directory: --config, or else DATA/config if it exists, or else
+ * /etc/tallyfs. With --foreground, a node not yet configured in /etc/tallyfs gets DATA/config. */
 static int choose_config_dir(struct setup *s)
 {
 	const char *given = s->options.config, *dir = given ? given : SERVICE_CONF_DIR;
@@ -65,7 +68,7 @@ static int choose_config_dir(struct setup *s)
 	if (!given && !datadir_has(real, DATADIR_CONFIG) &&
 	    service_conf_find(&host, has_given_data, s->options.data ? real : NULL))
 		return setup_path(s, dir, s->config.dir);
-	/* A new volume may be open to all users, and some runtimes open it again at each start. */
+	/* Restrict DATA's mode: a volume may be open to all users, even again at each start. */
 	if (data_is_used(real) == 0 || datadir_has(real, DATADIR_CONFIG))
 		status = check_trust(datadir_protect, real);
 	return status == CTL_DONE ? setup_path(s, inside, s->config.dir) : status;
@@ -153,7 +156,7 @@ int setup_name_kept(const struct setup *s, char out[PATH_MAX + 32])
 	return CTL_REFUSED;
 }
 
-static int keep_local_files(struct setup *s)
+static int move_local_files_aside(struct setup *s)
 {
 	char kept[sizeof(s->kept)];
 	int status = setup_name_kept(s, kept);
@@ -172,6 +175,7 @@ static int keep_local_files(struct setup *s)
 	return CTL_DONE;
 }
 
+/* Builds the mount options from the node's `own`, the cluster's (`inherited`), and the user's. */
 static void compose_options(struct setup *s, const char *own, const char *inherited)
 {
 	const char *given = s->options.mount_options;
@@ -238,6 +242,7 @@ static bool node_serves(struct setup *s, uint64_t *progress, char health[STORE_H
 	return mirror.has_copy && mirror.mount_id != PROTOCOL_UNMOUNTED;
 }
 
+/* Polls until the node can be read. Fails if it stops making progress, or has been removed. */
 static int await_readable(struct setup *s, struct join_progress *bar)
 {
 	char health[STORE_HEALTH_BYTES] = "it does not answer";
@@ -246,7 +251,7 @@ static int await_readable(struct setup *s, struct join_progress *bar)
 
 	if (setup_connect(s) != CTL_DONE)
 		return CTL_REFUSED;
-	/* The child of a daemon waits for as long as that daemon runs. */
+	/* With --foreground there is no time limit: the child exits with the daemon. */
 	for (bool stalled = false; !stalled || s->is_child;) {
 		uint64_t now;
 		if (node_serves(s, &now, health) || ctl_interrupted())
@@ -287,9 +292,8 @@ static int write_config(struct setup *s, const struct span *secret)
 	struct service_conf later = s->config;
 	char value[PATH_MAX];
 
-	/* The option `existing` keeps a node with an empty data directory from founding a new
-	 * cluster. Only an unfinished `init` omits it; later, an empty directory means a lost
-	 * disk. */
+	/* `existing` keeps a node with an empty DATA from founding a new cluster. Only an
+	 * unfinished `init` omits it; later, an empty DATA means a lost disk. */
 	if (!option_list_get(later.options, SETUP_UNFINISHED, value) && !setup_is_mirror(s))
 		option_list_merge(later.options, "existing");
 	int error = secret ? service_conf_create(&later, *secret) : service_conf_replace(&later);
@@ -313,8 +317,8 @@ int setup_finish(struct setup *s)
 	return write_config(s, NULL);
 }
 
-/* Gives root a DATA that the caller of sudo(8) has made. A service runs without sudo, so its daemon
- * would refuse that DATA. */
+/* Changes DATA's owner to root if the caller of sudo(8) has created it. A service runs without
+ * sudo, so its daemon would refuse that DATA. */
 static int claim_data(const char *data)
 {
 	struct stat st;
@@ -350,7 +354,7 @@ int setup_start(struct setup *s)
 		s->launched = status == CTL_DONE;
 	}
 	if (status == CTL_DONE && c->mountpoint[0])
-		status = keep_local_files(s);
+		status = move_local_files_aside(s);
 	if (status == CTL_DONE)
 		status = make_directory(s, c->mountpoint, 0755);
 	if (status != CTL_DONE)
@@ -366,7 +370,7 @@ int setup_start(struct setup *s)
 int setup_install(struct setup *s, struct span secret, const char *own, const char *inherited)
 {
 	compose_options(s, own, inherited);
-	/* Nothing is undone once this process has become the daemon. */
+	/* Check the options now, because nothing is undone once this process is the daemon. */
 	int status = setup_in_foreground(s) ? daemon_check_options(&s->config) : CTL_DONE;
 
 	if (status == CTL_DONE && path_below(s->config.data, s->config.dir))
@@ -412,6 +416,7 @@ bool setup_wants_service(const struct setup *s)
 	return !s->options.no_service && !s->options.foreground && service_possible(&s->config);
 }
 
+/* Stops the daemon that this command launched, and has systemd run it instead, if wanted. */
 static int hand_to_service(struct setup *s)
 {
 	if (!setup_wants_service(s))
@@ -423,7 +428,7 @@ static int hand_to_service(struct setup *s)
 	return status == CTL_DONE ? setup_await_readable(s) : status;
 }
 
-/* A failure here is only a warning, because the node works, and doctor repeats the advice. */
+/* Keeps etckeeper from committing the mount. A failure is only a warning: the node works. */
 static void hide_from_etckeeper(const struct setup *s)
 {
 	const char *name = path_below(ETCKEEPER_DIR, s->config.mountpoint);
@@ -463,7 +468,7 @@ int setup_wake(struct setup *s)
 	int status = CTL_DONE;
 
 	if (setup_in_foreground(s) && !s->is_child) {
-		/* A new container may lack the mount point. Nothing may touch a kept mount. */
+		/* A new container may lack the mount point. An existing mount would block. */
 		if (!setup_is_in_tallyfs(s->config.mountpoint))
 			status = make_directory(s, s->config.mountpoint, 0755);
 		return status == CTL_DONE ? start_in_foreground(s) : status;

@@ -41,7 +41,7 @@ struct setup {
 
 /* Catches signals, reads the environment, and sets config.dir. Always call setup_end afterwards. */
 int setup_begin(struct setup *s, const struct ctl *ctl);
-/* Closes the client, and returns `status`. Reports an interruption that has caused a failure. */
+/* Frees `s`, and returns `status`. After success, records --config in DATA for later commands. */
 int setup_end(struct setup *s, int status);
 /* Makes a path absolute, and checks that it can be written to the configuration. Refuses a path
  * that another user can redirect. */
@@ -86,7 +86,7 @@ int setup_enable(struct setup *s);
 /* Starts the node of an existing configuration unless it runs, and waits until it can be read. If
  * the node was removed, fails without a message, and sets s->removed. */
 int setup_resume(struct setup *s);
-/* Works like setup_resume, but only connects to the node, and does not wait for a read. */
+/* Starts the configured node unless it runs, and connects to it, without waiting for a read. */
 int setup_wake(struct setup *s);
 /* Stops the new node, and reverts all that setup_install and the later steps have done. Does
  * nothing in the child of a daemon: the next start completes the set-up. */
@@ -109,9 +109,9 @@ bool setup_wants_service(const struct setup *s);
 /* Refuses the arguments that differ from the configuration and can't be changed. `mountpoint` is
  * the user's argument, or NULL. Then merges the user's options into `config`, in memory. */
 int setup_merge(struct setup *s, const char *mountpoint);
-/* Calls setup_merge, and restarts the daemon so that new options and a new address take effect. If
- * the daemon fails with the new options, it gets the old ones again. With --foreground, the options
- * take effect when the daemon starts. */
+/* Merges the user's arguments into the configuration, and restarts the daemon so that new options
+ * and a new address take effect. If the daemon fails with the new options, it gets the old ones
+ * again. With --foreground, the options take effect when the daemon starts. */
 int setup_repeat(struct setup *s, const char *mountpoint);
 
 /* move.c: a member that gets a new address. */
@@ -123,10 +123,10 @@ bool setup_has_lost_address(const struct setup *s, const char *address);
 int setup_choose_move(struct setup *s);
 /* Asks the running node to change its address. Returns false without a message if it can't. */
 bool setup_move_running(struct setup *s);
-/* Tells the stopped node the new address, and the cluster too unless it was `told`. With
- * --foreground, a cluster that does not answer is no error, and s->moves stays set. */
+/* Writes the new address into the stopped node's DATA, after informing the cluster unless `told`.
+ * With --foreground, a cluster that does not answer is no error, and s->moves stays set. */
 int setup_move_stopped(struct setup *s, bool told);
-/* Repeats the request to the other members while the daemon runs, until they answer. */
+/* Asks the other members to accept the new address, while the daemon runs, until they answer. */
 int setup_move_late(struct setup *s);
 
 /* foreground.c: the option --foreground. */

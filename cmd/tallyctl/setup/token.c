@@ -17,8 +17,8 @@
 #define SECOND_NS UINT64_C(1000000000)
 #define PREFIX_BYTES (sizeof(REGISTRY_TOKEN_PREFIX) - 1)
 
-/* Stores a new token in the cluster's registry, so that it can be listed, revoked or limited to one
- * use. `name` gets the record's name. A token that needs no record is skipped. */
+/* Records a new token in the cluster, if it needs that, so that it can be listed, revoked or
+ * limited to one use. The value is a --once byte and any mirror label. `name` gets its name. */
 static int token_record(struct ctl *ctl, struct span text, char name[TOKEN_RECORD_NAME_BYTES])
 {
 	const bool once = ctl->options->once;
@@ -120,7 +120,7 @@ static int token_list(struct ctl *ctl)
 	return status;
 }
 
-/* `which` is the ID of a token, or the token itself. */
+/* Deletes a token's record by storing an empty value. `which` is the token or its ID. */
 static int token_revoke(struct ctl *ctl, const char *which)
 {
 	char name[TOKEN_RECORD_NAME_BYTES];

@@ -27,6 +27,7 @@ struct difference {
 	unsigned aspects;
 };
 
+/* Returns the ASPECT_* bits in which two files differ. A change of type hides all others. */
 static unsigned diff_aspects(const struct listing_item *a, const struct listing_item *b,
 			     bool xattrs)
 {
@@ -76,6 +77,7 @@ int diff_download(struct ctl *ctl, struct span key, uint64_t revision, struct wr
 	return status;
 }
 
+/* Reads one side's content. A symlink's target gets a newline, so that it diffs as a line. */
 static int diff_fetch(struct ctl *ctl, const struct difference *d, enum side side,
 		      struct writer *to)
 {
@@ -154,6 +156,7 @@ static int diff_content(struct ctl *ctl, const struct difference *d)
 
 /* --- added, changed and deleted keys --- */
 
+/* Prints one line, such as "changed KEY (content, mode 0644 -> 0600)". */
 static void diff_print_text(const struct difference *d)
 {
 	const char *before = " (";
@@ -220,8 +223,7 @@ static void diff_print_json(const struct difference *d, bool first)
 	ctl_json_print(diff_json(d));
 }
 
-/* Converts a change that the node has reported into the form that this file prints. The result
- * points into `items`. */
+/* Converts a change from the node into a struct difference, which points into `items`. */
 static struct difference diff_of_change(const struct name_change *c,
 					struct listing_item items[SIDES])
 {
@@ -287,6 +289,7 @@ int listing_print_changes(struct ctl *ctl, const struct listing *from, const str
 
 	if (json)
 		putchar('[');
+	/* Merge the sorted listings. `left` marks keys that a commit would skip for a lease. */
 	for (size_t i = 0, j = 0, printed = 0;
 	     (i < from->count || j < to->count) && status == CTL_DONE;) {
 		int order = i == from->count ? 1
@@ -310,8 +313,8 @@ int listing_print_changes(struct ctl *ctl, const struct listing *from, const str
 			diff_print_json(&d, printed++ == 0);
 		else
 			diff_print_text(&d);
-		/* A comparison with a local directory prints lines unasked, and its output may
-		 * end up in a log. So it hides the content of private files. */
+		/* A comparison with a local directory prints lines by default, and may end up in a
+		 * log. So it hides the content of private files. */
 		const bool hidden =
 			(from->tree || to->tree) &&
 			(diff_is_private(from, d.item[OLD]) || diff_is_private(to, d.item[NEW]));

@@ -29,7 +29,7 @@ int import_commit(struct ctl *ctl, const struct import *i, struct published *out
 
 /* Returns the number of names whose presence, content, mode, owner or links differ. */
 size_t import_count_differences(const struct import *i);
-/* Returns `out` with a directory above `path` that keeps other users out, or NULL. */
+/* Returns the nearest ancestor of `path` that other users can't search, in `out`, or NULL. */
 const char *import_closed_parent(const char *path, char out[PATH_MAX]);
 /* Prints, as `tallyctl diff` does, the changes that lead from the directory to the key. It prints
  * no line of a file that other users may not read. `target` is the key's path in the mount. */

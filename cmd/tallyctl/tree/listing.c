@@ -32,7 +32,7 @@ int listing_fetch(struct ctl *ctl, struct span path, uint64_t revision, uint64_t
 		writer_raw(&out->bytes, page->text.data, page->text.size);
 		listing_note_marked(out, page);
 		out->exists |= page->count > 0;
-		out->revision = r.rev = page->revision;
+		out->revision = r.rev = page->revision; /* Read all pages at one revision. */
 		r.from.size = page->next.size;
 		if (r.from.size > 0)
 			memcpy(next, page->next.data, r.from.size);
@@ -47,6 +47,7 @@ static int listing_by_key(const void *a, const void *b)
 			    ((const struct listing_item *)b)->entry.key);
 }
 
+/* Orders item pointers by hard-link ID, and then by position, which is key order. */
 static int listing_by_file(const void *a, const void *b)
 {
 	const struct listing_item *x = *(struct listing_item *const *)a,

@@ -1,6 +1,7 @@
-/* Predicts for --dry-run which keys a commit leaves alone because of a lease, and sets `left` for
- * them. The rules are those of store/machine/apply/tree_leases.c. The marked keys of a listing are
- * its files with a lease, and its implicit directories, which exist only to hold their entries. */
+/* Predicts for --dry-run which keys a commit skips because of a lease, and sets `left` for them, as
+ * store/machine/apply/tree_leases.c would. `now` is the current tree, and `wanted` its replacement.
+ * A listing's "marked" keys are its files with a lease, and its implicit directories, which exist
+ * only to hold their entries. item->first is a file's first hard link. */
 #include "cmd/tallyctl/tree/listing.h"
 
 #include "base/alloc.h"
@@ -27,7 +28,7 @@ static struct listing_item *parent_of(struct listing *l, const struct listing_it
 	return item_of(l, (struct span){key, slash ? (size_t)(slash - key) : 0});
 }
 
-/* Returns the next marked directory, or else the next marked file. NULL means the end. */
+/* Returns the next item in `keys` that is a directory, or a file if !directory, or NULL. */
 static struct listing_item *next_marked(struct listing *l, struct reader *keys, bool directory)
 {
 	while (reader_left(keys) > 0) {
@@ -38,7 +39,7 @@ static struct listing_item *next_marked(struct listing *l, struct reader *keys, 
 	return NULL;
 }
 
-static void say_left(struct span key)
+static void report_skipped(struct span key)
 {
 	ctl_message("would leave %.*s alone because of a lease", (int)MIN(key.size, 300),
 		    (const char *)key.data);
@@ -46,14 +47,14 @@ static void say_left(struct span key)
 
 /* Leaves alone a key that has a lease now, and the directories above it that `wanted` would delete
  * or replace. */
-static void leave_living(struct listing *now, struct listing *wanted, struct listing_item *item)
+static void skip_leased_key(struct listing *now, struct listing *wanted, struct listing_item *item)
 {
 	for (; item; item = parent_of(now, item)) {
 		struct listing_item *other = item_of(wanted, item->entry.key);
 		if (other && S_ISDIR(other->entry.mode) && S_ISDIR(item->entry.mode))
 			return;
 		if (!other && !S_ISDIR(item->entry.mode))
-			say_left(item->entry.key);
+			report_skipped(item->entry.key);
 		if (other)
 			wanted->items[other->first - wanted->items].left = true;
 		item->left = true;
@@ -83,7 +84,7 @@ void listing_leave_leased(struct listing *now, struct listing *wanted)
 	struct listing_item *item;
 
 	while ((item = next_marked(now, &keys, false)))
-		leave_living(now, wanted, item);
+		skip_leased_key(now, wanted, item);
 	keys = reader_over(wanted->marked.data, wanted->marked.size);
 	while ((item = next_marked(wanted, &keys, false)))
 		wanted->items[item->first - wanted->items].left = true;
@@ -91,7 +92,7 @@ void listing_leave_leased(struct listing *now, struct listing *wanted)
 		const struct listing_item *parent = parent_of(wanted, item);
 		item->left = item->first->left || (parent && parent->left);
 		if (item->left)
-			say_left(item->entry.key);
+			report_skipped(item->entry.key);
 	}
 	leave_empty_directories(now, wanted);
 }

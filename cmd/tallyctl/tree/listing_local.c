@@ -29,7 +29,7 @@ static int local_refuse(const struct local_tree *tree, struct span key, const ch
 	return CTL_REFUSED;
 }
 
-/* Turns a result of local_walk.h into an exit status. A positive result is one already. */
+/* Prints a negative errno, and returns an exit status. Other results already are exit statuses. */
 static int local_status(const struct local_tree *tree, struct span key, int result)
 {
 	if (result == -ESTALE)
@@ -57,8 +57,8 @@ int listing_read(const struct local_tree *tree, const struct tree_entry *e,
 	return local_status(tree, e->key, result);
 }
 
-/* Returns an ID that all hard links to a file share, or 0 for a file with one link. The ID mixes
- * device and inode number, and is unique within one device. */
+/* Returns an ID that all hard links to a file share, or 0 for a file with one link. It is unique
+ * within one device; the multiplier (Fibonacci hashing) makes clashes between devices unlikely. */
 static uint64_t local_file_number(const struct stat *st)
 {
 	return st->st_nlink > 1 && !S_ISDIR(st->st_mode)

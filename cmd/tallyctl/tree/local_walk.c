@@ -80,11 +80,12 @@ uint32_t local_file_mode_without_acl(int fd, uint32_t mode)
 		snprintf(path, sizeof(path), "/proc/self/fd/%d", fd);
 		size = getxattr(path, ACL_ACCESS, acl, sizeof(acl));
 	}
-	if (size < 0 && errno != ERANGE)
+	if (size < 0 && errno != ERANGE) /* An oversized ACL counts as invalid: owner only. */
 		return mode;
 	return acl_narrow((struct span){acl, size < 0 ? 0 : (size_t)size}, mode);
 }
 
+/* Walks each entry, with its name appended to w->path. At the end, errno and the result are 0. */
 static int walk_entries(struct local_walk *w, DIR *entries)
 {
 	const size_t size = strlen(w->path);

@@ -17,7 +17,7 @@
 /* Opens the entry `name` of the directory `dir`, fills *st, and returns the descriptor. A regular
  * file or a directory is open for reading, and any other file with O_PATH. */
 int local_file_open(int dir, const char *name, struct stat *st);
-/* Does the same for a file that must have this type, such as S_IFREG. */
+/* Opens `name` in `dir`, and fills *st. Returns -ESTALE unless it has `type`, such as S_IFREG. */
 int local_file_open_as(int dir, const char *name, mode_t type, struct stat *st);
 /* Reads `size` bytes of an open file, or the target of an open link, and computes the digest that a
  * listing has. Unless `fn` is NULL, it gets each block of MVCC_BLOCK_BYTES. If it returns anything

@@ -1,4 +1,4 @@
-/* Finds the files whose owner or group would change through `publish`. */
+/* Warns of owners or groups that `publish` would change. `shared` is the cluster's listing. */
 #include "cmd/tallyctl/tree/owners.h"
 
 #include "base/alloc.h"
@@ -36,7 +36,7 @@ static const char *account_text(const struct listing_item *item, enum account_ki
 	return out;
 }
 
-/* Returns for each item whether it is a file with a lease. The caller frees the array. */
+/* Returns a malloc'd flag per item: is it a leased file? l->marked lists directories too. */
 static bool *owners_find_leased(const struct listing *l)
 {
 	struct reader keys = reader_over(l->marked.data, l->marked.size);

@@ -1,6 +1,7 @@
 /* Changes many files in one revision, for publish, rollback and undo. Each builds a draft in the
  * cluster, which is a tree that readers cannot see yet (store/machine/state/draft.h), and then
- * commits it. The draft has a lease, so it is discarded if tallyctl dies. */
+ * commits it. The draft has a lease, so it is discarded if tallyctl dies. `shared` is the listing
+ * of the cluster's current tree, and `local` that of the new one. */
 #include "cmd/tallyctl/tree/publish.h"
 
 #include "base/clock.h"
@@ -60,7 +61,7 @@ struct upload {
 	uint64_t total_bytes;
 };
 
-/* Names the keys that the commit has left alone, and then forgets their borrowed bytes. */
+/* Prints the keys that a finished commit skipped, and clears their span, which is borrowed. */
 static void upload_report_leased(struct draft_outcome *o)
 {
 	struct reader keys = reader_over(o->leased_keys.data, o->leased_keys.size);
@@ -79,8 +80,8 @@ static void upload_report_leased(struct draft_outcome *o)
 			    o->leased - named);
 }
 
-/* Sends one request. For a conditional commit, it retries while the node refuses the format (see
- * FORMAT_ATTEMPTS), and sets u->stale instead of printing an error if the listing is outdated. */
+/* Sends one request. For a conditional commit (u->update), it retries on -EBADMSG, which a 0.6.0
+ * node returns until it has heard all members, and silently sets u->stale if the tree changed. */
 static int upload_call(struct upload *u, struct client_call *call, const struct rpc_request *r)
 {
 	int rc = ctl_call_quietly(u->ctl, call, r);
@@ -197,8 +198,7 @@ static struct published upload_result(const struct upload *u)
 	return (struct published){u->path, u->endpoint, u->revision, u->outcome};
 }
 
-/* Commits the draft. The request is repeated while the cluster still has content to copy into
- * it. */
+/* Commits the draft, repeating the request while the cluster still copies content into it. */
 static int upload_commit(struct upload *u)
 {
 	const struct draft_step step = {.verb = u->update     ? DRAFT_COMMIT_IF_UNCHANGED
@@ -254,8 +254,8 @@ int publish_path(const char *text, struct span *out)
 	return CTL_REFUSED;
 }
 
-/* Asks before `wanted` replaces `now`, if that deletes any key. A publish is expected to delete
- * single files, so it asks only if a directory goes, or if no file stays. */
+/* Asks before `wanted` replaces `now`, if that deletes any key. A publish (wanted->tree is set)
+ * often deletes single files, so it asks only if a directory is deleted, or no file remains. */
 static int upload_ask(const struct ctl *ctl, const struct listing *now,
 		      const struct listing *wanted)
 {
@@ -343,7 +343,7 @@ static enum tree_source publish_source(const struct upload *u, const struct list
 	return item->entry.size > MVCC_INLINE_MAX ? TREE_BLOCKS : TREE_INLINE;
 }
 
-/* Calls `fn` for each block of a file's new content. */
+/* Calls `fn` for each block of a file's new content, from disk or from u->update's callback. */
 static int publish_read(const struct upload *u, const struct tree_entry *e,
 			int (*fn)(void *ctx, struct span block), void *ctx)
 {
@@ -363,7 +363,7 @@ static int publish_keep_inline(void *ctx, struct span content)
 	return CTL_DONE;
 }
 
-/* Appends the entry of a local file to u->data. */
+/* Appends a local file's entry to u->data. A small file's content is included inline. */
 static int publish_encode(struct upload *u, const struct listing_item *item)
 {
 	char content[MVCC_INLINE_MAX];
@@ -388,6 +388,7 @@ static int publish_entry(struct upload *u, const struct listing_item *item)
 	return publish_flush(u, DRAFT_ENTRIES, item + 1 == u->local.items + u->local.count);
 }
 
+/* Buffers the next block of a large file, and sends the buffer when due or at the last block. */
 static int publish_block(void *ctx, struct span content)
 {
 	struct upload *u = ctx;
@@ -435,7 +436,7 @@ static int publish_send(struct upload *u)
 	return status == CTL_DONE ? upload_commit(u) : status;
 }
 
-/* Asks which of the entries in u->data are copies of keys with leases. */
+/* Asks the node which entries in u->data are copies of leased keys, and notes them in u->local. */
 static int publish_find_copies(struct upload *u)
 {
 	struct client_call call = {.endpoint = CLIENT_ANY};

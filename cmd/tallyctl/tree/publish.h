@@ -13,8 +13,9 @@ struct published {
 	struct draft_outcome outcome;
 };
 
-/* These two run `tallyctl publish DIR PATH` and `publish confirm`, and return an exit status. */
+/* Runs `tallyctl publish DIR PATH`: makes `path` equal to DIR. Returns an exit status. */
 int publish_directory(struct ctl *ctl, struct span path);
+/* Runs `tallyctl publish confirm REV`, which cancels the automatic undo of --confirm. */
 int publish_confirm(struct ctl *ctl);
 
 /* Copies the scanned local directory `local` to the cluster as one revision. `shared` is the

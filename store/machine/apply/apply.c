@@ -96,6 +96,7 @@ static int load_drafts(struct apply *a)
 	return err;
 }
 
+/* Loads all replicated in-memory tables from the store. */
 static int load_tables(struct apply *a)
 {
 	int err = dedup_table_load(&a->dedup, a->m);
@@ -252,8 +253,8 @@ struct step {
 };
 
 /* Validates one chunk of a write that spans several log entries. The write's sequence number must
- * lie in its node's dedup window, or else the chunk might never be deleted. The chunk's index must
- * be below the window's size too. */
+ * be in its node's window, or the chunk might never be deleted. COMMAND_WINDOW also limits
+ * chunks. */
 static int check_stage(const struct dedup_window *s, const struct command *c)
 {
 	return c->stage.id < s->low_water || c->stage.id - s->low_water >= COMMAND_WINDOW ||
@@ -284,8 +285,8 @@ static void step_plan(struct step *s)
 	struct plan *p = &s->a->plan;
 	s->window = dedup_table_get(&s->a->dedup, s->c->id.origin);
 	bool seen = dedup_has_seen(s->window, s->c->id.epoch, s->c->id.sequence);
-	/* A new file keeps its inode number if it passes to the next daemon. Version 0.6.0
-	 * makes an exception if that daemon begins with a bare command, and all must agree. */
+	/* Preallocated inode numbers survive a node's restart, unless its first command is "bare"
+	 * (has no format mark). Version 0.6.0 drops them then, and all versions must agree. */
 	if (s->c->id.epoch > s->window->epoch && s->c->bare)
 		memset(s->window->numbers, 0, sizeof(s->window->numbers));
 	s->fresh = dedup_admit(s->window, &s->c->id, &s->moved);
@@ -320,8 +321,7 @@ static void store_stage_chunk(struct step *s)
 		s->window->stages_end = id.number + 1;
 }
 
-/* Drops the chunks of a large write with its final command. Chunks that are still in the write
- * buffer then never reach LMDB. */
+/* Drops a large write's chunks with its final command, so that buffered ones never reach LMDB. */
 static void drop_own_stage(struct step *s)
 {
 	mvcc_stage_drop_one(s->a->m,
@@ -364,7 +364,8 @@ static void commit_numbers(struct step *s)
 	dedup_allocate_inos(s->window, p->done);
 }
 
-/* Stores the plan if it succeeded and is not held, and the node's window even if it failed. */
+/* Stores the plan if the command succeeded and is not a held save. Even after a failure, drops the
+ * chunks of finished large writes ("stages"), and stores the node's window if it has changed. */
 static void step_commit(struct step *s)
 {
 	struct apply *a = s->a;
@@ -397,6 +398,7 @@ static void outcome_stop(struct apply_outcome *out, int error)
 	out->result = (struct command_result){.error = error};
 }
 
+/* Copies the command's results to `out`, without any pointer to memory that the plan will free. */
 static void outcome_fill(const struct step *s, struct apply_outcome *out)
 {
 	struct plan *p = &s->a->plan;
@@ -427,9 +429,9 @@ static void outcome_fill(const struct step *s, struct apply_outcome *out)
 /* Asserts what must hold for a command that is about to make a revision. */
 static void assert_may_change(struct plan *p, const struct command *c)
 {
-	/* The times of revisions only rise. A snapshot can bring any time, even the last one. */
+	/* Revision times always increase, unless a snapshot has set the time to INT64_MAX. */
 	ASSERT(p->time_ns > mvcc_last_time(p->m) || mvcc_last_time(p->m) == INT64_MAX);
-	/* Nothing that was written under a lock lands after the lock's lease has ended. */
+	/* No change that was made under a lock is applied after the lock's lease has ended. */
 	ASSERT(plan_check_lease(p, c->checks.fence) == 0);
 }
 
@@ -482,10 +484,10 @@ bool apply_members(struct apply *a, uint64_t index, uint64_t term, struct span m
 	mvcc_begin(a->m, index, term);
 	mvcc_put_meta(a->m, (struct span){APPLY_MEMBERS, strlen(APPLY_MEMBERS)}, members);
 	dedup_table_retain(&a->dedup, a->m, &next);
-	mvcc_commit_soon(a->m);
+	mvcc_commit_soon(a->m); /* Startup reads the members before it replays the log. */
 	mvcc_end(a->m, mvcc_last_time(a->m));
 	a->members = next;
-	a->members.context = NULL;
+	a->members.context = NULL; /* It points into the caller's buffer. */
 	a->members.context_size = 0;
 	return true;
 }
@@ -498,7 +500,8 @@ static bool is_from_non_member(const struct apply *a, const struct command *c)
 	       !raft_members_has(&a->members, c->id.origin);
 }
 
-/* Returns true if the command must be resent after the held saves that it conflicts with. */
+/* Returns true if the command must be resent after the held saves that it conflicts with. Type 0 is
+ * an empty or malformed entry. A `settled` command has already waited for those saves. */
 static bool is_blocked_by_hold(struct apply *a, const struct command *c)
 {
 	if (a->holds.count == 0 || c->type == 0 ||

@@ -30,6 +30,7 @@ static void set_owner(const struct command *c, uint32_t mask, struct record *r)
 		r->gid = c->set.gid;
 }
 
+/* Applies a chmod to the mode and the ACL. Unless `setgid`, the set-group-ID bit is dropped. */
 static void set_mode(const struct command *c, struct change *at, bool setgid)
 {
 	struct record *r = &at->record;
@@ -73,12 +74,13 @@ int apply_setattr(struct plan *p, const struct command *c)
 	if ((c->set.mask & SET_SIZE) && (err = set_size(p, c, at, &resized)) < 0)
 		return err;
 	p->target = at;
+	/* An empty mask is chown(-1, -1), which clears the set-ID bits except on a directory. */
 	if (c->set.mask == 0 && change_is_dir(at))
 		return 0;
 	plan_update(p, at);
 	if (c->set.mask == 0)
 		attr_drop_privileges(c, &at->record);
-	at->attributes = !resized;
+	at->attributes = !resized; /* True if the content is unchanged. */
 	/* truncate(2) updates the times even if the size stays the same. */
 	if (c->set.mask & SET_SIZE)
 		content_changed(c, &at->record);
@@ -114,7 +116,7 @@ int apply_setxattr(struct plan *p, const struct command *c)
 {
 	struct change *at;
 	struct writer xattrs = {0};
-	if (c->key2.size > XATTR_NAME_BYTES_MAX)
+	if (c->key2.size > XATTR_NAME_BYTES_MAX) /* key2 is the attribute's name. */
 		return -ERANGE;
 	int err = plan_target(p, c, &at);
 	if (err < 0)
@@ -124,8 +126,7 @@ int apply_setxattr(struct plan *p, const struct command *c)
 	err = acl ? set_acl(c, at, &xattrs)
 		  : xattrs_set(at->record.xattrs, c->key2, c->value, c->xattr.flags, &xattrs);
 	p->target = at;
-	/* Editors set the ACL of each file that they save. An ACL that changes nothing makes no
-	 * revision. */
+	/* Editors set the ACL on every save, so an unchanged ACL must not create a revision. */
 	bool same = acl && mode == at->record.mode &&
 		    span_equal((struct span){xattrs.data, xattrs.size}, at->record.xattrs);
 	if (err == 0 && !same)
@@ -145,7 +146,7 @@ int apply_removexattr(struct plan *p, const struct command *c)
 	if (err == 0)
 		put_xattrs(p, at, &xattrs);
 	writer_free(&xattrs);
-	/* Removing an ACL that does not exist succeeds, as on other file systems. */
 	p->target = at;
+	/* Removing an ACL that does not exist succeeds, as on other file systems. */
 	return err == -ENODATA && acl_is_name(c->key2) ? 0 : err;
 }

@@ -6,9 +6,11 @@
 
 #include <errno.h>
 
+/* Checks a client's lease command. Except for a grant, it needs write access to the lease's
+ * keys. */
 static int check_lease_command(struct plan *p, const struct command *c)
 {
-	/* A node that has not learned of format 6 yet can't say which root the command is for. */
+	/* Commands older than format 6 do not identify the client or its root. */
 	if (!c->client.known)
 		return -EKEYREJECTED;
 	auth_view_refresh(&p->auth.view, p->auth.table, c->client.root);

@@ -40,9 +40,9 @@ static uint64_t budget_history_made(const struct plan_cost *cost, const struct c
 	return (uint64_t)MAX(made, 0) + 2 * budget_tombstones(cost);
 }
 
-/* Returns true if the command only frees space, and so is exempt from the space limits. The disks
- * keep room for the tombstones of all keys. Emptying a file counts as deleting. A partial
- * truncation does not, because it can be repeated many times. */
+/* Returns true if the command only frees space, and so is exempt from the limits: disk space for
+ * all tombstones is reserved. Emptying a file or shrinking its attributes counts as deleting. A
+ * partial truncation does not, because it can be repeated many times. */
 static bool budget_only_deletes(const struct plan *p)
 {
 	const struct plan_cost *cost = &p->cost;
@@ -52,6 +52,7 @@ static bool budget_only_deletes(const struct plan *p)
 	return ends && cost->growth < 0 && cost->blocks == 0 && !cost->moves && small;
 }
 
+/* A limit of 0 means no limit. */
 static bool budget_is_within(uint64_t bytes, uint64_t most)
 {
 	return most == 0 || bytes <= most;
@@ -97,8 +98,8 @@ static struct hold_usage budget_held(const struct plan *p, const struct command 
 	return held;
 }
 
-/* Returns true if the store has free space for the command, or its user has history allowance
- * left. */
+/* Returns true if space is still plentiful, or else if the history that the command creates fits
+ * its user's allowance. Each new key counts twice: for its tombstone and its directory's update. */
 static bool budget_keeps_history(struct plan *p, const struct command *c, uint64_t live,
 				 const struct hold_usage *held)
 {

@@ -19,18 +19,26 @@ int apply_setattr(struct plan *p, const struct command *c);
 int apply_setxattr(struct plan *p, const struct command *c);
 int apply_removexattr(struct plan *p, const struct command *c);
 int apply_put(struct plan *p, const struct command *c);
+/* Plans a client's delete of a file or directory. p->done counts the deleted keys. */
 int apply_delete(struct plan *p, const struct command *c);
+/* Reserves the name c->key. With an empty key, renews or releases the caller's reservation. */
 int apply_reserve(struct plan *p, const struct command *c);
+/* Decodes an etcd transaction, checks the client's rights, and plans its changes and reply. */
 int apply_kv(struct plan *p, const struct command *c);
 int apply_label(struct plan *p, const struct command *c);
 int apply_lease_grant(struct plan *p, const struct command *c);
 int apply_lease_revoke(struct plan *p, const struct command *c);
+/* Plans to renew a lease, and returns its TTL in p->done. */
 int apply_lease_keepalive(struct plan *p, const struct command *c);
+/* Fails if the revision is in the future, already compacted, or past one that a publish needs. */
 int apply_compact(struct plan *p, const struct command *c);
+/* Plans etcd's Compact. Fails for a future revision, or one that is already hidden or deleted. */
 int apply_kv_compact(struct plan *p, const struct command *c);
+/* Decodes one step of a publish, rollback or undo, and calls the function that plans it. */
 int apply_draft(struct plan *p, const struct command *c);
 int apply_hold_end(struct plan *p, const struct command *c);
 int apply_numbers(struct plan *p, const struct command *c);
+/* Grants or queues a lock, and sets p->done if granted. Returns -EIO if its lease is gone. */
 int apply_lock(struct plan *p, const struct command *c);
 int apply_unlock(struct plan *p, const struct command *c);
 int apply_lock_cancel(struct plan *p, const struct command *c);
@@ -50,10 +58,9 @@ int rights_check(struct plan *p, const struct command *c);
 bool rights_may_own(const struct command *c, const struct record *r);
 /* Returns true if the command's caller may set the set-group-ID bit of the file `r`. */
 bool rights_may_setgid(const struct command *c, const struct record *r);
-/* Handles two machines that have created a file under the same name. Checks whether the later file
- * `made` may be written into the existing file `at`, whose mode may then be narrowed. Returns
- * -EEXIST if that is unsafe, -EISDIR, or -EAGAIN if the command must be resent with all of the
- * caller's groups. */
+/* Checks whether the new file `made` may be written into `at`, which another machine has created
+ * under the same name, and narrows its mode if needed. Returns -EEXIST if that is unsafe, -EISDIR,
+ * or -EAGAIN if the command must be resent with all of the caller's groups. */
 int merge_plan(struct plan *p, const struct command *c, struct change *at,
 	       const struct record *made);
 /* Like merge_plan, but only checks. `there` is the existing file, and `dir` its directory. */
@@ -67,13 +74,12 @@ int reserved_record(const struct reservation *r, const struct record *dir, struc
 const struct reservation *write_joins(struct plan *p, const struct command *c);
 /* Returns true if the WRITE identifies its file by inode number, not by key. */
 bool write_by_ino(const struct command *c);
-/* Returns how many bytes other writers have appended to the file since the revision on which the
- * WRITE is based (c->write.base). Returns 0 if they also rewrote the file, or if the path now names
- * another file. */
+/* Returns how many bytes other writers have appended since the revision c->write.base. Returns 0 if
+ * they also rewrote the file, or if the path now names another file. */
 uint64_t write_appended_since(const struct command *c, const struct record *r);
-/* Checks that the path c->key can be created, and returns the plan's entries for it and for its
- * parent directory. Returns -EEXIST if the path exists, or another caller has reserved it with
- * open(O_EXCL). Returns -ENOENT or -ENOTDIR for a bad parent. */
+/* Checks that c->key can be created, and returns the plan's entries for it and its parent. Returns
+ * -EEXIST if it exists or another caller has reserved it with open(O_EXCL), and -ENOENT or -ENOTDIR
+ * for a bad parent. */
 int name_free(struct plan *p, const struct command *c, struct change **parent, struct change **at);
 /* Enforces the sticky bit of `parent`. Returns -EPERM unless the caller is root, or owns the
  * file or the directory. */
@@ -101,15 +107,18 @@ void content_changed(const struct command *c, struct record *r);
  * if needed. *out is valid until the command ends. Returns -EIO if a chunk is missing. */
 int staged_join(struct plan *p, const struct command *c, struct span *out);
 
-/* auth.c: the users of etcd's API. plan_check_client precedes the function of each command. It
- * leaves the steps of a COMMAND_KV to apply_kv, which checks them by p->auth.rights. */
+/* Checks the etcd client's rights before a command is planned, if any root has authentication
+ * enabled. Sets p->auth.rights, against which apply_kv checks the steps of a transaction. */
 int plan_check_client(struct plan *p, const struct command *c);
+/* Plans a change to etcd's users or roles. All but a forced disable need full rights. */
 int apply_auth(struct plan *p, const struct command *c);
 
 /* These two functions serve import.c. The second plans the changes of apply_import. */
 struct apply;
 struct import_revision;
+/* Returns the state machine's plan, for import.c. */
 struct plan *apply_plan(struct apply *a);
+/* Plans the puts and deletes of one imported etcd revision. See apply_import for the errors. */
 int kv_import(struct plan *p, const struct command *c, const struct import_revision *r,
 	      size_t *failed);
 

@@ -73,8 +73,7 @@ static int read_old(const struct result *r, uint64_t offset, uint8_t *to, size_t
 	return 0;
 }
 
-/* Copies the part of a written byte range that falls into the file offsets [start, start + size) to
- * `to`, the buffer for those offsets. */
+/* Copies the overlapping part of `range` to `to`, the buffer for [start, start + size). */
 static void overlay_range(const struct command_range *range, uint64_t start, uint8_t *to,
 			  size_t size)
 {
@@ -85,6 +84,7 @@ static void overlay_range(const struct command_range *range, uint64_t start, uin
 		       (const uint8_t *)range->data.data + (begin - range->offset), end - begin);
 }
 
+/* Builds the new content of a small file. A write that covers all of it needs no copy. */
 static int build_inline(const struct result *r)
 {
 	struct content *content = &r->at->content;
@@ -161,9 +161,8 @@ static int lay_range(const struct result *r, const struct command_range *range)
 	return 0;
 }
 
-/* Allocates the array of the file's changed blocks (content.blocks). It spans all blocks that the
- * written byte ranges touch, and at most one more: a block that is partly truncated, or block 0 of
- * a file that becomes too large to be stored inline. */
+/* Allocates the array of changed blocks. It spans all written ranges and, if `old_block`, block
+ * `old_number`: a partly truncated block, or block 0 of a file that is no longer inline. */
 static void blocks_span(const struct result *r, bool old_block, uint64_t old_number)
 {
 	struct content *content = &r->at->content;
@@ -208,9 +207,8 @@ static int build_blocks(const struct result *r)
 }
 
 /* Marks the new blocks that equal the stored ones, so that an unchanged file is not stored again.
- * It stops at the first difference, so other writes read only one block in vain. A damaged block
- * counts as different, and the write repairs the file. This decision changes no cost, because it
- * can differ between nodes. */
+ * It stops at the first difference, to waste at most one read. A damaged block counts as different,
+ * and is thus repaired. That can vary between nodes, so it must not affect the command's cost. */
 static void find_equal_blocks(const struct result *r)
 {
 	const struct content *c = &r->at->content;
@@ -230,6 +228,7 @@ static void find_equal_blocks(const struct result *r)
 	free(old);
 }
 
+/* Builds the file's new content, inline or in blocks, and sets its new size. */
 static int build_content(const struct result *r)
 {
 	ASSERT(r->cut <= r->size);
@@ -256,7 +255,8 @@ static void add_last(struct result *r, struct span data)
 	r->size += data.size;
 }
 
-/* Computes the offset of each range, and the new size of the file. */
+/* Computes the offset of each range, and the new file size. The e->kept bytes that other writers
+ * have appended move to the new end, followed by this edit's own append. */
 static int lay_out(struct result *r, const struct edit *e)
 {
 	ASSERT(e->kept <= r->at->record.size);
@@ -306,7 +306,7 @@ int content_edit(struct plan *p, struct change *at, const struct edit *e, bool *
 	if (!*changed)
 		return 0;
 	if (r.rewrites)
-		at->record.rewritten = mvcc_revision(p->m) + 1;
+		at->record.rewritten = mvcc_revision(p->m) + 1; /* The last non-append. */
 	r.compares = r.rewrites && !at->content.changed;
 	content_done(&at->content);
 	if (e->kept > 0 && (err = read_kept_tail(&r)) < 0)

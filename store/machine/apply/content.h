@@ -30,7 +30,8 @@ struct edit {
 /* Plans an edit of the file, and updates size and data in at->record. *changed is false if the
  * edit has no effect. Returns 0, -EFBIG, or -EIO, which also sets p->broken. */
 int content_edit(struct plan *p, struct change *at, const struct edit *e, bool *changed);
-/* Stores the changed blocks. Call it between mvcc_begin and mvcc_end, with at->record.ino set. */
+/* Stores the changed blocks, and an empty block (a hole) for each truncated one. Call it between
+ * mvcc_begin and mvcc_end, with at->record.ino set. */
 void content_commit(struct plan *p, struct change *at);
 void content_done(struct content *c);
 /* Returns the number of blocks of a file, which is 0 if the content is inline in the record. */

@@ -30,9 +30,8 @@ static struct cost_live cost_leave(struct plan *p, struct span key, uint64_t ino
 	return was;
 }
 
-/* Subtracts a file's blocks from the size of the live data when its only name is deleted. A command
- * that replaces a whole tree (a draft) may delete several hard links, so each link subtracts an
- * equal share. */
+/* Subtracts a file's blocks from the live data when its only name is deleted. A publish or rollback
+ * (p->drafting) may delete several hard links, so each subtracts an equal share. */
 static void cost_unlink(struct plan *p, const struct cost_live *was)
 {
 	if (was->names == 1 || (p->drafting && was->names > 0))
@@ -63,8 +62,8 @@ static void cost_convert(struct plan *p, const struct record *r, const struct co
 	p->cost.growth += (int64_t)cost;
 }
 
-/* Stops the planning early if the revision is too large. The write of a held save is left to
- * plan_check_budget, because its space may be reserved. */
+/* Stops the planning early if the revision is too large. A held save (a write stored earlier) is
+ * left to plan_check_budget, because its space may be reserved. */
 static int cost_check(const struct plan *p)
 {
 	uint64_t most = p->hold.entry ? 0 : p->budget->revision_max;
@@ -96,6 +95,7 @@ void plan_cost_deleted(struct plan *p, struct span key)
 	cost_unlink(p, &was);
 }
 
+/* Counts the file's new blocks, and the empty blocks (holes) that replace truncated ones. */
 static void cost_content(struct plan *p, const struct change *at)
 {
 	const struct content *c = &at->content;
@@ -128,10 +128,11 @@ static void cost_put(struct plan *p, const struct change *at)
 		(int64_t)(cost_of_content(r) + xattrs - file.content - file.xattrs) / names;
 	if (was.ino == 0)
 		p->cost.tombstones += (int64_t)cost_of_record(at->key.size);
-	else if (was.ino != r->ino && !p->swap)
+	else if (was.ino != r->ino && !p->swap) /* An exchange removes no file. */
 		cost_unlink(p, &was);
 }
 
+/* Counts a deleted key. If the file is only being renamed, its blocks stay live. */
 static void cost_delete(struct plan *p, const struct change *at)
 {
 	const struct cost_live was = cost_leave(p, at->key, at->record.ino);
@@ -148,7 +149,7 @@ void plan_cost_change(struct plan *p, const struct change *at)
 		cost_put(p, at);
 	} else if (at->action == CHANGE_DELETE) {
 		cost_delete(p, at);
-	} else if (at->action == CHANGE_TOUCH) {
+	} else if (at->action == CHANGE_TOUCH) { /* A directory gained or lost a child. */
 		uint64_t before = p->cost.records;
 		const struct cost_live was = cost_leave(p, at->key, at->record.ino);
 		cost_record(p, &at->record, at->key.size);

@@ -15,6 +15,7 @@ struct deletion {
 	int32_t dirs;
 };
 
+/* Queues one key for deletion, and counts it in the totals and the cost. */
 static int add_to_delete(void *ctx, const struct record *r)
 {
 	struct deletion *d = ctx;
@@ -59,7 +60,7 @@ int plan_delete_tree(struct plan *p, struct change *parent, struct change *dir, 
 	if (err < 0)
 		return err;
 	plan_touch(parent, -d.dirs);
-	if (prefix.size <= MVCC_KEY_MAX)
+	if (prefix.size <= MVCC_KEY_MAX) /* A longer prefix can match no key. */
 		writer_bytes(&p->prefixes, prefix.data, prefix.size);
 	dir->live = false;
 	*count += d.count;

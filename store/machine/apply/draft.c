@@ -11,9 +11,8 @@
 #include <errno.h>
 #include <stdlib.h>
 
-/* A deadline (draft.undo_ns) that lies far in the past. The automatic rollback of an unconfirmed
- * `tallyctl publish` may take several commands. Once it has started, this deadline makes it
- * continue at once. */
+/* A deadline (draft.undo_ns) far in the past. An automatic rollback may take several commands, and
+ * this makes it continue immediately once it has started. */
 #define UNDO_NOW_NS 1
 
 enum drafting_action {
@@ -39,6 +38,7 @@ struct drafting {
 	struct swap swap;
 };
 
+/* Copies the table of drafts into the plan, and selects the draft of `lease` if there is one. */
 static int drafting_load(struct plan *p, uint64_t lease)
 {
 	ASSERT(!p->drafting);
@@ -114,7 +114,7 @@ static int drafting_begin(struct plan *p, const struct command *c, struct drafti
 			    .path = s->path};
 	d->cluster_id = mvcc_cluster_id(p->m);
 	g->action = DRAFTING_BEGIN;
-	if (d->restores && !d->by_name) {
+	if (d->restores && !d->by_name) { /* by_name is `tallyctl undo` of listed paths. */
 		struct change *now;
 		int err = plan_checked(p, tree_each(p->m, d->path, (struct span){0}, d->revision,
 						    drafting_count, &d->count));
@@ -159,12 +159,12 @@ static int drafting_add_blocks(const struct command *c, struct drafting *g)
 	return c->space.quota > 0 && d->blocks_bytes > c->space.quota ? -ENOSPC : 0;
 }
 
-/* Checks that the swap fits the quota and the disk, as must its rollback if it needs confirming. */
+/* Checks that the swap fits the quota and the free disk space (space.room). If the publish needs
+ * confirming, its automatic rollback must fit too. */
 static int drafting_admit(struct plan *p, const struct command *c, struct drafting *g)
 {
 	struct swap *s = &g->swap;
-	/* Replacing the tree needs free disk space only if keys are added or changed, not if keys
-	 * are only deleted. */
+	/* A swap that only deletes keys needs no free disk space. */
 	uint64_t disk_bytes =
 		s->puts ? s->records_bytes + s->edited_bytes + s->outcome.left_bytes : 0;
 	/* The user relies on the automatic rollback of an unconfirmed `tallyctl publish`. So no
@@ -246,8 +246,7 @@ static int drafting_swap(struct plan *p, const struct command *c, struct draftin
 		err = drafting_check_unchanged(p, g);
 	if (err < 0 || (err = drafting_admit(p, c, g)) < 0)
 		return err;
-	/* Refuse further uploads of file blocks to this draft. Committing it may copy blocks from
-	 * an old revision into it, and uploaded blocks must not follow those. */
+	/* Refuse further uploads of blocks, which must not follow those that the commit copies. */
 	d->block_entry = d->count;
 	g->blocks = (struct span){s->blocks.data, s->blocks.size};
 	g->action = s->outcome.left_bytes > 0 ? DRAFTING_FILL : DRAFTING_SWAP;
@@ -296,6 +295,7 @@ int apply_draft(struct plan *p, const struct command *c)
 	return g->step.verb == DRAFT_ENTRIES ? drafting_add_entries(g) : drafting_add_blocks(c, g);
 }
 
+/* The lease of an unconfirmed publish is its timer, so the lease's end starts the rollback. */
 int plan_end_draft(struct plan *p, const struct command *c)
 {
 	int err = drafting_load(p, c->lease.id);
@@ -328,6 +328,8 @@ static void drafting_open(struct plan *p, struct draft *d, uint32_t ttl_s)
 	leases_grant(p->leases, p->m, d->lease, ttl_s, 1);
 }
 
+/* Stores a draft's new entries and blocks, and renews its lease. The blocks are "orphans": no
+ * record refers to their preallocated inode numbers until the draft is swapped in. */
 static void drafting_fill(struct plan *p, struct drafting *g)
 {
 	const struct stage_id stage = draft_stage(g->draft);
@@ -344,9 +346,8 @@ static void drafting_fill(struct plan *p, struct drafting *g)
 	leases_renew(p->leases, p->m, g->draft->lease);
 }
 
-/* Frees the entry list, file blocks and lease of a draft (a tree prepared for publish or rollback).
- * `swapped` is NULL if the draft was abandoned. Otherwise the draft was committed, and the blocks
- * of its new files are retained. */
+/* Frees a draft's entry list, file blocks and lease. `swapped` is NULL if the draft was abandoned.
+ * Otherwise it was committed, and the blocks of its new files are retained. */
 static void drafting_close(struct plan *p, struct draft *d, const struct swap *swapped)
 {
 	struct stage_id behind = draft_stage(d);
@@ -359,12 +360,12 @@ static void drafting_close(struct plan *p, struct draft *d, const struct swap *s
 		from = d->first_ino + i + 1;
 	}
 	mvcc_drop_orphan_blocks(p->m, from, d->first_ino + d->count);
-	behind.number++;
+	behind.number++; /* mvcc_stage_drop removes the chunks below this id. */
 	mvcc_stage_drop(p->m, &behind);
 	if (plan_check_lease(p, d->lease) == 0)
 		leases_revoke(p->leases, p->m, d->lease);
 	locks_end_lease(p->locks, p->m, d->lease);
-	d->lease = 0;
+	d->lease = 0; /* This frees the slot. */
 }
 
 /* Closes a committed draft. If it needs confirming, its slot becomes the pending rollback. */
@@ -379,8 +380,8 @@ static void drafting_swapped(struct plan *p, struct drafting *g)
 				   .path = g->draft->path};
 	drafting_close(p, g->draft, &g->swap);
 	bool changes = !plan_is_empty(p);
-	/* A rollback by the user cancels the pending automatic rollback of each unconfirmed
-	 * `tallyctl publish` that it reverts. */
+	/* A user's rollback cancels the automatic rollback of each unconfirmed publish that it
+	 * reverts. `tallyctl undo` (by_name) can't change such a tree. */
 	if (g->draft->by_name)
 		return;
 	for (struct draft *d = g->drafts.all; d < g->drafts.all + g->drafts.count; d++)

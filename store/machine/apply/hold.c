@@ -15,11 +15,10 @@
 #include <string.h>
 #include <sys/param.h>
 
-/* At most this many commands may add data to one stored but unapplied write (a held save). After
- * that, the writing node must resend all the data in one command. */
+/* After this many parts, the writing node must resend all the data in one command. */
 #define PARTS_MAX 1024u
 
-/* Builds the WRITE that publishes a held save on behalf of its writer. Returns false if the save
+/* Builds the WRITE that publishes a held save on its writer's behalf. Returns false if the save
  * creates a file whose path is no longer valid. */
 static bool hold_plan_forced(struct plan *p)
 {

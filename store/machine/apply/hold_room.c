@@ -58,9 +58,9 @@ static uint64_t hold_worst_case(const struct command *c, const struct record *r)
 	return names * hold_name_max() + content + xattrs;
 }
 
-/* Returns the space that a held save reserves once the WRITE `c` has been added to it. Root's saves
- * have no per-user limit, and a placeholder (WRITE_MARK) has no data to publish. So these reserve
- * only what they would need now. */
+/* Returns the space that a held save reserves once the WRITE `c` is added to it. Root's saves
+ * (which have no per-user limit) and placeholders (WRITE_MARK, no data) reserve only their present
+ * need. */
 static struct hold_room hold_room_of(const struct plan *p, const struct command *c)
 {
 	const struct plan_cost *now = &p->cost;
@@ -101,7 +101,7 @@ static int hold_admit(struct plan *p, const struct command *c)
 	struct hold_room room = hold_room_of(p, c);
 	uint64_t bytes = c->hold.parts > 0 ? p->hold.entry->bytes : 0;
 	for (uint32_t i = 0; i < part->ranges_count; i++)
-		bytes += part->ranges[i].data.size + 12;
+		bytes += part->ranges[i].data.size + 12; /* 12 for the encoded offset and size. */
 	/* Overlapping parts can take more space while they are held than in the file. */
 	part->cost = room.cost = MAX(room.cost, bytes);
 	part->growth = room.growth;

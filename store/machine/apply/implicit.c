@@ -13,7 +13,7 @@ void implicit_count(struct change *dir, int entries)
 		dir->record.implicit_entries += (uint64_t)entries;
 }
 
-/* Returns true if a mount is creating a file in the directory. */
+/* Returns true if a file is being created in the directory: its write or its name is pending. */
 static bool implicit_is_in_use(struct plan *p, const struct change *dir)
 {
 	for (uint32_t i = 0; i < p->holds->count; i++)

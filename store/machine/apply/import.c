@@ -14,7 +14,7 @@ static int import_touch_top(struct plan *p)
 	return err;
 }
 
-/* Detaches the keys that the plan has put without a living lease. */
+/* Detaches the imported keys that have no existing lease from any lease that they had before. */
 static void import_detach(struct plan *p)
 {
 	for (const struct change *at = p->first_put; at; at = at->next_put)
@@ -22,7 +22,7 @@ static void import_detach(struct plan *p)
 			leases_detach(p->leases, p->m, at->key);
 }
 
-/* Sets the root directory's owner now, or an unprivileged daemon would spend a revision on that. */
+/* Sets the root directory's owner now, or a non-root daemon would need a revision to do so. */
 static int import_claim_top(struct plan *p, const struct command *like)
 {
 	int err = import_touch_top(p);
@@ -33,6 +33,7 @@ static int import_claim_top(struct plan *p, const struct command *like)
 	return err;
 }
 
+/* Stores the plan as if it were the next log entry, with the author of `like`. */
 static void import_commit(struct plan *p, const struct command *like)
 {
 	struct writer author = {0};
@@ -49,7 +50,7 @@ int64_t apply_import(struct apply *a, const struct command *like, const struct i
 		     size_t *failed)
 {
 	struct plan *p = apply_plan(a);
-	const bool claims = like->uid != 0 && mvcc_revision(p->m) == 1;
+	const bool claims = like->uid != 0 && mvcc_revision(p->m) == 1; /* A new store. */
 	if (r->number - 1 > mvcc_revision(p->m))
 		mvcc_skip(p->m, r->number - 1, mvcc_last_time(p->m));
 	p->time_ns = p->clock_ns = p->changed_ns = plan_time(p, like);

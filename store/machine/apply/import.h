@@ -31,7 +31,7 @@ struct import_revision {
  * Deleting a missing key does nothing. A revision without effect still gets a record.
  *
  * Returns -ENAMETOOLONG if a path does not fit, and -E2BIG if the revision has too many changes.
- * *failed is then the index of the change. On success, the result estimates the records. */
+ * *failed is then the index of the change. On success, returns a rough count of records. */
 int64_t apply_import(struct apply *a, const struct command *like, const struct import_revision *r,
 		     size_t *failed);
 /* Grants a lease. Errors are those of COMMAND_LEASE_GRANT. */

@@ -81,8 +81,8 @@ static int kv_make_root(struct transaction *t, struct change **root)
 	return 0;
 }
 
-/* Returns the type that t->path has in the plan, or 0 if the path is free. A path that this plan
- * deletes is not free, because a command stores each path only once. */
+/* Finds the file type that t->path has in the plan, or 0 if the path is free. A path that this plan
+ * deletes gets S_IFMT (unusable), because a command stores each path only once. */
 static int kv_type_at(struct transaction *t, uint32_t *type)
 {
 	struct mvcc_entry entry = {0};
@@ -96,7 +96,8 @@ static int kv_type_at(struct transaction *t, uint32_t *type)
 }
 
 /* From format 8 on, a new key can't have the plain name of an editor's swap file, because clients
- * would not see it. This marks that name, t->path, as taken unless it holds an older key. */
+ * would not see it. Sets *type to S_IFMT (unusable) for such a t->path, unless an older key has
+ * it. */
 static int kv_avoid_swap_name(struct transaction *t, uint32_t *type)
 {
 	struct mvcc_entry entry;
@@ -112,9 +113,9 @@ static int kv_avoid_swap_name(struct transaction *t, uint32_t *type)
 	return hidden < 0 ? plan_checked(t->p, hidden) : 0;
 }
 
-/* Appends to t->path the file name for one slash-separated segment of a key. An existing entry of
- * the wanted type keeps its name, plain or escaped. A new entry takes the plain name if that is
- * free. */
+/* Appends to t->path the file name for one segment of a key. An existing entry of the wanted type
+ * keeps its name, plain or escaped. A new entry takes the plain name if that is free. `plain` and
+ * `escaped` are the file types found under each name: 0 if free, S_IFMT if unusable. */
 static int kv_spell(struct transaction *t, struct span segment, uint32_t type)
 {
 	uint32_t plain = S_IFMT, escaped;
@@ -139,7 +140,8 @@ static int kv_spell(struct transaction *t, struct span segment, uint32_t type)
 	return 0;
 }
 
-/* Finds or creates the entry of `parent` whose path is the first `size` bytes of t->path. */
+/* Finds or creates the entry of `parent` whose path is the first `size` bytes of t->path. A new
+ * directory counts its entries, so that it can be removed once it is empty (implicit.c). */
 static int kv_enter(struct transaction *t, struct change *parent, size_t size, uint32_t type,
 		    struct change **out)
 {
@@ -157,7 +159,8 @@ static int kv_enter(struct transaction *t, struct change *parent, size_t size, u
 	return 0;
 }
 
-/* Finds or creates the file of a key, and all directories above it. */
+/* Finds or creates the file of a key, and all directories above it. The inner loop is needed
+ * because a long escaped segment is split over several nested directories. */
 static int kv_open(struct transaction *t, struct span key, struct change **parent,
 		   struct change **at)
 {
@@ -193,6 +196,7 @@ static bool kv_must_replace(const struct change *parent, const struct change *at
 	       (parent->record.mode & S_ISVTX && at->record.uid != parent->record.uid);
 }
 
+/* Plans to make `value` the file's whole content, in a new inode if reusing the old is unsafe. */
 static int kv_write(struct transaction *t, struct change *parent, struct change *at,
 		    struct span value)
 {
@@ -205,7 +209,7 @@ static int kv_write(struct transaction *t, struct change *parent, struct change 
 		at->live = false;
 		at->stored_blocks = 0;
 		kv_create(t, parent, at, S_IFREG);
-		implicit_count(parent, 0);
+		implicit_count(parent, 0); /* Keep the directory's entry count valid. */
 	}
 	int err = content_edit(t->p, at, &whole, &changed);
 	plan_update(t->p, at);
@@ -214,6 +218,7 @@ static int kv_write(struct transaction *t, struct change *parent, struct change 
 	return err;
 }
 
+/* Plans one put, which may keep the key's lease or value. s->number is the new lease's id. */
 static int kv_put(struct transaction *t, const struct kv_step *s)
 {
 	struct change *parent = NULL, *at = NULL;
@@ -228,8 +233,8 @@ static int kv_put(struct transaction *t, const struct kv_step *s)
 	return 0;
 }
 
-/* Plans to delete the file at which a scan stands. Most files need no struct change, so that a
- * large deletion takes little memory. */
+/* Plans to delete one key's file. Only a file with hard links gets a struct change. Others are just
+ * listed in p->to_delete, so that a large deletion takes little memory. */
 static int kv_delete_file(struct transaction *t, const struct mvcc_entry *entry)
 {
 	struct plan *p = t->p;
@@ -254,6 +259,7 @@ static int kv_delete_file(struct transaction *t, const struct mvcc_entry *entry)
 	return 0;
 }
 
+/* Plans the delete step `index`. Keys that an earlier step has already deleted are skipped. */
 static int kv_delete(struct transaction *t, uint32_t index)
 {
 	struct kv_step *s = &t->txn.steps[index];
@@ -274,8 +280,9 @@ static int kv_delete(struct transaction *t, uint32_t index)
 	return found < 0 ? plan_checked(t->p, found) : err;
 }
 
-/* Checks that a put's lease exists, and also its key if the put keeps the old value or lease. As in
- * etcd, a missing lease is reported first for a lone put, and last within a Txn. */
+/* Checks that a put's lease (s->number) exists, and also its key if the put keeps the old value or
+ * lease (s->flags). As in etcd, a missing lease is reported first for a lone put, and last within a
+ * Txn. */
 static int kv_check_put(struct transaction *t, const struct kv_step *s)
 {
 	struct mvcc_entry entry = {.type = S_IFREG};
@@ -290,7 +297,9 @@ static int kv_check_put(struct transaction *t, const struct kv_step *s)
 	return lease_exists ? 0 : -ENOENT;
 }
 
-/* Evaluates the comparisons, validates the chosen steps, and then plans their puts and deletes. */
+/* Evaluates the comparisons, validates the chosen steps, and plans their puts and deletes. -E2BIG,
+ * -ERANGE and -ENODATA are the client's errors, so plan_checked must not take them for disk
+ * errors. */
 static int kv_run(struct transaction *t)
 {
 	const struct kv_txn *txn = &t->txn;
@@ -333,8 +342,8 @@ int apply_kv(struct plan *p, const struct command *c)
 	return err;
 }
 
-/* Plans a put that keeps the numbers of another server. The commit adds 1 to the version, and
- * leaves the other fields alone unless the change counts as `created` or `replaced`. */
+/* Plans a put that keeps the revision and version from an etcd snapshot. plan_commit adds 1 to the
+ * version, and leaves the other fields alone unless the change is `created` or `replaced`. */
 static int kv_import_put(struct transaction *t, const struct import_change *change)
 {
 	struct change *parent = NULL, *at = NULL;

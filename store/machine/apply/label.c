@@ -7,6 +7,7 @@
 #include <errno.h>
 #include <string.h>
 
+/* Checks a label's encoded paths (c->value). A new label must also fit within the limit. */
 static int plan_issue(struct plan *p, const struct command *c)
 {
 	struct writer names = {0};
@@ -54,6 +55,7 @@ static int plan_revoke(struct plan *p)
 	return 0;
 }
 
+/* Sets the cluster's birth number, unless it has one already. */
 static int plan_birth(struct plan *p, const struct command *c)
 {
 	if (p->label.table.birth == 0) {
@@ -63,6 +65,7 @@ static int plan_birth(struct plan *p, const struct command *c)
 	return 0;
 }
 
+/* Plans to change the registry record named c->key2. */
 static int plan_register(struct plan *p, const struct command *c)
 {
 	const struct registry_record change = {c->key2, c->label.expires_ns, c->value};

@@ -9,8 +9,9 @@ int apply_lease_grant(struct plan *p, const struct command *c)
 	uint32_t ttl_s;
 	if (c->lease.id == 0 || c->lease.ttl_s == 0 || c->lease.ttl_s > LEASE_TTL_S_MAX)
 		return -EINVAL;
-	if (leases_renewals(p->leases, c->lease.id, &ttl_s) > 0)
+	if (leases_renewals(p->leases, c->lease.id, &ttl_s) > 0) /* 0 if there is no such lease. */
 		return -EEXIST;
+	/* etcd's leases (with a scope) have their own limit. Others may evict an expired lease. */
 	if (c->lease.scope ? leases_full_for_scopes(p->leases) : !expired_lease_find_slot(p))
 		return -ENOSPC;
 	p->lease = c;
@@ -28,8 +29,7 @@ int apply_lease_keepalive(struct plan *p, const struct command *c)
 	return 0;
 }
 
-/* Plans to delete one key of a revoked lease. The key exists, because the lease table follows
- * each delete and each rename. */
+/* Plans to delete one key of a revoked lease. The lease table tracks deletes and renames. */
 static int delete_attached(void *ctx, struct span key)
 {
 	struct plan *p = ctx;

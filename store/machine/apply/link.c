@@ -49,15 +49,15 @@ int apply_link(struct plan *p, const struct command *c)
 	if (from->record.nlink >= COMMAND_LINKS_MAX)
 		return -EMLINK;
 	at->record = from->record;
-	/* The new link's record is a shallow copy. The existing link `from` still owns the memory,
-	 * and the reference that protects the file version from compaction. */
+	/* This is a shallow copy. `from` still owns the memory, and the reference that protects the
+	 * file version from compaction. */
 	at->record.memory = NULL;
 	at->record.hold = NULL;
 	at->record.ctime_ns = plan_ctime(p, at->record.ctime_ns);
 	at->live = at->created = true;
 	plan_unreserve(p, c->key);
 	plan_put(p, at);
-	if (at->record.nlink == 1)
+	if (at->record.nlink == 1) /* plan_put notes only files that already have several names. */
 		note_linked(p, at->record.ino, at);
 	plan_touch(parent, 0);
 	p->target = at;
@@ -166,8 +166,8 @@ int plan_links(struct plan *p)
 	return err;
 }
 
-/* Updates a hard link that the command did not name, so that it shows the file's new state and link
- * count. `r` is that link's old record. */
+/* Updates `r`, the old record of a hard link that the command did not name, with the new link
+ * count. If `put` is set, the link also gets that change's content and attributes. */
 static void commit_follower(struct plan *p, const struct change *put, uint32_t nlink,
 			    struct record *r)
 {

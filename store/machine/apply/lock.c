@@ -65,7 +65,7 @@ void plan_commit_locks(struct plan *p)
 					c->locking.flags & LOCK_BY_HANDLE);
 	else if (c->type == COMMAND_LOCK_CANCEL)
 		p->done = locks_cancel(p->locks, p->m, &c->locking.lock, c->locking.request);
-	else if (p->done)
+	else if (p->done) /* apply_lock has granted the lock. */
 		locks_take(p->locks, p->m, &c->locking.lock);
 	else
 		locks_wait(p->locks, p->m, &c->locking.lock, c->locking.request);

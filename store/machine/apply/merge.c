@@ -13,9 +13,8 @@
 #include <errno.h>
 #include <unistd.h>
 
-/* Two machines have created a file under the same name. Returns true if the first file's owner can
- * be assumed to be in the group class (acl(5)) of the later file. That is assumed if the directory
- * is not world-writable, and the files have the same group or the later file has an ACL. */
+/* Returns true if the owner of `there` can be assumed to be in the group class (acl(5)) of `made`:
+ * the directory is not world-writable, and the files share a group or `made` has an ACL. */
 static bool merge_owner_is_member(const struct record *dir, const struct record *there,
 				  const struct record *made)
 {
@@ -23,9 +22,8 @@ static bool merge_owner_is_member(const struct record *dir, const struct record 
 	       (there->gid == made->gid || acl_access(made->xattrs).size > 0);
 }
 
-/* Returns true if writing a new file's content into the existing file of the same name would
- * disclose it. That is so if the existing file, with the permissions `mode`, is readable by a user
- * who could not read the new file. */
+/* Returns true if merging would disclose the content of `made`. That is so if `there`, with the
+ * permissions `mode`, is readable by a user who could not read `made`. */
 static bool merge_discloses(const struct record *dir, const struct record *there, uint32_t mode,
 			    const struct record *made)
 {
@@ -50,10 +48,9 @@ static bool merge_is_foreign(const struct record *dir, const struct record *ther
 	return dir->mode & S_ISVTX && !trusted && !(made->mode & S_IWOTH);
 }
 
-/* Returns true if a new file and the existing file of the same name have equal group, mode and ACL.
- * Merging the two gives all users who have the new file open access to the existing file, which
- * open(2) never checked. Returns false if the command also changes mode or owner, because the
- * permissions that open(2) checked are then unknown. */
+/* Returns true if both files have equal group, mode and ACL. Users who have `made` open gain access
+ * to `there`, which open(2) never checked. Returns false if the command also changes mode or owner,
+ * because the permissions that open(2) checked are then unknown. */
 static bool merge_suits_holders(const struct command *c, const struct record *there,
 				const struct record *made)
 {
@@ -81,7 +78,8 @@ int merge_check(const struct command *c, const struct record *dir, const struct 
 		const struct record *made)
 {
 	const struct credentials *caller = &c->checks.rights.caller;
-	/* A RESERVE comes here only without O_EXCL. Its id says that it outlasts its daemon. */
+	/* A file opened with O_EXCL never merges. A RESERVE gets here only without O_EXCL: its id
+	 * only means that the reservation outlasts its daemon. */
 	bool exclusive =
 		c->type != COMMAND_RESERVE && c->reserve.id && !(c->write.flags & WRITE_MERGES);
 	if (S_ISDIR(there->mode))
@@ -91,7 +89,7 @@ int merge_check(const struct command *c, const struct record *dir, const struct 
 	if (merge_discloses(dir, there, merge_mode(there, made), made) ||
 	    merge_is_foreign(dir, there, made))
 		return -EEXIST;
-	if (c->write.shared && !merge_suits_holders(c, there, made))
+	if (c->write.shared && !merge_suits_holders(c, there, made)) /* Others have used `made`. */
 		return -EEXIST;
 	int err = caller->uid != 0 && caller->uid != there->uid
 			  ? credentials_permit(caller, there, R_OK | W_OK)

@@ -81,7 +81,7 @@ int apply_symlink(struct plan *p, const struct command *c)
 	int err = plan_new_name(p, c, S_IFLNK | 0777);
 	if (err < 0)
 		return err;
-	p->target->record.data = c->key2;
+	p->target->record.data = c->key2; /* The link's target. */
 	p->target->record.size = c->key2.size;
 	return 0;
 }

@@ -34,6 +34,8 @@ struct change *plan_find(const struct plan *p, struct span key)
 	return at;
 }
 
+/* Adds an empty change for `key`. Changes are allocated in chunks, so their addresses are
+ * stable. */
 static struct change *append_change(struct plan *p, struct span key)
 {
 	size_t chunk = p->count / CHANGES_PER_CHUNK;
@@ -372,6 +374,8 @@ void plan_commit_record(struct plan *p, struct record *r, bool created, bool att
 	mvcc_put(p->m, r);
 }
 
+/* Stores a directory's new times and link count. An implicit directory (one made by an etcd put)
+ * becomes an ordinary one, unless the command has maintained its entry count. */
 static void commit_touch(struct plan *p, struct change *at)
 {
 	ASSERT(at->live);
@@ -386,6 +390,7 @@ static void commit_touch(struct plan *p, struct change *at)
 	mvcc_put(p->m, r);
 }
 
+/* Stores a created or changed key with its blocks, and gives a new file its inode number. */
 static void commit_put(struct plan *p, struct change *at)
 {
 	ASSERT(at->action == CHANGE_PUT);
@@ -425,7 +430,7 @@ static void commit_moves(struct plan *p)
 		ASSERT(!moves.failed);
 		if (mvcc_get(p->m, from, before, &r) < 0)
 			abort_because("the store cannot be read; check the disk, and start again");
-		if (!p->swap || !lives_at(p, to, before))
+		if (!p->swap || !lives_at(p, to, before)) /* In an exchange, `to` may move here. */
 			mvcc_tombstone(p->m, from);
 		r.key = to;
 		r.lease = leases_of_key(p->leases, from);

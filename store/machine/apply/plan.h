@@ -262,6 +262,7 @@ struct plan {
 	struct writer followers;
 };
 
+/* Empties the plan for the next command. Small buffers are kept for reuse. */
 void plan_reset(struct plan *p);
 void plan_free(struct plan *p);
 /* Returns the time at which the command takes effect, which is later than all revisions. */
@@ -334,10 +335,9 @@ void plan_commit_reserved(struct plan *p);
 
 /* Returns 0 if the lease exists or `id` is 0, and -ENOENT otherwise. */
 int plan_check_lease(struct plan *p, uint64_t id);
-/* These steps of plan_commit update the lease table. The first attaches or detaches one changed
- * key. The second follows deleted and moved subtrees, and then grants, renews or revokes a
- * lease. */
+/* Attaches a changed key to its lease, or detaches it if it was deleted or replaced. */
 void plan_commit_lease(struct plan *p, const struct change *at);
+/* Updates the leases of deleted and moved subtrees, and then grants, renews or revokes a lease. */
 void plan_commit_leases(struct plan *p);
 /* Returns -EIO if the command was issued under a file lock whose lease has ended. */
 int plan_check_fence(struct plan *p, const struct command *c);
@@ -346,29 +346,26 @@ void plan_commit_locks(struct plan *p);
 
 /* Returns true if an existing lease whose timer has run out may keep its locks. */
 bool expired_lease_keeps_locks(struct plan *p, uint64_t lease);
-/* Works like locks_check for a COMMAND_LOCK. Adds the expired leases that must end for that result
- * to `ended`. */
+/* Works like locks_check, but adds to `ended` the expired leases that must be revoked first: those
+ * with conflicting locks and, while the lock table is full (-ENOLCK), others too. */
 int expired_lease_check_lock(struct plan *p, const struct command *c, struct lease_set *ended);
 /* Returns true if another lease fits into the table. Plans to end an expired lease if need be. */
 bool expired_lease_find_slot(struct plan *p);
 /* Returns true if a LOCK or LEASE_GRANT may end an expired lease. The plan stays unchanged. */
 bool expired_lease_may_be_revoked(struct plan *p, const struct command *c);
-/* Stores p->ended and p->expires. plan_commit calls this before it adds a lease or a lock. */
+/* Revokes the leases in p->ended, and marks p->expires as expired, before anything is added. */
 void plan_commit_expired_leases(struct plan *p);
 
-/* Looks up the stored but unapplied write (held save) that the command refers to, if any. Returns
- * the command to plan. That is `c`, unless `c` is a HOLD_END that makes the stored WRITE take
- * effect. */
+/* Looks up the held save that the command refers to, if any. Returns the command to plan: `c`, or
+ * the stored WRITE if `c` is a HOLD_END that publishes it. */
 const struct command *plan_hold_begin(struct plan *p, const struct command *c);
-/* These functions examine a command that applies a previously stored write (a held save) unchanged.
- * The first returns true if the save is gone, because another node has already ended it. The second
- * returns true if the save still exists, and so passed the quota checks when it was stored. */
+/* Returns true if `c` publishes a held save unchanged, but another node has already ended it. */
 bool plan_hold_was_ended(const struct plan *p, const struct command *c);
+/* Returns true if `c` publishes an existing held save unchanged, which has passed the quota. */
 bool plan_hold_was_checked(const struct plan *p, const struct command *c);
-/* If the command applies a previously stored write (a held save), puts that write's byte ranges in
- * front of those in `e`. Returns -ERANGE if the command expects a different number of stored parts,
- * or if the save would become too large. */
 struct edit;
+/* If the command publishes a held save, puts the save's byte ranges in front of those in `e`.
+ * Returns -ERANGE if the number of stored parts is unexpected, or the save grows too large. */
 int plan_hold_ranges(struct plan *p, const struct command *c, struct edit *e);
 /* The count and size of the writes that are stored but not applied yet (held saves), for all users
  * and for one user. The current command's own held save is not counted. */
@@ -394,25 +391,21 @@ int plan_check_hold_room(struct plan *p, const struct command *c);
 void plan_commit_hold_room(struct plan *p, const struct command *c);
 /* Returns whether the command's budget has space for the plan, and for `more` in addition. */
 bool plan_budget_allows(struct plan *p, const struct command *c, struct hold_room more);
-/* Updates the table of stored but unapplied writes (held saves), after plan_commit. A successful
- * WRITE with WRITE_HOLD is added to it. Any other command removes the save that it refers to, if
- * the command succeeded or is a HOLD_END. */
+/* Updates the held saves after plan_commit. A successful WRITE with WRITE_HOLD is added. Any other
+ * command removes the save that it refers to, if it succeeded or is a HOLD_END. */
 void plan_commit_hold(struct plan *p, const struct command *c, int error, uint64_t index);
 void plan_reset_hold(struct plan *p);
 
-/* Handles the revocation of a lease that may belong to a draft, a tree prepared for publish or
- * rollback. Returns 1 if it does, and the draft's end is then fully planned. Returns 0 for an
- * ordinary lease, or a negative errno. */
+/* Plans to end the draft that owns a revoked lease: drops it, or runs its automatic rollback.
+ * Returns 1 if there is such a draft, 0 for an ordinary lease, or a negative errno. */
 int plan_end_draft(struct plan *p, const struct command *c);
-/* These functions store and free the planned step of a `tallyctl publish` or `rollback`.
- * plan_commit and plan_reset call them. */
+/* Stores the planned step of a `tallyctl publish` or `rollback`, and saves the table of drafts. */
 void plan_commit_draft(struct plan *p);
 void plan_reset_draft(struct plan *p);
-/* These functions store and free the planned COMMAND_LABEL. plan_commit and plan_reset call
- * them. */
+/* Stores the planned COMMAND_LABEL, if any: an issued label, a registry page or the table. */
 void plan_commit_label(struct plan *p);
 void plan_reset_label(struct plan *p);
-/* These two functions store and drop the users and roles that a COMMAND_AUTH has planned. */
+/* Stores the users and roles that a COMMAND_AUTH has planned. */
 void plan_commit_auth(struct plan *p);
 void plan_reset_auth(struct plan *p);
 
@@ -421,12 +414,12 @@ int plan_delete_tree(struct plan *p, struct change *parent, struct change *dir, 
 /* Returns true if a recursive delete in this plan covers the key. */
 bool plan_deletes_key(const struct plan *p, struct span key);
 
-/* These functions add to the command's space needs for keys that the plan does not list one by one:
- * a key below a renamed directory, another hard link of a changed file, and a recursively deleted
- * key. `to_size` is the length of the new key. -ENOSPC means that the revision is already too
- * large. */
+/* Counts a key below a renamed directory, whose new key has `to_size` bytes. This function and the
+ * next return -ENOSPC if the revision is already too large. */
 int plan_cost_move(struct plan *p, const struct record *r, size_t to_size);
+/* Counts another hard link of a changed file. */
 int plan_cost_follower(struct plan *p, const struct record *r, struct span key);
+/* Counts a key that is deleted without a struct change, as in a recursive delete. */
 void plan_cost_deleted(struct plan *p, struct span key);
 /* Adds the cost of one change of the finished plan to p->cost. */
 void plan_cost_change(struct plan *p, const struct change *at);

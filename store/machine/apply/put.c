@@ -38,7 +38,7 @@ static int put_whole(struct plan *p, const struct command *c, struct span key, s
 	at->lease = lease;
 	content_changed(c, &at->record);
 	p->target = at;
-	p->done += first;
+	p->done += first; /* The result counts each key once. */
 	return 0;
 }
 

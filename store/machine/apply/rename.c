@@ -35,10 +35,11 @@ static void rename_replace(struct plan *p, struct rename *r)
 	plan_delete(p, r->from_parent, r->from);
 	record_done(&r->to->record);
 	place_record(p, r->to, &r->from->record);
-	memset(&r->from->record, 0, sizeof(r->from->record));
+	memset(&r->from->record, 0, sizeof(r->from->record)); /* `to` owns the memory now. */
 	plan_touch(r->to_parent, (int32_t)dir - (int32_t)replaces_dir);
 }
 
+/* Swaps both records. A directory that changes parents takes its ".." link along. */
 static void rename_exchange(struct plan *p, struct rename *r)
 {
 	ASSERT(r->from->live);
@@ -90,7 +91,7 @@ static int move_below(struct plan *p, struct span from, struct span to)
 	memcpy(start, from.data, from.size);
 	memcpy(end, from.data, from.size);
 	start[from.size] = '/';
-	end[from.size] = '/' + 1;
+	end[from.size] = '/' + 1; /* The range ends just after all keys with the prefix "from/". */
 	ASSERT(!p->moved[1].data);
 	p->moved[p->moved[0].data ? 1 : 0] = from;
 	int err = plan_checked(p, mvcc_range(p->m, first, last, 0, 0, move_one, &m));
@@ -128,6 +129,7 @@ static int find_both(struct plan *p, const struct command *c, struct rename *r)
 	return 0;
 }
 
+/* Applies the rules of rename(2) for an existing target. */
 static int check_replace(struct plan *p, const struct rename *r)
 {
 	if (!r->to->live)

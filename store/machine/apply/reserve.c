@@ -9,8 +9,7 @@
 #include <errno.h>
 #include <sys/param.h>
 
-/* Expired reservations are swept out when the number of reservations is a multiple of this
- * value. */
+/* Expired reservations are removed whenever the table's count is a multiple of this. */
 #define SWEEP_EVERY 64u
 
 /* A name that open(O_EXCL) reserves counts once towards RESERVATIONS_MAX, plus once for each
@@ -174,9 +173,8 @@ static int plan_add_reservation(struct plan *p, const struct command *c)
 	ASSERT(!p->reserve);
 	uint32_t count = p->reservations->count;
 	uint32_t most = count * reserve_weight(MVCC_KEY_MAX), more = reserve_weight(c->key.size);
-	/* Check the user's share of name reservations for the worst case, in which all existing
-	 * ones are this user's and have the longest paths. If even that fits, the table need not be
-	 * scanned. */
+	/* Skip the scan if the share suffices even in the worst case, in which all reservations are
+	 * this user's and have the longest paths. */
 	bool roomy = user_share_allows(c->uid, most, most, RESERVATIONS_MAX, more);
 	if ((!roomy || (count > 0 && count % SWEEP_EVERY == 0)) &&
 	    !sweep_reservations(p, c->uid, more))
@@ -243,7 +241,7 @@ static int plan_reservation(struct plan *p, const struct command *c)
 	int err = name_free(p, c, &parent, &at);
 	if (err < 0)
 		return err;
-	if (c->reserve.ino != 0) {
+	if (c->reserve.ino != 0) { /* Older commands do not describe their file. */
 		const struct record file = announced_record(c, &parent->record, &xattrs);
 		p->reserved_file = permissions_of(&file);
 		writer_free(&xattrs);
@@ -252,7 +250,7 @@ static int plan_reservation(struct plan *p, const struct command *c)
 	return plan_add_reservation(p, c);
 }
 
-/* An expired reservation is not renewed, because another caller may have reserved its name. */
+/* Renews the caller's reservation, unless it has expired: another caller may have the name now. */
 static int plan_renewal(struct plan *p, const struct command *c)
 {
 	uint32_t slot = own_slot(p, c);

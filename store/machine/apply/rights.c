@@ -1,4 +1,5 @@
 /* rights.c: checks the permissions of a command's caller against the records that it changes.
+ * rights_stand() is true if the kernel's own check is still valid, or the caller is root.
  *
  * The rules are those of Linux (may_create, may_delete, may_linkat, setattr_prepare and
  * xattr_permission). They apply only if the kernel's own check used outdated attributes
@@ -73,6 +74,7 @@ static int rights_check_empty(struct plan *p, const struct command *c, struct sp
 										      : 0;
 }
 
+/* Checks both parents, a moved directory, and other users' O_EXCL reservations at the target. */
 static int rights_check_rename(struct plan *p, const struct command *c)
 {
 	int err = rights_check_parent(p, c, c->key);
@@ -108,8 +110,7 @@ static int rights_check_xattr(const struct command *c, const struct record *r)
 	return acl_is_name(c->key2) ? 0 : rights_permit(c, r, W_OK);
 }
 
-/* Checks a link, setattr or xattr command against the file itself. rights_stand is true if the
- * kernel's own check is still valid. */
+/* Checks a link, setattr or xattr command against the file itself. */
 static int rights_check_target(struct plan *p, const struct command *c)
 {
 	struct change *at;
@@ -138,6 +139,7 @@ static int rights_check_target(struct plan *p, const struct command *c)
 static int rights_check_new_file(struct plan *p, const struct command *c)
 {
 	struct change *dir;
+	/* A write may merge into a file that another user has reserved, but not take its name. */
 	if (!write_joins(p, c) &&
 	    plan_reserved_by_other_user(p, c->key, false, c->checks.rights.caller.uid))
 		return -EACCES;

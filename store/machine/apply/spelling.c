@@ -7,8 +7,8 @@
 
 #include <errno.h>
 
-/* Returns true if a new file of this path is on its way: another user has reserved the path with
- * O_EXCL, or a held save creates the file. */
+/* Returns true if a file is about to be created at `key`: another user has reserved it with O_EXCL,
+ * or a held save (a stored write that is not visible yet) creates it. */
 static bool spelling_is_claimed(struct plan *p, struct span key, uint32_t uid)
 {
 	struct hold_target target = {0};
@@ -20,9 +20,8 @@ static bool spelling_is_claimed(struct plan *p, struct span key, uint32_t uid)
 	return plan_reserved_by_other_user(p, key, false, uid);
 }
 
-/* A key of etcd's API can be stored under a plain or an escaped file name. Returns -EEXIST if the
- * alternative to `path` exists with this file type after the command. For users other than root, a
- * file that is on its way counts too, because its save would fail otherwise. */
+/* Returns -EEXIST if the other spelling of `path` exists with this file type after the command.
+ * Except for root, a file that is about to be created counts too, as its save would then fail. */
 static int spelling_check_path(struct plan *p, const struct command *c, struct span path,
 			       uint32_t type, struct writer *other)
 {

@@ -69,8 +69,8 @@ static int swap_published_xattrs(struct swap *s, const struct change *at, const 
 	return 0;
 }
 
-/* Plans to overwrite a large file in place with its content from the new tree, so that the file
- * keeps its inode. */
+/* Plans to overwrite a large file in place, so that it keeps its inode. Uploaded content
+ * (TREE_BLOCKS) is read from the inode number that the draft preallocated for the entry. */
 static int swap_edit(struct swap *s, struct wanted *w, struct change *at, const struct record *want)
 {
 	struct record source = *want;
@@ -88,7 +88,8 @@ static int swap_edit(struct swap *s, struct wanted *w, struct change *at, const 
 }
 
 /* Returns the mtime of a file that gets the record `want`. Programs such as BIND and make(1) ignore
- * new content unless its mtime is later than that of the old content. */
+ * new content unless its mtime is later than that of the old content, so a rollback, or a publish
+ * of an older file, uses the current time. */
 static int64_t swap_mtime(const struct swap *s, const struct command *c, const struct wanted *w,
 			  int64_t old_ns, bool existed, const struct record *want)
 {
@@ -96,7 +97,7 @@ static int64_t swap_mtime(const struct swap *s, const struct command *c, const s
 	 * its children may change in the same revision. */
 	if (w->fate == FATE_ATTRIBUTES)
 		return S_ISDIR(want->mode) ? want->ctime_ns : old_ns;
-	if (!c->format7)
+	if (!c->format7) /* Older commands must give the same result as in older releases. */
 		return want->mtime_ns;
 	if (w->same_content)
 		return old_ns;
@@ -143,9 +144,8 @@ static int swap_put(struct swap *s, const struct command *c, struct wanted *w)
 	} else {
 		ASSERT(first < w);
 		r = plan_find(p, first->entry.key)->record;
-		/* A further hard link gets a shallow copy of the first link's record. The first
-		 * link still owns the memory, and the reference that protects the file version from
-		 * compaction. */
+		/* A shallow copy of the first link's record, which still owns the memory and the
+		 * reference that protects the version from compaction. */
 		r.memory = NULL;
 		r.hold = NULL;
 	}
@@ -159,9 +159,8 @@ static int swap_put(struct swap *s, const struct command *c, struct wanted *w)
 	r.created = at->record.created;
 	r.version = at->record.version;
 	r.lease = at->record.lease;
-	/* Replacing a tree stores each hard link of a file explicitly, so plan_links must not store
-	 * the links again. Clear the old record first, so that plan_put sees no link count and does
-	 * not pass the file to plan_links. */
+	/* A swap stores each hard link itself. Clear the old record, so that plan_put sees no link
+	 * count and plan_links does not store the links again. */
 	record_done(&at->record);
 	plan_put(p, at);
 	at->record = r;
@@ -182,6 +181,7 @@ static int swap_exempt(struct swap *s, struct span key)
 		return 0;
 	while (top.size > 0 && !above)
 		above = swap_find(s, top = key_parent(top));
+	/* The key can't stay if the draft replaces one of its ancestors with a file. */
 	if (above && !S_ISDIR(above->entry.mode) && !swap_leaves(s, above))
 		return 0;
 	for (struct change *at; key.size > top.size; key = key_parent(key)) {
@@ -193,6 +193,7 @@ static int swap_exempt(struct swap *s, struct span key)
 	return 0;
 }
 
+/* Plans to delete a key that the draft lacks, unless a lease protects it (swap_exempt). */
 static int swap_delete(struct swap *s, struct span key)
 {
 	struct change *at;

@@ -86,15 +86,15 @@ static inline struct stage_id draft_stage(const struct draft *d)
 	return (struct stage_id){.origin = d->lease};
 }
 
+/* Loads the draft's entries: the old tree for a rollback, or else the uploaded list. */
 int swap_read(struct swap *s);
-/* Loads the list of paths that `tallyctl undo` restores, as swap_read loads a whole tree. It also
- * checks that no path has changed meanwhile, or lies in a published tree that awaits its
- * confirmation. */
+/* Loads the paths that `tallyctl undo` restores, like swap_read. It also checks that none has
+ * changed meanwhile, or is in a published tree that awaits confirmation. */
 int swap_read_names(struct swap *s, const struct drafts *drafts);
-/* Groups the entries that are hard links to one file. */
+/* Groups the hard links of each file (equal entry.file) under the first, which counts them. */
 int swap_join_names(struct swap *s);
-/* Counts an existing key of the tree that is being replaced, and marks it for deletion if the new
- * tree lacks that key. */
+/* Counts a key of the present tree, and marks it for deletion if the new tree lacks it. Its size is
+ * deducted from the growth, unless a lease will keep it from being deleted. */
 int swap_judge_present(void *swap, const struct record *r);
 /* Returns the draft's entry for a key, or NULL if the draft does not contain the key. */
 const struct wanted *swap_find(const struct swap *s, struct span key);
@@ -109,13 +109,13 @@ bool swap_keeps_xattrs(const struct record *now, const struct record *want);
 /* Marks the entries that a commit leaves alone because of a lease, and reports them in
  * the outcome. `unwanted` must be complete. A disk error sets p->broken. */
 void swap_leave_leased(struct swap *s);
+/* Finds the keys to delete, decides each entry's fate, and adds up the space that is needed. */
 int swap_judge(struct swap *s);
 /* Finishes computing the space that would be needed to bring the replaced tree back
  * (undo_records_bytes and undo_blocks_bytes). Call it after swap_judge. */
 int swap_judge_undo(struct swap *s);
-/* Adds all changes that turn the current tree into the new tree to the plan. All file content from
- * old revisions must have been copied by then (outcome.left_bytes is 0). After -ENOTDIR, the plan
- * is still empty. */
+/* Plans all changes that turn the current tree into the new one. All old content must have been
+ * copied by then (outcome.left_bytes is 0). After -ENOTDIR, the plan is still empty. */
 int swap_plan(struct swap *s, const struct command *c);
 void swap_done(struct swap *s);
 

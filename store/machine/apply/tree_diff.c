@@ -76,7 +76,8 @@ static struct span judge_read(struct swap *s, const struct record *r, uint64_t n
 	return (struct span){block, size > 0 ? (size_t)size : 0};
 }
 
-/* Returns true if the content is known to be equal. Uploaded large files count as different. */
+/* Returns true if the content is known to be equal. An uploaded large file (want->ino is 0) counts
+ * as different. `rewritten` is the revision of a file's last change other than an append. */
 static bool judge_same_content(struct swap *s, const struct record *now, const struct record *want)
 {
 	uint8_t a[MVCC_BLOCK_BYTES], b[MVCC_BLOCK_BYTES];
@@ -138,9 +139,9 @@ static bool judge_way_is_public(struct swap *s, struct span key)
 	return true;
 }
 
-/* Returns true if `tallyctl publish` or `rollback` may keep a file's inode for its new content.
- * Open descriptors of that inode would see the new content without a new check of rights. So the
- * inode is kept only if all users can read the file, and its permissions do not change. */
+/* Returns true if a file may keep its inode for new content. Open descriptors would see that
+ * content unchecked, so all users must be able to read the file, and its permissions must not
+ * change. */
 static bool judge_may_edit(struct swap *s, const struct wanted *w, const struct record *now,
 			   const struct record *want)
 {
@@ -168,7 +169,7 @@ static enum fate judge_fate(struct swap *s, struct wanted *w, const struct recor
 {
 	if (((now->mode ^ want->mode) & S_IFMT) || !judge_same_names(s, w, now))
 		return FATE_NEW;
-	if (leases_has_key(s->p->leases, w->entry.key))
+	if (leases_has_key(s->p->leases, w->entry.key)) /* A leased key is never overwritten. */
 		return FATE_KEEP;
 	w->same_content = judge_same_content(s, now, want);
 	bool xattrs = !s->draft->restores || span_equal(now->xattrs, want->xattrs);
@@ -257,7 +258,8 @@ static size_t judge_published_xattrs(struct swap *s, struct wanted *w, const str
 	return keeps ? now->xattrs.size : w->inherited_bytes;
 }
 
-/* Decides the fate of one file of the draft, and adds the space that it needs to the totals. */
+/* Decides the fate of one file of the draft, and adds the space that it needs to the totals.
+ * w->names is its number of hard links, and draft->restores is true for a rollback. */
 static int judge_file(struct swap *s, struct wanted *w)
 {
 	struct record now = {0}, want = {0};
@@ -285,7 +287,7 @@ static int judge_file(struct swap *s, struct wanted *w)
 	return s->p->broken ? -EIO : err;
 }
 
-/* Counts the present file of a name that is left alone, which swap_judge_present has subtracted. */
+/* Adds back the size of a file that is skipped due to a lease; swap_judge_present deducted it. */
 static int judge_left(struct swap *s, const struct wanted *w)
 {
 	struct record now = {0};

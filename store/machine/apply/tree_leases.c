@@ -62,7 +62,7 @@ static void swap_leave_above(struct swap *s, struct span key)
 		s->wanted[above->first].left = true;
 }
 
-/* Leaves out the implicit directories (implicit.c) that would come back without any entry. */
+/* Skips the directories that an etcd put had created, if they would be restored empty. */
 static void swap_leave_empty_directories(struct swap *s)
 {
 	for (uint32_t i = s->count; i-- > 0;) {
@@ -103,8 +103,9 @@ static bool swap_keeps(struct swap *s, struct span key, uint32_t mode)
 	return search.found || (w && swap_leaves(s, w));
 }
 
-/* Leaves out the entries whose other spelling stays, because they could hide a living key from
- * etcd's clients. spelling.c refuses other such commits, but an automatic undo must not fail. */
+/* An etcd key has a plain and an escaped path ("spellings"). Skips the entries whose other spelling
+ * stays, as they could hide a living key. spelling.c would refuse them, but an automatic rollback
+ * must not fail. */
 static void swap_leave_second_spellings(struct swap *s)
 {
 	struct writer other = {0};

@@ -78,6 +78,7 @@ struct children {
 	bool unlisted;
 };
 
+/* Stops the scan at a key that the undo does not list. A leased one is only counted. */
 static int names_check_child(void *ctx, const struct record *r)
 {
 	struct children *c = ctx;

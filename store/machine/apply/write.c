@@ -1,7 +1,8 @@
 /* write.c: plans a WRITE, which turns the data written to an open file into the file's next
- * version. The write's "base" is the revision of the file that the writer last saw. A "held save"
- * is a WRITE that was stored earlier without becoming visible. Large data is "staged" in earlier
- * log entries. */
+ * version. Its "base" is the revision of the file that the writer last saw. A "held save" is a
+ * WRITE that was stored earlier without becoming visible. Large data is "staged" in earlier log
+ * entries. WRITE_NUMBERED marks a new file whose inode number the mount has chosen. p->merged tells
+ * the mount that the file may differ from what it wrote. */
 #include "store/machine/apply/commands.h"
 #include "store/machine/apply/content.h"
 #include "store/machine/command/acl.h"
@@ -48,7 +49,7 @@ int staged_join(struct plan *p, const struct command *c, struct span *out)
 	return 0;
 }
 
-static int ranges_of(struct plan *p, const struct command *c, struct edit *e)
+static int load_ranges(struct plan *p, const struct command *c, struct edit *e)
 {
 	e->ranges = c->write.ranges;
 	e->count = c->write.ranges_count;
@@ -85,7 +86,7 @@ int apply_numbers(struct plan *p, const struct command *c)
 
 /* Builds a record with the owner, mode and ACL that the writer's mount gave a new file at open(2).
  * made->xattrs borrows from the buffer `xattrs`. */
-static int write_made(const struct command *c, struct record *made, struct writer *xattrs)
+static int new_file_record(const struct command *c, struct record *made, struct writer *xattrs)
 {
 	const struct span name = {ACL_ACCESS, sizeof(ACL_ACCESS) - 1};
 	struct writer inherited = {0};
@@ -112,7 +113,7 @@ static int keep_permissions(const struct command *c, struct change *at)
 {
 	struct writer xattrs = {0};
 	struct record made;
-	int err = write_made(c, &made, &xattrs);
+	int err = new_file_record(c, &made, &xattrs);
 	at->record.mode = made.mode;
 	plan_set_xattrs(at, &xattrs);
 	return err;
@@ -127,7 +128,7 @@ static int write_merge(struct plan *p, const struct command *c, struct change *a
 	struct record made;
 	if (at->record.ino == c->ino)
 		return 0;
-	int err = write_made(c, &made, &xattrs);
+	int err = new_file_record(c, &made, &xattrs);
 	if (err == 0)
 		err = merge_plan(p, c, at, &made);
 	writer_free(&xattrs);
@@ -157,6 +158,7 @@ static int join_reserved(struct plan *p, const struct command *c, const struct r
 	p->merged = true;
 	if (err == 0)
 		err = write_merge(p, c, at);
+	/* A caller without a reservation did not use O_EXCL, so it cannot expect EEXIST. */
 	return err == -EEXIST && c->reserve.id == 0 ? -EACCES : err;
 }
 
@@ -238,8 +240,8 @@ static bool write_is_overtaken(const struct plan *p, const struct command *c,
 	       at->record.rewritten > c->write.base;
 }
 
-/* Returns true for a WRITE without data whose file has changed since its writer saw it. The calls
- * behind such a WRITE have returned long ago, so they come before that change. */
+/* Returns true for a WRITE without data whose file has changed since its writer saw it. Its system
+ * calls returned long ago, so it is ordered before that change. */
 static bool write_is_late(const struct command *c, const struct edit *e, const struct change *at)
 {
 	bool has_base = c->write.base != 0 || c->write.flags & WRITE_NUMBERED;
@@ -247,8 +249,8 @@ static bool write_is_late(const struct command *c, const struct edit *e, const s
 	       at->record.modified.main != c->write.base;
 }
 
-/* Takes the change of size out of a late WRITE if the content was replaced since. A new file still
- * gives its size to an empty file into which it merges. */
+/* Cancels a delayed WRITE's truncation and extension if the file was rewritten after its base. The
+ * exception is a new file (base 0) that merges into an empty one, which has no data to lose. */
 static void write_yield(const struct command *c, struct edit *e, const struct record *r)
 {
 	if (r->rewritten <= c->write.base || (c->write.base == 0 && r->size == 0))
@@ -275,7 +277,7 @@ int apply_write(struct plan *p, const struct command *c)
 	if (err < 0)
 		return err;
 	err = write_target(p, c, &at);
-	if (err < 0 || (err = regular_only(&at->record)) < 0 || (err = ranges_of(p, c, &e)) < 0)
+	if (err < 0 || (err = regular_only(&at->record)) < 0 || (err = load_ranges(p, c, &e)) < 0)
 		return err;
 	if (c->hold.id.number != 0 && (err = plan_hold_ranges(p, c, &e)) < 0)
 		return err;

@@ -1,5 +1,5 @@
 /* change.c: encodes and applies changes to the users and roles of the etcd API, following etcd's
- * rules.
+ * rules. UNCOUNTED means success without raising the auth revision.
  *
  *   u8 action, u8 no_password, bytes user, bytes role, bytes secret, u8 access, bytes key,
  *   bytes end
@@ -61,13 +61,13 @@ static void remove_element(void *array, uint32_t *count, size_t size, size_t ind
 }
 
 /* Invalidates the tokens that were issued to the user before the current change. */
-static void end_tokens(const struct auth_state *s, struct auth_user *u)
+static void invalidate_tokens(const struct auth_state *s, struct auth_user *u)
 {
 	u->generation = s->revision + 1;
 }
 
 /* The user and the role "root" can't be removed while authentication is enabled. */
-static bool is_guarded(const struct auth_state *s, struct span name)
+static bool is_protected_root(const struct auth_state *s, struct span name)
 {
 	return s->enabled && span_equal(name, AUTH_ROOT);
 }
@@ -92,7 +92,7 @@ static int disable(struct auth_state *s, const struct auth_change *change)
 	s->enabled = false;
 	memset(s->secret, 0, sizeof(s->secret));
 	for (uint32_t i = 0; i < s->users_count; i++)
-		end_tokens(s, &s->users[i]);
+		invalidate_tokens(s, &s->users[i]);
 	return 0;
 }
 
@@ -103,7 +103,7 @@ static int user_password(struct auth_state *s, const struct auth_change *change)
 		return -ESRCH;
 	if (!u->no_password)
 		u->hash = auth_state_keep(s, change->secret);
-	end_tokens(s, u);
+	invalidate_tokens(s, u);
 	return 0;
 }
 
@@ -119,7 +119,7 @@ static int user_add(struct auth_state *s, const struct auth_change *change)
 static int user_delete(struct auth_state *s, const struct auth_change *change)
 {
 	struct auth_user *u = auth_find_user(s, change->user);
-	if (is_guarded(s, change->user))
+	if (is_protected_root(s, change->user))
 		return -EINVAL;
 	if (!u)
 		return -ESRCH;
@@ -138,7 +138,7 @@ static int user_grant(struct auth_state *s, const struct auth_change *change)
 	return error == -EEXIST ? UNCOUNTED : error;
 }
 
-static bool take_role(struct auth_user *u, struct span role)
+static bool remove_user_role(struct auth_user *u, struct span role)
 {
 	for (uint32_t i = 0; i < u->roles_count; i++) {
 		if (span_equal(u->roles[i], role)) {
@@ -152,9 +152,9 @@ static bool take_role(struct auth_user *u, struct span role)
 static int user_revoke(struct auth_state *s, const struct auth_change *change)
 {
 	struct auth_user *u = auth_find_user(s, change->user);
-	if (is_guarded(s, change->user) && is_guarded(s, change->role))
+	if (is_protected_root(s, change->user) && is_protected_root(s, change->role))
 		return -EINVAL;
-	return !u ? -ESRCH : take_role(u, change->role) ? 0 : -ENODATA;
+	return !u ? -ESRCH : remove_user_role(u, change->role) ? 0 : -ENODATA;
 }
 
 static int role_add(struct auth_state *s, const struct auth_change *change)
@@ -165,14 +165,14 @@ static int role_add(struct auth_state *s, const struct auth_change *change)
 static int role_delete(struct auth_state *s, const struct auth_change *change)
 {
 	struct auth_role *r = auth_find_role(s, change->role);
-	if (is_guarded(s, change->role))
+	if (is_protected_root(s, change->role))
 		return -EINVAL;
 	if (!r)
 		return -ENOENT;
 	free(r->grants);
 	remove_element(s->roles, &s->roles_count, sizeof(*r), (size_t)(r - s->roles));
 	for (uint32_t i = 0; i < s->users_count; i++)
-		take_role(&s->users[i], change->role);
+		remove_user_role(&s->users[i], change->role);
 	return 0;
 }
 
@@ -186,6 +186,7 @@ static int role_grant(struct auth_state *s, const struct auth_change *change)
 	const struct kv_range range = {change->grant.key, change->grant.end};
 	struct auth_role *r = auth_find_role(s, change->role);
 	bool replaced = false;
+	/* Reject an empty key, and a bounded range that does not end after its start. */
 	if (range.key.size == 0 || (range.end.size > 0 && !kv_range_is_open(&range) &&
 				    kv_key_order(range.key, range.end) >= 0))
 		return -EINVAL;

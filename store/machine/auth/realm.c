@@ -37,7 +37,7 @@ static struct auth_interval interval_of(struct auth_state *s, const struct auth_
 static void key_set_fill(struct auth_key_set *set, struct auth_state *s, const struct auth_role *r,
 			 enum auth_access access)
 {
-	set->intervals = xcalloc(r->grants_count + 1, sizeof(*set->intervals));
+	set->intervals = xcalloc(r->grants_count + 1, sizeof(*set->intervals)); /* Never size 0. */
 	for (uint32_t k = 0; k < r->grants_count; k++) {
 		const struct auth_grant *g = &r->grants[k];
 		if (g->access != access && g->access != AUTH_READ_WRITE)

@@ -23,7 +23,7 @@ struct auth_realm {
 	struct auth_key_set (*keys)[2];
 };
 
-/* Makes a realm with one reference from a metadata value. Returns -EBADMSG if that is malformed. */
+/* Decodes stored users and roles into a realm with one reference. Returns 0 or -EBADMSG. */
 int auth_realm_new(struct span encoded, struct auth_realm **out);
 /* These two functions take and drop a reference. Both accept NULL. */
 struct auth_realm *auth_realm_hold(struct auth_realm *r);

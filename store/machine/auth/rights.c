@@ -34,7 +34,7 @@ bool auth_allows(const struct auth_rights *r, enum auth_access access, const str
 bool auth_allows_lease(const struct auth_rights *r, enum auth_access access, struct leases *leases,
 		       uint64_t id)
 {
-	const struct kv_range all_keys = {{"", 1}, {"", 1}};
+	const struct kv_range all_keys = {{"", 1}, {"", 1}}; /* From "\0" on, without an end. */
 	struct writer paths = {0};
 	char key[MVCC_KEY_MAX];
 	bool allowed = true;

@@ -20,15 +20,17 @@ struct auth_rights {
 	const struct auth_user *user;
 };
 
-/* Looks up the rights of a client. The caller vouches for the client's name. */
+/* Looks up the rights of an authenticated client. A token from before the user's `generation`,
+ * which a new password raises, has expired. token_revision is 0 for a TLS certificate. */
 int auth_rights_of(const struct auth_view *v, const struct command_client *client,
 		   struct auth_rights *out);
 bool auth_allows(const struct auth_rights *r, enum auth_access access,
 		 const struct kv_range *range);
-/* Checks all keys of a lease. A lease that does not exist has none. */
+/* Returns true if the client has `access` to all keys of a lease that are within its root
+ * directory. A lease that does not exist has no keys. */
 bool auth_allows_lease(const struct auth_rights *r, enum auth_access access, struct leases *leases,
 		       uint64_t id);
-/* Checks all steps of a transaction, whichever branches it takes. */
+/* Returns true if all steps of all branches are allowed. A put needs write access to its lease. */
 bool auth_allows_txn(const struct auth_rights *r, const struct kv_txn *t, struct leases *leases);
 
 #endif

@@ -97,8 +97,7 @@ static void *search(const void *array, uint32_t count, size_t size, struct span 
 	return NULL;
 }
 
-/* Makes room for one element at an index, and returns the array. An array grows to twice its size
- * whenever its count is a power of two. */
+/* Opens a gap at index `at`, and returns the array, which doubles when *count is a power of two. */
 static void *insert(void *array, uint32_t *count, size_t size, uint32_t at)
 {
 	if ((*count & (*count - 1)) == 0)
@@ -323,8 +322,8 @@ int auth_state_load(struct mvcc *m, struct span root, struct auth_state *out)
 	return error ? -EIO : 0;
 }
 
-/* Returns true if a corrupt value may have been a state. The names of all metadata values begin
- * with small letters and slashes, so any other name may have been that of a state. */
+/* Returns true if a corrupt metadata value may have held users and roles. Valid names begin with
+ * lowercase letters and slashes, so any other name is itself corrupt, and may have been "auth/". */
 static bool may_have_been_state(struct span name, struct span value)
 {
 	const size_t prefix = strlen(AUTH_META_PREFIX);
@@ -338,9 +337,9 @@ static bool may_have_been_state(struct span name, struct span value)
 	return may;
 }
 
-/* Builds a state for the top directory that locks out all etcd clients, after a salvage has lost a
- * state. An intact, enabled state stays, because it closes the other roots already. Otherwise its
- * users must go, or they could log in and read the keys of all roots. */
+/* Encodes a state for the top directory that locks out all etcd clients, after corrupt users and
+ * roles were deleted. The `present` state is kept if authentication is on, which already blocks the
+ * other roots. Otherwise its users are dropped, or they could read the keys of all roots. */
 static void encode_closed(struct span present, struct writer *out)
 {
 	struct auth_state s = {0};

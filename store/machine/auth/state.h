@@ -81,9 +81,10 @@ bool auth_user_has_role(const struct auth_user *u, struct span role);
 int auth_add_user(struct auth_state *s, struct span name, struct span hash, bool no_password);
 int auth_add_user_role(struct auth_state *s, struct span user, struct span name);
 int auth_add_role(struct auth_state *s, struct span name);
-/* Adds a grant behind all others of the same key, even if one of them has the same range. */
+/* Adds a key range permission to a role. It is sorted by key, and goes after all others with the
+ * same key, even if one of them has the same range. */
 int auth_add_grant(struct auth_state *s, struct span role, const struct auth_grant *grant);
-/* Returns a copy of `bytes` that lives as long as the state. */
+/* Returns a copy of `bytes` that the state owns, and counts it towards the state's size limit. */
 struct span auth_state_keep(struct auth_state *s, struct span bytes);
 
 /* Appends the metadata value of a state to `w`. Returns -ENOSPC above AUTH_STATE_BYTES_MAX. Free
@@ -96,8 +97,8 @@ struct span auth_meta_name(struct span root, char name[AUTH_META_NAME_BYTES]);
 /* Reads the state of a root, on any thread. A root without a stored state gets a new one. Errors
  * are those of mvcc.h. */
 int auth_state_load(struct mvcc *m, struct span root, struct auth_state *out);
-/* Returns what mvcc_salvage stores if it deletes a state. That is a state of the top directory with
- * authentication on and no user, which closes all roots. The result points into `name`. */
+/* Describes the replacement that mvcc_salvage stores if it deletes corrupt users and roles. It
+ * enables authentication for the top directory, locking clients out. It points into `name`. */
 struct mvcc_stand_in auth_stand_in(char name[AUTH_META_NAME_BYTES]);
 
 #endif

@@ -26,7 +26,7 @@ void auth_table_done(struct auth_table *t)
 }
 
 /* Returns the index of a root's realm, or t->count. */
-static uint32_t find_realm(const struct auth_table *t, struct span root)
+static uint32_t find_realm_index(const struct auth_table *t, struct span root)
 {
 	uint32_t i = 0;
 	while (i < t->count && !span_equal(t->realms[i]->state.root, root))
@@ -35,7 +35,7 @@ static uint32_t find_realm(const struct auth_table *t, struct span root)
 }
 
 /* Makes a change visible to the views. The caller holds the mutex. */
-static void announce(struct auth_table *t)
+static void publish_table_change(struct auth_table *t)
 {
 	bool any = false;
 	for (uint32_t i = 0; i < t->count; i++)
@@ -44,6 +44,7 @@ static void announce(struct auth_table *t)
 	atomic_fetch_add(&t->version, 1);
 }
 
+/* A callback of mvcc_each_meta that adds a realm for each stored "auth/" value. */
 static int load_one(void *ctx, struct span name, struct span value)
 {
 	struct auth_table *loaded = ctx;
@@ -69,14 +70,14 @@ int auth_table_load(struct auth_table *t, struct mvcc *m)
 	release_realms(t);
 	memcpy(t->realms, loaded.realms, sizeof(t->realms));
 	t->count = loaded.count;
-	announce(t);
+	publish_table_change(t);
 	pthread_mutex_unlock(&t->mutex);
 	return 0;
 }
 
 bool auth_table_has_room(const struct auth_table *t, struct span root)
 {
-	return find_realm(t, root) < AUTH_REALMS_MAX;
+	return find_realm_index(t, root) < AUTH_REALMS_MAX;
 }
 
 void auth_table_store(struct auth_table *t, struct mvcc *m, struct span encoded)
@@ -85,7 +86,7 @@ void auth_table_store(struct auth_table *t, struct mvcc *m, struct span encoded)
 	struct auth_realm *realm;
 	int error = auth_realm_new(encoded, &realm);
 	ASSERT(error == 0);
-	const uint32_t index = find_realm(t, realm->state.root);
+	const uint32_t index = find_realm_index(t, realm->state.root);
 	ASSERT(index < AUTH_REALMS_MAX);
 	mvcc_put_meta(m, auth_meta_name(realm->state.root, name), encoded);
 	pthread_mutex_lock(&t->mutex);
@@ -94,7 +95,7 @@ void auth_table_store(struct auth_table *t, struct mvcc *m, struct span encoded)
 	else
 		auth_realm_release(t->realms[index]);
 	t->realms[index] = realm;
-	announce(t);
+	publish_table_change(t);
 	pthread_mutex_unlock(&t->mutex);
 }
 

@@ -44,7 +44,8 @@ void auth_table_store(struct auth_table *t, struct mvcc *m, struct span encoded)
 
 /* --- For any thread --- */
 
-/* Brings the view of a root up to date. That takes no lock unless the table has changed. */
+/* Updates the cached view of a root, taking the mutex only if the table has changed. v->closed
+ * refuses all clients if a root above or below has authentication on, which they could bypass. */
 void auth_view_refresh(struct auth_view *v, struct auth_table *t, struct span root);
 void auth_view_done(struct auth_view *v);
 /* Appends the roots with authentication on to `out`, each with a length prefix. */

@@ -105,7 +105,7 @@ static int bolt_read_meta(const struct bolt *b, uint64_t offset, struct meta *ou
 	out->page_bytes = reader_u32(&r);
 	reader_u32(&r);
 	out->root = reader_u64(&r);
-	reader_raw(&r, 2 * sizeof(uint64_t));
+	reader_raw(&r, 2 * sizeof(uint64_t)); /* Skip the sequence and the free list. */
 	out->pages = reader_u64(&r);
 	out->transaction = reader_u64(&r);
 	if (!known || reader_u64(&r) != bolt_meta_checksum(bytes) || !powerof2(out->page_bytes) ||
@@ -114,7 +114,8 @@ static int bolt_read_meta(const struct bolt *b, uint64_t offset, struct meta *ou
 	return 0;
 }
 
-/* bbolt ignores an invalid meta page. This reader refuses it, because it may be the newer one. */
+/* Uses the newer of the two meta pages. Unlike bbolt, fails if either is invalid, because that one
+ * may be the newer. */
 static int bolt_choose_meta(struct bolt *b)
 {
 	struct meta first, second;
@@ -134,7 +135,7 @@ static int bolt_choose_meta(struct bolt *b)
 	return 0;
 }
 
-static int bolt_start(struct bolt *b)
+static int bolt_lock_and_validate(struct bolt *b)
 {
 	struct stat st;
 	if (b->fd < 0 || fstat(b->fd, &st) < 0)
@@ -155,7 +156,7 @@ int bolt_open(const char *path, struct bolt **out, struct error *why)
 	struct bolt *b = xmalloc(sizeof(*b));
 	*b = (struct bolt){
 		.fd = open(path, O_RDONLY | O_CLOEXEC | O_NONBLOCK), .path = path, .why = why};
-	int error = bolt_start(b);
+	int error = bolt_lock_and_validate(b);
 	if (error)
 		bolt_close(b);
 	else
@@ -202,7 +203,7 @@ int bolt_verify(struct bolt *b, int (*progress)(void *ctx, uint64_t done_bytes),
 	return error;
 }
 
-/* Visits the elements of a leaf that lies in page `id`. Their bytes must not overlap. */
+/* Validates a leaf in page `id`, and calls w->fn for each element. Elements must not overlap. */
 static int walk_leaf(struct walk *w, uint64_t id, struct span leaf)
 {
 	struct reader r = reader_over(leaf.data, leaf.size);
@@ -238,14 +239,14 @@ static int walk_page(struct walk *w, uint64_t id, unsigned depth);
 static int walk_branch(struct walk *w, uint64_t id, struct span page, unsigned depth)
 {
 	struct reader r = reader_over(page.data, page.size);
-	reader_raw(&r, sizeof(uint64_t) + sizeof(uint16_t));
+	reader_raw(&r, sizeof(uint64_t) + sizeof(uint16_t)); /* Skip the page id and flags. */
 	const uint16_t count = reader_u16(&r);
 	reader_u32(&r);
 	if (count == 0 || count > reader_left(&r) / BOLT_ELEMENT_BYTES || depth == DEPTH_MAX)
 		return bolt_damaged(w->b, "page %" PRIu64 " has no valid branch", id);
 	int error = 0;
 	for (uint32_t i = 0; i < count && !error; i++) {
-		reader_raw(&r, 2 * sizeof(uint32_t));
+		reader_raw(&r, 2 * sizeof(uint32_t)); /* Skip the key's position and size. */
 		error = walk_page(w, reader_u64(&r), depth + 1);
 	}
 	return error;
@@ -262,11 +263,12 @@ static int walk_claim(struct walk *w, uint64_t first, uint64_t count)
 	return 0;
 }
 
+/* Reads and validates page `id` with its overflow pages, and walks the subtree below it. */
 static int walk_page(struct walk *w, uint64_t id, unsigned depth)
 {
 	const struct bolt *b = w->b;
 	uint8_t header[BOLT_HEADER_BYTES];
-	if (id < 2 || id >= b->pages)
+	if (id < 2 || id >= b->pages) /* Pages 0 and 1 are the meta pages. */
 		return bolt_damaged(b, "page %" PRIu64 " does not exist", id);
 	int error = bolt_read(b, id * b->page_bytes, header, sizeof(header));
 	if (error)

@@ -27,7 +27,7 @@ void bolt_close(struct bolt *b);
 uint64_t bolt_size(const struct bolt *b);
 bool bolt_has_digest(const struct bolt *b);
 /* Checks the SHA-256 at the end of the file, if there is one. `progress` gets the number of bytes
- * that were read. Its error ends the check, and is returned. */
+ * read so far. If it returns an error, the check stops with that error. */
 int bolt_verify(struct bolt *b, int (*progress)(void *ctx, uint64_t done_bytes), void *ctx);
 
 /* Calls `fn` for each entry of a bucket, in the order of the keys. The spans are valid during the

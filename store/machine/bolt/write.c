@@ -15,7 +15,7 @@
 #define META_PAGES 2u
 #define OUTPUT_BYTES (256u << 10)
 
-static void output_write_at(struct bolt_writer *w, uint64_t offset)
+static void flush_output_at(struct bolt_writer *w, uint64_t offset)
 {
 	for (size_t done = 0; done < w->output.size && !w->error;) {
 		ssize_t count = pwrite(w->fd, w->output.data + done, w->output.size - done,
@@ -28,12 +28,12 @@ static void output_write_at(struct bolt_writer *w, uint64_t offset)
 	writer_clear(&w->output);
 }
 
-/* Counts the bytes of the output from the offset `from` on as a part of the file. */
+/* Adds the bytes buffered since offset `from` to the file size, and flushes a full buffer. */
 static void output_grown(struct bolt_writer *w, size_t from)
 {
 	w->size += w->output.size - from;
 	if (w->output.size >= OUTPUT_BYTES)
-		output_write_at(w, w->size - w->output.size);
+		flush_output_at(w, w->size - w->output.size);
 }
 
 static void page_header(struct writer *out, uint64_t id, uint16_t flags, uint32_t count,
@@ -45,7 +45,7 @@ static void page_header(struct writer *out, uint64_t id, uint16_t flags, uint32_
 	writer_u32(out, (uint32_t)((bytes - 1) / PAGE_BYTES));
 }
 
-static void page_end(struct bolt_writer *w)
+static void pad_to_page_end(struct bolt_writer *w)
 {
 	const size_t from = w->output.size, gap = -w->size % PAGE_BYTES;
 	if (gap > 0)
@@ -86,11 +86,12 @@ static void level_write_page(struct bolt_writer *w, unsigned level, uint32_t cou
 			writer_u32(&w->output, (uint32_t)key.size);
 			writer_raw(&w->output, value.data, value.size);
 		}
+		/* Add the data size, less one header: a position is relative to its header. */
 		position += element_bytes(level, key, value) - 2 * BOLT_ELEMENT_BYTES;
 		l->bytes -= element_bytes(level, key, value);
 	}
 	r = reader_over(l->elements.data, l->elements.size);
-	for (uint32_t i = 0; i < 2 * count; i++) {
+	for (uint32_t i = 0; i < 2 * count; i++) { /* Keys and, in a leaf, values follow. */
 		const struct span bytes = reader_bytes(&r, PAGE_BYTES);
 		if (level == 0 || i % 2 == 0)
 			writer_raw(&w->output, bytes.data, bytes.size);
@@ -101,7 +102,7 @@ static void level_write_page(struct bolt_writer *w, unsigned level, uint32_t cou
 	l->elements.size = reader_left(&r);
 	l->count -= count;
 	output_grown(w, from);
-	page_end(w);
+	pad_to_page_end(w);
 }
 
 static void level_add(struct bolt_writer *w, unsigned level, struct span key, struct span value);
@@ -155,6 +156,7 @@ static uint64_t tree_end(struct bolt_writer *w)
 		level_write_page(w, level, top->count);
 		return root;
 	}
+	/* A branch needs two children, so an only child becomes the root. Skip to its page id. */
 	struct reader r = reader_over(top->elements.data, top->elements.size);
 	reader_bytes(&r, BOLT_WRITE_KEY_MAX);
 	reader_u32(&r);
@@ -175,7 +177,7 @@ void bolt_write_bucket(struct bolt_writer *w, const char *name)
 		ASSERT(w->pending == 0);
 		writer_string(&w->buckets, w->bucket);
 		writer_u64(&w->buckets, tree_end(w));
-		writer_u64(&w->buckets, 0);
+		writer_u64(&w->buckets, 0); /* The bucket's sequence, which is unused. */
 	}
 	w->bucket = name;
 }
@@ -214,7 +216,7 @@ void bolt_put_begin(struct bolt_writer *w, struct span key, uint64_t value_size)
 	output_grown(w, from);
 	w->pending = value_size;
 	if (value_size == 0)
-		page_end(w);
+		pad_to_page_end(w);
 }
 
 void bolt_put_more(struct bolt_writer *w, struct span piece)
@@ -227,7 +229,7 @@ void bolt_put_more(struct bolt_writer *w, struct span piece)
 	output_grown(w, from);
 	w->pending -= piece.size;
 	if (w->pending == 0)
-		page_end(w);
+		pad_to_page_end(w);
 }
 
 static void write_meta_pages(struct bolt_writer *w, uint64_t root)
@@ -239,18 +241,18 @@ static void write_meta_pages(struct bolt_writer *w, uint64_t root)
 		writer_u32(out, BOLT_MAGIC);
 		writer_u32(out, BOLT_VERSION);
 		writer_u32(out, PAGE_BYTES);
-		writer_u32(out, 0);
+		writer_u32(out, 0); /* flags */
 		writer_u64(out, root);
-		writer_u64(out, 0);
+		writer_u64(out, 0); /* sequence */
 		writer_u64(out, BOLT_NO_FREELIST);
 		writer_u64(out, w->size / PAGE_BYTES);
-		/* bbolt writes a transaction's meta page to the page `id % 2`. */
+		/* The transaction id. bbolt expects transaction N in meta page N % 2. */
 		writer_u64(out, id + 2);
 		writer_u64(out,
 			   bolt_meta_checksum(out->data + id * PAGE_BYTES + BOLT_HEADER_BYTES));
 		memset(writer_reserve(out, gap), 0, gap);
 	}
-	output_write_at(w, 0);
+	flush_output_at(w, 0);
 }
 
 int bolt_write_end(struct bolt_writer *w)
@@ -264,7 +266,7 @@ int bolt_write_end(struct bolt_writer *w)
 	}
 	if (!w->error) {
 		const uint64_t root = tree_end(w);
-		output_write_at(w, w->size - w->output.size);
+		flush_output_at(w, w->size - w->output.size);
 		write_meta_pages(w, root);
 	}
 	/* These buffers may have held the hashes of passwords. */

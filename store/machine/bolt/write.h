@@ -35,14 +35,15 @@ struct bolt_writer {
 void bolt_write_begin(struct bolt_writer *w, int fd);
 /* Ends the current bucket, and begins the next. The writer borrows the name. */
 void bolt_write_bucket(struct bolt_writer *w, const char *name);
-/* Adds a key of 1 to BOLT_WRITE_KEY_MAX bytes to the current bucket. */
+/* Adds a key of 1 to BOLT_WRITE_KEY_MAX bytes to the current bucket. An entry that is larger than a
+ * page gets a leaf of its own. */
 void bolt_put(struct bolt_writer *w, struct span key, struct span value);
 /* Adds a key whose value follows in pieces, through bolt_put_more. The key gets a page of its own.
  * A size above BOLT_WRITE_VALUE_MAX is the error -EFBIG. */
 void bolt_put_begin(struct bolt_writer *w, struct span key, uint64_t value_size);
 void bolt_put_more(struct bolt_writer *w, struct span piece);
 /* Completes the file unless w->error is set, and frees the writer's memory. The file is not synced.
- * Returns w->error, which the caller may set to give the file up. */
+ * Returns w->error, which the caller may set to abandon the file. */
 int bolt_write_end(struct bolt_writer *w);
 
 #endif

@@ -1,4 +1,6 @@
-/* acl.c: validates, evaluates and inherits POSIX ACLs. */
+/* acl.c: validates, evaluates and inherits POSIX ACLs, stored as xattrs in the kernel's format: a
+ * u32 version, then entries of u16 tag, u16 permissions and u32 id. `more_groups` means that the
+ * user may be in groups that we don't know, so checks assume the least favourable membership. */
 #include "store/machine/command/acl.h"
 
 #include "base/assertion.h"
@@ -42,7 +44,7 @@ static unsigned acl_check_entry(struct reader *r, unsigned seen)
 	uint32_t id = reader_u32(r);
 	bool named = tag & TAGS_NAMED;
 	bool single_bit = tag != 0 && (tag & (tag - 1)) == 0 && (tag & TAGS_ALL);
-	bool in_order = named ? seen < 2 * tag : seen < tag;
+	bool in_order = named ? seen < 2 * tag : seen < tag; /* Only named tags may repeat. */
 	return single_bit && in_order && permissions <= 7 &&
 			       !(named && id == (uint32_t)ACL_UNDEFINED_ID)
 		       ? seen | tag
@@ -159,6 +161,7 @@ int acl_set(struct span xattrs, struct span name, struct span acl, uint32_t *mod
 	if (err < 0)
 		return err;
 	uint32_t permissions = acl_mode(acl, &extended);
+	/* As in ext4, an access ACL that the mode bits alone can express is not stored. */
 	if (acl_name_is(name, ACL_DEFAULT) || extended)
 		err = xattrs_set(xattrs, name, acl, 0, out);
 	else if ((err = xattrs_remove(xattrs, name, out)) == -ENODATA)

@@ -363,7 +363,7 @@ static void encode_checks(struct writer *w, const struct command *c)
 	if (c->type == COMMAND_WRITE && c->write.flags & WRITE_NUMBERED)
 		writer_bytes(w, c->write.acl.data, c->write.acl.size);
 	if (c->type == COMMAND_WRITE && c->set.mask & SET_PERMISSIONS)
-		permissions_encode(w, &(struct permissions){0});
+		permissions_encode(w, &(struct permissions){0}); /* Only 0.3.0 used this field. */
 }
 
 static void encode_client(struct writer *w, const struct command_client *client)
@@ -462,7 +462,7 @@ static void decode_set(struct reader *r, struct command *c)
 	c->set.mask = reader_u32(r);
 	if (c->set.mask == 0)
 		return;
-	if (c->set.mask >= 2 * SET_MTIME_NOW)
+	if (c->set.mask >= 2 * SET_MTIME_NOW) /* SET_MTIME_NOW is the highest known bit. */
 		reader_fail(r);
 	c->set.uid = reader_u32(r);
 	c->set.gid = reader_u32(r);
@@ -483,7 +483,9 @@ static void decode_hold(struct reader *r, struct command *c)
 		reader_fail(r);
 }
 
-/* Decodes the hold that a WRITE refers to, and rejects invalid combinations of its flags. */
+/* Decodes the hold that a WRITE refers to. The WRITE may store data, apply the hold as it is, or
+ * store a placeholder (WRITE_MARK) if there are no earlier parts. An append allows none of these,
+ * and no earlier parts. */
 static void decode_write_hold(struct reader *r, struct command *c)
 {
 	uint32_t kind = c->write.flags & (WRITE_HOLD | WRITE_MARK | WRITE_AS_HELD);
@@ -658,7 +660,7 @@ static void decode_checks(struct reader *r, struct command *c)
 	if (flags & CHECKS_SCOPED && (c->lease.scope = reader_u64(r)) == 0)
 		reader_fail(r);
 	flags &= (uint8_t) ~(CHECKS_FENCED | CHECKS_SCOPED);
-	if (flags > 3)
+	if (flags > 3) /* Only the bits for `outsider` and `shared` may remain. */
 		reader_fail(r);
 	c->checks.outsider = flags & 1;
 	c->write.shared = flags & 2;
@@ -751,6 +753,7 @@ static bool names_valid(const struct command *c)
 		return c->label.action >= LABEL_BIRTH && c->label.action <= LABEL_REGISTER &&
 		       without_nul(c->key2);
 	case COMMAND_RESERVE:
+		/* A release or renewal needs an id. A new name has 0, or one based on its inode. */
 		return c->key.size == 0 ? c->reserve.id != 0
 					: command_key_valid(c->key) &&
 						  (c->reserve.id == 0 ||
@@ -780,6 +783,7 @@ static unsigned decode_header(struct reader *r, struct command *c)
 		reader_fail(r);
 	c->type = reader_u8(r);
 	unsigned present = reader_u16(r);
+	/* Each line rejects a bit that is set without the other bit, which it requires. */
 	if ((present & (HAS_FORMAT6 | HAS_CLIENT)) == HAS_CLIENT ||
 	    (present & (HAS_FORMAT7 | HAS_FORMAT8)) == HAS_FORMAT8 ||
 	    (present & (HAS_FORMAT6 | HAS_FORMAT7)) == HAS_FORMAT7 ||
@@ -822,7 +826,7 @@ int command_decode(struct span bytes, struct command *out)
 	struct reader r = reader_over(bytes.data, bytes.size);
 	struct command c = {.write.truncate_to = COMMAND_NO_TRUNCATE};
 	unsigned present = decode_header(&r, &c);
-	/* A command of format 4 has checks, but no mark. */
+	/* Refuse the commands of old releases: format 4 (checks without HAS_FORMAT5), and TXN. */
 	if (!r.failed &&
 	    ((present & (HAS_CHECKS | HAS_FORMAT5)) == HAS_CHECKS || c.type == TYPE_TXN))
 		return -EPROTONOSUPPORT;

@@ -63,10 +63,11 @@ int credentials_permit(const struct credentials *c, const struct record *r, unsi
 {
 	const struct acl_user user = credentials_user(c);
 	struct acl_guard guard = {.uid = r->uid, .gid = r->gid, .mode = r->mode};
-	if (c->acl)
+	if (c->acl) /* The caller's mount enforces ACLs. */
 		guard.acl = acl_access(r->xattrs);
 	if (acl_permits(&user, &guard, want))
 		return 0;
+	/* An unknown group can matter only if the group's or others' bits grant `want`. */
 	bool some_may = (want & ~(r->mode >> 3)) == 0 || (want & ~r->mode) == 0;
 	return some_may && !c->complete && c->uid != r->uid ? -ESTALE : -EACCES;
 }

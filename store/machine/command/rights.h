@@ -65,11 +65,12 @@ int credentials_permit(const struct credentials *c, const struct record *r, unsi
  * is root. */
 bool rights_stand(const struct rights *rights, const struct record *r);
 
-/* Checks a SETATTR against the caller's credentials, regardless of the kernel's check. Returns
- * 0, -EPERM, or an error of credentials_permit. */
+/* Checks a SETATTR regardless of the kernel's check. The caller must own the file, except that
+ * write access suffices to set both times to now. Returns 0, -EPERM, -EACCES or -ESTALE. */
 struct command;
 int rights_check_setattr(const struct command *c, const struct record *r);
 
+/* Encodes the caller and the permissions its kernel saw. For root, the uid alone suffices. */
 void rights_encode(struct writer *w, const struct rights *rights);
 /* Decodes a caller's credentials and cached permissions into `out`, which the caller must have
  * zeroed. Invalid input marks the reader as failed. */

@@ -52,6 +52,8 @@ static bool tree_type_valid(const struct tree_entry *e)
 	}
 }
 
+/* Checks `data` against the entry's source: it holds the content (TREE_INLINE), the digests of
+ * content and xattrs, or nothing if the content is in blocks or at a past revision. */
 static bool tree_source_valid(const struct tree_entry *e)
 {
 	switch (e->source) {
@@ -120,7 +122,7 @@ int tree_each(struct mvcc *m, struct span path, struct span from, uint64_t revis
 	record_done(&top);
 	if (stop)
 		return 0;
-	if (size > 0) {
+	if (size > 0) { /* The keys below the path are those from "path/" up to "path0". */
 		*(char *)mempcpy(first, path.data, path.size) = '/';
 		*(char *)mempcpy(end, path.data, path.size) = '/' + 1;
 	}
@@ -132,6 +134,7 @@ int tree_each(struct mvcc *m, struct span path, struct span from, uint64_t revis
 int tree_is_leased_copy(struct mvcc *m, const struct tree_entry *e, uint64_t *versions_read)
 {
 	struct mvcc_version v = {.rev.main = mvcc_revision(m) + 1};
+	/* Once the request has read too many versions, check only the last two of each key. */
 	uint32_t left = *versions_read < VERSIONS_READ_MAX ? VERSIONS_MAX : 2;
 	for (; left > 0 && mvcc_version_at(m, e->key, v.rev.main - 1, &v) == 0; left--) {
 		struct record r;

@@ -49,8 +49,8 @@ bool tree_has(struct span path, struct span key);
 int tree_each(struct mvcc *m, struct span path, struct span from, uint64_t revision,
 	      int (*fn)(void *ctx, const struct record *r), void *ctx);
 
-/* Returns 1 if a regular file to be published is a copy of a key with a lease, and otherwise 0.
- * Errors are those of mvcc.h. The key's newest version with the same content decides. Large files
+/* Returns 1 if the newest version of e->key with the same content as the file `e` had a lease, so
+ * that `e` is only a copy of a leased key. Otherwise returns 0 or an error of mvcc.h. Large files
  * are compared by their size alone. *versions_read starts at 0, and bounds a request's work. */
 int tree_is_leased_copy(struct mvcc *m, const struct tree_entry *e, uint64_t *versions_read);
 

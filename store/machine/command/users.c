@@ -46,6 +46,7 @@ static struct user *users_slot(uint32_t uid)
 	return oldest;
 }
 
+/* Caches a name. Without `replace` a known name stays, so a uid's first passwd entry wins. */
 static void users_store(uint32_t uid, const char *name, bool replace)
 {
 	pthread_mutex_lock(&lock);
@@ -64,6 +65,7 @@ void users_look_up(uint32_t uid, char name[USERS_NAME_BYTES])
 	snprintf(name, USERS_NAME_BYTES, "%s", found ? found->pw_name : "");
 }
 
+/* Takes the next uid to look up. If there is none, clears `running`, because the thread exits. */
 static bool users_take_wanted(uint32_t *uid)
 {
 	bool found = false;
@@ -89,7 +91,7 @@ static void *users_run(void *ctx)
 	return ctx;
 }
 
-static void *users_run_first(void *ctx)
+static void *users_preload_and_run(void *ctx)
 {
 	char memory[ENTRY_BYTES];
 	struct passwd entry, *found;
@@ -115,7 +117,7 @@ static void users_spawn(void *(*run)(void *ctx))
 void users_start(void)
 {
 	pthread_mutex_lock(&lock);
-	users_spawn(users_run_first);
+	users_spawn(users_preload_and_run);
 	pthread_mutex_unlock(&lock);
 	started = true;
 }

@@ -69,6 +69,7 @@ static void xattr_insert_pending(struct rewrite *w)
 	w->placed = true;
 }
 
+/* Copies one xattr, except the one being replaced. The new value goes in at its sorted position. */
 static int copy(void *ctx, struct span name, struct span value)
 {
 	struct rewrite *w = ctx;

@@ -73,7 +73,7 @@ bool change_name_is_swap(struct span name)
 					       ".*.kate-swp", ".~lock.*#", ".#*",       "#*#"};
 	char text[256];
 
-	if (name.size == 0 || !memchr(".#", *(const char *)name.data, 2))
+	if (name.size == 0 || !memchr(".#", *(const char *)name.data, 2)) /* As all patterns. */
 		return false;
 	snprintf(text, sizeof(text), "%.*s", (int)name.size, (const char *)name.data);
 	for (size_t i = 0; i < sizeof(patterns) / sizeof(*patterns); i++)
@@ -111,7 +111,7 @@ int change_is_temporary(struct mvcc *m, struct span path, const struct save_name
 	if (!slash)
 		return 1;
 	/* A deleted file's directory may have been removed in a later revision, as by `rm -r`. So
-	 * the directory's present state is compared, not its state when the file went. */
+	 * compare with the directory's current state, not its state at the deletion. */
 	if (c->aspects & ASPECT_DELETED)
 		parent.revision[NEW] = mvcc_revision(m);
 	int error = change_compare(m, &parent, &(uint64_t){0});

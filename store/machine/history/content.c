@@ -67,7 +67,7 @@ static void content_walk_note_equal(struct content_walk *w, const struct record 
 }
 
 /* Makes the visited version `r` the current result of the walk back through a file's contents. */
-static void content_walk_take(struct content_walk *w, const struct record *r)
+static void content_walk_set_result(struct content_walk *w, const struct record *r)
 {
 	record_done(&w->record);
 	w->record = *r;
@@ -86,7 +86,7 @@ int content_walk_begin(struct content_walk *w, uint64_t revision)
 		return error;
 	w->position = v.rev.main;
 	if (!v.tombstone && !(error = mvcc_get(w->m, w->key, w->position, &r)))
-		content_walk_take(w, &r);
+		content_walk_set_result(w, &r);
 	return error;
 }
 
@@ -101,25 +101,26 @@ static int content_walk_repeats(struct content_walk *w, const struct record *r)
 {
 	if (S_ISDIR(r->mode) || !content_same_shape(r, &w->record))
 		return 0;
+	/* No bytes are compared if the next newer version matched and changed only attributes. */
 	if ((w->equal && w->equal_by_attributes && w->equal_ino == r->ino) ||
 	    content_not_rewritten(r, &w->record))
 		return 1;
-	if (w->readable == 0)
+	if (w->readable == 0) /* The permission is not checked yet. */
 		w->readable = content_walk_may_read(w, w->revision) ? 1 : -1;
 	if (w->readable < 0 || !content_walk_may_read(w, w->position))
 		return 0;
 	return history_same_content(w->m, r, &w->record, &w->work);
 }
 
-/* Returns 1 if the visited version `r` is an empty file that the revision `end` replaced within a
- * second. */
+/* Returns 1 if `r` is an empty file that revision `end` replaced within a second. Programs create a
+ * file and then fill it, so such a version does not count as a past content. */
 static int content_walk_was_brief(struct content_walk *w, const struct record *r, uint64_t end)
 {
 	struct mvcc_commit from, to;
 
 	if (!S_ISREG(r->mode) || r->size > 0 || w->position <= mvcc_compact_revision(w->m))
 		return 0;
-	w->work += 2;
+	w->work += 2; /* For the two reads below. */
 	int error = mvcc_commit_of(w->m, w->position, &from);
 	if (error || (error = mvcc_commit_of(w->m, end, &to)))
 		return error;
@@ -134,7 +135,7 @@ static int content_walk_visit(struct content_walk *w)
 	struct mvcc_version v;
 	struct record r;
 
-	if (end <= w->floor || end <= 1)
+	if (end <= w->floor || end <= 1) /* The caller's lower bound, or the empty store. */
 		return -ENOENT;
 	if (++w->work > HISTORY_WORK_MAX)
 		return -E2BIG;
@@ -154,7 +155,7 @@ static int content_walk_visit(struct content_walk *w)
 		content_walk_note_equal(w, &r);
 		w->left_since = w->position;
 	} else if (result == 0 && (result = content_walk_was_brief(w, &r, end)) == 0) {
-		content_walk_take(w, &r);
+		content_walk_set_result(w, &r);
 		return 0;
 	}
 	record_done(&r);

@@ -98,7 +98,7 @@ static int save_add_revision(struct reading *r)
 	while (!error && at.main == r->revision && r->save->bytes < w->bytes_max) {
 		uint32_t batch = at.sub == 0 ? FIRST_RECORDS : MORE_RECORDS;
 		error = mvcc_events(w->m, &at, batch, save_add_event, r);
-		w->work += batch / 2;
+		w->work += batch / 2; /* An estimate of the records read. */
 		if (r->relevant && !r->joins)
 			return error;
 	}
@@ -110,7 +110,7 @@ bool save_seek(struct save_walk *w)
 {
 	size_t keys_max = INDEX_KEYS_MAX + w->misses * INDEX_KEYS_PER_MISS;
 
-	/* Each search that is given up allows twice the keys of the one before. */
+	/* After a search has hit its key limit, retry only once the limit has doubled. */
 	if (w->at.sub > 0 || w->path.size == 0 ||
 	    (w->keys > INDEX_KEYS_MAX && keys_max < 2 * w->keys))
 		return false;
@@ -123,6 +123,7 @@ bool save_seek(struct save_walk *w)
 	return w->keys == 0;
 }
 
+/* Returns true if two revisions may be grouped. One marked `own_save` always stands alone. */
 static bool save_same_author(const struct author *a, const struct author *b)
 {
 	return !a->own_save && !b->own_save && a->uid == b->uid && a->login_uid == b->login_uid &&
@@ -139,7 +140,7 @@ static int save_begin_revision(struct reading *r, int64_t previous_ns)
 		return error;
 	struct reader author = reader_over(r->commit.author, r->commit.author_size);
 	author_decode_all(&author, &r->author);
-	/* A call of etcd's API is a whole change, and no editor's step. */
+	/* An etcd request is complete in itself, so it is never grouped with other revisions. */
 	r->author.own_save |= author_is_etcd_client(&r->author);
 	w->work++;
 	w->ended = r->commit.time_ns < w->since_ns;
@@ -153,7 +154,7 @@ static int save_begin_revision(struct reading *r, int64_t previous_ns)
 static void save_add_own_key(struct reading *r)
 {
 	save_touch(r, r->walk->path, false);
-	r->walk->at.main -= r->joins;
+	r->walk->at.main -= r->joins; /* Otherwise the revision is left for the next save. */
 }
 
 /* Reads the next older save, or just one revision if `single`. Sets s->cut if a limit stopped
@@ -165,7 +166,7 @@ static int save_read_some(struct save_walk *w, struct save *s, bool single)
 
 	*s = (struct save){0};
 	while (!s->repeats_too_often) {
-		/* On a mirror, many revisions in a row can lie outside its paths. */
+		/* A mirror stores only some paths, so skip the revisions that it lacks. */
 		if (!single)
 			w->at.main = mvcc_last_stored(w->m, w->at.main);
 		bool own_key = seeks && save_seek(w);

@@ -73,9 +73,9 @@ struct save_walk {
 	size_t keys; /* At least this many keys are below the path. Private to save.c. */
 };
 
-/* Moves w->at back to the previous revision that may have changed the path, unless that search
- * would cost more than the misses so far. Returns true if there is no key below the path, so that
- * the revision has changed the path itself. save_read calls this by itself. */
+/* Uses the key index to move w->at back to the last revision that may have changed the path. The
+ * index search may visit more keys, the more unrelated revisions (w->misses) were read in vain.
+ * Returns true if there is no key below the path, so the revision changed the path itself. */
 bool save_seek(struct save_walk *w);
 /* Reads the next older save. The result lists no paths if the history has ended, or the cost limit
  * `work_max` is reached. Always call save_done. */

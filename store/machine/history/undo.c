@@ -57,7 +57,7 @@ static int change_stop_at_previous_content(struct mvcc *m, struct name_change *c
 	}
 	*work += w.work;
 	content_walk_done(&w);
-	return error == -ENOENT || error == -ENODATA ? 0 : error;
+	return error == -ENOENT || error == -ENODATA ? 0 : error; /* No older content is known. */
 }
 
 /* Returns -ENOLINK if the save `s`, which `w` has just read, may have begun in compacted revisions.
@@ -85,7 +85,9 @@ static bool restores_previous_content(const struct name_change *c)
 	return c->aspects & ASPECT_CONTENT && c->entry[OLD].size > 0;
 }
 
-/* Works like change_in_revision. With `for_undo`, it also applies check_beginning. */
+/* Fills *out with the change of the path `n` in the single revision `s`. An editor may take several
+ * revisions to save a file, so the old side is the file before that save, but no older than its
+ * previous content. With `for_undo`, returns -ENOLINK if the save's start may be compacted. */
 static int find_change(struct mvcc *m, const struct save *s, const struct save_name *n,
 		       bool for_undo, struct name_change *out, uint64_t *work)
 {
@@ -130,7 +132,7 @@ int change_in_revision(struct mvcc *m, const struct save *s, const struct save_n
 
 /* Records in c->expected the revision that last changed the path, so that the undo can detect a
  * concurrent change. */
-static int undo_expect(struct undo *u, struct name_change *c, uint32_t *mode)
+static int undo_note_last_revision(struct undo *u, struct name_change *c, uint32_t *mode)
 {
 	struct record now = {0};
 	int error = mvcc_get(u->m, c->key, u->now, &now);
@@ -171,7 +173,7 @@ static int undo_add_ancestor(struct undo *u, const struct name_change *child, st
 {
 	struct name_change c = {.key = key, .role = ROLE_ANCESTOR, .revision = {u->now, u->now}};
 	uint32_t mode;
-	int error = undo_expect(u, &c, &mode);
+	int error = undo_note_last_revision(u, &c, &mode);
 
 	if (!error && mode == 0 && child->entry[OLD].mode != 0) {
 		c.revision[OLD] = child->revision[OLD];
@@ -191,6 +193,7 @@ static int undo_add_ancestors(struct undo *u, const struct name_change *c)
 	const struct span listed = {u->directory.data, u->directory_revision == c->revision[OLD]
 							       ? u->directory.size
 							       : 0};
+	/* The root directory (the empty key) is listed once, with the first restored path. */
 	int error = u->changed == 1 ? undo_add_ancestor(u, c, (struct span){key, 0}) : 0;
 	size_t size = 0;
 
@@ -210,7 +213,7 @@ static int undo_add(struct undo *u, struct name_change *c)
 	uint32_t mode;
 	int error = change_compare(u->m, &since, &u->work);
 
-	if (error || (error = undo_expect(u, c, &mode)))
+	if (error || (error = undo_note_last_revision(u, c, &mode)))
 		return error;
 	c->role = since.aspects ? ROLE_CONFLICT : ROLE_CHANGED;
 	u->changed++;
@@ -218,9 +221,8 @@ static int undo_add(struct undo *u, struct name_change *c)
 	return undo_add_ancestors(u, c);
 }
 
-/* Reports a key that had a lease, which an undo skips. The search continues past such heartbeats,
- * but stops if the key was a plain file before or after, or is the very path that the user
- * named. */
+/* Reports a key that had a lease, which an undo skips. The search for a save continues past it,
+ * unless (u->found) the key had no lease before or after, or is the path that the user named. */
 static void undo_leave_leased(struct undo *u, struct span path, struct name_change *c)
 {
 	for (int side = OLD; side < SIDES; side++)
@@ -231,8 +233,8 @@ static void undo_leave_leased(struct undo *u, struct span path, struct name_chan
 		u->out->add(u->out->ctx, c);
 }
 
-/* Lists the directories of a save, unless they came or went only with keys that have leases.
- * `leased_before` is u->leased at the start of the save. */
+/* Lists the directories that a save added or deleted, unless all its other changes were to keys
+ * with leases. `leased_before` is u->leased at the start of the save. */
 static int undo_add_directories(struct undo *u, uint64_t leased_before)
 {
 	struct name_change *all = (struct name_change *)u->directories.data;
@@ -257,7 +259,7 @@ static int undo_classify(struct undo *u, struct span path, const struct save_nam
 	}
 	if (c->aspects & (ASPECT_ADDED | ASPECT_DELETED) &&
 	    S_ISDIR(c->entry[OLD].mode | c->entry[NEW].mode)) {
-		writer_raw(&u->directories, c, sizeof(*c));
+		writer_raw(&u->directories, c, sizeof(*c)); /* Listed after the save's files. */
 		return 0;
 	}
 	int result = change_is_temporary(u->m, path, n, c);
@@ -269,6 +271,8 @@ static int undo_classify(struct undo *u, struct span path, const struct save_nam
 	return 0;
 }
 
+/* Lists one path of a save. If the save changed only the file that the user named, the undo goes
+ * back by one content. u->whole is then set, because it does not matter how the save began. */
 static int undo_add_name(struct undo *u, const struct save_walk *w, const struct save *s,
 			 const struct save_name *n)
 {

@@ -12,8 +12,8 @@ void kv_bookmark_done(struct kv_bookmark *b)
 	*b = (struct kv_bookmark){0};
 }
 
-/* Returns the number of keys from `key` on, or 0 if the bookmark does not tell. A key plus a zero
- * byte is the smallest greater key. */
+/* Returns the number of keys from `key` on, if `key` is the previous page's last key or its direct
+ * successor (that key plus a zero byte). Otherwise returns 0. */
 static uint64_t bookmark_count_from(const struct kv_bookmark *b, struct span key)
 {
 	const struct span last = {b->last.data, b->last.size};

@@ -39,7 +39,7 @@ static int compare_number(const struct kv_step *s, const struct record *r)
 	return (number > s->number) - (number < s->number);
 }
 
-/* Reads only as much of the file as the comparison needs. */
+/* Orders a file's content against the step's value. One byte more than that value is enough. */
 static int compare_value(struct choice *c, const struct kv_step *s, const struct record *r,
 			 int *order)
 {
@@ -55,6 +55,7 @@ static int compare_value(struct choice *c, const struct kv_step *s, const struct
 	return done == size ? 0 : -EIO;
 }
 
+/* Evaluates the comparison `s` for the record at `stored`. Returns -E2BIG after too many keys. */
 static int compare_key(struct choice *c, const struct kv_step *s, struct rev stored, bool *holds)
 {
 	struct record r = {0};

@@ -40,8 +40,8 @@ static bool events_is_hidden(struct translation *t, struct span path, const stru
 	return hidden != 0;
 }
 
-/* Notes that `path` has the type `type` from this revision on, or is gone if `type` is 0.
- * `old_type` is the type before, or 0 if the event does not tell. */
+/* Adds an etcd put if `path` is now a regular file (`type`), or a delete if it was one before.
+ * `type` is 0 if the path is gone, and `old_type` is 0 if unknown. */
 static void events_note(struct translation *t, struct span path, struct rev stored, uint32_t type,
 			uint32_t old_type)
 {
@@ -59,6 +59,7 @@ static void events_note(struct translation *t, struct span path, struct rev stor
 	writer_raw(&t->keys, key, e.key.size);
 }
 
+/* Translates one store event. A rename becomes a delete, and a put at the next sub-revision. */
 static void events_translate(void *ctx, const struct mvcc_event *e)
 {
 	if (e->type != MVCC_EVENT_RENAME) {
@@ -107,8 +108,8 @@ int kv_batch_read(const struct kv_space *s, uint64_t from, struct kv_batch *out)
 	const uint64_t newest = mvcc_revision(s->view.m);
 	int error = 0;
 	bool goes_on = true;
-	/* A read ends where LMDB ends. etcd's clients expect the buffered changes after that in the
-	 * same response, so a read with few events is followed by a second one. */
+	/* One read stops at the end of LMDB, before the write buffer. etcd's clients expect both in
+	 * one response, so read again after few events, and to finish a revision (next.sub > 0). */
 	for (bool first = true; goes_on; first = false) {
 		error = mvcc_view_events(&s->view, &next, BATCH_RECORDS, events_translate, &t);
 		bool few = t.events.size < BATCH_RECORDS / 2 * sizeof(struct kv_event);
@@ -126,7 +127,7 @@ int kv_batch_read(const struct kv_space *s, uint64_t from, struct kv_batch *out)
 	return error ? error : t.error;
 }
 
-/* Returns the number of events whose key is less than `key`, or with `equal` not greater. */
+/* Returns the number of events whose key is < `key`, or <= `key` if `equal` is true. */
 static size_t batch_count_below(const struct kv_batch *b, struct span key, bool equal)
 {
 	size_t low = 0, high = b->count;

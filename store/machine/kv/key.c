@@ -1,5 +1,6 @@
 /* key.c: converts between etcd keys and paths. Each slash-separated segment of a key has a plain or
- * an escaped "spelling" (README.md). A long escaped segment is split into nested "pieces". */
+ * an escaped "spelling" (README.md). An escaped name starts with '%', writes special bytes as %XX,
+ * and ends with '=' for a file. A long one is split into nested "pieces", joined by "+/%". */
 #include "store/machine/kv/key.h"
 
 #include <limits.h>
@@ -95,8 +96,8 @@ static int key_hex_value(char digit)
 					      : -1;
 }
 
-/* Decodes the bytes of one name from *at on, and advances *at to the first character that is not
- * a part of them. Returns the number of bytes, which is at most PIECE_BYTES. */
+/* Unescapes up to PIECE_BYTES bytes from *at into `out`, advances *at, and returns their count.
+ * Stops at anything that kv_segment_escape would not write, including a needless %XX. */
 static size_t key_decode_piece(const char **at, const char *end, char *out)
 {
 	size_t count = 0;
@@ -178,7 +179,7 @@ bool kv_other_spelling(struct span path, bool directory, struct writer *out)
 	char segment[MVCC_KEY_MAX];
 	const char *text = path.data;
 	size_t begin = key_name_begin(text, path.size), size = 0, used;
-	while (begin > 0 && text[begin] == '%') {
+	while (begin > 0 && text[begin] == '%') { /* Go back to the segment's first piece. */
 		size_t above = key_name_begin(text, begin - 1);
 		if (!kv_name_continues((struct span){text + above, begin - 1 - above}))
 			break;

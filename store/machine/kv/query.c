@@ -35,6 +35,7 @@ void kv_result_done(struct kv_result *r)
 	r->items = NULL;
 }
 
+/* Orders items as requested, with ties by key. With `sorts_page`, the page is picked by key. */
 static int query_order(const void *left, const void *right, void *ctx)
 {
 	const struct kv_request *r = ctx;
@@ -61,6 +62,7 @@ static uint64_t query_wanted(const struct kv_request *r)
 	return r->limit == 0 ? UINT64_MAX : r->limit + r->sorts_page;
 }
 
+/* Sorts the items unless they are in order already, and drops those beyond the limit. */
 static void query_trim(struct kv_query *q)
 {
 	struct kv_result *r = q->result;
@@ -91,7 +93,8 @@ static bool query_wants(struct kv_query *q, const struct kv_item *item)
 	return !q->trimmed || query_order(item, &q->result->items[query_wanted(r) - 1], r) < 0;
 }
 
-/* Takes ownership of the item's memory. An item without memory gets a copy of its key. */
+/* Adds an item to the result, and takes ownership of its memory. A borrowed key is copied. Returns
+ * -EMSGSIZE if the item exceeds the memory that the response may still use (*r->budget). */
 static int query_keep(struct kv_query *q, struct kv_item *item)
 {
 	struct kv_result *r = q->result;
@@ -123,6 +126,7 @@ static int query_load(struct kv_query *q, struct span key, bool with_value, stru
 	return error;
 }
 
+/* Counts a key, and keeps it if wanted. Its record is read now only for sorting or filtering. */
 static int query_add(struct kv_query *q, struct span key, struct rev stored, size_t *steps)
 {
 	const struct kv_request *r = &q->request;
@@ -161,13 +165,13 @@ static int query_add_puts(struct kv_query *q, size_t *steps)
 /* Returns true if an earlier step of the same transaction has put or deleted the key. */
 static bool query_is_overwritten(const struct kv_request *r, struct span key, size_t *steps)
 {
-	*steps -= MIN(*steps, r->step / 8);
+	*steps -= MIN(*steps, r->step / 8); /* Charge for searching the earlier steps. */
 	return kv_txn_covers(r->txn, r->step, KV_PUT, key) ||
 	       kv_txn_covers(r->txn, r->step, KV_DELETE, key);
 }
 
 /* Returns true if the request can be one of a series of pages. */
-static bool query_pages(const struct kv_request *r)
+static bool query_is_pageable(const struct kv_request *r)
 {
 	return r->limit > 0 && r->range.end.size > 0 && r->range.end.size <= MVCC_KEY_MAX &&
 	       r->sort == KV_BY_KEY && !r->descending && !r->count_only && !r->txn &&
@@ -205,7 +209,7 @@ static bool query_skip_run(struct kv_query *q)
 	return false;
 }
 
-/* Completes the count of a page that more keys follow, and leaves a bookmark for the next page. */
+/* For a page that is not the last, sets the total count and saves a bookmark for the next page. */
 static void query_end_page(struct kv_query *q)
 {
 	struct kv_bookmark *b = &q->bookmark;
@@ -227,7 +231,7 @@ static int query_scan(struct kv_query *q, size_t *steps)
 	struct kv_request *r = &q->request;
 	int found = kv_scan_next(&q->scan);
 	--*steps;
-	if (found == KV_SCAN_KEY && r->bookmarks && q->known_count == 0)
+	if (found == KV_SCAN_KEY && r->bookmarks && q->known_count == 0) /* A first page. */
 		query_note_run(q);
 	else if (found == KV_SCAN_KEY && r->bookmarks && !query_skip_run(q))
 		found = KV_SCAN_OVER;
@@ -237,7 +241,7 @@ static int query_scan(struct kv_query *q, size_t *steps)
 		return MIN(found, 0);
 	int error = query_add_puts(q, steps);
 	query_trim(q);
-	if (r->sorts_page) {
+	if (r->sorts_page) { /* The page was picked by key. Now sort it as requested. */
 		r->sorts_page = false;
 		query_trim(q);
 	}
@@ -274,7 +278,7 @@ void kv_query_begin(struct kv_query *q, const struct kv_space *s, const struct k
 	q->trimmed = q->scanned = false;
 	q->bookmark = (struct kv_bookmark){0};
 	q->known_count = 0;
-	if (request->bookmarks && query_pages(request))
+	if (request->bookmarks && query_is_pageable(request))
 		q->known_count = kv_bookmarks_take(request->bookmarks, &request->range,
 						   request->revision, &q->bookmark);
 	else

@@ -65,8 +65,8 @@ bool kv_is_swap_path(struct span path)
 		space_from(path, slash ? (size_t)(slash + 1 - (const char *)path.data) : 0));
 }
 
-/* From format 8 on, a put escapes such a name, so a newer file with a swap file's plain name was
- * not made by an etcd client. An older file may have been, and stays a key. */
+/* From store format 8 on, an etcd put escapes names that look like swap files. So a newer file with
+ * such a name came from an editor. An older one may be an etcd key, and stays visible. */
 int kv_is_hidden(const struct kv_space *s, struct span path, struct rev stored)
 {
 	struct record r = {0};
@@ -93,6 +93,7 @@ int kv_pair_load(const struct kv_space *s, struct span key, struct rev stored, b
 	char *memory = error ? NULL : xmalloc(key.size + size);
 	for (size_t done = 0; !error && done < size;) {
 		ssize_t got = mvcc_read(s->view.m, &r, done, memory + key.size + done, size - done);
+		/* Blocks that are gone (-ESTALE) are reported as compacted history. */
 		error = got > 0 ? 0 : got == -ESTALE ? -ENODATA : -EIO;
 		done += (size_t)got;
 	}
@@ -116,8 +117,8 @@ void kv_pair_done(struct kv_pair *pair)
 	*pair = (struct kv_pair){0};
 }
 
-/* Appends the plain or escaped file name under which a segment of a key exists with the wanted
- * type, if there is any. */
+/* Looks up one key segment by its plain name, and then by its escaped name, and appends the name to
+ * `path`. out->type is 0 if neither has the wanted type. Editors' swap files don't count. */
 static int space_find_segment(const struct kv_space *s, struct span segment, uint32_t type,
 			      uint64_t revision, struct writer *path, struct mvcc_entry *out)
 {
@@ -194,9 +195,9 @@ void kv_scan_done(struct kv_scan *scan)
 	writer_free(&scan->path);
 }
 
-/* In a directory that lies only partly within the key range, skips the unescaped names that are on
- * the same side of the range as the current path. The directory's path and key have `path_size` and
- * `key_size` bytes, with their last slash. */
+/* The current path has a plain name outside the range, in a border directory. Seeks to the range's
+ * start, or out of the directory if past its end, but stops at the "%" names, which are unordered.
+ * The directory's path and key have `path_size` and `key_size` bytes, with their last slash. */
 static void scan_pass_plain(struct kv_scan *scan, size_t path_size, size_t key_size)
 {
 	const struct span border = {scan->entry.path.data, path_size}, escaped = {"%", 1};
@@ -224,7 +225,8 @@ static bool scan_is_border(const struct kv_scan *scan)
 	       space_has_prefix(scan->range.end, scan->key);
 }
 
-/* Seeks past the paths that are outside of the range for the same reason as the current path. */
+/* The current path is outside the range. Descends through its border directories to the first other
+ * component, and seeks past it, or past its plain siblings that are outside the range too. */
 static void scan_skip(struct kv_scan *scan)
 {
 	const struct span path = scan->entry.path;

@@ -175,6 +175,7 @@ int kv_outcome_decode(struct span bytes, struct kv_txn *t)
 	return reader_done(&r) ? 0 : -EBADMSG;
 }
 
+/* Returns true if one step puts a key that the other puts or deletes, which etcd forbids. */
 static bool steps_collide(const struct kv_step *a, const struct kv_step *b)
 {
 	if (a->type == KV_PUT && (b->type == KV_PUT || b->type == KV_DELETE))

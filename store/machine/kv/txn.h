@@ -58,9 +58,9 @@ size_t kv_txn_put_bytes(struct span bytes);
 /* Decodes into the zeroed `out`, which needs kv_txn_done also after an error. Returns -EBADMSG if
  * the input is malformed, and -EINVAL if kv_txn_has_duplicate. */
 int kv_txn_decode(struct span bytes, struct kv_txn *out);
-/* These functions carry the outcome from apply to the node that received the request. The second
- * returns -EBADMSG if the bytes belong to no such transaction. */
+/* Encodes which steps ran and their results, for the node that received the request. */
 void kv_outcome_encode(struct writer *w, const struct kv_txn *t);
+/* Reads such an outcome into the steps of `t`. Returns -EBADMSG if it does not match them. */
 int kv_outcome_decode(struct span bytes, struct kv_txn *t);
 
 /* Returns true if some choice of branches puts a key twice, or both puts and deletes it. */

@@ -27,6 +27,7 @@ static uint64_t work_path_bytes(struct span key)
 	return bytes;
 }
 
+/* Scans a range, adding `weight` per key and 1 per skipped entry to *visits, up to the limit. */
 static int work_count_visits(const struct kv_space *s, const struct kv_range *range,
 			     uint32_t weight, uint64_t *visits)
 {

@@ -78,7 +78,7 @@ static int same_bytes(struct mvcc *m, const struct record *older, const struct r
 		      uint64_t offset)
 {
 	size_t size = (size_t)(older->size - offset);
-	char *bytes = xmalloc(2 * size + 1);
+	char *bytes = xmalloc(2 * size + 1); /* Never size 0. */
 	ssize_t got = mvcc_read(m, older, offset, bytes, size);
 	if (got >= 0)
 		got = mvcc_read(m, newer, offset, bytes + size, size);

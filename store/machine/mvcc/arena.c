@@ -20,8 +20,8 @@ struct arena_chunk {
 __attribute__((weak)) void __lsan_register_root_region(const void *begin, size_t size);
 __attribute__((weak)) void __lsan_unregister_root_region(const void *begin, size_t size);
 
-/* Allocates a chunk with mmap(2) rather than malloc(3). So freed memory returns to the system at
- * once, and untouched pages cost nothing. */
+/* Allocates a chunk with mmap(2) rather than malloc(3). So freed memory returns to the system
+ * immediately, and untouched pages cost nothing. */
 static struct arena_chunk *chunk_new(struct arena *a, size_t size)
 {
 	struct arena_chunk *c = mmap(NULL, sizeof *c + size, PROT_READ | PROT_WRITE,

@@ -108,7 +108,7 @@ static ssize_t read_batch(struct mvcc *m, const struct record *r, uint64_t offse
 
 	MDB_txn *txn = NULL;
 	mvcc_lock_shared(m);
-	if (r->hold && pin_is_revoked(r->hold)) {
+	if (r->hold && pin_is_revoked(r->hold)) { /* This version's blocks may be gone. */
 		mvcc_unlock_shared(m);
 		return -ESTALE;
 	}

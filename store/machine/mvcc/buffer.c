@@ -90,7 +90,7 @@ static void chain_block(struct buffer *b, uint32_t i)
 	*head = i + 1;
 }
 
-static void grow_blocks(struct buffer *b)
+static void grow_and_rehash_blocks(struct buffer *b)
 {
 	ARRAY_RESERVE(b->blocks, b->blocks_capacity, b->blocks_count + 1);
 	free(b->heads);
@@ -129,13 +129,13 @@ uint32_t buffer_put_block(struct buffer *b, const struct block_id *id, struct sp
 {
 	struct buffer_block *same = find_buffered_block(b, id);
 	uint32_t crc = crc32c(0, data.data, data.size);
-	if (same && same->id.main == id->main) {
+	if (same && same->id.main == id->main) { /* Written twice in one revision: overwrite. */
 		set_block_data(b, same, data, shared);
 		same->crc = crc;
 		return crc;
 	}
 	if (b->blocks_count == b->blocks_capacity)
-		grow_blocks(b);
+		grow_and_rehash_blocks(b);
 	b->blocks[b->blocks_count] = (struct buffer_block){.id = *id, .crc = crc};
 	set_block_data(b, &b->blocks[b->blocks_count], data, shared);
 	chain_block(b, b->blocks_count++);
@@ -228,8 +228,8 @@ struct stage_memory *buffer_find_whole_stage(const struct buffer *b, const struc
 	uint32_t live = 0;
 	if (!last || !last->memory->mapped || last->memory->chunks != chunks)
 		return NULL;
-	/* If a chunk of the write was stored a second time, its newer copy counts. That copy lies
-	 * elsewhere, so the chunks are no longer contiguous. */
+	/* If a chunk of the write was stored a second time, its newer copy counts. That copy is
+	 * elsewhere in memory, so the chunks are no longer contiguous. */
 	for (size_t i = 0; i < b->stages_count; i++)
 		live += b->stages[i].memory && stage_id_equal(&b->stages[i].id, id);
 	return live == chunks ? last->memory : NULL;

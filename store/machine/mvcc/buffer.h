@@ -129,8 +129,10 @@ void buffer_put_meta(struct buffer *b, struct span name, struct span value);
  * deleted. */
 bool buffer_find_meta(const struct buffer *b, struct span name, struct span *out);
 
+/* Adds a chunk of a large write, if possible contiguous with its earlier chunks to save a copy. */
 void buffer_put_stage(struct buffer *b, const struct stage_id *id, uint32_t chunk,
 		      struct span data);
+/* Frees a large write's buffered chunks, and queues the deletion of its `chunks` chunks in LMDB. */
 void buffer_drop_stage(struct buffer *b, const struct stage_id *id, uint32_t chunks);
 bool buffer_find_stage(const struct buffer *b, const struct stage_id *id, uint32_t chunk,
 		       struct span *out);

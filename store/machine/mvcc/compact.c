@@ -65,6 +65,7 @@ void compaction_free(struct compaction *c)
 
 /* --- Storing and loading the compaction progress --- */
 
+/* Encodes the progress in the format above. Between passes, it names the last finished pass. */
 static void compaction_encode(const struct compaction *c, struct writer *w)
 {
 	bool ended = c->compact_rev == 0 || c->over;
@@ -85,7 +86,7 @@ static int compaction_decode(struct span bytes, struct compaction *c)
 	struct rev at = {.main = reader_u64(&r)};
 	at.sub = reader_u32(&r);
 	uint32_t count = reader_u32(&r);
-	if (reader_left(&r) != (uint64_t)count * 16u)
+	if (reader_left(&r) != (uint64_t)count * 16u) /* Two u64 per file. */
 		return -EBADMSG;
 	for (uint32_t i = 0; i < count; i++) {
 		struct prune item = {.ino = reader_u64(&r)};
@@ -106,6 +107,7 @@ struct sweep {
 	uint64_t last_ino; /* The file that was last added to `found`. */
 };
 
+/* Queues a prune for a file when the scan finds its first block that no readable revision needs. */
 static int sweep_block(void *ctx, const struct stored_block *b)
 {
 	struct sweep *s = ctx;
@@ -118,9 +120,9 @@ static int sweep_block(void *ctx, const struct stored_block *b)
 	return 0;
 }
 
-/* Queues the files with blocks that no readable revision needs. Snapshots from 0.5.0 included the
- * blocks that their sender had pinned, and no record leads a pass to those. A store can still have
- * them after a short time with 0.6.0. Corruption only ends this search. */
+/* Queues the files with blocks that no readable revision needs. Snapshots from 0.5.0 included
+ * pinned blocks, which a normal pass never finds, because no record refers to them. They can
+ * survive a short time on 0.6.0. Errors are ignored, and only stop this search. */
 static void sweep_erased_blocks(struct mvcc *m, MDB_txn *txn)
 {
 	struct sweep s = {.erased = {.backend = m->backend,
@@ -145,11 +147,11 @@ int compaction_load(struct mvcc *m)
 		error = compaction_decode(progress, c);
 	else if (error == -ENOENT)
 		error = 0;
-	if (!error && !m->sparse && m->origin_index > 0)
+	if (!error && !m->sparse && m->origin_index > 0) /* A member loaded from a snapshot. */
 		sweep_erased_blocks(m, txn);
 	backend_end(m->backend, txn);
 	c->committed = m->state.compact_revision;
-	atomic_store(&c->released, c->deferred.count > 0);
+	atomic_store(&c->released, c->deferred.count > 0); /* No pin survives a restart. */
 	atomic_store(&m->compacted, c->done);
 	return error;
 }
@@ -212,7 +214,7 @@ static int add_record(void *ctx, struct rev rev, struct span bytes)
 }
 
 /* Returns the position of `rev` in a key's revision list, or `count` if the list lacks it. */
-static size_t mark_position(const struct mark *marks, size_t count, struct rev rev)
+static size_t revision_position(const struct mark *marks, size_t count, struct rev rev)
 {
 	size_t low = 0, high = count;
 	while (low < high) {
@@ -235,7 +237,7 @@ static int examine_record(const struct mvcc *m, uint64_t compact_rev, struct can
 	if (!j->node)
 		return -EIO;
 	const struct mark *marks = index_marks(j->node, &one, &count);
-	size_t next = mark_position(marks, count, j->rev) + 1;
+	size_t next = revision_position(marks, count, j->rev) + 1;
 	if (next > count)
 		return -EIO;
 	if (next < count && marks[next].main <= compact_rev)
@@ -310,7 +312,7 @@ static int plan_prune(struct mvcc *m, MDB_txn *txn, const struct candidate *j)
 	struct span bytes;
 	bool moved;
 	if (j->alive) {
-		uint64_t *pruned = &c->pruned[ino % COMPACT_PRUNED];
+		uint64_t *pruned = &c->pruned[ino % COMPACT_PRUNED]; /* Avoids queuing it again. */
 		if (*pruned != ino)
 			prunes_add(&c->prunes, (struct prune){ino, c->compact_rev});
 		*pruned = ino;
@@ -410,7 +412,7 @@ static void examine_block(struct pruning *p, uint64_t end, bool newest)
 	 * attributes need no protection, because the reader already has a copy of them. */
 	bool content = b->id.block < XATTR_BLOCK_FIRST;
 	if (b->id.block == PACK_NOTE_BLOCK) {
-		/* A chain note matters only while the chains that it describes can be read. */
+		/* This pseudo-block describes delta chains. Keep it while they are readable. */
 		needed = b->id.main > bound || c->to.has_base;
 	} else if (pack_bases_has(&c->bases, &b->id)) {
 		c->to.has_base = needed = true;
@@ -449,7 +451,7 @@ static void end_prune(struct mvcc *m, struct compaction *c, struct prune task)
 {
 	if (c->to.exempt || c->to.has_base)
 		prunes_add(&c->deferred, task);
-	if (c->to.exempt && !pins_await(&m->pins, task.ino))
+	if (c->to.exempt && !pins_await(&m->pins, task.ino)) /* The pins are gone already. */
 		atomic_store(&c->released, true);
 	c->to.exempt = c->to.has_base = c->to.older_kept = false;
 	c->to.block = (struct block_id){0};
@@ -471,10 +473,10 @@ static int prune_file(struct pruning *p, MDB_txn *txn)
 	int stopped = backend_scan_blocks(p->m->backend, txn, &c->to.block, next_block, p);
 	if (stopped < 0)
 		return stopped;
-	if (stopped == 0 && p->last.id.main > 0)
+	if (stopped == 0 && p->last.id.main > 0) /* The last block in LMDB has no successor. */
 		examine_block(p, UINT64_MAX, true);
 	p->full = stopped == 2 || p->to_delete_count == BLOCKS_MAX;
-	if (stopped == 2)
+	if (stopped == 2) /* The transaction is full. Resume from this block next time. */
 		c->to.block = p->last.id;
 	else
 		end_prune(p->m, c, p->task);

@@ -16,7 +16,7 @@ static struct cost_live cost_at_node(const struct mvcc *m, const struct index_no
 	return (struct cost_live){
 		.ino = n->ino,
 		.names = (uint32_t)names,
-		.directory = (n->bits & NODE_TYPE) == S_IFDIR >> 12,
+		.directory = (n->bits & NODE_TYPE) == S_IFDIR >> 12, /* S_IFMT, shifted down. */
 		.name = index_name_cost(n),
 		.xattrs = index_xattrs_cost(n),
 		.content = index_content_cost(n),

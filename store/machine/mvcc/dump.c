@@ -32,7 +32,7 @@ static bool is_left_out(const struct mvcc_dump *d, enum backend_database which, 
 					&(struct block_id){.ino = backend_key_u64(k),
 							   .block = backend_key_u32(k + 8),
 							   .main = backend_key_u64(k + 12)});
-	return which == BACKEND_METAS && *k != 'u';
+	return which == BACKEND_METAS && *k != 'u'; /* 'u' marks the values of mvcc_put_meta. */
 }
 
 struct discounting {
@@ -41,6 +41,7 @@ struct discounting {
 	struct dump_manifest *manifest;
 };
 
+/* Subtracts an entry that the stream omits from the manifest's totals. Databases count from 1. */
 static int discount_left_out(void *ctx, struct span key, struct span value)
 {
 	struct discounting *c = ctx;
@@ -74,8 +75,8 @@ static int fill_manifest(struct mvcc_dump *d, uint64_t compacted, struct dump_ma
 	return error;
 }
 
-/* A cluster that began with 0.6.0 can have format 6 until its next change, and snapshots of that
- * format are refused as those of 0.5.0. So the manifest names format 7, which reads the same. */
+/* Encodes the manifest. Store format 6 is reported as 7, which has the same layout: receivers
+ * refuse format 6 as coming from 0.5.0, but a new 0.6.0 cluster has it until its next change. */
 static void encode_manifest(struct mvcc_dump *d, struct dump_manifest *m)
 {
 	struct writer state = {0};

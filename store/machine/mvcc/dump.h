@@ -59,6 +59,7 @@ int dump_manifest_decode(struct span bytes, struct dump_manifest *out);
 
 struct mvcc_dump;
 
+/* Starts a snapshot of the last LMDB commit. Its read transaction lasts until mvcc_dump_close. */
 int mvcc_dump_open(struct mvcc *m, struct mvcc_dump **out);
 void mvcc_dump_close(struct mvcc_dump *d);
 /* Returns the encoded manifest, which describes the snapshot's log index, counters and size. It is

@@ -133,12 +133,12 @@ int dump_chunk_each(struct span chunk,
 	return r.failed ? -EBADMSG : 0;
 }
 
-/* The state of the validation of one snapshot chunk. */
 struct checking {
 	struct state state;
 	struct load_progress to;
 };
 
+/* Rejects a path with a NUL, or with a component that is empty, ".", ".." or over NAME_MAX. */
 static bool path_is_valid(struct span key)
 {
 	const char *s = key.data;
@@ -154,6 +154,7 @@ static bool path_is_valid(struct span key)
 	return true;
 }
 
+/* Checks a record's trailing 4-byte CRC, and that it is consistent with the counters in `s`. */
 static bool record_is_valid(const struct state *s, struct span key, struct span value)
 {
 	struct record r;
@@ -169,6 +170,8 @@ static bool record_is_valid(const struct state *s, struct span key, struct span 
 	       r.ino < s->next_ino && r.modified.main <= main && r.created.main <= main;
 }
 
+/* The key has the revision at offset 12, and the content's CRC at 20. A "packed" block is stored as
+ * a delta, so it does not match that CRC, and carries its own checksum. */
 static bool block_is_valid(const struct state *s, struct span key, struct span value)
 {
 	const uint8_t *k = key.data;

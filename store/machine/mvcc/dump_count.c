@@ -16,6 +16,7 @@ struct dump_count *dump_count_new(void)
 	return xcalloc(1, sizeof(struct dump_count));
 }
 
+/* Adds a record to the index, which counts the live keys. Other entries are ignored. */
 static int count_entry(void *ctx, uint8_t database, struct span key, struct span value)
 {
 	struct dump_count *c = ctx;

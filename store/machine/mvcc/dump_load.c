@@ -32,8 +32,7 @@
 #define LOAD_META "lload"
 #define ORIGIN_META "lorigin"
 #define NAME_BYTES_MAX 64u
-/* Loading a snapshot commits and syncs after this many bytes of chunks, so a crash loses no more
- * than that. */
+/* A load commits and syncs after this many bytes, which bounds what a crash can lose. */
 #define COMMIT_BYTES (2u << 20)
 
 struct mvcc_load {
@@ -43,15 +42,13 @@ struct mvcc_load {
 	bool (*keep)(struct span meta);
 	struct writer name;
 	struct writer manifest_bytes;
-	/* The snapshot's decoded manifest, which describes the stream. It points into the buffer
-	 * manifest_bytes. */
+	/* The decoded form of manifest_bytes, into which it points. */
 	struct dump_manifest manifest;
 	MDB_txn *txn; /* The open LMDB write transaction, or NULL. */
 	size_t uncommitted;
 	struct load_progress progress;
 	bool complete;
-	/* The negative errno of a failed write, or 0. After a failure, no more snapshot chunks are
-	 * accepted. */
+	/* The negative errno of a failed write, or 0. No chunks are accepted afterwards. */
 	int error;
 };
 
@@ -110,8 +107,7 @@ static int put_progress(struct mvcc_load *l)
 	return error;
 }
 
-/* Commits the loaded snapshot chunks to LMDB, together with the position at which the load can
- * resume. */
+/* Commits the chunks loaded so far, together with the position at which to resume. */
 static int load_commit(struct mvcc_load *l)
 {
 	if (!l->txn)
@@ -130,7 +126,7 @@ int mvcc_load_remove(const char *dir)
 {
 	static const char *const files[] = {"data.mdb", "lock.mdb"};
 	char path[PATH_MAX];
-	backend_remove_copy(dir);
+	backend_remove_copy(dir); /* Left over from an interrupted backend_rewrite. */
 	for (unsigned i = 0; i < 2; i++) {
 		snprintf(path, sizeof path, "%s/%s", dir, files[i]);
 		if (unlink(path) && errno != ENOENT && errno != ENOTDIR)
@@ -139,8 +135,7 @@ int mvcc_load_remove(const char *dir)
 	return rmdir(dir) && errno != ENOENT ? -errno : 0;
 }
 
-/* Resumes a partial snapshot load that the directory holds. Returns -ENOENT if there is none for
- * this stream. */
+/* Resumes a partial load in the directory. Returns -ENOENT if there is none for this stream. */
 static int load_resume(struct mvcc_load *l)
 {
 	MDB_txn *txn;
@@ -155,6 +150,7 @@ static int load_resume(struct mvcc_load *l)
 	return error;
 }
 
+/* Opens LMDB and resumes an interrupted load, or else starts a new one in an empty store. */
 static int load_begin(struct mvcc_load *l, const struct backend_config *config, struct error *why)
 {
 	int error = backend_open_filling(&l->backend, config, why);
@@ -162,8 +158,7 @@ static int load_begin(struct mvcc_load *l, const struct backend_config *config, 
 		error = load_resume(l);
 	if (!error)
 		return 0;
-	/* The snapshot load cannot resume, so start over. Deleting the directory is safe, because
-	 * the snapshot can be fetched again. */
+	/* Start over. Deleting is safe, because the snapshot can be fetched again. */
 	backend_close(&l->backend);
 	error = mvcc_load_remove(config->dir);
 	if (error)
@@ -203,9 +198,10 @@ int mvcc_load_open(const struct mvcc_load_config *config, struct span name, stru
 	l->keep = config->keep;
 	writer_raw(&l->name, name.data, name.size);
 	writer_raw(&l->manifest_bytes, manifest.data, manifest.size);
+	/* Decode again, so that the manifest points into our own copy of the bytes. */
 	dump_manifest_decode((struct span){l->manifest_bytes.data, l->manifest_bytes.size},
 			     &l->manifest);
-	error_set(why, "%s: cannot be written", config->dir);
+	error_set(why, "%s: cannot be written", config->dir); /* The default message. */
 	int error = load_begin(l, &backend, why);
 	if (error) {
 		load_free(l);
@@ -270,6 +266,7 @@ static int put_origin(struct backend *b, MDB_txn *txn, uint64_t index, uint64_t 
 	return error;
 }
 
+/* Stores the snapshot's counters, with this store's cluster id, and its log index and term. */
 static int put_state(struct mvcc_load *l)
 {
 	struct writer w = {0};
@@ -321,7 +318,7 @@ void mvcc_load_close(struct mvcc_load *l)
 	if (l->error && l->txn)
 		backend_fill_abort(l->txn);
 	else
-		load_commit(l);
+		load_commit(l); /* If this fails, the chunks are just fetched again. */
 	load_free(l);
 }
 

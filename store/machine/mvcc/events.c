@@ -17,8 +17,7 @@ struct item {
 	uint64_t ino;
 	uint32_t mode;
 	bool created;
-	/* The offset of the record's key in the buffer `text`, which holds the keys of all records
-	 * in the batch. */
+	/* The offset of the record's key in batch.text. */
 	size_t key;
 	uint16_t key_size;
 };
@@ -36,6 +35,7 @@ struct batch {
 	int error;
 };
 
+/* Appends a record. Returns 1 to stop the scan once the batch is full, or a negative errno. */
 static int batch_add_record(void *ctx, struct rev rev, struct span bytes)
 {
 	struct batch *b = ctx;
@@ -55,13 +55,13 @@ static int batch_add_record(void *ctx, struct rev rev, struct span bytes)
 	return b->count == b->capacity;
 }
 
-/* Returns true if the write buffer `g` starts at or before the revision `from`, so that LMDB need
- * not be read. */
+/* Returns true if the write buffer `g` starts at or before `from`, so LMDB need not be read. */
 static bool begins_before(const struct buffer *g, struct rev from)
 {
 	return g && g->records_count > 0 && !rev_less(from, g->records[0].rev);
 }
 
+/* Appends the records of a write buffer (or NULL) from b->from on, until the batch is full. */
 static void batch_add_buffered(struct batch *b, const struct buffer *g)
 {
 	size_t low = 0;
@@ -110,7 +110,8 @@ static int batch_fill_and_unlock(struct mvcc *m, struct batch *b)
 	return error ? error : b->error;
 }
 
-/* Reads records from b->from on. Returns -ENODATA if compacted, and -EAGAIN if none exist yet. */
+/* Reads records from b->from on. Returns -ENODATA if compacted, and -EAGAIN if none exist yet.
+ * If LMDB has none, b->from moves up to the write buffers, and the loop reads again. */
 static int batch_fill(struct mvcc *m, struct batch *b)
 {
 	struct rev asked;
@@ -163,7 +164,7 @@ static struct mvcc_event event_from_item(const struct batch *b, const struct ite
 
 	e.type = at->flags & RECORD_TOMBSTONE ? MVCC_EVENT_DELETE : MVCC_EVENT_PUT;
 	if (e.type == MVCC_EVENT_DELETE) {
-		e.deleted_type = at->mode;
+		e.deleted_type = at->mode; /* A tombstone keeps only the file type. */
 		return e;
 	}
 	e.mode = at->mode;
@@ -173,9 +174,9 @@ static struct mvcc_event event_from_item(const struct batch *b, const struct ite
 	return e;
 }
 
-/* Delivers the first `count` records of a batch as watch events. A rename consists of two records,
- * so one more record is consumed if the last one begins a rename. Returns the number of records
- * consumed. */
+/* Delivers the first `count` records as events, plus one more if the last begins a rename. Returns
+ * the number consumed. Unless b->raw is set, a rename's two records become one event, and the root
+ * and updates of a directory for a child (`touch`) are skipped. */
 static size_t deliver_events(const struct batch *b, size_t count,
 			     void (*fn)(void *ctx, const struct mvcc_event *e), void *ctx)
 {
@@ -216,8 +217,8 @@ static int read_events(struct mvcc *m, struct batch b, struct rev *from, uint32_
 		else
 			*from = (struct rev){last.main + 1, 0};
 	}
-	/* No record follows. The previous batch has ended exactly at the end of the last revision,
-	 * or the history ends in a gap (copy.h). */
+	/* There are no more records: the previous batch ended exactly at the end of the last
+	 * revision, or the latest revisions have none, as on a mirror (copy.h). */
 	if (!error && b.count == 0 && from->main <= newest)
 		*from = (struct rev){newest + 1, 0};
 	free(b.items);

@@ -28,9 +28,8 @@ static bool find_buffered(const struct mvcc *m, struct rev rev, struct span *out
 	       (m->committing && buffer_find_record(m->committing, rev, out));
 }
 
-/* Copies an encoded record, with extra space at the end for extended attributes that are stored in
- * blocks. */
-static void *copy_of(struct span bytes)
+/* Copies an encoded record, with extra space for extended attributes stored in blocks. */
+static void *copy_record(struct span bytes)
 {
 	struct record_outline r;
 	bool sound = record_peek(bytes, &r) == 0 && r.xattr_block_bytes <= MVCC_XATTRS_MAX;
@@ -55,7 +54,7 @@ static int pin_record_blocks(struct mvcc *m, struct record *r, uint64_t bound)
  * deleted. */
 static int load_xattrs(struct mvcc *m, struct record *r, size_t record_size, uint64_t bound)
 {
-	/* copy_of has made room for no more than this. */
+	/* copy_record reserved space for at most this much after the record. */
 	ASSERT(r->xattrs.size <= MVCC_XATTRS_MAX);
 	r->flags &= (uint8_t)~RECORD_XATTRS_IN_BLOCKS;
 	r->xattrs.data = (char *)r->memory + record_size;
@@ -82,14 +81,14 @@ static int load_and_unlock(struct mvcc *m, struct rev rev, uint64_t bound, struc
 	struct backend *b = m->backend;
 	int error = 0;
 	if (find_buffered(m, rev, &found))
-		copy = copy_of(found);
+		copy = copy_record(found);
 	else
 		error = backend_begin(b, &txn);
 	mvcc_unlock_shared(m);
 	if (txn) {
 		error = backend_find_record(b, txn, rev, &found);
 		if (!error)
-			copy = copy_of(found);
+			copy = copy_record(found);
 		backend_end(b, txn);
 	}
 	struct record r = {0};
@@ -125,6 +124,7 @@ int mvcc_load(struct mvcc *m, struct rev rev, uint64_t bound, struct record *out
 	return load_and_unlock(m, rev, bound, out);
 }
 
+/* Makes one attempt at mvcc_get_hinted. `ino` is only a hint that speeds up the lookup. */
 static int get_record_at(struct mvcc *m, struct span key, uint64_t ino, uint64_t rev_main,
 			 struct record *out)
 {
@@ -219,6 +219,7 @@ static bool record_is_visible(const struct mvcc *m, const struct record *r)
 int mvcc_get_stored(struct mvcc *m, struct rev rev, struct record *out)
 {
 	struct record r;
+	/* UINT64_MAX disables mvcc_load's own check for compaction, which is done below. */
 	int error = mvcc_load(m, rev, UINT64_MAX, &r);
 	if (error)
 		return error == -EIO && mvcc_compact_revision(m) > rev.main ? -ENODATA : error;
@@ -253,8 +254,7 @@ int mvcc_key_of(struct mvcc *m, uint64_t ino, char *key)
 
 /* --- Names in a directory that is given by its inode number --- */
 
-/* Builds the path of `name` in the directory `dir`, and returns its size. Needs the store's
- * lock. */
+/* Builds the path of `name` in the directory `dir`, and returns its size. Needs the lock. */
 static int key_in(const struct mvcc *m, uint64_t dir, const char *name, char *key)
 {
 	const struct index_node *n = ino_index_find(&m->index.inodes, dir);
@@ -311,6 +311,7 @@ int mvcc_locate_in(struct mvcc *m, uint64_t dir, const char *name, uint64_t *ino
 	return error;
 }
 
+/* Makes one attempt at mvcc_get_in. A corrupt record is noted for mvcc_damaged to report. */
 static int get_record_in(struct mvcc *m, uint64_t dir, const char *name, struct record *out)
 {
 	char key[MVCC_KEY_MAX + 1];
@@ -331,7 +332,7 @@ static int get_record_in(struct mvcc *m, uint64_t dir, const char *name, struct 
 int mvcc_get_in(struct mvcc *m, uint64_t dir, const char *name, struct record *out)
 {
 	int error;
-	/* The read is repeated for the same reason as in mvcc_get_hinted. */
+	/* Retry if compaction overtook the read, which was for the newest revision. */
 	do {
 		error = get_record_in(m, dir, name, out);
 	} while (error == -ENODATA);

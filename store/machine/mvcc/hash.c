@@ -16,8 +16,7 @@ enum hash_kind {
 	HASH_COMPACT_REVISION
 };
 
-/* Mixes a value into the hash. If either argument is fixed, the function is a bijection of the
- * other. */
+/* Mixes a value into the hash. With either argument fixed, this is a bijection of the other. */
 static uint64_t hash_mix(uint64_t hash, uint64_t value)
 {
 	hash = (hash ^ value) * UINT64_C(0x9e3779b97f4a7c15);
@@ -79,8 +78,7 @@ void hash_points_add(struct hash_points *p, struct hash_point point)
 		p->coarser[point.index / MVCC_HASH_STRIDE % HASH_COARSE] = point;
 }
 
-/* Gets the store's hash from a slot of the table of remembered hashes, if the slot is for this log
- * index. `index` must not be 0, which marks an unused slot. */
+/* Gets the hash from a slot, if the slot is for `index`. Unused slots have the index 0. */
 static bool hash_point_get(const struct hash_point *point, uint64_t index, uint64_t *out)
 {
 	if (point->index != index)

@@ -28,7 +28,8 @@ struct hash_points {
 };
 
 void hash_points_add(struct hash_points *p, struct hash_point point);
-/* Looks up the store's hash at a log index. Returns -ENOENT if that hash is not remembered. */
+/* Looks up the store's hash at a log index, in three rings of increasingly sparse samples. Returns
+ * -ENOENT if that hash is not remembered. */
 int hash_points_find(const struct hash_points *p, uint64_t index, uint64_t *out);
 
 uint64_t hash_record(uint64_t hash, const struct buffer_record *r);

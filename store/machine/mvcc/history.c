@@ -1,5 +1,6 @@
 /* Lists the retained versions of a key from the in-memory index. A "mark" is one entry in a key's
- * list of revisions. */
+ * list of revisions. The compact revision ("floor") is the oldest readable one, so an older version
+ * that is still current there is reported under it, and an older deletion is not. */
 #include "base/alloc.h"
 #include "store/machine/mvcc/internal.h"
 
@@ -75,9 +76,8 @@ int mvcc_version_at(struct mvcc *m, struct span key, uint64_t rev_main, struct m
 	return 0;
 }
 
-/* Returns the key's newest revision up to `bound`, or `newest` if that is later. A version that
- * only updates a directory's times (RECORD_TOUCH) counts too, because a child has changed in the
- * same revision. */
+/* Returns the key's newest revision up to `bound`, or `newest` if that is later. An update of a
+ * directory's times (RECORD_TOUCH) counts too, because a child changed in that revision. */
 static uint64_t later_version(const struct index_node *n, uint64_t bound, uint64_t newest)
 {
 	struct mark mark;
@@ -85,9 +85,9 @@ static uint64_t later_version(const struct index_node *n, uint64_t bound, uint64
 										   : newest;
 }
 
-/* Lets the apply thread have the store's lock, and returns a cursor at the key of `n` or the next
- * one. Apply adds only later revisions, and compaction removes none that can be read. */
-static struct index_cursor pause_at(struct mvcc *m, const struct index_node *n)
+/* Briefly drops the lock so that apply can run, and returns a new cursor at or after the key of
+ * `n`. That is safe: apply adds only later revisions, and compaction removes no readable one. */
+static struct index_cursor yield_lock_at(struct mvcc *m, const struct index_node *n)
 {
 	char key[MVCC_KEY_MAX];
 	const struct span next = {memcpy(key, n->key, n->key_size), n->key_size};
@@ -113,7 +113,7 @@ uint64_t mvcc_last_change(struct mvcc *m, struct span path, uint64_t rev_main, s
 		newest = later_version(n, rev_main, newest);
 		index_next(&c);
 		if (*keys % VISIT_CHUNK == 0 && (n = index_at(&c)))
-			c = pause_at(m, n);
+			c = yield_lock_at(m, n);
 	}
 	newest = later_version(index_find(&m->index, path), rev_main, newest);
 	mvcc_unlock_shared(m);

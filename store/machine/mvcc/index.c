@@ -55,6 +55,7 @@ static unsigned search_slots(struct index_node *const *nodes, unsigned low, unsi
 	return low;
 }
 
+/* Descends to the leaf where `key` belongs, and records the way in `path` unless it is NULL. */
 static struct index_leaf *leaf_of(const struct index *x, struct span key, struct path *path)
 {
 	void *at = x->root;
@@ -70,7 +71,7 @@ static struct index_leaf *leaf_of(const struct index *x, struct span key, struct
 	return at;
 }
 
-static void new_root(struct index *x, struct index_node *least_right, void *right)
+static void grow_root(struct index *x, struct index_node *least_right, void *right)
 {
 	ASSERT(x->height < HEIGHT_MAX);
 	struct branch *b = xcalloc(1, sizeof *b);
@@ -130,7 +131,7 @@ static void path_insert(struct index *x, const struct path *path, struct index_n
 		other->least[0] = NULL;
 		right = other;
 	}
-	new_root(x, least, right);
+	grow_root(x, least, right);
 }
 
 static void leaf_insert(struct index *x, struct index_leaf *leaf, unsigned slot,
@@ -172,8 +173,7 @@ static bool leaf_bounds(const struct index_leaf *leaf, struct span key)
 	       (!leaf->next || key_compare(index_node_key(leaf->next->nodes[0]), key) > 0);
 }
 
-/* Returns the slot for a key in a leaf. The last slot is tried first, since keys often arrive in
- * ascending order. */
+/* Returns the slot for a key in a leaf. Keys often ascend, so the end is tried first. */
 static unsigned leaf_slot(const struct index_leaf *leaf, struct span key)
 {
 	if (leaf->count > 0 && key_compare(index_node_key(leaf->nodes[leaf->count - 1]), key) < 0)
@@ -188,6 +188,8 @@ static struct index_node *index_find_by_inode(const struct index *x, struct span
 	return n && key_compare(index_node_key(n), key) == 0 ? n : NULL;
 }
 
+/* Two shortcuts avoid descending the tree: the inode table finds most existing keys, and x->hint,
+ * the leaf of the last insertion, often covers a new one. */
 void index_put(struct index *x, struct span key, struct mark mark, const struct index_put *put)
 {
 	struct index_node *known = index_find_by_inode(x, key, put->ino);
@@ -212,7 +214,7 @@ void index_put(struct index *x, struct span key, struct mark mark, const struct 
 		return;
 	}
 	if (hinted)
-		leaf_of(x, key, &path);
+		leaf_of(x, key, &path); /* The split needs the path, which the hint skipped. */
 	leaf_split_insert(x, leaf, slot, after, &path);
 }
 
@@ -234,8 +236,7 @@ void index_put_record(struct index *x, struct rev rev, const struct record_outli
 	index_put(x, r->key, mark, &put);
 }
 
-/* Returns how many entries the left one of two sibling B+ tree nodes gets when they are rebalanced.
- * It gets all if they fit, and half otherwise. */
+/* Returns how many entries the left of two rebalanced siblings gets: all if they fit, or half. */
 static unsigned share_of_left(unsigned a, unsigned b)
 {
 	return a + b <= FANOUT ? a + b : (a + b) / 2;
@@ -359,6 +360,7 @@ static unsigned entry_count(const void *at, bool is_leaf)
 		       : ((const struct branch *)at)->count;
 }
 
+/* Unlinks a key from its leaf, and rebalances underfull tree nodes from the bottom up. */
 static void remove_node(struct index *x, struct index_node *n)
 {
 	struct path path;

@@ -92,8 +92,7 @@ static struct marks *marks_resize(struct marks *list, uint32_t capacity)
 	return resized;
 }
 
-/* Allocates a list of revisions for a key that had only one, and copies that revision from the
- * key's index node into the list. */
+/* Allocates a revision list for a key that had only one revision, and copies that into it. */
 static struct marks *marks_begin(const struct index_node *n)
 {
 	struct marks *list = marks_resize(NULL, 2);
@@ -104,18 +103,19 @@ static struct marks *marks_begin(const struct index_node *n)
 }
 
 /* Moves the entries of a revision list to the front, over the slots that compaction has freed. */
-static void marks_close(struct marks *list)
+static void marks_move_to_front(struct marks *list)
 {
 	memmove(list->items, list->items + list->first, list->count * sizeof list->items[0]);
 	list->first = 0;
 }
 
+/* Appends a revision. A full list reuses the slots freed at its front, or grows by half. */
 static void marks_append(struct index_node *n, struct mark mark)
 {
 	struct marks *list = n->bits & NODE_MANY ? n->many : marks_begin(n);
 	n->bits |= NODE_MANY;
 	if (list->first + list->count == list->capacity && list->first > list->capacity / 2)
-		marks_close(list);
+		marks_move_to_front(list);
 	else if (list->first + list->count == list->capacity)
 		list = marks_resize(list, list->capacity + list->capacity / 2);
 	ASSERT(list->first + list->count < list->capacity);
@@ -138,7 +138,7 @@ static void marks_remove_oldest(struct index_node *n)
 		n->main = last.main;
 		n->sub = last.sub;
 	} else if (list->first > list->capacity / 2) {
-		marks_close(list);
+		marks_move_to_front(list);
 		n->many = marks_resize(list, list->count + list->count / 2);
 	}
 }
@@ -162,6 +162,7 @@ void index_node_free(struct index *x, struct index_node *n)
 	pool_return(&x->nodes, n, node_bytes(n->key_size));
 }
 
+/* Allocates a node for `key`. The caller fills in its revision and the cached attributes. */
 static struct index_node *node_new(struct index *x, struct span key)
 {
 	ASSERT(key.size <= MVCC_KEY_MAX);

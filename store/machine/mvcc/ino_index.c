@@ -1,5 +1,6 @@
-/* Implements the hash table from an inode number to the index nodes of its paths, with linear
- * probing. It also keeps the totals of used space, for the store and per user. */
+/* Implements the hash table from an inode number to the index nodes of its paths ("names"), with
+ * linear probing. It also sums the LMDB space in use ("cost"), in total and per user. Each path is
+ * charged for its record, but a file's blocks are charged only once, under its first path. */
 #include "store/machine/mvcc/ino_index.h"
 
 #include "base/alloc.h"
@@ -10,9 +11,8 @@
 #include <string.h>
 
 #define INO_INDEX_BITS_MIN 6
-/* This tag bit in a hash slot marks a pointer to an array of hard links. Without it, the slot
- * points to the index node of a single path. Both are aligned, so the bit is free in their
- * addresses. */
+/* This low bit in a slot marks a pointer to an array of hard links, rather than to the index node
+ * of a single path. Both are aligned, so the bit is free. */
 #define SLOT_NAMES ((uintptr_t)1)
 #define NAMES_MIN 4u
 
@@ -107,8 +107,7 @@ static struct names *names_begin(struct index_node *node)
 	return names;
 }
 
-/* Returns the first position in the array of hard links whose key is not less than the key of
- * `node`. */
+/* Returns the first position in the array whose key is not less than that of `node`. */
 static size_t names_position(const struct names *names, const struct index_node *node)
 {
 	size_t low = 0, high = names->count;
@@ -122,6 +121,7 @@ static size_t names_position(const struct names *names, const struct index_node 
 	return low;
 }
 
+/* Adds a hard link to an occupied slot, in sorted order, and returns the slot's new value. */
 static uintptr_t slot_add_name(uintptr_t slot, struct index_node *node)
 {
 	struct names *names = names_of(slot);
@@ -139,8 +139,7 @@ static uintptr_t slot_add_name(uintptr_t slot, struct index_node *node)
 	return (uintptr_t)names | SLOT_NAMES;
 }
 
-/* Adds a file's blocks to the store's used space and to its owner's. The blocks of a file with hard
- * links count once, under its first path in byte order. */
+/* Adds a file's blocks to the totals and to its owner's usage. `first` is its first path. */
 static void ino_index_charge(struct ino_index *t, const struct index_node *first)
 {
 	uint64_t cost = index_content_cost(first) + index_xattrs_cost(first);
@@ -166,7 +165,7 @@ void ino_index_add(struct ino_index *t, struct index_node *node)
 		ino_index_grow(t);
 	uintptr_t *slot = &t->slots[ino_slot(t, node->ino)];
 	if (*slot) {
-		ino_index_refund(t, first_of(*slot));
+		ino_index_refund(t, first_of(*slot)); /* The first path may change. */
 		*slot = slot_add_name(*slot, node);
 	} else {
 		t->count++;

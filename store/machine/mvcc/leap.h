@@ -18,7 +18,7 @@ int mvcc_leap(struct mvcc *m, int64_t now_ns);
 uint64_t mvcc_last_leap(struct mvcc *m);
 /* Returns the number that a revision would have without the gaps of leaps. */
 uint64_t mvcc_without_gaps(struct mvcc *m, uint64_t revision);
-/* Reverses mvcc_without_gaps. The result is never in a gap. */
+/* Converts a revision count that omits the gaps back to a revision, which is never in a gap. */
 uint64_t mvcc_with_gaps(struct mvcc *m, uint64_t count);
 /* Returns `revision`, or the last revision before the gap if a leap has skipped it. */
 static inline uint64_t mvcc_before_gap(struct mvcc *m, uint64_t revision)

@@ -23,16 +23,14 @@ struct listing {
 	struct writer text;
 	/* The number of entries whose inode number and type must be read from their records. */
 	size_t unknown;
-	/* The number of directory children that this listing may still visit before it reaches the
-	 * caller's limit. */
+	/* The number of children that may still be visited under the caller's limit. */
 	size_t left;
-	/* The name of the directory child at which the listing stopped because of the caller's
-	 * limit. */
+	/* The name of the child at which the listing reached that limit. */
 	struct writer last;
 };
 
-/* Adds a child if it exists at the listed revision. Returns true once the visit limit is
- * reached. */
+/* Adds a child if it exists at the listed revision. Returns true at the visit limit, and then saves
+ * the name in l->last for the next call to resume from. */
 static bool add_child(void *ctx, const struct index_node *n, struct span name)
 {
 	struct listing *l = ctx;
@@ -68,6 +66,7 @@ static int complete_view(struct mvcc *m, uint64_t bound, struct index_view *view
 	return 0;
 }
 
+/* Resolves `rev_main` (0 is the newest) into *bound, and checks that `dir` is a directory then. */
 static int check_listed_dir(struct mvcc *m, struct span dir, uint64_t rev_main, uint64_t *bound)
 {
 	struct index_view view;
@@ -84,6 +83,7 @@ static int check_listed_dir(struct mvcc *m, struct span dir, uint64_t rev_main, 
 	return error ? error : S_ISDIR(view.type) ? 0 : -ENOTDIR;
 }
 
+/* Builds the result, which takes ownership of the buffer of names. */
 static void listing_finish(struct listing *l, struct mvcc_list *out)
 {
 	struct mvcc_name *names = xreallocarray(NULL, l->count + 1, sizeof *names);
@@ -106,7 +106,7 @@ int mvcc_list_part(struct mvcc *m, struct span dir, uint64_t rev_main, struct sp
 	if (error)
 		return error;
 	mvcc_lock_shared(m);
-	error = mvcc_resolve_revision(m, l.bound, &bound);
+	error = mvcc_resolve_revision(m, l.bound, &bound); /* Compacted meanwhile? */
 	if (!error)
 		index_children_after(&m->index, dir, after, add_child, &l);
 	mvcc_unlock_shared(m);
@@ -140,8 +140,7 @@ void mvcc_list_done(struct mvcc_list *l)
 	*l = (struct mvcc_list){0};
 }
 
-/* Builds the list of a file's hard links from the paths of the given index nodes. The caller holds
- * the store's lock. */
+/* Builds the list of a file's hard links from their index nodes. Needs the store's lock. */
 static void copy_names(struct index_node *const *nodes, size_t count, struct mvcc_list *out)
 {
 	struct writer text = {0};

@@ -1,4 +1,5 @@
-/* Stores and reads the small named metadata values, such as leases, which have no revisions. */
+/* Stores and reads the small named metadata values, such as leases, which have no revisions. The
+ * write buffers (`active`, then `committing`) override LMDB. An empty value is a deletion. */
 #include "base/alloc.h"
 #include "base/assertion.h"
 #include "store/machine/mvcc/internal.h"
@@ -48,8 +49,7 @@ int mvcc_get_meta(struct mvcc *m, struct span name, void **out, size_t *size)
 	return error;
 }
 
-/* Adds a metadata value to the result of merging the write buffers and LMDB. It is skipped if a
- * newer buffer has supplied a value of that name already. */
+/* Adds a value to the merged result, unless a newer buffer has already supplied that name. */
 static int add_older(void *ctx, struct span name, struct span value)
 {
 	struct buffer *all = ctx;

@@ -26,13 +26,14 @@ static void make_root(struct buffer *b)
 	b->records[0].crc = crc32c(0, bytes, record_bytes(&root));
 }
 
+/* Opens LMDB. A new store starts at revision 1, with only the root directory. */
 static int open_backend(struct mvcc *m, const struct mvcc_config *config, struct error *why)
 {
 	struct backend_config backend = {.dir = config->dir,
 					 .map_bytes = config->map_bytes,
 					 .cluster_id = config->cluster_id,
 					 .no_sync = config->no_sync};
-	if (config->sparse)
+	if (config->sparse) /* A mirror's store may come from any cluster. */
 		backend.cluster_id = BACKEND_ANY_CLUSTER;
 	struct state fresh = {.format = MVCC_FORMAT,
 			      .cluster_id = config->cluster_id,
@@ -45,6 +46,7 @@ static int open_backend(struct mvcc *m, const struct mvcc_config *config, struct
 	return error;
 }
 
+/* Adds a stored record to the key and time indexes. An impossible revision gives -EIO. */
 static int index_record(void *ctx, struct rev rev, struct span bytes)
 {
 	struct mvcc *m = ctx;
@@ -61,25 +63,25 @@ static void note_stage(void *ctx, const struct stage_id *id, uint32_t chunk)
 	stage_note(ctx, id, chunk);
 }
 
-static int pass_meta(void *ctx, struct span name, struct span value)
+static int ignore_meta(void *ctx, struct span name, struct span value)
 {
 	(void)ctx, (void)name, (void)value;
 	return 0;
 }
 
-/* Verifies the checksums of all metadata values, so that corruption is reported at startup rather
- * than on first use. */
+/* Verifies all metadata checksums, so that corruption is reported at startup, not on first use. */
 static int check_metas(struct mvcc *m)
 {
 	MDB_txn *txn;
 	int error = backend_begin(m->backend, &txn);
 	if (error)
 		return error;
-	error = backend_each_meta(m->backend, txn, pass_meta, NULL);
+	error = backend_each_meta(m->backend, txn, ignore_meta, NULL);
 	backend_end(m->backend, txn);
 	return error;
 }
 
+/* Rebuilds all in-memory state from LMDB. Corrupt data (-EIO) is reported as -EBADMSG. */
 static int rebuild_from_lmdb(struct mvcc *m)
 {
 	int error = backend_each_record(m->backend, index_record, m);
@@ -98,6 +100,7 @@ static int rebuild_from_lmdb(struct mvcc *m)
 	return error == -EIO ? -EBADMSG : error;
 }
 
+/* The lock prefers writers, so that a steady stream of readers cannot starve the apply thread. */
 static void lock_init(struct mvcc *m)
 {
 	pthread_rwlockattr_t attr;
@@ -153,7 +156,7 @@ int mvcc_open(const struct mvcc_config *config, struct mvcc **out, struct error 
 			  error == -EBADMSG ? "a record is damaged" : strerror(-error));
 		goto out;
 	}
-	mvcc_release_pages(m);
+	mvcc_release_pages(m); /* The scan has made most of the file resident. */
 	mvcc_publish(m);
 	atomic_store(&m->durable, m->state.applied);
 	error = committer_start(m);

@@ -1,14 +1,13 @@
-/* Stores orphan blocks, which belong to files that have no record yet. The caller must keep the
- * compact revision from passing the revision of such a block, as a draft does. An older block
- * without a record counts as erased (backend/erased.h). */
+/* Stores orphan blocks, which belong to files that have no record yet, as during the upload of a
+ * directory tree. The caller must keep the compact revision from passing the revision of such a
+ * block, because an older block without a record counts as garbage (backend/erased.h). */
 #include "base/assertion.h"
 #include "store/machine/mvcc/internal.h"
 
 #include <errno.h>
 
-/* A block of a file without a record is stored under the store's current revision, not the next
- * one. Otherwise a snapshot could contain a block that is newer than the snapshot's revision, which
- * is invalid. */
+/* The block is stored under the current revision, not the next one. Otherwise a snapshot could
+ * contain a block that is newer than the snapshot's revision, which is invalid. */
 void mvcc_put_orphan_block(struct mvcc *m, uint64_t ino, uint32_t block, struct span data)
 {
 	ASSERT(mvcc_is_writer(m));
@@ -37,6 +36,7 @@ static int find_orphan_block(struct mvcc *m, MDB_txn *txn, uint64_t ino, uint32_
 	return backend_find_block_main(m->backend, txn, &id, &main);
 }
 
+/* Blocks are stored in order without gaps, so a binary search finds the first missing one. */
 int mvcc_count_orphan_blocks(struct mvcc *m, uint64_t ino, uint32_t most, uint32_t *out)
 {
 	uint32_t least = 0;

@@ -11,11 +11,11 @@ void pin_usage_note(struct mvcc *m, const struct record *r)
 	if (!n || !index_node_live(n) || n->size <= MVCC_INLINE_MAX)
 		return;
 	if ((r->flags & RECORD_TOMBSTONE) || r->ino != n->ino)
-		writer_u64(&m->writing.unnamed, n->ino);
+		writer_u64(&m->writing.unnamed, n->ino); /* pin_usage_end checks for other links. */
 	else if (r->rewritten == mvcc_next_revision(m))
 		pins_supersede(&m->pins, n->ino, PIN_WHOLE);
 	else if (r->size != n->size)
-		pins_supersede(&m->pins, n->ino, PIN_TAIL);
+		pins_supersede(&m->pins, n->ino, PIN_TAIL); /* An append replaces the last block. */
 }
 
 void pin_usage_end(struct mvcc *m)

@@ -72,8 +72,8 @@ bool pins_any(const struct pins *t)
 	return t->count > 0;
 }
 
-/* Sets the bytes that a pinned file version counts towards the quota, and charges them to the user
- * `uid`. The caller holds the lock of the pin table, as for the next two functions. */
+/* Sets the bytes that a pinned version counts towards the quota, and moves the charge to the user
+ * `uid`. The caller holds the lock of the pin table. */
 static void pin_charge(struct pin *h, uint32_t uid, uint64_t bytes)
 {
 	struct pins *t = h->table;

@@ -57,8 +57,7 @@ bool pin_is_revoked(const struct pin *h);
  * so each call needs one pin_release. */
 struct pin *pins_acquire(struct pins *t, uint64_t ino, uint64_t main, uint64_t size);
 void pin_release(struct pin *h);
-/* Returns the context pointer that was passed when the table that contains this pin was
- * initialized. */
+/* Returns the `ctx` that was passed to pins_init for this pin's table. */
 void *pin_context(const struct pin *h);
 bool pins_any(const struct pins *t);
 
@@ -71,8 +70,8 @@ void pins_supersede(struct pins *t, uint64_t ino, enum pin_part part);
 void pin_assign(struct pin *h, uint32_t uid, enum pin_part part);
 uint64_t pins_bytes(const struct pins *t);
 uint64_t pins_bytes_of(struct pins *t, uint32_t uid);
-/* Revokes the pins on old file versions of the non-root user who pins the most space (see
- * mvcc_revoke_pins). A revoked pin no longer protects any block from compaction. */
+/* Revokes the pins on old file versions of the non-root user who pins the most space, so that
+ * compaction may delete their blocks. Returns that uid, or 0 if there is no such user. */
 uint32_t pins_revoke(struct pins *t);
 
 /* Returns true if a version of the file with a revision in [from, end) is pinned. */
@@ -84,7 +83,8 @@ bool pins_await(struct pins *t, uint64_t ino);
 /* Lists the inode number of each pinned version below the revision `end`. The caller frees the
  * result. */
 uint64_t *pins_before(struct pins *t, uint64_t end, size_t *count);
-/* Works like pins_await, for the versions below the revision `end`. Returns their number. */
+/* Asks for the `released` callback when any pin of the file below the revision `end` is released,
+ * so that compaction can retry. Returns the number of such pins. */
 size_t pins_await_before(struct pins *t, uint64_t ino, uint64_t end);
 
 #endif

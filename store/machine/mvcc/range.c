@@ -12,8 +12,7 @@ struct range {
 	/* The exclusive end of the key range. An empty span means no upper bound. */
 	struct span end;
 	uint64_t bound;
-	/* The number of keys that the range scan may still return before it reaches the caller's
-	 * limit. */
+	/* The number of keys that may still be returned under the caller's limit. */
 	uint64_t left;
 	bool over;
 	size_t next_size;
@@ -49,8 +48,7 @@ static int next_chunk(struct range *g, struct mark marks[RANGE_CHUNK], uint64_t 
 	}
 	if (g->left == 0)
 		g->over = true;
-	/* The range scan continues at the last visited key plus a zero byte, which is the smallest
-	 * greater key. */
+	/* Resume at the last visited key plus a zero byte, the smallest greater key. */
 	if (!g->over && n) {
 		memcpy(g->next, n->key, n->key_size);
 		g->next[n->key_size] = 0;
@@ -61,6 +59,7 @@ static int next_chunk(struct range *g, struct mark marks[RANGE_CHUNK], uint64_t 
 	return 0;
 }
 
+/* Sets up a scan and fixes its revision. A `start` longer than any key gives an empty scan. */
 static int range_begin(struct range *g, struct mvcc *m, struct span start, struct span end,
 		       uint64_t rev_main, uint64_t limit)
 {

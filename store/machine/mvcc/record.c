@@ -113,6 +113,7 @@ size_t record_bytes(const struct record *r)
 	       (record_extension(r) ? sizeof(uint64_t) : 0);
 }
 
+/* Checks the size limits. A small regular file has all its content inline, a large one none. */
 static bool sizes_fit(const struct record *r)
 {
 	if (r->key.size > MVCC_KEY_MAX || r->xattrs.size > MVCC_XATTRS_MAX ||

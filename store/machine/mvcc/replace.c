@@ -14,8 +14,7 @@
 
 struct pin_check {
 	const struct mvcc *m;
-	/* A read transaction on the store that was loaded from the snapshot, or NULL if none could
-	 * be started. */
+	/* A read transaction on the new store, or NULL if none could be started. */
 	MDB_txn *txn;
 };
 
@@ -53,12 +52,13 @@ static void revoke_lost_pins(struct mvcc *m)
 {
 	struct pin_check j = {.m = m};
 	if (backend_begin(m->backend, &j.txn))
-		j.txn = NULL;
+		j.txn = NULL; /* Then all versions below the compact revision count as lost. */
 	pins_revoke_if(&m->pins, version_is_gone, &j);
 	if (j.txn)
 		backend_end(m->backend, j.txn);
 }
 
+/* Swaps the data of the two stores. Their locks, threads and pins of open files stay in place. */
 static void exchange_stores(struct mvcc *m, struct mvcc *with)
 {
 	EXCHANGE(m->backend, with->backend);
@@ -79,8 +79,7 @@ static void exchange_stores(struct mvcc *m, struct mvcc *with)
 	EXCHANGE(m->committer.compaction, with->committer.compaction);
 }
 
-/* Frees the replaced store. Its LMDB environment stays open until the last read transaction
- * ends. */
+/* Frees the replaced store. Its LMDB environment stays open until the last reader is done. */
 static void free_replaced_store(struct mvcc *old)
 {
 	backend_retire(old->backend);

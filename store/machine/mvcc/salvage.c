@@ -1,6 +1,5 @@
-/* Repairs a corrupt store by deleting the entries that fail their checksums, so that the store
- * opens again. A "stand-in" is a safe substitute for a lost metadata value, such as etcd's
- * users. */
+/* Repairs a corrupt store by deleting the entries that fail their checksums, so that it opens
+ * again. A "stand-in" is a safe substitute for a lost metadata value, such as etcd's users. */
 #include "base/error.h"
 #include "base/escape.h"
 #include "store/machine/mvcc/internal.h"
@@ -39,7 +38,8 @@ static void salvage_report_record(struct salvage *s, const uint8_t *key, struct 
 	salvage_report(s, what, r.key);
 }
 
-/* Returns true if an LMDB entry fails its checksum, and reports the entry as lost. */
+/* Returns true if a record or metadata value fails its checksum, and reports it as lost. For a
+ * metadata value, also notes whether it needs the stand-in. */
 static bool salvage_is_corrupt(struct salvage *s, MDB_dbi dbi, const MDB_val *key,
 			       const MDB_val *value)
 {
@@ -52,12 +52,11 @@ static bool salvage_is_corrupt(struct salvage *s, MDB_dbi dbi, const MDB_val *ke
 		return true;
 	}
 	if (key->mv_size == strlen(META_STATE) && memcmp(name, META_STATE, key->mv_size) == 0)
-		/* Skip the entry with the store's global counters, because backend_open has
-		 * verified its checksum already. */
+		/* backend_open has already verified the global counters. */
 		return false;
 	if (backend_check_keyed(name, key->mv_size, stored, &rest) == 0)
 		return false;
-	const struct span noted = {name + 1, key->mv_size - 1};
+	const struct span noted = {name + 1, key->mv_size - 1}; /* Without the prefix byte. */
 	salvage_report(s, "what was noted as ", noted);
 	rest = (struct span){stored.data, stored.size - MIN(stored.size, sizeof(uint32_t))};
 	s->needs_stand_in |= s->stand_in && s->stand_in->replaces(noted, rest);
@@ -79,6 +78,7 @@ static int salvage_database(struct salvage *s, MDB_txn *txn, MDB_dbi dbi)
 	return rc == MDB_NOTFOUND ? 0 : rc;
 }
 
+/* Writes the stand-in, based on the intact value of that name if any. Returns an LMDB code. */
 static int salvage_put_stand_in(struct salvage *s, MDB_txn *txn)
 {
 	const struct mvcc_stand_in *in = s->stand_in;
@@ -87,13 +87,13 @@ static int salvage_put_stand_in(struct salvage *s, MDB_txn *txn)
 	if (backend_find_meta(&s->backend, txn, in->name, &present) != 0)
 		present = (struct span){0};
 	in->encode(present, &value);
-	writer_u8(&key, 'u');
+	writer_u8(&key, 'u'); /* The key prefix of values from mvcc_put_meta. */
 	writer_raw(&key, in->name.data, in->name.size);
 	int rc = backend_put_checked(txn, s->backend.metas, key.data, key.size,
 				     writer_span(&value, 0, value.size));
 	s->events->lost(s->events->ctx, in->loss);
 	writer_free(&key);
-	writer_wipe(&value);
+	writer_wipe(&value); /* It may hold credentials. */
 	return rc;
 }
 
@@ -127,6 +127,7 @@ int mvcc_salvage(const struct mvcc_config *config, const struct mvcc_stand_in *s
 		s.stand_in = stand_in && state.format >= stand_in->format ? stand_in : NULL;
 		error = salvage_all(&s);
 		if (!error && state.format >= MVCC_FORMAT_PACKED)
+			/* Expands deltas in current files. */
 			error = pack_restore_current(&s.backend);
 		if (!error)
 			error = backend_sync(&s.backend);

@@ -45,8 +45,7 @@ static int read_staged_chunk(struct mvcc *m, MDB_txn *txn, const struct stage_id
 	return backend_find_stage(m->backend, txn, id, chunk, out);
 }
 
-/* The store's lock is held throughout, so that no write buffer is freed while `fn` reads a
- * chunk. */
+/* The lock is held throughout, so that no write buffer is freed while `fn` reads a chunk. */
 int mvcc_stage_read(struct mvcc *m, const struct stage_id *id,
 		    int (*fn)(void *ctx, struct span data), void *ctx)
 {
@@ -108,9 +107,8 @@ void mvcc_stage_drop(struct mvcc *m, const struct stage_id *below)
 		else
 			m->stages[kept++] = s;
 	}
-	/* Update the running hash that detects diverged replicas. Hashing the argument `below` is
-	 * enough to describe the deletion, because the deleted chunks were hashed when they were
-	 * stored. */
+	/* Update the hash that detects diverged replicas. Hashing `below` is enough, because the
+	 * deleted chunks were hashed when they were stored. */
 	if (kept < m->stages_count)
 		m->state.hash = hash_stage_drop(m->state.hash, below);
 	m->stages_count = kept;

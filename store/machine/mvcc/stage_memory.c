@@ -26,7 +26,7 @@ struct stage_memory *stage_memory_new(struct span chunk, bool first)
 			    MAP_PRIVATE | MAP_ANONYMOUS | MAP_NORESERVE, -1, 0);
 	bool mapped = data != MAP_FAILED;
 	if (!mapped)
-		data = xmalloc(chunk.size + 1);
+		data = xmalloc(chunk.size + 1); /* Never 0 bytes. */
 	*s = (struct stage_memory){
 		.references = 1, .chunks = 1, .mapped = mapped, .data = data, .size = chunk.size};
 	if (mapped)

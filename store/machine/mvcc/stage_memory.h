@@ -13,16 +13,16 @@
 struct stage_memory {
 	atomic_uint references;
 	uint32_t chunks; /* The number of chunks in `data`. */
-	/* True if `data` has its own mmap(2) region, with room for more chunks of the write. */
+	/* True if `data` has its own mmap(2) region, with space for more chunks of the write. */
 	bool mapped;
 	uint8_t *data;
 	size_t size;
 };
 
-/* Returns memory with a copy of the chunk, and with one reference. `first` is true if the chunk
- * begins its write. Only the first chunk of a large write gets room for more. */
+/* Returns memory with a copy of the chunk, and one reference. If the chunk is large and `first` in
+ * its write, address space is reserved for the rest, unless mmap fails. */
 struct stage_memory *stage_memory_new(struct span chunk, bool first);
-/* Copies a chunk to the end. Returns false if there is no room. */
+/* Copies a chunk to the end. Returns false if it does not fit. */
 bool stage_memory_append(struct stage_memory *s, struct span chunk);
 /* Returns whether `bytes` is a part of `s`, which may be NULL. */
 bool stage_memory_contains(const struct stage_memory *s, struct span bytes);

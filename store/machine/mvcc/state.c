@@ -1,7 +1,7 @@
 /* Encodes and decodes the store's state, which is its global counters. In every format version, the
  * state starts with that version as a u32.
  *
- * In versions 2 to 6, eight u64 values follow: cluster id, applied index, term, revision, compact
+ * In known versions, eight u64 values follow: cluster id, applied index, term, revision, compact
  * revision, next inode number, last time and hash. A u32 CRC32C of all preceding bytes ends the
  * state. */
 #include "store/machine/mvcc/state.h"
@@ -31,8 +31,8 @@ bool state_is_known(const struct state *s)
 	return s->format >= MVCC_FORMAT && s->format <= MVCC_FORMAT_LATEST;
 }
 
-/* Tells corrupt store counters from those that a newer release wrote. Returns true, meaning
- * corrupt, if the checksum matches once a known format version is substituted. */
+/* For a state with an unknown format version: returns true if the checksum matches once a known
+ * version is substituted. The version field is then corrupt, rather than from a newer release. */
 static bool state_was_known(struct span bytes)
 {
 	const uint8_t *data = bytes.data;
@@ -63,7 +63,7 @@ int state_decode(struct span bytes, struct state *out)
 		    !reader_done(&r))
 			return -EBADMSG;
 	} else if (s.format > UINT8_MAX || state_was_known(bytes)) {
-		/* No release will count its formats that far. */
+		/* The version is corrupt: implausibly high, or a damaged known one. */
 		return -EBADMSG;
 	}
 	if (r.failed)

@@ -3,8 +3,7 @@
 
 #include <string.h>
 
-/* Thins out the table of sampled revision times: drops every second sample, and doubles the spacing
- * of future samples. */
+/* Drops every second sample, and doubles the spacing of future samples. */
 static void time_index_thin(struct time_index *t)
 {
 	size_t kept = 0;
@@ -65,8 +64,7 @@ void time_index_drop(struct time_index *t, uint64_t below)
 	t->count -= gone;
 	memmove(t->revisions, t->revisions + gone, t->count * sizeof t->revisions[0]);
 	memmove(t->times_ns, t->times_ns + gone, t->count * sizeof t->times_ns[0]);
-	/* The table of revision times is mostly empty now, so sample future revisions more
-	 * densely. */
+	/* If the table is mostly empty now, sample future revisions more densely. */
 	if (t->count < TIME_INDEX_MAX / 4 && t->spacing > 1)
 		t->spacing /= 2;
 }

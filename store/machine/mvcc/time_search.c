@@ -8,7 +8,7 @@
 
 #include <errno.h>
 
-/* Reads the first record of a revision. Returns -ENOENT if there is none. */
+/* Reads a revision's time and author from its first record. Returns -ENOENT if there is none. */
 static int read_commit(struct mvcc *m, uint64_t revision, struct mvcc_commit *out)
 {
 	const struct rev first = {revision, 0};
@@ -33,8 +33,8 @@ static int read_commit(struct mvcc *m, uint64_t revision, struct mvcc_commit *ou
 }
 
 /* Gives a revision without records (on a mirror, or skipped by a restore) the time of the next one
- * that has some. So times still rise with revisions, and a search by time ends before the gap. The
- * revision itself may be the compact revision, whose events can't be read. */
+ * that has some, so that times still rise with revisions. The scan starts at revision + 1, because
+ * `revision` may be the compact revision, whose events can't be read. */
 static int read_gap_commit(struct mvcc *m, uint64_t revision, struct mvcc_commit *out)
 {
 	struct mvcc_commit next = {.time_ns = mvcc_last_time(m)};
@@ -77,11 +77,12 @@ static struct revision_range begin_search(struct mvcc *m, int64_t time_ns)
 		time_index_bracket(&m->times, time_ns, &b.low, &b.high);
 	mvcc_unlock_shared(m);
 	if (b.low < b.compact_rev)
-		b.low = 0;
+		b.low = 0; /* It can no longer be read, so there is no known lower bound. */
 	return b;
 }
 
-/* Finds the last revision made by `time_ns`. Returns -ENODATA if compacted, or -ENOENT if none. */
+/* Finds the last revision made by `time_ns`. Returns -ENODATA if compacted, or -ENOENT if none. The
+ * search starts at revision 2 or later, because revision 1, the empty tree, has no time. */
 static int search_by_time(struct mvcc *m, int64_t time_ns, uint64_t *out)
 {
 	struct revision_range b = begin_search(m, time_ns);
@@ -116,8 +117,7 @@ int mvcc_revision_at(struct mvcc *m, int64_t time_ns, uint64_t *out)
 {
 	int error;
 	uint64_t compact_rev;
-	/* Retry if compaction advanced during the search, because the oldest readable revision has
-	 * changed. */
+	/* Retry if compaction moved the oldest readable revision during the search. */
 	do {
 		compact_rev = mvcc_compact_revision(m);
 		error = search_by_time(m, time_ns, out);

@@ -46,7 +46,7 @@ void usage_add(struct usage *u, uint32_t uid, uint64_t bytes)
 	if (at == u->count || u->owners[at].uid != uid)
 		usage_insert(u, at, uid);
 	u->owners[at].bytes += bytes;
-	if (u->owners[at].bytes == 0)
+	if (u->owners[at].bytes == 0) /* usage_subtract adds a negated count. */
 		memmove(&u->owners[at], &u->owners[at + 1], (--u->count - at) * sizeof(*u->owners));
 }
 

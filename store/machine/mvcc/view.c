@@ -1,6 +1,5 @@
 /* view.c: a view keeps the revisions from its `floor` on readable, by delaying compaction. A walk
- * iterates over a view's keys, and copies them in batches so that it holds the lock only
- * briefly. */
+ * iterates over a view's keys, copying them in batches so that it holds the lock only briefly. */
 #include "base/assertion.h"
 #include "store/machine/mvcc/internal.h"
 
@@ -8,8 +7,7 @@
 #include <sys/param.h>
 #include <sys/stat.h>
 
-/* An iterator copies only this many index entries after a seek, because another seek often
- * follows. */
+/* A walk copies only this many entries after a seek, because another seek often follows. */
 #define STRIDE_MIN 4u
 #define STRIDE_MAX 512u
 /* The type of an entry whose file type only its record can tell. */
@@ -40,7 +38,7 @@ void mvcc_view_close(struct mvcc_view *v)
 	pthread_mutex_lock(&v->m->committer.lock);
 	LIST_REMOVE(v, link);
 	if (v->floor < mvcc_compact_revision(v->m))
-		pthread_cond_signal(&v->m->committer.wake);
+		pthread_cond_signal(&v->m->committer.wake); /* Compaction may be waiting. */
 	pthread_mutex_unlock(&v->m->committer.lock);
 	v->m = NULL;
 }
@@ -76,7 +74,7 @@ int view_check(const struct mvcc_view *v, uint64_t revision)
 
 int mvcc_view_load(const struct mvcc_view *v, struct rev stored, struct record *out)
 {
-	int error = mvcc_load(v->m, stored, UINT64_MAX, out);
+	int error = mvcc_load(v->m, stored, UINT64_MAX, out); /* No check for compaction. */
 	if (!view_is_replaced(v))
 		return error;
 	/* A snapshot may have replaced the store. The new store may still have this old record, but
@@ -86,6 +84,8 @@ int mvcc_view_load(const struct mvcc_view *v, struct rev stored, struct record *
 	return mvcc_get_stored(v->m, stored, out);
 }
 
+/* Describes a key at a revision, with type 0 if it does not exist then. The index caches only the
+ * newest file type, so an older version of a key whose type has changed gets TYPE_UNKNOWN. */
 static struct copied view_describe(const struct index_node *n, uint64_t revision)
 {
 	struct index_view at;
@@ -97,6 +97,7 @@ static struct copied view_describe(const struct index_node *n, uint64_t revision
 	return c;
 }
 
+/* Fills in *out, and reads the file type from the record if the index did not know it. */
 static int view_fill_entry(const struct mvcc_view *v, const struct copied *c, struct span path,
 			   struct mvcc_entry *out)
 {

@@ -31,6 +31,7 @@ static bool xattr_block_is(struct mvcc *m, const struct block_id *id, struct spa
 	return same;
 }
 
+/* Unused blocks are stored as holes, which clears them when the attributes have shrunk. */
 bool xattr_blocks_put(struct mvcc *m, const struct record *r)
 {
 	if (r->flags & RECORD_TOMBSTONE)
@@ -39,8 +40,8 @@ bool xattr_blocks_put(struct mvcc *m, const struct record *r)
 	const struct index_node *before = ino_index_find(&m->index.inodes, r->ino);
 	if (!in_blocks && !(before && before->xattrs_cost > 0))
 		return false;
-	/* A file can be moved out of a mirror's paths and back (copy.h). Compaction deletes its
-	 * earlier blocks, so they must be written again. */
+	/* On a mirror (`sparse`), a file can leave the mirrored paths and return. Compaction
+	 * deletes its earlier blocks, so they must all be written again. */
 	const bool returns = m->sparse && !before;
 	struct reader in = reader_over(r->xattrs.data, in_blocks ? r->xattrs.size : 0);
 	for (uint32_t i = 0; i < XATTR_BLOCKS; i++) {

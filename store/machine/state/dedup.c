@@ -116,7 +116,7 @@ void dedup_use_ino(struct dedup_window *s, uint64_t ino)
 	r->used[(ino - r->first) / 64] |= (uint64_t)1 << ((ino - r->first) % 64);
 }
 
-static void encode_numbers(const struct dedup_window *s, struct writer *w)
+static void encode_ino_ranges(const struct dedup_window *s, struct writer *w)
 {
 	if (s->numbers[0].first == 0)
 		return;
@@ -128,7 +128,7 @@ static void encode_numbers(const struct dedup_window *s, struct writer *w)
 	writer_u8(w, 1);
 }
 
-static void decode_numbers(struct reader *r, struct dedup_window *s)
+static void decode_ino_ranges(struct reader *r, struct dedup_window *s)
 {
 	for (size_t i = 0; i < DEDUP_RANGES; i++) {
 		s->numbers[i].first = reader_u64(r);
@@ -152,7 +152,7 @@ void dedup_encode(const struct dedup_window *s, struct writer *w)
 		for (uint64_t word = first; word <= last; word++)
 			writer_u64(w, s->seen[word % DEDUP_WORDS]);
 	}
-	encode_numbers(s, w);
+	encode_ino_ranges(s, w);
 }
 
 static uint64_t top_bit(uint64_t word)
@@ -166,8 +166,8 @@ int dedup_decode(struct span bytes, struct dedup_window *s)
 	struct dedup_window got = {.origin = s->origin};
 	got.epoch = reader_u64(&r);
 	got.low_water = got.end = reader_u64(&r);
-	bool given = reader_left(&r) % 8 == 1 && reader_left(&r) > RANGES_BYTES;
-	size_t words = (reader_left(&r) - (given ? RANGES_BYTES : 0)) / 8;
+	bool has_inos = reader_left(&r) % 8 == 1 && reader_left(&r) > RANGES_BYTES;
+	size_t words = (reader_left(&r) - (has_inos ? RANGES_BYTES : 0)) / 8;
 	if (words > DEDUP_WORDS)
 		return -EBADMSG;
 	uint64_t word = 0;
@@ -177,8 +177,8 @@ int dedup_decode(struct span bytes, struct dedup_window *s)
 		if (i == 0 && (word & ~(UINT64_MAX << (got.low_water % 64))))
 			return -EBADMSG;
 	}
-	if (given)
-		decode_numbers(&r, &got);
+	if (has_inos)
+		decode_ino_ranges(&r, &got);
 	if (!reader_done(&r) || (words > 0 && word == 0))
 		return -EBADMSG;
 	if (words > 0)
@@ -207,15 +207,15 @@ struct dedup_window *dedup_table_get(struct dedup_table *s, uint64_t origin)
 	made->origin = origin;
 	snprintf(made->name, sizeof(made->name), PREFIX "%llu", (unsigned long long)origin);
 	s->items = items;
-	/* Keep the windows sorted by node id, so that all nodes iterate over them in the same
-	 * order. */
+	/* Sort by node id, so that all nodes iterate over the windows in the same order. */
 	size_t at = s->count++;
 	for (; at > 0 && s->items[at - 1]->origin > origin; at--)
 		s->items[at] = s->items[at - 1];
 	return s->items[at] = made;
 }
 
-static int load_one(void *ctx, struct span name, struct span value)
+/* Loads a metadata value into the table if it is a window, and ignores any other. */
+static int load_window(void *ctx, struct span name, struct span value)
 {
 	struct dedup_table *s = ctx;
 	size_t prefix = strlen(PREFIX);
@@ -244,7 +244,7 @@ static int load_one(void *ctx, struct span name, struct span value)
 int dedup_table_load(struct dedup_table *s, struct mvcc *m)
 {
 	struct dedup_table got = {0};
-	int err = mvcc_each_meta(m, load_one, &got);
+	int err = mvcc_each_meta(m, load_window, &got);
 	if (err < 0) {
 		dedup_table_done(&got);
 		return err;
@@ -262,7 +262,7 @@ void dedup_table_retain(struct dedup_table *s, struct mvcc *m, const struct raft
 			s->items[kept++] = one;
 			continue;
 		}
-		const struct stage_id all = {one->origin, UINT64_MAX, 0};
+		const struct stage_id all = {one->origin, UINT64_MAX, 0}; /* Matches every epoch. */
 		mvcc_stage_drop(m, &all);
 		mvcc_put_meta(m, (struct span){one->name, strlen(one->name)},
 			      (struct span){NULL, 0});

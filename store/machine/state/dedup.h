@@ -10,7 +10,7 @@
 #include <stdbool.h>
 
 /* The number of 64-bit words in a dedup window's bitmap. There is one extra word, because the
- * window's lowest sequence number can lie in the middle of a word. */
+ * window's lowest sequence number can fall in the middle of a word. */
 #define DEDUP_WORDS (COMMAND_WINDOW / 64u + 1u)
 #define DEDUP_NAME_BYTES 32
 
@@ -75,6 +75,7 @@ bool dedup_ino_available(const struct dedup_window *s, uint64_t ino);
 void dedup_use_ino(struct dedup_window *s, uint64_t ino);
 /* Encodes a dedup window for the store. The size depends on the number of operations in flight. */
 void dedup_encode(const struct dedup_window *s, struct writer *w);
+/* Decodes a window into `s`, keeping its node id and name. Returns -EBADMSG if it is malformed. */
 int dedup_decode(struct span bytes, struct dedup_window *s);
 
 #endif

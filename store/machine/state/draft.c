@@ -164,8 +164,8 @@ int drafts_load(struct mvcc *m, struct drafts *out)
 	for (struct draft *d = out->all; d < out->all + count; d++) {
 		if (d->undo_ns == 0 || d->cluster_id == mvcc_cluster_id(m))
 			continue;
-		d->undo_ns = 0;
-		d->revision = UINT64_MAX;
+		d->undo_ns = 0;           /* The draft is from before a restore: cancel its undo. */
+		d->revision = UINT64_MAX; /* It no longer holds back compaction. */
 	}
 	out->count = count;
 	return 0;
@@ -181,7 +181,7 @@ void drafts_save(struct mvcc *m, const struct drafts *d)
 	ASSERT(d->count <= DRAFTS_MAX);
 	struct writer w = {0};
 	for (uint32_t i = 0; i < d->count; i++)
-		if (d->all[i].lease != 0)
+		if (d->all[i].lease != 0) /* A lease of 0 marks a deleted draft. */
 			draft_encode(&w, &d->all[i]);
 	mvcc_put_meta(m, meta_name, (struct span){w.data, w.size});
 	writer_free(&w);
@@ -202,7 +202,7 @@ void draft_cache_set(struct draft_cache *c, const struct drafts *d)
 	for (uint32_t i = 0; i < d->count; i++) {
 		struct draft one = d->all[i];
 		one.path = (struct span){0};
-		if (one.lease != 0)
+		if (one.lease != 0) /* A lease of 0 marks a deleted draft. */
 			c->drafts.all[c->drafts.count++] = one;
 	}
 	pthread_mutex_unlock(&c->mutex);

@@ -113,6 +113,7 @@ struct draft_outcome {
 	struct span leased_keys;
 };
 #define DRAFT_LEASED_KEYS_MAX 16u
+/* Encodes the reply to a commit. `leased` counts the keys skipped because they have a lease. */
 void draft_outcome_encode(struct writer *w, const struct draft_outcome *o);
 void draft_outcome_decode(struct reader *r, struct draft_outcome *out);
 

@@ -6,7 +6,7 @@
  *          cost, then the last command of the hold, without ranges. Valid: the command is a WRITE
  *          with WRITE_HOLD.
  *
- * The ranges lie in a stage of origin 0, which is the id of no member. */
+ * The written data is kept in a "stage", the chunk storage for large writes, under node id 0. */
 #include "store/machine/state/hold.h"
 
 #include "base/alloc.h"
@@ -38,6 +38,7 @@ static void hold_free(struct hold_entry *h)
 	free(h);
 }
 
+/* Sets h->command and h->id from h->encoded, which must be a WRITE with WRITE_HOLD. */
 static int hold_decode_command(struct hold_entry *h)
 {
 	const struct command *c = &h->command;
@@ -50,6 +51,7 @@ static int hold_decode_command(struct hold_entry *h)
 	return 0;
 }
 
+/* An mvcc_each_meta callback that adds each "hold/SLOT" value to the table. */
 static int hold_load(void *ctx, struct span name, struct span value)
 {
 	struct hold_table *t = ctx;
@@ -198,6 +200,7 @@ bool hold_table_blocks(const struct hold_table *t, struct mvcc *m, const struct 
 	 * such writes. Its place in the order of changes was fixed when it was stored. */
 	if (c->type == COMMAND_WRITE && c->write.flags & WRITE_AS_HELD)
 		return false;
+	/* `settled`: the issuer has already waited. */
 	if (c->settled || t->count == 0)
 		return false;
 	struct hold_target targets[2];
@@ -251,7 +254,7 @@ void hold_persist(const struct hold_entry *h, struct mvcc *m)
 	writer_free(&w);
 }
 
-/* Appends a part's byte ranges to the hold's data, which is stored as staged chunks. */
+/* Appends the byte ranges that one command writes to the hold's stored data. */
 static void hold_add_ranges(struct hold_entry *h, struct mvcc *m, const struct hold_part *part)
 {
 	struct writer w = {0};
@@ -313,18 +316,18 @@ void hold_store(struct hold_table *t, struct mvcc *m, const struct hold_part *pa
 	} else if (old) {
 		mvcc_stage_drop_one(m, &(struct stage_id){.number = old->stage});
 	}
-	if (!(c.write.flags & WRITE_MARK))
+	if (!(c.write.flags & WRITE_MARK)) /* WRITE_MARK is a placeholder without data. */
 		hold_add_ranges(h, m, part);
-	/* A WRITE names the file version on which it is based, unless it directly follows a
-	 * writeback from the same mount. That writeback made the file's current version, so use
-	 * this version as the base. */
+	/* A WRITE to an existing file has no base revision if it directly follows a writeback from
+	 * the same mount. That writeback made the current version, so use it as the base. The
+	 * maximal base_size means that no bytes count as appended by others. */
 	if (c.write.base == 0 && !(c.write.flags & WRITE_NUMBERED) &&
 	    mvcc_locate_inode(m, c.ino, &stored) == 0) {
 		c.write.base = stored.main;
 		c.write.base_size = INT64_MAX;
 	}
 	c.write.flags &= ~(uint32_t)WRITE_STAGED;
-	c.write.ranges_count = 0;
+	c.write.ranges_count = 0; /* The data is stored separately from the command. */
 	command_encode(&h->encoded, &c);
 	int err = hold_decode_command(h);
 	ASSERT(err == 0);

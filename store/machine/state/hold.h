@@ -93,7 +93,7 @@ struct hold_target {
 	uint64_t dir_ino;  /* The inode number of the key's directory, or 0 if it is missing. */
 	struct span name;  /* The last component of the key. It points into the key. */
 };
-/* Looks a key up. It takes the lock of mvcc, so do not hold the table's mutex. */
+/* Finds a key's inode and its parent's, or 0 if missing. Call it without the table's mutex. */
 void hold_target_find(struct mvcc *m, struct span key, struct hold_target *out);
 /* Returns true if applying the held save would change or create the file or directory that `target`
  * describes. */
@@ -116,8 +116,8 @@ struct hold_part {
 	uint64_t cost;
 	uint64_t index;
 };
-/* Creates, replaces or extends the held save that the command names. A new one needs a free
- * table slot. */
+/* Stores a WRITE as a held save. If hold.parts is nonzero, it extends the existing one. Otherwise
+ * it replaces it, or creates one, which needs a free table slot. */
 void hold_store(struct hold_table *t, struct mvcc *m, const struct hold_part *part);
 /* Stores a held save again, after a change of its `cost` or `growth`. */
 void hold_persist(const struct hold_entry *h, struct mvcc *m);

@@ -120,7 +120,7 @@ void labels_encode_for(struct writer *w, const struct labels *l, const char *nam
 	writer_u64(w, l->birth);
 	writer_u64(w, l->version);
 	const size_t count_offset = w->size;
-	writer_u32(w, 0);
+	writer_u32(w, 0); /* The count is filled in below. */
 	for (uint32_t i = 0; i < l->count; i++) {
 		const struct revocation *r = &l->revoked[i];
 		if (*name && strcmp(r->name, name) != 0 && !label_is_below(r->name, name) &&
@@ -222,6 +222,7 @@ void label_issued_store(struct mvcc *m, const char *label, struct span paths)
 	mvcc_put_meta(m, issued_name(label, name), paths);
 }
 
+/* An mvcc_each_meta callback that appends the NAME of each "label/NAME" value, with a NUL. */
 static int add_issued_name(void *ctx, struct span name, struct span value)
 {
 	const size_t prefix = strlen(ISSUED_PREFIX);

@@ -58,16 +58,17 @@ int labels_load(struct mvcc *m, struct labels *out);
 void labels_done(struct labels *l);
 /* Writes the table into the store. Call it between mvcc_begin and mvcc_end. */
 void labels_store(struct mvcc *m, const struct labels *l);
+/* Returns true if the label or one of its ancestors was revoked after this key was issued. */
 bool labels_revoked(const struct labels *l, const struct label *label);
 /* Returns the stamp that a new key for the label `name` gets. */
 uint64_t labels_stamp(const struct labels *l, const char *name);
-/* Gives the label a later stamp, which is at least `time_ns`. */
+/* Revokes a label's existing keys by raising its stamp to at least `time_ns`. */
 void labels_revoke(struct labels *l, const char *name, uint64_t time_ns);
 
 /* Encodes the table with only the revocations of `name`, and of the labels above and below it. An
  * empty name selects all revocations. */
 void labels_encode_for(struct writer *w, const struct labels *l, const char *name);
-/* Returns -EBADMSG if the bytes are no valid table. */
+/* Decodes the table of revoked labels. Returns -EBADMSG if it is malformed. */
 int labels_decode(struct span bytes, struct labels *out);
 
 /* A label is issued once a member has made a key for it. Only members keep these records. */

@@ -85,6 +85,7 @@ struct leases *leases_new(void)
 	return l;
 }
 
+/* Returns the index at which the lease is, or would be inserted, in the sorted table. */
 static uint32_t lease_position(const struct leases *l, uint64_t id)
 {
 	uint32_t low = 0;
@@ -128,6 +129,7 @@ static struct attached *find_key(const struct leases *l, struct span key)
 	return a;
 }
 
+/* Attaches a key to a lease in memory, at the given index of the lease's array of keys. */
 static void put_key(struct leases *l, struct lease *one, uint32_t slot, struct span key)
 {
 	struct attached *a = xmalloc(sizeof(*a) + key.size);
@@ -246,6 +248,7 @@ int leases_load(struct leases *l, struct mvcc *m)
 	int err = mvcc_each_meta(m, load_one, loaded);
 	for (uint32_t i = 0; i < loaded->has.count && err == 0; i++) {
 		const struct lease *one = loaded->has.items[i];
+		/* A count of 0 means that keys were stored for a lease that does not exist. */
 		err = one->renewals == 0 || (one->expired && one->slots_count > 0) ? -EBADMSG : 0;
 	}
 	if (err == 0) {
@@ -311,6 +314,7 @@ int leases_each_key(struct leases *l, uint64_t id, int (*fn)(void *ctx, struct s
 	return rc;
 }
 
+/* Writes a lease's metadata value, or with `gone` deletes it by writing an empty one. */
 static void persist_lease(struct mvcc *m, const struct lease *one, bool gone)
 {
 	char name[NAME_BYTES];
@@ -360,7 +364,7 @@ void leases_set_scope(struct leases *l, struct mvcc *m, uint64_t id, uint64_t sc
 	persist_lease(m, one, false);
 }
 
-/* Raising the count restarts the lease's timer, and voids each expiry that is still in flight. */
+/* Raises the renewal count, which restarts the timer and cancels any expiry still in flight. */
 static void begin_period(struct leases *l, struct mvcc *m, uint64_t id, bool expired)
 {
 	struct lease *one = find_lease(l, id);
@@ -469,12 +473,13 @@ void leases_set_expiry(struct leases *l, uint64_t id, int64_t until_ns)
 	pthread_mutex_lock(&l->lock);
 	struct lease *one = find_lease(l, id);
 	if (one) {
-		one->noted = one->renewals;
+		one->noted = one->renewals; /* Keeps leases_tick from restarting the timer. */
 		one->until_ns = until_ns;
 	}
 	pthread_mutex_unlock(&l->lock);
 }
 
+/* Returns the time until expiry. A renewal that the timer has not seen yet gives the full TTL. */
 static int64_t remaining_time_ns(const struct lease *one, int64_t now_ns)
 {
 	if (one->expired)

@@ -62,6 +62,7 @@ void leases_set_scope(struct leases *l, struct mvcc *m, uint64_t id, uint64_t sc
 void leases_renew(struct leases *l, struct mvcc *m, uint64_t id);
 /* Raises the renewal count, and marks the lease as expired. leases_may_linger must be true. */
 void leases_expire(struct leases *l, struct mvcc *m, uint64_t id);
+/* Deletes a lease and its list of attached keys. The caller deletes the keys themselves. */
 void leases_revoke(struct leases *l, struct mvcc *m, uint64_t id);
 /* Attaches a key to a lease that is not expired, and detaches it from any other lease. */
 void leases_attach(struct leases *l, struct mvcc *m, uint64_t id, struct span key);

@@ -88,7 +88,7 @@ void ledger_decay(struct ledger *l, int64_t now_ns, uint64_t capacity, uint64_t 
 	l->count = kept;
 }
 
-/* Returns the index of the user's account, or l->count if the user has none yet. */
+/* Returns the index of the user's account, or l->count if new. Excess users share the last one. */
 static uint32_t ledger_slot(const struct ledger *l, uint32_t uid)
 {
 	uint32_t i = 0;

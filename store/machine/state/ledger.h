@@ -42,9 +42,9 @@ int ledger_load(struct mvcc *m, struct ledger *out);
 /* Stores the ledger. Call it between mvcc_begin and mvcc_end. */
 void ledger_save(struct mvcc *m, const struct ledger *l);
 
-/* Reduces the history charged to each user, according to the elapsed time. `capacity` is the space
- * for history in bytes. A user's account is removed once the compact revision `compact_rev` reaches
- * the account's last revision. */
+/* Reduces the history charged to each user by half of `capacity`, the space for history, per
+ * LEDGER_PERIOD_S elapsed. An account is removed once it is empty, or once its last revision has
+ * been compacted (`compact_rev`). */
 void ledger_decay(struct ledger *l, int64_t now_ns, uint64_t capacity, uint64_t compact_rev);
 /* Returns true if the user may create `bytes` more history. Users share `capacity` bytes by the
  * rule in user_share.h. */
@@ -68,8 +68,8 @@ struct ledger_state {
 };
 /* Returns the bytes of history that all users together may create. */
 uint64_t ledger_history_bytes(uint64_t capacity, uint64_t live);
-/* Returns true if the user may create `bytes` more history in a store that is nearly full. That is
- * always so while only this user's own history would be pushed out. */
+/* Returns true if the user may create `bytes` more history in a nearly full store. There is no
+ * limit if the capacity is 0, or if only this user's own history would be pushed out. */
 bool ledger_admits(const struct ledger *l, uint32_t uid, uint64_t bytes, struct ledger_state state);
 
 #endif

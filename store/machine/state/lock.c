@@ -47,21 +47,21 @@ void lease_set_add(struct lease_set *s, uint64_t lease)
 	s->ids[s->count++] = lease;
 }
 
-/* Returns true if the user may take two more entries in the table of file locks. Two limits apply:
- * the user's share of the whole table, and of the entries allowed for one mount. */
+/* Returns true if two more entries (a lock, and the split that it may cause) fit into the user's
+ * share of both the whole table and the entries allowed per mount. */
 static bool has_room(const struct table *t, const struct lock *want, const struct lease_set *ended)
 {
-	uint32_t used = 0, own = 0, own_here = 0;
+	uint32_t used = 0, own = 0, own_in_mount = 0;
 	for (uint32_t i = 0; i < t->counts_count; i++) {
 		const struct lock_count *c = &t->counts[i];
 		if (lease_set_has(ended, c->lease))
 			continue;
 		used += c->count;
 		own += c->uid == want->uid ? c->count : 0;
-		own_here += c->uid == want->uid && c->lease == want->lease ? c->count : 0;
+		own_in_mount += c->uid == want->uid && c->lease == want->lease ? c->count : 0;
 	}
 	return user_share_allows(want->uid, own, used, LOCKS_MAX, 2) &&
-	       user_share_allows(want->uid, own_here, table_count_of(t, want->lease),
+	       user_share_allows(want->uid, own_in_mount, table_count_of(t, want->lease),
 				 LOCKS_PER_LEASE_MAX, 2);
 }
 
@@ -167,7 +167,7 @@ static void unlock_range(struct locks *l, const struct lock *range)
 		count += (uint32_t)before + (uint32_t)after;
 		bool last = f->held.count + f->waiting.count == 1;
 		table_drop(l, e);
-		if (last)
+		if (last) /* Dropping the file's last entry has freed `f`. */
 			break;
 	}
 	for (uint32_t i = 0; i < count; i++)
@@ -233,7 +233,7 @@ static void grant_waiters(struct locks *l, uint64_t ino)
 			struct lock lock = e->lock;
 			table_drop(l, e);
 			insert_and_merge(l, lock);
-			granted = l->turned = true;
+			granted = l->turned = true; /* `turned` requests a wakeup. */
 		}
 	}
 }
@@ -266,7 +266,7 @@ void locks_wait(struct locks *l, struct mvcc *m, const struct lock *want, uint64
 	unlock_and_persist(l, m);
 }
 
-/* Drops all locks of an open file handle if `all` is set. Returns how many the handle has left. */
+/* Returns the number of an open file handle's locks, after dropping them if `all` is set. */
 static uint64_t drop_handle(struct locks *l, const struct lock *what, bool all)
 {
 	const struct locked_file *f;
@@ -339,7 +339,7 @@ static void drop_entries(struct locks *l, struct mvcc *m, uint64_t lease, bool h
 	for (uint32_t i = 0; i < count; i++)
 		grant_waiters(l, touched[i]);
 	ASSERT(!held || table_count_of(&l->has, lease) == 0);
-	l->turned |= count > 0;
+	l->turned |= count > 0; /* Makes locks_applied wake the waiting threads. */
 	free(touched);
 	unlock_and_persist(l, m);
 }
@@ -409,7 +409,7 @@ bool locks_owner_overlaps(struct locks *l, const struct lock *of)
 uint64_t locks_of_handle(struct locks *l, const struct lock *of)
 {
 	pthread_mutex_lock(&l->lock);
-	uint64_t count = drop_handle(l, of, false);
+	uint64_t count = drop_handle(l, of, false); /* Only counts the locks. */
 	pthread_mutex_unlock(&l->lock);
 	return count;
 }

@@ -69,8 +69,8 @@ void locks_wait(struct locks *l, struct mvcc *m, const struct lock *want, uint64
 /* Releases the owner's locks in a range, or with `by_handle` all locks set through the file
  * handle. Returns the number of locks left on that handle. */
 uint64_t locks_release(struct locks *l, struct mvcc *m, const struct lock *what, bool by_handle);
-/* Removes a waiter if it is still queued. Returns true if its owner already holds the requested
- * lock. */
+/* Removes a waiter if it is still queued. Returns true if it is too late, because its owner already
+ * holds the requested lock. */
 bool locks_cancel(struct locks *l, struct mvcc *m, const struct lock *want, uint64_t request);
 void locks_end_lease(struct locks *l, struct mvcc *m, uint64_t lease);
 /* Removes the waiters of a lease, and leaves its locks. */

@@ -87,6 +87,7 @@ bool lock_conflicts(const struct lock *a, const struct lock *b);
  * cursor, which starts at 0. */
 const struct entry *rules_blocker(const struct locked_file *f, const struct lock *want,
 				  uint32_t upto, uint32_t *at);
+/* Returns true if waiting for `want` would close a cycle of owners that wait for each other. */
 bool rules_deadlock(const struct table *t, const struct lock *want);
 bool rules_covered(const struct locked_file *f, const struct lock *want);
 

@@ -38,6 +38,7 @@ struct locked_file *table_file(const struct table *t, uint64_t ino)
 	return at < t->files_count && t->files[at]->ino == ino ? t->files[at] : NULL;
 }
 
+/* Returns the file's entry, and creates it if the file has no locks yet. */
 static struct locked_file *file_of(struct table *t, uint64_t ino)
 {
 	uint32_t at = file_position(t, ino);
@@ -53,7 +54,7 @@ static struct locked_file *file_of(struct table *t, uint64_t ino)
 	return f;
 }
 
-static void drop_file(struct table *t, struct locked_file *f)
+static void free_file_if_unused(struct table *t, struct locked_file *f)
 {
 	uint32_t at = file_position(t, f->ino);
 	if (f->held.count + f->waiting.count > 0)
@@ -93,6 +94,7 @@ static void list_remove(struct list *list, struct entry *e)
 	list->count--;
 }
 
+/* Returns the counter for the lock's lease and user, and creates it if needed. */
 static struct lock_count *count_of(struct table *t, const struct lock *lock)
 {
 	for (uint32_t i = 0; i < t->counts_count; i++)
@@ -112,6 +114,7 @@ uint32_t table_count_of(const struct table *t, uint64_t lease)
 	return count;
 }
 
+/* Links a held lock, or a waiter (nonzero `request`), into its slot and its file's list. */
 static void insert_lock_entry(struct table *t, struct entry *e)
 {
 	struct locked_file *f = file_of(t, e->lock.ino);
@@ -136,7 +139,7 @@ static void remove_lock_entry(struct table *t, struct entry *e)
 	ASSERT(c->count > 0);
 	ASSERT((e->request ? t->waiting_count : t->held_count) > 0);
 	list_remove(e->request ? &f->waiting : &f->held, e);
-	drop_file(t, f);
+	free_file_if_unused(t, f);
 	if (--c->count == 0)
 		*c = t->counts[--t->counts_count];
 	if (e->request)
@@ -245,6 +248,7 @@ void lock_table_persist(struct locks *l, struct mvcc *m)
 	writer_free(&w);
 }
 
+/* Parses the slot number in the name "lock/SLOT". Returns false if it is malformed. */
 static bool slot_of(struct span name, uint32_t *slot)
 {
 	char text[NAME_BYTES];
@@ -282,6 +286,7 @@ static bool decode_lock_entry(struct span value, struct entry *e)
 	       (e->request == 0) == (e->order == 0);
 }
 
+/* An mvcc_each_meta callback that validates each "lock/SLOT" value and adds it to the table. */
 static int load_one(void *ctx, struct span name, struct span value)
 {
 	struct table *t = ctx;
@@ -311,7 +316,7 @@ int locks_load(struct locks *l, struct mvcc *m)
 		struct table was = l->has;
 		l->has = loaded;
 		loaded = was;
-		l->turned = true;
+		l->turned = true; /* Any waiter may have been granted, so wake them. */
 		pthread_mutex_unlock(&l->lock);
 	}
 	table_clear(&loaded);

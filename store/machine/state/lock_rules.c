@@ -47,6 +47,7 @@ const struct entry *rules_blocker(const struct locked_file *f, const struct lock
 	return NULL;
 }
 
+/* Returns true if the process of the lock `of` appears in the list under another lock owner id. */
 static bool list_has_other_owner(const struct list *l, const struct lock *of)
 {
 	for (uint32_t i = 0; i < l->count; i++) {
@@ -97,6 +98,7 @@ static bool visit_blockers(struct search *s, const struct locked_file *f, const 
 	return false;
 }
 
+/* Extends the deadlock search to whatever `owner` waits for. Returns true on a deadlock. */
 static bool follow_waiters_of(struct search *s, const struct lock *owner)
 {
 	for (uint32_t i = 0; i < s->t->files_count; i++) {
@@ -121,13 +123,13 @@ bool rules_deadlock(const struct table *t, const struct lock *want)
 	return found;
 }
 
-/* Returns true if the owner of the request `want` already holds such a lock on the whole range. An
- * owner's locks never overlap, so adding up their lengths suffices. `missing` starts at the range's
- * length minus one, because 2^64 bytes would overflow. */
+/* Returns true if the owner of `want` already holds that type of lock on the whole range. An
+ * owner's locks never overlap, so adding up their lengths suffices. `missing` starts one short,
+ * because 2^64 would overflow. The first lock makes up for that by also counting one byte less. */
 bool rules_covered(const struct locked_file *f, const struct lock *want)
 {
 	uint64_t missing = want->end - want->start;
-	bool one = false;
+	bool one = false; /* True once a lock has been counted. */
 	for (uint32_t i = 0; f && i < f->held.count; i++) {
 		const struct lock *has = &f->held.items[i]->lock;
 		if (!lock_same_owner(has, want) || !lock_overlaps(has, want) ||

@@ -1,5 +1,5 @@
-/* registry.c: the registry holds the join tokens and the mirrors that the cluster remembers. Its
- * page N is the metadata value "registry/N", which is a list of records:
+/* registry.c: the registry holds the cluster's join tokens and known mirrors. A mirror's label
+ * names its access key. Page N is the metadata value "registry/N", a list of records:
  *
  *   bytes name, u64 expires_ns, bytes value
  *
@@ -89,8 +89,8 @@ bool registry_decode_label(struct reader *r, struct label *out)
 }
 
 /* Returns true if a record has expired, or is for a mirror whose label is invalid or revoked. */
-static bool registry_is_over(const struct registry_record *record, const struct labels *labels,
-			     uint64_t now_ns)
+static bool registry_is_obsolete(const struct registry_record *record, const struct labels *labels,
+				 uint64_t now_ns)
 {
 	struct reader value = reader_over(record->value.data, record->value.size);
 	struct label label;
@@ -122,7 +122,7 @@ int registry_plan(struct mvcc *m, const struct registry_record *change, const st
 	for (struct reader r = reader_over(old.data, old.size); registry_next(&r, &record);) {
 		if (span_equal(record.name, change->name))
 			found = true;
-		else if (!registry_is_over(&record, labels, now_ns))
+		else if (!registry_is_obsolete(&record, labels, now_ns))
 			registry_encode(page, &record);
 	}
 	writer_free(&old);

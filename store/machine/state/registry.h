@@ -33,14 +33,14 @@ int registry_find(struct mvcc *m, struct span name, struct writer *page,
 
 /* The value of a mirror's record begins with the label of its key, in this encoding. */
 void registry_encode_label(struct writer *w, const struct label *label);
-/* Returns false if the label is malformed. */
+/* Decodes a label's name and the revocation stamp of each component. Returns false if malformed. */
 bool registry_decode_label(struct reader *r, struct label *out);
 
 /* Makes the command that stores or deletes a record. The command borrows from the record. */
 void registry_command(struct command *c, const struct registry_record *change);
-/* Writes the page of a record, as it is after the change, into the empty `page`. Returns -ENOENT if
- * there is no record to delete, and -ENOSPC if the page is full. The page loses its expired
- * records, and the mirrors whose keys are revoked in `labels`. */
+/* Computes in the empty `page` the new content of the page that holds `change`, without storing it.
+ * An empty value deletes the record. Expired records and revoked mirrors are dropped too. Returns
+ * -ENOENT if there is nothing to delete, and -ENOSPC if the page is full. */
 int registry_plan(struct mvcc *m, const struct registry_record *change, const struct labels *labels,
 		  uint64_t now_ns, struct writer *page);
 /* Stores the planned page of the record `name`. Call it between mvcc_begin and mvcc_end. */

@@ -1,6 +1,6 @@
 /* reservation.c: a reservation claims a name from open(O_CREAT) until the file is stored. Each is
- * the metadata value "reserve/SLOT", with SLOT in decimal. A new one takes the lowest free slot, so
- * that names are reused. A stored "delegation" is loaded, but reserves nothing.
+ * the metadata value "reserve/SLOT", with SLOT in decimal. A new one takes the lowest free slot. A
+ * "delegation" is a leftover from version 0.3.0, which is loaded but reserves nothing.
  *
  * u64 origin, u64 epoch, u64 sequence, i64 time_ns, bytes key,
  * u32 uid (missing in older values, which means 0),
@@ -42,6 +42,7 @@ static void fill_reservation_slot(struct reservations *r, uint32_t slot,
 		r->end = slot + 1;
 }
 
+/* An mvcc_each_meta callback that validates each "reserve/SLOT" value and adds it to the table. */
 static int load_one(void *ctx, struct span name, struct span value)
 {
 	struct reservations *all = ctx;
@@ -128,6 +129,7 @@ bool reservation_is_live(const struct reservation *r, const struct dedup_table *
 	return !r->delegation && now_ns - r->time_ns < RESERVATION_NS && boot_still_runs(r, dedup);
 }
 
+/* Writes a slot's metadata value, or deletes it if `one` is NULL. */
 static void persist_reservation(struct mvcc *m, uint32_t slot, const struct reservation *one)
 {
 	char name[NAME_BYTES];
@@ -179,7 +181,7 @@ void reservations_renew(struct reservations *r, struct mvcc *m, uint32_t slot, i
 	if (!one->key.data)
 		return;
 	one->time_ns = time_ns;
-	if (bequeaths)
+	if (bequeaths) /* Give it an id that stays valid when its node restarts. */
 		one->sequence = one->file.ino | RESERVE_INHERITED_BIT;
 	persist_reservation(m, slot, one);
 }

@@ -63,7 +63,7 @@ static struct kept *ring_at(struct watch_hub *h, size_t i)
 	return &h->ring[(h->head + i) % WATCH_RING_EVENTS];
 }
 
-static void ring_drop(struct watch_hub *h)
+static void ring_drop_oldest(struct watch_hub *h)
 {
 	ASSERT(h->count > 0);
 	struct kept *oldest = ring_at(h, 0);
@@ -79,7 +79,7 @@ static void ring_add(void *ctx, const struct mvcc_event *e)
 {
 	struct watch_hub *h = ctx;
 	while (h->count == WATCH_RING_EVENTS || (h->count > 0 && h->bytes > WATCH_RING_BYTES))
-		ring_drop(h);
+		ring_drop_oldest(h);
 	struct kept *k = ring_at(h, h->count++);
 	k->bytes = xmalloc(e->key.size + e->to.size + 1);
 	memcpy(k->bytes, e->key.data, e->key.size);
@@ -94,7 +94,7 @@ static void ring_add(void *ctx, const struct mvcc_event *e)
 static void ring_restart(struct watch_hub *h)
 {
 	while (h->count > 0)
-		ring_drop(h);
+		ring_drop_oldest(h);
 	ASSERT(h->bytes == 0);
 	h->first = h->next = (struct rev){mvcc_revision(h->m) + 1, 0};
 }
@@ -245,8 +245,8 @@ static void batch_add_event(void *ctx, const struct mvcc_event *e)
 	}
 }
 
-/* Copies a bounded number of new events from the store into the ring. The caller holds the write
- * lock. */
+/* Copies a bounded number of new events from the store into the ring. If it lags too far, or the
+ * read fails, the ring restarts empty at the current revision. The caller holds the write lock. */
 static void ring_catch_up(struct watch_hub *h)
 {
 	uint64_t revision = mvcc_revision(h->m);
@@ -257,6 +257,7 @@ static void ring_catch_up(struct watch_hub *h)
 		ring_restart(h);
 }
 
+/* Returns the index of the first event in the ring at or after `from`. */
 static size_t ring_find(struct watch_hub *h, struct rev from)
 {
 	size_t low = 0;
@@ -315,9 +316,9 @@ int watch_read(struct watch_hub *h, struct watch *w, struct watch_batch *b)
 	 * compaction cannot cut a revision short for a watcher that reads the ring. */
 	if (here)
 		read_ring(h, w, &r);
-	bool to_come = !here && !rev_less(w->next, h->next);
+	bool not_yet_in_ring = !here && !rev_less(w->next, h->next);
 	pthread_rwlock_unlock(&h->lock);
-	if (begun || here || to_come)
+	if (begun || here || not_yet_in_ring)
 		return 0;
 	struct rev next = w->next;
 	int err = mvcc_events(h->m, &next, BATCH_RECORDS, batch_add_event, &r);

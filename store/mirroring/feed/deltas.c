@@ -102,8 +102,8 @@ static uint64_t size_distance(const struct record *a, const struct record *b)
 	return MAX(a->size, b->size) - MIN(a->size, b->size);
 }
 
-/* Makes the key `dir` + `name` + `suffix` the base, if it is allowed and nearer in size than the
- * base so far. `dir` is empty or ends in a slash. */
+/* Makes the file `dir` + `name` + `suffix` the base, if the mirror has it, `allowed` accepts it,
+ * and it is nearer in size than the base so far. `dir` is empty or ends in a slash. */
 static void consider(struct deltas *d, const struct record *file, struct span dir, struct span name,
 		     const char *suffix,
 		     bool (*allowed)(const struct record *file, const struct record *base))
@@ -138,8 +138,8 @@ static struct span stem_of(struct span name)
 	return (struct span){start, dot && dot > start ? (size_t)(dot - start) : 0};
 }
 
-/* Looks for the base among all files of a directory inside the paths. The result is the same for
- * all mirrors that have this directory. */
+/* Looks for the base among all files of a directory, with bounded work. The mirror must have the
+ * whole directory, so the result is the same for all mirrors and can be cached. */
 static void search_directory(struct deltas *d, const struct record *file, struct span dir)
 {
 	const struct rev at = file->stored;
@@ -196,7 +196,7 @@ static int read_block(struct mvcc *m, const struct record *r, uint32_t block, st
 	return block < record_blocks(r) ? mvcc_get_block(m, r, block, out, &b) : 0;
 }
 
-/* Makes a delta that saves at least a quarter of `data`, and stores it in the cache at *out. */
+/* Caches the delta of `data` at *out, with size 0 unless it saves 25%. Empties a full cache. */
 static void make_delta(struct delta_cache *c, struct span data, struct span base,
 		       struct cached_delta *out)
 {
@@ -248,7 +248,7 @@ bool deltas_add(struct deltas *d, const struct record *file, uint32_t block, str
 	if (d->base.ino == 0)
 		return false;
 	const struct cached_delta *c = get_delta(d, file, block);
-	if (c && c->hole)
+	if (c && c->hole) /* A hole has no data to compress. */
 		return false;
 	/* After one block that does not shrink, the others are not worth the processor time. */
 	if (!c || c->size == 0) {

@@ -71,8 +71,8 @@ void exchange_seal_request(struct keyring *k, bool second, struct span body, str
 	keyring_secrets_wipe(keys);
 }
 
-/* Derives the secret keys of an exchange from the request's tickets. Returns false if the tickets
- * do not stem from the keyring. */
+/* Derives an exchange's keys and grant from the request's tickets, trying both secrets during a
+ * rotation. Returns false if the tickets were not issued under either. */
 static bool exchange_admit(struct keyring *k, struct span tickets,
 			   uint8_t request_key[MIRROR_SECRET_BYTES], struct exchange *x,
 			   struct grant *grant)

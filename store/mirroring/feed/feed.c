@@ -177,7 +177,8 @@ static bool needs_members(const struct feed *f, const struct feed_request *r)
 	return r->labels_version == 0 || f->now_ns - f->members_changed_ns < MEMBERS_NEWS_NS;
 }
 
-/* Sends an answer, and frees the request, which must be in no queue. */
+/* Completes an answer with this node's state and any revocations or addresses that the mirror
+ * lacks, and sends it. Frees the request, which must be in no queue (type 0 if undecodable). */
 static void reply(struct feed *f, struct waiter *w, struct feed_answer *a)
 {
 	ASSERT(*w->label_count > 0 && *w->label_count <= f->count);
@@ -210,7 +211,7 @@ static void refuse(struct feed *f, struct waiter *w, uint8_t status)
 	reply(f, w, &(struct feed_answer){.status = status});
 }
 
-/* Sends a page, or the refusal for the error with which reading it has failed. */
+/* Sends a page, or a refusal if reading it failed with `error`. */
 static void reply_page(struct feed *f, struct waiter *w, int error, const struct page *p,
 		       struct feed_position position)
 {
@@ -251,8 +252,8 @@ static struct delta_cache *deltas_for(struct feed *f, const struct waiter *w)
 /* --- admission --- */
 
 /* Returns false if the mirror and this node have different times for the mirror's revision, so
- * their histories have diverged. If this node is a mirror that has skipped the revision, it knows
- * only an upper bound of the time. */
+ * their histories have diverged. A revision that can't be looked up passes. If this node is a
+ * mirror that has skipped the revision, it knows only an upper bound of the time. */
 static bool has_same_history(struct feed *f, const struct feed_position *p)
 {
 	struct mvcc_commit c;
@@ -285,7 +286,7 @@ static uint8_t verdict(struct feed *f, struct waiter *w)
 	if (p->cluster_id != f->head.cluster_id || p->birth != f->head.birth)
 		return FEED_OTHER_CLUSTER;
 	if (p->revision == 0)
-		return FEED_COMPACTED;
+		return FEED_COMPACTED; /* An empty mirror must start with a jump. */
 	if (p->revision > f->head.revision)
 		return FEED_BEHIND;
 	if (!has_same_history(f, p))
@@ -334,6 +335,8 @@ bool feed_receive(struct feed *f, struct span route, struct span message, int64_
 	++*w->label_count;
 	f->heard_ns = now_ns;
 	w->paths_hash = crc32c(0, w->grant.paths.bytes, w->grant.paths.size);
+	/* A label may hold no more requests than there are free slots, so it can't starve
+	 * others. */
 	if (feed_request_decode(body, &w->request) != 0)
 		refuse(f, w, FEED_OTHER_FORMAT);
 	else if (f->count + *w->label_count > FEED_REQUESTS_MAX ||
@@ -344,7 +347,8 @@ bool feed_receive(struct feed *f, struct span route, struct span message, int64_
 	return true;
 }
 
-/* Queues a long poll, and asks for a round if there may already be something to send. */
+/* Queues a long poll, and asks for a round if there may already be something to send. Timeouts are
+ * rounded down to POLL_GRID_NS, so that one pass answers many. */
 static void park_poll(struct feed *f, struct waiter *w)
 {
 	const int64_t wait_ns = MIN(w->request.wait_ms * MS, FEED_WAIT_NS_MAX);
@@ -404,13 +408,13 @@ static void admit(struct feed *f, struct waiter *w)
 
 /* --- long polls --- */
 
-static bool is_quiet(const struct shared_page *s)
+static bool has_no_changes(const struct shared_page *s)
 {
 	return !s->error && !s->page.more && s->page.items.size == 0;
 }
 
-/* Returns the page of changes for a long poll. Mirrors with the same paths and position share
- * it. */
+/* Returns the page of changes after w->scanned for a long poll. It is cached for this round, so
+ * mirrors with the same paths and position share it. */
 static const struct shared_page *read_shared(struct feed *f, const struct waiter *w)
 {
 	const bool deltas = w->request.deltas;
@@ -426,20 +430,20 @@ static const struct shared_page *read_shared(struct feed *f, const struct waiter
 		s->paths = w->grant.paths;
 		s->error = page_history(f->m, &s->paths, s->after, f->head.revision,
 					&(struct feed_cursor){0}, deltas_for(f, w), &s->page);
-		if (f->ports.quiet && is_quiet(s))
+		if (f->ports.quiet && has_no_changes(s))
 			f->ports.quiet(f->ports.ctx, &s->paths, s->after, f->head.revision);
 	}
 	return s;
 }
 
-/* Answers a long poll if the mirror's paths or the revocations have changed, if the request must be
- * refused, or if it has timed out. */
+/* Answers a long poll if the mirror's paths or the revocations have changed, if it must be refused,
+ * or if it has timed out. Otherwise notes in w->scanned how far nothing has changed. */
 static void serve_poll(struct feed *f, struct waiter *w)
 {
 	const bool due = f->now_ns >= w->due_ns || w->request.labels_version < f->labels.version;
 	const uint8_t status = verdict(f, w);
 	const struct shared_page *s = status == FEED_OK ? read_shared(f, w) : NULL;
-	const bool quiet = s ? is_quiet(s) : status == FEED_BEHIND;
+	const bool quiet = s ? has_no_changes(s) : status == FEED_BEHIND;
 
 	if (quiet && !due) {
 		w->scanned = s ? f->head.revision : 0;
@@ -452,8 +456,8 @@ static void serve_poll(struct feed *f, struct waiter *w)
 		refuse(f, w, status);
 }
 
-/* Answers the long polls that have timed out. If a change is pending and the pause after the last
- * round is over, serves all other long polls too. */
+/* Answers the long polls that have timed out. If a change is pending, serves all others too, but
+ * pauses between such rounds in proportion to their CPU time, to limit the load. */
 static void serve_polls(struct feed *f)
 {
 	const bool round = f->round_wanted && f->now_ns >= f->round_ns;
@@ -503,8 +507,7 @@ void feed_set_members(struct feed *f, const char *members, int64_t now_ns)
 
 /* --- bulk requests: jumps and catch-up reads --- */
 
-/* Sends one page of a jump. The first fixes the revision, and the cursor carries it to later
- * ones. */
+/* Sends one page of a jump. The first page picks the revision; the cursor carries it onward. */
 static void serve_jump(struct feed *f, struct waiter *w)
 {
 	const struct feed_request *r = &w->request;
@@ -524,6 +527,7 @@ static void serve_jump(struct feed *f, struct waiter *w)
 	reply_page(f, w, error, &f->page, position);
 }
 
+/* Answers a jump or catch-up request with one page, or refuses it if it has queued too long. */
 static void serve_bulk_request(struct feed *f, struct waiter *w)
 {
 	const bool late = f->now_ns - w->arrived_ns > FEED_WAIT_NS_MAX;
@@ -546,7 +550,7 @@ static bool has_bulk(const struct feed *f)
 	return !TAILQ_EMPTY(&f->catch_ups) || !TAILQ_EMPTY(&f->jumps);
 }
 
-/* Serves the queued catch-up reads, and then the jumps, for one time slice. */
+/* Serves catch-up reads, then jumps, for one time slice. f->bulk_ns limits their CPU share. */
 static void serve_bulk(struct feed *f)
 {
 	if (!has_bulk(f) || f->now_ns < f->bulk_ns)
@@ -589,7 +593,7 @@ static void answer_barrier(struct feed *f, struct waiter *w)
 	}
 	ASSERT(is_verified(f, w));
 	/* If the last change in the mirror's paths can't be found, the mirror must wait for the
-	 * newest revision. Its long poll is ended, so that it learns that revision even if its
+	 * newest revision. Time out its long poll, so that it learns that revision even if its
 	 * paths are unchanged. */
 	if (page_last_change(f->m, &w->grant.paths, w->scanned, f->head.revision, &a.needs) != 0)
 		end_polls(f, w);
@@ -629,8 +633,9 @@ static void begin_barrier(struct feed *f)
 
 /* --- one turn --- */
 
-/* Reads the state of this node. The order matters: the store is at least as new as `source` says,
- * and `labels` has each revocation from before the revision in `head`. */
+/* Reloads this node's status (`source`), newest revision (`head`) and revoked labels, in that
+ * order. So the store is at least as new as the status says, and no revocation before `head` is
+ * missed. Requests are refused while the labels can't be read. */
 static void refresh(struct feed *f)
 {
 	const struct feed_position before = f->head;
@@ -646,7 +651,7 @@ static void refresh(struct feed *f)
 	}
 	mvcc_now(f->m, &f->head.revision, &f->head.time_ns);
 	ASSERT(f->head.revision >= before.revision);
-	const uint64_t applied = mvcc_applied(f->m) + 1;
+	const uint64_t applied = mvcc_applied(f->m) + 1; /* 0 means never loaded. */
 	if (applied != f->labels_applied && labels_load(f->m, &labels) == 0) {
 		labels_done(&f->labels);
 		f->labels = labels;
@@ -662,6 +667,7 @@ static void refresh(struct feed *f)
 		end_polls(f, NULL);
 }
 
+/* Returns the time at which feed_run next has work to do. */
 static int64_t next_run_ns(const struct feed *f)
 {
 	/* A revocation creates no revision, so nothing wakes the feed for it. The feed polls

@@ -96,12 +96,13 @@ void item_encode(struct writer *w, const struct item *i)
 		writer_u32(w, i->digest);
 		writer_bytes(w, i->data.data, i->data.size);
 		break;
-	default:
+	default: /* ITEM_SAME */
 		writer_bytes(w, i->record.key.data, i->record.key.size);
 		writer_u32(w, i->digest);
 	}
 }
 
+/* Checks the record's inline data, which only small regular files and symlinks have. */
 static bool content_is_valid(const struct record *r)
 {
 	switch (r->mode & S_IFMT) {
@@ -126,7 +127,8 @@ static int accept_xattr(void *ctx, struct span name, struct span value)
 	return 0;
 }
 
-/* A mirror does not trust its upstream, so it rejects records that would corrupt its store. */
+/* A mirror does not trust its upstream, so it rejects records that would corrupt its store. The
+ * root, ancestors of the mirror's paths, and RECORD_TOUCH records must be directories. */
 static bool record_is_valid(const struct record *r, enum path_place place)
 {
 	const bool is_root = r->key.size == 0;

@@ -145,6 +145,7 @@ void keyring_grant(struct keyring *k, struct grant *out)
 	pthread_rwlock_unlock(&k->lock);
 }
 
+/* Derives from the cluster's secret the root keys, whose empty grant allows all paths. */
 static unsigned root_keys(const struct secret *secret, struct mirror_secret out[SECRET_KEYS_MAX])
 {
 	uint8_t roots[SECRET_KEYS_MAX][SECRET_KEY_BYTES];

@@ -50,7 +50,7 @@ bool exchange_is_request(struct span message);
  * two secrets with the same paths uses the second one. */
 void exchange_seal_request(struct keyring *k, bool second, struct span body, struct exchange *x,
 			   struct writer *out);
-/* Works like exchange_seal_request, for a secret that is not in a keyring. */
+/* Replaces the content of `out` by `body` encrypted under `key`. *x can then open the answer. */
 void exchange_seal_request_with(const struct mirror_secret *key, struct span body,
 				struct exchange *x, struct writer *out);
 /* Decrypts a request in place, and stores in *grant what its secret allows. Returns -EBADMSG if it

@@ -47,7 +47,7 @@ static void key_hash(const struct mirror_secret *k, const uint8_t use[16], struc
 						 sizeof(k->secret), NULL, use);
 }
 
-/* Extends the label of a grant, and narrows its paths. The grant is unchanged on failure. */
+/* Makes *g a child's grant: appends `component` to the label, and restricts the paths. */
 static int grant_narrow(struct grant *g, const char *component, uint64_t stamp,
 			const struct mirror_paths *paths)
 {
@@ -183,7 +183,7 @@ void mirror_secret_format(const struct mirror_secret *k, struct writer *out)
 	writer_wipe(&w);
 }
 
-/* Decodes the bytes of a secret key whose label is already in *k. */
+/* Decodes and verifies the binary part of a secret key's text. Its label is already in *k. */
 static bool key_decode(const uint8_t *bytes, size_t size, struct mirror_secret *k)
 {
 	struct reader r = reader_over(bytes, size);

@@ -35,9 +35,9 @@ int mirror_secret_derive(struct mirror_secret *k, const char *component, uint64_
 /* Replaces *k by the secret that `tickets` lead to. Returns -EACCES unless that is *k itself, or a
  * descendant that mirror_secret_derive can make. *k is then undefined. */
 int mirror_secret_descend(struct mirror_secret *k, struct span tickets);
-/* Works like mirror_secret_descend. Unless `twin` is NULL, it also derives the secret with the same
- * label and paths from `twin`. During a rotation, this gives a mirror one secret under the
- * cluster's old secret and one under the new. */
+/* Replaces *k by the descendant that `tickets` lead to, or returns -EACCES. The tickets must begin
+ * with those of *k. `twin`, unless NULL, is the other secret during a rotation, and is replaced by
+ * its own descendant with the same label and paths. */
 int mirror_secret_descend_twin(struct mirror_secret *k, struct mirror_secret *twin,
 			       struct span tickets);
 void mirror_secret_wipe(struct mirror_secret *k);

@@ -1,6 +1,7 @@
 /* Reads from the store one page (one answer of limited size) for a mirror. A page holds either the
  * next revisions, or a piece of a jump: the full state of the mirror's paths at one revision.
- * Within a file, `part` is the position to resume at: 0 for its record, and N + 1 for block N. */
+ * Within a file, `part` is the position to resume at: 0 for its record, and N + 1 for block N.
+ * `known` is the version of a file that the mirror has. PATH_ABOVE is an ancestor of its paths. */
 #include "store/mirroring/feed/page.h"
 
 #include "base/alloc.h"
@@ -164,6 +165,7 @@ static void scan_records(struct reading *r, struct rev at,
 		const struct rev before = at;
 		int error = mvcc_records(r->m, &at, BATCH_RECORDS, fn, r);
 		if (!error && at.main == before.main && at.sub == before.sub)
+			/* No progress: the records are missing. */
 			error = -ENOENT;
 		r->error = r->error ? r->error : error;
 	}
@@ -223,6 +225,7 @@ static bool concerns_mirror(struct reading *r, const struct mvcc_event *e)
 	return was_directory;
 }
 
+/* Adds the item that begins the current revision, with its time and author. */
 static void announce_revision(struct reading *r)
 {
 	struct mvcc_commit c = {0};
@@ -276,7 +279,8 @@ static void add_change(struct reading *r, const struct mvcc_event *e)
 	record_done(&stored);
 }
 
-/* Moves on to the next revision, unless the page ends before it. */
+/* Starts the next revision, or ends the page if it is full, has cost too much work, or has just
+ * completed a revision that an earlier page began. */
 static void begin_revision(struct reading *r, uint64_t revision)
 {
 	const bool resumed = r->from->rev.main != 0;
@@ -290,6 +294,7 @@ static void begin_revision(struct reading *r, uint64_t revision)
 	r->announced = false;
 }
 
+/* The scan_records callback that adds a changed record to the page if the mirror may see it. */
 static void history_record(void *ctx, const struct mvcc_event *e)
 {
 	struct reading *r = ctx;
@@ -323,7 +328,7 @@ int page_history(struct mvcc *m, const struct mirror_paths *paths, uint64_t afte
 	return finish(&r);
 }
 
-/* Keeps in r->base the last revision that concerns the mirror, but gives up on a long history. */
+/* Sets r->base to the last revision that changes the mirror's paths. Fails on a long history. */
 static void note_change(void *ctx, const struct mvcc_event *e)
 {
 	struct reading *r = ctx;
@@ -382,9 +387,9 @@ static bool is_repeated_in_jump(struct reading *r, const struct record *file)
 	return repeated;
 }
 
-/* Adds a file to a page of a jump: in full, or only as a checksum if the mirror has it. The root
- * and the ancestors of the paths always come in full, because a mirror stores its own records for
- * them. */
+/* Adds a file to a jump's page: in full, or only as a checksum if the mirror has it. The root and
+ * the ancestors of the paths always go in full, because a mirror stores its own records for them.
+ * Returns false if the page is full. */
 static bool add_state(struct reading *r, const struct record *stored, uint32_t *part)
 {
 	struct item file = {.type = ITEM_RECORD,
@@ -445,6 +450,7 @@ int page_jump(struct mvcc *m, const struct mirror_paths *paths, uint64_t base,
 	if (at.size == 0 && !(r.error = mvcc_get(m, at, r.last, &root)))
 		jump_record(&r, &root);
 	record_done(&root);
+	/* Two buffers alternate, because `at` points into the previous range. */
 	for (int i = 0; !r.over && !r.error && paths_range(paths, at, &ranges[i]); i = !i) {
 		const struct span start = {ranges[i].start, ranges[i].start_size};
 		at = (struct span){ranges[i].end, ranges[i].end_size};
@@ -452,7 +458,7 @@ int page_jump(struct mvcc *m, const struct mirror_paths *paths, uint64_t base,
 		r.error = r.error ? r.error : error;
 		r.over |= at.size == 0;
 	}
-	/* A jump of several pages may have read the whole store. */
+	/* A jump of several pages may have read the whole store, so shrink the resident set. */
 	if (from->key.size > 0 && !out->more)
 		mvcc_release_pages(m);
 	return finish(&r);

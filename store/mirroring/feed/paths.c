@@ -92,9 +92,9 @@ enum path_place paths_place(const struct mirror_paths *p, struct span key)
 	return place;
 }
 
-/* Considers one range of keys: the key `stem` alone, or with `below` the keys below it. Stores the
- * range in *best if it ends after `from`, and before the range in *best. The ranges of a set do not
- * overlap. */
+/* Helps to find the first key range that ends after `from`. The candidate is the key `stem` alone,
+ * or with `below` all keys from "stem/" up to "stem0" ('0' follows '/'). It replaces *best if it
+ * ends earlier. The ranges of a set do not overlap. */
 static void consider_range(struct span stem, bool below, struct span from, struct key_range *best)
 {
 	char end[sizeof(best->end)];

@@ -16,8 +16,8 @@ struct mirror_paths {
 	char bytes[MIRROR_PATHS_BYTES];
 };
 
-/* Adds a path to a set. Returns -EINVAL if `path` is not a valid key, and -E2BIG if the set is
- * full. */
+/* Adds a path to a sorted set, and drops the paths below it. Returns -EINVAL if `path` is not a
+ * valid key, and -E2BIG if the set is full. */
 int paths_add(struct mirror_paths *p, struct span path);
 /* Returns the path at byte offset *at, and advances *at. Start with 0. Returns NULL at the end. */
 const char *paths_next(const struct mirror_paths *p, size_t *at);
@@ -47,7 +47,7 @@ bool paths_range(const struct mirror_paths *p, struct span from, struct key_rang
 void paths_print(const struct mirror_paths *p, struct writer *out);
 
 void paths_encode(struct writer *w, const struct mirror_paths *p);
-/* Decodes a set. Anything that paths_add can't have made puts the reader into its error state. */
+/* Decodes a set by rebuilding it. Fails the reader unless that gives the same bytes. */
 void paths_decode(struct reader *r, struct mirror_paths *out);
 
 #endif

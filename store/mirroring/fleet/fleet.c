@@ -1,7 +1,8 @@
 /* The in-memory table behind `tallyctl mirror list`, with one row per mirror. A mirror reports the
  * rows of those it feeds to its upstream. A row's `reached` is the revision up to which the mirror
- * lacks nothing, and its watchers are its `tallyctl on-change` processes. Each entry has a fixed
- * slot in an array, whose index serves as the cursor for paging.
+ * lacks nothing, and its watchers are its `tallyctl on-change` processes. Mirrors with equal paths
+ * share a `progress`: the latest revisions that change nothing in those paths. `shares` picks the
+ * row to evict. Each entry has a fixed array slot, whose index is the cursor for paging.
  *
  * The hash tables compare only hashes. This is safe because a mirror can't choose values whose
  * hashes collide. */
@@ -46,7 +47,7 @@ struct entry {
 	bool reported;
 	uint64_t reported_reached;
 	bool seen; /* See fleet_mark_seen. */
-	/* The watchers arrive apart from `row`, which has none. The entry owns their bytes. */
+	/* The watchers arrive separately from `row`, which has none. The entry owns their bytes. */
 	struct span watchers;
 	uint64_t watchers_sequence;
 	bool watchers_reported;
@@ -170,7 +171,7 @@ static void entry_drop(struct fleet *f, struct entry *e)
 	free(e);
 }
 
-/* Returns an entry's row as it stands at `now_ns`. */
+/* Returns the row, aged to `now_ns`, with `reached` advanced over irrelevant revisions. */
 static struct fleet_row entry_row(const struct entry *e, int64_t now_ns)
 {
 	struct fleet_row row = e->row;
@@ -267,8 +268,9 @@ static void fleet_merge_watchers(struct fleet *f, const struct fleet_row *row, u
 	e->watchers_reported = false;
 }
 
-/* Merges the rows that a mirror reports. Rows outside its own label are ignored, so that a
- * compromised mirror can't forge those of others. */
+/* Merges the rows that a mirror reports, one hop (`level`) further away. Rows outside its own label
+ * are ignored, so that a compromised mirror can't forge those of others. A row with
+ * watchers_sequence carries only watchers; under FLEET_LABEL_SENDER, the sender's own. */
 static void fleet_merge_report(struct fleet *f, const struct fleet_contact *c,
 			       const struct fleet_row *sender, uint64_t paths_hash)
 {
@@ -324,15 +326,15 @@ void fleet_heard(struct fleet *f, const struct fleet_contact *c)
 	ASSERT(f->entries.count <= f->rows_max);
 	/* Each entry refers to one set of paths, and an unused set is freed. */
 	ASSERT(f->progresses.count <= f->entries.count);
-	f->sweep = (f->sweep + 1) % f->slots_count;
+	f->sweep = (f->sweep + 1) % f->slots_count; /* Check one slot per request for expiry. */
 	fleet_visit(f, f->sweep, c->now_ns);
 	pthread_mutex_unlock(&f->mutex);
 }
 
 /* --- reading --- */
 
-/* Passes the rows from `cursor` on to `take`, until that returns false or SLOTS_AT_ONCE slots are
- * done. Returns the next cursor, or 0 at the end. */
+/* Passes the unrevoked rows from `cursor` on to `take`, until it returns false. Stops after
+ * SLOTS_AT_ONCE slots, to release the mutex. Returns the next cursor, or 0 at the end. */
 static uint32_t fleet_walk(struct fleet *f, const struct fleet_view *view, uint32_t cursor,
 			   bool (*take)(void *ctx, struct entry *e, const struct fleet_row *row),
 			   void *ctx)
@@ -360,6 +362,7 @@ struct listing {
 	bool for_upstream;
 };
 
+/* Appends a row to the page. Returns false once another row might not fit. */
 static bool listing_take(void *ctx, struct entry *e, const struct fleet_row *row)
 {
 	struct listing *l = ctx;

@@ -110,6 +110,7 @@ static void relay_answer(struct relay *r, uint64_t to, uint64_t id, uint32_t cur
 	writer_free(&frame);
 }
 
+/* Completes the matching question. A late or duplicate answer matches none, and is ignored. */
 static void relay_take_answer(struct relay *r, uint64_t from, uint64_t id, struct span page)
 {
 	struct store_op *op = NULL;

@@ -28,14 +28,14 @@ static struct share *share_get(struct shares *s, struct share *parent, struct sp
 	TAILQ_INIT(&share->seats);
 	if (LIST_EMPTY(&parent->children))
 		LIST_INSERT_HEAD(&parent->children, share, sibling);
-	else
+	else /* The first place belongs to the child with the most rows. */
 		LIST_INSERT_AFTER(LIST_FIRST(&parent->children), share, sibling);
 	hash_table_add(&s->labels, &share->link, hash);
 	return share;
 }
 
-/* Moves a label to the front of its siblings if it has more rows than the first of them. Does the
- * same for each of its ancestors. */
+/* Keeps the label with the most rows first among its siblings, where eviction looks. Checks this
+ * label and each of its ancestors. */
 static void share_promote(struct share *share)
 {
 	for (; share->parent; share = share->parent) {

@@ -118,7 +118,7 @@ void watcher_file_encode(const struct watcher *w, uint8_t out[WATCHER_FILE_BYTES
 {
 	struct writer file = {0};
 
-	writer_u32(&file, 0);
+	writer_u32(&file, 0); /* The checksum is filled in below. */
 	watcher_encode(&file, w, WATCHER_MESSAGE_MAX);
 	while (file.size < WATCHER_FILE_BYTES)
 		writer_u8(&file, 0);

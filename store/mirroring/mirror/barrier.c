@@ -33,8 +33,8 @@ static bool get_reached_target(struct mirror *m, struct target *out)
 	return out->read_id != 0 && out->needs <= mvcc_revision(m->mvcc);
 }
 
-/* Releases the waiting reads if the store has reached the target. It never waits for the mutex
- * `writing`: a thread that holds the mutex calls this function after releasing it. */
+/* Releases the waiting reads if the store has reached the target. It only tries to lock `writing`,
+ * because whoever holds that mutex calls this function again after releasing it. */
 void barrier_settle(struct mirror *m)
 {
 	for (struct target t; get_reached_target(m, &t) && !pthread_mutex_trylock(&m->writing);) {
@@ -54,9 +54,8 @@ void barrier_settle(struct mirror *m)
 	}
 }
 
-/* Handles a failed barrier request, by making the `follow` thread turn to another upstream. If the
- * upstream may only have closed an idle connection, the request is first retried on a new
- * connection. */
+/* Handles a failed barrier request by making the `follow` thread switch upstreams. If a reused
+ * connection was closed, perhaps for being idle, the request is first retried on a new one. */
 static void give_up(struct mirror *m, int error)
 {
 	struct barrier *b = &m->barrier;
@@ -77,6 +76,7 @@ static void ask(struct mirror *m, uint64_t read_id)
 	struct barrier *b = &m->barrier;
 
 	ASSERT(read_id != 0 && b->asked_id == 0);
+	/* The route must name a connected upstream, and the cluster's random id (`birth`). */
 	ASSERT(b->route.serial != 0 && b->route.birth != 0);
 	b->reused = b->upstream.link.is_open;
 	int error = b->reused ? 0 : link_open(&b->upstream.link, b->route.address);
@@ -90,8 +90,8 @@ static void ask(struct mirror *m, uint64_t read_id)
 	b->asked_id = read_id;
 }
 
-/* Receives the upstream's answer, and makes it the target. Wakes the `follow` thread if that must
- * fetch the revision first. */
+/* Receives the upstream's answer, and makes it the target, unless a reloaded secret has changed the
+ * mirror's paths. Wakes the `follow` thread if it must fetch the target revision first. */
 static void await_answer(struct mirror *m, int wake_fd, int64_t until_ns)
 {
 	struct barrier *b = &m->barrier;

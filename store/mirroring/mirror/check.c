@@ -15,8 +15,8 @@ void check_begin(struct check *c, struct mvcc *m, uint64_t revision)
 	*c = (struct check){.revision = revision, .keys_left = stats.keys + 1};
 }
 
-/* Compares one file with the upstream's checksum. Returns -EILSEQ if they differ, and -ENODATA if
- * the revision has been compacted meanwhile. */
+/* Compares one file with the upstream's checksum. Returns -EILSEQ if it differs or is unreadable,
+ * or if the upstream lists more keys than exist here. -ENODATA means the revision was compacted. */
 static int check_file(struct check *c, struct mvcc *m, const struct mirror_paths *paths,
 		      const struct item *i)
 {
@@ -47,7 +47,7 @@ int check_add(struct check *c, struct mvcc *m, const struct mirror_paths *paths,
 			return -EPROTO;
 		error = check_file(c, m, paths, &i);
 	}
-	if (!more)
+	if (!more) /* All blocks were read, so shrink the resident set. */
 		mvcc_release_pages(m);
 	return !error && !more && c->keys_left > 0 ? -EILSEQ : error;
 }

@@ -12,8 +12,8 @@
  * would cause endless repairs. */
 #define AFTER_REPAIR_NS (600000 * MS)
 
-/* A check needs a mirror that has caught up and was not just repaired. Damage in the store starts
- * one early, unless the next is due soon anyway. */
+/* Returns true if a check should start. The mirror must have caught up, and not just have been
+ * repaired. Known damage in the store starts one early, unless the next is due soon anyway. */
 bool follow_check_is_due(struct subscriber *f)
 {
 	const int64_t since_repair_ns = clock_wall_ns() - f->m->note.repaired_ns;
@@ -32,7 +32,7 @@ void follow_check_begin(struct subscriber *f)
 	check_begin(&f->check, f->m->mvcc, f->check_position.revision);
 	f->check_place.cursor = (struct feed_cursor){.rev.main = f->check_position.revision};
 	f->checks = true;
-	f->check_ns = subscriber_time_around(CHECK_AGAIN_NS);
+	f->check_ns = subscriber_time_around(CHECK_AGAIN_NS); /* The retry, if it fails. */
 }
 
 void follow_check_repair(struct subscriber *f)
@@ -55,7 +55,7 @@ void follow_check_turn(struct subscriber *f)
 	struct feed_request r = mirror_request(m, FEED_JUMP, m->labels.birth);
 	struct feed_answer a = {0};
 
-	/* The end of a check changes the upstream, and no other can continue a revision. */
+	/* Finishing a check switches upstreams, which a partly received revision can't survive. */
 	ASSERT(f->revision.cursor.rev.main == 0);
 	ASSERT(f->check.revision == f->check_position.revision);
 	r.position = f->check_position;

@@ -87,7 +87,8 @@ struct mirror {
 
 /* Wakes the `follow` thread. */
 void mirror_wake_subscriber(struct mirror *m);
-/* Returns a request of this type with the mirror's sender and position. */
+/* Returns a request with the mirror's identity and current revision. `birth` tells the cluster from
+ * a recreated one. By default, labels_version is too high for the upstream to send its labels. */
 struct feed_request mirror_request(struct mirror *m, uint8_t type, uint64_t birth);
 /* Returns true if the mirror's current secret grants these paths. Call it after each answer: SIGHUP
  * may have replaced the secret since the request, and the answer covers only the old secret's

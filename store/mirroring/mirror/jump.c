@@ -152,8 +152,8 @@ static int note_linked_file(struct jump *j, const struct record *r)
 }
 
 /* Chooses the revision under which a new record is stored. The mount refers to records by that
- * revision, so it must not be one that the old store has used. The root is the first record of the
- * jump's own revision, which gives that revision its time. */
+ * revision, so it must not be one that the old store has used. The root goes first in the jump's
+ * own revision, to give that revision its time; RECORD_TOUCH says that it did not change. */
 static void place_record(struct jump *j, struct record *r)
 {
 	const bool is_root = r->key.size == 0;
@@ -176,7 +176,7 @@ static bool is_in_order(const struct jump *j, const struct item *i)
 	return span_compare(i->record.key, (struct span){j->last_key.data, j->last_key.size}) > 0;
 }
 
-/* Ends the previous file, and begins the next. For ITEM_SAME, the old store's record is reused. */
+/* Finishes the previous file, and begins the next. ITEM_SAME reuses the old store's record. */
 static int add_record(struct jump *j, struct item *i)
 {
 	struct record *r = i->type == ITEM_SAME ? &j->before : &i->record;
@@ -191,7 +191,7 @@ static int add_record(struct jump *j, struct item *i)
 	writer_raw(&j->last_key, i->record.key.data, i->record.key.size);
 	if (!j->everything)
 		mvcc_get(j->old, i->record.key, 0, &j->before);
-	if (r->ino == 0)
+	if (r->ino == 0) /* ITEM_SAME, but the old store lacks the key. */
 		return mismatch(j);
 	j->digest = item_digest_begin(r);
 	j->wanted_digest = i->digest;

@@ -99,7 +99,8 @@ static int send_some(struct link *l)
 	return 0;
 }
 
-/* Returns how many bytes of the header or the answer are known to be missing, or -EPROTO. */
+/* Returns how many more bytes to read, 0 if the answer is complete, or -EPROTO. It first checks and
+ * discards the peer's protocol header, which is as long as a message's size field. */
 static ssize_t missing_bytes(struct link *l)
 {
 	uint64_t size;

@@ -1,5 +1,6 @@
 /* Opens and closes a mirror, a read-only node outside Raft, and holds the state that its threads
- * share. The note is a metadata value that marks the store as complete, and names its paths. */
+ * share. The note is a metadata value that marks the store as complete, and names its paths. The
+ * labels are the names of mirror secrets that have been revoked. */
 #include "base/alloc.h"
 #include "base/assertion.h"
 #include "base/clock.h"
@@ -39,8 +40,7 @@ int mirror_write_meta(struct mvcc *store, const struct copy_note *note, const st
 	return mvcc_flush(store);
 }
 
-/* Loads the note and the revoked labels. A store without a note is incomplete, which is no
- * error. */
+/* Loads the note and the revoked labels. A missing note is no error: the store is incomplete. */
 static int read_meta(struct mirror *m)
 {
 	void *value;
@@ -85,9 +85,9 @@ static int open_store(struct mirror *m, struct error *why)
 	return error ? error : disk_failure(m, read_meta(m), why);
 }
 
-/* Opens the journal, and applies the revisions that readers may have seen before a crash. An error
- * in applying is ignored here, because the `follow` thread replays that batch again and handles
- * it. */
+/* Opens the journal of received changes, and applies its complete (sealed) batches, which readers
+ * may have seen before a crash. Errors in applying are ignored, because the `follow` thread replays
+ * that batch again and handles them. */
 static int open_journal(struct mirror *m)
 {
 	int error = journal_open(&m->journal, m->config->data);
@@ -98,12 +98,12 @@ static int open_journal(struct mirror *m)
 		return error;
 	if (!m->note.exists)
 		return journal_clear(&m->journal, true);
-	/* The kernel may still cache as missing a name that the last batch creates, unless the
-	 * previous process has applied that batch, and thereby told its mount. */
+	/* A surviving mount may have negative dentries for names that the last batch creates. Wait
+	 * for them to expire, unless the previous process already applied that batch. */
 	const int64_t until_ns = m->journal.found_applied ? 0 : m->held_until_ns;
 	for (int64_t left_ns; (left_ns = until_ns - clock_mono_ns()) > 0;)
 		poll(NULL, 0, (int)(left_ns / MS) + 1);
-	/* Once the replay has found the disk full, no compaction could be committed. */
+	/* Trim history now (0: no quota), as that fails once the replay has filled the disk. */
 	room_limit_history(m, 0);
 	while (m->journal.sealed && replay_journal(m->mvcc, &m->note.paths, &m->journal) == 0 &&
 	       journal_next(&m->journal, m->mvcc) == 0)
@@ -111,6 +111,7 @@ static int open_journal(struct mirror *m)
 	return 0;
 }
 
+/* Sets the status that is shown until an upstream answers, and whether the store may be served. */
 static void set_first_status(struct mirror *m)
 {
 	struct mirror_status *s = &m->status;

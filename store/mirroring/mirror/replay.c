@@ -105,9 +105,9 @@ static void load_old(struct batch_replay *r)
 		mvcc_get(r->m, (struct span){key, (size_t)size}, 0, &r->old);
 }
 
-/* Counts the blocks that the upstream must send, because neither the store nor the journal can have
- * them. Otherwise a lying upstream could declare a huge file in a few bytes, and later steps would
- * visit all its blocks. */
+/* Sets how many of the current file's last blocks must arrive, because they are beyond both its
+ * stored version and the largest file of this batch so far. Otherwise a malicious upstream could
+ * declare a huge file in a few bytes, and later steps would visit all its blocks. */
 static void expect_blocks(struct batch_replay *r)
 {
 	if (r->blocks <= r->blocks_known || r->revision <= mvcc_revision(r->m))
@@ -118,7 +118,7 @@ static void expect_blocks(struct batch_replay *r)
 	r->blocks_known = r->blocks;
 }
 
-/* If the file shrinks, its last blocks become holes, so that compaction can free them. */
+/* Loads the stored file. If it shrinks, turns the excess blocks into holes, to free them later. */
 static int begin_file(struct batch_replay *r)
 {
 	int error = 0;
@@ -147,6 +147,7 @@ static void each_record(struct batch_replay *r,
 	ASSERT(reader_left(&in) == 0);
 }
 
+/* Writes one record of the revision. A deletion is skipped if the store does not have the key. */
 static void put_record(struct batch_replay *r, struct record *record)
 {
 	struct rev stored;
@@ -159,9 +160,8 @@ static void put_record(struct batch_replay *r, struct record *record)
 		mvcc_tombstone(r->m, record->key);
 }
 
-/* The feed does not tell when an ancestor directory of the mirror's paths gains or loses a child.
- * So the mirror updates the directory's times itself, when a child that it sees is created or
- * deleted. */
+/* Updates the times of the parent of a created or deleted `child`, once per revision. This is only
+ * for ancestors of the mirrored paths (PATH_ABOVE), whose times the upstream does not send. */
 static void touch_parent(struct batch_replay *r, struct record *child)
 {
 	const char *slash = memrchr(child->key.data, '/', child->key.size);
@@ -265,7 +265,7 @@ static int read_record(struct batch_replay *r, const struct item *i)
 	return is_applying(r) && S_ISREG(i->record.mode) ? begin_file(r) : 0;
 }
 
-/* Checks that a block is in order and within its file, and stores it in the second pass. */
+/* Checks a block's position, counts it if it was required, and stores it in the second pass. */
 static int read_block(struct batch_replay *r, const struct item *i)
 {
 	if (i->block < r->next_block || i->block >= r->blocks)
@@ -279,6 +279,8 @@ static int read_block(struct batch_replay *r, const struct item *i)
 	return i->type == ITEM_DELTA ? put_delta(r, i) : put_block(r, i->block, i->data);
 }
 
+/* Handles a page of items. ITEM_SAME is only for full downloads, and deltas are capped in
+ * number. */
 static int read_items(void *ctx, struct span items)
 {
 	struct reader in = reader_over(items.data, items.size);

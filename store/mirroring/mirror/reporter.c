@@ -63,7 +63,8 @@ static bool reporter_send_table(struct fleet_reporter *r, bool all, uint32_t cur
 	return sent;
 }
 
-/* Sends the status of this mirror's own watchers, if it has changed or a full report is due. */
+/* Sends the status of this mirror's own watchers, if it has changed or `all` is set. The row has a
+ * special label that means "the sender", and a nonzero sequence to show that it has watchers. */
 static bool reporter_send_own(struct fleet_reporter *r, bool all)
 {
 	struct fleet_row row = {
@@ -100,8 +101,7 @@ static void reporter_start_over(struct fleet_reporter *r)
 	r->full_ns = 0;
 }
 
-/* Reports to the current upstream, if any. Returns the pause until the next turn, in
- * milliseconds. */
+/* Reports to the current upstream, if any. Returns the milliseconds until the next report. */
 static int reporter_turn(struct fleet_reporter *r)
 {
 	pthread_mutex_lock(&r->m->lock);

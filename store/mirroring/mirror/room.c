@@ -47,7 +47,7 @@ static uint64_t history_bytes(const struct mvcc_stats *s)
 	return beyond(s->used_bytes, s->live_bytes + s->pinned_bytes);
 }
 
-/* XFS allocates space beyond the end of a growing file, up to as much as the file has. */
+/* Returns the store's size on disk, including what XFS preallocates beyond the end of the file. */
 static uint64_t store_bytes(const struct mirror *m, const struct mvcc_stats *s)
 {
 	char path[DATADIR_PATH_BYTES];
@@ -57,7 +57,8 @@ static uint64_t store_bytes(const struct mirror *m, const struct mvcc_stats *s)
 	return stat(path, &st) == 0 ? MAX(s->db_bytes, (uint64_t)st.st_blocks * 512) : s->db_bytes;
 }
 
-/* History may take half of the space that is left after the files and a jump's new store. */
+/* Returns the most that history may take: half of the space that remains after the current files
+ * and a second copy of them, which a full download needs. A small minimum is always allowed. */
 static uint64_t history_bytes_max(const struct mirror *m, const struct mvcc_stats *s)
 {
 	const uint64_t space =
@@ -106,7 +107,7 @@ static bool await_compaction(struct mirror *m, int64_t until_ns)
 	mvcc_compact_soon(m->mvcc);
 	while (!m->stopping && clock_mono_ns() < until_ns) {
 		mvcc_stats(m->mvcc, &stats);
-		/* The backend thread counts the used pages before it turns to this flush. */
+		/* The store's thread recounts its used pages before it completes a flush. */
 		if (stats.compacted >= mvcc_compact_revision(m->mvcc))
 			return mvcc_flush(m->mvcc) == 0;
 		poll(NULL, 0, WAIT_STEP_MS);
@@ -132,13 +133,12 @@ void room_limit_history(struct mirror *m, uint64_t quota)
 		mvcc_stats(m->mvcc, &stats);
 		const uint64_t history = history_bytes(&stats);
 		crowds_disk = history > history_bytes_max(m, &stats);
-		/* Compaction needs space too, and there may be no later write to notice a full
-		 * disk. */
+		/* Compaction needs space too, and no later write may notice the full disk. */
 		if (crowds_disk && disk_free_bytes(m) < SMALL_BYTES)
 			free_reserve(m);
 		if (stats.full || stats.error || !(crowds_disk || (quota > 0 && history > quota)))
 			return;
-		/* The space that compaction will free still looks used. */
+		/* Let a pending compaction finish first, because its space still counts as used. */
 		if (stats.compacted < mvcc_compact_revision(m->mvcc)) {
 			mvcc_compact_soon(m->mvcc);
 			return;

@@ -7,8 +7,8 @@
 
 #include "store/mirroring/mirror/internal.h"
 
-/* Deletes the history before `revision`, which is rounded down to a revision with a record. Only
- * those have a known time. Returns true if the compact revision has risen. */
+/* Deletes the history before `revision`, rounded down to a revision that this mirror has stored,
+ * because only those have a known time. Returns false if there was nothing to delete. */
 bool room_compact(struct mirror *m, uint64_t revision);
 /* Deletes the oldest history while it takes too much of the disk, or more than `quota` bytes. A
  * quota of 0 sets no limit. The call waits up to about two seconds for compaction. */

@@ -47,8 +47,7 @@ static const struct reason refusals[FEED_STATUSES] = {
 			    "deletes history faster than this mirror copies; raise retain="},
 };
 
-/* Explains a failed request: by `error`, or if that is 0, by the status in the upstream's
- * answer. */
+/* Explains a failed request by `error`, or if that is 0, by the status in the answer. */
 static struct reason reason_of(int error, uint8_t status)
 {
 	switch (-error) {
@@ -196,7 +195,7 @@ void source_learn(struct source *s, struct span members)
 	if (!mirror_addresses_learn(a, s->m->config, members))
 		return;
 	s->index = mirror_addresses_find(a, current);
-	/* An upstream that is no member any more stays in use until it fails. */
+	/* Keep an unlisted upstream until it fails: append it, or replace the last if full. */
 	if (s->index == MIRROR_ADDRESSES_MAX)
 		s->index--;
 	else if (s->index == a->count)
@@ -258,7 +257,7 @@ void source_failed(struct source *s, int error, uint8_t status)
 	if (error == -EACCES)
 		s->second_secrets ^= UINT32_C(1) << s->index;
 	source_close(s);
-	/* Each upstream of mirror= gets its turn before the first learned one. */
+	/* Try all upstreams from mirror= first, then the members learned from answers. */
 	const unsigned configured = s->m->config->upstreams_count;
 	const unsigned tried = s->failures % count + 1;
 	if (s->index < configured && tried <= configured && configured < count)
@@ -267,6 +266,7 @@ void source_failed(struct source *s, int error, uint8_t status)
 		s->index = (s->index + 1) % count;
 	if (++s->failures % count != 0)
 		return;
+	/* All have failed: report being cut off, and back off exponentially, with jitter. */
 	source_set_health(s, true, "not following: %s", s->problem);
 	s->severity = 0;
 	s->pause_ns = MIN(MAX(2 * s->pause_ns, PAUSE_NS_MIN), PAUSE_NS_MAX);

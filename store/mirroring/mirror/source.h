@@ -39,8 +39,8 @@ void source_close(struct source *s);
  * barrier has failed on this upstream, or an error of upstream_receive. */
 int source_ask(struct source *s, const struct feed_request *r, int64_t patience_ns,
 	       struct feed_answer *out);
-/* Makes read barriers use the chosen upstream. `birth` is the cluster's birth number, or 0 to make
- * barriers wait for another upstream. */
+/* Publishes the current upstream to the threads for read barriers and reports. `birth` is the
+ * random number that identifies the cluster, or 0 to announce that there is no usable upstream. */
 void source_offer_route(struct source *s, uint64_t birth);
 
 /* Adds the members listed in an answer to the possible upstreams. */
@@ -53,7 +53,7 @@ void source_succeeded(struct source *s);
  * is stale. */
 void source_failed(struct source *s, int error, uint8_t status);
 
-/* Sets the health text, and logs it if it is new. */
+/* Sets the health text. `cut_off` means that following has stopped; changes to that are logged. */
 void source_set_health(struct source *s, bool cut_off, const char *format, ...)
 	__attribute__((format(printf, 3, 4)));
 /* Sleeps until `until_ns`, unless the mirror stops or is reset. With `yields`, a read barrier that

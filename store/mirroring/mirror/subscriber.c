@@ -82,7 +82,7 @@ void subscriber_disk_failed(struct subscriber *f, int error)
 {
 	const int64_t now_ns = clock_mono_ns();
 	const bool full = error == -ENOSPC || error == -EDQUOT;
-	/* A sealed batch stays, so the upstream need not send anything again. */
+	/* A complete batch stays in the journal. Other work is lost, so the pause is longer. */
 	const bool kept = f->reason == JUMP_NONE && f->m->journal.sealed;
 	const int64_t pause_ns =
 		kept ? 0 : MIN(DISK_PAUSES * (now_ns - f->work_began_ns), DISK_PAUSE_NS_MAX);
@@ -126,9 +126,10 @@ static bool is_encoding_of(struct span bytes, const struct labels *l)
 	return equal;
 }
 
-/* Adopts the upstream's table of revoked labels, unless it is older than the mirror's. An equal
- * version can differ, because a mirror gets only the part for its label, and SIGHUP can change the
- * label. */
+/* Adopts the upstream's table of revoked secrets (labels), unless it is older, identical, or from a
+ * recreated cluster (another `birth`). Equal versions can differ, because a mirror gets only the
+ * part for its own label, which SIGHUP can change. During the initial sync or a reset, the table is
+ * kept for the new store instead. */
 static int take_labels(struct subscriber *f, const struct feed_answer *a)
 {
 	struct mirror *m = f->m;
@@ -159,6 +160,7 @@ int subscriber_ask(struct subscriber *f, struct feed_request *r, struct feed_ans
 	const struct feed_position expected = f->jump ? f->jump_to : r->position;
 	const int64_t patience_ns = r->wait_ms ? r->wait_ms * MS + GRACE_NS : BULK_PATIENCE_NS;
 
+	/* On a new connection, 0 asks for the member list and the revoked labels. */
 	r->labels_version = f->source.answers > 0 ? labels->version : 0;
 	if (subscriber_accepts_any(f))
 		r->position = (struct feed_position){0};
@@ -167,6 +169,7 @@ int subscriber_ask(struct subscriber *f, struct feed_request *r, struct feed_ans
 		return error;
 	if (!mirror_secret_has_paths(f->m, &f->grant.paths))
 		return -EINTR;
+	/* Any cluster will do for the first answer of an initial sync or a reset. */
 	const bool fits =
 		(subscriber_accepts_any(f) && !f->jump) || is_same_cluster(&a->position, &expected);
 	if (fits && a->members.size > 0)

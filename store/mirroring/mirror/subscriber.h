@@ -72,8 +72,9 @@ void subscriber_disk_failed(struct subscriber *f, int error);
 
 /* Returns true during the initial sync and during a reset, when the mirror accepts any cluster. */
 bool subscriber_accepts_any(const struct subscriber *f);
-/* Works like source_ask, and adopts the revoked labels in the answer. An answer from another
- * cluster gets FEED_OTHER_CLUSTER, whatever the upstream says. */
+/* Sends a request and waits for the answer, like source_ask. If the answer is from the expected
+ * cluster, adopts its member list and its revoked secrets (labels). Otherwise FEED_OK becomes
+ * FEED_OTHER_CLUSTER. Returns -EINTR if a reloaded secret has changed the mirrored paths. */
 int subscriber_ask(struct subscriber *f, struct feed_request *r, struct feed_answer *a);
 
 /* Fetches one page of a jump, and switches to the new store after the last (follow_jump.c). */

@@ -86,7 +86,8 @@ uint64_t membership_successor(const struct membership *m)
 	return members_successor(&status);
 }
 
-/* Gives member_request.c the current state of the cluster, and lets it execute the request. */
+/* Executes a request with the current state of the cluster. `from` and `number` identify it, and
+ * `begun` means that a leader has already started on it. Returns -EINPROGRESS until it is done. */
 static int execute_on_leader(struct membership *m, const struct raft_status *status, uint64_t from,
 			     uint64_t number, bool begun, const struct member_request *q, char *why)
 {
@@ -211,6 +212,7 @@ bool membership_is_chosen_leader(const struct membership *m)
 void membership_run_requests(struct membership *m, const struct raft_status *status)
 {
 	struct store_op *next;
+	/* Once another node leads, an earlier `move-leader` to this node no longer applies. */
 	if (status && status->leader != 0 && status->leader != status->id)
 		m->judge.chosen = false;
 	for (struct store_op *op = m->ops; op; op = next) {

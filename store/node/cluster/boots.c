@@ -28,8 +28,7 @@
 
 #define MS INT64_C(1000000)
 #define HELLO_NS (500 * MS)
-/* Until the handshake with a member is complete, hellos are repeated at this short interval, for
- * HURRY_NS after either node has started. */
+/* For HURRY_NS after either node starts, an unfinished handshake is retried at this interval. */
 #define HELLO_SOON_NS (25 * MS)
 #define HURRY_NS (2000 * MS)
 #define GRACE_NS_MAX (2000 * MS)
@@ -54,7 +53,7 @@ struct hello {
 	uint64_t from;
 	uint64_t to;
 	uint64_t epoch;
-	/* The sequence number of this handshake message. It rises until the sender restarts. */
+	/* A sequence number, which rises until the sender restarts. */
 	uint64_t serial;
 	/* The receiver's epoch in the last hello that the sender got from the receiver. */
 	uint64_t heard_epoch;
@@ -314,9 +313,9 @@ static void look_for_clone(struct boots *b, struct boot_peer *p, const struct he
 	}
 }
 
-/* Starts to accept messages from a member's current process, once it confirms that it has not lost
- * anything that this node remembers about it. This node sends what it remembers only to the
- * member's configured address. So the confirmation also proves that the process listens there. */
+/* Notes that this node has passed the sender's rollback check, and accepts the sender's boot once
+ * it has passed this node's. The record for that check is sent only to the member's configured
+ * address, so passing also proves that the process listens there. */
 static void accept_checked_boot(struct boots *b, struct boot_peer *p, const struct hello *h)
 {
 	p->passed_epoch = h->epoch;
@@ -328,7 +327,8 @@ static void accept_checked_boot(struct boots *b, struct boot_peer *p, const stru
 	p->record.applied = MAX(p->record.applied, h->state.applied);
 }
 
-/* Checks this node against the sender's record of it, looks for a clone, and replies if needed. */
+/* Handles a hello. If it answers this boot, checks this node for a rollback, and stops if so. Then
+ * notes the sender's boot, checks it for a clone, and replies if asked or on any change. */
 static void receive_hello(struct boots *b, const struct hello *h, int64_t now_ns)
 {
 	struct boot_peer *p = boot_peer_of(b, h->from, now_ns);
@@ -350,9 +350,9 @@ static void receive_hello(struct boots *b, const struct hello *h, int64_t now_ns
 	bool news = p->heard_epoch != before.heard_epoch ||
 		    p->passed_epoch != before.passed_epoch ||
 		    p->record.epoch != before.record.epoch;
-	/* A sender that has missed this node's restart does not ask. And boots_tick greets only the
-	 * members in this node's log, which may be empty or outdated. So each hello also repeats an
-	 * unfinished handshake. */
+	/* Retry an unfinished handshake here too. A sender that missed this node's restart asks for
+	 * no answer, and boots_tick covers only the members in this node's log, which may be empty
+	 * or outdated. */
 	if (news || (h->flags & FLAG_ASKS))
 		send_hello(b, p, 0);
 	else if (!handshake_done(p))

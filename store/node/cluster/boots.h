@@ -64,7 +64,8 @@ void boots_free(struct boots *b);
 /* Handles the payload of a PEER_JOIN frame from another node. Returns false if the payload is not a
  * hello, the handshake message of this module. */
 bool boots_receive(struct boots *b, struct span payload, int64_t now_ns);
-/* Sends the hellos that are due. `members` is the current Raft configuration. */
+/* Sends the hellos that are due to `members`. The startup check for a rollback ends once all voters
+ * have answered, or after a grace period. */
 void boots_tick(struct boots *b, const struct raft_members *members, int64_t now_ns);
 int64_t boots_deadline_ns(const struct boots *b);
 

@@ -162,11 +162,11 @@ static bool is_founder(const struct join_heard *o)
 	return o->answered && o->noted && !o->runs;
 }
 
-/* Decides whether an empty node may use the member id derived from its name. The loop thread calls
- * it after an answer to a join request, and as time passes. The danger is a member that lost its
- * disk, and would vote again under its old id. So a founder counts itself towards the majority, but
- * a node that finds the cluster running without it needs a majority of others. README.md has the
- * proof. Founding waits for all answers or for `waited`, in case a slow member has data. */
+/* Decides whether an empty node may use the member id derived from its name, unless it needs the
+ * leader's admission (needs_slot). The danger is a member that lost its disk, and would vote again
+ * under its old id. So a founder counts itself towards the majority, but a node that finds the
+ * cluster running without it needs a majority of others (README.md has the proof). Founding waits
+ * for all answers or a timeout (`waited`), in case a slow member has data. */
 enum join_outcome join_decide(const struct join *j, bool waited)
 {
 	uint32_t founders = 0, running = 0, noted = 0, noted_running = 0;
@@ -200,11 +200,11 @@ static struct join_heard *heard_of(struct join *j, const char *name)
 	return NULL;
 }
 
+/* Remembers an answer for the status line, as the reason why this node is still waiting to join. */
 static void remember_verdict(struct join *j, const struct join_answer *a)
 {
-	/* Remember the answer, which the status line shows as the reason for waiting to join. Only
-	 * the leader can admit a node, so an inconclusive answer from another member does not
-	 * replace an earlier answer. */
+	/* Only the leader can admit a node, so an inconclusive answer from another member does not
+	 * replace an earlier one, unless that was "not a member". */
 	bool from_leader = a->challenge != 0 || a->verdict == JOIN_GRANTED;
 	bool vague = a->verdict == JOIN_TAKEN || a->verdict == JOIN_RUNS || a->verdict == JOIN_WAIT;
 	if (!from_leader && vague && j->last != 0 && j->last != JOIN_STRANGER)
@@ -238,6 +238,7 @@ enum join_outcome join_receive(struct join *j, const struct join_answer *a, bool
 	case JOIN_RUNS:
 	case JOIN_STRANGER:
 	case JOIN_ALIVE:
+		/* After a refusal by an initial member, only the leader can admit this node. */
 		j->needs_slot |= o != NULL;
 		return JOIN_GO_ON;
 	case JOIN_NOTED:

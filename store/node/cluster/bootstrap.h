@@ -162,7 +162,8 @@ enum join_outcome join_decide(const struct join *j, bool waited);
 void join_found(const struct join *j, struct join_notes *notes);
 /* Returns true if the joining node knows that a cluster is already running. */
 bool join_heard_cluster(const struct join *j);
-/* Writes one line for users that says what the joining node is waiting for. */
+/* Writes one line for users that says what the joining node is waiting for. `needs_slot` means that
+ * only the leader can admit it, and `last` is the last answer that did not accept it. */
 void join_waits_for(const struct join *j, char *out, size_t size);
 
 #endif

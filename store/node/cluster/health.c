@@ -39,7 +39,7 @@ static uint32_t count_wiped(const struct membership *m, char *names, size_t size
 	return count;
 }
 
-/* Writes why a member is not working normally. Leaves `out` alone if nothing is wrong. */
+/* Writes why a member is not working normally, if so. Wiped voters have lost their data. */
 static void member_health(const struct membership *m, char *out, size_t size)
 {
 	struct raft_status status;

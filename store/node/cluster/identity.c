@@ -121,13 +121,14 @@ static bool file_is_whole(const struct identity *i)
 
 /* Fills in the fields that format 1 of DATA/node lacks. A node with that format is always an
  * initial member of its cluster. */
-static void read_as_first(struct identity *i)
+static void complete_format_1(struct identity *i)
 {
 	i->id = members_initial_id(i->name);
 	i->incarnation = i->id;
 	i->notes.lost = true;
 }
 
+/* Parses DATA/node. Format 1 is converted, unless it is from a restore and has no name yet. */
 static int read_node_file(const char *path, struct identity *i, struct error *why)
 {
 	char line[512];
@@ -142,7 +143,7 @@ static int read_node_file(const char *path, struct identity *i, struct error *wh
 		rc = parse_line(i, line);
 	fclose(f);
 	if (rc == 0 && format == 1 && !is_unnamed(i))
-		read_as_first(i);
+		complete_format_1(i);
 	if (rc == 0 && !file_is_whole(i))
 		rc = -EBADMSG;
 	if (rc < 0)
@@ -181,8 +182,7 @@ int identity_persist(const struct identity *i, const char *data)
 {
 	struct writer w = {0};
 	if (i->notes.lost)
-		/* Don't write a file of format 1, or while this node waits to rejoin after losing
-		 * its data. */
+		/* Format 1, or the node lost its data and waits to rejoin: keep the file. */
 		return 0;
 	print_node_file(&w, i);
 	int rc = datadir_write_file(data, "node", (struct span){w.data, w.size});
@@ -283,8 +283,9 @@ static bool find_self(struct identity *i, const char *listen)
 	return false;
 }
 
-/* Completes and validates the identity. `rc` is the result of reading the node file. *changed is
- * true if the file must be written. */
+/* Completes and validates the identity of a new (`fresh`), restored or existing node. `rc` is the
+ * result of reading DATA/node, and *changed says whether to write it. The option `existing` forbids
+ * creating a cluster. Until a node has its id, it follows changes of cluster=. */
 static int complete_identity(const struct store_config *config, struct identity *i, int rc,
 			     bool *changed, struct error *why)
 {

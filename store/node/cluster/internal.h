@@ -101,6 +101,7 @@ struct membership {
 int membership_propose(struct membership *m, const struct members *next);
 
 /* --- discovery.c --- */
+/* Gives the transport the address of every node that this node may need to talk to. */
 void membership_set_links(struct membership *m);
 /* Remembers a removed member for a while, so that gossip tells it of its removal. */
 void membership_note_departed(struct membership *m, const struct member *who);
@@ -108,7 +109,9 @@ bool membership_read(struct span bytes, struct members *out);
 /* Learns members' addresses from another node's configuration, unless this node knows a newer
  * configuration. */
 void membership_learn(struct membership *m, const struct members *t);
+/* Sends this node's configuration to all members, and to those that were removed recently. */
 void membership_gossip(struct membership *m);
+/* Learns from gossip. A newer committed configuration without this node means it was removed. */
 void membership_take_gossip(struct membership *m, bool committed, struct span bytes);
 
 /* --- addresses.c --- */
@@ -127,13 +130,15 @@ bool membership_renumber_due(const struct membership *m, const struct raft_statu
 			     struct members *next);
 
 /* --- join.c --- */
+/* Sends a join request to every known address, including one where a member may have moved. */
 void membership_ask_all(struct membership *m);
 /* Does the periodic work of a node without a member id: sends join requests, or founds the
  * cluster. */
 void membership_tick_fresh(struct membership *m);
+/* Answers a join request from another cluster's leader, a leaderless member, or a new node. */
 void membership_take_ask(struct membership *m, const struct join_request *a);
-/* Handles a member's answer to this node's request to join. `epoch` identifies the sender's current
- * boot. */
+/* Handles the answer to a join request or to a leader's probe of an address. A member learns the
+ * configuration from it, and a new node may get its id. `epoch` identifies the sender's process. */
 void membership_take_answer(struct membership *m, const struct join_answer *a, uint64_t epoch);
 /* Returns the nonce that the node `who` must echo in its request to this leader, so that an old
  * request can't be replayed. The nonce is never 0, and changes with each Raft configuration. */
@@ -141,16 +146,19 @@ uint64_t membership_challenge(const struct membership *m, uint64_t who);
 
 /* --- admin.c --- */
 void membership_end_requests(struct membership *m, int error, const char *why);
+/* On the leader, executes a forwarded request, or first demands a nonce to prevent replays. */
 void membership_take_request(struct membership *m, uint64_t from, struct reader *r);
+/* Completes the request that the leader has answered, or marks it as begun on -EINPROGRESS. */
 void membership_take_result(struct membership *m, struct reader *r);
+/* Stores the leader's nonce against replays, and has the request resent with it immediately. */
 void membership_take_challenge(struct membership *m, struct reader *r);
 /* Advances or times out the membership changes and leadership transfers that this node has
  * requested. `status` may be NULL before Raft has started. */
 void membership_run_requests(struct membership *m, const struct raft_status *status);
 
 /* --- probe.c --- */
-/* Before a member is added or moved, asks the node at the given address for its identity. The
- * leader calls this through member_judge.look. */
+/* Checks which node listens at the address of a member to be added or moved. The leader repeats the
+ * call while it returns -EINPROGRESS. Returns 0 to allow the change, or an error with `why`. */
 int membership_probe_address(void *ctx, const struct member_request *q, char why[MEMBER_WHY_BYTES]);
 /* Records a node's answer to the leader's probe of its address. Returns false if the answer belongs
  * to no probe. */
@@ -166,9 +174,9 @@ void membership_note_claim(struct membership *m, const struct join_request *a);
 void membership_probe_health(const struct membership *m, char *out, size_t size);
 
 /* --- health.c --- */
-/* Records that a member has lost its data, and requests to be admitted again. */
+/* Records that a member has lost its data and asks to rejoin. A new name evicts the oldest. */
 void membership_note_wiped(struct membership *m, const char *name);
-/* Returns the leader's `status`, in which only the usable members count as `recent`. */
+/* Returns the leader's `status`, with `recent` set only for members that can store new entries. */
 struct raft_status membership_usable(const struct membership *m, const struct raft_status *status);
 
 #endif

@@ -110,8 +110,7 @@ static void become_member(struct membership *m, const struct join_answer *a)
 	wanted.id = wanted.incarnation;
 	wanted.unused = true;
 	wanted.lost = false;
-	/* Only initial members need the records of who has used each name. This node is none now,
-	 * because the leader has admitted it under a new id. */
+	/* Only initial members keep notes of who has used each name, and this node has a new id. */
 	wanted.notes = (struct join_notes){0};
 	wanted.admitted = m->gossiped.version;
 	wanted.peers_count = 0;
@@ -161,9 +160,9 @@ static void learn_fresh(struct membership *m, const struct join_answer *a, const
 	membership_learn(m, t);
 }
 
-/* Tells an empty node that was just added as a member to wait for this cluster to admit it. The
- * node's cluster= option may name only other empty nodes, with which it would otherwise found a
- * second cluster. The initial members of a cluster know each other, and need no such message. */
+/* Tells an empty node that was just added, and has answered the leader's probe, to wait for
+ * admission. Its cluster= option may name only other empty nodes, with which it would otherwise
+ * found a second cluster. Initial members know each other, and need no such message. */
 static void invite_new_member(struct membership *m, const struct join_answer *a)
 {
 	const struct member *one = members_find(&m->now, a->asked);
@@ -287,7 +286,8 @@ static enum join_verdict note_incarnation(struct membership *m, const struct joi
 	return verdict;
 }
 
-/* Decides how a running member answers the join request of a node without a member id. */
+/* Answers a node without a member id. It was admitted if its incarnation is its member's id. If it
+ * does not ask for admission (needs_slot), it may be an initial member that starts late. */
 static enum join_verdict decide_join(struct membership *m, const struct join_request *a,
 				     uint64_t *challenge)
 {
@@ -327,7 +327,7 @@ static void send_join_answer(struct membership *m, const struct join_request *as
 			     (struct span){m->payload.data, m->payload.size});
 }
 
-/* Sends the next join request immediately, because another new node has just appeared. */
+/* Another new node has appeared, so sends the next join request now, unless it is due soon. */
 static void hurry_join_request(struct membership *m)
 {
 	if (m->ask_ns <= m->now_ns + ask_young_ns(m))

@@ -108,8 +108,8 @@ static const struct member *find_unusable_voter(const struct member_judge *j, ui
 	return NULL;
 }
 
-/* Refuses a request because of an unusable member. A member that has just started or recovered
- * first gets some time to report that. */
+/* Refuses a request because `who` can't store new entries. It may have just started or recovered,
+ * so the sender is told to retry until again_ns after the request was first seen. */
 static int refuse_unusable(const struct member_judge *j, const struct member_asked *seen,
 			   const struct member *who, const char *consequence, char *why)
 {
@@ -141,7 +141,8 @@ static int propose_change(struct member_judge *j, const struct members *next,
 	return refuse_change(why, rc, "%s", strerror(-rc));
 }
 
-/* Adds a member as a learner, unless its name or address is taken or a probe of it objects. */
+/* Adds a member as a learner, unless its name or address is taken, or the probe of its address
+ * (j->look) fails. A repeated request finds its own id in the table, and only awaits the commit. */
 static int execute_add(struct member_judge *j, const struct member_request *q, char *why)
 {
 	struct members next;
@@ -240,7 +241,8 @@ static int execute_remove(struct member_judge *j, const struct member_asked *see
 	return propose_change(j, &next, who, why);
 }
 
-/* Transfers leadership to `who`. The request succeeds when it is repeated to the new leader. */
+/* Transfers leadership to `who`. The sender repeats the request until the new leader answers it.
+ * `seen` records an earlier attempt, which is restarted after again_ns or if it was postponed. */
 static int execute_move_leader(struct member_judge *j, const struct member_asked *seen,
 			       const struct member *who, char *why)
 {
@@ -254,7 +256,7 @@ static int execute_move_leader(struct member_judge *j, const struct member_asked
 				     who->who.name);
 	if (!p || !p->recent)
 		return refuse_change(why, -EHOSTUNREACH, "%s does not answer", who->who.name);
-	/* All writes wait during a transfer, so none begins that can't succeed. */
+	/* Writes wait during a transfer, so don't start one to a member that can't store them. */
 	const bool begins = !seen || j->now_ns >= seen->at_ns + j->again_ns || j->postponed;
 	j->postponed = !is_usable(j, who->id);
 	if (j->postponed)

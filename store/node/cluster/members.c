@@ -131,8 +131,7 @@ const struct member *members_find(const struct members *m, uint64_t id)
 	return raft_members_has(&m->raft, id) ? entry_of(m, id) : NULL;
 }
 
-/* Returns the member with this name. While a member is being replaced, the joint configuration has
- * two ids with its name. The function then returns the member that stays. */
+/* Returns the member with this name. During a replacement two ids have it, and the new one wins. */
 const struct member *members_named(const struct members *m, const char *name)
 {
 	const struct member *found = NULL;
@@ -287,6 +286,7 @@ int members_replace(const struct members *now, uint64_t old, uint64_t id, const 
 	rc = members_add(&without, id, &who, gone->flags & MEMBER_VOTES, &m);
 	if (rc < 0)
 		return rc;
+	/* Removal and addition count as one change. */
 	m.version = now->version + 1;
 	ASSERT(m.table[m.count - 1].id == id);
 	m.table[m.count - 1].added = gone->added;

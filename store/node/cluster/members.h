@@ -58,7 +58,8 @@ const struct member *members_named(const struct members *m, const char *name);
 const struct member *members_called(const struct members *m, const char *text);
 bool members_is_voter(const struct members *m, uint64_t id);
 
-/* These functions compute the configuration that follows `now`. On an error, *next is unchanged.
+/* These functions compute the configuration after adding a learner, promoting one to a voter, or
+ * removing a member. `votes` marks a learner for later promotion. Errors leave *next unchanged.
  *
  *   -EBUSY   `now` is a joint configuration.
  *   -EEXIST  The member exists already, or already votes.

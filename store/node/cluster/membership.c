@@ -140,6 +140,7 @@ static void tick_leader(struct membership *m, const struct raft_status *status)
 	struct members next;
 	const struct raft_status usable = membership_usable(m, status);
 	bool due = membership_is_committed(m) && members_due(&m->now, &usable, &next);
+	/* A node that started alone has no address in the table until it listens on one. */
 	if (!due && membership_is_committed(m) && self && !self->who.address[0] &&
 	    m->identity->address[0])
 		due = members_locate(&m->now, self->id, m->identity->address, &next) == 0;
@@ -192,9 +193,8 @@ void membership_tick(struct membership *m, int64_t now_ns)
 	m->now_ns = now_ns;
 	if (m->began_ns == 0) {
 		m->began_ns = m->leader_ns = m->lively_ns = now_ns;
-		/* Tell the transport about all members in cluster= now. A new node contacts them
-		 * all, and the transport allows only a few connections to nodes that it does not
-		 * know. */
+		/* Announce all members in cluster= now. A new node contacts them all, and the
+		 * transport allows only a few connections to unknown nodes. */
 		membership_set_links(m);
 	}
 	if (m->identity->id == 0) {

@@ -43,8 +43,9 @@ struct membership_callbacks {
 
 struct membership;
 
-/* Creates the state machine. From now on only this module and identity_use may access
- * `identity`. The caller frees `identity` after membership_free. `salt` must be random. */
+/* Creates the state machine. From now on only this module and identity_use may access `identity`,
+ * which the caller frees after membership_free. The random `salt` seeds nonces and request numbers.
+ * A node that lost its data, or has the option `existing`, must be admitted by a leader. */
 struct membership *membership_new(struct identity *identity, uint32_t election_ms, uint64_t salt,
 				  const struct membership_callbacks *callbacks);
 /* Frees the state machine, and fails pending admin requests with -ESHUTDOWN. */
@@ -58,10 +59,12 @@ void membership_initial(const struct identity *identity, struct members *out);
 void membership_start(struct membership *m, struct raft *raft,
 		      const struct raft_members *committed);
 
-/* These functions report a received frame, a new configuration, and a committed configuration.
- * Call membership_tick after any number of them. */
+/* Call membership_tick after any number of calls to the next three functions. This one dispatches a
+ * received frame: a join message, gossip, or part of an admin request. */
 void membership_frame(struct membership *m, const struct peer_frame *f);
+/* Adopts Raft's new configuration, and remembers removed members so that they can be told. */
 void membership_changed(struct membership *m, const struct raft_members *in_force);
+/* Records a committed configuration, and adopts its addresses. */
 void membership_committed(struct membership *m, const struct raft_members *committed);
 /* Submits a membership change or leadership transfer, which is encoded in op->bytes. op->done is
  * called with result.error, and with one line of text in result.reply. */

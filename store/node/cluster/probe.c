@@ -27,7 +27,8 @@ static struct probe *probe_of(struct membership *m, uint64_t id)
 	return oldest;
 }
 
-/* Asks the node at `address` who it is, by a join request. `added` means it is a member by now. */
+/* Asks the node at `address` who it is, with a join request whose `incarnation` is the probe's id.
+ * Here `needs_slot` tells the node that it was already added as a member. */
 static void send_probe(struct membership *m, struct probe *g, const char *address, bool added)
 {
 	const struct member *self = members_find(&m->now, m->identity->id);

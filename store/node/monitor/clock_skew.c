@@ -124,8 +124,7 @@ bool clock_monitor_stamp(struct clock_monitor *m, struct span command)
 	if (command_peek_id(command, &id) < 0)
 		return false;
 	if (!clock_monitor_agree(m, &least_ns, &most_ns)) {
-		/* A new voter may not have been asked for its time yet, so the next loop iteration
-		 * asks at once. */
+		/* A new voter may not have been asked for its time yet, so ask immediately. */
 		m->due_ns = 0;
 		return false;
 	}
@@ -184,6 +183,7 @@ static int64_t own_clock_error(int64_t least_ns, int64_t most_ns)
 	return wall_ns < least_ns - CLOCKS_APART_NS ? wall_ns - least_ns : 0;
 }
 
+/* Stores how far this node's clock is off (0 if it is right), and logs a changed verdict. */
 static void set_clock_error(struct clock_monitor *m, int64_t error_ns)
 {
 	char text[STORE_HEALTH_BYTES];

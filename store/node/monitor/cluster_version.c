@@ -22,6 +22,7 @@ uint32_t cluster_version_format(struct cluster_version *v)
 	return MAX(atomic_load(&v->format), MVCC_FORMAT_OLDEST);
 }
 
+/* Raises the format of this node's commands, and marks its frames so that the others follow. */
 static void upgrade_to(struct cluster_version *v, uint32_t format)
 {
 	if (format <= atomic_load(&v->format))

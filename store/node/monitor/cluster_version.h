@@ -32,8 +32,8 @@ struct cluster_version {
 /* Sets the initial command format to that of the local store, but at least to MVCC_FORMAT_OLDEST.
  * Call it once the node is a member. Until then its frames have no mark. */
 void cluster_version_start(struct cluster_version *v, uint32_t stored_format);
-/* Learns from a member's frame which command format that member already uses, and the newest one
- * that it announces. */
+/* Adopts the format that a frame's sender already uses (`upgrades` steps above the base format),
+ * since all members can then apply it. Also records the frame if it is an offer. */
 void cluster_version_receive(struct cluster_version *v, const struct peer_frame *frame,
 			     int64_t now_ns);
 /* Notes that a member has sent a frame in a format that is too old. Returns true if a warning is

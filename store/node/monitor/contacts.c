@@ -115,7 +115,8 @@ void contacts_encode_note(const struct contacts *c, const struct contact *to, bo
 	writer_u8(out, fit ? contacts_count(c, now_ns) : 0);
 }
 
-/* Updates c->majority_us, the round trip to a majority. Returns the part not caused by load. */
+/* Updates c->majority_us, the median round trip to a majority. Returns a low estimate of the part
+ * that is due to the network: the shortest round trip, minus jitter and scheduling delays. */
 static int64_t measure_distance_us(struct contacts *c, const struct raft_status *status,
 				   int64_t now_ns)
 {
@@ -136,8 +137,7 @@ static int64_t measure_distance_us(struct contacts *c, const struct raft_status 
 	c->majority_us = round_trip_to_majority(median_us, count, voters);
 	int64_t least_us = round_trip_to_majority(shortest_us, count, voters);
 	int64_t jitter_us = c->majority_us - least_us;
-	/* The loop and the transport's thread may each wait for the processor in both
-	 * directions. */
+	/* A round trip has 4 scheduling delays: two threads, in each direction. */
 	return least_us - jitter_us - 4 * INT64_C(1000) * c->self.timer_delay_ms;
 }
 
@@ -156,7 +156,7 @@ static bool can_relieve(const struct contacts *c, const struct contact *member,
 	       progress->match >= c->commit && now_ns >= member->retry_ns;
 }
 
-/* Orders the members that could lead: contacts count first, then a mount, and then distance. */
+/* Orders candidates for leader: most contacts, then non-witnesses, then nearest to a majority. */
 static bool ranks_above(const struct contact *a, const struct contact *b)
 {
 	if (a->count != b->count)
@@ -181,8 +181,8 @@ uint64_t contacts_better_leader(struct contacts *c, const struct raft_status *st
 		if (status->leader != 0 && status->leader != status->id)
 			member->retry_ns = 0;
 		bool wanted = c->witness || (may_move && is_much_nearer(member, distance_us));
-		/* Large frames only postpone a transfer. If their queue was the cause of the delay,
-		 * the first round trip after them shows that. */
+		/* Postpone the transfer if the last round trip may have queued behind large frames.
+		 * The next one will show whether the distance is real. */
 		bool waits = member->trip_queued && !c->witness && member->count <= own;
 		bool better =
 			member->count > own || (wanted && can_relieve(c, member, progress, now_ns));

@@ -87,10 +87,10 @@ struct contacts {
 
 /* Updates the table to list the members in Raft's `status`, except this node. */
 void contacts_set_members(struct contacts *c, const struct raft_status *status);
-/* Records a note, or a part of one, from a PEER_CONTACTS frame. Other lengths are ignored. */
+/* Records a note, or one of the three parts of a 0.6.0 note. Other lengths are ignored. */
 void contacts_take_note(struct contacts *c, uint64_t from, struct span payload);
-/* Encodes the note that tells a member how fast this node would be as leader, whether it is a
- * witness, and how many members it reaches. A node that is not `fit` to lead reports 0 members. */
+/* Encodes the note for the member `to`. Its offer is this node's commit latency as leader, or 0 if
+ * it is unhealthy or recently stepped down. A node not `fit` to lead reports 0 contacts. */
 void contacts_encode_note(const struct contacts *c, const struct contact *to, bool fit,
 			  int64_t now_ns, struct writer *out);
 /* Records how long a member took to answer. A negative time is ignored. */
@@ -101,8 +101,9 @@ uint32_t contacts_round_trip_us(struct contacts *c, uint64_t id, int64_t now_ns)
 bool contacts_reaches_more(struct contacts *c, uint64_t id, int64_t now_ns);
 /* Returns whether the last note of the member `id` says that it is not fit to lead. */
 bool contacts_is_unfit(struct contacts *c, uint64_t id);
-/* Returns a voter that should lead now in place of this leader, or 0. Call it after each
- * contacts_send_notes. */
+/* Returns a voter that should replace this leader now, or 0. For CONTACTS_HOLD_NS, it must have had
+ * more contacts, or as many if this node is a witness or much farther from a majority. It must also
+ * keep up with the log. Attempts are rate-limited. Call it after contacts_send_notes. */
 uint64_t contacts_better_leader(struct contacts *c, const struct raft_status *status,
 				int64_t now_ns);
 

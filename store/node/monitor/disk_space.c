@@ -175,7 +175,7 @@ struct disk_limits disk_table_limits(const struct disk_table *r, const struct ra
 		/* The bytes that the member has yet to store pass through its log first. */
 		most[count] =
 			b->written + beyond(b->left_with_reserve, beyond(written, b->written));
-		/* The reserve decides only among disks that have nothing else left. */
+		/* HELD_MAX ranks any disk with space above those with only a reserve. */
 		room[count] = b->left > 0 ? b->left + HELD_MAX : b->left_with_reserve;
 		known[count++] = m;
 	}
@@ -185,8 +185,7 @@ struct disk_limits disk_table_limits(const struct disk_table *r, const struct ra
 				    most[majority_position(most, count, voters)]};
 }
 
-/* Returns the free space that history may use. The rest is for writes that arrive during
- * compaction. */
+/* Returns the free space that history may use. The rest is for writes during compaction. */
 static uint64_t left_for_history(const struct free_space *b)
 {
 	return beyond(b->left, within(b->size / HISTORY_SHARE, 0, WRITES_MAX));
@@ -200,7 +199,7 @@ uint64_t disk_history_limit(struct free_space bytes, struct store_usage usage)
 
 	if (usage.used < least)
 		return UINT64_MAX;
-	/* Files that take more than the share keep some history, or nothing could be undone. */
+	/* Even if the files exceed the snapshot limit, allow a third more for history. */
 	return MIN(MAX(for_snapshot, usage.live + usage.live / 3),
 		   usage.used + left_for_history(&bytes));
 }
@@ -294,6 +293,7 @@ static bool disk_measure(struct disk_monitor *m, struct wal_writer *writer,
 {
 	struct wal_writer_stats log;
 	struct statvfs st;
+	/* On a copy-on-write file system, reusing LMDB's free pages takes new blocks. */
 	uint64_t bytes = stats->copy_on_write ? 0 : store_bytes(m);
 	if (statvfs(m->config->data, &st) != 0)
 		return false;
@@ -339,7 +339,7 @@ static uint64_t disk_capacity(const struct disk_monitor *m, const struct mvcc_st
 	uint64_t quota = m->config->quota;
 	const struct raft_members *members = peers_members(m->peers);
 	const uint64_t used = stats->used_bytes + stats->buffered_bytes;
-	/* A single member takes no snapshots, so it needs no limit below its disk's size. */
+	/* A lone member receives no snapshots. Passing its disk size as `live` lifts that limit. */
 	const struct store_usage usage = {
 		used, peers_count(m->peers) > 1 ? m->live_peak : atomic_load(&m->own_size)};
 	uint64_t most = disk_table_history_limit(&m->room, members, usage, compact_rev, now_ns);
@@ -412,8 +412,9 @@ static void publish_limits(struct disk_monitor *m, struct free_space own, int64_
 	atomic_store(&m->full_member, find_full_member(m, now_ns));
 }
 
-/* Slows the log down while this node catches up on a tight disk, so that compaction can free space
- * on the way. It still takes some entries each second, because a reader can hold compaction up. */
+/* Limits the log's growth while this node lags behind another member and is short of disk space, so
+ * that compaction can free space meanwhile. During a compaction the log grows only once per second.
+ * It never stops entirely, because a reader can delay compaction. */
 static void pace_catching_up(struct disk_monitor *m, const struct disk_measurement *d,
 			     int64_t now_ns)
 {
@@ -432,8 +433,9 @@ static void pace_catching_up(struct disk_monitor *m, const struct disk_measureme
 	m->log_growth_left = MIN(m->log_growth_left, waits ? 0 : MAX(most, segment / 2));
 }
 
-/* Decides whether this node's disk is too full to lead or to take entries. If the majority needs
- * this node, it uses all of its space, so that deleting still works. */
+/* Decides whether this node's disk is too full to lead or to accept entries. If a majority has
+ * space without it (`left_out`), it saves the end of its last log segment for votes. Otherwise it
+ * uses all of its space, so that deleting still works. */
 static void judge_own_disk(struct disk_monitor *m, const struct disk_measurement *d,
 			   bool snapshot_failed)
 {
@@ -470,6 +472,7 @@ bool disk_monitor_tick(struct disk_monitor *m, struct wal_writer *writer, bool s
 	pace_catching_up(m, &disk, now_ns);
 	judge_own_disk(m, &disk, snapshot_failed);
 	atomic_store(&m->live, stats->live_bytes);
+	/* The peak decays over about a day, so that `rm -r` does not shrink the history limit. */
 	m->live_peak = MAX(m->live_peak - m->live_peak / LIVE_PEAK_MEASUREMENTS,
 			   stats->live_bytes + stats->pinned_bytes);
 	atomic_store(&m->admitted_before, atomic_exchange(&m->admitted, 0));

@@ -50,6 +50,8 @@ struct free_space {
 	 * writes will still take space on its disk. */
 	uint64_t written;
 };
+/* Returns the space for new data: the free space, minus what buffered writes, deleting all keys and
+ * the log's growth may need, and minus the reserve. Overwrites may use 3/4 of the reserve. */
 struct free_space disk_space_of(const struct disk_measurement *d);
 /* Returns whether the store or the log waits for space, or the log has begun its last segment. */
 bool disk_is_full(const struct disk_measurement *d);
@@ -63,7 +65,7 @@ struct store_usage {
  * unless the live data is too large for that. Returns UINT64_MAX if the store takes less than an
  * eighth of the disk, as compaction would hardly help. */
 uint64_t disk_history_limit(struct free_space bytes, struct store_usage usage);
-/* Returns whether the Raft log takes space that the disk will need soon. */
+/* Returns whether to trim the Raft log early, because it takes space that the disk needs soon. */
 bool disk_log_is_long(const struct disk_measurement *d);
 /* Returns how many bytes the Raft log may take until the next measurement. The log can be trimmed
  * only after LMDB has committed its entries. So a log that left no space for that commit would keep
@@ -89,6 +91,7 @@ struct disk_table {
 /* A member's disk no longer counts after this time without a message. */
 #define DISK_FORGET_NS LIVENESS_SILENT_NS
 
+/* Stores a member's report in its slot, or else in the slot with the oldest report. */
 void disk_table_record(struct disk_table *r, uint64_t id, struct free_space bytes, int64_t now_ns);
 
 /* The limits for writes, set by the majority of the voters that has the most free space. */
@@ -97,9 +100,9 @@ struct disk_limits {
 	/* That majority is full when apply_written, the total of bytes stored, reaches this. */
 	uint64_t written_max;
 };
-/* Computes the limits. `written` is the current apply_written. A voter without a recent report is
- * assumed to have the disk `assumed`, or is left out if that is NULL. Returns zeros if no voter is
- * left. */
+/* Returns the write limits of the majority with the most free space, or zeros if no voter counts.
+ * `written` is the total of bytes ever stored. A voter without a recent report is assumed to have
+ * the disk `assumed`, or is left out if that is NULL. */
 struct disk_limits disk_table_limits(const struct disk_table *r, const struct raft_members *members,
 				     const struct disk_table_entry *assumed, uint64_t written,
 				     int64_t now_ns);
@@ -190,7 +193,7 @@ struct disk_monitor {
  * `snapshot_failed` says that this node needs a snapshot that it could not store. */
 bool disk_monitor_tick(struct disk_monitor *m, struct wal_writer *writer, bool snapshot_failed,
 		       struct mvcc_stats *stats, int64_t now_ns);
-/* Records the free space that another member has reported. */
+/* Records another member's free space, and notes when such reports resume after a long pause. */
 void disk_monitor_receive(struct disk_monitor *m, uint64_t id, struct free_space bytes,
 			  int64_t now_ns);
 /* Returns the limits set by the disks of a majority. `self` is this node's own measurement. A

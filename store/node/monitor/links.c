@@ -31,8 +31,8 @@ static enum link_state link_blame(struct link_monitor *m, struct peer_net *net, 
 	return foreign ? LINK_OTHER_CLUSTER : LINK_CONNECTED;
 }
 
-/* Adds a sample to the history. Returns true if 10 of the last 64 were bad, and one of the last 16.
- * So neither one burst counts, nor trouble that has ended. */
+/* Adds a sample to the history. Returns true if at least 10 of the last 64 were bad, including one
+ * of the last 16. That ignores a single burst, and a problem that is over. */
 static bool keeps_happening(uint64_t *history, bool bad)
 {
 	*history = *history << 1 | bad;

@@ -55,8 +55,8 @@ struct link_monitor {
 	} of[STORE_MEMBERS_MAX];
 };
 
-/* Returns the state of the connection to the member `id`, which has the place `index` in the table
- * of members. Call it about twice a second for each other member. */
+/* Returns the state of the connection to the member `id`, at `index` in the member table. `heard`
+ * says whether its frames arrive. Call it about twice a second for each other member. */
 struct link_report link_monitor_sample(struct link_monitor *m, struct peer_net *net, uint32_t index,
 				       uint64_t id, bool heard, int64_t now_ns);
 /* Returns why a member with this state is not heard, in a few words, or "" if that is unknown. */

@@ -26,8 +26,7 @@ void quorum_check_tick(struct quorum_check *r, int64_t now_ns)
 		r->paused_ns = r->listened_ns;
 }
 
-/* If the sender has no slot in the table yet, it takes the slot of the node that has been silent
- * the longest. */
+/* A sender without a slot takes that of the node that has been silent the longest. */
 void quorum_check_record(struct quorum_check *r, uint64_t id)
 {
 	uint32_t at = 0;
@@ -77,8 +76,7 @@ bool quorum_check_lost(const struct quorum_check *r, const struct raft_members *
 	return m->voters_count > 0 && quorum_check_silent(r, m, self, silence_ns);
 }
 
-/* Counts the nodes that were heard from after `since_ns`. Only the node `id` counts, or every node
- * if `id` is 0. */
+/* Counts the nodes heard from after `since_ns`: only the node `id`, or all if `id` is 0. */
 static uint32_t quorum_check_count_since(const struct quorum_check *r, uint64_t id,
 					 int64_t since_ns)
 {
@@ -111,6 +109,7 @@ bool quorum_check_timed_out(const struct quorum_check *r, const struct raft_memb
 		return false;
 	if (m->voters_count == 0)
 		return quorum_check_count_since(r, 0, since_ns) < strangers;
+	/* After a short pause of this process, first read the frames that have queued up. */
 	if (!quorum_check_silent(r, m, self, LISTEN_MIN_NS))
 		return false;
 	return !quorum_check_majority_since(r, m->voters, m->voters_count, self, since_ns) ||

@@ -30,7 +30,7 @@ struct quorum_check {
 	} of[QUORUM_CHECK_VOTERS_MAX];
 };
 
-/* Advances the time. The loop calls it in each turn, before it reads frames. */
+/* Advances the listening time and detects pauses. The loop calls it before it reads frames. */
 void quorum_check_tick(struct quorum_check *r, int64_t now_ns);
 /* Records a frame that proves that a member is running. */
 void quorum_check_record(struct quorum_check *r, uint64_t id);

@@ -273,8 +273,7 @@ bool overview_lacks_space(const struct overview *v)
 		       strlen(STORE_NO_QUORUM_WITH_SPACE)) == 0;
 }
 
-/* This node's own view of the leader wins, because a former leader's last report still says
- * "leader". */
+/* This node's view of the leader wins, as a former leader's last report still says "leader". */
 const char *overview_role(const struct overview *v, const struct overview_member *m)
 {
 	if (!m->voter)
@@ -286,8 +285,7 @@ const char *overview_role(const struct overview *v, const struct overview_member
 	return strcmp(m->report.role, "candidate") == 0 ? "candidate" : "follower";
 }
 
-/* Returns the report against which lag is measured: the leader's, or else the one with the highest
- * commit index. */
+/* Returns the report to measure lag against: the leader's, or else the most advanced one. */
 static const struct member_report *overview_front(const struct overview *v)
 {
 	const struct member_report *front = &v->members[0].report;
@@ -372,7 +370,7 @@ void report_monitor_receive(struct report_monitor *monitor, uint64_t from, struc
 	if (!place)
 		place = oldest_report_slot(monitor);
 	/* The sender has no recent report, so it may have just started. Send this node's status
-	 * report at once, so that the sender need not wait. */
+	 * report immediately, so that the sender need not wait. */
 	if (now_ns - place->at_ns > 2 * REPORT_NS)
 		monitor->due_ns = 0;
 	pthread_mutex_lock(monitor->status_mutex);

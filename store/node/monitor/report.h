@@ -103,7 +103,8 @@ bool overview_lacks_space(const struct overview *v);
 const char *overview_role(const struct overview *v, const struct overview_member *m);
 /* Returns how many committed entries the member has not applied, or OVERVIEW_UNKNOWN. */
 int64_t overview_lag(const struct overview *v, const struct overview_member *m);
-/* Returns the progress from 0 to 99 while the member catches up, and otherwise OVERVIEW_UNKNOWN. */
+/* Returns the progress from 0 to 99 while the member receives a snapshot or lags, or else
+ * OVERVIEW_UNKNOWN. Once it has caught up (`complete`), a small lag does not count. */
 int64_t overview_catch_up_percent(const struct overview *v, const struct overview_member *m);
 
 /* The decode functions return -EBADMSG for malformed input. */

@@ -18,7 +18,8 @@ struct round_trip {
 	uint32_t shortest_us;
 };
 
-/* Adds a sample, unless it is negative or absurdly long. */
+/* Adds a sample, unless it is negative or absurdly long, and updates the median. The minimum is set
+ * only once all slots are filled. Samples are at least 1 us, because 0 means unknown. */
 void round_trip_add(struct round_trip *t, int64_t sample_ns);
 /* Returns the time in which a majority of `voters` answers, or 0 if too few answer. `trips_us` has
  * the round trips to the `count` voters that do. The function sorts them. */

@@ -55,7 +55,8 @@ static uint64_t etcd_db_revision(struct reader *r)
 	return main;
 }
 
-/* Decodes etcd's protobuf KeyValue into `row`. Returns false if it is invalid. */
+/* Decodes etcd's protobuf KeyValue into `row`. Returns false if it is invalid. A row without a key
+ * only raises the revision. Revision 1 is etcd's empty store, so no change can have it. */
 static bool etcd_db_decode_pair(struct span value, struct etcd_db_row *row)
 {
 	struct import_change *c = &row->change;
@@ -120,6 +121,7 @@ int etcd_db_each_row(struct etcd_db *s, int (*fn)(void *ctx, const struct etcd_d
 			    &(struct visit){.s = s, .row = fn, .ctx = ctx});
 }
 
+/* Decodes a lease, whose key must be its id in big-endian form, and passes it to the callback. */
 static int etcd_db_visit_lease(void *ctx, struct span key, struct span value)
 {
 	const struct visit *v = ctx;
@@ -146,7 +148,7 @@ int etcd_db_each_lease(struct etcd_db *s, int (*fn)(void *ctx, const struct comm
 			    &(struct visit){.s = s, .lease = fn, .ctx = ctx});
 }
 
-/* etcd refuses to read below the scheduled revision, even if it has not deleted those rows yet. */
+/* Reads the compact revision. A merely scheduled one counts, as etcd refuses to read below it. */
 static int survey_meta(void *ctx, struct span key, struct span value)
 {
 	struct etcd_db *s = ctx;
@@ -163,7 +165,8 @@ static int survey_meta(void *ctx, struct span key, struct span value)
 	return 0;
 }
 
-/* Counts a row and any revisions missing before it, and saves keys for replay_revive. */
+/* Counts a row and any revisions missing before it. Also saves the keys that the compact revision
+ * deletes, because the import must recreate them to reproduce those deletions (replay_revive). */
 static int survey_row(void *ctx, const struct etcd_db_row *row)
 {
 	struct etcd_db *s = ctx;

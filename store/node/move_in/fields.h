@@ -14,8 +14,8 @@ struct field {
 	struct span bytes; /* The value of a FIELD_BYTES. It points into the message. */
 };
 
-/* Reads the next field. Returns false at the end, and also after it has marked the reader as
- * failed. etcd stores no other wire types than these two, so any other is a failure. */
+/* Reads the next field. Returns false at the end, or after marking the reader as failed. etcd uses
+ * only these two wire types, which both begin with a varint: the value or the length. */
 bool field_next(struct reader *r, struct field *out);
 
 #endif

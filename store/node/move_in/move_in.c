@@ -26,6 +26,7 @@ static int move_in_failed(const struct moving *mv, int error)
 			  strerror(-error));
 }
 
+/* Imports one of etcd's leases. That fails only if there are too many, or the TTL is too long. */
 static int move_in_lease(void *ctx, const struct command_lease *found)
 {
 	struct moving *mv = ctx;
@@ -47,7 +48,8 @@ static int move_in_lease(void *ctx, const struct command_lease *found)
 	return 0;
 }
 
-/* Stores the users, the root, the format and the compact revision. None takes a revision. */
+/* Stores etcd's users and roles (if it ever had any), the directory of its keys (root), the format
+ * and the compact revision, without creating a revision. Authentication gets a new secret. */
 static int move_in_settings(struct moving *mv)
 {
 	struct auth_state *auth = &mv->db.auth;
@@ -75,7 +77,7 @@ static int move_in_settings(struct moving *mv)
 	return 0;
 }
 
-/* Refuses a disk on which the node would delete history right after its start. */
+/* Refuses a disk so full that the node would delete history, if there is any, at its start. */
 static int move_in_check_disk(struct moving *mv, const char *dir, const struct mvcc_stats *stats)
 {
 	const struct etcd_db *s = &mv->db;
@@ -122,6 +124,7 @@ static int move_in_fill(struct moving *mv, const char *dir, struct restored *out
 	return etcd_db_progress(s, "restoring", s->row_bytes, s->row_bytes);
 }
 
+/* The callback of store_create: builds the store in `dir`, and marks it as complete. */
 static int move_in_store(void *ctx, const char *dir, struct restored *out, struct error *why)
 {
 	/* Below the compact revision, the history has gaps like that of a mirror. */

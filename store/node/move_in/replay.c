@@ -60,6 +60,7 @@ int replay_check_store(const struct etcd_db *s, struct mvcc *m, uint64_t done_by
 				  s->request->file);
 	if (quota == 0 || used <= retention_tight_bytes(quota))
 		return 0;
+	/* Extrapolate the final size. The message suggests twice that as the quota. */
 	const double whole = (double)(used + stats.buffered_bytes) * (double)(s->row_bytes + 1) /
 			     (double)(done_bytes + 1);
 	return error_fail(s->why, -EDQUOT,
@@ -151,7 +152,8 @@ static size_t changes_keep_last(struct import_change *changes, size_t count)
 	return kept;
 }
 
-/* Stores the gathered revision, and begins to gather the revision `next`. */
+/* Stores the gathered revision, and empty ones for any gap up to `next`, which is gathered next.
+ * The changes get their pointers only now, because the buffer may move while it grows. */
 static int replay_advance(struct etcd_replay *r, uint64_t next)
 {
 	struct import_change *changes = (struct import_change *)r->changes.data;
@@ -188,9 +190,9 @@ static int replay_gather(struct etcd_replay *r, const struct import_change *chan
 	return 0;
 }
 
-/* A watch from the compact revision gets its deletions, but etcd has dropped the deleted keys. So
- * this function puts them in the revision before. That revision is compacted, so no client sees
- * these puts. */
+/* Recreates the keys that the compact revision deletes, in the revision before it. A watch from the
+ * compact revision must see those deletions, but etcd has dropped the keys' earlier rows. Clients
+ * can't see the added puts, because their revision is compacted. */
 static int replay_revive(struct etcd_replay *r)
 {
 	const struct writer *keys = &r->s->deleted_at_compaction;
@@ -205,7 +207,8 @@ static int replay_revive(struct etcd_replay *r)
 	return error;
 }
 
-/* Adds a row to its revision, after storing the previous revision if this row begins a new one. */
+/* Adds a row to its revision, after storing the previous revision if this row begins a new one.
+ * Just before the compact revision, it first recreates the keys which that revision deletes. */
 static int replay_row(void *ctx, const struct etcd_db_row *row)
 {
 	struct etcd_replay *r = ctx;
@@ -244,6 +247,7 @@ static int replay_visit_key(void *ctx, const struct record *record)
 	return (c->error = replay_check_lease(c->replay, record)) != 0;
 }
 
+/* Checks that no current key names a missing lease. The empty range covers all keys. */
 static int replay_check_leases(struct etcd_replay *r)
 {
 	const struct span all = {"", 0};

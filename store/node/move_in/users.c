@@ -42,7 +42,7 @@ static int users_read_setting(void *ctx, struct span key, struct span value)
 	return reader_done(&r) ? 0 : bolt_damaged(s->bolt, "its bucket \"auth\" is invalid");
 }
 
-/* Decodes etcd's protobuf message for one user, and adds the user and its roles to `auth`. */
+/* Adds a user from etcd's protobuf (1 name, 2 password hash, 4 options), and then its roles (3). */
 static int users_add(struct auth_state *auth, struct span name, struct span message)
 {
 	struct reader r = reader_over(message.data, message.size);
@@ -75,6 +75,7 @@ static int users_read_user(void *ctx, struct span name, struct span value)
 	return users_result(s, users_add(&s->auth, name, value), "the user", name);
 }
 
+/* Decodes etcd's protobuf Permission (1 type, 2 key, 3 range end), and adds it to the role. */
 static int users_add_grant(struct auth_state *auth, struct span role, struct span message)
 {
 	struct reader r = reader_over(message.data, message.size);
@@ -92,6 +93,7 @@ static int users_add_grant(struct auth_state *auth, struct span role, struct spa
 	return r.failed ? -EINVAL : auth_add_grant(auth, role, &grant);
 }
 
+/* Decodes etcd's protobuf Role (1 name, 2 permissions). The name must match the entry's key. */
 static int users_read_role(void *ctx, struct span name, struct span value)
 {
 	struct etcd_db *s = ctx;
@@ -118,6 +120,7 @@ int etcd_db_read_users(struct etcd_db *s)
 		return users;
 	if ((roles = bolt_each(s->bolt, ETCD_BUCKET_ROLES, users_read_role, s)) < 0)
 		return roles;
+	/* Each result is 1 if the bucket exists, or else 0. All three must agree. */
 	if (settings != users || users != roles)
 		return bolt_damaged(s->bolt, "a bucket of its users and roles is missing");
 	return 0;

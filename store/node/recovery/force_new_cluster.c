@@ -52,7 +52,7 @@ static int survivor_error(const struct survivor *s, int error, const char *part)
 			  error == -EPROTONOSUPPORT ? MVCC_TOO_OLD_TEXT : strerror(-error));
 }
 
-/* Draws a new random cluster id and member id. */
+/* Draws a new cluster id and member id. The node keeps its name and address, as the only member. */
 static int survivor_plan(struct survivor *s)
 {
 	struct identity was = s->me;
@@ -112,6 +112,7 @@ static int survivor_persist(struct survivor *s)
 	return rc < 0 ? survivor_error(s, rc, "node") : 0;
 }
 
+/* Applies one log entry. A rejected command is no error; only a failure that stops the store is. */
 static int survivor_apply_entry(struct survivor *s, const struct raft_entry *e)
 {
 	struct apply_outcome outcome;
@@ -208,6 +209,7 @@ static int survivor_begin_log(struct survivor *s)
 	return rc;
 }
 
+/* Runs the steps 2 to 4. mvcc_leap skips revision numbers that old clients may have seen. */
 static int survivor_run(struct survivor *s)
 {
 	int rc = survivor_plan(s);
@@ -252,7 +254,8 @@ static int recover_in_place(const char *data, const struct recover_options *opti
 	return rc;
 }
 
-/* Recovers a copy of the data directory, and replaces the original only if that succeeds. */
+/* Recovers a copy of the data directory, and replaces the original only if that succeeds.
+ * datadir_settle moves a committed copy into place, or removes an uncommitted one. */
 static int recover_through_copy(const char *data, const struct recover_options *options,
 				struct restored *out, struct error *why)
 {

@@ -13,7 +13,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-/* Reads the last configuration that the node has applied. */
+/* Reads the last configuration that the node has applied, or else its initial members. */
 static int read_members(const char *data, const struct identity *me, struct members *out,
 			struct error *why)
 {
@@ -61,6 +61,7 @@ static int check_moves(const struct members *now, const struct store_member *mov
 			  "two members would have the same address: name both of them");
 }
 
+/* Saves the new addresses in DATA/node, including this node's own if it is among them. */
 static int record_moves(const char *data, struct identity *me, const struct store_member *moves,
 			uint32_t count, struct error *why)
 {
@@ -128,7 +129,7 @@ int store_read_other_voters(const char *data, struct store_member out[STORE_MEMB
 	return rc;
 }
 
-static int note_members(void *members, const struct raft_entry *e)
+static int decode_config_entry(void *members, const struct raft_entry *e)
 {
 	struct raft_members raft;
 	if (e->type != RAFT_ENTRY_CONFIG)
@@ -150,7 +151,7 @@ static int read_logged_members(const char *data, const struct identity *me, stru
 	if (rc < 0)
 		return rc;
 	if (wal_first(log) <= wal_last(log))
-		rc = wal_read(log, wal_first(log), wal_last(log) + 1, SIZE_MAX, note_members,
+		rc = wal_read(log, wal_first(log), wal_last(log) + 1, SIZE_MAX, decode_config_entry,
 			      members);
 	wal_close(log);
 	return rc < 0 ? error_fail(why, rc, "%s: %s", dir, strerror(-rc)) : 0;

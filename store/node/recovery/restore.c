@@ -49,10 +49,10 @@ static bool meta_has_prefix(struct span name, const char *prefix)
 	return name.size >= strlen(prefix) && memcmp(name.data, prefix, strlen(prefix)) == 0;
 }
 
-/* Selects the metadata to restore from a snapshot. The records that detect duplicate commands are
- * dropped, because a new node may reuse an old name and number its commands from 1. Locks, O_EXCL
- * name reservations and writes that wait for a last close (held saves) are dropped too. They belong
- * to processes of the old cluster, and the last early compaction belongs to its limits. */
+/* Selects the metadata to restore. The records that detect duplicate commands are dropped, because
+ * a new node may reuse an old name and number its commands from 1. So is what belongs to the old
+ * cluster: its members, its processes' locks, O_EXCL name reservations and writes that wait for a
+ * last close (held saves), and the record of its last compaction for lack of space. */
 static bool restores_meta(struct span name)
 {
 	return !meta_has_prefix(name, "session/") && !meta_has_prefix(name, "reserve/") &&
@@ -61,7 +61,7 @@ static bool restores_meta(struct span name)
 }
 
 /* Removes the temporary directory of a failed or interrupted restore. */
-static int remove_part(const struct restoring *r)
+static int remove_temporary_dir(const struct restoring *r)
 {
 	char node[PATH_MAX + 8];
 	int rc = mvcc_load_remove(r->store);
@@ -111,7 +111,7 @@ static int create_temporary_dir(struct restoring *r, const char *data)
 	/* Another user's directory of this name is not emptied, because symlinks in it could lead
 	 * to the store of a running node. */
 	bool own = lstat(r->part, &st) == 0 && S_ISDIR(st.st_mode) && st.st_uid == geteuid();
-	rc = own ? remove_part(r) : 0;
+	rc = own ? remove_temporary_dir(r) : 0;
 	if (rc == 0 && mkdir(r->part, 0700) < 0)
 		rc = -errno;
 	if (rc == 0)
@@ -202,7 +202,7 @@ int store_create(const char *data,
 	if (rc == 0)
 		rc = rename_into_place(&r, data);
 	if (rc < 0) {
-		remove_part(&r);
+		remove_temporary_dir(&r);
 		return rc;
 	}
 	*out = got;

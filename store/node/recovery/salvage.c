@@ -44,7 +44,8 @@ static int salvage_settle(const struct salvage *s)
 	return rc < 0 ? rc : 0;
 }
 
-/* Opens the store. If it is damaged, first deletes the records that fail their checksums. */
+/* Opens the store. If it is damaged, first deletes the records that fail their checksums. Lost
+ * authentication settings are replaced by ones that admit nobody (auth_stand_in). */
 static int salvage_open_store(struct salvage *s)
 {
 	char dir[DATADIR_PATH_BYTES];
@@ -99,12 +100,12 @@ static int salvage_log(struct salvage *s)
 	return rc;
 }
 
-/* Reads a file to its end, and reports it as lost if that fails. */
+/* Reads a file to its end, and reports it as lost if that fails. Returns 0 to continue the scan. */
 static int salvage_read(void *ctx, const struct record *r)
 {
 	struct salvage *s = ctx;
 	char line[300];
-	ssize_t n = S_ISREG(r->mode) ? 1 : 0;
+	ssize_t n = S_ISREG(r->mode) ? 1 : 0; /* Only regular files are read. */
 	for (uint64_t at = 0; n > 0; at += (uint64_t)n)
 		n = mvcc_read(s->store, r, at, s->buffer, READ_BYTES);
 	if (n == 0)
@@ -116,6 +117,7 @@ static int salvage_read(void *ctx, const struct record *r)
 	return 0;
 }
 
+/* Reads the current version of every file, to report those that are unreadable. */
 static int salvage_read_all(struct salvage *s)
 {
 	s->buffer = xmalloc(READ_BYTES);
@@ -140,6 +142,7 @@ int store_salvage(const char *data, const struct mvcc_salvage_events *events, st
 			    .id = me.id,
 			    .events = events,
 			    .why = why};
+	/* A node without an id has not joined a cluster yet, so it has nothing to salvage. */
 	if (s.id != 0)
 		rc = salvage_settle(&s);
 	if (rc == 0 && s.id != 0)

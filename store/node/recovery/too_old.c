@@ -18,8 +18,8 @@ struct log_summary {
 	uint64_t last_refused; /* The index of the last command that can't be applied, or 0. */
 };
 
-/* Returns the format of the entry's command, or 0 if all versions write such an entry. All commands
- * that this version can't apply count as MVCC_FORMAT_CHECKS. */
+/* Returns the format of the entry's command, or 0 if all versions write such an entry. A command
+ * that is too old to apply gives MVCC_FORMAT_CHECKS, which stands for any such format. */
 static uint32_t format_of(const struct raft_entry *entry)
 {
 	struct command c;
@@ -48,7 +48,7 @@ static int note_entry(void *ctx, const struct raft_entry *entry)
 	return 0;
 }
 
-/* Returns the directory that datadir_settle will make the store. */
+/* Returns the directory that will be the store once interrupted renames are completed. */
 static const char *store_folder(const char *data)
 {
 	if (datadir_has(data, DATADIR_STORE) || !datadir_has(data, DATADIR_OLD))
@@ -83,10 +83,11 @@ static bool member_is_too_old(const char *data)
 	wal_peek(dir, note_entry, &log);
 	if (log.format < oldest)
 		return mvcc_is_too_old(store.format, store.revision) || log.format != 0;
-	/* A damaged store is replaced or salvaged, and tells nothing about what it has applied. */
+	/* Refuse if a too-old command is still unapplied. A damaged store can't show that. */
 	return (rc == 0 || rc == -ENOENT) && log.last_refused > store.applied;
 }
 
+/* Checks a member or a mirror. Only a mirror of version 0.3.0 lacks `has_machine`. */
 static int check_formats(const char *data, struct error *why)
 {
 	struct mirror_identity mirror;

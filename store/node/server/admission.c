@@ -1,6 +1,7 @@
 /* admission.c: turns quota= and the members' free disk space into limits for one command (its
  * budget). Live data is the current files, and history is their old versions. Pinned bytes are old
  * versions that open files keep alive. A draft is a pending `tallyctl publish` or `rollback`.
+ * Staged bytes are chunks of unfinished large writes. beyond(a, b) is a - b, but at least 0.
  *
  * Apply compares the limits with what the command really costs (store/machine/apply/budget.c). The
  * checks here only give a caller an early error. */
@@ -114,9 +115,8 @@ uint64_t admission_quota(const struct admission *a, uint32_t uid)
 static bool disks_have_space(const struct admission *a, uint64_t bytes, uint64_t staged,
 			     uint32_t uid)
 {
-	/* Count the writes that this node has accepted too recently for the disk measurements to
-	 * show them. For users other than root, assume that the other members have each accepted as
-	 * much. */
+	/* Count the writes accepted here that are too recent for the disk measurements to show. For
+	 * users other than root, assume that the other members have each accepted as much. */
 	uint64_t in_flight =
 		atomic_load(&a->disks->admitted_before) + atomic_load(&a->disks->admitted) + staged;
 	uint64_t held = uid == 0 ? 0 : disk_reserve(a, uid) + MEMBERS * in_flight;
@@ -128,8 +128,8 @@ static bool disks_have_space(const struct admission *a, uint64_t bytes, uint64_t
  * majority's disks have no space for them. */
 static int admit_disk_space(struct admission *a, const struct command *c, uint64_t bytes)
 {
-	/* A small save has passed disks_have_space at write(2), whose estimates vary. A shell would
-	 * ignore an error now, so only a user's save that really does not fit is refused. */
+	/* A small write was checked at write(2), and a shell would ignore an error at close(2). So
+	 * it is refused now only if it is not root's and really does not fit. */
 	const bool fits =
 		c->type == COMMAND_WRITE && bytes <= REPLACEMENT_BYTES
 			? c->uid == 0 || bytes <= atomic_load(&a->disks->left_with_reserve)
@@ -252,7 +252,7 @@ int admission_check_value(struct admission *a, struct span key, uint64_t size, u
 	if (quota_trusts(a, uid) && quota_fits(a, &stats, size, uid))
 		return 0;
 	int error = mvcc_get(a->mvcc, key, 0, &r);
-	uint64_t was = error ? 0 : r.size;
+	uint64_t was = error ? 0 : r.size; /* Only growth is checked. */
 	record_done(&r);
 	return !error && size <= was ? 0 : admission_check_bytes(a, size - was, uid);
 }
@@ -289,7 +289,8 @@ static bool quota_swaps_trees(const struct command *c)
 	return c->type == COMMAND_DRAFT || command_may_revoke(c->type);
 }
 
-/* Returns the value that the store's counter of written bytes may reach with this command. */
+/* Returns the value that the store's counter of written bytes may reach with this command. `disks`
+ * is the limit that the disks set on it, and `kept` the size of live data plus history. */
 static uint64_t quota_written_max(struct admission *a, const struct command *c, uint64_t disks,
 				  uint64_t written, uint64_t kept)
 {
@@ -316,8 +317,7 @@ static uint64_t quota_revision_max(struct admission *a, const struct command *c,
 void quota_stamp_budget(struct admission *a, struct command *c, uint64_t disk_limit)
 {
 	struct mvcc_stats stats;
-	/* Read the count of written bytes before the store's statistics. A command that is applied
-	 * in between then counts twice, which is safer than not at all. */
+	/* Read this first: a command applied between the two reads counts twice, which is safe. */
 	uint64_t written = apply_written(a->apply);
 	mvcc_stats(a->mvcc, &stats);
 	uint64_t kept = quota_kept(&stats), capacity = atomic_load(&a->disks->capacity);
@@ -332,6 +332,7 @@ void quota_stamp_budget(struct admission *a, struct command *c, uint64_t disk_li
 	};
 	if (quota_trusts(a, c->uid))
 		return;
+	/* Limit the user's history once the store, with space to delete all keys, is 3/4 full. */
 	c->checks.budget.capacity = retention_tight_bytes(capacity);
 	c->checks.budget.written_free =
 		written + beyond(capacity / 4 * 3, kept + 2 * stats.delete_bytes);
@@ -356,6 +357,7 @@ bool quota_needs_compaction(struct admission *a, const struct mvcc_stats *stats)
 	uint64_t compact_rev = mvcc_compact_revision(a->mvcc);
 	uint64_t upto = MIN(mvcc_revision(a->mvcc), draft_cache_oldest(apply_drafts(a->apply)));
 	bool tight = kept > retention_tight_bytes(capacity);
+	/* Either a compaction is still deleting, or more revisions can be compacted. */
 	return tight && (stats->compacted < compact_rev || upto > compact_rev);
 }
 
@@ -403,6 +405,7 @@ uint64_t quota_estimate(struct admission *a, const struct command *c)
 	uint64_t most = c->checks.budget.revision_max;
 	struct cost_live file =
 		c->ino ? cost_at_inode(a->mvcc, c->ino) : cost_at_key(a->mvcc, c->key, 0);
+	/* Each key below a renamed directory takes a new record and a tombstone. */
 	if (c->type == COMMAND_RENAME && (file.directory || c->rename.flags != 0))
 		return 2 * (cost_below(a->mvcc, c->key, most) + cost_below(a->mvcc, c->key2, most));
 	return file.names * file.name;
@@ -488,7 +491,7 @@ static bool save_fits_budget(struct admission *a, const struct store_save *save)
 	/* Unless a draft keeps the history, compaction makes space while the save waits. */
 	if (keeps_history && written > budget->written_max)
 		return false;
-	/* If the ledger can't be read, apply decides. */
+	/* If the record of each user's history (the ledger) can't be read, apply decides. */
 	if (written <= budget->written_free || ledger_load(a->mvcc, &ledger) < 0)
 		return true;
 	const struct ledger_state state = {budget->capacity, atomic_load(&a->disks->live),
@@ -526,8 +529,8 @@ int admission_check_save(struct admission *a, const struct store_save *save)
  * refuse such data here needs a check there too. */
 int admission_check(struct admission *a, const struct command *c)
 {
-	/* A full member deletes nothing either. Otherwise install(1) would delete its target on all
-	 * machines, and then fail to write the new file. */
+	/* A member with a full disk refuses deletions too. Otherwise install(1) would delete its
+	 * target on all machines, and then fail to write the new file. */
 	bool changes = admission_sets_times(c) || (c->type == COMMAND_RESERVE && c->key.size > 0);
 	int error = changes ? admission_check_quorum(a) : 0;
 	if (!error && admission_sets_times(c))

@@ -48,8 +48,8 @@ uint64_t admission_disk_limit(const struct admission *a, uint32_t uid);
 /* Writes into the command the space limits that apply enforces (c->checks.budget and
  * c->space). */
 void quota_stamp_budget(struct admission *a, struct command *c, uint64_t disk_limit);
-/* Returns whether there is space for the user to start a chunked write of this size, besides the
- * chunked writes in flight. */
+/* Returns whether the user has space for a chunked write of this size, besides those in flight. It
+ * counts twice, as chunks and as the file. */
 bool quota_allows_stage(struct admission *a, uint64_t bytes, uint32_t uid);
 /* Returns whether a write of this size should wait until compaction has freed space. */
 bool quota_awaits_compaction(struct admission *a, uint64_t bytes, uint32_t uid,
@@ -62,8 +62,8 @@ uint64_t quota_estimate(struct admission *a, const struct command *c);
 /* Returns whether the store counts as full under quota=, because the last write that was refused
  * for lack of space would still not fit. */
 bool quota_is_reached(struct admission *a, const struct mvcc_stats *stats);
-/* Frees space if the store is full of deleted or replaced files that users keep open. One user then
- * loses access to such files. The loop thread calls it. */
+/* Frees space if the store is full of deleted or replaced files that users keep open, by revoking
+ * one user's access to such files. Root's are exempt. The loop thread calls it. */
 void quota_limit_holds(struct admission *a, const struct mvcc_stats *stats);
 
 /* Reserves `bytes` of disk space for a chunked write, or returns -ENOSPC. *counted holds the

@@ -55,8 +55,8 @@ static bool is_other_command(const struct store_op *op, const struct apply_outco
 /* Checks a log entry that carries this node's id. If this process cannot have issued the command,
  * reports that the node was rolled back to an earlier state. `op` is the operation in flight with
  * the command's sequence number, or NULL. */
-static void check_own_command(struct applier *a, const struct store_op *op,
-			      struct apply_outcome *outcome)
+static void check_for_rollback(struct applier *a, const struct store_op *op,
+			       struct apply_outcome *outcome)
 {
 	const struct command_id *id = &outcome->id;
 	if (wal_epoch_conflicts(a->epoch, id->epoch)) {
@@ -91,7 +91,7 @@ static void apply_one(struct applier *a, const struct raft_entry *e)
 	assertion_note_index(e->index);
 	if (e->type == RAFT_ENTRY_CONFIG &&
 	    apply_members(a->apply, e->index, e->term, (struct span){e->data, e->size}))
-		return;
+		return; /* Only if the disk has failed does apply_entry run, to report that. */
 	apply_entry(a->apply, e->index, e->term, command, &outcome);
 	histogram_add(a->events.durations, clock_mono_ns() - began_ns);
 	if (outcome.stopped)
@@ -101,7 +101,7 @@ static void apply_one(struct applier *a, const struct raft_entry *e)
 	bool own = outcome.fresh && outcome.id.origin == a->self && outcome.id.epoch == a->epoch;
 	struct store_op *op = own ? inflight_take_write(a->pending, outcome.id.sequence) : NULL;
 	if (outcome.id.origin == a->self)
-		check_own_command(a, op, &outcome);
+		check_for_rollback(a, op, &outcome);
 	if (!op) {
 		writer_free(&outcome.result.reply);
 		return;
@@ -121,8 +121,8 @@ static bool was_applied(void *ctx, uint64_t sequence)
 /* Installs a snapshot. Commands in flight that the snapshot already contains are completed here. */
 static void install_snapshot(struct applier *a, struct mvcc *with)
 {
-	/* A later entry with an earlier revision shows that one of the two stores is wrong. Readers
-	 * must not see the revision fall, so the node uses the snapshot only after a restart. */
+	/* A snapshot with a lower revision shows that one of the two stores is wrong. Readers must
+	 * not see the revision fall, so the node uses the snapshot only after a restart. */
 	int error = mvcc_revision(with) < mvcc_revision(a->mvcc) ? -EBADMSG
 								 : apply_load_auth(a->apply, with);
 	if (error < 0) {
@@ -135,9 +135,8 @@ static void install_snapshot(struct applier *a, struct mvcc *with)
 	error = apply_reload(a->apply);
 	if (error < 0)
 		report_stopped(a, error);
-	/* Check whether the snapshot knows of a later start of this node, which means that this
-	 * node was rolled back. Only then does the highest possible sequence number count as
-	 * applied. All commands of this process would be dropped as duplicates. */
+	/* Sequence UINT64_MAX counts as applied only if the snapshot knows a later start of this
+	 * node. So this node was rolled back, and its commands would be dropped as duplicates. */
 	if (!a->stopped && was_applied(a, UINT64_MAX))
 		a->events.went_back(a->events.ctx, BOOTS_REPEATED);
 	else if (!a->stopped)
@@ -159,6 +158,7 @@ static void process_item(struct applier *a, const struct raft_entry *e)
 	install_snapshot(a, with);
 }
 
+/* Processes a batch, in which each struct raft_entry is followed by its data, padded to 8 bytes. */
 static void apply_all(struct applier *a, const struct writer *batch)
 {
 	for (size_t at = 0; at < batch->size;) {

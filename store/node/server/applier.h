@@ -34,7 +34,8 @@ struct applier_events {
  * borrowed. */
 struct applier *applier_start(struct mvcc *m, struct apply *a, struct inflight *p, uint64_t self,
 			      uint64_t epoch, const struct applier_events *events);
-/* Queues copies of committed entries. Only one thread may call it. */
+/* Queues copies of committed entries, each padded to align the next. Only one thread may call
+ * it. */
 void applier_add(struct applier *a, const struct raft_entry *entries, uint32_t count);
 /* Replaces the store by the snapshot `with`, after the entries that are already queued. */
 void applier_replace(struct applier *a, struct mvcc *with);

@@ -1,5 +1,6 @@
 /* boots_io.c: connects the check for rolled-back or cloned machines (boots.h) to the network and
- * Raft, and acts on its verdict. */
+ * Raft, and acts on its verdict. Members compare what they know of each other's runs (boots). A
+ * node that fails the check is taken out of service by setting health.disk_error. */
 #include "base/clock.h"
 #include "base/log.h"
 #include "store/datadir.h"

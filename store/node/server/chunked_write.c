@@ -5,7 +5,7 @@
  * state machine from dropping them. Each applied chunk extends the deadline, so timeout= does not
  * limit the size of a file.
  *
- * A throttled write (throttle.c) waits in the same way, even if it has no chunks. */
+ * A write that waits for space (throttle.c) also has a struct staging, even without chunks. */
 #include "store/node/server/chunked_write.h"
 
 #include "base/alloc.h"
@@ -155,7 +155,7 @@ static size_t stage_chunk_bytes(struct chunked_writes *owner, size_t content_byt
 }
 
 /* Checks the quota, and sends the first chunks, or the final command if there are none. */
-static void stage_begin(struct staging *g)
+static void start_sending(struct staging *g)
 {
 	if (g->content.size > 0 &&
 	    !quota_allows_stage(g->owner->admission, g->content.size, g->last.uid))
@@ -173,7 +173,7 @@ static void stage_begin(struct staging *g)
 void chunked_write_resume(struct staging *g, uint64_t disk_limit)
 {
 	quota_stamp_budget(g->owner->admission, &g->last, disk_limit);
-	stage_begin(g);
+	start_sending(g);
 }
 
 void chunked_write_admitted(void *staging, uint64_t sequence)
@@ -188,12 +188,12 @@ void chunked_write_admitted(void *staging, uint64_t sequence)
 	if (g->waits)
 		throttle_add(g->owner->throttle, g, &g->need);
 	else
-		stage_begin(g);
+		start_sending(g);
 }
 
 /* Moves a large write's data out of its command `last` into g->content, from where it is sent in
  * chunks. The command then only states the number of chunks, and is sent after them. */
-static void stage_take_content(struct staging *g, struct command *last)
+static void split_off_content(struct staging *g, struct command *last)
 {
 	if (last->type == COMMAND_WRITE)
 		command_ranges_encode(&g->content, last->write.ranges, last->write.ranges_count);
@@ -212,7 +212,7 @@ static int copy_final_command(struct staging *g, const struct command *c)
 {
 	struct command last = *c;
 	if (admission_needs_chunks(c))
-		stage_take_content(g, &last);
+		split_off_content(g, &last);
 	command_encode(&g->last_bytes, &last);
 	return command_decode((struct span){g->last_bytes.data, g->last_bytes.size}, &g->last);
 }

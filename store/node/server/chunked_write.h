@@ -19,10 +19,10 @@ struct chunked_writes {
  * `waits` is the space to wait for, or NULL if the write need not wait. */
 bool chunked_write_submit(struct chunked_writes *owner, const struct command *c,
 			  const struct throttle_need *waits, struct store_op *op);
-/* Gives a write a new budget, and starts to send it. The throttle calls it when the write's wait is
- * over. */
+/* Refreshes a write's space limits and starts to send it, once its wait in the throttle is over. */
 void chunked_write_resume(struct staging *g, uint64_t disk_limit);
-/* Tells a chunked write which sequence number it was given. Pass this callback to inflight_new. */
+/* The callback for inflight_new: gives a chunked write its sequence number, and then starts it or
+ * queues it in the throttle. */
 void chunked_write_admitted(void *staging, uint64_t sequence);
 
 #endif

@@ -1,5 +1,5 @@
-/* cluster_io.c: connects membership.c to the loop, starts the replica, and publishes the cluster's
- * status. */
+/* cluster_io.c: connects membership.c to the loop thread, starts the replica (which drives Raft)
+ * once the node has a member id, and publishes the cluster's status to other threads. */
 #include "base/clock.h"
 #include "base/error.h"
 #include "base/log.h"
@@ -62,7 +62,7 @@ static int membership_cb_listen(void *ctx, const char *address)
 	if (!s->net)
 		return -ENOTCONN;
 	int rc = s->config.listen ? 0 : peer_net_listen(s->net, address, &why);
-	if (rc == -EAGAIN)
+	if (rc == -EAGAIN) /* A DNS lookup is still running. */
 		return rc;
 	if (rc == 0 && strcmp(address, s->identity.address) != 0)
 		log_info("the address of this node is now %s%s", address,
@@ -106,6 +106,7 @@ void loop_cluster_open(struct store *s)
 						       membership_cb_listens_at,
 						       membership_cb_is_current_boot,
 						       membership_cb_is_usable};
+	/* The seed must differ between nodes and between runs. */
 	uint64_t salt =
 		s->identity.incarnation ^ (uint64_t)clock_wall_ns() ^ (uint64_t)(uintptr_t)s << 20;
 	s->membership = membership_new(&s->identity, s->config.election_ms, salt, &callbacks);
@@ -162,7 +163,7 @@ void loop_begin_catch_up(struct store *s)
 		     s->alone || (mvcc_applied(s->mvcc) > 0 && !catch_up_was_cut_short(s)));
 }
 
-/* Starts the replica of a node that has received its id while it was running. */
+/* Starts the replica of a node that got its id while running. Retries later if the disk is full. */
 static void start_replica_late(struct store *s, int64_t now_ns)
 {
 	struct error why = {0};
@@ -186,6 +187,7 @@ static void start_replica_late(struct store *s, int64_t now_ns)
 /* A health message is logged only if it lasts this long, as every start is briefly leaderless. */
 #define NEWS_NS INT64_C(1000000000)
 
+/* Logs a health message once, after it has stayed unchanged for NEWS_NS. */
 static void log_health(struct store *s, const char *health, int64_t now_ns)
 {
 	if (strcmp(health, s->status.cluster.health) != 0) {
@@ -275,6 +277,7 @@ void loop_cluster_tick(struct store *s, int64_t now_ns)
 		start_replica_late(s, now_ns);
 	if (s->replica)
 		replica_keep_quiet(s->replica, membership_is_removed(s->membership));
+	/* A healthy, unchanged cluster's status is published only every PUBLISH_NS. */
 	bool quiet = s->status.raft.leader != 0 && !membership_is_removed(s->membership) &&
 		     !s->status.cluster.health[0] && !membership_is_split(s->membership);
 	if (!quiet || now_ns - s->status.cluster.at_ns >= PUBLISH_NS ||

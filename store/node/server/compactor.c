@@ -14,8 +14,8 @@ static void on_compaction_done(struct store_op *op)
 {
 	struct compactor *compactor = (struct compactor *)op;
 	int error = op->result.error;
-	/* These errors are expected when another node compacts first or becomes the leader. The
-	 * next periodic check tries to compact again. */
+	/* These errors are expected if another node compacts first or leads. The next tick
+	 * retries. */
 	if (error < 0 && error != -ENODATA && error != -EALREADY && error != -ETIMEDOUT &&
 	    error != -ESHUTDOWN && error != -EIO)
 		log_warn("automatic compaction failed: error %d", error);
@@ -24,7 +24,7 @@ static void on_compaction_done(struct store_op *op)
 	atomic_store(&compactor->compacting, false);
 }
 
-/* `limit` is the limit for live data plus history if that is the reason to compact, or else 0. */
+/* Proposes a compaction to `revision`. `limit` is the size limit that forces it early, or 0. */
 static void propose_compaction(struct compactor *compactor, uint64_t revision, uint64_t limit)
 {
 	struct command c = {.type = COMMAND_COMPACT,
@@ -47,6 +47,7 @@ void compactor_tick(struct compactor *compactor)
 		return;
 	mvcc_stats(compactor->mvcc, &stats);
 	const struct store_config *config = compactor->config;
+	/* Compacting by age needs a time that a majority's clocks have reached (least_ns). */
 	bool ages = config->retain_ns > 0 &&
 		    clock_monitor_agree(compactor->clocks, &least_ns, &most_ns);
 	int64_t now_ns = clock_mono_ns();
@@ -66,6 +67,7 @@ void compactor_tick(struct compactor *compactor)
 		.used_bytes = disk_used_by_store(&stats),
 	};
 	uint64_t upto = mvcc_with_gaps(m, retention_due(&compactor->retention, &rules, &view));
+	/* A pending `tallyctl publish` or `rollback` (a draft) still reads this old revision. */
 	uint64_t needed = draft_cache_oldest(apply_drafts(compactor->apply));
 	if (needed < upto)
 		upto = needed;

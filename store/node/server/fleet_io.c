@@ -19,7 +19,7 @@ void store_fleet_page(struct store *s, uint32_t cursor, struct writer *out)
 
 	labels_load(s->mvcc, &labels);
 	page.of_mirror = s->mirror != NULL;
-	page.unused = labels.birth == 0;
+	page.unused = labels.birth == 0; /* No mirror has ever connected. */
 	page.next = fleet_list(s->loop.fleet, &(struct fleet_view){&labels, clock_mono_ns()},
 			       cursor, &rows);
 	page.rows = (struct span){rows.data, rows.size};

@@ -49,7 +49,7 @@ void forward_each(struct span frame, uint64_t term, int64_t now_ns,
 		  bool (*take)(void *ctx, struct span command), void *ctx)
 {
 	struct reader r = reader_over(frame.data, frame.size);
-	bool expires = reader_u32(&r) == 0;
+	bool expires = reader_u32(&r) == 0; /* Only a frame with expiry times starts with 0. */
 	if (!expires)
 		r = reader_over(frame.data, frame.size);
 	else if (reader_u64(&r) != term)

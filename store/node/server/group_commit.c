@@ -11,9 +11,9 @@ bool group_commit_add(struct group_commit *g)
 	return count == 1 || count >= atomic_load(&g->wanted);
 }
 
-/* Returns how many operations the next group commit should wait for, which is about half of those
- * in flight. While groups fill up, the size shrinks only slowly, because `in_flight` misses the
- * callers that are waiting for a CPU. */
+/* Returns how many operations the next group should wait for: about half of those in flight, or 3/4
+ * of `count` if this group did not fill up. While groups fill up, the size shrinks only by one,
+ * because `in_flight` misses the callers that are waiting for a CPU. */
 static size_t group_commit_next_size(size_t wanted, size_t count, size_t in_flight)
 {
 	size_t size = count < wanted           ? count * 3 / 4

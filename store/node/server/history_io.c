@@ -39,6 +39,7 @@ bool history_describe_shortage(struct store *s, char out[STORE_HEALTH_BYTES])
 	    h.early.revision < h.compact_rev)
 		return false;
 	h.age_ns = history_age_ns(s->mvcc);
+	/* The rules count revisions, so leave out the numbers that a restore skipped. */
 	h.revision = mvcc_without_gaps(s->mvcc, h.revision);
 	h.compact_rev = mvcc_without_gaps(s->mvcc, h.compact_rev);
 	h.early.revision = mvcc_without_gaps(s->mvcc, h.early.revision);

@@ -26,8 +26,7 @@
 #include <string.h>
 #include <sys/param.h>
 
-/* The wait for another node's answer about its open files is counted in timer ticks of this length,
- * not by the clock. So a pause of this process does not make the other node seem silent. */
+/* Waits are counted in ticks, so a pause of this process does not make a holder seem silent. */
 #define TICK_NS INT64_C(100000000)
 /* A question that has had no answer for this many ticks is relayed too. */
 #define RELAY_TICKS 2u
@@ -35,8 +34,7 @@
  * ticks without an answer. A leader that is cut off must notice that first. */
 #define URGENT_TICKS 11u
 _Static_assert(URGENT_TICKS > QUORUM_CHECK_SILENCE_NS / TICK_NS, "the leader checks its majority");
-/* Every PROBE_TICKS, the leader asks each node with stored but unapplied writes (held saves)
- * whether their files are still open. The leader waits PATIENT_TICKS for the answer. */
+/* The leader asks each holder every PROBE_TICKS, and waits PATIENT_TICKS for the answer. */
 #define PROBE_TICKS 5u
 #define PATIENT_TICKS 20u
 #define ENDINGS_MAX 64u
@@ -108,8 +106,7 @@ void hold_sync_free(struct hold_sync *t)
 
 /* --- operations that wait --- */
 
-/* Apply skips a command that conflicts with a stored but unapplied write (a held save). This
- * operation waits until the conflict is resolved, and then has the command resent. */
+/* Waits until a command that apply skipped no longer conflicts with a held save, and resends it. */
 struct retry {
 	/* `op` must be the first field, because its callback casts the pointer to struct retry. */
 	struct store_op op;
@@ -132,7 +129,7 @@ static bool hold_sync_is_own(const struct hold_sync *s, const struct hold_entry 
 }
 
 /* Returns whether this node's mount already shows readers the data of its own held save. It does
- * not if the file has changed in the store since the writer began. */
+ * not if the file has changed in the store since the revision that the writer began from (base). */
 static bool hold_sync_mount_shows(const struct hold_entry *h, const struct store_scope *scope,
 				  const struct hold_target *target)
 {
@@ -167,8 +164,8 @@ static void hold_sync_find_target(struct hold_sync *s, struct store_scope *scope
 		hold_target_find(s->node.mvcc, (struct span){scope->key, (size_t)size}, target);
 }
 
-/* Returns whether the operation must wait for a held save. If `asks` is true, also arranges to ask
- * the holder whether that file is still open. */
+/* Returns whether the operation must wait for a held save. A retried write never waits for its own.
+ * If `asks` is true, also arranges to ask the holder whether that file is still open. */
 static bool hold_sync_waits(struct hold_sync *s, struct store_op *op, bool asks)
 {
 	struct hold_table *t = apply_holds(s->node.apply);
@@ -182,6 +179,7 @@ static bool hold_sync_waits(struct hold_sync *s, struct store_op *op, bool asks)
 	pthread_mutex_lock(&t->mutex);
 	for (uint32_t i = 0; i < t->count; i++) {
 		struct hold_entry *h = t->entries[i];
+		/* Skip saves newer than `op`, and those confirmed as open since it began. */
 		if (h->index > op->hold_sync_index || h->answered >= op->hold_sync_question)
 			continue;
 		if ((h->id.number == own && hold_sync_is_own(s, h)) ||
@@ -227,7 +225,8 @@ bool hold_sync_needed(struct hold_sync *s, struct store_op *op)
 	return hold_sync_waits(s, op, false);
 }
 
-/* Completes each operation in `list`, or parks it if it must wait for a held save. */
+/* Completes each operation in `list`, or parks it if it must wait for a held save. `begins` is true
+ * for operations that are checked for the first time. */
 static void hold_sync_each(struct hold_sync *s, struct store_op *list, bool begins)
 {
 	for (struct store_op *op = list, *next; op; op = next) {
@@ -276,7 +275,8 @@ static struct question *hold_sync_slot(struct question *all, uint64_t peer)
 	return q;
 }
 
-/* Records a question. Only a round that starts later may answer it. A repeat keeps its round. */
+/* Records a question. Only a later query to the local mount (a round) is recent enough to answer
+ * it. A repeated question keeps its round. */
 static void hold_sync_take_question(struct hold_sync *t, uint64_t from, uint64_t epoch,
 				    uint64_t question_id, bool relayed)
 {
@@ -311,7 +311,7 @@ static void hold_sync_take_answer(struct hold_sync *s, uint64_t from, uint64_t q
 	applier_wake(s->node.applier);
 }
 
-/* Notes that another node waits for an answer from `holder`. This matters on the leader. */
+/* Notes that another node waits for `holder`, so that a leader publishes its saves sooner. */
 static void hold_sync_note_urgent(struct hold_sync *s, uint64_t holder)
 {
 	struct hold_table *t = apply_holds(s->node.apply);
@@ -341,6 +341,7 @@ void hold_sync_frame(struct hold_sync *s, uint64_t from, struct span payload)
 		if (type == FRAME_QUESTION)
 			hold_sync_note_urgent(s, recipient);
 	} else if (type == FRAME_QUESTION) {
+		/* A delayed write may end the save in question, so send it now. */
 		if (inflight_hurry(s->node.pending))
 			waker_wake(s->node.waker);
 		hold_sync_take_question(s, sender, epoch, question_id, relayed);
@@ -400,7 +401,7 @@ void hold_sync_set_answer(struct hold_sync *s, const uint64_t *open, size_t coun
 		writer_u64(&s->result, open[i]);
 	s->has_result = true;
 	pthread_mutex_unlock(&s->mutex);
-	inflight_hurry(s->node.pending);
+	inflight_hurry(s->node.pending); /* A delayed write may end a save that is asked about. */
 	waker_wake(s->node.waker);
 }
 
@@ -463,6 +464,7 @@ static void hold_sync_ended(struct store_op *op)
 	free(e);
 }
 
+/* Builds the command that publishes a held save without its holder, and counts it as in flight. */
 static struct hold_ending *hold_sync_ending_new(struct hold_sync *s, const struct hold_entry *h)
 {
 	struct hold_ending *e = xmalloc(sizeof(*e));
@@ -475,9 +477,9 @@ static struct hold_ending *hold_sync_ending_new(struct hold_sync *s, const struc
 	return e;
 }
 
-/* Returns whether a held save must be published because the node that wrote it has not answered in
- * time. Only the leader and that node itself decide this, because any other node may be the one
- * that is cut off. Saves from an earlier boot of this node are published immediately. */
+/* Counts a tick for a held save, and returns whether to publish it because its holder has not
+ * answered in time. The leader also asks periodically. Saves from an earlier run of this node
+ * (orphans) are published immediately, with a retry every URGENT_TICKS. */
 static bool hold_sync_tick(struct hold_sync *s, struct hold_entry *h, bool leads)
 {
 	bool own = h->id.origin == s->node.self, orphan = own && h->id.epoch != s->node.epoch;
@@ -486,14 +488,15 @@ static bool hold_sync_tick(struct hold_sync *s, struct hold_entry *h, bool leads
 	h->waited = h->wanted > h->answered ? h->waited + 1 : 0;
 	if (orphan)
 		return h->age % URGENT_TICKS == 1;
-	/* Members of 0.6.0 relay nothing, so next to them a reader would wait for the writer. */
+	/* Only the leader and the holder may time out, because another node may be the one that is
+	 * cut off. Before format 8 any node may, because members of 0.6.0 relay nothing. */
 	if (!leads && !own && h->command.format8)
 		h->waited = MIN(h->waited, RELAY_TICKS);
 	return h->waited > (h->urgent ? URGENT_TICKS : PATIENT_TICKS);
 }
 
-/* Returns whether this node is still applying the log of its earlier boots. A new leader may have
- * cut that log short. */
+/* Returns whether this node is still applying the log of its earlier runs. A new leader may have
+ * truncated that log. */
 static bool hold_sync_replays(const struct hold_sync *s, const struct raft_status *status)
 {
 	uint64_t applied = mvcc_applied(s->node.mvcc);
@@ -563,7 +566,7 @@ void hold_sync_run(struct hold_sync *s, const struct raft_status *status, int64_
 	if (!ticks && !(s->asks && atomic_exchange(&s->asks, false)))
 		return;
 	hold_sync_ask(s, status, ticks);
-	hold_sync_answer(s);
+	hold_sync_answer(s); /* This node may just have asked itself. */
 }
 
 int64_t hold_sync_deadline_ns(struct hold_sync *s)

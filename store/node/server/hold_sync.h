@@ -37,14 +37,13 @@ struct hold_sync *hold_sync_new(void);
 /* Starts the module. Call it once, before the first log entry is applied. Until then, frames from
  * other nodes are ignored. */
 void hold_sync_start(struct hold_sync *t, const struct hold_sync_config *config);
-/* The first function registers the callback that asks the mount which held saves belong to open
- * files. The second takes the mount's answer. See store_on_hold_question in store.h. */
+/* Registers the callback that asks the mount which held saves belong to open files (store.h). */
 void hold_sync_on_question(struct hold_sync *s, void (*ask)(void *ctx), void *ctx);
+/* Takes the mount's answer to that callback, and wakes the loop thread to send it. */
 void hold_sync_set_answer(struct hold_sync *s, const uint64_t *open, size_t count);
 void hold_sync_free(struct hold_sync *s);
 
-/* Returns whether a write from this node's mount is stored but not applied yet (a held save). Any
- * thread may call it, after hold_sync_start. */
+/* Returns whether this node's mount has a held save. Any thread may call it, after the start. */
 bool hold_sync_has_own(struct hold_sync *s);
 /* Returns whether a read has to wait for a write that is stored but not applied yet (a held save).
  * The caller must have paused the apply thread (applier.h). */
@@ -57,10 +56,11 @@ void hold_sync_reads(struct hold_sync *s, struct store_op *reads);
  * number of the command's own held save, or 0. The apply thread calls it. */
 void hold_sync_write(struct hold_sync *s, uint64_t sequence, uint64_t own);
 
-/* Only the loop thread calls these three functions. The first handles another node's question or
- * answer about held saves (a PEER_HOLD frame). */
+/* Handles or relays a question or answer about held saves (PEER_HOLD). Loop thread only. */
 void hold_sync_frame(struct hold_sync *s, uint64_t from, struct span payload);
+/* Answers and asks the questions that are due, and counts ticks. Loop thread only. */
 void hold_sync_run(struct hold_sync *s, const struct raft_status *status, int64_t now_ns);
+/* Returns when hold_sync_run must be called next. Loop thread only. */
 int64_t hold_sync_deadline_ns(struct hold_sync *s);
 
 #endif

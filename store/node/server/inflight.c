@@ -1,7 +1,8 @@
 /* inflight.c: the queues of reads and writes in flight, with their deadlines. Each write gets a
  * sequence number from a bounded window, by which apply detects a resent command. A large write is
  * sent as chunks ("parts"), and is "held" until they are stored. A "successor" is an operation that
- * takes over the command of a write that timed out, to learn its result. */
+ * takes over the command of a write that timed out, to learn its result. A deadline of 0 means
+ * cancelled, and INT64_MAX none. `cancelled` makes the loop look for overdue operations early. */
 #include "store/node/server/inflight.h"
 
 #include "base/alloc.h"
@@ -15,7 +16,7 @@
 enum { KIND_READ = 1, KIND_WRITE = 2 };
 enum { STATE_NEW, STATE_HELD, STATE_SENT, STATE_CONFIRMED };
 
-#define NEWS_MAX 16
+#define ADMITTED_MAX 16
 
 struct queue {
 	struct store_op *head;
@@ -50,13 +51,12 @@ struct inflight {
 	void (*admitted)(void *staging, uint64_t sequence);
 };
 
-/* A list of the large writes that have just got their sequence number, collected while the table's
- * mutex is held. After the unlock, each is told its number through the callback `admitted`. */
+/* The large writes that have just got a sequence number, for `admitted` after the unlock. */
 struct news {
 	struct {
 		void *staging;
 		uint64_t sequence;
-	} of[NEWS_MAX];
+	} of[ADMITTED_MAX];
 	uint32_t count;
 };
 
@@ -177,6 +177,7 @@ struct store_op *inflight_take_lease_ops(struct inflight *p,
 	return taken.head;
 }
 
+/* Queues an operation that inflight_take_overdue will fail with `error`. */
 static void queue_refused(struct inflight *p, struct store_op *op, int error)
 {
 	ASSERT(error < 0);
@@ -222,11 +223,12 @@ static void enter_window(struct inflight *p, struct store_op *op)
 		stamp_command_id(p, op);
 }
 
-/* Numbers the waiting writes that fit into the window, and lists the large ones in `news`. */
+/* Numbers the waiting writes that fit into the window. Large ones are listed in `news`, so that the
+ * caller can give them their numbers after it has released the mutex. */
 static void fill_window(struct inflight *p, struct news *news)
 {
 	while (p->waiting.head && window_has_room(p, p->waiting.head->reserve) &&
-	       news->count < NEWS_MAX) {
+	       news->count < ADMITTED_MAX) {
 		struct store_op *op = p->waiting.head;
 		queue_remove(&p->waiting, op);
 		enter_window(p, op);
@@ -257,7 +259,7 @@ void inflight_adopt(struct inflight *p, uint64_t origin, uint64_t epoch)
 		fill_window(p, &news);
 		pthread_mutex_unlock(&p->mutex);
 		notify_admitted(p, &news);
-	} while (news.count == NEWS_MAX);
+	} while (news.count == ADMITTED_MAX);
 }
 
 static void queue_write(struct inflight *p, struct store_op *op)
@@ -288,7 +290,8 @@ bool inflight_hurry(struct inflight *p)
 	return atomic_exchange(&p->deferred_ns, 0) != 0;
 }
 
-/* A deferred write waits only while it is the newest write, and until p->deferred_ns. */
+/* Returns whether a write is still delayed to share a Raft round with the next one. It waits only
+ * while it is the newest write, and until p->deferred_ns. */
 static bool is_deferred(struct inflight *p, const struct store_op *op, int64_t now_ns)
 {
 	if (op->deferred && op->sequence + 1 == p->next_sequence && now_ns < p->deferred_ns)
@@ -479,9 +482,9 @@ static void replace_by_noop(struct inflight *p, struct store_op *op)
 	op->withdrawn = true;
 }
 
-/* Returns the expiry time for a copy of the command that is sent now. If the command has outlived
- * its caller (op->successor) and has expired, it is replaced by a no-op. */
-static int64_t prepare_copy(struct inflight *p, struct store_op *op, int64_t now_ns)
+/* Returns the time after which the command, if sent now, must not enter the log. last_ns is the
+ * final limit for a command that outlives its caller, or 0. Past it, a no-op is sent instead. */
+static int64_t prepare_send(struct inflight *p, struct store_op *op, int64_t now_ns)
 {
 	int64_t last_ns = op->successor                  ? op->successor->expires_ns
 			  : op->deadline_ns == INT64_MAX ? op->expires_ns
@@ -517,7 +520,7 @@ void inflight_send(struct inflight *p, int64_t now_ns,
 			continue;
 		if (is_deferred(p, op, now_ns))
 			break;
-		int64_t expires_ns = prepare_copy(p, op, now_ns);
+		int64_t expires_ns = prepare_send(p, op, now_ns);
 		if (!send(ctx, (struct span){op->bytes.data, op->bytes.size}, expires_ns))
 			break;
 		op->state = STATE_SENT;
@@ -776,7 +779,8 @@ bool inflight_join(struct inflight *p, struct store_op *successor, struct store_
 	return waits;
 }
 
-/* Ends an overdue write. If its command may have been sent, op->successor takes it over. */
+/* Removes an overdue write. If its command may have been sent, op->successor takes it over, except
+ * when all operations are being failed (now_ns is INT64_MAX). */
 static void end_write(struct inflight *p, struct store_op *op, int64_t now_ns)
 {
 	op->inherited = op->successor && op->state != STATE_HELD && now_ns != INT64_MAX;
@@ -799,7 +803,7 @@ static void take_overdue_from(struct inflight *p, struct queue *from, int64_t no
 		next = op->next;
 		if (op->deadline_ns > now_ns)
 			continue;
-		/* A renewal that has become a command keeps its kind, which store_cancel reads. */
+		/* A lease renewal that became a write still has KIND_READ, so go by the queue. */
 		bool writes = from == &p->writes || from == &p->waiting;
 		if (!writes && op->kind == KIND_READ && op->state == STATE_NEW)
 			p->new_reads--;
@@ -830,7 +834,7 @@ struct store_op *inflight_take_overdue(struct inflight *p, int64_t now_ns)
 	pthread_mutex_unlock(&p->mutex);
 	for (struct store_op *op = taken.head; op; op = op->next)
 		if (op->staging && op->sequence == 0)
-			p->admitted(op->staging, 0);
+			p->admitted(op->staging, 0); /* Frees a large write that never started. */
 	return taken.head;
 }
 

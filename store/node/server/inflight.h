@@ -55,8 +55,8 @@ void inflight_add_part(struct inflight *p, struct store_op *op, uint64_t sequenc
 void inflight_release(struct inflight *p, uint64_t sequence, struct writer *bytes, int64_t now_ns);
 /* Restarts the timeout of a write. Returns false if the write has ended. */
 bool inflight_extend(struct inflight *p, uint64_t sequence, int64_t now_ns);
-/* Makes `op` wait for the command that `successor` took over from an earlier operation. store_join
- * in store.h has the contract. */
+/* Makes `op` wait for the command that `successor` took over from a timed-out operation. Returns
+ * false if that command is no longer in flight. See store_join in store.h. */
 bool inflight_join(struct inflight *p, struct store_op *successor, struct store_op *op,
 		   int64_t now_ns);
 /* Limits how long a command is resent after its caller has timed out. `successor` is the operation
@@ -89,6 +89,7 @@ void inflight_begin_term(struct inflight *p, uint64_t term);
 bool inflight_has_sent(struct inflight *p, int64_t before_ns);
 
 bool inflight_has_new_reads(struct inflight *p);
+/* Gives all new reads the id of the Raft read index request that covers them. */
 void inflight_assign_read_id(struct inflight *p, uint64_t read_id);
 /* Gives the read index to all reads with an id up to `read_id`. Returns whether there were any. */
 bool inflight_confirm_reads(struct inflight *p, uint64_t read_id, uint64_t index);
@@ -99,13 +100,13 @@ bool inflight_park(struct inflight *p, struct store_op *op);
 /* Records that apply has skipped a write, because it conflicts with another write that is stored
  * but not applied yet (a held save). Returns false if the write has ended or is already marked. */
 bool inflight_block(struct inflight *p, uint64_t sequence);
-/* Ends the wait of a write that apply has skipped, because it conflicted with a stored but
- * unapplied write (see inflight_block). If `settled` is true, the write is resent with a flag that
- * tells apply not to skip it again. */
+/* Ends the wait of a write that apply has skipped (inflight_block). If `settled`, the conflict with
+ * the held save is over, and the write is resent with a flag that forbids skipping it again. */
 void inflight_unblock(struct inflight *p, uint64_t sequence, bool settled);
 
-/* The take functions remove operations, and return them as a list linked by op->next, or NULL. Each
- * operation has its result.error set. */
+/* The take functions remove operations, and return them as a list linked by op->next, or NULL, with
+ * result.error set. This one takes the reads whose read index is applied. Lease operations among
+ * them stay, to wait for the leader's answer. */
 struct store_op *inflight_take_reads(struct inflight *p, uint64_t applied);
 struct store_op *inflight_take_parked(struct inflight *p);
 /* Calls `ends`, under the table's mutex, for each lease renewal or lease query that has passed its

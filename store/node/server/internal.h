@@ -160,6 +160,7 @@ void loop_make_replica(struct store *s);
 
 /* --- cluster_io.c: membership, and the start of the replica --- */
 
+/* Creates the membership state machine, and the first status for other threads. */
 void loop_cluster_open(struct store *s);
 /* Reads the configuration with which Raft starts. The result points into `bytes`. */
 int loop_cluster_members(struct store *s, struct writer *bytes, struct raft_members *out);
@@ -168,7 +169,8 @@ int loop_cluster_members(struct store *s, struct writer *bytes, struct raft_memb
 void loop_cluster_tick(struct store *s, int64_t now_ns);
 void loop_cluster_close(struct store *s);
 
-/* Decides at startup whether this node has to catch up with the cluster. */
+/* Decides at startup whether this node has to catch up with the cluster, and whether it `joins`: it
+ * has lost its data, or was added to an existing cluster and has an empty log. */
 void loop_begin_catch_up(struct store *s);
 
 /* --- status_io.c --- */
@@ -183,9 +185,10 @@ void loop_boots_open(struct store *s);
 /* Runs the handshake that detects a rolled-back or cloned machine, and acts on its verdict. The
  * loop calls it after it has read its frames. */
 void loop_boots_run(struct store *s, int64_t now_ns);
-/* These callbacks filter the transport's frames and Raft's messages. They drop traffic with a
- * member whose current run has not passed the check for rollbacks and clones. */
+/* Filters the transport's frames by the sender's run (`epoch`). A refused node accepts none. */
 bool loop_boots_accepts(void *ctx, uint64_t from, uint64_t epoch);
+/* Filters Raft's messages: drops traffic with a member whose current run has not passed the check
+ * for rollbacks and clones. Also records what a received message proves about its sender. */
 bool loop_boots_passes(void *ctx, const struct raft_message *m);
 /* Stops this node because it was rolled back or cloned. `witness` names the source of the verdict.
  * Any thread may call it. */
@@ -214,6 +217,7 @@ void mirror_io_progress(struct store *s, struct store_progress *out);
 /* --- snapshot_io.c --- */
 
 void loop_take_snapshots(struct store *s);
+/* Deletes the log entries that are no longer needed. *trimmed is the last point requested. */
 void loop_trim_log(struct store *s, const struct raft_status *status, uint64_t *trimmed);
 /* These three functions are the replica's callbacks for snapshots. */
 void loop_reset_log(void *ctx, uint64_t index, uint64_t term);

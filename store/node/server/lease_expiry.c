@@ -25,7 +25,8 @@ struct ending {
 	bool undoes;
 };
 
-/* Logs the result of a lease's expiry, which may have undone an unconfirmed `tallyctl publish`. */
+/* Logs the result of a lease's expiry. That may have undone an unconfirmed `tallyctl publish`,
+ * deleted the lease with its keys, or left an expired lease that still holds locks. */
 static void on_ended(struct store_op *op)
 {
 	struct ending *e = (struct ending *)op;
@@ -70,6 +71,7 @@ static void revoke_lease(struct lease_expiry *expiry, const struct lease_due *du
 	c.author = (struct author){.known = true, .uid = AUTHOR_NOBODY};
 	e->expiry = expiry;
 	e->id = due->id;
+	/* undo_overdue_publishes passes no count of renewals. */
 	e->undoes = due->renewals == 0;
 	e->op.done = on_ended;
 	e->op.only_in_term = term;
@@ -80,7 +82,7 @@ static void revoke_lease(struct lease_expiry *expiry, const struct lease_due *du
 /* Undoes each unconfirmed `tallyctl publish` whose deadline has passed. Waiting for its lease to
  * expire is not enough, because a new leader restarts all lease timers. An undo that needs several
  * commands also continues here. */
-static void expiry_undo(struct lease_expiry *expiry, uint64_t term, int64_t now_ns)
+static void undo_overdue_publishes(struct lease_expiry *expiry, uint64_t term, int64_t now_ns)
 {
 	struct drafts drafts;
 	int64_t least_ns, most_ns;
@@ -115,9 +117,10 @@ void lease_expiry_tick(struct lease_expiry *expiry, const struct raft_status *st
 			    room < AT_ONCE ? room : AT_ONCE);
 	for (uint32_t i = 0; i < count; i++)
 		revoke_lease(expiry, &due[i], status->term);
+	/* Only while no expiry is in flight, so that an undo is not proposed twice. */
 	if (status->role == RAFT_LEADER && revokes_in_flight + count == 0 &&
 	    leases_any(expiry->leases))
-		expiry_undo(expiry, status->term, now_ns);
+		undo_overdue_publishes(expiry, status->term, now_ns);
 }
 
 int64_t lease_expiry_deadline_ns(struct lease_expiry *expiry)

@@ -28,7 +28,9 @@ struct trim_facts {
 	bool cramped;
 };
 
-/* Returns the index below which log entries may be deleted. */
+/* Returns the index below which log entries may be deleted: those that all members have, or that
+ * are too old to keep for absent ones. Entries after `held` stay unless the log is too large, and
+ * those after `durable` always do. */
 uint64_t trim_point(const struct trim_facts *f);
 
 #endif

@@ -1,5 +1,6 @@
 /* loop.c: the thread that owns Raft and the network, and runs all periodic jobs. One iteration is a
- * "turn". The "replica" drives Raft, and exists only once the node has a member id. */
+ * "turn". The "replica" drives Raft, and exists only once the node has a member id.
+ * Any fatal fault sets health.disk_error, which takes the node out of service. */
 #include "base/alloc.h"
 #include "base/assertion.h"
 #include "base/clock.h"
@@ -158,7 +159,8 @@ static void replica_cb_fetch(void *ctx, uint64_t to, uint64_t lo, uint64_t hi)
 	wal_writer_fetch(s->writer, to, lo, hi, FETCH_BYTES_MAX);
 }
 
-/* Queues committed entries for apply. Other nodes' writes count against taking a read lease. */
+/* Queues committed entries for apply. Also counts other nodes' writes, because a read lease slows
+ * them down, and is not requested while they are frequent. */
 static void replica_cb_apply(void *ctx, const struct raft_entry *entries, uint32_t count)
 {
 	struct store *s = ctx;
@@ -227,9 +229,8 @@ static void replica_cb_members_committed(void *ctx, const struct raft_members *c
 
 /* --- the loop --- */
 
-/* Raft gets the current time before each frame, because the process may have been paused. With a
- * stale time, this node's promise for a read lease could count from before the lease was
- * requested. */
+/* Passes a frame to Raft, after updating Raft's time, because the process may have been paused.
+ * With a stale time, a promise not to vote during a read lease would end too early. */
 static void take_replica_frame(struct store *s, const struct peer_frame *frame)
 {
 	replica_tick(s->replica, clock_mono_ns());
@@ -248,6 +249,7 @@ static bool take_hello(struct store *s, const struct peer_frame *frame)
 	return true;
 }
 
+/* Warns if a frame shows that its sender uses a format too old for this version. */
 static void warn_of_old_member(struct store *s, const struct peer_frame *frame)
 {
 	if (!s->replica || MVCC_FORMAT + frame->upgrades >= MVCC_FORMAT_OLDEST)
@@ -373,7 +375,7 @@ static bool wants_lease(struct store *s)
 	       !atomic_load(&s->loop.closing);
 }
 
-/* Sleeps until there is work, or at most until `due_ns`. */
+/* Sleeps until a frame or a wake-up arrives, or until `due_ns` or any module's earlier deadline. */
 static void wait_for_work(struct store *s, int64_t due_ns)
 {
 	struct pollfd fds[2] = {{.fd = s->waker.fd, .events = POLLIN},
@@ -462,7 +464,7 @@ static bool majority_timed_out(struct store *s)
 
 /* Expires the operations in flight, which the next turn then fails. Writes fail in batches, because
  * callers that retry immediately would keep the loop busy. */
-static void fail_at_once(struct store *s, struct turns *t)
+static void time_out_operations(struct store *s, struct turns *t)
 {
 	bool writes = s->monitors.liveness.reach.now_ns >= t->fail_writes_ns;
 	if (!inflight_time_out(s->pending, writes))
@@ -479,8 +481,8 @@ static bool disk_cuts_off(struct store *s)
 	       store_readable(s) == 0;
 }
 
-/* Serves stale reads or fails operations if the quorum is lost. A missing leader is not enough,
- * because an election may soon produce one with newer data. */
+/* Serves stale reads or fails operations if the quorum is lost, or a full or failed disk cuts this
+ * node off. A missing leader is not enough, because an election may soon produce one. */
 static void handle_lost_quorum(struct store *s, struct turns *t)
 {
 	bool leaderless = t->status.leader == 0;
@@ -494,19 +496,20 @@ static void handle_lost_quorum(struct store *s, struct turns *t)
 	atomic_store(&s->monitors.liveness.cut_off, lost);
 	if (lost)
 		inflight_finish(inflight_take_stale_reads(s->pending));
-	/* A save begins with a lookup, which would otherwise wait until timeout=. */
+	/* Fail reads too: writing a file begins with a lookup, which would wait until timeout=. */
 	if (t->full_and_behind)
 		inflight_finish(inflight_take_fresh_reads(s->pending, -ENOSPC));
 	if (s->monitors.liveness.timed_out)
-		fail_at_once(s, t);
+		time_out_operations(s, t);
 }
 
+/* The turn of a node that has no member id yet: it can only time operations out. */
 static void wait_for_identity(struct store *s, struct turns *t, int64_t now_ns)
 {
 	inflight_finish(inflight_take_overdue(s->pending, now_ns));
 	s->monitors.liveness.timed_out = majority_timed_out(s);
 	if (s->monitors.liveness.timed_out)
-		fail_at_once(s, t);
+		time_out_operations(s, t);
 }
 
 static void group_commit_operations(struct store *s, int64_t now_ns)
@@ -531,8 +534,8 @@ static void watch_disk(struct store *s)
 		log_info("the disk of %s accepts writes again", s->config.data);
 }
 
-/* Asks another voter to lead. Writes wait during an attempt, so a failed one is not repeated
- * immediately. */
+/* Asks another voter to lead, because this leader's disk is full. Writes wait during an attempt, so
+ * the next one is at least two election timeouts later. */
 static void hand_over_for_room(struct store *s, struct turns *t, int64_t now_ns)
 {
 	const uint64_t successor = membership_successor(s->membership);
@@ -543,8 +546,9 @@ static void hand_over_for_room(struct store *s, struct turns *t, int64_t now_ns)
 	waker_wake(&s->waker);
 }
 
-/* Detects whether a full disk holds up this node or the whole cluster. A leader with a full disk
- * tries to transfer leadership. */
+/* Detects whether a full disk has stalled this follower (full_and_behind), or all commits for two
+ * election timeouts (majority_is_full). followed_ns and committed_ns are when each last was not
+ * stalled. A leader with a full disk tries to transfer leadership. */
 static void watch_full_disk(struct store *s, struct turns *t, int64_t now_ns)
 {
 	const struct disk_monitor *disks = &s->monitors.disks;
@@ -564,7 +568,8 @@ static void watch_full_disk(struct store *s, struct turns *t, int64_t now_ns)
 		hand_over_for_room(s, t, now_ns);
 }
 
-/* Measures the disk. When space is short, compacts soon, and applies only durable entries. */
+/* Measures the disk. When space is short, compacts soon. On a nearly full disk, log writes may
+ * stall, so only durable entries are applied: a restart would forget the others. */
 static void check_disk_space(struct store *s, struct turns *t, int64_t now_ns)
 {
 	struct mvcc_stats stats;
@@ -595,7 +600,8 @@ static struct contacts_self describe_self(struct store *s, int64_t now_ns)
 	};
 }
 
-/* Tells the members how well this node is connected, and lets a better-placed one lead. */
+/* Periodically tells the members how well this node is connected, and transfers leadership to a
+ * better-placed one. A witness is a member without a mount. */
 static void loop_watch_contacts(struct store *s, const struct raft_status *status, int64_t now_ns)
 {
 	if (now_ns < s->monitors.contacts.due_ns)
@@ -644,7 +650,7 @@ static void run_replica_turn(struct store *s, struct turns *t, int64_t now_ns)
 		read_lease_renew(&s->read_lease, s->raft, now_ns, t->began_boot_ns);
 	group_commit_operations(s, now_ns);
 	if (now_ns >= inflight_deferred_ns(s->pending))
-		inflight_hurry(s->pending);
+		inflight_hurry(s->pending); /* The delay for batching is over. */
 	replica_run(s->replica);
 	raft_status(s->raft, &t->status);
 	cluster_version_tick(&s->monitors.version, s->mvcc, store_complete(s), now_ns);

@@ -22,6 +22,7 @@ static void on_applied(void *ctx)
 	watch_hub_applied(s->watch);
 }
 
+/* Completes the reads that the upstream has confirmed. Without a log, index 1 is a dummy. */
 static void on_confirmed(void *ctx, uint64_t read_id)
 {
 	struct store *s = ctx;
@@ -58,7 +59,7 @@ static void end_reads(struct store *s, int64_t *cut_off_ns)
 	if (status.cut_off)
 		inflight_finish(inflight_take_stale_reads(s->pending));
 	if (status.cut_off && now_ns - *cut_off_ns > s->config.timeout_ns)
-		inflight_time_out(s->pending, false);
+		inflight_time_out(s->pending, false); /* A mirror has no writes. */
 	inflight_finish(inflight_take_overdue(s->pending, now_ns));
 }
 
@@ -70,7 +71,7 @@ static void *run_barriers(void *ctx)
 
 	for (uint64_t read_id = 0;;) {
 		waker_reset(&s->waker);
-		atomic_store(&s->loop.gather.count, 0);
+		atomic_store(&s->loop.gather.count, 0); /* So the next read wakes this thread. */
 		if (atomic_load(&s->loop.stopping))
 			return NULL;
 		end_reads(s, &cut_off_ns);
@@ -92,6 +93,7 @@ int mirror_io_open(struct store *s, struct error *why)
 	s->mvcc = mirror_mvcc(s->mirror);
 	store_note_opening(s);
 	s->watch = watch_hub_new(s->mvcc);
+	/* A mirror issues no commands, so it needs no node id or boot epoch. */
 	s->pending = inflight_new(0, 0, s->config.timeout_ns, chunked_write_admitted);
 	monitors_init(&s->monitors, &s->config, s->mvcc, NULL, &s->status.mutex);
 	error = thread_start(&s->loop.thread, "barrier", run_barriers, s);

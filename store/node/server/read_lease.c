@@ -28,8 +28,9 @@ void read_lease_renew(struct read_lease *l, struct raft *raft, int64_t now_ns, i
 {
 	if (now_ns >= l->due_ns)
 		l->due_ns = 0;
-	bool early = l->due_ns != 0;
-	/* Drop a request that is refused, because the burst may end before the reason does. */
+	bool early = l->due_ns != 0; /* The next renewal is not due yet. */
+	/* Take no lease if grants keep arriving expired, or other nodes write often. Forget the
+	 * wish for one too, because its burst may be over before that changes. */
 	if ((early && l->late >= LATE_MAX) || l->drained_ns - now_ns > BUCKET_NS / 2) {
 		atomic_store(&l->wanted_ns, 0);
 		return;

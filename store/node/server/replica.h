@@ -66,8 +66,10 @@ void replica_free(struct replica *r);
 
 /* Sets the current time. Call it before the inputs that arrive at that time. */
 void replica_tick(struct replica *r, int64_t now_ns);
-/* The following functions deliver inputs. Call replica_run after any number of them. */
+/* Handles a Raft message, or commands that a follower forwards. Like the next four functions, it
+ * delivers an input: call replica_run after any number of them. */
 void replica_frame(struct replica *r, uint64_t from, uint8_t kind, struct span payload);
+/* Reports that the log is durable up to the write `save`, and sends what waited for that. */
 void replica_stored(struct replica *r, uint64_t save);
 void replica_fetched(struct replica *r, uint64_t to, const struct raft_entry *entries,
 		     uint32_t count);

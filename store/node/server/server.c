@@ -56,13 +56,14 @@ static uint32_t store_segment_bytes(const struct store *s)
 		       : WAL_SEGMENT_BYTES;
 }
 
+/* Opens the Raft log, which also yields the boot epoch: the id of this run of the node. */
 static int open_log(struct store *s, struct error *why)
 {
 	char dir[4200];
 	snprintf(dir, sizeof(dir), "%s/wal", s->config.data);
 	struct wal_config config = {
 		.dir = dir, .cluster_id = s->identity.cluster_id, .node_id = s->identity.id};
-	config.boot_random = (uint32_t)random_nonzero() | 1;
+	config.boot_random = (uint32_t)random_nonzero() | 1; /* 0 would mean no random part. */
 	config.segment_bytes = store_segment_bytes(s);
 	int rc = wal_open(&config, &s->wal, why);
 	s->unreadable = rc == -EBADMSG;
@@ -116,8 +117,7 @@ static int open_mvcc(struct store *s, struct error *why)
 struct restoring {
 	struct raft *raft;
 	uint64_t applied;
-	uint64_t
-		last_old; /* The index of the last applied command that is too old to send, or 0. */
+	uint64_t last_old; /* The last applied command that is too old to send, or 0. */
 };
 
 static int restore_entry(void *ctx, const struct raft_entry *entry)
@@ -172,7 +172,8 @@ static int open_raft(struct store *s, const struct raft_members *members, struct
 	return 0;
 }
 
-/* Opens the transport. The membership adds the connections to the other members later. */
+/* Opens the transport, unless the node has no address. Until it has a member id, the node uses a
+ * random one (its incarnation). The membership adds the connections to other members later. */
 static int open_net(struct store *s, struct error *why)
 {
 	const struct identity *me = &s->identity;
@@ -197,8 +198,8 @@ static int open_net(struct store *s, struct error *why)
 	return rc;
 }
 
-/* Checks that the log and the store still exist. They can be missing while the identity file
- * DATA/node remains, for example if their disk is not mounted. */
+/* Checks that the log and the store still exist, unless the node has never used them. They can be
+ * missing if their disk is not mounted, for example. If both are, it asks to be readmitted. */
 static int check_data(struct store *s, struct error *why)
 {
 	if (s->identity.id == 0 || s->identity.unused)
@@ -362,9 +363,9 @@ static void end_threads(struct store *s)
 	if (s->mvcc)
 		mvcc_stop_waiting(s->mvcc);
 	applier_stop(s->applier);
-	if (s->pending)
+	if (s->pending) /* The applier's callbacks may have added operations. */
 		inflight_finish(inflight_take_all(s->pending, -ESHUTDOWN));
-	throttle_run(&s->throttle, INT64_MAX);
+	throttle_run(&s->throttle, INT64_MAX); /* Releases all delayed writes. */
 	if (s->membership)
 		loop_cluster_close(s);
 	s->loop.ended = true;
@@ -553,7 +554,7 @@ static void await_replay(struct store *s)
 
 	while (store_index(s) < s->opening.committed && clock_mono_ns() < until_ns &&
 	       atomic_load(&s->health.disk_error) == 0)
-		poll(NULL, 0, 1);
+		poll(NULL, 0, 1); /* Sleep for 1 ms. */
 }
 
 void store_settle(struct store *s)
@@ -561,7 +562,7 @@ void store_settle(struct store *s)
 	struct settling w = {.op.done = settled,
 			     .mutex = PTHREAD_MUTEX_INITIALIZER,
 			     .over = PTHREAD_COND_INITIALIZER};
-	if (!s->alone) {
+	if (!s->alone) { /* A barrier would need other members. */
 		await_replay(s);
 		return;
 	}
@@ -703,7 +704,8 @@ uint64_t store_log_last(struct store *s)
 	return atomic_load(&s->loop.log_last);
 }
 
-/* Adds what only this node knows to a command: its clock, the author, and the space limits. */
+/* Adds what only this node knows to a command: its clock, the formats that all members can apply,
+ * and, for a command that may change files, the author and the space limits. */
 static void store_stamp(struct store *s, struct command *c, uint64_t disk_limit)
 {
 	struct author *a = &c->author;
@@ -721,6 +723,7 @@ static void store_stamp(struct store *s, struct command *c, uint64_t disk_limit)
 	if (!a->user[0] && a->uid != AUTHOR_NOBODY)
 		users_name(a->uid, a->user);
 	memcpy(a->node, s->author_node, sizeof(a->node));
+	/* `tallyctl log` and `undo` never group a publish with the user's adjacent revisions. */
 	a->own_save = c->type == COMMAND_DRAFT;
 	/* The author's login uid is recorded only for root. An unprivileged process that has no
 	 * login uid yet can set any, and so could blame another user. */
@@ -750,6 +753,7 @@ void store_submit(struct store *s, const struct command *c, struct store_op *op)
 {
 	struct command stamped = *c;
 	struct throttle_need need;
+	/* A lease is normally renewed in the leader's memory, without a log entry. */
 	if (c->type == COMMAND_LEASE_KEEPALIVE && begin_lease_op(s, c->lease.id, true, op))
 		return;
 	uint64_t disk_limit = s->mirror ? 0 : admission_disk_limit(&s->admission, c->uid);
@@ -788,8 +792,8 @@ void store_expire(struct store *s, struct store_op *successor, int64_t began_ns)
 
 void store_cancel(struct store *s, struct store_op *op)
 {
-	/* Cancelling one membership change cancels all of them. That is acceptable, because they
-	 * are cancelled only when the client API shuts down. */
+	/* This cancels all membership changes, which happens only when the client API shuts
+	 * down. */
 	if (op->kind == OP_MEMBERS)
 		atomic_store(&s->loop.requests_dropped, true);
 	else if (op->kind != OP_FLEET)

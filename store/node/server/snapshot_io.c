@@ -118,7 +118,7 @@ static void note_caught_up(struct store *s, const struct raft_status *status,
 {
 	if (snapshots_retain_index(s->snapshots) == UINT64_MAX || status->role != RAFT_LEADER)
 		return;
-	facts.held = UINT64_MAX;
+	facts.held = UINT64_MAX; /* Where would the log be trimmed without them? */
 	uint64_t point = trim_point(&facts);
 	for (uint32_t i = 0; i < status->members_count; i++)
 		if (status->members[i].match >= point && !status->members[i].snapshot)
@@ -128,8 +128,8 @@ static void note_caught_up(struct store *s, const struct raft_status *status,
 /* The log is retained for a lagging member only while the free disk is this many times larger. */
 #define LAGGING_FREE_TIMES 8u
 
-/* Returns the index after which members need the log. That can spare a member a snapshot, for
- * which its disk may have no space. */
+/* Returns the index after which the log is kept for a member that gets a snapshot, or that lags but
+ * responds. That can spare the member a snapshot, for which its disk may have no space. */
 static uint64_t held_index(struct store *s, const struct raft_status *status, uint64_t log_bytes)
 {
 	uint64_t held = snapshots_retain_index(s->snapshots);

@@ -14,8 +14,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-/* If the transport has refused a frame within this time, the health text gives that as the reason
- * for having no leader. */
+/* A frame refused within this time is given as the reason for having no leader. */
 #define REFUSED_LATELY_NS INT64_C(5000000000)
 
 static bool is_recent(const struct cluster_status *shown, int64_t at_ns)
@@ -24,8 +23,8 @@ static bool is_recent(const struct cluster_status *shown, int64_t at_ns)
 }
 
 /* Writes a health message and returns true if this node and its peers have different secrets. */
-static bool describe_keys(const struct store *s, const struct cluster_status *shown,
-			  struct store_status *out)
+static bool describe_secrets(const struct store *s, const struct cluster_status *shown,
+			     struct store_status *out)
 {
 	const char *why = NULL;
 	if (is_recent(shown, shown->forged_ns))
@@ -52,8 +51,7 @@ void store_note_damage(struct store *s)
 			  s->config.data, damage_advice(s));
 }
 
-/* Writes a health message and returns true if the store is damaged. The node still serves intact
- * data. */
+/* Writes a health message and returns true if the store is damaged. Intact data is still served. */
 static bool describe_damage(struct store *s, struct store_status *out)
 {
 	char key[MVCC_DAMAGED_BYTES];
@@ -112,8 +110,8 @@ static void describe_full_disk(const struct store *s, const struct cluster_statu
 		 m ? m->who.name : other, (uint64_t)atomic_load(&s->monitors.disks.left) / 1024);
 }
 
-/* Describes a full disk outside the majority that sets the limits. Returns false if there is
- * none. */
+/* Describes a member whose disk is full, but does not limit the cluster's writes, because a
+ * majority has space. Returns false if there is none. */
 static bool describe_full_member(const struct store *s, const struct cluster_status *shown,
 				 struct store_status *out)
 {
@@ -160,7 +158,7 @@ static void describe_health(struct store *s, const struct raft_status *raft,
 			 "this node's disk has stalled: it has completed no write for over %d s; "
 			 "check the device and its free space",
 			 STORE_STALL_S);
-	else if (raft->leader == 0 && describe_keys(s, shown, out))
+	else if (raft->leader == 0 && describe_secrets(s, shown, out))
 		return;
 	else if (shown->unresolved[0])
 		snprintf(out->health, sizeof(out->health),
@@ -301,12 +299,12 @@ uint64_t store_failed_reads(struct store *s)
 	return atomic_load(&s->counts.failed_reads);
 }
 
-/* Lists the revisions of `publish --confirm` that the cluster will undo unless they are
- * confirmed. */
+/* Lists the revisions of `publish --confirm` that the cluster will undo unless they are confirmed.
+ * Each has a pending rollback (a draft) to the revision just before it. */
 static void status_unconfirmed(struct store *s, struct writer *out)
 {
 	struct drafts drafts;
-	char list[DRAFTS_MAX * 21 + 1];
+	char list[DRAFTS_MAX * 21 + 1]; /* A space and up to 20 digits each. */
 	size_t size = 0;
 
 	draft_cache_get(apply_drafts(s->apply), &drafts);
@@ -426,6 +424,7 @@ void store_progress(struct store *s, struct store_progress *out)
 	out->begins = s->status.cluster.begins;
 	out->elects =
 		!s->catch_up.joins && atomic_load(&s->is_started) && s->status.raft.leader == 0;
+	/* The sum means nothing. It only has to change whenever the startup advances. */
 	out->moved = s->status.cluster.id + s->status.raft.leader + status.applied_index + taken;
 	pthread_mutex_unlock(&s->status.mutex);
 }
@@ -471,6 +470,7 @@ static void build_own_report(struct store *s, struct member_report *r)
 	pthread_mutex_unlock(&s->status.mutex);
 }
 
+/* Returns the members to show. Until this node is among them, those it last reported to. */
 static const struct members *overview_member_list(const struct store *s)
 {
 	return members_find(&s->status.cluster.members, s->status.cluster.id)
@@ -478,7 +478,8 @@ static const struct members *overview_member_list(const struct store *s)
 		       : &s->monitors.reports.reported_to;
 }
 
-/* Returns how far a member's clock is ahead of the cluster's time, or OVERVIEW_UNKNOWN. */
+/* Returns how far a member's clock is ahead of the cluster's time, or OVERVIEW_UNKNOWN. If no
+ * majority's clocks are known, this node's clock stands in for the cluster's time. */
 static int64_t overview_clock_ahead(const struct store *s, uint64_t id, struct clocks_now now)
 {
 	int64_t agreed_ns = now.wall_ns, most_ns, wall_ns = now.wall_ns;
@@ -528,6 +529,7 @@ void store_overview(struct store *s, struct overview *out)
 				 .count = 1};
 	memcpy(out->node, s->status.cluster.name, sizeof(out->node));
 	memcpy(stranger.who.name, s->status.cluster.name, sizeof(stranger.who.name));
+	/* This node always has a row, even if it is no member (a mirror, or not admitted yet). */
 	overview_describe(s, self ? self : &stranger, now, &out->members[0]);
 	for (const struct member *m = members->table; m < members->table + members->count; m++)
 		if (strcmp(m->who.name, out->node) != 0 && members_find(members, m->id))
@@ -558,8 +560,8 @@ void loop_send_report(struct store *s, int64_t now_ns)
 
 /* --- metrics --- */
 
-static void describe_peers(const struct raft_status *raft, const struct members *members,
-			   struct store_metrics *out)
+static void collect_peer_metrics(const struct raft_status *raft, const struct members *members,
+				 struct store_metrics *out)
 {
 	for (uint32_t i = 0; i < raft->members_count && out->peers_count < STORE_MEMBERS_MAX; i++) {
 		const struct raft_progress *p = &raft->members[i];
@@ -571,7 +573,7 @@ static void describe_peers(const struct raft_status *raft, const struct members 
 	}
 }
 
-static void describe_raft(struct store *s, struct store_metrics *out)
+static void collect_raft_metrics(struct store *s, struct store_metrics *out)
 {
 	pthread_mutex_lock(&s->status.mutex);
 	const struct raft_status raft = s->status.raft;
@@ -584,10 +586,10 @@ static void describe_raft(struct store *s, struct store_metrics *out)
 	out->leaders_seen = raft.counters.leader_changes;
 	out->read_rounds_begun = atomic_load(&s->counts.read_rounds);
 	out->read_questions_asked = atomic_load(&s->counts.read_index_requests);
-	describe_peers(&raft, &members, out);
+	collect_peer_metrics(&raft, &members, out);
 }
 
-static void describe_log(struct store *s, struct store_metrics *out)
+static void collect_log_metrics(struct store *s, struct store_metrics *out)
 {
 	struct wal_writer_stats wal = {0};
 	if (atomic_load(&s->is_started))
@@ -597,7 +599,7 @@ static void describe_log(struct store *s, struct store_metrics *out)
 	out->log_writes = wal.durations;
 }
 
-static void describe_network(struct store *s, struct store_metrics *out)
+static void collect_net_metrics(struct store *s, struct store_metrics *out)
 {
 	struct peer_stats net = {0};
 	if (s->net)
@@ -614,9 +616,9 @@ void store_metrics(struct store *s, struct store_metrics *out)
 	char text[STORE_HEALTH_BYTES];
 	*out = (struct store_metrics){.quota_bytes = s->config.quota};
 	store_status(s, &out->status);
-	describe_raft(s, out);
-	describe_log(s, out);
-	describe_network(s, out);
+	collect_raft_metrics(s, out);
+	collect_log_metrics(s, out);
+	collect_net_metrics(s, out);
 	mvcc_stats(s->mvcc, &mvcc);
 	out->live_bytes = mvcc.live_bytes;
 	out->history_ns = history_age_ns(s->mvcc);

@@ -2,7 +2,7 @@
  * disk.
  *
  * Writers are faster than compaction. Without the delay they would overrun the quota, or be refused
- * space that is free a moment later. A write gets its budget when the delay is over. */
+ * space that is free a moment later. A write's space limits are set after the delay. */
 #include "store/node/server/throttle.h"
 
 #include "base/alloc.h"
@@ -25,7 +25,8 @@ struct throttled {
 	int64_t until_ns;
 };
 
-/* Returns true if the write must wait, because the Raft log is too long or is growing too fast. */
+/* Returns true if the write must wait, because the Raft log is too long, or has grown too fast
+ * since the last disk measurement (log_taken). Root's small writes never wait. */
 static bool throttle_awaits_log(struct throttle *throttle, const struct throttle_need *need)
 {
 	const struct disk_monitor *disks = throttle->admission->disks;
@@ -41,8 +42,7 @@ bool throttle_passes(struct throttle *throttle, const struct throttle_need *need
 {
 	if (throttle_awaits_log(throttle, need))
 		return false;
-	/* The upload of a tree (a draft) never waits for compaction, because the draft itself may
-	 * keep history from being compacted. */
+	/* A tree upload (draft) may itself block compaction, so it never waits for one. */
 	if (!need->draft &&
 	    quota_awaits_compaction(throttle->admission, need->content + need->records, need->uid,
 				    disk_limit))

@@ -90,7 +90,7 @@ void backup_file_close(struct backup_file *f)
 		return;
 	if (f->stream)
 		fclose(f->stream);
-	writer_wipe(&f->settings);
+	writer_wipe(&f->settings); /* They hold the secret. */
 	writer_free(&f->manifest_bytes);
 	free(f->chunk);
 	free(f);
@@ -109,7 +109,7 @@ static bool put_settings(struct backup_file *f, struct span settings)
 	writer_bytes(&w, settings.data, settings.size);
 	writer_u32(&w, crc32c(0, settings.data, settings.size));
 	bool done = write_exactly(f, w.data, w.size);
-	writer_wipe(&w);
+	writer_wipe(&w); /* The settings hold the secret. */
 	return done;
 }
 
@@ -228,9 +228,8 @@ static bool read_exactly(struct backup_file *f, void *out, size_t size)
 	return fread(out, 1, size, f->stream) == size;
 }
 
-/* Returns true if the header's checksum matches when FORMAT replaces the stored format number. If
- * so, the stored number is damaged, and the file is not really of another format. The checksum lies
- * at offset `size`. */
+/* Returns true if the header's checksum, at offset `size`, matches when FORMAT replaces the stored
+ * format number (bytes 8 to 11). If that number differs, it is damaged, and not a new format. */
 static bool head_is_ours(const uint8_t *bytes, size_t size)
 {
 	const uint32_t format = FORMAT;
@@ -239,7 +238,7 @@ static bool head_is_ours(const uint8_t *bytes, size_t size)
 	       crc32c(crc32c(crc32c(0, bytes, 8), &format, 4), bytes + 12, size - 12);
 }
 
-/* Reads the first eight bytes of the head into `magic`, and before them any settings. */
+/* Reads the settings that `tallyctl backup` puts first, if any, and then the head's `magic`. */
 static int read_settings(struct backup_file *f, uint8_t magic[8], struct error *why)
 {
 	uint32_t size, crc;
@@ -256,7 +255,7 @@ static int read_settings(struct backup_file *f, uint8_t magic[8], struct error *
 	return 0;
 }
 
-/* Reads and verifies the header and the manifest. Tells damage from an unsupported format. */
+/* Reads and verifies the header and manifest. Distinguishes damage from an unsupported format. */
 static int read_head(struct backup_file *f, struct error *why)
 {
 	uint8_t bytes[HEAD_BYTES + DUMP_MANIFEST_BYTES_MAX + 4];

@@ -34,7 +34,7 @@ struct exports *export_new(struct mvcc *m, const char *dir, uint64_t seed)
 	struct exports *d = xcalloc(1, sizeof(*d));
 	d->mvcc = m;
 	d->dir = dir;
-	d->last_id = seed << 20;
+	d->last_id = seed << 20; /* Each start of the node gets its own range of ids. */
 	pthread_mutex_init(&d->mutex, NULL);
 	return d;
 }
@@ -71,7 +71,7 @@ int export_begin(struct exports *d, int64_t now_ns, uint64_t *id, struct writer 
 		return rc;
 	export_expire(d, now_ns);
 	pthread_mutex_lock(&d->mutex);
-	struct slot *s = find_export(d, 0);
+	struct slot *s = find_export(d, 0); /* A free slot has the id 0. */
 	rc = s ? spool_open(d->mvcc, d->dir, &dump) : -EBUSY;
 	if (rc == 0) {
 		*s = (struct slot){

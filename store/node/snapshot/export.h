@@ -32,7 +32,8 @@ int export_begin(struct exports *d, int64_t now_ns, uint64_t *id, struct writer 
 int export_page(struct exports *d, int64_t now_ns, uint64_t id, uint64_t number,
 		struct dump_position *at, struct writer *chunk, uint32_t *sum);
 void export_end(struct exports *d, uint64_t id);
-/* Ends the snapshot downloads that are idle or too old. Waits for no write. */
+/* Closes the downloads that are idle or too old. Does nothing if another thread holds the mutex, so
+ * that the caller never waits for that thread's disk I/O. */
 void export_expire(struct exports *d, int64_t now_ns);
 
 #endif

@@ -99,7 +99,8 @@ static int64_t patience_ns(const struct receiver *k)
 	return MIN(MAX(2 * k->chunk_ns, RECEIVER_AGAIN_NS), RECEIVER_AGAIN_NS_MAX);
 }
 
-/* Returns how many bytes the disk lacks for `bytes` of a snapshot, and for a log segment. */
+/* Returns how much free space is missing for `bytes` of a snapshot plus the log segment that its
+ * installation starts. Returns 0 if there is enough, or if the disk can't be measured. */
 static uint64_t lacking_bytes(const struct receiver *k, uint64_t bytes)
 {
 	const uint64_t needed = bytes + k->config.segment_bytes;
@@ -111,8 +112,9 @@ static uint64_t lacking_bytes(const struct receiver *k, uint64_t bytes)
 	return needed - MIN(room, needed);
 }
 
-/* Each attempt without space fills the disk for other programs. But the size of a snapshot is only
- * an estimate, so another attempt is due once half of the missing space is free. */
+/* Returns true while offers are declined because a transfer ran out of space; each futile attempt
+ * fills the disk for other programs too. Snapshot sizes are estimates, so a retry is allowed once
+ * half of the missing space has been freed. */
 static bool still_lacks_room(struct receiver *k)
 {
 	if (k->lacked_bytes > 0 && lacking_bytes(k, k->manifest.bytes) <= k->lacked_bytes / 2)
@@ -120,7 +122,8 @@ static bool still_lacks_room(struct receiver *k)
 	return k->lacked_bytes > 0;
 }
 
-/* Requests the next chunks. With `again`, the sender restarts at the first missing one. */
+/* Requests the next chunks, but only one until the first has shown how fast the link is. With
+ * `again`, the sender restarts at the first missing chunk. */
 static void request_chunks(struct receiver *k, bool again, int64_t now_ns)
 {
 	ASSERT(k->state == PULLING);
@@ -152,7 +155,8 @@ static void discard_transfer(struct receiver *k, uint8_t outcome)
 	mvcc_load_remove(k->dir);
 }
 
-/* Logs and discards a failed transfer, and records missing disk space to delay the next one. */
+/* Logs and discards a failed transfer. Records the first unapplied index for health reports, and
+ * any missing disk space, which delays the next transfer. */
 static void fail_transfer(struct receiver *k, int error)
 {
 	const char *what =
@@ -200,10 +204,11 @@ static void hand_over(struct receiver *k)
 	k->callbacks.ready(k->callbacks.ctx, store, k->manifest.index, k->manifest.term);
 }
 
+/* Verifies the fully received snapshot against the checksum `sum`, and hands it over. */
 static void complete_transfer(struct receiver *k, uint32_t sum)
 {
 	int rc = mvcc_load_finish(k->load, sum);
-	/* Once the snapshot is handed over, the log would wait for that space forever. */
+	/* Installing starts a log segment, and would wait forever if there is no space for it. */
 	if (rc == 0 && lacking_bytes(k, 0) > 0)
 		rc = -ENOSPC;
 	if (rc < 0)
@@ -230,7 +235,7 @@ static void begin_transfer(struct receiver *k, uint64_t from, const struct trans
 	k->attempts = 0;
 	k->gap = false;
 	k->why.text[0] = '\0';
-	writer_u64(&name, from);
+	writer_u64(&name, from); /* Sender and id identify a partial download to resume. */
 	writer_u64(&name, f->id);
 	int rc = mvcc_load_open(&config, (struct span){name.data, name.size}, f->manifest, &k->load,
 				&k->why);
@@ -275,7 +280,7 @@ static void receive_offer(struct receiver *k, uint64_t from, const struct transf
 		return;
 	}
 	k->manifest = m;
-	k->manifest.state = (struct span){NULL, 0};
+	k->manifest.state = (struct span){NULL, 0}; /* It points into the frame. */
 	k->from = from;
 	if (still_lacks_room(k)) {
 		k->stuck_at = k->callbacks.applied(k->callbacks.ctx) + 1;

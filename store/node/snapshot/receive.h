@@ -71,10 +71,11 @@ void receiver_free(struct receiver *k);
 /* Handles a snapshot frame from another member. Call receiver_run afterwards. */
 void receiver_frame(struct receiver *k, uint64_t from, const struct transfer_frame *f,
 		    int64_t now_ns);
-/* Tells the receiver what happened to the received store that its `ready` callback handed over. If
- * `taken` is true, it was installed. Otherwise the caller has closed it, and its directory is
- * removed. */
+/* Reports whether the store passed to `ready` was installed (`taken`). Informs the sender, and
+ * deletes the old store, or else the unused new one, which the caller must have closed. */
 void receiver_settled(struct receiver *k, bool taken);
+/* Handles the timer. During a transfer, repeats the request for chunks or gives up. When idle after
+ * a full disk, checks the space, and tells the sender once it may offer again. */
 void receiver_run(struct receiver *k, int64_t now_ns);
 int64_t receiver_deadline_ns(const struct receiver *k);
 void receiver_stats(const struct receiver *k, struct receiver_stats *out);

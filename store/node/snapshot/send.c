@@ -75,7 +75,7 @@ struct sender *sender_new(struct mvcc *m, const char *dir, uint64_t seed, uint64
 	s->dir = dir;
 	s->bytes_per_s = bytes_per_s;
 	s->callbacks = *callbacks;
-	s->last_id = seed << 20;
+	s->last_id = seed << 20; /* Each start of the node gets its own range of ids. */
 	return s;
 }
 
@@ -141,7 +141,7 @@ static struct transfer *oldest_lingering(struct sender *s)
 
 void sender_want(struct sender *s, uint64_t to)
 {
-	s->leads = true;
+	s->leads = true; /* Only a leader is asked to send snapshots. */
 	struct transfer *x = transfer_of(s, to);
 	if (!x)
 		x = oldest_lingering(s);
@@ -232,8 +232,8 @@ static void finish_transfer(struct sender *s, struct transfer *x, int64_t now_ns
 	s->callbacks.over(s->callbacks.ctx, to);
 }
 
-/* Handles the receiver's request for chunks. Returns false if the receiver wants to restart at a
- * chunk beyond those that were ever sent. */
+/* Handles a request for chunks: extends the range that may be sent, or with f->again rewinds to a
+ * chunk. Returns false if that chunk is beyond those ever sent (x->summed). */
 static bool receive_pull(struct transfer *x, const struct transfer_frame *f)
 {
 	if (f->again) {
@@ -311,7 +311,7 @@ static void send_chunk(struct sender *s, struct transfer *x, int64_t now_ns)
 		x->summed++;
 	}
 	if (rc == 0)
-		x->chunks = x->next + 1;
+		x->chunks = x->next + 1; /* This was the last chunk. */
 	send_to_receiver(s, x->to,
 			 &(struct transfer_frame){.kind = TRANSFER_CHUNK,
 						  .id = x->id,

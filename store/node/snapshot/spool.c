@@ -65,6 +65,7 @@ static void spool_free(struct spool *s)
 	free(s);
 }
 
+/* Returns true if the rest of the snapshot fits on the disk, and leaves a reserve free. */
 static bool spool_has_room(const struct spool *s, uint64_t written)
 {
 	struct statvfs disk;
@@ -95,7 +96,7 @@ static bool spool_write_chunks(struct spool *s)
 	return more == 0;
 }
 
-/* Returns true if the file has the whole snapshot. The caller does not hold the mutex. */
+/* Copies the snapshot to an unlinked file, and returns true on success. Call without the mutex. */
 static bool spool_copy(struct spool *s)
 {
 	char path[PATH_MAX];
@@ -116,7 +117,8 @@ static bool spool_should_copy(const struct spool *s)
 	return cost.grown_bytes >= GROWTH_BYTES || cost.commits >= COMMITS_MAX;
 }
 
-/* The limit is on the size of the file, so that repeated attempts do not add up. */
+/* Returns true if a snapshot that could not be copied has let the store's file grow too large. The
+ * limit is on total size, not growth, so that repeated attempts do not add up. */
 static bool spool_should_give_up(const struct spool *s)
 {
 	const struct dump_cost cost = mvcc_dump_cost(s->dump);
@@ -204,7 +206,7 @@ static int spool_read_file(const struct spool *s, struct dump_position *at, stru
 {
 	const struct spooled_chunk *c = (const struct spooled_chunk *)s->chunks.data;
 	const struct spooled_chunk *end = c + s->chunks.size / sizeof *c;
-	bool found = at->database == 0;
+	bool found = at->database == 0; /* A zeroed position is the start. */
 	for (; !found && c < end; c++)
 		found = position_equal(&c->end, at);
 	if (c == end)

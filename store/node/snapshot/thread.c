@@ -60,6 +60,7 @@ struct snapshots {
 	uint64_t ready_term;
 };
 
+/* Queues a copy of a frame. A full queue drops it, which the protocol treats as packet loss. */
 static void frames_add(struct frames *q, uint64_t member, struct span payload)
 {
 	if (q->count == FRAMES_MAX)
@@ -178,6 +179,7 @@ static bool wait_for_input(struct snapshots *t)
 	return !t->stop;
 }
 
+/* Moves the queued input to *w, to be processed without the mutex, which the caller holds. */
 static void dequeue_input(struct snapshots *t, struct work *w)
 {
 	w->in = t->in;
@@ -209,7 +211,7 @@ static void dispatch_frame(struct snapshots *t, const struct frame *frame, int64
 static void process_input(struct snapshots *t, struct work *w)
 {
 	struct receiver_stats stats;
-	if (w->settled) {
+	if (w->settled) { /* The loop has installed or rejected a received store. */
 		bool taken = !w->unwanted;
 		if (w->unwanted)
 			mvcc_close(w->unwanted);

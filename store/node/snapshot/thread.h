@@ -34,6 +34,7 @@ void snapshots_free(struct snapshots *t);
 
 void snapshots_frame(struct snapshots *t, uint64_t from, struct span payload);
 void snapshots_want(struct snapshots *t, uint64_t to);
+/* Reports whether this node is the leader. Losing leadership drops transfers not yet started. */
 void snapshots_lead(struct snapshots *t, bool leads);
 void snapshots_caught_up(struct snapshots *t, uint64_t member);
 /* Returns the index after which the Raft log must retain all entries for snapshot transfers. It is
@@ -58,6 +59,7 @@ struct snapshots_events {
 	 * term). The callee must later call snapshots_settled. */
 	void (*ready)(void *ctx, struct mvcc *store, uint64_t index, uint64_t term);
 };
+/* Takes the thread's queued output, and passes it to `events` after releasing the mutex. */
 void snapshots_deliver(struct snapshots *t, const struct snapshots_events *events);
 
 /* Tells the snapshot thread what happened to the store that it built from a received snapshot. Pass

@@ -39,7 +39,7 @@ void handler_refuse_read(struct store *s, struct span key, uint64_t rev, int err
 			 struct answer *out)
 {
 	struct mvcc *m = store_mvcc(s);
-	int size = (int)(key.size < 200 ? key.size : 200);
+	int size = (int)(key.size < 200 ? key.size : 200); /* Shorten long keys in messages. */
 	const char *name = key.data ? key.data : "";
 
 	if (error == -ENOENT && rev > mvcc_revision(m))

@@ -94,12 +94,13 @@ static void draft_refuse_unconfirmed(struct store *s, struct span path, struct a
 	drafts_done(&drafts);
 }
 
+/* Returns the result of one step to the client, or turns its error into advice for the user. */
 void handler_draft_done(struct store *s, const struct rpc_request *r,
 			const struct command_result *result, struct answer *out)
 {
 	struct draft_step step = {0};
 	int error = result->error;
-	draft_step_decode(r->value, &step);
+	draft_step_decode(r->value, &step); /* handler_draft_command has validated it. */
 	if (error == -ENODATA || error == -ERANGE)
 		handler_refuse_read(s, step.path, step.revision, error == -ERANGE ? -ENOENT : error,
 				    out);

@@ -113,8 +113,7 @@ struct endpoint {
 static void endpoint_wake(struct endpoint *e)
 {
 	uint64_t one = 1;
-	/* A write to an eventfd fails only on overflow, and then the eventfd is already
-	 * readable. */
+	/* This fails only on overflow, and then the eventfd is already readable. */
 	(void)!write(e->wake_fd, &one, sizeof(one));
 }
 
@@ -164,6 +163,7 @@ static void send_response(struct endpoint *e, struct pending_request *incoming)
 		writer_free(&e->sealed);
 }
 
+/* Copies a request to the heap and lists it as pending, so that it can wait for the store. */
 static struct pending_request *pending_request_add(struct endpoint *e,
 						   const struct pending_request *from)
 {
@@ -220,6 +220,7 @@ static void watch_answered(void *ctx, struct long_poll *w)
 	free(parked);
 }
 
+/* Starts a membership change. Returns false if it is refused, with the reason in e->answer. */
 static bool submit_member_change(struct endpoint *e, struct pending_request *incoming)
 {
 	struct member_request q;
@@ -253,6 +254,7 @@ static void submit_write(struct endpoint *e, struct pending_request *w, const st
 	store_barrier(e->store, &w->op);
 }
 
+/* Submits a write that submit_write has postponed until after a read barrier. */
 static void submit_deferred(struct endpoint *e, struct pending_request *w)
 {
 	w->op = (struct store_op){.done = pending_completed};
@@ -262,7 +264,8 @@ static void submit_deferred(struct endpoint *e, struct pending_request *w)
 	w->deferred = NULL;
 }
 
-/* Starts a write. Returns false if the request is refused, with the reason in e->answer. */
+/* Starts a write. On the unix socket (listener 0), the claimed author is verified first. Returns
+ * false if the request is refused, with the reason in e->answer. */
 static bool start_write(struct endpoint *e, struct pending_request *incoming)
 {
 	struct command c;
@@ -290,7 +293,8 @@ static bool start_health_check(struct endpoint *e, struct pending_request *incom
 	return true;
 }
 
-/* Answers STATUS. Despite its name, `wants_mount_id` selects one of several extra reports. */
+/* Answers STATUS. Despite its name, `wants_mount_id` selects an extra report: 1 for the mount's id
+ * and failed reads, or else its lost writes and locks, or the space that history takes. */
 static void answer_status(struct endpoint *e, const struct rpc_request *r)
 {
 	handler_read(e->store, r, &e->answer);
@@ -323,7 +327,7 @@ static bool start_read(struct endpoint *e, struct pending_request *incoming)
 		answer_status(e, r);
 		return false;
 	case REQUEST_FLEET:
-		if (r->member_id == 0)
+		if (r->member_id == 0) /* This node's own table of mirrors is read below. */
 			break;
 		store_fleet_ask(e->store, r->member_id, (uint32_t)r->cursor,
 				&pending_request_add(e, incoming)->op);
@@ -433,6 +437,7 @@ static bool authenticate_request(struct endpoint *e, struct pending_request *inc
 	return verdict == REPLAY_GUARD_PASS;
 }
 
+/* Handles a bounded batch of requests. A request that has to wait keeps its message buffer. */
 static void receive_requests(struct endpoint *e, struct listener *l, bool stopping)
 {
 	for (int i = 0; i < RECEIVE_BATCH; i++) {
@@ -522,6 +527,7 @@ static int listen_local(struct endpoint *e)
 	return rc;
 }
 
+/* The event loop. After a stop request, it runs until all pending requests are answered. */
 static void *endpoint_run(void *ctx)
 {
 	struct endpoint *e = ctx;
@@ -548,12 +554,12 @@ static void *endpoint_run(void *ctx)
 			if (fds[1 + i].revents)
 				receive_requests(e, &e->listeners[i], stopping);
 		}
-		if (store_readable(e->store))
+		if (store_readable(e->store)) /* Nonzero is an error. */
 			long_polls_stop(&e->long_polls, -EIO,
 					"watch: this node has diverged from the others", &e->answer,
 					watch_answered, e);
 		long_polls_serve(&e->long_polls, clock_mono_ns(), &e->answer, watch_answered, e);
-		if (e->listeners_count == LISTENERS_MAX)
+		if (e->listeners_count == LISTENERS_MAX) /* There is a TCP listener. */
 			conn_limit_enforce(&e->inbound, listener_accepted(&e->listeners[1]),
 					   clock_mono_ns());
 	}
@@ -573,7 +579,7 @@ static int bind_local(struct endpoint *e, const char *data_dir, struct error *wh
 	}
 	e->listeners[e->listeners_count++] = (struct listener){.socket = -1, .receive_fd = -1};
 	if (rc == 0) {
-		datadir_release_sockets(data_dir);
+		datadir_release_sockets(data_dir); /* Frees space reserved for a full disk. */
 		rc = listen_local(e);
 		datadir_reserve_sockets(data_dir);
 	}
@@ -586,6 +592,7 @@ static int bind_local(struct endpoint *e, const char *data_dir, struct error *wh
 	return 0;
 }
 
+/* Listens on the client= port. A node with keys for mirrors also serves mirrors there (feed). */
 static int bind_tcp(struct endpoint *e, const char *address, struct error *why)
 {
 	char url[ADDRESS_URL_MAX];
@@ -623,8 +630,7 @@ static void endpoint_free(struct endpoint *e)
 		listener_close(&e->listeners[i]);
 	if (e->socket_path[0])
 		unlink(e->socket_path);
-	/* Close the descriptor of the data directory after the listeners, because nanomsg unlinks
-	 * the unix socket through this descriptor. */
+	/* Close this after the listeners: nanomsg unlinks the unix socket through it. */
 	if (e->dir_fd >= 0)
 		close(e->dir_fd);
 	if (e->wake_fd >= 0)
@@ -653,8 +659,7 @@ static struct endpoint *endpoint_new(struct store *s)
 	e->limit = (struct hook_limit){.in_flight_max = ENDPOINT_IN_FLIGHT_MAX,
 				       .bytes_max = ENDPOINT_IN_FLIGHT_BYTES_MAX,
 				       .watches_max = ENDPOINT_WATCHES_MAX};
-	/* The hook that limits the requests in flight comes last, so that rejected requests are
-	 * still counted and traced. */
+	/* The limit comes last, so that the requests it rejects are still counted and traced. */
 	hooks_add(&e->hooks, hook_count(&e->counters));
 	hooks_add(&e->hooks, hook_trace());
 	hooks_add(&e->hooks, hook_limit(&e->limit));

@@ -33,24 +33,18 @@
 
 struct endpoint;
 
-/*
- * Binds DATA/ctl and, unless it is NULL, `client_address` (HOST:PORT). Then starts the thread. The
+/* Binds DATA/ctl and, unless it is NULL, `client_address` (HOST:PORT). Then starts the thread. The
  * caller must hold the lock on DATA, because a stale socket is removed. The strings are borrowed
  * for the call. On failure, returns a negative errno and writes one line into `why`. -EADDRINUSE
- * means that the port is taken.
- */
+ * means that the port is taken. */
 int endpoint_start(struct store *s, const char *data_dir, const char *client_address,
 		   struct endpoint **out, struct error *why);
-/*
- * Cancels the requests in flight, removes the socket, and frees the endpoint, which may be NULL.
- * The store must still be open. The call waits at most for the timeout of the store.
- */
+/* Cancels the requests in flight, removes the socket, and frees the endpoint, which may be NULL.
+ * The store must still be open. The call waits at most for the timeout of the store. */
 void endpoint_stop(struct endpoint *e);
-/*
- * Tells the endpoint that the node has finished starting. From now on, the endpoint thread calls
+/* Tells the endpoint that the node has finished starting. From now on, the endpoint thread calls
  * `present` to check whether the mount still exists, and `losses` for the lines of
- * PROTOCOL_WANTS_LOSSES. Call this function once, from any thread.
- */
+ * PROTOCOL_WANTS_LOSSES. Call this function once, from any thread. */
 void endpoint_show_mount(struct endpoint *e, bool (*present)(void *ctx),
 			 void (*losses)(void *ctx, struct writer *out), void *ctx);
 /* Returns the endpoint's request counters, so that the server for etcd's API can count its calls in
@@ -65,10 +59,8 @@ struct endpoint_metrics {
 	uint64_t response_bytes;
 	struct histogram_snapshot durations;
 };
-/*
- * Reads the metrics of one request type, or returns false if `type` is too large. Type 0 counts
- * malformed requests. Any thread may call this until endpoint_stop.
- */
+/* Reads the metrics of one request type, or returns false if `type` is too large. Type 0 counts
+ * malformed requests. Any thread may call this until endpoint_stop. */
 bool endpoint_metrics(const struct endpoint *e, unsigned type, struct endpoint_metrics *out);
 
 #endif

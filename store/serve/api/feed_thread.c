@@ -86,8 +86,8 @@ static void on_barrier_done(struct store_op *op)
 	pthread_mutex_unlock(&t->lock);
 }
 
-/* Starts a read barrier for the feed. With `birth`, sets the cluster's random birth number
- * instead. */
+/* Starts a read barrier for the feed. With `birth`, instead submits the command that gives the
+ * cluster its random identifier (birth number), unless it has one. */
 static void begin_barrier(void *ctx, bool birth)
 {
 	struct feed_thread *t = ctx;
@@ -97,8 +97,7 @@ static void begin_barrier(void *ctx, bool birth)
 	t->barrier_runs = true;
 	pthread_mutex_unlock(&t->lock);
 	t->barrier = (struct store_op){.done = on_barrier_done};
-	/* The command that sets the cluster's birth number also serves as the read barrier. Once
-	 * this node has applied the command, it has applied all earlier writes. */
+	/* The command acts as a barrier too: all earlier writes are applied before it. */
 	if (birth) {
 		label_command_birth(&c, random_nonzero());
 		store_submit(t->store, &c, &t->barrier);
@@ -174,7 +173,8 @@ static void announce_members(struct feed_thread *t, int64_t now_ns)
 	feed_set_members(t->feed, list, now_ns);
 }
 
-static void on_record_done(struct store_op *op)
+/* Completes the registration of a mirror, and sets the earliest time for the next one. */
+static void on_registration_done(struct store_op *op)
 {
 	struct feed_thread *t = THREAD_OF(op, record);
 	/* A mirror for which the registry has no space is not tried again. */
@@ -191,7 +191,7 @@ static void on_record_done(struct store_op *op)
 }
 
 /* Puts the mirror t->recorded into the registry. Returns false if it is there already. */
-static bool begin_record(struct feed_thread *t)
+static bool begin_registration(struct feed_thread *t)
 {
 	struct writer bytes = {0}, page = {0};
 	const struct registry_record wanted = roster_record(&t->recorded, &bytes);
@@ -204,7 +204,7 @@ static bool begin_record(struct feed_thread *t)
 		pthread_mutex_lock(&t->lock);
 		t->record_runs = true;
 		pthread_mutex_unlock(&t->lock);
-		t->record = (struct store_op){.done = on_record_done};
+		t->record = (struct store_op){.done = on_registration_done};
 		registry_command(&c, &wanted);
 		store_submit(t->store, &c, &t->record);
 	}
@@ -213,8 +213,9 @@ static bool begin_record(struct feed_thread *t)
 	return !known;
 }
 
-/* Begins to record the next new mirror. Returns the time at which to call this function again. */
-static int64_t remember_mirrors(struct feed_thread *t, int64_t now_ns)
+/* Starts adding the next new mirror to the registry, one at a time and with pauses, to limit the
+ * load on the log. Returns the time at which to call this function again. */
+static int64_t register_next_mirror(struct feed_thread *t, int64_t now_ns)
 {
 	struct fleet *fleet = store_fleet(t->store);
 
@@ -224,7 +225,7 @@ static int64_t remember_mirrors(struct feed_thread *t, int64_t now_ns)
 	if (due_ns > now_ns)
 		return due_ns;
 	while (fleet_find_unseen(fleet, now_ns, &t->recorded)) {
-		if (begin_record(t))
+		if (begin_registration(t))
 			return now_ns + RECORD_PAUSE_NS;
 		fleet_mark_seen(fleet, &t->recorded);
 	}
@@ -237,15 +238,15 @@ static int64_t cpu_ns(void *ctx)
 	return clock_thread_ns();
 }
 
-/* Sleeps until there is work, and swaps the inbox with the empty `messages`. Returns false if the
- * thread must end. */
+/* Sleeps until there is work, swaps the inbox with the empty `messages`, and reports a finished
+ * barrier to the feed. Returns false if the thread must exit. */
 static bool await_work(struct feed_thread *t, int64_t until_ns, struct writer *messages)
 {
 	const struct timespec until = {until_ns / 1000000000, until_ns % 1000000000};
 	int timed_out = until_ns <= clock_mono_ns();
 
 	pthread_mutex_lock(&t->lock);
-	t->watching = feed_has_polls(t->feed);
+	t->watching = feed_has_polls(t->feed); /* Only waiting mirrors need new revisions. */
 	while (!timed_out && !t->stopping && t->inbox.size == 0 && !t->barrier_ended &&
 	       !(t->watching && t->revised))
 		timed_out = pthread_cond_timedwait(&t->wake, &t->lock, &until);
@@ -279,14 +280,15 @@ static void *feed_thread_run(void *ctx)
 		if (is_member && now_ns >= t->members_ns)
 			announce_members(t, now_ns);
 		until_ns = feed_run(t->feed, now_ns);
-		const int64_t record_ns = is_member ? remember_mirrors(t, now_ns) : INT64_MAX;
+		const int64_t record_ns = is_member ? register_next_mirror(t, now_ns) : INT64_MAX;
 		until_ns = MIN(until_ns, record_ns);
 		if (is_member && feed_open_requests(t->feed) > 0)
 			until_ns = MIN(until_ns, t->members_ns);
+		/* Under load, pause so that requests arrive in batches, not with a wakeup each. */
 		if (feed_open_requests(t->feed) >= CROWD_REQUESTS)
 			nanosleep(&(struct timespec){.tv_nsec = CROWD_PAUSE_NS}, NULL);
 	}
-	/* A member that has left may be the last one that its mirrors know. */
+	/* Send the final member list: this member may be the only one that its mirrors know. */
 	if (is_member) {
 		announce_members(t, clock_mono_ns());
 		feed_run(t->feed, clock_mono_ns());

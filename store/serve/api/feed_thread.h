@@ -11,10 +11,11 @@
 
 struct feed_thread;
 
-/* The store must have a keyring. It and the listener are borrowed until feed_thread_free. */
+/* Sets up the feed, but leaves starting the thread to the first feed_thread_add. The store must
+ * have a keyring. The store and the listener are borrowed until feed_thread_free. */
 struct feed_thread *feed_thread_new(struct store *s, struct listener *l);
-/* Copies and queues a message. If the queue is full, the message is dropped and its mirror retries.
- * Only one thread may call this function. */
+/* Copies and queues a mirror's message, and starts the thread on first use. If that fails or the
+ * queue is full, the message is dropped and the mirror retries. Only one thread may call this. */
 void feed_thread_add(struct feed_thread *t, const struct listener_route *route,
 		     struct span message);
 /* Stops the thread, and frees it. `t` may be NULL. The store must still run. */

@@ -11,14 +11,14 @@ void handler_fleet(struct store *s, const struct rpc_request *r, struct answer *
 	store_fleet_page(s, (uint32_t)r->cursor, &out->text);
 }
 
+/* Passes on the page that this node has fetched from another member for the client. */
 void handler_fleet_relayed(struct store *s, const struct rpc_request *r,
 			   const struct command_result *result, struct answer *out)
 {
 	(void)s;
 	(void)r;
 	if (result->error) {
-		/* A timeout is reported as -EHOSTDOWN, because the client would retry after
-		 * -ETIMEDOUT. */
+		/* Report a timeout as -EHOSTDOWN, because the client retries after -ETIMEDOUT. */
 		answer_refuse(out, result->error == -ETIMEDOUT ? -EHOSTDOWN : result->error,
 			      "mirror list: another member can't be asked: %s",
 			      strerror(-result->error));

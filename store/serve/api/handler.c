@@ -1,6 +1,6 @@
 /* Finds the handler of a client's request, and applies the rules that request_info gives for its
- * type: whether a mirror refuses it, and whether it needs a read barrier, which serial reads
- * skip. */
+ * type: whether a mirror (a read-only replica outside Raft) refuses it, and whether it needs a read
+ * barrier. A "serial" read skips the barrier, and accepts possibly stale local state. */
 #include "store/serve/api/handler.h"
 
 #include "base/assertion.h"
@@ -55,7 +55,7 @@ static const struct {
 
 /* Returns true for the two variants that a mirror serves although it refuses their request type:
  * making a secret key (but not a token), and the report on the members. */
-static bool mirror_serves_form(const struct rpc_request *r)
+static bool mirror_serves_variant(const struct rpc_request *r)
 {
 	return (r->type == REQUEST_MIRROR_KEY && r->ttl_s == 0) ||
 	       (r->type == REQUEST_MEMBER_LIST && r->wants_report == 1);
@@ -65,7 +65,7 @@ bool handler_refuses(struct store *s, const struct rpc_request *r, struct answer
 {
 	const struct request_info *info = request_info(r->type);
 
-	if (!store_mirror(s) || !info->refusal || mirror_serves_form(r))
+	if (!store_mirror(s) || !info->refusal || mirror_serves_variant(r))
 		return false;
 	answer_refuse(out, -EROFS, "this machine is a mirror, so %s", info->refusal);
 	return true;
@@ -96,6 +96,7 @@ bool handler_read_blocked(struct store *s, const struct rpc_request *r, struct a
 	const enum request_access access = request_info(r->type)->access;
 	struct store_status status;
 
+	/* A serial read skips the barrier, so it would see partial state before catch-up. */
 	bool lacks = (r->flags & REQUEST_SERIAL) && !store_complete(s);
 	if ((access != READS_STORE && access != READS_FILES) || (!lacks && !store_readable(s)))
 		return false;
@@ -121,10 +122,11 @@ int handler_command(struct store *s, const struct rpc_request *r, struct command
 
 	ASSERT(r->type < REQUEST_TYPES && handlers[r->type].command);
 	*c = (struct command){.write.truncate_to = COMMAND_NO_TRUNCATE, .mode = 0644};
-	author_decode_all(&user, &c->author);
+	author_decode_all(&user, &c->author); /* In a write, `from` holds the author. */
 	return handlers[r->type].command(s, r, c, out);
 }
 
+/* Builds the error response for a read whose barrier failed, with the node's health if relevant. */
 static void refuse_failed_barrier(struct store *s, const struct rpc_request *r, int error,
 				  struct answer *out)
 {

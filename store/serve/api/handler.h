@@ -32,9 +32,9 @@ void answer_refuse(struct answer *a, int error, const char *format, ...)
 /* Returns true if this node is a mirror and only a member can serve the request. `out` then
  * holds the error. */
 bool handler_refuses(struct store *s, const struct rpc_request *r, struct answer *out);
-/* On a mirror with consistency=serial, lets a read of files or history skip the read barrier,
- * unless the request asks for a barrier. So tallyctl works without an upstream, as the mount
- * does. */
+/* On a mirror with consistency=serial, lets a read of files or history skip the read barrier, so
+ * that tallyctl works without an upstream, as the mount does. A GET can still ask for the barrier
+ * by sending a non-empty `value`. */
 void handler_mirror_consistency(struct store *s, struct rpc_request *r);
 /* Returns true if the request must pass a read barrier before handler_read. */
 bool handler_needs_barrier(const struct rpc_request *r);
@@ -43,21 +43,18 @@ bool handler_needs_barrier(const struct rpc_request *r);
 bool handler_read_blocked(struct store *s, const struct rpc_request *r, struct answer *out);
 /* Answers any read request except WATCH. The work is bounded: a response holds at most one page. */
 void handler_read(struct store *s, const struct rpc_request *r, struct answer *out);
-/*
- * Builds the command for a request with WRITES_FILES or WRITES_STORE. The spans of the command are
- * borrowed from `r`. On failure, returns a negative errno and puts the reason into `out`.
- */
+/* Builds the command for a request with WRITES_FILES or WRITES_STORE. The spans of the command are
+ * borrowed from `r`. On failure, returns a negative errno and puts the reason into `out`. */
 int handler_command(struct store *s, const struct rpc_request *r, struct command *c,
 		    struct answer *out);
-/*
- * Builds what the store needs for a request with WRITES_MEMBERS. `fresh_id` is the member ID if a
- * member is added. On failure, returns a negative errno and puts the reason into `out`.
- */
 struct member_request;
+/* Converts a request with WRITES_MEMBERS for the store. `fresh_id` is random: it becomes the ID of
+ * a new member, or of the probe that tests a changed address. On failure, returns a negative errno
+ * and puts the reason into `out`. */
 int handler_member_request(const struct rpc_request *r, uint64_t fresh_id, struct member_request *q,
 			   struct answer *out);
-/* Answers a request that has waited for the store: for a write, a read barrier, held saves, or the
- * table of mirrors of another member. */
+/* Answers a request that has waited for the store: reports the result of a write or of a query to
+ * another member, or performs a read whose barrier (or wait for local writes) has finished. */
 void handler_done(struct store *s, const struct rpc_request *r, const struct command_result *result,
 		  struct answer *out);
 

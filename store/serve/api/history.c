@@ -49,8 +49,8 @@ static void history_log_event(void *ctx, const struct mvcc_event *e)
 	writer_free(&value);
 }
 
-/* Fills one page of a LOG response, newest revision first, and says where the next page starts.
- * Reaching compacted history ends the listing without an error. */
+/* Fills one page of a LOG response, newest revision first, and says where the next page starts. The
+ * listing ends without an error at compacted history, or at revision 1, the empty tree. */
 static int history_log(struct mvcc *m, const struct rpc_request *r, struct answer *out)
 {
 	struct reader in = reader_over(r->value.data, r->value.size);
@@ -75,7 +75,7 @@ static int history_log(struct mvcc *m, const struct rpc_request *r, struct answe
 			w.at = (struct rev){mvcc_last_stored(m, p.revision - 1), 0};
 		w.misses = out->head.kvs_count > listed ? 0 : w.misses + 1;
 		if (w.misses > 0)
-			save_seek(&w);
+			save_seek(&w); /* Skip revisions that can't affect the path. */
 		records += batch;
 	}
 	if (w.at.main < 2)
@@ -151,13 +151,13 @@ static int history_tree_record(void *ctx, const struct record *r)
 	if (++p->seen < p->seen_max && p->hashed_bytes < TREE_HASHED_BYTES_MAX &&
 	    out->text.size < PROTOCOL_PAGE_BYTES / 2)
 		return p->error;
-	*(char *)mempcpy(out->next, r->key.data, r->key.size) = '\0';
+	*(char *)mempcpy(out->next, r->key.data, r->key.size) = '\0'; /* Resume after this key. */
 	out->head.next = (struct span){out->next, r->key.size + 1};
 	out->head.flags = PROTOCOL_MORE;
 	return 1;
 }
 
-/* Names in `kvs` those of the client's files that duplicate a key with a lease. */
+/* Lists in `kvs` those of the client's files that are copies of a key with a lease. */
 static int history_tree_copies(struct tree_page *p, struct span entries)
 {
 	uint64_t versions_read = 0;
@@ -173,6 +173,7 @@ static int history_tree_copies(struct tree_page *p, struct span entries)
 	return 0;
 }
 
+/* Lists one page of a tree. If the client sends its own file entries, checks those instead. */
 static int history_tree(struct store *s, const struct rpc_request *r, struct answer *out)
 {
 	struct mvcc *m = store_mvcc(s);

@@ -33,8 +33,7 @@ void hooks_after(const struct hooks *h, struct hook_call *call)
 	}
 }
 
-/* Refuses a request if too many are in flight. Long waits, such as watches, have their own
- * limit. */
+/* Refuses a request if too many are in flight. Long waits (watches) have a separate limit. */
 static int limit_before(void *ctx, struct hook_call *call)
 {
 	struct hook_limit *l = ctx;

@@ -53,10 +53,10 @@ struct hooks {
 };
 
 void hooks_add(struct hooks *h, struct hook hook);
+/* Runs the before() callbacks until one fails, and counts in call->passed those that did not. */
 int hooks_before(const struct hooks *h, struct hook_call *call);
-/*
- * Runs the after() callbacks. The caller must first set `error`, `ended_ns` and `response_bytes`.
- */
+/* Runs the after() callbacks. The caller must first set `error`, `ended_ns` and
+ * `response_bytes`. */
 void hooks_after(const struct hooks *h, struct hook_call *call);
 
 /*

@@ -13,6 +13,8 @@ struct wanted {
 	struct mirror_paths paths;
 };
 
+/* Reads a request's label and paths. Returns false, with the error in `out`, if they are
+ * invalid. */
 static bool wanted_decode(const struct rpc_request *r, struct wanted *w, struct answer *out)
 {
 	struct reader in = reader_over(r->value.data, r->value.size);
@@ -40,9 +42,9 @@ static int issued_paths(struct mvcc *m, const char *label, struct mirror_paths *
 	return error ? error : reader_done(&in) ? 0 : -EBADMSG;
 }
 
-/* Replaces *k by its child, one step down towards the requested label. An intermediate label gets
- * the paths of its newest secret. The requested label gets the requested paths, or without any its
- * parent's. */
+/* Replaces *k by the secret of the next label on the way down to the requested one, such as
+ * site/web after site. An intermediate label gets the paths of its newest secret. The requested
+ * label gets the requested paths, or else inherits its parent's. */
 static int derive_next(struct mvcc *m, const struct labels *revoked, const struct wanted *w,
 		       struct mirror_secret *k, struct answer *out)
 {
@@ -72,7 +74,7 @@ static int derive_next(struct mvcc *m, const struct labels *revoked, const struc
 static int derive_wanted(struct mvcc *m, const struct wanted *w, struct mirror_secret *k,
 			 struct answer *out)
 {
-	const char *own = k->grant.label.name;
+	const char *own = k->grant.label.name; /* This follows *k as it is derived. */
 	struct labels revoked = {0};
 	int error = labels_load(m, &revoked);
 
@@ -90,8 +92,8 @@ static int derive_wanted(struct mvcc *m, const struct wanted *w, struct mirror_s
 	return error;
 }
 
-/* Sets `next` in the response, which makes the client send REQUEST_MIRROR_ISSUE. Does nothing if
- * the cluster has recorded the label with these paths already. */
+/* Unless the cluster has already recorded the label with these paths, puts them in the response's
+ * `next` field, which makes the client record them with REQUEST_MIRROR_ISSUE. */
 static void ask_to_record(struct mvcc *m, const struct grant *g, struct answer *out)
 {
 	struct mirror_paths recorded;
@@ -124,7 +126,7 @@ static void answer_key(struct store *s, const struct rpc_request *r, const struc
 		if (count > 1 && derive_wanted(store_mvcc(s), w, &keys[1], &ignored) == 0)
 			mirror_secret_format(&keys[1], &out->text);
 	}
-	if (!out->head.error && store_settings(s)->secret)
+	if (!out->head.error && store_settings(s)->secret) /* Only members have it. */
 		ask_to_record(store_mvcc(s), &keys[0].grant, out);
 	answer_free(&ignored);
 	keyring_secrets_wipe(keys);
@@ -157,6 +159,7 @@ int handler_label_command(struct store *s, const struct rpc_request *r, struct c
 	return 0;
 }
 
+/* Answers a write to the labels or the registry. For an unknown label, lists the existing ones. */
 void handler_label_done(struct store *s, const struct rpc_request *r,
 			const struct command_result *result, struct answer *out)
 {

@@ -7,8 +7,7 @@
 #include <string.h>
 #include <sys/random.h>
 
-/* The node that proposes the grant picks the random lease ID, so that applying the command stays
- * deterministic. */
+/* The proposer picks the random ID, so that applying the command stays deterministic. */
 static uint64_t random_lease_id(void)
 {
 	uint64_t id = 0;
@@ -60,6 +59,8 @@ static void refuse_lease(struct answer *out, int error, uint64_t id)
 		answer_refuse(out, error, "lease: %s", handler_error_text(error));
 }
 
+/* Answers a grant, renewal or revocation. Revoking the lease of an unconfirmed `tallyctl publish`
+ * also undoes that publish, which can fail. */
 void handler_lease_done(struct store *s, const struct rpc_request *r,
 			const struct command_result *result, struct answer *out)
 {
@@ -88,6 +89,7 @@ void handler_lease_done(struct store *s, const struct rpc_request *r,
 		writer_u64(&out->text, result->lease);
 }
 
+/* Returns all lease IDs (8 bytes each) in `text`, and as many expired ones as fit in `next`. */
 void handler_lease_list(struct store *s, const struct rpc_request *r, struct answer *out)
 {
 	(void)r;

@@ -22,8 +22,7 @@ union route_control {
 
 static void listener_set_option(int s, int level, int option, int value)
 {
-	/* Errors from setting the socket option are ignored: a transport that lacks the option is
-	 * only slower. */
+	/* Errors are ignored: a transport that lacks the option is only slower. */
 	(void)nn_setsockopt(s, level, option, &value, sizeof(value));
 }
 

@@ -21,26 +21,20 @@ struct listener {
 	int receive_fd;
 };
 
-/*
- * Binds a socket to `url`. A client that sends more than `message_max` bytes in one message is
- * disconnected. Returns -EADDRINUSE if the port is taken.
- */
+/* Binds a socket to `url`. A client that sends more than `message_max` bytes in one message is
+ * disconnected. Returns -EADDRINUSE if the port is taken. */
 int listener_open(const char *url, size_t message_max, struct listener *out);
 void listener_close(struct listener *l);
 /* Returns the number of connections that the listener has accepted since it was opened. */
 uint64_t listener_accepted(const struct listener *l);
-/*
- * Returns 1 with the next request, or 0 if no request is waiting. Free *body with
- * listener_message_free.
- */
+/* Returns 1 with the next request, or 0 if no request is waiting. Free *body with
+ * listener_message_free. */
 int listener_receive(struct listener *l, struct listener_route *route, void **body, size_t *size);
 void listener_message_free(void *body);
 /* Allocates a message that holds `first` followed by `second`. */
 void *listener_message_join(struct span first, struct span second);
-/*
- * Sends `head` and `rest` as one message, without blocking. The reply is dropped if the client is
- * gone or does not read.
- */
+/* Sends `head` and `rest` as one message, without blocking. The reply is dropped if the client is
+ * gone or does not read. */
 void listener_reply(struct listener *l, const struct listener_route *route, struct span head,
 		    struct span rest);
 

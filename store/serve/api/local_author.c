@@ -10,7 +10,7 @@
 #include <sys/socket.h>
 #include <sys/un.h>
 
-/* Returns true and fills *out if `fd` is a connection that was accepted on the socket. */
+/* Gets the peer's user if `fd` was accepted on the socket; getpeername excludes the listener. */
 static bool local_author_of(const char *socket_path, int fd, struct author *out)
 {
 	struct sockaddr_un here = {0}, there;

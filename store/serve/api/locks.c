@@ -14,7 +14,7 @@
 /* A full lock table fits, unless its paths are long. */
 #define LIST_BYTES_MAX (16u << 20)
 
-/* Returns the name of the only member that can have chosen this lease id, or "". */
+/* Returns the member whose name matches the checksum in a lock's lease id, or "" if not unique. */
 static const char *member_of_lease(const struct overview *v, uint64_t lease)
 {
 	const char *name = "";
@@ -50,6 +50,7 @@ static size_t find_path(struct mvcc *m, uint64_t ino, struct span top, char key[
 	return size;
 }
 
+/* Lists the locks at or below r->key. PROTOCOL_MORE means that the list was truncated. */
 void handler_locks(struct store *s, const struct rpc_request *r, struct answer *out)
 {
 	char key[MVCC_KEY_MAX];
@@ -66,7 +67,7 @@ void handler_locks(struct store *s, const struct rpc_request *r, struct answer *
 	store_overview(s, &members);
 	size_t count = locks_list(store_locks(s), &all);
 	for (size_t i = 0; i < count && out->text.size <= LIST_BYTES_MAX; i++) {
-		if (all[i].lock.ino & MAPPING_CLAIM_BIT)
+		if (all[i].lock.ino & MAPPING_CLAIM_BIT) /* An internal lock for shared mmap. */
 			continue;
 		if (all[i].lock.ino != row.lock.ino)
 			row.key.size = find_path(store_mvcc(s), all[i].lock.ino, r->key, key);

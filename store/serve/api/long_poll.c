@@ -16,8 +16,7 @@ static void long_polls_wake(struct watch_listener *l)
 {
 	struct long_polls *ws = (struct long_polls *)l;
 	uint64_t one = 1;
-	/* A write to an eventfd fails only on overflow, and then the eventfd is already
-	 * readable. */
+	/* The write fails only on overflow, and then the eventfd is already readable. */
 	if (atomic_load(&ws->count) > 0 && !atomic_exchange(&ws->wake_pending, true))
 		(void)!write(ws->wake_fd, &one, sizeof(one));
 }
@@ -75,9 +74,9 @@ bool long_poll_begin(struct long_polls *ws, struct long_poll *w, const struct rp
 			      prefix ? "prefix" : "key");
 		return false;
 	}
-	/* Refuse a new watch that starts at a compacted revision, even if this node still has those
-	 * events in memory. So all nodes give the same answer. A watch that is already running may
-	 * still read such events. */
+	/* Refuse a new watch (wait_ms is 0) at a compacted revision even if the events are still in
+	 * memory, so that all nodes give the same answer. A running watch may still read them.
+	 * Revision 1 is the empty store, and has no events. */
 	uint64_t first = r->rev == 1 ? 2 : r->rev;
 	if (wait_ms == 0 && r->value.size == 0 && first > 0 && first < watch_oldest(ws->hub)) {
 		refuse_compacted_watch(ws, first, out);
@@ -98,6 +97,7 @@ void long_poll_end(struct long_polls *ws, struct long_poll *w)
 	atomic_fetch_sub(&ws->count, 1);
 }
 
+/* Encodes a watch event for the response. The value is the new key of a rename, or empty. */
 static void format_kv(struct writer *out, const struct mvcc_event *e)
 {
 	struct kv kv = {.key = e->key, .mod_revision = e->rev.main};

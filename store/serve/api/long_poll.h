@@ -34,25 +34,19 @@ void long_polls_open(struct long_polls *ws, struct watch_hub *hub, int wake_fd);
 /* Stops receiving change events from the store's watch hub. No long poll may still be waiting. */
 void long_polls_close(struct long_polls *ws);
 
-/*
- * Starts a long poll, and copies what it needs from the request. Returns false if the request is
- * rejected; `out` then holds the error.
- */
+/* Starts a long poll, and copies what it needs from the request. Returns false if the request is
+ * rejected; `out` then holds the error. */
 bool long_poll_begin(struct long_polls *ws, struct long_poll *w, const struct rpc_request *r,
 		     int64_t now_ns, struct answer *out);
 void long_poll_end(struct long_polls *ws, struct long_poll *w);
 /* Reads the new events of a long poll into `out`. Returns true if the response is ready to send. */
 bool long_poll_answer(struct long_polls *ws, struct long_poll *w, int64_t now_ns,
 		      struct answer *out);
-/*
- * Adds a long poll to the list of polls that wait for an event. It stays there until
- * long_polls_serve answers it.
- */
+/* Adds a long poll to the list of polls that wait for an event. It stays there until
+ * long_polls_serve answers it. */
 void long_poll_wait(struct long_polls *ws, struct long_poll *w);
-/*
- * Answers each long poll that has events or has timed out. For each, builds the response in `out`
- * and calls `answered`, which must end the long poll.
- */
+/* Answers each long poll that has events or has timed out. For each, builds the response in `out`
+ * and calls `answered`, which must end the long poll. */
 void long_polls_serve(struct long_polls *ws, int64_t now_ns, struct answer *out,
 		      void (*answered)(void *ctx, struct long_poll *w), void *ctx);
 /* Fails all waiting long polls with `error` and the text `why`, and calls `answered` for each. */

@@ -5,6 +5,7 @@
 #include <errno.h>
 #include <string.h>
 
+/* Copies a span to a C string. Returns false if it does not fit, or contains a NUL. */
 static bool copy_text(struct span from, char *to, size_t to_size)
 {
 	if (from.size >= to_size || (from.size > 0 && memchr(from.data, 0, from.size)))

@@ -23,6 +23,7 @@ static bool root_admits_others(struct mvcc *m, struct span root)
 	return admits;
 }
 
+/* Lists each etcd_root= with authentication on, and whether other local users may enter it. */
 void handler_port_auth(struct store *s, const struct rpc_request *r, struct answer *out)
 {
 	struct writer roots = {0};
@@ -38,6 +39,7 @@ void handler_port_auth(struct store *s, const struct rpc_request *r, struct answ
 	writer_free(&roots);
 }
 
+/* Builds the command that forces authentication off for the etcd_root= in r->key. */
 int handler_port_auth_command(struct store *s, const struct rpc_request *r, struct command *c,
 			      struct answer *out)
 {

@@ -60,8 +60,7 @@ static int encode_record(struct mvcc *m, const struct record *r, bool keys_only,
 	return 0;
 }
 
-/* Answers a GET of one key. If only a count is wanted, a missing key gives 0 instead of an
- * error. */
+/* Answers a GET of one key. If only a count is wanted, a missing key gives 0, not an error. */
 static void answer_get_key(struct store *s, const struct rpc_request *r, struct answer *out)
 {
 	struct mvcc *m = store_mvcc(s);
@@ -149,8 +148,7 @@ static void answer_get_prefix(struct store *s, const struct rpc_request *r, stru
 	}
 	out->head.revision = revision;
 	if (page.more || page.seen >= PROTOCOL_PAGE_KEYS) {
-		/* The next page starts at the successor of the last key: that key plus a NUL
-		 * byte. */
+		/* The next page starts at the last key's successor: that key plus a NUL byte. */
 		out->next[page.last_size] = '\0';
 		out->head.next = (struct span){out->next, page.last_size + 1};
 		out->head.flags |= PROTOCOL_MORE;
@@ -171,6 +169,8 @@ void handler_get(struct store *s, const struct rpc_request *r, struct answer *ou
 		answer_get_key(s, r, out);
 }
 
+/* Fails if the node is unhealthy. Otherwise answers "ok", followed by the names of unresponsive
+ * members, and puts any warning in the response's `next` field. */
 void handler_health(struct store *s, const struct rpc_request *r, struct answer *out)
 {
 	struct store_status status = {0};
@@ -216,6 +216,7 @@ void handler_status(struct store *s, const struct rpc_request *r, struct answer 
 	out->head.revision = mvcc_revision(store_mvcc(s));
 }
 
+/* Lists the members as text, or as a binary report if the client asks for one. */
 void handler_member_list(struct store *s, const struct rpc_request *r, struct answer *out)
 {
 	struct overview overview;

@@ -19,7 +19,8 @@ struct readiness {
 
 /* Any thread outside the store may call these functions until store_stop. */
 
-/* Tries a read. op->done runs within a second, possibly before this function returns. */
+/* Tries a read if that needs a quorum and one seems available. Otherwise succeeds only if the node
+ * has started and may read without one. op->done runs within a second, possibly immediately. */
 void readiness_probe(struct readiness *r, struct store_op *op);
 /* Returns whether the result of a probe means ready. If not, writes the reason into `why`. */
 bool readiness_judge(struct readiness *r, int probe_error, char why[STORE_HEALTH_BYTES]);

@@ -6,6 +6,7 @@
 #include <errno.h>
 #include <string.h>
 
+/* Builds the command that stores a record. Copies single fields, to keep the author in *c. */
 int handler_register_command(struct store *s, const struct rpc_request *r, struct command *c,
 			     struct answer *out)
 {
@@ -42,6 +43,7 @@ static int add_page(struct mvcc *m, unsigned number, const struct labels *labels
 	return error;
 }
 
+/* Returns the records of as many requested pages as fit, and the page at which to continue. */
 void handler_registry(struct store *s, const struct rpc_request *r, struct answer *out)
 {
 	uint64_t page = r->first_page;

@@ -69,7 +69,7 @@ static struct rpc_session *find_rpc_session(struct replay_guard *g, const uint8_
 {
 	uint32_t slot;
 
-	memcpy(&slot, name, sizeof(slot));
+	memcpy(&slot, name, sizeof(slot)); /* A session's name begins with its index. */
 	if (slot >= REPLAY_GUARD_SESSIONS)
 		return NULL;
 	struct rpc_session *s = &g->sessions[slot];
@@ -89,7 +89,7 @@ static struct rpc_session *new_rpc_session(struct replay_guard *g)
 	s->used = g->messages;
 	s->used_ns = clock_mono_ns();
 	secret_random(s->name, sizeof(s->name));
-	memcpy(s->name, &oldest, sizeof(oldest));
+	memcpy(s->name, &oldest, sizeof(oldest)); /* The name begins with the index. */
 	return s;
 }
 
@@ -104,6 +104,7 @@ static enum replay_guard_verdict reject_unsealed(struct writer *reply, const cha
 	return REPLAY_GUARD_REFUSED;
 }
 
+/* Creates a session, and builds the encrypted reply that tells the client its name. */
 static enum replay_guard_verdict
 reply_new_session(struct replay_guard *g, const struct sealed_head *received, struct writer *reply)
 {

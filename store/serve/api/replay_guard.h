@@ -21,10 +21,8 @@
 
 struct replay_guard;
 
-/*
- * Creates an empty session table. `secret` is borrowed until replay_guard_free. It is NULL if the
- * node has no TCP port; replay_guard_check must then not be called.
- */
+/* Creates an empty session table. `secret` is borrowed until replay_guard_free. It is NULL if the
+ * node has no TCP port; replay_guard_check must then not be called. */
 struct replay_guard *replay_guard_new(const struct secret *secret);
 void replay_guard_free(struct replay_guard *g);
 /* Makes the guard reject a request that was in transit for longer than `delay_ns`, and discard its
@@ -51,16 +49,12 @@ enum replay_guard_verdict {
 enum replay_guard_verdict replay_guard_check(struct replay_guard *g, uint8_t *message, size_t size,
 					     struct sealed_head *received, struct span *body,
 					     struct writer *reply);
-/*
- * A large request arrives in several messages. Once the last message is accepted, this function
+/* A large request arrives in several messages. Once the last message is accepted, this function
  * returns the earlier pieces, concatenated. The result is empty for a request of one message. The
- * caller frees the buffer.
- */
+ * caller frees the buffer. */
 struct writer replay_guard_take_parts(struct replay_guard *g, const struct sealed_head *received);
-/*
- * Encrypts the response to an accepted request into `out`. Returns false if the request was not
- * encrypted: send the response as it is.
- */
+/* Encrypts the response to an accepted request into `out`. Returns false if the request was not
+ * encrypted: send the response as it is. */
 bool replay_guard_seal(const struct replay_guard *g, const struct sealed_head *received,
 		       struct span head, struct span rest, struct writer *out);
 

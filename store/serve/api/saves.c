@@ -17,6 +17,7 @@
 /* A listing splits a save whose changes exceed this size, which is about 7,000 changes. */
 #define SAVE_BYTES_MAX (1u << 20)
 
+/* Appends a change to the response, as the value of an otherwise empty key-value entry. */
 static void saves_add(void *ctx, const struct name_change *c)
 {
 	struct answer *out = ctx;
@@ -54,8 +55,7 @@ static int saves_log_name(struct save_walk *w, const struct save *s, const struc
 	return result < 0 ? result : 0;
 }
 
-/* Fills one page of `tallyctl log`. Reaching compacted history ends the listing without an
- * error. */
+/* Fills one page of `tallyctl log`. Compacted history ends the listing without an error. */
 static int saves_log(struct save_walk *w, const struct rpc_request *r, struct answer *out)
 {
 	int error = 0;
@@ -91,9 +91,9 @@ static int saves_revision(struct save_walk *w, struct answer *out)
 	return error;
 }
 
-/* Adds one past content of a file to the response, as a change from the previous content (revision
- * 0 if there is none). If the revision that first stored the content is unknown, the change has no
- * time and no author. */
+/* Adds the content that the walk has just stepped past, as a change from the previous content
+ * (revision 0 if there is none). `stepped` is the result of that step. If the walk hit its work
+ * limit (-E2BIG) or compacted history, the change has no known time or author. */
 static int saves_add_content(struct content_walk *w, struct name_change *c, int stepped,
 			     struct answer *out)
 {
@@ -117,7 +117,7 @@ static int saves_contents(struct mvcc *m, const struct rpc_request *r, struct an
 	int error = content_walk_begin(&w, out->head.revision), stepped = 0;
 
 	if (!error && (w.record.mode == 0 || S_ISDIR(w.record.mode)))
-		error = w.record.mode ? -EISDIR : -ENOENT;
+		error = w.record.mode ? -EISDIR : -ENOENT; /* Mode 0 means no such file. */
 	while (!error && stepped == 0 && !S_ISDIR(w.record.mode) && !saves_have_enough(r, out) &&
 	       out->head.kvs_count < PROTOCOL_PAGE_KEYS) {
 		struct name_change c = {.entry[NEW] = tree_entry_of(&w.record)};

@@ -10,7 +10,7 @@ _Static_assert(DUMP_CHUNK_BYTES_MAX <= PROTOCOL_PAGE_BYTES &&
 		       DUMP_POSITION_BYTES_MAX <= PROTOCOL_KEY_MAX,
 	       "a page is a response");
 
-/* Adds the secret file's path and the shared mount options to the response, if they fit. */
+/* Adds the secret file's path and the shared mount options, for the backup, if they fit. */
 static void answer_backup_settings(const struct store_config *config, struct answer *out)
 {
 	struct writer w = {0};
@@ -22,6 +22,7 @@ static void answer_backup_settings(const struct store_config *config, struct ans
 	writer_free(&w);
 }
 
+/* Opens a snapshot, and returns its manifest and the id by which the client requests its pages. */
 static void answer_snapshot_begin(struct store *s, struct answer *out)
 {
 	uint64_t id = 0;
@@ -95,7 +96,7 @@ void handler_snapshot(struct store *s, const struct rpc_request *r, struct answe
 {
 	if (r->snapshot_id == 0)
 		answer_snapshot_begin(s, out);
-	else if (r->flags & REQUEST_COUNT_ONLY)
+	else if (r->flags & REQUEST_COUNT_ONLY) /* Here the flag means "release". */
 		export_end(store_dumps(s), r->snapshot_id);
 	else
 		answer_snapshot_page(s, r, out);

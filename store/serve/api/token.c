@@ -35,6 +35,7 @@ static void add_members(struct store *s, struct token *t)
 			add_address(t, m->who.address);
 }
 
+/* Puts into a mirror's join token the addresses from which the mirror can fetch its data. */
 static void add_upstreams(struct store *s, struct token *t)
 {
 	struct upstreams u;
@@ -48,8 +49,7 @@ void handler_token(struct store *s, const struct rpc_request *r, const struct mi
 		   struct answer *out)
 {
 	const struct secret *key = store_settings(s)->secret;
-	/* The token's expiry time is rounded up to a second, so that the token lasts at least as
-	 * long as was asked. */
+	/* Round up, so that the token lasts at least as long as requested. */
 	uint64_t expires_s = (uint64_t)clock_wall_ns() / 1000000000 + 1 + r->ttl_s;
 	char text[TOKEN_TEXT_BYTES];
 	struct token t = {0};

@@ -30,6 +30,8 @@ struct watcher_thread {
 	int stop_fd; /* This eventfd is readable once the thread must end. */
 };
 
+/* Reads one status file, or returns false. Retries, because a concurrent write can break the
+ * checksum. A dead watcher is reported as stopped, with advice for the operator. */
 static bool read_watcher(const struct watcher_thread *t, DIR *directory, const char *name,
 			 struct watcher *out)
 {
@@ -82,8 +84,8 @@ static bool read_watchers(const struct watcher_thread *t, struct watchers *out)
 	return true;
 }
 
-/* On a mirror, this also starts the thread that reports upstream, once there is anything to
- * report. */
+/* Polls until stopped. On a mirror, also starts reporting upstream once there is something to
+ * say. */
 static void *watcher_thread_run(void *ctx)
 {
 	const struct watcher_thread *t = ctx;

@@ -18,7 +18,7 @@ static int refuse_key(struct answer *out, int error, struct span key, const char
 int handler_put_command(struct store *s, const struct rpc_request *r, struct command *c,
 			struct answer *out)
 {
-	/* Without its lease, the key of an older tallyctl would stay forever. */
+	/* Older versions of tallyctl may send a lease. Ignoring it would keep the key forever. */
 	if (r->lease_id != 0) {
 		answer_refuse(out, -EOPNOTSUPP, "a put takes no lease");
 		return -EOPNOTSUPP;
@@ -27,7 +27,7 @@ int handler_put_command(struct store *s, const struct rpc_request *r, struct com
 		return refuse_key(out, -EINVAL, r->key, "not a valid key");
 	if (r->value.size > store_settings(s)->max_file)
 		return refuse_key(out, -EFBIG, r->key, "larger than max_file=");
-	int rc = store_admit_value(s, r->key, r->value.size, 0);
+	int rc = store_admit_value(s, r->key, r->value.size, 0); /* As root (uid 0). */
 	if (rc)
 		return refuse_key(out, rc, r->key,
 				  "no space: the store is at its quota= (deleting still works)");

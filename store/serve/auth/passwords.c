@@ -61,6 +61,7 @@ static bool hash_is_usable(const char *hash)
 	       strtoul(hash + 4, NULL, 10) <= COST_MAX;
 }
 
+/* Returns 0 if the job's password matches its hash, compared in constant time, or else -EACCES. */
 static int job_check(struct password_job *job, struct crypt_data *scratch)
 {
 	const char *hash = job->result.hash;
@@ -112,6 +113,8 @@ static void job_end(struct passwords *p, struct password_job *job, int error)
 	p->wake(p->ctx);
 }
 
+/* Runs the queued jobs. Each advances due_ns by twice its duration, which halves the CPU use; idle
+ * time earns a credit of up to BURST_NS. */
 static void *passwords_run(void *ctx)
 {
 	struct passwords *p = ctx;

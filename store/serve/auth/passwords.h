@@ -21,11 +21,12 @@ struct password_job;
 struct passwords *passwords_new(void (*wake)(void *ctx), void *ctx);
 /* Drops all jobs, and waits for the thread. */
 void passwords_free(struct passwords *p);
-/* Queues a job, which checks the password against `hash`. With hash.data NULL, the job makes a new
- * hash. `password` is a C string. `owner` comes back in the result, and must not be NULL. */
+/* Queues a job that checks the C string `password` against `hash`, or hashes it if hash.data is
+ * NULL. `owner` is returned in the result, and must not be NULL. If the queue overflows, the job
+ * that would run last fails with -EBUSY. */
 struct password_job *passwords_submit(struct passwords *p, uint32_t party, const char *password,
 				      struct span hash, void *owner);
-/* Drops a job whose result has not been taken. */
+/* Drops a job whose result has not been taken. A running job is freed later, by the thread. */
 void passwords_cancel(struct passwords *p, struct password_job *job);
 
 struct password_result {

@@ -97,6 +97,7 @@ bool auth_token_use(struct auth_token_uses *uses, const struct auth_token *t, ui
 	memcpy(halves, t->mac, sizeof(halves));
 	if (!uses->slots)
 		uses->slots = xcalloc(SETS * SET_SLOTS, sizeof(*uses->slots));
+	/* Half of the MAC selects a set of slots. Find the other half there, or the oldest slot. */
 	struct auth_token_use *set = &uses->slots[halves[0] % SETS * SET_SLOTS], *slot = set;
 	for (unsigned i = 0; i < SET_SLOTS && slot->tag != halves[1]; i++)
 		if (set[i].tag == halves[1] || set[i].until_s < slot->until_s)

@@ -23,6 +23,8 @@ struct auth_token {
 /* Writes the text of a new token for a user of the state. */
 void auth_token_issue(const struct auth_state *s, uint64_t cluster_id, struct span user,
 		      uint64_t now_s, char text[AUTH_TOKEN_TEXT_BYTES]);
+/* Decodes a token, with or without "Bearer ", but does not verify it. Revision 0 means
+ * malformed. */
 void auth_token_parse(struct span text, struct auth_token *out);
 /* Returns true if this cluster has signed the token, with the secret that the state has now. */
 bool auth_token_verify(const struct auth_state *s, uint64_t cluster_id, const struct auth_token *t);

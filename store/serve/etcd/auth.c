@@ -24,6 +24,7 @@ static struct etcd_auths *auths_of(const struct etcd_call *call)
 	return ((struct etcd_shared *)call->service->methods)->auths;
 }
 
+/* Runs on the etcd thread, and resumes each call whose password job has finished. */
 static void auths_take_results(struct etcd_task *task)
 {
 	struct password_result result;
@@ -112,7 +113,8 @@ static void login_answer(struct etcd_call *call, const struct password_result *r
 	}
 }
 
-/* Begins a login after the read barrier: looks up the user, and queues the password check. */
+/* Begins a login after the read barrier: looks up the user, and queues the password check. The hash
+ * is saved, so that login_answer can detect a concurrent password change. */
 static void login_check(struct etcd_call *call)
 {
 	const Etcd__AuthUserRequest *r = (const void *)call->request;
@@ -212,6 +214,7 @@ static void change_run(struct etcd_call *call, struct auth_change change)
 		change_submit(call);
 }
 
+/* Submits a change once its new password has been hashed. */
 static void change_hashed(struct etcd_call *call, const struct password_result *result)
 {
 	struct etcd_auth *a = call->state;
@@ -224,7 +227,7 @@ static void change_hashed(struct etcd_call *call, const struct password_result *
 		change_submit(call);
 }
 
-/* Hashes the new password of a change, and then submits the change. */
+/* Hashes a change's new password, then submits it. A client's own hash (`hashed`) is refused. */
 static void change_hash(struct etcd_call *call, const char *password, const char *hashed)
 {
 	if (hashed[0])

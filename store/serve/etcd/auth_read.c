@@ -13,6 +13,8 @@ static const struct auth_state *state_of(struct etcd_call *call)
 	return view->realm ? &view->realm->state : &untouched;
 }
 
+/* Answers AuthStatus. Fails if authentication is on for a directory above or below this etcd_root=
+ * ("closed"); sending on the finished call then does nothing. */
 static void status_answer(struct etcd_call *call)
 {
 	Etcd__AuthStatusResponse response = ETCD__AUTH_STATUS_RESPONSE__INIT;
@@ -31,7 +33,8 @@ void etcd_auth_status(struct etcd_call *call)
 	etcd_call_barrier(call, status_answer);
 }
 
-/* Copies the names with which the elements of an array begin. Use free_names on the result. */
+/* Returns the names of `count` structs of `size` bytes, each of which begins with its name as a
+ * span. The result is a NULL-terminated array of C strings, for free_names. */
 static char **copy_names(const void *array, size_t count, size_t size)
 {
 	char **names = xcalloc(count + 1, sizeof(*names));
@@ -121,6 +124,7 @@ static void send_grants(struct etcd_call *call, const struct auth_grant *grants,
 static void role_answer(struct etcd_call *call)
 {
 	const struct span name = etcd_text(((const Etcd__AuthRoleRequest *)call->request)->role);
+	/* End "\0": all keys. */
 	const struct auth_grant everything = {AUTH_READ_WRITE, .end = {"", 1}};
 	struct auth_rights rights;
 

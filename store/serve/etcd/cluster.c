@@ -37,7 +37,7 @@ static bool client_url(struct etcd_call *call, const struct overview_member *m, 
 	 * own machine. */
 	if (!self && is_loopback(separator + 3) && !is_loopback(m->who.address))
 		return false;
-	if (host_is_wildcard(host)) {
+	if (host_is_wildcard(host)) { /* Replace 0.0.0.0 or :: by a usable address. */
 		bool local = !m->who.address[0] || is_loopback(m->who.address);
 		if (local ? !etcd_call_local_host(call, host, sizeof(host))
 			  : !host_port_split(m->who.address, host, &member_port))

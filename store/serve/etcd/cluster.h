@@ -6,11 +6,11 @@
 
 void etcd_member_list(struct etcd_call *call);
 void etcd_status(struct etcd_call *call);
-/* The Alarm method. An alarm reflects a present condition of the node, and ends with it. Clients
- * can neither raise nor clear an alarm. */
+/* The Alarm method. Reports CORRUPT if this node has diverged, and NOSPACE if not even one more
+ * byte can be written. Alarms reflect the present state, so clients can't raise or clear them. */
 void etcd_alarm(struct etcd_call *call);
 void etcd_version(struct etcd_call *call);
-/* The pages /health and /readyz succeed if this node can serve a linearizable read. */
+/* /health and /readyz succeed if this node can serve a linearizable read. */
 void etcd_health(struct etcd_call *call);
 void etcd_ready(struct etcd_call *call);
 /* Answers the checks of /readyz that need no other node. */

@@ -4,6 +4,7 @@
 
 #include <sys/param.h>
 
+/* Answers a write with its error, or with a response that has only a header. */
 static void send_header(struct etcd_call *call, const struct command_result *result)
 {
 	Etcd__ResponseHeader header = etcd_header(call->service, result->revision);
@@ -53,10 +54,11 @@ void etcd_unlock(struct etcd_call *call)
 		    NULL, send_header);
 }
 
+/* Tells a candidate that it has become the leader, and which key proves that. */
 static void campaign_answer(struct etcd_call *call)
 {
 	const struct etcd_queue *q = call->state;
-	/* As in etcd, the header leaves out a put that has only changed the value. */
+	/* As in etcd, the revision ignores a put that only changed an existing key's value. */
 	Etcd__ResponseHeader header = etcd_header(call->service, MAX(q->before_join, q->created));
 	Etcd__CampaignResponse response = ETCD__CAMPAIGN_RESPONSE__INIT;
 	Etcd__LeaderKey leader = ETCD__LEADER_KEY__INIT;

@@ -89,7 +89,7 @@ struct etcd_error_info {
 const struct etcd_error_info *etcd_error_info(enum etcd_error error);
 /* Translates a negative errno of the store that means the same for every method. */
 enum etcd_error etcd_error_from_errno(int error);
-/* Returns the answer to a path of gRPC or HTTP that no method has. */
+/* Returns the error for an unsupported gRPC or HTTP path, naming an alternative if one exists. */
 enum etcd_error etcd_error_for_path(struct span path);
 
 #endif

@@ -48,7 +48,7 @@ enum etcd_error guard_identify(struct etcd_call *call, struct auth_rights *out)
 {
 	const struct auth_view *view = guard_view(call->service);
 	if (view->enabled && call->token) {
-		/* Only a stream can last long enough for its token to lapse. */
+		/* Verify once per call, but each time for a stream, whose token may expire. */
 		bool known = call->token_verified && !call->method->stream;
 		if (!known && !token_holds(call, &view->realm->state))
 			return ETCD_INVALID_TOKEN;
@@ -73,8 +73,9 @@ bool guard_require(struct etcd_call *call, bool allowed)
 	return allowed;
 }
 
-/* Returns true if the token is from an AuthEnable that this node has not applied yet. AuthEnable
- * leaves the auth revision alone, but AuthDisable raises it. */
+/* Returns true if authentication seems off here, but the token may stem from an AuthEnable that
+ * this node has not applied yet. Tokens from before an AuthDisable have a lower auth revision,
+ * because AuthDisable raises it and AuthEnable does not. */
 static bool token_is_ahead(const struct etcd_call *call, const struct auth_view *view)
 {
 	return call->token && !view->enabled &&
@@ -99,6 +100,7 @@ void guard_admit(struct etcd_call *call, void (*then)(struct etcd_call *call))
 {
 	struct auth_rights rights;
 	call->admitted = then;
+	/* A token is unverified while authentication seems off here, which may be stale. */
 	if (guard_identify(call, &rights) == ETCD_OK &&
 	    (!call->token || call->token_verified || !guard_wants_barrier(call)))
 		then(call);
@@ -117,7 +119,7 @@ enum etcd_error guard_recheck(struct etcd_call *call, enum auth_access access,
 				   &(struct command_client){.name = client.name}, &rights);
 	if (error)
 		return etcd_error_from_errno(error);
-	/* This node may have applied the user's deletion and a new user of that name in one go. */
+	/* A token older than the user belongs to a deleted user of the same name. */
 	if (rights.user && client.token_revision != 0 && client.token_revision < rights.user->added)
 		return ETCD_PERMISSION_DENIED;
 	return auth_allows(&rights, access, range) ? ETCD_OK : ETCD_PERMISSION_DENIED;

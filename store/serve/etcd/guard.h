@@ -9,7 +9,8 @@
 #include "store/machine/auth/rights.h"
 #include "store/serve/etcd/service.h"
 
-/* Returns the newest view of the service's root. It is valid until the next guard_* call. */
+/* Returns this node's newest users and roles for the etcd_root=, valid until the next guard_* call.
+ * A view that is `closed` refuses all clients. */
 const struct auth_view *guard_view(struct etcd_service *service);
 /* Verifies the client's token, and gets its newest rights. They are valid as long as the view. */
 enum etcd_error guard_identify(struct etcd_call *call, struct auth_rights *out);
@@ -28,7 +29,7 @@ bool guard_wants_barrier(struct etcd_call *call);
  * have the permission. */
 enum etcd_error guard_recheck(struct etcd_call *call, enum auth_access access,
 			      const struct kv_range *range);
-/* Returns the client of a call, as far as it was verified. */
+/* Returns the user named by the call's verified token, or by its certificate if it has no token. */
 struct command_client guard_client(const struct etcd_call *call);
 
 #endif

@@ -1,8 +1,8 @@
-/* Runs the calls of etcd's KV service. Each is a transaction, whose operations are called steps.
- *
- * A call that can write becomes one command, and apply chooses its branches. Any other call chooses
- * them here, usually after a barrier. In both cases this node then reads the results from the
- * revisions before and after. A view keeps compaction away from these revisions meanwhile. */
+/* Runs the calls of etcd's KV service. Each is a transaction, whose operations are called steps. A
+ * call that can write becomes one Raft command, whose comparisons are evaluated when it is applied.
+ * A read-only call evaluates them here, usually after a read barrier. In both cases this node then
+ * reads the results from the revisions before and after the transaction. An open MVCC view (in
+ * kv->space) protects these revisions from compaction. */
 #include "base/alloc.h"
 #include "base/crc32c.h"
 #include "base/escape.h"
@@ -23,7 +23,7 @@ struct command etcd_command(const struct etcd_call *call, enum command_type type
 			    .author = {.known = true, .uid = AUTHOR_NOBODY},
 			    .client = guard_client(call)};
 	const struct span user = c.client.name;
-	/* A command of a lease names its root only in its client. */
+	/* Only an anonymous KV command omits the client; lease commands need it for their root. */
 	c.client.known = user.size > 0 || type != COMMAND_KV;
 	if (call->token_verified) {
 		memcpy(c.author.user, user.data, MIN(user.size, sizeof(c.author.user) - 1));
@@ -65,7 +65,8 @@ enum etcd_error kv_error(int error)
 	}
 }
 
-/* Translates a Range's options. A read at an explicit revision ignores the transaction's writes. */
+/* Translates a Range's options. A read at an explicit revision ignores the transaction's writes. As
+ * in etcd, without a sort order or filters only the first page is sorted (sorts_page). */
 static void kv_describe_range(const Etcd__RangeRequest *r, struct kv_request *out)
 {
 	bool filters = r->min_mod_revision || r->max_mod_revision || r->min_create_revision ||
@@ -119,8 +120,7 @@ static bool kv_begin_query(struct etcd_call *call, struct etcd_kv *kv)
 	return true;
 }
 
-/* Frees the view and the results immediately, because a slow client can delay the end of the
- * call. */
+/* Also called as soon as a call is answered, because a slow client can delay the call's end. */
 void etcd_kv_release(struct etcd_call *call)
 {
 	struct etcd_kv *kv = call->state;
@@ -141,8 +141,7 @@ static void kv_fail(struct etcd_call *call, enum etcd_error error)
 	etcd_kv_release(call);
 }
 
-/* Reads each operation's results, and responds. A long read yields to other calls, and resumes
- * here. */
+/* Reads each operation's results, then responds. A long read yields, and resumes here. */
 static void kv_read_results(struct etcd_call *call)
 {
 	struct etcd_kv *kv = call->state;
@@ -239,7 +238,7 @@ static void kv_write(struct etcd_call *call)
 		return;
 	}
 	for (uint32_t i = 0; c.client.known && i < kv->txn.count; i++)
-		kv->txn.steps[i].reads = kv_step_reads(kv, i);
+		kv->txn.steps[i].reads = kv_step_reads(kv, i); /* Apply checks read permission. */
 	kv_txn_encode(&bytes, &kv->txn);
 	c.uid = kv_payer(call);
 	c.key = call->service->root;
@@ -248,8 +247,7 @@ static void kv_write(struct etcd_call *call)
 	writer_free(&bytes);
 }
 
-/* Returns true if this node would refuse a read, perhaps only because it has yet to apply a
- * grant. */
+/* Returns true if this node would refuse a read, perhaps only because its permissions are stale. */
 static bool kv_seems_denied(struct etcd_call *call, const struct etcd_kv *kv)
 {
 	struct auth_rights rights;

@@ -82,6 +82,7 @@ static enum etcd_error translate_compare(struct etcd_kv *kv, const Etcd__Compare
 static enum etcd_error translate_txn(struct etcd_kv *kv, const Etcd__TxnRequest *r,
 				     size_t list_max);
 
+/* Adds the operations of one branch of a Txn. A nested Txn makes the request linearizable. */
 static enum etcd_error translate_branch(struct etcd_kv *kv, Etcd__RequestOp *const *ops,
 					size_t count, size_t list_max)
 {
@@ -110,7 +111,8 @@ static enum etcd_error translate_branch(struct etcd_kv *kv, Etcd__RequestOp *con
 }
 
 /* Adds a KV_IF step followed by the comparisons and both branches, and stores in it where each
- * branch begins. ETCD_REQUEST_DEPTH_MAX bounds the recursion. */
+ * branch begins. A Txn without operations has no serializable range, so it is linearizable.
+ * ETCD_REQUEST_DEPTH_MAX bounds the recursion. */
 static enum etcd_error translate_txn(struct etcd_kv *kv, const Etcd__TxnRequest *r, size_t list_max)
 {
 	size_t longest = MAX(r->n_compare, MAX(r->n_success, r->n_failure));

@@ -1,5 +1,5 @@
-/* Builds the response of etcd's KV service from the results of a transaction's operations
- * (steps). */
+/* Builds the response of etcd's KV service from the results of a transaction's operations (steps).
+ * Each step gets a struct answer, with its response alone and wrapped for a Txn (`op`). */
 #include "base/alloc.h"
 #include "store/serve/etcd/methods.h"
 
@@ -123,7 +123,7 @@ static uint32_t answer_step(struct response *r, uint32_t index)
 		return s->end;
 	}
 	if (s->type == KV_PUT || s->deleted > 0)
-		r->revision = r->kv->after;
+		r->revision = r->kv->after; /* From the first write on. */
 	a->header.revision = (int64_t)r->revision;
 	if (s->type == KV_RANGE)
 		answer_range(a, &r->kv->steps[index]);

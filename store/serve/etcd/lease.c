@@ -63,7 +63,7 @@ void etcd_lease_submit_grant(struct etcd_call *call, int64_t id, uint32_t ttl_s,
 					  const struct command_result *result))
 {
 	struct command c = lease_command(call, COMMAND_LEASE_GRANT, id);
-	/* Clients expect a fresh id to be positive. */
+	/* Pick a random id if none was given. Clients expect it to be positive, hence the shift. */
 	while (c.lease.id == 0)
 		c.lease.id = getrandom(&c.lease.id, sizeof(c.lease.id), 0) == sizeof(c.lease.id)
 				     ? c.lease.id >> 1
@@ -125,7 +125,7 @@ static void keep_alive_answer(struct etcd_call *call, const struct command_resul
 static void keep_alive_renew(struct etcd_call *call)
 {
 	const struct command c = lease_command(call, COMMAND_LEASE_KEEPALIVE, keep_alive_id(call));
-	/* A renewal does not pass through apply, so this node checks its rights. */
+	/* A renewal is never applied as a log entry, so permissions must be checked here. */
 	if (!lease_require(call, AUTH_WRITE, keep_alive_id(call)))
 		return;
 	if (lease_is_visible(call->service, keep_alive_id(call)))

@@ -254,7 +254,8 @@ void etcd_methods_tick(struct etcd_service *service, int64_t now_ns)
 
 void etcd_methods_stop(struct etcd_service *service)
 {
-	/* A post writes to the last queued task. So no task is freed while a thread posts. */
+	/* Stop the threads first: posting a task writes to the last queued one, so no task may be
+	 * freed while a thread can still post. */
 	etcd_auths_stop(((struct etcd_shared *)service->methods)->auths);
 	etcd_snapshots_stop(((struct etcd_shared *)service->methods)->snapshots);
 	etcd_watches_free(((struct etcd_shared *)service->methods)->watches);

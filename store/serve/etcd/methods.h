@@ -64,13 +64,16 @@ struct etcd_kv {
 enum etcd_error etcd_kv_translate(const ProtobufCMessage *request, struct etcd_kv *kv);
 /* Sends the response of a transaction whose results have all been read. */
 void etcd_kv_respond(struct etcd_call *call, const struct etcd_kv *kv);
+/* Starts a KV call. A serializable read skips the barrier, unless local state may be too stale. */
 void etcd_kv_request(struct etcd_call *call);
 void etcd_kv_release(struct etcd_call *call);
+/* Submits a compaction. A negative revision counts as already compacted. */
 void etcd_compact(struct etcd_call *call);
 /* Translates an error of a transaction or a query. */
 enum etcd_error kv_error(int error);
-/* Returns the uid whose quota pays for a write, which is the owner of etcd_root=. If that owner has
- * no per-user limits, a client without the role root pays under a uid of its own. */
+/* Returns the uid whose quota a write counts against: the owner of etcd_root=. If that is root or
+ * the daemon's user, who have no per-user limits, a client without the role root gets a uid derived
+ * from its name. */
 uint32_t kv_payer(const struct etcd_call *call);
 
 /* --- Watch --- */
@@ -96,8 +99,11 @@ struct etcd_watch_stream {
 };
 
 struct etcd_watches *etcd_watches_new(struct etcd_service *service);
+/* Sends idle watchers their periodic progress notification, and reacts to changed permissions. */
 void etcd_watches_tick(struct etcd_watches *all, int64_t now_ns);
 void etcd_watches_free(struct etcd_watches *all);
+/* Handles a create, cancel or progress request. A create first waits for a read barrier if this
+ * node has never caught up with the cluster, or needs current permissions. */
 void etcd_watch_request(struct etcd_call *call);
 void etcd_watch_drained(struct etcd_call *call);
 void etcd_watch_release(struct etcd_call *call);
@@ -131,6 +137,7 @@ void etcd_resign(struct etcd_call *call);
 void etcd_leader(struct etcd_call *call);
 void etcd_observe(struct etcd_call *call);
 void etcd_observe_end(struct etcd_call *call);
+/* Frees the state of a lock or election call. A candidate that still waits leaves the queue. */
 void etcd_queue_release(struct etcd_call *call);
 
 #endif

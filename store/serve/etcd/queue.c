@@ -1,8 +1,9 @@
 /* The queue behind an etcd lock or election. Each candidate creates a key under a common prefix,
  * and watches the key created just before its own. The oldest key, the head, holds the lock.
  *
- * A candidate needs no read barrier. This node has applied the candidate's put, and no key with a
- * lower create revision can appear later. So a key that is the head here is the true head. */
+ * A candidate needs no read barrier: this node has applied its put, and no older key can appear
+ * later. Writes are transactions, which are flat lists of steps. In a KV_IF step, `success` and
+ * `failure` are the indexes at which its branches begin, and `end` is the index after them. */
 #include "store/serve/etcd/queue.h"
 
 #include "base/alloc.h"
@@ -25,7 +26,7 @@ bool queue_name(struct etcd_call *call, ProtobufCBinaryData name)
 	writer_raw(&q->prefix, name.data, name.len);
 	writer_u8(&q->prefix, '/');
 	writer_raw(&q->prefix_end, name.data, name.len);
-	writer_u8(&q->prefix_end, '/' + 1);
+	writer_u8(&q->prefix_end, '/' + 1); /* The first key after all that begin with NAME/. */
 	return true;
 }
 
@@ -90,7 +91,7 @@ static void queue_end_search(struct etcd_queue *q)
 	q->space = (struct kv_space){0};
 }
 
-/* Runs a search for one time slice, and then yields or passes its result to q->found. */
+/* Runs a search for one time slice, then yields or passes the key (or NULL) to q->found. */
 static void queue_continue_search(struct etcd_call *call)
 {
 	struct etcd_queue *q = call->state;
@@ -120,7 +121,7 @@ static void queue_open_view(struct etcd_call *call, uint64_t revision)
 	q->revision = readable ? revision : mvcc_revision(q->space.view.m);
 }
 
-/* Finds the first key in the order of `request`, in the open view. */
+/* Passes the queue's oldest key (the newest if request.descending) in the open view to `found`. */
 static void queue_search(struct etcd_call *call, struct kv_request request,
 			 void (*found)(struct etcd_call *call, const struct kv_pair *pair))
 {
@@ -159,7 +160,7 @@ static void queue_submit(struct etcd_call *call, struct kv_step *steps, uint32_t
 	struct command c = etcd_command(call, COMMAND_KV);
 	struct writer bytes = {0};
 
-	/* The token of a candidate that leaves may have expired while it waited. */
+	/* Skip the token check for a waiting candidate that leaves: it may have expired. */
 	if (((const struct etcd_queue *)call->state)->waits)
 		c.client.token_revision = 0;
 	kv_txn_encode(&bytes, &(struct kv_txn){.steps = steps, .count = count});
@@ -246,7 +247,8 @@ static int queue_read_created(struct etcd_queue *q, uint64_t *out)
 	return error;
 }
 
-/* Checks that the candidate still has its key, and searches for the key before it. */
+/* Checks that the candidate still has its original key, which expires with its lease, and searches
+ * for the key just before it. Runs after joining, and whenever that predecessor changes. */
 static void queue_look_ahead(struct etcd_call *call)
 {
 	struct etcd_queue *q = call->state;
@@ -262,7 +264,7 @@ static void queue_look_ahead(struct etcd_call *call)
 		queue_end_search(q);
 		return;
 	}
-	/* The bound 0 would mean no bound. */
+	/* Only older keys count. Use -1 instead of 0, which would mean no bound. */
 	int64_t before = created > 1 ? (int64_t)created - 1 : -1;
 	queue_search(
 		call,
@@ -274,7 +276,7 @@ static void queue_joined(struct etcd_call *call, const struct command_result *re
 {
 	struct etcd_queue *q = call->state;
 
-	/* The put has made a revision, unless the key existed already. */
+	/* The put created a new revision, unless the key already existed. */
 	q->before_join = result->revision - result->changed;
 	if (result->error)
 		etcd_call_finish(call, kv_error(result->error));
@@ -297,8 +299,8 @@ void queue_join(struct etcd_call *call, const ProtobufCBinaryData *value,
 				    .range.key = queue_span(&q->key),
 				    .value = value ? etcd_span(*value) : (struct span){0},
 				    .number = q->lease};
-	/* The put is left out if the key exists, and has the value if there is one. A comparison of
-	 * values fails for a missing key. */
+	/* The put is the failure branch: it is skipped if the key exists and, if `value` is given,
+	 * already has that value. A value comparison fails for a missing key. */
 	struct kv_step steps[] = {
 		{.type = KV_IF, .success = 2, .failure = 2, .end = 3},
 		compare_created(put.range, KV_GREATER, 0),
@@ -320,11 +322,10 @@ static void queue_left(struct store_op *op)
 	free(op);
 }
 
-/* Deletes the key of a candidate whose call has ended without an answer. If that fails, the key
- * ends with its lease.
- *
- * The key stays if it has become the head meanwhile. The client may have called again through
- * another node, and hold the lock by now. A deletion would then give the lock a second holder. */
+/* Deletes the key of a candidate whose call ended while it was waiting. If that fails, the key
+ * expires with its lease. The two conditions are that it is still the same key, and that an older
+ * key exists. A key that has become the head must stay: the client may have retried through another
+ * node and now hold the lock, so a deletion would give the lock a second holder. */
 static void queue_leave(struct etcd_call *call)
 {
 	const struct etcd_queue *q = call->state;

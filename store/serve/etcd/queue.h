@@ -42,16 +42,16 @@ static inline struct kv_range queue_range(const struct etcd_queue *q)
 	return (struct kv_range){queue_span(&q->prefix), queue_span(&q->prefix_end)};
 }
 
-/* Sets the name of the queue. Returns false if it has finished the call with an error. */
+/* Sets the queue's key range to NAME/. Returns false if it has finished the call with an error. */
 bool queue_name(struct etcd_call *call, ProtobufCBinaryData name);
-/* Calls `then` if the client has this access to all keys of the queue. A candidate passes a barrier
- * first only if authentication is on, and a reader always does. */
+/* Calls `then` if the client has this access to all keys of the queue. A reader always waits for a
+ * read barrier first. A candidate does so only if authentication is on, to see current rights. */
 void queue_require(struct etcd_call *call, enum auth_access access,
 		   void (*then)(struct etcd_call *call));
 /* Sets the candidate's lease. As in etcd, the id 0 asks for a new lease of 60 seconds. */
 void queue_lease(struct etcd_call *call, int64_t id, void (*then)(struct etcd_call *call));
-/* Puts the candidate's key unless it exists, and calls `then` once the key is the head. A `value`
- * that is not NULL also replaces the value of an existing key. */
+/* Creates the candidate's key, NAME/ plus its lease id in hexadecimal, and calls `then` once it is
+ * the head. An existing key is kept, but a `value` that is not NULL replaces its value. */
 void queue_join(struct etcd_call *call, const ProtobufCBinaryData *value,
 		void (*then)(struct etcd_call *call));
 /* Reads the head at a revision, or at the newest for 0. `head` is NULL if the queue is empty. */

@@ -1,8 +1,8 @@
 /* etcd's Watch service. A stream is one client call, with any number of watchers, each for one key
  * range. A round is one pass over all watchers that sends them their next events.
  *
- * Apply only posts a task here. That task runs one round (watcher.h), and posts itself again while
- * any watcher lags whose client still reads. */
+ * After a write, the apply thread only posts a task (watches_run), which runs one round. A lock or
+ * election call that waits for a key is a stream too, with one watcher and a `wake` callback. */
 #include "base/alloc.h"
 #include "base/assertion.h"
 #include "store/serve/etcd/watcher.h"
@@ -82,7 +82,7 @@ static uint64_t watch_oldest_revision(const struct etcd_call *call)
 	return oldest;
 }
 
-/* Ends a watcher. `error` is 0 if the client has asked for that. */
+/* Cancels a watcher and tells the client why: 0 is its own request, -ENODATA is compaction. */
 static void stream_cancel(struct etcd_watch_stream *s, size_t index, int error)
 {
 	Etcd__WatchResponse response = ETCD__WATCH_RESPONSE__INIT;
@@ -98,7 +98,7 @@ static void stream_cancel(struct etcd_watch_stream *s, size_t index, int error)
 	stream_remove(s, index);
 }
 
-/* Returns the reason with which etcd ends or refuses a watcher for lack of rights. */
+/* Returns etcd's exact cancel_reason text for an authorization error, or NULL for no error. */
 static const char *watch_denial(enum etcd_error error)
 {
 	switch (error) {
@@ -113,7 +113,7 @@ static const char *watch_denial(enum etcd_error error)
 	}
 }
 
-/* Ends the watchers whose user may no longer read their range. */
+/* After users or roles have changed, cancels the watchers that may no longer read their range. */
 static void stream_check_rights(struct etcd_watch_stream *s, uint64_t auth_version)
 {
 	if (s->auth_version == auth_version)
@@ -135,9 +135,10 @@ static void stream_check_rights(struct etcd_watch_stream *s, uint64_t auth_versi
 	}
 }
 
-/* Answers the progress requests with a revision of which all watchers have sent all events. As in
- * etcd, the requests are dropped while a watcher waits for a future revision, because its client
- * would resume from the answer, and so before its start. */
+/* Answers pending progress requests with the revision that all of the stream's watchers have
+ * reached, once that is at least s->progress_revision. As in etcd, requests are dropped while a
+ * watcher starts at a future revision: its client would resume from the answer, which is too
+ * early. */
 static void stream_answer_progress(struct etcd_watch_stream *s)
 {
 	const uint64_t newest = watch_revision(s->call);
@@ -151,7 +152,8 @@ static void stream_answer_progress(struct etcd_watch_stream *s)
 		watch_send_progress(s->call, NO_WATCHER, revision);
 }
 
-/* Sends a stream's watchers their events in turn. Returns true if one needs another round. */
+/* Sends a stream's watchers their events in turn. Returns true if one needs another round. A
+ * congested stream does not: it resumes at s->turn once its client has read its output. */
 static bool stream_serve(struct etcd_watch_stream *s, struct watch_round *round)
 {
 	bool lags = false;
@@ -192,6 +194,8 @@ static bool stream_serve_waiter(struct etcd_watch_stream *s, struct watch_round 
 	return false;
 }
 
+/* Runs one round, and posts itself again while new revisions remain unread, or a watcher lags whose
+ * client is still reading. */
 static void watches_run(struct etcd_task *task)
 {
 	struct etcd_watches *all = (void *)((char *)task - offsetof(struct etcd_watches, task));
@@ -278,7 +282,7 @@ static struct etcd_watcher *stream_add(struct etcd_watch_stream *s, const struct
 	memcpy(w->keys, range->key.data, range->key.size);
 	if (range->end.size > 0)
 		memcpy(w->keys + range->key.size, range->end.data, range->end.size);
-	if (all->bytes == 0)
+	if (all->bytes == 0) /* Without watchers no rounds run, so `head` is stale. */
 		all->head = watch_revision(s->call) + 1;
 	all->bytes += watcher_bytes(range);
 	return s->watchers[s->count++] = w;
@@ -308,7 +312,8 @@ static const char *watch_check_rights(struct etcd_call *call, const struct kv_ra
 	return watch_denial(error);
 }
 
-/* Creates a watcher and confirms it. As in etcd, a refusal is sent as both created and canceled. */
+/* Creates a watcher and confirms it. As in etcd, an empty key means "\0", the id 0 asks for an
+ * unused id, and a refusal is sent as both created and canceled. */
 static void watch_create(struct etcd_call *call)
 {
 	const Etcd__WatchCreateRequest *r =
@@ -346,14 +351,14 @@ static void watch_create(struct etcd_call *call)
 			r->filters[i] == ETCD__WATCH_CREATE_REQUEST__FILTER_TYPE__NODELETE;
 	}
 	watch_send(call, &response, id, revision);
-	/* A later Compact ends no watcher, because it deletes no events. */
+	/* Checked only here: a later Compact call deletes no events, so it cancels no watcher. */
 	if (w->next <= revision && w->next < watch_oldest_revision(call))
 		stream_cancel(s, s->count - 1, -ENODATA);
 	etcd_post(call->service, &all->task);
 }
 
-/* Records a client's progress request. Its answer will have at least the present revision, and so
- * that of any earlier read on this node. */
+/* Records a client's progress request. The answer will carry at least the current revision, so it
+ * is never older than an earlier read on this node. */
 static void watch_ask_progress(struct etcd_watch_stream *s)
 {
 	s->progress_revision = watch_revision(s->call);
@@ -361,7 +366,7 @@ static void watch_ask_progress(struct etcd_watch_stream *s)
 	stream_answer_progress(s);
 }
 
-/* Returns the stream of a call, which takes part in the rounds from now on. */
+/* Returns the call's stream. On first use, adds it to the list of streams that rounds serve. */
 static struct etcd_watch_stream *stream_of(struct etcd_call *call)
 {
 	struct etcd_watch_stream *s = call->state;

@@ -25,8 +25,8 @@
 /* A response leaves this much of ETCD_RESPONSE_BYTES_MAX for its header and the watcher's id. */
 #define HEAD_BYTES 128u
 
-/* Returns in *out the batch of events that contains this revision, and reads it from the store if
- * needed. *out is NULL if this pass over the watchers has read its limit of batches. */
+/* Returns in *out the batch of events that contains `revision`, reading it from the store if
+ * needed. *out is NULL if the batch must wait for the next round, as when all slots are in use. */
 static int round_batch(struct watch_round *r, uint64_t revision, struct watch_round_batch **out)
 {
 	struct watch_round_batch *b = r->batches;
@@ -37,7 +37,7 @@ static int round_batch(struct watch_round *r, uint64_t revision, struct watch_ro
 	if (!*out || b < r->batches + r->batches_count)
 		return 0;
 	int error = kv_batch_read(&r->space, revision, &b->batch);
-	/* A batch can have events from after a change of rights. The next round checks them. */
+	/* If permissions changed during the round, the next round must check them first. */
 	if (error || guard_view(r->service)->version != r->auth_version) {
 		kv_batch_done(&b->batch);
 		*out = NULL;
@@ -64,7 +64,7 @@ void watch_round_end(struct watch_round *r)
 {
 	for (struct watch_round_batch *b = r->batches; b < r->batches + r->batches_count; b++) {
 		for (size_t i = 0; i < b->batch.count; i++) {
-			writer_free(&b->encoded[i][false]);
+			writer_free(&b->encoded[i][false]); /* The second index is prev_kv. */
 			writer_free(&b->encoded[i][true]);
 		}
 		free(b->encoded);
@@ -82,7 +82,7 @@ static void round_append(struct writer *out, const Etcd__WatchResponse *response
 	protobuf_c_message_pack(&response->base, writer_reserve(out, size));
 }
 
-/* Encodes a response that has nothing but this event. */
+/* Appends a WatchResponse with only this event and, if `prev_kv`, the key's previous value. */
 static int round_encode(struct watch_round *r, const struct kv_event *e, bool prev_kv,
 			struct writer *out)
 {
@@ -138,8 +138,8 @@ struct cursor {
 	uint64_t last;               /* The revision of the last collected event. */
 };
 
-/* Collects a watcher's next events in r->response: one revision, and then more while the response
- * is below `bytes_max`. *end gets the first revision that is left out. */
+/* Collects a watcher's next events in r->response: one revision, then more while it is below
+ * `bytes_max`. r->cuts gets the offsets for fragmenting it, and *end the first omitted revision. */
 static int round_collect(struct watch_round *r, struct cursor *c, const struct etcd_watcher *w,
 			 size_t bytes_max, uint64_t *end)
 {
@@ -169,7 +169,9 @@ static int round_collect(struct watch_round *r, struct cursor *c, const struct e
 	return error;
 }
 
-/* Sends r->response, split into fragments at r->cuts. Clients join only consecutive fragments. */
+/* Sends r->response, split at the offsets in r->cuts. Each fragment gets the header appended, which
+ * protobuf merges with the events. All but the last are flagged as fragments. They are sent back to
+ * back, because clients join only consecutive fragments. */
 static void round_send(struct watch_round *r, struct etcd_call *call, int64_t id, uint64_t revision)
 {
 	Etcd__ResponseHeader header = etcd_header(call->service, revision);
@@ -203,7 +205,7 @@ static int round_serve_current(struct watch_round *r, struct cursor *c, struct e
 {
 	for (size_t sent = 0; sent < RESPONSE_BYTES && w->next < c->b->batch.end;) {
 		uint64_t end;
-		int error = round_collect(r, c, w, 1, &end);
+		int error = round_collect(r, c, w, 1, &end); /* A 1-byte limit: one revision. */
 		if (error)
 			return error;
 		w->next = end;

@@ -43,16 +43,17 @@ struct watch_round {
 	struct writer cuts; /* The offsets in `response` at which fragments begin, as u64. */
 };
 
-/* Begins one pass over all watchers. It reads the next events from the revision *head on, and
- * advances *head past them. Watchers that are up to date are at *head, so watchers that lag
- * never delay them. */
+/* Begins one pass over all watchers. *head is the next revision of the up-to-date watchers. Its
+ * batch of events is read first, so that lagging watchers can't use up the round's batches, and
+ * *head advances past it. After a read error, *head skips to the end: the watchers retry the
+ * read. */
 void watch_round_begin(struct watch_round *r, struct etcd_service *service, uint64_t *head);
 /* Sends a watcher a bounded number of events, and advances the watcher, which may still lag.
  * Returns -ENODATA if its next revision is compacted, -EMSGSIZE if one revision does not fit into a
  * response, or -EIO. */
 int watch_round_serve(struct watch_round *r, struct etcd_call *call, struct etcd_watcher *w);
-/* Works like watch_round_serve, but sends nothing. Returns 1 if the watcher has reached an event,
- * whose revision is then in w->next. */
+/* Advances w->next to the watcher's next event, without sending it. Returns 1 if there is one, 0 if
+ * none was found in this round, -ENODATA if w->next is compacted, or another negative errno. */
 int watch_round_seek(struct watch_round *r, struct etcd_watcher *w);
 void watch_round_end(struct watch_round *r);
 

@@ -21,6 +21,7 @@
  * handled yet. */
 #define CALL_INPUT_BYTES_MAX (2 * ETCD_REQUEST_BYTES_MAX)
 
+/* Sets a call's memory use, and adjusts the totals, from which closed connections are excluded. */
 static void call_set_memory(struct call *call, size_t memory)
 {
 	struct conn *c = call->connection;
@@ -55,8 +56,8 @@ struct call *call_open(struct conn *c, const struct etcd_method *method)
 					.name = method ? method->name : "etcd_unimplemented",
 					.waits = method && (method->stream || method->waits),
 					.began_ns = c->server->now_ns};
-	call->hooked = method && method->uncounted;
-	if (method && !method->uncounted)
+	call->hooked = method && method->uncounted; /* Uncounted methods skip hooks_before. */
+	if (method && !method->uncounted) /* Each method's counter follows tallyctl's types. */
 		call->hook.type += (uint8_t)(method - etcd_methods + 1);
 	TAILQ_INSERT_TAIL(&c->calls, call, connection_link);
 	c->calls_count++;
@@ -112,7 +113,7 @@ void call_detach(struct call *call)
 	if (!call->attached)
 		return;
 	call->attached = false;
-	/* A client ends a stream by leaving, which is no error. */
+	/* Disconnecting is the normal way to end a stream or a wait, so it is not an error. */
 	if (!call->finished && !call->hook.waits)
 		call->status = ETCD_CANCELED;
 	call->finished = true;
@@ -234,7 +235,9 @@ static void call_release(struct call *call)
 	free(call);
 }
 
-/* Decodes the request of `size` bytes at the front of call->input, and passes it to the method. */
+/* Decodes the request of `size` bytes at the front of call->input, and passes it to the method. The
+ * first request is refused if the client requires a leader and there is none. A stream with more
+ * input is woken again, since each run delivers only one request. */
 static enum etcd_error call_deliver(struct call *call, size_t size)
 {
 	const struct etcd_method *method = call->public.method;
@@ -268,7 +271,7 @@ static enum etcd_error call_next_input(struct call *call)
 	if (available >= GRPC_PREFIX_BYTES) {
 		const uint8_t *prefix = byte_queue_front(&call->input);
 		size_t size = grpc_prefix_size(prefix);
-		if (prefix[0] != 0)
+		if (prefix[0] != 0) /* gRPC's compression flag. */
 			return prefix[0] == 1 ? ETCD_NO_COMPRESSION : ETCD_MALFORMED;
 		if (size > ETCD_REQUEST_BYTES_MAX)
 			return ETCD_REQUEST_TOO_LARGE;

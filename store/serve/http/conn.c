@@ -82,6 +82,7 @@ void conn_open(struct http_server *s, int fd, const char *host)
 		conn_close(c);
 }
 
+/* Adds changes in buffer sizes to the memory totals, which cover established connections only. */
 static void conn_count_memory(struct conn *c)
 {
 	size_t memory = c->output.buffer.capacity + c->session_memory;
@@ -101,12 +102,12 @@ static bool conn_greet(struct conn *c, struct span bytes)
 	if (c->greeting.size < GREETING_BYTES)
 		return true;
 	limits_make_room(c->server, CONNECTION_ESTABLISHED);
-	conn_poll(c, EPOLL_CTL_DEL);
+	conn_poll(c, EPOLL_CTL_DEL); /* Each state has its own epoll instance. */
 	conn_leave(c);
 	conn_enter(c, CONNECTION_ESTABLISHED);
 	if (c->tls)
 		tls_session_common_name(c->tls, c->common_name);
-	if (c->common_name[0]) {
+	if (c->common_name[0]) { /* The certificate names the user; escape it for printing. */
 		snprintf(c->user, sizeof(c->user), "%.*s", (int)sizeof(c->user) - 1,
 			 c->common_name);
 		escape_message(c->user);
@@ -144,6 +145,7 @@ static bool conn_receive(struct conn *c, struct span bytes)
 	}
 	if (bytes.size == 0)
 		return true;
+	/* A newcomer keeps its time of accept, so that slow input can't extend the handshake. */
 	c->active_ns = c->protocol ? c->server->now_ns : c->active_ns;
 	return c->protocol ? c->protocol->receive(c, bytes) : conn_greet(c, bytes);
 }
@@ -186,7 +188,7 @@ void conn_want_flush(struct conn *c)
 	c->flushing = true;
 }
 
-/* Appends the protocol's next bytes to c->output. */
+/* Appends the protocol's next output to c->output, unless that is full. False means close. */
 static bool conn_produce(struct conn *c)
 {
 	struct writer *plain = &c->server->to_encrypt;
@@ -215,7 +217,7 @@ static bool conn_write(struct conn *c)
 	if (sent > 0 && c->protocol)
 		c->active_ns = c->server->now_ns;
 	c->blocked = byte_queue_size(&c->output) > 0;
-	if (!c->blocked && size >= CONNECTION_WRITE_BYTES)
+	if (!c->blocked && size >= CONNECTION_WRITE_BYTES) /* The protocol may have more. */
 		conn_want_flush(c);
 	else if (!c->blocked && c->closing)
 		return false;

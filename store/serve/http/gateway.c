@@ -1,8 +1,8 @@
 /* etcd's JSON gateway, and pages such as /metrics, over HTTP/1.1 with http-parser. A connection has
  * one call at a time.
  *
- * The body of a request is collected whole. That of a stream may hold several JSON messages. Each
- * response of a stream is one HTTP chunk, because some clients parse each chunk alone. */
+ * A request body is buffered completely; for a stream, it may hold several JSON messages. Each
+ * response of a stream is one HTTP chunk, because some clients parse each chunk separately. */
 #include "base/alloc.h"
 #include "base/assertion.h"
 #include "store/serve/http/internal.h"
@@ -102,7 +102,7 @@ static void body_end(struct call *call, size_t offset)
 {
 	struct writer *out = &call->output.buffer;
 
-	patch_size(out, offset - 4 - SIZE_DIGITS, false, out->size - offset);
+	patch_size(out, offset - 4 - SIZE_DIGITS, false, out->size - offset); /* 4: CRLF CRLF */
 	if (((struct gateway *)call->connection->session)->parser.method == HTTP_HEAD)
 		out->size = offset;
 }
@@ -114,7 +114,7 @@ static void stream_begin(struct call *call)
 
 	if (call->responded)
 		return;
-	g->keep_alive &= g->chunked;
+	g->keep_alive &= g->chunked; /* Without chunks, only closing can mark the end. */
 	write_head(call, 200, JSON_TYPE);
 	write_text(&call->output.buffer,
 		   g->chunked ? "Transfer-Encoding: chunked\r\n\r\n" : "\r\n");
@@ -133,6 +133,7 @@ static size_t chunk_begin(struct call *call)
 	return out->size;
 }
 
+/* Fills in the chunk's size, which is before the CRLF that precedes `offset`, and ends it. */
 static void chunk_end(struct call *call, size_t offset)
 {
 	struct writer *out = &call->output.buffer;
@@ -228,7 +229,8 @@ static bool is_get(unsigned http_method)
 	return http_method == HTTP_GET || http_method == HTTP_HEAD;
 }
 
-/* Returns the method for an HTTP method and a path, or NULL. */
+/* Looks up a GET by its whole path, and a POST by the part after the API version, or returns NULL.
+ * Only GET paths begin with a slash in the table, so a POST must not match those. */
 static const struct etcd_method *find_method(const struct etcd_method *table, unsigned http_method,
 					     const char *path)
 {
@@ -257,7 +259,8 @@ static const struct etcd_method *route(bool pages_only, unsigned http_method, co
 	return m ? m : find_method(page_methods, http_method, path);
 }
 
-/* Converts the JSON body into gRPC messages for the call. A page gets one empty message. */
+/* Converts the JSON body into gRPC messages for the call. A page such as /metrics has no request
+ * type, and gets one empty message to start it. */
 static enum etcd_error feed_call(struct call *call, const struct http_request *request)
 {
 	const struct etcd_method *method = call->public.method;
@@ -310,7 +313,8 @@ static int on_header_name(http_parser *parser, const char *data, size_t size)
 	return 0;
 }
 
-/* Notes the few headers that matter. The parser may deliver a value in several pieces. */
+/* Records the few headers that matter. A value may arrive in several pieces, so the name is cleared
+ * after the first, and `in_token` tells whether later pieces continue a token. */
 static int on_header_value(http_parser *parser, const char *data, size_t size)
 {
 	struct http_request *request = &gateway_of(parser)->request;
@@ -344,7 +348,8 @@ static int on_headers_complete(http_parser *parser)
 	return 0;
 }
 
-/* An oversized body is read to its end and dropped, so that the client gets to see the error. */
+/* Buffers the body. An oversized one (on the metrics= port, any) is read to its end and dropped, so
+ * that the client gets to see the response. */
 static int on_body(http_parser *parser, const char *data, size_t size)
 {
 	struct http_request *request = &gateway_of(parser)->request;
@@ -365,6 +370,7 @@ static int on_message_complete(http_parser *parser)
 	struct conn *c = parser->data;
 	bool pages_only = c->server->pages_only;
 	char *path = g->request.url.text;
+	/* etcd's health pages take these query parameters to check only the local node. */
 	bool serializable =
 		strstr(path, "serializable=true") || strstr(path, "exclude=linearizable_read");
 
@@ -390,7 +396,7 @@ static int on_message_complete(http_parser *parser)
 	return 0;
 }
 
-/* Parses the waiting input up to the end of the next request. */
+/* Parses input up to the end of the next request. Returns false if it is malformed or excessive. */
 static bool gateway_parse(struct conn *c)
 {
 	static const http_parser_settings settings = {.on_url = on_url,
@@ -422,7 +428,7 @@ static bool gateway_produce(struct conn *c, struct writer *out)
 {
 	struct gateway *g = c->session;
 
-	if (g->owes_continue)
+	if (g->owes_continue) /* The client waits for this before it sends the body. */
 		write_text(out, "HTTP/1.1 100 Continue\r\n\r\n");
 	g->owes_continue = false;
 	if (!g->call)
@@ -438,7 +444,7 @@ static bool gateway_produce(struct conn *c, struct writer *out)
 	call_detach(g->call);
 	g->call = NULL;
 	c->closing = !g->keep_alive;
-	http_parser_pause(&g->parser, 0);
+	http_parser_pause(&g->parser, 0); /* Resume parsing. */
 	if (byte_queue_size(&g->input) > 0 && !c->closing)
 		conn_want_flush(c);
 	/* The response to this request is sent even if the next pipelined request is malformed. */

@@ -70,13 +70,14 @@ static ssize_t on_read_output(nghttp2_session *session, int32_t stream_id, uint8
 	}
 	if (size < unread || !call->finished)
 		return size > 0 ? (ssize_t)size : NGHTTP2_ERR_DEFERRED;
-	*flags |= NGHTTP2_DATA_FLAG_EOF | NGHTTP2_DATA_FLAG_NO_END_STREAM;
+	*flags |= NGHTTP2_DATA_FLAG_EOF | NGHTTP2_DATA_FLAG_NO_END_STREAM; /* Trailers follow. */
 	if (nghttp2_submit_trailer(session, stream_id, trailers, status_headers(call, trailers)))
 		return NGHTTP2_ERR_CALLBACK_FAILURE;
 	return (ssize_t)size;
 }
 
-/* Tells libnghttp2 that a call has new output, or has finished. */
+/* Tells libnghttp2 that a call has new output or has finished. The first time, sends the
+ * headers. */
 static void grpc_respond(struct call *call)
 {
 	const nghttp2_data_provider body = {.source.ptr = call, .read_callback = on_read_output};
@@ -119,6 +120,7 @@ static int on_begin_headers(nghttp2_session *session, const nghttp2_frame *frame
 	return 0;
 }
 
+/* Records the request headers that matter, for grpc_open_stream. `token` beats `authorization`. */
 static int on_header(nghttp2_session *session, const nghttp2_frame *frame, const uint8_t *name,
 		     size_t name_size, const uint8_t *value, size_t size, uint8_t flags, void *ctx)
 {
@@ -149,7 +151,7 @@ static int on_header(nghttp2_session *session, const nghttp2_frame *frame, const
 static int grpc_open_stream(struct conn *c, int32_t stream_id)
 {
 	const struct grpc *g = c->session;
-	const nghttp2_nv unsupported = static_header(":status", "415");
+	const nghttp2_nv unsupported = static_header(":status", "415"); /* Unsupported Media Type */
 
 	if (!g->is_grpc)
 		return nghttp2_submit_response(g->session, stream_id, &unsupported, 1, NULL);
@@ -233,7 +235,7 @@ static nghttp2_session *session_new(struct conn *c)
 	nghttp2_session_callbacks_set_on_stream_close_callback(callbacks, on_stream_closed);
 	/* Some of etcd's Go clients send an :authority that is no valid host name. */
 	nghttp2_option_set_no_http_messaging(option, 1);
-	nghttp2_option_set_no_closed_streams(option, 1);
+	nghttp2_option_set_no_closed_streams(option, 1); /* Don't keep them in memory. */
 	alloc_check(nghttp2_session_server_new2(&session, callbacks, c, option) == 0);
 	nghttp2_option_del(option);
 	nghttp2_session_callbacks_del(callbacks);
@@ -250,6 +252,7 @@ static void grpc_open(struct conn *c)
 	c->session = g;
 	g->session = session_new(c);
 	alloc_check(nghttp2_submit_settings(g->session, 0, settings, 2) == 0);
+	/* The zeros are no flags, and stream 0, which stands for the whole connection. */
 	alloc_check(nghttp2_session_set_local_window_size(g->session, 0, 0,
 							  CONNECTION_WINDOW_BYTES) == 0);
 }

@@ -217,24 +217,25 @@ void http_loop_stop(struct http_server *s);
 
 /* conn.c */
 
-/* Takes over a newly accepted, non-blocking socket. `host` is the client's address, as text. */
+/* Takes over a newly accepted, non-blocking socket. `host` is the client's address, as text. It is
+ * hashed for the connection counts per host. */
 void conn_open(struct http_server *s, int fd, const char *host);
 /* Reads from the socket or writes to it, whichever the connection waits for. */
 void conn_handle_event(struct conn *c);
-/* Queues the connection, so that its output is written at the end of this turn of the event
- * loop. */
+/* Queues the connection, so that its output is written at the end of this turn of the loop. */
 void conn_want_flush(struct conn *c);
 void conn_flush(struct conn *c);
 /* Closes the socket and detaches all calls. gRPC and the JSON gateway must not call this. The
- * struct is freed at the end of a turn of the event loop, once it has no calls. */
+ * struct is freed later, by conn_free_closed. */
 void conn_close(struct conn *c);
+/* Frees the closed connections whose calls have all been released. */
 void conn_free_closed(struct http_server *s);
 
 /* limits.c */
 
+/* Sets the connection limits. The etcd= port may use a quarter of the process's descriptors. */
 void limits_init(struct http_server *s);
-/* If the limit on connections in `state` is reached, closes one of them to make room for
- * another. */
+/* If the limit on connections in `state` is reached, closes one of them to admit another. */
 void limits_make_room(struct http_server *s, enum conn_state state);
 /* Closes connections until the memory is within ETCD_MEMORY_MAX. */
 void limits_enforce_memory(struct http_server *s);
@@ -245,11 +246,12 @@ void limits_warn(struct conn *c, const char *reason);
 
 /* call.c. Only call_run calls into methods, so protocols may call the other functions freely. */
 
-/* Creates a call. Without a method, the caller must finish the call. */
+/* Creates a call on a connection. `method` is NULL for an unknown path; the caller must then finish
+ * the call. `hook` is the call's record for the metrics and the request limits. */
 struct call *call_open(struct conn *c, const struct etcd_method *method);
 /* Gives a new call the token from its headers. An empty text is no token. */
 void call_set_token(struct call *call, struct span text);
-/* Adds bytes to call->input. */
+/* Queues request bytes and wakes the call. Fails the call if too much input is waiting. */
 void call_receive(struct call *call, struct span bytes);
 void call_end_input(struct call *call);
 /* Removes bytes that the protocol has taken from call->output. */
@@ -259,15 +261,16 @@ void call_take_output(struct call *call, size_t size);
 void call_detach(struct call *call);
 /* Queues the call to run in the event loop. */
 void call_wake(struct call *call);
-/* Delivers the next request or event to the method, or releases the call. */
+/* Runs a woken call: frees it if it is detached and waits for nothing, or else delivers its next
+ * request. A congested call, whose client reads too slowly, waits until its output has drained. */
 void call_run(struct call *call);
 
 /* step.c */
 
-/* Starts one read barrier, which all calls that are waiting for one share. On a leased node, the
- * calls of connections in a burst share a second one, which may use the read lease. */
+/* Starts one read barrier for all calls that are waiting for one. If read leases are enabled, the
+ * calls of connections in a burst get a separate barrier, which may use the lease. */
 void step_start_barrier(struct http_server *s);
-/* Cancels all barriers and commands in flight. */
+/* At shutdown, when all connections are closed, cancels the barriers and commands in flight. */
 void step_cancel_all(struct http_server *s);
 
 static inline struct call *call_of(const struct etcd_call *call)

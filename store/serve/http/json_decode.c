@@ -12,8 +12,7 @@
 static enum etcd_error convert_message(const ProtobufCMessageDescriptor *type, json_t *object,
 				       unsigned depth, struct writer *out);
 
-/* Accepts a JSON number or a decimal string, which is how protobuf's JSON writes 64-bit
- * integers. */
+/* Accepts a JSON number, or a decimal string, as protobuf's JSON uses for 64-bit integers. */
 static bool parse_integer(const json_t *value, bool is_signed, uint64_t *out)
 {
 	const char *text = json_string_value(value);
@@ -41,7 +40,7 @@ static bool parse_enum(const ProtobufCEnumDescriptor *type, const json_t *value,
 	return named;
 }
 
-/* Accepts both alphabets of base64, with or without padding. */
+/* Decodes standard or URL-safe base64, with or without padding, into the empty writer `out`. */
 static bool parse_bytes(const json_t *value, struct writer *out)
 {
 	const char *text = json_string_value(value);
@@ -149,7 +148,7 @@ static size_t count_values(const char *text, size_t size)
 	return count;
 }
 
-/* Converts the first request of a text, and removes it from the text. */
+/* Converts the next JSON object in `text` into a gRPC message, and advances `text` past it. */
 static enum etcd_error convert_request(const ProtobufCMessageDescriptor *type, struct reader *text,
 				       struct writer *out)
 {
@@ -178,7 +177,7 @@ enum etcd_error etcd_json_decode(const ProtobufCMessageDescriptor *type, bool st
 		text.size--;
 	if (count_values(text.data, text.size) > PROTOBUF_FIELDS_MAX)
 		return ETCD_TOO_MANY_OPS;
-	if (text.size == 0 && !stream)
+	if (text.size == 0 && !stream) /* An empty body is one empty request. */
 		grpc_prefix_write(out, 0);
 	for (struct reader r = reader_over(text.data, text.size); !error && reader_left(&r) > 0;)
 		error = r.offset > 0 && !stream ? ETCD_MALFORMED : convert_request(type, &r, out);

@@ -36,7 +36,7 @@ static void write_bytes(struct writer *out, const ProtobufCBinaryData *bytes)
 	writer_u8(out, '"');
 	char *text = writer_reserve(out, size);
 	sodium_bin2base64(text, size, bytes->data, bytes->len, sodium_base64_VARIANT_ORIGINAL);
-	text[size - 1] = '"';
+	text[size - 1] = '"'; /* The closing quote replaces libsodium's NUL. */
 }
 
 static void write_value(struct writer *out, const ProtobufCFieldDescriptor *field,
@@ -69,7 +69,7 @@ static void write_value(struct writer *out, const ProtobufCFieldDescriptor *fiel
 	case PROTOBUF_C_TYPE_INT64:
 		snprintf(text, sizeof(text), "\"%" PRId64 "\"", *(const int64_t *)value);
 		break;
-	default:
+	default: /* UINT64. Protobuf's JSON quotes 64-bit integers. */
 		snprintf(text, sizeof(text), "\"%" PRIu64 "\"", *(const uint64_t *)value);
 	}
 	writer_raw(out, text, strlen(text));

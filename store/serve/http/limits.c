@@ -33,7 +33,8 @@ void limits_warn(struct conn *c, const char *reason)
 	log_warn("%s: closing a connection from %s: %s", c->server->name, c->host, reason);
 }
 
-/* Returns true if connection `a` should be closed rather than `b`. */
+/* Returns true if `a` should be closed rather than `b`. It prefers the host with more connections,
+ * then a connection without calls, and then the one that has been idle longer. */
 static bool limits_prefer(const struct conn_set *set, const struct conn *a, const struct conn *b)
 {
 	if (set->per_host[a->host_bucket] != set->per_host[b->host_bucket])

@@ -37,7 +37,7 @@ void etcd_post(struct etcd_service *service, struct etcd_task *task)
 	}
 	bool wake = s->asleep;
 	s->asleep = false;
-	if (wake)
+	if (wake) /* server_free waits for `wakers`, so wake_fd stays open for the write. */
 		atomic_fetch_add(&s->wakers, 1);
 	pthread_mutex_unlock(&s->lock);
 	if (wake) {
@@ -91,8 +91,8 @@ static void loop_flush(struct http_server *s)
 	}
 }
 
-/* Reloads changed certificates: before each new connection, and once per second to report
- * errors. */
+/* Reloads changed certificates. Runs before each new connection, and once per second so that errors
+ * get reported. Only the latter passes `retry`, to try unusable files again. */
 static void loop_refresh_tls(struct http_server *s, bool retry)
 {
 	if (!s->tls)
@@ -101,8 +101,7 @@ static void loop_refresh_tls(struct http_server *s, bool retry)
 	store_set_certificate_expiry(s->service.store, tls_credentials_expiry(s->tls));
 }
 
-/* Accepts one connection. Without descriptors or memory, it pauses accepting instead of
- * spinning. */
+/* Accepts one connection. If descriptors or memory run out, pauses accepting to avoid spinning. */
 static void loop_accept(struct http_server *s)
 {
 	struct sockaddr_storage address;
@@ -129,7 +128,9 @@ static int64_t thread_cpu_ns(void)
 	return (int64_t)t.tv_sec * 1000000000 + t.tv_nsec;
 }
 
-/* Accepts connections and continues handshakes. Anybody can cause this work, so it is rationed. */
+/* Accepts connections and continues handshakes. Anybody can cause this work, so it is rationed:
+ * each unit of CPU time used moves newcomers_due_ns ahead by NEWCOMERS_SHARE units, and the work
+ * pauses while that time is in the future. Idle time earns at most NEWCOMERS_BURST_NS of credit. */
 static void loop_serve_newcomers(struct http_server *s)
 {
 	struct epoll_event events[NEWCOMER_EVENTS_MAX];
@@ -182,7 +183,8 @@ static int loop_wait(struct http_server *s, struct epoll_event *events, int64_t 
 	return epoll_wait(s->epoll_fd, events, EVENTS_MAX, timeout_ms);
 }
 
-/* Handles the sockets' events. It sleeps only if no call, task or output is waiting. */
+/* Handles socket events. Sleeps only if no call, task or output is waiting, and at most until the
+ * next tick, or until newcomers, which are paused when over their CPU share, may run again. */
 static void loop_poll(struct http_server *s)
 {
 	struct epoll_event events[EVENTS_MAX];
@@ -206,7 +208,7 @@ static void loop_poll(struct http_server *s)
 	}
 }
 
-/* Returns true if this node lacks a leader, and an ordinary election does not explain that. */
+/* Returns true if this node can't keep up to date, or has had no leader for several elections. */
 static bool loop_leader_is_lost(struct http_server *s)
 {
 	struct store *store = s->service.store;
@@ -223,7 +225,7 @@ static bool loop_leader_is_lost(struct http_server *s)
 	return s->now_ns - s->leaderless_ns >= LEADERLESS_ELECTIONS * election_ns;
 }
 
-/* Ends the streams whose clients would rather move to another node than wait for a leader. */
+/* Fails the streams and waiting calls whose clients require a leader, so they try another node. */
 static void loop_end_leaderless_streams(struct http_server *s)
 {
 	struct conn *c;
@@ -249,6 +251,7 @@ static void loop_tick(struct http_server *s)
 	etcd_methods_tick(&s->service, s->now_ns);
 }
 
+/* The task that http_loop_stop posts: closes all newcomers and established connections. */
 static void loop_begin_stop(struct etcd_task *task)
 {
 	struct http_server *s = CONTAINER_OF(task, struct http_server, stop_task);

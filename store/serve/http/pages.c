@@ -16,8 +16,8 @@ static void page_write_metric(struct writer *out, const char *name, const char *
 		    name, type, name, value);
 }
 
-/* Writes Prometheus's standard metrics of a process. They are not in @metrics, because
- * node_exporter has its own under these names, and could no longer collect that file. */
+/* Writes Prometheus's standard process metrics. The mount's @metrics file omits them, because
+ * node_exporter has its own under these names, and would then fail to collect that file. */
 static void page_write_process(struct writer *out, int64_t started_ns)
 {
 	const double page_bytes = (double)sysconf(_SC_PAGESIZE);

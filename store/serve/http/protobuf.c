@@ -44,7 +44,7 @@ static enum etcd_error check_shape(const ProtobufCMessageDescriptor *type, struc
 		return ETCD_TOO_MANY_OPS;
 	while (!error && reader_left(&r) > 0) {
 		uint64_t tag = reader_varint(&r);
-		struct span content = skip_value(&r, tag & 7);
+		struct span content = skip_value(&r, tag & 7); /* tag: field number << 3 | type */
 		if (r.failed || tag >> 3 == 0 || tag > UINT32_MAX)
 			return ETCD_MALFORMED;
 		if (++shape->fields > PROTOBUF_FIELDS_MAX)

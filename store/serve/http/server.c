@@ -1,4 +1,5 @@
-/* Starts and stops the server: its socket, its certificates, its hooks and its thread. */
+/* Starts and stops the server: its socket, its certificates, its thread, and its hooks, which
+ * run around each call to count, trace and limit it. */
 #include "base/alloc.h"
 #include "base/assertion.h"
 #include "base/error.h"
@@ -59,7 +60,7 @@ static struct http_server *server_new(struct store *store, const struct http_con
 	return s;
 }
 
-/* Waits for threads that are still inside etcd_post, because they write to wake_fd. */
+/* Frees the server, after waiting for threads that are about to write to wake_fd in etcd_post. */
 static void server_free(struct http_server *s)
 {
 	const int fds[] = {s->epoll_fd, s->newcomers_fd, s->listen_fd, s->wake_fd};
@@ -110,7 +111,7 @@ int http_server_start(struct store *store, const struct http_config *config,
 					     &s->tls, why);
 	if (error)
 		goto out;
-	if (!s->pages_only)
+	if (!s->pages_only) /* Warn if a restored etcd snapshot is under another root. */
 		kv_origin_check(store_mvcc(store), s->service.root);
 	if (s->tls)
 		store_set_certificate_expiry(store, tls_credentials_expiry(s->tls));

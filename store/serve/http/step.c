@@ -16,6 +16,7 @@ static void step_begin(struct call *call, int step, void (*then)(struct etcd_cal
 	call->then = then;
 }
 
+/* Resumes a call after its step, and records the step's timing for burst detection. */
 static void step_end(struct call *call)
 {
 	burst_note(&call->connection->burst, call->step_began_ns, call->server->now_ns);
@@ -59,7 +60,8 @@ static void barrier_done(struct store_op *op)
 	etcd_post(&b->server->service, &b->task);
 }
 
-/* Starts one read barrier for all of `calls`, and empties that list. */
+/* Starts one read barrier for all of `calls`, and empties that list. `burst_ns` is the start of
+ * their burst, which permits a read lease, or 0. */
 static void barrier_start(struct http_server *s, struct call_list *calls, int64_t burst_ns)
 {
 	if (TAILQ_EMPTY(calls))

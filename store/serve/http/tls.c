@@ -1,5 +1,5 @@
 /* The server's side of TLS for the etcd= port, with GnuTLS. It works on memory buffers, and leaves
- * the socket to conn.c. Credentials are reference-counted, so a reload spares open sessions. */
+ * the socket to conn.c. Credentials are reference-counted, so they can outlive a reload. */
 #include "store/serve/http/tls.h"
 
 #include "base/alloc.h"
@@ -76,7 +76,7 @@ static uint32_t files_hash(const char *dir)
 	for (size_t i = 0; i < FILES_COUNT; i++) {
 		struct stat st = {0};
 		snprintf(path, sizeof(path), "%s/%s", dir, file_names[i]);
-		stat(path, &st);
+		stat(path, &st); /* A missing file hashes as zeros. */
 		const uint64_t facts[] = {st.st_ino, (uint64_t)st.st_size,
 					  (uint64_t)st.st_ctim.tv_sec,
 					  (uint64_t)st.st_ctim.tv_nsec};
@@ -116,7 +116,7 @@ int tls_credentials_load(const char *dir, bool certs_optional, struct tls_creden
 		snprintf(paths[i], sizeof(paths[i]), "%s/%s", dir, file_names[i]);
 		if (access(paths[i], R_OK) == 0)
 			continue;
-		if (i == 0 && errno == ENOENT && certs_optional)
+		if (i == 0 && errno == ENOENT && certs_optional) /* File 0 is ca.crt. */
 			has_ca = false;
 		else
 			return error_fail(why, -EINVAL,
@@ -183,6 +183,7 @@ void tls_credentials_free(struct tls_credentials *c)
 	free(c);
 }
 
+/* GnuTLS's read callback: supplies the bytes that were passed to tls_session_decrypt. */
 static ssize_t session_pull(gnutls_transport_ptr_t ctx, void *out, size_t room)
 {
 	struct tls_session *t = ctx;
@@ -208,8 +209,8 @@ static ssize_t session_push(gnutls_transport_ptr_t ctx, const void *data, size_t
 	return (ssize_t)size;
 }
 
-/* Decides during the handshake whether the client is admitted. A certificate that the client has
- * shown must verify, also if the client needs none. */
+/* Decides during the handshake whether the client is admitted. A certificate that the client
+ * presents must be valid, even if certificates are optional. */
 static int session_verify(gnutls_session_t session)
 {
 	const struct tls_session *t = gnutls_transport_get_ptr(session);
@@ -295,7 +296,7 @@ static int session_step(struct tls_session *t, struct writer *plain)
 	}
 	ssize_t size =
 		gnutls_record_recv(t->session, writer_reserve(plain, RECORD_BYTES), RECORD_BYTES);
-	plain->size -= RECORD_BYTES - (size > 0 ? (size_t)size : 0);
+	plain->size -= RECORD_BYTES - (size > 0 ? (size_t)size : 0); /* Drop the unused space. */
 	return (int)size;
 }
 
@@ -336,6 +337,7 @@ bool tls_session_encrypt(struct tls_session *t, struct span plain)
 static void name_from_der(const uint8_t *der, size_t size, char name[TLS_NAME_BYTES])
 {
 	enum { UTF8_STRING = 12, PRINTABLE_STRING = 19, T61_STRING = 20, IA5_STRING = 22 };
+	/* The header is a tag and a length byte. Above 0x80, that counts further length bytes. */
 	const size_t head = size >= 2 && der[1] > 0x80 ? 2u + (der[1] & 0x7fu) : 2u;
 
 	name[0] = '\0';
@@ -356,7 +358,7 @@ void tls_session_common_name(struct tls_session *t, char name[TLS_NAME_BYTES])
 	if (!chain || count == 0 || gnutls_x509_crt_init(&certificate) < 0)
 		return;
 	int code = gnutls_x509_crt_import(certificate, &chain[0], GNUTLS_X509_FMT_DER);
-	/* The names are read as DER, because GnuTLS's text has backslashes before commas. */
+	/* The names are read as raw DER (the 1), because GnuTLS's text form escapes commas. */
 	for (unsigned i = 0; code == 0; i++) {
 		uint8_t der[TLS_NAME_BYTES + 8];
 		size_t size = sizeof(der);

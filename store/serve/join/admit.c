@@ -32,8 +32,8 @@ static void waited_op_done(struct store_op *op)
 	sem_post(&((struct waited_op *)op)->done);
 }
 
-/* Runs a change of the membership or a command, or a read barrier if both are NULL, and waits for
- * its end. */
+/* Runs the membership change `q`, or the command `c`, or a read barrier if both are NULL, and waits
+ * for the result. On failure, `why` gets the reason. */
 static int run_and_wait(struct store *s, const struct member_request *q, const struct command *c,
 			char why[JOIN_WHY_BYTES])
 {
@@ -97,11 +97,11 @@ static const struct overview_member *find_member(const struct overview *v, const
 	return NULL;
 }
 
-/* For `join --replace`, checks that the old member is down. If the new machine has the old member's
- * name, it takes that member over, and moves it to its own address. If it has only the address, the
- * old member is moved to an unused port. */
-static int make_way(struct store *s, const struct admit_request *q, struct admission *done,
-		    char why[JOIN_WHY_BYTES])
+/* For `join --replace`, waits briefly for the old member to count as down. If the new machine has
+ * its name, it takes that member over, and moves it to its own address. If it has only its address,
+ * the old member is moved to an unused port. *done records the changes for admit_undo. */
+static int prepare_replacement(struct store *s, const struct admit_request *q,
+			       struct admission *done, char why[JOIN_WHY_BYTES])
 {
 	int64_t deadline_ns = clock_mono_ns() + DOWN_WAIT_NS;
 	const struct overview_member *old;
@@ -183,12 +183,12 @@ int admit_learner(struct store *s, const struct token_terms *terms, const struct
 		snprintf(why, JOIN_WHY_BYTES, "not a valid node name and HOST:PORT");
 		return -EINVAL;
 	}
-	bool once = false;
-	int error = run_and_wait(s, NULL, NULL, why);
+	bool once = false;                            /* True for a single-use token. */
+	int error = run_and_wait(s, NULL, NULL, why); /* A read barrier, to see new tokens. */
 	if (!error)
 		error = explain_token(token_check_record(store_mvcc(s), terms, &once), why);
 	if (!error && q->replaces[0])
-		error = make_way(s, q, done, why);
+		error = prepare_replacement(s, q, done, why);
 	if (error)
 		return error;
 	error = done->added ? run_and_wait(s, &add, NULL, why) : 0;

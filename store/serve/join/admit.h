@@ -27,8 +27,8 @@ int admit_learner(struct store *s, const struct token_terms *terms, const struct
 /* Undoes the membership changes for a machine whose join has failed. Returns 0 if its learner is
  * gone. Never removes a voter. */
 int admit_undo(struct store *s, const struct admit_request *q, const struct admission *done);
-/* Deletes the record of a single-use token. Returns -ENOENT if another machine has already used
- * it. */
+/* Consumes a single-use token by deleting its record. Returns -ENOENT if another machine has
+ * already used it. */
 int admit_use_token(struct store *s, const struct token_terms *terms, char why[JOIN_WHY_BYTES]);
 
 #endif

@@ -37,8 +37,8 @@ struct attempt {
 	int first_error;
 };
 
-/* Frames the first message of a join (the knock) for a member's nanomsg socket. As from a PUSH
- * socket over TCP, a greeting and a length precede the message. */
+/* Builds the knock for a member's Raft port, framed as a nanomsg PUSH socket (protocol 0x50) would
+ * send it over TCP: a greeting, a big-endian length, and the message. */
 static void knock_build(struct attempt *a, const struct token *t, const char *address)
 {
 	static const uint8_t greeting[8] = {0, 'S', 'P', 0, 0, 0x50, 0, 0};
@@ -129,6 +129,7 @@ static void explain_silence(const struct attempt *a, const struct token *t, cons
 			  a->first_error == -ENOENT ? "unknown host" : strerror(-a->first_error));
 }
 
+/* Listens on `listen`, and resolves `address`, at which members will connect, into `numeric`. */
 static int listen_at(struct join_conn *listener, const char *address, const char *listen,
 		     char numeric[HOST_PORT_NUMERIC_BYTES], struct error *why)
 {
@@ -151,7 +152,7 @@ int join_connect(struct join_conn *c, const struct token *t, const char *address
 		 const char *listen, int64_t timeout_ns, struct error *why)
 {
 	char numeric[HOST_PORT_NUMERIC_BYTES];
-	struct attempt a = {.listener = *c};
+	struct attempt a = {.listener = *c}; /* Copies of *c inherit fd -1 and `cancelled`. */
 
 	for (unsigned i = 0; i < TOKEN_ADDRESSES_MAX; i++)
 		a.knocks[i] = *c;

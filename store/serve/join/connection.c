@@ -42,7 +42,7 @@ static void join_conn_set(struct join_conn *c, int level, int option, int value)
 	setsockopt(c->fd, level, option, &value, sizeof(value));
 }
 
-/* Makes the socket, and passes the address to `use`, which is connect(2) or bind(2). */
+/* Creates a socket, and calls `use`, which is connect(2) or bind(2), with the numeric address. */
 static int join_conn_open(struct join_conn *c, const char *address,
 			  int (*use)(int, __CONST_SOCKADDR_ARG, socklen_t))
 {

@@ -23,13 +23,12 @@ struct join_conn {
 
 /* Sets the deadline to `wait_ns` from now. */
 void join_conn_allow(struct join_conn *c, int64_t wait_ns);
-/* These three functions open the connection's socket, and store it in c->fd. Call join_conn_close
- * even if they fail. */
+/* Connect, listen or accept, and store the new socket in c->fd. Connect and accept wait until the
+ * deadline; accept retries after any error. Call join_conn_close even if they fail. */
 int join_conn_connect(struct join_conn *c, const char *address);
 int join_conn_listen(struct join_conn *c, const char *address);
 int join_conn_accept(struct join_conn *listener, struct join_conn *c);
-/* Closes the socket, and wipes the session keys and the last message. The struct can be used
- * again. */
+/* Closes the socket, and wipes the session keys and the last message. The struct is reusable. */
 void join_conn_close(struct join_conn *c);
 
 /* These two functions transfer exactly `size` bytes, unencrypted. */

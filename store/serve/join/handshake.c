@@ -81,8 +81,8 @@ void handshake_knock(struct handshake *h, const struct token *t, const char *add
 	writer_raw(out, mac, MAC_BYTES);
 }
 
-/* Decodes the first message of a join (the knock), and verifies its MAC. Its token must have the
- * role `role`. */
+/* Decodes a knock, and verifies its MAC with the PSK derived from the cluster's secret and the
+ * knock's terms. Its token must have the role `role`. */
 static int knock_open(const struct secret *secret, struct span message, enum token_role role,
 		      struct knock *out)
 {
@@ -146,7 +146,7 @@ int handshake_answer(const struct knock *k, uint8_t hello[HANDSHAKE_HELLO_BYTES]
 	session_mix_psk(out, k->psk);
 	writer_raw(&w, HANDSHAKE_MAGIC, HANDSHAKE_MAGIC_BYTES);
 	writer_raw(&w, public_key, sizeof(public_key));
-	session_seal(out, (struct span){"", 0}, &w);
+	session_seal(out, (struct span){"", 0}, &w); /* Its tag proves that we know the PSK. */
 	memcpy(hello, w.data, HANDSHAKE_HELLO_BYTES);
 	writer_free(&w);
 	return 0;

@@ -1,6 +1,6 @@
 /* Both sides of a mirror's join. The new machine sends one message (the knock) with a MAC made from
  * its token, and the member answers with the mirror's secret, encrypted. If the MAC is wrong, it
- * answers only with the magic bytes "tlyJ". */
+ * answers only with the magic bytes "tlyJ". A mirror is a read-only copy that is not in Raft. */
 #include "store/serve/join/mirror.h"
 
 #include "base/clock.h"
@@ -24,8 +24,8 @@
 
 /* --- the member --- */
 
-/* Appends the secret that the token's tickets describe. While the cluster has two secrets, the
- * mirror gets one for each. Returns NULL, or the reason for a refusal. */
+/* Appends the mirror's secret, derived from the cluster's by the steps (tickets) in the token.
+ * During a key rotation there are two of each. Returns NULL, or the reason for a refusal. */
 static const char *format_keys(const struct secret *secret, struct mvcc *m,
 			       const struct token_terms *terms, struct writer *out)
 {
@@ -66,13 +66,13 @@ static const char *token_refusal(const struct join_gate *gate, const struct knoc
 {
 	if (token_expired(&k->terms, clock_wall_ns()))
 		return "the token has expired: run tallyctl token --mirror LABEL on a member";
-	const int error = gate->pass(gate->ctx, k);
+	const int error = gate->pass(gate->ctx, k); /* Consumes a single-use token. */
 	if (error == -ENOENT)
 		return JOIN_MIRROR_TOKEN_GONE;
 	return error ? ASK_AGAIN : NULL;
 }
 
-/* Encodes a refusal, or what the mirror needs to start. `voters` carries its upstreams here. */
+/* Encodes a refusal, or what the mirror needs to start. `voters` lists the nodes to fetch from. */
 static void encode_reply(const struct join_offer *offer, const struct join_gate *gate,
 			 struct store *s, const struct knock *k, struct writer *out)
 {
@@ -108,7 +108,7 @@ void join_mirror_answer(const struct join_offer *offer, const struct join_gate *
 	writer_clear(out);
 	if (handshake_check_mirror(offer->secret, message, &k) != 0 ||
 	    handshake_answer(&k, hello, &session) != 0) {
-		store_count_refused(s, false);
+		store_count_refused(s, false); /* Failed authentication, not a replay. */
 		writer_raw(out, HANDSHAKE_MAGIC, HANDSHAKE_MAGIC_BYTES);
 		return;
 	}
@@ -129,7 +129,7 @@ static int send_knock(struct join_conn *c, struct span knock)
 	struct writer w = {0};
 
 	writer_raw(&w, greeting, sizeof(greeting));
-	writer_u64(&w, 0);
+	writer_u64(&w, 0); /* The length, filled in below. */
 	const size_t begin = w.size;
 	writer_raw(&w, request_id, sizeof(request_id));
 	writer_raw(&w, knock.data, knock.size);
@@ -140,7 +140,7 @@ static int send_knock(struct join_conn *c, struct span knock)
 	return error;
 }
 
-/* Reads the answer of a nanomsg REP socket into c->received. */
+/* Reads a nanomsg REP socket's answer into c->received, skipping its greeting and request id. */
 static int receive_answer(struct join_conn *c)
 {
 	uint8_t head[GREETING_BYTES + sizeof(uint64_t) + REQUEST_ID_BYTES];
@@ -198,7 +198,7 @@ static int ask_member(struct join_conn *c, const struct token *t, const char *me
 	struct handshake h;
 	int error = host_port_resolve(member, numeric);
 
-	handshake_knock(&h, t, "", &knock);
+	handshake_knock(&h, t, "", &knock); /* No address: the member does not connect back. */
 	for (bool again = !error; again;) {
 		join_conn_allow(c, patience_ns);
 		error = ask_once(c, numeric, (struct span){knock.data, knock.size}, h, out);
@@ -217,7 +217,7 @@ static int ask_member(struct join_conn *c, const struct token *t, const char *me
 int join_mirror_ask(struct join_conn *c, const struct token *t, int64_t timeout_ns,
 		    struct admit_reply *out, struct error *why)
 {
-	const char *denier = NULL;
+	const char *denier = NULL; /* A member that answered, but rejected the token's MAC. */
 	int first_error = 0;
 
 	for (unsigned i = 0; i < t->addresses_count; i++) {

@@ -30,8 +30,7 @@ struct slot {
 	struct join_server *server;
 	struct knock knock;
 	pthread_t thread;
-	/* True while this slot has a thread that serves a join, until pthread_join(3) has reaped
-	 * it. */
+	/* True while this slot has a thread, until pthread_join(3) has reaped it. */
 	bool used;
 	bool admits;       /* True once the thread may change the membership. */
 	atomic_bool ended; /* True once the thread has done its work. */
@@ -67,7 +66,7 @@ static int receive_request(struct join_conn *c, const struct knock *k, struct ad
 	if (!error)
 		error = join_conn_write(c, hello, sizeof(hello));
 	if (!error)
-		error = join_conn_receive(c, 2 * sizeof(*out), &message);
+		error = join_conn_receive(c, 2 * sizeof(*out), &message); /* A generous limit. */
 	return error ? error : admit_request_decode(message, out);
 }
 
@@ -76,7 +75,7 @@ static int check_token(struct join_server *j, const struct knock *k, char why[JO
 	if (token_expired(&k->terms, clock_wall_ns()))
 		snprintf(why, JOIN_WHY_BYTES,
 			 "the token has expired: run tallyctl token on a member");
-	else if (store_check_clock(j->store) != 0)
+	else if (store_check_clock(j->store) != 0) /* Then the expiry can't be trusted. */
 		snprintf(why, JOIN_WHY_BYTES,
 			 "the clock of the member that answers is wrong: see tallyctl status");
 	return why[0] ? -EKEYEXPIRED : 0;
@@ -107,11 +106,12 @@ static bool answer_request(struct join_server *j, struct join_conn *c, const str
 	admit_reply_encode(&w, &reply);
 	secret_file_free(secret);
 	join_conn_allow(c, STEP_NS);
-	join_conn_send(c, &w);
+	join_conn_send(c, &w); /* If this fails, await_outcome undoes the admission. */
 	return !error;
 }
 
-/* Waits until the new node serves. Removes its learner if the new machine gives up or dies. */
+/* Waits for the new machine's report that its node has started. If the machine gives up or dies,
+ * removes its learner and confirms that. If this member is stopping (-EINTR), the learner stays. */
 static void await_outcome(struct join_server *j, struct join_conn *c, const struct admit_request *q,
 			  const struct admission *admission)
 {
@@ -124,7 +124,7 @@ static void await_outcome(struct join_server *j, struct join_conn *c, const stru
 	    (!error && span_equal(outcome, (struct span){&(uint8_t){ADMIT_KEEP}, 1})))
 		return;
 	error = admit_undo(j->store, q, admission);
-	/* A member that has only asked to move leaves nothing to undo. */
+	/* If the machine took over an existing member, no learner was added. */
 	if (admission->added)
 		log_info("join of %s was not finished: %s", q->who.name,
 			 error ? "it may still be a member" : "it was rolled back");
@@ -135,8 +135,8 @@ static void await_outcome(struct join_server *j, struct join_conn *c, const stru
 	join_conn_send(c, &done);
 }
 
-/* Waits for an earlier join from the same address. If that join was killed, its learner is about to
- * be removed, and is still in the way. */
+/* Waits up to STEP_NS for an earlier join from the same address: if that was killed, its learner is
+ * still being removed. Then sets `admits`, which makes later joins wait for this one. */
 static void await_earlier_join(struct slot *own)
 {
 	struct join_server *j = own->server;
@@ -217,7 +217,8 @@ bool join_server_knock(void *server, struct span message)
 	return true;
 }
 
-/* Uses up a mirror's token. The slot keeps the result while the machine repeats its knock. */
+/* The thread that consumes a mirror's single-use token. It then keeps the slot, with the result in
+ * `used_up`, until a repeated knock has collected it (`told`), or STEP_NS has passed. */
 static void *slot_use_token(void *ctx)
 {
 	struct slot *slot = ctx;
@@ -236,7 +237,7 @@ static void *slot_use_token(void *ctx)
 static int pass_mirror_token(void *server, const struct knock *k)
 {
 	struct join_server *j = server;
-	struct slot *own = NULL;
+	struct slot *own = NULL; /* The slot that an earlier copy of this knock started. */
 	bool once = false;
 
 	pthread_mutex_lock(&j->lock);

@@ -83,6 +83,7 @@ void token_issue_mirror(const struct secret *secret, uint32_t expires_s,
 {
 	*out = (struct token){.terms = {.role = TOKEN_MIRROR, .expires_s = expires_s}};
 	secret_random(&out->terms.salt, sizeof(out->terms.salt));
+	/* The tickets are the steps that derive the mirror's secret from the cluster's. */
 	memcpy(out->terms.tickets, mirror->tickets, out->terms.tickets_size = mirror->tickets_size);
 	token_derive_psk(secret, &out->terms, out->psk);
 }
@@ -210,7 +211,7 @@ int token_parse(const char *text, struct token *out)
 	do
 		address_decode(&r, t.addresses[t.addresses_count++]);
 	while (reader_left(&r) > 0 && t.addresses_count < TOKEN_ADDRESSES_MAX);
-	if (!reader_done(&r))
+	if (!reader_done(&r)) /* The CRC matched, so the format must be another version's. */
 		return -EPROTONOSUPPORT;
 	memcpy(t.psk, psk.data, sizeof(t.psk));
 	*out = t;

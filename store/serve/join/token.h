@@ -45,8 +45,7 @@ struct token {
 	char addresses[TOKEN_ADDRESSES_MAX][TOKEN_ADDRESS_BYTES];
 };
 
-/* Makes a join token that names no member yet. The caller must add at least one member's
- * address. */
+/* Makes a join token without addresses. The caller must add that of at least one member. */
 void token_issue(const struct secret *secret, uint32_t expires_s, struct token *out);
 /* Works like token_issue, for a machine that is to become a mirror with the secret `mirror`. */
 void token_issue_mirror(const struct secret *secret, uint32_t expires_s,
@@ -57,20 +56,23 @@ void token_derive_psk(const struct secret *secret, const struct token_terms *ter
 bool token_is_of(const struct token *t, const struct secret *secret);
 bool token_expired(const struct token_terms *terms, int64_t wall_ns);
 
-/* Sets whether a newly issued token is valid only while it has a record in the registry. */
+/* Sets whether a newly issued token is valid only while it has a record in the registry. The flag
+ * is SALT_MARK in the salt's upper half, so a random salt that has it by chance is inverted. */
 void token_set_needs_record(const struct secret *secret, bool needs, struct token *t);
 bool token_needs_record(const struct token_terms *terms);
 /* Writes the name of the token's record. Its part after the prefix is the ID that users see. The
  * record's value is one byte that is 1 for a single-use token, and then the label of any
  * mirrors. */
 struct span token_record_name(const struct token_terms *terms, char out[TOKEN_RECORD_NAME_BYTES]);
-/* Returns 0 if the token needs no record or has one, and sets *once for a single-use token. Returns
- * -ENOENT if it was revoked or used, or an error of mvcc.h. It passes no read barrier. */
+/* Returns 0 if the token needs no record or has one, and sets *once if the record's first byte
+ * marks it as single-use. Returns -ENOENT if it was revoked or used, or an error of mvcc.h. It
+ * reads local state, without a read barrier. */
 struct mvcc;
 int token_check_record(struct mvcc *m, const struct token_terms *terms, bool *once);
 
 void token_terms_encode(struct writer *w, const struct token_terms *terms);
-/* Decodes a token's role, expiry and salt. An unknown role puts the reader into its error state. */
+/* Decodes a token's role, expiry and salt, and for a mirror the data that derives its secret
+ * (tickets). An unknown role puts the reader into its error state. */
 void token_terms_decode(struct reader *r, struct token_terms *out);
 
 /* Writes the token as one word of letters, digits, `-` and `_`. It never begins with `-`. */

@@ -24,7 +24,7 @@ static bool client_address(const struct overview_member *m, char out[STORE_ADDRE
 		return false;
 	if (reported[0] != ':' && !host_is_wildcard(host))
 		return host_port_parse(reported, 0, out, STORE_ADDRESS_MAX) == 0;
-	/* A single node may have no member address. */
+	/* A single node may have no member address: use its default route's. Port 1 is a dummy. */
 	if (!m->who.address[0])
 		host_port_source(FAR_IPV4, 1, own);
 	return host_port_join(m->who.address[0] ? m->who.address : own, port, out,

@@ -9,8 +9,8 @@ struct upstreams {
 	char addresses[STORE_MEMBERS_MAX + 1][STORE_ADDRESS_MAX];
 };
 
-/* Collects the client= addresses from the members' status reports, without waiting. This node comes
- * first, and members that are down come last. Any thread may call this. */
+/* Collects the client= addresses from the members' status reports: this node first, members that
+ * are down last. If none is usable, falls back to this node's. Never blocks; for any thread. */
 void upstreams_collect(struct store *s, struct upstreams *out);
 
 #endif

@@ -50,7 +50,7 @@ static unsigned pick_random(struct balance *b, uint64_t among)
 	unsigned nth = (unsigned)(random_next(&b->random) % (unsigned)__builtin_popcountll(among));
 
 	while (nth-- > 0)
-		among &= among - 1;
+		among &= among - 1; /* Clear the lowest set bit. */
 	return (unsigned)__builtin_ctzll(among);
 }
 
@@ -71,7 +71,8 @@ static unsigned pick_least(struct balance *b, uint64_t among)
 	return pick_round_robin(b, least);
 }
 
-/* Smooth weighted round robin: each endpoint gains its weight, and the richest pays the total. */
+/* Smooth weighted round robin: adds each weight to its endpoint's credit, picks the highest credit,
+ * and subtracts the total weight from that one. */
 static unsigned pick_weighted(struct balance *b, uint64_t among)
 {
 	int64_t total = 0;
@@ -136,6 +137,7 @@ void balance_init(struct balance *b, enum balance_policy policy, const uint32_t 
 	}
 	if (policy != BALANCE_WEIGHTED)
 		return;
+	/* Start at a random point of the cycle, so that short-lived clients spread their load. */
 	for (uint64_t turns = seed % total; turns > 0; turns--)
 		balance_pick(b, 0, 0);
 }

@@ -26,10 +26,7 @@ enum balance_policy {
 	BALANCE_WEIGHTED
 };
 
-/*
- * Parses a policy name: round_robin, random, least_connections or weighted. Returns -EINVAL for any
- * other text.
- */
+/* Parses round_robin, random, least_connections or weighted. Returns -EINVAL otherwise. */
 int balance_policy_parse(const char *text, enum balance_policy *out);
 
 struct balance_endpoint {
@@ -54,28 +51,21 @@ struct balance {
 	struct balance_endpoint endpoints[BALANCE_ENDPOINTS_MAX];
 };
 
-/*
- * Initializes a balancer for 1 to BALANCE_ENDPOINTS_MAX endpoints. All weights must be above 0. The
- * seed chooses the first endpoint of round robin, and feeds the random policy.
- */
+/* Initializes a balancer for 1 to BALANCE_ENDPOINTS_MAX endpoints. All weights must be above 0. The
+ * seed chooses the first endpoint of round robin, and feeds the random policy. */
 void balance_init(struct balance *b, enum balance_policy policy, const uint32_t *weights,
 		  unsigned count, uint64_t seed);
-/*
- * Returns the endpoint for the next request. Bit i of `avoid` excludes endpoint i, unless no other
- * endpoint is left.
- */
+/* Returns the endpoint for the next request: a healthy one by the policy, or else the one whose
+ * back-off ends first. Bit i of `avoid` excludes endpoint i, unless no other endpoint is left. */
 unsigned balance_pick(struct balance *b, uint64_t avoid, int64_t now_ns);
-/*
- * Call balance_started when endpoint i gets a request. Call balance_finished when the request ends,
- * with any result.
- */
+/* Records that endpoint i gets a request. If it has failed before, this one is a probe (trial). */
 void balance_started(struct balance *b, unsigned i, int64_t now_ns);
+/* Records that a request to endpoint i has ended, with any result. */
 void balance_finished(struct balance *b, unsigned i);
-/*
- * Call balance_failed when endpoint i could not serve a request, and balance_ok when it could. A
- * regular error reply counts as served.
- */
+/* Records that endpoint i could not serve a request, and doubles its back-off. The failure of a
+ * probe (trial) counts even during a back-off. */
 void balance_failed(struct balance *b, unsigned i, int64_t now_ns);
+/* Records that endpoint i has served a request. A regular error reply counts as served. */
 void balance_ok(struct balance *b, unsigned i);
 
 #endif

@@ -32,8 +32,7 @@ union header_control {
 
 static void channel_set_option(int s, int level, int option, int value)
 {
-	/* Errors from setting the socket option are ignored: a transport that lacks the option is
-	 * only slower. */
+	/* Errors are ignored: a transport that lacks the option is only slower. */
 	(void)nn_setsockopt(s, level, option, &value, sizeof(value));
 }
 
@@ -52,7 +51,7 @@ struct channel *channel_open(const char *url, const struct secret *secret, int *
 		*error = -nn_errno();
 		return NULL;
 	}
-	channel_set_option(s, NN_SOL_SOCKET, NN_RCVMAXSIZE, -1);
+	channel_set_option(s, NN_SOL_SOCKET, NN_RCVMAXSIZE, -1); /* No size limit. */
 	channel_set_option(s, NN_SOL_SOCKET, NN_RECONNECT_IVL, RECONNECT_MS);
 	channel_set_option(s, NN_TCP, NN_TCP_NODELAY, 1);
 	tcp_url_set_family(s, url);
@@ -80,7 +79,8 @@ void channel_close(struct channel *c)
 	free(c);
 }
 
-/* Sends a message under a new request ID. Returns -EAGAIN if the socket can't take it yet. */
+/* Sends a message under a new request ID. A raw socket takes the ID as an SP_HDR control message: a
+ * size_t length, then the big-endian ID. Returns -EAGAIN if the socket can't take it yet. */
 static int send_bytes(struct channel *c, struct span bytes)
 {
 	union header_control control = {0};
@@ -103,8 +103,8 @@ static int send_bytes(struct channel *c, struct span bytes)
 	return 0;
 }
 
-/* Returns 1 if the reply to the last sent message has arrived, or else 0. Other replies are
- * dropped. */
+/* Returns 1 if the reply to the last sent message has arrived, or else 0. A reply with another
+ * request ID, which nanomsg passes in the control message after a size_t length, is dropped. */
 static int receive_bytes(struct channel *c, void **out, size_t *size)
 {
 	union header_control control = {0};
@@ -232,6 +232,7 @@ int channel_receive(struct channel *c, void **message, struct span *body)
 		return 1;
 	}
 	int rc = sealed_decode(c->secret, received, size, c->last.nonce, &head, body);
+	/* An empty answer acknowledges one piece of a large request, so send the next. */
 	if (rc == 0 && head.kind == SEALED_ANSWER && body->size == 0 && c->rest.size > 0) {
 		nn_freemsg(received);
 		return send_next_piece(c) ? -ECONNRESET : 0;
@@ -241,9 +242,9 @@ int channel_receive(struct channel *c, void **message, struct span *body)
 		return 1;
 	}
 	nn_freemsg(received);
-	if (rc)
+	if (rc) /* Ignore a message that fails authentication: it may be forged. */
 		return 0;
-	c->seal = CHANNEL_NEW;
+	c->seal = CHANNEL_NEW; /* An authentic non-answer: the endpoint has lost our session. */
 	return -ECONNRESET;
 }
 

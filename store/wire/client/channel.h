@@ -52,37 +52,26 @@ struct channel {
 	struct channel *next; /* The client uses this link for its list of idle channels. */
 };
 
-/*
- * Starts to connect, and does not wait. `secret` is borrowed until channel_close; NULL disables
- * encryption. If nanomsg fails, returns NULL and sets *error to a negative errno.
- */
+/* Starts to connect, and does not wait. `secret` is borrowed until channel_close; NULL disables
+ * encryption. If nanomsg fails, returns NULL and sets *error to a negative errno. */
 struct channel *channel_open(const char *url, const struct secret *secret, int *error);
 void channel_close(struct channel *c);
-/*
- * Sends a copy of the request. Returns -EAGAIN if the channel is not connected: the request was
- * then certainly not sent.
- */
+/* Sends a copy of the request, or advances the session handshake. An idle session is renewed, since
+ * the endpoint may have evicted it. -EAGAIN means not connected yet, and certainly not sent. */
 int channel_send(struct channel *c, struct span bytes);
 /* Returns the descriptor to poll after channel_send has failed. When it is readable, try again. */
 int channel_ready_fd(const struct channel *c);
-/*
- * Returns 1 with the reply, or 0 if no reply has arrived. Free *message with channel_message_free.
+/* Returns 1 with the reply, or 0 if no reply has arrived. Free *message with channel_message_free.
  * Returns -ECONNRESET if the endpoint does not know the session. The request may then have been
- * executed or not, and the channel starts again with HELLO.
- */
+ * executed or not, and the channel starts again with HELLO. */
 int channel_receive(struct channel *c, void **message, struct span *body);
 void channel_message_free(void *message);
-/*
- * Returns true if the endpoint has rejected the secret. The channel has then sent no request, only
- * its HELLO handshake.
- */
+/* Returns true if the endpoint has rejected the secret. Only HELLO, and no request, was sent. */
 bool channel_denied(const struct channel *c);
 /* Returns true if the channel was never connected, and an attempt to connect has failed. */
 bool channel_refused(const struct channel *c);
-/*
- * Returns true if the connection was lost, so a pending request will get no reply. Close the
- * channel then, even if nanomsg has reconnected.
- */
+/* Returns true if the connection was lost, so a pending request will get no reply. Close the
+ * channel then, even if nanomsg has reconnected. */
 bool channel_broken(const struct channel *c);
 /* Registers the channel with the epoll descriptor `alarm`, so that a lost connection wakes the
  * caller. Its events have `send_fd` as their data. */

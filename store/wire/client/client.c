@@ -1,6 +1,7 @@
 /* The client library. A call is one request, which is retried on the configured nodes (endpoints)
  * until it is answered or times out; each attempt is a try. Connections (channels) are pooled. A
- * write is never resent if it may have been applied. */
+ * write is never resent if it may have been applied. call->on is the index of the endpoint being
+ * tried, and call->only forbids failing over to another. */
 #include "store/wire/client/client.h"
 
 #include "base/alloc.h"
@@ -93,7 +94,7 @@ int client_open(const struct client_config *config, struct client **out, struct 
 	c->timeout_ns = config->timeout_ns;
 	c->secret = config->secret;
 	c->signs = config->signs;
-	c->alarm = epoll_create1(EPOLL_CLOEXEC);
+	c->alarm = epoll_create1(EPOLL_CLOEXEC); /* On failure, calls poll for lost connections. */
 	while (rc == 0) {
 		size_t size = strcspn(text, ",");
 		rc = add_endpoint(c, text, size, weights, why);
@@ -149,7 +150,7 @@ static void drop_channel(struct client *c, struct client_call *call)
 {
 	if (!call->channel)
 		return;
-	if (call->state == CALL_SENT)
+	if (call->state == CALL_SENT) /* Only then was it counted as a working connection. */
 		c->endpoints[call->on].connected--;
 	channel_close(call->channel);
 	call->channel = NULL;
@@ -170,8 +171,8 @@ static void release_channel(struct client *c, struct client_call *call)
 	call->channel = NULL;
 }
 
-/* Returns an idle channel to the endpoint, or else opens a new channel. Broken idle channels are
- * closed. */
+/* Reuses an idle channel to the endpoint, closing any broken ones, or else opens a new channel. A
+ * local endpoint is a unix socket, which needs no secret. */
 static struct channel *acquire_channel(struct client *c, struct client_endpoint *e, int *error)
 {
 	char url[ADDRESS_URL_MAX];
@@ -179,7 +180,7 @@ static struct channel *acquire_channel(struct client *c, struct client_endpoint 
 	while (e->idle) {
 		struct channel *channel = e->idle;
 		e->idle = channel->next;
-		e->connected--;
+		e->connected--; /* call_send counts it again. */
 		if (!channel_broken(channel))
 			return channel;
 		channel_close(channel);
@@ -203,8 +204,8 @@ static void call_finish(struct client *c, struct client_call *call, int error)
 	c->calls_count--;
 }
 
-/* Ends a failed attempt to send a call, and schedules the next attempt. If `other` is true, the
- * call moves to another endpoint. */
+/* Ends a failed attempt and schedules the next. With `other`, the call moves to another endpoint
+ * immediately, or pauses if it has tried them all. Otherwise it retries after a short pause. */
 static void call_schedule_retry(struct client *c, struct client_call *call, int64_t now, bool other)
 {
 	if (call->channel)
@@ -259,7 +260,7 @@ static void try_denied(struct client *c, struct client_call *call, int64_t now, 
 	call_finish(c, call, -EACCES);
 }
 
-/* Returns the time at which a sent call must be looked at, if no descriptor wakes it. */
+/* Returns when to check a sent call next. It must poll if a lost connection would not wake it. */
 static int64_t call_next_check(const struct client_call *call, int64_t now)
 {
 	if (!channel_is_armed(call->channel))
@@ -335,7 +336,7 @@ static void call_connecting(struct client *c, struct client_call *call, int64_t 
 /* Returns true if a reply with this error should be retried on another endpoint. */
 static bool should_fail_over(const struct client *c, const struct client_call *call, int error)
 {
-	if (error == -EBUSY)
+	if (error == -EBUSY) /* The node did not run the request, so even a write is safe. */
 		return true;
 	if (call->only || c->count == 1 || request_writes(call->type))
 		return false;
@@ -366,7 +367,7 @@ static void call_answered(struct client *c, struct client_call *call, int64_t no
 		snprintf(call->why, sizeof(call->why), "%s: %.*s",
 			 c->endpoints[call->on].address.text, (int)response.text.size,
 			 response.text.data ? (const char *)response.text.data : "");
-		if (response.error != -EBUSY)
+		if (response.error != -EBUSY) /* A busy endpoint is healthy: no back-off. */
 			balance_failed(&c->balance, call->on, now);
 		response_done(&response);
 		channel_message_free(message);
@@ -384,8 +385,7 @@ static void call_answered(struct client *c, struct client_call *call, int64_t no
 	call_finish(c, call, 0);
 }
 
-/* Checks a sent call for its response, a lost connection, or, for a read, the end of its
- * attempt. */
+/* Checks a sent call for its response, a lost connection, or (reads only) the attempt's timeout. */
 static void call_sent(struct client *c, struct client_call *call, int64_t now)
 {
 	void *message = NULL;
@@ -457,7 +457,7 @@ static void client_encode(struct client *c, struct rpc_request r, struct writer 
 		if (c->author.size == 0) {
 			struct author a = {.uid = getuid()};
 			users_look_up(a.uid, a.user);
-			a.login_uid = a.uid == 0 ? login_uid_of_self() : 0;
+			a.login_uid = a.uid == 0 ? login_uid_of_self() : 0; /* Who ran sudo. */
 			if (a.login_uid != 0)
 				users_look_up(a.login_uid, a.login);
 			author_encode(&c->author, &a);
@@ -492,6 +492,7 @@ int client_submit(struct client *c, struct client_call *call, const struct rpc_r
 	return 0;
 }
 
+/* Runs the callbacks of finished calls. It detaches the list first, since they may submit calls. */
 static unsigned complete_finished_calls(struct client *c)
 {
 	unsigned count = 0;
@@ -509,7 +510,8 @@ static unsigned complete_finished_calls(struct client *c)
 	return count;
 }
 
-/* Makes each call whose connection may be lost check it now. */
+/* Reads the epoll descriptor that reports possibly lost connections, and makes their calls
+ * check. */
 static void read_alarm(struct client *c, int64_t now)
 {
 	struct epoll_event events[CLIENT_CALLS_MAX];
@@ -595,7 +597,7 @@ void client_cancel(struct client *c, struct client_call *call)
 		balance_finished(&c->balance, call->on);
 	drop_channel(c, call);
 	call_finish(c, call, -EINTR);
-	LIST_REMOVE(call, link);
+	LIST_REMOVE(call, link); /* Take it off c->finished, so that no callback runs. */
 }
 
 void client_call_done(struct client_call *call)

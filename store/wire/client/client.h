@@ -43,10 +43,8 @@ struct client_config {
 struct client;
 struct channel;
 
-/*
- * Creates a client, but does not connect yet. If the list of endpoints is malformed, empty or too
- * long, returns -EINVAL and writes one line into `why`.
- */
+/* Creates a client from a comma-separated list of endpoints, but does not connect yet. If the list
+ * is malformed, empty or too long, returns -EINVAL and writes one line into `why`. */
 int client_open(const struct client_config *config, struct client **out, struct error *why);
 /* Frees the client, which may be NULL. No call may be in flight. */
 void client_close(struct client *c);
@@ -101,20 +99,15 @@ struct client_call {
 
 /* Starts a call with a copy of the request. Returns -EBUSY if too many calls are in flight. */
 int client_submit(struct client *c, struct client_call *call, const struct rpc_request *r);
-/*
- * Runs the client until a call finishes, `timeout_ns` passes, or no call is in flight. Returns the
- * number of calls that have finished.
- */
+/* Runs the client until a call finishes, `timeout_ns` passes, or no call is in flight. Returns the
+ * number of calls that have finished. */
 unsigned client_run(struct client *c, int64_t timeout_ns);
-/* Works like client_run, but waits with the signal mask `mask`, as ppoll(2) does, and also returns
- * after a signal handler has run. */
+/* Advances all calls until one finishes, `timeout_ns` passes, or none is in flight, and returns the
+ * number that finished. A `mask` is passed to ppoll(2), and makes a signal end the wait too. */
 unsigned client_run_unblocking(struct client *c, int64_t timeout_ns, const sigset_t *mask);
 /* Submits one call, and runs the client until this call has finished. Returns call->error. */
 int client_call(struct client *c, struct client_call *call, const struct rpc_request *r);
-/*
- * Abandons a call in flight, without invoking its `done` callback. A cancelled write may still be
- * applied.
- */
+/* Abandons a call in flight, without invoking `done`. A cancelled write may still be applied. */
 void client_cancel(struct client *c, struct client_call *call);
 /* Frees the result of a finished call. The call may then be submitted again. */
 void client_call_done(struct client_call *call);

@@ -23,7 +23,7 @@ static bool address_number_parse(const char *text, size_t size, unsigned long ma
 {
 	unsigned long n = 0;
 
-	if (size == 0 || size > 5)
+	if (size == 0 || size > 5) /* The limit on digits rules out overflow. */
 		return false;
 	for (size_t i = 0; i < size; i++) {
 		if (text[i] < '0' || text[i] > '9')
@@ -86,7 +86,7 @@ static int weight_strip(char *text, uint32_t *weight)
 	unsigned long number;
 
 	*weight = 1;
-	if (!star || is_directory(text))
+	if (!star || is_directory(text)) /* A directory's name may contain a star. */
 		return 0;
 	if (!address_number_parse(star + 1, strlen(star + 1), ADDRESS_WEIGHT_MAX, &number))
 		return -EINVAL;

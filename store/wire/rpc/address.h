@@ -31,36 +31,26 @@ struct address {
 	int dir_fd;
 };
 
-/*
- * Parses an address. Only a host name without a port causes a DNS lookup. If the address is
- * malformed, returns -EINVAL and writes one line into `why`.
- */
+/* Parses an address. Only a host name without a port causes a DNS lookup. If the address is
+ * malformed, returns -EINVAL and writes one line into `why`. */
 int address_parse(const char *text, size_t size, struct address *out, struct error *why);
 /* Returns true if an address without a weight has the form DATA. */
 bool address_is_local(const char *text);
 void address_done(struct address *a);
-/*
- * Checks for errors that would make every connection to a local node fail. Returns -EACCES if this
- * user may not use its socket, and -ENOENT if its data directory is missing. Otherwise returns 0.
- */
+/* Checks for errors that would make every connection to a local node fail. Returns -EACCES if this
+ * user may not use its socket, -ENOENT if its data directory is missing, and otherwise 0. */
 int address_check_access(const struct address *a);
-/*
- * Writes the URL to connect to into url[ADDRESS_URL_MAX]. The URL is valid as long as the address
- * lives. A host name causes a DNS lookup. Returns -ENOENT for a missing directory, and
- * -EHOSTUNREACH for an unknown host.
- */
+/* Writes the URL to connect to, valid as long as `a`, into url[ADDRESS_URL_MAX]. A directory too
+ * long for a socket path is reached through a->dir_fd. A host name causes a DNS lookup. Returns
+ * -ENOENT for a missing directory, and -EHOSTUNREACH for an unknown host. */
 int address_url(struct address *a, char *url);
 
-/*
- * Writes the URL of the unix socket DATA/ctl. A socket path may have only 107 bytes, so a longer
+/* Writes the URL of the unix socket DATA/ctl. A socket path may have only 107 bytes, so a longer
  * path is reached through a descriptor of DATA. *dir_fd receives this descriptor, or -1. The caller
- * closes the descriptor after the socket.
- */
+ * closes the descriptor after the socket. */
 int address_ipc_url(const char *data, char *url, int *dir_fd);
-/*
- * Writes the numeric URL of HOST:PORT. Set `listening` for an address to bind. Returns -EINVAL for
- * a malformed address, and -EHOSTUNREACH for an unknown host.
- */
+/* Writes the numeric URL of HOST:PORT. Set `listening` for an address to bind. Returns -EINVAL for
+ * a malformed address, and -EHOSTUNREACH for an unknown host. */
 int address_tcp_url(const char *host_port, bool listening, char *url);
 
 #endif

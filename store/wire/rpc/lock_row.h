@@ -17,8 +17,7 @@ struct lock_row {
 };
 
 void lock_row_encode(struct writer *w, const struct lock_row *row);
-/* Reads the next row, whose key points into the reader's bytes. Returns false if it is
- * malformed. */
+/* Reads the next row, whose key points into the reader's bytes. Returns false if malformed. */
 bool lock_row_decode(struct reader *r, struct lock_row *out);
 
 #endif

@@ -138,7 +138,7 @@ static void response_head_decode(struct reader *in, struct response *r)
 	if (reader_u16(in) != PROTOCOL_FORMAT)
 		reader_fail(in);
 	r->type = reader_u8(in);
-	if (r->type != 0 && !request_type_known(r->type))
+	if (r->type != 0 && !request_type_known(r->type)) /* 0 answers a malformed request. */
 		reader_fail(in);
 	r->flags = reader_u8(in);
 	if (r->flags & ~PROTOCOL_MORE)
@@ -151,8 +151,7 @@ static void response_head_decode(struct reader *in, struct response *r)
 	r->text = reader_bytes(in, PROTOCOL_PAGE_BYTES);
 	r->next = reader_bytes(in, PROTOCOL_KEY_MAX);
 	r->kvs_count = reader_u32(in);
-	/* Check the count against the message size, so that a forged count cannot exhaust
-	 * memory. */
+	/* Check the count against the message size, so that a forged one cannot exhaust memory. */
 	if (r->kvs_count > reader_left(in) / KV_BYTES_MIN)
 		reader_fail(in);
 }

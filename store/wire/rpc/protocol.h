@@ -379,15 +379,11 @@ void response_done(struct response *r);
 
 /* --- key prefixes --- */
 
-/*
- * Returns true if a valid key could begin with `prefix`. A prefix may be empty, and its last path
- * component may be incomplete.
- */
+/* Returns true if a valid key (a relative path) could begin with `prefix`. A prefix may be empty,
+ * and its last component may be incomplete, so only the length of that one is checked. */
 bool prefix_valid(struct span prefix);
-/*
- * Writes the first key after all keys with this prefix into `end`, which needs prefix.size bytes.
- * Returns the length of this key, or 0 if the range has no end.
- */
+/* Writes the first key after all keys with this prefix into `end`, which needs prefix.size bytes,
+ * by incrementing the last byte below 0xff. Returns its length, or 0 if the range has no end. */
 size_t prefix_end(struct span prefix, char *end);
 
 #endif

@@ -42,6 +42,7 @@ struct associated_data {
 	size_t size;
 };
 
+/* Returns the authenticated, unencrypted data: the header and, in a reply, the request's nonce. */
 static struct associated_data associated_data_of(const struct sealed_wire_header *i,
 						 const uint8_t *request_nonce)
 {

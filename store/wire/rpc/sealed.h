@@ -46,18 +46,14 @@ struct sealed_head {
 
 /* Returns true if the message has the magic number and minimum size of an encrypted message. */
 bool sealed_is(struct span message);
-/*
- * Encrypts `body` followed by `rest` into `out`, and replaces the old content of `out`. Sets
+/* Encrypts `body` followed by `rest` into `out`, and replaces the old content of `out`. Sets
  * h->nonce to a new random value. An endpoint passes the nonce of the request that it answers as
- * `request_nonce`. A client passes NULL.
- */
+ * `request_nonce`. A client passes NULL. */
 void sealed_encode(const struct secret *s, struct sealed_head *h, const uint8_t *request_nonce,
 		   struct span body, struct span rest, struct writer *out);
-/*
- * Decrypts a message in place. Returns -EBADMSG if it is malformed. Returns -EACCES if it was
- * encrypted with a different secret, was altered, or does not answer the request with the nonce
- * `request_nonce`.
- */
+/* Decrypts a message in place. A client passes the nonce of its request as `request_nonce`, and an
+ * endpoint passes NULL. Returns -EBADMSG if the message is malformed or goes in the wrong
+ * direction, and -EACCES if it has a different secret, was altered, or answers another request. */
 int sealed_decode(const struct secret *s, uint8_t *message, size_t size,
 		  const uint8_t *request_nonce, struct sealed_head *out, struct span *body);
 

@@ -79,9 +79,9 @@ void backend_close(struct backend *b);
 void backend_retire(struct backend *b);
 
 /* Copies all entries to a new file, renames that over the file of `from`, and leaves it open in
- * `to`. Only the thread that writes to LMDB may call this. `gives_up` is asked every few MiB, and
- * true gives -EINTR. On success, all later writes must go to `to`, and *sync_error tells whether
- * the rename is durable. */
+ * `to`. Only the thread that writes to LMDB may call this. `gives_up` is polled every few MiB, and
+ * cancels the copy with -EINTR. On success, all later writes must go to `to`, and *sync_error is
+ * nonzero if the rename could not be made durable. */
 int backend_rewrite(struct backend *from, struct backend *to, bool (*gives_up)(void *ctx),
 		    void *ctx, int *sync_error);
 /* Removes what an unfinished backend_rewrite has left in a store's directory. */
@@ -98,9 +98,9 @@ uint64_t backend_file_bytes(struct backend *b);
  * chunks of large writes that span several log entries. Only the thread that writes to LMDB may
  * call this function. */
 int backend_used_bytes(struct backend *b, uint64_t *out, uint64_t *staged);
-/* Gives the space of the free pages back to the file system, if that can punch holes and no read is
- * under way. Only the thread that writes to LMDB may call this, and only right after backend_sync:
- * the commit before the last still uses some of these pages. */
+/* Returns the space of the free pages to the file system, if it can punch holes and no read is in
+ * progress. Only the thread that writes to LMDB may call this, and only right after backend_sync,
+ * because the commit before the last still uses some of these pages. */
 void backend_punch_free_pages(struct backend *b);
 
 /* The records and blocks that compaction deletes in one LMDB transaction. */
@@ -113,15 +113,16 @@ struct removal {
 	 * the deletions. If it is empty, the position in LMDB stays unchanged. */
 	struct span progress;
 };
-/* Tries to allocate `bytes` beyond the end of the file, if less than half of that is left. Frees
- * what the file system has allocated in addition. Only the thread that commits may call it. */
+/* Preallocates `bytes` beyond the end of the file, if less than half of that is left, and frees any
+ * excess. This is best effort, so errors are ignored. Only the thread that commits may call it. */
 void backend_allocate_ahead(struct backend *b, uint64_t bytes);
 /* Deletes records and blocks atomically. Returns -EAGAIN if the disk is full, like
  * backend_commit. */
 int backend_remove(struct backend *b, const struct removal *what);
 
-/* Begins a read transaction. Blocks while BACKEND_READERS_MAX transactions are in use. */
+/* Begins a read transaction, reusing a pooled one if any. Blocks at BACKEND_READERS_MAX. */
 int backend_begin(struct backend *b, MDB_txn **out);
+/* Returns a read transaction to the pool. The last one of a retired backend also frees `b`. */
 void backend_end(struct backend *b, MDB_txn *txn);
 
 /* Unmaps the pages that reads have touched, as mvcc_release_pages describes. `txn` is a read
@@ -174,6 +175,7 @@ int backend_each_meta(struct backend *b, MDB_txn *txn,
 int backend_each_stage(struct backend *b,
 		       void (*fn)(void *ctx, const struct stage_id *id, uint32_t chunk), void *ctx);
 
+/* Converts an LMDB result, which may also be a positive errno, to 0 or a negative errno. */
 int backend_errno(int rc);
 
 /* --- Snapshots: these functions read and fill whole databases in key order. --- */

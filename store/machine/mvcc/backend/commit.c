@@ -12,8 +12,7 @@
 #include <sys/statvfs.h>
 #include <unistd.h>
 
-/* The disk counts as full below this much free space, because one transaction can need that
- * much. */
+/* The disk counts as full below this much free space, which one transaction can need. */
 #define FULL_BYTES (UINT64_C(64) << 20)
 /* A file may have this much beyond its end without being trimmed, as for its list of extents. */
 #define AHEAD_SLACK_BYTES (1 << 20)
@@ -88,7 +87,7 @@ static int drop_block(struct backend *b, MDB_txn *txn, uint64_t from, uint64_t e
 	mdb_cursor_close(cursor);
 	if (rc || k.mv_size != sizeof key || backend_key_u64(k.mv_data) >= end)
 		return rc ? rc : MDB_NOTFOUND;
-	k.mv_data = memmove(key, k.mv_data, sizeof key);
+	k.mv_data = memmove(key, k.mv_data, sizeof key); /* mdb_del changes the key's page. */
 	return mdb_del(txn, b->blocks, &k, NULL);
 }
 
@@ -126,6 +125,7 @@ static int commit_metas(struct backend *b, MDB_txn *txn, const struct buffer *ch
 	return rc;
 }
 
+/* Deletes all chunks of a large write. In a `drop` entry, s->chunk is their number. */
 static int drop_stage(struct backend *b, MDB_txn *txn, const struct buffer_stage *s)
 {
 	int rc = 0;

@@ -77,18 +77,19 @@ int backend_used_bytes(struct backend *b, uint64_t *out, uint64_t *staged)
 	if (rc)
 		return backend_errno(rc);
 	*out = bytes - free_pages * stat.ms_psize;
-	*staged = (uint64_t)stat.ms_overflow_pages * stat.ms_psize;
+	*staged = (uint64_t)stat.ms_overflow_pages * stat.ms_psize; /* Chunks are large values. */
 	return 0;
 }
 
-/* Punches a hole for each run of pages in one of LMDB's free lists, whose numbers descend. */
+/* Punches a hole for each run of consecutive pages in one of LMDB's free lists. A list is its
+ * length, followed by page numbers in descending order. `low` is the run's lowest page. */
 static void punch_list(int fd, size_t page_bytes, MDB_val list)
 {
 	const char *words = list.mv_data;
 	size_t length = 0, page, low = 0, run = 0;
 	memcpy(&length, words, list.mv_size < sizeof length ? list.mv_size : sizeof length);
 	if (length >= list.mv_size / sizeof page)
-		return;
+		return; /* The list is malformed. */
 	for (size_t i = 1; i <= length; i += run) {
 		for (run = 0; i + run <= length; run++, low = page) {
 			memcpy(&page, words + (i + run) * sizeof page, sizeof page);
@@ -115,7 +116,7 @@ void backend_punch_free_pages(struct backend *b)
 	if (!idle || mdb_env_get_fd(b->env, &fd) || mdb_env_stat(b->env, &stat) ||
 	    backend_begin(b, &txn))
 		return;
-	if (mdb_cursor_open(txn, 0, &cursor) == 0) {
+	if (mdb_cursor_open(txn, 0, &cursor) == 0) { /* Database 0 holds the free lists. */
 		while (mdb_cursor_get(cursor, &k, &v, MDB_NEXT) == 0)
 			punch_list(fd, stat.ms_psize, v);
 		mdb_cursor_close(cursor);

@@ -74,6 +74,8 @@ int erased_find(struct erased *e, bool with_records)
 	int error = backend_scan_records(e->backend, e->txn, (struct rev){0, 0}, erased_note_record,
 					 &s);
 	array_sort(&s.old, sizeof(struct old_record), order_old_records);
+	/* Each key needs only its last record up to the compact revision, unless that is a
+	 * tombstone from before that revision. */
 	const struct old_record *old = (const struct old_record *)s.old.data;
 	for (size_t i = 0, count = s.old.size / sizeof *old; i < count; i++) {
 		bool replaced = i + 1 < count && span_equal(old[i].key, old[i + 1].key);
@@ -104,12 +106,14 @@ bool erased_has_inode(const struct erased *e, uint64_t ino)
 	return !array_has(&e->inodes, &ino, sizeof ino, order_inodes);
 }
 
+/* A block from before the compact revision is erased if its file has no records left, or if a newer
+ * version of the block had replaced it by that revision. */
 bool erased_has_block(const struct erased *e, const struct block_id *id)
 {
 	const struct block_id readable = {
 		.ino = id->ino, .block = id->block, .main = e->compact_rev};
 	uint64_t main;
-	/* This rule also keeps the orphan blocks that await their record (orphan_blocks.c). */
+	/* This also keeps blocks that were uploaded ahead of their record (orphan_blocks.c). */
 	if (id->main >= e->compact_rev)
 		return false;
 	return erased_has_inode(e, id->ino) ||

@@ -25,7 +25,7 @@ int backend_fill_internal(struct backend *b, MDB_txn *txn, const char *key, stru
 {
 	MDB_val k = {strlen(key), (void *)key};
 	MDB_val v = {value.size, (void *)value.data};
-	if (strcmp(key, META_STATE) == 0)
+	if (strcmp(key, META_STATE) == 0) /* It contains its own checksum. */
 		return backend_errno(mdb_put(txn, b->metas, &k, &v, 0));
 	return backend_errno(backend_put_checked(txn, b->metas, key, strlen(key), value));
 }

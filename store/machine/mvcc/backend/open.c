@@ -27,7 +27,7 @@
 struct opening {
 	const struct backend_config *config;
 	char file[PATH_MAX];
-	char alias[sizeof ALIAS_TEMPLATE]; /* The directory from make_alias, or "". */
+	char alias[sizeof ALIAS_TEMPLATE]; /* The directory from make_shm_alias, or "". */
 	struct error *why;
 	bool peeks; /* The opening writes nothing, not even to LMDB's lock file. */
 };
@@ -37,6 +37,8 @@ static int open_fail(const struct opening *o, int error, const char *what)
 	return error_fail(o->why, error, "%s: %s", o->file, what);
 }
 
+/* Makes one attempt to open LMDB with this map size, and returns an LMDB code. Pooled read
+ * transactions move between threads (MDB_NOTLS), and backend_sync syncs the meta page. */
 static int env_try(struct backend *b, const struct opening *o, uint64_t map_bytes)
 {
 	unsigned flags = MDB_NOTLS | (o->config->no_sync ? MDB_NOSYNC : MDB_NOMETASYNC);
@@ -49,7 +51,7 @@ static int env_try(struct backend *b, const struct opening *o, uint64_t map_byte
 	mdb_env_set_maxreaders(b->env, BACKEND_READERS_MAX + 8);
 	mdb_env_set_mapsize(b->env, map_bytes);
 	if (o->alias[0])
-		rc = mdb_env_open(b->env, o->alias, flags, 0600);
+		rc = mdb_env_open(b->env, o->alias, flags, 0600); /* Lock file in /dev/shm. */
 	else if (o->config->file)
 		rc = mdb_env_open(b->env, o->file, flags | MDB_NOSUBDIR, 0600);
 	else
@@ -88,8 +90,7 @@ static int env_open(struct backend *b, const struct opening *o)
 	return 0;
 }
 
-/* Rejects a truncated LMDB file, because an access to the map beyond the file's end would raise
- * SIGBUS. */
+/* Rejects a truncated LMDB file, because reading the map beyond its end would raise SIGBUS. */
 static int check_length(struct backend *b, const struct opening *o)
 {
 	struct stat st;
@@ -179,6 +180,7 @@ static int open_existing(struct backend *b, const struct opening *o, struct stat
 	return error;
 }
 
+/* Creates the databases of a new store, with the counters `fresh` and the records in `first`. */
 static int create_databases(struct backend *b, const struct opening *o, const struct state *fresh,
 			    const struct buffer *first)
 {
@@ -228,12 +230,12 @@ static int allocate_lock(const struct opening *o)
 	return full ? open_fail(o, -ENOSPC, strerror(ENOSPC)) : 0;
 }
 
-/* Makes a directory in memory through which LMDB opens the store: a lock file, and a link to the
- * data. Each reader writes to the lock file, and so would wait for a frozen disk, or get SIGBUS
- * from a failed one. No other process uses the store, so the directory can go once LMDB is open.
- * Returns false if /dev/shm is missing, full, unsafe, or mounted with nosymfollow. The lock file
- * then lies beside the data. */
-static bool make_alias(struct opening *o)
+/* Makes a directory in /dev/shm through which LMDB opens the store, with a lock file and a symlink
+ * to the data. Each reader writes to the lock file, and on disk would block if that is frozen, or
+ * get SIGBUS if it has failed. No other process uses the store, so the directory can be removed
+ * once LMDB is open. Returns false if /dev/shm is missing, full, unsafe, or mounted with
+ * nosymfollow. The lock file is then kept next to the data. */
+static bool make_shm_alias(struct opening *o)
 {
 	char dir[] = ALIAS_TEMPLATE, path[sizeof dir + 16], target[PATH_MAX + 16];
 	if (!mkdtemp(dir))
@@ -259,15 +261,15 @@ static bool make_alias(struct opening *o)
 	return made;
 }
 
-/* Creates the directory if needed, and opens the LMDB environment without looking at its
- * databases. */
+/* Creates the directory if needed, and opens LMDB without looking at its databases. The lock file
+ * goes into a temporary directory in /dev/shm (`alias`) if possible, or else next to the data. */
 static int begin_opening(struct backend *b, struct opening *o)
 {
 	snprintf(o->file, sizeof o->file, "%s/%s", o->config->dir,
 		 o->config->file ? o->config->file : "data.mdb");
 	*b = (struct backend){.no_sync = o->config->no_sync, .fd = -1};
 	int error = make_folder(o);
-	if (!error && !make_alias(o))
+	if (!error && !make_shm_alias(o))
 		error = allocate_lock(o);
 	if (!error)
 		error = env_open(b, o);
@@ -355,11 +357,12 @@ int backend_open(struct backend *b, const struct backend_config *config, const s
 	if (error)
 		return error;
 	error = open_existing(b, &o, out);
-	if (error == -ENOENT) {
+	if (error == -ENOENT) { /* The file exists, but has no databases yet. */
 		error = create_databases(b, &o, fresh, first);
 		*out = *fresh;
 	}
 	if (!error) {
+		/* Left over from an interrupted backend_rewrite. */
 		backend_remove_copy(config->dir);
 		error = backend_sync(b);
 		if (error)

@@ -231,8 +231,7 @@ int backend_size(struct backend *b, MDB_txn *txn, enum backend_database which, u
 
 int backend_find_internal(struct backend *b, MDB_txn *txn, const char *key, struct span *out)
 {
-	/* The entry with the store's global counters is not checked here. It contains its own
-	 * checksum, which state_decode verifies. */
+	/* The global counters contain their own checksum, which state_decode verifies. */
 	if (strcmp(key, META_STATE) == 0)
 		return lmdb_get(txn, b->metas, key, strlen(key), out);
 	return find_checked(txn, b->metas, key, strlen(key), out);
@@ -274,6 +273,7 @@ int backend_scan_records(struct backend *b, MDB_txn *txn, struct rev from,
 {
 	struct record_walk walk = {fn, ctx};
 	uint8_t before[RECORD_KEY_BYTES];
+	/* The scan starts after a given key, so build the last possible key before `from`. */
 	size_t size = from.main > 0 || from.sub > 0 ? sizeof before : 0;
 	backend_record_key(before, from.sub > 0 ? (struct rev){from.main, from.sub - 1}
 						: (struct rev){from.main - 1, UINT32_MAX});

@@ -6,8 +6,8 @@
 #include <string.h>
 #include <sys/mman.h>
 
-/* LMDB does not tell the address of its map. So this function looks for the mapping that holds a
- * value. MADV_DONTNEED loses no data in a shared mapping, but would in any other. */
+/* LMDB does not expose the address of its map, so find the mapping that contains a known value. It
+ * must be shared ("r--s"), because MADV_DONTNEED would lose data in any other. */
 void backend_release_pages(struct backend *b, MDB_txn *txn)
 {
 	struct span value;

@@ -36,7 +36,8 @@ void backend_remove_copy(const char *dir)
 	}
 }
 
-/* Opens the directory that holds the backend's file now. Returns a negative errno on failure. */
+/* Opens the directory that currently holds the backend's file, or returns a negative errno. The
+ * inode comparison detects a rename between reading the path and opening it. */
 static int rewrite_open_directory(const struct backend *b)
 {
 	char link[32], path[PATH_MAX];
@@ -65,6 +66,7 @@ static int rewrite_commit(struct rewrite *w)
 	return error ? error : w->gives_up(w->ctx) ? -EINTR : 0;
 }
 
+/* Appends an entry to the copy. Commits every COMMIT_BYTES, to bound LMDB's memory use. */
 static int rewrite_entry(void *ctx, struct span key, struct span value)
 {
 	struct rewrite *w = ctx;
@@ -75,6 +77,7 @@ static int rewrite_entry(void *ctx, struct span key, struct span value)
 	return !error && w->uncommitted >= COMMIT_BYTES ? rewrite_commit(w) : error;
 }
 
+/* Copies all four databases from one read transaction, and syncs the copy. */
 static int rewrite_all(struct backend *from, struct rewrite *w)
 {
 	MDB_txn *txn;

@@ -14,8 +14,7 @@
 #include <string.h>
 #include <sys/param.h>
 
-/* The size limit of one LMDB transaction. It is small, because LMDB keeps a transaction's pages
- * allocated even after the commit. */
+/* Transactions are small, because LMDB keeps their pages allocated even after the commit. */
 #define COMMIT_BYTES (256u << 10)
 
 struct mvcc_build {
@@ -119,7 +118,7 @@ int mvcc_build_finish(struct mvcc_build *b, uint64_t cluster_id, uint64_t revisi
 			      (struct span){b->value.data, b->value.size});
 	if (!error && b->txn)
 		error = build_commit(b);
-	b->backend.no_sync = false;
+	b->backend.no_sync = false; /* Syncing was off while the store was being built. */
 	if (!error)
 		error = backend_sync(&b->backend);
 	return error ? error : dir_sync_entries(b->dir);

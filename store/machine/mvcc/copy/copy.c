@@ -1,4 +1,4 @@
-/* copy.c: reads single blocks for a mirror, and supports the mirror's own store (a "copy"). A copy
+/* copy.c: reads single blocks for a mirror, and supports the mirror's own ("sparse") store. That
  * has only some paths, so its history has gaps: revisions without any record. */
 #include "base/assertion.h"
 #include "store/machine/mvcc/copy.h"
@@ -42,7 +42,7 @@ uint64_t mvcc_last_stored(struct mvcc *m, uint64_t revision)
 	uint64_t low = mvcc_compact_revision(m), next;
 	if (revision <= low)
 		return revision;
-	if (!m->sparse)
+	if (!m->sparse) /* A member has gaps only where a restore skipped revisions. */
 		return MAX(mvcc_before_gap(m, revision), low);
 	/* A binary search, which tries `revision` itself first. */
 	for (uint64_t high = revision, middle = high; low < high;
@@ -62,6 +62,7 @@ uint32_t record_blocks(const struct record *r)
 	return (uint32_t)((r->size + MVCC_BLOCK_BYTES - 1) / MVCC_BLOCK_BYTES);
 }
 
+/* Works like mvcc_get_block on one write buffer (or NULL). Returns false if it lacks the block. */
 static bool get_buffered_block(const struct buffer *b, const struct block_id *id,
 			       struct writer *data, struct mvcc_block *out)
 {
@@ -76,6 +77,7 @@ static bool get_buffered_block(const struct buffer *b, const struct block_id *id
 	return true;
 }
 
+/* Works like mvcc_get_block on LMDB. A missing block is a hole, and leaves *out unchanged. */
 static int get_stored_block(struct backend *b, MDB_txn *txn, const struct block_id *id,
 			    struct writer *data, struct mvcc_block *out)
 {

@@ -63,8 +63,8 @@ uint64_t mvcc_with_gaps(struct mvcc *m, uint64_t count)
 	return revision;
 }
 
-/* A revision needs a record, so a leap stores that of the top directory again. If a salvage has
- * dropped that record, the new one lets nobody in but root. */
+/* A revision needs a record, so a leap stores the root directory's again, unchanged (RECORD_TOUCH).
+ * If a salvage has dropped that record, this builds a new one with mode 0700, to be safe. */
 static int leap_read_top(struct mvcc *m, struct record *out)
 {
 	int error = mvcc_get(m, (struct span){"", 0}, 0, out);
@@ -79,8 +79,8 @@ static int leap_read_top(struct mvcc *m, struct record *out)
 	return error == -ENOENT ? 0 : error;
 }
 
-/* Leaps to the revision that equals the clock in microseconds. The revision's time does not come
- * from the clock, because a wrong time would stay in all later revisions. */
+/* Leaps to the revision that equals the clock in microseconds, by storing the root record `top`.
+ * The revision's time is not from the clock, since a wrong time would stay in later revisions. */
 static void leap_commit(struct mvcc *m, struct record *top, uint64_t now_us)
 {
 	const uint64_t before = mvcc_revision(m);

@@ -1,7 +1,8 @@
 /* Estimates the space of each path from samples of the records, and from the sizes of the blocks.
  *
  * The revisions are divided into equal ranges, and the first records of each range stand for all of
- * it. Blocks are ordered by inode number, so one scan sums them for each file. */
+ * it. Blocks are ordered by inode number, so one scan sums them for each file. A "charge"
+ * is a number of bytes attributed to a path or inode. */
 #include "base/alloc.h"
 #include "store/machine/mvcc/cost.h"
 #include "store/machine/mvcc/internal.h"
@@ -120,6 +121,7 @@ static int survey_revisions(struct survey *s, struct backend *b, MDB_txn *txn, u
 	return 0;
 }
 
+/* Adds a block's space to its inode's charge. Stops the scan after BLOCKS_MAX blocks. */
 static int survey_block(void *ctx, struct span key, struct span value)
 {
 	struct survey *s = ctx;
@@ -131,6 +133,7 @@ static int survey_block(void *ctx, struct span key, struct span value)
 	return ++s->visited == BLOCKS_MAX;
 }
 
+/* Samples the records up to and after the compact revision, and sums the blocks per inode. */
 static int survey_read(struct survey *s, struct mvcc *m)
 {
 	MDB_txn *txn = NULL;
@@ -149,7 +152,7 @@ static int survey_read(struct survey *s, struct mvcc *m)
 	if (!result)
 		result = backend_walk(b, txn, BACKEND_BLOCKS, (struct span){0}, survey_block, s);
 	backend_end(b, txn);
-	return MIN(result, 0);
+	return MIN(result, 0); /* A positive result only means that the scan stopped early. */
 }
 
 /* Charges the blocks of each file to its path. A deleted file is named by a sampled record. */
@@ -180,7 +183,7 @@ static void survey_report(struct charges *c, bool directories,
 
 	charges_sort(c, by_key);
 	for (size_t i = 0; i < c->count; i++) {
-		if (directories && !c->all[i].key[0]) {
+		if (directories && !c->all[i].key[0]) { /* The root is not reported. */
 			free(c->all[i].key);
 		} else if (kept > 0 && by_key(&c->all[kept - 1], &c->all[i]) == 0) {
 			c->all[kept - 1].bytes += c->all[i].bytes;
@@ -207,7 +210,7 @@ int cost_survey(struct mvcc *m, void (*fn)(void *ctx, const struct cost_share *s
 		survey_report(&s.paths, false, fn, ctx);
 		for (size_t i = 0; i < s.paths.count; i++) {
 			char *key = s.paths.all[i].key, *slash = strrchr(key, '/');
-			*(slash ? slash : key) = '\0';
+			*(slash ? slash : key) = '\0'; /* Cut the path down to its directory. */
 		}
 		survey_report(&s.paths, true, fn, ctx);
 	}

@@ -2,8 +2,8 @@
  * forming a "chain". This file finds the bases that open ("pinned") file versions need, so that
  * compaction spares them. That takes no write, so it works on a full disk too.
  *
- * The set stays right for a whole pass. A later pin is for a readable revision, whose bases the
- * pass keeps anyway. A chain that grows later gets a current base, which the pass keeps too. */
+ * The set stays valid for a whole compaction pass. A later pin is for a readable revision, and a
+ * chain that grows later gets a current base. The pass keeps the bases of both anyway. */
 #include "base/alloc.h"
 #include "base/assertion.h"
 #include "store/machine/mvcc/internal.h"
@@ -43,7 +43,7 @@ static void bases_add(struct pack_bases *bases, const struct block_id *id)
 		abort_because("out of memory for the base versions of open files");
 }
 
-/* Adds the chain of one block, as far as it can be read. Sets *some if the block has a base. */
+/* Adds the bases of one block, up to any missing or corrupt one. Sets *some if it has a base. */
 static int bases_add_chain(struct pack_bases *bases, struct backend *b, MDB_txn *txn,
 			   const struct block_id *id, bool *some)
 {
@@ -85,7 +85,8 @@ static int scan_end_version(struct file_scan *s, uint64_t end)
 	return bases_add_chain(s->bases, s->m->backend, s->txn, &id, &s->some);
 }
 
-/* Visits one block version, whose revision also ends the lifetime of the previous version. */
+/* Visits one block version, whose revision also ends the lifetime of the previous version. Returns
+ * SCAN_SKIPS to restart the scan at s->from, and SCAN_ENDS after the file's content blocks. */
 static int scan_block(void *ctx, const struct stored_block *b)
 {
 	struct file_scan *s = ctx;
@@ -103,6 +104,7 @@ static int scan_block(void *ctx, const struct stored_block *b)
 	return s->from.block < XATTR_BLOCK_FIRST ? SCAN_SKIPS : SCAN_ENDS;
 }
 
+/* Adds the bases that the pinned versions of one file need. */
 static int scan_file(struct file_scan *s, uint64_t ino)
 {
 	int result;
@@ -111,7 +113,7 @@ static int scan_file(struct file_scan *s, uint64_t ino)
 	do
 		result = backend_scan_blocks(s->m->backend, s->txn, &s->from, scan_block, s);
 	while (result == SCAN_SKIPS);
-	/* A damaged key ends the scan, as damage ends a chain. */
+	/* A corrupt key (-EIO) only ends the scan early, and is not an error. */
 	return result < 0 && result != -EIO ? result : scan_end_version(s, UINT64_MAX);
 }
 
@@ -136,6 +138,7 @@ int pack_bases_find(struct mvcc *m, uint64_t compact_rev, struct pack_bases *bas
 		while (next < count && inodes[next] == inodes[i])
 			next++;
 		error = scan_file(&s, inodes[i]);
+		/* Rerun compaction when these pins are released, or now if one already was. */
 		if (s.some && pins_await_before(&m->pins, inodes[i], compact_rev) < next - i)
 			committer_unpinned(m);
 	}

@@ -13,6 +13,7 @@ bool entry_is_plain(const struct block_entry *e)
 	return crc32c(0, e->value.data, e->value.size) == e->block.crc;
 }
 
+/* Parses a packed value (entry.h). Its weight measures the chain, and is 0 only without a base. */
 static bool entry_parse(const uint8_t *key, struct span value, struct packed *out)
 {
 	struct span bytes;
@@ -97,7 +98,7 @@ static int chain_apply(const struct chain *c, uint32_t crc, struct writer *memor
 	writer_clear(memory);
 	uint8_t *halves = writer_reserve(memory, 2 * MVCC_BLOCK_BYTES);
 	for (size_t i = c->count; i-- > 0;) {
-		uint8_t *to = halves + i % 2 * MVCC_BLOCK_BYTES;
+		uint8_t *to = halves + i % 2 * MVCC_BLOCK_BYTES; /* Alternate two buffers. */
 		ssize_t size = delta_apply(c->deltas[i], content, to, MVCC_BLOCK_BYTES);
 		if (size < 0)
 			return -EIO;

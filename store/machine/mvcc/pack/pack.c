@@ -5,7 +5,7 @@
  *
  * Packing has its own transaction, so a full disk never makes the commit itself fail. Also, LMDB
  * does not write pages that one transaction fills and frees again. The file could then end before
- * its last page, and backend_open would refuse it as cut off. */
+ * its last page, and backend_open would refuse it as truncated. */
 #include "base/alloc.h"
 #include "base/crc32c.h"
 #include "base/delta.h"
@@ -45,7 +45,7 @@ struct packer {
 	uint8_t check[MVCC_BLOCK_BYTES];
 };
 
-static bool packer_goes_on(const struct packer *p)
+static bool packer_should_continue(const struct packer *p)
 {
 	return p->blocks_left > 0 && p->bytes_left > 0 && p->misses < MISSES_MAX;
 }
@@ -79,7 +79,7 @@ static unsigned note_weight(const struct block_entry *note)
 	return sound ? *(const uint8_t *)note->value.data : PACK_CHAIN_MAX;
 }
 
-/* Records that chains of this weight lead into a file since the revision `main`. */
+/* Notes that chains of this weight lead into its blocks up to revision `main`. */
 static int note_raise(struct packer *p, uint64_t ino, uint64_t main, unsigned weight)
 {
 	struct block_entry old;
@@ -96,6 +96,7 @@ static int note_raise(struct packer *p, uint64_t ino, uint64_t main, unsigned we
 	return packer_put(p, &note, (struct span){&byte, 1});
 }
 
+/* Returns the weight of other files' chains into this block, or the limit if it is unreadable. */
 static unsigned weight_from_other_files(struct packer *p, const struct block_id *id)
 {
 	struct block_entry note;
@@ -105,7 +106,8 @@ static unsigned weight_from_other_files(struct packer *p, const struct block_id 
 	return note.block.id.main >= id->main ? note_weight(&note) : 0;
 }
 
-/* Returns the weight of the chain that ends at this block, from the block's previous version. */
+/* Returns the weight of the chain that ends at this block, which the block's previous version
+ * records. A read error counts as the limit, so that the chain does not grow. */
 static unsigned weight_from_own_file(struct packer *p, struct block_id id)
 {
 	struct block_entry before;
@@ -119,7 +121,7 @@ static unsigned weight_from_own_file(struct packer *p, struct block_id id)
 
 /* --- Packing one block --- */
 
-/* Returns an empty span if the delta saves too little, or does not give the content back. */
+/* Encodes `content` against `base`. Returns nothing if it saves too little or fails to verify. */
 static struct span packer_delta(struct packer *p, struct span content, struct span base)
 {
 	const size_t room = PACKED_BYTES_MAX(content.size) - PACKED_OVERHEAD_BYTES;
@@ -130,7 +132,8 @@ static struct span packer_delta(struct packer *p, struct span content, struct sp
 	return right ? delta : (struct span){0};
 }
 
-/* A block that would make its chain too heavy is only compressed, which ends the chain. */
+/* Encodes `old` as a delta against `base`. If that would make the chain too heavy, the block is
+ * compressed without a base instead, which ends the chain. */
 static struct packed packer_choose(struct packer *p, const struct block_entry *old,
 				   const struct block_entry *base)
 {
@@ -171,12 +174,11 @@ static int packer_block(struct packer *p, struct block_id old_id, struct block_i
 	writer_clear(&p->value);
 	entry_encode(&packed, key, &p->value);
 	old.value = (struct span){p->value.data, p->value.size};
-	/* A reader would take a value with the checksum of the content for the content. */
+	/* If the packed value has the content's CRC by chance, readers would take it as plain. */
 	if (entry_is_plain(&old))
 		return 0;
 	p->bytes_left -= (int64_t)(old.value.size + COST_PAGE_BYTES);
-	/* Without the deletion, LMDB could put the smaller value into the old pages, and keep them
-	 * all. */
+	/* Delete first, or LMDB could reuse the old pages and keep them all. */
 	int error = packer_delete(p, &old.block);
 	if (!error)
 		error = packer_put(p, &old.block, old.value);
@@ -190,13 +192,14 @@ static int packer_overwritten(struct packer *p, const struct buffer_block *block
 {
 	struct block_id before = block->id;
 	if (before.ino != p->file.ino || before.main != p->file.main)
+		/* A new file version: reset the count of blocks that did not shrink. */
 		p->misses = 0;
 	p->file = before;
-	if (!packer_goes_on(p) || before.block >= XATTR_BLOCK_FIRST)
+	if (!packer_should_continue(p) || before.block >= XATTR_BLOCK_FIRST)
 		return 0;
 	before.main--;
 	int weight = packer_block(p, before, block->id);
-	return MIN(weight, 0);
+	return MIN(weight, 0); /* Only an error matters here. */
 }
 
 /* Packs each block of a deleted or replaced file against the same block of its successor. */
@@ -205,7 +208,8 @@ static int packer_file(struct packer *p, const struct replaced_file *f)
 	int heaviest = 0;
 	p->file = (struct block_id){0};
 	p->misses = 0;
-	for (uint32_t i = 0; packer_goes_on(p) && (uint64_t)i * MVCC_BLOCK_BYTES < f->size; i++) {
+	for (uint32_t i = 0; packer_should_continue(p) && (uint64_t)i * MVCC_BLOCK_BYTES < f->size;
+	     i++) {
 		int weight = packer_block(p, (struct block_id){f->ino, f->main, i},
 					  (struct block_id){f->successor, f->main, i});
 		if (weight < 0)
@@ -254,7 +258,7 @@ int pack_replaced(struct backend *b, const struct buffer *changes)
 		mdb_txn_abort(txn);
 		return 0;
 	}
-	/* Neither a full disk nor a lack of memory has changed anything. */
+	/* Packing is optional, and a full disk (-EAGAIN) or lack of memory changed nothing. */
 	int error = backend_write_end(b, txn, 0);
 	return error == -EAGAIN || error == -ENOMEM ? 0 : error;
 }

@@ -31,7 +31,8 @@ bool pack_is_valid(struct span key, struct span value);
 
 /* --- Finding the successors of deleted files. Only the apply thread calls these functions. --- */
 
-/* Notes a large file that may lose its last name. Call it before `r` enters the index. */
+/* Notes a large file that `r` deletes or replaces, with its successor. Call it before `r` enters
+ * the index. pack_end_command checks whether the file has another hard link. */
 void pack_note_record(struct mvcc *m, const struct record *r);
 /* Adds the noted files that are gone to the write buffer. Call it after a command's last record. */
 void pack_end_command(struct mvcc *m);

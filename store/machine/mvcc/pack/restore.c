@@ -33,6 +33,7 @@ static int restore_block(struct restorer *r, MDB_txn *txn, const struct block_id
 	return backend_fill_put(txn, r->b->blocks, (struct span){key, sizeof key}, content);
 }
 
+/* Rewrites the packed blocks of a file's newest version in full, in one transaction. */
 static int restore_file(struct restorer *r, const struct index_node *n)
 {
 	struct mark one;

@@ -49,8 +49,8 @@ void pack_end_command(struct mvcc *m)
 	for (size_t at = 0; at < noted->size; at += sizeof file) {
 		memcpy(&file, noted->data + at, sizeof file);
 		const struct index_node *next = ino_index_find(&m->index.inodes, file.successor);
-		/* The size of a delta tells how alike two files are, and all users can see how the
-		 * store grows. So both files must have the same owner. */
+		/* The size of a delta reveals how alike two files are, and all users can see the
+		 * store grow. To avoid that leak, both files must have the same owner. */
 		if (!ino_index_find(&m->index.inodes, file.ino) && is_large_file(next) &&
 		    next->uid == file.uid)
 			writer_raw(&m->active->replaced, &file, sizeof file);

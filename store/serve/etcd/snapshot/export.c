@@ -74,26 +74,27 @@ static struct span export_text(const char *text)
 }
 
 /* Keeps the first error, which stops all further work. */
-static void export_note(struct exporter *x, int error)
+static void export_set_error(struct exporter *x, int error)
 {
 	if (!x->file.error)
 		x->file.error = error;
 }
 
-/* Returns false once the export has failed, was canceled, or has reached a limit. */
-static bool export_goes_on(struct exporter *x)
+/* Returns false once the export has failed, was canceled, is too large, or exceeds the remaining
+ * free space, which means that it has taken half of what was free. */
+static bool export_can_continue(struct exporter *x)
 {
 	struct statvfs disk;
 	if (atomic_load(&x->job->canceled))
-		export_note(x, -ECANCELED);
+		export_set_error(x, -ECANCELED);
 	if (x->file.size > EXPORT_BYTES_MAX)
-		export_note(x, -EFBIG);
+		export_set_error(x, -EFBIG);
 	if (!x->file.error && x->file.size >= x->measured + MEASURE_BYTES) {
 		x->measured = x->file.size;
 		if (fstatvfs(x->job->fd, &disk) != 0)
-			export_note(x, -errno);
+			export_set_error(x, -errno);
 		else if (disk.f_bavail * disk.f_frsize < x->file.size)
-			export_note(x, -ENOSPC);
+			export_set_error(x, -ENOSPC);
 	}
 	return !x->file.error;
 }
@@ -111,14 +112,14 @@ static int lease_order(const void *left, const void *right)
 	return (a->id > b->id) - (a->id < b->id);
 }
 
-/* Records the revision and all leases. It runs between two commands, so that they match. */
+/* Records the revision and all leases. It runs between two Raft commands, so that they match. */
 static void capture_leases(void *ctx)
 {
 	struct exporter *x = ctx;
 	struct leases *table = x->job->leases;
 	const uint64_t scope = kv_lease_scope(x->space.root);
 	struct writer ids = {0};
-	int64_t remaining_ns;
+	int64_t remaining_ns; /* Unused, so the time passed to leases_get does not matter. */
 	x->job->revision = mvcc_revision(x->job->mvcc);
 	leases_list(table, &ids);
 	free(x->leases);
@@ -134,10 +135,10 @@ static void capture_leases(void *ctx)
 	writer_free(&ids);
 }
 
-/* Chooses the snapshot's revision, and reads the state that has no history. Users and roles are
- * read before and after the revision, and belong to it if both reads agree. Returns -EBUSY
- * otherwise. */
-static int capture(struct exporter *x)
+/* Chooses the snapshot's revision, and reads the state that has no history: leases, users, roles
+ * and the compaction floor. Users and roles are read before and after choosing the revision. If
+ * they changed in between, returns -EBUSY, and the caller tries again. */
+static int capture_state(struct exporter *x)
 {
 	struct mvcc *m = x->job->mvcc;
 	struct auth_state before = {0};
@@ -213,7 +214,7 @@ static struct span revision_encode(struct rev rev, bool deletes,
 	return (struct span){out, ETCD_REVISION_BYTES + deletes};
 }
 
-/* Returns the key of the next row. The rows of one revision are renumbered. */
+/* Returns the next row's key: its revision, and a sub-revision that counts from 0 within it. */
 static struct span row_next(struct exporter *x, uint64_t revision, bool deletes,
 			    uint8_t out[ETCD_REVISION_BYTES + 1])
 {
@@ -230,10 +231,10 @@ static void row_put_blocks(struct exporter *x, struct span row, const struct rec
 	bolt_put_begin(&x->file, row, x->value.size + r->size);
 	bolt_put_more(&x->file, writer_span(&x->value, 0, x->value.size));
 	writer_clear(&x->value);
-	for (uint64_t done = 0; done < r->size && export_goes_on(x);) {
+	for (uint64_t done = 0; done < r->size && export_can_continue(x);) {
 		ssize_t count = mvcc_read(x->job->mvcc, r, done, x->piece, sizeof(x->piece));
 		if (count <= 0) {
-			export_note(x, count == -ESTALE ? -ENODATA : -EIO);
+			export_set_error(x, count == -ESTALE ? -ENODATA : -EIO);
 			return;
 		}
 		bolt_put_more(&x->file, (struct span){x->piece, (size_t)count});
@@ -247,7 +248,7 @@ static void row_put(struct exporter *x, struct rev stored)
 	uint8_t bytes[ETCD_REVISION_BYTES + 1];
 	char key[MVCC_KEY_MAX];
 	struct record r = {0};
-	export_note(x, mvcc_view_load(&x->space.view, stored, &r));
+	export_set_error(x, mvcc_view_load(&x->space.view, stored, &r));
 	if (x->file.error) {
 		record_done(&r);
 		return;
@@ -263,7 +264,7 @@ static void row_put(struct exporter *x, struct rev stored)
 	proto_number(&x->value, 3, r.modified.main);
 	proto_number(&x->value, 4, r.version);
 	proto_number(&x->value, 6, r.lease);
-	if (r.size > r.data.size) {
+	if (r.size > r.data.size) { /* The content is too large to be inside the record. */
 		row_put_blocks(x, row, &r);
 	} else {
 		proto_bytes(&x->value, 5, r.data);
@@ -290,21 +291,21 @@ static int revision_order(const void *left, const void *right)
 /* Writes the keys that exist at the revision `oldest` but were put earlier, in revision order. */
 static void export_old_pairs(struct exporter *x, uint64_t oldest)
 {
-	const struct kv_range all = {{"", 1}, {"", 1}};
-	struct writer list = {0}; /* An array of struct rev. */
+	const struct kv_range all = {{"", 1}, {"", 1}}; /* In etcd, "\0" to "\0" means all keys. */
+	struct writer list = {0};                       /* An array of struct rev. */
 	struct kv_scan scan;
 	kv_scan_begin(&scan, &x->space, &all, oldest);
-	for (int found; export_goes_on(x) && (found = kv_scan_next(&scan)) != KV_SCAN_OVER;) {
-		export_note(x, MIN(found, 0));
+	for (int found; export_can_continue(x) && (found = kv_scan_next(&scan)) != KV_SCAN_OVER;) {
+		export_set_error(x, MIN(found, 0));
 		if (found == KV_SCAN_KEY && scan.entry.stored.main < oldest)
 			writer_raw(&list, &scan.entry.stored, sizeof(struct rev));
 	}
 	kv_scan_done(&scan);
 	struct rev *stored = (struct rev *)list.data;
 	const size_t count = list.size / sizeof(*stored);
-	if (count > 0 && export_goes_on(x))
+	if (count > 0 && export_can_continue(x))
 		qsort(stored, count, sizeof(*stored), revision_order);
-	for (size_t i = 0; i < count && export_goes_on(x); i++)
+	for (size_t i = 0; i < count && export_can_continue(x); i++)
 		row_put(x, stored[i]);
 	writer_free(&list);
 }
@@ -312,10 +313,10 @@ static void export_old_pairs(struct exporter *x, uint64_t oldest)
 /* Writes each put and deletion from the revision `from` up to the snapshot's revision. */
 static void export_events(struct exporter *x, uint64_t from)
 {
-	while (from <= x->job->revision && export_goes_on(x)) {
+	while (from <= x->job->revision && export_can_continue(x)) {
 		struct kv_batch batch;
-		export_note(x, kv_batch_read(&x->space, from, &batch));
-		for (size_t i = 0; i < batch.count && export_goes_on(x); i++) {
+		export_set_error(x, kv_batch_read(&x->space, from, &batch));
+		for (size_t i = 0; i < batch.count && export_can_continue(x); i++) {
 			const struct kv_event *e = &batch.events[i];
 			if (e->stored.main > x->job->revision)
 				break;
@@ -373,7 +374,7 @@ int export_database(struct export_job *job)
 	x->space.root = job->root;
 	mvcc_view_open(job->mvcc, &x->space.view);
 	for (unsigned i = 0; i < CAPTURE_ATTEMPTS && error == -EBUSY; i++)
-		error = capture(x);
+		error = capture_state(x);
 	if (!error) {
 		bolt_write_begin(&x->file, job->fd);
 		export_auth(x);

@@ -48,8 +48,8 @@ struct etcd_snapshots {
 	struct etcd_snapshot slots[ETCD_SNAPSHOTS_MAX];
 };
 
-/* Returns a file that only this process can reach, or a negative errno. The file is next to the
- * store, which has the same secrets. It is unlinked while it is still empty. */
+/* Opens an unlinked temporary file, or returns a negative errno. It is in the data directory, which
+ * already holds the same secrets, and is unlinked before anything is written to it. */
 static int snapshot_open_file(const char *data)
 {
 	char path[PATH_MAX];
@@ -71,7 +71,8 @@ static void snapshot_enter(struct etcd_snapshot *s, enum snapshot_phase phase)
 	etcd_post(all->service, &all->task);
 }
 
-/* The snapshot's thread also closes the file, because freeing a large file takes long. */
+/* The worker thread: writes the file, waits until the call no longer needs it, and closes it.
+ * Closing happens here because freeing a large file would stall the etcd thread. */
 static void *snapshot_run(void *ctx)
 {
 	struct etcd_snapshot *s = ctx;

@@ -22,6 +22,7 @@ void etcd_snapshots_free(struct etcd_snapshots *all);
 
 void etcd_snapshot_request(struct etcd_call *call);
 void etcd_snapshot_drained(struct etcd_call *call);
+/* Detaches the call from its snapshot, and tells the worker to stop and close the file. */
 void etcd_snapshot_release(struct etcd_call *call);
 
 #endif
