@@ -153,6 +153,8 @@ def check_search():
     title = find(r"\w+", read("docs/tasks/lost-majority.md").split("\n")[0].upper())
     found = run("tallyctl", "help", *sorted(title)).stdout
     same("the best page for a title", found.split(":")[0], "tallyctl help lost-majority")
+    same("the best page for setup", run("tallyctl", "help", "setup").stdout.split(":")[0],
+         "tallyctl help set-up")
     for word in "quorum", "firewall", "fstab", "worldreadable":
         found = run("tallyctl", "help", word)
         same(f"help {word}", (found.returncode, find(r"^.{81,}", found.stdout)), (0, set()))

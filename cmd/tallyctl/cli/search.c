@@ -41,11 +41,11 @@ static size_t stem_size(const char *word)
 	return size;
 }
 
-/* Compares like strncasecmp, but "readonly" also matches "read-only". */
+/* Compares like strncasecmp, but "readonly" also matches "read-only", and "setup" "set up". */
 static bool starts_with(const char *text, const char *word, size_t size)
 {
 	for (size_t i = 0; i < size; i++, text++) {
-		text += i > 0 && *text == '-' && word[i] != '-';
+		text += i > 0 && (*text == '-' || *text == ' ') && word[i] != *text;
 		if (tolower((unsigned char)*text) != tolower((unsigned char)word[i]))
 			return false;
 	}

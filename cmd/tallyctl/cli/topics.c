@@ -41,11 +41,17 @@ const char *topic_title(const struct topic *t)
 	return t->lines[0] + strspn(t->lines[0], "# ");
 }
 
+/* Lists the pages under the name of their folder, such as "tasks", or under "general". */
 void topics_list(void)
 {
-	printf("usage: tallyctl help TOPIC\n\n");
+	printf("usage: tallyctl help TOPIC\n");
 	for (const struct topic *t = topics; t->path; t++) {
 		struct paragraph p = {.to = stdout};
+		const int folder = (int)(basename(t->path) - t->path);
+		if (t == topics || (folder && strncmp(t->path, t[-1].path, (size_t)folder) != 0))
+			printf("\n%.*s:\n", folder - 1, t->path);
+		else if (!folder && strchr(t[-1].path, '/'))
+			printf("\ngeneral:\n");
 		p.column = p.indent = printf("  %-20s ", topic_name(t));
 		paragraph_add_words(&p, topic_title(t));
 		putchar('\n');
