@@ -47,7 +47,7 @@ groups:
           severity: warning
         annotations:
           summary: >-
-            {{ $labels.instance }} does not hear {{ $labels.peer }}.
+            {{ $labels.instance }} gets no messages from {{ $labels.peer }}.
             Start or replace that member.
 
       - alert: TallyfsMemberBehind

@@ -55,7 +55,7 @@ static int search_help(const struct ctl_options *o)
 	if (search_print(o->args) || owner)
 		return CTL_DONE;
 	if (o->args_count > 1)
-		ctl_message("no passage of the manual has all of these words: try fewer");
+		ctl_message("nothing in the manual matches all of these words: try fewer words");
 	else
 		advise_command(o->args[0], "no such command, and not in the manual");
 	return CTL_USAGE;

@@ -16,7 +16,7 @@ static void reload_secret_file(struct rekey *r)
 	if (count < 0)
 		log_error("%s; the old keys stay in use", why.text);
 	else
-		log_info("secret=%s: read again, %s", r->file,
+		log_info("secret=%s: reloaded, %s", r->file,
 			 count == 2 ? "two keys: the first one is used to send" : "one key");
 }
 

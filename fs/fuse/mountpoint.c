@@ -250,7 +250,7 @@ int mountpoint_check(const char *path, char *real, struct error *why)
 	if (state == SILENT)
 		return error_fail(why, -ETIMEDOUT,
 				  "the mount on %s does not respond: resume or kill the process "
-				  "that serves it; umount -f frees it",
+				  "that serves it, or run umount -f on it",
 				  path);
 	if (stat(path, &st) != 0) {
 		int error = errno;

@@ -734,8 +734,8 @@ static void replay_lost(void *ctx, uint64_t revision)
 
 	if (!i->lost_logged)
 		log_warn("inotify: changes before revision %llu were compacted before their events "
-			 "could be raised: changed files count as written, and deleted ones raise "
-			 "nothing",
+			 "could be sent: changed files are reported as modified, and deletions are "
+			 "not reported",
 			 (unsigned long long)revision);
 	i->lost_logged = true;
 	known_names_changed(i->fs, i->passed, replay_changed_name, i);
@@ -796,8 +796,8 @@ struct inotify *inotify_start(struct fs *fs, uint64_t after)
 	moved_dirs_serve(fs, i->event_thread);
 	if (!error)
 		return i;
-	log_warn("remote changes raise no inotify events, and getcwd(3) follows no move: cannot "
-		 "start a thread: %s",
+	log_warn("remote changes will not generate inotify events, and getcwd(3) will not reflect "
+		 "remote renames: cannot start a thread: %s",
 		 strerror(-error));
 	inotify_end(i);
 	return NULL;

@@ -303,8 +303,8 @@ static const char *obstacle_of(struct fs *fs)
 
 static void warn_remount(const struct keep *k, const char *reason)
 {
-	log_warn("the mount on %s is not kept, because %s: mounting again; restart the programs "
-		 "that use it",
+	log_warn("the mount on %s cannot be reused because %s: mounting again; restart the "
+		 "programs that use it",
 		 k->mount.mountpoint, reason);
 }
 
@@ -334,7 +334,7 @@ static int memory_create(struct fs *fs, struct error *why)
 	if (error)
 		return error_fail(why, error,
 				  "keep_mount= cannot get shared memory: %s; raise ulimit -v and "
-				  "-f, or give keep_mount=0",
+				  "-f, or set keep_mount=0",
 				  strerror(-error));
 	k->state->version = KEPT_VERSION;
 	k->state->raised = mvcc_revision(fs->mvcc); /* inotify events start from here. */
@@ -481,7 +481,7 @@ int keep_start(struct fs *fs, struct error *why)
 	if (error && error != -ENOSPC)
 		return error_fail(why, error,
 				  "no keeper answers at %s/" KEEPER_SOCKET
-				  ": %s; kill the process " KEEPER_NAME ", or give keep_mount=0",
+				  ": %s; kill the process " KEEPER_NAME ", or set keep_mount=0",
 				  fs->settings->data, strerror(-error));
 	k->owns = true;
 	store_watch_keeper(fs->store, keeper_is_dead);

@@ -66,44 +66,45 @@ static void write_node_metrics(const char *consistency, const struct store_metri
 	writer_line(out, "tallyfs_info{name=\"%s\",version=\"%s\",consistency=\"%s\"} 1",
 		    f->status.name, TALLYFS_VERSION, consistency);
 	gauge(out, "healthy", store_health_is_ok(f->status.health),
-	      "1 if @status says that the health is ok.");
+	      "1 if the health field of @status is ok.");
 }
 
 static void write_role_metrics(const struct store_metrics *f, struct writer *out)
 {
 	static const char *const roles[] = {"leader", "follower", "candidate", "learner"};
 
-	family(out, "raft_role", "gauge", "1 for the role that this node has.");
+	family(out, "raft_role", "gauge", "1 for this node's current Raft role.");
 	for (size_t i = 0; i < sizeof(roles) / sizeof(*roles); i++)
 		writer_line(out, "tallyfs_raft_role{role=\"%s\"} %d", roles[i],
 			    strcmp(roles[i], f->status.role) == 0);
-	gauge(out, "raft_has_leader", f->has_leader, "1 if this node knows a leader.");
-	gauge(out, "raft_voter", f->voter, "1 if this node's vote counts.");
+	gauge(out, "raft_has_leader", f->has_leader, "1 if this node knows the current leader.");
+	gauge(out, "raft_voter", f->voter, "1 if this node is a voting member.");
 }
 
 static void write_raft_metrics(const struct store_metrics *f, struct writer *out)
 {
 	gauge(out, "raft_term", f->status.term, "The current Raft term.");
-	gauge(out, "raft_last_index", f->status.raft_index, "The last entry of this node's log.");
+	gauge(out, "raft_last_index", f->status.raft_index,
+	      "Index of the last entry in this node's log.");
 	gauge(out, "raft_commit_index", f->status.commit_index,
-	      "The last entry that is known to be committed.");
+	      "Index of the last entry known to be committed.");
 	gauge(out, "raft_applied_index", f->status.applied_index,
-	      "The last entry that this node has applied.");
+	      "Index of the last entry applied by this node.");
 	counter(out, "raft_elections_total", f->elections_begun,
 		"Elections in which this node was a candidate.");
 	counter(out, "raft_leader_changes_total", f->leaders_seen,
 		"Leader changes seen by this node, counting each new term.");
 	counter(out, "raft_read_rounds_total", f->read_rounds_begun,
-		"Rounds of heartbeats that this node began as the leader, for reads.");
+		"Heartbeat rounds that this node started as leader to confirm reads.");
 	counter(out, "raft_read_questions_total", f->read_questions_asked,
-		"Read indices that this node asked the leader for.");
+		"ReadIndex requests sent to the leader.");
 	counter(out, "leased_reads_total", f->leased_reads,
-		"Reads that this node answered alone, under its lease.");
-	counter(out, "read_barriers_total", f->barriers_asked, "Reads that asked the cluster.");
-	counter(out, "commands_total", f->commands_submitted,
-		"Commands that were submitted on this node.");
-	gauge(out, "pending_reads", f->reads_pending, "Reads that wait for the cluster.");
-	gauge(out, "pending_commands", f->writes_pending, "Commands that wait for the cluster.");
+		"Reads served locally under a read lease.");
+	counter(out, "read_barriers_total", f->barriers_asked,
+		"Reads that required confirmation from the cluster.");
+	counter(out, "commands_total", f->commands_submitted, "Commands submitted on this node.");
+	gauge(out, "pending_reads", f->reads_pending, "Reads waiting for the cluster.");
+	gauge(out, "pending_commands", f->writes_pending, "Commands waiting for the cluster.");
 }
 
 static void write_peers_metrics(const struct store_metrics *f, struct writer *out)
@@ -112,7 +113,7 @@ static void write_peers_metrics(const struct store_metrics *f, struct writer *ou
 	if (!f->leads)
 		return;
 	family(out, "raft_peer_match_index", "gauge",
-	       "On the leader: the last entry that a member is known to have stored.");
+	       "On the leader: index of the last entry known to be stored on each member.");
 	for (uint32_t i = 0; i < f->peers_count; i++)
 		writer_line(out, "tallyfs_raft_peer_match_index{peer=\"%s\"} %" PRIu64,
 			    f->peers[i].name, f->peers[i].match);
@@ -137,7 +138,7 @@ static void write_network_metrics(const struct store_metrics *f, struct writer *
 	counter(out, "peer_frames_received_total", f->frames_received,
 		"Frames received from other members.");
 	counter(out, "peer_frames_dropped_total", f->frames_dropped,
-		"Frames not sent: no connection, or its queue was full.");
+		"Frames dropped because there was no connection or the send queue was full.");
 	family(out, "peer_frames_refused_total", "counter", "Frames received and rejected.");
 	for (size_t i = 0; i < sizeof(refused) / sizeof(*refused); i++)
 		writer_line(out, "tallyfs_peer_frames_refused_total{reason=\"%s\"} %" PRIu64,
@@ -146,11 +147,11 @@ static void write_network_metrics(const struct store_metrics *f, struct writer *
 
 static void write_wal_metrics(const struct store_metrics *f, struct writer *out)
 {
-	gauge(out, "wal_size_bytes", f->status.wal_bytes, "The size of the log on disk.");
-	counter(out, "wal_saves_total", f->saves_made, "Saves written to the log.");
-	counter(out, "wal_syncs_total", f->syncs_made, "Syncs of the log.");
+	gauge(out, "wal_size_bytes", f->status.wal_bytes, "Size of the write-ahead log on disk.");
+	counter(out, "wal_saves_total", f->saves_made, "Writes to the write-ahead log.");
+	counter(out, "wal_syncs_total", f->syncs_made, "Syncs of the write-ahead log to disk.");
 	family(out, "wal_sync_duration_seconds", "histogram",
-	       "How long a batch of saves took to be written and synced.");
+	       "Time taken to write and sync a batch to the write-ahead log.");
 	histogram(out, "wal_sync_duration_seconds", "", &f->log_writes);
 }
 
@@ -158,22 +159,22 @@ static void write_store_metrics(const struct store_metrics *f, struct writer *ou
 {
 	gauge(out, "store_revision", f->status.revision, "The newest revision.");
 	gauge(out, "store_compact_revision", f->status.compact_revision,
-	      "The oldest revision that can be read; 0: all can.");
+	      "The oldest readable revision, or 0 if nothing has been compacted.");
 	gauge(out, "store_deleted_revision", f->status.deleted_revision,
 	      "History below this revision has been deleted.");
 	gauge(out, "history_seconds", (uint64_t)f->history_ns / 1000000000,
-	      "How far back the history reaches.");
+	      "Time span covered by the retained history.");
 	gauge(out, "store_keys", f->status.keys, "Keys that currently exist.");
-	gauge(out, "store_live_bytes", f->live_bytes, "The part of the quota that live keys use.");
-	gauge(out, "store_db_size_bytes", f->status.db_bytes, "The size of the store's file.");
+	gauge(out, "store_live_bytes", f->live_bytes, "Bytes of the quota used by live keys.");
+	gauge(out, "store_db_size_bytes", f->status.db_bytes, "Size of the database file.");
 	gauge(out, "store_db_used_bytes", f->status.used_bytes,
-	      "The part of the store's file that is in use.");
-	gauge(out, "store_watchers", f->watchers, "Watchers of this node.");
+	      "Bytes in use in the database file.");
+	gauge(out, "store_watchers", f->watchers, "Active watchers on this node.");
 	family(out, "store_apply_duration_seconds", "histogram",
-	       "How long an entry took to be applied.");
+	       "Time taken to apply a log entry.");
 	histogram(out, "store_apply_duration_seconds", "", &f->applies);
 	family(out, "store_commit_duration_seconds", "histogram",
-	       "How long a commit to the store's file took.");
+	       "Time taken to commit to the database file.");
 	histogram(out, "store_commit_duration_seconds", "", &f->commits);
 }
 
@@ -185,7 +186,7 @@ static void write_member_metrics(const struct store_metrics *f, struct writer *o
 	write_peers_metrics(f, out);
 	write_network_metrics(f, out);
 	write_wal_metrics(f, out);
-	gauge(out, "store_quota_bytes", f->quota_bytes, "The quota.");
+	gauge(out, "store_quota_bytes", f->quota_bytes, "The configured storage quota.");
 	gauge(out, "member_full", f->member_full, "1 if the disk of any member is full.");
 	gauge(out, "history_short", f->history_short,
 	      "1 if a full quota or disk keeps the history shorter than retain=.");
@@ -200,16 +201,19 @@ static void write_mirror_metrics(struct mirror *m, const struct store_metrics *f
 	family(out, "mirror_info", "gauge", "The label of this mirror; always 1.");
 	writer_line(out, "tallyfs_mirror_info{label=\"%s\"} 1", s.label);
 	family(out, "mirror_seconds_since_current", "gauge",
-	       "The time since this mirror was known to have every change in its paths.");
+	       "Time since this mirror was last known to be up to date.");
 	writer_line(out, "tallyfs_mirror_seconds_since_current %.3f",
 		    (double)(clock_mono_ns() - s.current_ns) / 1e9);
-	counter(out, "mirror_received_bytes_total", s.received_bytes, "Bytes from upstreams.");
+	counter(out, "mirror_received_bytes_total", s.received_bytes,
+		"Bytes received from upstreams.");
 	counter(out, "mirror_jumps_total", s.jumps,
-		"Copies of the whole state, the first included.");
+		"Full resynchronizations, including the initial copy.");
 	counter(out, "mirror_checks_total", s.checks,
-		"Checks that found the upstream's copy equal.");
-	counter(out, "mirror_repairs_total", s.repairs, "Checks that found a difference.");
-	counter(out, "read_barriers_total", f->barriers_asked, "Reads that asked the cluster.");
+		"Consistency checks in which this mirror matched its upstream.");
+	counter(out, "mirror_repairs_total", s.repairs,
+		"Consistency checks that found a difference.");
+	counter(out, "read_barriers_total", f->barriers_asked,
+		"Reads that required confirmation from the cluster.");
 }
 
 static void write_fleet_metrics(struct store *s, struct writer *out)
@@ -219,21 +223,22 @@ static void write_fleet_metrics(struct store *s, struct writer *out)
 
 	fleet_own_watchers(store_fleet(s), &own);
 	gauge(out, "on_change_problems", watchers_count_problems(watchers_span(&own)),
-	      "On-change commands here that failed or died, or have a conflict or local edits.");
+	      "On-change commands on this node that failed or died, or have a conflict or local "
+	      "edits.");
 	gauge(out, "fleet_on_change_problems", n.watcher_problems,
-	      "On-change commands with problems on the mirrors that this node feeds.");
+	      "On-change commands with problems on the mirrors served by this node.");
 	gauge(out, "fleet_mirrors", n.mirrors - n.silent,
-	      "Mirrors that this node feeds, directly or through other mirrors.");
-	gauge(out, "fleet_mirrors_behind", n.behind, "Mirrors that lack a change in their paths.");
+	      "Mirrors served by this node, directly or through other mirrors.");
+	gauge(out, "fleet_mirrors_behind", n.behind, "Mirrors that are not up to date.");
 	gauge(out, "fleet_mirrors_silent", n.silent,
-	      "Mirrors that have stopped asking this node within a day; another may feed them "
-	      "now.");
+	      "Mirrors that stopped polling this node in the last day; they may have switched to "
+	      "another upstream.");
 }
 
 static void write_certificate_metrics(struct store *s, struct writer *out)
 {
 	gauge(out, "certificate_expiry_timestamp_seconds", store_certificate_expiry(s),
-	      "When the first certificate in etcd_tls= expires, or 0 without one.");
+	      "Earliest expiry time of the certificates in etcd_tls=, or 0 if there are none.");
 }
 
 /* The metrics of one type of request. */
@@ -251,19 +256,19 @@ static void write_kinds_metrics(struct writer *out, const char *prefix, const ch
 	char name[64], help[128];
 
 	snprintf(name, sizeof(name), "%s_requests_total", prefix);
-	snprintf(help, sizeof(help), "Requests of %s.", who);
+	snprintf(help, sizeof(help), "Requests from %s.", who);
 	family(out, name, "counter", help);
 	for (size_t i = 0; i < count; i++)
 		writer_line(out, "tallyfs_%s{%s} %" PRIu64, name, kinds[i].label,
 			    kinds[i].requests);
 	snprintf(name, sizeof(name), "%s_errors_total", prefix);
 	snprintf(help, sizeof(help),
-		 "Requests of %s that were answered with an error, including ENOENT.", who);
+		 "Requests from %s that were answered with an error, including ENOENT.", who);
 	family(out, name, "counter", help);
 	for (size_t i = 0; i < count; i++)
 		writer_line(out, "tallyfs_%s{%s} %" PRIu64, name, kinds[i].label, kinds[i].errors);
 	snprintf(name, sizeof(name), "%s_request_duration_seconds", prefix);
-	snprintf(help, sizeof(help), "How long requests of %s took to be answered.", who);
+	snprintf(help, sizeof(help), "Time taken to answer requests from %s.", who);
 	family(out, name, "histogram", help);
 	for (size_t i = 0; i < count; i++) {
 		if (kinds[i].requests)
@@ -307,9 +312,9 @@ static void write_clients_metrics(const struct endpoint *e, const struct store_s
 	}
 	write_kinds_metrics(out, "client", "clients", kinds, count);
 	counter(out, "client_refused_total", t->requests_refused,
-		"Requests of clients over TCP that failed authentication.");
+		"Requests from clients over TCP that failed authentication.");
 	counter(out, "client_replayed_total", t->requests_replayed,
-		"Requests of clients over TCP that were dropped as replays.");
+		"Requests from clients over TCP that were dropped as replays.");
 }
 
 static uint64_t count_uncommitted(struct inodes *t)
@@ -327,11 +332,11 @@ static void write_mount_metrics(struct fs *fs, struct writer *out)
 {
 	write_fuse_metrics(metrics_of(fs), out);
 	gauge(out, "fuse_requests_under_way", requests_in_flight(fs),
-	      "Requests of the kernel that are being answered.");
+	      "Requests from the kernel that are in progress.");
 	gauge(out, "unpublished_files", count_uncommitted(&fs->inodes),
-	      "Files with changes that only this mount shows so far.");
+	      "Files with changes that are not yet saved to the cluster.");
 	family(out, "dropped_saves_total", "counter",
-	       "Saves that this mount has dropped. The log names each file.");
+	       "Saves discarded by this mount. The log names each file.");
 	for (enum loss_reason reason = 0; reason < LOSS_REASONS; reason++)
 		writer_line(out, "tallyfs_dropped_saves_total{reason=\"%s\"} %" PRIu64,
 			    loss_reason_name(reason), losses_count(fs, reason));
@@ -381,5 +386,6 @@ void metrics_text(struct fs *fs, struct writer *out)
 
 	fs_metrics(fs->store, fs, fs->clients, out);
 	gauge(out, "settled", is_settled(fs, applied),
-	      "1 if the kernel knows of all applied changes, and no call or command is pending.");
+	      "1 if the kernel has been notified of all applied changes, and no call or command is "
+	      "pending.");
 }

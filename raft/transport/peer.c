@@ -265,8 +265,7 @@ static void widen_if_unreachable(struct peer_net *n, const struct peer_config *c
 	if (config->is_member_address && is_own_name_alias(listen, url)) {
 		error_set(warning,
 			  "%s resolves to the loopback address 127.0.1.1 here (see /etc/hosts), so "
-			  "this "
-			  "node listens on all addresses; listen= chooses one",
+			  "this node listens on all addresses; set listen= to use only one",
 			  listen);
 		peer_url_widen(url);
 	} else if (config->may_have_moved && n->secret &&

@@ -13,7 +13,8 @@
 /* The advice in error messages about a corrupt log. It never suggests deleting the log, because the
  * member would forget its votes and acknowledgements. */
 #define REMEDY                                                                                     \
-	"restore this disk's content; while a majority of the other members runs, nothing is lost"
+	"replace this node's data (tallyctl help replace); nothing is lost if the other members "  \
+	"have a quorum"
 
 /* The content of one segment file, read into memory. */
 struct image {
@@ -118,8 +119,9 @@ static int check_segment_tail(struct wal *w, const struct image *m, uint64_t off
 		if (rc == 0)
 			rc = wal_file_sync(w->fd);
 		if (rc != 0)
-			return error_fail(why, rc, "%s: cutting off the torn tail: %s", m->path,
-					  strerror(-rc));
+			return error_fail(why, rc,
+					  "%s: cannot truncate the incomplete last record: %s",
+					  m->path, strerror(-rc));
 		return 0;
 	}
 	if (offset == WAL_HEAD_BYTES)

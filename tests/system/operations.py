@@ -153,7 +153,7 @@ def change_the_key_of_mirrors():
     """n1 is a cluster that `init` has made, and n4 is its mirror."""
     def step(command, count):
         n[1].run(f"{command} {KEY}; systemctl reload tallyfs@shared")
-        n[1].until(f"[ $(journalctl -t tallyfs | grep -c 'read again') = {count} ]")
+        n[1].until(f"[ $(journalctl -t tallyfs | grep -c 'reloaded') = {count} ]")
         n[1].run(f"echo {count} >/etc/shared/nginx/step")
         n[4].until(f"grep -qx {count} /etc/shared/nginx/step")
 
@@ -389,7 +389,7 @@ def change_the_key():
     for step in 1, 2, 3:
         follow("keys: Change the cluster's key", step)
         for i in n:
-            n[i].until(f"[ $(journalctl -t tallyfs | grep -c 'read again') = {step} ]")
+            n[i].until(f"[ $(journalctl -t tallyfs | grep -c 'reloaded') = {step} ]")
         share(1, 2, 3)
     for i in n:
         assert old not in n[i].run("cat " + KEY)

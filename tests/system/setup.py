@@ -178,7 +178,7 @@ def a_second_join_does_no_harm():
     token = new_token()
     before = n[2].run("cat /etc/tallyfs/* /var/lib/tallyfs/node")
     n[2].run(STOP)
-    assert "member already" in n[2].run(f"tallyctl join {token}")
+    assert "already a member" in n[2].run(f"tallyctl join {token}")
     n[2].prints("cat /etc/tallyfs/* /var/lib/tallyfs/node", before)
     n[2].prints("cat /etc/shared/conf/a", "one")
 

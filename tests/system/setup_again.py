@@ -86,7 +86,7 @@ def containers_join_and_show_no_token():
 
 def a_killed_container_comes_back_at_a_new_address():
     n[2].run(f"stop KILL; move 10.0.0.22; start {JOIN}")
-    logs(2, "n2 is a member already")
+    logs(2, "n2 is already a member")
     n[2].prints(f"echo two >{MOUNT}/f; grep -c ' {MOUNT} fuse' /proc/mounts", "1")
     assert "n2 10.0.0.22:7701 voter" in members(), members()
 
@@ -99,7 +99,7 @@ def all_come_back_without_a_majority():
     n[1].run(f"start TALLYCTL_TOKEN=expired {JOIN} -o consistency=serial")
     n[1].until(f"grep two {MOUNT}/f")
     n[2].run(f"start {JOIN}")
-    logs(3, "n3 is a member already")
+    logs(3, "n3 is already a member")
     assert "n3 10.0.0.33:7701 voter" in members(), members()
 
 
@@ -110,12 +110,12 @@ def a_container_waits_for_its_name():
     logs(2, "resolves")
     for i in 1, 3, 4, 2:
         n[i].run("echo 10.0.0.22 two.test >/run/hosts")
-    logs(2, "n2 is a member already")
+    logs(2, "n2 is already a member")
     assert "n2 two.test:7701 voter" in members(), members()
     n[2].run(f"stop TERM; : >/run/hosts; start {JOIN}")
     logs(2, "resolves")
     n[2].run("echo 10.0.0.22 two.test >/run/hosts")
-    logs(2, "n2 is a member already")
+    logs(2, "n2 is already a member")
 
 
 def a_wiped_founder_only_joins():
@@ -146,7 +146,7 @@ def a_mirror_keeps_its_name_and_can_be_wiped():
     logs(4, "is a mirror with the label web")
     name = n[4].run("grep -o 'box[0-9]* is a mirror' /run/log").split()[0]
     n[4].run(f"stop KILL; start {JOIN}")
-    logs(4, f"{name} is a mirror already")
+    logs(4, f"{name} is already a mirror")
     n[4].run(f"stop KILL; rm -r /var/lib/tallyfs/*; start TALLYCTL_TOKEN={token} {JOIN} "
              f"--name {name}")
     logs(4, f"{name} is a mirror with")

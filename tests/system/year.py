@@ -214,7 +214,7 @@ def renew_the_key():
     def step(command, number):
         for machine in members.values():
             machine.run(f"{command} {KEY}; systemctl reload tallyfs@shared")
-            machine.until(f"[ $(journalctl -t tallyfs | grep -c 'key.* read again') = {number} ]")
+            machine.until(f"[ $(journalctl -t tallyfs | grep -c 'key.* reloaded') = {number} ]")
 
     step("echo %s >>" % member().run("head -c 32 /dev/urandom | base64"), 1)
     step("sed -i '1{h;d};2G'", 2)

@@ -38,7 +38,7 @@ int ctl_renumber(struct ctl *ctl)
 		return CTL_REFUSED;
 	}
 	if (cluster_option_parse(ctl->args[1], &list, &why)) {
-		ctl_message("renumber: write the list like %s", why.text);
+		ctl_message("renumber: the member list is not a valid value for %s", why.text);
 		return CTL_USAGE;
 	}
 	do

@@ -142,7 +142,7 @@ static const struct ctl_command leave_command = {
 	.example = "  tallyctl leave\n",
 };
 
-#define OWNERS_TRAVEL "owners travel by name: chown the files, and publish them"
+#define OWNERS_TRAVEL "owners are replicated by name: chown the files, then publish them"
 
 static const struct ctl_option adopt_options[] = {
 	{"name", "NAME", "the name in the mount (default: PATH without /etc/)", FIELD(name)},

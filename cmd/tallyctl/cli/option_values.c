@@ -201,7 +201,8 @@ bool option_set_mirror(struct ctl_options *o, const char *text)
 bool option_set_only(struct ctl_options *o, const char *text)
 {
 	if (o->only_count == CTL_ONLY_MAX)
-		option_error(o, "too many paths: give directories further up", "--only");
+		option_error(o, "too many paths: specify their parent directories instead",
+			     "--only");
 	else
 		o->only[o->only_count++] = text;
 	return *text != '\0';

@@ -67,7 +67,7 @@ static int auth_disable_one(struct ctl *ctl, const struct response *list)
 	} else if (ctl->options->json) {
 		ctl_json_print_line(json_pack("{s:b}", "changed", false));
 	} else {
-		printf("authentication is off already\n");
+		printf("authentication is already off\n");
 	}
 	writer_free(&names);
 	return status;

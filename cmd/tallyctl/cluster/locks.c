@@ -121,8 +121,8 @@ int ctl_locks(struct ctl *ctl)
 		status = ctl_report_failure(ctl, &call);
 	} else {
 		if (r.flags & REQUEST_SERIAL)
-			ctl_message(
-				"warning: no majority answers, so this list may be out of date");
+			ctl_message("warning: no quorum, so this list may be out of date: see "
+				    "tallyctl status");
 		status =
 			print_rows(&call.response, !(r.flags & REQUEST_SERIAL), ctl->options->json);
 	}

@@ -105,9 +105,9 @@ static void endpoint_print_text(uint8_t type, const struct client_call *call, co
 		printf("%s %.*s\n", name, SPAN_ARGS(r->text));
 	else
 		printf("%s %shealthy%s%s%.*s%s%.*s\n", name, colour_code(COLOUR_GREEN),
-		       colour_code(COLOUR_NONE), silent.size > 0 ? ", but does not hear " : "",
-		       SPAN_ARGS(silent), r->next.size > 0 ? "; warning: " : "",
-		       SPAN_ARGS(r->next));
+		       colour_code(COLOUR_NONE),
+		       silent.size > 0 ? ", but gets no messages from " : "", SPAN_ARGS(silent),
+		       r->next.size > 0 ? "; warning: " : "", SPAN_ARGS(r->next));
 }
 
 int status_endpoints(struct ctl *ctl, uint8_t type)

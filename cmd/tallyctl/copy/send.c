@@ -61,8 +61,8 @@ static int send_check_top(const struct sending *s, const char *top)
 	if (s->request->import ? there != NULL : below && !path_below(top, below))
 		return CTL_DONE;
 	if (!here && s->request->import)
-		return send_refuse(s, "%s: %s, neither here nor in the cluster", top,
-				   strerror(ENOENT));
+		return send_refuse(s, "%s: %s, both locally and in the cluster; check the path",
+				   top, strerror(ENOENT));
 	if (!here || !(S_ISREG(here->mode) || S_ISDIR(here->mode)))
 		return send_refuse(s, "%s is %s", top,
 				   here ? "a link or a special file" : "missing");

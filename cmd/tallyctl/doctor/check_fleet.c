@@ -21,7 +21,7 @@ static void report_mirror(struct findings *f, const struct fleet_row *row)
 	const bool silent = fleet_row_is_silent(row);
 
 	findings_add(f, FINDING_FAULT, "mirrors", "the mirror %s (%s) %s", name, row->label.name,
-		     silent ? "is missing" : "has another history");
+		     silent ? "is missing" : "has a history that differs from the cluster's");
 	if (silent)
 		findings_remedy(f,
 				"run `tallyctl doctor` on %s; if it is gone for good, run "

@@ -98,7 +98,8 @@ static void check_hidden_files(struct findings *f, const struct node_config *c)
 		return;
 	}
 	if (!below) {
-		findings_add(f, FINDING_SKIPPED, "mount", "can't look below %s: %s", c->mountpoint,
+		findings_add(f, FINDING_SKIPPED, "mount",
+			     "cannot check for files hidden under %s: %s", c->mountpoint,
 			     strerror(errno));
 		return;
 	}

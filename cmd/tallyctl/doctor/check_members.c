@@ -37,8 +37,8 @@ static void check_voters(struct findings *f, const struct overview *v)
 	}
 	if (up <= voters / 2) {
 		findings_add(f, FINDING_FAULT, "majority",
-			     "no majority: %s hears %u of %u voters, and needs %u", v->node, up,
-			     voters, voters / 2 + 1);
+			     "no majority: %s is in contact with %u of %u voters, and needs %u",
+			     v->node, up, voters, voters / 2 + 1);
 		findings_remedy(f, "bring the other members back; only if they are lost for good, "
 				   "see tallyctl help lost-majority. " SERIAL_READ_ADVICE);
 	} else if (overview_lacks_space(v)) {

@@ -38,8 +38,8 @@ int reading_begin(struct ctl *ctl)
 	if (status == CTL_DONE && !o->follow)
 		pager_start(o);
 	if (status == CTL_DONE && no_quorum)
-		ctl_message("warning: no majority answers, so changes after this node's revision "
-			    "%" PRIu64 " may be missing: see tallyctl status",
+		ctl_message("warning: no quorum, so changes after this node's revision %" PRIu64
+			    " may be missing: see tallyctl status",
 			    local.response.revision);
 	if (status == CTL_DONE && ctl->location->unresolved)
 		ctl_message("warning: the mount does not answer, so links in it are not followed");

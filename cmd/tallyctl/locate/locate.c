@@ -394,7 +394,9 @@ static int translate_only(struct search *s, const char *typed, bool *whole)
 			    "point, or a key without the first slash",
 			    typed);
 	else if (earlier && s->there && earlier->device != s->there->device)
-		ctl_message("--only %s is in another mount than the paths before it", typed);
+		ctl_message("--only %s is not in the same mount as the earlier paths; use one "
+			    "mount per command",
+			    typed);
 	else if (key.size == 0 && typed[0] != '/')
 		ctl_message("--only %s: give a key, an absolute path, or / for everything", typed);
 	else if (key.size > 0 && paths_add(&s->out->only, key) != 0)
@@ -481,7 +483,7 @@ static int check_cluster(struct ctl *ctl)
 	client_call_done(&call);
 	if (id == 0 || id == ctl->location->cluster_id)
 		return status;
-	ctl_message("%s belongs to another cluster than %s: leave out --endpoints and "
+	ctl_message("%s is in another cluster, not the one at %s: omit --endpoints and "
 		    "TALLYCTL_ENDPOINTS",
 		    ctl->location->whole_path, ctl->location->endpoints);
 	return CTL_REFUSED;

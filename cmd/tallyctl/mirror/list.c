@@ -129,7 +129,7 @@ void mirror_summary_print(const struct inventory *c)
 {
 	uint64_t old_keys;
 	const struct fleet_counts n = summary_count(c, &old_keys);
-	const char *separator = "; not counted: those of ";
+	const char *separator = "; excluding the mirrors of members that did not answer: ";
 
 	if (n.mirrors == 0)
 		return;

@@ -320,7 +320,14 @@ int daemon_stop_for_restart(const char *data)
 		if (pid <= 0 && (pid = pidfile_read_pid(data)) > 0)
 			kill(pid, SIGTERM);
 		if (is_late(&deadline_ns)) {
-			ctl_message("the daemon of %s does not stop: kill process %d", data, pid);
+			if (pid > 0)
+				ctl_message("timed out waiting for the daemon of %s to stop: kill "
+					    "process %d",
+					    data, pid);
+			else
+				ctl_message("timed out waiting for the daemon of %s to stop: find "
+					    "its process ID with `pgrep -a tallyfs`, and kill it",
+					    data);
 			return CTL_NO_ANSWER;
 		}
 		poll(NULL, 0, CHECK_MS);

@@ -148,7 +148,7 @@ static int refuse_restore(const struct setup *s)
 	char conf[NODE_FILE_BYTES], key[NODE_FILE_BYTES];
 
 	ctl_message(
-		"%s is set up already: to restore here, stop the node, and move %s, %s and %s away",
+		"%s is already set up: to restore here, stop the node, and move %s, %s and %s away",
 		s->config.mountpoint, service_conf_path(&s->config, "conf", conf),
 		service_conf_path(&s->config, "key", key), s->config.data);
 	return CTL_REFUSED;
@@ -159,13 +159,13 @@ static int init_again(struct setup *s)
 {
 	/* --from is no error here, because a container starts with the same arguments each time. */
 	if (s->options.from)
-		ctl_message("note: %s is set up already, so %s is not restored",
+		ctl_message("note: %s is already set up, so %s is not restored",
 			    s->config.mountpoint, backup_name(s->options.from));
 	const int status = setup_resume(s);
 
 	if (status == CTL_DONE)
 		setup_say(&s->ctl, "%s %s, and %s.%s", s->config.mountpoint,
-			  s->restarted || s->is_child ? "was set up earlier" : "is set up already",
+			  s->restarted || s->is_child ? "was set up earlier" : "is already set up",
 			  setup_node_state(s),
 			  s->is_child ? "" : " For a new token, run tallyctl token.");
 	if (s->removed)

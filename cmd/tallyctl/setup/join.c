@@ -364,7 +364,7 @@ static void warn_of_small_disks(struct setup *s)
 static void report_joined(struct setup *s, bool again, unsigned voters)
 {
 	if (again)
-		setup_say(&s->ctl, "%s is a member already, and %s.", s->who.name,
+		setup_say(&s->ctl, "%s is already a member, and %s.", s->who.name,
 			  setup_node_state(s));
 	else
 		setup_describe(s, "has joined");
@@ -451,7 +451,7 @@ static void drop_foreign_token(struct joining *j)
 	if (fits)
 		return;
 	ctl_message("warning: the token is for another cluster, key or role, and is ignored: this "
-		    "node stays as it is set up in %s",
+		    "node keeps its existing setup in %s",
 		    j->setup.config.data);
 	j->has_token = false;
 }

@@ -271,8 +271,8 @@ static void report_mirror(struct mirror_join *j, bool configured, bool renewed)
 
 	store_read_name(s->config.data, name);
 	if (configured)
-		setup_say(&s->ctl, "%s is a mirror already, and %s.%s", name, setup_node_state(s),
-			  renewed ? " It has the key of this token now." : "");
+		setup_say(&s->ctl, "%s is already a mirror, and %s.%s", name, setup_node_state(s),
+			  renewed ? " It now uses this token's key." : "");
 	else if (!s->config.mountpoint[0])
 		setup_say(&s->ctl, "%s is a mirror with the label %s. It mounts nothing.", name,
 			  label);

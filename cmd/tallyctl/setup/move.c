@@ -111,8 +111,9 @@ int setup_choose_move(struct setup *s)
 	    host_port_parse(listen, HOST_PORT_MEMBER, s->listen, sizeof(s->listen)) != 0)
 		snprintf(s->listen, sizeof(s->listen), "%s", s->who.address);
 	if (is_foreign(s->listen)) {
-		ctl_message("%s stays at %s, because this machine does not have the address %s%s",
-			    s->who.name, old, s->listen, listens ? " of listen=" : "");
+		ctl_message("cannot move %s from %s: this machine does not have the address %s%s; "
+			    "check `ip address`",
+			    s->who.name, old, s->listen, listens ? " given in listen=" : "");
 		return CTL_REFUSED;
 	}
 	update_cluster_option(s);

@@ -161,7 +161,7 @@ int mvcc_open(const struct mvcc_config *config, struct mvcc **out, struct error 
 	atomic_store(&m->durable, m->state.applied);
 	error = committer_start(m);
 	if (error) {
-		error_set(why, "%s: cannot start the thread that commits: %s", config->dir,
+		error_set(why, "%s: cannot start the commit thread: %s", config->dir,
 			  strerror(-error));
 		goto out;
 	}

@@ -57,7 +57,7 @@ static bool salvage_is_corrupt(struct salvage *s, MDB_dbi dbi, const MDB_val *ke
 	if (backend_check_keyed(name, key->mv_size, stored, &rest) == 0)
 		return false;
 	const struct span noted = {name + 1, key->mv_size - 1}; /* Without the prefix byte. */
-	salvage_report(s, "what was noted as ", noted);
+	salvage_report(s, "the metadata entry ", noted);
 	rest = (struct span){stored.data, stored.size - MIN(stored.size, sizeof(uint32_t))};
 	s->needs_stand_in |= s->stand_in && s->stand_in->replaces(noted, rest);
 	return true;

@@ -71,7 +71,7 @@ void watchers_encode(struct watcher *list, size_t count, struct watchers *out)
 {
 	static const struct watcher overflow = {
 		.outcome = WATCHER_STOPPED,
-		.message = "too many are running here to report them all"};
+		.message = "too many on-change commands to list them all"};
 	struct writer w = {0};
 	size_t fitting = 0;
 

@@ -78,7 +78,8 @@ bool mirror_addresses_learn(struct mirror_addresses *a, const struct store_confi
 	int error = datadir_write_file(config->data, DATADIR_UPSTREAMS,
 				       (struct span){text, strlen(text)});
 	if (error)
-		log_warn("%s/" DATADIR_UPSTREAMS ": %s; a restart forgets the new members",
+		log_warn("%s/" DATADIR_UPSTREAMS
+			 ": %s; the addresses of new members will be lost on restart",
 			 config->data, strerror(-error));
 	return true;
 }

@@ -38,12 +38,10 @@ int mirror_identity_open(const struct store_config *config, struct mirror_identi
 
 	datadir_path(data, "node", path);
 	if (access(path, F_OK) == 0)
-		return error_fail(
-			why, -EEXIST,
-			"%s holds the data of a member; give a mirror a DATA of its own, or leave "
-			"out "
-			"mirror=",
-			data);
+		return error_fail(why, -EEXIST,
+				  "%s holds the data of a member; use a separate data directory "
+				  "for the mirror, or remove mirror=",
+				  data);
 	if (mirror_identity_read(data, out) && strcmp(out->name, config->name) == 0 &&
 	    out->machine == config->machine)
 		return 0;

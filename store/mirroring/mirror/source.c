@@ -41,7 +41,9 @@ static const struct reason refusals[FEED_STATUSES] = {
 		{SEVERITY_PERMANENT,
 		 "says that this key is revoked; get a new one with `tallyctl mirror key LABEL`"},
 	[FEED_OTHER_CLUSTER] = {SEVERITY_PERMANENT, "belongs to another cluster; " RESET_ADVICE},
-	[FEED_OTHER_HISTORY] = {SEVERITY_PERMANENT, "has another history; " RESET_ADVICE},
+	[FEED_OTHER_HISTORY] =
+		{SEVERITY_PERMANENT,
+		 "has another history, which conflicts with this mirror's; " RESET_ADVICE},
 	[FEED_BEHIND] = {SEVERITY_TRANSIENT, "is behind this mirror; " RESET_ADVICE},
 	[FEED_COMPACTED] = {SEVERITY_TRANSIENT,
 			    "deletes history faster than this mirror copies; raise retain="},

@@ -282,13 +282,16 @@ void join_waits_for(const struct join *j, char *out, size_t size)
 	list_silent(j, silent, sizeof(silent));
 	if (j->last == JOIN_ALIVE)
 		snprintf(out, size,
-			 "refused: a member named %s is alive, says %s; this node takes no part",
+			 "refused: a member named %s is alive, according to %s; change this node's "
+			 "name=",
 			 j->self.name, j->last_name);
 	else if (j->last == JOIN_STRANGER)
 		snprintf(out, size, "not a member: waits for tallyctl member add %s %s",
 			 j->self.name, j->self.address);
 	else if (j->last == JOIN_DIFFERS)
-		snprintf(out, size, "%s was started with another cluster=; this node takes no part",
+		snprintf(out, size,
+			 "%s was started with another cluster=; use the same list on all initial "
+			 "members",
 			 j->last_name);
 	else if (j->needs_slot && j->last == 0)
 		snprintf(out, size,
@@ -302,8 +305,8 @@ void join_waits_for(const struct join *j, char *out, size_t size)
 			 j->last_name);
 	else if (j->needs_slot)
 		snprintf(out, size,
-			 "its data is new, but %s took part before, says %s: waiting for a leader "
-			 "to readmit it%s%s%s",
+			 "its data is new, but %s was a member before, according to %s: waiting "
+			 "for a leader to readmit it%s%s%s",
 			 j->self.name, j->last_name, silent[0] ? " (no answer from " : "", silent,
 			 silent[0] ? ")" : "");
 	else

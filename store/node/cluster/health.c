@@ -50,12 +50,13 @@ static void member_health(const struct membership *m, char *out, size_t size)
 	if (m->removed)
 		snprintf(out, size,
 			 "removed from the cluster (as of its configuration %" PRIu64
-			 "); serial reads are answered, nothing else; to rejoin, it needs an empty "
-			 "DATA",
+			 "); only serial reads still work; to rejoin, start with an empty data "
+			 "directory",
 			 m->gossiped.version > m->now.version ? m->gossiped.version
 							      : m->now.version);
 	else if (m->now.count == 0 && status.leader == 0)
-		snprintf(out, size, "let in, and waits for the leader to send what it lacks");
+		snprintf(out, size,
+			 "let in to the cluster; waiting for the leader to send the missing data");
 	else if (status.leader == 0 && wiped > 0 && voters - wiped < voters / 2 + 1)
 		snprintf(out, size,
 			 "no leader: a majority of the %u voters is needed, but %s lost %s data: "
@@ -64,7 +65,7 @@ static void member_health(const struct membership *m, char *out, size_t size)
 	else if (status.leader == 0 && wiped > 0)
 		snprintf(out, size,
 			 "no leader: a majority of the %u voters does not answer; %s lost %s data "
-			 "and cannot count",
+			 "and cannot count towards the quorum",
 			 voters, names, wiped > 1 ? "their" : "its");
 	else if (status.leader == 0)
 		snprintf(out, size, "no leader: a majority of the %u members does not answer",

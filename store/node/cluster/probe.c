@@ -85,10 +85,10 @@ int membership_probe_address(void *ctx, const struct member_request *q, char why
 		return 0;
 	if (g->answered) {
 		bool ours = g->cluster_id == m->identity->cluster_id;
-		snprintf(why, MEMBER_WHY_BYTES, "%s at %s has data of %s", q->who.name,
+		snprintf(why, MEMBER_WHY_BYTES, "%s at %s has data from %s", q->who.name,
 			 q->who.address,
-			 ours ? "an earlier time in this cluster: stop it, move its data directory "
-				"away, and run this command again"
+			 ours ? "an earlier membership in this cluster: stop it, move its data "
+				"directory away, and run this command again"
 			      : "another cluster: " KEEP_CURRENT);
 		return -EEXIST;
 	}

@@ -393,8 +393,8 @@ void quota_limit_holds(struct admission *a, const struct mvcc_stats *stats)
 		return;
 	uint32_t uid = mvcc_revoke_pins(a->mvcc);
 	if (uid != 0)
-		log_warn("the store is full: user %u loses its open files that were deleted or "
-			 "replaced",
+		log_warn("the store is full: discarding the deleted or replaced files that user %u "
+			 "still has open",
 			 uid);
 }
 

@@ -88,9 +88,8 @@ bool loop_boots_health(struct store *s, char *out, size_t size)
 	enum boots_verdict verdict = atomic_load(&s->health.boot_verdict);
 	if (verdict == BOOTS_CLONE)
 		snprintf(out, size,
-			 "refused: this node is a clone of %s, which runs elsewhere; it takes no "
-			 "part: stop it, remove its DATA, and "
-			 "add it under a name of its own",
+			 "refused: this node is a clone of %s, which runs elsewhere; stop this "
+			 "node, remove its data directory, and add it under a new name",
 			 s->author_node);
 	else if (verdict != BOOTS_OK)
 		snprintf(out, size,
@@ -108,7 +107,7 @@ void loop_boots_refuse(struct store *s, enum boots_verdict verdict, const char *
 	atomic_compare_exchange_strong(&s->health.disk_error, &none, -EIO);
 	loop_boots_health(s, health, sizeof(health));
 	if (verdict == BOOTS_CLONE)
-		log_error("%s (%s hears both)", health, witness);
+		log_error("%s (%s receives messages from both)", health, witness);
 	else
 		log_error("%s (%s %s)", health, witness, evidence(verdict));
 	watch_hub_wake(s->watch);

@@ -175,12 +175,12 @@ static void start_replica_late(struct store *s, int64_t now_ns)
 		return;
 	}
 	if (rc == 0) {
-		log_info("takes part as %016llx in cluster %016llx",
+		log_info("running as member %016llx of cluster %016llx",
 			 (unsigned long long)s->identity.id,
 			 (unsigned long long)s->identity.cluster_id);
 		return;
 	}
-	log_error("%s; this node takes no part", why.text);
+	log_error("%s; this node cannot participate in the cluster", why.text);
 	atomic_store(&s->health.disk_error, rc);
 }
 

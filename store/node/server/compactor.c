@@ -8,6 +8,7 @@
 #include "store/machine/state/draft.h"
 
 #include <errno.h>
+#include <string.h>
 #include <stdlib.h>
 
 static void on_compaction_done(struct store_op *op)
@@ -18,7 +19,7 @@ static void on_compaction_done(struct store_op *op)
 	 * retries. */
 	if (error < 0 && error != -ENODATA && error != -EALREADY && error != -ETIMEDOUT &&
 	    error != -ESHUTDOWN && error != -EIO)
-		log_warn("automatic compaction failed: error %d", error);
+		log_warn("automatic compaction failed: %s", strerror(-error));
 	writer_free(&op->result.reply);
 	ASSERT(atomic_load(&compactor->compacting));
 	atomic_store(&compactor->compacting, false);

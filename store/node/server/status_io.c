@@ -104,9 +104,8 @@ static void describe_full_disk(const struct store *s, const struct cluster_statu
 		return;
 	}
 	snprintf(out->health, sizeof(out->health),
-		 "disk is nearly full: %s has room for %" PRIu64
-		 " KiB of new data; remove other files from its disk, or files from this file "
-		 "system",
+		 "disk is nearly full: %s can store only %" PRIu64
+		 " KiB of new data; free space on its disk, or delete files from this file system",
 		 m ? m->who.name : other, (uint64_t)atomic_load(&s->monitors.disks.left) / 1024);
 }
 
@@ -179,7 +178,7 @@ static void describe_health(struct store *s, const struct raft_status *raft,
 	else if (quota_is_reached(&s->admission, mvcc))
 		snprintf(out->health, sizeof(out->health),
 			 "quota reached: %" PRIu64 " bytes of live data, quota=%" PRIu64
-			 "; deleting works",
+			 "; delete files or raise quota=",
 			 mvcc->live_bytes + mvcc->pinned_bytes, s->config.quota);
 	else if (!describe_full_member(s, shown, out) && !history_describe_shortage(s, out->health))
 		snprintf(out->health, sizeof(out->health), "ok");
@@ -205,7 +204,7 @@ static void describe_reads(struct store *s, struct store_status *out)
 	size_t used = strlen(out->health);
 	if (s->config.degraded_serial && store_cut_off(s))
 		snprintf(out->health + used, sizeof(out->health) - used,
-			 "; reads are answered from this node's own state, which may be old");
+			 "; reads are answered from this node's own state, which may be stale");
 }
 
 static const char *role_name(const struct raft_status *raft)

@@ -113,7 +113,9 @@ void handler_draft_done(struct store *s, const struct rpc_request *r,
 			      "later change (with '-' as the user, if it timed out)",
 			      step.revision);
 	else if (error == -EEXIST && step.verb == DRAFT_COMMIT_NEW)
-		answer_refuse(out, error, "the path has just been filled, so it was not replaced");
+		answer_refuse(
+			out, error,
+			"the path was just created by another writer, so it was not replaced");
 	else if (error == -ESTALE && step.verb == DRAFT_COMMIT_IF_UNCHANGED)
 		answer_refuse(out, error, "the path has just been changed, so it was not replaced");
 	else if (error)

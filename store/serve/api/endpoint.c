@@ -366,8 +366,9 @@ static bool dispatch_request(struct endpoint *e, struct pending_request *incomin
 		answer_refuse(&e->answer, rc,
 			      stopping ? "the node is stopping" : "the node is busy: try again");
 	else if (malformed)
-		answer_refuse(&e->answer, malformed,
-			      "malformed request, or one of another version of tallyfs");
+		answer_refuse(
+			&e->answer, malformed,
+			"malformed request, or a request from an incompatible version of tallyfs");
 	else if (!handler_refuses(e->store, &incoming->request, &e->answer))
 		waits = request_writes(call->type) ? start_write(e, incoming)
 						   : start_read(e, incoming);

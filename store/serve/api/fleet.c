@@ -20,7 +20,7 @@ void handler_fleet_relayed(struct store *s, const struct rpc_request *r,
 	if (result->error) {
 		/* Report a timeout as -EHOSTDOWN, because the client retries after -ETIMEDOUT. */
 		answer_refuse(out, result->error == -ETIMEDOUT ? -EHOSTDOWN : result->error,
-			      "mirror list: another member can't be asked: %s",
+			      "mirror list: cannot query another member: %s",
 			      strerror(-result->error));
 		return;
 	}

@@ -176,7 +176,8 @@ void handler_label_done(struct store *s, const struct rpc_request *r,
 		answer_refuse(out, error, "the cluster has %u labels already: use one of them",
 			      LABELS_ISSUED_MAX);
 	} else if (error == -ENOSPC) {
-		answer_refuse(out, error, "too many labels are revoked: revoke the label above");
+		answer_refuse(out, error,
+			      "too many labels are revoked: revoke their parent label instead");
 	} else if (error) {
 		answer_refuse(out, error, "%s: %s", request_type_name(r->type),
 			      handler_error_text(error));

@@ -196,12 +196,12 @@ enum replay_guard_verdict replay_guard_check(struct replay_guard *g, uint8_t *me
 	*received = (struct sealed_head){0};
 	if (!sealed_is((struct span){message, size}))
 		return reject_unsealed(reply,
-				       "this node answers only requests that are sealed with the "
-				       "cluster's secret (--secret FILE)");
+				       "this node accepts only requests that are authenticated "
+				       "with the cluster's secret (--secret FILE)");
 	g->messages++;
 	if (sealed_decode(g->secret, message, size, NULL, received, body))
-		return reject_unsealed(reply,
-				       "the request is sealed with another secret, or was altered");
+		return reject_unsealed(reply, "the request uses another secret, or was altered in "
+					      "transit; check --secret");
 	return received->kind == SEALED_HELLO ? reply_new_session(g, received, reply)
 					      : accept_request(g, received, *body, reply);
 }

@@ -49,10 +49,10 @@ static void refuse_damaged_store(struct store *s, struct answer *out)
 	struct store_status status;
 	store_note_damage(s);
 	store_status(s, &status);
-	answer_refuse(
-		out, -EIO,
-		"snapshot: the store of %s is damaged: use another endpoint, or see its health",
-		status.name);
+	answer_refuse(out, -EIO,
+		      "snapshot: the store of %s is damaged: use another endpoint, and run "
+		      "tallyctl doctor on that node",
+		      status.name);
 }
 
 /* Sends the page at the position in `from`, with its checksum and the position of the next page. */
@@ -72,9 +72,10 @@ static void answer_snapshot_page(struct store *s, const struct rpc_request *r, s
 		return;
 	}
 	if (rc == -ENOSPC) {
-		answer_refuse(out, rc,
-			      "snapshot: the node has no space to keep it during so many writes: "
-			      "free some space there, or use another endpoint");
+		answer_refuse(
+			out, rc,
+			"snapshot: the node has too little free space to hold the snapshot while "
+			"writes continue: free some space there, or use another endpoint");
 		return;
 	}
 	if (rc < 0) {

@@ -20,7 +20,7 @@ int handler_put_command(struct store *s, const struct rpc_request *r, struct com
 {
 	/* Older versions of tallyctl may send a lease. Ignoring it would keep the key forever. */
 	if (r->lease_id != 0) {
-		answer_refuse(out, -EOPNOTSUPP, "a put takes no lease");
+		answer_refuse(out, -EOPNOTSUPP, "put does not support leases; omit the lease");
 		return -EOPNOTSUPP;
 	}
 	if (!command_key_valid(r->key))

@@ -41,10 +41,12 @@ static const struct etcd_error_info errors[] = {
 	[ETCD_CORRUPT] = {DATA_LOSS, "etcdserver: corrupt cluster"},
 	[ETCD_TOO_MANY_KEYS] = {INVALID_ARGUMENT,
 				"tallyfs: the request compares or deletes too many keys"},
-	[ETCD_TOO_MUCH_WORK] = {INVALID_ARGUMENT,
-				"tallyfs: the request is too much work at once; split it"},
-	[ETCD_PATH_TAKEN] = {FAILED_PRECONDITION,
-			     "tallyfs: files of another type have taken the key's path"},
+	[ETCD_TOO_MUCH_WORK] =
+		{INVALID_ARGUMENT,
+		 "tallyfs: the request is too expensive; split it into smaller requests"},
+	[ETCD_PATH_TAKEN] =
+		{FAILED_PRECONDITION,
+		 "tallyfs: the key's path conflicts with an existing file of a different type"},
 	[ETCD_ROOT_TAKEN] = {FAILED_PRECONDITION, "tallyfs: etcd_root is not a directory"},
 	[ETCD_NAME_RESERVED] = {UNAVAILABLE,
 				"tallyfs: a mount is creating the key's file; try again"},

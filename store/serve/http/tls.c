@@ -158,7 +158,7 @@ void tls_credentials_refresh(struct tls_credentials **credentials, bool retry)
 		return;
 	old->files_hash = hash;
 	if (tls_credentials_load(old->dir, old->certs_optional, credentials, &why) == 0) {
-		log_info("etcd_tls=%s: read again", old->dir);
+		log_info("etcd_tls=%s: reloaded", old->dir);
 		tls_credentials_free(old);
 		return;
 	}

@@ -118,7 +118,7 @@ static int prepare_replacement(struct store *s, const struct admit_request *q,
 		return 0;
 	if (!old || overview_is_up(old)) {
 		snprintf(why, JOIN_WHY_BYTES, "--replace %s: %s", q->replaces,
-			 old ? "that member still runs; stop it, or run tallyctl leave there"
+			 old ? "that member is still running; stop it, or run tallyctl leave there"
 			     : "no such member");
 		return old ? -EBUSY : -ENOENT;
 	}

@@ -102,7 +102,7 @@ static bool answer_request(struct join_server *j, struct join_conn *c, const str
 		snprintf(reply.options, sizeof(reply.options), "%s", j->offer.options);
 	}
 	log_info("join of %s at %s: %s", q->who.name, q->who.address,
-		 error ? reply.refusal : "it gets the key");
+		 error ? reply.refusal : "accepted, sending the cluster's key");
 	admit_reply_encode(&w, &reply);
 	secret_file_free(secret);
 	join_conn_allow(c, STEP_NS);

@@ -9,8 +9,8 @@
 #define NO_LOCKS "it does not know the cluster's locks" USE_A_MEMBER
 #define NO_BACKUP "a backup of its copy would be partial" USE_A_MEMBER
 #define NO_HASH                                                                                    \
-	"its hash would match no other: it checks its copy by itself, see `tallyctl status "       \
-	"--health`"
+	"its hash is not comparable with other nodes; it verifies its own copy, see `tallyctl "    \
+	"status --health`"
 
 static const struct request_info types[REQUEST_TYPES] = {
 	[0] = {"malformed", READS_NODE, BARRIER_NEVER, NULL},

@@ -314,7 +314,7 @@ static void each_reason_for_a_member_that_is_down_is_named_without_a_majority(vo
 	await_reason("^n2: down: wrong key");
 	assert_int_equal(chmod(key, 0644), 0);
 	await_fault(0, "keys +n2 at .* wrong key");
-	expect("^fault +majority +no majority: n1 hears 1 of 2 voters");
+	expect("^fault +majority +no majority: n1 is in contact with 1 of 2 voters");
 	expect("get --consistency serial.*degraded=serial");
 	expect("^skipped +members +n2 is down");
 	expect_all_checks();

@@ -301,7 +301,7 @@ static void history_is_read_without_a_majority(void **state)
 		  "for a in 'log -p e/f' show \"diff $PWD/e/f\" 'blame e/f'; do i=$((i+1));"
 		  "$exe --timeout 3s $a >$tmp/out$i 2>$tmp/err$i & done; cd $tmp;"
 		  "$exe --endpoints %s --timeout 1s log --consistency linearizable || echo $?;"
-		  "wait; cat out? | grep -c line; cat err? | grep -c 'warning: no majority'",
+		  "wait; cat out? | grep -c line; cat err? | grep -c 'warning: no quorum'",
 		  c->nodes[1].pid, c->nodes[0].data),
 	     "3\n4\n4\n");
 	node_kill(c, 1);

@@ -124,7 +124,7 @@ static void a_mount_that_does_not_answer_is_refused_in_bounded_time(void **state
 	assert_true(mount_answers(c->nodes[0].mount));
 	node_stop(c, 0);
 	script_says(c,
-		    SCRIPT_REMEDY "remedy 'serves it; ' ' frees it' \"s|\\$| $m1|\"\n"
+		    SCRIPT_REMEDY "remedy 'serves it, or run ' ' on it' \"s|\\$| $m1|\"\n"
 				  "tallyfs new $m1; umount $m1; flock new/lock true",
 		    "");
 	node_kill(c, 0);

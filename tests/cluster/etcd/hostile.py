@@ -229,13 +229,13 @@ def costs():
                    * count)
 
     # Each of these keys needs 2,000 directories, whose paths take 4 MB.
-    assert "too much work" in puts(f"{i}/" + "a/" * 2000 + "a" for i in range(10))
+    assert "too expensive" in puts(f"{i}/" + "a/" * 2000 + "a" for i in range(10))
     assert not puts(["/" * 999])
     # Deleted keys stay in the index, and each deletion of their range visits them.
     for first in 0, 1500:
         assert not puts(f"d/{first + i}" for i in range(1500))
     assert not deletions(2)
-    assert "too much work" in deletions(1900)
+    assert "too expensive" in deletions(1900)
 
     # One event of 1 MiB goes to 1,000 streams that never read.
     with connect() as deaf, deaf.makefile("rb") as reader:

@@ -102,7 +102,7 @@ static void nodes_with_a_root_above_or_below_refuse_all_clients(void **state)
 		    "0\n1\n");
 	script_refuses(c, "ctl3 etcd-auth disable keys2", 2, "/keys");
 	script_says(c, "ctl3 etcd-auth disable | grep -c 'off for /keys:'; ctl3 etcd-auth disable",
-		    "1\nauthentication is off already\n");
+		    "1\nauthentication is already off\n");
 	story("unguarded", "123");
 }
 

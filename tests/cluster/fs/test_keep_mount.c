@@ -905,7 +905,7 @@ static void expect_replaced(int fd)
 	int result = result_of(fsync(fd));
 	close(fd);
 	assert_int_equal(result, -ENOTCONN);
-	expect_log("is not kept, because");
+	expect_log("cannot be reused because");
 	assert_int_equal(cluster_teardown(NULL), 0);
 }
 

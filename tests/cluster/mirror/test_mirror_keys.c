@@ -350,7 +350,7 @@ static void a_mirror_with_a_new_label_learns_its_revocations(void **state)
 static bool has_reloaded(void *log)
 {
 	char *lines = file_load(log, &(size_t){0});
-	const bool found = lines && strstr(lines, "read again");
+	const bool found = lines && strstr(lines, "reloaded");
 
 	free(lines);
 	return found;

@@ -460,7 +460,7 @@ static void known_files_can_be_read_after_a_repair(void **state)
 	     path("w=$m2/etc/web; exec 3<$w/big; stat $w/f $w/sub/g >/dev/null; kill -CONT %d; "
 		  "while [ ! -e done ]; do echo x >>$m1/etc/db/x; done & trap 'touch done; wait' "
 		  "EXIT; "
-		  "until [ $(grep -c 'has copied' log2) = 2 ]; do sleep 0.02; done; "
+		  "until [ $(grep -c 'copied a snapshot' log2) = 2 ]; do sleep 0.02; done; "
 		  "soon 'diff -r $m1/etc/web $w'",
 		  c->nodes[0].pid),
 	     "");

@@ -163,7 +163,7 @@ static void a_token_joins_many_machines_until_it_is_revoked(void **state)
 	     "enter w1 join $(cat t) | grep -c 'label web'; enter w2 join - <t >/dev/null\n"
 	     "cat w1/a/f; ls w2; ctl1 mirror key web --only a | cmp - w1.conf/w1.key\n"
 	     "cp w1.data/lock pid; enter w1 join $(cat t); cmp pid w1.data/lock",
-	     "1\na\na\nw1 is a mirror already, and its node is running.\n");
+	     "1\na\na\nw1 is already a mirror, and its node is running.\n");
 	refuses("enter w3 join $(cat t) --witness", 2, "does not vote");
 	refuses("enter w3 join $(cat t) --replace n1", 2, "replaces no member");
 	refuses("enter w3 join $(cat t) --address 127.0.0.1", 2, "needs no address");
@@ -327,7 +327,7 @@ static void one_backup_is_enough_for_a_new_machine(void **state)
 		  "three/f",
 		  free_port(), free_port(), free_port()),
 	     "600\nchecksum: ok\n2\n1\ntwo:\nf\n\ntwo.local:\nlocal\nretain=30d\n1\n2\n");
-	refuses("enter two init --from saved", 1, "is set up already");
+	refuses("enter two init --from saved", 1, "is already set up");
 	refuses("head -c -9 saved | enter four init --from - --address 127.0.0.1", 1,
 		"standard input is damaged");
 	says("on two --secret three.conf/three.key backup again >/dev/null\n"

@@ -215,7 +215,7 @@ static void expect_silent(const struct cluster *c, int viewer, const char *dead)
 	assert_true(heard >= 5);
 	tallyctl(c, viewer, &r, "status", "--health", NULL);
 	assert_int_equal(r.status, 0);
-	assert_non_null(strstr(r.out, path(" healthy, but does not hear %s\n", dead)));
+	assert_non_null(strstr(r.out, path(" healthy, but gets no messages from %s\n", dead)));
 	run_done(&r);
 }
 
@@ -361,7 +361,7 @@ static bool waits_without_its_data(void *ctx)
 	char text[400];
 	if (!node_field(l->c, l->lost, "health", text, sizeof(text)))
 		return false;
-	l->known = strstr(text, "took part before");
+	l->known = strstr(text, "was a member before");
 	return l->known || strcmp(text, path("new: waits for the other members to answer: %s",
 					     l->c->nodes[l->keeper].name)) == 0;
 }

@@ -455,7 +455,7 @@ static bool first_node_reads_from_a_failed_disk(void *c)
 {
 	char health[400];
 	return node_field(c, 0, "health", health, sizeof(health)) &&
-	       strstr(health, "disk failed") && strstr(health, "may be old");
+	       strstr(health, "disk failed") && strstr(health, "may be stale");
 }
 
 #define EXT4_SHUTDOWN _IOR('X', 125, uint32_t)

@@ -233,7 +233,7 @@ static bool has_read_again(void *ctx)
 	const struct awaited *a = ctx;
 	char *text = file_load(a->c->nodes[a->node].log, &(size_t){0});
 	int times = 0;
-	for (const char *at = text; at && (at = strstr(at, ": read again")); at++)
+	for (const char *at = text; at && (at = strstr(at, ": reloaded")); at++)
 		times++;
 	free(text);
 	return times == a->times && atomic_load(&a->load->written) >= a->written;

@@ -137,7 +137,7 @@ static void with_a_full_majority(void **state)
 	/* A deletion from before the disk was full must admit no save. */
 	says("echo old | tee $m1/spare1 $m1/early >$m1/spare2; rm $m1/early", "");
 	fill(1);
-	await_health(0, "n2 has room for 0 KiB");
+	await_health(0, "n2 can store only 0 KiB");
 	says("try_all $m1; accepted", "install\n");
 	says("rm $m1/spare1 $m1/spare2; tee -a $m1/append <new >said 2>&1 && exit 1\n"
 	     "cp new $m1/spare1; cp new $m1/spare2; ! cp new $m1/spare3 2>said",

@@ -244,7 +244,7 @@ static void a_put_with_a_lease_is_refused_and_changes_nothing(void **state)
 
 	put("k", "v");
 	assert_int_equal(error_of(&grant, ""), 0);
-	assert_int_equal(error_of(&leased, "no lease"), -EOPNOTSUPP);
+	assert_int_equal(error_of(&leased, "support leases"), -EOPNOTSUPP);
 	assert_value("k", 0, 0, "v");
 }
 

@@ -223,7 +223,8 @@ static void a_store_of_another_cluster_is_refused(void **state)
 	struct fixture *f = *state;
 	put_file(f, "k", "v");
 	mvcc_close(f->m);
-	expect_refusal(f, CLUSTER + 1, -EPERM, "of cluster 0000000000c0ffee, not 0000000000c0ffef");
+	expect_refusal(f, CLUSTER + 1, -EPERM,
+		       "belongs to cluster 0000000000c0ffee, not 0000000000c0ffef");
 	store_start(f);
 	assert_string_equal(content(f, "k", 0), "v");
 }
@@ -410,7 +411,7 @@ static void a_damaged_store_opens_without_what_is_damaged(void **state)
 	damage(f, "applied up to here", "Applied");
 	salvage(f, &lost);
 	assert_int_equal(lost.count, 2);
-	assert_non_null(strstr(lost.lines, "what was noted as session/7\n"));
+	assert_non_null(strstr(lost.lines, "the metadata entry session/7\n"));
 	assert_non_null(strstr(lost.lines, "revision 4 of needle"));
 	assert_string_equal(content(f, "other", 0), "as it was");
 	struct mvcc_stats s;

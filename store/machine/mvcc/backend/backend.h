@@ -32,7 +32,8 @@
 #define BACKEND_META_NAME_MAX 500u
 /* The advice at the end of each error message about a corrupt LMDB file. */
 #define BACKEND_REMEDY                                                                             \
-	"restore this disk's content; while a majority of the other members runs, nothing is lost"
+	"replace this node's data (tallyctl help replace); nothing is lost if the other members "  \
+	"have a quorum"
 
 struct backend {
 	MDB_env *env;

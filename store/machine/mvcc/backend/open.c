@@ -128,7 +128,7 @@ static int check_state(const struct opening *o, MDB_val stored, struct state *ou
 		out->cluster_id = o->config->cluster_id;
 	if (out->cluster_id != o->config->cluster_id)
 		return error_fail(o->why, -EPERM,
-				  "%s: of cluster %016" PRIx64 ", not %016" PRIx64
+				  "%s: belongs to cluster %016" PRIx64 ", not %016" PRIx64
 				  "; use the data directory of this cluster",
 				  o->file, out->cluster_id, o->config->cluster_id);
 	return 0;
