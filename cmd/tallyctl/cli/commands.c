@@ -55,7 +55,8 @@ const struct ctl_option ctl_common_options[] = {
 /* clang-format on */
 #define SETUP_HELP                                                                                 \
 	"To change the options or the address later, run the command again. You can also\n"        \
-	"set TALLYCTL_NAME, TALLYCTL_ADDRESS and TALLYCTL_OPTIONS in the environment.\n"
+	"set TALLYCTL_NAME, TALLYCTL_ADDRESS and TALLYCTL_OPTIONS in the environment.\n"           \
+	"See also tallyctl help set-up, and tallyctl help restore.\n"
 
 static const struct ctl_option init_options[] = {
 	{"from", "FILE",
@@ -264,7 +265,8 @@ static const struct ctl_command publish_command = {
 		"With two arguments, it replaces the shared PATH with the contents of the local\n"
 		"directory DIR in a single revision, including modes, owners and links. Files\n"
 		"that are not in DIR are deleted from PATH.\n",
-	.example = "  tallyctl publish ./checkout nginx --chown root:root --confirm 10m\n"
+	.example = "  tallyctl publish /etc/nginx\n"
+		   "  tallyctl publish ./checkout nginx --chown root:root --confirm 10m\n"
 		   "  tallyctl publish confirm 121\n",
 };
 
@@ -473,7 +475,7 @@ static const struct ctl_command compact_command = {
 	.run = ctl_compact,
 	.summary = "delete old history to free disk space",
 	.help = "Permanently deletes the history before REV on all members. REV can be a\n"
-		"revision (120), a time (2026-11-22T10:00:00Z), or an age (7d).\n",
+		"revision (120), a time (2026-11-22T10:00:00Z), an age (7d), or now.\n",
 	.example = "  tallyctl compact 120\n",
 };
 
@@ -621,7 +623,7 @@ static const struct ctl_command backup_command = {
 	.run = ctl_backup,
 	.heading = "Back up and recover",
 	.everyday = true,
-	.summary = "save the files, history and key to a backup file",
+	.summary = "save the files, history and key (restore with init --from)",
 	.help = "Writes the files, their history, and the cluster's key and options to FILE, or\n"
 		"to standard output if FILE is -. FILE must be outside any tallyfs mount.\n"
 		"The backup contains the key, so keep it secret. To restore it, run\n"
@@ -671,7 +673,7 @@ static const struct ctl_command recover_command = {
 	.summary = "rebuild a cluster from one surviving member",
 	.help = "Turns the stopped node in DATA into a new one-node cluster. Use this only if a\n"
 		"majority of the members is permanently lost, because changes that had not\n"
-		"reached this node are lost too.\n",
+		"reached this node are lost too. Read tallyctl help lost-majority first.\n",
 	.example = "  tallyctl recover /var/lib/tallyfs\n",
 };
 
