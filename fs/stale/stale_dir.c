@@ -26,7 +26,7 @@
 
 /* --- What a stale name leads to now --- */
 
-/* A walk of a path in the store, at one revision. */
+/* Resolves a path in the store at one revision, to find where a stale name leads now. */
 struct walk {
 	const struct request *rq;
 	struct credentials caller;

@@ -356,7 +356,8 @@ static void follow_newest(struct fs *fs, struct inode *n)
 	record_done(&r);
 }
 
-/* Returns whether the store has only the new file's own forced save. The caller holds file.lock. */
+/* Returns true if this mount created the file, and the cluster has since committed its held save
+ * by force. The stored version is then the inode's own content. The caller holds file.lock. */
 static bool is_new_and_forced(struct fs *fs, struct inode *n)
 {
 	struct record r = {0};

@@ -1,6 +1,6 @@
-/* The state directory of a copy. It holds "index", "contents" (content.c), "replaced" (replaced.c),
- * a journal (rollback_journal.c) and "rejected". Each of its own files ends with a CRC-32C. The
- * index has:
+/* The state directory of a copy (an adopted path). It holds "index", "contents" (content.c),
+ * "replaced" (replaced.c), a journal (rollback_journal.c) and "rejected". Each of its own files
+ * ends with a CRC-32C. The index has these fields, which state.h explains:
  *
  *	u32    the version of this format
  *	u32    a checksum of the PATHs and the name

@@ -233,8 +233,9 @@ static void undo_leave_leased(struct undo *u, struct span path, struct name_chan
 		u->out->add(u->out->ctx, c);
 }
 
-/* Lists the directories that a save added or deleted, unless all its other changes were to keys
- * with leases. `leased_before` is u->leased at the start of the save. */
+/* Lists the directories that a save added or deleted. An undo skips keys with leases, so it also
+ * skips directories that came or went only with such keys. `leased_before` is u->leased at the
+ * start of the save. */
 static int undo_add_directories(struct undo *u, uint64_t leased_before)
 {
 	struct name_change *all = (struct name_change *)u->directories.data;
