@@ -98,6 +98,8 @@ def init_makes_the_files_the_first_revision():
     n[1].prints("cat /etc/tallyfs/* /var/lib/tallyfs/lock", before)
     n[1].fails("setpriv --reuid 1000 tallyctl --endpoints /var/lib/tallyfs token", "needs root")
     n[1].fails("setpriv --reuid 1000 tallyctl init /etc/shared", "init needs root")
+    n[1].fails("export TALLYCTL_STATE=$(mktemp -d); setpriv --reuid 1000 tallyctl adopt",
+               "adopt needs root")
     status, out = n[1].attempt("setpriv --reuid 1000 tallyctl doctor")
     assert status == 1 and "needs root" in out and "key" not in out, out
     n[1].prints("grep -v '^#' /etc/.gitignore", "*.old\n/shared")

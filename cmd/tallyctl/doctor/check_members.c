@@ -83,7 +83,8 @@ static void check_health(struct findings *f, const struct overview_member *m)
 		findings_remedy(f, "give all members the same key file in secret=, and restart the "
 				   "nodes that you changed");
 	else if (starts_with(health, "no leader: a majority"))
-		findings_remedy(f, "first fix the faults listed under keys and addresses");
+		findings_remedy(f,
+				"restore the quorum; the other faults in this list show the cause");
 	else
 		findings_remedy(f,
 				"tallyctl help monitoring explains what to do about this message");

@@ -83,10 +83,14 @@ static json_t *list_copy(const struct copy_options *o, bool json)
 
 static int list_copies(const struct ctl *ctl)
 {
-	json_t *list = ctl->options->json ? json_array() : NULL;
 	struct copy_list all;
 
 	copy_list_read(&all);
+	if (all.count == 0 && access_is_denied(copy_state_root())) {
+		ctl_message("adopt needs root to list the copies on this machine");
+		return CTL_REFUSED;
+	}
+	json_t *list = ctl->options->json ? json_array() : NULL;
 	for (size_t i = 0; i < all.count; i++) {
 		if (i > 0 && !list)
 			putchar('\n');
@@ -97,9 +101,7 @@ static int list_copies(const struct ctl *ctl)
 	if (list)
 		ctl_json_print_line(list);
 	else if (all.count == 0)
-		ctl_message("%s", access_is_denied(copy_state_root())
-					  ? "adopt needs root to list the copies on this machine"
-					  : "this machine has no copies; see tallyctl help adopt");
+		ctl_message("this machine has no copies; see tallyctl help adopt");
 	copy_list_free(&all);
 	return CTL_DONE;
 }

@@ -127,7 +127,7 @@ static int init_new(struct setup *s)
 			  backup_name(s->options.from));
 	else if (s->options.from)
 		setup_say(&s->ctl,
-			  "It has the files of %s. Let each mirror join again, with a new token.",
+			  "It has the files of %s. If you have mirrors, see tallyctl help restore.",
 			  backup_name(s->options.from));
 	if (s->kept[0] && s->options.from)
 		setup_report_kept_files(s);
