@@ -265,9 +265,9 @@ static const struct ctl_command publish_command = {
 		"With two arguments, it replaces the shared PATH with the contents of the local\n"
 		"directory DIR in a single revision, including modes, owners and links. Files\n"
 		"that are not in DIR are deleted from PATH.\n",
-	.example = "  tallyctl publish /etc/nginx\n"
-		   "  tallyctl publish ./checkout nginx --chown root:root --confirm 10m\n"
-		   "  tallyctl publish confirm 121\n",
+	.example = "  tallyctl publish ./checkout nginx --chown root:root --confirm 10m\n"
+		   "  tallyctl publish confirm 121\n"
+		   "  tallyctl publish /etc/nginx    # your edits of an adopted directory\n",
 };
 
 static const struct ctl_option on_change_options[] = {
@@ -623,7 +623,7 @@ static const struct ctl_command backup_command = {
 	.run = ctl_backup,
 	.heading = "Back up and recover",
 	.everyday = true,
-	.summary = "save the files, history and key (restore with init --from)",
+	.summary = "save the files, history and key; to restore, see help restore",
 	.help = "Writes the files, their history, and the cluster's key and options to FILE, or\n"
 		"to standard output if FILE is -. FILE must be outside any tallyfs mount.\n"
 		"The backup contains the key, so keep it secret. To restore it, run\n"

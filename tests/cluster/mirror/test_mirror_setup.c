@@ -174,7 +174,7 @@ static void a_token_joins_many_machines_until_it_is_revoked(void **state)
 	refuses("ctl1 mirror revoke web >/dev/null; enter w3 join $(cat t)", 1, "was revoked");
 	refuses("enter w1 join $(cat t)", 1, "was revoked");
 	says("find . -maxdepth 1 -name 'w3*'; soon 'grep revoked w1/@status'; echo new >$m1/a/f\n"
-	     "token --mirror web --only a >t; enter w1 join $(cat t) | grep -c 'key of this "
+	     "token --mirror web --only a >t; enter w1 join $(cat t) | grep -c 'now uses this "
 	     "token'\n"
 	     "soon 'grep new w1/a/f'; cat w2/a/f",
 	     "1\na\n");

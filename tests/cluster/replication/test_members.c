@@ -632,7 +632,7 @@ static void a_node_with_a_cluster_of_its_own_is_not_added(void **state)
 		node_start(c, i);
 	}
 	assert_int_equal(file_write(path("%s/f", c->nodes[1].mount), "its own"), 0);
-	expect(c, 0, 1, "has data of another cluster", "member", "add", "n2", address(c, 1));
+	expect(c, 0, 1, "has data from another cluster", "member", "add", "n2", address(c, 1));
 	await_role(c, 0, "n2", "none");
 	assert_true(file_is(path("%s/f", c->nodes[1].mount), "its own"));
 }

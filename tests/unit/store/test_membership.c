@@ -680,7 +680,7 @@ static void who_belongs_to_another_cluster_is_not_added(void **state)
 	look_after(w, 1);
 	ask(w, &a, &q);
 	assert_int_equal(a.error, -EEXIST);
-	assert_non_null(strstr(a.why, "n2 at h:7001 has data of another cluster"));
+	assert_non_null(strstr(a.why, "n2 at h:7001 has data from another cluster"));
 	assert_non_null(strstr(a.why, "keep the one whose files are current"));
 	assert_null(named(w, "n2"));
 	/* The data of n2 is moved away. */
