@@ -35,8 +35,9 @@
 #   make stress           runs stress-ng, fio and dbench: STRESS_SECONDS=n STRESS_ONLY="name name"
 #   make locks            kills the holder of a lock a hundred times: LOCK_ROUNDS=n
 #   make faults           injects real faults on three hosts under load
+#   make soak             looks for leaks under load and faults: SOAK_MINUTES=120
 #   make power            cuts the power some thousand times
-#   make bench            measures speed; bench-peers compares with others, bench-soak runs long
+#   make bench            measures speed; bench-peers compares with others
 #
 # Before each release:
 #   make check-platforms  builds and mounts on fresh Debian systems: PLATFORMS="trixie arm64"
@@ -602,10 +603,10 @@ bench-peers:
 		$(BUILD)/tests/bench/peers/etcd_load $(BUILD)/tests/bench/peers/mount_load
 	@BUILD="$(BUILD)" tests/bench/peers/run.sh
 
-# Two minutes, or SOAK_MINUTES=30: memory and disk under overwrites.
-bench-soak: deps
-	@$(MAKE) --no-print-directory -j$$(nproc) all $(BENCH)
-	@BUILD="$(BUILD)" tests/bench/run.sh soak
+soak: deps
+	@$(MAKE) --no-print-directory -j$$(nproc) all
+	@work=$$(mktemp -d); trap 'rmdir $$work' EXIT; \
+		python3 -B tests/system/soak.py $$work --build $(BUILD)
 
 format:
 	@find base raft store fs cmd tests -name '*.[ch]' -exec clang-format -i {} +
@@ -736,7 +737,7 @@ clean:
 
 .PHONY: all tests deps test test-programs unit cluster sim check check-long check-etcd power \
 	mutants demo asan asan-programs tsan tsan-programs fuzz-programs lint bench bench-peers \
-	bench-soak stress faults locks fuzz fuzz-targets format install deb check-deb clean \
+	soak stress faults locks fuzz fuzz-targets format install deb check-deb clean \
 	help buildable check-platforms check-all check-programs check-all-programs static \
 	static-programs dist check-static check-static-programs check-dist check-kernels
 .SECONDARY:

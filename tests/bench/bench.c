@@ -3,7 +3,7 @@
  * Usage: bench [PART]...
  *
  * The parts are serial, linearizable, failover, inotify, cache, keys, publish, history, snapshot,
- * compaction, copy and soak. Without an argument, all parts except soak run.
+ * compaction and copy. Without an argument, all parts run.
  *
  * Each case prints a line `bench NAME ...`. Each baseline of the machine prints `limit NAME ...`.
  * Each performance target then prints `floor NAME value=X bound=X met|MISSED`. A missed target is a
@@ -13,7 +13,6 @@
  *   BENCH_SECONDS       The duration of each case (2).
  *   BENCH_KEYS          The number of keys (1000000).
  *   BENCH_VERSIONS      The number of versions (1000000).
- *   SOAK_MINUTES        The duration of the soak run (2).
  *   BENCH_SNAPSHOT_MIB  The size of a snapshot (1024). */
 #include "tests/bench/cache.h"
 #include "tests/bench/cases.h"
@@ -144,24 +143,17 @@ static int work_compaction(const char *root)
 					     2 * setting("BENCH_SECONDS", 2)));
 }
 
-static int work_soak(const char *root)
-{
-	(void)root;
-	return end_part(bench_soak_run(setting("SOAK_MINUTES", 2)));
-}
-
 /* Each part runs in its own processes, so a part that fails does not affect the others. */
 static const struct part {
 	const char *name;
 	int (*work)(const char *root);
-	bool alone; /* The part runs only if the command line names it. */
 } parts[] = {
-	{"serial", work_serial, false},     {"linearizable", work_linearizable, false},
-	{"failover", work_failover, false}, {"inotify", work_inotify, false},
-	{"cache", work_cache, false},       {"keys", work_keys, false},
-	{"snapshot", work_snapshot, false}, {"compaction", work_compaction, false},
-	{"publish", work_publish, false},   {"history", work_history, false},
-	{"copy", work_copy, false},         {"soak", work_soak, true},
+	{"serial", work_serial},     {"linearizable", work_linearizable},
+	{"failover", work_failover}, {"inotify", work_inotify},
+	{"cache", work_cache},       {"keys", work_keys},
+	{"snapshot", work_snapshot}, {"compaction", work_compaction},
+	{"publish", work_publish},   {"history", work_history},
+	{"copy", work_copy},
 };
 #define PARTS (sizeof(parts) / sizeof(parts[0]))
 
@@ -178,7 +170,7 @@ static bool wanted(const struct part *p, char **given)
 	for (char **g = given; *g; g++)
 		if (strcmp(*g, p->name) == 0)
 			return true;
-	return !*given && !p->alone;
+	return !*given;
 }
 
 int main(int argc, char **argv)
@@ -188,16 +180,14 @@ int main(int argc, char **argv)
 		if (!known(argv[i])) {
 			fprintf(stderr, "usage: bench "
 					"[serial|linearizable|failover|inotify|cache|keys|publish|"
-					"history|snapshot|compaction|copy|soak]...\n");
+					"history|snapshot|compaction|copy]...\n");
 			return 2;
 		}
 	}
 	for (size_t i = 0; i < PARTS && rc != BENCH_GUARD_INTERRUPTED; i++) {
 		if (!wanted(&parts[i], argv + 1))
 			continue;
-		int part = bench_guard_run(parts[i].work,
-					   PART_SECONDS_MAX +
-						   (unsigned)(60 * setting("SOAK_MINUTES", 2)));
+		int part = bench_guard_run(parts[i].work, PART_SECONDS_MAX);
 		if (part != 0)
 			fprintf(stderr, "bench: %s: not everything could be measured (%d)\n",
 				parts[i].name, part);

@@ -1,5 +1,4 @@
-/* compaction.h: measures how compaction slows concurrent writers, and how memory and disk use grow
- * in a long run. */
+/* compaction.h: measures how compaction slows concurrent writers. */
 #ifndef TALLY_TESTS_BENCH_COMPACTION_H
 #define TALLY_TESTS_BENCH_COMPACTION_H
 
@@ -7,8 +6,5 @@
  * first for `seconds` without compaction, then while nine tenths of the versions are compacted.
  * Returns the number of failed measurements. */
 unsigned bench_compaction_run(unsigned versions, double seconds);
-/* Overwrites files and saves files by rename for `minutes`, with retain=20000. Prints a line
- * periodically. Reports whether memory and disk use grew between the first quarter and the end. */
-unsigned bench_soak_run(double minutes);
 
 #endif

@@ -1,0 +1,163 @@
+"""soak.py WORK --build BUILD: runs a mixed load for SOAK_MINUTES (120), with one fault per minute.
+
+Three members and a mirror each have an ext4 disk, an adopted directory and the programs of
+soak_load.py. The run fails on a stale read, a lost write, members that differ, or a cluster that
+does not recover from a fault. It also fails if memory, descriptors or disk use grow in its second
+half. A restart would hide a leak, so only n2 and n3 are ever killed, and they are not measured.
+"""
+import collections
+import contextlib
+import json
+import os
+import random
+import statistics
+import subprocess
+import sys
+import time
+from pathlib import Path
+
+from machines import HERE, Machine, install, isolate, shell
+
+WORK, BUILD = Path(sys.argv[1]), Path(sys.argv[3])
+MINUTES = int(os.environ.get("SOAK_MINUTES", 120))
+RESULTS = WORK / "results"
+OPTIONS = "retain=1m,etcd=127.0.0.1:2379,etcd_tls=off,etcd_root=etcd"
+DAEMON = "read daemon rest </var/lib/tallyfs/lock; "
+# How much a figure may grow from the third quarter of the run to the fourth.
+GROWTH_MAX = {"KiB": 0.03, "fds": 0.1, "disk KiB": 0.1}
+
+
+def set_up():
+    RESULTS.mkdir()
+    for machine in n.values():
+        machine.run(f"truncate -s 1G {machine.disk}/image; mkfs.ext4 -q {machine.disk}/image; "
+                    f"mount -o loop {machine.disk}/image /var/lib; mkdir /etc/app")
+    join = n[1].run(f"tallyctl init /etc/shared -o {OPTIONS}").splitlines()[-1]
+    for i in 2, 3:
+        n[i].run(f"{join} -o {OPTIONS}")
+    n[4].run(n[1].run("tallyctl token --mirror site").splitlines()[0] + " -o retain=1m")
+    n[1].run("cd /etc/shared; mkdir -p n1 n2 n3 etcd; echo 0 >counter; echo 0 >/etc/app/first")
+    for machine in n.values():
+        machine.run("tallyctl adopt /etc/app --no-service --test true -- true; "
+                    "tallyctl pull --follow /etc/app >>/run/journal 2>&1 & echo $! >/run/copy")
+
+
+def start_load(machine, role):
+    return subprocess.Popen(["nsenter", "-t", str(machine.pid), "-m", "-u", "-n", "-p",
+                             sys.executable, "-B", HERE / "soak_load.py", RESULTS, role],
+                            stdout=subprocess.PIPE)
+
+
+@contextlib.contextmanager
+def between(machine, begin, end):
+    machine.run(DAEMON + begin)
+    yield
+    machine.run(DAEMON + end)
+
+
+@contextlib.contextmanager
+def cut_off(machine):
+    shell('ip link set "v$1" nomaster', machine.pid)
+    yield
+    shell('ip link set "v$1" master switch', machine.pid)
+
+
+def frozen(machine):
+    return between(machine, "kill -STOP $daemon", "kill -CONT $daemon")
+
+
+def full(machine):
+    return between(machine, "fallocate -l $(df -B1 --output=avail /var/lib | tail -1) /var/lib/x",
+                   "rm /var/lib/x")
+
+
+def killed(machine):
+    return between(machine, "kill -KILL $daemon", "systemctl start tallyfs@shared")
+
+
+def restarted(machine):
+    return between(machine, "systemctl restart tallyfs@shared", "")
+
+
+def made_leader(machine):
+    return between(machine, f"tallyctl move-leader {machine.name}", "")
+
+
+FAULTS = [(fault, i) for fault, victims in {
+    cut_off: (1, 2, 3, 4), frozen: (1, 2, 3, 4), full: (1, 2, 3, 4), killed: (2, 3),
+    restarted: (2, 3), made_leader: (1, 2, 3)}.items() for i in victims]
+
+
+def measure():
+    """Returns the figures of the long-lived processes, by process and unit."""
+    figures = {}
+    for machine in n[1], n[4]:
+        for process, pid in ("daemon", "$daemon"), ("copy", "$(cat /run/copy)"):
+            for unit, command in (("KiB", f"grep RssAnon /proc/{pid}/status | tr -dc 0-9"),
+                                  ("fds", f"ls /proc/{pid}/fd | wc -l")):
+                figures[f"{machine.name} {process}", unit] = int(machine.run(DAEMON + command))
+        # du fails if a file vanishes meanwhile, and df does not.
+        figures[machine.name, "disk KiB"] = int(machine.run("df --output=used /var/lib | tail -1"))
+    return figures
+
+
+def run_minute(minute, fault, victim):
+    end = time.monotonic() + 60
+    with fault(victim):
+        time.sleep(random.uniform(2, 20))
+    for machine in n.values():
+        machine.until("tallyctl status --health")
+    time.sleep(max(0, end - time.monotonic()))
+    assert all(load.poll() is None for load in loads), "a program of the load has failed"
+    figures = measure()
+    print(f"{minute:3} {victim.name} {fault.__name__:11}",
+          *(f"{value:7}" for value in figures.values()), flush=True)
+    return figures
+
+
+def check_data():
+    (RESULTS / "stop").touch()
+    counts = collections.Counter()
+    for load in loads:
+        counts.update(json.loads(load.communicate(timeout=120)[0]))
+    print(*(f"{count} {name}" for name, count in sorted(counts.items())), sep="\n")
+    # An increment that failed may still have taken effect.
+    surplus = int(n[1].run("cat /etc/shared/counter")) - counts["count_under_lock"]
+    assert 0 <= surplus <= counts["count_under_lock failed"], f"the counter is off by {surplus}"
+    reference = "diff -r -x '.*' -x etcd /etc/shared " + str(RESULTS / "n1-files")
+    n[1].run(f"cp -a /etc/shared {RESULTS}/n1-files")
+    for machine in n.values():
+        machine.until(f"{reference}; diff -r -x '.*' /etc/shared/app /etc/app")
+    n[1].until("tallyctl status | grep ^Healthy")
+
+
+def check_growth(samples):
+    quarter, grown = len(samples) // 4, []
+    for key in samples[0]:
+        third, fourth = (statistics.median(sample[key] for sample in part)
+                         for part in (samples[-2 * quarter:-quarter], samples[-quarter:]))
+        print(f"{' '.join(key)}: median {third:.0f} in the third quarter, {fourth:.0f} in the last")
+        if fourth > third * (1 + GROWTH_MAX[key[1]]):
+            grown.append(key)
+    assert not grown, f"still growing: {grown}"
+
+
+assert MINUTES >= 4, "SOAK_MINUTES must be at least 4"
+isolate(WORK)
+install(WORK, BUILD)
+n = {i: Machine(i, "", WORK, None, None) for i in (1, 2, 3, 4)}
+try:
+    set_up()
+    loads = [start_load(n[i], "mirror" if i == 4 else "member") for i in n]
+    print("minute, fault,", ", ".join(" ".join(key) for key in measure()), flush=True)
+    random.shuffle(FAULTS)
+    samples = []
+    for minute in range(MINUTES):
+        fault, i = FAULTS[minute % len(FAULTS)]
+        samples.append(run_minute(minute + 1, fault, n[i]))
+    check_data()
+    check_growth(samples)
+except BaseException:
+    for machine in n.values():
+        print(f"--- {machine.name}", machine.run("tail -n 20 /run/journal"), sep="\n")
+    raise
