@@ -201,8 +201,8 @@ $(ETCD_OBJ): private ALL_CFLAGS += -I$(BUILD)
 $(ETCD_OBJ): $(ETCD_PB).h
 
 # These pages are built into tallyctl, for `tallyctl help TOPIC`. Each line becomes a C string.
-TOPICS := $(foreach pages,tasks/* reference/* examples/* etcd* security* semantics tutorial, \
-	$(sort $(wildcard docs/$(pages).md)))
+TOPICS := $(foreach pages,tasks/* reference/* examples/* etcd* security* semantics stability \
+	tutorial,$(sort $(wildcard docs/$(pages).md)))
 $(BUILD)/topics.inc: $(TOPICS) docs docs/tasks docs/reference docs/examples Makefile
 	@mkdir -p $(@D)
 	@echo "  GEN  $@"
