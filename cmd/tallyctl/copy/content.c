@@ -175,18 +175,17 @@ static int by_digest(const void *a, const void *b)
 
 void copy_content_prune(const struct copy *c)
 {
-	const size_t count = c->good.count + c->base.count;
+	const struct copy_files *const lists[] = {&c->good, &c->base, &c->in_doubt, NULL};
+	const size_t count = c->good.count + c->base.count + c->in_doubt.count;
 	uint8_t digest[TREE_DIGEST_BYTES];
 	DIR *dir = fdopendir(openat(c->fd, FOLDER, O_RDONLY | O_DIRECTORY | O_CLOEXEC));
 
 	if (!dir)
 		return;
-	uint8_t *digests = xcalloc(count + 1, sizeof(digest));
-	for (size_t i = 0; i < count; i++) {
-		const struct copy_file *f =
-			i < c->good.count ? &c->good.items[i] : &c->base.items[i - c->good.count];
-		memcpy(digests + i * sizeof(digest), f->digest, sizeof(digest));
-	}
+	uint8_t *digests = xcalloc(count + 1, sizeof(digest)), *end = digests;
+	for (const struct copy_files *const *l = lists; *l; l++)
+		for (size_t i = 0; i < (*l)->count; i++)
+			end = mempcpy(end, (*l)->items[i].digest, sizeof(digest));
 	qsort(digests, count, sizeof(digest), by_digest);
 	for (const struct dirent *d; (d = readdir(dir));)
 		if (sodium_hex2bin(digest, sizeof(digest), d->d_name, HEX_BYTES - 1, NULL, NULL,

@@ -190,6 +190,10 @@ static bool pass_fetch(struct pass *p)
 	if (!pass_read(p, copy_source_fetch(p->ctl, &c->options, r->revision, &p->source)))
 		return false;
 	r->revision = p->source.revision;
+	copy_source_resolve_doubt(p->copy, &p->source);
+	/* pull --force discards the local edits, so it accepts whatever the cluster gets. */
+	if (r->force)
+		copy_files_free(&p->copy->in_doubt);
 	return !p->source.refusal[0] || pass_end(p, COPY_REFUSED, "%s", p->source.refusal);
 }
 

@@ -141,8 +141,12 @@ static void follow_publish(struct pull_service *f, struct copy *c, struct copy_p
 					    : "the node refused it; see the service's journal");
 	if (status == CTL_DONE && request.count > 0)
 		look->outcome = COPY_PENDING;
-	/* After an outage, the next look tries again. */
+	/* A failed publish also saves the state, which must not cause an immediate retry. */
+	if (status != CTL_DONE)
+		f->state_stamp = copy_state_stamp(f->loop.copy_id);
+	/* After an outage, the next look tries again. A node that refuses is usually full. */
 	f->dirty |= status == CTL_NO_ANSWER;
+	look->wants_retry = status == CTL_REFUSED && !request.message[0];
 }
 
 /* For `--edits revert`: restores the last good files if ordinary passes are stalled. It skips edits
@@ -255,7 +259,8 @@ static void follow_idle(struct change_loop *l)
 	if ((!(at_rest && f->dirty) && clock_mono_ns() < f->look_ns) || !follow_pass(f, &look))
 		return;
 	const bool held = look.outcome == COPY_CONFLICT || look.outcome == COPY_REFUSED;
-	f->look_ns = clock_mono_ns() + (f->dirty || held ? LOOK_SOON_NS : LOOK_NS);
+	f->look_ns =
+		clock_mono_ns() + (f->dirty || held || look.wants_retry ? LOOK_SOON_NS : LOOK_NS);
 	if (look.outcome == COPY_UNREAD || l->changed)
 		return;
 	if (look.outcome == COPY_PENDING) {

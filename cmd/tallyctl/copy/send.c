@@ -4,6 +4,7 @@
  * lacks. The origin identifies the cluster that the copy was last in sync with. */
 #include "cmd/tallyctl/copy/send_internal.h"
 
+#include "base/clock.h"
 #include "base/random.h"
 #include "cmd/tallyctl/copy/content.h"
 #include "cmd/tallyctl/copy/diff.h"
@@ -31,6 +32,7 @@ static int send_fetch(struct sending *s)
 	if (status != CTL_DONE)
 		return status;
 	s->request->result.revision = s->source.revision;
+	copy_source_resolve_doubt(s->copy, &s->source);
 	if (copy_source_compare(s->copy, &s->source, &s->local, &why) < 0)
 		return send_refuse(s, "%s", why.text);
 	return CTL_DONE;
@@ -261,11 +263,38 @@ static int send_record(struct sending *s)
 	copy_files_assign(&c->base, &s->base);
 	copy_files_update(&c->base, &s->edits);
 	copy_files_merge(&c->sent, &s->edits);
+	copy_files_free(&c->in_doubt);
 	c->origin = s->source.origin;
 	const int status = copy_save(c);
 	if (status != CTL_DONE)
 		ctl_message("the edits were published, but this machine could not record that");
 	return status;
+}
+
+/* Commits and records the edits. They are first saved as in doubt, because the commit can succeed
+ * without being recorded: the answer may time out, the process may die, or the disk may fill up. An
+ * older edit in doubt is not replaced, since it would commit first. */
+static int send_commit_and_record(struct sending *s)
+{
+	struct copy *c = s->copy;
+	struct copy_files older = c->in_doubt;
+	const int64_t older_ns = c->in_doubt_ns;
+
+	c->in_doubt = (struct copy_files){0};
+	copy_files_merge(&c->in_doubt, &s->edits);
+	copy_files_merge(&c->in_doubt, &older);
+	c->in_doubt_ns = clock_wall_ns();
+	const int error = s->edits.count > 0 ? copy_write_index(c) : 0;
+	const int status = error ? send_refuse(s, "%s: %s", c->directory, strerror(-error))
+				 : send_until_committed(s);
+	if (status == CTL_REFUSED) {
+		copy_files_free(&c->in_doubt);
+		copy_files_merge(&c->in_doubt, &older);
+		c->in_doubt_ns = older_ns;
+		copy_save(c);
+	}
+	copy_files_free(&older);
+	return status == CTL_DONE ? send_record(s) : status;
 }
 
 static int send_run(struct sending *s)
@@ -286,9 +315,9 @@ static int send_run(struct sending *s)
 		/* Without an origin, unedited files enter `base` too, so store them all. */
 		status = send_keep_contents(s, s->copy->origin || import ? &s->edits : &s->local);
 	if (status == CTL_DONE)
-		status = send_until_committed(s);
+		status = import ? send_until_committed(s) : send_commit_and_record(s);
 	s->request->count = status == CTL_DONE ? s->edits.count : 0;
-	return status == CTL_DONE && !import ? send_record(s) : status;
+	return status;
 }
 
 int copy_send(struct ctl *ctl, struct copy *c, struct copy_send *request)

@@ -3,6 +3,7 @@
  * PATH is an adopted path, NAME is the copy's key, and KEY##NODE is one node's variant of KEY. */
 #include "cmd/tallyctl/copy/source.h"
 
+#include "base/clock.h"
 #include "base/crc32c.h"
 #include "base/escape.h"
 #include "cmd/tallyctl/copy/local.h"
@@ -17,6 +18,10 @@
 #include <sys/param.h>
 #include <sys/stat.h>
 #include <unistd.h>
+
+/* A publish that has timed out can still commit while a disk is stalled. After this long it counts
+ * as failed, so that the same edit from another machine is not taken for it. */
+#define DOUBT_NS INT64_C(120000000000)
 
 #define PATHS_TEXT_BYTES (4 * MIRROR_PATHS_BYTES + 1)
 
@@ -342,6 +347,25 @@ static void take_local_parents_owner(struct copy_file *f)
 		f->gid = st.st_gid;
 	}
 	close(dir);
+}
+
+void copy_source_resolve_doubt(struct copy *c, const struct copy_source *s)
+{
+	const bool may_still_commit = clock_wall_ns() - c->in_doubt_ns < DOUBT_NS;
+	struct copy_files published = {0}, open = {0};
+
+	for (size_t i = 0; i < c->in_doubt.count && c->origin == s->origin; i++) {
+		const struct copy_file *edit = &c->in_doubt.items[i];
+		if (copy_file_same(edit, copy_files_find(&s->files, edit->path)))
+			copy_files_add(&published, edit->path, edit);
+		else if (may_still_commit)
+			copy_files_add(&open, edit->path, edit);
+	}
+	copy_files_update(&c->base, &published);
+	copy_files_merge(&c->sent, &published);
+	copy_files_free(&published);
+	copy_files_free(&c->in_doubt);
+	c->in_doubt = open;
 }
 
 int copy_source_compare(const struct copy *c, struct copy_source *s, struct copy_files *local,

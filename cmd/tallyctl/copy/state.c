@@ -4,9 +4,9 @@
  *
  *	u32    the version of this format
  *	u32    a checksum of the PATHs and the name
- *	u64    origin, installs
+ *	u64    origin, installs, in_doubt_ns
  *	u32    self_edits
- *	list   good, base, sent (files.c)
+ *	list   good, base, sent, in_doubt (files.c)
  *
  * "rejected" has a u32 checksum of the files that have last failed, a u8 that is 1 if they must not
  * be tried again, and the message. */
@@ -29,7 +29,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#define INDEX_VERSION 2
+#define INDEX_VERSION 3
 #define INDEX_FILE "index"
 #define REJECTED_FILE "rejected"
 #define NEW_FILE "new"
@@ -97,10 +97,12 @@ static int index_load(struct copy *c)
 	const uint32_t identity = reader_u32(&r);
 	c->origin = reader_u64(&r);
 	c->installs = reader_u64(&r);
+	c->in_doubt_ns = (int64_t)reader_u64(&r);
 	c->self_edits = reader_u32(&r);
 	copy_files_decode(&r, &c->good);
 	copy_files_decode(&r, &c->base);
 	copy_files_decode(&r, &c->sent);
+	copy_files_decode(&r, &c->in_doubt);
 	if (!c->options.problem[0] && identity != identity_checksum(&c->options))
 		copy_options_fail(&c->options,
 				  "%s: a path or the name was changed; change it back, or unadopt "
@@ -119,10 +121,12 @@ int copy_write_index(struct copy *c)
 	writer_u32(&w, identity_checksum(&c->options));
 	writer_u64(&w, c->origin);
 	writer_u64(&w, c->installs);
+	writer_u64(&w, (uint64_t)c->in_doubt_ns);
 	writer_u32(&w, c->self_edits);
 	copy_files_encode(&w, &c->good);
 	copy_files_encode(&w, &c->base);
 	copy_files_encode(&w, &c->sent);
+	copy_files_encode(&w, &c->in_doubt);
 	if (!error && (w.size != c->saved.size || memcmp(w.data, c->saved.data, w.size) != 0))
 		error = copy_record_write(c, INDEX_FILE, &w);
 	if (error) {
@@ -324,6 +328,7 @@ void copy_close(struct copy *c)
 	copy_files_free(&c->good);
 	copy_files_free(&c->base);
 	copy_files_free(&c->sent);
+	copy_files_free(&c->in_doubt);
 	if (c->locked && !c->recorded) {
 		unlinkat(c->fd, COPY_JOURNAL_RAN, 0);
 		unlinkat(c->fd, COPY_JOURNAL, 0);

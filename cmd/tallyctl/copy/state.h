@@ -30,6 +30,10 @@ struct copy {
 	struct copy_files base;
 	/* What this machine has published since its last good pass. Mode 0 is a deletion. */
 	struct copy_files sent;
+	/* The edits of a publish whose outcome is unknown, because it timed out or was killed, and
+	 * the wall-clock time at which it began. copy_source_resolve_doubt finds the outcome. */
+	struct copy_files in_doubt;
+	int64_t in_doubt_ns;
 	uint32_t self_edits; /* See COPY_SELF_EDITS_MAX. */
 	/* The remaining fields are private to this folder. */
 	uint64_t installs; /* The number of finished installs. It tells if a journal is stale. */

@@ -828,6 +828,36 @@ full_state() {
 	echo $(cat $copy/conf) $(ls loaded 2>said)
 }
 
+# The author takes an edit back, after a publish that may have succeeded without saying so.
+unrecorded_publish() {
+	two_files
+	unrecorded=0
+	for n in $(seq 20); do
+		echo typo$n >$copy/conf
+		env ASAN_OPTIONS=detect_leaks=0 strace -o trace -e trace=/^rename \
+			-e inject=/^rename:signal=KILL:when=$n \
+			$ctl --timeout 30s publish $copy >said 2>&1 && break
+		has $m1/app/conf good || unrecorded=$((unrecorded + 1))
+		echo good >$copy/conf
+		once
+		holds $copy/conf good
+		ctl1 publish $copy >said
+		holds $m1/app/conf good
+	done 2>log
+	echo $unrecorded
+}
+
+# A deletion needs no space for its content, but the state must be able to record it.
+publish_with_full_state() {
+	mkdir state
+	mount -t tmpfs -o size=1m,mode=700 disk state
+	mounts=$PWD/state
+	two_files
+	cat /dev/zero >state/filler 2>said || rm $copy/other
+	ctl1 publish $copy >said 2>&1 || grep -c 'nothing was published: .*No space' said
+	ls $m1/app
+}
+
 test_writes_a_file() {
 	two_files
 	echo new >$copy/conf

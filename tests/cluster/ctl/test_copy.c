@@ -285,6 +285,18 @@ static void status_says_that_the_node_has_refused_an_edit(void **state)
 	story_with(1, "quota=1M", "refused_by_the_node", "");
 }
 
+static void an_edit_after_an_unrecorded_publish_is_kept(void **state)
+{
+	(void)state;
+	story(1, "unrecorded_publish", "1\n");
+}
+
+static void a_publish_that_cannot_be_recorded_is_refused(void **state)
+{
+	(void)state;
+	story(1, "publish_with_full_state", "1\nconf\nother\n");
+}
+
 static void a_full_state_causes_no_second_reload(void **state)
 {
 	(void)state;
@@ -421,6 +433,8 @@ static const struct CMUnitTest tests[] = {
 				  cluster_teardown),
 	cmocka_unit_test_teardown(a_revert_loads_only_the_last_good_files, cluster_teardown),
 	cmocka_unit_test_teardown(status_says_that_the_node_has_refused_an_edit, cluster_teardown),
+	cmocka_unit_test_teardown(an_edit_after_an_unrecorded_publish_is_kept, cluster_teardown),
+	cmocka_unit_test_teardown(a_publish_that_cannot_be_recorded_is_refused, cluster_teardown),
 	cmocka_unit_test_teardown(a_full_state_causes_no_second_reload, cluster_teardown),
 	cmocka_unit_test_teardown(a_test_that_writes_a_file_is_not_repeated_forever,
 				  cluster_teardown),
