@@ -187,6 +187,26 @@ static void saves_reserve_at_most_a_quarter_of_the_quota(void **state)
 	assert_in_range(reserved_bytes(w), QUOTA / 5, QUOTA / 4);
 }
 
+/* The other members still have the data and publish it, so this one must not record an error. */
+static void a_member_that_has_lost_the_held_data_stops_applying(void **state)
+{
+	struct world *w = *state;
+	struct writer bytes = {0};
+	put_size(w, "d/f", 1);
+	assert_int_equal(hold(w, 1, KEEP, 0), 0);
+	const struct hold_entry *save = apply_holds(w->a)->entries[0];
+	mvcc_begin(w->m, ++w->index, 1);
+	mvcc_stage_drop_one(w->m, &(struct stage_id){.number = save->stage});
+	mvcc_end(w->m, mvcc_last_time(w->m));
+	command_encode(&bytes, &(struct command){.type = COMMAND_HOLD_END,
+						 .id = {ORIGIN, w->epoch, ++w->sequence},
+						 .hold.id = save->id,
+						 .hold.commits = true});
+	apply_bytes(w, (struct span){bytes.data, bytes.size});
+	writer_free(&bytes);
+	assert_int_equal(mvcc_applied(w->m), w->index - 1);
+}
+
 int main(void)
 {
 #define STORY(f) cmocka_unit_test_setup_teardown(f, setup, teardown)
@@ -198,6 +218,7 @@ int main(void)
 		STORY(a_later_part_without_data_keeps_the_room),
 		STORY(parts_that_overlap_count_while_they_are_held),
 		STORY(saves_reserve_at_most_a_quarter_of_the_quota),
+		STORY(a_member_that_has_lost_the_held_data_stops_applying),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }
