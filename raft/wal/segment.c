@@ -24,6 +24,11 @@
  * sync of a frame visit all blocks of its folio (findings/ext4-counts-whole-folios.sh). */
 #define ZERO_BYTES (32u << 10)
 
+static int write_error(void)
+{
+	return errno == EDQUOT ? -ENOSPC : -errno;
+}
+
 /* Calls openat(2), and retries while the process is out of file descriptors, because that is not a
  * disk failure. */
 static int open_retrying(int dir_fd, const char *name, int flags)
@@ -34,7 +39,7 @@ static int open_retrying(int dir_fd, const char *name, int flags)
 	do
 		fd = openat(dir_fd, name, flags | O_CLOEXEC, 0600);
 	while (fd < 0 && fd_limit_wait(errno, &waits));
-	return fd < 0 ? -errno : fd;
+	return fd < 0 ? write_error() : fd;
 }
 
 void wal_segment_name(const struct wal_segment *s, char name[WAL_NAME_BYTES])
@@ -159,11 +164,6 @@ int wal_disk_open_temporary(struct wal_disk *d)
 static int sync_error(void)
 {
 	return errno == ENOSPC || errno == EDQUOT ? -EIO : -errno;
-}
-
-static int write_error(void)
-{
-	return errno == EDQUOT ? -ENOSPC : -errno;
 }
 
 int wal_disk_install(struct wal_disk *d, const struct wal_segment *s)

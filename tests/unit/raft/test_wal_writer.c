@@ -7,6 +7,7 @@
 #include <dlfcn.h>
 #include <pthread.h>
 #include <stdatomic.h>
+#include <sys/syscall.h>
 #include <sys/uio.h>
 
 #define WAIT_S 10
@@ -29,6 +30,19 @@ ssize_t pwritev(int fd, const struct iovec *iov, int count, off_t offset)
 		return -1;
 	}
 	return real(fd, iov, count, offset);
+}
+
+/* If set, creating a file fails with EDQUOT. */
+static atomic_bool quota_reached;
+
+/* Overrides libc's function. */
+int openat(int dir, const char *name, int flags, ...)
+{
+	if (atomic_load(&quota_reached) && flags & O_CREAT) {
+		errno = EDQUOT;
+		return -1;
+	}
+	return (int)syscall(SYS_openat, dir, name, flags, 0600);
 }
 
 /* Records what the writer's callbacks reported. */
@@ -418,6 +432,22 @@ static void saves_wait_for_room_on_the_disk_and_fetches_do_not(void **state)
 	fixture_must_read(f, 1, 61, 1);
 }
 
+static void saves_wait_while_a_quota_forbids_a_new_file(void **state)
+{
+	struct fixture *f = *state;
+	struct told t;
+	fixture_must_open(f);
+	struct wal_writer *w = start(f, &t);
+	atomic_store(&quota_reached, true);
+	for (uint64_t i = 1; i <= 60; i++)
+		queue_entry(w, i, i, 1, 1000);
+	wait_until_full(w);
+	atomic_store(&quota_reached, false);
+	wait_for(&t, &t.stored, 60);
+	wal_writer_stop(w);
+	assert_int_equal(t.failed_calls, 0);
+}
+
 static void a_reset_that_waits_for_room_puts_the_snapshot_in_place_once(void **state)
 {
 	struct fixture *f = *state;
@@ -496,6 +526,7 @@ int main(void)
 		TEST(a_snapshot_that_cannot_be_made_durable_leaves_the_log_and_stops_it),
 		TEST(a_failing_disk_is_told_once_and_nothing_is_stored_after),
 		TEST(saves_wait_for_room_on_the_disk_and_fetches_do_not),
+		TEST(saves_wait_while_a_quota_forbids_a_new_file),
 		TEST(a_reset_that_waits_for_room_puts_the_snapshot_in_place_once),
 		TEST(a_full_disk_does_not_keep_the_writer_from_stopping),
 	};
