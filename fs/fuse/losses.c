@@ -14,7 +14,6 @@
 
 #include <stdio.h>
 #include <string.h>
-#include <sys/param.h>
 
 static const struct {
 	const char *name, *text;
@@ -127,8 +126,7 @@ void losses_mark(struct fs *fs, struct loss_mark mark)
 		slot = slot_for(t, mark.uid);
 	} else {
 		enum loss_bars had = t->marks[slot].bars;
-		mark.bars =
-			had == BARS_ALL || mark.bars == BARS_ALL ? BARS_ALL : MAX(had, mark.bars);
+		mark.bars = had == BARS_ALL || mark.bars == BARS_ALL ? BARS_ALL : had | mark.bars;
 		mark.name = mark.name ? mark.name : t->marks[slot].name;
 	}
 	if (slot < LOSSES_MARKS_MAX)
@@ -243,19 +241,22 @@ struct loss_mark losses_take_name(struct fs *fs, uint64_t name, uint32_t uid)
 
 int losses_check(struct fs *fs, uint64_t ino)
 {
-	return losses_get(fs, ino).bars == BARS_REPLACING ? 0 : losses_check_replacing(fs, ino);
+	losses_review(fs, ino);
+	const struct loss_mark mark = losses_get(fs, ino);
+	struct record r = {0};
+	bool refilled = mark.bars & BARS_WHILE_EMPTY &&
+			file_newest_record(fs->mvcc, ino, &r) == 0 && r.size > 0;
+
+	record_done(&r);
+	return refilled || mark.bars == BARS_REPLACING ? 0 : mark.error;
 }
 
 int losses_check_replacing(struct fs *fs, uint64_t ino)
 {
-	losses_review(fs, ino);
+	const int error = losses_check(fs, ino);
 	const struct loss_mark mark = losses_get(fs, ino);
-	struct record r = {0};
-	bool refilled = mark.bars == BARS_WHILE_EMPTY &&
-			file_newest_record(fs->mvcc, ino, &r) == 0 && r.size > 0;
 
-	record_done(&r);
-	return refilled ? 0 : mark.error;
+	return mark.bars & BARS_REPLACING ? mark.error : error;
 }
 
 uint32_t losses_marked(struct fs *fs, uint64_t inos[LOSSES_MARKS_MAX])

@@ -31,7 +31,8 @@ enum loss_bars {
 	BARS_WHILE_EMPTY, /* The file has lost an append. All calls fail while it is empty. */
 	/* A write of a stream was refused, and nothing was dropped. The file may be a log, so only
 	 * a rename over another file fails. */
-	BARS_REPLACING
+	BARS_REPLACING,
+	BARS_BOTH = BARS_WHILE_EMPTY | BARS_REPLACING
 };
 
 struct loss_mark {

@@ -14,7 +14,7 @@ static void mark_fields(struct fields *c, struct loss_mark *mark)
 	FIELD(c, mark->bars);
 	FIELD(c, mark->made_ns);
 	FIELD(c, mark->name);
-	fields_check(c, mark->ino != 0 && mark->bars <= BARS_REPLACING && mark->error < 0 &&
+	fields_check(c, mark->ino != 0 && mark->bars <= BARS_BOTH && mark->error < 0 &&
 				mark->error > -KEPT_ERRNO_END);
 }
 

@@ -43,6 +43,27 @@ static void a_file_has_one_mark_with_its_last_error(void **state)
 	assert_int_equal(losses_check(&fs, 0), 0);
 }
 
+static void bar(uint64_t ino, enum loss_bars bars)
+{
+	losses_mark(&fs, (struct loss_mark){.ino = ino, .error = -EIO, .bars = bars});
+}
+
+static void two_partial_marks_bar_what_each_of_them_does(void **state)
+{
+	uint64_t ino;
+
+	put_file(*state, "log", "");
+	assert_int_equal(mvcc_locate(fs.mvcc, text("log"), &ino, &(struct rev){0}), 0);
+	bar(ino, BARS_REPLACING);
+	assert_int_equal(losses_check(&fs, ino), 0);
+	bar(ino, BARS_WHILE_EMPTY);
+	assert_int_equal(losses_check(&fs, ino), -EIO);
+	/* A log that has content again can be rotated. */
+	put_file(*state, "log", "a line");
+	assert_int_equal(losses_check(&fs, ino), 0);
+	assert_int_equal(losses_check_replacing(&fs, ino), -EIO);
+}
+
 static void a_user_beyond_the_share_gives_up_only_own_marks(void **state)
 {
 	(void)state;
@@ -106,6 +127,7 @@ int main(void)
 		cmocka_unit_test_setup(root_takes_the_oldest_mark_of_a_full_table, setup),
 		cmocka_unit_test_setup(names_displace_each_other_before_a_file, setup),
 		cmocka_unit_test_setup(the_mark_of_a_name_expires, setup),
+		cmocka_unit_test_setup(two_partial_marks_bar_what_each_of_them_does, setup),
 	};
 
 	return cmocka_run_group_tests(tests, fixture_setup, fixture_teardown);
