@@ -39,7 +39,8 @@ enum call_state {
 	CALL_WAITING = 1,
 	/* The call has a connection to an endpoint, but the connection is not ready to send yet. */
 	CALL_CONNECTING,
-	CALL_SENT
+	CALL_SENT,
+	CALL_ENDED /* The call is on the list `finished`. */
 };
 
 struct client_endpoint {
@@ -199,6 +200,7 @@ static struct channel *acquire_channel(struct client *c, struct client_endpoint 
 static void call_finish(struct client *c, struct client_call *call, int error)
 {
 	call->error = error;
+	call->state = CALL_ENDED;
 	LIST_REMOVE(call, link);
 	LIST_INSERT_HEAD(&c->finished, call, link);
 	c->calls_count--;
@@ -593,10 +595,11 @@ int client_call(struct client *c, struct client_call *call, const struct rpc_req
 void client_cancel(struct client *c, struct client_call *call)
 {
 	ASSERT(!call->finished);
-	if (call->state != CALL_WAITING)
+	if (call->state == CALL_CONNECTING || call->state == CALL_SENT)
 		balance_finished(&c->balance, call->on);
 	drop_channel(c, call);
-	call_finish(c, call, -EINTR);
+	if (call->state != CALL_ENDED)
+		call_finish(c, call, -EINTR);
 	LIST_REMOVE(call, link); /* Take it off c->finished, so that no callback runs. */
 }
 

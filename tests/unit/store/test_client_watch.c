@@ -262,6 +262,20 @@ static void a_call_that_is_given_up_leaves_the_others_alone(void **state)
 	client_call_done(&kept);
 }
 
+static void a_call_that_has_failed_at_once_can_be_given_up(void **state)
+{
+	(void)state;
+	const struct client_config config = {.endpoints = "/no/such/data", .timeout_ns = SECOND};
+	struct client_call call;
+	struct error why;
+	client_close(client);
+	assert_int_equal(client_open(&config, &client, &why), 0);
+	ask(&call, "k", 0, 0, 60000);
+	client_cancel(client, &call);
+	assert_int_equal(client_run(client, 0), 0);
+	client_call_done(&call);
+}
+
 int main(void)
 {
 #define STORY(f) cmocka_unit_test_setup_teardown(f, setup, teardown)
@@ -274,6 +288,7 @@ int main(void)
 		STORY(an_endpoint_that_stops_ends_who_watches),
 		STORY(who_waits_when_the_node_is_found_to_have_diverged_is_told),
 		STORY(a_call_that_is_given_up_leaves_the_others_alone),
+		STORY(a_call_that_has_failed_at_once_can_be_given_up),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }
