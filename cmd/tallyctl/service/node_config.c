@@ -97,8 +97,7 @@ bool node_config_find(const char *path, struct node_config *out)
 	return false;
 }
 
-/* Reads the daemon's options. Drops a relative secret= path, because it can't be resolved. */
-static void read_arguments(pid_t pid, struct node_config *c)
+void node_config_read_arguments(pid_t pid, struct node_config *c)
 {
 	char file[64], *argument = NULL;
 	size_t size = 0;
@@ -130,7 +129,7 @@ static void read_running_node(struct node_config *c)
 		if (c->mounted)
 			memcpy(c->mountpoint, nodes[i].mountpoint, sizeof(c->mountpoint));
 		if (nodes[i].pid)
-			read_arguments(nodes[i].pid, c);
+			node_config_read_arguments(nodes[i].pid, c);
 	}
 	free(nodes);
 	if (c->device)
@@ -140,7 +139,7 @@ static void read_running_node(struct node_config *c)
 	struct node_config other = {0};
 	if (!record.pid || !record.device)
 		return;
-	read_arguments(record.pid, &other);
+	node_config_read_arguments(record.pid, &other);
 	c->device = record.device;
 	c->options_known = other.options_known;
 	c->inotify = other.inotify;

@@ -32,6 +32,8 @@ struct node_config {
 bool node_config_find(const char *path, struct node_config *out);
 /* Collects what the files, the mount table and a running daemon tell about the node in `data`. */
 void node_config_read(const char *data, struct node_config *out);
+/* Reads the daemon's options. Drops a relative secret= path, because it can't be resolved. */
+void node_config_read_arguments(pid_t pid, struct node_config *c);
 /* Returns the data directory of this machine's only configured node, if no node runs or is mounted.
  * Otherwise returns NULL. The next call overwrites the result. */
 const char *node_config_only_stopped(void);

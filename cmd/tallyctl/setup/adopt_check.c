@@ -7,24 +7,24 @@
 #include "cmd/tallyctl/locate/local_nodes.h"
 #include "cmd/tallyctl/locate/mount_table.h"
 #include "cmd/tallyctl/locate/outside.h"
+#include "cmd/tallyctl/service/node_config.h"
 #include "cmd/tallyctl/service/service_conf.h"
 
 #include <errno.h>
 #include <fcntl.h>
-#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
-/* Refuses to adopt `directory` if it contains the existing file `path`, which a node needs in order
- * to start. `what` names the file's purpose in the message. */
+/* Refuses to adopt `directory` if it contains the file `path`, which a node needs in order to
+ * start. `what` names the file's purpose in the message. */
 static int refuse_if_needed(const char *directory, const char *path, const char *what)
 {
 	char real[PATH_MAX];
 
-	if (!path[0] || !realpath(path, real) ||
-	    (!path_below(directory, real) && !path_below(directory, path)))
+	if (!path[0] || (!path_below(directory, path) &&
+			 (!realpath(path, real) || !path_below(directory, real))))
 		return CTL_DONE;
 	ctl_message(
 		"%s contains %s, the %s that the node needs in order to start: it must stay local",
@@ -32,37 +32,16 @@ static int refuse_if_needed(const char *directory, const char *path, const char 
 	return CTL_REFUSED;
 }
 
-/* Writes the value of secret= in the command line of a daemon into `out`, or an empty string. */
-static void find_secret(pid_t pid, char out[PATH_MAX])
-{
-	char path[64], *word = NULL;
-	size_t capacity = 0;
-
-	out[0] = '\0';
-	snprintf(path, sizeof(path), "/proc/%d/cmdline", (int)pid);
-	FILE *f = fopen(path, "re");
-	while (f && getdelim(&word, &capacity, '\0', f) > 0) {
-		const char *option = strstr(word, "secret=/");
-		const char *value = option ? strchr(option, '/') : NULL;
-
-		if (value)
-			snprintf(out, PATH_MAX, "%.*s", (int)strcspn(value, ","), value);
-	}
-	free(word);
-	if (f)
-		fclose(f);
-}
-
 /* Refuses a directory that is inside the node's data, or contains its data or its key file. */
 static int check_node(const char *directory, const struct local_node *n)
 {
-	char secret[PATH_MAX];
+	struct node_config config = {0};
 
 	if (n->data[0] && path_below(n->data, directory))
 		return refuse_if_needed(n->data, directory, "data");
-	find_secret(n->pid, secret);
+	node_config_read_arguments(n->pid, &config);
 	int status = refuse_if_needed(directory, n->data, "data");
-	return status == CTL_DONE ? refuse_if_needed(directory, secret, "key") : status;
+	return status == CTL_DONE ? refuse_if_needed(directory, config.secret, "key") : status;
 }
 
 /* Refuses a path with files that a local node needs to start, which includes /etc/passwd. */

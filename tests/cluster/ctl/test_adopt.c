@@ -115,6 +115,7 @@ static void adopt_refuses(void **state)
 	     "1\n");
 	refuses("on 1 adopt $d1", "the data that the node needs");
 	refuses("on 1 adopt $d1/wal", "the data that the node needs");
+	refuses("on 1 adopt $d1/new", "the data that the node needs");
 	refuses(path("mkdir k; mv %s k/key; ln -s k/key %s; on 1 adopt k", key, key),
 		"the key that the node needs");
 	refuses("on 1 adopt /etc/tallyfs", "it must stay local");
