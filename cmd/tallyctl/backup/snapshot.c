@@ -62,19 +62,17 @@ static int download_failed(struct download *f)
 }
 
 /* Sends the current request. A page request is retried after a timeout or -EBUSY, since the node
- * can resend its last page. The first request, which has no snapshot_id yet, is not retried. Other
- * errors and the last attempt go through ctl_call, which sends again and prints any error. */
+ * can resend its last page. The first request, which has no snapshot_id yet, is not retried. */
 static int download_call(struct download *f)
 {
 	for (int attempt = 1;; attempt++) {
 		client_call_done(&f->call);
-		if (attempt == PAGE_ATTEMPTS || f->request.snapshot_id == 0)
-			return ctl_call(f->ctl, &f->call, &f->request);
-		if (client_call(f->ctl->client, &f->call, &f->request) == 0 &&
-		    f->call.response.error == 0)
+		const bool answered = ctl_call_quietly(f->ctl, &f->call, &f->request) == 0;
+		if (answered && f->call.response.error == 0)
 			return CTL_DONE;
-		if (f->call.error == 0 && f->call.response.error != -EBUSY)
-			return ctl_call(f->ctl, &f->call, &f->request);
+		if (attempt == PAGE_ATTEMPTS || f->request.snapshot_id == 0 ||
+		    (answered && f->call.response.error != -EBUSY))
+			return ctl_report_failure(f->ctl, &f->call);
 	}
 }
 
@@ -84,6 +82,8 @@ static int download_begin(struct download *f, const char *path)
 	f->request = (struct rpc_request){.type = REQUEST_SNAPSHOT,
 					  .flags = f->ctl->options->serial ? REQUEST_SERIAL : 0};
 	int status = download_call(f);
+	if (f->call.response.error == -ETIMEDOUT && !f->ctl->options->serial)
+		ctl_message("add --consistency serial to save this node's possibly stale data");
 	if (status)
 		return status;
 	const struct response *r = &f->call.response;

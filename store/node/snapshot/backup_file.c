@@ -67,6 +67,8 @@ static int backup_io_error(struct error *why, const char *path)
 
 static int backup_damaged(const struct backup_file *f, struct error *why, const char *what)
 {
+	if (ferror(f->stream))
+		return backup_io_error(why, f->path);
 	return error_fail(why, -EBADMSG, "%s is damaged: %s", f->path, what);
 }
 

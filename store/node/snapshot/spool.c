@@ -42,7 +42,7 @@ struct spool {
 	pthread_mutex_t mutex; /* The mutex guards all fields below. */
 	pthread_cond_t closing;
 	struct mvcc_dump *dump; /* The dump, or NULL once it was copied, given up or closed. */
-	bool given_up;
+	int given_up;           /* The error for which the snapshot was given up, or 0. */
 	bool closed;
 };
 
@@ -75,8 +75,8 @@ static bool spool_has_room(const struct spool *s, uint64_t written)
 	return (uint64_t)disk.f_bavail * disk.f_frsize + written >= s->bytes + left;
 }
 
-/* Copies all chunks to the file, locking for only one at a time. Returns true if all fit. */
-static bool spool_write_chunks(struct spool *s)
+/* Copies all chunks to the file, locking for only one at a time. Returns 0 or an error. */
+static int spool_write_chunks(struct spool *s)
 {
 	struct spooled_chunk c = {0};
 	struct writer w = {0};
@@ -86,29 +86,31 @@ static bool spool_write_chunks(struct spool *s)
 		pthread_mutex_lock(&s->mutex);
 		more = s->dump ? mvcc_dump_read(s->dump, &c.end, &w) : -ECANCELED;
 		pthread_mutex_unlock(&s->mutex);
-		if (w.size > 0 && write(s->fd, w.data, w.size) != (ssize_t)w.size)
-			more = -ENOSPC;
+		const ssize_t written = write(s->fd, w.data, w.size);
+		if (written != (ssize_t)w.size)
+			more = written < 0 ? -errno : -ENOSPC;
 		c.size = w.size;
 		writer_raw(&s->chunks, &c, sizeof c);
 		c.offset += c.size;
 	}
 	writer_free(&w);
-	return more == 0;
+	return more > 0 ? -ENOSPC : more;
 }
 
-/* Copies the snapshot to an unlinked file, and returns true on success. Call without the mutex. */
-static bool spool_copy(struct spool *s)
+/* Copies the snapshot to an unlinked file. Returns 0 or an error. Call without the mutex. */
+static int spool_copy(struct spool *s)
 {
 	char path[PATH_MAX];
 	snprintf(path, sizeof path, "%s/snapshot.XXXXXX", s->dir);
 	s->fd = mkostemp(path, O_CLOEXEC);
 	if (s->fd < 0)
-		return false;
-	if (unlink(path) == 0 && spool_write_chunks(s))
-		return true;
-	close(s->fd);
-	s->fd = -1;
-	return false;
+		return -errno;
+	const int error = unlink(path) == 0 ? spool_write_chunks(s) : -errno;
+	if (error) {
+		close(s->fd);
+		s->fd = -1;
+	}
+	return error;
 }
 
 static bool spool_should_copy(const struct spool *s)
@@ -137,7 +139,7 @@ static bool spool_await(struct spool *s, bool (*due)(const struct spool *s))
 	return s->dump != NULL;
 }
 
-/* Copies the dump to a file once it costs too much, or gives up if the disk has no space. The
+/* Copies the dump to a file once it costs too much, or gives up if that copy fails. The
  * thread also frees the spool, because freeing a large file takes long. */
 static void *spool_thread_main(void *arg)
 {
@@ -145,15 +147,15 @@ static void *spool_thread_main(void *arg)
 	pthread_mutex_lock(&s->mutex);
 	if (spool_await(s, spool_should_copy)) {
 		pthread_mutex_unlock(&s->mutex);
-		bool copied = spool_copy(s);
+		const int error = spool_copy(s);
 		pthread_mutex_lock(&s->mutex);
-		s->given_up = !copied && spool_await(s, spool_should_give_up);
+		s->given_up = error && spool_await(s, spool_should_give_up) ? error : 0;
 		spool_end_dump(s);
 	}
 	if (s->given_up)
-		log_warn("abandoned a slow snapshot: %s has no space for a copy of %llu bytes; "
-			 "free some space there",
-			 s->dir, (unsigned long long)s->bytes);
+		log_warn("abandoned a slow snapshot: its %llu bytes can't be copied to %s (%s); "
+			 "check that disk and its free space",
+			 (unsigned long long)s->bytes, s->dir, strerror(-s->given_up));
 	while (!s->closed)
 		pthread_cond_wait(&s->closing, &s->mutex);
 	pthread_mutex_unlock(&s->mutex);
@@ -223,8 +225,8 @@ static int spool_read_file(const struct spool *s, struct dump_position *at, stru
 
 int spool_read(struct spool *s, struct dump_position *at, struct writer *out)
 {
-	int rc = -ENOSPC;
 	pthread_mutex_lock(&s->mutex);
+	int rc = s->given_up;
 	if (s->dump)
 		rc = mvcc_dump_read(s->dump, at, out);
 	else if (!s->given_up)

@@ -16,9 +16,9 @@ struct spool;
  * `dir`, which is copied. The other functions also work like those of a dump. */
 int spool_open(struct mvcc *m, const char *dir, struct spool **out);
 struct span spool_manifest(const struct spool *s);
-/* Appends the chunk at *at to `out`, and advances *at. Returns 1 if more follow, 0 if not, -ENOSPC
- * if the snapshot was given up, and -ESTALE if its file cannot be read. *at must be the start of
- * the stream or the end of a chunk; otherwise the result may be -EINVAL. */
+/* Appends the chunk at *at to `out`, and advances *at. Returns 1 if more follow, 0 if not, the
+ * cause (usually -ENOSPC) if the snapshot was given up, and -ESTALE if its file cannot be read. *at
+ * must be the start of the stream or the end of a chunk; otherwise the result may be -EINVAL. */
 int spool_read(struct spool *s, struct dump_position *at, struct writer *out);
 /* Releases the store immediately, and the file in the background. `s` may be NULL. */
 void spool_close(struct spool *s);

@@ -227,6 +227,7 @@ static void without_a_majority_a_serial_snapshot_can_still_be_had(void **state)
 	node_kill(c, 2);
 	tallyctl(c, 0, &r, "--timeout", "2s", "snapshot", "save", path("%s/no", c->dir), NULL);
 	assert_int_equal(r.status, 3);
+	assert_non_null(strstr(r.err, "--consistency serial"));
 	run_done(&r);
 	assert_int_equal(access(path("%s/no", c->dir), F_OK), -1);
 	assert_int_equal(access(path("%s/no.tmp", c->dir), F_OK), -1);

@@ -182,6 +182,13 @@ static int teardown(void **state)
 	return fixture_teardown(state);
 }
 
+static void a_read_error_is_not_called_damage(void **state)
+{
+	struct fixture *f = *state;
+	struct backup_file *file;
+	assert_int_equal(backup_file_open(f->dir, &file, &why), -EISDIR);
+}
+
 #define story(name) cmocka_unit_test_setup_teardown(name, fixture_setup, teardown)
 
 int main(void)
@@ -191,6 +198,7 @@ int main(void)
 		story(a_part_of_a_snapshot_gets_no_name_and_leaves_nothing),
 		story(an_attempt_that_broke_off_leaves_the_last_file_as_it_was),
 		story(no_byte_of_it_changes_unseen_and_none_may_be_missing),
+		story(a_read_error_is_not_called_damage),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

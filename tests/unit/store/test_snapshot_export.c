@@ -158,7 +158,7 @@ static void a_stalled_export_that_cannot_be_copied_is_given_up(void **state)
 	uint32_t sum;
 	uint64_t id = begin_dump(d, 0);
 	outrun_snapshots(f);
-	assert_int_equal(export_page(d, 0, id, 0, &(struct dump_position){0}, &w, &sum), -ENOSPC);
+	assert_int_equal(export_page(d, 0, id, 0, &(struct dump_position){0}, &w, &sum), -ENOTDIR);
 	export_free(d);
 }
 
