@@ -152,9 +152,10 @@ static int read_secret_file(int fd, const char *file, struct span *out, struct e
 	int error = check_secret_file(fd, file, why);
 	if (error)
 		return error;
-	uint8_t *content = sodium_malloc(SECRET_FILE_MAX + 1); /* One more reveals a longer file. */
+	/* One more byte is for a final newline, and another reveals a longer file. */
+	uint8_t *content = sodium_malloc(SECRET_FILE_MAX + 2);
 	alloc_check(content);
-	ssize_t size = read_secret_bytes(fd, content, SECRET_FILE_MAX + 1);
+	ssize_t size = read_secret_bytes(fd, content, SECRET_FILE_MAX + 2);
 	if (size < 0) {
 		sodium_free(content);
 		return secret_fail(why, (int)size, file, strerror((int)-size));

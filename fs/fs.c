@@ -419,7 +419,7 @@ int fs_serve(struct fs *fs, const sigset_t *ends)
 	if (end_fd < 0)
 		return -errno;
 	signal(SIGPIPE, SIG_IGN);
-	signal(SIGUSR1, SIG_IGN);
+	signal(SIGUSR1, SIG_IGN); /* It has no meaning, but must not kill the daemon. */
 	held_save_start(fs);
 	if (keep_inherits(fs))
 		keep_resume_requests(fs);

@@ -175,9 +175,9 @@ static bool convert_files(struct copy *c)
 	if (error || (error = convert_journal(c, COPY_JOURNAL)) ||
 	    (error = convert_journal(c, COPY_JOURNAL_RAN)))
 		return copy_options_fail(o, "%s", strerror(-error));
-	if (rename(c->directory, copy_state_directory(o->id, directory)) < 0)
-		return copy_options_fail(o, "%s: %s", directory, strerror(errno));
-	dir_sync_parent(directory);
+	error = rename(c->directory, copy_state_directory(o->id, directory)) < 0 ? -errno : 0;
+	if (error || (error = dir_sync_parent(directory)))
+		return copy_options_fail(o, "%s: %s", directory, strerror(-error));
 	unlinkat(c->fd, OLD_FILE, 0);
 	unlinkat(c->fd, COPY_JOURNAL ".old", 0);
 	unlinkat(c->fd, COPY_JOURNAL_RAN ".old", 0);

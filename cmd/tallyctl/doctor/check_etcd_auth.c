@@ -63,6 +63,8 @@ void check_etcd_auth(struct findings *f, struct ctl *ctl, const struct overview 
 			      "only their owner may enter the directories of the keys");
 	} else if (!call.error && !call.response.error) {
 		check_ports(f, v, local);
+	} else {
+		findings_skip(f, "etcd-auth", "the node did not say whether authentication is on");
 	}
 	client_call_done(&call);
 }

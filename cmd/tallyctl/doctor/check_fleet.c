@@ -57,10 +57,15 @@ void check_watchers(struct findings *f, struct ctl *ctl)
 	unsigned named[WATCHER_FAILED + 1] = {0};
 	struct inventory c;
 
-	inventory_take(ctl, &call, &c);
+	if (!inventory_take(ctl, &call, &c))
+		findings_skip(f, "reloads", "the node did not return the machines' reports");
 	for (struct watcher_walk at = {.inventory = &c}; watchers_next_problem(&at);)
 		if (named[at.watcher.outcome]++ < WATCHERS_NAMED_MAX)
 			report_watcher(f, &at);
+		else if (named[at.watcher.outcome] == WATCHERS_NAMED_MAX + 1)
+			findings_add(f, FINDING_SKIPPED, "reloads",
+				     "more are in the state '%s': see `tallyctl mirror list`",
+				     watcher_outcome_name(at.watcher.outcome));
 	if (watchers_next(&(struct watcher_walk){.inventory = &c}))
 		findings_pass(f, "reloads", "no copy or on-change command reports a problem");
 	inventory_done(&c);

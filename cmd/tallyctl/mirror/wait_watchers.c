@@ -43,7 +43,8 @@ static bool may_have_changed(const struct watcher_wait *w, struct span path)
 		found = client_call(w->ctl->client, &call, &r) != 0 || page->error;
 		for (uint32_t i = 0; !found && i < page->kvs_count; i++)
 			found = page->kvs[i].mod_revision == revision &&
-				covers(path, page->kvs[i].key);
+				(covers(path, page->kvs[i].key) ||
+				 covers(path, page->kvs[i].value)); /* A rename's new key. */
 		more = page->revision <= revision;
 		found |= more && page->next_sub == 0;
 		writer_clear(&sub);
@@ -67,7 +68,7 @@ static uint64_t last_change(const struct watcher_wait *w, struct span path)
 	uint64_t revision = r.rev;
 
 	/* One page is enough, because a change that it does not reach was reported long ago. */
-	if (client_call(w->ctl->client, &call, &r) == 0)
+	if (client_call(w->ctl->client, &call, &r) == 0 && !call.response.error)
 		revision = call.response.kvs_count > 0 ? call.response.kvs[0].mod_revision : 0;
 	client_call_done(&call);
 	return revision;

@@ -186,8 +186,8 @@ static int ask_others(const struct setup *s, unsigned first, const char *answer_
 		error = join_admit(&c, &q, &reply, why);
 	/* If this member had been removed, the request has added it as a learner, which must not
 	 * happen with its old data. join_undo reverts that, but leaves a move in place. */
-	if (!error)
-		join_undo(&c);
+	if (!error && !join_undo(&c))
+		error = error_fail(why, -ETIMEDOUT, "the cluster did not confirm the move");
 	join_conn_close(&c);
 	return error;
 }

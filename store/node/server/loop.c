@@ -394,7 +394,7 @@ static void wait_for_work(struct store *s, int64_t due_ns)
 	if (s->replica && hold_sync_deadline_ns(s->hold_sync) < due_ns)
 		due_ns = hold_sync_deadline_ns(s->hold_sync);
 	int64_t deferred_ns = inflight_deferred_ns(s->pending);
-	if (deferred_ns != 0 && deferred_ns < due_ns)
+	if (s->replica && deferred_ns != 0 && deferred_ns < due_ns)
 		due_ns = deferred_ns;
 	if (wants_lease(s) && s->read_lease.due_ns != 0 && s->read_lease.due_ns < due_ns)
 		due_ns = s->read_lease.due_ns;

@@ -36,7 +36,7 @@
 
 static const char *keep_string(struct store *s, int slot, const char *text)
 {
-	s->strings[slot] = text ? strdup(text) : NULL;
+	s->strings[slot] = text ? xstrdup(text) : NULL;
 	return s->strings[slot];
 }
 
@@ -496,7 +496,7 @@ static int open_member(const struct store_config *config, struct store **out, st
 		error_set(why, "cannot start threads: %s", strerror(-rc));
 	if (rc < 0) {
 		struct identity identity = s->identity;
-		char *data = strdup(config->data);
+		char *data = xstrdup(config->data);
 		/* Keep DATA locked until the files of this failed start are removed. */
 		s->identity.lock_fd = -1;
 		bool damaged = s->unreadable,

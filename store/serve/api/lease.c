@@ -1,21 +1,11 @@
 /* Handles the requests that grant, revoke, renew and list leases. */
 #include "store/serve/api/handler.h"
 
+#include "base/random.h"
 #include "store/machine/state/lease.h"
 
 #include <errno.h>
 #include <string.h>
-#include <sys/random.h>
-
-/* The proposer picks the random ID, so that applying the command stays deterministic. */
-static uint64_t random_lease_id(void)
-{
-	uint64_t id = 0;
-	while (id == 0)
-		if (getrandom(&id, sizeof(id), 0) != sizeof(id))
-			id = 0;
-	return id;
-}
 
 int handler_grant_command(struct store *s, const struct rpc_request *r, struct command *c,
 			  struct answer *out)
@@ -27,7 +17,8 @@ int handler_grant_command(struct store *s, const struct rpc_request *r, struct c
 		return -EINVAL;
 	}
 	c->type = COMMAND_LEASE_GRANT;
-	c->lease.id = r->lease_id ? r->lease_id : random_lease_id();
+	/* The proposer picks the random ID, so that applying the command stays deterministic. */
+	c->lease.id = r->lease_id ? r->lease_id : random_nonzero();
 	c->lease.ttl_s = (uint32_t)r->ttl_s;
 	return 0;
 }

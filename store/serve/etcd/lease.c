@@ -4,13 +4,13 @@
 #include "store/serve/etcd/methods.h"
 
 #include "base/clock.h"
+#include "base/random.h"
 #include "store/machine/state/lease.h"
 
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/param.h>
-#include <sys/random.h>
 
 #define TTL_MIN_S 2
 
@@ -65,9 +65,7 @@ void etcd_lease_submit_grant(struct etcd_call *call, int64_t id, uint32_t ttl_s,
 	struct command c = lease_command(call, COMMAND_LEASE_GRANT, id);
 	/* Pick a random id if none was given. Clients expect it to be positive, hence the shift. */
 	while (c.lease.id == 0)
-		c.lease.id = getrandom(&c.lease.id, sizeof(c.lease.id), 0) == sizeof(c.lease.id)
-				     ? c.lease.id >> 1
-				     : 0;
+		c.lease.id = random_nonzero() >> 1;
 	c.lease.ttl_s = ttl_s;
 	etcd_call_submit(call, &c, then);
 }

@@ -189,10 +189,8 @@ int admit_learner(struct store *s, const struct token_terms *terms, const struct
 		error = explain_token(token_check_record(store_mvcc(s), terms, &once), why);
 	if (!error && q->replaces[0])
 		error = prepare_replacement(s, q, done, why);
-	if (error)
-		return error;
-	error = done->added ? run_and_wait(s, &add, NULL, why) : 0;
-	if (error == -EEXIST)
+	done->added &= !error;
+	if (done->added && (error = run_and_wait(s, &add, NULL, why)) == -EEXIST)
 		snprintf(why + strlen(why), JOIN_WHY_BYTES - strlen(why),
 			 ": give another --name or --address, or --replace it if it is gone");
 	/* If adding the learner has timed out, it may still have taken effect, and must be undone

@@ -96,8 +96,8 @@ int join_conn_accept(struct join_conn *listener, struct join_conn *c)
 
 	while ((error = join_conn_wait(listener, POLLIN)) == 0) {
 		c->fd = accept4(listener->fd, NULL, NULL, SOCK_NONBLOCK | SOCK_CLOEXEC);
-		if (c->fd >= 0)
-			break;
+		if (c->fd >= 0 || errno == EMFILE || errno == ENFILE)
+			return c->fd < 0 ? -errno : 0;
 	}
 	return error;
 }

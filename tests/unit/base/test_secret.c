@@ -138,14 +138,16 @@ static void what_is_no_file_or_too_short_or_too_long_is_refused(void **state)
 	expect_refused(-EINVAL, "at least 16 bytes");
 	write_file("0123456789abcde\n", 0600);
 	expect_refused(-EINVAL, "at least 16 bytes");
-	char *huge = malloc(SECRET_FILE_MAX + 2);
+	char *huge = calloc(1, SECRET_FILE_MAX + 3);
 	memset(huge, 'x', SECRET_FILE_MAX + 1);
-	huge[SECRET_FILE_MAX + 1] = '\0';
 	write_file(huge, 0600);
 	expect_refused(-EFBIG, "too long");
 	huge[SECRET_FILE_MAX] = '\n';
 	write_file(huge, 0600);
 	secret_free(loaded());
+	huge[SECRET_FILE_MAX + 1] = 'x';
+	write_file(huge, 0600);
+	expect_refused(-EFBIG, "too long");
 	free(huge);
 	unlink(file);
 	assert_int_equal(mkfifo(file, 0600), 0);
