@@ -607,12 +607,18 @@ struct inode *inode_created_at(struct inodes *t, struct inode *parent, const cha
 	return n;
 }
 
+static struct inode *find_child(const struct inodes *t, const struct inode *parent,
+				const char *name)
+{
+	struct inode *n = created_find(t, parent, name);
+
+	return n ? n : dir_find(t, parent, name);
+}
+
 struct inode *inode_at(struct inodes *t, struct inode *parent, const char *name)
 {
 	pthread_mutex_lock(&t->lock);
-	struct inode *n = created_find(t, parent, name);
-	if (!n)
-		n = dir_find(t, parent, name);
+	struct inode *n = find_child(t, parent, name);
 	if (n)
 		n->refs++;
 	pthread_mutex_unlock(&t->lock);
@@ -718,14 +724,6 @@ void inode_remove(struct inodes *t, struct inode *n)
 	pthread_mutex_lock(&t->lock);
 	inode_unlink(t, n);
 	pthread_mutex_unlock(&t->lock);
-}
-
-static struct inode *find_child(const struct inodes *t, const struct inode *parent,
-				const char *name)
-{
-	struct inode *n = created_find(t, parent, name);
-
-	return n ? n : dir_find(t, parent, name);
 }
 
 /* Mirrors a rename in the table. A lookup may have put `parent` below `n` meanwhile. The table must

@@ -110,11 +110,6 @@ void raft_tick(struct raft *r, uint64_t now_ms)
 	core_read_tick(r);
 }
 
-static uint64_t earlier(uint64_t a, uint64_t b)
-{
-	return a < b ? a : b;
-}
-
 /* Returns when the next timer of this member's role expires. A leader's timers are for heartbeats,
  * batched messages (pace) and a transfer. Others have election and read retry (ask) timers. */
 static uint64_t role_deadline_ms(const struct raft *r)
@@ -123,22 +118,22 @@ static uint64_t role_deadline_ms(const struct raft *r)
 	uint64_t due = r->now_ms + hour_ms;
 	if (r->role == RAFT_LEADER) {
 		if (r->members_count > 1)
-			due = r->pace.holds ? earlier(r->pace.due_ms, r->heartbeat_due_ms)
+			due = r->pace.holds ? least(r->pace.due_ms, r->heartbeat_due_ms)
 					    : r->heartbeat_due_ms;
-		return r->transfer_to ? earlier(due, r->transfer_due_ms) : due;
+		return r->transfer_to ? least(due, r->transfer_due_ms) : due;
 	}
 	if (core_only_voter(r) && r->role == RAFT_FOLLOWER)
 		return r->now_ms; /* A sole voter campaigns immediately. */
 	due = r->election_due_ms;
 	if (r->role != RAFT_FOLLOWER)
-		due = earlier(due, r->resend_due_ms); /* A candidate repeats its requests. */
-	return r->asks_count > 0 ? earlier(due, r->ask_due_ms) : due;
+		due = least(due, r->resend_due_ms); /* A candidate repeats its requests. */
+	return r->asks_count > 0 ? least(due, r->ask_due_ms) : due;
 }
 
 uint64_t raft_deadline_ms(const struct raft *r)
 {
 	return r->role == RAFT_FOLLOWER ? role_deadline_ms(r)
-					: earlier(role_deadline_ms(r), core_lease_deadline_ms(r));
+					: least(role_deadline_ms(r), core_lease_deadline_ms(r));
 }
 
 bool core_term_committed(const struct raft *r)

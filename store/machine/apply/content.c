@@ -9,11 +9,7 @@
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
-
-static uint64_t min_u64(uint64_t a, uint64_t b)
-{
-	return a < b ? a : b;
-}
+#include <sys/param.h>
 
 static uint64_t blocks_for(uint64_t size)
 {
@@ -77,7 +73,7 @@ static int read_old(const struct result *r, uint64_t offset, uint8_t *to, size_t
 static void overlay_range(const struct command_range *range, uint64_t start, uint8_t *to,
 			  size_t size)
 {
-	uint64_t end = min_u64(range_end(range), start + size);
+	uint64_t end = MIN(range_end(range), start + size);
 	uint64_t begin = range->offset > start ? range->offset : start;
 	if (begin < end)
 		memcpy(to + (begin - start),
@@ -94,7 +90,7 @@ static int build_inline(const struct result *r)
 		return 0;
 	}
 	uint8_t *bytes = xcalloc(1, size);
-	int err = read_old(r, 0, bytes, (size_t)min_u64(r->cut, size));
+	int err = read_old(r, 0, bytes, (size_t)MIN(r->cut, size));
 	if (err < 0) {
 		free(bytes);
 		return err;
@@ -115,7 +111,7 @@ static struct block *block_at(const struct result *r, uint64_t number)
 static size_t block_size(const struct result *r, uint64_t number)
 {
 	ASSERT(number * MVCC_BLOCK_BYTES < r->size);
-	return (size_t)min_u64(MVCC_BLOCK_BYTES, r->size - number * MVCC_BLOCK_BYTES);
+	return (size_t)MIN(MVCC_BLOCK_BYTES, r->size - number * MVCC_BLOCK_BYTES);
 }
 
 /* Gives a file block a private, writable copy of its current content, so that a write can change
@@ -131,7 +127,7 @@ static int block_own(const struct result *r, uint64_t number)
 	if (b->data)
 		memcpy(memory, b->data, block_size(r, number));
 	else if (start < r->cut)
-		err = read_old(r, start, memory, (size_t)min_u64(MVCC_BLOCK_BYTES, r->cut - start));
+		err = read_old(r, start, memory, (size_t)MIN(MVCC_BLOCK_BYTES, r->cut - start));
 	b->owned = memory;
 	b->data = memory;
 	return err;
@@ -213,8 +209,8 @@ static void find_equal_blocks(const struct result *r)
 {
 	const struct content *c = &r->at->content;
 	uint8_t *old = xmalloc(MVCC_BLOCK_BYTES);
-	for (uint64_t number = c->first;
-	     number < min_u64(c->first + c->count, r->at->stored_blocks); number++) {
+	for (uint64_t number = c->first; number < MIN(c->first + c->count, r->at->stored_blocks);
+	     number++) {
 		struct block *b = block_at(r, number);
 		size_t size = block_size(r, number);
 		if (!b->data)
@@ -264,7 +260,7 @@ static int lay_out(struct result *r, const struct edit *e)
 	uint64_t old_size = r->at->record.size - e->kept;
 	r->ranges = e->ranges;
 	r->ranges_count = r->count = e->count - appends;
-	r->cut = min_u64(old_size, e->truncate_to);
+	r->cut = MIN(old_size, e->truncate_to);
 	r->size = r->cut > e->extend_to ? r->cut : e->extend_to;
 	for (uint32_t i = 0; i < r->count; i++) {
 		const struct command_range *range = &e->ranges[i];
@@ -333,7 +329,7 @@ void content_commit(struct plan *p, struct change *at)
 		uint64_t start = (c->first + i) * MVCC_BLOCK_BYTES;
 		ASSERT(start < at->record.size);
 		struct span data = {c->blocks[i].data,
-				    (size_t)min_u64(MVCC_BLOCK_BYTES, at->record.size - start)};
+				    (size_t)MIN(MVCC_BLOCK_BYTES, at->record.size - start)};
 		if (c->blocks[i].equal)
 			mvcc_keep_block(p->m, ino, (uint32_t)(c->first + i), data);
 		else if (data.data)

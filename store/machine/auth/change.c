@@ -188,7 +188,7 @@ static int role_grant(struct auth_state *s, const struct auth_change *change)
 	bool replaced = false;
 	/* Reject an empty key, and a bounded range that does not end after its start. */
 	if (range.key.size == 0 || (range.end.size > 0 && !kv_range_is_open(&range) &&
-				    kv_key_order(range.key, range.end) >= 0))
+				    span_compare(range.key, range.end) >= 0))
 		return -EINVAL;
 	if (!r)
 		return -ENOENT;

@@ -48,7 +48,7 @@ static int compare_value(struct choice *c, const struct kv_step *s, const struct
 	for (ssize_t got; done < size; done += (size_t)got)
 		if ((got = mvcc_read(c->space->view.m, r, done, bytes + done, size - done)) <= 0)
 			break;
-	*order = kv_key_order((struct span){bytes, done}, s->value);
+	*order = span_compare((struct span){bytes, done}, s->value);
 	free(bytes);
 	/* Each block counts like a key, which bounds the bytes that are read. */
 	c->keys += (uint32_t)(size / MVCC_BLOCK_BYTES);

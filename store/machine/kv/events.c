@@ -82,7 +82,7 @@ static int events_by_time(const void *left, const void *right)
 
 static int events_by_key(const void *left, const void *right)
 {
-	return kv_key_order((*(struct kv_event *const *)left)->key,
+	return span_compare((*(struct kv_event *const *)left)->key,
 			    (*(struct kv_event *const *)right)->key);
 }
 
@@ -133,7 +133,7 @@ static size_t batch_count_below(const struct kv_batch *b, struct span key, bool 
 	size_t low = 0, high = b->count;
 	while (low < high) {
 		size_t middle = (low + high) / 2;
-		if (kv_key_order(b->by_key[middle]->key, key) < (int)equal)
+		if (span_compare(b->by_key[middle]->key, key) < (int)equal)
 			low = middle + 1;
 		else
 			high = middle;

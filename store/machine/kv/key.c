@@ -11,13 +11,6 @@
 
 static const char hex_digits[] = "0123456789ABCDEF";
 
-int kv_key_order(struct span a, struct span b)
-{
-	size_t shared = a.size < b.size ? a.size : b.size;
-	int order = shared > 0 ? memcmp(a.data, b.data, shared) : 0;
-	return order ? order : (a.size > b.size) - (a.size < b.size);
-}
-
 bool kv_range_is_open(const struct kv_range *r)
 {
 	return r->end.size == 1 && *(const char *)r->end.data == 0;
@@ -27,8 +20,8 @@ bool kv_range_has(const struct kv_range *r, struct span key)
 {
 	if (r->end.size == 0)
 		return span_equal(key, r->key);
-	return kv_key_order(key, r->key) >= 0 &&
-	       (kv_range_is_open(r) || kv_key_order(key, r->end) < 0);
+	return span_compare(key, r->key) >= 0 &&
+	       (kv_range_is_open(r) || span_compare(key, r->end) < 0);
 }
 
 static bool key_is_text(struct span s, const char *text)

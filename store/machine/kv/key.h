@@ -1,6 +1,7 @@
 /* key.h: the spelling of etcd's keys as paths. README.md has the rules. All functions are pure.
  *
  * A key is any nonempty string of bytes. Its slashes divide it into segments, which may be empty.
+ * etcd orders keys as span_compare does.
  * Paths here are relative to the directory that holds the keys. */
 #ifndef TALLY_STORE_MACHINE_KV_KEY_H
 #define TALLY_STORE_MACHINE_KV_KEY_H
@@ -12,8 +13,6 @@ struct kv_range {
 	struct span key;
 	struct span end;
 };
-/* Compares two keys in etcd's order, and returns a result like memcmp. */
-int kv_key_order(struct span a, struct span b);
 bool kv_range_is_open(const struct kv_range *r);
 bool kv_range_has(const struct kv_range *r, struct span key);
 

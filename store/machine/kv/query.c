@@ -43,9 +43,9 @@ static int query_order(const void *left, const void *right, void *ctx)
 	const struct kv_pair *b = &((const struct kv_item *)right)->pair;
 	int order;
 	if (r->sort == KV_BY_KEY || r->sorts_page)
-		order = kv_key_order(a->key, b->key);
+		order = span_compare(a->key, b->key);
 	else if (r->sort == KV_BY_VALUE)
-		order = kv_key_order(a->value, b->value);
+		order = span_compare(a->value, b->value);
 	else if (r->sort == KV_BY_VERSION)
 		order = (a->version > b->version) - (a->version < b->version);
 	else if (r->sort == KV_BY_CREATE)
@@ -53,7 +53,7 @@ static int query_order(const void *left, const void *right, void *ctx)
 			(a->create_revision < b->create_revision);
 	else
 		order = (a->mod_revision > b->mod_revision) - (a->mod_revision < b->mod_revision);
-	return order == 0 ? kv_key_order(a->key, b->key) : r->descending ? -order : order;
+	return order == 0 ? span_compare(a->key, b->key) : r->descending ? -order : order;
 }
 
 /* Returns the number of items that are worth keeping during the scan. */
@@ -183,7 +183,7 @@ static bool query_is_pageable(const struct kv_request *r)
 static void query_note_run(struct kv_query *q)
 {
 	struct kv_bookmark *b = &q->bookmark;
-	if (kv_key_order(q->scan.key, (struct span){b->last.data, b->last.size}) <= 0)
+	if (span_compare(q->scan.key, (struct span){b->last.data, b->last.size}) <= 0)
 		writer_bytes(&b->runs, q->scan.entry.path.data, q->scan.entry.path.size);
 	writer_clear(&b->last);
 	writer_raw(&b->last, q->scan.key.data, q->scan.key.size);
@@ -196,7 +196,7 @@ static void query_note_run(struct kv_query *q)
 static bool query_skip_run(struct kv_query *q)
 {
 	if (!q->trimmed ||
-	    kv_key_order(q->scan.key, q->result->items[query_wanted(&q->request) - 1].pair.key) <=
+	    span_compare(q->scan.key, q->result->items[query_wanted(&q->request) - 1].pair.key) <=
 		    0)
 		return true;
 	while (reader_left(&q->runs_left) > 0) {

@@ -183,7 +183,7 @@ void kv_scan_begin(struct kv_scan *scan, const struct kv_space *s, const struct 
 	scan->walk = (struct mvcc_walk){.view = &s->view, .revision = revision};
 	scan->path = (struct writer){0};
 	scan->over = range->end.size > 0 && !kv_range_is_open(range) &&
-		     kv_key_order(range->key, range->end) >= 0;
+		     span_compare(range->key, range->end) >= 0;
 	/* The store's root has the empty path, and sorts before a single NUL. */
 	if (range->end.size > 0)
 		scan_seek(scan, s->root, (struct span){s->root.size > 0 ? "/" : "", 1});
@@ -202,13 +202,13 @@ static void scan_pass_plain(struct kv_scan *scan, size_t path_size, size_t key_s
 {
 	const struct span border = {scan->entry.path.data, path_size}, escaped = {"%", 1};
 	bool before_escaped = ((const uint8_t *)border.data)[path_size] < '%';
-	if (kv_key_order(scan->key, scan->range.key) < 0) {
+	if (span_compare(scan->key, scan->range.key) < 0) {
 		struct span first = space_from(scan->range.key, key_size);
 		const char *slash = memchr(first.data, '/', first.size);
 		if (slash)
 			first.size = (size_t)(slash + 1 - (const char *)first.data);
 		scan_seek(scan, border,
-			  before_escaped && kv_key_order(first, escaped) > 0 ? escaped : first);
+			  before_escaped && span_compare(first, escaped) > 0 ? escaped : first);
 	} else if (before_escaped) {
 		scan_seek(scan, border, escaped);
 	} else if (key_size > 0) {

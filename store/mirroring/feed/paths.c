@@ -5,6 +5,7 @@
 #include "base/assertion.h"
 #include "base/escape.h"
 #include "store/machine/command/command.h"
+#include "store/machine/command/tree.h"
 
 #include <errno.h>
 #include <string.h>
@@ -12,15 +13,6 @@
 static struct span span_of(const char *text)
 {
 	return (struct span){text, strlen(text)};
-}
-
-/* Returns true if `key` is the directory `top`, or is below it. */
-static bool is_within(struct span top, struct span key)
-{
-	if (top.size == 0)
-		return true;
-	return key.size >= top.size && memcmp(key.data, top.data, top.size) == 0 &&
-	       (key.size == top.size || ((const char *)key.data)[top.size] == '/');
 }
 
 const char *paths_next(const struct mirror_paths *p, size_t *at)
@@ -54,7 +46,7 @@ int paths_add(struct mirror_paths *p, struct span path)
 	for (const char *old; fits && (old = paths_next(p, &at));) {
 		if (!added && span_compare(path, span_of(old)) < 0)
 			fits = added = append(&next, path);
-		if (fits && !is_within(path, span_of(old)))
+		if (fits && !tree_has(path, span_of(old)))
 			fits = append(&next, span_of(old));
 	}
 	if (!fits || (!added && !append(&next, path)))
@@ -84,9 +76,9 @@ enum path_place paths_place(const struct mirror_paths *p, struct span key)
 	size_t at = 0;
 
 	for (const char *path; (path = paths_next(p, &at));) {
-		if (is_within(span_of(path), key))
+		if (tree_has(span_of(path), key))
 			return PATH_INSIDE;
-		if (is_within(key, span_of(path)))
+		if (tree_has(key, span_of(path)))
 			place = PATH_ABOVE;
 	}
 	return place;

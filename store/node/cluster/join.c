@@ -229,14 +229,6 @@ uint64_t membership_challenge(const struct membership *m, uint64_t who)
 	return z ? z : 1;
 }
 
-static const struct raft_progress *join_progress_of(const struct raft_status *s, uint64_t id)
-{
-	for (uint32_t i = 0; i < s->members_count; i++)
-		if (s->members[i].id == id)
-			return &s->members[i];
-	return NULL;
-}
-
 /* Handles the request of a node without data to replace the member `old`. Only the leader replaces
  * a member, and only if the member no longer responds under its old id. */
 static enum join_verdict readmit_member(struct membership *m, const struct join_request *a,
@@ -248,7 +240,7 @@ static enum join_verdict readmit_member(struct membership *m, const struct join_
 	if (status.role != RAFT_LEADER)
 		return JOIN_WAIT;
 	*challenge = membership_challenge(m, a->incarnation);
-	const struct raft_progress *p = join_progress_of(&status, old->id);
+	const struct raft_progress *p = members_progress(&status, old->id);
 	/* Raft counts a newly added learner as recently active, although it has never answered. So
 	 * a learner counts as alive only if it has also acknowledged an entry. */
 	bool alive = p && p->recent && (p->match > 0 || p->voter);

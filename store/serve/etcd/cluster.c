@@ -5,7 +5,7 @@
 #include "base/host_port.h"
 #include "base/loopback.h"
 #include "store/node/monitor/report.h"
-#include "store/serve/etcd/guard.h"
+#include "store/serve/etcd/methods.h"
 
 #include <errno.h>
 #include <stdio.h>
@@ -17,11 +17,6 @@
 #define CLUSTER_VERSION "3.5.0"
 
 #define URL_BYTES (HOST_BYTES + 32)
-
-static Etcd__ResponseHeader current_header(const struct etcd_call *call)
-{
-	return etcd_header(call->service, mvcc_revision(store_mvcc(call->service->store)));
-}
 
 /* Writes the URL at which the client can reach a member. Returns false if there is none. */
 static bool client_url(struct etcd_call *call, const struct overview_member *m, bool self,
@@ -76,7 +71,7 @@ static void describe_member(struct etcd_call *call, struct overview_member *m, b
 static void send_members(struct etcd_call *call)
 {
 	Etcd__MemberListResponse response = ETCD__MEMBER_LIST_RESPONSE__INIT;
-	Etcd__ResponseHeader header = current_header(call);
+	Etcd__ResponseHeader header = etcd_current_header(call->service);
 	struct listed_member members[STORE_MEMBERS_MAX + 1];
 	Etcd__Member *list[STORE_MEMBERS_MAX + 1];
 	struct overview overview;
@@ -107,7 +102,7 @@ void etcd_member_list(struct etcd_call *call)
 void etcd_status(struct etcd_call *call)
 {
 	Etcd__StatusResponse response = ETCD__STATUS_RESPONSE__INIT;
-	Etcd__ResponseHeader header = current_header(call);
+	Etcd__ResponseHeader header = etcd_current_header(call->service);
 	struct store_status status;
 
 	store_status(call->service->store, &status);
@@ -134,7 +129,7 @@ void etcd_alarm(struct etcd_call *call)
 	const Etcd__AlarmRequest *request = (const Etcd__AlarmRequest *)call->request;
 	Etcd__AlarmResponse response = ETCD__ALARM_RESPONSE__INIT;
 	Etcd__AlarmMember alarm = ETCD__ALARM_MEMBER__INIT, *alarms[] = {&alarm};
-	Etcd__ResponseHeader header = current_header(call);
+	Etcd__ResponseHeader header = etcd_current_header(call->service);
 
 	if (request->action != ETCD__ALARM_REQUEST__ALARM_ACTION__GET) {
 		etcd_call_finish(call, ETCD_NO_ALARM_CHANGES);

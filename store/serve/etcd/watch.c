@@ -293,7 +293,7 @@ static const char *stream_refusal(const struct etcd_watch_stream *s, const struc
 				  int64_t id)
 {
 	if (range->end.size > 0 && !kv_range_is_open(range) &&
-	    kv_key_order(range->key, range->end) >= 0)
+	    span_compare(range->key, range->end) >= 0)
 		return "mvcc: watcher range is empty";
 	if (id != 0 && stream_find(s, id) < s->count)
 		return "mvcc: duplicate watch ID provided on the WatchStream";

@@ -120,21 +120,13 @@ static void loop_accept(struct http_server *s)
 	}
 }
 
-static int64_t thread_cpu_ns(void)
-{
-	struct timespec t;
-
-	clock_gettime(CLOCK_THREAD_CPUTIME_ID, &t);
-	return (int64_t)t.tv_sec * 1000000000 + t.tv_nsec;
-}
-
 /* Accepts connections and continues handshakes. Anybody can cause this work, so it is rationed:
  * each unit of CPU time used moves newcomers_due_ns ahead by NEWCOMERS_SHARE units, and the work
  * pauses while that time is in the future. Idle time earns at most NEWCOMERS_BURST_NS of credit. */
 static void loop_serve_newcomers(struct http_server *s)
 {
 	struct epoll_event events[NEWCOMER_EVENTS_MAX];
-	int64_t began_ns = thread_cpu_ns();
+	int64_t began_ns = clock_thread_ns();
 	int count = epoll_wait(s->newcomers_fd, events, NEWCOMER_EVENTS_MAX, 0);
 
 	for (int i = 0; i < count; i++) {
@@ -145,7 +137,7 @@ static void loop_serve_newcomers(struct http_server *s)
 	}
 	if (s->newcomers_due_ns < s->now_ns - NEWCOMERS_BURST_NS)
 		s->newcomers_due_ns = s->now_ns - NEWCOMERS_BURST_NS;
-	s->newcomers_due_ns += NEWCOMERS_SHARE * (thread_cpu_ns() - began_ns);
+	s->newcomers_due_ns += NEWCOMERS_SHARE * (clock_thread_ns() - began_ns);
 }
 
 static void loop_pause_newcomers(struct http_server *s, bool paused)

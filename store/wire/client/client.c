@@ -19,6 +19,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/epoll.h>
+#include <sys/param.h>
 #include <unistd.h>
 
 #define MS INT64_C(1000000)
@@ -135,11 +136,6 @@ void client_close(struct client *c)
 static uint64_t endpoint_bit(unsigned i)
 {
 	return UINT64_C(1) << i;
-}
-
-static int64_t earlier(int64_t a, int64_t b)
-{
-	return a < b ? a : b;
 }
 
 static void call_set_error_text(struct client *c, struct client_call *call, const char *why)
@@ -294,10 +290,9 @@ static void call_try(struct client *c, struct client_call *call, int64_t now)
 	call->state = CALL_CONNECTING;
 	call->check_ns = now + CHECK_CONNECTING_NS;
 	call->ready = false;
-	call->try_deadline_ns = call->only
-					? call->deadline_ns
-					: earlier(call->deadline_ns,
-						  now + (share > TRY_MIN_NS ? share : TRY_MIN_NS));
+	call->try_deadline_ns = call->only ? call->deadline_ns
+					   : MIN(call->deadline_ns,
+						 now + (share > TRY_MIN_NS ? share : TRY_MIN_NS));
 	int barred = address_check_access(&c->endpoints[call->on].address);
 	if (barred) {
 		try_denied(c, call, now,
@@ -533,7 +528,7 @@ static bool poll_channels(struct client *c, int64_t now, int64_t until, const si
 	unsigned count = 0;
 
 	for (struct client_call *call = LIST_FIRST(&c->calls); call; call = LIST_NEXT(call, link)) {
-		until = earlier(until, earlier(call->check_ns, call->deadline_ns));
+		until = MIN(until, MIN(call->check_ns, call->deadline_ns));
 		if (call->state == CALL_WAITING)
 			continue;
 		int fd = call->state == CALL_SENT ? call->channel->receive_fd
