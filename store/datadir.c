@@ -171,6 +171,14 @@ bool datadir_has(const char *data, const char *folder)
 	return access(path, F_OK) == 0;
 }
 
+uint64_t datadir_store_bytes(const char *data)
+{
+	char path[DATADIR_PATH_BYTES];
+	struct stat st;
+	datadir_path(data, DATADIR_STORE "/data.mdb", path);
+	return stat(path, &st) == 0 ? (uint64_t)st.st_blocks * 512 : 0;
+}
+
 int datadir_write_file(const char *data, const char *name, struct span content)
 {
 	char path[DATADIR_PATH_BYTES], temporary[DATADIR_PATH_BYTES];

@@ -49,6 +49,9 @@
 #define DATADIR_PATH_BYTES 4200
 void datadir_path(const char *data, const char *folder, char path[DATADIR_PATH_BYTES]);
 bool datadir_has(const char *data, const char *folder);
+/* Returns the size of LMDB's file on disk, including what XFS preallocates beyond its end, or 0 on
+ * error. LMDB's own statistics lag behind during a commit. */
+uint64_t datadir_store_bytes(const char *data);
 
 /* If the caller is root, refuses an existing DATA that another user controls or has put files into,
  * and removes the write permission of group and others from DATA. Errors are those of

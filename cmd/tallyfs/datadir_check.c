@@ -41,12 +41,11 @@ static bool is_datadir_entry(const char *name)
 	return strncmp(name, "store.", strlen("store.")) == 0;
 }
 
-static bool contains_mountpoint(const char *path, const char *mountpoint)
+bool path_is_within(const char *path, const char *top)
 {
-	size_t size = strlen(path);
+	size_t size = strlen(top);
 
-	return strncmp(mountpoint, path, size) == 0 &&
-	       (mountpoint[size] == '\0' || mountpoint[size] == '/');
+	return strncmp(path, top, size) == 0 && (path[size] == '\0' || path[size] == '/');
 }
 
 int datadir_check_unused(const char *data, const char *mountpoint, struct error *why)
@@ -61,7 +60,7 @@ int datadir_check_unused(const char *data, const char *mountpoint, struct error 
 		return 0;
 	for (struct dirent *e; !error && (e = readdir(folder));) {
 		snprintf(path, sizeof(path), "%s/%s", data, e->d_name);
-		if (is_datadir_entry(e->d_name) || contains_mountpoint(path, mountpoint))
+		if (is_datadir_entry(e->d_name) || path_is_within(mountpoint, path))
 			continue;
 		error_set(why,
 			  "DATA %s holds other files, such as %s: give an empty or a new directory",

@@ -219,13 +219,6 @@ static int prepare_secret(struct daemon *d)
 	return error ? error : check_path_owners(d, d->secret_file);
 }
 
-static bool path_is_within(const char *path, const char *top)
-{
-	size_t size = strlen(top);
-
-	return strncmp(path, top, size) == 0 && (path[size] == '\0' || path[size] == '/');
-}
-
 /* Returns true if the mount would hide the log or the database in DATA, which the daemon opens by
  * path. */
 static bool mount_hides_data(const struct daemon *d)

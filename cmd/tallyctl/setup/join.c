@@ -32,12 +32,6 @@ struct joining {
 	bool configured; /* True if this machine had a configuration for the cluster already. */
 };
 
-static bool is_interrupted(void *ctx)
-{
-	(void)ctx;
-	return ctl_interrupted();
-}
-
 static bool is_key_of(const char *file, const struct token *token)
 {
 	struct secret *key = NULL;
@@ -483,7 +477,7 @@ static int join_by_role(struct joining *j, int error, const struct error *why)
 
 int ctl_join(struct ctl *ctl)
 {
-	struct joining j = {.connection = {.fd = -1, .cancelled = is_interrupted}};
+	struct joining j = {.connection = {.fd = -1, .cancelled = setup_is_interrupted}};
 	/* A token has no slash, so a single argument with one is the mount point. */
 	const int tokens =
 		ctl->args_count == 2 || (ctl->args_count == 1 && !strchr(ctl->args[0], '/'));

@@ -30,12 +30,6 @@ struct mirror_join {
 	char mountpoint[PATH_MAX];
 };
 
-static bool is_interrupted(void *ctx)
-{
-	(void)ctx;
-	return ctl_interrupted();
-}
-
 /* Returns true if a key file is for the token's label. If no member has replied, the label is
  * unknown, so the file must hold the very key that the token describes. */
 static bool key_file_matches(const struct mirror_join *j, const char *file)
@@ -368,8 +362,9 @@ static int join_or_resume(struct mirror_join *j)
 int setup_join_mirror(struct setup *s, const struct token *token, const char *mountpoint,
 		      bool configured)
 {
-	struct mirror_join j = {
-		.setup = s, .token = token, .connection = {.fd = -1, .cancelled = is_interrupted}};
+	struct mirror_join j = {.setup = s,
+				.token = token,
+				.connection = {.fd = -1, .cancelled = setup_is_interrupted}};
 	int status = check_arguments(&j, mountpoint);
 
 	if (status == CTL_DONE)

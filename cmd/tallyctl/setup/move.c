@@ -142,12 +142,6 @@ bool setup_move_running(struct setup *s)
 	return done;
 }
 
-static bool is_interrupted(void *ctx)
-{
-	(void)ctx;
-	return ctl_interrupted();
-}
-
 /* Makes a join token from the node's own key, valid without a record in the cluster. It lists the
  * other voters, starting at index `first`, so that retries can rotate through them. */
 static int issue_token(const struct setup *s, unsigned first, struct token *out, struct error *why)
@@ -173,7 +167,7 @@ static int issue_token(const struct setup *s, unsigned first, struct token *out,
 static int ask_others(const struct setup *s, unsigned first, const char *answer_at,
 		      const char *listen, struct error *why)
 {
-	struct join_conn c = {.fd = -1, .cancelled = is_interrupted};
+	struct join_conn c = {.fd = -1, .cancelled = setup_is_interrupted};
 	struct admit_request q = {.who = s->who};
 	struct admit_reply reply;
 	struct token token;

@@ -2,7 +2,7 @@
 #include "cmd/lib/foreground.h"
 #include "cmd/tallyctl/setup/setup.h"
 
-static bool is_interrupted(void *ctx)
+bool setup_is_interrupted(void *ctx)
 {
 	(void)ctx;
 	return ctl_interrupted();
@@ -11,7 +11,7 @@ static bool is_interrupted(void *ctx)
 int setup_await_name(const struct setup *s)
 {
 	return !setup_in_foreground(s) ||
-			       foreground_await_name(s->who.address, is_interrupted, NULL)
+			       foreground_await_name(s->who.address, setup_is_interrupted, NULL)
 		       ? CTL_DONE
 		       : CTL_REFUSED;
 }

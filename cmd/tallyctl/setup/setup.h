@@ -138,6 +138,8 @@ static inline bool setup_in_foreground(const struct setup *s)
 
 /* Makes sure that no daemon uses DATA. Stops a daemon that runs in the background. */
 int setup_take_over(const struct setup *s);
+/* ctl_interrupted as the callback that cancels a wait. */
+bool setup_is_interrupted(void *ctx);
 /* Waits up to 30 seconds until this node's host name resolves. Without --foreground, the function
  * returns immediately. */
 int setup_await_name(const struct setup *s);

@@ -91,6 +91,8 @@ int swap_read(struct swap *s);
 /* Loads the paths that `tallyctl undo` restores, like swap_read. It also checks that none has
  * changed meanwhile, or is in a published tree that awaits confirmation. */
 int swap_read_names(struct swap *s, const struct drafts *drafts);
+/* An mvcc_stage_read callback that appends each chunk to the writer `ctx`. */
+int swap_add_chunk(void *ctx, struct span data);
 /* Groups the hard links of each file (equal entry.file) under the first, which counts them. */
 int swap_join_names(struct swap *s);
 /* Counts a key of the present tree, and marks it for deletion if the new tree lacks it. Its size is

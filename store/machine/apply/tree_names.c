@@ -16,12 +16,6 @@ struct names {
 	uint32_t count;
 };
 
-static int names_add_chunk(void *ctx, struct span data)
-{
-	writer_raw(ctx, data.data, data.size);
-	return 0;
-}
-
 static int names_by_key(const void *key, const void *name)
 {
 	return span_compare(*(const struct span *)key, ((const struct draft_name *)name)->key);
@@ -140,7 +134,7 @@ int swap_read_names(struct swap *s, const struct drafts *drafts)
 {
 	const struct draft *d = s->draft;
 	const struct stage_id stage = draft_stage(d);
-	int err = mvcc_stage_read(s->p->m, &stage, names_add_chunk, &s->entries);
+	int err = mvcc_stage_read(s->p->m, &stage, swap_add_chunk, &s->entries);
 	if (plan_checked(s->p, err) < 0 || d->count > s->entries.size / NAME_BYTES_MIN)
 		return -EINVAL;
 	struct names n = {.all = xcalloc((size_t)d->count + 1, sizeof(*n.all))};

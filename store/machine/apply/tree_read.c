@@ -13,7 +13,7 @@ static int swap_add_record(void *ctx, const struct record *r)
 	return 0;
 }
 
-static int swap_add_chunk(void *ctx, struct span data)
+int swap_add_chunk(void *ctx, struct span data)
 {
 	writer_raw(ctx, data.data, data.size);
 	return 0;

@@ -110,20 +110,25 @@ static void lock_init(struct mvcc *m)
 	pthread_rwlockattr_destroy(&attr);
 }
 
-static void mvcc_free(struct mvcc *m)
+void mvcc_free_memory(struct mvcc *m)
 {
-	backend_close(m->backend);
-	free(m->backend);
 	index_free(&m->index);
 	buffer_free(&m->generations[0]);
 	buffer_free(&m->generations[1]);
 	compaction_free(&m->committer.compaction);
 	pins_done(&m->pins);
-	stage_end_borrow(m);
 	free(m->stages);
 	writer_free(&m->leaps);
 	pthread_rwlock_destroy(&m->lock);
 	free(m);
+}
+
+static void mvcc_free(struct mvcc *m)
+{
+	backend_close(m->backend);
+	free(m->backend);
+	stage_end_borrow(m);
+	mvcc_free_memory(m);
 }
 
 void mvcc_release_pages(struct mvcc *m)

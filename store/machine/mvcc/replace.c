@@ -79,21 +79,6 @@ static void exchange_stores(struct mvcc *m, struct mvcc *with)
 	EXCHANGE(m->committer.compaction, with->committer.compaction);
 }
 
-/* Frees the replaced store. Its LMDB environment stays open until the last reader is done. */
-static void free_replaced_store(struct mvcc *old)
-{
-	backend_retire(old->backend);
-	index_free(&old->index);
-	buffer_free(&old->generations[0]);
-	buffer_free(&old->generations[1]);
-	compaction_free(&old->committer.compaction);
-	pins_done(&old->pins);
-	free(old->stages);
-	writer_free(&old->leaps);
-	pthread_rwlock_destroy(&old->lock);
-	free(old);
-}
-
 /* Installs a snapshot while readers keep running, on the thread that writes the store. A node needs
  * this when it has fallen too far behind to catch up entry by entry. The contents of the two
  * structs are swapped under the write lock, so `with` ends up with the old data and is freed. An
@@ -125,5 +110,7 @@ void mvcc_replace(struct mvcc *m, struct mvcc *with)
 	pthread_rwlock_unlock(&m->lock);
 	atomic_store(&m->damaged, false);
 	committer_resume(m);
-	free_replaced_store(with);
+	/* The replaced store's LMDB environment stays open until the last reader is done. */
+	backend_retire(with->backend);
+	mvcc_free_memory(with);
 }

@@ -34,7 +34,7 @@ static uint64_t revision_decode(struct reader *r)
 	return revision;
 }
 
-static void word_decode(struct reader *r, char *out, size_t size)
+void feed_word_decode(struct reader *r, char *out, size_t size)
 {
 	if (!reader_text(r, out, size))
 		return;
@@ -105,8 +105,8 @@ int feed_request_decode(struct span bytes, struct feed_request *out)
 	q.sender.id = reader_u64(&r);
 	q.sender.sequence = reader_u64(&r);
 	q.sender.revision = revision_decode(&r);
-	word_decode(&r, q.sender.name, sizeof(q.sender.name));
-	word_decode(&r, q.sender.version, sizeof(q.sender.version));
+	feed_word_decode(&r, q.sender.name, sizeof(q.sender.name));
+	feed_word_decode(&r, q.sender.version, sizeof(q.sender.version));
 	position_decode(&r, &q.position);
 	q.labels_version = reader_u64(&r);
 	q.wait_ms = reader_u32(&r);

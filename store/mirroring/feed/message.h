@@ -120,6 +120,8 @@ struct feed_answer {
 void feed_request_encode(struct writer *w, const struct feed_request *r);
 /* Encodes all of an answer but a->items, which the caller sends directly after these bytes. */
 void feed_answer_encode_head(struct writer *w, const struct feed_answer *a);
+/* Like reader_text, but fails the reader unless the text is printable ASCII without spaces. */
+void feed_word_decode(struct reader *r, char *out, size_t size);
 /* The decoders return -EPROTONOSUPPORT for another FEED_FORMAT, and -EBADMSG if malformed. */
 int feed_request_decode(struct span bytes, struct feed_request *out);
 int feed_answer_decode(struct span bytes, struct feed_answer *out);

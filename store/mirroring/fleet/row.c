@@ -83,18 +83,9 @@ void fleet_row_encode(struct writer *w, const struct fleet_row *row)
 	}
 }
 
-static void row_decode_word(struct reader *r, char *out, size_t size)
-{
-	if (!reader_text(r, out, size))
-		return;
-	for (const char *c = out; *c; c++)
-		if (*c <= ' ' || *c > '~')
-			reader_fail(r);
-}
-
 static void row_decode_label(struct reader *r, struct label *out)
 {
-	row_decode_word(r, out->name, sizeof(out->name));
+	feed_word_decode(r, out->name, sizeof(out->name));
 	const unsigned depth = r->failed ? 0 : row_label_depth(out->name);
 	if (depth == 0 || depth > LABEL_DEPTH_MAX)
 		reader_fail(r);
@@ -115,8 +106,8 @@ bool fleet_row_next(struct reader *r, struct fleet_row *out)
 	const uint8_t flags = reader_u8(r);
 	out->old_key = flags & ROW_OLD_KEY;
 	out->refused = flags & ROW_REFUSED;
-	row_decode_word(r, out->sender.name, sizeof(out->sender.name));
-	row_decode_word(r, out->sender.version, sizeof(out->sender.version));
+	feed_word_decode(r, out->sender.name, sizeof(out->sender.name));
+	feed_word_decode(r, out->sender.version, sizeof(out->sender.version));
 	row_decode_label(r, &out->label);
 	if (flags & ROW_WATCHERS) {
 		out->watchers_sequence = reader_u64(r);

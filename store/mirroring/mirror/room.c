@@ -4,6 +4,7 @@
 
 #include "base/clock.h"
 #include "base/log.h"
+#include "base/numbers.h"
 #include "store/datadir.h"
 #include "store/machine/mvcc/copy.h"
 
@@ -27,11 +28,6 @@
 #define WAIT_NS (2000 * MS)
 #define WAIT_STEP_MS 5
 
-static uint64_t beyond(uint64_t value, uint64_t taken)
-{
-	return value > taken ? value - taken : 0;
-}
-
 /* Returns the free bytes of the disk. A disk that reports no size sets no limit. */
 static uint64_t disk_free_bytes(const struct mirror *m)
 {
@@ -47,22 +43,12 @@ static uint64_t history_bytes(const struct mvcc_stats *s)
 	return beyond(s->used_bytes, s->live_bytes + s->pinned_bytes);
 }
 
-/* Returns the store's size on disk, including what XFS preallocates beyond the end of the file. */
-static uint64_t store_bytes(const struct mirror *m, const struct mvcc_stats *s)
-{
-	char path[DATADIR_PATH_BYTES];
-	struct stat st;
-
-	datadir_path(m->config->data, DATADIR_STORE "/data.mdb", path);
-	return stat(path, &st) == 0 ? MAX(s->db_bytes, (uint64_t)st.st_blocks * 512) : s->db_bytes;
-}
-
 /* Returns the most that history may take: half of the space that remains after the current files
  * and a second copy of them, which a full download needs. A small minimum is always allowed. */
 static uint64_t history_bytes_max(const struct mirror *m, const struct mvcc_stats *s)
 {
-	const uint64_t space =
-		disk_free_bytes(m) + beyond(store_bytes(m, s), s->live_bytes + s->pinned_bytes);
+	const uint64_t store = MAX(s->db_bytes, datadir_store_bytes(m->config->data));
+	const uint64_t space = disk_free_bytes(m) + beyond(store, s->live_bytes + s->pinned_bytes);
 	const uint64_t least = MAX(space / HISTORY_PART_MIN, SMALL_BYTES);
 
 	return MAX(beyond(space, s->live_bytes) / 2, least);

@@ -17,6 +17,7 @@
 #include "store/node/cluster/members.h"
 
 #include "base/assertion.h"
+#include "base/numbers.h"
 
 #include <errno.h>
 #include <inttypes.h>
@@ -155,17 +156,9 @@ const struct member *members_called(const struct members *m, const char *text)
 	return members_find(m, strtoull(text, NULL, 16));
 }
 
-static bool in_list(const uint64_t *ids, uint32_t count, uint64_t id)
-{
-	for (uint32_t i = 0; i < count; i++)
-		if (ids[i] == id)
-			return true;
-	return false;
-}
-
 bool members_is_voter(const struct members *m, uint64_t id)
 {
-	return in_list(m->raft.voters, m->raft.voters_count, id);
+	return is_among(id, m->raft.voters, m->raft.voters_count);
 }
 
 static void list_drop(uint64_t *ids, uint32_t *count, uint64_t id)

@@ -3,6 +3,7 @@
  * Capacity is the limit on current files plus their history. */
 #include "store/node/monitor/disk_space.h"
 
+#include "base/numbers.h"
 #include "raft/wal/wal.h"
 #include "store/datadir.h"
 
@@ -57,11 +58,6 @@ static uint64_t within(uint64_t value, uint64_t low, uint64_t high)
 uint32_t disk_segment_bytes(uint64_t disk_size)
 {
 	return (uint32_t)within(disk_size / SEGMENTS_SHARE, MIB, WAL_SEGMENT_BYTES);
-}
-
-static uint64_t beyond(uint64_t value, uint64_t held)
-{
-	return value > held ? value - held : 0;
 }
 
 static uint64_t log_allowance(const struct disk_measurement *d)
@@ -261,15 +257,6 @@ int disk_space_decode(struct span payload, struct free_space *out)
 /* After a start or an outage, each member that is up has reported within this time. */
 #define CONTACT_NS (3 * TELL_NS)
 
-/* Returns the size of LMDB's file on disk. LMDB's own statistics lag behind during a commit. */
-static uint64_t store_bytes(const struct disk_monitor *m)
-{
-	char path[DATADIR_PATH_BYTES];
-	struct stat st;
-	datadir_path(m->config->data, DATADIR_STORE "/data.mdb", path);
-	return stat(path, &st) == 0 ? (uint64_t)st.st_blocks * 512 : 0;
-}
-
 bool disk_fits_segment(const struct statvfs *st, bool root)
 {
 	uint64_t hidden = MIN(st->f_blocks / HIDDEN_SHARE, HIDDEN_BLOCKS_MAX);
@@ -294,7 +281,7 @@ static bool disk_measure(struct disk_monitor *m, struct wal_writer *writer,
 	struct wal_writer_stats log;
 	struct statvfs st;
 	/* On a copy-on-write file system, reusing LMDB's free pages takes new blocks. */
-	uint64_t bytes = stats->copy_on_write ? 0 : store_bytes(m);
+	uint64_t bytes = stats->copy_on_write ? 0 : datadir_store_bytes(m->config->data);
 	if (statvfs(m->config->data, &st) != 0)
 		return false;
 	wal_writer_stats(writer, &log);

@@ -11,6 +11,7 @@
 #include "store/node/monitor/hash_check.h"
 
 #include "base/assertion.h"
+#include "base/numbers.h"
 
 #include <errno.h>
 #include <stdbool.h>
@@ -73,14 +74,6 @@ void divergence_record(struct divergence *d, uint64_t from, const struct diverge
 		}
 	}
 	m->points[m->next++ % DIVERGENCE_REMEMBERED] = *point;
-}
-
-static bool is_among(uint64_t id, const uint64_t *ids, uint32_t count)
-{
-	for (uint32_t i = 0; i < count; i++)
-		if (ids[i] == id)
-			return true;
-	return false;
 }
 
 void divergence_retain(struct divergence *d, const uint64_t *ids, uint32_t count)

@@ -31,6 +31,8 @@
  * can add fields. */
 #include "store/node/monitor/report.h"
 
+#include "base/numbers.h"
+
 #include <errno.h>
 #include <inttypes.h>
 #include <stdio.h>
@@ -298,11 +300,6 @@ static const struct member_report *overview_front(const struct overview *v)
 	return front;
 }
 
-static uint64_t overview_excess(uint64_t a, uint64_t b)
-{
-	return a > b ? a - b : 0;
-}
-
 /* Returns how many committed entries a member has not applied. Status reports differ in age, so the
  * lag is added up from two parts. The leader's report gives the entries that the member has not
  * stored, and the member's own report gives those that it has not applied. */
@@ -315,8 +312,8 @@ int64_t overview_lag(const struct overview *v, const struct overview_member *m)
 			stored = front->matches[i].index;
 	if (front->commit_index == 0 || (stored == 0 && !m->report.version[0]))
 		return OVERVIEW_UNKNOWN;
-	return (int64_t)(overview_excess(front->commit_index, stored) +
-			 overview_excess(m->report.commit_index, m->report.applied_index));
+	return (int64_t)(beyond(front->commit_index, stored) +
+			 beyond(m->report.commit_index, m->report.applied_index));
 }
 
 static int64_t overview_percent(uint64_t done, uint64_t all)

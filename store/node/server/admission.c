@@ -10,6 +10,7 @@
 #include "base/assertion.h"
 #include "base/clock.h"
 #include "base/log.h"
+#include "base/numbers.h"
 #include "store/machine/kv/txn.h"
 #include "store/machine/mvcc/cost.h"
 #include "store/node/server/retention.h"
@@ -52,11 +53,6 @@
 #define ROOT_SHARE 32u
 /* A log entry leaves this much space for the keys, names and fixed fields of a command. */
 #define ENTRY_OVERHEAD (64u << 10)
-
-static uint64_t beyond(uint64_t value, uint64_t taken)
-{
-	return value > taken ? value - taken : 0;
-}
 
 /* Returns true for root and for the user who runs the node. These two have no per-user limit, and
  * their writes may force history to be compacted. */
