@@ -4,7 +4,6 @@
 #include "cmd/tallyctl/ctl.h"
 #include "cmd/tallyctl/tee.h"
 
-#include <errno.h>
 #include <fcntl.h>
 #include <poll.h>
 #include <signal.h>

@@ -13,13 +13,11 @@
 #include "cmd/tallyctl/history/version_arg.h"
 #include "cmd/tallyctl/pager.h"
 #include "cmd/tallyctl/service/node_config.h"
-#include "store/store.h"
 
 #include <errno.h>
 #include <stdio.h>
 #include <string.h>
 #include <sys/stat.h>
-#include <time.h>
 #include <unistd.h>
 
 /* Looks up the command, and checks its arguments. On a usage error, prints it and returns NULL. */

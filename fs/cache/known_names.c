@@ -5,7 +5,6 @@
 #include "fs/cache/entry.h"
 
 #include <stdlib.h>
-#include <string.h>
 
 /* Directories are listed in batches of this size, so that the store's lock is held briefly. */
 #define NAMES_AT_ONCE 256u

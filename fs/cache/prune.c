@@ -10,7 +10,6 @@
 #include <errno.h>
 #include <malloc.h>
 #include <stdlib.h>
-#include <string.h>
 
 /* For each new inode, the kernel is asked to forget this many old inodes. One would not suffice,
  * because inodes differ in size, and the kernel keeps those that are in use. */

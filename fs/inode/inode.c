@@ -7,7 +7,6 @@
 
 #include "base/alloc.h"
 #include "base/assertion.h"
-#include "base/clock.h"
 
 #include <fuse_lowlevel.h>
 #include <limits.h>

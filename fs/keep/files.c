@@ -8,7 +8,6 @@
 #include "base/clock.h"
 #include "fs/sync/idle_timer.h"
 #include "fs/sync/writeback.h"
-#include "store/machine/command/acl.h"
 
 #include <errno.h>
 #include <sys/param.h>

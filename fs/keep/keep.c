@@ -18,7 +18,6 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <sys/param.h>
-#include <unistd.h>
 
 #define REPLAY_WAIT_NS INT64_C(3000000000)
 #define REPLAY_CHECK_MS 10

@@ -21,7 +21,6 @@
 
 #include <errno.h>
 #include <string.h>
-#include <unistd.h>
 
 /* Looks up rq->name. If the file has an inode already, or is new on this mount, *there gets the
  * inode with its lookup count raised. Otherwise *r gets the record from the store. */

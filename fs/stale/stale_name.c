@@ -3,7 +3,6 @@
  * look the path up again. That works once per system call, so the retry must always pass. */
 #include "fs/stale/stale_name.h"
 
-#include "base/clock.h"
 #include "fs/cache/entry.h"
 #include "fs/fuse/handle.h"
 #include "fs/stale/retry.h"

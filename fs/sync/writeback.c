@@ -20,7 +20,6 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <stdlib.h>
-#include <string.h>
 
 /* Renews or releases the reservation of a new file's name, without waiting for the result. */
 static void send_reserve(struct fs *fs, uint64_t reservation, uint8_t flags)

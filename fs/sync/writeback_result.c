@@ -5,7 +5,6 @@
 #include "fs/sync/writeback_internal.h"
 
 #include "fs/fuse/own_revisions.h"
-#include "fs/sync/held_save.h"
 
 #include <sys/param.h>
 

@@ -4,8 +4,6 @@
 #include "base/assertion.h"
 #include "raft/raft.h"
 
-#include <string.h>
-
 uint32_t quorum_size(uint32_t count)
 {
 	return count / 2 + 1;

@@ -7,7 +7,6 @@
 #include "raft/wal/internal.h"
 
 #include <errno.h>
-#include <stdlib.h>
 #include <sys/param.h>
 
 #define FRAME_PAYLOAD_MAX (4u << 20)

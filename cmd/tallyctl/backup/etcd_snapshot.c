@@ -7,7 +7,6 @@
 #include "cmd/tallyctl/service/service_conf.h"
 #include "store/node/move_in/move_in.h"
 
-#include <errno.h>
 #include <inttypes.h>
 #include <signal.h>
 #include <stdio.h>

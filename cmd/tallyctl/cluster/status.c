@@ -13,7 +13,6 @@
 #include "store/node/monitor/report.h"
 #include "store/wire/rpc/address.h"
 
-#include <errno.h>
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>

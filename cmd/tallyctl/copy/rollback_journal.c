@@ -13,7 +13,6 @@
 #include "cmd/tallyctl/copy/local.h"
 
 #include <errno.h>
-#include <string.h>
 #include <unistd.h>
 
 int copy_journal_write(const struct copy *c, const struct copy_files *before,

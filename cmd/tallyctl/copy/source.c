@@ -13,7 +13,6 @@
 #include "store/mirroring/feed/paths.h"
 
 #include <sodium.h>
-#include <stdlib.h>
 #include <string.h>
 #include <sys/param.h>
 #include <sys/stat.h>

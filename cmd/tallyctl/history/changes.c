@@ -5,7 +5,6 @@
 #include "base/alloc.h"
 #include "cmd/lib/timestamp.h"
 
-#include <errno.h>
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>

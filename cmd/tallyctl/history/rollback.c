@@ -1,6 +1,5 @@
 /* tallyctl rollback: finds the revision that the user means, and restores a path to it. */
 #include "cmd/tallyctl/history/version_arg.h"
-#include "cmd/tallyctl/tree/diff.h"
 #include "cmd/tallyctl/tree/publish.h"
 
 #include <inttypes.h>

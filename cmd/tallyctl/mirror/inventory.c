@@ -3,7 +3,6 @@
  * fetches the roster: the mirrors that the cluster remembers, even if no table has them. */
 #include "cmd/tallyctl/mirror/inventory.h"
 
-#include <errno.h>
 #include <string.h>
 #include <sys/param.h>
 

@@ -1,12 +1,9 @@
 /* tallyctl mirror: runs a subcommand. `forget --missing` is special, because it takes no name. */
 #include "cmd/tallyctl/mirror/mirror.h"
 
-#include "cmd/tallyctl/locate/locate.h"
 #include "cmd/tallyctl/mirror/list.h"
 
-#include <stdio.h>
 #include <string.h>
-#include <unistd.h>
 
 static const struct subcommand {
 	const char *name;

@@ -2,7 +2,6 @@
  * tokens. */
 #include "base/clock.h"
 #include "cmd/lib/timestamp.h"
-#include "cmd/tallyctl/locate/locate.h"
 #include "cmd/tallyctl/locate/outside.h"
 #include "cmd/tallyctl/mirror/mirror.h"
 #include "cmd/tallyctl/registry.h"

@@ -5,7 +5,6 @@
  * The decision depends only on the command, the index and the ledger, so all nodes decide alike.
  * docs/design/quota.md has the rules and their reasons. */
 #include "store/machine/apply/commands.h"
-#include "store/machine/mvcc/cost.h"
 #include "store/machine/state/draft.h"
 #include "store/machine/state/user_share.h"
 

@@ -3,7 +3,6 @@
  *
  * The plan has no struct change for moved keys, recursively deleted keys, or the other hard
  * links of a file. These keys are counted during planning, and all other keys at the end. */
-#include "store/machine/apply/content.h"
 #include "store/machine/apply/plan.h"
 #include "store/machine/mvcc/cost.h"
 

@@ -9,7 +9,6 @@
 #include "store/machine/apply/content.h"
 #include "store/machine/command/acl.h"
 
-#include <errno.h>
 #include <stdlib.h>
 
 /* Plans new times and a new link count for the directory in which a key is added or deleted. Does

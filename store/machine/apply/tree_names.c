@@ -6,7 +6,6 @@
 
 #include <errno.h>
 #include <stdlib.h>
-#include <string.h>
 
 /* The encoded size of a name with an empty key. */
 #define NAME_BYTES_MIN 20u

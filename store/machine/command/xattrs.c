@@ -6,7 +6,6 @@
 #include "store/machine/command/command.h"
 
 #include <errno.h>
-#include <string.h>
 #include <sys/xattr.h>
 
 int xattrs_each(struct span xattrs, int (*fn)(void *ctx, struct span name, struct span value),

@@ -7,7 +7,6 @@
 #include "store/machine/history/content.h"
 
 #include <errno.h>
-#include <string.h>
 #include <sys/stat.h>
 
 /* The limit on the changes that one undo can take back. Each change counts as its key plus 128

@@ -17,7 +17,6 @@
 #include "base/assertion.h"
 #include "base/dir_sync.h"
 #include "base/error.h"
-#include "store/machine/mvcc/backend/directory.h"
 #include "store/machine/mvcc/dump_chunk.h"
 #include "store/machine/mvcc/internal.h"
 

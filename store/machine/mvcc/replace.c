@@ -3,8 +3,6 @@
 #include "base/assertion.h"
 #include "store/machine/mvcc/internal.h"
 
-#include <stdlib.h>
-
 #define EXCHANGE(a, b)                                                                             \
 	do {                                                                                       \
 		__typeof__(a) exchanged_ = (a);                                                    \

@@ -4,7 +4,6 @@
 #include "base/escape.h"
 #include "store/machine/mvcc/internal.h"
 
-#include <errno.h>
 #include <inttypes.h>
 #include <stdio.h>
 #include <string.h>

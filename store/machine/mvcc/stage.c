@@ -5,7 +5,6 @@
 #include "store/machine/mvcc/internal.h"
 
 #include <errno.h>
-#include <stdlib.h>
 
 static struct stage *find_stage(const struct mvcc *m, const struct stage_id *id)
 {

@@ -5,7 +5,6 @@
 #include "base/alloc.h"
 #include "base/assertion.h"
 
-#include <errno.h>
 #include <pthread.h>
 #include <stdatomic.h>
 #include <stdlib.h>

@@ -2,8 +2,6 @@
  * the Raft log (gossip). So a member that was away or removed ("departed") learns of changes. */
 #include "store/node/cluster/internal.h"
 
-#include <stdlib.h>
-
 struct links {
 	struct peer_member of[PEER_MEMBERS_MAX];
 	uint32_t count;

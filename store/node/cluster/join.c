@@ -5,7 +5,6 @@
 #include "store/node/cluster/internal.h"
 
 #include <stdio.h>
-#include <stdlib.h>
 #include <string.h>
 #include <sys/param.h>
 

@@ -15,7 +15,6 @@
 #include <errno.h>
 #include <pthread.h>
 #include <stdlib.h>
-#include <string.h>
 #include <sys/param.h>
 
 #define CHUNK_BYTES (256u << 10)

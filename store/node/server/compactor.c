@@ -9,7 +9,6 @@
 
 #include <errno.h>
 #include <string.h>
-#include <stdlib.h>
 
 static void on_compaction_done(struct store_op *op)
 {

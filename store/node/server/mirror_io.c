@@ -7,7 +7,6 @@
 #include "store/mirroring/mirror/mirror.h"
 #include "store/node/server/internal.h"
 
-#include <errno.h>
 #include <inttypes.h>
 #include <stdio.h>
 #include <string.h>

@@ -13,7 +13,6 @@
 #include "store/node/recovery/startup_check.h"
 #include "store/node/recovery/too_old.h"
 #include "store/node/server/internal.h"
-#include "store/machine/state/draft.h"
 #include "store/machine/state/lock.h"
 
 #include <errno.h>

@@ -5,11 +5,9 @@
 #include "base/alloc.h"
 #include "base/tcp_url.h"
 
-#include <errno.h>
 #include <nanomsg/nn.h>
 #include <nanomsg/reqrep.h>
 #include <nanomsg/tcp.h>
-#include <stdlib.h>
 #include <string.h>
 
 #define SEND_BUFFER_BYTES (1 << 20)

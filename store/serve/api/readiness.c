@@ -7,7 +7,6 @@
 #include <errno.h>
 #include <semaphore.h>
 #include <stdio.h>
-#include <string.h>
 
 #define PROBE_TIMEOUT_NS INT64_C(1000000000)
 

@@ -6,7 +6,6 @@
 #include "base/loopback.h"
 #include "store/node/monitor/report.h"
 
-#include <stdio.h>
 #include <string.h>
 
 /* The route to this address tells which local address other machines can reach. The address is

@@ -41,7 +41,6 @@
 
 #include <errno.h>
 #include <stdlib.h>
-#include <string.h>
 
 #define REQUEST_FLAGS_ALL                                                                          \
 	(REQUEST_PREFIX | REQUEST_SERIAL | REQUEST_KEYS_ONLY | REQUEST_COUNT_ONLY |                \
