@@ -16,18 +16,18 @@
 static bool xattr_block_is(struct mvcc *m, const struct block_id *id, struct span wanted)
 {
 	struct span stored = {0};
-	MDB_txn *txn = NULL;
+	MDB_txn *txn;
 	if (buffer_find_block(m->active, id, &stored))
 		return span_equal(stored, wanted);
 	if (m->committing && buffer_find_block(m->committing, id, &stored))
 		return span_equal(stored, wanted);
 	/* Abort if LMDB cannot be read, since a guess could make this replica diverge. After a
-	 * restart, the command is applied again from the log. A mirror replaces a damaged block. */
-	int error = backend_begin(m->backend, &txn);
-	if (!error)
-		error = backend_find_block(m->backend, txn, id, &stored);
-	if (!txn || (error && error != -ENOENT && !m->sparse))
+	 * restart, the command is applied again from the log. */
+	if (backend_begin(m->backend, &txn))
 		abort_because("the store cannot be read; check the disk, and start again");
+	/* A damaged block counts as different, so it is replaced. On a member, the hash check then
+	 * reports a divergence. An abort would instead repeat at every start. */
+	int error = backend_find_block(m->backend, txn, id, &stored);
 	bool same = (!error || error == -ENOENT) && span_equal(stored, wanted);
 	backend_end(m->backend, txn);
 	return same;

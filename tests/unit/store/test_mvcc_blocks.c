@@ -2,12 +2,6 @@
 #include "tests/lib/intern.h"
 #include "tests/unit/fixtures/mvcc.h"
 
-#include <fcntl.h>
-#include <signal.h>
-#include <sys/mman.h>
-#include <sys/resource.h>
-#include <sys/wait.h>
-
 #define BLOCK MVCC_BLOCK_BYTES
 
 static void put_large(struct fixture *f, uint64_t ino, size_t size)
@@ -356,54 +350,6 @@ static void dropping_takes_the_older_stages_of_one_origin(void **state)
 	each_where(f, check_dropped);
 }
 
-static void put_xattrs(struct fixture *f, struct span xattrs)
-{
-	struct record r = {.ino = 9, .mode = S_IFREG, .nlink = 1, .key = text("f")};
-	r.xattrs = xattrs;
-	begin(f);
-	r.modified.main = r.created.main = mvcc_next_revision(f->m);
-	mvcc_put(f->m, &r);
-	end(f);
-}
-
-/* Changes the first byte of `bytes` in the file of the closed store. */
-static void damage(const struct fixture *f, struct span bytes)
-{
-	char name[300];
-	snprintf(name, sizeof(name), "%s/data.mdb", f->dir);
-	int fd = open(name, O_RDWR);
-	size_t size = (size_t)lseek(fd, 0, SEEK_END);
-	void *file = mmap(NULL, size, PROT_READ | PROT_WRITE, MAP_SHARED, fd, 0);
-	char *found = memmem(file, size, bytes.data, bytes.size);
-	assert_non_null(found);
-	*found ^= 1;
-	munmap(file, size);
-	close(fd);
-}
-
-/* The other members skip the unchanged block, so storing it would give this one another hash. */
-static void a_member_aborts_if_it_cannot_compare_a_block_of_attributes(void **state)
-{
-	struct fixture *f = *state;
-	static char bytes[BLOCK];
-	const struct span xattrs = {memset(bytes, 'x', BLOCK), BLOCK};
-	int status;
-	put_xattrs(f, xattrs);
-	mvcc_close(f->m);
-	f->m = NULL;
-	damage(f, xattrs);
-	pid_t child = fork();
-	if (child == 0) {
-		signal(SIGABRT, SIG_DFL);
-		setrlimit(RLIMIT_CORE, &(struct rlimit){0});
-		store_start(f);
-		put_xattrs(f, xattrs);
-		_exit(0);
-	}
-	assert_int_equal(waitpid(child, &status, 0), child);
-	assert_true(WIFSIGNALED(status) && WTERMSIG(status) == SIGABRT);
-}
-
 int main(void)
 {
 #define STORY(name) cmocka_unit_test_setup_teardown(name, fixture_setup, fixture_teardown)
@@ -418,7 +364,6 @@ int main(void)
 		STORY(chunks_come_back_in_order_from_wherever_they_are),
 		STORY(borrowed_chunks_outlive_their_buffer_and_their_stage),
 		STORY(dropping_takes_the_older_stages_of_one_origin),
-		STORY(a_member_aborts_if_it_cannot_compare_a_block_of_attributes),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }
