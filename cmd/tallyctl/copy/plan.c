@@ -122,7 +122,8 @@ static int find_in_the_way(const struct planner *n, struct error *why)
 /* Lists the local edits that even force leaves in place: those too large to back up, and with
  * `keeps_edits` all that the cluster has not changed. Their unshared parent directories stay too,
  * or each update would try again to remove them. Unshared files also have a total size limit, if
- * `limits_kept`. */
+ * `limits_kept`. `keeps_edits` needs a valid base, or it would hide the conflicts of a first pass
+ * or a restore, and the next pass would treat them as ordinary edits. */
 static void find_exempt(struct planner *n)
 {
 	const struct copy_files *local = &n->plan->have, *shared = &n->source->files;
@@ -136,7 +137,7 @@ static void find_exempt(struct planner *n)
 		if (fits && !want)
 			bytes_left -= f->size;
 		if ((fits || (want && news)) &&
-		    (!n->plan->keeps_edits || news || !copy_has_content(f->mode)))
+		    (!n->plan->keeps_edits || !n->related || news || !copy_has_content(f->mode)))
 			continue;
 		do
 			copy_files_add(&n->exempt, f->path, NULL);

@@ -479,6 +479,18 @@ follow() {
 	pids=$!
 }
 
+# The service starts while a file that only this machine has holds back the first pass.
+first_conflict() {
+	mkdir $m1/app $copy
+	echo same | tee $m1/app/a >$copy/a
+	echo mine >$copy/local
+	follow --edits $1
+	soon grep -q local log
+	grep -q 'held back by a conflict' log || wrong "no conflict"
+	refuses --edits $1
+	echo $(ls $m1/app) $(cat $copy/local)
+}
+
 restart() {
 	echo bad >$m1/app
 	verify="echo ran >>seen; test -e well"

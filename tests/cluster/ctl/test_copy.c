@@ -179,6 +179,18 @@ static void a_start_retries_no_failed_verification(void **state)
 	story(1, "restart", "bad\n");
 }
 
+static void the_service_publishes_no_conflict_of_the_first_pass(void **state)
+{
+	(void)state;
+	story(1, "first_conflict publish", "a mine\n");
+}
+
+static void the_service_reverts_no_conflict_of_the_first_pass(void **state)
+{
+	(void)state;
+	story(1, "first_conflict revert", "a mine\n");
+}
+
 static void an_ended_copy_stays_ended(void **state)
 {
 	(void)state;
@@ -411,6 +423,10 @@ static const struct CMUnitTest tests[] = {
 	cmocka_unit_test_teardown(no_user_may_write_a_directory_above_the_shared_files,
 				  cluster_teardown),
 	cmocka_unit_test_teardown(a_start_retries_no_failed_verification, cluster_teardown),
+	cmocka_unit_test_teardown(the_service_publishes_no_conflict_of_the_first_pass,
+				  cluster_teardown),
+	cmocka_unit_test_teardown(the_service_reverts_no_conflict_of_the_first_pass,
+				  cluster_teardown),
 	cmocka_unit_test_teardown(an_ended_copy_stays_ended, cluster_teardown),
 	cmocka_unit_test_teardown(a_missing_node_is_no_usage_error, cluster_teardown),
 	cmocka_unit_test_teardown(a_malformed_options_file_gives_one_line_and_changes_nothing,
