@@ -6,6 +6,7 @@
 #include "base/assertion.h"
 #include "store/machine/apply/commands.h"
 #include "store/machine/apply/tree.h"
+#include "store/machine/mvcc/leap.h"
 #include "store/machine/state/lock.h"
 
 #include <errno.h>
@@ -106,6 +107,10 @@ static int drafting_begin(struct plan *p, const struct command *c, struct drafti
 		return -ERANGE;
 	if (s->revision < mvcc_compact_revision(p->m))
 		return -ENODATA;
+	/* The client has listed the tree before a restore, which may have changed it. This needs no
+	 * format flag: a store with a leap has format 8, so no older version applies its log. */
+	if (s->verb == DRAFT_PUBLISH && s->revision < mvcc_last_leap(p->m))
+		return -ESTALE;
 	struct draft *d = g->draft = &g->drafts.all[g->drafts.count++];
 	*d = (struct draft){.lease = c->lease.id,
 			    .restores = s->verb != DRAFT_PUBLISH,

@@ -28,6 +28,7 @@ enum draft_verb {
 	 *
 	 * -ENODATA   The revision is compacted.
 	 * -ERANGE    The revision is in the future.
+	 * -ESTALE    The revision is from before the last restore or recovery (mvcc/leap.h).
 	 * -EMFILE    There are DRAFTS_MAX drafts already.
 	 * -ENOSPC    `growth` exceeds the quota.
 	 * -EALREADY  An overlapping tree awaits its confirmation. */

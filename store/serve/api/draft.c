@@ -116,6 +116,9 @@ void handler_draft_done(struct store *s, const struct rpc_request *r,
 		answer_refuse(
 			out, error,
 			"the path was just created by another writer, so it was not replaced");
+	else if (error == -ESTALE && step.verb == DRAFT_PUBLISH)
+		answer_refuse(out, error,
+			      "the cluster was restored or recovered, so nothing was published");
 	else if (error == -ESTALE && step.verb == DRAFT_COMMIT_IF_UNCHANGED)
 		answer_refuse(out, error, "the path has just been changed, so it was not replaced");
 	else if (error)

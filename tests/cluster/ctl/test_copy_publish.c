@@ -108,6 +108,51 @@ static void two_members_publish_at_once(void **state)
 	     "5\n");
 }
 
+/* Defines `soon COMMAND...`, which waits until the command succeeds. */
+#define SOON "soon() { for i in $(seq 600); do \"$@\" && return; sleep 0.1; done; false; }\n"
+
+/* Adopts two files, saves a snapshot, and then deletes the file b everywhere. */
+static void delete_after_a_backup(void)
+{
+	c = cluster_up(1, "timeout=30s,publish_idle=0");
+	says("mkdir e1 $m1/app; echo 1 | tee $m1/app/a >$m1/app/b; : >hook; pass 1 app\n"
+	     "ctl1 snapshot save snap >out; rm $m1/app/b; pass 1 app; echo 2 >e1/app/a\n",
+	     "");
+}
+
+static void restore_the_backup(void)
+{
+	assert_int_equal(node_end(c, 0), 0);
+	says("rm -r $d1; $ctl snapshot restore snap $d1 >out", "");
+	node_start(c, 0);
+}
+
+static void a_publish_whose_test_spans_a_restore_sends_nothing(void **state)
+{
+	(void)state;
+	delete_after_a_backup();
+	says(SOON "mkfifo gate; echo \": >$PWD/testing; timeout 120 cat $PWD/gate\" >hook\n"
+		  "(set +e; pub 1 --force; echo status $?) >said 2>&1 &\n"
+		  "soon test -e testing\n",
+	     "");
+	restore_the_backup();
+	says(SOON ": >gate; soon grep -q ^status said\n"
+		  "grep -o -e 'was restored' -e '^status.*' said; cat $m1/app/*\n",
+	     "was restored\nstatus 1\n1\n1\n");
+}
+
+static void the_service_publishes_no_edit_from_before_a_restore(void **state)
+{
+	(void)state;
+	delete_after_a_backup();
+	says("cp $m1/app/a e1/app/b; sed -i 's/= keep/= publish/' s1/copies/*.conf", "");
+	restore_the_backup();
+	says(SOON "TALLYCTL_STATE=$PWD/s1 $ctl pull --follow $PWD/e1/app >log 2>&1 &\n"
+		  "trap \"kill $!; wait\" EXIT; soon grep -qs app/a log\n"
+		  "no 'was restored' pub 1; cat $m1/app/a\n",
+	     "1\n");
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -117,6 +162,10 @@ int main(void)
 					  cluster_teardown),
 		cmocka_unit_test_teardown(history_takes_local_paths, cluster_teardown),
 		cmocka_unit_test_teardown(two_members_publish_at_once, cluster_teardown),
+		cmocka_unit_test_teardown(a_publish_whose_test_spans_a_restore_sends_nothing,
+					  cluster_teardown),
+		cmocka_unit_test_teardown(the_service_publishes_no_edit_from_before_a_restore,
+					  cluster_teardown),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

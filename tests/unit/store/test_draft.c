@@ -5,6 +5,7 @@
 #include "base/crc32c.h"
 #include "store/machine/command/acl.h"
 #include "store/machine/mvcc/dump.h"
+#include "store/machine/mvcc/leap.h"
 #include "store/machine/state/draft.h"
 
 #define LEASE 77u
@@ -228,6 +229,22 @@ static void a_conditional_commit_fails_after_any_change_of_its_tree(void **state
 	assert_int_equal(STEP(w, DRAFT_COMMIT_IF_UNCHANGED), 0);
 	assert_false(is_there(w, "t/d"));
 	format7 = false;
+}
+
+static void a_publish_cannot_build_on_a_revision_from_before_a_restore(void **state)
+{
+	struct world *w = *state;
+	assert_int_equal(put(w, "t/f", "1"), 0);
+	const uint64_t saved = mvcc_revision(w->m);
+	assert_int_equal(mvcc_leap(w->m, INT64_C(1000000000)), 0);
+	for (uint64_t seen = saved; seen < saved + 3; seen++)
+		assert_int_equal(
+			STEP(w, DRAFT_PUBLISH, .path = text("t"), .revision = seen, .count = 1),
+			-ESTALE);
+	begin_publish(w, &directory, 1);
+	assert_int_equal(STEP(w, DRAFT_COMMIT), 0);
+	roll_back(w, "t", saved);
+	assert_true(is_there(w, "t/f"));
 }
 
 static void a_new_tree_replaces_nothing_that_came_meanwhile(void **state)
@@ -479,6 +496,7 @@ int main(void)
 		STORY(a_rollback_restores_any_tree_and_nothing_around_it),
 		STORY(an_abandoned_upload_leaves_nothing),
 		STORY(a_conditional_commit_fails_after_any_change_of_its_tree),
+		STORY(a_publish_cannot_build_on_a_revision_from_before_a_restore),
 		STORY(a_new_tree_replaces_nothing_that_came_meanwhile),
 		STORY(only_a_whole_upload_becomes_the_tree),
 		STORY(entries_that_are_no_tree_are_refused),
