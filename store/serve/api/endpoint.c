@@ -11,6 +11,7 @@
 #include "base/log.h"
 #include "base/random.h"
 #include "store/datadir.h"
+#include "store/machine/mvcc/leap.h"
 #include "store/serve/api/feed_thread.h"
 #include "store/node/server/history_io.h"
 #include "store/serve/api/handler.h"
@@ -185,6 +186,19 @@ static void pending_request_remove(struct pending_request *w)
 	free(w);
 }
 
+/* Refuses a watch that continues after a revision that a restore has lost, and returns true. A
+ * watch may start at the leap itself. As after a compaction, the answer says where to go on. */
+static bool refuse_lost_watch(struct mvcc *m, uint64_t from, struct answer *out)
+{
+	if (from - mvcc_before_gap(m, from) <= 1)
+		return false;
+	answer_refuse(out, -ENODATA,
+		      "the cluster was restored or recovered, and has lost revision %" PRIu64,
+		      from - 1);
+	out->head.revision = mvcc_last_leap(m);
+	return true;
+}
+
 /* Starts a WATCH request. Returns true if it must wait for an event, and false if its response is
  * ready. */
 static bool start_long_poll(struct endpoint *e, struct pending_request *incoming)
@@ -194,6 +208,7 @@ static bool start_long_poll(struct endpoint *e, struct pending_request *incoming
 	int64_t now_ns = incoming->call.began_ns;
 
 	if (handler_read_blocked(e->store, &incoming->request, &e->answer) ||
+	    refuse_lost_watch(store_mvcc(e->store), incoming->request.rev, &e->answer) ||
 	    !long_poll_begin(ws, &w, &incoming->request, now_ns, &e->answer))
 		return false;
 	if (long_poll_answer(ws, &w, now_ns, &e->answer)) {

@@ -3,6 +3,7 @@
 #include "tests/lib/cluster.h"
 #include "tests/lib/files.h"
 #include "tests/lib/run.h"
+#include "tests/lib/script.h"
 
 #include <signal.h>
 #include <stdio.h>
@@ -142,6 +143,32 @@ static void who_fell_behind_compaction_is_told(void **state)
 	end_watch(pid);
 }
 
+static void who_has_seen_changes_that_a_restore_lost_is_told(void **state)
+{
+	(void)state;
+	struct cluster *c = cluster_up(1, NULL);
+	const char *log = path("%s/watched", c->dir);
+	const unsigned long saved = put(c, 0, "k", "1");
+	script_says(c, "ctl1 snapshot save snap", NULL);
+	const unsigned long lost = put(c, 0, "k", "2");
+	int status, pid = start_watch(c, c->nodes[0].data, log, "k", path("%lu", lost));
+	wait_for_lines(log, path("%lu\tput\tk\n", lost));
+	/* The stopped watcher never finds the data directory missing. */
+	assert_int_equal(kill(pid, SIGSTOP), 0);
+	assert_int_equal(node_end(c, 0), 0);
+	script_says(c, "rm -r $d1; $ctl snapshot restore snap $d1", NULL);
+	node_start(c, 0);
+	assert_int_equal(kill(pid, SIGCONT), 0);
+	assert_true(run_wait(pid, CLUSTER_WAIT_MS, &status));
+	script_says(c, "grep -c 'restored or recovered' watched", "1\n");
+	assert_int_not_equal(status, 0);
+	/* A watcher that has seen nothing after the backup can continue. */
+	log = path("%s/continued", c->dir);
+	pid = start_watch(c, c->nodes[0].data, log, "k", path("%lu", saved + 1));
+	wait_for_lines(log, path("%lu\tput\tk\n", put(c, 0, "k", "3")));
+	end_watch(pid);
+}
+
 static void forty_watchers_of_one_node_are_all_told(void **state)
 {
 	(void)state;
@@ -168,6 +195,7 @@ int main(void)
 		STORY(what_happens_below_a_directory_is_told_line_by_line),
 		STORY(a_watcher_outlives_every_endpoint_in_turn),
 		STORY(who_fell_behind_compaction_is_told),
+		STORY(who_has_seen_changes_that_a_restore_lost_is_told),
 		STORY(forty_watchers_of_one_node_are_all_told),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
