@@ -227,7 +227,7 @@ $(BUILD)/tallyfs: $(BUILD)/cmd/tallyfs/main.o $(BUILD)/libcmd.a $(BUILD)/libtall
 	@echo "  LD   $@"
 	$(Q)$(CC) $(or $(LTO),-fno-lto) $(PROGRAM_LDFLAGS) -o $@ $^ $(LIBS)
 
-$(BUILD)/tallyctl $(addprefix $(BUILD)/tests/unit/cmd/test_,doctor_members config_files): \
+$(BUILD)/tallyctl $(addprefix $(BUILD)/tests/unit/cmd/test_,doctor_members config_files json): \
 	private LIBS += $(shell $(PKG_CONFIG) --libs $(CTL_PKGS))
 $(BUILD)/tallyctl: $(BUILD)/cmd/tallyctl/main.o $(BUILD)/libcmd.a $(BUILD)/libtally.a
 	@echo "  LD   $@"

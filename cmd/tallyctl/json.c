@@ -135,16 +135,20 @@ void ctl_json_list_end(json_t *tail)
 	putchar('\n');
 }
 
-/* Accepts up to 15 digits without a leading zero, which any JSON parser reads exactly. */
+/* Accepts numbers up to 2^53 without a leading zero, which any JSON parser reads exactly. */
 static bool is_json_integer(struct span s)
 {
+	static const char largest[] = "9007199254740992";
 	const char *p = s.data;
 
 	for (size_t i = 0; i < s.size; i++) {
 		if (p[i] < '0' || p[i] > '9')
 			return false;
 	}
-	return s.size > 0 && s.size < 16 && (s.size == 1 || p[0] != '0');
+	if (s.size == 0 || (s.size > 1 && p[0] == '0'))
+		return false;
+	return s.size < strlen(largest) ||
+	       (s.size == strlen(largest) && memcmp(p, largest, s.size) <= 0);
 }
 
 /* Returns true for the status fields that are always JSON strings, even with a value like "12". */
