@@ -252,8 +252,7 @@ static int send_until_committed(struct sending *s)
 			return status;
 	}
 	if (s->source.origin != origin)
-		return send_refuse(s, "the cluster was restored, or this node was renamed, so "
-				      "nothing was published");
+		return send_refuse(s, "the cluster was restored, or this node was renamed");
 	return send_refuse(
 		s, "the shared files keep changing; `tallyctl log` shows who is writing them");
 }

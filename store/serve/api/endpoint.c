@@ -187,7 +187,7 @@ static void pending_request_remove(struct pending_request *w)
 }
 
 /* Refuses a watch that continues after a revision that a restore has lost, and returns true. A
- * watch may start at the leap itself. As after a compaction, the answer says where to go on. */
+ * watch may start at the leap itself. As after a compaction, the answer says where to resume. */
 static bool refuse_lost_watch(struct mvcc *m, uint64_t from, struct answer *out)
 {
 	if (from - mvcc_before_gap(m, from) <= 1)
