@@ -57,7 +57,16 @@ static uint16_t port_of(const union ip_address *a)
 	return a->any.sa_family == AF_INET ? ntohs(a->in.sin_port) : 0;
 }
 
-void conn_limit_raise_backlog(struct conn_limit *v)
+/* Accepted connections inherit these options. A dead one is closed within about two minutes. */
+static void tune_listener(int fd)
+{
+	listen(fd, SOMAXCONN); /* A second listen(2) only changes the backlog. */
+	setsockopt(fd, SOL_SOCKET, SO_KEEPALIVE, &(int){1}, sizeof(int));
+	setsockopt(fd, IPPROTO_TCP, TCP_KEEPIDLE, &(int){30}, sizeof(int));
+	setsockopt(fd, IPPROTO_TCP, TCP_KEEPINTVL, &(int){10}, sizeof(int));
+}
+
+void conn_limit_tune_listener(struct conn_limit *v)
 {
 	if (!v->descriptors)
 		return;
@@ -70,7 +79,7 @@ void conn_limit_raise_backlog(struct conn_limit *v)
 		if (getsockname(fd, &here.any, &here_size) == 0 && port_of(&here) == v->port &&
 		    getsockopt(fd, SOL_SOCKET, SO_ACCEPTCONN, &listens, &listens_size) == 0 &&
 		    listens)
-			listen(fd, SOMAXCONN); /* A second listen(2) only changes the backlog. */
+			tune_listener(fd);
 	}
 }
 

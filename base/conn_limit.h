@@ -31,8 +31,11 @@ void conn_limit_open(struct conn_limit *v, const char *address, unsigned max);
 /* Closes the descriptor of /proc/self/fd. It is safe on a zeroed limiter too. */
 void conn_limit_close(struct conn_limit *v);
 /* Raises the listen(2) backlog from nanomsg's 100 to the kernel's maximum. When the backlog
- * overflows, the kernel drops SYNs, which delays those clients by a second or more. */
-void conn_limit_raise_backlog(struct conn_limit *v);
+ * overflows, the kernel drops SYNs, which delays those clients by a second or more.
+ *
+ * Also enables TCP keepalives for the connections accepted from now on. A peer that reconnects
+ * after a partition abandons its old connection, which would otherwise stay open here forever. */
+void conn_limit_tune_listener(struct conn_limit *v);
 /* The minimum time between two scans of the connections. */
 #define CONN_LIMIT_PAUSE_NS INT64_C(200000000)
 /* Closes the connections in excess of `max`, or of a quarter of the descriptor limit if that is

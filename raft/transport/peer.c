@@ -245,6 +245,7 @@ static int bind_listener(struct peer_net *n, const char *listen, const char *url
 	snprintf(n->listen_url, sizeof(n->listen_url), "%s", url);
 	conn_limit_close(&n->inbound);
 	conn_limit_open(&n->inbound, url, INBOUND_MAX);
+	conn_limit_tune_listener(&n->inbound);
 	return 0;
 }
 

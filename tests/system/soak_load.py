@@ -70,6 +70,11 @@ def append(turn):
         print(time.time(), "an event", turn, file=log)
 
 
+def run_script(turn):
+    """Each run is a new process, which fills the daemon's bounded caches of callers early."""
+    subprocess.call(["sh", "-c", f"echo {turn} >{OWN}/script"], stderr=subprocess.DEVNULL)
+
+
 def browse(turn):
     (SHARED / f"missing{turn}").exists()
     for name in "@status", "@metrics", "counter@-1", "@10s/n1/number":
@@ -139,7 +144,7 @@ def exit_on_exception(failure):
 PAUSES_S = {browse: 2}
 if sys.argv[2] == "member":
     PAUSES_S |= {edit: 0.2, read_fresh: 0.1, count_under_lock: 1, churn: 1, append: 0.2,
-                 etcd_register: 1, etcd_watch: 1, administer: 20}
+                 run_script: 0.5, etcd_register: 1, etcd_watch: 1, administer: 20}
 threading.excepthook = exit_on_exception
 threads = [threading.Thread(target=repeat, args=item) for item in PAUSES_S.items()]
 for thread in threads:

@@ -630,7 +630,7 @@ static int bind_tcp(struct endpoint *e, const char *address, struct error *why)
 			e->feed = feed_thread_new(e->store, &e->listeners[e->listeners_count]);
 		e->listeners_count++;
 		conn_limit_open(&e->inbound, address, ENDPOINT_CONNECTIONS_MAX);
-		conn_limit_raise_backlog(&e->inbound);
+		conn_limit_tune_listener(&e->inbound);
 		return 0;
 	}
 	const char *reason = rc == -EADDRINUSE ? "the port is in use" : strerror(-rc);

@@ -162,10 +162,31 @@ static void the_backlog_grows_on_this_port_alone(void **state)
 	(void)state;
 	open_scene(&s);
 	open_scene(&other);
-	conn_limit_raise_backlog(&s.visitors);
+	conn_limit_tune_listener(&s.visitors);
 	assert_true(backlog_of(&s) > 100);
 	assert_int_equal(backlog_of(&other), GUESTS);
 	close_scene(&other);
+	close_scene(&s);
+}
+
+static void accepted_connections_get_keepalives(void **state)
+{
+	struct scene s;
+	struct sockaddr_in at;
+	int enabled = 0, idle_s = 0;
+	(void)state;
+	open_scene(&s);
+	conn_limit_tune_listener(&s.visitors);
+	assert_int_equal(getsockname(s.listener, (void *)&at, &(socklen_t){sizeof(at)}), 0);
+	const int theirs = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0);
+	assert_int_equal(connect(theirs, (struct sockaddr *)&at, sizeof(at)), 0);
+	const int ours = accept(s.listener, NULL, NULL);
+	getsockopt(ours, SOL_SOCKET, SO_KEEPALIVE, &enabled, &(socklen_t){sizeof(int)});
+	getsockopt(ours, IPPROTO_TCP, TCP_KEEPIDLE, &idle_s, &(socklen_t){sizeof(int)});
+	assert_true(enabled);
+	assert_int_equal(idle_s, 30);
+	close(ours);
+	close(theirs);
 	close_scene(&s);
 }
 
@@ -239,6 +260,7 @@ int main(void)
 		cmocka_unit_test(only_a_new_connection_causes_a_scan),
 		cmocka_unit_test(other_ports_are_left_alone),
 		cmocka_unit_test(the_backlog_grows_on_this_port_alone),
+		cmocka_unit_test(accepted_connections_get_keepalives),
 		cmocka_unit_test(whoever_finds_no_descriptor_waits_for_one),
 		cmocka_unit_test(other_errors_are_not_waited_for),
 		cmocka_unit_test(the_limit_is_raised_and_never_lowered),
