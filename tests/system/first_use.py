@@ -98,7 +98,7 @@ def run_a_command_on_each_change():
 def replace_a_machine():
     n.pop(3).power_off()
     boot((4,), "nginx")
-    n[1].until("tallyctl doctor | grep -e '--replace n3'")
+    n[1].until("out=$(tallyctl doctor) || echo \"$out\"; echo $out | grep -qe '--replace n3'")
     n[4].run(n[1].run("tallyctl token") + " --replace n3")
     members("n1 10.0.0.1", "n2 10.0.0.2", "n4 10.0.0.4")
     n[4].run(ADOPT)

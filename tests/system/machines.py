@@ -109,3 +109,5 @@ class Machine:
     def power_off(self):
         os.kill(self.pid, 9)
         self.process.wait(LIMIT_S)
+        # The kernel removes the network namespace later, and refuses connections until then.
+        subprocess.call(["ip", "link", "delete", f"v{self.pid}"], stderr=subprocess.DEVNULL)
