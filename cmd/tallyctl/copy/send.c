@@ -265,7 +265,9 @@ static int send_record(struct sending *s)
 	copy_files_assign(&c->base, &s->base);
 	copy_files_update(&c->base, &s->edits);
 	copy_files_merge(&c->sent, &s->edits);
-	copy_files_free(&c->in_doubt);
+	/* A commit makes all earlier ones fail, because they expect the tree to be unchanged. */
+	if (s->edits.count > 0)
+		copy_files_free(&c->in_doubt);
 	c->origin = s->source.origin;
 	const int status = copy_save(c);
 	if (status != CTL_DONE)

@@ -840,15 +840,19 @@ full_state() {
 	echo $(cat $copy/conf) $(ls loaded 2>said)
 }
 
+# Kills a publish before its Nth call of a system call. Succeeds if the publish makes fewer calls.
+publish_killed_at() {
+	env ASAN_OPTIONS=detect_leaks=0 strace -o trace -e trace=$1 \
+		-e inject=$1:signal=KILL:when=$2 $ctl --timeout 30s publish $copy >said 2>&1
+}
+
 # The author takes an edit back, after a publish that may have succeeded without saying so.
 unrecorded_publish() {
 	two_files
 	unrecorded=0
 	for n in $(seq 20); do
 		echo typo$n >$copy/conf
-		env ASAN_OPTIONS=detect_leaks=0 strace -o trace -e trace=/^rename \
-			-e inject=/^rename:signal=KILL:when=$n \
-			$ctl --timeout 30s publish $copy >said 2>&1 && break
+		publish_killed_at /^rename $n && break
 		has $m1/app/conf good || unrecorded=$((unrecorded + 1))
 		echo good >$copy/conf
 		once
@@ -856,6 +860,23 @@ unrecorded_publish() {
 		ctl1 publish $copy >said
 		holds $m1/app/conf good
 	done 2>log
+	echo good >$copy/conf
+	ctl1 publish $copy >said
+	once
+	# Stop just before the commit. A write through the mount then stands in for a late commit,
+	# which a publish without edits must not have ruled out.
+	index=$(echo state/*/index)
+	for n in $(seq 20); do
+		echo late >$copy/conf
+		before=$(cksum $index)
+		publish_killed_at fsync $n || [ "$(cksum $index)" = "$before" ] || break
+	done 2>log
+	holds $m1/app/conf good
+	echo good >$copy/conf
+	ctl1 publish $copy >said
+	echo late >$m1/app/conf
+	once
+	holds $copy/conf good
 	echo $unrecorded
 }
 
