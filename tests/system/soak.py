@@ -35,6 +35,9 @@ def set_up():
     join = n[1].run(f"tallyctl init /etc/shared -o {OPTIONS}").splitlines()[-1]
     for i in 2, 3:
         n[i].run(f"{join} -o {OPTIONS}")
+        # Without systemd, join starts the daemon itself, but the faults need the service.
+        n[i].run(DAEMON + "kill $daemon; flock /var/lib/tallyfs/lock true; "
+                 "systemctl start tallyfs@shared")
     n[4].run(n[1].run("tallyctl token --mirror site").splitlines()[0] + " -o retain=1m")
     n[1].run("cd /etc/shared; mkdir -p n1 n2 n3 etcd; echo 0 >counter; echo 0 >/etc/app/first")
     for machine in n.values():
@@ -121,6 +124,10 @@ def check_data():
     for load in loads:
         counts.update(json.loads(load.communicate(timeout=120)[0]))
     print(*(f"{count} {name}" for name, count in sorted(counts.items())), sep="\n")
+    # Faults last a third of the time at most, so a program that mostly fails has tested nothing.
+    failing = [name for name, count in counts.items()
+               if name.endswith(" failed") and count >= counts[name.removesuffix(" failed")]]
+    assert not failing, f"more often than not: {failing}"
     # An increment that failed may still have taken effect.
     surplus = int(n[1].run("cat /etc/shared/counter")) - counts["count_under_lock"]
     assert 0 <= surplus <= counts["count_under_lock failed"], f"the counter is off by {surplus}"

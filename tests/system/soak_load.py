@@ -72,7 +72,8 @@ def append(turn):
 
 def run_script(turn):
     """Each run is a new process, which fills the daemon's bounded caches of callers early."""
-    subprocess.call(["sh", "-c", f"echo {turn} >{OWN}/script"], stderr=subprocess.DEVNULL)
+    if subprocess.call(["sh", "-c", f"echo {turn} >{OWN}/script"], stderr=subprocess.DEVNULL):
+        raise OSError("the script failed")
 
 
 def browse(turn):
@@ -119,9 +120,9 @@ def administer(turn):
     Path("/etc/app", f"{NAME}.local").write_text(str(turn))
     for command in ("publish /etc/app", f"log --limit 5 {NAME}", "status", f"undo app/{NAME}",
                     "backup -"):
-        if subprocess.call(["tallyctl", *command.split()], stdout=subprocess.DEVNULL,
-                           stderr=subprocess.DEVNULL) != 0:
-            counts[f"tallyctl {command.split()[0]} failed"] += 1
+        status = subprocess.call(["tallyctl", *command.split()], stdout=subprocess.DEVNULL,
+                                 stderr=subprocess.DEVNULL)
+        counts[f"tallyctl {command.split()[0]}{' failed' if status else ''}"] += 1
 
 
 def repeat(program, pause_s):
