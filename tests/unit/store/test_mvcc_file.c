@@ -3,6 +3,7 @@
 #include "store/node/monitor/disk_space.h"
 #include "tests/unit/fixtures/mvcc.h"
 
+#include <malloc.h>
 #include <stdatomic.h>
 #include <sys/statvfs.h>
 #include <time.h>
@@ -157,6 +158,31 @@ static void the_file_does_not_shrink_if_the_disk_would_count_as_full(void **stat
 		assert_true(++waits < 6000);
 }
 
+/* LMDB keeps the page buffers of its largest transaction until it is closed. The sanitizers replace
+ * malloc, so with them this test measures nothing. */
+static void shrinking_the_file_leaves_no_memory_behind(void **state)
+{
+	static const char data[3500];
+	struct fixture *f = *state;
+	char name[16];
+	for (int i = 0; i < 6 * VERSIONS_PER_MIB; i++) {
+		snprintf(name, sizeof(name), "%d", i);
+		begin(f);
+		put(f, name, S_IFREG | 0644, data, sizeof(data));
+		end(f);
+	}
+	write_history(f, 72);
+	begin(f);
+	mvcc_compact(f->m, mvcc_revision(f->m));
+	end(f);
+	for (int waits = 0; db_bytes(f) > 16 * MIB; nanosleep(&nap, NULL))
+		assert_true(++waits < 6000);
+	assert_int_equal(mvcc_flush(f->m), 0); /* Waits until the old file is closed. */
+	const size_t after_shrinking = mallinfo2().uordblks;
+	store_restart(f);
+	assert_in_range(after_shrinking, 0, mallinfo2().uordblks + 2 * MIB);
+}
+
 static void a_start_removes_an_unfinished_copy(void **state)
 {
 	struct fixture *f = *state;
@@ -177,6 +203,7 @@ int main(void)
 		STORY(a_start_and_a_snapshot_leave_little_resident),
 		STORY(the_file_shrinks_after_a_compaction_while_it_is_used),
 		STORY(the_file_does_not_shrink_if_the_disk_would_count_as_full),
+		STORY(shrinking_the_file_leaves_no_memory_behind),
 		STORY(a_start_removes_an_unfinished_copy),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);

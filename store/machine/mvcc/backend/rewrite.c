@@ -112,6 +112,11 @@ int backend_rewrite(struct backend *from, struct backend *to, bool (*gives_up)(v
 	int error = backend_open_filling(to, &config, NULL);
 	if (!error)
 		error = rewrite_all(from, &w);
+	/* LMDB keeps the page buffers of its largest transaction until it is closed. */
+	if (!error) {
+		backend_close(to);
+		error = backend_open_filling(to, &config, NULL);
+	}
 	if (!error && renameat(dir, COPY_FILE, dir, "data.mdb"))
 		error = -errno;
 	/* No other process uses the store, so the lock file needs no name once it is open. */
