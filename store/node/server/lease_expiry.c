@@ -44,8 +44,8 @@ static void on_ended(struct store_op *op)
 			 (unsigned long long)op->result.undone);
 	else if (op->result.error == 0 && leases_get(e->expiry->leases, e->id, 0, &(uint32_t){0},
 						     &(int64_t){0}, NULL) == -ENOENT)
-		log_info("lease %016llx has expired: %llu keys deleted", (unsigned long long)e->id,
-			 (unsigned long long)op->result.count);
+		log_debug("lease %016llx has expired: %llu keys deleted", (unsigned long long)e->id,
+			  (unsigned long long)op->result.count);
 	else if (op->result.error == 0 && leases_expired(e->expiry->leases, e->id))
 		log_info("lease %016llx has expired, and keeps its locks until someone else "
 			 "requests them",
