@@ -57,10 +57,8 @@ static uint16_t port_of(const union ip_address *a)
 	return a->any.sa_family == AF_INET ? ntohs(a->in.sin_port) : 0;
 }
 
-/* Accepted connections inherit these options. A dead one is closed within about two minutes. */
-static void tune_listener(int fd)
+void conn_enable_keepalive(int fd)
 {
-	listen(fd, SOMAXCONN); /* A second listen(2) only changes the backlog. */
 	setsockopt(fd, SOL_SOCKET, SO_KEEPALIVE, &(int){1}, sizeof(int));
 	setsockopt(fd, IPPROTO_TCP, TCP_KEEPIDLE, &(int){30}, sizeof(int));
 	setsockopt(fd, IPPROTO_TCP, TCP_KEEPINTVL, &(int){10}, sizeof(int));
@@ -78,8 +76,10 @@ void conn_limit_tune_listener(struct conn_limit *v)
 		socklen_t here_size = sizeof(here), listens_size = sizeof(listens);
 		if (getsockname(fd, &here.any, &here_size) == 0 && port_of(&here) == v->port &&
 		    getsockopt(fd, SOL_SOCKET, SO_ACCEPTCONN, &listens, &listens_size) == 0 &&
-		    listens)
-			tune_listener(fd);
+		    listens) {
+			listen(fd, SOMAXCONN); /* A second listen(2) only changes the backlog. */
+			conn_enable_keepalive(fd); /* Accepted connections inherit this. */
+		}
 	}
 }
 

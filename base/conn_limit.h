@@ -30,6 +30,8 @@ struct conn_limit {
 void conn_limit_open(struct conn_limit *v, const char *address, unsigned max);
 /* Closes the descriptor of /proc/self/fd. It is safe on a zeroed limiter too. */
 void conn_limit_close(struct conn_limit *v);
+/* Makes the kernel close the TCP socket `fd` about two minutes after its peer has disappeared. */
+void conn_enable_keepalive(int fd);
 /* Raises the listen(2) backlog from nanomsg's 100 to the kernel's maximum. When the backlog
  * overflows, the kernel drops SYNs, which delays those clients by a second or more.
  *

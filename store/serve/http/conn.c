@@ -1,6 +1,7 @@
 /* A client's connection: moves bytes between the socket, TLS, and the protocol (gRPC or HTTP/1). It
  * is a newcomer, with separate limits, until its first plaintext bytes reveal the protocol. */
 #include "base/alloc.h"
+#include "base/conn_limit.h"
 #include "base/escape.h"
 #include "store/serve/http/internal.h"
 #include "store/serve/http/tls.h"
@@ -58,11 +59,7 @@ static void set_socket_options(int fd)
 	/* The kernel may buffer only a little unsent output, because its buffers do not count
 	 * against the server's memory limit. */
 	setsockopt(fd, IPPROTO_TCP, TCP_NOTSENT_LOWAT, &(int){CONNECTION_WRITE_BYTES}, sizeof(int));
-	/* TCP keepalives close the connection of a dead machine after about two minutes, which ends
-	 * its watches. */
-	setsockopt(fd, SOL_SOCKET, SO_KEEPALIVE, &(int){1}, sizeof(int));
-	setsockopt(fd, IPPROTO_TCP, TCP_KEEPIDLE, &(int){30}, sizeof(int));
-	setsockopt(fd, IPPROTO_TCP, TCP_KEEPINTVL, &(int){10}, sizeof(int));
+	conn_enable_keepalive(fd); /* This ends the watches of a dead machine. */
 }
 
 void conn_open(struct http_server *s, int fd, const char *host)
