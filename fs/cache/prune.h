@@ -12,9 +12,9 @@
  * memory than this. */
 #define PRUNE_BYTES (UINT64_C(128) << 20)
 
-/* Asks the kernel to forget `n`, which stands for an outdated version of the file at `key`. The
- * caller holds a reference, but not the file's lock. Only the event thread of fs/sync/revalidate.c
- * calls this. */
+/* Asks the kernel to forget `n`, whose file at `key` was rewritten, renamed or deleted. The caller
+ * holds a reference, but not the file's lock. Only the event thread of fs/sync/revalidate.c calls
+ * this. */
 void prune_superseded(struct fs *fs, struct inode *n, struct span key);
 
 /* Charges the memory of an inode that the kernel is about to get to the calling user's budget, if

@@ -507,7 +507,31 @@ static void follow_files(struct fs *fs, const struct mvcc_event *e)
 	losses_review(fs, e->ino);
 	for (size_t i = 0; i < count; i++) {
 		follow_file(fs, found[i], e->rev.main);
-		if (e->type == MVCC_EVENT_PUT && found[i]->version.superseded)
+		if (found[i]->version.superseded)
+			prune_superseded(fs, found[i], e->key);
+		inode_put(&fs->inodes, found[i]);
+	}
+	free(found);
+}
+
+static bool is_unlinked(struct inode *n)
+{
+	pthread_mutex_lock(&n->file.lock);
+	bool unlinked = n->file.unlinked;
+	pthread_mutex_unlock(&n->file.lock);
+	return unlinked;
+}
+
+/* Updates all inodes of a file that has lost a name. If that was its last name, it asks the kernel
+ * to forget them, because the name may never be looked up again. */
+static void follow_deleted(struct fs *fs, const struct mvcc_event *e)
+{
+	struct inode **found;
+
+	revalidate_names(fs, e->ino);
+	size_t count = inodes_of(&fs->inodes, e->ino, &found);
+	for (size_t i = 0; i < count; i++) {
+		if (is_unlinked(found[i]))
 			prune_superseded(fs, found[i], e->key);
 		inode_put(&fs->inodes, found[i]);
 	}
@@ -602,8 +626,8 @@ static void revalidate_event(void *ctx, const struct mvcc_event *e)
 	/* A renamed file is superseded too, so that its new name gets a new inode. The kernel
 	 * treats a rename between two names of one inode as a no-op, and would report success. */
 	if (e->type == MVCC_EVENT_DELETE)
-		revalidate_names(fs, e->ino);
-	if (e->type != MVCC_EVENT_DELETE)
+		follow_deleted(fs, e);
+	else
 		follow_files(fs, e);
 	if (e->type == MVCC_EVENT_RENAME)
 		follow_replaced(fs, e->to, e);
@@ -634,14 +658,6 @@ static void revalidate_root(void *ctx, uint64_t revision)
 static int run_idle_timer(void *ctx)
 {
 	return idle_timer_run(ctx);
-}
-
-static bool is_unlinked(struct inode *n)
-{
-	pthread_mutex_lock(&n->file.lock);
-	bool unlinked = n->file.unlinked;
-	pthread_mutex_unlock(&n->file.lock);
-	return unlinked;
 }
 
 void revalidate_inode(struct fs *fs, struct inode *n)

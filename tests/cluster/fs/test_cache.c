@@ -514,6 +514,31 @@ static void many_remote_changes_cost_no_second_lookups(void **state)
 	assert_true(file_is(at(c, 1, "d/small"), "changed"));
 }
 
+/* Nobody looks these names up again, so the kernel would keep their inodes until memory is short. */
+static void forgets_after(const char *command)
+{
+	linux_require(LINUX_PRUNE);
+	struct cluster *c = cluster_up(2, NULL);
+	make_files(c);
+	assert_int_equal(access(at(c, 1, "d/large"), F_OK), 0);
+	stat_it(c, 1);
+	assert_false(has_forgotten(c));
+	script_says(c, command, "");
+	assert_true(wait_until(has_forgotten, c, CLUSTER_WAIT_MS));
+}
+
+static void files_deleted_elsewhere_are_forgotten(void **state)
+{
+	(void)state;
+	forgets_after("cd $m1/d; rm large small");
+}
+
+static void names_renamed_elsewhere_are_forgotten(void **state)
+{
+	(void)state;
+	forgets_after("cd $m1/d; mv large large.1; mv small small.1");
+}
+
 #define TEST(body) cmocka_unit_test_teardown(body, cluster_teardown)
 
 static void a_sticky_bit_protects_a_new_file_before_the_kernel_has_heard_of_it(void **state)
@@ -544,6 +569,8 @@ int main(void)
 		TEST(a_file_can_be_mapped_shared_for_reading),
 		TEST(writers_get_past_readers),
 		TEST(many_remote_changes_cost_no_second_lookups),
+		TEST(files_deleted_elsewhere_are_forgotten),
+		TEST(names_renamed_elsewhere_are_forgotten),
 		cmocka_unit_test_teardown(
 			a_sticky_bit_protects_a_new_file_before_the_kernel_has_heard_of_it,
 			cluster_teardown),
