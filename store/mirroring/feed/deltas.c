@@ -54,7 +54,8 @@ struct cached_delta {
 struct delta_cache {
 	struct cached_base bases[CACHED_BASES];
 	struct cached_delta deltas[CACHED_DELTAS];
-	struct writer bytes;
+	struct writer bytes; /* It also holds the deltas whose slots were reused. */
+	unsigned made;       /* The number of deltas that were added since the cache was empty. */
 };
 
 struct delta_cache *delta_cache_new(void)
@@ -203,10 +204,12 @@ static void make_delta(struct delta_cache *c, struct span data, struct span base
 	uint8_t delta[MVCC_BLOCK_BYTES];
 	const size_t size = data.size > 0 ? delta_make(data, base, delta, data.size / 4 * 3) : 0;
 
-	if (c->bytes.size + size > CACHED_BYTES_MAX) {
+	if (c->made == CACHED_DELTAS || c->bytes.size + size > CACHED_BYTES_MAX) {
 		memset(c->deltas, 0, sizeof(c->deltas));
 		writer_clear(&c->bytes);
+		c->made = 0;
 	}
+	c->made++;
 	*out = (struct cached_delta){
 		.offset = (uint32_t)c->bytes.size, .size = (uint32_t)size, .hole = data.size == 0};
 	if (size == 0)
