@@ -187,13 +187,9 @@ static bool pass_fetch(struct pass *p)
 		p->source.origin = c->origin;
 		return true;
 	}
-	if (!pass_read(p, copy_source_fetch(p->ctl, &c->options, r->revision, &p->source)))
+	if (!pass_read(p, copy_source_fetch_settled(p->ctl, p->copy, r->revision, &p->source)))
 		return false;
 	r->revision = p->source.revision;
-	copy_source_resolve_doubt(p->copy, &p->source);
-	/* pull --force discards the local edits, so it accepts whatever the cluster gets. */
-	if (r->force)
-		copy_files_free(&p->copy->in_doubt);
 	return !p->source.refusal[0] || pass_end(p, COPY_REFUSED, "%s", p->source.refusal);
 }
 

@@ -4,7 +4,7 @@
  * lacks. The origin identifies the cluster that the copy was last in sync with. */
 #include "cmd/tallyctl/copy/send_internal.h"
 
-#include "base/clock.h"
+#include "base/assertion.h"
 #include "base/random.h"
 #include "cmd/tallyctl/copy/content.h"
 #include "cmd/tallyctl/copy/diff.h"
@@ -28,11 +28,10 @@ static int send_fetch(struct sending *s)
 
 	copy_source_free(&s->source);
 	copy_files_free(&s->local);
-	const int status = copy_source_fetch(s->ctl, s->options, 0, &s->source);
+	const int status = copy_source_fetch_settled(s->ctl, s->copy, 0, &s->source);
 	if (status != CTL_DONE)
 		return status;
 	s->request->result.revision = s->source.revision;
-	copy_source_resolve_doubt(s->copy, &s->source);
 	if (copy_source_compare(s->copy, &s->source, &s->local, &why) < 0)
 		return send_refuse(s, "%s", why.text);
 	return CTL_DONE;
@@ -232,6 +231,27 @@ static void send_drop_imported(struct sending *s)
 	copy_files_update(&s->edits, &(struct copy_files){0}); /* Removes the items with mode 0. */
 }
 
+/* Makes one attempt to commit the edits. They are first saved as in doubt, because the commit can
+ * succeed without being recorded: the answer may time out, the process may die, or the disk may
+ * fill up. An import has no state to save them in, and is simply repeated. */
+static int send_attempt(struct sending *s, bool *stale)
+{
+	struct copy *c = s->copy;
+	const uint64_t lease = random_nonzero();
+
+	if (s->request->import)
+		return send_commit(s, lease, stale);
+	ASSERT(c->in_doubt.count == 0);
+	copy_files_merge(&c->in_doubt, &s->edits);
+	c->in_doubt_lease = lease;
+	const int error = copy_write_index(c);
+	const int status = error ? send_refuse(s, "%s: %s", c->directory, strerror(-error))
+				 : send_commit(s, lease, stale);
+	if (status == CTL_REFUSED)
+		copy_end_doubt(c);
+	return status;
+}
+
 /* Commits the edits. If another writer was first, fetches and checks again, and retries. */
 static int send_until_committed(struct sending *s)
 {
@@ -239,7 +259,7 @@ static int send_until_committed(struct sending *s)
 
 	for (int i = 0; i < ATTEMPTS_MAX && s->source.origin == origin; i++) {
 		bool stale = false;
-		int status = s->edits.count > 0 ? send_commit(s, &stale) : CTL_DONE;
+		int status = s->edits.count > 0 ? send_attempt(s, &stale) : CTL_DONE;
 		if (!stale)
 			return status;
 		ctl_pause((int64_t)(random_nonzero() % PAUSE_MS_MAX));
@@ -265,40 +285,11 @@ static int send_record(struct sending *s)
 	copy_files_assign(&c->base, &s->base);
 	copy_files_update(&c->base, &s->edits);
 	copy_files_merge(&c->sent, &s->edits);
-	/* A commit makes all earlier ones fail, because they expect the tree to be unchanged. */
-	if (s->edits.count > 0)
-		copy_files_free(&c->in_doubt);
 	c->origin = s->source.origin;
-	const int status = copy_save(c);
+	const int status = copy_end_doubt(c);
 	if (status != CTL_DONE)
 		ctl_message("the edits were published, but this machine could not record that");
 	return status;
-}
-
-/* Commits and records the edits. They are first saved as in doubt, because the commit can succeed
- * without being recorded: the answer may time out, the process may die, or the disk may fill up. An
- * older edit in doubt is not replaced, since it would commit first. */
-static int send_commit_and_record(struct sending *s)
-{
-	struct copy *c = s->copy;
-	struct copy_files older = c->in_doubt;
-	const int64_t older_ns = c->in_doubt_ns;
-
-	c->in_doubt = (struct copy_files){0};
-	copy_files_merge(&c->in_doubt, &s->edits);
-	copy_files_merge(&c->in_doubt, &older);
-	c->in_doubt_ns = clock_wall_ns();
-	const int error = s->edits.count > 0 ? copy_write_index(c) : 0;
-	const int status = error ? send_refuse(s, "%s: %s", c->directory, strerror(-error))
-				 : send_until_committed(s);
-	if (status == CTL_REFUSED) {
-		copy_files_free(&c->in_doubt);
-		copy_files_merge(&c->in_doubt, &older);
-		c->in_doubt_ns = older_ns;
-		copy_save(c);
-	}
-	copy_files_free(&older);
-	return status == CTL_DONE ? send_record(s) : status;
 }
 
 static int send_run(struct sending *s)
@@ -319,7 +310,9 @@ static int send_run(struct sending *s)
 		/* Without an origin, unedited files enter `base` too, so store them all. */
 		status = send_keep_contents(s, s->copy->origin || import ? &s->edits : &s->local);
 	if (status == CTL_DONE)
-		status = import ? send_until_committed(s) : send_commit_and_record(s);
+		status = send_until_committed(s);
+	if (status == CTL_DONE && !import)
+		status = send_record(s);
 	s->request->count = status == CTL_DONE ? s->edits.count : 0;
 	return status;
 }

@@ -190,7 +190,7 @@ static void count_edits(const struct sending *s, struct draft_outcome *o)
 	}
 }
 
-int send_commit(struct sending *s, bool *stale)
+int send_commit(struct sending *s, uint64_t lease, bool *stale)
 {
 	const bool single = send_is_single_file(s);
 	struct copy_send *r = s->request;
@@ -198,6 +198,7 @@ int send_commit(struct sending *s, bool *stale)
 	struct publish_update update = {.path = r->result.path,
 					.shared = &s->source.listing,
 					.wanted = &wanted,
+					.lease = lease,
 					.read = read_content,
 					.ctx = s};
 	char key[COPY_KEY_BYTES];

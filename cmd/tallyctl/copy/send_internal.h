@@ -45,8 +45,9 @@ struct span send_line_name(const struct sending *s, const struct copy_file *f,
 /* --- send_commit.c --- */
 
 /* Merges the edits into s->source, and commits the result. If the shared files have changed since
- * they were fetched, it only sets *stale. The contents must be in the state (content.h). */
-int send_commit(struct sending *s, bool *stale);
+ * they were fetched, it only sets *stale. The contents must be in the state (content.h).
+ * `lease` is the ID for the draft (publish_update). */
+int send_commit(struct sending *s, uint64_t lease, bool *stale);
 /* Warns of each variant of an edited file, because its node will not see the edit. */
 int send_warn_of_variants(const struct sending *s);
 

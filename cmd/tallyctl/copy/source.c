@@ -3,7 +3,6 @@
  * PATH is an adopted path, NAME is the copy's key, and KEY##NODE is one node's variant of KEY. */
 #include "cmd/tallyctl/copy/source.h"
 
-#include "base/clock.h"
 #include "base/crc32c.h"
 #include "base/escape.h"
 #include "cmd/tallyctl/copy/local.h"
@@ -12,15 +11,12 @@
 #include "store/machine/command/command.h"
 #include "store/mirroring/feed/paths.h"
 
+#include <errno.h>
 #include <sodium.h>
 #include <string.h>
 #include <sys/param.h>
 #include <sys/stat.h>
 #include <unistd.h>
-
-/* A publish that has timed out can still commit while a disk is stalled. After this long it counts
- * as failed, so that the same edit from another machine is not taken for it. */
-#define DOUBT_NS INT64_C(120000000000)
 
 #define PATHS_TEXT_BYTES (4 * MIRROR_PATHS_BYTES + 1)
 
@@ -328,6 +324,48 @@ int copy_source_fetch(struct ctl *ctl, const struct copy_options *o, uint64_t re
 	return status == CTL_DONE ? source_check_parents(ctl, o, out) : status;
 }
 
+/* Revokes the lease of a draft. A commit needs its draft, so the commit has then either happened,
+ * or never will. If the node has since become a mirror (-EROFS), the lease has long expired. */
+static int source_cancel_draft(struct ctl *ctl, uint64_t lease)
+{
+	const struct rpc_request r = {.type = REQUEST_LEASE_REVOKE, .lease_id = lease};
+	struct client_call call = {.endpoint = CLIENT_ANY};
+	const int rc = ctl_call_quietly(ctl, &call, &r), error = call.response.error;
+	const bool gone = rc == 0 && (error == 0 || error == -ENOENT || error == -EROFS);
+	const int status = gone ? CTL_DONE : ctl_report_failure(ctl, &call);
+
+	client_call_done(&call);
+	return status;
+}
+
+int copy_source_fetch_settled(struct ctl *ctl, struct copy *c, uint64_t revision,
+			      struct copy_source *out)
+{
+	struct copy_files arrived = {0};
+
+	if (c->in_doubt.count == 0)
+		return copy_source_fetch(ctl, &c->options, revision, out);
+	*out = (struct copy_source){0};
+	int status = source_cancel_draft(ctl, c->in_doubt_lease);
+	if (status != CTL_DONE ||
+	    (status = copy_source_fetch(ctl, &c->options, 0, out)) != CTL_DONE)
+		return status;
+	for (size_t i = 0; i < c->in_doubt.count && c->origin == out->origin; i++) {
+		const struct copy_file *edit = &c->in_doubt.items[i];
+		const struct copy_file *there = copy_files_find(&out->files, edit->path);
+		/* An unrecorded owner matches any other, so a chown needs the second comparison. */
+		if (copy_file_same(there, edit) &&
+		    !copy_file_same(there, copy_files_find(&c->base, edit->path)))
+			copy_files_add(&arrived, edit->path, edit);
+	}
+	copy_files_update(&c->base, &arrived);
+	copy_files_merge(&c->sent, &arrived);
+	copy_files_free(&arrived);
+	/* If the state can't be saved, the next fetch settles the publish again. */
+	copy_end_doubt(c);
+	return CTL_DONE;
+}
+
 static bool has_owner_for(const struct copy_file *f, const struct copy_file *from)
 {
 	return from && from->uid != COPY_UNKNOWN_ID && (from->mode & S_IFMT) == (f->mode & S_IFMT);
@@ -346,25 +384,6 @@ static void take_local_parents_owner(struct copy_file *f)
 		f->gid = st.st_gid;
 	}
 	close(dir);
-}
-
-void copy_source_resolve_doubt(struct copy *c, const struct copy_source *s)
-{
-	const bool may_still_commit = clock_wall_ns() - c->in_doubt_ns < DOUBT_NS;
-	struct copy_files published = {0}, open = {0};
-
-	for (size_t i = 0; i < c->in_doubt.count && c->origin == s->origin; i++) {
-		const struct copy_file *edit = &c->in_doubt.items[i];
-		if (copy_file_same(edit, copy_files_find(&s->files, edit->path)))
-			copy_files_add(&published, edit->path, edit);
-		else if (may_still_commit)
-			copy_files_add(&open, edit->path, edit);
-	}
-	copy_files_update(&c->base, &published);
-	copy_files_merge(&c->sent, &published);
-	copy_files_free(&published);
-	copy_files_free(&c->in_doubt);
-	c->in_doubt = open;
 }
 
 int copy_source_compare(const struct copy *c, struct copy_source *s, struct copy_files *local,

@@ -26,10 +26,12 @@ struct copy_source {
  * printed any error. Always call copy_source_free. */
 int copy_source_fetch(struct ctl *ctl, const struct copy_options *o, uint64_t revision,
 		      struct copy_source *out);
-/* Counts each edit of c->in_doubt that the cluster now has as published by this machine. Otherwise
- * it would look like another machine's change, and could overwrite a later local edit. The result
- * is stored by the next copy_save. Call this before copy_source_compare. */
-void copy_source_resolve_doubt(struct copy *c, const struct copy_source *s);
+/* Works like copy_source_fetch for the locked copy `c`, but first settles a publish that is in
+ * doubt. It makes sure that this publish can no longer commit, fetches the newest revision instead
+ * of `revision`, and records the edits that have arrived as this machine's own. They would otherwise
+ * look like another machine's change, and could overwrite a later local edit. */
+int copy_source_fetch_settled(struct ctl *ctl, struct copy *c, uint64_t revision,
+			      struct copy_source *out);
 /* Lists the local files into the empty `local`, and decides the owners that s->files still lack.
  * Such a file keeps the owner that it had on this machine, and a new one takes its directory's.
  * Prints nothing, and returns 0 or a negative errno. */

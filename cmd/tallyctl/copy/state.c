@@ -4,7 +4,7 @@
  *
  *	u32    the version of this format
  *	u32    a checksum of the PATHs and the name
- *	u64    origin, installs, in_doubt_ns
+ *	u64    origin, installs, in_doubt_lease
  *	u32    self_edits
  *	list   good, base, sent, in_doubt (files.c)
  *
@@ -97,7 +97,7 @@ static int index_load(struct copy *c)
 	const uint32_t identity = reader_u32(&r);
 	c->origin = reader_u64(&r);
 	c->installs = reader_u64(&r);
-	c->in_doubt_ns = (int64_t)reader_u64(&r);
+	c->in_doubt_lease = reader_u64(&r);
 	c->self_edits = reader_u32(&r);
 	copy_files_decode(&r, &c->good);
 	copy_files_decode(&r, &c->base);
@@ -121,7 +121,7 @@ int copy_write_index(struct copy *c)
 	writer_u32(&w, identity_checksum(&c->options));
 	writer_u64(&w, c->origin);
 	writer_u64(&w, c->installs);
-	writer_u64(&w, (uint64_t)c->in_doubt_ns);
+	writer_u64(&w, c->in_doubt_lease);
 	writer_u32(&w, c->self_edits);
 	copy_files_encode(&w, &c->good);
 	copy_files_encode(&w, &c->base);
@@ -145,6 +145,13 @@ int copy_save(struct copy *c)
 	if (error)
 		ctl_message("cannot write to %s: %s", c->directory, strerror(-error));
 	return error ? CTL_REFUSED : CTL_DONE;
+}
+
+int copy_end_doubt(struct copy *c)
+{
+	copy_files_free(&c->in_doubt);
+	c->in_doubt_lease = 0;
+	return copy_save(c);
 }
 
 /* --- rejected files --- */

@@ -31,9 +31,9 @@ struct copy {
 	/* What this machine has published since its last good pass. Mode 0 is a deletion. */
 	struct copy_files sent;
 	/* The edits of a publish whose outcome is unknown, because it timed out or was killed, and
-	 * the wall-clock time at which it began. copy_source_resolve_doubt finds the outcome. */
+	 * the lease of its draft. copy_source_fetch_settled finds the outcome. */
 	struct copy_files in_doubt;
-	int64_t in_doubt_ns;
+	uint64_t in_doubt_lease;
 	uint32_t self_edits; /* See COPY_SELF_EDITS_MAX. */
 	/* The remaining fields are private to this folder. */
 	uint64_t installs; /* The number of finished installs. It tells if a journal is stale. */
@@ -56,6 +56,8 @@ bool copy_lock(const char *id, struct copy *out);
 int copy_open_to_read(const char *id, struct copy *out);
 /* Makes the state durable. Writes nothing if it is unchanged. */
 int copy_save(struct copy *c);
+/* Forgets the publish in doubt, whose outcome is now known, and calls copy_save. */
+int copy_end_doubt(struct copy *c);
 /* Removes the options and the state of a locked copy. The local files stay, and so do the edits
  * that a pass has replaced. */
 int copy_remove(struct copy *c);

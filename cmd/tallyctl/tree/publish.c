@@ -114,7 +114,7 @@ static int upload_step(struct upload *u, struct draft_step step)
 	struct writer value = {0};
 
 	if (u->lease == 0) {
-		u->lease = random_nonzero();
+		u->lease = u->update ? u->update->lease : random_nonzero();
 		ctl_catch_interrupts();
 	}
 	if (ctl_interrupted()) {

@@ -30,6 +30,8 @@ struct publish_update {
 	struct span path;
 	const struct listing *shared;
 	const struct listing *wanted;
+	uint64_t
+		lease; /* A new, random ID for the draft's lease. Revoking it cancels the change. */
 	/* Appends the content of a key in `wanted` that differs from `shared` to `out`. Returns an
 	 * exit status, and has printed any error. */
 	int (*read)(void *ctx, struct span key, struct writer *out);

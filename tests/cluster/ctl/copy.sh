@@ -860,24 +860,47 @@ unrecorded_publish() {
 		ctl1 publish $copy >said
 		holds $m1/app/conf good
 	done 2>log
-	echo good >$copy/conf
-	ctl1 publish $copy >said
-	once
-	# Stop just before the commit. A write through the mount then stands in for a late commit,
-	# which a publish without edits must not have ruled out.
-	index=$(echo state/*/index)
-	for n in $(seq 20); do
-		echo late >$copy/conf
-		before=$(cksum $index)
-		publish_killed_at fsync $n || [ "$(cksum $index)" = "$before" ] || break
+	echo $unrecorded
+}
+
+# Kills a publish after it has begun its draft in the cluster, and before its commit.
+abandon_publish() {
+	for n in $(seq 40); do
+		publish_killed_at sendmsg $n || ctl1 lease list | grep -q "^found 0" || return 0
 	done 2>log
-	holds $m1/app/conf good
+	false
+}
+
+# The commit of an abandoned publish could still be on its way, so its draft must go.
+abandoned_publish() {
+	two_files
+	echo late >$copy/conf
+	abandon_publish
 	echo good >$copy/conf
-	ctl1 publish $copy >said
+	once
+	ctl1 lease list
+	# The same edit is now another writer's.
 	echo late >$m1/app/conf
 	once
-	holds $copy/conf good
-	echo $unrecorded
+	cat $copy/conf
+	# The second of two unfinished publishes has committed.
+	echo first >$copy/conf
+	abandon_publish
+	for n in $(seq 20); do
+		echo second >$copy/conf
+		publish_killed_at /^rename $n || :
+		! has $m1/app/conf second || break
+	done 2>log
+	echo late >$copy/conf
+	once
+	cat $copy/conf $m1/app/conf
+	# A file that was made in the mount has no recorded owner.
+	echo new >$m1/app/new
+	once
+	chown daemon $copy/new
+	abandon_publish
+	ctl1 publish $copy >said
+	grep /new $m1/app/.tallyfs-owners~
 }
 
 # A deletion needs no space for its content, but the state must be able to record it.

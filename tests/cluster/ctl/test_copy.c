@@ -303,6 +303,12 @@ static void an_edit_after_an_unrecorded_publish_is_kept(void **state)
 	story(1, "unrecorded_publish", "1\n");
 }
 
+static void an_abandoned_publish_is_cancelled(void **state)
+{
+	(void)state;
+	story(1, "abandoned_publish", "found 0 leases\nlate\nlate\nsecond\n/new daemon:root\n");
+}
+
 static void a_publish_that_cannot_be_recorded_is_refused(void **state)
 {
 	(void)state;
@@ -450,6 +456,7 @@ static const struct CMUnitTest tests[] = {
 	cmocka_unit_test_teardown(a_revert_loads_only_the_last_good_files, cluster_teardown),
 	cmocka_unit_test_teardown(status_says_that_the_node_has_refused_an_edit, cluster_teardown),
 	cmocka_unit_test_teardown(an_edit_after_an_unrecorded_publish_is_kept, cluster_teardown),
+	cmocka_unit_test_teardown(an_abandoned_publish_is_cancelled, cluster_teardown),
 	cmocka_unit_test_teardown(a_publish_that_cannot_be_recorded_is_refused, cluster_teardown),
 	cmocka_unit_test_teardown(a_full_state_causes_no_second_reload, cluster_teardown),
 	cmocka_unit_test_teardown(a_test_that_writes_a_file_is_not_repeated_forever,
