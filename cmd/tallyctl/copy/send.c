@@ -244,6 +244,7 @@ static int send_attempt(struct sending *s, bool *stale)
 	ASSERT(c->in_doubt.count == 0);
 	copy_files_merge(&c->in_doubt, &s->edits);
 	c->in_doubt_lease = lease;
+	c->in_doubt_confirms = s->ctl->options->confirm_s > 0;
 	const int error = copy_write_index(c);
 	const int status = error ? send_refuse(s, "%s: %s", c->directory, strerror(-error))
 				 : send_commit(s, lease, stale);

@@ -8,10 +8,10 @@
 #include "cmd/tallyctl/copy/local.h"
 #include "cmd/tallyctl/locate/mount_table.h"
 #include "cmd/tallyctl/tree/diff.h"
+#include "cmd/tallyctl/tree/publish.h"
 #include "store/machine/command/command.h"
 #include "store/mirroring/feed/paths.h"
 
-#include <errno.h>
 #include <sodium.h>
 #include <string.h>
 #include <sys/param.h>
@@ -324,20 +324,6 @@ int copy_source_fetch(struct ctl *ctl, const struct copy_options *o, uint64_t re
 	return status == CTL_DONE ? source_check_parents(ctl, o, out) : status;
 }
 
-/* Revokes the lease of a draft. A commit needs its draft, so the commit has then either happened,
- * or never will. If the node has since become a mirror (-EROFS), the lease has long expired. */
-static int source_cancel_draft(struct ctl *ctl, uint64_t lease)
-{
-	const struct rpc_request r = {.type = REQUEST_LEASE_REVOKE, .lease_id = lease};
-	struct client_call call = {.endpoint = CLIENT_ANY};
-	const int rc = ctl_call_quietly(ctl, &call, &r), error = call.response.error;
-	const bool gone = rc == 0 && (error == 0 || error == -ENOENT || error == -EROFS);
-	const int status = gone ? CTL_DONE : ctl_report_failure(ctl, &call);
-
-	client_call_done(&call);
-	return status;
-}
-
 int copy_source_fetch_settled(struct ctl *ctl, struct copy *c, uint64_t revision,
 			      struct copy_source *out)
 {
@@ -346,7 +332,7 @@ int copy_source_fetch_settled(struct ctl *ctl, struct copy *c, uint64_t revision
 	if (c->in_doubt.count == 0)
 		return copy_source_fetch(ctl, &c->options, revision, out);
 	*out = (struct copy_source){0};
-	int status = source_cancel_draft(ctl, c->in_doubt_lease);
+	int status = publish_cancel(ctl, c->in_doubt_lease, c->in_doubt_confirms);
 	if (status != CTL_DONE ||
 	    (status = copy_source_fetch(ctl, &c->options, 0, out)) != CTL_DONE)
 		return status;

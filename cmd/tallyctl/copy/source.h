@@ -28,8 +28,8 @@ int copy_source_fetch(struct ctl *ctl, const struct copy_options *o, uint64_t re
 		      struct copy_source *out);
 /* Works like copy_source_fetch for the locked copy `c`, but first settles a publish that is in
  * doubt. It makes sure that this publish can no longer commit, fetches the newest revision instead
- * of `revision`, and records the edits that have arrived as this machine's own. They would otherwise
- * look like another machine's change, and could overwrite a later local edit. */
+ * of `revision`, and records the edits that have arrived as this machine's own. They would
+ * otherwise look like another machine's change, and could overwrite a later local edit. */
 int copy_source_fetch_settled(struct ctl *ctl, struct copy *c, uint64_t revision,
 			      struct copy_source *out);
 /* Lists the local files into the empty `local`, and decides the owners that s->files still lack.

@@ -5,6 +5,7 @@
  *	u32    the version of this format
  *	u32    a checksum of the PATHs and the name
  *	u64    origin, installs, in_doubt_lease
+ *	u8     in_doubt_confirms
  *	u32    self_edits
  *	list   good, base, sent, in_doubt (files.c)
  *
@@ -29,7 +30,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#define INDEX_VERSION 3
+#define INDEX_VERSION 4
 #define INDEX_FILE "index"
 #define REJECTED_FILE "rejected"
 #define NEW_FILE "new"
@@ -98,6 +99,7 @@ static int index_load(struct copy *c)
 	c->origin = reader_u64(&r);
 	c->installs = reader_u64(&r);
 	c->in_doubt_lease = reader_u64(&r);
+	c->in_doubt_confirms = reader_u8(&r);
 	c->self_edits = reader_u32(&r);
 	copy_files_decode(&r, &c->good);
 	copy_files_decode(&r, &c->base);
@@ -122,6 +124,7 @@ int copy_write_index(struct copy *c)
 	writer_u64(&w, c->origin);
 	writer_u64(&w, c->installs);
 	writer_u64(&w, c->in_doubt_lease);
+	writer_u8(&w, c->in_doubt_confirms);
 	writer_u32(&w, c->self_edits);
 	copy_files_encode(&w, &c->good);
 	copy_files_encode(&w, &c->base);
@@ -151,6 +154,7 @@ int copy_end_doubt(struct copy *c)
 {
 	copy_files_free(&c->in_doubt);
 	c->in_doubt_lease = 0;
+	c->in_doubt_confirms = false;
 	return copy_save(c);
 }
 

@@ -34,7 +34,8 @@ struct copy {
 	 * the lease of its draft. copy_source_fetch_settled finds the outcome. */
 	struct copy_files in_doubt;
 	uint64_t in_doubt_lease;
-	uint32_t self_edits; /* See COPY_SELF_EDITS_MAX. */
+	bool in_doubt_confirms; /* True if that publish had --confirm. */
+	uint32_t self_edits;    /* See COPY_SELF_EDITS_MAX. */
 	/* The remaining fields are private to this folder. */
 	uint64_t installs; /* The number of finished installs. It tells if a journal is stale. */
 	int fd;            /* The open state directory, or -1. */

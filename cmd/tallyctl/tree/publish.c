@@ -507,6 +507,30 @@ int publish_if_unchanged(struct ctl *ctl, const struct publish_update *update,
 	return upload_end(&u, status);
 }
 
+/* A commit needs its draft, which revoking the lease discards. But after a commit with --confirm,
+ * the lease is the timer, and revoking it would undo the change. So such a publish only gets an
+ * empty step, which follows its commit in the log. A full member refuses that step (-ENOSPC), and a
+ * node that has since become a mirror refuses both (-EROFS). Neither may stop the copy. */
+int publish_cancel(struct ctl *ctl, uint64_t lease, bool confirms)
+{
+	struct client_call call = {.endpoint = CLIENT_ANY};
+	struct writer step = {0};
+
+	if (confirms)
+		draft_step_encode(&step, &(struct draft_step){.verb = DRAFT_ENTRIES});
+	const struct rpc_request r = {.type = confirms ? REQUEST_DRAFT : REQUEST_LEASE_REVOKE,
+				      .lease_id = lease,
+				      .value = {step.data, step.size}};
+	const int rc = ctl_call_quietly(ctl, &call, &r), error = call.response.error;
+	const bool gone = error == -ENOENT || error == -ESRCH;
+	const bool done = rc == 0 && (!error || gone || error == -ENOSPC || error == -EROFS);
+	const int status = done ? CTL_DONE : ctl_report_failure(ctl, &call);
+
+	client_call_done(&call);
+	writer_free(&step);
+	return status;
+}
+
 int publish_names(struct ctl *ctl, const struct draft_name *names, uint32_t count,
 		  struct published *out)
 {

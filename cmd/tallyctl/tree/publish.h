@@ -30,8 +30,7 @@ struct publish_update {
 	struct span path;
 	const struct listing *shared;
 	const struct listing *wanted;
-	uint64_t
-		lease; /* A new, random ID for the draft's lease. Revoking it cancels the change. */
+	uint64_t lease; /* A new, random ID for the draft's lease. */
 	/* Appends the content of a key in `wanted` that differs from `shared` to `out`. Returns an
 	 * exit status, and has printed any error. */
 	int (*read)(void *ctx, struct span key, struct writer *out);
@@ -41,6 +40,9 @@ struct publish_update {
  * changed since its listing, it sets *stale instead, and changes and prints nothing. */
 int publish_if_unchanged(struct ctl *ctl, const struct publish_update *update,
 			 struct published *out, bool *stale);
+/* Makes sure that an unfinished publish_if_unchanged with this lease has either committed, or never
+ * will. `confirms` is true if it had --confirm. Prints any error, and returns an exit status. */
+int publish_cancel(struct ctl *ctl, uint64_t lease, bool confirms);
 /* Prints the result of a commit under the name `shown`, honours --wait, and returns an exit status.
  * Unless `files` is NULL, the JSON output includes that borrowed array. */
 int publish_report(struct ctl *ctl, const struct published *p, const char *shown, json_t *files);

@@ -840,10 +840,11 @@ full_state() {
 	echo $(cat $copy/conf) $(ls loaded 2>said)
 }
 
-# Kills a publish before its Nth call of a system call. Succeeds if the publish makes fewer calls.
+# publish_killed_at CALL N [OPTION]: kills a publish before its Nth call of a system call. Succeeds
+# if the publish makes fewer calls.
 publish_killed_at() {
 	env ASAN_OPTIONS=detect_leaks=0 strace -o trace -e trace=$1 \
-		-e inject=$1:signal=KILL:when=$2 $ctl --timeout 30s publish $copy >said 2>&1
+		-e inject=$1:signal=KILL:when=$2 $ctl --timeout 30s publish $copy ${3:-} >said 2>&1
 }
 
 # The author takes an edit back, after a publish that may have succeeded without saying so.
@@ -901,6 +902,15 @@ abandoned_publish() {
 	abandon_publish
 	ctl1 publish $copy >said
 	grep /new $m1/app/.tallyfs-owners~
+	# After the commit, the lease is the timer of --confirm, and must keep running.
+	for n in $(seq 20); do
+		echo risky >$copy/conf
+		publish_killed_at /^rename $n --confirm=1h || :
+		! has $m1/app/conf risky || break
+	done 2>log
+	once
+	cat $m1/app/conf
+	ctl1 lease list | head -n 1
 }
 
 # A deletion needs no space for its content, but the state must be able to record it.

@@ -306,7 +306,8 @@ static void an_edit_after_an_unrecorded_publish_is_kept(void **state)
 static void an_abandoned_publish_is_cancelled(void **state)
 {
 	(void)state;
-	story(1, "abandoned_publish", "found 0 leases\nlate\nlate\nsecond\n/new daemon:root\n");
+	story(1, "abandoned_publish",
+	      "found 0 leases\nlate\nlate\nsecond\n/new daemon:root\nrisky\nfound 1 leases\n");
 }
 
 static void a_publish_that_cannot_be_recorded_is_refused(void **state)

@@ -514,7 +514,7 @@ static void many_remote_changes_cost_no_second_lookups(void **state)
 	assert_true(file_is(at(c, 1, "d/small"), "changed"));
 }
 
-/* Nobody looks these names up again, so the kernel would keep their inodes until memory is short. */
+/* Nobody looks these names up again, so the kernel would keep their inodes. */
 static void forgets_after(const char *command)
 {
 	linux_require(LINUX_PRUNE);
