@@ -44,7 +44,22 @@ static bool service_is_reporting(const struct copy_options *o)
 	return outcome_of_copy(o->node, o->id, &report) && report.outcome != WATCHER_STOPPED;
 }
 
-int copy_service_start(const struct ctl *ctl, const struct copy_options *o)
+/* Returns true if the node lists the copy as stopped. It reads the reports only periodically. */
+static bool node_says_stopped(struct ctl *ctl, const struct copy_options *o)
+{
+	struct overview v;
+	struct watcher w;
+
+	if (!setup_overview(ctl, &v))
+		return false;
+	const struct watchers *own = &overview_self(&v)->report.watchers;
+	for (struct reader r = reader_over(own->bytes, own->size); watcher_next(&r, &w);)
+		if (w.outcome == WATCHER_STOPPED && strcmp(w.path, o->name) == 0)
+			return true;
+	return false;
+}
+
+int copy_service_start(struct ctl *ctl, const struct copy_options *o)
 {
 	char unit[COPY_UNIT_BYTES];
 	struct writer line = {0};
@@ -72,6 +87,10 @@ int copy_service_start(const struct ctl *ctl, const struct copy_options *o)
 		setup_say(ctl, "  %s", (char *)line.data);
 		writer_free(&line);
 	}
+	for (int polls = 0;
+	     polls < START_POLLS_MAX && service_is_reporting(o) && node_says_stopped(ctl, o);
+	     polls++)
+		ctl_pause(START_POLL_MS);
 	return CTL_DONE;
 }
 

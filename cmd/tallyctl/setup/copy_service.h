@@ -6,7 +6,7 @@
 
 /* Enables and starts the unit of a recorded copy, or else prints the command to run. The caller
  * must not hold the copy's lock. Returns an enum ctl_exit, and has printed any error. */
-int copy_service_start(const struct ctl *ctl, const struct copy_options *o);
+int copy_service_start(struct ctl *ctl, const struct copy_options *o);
 /* Tells a node with a new data directory of its copies, so that `status` lists stopped ones. */
 void copy_service_register_all(const char *data);
 /* Unadopts each copy of the node with this data directory. The files stay. */

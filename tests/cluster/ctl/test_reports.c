@@ -81,6 +81,24 @@ static void a_copy_reports_edits_conflicts_and_refusals(void **state)
 		    "1 1 of 2 on-change\ntallyctl: conflict\n1 1 of 2 on-change\n1\n");
 }
 
+/* strace delays the thread with which the node reads the reports. */
+static void status_shows_a_running_service_once_adopt_has_returned(void **state)
+{
+	(void)state;
+	script_says(mirrors_cluster(1, ""),
+		    PRELUDE "export TALLYCTL_STATE=$PWD/state; chmod 755 .\n"
+			    "adopt() { ctl1 adopt a --name app >out 2>&1; }\n"
+			    "stopped() { ctl1 status | grep -q stopped; }\n"
+			    "runs() { ! ctl1 adopt | grep -q 'state = stopped'; }\n"
+			    "adopt; soon stopped; read -r node rest <$d1/lock || :\n"
+			    "thread=$(grep -lx watchers /proc/$node/task/*/comm | cut -d/ -f5)\n"
+			    "strace -p $thread -e inject=getdents64:delay_enter=3s 2>trace &\n"
+			    "pids=$!; soon grep -qs getdents64 trace\n"
+			    "$ctl pull --follow a >>log 2>&1 & pids=\"$pids $!\"\n"
+			    "soon runs; adopt; if stopped; then echo stopped; fi",
+		    "");
+}
+
 static void the_command_runs_again_after_the_mount_has_failed_a_read(void **state)
 {
 	struct cluster *c = mirrors_cluster(2, "");
@@ -145,6 +163,8 @@ int main(void)
 			publish_expects_the_watchers_of_changed_names_even_if_dead,
 			cluster_teardown),
 		cmocka_unit_test_teardown(a_copy_reports_edits_conflicts_and_refusals,
+					  cluster_teardown),
+		cmocka_unit_test_teardown(status_shows_a_running_service_once_adopt_has_returned,
 					  cluster_teardown),
 		cmocka_unit_test_teardown(the_command_runs_again_after_the_mount_has_failed_a_read,
 					  cluster_teardown),
