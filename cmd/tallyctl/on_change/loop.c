@@ -366,9 +366,11 @@ static uint64_t loop_wait_ms(const struct change_loop *l)
 }
 
 /* Reports the loop's outcome to the node. A problem stays reported until the next run has ended, so
- * that a retry does not interrupt an alert. */
+ * that a retry does not interrupt an alert. A node that fails reads, for example because it is full
+ * and has fallen behind, may be missing changes, so the loop then counts as waiting. */
 static void loop_report_outcome(struct change_loop *l)
 {
+	const bool waits = l->outcome == WATCHER_OK && (l->changed || l->unanswered);
 	char stop[WATCHER_MESSAGE_MAX];
 
 	if (!l->changed && l->sub.size == 0)
@@ -378,9 +380,7 @@ static void loop_report_outcome(struct change_loop *l)
 			 l->rolling.failed[0] ? l->rolling.failed : "another machine");
 		outcome_report(&l->report, l->seen, WATCHER_FAILED, stop);
 	} else {
-		outcome_report(&l->report, l->handled,
-			       l->changed && l->outcome == WATCHER_OK ? WATCHER_WAITING
-								      : l->outcome,
+		outcome_report(&l->report, l->handled, waits ? WATCHER_WAITING : l->outcome,
 			       l->message);
 	}
 }

@@ -99,6 +99,20 @@ static void status_shows_a_running_service_once_adopt_has_returned(void **state)
 		    "");
 }
 
+/* The node still serves the watch, but fails linearizable reads, as a full member does too. */
+static void a_copy_that_cannot_reach_the_cluster_is_not_ok(void **state)
+{
+	(void)state;
+	script_says(mirrors_cluster(2, ""),
+		    PRELUDE "export TALLYCTL_STATE=$PWD/state; chmod 755 .\n"
+			    "ctl1 adopt a --name app >out 2>&1\n"
+			    "$ctl pull --follow a --timeout 1s >>log 2>&1 & pids=$!; soon ok 1\n"
+			    "waits() { ctl1 status 2>&1 | grep -q '^app  *n1  *waiting'; }\n"
+			    "read -r node rest <$d2/lock || :; kill -STOP $node\n"
+			    "soon waits; kill -CONT $node; soon ok 1 2>out",
+		    "");
+}
+
 static void the_command_runs_again_after_the_mount_has_failed_a_read(void **state)
 {
 	struct cluster *c = mirrors_cluster(2, "");
@@ -165,6 +179,8 @@ int main(void)
 		cmocka_unit_test_teardown(a_copy_reports_edits_conflicts_and_refusals,
 					  cluster_teardown),
 		cmocka_unit_test_teardown(status_shows_a_running_service_once_adopt_has_returned,
+					  cluster_teardown),
+		cmocka_unit_test_teardown(a_copy_that_cannot_reach_the_cluster_is_not_ok,
 					  cluster_teardown),
 		cmocka_unit_test_teardown(the_command_runs_again_after_the_mount_has_failed_a_read,
 					  cluster_teardown),
