@@ -139,11 +139,12 @@ def check_data():
 
 
 def check_growth(samples):
+    """Compares means. Disk use alternates by one log segment, so its median would jump."""
     quarter, grown = len(samples) // 4, []
     for key in samples[0]:
-        third, fourth = (statistics.median(sample[key] for sample in part)
+        third, fourth = (statistics.mean(sample[key] for sample in part)
                          for part in (samples[-2 * quarter:-quarter], samples[-quarter:]))
-        print(f"{' '.join(key)}: median {third:.0f} in the third quarter, {fourth:.0f} in the last")
+        print(f"{' '.join(key)}: mean {third:.0f} in the third quarter, {fourth:.0f} in the last")
         if fourth > third * (1 + GROWTH_MAX[key[1]]):
             grown.append(key)
     assert not grown, f"still growing: {grown}"

@@ -53,12 +53,13 @@ def count_under_lock(turn):
 
 
 def churn(turn):
-    """Every name is new, so a table that never forgets a name or an inode would grow."""
+    """Every name is new, so a table that never forgets a name or an inode would grow. The large
+    files bring the daemon's reusable buffers to their limits early, and not by chance later."""
     for old in OWN.glob("tree*"):
         shutil.rmtree(old)
     tree = OWN / f"tree{turn}"
     tree.mkdir()
-    (tree / "file").write_bytes(os.urandom(1 << 20 if turn % 50 == 0 else 5000))
+    (tree / "file").write_bytes(os.urandom(4 << 20 if turn % 50 == 0 else 5000))
     os.setxattr(tree / "file", "user.turn", b"%d" % turn)
     (tree / "file").chmod(0o640)
     (tree / "symlink").symlink_to("file")
