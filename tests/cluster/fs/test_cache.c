@@ -493,15 +493,22 @@ static bool has_forgotten(void *cluster)
 	return of(&a, "forget") > 0;
 }
 
-static void many_remote_changes_cost_no_second_lookups(void **state)
+/* Starts two nodes. The kernel of the second has cached d/large and d/small. */
+static struct cluster *cluster_with_cached_files(void)
 {
-	(void)state;
 	linux_require(LINUX_PRUNE);
 	struct cluster *c = cluster_up(2, NULL);
 	make_files(c);
 	assert_int_equal(access(at(c, 1, "d/large"), F_OK), 0);
 	stat_it(c, 1);
 	assert_false(has_forgotten(c));
+	return c;
+}
+
+static void many_remote_changes_cost_no_second_lookups(void **state)
+{
+	(void)state;
+	struct cluster *c = cluster_with_cached_files();
 	/* The first changed file stays in the kernel, and with it the directory. */
 	assert_int_equal(file_write(at(c, 0, "d/large"), "changed"), 0);
 	assert_int_equal(file_write(at(c, 0, "d/small"), "changed"), 0);
@@ -517,12 +524,7 @@ static void many_remote_changes_cost_no_second_lookups(void **state)
 /* Nobody looks these names up again, so the kernel would keep their inodes. */
 static void forgets_after(const char *command)
 {
-	linux_require(LINUX_PRUNE);
-	struct cluster *c = cluster_up(2, NULL);
-	make_files(c);
-	assert_int_equal(access(at(c, 1, "d/large"), F_OK), 0);
-	stat_it(c, 1);
-	assert_false(has_forgotten(c));
+	struct cluster *c = cluster_with_cached_files();
 	script_says(c, command, "");
 	assert_true(wait_until(has_forgotten, c, CLUSTER_WAIT_MS));
 }
