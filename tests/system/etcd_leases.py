@@ -136,12 +136,14 @@ class World:
 
     def publish_without_confirming(self):
         """Clients go on, and then the end of the publish's lease starts the undo."""
-        if "undoes" not in (self.ctl("publish", self.copy, "app", "--confirm", "1h") or ""):
+        self.ctl("publish", self.copy, "app", "--confirm", "1h")
+        leases = {int(line, 16) for line in self.ctl("lease", "list").splitlines()[1:]}
+        drafts = leases - set(self.sessions)
+        if not drafts:
             return
         for step in self.random.choices([self.lock, self.end_session, self.put_sign_of_life], k=3):
             step()
-        leases = {int(line, 16) for line in self.ctl("lease", "list").splitlines()[1:]}
-        draft, = leases - set(self.sessions)
+        draft, = drafts
         assert self.ctl("lease", "revoke", f"{draft:016x}") is not None
         self.done["automatic undo"] += 1
 
@@ -180,7 +182,7 @@ class World:
             except AssertionError as error:
                 sys.exit(f"step {number}, {step.__name__}: {error}")
         print(f"# {count} steps: {dict(self.done)}")
-        for what in "undo", "rollback", "publish", "left alone":
+        for what in "undo", "rollback", "publish", "automatic undo", "left alone":
             assert self.done[what] > 0, f"no step has had the result: {what}"
 
 
