@@ -161,9 +161,11 @@ void membership_take_challenge(struct membership *m, struct reader *r)
  * leader. A leadership transfer needs the answer, so that the new leader learns of the choice. */
 static bool admin_request_done(const struct membership *m, const struct member_request *q)
 {
-	const struct member *who =
-		q->type == MEMBER_ADD ? NULL : members_called(&m->now, q->target);
-	return q->type == MEMBER_REMOVE && who && who->id == m->identity->id && m->removed;
+	if (q->type != MEMBER_REMOVE || !m->removed)
+		return false;
+	/* If the node has received the removal, its own configuration no longer lists it. */
+	const struct member *who = members_called(&m->now, q->target);
+	return who ? who->id == m->identity->id : strcmp(q->target, m->identity->name) == 0;
 }
 
 static void send_request(struct membership *m, struct store_op *op, uint64_t leader)

@@ -892,20 +892,17 @@ static bool is_linked(const struct node *n, uint64_t id)
 	return false;
 }
 
-/* n1 was the leader, and its log ends with the removal of n3, which no other member has. n3 may be
- * the leader by now. n1 must accept its messages, because only n3 can revert the removal. */
-static void a_member_is_linked_until_its_removal_is_committed(void **state)
+/* Starts node `i` as an initial member whose log ends with the removal of `name`. */
+static struct node *start_after_removal(struct world *w, int i, const char *name, bool is_committed)
 {
-	(void)state;
-	struct world *w = new_world(12, 3);
-	struct node *n = &w->nodes[0];
-	n->disk.id = members_initial_id("n1");
+	struct node *n = &w->nodes[i];
+	n->disk.id = members_initial_id(n->disk.name);
 	n->disk.cluster_id = 0x123;
-	start_node(w, 0);
+	start_node(w, i);
 	struct members first, without;
 	struct writer context = {0}, next_context = {0}, bytes = {0};
 	membership_initial(&n->memory, &first);
-	assert_int_equal(members_remove(&first, members_initial_id("n3"), &without), 0);
+	assert_int_equal(members_remove(&first, members_initial_id(name), &without), 0);
 	struct raft_members committed = members_raft(&first, &context);
 	struct raft_members next = members_raft(&without, &next_context);
 	raft_members_encode(&bytes, &next);
@@ -916,13 +913,42 @@ static void a_member_is_linked_until_its_removal_is_committed(void **state)
 				     .data = bytes.data};
 	n->raft = new_raft(w, &n->memory, &committed);
 	assert_int_equal(raft_restore(n->raft, &removal), 0);
-	membership_start(n->membership, n->raft, &committed);
-	assert_null(members_named(membership_now(n->membership), "n3"));
-	assert_true(is_linked(n, members_initial_id("n2")));
-	assert_true(is_linked(n, members_initial_id("n3")));
+	membership_start(n->membership, n->raft, is_committed ? &next : &committed);
+	assert_null(members_named(membership_now(n->membership), name));
 	writer_free(&context);
 	writer_free(&next_context);
 	writer_free(&bytes);
+	return n;
+}
+
+/* n1 was the leader, and its log ends with the removal of n3, which no other member has. n3 may be
+ * the leader by now. n1 must accept its messages, because only n3 can revert the removal. */
+static void a_member_is_linked_until_its_removal_is_committed(void **state)
+{
+	(void)state;
+	struct world *w = new_world(12, 3);
+	const struct node *n = start_after_removal(w, 0, "n3", false);
+	assert_true(is_linked(n, members_initial_id("n2")));
+	assert_true(is_linked(n, members_initial_id("n3")));
+	free_world(w);
+}
+
+/* n1 has received its removal, but no longer hears from a leader that could answer its request. */
+static void a_member_that_leaves_needs_no_answer_from_the_leader(void **state)
+{
+	(void)state;
+	const struct member_request leave = {.type = MEMBER_REMOVE, .target = "n1"};
+	struct world *w = new_world(13, 3);
+	struct asked a;
+	start_after_removal(w, 0, "n1", false);
+	start_after_removal(w, 1, "n1", false);
+	ask(w, &a, &leave);
+	assert_int_equal(a.error, -ETIMEDOUT); /* The removal could still be reverted. */
+	start_after_removal(w, 2, "n1", true);
+	ask(w, &a, &leave);
+	assert_int_equal(a.error, 0);
+	ask(w, &a, &(struct member_request){.type = MEMBER_REMOVE, .target = "n3"});
+	assert_int_equal(a.error, -ETIMEDOUT);
 	free_world(w);
 }
 
@@ -1061,6 +1087,7 @@ int main(void)
 		cmocka_unit_test(a_member_that_answers_keeps_its_place),
 		cmocka_unit_test(a_repeated_request_does_not_carry_out_its_change_again),
 		cmocka_unit_test(a_member_is_linked_until_its_removal_is_committed),
+		cmocka_unit_test(a_member_that_leaves_needs_no_answer_from_the_leader),
 		cmocka_unit_test(
 			who_joins_a_restored_cluster_believes_it_and_not_a_survivor_of_the_old_one),
 		cmocka_unit_test(a_request_that_is_repeated_is_done_once),
