@@ -102,6 +102,14 @@ void ctl_status_field(struct span status, const char *name, char *out, size_t si
 	}
 }
 
+uint64_t ctl_status_number(struct span status, const char *name)
+{
+	char digits[24];
+
+	ctl_status_field(status, name, digits, sizeof(digits));
+	return strtoull(digits, NULL, 10);
+}
+
 uint64_t ctl_status_cluster_id(struct span status)
 {
 	char digits[17];

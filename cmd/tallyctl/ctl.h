@@ -192,6 +192,8 @@ uint64_t ctl_watch_wait_ms(const struct ctl *ctl);
 
 /* Copies VALUE from the line "NAME: VALUE" of a node's status, or "" if there is no such line. */
 void ctl_status_field(struct span status, const char *name, char *out, size_t size);
+/* Returns the decimal number at the start of that VALUE, or 0 if there is none. */
+uint64_t ctl_status_number(struct span status, const char *name);
 /* Returns the cluster ID in the text of a node's status, or 0 if the text has none. */
 uint64_t ctl_status_cluster_id(struct span status);
 /* Returns true if the text of a node's status is that of a mirror. */

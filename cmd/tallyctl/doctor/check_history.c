@@ -41,14 +41,13 @@ static void list_largest_users(struct span status, const char *kind, uint64_t *l
 /* Warns that the history is too short. `health` is STORE_HISTORY_SHORT followed by the cause. */
 static void report_shortage(struct findings *f, struct span status, const char *health)
 {
-	char files[LIST_BYTES], directories[LIST_BYTES], digits[24];
+	char files[LIST_BYTES], directories[LIST_BYTES];
 	const char *cause = health + strlen(STORE_HISTORY_SHORT);
 	uint64_t largest = 0;
 
 	list_largest_users(status, "file", &largest, files);
 	list_largest_users(status, "directory", &largest, directories);
-	ctl_status_field(status, "history_seconds", digits, sizeof(digits));
-	const uint64_t age_s = strtoull(digits, NULL, 10);
+	const uint64_t age_s = ctl_status_number(status, "history_seconds");
 	const uint64_t unit_s = age_s < 120 ? 1 : age_s < 7200 ? 60 : 3600;
 	findings_add(f, FINDING_WARNING, "history",
 		     "the history is shorter than retain=%.*s: it covers %" PRIu64

@@ -3,23 +3,14 @@
 #include "cmd/tallyctl/doctor/checks.h"
 
 #include <inttypes.h>
-#include <stdlib.h>
 
 /* No node can tell whether a dropped save was made again. So the warning lasts for this long. */
 #define WARNING_SECONDS 86400u
 
-static uint64_t number_of(struct span status, const char *name)
-{
-	char digits[24];
-
-	ctl_status_field(status, name, digits, sizeof(digits));
-	return strtoull(digits, NULL, 10);
-}
-
 static void check_dropped(struct findings *f, struct span status, const char *log)
 {
-	uint64_t count = number_of(status, "dropped_saves");
-	uint64_t age_s = number_of(status, "dropped_seconds_ago");
+	uint64_t count = ctl_status_number(status, "dropped_saves");
+	uint64_t age_s = ctl_status_number(status, "dropped_seconds_ago");
 	bool recent = age_s < WARNING_SECONDS;
 	char reasons[512];
 
@@ -40,7 +31,7 @@ static void check_dropped(struct findings *f, struct span status, const char *lo
 
 static void check_marked(struct findings *f, struct span status)
 {
-	uint64_t count = number_of(status, "marked_files");
+	uint64_t count = ctl_status_number(status, "marked_files");
 	char paths[512];
 
 	if (count == 0)

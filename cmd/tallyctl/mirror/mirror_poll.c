@@ -4,7 +4,6 @@
 #include "base/clock.h"
 #include "store/store.h"
 
-#include <stdlib.h>
 #include <string.h>
 
 #define RETRY_MS 20
@@ -19,8 +18,7 @@ static void read_status(struct span text, struct mirror_poll *out)
 	out->has_copy = out->cluster_id != 0;
 	ctl_status_field(text, "health", out->health, sizeof(out->health));
 	ctl_status_field(text, "paths", out->paths, sizeof(out->paths));
-	ctl_status_field(text, "received_bytes", value, sizeof(value));
-	out->received_bytes = strtoull(value, NULL, 10);
+	out->received_bytes = ctl_status_number(text, "received_bytes");
 	ctl_status_field(text, "upstream", value, sizeof(value));
 	out->follows = store_health_is_ok(out->health) && strcmp(value, "none") != 0;
 }

@@ -140,10 +140,8 @@ static bool loop_read(struct change_loop *l, uint64_t wait_ms)
  * mistaken such an error for a missing file. */
 static void loop_check_reads(struct change_loop *l, const struct response *status)
 {
-	char text[32];
+	const uint64_t count = ctl_status_number(status->text, "failed_reads");
 
-	ctl_status_field(status->text, "failed_reads", text, sizeof(text));
-	const uint64_t count = strtoull(text, NULL, 10);
 	if (l->next != 0 && !l->changed &&
 	    count > (status->mount_id == l->mount ? l->failed_reads : 0)) {
 		loop_say(l, "some reads of the mount have failed; treating that as a change");
