@@ -14,6 +14,7 @@
 #include "store/machine/history/change.h"
 
 #include <errno.h>
+#include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
 #include <sys/stat.h>
@@ -293,6 +294,18 @@ static int send_record(struct sending *s)
 	return status;
 }
 
+/* An unfinished `publish --confirm` may have sent all edits. Someone who repeats it has never seen
+ * its revision, and would take "nothing to change" as final. */
+static void send_warn_of_timer(const struct sending *s)
+{
+	const uint64_t revision = s->source.unconfirmed;
+
+	if (revision && s->edits.count == 0 && !s->request->unattended)
+		ctl_message("warning: the cluster will undo revision %" PRIu64
+			    " unless you run: tallyctl publish confirm %" PRIu64,
+			    revision, revision);
+}
+
 static int send_run(struct sending *s)
 {
 	const bool import = s->request->import;
@@ -302,6 +315,7 @@ static int send_run(struct sending *s)
 	    (status = send_find_edits(s)) != CTL_DONE ||
 	    (status = send_warn_of_variants(s)) != CTL_DONE)
 		return status;
+	send_warn_of_timer(s);
 	send_list(s);
 	if (s->ctl->options->dry_run || (status = send_check_deletions(s)) != CTL_DONE)
 		return status;

@@ -12,6 +12,9 @@ struct copy_source {
 	uint64_t origin; /* See struct copy. */
 	char node[STORE_NAME_MAX];
 	bool mirror;
+	/* A revision that the cluster will undo unless it is confirmed, or 0. It can belong to any
+	 * path. */
+	uint64_t unconfirmed;
 	/* The files with this node's variants in place, and without excluded names and special
 	 * files. Those without a line in `owners` have unknown owners until copy_source_compare. */
 	struct copy_files files;

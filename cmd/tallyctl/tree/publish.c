@@ -507,28 +507,39 @@ int publish_if_unchanged(struct ctl *ctl, const struct publish_update *update,
 	return upload_end(&u, status);
 }
 
-/* A commit needs its draft, which revoking the lease discards. But after a commit with --confirm,
- * the lease is the timer, and revoking it would undo the change. So such a publish only gets an
- * empty step, which follows its commit in the log. A full member refuses that step (-ENOSPC), and a
- * node that has since become a mirror refuses both (-EROFS). Neither may stop the copy. */
-int publish_cancel(struct ctl *ctl, uint64_t lease, bool confirms)
+/* Sends a request for publish_cancel, and sets *found if the draft or lease exists. A node that has
+ * since become a mirror refuses the request (-EROFS), but by then the lease has long expired. */
+static int cancel_call(struct ctl *ctl, const struct rpc_request *r, bool *found)
 {
 	struct client_call call = {.endpoint = CLIENT_ANY};
-	struct writer step = {0};
+	const int rc = ctl_call_quietly(ctl, &call, r), error = call.response.error;
+	const bool gone = rc == 0 && (error == -ENOENT || error == -ESRCH || error == -EROFS);
 
-	if (confirms)
-		draft_step_encode(&step, &(struct draft_step){.verb = DRAFT_ENTRIES});
-	const struct rpc_request r = {.type = confirms ? REQUEST_DRAFT : REQUEST_LEASE_REVOKE,
-				      .lease_id = lease,
-				      .value = {step.data, step.size}};
-	const int rc = ctl_call_quietly(ctl, &call, &r), error = call.response.error;
-	const bool gone = error == -ENOENT || error == -ESRCH;
-	const bool done = rc == 0 && (!error || gone || error == -ENOSPC || error == -EROFS);
-	const int status = done ? CTL_DONE : ctl_report_failure(ctl, &call);
-
+	*found = rc == 0 && error == 0;
+	const int status = *found || gone ? CTL_DONE : ctl_report_failure(ctl, &call);
 	client_call_done(&call);
-	writer_free(&step);
 	return status;
+}
+
+/* A commit needs its draft, which revoking the lease discards. But after a commit with --confirm,
+ * the lease is the timer, so an empty step first finds out whether the draft is still open. If the
+ * commit arrives between the two requests, the revocation undoes it, which cancels it too. */
+int publish_cancel(struct ctl *ctl, uint64_t lease, bool confirms)
+{
+	bool is_open = true;
+
+	if (confirms) {
+		struct writer step = {0};
+		draft_step_encode(&step, &(struct draft_step){.verb = DRAFT_ENTRIES});
+		const struct rpc_request ask = {
+			.type = REQUEST_DRAFT, .lease_id = lease, .value = {step.data, step.size}};
+		const int status = cancel_call(ctl, &ask, &is_open);
+		writer_free(&step);
+		if (!is_open)
+			return status;
+	}
+	const struct rpc_request revoke = {.type = REQUEST_LEASE_REVOKE, .lease_id = lease};
+	return cancel_call(ctl, &revoke, &is_open);
 }
 
 int publish_names(struct ctl *ctl, const struct draft_name *names, uint32_t count,

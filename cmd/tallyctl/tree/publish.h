@@ -41,8 +41,8 @@ struct publish_update {
 int publish_if_unchanged(struct ctl *ctl, const struct publish_update *update,
 			 struct published *out, bool *stale);
 /* Makes sure that an unfinished publish_if_unchanged with this lease has either committed, or never
- * will. `confirms` is true if it had --confirm. Such a publish may still commit later if this node
- * is full. Prints any error, and returns an exit status. */
+ * will. `confirms` is true if it had --confirm. The timer of such a commit keeps running. Prints
+ * any error, and returns an exit status. */
 int publish_cancel(struct ctl *ctl, uint64_t lease, bool confirms);
 /* Prints the result of a commit under the name `shown`, honours --wait, and returns an exit status.
  * Unless `files` is NULL, the JSON output includes that borrowed array. */

@@ -428,9 +428,20 @@ int admission_check_clock(const struct admission *a)
 	return atomic_load(&a->clocks->error_ns) != 0 ? -EIO : 0;
 }
 
+/* Returns true for the steps of a draft that store nothing: `tallyctl publish confirm`, and the
+ * empty step with which tallyctl asks whether a draft is still open. */
+static bool draft_stores_nothing(struct span value)
+{
+	struct draft_step step;
+	return draft_step_decode(value, &step) == 0 &&
+	       (step.verb == DRAFT_CONFIRM || (step.verb == DRAFT_ENTRIES && step.data.size == 0));
+}
+
 bool admission_sets_times(const struct command *c)
 {
 	switch (c->type) {
+	case COMMAND_DRAFT:
+		return !draft_stores_nothing(c->value);
 	case COMMAND_STAGE:
 	case COMMAND_RESERVE:
 	case COMMAND_COMPACT:

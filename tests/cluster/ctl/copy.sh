@@ -864,10 +864,21 @@ unrecorded_publish() {
 	echo $unrecorded
 }
 
-# Kills a publish after it has begun its draft in the cluster, and before its commit.
+# abandon_publish [OPTION]: kills a publish after it has begun its draft, and before its commit.
 abandon_publish() {
 	for n in $(seq 40); do
-		publish_killed_at sendmsg $n || ctl1 lease list | grep -q "^found 0" || return 0
+		publish_killed_at sendmsg $n "$@" || ctl1 lease list | grep -q "^found 0" ||
+			return 0
+	done 2>log
+	false
+}
+
+# unrecorded_publish TEXT [OPTION]: publishes TEXT, and is killed before it records the commit.
+unrecorded_publish() {
+	for n in $(seq 20); do
+		echo $1 >$copy/conf
+		publish_killed_at /^rename $n ${2:-} || :
+		! has $m1/app/conf $1 || return 0
 	done 2>log
 	false
 }
@@ -887,11 +898,7 @@ abandoned_publish() {
 	# The second of two unfinished publishes has committed.
 	echo first >$copy/conf
 	abandon_publish
-	for n in $(seq 20); do
-		echo second >$copy/conf
-		publish_killed_at /^rename $n || :
-		! has $m1/app/conf second || break
-	done 2>log
+	unrecorded_publish second
 	echo late >$copy/conf
 	once
 	cat $copy/conf $m1/app/conf
@@ -902,15 +909,26 @@ abandoned_publish() {
 	abandon_publish
 	ctl1 publish $copy >said
 	grep /new $m1/app/.tallyfs-owners~
-	# After the commit, the lease is the timer of --confirm, and must keep running.
-	for n in $(seq 20); do
-		echo risky >$copy/conf
-		publish_killed_at /^rename $n --confirm=1h || :
-		! has $m1/app/conf risky || break
-	done 2>log
+}
+
+# Before the commit, the lease of a publish with --confirm must be revoked like any other. After the
+# commit it is the timer, and must keep running, even if the node refuses writes.
+abandoned_publish_with_timer() {
+	two_files
+	echo late >$copy/conf
+	abandon_publish --confirm=1h
+	once
+	ctl1 lease list
+	unrecorded_publish risky --confirm=1h
+	echo 600 >clock && mv clock clock0
+	soon grep -q '^health:.*clock' $m1/@status
 	once
 	cat $m1/app/conf
 	ctl1 lease list | head -n 1
+	# The author has never seen the revision, and repeats the command.
+	ctl1 publish $copy >said 2>&1
+	ctl1 publish confirm $(grep -o 'publish confirm [0-9]*' said | tr -dc 0-9) >said
+	ctl1 lease list
 }
 
 # A deletion needs no space for its content, but the state must be able to record it.

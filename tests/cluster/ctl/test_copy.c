@@ -1,20 +1,30 @@
 /* Tests the passes of `tallyctl pull`. The stories are the functions of copy.sh. */
 #include "tests/lib/script.h"
+#include "tests/lib/wall_clock.h"
 
 #include <limits.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <unistd.h>
 
-static void story_with(int members, const char *options, const char *call, const char *out)
+/* Returns the script that plays a story, or skips the test if it can't run here. */
+static const char *story_script(const char *call)
 {
-	char file[PATH_MAX], script[PATH_MAX + 64];
+	static char script[PATH_MAX + 64];
+	char file[PATH_MAX];
 
 	cluster_require();
 	if (geteuid() != 0)
 		skip();
 	assert_non_null(realpath("tests/cluster/ctl/copy.sh", file));
 	snprintf(script, sizeof(script), ". '%s'; %s", file, call);
+	return script;
+}
+
+static void story_with(int members, const char *options, const char *call, const char *out)
+{
+	const char *script = story_script(call);
+
 	script_says(cluster_up(members, options), script, out);
 }
 
@@ -306,8 +316,18 @@ static void an_edit_after_an_unrecorded_publish_is_kept(void **state)
 static void an_abandoned_publish_is_cancelled(void **state)
 {
 	(void)state;
-	story(1, "abandoned_publish",
-	      "found 0 leases\nlate\nlate\nsecond\n/new daemon:root\nrisky\nfound 1 leases\n");
+	story(1, "abandoned_publish", "found 0 leases\nlate\nlate\nsecond\n/new daemon:root\n");
+}
+
+static void an_abandoned_publish_keeps_its_timer_only_if_it_has_committed(void **state)
+{
+	(void)state;
+	const char *script = story_script("abandoned_publish_with_timer");
+	struct cluster *c = cluster_new(3, NULL);
+
+	wall_clocks(c);
+	cluster_start(c);
+	script_says(c, script, "found 0 leases\nrisky\nfound 1 leases\nfound 0 leases\n");
 }
 
 static void a_publish_that_cannot_be_recorded_is_refused(void **state)
@@ -458,6 +478,8 @@ static const struct CMUnitTest tests[] = {
 	cmocka_unit_test_teardown(status_says_that_the_node_has_refused_an_edit, cluster_teardown),
 	cmocka_unit_test_teardown(an_edit_after_an_unrecorded_publish_is_kept, cluster_teardown),
 	cmocka_unit_test_teardown(an_abandoned_publish_is_cancelled, cluster_teardown),
+	cmocka_unit_test_teardown(an_abandoned_publish_keeps_its_timer_only_if_it_has_committed,
+				  cluster_teardown),
 	cmocka_unit_test_teardown(a_publish_that_cannot_be_recorded_is_refused, cluster_teardown),
 	cmocka_unit_test_teardown(a_full_state_causes_no_second_reload, cluster_teardown),
 	cmocka_unit_test_teardown(a_test_that_writes_a_file_is_not_repeated_forever,
