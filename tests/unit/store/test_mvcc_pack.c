@@ -1,5 +1,6 @@
 /* Tests that packed history takes little room, and that every version reads back as it was saved.
  * SEED=n chooses other changes for the random test. */
+#include "base/clock.h"
 #include "tests/unit/fixtures/compact.h"
 
 #include "store/machine/mvcc/dump.h"
@@ -28,6 +29,7 @@ static struct {
 		size_t size;
 	} saved[VERSIONS_MAX];
 	size_t count;
+	int64_t compaction_ns; /* How long the last compact_all took. */
 } t;
 
 static size_t pick(size_t count)
@@ -239,16 +241,21 @@ static void damage(enum backend_database which, size_t entry, ssize_t bit)
 	writer_free(&c.value);
 }
 
+/* The next pass of compaction waits 20 times as long as the last one took, so the limit must grow
+ * on a slow machine. */
 static void await_content_blocks(size_t count)
 {
-	for (int i = 0; i < 4000 && census().content != count; i++)
+	const int64_t end_ns = clock_mono_ns() + INT64_C(20000000000) + 20 * t.compaction_ns;
+	while (census().content != count && clock_mono_ns() < end_ns)
 		poll(NULL, 0, 5);
 	assert_int_equal(census().content, count);
 }
 
 static void compact_all(void)
 {
+	const int64_t began_ns = clock_mono_ns();
 	compact_to(t.f, put_file(t.f, "other", "x"));
+	t.compaction_ns = clock_mono_ns() - began_ns;
 }
 
 /* Replaces the store by one that is loaded from its snapshot. */
