@@ -873,8 +873,8 @@ abandon_publish() {
 	false
 }
 
-# unrecorded_publish TEXT [OPTION]: publishes TEXT, and is killed before it records the commit.
-unrecorded_publish() {
+# die_after_commit TEXT [OPTION]: publishes TEXT, and is killed before it records the commit.
+die_after_commit() {
 	for n in $(seq 20); do
 		echo $1 >$copy/conf
 		publish_killed_at /^rename $n ${2:-} || :
@@ -898,7 +898,7 @@ abandoned_publish() {
 	# The second of two unfinished publishes has committed.
 	echo first >$copy/conf
 	abandon_publish
-	unrecorded_publish second
+	die_after_commit second
 	echo late >$copy/conf
 	once
 	cat $copy/conf $m1/app/conf
@@ -919,7 +919,7 @@ abandoned_publish_with_timer() {
 	abandon_publish --confirm=1h
 	once
 	ctl1 lease list
-	unrecorded_publish risky --confirm=1h
+	die_after_commit risky --confirm=1h
 	echo 600 >clock && mv clock clock0
 	soon grep -q '^health:.*clock' $m1/@status
 	once
