@@ -14,7 +14,6 @@
 #include "store/machine/history/change.h"
 
 #include <errno.h>
-#include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
 #include <sys/stat.h>
@@ -295,15 +294,14 @@ static int send_record(struct sending *s)
 }
 
 /* An unfinished `publish --confirm` may have sent all edits. Someone who repeats it has never seen
- * its revision, and would take "nothing to change" as final. */
+ * its revision, and would take "nothing to change" as final. The warning picks no revision, because
+ * confirming someone else's could make their lockout permanent. */
 static void send_warn_of_timer(const struct sending *s)
 {
-	const uint64_t revision = s->source.unconfirmed;
-
-	if (revision && s->edits.count == 0 && !s->request->unattended)
-		ctl_message("warning: the cluster will undo revision %" PRIu64
-			    " unless you run: tallyctl publish confirm %" PRIu64,
-			    revision, revision);
+	if (s->source.unconfirmed[0] && s->edits.count == 0 && !s->request->unattended)
+		ctl_message("warning: unconfirmed revisions will be undone (%s); if `tallyctl log "
+			    "%s` shows one as yours, run: tallyctl publish confirm REVISION",
+			    s->source.unconfirmed, s->options->paths[0]);
 }
 
 static int send_run(struct sending *s)

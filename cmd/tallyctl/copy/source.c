@@ -57,7 +57,7 @@ static int source_ask_node(struct ctl *ctl, const struct copy_options *o, struct
 	ctl_status_field(text, "name", s->node, sizeof(s->node));
 	ctl_status_field(text, "paths", paths, PATHS_TEXT_BYTES);
 	s->mirror = ctl_status_is_mirror(text);
-	s->unconfirmed = ctl_status_number(text, "unconfirmed");
+	ctl_status_field(text, "unconfirmed", s->unconfirmed, sizeof(s->unconfirmed));
 	s->origin = ctl_status_cluster_id(text) ^
 		    (uint64_t)crc32c(0, s->node, strlen(s->node)) << 32 ^
 		    crc32c(0, o->name, strlen(o->name));

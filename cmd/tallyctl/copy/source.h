@@ -6,15 +6,16 @@
 #include "cmd/tallyctl/copy/state.h"
 #include "cmd/tallyctl/tree/listing.h"
 #include "store/config.h"
+#include "store/machine/state/draft.h"
 
 struct copy_source {
 	uint64_t revision;
 	uint64_t origin; /* See struct copy. */
 	char node[STORE_NAME_MAX];
 	bool mirror;
-	/* A revision that the cluster will undo unless it is confirmed, or 0. It can belong to any
-	 * path. */
-	uint64_t unconfirmed;
+	/* The revisions that the cluster will undo unless they are confirmed, separated by spaces.
+	 * They can belong to any path. Each takes up to 20 digits. */
+	char unconfirmed[DRAFTS_MAX * 21];
 	/* The files with this node's variants in place, and without excluded names and special
 	 * files. Those without a line in `owners` have unknown owners until copy_source_compare. */
 	struct copy_files files;

@@ -539,7 +539,12 @@ int publish_cancel(struct ctl *ctl, uint64_t lease, bool confirms)
 			return status;
 	}
 	const struct rpc_request revoke = {.type = REQUEST_LEASE_REVOKE, .lease_id = lease};
-	return cancel_call(ctl, &revoke, &is_open);
+	int status;
+	/* The undo of large files takes several commands, and the lease ends with the last. */
+	do
+		status = cancel_call(ctl, &revoke, &is_open);
+	while (confirms && is_open);
+	return status;
 }
 
 int publish_names(struct ctl *ctl, const struct draft_name *names, uint32_t count,

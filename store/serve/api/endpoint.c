@@ -493,7 +493,14 @@ static void answer_completed(struct endpoint *e)
 		if (error == -EINTR)
 			w->op.result.error =
 				w->request.type == REQUEST_HEALTH ? -ETIMEDOUT : -ESHUTDOWN;
-		handler_done(e->store, &w->request, &w->op.result, &e->answer);
+		/* This node has failed, but the other members may have received the command. So the
+		 * client must treat the answer like a timeout, and not like a refusal. */
+		if (error == -EIO && w->op.sequence != 0)
+			answer_refuse(
+				&e->answer, -ETIMEDOUT,
+				"this node is out of service; the write may still take effect");
+		else
+			handler_done(e->store, &w->request, &w->op.result, &e->answer);
 		send_response(e, w);
 		pending_request_remove(w);
 		w = next;

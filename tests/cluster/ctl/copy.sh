@@ -925,10 +925,67 @@ abandoned_publish_with_timer() {
 	once
 	cat $m1/app/conf
 	ctl1 lease list | head -n 1
-	# The author has never seen the revision, and repeats the command.
-	ctl1 publish $copy >said 2>&1
-	ctl1 publish confirm $(grep -o 'publish confirm [0-9]*' said | tr -dc 0-9) >said
+	# The author has never seen the revision, and repeats the command. The warning must not
+	# present another path's revision as theirs.
+	mine=$(sed -n 's/^unconfirmed: //p' $m1/@status)
+	ctl2 publish $copy elsewhere --confirm=1h >said
+	other=$(sed -n 's/.*publish confirm //p' said)
+	soon grep -q "^unconfirmed:.* $other" $m1/@status
+	ctl1 publish $copy >out 2>said
+	grep -qw $mine said && grep -qw $other said || wrong "a revision is not listed"
+	! grep -q 'confirm [0-9]' said || wrong "the warning picks a revision"
+	ctl1 publish confirm $mine >said
+	ctl1 lease list | head -n 1
+}
+
+# pause_at N TRACE ARGUMENT...: starts tallyctl, and waits until it is paused after its Nth request.
+pause_at() {
+	when=$1 trace=$2
+	shift 2
+	env ASAN_OPTIONS=detect_leaks=0 strace -f -o $trace -e trace=sendmsg \
+		-e inject=sendmsg:signal=STOP:when=$when $ctl --timeout 30s "$@" >log.$trace 2>&1 &
+	soon grep -qs 'stopped by' $trace
+}
+resume() { kill -CONT $(awk '/stopped by/ { print $1; exit }' $1); }
+applied() { sed -n 's/^applied_index: //p' $m1/@status; }
+applied_after() { [ $(applied) -gt $1 ]; }
+
+# The commit of an abandoned publish arrives after a pass has found its draft open, and before the
+# pass revokes it. The undo takes several commands, because it restores a large file.
+commit_while_cancelling() {
+	two_files
+	head -c 20M /dev/urandom >$m1/app/other
+	once
+	echo small >$copy/other
+	abandon_publish --confirm=1h
+	once
+	pause_at $((n - 1)) late publish $copy --confirm=1h
+	publisher=$!
+	soon eval 'ctl1 lease list | grep -q "^found 1"'
+	# The paused process stands for a commit on its way, so it must not hold the copy's lock.
+	mv state state.late && cp -a state.late state
+	before=$(applied)
+	pause_at 2 pass pull $copy
+	soon applied_after $before
+	resume late
+	wait $publisher
+	holds $m1/app/other small
+	resume pass
+	wait $!
 	ctl1 lease list
+	once
+	cat $copy/other
+}
+
+# publish_on_failing_disk PID: the node fails during a publish, so it can't know the outcome.
+publish_on_failing_disk() {
+	two_files
+	echo new >$copy/conf
+	strace -f -o trace -p $1 -e trace=pwritev -e inject=pwritev:error=EIO 2>log &
+	pids=$!
+	soon grep -qs attached log
+	ctl1 publish $copy >said 2>&1 || echo "status $?"
+	grep -o 'may still take effect' said
 }
 
 # A deletion needs no space for its content, but the state must be able to record it.

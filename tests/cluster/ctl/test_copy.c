@@ -327,7 +327,24 @@ static void an_abandoned_publish_keeps_its_timer_only_if_it_has_committed(void *
 
 	wall_clocks(c);
 	cluster_start(c);
-	script_says(c, script, "found 0 leases\nrisky\nfound 1 leases\nfound 0 leases\n");
+	script_says(c, script, "found 0 leases\nrisky\nfound 1 leases\nfound 1 leases\n");
+}
+
+static void a_commit_during_its_cancellation_is_undone_completely(void **state)
+{
+	(void)state;
+	story(1, "commit_while_cancelling", "found 0 leases\nsmall\n");
+}
+
+static void a_disk_that_fails_during_a_publish_is_not_a_refusal(void **state)
+{
+	(void)state;
+	char call[64];
+
+	story_script("");
+	struct cluster *c = cluster_up(1, NULL);
+	snprintf(call, sizeof(call), "publish_on_failing_disk %d", c->nodes[0].pid);
+	script_says(c, story_script(call), "status 3\nmay still take effect\n");
 }
 
 static void a_publish_that_cannot_be_recorded_is_refused(void **state)
@@ -479,6 +496,10 @@ static const struct CMUnitTest tests[] = {
 	cmocka_unit_test_teardown(an_edit_after_an_unrecorded_publish_is_kept, cluster_teardown),
 	cmocka_unit_test_teardown(an_abandoned_publish_is_cancelled, cluster_teardown),
 	cmocka_unit_test_teardown(an_abandoned_publish_keeps_its_timer_only_if_it_has_committed,
+				  cluster_teardown),
+	cmocka_unit_test_teardown(a_commit_during_its_cancellation_is_undone_completely,
+				  cluster_teardown),
+	cmocka_unit_test_teardown(a_disk_that_fails_during_a_publish_is_not_a_refusal,
 				  cluster_teardown),
 	cmocka_unit_test_teardown(a_publish_that_cannot_be_recorded_is_refused, cluster_teardown),
 	cmocka_unit_test_teardown(a_full_state_causes_no_second_reload, cluster_teardown),
