@@ -104,6 +104,9 @@ int __wrap_wal_open(const struct wal_config *config, struct wal **out, struct er
 			 m->number, (unsigned long long)v->last, (unsigned long long)last);
 	if (replaced)
 		v->last = last;
+	/* A reset that never returned may have reached the disk. */
+	if (wal_first(*out) - 1 > v->last)
+		v->base = v->last = wal_first(*out) - 1;
 	if (hard.term < v->hard.term)
 		violated("machine %u was in term %llu, and has forgotten it", m->number,
 			 (unsigned long long)v->hard.term);
