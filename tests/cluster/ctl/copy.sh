@@ -947,6 +947,15 @@ pause_at() {
 	soon grep -qs 'stopped by' $trace
 }
 resume() { kill -CONT $(awk '/stopped by/ { print $1; exit }' $1); }
+# pause_with_open_draft [OPTION]: starts $publisher, and pauses it before its commit. A first
+# attempt finds $n, the number of a request that follows the beginning of the draft.
+pause_with_open_draft() {
+	abandon_publish "$@"
+	once
+	pause_at $((n - 1)) publish publish $copy "$@"
+	publisher=$!
+	soon eval 'ctl1 lease list | grep -q "^found 1"'
+}
 applied() { sed -n 's/^applied_index: //p' $m1/@status; }
 applied_after() { [ $(applied) -gt $1 ]; }
 
@@ -957,17 +966,13 @@ commit_while_cancelling() {
 	head -c 20M /dev/urandom >$m1/app/other
 	once
 	echo small >$copy/other
-	abandon_publish --confirm=1h
-	once
-	pause_at $((n - 1)) late publish $copy --confirm=1h
-	publisher=$!
-	soon eval 'ctl1 lease list | grep -q "^found 1"'
+	pause_with_open_draft --confirm=1h
 	# The paused process stands for a commit on its way, so it must not hold the copy's lock.
 	mv state state.late && cp -a state.late state
 	before=$(applied)
 	pause_at 2 pass pull $copy
 	soon applied_after $before
-	resume late
+	resume publish
 	wait $publisher
 	holds $m1/app/other small
 	resume pass
@@ -981,11 +986,13 @@ commit_while_cancelling() {
 publish_on_failing_disk() {
 	two_files
 	echo new >$copy/conf
+	pause_with_open_draft
 	strace -f -o trace -p $1 -e trace=pwritev -e inject=pwritev:error=EIO 2>log &
 	pids=$!
 	soon grep -qs attached log
-	ctl1 publish $copy >said 2>&1 || echo "status $?"
-	grep -o 'may still take effect' said
+	resume publish
+	wait $publisher || echo "status $?"
+	grep -o 'may still take effect' log.publish
 }
 
 # A deletion needs no space for its content, but the state must be able to record it.
