@@ -2,11 +2,12 @@
 umask 022
 export TALLYCTL_STATE=$PWD/state
 copy=$PWD/etc/app
-pids= mounts= wrapper= name=app
+pids= paused= mounts= wrapper= name=app
 clean_up() {
 	status=$?
 	[ $status = 0 ] || cat said log* >&2 || :
 	kill $pids 2>/dev/null || :
+	[ $status = 0 ] || kill -KILL $paused 2>/dev/null || :
 	wait
 	for mount in $mounts; do umount -l $mount; done
 	exit $status
@@ -385,7 +386,7 @@ late_edit() {
 	refuses --verify "$age; $2" &
 	soon grep -qs 'stopped by' trace
 	echo mine >$copy/b
-	kill -CONT $(awk '/stopped by/ { print $1; exit }' trace)
+	resume trace
 	wait $!
 	echo $(ls -A $copy) $(cat $copy/a $copy/b)
 }
@@ -945,8 +946,10 @@ pause_at() {
 	env ASAN_OPTIONS=detect_leaks=0 strace -f -o $trace -e trace=sendmsg \
 		-e inject=sendmsg:signal=STOP:when=$when $ctl --timeout 30s "$@" >log.$trace 2>&1 &
 	soon grep -qs 'stopped by' $trace
+	paused="$paused $(stopped_in $trace)"
 }
-resume() { kill -CONT $(awk '/stopped by/ { print $1; exit }' $1); }
+stopped_in() { awk '/stopped by/ { print $1; exit }' $1; }
+resume() { kill -CONT $(stopped_in $1); }
 # pause_with_open_draft [OPTION]: starts $publisher, and pauses it before its commit. A first
 # attempt finds $n, the number of a request that follows the beginning of the draft.
 pause_with_open_draft() {
