@@ -299,9 +299,9 @@ static int send_record(struct sending *s)
 static void send_warn_of_timer(const struct sending *s)
 {
 	if (s->source.unconfirmed[0] && s->edits.count == 0 && !s->request->unattended)
-		ctl_message("warning: unconfirmed revisions will be undone (%s); if `tallyctl log "
-			    "%s` shows one as yours, run: tallyctl publish confirm REVISION",
-			    s->source.unconfirmed, s->options->paths[0]);
+		ctl_message("warning: unconfirmed revisions will be undone (%s); if `tallyctl show "
+			    "REVISION` shows your change, run: tallyctl publish confirm REVISION",
+			    s->source.unconfirmed);
 }
 
 static int send_run(struct sending *s)
