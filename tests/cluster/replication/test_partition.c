@@ -4,6 +4,7 @@
 #include "tests/lib/files.h"
 #include "tests/lib/netns.h"
 #include "tests/lib/run.h"
+#include "tests/lib/script.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -246,7 +247,8 @@ static void without_a_quorum_linearizable_times_out_and_serial_answers(void **st
 		assert_true(file_is(path("%s/f", c->nodes[i].mount), "after"));
 }
 
-/* LMDB has none of these saves yet, and no leader can say that they are committed. */
+/* LMDB has none of these saves yet, and no leader can say that they are committed. A new cluster
+ * commits to LMDB at unpredictable times, so the test puts back the store from before the saves. */
 static void a_serial_mount_restarts_alone_with_its_recent_saves(void **state)
 {
 	(void)state;
@@ -254,6 +256,11 @@ static void a_serial_mount_restarts_alone_with_its_recent_saves(void **state)
 	struct cluster *c = cluster_new(NODES, "timeout=1s,consistency=serial");
 	const char *mount = c->nodes[0].mount;
 	cluster_start(c);
+	cluster_settle(c);
+	assert_int_equal(node_end(c, 0), 0);
+	script_says(c, "cp -a $d1/store store.before", "");
+	node_start(c, 0);
+	cluster_leader(c);
 	for (int i = 0; i <= 200; i++)
 		assert_int_equal(file_write(path("%s/f", mount), path("%d", i)), 0);
 	/* Each write to the log records the commit of the entries that were durable before it. */
@@ -261,6 +268,7 @@ static void a_serial_mount_restarts_alone_with_its_recent_saves(void **state)
 		assert_int_equal(file_write(path("%s/later", mount), path("%d", i)), 0);
 	for (int i = 0; i < NODES; i++)
 		node_kill(c, i);
+	script_says(c, "rm -r $d1/store && mv store.before $d1/store", "");
 	node_start(c, 0);
 	assert_true(file_is(path("%s/f", mount), "200"));
 }
