@@ -88,6 +88,11 @@ def all_is_well(word):
     """A new change reaches every nginx, and each machine is known and has no fault."""
     change_pages(word)
     serves(word, everybody())
+    # A pass locks its copy until nginx has survived the reload by three seconds. If the next step
+    # stopped nginx or the machine before that, the pass would fail, and stop the rollout.
+    at_once(lambda machine: machine.until(
+        "for copy in /var/lib/tallyctl/etc-nginx*/; do flock -n $copy true || exit; done"),
+        everybody())
     count = len(mirrors)
     member().until(f"tallyctl status | tee /dev/stderr | grep '^{count} mirrors: {count} current'")
     at_once(lambda machine: machine.until("tallyctl doctor"), everybody())
