@@ -936,7 +936,7 @@ abandoned_publish_with_timer() {
 	grep -qw $mine said && grep -qw $other said || wrong "a revision is not listed"
 	! grep -q 'confirm [0-9]' said || wrong "the warning picks a revision"
 	# A copy can have several paths, so the suggested command must not depend on one of them.
-	ctl1 $(sed "s/.*\`tallyctl \(.*\)\`.*/\1/; s/REVISION/$other/" said) >out
+	remedy 'if `' '`' "s/REVISION/$other/" >out
 	grep -q elsewhere out || wrong "the suggested command does not show the revision"
 	ctl1 publish confirm $mine >said
 	ctl1 lease list | head -n 1

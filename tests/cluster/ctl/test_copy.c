@@ -1,4 +1,5 @@
 /* Tests the passes of `tallyctl pull`. The stories are the functions of copy.sh. */
+#include "tests/lib/files.h"
 #include "tests/lib/script.h"
 #include "tests/lib/wall_clock.h"
 
@@ -322,7 +323,8 @@ static void an_abandoned_publish_is_cancelled(void **state)
 static void an_abandoned_publish_keeps_its_timer_only_if_it_has_committed(void **state)
 {
 	(void)state;
-	const char *script = story_script("abandoned_publish_with_timer");
+	const char *script =
+		path("%s%s", SCRIPT_REMEDY, story_script("abandoned_publish_with_timer"));
 	struct cluster *c = cluster_new(3, NULL);
 
 	wall_clocks(c);
