@@ -62,9 +62,12 @@ void store_await_held_saves(struct store *s, struct store_op *op);
 /* Returns whether this node has recently been without a quorum. Operations may then time out. With
  * degraded_serial, a disk that takes no writes has the same effect. */
 bool store_cut_off(struct store *s);
-/* Returns whether this node cannot keep up to date, because it has no quorum (store_cut_off) or its
- * disk has stalled or failed. */
+/* Returns whether this node cannot keep up to date, because it has no quorum, its disk has
+ * failed, or a full or hung disk has made it fall behind. */
 bool store_cannot_follow(struct store *s);
+/* Returns whether this node has a leader, but has waited for timeout= for the next commit, as when
+ * a disk that the quorum needs hangs. Reads may still work, but no new save should begin. */
+bool store_is_stalled(struct store *s);
 /* Returns the index of the last log entry that this node has received. A mirror returns 0. */
 uint64_t store_log_last(struct store *s);
 /* Proposes a copy of a command, and calls op->done once this node has applied it. The store sets
@@ -170,7 +173,8 @@ uint32_t store_format(struct store *s);
 int store_check_clock(struct store *s);
 /* Returns the error that each change of a file would get now, or 0. Besides those of
  * store_check_clock and store_readable, that is -EIO if this node's disk has failed. It is -ENOSPC
- * if that disk is full, or if too many members are full or unreachable to form a quorum. */
+ * if that disk is full, or if too many members are full or unreachable to form a quorum.
+ * Otherwise it is -ETIMEDOUT while store_is_stalled. */
 int store_writable(struct store *s);
 
 /* Counts, for @status, a TCP request that failed authentication or was a replay. */

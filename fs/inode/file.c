@@ -260,6 +260,9 @@ int file_admit(struct file *f, struct store *s, uint32_t uid, uint64_t size, uin
 {
 	int error = store_writable(s);
 
+	/* A stall is checked at open(2). A log that is already open keeps its lines for later. */
+	if (error == -ETIMEDOUT)
+		error = 0;
 	if (error)
 		return error;
 	if (size > store_settings(s)->max_file)

@@ -359,6 +359,8 @@ static void truncate_file(struct request *rq, int error)
 
 static void truncate_by_path(struct request *rq, int error)
 {
+	if (!error)
+		error = store_writable(rq->fs->store);
 	if (error)
 		request_reply(rq, error);
 	else

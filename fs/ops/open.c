@@ -182,6 +182,9 @@ static void open_now(struct request *rq, int error)
 
 	if (!error && rq->inode->kind == INODE_FILE)
 		error = check_access(rq);
+	/* Reads pass their barrier during a stall, and a shell ignores an error from close(2). */
+	if (!error && opens_for_writing(rq->file.flags) && store_is_stalled(rq->fs->store))
+		error = store_writable(rq->fs->store);
 	if (!error && rq->inode->kind == INODE_FILE && (rq->file.flags & O_ACCMODE) == O_RDWR &&
 	    expired_lease_revoke(rq, mapping_claimant(rq->fs, rq->inode->ino), open_live))
 		return;

@@ -133,6 +133,14 @@ const char *cluster_secret(struct cluster *c)
 	return c->secret;
 }
 
+void cluster_preload(struct cluster *c, const char *name)
+{
+	const char *asan = getenv("ASAN_OPTIONS");
+	if (asan)
+		setenv("ASAN_OPTIONS", path("%s:verify_asan_link_order=0", asan), 1);
+	snprintf(c->preload, sizeof(c->preload), "%s", preload_library(name));
+}
+
 void cluster_start(struct cluster *c)
 {
 	for (int i = 0; i < c->count; i++)
@@ -392,6 +400,27 @@ bool node_field(const struct cluster *c, int i, const char *field, char *out, si
 		}
 	}
 	return false;
+}
+
+struct health_wait {
+	const struct cluster *c;
+	int node;
+	const char *words;
+};
+
+static bool health_has(void *ctx)
+{
+	const struct health_wait *w = ctx;
+	char health[320];
+
+	return node_field(w->c, w->node, "health", health, sizeof(health)) &&
+	       strstr(health, w->words);
+}
+
+void node_await_health(struct cluster *c, int i, const char *words)
+{
+	if (!wait_until(health_has, &(struct health_wait){c, i, words}, CLUSTER_WAIT_MS))
+		cluster_fail("the health of n%d lacks '%s'", i + 1, words);
 }
 
 uint64_t node_number(const struct cluster *c, int i, const char *field)

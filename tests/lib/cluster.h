@@ -104,6 +104,8 @@ void node_continue(struct cluster *c, int i); /* Sends SIGCONT. */
 
 /* Reads a field of @status. Returns false if it cannot be read now. Any thread may call this. */
 bool node_field(const struct cluster *c, int i, const char *field, char *out, size_t size);
+/* Waits until the health in @status contains `words`. */
+void node_await_health(struct cluster *c, int i, const char *words);
 /* Returns a numeric field of @status. */
 uint64_t node_number(const struct cluster *c, int i, const char *field);
 /* Returns true if a FUSE file system is mounted at `mount` and answers. Any thread may call
@@ -140,6 +142,8 @@ const char *build_file(const char *name);
 void preload_require(void);
 /* Calls preload_require, and returns the absolute path of BUILD/tests/NAME.so. */
 const char *preload_library(const char *name);
+/* Makes each daemon that starts from now on load preload_library(name). */
+void cluster_preload(struct cluster *c, const char *name);
 /* Returns the value of LD_PRELOAD that adds `library` to what all programs of the test preload. */
 const char *preload_list(const char *library);
 

@@ -123,3 +123,13 @@ void disk_require(const char *type)
 	printf("# skip: needs TEST_DISK_FS=%s\n", type);
 	skip();
 }
+
+void disks_allow_delays(struct cluster *c)
+{
+	cluster_preload(c, "cluster/slow_disk");
+}
+
+void disk_delay_syncs(const struct cluster *c, int node, int ms)
+{
+	assert_int_equal(file_write(path("%s.sync-ms", c->nodes[node].data), path("%d", ms)), 0);
+}

@@ -18,4 +18,12 @@ bool disk_is(const char *type);
 /* Skips the test unless TEST_DISK_FS is `type`. */
 void disk_require(const char *type);
 
+struct cluster;
+/* A sync with this delay outlasts any test. */
+#define DISK_HANGS_MS 600000
+/* Lets disk_delay_syncs work, on any kind of disk. Call it before the nodes start. */
+void disks_allow_delays(struct cluster *c);
+/* Makes each sync of a node take `ms` longer, including a sync that is already waiting. */
+void disk_delay_syncs(const struct cluster *c, int node, int ms);
+
 #endif

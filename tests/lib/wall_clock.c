@@ -10,10 +10,7 @@
 
 void wall_clocks(struct cluster *c)
 {
-	const char *asan = getenv("ASAN_OPTIONS");
-	if (asan)
-		setenv("ASAN_OPTIONS", path("%s:verify_asan_link_order=0", asan), 1);
-	snprintf(c->preload, sizeof(c->preload), "%s", preload_library("cluster/wrong_clock"));
+	cluster_preload(c, "cluster/wrong_clock");
 	for (int i = 0; i < c->count; i++)
 		wall_clock_set(c, i, 0);
 }

@@ -73,6 +73,10 @@ static enum colour status_verdict(const struct overview *v, char *text, size_t s
 			 "Down: the running voters with free disk space do not form a majority.");
 		return COLOUR_RED;
 	}
+	if (self->report.commits_stalled) {
+		snprintf(text, size, "Down: no majority stores writes, so changes are refused.");
+		return COLOUR_RED;
+	}
 	if (down)
 		snprintf(text, size, "Degraded: %u of %u members %s down. A majority is up.", down,
 			 v->count, down == 1 ? "is" : "are");

@@ -45,6 +45,13 @@ static void check_voters(struct findings *f, const struct overview *v)
 		findings_add(f, FINDING_FAULT, "majority",
 			     "no majority: too few voters are up and have free disk space");
 		findings_remedy(f, "free space on the full disk, or bring the other members back");
+	} else if (overview_self(v)->report.commits_stalled) {
+		findings_add(
+			f, FINDING_FAULT, "majority",
+			"no majority: %u of %u voters are up, but too few of them store writes", up,
+			voters);
+		findings_remedy(
+			f, "repair the disk that has stalled, or start any member that is down");
 	} else {
 		findings_add(f, FINDING_OK, "majority", "%u of %u voters are up", up, voters);
 	}

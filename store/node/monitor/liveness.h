@@ -47,6 +47,7 @@ struct liveness {
 	struct quorum_check reach;
 	bool timed_out;      /* No majority has been heard from for the duration of timeout=. */
 	atomic_bool cut_off; /* The result of store_cut_off. Any thread may read it. */
+	atomic_bool cannot_follow; /* The same for store_cannot_follow. */
 };
 
 #endif

@@ -11,10 +11,12 @@
 #include "store/node/monitor/hash_check.h"
 #include "store/node/monitor/liveness.h"
 #include "store/node/monitor/report.h"
+#include "store/node/monitor/stall.h"
 
 struct monitors {
 	struct peers peers;
 	struct liveness liveness;
+	struct stall_monitor stall;
 	struct contacts contacts;
 	struct clock_monitor clocks;
 	struct disk_monitor disks;

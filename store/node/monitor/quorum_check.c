@@ -7,10 +7,7 @@
  * of the event loop counts for at most this long, so that a stall of this process does not make
  * others seem silent. */
 #define TURN_NS INT64_C(100000000)
-/* A longer gap between two loop iterations means that the process was paused, because the loop
- * sleeps for a second at most. */
-#define PAUSE_NS INT64_C(1200000000)
-/* A shorter pause looks like a sleep of the loop. So no silence counts before this node has
+/* A short pause looks like a sleep of the loop. So no silence counts before this node has
  * listened for this long, which lets it read the frames that arrived during a pause. */
 #define LISTEN_MIN_NS (3 * TURN_NS)
 
@@ -18,11 +15,11 @@ void quorum_check_tick(struct quorum_check *r, int64_t now_ns)
 {
 	int64_t turn_ns = now_ns - r->now_ns;
 
-	if (turn_ns > PAUSE_NS || r->now_ns == 0)
+	if (turn_ns > QUORUM_CHECK_PAUSE_NS || r->now_ns == 0)
 		r->resumed_ns = now_ns;
 	r->now_ns = now_ns;
 	r->listened_ns += turn_ns < TURN_NS ? turn_ns : TURN_NS;
-	if (turn_ns > PAUSE_NS)
+	if (turn_ns > QUORUM_CHECK_PAUSE_NS)
 		r->paused_ns = r->listened_ns;
 }
 

@@ -12,6 +12,9 @@
 #define QUORUM_CHECK_SILENCE_NS INT64_C(1000000000)
 /* A joint configuration has up to this many voters. */
 #define QUORUM_CHECK_VOTERS_MAX (2 * RAFT_MEMBERS_MAX)
+/* A longer gap between two loop iterations means that the process was paused, because the loop
+ * sleeps for a second at most. */
+#define QUORUM_CHECK_PAUSE_NS INT64_C(1200000000)
 
 struct quorum_check {
 	int64_t now_ns; /* The monotonic time of the last quorum_check_tick. */

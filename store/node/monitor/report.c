@@ -15,6 +15,7 @@
  *	u32    timer_delay_ms, disk_delay_ms, then for each link: u8 lossy, u8 slow
  *	bytes  watchers (store/mirroring/fleet/watcher.c)
  *	u32    majority_us, then for each link: u32 round_trip_us
+ *	u8     commits_stalled; version 0.7.0 omits it
  *
  * An overview:
  *
@@ -80,6 +81,7 @@ void member_report_encode(struct writer *w, const struct member_report *r)
 	writer_u32(w, r->majority_us);
 	for (unsigned i = 0; i < r->links_count; i++)
 		writer_u32(w, r->links[i].round_trip_us);
+	writer_u8(w, r->commits_stalled);
 }
 
 static void decode_round_trips(struct reader *in, struct member_report *r)
@@ -151,6 +153,7 @@ int member_report_decode(struct span bytes, struct member_report *out)
 	decode_delays(&in, &r);
 	decode_watchers(&in, &r.watchers);
 	decode_round_trips(&in, &r);
+	r.commits_stalled = reader_left(&in) > 0 && reader_u8(&in);
 	if (in.failed)
 		return -EBADMSG;
 	*out = r;

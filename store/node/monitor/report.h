@@ -2,7 +2,7 @@
  *
  * Each member sends a report about itself to all others twice a second. An overview is the set of
  * reports that one node has. So every node can answer immediately, even without a leader. Reports
- * are only displayed, and affect no decision. report.c describes the formats. */
+ * can be late, so safety never depends on them. report.c describes the formats. */
 #ifndef TALLY_STORE_NODE_MONITOR_REPORT_H
 #define TALLY_STORE_NODE_MONITOR_REPORT_H
 
@@ -56,6 +56,7 @@ struct member_report {
 	uint32_t disk_delay_ms;   /* How long its log has usually been waiting for the disk. */
 	struct watchers watchers; /* The reports of `on-change` on its machine. */
 	uint32_t majority_us;     /* Its usual round trip to a majority, or 0 if unknown. */
+	bool commits_stalled;     /* It knows a leader, but nothing commits (STALL_CLUSTER). */
 };
 
 struct overview_member {

@@ -140,8 +140,9 @@ static int admit_disk_space(struct admission *a, const struct command *c, uint64
 
 int admission_check_quorum(const struct admission *a)
 {
-	return atomic_load(&a->disks->left_out) || atomic_load(&a->disks->lacks_quorum) ? -ENOSPC
-											: 0;
+	if (atomic_load(&a->disks->left_out) || atomic_load(&a->disks->lacks_quorum))
+		return -ENOSPC;
+	return atomic_load(&a->stall->state) == STALL_NONE ? 0 : -ETIMEDOUT;
 }
 
 int admission_reserve_disk(struct admission *a, uint64_t bytes, uint64_t *counted, uint32_t uid)
@@ -536,10 +537,13 @@ int admission_check_save(struct admission *a, const struct store_save *save)
  * refuse such data here needs a check there too. */
 int admission_check(struct admission *a, const struct command *c)
 {
-	/* A member with a full disk refuses deletions too. Otherwise install(1) would delete its
+	/* A member that can't save refuses deletions too. Otherwise install(1) would delete its
 	 * target on all machines, and then fail to write the new file. */
 	bool changes = admission_sets_times(c) || (c->type == COMMAND_RESERVE && c->key.size > 0);
 	int error = changes ? admission_check_quorum(a) : 0;
+	/* Data that write(2) has accepted waits for the end of a stall, as it does for a quorum. */
+	if (error == -ETIMEDOUT && c->type == COMMAND_WRITE)
+		error = 0;
 	if (!error && admission_sets_times(c))
 		error = admission_check_clock(a);
 	if (!error)

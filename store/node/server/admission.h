@@ -6,6 +6,7 @@
 
 #include "store/node/monitor/clock_skew.h"
 #include "store/node/monitor/disk_space.h"
+#include "store/node/monitor/stall.h"
 
 struct admission {
 	const struct store_config *config;
@@ -13,6 +14,7 @@ struct admission {
 	struct apply *apply;
 	struct disk_monitor *disks;
 	const struct clock_monitor *clocks;
+	const struct stall_monitor *stall;
 	uint32_t own_uid;                   /* The user who runs this node. */
 	atomic_uint_fast64_t refused_bytes; /* The space that the last refused write needed. */
 	atomic_uint replacements; /* How many files root has deleted, and not replaced yet. */
@@ -22,7 +24,8 @@ struct admission {
  * limits must be filled in (quota_stamp_budget). */
 int admission_check(struct admission *a, const struct command *c);
 /* Returns -ENOSPC if this node's disk is full while a majority continues without it, or if the
- * members that have free space and answer are no majority. */
+ * members that have free space and answer are no majority. Returns -ETIMEDOUT if commits have
+ * stalled for any other reason. */
 int admission_check_quorum(const struct admission *a);
 /* These functions check this node's clock, return the quota, and check a write against the limits.
  * store.h has their contracts: store_check_clock, store_quota, store_admit, store_admit_value and

@@ -492,6 +492,11 @@ static void handle_lost_quorum(struct store *s, struct turns *t)
 		     quorum_check_lost(&s->monitors.liveness.reach, raft_members_now(s->raft),
 				       s->identity.id, s->config.election_ms));
 
+	/* A follower with a hung disk stays up to date from memory, until the leader pauses. */
+	bool hung_and_behind =
+		atomic_load(&s->health.disk_stalls) && stall_monitor_is_behind(&s->monitors.stall);
+
+	atomic_store(&s->monitors.liveness.cannot_follow, lost || t->failed || hung_and_behind);
 	lost |= s->config.degraded_serial && (disk_cuts_off(s) || t->majority_is_full);
 	atomic_store(&s->monitors.liveness.cut_off, lost);
 	if (lost)
@@ -532,6 +537,29 @@ static void watch_disk(struct store *s)
 			 s->config.data, STORE_STALL_S);
 	else
 		log_info("the disk of %s accepts writes again", s->config.data);
+}
+
+/* Reads Raft's status into t->status, and checks whether entries still commit. */
+static void watch_commits(struct store *s, struct turns *t, int64_t now_ns)
+{
+	raft_status(s->raft, &t->status);
+	const struct reporter *leader = report_monitor_find(&s->monitors.reports, t->status.leader);
+	const struct stall_sample sample = {
+		.has_leader = t->status.leader != 0 && !t->failed,
+		.log_last = t->status.log_last,
+		.commit = t->status.commit,
+		.applied = mvcc_applied(s->mvcc),
+		.leader_commit = leader ? leader->report.commit_index : 0,
+		.leader_stalled = leader && leader->report.commits_stalled,
+	};
+	const bool was_stalled = store_is_stalled(s);
+
+	stall_monitor_update(&s->monitors.stall, &sample, s->config.timeout_ns, now_ns);
+	if (!was_stalled && store_is_stalled(s))
+		log_warn("this node has seen no commit within timeout=, so it refuses new changes; "
+			 "see tallyctl status");
+	else if (was_stalled && !store_is_stalled(s) && sample.has_leader)
+		log_info("commits have resumed, so this node accepts changes again");
 }
 
 /* Asks another voter to lead, because this leader's disk is full. Writes wait during an attempt, so
@@ -651,8 +679,11 @@ static void run_replica_turn(struct store *s, struct turns *t, int64_t now_ns)
 	group_commit_operations(s, now_ns);
 	if (now_ns >= inflight_deferred_ns(s->pending))
 		inflight_hurry(s->pending); /* The delay for batching is over. */
+	/* Callers that replica_run wakes must already see that a stall has begun or ended. The
+	 * second call starts the timer for the entries that replica_run has appended. */
+	watch_commits(s, t, now_ns);
 	replica_run(s->replica);
-	raft_status(s->raft, &t->status);
+	watch_commits(s, t, now_ns);
 	cluster_version_tick(&s->monitors.version, s->mvcc, store_complete(s), now_ns);
 	snapshots_lead(s->snapshots, t->status.role == RAFT_LEADER);
 	publish_status(s, &t->status);

@@ -261,6 +261,7 @@ static void connect_parts(struct store *s)
 					  .mvcc = s->mvcc,
 					  .apply = s->apply,
 					  .disks = &m->disks,
+					  .stall = &m->stall,
 					  .clocks = &m->clocks,
 					  .own_uid = geteuid()};
 	s->throttle = (struct throttle){.admission = &s->admission, .resume = chunked_write_resume};
@@ -694,8 +695,12 @@ bool store_cut_off(struct store *s)
 
 bool store_cannot_follow(struct store *s)
 {
-	return store_cut_off(s) || atomic_load(&s->health.disk_stalls) ||
-	       atomic_load(&s->health.disk_error) != 0;
+	return s->mirror ? store_cut_off(s) : atomic_load(&s->monitors.liveness.cannot_follow);
+}
+
+bool store_is_stalled(struct store *s)
+{
+	return atomic_load(&s->monitors.stall.state) != STALL_NONE;
 }
 
 uint64_t store_log_last(struct store *s)

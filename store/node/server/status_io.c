@@ -129,6 +129,16 @@ static bool describe_full_member(const struct store *s, const struct cluster_sta
 	return m;
 }
 
+static const char *stall_text(struct store *s)
+{
+	if (atomic_load(&s->monitors.stall.state) == STALL_NODE)
+		return "this node has fallen behind: it receives no commits, so it refuses "
+		       "changes; "
+		       "check its disk and its network";
+	return "commits have stalled: no quorum has stored a write within timeout=, so changes are "
+	       "refused; tallyctl status shows whether a disk hangs";
+}
+
 /* Writes the health text for the most serious problem, or "ok". */
 static void describe_health(struct store *s, const struct raft_status *raft,
 			    const struct cluster_status *shown, const struct mvcc_stats *mvcc,
@@ -175,6 +185,8 @@ static void describe_health(struct store *s, const struct raft_status *raft,
 		return;
 	else if (admission_disk_is_full(&s->admission))
 		describe_full_disk(s, shown, out);
+	else if (admission_check_quorum(&s->admission) == -ETIMEDOUT)
+		snprintf(out->health, sizeof(out->health), "%s", stall_text(s));
 	else if (quota_is_reached(&s->admission, mvcc))
 		snprintf(out->health, sizeof(out->health),
 			 "quota reached: %" PRIu64 " bytes of live data, quota=%" PRIu64
@@ -455,6 +467,7 @@ static void build_own_report(struct store *s, struct member_report *r)
 	r->timer_delay_ms = s->monitors.timer_delay.median_ms;
 	r->disk_delay_ms = s->monitors.disk_delay.median_ms;
 	r->majority_us = s->monitors.contacts.majority_us;
+	r->commits_stalled = atomic_load(&s->monitors.stall.state) == STALL_CLUSTER;
 	r->certificate_expires_s = store_certificate_expiry(s);
 	memcpy(r->client, s->config.client, sizeof(r->client));
 	pthread_mutex_lock(&s->status.mutex);

@@ -178,6 +178,8 @@ void etcd_health(struct etcd_call *call)
 		health_known(call, &(struct command_result){0});
 	else if (store_cut_off(call->service->store))
 		health_send(call, ETCD_NO_LEADER);
+	else if (store_is_stalled(call->service->store))
+		health_send(call, etcd_error_from_errno(-ETIMEDOUT));
 	else
 		store_barrier(call->service->store, etcd_call_await(call, health_known));
 }

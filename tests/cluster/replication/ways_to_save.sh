@@ -1,7 +1,7 @@
 # The ordinary ways to save a file, for test_ways_to_save.c. These functions run with `set -e`.
 #
 # Each way has a file of its own name, which holds "old", and tries to make its last line "new".
-ways="redirect append tee cp install mv sed vim flock"
+ways="group redirect append tee cp install mv sed vim flock"
 
 prepare() {
 	echo new >new
@@ -11,6 +11,7 @@ prepare() {
 save_by() {
 	f=$2/$1
 	case $1 in
+	group) sh -c '{ echo "#"; sed s/new/#/ new; echo new; } >$0' $f ;;
 	redirect) sh -c 'echo "$(cat new)" >$0' $f ;;
 	append) sh -c 'echo "$(cat new)" >>$0' $f ;;
 	tee) tee $f <new >/dev/null ;;

@@ -79,6 +79,7 @@ static void a_report_can_grow_and_is_never_taken_for_room(void **state)
 	struct free_space room;
 	struct writer w = {0};
 	member_report_encode(&w, &r);
+	w.size--; /* A report of version 0.7.0 ends before commits_stalled. */
 	/* The options and the links follow the matches, and then 32 bytes of other fields. */
 	size_t matches_at = w.size - 38, links_at = w.size - 33;
 	assert_int_equal(member_report_decode((struct span){w.data, w.size}, &r), 0);

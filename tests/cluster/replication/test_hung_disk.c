@@ -1,0 +1,147 @@
+/* Tests what a cluster reports, and what keeps working, while a member's disk completes no sync.
+ * test_ways_to_save.c has the saves that begin during that time. */
+#include "tests/lib/disks.h"
+#include "tests/lib/files.h"
+#include "tests/lib/script.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+enum { N1, N2, N3 };
+
+/* Starts a cluster that n1 leads, with the file f. Scripts find etcd's API at $e1, $e2 and $e3. */
+static struct cluster *start_cluster(int members, const char *options)
+{
+	cluster_require();
+	struct cluster *c = cluster_new(members, path("election=3s,etcd_tls=off,%s", options));
+
+	for (int i = 0; i < members; i++) {
+		const char *address = path("127.0.0.1:%d", free_port());
+		snprintf(c->nodes[i].options, sizeof(c->nodes[i].options), "etcd=%s", address);
+		setenv(path("e%d", i + 1), address, 1);
+	}
+	disks_allow_delays(c);
+	cluster_start(c);
+	script_says(c, "echo old >$m1/f; ctl1 move-leader n1", NULL);
+	cluster_settle(c);
+	return c;
+}
+
+/* Lets the disk of n2 hang, until a first write has timed out. */
+static void stall_commits(struct cluster *c)
+{
+	disk_delay_syncs(c, N2, DISK_HANGS_MS);
+	script_refuses(c, "mkdir $m1/first", 1, "timed out");
+}
+
+static void resume_commits(struct cluster *c)
+{
+	disk_delay_syncs(c, N2, 0);
+	node_await_health(c, N1, "ok");
+}
+
+static void every_probe_reports_stalled_commits(void **state)
+{
+	(void)state;
+	const char *etcd_health = "curl -s -o /dev/null -w '%{http_code}' $e1/health";
+	struct cluster *c = start_cluster(2, "timeout=5s");
+
+	stall_commits(c);
+	script_says(c, "grep -c '^health: commits have stalled' $m1/@status", "1\n");
+	script_says(c, "grep ^tallyfs_healthy $m1/@metrics", "tallyfs_healthy 0\n");
+	script_says(c, "ctl1 status >said || echo $?; head -n 1 said",
+		    "3\nDown: no majority stores writes, so changes are refused.\n");
+	script_says(c, "ctl1 doctor 2>&1 | grep -c '^fault.*majority'", "1\n");
+	script_says(c, etcd_health, "503");
+	resume_commits(c);
+	script_says(c, etcd_health, "200");
+	script_says(c, "ctl1 status", NULL);
+}
+
+static void changes_refused_during_a_stall_never_take_effect(void **state)
+{
+	(void)state;
+	struct cluster *c = start_cluster(2, "timeout=5s");
+
+	stall_commits(c);
+	script_refuses(c, "chmod +x $m1/f", 1, "timed out");
+	script_refuses(c, "mv $m1/f $m1/g", 1, "timed out");
+	script_refuses(c, "ctl1 put f new", 3, "");
+	assert_int_equal(truncate(path("%s/f", c->nodes[N1].mount), 0), -1);
+	assert_int_equal(errno, ETIMEDOUT);
+	script_says(c, "cat $m1/f $m2/f", "old\nold\n");
+	resume_commits(c);
+	script_says(c, "mkdir $m1/later; test ! -x $m2/f; cat $m2/f", "old\n");
+}
+
+static void open_log_loses_no_line_during_a_stall(void **state)
+{
+	(void)state;
+	struct cluster *c = start_cluster(2, "timeout=5s");
+	int log = open(path("%s/f", c->nodes[N1].mount), O_WRONLY | O_APPEND | O_CLOEXEC);
+
+	stall_commits(c);
+	assert_int_equal(write(log, "line\n", 5), 5);
+	resume_commits(c);
+	assert_int_equal(close(log), 0);
+	script_says(c, "cat $m2/f", "old\nline\n");
+}
+
+static bool watch_has_printed(const struct cluster *c, const char *words)
+{
+	char *text = file_load(path("%s/watch", c->dir), &(size_t){0});
+	bool found = text && strstr(text, words);
+
+	free(text);
+	return found;
+}
+
+static bool watch_has_begun(void *c)
+{
+	return watch_has_printed(c, "old");
+}
+
+static bool watch_has_seen_the_change(void *c)
+{
+	return watch_has_printed(c, "changed");
+}
+
+static void etcd_watch_ends_only_when_its_hung_member_falls_behind(void **state)
+{
+	(void)state;
+	struct cluster *c = start_cluster(3, "timeout=30s,degraded=serial");
+	const char *const watch[] = {
+		"sh", "-c", "exec timeout 120 etcdctl --endpoints $e3 watch --rev 1 f", NULL};
+	const int pid = run_spawn(watch, path("%s/watch", c->dir));
+	int status;
+
+	assert_true(wait_until(watch_has_begun, c, CLUSTER_WAIT_MS));
+	disk_delay_syncs(c, N3, DISK_HANGS_MS);
+	script_says(c, "mkdir $m1/first", "");
+	node_await_health(c, N3, "disk has stalled");
+	assert_false(run_wait(pid, 2000, &status));
+	script_says(c, "echo changed >$m1/f", "");
+	assert_true(wait_until(watch_has_seen_the_change, c, CLUSTER_WAIT_MS));
+
+	/* The leader sends a follower only a few megabytes that it has not acknowledged. */
+	script_says(c, "head -c 8M /dev/urandom >$m1/large", "");
+	assert_true(run_wait(pid, CLUSTER_WAIT_MS, &status));
+	assert_true(watch_has_printed(c, "no leader"));
+	disk_delay_syncs(c, N3, 0);
+}
+
+int main(void)
+{
+#define STORY(f) cmocka_unit_test_teardown(f, cluster_teardown)
+	const struct CMUnitTest tests[] = {
+		STORY(every_probe_reports_stalled_commits),
+		STORY(changes_refused_during_a_stall_never_take_effect),
+		STORY(open_log_loses_no_line_during_a_stall),
+		STORY(etcd_watch_ends_only_when_its_hung_member_falls_behind),
+	};
+	return cmocka_run_group_tests(tests, NULL, NULL);
+}
