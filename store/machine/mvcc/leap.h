@@ -8,9 +8,10 @@
 
 #include "store/machine/mvcc/mvcc.h"
 
-/* Makes a revision that changes no file, and raises the store to format 8. Its number is the time
- * `now_ns` in microseconds, so it also exceeds the revisions of earlier restores of the same
- * backup. Only for the store of a new cluster, while no node runs on it. */
+/* Makes a revision that changes no file, and raises the store to format 8. Its number comes from
+ * the time `now_ns`, so it also exceeds the revisions of earlier restores of the same backup,
+ * unless those have averaged more than 10,000 revisions per second.
+ * Only for the store of a new cluster, while no node runs on it. */
 int mvcc_leap(struct mvcc *m, int64_t now_ns);
 /* --- Any thread may call these functions. They don't read the disk. --- */
 

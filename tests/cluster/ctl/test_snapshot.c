@@ -131,7 +131,7 @@ static void a_saved_store_is_restored_with_all_keys_and_history(void **state)
 	const int64_t began_ns = clock_wall_ns();
 	const unsigned long long restored =
 		number_in(ctl(0, path("snapshot restore %s %s", file, data)), "revision");
-	assert_in_range(restored, began_ns / 1000, clock_wall_ns() / 1000);
+	assert_in_range(restored, began_ns / 100000, clock_wall_ns() / 100000);
 	assert_non_null(strstr(ctl(1, path("snapshot restore %s %s", file, data)), "exists"));
 	start_on(c, 0, data);
 	close(lock_file(path("%s/dir/a", m)));

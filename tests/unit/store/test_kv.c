@@ -385,7 +385,7 @@ static void a_leap_hides_the_past_from_all_roots_and_keeps_it_for_files(void **s
 	uint64_t found;
 	put_key(w, "r", "k");
 	const int64_t time_ns = mvcc_last_time(w->m);
-	assert_int_equal(mvcc_leap(w->m, 5 * SECOND), 0);
+	assert_int_equal(mvcc_leap(w->m, 500 * SECOND), 0);
 	put_key(w, "r", "k");
 	/* This clock is behind the revision. */
 	assert_int_equal(mvcc_leap(w->m, SECOND), 0);
@@ -403,6 +403,16 @@ static void a_leap_hides_the_past_from_all_roots_and_keeps_it_for_files(void **s
 	assert_int_equal(RUN(w, .type = COMMAND_COMPACT, .compact.revision = 100), 0);
 	assert_int_equal(mvcc_revision_at(w->m, time_ns + 1, &found), 0);
 	assert_int_equal(found, 5000000);
+}
+
+static void a_leap_counts_units_of_100_microseconds(void **state)
+{
+	struct world *w = *state;
+	const int64_t now_ns = INT64_C(1800000000) * SECOND;
+	assert_int_equal(mvcc_leap(w->m, now_ns), 0);
+	assert_int_equal(mvcc_revision(w->m), 18000000000000);
+	assert_int_equal(mvcc_leap(w->m, now_ns + SECOND), 0);
+	assert_int_equal(mvcc_revision(w->m), 18000000010000);
 }
 
 static void a_batch_has_the_events_on_disk_and_those_in_memory(void **state)
@@ -638,6 +648,7 @@ int main(void)
 		TEST(swap_files_are_no_keys_from_format_8_on),
 		TEST(a_client_s_key_may_look_like_a_swap_file),
 		TEST(a_leap_hides_the_past_from_all_roots_and_keeps_it_for_files),
+		TEST(a_leap_counts_units_of_100_microseconds),
 		TEST(a_batch_has_the_events_on_disk_and_those_in_memory),
 		TEST(the_oldest_revision_has_its_events),
 		TEST(compact_hides_history_from_one_root_and_deletes_none),

@@ -12,6 +12,8 @@
 
 /* The distance of a leap if the clock is behind the revision. etcd's manual recommends it. */
 #define FALLBACK_REVISIONS UINT64_C(1000000000)
+/* Clients in Lua write numbers with 14 significant digits, and can't name a larger revision. */
+#define LUA_REVISION_MAX UINT64_C(99999999999999)
 
 static const struct span name = {"leaps", 5};
 
@@ -79,14 +81,24 @@ static int leap_read_top(struct mvcc *m, struct record *out)
 	return error == -ENOENT ? 0 : error;
 }
 
-/* Leaps to the revision that equals the clock in microseconds, by storing the root record `top`.
- * The revision's time is not from the clock, since a wrong time would stay in later revisions. */
-static void leap_commit(struct mvcc *m, struct record *top, uint64_t now_us)
+/* Returns the revision that follows `before`: the clock in units of 100 microseconds, which has 14
+ * digits until the year 2286. Version 0.7.0 counted microseconds. A store with such a number keeps
+ * that unit, because the fallback would give two restores of one backup the same revisions. */
+static uint64_t leap_target(uint64_t before, int64_t now_ns)
+{
+	const uint64_t unit_ns = before > LUA_REVISION_MAX ? 1000 : 100000;
+	const uint64_t now = (uint64_t)MAX(now_ns, 0) / unit_ns;
+	return now > before ? now : before + FALLBACK_REVISIONS;
+}
+
+/* Makes the leap's revision by storing the root record `top`. The revision's time is not from the
+ * clock, since a wrong time would stay in later revisions. */
+static void leap_commit(struct mvcc *m, struct record *top, int64_t now_ns)
 {
 	const uint64_t before = mvcc_revision(m);
 	const int64_t last_ns = mvcc_last_time(m);
 	mvcc_begin(m, mvcc_applied(m), m->state.term);
-	m->writing.main = now_us > before ? now_us : before + FALLBACK_REVISIONS;
+	m->writing.main = leap_target(before, now_ns);
 	mvcc_raise_format(m, MVCC_FORMAT_8);
 	writer_u64(&m->leaps, before);
 	writer_u64(&m->leaps, m->writing.main);
@@ -100,7 +112,7 @@ int mvcc_leap(struct mvcc *m, int64_t now_ns)
 	struct record top = {0};
 	int error = leap_read_top(m, &top);
 	if (!error)
-		leap_commit(m, &top, (uint64_t)MAX(now_ns, 0) / 1000);
+		leap_commit(m, &top, now_ns);
 	record_done(&top);
 	return error;
 }
