@@ -62,12 +62,17 @@ bool rolling_record_stop(struct rolling *r, uint64_t seen);
 void rolling_lift_stop(struct rolling *r);
 void rolling_end_turn(struct rolling *r);
 
+/* How far a stop may be ahead of the revision that was read along with it. */
+#define ROLLING_STOP_AHEAD_MAX 65536u
+
 /* Returns the newest revision that a failed run saw. Its lease `id` has only the lower 32 bits, so
  * the others come from `now`, the cluster's current revision. The last change of the watched path
- * can't supply them, because a restore may have advanced the revision far beyond it. */
+ * can't supply them, because a restore may have advanced the revision far beyond it. A stop from
+ * before a restore gets a number that the restore has skipped, so that the next change ends it. */
 static inline uint64_t rolling_stop_revision(uint64_t id, uint64_t now)
 {
-	return now + (uint64_t)(int64_t)(int32_t)(uint32_t)(id - now);
+	const uint64_t newest = now + ROLLING_STOP_AHEAD_MAX;
+	return newest - (uint32_t)(newest - id);
 }
 
 #endif

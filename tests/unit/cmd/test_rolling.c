@@ -19,10 +19,20 @@ static void a_stop_keeps_its_revision_after_a_leap(void **state)
 	assert_int_equal(rolling_stop_revision(TAG | (uint32_t)leap, leap - 1), leap);
 }
 
+static void a_stop_from_before_a_restore_is_older_than_the_next_change(void **state)
+{
+	const uint64_t first = UINT64_C(18000000000000);
+
+	(void)state;
+	for (uint64_t leap = first; leap < first + UINT32_MAX; leap += UINT32_MAX / 8)
+		assert_in_range(rolling_stop_revision(TAG | 7, leap + 1), 7, leap);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(a_stop_keeps_its_revision_after_a_leap),
+		cmocka_unit_test(a_stop_from_before_a_restore_is_older_than_the_next_change),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }
