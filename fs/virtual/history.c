@@ -6,6 +6,7 @@
 #include "fs/cache/entry.h"
 #include "fs/virtual/history_access.h"
 #include "store/machine/history/content.h"
+#include "store/machine/mvcc/leap.h"
 
 #include <errno.h>
 #include <stdio.h>
@@ -61,6 +62,8 @@ static int step_back(const struct request *rq, struct span key, uint64_t back, u
 /* Reads a key at a revision. Revision 0 gives -ENOENT, because the store would read the present. */
 static int get_at(const struct request *rq, struct span key, uint64_t rev, struct record *out)
 {
+	if (mvcc_is_lost(rq->fs->mvcc, rev))
+		return -ENODATA;
 	return rev ? past_get(rq, key, rev, 0, out) : -ENOENT;
 }
 

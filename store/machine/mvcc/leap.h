@@ -26,5 +26,9 @@ static inline uint64_t mvcc_before_gap(struct mvcc *m, uint64_t revision)
 {
 	return mvcc_with_gaps(m, mvcc_without_gaps(m, revision));
 }
+/* Returns true if a leap has skipped `revision`. Whoever takes a revision from a user must then
+ * fail with -ENODATA, as for compacted history. The reads of mvcc.h don't: they give the state
+ * before the gap, which is right for "revision - 1", but is not what the user once saw. */
+bool mvcc_is_lost(struct mvcc *m, uint64_t revision);
 
 #endif

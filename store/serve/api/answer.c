@@ -1,6 +1,8 @@
 /* Manages the buffers of a response, and builds the error responses that several handlers share. */
 #include "store/serve/api/handler.h"
 
+#include "store/machine/mvcc/leap.h"
+
 #include <errno.h>
 #include <stdarg.h>
 #include <stdio.h>
@@ -33,6 +35,17 @@ void answer_refuse(struct answer *a, int error, const char *format, ...)
 	a->head.error = error;
 	writer_raw(&a->text, line, strlen(line));
 	a->head.text = (struct span){a->text.data, a->text.size};
+}
+
+bool handler_refuses_lost(struct store *s, uint64_t rev, struct answer *out)
+{
+	if (!mvcc_is_lost(store_mvcc(s), rev))
+		return false;
+	answer_refuse(out, -ENODATA,
+		      "the cluster was restored or recovered, and has lost revision %llu: "
+		      "choose one from `tallyctl log`",
+		      (unsigned long long)rev);
+	return true;
 }
 
 void handler_refuse_read(struct store *s, struct span key, uint64_t rev, int error,

@@ -36,6 +36,10 @@ int handler_draft_command(struct store *s, const struct rpc_request *r, struct c
 		answer_refuse(out, -EBADMSG, "malformed step of a publish or rollback");
 		return -EBADMSG;
 	}
+	/* tallyctl has checked the revision, but the restore may have happened since. */
+	if ((step.verb == DRAFT_ROLLBACK || step.verb == DRAFT_REVERT) &&
+	    handler_refuses_lost(s, step.revision, out))
+		return -ENODATA;
 	return step.verb == DRAFT_ENTRIES ? draft_check_sizes(s, step.data, out) : 0;
 }
 

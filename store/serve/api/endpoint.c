@@ -188,14 +188,14 @@ static void pending_request_remove(struct pending_request *w)
 
 /* Refuses a watch that continues after a revision that a restore has lost, and returns true. A
  * watch may start at the leap itself. As after a compaction, the answer says where to resume. */
-static bool refuse_lost_watch(struct mvcc *m, uint64_t from, struct answer *out)
+static bool refuse_lost_watch(struct store *s, uint64_t from, struct answer *out)
 {
-	if (from - mvcc_before_gap(m, from) <= 1)
+	struct mvcc *m = store_mvcc(s);
+
+	if (!mvcc_is_lost(m, from) || !handler_refuses_lost(s, from - 1, out))
 		return false;
-	answer_refuse(out, -ENODATA,
-		      "the cluster was restored or recovered, and has lost revision %" PRIu64,
-		      from - 1);
-	out->head.revision = mvcc_last_leap(m);
+	/* The leap has no events, and the client reads the files at the previous revision. */
+	out->head.revision = mvcc_last_leap(m) + 1;
 	return true;
 }
 
@@ -208,7 +208,7 @@ static bool start_long_poll(struct endpoint *e, struct pending_request *incoming
 	int64_t now_ns = incoming->call.began_ns;
 
 	if (handler_read_blocked(e->store, &incoming->request, &e->answer) ||
-	    refuse_lost_watch(store_mvcc(e->store), incoming->request.rev, &e->answer) ||
+	    refuse_lost_watch(e->store, incoming->request.rev, &e->answer) ||
 	    !long_poll_begin(ws, &w, &incoming->request, now_ns, &e->answer))
 		return false;
 	if (long_poll_answer(ws, &w, now_ns, &e->answer)) {

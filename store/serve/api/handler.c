@@ -110,7 +110,9 @@ void handler_read(struct store *s, const struct rpc_request *r, struct answer *o
 {
 	ASSERT(r->type < REQUEST_TYPES && handlers[r->type].read);
 	answer_clear(out);
-	if (!handler_read_blocked(s, r, out))
+	const bool has_revision = request_info(r->type)->access == READS_FILES && r->rev != 0;
+	if (!handler_read_blocked(s, r, out) &&
+	    !(has_revision && handler_refuses_lost(s, r->rev, out)))
 		handlers[r->type].read(s, r, out);
 	out->head.text = (struct span){out->text.data, out->text.size};
 }

@@ -91,6 +91,8 @@ void handler_token(struct store *s, const struct rpc_request *r, const struct mi
 int handler_saves(struct mvcc *m, const struct rpc_request *r, struct answer *out);
 /* Returns the message for an errno with which the store has rejected a write. */
 const char *handler_error_text(int error);
+/* Returns true if a restore or a recovery has lost `rev`. `out` then holds the error -ENODATA. */
+bool handler_refuses_lost(struct store *s, uint64_t rev, struct answer *out);
 /* Builds the error response for a key or revision that the MVCC store could not read. */
 void handler_refuse_read(struct store *s, struct span key, uint64_t rev, int error,
 			 struct answer *out);

@@ -5,7 +5,6 @@
 #include "store/machine/history/content.h"
 #include "store/machine/history/undo.h"
 #include "store/machine/mvcc/copy.h"
-#include "store/machine/mvcc/leap.h"
 
 #include <errno.h>
 #include <inttypes.h>
@@ -184,10 +183,10 @@ int handler_saves(struct mvcc *m, const struct rpc_request *r, struct answer *ou
 		return 0;
 	}
 	if (q.question != ASK_UNDO_PATH && mvcc_last_stored(m, revision) != revision) {
-		answer_refuse(out, -ENOENT, "revision %" PRIu64 " %s", revision,
-			      mvcc_before_gap(m, revision) == revision
-				      ? "changed nothing in the paths of this mirror: ask a member"
-				      : "was skipped by a restore or a recovery: see tallyctl log");
+		answer_refuse(out, -ENOENT,
+			      "revision %" PRIu64
+			      " changed nothing in the paths of this mirror: ask a member",
+			      revision);
 		return 0;
 	}
 	if (q.question == ASK_REVISION)

@@ -68,7 +68,8 @@ void handler_key_done(struct store *s, const struct rpc_request *r,
 int handler_compact_command(struct store *s, const struct rpc_request *r, struct command *c,
 			    struct answer *out)
 {
-	(void)s;
+	if (handler_refuses_lost(s, r->rev, out))
+		return -ENODATA;
 	if (r->rev == 0) {
 		answer_refuse(out, -EINVAL, "compact: there is no revision 0");
 		return -EINVAL;

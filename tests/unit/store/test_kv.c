@@ -399,8 +399,13 @@ static void a_leap_hides_the_past_from_all_roots_and_keeps_it_for_files(void **s
 	for (uint64_t i = 0; i < 6; i++) {
 		assert_int_equal(mvcc_without_gaps(w->m, revisions[i]), i);
 		assert_int_equal(mvcc_with_gaps(w->m, i), revisions[i]);
+		assert_false(mvcc_is_lost(w->m, revisions[i]));
 	}
+	const uint64_t lost[] = {3, 100, 4999999, 5000002, 1005000000};
+	for (size_t i = 0; i < 5; i++)
+		assert_true(mvcc_is_lost(w->m, lost[i]));
 	assert_int_equal(RUN(w, .type = COMMAND_COMPACT, .compact.revision = 100), 0);
+	assert_false(mvcc_is_lost(w->m, 100));
 	assert_int_equal(mvcc_revision_at(w->m, time_ns + 1, &found), 0);
 	assert_int_equal(found, 5000000);
 }

@@ -65,6 +65,12 @@ uint64_t mvcc_with_gaps(struct mvcc *m, uint64_t count)
 	return revision;
 }
 
+bool mvcc_is_lost(struct mvcc *m, uint64_t revision)
+{
+	/* Version 0.7.0 can compact into a gap. Listings then give the oldest state that number. */
+	return mvcc_before_gap(m, revision) != revision && revision != mvcc_compact_revision(m);
+}
+
 /* A revision needs a record, so a leap stores the root directory's again, unchanged (RECORD_TOUCH).
  * If a salvage has dropped that record, this builds a new one with mode 0700, to be safe. */
 static int leap_read_top(struct mvcc *m, struct record *out)

@@ -1,0 +1,88 @@
+/* Tests that no path or command passes off the files of a backup as a revision that its restore has
+ * lost. The tests of etcd's API are in etcd/test_etcd_data.c. */
+#include "tests/lib/cluster.h"
+#include "tests/lib/files.h"
+#include "tests/lib/mirrors.h"
+#include "tests/lib/script.h"
+
+/* Restores a backup of revision 3, which loses the revisions 4 to 6. */
+static struct cluster *restored_cluster(void)
+{
+	struct cluster *c = mirrors_cluster(1, NULL);
+	script_says(c, "mkdir $m1/d; ctl1 put d/f kept; ctl1 snapshot save snap", NULL);
+	script_says(c, "for i in 4 5 6; do ctl1 put d/f lost$i; done", NULL);
+	script_says(c, "cat $m1/d/f@5", "lost5");
+	assert_int_equal(node_end(c, 0), 0);
+	script_says(c, "rm -r $d1; $ctl snapshot restore snap $d1", NULL);
+	node_start(c, 0);
+	script_says(c, "ctl1 put d/f new", NULL);
+	return c;
+}
+
+static void paths_of_a_lost_revision_fail_with_enodata(void **state)
+{
+	(void)state;
+	static const char *const paths[] = {"d/f@4", "d/f@5",  "d/f@/5",
+					    "d@5/f", "@5/d/f", "d/@5/@watch"};
+	struct cluster *c = restored_cluster();
+	for (size_t i = 0; i < sizeof(paths) / sizeof(*paths); i++)
+		script_refuses(c, path("head -c1 $m1/%s", paths[i]), 1, "No data available");
+}
+
+static void commands_refuse_a_lost_revision(void **state)
+{
+	(void)state;
+	static const char *const commands[] = {
+		"get d/f --rev 4",
+		"get d --prefix --rev 5",
+		"get d/f@5",
+		"log d@5",
+		"blame d/f@5",
+		"show 5",
+		"diff 5",
+		"diff 3 5 d",
+		"undo 5",
+		"rollback d 5",
+		"rollback --dry-run d 5",
+		"compact 5",
+		"compact --dry-run 5",
+		"watch d --rev 5",
+		"watch d@4",
+	};
+	struct cluster *c = restored_cluster();
+	for (size_t i = 0; i < sizeof(commands) / sizeof(*commands); i++)
+		script_refuses(c, path("ctl1 %s", commands[i]), 1, "has lost revision");
+	script_says(c, "cat $m1/d/f $m1/d/f@3", "newkept");
+}
+
+static void a_mirror_refuses_a_lost_revision(void **state)
+{
+	(void)state;
+	struct cluster *c = restored_cluster();
+	mirror_up(c, mirror_key_file(c, 0, "all"), "1", NULL);
+	script_refuses(c, "cat $m2/d/f@5", 1, "No data available");
+	script_refuses(c, "ctl2 get d/f --rev 5", 1, "compacted");
+}
+
+static void history_reaches_across_lost_revisions(void **state)
+{
+	(void)state;
+	struct cluster *c = restored_cluster();
+	script_says(c, "cat $m1/d/f@-1 $m1/d/f@/3", "keptkept");
+	script_says(c, "{ ctl1 diff 3 d; ctl1 diff d/f@-1; } | grep -cx -e -kept", "2\n");
+	script_says(c, "ctl1 blame d/f; ctl1 log --all; ctl1 log -p; ctl1 show d", NULL);
+	script_says(c, "ctl1 undo d/f >said 2>&1; cat $m1/d/f", "kept");
+	script_says(c, "rm $m1/d/f; ctl1 rollback d 3 >said 2>&1; cat $m1/d/f", "kept");
+}
+
+int main(void)
+{
+#define STORY(f) cmocka_unit_test_teardown(f, cluster_teardown)
+	const struct CMUnitTest tests[] = {
+		STORY(paths_of_a_lost_revision_fail_with_enodata),
+		STORY(commands_refuse_a_lost_revision),
+		STORY(a_mirror_refuses_a_lost_revision),
+		STORY(history_reaches_across_lost_revisions),
+	};
+	return cmocka_run_group_tests(tests, NULL, NULL);
+}
