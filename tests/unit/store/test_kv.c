@@ -5,6 +5,7 @@
 #include "store/machine/kv/floor.h"
 #include "store/machine/kv/query.h"
 #include "store/machine/mvcc/copy.h"
+#include "store/machine/mvcc/internal.h"
 #include "store/machine/mvcc/leap.h"
 #include "store/machine/state/user_share.h"
 
@@ -420,6 +421,22 @@ static void a_leap_counts_units_of_100_microseconds(void **state)
 	assert_int_equal(mvcc_revision(w->m), 18000000010000);
 }
 
+/* Otherwise, two restores of one backup would get the same number. */
+static void a_leap_from_16_digits_still_follows_the_clock(void **state)
+{
+	struct world *w = *state;
+	struct record top;
+	assert_int_equal(mvcc_get(w->m, text(""), 0, &top), 0);
+	mvcc_begin(w->m, mvcc_applied(w->m), w->m->state.term);
+	w->m->writing.main = 1799000000000000; /* As after a restore by 0.7.0. */
+	top.flags = RECORD_TOUCH;
+	mvcc_put(w->m, &top);
+	mvcc_end(w->m, 0);
+	record_done(&top);
+	assert_int_equal(mvcc_leap(w->m, INT64_C(1800000000) * SECOND), 0);
+	assert_int_equal(mvcc_revision(w->m), 1800000000000000);
+}
+
 static void a_batch_has_the_events_on_disk_and_those_in_memory(void **state)
 {
 	struct world *w = *state;
@@ -654,6 +671,7 @@ int main(void)
 		TEST(a_client_s_key_may_look_like_a_swap_file),
 		TEST(a_leap_hides_the_past_from_all_roots_and_keeps_it_for_files),
 		TEST(a_leap_counts_units_of_100_microseconds),
+		TEST(a_leap_from_16_digits_still_follows_the_clock),
 		TEST(a_batch_has_the_events_on_disk_and_those_in_memory),
 		TEST(the_oldest_revision_has_its_events),
 		TEST(compact_hides_history_from_one_root_and_deletes_none),
