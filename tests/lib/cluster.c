@@ -150,27 +150,6 @@ void cluster_start(struct cluster *c)
 	cluster_leader(c);
 }
 
-static bool is_upgradable(void *ctx)
-{
-	const struct cluster_node *n = ctx;
-	struct run_result r;
-	run_shell(&r,
-		  "data=%s file=%s/probe ctl='%s'; echo >$file && rm -f $file $data.snapshot && "
-		  "\"$ctl\" --endpoints $data snapshot save $data.snapshot && "
-		  "\"$ctl\" snapshot status $data.snapshot",
-		  n->data, n->mount, tallyctl_binary());
-	bool saved = r.status == 0;
-	run_done(&r);
-	return saved;
-}
-
-void cluster_await_upgradable(struct cluster *c)
-{
-	for (int i = 0; i < c->count; i++)
-		if (!wait_until(is_upgradable, &c->nodes[i], CLUSTER_WAIT_MS))
-			cluster_fail("the data of %s stays too old", c->nodes[i].name);
-}
-
 struct cluster *cluster_up(int count, const char *options)
 {
 	cluster_require();
@@ -538,8 +517,7 @@ static struct progress progress_of(const struct cluster_node *n)
 	snprintf(name, sizeof(name), "%s/@metrics", n->mount);
 	if (!mount_answers(n->mount) || file_read(name, text, sizeof(text)) <= 0)
 		return (struct progress){0};
-	/* Release 0.6.0 lacks the metric "settled". */
-	return (struct progress){.settled = metric(text, "settled") != 0,
+	return (struct progress){.settled = metric(text, "settled") == 1,
 				 .applied = metric(text, "raft_applied_index"),
 				 .logged = metric(text, "raft_last_index"),
 				 .commands = metric(text, "pending_commands"),

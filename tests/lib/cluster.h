@@ -74,9 +74,6 @@ int cluster_add_node(struct cluster *c);
 const char *cluster_secret(struct cluster *c);
 /* Starts every node, and waits until all are mounted and a leader is elected. */
 void cluster_start(struct cluster *c);
-/* Writes until all members of a new cluster of the last release have its format. Before that, their
- * data can't always be told from older data, and today's programs may refuse it. */
-void cluster_await_upgradable(struct cluster *c);
 /* Calls cluster_require, cluster_new and cluster_start. */
 struct cluster *cluster_up(int count, const char *options);
 int cluster_teardown(void **state);
@@ -122,8 +119,7 @@ int cluster_leader(struct cluster *c);
  *    moved directories, and has raised the inotify events.
  *
  * It does not wait for what a timer starts: the writeback of an open file, a retry, an expiry,
- * compaction, or the commit to LMDB. Calls that wait for a lock or for @watch don't hold it up. A
- * daemon of release 0.6.0 only has to apply the log. */
+ * compaction, or the commit to LMDB. Calls that wait for a lock or for @watch don't hold it up. */
 void cluster_settle(struct cluster *c);
 /* Like cluster_settle, but only for what node i has applied already. The node may be cut off. */
 void node_settle(struct cluster *c, int i);

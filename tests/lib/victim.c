@@ -137,7 +137,7 @@ const char *previous_tallyfs(void)
 		given && *given ? path("%s/tallyfs", given) : build_file("previous/tallyfs");
 
 	if (access(program, X_OK) < 0) {
-		printf("# skip: the programs of 0.6.0 are missing: make previous\n");
+		printf("# skip: the programs of 0.7.0 are missing: make previous\n");
 		skip();
 	}
 	return program;
@@ -147,7 +147,6 @@ void victim_up_previous(int count, const char *options)
 {
 	victim.program = previous_tallyfs();
 	victim_up(count, options);
-	cluster_await_upgradable(victim.cluster);
 	victim.program = NULL;
 }
 

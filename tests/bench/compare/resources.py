@@ -88,9 +88,9 @@ def wear(work):
     for history in HISTORIES:
         for role in "member", "mirror":
             old, new = (counts[label, history, role] for label in BUILDS)
-            for name, aim in ("kib", ">= 4"), ("flushes", ">= 0.95"):
+            for name in "kib", "flushes":
                 expect_less(f"{role}, {history}: {name} per save",
-                            old[name] / saves, new[name] / saves, aim)
+                            old[name] / saves, new[name] / saves, AS_FAST)
     if ETCD:
         etcd, new = (counts[label, "young", "member"]["kib"] / saves for label in ("etcd", "new"))
         expect_less("member, young: kib per save", etcd, new, ">= 2", ("etcd", "new"))
@@ -145,7 +145,7 @@ def slow_disk(_):
                 cluster.leader = cluster.nodes[leader]
                 cluster.restore_leader()
             for name, measure in ("save", saves_on_slow_member), ("open", opens_on_slow_member):
-                Pairs(f"{name} on a slow {role}", sides, measure).expect_less("ms", ">= 5")
+                Pairs(f"{name} on a slow {role}", sides, measure).expect_less("ms", AS_FAST)
             if any(cluster.leader.status()["role"] != "leader" for cluster in sides.values()):
                 raise Unmeasured("the leader has changed")
 
@@ -169,7 +169,7 @@ def idle_memory(work):
             time.sleep(REST_SECONDS)
             old, new = (max(node.proc_field("status", "RssAnon") for node in cluster.nodes) / 1024
                         for cluster in sides.values())
-            expect_less(f"idle after {title}: MiB", old, new, ">= 3")
+            expect_less(f"idle after {title}: MiB", old, new, AS_FAST)
 
 
 class Copy:
@@ -183,11 +183,8 @@ class Copy:
         node, command = self.cluster.follower(), ("--", "touch", self.ran)
         tallyctl = ("env", f"TALLYCTL_STATE={self.disk.path}/state",
                     self.cluster.build / "tallyctl", "--endpoints", node.data)
-        if "--copy-to" in run(*tallyctl, "help", "on-change"):  # Version 0.6.0 has no adopt.
-            follow = "on-change", node.mount / "etc", "--copy-to", self.path, *command
-        else:
-            run(*tallyctl, "adopt", self.path, "--name", "etc", "--no-service", *command)
-            follow = "pull", self.path, "--follow"
+        run(*tallyctl, "adopt", self.path, "--name", "etc", "--no-service", *command)
+        follow = "pull", self.path, "--follow"
         self.log = self.cluster.dir / "copy.log"
         with open(self.log, "w") as log:
             self.process = subprocess.Popen([*self.wrapper, *tallyctl, *follow],
@@ -246,10 +243,10 @@ def install(work):
     change(names, "first")
     with old_and_new(PATIENT) as clusters, contextlib.ExitStack() as stack:
         copies = start_copies(stack, clusters, work, *slow_syncs(SLOW_COPY_SYNC_MS))
-        for changed, aim in (names, ">= 4"), (names[:1], AS_FAST):
+        for changed in names, names[:1]:
             Pairs(f"install of {len(changed)} of {len(names)} files", copies,
                   lambda copy, turn: measure(copy, changed, turn),
-                  count=3).expect_less("seconds", aim)
+                  count=3).expect_less("seconds", AS_FAST)
 
 
 def wire_bytes(cluster):
@@ -273,7 +270,7 @@ def idle(work):
     (work / "file").write_text("x")
     with wired() as clusters, contextlib.ExitStack() as stack:
         old, new = idle_rates(clusters, wire_bytes)
-        expect_less("idle leader: KB per second", old / 1000, new / 1000, ">= 1.5")
+        expect_less("idle leader: KB per second", old / 1000, new / 1000, AS_FAST)
         old, new = idle_rates(start_copies(stack, clusters, work), Copy.wakeups)
         verdict(f"idle copy: wakeups per second, {old:.1f} old; new", new, "< 5")
 

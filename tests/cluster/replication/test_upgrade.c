@@ -1,4 +1,4 @@
-/* Tests that today's programs read the data directories and a snapshot of version 0.6.0, and can
+/* Tests that today's programs read the data directories and snapshots of 0.7.0 and 0.6.0, and can
  * write on. They must refuse those of older versions.
  *
  * tests/fixtures/make.sh made all of them. It did the same work in two directories. In data.tar.gz,
@@ -14,7 +14,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-#define FIXTURES "tests/fixtures/0.6.0"
+#define FIXTURES "tests/fixtures/0.7.0"
+#define OLDER "tests/fixtures/0.6.0"
 #define TOO_OLD "tests/fixtures/0.5.0"
 #define REMEDY "upgrade through 0.6.0"
 /* The fixtures grow older every day, so history is kept by count and not by age. */
@@ -28,13 +29,19 @@ struct printed {
 	const char *logged_lease;
 };
 
-static const struct printed made = {"b056f653e0bf2101 51\n", "293e196a89dd0ef9",
-				    "1c27c51e9aca8f6d"};
-static const struct printed upgraded = {"6a43159bc4b6dbb0 52\n", "1a894e5b994a73d5",
-					"004562ae3802ab7b"};
-static const struct printed upgraded_twice = {"a6d68aaf61d92934 53\n", "9dbdbcd9945904f9",
-					      "59277593ab75a30a"};
-static const struct printed oldest = {"295f3b3c801f7932 55\n", "22639fa54c85ee32",
+static const struct printed made = {"c6267776d9434b25 51\n", "04a75c35e7a78118",
+				    "5595fa2628d93604"};
+static const struct printed older = {"b056f653e0bf2101 51\n", "293e196a89dd0ef9",
+				     "1c27c51e9aca8f6d"};
+static const struct printed upgraded = {"36ede2aa3cf598db 52\n", "293e196a89dd0ef9",
+					"1c27c51e9aca8f6d"};
+static const struct printed older_upgraded = {"6a43159bc4b6dbb0 52\n", "1a894e5b994a73d5",
+					      "004562ae3802ab7b"};
+static const struct printed upgraded_twice = {"c8566b8d5cb8341b 53\n", "1a894e5b994a73d5",
+					      "004562ae3802ab7b"};
+static const struct printed older_upgraded_twice = {"a6d68aaf61d92934 53\n", "9dbdbcd9945904f9",
+						    "59277593ab75a30a"};
+static const struct printed oldest = {"be1f6165c3533830 56\n", "22639fa54c85ee32",
 				      "83bbe053dde7cb27"};
 
 struct expectation {
@@ -150,13 +157,30 @@ static void old_data_directory_is_read(void **state)
 	check_and_write_on(node_with_data(FIXTURES "/data.tar.gz"), &made);
 }
 
+static void data_from_two_releases_ago_is_read(void **state)
+{
+	(void)state;
+	check_and_write_on(node_with_data(OLDER "/data.tar.gz"), &older);
+}
+
+/* A new cluster of 0.6.0 has the records of 0.5.0 at first, but no lock.mdb. */
+static void a_new_cluster_with_format_6_is_read_and_backed_up(void **state)
+{
+	(void)state;
+	struct cluster *c = node_with_data(TOO_OLD "/data.tar.gz");
+	script_says(c, "rm $d1/store/lock.mdb", "");
+	cluster_start(c);
+	EXPECT(c, old_state);
+	script_says(c, "ctl1 snapshot save new && $ctl snapshot status new", NULL);
+}
+
 static void records_from_before_an_earlier_upgrade_are_read(void **state)
 {
 	(void)state;
 	check_and_write_on(node_with_data(FIXTURES "/upgraded.tar.gz"), &upgraded);
 }
 
-static void records_from_before_four_upgrades_are_read(void **state)
+static void records_from_before_five_upgrades_are_read(void **state)
 {
 	(void)state;
 	check_and_write_on(node_with_data(FIXTURES "/oldest.tar.gz"), &oldest);
@@ -185,6 +209,14 @@ static void old_attributes_are_converted_even_above_the_quota(void **state)
 
 /* This log has the commands of 0.4.0, 0.5.0 and 0.6.0, all of which 0.6.0 applies. */
 static void commands_of_formats_5_and_6_give_the_same_store(void **state)
+{
+	(void)state;
+	struct cluster *c = node_with_data(OLDER "/upgraded-twice.tar.gz");
+	shell(path("rm -r %s/store", c->nodes[0].data));
+	check_and_write_on(c, &older_upgraded_twice);
+}
+
+static void commands_of_formats_6_to_8_give_the_same_store(void **state)
 {
 	(void)state;
 	struct cluster *c = node_with_data(FIXTURES "/upgraded-twice.tar.gz");
@@ -219,22 +251,32 @@ static void a_new_member_gets_a_snapshot_instead_of_old_commands(void **state)
 	script_says(c, path("grep -c 'installed a snapshot' %s", c->nodes[added].log), "1\n");
 }
 
-static void old_snapshot_is_restored(void **state)
+static void restore_and_check(const char *fixtures, struct printed restored)
 {
-	(void)state;
 	cluster_require();
 	struct cluster *c = cluster_new(1, OPTIONS);
 	const char *file = path("%s/snapshot", c->dir);
-	shell(path("gzip -dc " FIXTURES "/snapshot.gz >%s", file));
+	shell(path("gzip -dc %s/snapshot.gz >%s", fixtures, file));
 	assert_string_equal(
 		shell(path("'%s' snapshot status %s | grep ^revision", tallyctl_binary(), file)),
 		"revision: 51\n");
 	/* The new revision comes from the clock, and is a part of the hash. */
-	struct printed restored = made;
 	restored.hash_and_revision =
 		shell(path("'%s' snapshot restore %s %s | sed -n 's/^revision://p'",
 			   tallyctl_binary(), file, c->nodes[0].data));
 	check_and_write_on(c, &restored);
+}
+
+static void old_snapshot_is_restored(void **state)
+{
+	(void)state;
+	restore_and_check(FIXTURES, made);
+}
+
+static void snapshot_from_two_releases_ago_is_restored(void **state)
+{
+	(void)state;
+	restore_and_check(OLDER, older);
 }
 
 /* Starts node i with `options`, and expects a refusal that changes nothing in its DATA. */
@@ -289,9 +331,9 @@ static void a_log_with_an_old_command_to_apply_is_refused(void **state)
 static void an_old_store_with_an_upgraded_log_is_read(void **state)
 {
 	(void)state;
-	struct cluster *c = node_with_data(FIXTURES "/upgraded.tar.gz");
+	struct cluster *c = node_with_data(OLDER "/upgraded.tar.gz");
 	shell(path("tar -C %s -xzf " TOO_OLD "/data.tar.gz ./store", c->nodes[0].data));
-	check_and_write_on(c, &upgraded);
+	check_and_write_on(c, &older_upgraded);
 }
 
 /* The stores of mirrors are alike in all versions. Only 0.3.0 does not record the machine. */
@@ -330,11 +372,15 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		STORY(old_data_directory_is_read),
 		STORY(records_from_before_an_earlier_upgrade_are_read),
-		STORY(records_from_before_four_upgrades_are_read),
+		STORY(records_from_before_five_upgrades_are_read),
 		STORY(old_attributes_are_converted_even_above_the_quota),
 		STORY(commands_of_formats_5_and_6_give_the_same_store),
 		STORY(a_new_member_gets_a_snapshot_instead_of_old_commands),
 		STORY(old_snapshot_is_restored),
+		STORY(snapshot_from_two_releases_ago_is_restored),
+		STORY(data_from_two_releases_ago_is_read),
+		STORY(a_new_cluster_with_format_6_is_read_and_backed_up),
+		STORY(commands_of_formats_6_to_8_give_the_same_store),
 		STORY(data_that_was_never_upgraded_is_refused_and_left_alone),
 		STORY(data_of_an_even_older_version_is_refused),
 		STORY(a_log_with_an_old_command_to_apply_is_refused),

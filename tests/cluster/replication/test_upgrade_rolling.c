@@ -1,4 +1,4 @@
-/* Tests a rolling upgrade of three nodes from version 0.6.0 to today's programs, while clients
+/* Tests a rolling upgrade of three nodes from version 0.7.0 to today's programs, while clients
  * write through the mounts and etcd's API, and a mirror follows. Also tests new clusters, new
  * members and mirrors with both versions.
  *
@@ -29,7 +29,7 @@
 #include <unistd.h>
 
 #define NODES 3
-#define OLD_VERSION "0.6.0"
+#define OLD_VERSION "0.7.0"
 /* On a slow machine, no lock may run out, and no idle file may get an extra version. */
 #define OPTIONS "election=1s,timeout=25s,lock_ttl=60s,publish_idle=0"
 
@@ -323,7 +323,6 @@ static struct cluster *old_cluster(const char *options)
 	}
 	for (int i = 0; i < NODES; i++)
 		node_wait(c, i);
-	cluster_await_upgradable(c);
 	return c;
 }
 
@@ -363,6 +362,9 @@ static void upgrade_under(int leader)
 
 	make_leader(c, leader);
 	restart(c, last, TERMINATE, NEW);
+	/* Both versions have the same format, so a member can go back even now. */
+	restart(c, 1, TERMINATE, OLD);
+	restart(c, 1, TERMINATE, NEW);
 	mirror_sync(c, mirror);
 	assert_int_equal(node_end(c, mirror), 0);
 	start_version(c, mirror, NEW);
@@ -389,10 +391,10 @@ static void upgrade_under_a_new_leader(void **state)
 	upgrade_under(0);
 }
 
-/* Starts n1 and n2 of a new cluster of the old version, and writes. They issue commands of format
- * 6, because they have never heard n3. Today's tallyctl refuses their snapshots. */
-static struct cluster *old_cluster_with_format_6(void)
+/* n1 and n2 issue commands of format 7 until they have heard n3, which gets those from the log. */
+static void a_cluster_is_upgraded_before_its_last_founder_starts(void **state)
 {
+	(void)state;
 	require_old_programs();
 	struct cluster *c = cluster_new(NODES, OPTIONS);
 	spawn_version(c, 0, OLD);
@@ -402,36 +404,14 @@ static struct cluster *old_cluster_with_format_6(void)
 		    "echo one >$m1/f; mkdir $m2/d; seq 200000 >$m2/d/large; mv $m1/d $m1/e;"
 		    "ctl1 put e/g two; chmod 600 $m2/e/g; flock $m2/f rm $m2/e/g",
 		    NULL);
-	assert_null(try_shell(path("'%s' --endpoints %s snapshot save %s/file",
-				   old_program("tallyctl"), c->nodes[0].data, c->dir)));
-	script_refuses(c, "$ctl snapshot status file", 1, "upgrade through 0.6.0");
-	return c;
-}
-
-/* Starts n3 with today's programs. It gets the commands of format 6 from the log. */
-static void expect_third_member(struct cluster *c)
-{
+	script_says(c, "ctl1 snapshot save old && $ctl snapshot status old", NULL);
+	node_kill(c, 1);
+	start_version(c, 1, NEW);
+	script_says(c, "ctl2 snapshot save new && $ctl snapshot status new", NULL);
 	start_version(c, 2, NEW);
 	script_says(c, "echo two >>$m3/f; echo three >>$m1/f", "");
 	script_says(c, "cat $m2/f; seq 200000 | cmp - $m3/e/large", "one\ntwo\nthree\n");
 	expect_equal_and_healthy(c);
-}
-
-static void a_cluster_that_still_uses_format_6_is_upgraded(void **state)
-{
-	(void)state;
-	struct cluster *c = old_cluster_with_format_6();
-	node_kill(c, 1);
-	start_version(c, 1, NEW);
-	/* The store still has format 6, but this version must be able to restore what it saves. */
-	script_says(c, "ctl2 snapshot save new && $ctl snapshot status new", NULL);
-	expect_third_member(c);
-}
-
-static void a_late_founder_joins_a_cluster_that_still_uses_format_6(void **state)
-{
-	(void)state;
-	expect_third_member(old_cluster_with_format_6());
 }
 
 /* A node that first listens on a network tells its cluster the address a moment after its start. */
@@ -451,7 +431,7 @@ static void a_new_member_joins_an_old_leader_with_the_oldest_data(void **state)
 	struct cluster *c = cluster_new(1, OPTIONS);
 	struct cluster_node *old = &c->nodes[0];
 	assert_null(
-		try_shell(path("tar -C %s -xzf tests/fixtures/0.6.0/oldest.tar.gz", old->data)));
+		try_shell(path("tar -C %s -xzf tests/fixtures/0.7.0/oldest.tar.gz", old->data)));
 	old->port = free_port();
 	snprintf(old->options, sizeof(old->options), "retain=1000,listen=127.0.0.1:%d", old->port);
 	start_version(c, 0, OLD);
@@ -482,7 +462,6 @@ static void kept_mounts_are_taken_over(void **state)
 		spawn_version(c, i, OLD);
 	for (int i = 0; i < NODES; i++)
 		node_wait(c, i);
-	cluster_await_upgradable(c);
 	script_says(c, "mkdir $m1/d; seq 2 >$m1/d/f; mkfifo n1.go n2.go n3.go", "");
 	for (int i = 0; i < NODES; i++) {
 		const struct cluster_node *n = &c->nodes[i];
@@ -661,18 +640,18 @@ static void end_follower(int pid)
 	assert_true(run_wait(pid, CLUSTER_WAIT_MS, &status));
 }
 
-static int follow_copy(const struct cluster *c, const char *program, const char *command)
+static int follow_copy(const struct cluster *c, const char *program)
 {
 	return load_spawn(
 		c, "copy",
-		path("TALLYCTL_STATE=$PWD/state exec '%s' %s --follow etc/web", program, command));
+		path("TALLYCTL_STATE=$PWD/state exec '%s' pull --follow etc/web", program));
 }
 
 /* Replaces the old service of the copy, `follower`, by today's. */
 static void take_over_copy(struct cluster *c, int follower)
 {
 	end_follower(follower);
-	follower = follow_copy(c, tallyctl_binary(), "pull");
+	follower = follow_copy(c, tallyctl_binary());
 	expect_services(c, "copy");
 	end_follower(follower);
 }
@@ -686,16 +665,17 @@ static void open_logs_locks_watches_and_a_copy_outlast_the_upgrade(void **state)
 				   c->nodes[1].data);
 	const char *reload = "cp $PWD/etc/web/conf $PWD/live";
 	start_version(c, mirror, OLD);
-	script_says(c,
-		    path("mkdir -p etc/web; echo first | tee etc/web/conf $m1/lock $m1/log2;"
-			 "TALLYCTL_STATE=$PWD/state %s adopt etc/web -- %s 2>&1;"
-			 "sed -n 's/^revision: //p' $m2/@status >start",
-			 old_ctl, reload),
-		    NULL);
+	script_says(
+		c,
+		path("mkdir -pm700 etc/web; echo first | tee etc/web/conf $m1/lock $m1/log2;"
+		     "TALLYCTL_STATE=$PWD/state %s adopt --private --name web etc/web -- %s 2>&1;"
+		     "sed -n 's/^revision: //p' $m2/@status >start",
+		     old_ctl, reload),
+		NULL);
 	mirror_sync(c, mirror);
 	const int watches[] = {load_spawn(c, "watch1", "exec cat $m1/@$(cat start)/@watch"),
 			       load_spawn(c, "watch4", "exec cat $m4/@$(cat start)/@watch")};
-	int follower = follow_copy(c, old_program("tallyctl"), "adopt");
+	int follower = follow_copy(c, old_program("tallyctl"));
 	int status, pids[SERVICE_COUNT];
 	for (size_t i = 0; i < SERVICE_COUNT; i++)
 		pids[i] = load_spawn(c, path("load%zu", i), SERVICES[i]);
@@ -741,7 +721,6 @@ static struct cluster *mixed_pair(void)
 	spawn_version(c, 0, OLD);
 	start_version(c, 1, OLD);
 	node_wait(c, 0);
-	cluster_await_upgradable(c);
 	script_says(c, "mkdir $m1/web; echo one >$m1/web/f", "");
 	assert_int_equal(node_end(c, 1), 0);
 	start_version(c, 1, NEW);
@@ -859,8 +838,7 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		STORY(upgrade_under_an_old_leader),
 		STORY(upgrade_under_a_new_leader),
-		STORY(a_cluster_that_still_uses_format_6_is_upgraded),
-		STORY(a_late_founder_joins_a_cluster_that_still_uses_format_6),
+		STORY(a_cluster_is_upgraded_before_its_last_founder_starts),
 		STORY(a_new_member_joins_an_old_leader_with_the_oldest_data),
 		STORY(kept_mounts_are_taken_over),
 		STORY(no_mount_is_replaced_under_load),
