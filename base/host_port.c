@@ -1,7 +1,6 @@
 /* Parses HOST:PORT, and chooses among the IPv4 and IPv6 addresses of a name. */
 #include "base/host_port.h"
 
-#include "base/error.h"
 #include "base/loopback.h"
 
 #include <arpa/inet.h>
@@ -243,7 +242,9 @@ int host_port_resolve_local(const char *text, char numeric[HOST_PORT_NUMERIC_BYT
 	return resolve_best(text, rank_local, numeric);
 }
 
-int host_port_can_bind(const char *numeric)
+/* Returns a TCP socket that is bound to the numeric address, or a negative errno. With `freebind`,
+ * the address may be missing or tentative. IP_FREEBIND applies to IPv6 sockets too. */
+static int bind_numeric(const char *numeric, bool freebind)
 {
 	const struct addrinfo hints = {.ai_socktype = SOCK_STREAM, .ai_flags = AI_NUMERICHOST};
 	struct addrinfo *a = NULL;
@@ -254,56 +255,47 @@ int host_port_can_bind(const char *numeric)
 	if (!host_port_split(numeric, host, &port) ||
 	    getaddrinfo(host, strrchr(numeric, ':') + 1, &hints, &a) != 0)
 		return -EINVAL;
-	int fd = socket(a->ai_family, SOCK_STREAM | SOCK_CLOEXEC, 0);
+	int fd = socket(a->ai_family, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
+	if (fd >= 0 && freebind)
+		setsockopt(fd, IPPROTO_IP, IP_FREEBIND, &on, sizeof(on));
 	bool bound = fd >= 0 && setsockopt(fd, SOL_SOCKET, SO_REUSEADDR, &on, sizeof(on)) == 0 &&
 		     bind(fd, a->ai_addr, a->ai_addrlen) == 0;
-	int error = bound ? 0 : -errno;
-	if (fd >= 0)
+	int result = bound ? fd : -errno;
+	if (fd >= 0 && !bound)
 		close(fd);
 	freeaddrinfo(a);
-	return error;
+	return result;
 }
 
-/* Returns a listening socket, or a negative errno. */
-static int listen_at(const struct addrinfo *a, int backlog)
+int host_port_can_bind(const char *numeric)
 {
-	int on = 1;
+	int fd = bind_numeric(numeric, false);
 
-	int fd = socket(a->ai_family, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
 	if (fd < 0)
-		return -errno;
-	if (setsockopt(fd, SOL_SOCKET, SO_REUSEADDR, &on, sizeof(on)) == 0 &&
-	    bind(fd, a->ai_addr, a->ai_addrlen) == 0 && listen(fd, backlog) == 0)
+		return fd;
+	close(fd);
+	return 0;
+}
+
+int host_port_listen(const char *numeric, int backlog)
+{
+	int fd = bind_numeric(numeric, true);
+
+	if (fd < 0 || listen(fd, backlog) == 0)
 		return fd;
 	int error = -errno;
 	close(fd);
 	return error;
 }
 
-int host_port_listen(const char *option, const char *text, int backlog, struct error *why)
-{
-	const struct addrinfo hints = {.ai_socktype = SOCK_STREAM, .ai_flags = AI_NUMERICSERV};
-	char numeric[HOST_PORT_NUMERIC_BYTES], host[HOST_BYTES];
-	struct addrinfo *found = NULL;
-	uint16_t port;
-	int code = host_port_resolve_local(text, numeric) || !host_port_split(numeric, host, &port)
-			   ? EAI_NONAME
-			   : getaddrinfo(host, strrchr(numeric, ':') + 1, &hints, &found);
-
-	if (code)
-		return error_fail(why, -EHOSTUNREACH, "%s=%s: %s; give an address of this machine",
-				  option, text, gai_strerror(code));
-	int fd = listen_at(found, backlog);
-	freeaddrinfo(found);
-	if (fd < 0)
-		error_set(why, "%s=%s: %s; give a free port on an address of this machine", option,
-			  text, strerror(-fd));
-	return fd;
-}
-
 bool host_port_hides_loopback(const char *text, const char *numeric)
 {
 	return is_loopback(numeric) && !is_loopback(text);
+}
+
+bool host_port_is_own_alias(const char *text, const char *numeric)
+{
+	return !is_loopback(text) && strncmp(numeric, "127.0.1.1:", 10) == 0;
 }
 
 bool host_port_source(const char *to, uint16_t port, char numeric[HOST_PORT_NUMERIC_BYTES])

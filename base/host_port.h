@@ -44,12 +44,14 @@ int host_port_resolve(const char *text, char numeric[HOST_PORT_NUMERIC_BYTES]);
 int host_port_resolve_local(const char *text, char numeric[HOST_PORT_NUMERIC_BYTES]);
 /* Returns 0 if a TCP socket could bind the numeric address now, or else the error of bind(2). */
 int host_port_can_bind(const char *numeric);
-/* Returns a non-blocking socket that listens on HOST:PORT. Blocks like host_port_resolve. On
- * failure, returns a negative errno and writes one line about the option `option` into `why`. */
-int host_port_listen(const char *option, const char *text, int backlog, struct error *why);
+/* Returns a non-blocking socket that listens on the numeric address, or a negative errno. The
+ * machine need not have that address yet. */
+int host_port_listen(const char *numeric, int backlog);
 /* Returns true if the name `text` is not localhost, but resolves to the loopback address `numeric`.
  * Debian maps a machine's own name to 127.0.1.1, which other machines cannot reach. */
 bool host_port_hides_loopback(const char *text, const char *numeric);
+/* Like host_port_hides_loopback, but only for 127.0.1.1. */
+bool host_port_is_own_alias(const char *text, const char *numeric);
 /* Writes the source address that this machine uses to reach the numeric address `to`, with `port`
  * as its port. Sends nothing, and never blocks. Returns false if there is no route. */
 bool host_port_source(const char *to, uint16_t port, char numeric[HOST_PORT_NUMERIC_BYTES]);

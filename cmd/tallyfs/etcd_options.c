@@ -2,10 +2,10 @@
 #include "cmd/tallyfs/etcd_options.h"
 
 #include "base/error.h"
+#include "base/host_port.h"
 #include "base/log.h"
 #include "base/path_trust.h"
 #include "cmd/lib/etcd_root.h"
-#include "cmd/tallyfs/client_address.h"
 
 #include <errno.h>
 #include <stdio.h>
@@ -49,7 +49,8 @@ int etcd_options_complete(struct etcd_options *o, const char *own, char url[STOR
 	if (o->address[0] != ':')
 		return 0;
 	/* The port 1 is a placeholder, which o->address replaces. */
-	const int error = client_address_complete(own[0] ? own : "127.0.0.1:1", o->address, whole);
+	const int error =
+		host_port_join(own[0] ? own : "127.0.0.1:1", o->address, whole, sizeof(whole));
 	if (error)
 		return error_fail(why, error, "etcd=%s: cannot listen: %s", o->address,
 				  strerror(-error));

@@ -14,7 +14,6 @@
 #include "cmd/lib/pidfile.h"
 #include "cmd/tallyfs/abort_helper.h"
 #include "cmd/tallyfs/catch_up.h"
-#include "cmd/tallyfs/client_address.h"
 #include "cmd/tallyfs/complete.h"
 #include "cmd/tallyfs/daemonize.h"
 #include "cmd/tallyfs/datadir_check.h"
@@ -507,22 +506,35 @@ static bool start_cancelled(void *ctx)
 	return catch_up_cancelled(&d->background, d->ends);
 }
 
-/* Returns the address at which this node listens for members, or "". It may be in `address`. */
-static const char *own_address(const struct daemon *d, char address[STORE_ADDRESS_MAX])
+/* Returns the member address of this node, or "". It is in `address`. */
+static const char *member_address(const struct daemon *d, char address[STORE_ADDRESS_MAX])
 {
 	const struct options *o = &d->options;
 	const struct store_member *self = cluster_option_find(&o->store, o->name);
 
 	snprintf(address, STORE_ADDRESS_MAX, "%s", self ? self->address : "");
 	identity_read_address(d->data, address);
-	return o->listen[0] ? o->listen : address;
+	return address;
+}
+
+/* Returns the address whose host etcd=:PORT uses. A wildcard in listen= does not count, because it
+ * opens a port that demands the cluster key, and the etcd port may demand nothing. */
+static const char *own_address(const struct daemon *d, char address[STORE_ADDRESS_MAX])
+{
+	char host[HOST_BYTES];
+	uint16_t port;
+
+	if (host_port_split(d->options.listen, host, &port) && !host_is_wildcard(host))
+		return d->options.listen;
+	return member_address(d, address);
 }
 
 static int await_own_name(struct daemon *d)
 {
 	char address[STORE_ADDRESS_MAX];
+	const char *listen = d->options.listen[0] ? d->options.listen : member_address(d, address);
 
-	if (foreground_await_name(own_address(d, address), start_cancelled, d))
+	if (foreground_await_name(listen, start_cancelled, d))
 		return 0;
 	return error_fail(&d->why, -EINTR, "stopped before its address resolved");
 }
@@ -531,7 +543,7 @@ static int await_own_name(struct daemon *d)
 static int daemon_start(struct daemon *d, const sigset_t *signals)
 {
 	struct store_config config = d->options.store;
-	char own[STORE_ADDRESS_MAX], client[STORE_ADDRESS_MAX];
+	char own[STORE_ADDRESS_MAX];
 
 	config.data = d->data;
 	config.machine = machine_fingerprint(d->data);
@@ -562,7 +574,7 @@ static int daemon_start(struct daemon *d, const sigset_t *signals)
 	/* Serve clients before the mount, so that tallyctl can show the progress of catching up. */
 	if (!error)
 		error = endpoint_start(d->store, d->data,
-				       client_address_choose(&config, d->options.client, client),
+				       d->options.client[0] ? d->options.client : NULL,
 				       &d->endpoint, &d->why);
 	if (!error)
 		error = etcd_options_start(&d->options.etcd, &d->etcd_paths, d->store, d->endpoint,
@@ -770,19 +782,6 @@ static int daemon_run(struct daemon *d, const sigset_t *ends, int argc, char **a
 	}
 }
 
-/* Warns if the name in an option stands for a loopback address on this machine. */
-static void warn_hidden_loopback(const char *option, const char *address)
-{
-	char numeric[HOST_PORT_NUMERIC_BYTES];
-
-	if (host_port_resolve_local(address, numeric) == 0 &&
-	    host_port_hides_loopback(address, numeric))
-		log_warn("%s=%s resolves to the loopback address %s, where no other machine can "
-			 "connect; "
-			 "give an IP address, or * for all",
-			 option, address, numeric);
-}
-
 /* After a large block is freed, glibc raises its thresholds, and keeps up to 64 MiB at the top of
  * each thread's heap, where malloc_trim(3) does not release it. Fixed thresholds prevent that. On a
  * member, they exceed the 1 MiB of a large read, which would otherwise cost an mmap(2) and its page
@@ -835,9 +834,6 @@ int main(int argc, char **argv)
 	log_setup(d.options.name, d.options.debug ? LOG_LEVEL_DEBUG : LOG_LEVEL_INFO,
 		  !d.options.foreground);
 	options_warn_ignored(&d.options);
-	warn_hidden_loopback("client", d.options.client);
-	warn_hidden_loopback("metrics", d.options.metrics);
-	warn_hidden_loopback("etcd", d.options.etcd.address);
 	fd_limit_raise();
 	limit_free_memory(d.options.store.upstreams_count > 0);
 	poison_watch(); /* On a crash, log which Raft entry was being applied. */

@@ -248,7 +248,7 @@ static int set_port_or_address(struct options *o, const struct option_rule *r, c
 {
 	char whole[STORE_ADDRESS_MAX];
 
-	/* Store :PORT without a host; the member address supplies it later (client_address.h).
+	/* Store :PORT without a host; the member address supplies it later (endpoint.h).
 	 * Joining it to the dummy "*:1" only validates the port. */
 	if (value && value[0] == ':' && value[1] != ':' &&
 	    host_port_join("*:1", value, whole, sizeof(whole)) == 0) {

@@ -16,10 +16,10 @@ bool peer_address_valid(const char *address)
 	return host_port_split(address, host, &port);
 }
 
-int peer_address_url(const char *address, char url[PEER_URL_BYTES])
+int peer_lookup_url(struct host_lookup *l, char url[PEER_URL_BYTES])
 {
 	memcpy(url, SCHEME, sizeof(SCHEME));
-	return host_port_resolve(address, url + strlen(SCHEME));
+	return resolver_poll(l, url + strlen(SCHEME));
 }
 
 int peer_address_listen_url(const char *address, char url[PEER_URL_BYTES])

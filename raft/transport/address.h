@@ -2,6 +2,8 @@
 #ifndef TALLY_RAFT_TRANSPORT_ADDRESS_H
 #define TALLY_RAFT_TRANSPORT_ADDRESS_H
 
+#include "base/resolver.h"
+
 #include <stdbool.h>
 #include <stddef.h>
 
@@ -9,11 +11,10 @@
 
 /* Returns true if the address has the form HOST:PORT. */
 bool peer_address_valid(const char *address);
-/* Resolves an address to a numeric tcp:// URL, because nanomsg handles host names poorly. May block
- * on DNS. Returns 0, -EINVAL for a malformed address, or -ENOENT for an unknown name. */
-int peer_address_url(const char *address, char url[PEER_URL_BYTES]);
-/* Resolves the HOST:PORT that this node listens on to a numeric tcp:// URL. It blocks and fails
- * like peer_address_url. */
+/* Like resolver_poll, but writes a numeric tcp:// URL. nanomsg handles host names poorly. */
+int peer_lookup_url(struct host_lookup *l, char url[PEER_URL_BYTES]);
+/* Resolves the HOST:PORT that this node listens on to a numeric tcp:// URL. May block on DNS.
+ * Returns 0, -EINVAL for a malformed address, or -ENOENT for an unknown name. */
 int peer_address_listen_url(const char *address, char url[PEER_URL_BYTES]);
 /* Returns the numeric HOST:PORT in a URL. */
 const char *peer_url_address(const char *url);

@@ -35,12 +35,12 @@
 #include "base/tcp_url.h"
 #include "base/clock.h"
 #include "base/conn_limit.h"
+#include "base/listen_port.h"
 #include "base/loopback.h"
 #include "raft/transport/address.h"
 #include "raft/transport/frame.h"
 #include "raft/transport/outbound.h"
 #include "raft/transport/replay_window.h"
-#include "raft/transport/resolver.h"
 
 #include <errno.h>
 #include <nanomsg/nn.h>
@@ -96,7 +96,7 @@ struct link {
 	/* The nanomsg endpoint id of the connection, or -1 before the first connect. */
 	int connection;
 	/* The running DNS lookup of the peer's name, which precedes each reconnect, or NULL. */
-	struct peer_lookup *lookup;
+	struct host_lookup *lookup;
 	char url[PEER_URL_BYTES]; /* The URL of the connection, or an empty string. */
 	/* The local address from which the connection was opened, or an empty string. */
 	char source[HOST_PORT_NUMERIC_BYTES];
@@ -131,15 +131,16 @@ struct peer_net {
 	bool (*other_message)(void *ctx, struct span message);
 	void *other_ctx;
 	char listen[PEER_ADDRESS_BYTES];
-	/* The URL at which this node receives its peers' messages. */
+	struct listen_port port;
+	/* The URL at which this node receives its peers' messages, or an empty string. */
 	char listen_url[PEER_URL_BYTES];
 	/* The DNS lookup in progress for a new address to listen at, or NULL. */
-	struct peer_lookup *listen_lookup;
+	struct host_lookup *listen_lookup;
 	/* The new address to listen at, whose DNS lookup is in progress. */
 	char listen_wanted[PEER_ADDRESS_BYTES];
 	/* The address at which peers can reach this node (see peer_net_address). */
 	char address[PEER_ADDRESS_BYTES];
-	int socket; /* The nanomsg PULL socket that receives all frames. */
+	int socket; /* The nanomsg PULL socket that receives all frames, or -1. */
 	/* Polls the receiving socket, and the sending socket of each peer with queued frames. */
 	int epoll_fd;
 	struct conn_limit inbound;
@@ -210,9 +211,21 @@ static int refuse_bind(const char *listen, int error, struct error *why)
 		what = "the port is in use by another program; stop it or choose another port";
 	else if (error == EADDRNOTAVAIL || error == ENODEV)
 		what = "this machine does not have that address";
+	else if (error == ENOENT)
+		what = "the name has no address";
 	else if (error == EACCES)
 		what = "binding this port is not permitted; choose one above 1023";
 	return address_error(why, -error, "listen=", listen, what);
+}
+
+static void close_listener(struct peer_net *n)
+{
+	if (n->socket < 0)
+		return;
+	epoll_update(n, EPOLL_CTL_DEL, get_fd(n->socket, NN_RCVFD));
+	nn_close(n->socket);
+	n->socket = -1;
+	memset(n->listen_url, 0, sizeof(n->listen_url));
 }
 
 /* Binds a new receiving socket, and closes the previous one. `listen` is for error messages. */
@@ -237,10 +250,7 @@ static int bind_listener(struct peer_net *n, const char *listen, const char *url
 		nn_close(socket);
 		return refuse_bind(listen, -rc, why);
 	}
-	if (n->socket >= 0) {
-		epoll_update(n, EPOLL_CTL_DEL, get_fd(n->socket, NN_RCVFD));
-		nn_close(n->socket);
-	}
+	close_listener(n);
 	n->socket = socket;
 	snprintf(n->listen_url, sizeof(n->listen_url), "%s", url);
 	conn_limit_close(&n->inbound);
@@ -249,64 +259,52 @@ static int bind_listener(struct peer_net *n, const char *listen, const char *url
 	return 0;
 }
 
-/* Returns true for the address that Debian's /etc/hosts gives to the machine's own name. */
-static bool is_own_name_alias(const char *listen, const char *url)
+static void note_listener(struct peer_net *n, const char *address)
 {
-	return !is_loopback(listen) && strncmp(peer_url_address(url), "127.0.1.1:", 10) == 0;
+	snprintf(n->listen, sizeof(n->listen), "%.*s", PEER_ADDRESS_BYTES - 1, address);
+	memcpy(n->address, n->listen, sizeof(n->address));
 }
 
-/* Makes this node listen on all addresses if other members could not reach it at `url`: its name
- * resolves to 127.0.1.1, or the machine has lost the address. It may write a warning into
- * `warning`. */
-static void widen_if_unreachable(struct peer_net *n, const struct peer_config *config,
-				 char url[PEER_URL_BYTES], struct error *warning)
+/* The `bind` callback of n->port. */
+static int bind_port(void *ctx, const char *numeric, enum port_state state)
 {
-	const char *listen = config->listen, *numeric = peer_url_address(url);
+	struct peer_net *n = ctx;
+	char url[PEER_URL_BYTES];
 
-	if (config->is_member_address && is_own_name_alias(listen, url)) {
-		error_set(warning,
-			  "%s resolves to the loopback address 127.0.1.1 here (see /etc/hosts), so "
-			  "this node listens on all addresses; set listen= to use only one",
-			  listen);
+	peer_address_listen_url(numeric, url);
+	if (port_state_is_wide(state))
 		peer_url_widen(url);
-	} else if (config->may_have_moved && n->secret &&
-		   host_port_can_bind(numeric) == -EADDRNOTAVAIL) {
-		error_set(warning,
-			  "this machine does not have the address %s, so this node listens on all "
-			  "addresses; if it has moved, run tallyctl member update NAME HOST:PORT",
-			  listen);
-		peer_url_widen(url);
-		snprintf(n->listen, sizeof(n->listen), "*%s", strrchr(listen, ':'));
-	} else if (host_port_hides_loopback(listen, numeric)) {
-		error_set(warning,
-			  "%s resolves to the loopback address %s, where no other machine can "
-			  "connect; fix /etc/hosts, or give an IP address in listen=",
-			  listen, numeric);
-	}
+	if (strcmp(url, n->listen_url) == 0)
+		return 0;
+	if (state == PORT_WIDE_MISSING)
+		snprintf(n->listen, sizeof(n->listen), "*%s", strrchr(numeric, ':'));
+	else if (n->port.state != PORT_AS_CONFIGURED)
+		note_listener(n, n->port.address);
+	close_listener(n); /* A listener on all addresses occupies the port on each of them. */
+	return bind_listener(n, numeric, url, NULL);
 }
 
-/* Resolves the listen address and binds it. On success, `why` may hold a warning. */
+/* Binds the listen address, or starts waiting for it. */
 static int open_listener(struct peer_net *n, const struct peer_config *config, struct error *why)
 {
 	const char *listen = config->listen;
-	char url[PEER_URL_BYTES];
+	char numeric[HOST_PORT_NUMERIC_BYTES];
 
-	int rc = peer_address_listen_url(listen, url);
-	if (rc != 0)
-		return address_error(why, rc, "listen=", listen,
-				     rc == -EINVAL ? "not an address of the form HOST:PORT"
-						   : "the name has no address");
-	rc = check_address_allowed(n, "listen=", listen, why);
+	if (!peer_address_valid(listen))
+		return address_error(why, -EINVAL, "listen=", listen,
+				     "not an address of the form HOST:PORT");
+	int rc = check_address_allowed(n, "listen=", listen, why);
 	if (rc != 0)
 		return rc;
-	widen_if_unreachable(n, config, url, why);
-	return bind_listener(n, listen, url, why);
-}
-
-static void note_listener(struct peer_net *n, const char *address)
-{
-	snprintf(n->listen, sizeof(n->listen), "%s", address);
-	snprintf(n->address, sizeof(n->address), "%s", address);
+	n->port = (struct listen_port){.kind = PORT_MEMBER,
+				       .may_widen = config->is_member_address && n->secret,
+				       .bind = bind_port,
+				       .ctx = n};
+	if (!config->address_may_be_late && (rc = host_port_resolve_local(listen, numeric)) == 0)
+		rc = host_port_can_bind(numeric);
+	if (rc == 0)
+		rc = listen_port_open(&n->port, listen);
+	return rc == 0 ? 0 : refuse_bind(listen, -rc, why);
 }
 
 /* If the machine has lost the address of the listener, moves the listener to the address from which
@@ -337,25 +335,30 @@ int peer_net_listen(struct peer_net *n, const char *address, struct error *why)
 		n->listen_lookup = resolver_start(address, true);
 		snprintf(n->listen_wanted, sizeof(n->listen_wanted), "%s", address);
 	}
-	rc = resolver_poll(n->listen_lookup, url);
+	rc = peer_lookup_url(n->listen_lookup, url);
 	if (rc == -EAGAIN)
 		return rc;
 	resolver_release(n->listen_lookup);
 	n->listen_lookup = NULL;
 	if (rc != 0)
-		return address_error(why, rc, "listen=", address, "the name has no address");
+		return refuse_bind(address, -rc, why);
 	memcpy(all, url, sizeof(all));
 	peer_url_widen(all);
-	if (strcmp(n->listen_url, all) == 0)
-		return 0; /* The listener already covers all addresses on this port. */
-	if (strcmp(n->listen_url, url) != 0 ||
-	    host_port_can_bind(peer_url_address(url)) == -EADDRNOTAVAIL)
-		rc = bind_listener(n, address, is_own_name_alias(address, url) ? all : url, why);
-	if (rc == 0)
-		note_listener(n, address);
-	else
+	if (strcmp(n->listen_url, all) == 0) { /* The listener already covers the address. */
+		listen_port_move(&n->port, address);
+		return 0;
+	}
+	const char *numeric = peer_url_address(url);
+	if (strcmp(n->listen_url, url) != 0 || host_port_can_bind(numeric) == -EADDRNOTAVAIL)
+		rc = bind_listener(n, address, host_port_is_own_alias(address, numeric) ? all : url,
+				   why);
+	if (rc != 0) {
 		replace_lost_listener(n);
-	return rc;
+		return rc;
+	}
+	note_listener(n, address);
+	listen_port_move(&n->port, address);
+	return 0;
 }
 
 /* Removes and returns the oldest frame in the send queue of a peer connection. */
@@ -388,7 +391,7 @@ static void backlog_drop(struct peer_net *n, struct link *l)
 static void finish_lookup(struct peer_net *n, struct link *l)
 {
 	char url[PEER_URL_BYTES];
-	int rc = l->lookup ? resolver_poll(l->lookup, url) : -EAGAIN;
+	int rc = l->lookup ? peer_lookup_url(l->lookup, url) : -EAGAIN;
 
 	if (rc == -EAGAIN)
 		return;
@@ -598,8 +601,8 @@ void peer_net_close(struct peer_net *n)
 	while (n->links_count > 0)
 		close_link(n, n->links_count - 1);
 	ASSERT(n->backlogs == 0);
-	if (n->socket >= 0)
-		nn_close(n->socket);
+	close_listener(n);
+	listen_port_close(&n->port);
 	if (n->epoll_fd >= 0)
 		close(n->epoll_fd);
 	conn_limit_close(&n->inbound);
@@ -816,9 +819,11 @@ static bool is_for_us(struct peer_net *n, uint8_t *message, size_t size,
 int peer_net_receive(struct peer_net *n, struct peer_frame *out)
 {
 	struct peer_frame_head head;
+	const int64_t now = clock_mono_ns();
 
+	listen_port_tick(&n->port, now);
 	conn_limit_enforce(&n->inbound, nn_get_statistic(n->socket, NN_STAT_ACCEPTED_CONNECTIONS),
-			   clock_mono_ns());
+			   now);
 	flush_backlogs(n);
 	/* Bound the receive loop, so that a flood of invalid frames cannot block the caller. The
 	 * polled descriptor stays readable, so the caller returns for the remaining frames. */

@@ -59,11 +59,12 @@ struct peer_config {
 	uint64_t epoch;
 	const char *listen; /* The HOST:PORT to listen on. */
 	/* True if `listen` is also the address to which other members connect. If its host name
-	 * resolves to 127.0.1.1 here, the transport then listens on all addresses. */
+	 * resolves to 127.0.1.1 here, or the machine lacks the address, the transport then listens
+	 * on all addresses, provided that a secret is set. */
 	bool is_member_address;
-	/* True if the machine's IP address may have changed. If it no longer has the address in
-	 * `listen`, the transport then listens on all addresses, provided that a secret is set. */
-	bool may_have_moved;
+	/* True if a missing address or an unknown name in `listen` is no error. peer_net_receive
+	 * then binds the address when it arrives, and must be called at least once per second. */
+	bool address_may_be_late;
 	/* The members to connect to, borrowed for the call. An entry for `self` is skipped. */
 	const struct peer_member *members;
 	uint32_t members_count;
@@ -117,7 +118,7 @@ struct peer_net;
 
 /* Starts listening, and connects to the members. On failure, returns a negative errno and writes
  * a message to `why`. -EADDRINUSE means that the port is taken. -EACCES means that a
- * non-loopback address lacks a secret. On success, `why` is unchanged or holds a warning. */
+ * non-loopback address lacks a secret. */
 int peer_net_open(const struct peer_config *config, struct peer_net **out, struct error *why);
 /* Moves the listener to a new member address. Never blocks: returns -EAGAIN during a DNS lookup, so
  * call it again. Other errors are those of peer_net_open, and leave the old listener open. If the

@@ -30,6 +30,8 @@ void check_network(struct findings *f, const struct overview *v);
 void check_speed(struct findings *f, const struct overview *v);
 /* Checks that a running local node accepts connections at its member address. */
 void check_listener(struct findings *f, const struct overview *v);
+/* Warns of ports that don't listen as configured, from the answer to PROTOCOL_WANTS_LOSSES. */
+void check_port_states(struct findings *f, struct span status);
 /* Tries the addresses in DATA/node, for a local node that is down or knows no members yet. */
 void check_known_addresses(struct findings *f, const struct node_config *c, bool answers);
 

@@ -134,7 +134,7 @@ static bool doctor_fetch(struct ctl *ctl, struct findings *f, struct overview *o
 	return doctor_ask(ctl, f, out);
 }
 
-/* Asks the node for the writes that it has discarded and the locks that it has lost. */
+/* Asks the node for its discarded writes, its lost locks and the states of its ports. */
 static void doctor_check_losses(struct ctl *ctl, struct findings *f)
 {
 	const struct rpc_request r = {.type = REQUEST_STATUS,
@@ -144,6 +144,7 @@ static void doctor_check_losses(struct ctl *ctl, struct findings *f)
 	if (client_call(ctl->client, &call, &r) == 0 && !call.response.error) {
 		check_saves(f, call.response.text, doctor_log());
 		check_locks(f, call.response.text);
+		check_port_states(f, call.response.text);
 	}
 	client_call_done(&call);
 }
@@ -158,10 +159,10 @@ static int doctor_finish(struct ctl *ctl, struct findings *f)
 static int doctor_mirror(struct ctl *ctl, struct findings *f, const struct node_config *config)
 {
 	struct client_call call = {.endpoint = 0, .only = true};
+	const struct rpc_request r = {.type = REQUEST_STATUS,
+				      .wants_mount_id = PROTOCOL_WANTS_LOSSES};
 	const bool stopped = doctor_is_stopped(config->data);
-	const bool answers =
-		!stopped &&
-		client_call(ctl->client, &call, &(struct rpc_request){.type = REQUEST_STATUS}) == 0;
+	const bool answers = !stopped && client_call(ctl->client, &call, &r) == 0;
 
 	if (stopped)
 		doctor_report_stopped(f, config);
@@ -173,6 +174,7 @@ static int doctor_mirror(struct ctl *ctl, struct findings *f, const struct node_
 	if (answers) {
 		check_covered(f, ctl, config);
 		check_mirror(f, call.response.text);
+		check_port_states(f, call.response.text);
 		check_watchers(f, ctl);
 	}
 	findings_skip(f, "upstream", NEEDS_ANSWER);

@@ -183,18 +183,14 @@ static int open_net(struct store *s, struct error *why)
 				     .epoch = s->epoch,
 				     .listen = s->config.listen ? s->config.listen : me->address,
 				     .is_member_address = !s->config.listen,
-				     .may_have_moved =
-					     !s->config.listen && me->id != 0 && !me->unused,
+				     /* At a first start, it is more likely a typo. */
+				     .address_may_be_late = me->id != 0 && !me->unused,
 				     .secret = s->config.secret,
 				     .other_message = s->config.other_message,
 				     .other_ctx = s->config.other_ctx,
 				     .accepts = loop_boots_accepts,
 				     .ctx = s};
-	why->text[0] = '\0';
-	int rc = peer_net_open(&config, &s->net, why);
-	if (rc == 0 && why->text[0])
-		log_warn("%s", why->text);
-	return rc;
+	return peer_net_open(&config, &s->net, why);
 }
 
 /* Checks that the log and the store still exist, unless the node has never used them. They can be

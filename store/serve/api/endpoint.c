@@ -8,6 +8,7 @@
 #include "base/clock.h"
 #include "base/conn_limit.h"
 #include "base/error.h"
+#include "base/listen_port.h"
 #include "base/log.h"
 #include "base/random.h"
 #include "store/datadir.h"
@@ -20,6 +21,7 @@
 #include "store/serve/api/local_author.h"
 #include "store/serve/api/long_poll.h"
 #include "store/serve/api/replay_guard.h"
+#include "store/node/cluster/identity.h"
 #include "store/node/cluster/member_request.h"
 #include "store/mirroring/feed/keyring.h"
 #include "store/wire/rpc/address.h"
@@ -88,6 +90,7 @@ struct endpoint {
 	/* The response that is being built. `head` receives its encoded header. */
 	struct answer answer;
 	struct writer head;
+	struct listen_port port;
 	struct conn_limit inbound; /* Limits the number of inbound TCP connections. */
 	/* Authenticates the requests that arrive over TCP, and rejects replays. */
 	struct replay_guard *replay_guard;
@@ -322,6 +325,8 @@ static void answer_status(struct endpoint *e, const struct rpc_request *r)
 			    store_failed_reads(e->store));
 	if (r->wants_mount_id == PROTOCOL_WANTS_LOSSES && e->mount_id)
 		e->mount_losses(e->mount_ctx, &e->answer.text);
+	if (r->wants_mount_id == PROTOCOL_WANTS_LOSSES)
+		port_states_text(&e->answer.text);
 	if (r->wants_mount_id == PROTOCOL_WANTS_SPACE)
 		history_space_text(e->store, &e->answer.text);
 	e->answer.head.text = (struct span){e->answer.text.data, e->answer.text.size};
@@ -559,6 +564,7 @@ static void *endpoint_run(void *ctx)
 	while (!stopping || !LIST_EMPTY(&e->pending)) {
 		if (e->bind_ns && clock_mono_ns() >= e->bind_ns && listen_local(e) == 0)
 			log_info("the control socket has been created");
+		listen_port_tick(&e->port, clock_mono_ns());
 		struct pollfd fds[1 + LISTENERS_MAX] = {{.fd = e->wake_fd, .events = POLLIN}};
 		for (unsigned i = 0; i < e->listeners_count; i++)
 			fds[1 + i] =
@@ -615,31 +621,70 @@ static int bind_local(struct endpoint *e, const char *data_dir, struct error *wh
 	return 0;
 }
 
-/* Listens on the client= port. A node with keys for mirrors also serves mirrors there (feed). */
-static int bind_tcp(struct endpoint *e, const char *address, struct error *why)
+/* The `bind` callback of e->port. */
+static int bind_port(void *ctx, const char *numeric, enum port_state state)
 {
-	char url[ADDRESS_URL_MAX];
+	struct endpoint *e = ctx;
+	char all[HOST_PORT_NUMERIC_BYTES];
 
-	int rc = address_tcp_url(address, true, url);
-	if (rc == -EINVAL)
+	if (port_state_is_wide(state) && port_state_is_wide(e->port.state))
+		return 0;
+	snprintf(all, sizeof(all), "%s%s", numeric[0] == '[' ? "[::]" : "0.0.0.0",
+		 strrchr(numeric, ':'));
+	int rc = listener_bind(&e->listeners[1], port_state_is_wide(state) ? all : numeric);
+	if (rc == 0)
+		conn_limit_tune_listener(&e->inbound);
+	return rc;
+}
+
+/* Listens on the client= port. A node with keys for mirrors also serves mirrors there (feed). */
+static int listen_tcp(struct endpoint *e, const char *address, bool may_widen)
+{
+	int rc = listener_open(NULL, SEALED_PIECE_MAX + SEALED_OVERHEAD_BYTES, &e->listeners[1]);
+
+	if (rc)
+		return rc;
+	conn_limit_open(&e->inbound, address, ENDPOINT_CONNECTIONS_MAX);
+	e->port = (struct listen_port){
+		.kind = PORT_CLIENT, .may_widen = may_widen, .bind = bind_port, .ctx = e};
+	if ((rc = listen_port_open(&e->port, address))) {
+		listen_port_close(&e->port);
+		listener_close(&e->listeners[1]);
+		return rc;
+	}
+	if (store_settings(e->store)->keyring)
+		e->feed = feed_thread_new(e->store, &e->listeners[1]);
+	e->listeners_count++;
+	return 0;
+}
+
+/* Opens the port for the value of client=. With ":PORT", it widens when the member port does. */
+static int bind_tcp(struct endpoint *e, const char *data_dir, const char *address,
+		    struct error *why)
+{
+	const char *listen = store_settings(e->store)->listen;
+	const bool derived = address[0] == ':';
+	char own[STORE_ADDRESS_MAX] = "", whole[STORE_ADDRESS_MAX];
+
+	if (derived)
+		identity_read_address(data_dir, own);
+	int rc = derived ? host_port_join(listen ? listen : own, address, whole, sizeof(whole))
+			 : host_port_parse(address, 0, whole, sizeof(whole));
+	if (rc && !derived)
 		return error_fail(why, rc, "client=%s: not HOST:PORT", address);
-	if (!store_settings(e->store)->secret && !store_mirror(e->store))
+	if (rc == 0 && !store_settings(e->store)->secret && !store_mirror(e->store))
 		return error_fail(
 			why, -EACCES,
 			"client=%s needs secret=: without a key, every user of this machine could "
 			"change all files",
 			address);
 	if (rc == 0)
-		rc = listener_open(url, SEALED_PIECE_MAX + SEALED_OVERHEAD_BYTES,
-				   &e->listeners[e->listeners_count]);
-	if (rc == 0) {
-		if (store_settings(e->store)->keyring)
-			e->feed = feed_thread_new(e->store, &e->listeners[e->listeners_count]);
-		e->listeners_count++;
-		conn_limit_open(&e->inbound, address, ENDPOINT_CONNECTIONS_MAX);
-		conn_limit_tune_listener(&e->inbound);
+		rc = listen_tcp(e, whole, derived && !listen);
+	if (rc && derived)
+		log_warn("client=%s: cannot listen: %s; this node serves no mirrors", address,
+			 strerror(-rc));
+	if (rc == 0 || derived)
 		return 0;
-	}
 	const char *reason = rc == -EADDRINUSE ? "the port is in use" : strerror(-rc);
 	return error_fail(why, rc, "client=%s: cannot listen: %s", address, reason);
 }
@@ -658,6 +703,7 @@ static void endpoint_free(struct endpoint *e)
 		close(e->dir_fd);
 	if (e->wake_fd >= 0)
 		close(e->wake_fd);
+	listen_port_close(&e->port);
 	conn_limit_close(&e->inbound);
 	replay_guard_free(e->replay_guard);
 	answer_free(&e->answer);
@@ -700,7 +746,7 @@ int endpoint_start(struct store *s, const char *data_dir, const char *client_add
 	else
 		rc = bind_local(e, data_dir, why);
 	if (rc == 0 && client_address)
-		rc = bind_tcp(e, client_address, why);
+		rc = bind_tcp(e, data_dir, client_address, why);
 	if (rc == 0) {
 		rc = watcher_thread_start(s, data_dir, &e->watchers);
 		if (rc == 0)

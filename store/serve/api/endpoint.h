@@ -36,7 +36,10 @@ struct endpoint;
 /* Binds DATA/ctl and, unless it is NULL, `client_address` (HOST:PORT). Then starts the thread. The
  * caller must hold the lock on DATA, because a stale socket is removed. The strings are borrowed
  * for the call. On failure, returns a negative errno and writes one line into `why`. -EADDRINUSE
- * means that the port is taken. */
+ * means that the port is taken. A late address is no failure (base/listen_port.h).
+ *
+ * ":PORT" takes its host from listen= or the member address. `tallyctl init` and `join` write this
+ * form, so it must survive a change of address. A port that can't be bound is then only logged. */
 int endpoint_start(struct store *s, const char *data_dir, const char *client_address,
 		   struct endpoint **out, struct error *why);
 /* Cancels the requests in flight, removes the socket, and frees the endpoint, which may be NULL.

@@ -3,14 +3,19 @@
 #include "store/serve/api/listener.h"
 
 #include "base/alloc.h"
+#include "base/host_port.h"
 #include "base/tcp_url.h"
 
+#include <errno.h>
 #include <nanomsg/nn.h>
 #include <nanomsg/reqrep.h>
 #include <nanomsg/tcp.h>
+#include <poll.h>
+#include <stdio.h>
 #include <string.h>
 
 #define SEND_BUFFER_BYTES (1 << 20)
+#define UNBIND_WAIT_MS 100
 
 union route_control {
 	size_t align;
@@ -36,13 +41,37 @@ int listener_open(const char *url, size_t message_max, struct listener *out)
 			    (int)(message_max + LISTENER_ROUTE_MAX));
 	listener_set_option(s, NN_SOL_SOCKET, NN_SNDBUF, SEND_BUFFER_BYTES);
 	listener_set_option(s, NN_TCP, NN_TCP_NODELAY, 1);
-	tcp_url_set_family(s, url);
-	if (nn_getsockopt(s, NN_SOL_SOCKET, NN_RCVFD, &fd, &size) < 0 || nn_bind(s, url) < 0) {
+	if (url)
+		tcp_url_set_family(s, url);
+	if (nn_getsockopt(s, NN_SOL_SOCKET, NN_RCVFD, &fd, &size) < 0 ||
+	    (url && nn_bind(s, url) < 0)) {
 		int error = nn_errno();
 		nn_close(s);
 		return -error;
 	}
 	*out = (struct listener){.socket = s, .receive_fd = fd};
+	return 0;
+}
+
+int listener_bind(struct listener *l, const char *numeric)
+{
+	char url[sizeof("tcp://") + HOST_PORT_NUMERIC_BYTES];
+
+	if (l->binding > 0) {
+		nn_shutdown(l->socket, l->binding); /* This frees the port in the background. */
+		l->binding = 0;
+		for (int ms = 0; ms < UNBIND_WAIT_MS && host_port_can_bind(numeric) == -EADDRINUSE;
+		     ms++)
+			poll(NULL, 0, 1);
+	}
+	int rc = host_port_can_bind(numeric);
+	if (rc)
+		return rc;
+	snprintf(url, sizeof(url), "tcp://%s", numeric);
+	tcp_url_set_family(l->socket, url);
+	if ((rc = nn_bind(l->socket, url)) < 0)
+		return -nn_errno();
+	l->binding = rc;
 	return 0;
 }
 

@@ -19,11 +19,15 @@ struct listener_route {
 struct listener {
 	int socket; /* The nanomsg socket, or -1 if the listener is closed. */
 	int receive_fd;
+	int binding; /* nanomsg's id for the address of listener_bind, or 0. */
 };
 
 /* Binds a socket to `url`. A client that sends more than `message_max` bytes in one message is
- * disconnected. Returns -EADDRINUSE if the port is taken. */
+ * disconnected. Returns -EADDRINUSE if the port is taken. A NULL `url` binds nothing. */
 int listener_open(const char *url, size_t message_max, struct listener *out);
+/* Binds the socket to a numeric HOST:PORT. The address of an earlier call and its connections are
+ * closed first, even if this call fails. */
+int listener_bind(struct listener *l, const char *numeric);
 void listener_close(struct listener *l);
 /* Returns the number of connections that the listener has accepted since it was opened. */
 uint64_t listener_accepted(const struct listener *l);

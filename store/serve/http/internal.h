@@ -7,6 +7,7 @@
 #include "base/burst.h"
 #include "base/busy_poll.h"
 #include "base/host_port.h"
+#include "base/listen_port.h"
 #include "store/serve/http/queue.h"
 #include "store/serve/http/server.h"
 #include "store/serve/http/tls.h"
@@ -168,7 +169,8 @@ struct http_server {
 	/* A second epoll instance, for the listening socket and the connections that are still in
 	 * their handshake. */
 	int newcomers_fd;
-	int listen_fd;
+	struct listen_port port;
+	int listen_fd; /* It is -1 while the port waits for its name. */
 	int wake_fd;
 	/* The server's certificates and secret key, or NULL without TLS. */
 	struct tls_credentials *tls;

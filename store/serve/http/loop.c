@@ -236,6 +236,7 @@ static void loop_end_leaderless_streams(struct http_server *s)
 static void loop_tick(struct http_server *s)
 {
 	s->tick_due_ns = s->now_ns + TICK_NS;
+	listen_port_tick(&s->port, s->now_ns);
 	limits_expire(s);
 	loop_refresh_tls(s, true);
 	if (loop_leader_is_lost(s))

@@ -70,6 +70,7 @@ static void server_free(struct http_server *s)
 	for (size_t i = 0; i < sizeof(fds) / sizeof(*fds); i++)
 		if (fds[i] >= 0)
 			close(fds[i]);
+	listen_port_close(&s->port);
 	tls_credentials_free(s->tls);
 	writer_free(&s->decrypted);
 	writer_free(&s->to_encrypt);
@@ -87,17 +88,47 @@ static bool server_watch(int epoll_fd, int *fd, uint32_t events)
 	return epoll_ctl(epoll_fd, EPOLL_CTL_ADD, *fd, &event) == 0;
 }
 
-static int server_start_thread(struct http_server *s)
+/* The `bind` callback of s->port. */
+static int server_bind(void *ctx, const char *numeric, enum port_state state)
+{
+	struct http_server *s = ctx;
+
+	ASSERT(!port_state_is_wide(state));
+	if (s->listen_fd >= 0)
+		return 0;
+	int fd = host_port_listen(numeric, ETCD_CONNECTIONS_MAX);
+	if (fd < 0)
+		return fd;
+	s->listen_fd = fd;
+	if (server_watch(s->newcomers_fd, &s->listen_fd, EPOLLIN))
+		return 0;
+	int error = -errno;
+	close(fd);
+	s->listen_fd = -1;
+	return error;
+}
+
+/* An IP address is bound even if it is late. A name waits until it resolves to an address of this
+ * machine, because DNS may still have the previous address of a container. */
+static int server_listen(struct http_server *s, const char *address)
+{
+	int error = host_port_is_numeric(address) ? server_bind(s, address, PORT_AS_CONFIGURED) : 0;
+
+	s->port = (struct listen_port){
+		.kind = s->pages_only ? PORT_METRICS : PORT_ETCD, .bind = server_bind, .ctx = s};
+	return error ? error : listen_port_open(&s->port, address);
+}
+
+static int server_open_epoll(struct http_server *s)
 {
 	/* wake_fd is edge-triggered, which saves the read that would reset it. */
 	if ((s->epoll_fd = epoll_create1(EPOLL_CLOEXEC)) < 0 ||
 	    (s->newcomers_fd = epoll_create1(EPOLL_CLOEXEC)) < 0 ||
 	    (s->wake_fd = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK)) < 0 ||
 	    !server_watch(s->epoll_fd, &s->wake_fd, EPOLLIN | EPOLLET) ||
-	    !server_watch(s->epoll_fd, &s->newcomers_fd, EPOLLIN) ||
-	    !server_watch(s->newcomers_fd, &s->listen_fd, EPOLLIN))
+	    !server_watch(s->epoll_fd, &s->newcomers_fd, EPOLLIN))
 		return -errno;
-	return thread_start(&s->thread, s->name, http_loop_run, s);
+	return 0;
 }
 
 int http_server_start(struct store *store, const struct http_config *config,
@@ -115,10 +146,11 @@ int http_server_start(struct store *store, const struct http_config *config,
 		kv_origin_check(store_mvcc(store), s->service.root);
 	if (s->tls)
 		store_set_certificate_expiry(store, tls_credentials_expiry(s->tls));
-	s->listen_fd = host_port_listen(s->name, config->address, ETCD_CONNECTIONS_MAX, why);
-	if (s->listen_fd < 0)
-		error = s->listen_fd;
-	else if ((error = server_start_thread(s)))
+	error = server_open_epoll(s);
+	if (!error && (error = server_listen(s, config->address)))
+		error_set(why, "%s=%s: %s; give a free port on an address of this machine", s->name,
+			  config->address, strerror(-error));
+	else if (error || (error = thread_start(&s->thread, s->name, http_loop_run, s)))
 		error_set(why, "%s=%s: cannot start the server: %s", s->name, config->address,
 			  strerror(-error));
 out:

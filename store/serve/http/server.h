@@ -46,7 +46,8 @@ struct http_config {
 struct http_server;
 
 /* Reads the certificates, binds the port, and starts the thread. The strings are borrowed for the
- * call. On failure, returns a negative errno and writes one line into `why`. */
+ * call. On failure, returns a negative errno and writes one line into `why`. A late address is no
+ * failure, and the port never listens on another one instead. */
 int http_server_start(struct store *store, const struct http_config *config,
 		      struct http_server **out, struct error *why);
 /* Closes all connections, cancels the operations in flight, and frees the server, which may be

@@ -49,8 +49,5 @@ int address_url(struct address *a, char *url);
  * path is reached through a descriptor of DATA. *dir_fd receives this descriptor, or -1. The caller
  * closes the descriptor after the socket. */
 int address_ipc_url(const char *data, char *url, int *dir_fd);
-/* Writes the numeric URL of HOST:PORT. Set `listening` for an address to bind. Returns -EINVAL for
- * a malformed address, and -EHOSTUNREACH for an unknown host. */
-int address_tcp_url(const char *host_port, bool listening, char *url);
 
 #endif

@@ -63,7 +63,7 @@ enum request_type {
 	 * dropped_reasons and dropped_seconds_ago follow. If marked_files is not 0, marked_paths
 	 * has the first paths, escaped as by ls -b. The line lost_locks is a count too, and is
 	 * missing if the node does not know. The lines lost_lock_0, lost_lock_1 and so on describe
-	 * the newest of them.
+	 * the newest of them. Every node adds the states of its ports (base/listen_port.h).
 	 *
 	 * With PROTOCOL_WANTS_SPACE, a node adds the line history, which is "ok" or the node's
 	 * health warning. After a warning come history_seconds, space_file_0 and so on, and

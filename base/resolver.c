@@ -1,5 +1,5 @@
 /* resolver.c: runs DNS lookups in background threads. */
-#include "raft/transport/resolver.h"
+#include "base/resolver.h"
 
 #include "base/alloc.h"
 #include "base/assertion.h"
@@ -11,17 +11,17 @@
 #include <stdlib.h>
 #include <string.h>
 
-struct peer_lookup {
-	char address[PEER_URL_BYTES];
+struct host_lookup {
+	char address[HOST_BYTES + 8];
 	bool listening;
-	char url[PEER_URL_BYTES];
+	char numeric[HOST_PORT_NUMERIC_BYTES];
 	/* The result of the lookup, which is -EAGAIN until the lookup has finished. */
 	atomic_int result;
 	/* The reference count. The caller and the lookup thread each hold one reference. */
 	atomic_uint users;
 };
 
-static void lookup_unref(struct peer_lookup *l)
+static void lookup_unref(struct host_lookup *l)
 {
 	if (atomic_fetch_sub(&l->users, 1) == 1)
 		free(l);
@@ -29,17 +29,17 @@ static void lookup_unref(struct peer_lookup *l)
 
 static void *lookup_thread(void *arg)
 {
-	struct peer_lookup *l = arg;
+	struct host_lookup *l = arg;
 
-	atomic_store(&l->result, l->listening ? peer_address_listen_url(l->address, l->url)
-					      : peer_address_url(l->address, l->url));
+	atomic_store(&l->result, l->listening ? host_port_resolve_local(l->address, l->numeric)
+					      : host_port_resolve(l->address, l->numeric));
 	lookup_unref(l);
 	return NULL;
 }
 
-struct peer_lookup *resolver_start(const char *address, bool listening)
+struct host_lookup *resolver_start(const char *address, bool listening)
 {
-	struct peer_lookup *l = xcalloc(1, sizeof(*l));
+	struct host_lookup *l = xcalloc(1, sizeof(*l));
 	pthread_t thread;
 
 	ASSERT(strlen(address) < sizeof(l->address));
@@ -58,16 +58,16 @@ struct peer_lookup *resolver_start(const char *address, bool listening)
 	return l;
 }
 
-int resolver_poll(struct peer_lookup *l, char url[PEER_URL_BYTES])
+int resolver_poll(struct host_lookup *l, char numeric[HOST_PORT_NUMERIC_BYTES])
 {
 	int rc = atomic_load(&l->result);
 
 	if (rc == 0)
-		memcpy(url, l->url, PEER_URL_BYTES);
+		memcpy(numeric, l->numeric, HOST_PORT_NUMERIC_BYTES);
 	return rc;
 }
 
-void resolver_release(struct peer_lookup *l)
+void resolver_release(struct host_lookup *l)
 {
 	if (l)
 		lookup_unref(l);
