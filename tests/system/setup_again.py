@@ -236,7 +236,9 @@ def a_repeated_command_applies_or_refuses_its_arguments():
     assert [answer(1, init + " -o retain=2d")["changed"] for _ in range(2)] == [True, False]
     conf = n[1].run("cat /etc/tallyfs/shared.conf")
     for arguments, words in (("-o nonsense", "unknown option"), ("--name x", "the name n1"),
-                             ("-o metrics=10.9.9.9:1", "earlier options"),
+                             ("-o metrics=10.0.0.1:7701", "earlier options"),
+                             ("-o metrics=10.9.9.9:1", "does not have"),
+                             ("-o listen=10.9.9.9", "does not have"),
                              ("--data /run/d", "the data directory"),
                              ("--address 10.9.9.9", "does not have")):
         n[1].fails(f"{init} {arguments}", words)
@@ -254,7 +256,7 @@ def a_repeated_command_applies_or_refuses_its_arguments():
     n[2].run("grep 'consistency: serial' /etc/shared/@status; echo two >/etc/shared/f")
     assert "n2 10.0.0.2:7000 voter" in members(), members()
     # The move stays although the option fails, so the next run must correct cluster=.
-    n[2].fails(join + " --address 10.0.0.2:7001 -o metrics=10.9.9.9:1", "earlier options")
+    n[2].fails(join + " --address 10.0.0.2:7001 -o metrics=10.0.0.2:7800", "earlier options")
     n[2].run(join + " --address 10.0.0.2:7001; grep n2=10.0.0.2:7001 /etc/tallyfs/shared.conf")
 
     join = n[1].run("tallyctl token --mirror web")

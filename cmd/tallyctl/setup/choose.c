@@ -1,6 +1,7 @@
 /* The defaults of a new node, and the checks that come before anything is changed. */
 #include "base/error.h"
 #include "base/host_port.h"
+#include "base/listen_port.h"
 #include "base/path_trust.h"
 #include "cmd/tallyctl/locate/outside.h"
 #include "cmd/tallyctl/locate/local_nodes.h"
@@ -198,11 +199,35 @@ int setup_choose_member(struct setup *s, const char *member)
 	return status == CTL_DONE ? setup_await_name(s) : status;
 }
 
+/* Refuses an address to listen on that this machine lacks. The daemon would only log it and wait,
+ * so a typo would look like success. */
+static bool has_port_addresses(const char *list)
+{
+	char value[PATH_MAX], address[STORE_ADDRESS_MAX], numeric[HOST_PORT_NUMERIC_BYTES];
+
+	for (enum port_kind kind = 0; kind < PORT_KINDS; kind++) {
+		if (!option_list_get(list, port_kind_option(kind), value) ||
+		    host_port_parse(value, HOST_PORT_MEMBER, address, sizeof(address)) != 0)
+			continue;
+		if (host_port_resolve_local(address, numeric) != 0 ||
+		    host_port_can_bind(numeric) == -EADDRNOTAVAIL) {
+			ctl_message("-o %s=%s: this machine does not have that address; give one "
+				    "of its own",
+				    port_kind_option(kind), value);
+			return false;
+		}
+	}
+	return true;
+}
+
 int setup_check_options(const struct setup *s, bool mirror)
 {
 	char options[NODE_OPTIONS_BYTES], value[PATH_MAX];
 
 	snprintf(options, sizeof(options), "%s", s->options.mount_options);
+	/* With --foreground, this command runs at each boot, when an address may be late. */
+	if (!setup_in_foreground(s) && !has_port_addresses(options))
+		return CTL_REFUSED;
 	/* A mirror that only feeds others needs no mount. */
 	if (mirror)
 		option_list_remove(options, "nomount");
