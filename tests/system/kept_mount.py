@@ -216,11 +216,13 @@ def a_path_unit_does_not_block_systemd():
     n[1].run("systemctl disable --now copy.path; rm /etc/shared/app.conf")
 
 
-def needrestart_spares_the_keeper():
+def needrestart_spares_node_and_keeper():
     n[1].run("apt-get install -y needrestart")
+    before = n[1].run(f"echo {pid(NODE)}")
     with no_request_fails():
         out = n[1].run("apt-get install -y --reinstall /run/newer.deb; needrestart -l -r a")
         assert KEEPER in out, out
+    n[1].prints(f"echo {pid(NODE)}", before)
 
 
 def stop_the_keeper():
@@ -291,7 +293,7 @@ try:
     for step in (set_up, upgrade_the_package_on_each_member, kill_each_daemon,
                  ask_doctor_while_the_daemon_is_away, sandboxes_stay_read_only,
                  vim_saves_after_a_restart_and_a_crash, a_path_unit_does_not_block_systemd,
-                 needrestart_spares_the_keeper, stop_the_keeper, unmount, kill_the_keeper,
+                 needrestart_spares_node_and_keeper, stop_the_keeper, unmount, kill_the_keeper,
                  replace_the_data_directory, reboot, leave_and_join_again,
                  remove_and_purge_the_package):
         began = time.monotonic()
