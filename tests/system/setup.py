@@ -19,6 +19,7 @@ TRACES = ('ls -d /etc/tallyfs /etc/shared* /var/lib/tallyfs* 2>/dev/null || :; '
           'grep -h " /etc/shared.*tallyfs" /proc/mounts || :')
 STOP = "read pid rest </var/lib/tallyfs/lock; kill $pid; flock /var/lib/tallyfs/lock true; "
 ALL_PROTOCOLS = 3
+LEASED = "valid_lft 3600 preferred_lft 3600"
 
 
 def members(machine=1):
@@ -247,6 +248,39 @@ def a_cluster_comes_up_over_ipv6_alone():
     n[5].prints("cat /etc/shared/f", "six")
 
 
+def set_addresses(machine, *added):
+    """Adds the addresses in this order. The gateways are 10.0.0.254 and fe80::1."""
+    n[machine].run("ip address flush dev eth0")
+    for address in added:
+        n[machine].run(f"ip address add {address} dev eth0 {'nodad' * (':' in address)}")
+    gateway = "fe80::1" if ":" in added[0] else "10.0.0.254"
+    n[machine].run(f"ip route replace default via {gateway} dev eth0")
+
+
+def init_and_join_ask_if_the_address_may_float():
+    boot(7)
+    for member, *added in ((1, "192.168.0.7/24", "10.0.0.100/24"),
+                           (1, "10.0.0.100/24", f"10.0.0.7/24 {LEASED}"),
+                           (5, "fd00::7/64", "fd00::100/64"),
+                           (5, f"fd00::7/64 {LEASED}", "2001:db8::100/128")):
+        set_addresses(7, *added)
+        refused(7, "tallyctl init /etc/shared", "give --address")
+        refused(7, f"tallyctl join {new_token(member)}", "give --address")
+
+
+def init_takes_the_stable_address_of_an_ordinary_machine():
+    for i, (expected, *added) in enumerate((
+            ("10.0.0.8", "10.0.0.8/24", "10.0.0.101/24", "10.0.0.102/32"),
+            ("[fd00::9]", "fd00::9/64", "fd00::101/64 preferred_lft 0"),
+            ("[2001:db8::a]", f"2001:db8::a/64 mngtmpaddr {LEASED}", f"fd00::a/64 {LEASED}")), 8):
+        boot(i)
+        n[i].run("echo 2 >/proc/sys/net/ipv6/conf/eth0/use_tempaddr")
+        set_addresses(i, *added)
+        n[i].until("! ip address show tentative | grep inet6")
+        out = n[i].run("tallyctl init /etc/shared")
+        assert f"{expected}:7701" in out, out
+
+
 def boot(number):
     n[number] = Machine(number, PATIENT, WORK, None, None)
 
@@ -263,7 +297,8 @@ for step in (a_failed_init_leaves_the_files_where_they_were, a_killed_init_is_fi
              neither_the_token_nor_the_traffic_gives_the_key_later, a_second_join_does_no_harm,
              two_machines_join_at_once, a_token_outlives_its_machine,
              a_machine_that_lost_its_disk_founds_no_cluster, join_warns_of_a_small_disk,
-             a_cluster_comes_up_over_ipv6_alone):
+             a_cluster_comes_up_over_ipv6_alone, init_and_join_ask_if_the_address_may_float,
+             init_takes_the_stable_address_of_an_ordinary_machine):
     began = time.monotonic()
     step()
     print(f"passed in {time.monotonic() - began:4.1f} s: {step.__name__.replace('_', ' ')}",

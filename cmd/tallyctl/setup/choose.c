@@ -8,6 +8,7 @@
 #include "cmd/lib/cluster_option.h"
 #include "cmd/tallyctl/locate/path_walk.h"
 #include "cmd/tallyctl/setup/data.h"
+#include "cmd/tallyctl/setup/own_address.h"
 #include "cmd/tallyctl/setup/setup.h"
 #include "cmd/tallyctl/locate/outside.h"
 #include "fs/fs.h"
@@ -103,6 +104,8 @@ int setup_choose_address(struct setup *s, const char *member)
 		ctl_message("this machine has no network address: give --address");
 		return CTL_REFUSED;
 	}
+	if (!given && own_address_choose(address) != CTL_DONE)
+		return CTL_REFUSED;
 	if (given && (host_port_parse(given, HOST_PORT_MEMBER, address, sizeof(s->who.address)) ||
 		      address[0] == '*' || !strncmp(address, "0.0.0.0:", 8) ||
 		      !strncmp(address, "[::]:", 5))) {
