@@ -16,6 +16,7 @@
 #include "store/machine/mvcc/mvcc.h"
 
 #include <string.h>
+#include <sys/param.h>
 
 enum { OFFER_BYTES = 4, WITNESS_BYTES = 1, COUNT_BYTES = 2, NOTE_BYTES = 7 };
 
@@ -200,7 +201,11 @@ uint64_t contacts_better_leader(struct contacts *c, const struct raft_status *st
 	c->commit = status->commit;
 	if (!best || now_ns < c->attempt_ns)
 		return 0;
-	c->attempt_ns = now_ns + CONTACTS_PAUSE_NS;
+	bool relapse = best->count > own && c->pause_ns != 0 &&
+		       now_ns < c->attempt_ns + CONTACTS_RELAPSE_NS;
+	c->pause_ns = relapse ? MIN(CONTACTS_BACKOFF * c->pause_ns, CONTACTS_RETRY_NS)
+			      : CONTACTS_PAUSE_NS;
+	c->attempt_ns = now_ns + c->pause_ns;
 	best->retry_ns = now_ns + CONTACTS_RETRY_NS;
 	if (best->count == own)
 		c->return_ns = now_ns + CONTACTS_RETURN_NS;

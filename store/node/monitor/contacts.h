@@ -3,7 +3,8 @@
  * Two members are in contact if each receives the other's frames. A member can work only while it
  * is in contact with the leader. Twice a second, each member sends the others a note with its
  * number of contacts. The leader transfers leadership to a voter that has more contacts. The count
- * rises with each transfer, so leadership does not flap.
+ * rises with each transfer, so leadership does not flap. If a fault follows the leader, as a wrong
+ * MTU does, the transfers back off.
  *
  * A witness also transfers leadership to a voter with a mount that has as many contacts. Only a
  * higher count brings leadership back.
@@ -29,6 +30,10 @@
 /* Writes wait during a leadership transfer, so a node lets this time pass between two of its
  * attempts. */
 #define CONTACTS_PAUSE_NS INT64_C(10000000000)
+/* If a node has too few contacts to lead again within this time after its pause, its last transfer
+ * has not helped. The next pause is CONTACTS_BACKOFF times as long, up to CONTACTS_RETRY_NS. */
+#define CONTACTS_RELAPSE_NS INT64_C(60000000000)
+#define CONTACTS_BACKOFF 4
 /* A leader asks a member with as many contacts again only after this time, unless another node has
  * led since. So a transfer that keeps failing rarely makes writes wait. */
 #define CONTACTS_RETRY_NS INT64_C(600000000000)
@@ -81,6 +86,7 @@ struct contacts {
 	_Atomic uint32_t majority_us;
 	int64_t return_ns;  /* The end of CONTACTS_RETURN_NS. */
 	int64_t attempt_ns; /* This node attempts no leadership transfer before this time. */
+	int64_t pause_ns;   /* The length of the pause that ends at attempt_ns, or 0. */
 	/* When this node next sends its number of contacts to the other members. */
 	int64_t due_ns;
 };

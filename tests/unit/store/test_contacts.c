@@ -93,6 +93,39 @@ static void the_leader_hands_over_once_whichever_way_its_link_is_broken(void **s
 	}
 }
 
+/* Only the leader sends large frames, so a wrong MTU at member 5 blocks only the leader's link. */
+static void run_with_wrong_mtu(struct world *w, int seconds)
+{
+	for (int second = 0; second < seconds; second++) {
+		const uint64_t leader = w->leader;
+		w->cut[leader][5] = true;
+		run_seconds(w, 1);
+		w->cut[leader][5] = false;
+	}
+}
+
+static void transfers_that_do_not_help_become_rare_but_never_stop(void **state)
+{
+	struct world w = {.leader = 1, .lags[5] = true};
+	(void)state;
+	run_with_wrong_mtu(&w, 300);
+	assert_in_range(w.hand_overs, 2, 8);
+	w.hand_overs = 0;
+	run_with_wrong_mtu(&w, 3600);
+	assert_in_range(w.hand_overs, 10, 12);
+}
+
+static void the_pause_between_transfers_is_short_again_after_a_quiet_time(void **state)
+{
+	struct world w = {.leader = 1, .lags[5] = true};
+	(void)state;
+	run_with_wrong_mtu(&w, 300);
+	run_seconds(&w, 700);
+	w.hand_overs = 0;
+	run_with_wrong_mtu(&w, 30);
+	assert_int_equal(w.hand_overs, 4);
+}
+
 static void a_member_that_dies_and_returns_moves_nothing(void **state)
 {
 	struct world w = {.leader = 1};
@@ -299,6 +332,8 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(the_leader_hands_over_once_whichever_way_its_link_is_broken),
+		cmocka_unit_test(transfers_that_do_not_help_become_rare_but_never_stop),
+		cmocka_unit_test(the_pause_between_transfers_is_short_again_after_a_quiet_time),
 		cmocka_unit_test(a_member_that_dies_and_returns_moves_nothing),
 		cmocka_unit_test(leadership_rests_if_nobody_reaches_everybody),
 		cmocka_unit_test(a_witness_hands_over_once_a_member_with_a_mount_can_lead),
