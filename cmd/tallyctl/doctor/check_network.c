@@ -36,6 +36,15 @@ static void link_remedy(struct findings *f, uint8_t state, const char *from,
 				to->name, to->address, from, to->name);
 }
 
+/* Says what to check if two members run, but the messages of `from` don't reach `to`. */
+static void one_way_remedy(struct findings *f, const char *from, const struct store_member *to)
+{
+	findings_remedy(f,
+			"check that firewalls let %s connect to %s by TCP, and that both machines "
+			"and all switch ports between them have the same MTU",
+			from, to->address);
+}
+
 /* Returns a running member that has recently received messages from the member `id`, or NULL. */
 static const struct overview_member *find_listener(const struct overview *v, uint64_t id)
 {
@@ -59,7 +68,7 @@ static void check_down_member(struct findings *f, const struct overview *v,
 		findings_add(f, FINDING_FAULT, "addresses",
 			     "%s runs and reaches %s, but not %s at %s", m->who.name,
 			     listener->who.name, v->node, self->who.address);
-		link_remedy(f, LINK_NO_ANSWER, m->who.name, &self->who);
+		one_way_remedy(f, m->who.name, &self->who);
 		if (state == LINK_CONNECTED)
 			return;
 	}
@@ -69,7 +78,7 @@ static void check_down_member(struct findings *f, const struct overview *v,
 	if (state == LINK_CONNECTED)
 		findings_remedy(f,
 				"run `tallyctl doctor` on %s: its node may hang, belong to another "
-				"cluster, or not reach %s",
+				"cluster, or not reach %s; also compare the MTUs",
 				m->who.name, self->who.address);
 	else
 		link_remedy(f, state, v->node, &m->who);
@@ -93,7 +102,10 @@ static void check_direction(struct findings *f, const struct overview_member *fr
 		findings_add(f, FINDING_FAULT, keys ? "keys" : "addresses",
 			     "messages from %s do not reach %s at %s%s", from->who.name,
 			     to->who.name, to->who.address, keys ? ": wrong key" : "");
-		link_remedy(f, keys ? LINK_WRONG_SECRET : LINK_NO_ANSWER, from->who.name, &to->who);
+		if (keys)
+			link_remedy(f, LINK_WRONG_SECRET, from->who.name, &to->who);
+		else
+			one_way_remedy(f, from->who.name, &to->who);
 	} else if (state == LINK_UNKNOWN) {
 		findings_add(f, FINDING_SKIPPED, "addresses", "%s has not reported its link to %s",
 			     from->who.name, to->who.name);

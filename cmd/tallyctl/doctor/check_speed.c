@@ -82,7 +82,8 @@ static void check_link_quality(struct findings *f, const struct overview *v,
 			findings_add(f, FINDING_WARNING, "speed",
 				     "the network between %s and %s %s", m->who.name, o->who.name,
 				     problem);
-			findings_remedy(f, "check the route between them with ping(8)");
+			findings_remedy(f,
+					"check the route between them with ping(8), and its MTU");
 		}
 	}
 	if (!own_problem)

@@ -149,6 +149,39 @@ static void doctor_check_losses(struct ctl *ctl, struct findings *f)
 	client_call_done(&call);
 }
 
+/* Returns how many frames the node has refused for their key or their cluster, or 0 if unknown. */
+static uint64_t doctor_count_refused(struct ctl *ctl)
+{
+	struct client_call call = {.endpoint = 0, .only = true};
+	uint64_t count = 0;
+
+	if (client_call(ctl->client, &call, &(struct rpc_request){.type = REQUEST_STATUS}) == 0)
+		count = ctl_status_number(call.response.text, "frames_forged") +
+			ctl_status_number(call.response.text, "frames_unsealed") +
+			ctl_status_number(call.response.text, "frames_foreign");
+	client_call_done(&call);
+	return count;
+}
+
+/* Warns while refused frames keep arriving. If a reinstalled member has run `init` again, they are
+ * its only sign of the old cluster. Anyone can send such frames, so they are not a fault. */
+static void doctor_check_refused(struct ctl *ctl, struct findings *f, const char *node)
+{
+	const uint64_t before = doctor_count_refused(ctl);
+
+	if (before == 0)
+		return;
+	ctl_pause(FRESH_REPORTS_MS);
+	if (doctor_count_refused(ctl) <= before)
+		return;
+	findings_add(f, FINDING_WARNING, "keys",
+		     "%s keeps receiving messages with a wrong key, or from outside its cluster",
+		     node);
+	findings_remedy(
+		f, "`ss -tn` there shows who connects; if it was reinstalled and ran init "
+		   "instead of join, run `tallyctl leave` there, and see tallyctl help replace");
+}
+
 static int doctor_finish(struct ctl *ctl, struct findings *f)
 {
 	findings_print(f, ctl->options->json, ctl->options->verbose);
@@ -214,6 +247,7 @@ int ctl_doctor(struct ctl *ctl)
 	if (answers) {
 		findings_add(&f, FINDING_OK, "node", "%s answers at %s", overview.node,
 			     endpoint.name);
+		doctor_check_refused(ctl, &f, overview.node);
 		check_network(&f, &overview);
 		check_speed(&f, &overview);
 		check_members(&f, &overview);

@@ -338,6 +338,31 @@ static void each_reason_for_a_member_that_is_down_is_named_without_a_majority(vo
 	await_reason("^n2: down: it belongs to another cluster");
 }
 
+static void a_reinstalled_member_warns_while_its_old_cluster_keeps_sending(void **state)
+{
+	(void)state;
+	cluster_require();
+	c = cluster_new(2, "timeout=30s");
+	const char *keys[] = {cluster_secret(c), path("%s/new.key", c->dir)};
+	struct cluster_node *n2 = &c->nodes[1];
+	n2->nomount = true;
+	cluster_start(c);
+	assert_int_equal(file_write(keys[1], "another key of sufficient length"), 0);
+	assert_int_equal(chmod(keys[1], 0600), 0);
+	snprintf(n2->cluster, sizeof(n2->cluster), "n2=127.0.0.1:%d", n2->port);
+	for (size_t i = 0; i < sizeof(keys) / sizeof(*keys); i++) {
+		assert_int_equal(node_end(c, 1), 0);
+		dir_remove(n2->data);
+		snprintf(n2->options, sizeof(n2->options), "secret=%s", keys[i]);
+		node_start(c, 1);
+		await((struct awaited){1, "doctor", "text", 0,
+				       "^warning +keys +n2 keeps receiving"});
+	}
+	assert_int_equal(node_end(c, 0), 0);
+	await((struct awaited){1, "doctor", "text", 0, "^skipped +keys +there is no other member"});
+	assert_false(has_printed("^warning +keys"));
+}
+
 static void a_firewall_that_blocks_one_direction_is_named_from_all_sides(void **state)
 {
 	struct run_result r;
@@ -356,6 +381,7 @@ static void a_firewall_that_blocks_one_direction_is_named_from_all_sides(void **
 	await_fault(0,
 		    "addresses +(messages from n2 do not reach n3|n3 runs, but n2 can't connect)");
 	await_fault(2, "addresses +n2 runs and reaches n1, but not n3 at");
+	expect("-> check that firewalls let n2 connect .* the same MTU");
 }
 
 int main(void)
@@ -370,6 +396,7 @@ int main(void)
 		STORY(a_process_with_many_watches_does_not_hold_doctor_up),
 		STORY(a_good_cluster_passes_and_each_difference_is_a_fault),
 		STORY(each_reason_for_a_member_that_is_down_is_named_without_a_majority),
+		STORY(a_reinstalled_member_warns_while_its_old_cluster_keeps_sending),
 		STORY(a_firewall_that_blocks_one_direction_is_named_from_all_sides),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
