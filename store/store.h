@@ -65,8 +65,8 @@ bool store_cut_off(struct store *s);
 /* Returns whether this node cannot keep up to date, because it has no quorum, its disk has
  * failed, or a full or hung disk has made it fall behind. */
 bool store_cannot_follow(struct store *s);
-/* Returns whether this node has a leader, but has waited for timeout= for the next commit, as when
- * a disk that the quorum needs hangs. Reads may still work, but no new save should begin. */
+/* Returns whether this node has a leader, but has waited for timeout= for the next commit or for
+ * its own disk. Reads may still work, but no new save should begin. */
 bool store_is_stalled(struct store *s);
 /* Returns the index of the last log entry that this node has received. A mirror returns 0. */
 uint64_t store_log_last(struct store *s);

@@ -8,13 +8,15 @@
 #ifndef TALLY_STORE_NODE_MONITOR_STALL_H
 #define TALLY_STORE_NODE_MONITOR_STALL_H
 
+#include "raft/raft.h"
+
 #include <stdatomic.h>
 #include <stdbool.h>
 #include <stdint.h>
 
 enum stall {
 	STALL_NONE,
-	STALL_NODE,    /* The cluster commits entries, but they do not reach this node. */
+	STALL_NODE,    /* The cluster commits entries, but this node can't keep up. */
 	STALL_CLUSTER, /* There is a leader, but it can't commit. */
 };
 
@@ -24,6 +26,8 @@ struct stall_sample {
 	uint64_t log_last;
 	uint64_t commit;
 	uint64_t applied;
+	int64_t disk_wait_ns; /* How long this node's own disk has completed no log write. */
+	bool quorum_lags;     /* The result of stall_quorum_lags. */
 	/* These two come from the leader's last status report, and are zero on the leader. Raft
 	 * tells a follower of no commit index beyond the entries that it has sent there. */
 	uint64_t leader_commit;
@@ -38,6 +42,9 @@ struct stall_monitor {
 	_Atomic enum stall state; /* Any thread may read this. */
 };
 
+/* Returns true on a leader if the voters that answer and have all committed entries are no
+ * majority. The next write would then have to wait, although the cluster may be idle now. */
+bool stall_quorum_lags(const struct raft_status *status);
 /* Updates m->state. A stall begins when an entry has waited for `timeout_ns`, the value of
  * timeout=, and ends with the next commit. Without a leader there is no stall, because operations
  * then wait for the election. Call it at least once a second. */

@@ -549,6 +549,8 @@ static void watch_commits(struct store *s, struct turns *t, int64_t now_ns)
 		.log_last = t->status.log_last,
 		.commit = t->status.commit,
 		.applied = mvcc_applied(s->mvcc),
+		.disk_wait_ns = replica_disk_wait_ns(s->replica),
+		.quorum_lags = stall_quorum_lags(&t->status),
 		.leader_commit = leader ? leader->report.commit_index : 0,
 		.leader_stalled = leader && leader->report.commits_stalled,
 	};
@@ -556,10 +558,10 @@ static void watch_commits(struct store *s, struct turns *t, int64_t now_ns)
 
 	stall_monitor_update(&s->monitors.stall, &sample, s->config.timeout_ns, now_ns);
 	if (!was_stalled && store_is_stalled(s))
-		log_warn("this node has seen no commit within timeout=, so it refuses new changes; "
+		log_warn("writes have stalled for timeout=, so this node refuses new changes; "
 			 "see tallyctl status");
 	else if (was_stalled && !store_is_stalled(s) && sample.has_leader)
-		log_info("commits have resumed, so this node accepts changes again");
+		log_info("writes have resumed, so this node accepts changes again");
 }
 
 /* Asks another voter to lead, because this leader's disk is full. Writes wait during an attempt, so

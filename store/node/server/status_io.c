@@ -132,9 +132,8 @@ static bool describe_full_member(const struct store *s, const struct cluster_sta
 static const char *stall_text(struct store *s)
 {
 	if (atomic_load(&s->monitors.stall.state) == STALL_NODE)
-		return "this node has fallen behind: it receives no commits, so it refuses "
-		       "changes; "
-		       "check its disk and its network";
+		return "this node has fallen behind, so it refuses changes; check its disk and its "
+		       "network";
 	return "commits have stalled: no quorum has stored a write within timeout=, so changes are "
 	       "refused; tallyctl status shows whether a disk hangs";
 }

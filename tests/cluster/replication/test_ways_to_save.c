@@ -206,13 +206,14 @@ static void three_members_refuse_saves_with_one_disk_hung_and_one_down(void **st
 	assert_hung_disk_refuses_all(N2, N1, "three members, one hangs and one is down");
 }
 
-static void hung_disk_outside_the_quorum_refuses_nothing(void **state)
+static void hung_disk_outside_the_quorum_refuses_only_its_own_members_saves(void **state)
 {
 	(void)state;
 	up_with_disk_delays(3, "election=3s,timeout=3s");
 	disk_delay_syncs(c, N3, DISK_HANGS_MS);
 	says("mkdir $m1/first", "");
 	node_await_health(c, N3, "disk has stalled");
+	says("try_all $m3; accepted", "\n");
 	says("try_all $m2; cat status.* | sort -u", "0\n");
 	disk_delay_syncs(c, N3, 0);
 	judge("three members, one hangs", "");
@@ -242,7 +243,7 @@ int main(void)
 		STORY(leader_of_two_refuses_saves_while_the_followers_disk_hangs),
 		STORY(serial_follower_of_two_refuses_saves_while_the_leaders_disk_hangs),
 		STORY(three_members_refuse_saves_with_one_disk_hung_and_one_down),
-		STORY(hung_disk_outside_the_quorum_refuses_nothing),
+		STORY(hung_disk_outside_the_quorum_refuses_only_its_own_members_saves),
 		STORY(slow_disk_refuses_nothing),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);

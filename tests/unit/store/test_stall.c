@@ -96,6 +96,38 @@ static void follower_that_gets_no_entries_blames_only_itself(void **state)
 	assert_true(stall_monitor_is_behind(&m));
 }
 
+static void follower_with_a_hung_disk_stalls_before_it_falls_behind(void **state)
+{
+	(void)state;
+	struct stall_monitor m = {0};
+	struct stall_sample s = idle;
+	s.disk_wait_ns = 4500 * MS;
+	assert_int_equal(after_ms(&m, s, 0), STALL_NONE);
+	s.disk_wait_ns = TIMEOUT_NS;
+	assert_int_equal(after_ms(&m, s, 2000), STALL_NODE);
+	assert_false(stall_monitor_is_behind(&m));
+}
+
+static void idle_leader_stalls_while_its_quorum_needs_a_lagging_voter(void **state)
+{
+	(void)state;
+	struct stall_monitor m = {0};
+	struct stall_sample s = idle;
+	struct raft_status leader = {.role = RAFT_LEADER,
+				     .commit = 7,
+				     .members_count = 3,
+				     .members = {{.voter = true, .recent = true, .match = 7},
+						 {.voter = true, .recent = true, .match = 7},
+						 {.voter = true, .recent = true, .match = 6}}};
+	assert_false(stall_quorum_lags(&leader));
+	leader.members[1].recent = false;
+	s.quorum_lags = stall_quorum_lags(&leader);
+	assert_int_equal(after_ms(&m, s, 5000), STALL_CLUSTER);
+	leader.members[2].match = 7;
+	s.quorum_lags = stall_quorum_lags(&leader);
+	assert_int_equal(after_ms(&m, s, 0), STALL_NONE);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -106,6 +138,8 @@ int main(void)
 		cmocka_unit_test(pause_of_the_process_is_no_stall),
 		cmocka_unit_test(follower_believes_the_leaders_report_until_the_next_commit),
 		cmocka_unit_test(follower_that_gets_no_entries_blames_only_itself),
+		cmocka_unit_test(follower_with_a_hung_disk_stalls_before_it_falls_behind),
+		cmocka_unit_test(idle_leader_stalls_while_its_quorum_needs_a_lagging_voter),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }
