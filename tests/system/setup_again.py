@@ -265,6 +265,9 @@ def a_repeated_command_applies_or_refuses_its_arguments():
     n[3].fails(join + " --timeout 1s -o mirror=10.0.0.1:1", "earlier options")
     n[1].run("echo three >/etc/shared/f")
     n[3].until("grep three /etc/shared/f")
+    # An address that is already configured may be late when the command is repeated at boot.
+    for change in "add", "delete":
+        n[3].run(f"ip address {change} 10.9.9.9/32 dev eth0; {join} -o metrics=10.9.9.9:7702")
 
 
 isolate(WORK)

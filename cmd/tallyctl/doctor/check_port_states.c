@@ -23,9 +23,13 @@ void check_port_states(struct findings *f, struct span status)
 			continue;
 		findings_add(f, FINDING_WARNING, "ports", "the %s port %s",
 			     kind == PORT_MEMBER ? "member" : option, problems[state]);
-		findings_remedy(f,
-				"the node's log names the address; unless it is merely late, set "
-				"%s= to an IP address of this machine, and restart the node",
-				option);
+		/* Don't suggest another address: etcd=:PORT would follow listen= to a public one. */
+		if (state == PORT_LOOPBACK || state == PORT_WIDE_ALIAS)
+			findings_remedy(f, "give the name its real address in /etc/hosts, and "
+					   "restart the node");
+		else
+			findings_remedy(f, "bring up the address that the node's log names; if it "
+					   "has changed, see tallyctl help change-address, and for "
+					   "NAT, tallyctl help options");
 	}
 }

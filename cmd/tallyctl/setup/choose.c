@@ -203,14 +203,18 @@ int setup_choose_member(struct setup *s, const char *member)
 }
 
 /* Refuses an address to listen on that this machine lacks. The daemon would only log it and wait,
- * so a typo would look like success. */
-static bool has_port_addresses(const char *list)
+ * so a typo would look like success. An address from the `saved` options may merely be late. */
+static bool has_port_addresses(const char *list, const char *saved)
 {
+	char before[PATH_MAX];
 	char value[PATH_MAX], address[STORE_ADDRESS_MAX], numeric[HOST_PORT_NUMERIC_BYTES];
 
 	for (enum port_kind kind = 0; kind < PORT_KINDS; kind++) {
 		if (!option_list_get(list, port_kind_option(kind), value) ||
 		    host_port_parse(value, HOST_PORT_MEMBER, address, sizeof(address)) != 0)
+			continue;
+		if (option_list_get(saved, port_kind_option(kind), before) &&
+		    strcmp(before, value) == 0)
 			continue;
 		if (host_port_resolve_local(address, numeric) != 0 ||
 		    host_port_can_bind(numeric) == -EADDRNOTAVAIL) {
@@ -229,7 +233,7 @@ int setup_check_options(const struct setup *s, bool mirror)
 
 	snprintf(options, sizeof(options), "%s", s->options.mount_options);
 	/* With --foreground, this command runs at each boot, when an address may be late. */
-	if (!setup_in_foreground(s) && !has_port_addresses(options))
+	if (!setup_in_foreground(s) && !has_port_addresses(options, s->config.options))
 		return CTL_REFUSED;
 	/* A mirror that only feeds others needs no mount. */
 	if (mirror)

@@ -70,11 +70,17 @@ static bool is_stable_on(const struct local_address *a, uint32_t interface)
 }
 
 /* Returns whether `chosen` may have been added for a failover, next to the machine's own address
- * `other`. An address from DHCP or a router is not permanent, and never floats. IPv4 lists older
+ * `other`. An address from DHCP or a router is not permanent, and does not float. IPv4 lists older
  * addresses first, and the oldest static one is normally the machine's own. IPv6 has no primary
  * address, and prefers the newest. */
 static bool may_float(const struct local_address *chosen, const struct local_address *other)
 {
+	const unsigned host_bits = chosen->info.ifa_family == AF_INET6 ? 128 : 32;
+
+	/* keepalived and kube-vip add an address without a network, whatever its age or lifetime. */
+	if (chosen->info.ifa_prefixlen == host_bits && other->info.ifa_prefixlen < host_bits &&
+	    (other->info.ifa_flags & IFA_F_PERMANENT))
+		return true;
 	if (other == chosen || !(chosen->info.ifa_flags & IFA_F_PERMANENT))
 		return false;
 	return chosen->info.ifa_family == AF_INET6 || other < chosen ||
