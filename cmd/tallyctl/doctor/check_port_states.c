@@ -23,7 +23,7 @@ void check_port_states(struct findings *f, struct span status)
 			continue;
 		findings_add(f, FINDING_WARNING, "ports", "the %s port %s",
 			     kind == PORT_MEMBER ? "member" : option, problems[state]);
-		/* Don't suggest another address: etcd=:PORT would follow listen= to a public one. */
+		/* Suggest no other address: etcd=:PORT follows listen=, even to a public one. */
 		if (state == PORT_LOOPBACK || state == PORT_WIDE_ALIAS)
 			findings_remedy(f, "give the name its real address in /etc/hosts, and "
 					   "restart the node");

@@ -77,7 +77,7 @@ static bool may_float(const struct local_address *chosen, const struct local_add
 {
 	const unsigned host_bits = chosen->info.ifa_family == AF_INET6 ? 128 : 32;
 
-	/* keepalived and kube-vip add an address without a network, whatever its age or lifetime. */
+	/* keepalived and kube-vip add an address without a network, of any age and lifetime. */
 	if (chosen->info.ifa_prefixlen == host_bits && other->info.ifa_prefixlen < host_bits &&
 	    (other->info.ifa_flags & IFA_F_PERMANENT))
 		return true;

@@ -41,7 +41,7 @@ static enum stall classify(const struct stall_sample *s, int64_t commit_wait_ns,
 		return STALL_CLUSTER;
 	if (commit_wait_ns >= limit_ns)
 		return s->leader_commit > s->commit ? STALL_NODE : STALL_CLUSTER;
-	/* The leader soon stops sending to a hung follower, which could be in the middle of a save. */
+	/* The leader soon stops sending to a hung follower, perhaps in the middle of a save. */
 	return s->disk_wait_ns >= limit_ns ? STALL_NODE : STALL_NONE;
 }
 
