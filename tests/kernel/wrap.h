@@ -1,4 +1,4 @@
-/* wrap.h: replaces a function at link time. The Makefile finds the names by this macro. */
+/* wrap.h: replaces a function at link time. programs.mk finds the names by this macro. */
 #ifndef TALLY_TESTS_KERNEL_WRAP_H
 #define TALLY_TESTS_KERNEL_WRAP_H
 

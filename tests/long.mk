@@ -1,0 +1,89 @@
+# Longer checks:
+#   make check-long       runs more rounds, simulated clusters and power cuts
+#   make check-upgrade    builds the previous release, and tests the upgrade from it
+#   make mutants          plants bugs that the tests must notice: MUTANTS="name name"
+#   make stress           runs stress-ng, fio and dbench: STRESS_SECONDS=n STRESS_ONLY="name name"
+#   make locks            kills the holder of a lock a hundred times: LOCK_ROUNDS=n
+#   make faults           injects real faults on three hosts under load
+#   make soak             looks for leaks under load and faults: SOAK_MINUTES=120
+#   make power            cuts the power some thousand times
+
+# These programs have tests that need the previous release, and skip them without it.
+UPGRADE_TESTS = $(patsubst tests/%.c,%, \
+	$(shell grep -lE '_up_previous|previous_version|_PREVIOUS' tests/cluster/*/test_*.c))
+check-upgrade: previous
+	@test -x $(BUILD)/previous/tallyfs
+	@$(MAKE) --no-print-directory check-all TESTS="$(UPGRADE_TESTS)"
+
+check-long: deps previous
+	@$(MAKE) --no-print-directory -j$$(nproc) tests
+	@TEST_TIMEOUT=$${TEST_TIMEOUT:-3600} SIM_SEEDS=$${SIM_SEEDS:-1000} \
+		MODEL_CALLS=$${MODEL_CALLS:-1000000} \
+		LOCK_OUTAGE_SECONDS=$${LOCK_OUTAGE_SECONDS:-60} \
+		SQLITE_MOVES=$${SQLITE_MOVES:-100} FAULT_PASSES=$${FAULT_PASSES:-5} \
+		KERNEL_SEEDS=$${KERNEL_SEEDS:-1000} \
+		tests/scripts/run.sh $(KERNEL) $(BUILD)/tests/sim/test_sim $(POWER) $(LONG)
+
+# The programs of the last release, for the rolling upgrade. Without that commit, its test skips.
+# The benchmark's baseline is the same commit, compiled with the CFLAGS of this build.
+PREVIOUS_COMMIT := 03590246
+PREVIOUS_SOURCE = $(@D)/source
+previous: $(BUILD)/previous/tallyfs
+$(BUILD)/previous/tallyfs: private PREVIOUS_CFLAGS = -O1
+$(BUILD)/baseline/tallyfs: private PREVIOUS_CFLAGS = $(CFLAGS)
+# $(call if_outdated,FOLDER) forces a build if that folder has the programs of another commit.
+if_outdated = $(if $(filter $(PREVIOUS_COMMIT),$(file <$(BUILD)/$1/commit)),,commit-changed)
+.PHONY: commit-changed
+$(BUILD)/previous/tallyfs: $(call if_outdated,previous)
+$(BUILD)/baseline/tallyfs: $(call if_outdated,baseline)
+$(BUILD)/previous/tallyfs $(BUILD)/baseline/tallyfs: | deps
+	@if git cat-file -e $(PREVIOUS_COMMIT) 2>/dev/null; then \
+		echo "  MAKE $(@D)" && rm -rf $(@D) && mkdir -p $(PREVIOUS_SOURCE) && \
+		git archive $(PREVIOUS_COMMIT) | tar -x -C $(PREVIOUS_SOURCE) && \
+		$(MAKE) -s -j$$(nproc) -C $(PREVIOUS_SOURCE) \
+			BUILD=out CFLAGS="$(PREVIOUS_CFLAGS) -w" SAN= all && \
+		mv $(PREVIOUS_SOURCE)/out/tallyctl $(PREVIOUS_SOURCE)/out/tallyfs $(@D) && \
+		rm -r $(PREVIOUS_SOURCE) && echo $(PREVIOUS_COMMIT) >$(@D)/commit; \
+	else \
+		echo "this checkout lacks commit $(PREVIOUS_COMMIT):" \
+			"what needs the last release cannot run"; \
+	fi
+
+# Longer still: the power is cut some thousand times.
+power: deps
+	@$(MAKE) --no-print-directory -j$$(nproc) all $(POWER)
+	@NOTES=1 POWER_CUTS=$${POWER_CUTS:-3000} POWER_IMAGES=$${POWER_IMAGES:-3} \
+		POWER_OPS=$${POWER_OPS:-150} TEST_TIMEOUT=$${TEST_TIMEOUT:-3600} \
+		tests/scripts/run.sh $(POWER)
+
+# Plants one bug at a time, which the test that it names must detect: see tests/mutants/README.md.
+mutants:
+	@$(DEPS)
+	@BUILD="$(BUILD)" $(SHORTENED) tests/mutants/run.sh $(MUTANTS)
+
+# Injects FAULTS=n (30) random faults on three hosts under 2,000 writes a second. SEED=n sets the
+# seed. KIND=words selects the faults whose names contain these words.
+# LEASED=n hosts (2) have consistency=leased.
+faults: deps
+	@$(MAKE) --no-print-directory -j$$(nproc) all $(FAULTS_PROGRAM)
+	@$(FAULTS_PROGRAM)
+
+# The holder of a lock is killed a hundred times, and cut off eleven times: LOCK_ROUNDS=n.
+locks: deps
+	@$(MAKE) --no-print-directory -j$$(nproc) all $(call cluster_tests,locks lock_partition)
+	@NOTES=1 LOCK_ROUNDS=$${LOCK_ROUNDS:-100} TEST_TIMEOUT=$${TEST_TIMEOUT:-3600} \
+		tests/scripts/run.sh $(BUILD)/tests/cluster/fs/test_locks \
+		$(BUILD)/tests/cluster/fs/test_lock_partition
+
+# stress-ng's file-system stressors, fio across mounts, dbench.
+stress:
+	@$(DEPS) stress
+	@$(MAKE) --no-print-directory -j$$(nproc) all
+	@BUILD="$(BUILD)" tests/stress/run.sh
+
+soak: deps
+	@$(MAKE) --no-print-directory -j$$(nproc) all
+	@work=$$(mktemp -d); trap 'rmdir $$work' EXIT; \
+		python3 -B tests/system/soak.py $$work --build $(BUILD)
+
+.PHONY: check-upgrade check-long previous power mutants faults locks stress soak
