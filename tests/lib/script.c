@@ -7,9 +7,22 @@
 #include <stdlib.h>
 #include <string.h>
 
+static char sources[2 * PATH_MAX + 16]; /* The commands that source the files of script_use. */
+
+void script_use(const char *file)
+{
+	char shared[PATH_MAX], own[PATH_MAX];
+
+	if (!realpath("tests/lib/script.sh", shared) || !realpath(file, own)) {
+		fprintf(stderr, "%s is missing: run this test from the top of the tree\n", file);
+		exit(2);
+	}
+	snprintf(sources, sizeof(sources), ". '%s'; . '%s'\n", shared, own);
+}
+
 void script_run(const struct cluster *c, struct run_result *r, const char *script)
 {
-	char text[8192];
+	char text[8192 + sizeof(sources)];
 	int size = snprintf(text, sizeof(text),
 			    "set -e; umask 022; export LC_ALL=C; unset TALLYCTL_ENDPOINTS\n"
 			    "ctl=$(realpath %s); cd %s; export TALLYCTL_STATE=$PWD/copies\n",
@@ -19,7 +32,7 @@ void script_run(const struct cluster *c, struct run_result *r, const char *scrip
 			text + size, sizeof(text) - (size_t)size,
 			"m%d=%s; d%d=%s; ctl%d() { $ctl --timeout 30s --endpoints $d%d \"$@\"; }\n",
 			i + 1, c->nodes[i].mount, i + 1, c->nodes[i].data, i + 1, i + 1);
-	snprintf(text + size, sizeof(text) - (size_t)size, "%s", script);
+	snprintf(text + size, sizeof(text) - (size_t)size, "%s%s", sources, script);
 	run_command(r, (const char *[]){"sh", "-c", text, NULL}, NULL, 0, 4 * CLUSTER_WAIT_MS);
 }
 

@@ -1,7 +1,10 @@
 /* script.h: runs shell scripts against a cluster, and checks what they print.
  *
  * A script runs with `set -e` in the cluster's directory. It has the mounts as $m1, $m2 and so on,
- * and the data directories as $d1, $d2. $ctl is tallyctl, and ctl1, ctl2 run it for one node. */
+ * and the data directories as $d1, $d2. $ctl is tallyctl, and ctl1, ctl2 run it for one node.
+ *
+ * Keep a script in a C string to a line or two. A longer one is a function in a shell file next to
+ * the test (script_use), and states its expectations with the functions of script.sh. */
 #ifndef TALLY_TESTS_LIB_SCRIPT_H
 #define TALLY_TESTS_LIB_SCRIPT_H
 
@@ -24,6 +27,12 @@
 	"  { echo \"nothing follows '$1' in:\" | cat - said >&2; exit 1; }; }\n"                   \
 	"remedy() { text=$(proposed \"$1\" \"$2\") || exit\n"                                      \
 	"  eval \"$(printf %s \"$text\" | sed \"$3\")\"; }\n"
+
+/* Makes each later script begin by sourcing tests/lib/script.sh and `file`. Call it in main, with
+ * a path from the top of the source tree. */
+void script_use(const char *file);
+/* Runs the shell function that has the name of the calling test. It must succeed silently. */
+#define SCRIPT_OF_THIS_TEST(cluster) script_says(cluster, __func__, "")
 
 void script_run(const struct cluster *c, struct run_result *r, const char *script);
 /* The script must succeed without a word on stderr. Unless `out` is NULL, it must print `out`. */
