@@ -207,7 +207,8 @@ static bool past_current_path(struct check *c, struct span key, uint64_t ino, un
 
 /* Returns whether the reader had the access `want` to a deleted inode just before its deletion, and
  * could reach it if it was moved. Its owner passes the mode check, being able to chmod it. */
-static bool past_deleted(struct check *c, const struct record *then, uint64_t rev, unsigned want)
+static bool may_access_deleted(struct check *c, const struct record *then, uint64_t rev,
+			       unsigned want)
 {
 	struct record last = {0};
 	bool may = past_last(c, then, &rev, &last) == 0;
@@ -228,7 +229,7 @@ static bool past_elsewhere(struct check *c, const struct record *then, uint64_t 
 	bool may = false;
 
 	if (mvcc_names_of(c->reader->m, then->ino, &names) != 0)
-		return past_deleted(c, then, rev, want);
+		return may_access_deleted(c, then, rev, want);
 	past_charge(c, names.count);
 	for (size_t i = 0; !may && i < names.count; i++)
 		may = past_current_path(

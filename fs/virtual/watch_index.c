@@ -15,13 +15,13 @@ static uint64_t mix(uint64_t hash, char c)
 
 /* `hash` is the key's FNV-1a hash. It is incremental, so one pass over a path also hashes all
  * ancestors. */
-static struct watcher_list *bucket_of(struct watchers *t, uint64_t hash, bool below)
+static struct watcher_list *bucket_of(struct watch_index *t, uint64_t hash, bool below)
 {
 	hash ^= below;
-	return &t->buckets[(hash ^ hash >> 32) % WATCHERS_BUCKETS];
+	return &t->buckets[(hash ^ hash >> 32) % WATCH_INDEX_BUCKETS];
 }
 
-void watchers_add(struct watchers *t, struct watcher *w)
+void watch_index_add(struct watch_index *t, struct key_watcher *w)
 {
 	const char *key = w->key.data;
 	uint64_t hash = FNV_BASIS;
@@ -32,14 +32,14 @@ void watchers_add(struct watchers *t, struct watcher *w)
 	LIST_INSERT_HEAD(bucket, w, link);
 }
 
-void watchers_remove(struct watcher *w)
+void watch_index_remove(struct key_watcher *w)
 {
 	LIST_REMOVE(w, link);
 }
 
 struct look {
-	struct watchers *t;
-	void (*fn)(void *ctx, struct watcher *w);
+	struct watch_index *t;
+	void (*fn)(void *ctx, struct key_watcher *w);
 	void *ctx;
 };
 
@@ -47,15 +47,15 @@ struct look {
 static void match_bucket(const struct look *l, const char *key, size_t size, uint64_t hash,
 			 bool below)
 {
-	for (struct watcher *w = LIST_FIRST(bucket_of(l->t, hash, below)); w;
+	for (struct key_watcher *w = LIST_FIRST(bucket_of(l->t, hash, below)); w;
 	     w = LIST_NEXT(w, link))
 		if (w->below == below && w->key.size == size &&
 		    (size == 0 || memcmp(w->key.data, key, size) == 0))
 			l->fn(l->ctx, w);
 }
 
-void watchers_match(struct watchers *t, struct span changed,
-		    void (*fn)(void *ctx, struct watcher *w), void *ctx)
+void watch_index_match(struct watch_index *t, struct span changed,
+		       void (*fn)(void *ctx, struct key_watcher *w), void *ctx)
 {
 	const struct look l = {t, fn, ctx};
 	const char *key = changed.data;
@@ -70,9 +70,10 @@ void watchers_match(struct watchers *t, struct span changed,
 	match_bucket(&l, key, changed.size, hash, false); /* Those of the key itself. */
 }
 
-void watchers_each(struct watchers *t, void (*fn)(void *ctx, struct watcher *w), void *ctx)
+void watch_index_each(struct watch_index *t, void (*fn)(void *ctx, struct key_watcher *w),
+		      void *ctx)
 {
-	for (size_t i = 0; i < WATCHERS_BUCKETS; i++)
-		for (struct watcher *w = LIST_FIRST(&t->buckets[i]); w; w = LIST_NEXT(w, link))
+	for (size_t i = 0; i < WATCH_INDEX_BUCKETS; i++)
+		for (struct key_watcher *w = LIST_FIRST(&t->buckets[i]); w; w = LIST_NEXT(w, link))
 			fn(ctx, w);
 }

@@ -12,28 +12,29 @@
 #include <stddef.h>
 #include <sys/queue.h>
 
-#define WATCHERS_BUCKETS 4096u
+#define WATCH_INDEX_BUCKETS 4096u
 
-struct watcher {
+struct key_watcher {
 	/* The watched key. The caller keeps its memory valid while the watcher is in the table. */
 	struct span key;
 	/* If true, the watcher matches all keys below the directory `key` ("" is the root), but not
 	 * `key` itself. If false, it matches only `key`. */
 	bool below;
-	LIST_ENTRY(watcher) link;
+	LIST_ENTRY(key_watcher) link;
 };
 
-LIST_HEAD(watcher_list, watcher);
+LIST_HEAD(watcher_list, key_watcher);
 
-struct watchers {
-	struct watcher_list buckets[WATCHERS_BUCKETS];
+struct watch_index {
+	struct watcher_list buckets[WATCH_INDEX_BUCKETS];
 };
 
-void watchers_add(struct watchers *t, struct watcher *w);
-void watchers_remove(struct watcher *w);
+void watch_index_add(struct watch_index *t, struct key_watcher *w);
+void watch_index_remove(struct key_watcher *w);
 /* Calls fn for each watcher of a key that changed. */
-void watchers_match(struct watchers *t, struct span key, void (*fn)(void *ctx, struct watcher *w),
-		    void *ctx);
-void watchers_each(struct watchers *t, void (*fn)(void *ctx, struct watcher *w), void *ctx);
+void watch_index_match(struct watch_index *t, struct span key,
+		       void (*fn)(void *ctx, struct key_watcher *w), void *ctx);
+void watch_index_each(struct watch_index *t, void (*fn)(void *ctx, struct key_watcher *w),
+		      void *ctx);
 
 #endif

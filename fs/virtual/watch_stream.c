@@ -48,7 +48,7 @@ struct waiter {
 struct stream {
 	/* The stream's entry in the hash table that maps changed keys to streams (watch_index.h).
 	 * Its key points into `watch`. */
-	struct watcher watcher;
+	struct key_watcher watcher;
 	struct streams *streams;
 	struct past_reader reader; /* The user who opened the stream. */
 	atomic_uint refs;
@@ -80,7 +80,7 @@ struct streams {
 	struct store *store;
 	struct watch_hub *hub;
 	pthread_mutex_t lock; /* This lock guards the fields below. */
-	struct watchers watchers;
+	struct watch_index watchers;
 	/* The event thread. It starts when the first stream is opened. */
 	struct event_thread *event_thread;
 	/* The streams that the event thread must serve. The queue holds a reference to each. */
@@ -340,7 +340,7 @@ static void streams_serve_queue(struct streams *t)
 }
 
 /* Queues a stream that may have events at or after position *ctx. The caller holds t->lock. */
-static void stream_matched(void *ctx, struct watcher *w)
+static void stream_matched(void *ctx, struct key_watcher *w)
 {
 	struct stream *s = (struct stream *)((char *)w - offsetof(struct stream, watcher));
 	const struct rev *from = ctx;
@@ -359,9 +359,9 @@ static void on_event(void *ctx, const struct mvcc_event *e)
 	bool rename = e->type == MVCC_EVENT_RENAME;
 
 	pthread_mutex_lock(&t->lock);
-	watchers_match(&t->watchers, e->key, stream_matched, &rev);
+	watch_index_match(&t->watchers, e->key, stream_matched, &rev);
 	if (rename)
-		watchers_match(&t->watchers, e->to, stream_matched, &rev);
+		watch_index_match(&t->watchers, e->to, stream_matched, &rev);
 	/* A rename takes two records in the history, and any other event one. */
 	t->seen = (struct rev){rev.main, rev.sub + (rename ? 2u : 1u)};
 	bool enough = ++t->events >= ANSWER_EVENTS;
@@ -377,7 +377,7 @@ static void on_lost(void *ctx, uint64_t revision)
 
 	pthread_mutex_lock(&t->lock);
 	struct rev from = t->seen;
-	watchers_each(&t->watchers, stream_matched, &from);
+	watch_index_each(&t->watchers, stream_matched, &from);
 	t->seen = (struct rev){revision + 1, 0};
 	pthread_mutex_unlock(&t->lock);
 }
@@ -395,7 +395,7 @@ static int on_idle(void *ctx)
 	struct rev from = t->seen;
 	bool fails = !t->over && (t->over = store_readable(t->store));
 	if (fails || t->checks_signals)
-		watchers_each(&t->watchers, stream_matched, &from);
+		watch_index_each(&t->watchers, stream_matched, &from);
 	pthread_mutex_unlock(&t->lock);
 	streams_serve_queue(t);
 	t->checks_signals = false;
@@ -427,7 +427,7 @@ void streams_end(struct streams *t)
 	event_thread_end(event_thread);
 	pthread_mutex_lock(&t->lock);
 	struct rev from = t->seen;
-	watchers_each(&t->watchers, stream_matched, &from);
+	watch_index_each(&t->watchers, stream_matched, &from);
 	pthread_mutex_unlock(&t->lock);
 	streams_serve_queue(t);
 }
@@ -446,7 +446,7 @@ struct tally {
 	uint32_t count;
 };
 
-static void count_own(void *ctx, struct watcher *w)
+static void count_own(void *ctx, struct key_watcher *w)
 {
 	struct tally *own = ctx;
 	const struct stream *s = (struct stream *)((char *)w - offsetof(struct stream, watcher));
@@ -462,7 +462,7 @@ static bool streams_have_capacity(struct streams *t, uint32_t uid)
 
 	if (user_share_allows(uid, t->count, t->count, STREAMS_MAX, 1))
 		return true;
-	watchers_each(&t->watchers, count_own, &own);
+	watch_index_each(&t->watchers, count_own, &own);
 	return user_share_allows(uid, own.count, t->count, STREAMS_MAX, 1);
 }
 
@@ -489,7 +489,7 @@ static int streams_add(struct streams *t, struct stream *s, bool admitted)
 	int error = streams_admit(t, admitted ? 0 : s->reader.user.uid);
 	if (!error) {
 		t->count++;
-		watchers_add(&t->watchers, &s->watcher);
+		watch_index_add(&t->watchers, &s->watcher);
 	}
 	pthread_mutex_unlock(&t->lock);
 	return error;
@@ -586,7 +586,7 @@ void stream_close(struct stream *s)
 	if (!s)
 		return;
 	pthread_mutex_lock(&s->streams->lock);
-	watchers_remove(&s->watcher);
+	watch_index_remove(&s->watcher);
 	s->streams->count--;
 	pthread_mutex_unlock(&s->streams->lock);
 	stream_unref(s);

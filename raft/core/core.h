@@ -152,7 +152,7 @@ struct message_queue {
 };
 
 /* A log write that the calling code has not yet reported as durable. */
-struct save {
+struct pending_save {
 	uint64_t number;
 	/* The index of the last entry that this log write makes durable, or 0. If the log is
 	 * truncated while the write is pending, the removed entries no longer count. */
@@ -241,7 +241,7 @@ struct raft {
 	uint64_t install_index;
 	uint64_t install_term;
 
-	struct save *saves; /* The log writes that are not yet durable, oldest first. */
+	struct pending_save *saves; /* The log writes that are not yet durable, oldest first. */
 	size_t saves_count;
 	size_t saves_capacity;
 	uint64_t save_number;
@@ -374,7 +374,7 @@ void core_retire(struct raft *r);
 
 /* Handles AppendEntries: checks that the logs match, appends, commits, and replies. */
 void core_handle_append(struct raft *r, const struct raft_message *m);
-/* Follows the sender, and advances the commit index. If hint_term asks for it, the reply promises
+/* Follows the sender, and advances the commit index. With wants_promise, the reply promises
  * not to vote for a while, which lets the leader grant read leases. */
 void core_handle_heartbeat(struct raft *r, const struct raft_message *m);
 /* Raises the commit index to `commit`, but not beyond the end of the log. */
@@ -394,7 +394,7 @@ void core_leader_flush(struct raft *r);
 bool core_advance_commit(struct raft *r);
 /* Advances the follower's match index and the commit index, or backs off after a rejection. */
 void core_handle_append_reply(struct raft *r, struct progress *p, const struct raft_message *m);
-/* Detects lost appends, notes a promise not to vote (hint_term), and confirms waiting reads. */
+/* Detects lost appends, notes a promise not to vote (`promises`), and confirms waiting reads. */
 void core_handle_heartbeat_reply(struct raft *r, struct progress *p, const struct raft_message *m);
 /* Returns the highest log index that the leader knows all members to have stored. */
 uint64_t core_everywhere(const struct raft *r);

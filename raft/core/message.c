@@ -9,8 +9,8 @@
  *   u64  log_term
  *   u64  commit
  *   u64  round
- *   u64  hint_index
- *   u64  hint_term
+ *   u64  hint_index, or another member of its union
+ *   u64  hint_term, likewise
  *   u32  entries      at most RAFT_APPEND_ENTRIES_MAX, and 0 unless the type is RAFT_APPEND
  *   then each entry:
  *     u64   term      not 0

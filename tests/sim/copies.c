@@ -98,7 +98,7 @@ static void cut_off(const struct machine *m, bool cut)
 }
 
 /* Rolls the source back. Sometimes the other machines restart too, and so lose their records of the
- * source (store/node/cluster/boots.h). */
+ * source (store/node/cluster/rollback_guard.h). */
 static void roll_back(void *arg, uint64_t tag)
 {
 	bool all = one_in(3);
@@ -140,7 +140,7 @@ static void end_clone(void *arg, uint64_t tag)
 	const struct machine *source = copies.source;
 	const struct store *clone = CLONE->store;
 	(void)arg, (void)tag;
-	bool refused = clone && atomic_load(&clone->health.boot_verdict) == BOOTS_CLONE;
+	bool refused = clone && atomic_load(&clone->health.boot_verdict) == GUARD_CLONE;
 	bool both_ran = clone && is_started(source) && source->boots == copies.source_boots &&
 			source->store->identity.id == clone->identity.id;
 	if (refused)

@@ -135,14 +135,15 @@ static const char *const *append_paragraph(struct writer *out, const struct topi
 	return line;
 }
 
-void page_walk(const struct topic *t, void (*visit)(const struct block *b, void *ctx), void *ctx)
+void page_walk(const struct topic *t, void (*visit)(const struct text_block *b, void *ctx),
+	       void *ctx)
 {
 	const char *header = NULL; /* The first row of the current table. */
 	bool fenced = false, in_list = false;
 
 	for (const char *const *line = t->lines; *line; line++) {
 		const char *text = skip_spaces(*line);
-		struct block b = {.indent = (int)(text - *line)};
+		struct text_block b = {.indent = (int)(text - *line)};
 		struct writer plain = {0};
 		const bool item = !fenced && item_mark_width(text) > 0;
 
@@ -188,7 +189,7 @@ static void print_row(const char *text)
 	}
 }
 
-static void print_block(const struct block *b, void *unused)
+static void print_block(const struct text_block *b, void *unused)
 {
 	(void)unused;
 	if (b->kind == BLOCK_ROW) {

@@ -7,7 +7,7 @@
 enum block_kind { BLOCK_BLANK, BLOCK_CODE, BLOCK_HEADING, BLOCK_PARAGRAPH, BLOCK_ROW };
 
 /* A paragraph, list item, heading, table row, or line of code. */
-struct block {
+struct text_block {
 	enum block_kind kind;
 	int indent; /* The number of spaces before a paragraph. */
 	/* The text without markup. A table row has one line "COLUMN: CELL" per cell. */
@@ -15,7 +15,8 @@ struct block {
 };
 
 /* Calls `visit` for each block of the page, in order. A block is valid only during the call. */
-void page_walk(const struct topic *t, void (*visit)(const struct block *b, void *ctx), void *ctx);
+void page_walk(const struct topic *t, void (*visit)(const struct text_block *b, void *ctx),
+	       void *ctx);
 /* Prints a page within 80 columns. Lines of code are not wrapped, so that they can be copied. */
 void page_show(const struct topic *t);
 

@@ -92,7 +92,7 @@ static void take_excerpt(struct result *r, const char *text, const char *match)
 }
 
 /* Adds a heading, paragraph or table row to its page's score, and keeps the best excerpt so far. */
-static void score_block(const struct block *b, void *ctx)
+static void score_block(const struct text_block *b, void *ctx)
 {
 	struct result *r = ctx;
 

@@ -81,8 +81,7 @@ static void check_answer(struct findings *f, struct span status)
 
 void check_history(struct findings *f, struct ctl *ctl)
 {
-	const struct rpc_request r = {.type = REQUEST_STATUS,
-				      .wants_mount_id = PROTOCOL_WANTS_SPACE};
+	const struct rpc_request r = {.type = REQUEST_STATUS, .detail = STATUS_DISK_USAGE};
 	struct client_call call = {.endpoint = 0, .only = true};
 
 	if (client_call(ctl->client, &call, &r) == 0 && !call.response.error)

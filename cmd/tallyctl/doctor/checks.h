@@ -30,7 +30,7 @@ void check_network(struct findings *f, const struct overview *v);
 void check_speed(struct findings *f, const struct overview *v);
 /* Checks that a running local node accepts connections at its member address. */
 void check_listener(struct findings *f, const struct overview *v);
-/* Warns of ports that don't listen as configured, from the answer to PROTOCOL_WANTS_LOSSES. */
+/* Warns of ports that don't listen as configured, from the answer to STATUS_LOSSES. */
 void check_port_states(struct findings *f, struct span status);
 /* Tries the addresses in DATA/node, for a local node that is down or knows no members yet. */
 void check_known_addresses(struct findings *f, const struct node_config *c, bool answers);
@@ -41,10 +41,10 @@ void check_keeper(struct findings *f, const char *name, const char *health);
 /* Checks the majority, and the members' health, clocks, disks, versions and options. */
 void check_members(struct findings *f, const struct overview *v);
 
-/* Checks for dropped saves and marked files, from a node's answer to PROTOCOL_WANTS_LOSSES. `log`
+/* Checks for dropped saves and marked files, from a node's answer to STATUS_LOSSES. `log`
  * says where the daemon's log is. */
 void check_saves(struct findings *f, struct span status, const char *log);
-/* Warns of each lost lock in a node's status answer to PROTOCOL_WANTS_LOSSES. */
+/* Warns of each lost lock in a node's status answer to STATUS_LOSSES. */
 void check_locks(struct findings *f, struct span status);
 /* Checks, through a member, that lack of space does not keep the history shorter than retain=. */
 void check_history(struct findings *f, struct ctl *ctl);

@@ -137,8 +137,7 @@ static bool doctor_fetch(struct ctl *ctl, struct findings *f, struct overview *o
 /* Asks the node for its discarded writes, its lost locks and the states of its ports. */
 static void doctor_check_losses(struct ctl *ctl, struct findings *f)
 {
-	const struct rpc_request r = {.type = REQUEST_STATUS,
-				      .wants_mount_id = PROTOCOL_WANTS_LOSSES};
+	const struct rpc_request r = {.type = REQUEST_STATUS, .detail = STATUS_LOSSES};
 	struct client_call call = {.endpoint = 0, .only = true};
 
 	if (client_call(ctl->client, &call, &r) == 0 && !call.response.error) {
@@ -192,8 +191,7 @@ static int doctor_finish(struct ctl *ctl, struct findings *f)
 static int doctor_mirror(struct ctl *ctl, struct findings *f, const struct node_config *config)
 {
 	struct client_call call = {.endpoint = 0, .only = true};
-	const struct rpc_request r = {.type = REQUEST_STATUS,
-				      .wants_mount_id = PROTOCOL_WANTS_LOSSES};
+	const struct rpc_request r = {.type = REQUEST_STATUS, .detail = STATUS_LOSSES};
 	const bool stopped = doctor_is_stopped(config->data);
 	const bool answers = !stopped && client_call(ctl->client, &call, &r) == 0;
 

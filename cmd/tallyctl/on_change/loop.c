@@ -165,7 +165,7 @@ static bool loop_is_partial(const struct change_loop *l, struct span status)
 bool change_loop_check_node(struct change_loop *l)
 {
 	const struct response *answer = &l->call.response;
-	if (!loop_call(l, &(struct rpc_request){.type = REQUEST_STATUS, .wants_mount_id = 1}))
+	if (!loop_call(l, &(struct rpc_request){.type = REQUEST_STATUS, .detail = STATUS_MOUNT_ID}))
 		return false;
 	if (l->rolls && ctl_status_is_mirror(answer->text)) {
 		loop_say(l, "this machine is a mirror, so it can't take turns: omit --rolling, or "

@@ -49,7 +49,8 @@ void lease_set_add(struct lease_set *s, uint64_t lease)
 
 /* Returns true if two more entries (a lock, and the split that it may cause) fit into the user's
  * share of both the whole table and the entries allowed per mount. */
-static bool has_room(const struct table *t, const struct lock *want, const struct lease_set *ended)
+static bool has_room(const struct lock_table *t, const struct lock *want,
+		     const struct lease_set *ended)
 {
 	uint32_t used = 0, own = 0, own_in_mount = 0;
 	for (uint32_t i = 0; i < t->counts_count; i++) {
@@ -80,7 +81,7 @@ static bool is_blocked(const struct locked_file *f, const struct lock *want,
  * owner. */
 int locks_check(struct locks *l, const struct lock *want, bool waits, const struct lease_set *ended)
 {
-	const struct table *t = &l->has;
+	const struct lock_table *t = &l->has;
 	if (!has_room(t, want, ended))
 		return -ENOLCK;
 	if (!is_blocked(table_file(t, want->ino), want, ended))
@@ -183,7 +184,7 @@ static bool locks_mergeable(const struct lock *a, const struct lock *b)
 	       touch;
 }
 
-static bool conflicts_with_held(const struct table *t, const struct lock *lock)
+static bool conflicts_with_held(const struct lock_table *t, const struct lock *lock)
 {
 	const struct locked_file *f = table_file(t, lock->ino);
 	for (uint32_t i = 0; f && i < f->held.count; i++)

@@ -38,7 +38,7 @@ struct lock_count {
 	uint32_t count;
 };
 
-struct table {
+struct lock_table {
 	/* The files that have locks or waiters, sorted by inode number. */
 	struct locked_file **files;
 	uint32_t files_count;
@@ -57,7 +57,7 @@ struct table {
 struct locks {
 	/* The apply thread takes this mutex to change the table. Other threads take it to read. */
 	pthread_mutex_t lock;
-	struct table has;
+	struct lock_table has;
 	uint32_t *changed; /* The slots whose changes have not been written to the store yet. */
 	uint32_t changed_count;
 	uint32_t changed_capacity;
@@ -69,12 +69,12 @@ struct locks {
 
 /* --- lock_persist.c: the lock table and its stored form --- */
 
-struct locked_file *table_file(const struct table *t, uint64_t ino);
-uint32_t table_count_of(const struct table *t, uint64_t lease);
+struct locked_file *table_file(const struct lock_table *t, uint64_t ino);
+uint32_t table_count_of(const struct lock_table *t, uint64_t lease);
 /* These functions add or drop an entry, and mark its slot as changed. The caller holds l->lock. */
 struct entry *table_add(struct locks *l, const struct lock *lock, uint64_t request, uint64_t order);
 void table_drop(struct locks *l, struct entry *e);
-void table_clear(struct table *t);
+void table_clear(struct lock_table *t);
 /* Writes the changed slots to the store. The caller must not hold l->lock. */
 void lock_table_persist(struct locks *l, struct mvcc *m);
 
@@ -88,7 +88,7 @@ bool lock_conflicts(const struct lock *a, const struct lock *b);
 const struct entry *rules_blocker(const struct locked_file *f, const struct lock *want,
 				  uint32_t upto, uint32_t *at);
 /* Returns true if waiting for `want` would close a cycle of owners that wait for each other. */
-bool rules_deadlock(const struct table *t, const struct lock *want);
+bool rules_deadlock(const struct lock_table *t, const struct lock *want);
 bool rules_covered(const struct locked_file *f, const struct lock *want);
 
 #endif

@@ -18,7 +18,7 @@
 #define PREFIX "lock/"
 #define NAME_BYTES 24
 
-static uint32_t file_position(const struct table *t, uint64_t ino)
+static uint32_t file_position(const struct lock_table *t, uint64_t ino)
 {
 	uint32_t low = 0;
 	uint32_t high = t->files_count;
@@ -32,14 +32,14 @@ static uint32_t file_position(const struct table *t, uint64_t ino)
 	return low;
 }
 
-struct locked_file *table_file(const struct table *t, uint64_t ino)
+struct locked_file *table_file(const struct lock_table *t, uint64_t ino)
 {
 	uint32_t at = file_position(t, ino);
 	return at < t->files_count && t->files[at]->ino == ino ? t->files[at] : NULL;
 }
 
 /* Returns the file's entry, and creates it if the file has no locks yet. */
-static struct locked_file *file_of(struct table *t, uint64_t ino)
+static struct locked_file *file_of(struct lock_table *t, uint64_t ino)
 {
 	uint32_t at = file_position(t, ino);
 	if (at < t->files_count && t->files[at]->ino == ino)
@@ -54,7 +54,7 @@ static struct locked_file *file_of(struct table *t, uint64_t ino)
 	return f;
 }
 
-static void free_file_if_unused(struct table *t, struct locked_file *f)
+static void free_file_if_unused(struct lock_table *t, struct locked_file *f)
 {
 	uint32_t at = file_position(t, f->ino);
 	if (f->held.count + f->waiting.count > 0)
@@ -95,7 +95,7 @@ static void list_remove(struct list *list, struct entry *e)
 }
 
 /* Returns the counter for the lock's lease and user, and creates it if needed. */
-static struct lock_count *count_of(struct table *t, const struct lock *lock)
+static struct lock_count *count_of(struct lock_table *t, const struct lock *lock)
 {
 	for (uint32_t i = 0; i < t->counts_count; i++)
 		if (t->counts[i].lease == lock->lease && t->counts[i].uid == lock->uid)
@@ -105,7 +105,7 @@ static struct lock_count *count_of(struct table *t, const struct lock *lock)
 	return &t->counts[t->counts_count++];
 }
 
-uint32_t table_count_of(const struct table *t, uint64_t lease)
+uint32_t table_count_of(const struct lock_table *t, uint64_t lease)
 {
 	uint32_t count = 0;
 	for (uint32_t i = 0; i < t->counts_count; i++)
@@ -115,7 +115,7 @@ uint32_t table_count_of(const struct table *t, uint64_t lease)
 }
 
 /* Links a held lock, or a waiter (nonzero `request`), into its slot and its file's list. */
-static void insert_lock_entry(struct table *t, struct entry *e)
+static void insert_lock_entry(struct lock_table *t, struct entry *e)
 {
 	struct locked_file *f = file_of(t, e->lock.ino);
 	ARRAY_RESERVE(t->slots, t->slots_capacity, (size_t)e->slot + 1);
@@ -131,7 +131,7 @@ static void insert_lock_entry(struct table *t, struct entry *e)
 		t->held_count++;
 }
 
-static void remove_lock_entry(struct table *t, struct entry *e)
+static void remove_lock_entry(struct lock_table *t, struct entry *e)
 {
 	struct locked_file *f = table_file(t, e->lock.ino);
 	struct lock_count *c = count_of(t, &e->lock);
@@ -154,7 +154,7 @@ static void remove_lock_entry(struct table *t, struct entry *e)
 	free(e);
 }
 
-void table_clear(struct table *t)
+void table_clear(struct lock_table *t)
 {
 	while (t->slots_count > 0)
 		remove_lock_entry(t, t->slots[t->slots_count - 1]);
@@ -163,7 +163,7 @@ void table_clear(struct table *t)
 	free(t->files);
 	free(t->slots);
 	free(t->counts);
-	*t = (struct table){0};
+	*t = (struct lock_table){0};
 }
 
 static void note_changed(struct locks *l, uint32_t slot)
@@ -182,7 +182,7 @@ static struct entry *new_lock_entry(const struct lock *lock, uint64_t request, u
 
 struct entry *table_add(struct locks *l, const struct lock *lock, uint64_t request, uint64_t order)
 {
-	struct table *t = &l->has;
+	struct lock_table *t = &l->has;
 	uint32_t slot = t->free_from;
 	while (slot < t->slots_count && t->slots[slot])
 		slot++;
@@ -289,7 +289,7 @@ static bool decode_lock_entry(struct span value, struct entry *e)
 /* An mvcc_each_meta callback that validates each "lock/SLOT" value and adds it to the table. */
 static int load_one(void *ctx, struct span name, struct span value)
 {
-	struct table *t = ctx;
+	struct lock_table *t = ctx;
 	struct entry e = {0};
 	if (name.size < strlen(PREFIX) || memcmp(name.data, PREFIX, strlen(PREFIX)) != 0)
 		return 0;
@@ -309,11 +309,11 @@ static int load_one(void *ctx, struct span name, struct span value)
 int locks_load(struct locks *l, struct mvcc *m)
 {
 	ASSERT(l->changed_count == 0);
-	struct table loaded = {0};
+	struct lock_table loaded = {0};
 	int err = mvcc_each_meta(m, load_one, &loaded);
 	if (err == 0) {
 		pthread_mutex_lock(&l->lock);
-		struct table was = l->has;
+		struct lock_table was = l->has;
 		l->has = loaded;
 		loaded = was;
 		l->turned = true; /* Any waiter may have been granted, so wake them. */

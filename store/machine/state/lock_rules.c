@@ -62,7 +62,7 @@ static bool list_has_other_owner(const struct list *l, const struct lock *of)
 /* Returns true if the lock may belong to an open file description (F_OFD_SETLKW) rather than to a
  * process. FUSE does not say which, so this is assumed if the same pid appears with several lock
  * owners. Any thread can release such a lock, so waiting for it is no deadlock. */
-static bool may_be_description(const struct table *t, const struct lock *of)
+static bool may_be_description(const struct lock_table *t, const struct lock *of)
 {
 	for (uint32_t i = 0; i < t->files_count; i++)
 		if (list_has_other_owner(&t->files[i]->held, of) ||
@@ -72,7 +72,7 @@ static bool may_be_description(const struct table *t, const struct lock *of)
 }
 
 struct search {
-	const struct table *t;
+	const struct lock_table *t;
 	const struct lock *want;
 	/* The lock owners that the deadlock search has reached so far. */
 	const struct lock *owners[LOCKS_DEADLOCK_OWNERS_MAX];
@@ -111,7 +111,7 @@ static bool follow_waiters_of(struct search *s, const struct lock *owner)
 	return false;
 }
 
-bool rules_deadlock(const struct table *t, const struct lock *want)
+bool rules_deadlock(const struct lock_table *t, const struct lock *want)
 {
 	struct search s = {.t = t, .want = want};
 	const struct locked_file *f = table_file(t, want->ino);

@@ -58,7 +58,7 @@ void barrier_settle(struct mirror *m)
  * connection was closed, perhaps for being idle, the request is first retried on a new one. */
 static void give_up(struct mirror *m, int error)
 {
-	struct barrier *b = &m->barrier;
+	struct barrier_state *b = &m->barrier;
 
 	link_close(&b->upstream.link);
 	b->asked_id = 0;
@@ -73,7 +73,7 @@ static void give_up(struct mirror *m, int error)
 /* Sends a barrier request for the reads up to `read_id`, connecting first if needed. */
 static void ask(struct mirror *m, uint64_t read_id)
 {
-	struct barrier *b = &m->barrier;
+	struct barrier_state *b = &m->barrier;
 
 	ASSERT(read_id != 0 && b->asked_id == 0);
 	/* The route must name a connected upstream, and the cluster's random id (`birth`). */
@@ -94,7 +94,7 @@ static void ask(struct mirror *m, uint64_t read_id)
  * mirror's paths. Wakes the `follow` thread if it must fetch the target revision first. */
 static void await_answer(struct mirror *m, int wake_fd, int64_t until_ns)
 {
-	struct barrier *b = &m->barrier;
+	struct barrier_state *b = &m->barrier;
 	struct mirror_status status;
 	struct feed_answer a;
 	int error = upstream_receive(&b->upstream, wake_fd, until_ns, &a);
@@ -122,7 +122,7 @@ static void await_answer(struct mirror *m, int wake_fd, int64_t until_ns)
  * are released later by barrier_settle, usually on the `follow` thread. */
 void mirror_run_barrier(struct mirror *m, uint64_t read_id, int wake_fd, int64_t until_ns)
 {
-	struct barrier *b = &m->barrier;
+	struct barrier_state *b = &m->barrier;
 	const int64_t now_ns = clock_mono_ns();
 
 	pthread_mutex_lock(&m->lock);

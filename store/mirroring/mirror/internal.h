@@ -43,7 +43,7 @@ struct target {
 };
 
 /* The state of mirror_run_barrier. Only the thread that calls it uses these fields. */
-struct barrier {
+struct barrier_state {
 	struct upstream upstream;
 	struct route route; /* The route to which `upstream` is connected. */
 	uint64_t asked_id;  /* The read id of the request that is under way, or 0. */
@@ -70,7 +70,7 @@ struct mirror {
 	struct labels labels;
 	int64_t held_until_ns; /* No file changes before this time (config->mirror_hold_ns). */
 
-	struct barrier barrier;
+	struct barrier_state barrier;
 	const struct mirror_observer *observer; /* `writing` guards this pointer. It may be NULL. */
 
 	pthread_mutex_t writing; /* The thread that changes the store holds this mutex. */

@@ -83,8 +83,8 @@ struct join_answer {
 	struct span members;
 };
 
-/* The first byte of a PEER_JOIN payload. bootstrap.c describes requests and answers, and boots.c
- * describes hellos. */
+/* The first byte of a PEER_JOIN payload. bootstrap.c describes requests and answers, and
+ * rollback_guard.c describes hellos. */
 enum join_kind { JOIN_REQUEST = 1, JOIN_ANSWER = 2, JOIN_HELLO = 3 };
 void join_request_encode(const struct join_request *a, struct writer *w);
 /* Returns 0, or -EBADMSG for a malformed join request. */

@@ -60,12 +60,12 @@ static void check_for_rollback(struct applier *a, const struct store_op *op,
 {
 	const struct command_id *id = &outcome->id;
 	if (wal_epoch_conflicts(a->epoch, id->epoch)) {
-		a->events.went_back(a->events.ctx, BOOTS_REPEATED);
+		a->events.went_back(a->events.ctx, GUARD_REPEATED);
 	} else if (op ? is_other_command(op, outcome)
 		      : id->epoch == a->epoch && !inflight_has_issued(a->pending, id->sequence)) {
 		writer_free(&outcome->result.reply);
 		outcome->result = (struct command_result){.error = -EIO};
-		a->events.went_back(a->events.ctx, BOOTS_REWOUND);
+		a->events.went_back(a->events.ctx, GUARD_REWOUND);
 	}
 }
 
@@ -138,7 +138,7 @@ static void install_snapshot(struct applier *a, struct mvcc *with)
 	/* Sequence UINT64_MAX counts as applied only if the snapshot knows a later start of this
 	 * node. So this node was rolled back, and its commands would be dropped as duplicates. */
 	if (!a->stopped && was_applied(a, UINT64_MAX))
-		a->events.went_back(a->events.ctx, BOOTS_REPEATED);
+		a->events.went_back(a->events.ctx, GUARD_REPEATED);
 	else if (!a->stopped)
 		inflight_finish(inflight_take_passed(a->pending, was_applied, a));
 	a->events.replaced(a->events.ctx);

@@ -4,7 +4,7 @@
 
 #include "base/histogram.h"
 #include "store/machine/apply/apply.h"
-#include "store/node/cluster/boots.h"
+#include "store/node/cluster/rollback_guard.h"
 #include "store/node/server/inflight.h"
 
 struct applier;
@@ -17,7 +17,7 @@ struct applier_events {
 	void (*stopped)(void *ctx, int error);
 	/* The log holds a command with this node's id that this process did not issue. So the node
 	 * was rolled back to an earlier state. */
-	void (*went_back)(void *ctx, enum boots_verdict verdict);
+	void (*went_back)(void *ctx, enum rollback_guard_verdict verdict);
 	/* A batch of entries has been applied. */
 	void (*applied)(void *ctx);
 	/* These reads have passed their barrier, and the callback must complete them. It runs after

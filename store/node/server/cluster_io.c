@@ -85,7 +85,7 @@ static bool membership_cb_is_current_boot(void *ctx, uint64_t id, uint64_t epoch
 {
 	const struct store *s = ctx;
 	return id == s->identity.id ? epoch == s->epoch
-				    : s->boots && boots_accepts(s->boots, id, epoch);
+				    : s->guard && rollback_guard_accepts(s->guard, id, epoch);
 }
 
 static bool membership_cb_is_usable(void *ctx, const struct raft_progress *member, uint64_t commit)

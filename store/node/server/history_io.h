@@ -11,7 +11,7 @@ int64_t history_age_ns(struct mvcc *m);
 /* If lack of space keeps a member's history shorter than retain=, writes a health message that
  * starts with STORE_HISTORY_SHORT, and returns true. */
 bool history_describe_shortage(struct store *s, char out[STORE_HEALTH_BYTES]);
-/* Appends the lines of PROTOCOL_WANTS_SPACE (store/wire/rpc/protocol.h). */
+/* Appends the lines of STATUS_DISK_USAGE (store/wire/rpc/protocol.h). */
 void history_space_text(struct store *s, struct writer *out);
 
 #endif

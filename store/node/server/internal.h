@@ -119,7 +119,7 @@ struct store {
 	struct applier *applier;
 	struct snapshots *snapshots;
 	/* The check that detects a rolled-back or cloned machine, or NULL without a network. */
-	struct boots *boots;
+	struct rollback_guard *guard;
 
 	/* The modules that a read or write passes through. */
 	struct admission admission;
@@ -178,27 +178,27 @@ void loop_begin_catch_up(struct store *s);
 /* Sends this node's status report to the other members, if one is due. */
 void loop_send_report(struct store *s, int64_t now_ns);
 
-/* --- boots_io.c: nodes that were rolled back or cloned --- */
+/* --- rollback_guard_io.c: nodes that were rolled back or cloned --- */
 
 /* Starts the check that detects a rolled-back or cloned machine. Raft must be open. */
-void loop_boots_open(struct store *s);
+void loop_guard_open(struct store *s);
 /* Runs the handshake that detects a rolled-back or cloned machine, and acts on its verdict. The
  * loop calls it after it has read its frames. */
-void loop_boots_run(struct store *s, int64_t now_ns);
+void loop_guard_run(struct store *s, int64_t now_ns);
 /* Filters the transport's frames by the sender's run (`epoch`). A refused node accepts none. */
-bool loop_boots_accepts(void *ctx, uint64_t from, uint64_t epoch);
+bool loop_guard_accepts(void *ctx, uint64_t from, uint64_t epoch);
 /* Filters Raft's messages: drops traffic with a member whose current run has not passed the check
  * for rollbacks and clones. Also records what a received message proves about its sender. */
-bool loop_boots_passes(void *ctx, const struct raft_message *m);
+bool loop_guard_passes(void *ctx, const struct raft_message *m);
 /* Stops this node because it was rolled back or cloned. `witness` names the source of the verdict.
  * Any thread may call it. */
-void loop_boots_refuse(struct store *s, enum boots_verdict verdict, const char *witness);
+void loop_guard_refuse(struct store *s, enum rollback_guard_verdict verdict, const char *witness);
 /* Writes a health message and returns true if this node was rolled back or cloned. Any thread may
  * call it. */
-bool loop_boots_health(struct store *s, char *out, size_t size);
+bool loop_guard_health(struct store *s, char *out, size_t size);
 /* Moves the data aside if the node was rolled back. The log and the store must be closed, and the
  * data directory still locked. */
-void loop_boots_close(struct store *s);
+void loop_guard_close(struct store *s);
 
 /* --- fleet_io.c --- */
 

@@ -58,9 +58,9 @@ static void on_apply_stopped(void *ctx, int error)
 	waker_wake(&s->waker);
 }
 
-static void on_went_back(void *ctx, enum boots_verdict verdict)
+static void on_went_back(void *ctx, enum rollback_guard_verdict verdict)
 {
-	loop_boots_refuse(ctx, verdict, "the log of the cluster");
+	loop_guard_refuse(ctx, verdict, "the log of the cluster");
 }
 
 static void on_applied(void *ctx)
@@ -238,14 +238,14 @@ static void take_replica_frame(struct store *s, const struct peer_frame *frame)
 	disk_monitor_note_received(&s->monitors.disks, frame->payload.size);
 }
 
-/* Handles a frame of the handshake that detects rolled-back or cloned machines (boots.h). The
- * verdict is updated immediately, because it decides whether the next frame is accepted. */
+/* Handles a frame of the handshake that detects rolled-back or cloned machines (rollback_guard.h).
+ * The verdict is updated immediately, because it decides whether the next frame is accepted. */
 static bool take_hello(struct store *s, const struct peer_frame *frame)
 {
-	if (frame->kind != PEER_JOIN || !s->boots ||
-	    !boots_receive(s->boots, frame->payload, clock_mono_ns()))
+	if (frame->kind != PEER_JOIN || !s->guard ||
+	    !rollback_guard_receive(s->guard, frame->payload, clock_mono_ns()))
 		return false;
-	loop_boots_run(s, clock_mono_ns());
+	loop_guard_run(s, clock_mono_ns());
 	return true;
 }
 
@@ -388,9 +388,9 @@ static void wait_for_work(struct store *s, int64_t due_ns)
 		due_ns = lease_expiry_deadline_ns(&s->expiry);
 	if (s->replica && s->net && s->monitors.contacts.due_ns < due_ns)
 		due_ns = s->monitors.contacts.due_ns;
-	if (s->boots && atomic_load(&s->health.boot_verdict) == BOOTS_OK &&
-	    boots_deadline_ns(s->boots) < due_ns)
-		due_ns = boots_deadline_ns(s->boots);
+	if (s->guard && atomic_load(&s->health.boot_verdict) == GUARD_OK &&
+	    rollback_guard_deadline_ns(s->guard) < due_ns)
+		due_ns = rollback_guard_deadline_ns(s->guard);
 	if (s->replica && hold_sync_deadline_ns(s->hold_sync) < due_ns)
 		due_ns = hold_sync_deadline_ns(s->hold_sync);
 	int64_t deferred_ns = inflight_deferred_ns(s->pending);
@@ -671,7 +671,7 @@ static void loop_watch_contacts(struct store *s, const struct raft_status *statu
 /* Runs Raft once, and then each periodic job that is due. */
 static void run_replica_turn(struct store *s, struct turns *t, int64_t now_ns)
 {
-	loop_boots_run(s, now_ns);
+	loop_guard_run(s, now_ns);
 	take_events(s, t);
 	loop_take_snapshots(s);
 	clock_monitor_tick(&s->monitors.clocks, now_ns);
@@ -756,7 +756,7 @@ void loop_make_replica(struct store *s)
 		.is_backlogged = replica_cb_is_backlogged,
 		.is_readable = replica_cb_is_readable,
 		.date = replica_cb_date,
-		.passes = loop_boots_passes,
+		.passes = loop_guard_passes,
 	};
 	s->replica = replica_new(s->raft, s->pending, &callbacks);
 	quorum_check_restart(&s->monitors.liveness.reach);

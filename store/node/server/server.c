@@ -188,7 +188,7 @@ static int open_net(struct store *s, struct error *why)
 				     .secret = s->config.secret,
 				     .other_message = s->config.other_message,
 				     .other_ctx = s->config.other_ctx,
-				     .accepts = loop_boots_accepts,
+				     .accepts = loop_guard_accepts,
 				     .ctx = s};
 	return peer_net_open(&config, &s->net, why);
 }
@@ -327,7 +327,7 @@ int store_start_replica(struct store *s, struct error *why)
 				   &applier_events);
 	connect_replica_parts(s);
 	cluster_version_start(&s->monitors.version, mvcc_format(s->mvcc));
-	loop_boots_open(s);
+	loop_guard_open(s);
 	loop_make_replica(s);
 	atomic_store(&s->is_started, true);
 	/* A damaged log and store that were moved aside are not needed now, because another member
@@ -391,7 +391,7 @@ static void teardown(struct store *s)
 		mvcc_close(s->mvcc);
 	wal_close(s->wal);
 	inflight_free(s->pending);
-	loop_boots_close(s);
+	loop_guard_close(s);
 	hold_sync_free(s->hold_sync);
 	store_fleet_close(s);
 	identity_close(&s->identity);
@@ -855,7 +855,7 @@ const struct store_config *store_settings(const struct store *s)
 int store_readable(struct store *s)
 {
 	return atomic_load(&s->monitors.hashes.diverged) != 0 ||
-			       atomic_load(&s->health.boot_verdict) != BOOTS_OK
+			       atomic_load(&s->health.boot_verdict) != GUARD_OK
 		       ? -EIO
 		       : 0;
 }

@@ -145,7 +145,7 @@ static void describe_health(struct store *s, const struct raft_status *raft,
 {
 	int error = atomic_load(&s->health.disk_error);
 	uint64_t diverged = atomic_load(&s->monitors.hashes.diverged);
-	if (loop_boots_health(s, out->health, sizeof(out->health)))
+	if (loop_guard_health(s, out->health, sizeof(out->health)))
 		return;
 	if (diverged != 0)
 		snprintf(out->health, sizeof(out->health),
@@ -428,7 +428,7 @@ void store_progress(struct store *s, struct store_progress *out)
 				       .joins = s->catch_up.joins,
 				       .heard = net.received > 0};
 	out->unchecked = atomic_load(&s->health.boot_unchecked) &&
-			 atomic_load(&s->health.boot_verdict) != BOOTS_CLONE;
+			 atomic_load(&s->health.boot_verdict) != GUARD_CLONE;
 	memcpy(out->health, status.health, sizeof(out->health));
 	pthread_mutex_lock(&s->status.mutex);
 	out->begins = s->status.cluster.begins;

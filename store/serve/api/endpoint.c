@@ -311,23 +311,22 @@ static bool start_health_check(struct endpoint *e, struct pending_request *incom
 	return true;
 }
 
-/* Answers STATUS. Despite its name, `wants_mount_id` selects an extra report: 1 for the mount's id
- * and failed reads, or else its lost writes and locks, or the space that history takes. */
+/* Answers STATUS, with the extra report that the request selects. */
 static void answer_status(struct endpoint *e, const struct rpc_request *r)
 {
 	handler_read(e->store, r, &e->answer);
-	if (r->wants_mount_id == 1)
+	if (r->detail == STATUS_MOUNT_ID)
 		e->answer.head.mount_id = e->mount_id && e->mount_present(e->mount_ctx)
 						  ? e->mount_id
 						  : PROTOCOL_UNMOUNTED;
-	if (r->wants_mount_id == 1)
+	if (r->detail == STATUS_MOUNT_ID)
 		writer_line(&e->answer.text, "failed_reads: %" PRIu64,
 			    store_failed_reads(e->store));
-	if (r->wants_mount_id == PROTOCOL_WANTS_LOSSES && e->mount_id)
+	if (r->detail == STATUS_LOSSES && e->mount_id)
 		e->mount_losses(e->mount_ctx, &e->answer.text);
-	if (r->wants_mount_id == PROTOCOL_WANTS_LOSSES)
+	if (r->detail == STATUS_LOSSES)
 		port_states_text(&e->answer.text);
-	if (r->wants_mount_id == PROTOCOL_WANTS_SPACE)
+	if (r->detail == STATUS_DISK_USAGE)
 		history_space_text(e->store, &e->answer.text);
 	e->answer.head.text = (struct span){e->answer.text.data, e->answer.text.size};
 }

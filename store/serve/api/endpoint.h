@@ -47,7 +47,7 @@ int endpoint_start(struct store *s, const char *data_dir, const char *client_add
 void endpoint_stop(struct endpoint *e);
 /* Tells the endpoint that the node has finished starting. From now on, the endpoint thread calls
  * `present` to check whether the mount still exists, and `losses` for the lines of
- * PROTOCOL_WANTS_LOSSES. Call this function once, from any thread. */
+ * STATUS_LOSSES. Call this function once, from any thread. */
 void endpoint_show_mount(struct endpoint *e, bool (*present)(void *ctx),
 			 void (*losses)(void *ctx, struct writer *out), void *ctx);
 /* Returns the endpoint's request counters, so that the server for etcd's API can count its calls in

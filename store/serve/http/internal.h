@@ -151,12 +151,12 @@ struct conn_set {
 };
 
 /* One store_barrier, and the calls that wait for it. */
-struct barrier {
+struct shared_barrier {
 	struct store_op op;
 	struct etcd_task task;
 	struct http_server *server;
 	struct call_list calls;
-	LIST_ENTRY(barrier) link;
+	LIST_ENTRY(shared_barrier) link;
 };
 
 struct http_server {
@@ -183,7 +183,7 @@ struct http_server {
 	struct call_list ready;
 	/* The calls that wait for a read barrier which has not started yet. They will share one. */
 	struct call_list barrier_wanted;
-	LIST_HEAD(, barrier) barriers; /* The barriers in flight. */
+	LIST_HEAD(, shared_barrier) barriers; /* The barriers in flight. */
 	bool in_burst; /* A burst of leased reads has run since the thread was last idle. */
 	struct busy_poll polling;
 	/* The memory that all connections and their calls use, in bytes. */

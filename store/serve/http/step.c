@@ -37,7 +37,7 @@ void etcd_call_barrier(struct etcd_call *public, void (*then)(struct etcd_call *
 /* Resumes the calls that shared a completed barrier, or fails them all with its error. */
 static void barrier_continue(struct etcd_task *task)
 {
-	struct barrier *b = CONTAINER_OF(task, struct barrier, task);
+	struct shared_barrier *b = CONTAINER_OF(task, struct shared_barrier, task);
 	enum etcd_error error = store_readable(b->server->service.store) != 0
 					? ETCD_CORRUPT
 					: etcd_error_from_errno(b->op.result.error);
@@ -55,7 +55,7 @@ static void barrier_continue(struct etcd_task *task)
 
 static void barrier_done(struct store_op *op)
 {
-	struct barrier *b = CONTAINER_OF(op, struct barrier, op);
+	struct shared_barrier *b = CONTAINER_OF(op, struct shared_barrier, op);
 
 	etcd_post(&b->server->service, &b->task);
 }
@@ -66,8 +66,9 @@ static void barrier_start(struct http_server *s, struct call_list *calls, int64_
 {
 	if (TAILQ_EMPTY(calls))
 		return;
-	struct barrier *b = xmalloc(sizeof(*b));
-	*b = (struct barrier){.op.done = barrier_done, .task.run = barrier_continue, .server = s};
+	struct shared_barrier *b = xmalloc(sizeof(*b));
+	*b = (struct shared_barrier){
+		.op.done = barrier_done, .task.run = barrier_continue, .server = s};
 	b->op.burst_ns = burst_ns;
 	TAILQ_INIT(&b->calls);
 	TAILQ_CONCAT(&b->calls, calls, barrier_link);
@@ -151,7 +152,7 @@ void etcd_call_yield(struct etcd_call *public, void (*then)(struct etcd_call *ca
 
 void step_cancel_all(struct http_server *s)
 {
-	struct barrier *b;
+	struct shared_barrier *b;
 	struct conn *c;
 	struct call *call;
 

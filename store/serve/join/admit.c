@@ -101,7 +101,7 @@ static const struct overview_member *find_member(const struct overview *v, const
  * its name, it takes that member over, and moves it to its own address. If it has only its address,
  * the old member is moved to an unused port. *done records the changes for admit_undo. */
 static int prepare_replacement(struct store *s, const struct admit_request *q,
-			       struct admission *done, char why[JOIN_WHY_BYTES])
+			       struct join_changes *done, char why[JOIN_WHY_BYTES])
 {
 	int64_t deadline_ns = clock_mono_ns() + DOWN_WAIT_NS;
 	const struct overview_member *old;
@@ -172,13 +172,13 @@ int admit_use_token(struct store *s, const struct token_terms *terms, char why[J
 }
 
 int admit_learner(struct store *s, const struct token_terms *terms, const struct admit_request *q,
-		  struct admission *done, struct admit_reply *out)
+		  struct join_changes *done, struct admit_reply *out)
 {
 	const struct member_request add = {
 		.type = MEMBER_ADD, .id = random_nonzero(), .who = q->who};
 	char *why = out->refusal;
 
-	*done = (struct admission){.added = true};
+	*done = (struct join_changes){.added = true};
 	if (!member_request_valid(&add)) {
 		snprintf(why, JOIN_WHY_BYTES, "not a valid node name and HOST:PORT");
 		return -EINVAL;
@@ -219,7 +219,7 @@ static int remove_learner(struct store *s, const struct admit_request *q, char w
 	return error == -ENOENT ? 0 : error;
 }
 
-int admit_undo(struct store *s, const struct admit_request *q, const struct admission *done)
+int admit_undo(struct store *s, const struct admit_request *q, const struct join_changes *done)
 {
 	char why[JOIN_WHY_BYTES];
 	int error = done->added ? remove_learner(s, q, why) : 0;

@@ -10,7 +10,7 @@
 
 /* The membership changes that were made for a joining machine, recorded so that they can be
  * undone. */
-struct admission {
+struct join_changes {
 	/* True if a learner was added for the joining machine. Otherwise the machine takes over the
 	 * existing member with the same name, as after a lost disk. */
 	bool added;
@@ -23,10 +23,10 @@ struct admission {
  * the cluster's voters into out->voters. Removes no member. On failure, returns a negative errno
  * with one line in out->refusal. */
 int admit_learner(struct store *s, const struct token_terms *terms, const struct admit_request *q,
-		  struct admission *done, struct admit_reply *out);
+		  struct join_changes *done, struct admit_reply *out);
 /* Undoes the membership changes for a machine whose join has failed. Returns 0 if its learner is
  * gone. Never removes a voter. */
-int admit_undo(struct store *s, const struct admit_request *q, const struct admission *done);
+int admit_undo(struct store *s, const struct admit_request *q, const struct join_changes *done);
 /* Consumes a single-use token by deleting its record. Returns -ENOENT if another machine has
  * already used it. */
 int admit_use_token(struct store *s, const struct token_terms *terms, char why[JOIN_WHY_BYTES]);

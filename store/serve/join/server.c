@@ -84,7 +84,7 @@ static int check_token(struct join_server *j, const struct knock *k, char why[JO
 /* Admits or refuses a machine that asks to join, and sends the reply. Returns true if the machine
  * was admitted. */
 static bool answer_request(struct join_server *j, struct join_conn *c, const struct knock *k,
-			   const struct admit_request *q, struct admission *admission)
+			   const struct admit_request *q, struct join_changes *admission)
 {
 	struct admit_reply reply = {0};
 	struct writer w = {0};
@@ -113,7 +113,7 @@ static bool answer_request(struct join_server *j, struct join_conn *c, const str
 /* Waits for the new machine's report that its node has started. If the machine gives up or dies,
  * removes its learner and confirms that. If this member is stopping (-EINTR), the learner stays. */
 static void await_outcome(struct join_server *j, struct join_conn *c, const struct admit_request *q,
-			  const struct admission *admission)
+			  const struct join_changes *admission)
 {
 	struct writer done = {0};
 	struct span outcome;
@@ -161,7 +161,7 @@ static void *slot_run(void *ctx)
 	struct join_server *j = slot->server;
 	struct join_conn c = {.fd = -1, .cancelled = server_stopping, .ctx = j};
 	struct admit_request q;
-	struct admission admission;
+	struct join_changes admission;
 	int error = receive_request(&c, &slot->knock, &q);
 
 	if (error)

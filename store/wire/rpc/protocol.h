@@ -38,8 +38,9 @@
  * A STATUS response has this `mount_id` while the node starts, and after its mount has gone.
  */
 #define PROTOCOL_UNMOUNTED 1u
-#define PROTOCOL_WANTS_LOSSES 2u /* See REQUEST_STATUS. */
-#define PROTOCOL_WANTS_SPACE 3u  /* See REQUEST_STATUS. */
+
+/* What REQUEST_STATUS adds to its response. The numbers are part of the wire format. */
+enum status_detail { STATUS_BASIC, STATUS_MOUNT_ID, STATUS_LOSSES, STATUS_DISK_USAGE };
 
 /* These numbers are part of the wire format, and must never be reused. The numbers 4, 7, 8 and 12
  * are retired. */
@@ -53,19 +54,19 @@ enum request_type {
 	/* Deletes `key`. With REQUEST_RECURSIVE, also deletes all keys below it. */
 	REQUEST_DELETE = 3,
 	/*
-	 * Returns the text of the @status file, without a read barrier. If `wants_mount_id` is 1,
+	 * Returns the text of the @status file, without a read barrier. With STATUS_MOUNT_ID,
 	 * the response's `mount_id` is a random ID that distinguishes the node's FUSE mount from
 	 * earlier mounts. Without a mount, it is PROTOCOL_UNMOUNTED. The added line failed_reads
 	 * counts the reads that this mount has failed in outages.
 	 *
-	 * If `wants_mount_id` is PROTOCOL_WANTS_LOSSES, a node with a mount adds the lines
+	 * With STATUS_LOSSES, a node with a mount adds the lines
 	 * dropped_saves and marked_files, which are counts. If dropped_saves is not 0,
 	 * dropped_reasons and dropped_seconds_ago follow. If marked_files is not 0, marked_paths
 	 * has the first paths, escaped as by ls -b. The line lost_locks is a count too, and is
 	 * missing if the node does not know. The lines lost_lock_0, lost_lock_1 and so on describe
 	 * the newest of them. Every node adds the states of its ports (base/listen_port.h).
 	 *
-	 * With PROTOCOL_WANTS_SPACE, a node adds the line history, which is "ok" or the node's
+	 * With STATUS_DISK_USAGE, a node adds the line history, which is "ok" or the node's
 	 * health warning. After a warning come history_seconds, space_file_0 and so on, and
 	 * space_directory_0 and so on. These have a size in bytes and an escaped path, largest
 	 * first.
@@ -261,18 +262,18 @@ struct rpc_request {
 		uint64_t can_register; /* TOKEN, MIRROR_KEY: 0 or 1. */
 	};
 	union {
-		uint64_t limit;          /* GET, LOG, SAVES: the maximum count, or 0 for all. */
-		uint64_t ttl_s;          /* LEASE_GRANT, TOKEN, MIRROR_KEY */
-		uint64_t wait_ms;        /* WATCH, MIRROR_RESET */
-		uint64_t other_rev;      /* TREE */
-		uint64_t time_ns;        /* REVISION: a time since 1970. */
-		uint64_t expires_ns;     /* REGISTER */
-		uint64_t page_number;    /* SNAPSHOT */
-		uint64_t end_page;       /* REGISTRY */
-		uint64_t cursor;         /* FLEET */
-		uint64_t wants_mount_id; /* STATUS: 0, 1 or a PROTOCOL_WANTS_ value. */
-		uint64_t wants_report;   /* MEMBER_LIST: 0 or 1. */
-		uint64_t stays_learner;  /* MEMBER_ADD: 0 or 1. */
+		uint64_t limit;         /* GET, LOG, SAVES: the maximum count, or 0 for all. */
+		uint64_t ttl_s;         /* LEASE_GRANT, TOKEN, MIRROR_KEY */
+		uint64_t wait_ms;       /* WATCH, MIRROR_RESET */
+		uint64_t other_rev;     /* TREE */
+		uint64_t time_ns;       /* REVISION: a time since 1970. */
+		uint64_t expires_ns;    /* REGISTER */
+		uint64_t page_number;   /* SNAPSHOT */
+		uint64_t end_page;      /* REGISTRY */
+		uint64_t cursor;        /* FLEET */
+		uint64_t detail;        /* STATUS: an enum status_detail. */
+		uint64_t wants_report;  /* MEMBER_LIST: 0 or 1. */
+		uint64_t stays_learner; /* MEMBER_ADD: 0 or 1. */
 	};
 	struct span key;
 	/*

@@ -10,52 +10,52 @@
 #include <string.h>
 #include <cmocka.h>
 
-static struct watcher *watch(struct watchers *t, const char *key, bool below)
+static struct key_watcher *watch(struct watch_index *t, const char *key, bool below)
 {
-	struct watcher *w = calloc(1, sizeof(*w));
+	struct key_watcher *w = calloc(1, sizeof(*w));
 	assert_non_null(w);
 	w->key = (struct span){key, strlen(key)};
 	w->below = below;
-	watchers_add(t, w);
+	watch_index_add(t, w);
 	return w;
 }
 
 struct told {
-	const struct watcher *of;
+	const struct key_watcher *of;
 	int times;
 	int all;
 };
 
-static void tell(void *ctx, struct watcher *w)
+static void tell(void *ctx, struct key_watcher *w)
 {
 	struct told *told = ctx;
 	told->times += w == told->of;
 	told->all++;
 }
 
-static int times(struct watchers *t, const char *key, const struct watcher *w)
+static int times(struct watch_index *t, const char *key, const struct key_watcher *w)
 {
 	struct told told = {.of = w};
-	watchers_match(t, (struct span){key, strlen(key)}, tell, &told);
+	watch_index_match(t, (struct span){key, strlen(key)}, tell, &told);
 	return told.times;
 }
 
-static int everyone(struct watchers *t, const char *key)
+static int everyone(struct watch_index *t, const char *key)
 {
 	struct told told = {0};
-	watchers_match(t, (struct span){key, strlen(key)}, tell, &told);
+	watch_index_match(t, (struct span){key, strlen(key)}, tell, &told);
 	return told.all;
 }
 
 static void a_change_matters_to_its_key_and_to_all_directories_above_it(void **state)
 {
 	(void)state;
-	struct watchers *t = calloc(1, sizeof(*t));
-	struct watcher *all = watch(t, "", true);
-	struct watcher *dir = watch(t, "a", true);
-	struct watcher *inner = watch(t, "a/b", true);
-	struct watcher *file = watch(t, "a/b/c", false);
-	struct watcher *twin = watch(t, "a/b/c", false);
+	struct watch_index *t = calloc(1, sizeof(*t));
+	struct key_watcher *all = watch(t, "", true);
+	struct key_watcher *dir = watch(t, "a", true);
+	struct key_watcher *inner = watch(t, "a/b", true);
+	struct key_watcher *file = watch(t, "a/b/c", false);
+	struct key_watcher *twin = watch(t, "a/b/c", false);
 
 	assert_int_equal(everyone(t, "a/b/c"), 5);
 	assert_int_equal(times(t, "a/b/c", file), 1);
@@ -68,14 +68,14 @@ static void a_change_matters_to_its_key_and_to_all_directories_above_it(void **s
 	assert_int_equal(everyone(t, "a"), 1);
 	assert_int_equal(everyone(t, "ab/c"), 1);
 	assert_int_equal(times(t, "ab/c", all), 1);
-	watchers_remove(twin);
-	watchers_remove(all);
+	watch_index_remove(twin);
+	watch_index_remove(all);
 	assert_int_equal(everyone(t, "a/b/c"), 3);
-	watchers_remove(file);
-	watchers_remove(inner);
-	watchers_remove(dir);
+	watch_index_remove(file);
+	watch_index_remove(inner);
+	watch_index_remove(dir);
 	assert_int_equal(everyone(t, "a/b/c"), 0);
-	for (struct watcher *w[] = {all, dir, inner, file, twin}, **at = w; at < w + 5; at++)
+	for (struct key_watcher *w[] = {all, dir, inner, file, twin}, **at = w; at < w + 5; at++)
 		free(*at);
 	free(t);
 }
@@ -83,9 +83,9 @@ static void a_change_matters_to_its_key_and_to_all_directories_above_it(void **s
 static void a_directory_and_a_key_of_one_name_are_watched_apart(void **state)
 {
 	(void)state;
-	struct watchers *t = calloc(1, sizeof(*t));
-	struct watcher *below = watch(t, "a", true);
-	struct watcher *alone = watch(t, "a", false);
+	struct watch_index *t = calloc(1, sizeof(*t));
+	struct key_watcher *below = watch(t, "a", true);
+	struct key_watcher *alone = watch(t, "a", false);
 
 	assert_int_equal(times(t, "a", alone), 1);
 	assert_int_equal(times(t, "a", below), 0);

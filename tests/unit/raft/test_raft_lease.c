@@ -100,7 +100,7 @@ static void a_reply_without_a_promise_grants_nothing(void **state)
 				     .round = beat.round};
 	net_step(n, reply);
 	assert_int_equal(stamp(n, 1), 0);
-	reply.hint_term = 1;
+	reply.promises = true;
 	net_step(n, reply);
 	assert_int_equal(stamp(n, 1), asked);
 	net_free(n);

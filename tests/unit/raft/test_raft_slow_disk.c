@@ -93,7 +93,7 @@ static void a_follower_with_another_entry_at_that_index_commits_nothing(void **s
 					  .log_index = index,
 					  .log_term = term + 1,
 					  .commit = index,
-					  .hint_term = 1});
+					  .no_reply = true});
 	assert_int_equal(net_status(n, 2).log_last, index);
 	assert_int_equal(net_at(n, 2)->applied, index - 1);
 	net_free(n);

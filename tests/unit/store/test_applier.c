@@ -6,11 +6,11 @@
 #define CLOCK_NS 1000
 #define UNANSWERED 1
 
-static enum boots_verdict verdict;
+static enum rollback_guard_verdict verdict;
 static int answer;
 static bool withdraws; /* The caller's command has expired before the entry is applied. */
 
-static void on_went_back(void *ctx, enum boots_verdict found)
+static void on_went_back(void *ctx, enum rollback_guard_verdict found)
 {
 	(void)ctx;
 	verdict = found;
@@ -56,7 +56,7 @@ static void apply_beside_a_caller(struct world *w, uint64_t epoch, uint64_t sequ
 	struct store_op op = {.done = on_done};
 	struct writer entry = {0};
 	struct inflight *p = inflight_new(ORIGIN, EPOCH, SECOND, NULL);
-	verdict = BOOTS_OK;
+	verdict = GUARD_OK;
 	answer = UNANSWERED;
 	command_encode(&op.bytes, &c);
 	inflight_add_write(p, &op, 0);
@@ -85,14 +85,14 @@ static void the_own_command_answers_its_caller(void **state)
 {
 	apply_beside_a_caller(*state, EPOCH, 1, CLOCK_NS);
 	assert_int_equal(answer, 0);
-	assert_int_equal(verdict, BOOTS_OK);
+	assert_int_equal(verdict, GUARD_OK);
 }
 
 static void a_command_that_lands_before_its_withdrawal_is_no_rollback(void **state)
 {
 	withdraws = true;
 	apply_beside_a_caller(*state, EPOCH, 1, CLOCK_NS);
-	assert_int_equal(verdict, BOOTS_OK);
+	assert_int_equal(verdict, GUARD_OK);
 	assert_int_equal(answer, 0);
 }
 
@@ -100,28 +100,28 @@ static void a_command_of_an_earlier_boot_means_nothing(void **state)
 {
 	apply_beside_a_caller(*state, UINT64_C(4) << 32 | 99, 1, CLOCK_NS);
 	assert_int_equal(answer, UNANSWERED);
-	assert_int_equal(verdict, BOOTS_OK);
+	assert_int_equal(verdict, GUARD_OK);
 }
 
 static void a_command_of_another_boot_with_this_count_shows_a_rollback(void **state)
 {
 	apply_beside_a_caller(*state, EPOCH - 1, 1, CLOCK_NS);
 	assert_int_equal(answer, UNANSWERED);
-	assert_int_equal(verdict, BOOTS_REPEATED);
+	assert_int_equal(verdict, GUARD_REPEATED);
 }
 
 static void another_command_with_the_callers_sequence_is_no_answer(void **state)
 {
 	apply_beside_a_caller(*state, EPOCH, 1, CLOCK_NS + 1);
 	assert_int_equal(answer, -EIO);
-	assert_int_equal(verdict, BOOTS_REWOUND);
+	assert_int_equal(verdict, GUARD_REWOUND);
 }
 
 static void a_sequence_that_was_not_given_out_shows_that_memory_went_back(void **state)
 {
 	apply_beside_a_caller(*state, EPOCH, 2, CLOCK_NS);
 	assert_int_equal(answer, UNANSWERED);
-	assert_int_equal(verdict, BOOTS_REWOUND);
+	assert_int_equal(verdict, GUARD_REWOUND);
 }
 
 static void on_stopped(void *ctx, int error)

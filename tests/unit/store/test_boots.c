@@ -1,5 +1,5 @@
-/* Tests the handshake of store/node/cluster/boots.h between simulated processes. */
-#include "store/node/cluster/boots.h"
+/* Tests the handshake of store/node/cluster/rollback_guard.h between simulated processes. */
+#include "store/node/cluster/rollback_guard.h"
 
 #include <setjmp.h>
 #include <stdarg.h>
@@ -18,8 +18,8 @@
 enum { CLONE = 4, PROCESSES };
 
 struct process {
-	struct boots *boots;
-	struct boots_state state;
+	struct rollback_guard *boots;
+	struct rollback_guard_state state;
 	const struct raft_members *members; /* The configuration in the process's log. */
 	bool cut;
 };
@@ -53,7 +53,7 @@ static void port_send(void *ctx, uint64_t to, const char *address, struct span p
 	writer_raw(&queue[queued++].bytes, payload.data, payload.size);
 }
 
-static void port_state(void *ctx, struct boots_state *out)
+static void port_state(void *ctx, struct rollback_guard_state *out)
 {
 	*out = ((struct process *)ctx)->state;
 }
@@ -66,11 +66,11 @@ static const char *port_address(void *ctx)
 static void boot(size_t process, uint64_t id, uint64_t epoch)
 {
 	struct process *p = &processes[process];
-	const struct boots_config config = {7, id,        epoch,      ELECTION_MS,
-					    p, port_send, port_state, port_address};
-	boots_free(p->boots);
+	const struct rollback_guard_config config = {7, id,        epoch,      ELECTION_MS,
+						     p, port_send, port_state, port_address};
+	rollback_guard_free(p->boots);
 	p->members = &members;
-	p->boots = boots_new(&config, now_ns);
+	p->boots = rollback_guard_new(&config, now_ns);
 }
 
 static void deliver(void)
@@ -79,7 +79,7 @@ static void deliver(void)
 		struct process *p = &processes[queue[i].to];
 		struct span bytes = {queue[i].bytes.data, queue[i].bytes.size};
 		if (p->boots && !p->cut)
-			assert_true(boots_receive(p->boots, bytes, now_ns));
+			assert_true(rollback_guard_receive(p->boots, bytes, now_ns));
 		if (queue[i].to == 3) {
 			writer_clear(&recorded);
 			writer_raw(&recorded, bytes.data, bytes.size);
@@ -95,27 +95,29 @@ static void pass(int ms)
 		now_ns += MS;
 		for (size_t n = 1; n < PROCESSES; n++)
 			if (processes[n].boots)
-				boots_tick(processes[n].boots, processes[n].members, now_ns);
+				rollback_guard_tick(processes[n].boots, processes[n].members,
+						    now_ns);
 		deliver();
 	}
 }
 
-static enum boots_verdict verdict(size_t process)
+static enum rollback_guard_verdict verdict(size_t process)
 {
 	uint64_t witness;
-	return boots_verdict(processes[process].boots, &witness);
+	return rollback_guard_verdict(processes[process].boots, &witness);
 }
 
 static bool accepts(size_t process, uint64_t id, uint64_t epoch)
 {
-	return boots_accepts(processes[process].boots, id, epoch);
+	return rollback_guard_accepts(processes[process].boots, id, epoch);
 }
 
 static void acknowledge(uint64_t term, uint64_t index)
 {
-	boots_note(processes[1].boots,
-		   &(struct raft_message){
-			   .type = RAFT_APPEND_REPLY, .from = 3, .term = term, .log_index = index});
+	rollback_guard_note(processes[1].boots, &(struct raft_message){.type = RAFT_APPEND_REPLY,
+								       .from = 3,
+								       .term = term,
+								       .log_index = index});
 }
 
 static int setup(void **state)
@@ -124,7 +126,7 @@ static int setup(void **state)
 	now_ns = 1000 * MS;
 	losses = 0;
 	for (size_t i = 1; i <= 3; i++) {
-		processes[i].state = (struct boots_state){
+		processes[i].state = (struct rollback_guard_state){
 			.term = 2, .applied = 5, .last = {2, 10}, .commit = {2, 5}};
 		boot(i, i, EPOCH(5, 50));
 	}
@@ -136,7 +138,7 @@ static int teardown(void **state)
 {
 	(void)state;
 	for (size_t i = 0; i < PROCESSES; i++)
-		boots_free(processes[i].boots);
+		rollback_guard_free(processes[i].boots);
 	memset(processes, 0, sizeof(processes));
 	writer_free(&recorded);
 	return 0;
@@ -155,7 +157,7 @@ static void a_restart_is_accepted_at_once_and_ends_the_old_boot(void **state)
 	assert_true(accepts(3, 1, EPOCH(5, 50)));
 	assert_false(accepts(1, 3, EPOCH(5, 50)));
 	pass(2000);
-	assert_int_equal(verdict(3), BOOTS_OK);
+	assert_int_equal(verdict(3), GUARD_OK);
 }
 
 /* Restarts process 3 with the configuration `known`, and loses the hellos that `lost` names. */
@@ -194,16 +196,16 @@ static void a_boot_with_a_repeated_count_is_refused(void **state)
 	for (size_t i = 0; i < sizeof(epochs) / sizeof(epochs[0]); i++) {
 		boot(3, 3, epochs[i]);
 		pass(1000);
-		assert_int_equal(verdict(3), BOOTS_REPEATED);
+		assert_int_equal(verdict(3), GUARD_REPEATED);
 		assert_false(accepts(1, 3, epochs[i]));
 		assert_false(accepts(3, 1, EPOCH(5, 50)));
 	}
 }
 
-static enum boots_verdict restart_with(uint64_t term, uint64_t last)
+static enum rollback_guard_verdict restart_with(uint64_t term, uint64_t last)
 {
 	static uint32_t count = 6;
-	processes[3].state = (struct boots_state){.term = term, .last = {2, last}};
+	processes[3].state = (struct rollback_guard_state){.term = term, .last = {2, last}};
 	boot(3, 3, EPOCH(count++, 1));
 	pass(2);
 	return verdict(3);
@@ -213,11 +215,11 @@ static void a_node_must_keep_its_term_and_what_it_acknowledged_or_applied(void *
 {
 	(void)state;
 	acknowledge(2, 10);
-	assert_int_equal(restart_with(2, 9), BOOTS_FORGOTTEN);
-	assert_int_equal(restart_with(1, 10), BOOTS_FORGOTTEN);
-	assert_int_equal(restart_with(3, 4), BOOTS_FORGOTTEN);
+	assert_int_equal(restart_with(2, 9), GUARD_FORGOTTEN);
+	assert_int_equal(restart_with(1, 10), GUARD_FORGOTTEN);
+	assert_int_equal(restart_with(3, 4), GUARD_FORGOTTEN);
 	/* The leader of a later term may have truncated uncommitted entries. */
-	assert_int_equal(restart_with(3, 5), BOOTS_OK);
+	assert_int_equal(restart_with(3, 5), GUARD_OK);
 }
 
 static void a_new_boot_waits_for_a_silent_voter_for_one_election_timeout(void **state)
@@ -239,7 +241,7 @@ static void a_process_whose_memory_went_back_finds_out(void **state)
 	/* The process has the same epoch, and the serial of a minute ago. */
 	boot(3, 3, EPOCH(5, 50));
 	pass(500);
-	assert_int_equal(verdict(3), BOOTS_REWOUND);
+	assert_int_equal(verdict(3), GUARD_REWOUND);
 }
 
 static void a_clone_is_told_only_while_the_original_answers(void **state)
@@ -249,11 +251,11 @@ static void a_clone_is_told_only_while_the_original_answers(void **state)
 	processes[3].cut = true;
 	boot(CLONE, 3, EPOCH(6, 1));
 	pass(3000);
-	assert_int_equal(verdict(CLONE), BOOTS_OK);
+	assert_int_equal(verdict(CLONE), GUARD_OK);
 	processes[3].cut = false;
 	pass(1500);
-	assert_int_equal(verdict(CLONE), BOOTS_CLONE);
-	assert_int_equal(verdict(3), BOOTS_OK);
+	assert_int_equal(verdict(CLONE), GUARD_CLONE);
+	assert_int_equal(verdict(3), GUARD_OK);
 	assert_true(accepts(1, 3, EPOCH(5, 50)));
 	assert_false(accepts(1, 3, EPOCH(6, 1)));
 }
@@ -263,18 +265,18 @@ static void a_hello_for_another_boot_or_a_damaged_one_changes_nothing(void **sta
 	(void)state;
 	pass(1000);
 	boot(3, 3, EPOCH(1, 1));
-	assert_true(boots_receive(processes[3].boots, (struct span){recorded.data, recorded.size},
-				  now_ns));
+	assert_true(rollback_guard_receive(processes[3].boots,
+					   (struct span){recorded.data, recorded.size}, now_ns));
 	for (size_t size = 0; size < recorded.size; size++)
-		assert_false(boots_receive(processes[3].boots, (struct span){recorded.data, size},
-					   now_ns));
-	assert_int_equal(verdict(3), BOOTS_OK);
+		assert_false(rollback_guard_receive(processes[3].boots,
+						    (struct span){recorded.data, size}, now_ns));
+	assert_int_equal(verdict(3), GUARD_OK);
 	deliver();
 }
 
 static bool may_win(uint64_t last)
 {
-	return boots_allows(
+	return rollback_guard_allows_vote(
 		processes[3].boots,
 		&(struct raft_message){.type = RAFT_VOTE, .log_term = 2, .log_index = last},
 		now_ns);

@@ -1,6 +1,7 @@
-/* boots_io.c: connects the check for rolled-back or cloned machines (boots.h) to the network and
- * Raft, and acts on its verdict. Members compare what they know of each other's runs (boots). A
- * node that fails the check is taken out of service by setting health.disk_error. */
+/* rollback_guard_io.c: connects the check for rolled-back or cloned machines (rollback_guard.h) to
+ * the network and Raft, and acts on its verdict. Members compare what they know of each other's
+ * runs (boots). A node that fails the check is taken out of service by setting
+ * health.disk_error. */
 #include "base/clock.h"
 #include "base/log.h"
 #include "store/datadir.h"
@@ -10,7 +11,7 @@
 #include <stdio.h>
 #include <string.h>
 
-static void boots_cb_send(void *ctx, uint64_t to, const char *address, struct span payload)
+static void guard_cb_send(void *ctx, uint64_t to, const char *address, struct span payload)
 {
 	struct store *s = ctx;
 	if (address)
@@ -19,116 +20,117 @@ static void boots_cb_send(void *ctx, uint64_t to, const char *address, struct sp
 		peer_net_send(s->net, to, PEER_JOIN, payload);
 }
 
-static void boots_cb_state(void *ctx, struct boots_state *out)
+static void guard_cb_state(void *ctx, struct rollback_guard_state *out)
 {
 	struct store *s = ctx;
 	struct raft_status raft;
 	raft_status(s->raft, &raft);
-	*out = (struct boots_state){.term = raft.term,
-				    .applied = mvcc_logged(s->mvcc),
-				    .last = {raft_term_at(s->raft, raft.log_last), raft.log_last},
-				    .commit = {raft_term_at(s->raft, raft.commit), raft.commit}};
+	*out = (struct rollback_guard_state){
+		.term = raft.term,
+		.applied = mvcc_logged(s->mvcc),
+		.last = {raft_term_at(s->raft, raft.log_last), raft.log_last},
+		.commit = {raft_term_at(s->raft, raft.commit), raft.commit}};
 }
 
-static const char *boots_cb_address(void *ctx)
+static const char *guard_cb_address(void *ctx)
 {
 	const struct store *s = ctx;
 	return peer_net_address(s->net);
 }
 
-void loop_boots_open(struct store *s)
+void loop_guard_open(struct store *s)
 {
-	const struct boots_config config = {.cluster_id = s->identity.cluster_id,
-					    .self = s->identity.id,
-					    .epoch = s->epoch,
-					    .election_ms = s->config.election_ms,
-					    .ctx = s,
-					    .send = boots_cb_send,
-					    .state = boots_cb_state,
-					    .address = boots_cb_address};
+	const struct rollback_guard_config config = {.cluster_id = s->identity.cluster_id,
+						     .self = s->identity.id,
+						     .epoch = s->epoch,
+						     .election_ms = s->config.election_ms,
+						     .ctx = s,
+						     .send = guard_cb_send,
+						     .state = guard_cb_state,
+						     .address = guard_cb_address};
 	if (!s->net)
 		return;
-	s->boots = boots_new(&config, clock_mono_ns());
+	s->guard = rollback_guard_new(&config, clock_mono_ns());
 	atomic_store(&s->health.boot_unchecked, true);
 }
 
-bool loop_boots_accepts(void *ctx, uint64_t from, uint64_t epoch)
+bool loop_guard_accepts(void *ctx, uint64_t from, uint64_t epoch)
 {
 	struct store *s = ctx;
-	if (atomic_load(&s->health.boot_verdict) != BOOTS_OK)
+	if (atomic_load(&s->health.boot_verdict) != GUARD_OK)
 		return false;
-	return !s->boots || boots_accepts(s->boots, from, epoch);
+	return !s->guard || rollback_guard_accepts(s->guard, from, epoch);
 }
 
-bool loop_boots_passes(void *ctx, const struct raft_message *m)
+bool loop_guard_passes(void *ctx, const struct raft_message *m)
 {
 	struct store *s = ctx;
-	if (!s->boots)
+	if (!s->guard)
 		return true;
 	if (m->from != s->identity.id)
-		boots_note(s->boots, m);
-	return boots_allows(s->boots, m, clock_mono_ns());
+		rollback_guard_note(s->guard, m);
+	return rollback_guard_allows_vote(s->guard, m, clock_mono_ns());
 }
 
 /* Returns the log text for what another member knows that proves this node's rollback. */
-static const char *evidence(enum boots_verdict verdict)
+static const char *evidence(enum rollback_guard_verdict verdict)
 {
 	switch (verdict) {
-	case BOOTS_REPEATED:
+	case GUARD_REPEATED:
 		return "knows a later start of this node";
-	case BOOTS_REWOUND:
+	case GUARD_REWOUND:
 		return "has messages that this process has not sent yet";
 	default:
 		return "knows that this node had stored more than it has now";
 	}
 }
 
-bool loop_boots_health(struct store *s, char *out, size_t size)
+bool loop_guard_health(struct store *s, char *out, size_t size)
 {
-	enum boots_verdict verdict = atomic_load(&s->health.boot_verdict);
-	if (verdict == BOOTS_CLONE)
+	enum rollback_guard_verdict verdict = atomic_load(&s->health.boot_verdict);
+	if (verdict == GUARD_CLONE)
 		snprintf(out, size,
 			 "refused: this node is a clone of %s, which runs elsewhere; stop this "
 			 "node, remove its data directory, and add it under a new name",
 			 s->author_node);
-	else if (verdict != BOOTS_OK)
+	else if (verdict != GUARD_OK)
 		snprintf(out, size,
 			 "this node went back to older data, as after a rollback to a snapshot; "
 			 "asking to be readmitted");
-	return verdict != BOOTS_OK;
+	return verdict != GUARD_OK;
 }
 
-void loop_boots_refuse(struct store *s, enum boots_verdict verdict, const char *witness)
+void loop_guard_refuse(struct store *s, enum rollback_guard_verdict verdict, const char *witness)
 {
 	char health[STORE_HEALTH_BYTES];
-	int ok = BOOTS_OK, none = 0;
+	int ok = GUARD_OK, none = 0;
 	if (!atomic_compare_exchange_strong(&s->health.boot_verdict, &ok, verdict))
 		return;
 	atomic_compare_exchange_strong(&s->health.disk_error, &none, -EIO);
-	loop_boots_health(s, health, sizeof(health));
-	if (verdict == BOOTS_CLONE)
+	loop_guard_health(s, health, sizeof(health));
+	if (verdict == GUARD_CLONE)
 		log_error("%s (%s receives messages from both)", health, witness);
 	else
 		log_error("%s (%s %s)", health, witness, evidence(verdict));
 	watch_hub_wake(s->watch);
 	waker_wake(&s->waker);
-	if (verdict != BOOTS_CLONE && s->config.went_back)
+	if (verdict != GUARD_CLONE && s->config.went_back)
 		s->config.went_back(s->config.went_back_ctx);
 }
 
-void loop_boots_run(struct store *s, int64_t now_ns)
+void loop_guard_run(struct store *s, int64_t now_ns)
 {
 	uint64_t id;
-	if (!s->boots || atomic_load(&s->health.boot_verdict) != BOOTS_OK)
+	if (!s->guard || atomic_load(&s->health.boot_verdict) != GUARD_OK)
 		return;
-	boots_tick(s->boots, raft_members_now(s->raft), now_ns);
-	enum boots_verdict verdict = boots_verdict(s->boots, &id);
-	if (verdict != BOOTS_OK) {
+	rollback_guard_tick(s->guard, raft_members_now(s->raft), now_ns);
+	enum rollback_guard_verdict verdict = rollback_guard_verdict(s->guard, &id);
+	if (verdict != GUARD_OK) {
 		const struct member *witness = members_find(membership_now(s->membership), id);
-		loop_boots_refuse(s, verdict, witness ? witness->who.name : "another member");
+		loop_guard_refuse(s, verdict, witness ? witness->who.name : "another member");
 	} else if (membership_is_replaced(s->membership)) {
-		loop_boots_refuse(s, BOOTS_REPEATED, "the list of members");
-	} else if (boots_is_checked(s->boots)) {
+		loop_guard_refuse(s, GUARD_REPEATED, "the list of members");
+	} else if (rollback_guard_is_checked(s->guard)) {
 		atomic_store(&s->health.boot_unchecked, false);
 	}
 }
@@ -151,11 +153,11 @@ static void remember_members(struct store *s)
 		log_warn("%s/node cannot be written: %s", s->config.data, strerror(-rc));
 }
 
-void loop_boots_close(struct store *s)
+void loop_guard_close(struct store *s)
 {
-	enum boots_verdict verdict = atomic_load(&s->health.boot_verdict);
-	boots_free(s->boots);
-	if (verdict == BOOTS_OK || verdict == BOOTS_CLONE)
+	enum rollback_guard_verdict verdict = atomic_load(&s->health.boot_verdict);
+	rollback_guard_free(s->guard);
+	if (verdict == GUARD_OK || verdict == GUARD_CLONE)
 		return;
 	remember_members(s);
 	int rc = datadir_set_aside(s->config.data);

@@ -1,4 +1,4 @@
-/* boots.h: detects a node whose machine was rolled back to a snapshot, and a clone of a node.
+/* rollback_guard.h: detects a node that was rolled back to a snapshot, and a clone of a node.
  *
  * A boot is one start of a node, and its epoch identifies it. Each member has a record of every
  * other member: the boot that it accepts, and what that member has made durable. Members exchange
@@ -7,40 +7,40 @@
  * each other except the handshake. README.md has the reasons and the limits.
  *
  * The module has no thread, clock or disk. The replica loop owns it. Private to store/. */
-#ifndef TALLY_STORE_NODE_CLUSTER_BOOTS_H
-#define TALLY_STORE_NODE_CLUSTER_BOOTS_H
+#ifndef TALLY_STORE_NODE_CLUSTER_ROLLBACK_GUARD_H
+#define TALLY_STORE_NODE_CLUSTER_ROLLBACK_GUARD_H
 
 #include "raft/raft.h"
 #include "raft/transport/peer.h"
 
 /* A position in the log. Positions are ordered by term, and then by index. */
-struct boots_position {
+struct log_position {
 	uint64_t term;
 	uint64_t index;
 };
 
 /* The current state of this node's log. */
-struct boots_state {
-	uint64_t term;                /* The current Raft term. */
-	uint64_t applied;             /* The log is durable at least up to this index. */
-	struct boots_position last;   /* The last entry of the log. */
-	struct boots_position commit; /* The last entry that is known to be committed. */
+struct rollback_guard_state {
+	uint64_t term;              /* The current Raft term. */
+	uint64_t applied;           /* The log is durable at least up to this index. */
+	struct log_position last;   /* The last entry of the log. */
+	struct log_position commit; /* The last entry that is known to be committed. */
 };
 
-enum boots_verdict {
-	BOOTS_OK,
+enum rollback_guard_verdict {
+	GUARD_OK,
 	/* This node was rolled back, because its count of starts has not advanced. Another member
 	 * remembers a different start of this node with the same or a higher count. */
-	BOOTS_REPEATED,
-	BOOTS_FORGOTTEN, /* This node lacks entries or a term that it had made durable. */
+	GUARD_REPEATED,
+	GUARD_FORGOTTEN, /* This node lacks entries or a term that it had made durable. */
 	/* This process was resumed from a memory snapshot. The proof is that another member has
 	 * seen later handshake messages from it than it remembers sending. */
-	BOOTS_REWOUND,
+	GUARD_REWOUND,
 	/* This node is a clone: the members accept another running node with the same member id. */
-	BOOTS_CLONE
+	GUARD_CLONE
 };
 
-struct boots_config {
+struct rollback_guard_config {
 	uint64_t cluster_id;
 	uint64_t self;
 	/* The ID (epoch) of this start of the node. Each start gets a new one, from wal_epoch. */
@@ -50,41 +50,45 @@ struct boots_config {
 	/* Sends a handshake message (a PEER_JOIN frame) to a member, or to `address` if that is not
 	 * NULL. The message may get lost. */
 	void (*send)(void *ctx, uint64_t to, const char *address, struct span payload);
-	void (*state)(void *ctx, struct boots_state *out);
+	void (*state)(void *ctx, struct rollback_guard_state *out);
 	/* Returns the HOST:PORT at which this process listens, or an empty string. */
 	const char *(*address)(void *ctx);
 };
 
-struct boots;
+struct rollback_guard;
 
-struct boots *boots_new(const struct boots_config *config, int64_t now_ns);
+struct rollback_guard *rollback_guard_new(const struct rollback_guard_config *config,
+					  int64_t now_ns);
 /* Frees the state of the rollback detection. `b` may be NULL. */
-void boots_free(struct boots *b);
+void rollback_guard_free(struct rollback_guard *b);
 
 /* Handles the payload of a PEER_JOIN frame from another node. Returns false if the payload is not a
  * hello, the handshake message of this module. */
-bool boots_receive(struct boots *b, struct span payload, int64_t now_ns);
+bool rollback_guard_receive(struct rollback_guard *b, struct span payload, int64_t now_ns);
 /* Sends the hellos that are due to `members`. The startup check for a rollback ends once all voters
  * have answered, or after a grace period. */
-void boots_tick(struct boots *b, const struct raft_members *members, int64_t now_ns);
-int64_t boots_deadline_ns(const struct boots *b);
+void rollback_guard_tick(struct rollback_guard *b, const struct raft_members *members,
+			 int64_t now_ns);
+int64_t rollback_guard_deadline_ns(const struct rollback_guard *b);
 
 /* Returns true once the startup check for a rollback of this node has passed. All other voters have
  * then answered the handshake, or have had time to do so. */
-bool boots_is_checked(const struct boots *b);
+bool rollback_guard_is_checked(const struct rollback_guard *b);
 /* Returns true if the member `from` has passed the check for rollbacks and clones, so that its
  * messages may be processed. `epoch` identifies the start of that member in which they were
  * sent. */
-bool boots_accepts(const struct boots *b, uint64_t from, uint64_t epoch);
+bool rollback_guard_accepts(const struct rollback_guard *b, uint64_t from, uint64_t epoch);
 /* Records the term and index that a received Raft message proves durable on its sender. */
-void boots_note(struct boots *b, const struct raft_message *m);
+void rollback_guard_note(struct rollback_guard *b, const struct raft_message *m);
 /* Returns false for a request for votes whose candidate lacks entries that a member has reported.
  * The caller drops such a request, whether this node receives or sends it. */
-bool boots_allows(const struct boots *b, const struct raft_message *m, int64_t now_ns);
+bool rollback_guard_allows_vote(const struct rollback_guard *b, const struct raft_message *m,
+				int64_t now_ns);
 
 /* Returns the result of the rollback check for this node. *witness receives the id of the member
- * whose handshake message led to the result. Any result but BOOTS_OK is final, and the module then
+ * whose handshake message led to the result. Any result but GUARD_OK is final, and the module then
  * sends and accepts nothing. */
-enum boots_verdict boots_verdict(const struct boots *b, uint64_t *witness);
+enum rollback_guard_verdict rollback_guard_verdict(const struct rollback_guard *b,
+						   uint64_t *witness);
 
 #endif

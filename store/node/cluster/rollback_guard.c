@@ -1,4 +1,4 @@
-/* boots.c: the hello messages by which members detect that a node's machine was rolled back to a
+/* rollback_guard.c: the hello messages by which members detect that a node was rolled back to a
  * snapshot, or cloned. A boot is one run of a node, and its epoch identifies it.
  *
  * A hello is the payload of a PEER_JOIN. Integers are little-endian.
@@ -14,7 +14,7 @@
  * receiver has made durable. The receiver believes this record only if the hello names its present
  * epoch, the random ID of its current run (boot). What the record says stays true for that whole
  * boot. */
-#include "store/node/cluster/boots.h"
+#include "store/node/cluster/rollback_guard.h"
 
 #include "base/alloc.h"
 #include "base/assertion.h"
@@ -43,8 +43,8 @@ enum { FLAG_ASKS = 1, FLAG_CLONE = 2 };
 struct boot_record {
 	/* Only messages with this epoch are accepted from the member. It is 0 if none is yet. */
 	uint64_t epoch;
-	struct boots_position acked; /* The member has acknowledged this term and index. */
-	uint64_t applied;            /* The member has applied the log up to this index. */
+	struct log_position acked; /* The member has acknowledged this term and index. */
+	uint64_t applied;          /* The member has applied the log up to this index. */
 };
 
 struct hello {
@@ -65,7 +65,8 @@ struct hello {
 	/* What the sender remembers about the receiver. The receiver compares this with its own
 	 * state to detect a rollback. */
 	struct boot_record record;
-	struct boots_state state; /* The state of the sender's log. The `term` field is not sent. */
+	struct rollback_guard_state
+		state; /* The state of the sender's log. The `term` field is not sent. */
 	char address[PEER_ADDRESS_BYTES];
 };
 
@@ -89,17 +90,17 @@ struct boot_peer {
 	char rival_address[PEER_ADDRESS_BYTES];
 };
 
-struct boots {
-	struct boots_config config;
+struct rollback_guard {
+	struct rollback_guard_config config;
 	struct boot_peer peers[PEER_MEMBERS_MAX];
 	uint64_t serial;
 	int64_t began_ns;
 	int64_t grace_ns;
 	int64_t due_ns;
 	bool checked;
-	struct boots_position commit; /* The latest committed entry that any member has reported. */
-	struct boots_position last;   /* The latest log entry that any member has reported. */
-	enum boots_verdict verdict;
+	struct log_position commit; /* The latest committed entry that any member has reported. */
+	struct log_position last;   /* The latest log entry that any member has reported. */
+	enum rollback_guard_verdict verdict;
 	uint64_t witness;
 	struct writer payload;
 };
@@ -140,35 +141,36 @@ static bool hello_decode(struct span bytes, struct hello *h)
 
 /* --- the table of peers --- */
 
-struct boots *boots_new(const struct boots_config *config, int64_t now_ns)
+struct rollback_guard *rollback_guard_new(const struct rollback_guard_config *config,
+					  int64_t now_ns)
 {
-	struct boots *b = xcalloc(1, sizeof(*b));
+	struct rollback_guard *b = xcalloc(1, sizeof(*b));
 	b->config = *config;
 	b->began_ns = b->due_ns = now_ns;
 	b->grace_ns = MIN(config->election_ms * MS, GRACE_NS_MAX);
 	return b;
 }
 
-void boots_free(struct boots *b)
+void rollback_guard_free(struct rollback_guard *b)
 {
 	if (b)
 		writer_free(&b->payload);
 	free(b);
 }
 
-static bool position_before(struct boots_position a, struct boots_position b)
+static bool position_before(struct log_position a, struct log_position b)
 {
 	return a.term < b.term || (a.term == b.term && a.index < b.index);
 }
 
-static void advance_position(struct boots_position *known, struct boots_position seen)
+static void advance_position(struct log_position *known, struct log_position seen)
 {
 	if (position_before(*known, seen))
 		*known = seen;
 }
 
 /* Returns the index of a node in b->peers, or PEER_MEMBERS_MAX if the node has no slot. */
-static size_t boot_slot_of(const struct boots *b, uint64_t id)
+static size_t boot_slot_of(const struct rollback_guard *b, uint64_t id)
 {
 	size_t i = 0;
 	while (i < PEER_MEMBERS_MAX && b->peers[i].id != id)
@@ -178,7 +180,7 @@ static size_t boot_slot_of(const struct boots *b, uint64_t id)
 
 /* Returns a node's entry in the peer table. An unknown node replaces the least recently used entry.
  * Each tick uses the entries of all current members, so those are never replaced. */
-static struct boot_peer *boot_peer_of(struct boots *b, uint64_t id, int64_t now_ns)
+static struct boot_peer *boot_peer_of(struct rollback_guard *b, uint64_t id, int64_t now_ns)
 {
 	ASSERT(id != 0);
 	ASSERT(id != b->config.self);
@@ -200,9 +202,9 @@ static struct boot_peer *boot_peer_of(struct boots *b, uint64_t id, int64_t now_
 
 /* Sends a handshake message (hello) to a member. With FLAG_CLONE, the message goes to the second
  * process that uses the member's id, and tells it that it is a clone. */
-static void send_hello(struct boots *b, const struct boot_peer *p, uint8_t flags)
+static void send_hello(struct rollback_guard *b, const struct boot_peer *p, uint8_t flags)
 {
-	const struct boots_config *c = &b->config;
+	const struct rollback_guard_config *c = &b->config;
 	struct hello h = {.flags = flags,
 			  .cluster_id = c->cluster_id,
 			  .from = c->self,
@@ -229,7 +231,7 @@ static bool handshake_done(const struct boot_peer *p)
 }
 
 /* Sends a hello if one is due. It asks for an answer until the handshake is complete. */
-static void send_due_hello(struct boots *b, struct boot_peer *p, int64_t now_ns)
+static void send_due_hello(struct rollback_guard *b, struct boot_peer *p, int64_t now_ns)
 {
 	int64_t pause_ns =
 		!handshake_done(p) && now_ns < p->hurry_until_ns ? HELLO_SOON_NS : HELLO_NS;
@@ -241,7 +243,8 @@ static void send_due_hello(struct boots *b, struct boot_peer *p, int64_t now_ns)
 }
 
 /* Sends the hellos that are due to these members. Returns true if all of them have answered. */
-static bool send_due_hellos(struct boots *b, const uint64_t *ids, uint32_t count, int64_t now_ns)
+static bool send_due_hellos(struct rollback_guard *b, const uint64_t *ids, uint32_t count,
+			    int64_t now_ns)
 {
 	bool answered = true;
 	for (uint32_t i = 0; i < count; i++) {
@@ -254,10 +257,11 @@ static bool send_due_hellos(struct boots *b, const uint64_t *ids, uint32_t count
 	return answered;
 }
 
-void boots_tick(struct boots *b, const struct raft_members *members, int64_t now_ns)
+void rollback_guard_tick(struct rollback_guard *b, const struct raft_members *members,
+			 int64_t now_ns)
 {
 	b->due_ns = now_ns + HELLO_NS;
-	if (b->verdict != BOOTS_OK)
+	if (b->verdict != GUARD_OK)
 		return;
 	bool answered = send_due_hellos(b, members->voters, members->voters_count, now_ns);
 	answered &= send_due_hellos(b, members->outgoing, members->outgoing_count, now_ns);
@@ -267,7 +271,7 @@ void boots_tick(struct boots *b, const struct raft_members *members, int64_t now
 		b->due_ns = MIN(b->due_ns, b->began_ns + b->grace_ns);
 }
 
-int64_t boots_deadline_ns(const struct boots *b)
+int64_t rollback_guard_deadline_ns(const struct rollback_guard *b)
 {
 	return b->due_ns;
 }
@@ -279,26 +283,27 @@ int64_t boots_deadline_ns(const struct boots *b)
  * boot. Everything in that record was durable here before it was reported, so a crash never
  * triggers the check. A shorter log alone proves nothing: a leader of a later term may have
  * truncated it, though never below an applied entry. */
-static enum boots_verdict check_own_record(const struct boots *b, const struct hello *h)
+static enum rollback_guard_verdict check_own_record(const struct rollback_guard *b,
+						    const struct hello *h)
 {
-	struct boots_state now;
+	struct rollback_guard_state now;
 	b->config.state(b->config.ctx, &now);
 	if (h->flags & FLAG_CLONE)
-		return BOOTS_CLONE;
+		return GUARD_CLONE;
 	if (wal_epoch_conflicts(b->config.epoch, h->record.epoch))
-		return BOOTS_REPEATED;
+		return GUARD_REPEATED;
 	if (h->heard_serial > b->serial)
-		return BOOTS_REWOUND;
-	if (position_before((struct boots_position){now.term, now.last.index}, h->record.acked) ||
+		return GUARD_REWOUND;
+	if (position_before((struct log_position){now.term, now.last.index}, h->record.acked) ||
 	    now.last.index < h->record.applied)
-		return BOOTS_FORGOTTEN;
-	return BOOTS_OK;
+		return GUARD_FORGOTTEN;
+	return GUARD_OK;
 }
 
 /* Detects a clone of a member, when two processes have used the same member id. After a normal
  * restart, the first process is gone before the second starts. So the second is a clone if the
  * first still answers a handshake message that was sent after the second appeared. */
-static void look_for_clone(struct boots *b, struct boot_peer *p, const struct hello *h)
+static void look_for_clone(struct rollback_guard *b, struct boot_peer *p, const struct hello *h)
 {
 	if (h->epoch != p->record.epoch) {
 		if (h->epoch != p->rival_epoch)
@@ -316,7 +321,8 @@ static void look_for_clone(struct boots *b, struct boot_peer *p, const struct he
 /* Notes that this node has passed the sender's rollback check, and accepts the sender's boot once
  * it has passed this node's. The record for that check is sent only to the member's configured
  * address, so passing also proves that the process listens there. */
-static void accept_checked_boot(struct boots *b, struct boot_peer *p, const struct hello *h)
+static void accept_checked_boot(struct rollback_guard *b, struct boot_peer *p,
+				const struct hello *h)
 {
 	p->passed_epoch = h->epoch;
 	if (h->passed_epoch == b->config.epoch && !wal_epoch_conflicts(h->epoch, p->record.epoch))
@@ -329,14 +335,14 @@ static void accept_checked_boot(struct boots *b, struct boot_peer *p, const stru
 
 /* Handles a hello. If it answers this boot, checks this node for a rollback, and stops if so. Then
  * notes the sender's boot, checks it for a clone, and replies if asked or on any change. */
-static void receive_hello(struct boots *b, const struct hello *h, int64_t now_ns)
+static void receive_hello(struct rollback_guard *b, const struct hello *h, int64_t now_ns)
 {
 	struct boot_peer *p = boot_peer_of(b, h->from, now_ns);
 	const struct boot_peer before = *p;
 	if (h->heard_epoch == b->config.epoch) {
 		b->verdict = check_own_record(b, h);
 		b->witness = h->from;
-		if (b->verdict != BOOTS_OK)
+		if (b->verdict != GUARD_OK)
 			return;
 		advance_position(&b->commit, h->state.commit);
 		advance_position(&b->last, h->state.last);
@@ -351,15 +357,15 @@ static void receive_hello(struct boots *b, const struct hello *h, int64_t now_ns
 		    p->passed_epoch != before.passed_epoch ||
 		    p->record.epoch != before.record.epoch;
 	/* Retry an unfinished handshake here too. A sender that missed this node's restart asks for
-	 * no answer, and boots_tick covers only the members in this node's log, which may be empty
-	 * or outdated. */
+	 * no answer, and rollback_guard_tick covers only the members in this node's log, which may
+	 * be empty or outdated. */
 	if (news || (h->flags & FLAG_ASKS))
 		send_hello(b, p, 0);
 	else if (!handshake_done(p))
 		send_due_hello(b, p, now_ns);
 }
 
-bool boots_receive(struct boots *b, struct span payload, int64_t now_ns)
+bool rollback_guard_receive(struct rollback_guard *b, struct span payload, int64_t now_ns)
 {
 	struct hello h = {0};
 	if (!hello_decode(payload, &h))
@@ -368,7 +374,7 @@ bool boots_receive(struct boots *b, struct span payload, int64_t now_ns)
 	 * Process its hello, but ignore its record, which is about that id. */
 	if (h.to != b->config.self)
 		h.heard_epoch = 0;
-	if (b->verdict == BOOTS_OK && h.cluster_id == b->config.cluster_id &&
+	if (b->verdict == GUARD_OK && h.cluster_id == b->config.cluster_id &&
 	    h.from != b->config.self)
 		receive_hello(b, &h, now_ns);
 	return true;
@@ -376,21 +382,21 @@ bool boots_receive(struct boots *b, struct span payload, int64_t now_ns)
 
 /* --- filtering messages from other members --- */
 
-bool boots_is_checked(const struct boots *b)
+bool rollback_guard_is_checked(const struct rollback_guard *b)
 {
-	return b->checked && b->verdict == BOOTS_OK;
+	return b->checked && b->verdict == GUARD_OK;
 }
 
-bool boots_accepts(const struct boots *b, uint64_t from, uint64_t epoch)
+bool rollback_guard_accepts(const struct rollback_guard *b, uint64_t from, uint64_t epoch)
 {
 	size_t slot = boot_slot_of(b, from);
-	return boots_is_checked(b) && slot < PEER_MEMBERS_MAX && epoch != 0 &&
+	return rollback_guard_is_checked(b) && slot < PEER_MEMBERS_MAX && epoch != 0 &&
 	       b->peers[slot].record.epoch == epoch;
 }
 
 /* Remembers the term and index that a Raft message proves durable on its sender. Raft sends the
  * message types below only when their term, and the acknowledged entries, are durable. */
-void boots_note(struct boots *b, const struct raft_message *m)
+void rollback_guard_note(struct rollback_guard *b, const struct raft_message *m)
 {
 	bool acks = m->type == RAFT_APPEND_REPLY && !m->reject;
 	bool votes = m->type == RAFT_VOTE || (m->type == RAFT_VOTE_REPLY && !m->reject);
@@ -398,7 +404,7 @@ void boots_note(struct boots *b, const struct raft_message *m)
 	size_t slot = boot_slot_of(b, m->from);
 	if (slot < PEER_MEMBERS_MAX && (acks || votes || leads))
 		advance_position(&b->peers[slot].record.acked,
-				 (struct boots_position){m->term, acks ? m->log_index : 0});
+				 (struct log_position){m->term, acks ? m->log_index : 0});
 }
 
 /* Returns false for a vote request whose candidate lacks log entries that other members have
@@ -406,9 +412,10 @@ void boots_note(struct boots *b, const struct raft_message *m)
  * candidate. Committed entries (b->commit) are always required. Uncommitted ones (b->last) are
  * required too, because only the rolled-back node may have known of their commit. That second check
  * ends soon after this node's start, because the member with those entries may be gone. */
-bool boots_allows(const struct boots *b, const struct raft_message *m, int64_t now_ns)
+bool rollback_guard_allows_vote(const struct rollback_guard *b, const struct raft_message *m,
+				int64_t now_ns)
 {
-	const struct boots_position candidate = {m->log_term, m->log_index};
+	const struct log_position candidate = {m->log_term, m->log_index};
 	if (m->type != RAFT_PREVOTE && m->type != RAFT_VOTE)
 		return true;
 	if (position_before(candidate, b->commit))
@@ -417,7 +424,8 @@ bool boots_allows(const struct boots *b, const struct raft_message *m, int64_t n
 	       !position_before(candidate, b->last);
 }
 
-enum boots_verdict boots_verdict(const struct boots *b, uint64_t *witness)
+enum rollback_guard_verdict rollback_guard_verdict(const struct rollback_guard *b,
+						   uint64_t *witness)
 {
 	*witness = b->witness;
 	return b->verdict;
