@@ -115,8 +115,7 @@ static void handle(struct span bytes)
 	} else if (request_writes(r.type)) {
 		if (handler_command(the_node(), &r, &c, &a) == 0) {
 			/* The store sets these flags before it encodes a command. */
-			c.format6 = true;
-			c.format7 = true;
+			c.format = MVCC_FORMAT_7;
 			command_encode(&w, &c);
 			FUZZ_CHECK(command_decode((struct span){w.data, w.size}, &c) == 0);
 			command_done(&c);

@@ -343,8 +343,8 @@ static struct span next_command(struct reader *in, const struct world *w, struct
 		struct command c = how & 4 ? draw_kv(in) : draw_draft(in, w->m);
 		if (how >= 128)
 			draw_budget(in, &c);
-		c.format6 = c.format7 = (how & 24) == 24;
-		c.format8 = c.format7 && how & 32;
+		if ((how & 24) == 24)
+			c.format = how & 32 ? MVCC_FORMAT_8 : MVCC_FORMAT_7;
 		command_encode(out, &c);
 	} else if (kind == 0) {
 		struct span raw = reader_bytes(in, 1 << 16);
@@ -359,8 +359,10 @@ static struct span next_command(struct reader *in, const struct world *w, struct
 			draw_budget(in, &c);
 		if (how >= 192)
 			draw_rights(in, &c);
-		c.format7 = (how & 24) == 24;
-		c.format6 = how & 8 || c.type == COMMAND_LEASE_EXPIRE || c.type == COMMAND_AUTH;
+		if ((how & 24) == 24)
+			c.format = MVCC_FORMAT_7;
+		else if (how & 8 || c.type == COMMAND_LEASE_EXPIRE || c.type == COMMAND_AUTH)
+			c.format = MVCC_FORMAT_6;
 		if (how & 32)
 			c.client = (struct command_client){
 				true, .name = how & 64 ? AUTH_ROOT : (struct span){"d", 1}};

@@ -34,7 +34,7 @@ static uint64_t budget_tombstones(const struct plan_cost *cost)
  * them into history, and no user pays for that command. */
 static uint64_t budget_history_made(const struct plan_cost *cost, const struct command *c)
 {
-	bool in_advance = c->type == COMMAND_KV && c->format7;
+	bool in_advance = c->type == COMMAND_KV && c->format >= MVCC_FORMAT_7;
 	int64_t made = (int64_t)budget_stored(cost) - (in_advance ? 0 : cost->growth);
 	return (uint64_t)MAX(made, 0) + 2 * budget_tombstones(cost);
 }

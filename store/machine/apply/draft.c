@@ -281,7 +281,7 @@ int apply_draft(struct plan *p, const struct command *c)
 	if (err < 0 || (err = draft_step_decode(c->value, &g->step)) < 0)
 		return err;
 	/* This step is new in format 7. All members must reject it in a command of format 6. */
-	if (g->step.verb == DRAFT_COMMIT_IF_UNCHANGED && !c->format7)
+	if (g->step.verb == DRAFT_COMMIT_IF_UNCHANGED && c->format < MVCC_FORMAT_7)
 		return -EBADMSG;
 	if (g->step.verb == DRAFT_PUBLISH || g->step.verb == DRAFT_ROLLBACK ||
 	    g->step.verb == DRAFT_REVERT)

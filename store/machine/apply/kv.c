@@ -73,7 +73,7 @@ static int kv_make_root(struct transaction *t, struct change **root)
 		return -ENOTDIR;
 	/* A user of etcd's API pays under its own uid, but must own nothing. */
 	struct command maker = *t->c;
-	if (maker.format7 && user_is_of_etcd(maker.uid))
+	if (maker.format >= MVCC_FORMAT_7 && user_is_of_etcd(maker.uid))
 		maker.uid = 0;
 	if ((err = plan_make_parent(t->p, &maker, t->space.root, &parent)) < 0)
 		return err;
@@ -102,7 +102,7 @@ static int kv_avoid_swap_name(struct transaction *t, uint32_t *type)
 {
 	struct mvcc_entry entry;
 	if (!kv_is_swap_path(kv_path(t)) ||
-	    (!t->c->format8 && mvcc_format(t->p->m) < MVCC_FORMAT_8))
+	    (t->c->format < MVCC_FORMAT_8 && mvcc_format(t->p->m) < MVCC_FORMAT_8))
 		return 0;
 	int hidden = 1;
 	if (*type == S_IFREG &&

@@ -96,7 +96,8 @@ static int64_t swap_mtime(const struct swap *s, const struct command *c, const s
 	 * its children may change in the same revision. */
 	if (w->fate == FATE_ATTRIBUTES)
 		return S_ISDIR(want->mode) ? want->ctime_ns : old_ns;
-	if (!c->format7) /* Older commands must give the same result as in older releases. */
+	/* Older commands must give the same result as in older releases. */
+	if (c->format < MVCC_FORMAT_7)
 		return want->mtime_ns;
 	if (w->same_content)
 		return old_ns;

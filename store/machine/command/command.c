@@ -3,7 +3,7 @@
  * that is stored but not yet visible, and a "staged" write sends its data ahead in chunks.
  *
  *   offset  size  field
- *        0     1  format, COMMAND_FORMAT
+ *        0     1  the format (mvcc.h) if it is 9 or later, else FORMAT_IN_MASK
  *        1     1  type
  *        2     2  a bit mask of the optional fields that are present, from bit 0 up
  *        4     8  id.origin
@@ -16,11 +16,10 @@
  *       52     .  the fields of the type (table below), in the order of enum field; then the
  *                 optional fields, each a nonzero u64: dir_ino, dir2_ino, base, changed_ns,
  *                 umask, base_size, clock_ns. The next three bits of the mask announce the
- *                 author (author.h), the checks, and the author's details. Bit 14 marks format
- *                 5, and needs the checks. Bit 13 marks format 6, and needs bit 14. Bit 15 is
- *                 `settled`. Bit 12 announces the client, which is last, and needs bit 13.
- *                 Bit 11 marks format 7, and needs bit 13 too. Bit 10 marks format 8, and needs
- *                 bit 11.
+ *                 author (author.h), the checks, and the author's details. Bit 12 announces the
+ *                 client, which is last, and needs format 6. Bit 15 is `settled`. With
+ *                 FORMAT_IN_MASK, bits 14, 13, 11 and 10 give the format (format_bits). Otherwise
+ *                 they are 0, and free for new fields.
  *
  *   ino     u64
  *   key     bytes
@@ -40,7 +39,7 @@
  *           stage.chunk; leased: u64 lease.id
  *   value   bytes
  *   reserve u64 id
- *   file    in a RESERVE of format 5: u64 reserve.ino, u32 mode, u8 reserve.flags
+ *   file    in a RESERVE with checks: u64 reserve.ino, u32 mode, u8 reserve.flags
  *   rev     u64 revision, not 0 in a COMPACT
  *
  *   lease   u64 id, not 0
@@ -73,8 +72,9 @@
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
-#define COMMAND_FORMAT 1u
+#define FORMAT_IN_MASK 1u
 #define HEADER_BYTES 52u
 #define ID_OFFSET 4u
 #define TIME_OFFSET 36u
@@ -124,15 +124,20 @@ enum field {
 #define HAS_AUTHOR (1u << OPTIONAL_FIELDS)
 #define HAS_CHECKS (HAS_AUTHOR << 1)
 #define HAS_AUTHOR_DETAILS (HAS_CHECKS << 1)
-#define HAS_FORMAT8 0x0400u
-#define HAS_FORMAT7 0x0800u
 #define HAS_CLIENT 0x1000u
-#define HAS_FORMAT6 0x2000u
-#define HAS_FORMAT5 0x4000u
+#define ALL_FORMAT_BITS 0x6c00u
 #define HAS_SETTLED 0x8000u
 /* The type with which version 0.4.0 ran the transactions of tallyctl. */
 #define TYPE_TXN 17u
 #define HOLD_FLAGS (WRITE_NAMES_HOLD | WRITE_HOLD | WRITE_MARK | WRITE_AS_HELD)
+
+/* Each of the formats 5 to 8 sets one more bit of the header's mask. */
+static const uint16_t format_bits[] = {
+	[MVCC_FORMAT_INODES] = 0x4000,
+	[MVCC_FORMAT_6] = 0x6000,
+	[MVCC_FORMAT_7] = 0x6800,
+	[MVCC_FORMAT_8] = ALL_FORMAT_BITS,
+};
 
 /* The fields that each command type encodes. 0 marks an unused type number. */
 static const uint32_t fields_of[] = {
@@ -379,7 +384,7 @@ static void encode_client(struct writer *w, const struct command_client *client)
 static unsigned command_fields(uint8_t type, unsigned present)
 {
 	return fields_of[type] |
-	       (type == COMMAND_RESERVE && (present & HAS_FORMAT5) ? FIELD_FILE : 0) |
+	       (type == COMMAND_RESERVE && (present & HAS_CHECKS) ? FIELD_FILE : 0) |
 	       (command_may_revoke(type) && (present & HAS_AUTHOR) ? FIELD_ROOM : 0);
 }
 
@@ -393,17 +398,19 @@ void command_encode(struct writer *w, const struct command *c)
 		c->create.umask,      c->write.base_size,
 		(uint64_t)c->clock_ns};
 	unsigned present = (c->author.known ? HAS_AUTHOR : 0) | (c->settled ? HAS_SETTLED : 0);
-	if (!c->bare && c->type != COMMAND_STAGE)
-		present |= HAS_CHECKS | HAS_FORMAT5 | (c->format6 ? HAS_FORMAT6 : 0) |
-			   (c->format7 ? HAS_FORMAT7 : 0) | (c->format8 ? HAS_FORMAT8 : 0);
+	const bool bare = c->bare || c->type == COMMAND_STAGE;
+	const uint32_t format = bare ? 0 : MAX(c->format, MVCC_FORMAT_INODES);
+	const bool in_mask = format <= MVCC_FORMAT_8;
+	if (!bare)
+		present |= HAS_CHECKS | (in_mask ? format_bits[format] : 0);
 	if (c->author.known && author_has_details(&c->author))
 		present |= HAS_AUTHOR_DETAILS;
-	if (c->client.known && present & HAS_FORMAT6)
+	if (c->client.known && format >= MVCC_FORMAT_6)
 		present |= HAS_CLIENT;
 	for (unsigned i = 0; i < OPTIONAL_FIELDS; i++)
 		present |= (unsigned)(optional[i] != 0) << i;
 	const size_t begin = w->size;
-	writer_u8(w, COMMAND_FORMAT);
+	writer_u8(w, in_mask ? FORMAT_IN_MASK : (uint8_t)format);
 	writer_u8(w, c->type);
 	writer_u16(w, (uint16_t)present);
 	writer_u64(w, c->id.origin);
@@ -694,9 +701,6 @@ static void decode_optional(struct reader *r, struct command *c, unsigned presen
 		author_decode_details(r, &c->author);
 	if (present & HAS_CHECKS)
 		decode_checks(r, c);
-	c->format6 = present & HAS_FORMAT6;
-	c->format7 = present & HAS_FORMAT7;
-	c->format8 = present & HAS_FORMAT8;
 	c->bare = !(present & HAS_CHECKS);
 	c->settled = present & HAS_SETTLED;
 	if (c->clock_ns < 0 || c->clock_ns > TIME_MAX)
@@ -746,9 +750,10 @@ static bool names_valid(const struct command *c)
 	case COMMAND_KV_COMPACT:
 		return c->key.size == 0 || command_key_valid(c->key);
 	case COMMAND_LEASE_EXPIRE:
-		return c->format6;
+		return c->format >= MVCC_FORMAT_6;
 	case COMMAND_AUTH:
-		return c->format6 && (c->key.size == 0 || command_key_valid(c->key));
+		return c->format >= MVCC_FORMAT_6 &&
+		       (c->key.size == 0 || command_key_valid(c->key));
 	case COMMAND_LABEL:
 		return c->label.action >= LABEL_BIRTH && c->label.action <= LABEL_REGISTER &&
 		       without_nul(c->key2);
@@ -762,7 +767,7 @@ static bool names_valid(const struct command *c)
 	case COMMAND_COMPACT:
 		return c->compact.revision > 0;
 	case COMMAND_COMPACT_EARLY:
-		return c->format6 && c->compact.revision > 0;
+		return c->format >= MVCC_FORMAT_6 && c->compact.revision > 0;
 	default:
 		return command_key_valid(c->key);
 	}
@@ -776,19 +781,33 @@ static bool dirs_valid(const struct command *c)
 	       (c->dir2_ino == 0 || c->key2.size == 0 || command_key_valid(c->key2));
 }
 
+/* Returns the format that a header's first byte and mask give, or 0 for a bare command. */
+static uint32_t decode_format(struct reader *r, uint8_t first_byte, unsigned present)
+{
+	const unsigned bits = present & ALL_FORMAT_BITS;
+
+	if (!(present & HAS_CHECKS)) {
+		if (first_byte == FORMAT_IN_MASK && bits == 0)
+			return 0;
+	} else if (first_byte == FORMAT_IN_MASK) {
+		for (uint32_t format = MVCC_FORMAT_CHECKS; format <= MVCC_FORMAT_8; format++)
+			if (bits == format_bits[format])
+				return format;
+	} else if (first_byte > MVCC_FORMAT_8 && bits == 0) {
+		return first_byte;
+	}
+	reader_fail(r);
+	return 0;
+}
+
 /* Decodes the fixed header, and returns the bit mask of the optional fields that are present. */
 static unsigned decode_header(struct reader *r, struct command *c)
 {
-	if (reader_u8(r) != COMMAND_FORMAT)
-		reader_fail(r);
+	const uint8_t first_byte = reader_u8(r);
 	c->type = reader_u8(r);
 	unsigned present = reader_u16(r);
-	/* Each line rejects a bit that is set without the other bit, which it requires. */
-	if ((present & (HAS_FORMAT6 | HAS_CLIENT)) == HAS_CLIENT ||
-	    (present & (HAS_FORMAT7 | HAS_FORMAT8)) == HAS_FORMAT8 ||
-	    (present & (HAS_FORMAT6 | HAS_FORMAT7)) == HAS_FORMAT7 ||
-	    (present & (HAS_FORMAT5 | HAS_FORMAT6)) == HAS_FORMAT6 ||
-	    (present & (HAS_CHECKS | HAS_FORMAT5)) == HAS_FORMAT5 ||
+	c->format = decode_format(r, first_byte, present);
+	if (c->format > MVCC_FORMAT_LATEST || (present & HAS_CLIENT && c->format < MVCC_FORMAT_6) ||
 	    (present & (HAS_AUTHOR | HAS_AUTHOR_DETAILS)) == HAS_AUTHOR_DETAILS)
 		reader_fail(r);
 	c->id.origin = reader_u64(r);
@@ -826,9 +845,7 @@ int command_decode(struct span bytes, struct command *out)
 	struct reader r = reader_over(bytes.data, bytes.size);
 	struct command c = {.write.truncate_to = COMMAND_NO_TRUNCATE};
 	unsigned present = decode_header(&r, &c);
-	/* Refuse the commands of old releases: format 4 (checks without HAS_FORMAT5), and TXN. */
-	if (!r.failed &&
-	    ((present & (HAS_CHECKS | HAS_FORMAT5)) == HAS_CHECKS || c.type == TYPE_TXN))
+	if (!r.failed && (c.format == MVCC_FORMAT_CHECKS || c.type == TYPE_TXN))
 		return -EPROTONOSUPPORT;
 	if (r.failed || c.type >= TYPES_END || fields_of[c.type] == 0)
 		return -EBADMSG;
@@ -844,13 +861,6 @@ int command_decode(struct span bytes, struct command *out)
 	else
 		*out = c;
 	return err;
-}
-
-uint32_t command_format(const struct command *c)
-{
-	if (c->format7)
-		return c->format8 ? MVCC_FORMAT_8 : MVCC_FORMAT_7;
-	return c->format6 ? MVCC_FORMAT_6 : MVCC_FORMAT_INODES;
 }
 
 void command_done(struct command *c)

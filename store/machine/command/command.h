@@ -457,14 +457,10 @@ struct command {
 	 * unless `known` is set. */
 	struct author author;
 	struct command_checks checks;
-	/* True if the issuer knew that all members apply format 6. store_submit always sets it.
-	 * The log of a cluster that was upgraded to 0.6.0 can still hold commands without it. */
-	bool format6;
-	/* True if the issuer knew that all members apply format 7. store_submit always sets it. A
-	 * node of 0.6.0 issues format 6 until it has heard all members, even in a new cluster. */
-	bool format7;
-	/* True if the issuer knew that all members apply format 8 (store_format). */
-	bool format8;
+	/* The newest format (mvcc.h) that the issuer knew all members to apply. store_submit sets
+	 * it to 7 or later, but the log of an upgraded cluster can still hold 5 and 6. A lower
+	 * number is encoded as 5. A `bare` command is decoded with 0. */
+	uint32_t format;
 	/* True if the command is encoded without `checks`, and without a mark of its format. This
 	 * applies only to STAGE, and to the no-op that replaces a timed-out command
 	 * (COMMAND_NOTHING). */
@@ -552,8 +548,6 @@ void command_encode(struct writer *w, const struct command *c);
  * 0.4.0 or an older one issues. Other nodes may apply that command, so it must not be skipped. */
 int command_decode(struct span bytes, struct command *out);
 void command_done(struct command *c);
-/* Returns the store format (mvcc.h) that the command is marked with. It must not be `bare`. */
-uint32_t command_format(const struct command *c);
 /* Decodes only the id of an encoded command. Returns -EBADMSG if the header is malformed. */
 int command_peek_id(struct span bytes, struct command_id *out);
 /* Returns the type of an encoded command, or 0 if the header is malformed. */

@@ -29,7 +29,7 @@ static uint32_t format_of(const struct raft_entry *entry)
 	if (rc < 0)
 		return rc == -EPROTONOSUPPORT ? MVCC_FORMAT_CHECKS : 0;
 	command_done(&c);
-	return c.bare ? 0 : command_format(&c);
+	return c.format;
 }
 
 bool too_old_to_send(const struct raft_entry *entry)

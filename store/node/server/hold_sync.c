@@ -490,7 +490,7 @@ static bool hold_sync_tick(struct hold_sync *s, struct hold_entry *h, bool leads
 		return h->age % URGENT_TICKS == 1;
 	/* Only the leader and the holder may time out, because another node may be the one that is
 	 * cut off. Before format 8 any node may, because members of 0.6.0 relay nothing. */
-	if (!leads && !own && h->command.format8)
+	if (!leads && !own && h->command.format >= MVCC_FORMAT_8)
 		h->waited = MIN(h->waited, RELAY_TICKS);
 	return h->waited > (h->urgent ? URGENT_TICKS : PATIENT_TICKS);
 }

@@ -106,8 +106,7 @@ static bool renewal_set_result(const struct lease_renewal *r, struct store_op *o
 static void renewal_revive(struct store_op *op)
 {
 	const struct command c = {.type = COMMAND_LEASE_KEEPALIVE,
-				  .format6 = true,
-				  .format7 = true,
+				  .format = MVCC_FORMAT_7,
 				  .clock_ns = clock_wall_ns(),
 				  .lease.id = op->lease};
 	command_encode(&op->bytes, &c);

@@ -704,16 +704,14 @@ uint64_t store_log_last(struct store *s)
 	return atomic_load(&s->loop.log_last);
 }
 
-/* Adds what only this node knows to a command: its clock, the formats that all members can apply,
+/* Adds what only this node knows to a command: its clock, the format that all members can apply,
  * and, for a command that may change files, the author and the space limits. */
 static void store_stamp(struct store *s, struct command *c, uint64_t disk_limit)
 {
 	struct author *a = &c->author;
 	bool named = a->known;
 	c->clock_ns = clock_wall_ns();
-	c->format6 = true;
-	c->format7 = true;
-	c->format8 = store_format(s) >= MVCC_FORMAT_8;
+	c->format = store_format(s);
 	a->known = admission_sets_times(c) || command_may_revoke(c->type);
 	if (!a->known)
 		return;

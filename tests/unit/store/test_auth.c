@@ -22,7 +22,7 @@ static struct command_client client(const char *name, uint64_t token_revision)
 
 static int run_payload(struct world *w, struct command c, struct writer *payload)
 {
-	c.format6 = true;
+	c.format = MVCC_FORMAT_6;
 	c.value = writer_span(payload, 0, payload->size);
 	int error = run_uncut(w, c);
 	writer_free(&w->out.result.reply);
@@ -50,7 +50,7 @@ static int run_step(struct world *w, const char *root, struct command_client by,
 
 static int run_lease(struct world *w, uint8_t type, struct command_client by)
 {
-	return RUN(w, .type = type, .format6 = true, .client = by,
+	return RUN(w, .type = type, .format = MVCC_FORMAT_6, .client = by,
 		   .lease = {7, kv_lease_scope(text(ROOT)), 60});
 }
 
@@ -94,8 +94,8 @@ static void apply_checks_the_rights_of_writes_also_after_a_restart(void **state)
 	assert_int_equal(STEP(w, app, KV_DELETE, .range = {text("a"), text("c")}, .reads = true),
 			 0);
 	assert_int_equal(CHANGE(w, app, .action = AUTH_DISABLE), -EACCES);
-	assert_int_equal(RUN(w, .type = COMMAND_KV_COMPACT, .format6 = true, .key = text(ROOT),
-			     .client = app),
+	assert_int_equal(RUN(w, .type = COMMAND_KV_COMPACT, .format = MVCC_FORMAT_6,
+			     .key = text(ROOT), .client = app),
 			 -EACCES);
 	assert_int_equal(put(w, ROOT "/file", "of a mount"), 0);
 }

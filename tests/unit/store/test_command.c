@@ -90,12 +90,8 @@ static const struct command one_of_each[] = {
 	{.type = COMMAND_STAGE, .value = TEXT("chunk"), .stage.id = 4, .stage.chunk = 2},
 	{.type = COMMAND_PUT, .key = TEXT("a/b"), .value = TEXT("value")},
 	{.type = COMMAND_PUT, .key = TEXT("a/b"), .write.flags = WRITE_STAGED, .stage.id = 11},
-	{.type = COMMAND_DELETE, .key = TEXT("a"), .format6 = true, .format7 = true},
-	{.type = COMMAND_DELETE,
-	 .key = TEXT("a"),
-	 .format6 = true,
-	 .format7 = true,
-	 .format8 = true},
+	{.type = COMMAND_DELETE, .key = TEXT("a"), .format = MVCC_FORMAT_7},
+	{.type = COMMAND_DELETE, .key = TEXT("a"), .format = MVCC_FORMAT_8},
 	{.type = COMMAND_DELETE, .key = TEXT("a"), .delete.recursive = true},
 	{.type = COMMAND_RMDIR, .key = TEXT("a"), .checks.budget = {1, 2, 3, UINT64_MAX, 5, 6}},
 	{.type = COMMAND_UNLINK, .key = TEXT("a"), .checks.fence = 7},
@@ -116,15 +112,15 @@ static const struct command one_of_each[] = {
 	{.type = COMMAND_LEASE_REVOKE, .lease.id = 7, .lease.renewals = 9},
 	{.type = COMMAND_LEASE_KEEPALIVE, .lease.id = 7},
 	{.type = COMMAND_AUTH,
-	 .format6 = true,
+	 .format = MVCC_FORMAT_6,
 	 .key = TEXT("keys"),
 	 .value = TEXT("change"),
 	 .client = {true, TEXT("keys"), TEXT("root"), 5}},
 	{.type = COMMAND_COMPACT_EARLY,
-	 .format6 = true,
+	 .format = MVCC_FORMAT_6,
 	 .compact.revision = 7,
 	 .space = {.quota = 9, .room = 8}},
-	{.type = COMMAND_LEASE_EXPIRE, .format6 = true, .lease.id = 7, .lease.renewals = 9},
+	{.type = COMMAND_LEASE_EXPIRE, .format = MVCC_FORMAT_6, .lease.id = 7, .lease.renewals = 9},
 	{.type = COMMAND_WRITE,
 	 .key = TEXT("f"),
 	 .write.flags = WRITE_FENCED,
@@ -212,8 +208,8 @@ static void what_is_encoded_is_decoded(void **state)
 		assert_int_equal(c.set.mtime_ns, all[i].set.mtime_ns);
 		assert_int_equal(c.rename.flags, all[i].rename.flags);
 		assert_int_equal(c.xattr.flags, all[i].xattr.flags);
-		assert_int_equal(c.format7, all[i].format7);
-		assert_int_equal(c.format8, all[i].format8);
+		if (all[i].format != 0)
+			assert_int_equal(c.format, all[i].format);
 		assert_int_equal(c.delete.recursive, all[i].delete.recursive);
 		assert_int_equal(c.write.flags, all[i].write.flags);
 		assert_int_equal(c.write.extend_to, all[i].write.extend_to);
@@ -429,6 +425,28 @@ static void commands_that_only_old_versions_issue_are_too_old(void **state)
 	writer_free(&w);
 }
 
+static void formats_up_to_8_are_in_the_mask_and_later_ones_in_the_first_byte(void **state)
+{
+	/* The first byte, and the upper byte of the mask, whose lowest bit announces the checks. */
+	static const struct {
+		uint8_t format, first_byte, mask;
+	} headers[] = {{5, 1, 0x41}, {6, 1, 0x61}, {7, 1, 0x69},
+		       {8, 1, 0x6d}, {9, 9, 0x01}, {10, 10, 0x01}};
+	(void)state;
+	for (size_t i = 0; i < sizeof(headers) / sizeof(headers[0]); i++) {
+		const uint32_t format = headers[i].format;
+		const bool known = format <= MVCC_FORMAT_LATEST;
+		struct writer w = encoded((struct command){.type = COMMAND_KV, .format = format});
+		struct command c = {0};
+		assert_int_equal(w.data[0], headers[i].first_byte);
+		assert_int_equal(w.data[3], headers[i].mask);
+		assert_int_equal(decode(&w, w.size, &c), known ? 0 : -EBADMSG);
+		assert_int_equal(c.format, known ? format : 0);
+		command_done(&c);
+		writer_free(&w);
+	}
+}
+
 #define ID_TIME_AND_USER                                                                           \
 	"\1\0\0\0\0\0\0\0\2\0\0\0\0\0\0\0\3\0\0\0\0\0\0\0\3\0\0\0\0\0\0\0"                         \
 	"\7\0\0\0\0\0\0\0\4\0\0\0\5\0\0\0"
@@ -510,6 +528,7 @@ static void attributes_are_kept_in_order_of_name(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
+		cmocka_unit_test(formats_up_to_8_are_in_the_mask_and_later_ones_in_the_first_byte),
 		cmocka_unit_test(what_is_encoded_is_decoded),
 		cmocka_unit_test(a_command_cut_at_any_length_or_with_a_byte_too_many_is_refused),
 		cmocka_unit_test(no_changed_byte_makes_decoding_read_outside_or_break_a_rule),

@@ -13,16 +13,15 @@
 
 static char filler[LARGE];
 static struct draft_outcome outcome; /* The outcome of the last step. */
-static bool format7;
+static uint32_t format;
 static bool other_draft; /* Steps go to a second draft. */
 
 static int step_within(struct world *w, uint64_t quota, uint64_t room, struct draft_step s)
 {
 	struct writer value = {0};
 	draft_step_encode(&value, &s);
-	int err = RUN(w, .type = COMMAND_DRAFT, .lease.id = LEASE + other_draft, .format6 = format7,
-		      .format7 = format7, .value = {value.data, value.size}, .space.quota = quota,
-		      .space.room = room);
+	int err = RUN(w, .type = COMMAND_DRAFT, .lease.id = LEASE + other_draft, .format = format,
+		      .value = {value.data, value.size}, .space.quota = quota, .space.room = room);
 	struct reader reply = reader_over(w->out.result.reply.data, w->out.result.reply.size);
 	draft_outcome_decode(&reply, &outcome);
 	writer_free(&w->out.result.reply);
@@ -214,7 +213,7 @@ static void a_conditional_commit_fails_after_any_change_of_its_tree(void **state
 	assert_int_equal(put(w, "old/d/f", "1"), 0);
 	begin_publish(w, &directory, 1);
 	assert_int_equal(STEP(w, DRAFT_COMMIT_IF_UNCHANGED), -EBADMSG);
-	format7 = true;
+	format = MVCC_FORMAT_7;
 	assert_int_equal(put(w, "t/d/f", "1"), 0);
 	assert_stale_and_begin_again(w);
 	assert_int_equal(put(w, "t/d/f", "2"), 0);
@@ -228,7 +227,7 @@ static void a_conditional_commit_fails_after_any_change_of_its_tree(void **state
 	assert_int_equal(put(w, "t.beside", "1"), 0);
 	assert_int_equal(STEP(w, DRAFT_COMMIT_IF_UNCHANGED), 0);
 	assert_false(is_there(w, "t/d"));
-	format7 = false;
+	format = 0;
 }
 
 static void a_publish_cannot_build_on_a_revision_from_before_a_restore(void **state)

@@ -261,8 +261,8 @@ static void a_new_root_does_not_belong_to_a_user_of_etcd(void **state)
 	kv_txn_encode(&bytes,
 		      &(struct kv_txn){.steps = (struct kv_step[]){PUT("k", "v", )}, .count = 1});
 	w->uid = ETCD_UID_FIRST;
-	assert_int_equal(RUN(w, .type = COMMAND_KV, .key = text("above/r"), .format6 = true,
-			     .format7 = true, .value = {bytes.data, bytes.size}),
+	assert_int_equal(RUN(w, .type = COMMAND_KV, .key = text("above/r"), .format = MVCC_FORMAT_7,
+			     .value = {bytes.data, bytes.size}),
 			 0);
 	writer_free(&w->out.result.reply);
 	writer_free(&bytes);
@@ -337,7 +337,7 @@ static void changes_of_files_are_events_of_keys(void **state)
 static int put_in_format_8(struct world *w, const char *path)
 {
 	return RUN(w, .type = COMMAND_PUT, .key = text(path), .value = text("swap"), .mode = 0644,
-		   .format6 = true, .format7 = true, .format8 = true);
+		   .format = MVCC_FORMAT_8);
 }
 
 static void swap_files_are_no_keys_from_format_8_on(void **state)

@@ -615,7 +615,7 @@ static enum fate fate(struct locked *x, uint64_t id)
 
 static int expire_at(struct locked *x, uint64_t id, uint64_t count)
 {
-	return RUN(&x->w, .type = COMMAND_LEASE_EXPIRE, .format6 = true, .lease.id = id,
+	return RUN(&x->w, .type = COMMAND_LEASE_EXPIRE, .format = MVCC_FORMAT_6, .lease.id = id,
 		   .lease.renewals = count);
 }
 
