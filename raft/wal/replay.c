@@ -30,12 +30,10 @@ static int damage_at(struct error *why, const struct image *m, uint64_t offset, 
 			  m->path, offset, what);
 }
 
-/* Refuses a segment of another cluster or node. A read-only open (wal_peek) accepts any. */
+/* Refuses a segment of another cluster or node. */
 static int check_owner(const struct wal *w, const struct image *m, const struct wal_head *h,
 		       struct error *why)
 {
-	if (w->disk.read_only)
-		return 0;
 	if (h->cluster_id != w->cluster_id)
 		return error_fail(why, -EPERM,
 				  "%s belongs to cluster %016" PRIx64 ", not to %016" PRIx64
@@ -113,7 +111,7 @@ static int check_segment_tail(struct wal *w, const struct image *m, uint64_t off
 		if (tail == WAL_TAIL_DAMAGED)
 			return damage_at(why, m, offset,
 					 "a frame that was already synced has a bad checksum");
-		if (tail == WAL_TAIL_CLEAN || w->disk.read_only)
+		if (tail == WAL_TAIL_CLEAN)
 			return 0;
 		int rc = wal_file_zero(w->fd, offset, m->size);
 		if (rc == 0)
@@ -196,7 +194,7 @@ static int read_segment_file(struct wal *w, struct image *m, const struct wal_se
 
 	wal_segment_name(s, name);
 	snprintf(m->path, sizeof(m->path), "%s/%s", w->disk.path, name);
-	*fd = wal_disk_open_segment(&w->disk, s, w->disk.read_only ? O_RDONLY : O_RDWR);
+	*fd = wal_disk_open_segment(&w->disk, s, O_RDWR);
 	uint64_t size = 0;
 	int rc = *fd < 0 ? *fd : wal_file_size(*fd, &size);
 	if (rc == 0 && size > UINT32_MAX)
@@ -230,11 +228,10 @@ static int check_names(const struct wal *w, const struct wal_segment *list, uint
 	return 0;
 }
 
-/* Rebuilds the in-memory index and hard state from the segment files, for wal_open and wal_peek. It
- * verifies every frame, so that a member finds damage at startup, before it votes with an
- * incomplete log. Only a torn frame at the very end is tolerated, because it was never
- * acknowledged. After an error, `w` still describes the valid prefix, which wal_peek reads and
- * wal_cut_damage keeps. */
+/* Rebuilds the in-memory index and hard state from the segment files. It verifies every frame, so
+ * that a member finds damage at startup, before it votes with an incomplete log. Only a torn frame
+ * at the very end is tolerated, because it was never acknowledged. After an error, `w` still
+ * describes the valid prefix, which wal_cut_damage keeps. */
 int wal_replay(struct wal *w, struct error *why)
 {
 	struct wal_segment *list = NULL;

@@ -139,8 +139,7 @@ int wal_disk_list(struct wal_disk *d, struct wal_segment **out, uint32_t *count)
 		close(fd);
 		return rc;
 	}
-	if (!d->read_only)
-		wal_disk_remove_temporary(d);
+	wal_disk_remove_temporary(d);
 	int rc = read_names(dir, out, count);
 	closedir(dir);
 	return rc;

@@ -143,8 +143,6 @@ static const struct ctl_command leave_command = {
 	.example = "  tallyctl leave\n",
 };
 
-#define OWNERS_TRAVEL "owners are replicated by name: chown the files, then publish them"
-
 static const struct ctl_option adopt_options[] = {
 	{"name", "NAME", "the name in the mount (default: PATH without /etc/)", FIELD(name)},
 	{"test", "CMD", "install a change only if this shell command succeeds", FIELD(test)},
@@ -162,12 +160,6 @@ static const struct ctl_option adopt_options[] = {
 	 FIELD(max_time_ns)},
 	{"no-service", NULL, "print the service's command instead of starting it",
 	 FIELD(no_service)},
-	{"force", .replacement = "use tallyctl pull PATH --force"},
-	{"all", .replacement = "use --private"},
-	{"chown", "USER", .replacement = OWNERS_TRAVEL},
-	{"end", .replacement = "use tallyctl unadopt PATH"},
-	{"repair", .replacement = "use tallyctl pull PATH --repair"},
-	{"follow", .replacement = "use tallyctl pull PATH --follow"},
 	{0},
 };
 static const struct ctl_command adopt_command = {
@@ -241,7 +233,6 @@ static const struct ctl_option publish_options[] = {
 	{"force", NULL, "resolve conflicts in favour of your local edits", FIELD(force)},
 	{"exclude", "NAME", "treat names that match this pattern as absent from DIR",
 	 .set = option_set_exclude},
-	{"all", .replacement = "new and deleted files are sent without it"},
 	{"wait", NULL,
 	 "wait until all mirrors, copies and on-change commands have the change, and name any that "
 	 "don't; waits "
@@ -287,10 +278,6 @@ static const struct ctl_option on_change_options[] = {
 	 FIELD(max_time_ns)},
 	{"ttl", "SECONDS", "how long a rollout waits for a dead machine (default: 15)",
 	 .set = option_set_ttl},
-	{"copy-to", "LOCAL", .replacement = "use tallyctl adopt PATH, and tallyctl pull PATH"},
-	{"once", .replacement = "use tallyctl pull PATH"},
-	{"force", .replacement = "use tallyctl adopt PATH --edits revert"},
-	{"chown", "USER", .replacement = OWNERS_TRAVEL},
 	{0},
 };
 static const struct ctl_command on_change_command = {

@@ -29,8 +29,6 @@ struct ctl_option {
 	bool (*set)(struct ctl_options *o, const char *text);
 	char letter;        /* The short form, or 0. */
 	const char *action; /* The form of the command that has the option. NULL means the first. */
-	/* For an option that the command no longer has, what to use instead. Otherwise NULL. */
-	const char *replacement;
 };
 
 struct ctl_command {

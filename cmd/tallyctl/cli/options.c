@@ -123,16 +123,8 @@ static void option_unknown(struct ctl_options *o, const struct getopt_table *t, 
 	option_error(o, what, typed);
 }
 
-static void option_removed(struct ctl_options *o, const struct ctl_option *row, const char *typed)
-{
-	char what[sizeof(o->wrong)];
-
-	snprintf(what, sizeof(what), "unknown option: since version 0.7.0, %s", row->replacement);
-	option_error(o, what, typed);
-}
-
 /* Stores the option for which getopt_long returned `code`, or records why it is refused: it belongs
- * to another command, was removed, or its value `text` is missing (NULL) or malformed. */
+ * to another command, or its value `text` is missing (NULL) or malformed. */
 static void option_take(struct ctl_options *o, const struct getopt_table *t, int code,
 			const char *text)
 {
@@ -146,8 +138,6 @@ static void option_take(struct ctl_options *o, const struct getopt_table *t, int
 	o->unfinished = row->value && !text ? row : NULL;
 	if (i >= t->accepted_count)
 		option_unknown(o, t, typed);
-	else if (row->replacement)
-		option_removed(o, row, typed);
 	else if (o->unfinished)
 		option_error(o, "needs a value", typed);
 	else if (!option_store(o, row, text))

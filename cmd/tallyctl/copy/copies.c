@@ -4,12 +4,13 @@
 
 #include "base/alloc.h"
 #include "base/path_trust.h"
-#include "cmd/tallyctl/copy/convert.h"
+#include "cmd/tallyctl/copy/content.h"
 #include "cmd/tallyctl/copy/state.h"
 #include "cmd/tallyctl/locate/mount_table.h"
 
 #include <dirent.h>
 #include <errno.h>
+#include <fcntl.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
@@ -27,9 +28,28 @@ static bool read_options(const char *name, struct copy_options *out)
 	return copy_options_read(id, out);
 }
 
+/* Recognizes a copy of version 0.6.0, so that it is reported instead of silently ignored. Its
+ * directory ends in -HASH, and its file "state" begins with a u32 and the PATH with a NUL. */
 static bool read_unconverted(const char *name, struct copy_options *out)
 {
-	return !copy_convert(name, out);
+	char file[COPY_FILE_BYTES];
+	const char *hash = strrchr(name, '-');
+
+	snprintf(file, sizeof(file), "%s/%s/state", copy_state_root(), name);
+	if (!hash || strchr(hash, '.') || access(file, F_OK) < 0)
+		return false;
+	*out = (struct copy_options){0};
+	copy_read_file(AT_FDCWD, file, &out->text);
+	struct reader r = reader_over(out->text.data, out->text.size);
+	reader_u32(&r);
+	const struct span path = reader_bytes(&r, PATH_MAX);
+	if (path.size > 0 && memchr(path.data, '\0', path.size))
+		out->paths[0] = path.data;
+	copy_options_fail(out,
+			  "%s is a copy of version 0.6.0: run `tallyctl adopt` of 0.7.0 to convert "
+			  "it, or remove %s/%s and adopt it again",
+			  out->paths[0] ? out->paths[0] : name, copy_state_root(), name);
+	return true;
 }
 
 /* Adds an item for each entry of `directory` for which `read_item` returns true. */

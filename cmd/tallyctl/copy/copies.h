@@ -1,5 +1,5 @@
 /* copies.h: lists the copies of this machine, and finds the one that a path belongs to. These
- * functions take no lock, except to convert a copy of version 0.6.0 when they first see it. */
+ * functions take no lock. */
 #ifndef TALLY_CMD_TALLYCTL_COPY_COPIES_H
 #define TALLY_CMD_TALLYCTL_COPY_COPIES_H
 
@@ -12,7 +12,7 @@ struct copy_list {
 };
 
 /* Reads the options of all copies that the caller may see, including those that have a problem. A
- * copy that can't be converted has an empty ID. */
+ * copy of version 0.6.0 has an empty ID. */
 void copy_list_read(struct copy_list *out);
 void copy_list_free(struct copy_list *l);
 

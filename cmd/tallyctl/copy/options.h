@@ -33,7 +33,7 @@ struct copy_options {
 	bool private;
 	bool rolling;
 	const char *max_time_text;
-	const char *warning; /* What the conversion from version 0.6.0 could not keep. */
+	const char *warning; /* What 0.7.0 could not keep when it converted an older copy. */
 
 	/* copy_options_check sets these three fields. */
 	enum copy_edits edits;

@@ -236,7 +236,8 @@ static int state_try_lock(struct copy *c)
 	return 0;
 }
 
-int copy_lock_directory(struct copy *c)
+/* Creates and locks c->directory, and sets c->fd. */
+static int copy_lock_directory(struct copy *c)
 {
 	const int64_t end_ns = clock_mono_ns() + LOCK_WAIT_NS;
 	int error;

@@ -77,8 +77,6 @@ void copy_forget_rejection(const struct copy *c);
 
 /* The following functions print no error, and return 0 or a negative errno. */
 
-/* Creates and locks c->directory, and sets c->fd. */
-int copy_lock_directory(struct copy *c);
 /* Durably writes the index, unless it equals c->saved, the version on disk. */
 int copy_write_index(struct copy *c);
 /* These two read and atomically replace a file of the state directory. The file has a checksum. */

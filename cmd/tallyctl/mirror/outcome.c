@@ -195,12 +195,3 @@ void outcome_forget_copy(const char *data, const char *copy_id)
 
 	outcome_read(data, name_of_copy(copy_id, name), true, &(struct watcher){0});
 }
-
-bool outcome_forget_old_copy(const char *data, const char *path)
-{
-	char name[OUTCOME_NAME_BYTES];
-	struct watcher last;
-
-	snprintf(name, sizeof(name), NAME_FORMAT, crc32c(0, path, strlen(path)), 0u);
-	return outcome_read(data, name, true, &last) && last.outcome != WATCHER_STOPPED;
-}

@@ -40,8 +40,5 @@ void outcome_register_copy(const char *data, const char *copy_id, const char *ke
 /* Reads the report of a copy as the node does. Returns false if there is none. */
 bool outcome_of_copy(const char *data, const char *copy_id, struct watcher *out);
 void outcome_forget_copy(const char *data, const char *copy_id);
-/* Removes the report that version 0.6.0 has kept of the copy at `path`. Returns true if its process
- * is still running. */
-bool outcome_forget_old_copy(const char *data, const char *path);
 
 #endif

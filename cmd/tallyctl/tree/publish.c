@@ -27,9 +27,6 @@
 #define ITEM_BYTES_MAX (MVCC_BLOCK_BYTES + 64u)
 /* Buffered data is sent this often, so that a slow disk can't let the draft's lease expire. */
 #define SEND_EVERY_NS INT64_C(1000000000)
-/* A node of 0.6.0 refuses a conditional commit until it has heard all members of a new cluster. */
-#define FORMAT_ATTEMPTS 20
-#define FORMAT_PAUSE_MS 100
 /* A question names at most this many keys, so that it fits on a screen. */
 #define SHOWN_KEYS_MAX 10u
 
@@ -80,30 +77,16 @@ static void upload_report_leased(struct draft_outcome *o)
 			    o->leased - named);
 }
 
-/* Sends one request. For a conditional commit (u->update), it retries on -EBADMSG, which a 0.6.0
- * node returns until it has heard all members, and silently sets u->stale if the tree changed. */
+/* Sends one request. For a conditional commit (u->update), it silently sets u->stale if the tree
+ * has changed. */
 static int upload_call(struct upload *u, struct client_call *call, const struct rpc_request *r)
 {
-	int rc = ctl_call_quietly(u->ctl, call, r);
-
-	for (int i = 0; u->update && !rc && call->response.error == -EBADMSG && i < FORMAT_ATTEMPTS;
-	     i++) {
-		ctl_pause(FORMAT_PAUSE_MS);
-		client_call_done(call);
-		*call = (struct client_call){.endpoint = u->endpoint};
-		rc = ctl_call_quietly(u->ctl, call, r);
-	}
-	if (rc != 0)
+	if (ctl_call_quietly(u->ctl, call, r) != 0)
 		return ctl_report_failure(u->ctl, call);
 	const int error = call->response.error;
 	u->stale = u->update && (error == -ESTALE || error == -ENODATA);
 	if (u->stale)
 		return CTL_REFUSED;
-	if (u->update && error == -EBADMSG) {
-		ctl_message("to publish a copy, this node must first reach all members: see "
-			    "tallyctl status");
-		return CTL_REFUSED;
-	}
 	return error ? ctl_report_failure(u->ctl, call) : CTL_DONE;
 }
 

@@ -177,7 +177,6 @@ struct mvcc_config {
 int mvcc_open(const struct mvcc_config *config, struct mvcc **out, struct error *why);
 struct mvcc_summary {
 	uint32_t format;
-	uint64_t applied;
 	uint64_t revision;
 };
 /* Reads the summary of the store in `dir`, and changes no file. No process may have that store

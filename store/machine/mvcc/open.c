@@ -183,7 +183,7 @@ int mvcc_peek(const char *dir, struct mvcc_summary *out)
 	struct state s;
 	int error = backend_peek(dir, &s);
 	if (!error)
-		*out = (struct mvcc_summary){s.format, s.applied, s.revision};
+		*out = (struct mvcc_summary){s.format, s.revision};
 	return error;
 }
 

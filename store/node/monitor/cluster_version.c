@@ -11,8 +11,6 @@
 /* A member's announcement of its newest command format expires after this time, because the member
  * may have been downgraded. */
 #define OFFER_LASTS_NS INT64_C(2000000000)
-#define OLD_FOR_NS INT64_C(5000000000)
-#define WARN_AGAIN_NS INT64_C(60000000000)
 
 _Static_assert(MVCC_FORMAT + PEER_UPGRADES_MAX == MVCC_FORMAT_LATEST,
 	       "frames can name each format");
@@ -51,17 +49,6 @@ void cluster_version_receive(struct cluster_version *v, const struct peer_frame 
 		return;
 	const struct upgrade_offer offer = {reader_u32(&r), frame->from, now_ns};
 	upgrade_note_offer(v, &offer);
-}
-
-bool cluster_version_note_old(struct cluster_version *v, int64_t now_ns)
-{
-	if (v->old_frame_ns == 0 || now_ns - v->old_frame_ns >= OLD_FOR_NS)
-		v->warn_ns = now_ns + OLD_FOR_NS;
-	v->old_frame_ns = now_ns;
-	if (now_ns < v->warn_ns)
-		return false;
-	v->warn_ns = now_ns + WARN_AGAIN_NS;
-	return true;
 }
 
 /* Returns the newest command format that a member has recently announced, or 0. */

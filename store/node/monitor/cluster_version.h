@@ -23,9 +23,6 @@ struct cluster_version {
 	struct upgrade_offer offers[STORE_MEMBERS_MAX];
 	/* The monotonic time at which this node next announces its newest format. */
 	int64_t offer_ns;
-	/* The monotonic time of the last frame in a format that is too old, or 0. */
-	int64_t old_frame_ns;
-	int64_t warn_ns; /* A warning is due if such frames continue until this time. */
 	_Atomic uint32_t format;
 };
 
@@ -36,9 +33,6 @@ void cluster_version_start(struct cluster_version *v, uint32_t stored_format);
  * since all members can then apply it. Also records the frame if it is an offer. */
 void cluster_version_receive(struct cluster_version *v, const struct peer_frame *frame,
 			     int64_t now_ns);
-/* Notes that a member has sent a frame in a format that is too old. Returns true if a warning is
- * due, because such frames keep coming. A member of 0.6.0 sends some until it hears this node. */
-bool cluster_version_note_old(struct cluster_version *v, int64_t now_ns);
 /* Announces this node's newest command format to the other members, if that is due. Switches to a
  * newer format once all members have announced it. Their announcements count only if this node has
  * caught up with the cluster (`complete`). It also switches to the format of the store `m`. */

@@ -9,16 +9,14 @@
  *	u8   1 if the sender receives the addressee's frames, else 0
  *	u8   the number of the sender's contacts
  *
- * Version 0.6.0 knows a note only as three frames, of four, one and two bytes. So a node sends it
- * in these parts until it is upgraded to format 8. */
+ * Until its cluster reaches format 8, version 0.7.0 sends a note as three frames, of four, one and
+ * two bytes. It always accepts a whole one. */
 #include "store/node/monitor/contacts.h"
-
-#include "store/machine/mvcc/mvcc.h"
 
 #include <string.h>
 #include <sys/param.h>
 
-enum { OFFER_BYTES = 4, WITNESS_BYTES = 1, COUNT_BYTES = 2, NOTE_BYTES = 7 };
+enum { OFFER_BYTES = 4, WITNESS_BYTES = 1, NOTE_BYTES = 7 };
 
 static struct contact *contacts_find(struct contacts *c, uint64_t id)
 {
@@ -212,16 +210,8 @@ uint64_t contacts_better_leader(struct contacts *c, const struct raft_status *st
 	return best->id;
 }
 
-static void send_note_in_parts(const struct peers *peers, uint64_t to, const uint8_t *note)
-{
-	const uint8_t *witness = note + OFFER_BYTES, *count = witness + WITNESS_BYTES;
-	peers_send(peers, to, PEER_CONTACTS, (struct span){note, OFFER_BYTES});
-	peers_send(peers, to, PEER_CONTACTS, (struct span){witness, WITNESS_BYTES});
-	peers_send(peers, to, PEER_CONTACTS, (struct span){count, COUNT_BYTES});
-}
-
-void contacts_send_notes(const struct contacts *c, const struct peers *peers, uint32_t format,
-			 bool fit, int64_t now_ns)
+void contacts_send_notes(const struct contacts *c, const struct peers *peers, bool fit,
+			 int64_t now_ns)
 {
 	struct writer note = {0};
 	for (const struct contact *to = c->of; to < c->of + RAFT_MEMBERS_MAX; to++) {
@@ -229,11 +219,7 @@ void contacts_send_notes(const struct contacts *c, const struct peers *peers, ui
 			continue;
 		writer_clear(&note);
 		contacts_encode_note(c, to, fit, now_ns, &note);
-		if (format >= MVCC_FORMAT_8)
-			peers_send(peers, to->id, PEER_CONTACTS,
-				   (struct span){note.data, note.size});
-		else
-			send_note_in_parts(peers, to->id, note.data);
+		peers_send(peers, to->id, PEER_CONTACTS, (struct span){note.data, note.size});
 	}
 	writer_free(&note);
 }

@@ -93,7 +93,7 @@ struct contacts {
 
 /* Updates the table to list the members in Raft's `status`, except this node. */
 void contacts_set_members(struct contacts *c, const struct raft_status *status);
-/* Records a note, or one of the three parts of a 0.6.0 note. Other lengths are ignored. */
+/* Records a note, or one of the three parts of a 0.7.0 note. Other lengths are ignored. */
 void contacts_take_note(struct contacts *c, uint64_t from, struct span payload);
 /* Encodes the note for the member `to`. Its offer is this node's commit latency as leader, or 0 if
  * it is unhealthy or recently stepped down. A node not `fit` to lead reports 0 contacts. */
@@ -114,8 +114,8 @@ uint64_t contacts_better_leader(struct contacts *c, const struct raft_status *st
 				int64_t now_ns);
 
 /* Tells each other member how many members this node reaches. `fit` says whether this node is able
- * to lead. `format` is the result of cluster_version_format. */
-void contacts_send_notes(const struct contacts *c, const struct peers *peers, uint32_t format,
-			 bool fit, int64_t now_ns);
+ * to lead. */
+void contacts_send_notes(const struct contacts *c, const struct peers *peers, bool fit,
+			 int64_t now_ns);
 
 #endif

@@ -10,7 +10,7 @@
  *
  * Question ids rise. A node has one open question for each holder, and repeats it in each tick. If
  * the answer is overdue, both nodes also send through all other members, because only the link
- * between the two may be broken. Members of 0.6.0 ignore relayed frames. */
+ * between the two may be broken. */
 #include "store/node/server/hold_sync.h"
 
 #include "base/alloc.h"
@@ -489,8 +489,8 @@ static bool hold_sync_tick(struct hold_sync *s, struct hold_entry *h, bool leads
 	if (orphan)
 		return h->age % URGENT_TICKS == 1;
 	/* Only the leader and the holder may time out, because another node may be the one that is
-	 * cut off. Before format 8 any node may, because members of 0.6.0 relay nothing. */
-	if (!leads && !own && h->command.format >= MVCC_FORMAT_8)
+	 * cut off. */
+	if (!leads && !own)
 		h->waited = MIN(h->waited, RELAY_TICKS);
 	return h->waited > (h->urgent ? URGENT_TICKS : PATIENT_TICKS);
 }

@@ -249,25 +249,12 @@ static bool take_hello(struct store *s, const struct peer_frame *frame)
 	return true;
 }
 
-/* Warns if a frame shows that its sender uses a format too old for this version. */
-static void warn_of_old_member(struct store *s, const struct peer_frame *frame)
-{
-	if (!s->replica || MVCC_FORMAT + frame->upgrades >= MVCC_FORMAT_OLDEST)
-		return;
-	const struct member *m = members_find(membership_now(s->membership), frame->from);
-	if (m && cluster_version_note_old(&s->monitors.version, clock_mono_ns()))
-		log_warn("%s seems to run tallyfs 0.5.0 or older, which can't work with this "
-			 "version: upgrade it through 0.6.0",
-			 m->who.name);
-}
-
 /* Receives a bounded number of frames, and passes each to the module that handles its kind. */
 static void take_frames(struct store *s)
 {
 	struct peer_frame frame;
 	for (int i = 0; s->net && i < FRAMES_AT_ONCE && peer_net_receive(s->net, &frame) == 1;
 	     i++) {
-		warn_of_old_member(s, &frame);
 		if (take_hello(s, &frame)) {
 			peer_frame_done(&frame);
 			continue;
@@ -648,8 +635,7 @@ static void loop_watch_contacts(struct store *s, const struct raft_status *statu
 	bool fit = store_complete(s) && !s->monitors.disks.unfit_to_lead &&
 		   atomic_load(&s->health.disk_error) == 0 &&
 		   !atomic_load(&s->health.disk_stalls) && !atomic_load(&s->loop.closing);
-	contacts_send_notes(&s->monitors.contacts, &s->monitors.peers, store_format(s), fit,
-			    now_ns);
+	contacts_send_notes(&s->monitors.contacts, &s->monitors.peers, fit, now_ns);
 	const struct member *better =
 		members_find(membership_now(s->membership),
 			     contacts_better_leader(&s->monitors.contacts, status, now_ns));

@@ -90,52 +90,12 @@ static void frames_of_another_cluster_are_counted_and_ignored(void **state)
 	assert_true(file_is(path("%s/f", c->nodes[0].mount), "still"));
 }
 
-struct old_member {
-	const struct cluster *c;
-	struct peer_net *net;
-};
-
-static bool old_member_is_named(void *ctx)
-{
-	const struct old_member *w = ctx;
-	char log[16384] = "";
-	peer_net_send(w->net, members_initial_id("n1"), PEER_JOIN, (struct span){"", 1});
-	return file_read(w->c->nodes[0].log, log, sizeof(log)) > 0 &&
-	       strstr(log, "n3 seems to run tallyfs 0.5.0 or older");
-}
-
-/* The test takes the place of n3, with frames that lack the mark of format 7. */
-static void a_member_that_is_too_old_is_named_in_the_log(void **state)
-{
-	(void)state;
-	struct cluster *c = cluster_up(3, NULL);
-	struct old_member w = {.c = c};
-	char cluster_id[32];
-	struct error why;
-	assert_true(node_field(c, 0, "cluster_id", cluster_id, sizeof(cluster_id)));
-	assert_int_equal(node_end(c, 2), 0);
-	const struct peer_member n1 = {members_initial_id("n1"),
-				       path("127.0.0.1:%d", c->nodes[0].port)};
-	const struct peer_config config = {.cluster_id = strtoull(cluster_id, NULL, 16),
-					   .self = members_initial_id("n3"),
-					   .epoch = 2,
-					   .listen = path("127.0.0.1:%d", c->nodes[2].port),
-					   .members = &n1,
-					   .members_count = 1};
-	assert_int_equal(peer_net_open(&config, &w.net, &why), 0);
-	bool named = wait_until(old_member_is_named, &w, CLUSTER_WAIT_MS);
-	peer_net_close(w.net);
-	if (!named)
-		cluster_fail("the log of n1 does not name n3");
-}
-
 int main(void)
 {
 #define STORY(f) cmocka_unit_test_teardown(f, cluster_teardown)
 	const struct CMUnitTest tests[] = {
 		STORY(frames_that_are_garbage_are_counted_and_ignored),
 		STORY(frames_of_another_cluster_are_counted_and_ignored),
-		STORY(a_member_that_is_too_old_is_named_in_the_log),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,5 +1,5 @@
-/* Tests that today's programs read the data directories and snapshots of 0.7.0 and 0.6.0, and can
- * write on. They must refuse those of older versions.
+/* Tests that today's programs read the data directories and snapshots of 0.7.0, and can change
+ * the files in them. They must refuse data that is too old.
  *
  * tests/fixtures/make.sh made all of them. It did the same work in two directories. In data.tar.gz,
  * "stored" is in the store, and "logged" is only in the log. */
@@ -14,35 +14,33 @@
 #include <stdlib.h>
 #include <string.h>
 
-#define FIXTURES "tests/fixtures/0.7.0"
-#define OLDER "tests/fixtures/0.6.0"
-#define TOO_OLD "tests/fixtures/0.5.0"
+#define FROM_0_7_0 "tests/fixtures/0.7.0"
+#define FROM_0_6_0 "tests/fixtures/0.6.0"
+#define FROM_0_5_0 "tests/fixtures/0.5.0"
 #define REMEDY "upgrade through 0.6.0"
 /* The fixtures grow older every day, so history is kept by count and not by age. */
 #define OPTIONS "allow_other,retain=1000,timeout=25s"
 #define AS(uid) "setpriv --reuid " #uid " --regid " #uid " --clear-groups "
 
+enum { N1 };
+
 /* What the old programs printed while they made a fixture. */
-struct printed {
+struct fixture_facts {
 	const char *hash_and_revision; /* Without a hash, it begins with the blank. */
 	const char *stored_lease;
 	const char *logged_lease;
 };
 
-static const struct printed made = {"c6267776d9434b25 51\n", "04a75c35e7a78118",
-				    "5595fa2628d93604"};
-static const struct printed older = {"b056f653e0bf2101 51\n", "293e196a89dd0ef9",
-				     "1c27c51e9aca8f6d"};
-static const struct printed upgraded = {"36ede2aa3cf598db 52\n", "293e196a89dd0ef9",
-					"1c27c51e9aca8f6d"};
-static const struct printed older_upgraded = {"6a43159bc4b6dbb0 52\n", "1a894e5b994a73d5",
-					      "004562ae3802ab7b"};
-static const struct printed upgraded_twice = {"c8566b8d5cb8341b 53\n", "1a894e5b994a73d5",
-					      "004562ae3802ab7b"};
-static const struct printed older_upgraded_twice = {"a6d68aaf61d92934 53\n", "9dbdbcd9945904f9",
-						    "59277593ab75a30a"};
-static const struct printed oldest = {"be1f6165c3533830 56\n", "22639fa54c85ee32",
-				      "83bbe053dde7cb27"};
+static const struct fixture_facts fresh_0_7_0 = {"c6267776d9434b25 51\n", "04a75c35e7a78118",
+						 "5595fa2628d93604"};
+static const struct fixture_facts since_0_6_0 = {"36ede2aa3cf598db 52\n", "293e196a89dd0ef9",
+						 "1c27c51e9aca8f6d"};
+static const struct fixture_facts since_0_5_0 = {"c8566b8d5cb8341b 53\n", "1a894e5b994a73d5",
+						 "004562ae3802ab7b"};
+static const struct fixture_facts since_0_4_0 = {"a6d68aaf61d92934 53\n", "9dbdbcd9945904f9",
+						 "59277593ab75a30a"};
+static const struct fixture_facts since_0_2_0 = {"be1f6165c3533830 56\n", "22639fa54c85ee32",
+						 "83bbe053dde7cb27"};
 
 struct expectation {
 	const char *script;
@@ -112,7 +110,7 @@ static const char *on_node(const struct cluster *c, const char *script)
 	return shell(path("%s; %s; cd %s && %s", program, ctl, n->mount, script));
 }
 
-static void expect(const struct cluster *c, const struct expectation *list, size_t count)
+static void assert_outputs(const struct cluster *c, const struct expectation *list, size_t count)
 {
 	static const char *const places[] = {"d=stored r=2", "d=logged r=27"};
 	for (size_t i = 0; i < 2 * count; i++) {
@@ -124,23 +122,25 @@ static void expect(const struct cluster *c, const struct expectation *list, size
 	}
 }
 
-#define EXPECT(c, list) expect(c, list, sizeof(list) / sizeof((list)[0]))
+#define ASSERT_OUTPUTS(c, list) assert_outputs(c, list, sizeof(list) / sizeof((list)[0]))
 
-static void check_and_write_on(struct cluster *c, const struct printed *old)
+/* Starts the node, checks the fixture's files and hash, changes the files, and checks them again
+ * after a crash. */
+static void assert_readable_and_writable(struct cluster *c, const struct fixture_facts *old)
 {
 	cluster_start(c);
-	EXPECT(c, old_state);
+	ASSERT_OUTPUTS(c, old_state);
 	const char *hash = on_node(c, "ctl status --hash | cut -d' ' -f2,3");
 	assert_string_equal(*old->hash_and_revision == ' ' ? strchr(hash, ' ') : hash,
 			    old->hash_and_revision);
 
-	EXPECT(c, changes);
+	ASSERT_OUTPUTS(c, changes);
 	on_node(c, path("ctl lease revoke %s && ! test -e stored/leased", old->stored_lease));
 	on_node(c, "test -e logged/leased");
 	on_node(c, path("ctl lease revoke %s && ! test -e logged/leased", old->logged_lease));
 	node_kill(c, 0);
 	cluster_start(c);
-	EXPECT(c, new_state);
+	ASSERT_OUTPUTS(c, new_state);
 }
 
 static struct cluster *node_with_data(const char *archive)
@@ -151,39 +151,33 @@ static struct cluster *node_with_data(const char *archive)
 	return c;
 }
 
-static void old_data_directory_is_read(void **state)
+static void a_data_directory_of_0_7_0_is_readable_and_writable(void **state)
 {
 	(void)state;
-	check_and_write_on(node_with_data(FIXTURES "/data.tar.gz"), &made);
-}
-
-static void data_from_two_releases_ago_is_read(void **state)
-{
-	(void)state;
-	check_and_write_on(node_with_data(OLDER "/data.tar.gz"), &older);
+	assert_readable_and_writable(node_with_data(FROM_0_7_0 "/data.tar.gz"), &fresh_0_7_0);
 }
 
 /* A new cluster of 0.6.0 has the records of 0.5.0 at first, but no lock.mdb. */
 static void a_new_cluster_with_format_6_is_read_and_backed_up(void **state)
 {
 	(void)state;
-	struct cluster *c = node_with_data(TOO_OLD "/data.tar.gz");
+	struct cluster *c = node_with_data(FROM_0_5_0 "/data.tar.gz");
 	script_says(c, "rm $d1/store/lock.mdb", "");
 	cluster_start(c);
-	EXPECT(c, old_state);
+	ASSERT_OUTPUTS(c, old_state);
 	script_says(c, "ctl1 snapshot save new && $ctl snapshot status new", NULL);
 }
 
-static void records_from_before_an_earlier_upgrade_are_read(void **state)
+static void data_that_0_7_0_upgraded_from_0_6_0_is_readable_and_writable(void **state)
 {
 	(void)state;
-	check_and_write_on(node_with_data(FIXTURES "/upgraded.tar.gz"), &upgraded);
+	assert_readable_and_writable(node_with_data(FROM_0_7_0 "/upgraded.tar.gz"), &since_0_6_0);
 }
 
-static void records_from_before_five_upgrades_are_read(void **state)
+static void data_upgraded_ever_since_0_2_0_is_readable_and_writable(void **state)
 {
 	(void)state;
-	check_and_write_on(node_with_data(FIXTURES "/oldest.tar.gz"), &oldest);
+	assert_readable_and_writable(node_with_data(FROM_0_7_0 "/oldest.tar.gz"), &since_0_2_0);
 }
 
 static uint64_t live_bytes(const struct cluster *c)
@@ -195,10 +189,10 @@ static uint64_t live_bytes(const struct cluster *c)
 static void old_attributes_are_converted_even_above_the_quota(void **state)
 {
 	(void)state;
-	struct cluster *c = node_with_data(FIXTURES "/oldest.tar.gz");
+	struct cluster *c = node_with_data(FROM_0_7_0 "/oldest.tar.gz");
 	snprintf(c->nodes[0].options, sizeof(c->nodes[0].options), "quota=1M");
 	cluster_start(c);
-	script_refuses(c, "mkdir $m1/full", 1, "No space left");
+	script_refuses(c, "mkdir $m1/full", EXIT_FAILURE, "No space left");
 	uint64_t before = live_bytes(c);
 	script_says(c, "chmod 600 $m1/stored/linked", "");
 	assert_in_range(before - live_bytes(c), 19000, 21000);
@@ -207,21 +201,23 @@ static void old_attributes_are_converted_even_above_the_quota(void **state)
 		    "921393201 20000\n");
 }
 
-/* This log has the commands of 0.4.0, 0.5.0 and 0.6.0, all of which 0.6.0 applies. */
-static void commands_of_formats_5_and_6_give_the_same_store(void **state)
+/* This log has the commands of 0.4.0, 0.5.0 and 0.6.0, which 0.7.0 can have left in place.
+ * Without its store, the node must apply them all again. */
+static void replaying_a_log_of_formats_5_to_7_rebuilds_the_same_store(void **state)
 {
 	(void)state;
-	struct cluster *c = node_with_data(OLDER "/upgraded-twice.tar.gz");
+	struct cluster *c = node_with_data(FROM_0_6_0 "/upgraded-twice.tar.gz");
 	shell(path("rm -r %s/store", c->nodes[0].data));
-	check_and_write_on(c, &older_upgraded_twice);
+	assert_readable_and_writable(c, &since_0_4_0);
 }
 
-static void commands_of_formats_6_to_8_give_the_same_store(void **state)
+/* Without its store, the node must apply the whole log again. */
+static void replaying_a_log_of_formats_6_to_8_rebuilds_the_same_store(void **state)
 {
 	(void)state;
-	struct cluster *c = node_with_data(FIXTURES "/upgraded-twice.tar.gz");
+	struct cluster *c = node_with_data(FROM_0_7_0 "/upgraded-twice.tar.gz");
 	shell(path("rm -r %s/store", c->nodes[0].data));
-	check_and_write_on(c, &upgraded_twice);
+	assert_readable_and_writable(c, &since_0_5_0);
 }
 
 /* A node that first listens on a network tells its cluster the address a moment after its start. */
@@ -237,7 +233,7 @@ static bool has_its_address(void *ctx)
 static void a_new_member_gets_a_snapshot_instead_of_old_commands(void **state)
 {
 	(void)state;
-	struct cluster *c = node_with_data(FIXTURES "/oldest.tar.gz");
+	struct cluster *c = node_with_data(FROM_0_7_0 "/oldest.tar.gz");
 	struct cluster_node *old = &c->nodes[0];
 	old->port = free_port();
 	snprintf(old->options, sizeof(old->options), "listen=127.0.0.1:%d", old->port);
@@ -251,12 +247,14 @@ static void a_new_member_gets_a_snapshot_instead_of_old_commands(void **state)
 	script_says(c, path("grep -c 'installed a snapshot' %s", c->nodes[added].log), "1\n");
 }
 
-static void restore_and_check(const char *fixtures, struct printed restored)
+static void a_snapshot_of_0_7_0_is_restored(void **state)
 {
+	(void)state;
+	struct fixture_facts restored = fresh_0_7_0;
 	cluster_require();
 	struct cluster *c = cluster_new(1, OPTIONS);
 	const char *file = path("%s/snapshot", c->dir);
-	shell(path("gzip -dc %s/snapshot.gz >%s", fixtures, file));
+	shell(path("gzip -dc " FROM_0_7_0 "/snapshot.gz >%s", file));
 	assert_string_equal(
 		shell(path("'%s' snapshot status %s | grep ^revision", tallyctl_binary(), file)),
 		"revision: 51\n");
@@ -264,129 +262,90 @@ static void restore_and_check(const char *fixtures, struct printed restored)
 	restored.hash_and_revision =
 		shell(path("'%s' snapshot restore %s %s | sed -n 's/^revision://p'",
 			   tallyctl_binary(), file, c->nodes[0].data));
-	check_and_write_on(c, &restored);
-}
-
-static void old_snapshot_is_restored(void **state)
-{
-	(void)state;
-	restore_and_check(FIXTURES, made);
-}
-
-static void snapshot_from_two_releases_ago_is_restored(void **state)
-{
-	(void)state;
-	restore_and_check(OLDER, older);
+	assert_readable_and_writable(c, &restored);
 }
 
 /* Starts node i with `options`, and expects a refusal that changes nothing in its DATA. */
-static void expect_refusal(const struct cluster *c, int i, const char *options)
+static void assert_refused_and_unchanged(const struct cluster *c, int i, const char *options)
 {
 	const struct cluster_node *n = &c->nodes[i];
 	const char *sums = path(
 		"cd %s && find . -printf '%%p %%T@\\n' -type f -exec cksum {} + | sort", n->data);
 	const char *before = shell(sums);
 	const char *program = shell(path("realpath -z '%s'", tallyfs_binary()));
-	script_refuses(c, path("'%s' %s %s -f -o %s", program, n->data, n->mount, options), 1,
-		       REMEDY);
+	script_refuses(c, path("'%s' %s %s -f -o %s", program, n->data, n->mount, options),
+		       EXIT_FAILURE, REMEDY);
 	if (!n->mirror) {
-		script_refuses(c, path("$ctl recover %s", n->data), 1, REMEDY);
-		script_refuses(c, path("$ctl renumber %s n1=127.0.0.1:1", n->data), 1, REMEDY);
+		script_refuses(c, path("$ctl recover %s", n->data), EXIT_FAILURE, REMEDY);
+		script_refuses(c, path("$ctl renumber %s n1=127.0.0.1:1", n->data), EXIT_FAILURE,
+			       REMEDY);
 	}
 	assert_string_equal(shell(sums), before);
 }
 
-static void data_that_was_never_upgraded_is_refused_and_left_alone(void **state)
+static void a_data_directory_of_0_5_0_is_refused_and_left_unchanged(void **state)
 {
 	(void)state;
-	struct cluster *c = node_with_data(TOO_OLD "/data.tar.gz");
-	expect_refusal(c, 0, "name=n1");
+	struct cluster *c = node_with_data(FROM_0_5_0 "/data.tar.gz");
+	assert_refused_and_unchanged(c, N1, "name=n1");
 	/* A node that knows other members would move damaged data aside. */
-	expect_refusal(c, 0, "name=n1,cluster=n1=127.0.0.1:1/n2=127.0.0.1:2");
+	assert_refused_and_unchanged(c, N1, "name=n1,cluster=n1=127.0.0.1:1/n2=127.0.0.1:2");
 	script_says(c, "mv $d1/wal wal", "");
-	expect_refusal(c, 0, "name=n1");
-	script_says(c, "mv wal $d1/wal; rm -r $d1/store $d1/lock", "");
-	expect_refusal(c, 0, "name=n1");
-}
-
-static void data_of_an_even_older_version_is_refused(void **state)
-{
-	(void)state;
-	struct cluster *c = node_with_data("tests/fixtures/0.4.0/data.tar.gz");
-	expect_refusal(c, 0, "name=n1");
-	/* Without this file only format 6 counts as that of 0.6.0. */
-	script_says(c, "rm $d1/store/lock.mdb", "");
-	expect_refusal(c, 0, "name=n1");
-}
-
-static void a_log_with_an_old_command_to_apply_is_refused(void **state)
-{
-	(void)state;
-	struct cluster *c = node_with_data(FIXTURES "/oldest.tar.gz");
-	script_says(c, "rm -r $d1/store", "");
-	expect_refusal(c, 0, "name=n1");
-}
-
-/* Version 0.6.0 was killed before it had committed its store, so only the log has its write. */
-static void an_old_store_with_an_upgraded_log_is_read(void **state)
-{
-	(void)state;
-	struct cluster *c = node_with_data(OLDER "/upgraded.tar.gz");
-	shell(path("tar -C %s -xzf " TOO_OLD "/data.tar.gz ./store", c->nodes[0].data));
-	check_and_write_on(c, &older_upgraded);
+	assert_refused_and_unchanged(c, N1, "name=n1");
 }
 
 /* The stores of mirrors are alike in all versions. Only 0.3.0 does not record the machine. */
-static void a_mirror_that_was_never_upgraded_is_refused(void **state)
+static void a_mirror_of_0_3_0_is_refused_until_its_data_is_removed(void **state)
 {
 	(void)state;
 	struct cluster *c = mirrors_cluster(1, NULL);
-	const char *key = mirror_key_file(c, 0, "all");
+	const char *key = mirror_key_file(c, N1, "all");
 	int mirror = mirror_up(c, key, "1", NULL);
 	assert_int_equal(node_end(c, mirror), 0);
 	script_says(c, "sed -i /^machine/d $d2/mirror", "");
-	expect_refusal(c, mirror,
-		       path("name=n2,mirror=127.0.0.1:%d,secret=%s", c->nodes[0].client_port, key));
+	assert_refused_and_unchanged(
+		c, mirror,
+		path("name=n2,mirror=127.0.0.1:%d,secret=%s", c->nodes[0].client_port, key));
 	script_says(c, "rm -r $d2/*; echo new >$m1/f", "");
 	node_start(c, mirror);
 	script_says(c, "cat $m2/f", "new\n");
 }
 
-static void snapshot_that_was_never_upgraded_is_refused(void **state)
+static void a_snapshot_of_0_5_0_is_refused(void **state)
 {
 	(void)state;
 	cluster_require();
 	struct cluster *c = cluster_new(1, OPTIONS);
-	for (int minor = 4; minor <= 5; minor++) {
-		shell(path("gzip -dc tests/fixtures/0.%d.0/snapshot.gz >%s/snapshot", minor,
-			   c->dir));
-		script_refuses(c, "$ctl snapshot status snapshot", 1, REMEDY);
-		script_refuses(c, "$ctl snapshot restore snapshot $d1", 1, REMEDY);
-		script_says(c, "ls $d1", "");
-	}
+	shell(path("gzip -dc " FROM_0_5_0 "/snapshot.gz >%s/snapshot", c->dir));
+	script_refuses(c, "$ctl snapshot status snapshot", EXIT_FAILURE, REMEDY);
+	script_refuses(c, "$ctl snapshot restore snapshot $d1", EXIT_FAILURE, REMEDY);
+	script_says(c, "ls $d1", "");
+}
+
+static void a_copy_of_0_6_0_is_refused_and_left_unchanged(void **state)
+{
+	(void)state;
+	SCRIPT_OF_THIS_TEST(cluster_up(1, NULL));
 }
 
 int main(void)
 {
 #define STORY(f) cmocka_unit_test_teardown(f, cluster_teardown)
 	const struct CMUnitTest tests[] = {
-		STORY(old_data_directory_is_read),
-		STORY(records_from_before_an_earlier_upgrade_are_read),
-		STORY(records_from_before_five_upgrades_are_read),
+		STORY(a_data_directory_of_0_7_0_is_readable_and_writable),
+		STORY(data_that_0_7_0_upgraded_from_0_6_0_is_readable_and_writable),
+		STORY(data_upgraded_ever_since_0_2_0_is_readable_and_writable),
 		STORY(old_attributes_are_converted_even_above_the_quota),
-		STORY(commands_of_formats_5_and_6_give_the_same_store),
+		STORY(replaying_a_log_of_formats_5_to_7_rebuilds_the_same_store),
 		STORY(a_new_member_gets_a_snapshot_instead_of_old_commands),
-		STORY(old_snapshot_is_restored),
-		STORY(snapshot_from_two_releases_ago_is_restored),
-		STORY(data_from_two_releases_ago_is_read),
+		STORY(a_snapshot_of_0_7_0_is_restored),
 		STORY(a_new_cluster_with_format_6_is_read_and_backed_up),
-		STORY(commands_of_formats_6_to_8_give_the_same_store),
-		STORY(data_that_was_never_upgraded_is_refused_and_left_alone),
-		STORY(data_of_an_even_older_version_is_refused),
-		STORY(a_log_with_an_old_command_to_apply_is_refused),
-		STORY(an_old_store_with_an_upgraded_log_is_read),
-		STORY(a_mirror_that_was_never_upgraded_is_refused),
-		STORY(snapshot_that_was_never_upgraded_is_refused),
+		STORY(replaying_a_log_of_formats_6_to_8_rebuilds_the_same_store),
+		STORY(a_data_directory_of_0_5_0_is_refused_and_left_unchanged),
+		STORY(a_mirror_of_0_3_0_is_refused_until_its_data_is_removed),
+		STORY(a_snapshot_of_0_5_0_is_refused),
+		STORY(a_copy_of_0_6_0_is_refused_and_left_unchanged),
 	};
+	script_use("tests/cluster/replication/upgrade.sh");
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

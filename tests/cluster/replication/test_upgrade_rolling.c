@@ -29,10 +29,13 @@
 #include <unistd.h>
 
 #define NODES 3
+#define SCRIPTS "tests/cluster/replication/upgrade_rolling.sh"
+#define FROM_ALL_MEMBERS "123" /* The upstreams of a mirror. */
 #define OLD_VERSION "0.7.0"
 /* On a slow machine, no lock may run out, and no idle file may get an extra version. */
 #define OPTIONS "election=1s,timeout=25s,lock_ttl=60s,publish_idle=0"
 
+enum { N1, N2, N3, N4 };
 enum version { OLD, NEW };
 enum stop { TERMINATE, KILL };
 
@@ -220,7 +223,7 @@ static void make_leader(struct cluster *c, int i)
 	let_clients_write();
 }
 
-static void expect_number(const char *name, int number)
+static void assert_number(const char *name, int number)
 {
 	char text[32] = "";
 	ssize_t rc = file_read(name, text, sizeof(text));
@@ -229,16 +232,16 @@ static void expect_number(const char *name, int number)
 }
 
 /* The file must have exactly one version for each pass. */
-static void expect_versions(const char *name, int passes)
+static void assert_versions(const char *name, int passes)
 {
-	expect_number(name, passes - 1);
+	assert_number(name, passes - 1);
 	for (int back = 1; back < passes; back++)
-		expect_number(path("%s@-%d", name, back), passes - 1 - back);
+		assert_number(path("%s@-%d", name, back), passes - 1 - back);
 	assert_int_equal(try_open(path("%s@-%d", name, passes), O_RDONLY), -ENOENT);
 }
 
 /* The log must have one line for each pass of each client, in the client's order, and no other. */
-static void expect_log(const char *name)
+static void assert_log(const char *name)
 {
 	size_t size;
 	int next[NODES] = {0};
@@ -256,22 +259,22 @@ static void expect_log(const char *name)
 		assert_int_equal(next[i], clients[i].passes);
 }
 
-static void expect_all_writes(const char *mount)
+static void assert_all_writes(const char *mount)
 {
 	int total = 0;
 	for (const struct client *w = clients; w < clients + NODES; w++) {
 		const char *dir = path("%s/%s", mount, w->node->name);
 		for (int pass = 0; pass < w->passes; pass++) {
-			expect_number(path("%s/new%d", dir, pass), pass);
-			expect_number(path("%s/echoed%d", dir, pass), pass);
+			assert_number(path("%s/new%d", dir, pass), pass);
+			assert_number(path("%s/echoed%d", dir, pass), pass);
 		}
-		expect_number(path("%s/echoed", dir), w->passes - 1);
-		expect_versions(path("%s/overwritten", dir), w->passes);
-		expect_versions(path("%s/put", dir), w->passes);
-		expect_versions(path("%s/etcd", dir), w->passes);
+		assert_number(path("%s/echoed", dir), w->passes - 1);
+		assert_versions(path("%s/overwritten", dir), w->passes);
+		assert_versions(path("%s/put", dir), w->passes);
+		assert_versions(path("%s/etcd", dir), w->passes);
 		total += w->passes;
 	}
-	expect_log(path("%s/log", mount));
+	assert_log(path("%s/log", mount));
 	assert_true(file_is(path("%s/counter", mount), path("%d", total)));
 }
 
@@ -292,7 +295,7 @@ static bool equal_and_healthy(void *ctx)
 	return true;
 }
 
-static void expect_equal_and_healthy(struct cluster *c)
+static void assert_equal_and_healthy(struct cluster *c)
 {
 	if (!wait_until(equal_and_healthy, c, CLUSTER_WAIT_MS))
 		cluster_fail("the hashes differ, or a node is not healthy");
@@ -342,29 +345,29 @@ static struct cluster *old_cluster_with_clients(void)
 
 /* Upgrades the nodes in their order. While the versions are mixed, the first node is new and the
  * last is old. `leader` is one of these two. */
-static void upgrade_under(int leader)
+static void assert_rolling_upgrade_loses_no_write(int leader)
 {
 	const int last = NODES - 1;
 	struct cluster *c = old_cluster_with_clients();
-	const int mirror = mirror_add(c, mirror_key_file(c, 0, "all"), "123", NULL);
+	const int mirror = mirror_add(c, mirror_key_file(c, N1, "all"), FROM_ALL_MEMBERS, NULL);
 	start_version(c, mirror, OLD);
 	for (int i = 0; i < last; i++) {
 		restart(c, i, TERMINATE, NEW);
 		make_leader(c, leader);
-		restart(c, 0, KILL, NEW);
+		restart(c, N1, KILL, NEW);
 		make_leader(c, leader);
 		restart(c, last, KILL, OLD);
 		make_leader(c, leader);
 	}
-	/* While one member is old, the others can still go back. */
-	restart(c, 1, TERMINATE, OLD);
-	restart(c, 1, TERMINATE, NEW);
+	/* While one member is old, the others can still be downgraded. */
+	restart(c, N2, TERMINATE, OLD);
+	restart(c, N2, TERMINATE, NEW);
 
 	make_leader(c, leader);
 	restart(c, last, TERMINATE, NEW);
-	/* Both versions have the same format, so a member can go back even now. */
-	restart(c, 1, TERMINATE, OLD);
-	restart(c, 1, TERMINATE, NEW);
+	/* Both versions have the same format, so a member can be downgraded even now. */
+	restart(c, N2, TERMINATE, OLD);
+	restart(c, N2, TERMINATE, NEW);
 	mirror_sync(c, mirror);
 	assert_int_equal(node_end(c, mirror), 0);
 	start_version(c, mirror, NEW);
@@ -373,22 +376,24 @@ static void upgrade_under(int leader)
 	for (int i = 0; i < NODES; i++)
 		client_stop(&clients[i]);
 	note("%d, %d and %d passes", clients[0].passes, clients[1].passes, clients[2].passes);
-	expect_all_writes(c->nodes[leader].mount);
+	assert_all_writes(c->nodes[leader].mount);
 	mirror_sync(c, mirror);
 	script_says(c, "diff -r $m1 $m4", "");
-	expect_equal_and_healthy(c);
+	assert_equal_and_healthy(c);
 }
 
-static void upgrade_under_an_old_leader(void **state)
+static void a_rolling_upgrade_under_an_old_leader_loses_no_write(void **state)
 {
 	(void)state;
-	upgrade_under(NODES - 1);
+	const int leader = N3; /* This member is upgraded last. */
+	assert_rolling_upgrade_loses_no_write(leader);
 }
 
-static void upgrade_under_a_new_leader(void **state)
+static void a_rolling_upgrade_under_a_new_leader_loses_no_write(void **state)
 {
 	(void)state;
-	upgrade_under(0);
+	const int leader = N1; /* This member is upgraded first. */
+	assert_rolling_upgrade_loses_no_write(leader);
 }
 
 /* n1 and n2 issue commands of format 7 until they have heard n3, which gets those from the log. */
@@ -397,21 +402,21 @@ static void a_cluster_is_upgraded_before_its_last_founder_starts(void **state)
 	(void)state;
 	require_old_programs();
 	struct cluster *c = cluster_new(NODES, OPTIONS);
-	spawn_version(c, 0, OLD);
-	start_version(c, 1, OLD);
-	node_wait(c, 0);
+	spawn_version(c, N1, OLD);
+	start_version(c, N2, OLD);
+	node_wait(c, N1);
 	script_says(c,
 		    "echo one >$m1/f; mkdir $m2/d; seq 200000 >$m2/d/large; mv $m1/d $m1/e;"
 		    "ctl1 put e/g two; chmod 600 $m2/e/g; flock $m2/f rm $m2/e/g",
 		    NULL);
 	script_says(c, "ctl1 snapshot save old && $ctl snapshot status old", NULL);
-	node_kill(c, 1);
-	start_version(c, 1, NEW);
+	node_kill(c, N2);
+	start_version(c, N2, NEW);
 	script_says(c, "ctl2 snapshot save new && $ctl snapshot status new", NULL);
-	start_version(c, 2, NEW);
+	start_version(c, N3, NEW);
 	script_says(c, "echo two >>$m3/f; echo three >>$m1/f", "");
 	script_says(c, "cat $m2/f; seq 200000 | cmp - $m3/e/large", "one\ntwo\nthree\n");
-	expect_equal_and_healthy(c);
+	assert_equal_and_healthy(c);
 }
 
 /* A node that first listens on a network tells its cluster the address a moment after its start. */
@@ -434,7 +439,7 @@ static void a_new_member_joins_an_old_leader_with_the_oldest_data(void **state)
 		try_shell(path("tar -C %s -xzf tests/fixtures/0.7.0/oldest.tar.gz", old->data)));
 	old->port = free_port();
 	snprintf(old->options, sizeof(old->options), "retain=1000,listen=127.0.0.1:%d", old->port);
-	start_version(c, 0, OLD);
+	start_version(c, N1, OLD);
 	assert_true(wait_until(has_its_address, old, CLUSTER_WAIT_MS));
 	int added = cluster_add_node(c);
 	c->nodes[added].port = free_port();
@@ -452,7 +457,7 @@ static bool file_is_there(void *name)
 }
 
 /* A shell has its working directory, a half-read file and a lock in the mount of each node. */
-static void kept_mounts_are_taken_over(void **state)
+static void kept_mounts_keep_open_files_and_locks_across_an_upgrade(void **state)
 {
 	(void)state;
 	require_old_programs();
@@ -476,7 +481,7 @@ static void kept_mounts_are_taken_over(void **state)
 				       CLUSTER_WAIT_MS));
 	}
 	for (int i = 0; i < NODES; i++) {
-		if (i == 1)
+		if (i == N2) /* One daemon crashes, and the others stop cleanly. */
 			node_kill(c, i);
 		else
 			assert_int_equal(node_end(c, i), 0);
@@ -493,7 +498,7 @@ static void kept_mounts_are_taken_over(void **state)
 		assert_int_equal(status, 0);
 	}
 	script_says(c, "cat $m1/d/log", "1 2\n1 2\n1 2\n");
-	expect_equal_and_healthy(c);
+	assert_equal_and_healthy(c);
 }
 
 static bool succeeds(void *script)
@@ -501,36 +506,23 @@ static bool succeeds(void *script)
 	return try_shell(script) == NULL;
 }
 
-/* These programs run without a pause until the file "stop" exists, and never leave the mount. Each
- * one adds a line to the file $passes after a pass. A client of etcd's API can get an error from a
- * node that stops, so that program notes only the puts that have succeeded. */
+/* These programs run without a pause until the file "stop" exists, and never leave the mount. */
 static const char *const LOAD[] = {
-	"cd $m1; pass() { save n1; }",
-	"cd $m2; pass() { save n2; }",
-	"cd $m3; pass() { save n3; }",
-	"cd $m4; pass() { cat log counter >/dev/null; }",
-	"pass() { until etcdctl put etcd/$((key += 1)) $key; do [ ! -e stop ] || exit 0; done;"
-	"  echo etcd/$key >>acknowledged; }",
+	"cd $m1; repeat save n1",     "cd $m2; repeat save n2",
+	"cd $m3; repeat save n3",     "cd $m4; repeat cat log counter >/dev/null",
+	"key=0; repeat put_next_key",
 };
 #define LOADS (sizeof(LOAD) / sizeof(*LOAD))
 
-/* A watch is refused if it reconnects to a member that has no leader at that moment (docs/etcd.md).
- * Only that error makes this program start over. */
-static const char WATCH[] =
-	"until setpriv --pdeathsig KILL etcdctl watch --rev 1 --prefix etcd/ >events 2>why; do"
-	"  cat why; grep -q 'no leader' why; done";
-
+/* Starts a script in the background, with its output in the file NAME.said. */
 static int load_spawn(const struct cluster *c, const char *name, const char *script)
 {
-	const char *all =
-		path("cd %s; export ETCDCTL_ENDPOINTS=127.0.0.1:%d,127.0.0.1:%d,127.0.0.1:%d;"
-		     "m1=%s m2=%s m3=%s m4=%s; passes=$PWD/%s.passes stop=$PWD/stop n=0 key=0\n"
-		     "save() { echo $n >$1/$n; echo $1 $n >>log;"
-		     "  flock counter.lock sh -ec 'n=$(cat counter); echo $((n + 1)) >counter'; }\n"
-		     "%s; until [ -e $stop ]; do pass; echo $((n += 1)) >>$passes; done",
-		     c->dir, clients[0].etcd_port, clients[1].etcd_port, clients[2].etcd_port,
-		     c->nodes[0].mount, c->nodes[1].mount, c->nodes[2].mount, c->nodes[3].mount,
-		     name, script);
+	const char *all = path(
+		". " SCRIPTS
+		"; cd %s; m1=%s m2=%s m3=%s m4=%s passes=$PWD/%s.passes stop=$PWD/stop;"
+		"export ETCDCTL_ENDPOINTS=127.0.0.1:%d,127.0.0.1:%d,127.0.0.1:%d; %s",
+		c->dir, c->nodes[0].mount, c->nodes[1].mount, c->nodes[2].mount, c->nodes[3].mount,
+		name, clients[0].etcd_port, clients[1].etcd_port, clients[2].etcd_port, script);
 	int pid = run_spawn((const char *[]){"/bin/sh", "-ec", all, NULL},
 			    path("%s/%s.said", c->dir, name));
 	assert_true(pid > 0);
@@ -553,20 +545,18 @@ static void let_load_run(const struct cluster *c, const char *const *programs, s
 	}
 }
 
-/* Prints the ID and the device of each mount of the cluster. */
-#define LIST_MOUNTS "for m in $m1 $m2 $m3 $m4; do findmnt -nro ID,MAJ:MIN -M $m; done"
-
-static void no_mount_is_replaced_under_load(void **state)
+static void an_upgrade_under_load_replaces_no_mount_and_loses_no_write(void **state)
 {
 	(void)state;
 	struct cluster *c = old_cluster(OPTIONS ",keep_mount=60s");
-	const int mirror = mirror_add(c, mirror_key_file(c, 0, "all"), "123", "keep_mount=60s");
+	const int mirror =
+		mirror_add(c, mirror_key_file(c, N1, "all"), FROM_ALL_MEMBERS, "keep_mount=60s");
 	start_version(c, mirror, OLD);
 	script_says(c, "cd $m1; mkdir n1 n2 n3 etcd; echo 0 >counter; echo >log", "");
 	mirror_sync(c, mirror);
-	script_says(c, LIST_MOUNTS " >mounts", "");
+	script_says(c, "list_mount_ids >mounts", "");
 	int status, pids[LOADS];
-	int watcher = load_spawn(c, "watch", WATCH);
+	int watcher = load_spawn(c, "watch", "watch_keys");
 	for (size_t i = 0; i < LOADS; i++)
 		pids[i] = load_spawn(c, path("load%zu", i), LOAD[i]);
 	let_load_run(c, LOAD, LOADS);
@@ -588,31 +578,22 @@ static void no_mount_is_replaced_under_load(void **state)
 	assert_int_equal(kill(watcher, SIGKILL), 0);
 	assert_true(run_wait(watcher, CLUSTER_WAIT_MS, &status));
 	mirror_sync(c, mirror);
-	script_says(c, LIST_MOUNTS " | diff mounts -; diff -r $m1 $m4", "");
-	script_says(c,
-		    "for i in 0 1 2; do name=n$((i + 1));"
-		    "  seq 0 $(($(wc -l <load$i.passes) - 1)) >expected;"
-		    "  sed \"s|^|$m1/$name/|\" expected | xargs cat | diff expected -;"
-		    "  sed -n \"s/^$name //p\" $m1/log | diff expected -; done;"
-		    "cat load[012].passes | wc -l | diff $m1/counter -;"
-		    "grep -xFf acknowledged events | diff acknowledged -;"
-		    "while read key; do [ etcd/$(cat $m2/$key) = $key ]; done <acknowledged",
-		    "");
+	script_says(c, "list_mount_ids | diff mounts -; diff -r $m1 $m4", "");
+	script_says(c, "expect_every_save; expect_every_put_stored_and_watched", "");
 	char total[16] = "";
 	file_read(path("%s/counter", c->nodes[0].mount), total, sizeof(total));
 	note("%ld passes through the mounts of members", strtol(total, NULL, 10));
-	expect_equal_and_healthy(c);
+	assert_equal_and_healthy(c);
 }
 
 /* These programs work like those of LOAD, but hold their files open, and pause after each pass. */
-#define PACED(work) "pass() { " work "; sleep 0.05; }"
 static const char *const SERVICES[] = {
-	"exec >>$m1/log0;" PACED("echo $((n + 1))"),
-	"exec >$m2/log1;" PACED("echo $((n + 1))"),
-	"exec >$m1/log2;" PACED("echo $((n + 1))"),
-	"exec >>$m3/log3; flock 1;" PACED("echo $((n + 1))"),
-	"exec <$m4/lock; flock 0;" PACED("read line <$m4/web/conf"),
-	PACED("read line <etc/web/conf"),
+	"exec >>$m1/log0; repeat slowly print_pass",
+	"exec >$m2/log1; repeat slowly print_pass",
+	"exec >$m1/log2; repeat slowly print_pass",
+	"exec >>$m3/log3; flock 1; repeat slowly print_pass",
+	"exec <$m4/lock; flock 0; repeat slowly read_line $m4/web/conf",
+	"repeat slowly read_line etc/web/conf",
 };
 #define SERVICE_COUNT (sizeof(SERVICES) / sizeof(*SERVICES))
 
@@ -623,7 +604,7 @@ static void await_script(const struct cluster *c, const char *script)
 }
 
 /* The services must run and have their locks, and a change must reach the copy's reload command. */
-static void expect_services(struct cluster *c, const char *word)
+static void assert_services_work(struct cluster *c, const char *word)
 {
 	script_says(c, path("echo %s >$m3/web/conf", word), "");
 	let_load_run(c, SERVICES, SERVICE_COUNT);
@@ -632,7 +613,7 @@ static void expect_services(struct cluster *c, const char *word)
 	await_script(c, path("grep -qx %s live", word));
 }
 
-static void end_follower(int pid)
+static void terminate_running_process(int pid)
 {
 	int status;
 	assert_false(run_wait(pid, 0, &status));
@@ -650,28 +631,22 @@ static int follow_copy(const struct cluster *c, const char *program)
 /* Replaces the old service of the copy, `follower`, by today's. */
 static void take_over_copy(struct cluster *c, int follower)
 {
-	end_follower(follower);
+	terminate_running_process(follower);
 	follower = follow_copy(c, tallyctl_binary());
-	expect_services(c, "copy");
-	end_follower(follower);
+	assert_services_work(c, "copy");
+	terminate_running_process(follower);
 }
 
 static void open_logs_locks_watches_and_a_copy_outlast_the_upgrade(void **state)
 {
 	(void)state;
 	struct cluster *c = old_cluster("election=1s,timeout=25s,lock_ttl=60s,keep_mount=60s");
-	const int mirror = mirror_add(c, mirror_key_file(c, 0, "all"), "123", "keep_mount=60s");
-	const char *old_ctl = path("'%s' --timeout 25s --endpoints %s", old_program("tallyctl"),
-				   c->nodes[1].data);
-	const char *reload = "cp $PWD/etc/web/conf $PWD/live";
+	const int mirror =
+		mirror_add(c, mirror_key_file(c, N1, "all"), FROM_ALL_MEMBERS, "keep_mount=60s");
 	start_version(c, mirror, OLD);
-	script_says(
-		c,
-		path("mkdir -pm700 etc/web; echo first | tee etc/web/conf $m1/lock $m1/log2;"
-		     "TALLYCTL_STATE=$PWD/state %s adopt --private --name web etc/web -- %s 2>&1;"
-		     "sed -n 's/^revision: //p' $m2/@status >start",
-		     old_ctl, reload),
-		NULL);
+	script_says(c, "echo first | tee $m1/lock $m1/log2", NULL);
+	script_says(c, path("adopt_web '%s'", old_program("tallyctl")), NULL);
+	script_says(c, "sed -n 's/^revision: //p' $m2/@status >start", "");
 	mirror_sync(c, mirror);
 	const int watches[] = {load_spawn(c, "watch1", "exec cat $m1/@$(cat start)/@watch"),
 			       load_spawn(c, "watch4", "exec cat $m4/@$(cat start)/@watch")};
@@ -679,17 +654,17 @@ static void open_logs_locks_watches_and_a_copy_outlast_the_upgrade(void **state)
 	int status, pids[SERVICE_COUNT];
 	for (size_t i = 0; i < SERVICE_COUNT; i++)
 		pids[i] = load_spawn(c, path("load%zu", i), SERVICES[i]);
-	expect_services(c, "old");
+	assert_services_work(c, "old");
 	await_script(c, "grep -q conf watch1.said && grep -q conf watch4.said");
 
 	for (int i = 0; i <= mirror; i++) {
 		assert_int_equal(node_end(c, i), 0);
 		start_version(c, i, NEW);
-		expect_services(c, c->nodes[i].name);
+		assert_services_work(c, c->nodes[i].name);
 	}
 	node_kill(c, mirror);
 	start_version(c, mirror, NEW);
-	expect_services(c, "new");
+	assert_services_work(c, "new");
 
 	take_over_copy(c, follower);
 
@@ -700,14 +675,10 @@ static void open_logs_locks_watches_and_a_copy_outlast_the_upgrade(void **state)
 	}
 	script_says(c, "flock $m1/log3 flock $m4/lock mkdir $m1/last", "");
 	await_script(c, "grep -q last watch1.said && grep -q last watch4.said");
-	end_follower(watches[0]);
-	end_follower(watches[1]);
-	script_says(c,
-		    "for i in 0 1 2 3; do diff load$i.passes $m4/log$i; done; diff -r $m1 $m4;"
-		    "cat load?.said; diff watch1.said watch4.said; grep -c conf watch1.said;"
-		    "cat log[1-4] | grep -c 'is dropped' || true",
-		    "7\n0\n");
-	expect_equal_and_healthy(c);
+	terminate_running_process(watches[0]);
+	terminate_running_process(watches[1]);
+	script_says(c, "expect_complete_logs_and_watches", "");
+	assert_equal_and_healthy(c);
 }
 
 /* Starts two old members, and upgrades n2. */
@@ -718,17 +689,20 @@ static struct cluster *mixed_pair(void)
 	cluster_secret(c);
 	c->nodes[0].client_port = free_port();
 	c->nodes[1].client_port = free_port();
-	spawn_version(c, 0, OLD);
-	start_version(c, 1, OLD);
-	node_wait(c, 0);
+	spawn_version(c, N1, OLD);
+	start_version(c, N2, OLD);
+	node_wait(c, N1);
 	script_says(c, "mkdir $m1/web; echo one >$m1/web/f", "");
-	assert_int_equal(node_end(c, 1), 0);
-	start_version(c, 1, NEW);
+	assert_int_equal(node_end(c, N2), 0);
+	start_version(c, N2, NEW);
 	script_says(c, "echo two >>$m2/web/f", "");
 	return c;
 }
 
-static void join_under(int leader, enum version version)
+enum { OLD_LEADER = N1, NEW_LEADER = N2 };
+
+/* Adds a third member of `version` to a mixed pair, and checks that it can write. */
+static void assert_node_joins(int leader, enum version version)
 {
 	struct cluster *c = mixed_pair();
 	clients[leader].node = &c->nodes[leader];
@@ -738,32 +712,32 @@ static void join_under(int leader, enum version version)
 	script_says(c, path("ctl1 member add n3 127.0.0.1:%d 2>&1", c->nodes[i].port), NULL);
 	start_version(c, i, version);
 	script_says(c, "echo three >>$m3/web/f; cat $m1/web/f", "one\ntwo\nthree\n");
-	expect_equal_and_healthy(c);
+	assert_equal_and_healthy(c);
 }
 
-static void a_new_node_joins_an_old_leader(void **state)
+static void a_node_of_this_version_joins_a_leader_of_the_old_one(void **state)
 {
 	(void)state;
-	join_under(0, NEW);
+	assert_node_joins(OLD_LEADER, NEW);
 }
 
-static void an_old_node_joins_a_new_leader(void **state)
+static void a_node_of_the_old_version_joins_a_leader_of_this_one(void **state)
 {
 	(void)state;
-	join_under(1, OLD);
+	assert_node_joins(NEW_LEADER, OLD);
 }
 
-static void expect_mirrors_follow(struct cluster *c, const char *word)
+static void assert_mirrors_follow(struct cluster *c, const char *word)
 {
 	script_says(c, path("echo %s >>$m1/web/f; seq 100000 >$m2/web/%s", word, word), "");
-	mirror_sync(c, 2);
-	mirror_sync(c, 3);
+	mirror_sync(c, N3);
+	mirror_sync(c, N4);
 	/* The mirrors get this edit as deltas. */
 	script_says(c, path("sed -i 1d $m2/web/%s", word), "");
-	mirror_sync(c, 2);
-	mirror_sync(c, 3);
+	mirror_sync(c, N3);
+	mirror_sync(c, N4);
 	script_says(c, "diff -r $m1/web $m3/web; diff -r $m1/web $m4/web", "");
-	assert_int_equal(node_number(c, 2, "jumps"), 1);
+	assert_int_equal(node_number(c, N3, "jumps"), 1);
 }
 
 /* n3 follows the old member, and n4 the new one. */
@@ -771,17 +745,17 @@ static void mirrors_follow_the_other_version_and_are_upgraded(void **state)
 {
 	(void)state;
 	struct cluster *c = mixed_pair();
-	const char *key = mirror_key_file(c, 0, "web --only web");
+	const char *key = mirror_key_file(c, N1, "web --only web");
 	start_version(c, mirror_add(c, key, "1", NULL), NEW);
 	start_version(c, mirror_add(c, key, "2", NULL), OLD);
-	expect_mirrors_follow(c, "three");
+	assert_mirrors_follow(c, "three");
 
-	assert_int_equal(node_end(c, 0), 0);
-	start_version(c, 0, NEW);
-	expect_mirrors_follow(c, "four");
-	assert_int_equal(node_end(c, 3), 0);
-	start_version(c, 3, NEW);
-	expect_mirrors_follow(c, "five");
+	assert_int_equal(node_end(c, N1), 0);
+	start_version(c, N1, NEW);
+	assert_mirrors_follow(c, "four");
+	assert_int_equal(node_end(c, N4), 0);
+	start_version(c, N4, NEW);
+	assert_mirrors_follow(c, "five");
 }
 
 /* Kills n3 while it holds a lock, and waits until n1 lists its lease as expired. */
@@ -793,7 +767,7 @@ static void abandon_lock(struct cluster *c)
 	script_says(c, "ctl1 lease list | grep -c '^[0-9a-f]*$'", "1\n");
 	assert_int_equal(kill(c->nodes[2].pid, SIGKILL), 0);
 	close(fd);
-	node_kill(c, 2);
+	node_kill(c, N3);
 	const char *list = path("'%s' --endpoints %s lease list | grep -q ' expired$'",
 				tallyctl_binary(), c->nodes[0].data);
 	if (!wait_until(succeeds, (void *)list, CLUSTER_WAIT_MS))
@@ -801,28 +775,28 @@ static void abandon_lock(struct cluster *c)
 }
 
 /* The cluster begins with both versions. The leader is new, and only n2 is old. */
-static void locks_outlast_their_ttl_during_and_after_an_upgrade(void **state)
+static void an_expired_lock_lease_stays_listed_during_and_after_an_upgrade(void **state)
 {
 	(void)state;
 	require_old_programs();
 	struct cluster *c = cluster_new(NODES, "election=1s,timeout=25s,lock_ttl=3s");
-	spawn_version(c, 0, NEW);
-	start_version(c, 2, NEW);
-	start_version(c, 1, OLD);
+	spawn_version(c, N1, NEW);
+	start_version(c, N3, NEW);
+	start_version(c, N2, OLD);
 	clients[0].node = &c->nodes[0];
-	move_leader(c, 0);
+	move_leader(c, N1);
 	abandon_lock(c);
 	script_says(c, "ctl1 lease revoke $(ctl1 lease list | sed -n 's/ expired$//p')", NULL);
 
-	start_version(c, 2, NEW);
-	assert_int_equal(node_end(c, 1), 0);
-	start_version(c, 1, NEW);
+	start_version(c, N3, NEW);
+	assert_int_equal(node_end(c, N2), 0);
+	start_version(c, N2, NEW);
 	abandon_lock(c);
 	assert_null(try_shell(path("'%s' --endpoints %s lease list | grep -q 'found 1 leases'",
 				   old_program("tallyctl"), c->nodes[0].data)));
 	script_says(c, "flock -n $m2/lock true; ctl1 lease list | grep -c expired || true", "0\n");
-	start_version(c, 2, NEW);
-	expect_equal_and_healthy(c);
+	start_version(c, N3, NEW);
+	assert_equal_and_healthy(c);
 }
 
 static int teardown(void **state)
@@ -836,17 +810,18 @@ int main(void)
 {
 #define STORY(f) cmocka_unit_test_teardown(f, teardown)
 	const struct CMUnitTest tests[] = {
-		STORY(upgrade_under_an_old_leader),
-		STORY(upgrade_under_a_new_leader),
+		STORY(a_rolling_upgrade_under_an_old_leader_loses_no_write),
+		STORY(a_rolling_upgrade_under_a_new_leader_loses_no_write),
 		STORY(a_cluster_is_upgraded_before_its_last_founder_starts),
 		STORY(a_new_member_joins_an_old_leader_with_the_oldest_data),
-		STORY(kept_mounts_are_taken_over),
-		STORY(no_mount_is_replaced_under_load),
+		STORY(kept_mounts_keep_open_files_and_locks_across_an_upgrade),
+		STORY(an_upgrade_under_load_replaces_no_mount_and_loses_no_write),
 		STORY(open_logs_locks_watches_and_a_copy_outlast_the_upgrade),
-		STORY(a_new_node_joins_an_old_leader),
-		STORY(an_old_node_joins_a_new_leader),
+		STORY(a_node_of_this_version_joins_a_leader_of_the_old_one),
+		STORY(a_node_of_the_old_version_joins_a_leader_of_this_one),
 		STORY(mirrors_follow_the_other_version_and_are_upgraded),
-		STORY(locks_outlast_their_ttl_during_and_after_an_upgrade),
+		STORY(an_expired_lock_lease_stays_listed_during_and_after_an_upgrade),
 	};
+	script_use(SCRIPTS);
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

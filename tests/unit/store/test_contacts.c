@@ -311,7 +311,7 @@ static void a_delay_that_follows_the_leader_does_not_bring_leadership_back(void 
 	assert_int_equal(w.hand_overs, NODES - 1);
 }
 
-static void a_note_is_understood_whole_and_in_the_parts_of_0_6_0(void **state)
+static void a_note_is_understood_whole_and_in_the_parts_of_0_7_0(void **state)
 {
 	static const uint8_t note[] = {200, 0, 0, 0, 1, 1, 4};
 	struct contacts c = {.of = {{.id = 1}, {.id = 2}}};
@@ -349,7 +349,7 @@ int main(void)
 		cmocka_unit_test(the_end_of_a_long_queue_moves_nothing),
 		cmocka_unit_test(a_near_member_must_be_as_fit_as_the_leader),
 		cmocka_unit_test(a_delay_that_follows_the_leader_does_not_bring_leadership_back),
-		cmocka_unit_test(a_note_is_understood_whole_and_in_the_parts_of_0_6_0),
+		cmocka_unit_test(a_note_is_understood_whole_and_in_the_parts_of_0_7_0),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

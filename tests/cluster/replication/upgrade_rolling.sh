@@ -1,0 +1,89 @@
+# shellcheck shell=sh
+# The scripts of test_upgrade_rolling.c. $m4 is the mount of a mirror.
+
+# repeat COMMAND...: runs the command until the file $stop exists. $n counts the passes from 0, and
+# the file $passes gets a line after each.
+repeat() {
+	n=0
+	until [ -e "$stop" ]; do
+		"$@"
+		n=$((n + 1))
+		echo $n >>"$passes"
+	done
+}
+
+slowly() {
+	"$@"
+	sleep 0.05
+}
+
+print_pass() { echo $((n + 1)); }
+read_line() { read -r line <"$1"; }
+
+# save NODE: creates a file, appends to the common log, and increments the common counter.
+save() {
+	echo $n >"$1/$n"
+	echo "$1 $n" >>log
+	flock counter.lock sh -ec 'n=$(cat counter); echo $((n + 1)) >counter'
+}
+
+# A node that stops can fail a put, so only the puts that have succeeded are recorded.
+put_next_key() {
+	until key=$((key + 1)) && etcdctl put etcd/$key $key; do
+		[ ! -e "$stop" ] || exit 0
+	done
+	echo etcd/$key >>acknowledged
+}
+
+# A watch is refused if it reconnects to a member that has no leader at that moment (docs/etcd.md).
+# Only that error restarts the watch.
+watch_keys() {
+	until setpriv --pdeathsig KILL etcdctl watch --rev 1 --prefix etcd/ >events 2>why; do
+		cat why
+		grep -q 'no leader' why
+	done
+}
+
+list_mount_ids() {
+	for mount in "$m1" "$m2" "$m3" "$m4"; do
+		findmnt -nro ID,MAJ:MIN -M "$mount"
+	done
+}
+
+expect_every_save() {
+	for i in 0 1 2; do
+		name=n$((i + 1))
+		seq 0 $(($(wc -l <load$i.passes) - 1)) >expected
+		sed "s|^|$m1/$name/|" expected | xargs cat | diff expected -
+		sed -n "s/^$name //p" "$m1/log" | diff expected -
+	done
+	cat load[012].passes | wc -l | diff "$m1/counter" -
+}
+
+expect_every_put_stored_and_watched() {
+	grep -xFf acknowledged events | diff acknowledged -
+	while read -r key; do
+		expect_equal "$key" "etcd/$(cat "$m2/$key")"
+	done <acknowledged
+}
+
+# adopt_web TALLYCTL: adopts etc/web on n2. Its reload command copies conf to the file "live".
+adopt_web() {
+	mkdir -p etc
+	mkdir -m700 etc/web
+	echo first >etc/web/conf
+	TALLYCTL_STATE=$PWD/state "$1" --timeout 25s --endpoints "$d2" \
+		adopt --private --name web etc/web -- cp "$PWD/etc/web/conf" "$PWD/live" 2>&1
+}
+
+expect_complete_logs_and_watches() {
+	for i in 0 1 2 3; do
+		diff load$i.passes "$m4/log$i"
+	done
+	diff -r "$m1" "$m4"
+	expect_output '' cat load?.said
+	diff watch1.said watch4.said
+	# Each call of assert_services_work has changed conf once.
+	expect_output 7 grep -c conf watch1.said
+	expect_equal 0 "$(cat log[1-4] | grep -c 'is dropped')"
+}
