@@ -19,10 +19,8 @@
  * With seal 1, a random nonce of 24 bytes precedes the encrypted payload. A tag of 16 bytes follows
  * it, and also covers the header. A frame with an unknown seal, kind or format is malformed.
  *
- * An encrypted frame is accepted only once (replay_window.h). The exceptions are PEER_JOIN, and
- * PEER_MEMBERS from an unknown leader, whose payloads make replays harmless (store/node/cluster). A
- * restart clears the replay window. That is safe: Raft tolerates repeated messages, proposals are
- * deduplicated, and membership requests carry a challenge from the leader.
+ * An encrypted frame is accepted only once (replay_window.h). docs/design/encryption.md has the
+ * exceptions.
  *
  * Frames for a busy connection wait in a short queue per member. They are dropped if the queue is
  * full or there is no connection. A link reconnects after 2 s of sending without any reply. */
