@@ -11,6 +11,10 @@ expect_output() {
 	[ "$_actual" = "$_expected" ] || wrong "$* printed '$_actual' instead of '$_expected'"
 }
 
+# COMMAND | output_is LINE...: the input must be exactly these lines. This can't see whether the
+# command has failed, so use it after a filter such as cut or grep, or with a file.
+output_is() { expect_equal "$(printf '%s\n' "$@" .)" "$(cat; echo .)"; }
+
 # expect_equal EXPECTED ACTUAL
 expect_equal() { [ "$1" = "$2" ] || wrong "got '$2' instead of '$1'"; }
 

@@ -10,6 +10,8 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
+enum { N1, N2, N3 }; /* Node indexes. */
+
 #define NODES 3
 /* The command appends its node's number to "runs", and then waits while "hold" exists. The
  * directory "busy" exists from the command to the verification, so an overlap fails. */
@@ -33,7 +35,7 @@ static bool file_has(void *ctx)
 	return file_read(a->file, text, sizeof(text)) > 0 && strstr(text, a->text);
 }
 
-static void await(int node, const char *text)
+static void await_output(int node, const char *text)
 {
 	struct awaited a = {path("%s/said%d", c->dir, node), text};
 
@@ -44,11 +46,11 @@ static void await(int node, const char *text)
 
 static void await_event(int node, int revision, const char *event)
 {
-	await(node, path("{\"revision\":%d,\"event\":\"%s\"", revision, event));
+	await_output(node, path("{\"revision\":%d,\"event\":\"%s\"", revision, event));
 }
 
 /* Returns the numbers of the nodes that have run the command, in order. */
-static const char *runs(void)
+static const char *run_order(void)
 {
 	char text[64] = "";
 
@@ -59,17 +61,17 @@ static const char *runs(void)
 static bool has_run(void *unused)
 {
 	(void)unused;
-	return runs()[0];
+	return run_order()[0];
 }
 
 static int first_runner(void)
 {
 	assert_true(wait_until(has_run, NULL, CLUSTER_WAIT_MS));
-	return runs()[0] - '0';
+	return run_order()[0] - '0';
 }
 
 /* Starts on-change for the whole tree, so that any write of its own would trigger it again. */
-static void watch(int i, const char *option, const char *another)
+static void start_on_change(int i, const char *option, const char *another)
 {
 	const char *const argv[] = {tallyctl_binary(),
 				    "--endpoints",
@@ -90,94 +92,110 @@ static void watch(int i, const char *option, const char *another)
 				    NULL};
 
 	pids[i] = run_spawn(argv, path("%s/said%d", c->dir, i));
-	await(i, "watching");
+	await_output(i, "watching");
 }
 
-static void start(const char *ttl)
+static void start_rolling_on_all_nodes(const char *ttl)
 {
 	c = cluster_up(NODES, "timeout=30s");
 	cluster_settle(c);
 	for (int i = 0; i < NODES; i++)
-		watch(i, "--rolling", ttl);
+		start_on_change(i, "--rolling", ttl);
 }
 
 static void ctl(const char *a, const char *b, const char *last)
 {
 	struct run_result r;
 
-	tallyctl(c, 0, &r, "--timeout=30s", a, b, last, NULL);
+	tallyctl(c, N1, &r, "--timeout=30s", a, b, last, NULL);
 	assert_int_equal(r.status, 0);
 	run_done(&r);
 }
 
-static int change(const char *text)
+static void block_commands(void)
 {
-	ctl("put", "conf", text);
-	return (int)node_number(c, 0, "revision");
+	assert_int_equal(file_write(path("%s/hold", c->dir), ""), 0);
 }
 
-static void await_stop(int failed, int revision)
+static void unblock_commands(void)
+{
+	assert_int_equal(unlink(path("%s/hold", c->dir)), 0);
+}
+
+/* Returns the new revision. The verification fails if the text contains "bad". */
+static int write_conf(const char *text)
+{
+	ctl("put", "conf", text);
+	return (int)node_number(c, N1, "revision");
+}
+
+static void await_others_stopped_by(int failed, int revision)
 {
 	for (int i = 0; i < NODES; i++)
 		if (i != failed)
-			await(i, path("{\"revision\":%d,\"event\":\"stopped\",\"status\":1,"
-				      "\"node\":\"n%d\"",
-				      revision, failed + 1));
+			await_output(i, path("{\"revision\":%d,\"event\":\"stopped\",\"status\":1,"
+					     "\"node\":\"n%d\"",
+					     revision, failed + 1));
 }
 
-static void a_failure_stops_all_and_the_failed_machine_tries_each_repair_first(void **state)
+static void a_failure_stops_the_rollout_and_the_failed_node_retries_first(void **state)
 {
 	(void)state;
-	start("--ttl=60");
-	int revision = change("bad");
+	start_rolling_on_all_nodes("--ttl=60");
+	int revision = write_conf("bad");
 	int failed = first_runner();
 	await_event(failed, revision, "verify_failed");
-	await_stop(failed, revision);
-	revision = change("bad again");
-	await_stop(failed, revision);
-	assert_string_equal(runs(), path("%d%d", failed, failed));
+	await_others_stopped_by(failed, revision);
+	revision = write_conf("bad again");
+	await_others_stopped_by(failed, revision);
+	assert_string_equal(run_order(), path("%d%d", failed, failed));
 
-	revision = change("good");
+	revision = write_conf("good");
 	for (int i = 0; i < NODES; i++)
 		await_event(i, revision, "verified");
-	assert_int_equal(strlen(runs()), 2 + NODES);
-	assert_int_equal(runs()[2], '0' + failed);
+	/* After the two failed runs, each node has run once, beginning with the failed one. */
+	assert_int_equal(strlen(run_order()), 2 + NODES);
+	assert_int_equal(run_order()[2], '0' + failed);
+	/* The rollout itself has written no revision. */
 	cluster_settle(c);
-	assert_int_equal(node_number(c, 0, "revision"), revision);
+	assert_int_equal(node_number(c, N1, "revision"), revision);
 }
 
-static void a_change_during_a_turn_reaches_each_machine(void **state)
+static void a_change_during_a_rollout_reaches_every_node(void **state)
 {
 	(void)state;
-	start("--ttl=60");
-	assert_int_equal(file_write(path("%s/hold", c->dir), ""), 0);
-	change("one");
+	start_rolling_on_all_nodes("--ttl=60");
+	block_commands();
+	write_conf("one");
 	int first = first_runner();
-	int revision = change("two");
+	int revision = write_conf("two");
 	for (int i = 0; i < NODES; i++)
 		if (i != first)
-			await(i, path("revision %d: waiting for this machine's turn", revision));
-	assert_int_equal(unlink(path("%s/hold", c->dir)), 0);
+			await_output(
+				i, path("revision %d: waiting for this machine's turn", revision));
+	unblock_commands();
 	for (int i = 0; i < NODES; i++)
 		await_event(i, revision, "verified");
-	assert_int_equal(strlen(runs()), 1 + NODES);
+	/* One node has run for "one", and all have run for "two". */
+	assert_int_equal(strlen(run_order()), 1 + NODES);
 }
 
-static void a_death_in_the_turn_stops_all_until_the_stop_is_revoked(void **state)
+static void a_crash_stops_the_rollout_until_its_lease_is_revoked(void **state)
 {
 	char said[4096];
 
 	(void)state;
-	start("--ttl=3");
-	assert_int_equal(file_write(path("%s/hold", c->dir), ""), 0);
-	int revision = change("good");
+	start_rolling_on_all_nodes("--ttl=3");
+	block_commands();
+	int revision = write_conf("good");
 	int dead = first_runner(), other = (dead + 1) % NODES;
 	assert_int_equal(kill(pids[dead], SIGKILL), 0);
-	await_stop(dead, revision);
-	assert_int_equal(strlen(runs()), 1);
+	await_others_stopped_by(dead, revision);
+	assert_int_equal(strlen(run_order()), 1);
 
-	assert_int_equal(unlink(path("%s/hold", c->dir)), 0);
+	unblock_commands();
 	assert_int_equal(rmdir(path("%s/busy", c->dir)), 0);
+	/* The "stopped" event names the lease, in 16 hex digits. */
 	assert_true(file_read(path("%s/said%d", c->dir, other), said, sizeof(said)) > 0);
 	ctl("lease", "revoke",
 	    path("%.16s", strstr(said, "\"lease\":\"") + strlen("\"lease\":\"")));
@@ -185,29 +203,31 @@ static void a_death_in_the_turn_stops_all_until_the_stop_is_revoked(void **state
 	await_event((dead + 2) % NODES, revision, "verified");
 }
 
-static void a_node_that_was_down_delays_nobody_and_obeys_the_stop(void **state)
+static void a_rollout_skips_a_down_node_which_later_honours_the_stop(void **state)
 {
 	(void)state;
-	start("--ttl=60");
-	assert_int_equal(node_end(c, 2), 0);
-	int revision = change("bad");
+	start_rolling_on_all_nodes("--ttl=60");
+	assert_int_equal(node_end(c, N3), 0);
+	int revision = write_conf("bad");
 	await_event(first_runner(), revision, "verify_failed");
-	node_start(c, 2);
-	await_stop(first_runner(), revision);
-	assert_int_equal(strlen(runs()), 1);
+	node_start(c, N3);
+	await_others_stopped_by(first_runner(), revision);
+	assert_int_equal(strlen(run_order()), 1);
 }
 
 static void verify_and_max_time_work_without_rolling(void **state)
 {
 	(void)state;
 	c = cluster_up(1, "timeout=30s");
-	watch(0, "--settle=0", "--max-time=2s");
-	await_event(0, change("bad"), "verify_failed");
-	assert_int_equal(file_write(path("%s/hold", c->dir), ""), 0);
-	await(0, path("{\"revision\":%d,\"event\":\"ran\",\"status\":124}", change("good")));
+	start_on_change(N1, "--settle=0", "--max-time=2s");
+	await_event(N1, write_conf("bad"), "verify_failed");
+	block_commands();
+	/* The blocked command exceeds --max-time, and gets the status that timeout(1) uses. */
+	await_output(
+		N1, path("{\"revision\":%d,\"event\":\"ran\",\"status\":124}", write_conf("good")));
 }
 
-static void end_watch(int i, int signal)
+static void kill_on_change(int i, int signal)
 {
 	assert_int_equal(kill(pids[i], signal), 0);
 	waitpid(pids[i], NULL, 0);
@@ -215,72 +235,70 @@ static void end_watch(int i, int signal)
 	assert_int_equal(unlink(path("%s/said%d", c->dir, i)), 0);
 }
 
-static void neither_a_swap_file_nor_a_new_start_ends_a_stop(void **state)
+static void editor_files_and_restarts_do_not_resume_a_stopped_rollout(void **state)
 {
 	(void)state;
-	start("--ttl=60");
-	const int bad = change("bad"), failed = first_runner(), other = (failed + 1) % NODES;
-	await_stop(failed, bad);
-	script_says(c,
-		    "cd $m1; vim -u NONE -i NONE -N -T dumb -c q conf </dev/null >/dev/null 2>&1\n"
-		    "ctl1 put .conf.swp x >/dev/null\n"
-		    "for f in .conf.swpx .swp .conf.kate-swp '.~lock.conf#' '#conf#' '.#conf'; do\n"
-		    "  echo x >$f; rm $f; done",
-		    "");
-	end_watch(other, SIGKILL);
-	watch(other, "--rolling", "--initial");
+	start_rolling_on_all_nodes("--ttl=60");
+	const int bad = write_conf("bad"), failed = first_runner(), other = (failed + 1) % NODES;
+	await_others_stopped_by(failed, bad);
+	script_says(c, "write_editor_swap_and_lock_files", "");
+	kill_on_change(other, SIGKILL);
+	start_on_change(other, "--rolling", "--initial");
 	await_event(other, bad, "stopped");
-	assert_string_equal(runs(), path("%d", failed));
+	assert_string_equal(run_order(), path("%d", failed));
 }
 
 static void compact(void)
 {
-	ctl("compact", path("%d", (int)node_number(c, 0, "revision")), NULL);
+	ctl("compact", path("%d", (int)node_number(c, N1, "revision")), NULL);
 }
 
 /* Only n1 and n3 run on-change, and n3 misses each change. */
-static void a_compacted_history_ends_a_stop_only_if_a_file_has_changed(void **state)
+static void after_compaction_a_rollout_resumes_only_if_a_file_changed(void **state)
 {
 	(void)state;
 	c = cluster_up(NODES, "timeout=30s");
 	cluster_settle(c);
-	watch(0, "--rolling", "--ttl=60");
-	watch(2, "--rolling", "--ttl=2");
-	assert_int_equal(node_end(c, 2), 0);
-	const int bad = change("bad");
-	await_event(0, bad, "verify_failed");
-	end_watch(0, SIGTERM);
+	start_on_change(N1, "--rolling", "--ttl=60");
+	start_on_change(N3, "--rolling", "--ttl=2");
+	assert_int_equal(node_end(c, N3), 0);
+	const int bad = write_conf("bad");
+	await_event(N1, bad, "verify_failed");
+	kill_on_change(N1, SIGTERM);
+	/* Only swap files change before this compaction, so the rollout stays stopped. */
 	script_says(c, "cd $m1; echo x >.conf.swo; rm .conf.swo; echo x >.conf.swp", "");
 	compact();
-	node_start(c, 2);
-	await_event(2, bad, "stopped");
-	assert_string_equal(runs(), "0");
+	node_start(c, N3);
+	await_event(N3, bad, "stopped");
+	assert_string_equal(run_order(), path("%d", N1));
 
-	end_watch(2, SIGTERM);
-	const int good = change("good");
+	kill_on_change(N3, SIGTERM);
+	/* A real file changes before this one. */
+	const int good = write_conf("good");
 	ctl("del", ".conf.swp", NULL);
 	compact();
-	watch(2, "--rolling", "--initial");
-	watch(0, "--rolling", "--initial");
-	await_event(0, good, "verified");
-	await_event(2, good, "verified");
+	start_on_change(N3, "--rolling", "--initial");
+	start_on_change(N1, "--rolling", "--initial");
+	await_event(N1, good, "verified");
+	await_event(N3, good, "verified");
 }
 
-/* n1 does not count the last change, but its failure must stop n2, which does. */
-static void a_stop_holds_for_each_change_that_the_failed_run_could_see(void **state)
+/* n1 excludes the file "other", but its failed run could see that file. So n2, which does not
+ * exclude it, must not take it for a fix. */
+static void a_failure_also_stops_the_rollout_of_an_excluded_change(void **state)
 {
 	(void)state;
 	c = cluster_up(2, "timeout=30s");
 	cluster_settle(c);
-	watch(0, "--rolling", "--exclude=other");
+	start_on_change(N1, "--rolling", "--exclude=other");
 	assert_int_equal(kill(pids[0], SIGSTOP), 0);
-	const int bad = change("bad");
+	const int bad = write_conf("bad");
 	ctl("put", "other", "x");
 	assert_int_equal(kill(pids[0], SIGCONT), 0);
-	await_event(0, bad, "verify_failed");
-	watch(1, "--rolling", "--initial");
-	await_event(1, bad + 1, "stopped");
-	assert_string_equal(runs(), "0");
+	await_event(N1, bad, "verify_failed");
+	start_on_change(N2, "--rolling", "--initial");
+	await_event(N2, bad + 1, "stopped");
+	assert_string_equal(run_order(), path("%d", N1));
 }
 
 static int teardown(void **state)
@@ -300,14 +318,15 @@ int main(void)
 {
 #define STORY(f) cmocka_unit_test_teardown(f, teardown)
 	const struct CMUnitTest tests[] = {
-		STORY(a_failure_stops_all_and_the_failed_machine_tries_each_repair_first),
-		STORY(a_change_during_a_turn_reaches_each_machine),
-		STORY(a_death_in_the_turn_stops_all_until_the_stop_is_revoked),
-		STORY(a_node_that_was_down_delays_nobody_and_obeys_the_stop),
-		STORY(neither_a_swap_file_nor_a_new_start_ends_a_stop),
-		STORY(a_compacted_history_ends_a_stop_only_if_a_file_has_changed),
-		STORY(a_stop_holds_for_each_change_that_the_failed_run_could_see),
+		STORY(a_failure_stops_the_rollout_and_the_failed_node_retries_first),
+		STORY(a_change_during_a_rollout_reaches_every_node),
+		STORY(a_crash_stops_the_rollout_until_its_lease_is_revoked),
+		STORY(a_rollout_skips_a_down_node_which_later_honours_the_stop),
+		STORY(editor_files_and_restarts_do_not_resume_a_stopped_rollout),
+		STORY(after_compaction_a_rollout_resumes_only_if_a_file_changed),
+		STORY(a_failure_also_stops_the_rollout_of_an_excluded_change),
 		STORY(verify_and_max_time_work_without_rolling),
 	};
+	script_use("tests/cluster/ctl/rolling.sh");
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -18,6 +18,8 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+enum { N1, N2, N3 }; /* Node indexes. */
+
 #define WRITTEN_MAX 100000
 
 struct writing {
@@ -45,7 +47,7 @@ static bool wrote_fifty(void *ctx)
 
 /* Runs tallyctl without a node, and fails the test unless it exits with `status`. Returns stdout,
  * or stderr if `status` is not 0. */
-static const char *ctl(int status, const char *arguments)
+static const char *assert_ctl_exits(int status, const char *arguments)
 {
 	struct run_result r;
 	run_shell(&r, "'%s' %s", tallyctl_binary(), arguments);
@@ -66,7 +68,7 @@ static unsigned long long number_in(const char *text, const char *field)
 	return strtoull(at + strlen(field) + 2, NULL, 10);
 }
 
-static void save(struct cluster *c, int node, const char *file)
+static void save_snapshot(struct cluster *c, int node, const char *file)
 {
 	struct run_result r;
 	tallyctl(c, node, &r, "snapshot", "save", file, NULL);
@@ -76,7 +78,7 @@ static void save(struct cluster *c, int node, const char *file)
 }
 
 /* Stops the node and restarts it on another data directory. */
-static void start_on(struct cluster *c, int node, const char *data)
+static void restart_with_data(struct cluster *c, int node, const char *data)
 {
 	node_end(c, node);
 	snprintf(c->nodes[node].data, sizeof(c->nodes[node].data), "%s", data);
@@ -103,51 +105,56 @@ static int lock_file(const char *name)
 	return fd;
 }
 
-static void a_saved_store_is_restored_with_all_keys_and_history(void **state)
+static void snapshot_restore_keeps_all_files_and_history(void **state)
 {
 	(void)state;
 	struct cluster *c = cluster_up(1, NULL);
-	const char *m = c->nodes[0].mount;
+	const char *m = c->nodes[N1].mount;
 	size_t large_size = 3000000, got;
 	char *large = malloc(large_size);
 	for (size_t i = 0; i < large_size; i++)
 		large[i] = (char)(i * 2654435761u >> 13);
 	write_history(m, large, large_size);
-	unsigned long long revision = node_number(c, 0, "revision");
+	unsigned long long revision = node_number(c, N1, "revision");
 	const char *file = strdup(path("%s/snapshot", c->dir)),
 		   *data = strdup(path("%s/restored", c->dir));
+	/* This lock must not survive the restore. */
 	int locked = lock_file(path("%s/dir/a", m));
-	save(c, 0, file);
+	save_snapshot(c, N1, file);
 	close(locked);
-	const char *said = ctl(0, path("snapshot status %s", file));
+	const char *said = assert_ctl_exits(0, path("snapshot status %s", file));
 	assert_int_equal(number_in(said, "revision"), revision);
 	assert_int_equal(number_in(said, "keys"), 4);
 	assert_non_null(strstr(said, "checksum: ok\n"));
-	unsigned long long old_cluster = node_number(c, 0, "applied_index");
+	unsigned long long index_before_restore = node_number(c, N1, "applied_index");
 	assert_int_equal(file_write(path("%s/dir/a", m), "after the snapshot"), 0);
 	/* The target may be an empty directory, which a user creates to choose its owner or
 	 * location. */
 	assert_int_equal(mkdir(data, 0700), 0);
 	const int64_t began_ns = clock_wall_ns();
-	const unsigned long long restored =
-		number_in(ctl(0, path("snapshot restore %s %s", file, data)), "revision");
+	const unsigned long long restored = number_in(
+		assert_ctl_exits(0, path("snapshot restore %s %s", file, data)), "revision");
+	/* A restore continues at a revision that is the current time in units of 100
+	 * microseconds. */
 	assert_in_range(restored, began_ns / 100000, clock_wall_ns() / 100000);
-	assert_non_null(strstr(ctl(1, path("snapshot restore %s %s", file, data)), "exists"));
-	start_on(c, 0, data);
+	assert_non_null(
+		strstr(assert_ctl_exits(1, path("snapshot restore %s %s", file, data)), "exists"));
+	restart_with_data(c, N1, data);
 	close(lock_file(path("%s/dir/a", m)));
-	assert_int_equal(node_number(c, 0, "revision"), restored);
+	assert_int_equal(node_number(c, N1, "revision"), restored);
 	assert_true(file_is(path("%s/dir/a", m), "two"));
 	assert_true(file_is(path("%s/dir/a@-1", m), "one"));
 	assert_true(file_is(path("%s/link", m), "two"));
+	/* Three revisions followed the write of "gone": its deletion, "large" and "link". */
 	assert_true(file_is(path("%s/gone@%llu", m, revision - 3), "it was here"));
 	char *read = file_load(path("%s/large", m), &got);
 	assert_int_equal(got, large_size);
 	assert_memory_equal(read, large, got);
 	assert_int_equal(file_write(path("%s/dir/a", m), "three"), 0);
-	assert_int_equal(node_number(c, 0, "revision"), restored + 1);
-	assert_true(node_number(c, 0, "applied_index") > old_cluster);
-	node_end(c, 0);
-	node_start(c, 0);
+	assert_int_equal(node_number(c, N1, "revision"), restored + 1);
+	assert_true(node_number(c, N1, "applied_index") > index_before_restore);
+	node_end(c, N1);
+	node_start(c, N1);
 	assert_true(file_is(path("%s/dir/a", m), "three"));
 	free(read);
 	free(large);
@@ -157,7 +164,7 @@ static void a_saved_store_is_restored_with_all_keys_and_history(void **state)
 
 /* The restored node has the name of a node whose commands had higher sequence numbers. Its new
  * commands must not be mistaken for duplicates. */
-static void a_snapshot_under_writes_is_one_moment_and_its_node_goes_on_writing(void **state)
+static void a_snapshot_taken_during_writes_is_consistent_and_writable(void **state)
 {
 	(void)state;
 	struct cluster *c = cluster_up(3, NULL);
@@ -168,89 +175,88 @@ static void a_snapshot_under_writes_is_one_moment_and_its_node_goes_on_writing(v
 	assert_int_equal(pthread_create(&thread, NULL, keep_writing, &w), 0);
 	bool begun = wait_until(wrote_fifty, &w, CLUSTER_WAIT_MS);
 	int before = atomic_load(&w.done);
-	save(c, from, path("%s/snapshot", c->dir));
+	save_snapshot(c, from, path("%s/snapshot", c->dir));
 	int after = atomic_load(&w.done);
 	atomic_store(&w.over, true);
 	pthread_join(thread, NULL);
 	assert_true(begun);
 	for (int i = 0; i < 3; i++)
 		node_end(c, i);
-	ctl(0, path("snapshot restore %s/snapshot %s/restored", c->dir, c->dir));
+	assert_ctl_exits(0, path("snapshot restore %s/snapshot %s/restored", c->dir, c->dir));
+	/* Start n1 alone on the restored data. */
 	c->count = 1;
-	snprintf(c->nodes[0].data, sizeof(c->nodes[0].data), "%s", path("%s/restored", c->dir));
+	snprintf(c->nodes[N1].data, sizeof(c->nodes[N1].data), "%s", path("%s/restored", c->dir));
 	cluster_start(c);
-	const char *m = c->nodes[0].mount;
-	int there = 0;
-	while (file_is(path("%s/w/%d", m, there), path("%d", there)))
-		there++;
+	const char *m = c->nodes[N1].mount;
+	int restored = 0;
+	while (file_is(path("%s/w/%d", m, restored), path("%d", restored)))
+		restored++;
 	/* The snapshot may include the write in flight, which the writer has not counted yet. */
-	if (there < before || there > after + 1)
+	if (restored < before || restored > after + 1)
 		cluster_fail("%d files are in the snapshot; %d were there before it, %d after it",
-			     there, before, after);
-	assert_int_equal(access(path("%s/w/%d", m, there + 1), F_OK), -1);
+			     restored, before, after);
+	assert_int_equal(access(path("%s/w/%d", m, restored + 1), F_OK), -1);
 	for (int n = 0; n < 5; n++)
 		assert_int_equal(file_write(path("%s/new%d", m, n), "x"), 0);
 	c->count = 3;
 }
 
-static void a_changed_file_is_refused_with_one_line(void **state)
+static void a_damaged_or_truncated_snapshot_is_refused(void **state)
 {
 	(void)state;
 	struct cluster *c = cluster_up(1, NULL);
 	size_t size;
-	assert_int_equal(file_write(path("%s/a", c->nodes[0].mount), "1"), 0);
+	assert_int_equal(file_write(path("%s/a", c->nodes[N1].mount), "1"), 0);
 	const char *file = path("%s/snapshot", c->dir);
-	save(c, 0, file);
+	save_snapshot(c, N1, file);
 	char *bytes = file_load(file, &size);
 	bytes[size / 2] ^= 1;
 	assert_int_equal(file_put(file, O_TRUNC, bytes, size), 0);
-	assert_non_null(strstr(ctl(1, path("snapshot status %s", file)), "is damaged"));
-	assert_non_null(strstr(ctl(1, path("snapshot restore %s %s/restored", file, c->dir)),
-			       "is damaged"));
+	assert_non_null(
+		strstr(assert_ctl_exits(1, path("snapshot status %s", file)), "is damaged"));
+	assert_non_null(
+		strstr(assert_ctl_exits(1, path("snapshot restore %s %s/restored", file, c->dir)),
+		       "is damaged"));
 	assert_int_equal(access(path("%s/restored", c->dir), F_OK), -1);
 	bytes[size / 2] ^= 1;
 	assert_int_equal(file_put(file, O_TRUNC, bytes, size - 5), 0);
-	assert_non_null(strstr(ctl(1, path("snapshot status %s", file)), "is truncated"));
-	assert_non_null(strstr(ctl(1, "snapshot status /nowhere"), "No such file"));
-	ctl(2, "snapshot status");
+	assert_non_null(
+		strstr(assert_ctl_exits(1, path("snapshot status %s", file)), "is truncated"));
+	assert_non_null(strstr(assert_ctl_exits(1, "snapshot status /nowhere"), "No such file"));
+	assert_ctl_exits(2, "snapshot status");
 	free(bytes);
 }
 
-static void without_a_majority_a_serial_snapshot_can_still_be_had(void **state)
+static void snapshot_save_without_a_quorum_needs_consistency_serial(void **state)
 {
 	(void)state;
 	struct cluster *c = cluster_up(3, "timeout=1s");
 	struct run_result r;
-	assert_int_equal(file_write(path("%s/a", c->nodes[0].mount), "1"), 0);
+	assert_int_equal(file_write(path("%s/a", c->nodes[N1].mount), "1"), 0);
 	cluster_settle(c);
-	node_kill(c, 1);
-	node_kill(c, 2);
-	tallyctl(c, 0, &r, "--timeout", "2s", "snapshot", "save", path("%s/no", c->dir), NULL);
+	node_kill(c, N2);
+	node_kill(c, N3);
+	tallyctl(c, N1, &r, "--timeout", "2s", "snapshot", "save", path("%s/no", c->dir), NULL);
 	assert_int_equal(r.status, 3);
 	assert_non_null(strstr(r.err, "--consistency serial"));
 	run_done(&r);
 	assert_int_equal(access(path("%s/no", c->dir), F_OK), -1);
 	assert_int_equal(access(path("%s/no.tmp", c->dir), F_OK), -1);
-	tallyctl(c, 0, &r, "snapshot", "save", path("%s/yes", c->dir), "--consistency", "serial",
+	tallyctl(c, N1, &r, "snapshot", "save", path("%s/yes", c->dir), "--consistency", "serial",
 		 NULL);
 	assert_int_equal(r.status, 0);
 	assert_int_equal(number_in(r.out, "keys"), 1);
 	run_done(&r);
 }
 
-static void what_a_user_has_planted_under_a_temporary_name_is_not_used(void **state)
+static void save_and_restore_do_not_use_another_users_temporary_files(void **state)
 {
 	(void)state;
 	struct cluster *c = cluster_up(1, NULL);
-	script_says(c,
-		    "echo kept > victim; ln -s victim a.tmp; touch b.tmp; chown 4711 b.tmp\n"
-		    "ctl1 snapshot save a > /dev/null; ctl1 snapshot save b > /dev/null\n"
-		    "head -c 5 victim; stat -c '%u %a' a b",
-		    "kept\n0 600\n0 600\n");
-	script_refuses(c,
-		       "mkdir r.restoring; ln -s $d1/store r.restoring; chown 4711 r.restoring\n"
-		       "$ctl snapshot restore a r",
-		       1, "r.restoring");
+	script_says(c, "assert_save_ignores_existing_tmp_files", "");
+	script_says(c, "mkdir r.restoring; ln -s $d1/store r.restoring; chown 4711 r.restoring",
+		    "");
+	script_refuses(c, "$ctl snapshot restore a r", 1, "r.restoring");
 	script_says(c, "test -f $d1/store/data.mdb", "");
 }
 
@@ -265,16 +271,11 @@ static void a_backup_does_not_replace_a_device_a_pipe_or_a_link(void **state)
 	script_says(c, "test -c null; test -p pipe; test -L stdout", "");
 }
 
-static void a_dash_is_standard_output_or_input(void **state)
+static void backup_and_snapshot_take_a_dash_for_stdout_or_stdin(void **state)
 {
 	(void)state;
 	struct cluster *c = cluster_up(1, NULL);
-	script_says(
-		c,
-		"echo 1 >$m1/f; ctl1 backup - 2>said | tee piped | $ctl snapshot status - >seen\n"
-		"cmp said seen; ctl1 snapshot save - --json 2>said >plain; grep -c checksum said\n"
-		"cat plain | $ctl snapshot restore - new | grep keys",
-		"1\nkeys: 1\n");
+	script_says(c, "assert_snapshots_pass_through_pipes", "");
 	script_says(c, "umask 022; ctl1 backup - >open 2>said; stat -c %a open", "600\n");
 	script_refuses(c, "ctl1 backup - >/dev/full", 1, "standard output: No space");
 	script_refuses(c, "ctl1 backup - >$m1/leak", 1, "in a mount");
@@ -289,13 +290,14 @@ int main(void)
 {
 #define STORY(f) cmocka_unit_test_teardown(f, cluster_teardown)
 	const struct CMUnitTest tests[] = {
-		STORY(a_saved_store_is_restored_with_all_keys_and_history),
-		STORY(a_snapshot_under_writes_is_one_moment_and_its_node_goes_on_writing),
-		STORY(a_changed_file_is_refused_with_one_line),
-		STORY(without_a_majority_a_serial_snapshot_can_still_be_had),
-		STORY(what_a_user_has_planted_under_a_temporary_name_is_not_used),
-		STORY(a_dash_is_standard_output_or_input),
+		STORY(snapshot_restore_keeps_all_files_and_history),
+		STORY(a_snapshot_taken_during_writes_is_consistent_and_writable),
+		STORY(a_damaged_or_truncated_snapshot_is_refused),
+		STORY(snapshot_save_without_a_quorum_needs_consistency_serial),
+		STORY(save_and_restore_do_not_use_another_users_temporary_files),
+		STORY(backup_and_snapshot_take_a_dash_for_stdout_or_stdin),
 		STORY(a_backup_does_not_replace_a_device_a_pipe_or_a_link),
 	};
+	script_use("tests/cluster/ctl/snapshot.sh");
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }
