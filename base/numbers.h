@@ -6,7 +6,7 @@
 #include <stdint.h>
 
 /* Returns value - taken, but at least 0. */
-static inline uint64_t beyond(uint64_t value, uint64_t taken)
+static inline uint64_t sub_or_zero(uint64_t value, uint64_t taken)
 {
 	return value > taken ? value - taken : 0;
 }

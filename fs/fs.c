@@ -496,10 +496,10 @@ bool fs_unmount(struct fs *fs)
 		return !connection_has_calls(fs);
 	keep_release(fs);
 	/* Send closed files and appends first, so that a stuck request cannot delay them. */
-	writeback_send_whole(fs);
+	writeback_send_complete(fs);
 	/* Waiting callers can get their replies only while the connection is open. */
 	if (wind_down(fs, RELEASE_WAIT_NS, end_ns)) {
-		writeback_send_whole(fs);
+		writeback_send_complete(fs);
 		wind_down(fs, 0, end_ns);
 	}
 	writeback_stop(fs);

@@ -81,7 +81,7 @@ struct store_config {
 	bool serial;
 	bool witness; /* The node has no mount, so it prefers another member as leader. */
 	bool leased;  /* The node takes a read lease for a burst of reads (store_op.burst_ns). */
-	bool degraded_serial; /* store_read succeeds even without a quorum. */
+	bool degraded_serial; /* store_await_readable succeeds even without a quorum. */
 	/* The store calls this once if this node's disk or machine was rolled back to an earlier
 	 * state, and then stops replicating. The owner closes the store, which moves the data
 	 * aside, and opens it again. The callback runs on a thread of the store and must not block.

@@ -49,7 +49,7 @@ void store_leased_barrier(struct store *s, struct store_op *op);
 /* Works like store_leased_barrier, for the reads of a mount. With degraded_serial, the barrier also
  * succeeds while this node has no quorum. Reads then see this node's own state, which may be stale
  * but never moves backwards. */
-void store_read(struct store *s, struct store_op *op);
+void store_await_readable(struct store *s, struct store_op *op);
 /* Works like store_barrier, and also fetches the timer of a lease from the leader. Without this,
  * leases_get on a follower knows only of the renewals that this node has made. */
 void store_lease_barrier(struct store *s, uint64_t lease, struct store_op *op);

@@ -15,7 +15,7 @@ bool completion_is_requested(int argc, char **argv)
 }
 
 /* Maps a placeholder of the usage, such as "FILE", to what the shell should complete itself. */
-static const char *left_to_shell(const char *value)
+static const char *shell_completion_for(const char *value)
 {
 	if (strstr(value, "FILE") || strstr(value, "LOCAL"))
 		return "files";
@@ -26,7 +26,7 @@ static const char *left_to_shell(const char *value)
 
 void completion_begin(const char *typed, const char *value)
 {
-	printf("%s\n%.*s\n", left_to_shell(value), (int)strcspn(typed, "\n"), typed);
+	printf("%s\n%.*s\n", shell_completion_for(value), (int)strcspn(typed, "\n"), typed);
 	for (const char *at = value; *at; at += strspn(at, "|")) {
 		if (islower((unsigned char)*at))
 			completion_offer(typed, "%.*s", (int)strcspn(at, "|"), at);

@@ -67,7 +67,7 @@ int ctl_call_quietly(struct ctl *ctl, struct client_call *call, const struct rpc
 	if (ctl->serial) {
 		sent.flags |= REQUEST_SERIAL;
 		call->endpoint = ctl->serial_endpoint;
-		call->only = true;
+		call->no_failover = true;
 	}
 	return client_call(ctl->client, call, &sent);
 }

@@ -35,7 +35,7 @@ int question_ask(const struct ctl *ctl, const char *format, ...)
 	return CTL_REFUSED;
 }
 
-void question_way_back(const struct ctl *ctl, const char *format, ...)
+void print_undo_hint(const struct ctl *ctl, const char *format, ...)
 {
 	va_list arguments;
 

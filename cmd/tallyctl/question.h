@@ -13,7 +13,7 @@ int question_ask(const struct ctl *ctl, const char *format, ...)
 	__attribute__((format(printf, 2, 3)));
 /* Prints the arguments of the tallyctl command that reverts a change, if standard error is a
  * terminal. */
-void question_way_back(const struct ctl *ctl, const char *format, ...)
+void print_undo_hint(const struct ctl *ctl, const char *format, ...)
 	__attribute__((format(printf, 2, 3)));
 
 #endif

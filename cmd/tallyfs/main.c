@@ -458,7 +458,7 @@ static int start_reporting(struct daemon *d)
 }
 
 /* The store calls this if the node's disk was rolled back. It triggers an in-process restart. */
-static void went_back(void *ctx)
+static void on_disk_rollback(void *ctx)
 {
 	struct daemon *d = ctx;
 
@@ -549,7 +549,7 @@ static int daemon_start(struct daemon *d, const sigset_t *signals)
 	config.machine = machine_fingerprint(d->data);
 	config.secret_file = d->secret_file;
 	config.shared_options = d->options.inherited.list;
-	config.went_back = went_back;
+	config.went_back = on_disk_rollback;
 	config.went_back_ctx = d;
 	/* Delay a mirror's updates until the previous daemon's negative dentries have expired. */
 	if (d->kept && fs_caches_missing_names(!config.serial, d->options.inotify))
@@ -722,7 +722,7 @@ static void cache_control_dentries(const void *ctx)
 
 /* Returns true if the daemon has stopped in order to restart in this process. If the restart signal
  * is still pending, something else has stopped the daemon, and it must exit. */
-static bool starts_again(const struct daemon *d)
+static bool should_restart(const struct daemon *d)
 {
 	sigset_t pending;
 
@@ -765,7 +765,7 @@ static int daemon_run(struct daemon *d, const sigset_t *ends, int argc, char **a
 		int error = daemon_start(d, ends);
 		if (!error)
 			error = daemon_serve(d, ends);
-		bool again = starts_again(d);
+		bool again = should_restart(d);
 		if (again && d->fs) {
 			fs_keep_mountpoint(d->fs);
 			d->dead_mount = true;

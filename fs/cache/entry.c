@@ -228,7 +228,7 @@ struct inode *entry_live(struct request *rq, const char *name, const struct reco
 	ASSERT(rq->inode->kind == INODE_DIR);
 	if (S_ISDIR(r->mode)) {
 		struct inode *n = entry_dir(rq->fs, rq->inode, name, r->ino, rq->pid);
-		permission_shown(rq->fs, n, r);
+		permission_note_sent(rq->fs, n, r);
 		entry_stat_dir(n, r, st);
 		return n;
 	}

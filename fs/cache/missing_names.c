@@ -72,7 +72,7 @@ static struct missing_name **missing_set(struct missing_names *t, uint64_t dir, 
 	return &t->slots[hash % (SLOTS / WAYS) * WAYS];
 }
 
-static bool missing_is(const struct missing_name *n, uint64_t dir, struct span name)
+static bool missing_name_equals(const struct missing_name *n, uint64_t dir, struct span name)
 {
 	return n && n->dir == dir && span_equal(name, (struct span){n->name, strlen(n->name)});
 }
@@ -87,7 +87,7 @@ static bool missing_add(struct missing_names *t, const struct request *rq, int64
 	struct missing_name **set = missing_set(t, dir, name), **slot = NULL;
 
 	for (size_t i = 0; i < WAYS; i++) {
-		if (missing_is(set[i], dir, name) && set[i]->node_id == node_id) {
+		if (missing_name_equals(set[i], dir, name) && set[i]->node_id == node_id) {
 			set[i]->replied_ns = now_ns;
 			return true;
 		}
@@ -163,7 +163,7 @@ static void missing_expire_key(struct missing_names *t, struct span key)
 	struct missing_name **set = missing_set(t, dir, name);
 
 	for (size_t i = 0; i < WAYS; i++)
-		if (missing_is(set[i], dir, name))
+		if (missing_name_equals(set[i], dir, name))
 			missing_expire(t, &set[i]);
 }
 

@@ -47,7 +47,7 @@ static bool permission_note(struct fs *fs, struct inode *n, const struct record 
 	return true;
 }
 
-void permission_shown(struct fs *fs, struct inode *n, const struct record *r)
+void permission_note_sent(struct fs *fs, struct inode *n, const struct record *r)
 {
 	permission_note(fs, n, r);
 }

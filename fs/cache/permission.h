@@ -29,7 +29,7 @@
 
 /* Records that a reply or notification gives the kernel the permissions of `r` for `n`. For a file,
  * the caller holds n->file.lock. */
-void permission_shown(struct fs *fs, struct inode *n, const struct record *r);
+void permission_note_sent(struct fs *fs, struct inode *n, const struct record *r);
 /* Records the permissions after a local change, which the kernel learns from the reply. `r` is the
  * command's result. It may lack its xattrs (the ACL), so the full record is read from the store. */
 void permission_set_here(struct fs *fs, struct inode *n, const struct record *r);

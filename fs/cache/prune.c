@@ -19,7 +19,7 @@
  * reuse memory that was freed in another thread's arena. */
 #define PRUNE_TRIM 2048u
 
-static bool kernel_knows(struct inodes *t, uint64_t ino)
+static bool kernel_has_inode(struct inodes *t, uint64_t ino)
 {
 	struct inode **found;
 	size_t count = inodes_of(t, ino, &found);
@@ -41,7 +41,7 @@ void prune_superseded(struct fs *fs, struct inode *n, struct span key)
 	struct inode *dir = inode_find_dir(&fs->inodes, entry_parent_at(fs, key, 0));
 	if (!dir)
 		return;
-	if (!dir->dir.exempt_ino || !kernel_knows(&fs->inodes, dir->dir.exempt_ino))
+	if (!dir->dir.exempt_ino || !kernel_has_inode(&fs->inodes, dir->dir.exempt_ino))
 		dir->dir.exempt_ino = n->ino;
 	if (n->ino != dir->dir.exempt_ino)
 		connection_prune(fs, inode_id(&fs->inodes, n));

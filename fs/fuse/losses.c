@@ -79,7 +79,7 @@ static uint32_t slot_of(const struct losses *t, uint64_t ino)
 }
 
 /* Returns whether `a` is evicted before `b`: marks on names first, and then the oldest. */
-static bool goes_before(const struct loss_mark *a, const struct loss_mark *b)
+static bool is_evicted_before(const struct loss_mark *a, const struct loss_mark *b)
 {
 	return !a->name == !b->name ? a->made_ns < b->made_ns : a->name != 0;
 }
@@ -95,7 +95,7 @@ static uint32_t slot_for(const struct losses *t, uint32_t uid)
 		if (!m->ino || (uid && m->uid != uid))
 			continue;
 		own++;
-		if (own == 1 || goes_before(m, &t->marks[oldest]))
+		if (own == 1 || is_evicted_before(m, &t->marks[oldest]))
 			oldest = slot;
 	}
 	return user_share_allows(uid, own, t->marked, LOSSES_MARKS_MAX, 1) ? slot_of(t, 0) : oldest;

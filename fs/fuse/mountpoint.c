@@ -176,7 +176,7 @@ void mountpoint_detach(const char *real, dev_t device, const char *source)
 
 /* Refuses to mount if a FUSE request timeout is set by sysctl. Linux would abort the mount when one
  * request exceeds it. Waits for locks and for @watch events have no time limit. */
-static int check_waits(struct error *why)
+static int refuse_request_timeout(struct error *why)
 {
 	static const char *const names[] = {"default_request_timeout", "max_request_timeout"};
 	char path[64];
@@ -265,7 +265,7 @@ int mountpoint_check(const char *path, char *real, struct error *why)
 	/* A container's volume is a mount point too, so other file systems may be underneath. */
 	if (strcmp(real, "/") == 0 || (find_mounted(real, 0, &below) && below.fuse))
 		return error_fail(why, -EBUSY, "%s is already a mount point", path);
-	return check_waits(why);
+	return refuse_request_timeout(why);
 }
 
 static unsigned long flag_of(const char *word)

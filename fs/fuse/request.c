@@ -109,7 +109,8 @@ static void request_on_interrupt(fuse_req_t req, void *data)
 
 	if (interrupt == INTERRUPT_IGNORED || interrupt == INTERRUPT_STOP)
 		return;
-	int64_t grace_ns = interrupt == INTERRUPT_FATAL || rq->impatient ? 0 : INTERRUPT_GRACE_NS;
+	int64_t grace_ns =
+		interrupt == INTERRUPT_FATAL || rq->no_signal_grace ? 0 : INTERRUPT_GRACE_NS;
 	pthread_mutex_lock(&rq->lock);
 	rq->interrupt_at_ns = clock_mono_ns() + grace_ns;
 	if (rq->in_store)
@@ -181,10 +182,10 @@ static bool request_start_op(struct request *rq, struct request *detached, const
 	ASSERT(!detached || !detached->req);
 	record_done(&rq->op.result.attr);
 	memset(&rq->op, 0, sizeof(rq->op));
-	rq->op.done = wait == store_read ? request_read_done : request_op_done;
+	rq->op.done = wait == store_await_readable ? request_read_done : request_op_done;
 	rq->op.scope = request_scope;
 	rq->op.deferred = rq->deferred;
-	if (wait == store_read)
+	if (wait == store_await_readable)
 		rq->op.burst_ns = thread_bursts_read(rq);
 	request_push(rq, next);
 	atomic_fetch_add(&rq->refs, 1);
@@ -231,7 +232,8 @@ void request_read(struct request *rq, request_step *next)
 	/* A new node that is still catching up lacks files, so it must not serve reads, even
 	 * without a quorum. The daemon's own inotify calls (replay_tid) never wait. */
 	if ((rq->fs->config.linearizable || !complete) && rq->pid != rq->fs->replay_tid)
-		request_start_op(rq, NULL, NULL, complete ? store_read : store_barrier, next);
+		request_start_op(rq, NULL, NULL, complete ? store_await_readable : store_barrier,
+				 next);
 	else
 		next(rq, store_readable(rq->fs->store));
 }
@@ -241,7 +243,7 @@ int64_t request_age_ns(const struct request *rq)
 	return clock_mono_ns() - rq->arrived_ns;
 }
 
-bool request_has_looked(const struct request *rq)
+bool request_lookup_was_fresh(const struct request *rq)
 {
 	return rq->fs->config.linearizable && !store_cut_off(rq->fs->store);
 }
@@ -251,11 +253,11 @@ bool request_may_be_behind(const struct request *rq)
 	struct inode *n = rq->inode;
 
 	if (rq->uid == 0)
-		return !request_has_looked(rq);
+		return !request_lookup_was_fresh(rq);
 	pthread_mutex_lock(&n->file.lock);
 	bool is_open = n->open.handles && n->file.version;
 	pthread_mutex_unlock(&n->file.lock);
-	return is_open || !request_has_looked(rq);
+	return is_open || !request_lookup_was_fresh(rq);
 }
 
 void request_submit(struct request *rq, const struct command *c, request_step *next)

@@ -72,7 +72,7 @@ struct request {
 	bool uninterruptible;
 	/* True if the request waits for other programs, as for a file lock. A caught signal then
 	 * interrupts it at once. */
-	bool impatient;
+	bool no_signal_grace;
 	pid_t pid; /* The id of the calling thread. */
 	uint32_t uid;
 	uint32_t gid;
@@ -147,13 +147,13 @@ void request_resume(struct request *rq, int error);
 /* Waits until this node has applied all committed changes (a read barrier), then calls `next`. */
 void request_barrier(struct request *rq, request_step *next);
 /* Prepares a read, then calls `next`. It waits for the cluster on a linearizable mount
- * (store_read), and while a new node is still catching up. */
+ * (store_await_readable), and while a new node is still catching up. */
 void request_read(struct request *rq, request_step *next);
 /* Returns how long ago the request arrived from the kernel. */
 int64_t request_age_ns(const struct request *rq);
 /* Returns whether the system call's LOOKUP can be assumed to have passed a read barrier, so that
  * the call needs no other. That is the case on a linearizable mount with a quorum. */
-bool request_has_looked(const struct request *rq);
+bool request_lookup_was_fresh(const struct request *rq);
 /* Returns whether a call that changes the file rq->inode needs its own read barrier, because the
  * call may have sent no LOOKUP. For example, a user can reach an open file without a LOOKUP,
  * through /proc/self/fd. */

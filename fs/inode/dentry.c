@@ -102,7 +102,8 @@ static int path_below(const struct inode *top, const char *start, const struct i
 	return (int)size;
 }
 
-struct inode *inode_leave(struct inodes *t, struct inode *n, const struct inode_place *place)
+struct inode *inode_note_moved_away(struct inodes *t, struct inode *n,
+				    const struct inode_place *place)
 {
 	char path[INODE_KEY_SIZE];
 	struct inode *parent = NULL;
@@ -151,7 +152,7 @@ int inode_former_path(struct inodes *t, const struct inode *n, const struct inod
 	return size;
 }
 
-void inode_reached(struct inode *n, pid_t thread)
+void inode_note_reached(struct inode *n, pid_t thread)
 {
 	if (n->dir.moved_by == thread + 1)
 		n->dir.moved_by = 0;

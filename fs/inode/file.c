@@ -58,7 +58,7 @@ void file_charge_journal(struct file *f, uint64_t bytes)
 	charge_dirty_bytes(f);
 }
 
-static void tell_observer(struct file *f, const struct file_edit *edit)
+static void notify_observer(struct file *f, const struct file_edit *edit)
 {
 	if (f->observer && f->observer->edited)
 		f->observer->edited(f->observer->ctx, f, edit);
@@ -207,7 +207,7 @@ bool file_has_data(const struct file *f)
 	       (f->attr.mask & ~(uint32_t)SET_MTIME || f->written.bytes || f->written.extend_to);
 }
 
-bool file_cuts(const struct file *f)
+bool file_truncates_stored(const struct file *f)
 {
 	return f->written.truncate_to < size_with_sent(f);
 }
@@ -313,7 +313,7 @@ ssize_t file_read_at(const struct file *f, struct mvcc *m, uint64_t offset, void
 }
 
 /* Records a content change by `uid`. It cancels a pending mtime, and set-ID bits unless by root. */
-static void changed_by(struct file *f, uint32_t uid)
+static void note_content_change(struct file *f, uint32_t uid)
 {
 	f->attr.mask &= ~(uint32_t)SET_MTIME;
 	f->written_ns = f->changed_ns = clock_wall_ns();
@@ -352,13 +352,13 @@ int file_write_at(struct file *f, const void *data, size_t size, uint64_t *at, b
 			return error;
 	}
 	ASSERT(size == 0 || file_size(f) >= *at + size);
-	tell_observer(
+	notify_observer(
 		f, &(struct file_edit){
 			   append ? FILE_EDIT_APPEND : FILE_EDIT_WRITE, before, *at, {data, size}});
 	if (append || *at < f->changed_from) /* A held save must resend from here. */
 		f->changed_from = append ? 0 : *at;
 	charge_dirty_bytes(f);
-	changed_by(f, uid);
+	note_content_change(f, uid);
 	return 0;
 }
 
@@ -371,13 +371,13 @@ int file_truncate(struct file *f, uint64_t size, uint32_t uid)
 	int error = write_buffer_truncate(&f->written, size_with_sent(f), size);
 	if (error)
 		return error;
-	tell_observer(f, &edit);
+	notify_observer(f, &edit);
 	charge_dirty_bytes(f);
 	/* An emptied file has no bytes of earlier writers, so their quota is not charged. The
 	 * writer of a set-ID file stays recorded, because that write must clear the bits. */
 	if (size == 0 && f->st.st_mode == mode_without_privileges(f->st.st_mode))
 		f->writer = 0;
-	changed_by(f, uid);
+	note_content_change(f, uid);
 	f->changed_from = 0;
 	f->cut_overtaken = false; /* This truncation is newer than any remote save. */
 	f->lost_size = f->lost_size ? size : 0;
@@ -401,8 +401,8 @@ int file_buffer_all(struct file *f, struct mvcc *m)
 		int error = write_buffer_truncate(&f->written, stored, 0) ||
 			    write_buffer_write(&f->written, stored, 0, bytes, size);
 		ASSERT(!error);
-		tell_observer(f, &(struct file_edit){FILE_EDIT_TRUNCATE, size, 0, {0}});
-		tell_observer(f, &(struct file_edit){FILE_EDIT_WRITE, 0, 0, {bytes, size}});
+		notify_observer(f, &(struct file_edit){FILE_EDIT_TRUNCATE, size, 0, {0}});
+		notify_observer(f, &(struct file_edit){FILE_EDIT_WRITE, 0, 0, {bytes, size}});
 		f->changed_from = 0;
 		charge_dirty_bytes(f);
 	}
@@ -487,7 +487,7 @@ static void keep_privileges(const struct file *f, struct attr_change *attr)
 /* Returns whether the writeback in flight (`sent`) only truncates a file that was already empty.
  * The command omits such a truncation, so that it can't erase later writes of other nodes. A set-ID
  * file in the store still needs the truncation, which clears those bits. */
-static bool empties_nothing(const struct file *f)
+static bool truncates_empty_file(const struct file *f)
 {
 	const struct write_buffer *sent = &f->sent;
 	bool empty = f->st.st_size == 0 && sent->count == 0 && !sent->tail.size && !sent->extend_to;
@@ -522,7 +522,7 @@ void file_command(const struct file *f, struct command *c)
 	c->write.base_size = (uint64_t)f->st.st_size;
 	c->write.changed_ns = f->changed_ns;
 	c->checks.outsider = f->outsider;
-	if (empties_nothing(f))
+	if (truncates_empty_file(f))
 		c->write.truncate_to = COMMAND_NO_TRUNCATE;
 	if (!f->version) {
 		c->uid = f->st.st_uid;
@@ -649,9 +649,10 @@ int file_take_over(struct file *f, struct mvcc *m, struct record *newer)
 	if (f->written.truncate_to != COMMAND_NO_TRUNCATE && !file_has_content_of(f, newer))
 		return 0;
 	int extends = mvcc_extends(m, &f->record, newer);
-	if (extends == 1)
-		file_switch_to(f, newer);
-	return extends;
+	if (extends != 1)
+		return extends;
+	file_switch_to(f, newer);
+	return FILE_TOOK_RECORD;
 }
 
 int file_newest_record(struct mvcc *m, uint64_t ino, struct record *r)

@@ -135,7 +135,7 @@ bool file_pending(const struct file *f);
 bool file_has_data(const struct file *f);
 
 /* Returns whether a pending truncation removes bytes that the store may still have. */
-bool file_cuts(const struct file *f);
+bool file_truncates_stored(const struct file *f);
 /* Returns whether local changes truncate or overwrite bytes of the stored version. */
 bool file_overwrites(const struct file *f);
 
@@ -200,9 +200,10 @@ void file_writeback_done(struct file *f, struct record *r);
 /* Returns whether the later record `r` has the same content as the file's stored version. */
 bool file_has_content_of(const struct file *f, const struct record *r);
 /* Switches a loaded file to the record `newer`, if only attributes, names or appended bytes differ.
- * In that case it takes ownership of `newer` and returns 1. Otherwise it returns 0, or an error of
- * mvcc_extends. */
+ * In that case it takes ownership of `newer` and returns FILE_TOOK_RECORD. Otherwise it returns 0,
+ * or an error of mvcc_extends. */
 int file_take_over(struct file *f, struct mvcc *m, struct record *newer);
+#define FILE_TOOK_RECORD 1
 
 /* Gets the newest record of a file or directory by its inode number. Returns -ENOENT if the inode
  * has no name any more. Any thread may call it. */

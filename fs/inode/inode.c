@@ -842,7 +842,7 @@ size_t inodes_changed_if(struct inodes *t, bool (*wanted)(const struct inode *n)
 
 /* Returns whether lookups can get another inode for the version of `n`. Locking a file switches its
  * inode to the newest version, which may have one already. The caller holds the table's lock. */
-static bool has_twin(const struct inodes *t, const struct inode *n)
+static bool has_duplicate_inode(const struct inodes *t, const struct inode *n)
 {
 	const struct inode *other = table_first(t, hash_number(n->ino));
 
@@ -856,7 +856,7 @@ bool inodes_hide_changes(struct inodes *t)
 {
 	pthread_mutex_lock(&t->lock);
 	const struct inode *n = LIST_FIRST(&t->changed);
-	while (n && !n->version.unhashed && !has_twin(t, n))
+	while (n && !n->version.unhashed && !has_duplicate_inode(t, n))
 		n = LIST_NEXT(n, changed);
 	pthread_mutex_unlock(&t->lock);
 	return n != NULL;

@@ -439,7 +439,7 @@ struct inode *inode_walk(struct inodes *t, const char *path, size_t size);
 /* Returns a reference to the inode that lookups get for the directory `ino`, or NULL. */
 struct inode *inode_find_dir(struct inodes *t, uint64_t ino);
 /* Records that `thread` has reached the directory `n`, so the kernel has moved its dentry. */
-void inode_reached(struct inode *n, pid_t thread);
+void inode_note_reached(struct inode *n, pid_t thread);
 /* Returns false if another directory has taken the name of the directory `n` in the table. */
 bool inode_has_name(struct inodes *t, const struct inode *n);
 /* Returns a reference to the parent directory, or NULL if the inode has none. */
@@ -484,7 +484,8 @@ bool inode_destination(struct inodes *t, const struct inode *n, struct inode_pla
 /* Records that the store no longer has the directory `n` at `place`. Returns a reference to the
  * parent if the kernel may have that name cached: the caller must expire it, and then call
  * inode_expired. Returns NULL if the name is not cached, or if `place` is out of date. */
-struct inode *inode_leave(struct inodes *t, struct inode *n, const struct inode_place *place);
+struct inode *inode_note_moved_away(struct inodes *t, struct inode *n,
+				    const struct inode_place *place);
 void inode_expired(struct inodes *t, struct inode *n);
 /* Writes the NUL-terminated path of the directory `n` in the table, with a slash before each name.
  * Returns the length, or -ENAMETOOLONG. */

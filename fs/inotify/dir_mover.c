@@ -75,7 +75,7 @@ static void reply_dir(struct dir_mover *f, fuse_req_t req, struct inode *parent,
 		request_refuse(req, LATER);
 	} else {
 		struct inode *n = inode_dir(&fs->inodes, parent, name, r->ino, INODE_DIR_MOVER);
-		permission_shown(fs, n, r);
+		permission_note_sent(fs, n, r);
 		entry_stat_dir(n, r, &st);
 		entry_reply(request_new(fs, req), n, &st, 0, 0); /* Timeouts 0: cache nothing. */
 	}
@@ -207,7 +207,7 @@ static int move_dentry(struct dir_mover *f, struct inode *n, bool evicts)
 	}
 	inode_put(t, obstacle);
 	if (!error)
-		inode_reached(n, INODE_DIR_MOVER);
+		inode_note_reached(n, INODE_DIR_MOVER);
 	return error;
 }
 
@@ -243,7 +243,7 @@ static int drop_dentry(struct dir_mover *f, struct inode *n)
 }
 
 /* Tries once to move or drop the directory's dentry. Returns whether to try again. */
-static bool attempt_fails(struct dir_mover *f, struct attempt *a)
+static bool attempt_needs_retry(struct dir_mover *f, struct attempt *a)
 {
 	struct inode *n = a->dir;
 
@@ -281,7 +281,7 @@ static void attempt_run(struct dir_mover *f, struct attempt *a, uint64_t replaye
 {
 	if (a->due_ns <= clock_mono_ns()) {
 		f->replayed = a->count < ATTEMPTS_FOR_REPLAY ? replayed : UINT64_MAX;
-		if (!attempt_fails(f, a)) {
+		if (!attempt_needs_retry(f, a)) {
 			attempt_end(f, a);
 			return;
 		}

@@ -591,7 +591,8 @@ static void replay_rename_event(struct inotify *i, const struct mvcc_event *e)
 }
 
 /* Returns whether this revision put the parent at its path, in place of another directory. */
-static bool has_arrived(struct fs *fs, const struct split_path *p, const struct mvcc_event *e)
+static bool parent_was_replaced(struct fs *fs, const struct split_path *p,
+				const struct mvcc_event *e)
 {
 	uint64_t before = entry_parent_at(fs, p->key, e->rev.main - 1);
 
@@ -606,9 +607,9 @@ static void replay_put_or_delete(struct inotify *i, const struct mvcc_event *e)
 
 	if (!split_key(i->fs, e->key, e->rev.main - (e->type != MVCC_EVENT_PUT), &p))
 		return;
-	bool reached =
-		p.known && (has_arrived(i->fs, &p, e) ? place_parent(i->fs, &p)
-						      : reach_parents(i->fs, e->ino, &p, NULL));
+	bool reached = p.known &&
+		       (parent_was_replaced(i->fs, &p, e) ? place_parent(i->fs, &p)
+							  : reach_parents(i->fs, e->ino, &p, NULL));
 	if (reached && e->type == MVCC_EVENT_PUT)
 		replay_put(i, e, &p);
 	else if (reached)
@@ -695,7 +696,7 @@ static int follow_idle(void *ctx)
 
 /* Records how far the replay has got, so that a restarted daemon can continue there. A revision
  * with postponed directory deletions does not count as done. */
-static void replay_passed(void *ctx, uint64_t revision)
+static void replay_record_progress(void *ctx, uint64_t revision)
 {
 	struct inotify *i = ctx;
 
@@ -789,7 +790,7 @@ struct inotify *inotify_start(struct fs *fs, uint64_t after)
 					       .begun = replay_thread_started,
 					       .event = replay_event,
 					       .idle = replay_idle,
-					       .passed = replay_passed,
+					       .passed = replay_record_progress,
 					       .lost = replay_lost};
 	int error = event_thread_start(store_watch(fs->store), "inotify",
 				       fs->config.inotify ? &events : &no_events, &i->event_thread);

@@ -108,7 +108,7 @@ static struct found replay_inode(struct fs *fs, struct inode *parent, const stru
 	attr_from_record(&r, 0, &f.st);
 	if (S_ISDIR(mode)) {
 		f.inode = replay_dir(fs, parent, n->name, ino, renames);
-		permission_shown(fs, f.inode, &r);
+		permission_note_sent(fs, f.inode, &r);
 	} else {
 		f.inode = known_file(fs, ino);
 		if (!f.inode)
@@ -158,7 +158,7 @@ static void stat_replay_dir(struct fs *fs, struct inode *n, struct stat *st)
 			    .st_uid = geteuid(),
 			    .st_gid = getegid()};
 	if (!error) {
-		permission_shown(fs, n, &r);
+		permission_note_sent(fs, n, &r);
 		attr_from_record(&r, 0, st);
 	} else {
 		permission_forget(fs, n);

@@ -94,7 +94,7 @@ static bool has_attributes(const struct fuse_setattr_in *set, const struct recor
 }
 
 /* Returns whether the version that `e` wrote reflects the SETATTR, SETXATTR or REMOVEXATTR. */
-static bool has_set(const struct change *c, const struct mvcc_event *e)
+static bool reflects_attr_change(const struct change *c, const struct mvcc_event *e)
 {
 	const struct fuse_setxattr_in *xattr = (const void *)c->slot->body;
 	size_t room = (size_t)((const char *)(c->slot + 1) - c->name2);
@@ -147,7 +147,8 @@ static bool is_change(const struct change *c, const struct mvcc_event *e)
 		       kept_is_entry(c->fs, e->key, revision - 1, c->inode->ino, c->name) &&
 		       kept_is_entry(c->fs, e->to, revision, c->inode2->ino, c->name2);
 	default:
-		return e->type == MVCC_EVENT_PUT && e->ino == c->inode->ino && has_set(c, e);
+		return e->type == MVCC_EVENT_PUT && e->ino == c->inode->ino &&
+		       reflects_attr_change(c, e);
 	}
 }
 

@@ -98,7 +98,7 @@ static void note_replay_thread(struct fs *fs)
 	fs->keep->state->replay_tids[fs->keep->replay_slot] = fs->replay_tid;
 }
 
-static void note_raised(struct fs *fs, uint64_t revision)
+static void note_inotify_revision(struct fs *fs, uint64_t revision)
 {
 	kept_progress(fs);
 	fs->keep->state->raised = revision;
@@ -129,7 +129,7 @@ static const struct keep_hooks hooks = {.request_begun = kept_request_begun,
 					.stream_read = kept_stream_read,
 					.lease_chosen = note_lease,
 					.inotify_calls = note_replay_thread,
-					.inotify_passed = note_raised,
+					.inotify_passed = note_inotify_revision,
 					.trim = trim_memory};
 
 /* --- Waiting for the store --- */
@@ -182,7 +182,7 @@ static int await_barrier(struct fs *fs)
 
 /* Commits an empty command, after which the cluster ignores those of earlier daemons, and waits
  * until their unfinished saves are committed. Returns false if the cluster does not answer. */
-static bool shut_out_earlier_boots(struct fs *fs)
+static bool fence_earlier_boots(struct fs *fs)
 {
 	return kept_submit(fs, &COMMAND_NOTHING, 1) == -ENOENT && await_barrier(fs) == 0;
 }
@@ -212,7 +212,7 @@ static int await_store(struct fs *fs)
 	for (;;) {
 		/* After a clean stop, no command is in flight, so the cluster is not needed. */
 		bool quiet = k->state->stopped && kept_history_is_reached(fs);
-		k->settled = !member || quiet || shut_out_earlier_boots(fs);
+		k->settled = !member || quiet || fence_earlier_boots(fs);
 		bool ends = (member && k->settled) || (serves_alone && clock_mono_ns() > end_ns);
 		if (kept_history_is_reached(fs) && (ends || !k->state->undecided))
 			return kept_history_is_same(fs) ? 0 : -ESTALE;

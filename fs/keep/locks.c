@@ -80,7 +80,7 @@ static void sweep_later(struct request *rq, int error);
 
 /* Commits a command that changes nothing, and fails with -ENOENT. No command of the earlier daemon
  * can take effect after it. */
-static void sweep_shut_out(struct request *rq, int error)
+static void sweep_fence_old_daemon(struct request *rq, int error)
 {
 	if (error || !lock_lease_valid(lock_lease_of(rq->fs), rq->lease))
 		request_end(rq);
@@ -96,7 +96,7 @@ static void sweep_later(struct request *rq, int error)
 	if (!error || error == -ENOENT)
 		commands = sweep_commands(rq->fs, rq->lease, &rq->value);
 	if (error == -ETIMEDOUT)
-		lock_lease_await_cluster(rq, sweep_shut_out);
+		lock_lease_await_cluster(rq, sweep_fence_old_daemon);
 	else if (commands.size && !rq->fs->ending)
 		request_submit(rq, (void *)commands.data, sweep_later);
 	else
@@ -211,7 +211,7 @@ void kept_locks_restore(struct fs *fs)
 	if (fs->keep->settled && sweep_now(fs, lease, known))
 		request_end(rq);
 	else
-		lock_lease_await_cluster(rq, sweep_shut_out);
+		lock_lease_await_cluster(rq, sweep_fence_old_daemon);
 }
 
 void kept_locks_resume(struct fs *fs)

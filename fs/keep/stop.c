@@ -172,7 +172,7 @@ bool keep_hand_over(struct fs *fs, int64_t end_ns)
 	event_thread_join(revalidate_thread(fs));
 	/* A command without an answer would make the next daemon wait for a quorum. */
 	if (store_ids(fs->store).leader != 0)
-		writeback_send_whole(fs);
+		writeback_send_complete(fs);
 	bool rests = stop_drain(&s);
 	free(s.request.mem);
 	writer_free(&s.open);

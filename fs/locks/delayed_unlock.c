@@ -140,7 +140,7 @@ static void blockers_done(struct fs *fs, struct blockers *b)
 {
 	for (size_t i = 0; i < b->count; i++) {
 		if (b->all[i].blocks)
-			writeback_hurry(fs, b->all[i].inode);
+			writeback_expedite(fs, b->all[i].inode);
 		inode_put(&fs->inodes, b->all[i].inode);
 	}
 	free(b->all);

@@ -538,7 +538,7 @@ static bool is_released(struct fs *fs, const struct fence *f, const struct lock 
 }
 
 /* Returns whether `f` is a lost fence whose handle and owner are those of the unlock `of`. */
-static bool is_let_go(struct fs *fs, const struct fence *f, const struct lock *of)
+static bool is_lost_fence_of(struct fs *fs, const struct fence *f, const struct lock *of)
 {
 	return f->handle && f->lock.handle == of->handle && f->lock.owner == of->owner &&
 	       is_lost(fs, f);
@@ -605,13 +605,13 @@ static void end_lost_fence(struct fs *fs, const struct lock *of, bool bars)
 	struct fence copy;
 	struct inode *n;
 
-	if (!fence_any(fs) || !find_ending(fs, is_let_go, of, &copy, &n))
+	if (!fence_any(fs) || !find_ending(fs, is_lost_fence_of, of, &copy, &n))
 		return;
 	handles_each(fs, refuse_mapped_pages, &copy);
-	end_fence(fs, is_let_go, &copy, n, bars);
+	end_fence(fs, is_lost_fence_of, &copy, n, bars);
 }
 
-void fence_let_go(struct fs *fs, const struct lock *of)
+void fence_remove_lost(struct fs *fs, const struct lock *of)
 {
 	end_lost_fence(fs, of, true);
 }

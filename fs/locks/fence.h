@@ -42,8 +42,8 @@ void fence_close(struct fs *fs, struct handle *h);
 void fence_unlocked(struct fs *fs, uint64_t ino);
 /* Call this when the owner `of` unlocks or closes the file. It removes the lost fence of of->handle
  * if all its locks belonged to of->owner. The handle itself remains unusable for writes. */
-void fence_let_go(struct fs *fs, const struct lock *of);
-/* Works like fence_let_go, if `of` has unlocked the whole file before its lock was lost. The
+void fence_remove_lost(struct fs *fs, const struct lock *of);
+/* Works like fence_remove_lost, if `of` has unlocked the whole file before its lock was lost. The
  * program does not rely on that lock, so the handle can be used again. */
 void fence_forget(struct fs *fs, const struct lock *of);
 /* Call this after a lease has ended. It drops the pending changes that name such a lease. */

@@ -207,7 +207,7 @@ static void submit_lock_command(struct request *rq, int error);
 
 /* Returns whether a request whose lease has ended asks again under a new one. It does if its handle
  * had no lock to lose. So a standby that waits for a lock outlasts any outage of its machine. */
-static bool asks_again(const struct request *rq)
+static bool retries_with_new_lease(const struct request *rq)
 {
 	return !rq->handle->locked &&
 	       (rq->ask->waits || request_age_ns(rq) < rq->fs->settings->timeout_ns);
@@ -219,7 +219,7 @@ static void lock_decided(struct request *rq, int error)
 	bool lost = (!error || error == -EIO) &&
 		    !lock_lease_valid(lock_lease_of(rq->fs), rq->ask->lock.lease);
 
-	if (lost && asks_again(rq)) {
+	if (lost && retries_with_new_lease(rq)) {
 		end_lock_request(rq);
 		lock_lease_join(rq, submit_lock_command);
 	} else if (lost || error) {
@@ -631,7 +631,7 @@ static void lock_after_writeback(struct request *rq, int error)
 {
 	if (!error && handle_lost(rq->fs, rq->handle))
 		error = -EIO;
-	rq->impatient = rq->ask->waits; /* A signal interrupts a blocking lock immediately. */
+	rq->no_signal_grace = rq->ask->waits; /* A signal interrupts a blocking lock immediately. */
 	if (error)
 		request_reply(rq, error);
 	else
@@ -663,7 +663,7 @@ static void lock_after_page_flush(struct request *rq, int error)
 
 	pthread_mutex_lock(&f->lock);
 	writeback_drop_unlocked(rq->fs, rq->inode);
-	bool commits = !f->version || file_cuts(f);
+	bool commits = !f->version || file_truncates_stored(f);
 	/* A pending ftruncate(2), as programs call before mmap(2), is committed too. It would keep
 	 * the inode from switching to the file's newest version once the lock is granted. */
 	bool resized = rq->handle->writable && f->written.truncate_to != COMMAND_NO_TRUNCATE &&
@@ -720,16 +720,16 @@ void locks_get(struct request *rq)
 /* --- releasing a lock --- */
 
 /* An unlock of the whole file shows that the program no longer relies on its lock. */
-static bool is_whole(const struct lock *lock)
+static bool covers_whole_file(const struct lock *lock)
 {
 	return lock->start == 0 && lock->end == UINT64_MAX;
 }
 
 /* Ends the fence of a lock that was lost. */
-static void let_go(const struct request *rq)
+static void end_fence_of_lost_lock(const struct request *rq)
 {
-	if (is_whole(&rq->ask->lock))
-		fence_let_go(rq->fs, &rq->ask->lock);
+	if (covers_whole_file(&rq->ask->lock))
+		fence_remove_lost(rq->fs, &rq->ask->lock);
 }
 
 /* Returns whether the error only delays an unlock. */
@@ -771,7 +771,7 @@ static void unlock_done(struct request *rq, int error)
 		unlock_later(rq);
 		return;
 	}
-	let_go(rq);
+	end_fence_of_lost_lock(rq);
 	if (!error)
 		fence_unlocked(rq->fs, rq->ask->lock.ino);
 	pthread_mutex_lock(&h->inode->file.lock);
@@ -805,7 +805,7 @@ static void unlock_after_writeback(struct request *rq, int error)
 	ask->error = error;
 	ask->lock.lease = lease;
 	ask->lock.ino = rq->inode->ino;
-	let_go(rq);
+	end_fence_of_lost_lock(rq);
 	bool delayed = !ask->closes && delays_unlock(error);
 	if (delayed)
 		lock_sync_leave(rq, own, error);
@@ -845,7 +845,8 @@ void locks_unlock(struct request *rq, int error)
 {
 	rq->ask->commits = fence_is_for_all(rq->fs, rq->handle);
 	rq->ask->error = error;
-	if (rq->ask->closes || (is_whole(&rq->ask->lock) && fence_is_last(rq->fs, rq->handle)))
+	if (rq->ask->closes ||
+	    (covers_whole_file(&rq->ask->lock) && fence_is_last(rq->fs, rq->handle)))
 		lock_sync_neighbours(rq, rq->handle->opened_as.dir, unlock_after_neighbours);
 	else
 		unlock_after_neighbours(rq, 0);
@@ -867,7 +868,7 @@ void locks_close(struct fs *fs, struct handle *h, uint64_t owner)
 		return;
 	const struct lock lock = fence_lock(fs, h);
 	if (lock.owner == owner)
-		fence_let_go(fs, &lock);
+		fence_remove_lost(fs, &lock);
 }
 
 static bool has_no_writer(const struct request *rq)
@@ -931,7 +932,7 @@ void locks_unlock_answered(struct fs *fs, struct handle *h, struct lock range)
 	rq->uid = range.uid;
 	rq->pid = (pid_t)range.pid;
 	/* An unlock that was answered while no daemon ran may have been the user's last one. */
-	if (is_whole(&range))
+	if (covers_whole_file(&range))
 		lock_sync_neighbours(rq, u.dir, release_start);
 	else
 		release_start(rq, 0);

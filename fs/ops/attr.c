@@ -44,7 +44,7 @@ static int stat_dir(struct request *rq, struct stat *st)
 	struct record r = {0};
 	int error = entry_get(rq->fs, n, NULL, &r);
 
-	inode_reached(n, rq->pid);
+	inode_note_reached(n, rq->pid);
 	if (error == -ENOENT) {
 		*st = (struct stat){.st_ino = n->ino,
 				    .st_mode = S_IFDIR | n->shown.mode,
@@ -53,7 +53,7 @@ static int stat_dir(struct request *rq, struct stat *st)
 		return 0;
 	}
 	if (!error) {
-		permission_shown(rq->fs, n, &r);
+		permission_note_sent(rq->fs, n, &r);
 		entry_stat_dir(n, &r, st);
 	}
 	record_done(&r);
@@ -344,7 +344,7 @@ static void truncate_file(struct request *rq, int error)
 		KEEP(fs, handle_changed, fs, h);
 	}
 	if (!error && shrinks)
-		writeback_note_cut(n, !h || h->appends);
+		writeback_note_truncation(n, !h || h->appends);
 	if (!error)
 		writeback_note_change(fs, n, h, rq->uid);
 	bool writes_back = !error && !h && !truncation_joins_save(rq);
@@ -623,7 +623,8 @@ void op_statfs(fuse_req_t req, fuse_ino_t ino)
 {
 	struct fs *fs = fs_of(req);
 	struct mvcc_stats stats;
-	uint64_t quota = store_quota(fs->store, 1); /* The quota of any user but root. */
+	const uint32_t non_root_uid = 1;
+	uint64_t quota = store_quota(fs->store, non_root_uid);
 
 	(void)ino;
 	mvcc_stats(fs->mvcc, &stats);

@@ -105,7 +105,7 @@ void op_opendir(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *file)
 		break;
 	case INODE_PAST:
 	case INODE_VERSIONS:
-		past_enter(rq, opendir_past);
+		past_dispatch(rq, opendir_past);
 		break;
 	case INODE_FILE:
 	case INODE_CONTROL:

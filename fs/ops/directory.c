@@ -397,7 +397,7 @@ static void visit_created(struct reading *r, struct span up_to)
 
 /* Merges a batch of stored names with this mount's uncommitted new files. A file that was committed
  * as the listing began is in both lists, and is emitted once. */
-static void pass_part(struct reading *r, const struct mvcc_list *part)
+static void emit_batch(struct reading *r, const struct mvcc_list *part)
 {
 	for (size_t i = 0; i < part->count && !r->full; i++) {
 		const struct span name = name_of(&part->names[i]);
@@ -432,7 +432,7 @@ static int emit_names(struct fs *fs, struct reading *r)
 		if (error == -ENODATA && r->d->inode->kind == INODE_DIR) {
 			error = find_live(fs, r->d, l);
 		} else if (!error) {
-			pass_part(r, &part);
+			emit_batch(r, &part);
 			visit_created(r, span_of(&last));
 			more = last.size > 0;
 			if (more && !r->full)

@@ -82,7 +82,7 @@ void op_read(fuse_req_t req, fuse_ino_t ino, size_t size, off_t offset, struct f
 		watch_file_read(rq, size);
 	else if (rq->inode->kind == INODE_CONTROL)
 		control_read(rq, rq->handle, size, offset);
-	else if (rq->inode->kind == INODE_FILE && direct_read_is(file))
+	else if (rq->inode->kind == INODE_FILE && is_direct_read(file))
 		direct_read(rq);
 	else
 		read_file(rq, size, offset);
@@ -453,7 +453,7 @@ void op_flush(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *file)
 	if (error)
 		writeback_drop_at_close(fs, h, error, reason_of(error));
 	else if (h->writes && !waits && !unlocks && !writeback_is_refused(n))
-		writeback_forgive(fs, n);
+		writeback_clear_failure(fs, n);
 	/* From now on, a close also commits a truncation that no data has followed. */
 	h->may_end_empty = h->flushed = true;
 	pthread_mutex_unlock(&n->file.lock);

@@ -296,12 +296,12 @@ void op_lookup(fuse_req_t req, fuse_ino_t parent, const char *name)
 		break;
 	case INODE_PAST:
 		if (entry_parse(fs, rq->inode, name).shape == PATH_WATCH)
-			past_enter(rq, watch_file_lookup);
+			past_dispatch(rq, watch_file_lookup);
 		else
-			past_enter(rq, history_lookup_below);
+			past_dispatch(rq, history_lookup_below);
 		break;
 	case INODE_VERSIONS:
-		past_enter(rq, history_lookup_version);
+		past_dispatch(rq, history_lookup_version);
 		break;
 	case INODE_FILE:
 	case INODE_CONTROL:

@@ -52,7 +52,7 @@ static void check_dirs(struct request *rq, bool looked_up, request_step *next)
 	bool in_root = rq->inode == root && (!rq->inode2 || rq->inode2 == root);
 
 	request_push(rq, next);
-	if (looked_up && (in_root || request_has_looked(rq)))
+	if (looked_up && (in_root || request_lookup_was_fresh(rq)))
 		stale_dir_check(rq, STALE_DIR_CALL, check_parents_ancestors);
 	else
 		stale_dir_revalidate(rq, STALE_DIR_CALL, check_parents_ancestors);
@@ -679,7 +679,7 @@ static bool rename_has_looked_up(struct request *rq)
 	bool source_may_be_cached = rq->held && rq->held->kind == INODE_DIR;
 
 	return !source_may_be_cached ||
-	       (request_has_looked(rq) && !is_known_dir(rq->fs, rq->inode2, rq->name2));
+	       (request_lookup_was_fresh(rq) && !is_known_dir(rq->fs, rq->inode2, rq->name2));
 }
 
 static void rename_begin(struct request *rq, int error)

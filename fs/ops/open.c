@@ -133,7 +133,7 @@ static int open_file(struct request *rq, struct inode *n, struct handle **out)
 	}
 	if (!error) {
 		writeback_begin_replacing(rq->fs, *out, rq->pid);
-		writeback_note_cut(n, (*out)->appends);
+		writeback_note_truncation(n, (*out)->appends);
 		writeback_note_change(rq->fs, n, *out, rq->uid);
 	}
 	pthread_mutex_unlock(&n->file.lock);
@@ -305,7 +305,7 @@ void op_open(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *file)
 		held_save_await_closed(rq, open_control);
 		break;
 	case INODE_PAST:
-		past_enter(rq, open_past);
+		past_dispatch(rq, open_past);
 		break;
 	case INODE_FILE:
 		open_named(rq);
@@ -425,7 +425,7 @@ static void create_new(struct request *rq, const struct record *dir, uint64_t re
 		file_truncate(&n->file, 0, 0);
 	fence_created(rq->fs, n, rq->uid, lease);
 	inherit_loss_mark(rq, n);
-	writeback_note_cut(n, rq->file.flags & O_APPEND);
+	writeback_note_truncation(n, rq->file.flags & O_APPEND);
 	writeback_note_change(rq->fs, n, NULL, rq->uid);
 	pthread_mutex_unlock(&n->file.lock);
 	rq->file.flags &= ~O_TRUNC;
@@ -575,7 +575,7 @@ static void create_numbered(struct request *rq, int error)
 {
 	/* The kernel caches no negative dentries, so a LOOKUP in this same open(2) may just have
 	 * passed a read barrier. */
-	if (error || request_has_looked(rq))
+	if (error || request_lookup_was_fresh(rq))
 		create_current(rq, error);
 	else
 		request_barrier(rq, create_current);

@@ -213,7 +213,7 @@ void op_getxattr(fuse_req_t req, fuse_ino_t ino, const char *name, size_t size)
 	request_name(rq, inode_of(fs, ino), name);
 	rq->size = size;
 	if (rq->inode->kind == INODE_PAST && !is_acl(name))
-		past_enter(rq, get_value);
+		past_dispatch(rq, get_value);
 	else if (strncmp(name, OWN_PREFIX, sizeof(OWN_PREFIX) - 1) == 0)
 		held_save_await_closed(rq, get_value); /* Count files just closed here. */
 	else
@@ -261,7 +261,7 @@ void op_listxattr(fuse_req_t req, fuse_ino_t ino, size_t size)
 	rq->inode = inode_of(fs, ino);
 	rq->size = size;
 	if (rq->inode->kind == INODE_PAST)
-		past_enter(rq, get_names);
+		past_dispatch(rq, get_names);
 	else
 		get_names(rq, 0);
 }

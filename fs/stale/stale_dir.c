@@ -167,7 +167,7 @@ static bool may_be_stale(const struct inode *n, int64_t at_ns, int64_t in_flight
 /* Returns whether the thread has got ESTALE, and so restarted its call, since the stale name of `n`
  * expired. An ESTALE before the expiry counts only while the retry is under way, because that uses
  * no cached names, whereas the thread's next call might. */
-static bool has_started_over(const struct request *rq, const struct inode *n)
+static bool has_restarted_call(const struct request *rq, const struct inode *n)
 {
 	int64_t refused_ns = retry_refused_ns(rq->fs, rq->pid);
 
@@ -187,8 +187,9 @@ static bool avoids_stale_name(const struct request *rq, const struct inode *n)
 {
 	int64_t named_ns = n->dentry.named_ns, since_ns = rq->arrived_ns - IN_FLIGHT_NS;
 
-	return has_started_over(rq, n) || retry_has_dir(rq->fs, rq->pid, n->number, RETRY_DIRS,
-							named_ns > since_ns ? named_ns : since_ns);
+	return has_restarted_call(rq, n) ||
+	       retry_has_dir(rq->fs, rq->pid, n->number, RETRY_DIRS,
+			     named_ns > since_ns ? named_ns : since_ns);
 }
 
 /* Returns a nonzero counter that increases whenever a directory moves, but not on removal. */
@@ -214,7 +215,7 @@ static struct inode *find_stale(const struct request *rq, struct inode *from, in
 	bool quiet = true; /* Nothing above is stale; dir.placed caches that until a move. */
 	inode_hold(&fs->inodes, from);
 	for (struct inode *n = from, *above; n; n = above) {
-		inode_reached(n, rq->pid);
+		inode_note_reached(n, rq->pid);
 		dentry_inval_dir(fs, n);
 		/* An older request of another thread may still be waiting for its barrier. */
 		quiet = quiet && !n->dir.moved_by &&

@@ -27,7 +27,7 @@ static bool stale_name_is_cached(const struct request *rq)
 /* Returns whether the file's path changed to `key` only because an ancestor was renamed, and the
  * caller did not use the old path. The cached name is then valid. Hard-linked files never
  * qualify. */
-static bool stale_name_has_moved_along(const struct request *rq, struct span key)
+static bool stale_name_moved_with_parent(const struct request *rq, struct span key)
 {
 	const char *text = key.data, *slash = memrchr(text, '/', key.size);
 	char name[NAME_MAX + 1];
@@ -64,8 +64,8 @@ static bool stale_name_is_lost(const struct request *rq)
 		return false;
 	int error = file_newest_record(rq->fs->mvcc, n->ino, &r);
 	uint64_t changed = n->dentry.named_linked ? r.modified.main : r.created.main;
-	bool lost = error == -ENOENT ||
-		    (changed > n->dentry.named_revision && !stale_name_has_moved_along(rq, r.key));
+	bool lost = error == -ENOENT || (changed > n->dentry.named_revision &&
+					 !stale_name_moved_with_parent(rq, r.key));
 	record_done(&r);
 	/* Even a freshly looked-up name is wrong if the path to its directory was stale. */
 	return lost || stale_name_is_in_stale_dir(rq);

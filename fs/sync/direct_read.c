@@ -13,7 +13,7 @@
 
 /* The O_DIRECT flag alone does not identify a direct read. The READ for a page fault in a mapping
  * also carries the descriptor's flags, but it has no lock owner. */
-bool direct_read_is(const struct fuse_file_info *file)
+bool is_direct_read(const struct fuse_file_info *file)
 {
 	return file->flags & O_DIRECT && file->lock_owner;
 }

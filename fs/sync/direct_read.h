@@ -9,7 +9,7 @@
 #include "fs/fuse/request.h"
 
 /* Returns whether this READ bypasses the kernel's pages. */
-bool direct_read_is(const struct fuse_file_info *file);
+bool is_direct_read(const struct fuse_file_info *file);
 /* Replies with up to rq->size bytes of rq->inode, a file, from rq->offset on. */
 void direct_read(struct request *rq);
 /* The kernel ends a read at the file size that it knows, and first asks for the size if the read

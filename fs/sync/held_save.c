@@ -25,7 +25,7 @@
 /* --- commands --- */
 
 /* Returns whether the pending changes can be held for `h`. Appends (written.tail) never are. */
-static bool held_save_suits(const struct inode *n, const struct handle *h)
+static bool held_save_can_hold(const struct inode *n, const struct handle *h)
 {
 	if (n->file.written.tail.size)
 		return false;
@@ -40,7 +40,7 @@ static bool held_save_suits(const struct inode *n, const struct handle *h)
 
 bool held_save_is_possible(const struct inode *n, const struct handle *h)
 {
-	return (!held_save_exists(n) || n->held.by == h) && held_save_suits(n, h);
+	return (!held_save_exists(n) || n->held.by == h) && held_save_can_hold(n, h);
 }
 
 bool held_save_has_content(const struct inode *n)
@@ -314,7 +314,7 @@ bool held_save_release(struct inode *n, const struct handle *h)
 
 /* --- one file that is saved repeatedly, as by a shell loop --- */
 
-bool held_save_in_loop(struct fs *fs, const struct handle *h)
+bool held_save_detect_loop(struct fs *fs, const struct handle *h)
 {
 	return h->opened_ns - atomic_exchange(&fs->sync->released_ns, clock_mono_ns()) <
 	       STORE_DEFER_NS;
@@ -333,7 +333,7 @@ static void held_save_next_done(struct request *rq, int error)
 	const struct command drop = {.type = COMMAND_HOLD_END, .hold.id.number = rq->hold_number};
 
 	pthread_mutex_lock(&n->file.lock);
-	bool adopted = writeback_is_carried_by(n, rq);
+	bool adopted = writeback_uses_request(n, rq);
 	if (n->held.next == rq)
 		held_save_disown_next(n);
 	pthread_mutex_unlock(&n->file.lock);
@@ -354,7 +354,7 @@ void held_save_send_next(struct request *rq, request_step *done)
 	bool replaces = w->truncate_to == 0 && w->bytes > 0 && w->bytes <= NEXT_BYTES_MAX;
 
 	if (!held_save_admits_next(n) || n->held.next || !replaces || frozen.attr.mask ||
-	    writeback_lease(n) || !held_save_suits(n, rq->handle))
+	    writeback_lease(n) || !held_save_can_hold(n, rq->handle))
 		return;
 	struct request *next = n->held.next = request_new(fs, NULL);
 	struct command c = request_command(rq, COMMAND_WRITE);
@@ -379,7 +379,7 @@ void held_save_send_next(struct request *rq, request_step *done)
 void held_save_adopt_next(struct fs *fs, struct inode *n, struct request *next)
 {
 	held_save_begin(fs, n, next->handle, next->hold_number);
-	writeback_take_off(fs, n, next);
+	writeback_begin_sending(fs, n, next);
 }
 
 /* --- waiting until the held saves of closed files are committed --- */
@@ -449,7 +449,7 @@ void held_save_await_closed(struct request *rq, request_step *next)
 /* --- telling the cluster which held files are still open --- */
 
 /* Returns the id of the file's held save, or 0 if it has none or its handle is released. */
-static uint64_t held_save_if_open(struct inode *n)
+static uint64_t held_save_id_if_open(struct inode *n)
 {
 	pthread_mutex_lock(&n->file.lock);
 	uint64_t number = n->held.by ? n->held.number : 0;
@@ -469,7 +469,7 @@ void held_save_marker_arrived(fuse_req_t req, void *cookie, fuse_ino_t ino, off_
 	(void)offset;
 	(void)data;
 	for (size_t i = 0; i < count; i++) {
-		if (found < STORE_HOLDS_MAX && (open[found] = held_save_if_open(changed[i])))
+		if (found < STORE_HOLDS_MAX && (open[found] = held_save_id_if_open(changed[i])))
 			found++;
 		inode_put(&fs->inodes, changed[i]);
 	}
@@ -491,7 +491,7 @@ static void held_save_send_marker(void *ctx)
 
 	for (size_t i = 0; i < count; i++) {
 		struct inode *n = changed[i];
-		if (!asked && held_save_if_open(n)) {
+		if (!asked && held_save_id_if_open(n)) {
 			fs->sync->markers++;
 			asked = fuse_lowlevel_notify_retrieve(fs->session, inode_id(&fs->inodes, n),
 							      0, 0, fs) == 0;

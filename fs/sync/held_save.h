@@ -63,7 +63,7 @@ bool held_save_release(struct inode *n, const struct handle *h);
 
 /* Call this at RELEASE of a handle with a held save. Returns whether the handle was opened right
  * after the previous such RELEASE, as in a shell loop that rewrites a file. */
-bool held_save_in_loop(struct fs *fs, const struct handle *h);
+bool held_save_detect_loop(struct fs *fs, const struct handle *h);
 /* Returns whether the file's next save need not wait for the command in flight. That is so if the
  * command commits a closed held save, and the file is in the store already. */
 bool held_save_admits_next(const struct inode *n);

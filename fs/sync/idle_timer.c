@@ -59,7 +59,7 @@ static bool write_back_due_files(struct fs *fs, int64_t now_ns)
 	for (size_t i = 0; i < count; i++) {
 		struct inode *n = changed[i];
 		pthread_mutex_lock(&n->file.lock);
-		writeback_age(fs, n);
+		writeback_tick(fs, n);
 		bool due = is_due(fs, n, now_ns);
 		/* The idle timer keeps running even for a file whose writeback has failed. A new
 		 * write to that file would not arm the timer again. */

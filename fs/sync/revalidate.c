@@ -59,7 +59,7 @@ static void note_linked(struct fs *fs, struct inode *n)
 static void switch_inode(struct fs *fs, struct inode *n, struct record *r)
 {
 	inode_unhash(n, r);
-	permission_shown(fs, n, r);
+	permission_note_sent(fs, n, r);
 	mapping_save_bases(fs, n, r, fence_exists(fs, n->ino)); /* To merge mmap changes. */
 	file_switch_to(&n->file, r);
 	note_linked(fs, n);
@@ -99,12 +99,12 @@ static bool advance_if_appended(struct fs *fs, struct inode *n, struct record *r
 {
 	ASSERT(!writeback_in_flight(n));
 	uint64_t size = file_size(&n->file);
-	bool taken = file_take_over(&n->file, fs->mvcc, r) == 1; /* 1: it now owns `r`. */
+	bool taken = file_take_over(&n->file, fs->mvcc, r) == FILE_TOOK_RECORD;
 
 	n->mapping.grown = n->mapping.grown || file_size(&n->file) > size;
 	n->open.merged = n->open.merged || file_size(&n->file) > size;
 	if (taken) {
-		permission_shown(fs, n, &n->file.record);
+		permission_note_sent(fs, n, &n->file.record);
 		note_linked(fs, n);
 	}
 	return taken;
@@ -134,7 +134,7 @@ static bool advance_in_flight(struct fs *fs, struct inode *n)
 
 	if (taken) {
 		inode_unhash(n, &r);
-		permission_shown(fs, n, &r);
+		permission_note_sent(fs, n, &r);
 		file_switch_to(f, &r);
 		page_inval_attr(fs, n);
 	} else if (behind && !held_save_is_committing(n)) {
@@ -161,7 +161,7 @@ void revalidate_made_here(struct fs *fs, struct inode *told, const struct record
 				permission_set_here(fs, n, &r);
 			} else {
 				inode_unhash(n, &r);
-				permission_shown(fs, n, &r);
+				permission_note_sent(fs, n, &r);
 			}
 			file_switch_to(&n->file, &r);
 			n->version.superseded = false;
@@ -279,7 +279,7 @@ static void follow_special(struct fs *fs, struct inode *n)
 
 	ASSERT(!writeback_in_flight(n));
 	if (file_newest_record(fs->mvcc, n->ino, &r) == 0) {
-		permission_shown(fs, n, &r);
+		permission_note_sent(fs, n, &r);
 		file_switch_to(&n->file, &r);
 	} else {
 		n->file.st.st_mode &= S_IFMT;
@@ -369,7 +369,7 @@ static bool is_new_and_forced(struct fs *fs, struct inode *n)
 }
 
 /* Tries to advance `n` if it is open, and returns whether a LOOKUP of `version` may return it. */
-static bool open_inode_reaches(struct fs *fs, struct inode *n, uint64_t version)
+static bool try_advance_open(struct fs *fs, struct inode *n, uint64_t version)
 {
 	struct file *f = &n->file;
 
@@ -403,7 +403,7 @@ static bool only_appends(struct fs *fs, const struct record *old, const struct r
  * `r`, and returns whether it did. That OPEN would advance it anyway, and `r` would then have two
  * inodes. It is skipped while a reply with the old size may still reach the kernel (to SETATTR, or
  * one that creates the kernel's inode), since no invalidation overrides those. */
-static bool opening_inode_reaches(struct fs *fs, struct inode *n, const struct record *r)
+static bool try_advance_opening(struct fs *fs, struct inode *n, const struct record *r)
 {
 	struct record old = {0}, newer = {0};
 
@@ -442,10 +442,10 @@ struct inode *revalidate_entry(struct request *rq, const char *name, const struc
 	there = inode_known(&fs->inodes, r->ino, version);
 	size_t count = there ? 0 : inodes_of(&fs->inodes, r->ino, &found);
 	for (size_t i = 0; i < count; i++)
-		if (!there && open_inode_reaches(fs, found[i], version))
+		if (!there && try_advance_open(fs, found[i], version))
 			there = found[i];
 	for (size_t i = 0; i < count; i++) {
-		if (there ? there == found[i] : opening_inode_reaches(fs, found[i], r)) {
+		if (there ? there == found[i] : try_advance_opening(fs, found[i], r)) {
 			there = found[i];
 			there->dentry.named_revision = version;
 			inode_remember(&fs->inodes, there);
@@ -647,7 +647,7 @@ static void revalidate_root(void *ctx, uint64_t revision)
 	if (mvcc_directories_revision(fs->mvcc) > permission_followed(fs) &&
 	    mvcc_get(fs->mvcc, (struct span){"", 0}, 0, &r) == 0) {
 		if (r.modified.main <= revision)
-			permission_shown(fs, &fs->inodes.root, &r);
+			permission_note_sent(fs, &fs->inodes.root, &r);
 		if (r.modified.main > permission_followed(fs))
 			page_inval_attr(fs, &fs->inodes.root);
 	}

@@ -70,13 +70,13 @@ struct flight {
 
 /* Takes the file out of its sending state when `rq` gets the command's outcome, and returns what
  * the settle_ functions need to know about that command. */
-static struct flight land(struct request *rq, int error)
+static struct flight end_sending(struct request *rq, int error)
 {
 	struct inode *n = rq->inode;
 	const struct flight flight = {
 		.state = n->writeback.state,
 		.purpose = held_save_is_storing(n) ? FLIGHT_HOLDS : FLIGHT_COMMITS,
-		.standby = writeback_is_carried_by(n, rq) ? NULL : n->writeback.detached,
+		.standby = writeback_uses_request(n, rq) ? NULL : n->writeback.detached,
 		.next_save = held_save_next(n),
 	};
 
@@ -89,7 +89,7 @@ static struct flight land(struct request *rq, int error)
 	return flight;
 }
 
-void writeback_take_off(struct fs *fs, struct inode *n, struct request *detached)
+void writeback_begin_sending(struct fs *fs, struct inode *n, struct request *detached)
 {
 	struct inode_writeback *w = &n->writeback;
 
@@ -110,7 +110,7 @@ void writeback_take_off(struct fs *fs, struct inode *n, struct request *detached
 	file_freeze(&n->file);
 }
 
-bool writeback_is_carried_by(const struct inode *n, const struct request *rq)
+bool writeback_uses_request(const struct inode *n, const struct request *rq)
 {
 	return n->writeback.detached == rq;
 }
@@ -125,7 +125,7 @@ static enum loss_reason reason_of(const struct inode *n, int error)
 
 /* Handles a failed command. Its changes become pending again, unless writeback_drop_sent drops
  * them. If the cluster did not answer, the requests that have waited decide on the next state. */
-static void take_back_sent(struct request *rq, int error, bool abandoned)
+static void requeue_sent(struct request *rq, int error, bool abandoned)
 {
 	struct fs *fs = rq->fs;
 	struct inode *n = rq->inode;
@@ -215,11 +215,11 @@ static int switch_to_committed(struct fs *fs, struct inode *n, const struct comm
 		permission_forget(fs, n);
 	}
 	if (merged && f->loaded)
-		permission_shown(fs, n, &r);
+		permission_note_sent(fs, n, &r);
 	else if (!merged && (f->sent_attr.mask & SET_PERMISSIONS || r.mode != f->st.st_mode))
 		permission_set_here(fs, n, &r);
 	else if (!merged && made && f->loaded)
-		permission_shown(fs, n, &r);
+		permission_note_sent(fs, n, &r);
 	if (merged && f->loaded)
 		mapping_save_bases(fs, n, &r, fence_exists(fs, n->ino));
 	/* An open with O_TRUNC does not wait for the commit of a held save. That commit can report
@@ -433,13 +433,13 @@ static void settle_failed(struct request *rq, const struct flight *flight, int e
 	if (interrupted)
 		restore_pending(n, file_thaw);
 	else
-		take_back_sent(rq, error, flight->state == WRITEBACK_ABANDONED);
+		requeue_sent(rq, error, flight->state == WRITEBACK_ABANDONED);
 	KEEP(fs, file_settled, fs, n, KEPT_FAILED);
 	if (!is_awaited(rq, flight) && n->writeback.state != WRITEBACK_RETRY && error != -ESHUTDOWN)
 		writeback_drop_unwanted(fs, n);
 	/* Any current writer opened the file later and has got no error, so clear the failure. */
 	if (flight->state == WRITEBACK_ABANDONED && n->open.writers)
-		writeback_forgive(fs, n);
+		writeback_clear_failure(fs, n);
 	writeback_update(fs, n);
 	struct request *waiting = unlock_and_take_waiters(n);
 	if (interrupted)
@@ -482,7 +482,7 @@ static void settle_committed(struct request *rq, const struct flight *flight)
 	KEEP(fs, file_settled, fs, n, KEPT_COMMITTED);
 	/* What is pending now comes from a later writer, which has got no error. */
 	if (flight->state == WRITEBACK_ABANDONED)
-		writeback_forgive(fs, n);
+		writeback_clear_failure(fs, n);
 	writeback_update(fs, n);
 	if (flight->next_save && !n->version.unhashed && file_pending(&n->file))
 		held_save_adopt_next(fs, n, flight->next_save);
@@ -501,7 +501,7 @@ static void settle_writeback(struct request *rq, int error)
 	if (error == -ETIMEDOUT && rq->op.decided &&
 	    writeback_find_result(rq->fs, rq->inode, &rq->op.result))
 		error = 0;
-	const struct flight flight = land(rq, error);
+	const struct flight flight = end_sending(rq, error);
 	if (is_retried(rq, &flight, error))
 		settle_retried(rq, &flight, error);
 	else if (error)
@@ -607,7 +607,7 @@ static void send_writeback(struct request *rq)
 	int error = held_save_prepare(rq->fs, n, holds ? rq->handle : NULL);
 	n->writeback.save.emptied_ns = holds ? n->writeback.save.emptied_ns : 0;
 	rq->generation = n->writeback.generation += !holds; /* Only commits are numbered. */
-	writeback_take_off(rq->fs, n, detached);
+	writeback_begin_sending(rq->fs, n, detached);
 	/* A new file whose directory is gone must not wait for space, so check that first. */
 	if (!error)
 		error = fill_write_command(rq, &c, key);

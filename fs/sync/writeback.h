@@ -50,7 +50,7 @@ void writeback_deferred(struct fs *fs, struct inode *n);
 void writeback_note_change(struct fs *fs, struct inode *n, struct handle *h, uint32_t uid);
 /* Call this before writeback_note_change if the file was created or made shorter. Unless the writer
  * `appends`, the idle timer gives it a minute to fill the file. The caller holds n->file.lock. */
-void writeback_note_cut(struct inode *n, bool appends);
+void writeback_note_truncation(struct inode *n, bool appends);
 /* Begins an all-or-nothing ("replacing") save, as opposed to a stream (writeback_stream.c). Call it
  * when `thread` has emptied the file through `h`, or has opened it empty without O_APPEND. The
  * caller holds n->file.lock, as for the next four functions. */
@@ -63,7 +63,7 @@ bool writeback_is_stream(const struct inode *n);
 bool writeback_only_appends(const struct inode *n);
 /* Makes the state transitions that no system call triggers, such as turning a slow replacing save
  * into a stream. The idle timer calls this for each dirty file. */
-void writeback_age(struct fs *fs, struct inode *n);
+void writeback_tick(struct fs *fs, struct inode *n);
 /* Call this if an unlock succeeded although its writeback failed with `error`. Unless a write was
  * refused, the changes become a stream that the timer retries. The caller holds n->file.lock. */
 void writeback_after_unlock(struct fs *fs, struct inode *n, int error);
@@ -72,9 +72,9 @@ void writeback_after_unlock(struct fs *fs, struct inode *n, int error);
 bool writeback_delays_unlocks(const struct inode *n);
 /* Call this while an unlock waits for the file. It retries a failed writeback even if writes
  * continue, or drops changes that still lack space after their last close. Takes n->file.lock. */
-void writeback_hurry(struct fs *fs, struct inode *n);
+void writeback_expedite(struct fs *fs, struct inode *n);
 /* Clears the failed state, so that the idle timer resumes. The caller holds n->file.lock. */
-void writeback_forgive(struct fs *fs, struct inode *n);
+void writeback_clear_failure(struct fs *fs, struct inode *n);
 /* Returns whether the idle timer should start a writeback: after idle_ns without a change, or for
  * appends that have become too old. The caller holds n->file.lock. */
 bool writeback_is_due(const struct inode *n, int64_t idle_ns, int64_t now_ns, bool retries_only);
@@ -110,9 +110,9 @@ void writeback_renew_name(struct fs *fs, uint64_t reservation);
 /* Starts a command: moves the pending changes to `sent`, and enters a sending state. The background
  * request `detached` gets the outcome if no caller waits. The caller holds n->file.lock, as for the
  * next function. */
-void writeback_take_off(struct fs *fs, struct inode *n, struct request *detached);
+void writeback_begin_sending(struct fs *fs, struct inode *n, struct request *detached);
 /* Returns whether `rq` is the background request of the file's command in flight. */
-bool writeback_is_carried_by(const struct inode *n, const struct request *rq);
+bool writeback_uses_request(const struct inode *n, const struct request *rq);
 
 /* This struct has what the next daemon needs to know of a file's writeback (fs/keep). */
 struct writeback_kept {
@@ -132,7 +132,7 @@ void writeback_resume(struct fs *fs, struct inode *n, bool failed, bool retried)
 
 /* The next three functions are for shutdown. This one starts the writeback of every file that
  * cannot be half saved, because it is closed or has only appends. */
-void writeback_send_whole(struct fs *fs);
+void writeback_send_complete(struct fs *fs);
 /* Logs each file whose changes pass to the next daemon (fs/keep). */
 void writeback_log_kept(struct fs *fs);
 /* Drops and logs all changes that are left at unmount, and withdraws the held saves of open files.

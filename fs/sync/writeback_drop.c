@@ -21,7 +21,7 @@
  *
  * The programs of a mount share one buffer for a file. So the first three rows drop nothing while
  * another handle is writing the file, unless all pending bytes come from refused handles. Nor
- * do they drop appends that can safely be retried (writeback_may_land_late).
+ * do they drop appends that can safely be retried (writeback_may_retry_closed).
  *
  * A replacing save fills an empty file, as `generate > f` does, and is all or nothing. A held save
  * is a hidden copy that the cluster stores at close(2), and commits unless this mount withdraws it.
@@ -167,7 +167,7 @@ static void fence_handle(struct fs *fs, struct handle *h, int error)
 
 /* Arranges for `error` to reach each handle whose changes are being dropped, by fencing it. With
  * `allow_appends`, an appending handle stays writable, and gets the error at fsync or close. */
-static void tell_writers(struct fs *fs, struct inode *n, int error, bool allow_appends)
+static void fail_writers(struct fs *fs, struct inode *n, int error, bool allow_appends)
 {
 	for (struct handle *h = LIST_FIRST(&n->open.writing); h; h = LIST_NEXT(h, writing)) {
 		if (!handle_has_changes(h))
@@ -233,7 +233,7 @@ static void give_up(struct fs *fs, struct inode *n, struct handle *told)
 /* Leaves appends to the idle timer if they can safely be retried, and returns whether it did. */
 static bool keep_appends(struct fs *fs, struct inode *n)
 {
-	if (writeback_state_of(n) == WRITEBACK_ABANDONED || !writeback_may_land_late(fs, n))
+	if (writeback_state_of(n) == WRITEBACK_ABANDONED || !writeback_may_retry_closed(fs, n))
 		return false;
 	writeback_retry_later(fs, n, n->writeback.save.error);
 	return true;
@@ -376,7 +376,7 @@ void writeback_drop_sent(struct fs *fs, struct inode *n, int error, bool is_unkn
 		/* The descriptors keep the content, as those of any deleted file do. */
 		writeback_fail(fs, n, error, LOSS_NAME);
 		report(fs, n, f->sent.bytes + f->written.bytes);
-		tell_writers(fs, n, error, false);
+		fail_writers(fs, n, error, false);
 		unlink_new_file(fs, n);
 		page_inval_attr(fs, n);
 	} else if (expired || (is_unknown && (f->version || f->sent.tail.size))) {
@@ -384,7 +384,7 @@ void writeback_drop_sent(struct fs *fs, struct inode *n, int error, bool is_unkn
 		writeback_note_error(n, -ETIMEDOUT, LOSS_TIMEOUT);
 		n->writeback.sent_lease = 0;
 		if (!expired)
-			tell_writers(fs, n, error, true);
+			fail_writers(fs, n, error, true);
 		drop(fs, n, &f->sent, !(expired && sent_changes_nothing(fs, n)));
 	}
 }
@@ -418,7 +418,7 @@ void writeback_drop_unlocked(struct fs *fs, struct inode *n)
 		return;
 	/* A lock also covers neighbouring files. A log among them stays open for appends, because
 	 * its writer may be another user. */
-	tell_writers(fs, n, -EIO, !under_lock && n->file.version);
+	fail_writers(fs, n, -EIO, !under_lock && n->file.version);
 	n->writeback.lock_losses++;
 	writeback_fail(fs, n, -EIO, LOSS_LOCK);
 	drop(fs, n, &n->file.written, true);

@@ -61,7 +61,7 @@ void writeback_fail(struct fs *fs, struct inode *n, int error, enum loss_reason 
 						      : WRITEBACK_FAILED);
 }
 
-void writeback_forgive(struct fs *fs, struct inode *n)
+void writeback_clear_failure(struct fs *fs, struct inode *n)
 {
 	if (writeback_has_failed(n))
 		writeback_move(&fs->inodes, n,
@@ -94,12 +94,12 @@ void writeback_note_change(struct fs *fs, struct inode *n, struct handle *h, uin
 	if (!n->writeback.unsent_ns)
 		n->writeback.unsent_ns = n->writeback.written_ns;
 	held_save_note_change(n);
-	writeback_forgive(fs, n);
+	writeback_clear_failure(fs, n);
 	become_dirty(fs, n);
 	KEEP(fs, file_written, fs, n);
 }
 
-void writeback_note_cut(struct inode *n, bool appends)
+void writeback_note_truncation(struct inode *n, bool appends)
 {
 	if (!appends && !n->writeback.save.emptied_ns)
 		n->writeback.save.emptied_ns = clock_mono_ns();
@@ -185,7 +185,7 @@ void writeback_release(struct fs *fs, struct handle *h)
 	n->open.writers -= h->writes;
 	h->writes = false;
 	pthread_mutex_unlock(&n->file.lock);
-	if (writes_back && held && held_save_in_loop(fs, h))
+	if (writes_back && held && held_save_detect_loop(fs, h))
 		writeback_deferred(fs, n);
 	else if (writes_back)
 		writeback_background(fs, n);

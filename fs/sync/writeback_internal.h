@@ -13,7 +13,7 @@ void writeback_note_error(struct inode *n, int error, enum loss_reason reason);
 bool writeback_is_sent_again(struct fs *fs, const struct inode *n);
 /* Returns whether the changes may be retried even after their last close has failed: the error must
  * be transient, and they must be appends that would overwrite nothing. */
-bool writeback_may_land_late(struct fs *fs, const struct inode *n);
+bool writeback_may_retry_closed(struct fs *fs, const struct inode *n);
 /* Schedules a retry by the idle timer, with a backoff. Only the first failure is logged. */
 void writeback_retry_later(struct fs *fs, struct inode *n, int error);
 /* Call this after each state change. It makes a file with pending changes dirty, resets one with

@@ -21,21 +21,21 @@ static void each_dirty(struct fs *fs, void (*visit)(struct fs *fs, struct inode 
 }
 
 /* Returns whether the save is safe to commit: it only appends, or was closed without error. */
-static bool is_whole(const struct request *rq)
+static bool is_complete_save(const struct request *rq)
 {
 	const struct inode *n = rq->inode;
 
 	return writeback_only_appends(n) || (!n->open.writers && !writeback_has_failed(n));
 }
 
-static void send_if_whole(struct fs *fs, struct inode *n)
+static void send_if_complete(struct fs *fs, struct inode *n)
 {
-	writeback_background_if(fs, n, is_whole);
+	writeback_background_if(fs, n, is_complete_save);
 }
 
-void writeback_send_whole(struct fs *fs)
+void writeback_send_complete(struct fs *fs)
 {
-	each_dirty(fs, send_if_whole);
+	each_dirty(fs, send_if_complete);
 }
 
 /* Logs what becomes of the file's pending changes. The caller holds n->file.lock. */

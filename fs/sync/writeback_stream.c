@@ -118,7 +118,7 @@ static bool erases_nothing(struct fs *fs, const struct inode *n)
 
 /* --- After an error --- */
 
-bool writeback_may_land_late(struct fs *fs, const struct inode *n)
+bool writeback_may_retry_closed(struct fs *fs, const struct inode *n)
 {
 	const struct writeback_save *save = &n->writeback.save;
 	bool passes = save->error == -ENOSPC || save->error == -ETIMEDOUT ||
@@ -134,7 +134,7 @@ bool writeback_is_sent_again(struct fs *fs, const struct inode *n)
 	bool locked = writeback_lease(n) || writeback_sent_lease(n);
 
 	/* After a timeout, only a lock rules out that other machines have written meanwhile. */
-	return writeback_may_land_late(fs, n) ||
+	return writeback_may_retry_closed(fs, n) ||
 	       (writeback_is_stream(n) && (error == -ENOSPC || (error == -ETIMEDOUT && locked)));
 }
 
@@ -187,14 +187,14 @@ static bool awaits_retry(const struct request *rq)
 }
 
 /* An unlock is waiting for this file, so a failed writeback is retried sooner than usual. */
-void writeback_hurry(struct fs *fs, struct inode *n)
+void writeback_expedite(struct fs *fs, struct inode *n)
 {
 	const struct inode_writeback *w = &n->writeback;
 
 	pthread_mutex_lock(&n->file.lock);
 	if (w->state == WRITEBACK_RETRY && w->save.error == -ENOSPC && !n->open.writers)
 		writeback_drop_for_unlock(fs, n); /* A full store must not hold the lock forever. */
-	writeback_age(fs, n);
+	writeback_tick(fs, n);
 	bool due =
 		w->state == WRITEBACK_RETRY && clock_mono_ns() - w->unsent_ns >= HURRIED_RETRY_NS;
 	pthread_mutex_unlock(&n->file.lock);
@@ -214,7 +214,7 @@ static bool becomes_stream(const struct inode *n, int64_t now_ns)
 	       now_ns - (emptied_ns ? emptied_ns : h->opened_ns) >= EMPTIED_NS;
 }
 
-void writeback_age(struct fs *fs, struct inode *n)
+void writeback_tick(struct fs *fs, struct inode *n)
 {
 	struct inode_writeback *w = &n->writeback;
 

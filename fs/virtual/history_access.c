@@ -46,7 +46,7 @@ void past_reader_done(struct past_reader *p)
 	*p = (struct past_reader){0};
 }
 
-void past_enter(struct request *rq, request_step *next)
+void past_dispatch(struct request *rq, request_step *next)
 {
 	if (rq->uid == 0)
 		next(rq, store_readable(rq->fs->store));
@@ -55,7 +55,7 @@ void past_enter(struct request *rq, request_step *next)
 }
 
 /* Returns whether the record's mode bits and ACL grant the reader the access `want`. */
-static bool past_permits(const struct check *c, const struct record *r, unsigned want)
+static bool record_permits(const struct check *c, const struct record *r, unsigned want)
 {
 	const struct past_reader *p = c->reader;
 	struct acl_guard g = {.uid = r->uid, .gid = r->gid, .mode = r->mode};
@@ -66,35 +66,35 @@ static bool past_permits(const struct check *c, const struct record *r, unsigned
 }
 
 /* Counts record reads against the check's limit. Returns false once the limit is reached. */
-static bool past_charge(struct check *c, size_t reads)
+static bool charge_reads(struct check *c, size_t reads)
 {
 	c->reader->reads += reads;
 	return c->reader->reads < c->reads_end;
 }
 
-static int past_record(struct check *c, struct span key, uint64_t rev, struct record *out)
+static int read_old_record(struct check *c, struct span key, uint64_t rev, struct record *out)
 {
-	return past_charge(c, 1) ? mvcc_get(c->reader->m, key, rev, out) : -EACCES;
+	return charge_reads(c, 1) ? mvcc_get(c->reader->m, key, rev, out) : -EACCES;
 }
 
 /* --- Tracing an inode through renames --- */
 
 /* Finds a revision after `rev` at which the file was moved away from the key, or deleted. */
-static int past_departure(struct check *c, struct span key, uint64_t rev, uint64_t ino,
-			  struct mvcc_version *out)
+static int find_move_or_delete(struct check *c, struct span key, uint64_t rev, uint64_t ino,
+			       struct mvcc_version *out)
 {
 	struct mvcc_version *v = NULL;
 	size_t low = 0, count = 0;
 	int error = mvcc_history(c->reader->m, key, &v, &count);
 	size_t high = count;
 
-	past_charge(c, 1 + count / VERSIONS_PER_READ);
+	charge_reads(c, 1 + count / VERSIONS_PER_READ);
 	/* Binary search: the key holds the file in version `low`, but not in version `high`. */
 	while (!error && low + 1 < high) {
 		size_t middle = (low + high) / 2;
 		struct record r = {0};
 		if (v[middle].rev.main > rev && !v[middle].tombstone)
-			error = past_record(c, key, v[middle].rev.main, &r);
+			error = read_old_record(c, key, v[middle].rev.main, &r);
 		if (v[middle].rev.main <= rev || r.ino == ino)
 			low = middle;
 		else
@@ -131,8 +131,8 @@ static void past_search_event(void *ctx, const struct mvcc_event *e)
  * record before that change. Writes the new key to `out`, or nothing if the file was deleted. For a
  * rename, two events suffice. For an exchange or a hard-linked file, all events of that revision
  * are searched. */
-static int past_successor(struct check *c, const struct record *last,
-			  const struct mvcc_version *departure, struct writer *out)
+static int find_rename_target(struct check *c, const struct record *last,
+			      const struct mvcc_version *departure, struct writer *out)
 {
 	struct search s = {.ino = last->ino, .rev = departure->rev.main};
 	struct rev from = departure->rev;
@@ -142,7 +142,7 @@ static int past_successor(struct check *c, const struct record *last,
 	from = (struct rev){s.rev, 0};
 	for (uint32_t batch = EVENTS_PER_READ;
 	     !error && anywhere && !s.key.size && from.main == s.rev; batch = EVENTS_BATCH) {
-		bool may = past_charge(c, batch / EVENTS_PER_READ);
+		bool may = charge_reads(c, batch / EVENTS_PER_READ);
 		error = may ? mvcc_events(c->reader->m, &from, batch, past_search_event, &s)
 			    : -EACCES;
 	}
@@ -152,7 +152,8 @@ static int past_successor(struct check *c, const struct record *last,
 
 /* Traces a deleted inode through its renames. Sets *last to its last record, and *rev to the last
  * revision that had it. The caller frees *last, even after an error. */
-static int past_last(struct check *c, const struct record *then, uint64_t *rev, struct record *last)
+static int find_last_record(struct check *c, const struct record *then, uint64_t *rev,
+			    struct record *last)
 {
 	struct writer key = {0};
 	int error;
@@ -162,12 +163,12 @@ static int past_last(struct check *c, const struct record *then, uint64_t *rev, 
 		struct span at = {key.data, key.size};
 		struct mvcc_version departure = {0};
 		record_done(last);
-		error = past_departure(c, at, *rev, then->ino, &departure);
+		error = find_move_or_delete(c, at, *rev, then->ino, &departure);
 		if (!error)
-			error = past_record(c, at, departure.rev.main - 1, last);
+			error = read_old_record(c, at, departure.rev.main - 1, last);
 		writer_free(&key);
 		if (!error)
-			error = past_successor(c, last, &departure, &key);
+			error = find_rename_target(c, last, &departure, &key);
 		*rev = departure.rev.main;
 	} while (!error && key.size);
 	writer_free(&key);
@@ -177,7 +178,7 @@ static int past_last(struct check *c, const struct record *then, uint64_t *rev, 
 
 /* --- The access rules --- */
 
-static int past_ancestors(struct check *c, struct span key, uint64_t rev);
+static int check_ancestors(struct check *c, struct span key, uint64_t rev);
 
 /* Returns whether the reader has the access `want` to a key in the current tree. Ancestors shared
  * with the previous key are not checked again, so a moved tree is checked only once. */
@@ -193,14 +194,15 @@ static bool past_current_path(struct check *c, struct span key, uint64_t ino, un
 	for (; may && i < key.size; i++) {
 		if (at[i] != '/')
 			continue;
-		may = past_record(c, (struct span){at, i}, 0, &r) == 0 && past_permits(c, &r, X_OK);
+		may = read_old_record(c, (struct span){at, i}, 0, &r) == 0 &&
+		      record_permits(c, &r, X_OK);
 		record_done(&r);
 	}
 	if (!may)
 		return false;
 	memcpy(c->passed, at, key.size);
 	c->passed_size = key.size;
-	may = past_record(c, key, 0, &r) == 0 && r.ino == ino && past_permits(c, &r, want);
+	may = read_old_record(c, key, 0, &r) == 0 && r.ino == ino && record_permits(c, &r, want);
 	record_done(&r);
 	return may;
 }
@@ -211,11 +213,11 @@ static bool may_access_deleted(struct check *c, const struct record *then, uint6
 			       unsigned want)
 {
 	struct record last = {0};
-	bool may = past_last(c, then, &rev, &last) == 0;
+	bool may = find_last_record(c, then, &rev, &last) == 0;
 
-	may = may && (last.uid == c->reader->user.uid || past_permits(c, &last, want));
+	may = may && (last.uid == c->reader->user.uid || record_permits(c, &last, want));
 	if (may && !span_equal(last.key, then->key)) {
-		may = ++c->nesting <= NESTING_MAX && past_ancestors(c, last.key, rev) == 0;
+		may = ++c->nesting <= NESTING_MAX && check_ancestors(c, last.key, rev) == 0;
 		c->nesting--;
 	}
 	record_done(&last);
@@ -223,14 +225,15 @@ static bool may_access_deleted(struct check *c, const struct record *then, uint6
 }
 
 /* Returns whether the reader has the access `want` to an inode that was moved or deleted. */
-static bool past_elsewhere(struct check *c, const struct record *then, uint64_t rev, unsigned want)
+static bool may_access_moved(struct check *c, const struct record *then, uint64_t rev,
+			     unsigned want)
 {
 	struct mvcc_list names = {0};
 	bool may = false;
 
 	if (mvcc_names_of(c->reader->m, then->ino, &names) != 0)
 		return may_access_deleted(c, then, rev, want);
-	past_charge(c, names.count);
+	charge_reads(c, names.count);
 	for (size_t i = 0; !may && i < names.count; i++)
 		may = past_current_path(
 			c, (struct span){names.names[i].name, strlen(names.names[i].name)},
@@ -240,18 +243,18 @@ static bool past_elsewhere(struct check *c, const struct record *then, uint64_t 
 }
 
 /* Checks the access `want` to a directory, both at revision `rev` and now. */
-static int past_directory(struct check *c, struct span key, uint64_t rev, unsigned want)
+static int check_directory(struct check *c, struct span key, uint64_t rev, unsigned want)
 {
 	struct record then = {0}, now = {0};
-	int error = past_record(c, key, rev, &then);
+	int error = read_old_record(c, key, rev, &then);
 
-	if (!error && !past_permits(c, &then, want))
+	if (!error && !record_permits(c, &then, want))
 		error = -EACCES;
-	if (!error && (error = past_record(c, key, 0, &now)) == -ENOENT)
+	if (!error && (error = read_old_record(c, key, 0, &now)) == -ENOENT)
 		error = 0;
-	if (!error && S_ISDIR(now.mode) && !past_permits(c, &now, want))
+	if (!error && S_ISDIR(now.mode) && !record_permits(c, &now, want))
 		error = -EACCES;
-	if (!error && now.ino != then.ino && !past_elsewhere(c, &then, rev, want))
+	if (!error && now.ino != then.ino && !may_access_moved(c, &then, rev, want))
 		error = -EACCES;
 	record_done(&then);
 	record_done(&now);
@@ -259,41 +262,41 @@ static int past_directory(struct check *c, struct span key, uint64_t rev, unsign
 }
 
 /* Checks that the reader may search all ancestors of the key. */
-static int past_ancestors(struct check *c, struct span key, uint64_t rev)
+static int check_ancestors(struct check *c, struct span key, uint64_t rev)
 {
 	const char *at = key.data;
-	int error = key.size ? past_directory(c, (struct span){at, 0}, rev, X_OK) : 0;
+	int error = key.size ? check_directory(c, (struct span){at, 0}, rev, X_OK) : 0;
 
 	for (size_t i = 0; !error && i < key.size; i++)
 		if (at[i] == '/')
-			error = past_directory(c, (struct span){at, i}, rev, X_OK);
+			error = check_directory(c, (struct span){at, i}, rev, X_OK);
 	return error;
 }
 
 /* Returns whether the current permissions allow `want` on the old version `then`. The file now at
  * its path decides, if it is the same inode or has the same owner and type (editors save by
  * replacing). Otherwise only the old owner passes. A moved or deleted inode must allow it too. */
-static bool past_today(struct check *c, const struct record *then, uint64_t rev, unsigned want)
+static bool may_access_now(struct check *c, const struct record *then, uint64_t rev, unsigned want)
 {
 	struct record now = {0};
-	int error = past_record(c, then->key, 0, &now);
+	int error = read_old_record(c, then->key, 0, &now);
 	bool same = !error && now.ino == then->ino;
 	bool alike = !error && now.uid == then->uid && (now.mode & S_IFMT) == (then->mode & S_IFMT);
-	bool may = same || alike ? past_permits(c, &now, want) : then->uid == c->reader->user.uid;
+	bool may = same || alike ? record_permits(c, &now, want) : then->uid == c->reader->user.uid;
 
 	record_done(&now);
-	return may && (same || past_elsewhere(c, then, rev, want));
+	return may && (same || may_access_moved(c, then, rev, want));
 }
 
 /* The kernel opens a device node without asking the daemon, by the old permissions. So a LOOKUP
  * succeeds only if the current permissions allow all that the old ones do. */
-static bool past_device(struct check *c, const struct record *r, uint64_t rev)
+static bool may_look_up_device(struct check *c, const struct record *r, uint64_t rev)
 {
 	if (!S_ISCHR(r->mode) && !S_ISBLK(r->mode))
 		return true;
 	for (unsigned want = R_OK; want >= W_OK; want >>= 1)
-		if ((c->reader->user.more_groups || past_permits(c, r, want)) &&
-		    !past_today(c, r, rev, want))
+		if ((c->reader->user.more_groups || record_permits(c, r, want)) &&
+		    !may_access_now(c, r, rev, want))
 			return false;
 	return true;
 }
@@ -310,8 +313,9 @@ static bool past_allows(struct check *c, const struct record *r, uint64_t rev, u
 	if (want & X_OK && r->mode != mode_without_privileges(r->mode))
 		return false;
 	if (!rev)
-		return past_permits(c, r, want);
-	return past_permits(c, r, want) && past_today(c, r, rev, want) && past_device(c, r, rev);
+		return record_permits(c, r, want);
+	return record_permits(c, r, want) && may_access_now(c, r, rev, want) &&
+	       may_look_up_device(c, r, rev);
 }
 
 int past_read(struct past_reader *p, struct span key, uint64_t rev, unsigned want,
@@ -319,10 +323,10 @@ int past_read(struct past_reader *p, struct span key, uint64_t rev, unsigned wan
 {
 	struct check c = {.reader = p, .reads_end = p->reads + PAST_READS_MAX};
 	struct record r = {0};
-	int error = rev ? past_ancestors(&c, key, rev) : 0;
+	int error = rev ? check_ancestors(&c, key, rev) : 0;
 
 	if (!error)
-		error = past_record(&c, key, rev, &r);
+		error = read_old_record(&c, key, rev, &r);
 	if (!error && !past_allows(&c, &r, rev, want))
 		error = -EACCES;
 	if (error)
@@ -345,19 +349,19 @@ int past_get(const struct request *rq, struct span key, uint64_t rev, unsigned w
 
 /* Checks access to a directory at `rev`. If `rev` is compacted, the directory at the compact
  * revision is checked instead, unless it was created after `rev`. */
-static bool past_lists(struct check *c, struct span dir, uint64_t rev, uint64_t compact_rev,
-		       unsigned want)
+static bool past_may_list(struct check *c, struct span dir, uint64_t rev, uint64_t compact_rev,
+			  unsigned want)
 {
 	struct record r = {0};
 	bool may = rev >= compact_rev ||
-		   (past_record(c, dir, compact_rev, &r) == 0 && r.created.main <= rev);
+		   (read_old_record(c, dir, compact_rev, &r) == 0 && r.created.main <= rev);
 
 	record_done(&r);
 	rev = rev > compact_rev ? rev : compact_rev;
-	return may && past_ancestors(c, dir, rev) == 0 && past_directory(c, dir, rev, want) == 0;
+	return may && check_ancestors(c, dir, rev) == 0 && check_directory(c, dir, rev, want) == 0;
 }
 
-bool past_names(struct past_reader *p, struct span key, uint64_t rev, unsigned want)
+bool past_may_see_name(struct past_reader *p, struct span key, uint64_t rev, unsigned want)
 {
 	const char *slash = key.size ? memrchr(key.data, '/', key.size) : NULL;
 	struct span dir = {key.data, slash ? (size_t)(slash - (const char *)key.data) : 0};
@@ -368,8 +372,8 @@ bool past_names(struct past_reader *p, struct span key, uint64_t rev, unsigned w
 	do {
 		struct check c = {.reader = p, .reads_end = p->reads + PAST_READS_MAX};
 		compact_rev = mvcc_compact_revision(p->m);
-		may = past_lists(&c, dir, rev, compact_rev, want);
-		if (!past_charge(&c, 0))
+		may = past_may_list(&c, dir, rev, compact_rev, want);
+		if (!charge_reads(&c, 0))
 			break; /* The read limit caused the denial. */
 	} while (!may && mvcc_compact_revision(p->m) != compact_rev);
 	return may;

@@ -41,7 +41,7 @@ void past_reader_done(struct past_reader *p);
 /* Calls `next` on a thread that may run the permission checks for old revisions. Root needs no
  * check, and continues at once. Other users pass a read barrier, so that remote permission changes
  * count (offload_read). */
-void past_enter(struct request *rq, request_step *next);
+void past_dispatch(struct request *rq, request_step *next);
 /* Does mvcc_get with a permission check, for a reader other than root. `want` has bits as for
  * access(2), or is 0 to read only attributes. Returns -EACCES if access is denied. With `rev` 0
  * (the present), the ancestors are left to the kernel's check. */
@@ -53,6 +53,6 @@ int past_get(const struct request *rq, struct span key, uint64_t rev, unsigned w
 	     struct record *out);
 /* Returns whether a reader other than root may access the parent directory of `key` at `rev`.
  * `want` is R_OK to learn the name, or X_OK if the reader knows the name already. */
-bool past_names(struct past_reader *p, struct span key, uint64_t rev, unsigned want);
+bool past_may_see_name(struct past_reader *p, struct span key, uint64_t rev, unsigned want);
 
 #endif

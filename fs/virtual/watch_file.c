@@ -150,7 +150,7 @@ void watch_file_open(struct request *rq)
 	if ((rq->file.flags & O_ACCMODE) != O_RDONLY || (rq->file.flags & O_TRUNC))
 		request_reply(rq, -EROFS);
 	else if (rq->inode->virt.rev)
-		past_enter(rq, open_now);
+		past_dispatch(rq, open_now);
 	else
 		offload_read(rq, open_now);
 }

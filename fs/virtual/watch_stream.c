@@ -103,7 +103,7 @@ static bool rev_less(struct rev a, struct rev b)
 	return a.main < b.main || (a.main == b.main && a.sub < b.sub);
 }
 
-size_t stream_cut(const char *lines, size_t left, size_t size)
+size_t stream_read_size(const char *lines, size_t left, size_t size)
 {
 	/* The kernel splits a large read(2) into several READ requests. After a full reply it sends
 	 * the next request, which would block. So a reply to a large READ is at least one byte
@@ -227,7 +227,7 @@ static struct stream_position position_of(const struct stream *s)
 static void stream_reply_lines(struct stream *s, struct request *rq, size_t size)
 {
 	const char *lines = (const char *)s->lines.out.data + s->taken;
-	size_t count = stream_cut(lines, s->lines.out.size - s->taken, size);
+	size_t count = stream_read_size(lines, s->lines.out.size - s->taken, size);
 	const struct stream_position before = position_of(s);
 
 	s->taken += count;
@@ -281,7 +281,7 @@ static void answer_waiting(struct stream *s)
 }
 
 /* Returns whether a reader or poller is waiting while the stream still has history to scan. */
-static bool unfinished(const struct stream *s)
+static bool has_waiter_and_backlog(const struct stream *s)
 {
 	return s->behind && !s->error && !has_lines(s) && (s->waiting || s->poll);
 }
@@ -301,7 +301,7 @@ static uint64_t stream_serve(struct stream *s)
 		due = s->poll;
 		s->poll = NULL;
 	}
-	bool again = unfinished(s);
+	bool again = has_waiter_and_backlog(s);
 	uint64_t reads = s->reader.reads;
 	pthread_mutex_unlock(&s->lock);
 	if (due) {
@@ -500,7 +500,7 @@ static int streams_add(struct streams *t, struct stream *s, bool admitted)
 static bool stream_may_see(struct stream *s, struct span key, uint64_t rev)
 {
 	bool named = !s->watcher.below && span_equal(key, s->watcher.key);
-	bool may = past_names(&s->reader, key, rev, named ? X_OK : R_OK);
+	bool may = past_may_see_name(&s->reader, key, rev, named ? X_OK : R_OK);
 
 	s->lines.paused = s->reader.reads >= TURN_READS; /* The user's turn is used up. */
 	return may;
@@ -611,7 +611,7 @@ static void waiter_park(struct stream *s, struct waiter *w)
 
 	/* The metrics record the read now, because waiting for events is not latency. */
 	request_record_reply(w->rq, 0);
-	w->rq->impatient = true; /* Any caught signal interrupts the read. */
+	w->rq->no_signal_grace = true; /* Any caught signal interrupts the read. */
 	while (*at)
 		at = &(*at)->next;
 	*at = w;
@@ -634,7 +634,7 @@ void stream_read(struct stream *s, struct request *rq, size_t size, bool wait)
 		waiter_park(s, w);
 	else
 		waiter_reply(s, w, -EAGAIN);
-	bool again = unfinished(s);
+	bool again = has_waiter_and_backlog(s);
 	pthread_mutex_unlock(&s->lock);
 	if (again)
 		stream_schedule(s);
@@ -654,7 +654,7 @@ unsigned stream_poll(struct stream *s, struct fuse_pollhandle *handle)
 	}
 	if (stream_refill(s))
 		events = POLLIN | POLLRDNORM | (has_lines(s) ? 0 : POLLERR);
-	bool again = unfinished(s);
+	bool again = has_waiter_and_backlog(s);
 	pthread_mutex_unlock(&s->lock);
 	if (again)
 		stream_schedule(s);

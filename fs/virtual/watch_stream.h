@@ -56,6 +56,6 @@ void stream_read(struct stream *s, struct request *rq, size_t size, bool wait);
 unsigned stream_poll(struct stream *s, struct fuse_pollhandle *handle);
 
 /* Returns how many of the `left` bytes a read of `size` gets: whole lines, if possible. */
-size_t stream_cut(const char *lines, size_t left, size_t size);
+size_t stream_read_size(const char *lines, size_t left, size_t size);
 
 #endif

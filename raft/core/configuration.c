@@ -20,7 +20,7 @@ const struct raft_members *raft_members_now(const struct raft *r)
 	return &r->configurations[r->configurations_count - 1].members;
 }
 
-static uint64_t index_now(const struct raft *r)
+static uint64_t configuration_index(const struct raft *r)
 {
 	return r->configurations[r->configurations_count - 1].index;
 }
@@ -97,7 +97,7 @@ static void derive_progress(struct raft *r)
 void configuration_dismiss(struct raft *r)
 {
 	const uint64_t known_by_ms = (uint64_t)DEPARTURE_ELECTIONS_MAX * r->election_ms,
-		       index = index_now(r);
+		       index = configuration_index(r);
 	uint32_t kept = 0;
 	for (uint32_t i = 0; i < r->members_count; i++) {
 		const struct progress *p = &r->members[i];
@@ -149,7 +149,7 @@ void configuration_begin(struct raft *r, uint64_t index, const struct raft_membe
 void configuration_push(struct raft *r, uint64_t index, const struct raft_members *m)
 {
 	ASSERT(index == r->log.last);
-	ASSERT(index > index_now(r));
+	ASSERT(index > configuration_index(r));
 	push_configuration(r, index, m);
 	derive_progress(r);
 }
@@ -157,9 +157,9 @@ void configuration_push(struct raft *r, uint64_t index, const struct raft_member
 void configuration_truncate(struct raft *r, uint64_t from)
 {
 	ASSERT(r->configurations[0].index < from);
-	if (index_now(r) < from)
+	if (configuration_index(r) < from)
 		return;
-	while (index_now(r) >= from)
+	while (configuration_index(r) >= from)
 		writer_free(&r->configurations[--r->configurations_count].context);
 	derive_progress(r);
 }
@@ -187,7 +187,7 @@ static uint32_t voters_count(const struct raft *r, bool outgoing)
 }
 
 /* Returns the highest of `values` that a majority of the new, or the outgoing, voters reaches. */
-static uint64_t reached_by(const struct raft *r, const uint64_t *values, bool outgoing)
+static uint64_t majority_value(const struct raft *r, const uint64_t *values, bool outgoing)
 {
 	uint64_t of[RAFT_MEMBERS_MAX];
 	uint32_t count = 0;
@@ -200,10 +200,10 @@ static uint64_t reached_by(const struct raft *r, const uint64_t *values, bool ou
 
 uint64_t configuration_reached(const struct raft *r, const uint64_t *values)
 {
-	uint64_t reached = reached_by(r, values, false);
+	uint64_t reached = majority_value(r, values, false);
 	if (!members_joint(raft_members_now(r)))
 		return reached;
-	uint64_t outgoing = reached_by(r, values, true);
+	uint64_t outgoing = majority_value(r, values, true);
 	return outgoing < reached ? outgoing : reached;
 }
 
@@ -239,7 +239,7 @@ enum quorum_outcome configuration_outcome(const struct raft *r)
 bool configuration_eligible(const struct raft *r)
 {
 	for (size_t i = 0; i < r->configurations_count; i++)
-		if (members_votes(&r->configurations[i].members, r->id))
+		if (members_has_voter(&r->configurations[i].members, r->id))
 			return true;
 	return false;
 }
@@ -263,18 +263,18 @@ void configuration_append(struct raft *r, const struct raft_members *m)
 
 bool configuration_committed(const struct raft *r)
 {
-	return index_now(r) <= r->commit;
+	return configuration_index(r) <= r->commit;
 }
 
 bool configuration_committed_by(const struct raft *r, uint64_t index)
 {
-	return index_now(r) <= least(r->commit, index);
+	return configuration_index(r) <= least(r->commit, index);
 }
 
 void configuration_leave_joint(struct raft *r)
 {
 	const struct raft_members *now = raft_members_now(r);
-	if (!members_joint(now) || index_now(r) > r->commit)
+	if (!members_joint(now) || configuration_index(r) > r->commit)
 		return;
 	struct raft_members next = *now;
 	next.outgoing_count = 0;
@@ -283,12 +283,12 @@ void configuration_leave_joint(struct raft *r)
 
 bool configuration_left_out(const struct raft *r)
 {
-	return !core_votes(r) && index_now(r) <= r->commit;
+	return !core_is_voter(r) && configuration_index(r) <= r->commit;
 }
 
 static bool caught_up(const struct raft *r, const struct progress *p)
 {
-	return p->state == PROGRESS_REPLICATE && core_recent(r, p) &&
+	return p->state == PROGRESS_REPLICATE && core_replied_recently(r, p) &&
 	       p->match + RAFT_CAUGHT_UP_ENTRIES >= r->log.last;
 }
 
@@ -298,7 +298,7 @@ static bool promotes_a_laggard(struct raft *r, const struct raft_members *next)
 {
 	const struct raft_members *now = raft_members_now(r);
 	for (uint32_t i = 0; i < next->voters_count; i++)
-		if (members_learns(now, next->voters[i]) &&
+		if (members_has_learner(now, next->voters[i]) &&
 		    !caught_up(r, core_member(r, next->voters[i])))
 			return true;
 	return false;
@@ -309,7 +309,7 @@ int raft_change(struct raft *r, const struct raft_members *next)
 	const struct raft_members *now = raft_members_now(r);
 	if (r->role != RAFT_LEADER || r->transfer_to || !core_term_committed(r))
 		return -EAGAIN;
-	if (members_joint(now) || index_now(r) > r->commit)
+	if (members_joint(now) || configuration_index(r) > r->commit)
 		return -EBUSY;
 	if (members_joint(next) || !members_valid(next) || next->voters_count == 0 ||
 	    members_same(now, next))

@@ -327,14 +327,14 @@ static inline uint64_t greatest(uint64_t a, uint64_t b)
 struct progress *core_member(struct raft *r, uint64_t id);
 /* Returns true if this member is a voter, in the current configuration or in the old half of a
  * joint configuration. */
-bool core_votes(const struct raft *r);
+bool core_is_voter(const struct raft *r);
 /* Returns true if this member is the only voter. */
 bool core_only_voter(const struct raft *r);
 /* Returns true if an entry of the current term is committed. Only then is a leader's commit
  * index up to date (6.4, step 1). */
 bool core_term_committed(const struct raft *r);
 /* Returns true if the member replied to this leader within the last election timeout. */
-bool core_recent(const struct raft *r, const struct progress *p);
+bool core_replied_recently(const struct raft *r, const struct progress *p);
 /* Returns true if the leader must refuse a proposal of this size for lack of buffer space. */
 bool core_log_full(const struct raft *r, uint32_t size);
 
@@ -368,7 +368,7 @@ void core_handle_vote(struct raft *r, const struct raft_message *m);
 void core_handle_vote_reply(struct raft *r, struct progress *p, const struct raft_message *m);
 void core_handle_timeout_now(struct raft *r);
 /* Sends RAFT_TIMEOUT_NOW if `p` is the target of a leadership transfer and has the whole log. */
-void core_transfer_go(struct raft *r, const struct progress *p);
+void core_transfer_if_ready(struct raft *r, const struct progress *p);
 /* Makes a leader that is no longer a voter step down, and tells the best successor to campaign. */
 void core_retire(struct raft *r);
 
@@ -383,7 +383,7 @@ void core_commit_to(struct raft *r, uint64_t commit);
 /* --- replicate.c --- */
 /* Starts a term as leader: resets the replication state of all members, and appends a no-op
  * entry. */
-void core_lead(struct raft *r);
+void core_begin_leading(struct raft *r);
 /* Runs the leader's timers, and steps down if it has lost its quorum or its disk hangs. `slept_ms`
  * is the time since the last tick. */
 void core_leader_tick(struct raft *r, uint64_t slept_ms);
@@ -397,7 +397,7 @@ void core_handle_append_reply(struct raft *r, struct progress *p, const struct r
 /* Detects lost appends, notes a promise not to vote (`promises`), and confirms waiting reads. */
 void core_handle_heartbeat_reply(struct raft *r, struct progress *p, const struct raft_message *m);
 /* Returns the highest log index that the leader knows all members to have stored. */
-uint64_t core_everywhere(const struct raft *r);
+uint64_t core_stored_by_all(const struct raft *r);
 /* Puts a follower into the probe state at index `next`. Its in-flight appends count as lost. */
 void core_probe(struct progress *p, uint64_t next);
 

@@ -120,7 +120,7 @@ static void become_leader(struct raft *r)
 	ASSERT(r->vote == r->id);
 	enter_role(r, RAFT_LEADER, r->id);
 	r->transfer_campaign = false;
-	core_lead(r);
+	core_begin_leading(r);
 }
 
 /* Acts on the votes so far. A won pre-vote starts the real election, and a lost one ends it. */
@@ -241,7 +241,7 @@ void core_handle_timeout_now(struct raft *r)
 		become_candidate(r, true);
 }
 
-void core_transfer_go(struct raft *r, const struct progress *p)
+void core_transfer_if_ready(struct raft *r, const struct progress *p)
 {
 	if (r->transfer_to == p->id && p->match == r->log.last)
 		core_send(r, (struct raft_message){.type = RAFT_TIMEOUT_NOW, .to = p->id});
@@ -253,7 +253,7 @@ static struct progress *best_transferee(struct raft *r)
 	struct progress *best = NULL;
 	for (uint32_t i = 0; i < r->members_count; i++) {
 		struct progress *p = &r->members[i];
-		if (i == r->self || !p->voter || !core_recent(r, p))
+		if (i == r->self || !p->voter || !core_replied_recently(r, p))
 			continue;
 		if (!best || p->match > best->match)
 			best = p;
@@ -273,7 +273,7 @@ int raft_transfer(struct raft *r, uint64_t to)
 	/* Send a heartbeat now, because the reply of the designated new leader shows which entries
 	 * it lacks. */
 	r->heartbeat_wanted = r->flush = true;
-	core_transfer_go(r, p);
+	core_transfer_if_ready(r, p);
 	return 0;
 }
 

@@ -31,19 +31,19 @@ static bool distinct(const uint64_t *ids, uint32_t count)
 	return true;
 }
 
-bool members_votes(const struct raft_members *m, uint64_t id)
+bool members_has_voter(const struct raft_members *m, uint64_t id)
 {
 	return listed(m->voters, m->voters_count, id) || listed(m->outgoing, m->outgoing_count, id);
 }
 
-bool members_learns(const struct raft_members *m, uint64_t id)
+bool members_has_learner(const struct raft_members *m, uint64_t id)
 {
 	return listed(m->learners, m->learners_count, id);
 }
 
 bool raft_members_has(const struct raft_members *m, uint64_t id)
 {
-	return members_votes(m, id) || members_learns(m, id);
+	return members_has_voter(m, id) || members_has_learner(m, id);
 }
 
 static uint32_t add_ids(uint64_t *out, uint32_t count, const uint64_t *ids, uint32_t ids_count)

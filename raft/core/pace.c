@@ -30,7 +30,7 @@ void core_pace_quorum(struct raft *r, const uint64_t *values, uint64_t reached)
 		r->pace.load_ms = r->now_ms + pace_window_ms(r);
 }
 
-void raft_attend(struct raft *r, uint64_t id)
+void raft_expedite(struct raft *r, uint64_t id)
 {
 	struct progress *p = core_member(r, id);
 	if (!p)

@@ -149,7 +149,7 @@ struct progress *core_member(struct raft *r, uint64_t id)
 	return NULL;
 }
 
-bool core_votes(const struct raft *r)
+bool core_is_voter(const struct raft *r)
 {
 	return r->members[r->self].voter || r->members[r->self].outgoing;
 }
@@ -159,10 +159,10 @@ bool core_only_voter(const struct raft *r)
 	for (uint32_t i = 0; i < r->members_count; i++)
 		if (i != r->self && (r->members[i].voter || r->members[i].outgoing))
 			return false;
-	return core_votes(r);
+	return core_is_voter(r);
 }
 
-bool core_recent(const struct raft *r, const struct progress *p)
+bool core_replied_recently(const struct raft *r, const struct progress *p)
 {
 	return r->now_ms - p->heard_ms < r->election_ms;
 }
@@ -375,8 +375,8 @@ void raft_status(const struct raft *r, struct raft_status *out)
 		.log_first = r->log.first,
 		.log_last = r->log.last,
 		.stored = r->stored,
-		.everywhere = r->role == RAFT_LEADER ? core_everywhere(r) : r->everywhere,
-		.learner = !core_votes(r),
+		.everywhere = r->role == RAFT_LEADER ? core_stored_by_all(r) : r->everywhere,
+		.learner = !core_is_voter(r),
 		.joint = members_joint(raft_members_now(r)),
 		.counters = r->counters,
 	};
@@ -391,7 +391,7 @@ void raft_status(const struct raft *r, struct raft_status *out)
 			.match = i == r->self ? r->stored
 				 : leads      ? p->match
 					      : 0,
-			.recent = leads && (i == r->self || core_recent(r, p)),
+			.recent = leads && (i == r->self || core_replied_recently(r, p)),
 			.voter = p->voter || p->outgoing,
 			.snapshot = leads && (p->state == PROGRESS_SNAPSHOT || p->snapshot_asked),
 		};

@@ -8,7 +8,7 @@
 void core_need_snapshot(struct raft *r, struct progress *p)
 {
 	/* Do not send a snapshot to a member that is not responding. */
-	if (!core_recent(r, p))
+	if (!core_replied_recently(r, p))
 		return;
 	core_probe(p, r->log.last + 1);
 	p->state = PROGRESS_SNAPSHOT;

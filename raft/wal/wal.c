@@ -232,7 +232,7 @@ uint64_t wal_bytes(const struct wal *w)
 	return sum;
 }
 
-uint64_t wal_within(const struct wal *w, uint64_t bytes)
+uint64_t wal_first_within(const struct wal *w, uint64_t bytes)
 {
 	uint32_t i = w->segments_count - 1;
 	uint64_t sum = w->segments[i].bytes;

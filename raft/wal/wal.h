@@ -74,7 +74,7 @@ uint64_t wal_base_term(const struct wal *w);
 uint64_t wal_bytes(const struct wal *w);
 /* Finds the newest segments that together take at most `bytes`, and returns the index of their
  * first entry. The last segment always counts, even if it is larger. */
-uint64_t wal_within(const struct wal *w, uint64_t bytes);
+uint64_t wal_first_within(const struct wal *w, uint64_t bytes);
 
 typedef int wal_entry_fn(void *ctx, const struct raft_entry *entry);
 /* Calls `fn` for the entries lo..hi-1 in order, until their data would exceed `bytes_max`. At least

@@ -91,7 +91,7 @@ static void update_wal_metrics(struct wal_writer *t)
 	atomic_store_explicit(&t->syncs, t->wal->syncs, memory_order_relaxed);
 	atomic_store_explicit(&t->first, wal_first(t->wal), memory_order_relaxed);
 	atomic_store_explicit(&t->recent,
-			      wal_within(t->wal, WAL_KEEP_SEGMENTS * t->wal->segment_bytes),
+			      wal_first_within(t->wal, WAL_KEEP_SEGMENTS * t->wal->segment_bytes),
 			      memory_order_relaxed);
 }
 

@@ -20,13 +20,13 @@ static void *time_out(void *ctx)
 	return NULL;
 }
 
-WRAP(void, store_read, struct store *s, struct store_op *op)
+WRAP(void, store_await_readable, struct store *s, struct store_op *op)
 {
 	REQUIRE(timers_count < COUNT(timers), "a few calls need too many barriers");
 	if (cut_off)
 		timers[timers_count++] = task_start(time_out, op);
 	else
-		__real_store_read(s, op);
+		__real_store_await_readable(s, op);
 }
 
 static void stat_in_time(const struct caller *c)

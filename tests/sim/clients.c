@@ -151,7 +151,7 @@ static int barrier(struct client *c)
 	call->op.done = on_done;
 	/* Most reads belong to one endless burst, and the others begin a new one. */
 	call->op.burst_ns = one_in(8) ? machine_mono_ns(c->machine) : 1;
-	store_read(s, &call->op);
+	store_await_readable(s, &call->op);
 	if (call->done_by == fiber_now)
 		happened(HAPPENED_leased_read, c->machine->number, 0, 0);
 	await(call, s);

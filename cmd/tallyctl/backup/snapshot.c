@@ -105,7 +105,7 @@ static int download_begin(struct download *f, const char *path)
 	f->request.flags = 0;
 	f->request.snapshot_id = r->snapshot_id;
 	f->request.from = (struct span){f->from, 0};
-	f->call.only = true; /* No failover: only this node has the snapshot. */
+	f->call.no_failover = true; /* Only this node has the snapshot. */
 	return CTL_DONE;
 }
 

@@ -101,7 +101,7 @@ static int request_member_change(struct ctl *ctl, const struct rpc_request *r, c
 		printf("%s %.*s\n", done, (int)r->key.size, (const char *)r->key.data);
 	}
 	if (r->type == REQUEST_MEMBER_ADD)
-		question_way_back(ctl, "member remove %s", ctl->args[1]);
+		print_undo_hint(ctl, "member remove %s", ctl->args[1]);
 	return CTL_DONE;
 }
 

@@ -308,13 +308,13 @@ static int status_report_failure(struct ctl *ctl, const struct client_call *call
 /* Prints the status, with the mirrors that `endpoint` knows. */
 static int status_print(struct ctl *ctl, int endpoint, const struct overview *v)
 {
-	struct client_call call = {.endpoint = endpoint, .only = true};
+	struct client_call call = {.endpoint = endpoint, .no_failover = true};
 	struct inventory mirrors;
 	char verdict[128];
 	const bool down = status_verdict(v, verdict, sizeof(verdict)) == COLOUR_RED;
 	int status = down ? CTL_NO_ANSWER : CTL_DONE;
 
-	if (!inventory_take(ctl, &call, &mirrors))
+	if (!inventory_fetch(ctl, &call, &mirrors))
 		inventory_done(&mirrors); /* Empties the list: the status is printed without it. */
 	client_call_done(&call);
 	if (!ctl->options->json)

@@ -18,7 +18,7 @@ static void call_all_endpoints(struct ctl *ctl, struct client_call *calls, uint8
 	unsigned done = 0;
 
 	for (unsigned i = 0; i < count; i++) {
-		calls[i] = (struct client_call){.endpoint = (int)i, .only = true};
+		calls[i] = (struct client_call){.endpoint = (int)i, .no_failover = true};
 		/* This cannot fail: there are fewer endpoints than CLIENT_CALLS_MAX. */
 		client_submit(ctl->client, &calls[i], &r);
 	}

@@ -102,7 +102,7 @@ void copy_files_free(struct copy_files *l)
 	*l = (struct copy_files){0};
 }
 
-void copy_files_tell(const struct copy_files *l, const char *what)
+void copy_files_report(const struct copy_files *l, const char *what)
 {
 	for (size_t i = 0; i < MIN(l->count, TOLD_MAX); i++)
 		ctl_message("%.300s: %s", l->items[i].path, what);

@@ -287,7 +287,7 @@ static int set_attributes(const struct target *t, const struct copy_file *f, con
 }
 
 /* Returns the directory `f` without the access that the mode `old` denies to other users. */
-static struct copy_file narrowed(const struct copy_file *f, uint32_t old)
+static struct copy_file with_narrowed_mode(const struct copy_file *f, uint32_t old)
 {
 	struct copy_file narrow = *f;
 
@@ -298,12 +298,14 @@ static struct copy_file narrowed(const struct copy_file *f, uint32_t old)
 
 /* Gives a directory its final mode. write_new has only removed permissions from it so far, so that
  * intermediate mode is the one to expect when checking for local edits. */
-static int widen(const struct install *in, const struct target *t, const struct copy_file *f)
+static int set_final_mode(const struct install *in, const struct target *t,
+			  const struct copy_file *f)
 {
 	(void)in;
 	if (!S_ISDIR(f->mode) || !S_ISDIR(t->st.st_mode) || copy_mode(t->st.st_mode) == f->mode)
 		return 0;
-	const struct copy_file narrow = narrowed(f, t->seen ? t->seen->mode : t->st.st_mode);
+	const struct copy_file narrow =
+		with_narrowed_mode(f, t->seen ? t->seen->mode : t->st.st_mode);
 	struct target expected = *t;
 	expected.seen = t->seen ? &narrow : NULL;
 	return set_attributes(&expected, f, expected.name);
@@ -351,7 +353,7 @@ static int write_new(const struct install *in, const struct target *t, const str
 	if (!f->mode)
 		return 0;
 	if (S_ISDIR(t->st.st_mode) && S_ISDIR(f->mode)) {
-		const struct copy_file narrow = narrowed(f, t->st.st_mode);
+		const struct copy_file narrow = with_narrowed_mode(f, t->st.st_mode);
 		return set_attributes(t, &narrow, t->name);
 	}
 	/* A rollback (`back`) has already tried and failed to remove this directory. */
@@ -480,7 +482,7 @@ int copy_install(const struct copy *c, const struct copy_files *changes,
 		install_each(&in, PARENTS_LAST, remove_old);
 		install_each(&in, PARENTS_FIRST, rename_written);
 	}
-	install_each(&in, PARENTS_LAST, widen);
+	install_each(&in, PARENTS_LAST, set_final_mode);
 	free(in.written);
 	return in.error;
 }

@@ -45,8 +45,8 @@ static bool run_command(const struct copy_runner *r, struct error *why)
 	return ran;
 }
 
-static bool ask(const char *unit, const char *name, char out[SERVICE_VALUE_BYTES],
-		struct error *why)
+static bool get_unit_property(const char *unit, const char *name, char out[SERVICE_VALUE_BYTES],
+			      struct error *why)
 {
 	return service_property(unit, name, out) ||
 	       error_fail(why, false, "cannot ask systemd about %s: %s", unit, out);
@@ -57,7 +57,7 @@ bool copy_select_units(const struct copy_options *o, struct writer *units, struc
 	char state[SERVICE_VALUE_BYTES];
 
 	for (const char *const *unit = o->reloads; *unit; unit++) {
-		if (!ask(*unit, "ActiveState", state, why))
+		if (!get_unit_property(*unit, "ActiveState", state, why))
 			return false;
 		if (strcmp(state, "inactive") != 0 && strcmp(state, "deactivating") != 0)
 			writer_raw(units, *unit, strlen(*unit) + 1);
@@ -69,7 +69,7 @@ static bool reload_unit(const struct copy_runner *r, const char *unit, struct er
 {
 	char state[SERVICE_VALUE_BYTES], what[320];
 
-	if (!ask(unit, "ActiveState", state, why))
+	if (!get_unit_property(unit, "ActiveState", state, why))
 		return false;
 	/* A unit that is starting may have read the old files, and can't be reloaded yet. */
 	const char *verb = strcmp(state, "activating") == 0 ? "restart" : "reload-or-restart";
@@ -85,7 +85,8 @@ static bool unit_has_survived(const char *unit, const char *invocation, struct e
 {
 	char state[SERVICE_VALUE_BYTES], now[SERVICE_VALUE_BYTES];
 
-	if (!ask(unit, "ActiveState", state, why) || !ask(unit, "InvocationID", now, why))
+	if (!get_unit_property(unit, "ActiveState", state, why) ||
+	    !get_unit_property(unit, "InvocationID", now, why))
 		return false;
 	if ((strcmp(state, "active") == 0 || strcmp(state, "reloading") == 0) &&
 	    strcmp(now, invocation) == 0)
@@ -112,7 +113,7 @@ bool copy_load(const struct copy_runner *r, const struct writer *units, struct e
 	for (size_t i = 0; i < count; i++)
 		loaded &= reload_unit(r, names[i], why);
 	for (size_t i = 0; i < count && loaded; i++)
-		loaded = ask(names[i], "InvocationID", invocations[i], why);
+		loaded = get_unit_property(names[i], "InvocationID", invocations[i], why);
 	if (count == 0 || !loaded)
 		return loaded;
 	ctl_pause(UNIT_SETTLE_MS);

@@ -57,7 +57,7 @@ static const struct option_key keys[] = {
 	{0},
 };
 
-static const char *state_or(const char *otherwise)
+static const char *state_root_or_default(const char *otherwise)
 {
 	const char *given = getenv("TALLYCTL_STATE");
 
@@ -66,19 +66,19 @@ static const char *state_or(const char *otherwise)
 
 const char *copy_state_root(void)
 {
-	return state_or("/var/lib/tallyctl");
+	return state_root_or_default("/var/lib/tallyctl");
 }
 
 const char *copy_options_directory(char out[COPY_FILE_BYTES])
 {
-	snprintf(out, COPY_FILE_BYTES, "%s/copies", state_or(SERVICE_CONF_DIR));
+	snprintf(out, COPY_FILE_BYTES, "%s/copies", state_root_or_default(SERVICE_CONF_DIR));
 	return out;
 }
 
 const char *copy_options_file(const char *id, char out[COPY_FILE_BYTES])
 {
 	snprintf(out, COPY_FILE_BYTES, "%s/copies/%s" COPY_OPTIONS_SUFFIX,
-		 state_or(SERVICE_CONF_DIR), id);
+		 state_root_or_default(SERVICE_CONF_DIR), id);
 	return out;
 }
 
@@ -374,7 +374,7 @@ bool copy_options_write(struct copy_options *o)
 	append(&text, HEADER);
 	copy_options_encode(o, &text);
 	snprintf(temporary, sizeof(temporary), "%s.new", copy_options_file(o->id, file));
-	int error = make_directory(state_or(SERVICE_CONF_DIR), 0755);
+	int error = make_directory(state_root_or_default(SERVICE_CONF_DIR), 0755);
 	if (!error)
 		error = make_directory(copy_options_directory(directory), 0700);
 	if (!error)

@@ -60,7 +60,7 @@ pass_end(struct pass *p, enum copy_outcome outcome, const char *format, ...)
 }
 
 /* Returns true if `error`, from a write to the state directory, is 0. Otherwise ends the pass. */
-static bool pass_stored(struct pass *p, int error)
+static bool pass_check_state_write(struct pass *p, int error)
 {
 	if (error == -ESTALE)
 		return pass_end(p, COPY_CONFLICT, "a local file was edited during the update");
@@ -194,7 +194,7 @@ static bool pass_fetch(struct pass *p)
 }
 
 /* Returns true if the shared files differ from the last good ones, ignoring excluded names. */
-static bool pass_has_news(const struct pass *p)
+static bool pass_shared_files_changed(const struct pass *p)
 {
 	const struct copy_files *good = &p->copy->good, *shared = &p->source.files;
 
@@ -265,7 +265,7 @@ static bool pass_plan(struct pass *p)
 	for (const char *const *top = c->options.paths; *top; top++)
 		if (!pass_check_top(p, *top))
 			return false;
-	p->result->has_news = pass_has_news(p);
+	p->result->has_news = pass_shared_files_changed(p);
 	pass_choose_force(p);
 	return copy_plan_make(c, &p->source, &p->plan, &why) == 0 ||
 	       pass_end(p, COPY_REFUSED, "%s", why.text);
@@ -288,8 +288,8 @@ static void pass_print_conflicts(const struct pass *p)
 		const char *path = p->plan.conflicts.items[i].path;
 		copy_files_add(&lists[!copy_files_find(&p->source.files, path)], path, NULL);
 	}
-	copy_files_tell(&lists[0], why);
-	copy_files_tell(&lists[1], "not in the cluster, so pull --force would remove it");
+	copy_files_report(&lists[0], why);
+	copy_files_report(&lists[1], "not in the cluster, so pull --force would remove it");
 	copy_files_free(&lists[0]);
 	copy_files_free(&lists[1]);
 }
@@ -316,7 +316,7 @@ static bool pass_end_in_conflict(struct pass *p)
 
 /* Decides whether to carry out the plan. It stops at a conflict, at files that have failed before,
  * and if the caller only wants to look. Local edits without a conflict are reported as drift. */
-static bool pass_judge(struct pass *p)
+static bool pass_should_proceed(struct pass *p)
 {
 	const struct copy *c = p->copy;
 	struct copy_pass *r = p->result;
@@ -349,7 +349,7 @@ static bool pass_judge(struct pass *p)
 		       : "; see tallyctl diff ",
 		 built ? "" : c->options.paths[0]);
 	if (!r->quiet)
-		copy_files_tell(edits, "edited here, and not published");
+		copy_files_report(edits, "edited here, and not published");
 	return true;
 }
 
@@ -359,7 +359,7 @@ static bool pass_download(struct pass *p, const struct copy_file *f)
 	char text[COPY_KEY_BYTES];
 	const struct span key = copy_source_key(&p->copy->options, &p->source, f, text);
 	bool done = pass_read(p, diff_download(p->ctl, key, p->source.revision, &bytes)) &&
-		    pass_stored(p, copy_content_put(p->copy, f, &bytes));
+		    pass_check_state_write(p, copy_content_put(p->copy, f, &bytes));
 
 	writer_free(&bytes);
 	return done;
@@ -383,17 +383,18 @@ static bool pass_store_contents(struct pass *p)
 					"%s is too large to back up before it is replaced: move it "
 					"elsewhere",
 					have->path);
-		if ((changes || same) && !pass_stored(p, copy_content_put_local(c, have)))
+		if ((changes || same) &&
+		    !pass_check_state_write(p, copy_content_put_local(c, have)))
 			return false;
 		if (!same && want && copy_has_content(want->mode) && !p->result->only_revert &&
 		    !pass_download(p, want))
 			return false;
 	}
-	return pass_stored(p, copy_content_sync(c));
+	return pass_check_state_write(p, copy_content_sync(c));
 }
 
 /* Checks that the files to replace are still those that the plan has seen. */
-static bool pass_look_again(struct pass *p)
+static bool pass_recheck_files(struct pass *p)
 {
 	struct copy_files now = {0};
 	struct error why;
@@ -430,11 +431,12 @@ static bool pass_prepare(struct pass *p)
 	const bool automatic = c->options.edits == EDITS_REVERT && !p->result->force;
 	if (automatic)
 		copy_replaced_limit(c);
-	if (!pass_stored(p, copy_replaced_keep(c, &p->plan.replaced, automatic)) || !pass_save(p) ||
-	    !pass_stored(p, copy_journal_write(c, &p->plan.before, &p->plan.after)))
+	if (!pass_check_state_write(p, copy_replaced_keep(c, &p->plan.replaced, automatic)) ||
+	    !pass_save(p) ||
+	    !pass_check_state_write(p, copy_journal_write(c, &p->plan.before, &p->plan.after)))
 		return false;
 	copy_install_await(&p->plan.changes);
-	return pass_look_again(p);
+	return pass_recheck_files(p);
 }
 
 /* Runs the user's command and reloads the units. It first notes in the journal that a rollback must
@@ -447,7 +449,7 @@ static bool pass_load(struct pass *p)
 		      pass_end(p, COPY_FAILED, "%s", why.text);
 
 	if (loaded && (c->options.command || p->units.size > 0))
-		loaded = pass_stored(p, copy_journal_note_commands(c, &p->units)) &&
+		loaded = pass_check_state_write(p, copy_journal_note_commands(c, &p->units)) &&
 			 (copy_load(&p->runner, &p->units, &why) || pass_command_failed(p, &why));
 	else
 		p->checks_cluster = false;
@@ -526,7 +528,7 @@ static bool pass_fail(struct pass *p)
 	return status == CTL_DONE;
 }
 
-static void pass_say_installed(const struct pass *p)
+static void pass_print_installed(const struct pass *p)
 {
 	const struct copy_pass *r = p->result;
 	const char *const *paths = p->copy->options.paths;
@@ -544,7 +546,7 @@ static void pass_say_installed(const struct pass *p)
 
 /* Prepares, installs, and commits or rolls back. If nothing is new (!plan.runs), it only saves the
  * state, after the test in a first pass. A failed save or rollback keeps the stored contents. */
-static void pass_act(struct pass *p)
+static void pass_execute_plan(struct pass *p)
 {
 	struct copy *c = p->copy;
 	struct copy_pass *r = p->result;
@@ -562,7 +564,7 @@ static void pass_act(struct pass *p)
 		if (!r->only_revert)
 			copy_forget_rejection(c);
 		r->installed = p->plan.changes.count;
-		pass_say_installed(p);
+		pass_print_installed(p);
 	}
 	copy_content_prune(c);
 }
@@ -577,8 +579,8 @@ static void pass_run(struct pass *p)
 		pass_end(p, COPY_FAILED,
 			 "the rollback in %s can't be finished: check for a full disk",
 			 o->paths[0]);
-	else if (pass_plan(p) && pass_judge(p))
-		pass_act(p);
+	else if (pass_plan(p) && pass_should_proceed(p))
+		pass_execute_plan(p);
 }
 
 static void pass_free(struct pass *p)

@@ -32,8 +32,8 @@ static bool shared_wins(const struct planner *n, const struct copy_file *have)
 }
 
 /* Returns true if `want` applies: it is forced, differs from `base`, or no valid base exists. */
-static bool takes_shared(const struct planner *n, const struct copy_file *have,
-			 const struct copy_file *want)
+static bool should_install_shared(const struct planner *n, const struct copy_file *have,
+				  const struct copy_file *want)
 {
 	return !n->related || shared_wins(n, have) ||
 	       !copy_file_same(want, copy_files_find(&n->copy->base, have->path));
@@ -80,7 +80,8 @@ static void plan_path(const struct planner *n, const struct copy_file *have)
 	const bool edited = differs && (!unedited || !n->related) && (c->origin || have->mode);
 	const bool in_the_way = copy_files_find(&p->in_the_way, path);
 	const bool stays = !in_the_way && copy_files_find(&n->exempt, path);
-	const bool changes = differs && !stays && (in_the_way || takes_shared(n, have, want));
+	const bool changes =
+		differs && !stays && (in_the_way || should_install_shared(n, have, want));
 	const bool wins = !stays && shared_wins(n, have);
 	/* Published but never loaded here. It may be faulty, so a rollback restores `good`. */
 	const bool published =
@@ -103,7 +104,7 @@ static void plan_path(const struct planner *n, const struct copy_file *have)
 
 /* Lists the contents of local directories that a shared file or link replaces. Such a directory
  * must be emptied first, even of its excluded files. */
-static int find_in_the_way(const struct planner *n, struct error *why)
+static int find_obstructing_files(const struct planner *n, struct error *why)
 {
 	struct copy_plan *p = n->plan;
 	int error = 0;
@@ -112,7 +113,7 @@ static int find_in_the_way(const struct planner *n, struct error *why)
 		const struct copy_file *have = &p->have.items[i];
 		const struct copy_file *want = copy_files_find(&n->source->files, have->path);
 		if (S_ISDIR(have->mode) && want && !S_ISDIR(want->mode) &&
-		    takes_shared(n, have, want))
+		    should_install_shared(n, have, want))
 			error = copy_local_scan_all(have->path, &p->in_the_way, why);
 	}
 	copy_files_merge(&p->have, &p->in_the_way);
@@ -124,7 +125,7 @@ static int find_in_the_way(const struct planner *n, struct error *why)
  * or each update would try again to remove them. Unshared files also have a total size limit, if
  * `limits_kept`. `keeps_edits` needs a valid base, or it would hide the conflicts of a first pass
  * or a restore, and the next pass would treat them as ordinary edits. */
-static void find_exempt(struct planner *n)
+static void find_protected_edits(struct planner *n)
 {
 	const struct copy_files *local = &n->plan->have, *shared = &n->source->files;
 	uint64_t bytes_left = n->plan->limits_kept ? COPY_KEPT_BYTES_MAX : UINT64_MAX;
@@ -205,11 +206,11 @@ int copy_plan_make(const struct copy *c, const struct copy_source *s, struct cop
 {
 	struct planner n = {.copy = c, .source = s, .related = c->origin == s->origin, .plan = p};
 
-	find_exempt(&n);
+	find_protected_edits(&n);
 	add_missing(&p->have, &c->good);
 	add_missing(&p->have, &c->base);
 	add_missing(&p->have, &s->files);
-	int error = find_in_the_way(&n, why);
+	int error = find_obstructing_files(&n, why);
 	for (size_t i = 0; i < p->have.count && !error; i++)
 		plan_path(&n, &p->have.items[i]);
 	for (size_t i = 0; i < p->changes.count && !error; i++)

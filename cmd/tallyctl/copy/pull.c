@@ -97,7 +97,7 @@ static void follow_note_change(struct pull_service *f)
 }
 
 /* Takes a fingerprint. Returns true if nobody seems to be in the middle of changing the files. */
-static bool follow_is_at_rest(struct pull_service *f)
+static bool follow_edits_have_settled(struct pull_service *f)
 {
 	const int64_t began_ns = clock_mono_ns();
 	const uint64_t fingerprint = copy_local_fingerprint(&f->options);
@@ -173,7 +173,8 @@ static void follow_revert_in_outage(struct pull_service *f)
 {
 	struct copy c;
 
-	if (clock_mono_ns() < MAX(f->scan_ns, f->revert_ns) || !follow_is_at_rest(f) || !f->dirty)
+	if (clock_mono_ns() < MAX(f->scan_ns, f->revert_ns) || !follow_edits_have_settled(f) ||
+	    !f->dirty)
 		return;
 	f->dirty = false;
 	if (copy_lock(f->loop.copy_id, &c) && !c.options.problem[0])
@@ -199,7 +200,7 @@ static bool follow_pass(struct pull_service *f, struct copy_pass *p)
 	if (settled && c.options.problem[0]) {
 		refuse_for_problem(&c, p);
 	} else if (settled) {
-		const bool at_rest = l->once || follow_is_at_rest(f);
+		const bool at_rest = l->once || follow_edits_have_settled(f);
 		p->keeps_edits = !at_rest;
 		f->dirty &= !(at_rest && p->only_look);
 		copy_pass(l->ctl, &c, p);
@@ -255,7 +256,7 @@ static void follow_idle(struct change_loop *l)
 	if (stamp != f->state_stamp)
 		follow_note_change(f);
 	f->state_stamp = stamp;
-	const bool at_rest = follow_is_at_rest(f);
+	const bool at_rest = follow_edits_have_settled(f);
 	if ((!(at_rest && f->dirty) && clock_mono_ns() < f->look_ns) || !follow_pass(f, &look))
 		return;
 	const bool held = look.outcome == COPY_CONFLICT || look.outcome == COPY_REFUSED;

@@ -249,7 +249,7 @@ static int send_attempt(struct sending *s, bool *stale)
 	const int status = error ? send_refuse(s, "%s: %s", c->directory, strerror(-error))
 				 : send_commit(s, lease, stale);
 	if (status == CTL_REFUSED)
-		copy_end_doubt(c);
+		copy_clear_in_doubt(c);
 	return status;
 }
 
@@ -287,7 +287,7 @@ static int send_record(struct sending *s)
 	copy_files_update(&c->base, &s->edits);
 	copy_files_merge(&c->sent, &s->edits);
 	c->origin = s->source.origin;
-	const int status = copy_end_doubt(c);
+	const int status = copy_clear_in_doubt(c);
 	if (status != CTL_DONE)
 		ctl_message("the edits were published, but this machine could not record that");
 	return status;

@@ -31,7 +31,7 @@ int send_refuse_files(const struct sending *s, struct copy_files *files, const c
 	if (files->count == 0)
 		return CTL_DONE;
 	if (files->count > 1)
-		copy_files_tell(files, what);
+		copy_files_report(files, what);
 	send_refuse(s, "%.200s: %s; %s", files->items[0].path, what, advice);
 	copy_files_free(files);
 	return CTL_REFUSED;
@@ -88,7 +88,7 @@ static bool needs_its_acl(const struct sending *s, const struct copy_file *edit)
 	return copy_local_denied(edit) & (there ? ~there->mode : ACCESSPERMS);
 }
 
-static bool keeps_others_out(const struct copy_file *f)
+static bool denies_other_users(const struct copy_file *f)
 {
 	return !(f->mode & (S_ISDIR(f->mode) ? S_IXOTH : S_IROTH));
 }
@@ -103,7 +103,7 @@ static bool is_new_secret(const struct sending *s, const struct copy_file *edit)
 	    copy_is_top(s->options, edit->path) ||
 	    (there && (there->mode & S_IFMT) == (edit->mode & S_IFMT)))
 		return false;
-	while (edit && !keeps_others_out(edit))
+	while (edit && !denies_other_users(edit))
 		edit = copy_files_parent(&s->local, edit->path);
 	return edit;
 }
@@ -114,15 +114,15 @@ static bool would_be_exposed(const struct sending *s, const struct copy_file *ed
 {
 	bool hidden_here = false;
 
-	if (!edit->mode || keeps_others_out(edit))
+	if (!edit->mode || denies_other_users(edit))
 		return false;
 	while ((edit = copy_files_parent(&s->local, edit->path))) {
 		const struct copy_file *there = copy_files_find(&s->edits, edit->path);
 		if (!there)
 			there = copy_files_find(&s->source.files, edit->path);
-		if (there && keeps_others_out(there))
+		if (there && denies_other_users(there))
 			return false;
-		hidden_here |= keeps_others_out(edit);
+		hidden_here |= denies_other_users(edit);
 	}
 	return hidden_here;
 }
@@ -137,7 +137,7 @@ static bool takes_over_secret(const struct sending *s, const struct copy_file *e
 	struct copy_owners record = s->source.owners;
 	char key[COPY_KEY_BYTES];
 
-	if (!s->request->unattended || !edit->mode || (there && !keeps_others_out(there)))
+	if (!s->request->unattended || !edit->mode || (there && !denies_other_users(there)))
 		return false;
 	copy_owners_apply(&record, send_line_name(s, edit, key), &was);
 	const bool opened = there && edit->mode & ~there->mode & (S_IRWXG | S_IRWXO);

@@ -45,8 +45,8 @@ static bool edit_removes_parent(const struct sending *s, char *path)
 
 /* Adds the keys that no edit replaces to `wanted`. Refuses if an edit removes the directory of such
  * a key, or turns a file that has variants into a directory. */
-static int keep_others(const struct sending *s, const struct listing *shared,
-		       struct listing *wanted)
+static int keep_unedited_keys(const struct sending *s, const struct listing *shared,
+			      struct listing *wanted)
 {
 	struct copy_files in_the_way = {0};
 	char path[COPY_KEY_BYTES];
@@ -211,7 +211,7 @@ int send_commit(struct sending *s, uint64_t lease, bool *stale)
 		status = listing_fetch(s->ctl, update.path, s->source.revision, 0, &variant);
 	}
 	if (status == CTL_DONE)
-		status = keep_others(s, update.shared, &wanted);
+		status = keep_unedited_keys(s, update.shared, &wanted);
 	for (size_t i = 0; i < s->edits.count; i++) {
 		const struct copy_file *edit = &s->edits.items[i];
 		if (edit->mode)

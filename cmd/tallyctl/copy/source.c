@@ -349,7 +349,7 @@ int copy_source_fetch_settled(struct ctl *ctl, struct copy *c, uint64_t revision
 	copy_files_merge(&c->sent, &arrived);
 	copy_files_free(&arrived);
 	/* If the state can't be saved, the next fetch settles the publish again. */
-	copy_end_doubt(c);
+	copy_clear_in_doubt(c);
 	return CTL_DONE;
 }
 

@@ -150,7 +150,7 @@ int copy_save(struct copy *c)
 	return error ? CTL_REFUSED : CTL_DONE;
 }
 
-int copy_end_doubt(struct copy *c)
+int copy_clear_in_doubt(struct copy *c)
 {
 	copy_files_free(&c->in_doubt);
 	c->in_doubt_lease = 0;

@@ -58,7 +58,7 @@ int copy_open_to_read(const char *id, struct copy *out);
 /* Makes the state durable. Writes nothing if it is unchanged. */
 int copy_save(struct copy *c);
 /* Forgets the publish in doubt, whose outcome is now known, and calls copy_save. */
-int copy_end_doubt(struct copy *c);
+int copy_clear_in_doubt(struct copy *c);
 /* Removes the options and the state of a locked copy. The local files stay, and so do the edits
  * that a pass has replaced. */
 int copy_remove(struct copy *c);

@@ -25,7 +25,7 @@ struct covered_check {
 };
 
 /* Adds `name` to the set, and returns whether it was new. */
-static bool is_first(json_t *set, const char *name)
+static bool add_if_new(json_t *set, const char *name)
 {
 	return !json_object_get(set, name) &&
 	       json_object_set_new_nocheck(set, name, json_true()) == 0;
@@ -41,7 +41,7 @@ static bool search_may_continue(struct covered_check *c)
 /* Asks the node, without needing a quorum, whether `key` exists and is no directory. */
 static bool is_shared_file(struct covered_check *c, const char *key)
 {
-	struct client_call call = {.endpoint = 0, .only = true};
+	struct client_call call = {.endpoint = 0, .no_failover = true};
 	const struct rpc_request r = {.type = REQUEST_GET,
 				      .flags = REQUEST_SERIAL | REQUEST_KEYS_ONLY,
 				      .key = {key, strlen(key)}};
@@ -65,7 +65,7 @@ static void check_child_mount(struct covered_check *c, const char *process,
 	if (!rest || !top)
 		return;
 	snprintf(key, sizeof(key), "%s%s%s", top, *top && *rest ? "/" : "", rest);
-	if (!is_first(c->keys, key) || !is_shared_file(c, key))
+	if (!add_if_new(c->keys, key) || !is_shared_file(c, key))
 		return;
 	c->count++;
 	if (strcmp(process, "self") != 0)
@@ -85,7 +85,7 @@ static void check_namespace(struct covered_check *c, const char *process)
 	struct mount_table t;
 
 	snprintf(path, sizeof(path), "/proc/%s/ns/mnt", process);
-	if (readlink(path, name, sizeof(name) - 1) > 0 && !is_first(c->namespaces, name))
+	if (readlink(path, name, sizeof(name) - 1) > 0 && !add_if_new(c->namespaces, name))
 		return;
 	mount_table_read_of(process, &t);
 	const struct mount_entry *end = t.entries + t.count;

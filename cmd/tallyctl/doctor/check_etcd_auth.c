@@ -49,7 +49,7 @@ void check_etcd_auth(struct findings *f, struct ctl *ctl, const struct overview 
 		     const struct node_config *local)
 {
 	const struct rpc_request r = {.type = REQUEST_ETCD_AUTH, .flags = REQUEST_SERIAL};
-	struct client_call call = {.endpoint = 0, .only = true};
+	struct client_call call = {.endpoint = 0, .no_failover = true};
 
 	/* With authentication on, the answer lists each key directory and if others may enter. */
 	if (client_call(ctl->client, &call, &r) == 0 && !call.response.error &&

@@ -57,7 +57,7 @@ void check_watchers(struct findings *f, struct ctl *ctl)
 	unsigned named[WATCHER_FAILED + 1] = {0};
 	struct inventory c;
 
-	if (!inventory_take(ctl, &call, &c))
+	if (!inventory_fetch(ctl, &call, &c))
 		findings_skip(f, "reloads", "the node did not return the machines' reports");
 	for (struct watcher_walk at = {.inventory = &c}; watchers_next_problem(&at);)
 		if (named[at.watcher.outcome]++ < WATCHERS_NAMED_MAX)
@@ -77,13 +77,13 @@ void check_fleet(struct findings *f, struct ctl *ctl)
 	struct client_call call = {.endpoint = 0};
 	unsigned faults = 0;
 	struct inventory c;
-	bool taken = inventory_take(ctl, &call, &c);
+	bool taken = inventory_fetch(ctl, &call, &c);
 
 	/* After a node restart, mirrors look missing until they reconnect, so ask again. */
 	if (taken && has_missing(&c)) {
 		ctl_pause(RECONNECT_MS);
 		inventory_done(&c);
-		taken = inventory_take(ctl, &call, &c);
+		taken = inventory_fetch(ctl, &call, &c);
 	}
 	for (size_t i = 0; taken && i < c.count; i++)
 		if ((fleet_row_is_silent(&c.rows[i]) || c.rows[i].refused) &&

@@ -82,7 +82,7 @@ static void check_answer(struct findings *f, struct span status)
 void check_history(struct findings *f, struct ctl *ctl)
 {
 	const struct rpc_request r = {.type = REQUEST_STATUS, .detail = STATUS_DISK_USAGE};
-	struct client_call call = {.endpoint = 0, .only = true};
+	struct client_call call = {.endpoint = 0, .no_failover = true};
 
 	if (client_call(ctl->client, &call, &r) == 0 && !call.response.error)
 		check_answer(f, call.response.text);

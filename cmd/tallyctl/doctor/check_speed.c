@@ -8,7 +8,7 @@
 #define SLOW_MS 100
 #define SLOW_FACTOR 4
 
-static bool stands_out(uint32_t own_ms, uint32_t other_ms)
+static bool is_much_slower(uint32_t own_ms, uint32_t other_ms)
 {
 	return own_ms >= SLOW_MS && own_ms / SLOW_FACTOR >= other_ms;
 }
@@ -27,8 +27,8 @@ static void check_delays(struct findings *f, const struct overview *v,
 	for (const struct overview_member *o = v->members; o < v->members + v->count; o++) {
 		if (!has_reported(o))
 			continue;
-		timers |= stands_out(m->report.timer_delay_ms, o->report.timer_delay_ms);
-		disk |= stands_out(m->report.disk_delay_ms, o->report.disk_delay_ms);
+		timers |= is_much_slower(m->report.timer_delay_ms, o->report.timer_delay_ms);
+		disk |= is_much_slower(m->report.disk_delay_ms, o->report.disk_delay_ms);
 	}
 	if (timers) {
 		findings_add(f, FINDING_WARNING, "speed",

@@ -87,7 +87,7 @@ static void doctor_report_silent(struct findings *f, const struct client_call *c
 /* Fetches all members' status from the first endpoint, or records a fault and returns false. */
 static bool doctor_ask(struct ctl *ctl, struct findings *f, struct overview *out)
 {
-	struct client_call call = {.endpoint = 0, .only = true};
+	struct client_call call = {.endpoint = 0, .no_failover = true};
 	int error =
 		client_call(ctl->client, &call,
 			    &(struct rpc_request){.type = REQUEST_MEMBER_LIST, .wants_report = 1});
@@ -138,7 +138,7 @@ static bool doctor_fetch(struct ctl *ctl, struct findings *f, struct overview *o
 static void doctor_check_losses(struct ctl *ctl, struct findings *f)
 {
 	const struct rpc_request r = {.type = REQUEST_STATUS, .detail = STATUS_LOSSES};
-	struct client_call call = {.endpoint = 0, .only = true};
+	struct client_call call = {.endpoint = 0, .no_failover = true};
 
 	if (client_call(ctl->client, &call, &r) == 0 && !call.response.error) {
 		check_saves(f, call.response.text, doctor_log());
@@ -151,7 +151,7 @@ static void doctor_check_losses(struct ctl *ctl, struct findings *f)
 /* Returns how many frames the node has refused for their key or their cluster, or 0 if unknown. */
 static uint64_t doctor_count_refused(struct ctl *ctl)
 {
-	struct client_call call = {.endpoint = 0, .only = true};
+	struct client_call call = {.endpoint = 0, .no_failover = true};
 	uint64_t count = 0;
 
 	if (client_call(ctl->client, &call, &(struct rpc_request){.type = REQUEST_STATUS}) == 0)
@@ -190,7 +190,7 @@ static int doctor_finish(struct ctl *ctl, struct findings *f)
 /* Runs the checks for a mirror: a read-only node that doesn't vote, and reports on no members. */
 static int doctor_mirror(struct ctl *ctl, struct findings *f, const struct node_config *config)
 {
-	struct client_call call = {.endpoint = 0, .only = true};
+	struct client_call call = {.endpoint = 0, .no_failover = true};
 	const struct rpc_request r = {.type = REQUEST_STATUS, .detail = STATUS_LOSSES};
 	const bool stopped = doctor_is_stopped(config->data);
 	const bool answers = !stopped && client_call(ctl->client, &call, &r) == 0;

@@ -21,7 +21,7 @@
 #define ONLY_LEASES "nothing was undone: files that belong to a lease stay as they are"
 
 /* Writes the whole path of a key, or the key alone if no mount is known. */
-static struct span undo_shown(const struct ctl *ctl, struct span key, char out[SHOWN_BYTES])
+static struct span undo_display_path(const struct ctl *ctl, struct span key, char out[SHOWN_BYTES])
 {
 	const char *top = ctl->location->mountpoint;
 
@@ -51,7 +51,7 @@ static int undo_review(struct ctl *ctl, struct changes *plan, struct name_change
 	qsort(plan->all, plan->count, sizeof(*plan->all), undo_by_key);
 	for (uint32_t i = 0; i < plan->count; i++) {
 		const struct name_change *c = &plan->all[i];
-		undo_shown(ctl, c->key, shown);
+		undo_display_path(ctl, c->key, shown);
 		if (c->role == ROLE_CONFLICT) {
 			ctl_message("%.300s has changed again since revision %" PRIu64
 				    ": nothing was undone; `tallyctl log -p` shows how",
@@ -136,7 +136,7 @@ static int undo_confirm(const struct ctl *ctl, const struct changes *plan,
 		char shown[SHOWN_BYTES];
 		if (!c->aspects || !S_ISDIR(c->entry[NEW].mode) || S_ISDIR(c->entry[OLD].mode))
 			continue;
-		undo_shown(ctl, c->key, shown);
+		undo_display_path(ctl, c->key, shown);
 		ctl_message("this deletes the directory %.300s: --dry-run lists all changes",
 			    shown);
 		return question_ask(ctl, "Undo revision %" PRIu64 "?", newest->revision[NEW]);
@@ -159,7 +159,7 @@ static int undo_commit(struct ctl *ctl, const struct changes *plan, struct publi
 }
 
 /* Returns the change that the undo makes, which is the opposite of `c`. */
-static struct name_change undo_opposite(const struct name_change *c)
+static struct name_change undo_inverse_change(const struct name_change *c)
 {
 	return (struct name_change){.key = c->key,
 				    .aspects = c->aspects,
@@ -180,9 +180,9 @@ static void undo_print_text(struct ctl *ctl, const struct changes *plan,
 	table_end(&t);
 	for (size_t i = 0; i < plan->count; i++) {
 		const struct name_change *c = &plan->all[i];
-		const struct name_change opposite = undo_opposite(c);
+		const struct name_change opposite = undo_inverse_change(c);
 		if (c->aspects)
-			diff_print_change(&opposite, undo_shown(ctl, c->key, shown));
+			diff_print_change(&opposite, undo_display_path(ctl, c->key, shown));
 	}
 	if (done->revision)
 		printf("revision %" PRIu64 "\nto undo this: tallyctl undo %" PRIu64 "\n",
@@ -201,7 +201,7 @@ static void undo_print_json(const struct changes *plan, const struct name_change
 	ctl_json_list_begin(head, "changes");
 	for (size_t i = 0; i < plan->count; i++) {
 		const struct name_change *c = &plan->all[i];
-		const struct name_change opposite = undo_opposite(c);
+		const struct name_change opposite = undo_inverse_change(c);
 		if (c->aspects)
 			ctl_json_list_item(diff_change_json(&opposite), first);
 		first &= !c->aspects;

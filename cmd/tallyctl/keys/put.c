@@ -34,7 +34,7 @@ static void written_print(const struct ctl *ctl, const char *verb, const struct 
 	else
 		printf("revision %" PRIu64 "\n", r->revision);
 	if (r->count > 0)
-		question_way_back(ctl, "undo %" PRIu64, r->revision);
+		print_undo_hint(ctl, "undo %" PRIu64, r->revision);
 }
 
 static int write_and_print(struct ctl *ctl, const struct rpc_request *r, const char *verb)
@@ -76,7 +76,7 @@ int ctl_put(struct ctl *ctl)
 }
 
 /* Asks before the deletion of a directory with files. */
-static int del_ask(struct ctl *ctl, struct span key)
+static int del_confirm(struct ctl *ctl, struct span key)
 {
 	struct client_call call = {.endpoint = CLIENT_ANY};
 	struct writer prefix = {0};
@@ -115,6 +115,6 @@ int ctl_del(struct ctl *ctl)
 	/* Accept the trailing slash that shell completion appends to a directory name. */
 	if (recursive && r.key.size > 1 && ctl->args[0][r.key.size - 1] == '/')
 		r.key.size--;
-	int status = recursive && question_wanted(ctl) ? del_ask(ctl, r.key) : CTL_DONE;
+	int status = recursive && question_wanted(ctl) ? del_confirm(ctl, r.key) : CTL_DONE;
 	return status == CTL_DONE ? write_and_print(ctl, &r, "deleted") : status;
 }

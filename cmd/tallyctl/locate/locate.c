@@ -207,7 +207,7 @@ static int choose_endpoints(struct search *s)
 	return status == CTL_DONE && s->there ? note_cluster(s) : status;
 }
 
-static bool names_version(const char *text)
+static bool is_version_argument(const char *text)
 {
 	return revision_arg_steps(text) || revision_arg_parse(text, &(struct revision_arg){0});
 }
@@ -217,7 +217,7 @@ static void put_path_first(char *words[2])
 {
 	char *first = words[0];
 
-	if (names_version(first) && words[1][0] && !names_version(words[1])) {
+	if (is_version_argument(first) && words[1][0] && !is_version_argument(words[1])) {
 		words[0] = words[1];
 		words[1] = first;
 	}

@@ -32,7 +32,7 @@ int ctl_mirror_forget(struct ctl *ctl)
 	json_t *names = json_array();
 	struct inventory c;
 	int status =
-		inventory_take(ctl, &call, &c) ? CTL_DONE : inventory_report_failure(ctl, &call);
+		inventory_fetch(ctl, &call, &c) ? CTL_DONE : inventory_report_failure(ctl, &call);
 
 	if (c.of_mirror) {
 		ctl_message("this machine is a mirror, so it can't forget mirrors: run this on a "

@@ -62,8 +62,8 @@ static void download_page_done(struct client_call *call)
 }
 
 /* Downloads the tables of the other live members in parallel, relayed through `endpoint`. */
-static void inventory_take_others(struct ctl *ctl, int endpoint, const struct overview *v,
-				  struct inventory *c)
+static void inventory_fetch_others(struct ctl *ctl, int endpoint, const struct overview *v,
+				   struct inventory *c)
 {
 	struct download downloads[STORE_MEMBERS_MAX + 1];
 
@@ -71,12 +71,13 @@ static void inventory_take_others(struct ctl *ctl, int endpoint, const struct ov
 		if (m == overview_self(v))
 			continue;
 		struct download *d = &downloads[c->members_count];
-		*d = (struct download){
-			.call = {.done = download_page_done, .endpoint = endpoint, .only = true},
-			.client = ctl->client,
-			.inventory = c,
-			.member = &c->members[c->members_count++],
-			.id = m->id};
+		*d = (struct download){.call = {.done = download_page_done,
+						.endpoint = endpoint,
+						.no_failover = true},
+				       .client = ctl->client,
+				       .inventory = c,
+				       .member = &c->members[c->members_count++],
+				       .id = m->id};
 		memcpy(d->member->name, m->who.name, sizeof(d->member->name));
 		d->member->up = overview_is_up(m);
 		if (d->member->up)
@@ -89,8 +90,8 @@ static void inventory_take_others(struct ctl *ctl, int endpoint, const struct ov
 
 /* Fetches the table of the node that tallyctl is connected to. `page` gets the header of the last
  * page. */
-static bool inventory_take_own(struct ctl *ctl, struct client_call *call, struct inventory *c,
-			       struct fleet_page *page)
+static bool inventory_fetch_own(struct ctl *ctl, struct client_call *call, struct inventory *c,
+				struct fleet_page *page)
 {
 	uint32_t cursor = 0;
 
@@ -102,7 +103,7 @@ static bool inventory_take_own(struct ctl *ctl, struct client_call *call, struct
 			return false;
 		if (cursor == 0)
 			c->revision = page->revision;
-		call->only = true; /* All pages must come from the same node. */
+		call->no_failover = true; /* All pages must come from the same node. */
 		cursor = inventory_next_cursor(cursor, page);
 	} while (cursor != 0);
 	return true;
@@ -127,14 +128,14 @@ static bool inventory_fetch_roster(struct ctl *ctl, struct client_call *call,
 	return true;
 }
 
-bool inventory_take(struct ctl *ctl, struct client_call *call, struct inventory *out)
+bool inventory_fetch(struct ctl *ctl, struct client_call *call, struct inventory *out)
 {
 	const struct rpc_request members = {.type = REQUEST_MEMBER_LIST, .wants_report = 1};
 	struct fleet_page page;
 	struct writer records = {0};
 
 	*out = (struct inventory){0};
-	bool taken = inventory_take_own(ctl, call, out, &page);
+	bool taken = inventory_fetch_own(ctl, call, out, &page);
 	out->of_mirror = taken && page.of_mirror;
 	if (taken) {
 		client_call_done(call);
@@ -143,10 +144,10 @@ bool inventory_take(struct ctl *ctl, struct client_call *call, struct inventory 
 			overview_decode(call->response.text, &out->overview) == 0;
 	}
 	if (taken && !page.of_mirror && !page.unused) {
-		inventory_take_others(ctl, call->endpoint, &out->overview, out);
+		inventory_fetch_others(ctl, call->endpoint, &out->overview, out);
 		taken = inventory_fetch_roster(ctl, call, &records);
 	}
-	call->only = false;
+	call->no_failover = false;
 	inventory_merge(out);
 	inventory_apply_roster(out, (struct span){records.data, records.size});
 	writer_free(&records);

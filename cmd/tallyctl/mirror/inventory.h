@@ -37,8 +37,8 @@ struct inventory {
 /* Takes an inventory through call->endpoint, or through another endpoint if that one fails. Returns
  * false if no node has answered, and `call` then holds the error. The caller must always call
  * inventory_done and client_call_done. */
-bool inventory_take(struct ctl *ctl, struct client_call *call, struct inventory *out);
-/* Prints why inventory_take has failed, and returns the exit status. */
+bool inventory_fetch(struct ctl *ctl, struct client_call *call, struct inventory *out);
+/* Prints why inventory_fetch has failed, and returns the exit status. */
 int inventory_report_failure(struct ctl *ctl, const struct client_call *call);
 void inventory_done(struct inventory *c);
 

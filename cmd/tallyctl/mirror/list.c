@@ -94,7 +94,7 @@ int ctl_mirror_list(struct ctl *ctl)
 	struct client_call call = {.endpoint = CLIENT_ANY};
 	struct inventory c;
 	const int status =
-		inventory_take(ctl, &call, &c) ? CTL_DONE : inventory_report_failure(ctl, &call);
+		inventory_fetch(ctl, &call, &c) ? CTL_DONE : inventory_report_failure(ctl, &call);
 
 	if (status == CTL_DONE)
 		(ctl->options->json ? list_print_json : list_print_table)(&c);

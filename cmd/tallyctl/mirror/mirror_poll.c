@@ -26,7 +26,7 @@ static void read_status(struct span text, struct mirror_poll *out)
 void mirror_poll_once(struct ctl *ctl, struct mirror_poll *out)
 {
 	const struct rpc_request r = {.type = REQUEST_STATUS, .detail = STATUS_MOUNT_ID};
-	struct client_call call = {.endpoint = 0, .only = true};
+	struct client_call call = {.endpoint = 0, .no_failover = true};
 
 	if (ctl_call_interruptible(ctl, &call, &r) == 0 && call.response.error == 0) {
 		out->mount_id = call.response.mount_id;

@@ -111,7 +111,7 @@ int mirror_wait(struct ctl *ctl, const struct awaited_change *p, json_t *result)
 	for (;;) {
 		const int64_t began_ns = clock_mono_ns();
 		inventory_done(&c);
-		taken = inventory_take(ctl, &call, &c);
+		taken = inventory_fetch(ctl, &call, &c);
 		over = taken && wait_is_over(&c, revision, began_ns - start_ns);
 		const bool handled = over && began_ns - start_ns >= WAIT_MIN_NS &&
 				     watcher_wait_is_over(&watchers, &c, began_ns - start_ns);

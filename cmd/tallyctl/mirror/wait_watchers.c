@@ -98,7 +98,7 @@ static json_int_t needed_revision(struct watcher_wait *w, const char *watched)
 
 /* A watcher is LATE if it may still report, LOST if it has stopped or its machine is silent, and
  * REFUSED if it has reported a conflict or a failure. */
-static enum verdict judge(struct watcher_wait *w, const struct watcher_walk *at)
+static enum verdict classify_watcher(struct watcher_wait *w, const struct watcher_walk *at)
 {
 	const struct watcher *x = &at->watcher;
 	const json_int_t needed = needed_revision(w, x->path);
@@ -115,7 +115,7 @@ static enum verdict judge(struct watcher_wait *w, const struct watcher_walk *at)
 bool watcher_wait_is_over(struct watcher_wait *w, const struct inventory *c, int64_t waited_ns)
 {
 	for (struct watcher_walk at = {.inventory = c}; watchers_next(&at);)
-		if (judge(w, &at) == LATE)
+		if (classify_watcher(w, &at) == LATE)
 			return false;
 	for (unsigned i = 0; i < c->overview.count; i++) {
 		const struct overview_member *m = &c->overview.members[i];
@@ -148,7 +148,7 @@ int watcher_wait_print(struct watcher_wait *w, const struct inventory *c, json_t
 	int status = name_unknown_members(&c->overview);
 
 	for (struct watcher_walk at = {.inventory = c}; watchers_next(&at);) {
-		const enum verdict verdict = judge(w, &at);
+		const enum verdict verdict = classify_watcher(w, &at);
 		handled += verdict == HANDLED;
 		if (verdict == IGNORED || (verdict == HANDLED && at.watcher.outcome == WATCHER_OK))
 			continue;

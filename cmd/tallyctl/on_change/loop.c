@@ -30,8 +30,8 @@
 #define TURN_POLL_NS INT64_C(200000000)
 #define STOP_POLL_NS INT64_C(1000000000)
 
-static __attribute__((format(printf, 2, 3))) void loop_say(const struct change_loop *l,
-							   const char *format, ...)
+static __attribute__((format(printf, 2, 3))) void loop_print(const struct change_loop *l,
+							     const char *format, ...)
 {
 	char text[2 * PATH_MAX];
 	va_list args;
@@ -61,7 +61,7 @@ void change_loop_request(struct change_loop *l)
  * run of the user's command is safer than a missed run. */
 static void loop_skip_to(struct change_loop *l, uint64_t next, const char *why)
 {
-	loop_say(l, "%s; treating that as a change", why);
+	loop_print(l, "%s; treating that as a change", why);
 	l->next = next;
 	writer_clear(&l->sub);
 	/* After a restore, the current revision can be lower than before. */
@@ -92,7 +92,7 @@ static bool loop_call(struct change_loop *l, const struct rpc_request *r)
 		 * while the node is being restored. */
 		if (!l->unanswered) {
 			ctl_report_failure(l->ctl, &l->call);
-			loop_say(l, "waiting for the cluster");
+			loop_print(l, "waiting for the cluster");
 		}
 		l->unanswered = true;
 		l->call.endpoint = CLIENT_ANY;
@@ -102,7 +102,8 @@ static bool loop_call(struct change_loop *l, const struct rpc_request *r)
 }
 
 /* Returns true if an event calls for a run. `to` is the new key of a rename, or else empty. */
-static bool loop_counts(const struct change_loop *l, const struct kv *event, struct span to)
+static bool loop_event_triggers_run(const struct change_loop *l, const struct kv *event,
+				    struct span to)
 {
 	return l->handler->counts(l, event->key) || (to.size > 0 && l->handler->counts(l, to));
 }
@@ -121,7 +122,7 @@ static bool loop_read(struct change_loop *l, uint64_t wait_ms)
 	if (!loop_call(l, &r))
 		return false;
 	for (uint32_t i = 0; i < answer->kvs_count; i++)
-		if (loop_counts(l, &answer->kvs[i], answer->kvs[i].value)) {
+		if (loop_event_triggers_run(l, &answer->kvs[i], answer->kvs[i].value)) {
 			loop_mark_pending(l, answer->kvs[i].mod_revision);
 			l->fresh = true;
 		}
@@ -144,7 +145,7 @@ static void loop_check_reads(struct change_loop *l, const struct response *statu
 
 	if (l->next != 0 && !l->changed &&
 	    count > (status->mount_id == l->mount ? l->failed_reads : 0)) {
-		loop_say(l, "some reads of the mount have failed; treating that as a change");
+		loop_print(l, "some reads of the mount have failed; treating that as a change");
 		change_loop_request(l);
 	}
 	l->failed_reads = count;
@@ -168,8 +169,9 @@ bool change_loop_check_node(struct change_loop *l)
 	if (!loop_call(l, &(struct rpc_request){.type = REQUEST_STATUS, .detail = STATUS_MOUNT_ID}))
 		return false;
 	if (l->rolls && ctl_status_is_mirror(answer->text)) {
-		loop_say(l, "this machine is a mirror, so it can't take turns: omit --rolling, or "
-			    "run this on a member");
+		loop_print(l,
+			   "this machine is a mirror, so it can't take turns: omit --rolling, or "
+			   "run this on a member");
 		l->status = CTL_REFUSED;
 		return false;
 	}
@@ -180,7 +182,7 @@ bool change_loop_check_node(struct change_loop *l)
 		l->mount = answer->mount_id;
 		loop_mark_pending(l, l->changed ? l->changed : l->ran);
 		if (l->mount == PROTOCOL_UNMOUNTED)
-			loop_say(l, "waiting for the mount");
+			loop_print(l, "waiting for the mount");
 	}
 	l->ran = 0;
 	uint64_t id = ctl_status_cluster_id(answer->text);
@@ -205,7 +207,7 @@ static bool loop_is_quiet(struct change_loop *l, bool checks_node)
 	uint64_t newest = l->call.response.revision;
 	l->quorum_check_ns = clock_mono_ns() + QUORUM_CHECK_TIMEOUTS * l->ctl->options->timeout_ns;
 	if (l->unanswered) {
-		loop_say(l, "the cluster is reachable again");
+		loop_print(l, "the cluster is reachable again");
 		l->unanswered = false;
 		/* Restart the quiet period before the next run, because writers that the outage has
 		 * blocked may continue now. */
@@ -235,10 +237,10 @@ void change_loop_end_run(struct change_loop *l, bool succeeded)
 	if (succeeded)
 		rolling_lift_stop(&l->rolling);
 	else
-		loop_say(l,
-			 "revision %" PRIu64
-			 ": the rollout is paused on all machines until the next change",
-			 l->changed);
+		loop_print(l,
+			   "revision %" PRIu64
+			   ": the rollout is paused on all machines until the next change",
+			   l->changed);
 }
 
 bool change_loop_is_paused(const struct change_loop *l)
@@ -259,10 +261,10 @@ static void loop_print_rollout_stop(const struct change_loop *l)
 		fflush(stdout);
 		return;
 	}
-	loop_say(l,
-		 "revision %" PRIu64 ": stopped, because the run on %s failed or did not finish; "
-		 "change the files again, or resume with `tallyctl lease revoke %016" PRIx64 "`",
-		 l->changed, r->failed[0] ? r->failed : "another machine", r->stop);
+	loop_print(l,
+		   "revision %" PRIu64 ": stopped, because the run on %s failed or did not finish; "
+		   "change the files again, or resume with `tallyctl lease revoke %016" PRIx64 "`",
+		   l->changed, r->failed[0] ? r->failed : "another machine", r->stop);
 }
 
 /* Stores the last change that the history has in *found, if any. Returns false after a failure. */
@@ -282,7 +284,8 @@ static bool loop_search_log(struct change_loop *l, uint64_t *found)
 		for (uint32_t i = 0; i < page->kvs_count && !*found; i++) {
 			const struct kv *event = &page->kvs[i];
 			struct reader value = reader_over(event->value.data, event->value.size);
-			if (loop_counts(l, event, reader_bytes(&value, PROTOCOL_KEY_MAX)))
+			if (loop_event_triggers_run(l, event,
+						    reader_bytes(&value, PROTOCOL_KEY_MAX)))
 				*found = event->mod_revision;
 		}
 		if (!(page->flags & PROTOCOL_MORE))
@@ -346,7 +349,7 @@ static void loop_act_in_turn(struct change_loop *l)
 	if (is_new_verdict && verdict == ROLLING_STOPPED)
 		loop_print_rollout_stop(l);
 	else if (is_new_verdict)
-		loop_say(l, "revision %" PRIu64 ": waiting for this machine's turn", l->changed);
+		loop_print(l, "revision %" PRIu64 ": waiting for this machine's turn", l->changed);
 	if (l->once && verdict == ROLLING_STOPPED)
 		l->status = CTL_REFUSED;
 	l->settled_ns =
@@ -396,7 +399,7 @@ static void loop_begin(struct change_loop *l, const char *shown)
 		return;
 	outcome_begin(&l->report, l->ctl, l->key, l->copy_id);
 	loop_report_outcome(l);
-	loop_say(l, "watching %s", shown);
+	loop_print(l, "watching %s", shown);
 }
 
 /* Confirms that the watch has missed nothing, like change_loop_is_quiet. An idle loop skips some
@@ -449,8 +452,9 @@ int change_loop_run(struct change_loop *l, const char *shown)
 		if (l->handler->poll)
 			l->handler->poll(l);
 		if (l->once && loop_continues(l) && clock_mono_ns() > limit_ns) {
-			loop_say(l, "timed out waiting for this machine's turn in the rollout: see "
-				    "tallyctl status");
+			loop_print(l,
+				   "timed out waiting for this machine's turn in the rollout: see "
+				   "tallyctl status");
 			l->status = CTL_NO_ANSWER;
 		}
 	}

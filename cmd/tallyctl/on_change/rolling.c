@@ -42,7 +42,7 @@ static uint64_t rolling_id(const struct rolling *r, uint8_t kind, uint32_t value
 	return (uint64_t)crc32c(r->group, &kind, 1) << 32 | value;
 }
 
-static bool rolling_is(const struct rolling *r, uint8_t kind, uint64_t id)
+static bool rolling_id_has_kind(const struct rolling *r, uint8_t kind, uint64_t id)
 {
 	return id == rolling_id(r, kind, (uint32_t)id);
 }
@@ -92,12 +92,12 @@ static bool rolling_read(struct rolling *r, struct rolling_state *out)
 	*out = (struct rolling_state){0};
 	while (!error && reader_left(&ids) >= sizeof(uint64_t)) {
 		uint64_t id = reader_u64(&ids);
-		if (rolling_is(r, KIND_TURN, id))
+		if (rolling_id_has_kind(r, KIND_TURN, id))
 			out->taken |= !r->turn || id != keepalive_lease(r->turn);
-		else if (rolling_is(r, KIND_STOP, id) &&
+		else if (rolling_id_has_kind(r, KIND_STOP, id) &&
 			 rolling_stop_revision(id, call.response.revision) >= r->revision)
 			out->stop = id;
-		else if (rolling_is(r, KIND_SUSPECT, id))
+		else if (rolling_id_has_kind(r, KIND_SUSPECT, id))
 			out->suspect = id;
 	}
 	client_call_done(&call);
@@ -185,7 +185,7 @@ static bool rolling_revoke_all(struct rolling *r, uint8_t kind)
 
 	while (done && reader_left(&ids) >= sizeof(uint64_t)) {
 		uint64_t id = reader_u64(&ids);
-		if (rolling_is(r, kind, id) &&
+		if (rolling_id_has_kind(r, kind, id) &&
 		    (kind != KIND_STOP ||
 		     rolling_stop_revision(id, call.response.revision) <= r->seen))
 			done = rolling_set(r, id, false);

@@ -81,14 +81,14 @@ static bool run_quietly(const char *const argv[], bool (*give_up)(const void *ct
 	return status == 0;
 }
 
-static bool is_late(const void *deadline_ns)
+static bool deadline_has_passed(const void *deadline_ns)
 {
 	return clock_mono_ns() >= *(const int64_t *)deadline_ns;
 }
 
 static bool is_late_or_interrupted(const void *deadline_ns)
 {
-	return ctl_interrupted() || is_late(deadline_ns);
+	return ctl_interrupted() || deadline_has_passed(deadline_ns);
 }
 
 /* Runs `systemctl VERB tallyfs@NAME`. With --now, enable also starts it, and disable stops it. */
@@ -131,14 +131,14 @@ void service_stop(const struct service_conf *c)
 {
 	char line[LINE_BYTES];
 
-	systemctl("stop", c, is_late, line);
+	systemctl("stop", c, deadline_has_passed, line);
 }
 
 void service_disable(const struct service_conf *c)
 {
 	char line[LINE_BYTES];
 
-	systemctl("disable", c, is_late, line);
+	systemctl("disable", c, deadline_has_passed, line);
 }
 
 int service_control(const char *verb, const char *unit)
@@ -146,8 +146,8 @@ int service_control(const char *verb, const char *unit)
 	const int64_t deadline_ns = clock_mono_ns() + SYSTEMCTL_NS;
 	char line[LINE_BYTES];
 
-	if (run_quietly((const char *[]){"systemctl", verb, unit, NULL}, is_late, &deadline_ns,
-			line))
+	if (run_quietly((const char *[]){"systemctl", verb, unit, NULL}, deadline_has_passed,
+			&deadline_ns, line))
 		return CTL_DONE;
 	ctl_message("cannot %s %s: %s", verb, unit, line);
 	return CTL_REFUSED;
@@ -158,7 +158,7 @@ bool program_succeeds(const char *const argv[])
 	const int64_t deadline_ns = clock_mono_ns() + SYSTEMCTL_NS;
 	char line[LINE_BYTES];
 
-	return run_quietly(argv, is_late, &deadline_ns, line);
+	return run_quietly(argv, deadline_has_passed, &deadline_ns, line);
 }
 
 bool service_is_enabled(const char *unit)
@@ -171,7 +171,7 @@ bool service_property(const char *unit, const char *name, char out[SERVICE_VALUE
 	const int64_t deadline_ns = clock_mono_ns() + SYSTEMCTL_NS;
 	const char *const argv[] = {"systemctl", "show", "--value", "-p", name, "--", unit, NULL};
 	char line[LINE_BYTES];
-	const bool known = run_quietly(argv, is_late, &deadline_ns, line);
+	const bool known = run_quietly(argv, deadline_has_passed, &deadline_ns, line);
 
 	snprintf(out, SERVICE_VALUE_BYTES, "%.*s", SERVICE_VALUE_BYTES - 1, line);
 	return known;
@@ -319,7 +319,7 @@ int daemon_stop_for_restart(const char *data)
 		 * the ID is read again until it appears. */
 		if (pid <= 0 && (pid = pidfile_read_pid(data)) > 0)
 			kill(pid, SIGTERM);
-		if (is_late(&deadline_ns)) {
+		if (deadline_has_passed(&deadline_ns)) {
 			if (pid > 0)
 				ctl_message("timed out waiting for the daemon of %s to stop: kill "
 					    "process %d",

@@ -306,8 +306,8 @@ static int import_paths(struct adoption *a)
 
 	a->changed |= request.count > 0;
 	if (request.count > 0)
-		setup_say(a->ctl, "Imported the local files as revision %" PRIu64 ".",
-			  request.result.revision);
+		setup_print(a->ctl, "Imported the local files as revision %" PRIu64 ".",
+			    request.result.revision);
 	return status;
 }
 
@@ -355,13 +355,13 @@ static void print_result(const struct adoption *a, const struct copy_options *o,
 		puts("This copy has no reload, so no service is notified of changes. To add one: "
 		     "--reload UNIT");
 	if (mirror_owns_data(o->node) || o->edits == EDITS_REVERT)
-		setup_say(a->ctl, "To change the files, edit %s on a member.", shared);
+		setup_print(a->ctl, "To change the files, edit %s on a member.", shared);
 	else if (o->edits == EDITS_PUBLISH)
-		setup_say(a->ctl, "Edit %s or %s. Changes are published automatically.", shared,
-			  o->paths[0]);
+		setup_print(a->ctl, "Edit %s or %s. Changes are published automatically.", shared,
+			    o->paths[0]);
 	else
-		setup_say(a->ctl, "Edit %s, or edit %s and run: tallyctl publish %s", shared,
-			  o->paths[0], o->paths[0]);
+		setup_print(a->ctl, "Edit %s, or edit %s and run: tallyctl publish %s", shared,
+			    o->paths[0], o->paths[0]);
 }
 
 /* Syncs once, and starts the service even if that fails, so that the failure gets reported. */

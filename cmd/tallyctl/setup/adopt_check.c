@@ -19,7 +19,7 @@
 
 /* Refuses to adopt `directory` if it contains the file `path`, which a node needs in order to
  * start. `what` names the file's purpose in the message. */
-static int refuse_if_needed(const char *directory, const char *path, const char *what)
+static int refuse_if_contains(const char *directory, const char *path, const char *what)
 {
 	char real[PATH_MAX];
 
@@ -38,10 +38,10 @@ static int check_node(const char *directory, const struct local_node *n)
 	struct node_config config = {0};
 
 	if (n->data[0] && path_below(n->data, directory))
-		return refuse_if_needed(n->data, directory, "data");
+		return refuse_if_contains(n->data, directory, "data");
 	node_config_read_arguments(n->pid, &config);
-	int status = refuse_if_needed(directory, n->data, "data");
-	return status == CTL_DONE ? refuse_if_needed(directory, config.secret, "key") : status;
+	int status = refuse_if_contains(directory, n->data, "data");
+	return status == CTL_DONE ? refuse_if_contains(directory, config.secret, "key") : status;
 }
 
 /* Refuses a path with files that a local node needs to start, which includes /etc/passwd. */
@@ -55,7 +55,7 @@ static int check_nodes(const char *local)
 		status = check_node(local, &nodes[i]);
 	free(nodes);
 	if (status == CTL_DONE && path_below(local, "/etc"))
-		status = refuse_if_needed(local, "/etc/passwd", "list of users");
+		status = refuse_if_contains(local, "/etc/passwd", "list of users");
 	return status;
 }
 

@@ -78,13 +78,13 @@ int copy_service_start(struct ctl *ctl, const struct copy_options *o)
 				    unit);
 			return CTL_REFUSED;
 		}
-		setup_say(ctl, "Its service is %s.", unit);
+		setup_print(ctl, "Its service is %s.", unit);
 	} else if (!service_is_reporting(o)) {
 		copy_quote_words(
 			(const char *[]){"tallyctl", "pull", o->paths[0], "--follow", NULL}, &line);
-		setup_say(ctl,
-			  "No service was started. To keep the copy in sync, keep this running:");
-		setup_say(ctl, "  %s", (char *)line.data);
+		setup_print(ctl,
+			    "No service was started. To keep the copy in sync, keep this running:");
+		setup_print(ctl, "  %s", (char *)line.data);
 		writer_free(&line);
 	}
 	for (int polls = 0;
@@ -140,9 +140,9 @@ static int unadopt(const struct ctl *ctl, const char *id, const char *path)
 	else if (!c.locked)
 		status = copy_options_refuse(&c.options);
 	if (status == CTL_DONE && (status = copy_remove(&c)) == CTL_DONE) {
-		setup_say(ctl, "%s is no longer a copy. Its files stay.", path);
+		setup_print(ctl, "%s is no longer a copy. Its files stay.", path);
 		for (size_t i = 1; c.options.paths[i]; i++)
-			setup_say(ctl, "The same applies to %s.", c.options.paths[i]);
+			setup_print(ctl, "The same applies to %s.", c.options.paths[i]);
 		copy_service_forget_report(c.options.node, id);
 	}
 	copy_close(&c);

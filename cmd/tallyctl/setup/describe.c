@@ -7,7 +7,7 @@
 #include <stdarg.h>
 #include <stdio.h>
 
-void setup_say(const struct ctl *ctl, const char *format, ...)
+void setup_print(const struct ctl *ctl, const char *format, ...)
 {
 	char text[3 * PATH_MAX];
 	va_list args;
@@ -26,26 +26,27 @@ void setup_advise(const struct ctl *ctl, unsigned voters)
 {
 	if (voters != 2)
 		return;
-	setup_say(
+	setup_print(
 		ctl,
 		"Two machines stop working when either one fails. With a third, any one may fail.");
-	setup_say(ctl,
-		  "The third can be a small machine that mounts nothing: join it with --witness.");
+	setup_print(
+		ctl,
+		"The third can be a small machine that mounts nothing: join it with --witness.");
 }
 
 void setup_report_kept_files(struct setup *s)
 {
 	struct import files;
 
-	setup_say(&s->ctl, "The local files that were there are now in %s.", s->kept);
+	setup_print(&s->ctl, "The local files that were there are now in %s.", s->kept);
 	/* A comparison with a snapshot of etcd would only list all of its keys. */
 	if (s->options.json || setup_in_foreground(s) ||
 	    (s->options.from && backup_is_of_etcd(s->options.from)))
 		return;
 	if (import_open(&s->ctl, s->kept, (struct span){"", 0}, &files) == CTL_DONE) {
 		bool differ = import_count_differences(&files) > 0;
-		setup_say(&s->ctl, differ ? "The cluster's files differ from them:"
-					  : "The cluster's files are the same.");
+		setup_print(&s->ctl, differ ? "The cluster's files differ from them:"
+					    : "The cluster's files are the same.");
 		if (differ)
 			import_print_differences(&s->ctl, &files, s->config.mountpoint);
 	}
@@ -56,8 +57,8 @@ void setup_describe(const struct setup *s, const char *what)
 {
 	const struct service_conf *c = &s->config;
 
-	setup_say(&s->ctl, "%s %s, at %s. %s%s.", s->who.name, what, s->who.address,
-		  c->mountpoint[0] ? "The files are in " : "It is a witness", c->mountpoint);
+	setup_print(&s->ctl, "%s %s, at %s. %s%s.", s->who.name, what, s->who.address,
+		    c->mountpoint[0] ? "The files are in " : "It is a witness", c->mountpoint);
 	setup_describe_service(s);
 }
 
@@ -72,8 +73,9 @@ void setup_describe_service(const struct setup *s)
 	char file[NODE_FILE_BYTES];
 
 	if (s->enabled)
-		setup_say(&s->ctl, "The service tallyfs@%s runs the node, as configured in %s.",
-			  c->instance, service_conf_path(c, "conf", file));
+		setup_print(&s->ctl, "The service tallyfs@%s runs the node, as configured in %s.",
+			    c->instance, service_conf_path(c, "conf", file));
 	else if (!setup_in_foreground(s))
-		setup_say(&s->ctl, "No service runs the node: repeat this command after a reboot.");
+		setup_print(&s->ctl,
+			    "No service runs the node: repeat this command after a reboot.");
 }

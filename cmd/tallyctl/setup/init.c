@@ -57,8 +57,8 @@ static int install_new_cluster(struct setup *s)
 		status = install_first_node(s, &settings);
 	if (status == CTL_DONE && s->options.from && !has_key &&
 	    !backup_is_of_etcd(s->options.from))
-		setup_say(&s->ctl, "%s holds no key, so the cluster has a new one.",
-			  backup_name(s->options.from));
+		setup_print(&s->ctl, "%s holds no key, so the cluster has a new one.",
+			    backup_name(s->options.from));
 	writer_wipe(&settings.secret);
 	return status;
 }
@@ -102,8 +102,8 @@ int setup_continue_init(struct setup *s)
 	if (status == CTL_DONE)
 		status = init_finish(s);
 	if (status == CTL_DONE)
-		setup_say(&s->ctl, "%s is set up now.%s%s", s->config.mountpoint,
-			  s->kept[0] ? " A copy of its earlier files is kept in " : "", s->kept);
+		setup_print(&s->ctl, "%s is set up now.%s%s", s->config.mountpoint,
+			    s->kept[0] ? " A copy of its earlier files is kept in " : "", s->kept);
 	return status;
 }
 
@@ -123,18 +123,19 @@ static int init_new(struct setup *s)
 	}
 	setup_describe(s, "is a new cluster");
 	if (s->options.from && backup_is_of_etcd(s->options.from))
-		setup_say(&s->ctl, "It has the keys, history, leases and users of %s.",
-			  backup_name(s->options.from));
+		setup_print(&s->ctl, "It has the keys, history, leases and users of %s.",
+			    backup_name(s->options.from));
 	else if (s->options.from)
-		setup_say(&s->ctl,
-			  "It has the files of %s. If you have mirrors, see tallyctl help restore.",
-			  backup_name(s->options.from));
+		setup_print(
+			&s->ctl,
+			"It has the files of %s. If you have mirrors, see tallyctl help restore.",
+			backup_name(s->options.from));
 	if (s->kept[0] && s->options.from)
 		setup_report_kept_files(s);
 	else if (s->kept[0])
-		setup_say(&s->ctl,
-			  "The existing files became the first revision. A copy is kept in %s.",
-			  s->kept);
+		setup_print(&s->ctl,
+			    "The existing files became the first revision. A copy is kept in %s.",
+			    s->kept);
 	return CTL_DONE;
 }
 
@@ -164,10 +165,11 @@ static int init_again(struct setup *s)
 	const int status = setup_resume(s);
 
 	if (status == CTL_DONE)
-		setup_say(&s->ctl, "%s %s, and %s.%s", s->config.mountpoint,
-			  s->restarted || s->is_child ? "was set up earlier" : "is already set up",
-			  setup_node_state(s),
-			  s->is_child ? "" : " For a new token, run tallyctl token.");
+		setup_print(&s->ctl, "%s %s, and %s.%s", s->config.mountpoint,
+			    s->restarted || s->is_child ? "was set up earlier"
+							: "is already set up",
+			    setup_node_state(s),
+			    s->is_child ? "" : " For a new token, run tallyctl token.");
 	if (s->removed)
 		ctl_message("this node was removed from the cluster: run tallyctl join "
 			    "TOKEN, or tallyctl leave");
@@ -211,7 +213,7 @@ int ctl_init(struct ctl *ctl)
 		status = init_or_resume(&s, mountpoint, &founds);
 	/* With --foreground the output goes to a log, which must not contain a token. */
 	if (status == CTL_DONE && founds && !setup_in_foreground(&s)) {
-		setup_say(&s.ctl, "Within 24 hours, run this as root on each other machine:");
+		setup_print(&s.ctl, "Within 24 hours, run this as root on each other machine:");
 		status = setup_print_token(&s.ctl, TOKEN_TTL_S_DEFAULT, true);
 	} else if (status == CTL_DONE && s.options.json) {
 		ctl_json_print_line(json_pack("{s:n, s:n, s:n, s:b, s:b}", "token", "expires", "id",

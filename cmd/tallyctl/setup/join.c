@@ -357,8 +357,8 @@ static void warn_of_small_disks(struct setup *s)
 static void report_joined(struct setup *s, bool again, unsigned voters)
 {
 	if (again)
-		setup_say(&s->ctl, "%s is already a member, and %s.", s->who.name,
-			  setup_node_state(s));
+		setup_print(&s->ctl, "%s is already a member, and %s.", s->who.name,
+			    setup_node_state(s));
 	else
 		setup_describe(s, "has joined");
 	if (s->kept[0])

@@ -215,8 +215,9 @@ static int repair_mirror(struct mirror_join *j)
 		return status;
 	mirror_poll_until_verdict(&s->ctl, &now);
 	if (now.cluster_id != j->reply.cluster_id || mirror_poll_has_other_history(&now)) {
-		setup_say(&s->ctl,
-			  "The cluster has a different history, so the mirror replaces its copy.");
+		setup_print(
+			&s->ctl,
+			"The cluster has a different history, so the mirror replaces its copy.");
 		return mirror_reset_and_wait(&s->ctl, &now);
 	}
 	if (mirror_poll_until_following(&s->ctl, &j->key.grant.paths, &now))
@@ -240,7 +241,7 @@ static int resume_mirror(struct mirror_join *j, bool *renewed)
 	if (status == CTL_DONE && j->reply.secret.size == 0)
 		return setup_resume(s);
 	/* Don't wait for a read: a mirror without data can't serve until it is repaired. */
-	if (status != CTL_DONE || (status = setup_wake(s)) != CTL_DONE)
+	if (status != CTL_DONE || (status = setup_ensure_running(s)) != CTL_DONE)
 		return status;
 	mirror_poll_until_verdict(&s->ctl, &now);
 	if (now.follows && now.cluster_id != j->reply.cluster_id) {
@@ -265,15 +266,15 @@ static void report_mirror(struct mirror_join *j, bool configured, bool renewed)
 
 	store_read_name(s->config.data, name);
 	if (configured)
-		setup_say(&s->ctl, "%s is already a mirror, and %s.%s", name, setup_node_state(s),
-			  renewed ? " It now uses this token's key." : "");
+		setup_print(&s->ctl, "%s is already a mirror, and %s.%s", name, setup_node_state(s),
+			    renewed ? " It now uses this token's key." : "");
 	else if (!s->config.mountpoint[0])
-		setup_say(&s->ctl, "%s is a mirror with the label %s. It mounts nothing.", name,
-			  label);
+		setup_print(&s->ctl, "%s is a mirror with the label %s. It mounts nothing.", name,
+			    label);
 	else
-		setup_say(&s->ctl,
-			  "%s is a mirror with the label %s. The files are in %s, read-only.", name,
-			  label, s->config.mountpoint);
+		setup_print(&s->ctl,
+			    "%s is a mirror with the label %s. The files are in %s, read-only.",
+			    name, label, s->config.mountpoint);
 	if (!configured)
 		setup_describe_service(s);
 	if (s->kept[0])

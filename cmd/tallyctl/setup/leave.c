@@ -28,7 +28,7 @@ static bool has_data(const struct service_conf *c, const void *data)
 	return realpath(c->data, real) && strcmp(real, data) == 0;
 }
 
-static bool is_any(const struct service_conf *c, const void *ctx)
+static bool match_any_config(const struct service_conf *c, const void *ctx)
 {
 	(void)c;
 	(void)ctx;
@@ -42,7 +42,7 @@ static bool find_config(const char *data, struct service_conf *c)
 
 	/* Accept any configuration inside DATA: a container knows DATA by another path. */
 	if ((size_t)snprintf(c->dir, sizeof(c->dir), "%s/" DATADIR_CONFIG, data) < sizeof(c->dir) &&
-	    service_conf_find(c, is_any, NULL))
+	    service_conf_find(c, match_any_config, NULL))
 		return true;
 	snprintf(c->dir, sizeof(c->dir), SERVICE_CONF_DIR);
 	if (service_conf_find(c, has_data, data))
@@ -112,11 +112,11 @@ static int dismantle(struct ctl *ctl, const char *name, const char *data,
 			    config->dir, strerror(-error));
 		return CTL_REFUSED;
 	}
-	setup_say(ctl, "%s has left the cluster, and its node is stopped.", name);
-	setup_say(ctl, "Its copy of the files is in %s. Delete that when you no longer need it.",
-		  data_set_aside(data, old) == 0 ? old : data);
+	setup_print(ctl, "%s has left the cluster, and its node is stopped.", name);
+	setup_print(ctl, "Its copy of the files is in %s. Delete that when you no longer need it.",
+		    data_set_aside(data, old) == 0 ? old : data);
 	if (!config)
-		setup_say(ctl, "Delete its key too, and its line in /etc/fstab if it has one.");
+		setup_print(ctl, "Delete its key too, and its line in /etc/fstab if it has one.");
 	else if (config->mountpoint[0])
 		links_each(config->mountpoint, warn_of_link, (void *)config->mountpoint);
 	return CTL_DONE;
@@ -146,10 +146,10 @@ static int leave_as_mirror(struct ctl *ctl, const char *data)
 	ctl_catch_interrupts();
 	int status = dismantle(ctl, name, data, configured ? &config : NULL);
 	if (status == CTL_DONE)
-		setup_say(ctl,
-			  "The members will report it as missing until you run this on one of "
-			  "them: tallyctl mirror forget %s",
-			  name);
+		setup_print(ctl,
+			    "The members will report it as missing until you run this on one of "
+			    "them: tallyctl mirror forget %s",
+			    name);
 	if (status == CTL_DONE && ctl->options->json)
 		ctl_json_print_line(json_pack("{s:s}", "left", name));
 	return status;

@@ -54,7 +54,7 @@ static void update_cluster_option(struct setup *s)
 }
 
 /* Returns true if the address does not resolve, or does not belong to this machine. */
-static bool is_foreign(const char *address)
+static bool is_nonlocal_address(const char *address)
 {
 	char numeric[HOST_PORT_NUMERIC_BYTES];
 
@@ -68,7 +68,7 @@ bool setup_has_lost_address(const struct setup *s, const char *address)
 
 	/* Without --foreground, the machine may only be waiting for its network. */
 	return setup_in_foreground(s) && !option_list_get(s->config.options, "listen", listen) &&
-	       host_port_is_numeric(address) && is_foreign(address);
+	       host_port_is_numeric(address) && is_nonlocal_address(address);
 }
 
 /* Takes the address on the default route, with the port of `old`. */
@@ -110,7 +110,7 @@ int setup_choose_move(struct setup *s)
 	if (!listens ||
 	    host_port_parse(listen, HOST_PORT_MEMBER, s->listen, sizeof(s->listen)) != 0)
 		snprintf(s->listen, sizeof(s->listen), "%s", s->who.address);
-	if (is_foreign(s->listen)) {
+	if (is_nonlocal_address(s->listen)) {
 		ctl_message("cannot move %s from %s: this machine does not have the address %s%s; "
 			    "check `ip address`",
 			    s->who.name, old, s->listen, listens ? " given in listen=" : "");
@@ -127,7 +127,7 @@ static void report_move(struct setup *s)
 {
 	s->moves = false;
 	s->changed = true;
-	setup_say(&s->ctl, "%s now has the address %s.", s->who.name, s->who.address);
+	setup_print(&s->ctl, "%s now has the address %s.", s->who.name, s->who.address);
 }
 
 bool setup_move_running(struct setup *s)

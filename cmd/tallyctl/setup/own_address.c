@@ -73,7 +73,8 @@ static bool is_stable_on(const struct local_address *a, uint32_t interface)
  * `other`. An address from DHCP or a router is not permanent, and does not float. IPv4 lists older
  * addresses first, and the oldest static one is normally the machine's own. IPv6 has no primary
  * address, and prefers the newest. */
-static bool may_float(const struct local_address *chosen, const struct local_address *other)
+static bool may_be_floating_ip(const struct local_address *chosen,
+			       const struct local_address *other)
 {
 	const unsigned host_bits = chosen->info.ifa_family == AF_INET6 ? 128 : 32;
 
@@ -113,7 +114,7 @@ int own_address_choose(char address[HOST_PORT_NUMERIC_BYTES])
 	if (!is_stable_on(chosen, chosen->info.ifa_index))
 		chosen = find_stable(all, count, chosen);
 	for (const struct local_address *a = all; a < end; a++) {
-		if (is_stable_on(a, chosen->info.ifa_index) && may_float(chosen, a)) {
+		if (is_stable_on(a, chosen->info.ifa_index) && may_be_floating_ip(chosen, a)) {
 			ctl_message("this machine could use %s or %s: give --address with one that "
 				    "never moves to another machine",
 				    a->text, chosen->text);

@@ -396,7 +396,7 @@ static int clear_data(struct setup *s)
 		ctl_message("cannot move %s aside (%s): empty it, and run this command again", data,
 			    strerror(-error));
 	else
-		setup_say(&s->ctl, "This node's earlier data is now in %s.", path);
+		setup_print(&s->ctl, "This node's earlier data is now in %s.", path);
 	return error ? CTL_REFUSED : CTL_DONE;
 }
 
@@ -438,10 +438,10 @@ static void hide_from_etckeeper(const struct setup *s)
 	if (!etckeeper_ignores(ETCKEEPER_DIR, name)) {
 		const int error = etckeeper_ignore(ETCKEEPER_DIR, name);
 		if (!error)
-			setup_say(&s->ctl,
-				  "Added /%s to /etc/.gitignore, so that etckeeper leaves the "
-				  "mount alone.",
-				  name);
+			setup_print(&s->ctl,
+				    "Added /%s to /etc/.gitignore, so that etckeeper leaves the "
+				    "mount alone.",
+				    name);
 		else if (error != -ENOENT)
 			ctl_message("warning: cannot add /%s to /etc/.gitignore (%s); add that "
 				    "line yourself",
@@ -463,7 +463,7 @@ int setup_enable(struct setup *s)
 	return status;
 }
 
-int setup_wake(struct setup *s)
+int setup_ensure_running(struct setup *s)
 {
 	int status = CTL_DONE;
 
@@ -484,7 +484,7 @@ int setup_wake(struct setup *s)
 
 int setup_resume(struct setup *s)
 {
-	int status = setup_wake(s);
+	int status = setup_ensure_running(s);
 
 	return status == CTL_DONE ? setup_await_readable(s) : status;
 }

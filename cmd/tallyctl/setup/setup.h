@@ -87,7 +87,7 @@ int setup_enable(struct setup *s);
  * the node was removed, fails without a message, and sets s->removed. */
 int setup_resume(struct setup *s);
 /* Starts the configured node unless it runs, and connects to it, without waiting for a read. */
-int setup_wake(struct setup *s);
+int setup_ensure_running(struct setup *s);
 /* Stops the new node, and reverts all that setup_install and the later steps have done. Does
  * nothing in the child of a daemon: the next start completes the set-up. */
 void setup_undo(struct setup *s);
@@ -163,7 +163,7 @@ bool setup_overview(struct ctl *ctl, struct overview *out);
 /* Returns true if this health text of a node says that the node was removed from the cluster. */
 bool setup_health_removed(const char *health);
 /* Prints a line for the user. With --json or --foreground, the line goes to stderr. */
-void setup_say(const struct ctl *ctl, const char *format, ...)
+void setup_print(const struct ctl *ctl, const char *format, ...)
 	__attribute__((format(printf, 2, 3)));
 /* Tells the user about the new node. `what` is a verb phrase, such as "has joined". */
 void setup_describe(const struct setup *s, const char *what);

@@ -172,7 +172,7 @@ int publish_report(struct ctl *ctl, const struct published *p, const char *shown
 		       "tallyctl publish confirm %" PRIu64 "\n",
 		       confirm_s, p->revision);
 	else if (changed)
-		question_way_back(ctl, "undo %" PRIu64, p->revision);
+		print_undo_hint(ctl, "undo %" PRIu64, p->revision);
 	return publish_wait(ctl, p, NULL);
 }
 
@@ -239,8 +239,8 @@ int publish_path(const char *text, struct span *out)
 
 /* Asks before `wanted` replaces `now`, if that deletes any key. A publish (wanted->tree is set)
  * often deletes single files, so it asks only if a directory is deleted, or no file remains. */
-static int upload_ask(const struct ctl *ctl, const struct listing *now,
-		      const struct listing *wanted)
+static int upload_confirm(const struct ctl *ctl, const struct listing *now,
+			  const struct listing *wanted)
 {
 	size_t deleted = 0;
 	bool file_stays = false, directory_goes = false;
@@ -273,7 +273,7 @@ static int upload_ask(const struct ctl *ctl, const struct listing *now,
 
 /* --- tallyctl rollback --- */
 
-static int rollback_ask(struct upload *u, uint64_t revision)
+static int rollback_confirm(struct upload *u, uint64_t revision)
 {
 	struct listing now = {0}, then = {0};
 	int status = listing_fetch(u->ctl, u->path, 0, revision, &now);
@@ -281,7 +281,7 @@ static int rollback_ask(struct upload *u, uint64_t revision)
 	if (status == CTL_DONE)
 		status = listing_fetch(u->ctl, u->path, revision, now.revision, &then);
 	if (status == CTL_DONE)
-		status = upload_ask(u->ctl, &now, &then);
+		status = upload_confirm(u->ctl, &now, &then);
 	listing_free(&now);
 	listing_free(&then);
 	return status;
@@ -290,7 +290,7 @@ static int rollback_ask(struct upload *u, uint64_t revision)
 int publish_revision(struct ctl *ctl, struct span path, uint64_t revision)
 {
 	struct upload u = {.ctl = ctl, .path = path};
-	int status = question_wanted(ctl) ? rollback_ask(&u, revision) : CTL_DONE;
+	int status = question_wanted(ctl) ? rollback_confirm(&u, revision) : CTL_DONE;
 
 	if (status == CTL_DONE)
 		status = upload_step(
@@ -496,7 +496,8 @@ static int cancel_call(struct ctl *ctl, const struct rpc_request *r, bool *found
 {
 	struct client_call call = {.endpoint = CLIENT_ANY};
 	const int rc = ctl_call_quietly(ctl, &call, r), error = call.response.error;
-	const bool gone = rc == 0 && (error == -ENOENT || error == -ESRCH || error == -EROFS);
+	const bool gone =
+		rc == 0 && (error == -ENOENT || error == DRAFT_NOT_FOUND || error == -EROFS);
 
 	*found = rc == 0 && error == 0;
 	const int status = *found || gone ? CTL_DONE : ctl_report_failure(ctl, &call);
@@ -611,7 +612,7 @@ int publish_directory(struct ctl *ctl, struct span path)
 	if (status == CTL_DONE)
 		publish_override(&u);
 	if (status == CTL_DONE && !ctl->options->dry_run && question_wanted(ctl))
-		status = upload_ask(ctl, &u.shared, &u.local);
+		status = upload_confirm(ctl, &u.shared, &u.local);
 	if (status == CTL_DONE)
 		status = ctl->options->dry_run ? publish_dry_run(&u) : publish_send(&u);
 	close(u.tree.fd);

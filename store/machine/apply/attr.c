@@ -12,7 +12,7 @@ void attr_drop_privileges(const struct command *c, struct record *r)
 {
 	/* The flag of a SETATTR refers to the permissions that the caller's kernel had cached. If
 	 * those are outdated, the caller's groups decide. */
-	bool outdated = c->type == COMMAND_SETATTR && !rights_stand(&c->checks.rights, r);
+	bool outdated = c->type == COMMAND_SETATTR && !rights_still_valid(&c->checks.rights, r);
 	bool outsider = outdated ? !rights_may_setgid(c, r) : c->checks.outsider;
 	r->mode = mode_without_privileges(r->mode) & ~(uint32_t)(outsider ? S_ISGID : 0);
 }
@@ -105,7 +105,7 @@ static int set_acl(const struct command *c, struct change *at, struct writer *xa
 	if (err < 0)
 		return err;
 	bool access = span_equal(c->key2, (struct span){ACL_ACCESS, sizeof(ACL_ACCESS) - 1});
-	bool outsider = rights_stand(&c->checks.rights, &at->record)
+	bool outsider = rights_still_valid(&c->checks.rights, &at->record)
 				? c->xattr.flags & COMMAND_XATTR_OUTSIDER
 				: access && !rights_may_setgid(c, &at->record);
 	at->record.mode = outsider ? mode & ~(uint32_t)S_ISGID : mode;

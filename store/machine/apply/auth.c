@@ -12,7 +12,7 @@ static int check_lease_command(struct plan *p, const struct command *c)
 {
 	/* Commands older than format 6 do not identify the client or its root. */
 	if (!c->client.known)
-		return -EKEYREJECTED;
+		return AUTH_USER_REQUIRED;
 	auth_view_refresh(&p->auth.view, p->auth.table, c->client.root);
 	int err = auth_rights_of(&p->auth.view, &c->client, &p->auth.rights);
 	if (err < 0 || c->type == COMMAND_LEASE_GRANT)
@@ -44,7 +44,7 @@ int apply_auth(struct plan *p, const struct command *c)
 	int err = auth_change_decode(c->value, &change);
 	if (err == 0 && change.action != AUTH_FORCE_DISABLE)
 		err = check_client(p, c, true);
-	if (err < 0 || (err = plan_checked(p, auth_state_load(p->m, c->key, &state))) < 0)
+	if (err < 0 || (err = plan_check_read(p, auth_state_load(p->m, c->key, &state))) < 0)
 		return err;
 	const uint64_t revision = state.revision;
 	const bool enabled = state.enabled;

@@ -80,7 +80,8 @@ uint64_t write_appended_since(const struct command *c, const struct record *r);
 /* Checks that c->key can be created, and returns the plan's entries for it and its parent. Returns
  * -EEXIST if it exists or another caller has reserved it with open(O_EXCL), and -ENOENT or -ENOTDIR
  * for a bad parent. */
-int name_free(struct plan *p, const struct command *c, struct change **parent, struct change **at);
+int name_check_available(struct plan *p, const struct command *c, struct change **parent,
+			 struct change **at);
 /* Enforces the sticky bit of `parent`. Returns -EPERM unless the caller is root, or owns the
  * file or the directory. */
 int name_removable(const struct command *c, const struct change *parent, const struct change *at);

@@ -26,7 +26,7 @@ int apply_kv_compact(struct plan *p, const struct command *c)
 {
 	uint64_t revision = c->compact.revision, deleted_below = mvcc_compact_revision(p->m);
 	int64_t floor;
-	int err = plan_checked(p, kv_floor_get(p->m, c->key, &floor));
+	int err = plan_check_read(p, kv_floor_get(p->m, c->key, &floor));
 	if (err < 0)
 		return err;
 	if (revision > mvcc_revision(p->m))

@@ -134,7 +134,7 @@ static int block_own(const struct result *r, uint64_t number)
 }
 
 /* Applies one written range to the blocks. A fully covered block borrows the range's bytes. */
-static int lay_range(const struct result *r, const struct command_range *range)
+static int apply_range(const struct result *r, const struct command_range *range)
 {
 	uint64_t from = range->offset;
 	uint64_t end = range_end(range);
@@ -193,7 +193,7 @@ static int build_blocks(const struct result *r)
 	r->at->content.dead_from = blocks_for(r->cut);
 	blocks_span(r, grows_out || cut_inside, old_number);
 	for (uint32_t i = 0; i < r->count; i++) {
-		int err = lay_range(r, range_at(r, i));
+		int err = apply_range(r, range_at(r, i));
 		if (err < 0)
 			return err;
 	}
@@ -244,7 +244,7 @@ static int build_content(const struct result *r)
 	return err;
 }
 
-static void add_last(struct result *r, struct span data)
+static void append_range(struct result *r, struct span data)
 {
 	ASSERT(r->count - r->ranges_count < sizeof(r->last) / sizeof(r->last[0]));
 	r->last[r->count++ - r->ranges_count] = (struct command_range){r->size, data};
@@ -253,7 +253,7 @@ static void add_last(struct result *r, struct span data)
 
 /* Computes the offset of each range, and the new file size. The e->kept bytes that other writers
  * have appended move to the new end, followed by this edit's own append. */
-static int lay_out(struct result *r, const struct edit *e)
+static int compute_offsets(struct result *r, const struct edit *e)
 {
 	ASSERT(e->kept <= r->at->record.size);
 	bool appends = e->append && e->count > 0;
@@ -276,9 +276,9 @@ static int lay_out(struct result *r, const struct edit *e)
 	if (r->size > CONTENT_BYTES_MAX || e->kept > CONTENT_KEPT_MAX)
 		return -EFBIG;
 	if (e->kept > 0)
-		add_last(r, (struct span){NULL, e->kept});
+		append_range(r, (struct span){NULL, e->kept});
 	if (appends)
-		add_last(r, e->ranges[r->ranges_count].data);
+		append_range(r, e->ranges[r->ranges_count].data);
 	return r->size > CONTENT_BYTES_MAX ? -EFBIG : 0;
 }
 
@@ -295,7 +295,7 @@ static int read_kept_tail(struct result *r)
 int content_edit(struct plan *p, struct change *at, const struct edit *e, bool *changed)
 {
 	struct result r = {.p = p, .at = at};
-	int err = lay_out(&r, e);
+	int err = compute_offsets(&r, e);
 	if (err < 0)
 		return err;
 	*changed = r.rewrites || r.size != at->record.size;

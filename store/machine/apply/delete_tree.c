@@ -55,7 +55,7 @@ int plan_delete_tree(struct plan *p, struct change *parent, struct change *dir, 
 	below[dir->key.size] = '/';
 	/* Watchers expect the event for a directory before the events for its children. */
 	add_to_delete(&d, &dir->record);
-	int err = plan_checked(
+	int err = plan_check_read(
 		p, mvcc_range(p->m, prefix, after_prefix(prefix, end), 0, 0, add_to_delete, &d));
 	if (err < 0)
 		return err;

@@ -44,7 +44,7 @@ static int drafting_load(struct plan *p, uint64_t lease)
 {
 	ASSERT(!p->drafting);
 	struct drafting *g = p->drafting = xcalloc(1, sizeof(*g));
-	int err = plan_checked(p, drafts_load(p->m, &g->drafts));
+	int err = plan_check_read(p, drafts_load(p->m, &g->drafts));
 	for (uint32_t i = 0; i < g->drafts.count; i++)
 		if (g->drafts.all[i].lease == lease)
 			g->draft = &g->drafts.all[i];
@@ -80,7 +80,7 @@ static int drafting_count(void *ctx, const struct record *r)
 
 /* Returns true if restoring `path` to `revision` makes a pending automatic rollback unnecessary.
  * `undo` is that rollback, which would revert an unconfirmed `tallyctl publish`. */
-static bool drafting_takes_back(struct span path, uint64_t revision, const struct draft *undo)
+static bool drafting_supersedes_undo(struct span path, uint64_t revision, const struct draft *undo)
 {
 	return undo->lease != 0 && undo->undo_ns != 0 && revision <= undo->revision &&
 	       tree_has(path, undo->path);
@@ -89,7 +89,7 @@ static bool drafting_takes_back(struct span path, uint64_t revision, const struc
 static bool drafting_cancels_undo(const struct drafting *g)
 {
 	for (uint32_t i = 0; i < g->drafts.count; i++)
-		if (drafting_takes_back(g->draft->path, g->draft->revision, &g->drafts.all[i]))
+		if (drafting_supersedes_undo(g->draft->path, g->draft->revision, &g->drafts.all[i]))
 			return true;
 	return false;
 }
@@ -121,8 +121,8 @@ static int drafting_begin(struct plan *p, const struct command *c, struct drafti
 	g->action = DRAFTING_BEGIN;
 	if (d->restores && !d->by_name) { /* by_name is `tallyctl undo` of listed paths. */
 		struct change *now;
-		int err = plan_checked(p, tree_each(p->m, d->path, (struct span){0}, d->revision,
-						    drafting_count, &d->count));
+		int err = plan_check_read(p, tree_each(p->m, d->path, (struct span){0}, d->revision,
+						       drafting_count, &d->count));
 		if (err < 0 || (err = plan_at(p, d->path, &now)) < 0)
 			return err;
 		return d->count > 0 || now->live || drafting_cancels_undo(g) ? 0 : -ENOENT;
@@ -185,14 +185,14 @@ static int drafting_admit(struct plan *p, const struct command *c, struct drafti
 		return -ENOSPC;
 	if (g->step.confirm_s == 0)
 		return 0;
-	int err = swap_judge_undo(s);
+	int err = swap_diff_undo(s);
 	bool undoable = s->undo_records_bytes <= DRAFT_RECORDS_BYTES_MAX &&
 			s->undo_records_bytes + s->undo_blocks_bytes <= c->space.room - disk_bytes;
 	return err < 0 || undoable ? err : -EDQUOT;
 }
 
 /* Checks that the target of an import (DRAFT_COMMIT_NEW) is missing, or is an empty directory that
- * has not changed since the import began. swap_judge must have counted the keys there. */
+ * has not changed since the import began. swap_diff must have counted the keys there. */
 static int drafting_check_vacant(struct plan *p, const struct drafting *g)
 {
 	struct change *top;
@@ -216,7 +216,7 @@ static int drafting_count_old(void *ctx, const struct record *r)
 }
 
 /* Checks that the tree has the keys that it had at the draft's revision, and that none of them was
- * stored since. swap_judge must have counted the present keys. */
+ * stored since. swap_diff must have counted the present keys. */
 static int drafting_check_unchanged(struct plan *p, const struct drafting *g)
 {
 	const struct draft *d = g->draft;
@@ -226,7 +226,7 @@ static int drafting_check_unchanged(struct plan *p, const struct drafting *g)
 	if (err == 0)
 		err = tree_each(p->m, d->path, (struct span){0}, d->revision, drafting_count,
 				&then);
-	if ((err = plan_checked(p, err)) < 0)
+	if ((err = plan_check_read(p, err)) < 0)
 		return err;
 	return old.count == then && old.count == g->swap.present ? 0 : -ESTALE;
 }
@@ -244,7 +244,7 @@ static int drafting_swap(struct plan *p, const struct command *c, struct draftin
 		return -EINVAL;
 	int err = d->by_name ? swap_read_names(s, &g->drafts) : swap_read(s);
 	if (err == 0)
-		err = swap_judge(s);
+		err = swap_diff(s);
 	if (err == 0 && g->step.verb == DRAFT_COMMIT_NEW)
 		err = drafting_check_vacant(p, g);
 	if (err == 0 && g->step.verb == DRAFT_COMMIT_IF_UNCHANGED)
@@ -271,7 +271,7 @@ static int drafting_confirm(struct drafting *g)
 		if (g->draft->undo_ns != 0 && g->draft->revision + 1 == g->step.revision)
 			return 0;
 	}
-	return -ESRCH;
+	return DRAFT_NOT_FOUND;
 }
 
 int apply_draft(struct plan *p, const struct command *c)
@@ -289,7 +289,7 @@ int apply_draft(struct plan *p, const struct command *c)
 	if (g->step.verb == DRAFT_CONFIRM)
 		return drafting_confirm(g);
 	if (!g->draft || g->draft->undo_ns != 0 || plan_check_lease(p, c->lease.id) < 0)
-		return -ESRCH;
+		return DRAFT_NOT_FOUND;
 	if (g->step.verb == DRAFT_COMMIT || g->step.verb == DRAFT_COMMIT_NEW ||
 	    g->step.verb == DRAFT_COMMIT_IF_UNCHANGED)
 		return drafting_swap(p, c, g);
@@ -390,7 +390,7 @@ static void drafting_swapped(struct plan *p, struct drafting *g)
 	if (g->draft->by_name)
 		return;
 	for (struct draft *d = g->drafts.all; d < g->drafts.all + g->drafts.count; d++)
-		if (drafting_takes_back(undo.path, g->draft->revision, d))
+		if (drafting_supersedes_undo(undo.path, g->draft->revision, d))
 			drafting_close(p, d, NULL);
 	if (changes && g->step.confirm_s > 0) {
 		*g->draft = undo;

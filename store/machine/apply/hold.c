@@ -76,7 +76,7 @@ static int hold_prepend(struct plan *p, struct edit *e)
 	struct plan_hold *ph = &p->hold;
 	uint32_t count = 0, total = ph->entry->ranges;
 	if (hold_read(ph->entry, p->m, &ph->content) < 0)
-		return plan_checked(p, -EIO); /* A missing chunk is a local failure too. */
+		return plan_check_read(p, -EIO); /* A missing chunk is a local failure too. */
 	ph->joined = xcalloc((size_t)total + e->count + 1, sizeof(*ph->joined));
 	for (struct reader r = reader_over(ph->content.data, ph->content.size);
 	     reader_left(&r) > 0;) {

@@ -120,8 +120,8 @@ static int hold_admit(struct plan *p, const struct command *c)
 /* Returns the space that a user's held save `h` needs in addition once the command `c` is applied.
  * A link adds a name. A save that truncates stores again what others have appended meanwhile.
  * Root's appends are not counted, so that no user's save can stop them. */
-static struct hold_room hold_rise(const struct plan *p, const struct command *c,
-				  const struct hold_entry *h)
+static struct hold_room hold_extra_bytes(const struct plan *p, const struct command *c,
+					 const struct hold_entry *h)
 {
 	const struct command *save = &h->command;
 	if (!p->target || p->target->record.ino != save->ino || save->uid == 0 || h->parts == 0 ||
@@ -142,7 +142,7 @@ int plan_check_hold_room(struct plan *p, const struct command *c)
 	if (command_holds(c))
 		return hold_admit(p, c);
 	for (uint32_t i = 0; i < p->holds->count; i++) {
-		const struct hold_room rise = hold_rise(p, c, p->holds->entries[i]);
+		const struct hold_room rise = hold_extra_bytes(p, c, p->holds->entries[i]);
 		more.cost += rise.cost;
 		more.growth += rise.growth;
 	}
@@ -153,7 +153,7 @@ void plan_commit_hold_room(struct plan *p, const struct command *c)
 {
 	for (uint32_t i = 0; i < p->holds->count; i++) {
 		struct hold_entry *h = p->holds->entries[i];
-		const struct hold_room rise = hold_rise(p, c, h);
+		const struct hold_room rise = hold_extra_bytes(p, c, h);
 		h->cost += rise.cost;
 		h->growth += rise.growth;
 		if (rise.cost > 0)

@@ -22,7 +22,7 @@ static bool implicit_is_in_use(struct plan *p, const struct change *dir)
 	return plan_reserved_by_other_user(p, dir->key, true, AUTHOR_NOBODY);
 }
 
-static bool implicit_goes(struct plan *p, const struct change *dir, struct span root)
+static bool implicit_is_removable(struct plan *p, const struct change *dir, struct span root)
 {
 	return dir->counted && dir->action == CHANGE_TOUCH && dir->record.implicit_entries == 0 &&
 	       dir->key.size > root.size && !implicit_is_in_use(p, dir);
@@ -32,7 +32,7 @@ int implicit_prune(struct plan *p, struct span root)
 {
 	for (size_t i = 0; i < p->count; i++) {
 		struct change *parent;
-		for (struct change *dir = plan_change(p, i); implicit_goes(p, dir, root);
+		for (struct change *dir = plan_change(p, i); implicit_is_removable(p, dir, root);
 		     dir = parent) {
 			int err = plan_parent(p, dir->key, &parent);
 			if (err < 0)

@@ -7,7 +7,7 @@
  *
  *   -EACCES        The client lacks a right.
  *   -ENOENT        The lease of a put does not exist in the client's scope.
- *   -ENOKEY        A put that keeps the value or the lease finds no key.
+ *   KV_NO_SUCH_KEY A put that keeps the value or the lease finds no key.
  *   -ENAMETOOLONG  The path of a new key would exceed MVCC_KEY_MAX.
  *   -EEXIST        Files of other types have taken both spellings of a segment.
  *   -ENOTDIR       The root, or a path above it, is no directory.
@@ -92,7 +92,7 @@ static int kv_type_at(struct transaction *t, uint32_t *type)
 		: at->live                  ? at->record.mode & S_IFMT
 		: at->action == CHANGE_NONE ? 0
 					    : S_IFMT;
-	return plan_checked(t->p, err);
+	return plan_check_read(t->p, err);
 }
 
 /* From format 8 on, a new key can't have the plain name of an editor's swap file, because clients
@@ -110,13 +110,13 @@ static int kv_avoid_swap_name(struct transaction *t, uint32_t *type)
 		hidden = kv_is_hidden(&t->space, kv_path(t), entry.stored);
 	if (hidden > 0)
 		*type = S_IFMT;
-	return hidden < 0 ? plan_checked(t->p, hidden) : 0;
+	return hidden < 0 ? plan_check_read(t->p, hidden) : 0;
 }
 
 /* Appends to t->path the file name for one segment of a key. An existing entry of the wanted type
  * keeps its name, plain or escaped. A new entry takes the plain name if that is free. `plain` and
  * `escaped` are the file types found under each name: 0 if free, S_IFMT if unusable. */
-static int kv_spell(struct transaction *t, struct span segment, uint32_t type)
+static int kv_append_segment(struct transaction *t, struct span segment, uint32_t type)
 {
 	uint32_t plain = S_IFMT, escaped;
 	size_t base = t->path.size;
@@ -173,8 +173,8 @@ static int kv_open(struct transaction *t, struct span key, struct change **paren
 		if (t->path.size > 0)
 			writer_u8(&t->path, '/');
 		size_t size = t->path.size;
-		err = kv_spell(t, (struct span){from, (size_t)((slash ? slash : end) - from)},
-			       type);
+		err = kv_append_segment(
+			t, (struct span){from, (size_t)((slash ? slash : end) - from)}, type);
 		if (err == 0 && t->path.size > MVCC_KEY_MAX)
 			err = -ENAMETOOLONG;
 		for (; err == 0 && size <= t->path.size; size++)
@@ -240,7 +240,7 @@ static int kv_delete_file(struct transaction *t, const struct mvcc_entry *entry)
 	struct plan *p = t->p;
 	struct change *parent, *at;
 	struct record r = {0};
-	int err = plan_checked(p, mvcc_view_load(&t->space.view, entry->stored, &r));
+	int err = plan_check_read(p, mvcc_view_load(&t->space.view, entry->stored, &r));
 	bool linked = r.nlink > 1;
 	record_done(&r);
 	if (err < 0 || (err = plan_at_copy(p, key_parent(entry->path), &parent)) < 0)
@@ -277,7 +277,7 @@ static int kv_delete(struct transaction *t, uint32_t index)
 		}
 	}
 	kv_scan_done(&scan);
-	return found < 0 ? plan_checked(t->p, found) : err;
+	return found < 0 ? plan_check_read(t->p, found) : err;
 }
 
 /* Checks that a put's lease (s->number) exists, and also its key if the put keeps the old value or
@@ -291,27 +291,27 @@ static int kv_check_put(struct transaction *t, const struct kv_step *s)
 	writer_clear(&t->path);
 	int err = s->flags ? kv_find(&t->space, s->range.key, t->revision, &t->path, &entry) : 0;
 	if (err < 0)
-		return plan_checked(t->p, err);
+		return plan_check_read(t->p, err);
 	if (entry.type == 0 && (lease_exists || t->txn.count > 1))
-		return -ENOKEY;
+		return KV_NO_SUCH_KEY;
 	return lease_exists ? 0 : -ENOENT;
 }
 
 /* Evaluates the comparisons, validates the chosen steps, and plans their puts and deletes. -E2BIG,
- * -ERANGE and -ENODATA are the client's errors, so plan_checked must not take them for disk
+ * -ERANGE and -ENODATA are the client's errors, so plan_check_read must not take them for disk
  * errors. */
 static int kv_run(struct transaction *t)
 {
 	const struct kv_txn *txn = &t->txn;
 	int err = kv_txn_choose(&t->txn, &t->space, t->revision);
 	if (err != -E2BIG)
-		err = plan_checked(t->p, err);
+		err = plan_check_read(t->p, err);
 	for (uint32_t i = 0; i < txn->count && err == 0; i++)
 		if (txn->steps[i].runs && txn->steps[i].type == KV_PUT)
 			err = kv_check_put(t, &txn->steps[i]);
 	if (err == 0 && (err = kv_txn_check_revisions(txn, &t->space, t->revision)) != -ERANGE &&
 	    err != -ENODATA)
-		err = plan_checked(t->p, err);
+		err = plan_check_read(t->p, err);
 	for (uint32_t i = 0; i < txn->count && err == 0; i++) {
 		if (txn->steps[i].runs && txn->steps[i].type == KV_PUT)
 			err = t->p->count > CHANGES_MAX ? -E2BIG : kv_put(t, &txn->steps[i]);
@@ -364,7 +364,7 @@ static int kv_import_delete(struct transaction *t, struct span key)
 	writer_clear(&t->path);
 	int err = kv_find(&t->space, key, t->revision, &t->path, &entry);
 	if (err < 0 || entry.type == 0)
-		return plan_checked(t->p, err);
+		return plan_check_read(t->p, err);
 	entry.path = kv_path(t);
 	return kv_delete_file(t, &entry);
 }

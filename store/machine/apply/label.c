@@ -14,13 +14,13 @@ static int plan_issue(struct plan *p, const struct command *c)
 
 	if (c->value.size == 0 || c->value.size > LABEL_PATHS_BYTES_MAX)
 		return -EINVAL;
-	int error = plan_checked(p, label_issued_load(p->m, p->label.name, NULL));
+	int error = plan_check_read(p, label_issued_load(p->m, p->label.name, NULL));
 	if (error != -ENOENT)
 		return error;
 	const int count = labels_issued(p->m, &names);
 	writer_free(&names);
 	if (count < 0)
-		return plan_checked(p, count);
+		return plan_check_read(p, count);
 	return count < (int)LABELS_ISSUED_MAX ? 0 : -ENOSPC;
 }
 
@@ -31,7 +31,7 @@ static int issued_depth(struct plan *p, const char *name)
 
 	for (unsigned depth = label_depth(name); depth > 0; depth--) {
 		label_prefix(name, depth, above);
-		int error = plan_checked(p, label_issued_load(p->m, above, NULL));
+		int error = plan_check_read(p, label_issued_load(p->m, above, NULL));
 		if (error != -ENOENT)
 			return error ? error : (int)depth;
 	}
@@ -74,13 +74,13 @@ static int plan_register(struct plan *p, const struct command *c)
 		return -EINVAL;
 	int error =
 		registry_plan(p->m, &change, &p->label.table, (uint64_t)p->time_ns, &p->label.page);
-	return error == -ENOSPC ? error : plan_checked(p, error);
+	return error == -ENOSPC ? error : plan_check_read(p, error);
 }
 
 int apply_label(struct plan *p, const struct command *c)
 {
 	struct plan_label *l = &p->label;
-	int error = plan_checked(p, labels_load(p->m, &l->table));
+	int error = plan_check_read(p, labels_load(p->m, &l->table));
 
 	if (error)
 		return error;

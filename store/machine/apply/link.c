@@ -42,7 +42,7 @@ int apply_link(struct plan *p, const struct command *c)
 	struct change *at;
 	struct change *parent;
 	int err = plan_target(p, c, &from);
-	if (err < 0 || (err = name_free(p, c, &parent, &at)) < 0)
+	if (err < 0 || (err = name_check_available(p, c, &parent, &at)) < 0)
 		return err;
 	if (change_is_dir(from))
 		return -EPERM;
@@ -105,7 +105,7 @@ static int plan_followers(const struct group *g)
 		struct record r = {0};
 		if (is_moved(p, key) || !name_survives(g, key) || (at && at->action == CHANGE_PUT))
 			continue;
-		int err = plan_checked(p, mvcc_get(p->m, key, 0, &r));
+		int err = plan_check_read(p, mvcc_get(p->m, key, 0, &r));
 		if (err == 0)
 			err = plan_cost_follower(p, g->put ? &g->put->at->record : &r, key);
 		record_done(&r);
@@ -129,7 +129,7 @@ static int plan_link_group(struct plan *p, const struct linked *items, size_t co
 		if (items[i].at)
 			g.put = &items[i];
 	}
-	int err = plan_checked(p, mvcc_names_of(p->m, g.ino, &g.names));
+	int err = plan_check_read(p, mvcc_names_of(p->m, g.ino, &g.names));
 	if (err < 0)
 		return err;
 	for (size_t i = 0; i < g.names.count; i++)

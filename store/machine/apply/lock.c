@@ -23,11 +23,11 @@ int apply_lock(struct plan *p, const struct command *c)
 {
 	if (lock_lease_ended(p, c->locking.lock.lease))
 		return -EIO;
-	int waits = expired_lease_check_lock(p, c, &p->ended);
-	if (waits < 0)
-		return waits;
+	int verdict = expired_lease_check_lock(p, c, &p->ended);
+	if (verdict < 0)
+		return verdict;
 	p->lock = c;
-	p->done = !waits;
+	p->done = verdict == LOCK_AVAILABLE;
 	return 0;
 }
 

@@ -51,8 +51,8 @@ static bool merge_is_foreign(const struct record *dir, const struct record *ther
 /* Returns true if both files have equal group, mode and ACL. Users who have `made` open gain access
  * to `there`, which open(2) never checked. Returns false if the command also changes mode or owner,
  * because the permissions that open(2) checked are then unknown. */
-static bool merge_suits_holders(const struct command *c, const struct record *there,
-				const struct record *made)
+static bool merge_has_same_access(const struct command *c, const struct record *there,
+				  const struct record *made)
 {
 	if (c->set.mask & (SET_MODE | SET_UID | SET_GID))
 		return false;
@@ -89,7 +89,8 @@ int merge_check(const struct command *c, const struct record *dir, const struct 
 	if (merge_discloses(dir, there, merge_mode(there, made), made) ||
 	    merge_is_foreign(dir, there, made))
 		return -EEXIST;
-	if (c->write.shared && !merge_suits_holders(c, there, made)) /* Others have used `made`. */
+	if (c->write.shared &&
+	    !merge_has_same_access(c, there, made)) /* Others have used `made`. */
 		return -EEXIST;
 	int err = caller->uid != 0 && caller->uid != there->uid
 			  ? credentials_permit(caller, there, R_OK | W_OK)

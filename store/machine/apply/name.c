@@ -44,7 +44,8 @@ int name_check_dirs(struct plan *p, const struct command *c)
 	return err < 0 ? err : check_dir(p, c->key2, c->dir2_ino);
 }
 
-int name_free(struct plan *p, const struct command *c, struct change **parent, struct change **at)
+int name_check_available(struct plan *p, const struct command *c, struct change **parent,
+			 struct change **at)
 {
 	int err = plan_at(p, c->key, at);
 	if (err < 0)
@@ -61,7 +62,7 @@ static int plan_new_name(struct plan *p, const struct command *c, uint32_t mode)
 {
 	struct change *at;
 	struct change *parent;
-	int err = name_free(p, c, &parent, &at);
+	int err = name_check_available(p, c, &parent, &at);
 	if (err < 0)
 		return err;
 	if (parent->record.mode & S_ISGID && !rights_may_setgid(c, &parent->record))

@@ -125,7 +125,7 @@ int64_t plan_time(const struct plan *p, const struct command *c)
 	return c->time_ns > after_last ? c->time_ns : after_last;
 }
 
-int plan_checked(struct plan *p, int err)
+int plan_check_read(struct plan *p, int err)
 {
 	if (err >= 0 || err == -ENOENT)
 		return err;
@@ -150,7 +150,7 @@ int plan_at_hinted(struct plan *p, struct span key, uint64_t ino, struct change 
 	struct change *at = plan_find(p, key);
 	if (!at) {
 		struct record r = {0};
-		int err = plan_checked(p, mvcc_get_hinted(p->m, key, ino, 0, &r));
+		int err = plan_check_read(p, mvcc_get_hinted(p->m, key, ino, 0, &r));
 		if (err < 0 && err != -ENOENT)
 			return err;
 		at = append_change(p, key);
@@ -197,7 +197,7 @@ int plan_target(struct plan *p, const struct command *c, struct change **out)
 {
 	struct span key = c->key;
 	if (c->ino != 0) {
-		int size = plan_checked(p, mvcc_key_of(p->m, c->ino, p->ino_key));
+		int size = plan_check_read(p, mvcc_key_of(p->m, c->ino, p->ino_key));
 		if (size < 0)
 			return size == -ENOENT ? -ESTALE : size;
 		key = (struct span){p->ino_key, (size_t)size};
@@ -408,7 +408,7 @@ static void commit_put(struct plan *p, struct change *at)
 	plan_commit_record(p, r, at->created, at->attributes);
 }
 
-static bool lives_at(struct plan *p, struct span key, uint64_t revision)
+static bool exists_at(struct plan *p, struct span key, uint64_t revision)
 {
 	struct record r = {0};
 	bool live = mvcc_get(p->m, key, revision, &r) == 0;
@@ -430,7 +430,7 @@ static void commit_moves(struct plan *p)
 		ASSERT(!moves.failed);
 		if (mvcc_get(p->m, from, before, &r) < 0)
 			abort_because("the store cannot be read; check the disk, and start again");
-		if (!p->swap || !lives_at(p, to, before)) /* In an exchange, `to` may move here. */
+		if (!p->swap || !exists_at(p, to, before)) /* In an exchange, `to` may move here. */
 			mvcc_tombstone(p->m, from);
 		r.key = to;
 		r.lease = leases_of_key(p->leases, from);

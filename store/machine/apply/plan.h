@@ -440,7 +440,7 @@ void plan_commit_record(struct plan *p, struct record *r, bool created, bool att
 
 /* Checks the result `err` of a read from the store. Success and -ENOENT are returned unchanged. Any
  * other error is a local disk failure: it sets p->broken, and becomes -EIO. */
-int plan_checked(struct plan *p, int err);
+int plan_check_read(struct plan *p, int err);
 
 static inline bool change_is_dir(const struct change *at)
 {

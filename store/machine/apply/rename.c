@@ -94,7 +94,7 @@ static int move_below(struct plan *p, struct span from, struct span to)
 	end[from.size] = '/' + 1; /* The range ends just after all keys with the prefix "from/". */
 	ASSERT(!p->moved[1].data);
 	p->moved[p->moved[0].data ? 1 : 0] = from;
-	int err = plan_checked(p, mvcc_range(p->m, first, last, 0, 0, move_one, &m));
+	int err = plan_check_read(p, mvcc_range(p->m, first, last, 0, 0, move_one, &m));
 	return err < 0 ? err : m.err;
 }
 

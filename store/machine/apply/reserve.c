@@ -78,7 +78,7 @@ bool plan_unreserve_own(struct plan *p, const struct command *c)
 
 /* Returns how much weight a rename may add to the reservations. Half of the table stays free, so
  * that no user can fill it by renames. */
-static uint32_t room_for_moves(const struct plan *p)
+static uint32_t rename_weight_max(const struct plan *p)
 {
 	const struct reservations *all = p->reservations;
 	uint32_t room = RESERVATIONS_MAX / 2;
@@ -112,7 +112,7 @@ static void move_reservation(struct plan *p, uint32_t slot, struct span from, st
 void plan_move_reserved(struct plan *p, struct span from, struct span to)
 {
 	const struct reservations *all = p->reservations;
-	uint32_t room = room_for_moves(p);
+	uint32_t room = rename_weight_max(p);
 	for (uint32_t slot = 0; slot < all->end; slot++) {
 		struct span key = all->slots[slot].key;
 		if (!key.data)
@@ -213,7 +213,7 @@ int reserved_record(const struct reservation *r, const struct record *dir, struc
 /* Checks an open without O_EXCL of a name that another caller has reserved, as its WRITE will be
  * checked. Returns -EEXIST if the caller may write into the reserved file, and otherwise
  * -EACCES. */
-static int judge_later_creator(struct plan *p, const struct command *c, const struct reservation *r)
+static int check_later_creator(struct plan *p, const struct command *c, const struct reservation *r)
 {
 	struct writer xattrs[2] = {0};
 	struct record there;
@@ -237,8 +237,8 @@ static int plan_reservation(struct plan *p, const struct command *c)
 	struct change *at;
 	struct change *parent;
 	if (first && first->file.ino != 0 && c->reserve.flags & RESERVE_MERGES)
-		return judge_later_creator(p, c, first);
-	int err = name_free(p, c, &parent, &at);
+		return check_later_creator(p, c, first);
+	int err = name_check_available(p, c, &parent, &at);
 	if (err < 0)
 		return err;
 	if (c->reserve.ino != 0) { /* Older commands do not describe their file. */

@@ -1,5 +1,5 @@
 /* rights.c: checks the permissions of a command's caller against the records that it changes.
- * rights_stand() is true if the kernel's own check is still valid, or the caller is root.
+ * rights_still_valid() is true if the kernel's own check is still valid, or the caller is root.
  *
  * The rules are those of Linux (may_create, may_delete, may_linkat, setattr_prepare and
  * xattr_permission). They apply only if the kernel's own check used outdated attributes
@@ -13,7 +13,7 @@
 
 static int rights_permit(const struct command *c, const struct record *r, unsigned want)
 {
-	return rights_stand(&c->checks.rights, r)
+	return rights_still_valid(&c->checks.rights, r)
 		       ? 0
 		       : credentials_permit(&c->checks.rights.caller, r, want);
 }
@@ -30,12 +30,12 @@ static bool rights_has_group(const struct command *c, uint32_t gid)
 
 bool rights_may_setgid(const struct command *c, const struct record *r)
 {
-	return rights_stand(&c->checks.rights, r) || rights_has_group(c, r->gid);
+	return rights_still_valid(&c->checks.rights, r) || rights_has_group(c, r->gid);
 }
 
 bool rights_may_own(const struct command *c, const struct record *r)
 {
-	return rights_stand(&c->checks.rights, r) || rights_owns(c, r);
+	return rights_still_valid(&c->checks.rights, r) || rights_owns(c, r);
 }
 
 /* Checks that the caller may add or remove a name in the parent directory of `key`. */
@@ -124,7 +124,7 @@ static int rights_check_target(struct plan *p, const struct command *c)
 		c->set.mask & SET_MODE || (c->type != COMMAND_LINK && acl_is_name(c->key2));
 	if (sets_mode && mode != mode_without_privileges(mode) && at->record.uid == 0)
 		return -EPERM;
-	if (rights_stand(&c->checks.rights, &at->record))
+	if (rights_still_valid(&c->checks.rights, &at->record))
 		return 0;
 	if (c->type == COMMAND_LINK)
 		return rights_check_link(c, &at->record);

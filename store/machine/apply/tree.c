@@ -31,8 +31,8 @@ static int swap_make_parents(struct swap *s, const struct command *c)
 	while (err == 0 && s->draft->restores && at->created) {
 		struct record then = {0};
 		struct writer xattrs = {0};
-		if ((err = plan_checked(s->p,
-					mvcc_get(s->p->m, at->key, s->draft->revision, &then))) < 0)
+		if ((err = plan_check_read(
+			     s->p, mvcc_get(s->p->m, at->key, s->draft->revision, &then))) < 0)
 			break;
 		at->record.mode = then.mode;
 		at->record.uid = then.uid;
@@ -81,7 +81,8 @@ static int swap_edit(struct swap *s, struct wanted *w, struct change *at, const 
 	}
 	w->content = xmalloc(want->size + 1);
 	const struct command_range range = {.data = {w->content, want->size}};
-	int err = plan_checked(s->p, (int)mvcc_read(s->p->m, &source, 0, w->content, want->size));
+	int err =
+		plan_check_read(s->p, (int)mvcc_read(s->p->m, &source, 0, w->content, want->size));
 	const struct edit whole = {.truncate_to = 0, .ranges = &range, .count = 1};
 	return err < 0 ? err : content_edit(s->p, at, &whole, &changed);
 }
@@ -173,7 +174,7 @@ static int swap_put(struct swap *s, const struct command *c, struct wanted *w)
 
 /* Keeps `tallyctl publish` and `rollback` from deleting a key that is attached to a lease, although
  * the new tree lacks the key. Its parent directories stay too. */
-static int swap_exempt(struct swap *s, struct span key)
+static int swap_keep_leased(struct swap *s, struct span key)
 {
 	const struct wanted *above = NULL;
 	struct span top = key;
@@ -193,7 +194,7 @@ static int swap_exempt(struct swap *s, struct span key)
 	return 0;
 }
 
-/* Plans to delete a key that the draft lacks, unless a lease protects it (swap_exempt). */
+/* Plans to delete a key that the draft lacks, unless a lease protects it (swap_keep_leased). */
 static int swap_delete(struct swap *s, struct span key)
 {
 	struct change *at;
@@ -218,7 +219,7 @@ int swap_plan(struct swap *s, const struct command *c)
 		if (s->wanted[s->wanted[i].first].fate != FATE_KEEP)
 			err = swap_put(s, c, &s->wanted[i]);
 	for (struct reader r = unwanted; reader_left(&r) > 0 && err == 0;)
-		err = swap_exempt(s, reader_bytes(&r, MVCC_KEY_MAX));
+		err = swap_keep_leased(s, reader_bytes(&r, MVCC_KEY_MAX));
 	while (reader_left(&unwanted) > 0 && err == 0)
 		err = swap_delete(s, reader_bytes(&unwanted, MVCC_KEY_MAX));
 	return err;

@@ -1,7 +1,7 @@
 /* tree.h: plans the commit of a draft, which replaces a whole tree. Private to
  * store/machine/apply/.
  *
- * swap_read loads the wanted tree, and swap_judge compares it with the present tree. swap_plan
+ * swap_read loads the wanted tree, and swap_diff compares it with the present tree. swap_plan
  * then adds the differences to the plan. Each function returns 0 or an error of DRAFT_COMMIT. */
 #ifndef TALLY_STORE_MACHINE_APPLY_TREE_H
 #define TALLY_STORE_MACHINE_APPLY_TREE_H
@@ -97,7 +97,7 @@ int swap_add_chunk(void *ctx, struct span data);
 int swap_join_names(struct swap *s);
 /* Counts a key of the present tree, and marks it for deletion if the new tree lacks it. Its size is
  * deducted from the growth, unless a lease will keep it from being deleted. */
-int swap_judge_present(void *swap, const struct record *r);
+int swap_diff_present(void *swap, const struct record *r);
 /* Returns the draft's entry for a key, or NULL if the draft does not contain the key. */
 const struct wanted *swap_find(const struct swap *s, struct span key);
 /* Builds the record that a file should have in the new tree. `w` is the file's first hard link.
@@ -112,10 +112,10 @@ bool swap_keeps_xattrs(const struct record *now, const struct record *want);
  * the outcome. `unwanted` must be complete. A disk error sets p->broken. */
 void swap_leave_leased(struct swap *s);
 /* Finds the keys to delete, decides each entry's fate, and adds up the space that is needed. */
-int swap_judge(struct swap *s);
+int swap_diff(struct swap *s);
 /* Finishes computing the space that would be needed to bring the replaced tree back
- * (undo_records_bytes and undo_blocks_bytes). Call it after swap_judge. */
-int swap_judge_undo(struct swap *s);
+ * (undo_records_bytes and undo_blocks_bytes). Call it after swap_diff. */
+int swap_diff_undo(struct swap *s);
 /* Plans all changes that turn the current tree into the new one. All old content must have been
  * copied by then (outcome.left_bytes is 0). After -ENOTDIR, the plan is still empty. */
 int swap_plan(struct swap *s, const struct command *c);

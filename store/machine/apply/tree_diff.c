@@ -26,18 +26,18 @@
 
 /* Returns the bytes of live data to count for one key. A file's size is divided equally among its
  * hard links, whose number is `names`. */
-static int64_t judge_live_bytes(const struct record *r, uint32_t names)
+static int64_t diff_live_bytes(const struct record *r, uint32_t names)
 {
 	return MVCC_KEY_COST + (S_ISREG(r->mode) && names > 0 ? (int64_t)(r->size / names) : 0);
 }
 
-int swap_judge_present(void *swap, const struct record *r)
+int swap_diff_present(void *swap, const struct record *r)
 {
 	struct swap *s = swap;
 	s->present++;
 	bool wanted = swap_find(s, r->key);
 	if (wanted || !leases_has_key(s->p->leases, r->key))
-		s->growth -= judge_live_bytes(r, r->nlink);
+		s->growth -= diff_live_bytes(r, r->nlink);
 	if (!wanted) {
 		writer_bytes(&s->unwanted, r->key.data, r->key.size);
 		s->records_bytes += DRAFT_KEY_COST + r->key.size;
@@ -48,7 +48,7 @@ int swap_judge_present(void *swap, const struct record *r)
 /* Adds the space needed to restore one key of the current tree, in case the replacement of that
  * tree is rolled back. A file's blocks count once for each hard link, which overestimates
  * safely. */
-static int judge_undo_cost(void *ctx, const struct record *r)
+static int diff_undo_cost(void *ctx, const struct record *r)
 {
 	struct swap *s = ctx;
 	const struct wanted *w = swap_find(s, r->key);
@@ -61,24 +61,24 @@ static int judge_undo_cost(void *ctx, const struct record *r)
 	return 0;
 }
 
-int swap_judge_undo(struct swap *s)
+int swap_diff_undo(struct swap *s)
 {
-	return plan_checked(
-		s->p, tree_each(s->p->m, s->draft->path, (struct span){0}, 0, judge_undo_cost, s));
+	return plan_check_read(
+		s->p, tree_each(s->p->m, s->draft->path, (struct span){0}, 0, diff_undo_cost, s));
 }
 
-/* Reads one block of a file. A disk error sets p->broken, which judge_file checks at its end. */
-static struct span judge_read(struct swap *s, const struct record *r, uint64_t number,
-			      uint8_t *block)
+/* Reads one block of a file. A disk error sets p->broken, which diff_file checks at its end. */
+static struct span diff_read_block(struct swap *s, const struct record *r, uint64_t number,
+				   uint8_t *block)
 {
-	int size = plan_checked(s->p, (int)mvcc_read(s->p->m, r, number * MVCC_BLOCK_BYTES, block,
-						     MVCC_BLOCK_BYTES));
+	int size = plan_check_read(s->p, (int)mvcc_read(s->p->m, r, number * MVCC_BLOCK_BYTES,
+							block, MVCC_BLOCK_BYTES));
 	return (struct span){block, size > 0 ? (size_t)size : 0};
 }
 
 /* Returns true if the content is known to be equal. An uploaded large file (want->ino is 0) counts
  * as different. `rewritten` is the revision of a file's last change other than an append. */
-static bool judge_same_content(struct swap *s, const struct record *now, const struct record *want)
+static bool has_same_content(struct swap *s, const struct record *now, const struct record *want)
 {
 	uint8_t a[MVCC_BLOCK_BYTES], b[MVCC_BLOCK_BYTES];
 	if (content_blocks(now) == 0 && content_blocks(want) == 0)
@@ -91,9 +91,9 @@ static bool judge_same_content(struct swap *s, const struct record *now, const s
 	for (uint64_t i = 0; i < content_blocks(want); i++) {
 		if (s->compared_bytes > COMPARE_BYTES_MAX)
 			return false;
-		const struct span block = judge_read(s, now, i, a);
+		const struct span block = diff_read_block(s, now, i, a);
 		s->compared_bytes += block.size;
-		if (!span_equal(block, judge_read(s, want, i, b)))
+		if (!span_equal(block, diff_read_block(s, want, i, b)))
 			return false;
 	}
 	return true;
@@ -101,13 +101,13 @@ static bool judge_same_content(struct swap *s, const struct record *now, const s
 
 /* Returns true if the existing file has the same hard links inside the replaced directory as the
  * new tree gives it. */
-static bool judge_same_names(struct swap *s, const struct wanted *w, const struct record *now)
+static bool has_same_names(struct swap *s, const struct wanted *w, const struct record *now)
 {
 	struct mvcc_list list = {0};
 	uint32_t inside = 0, wanted = 0;
 	if (S_ISDIR(now->mode) || now->nlink == 1)
 		return w->names == 1;
-	plan_checked(s->p, mvcc_names_of(s->p->m, now->ino, &list));
+	plan_check_read(s->p, mvcc_names_of(s->p->m, now->ino, &list));
 	for (size_t i = 0; i < list.count; i++) {
 		const struct span key = {list.names[i].name, strlen(list.names[i].name)};
 		const struct wanted *other = swap_find(s, key);
@@ -120,13 +120,13 @@ static bool judge_same_names(struct swap *s, const struct wanted *w, const struc
 
 /* Returns true if the mode has all the permission `bits`, and the file has no ACL that could deny
  * them to some user. */
-static bool judge_open_to_all(uint32_t mode, struct span xattrs, uint32_t bits)
+static bool is_open_to_all(uint32_t mode, struct span xattrs, uint32_t bits)
 {
 	return (mode & bits) == bits && acl_access(xattrs).size == 0;
 }
 
 /* Returns true if all users will be able to search all ancestors of the key. */
-static bool judge_way_is_public(struct swap *s, struct span key)
+static bool ancestors_are_public(struct swap *s, struct span key)
 {
 	const struct wanted *parent = key.size > 0 ? swap_find(s, key_parent(key)) : NULL;
 	struct change *at;
@@ -134,7 +134,7 @@ static bool judge_way_is_public(struct swap *s, struct span key)
 		return parent->public;
 	while (key.size > 0)
 		if (plan_at(s->p, key = key_parent(key), &at) < 0 ||
-		    !judge_open_to_all(at->record.mode, at->record.xattrs, 011))
+		    !is_open_to_all(at->record.mode, at->record.xattrs, 011))
 			return false;
 	return true;
 }
@@ -142,20 +142,19 @@ static bool judge_way_is_public(struct swap *s, struct span key)
 /* Returns true if a file may keep its inode for new content. Open descriptors would see that
  * content unchecked, so all users must be able to read the file, and its permissions must not
  * change. */
-static bool judge_may_edit(struct swap *s, const struct wanted *w, const struct record *now,
-			   const struct record *want)
+static bool may_edit(struct swap *s, const struct wanted *w, const struct record *now,
+		     const struct record *want)
 {
 	bool same = now->mode == want->mode && now->uid == want->uid && now->gid == want->gid;
-	bool public = judge_open_to_all(now->mode, now->xattrs, 044) &&
-		      acl_access(want->xattrs).size == 0;
-	return same && public && judge_way_is_public(s, w->entry.key);
+	bool public =
+		is_open_to_all(now->mode, now->xattrs, 044) && acl_access(want->xattrs).size == 0;
+	return same && public && ancestors_are_public(s, w->entry.key);
 }
 
 /* Returns true if a file with the wanted content may keep its inode for new attributes. A user may
  * have planted the file, and still hold it open. That user must not get hold of the restored or
  * published file. */
-static bool judge_may_relabel(const struct swap *s, const struct record *now,
-			      const struct record *want)
+static bool may_relabel(const struct swap *s, const struct record *now, const struct record *want)
 {
 	bool other_file = s->draft->restores && now->ino != want->ino;
 	bool other_writers =
@@ -164,14 +163,14 @@ static bool judge_may_relabel(const struct swap *s, const struct record *now,
 }
 
 /* Chooses the smallest safe change that turns the existing file into the wanted one. */
-static enum fate judge_fate(struct swap *s, struct wanted *w, const struct record *now,
-			    const struct record *want)
+static enum fate choose_fate(struct swap *s, struct wanted *w, const struct record *now,
+			     const struct record *want)
 {
-	if (((now->mode ^ want->mode) & S_IFMT) || !judge_same_names(s, w, now))
+	if (((now->mode ^ want->mode) & S_IFMT) || !has_same_names(s, w, now))
 		return FATE_NEW;
 	if (leases_has_key(s->p->leases, w->entry.key)) /* A leased key is never overwritten. */
 		return FATE_KEEP;
-	w->same_content = judge_same_content(s, now, want);
+	w->same_content = has_same_content(s, now, want);
 	bool xattrs = !s->draft->restores || span_equal(now->xattrs, want->xattrs);
 	if (w->same_content && xattrs && now->mode == want->mode && now->uid == want->uid &&
 	    now->gid == want->gid)
@@ -181,8 +180,8 @@ static enum fate judge_fate(struct swap *s, struct wanted *w, const struct recor
 	if (!S_ISDIR(now->mode) && now->nlink != w->names)
 		return FATE_NEW;
 	if (w->same_content)
-		return judge_may_relabel(s, now, want) ? FATE_ATTRIBUTES : FATE_NEW;
-	if (!judge_may_edit(s, w, now, want))
+		return may_relabel(s, now, want) ? FATE_ATTRIBUTES : FATE_NEW;
+	if (!may_edit(s, w, now, want))
 		return FATE_NEW;
 	uint64_t bytes = content_blocks(want) * MVCC_BLOCK_BYTES;
 	if (!S_ISREG(now->mode) || now->size > EDIT_FILE_BYTES_MAX ||
@@ -194,14 +193,14 @@ static enum fate judge_fate(struct swap *s, struct wanted *w, const struct recor
 
 /* Checks that all content blocks of a file in the new tree have been stored. If the file comes from
  * an old revision, copies the missing blocks from there, up to the limit for one command. */
-static int judge_blocks(struct swap *s, const struct wanted *w, const struct record *want)
+static int diff_blocks(struct swap *s, const struct wanted *w, const struct record *want)
 {
 	uint8_t block[MVCC_BLOCK_BYTES];
 	uint32_t there = 0;
 	uint64_t needed = content_blocks(want);
-	int err =
-		plan_checked(s->p, mvcc_count_orphan_blocks(s->p->m, s->draft->first_ino + w->first,
-							    (uint32_t)needed + 1, &there));
+	int err = plan_check_read(s->p,
+				  mvcc_count_orphan_blocks(s->p->m, s->draft->first_ino + w->first,
+							   (uint32_t)needed + 1, &there));
 	if (err < 0 || there == needed)
 		return err;
 	if (there > needed || w->entry.source != TREE_PAST)
@@ -210,7 +209,8 @@ static int judge_blocks(struct swap *s, const struct wanted *w, const struct rec
 	uint64_t budget = MIN(COPY_BYTES_MIN + COPY_BYTES_PER_KEY * MAX(s->count, s->present),
 			      COPY_BYTES_MAX);
 	for (; there < needed && s->copied_bytes < budget; there++) {
-		const struct draft_block b = {w->first, there, judge_read(s, want, there, block)};
+		const struct draft_block b = {w->first, there,
+					      diff_read_block(s, want, there, block)};
 		draft_block_encode(&s->blocks, &b);
 		s->copied_bytes += b.data.size;
 	}
@@ -250,8 +250,8 @@ bool swap_keeps_xattrs(const struct record *now, const struct record *want)
 /* Returns the most bytes of extended attributes that a file will have after `tallyctl publish`. It
  * either keeps those of its current record `now`, or inherits its directory's default ACL. `now` is
  * zeroed if the file is new. */
-static size_t judge_published_xattrs(struct swap *s, struct wanted *w, const struct record *now,
-				     const struct record *want)
+static size_t diff_published_xattrs(struct swap *s, struct wanted *w, const struct record *now,
+				    const struct record *want)
 {
 	bool keeps = swap_keeps_xattrs(now, want);
 	w->inherited_bytes = keeps ? inherited_size(now) : inherited_size_above(s, w->entry.key);
@@ -260,56 +260,56 @@ static size_t judge_published_xattrs(struct swap *s, struct wanted *w, const str
 
 /* Decides the fate of one file of the draft, and adds the space that it needs to the totals.
  * w->names is its number of hard links, and draft->restores is true for a rollback. */
-static int judge_file(struct swap *s, struct wanted *w)
+static int diff_file(struct swap *s, struct wanted *w)
 {
 	struct record now = {0}, want = {0};
 	int err = swap_record(s, w, &want);
 	if (err < 0)
 		return err;
-	bool there = plan_checked(s->p, mvcc_get(s->p->m, w->entry.key, 0, &now)) == 0;
+	bool there = plan_check_read(s->p, mvcc_get(s->p->m, w->entry.key, 0, &now)) == 0;
 	if (S_ISDIR(want.mode))
-		w->public = judge_open_to_all(want.mode,
-					      s->draft->restores ? want.xattrs : now.xattrs, 011) &&
-			    judge_way_is_public(s, w->entry.key);
-	w->fate = there ? judge_fate(s, w, &now, &want) : FATE_NEW;
-	s->growth += w->names * judge_live_bytes(&want, w->fate == FATE_NEW ? w->names : now.nlink);
+		w->public = is_open_to_all(want.mode, s->draft->restores ? want.xattrs : now.xattrs,
+					   011) &&
+			    ancestors_are_public(s, w->entry.key);
+	w->fate = there ? choose_fate(s, w, &now, &want) : FATE_NEW;
+	s->growth += w->names * diff_live_bytes(&want, w->fate == FATE_NEW ? w->names : now.nlink);
 	size_t xattrs_bytes =
-		s->draft->restores ? want.xattrs.size : judge_published_xattrs(s, w, &now, &want);
+		s->draft->restores ? want.xattrs.size : diff_published_xattrs(s, w, &now, &want);
 	s->puts |= w->fate != FATE_KEEP;
 	s->undo_records_bytes += there ? 0 : w->names * (DRAFT_KEY_COST + w->entry.key.size);
 	if (w->fate != FATE_KEEP)
 		s->records_bytes += w->names * (DRAFT_KEY_COST + w->entry.key.size +
 						want.data.size + xattrs_bytes);
 	if (w->fate == FATE_NEW || w->entry.source == TREE_BLOCKS)
-		err = judge_blocks(s, w, &want);
+		err = diff_blocks(s, w, &want);
 	record_done(&now);
 	record_done(&want);
 	return s->p->broken ? -EIO : err;
 }
 
-/* Adds back the size of a file that is skipped due to a lease; swap_judge_present deducted it. */
-static int judge_left(struct swap *s, const struct wanted *w)
+/* Adds back the size of a file that is skipped due to a lease; swap_diff_present deducted it. */
+static int count_skipped_file(struct swap *s, const struct wanted *w)
 {
 	struct record now = {0};
-	if (plan_checked(s->p, mvcc_get(s->p->m, w->entry.key, 0, &now)) == 0)
-		s->growth += judge_live_bytes(&now, now.nlink);
+	if (plan_check_read(s->p, mvcc_get(s->p->m, w->entry.key, 0, &now)) == 0)
+		s->growth += diff_live_bytes(&now, now.nlink);
 	record_done(&now);
 	return s->p->broken ? -EIO : 0;
 }
 
-int swap_judge(struct swap *s)
+int swap_diff(struct swap *s)
 {
 	int err = 0;
 	if (!s->draft->by_name)
-		err = plan_checked(s->p, tree_each(s->p->m, s->draft->path, (struct span){0}, 0,
-						   swap_judge_present, s));
+		err = plan_check_read(s->p, tree_each(s->p->m, s->draft->path, (struct span){0}, 0,
+						      swap_diff_present, s));
 	if (err == 0)
 		swap_leave_leased(s);
 	for (uint32_t i = 0; i < s->count && err == 0; i++) {
 		if (swap_leaves(s, &s->wanted[i]))
-			err = judge_left(s, &s->wanted[i]);
+			err = count_skipped_file(s, &s->wanted[i]);
 		else if (s->wanted[i].first == i)
-			err = judge_file(s, &s->wanted[i]);
+			err = diff_file(s, &s->wanted[i]);
 	}
 	return err;
 }

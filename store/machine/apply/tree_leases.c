@@ -14,16 +14,16 @@ static struct wanted *swap_parent_of(struct swap *s, struct span key)
 	return parent ? &s->wanted[parent - s->wanted] : NULL;
 }
 
-static bool swap_has_now(const struct swap *s, struct span key, struct rev *stored)
+static bool swap_key_exists(const struct swap *s, struct span key, struct rev *stored)
 {
 	return mvcc_locate(s->p->m, key, &(uint64_t){0}, stored) == 0;
 }
 
 /* Returns the record of a key at a revision, or a zeroed record. A disk error sets p->broken. */
-static struct record swap_past(struct swap *s, struct span key, uint64_t revision)
+static struct record swap_record_at(struct swap *s, struct span key, uint64_t revision)
 {
 	struct record r = {0};
-	plan_checked(s->p, mvcc_get(s->p->m, key, revision, &r));
+	plan_check_read(s->p, mvcc_get(s->p->m, key, revision, &r));
 	return r;
 }
 
@@ -34,11 +34,11 @@ static bool swap_would_revive(struct swap *s, const struct wanted *w)
 	if (!S_ISREG(w->entry.mode))
 		return false;
 	if (w->entry.source != TREE_PAST)
-		return plan_checked(s->p,
-				    tree_is_leased_copy(s->p->m, &w->entry, &s->versions_read)) > 0;
-	if (swap_has_now(s, w->entry.key, &stored) && stored.main <= w->revision)
+		return plan_check_read(s->p, tree_is_leased_copy(s->p->m, &w->entry,
+								 &s->versions_read)) > 0;
+	if (swap_key_exists(s, w->entry.key, &stored) && stored.main <= w->revision)
 		return false;
-	struct record r = swap_past(s, w->entry.key, w->revision);
+	struct record r = swap_record_at(s, w->entry.key, w->revision);
 	bool leased = r.lease != 0;
 	record_done(&r);
 	return leased;
@@ -52,7 +52,7 @@ static void swap_report_left(struct swap *s, struct span key)
 }
 
 /* Reports a living key that the draft lacks. No file may replace a directory above it. */
-static void swap_leave_above(struct swap *s, struct span key)
+static void swap_protect_ancestors(struct swap *s, struct span key)
 {
 	struct wanted *above = NULL;
 	swap_report_left(s, key);
@@ -68,8 +68,8 @@ static void swap_leave_empty_directories(struct swap *s)
 	for (uint32_t i = s->count; i-- > 0;) {
 		struct wanted *w = &s->wanted[i], *parent = swap_parent_of(s, w->entry.key);
 		if (S_ISDIR(w->entry.mode) && !w->has_entries &&
-		    !swap_has_now(s, w->entry.key, &(struct rev){0})) {
-			struct record r = swap_past(s, w->entry.key, w->revision);
+		    !swap_key_exists(s, w->entry.key, &(struct rev){0})) {
+			struct record r = swap_record_at(s, w->entry.key, w->revision);
 			w->left |= r.implicit_entries > 0;
 			record_done(&r);
 		}
@@ -83,23 +83,24 @@ struct living_search {
 	bool found;
 };
 
-static int swap_note_living(void *ctx, const struct record *r)
+static int swap_stop_at_leased(void *ctx, const struct record *r)
 {
 	struct living_search *search = ctx;
 	return search->found = leases_has_key(search->leases, r->key);
 }
 
 /* Returns true if a path has the file type of `mode` now, and stays because of a lease. */
-static bool swap_keeps(struct swap *s, struct span key, uint32_t mode)
+static bool swap_is_kept_by_lease(struct swap *s, struct span key, uint32_t mode)
 {
 	struct living_search search = {.leases = s->p->leases};
-	struct record now = swap_past(s, key, 0);
+	struct record now = swap_record_at(s, key, 0);
 	bool same_type = (now.mode & S_IFMT) == (mode & S_IFMT);
 	record_done(&now);
 	if (!same_type)
 		return false;
 	const struct wanted *w = swap_find(s, key);
-	plan_checked(s->p, tree_each(s->p->m, key, (struct span){0}, 0, swap_note_living, &search));
+	plan_check_read(s->p,
+			tree_each(s->p->m, key, (struct span){0}, 0, swap_stop_at_leased, &search));
 	return search.found || (w && swap_leaves(s, w));
 }
 
@@ -118,7 +119,8 @@ static void swap_leave_second_spellings(struct swap *s)
 				 kv_other_spelling(w->entry.key, S_ISDIR(mode), &other) &&
 				 other.size <= MVCC_KEY_MAX;
 		if ((parent && parent->left) ||
-		    (has_other && swap_keeps(s, (struct span){other.data, other.size}, mode)))
+		    (has_other &&
+		     swap_is_kept_by_lease(s, (struct span){other.data, other.size}, mode)))
 			s->wanted[w->first].left = true;
 	}
 	writer_free(&other);
@@ -129,7 +131,7 @@ void swap_leave_leased(struct swap *s)
 	for (struct reader r = reader_over(s->unwanted.data, s->unwanted.size); reader_left(&r);) {
 		const struct span key = reader_bytes(&r, MVCC_KEY_MAX);
 		if (leases_has_key(s->p->leases, key))
-			swap_leave_above(s, key);
+			swap_protect_ancestors(s, key);
 	}
 	for (size_t i = 0; i < s->count; i++) {
 		const struct wanted *w = &s->wanted[i];

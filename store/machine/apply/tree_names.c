@@ -46,12 +46,13 @@ static int names_decode(struct swap *s, struct names *n)
 /* Reads a record. A missing key leaves *out zeroed, and is no error. */
 static int names_get(struct swap *s, struct span key, uint64_t revision, struct record *out)
 {
-	int err = plan_checked(s->p, mvcc_get(s->p->m, key, revision, out));
+	int err = plan_check_read(s->p, mvcc_get(s->p->m, key, revision, out));
 	return err == -ENOENT ? 0 : err;
 }
 
 /* Adds a path's old record to the wanted tree. Its parent must be a directory in that tree. */
-static int names_want(struct swap *s, const struct draft_name *name, const struct record *then)
+static int names_add_wanted(struct swap *s, const struct draft_name *name,
+			    const struct record *then)
 {
 	const struct wanted *parent = swap_find(s, key_parent(name->key));
 	struct wanted *w = &s->wanted[s->count];
@@ -79,7 +80,7 @@ static int names_check_child(void *ctx, const struct record *r)
 	if (names_have(c->names, r->key))
 		return 0;
 	c->unlisted = !leases_has_key(p->leases, r->key);
-	return c->unlisted ? 1 : swap_judge_present(c->swap, r);
+	return c->unlisted ? 1 : swap_diff_present(c->swap, r);
 }
 
 /* Before an undo removes a directory, checks that the undo also lists everything below it. A
@@ -87,8 +88,8 @@ static int names_check_child(void *ctx, const struct record *r)
 static int names_check_children(struct swap *s, const struct names *n, struct span dir)
 {
 	struct children c = {.swap = s, .names = n};
-	int err = plan_checked(s->p,
-			       tree_each(s->p->m, dir, (struct span){0}, 0, names_check_child, &c));
+	int err = plan_check_read(
+		s->p, tree_each(s->p->m, dir, (struct span){0}, 0, names_check_child, &c));
 	return err == 0 && c.unlisted ? -ENOTEMPTY : err;
 }
 
@@ -115,7 +116,7 @@ static int names_add(struct swap *s, const struct names *n, const struct draft_n
 	    names_are_unconfirmed(drafts, name->key))
 		err = -EALREADY;
 	if (err == 0 && then.mode != 0)
-		err = names_want(s, name, &then);
+		err = names_add_wanted(s, name, &then);
 	/* If the undo also removes this directory's parent, the check of the parent has already
 	 * covered this directory's children. */
 	const struct wanted *parent = swap_find(s, key_parent(name->key));
@@ -123,7 +124,7 @@ static int names_add(struct swap *s, const struct names *n, const struct draft_n
 	    S_ISDIR(parent->entry.mode))
 		err = names_check_children(s, n, name->key);
 	if (err == 0 && now.mode != 0)
-		swap_judge_present(s, &now);
+		swap_diff_present(s, &now);
 	record_done(&now);
 	record_done(&then);
 	return err;
@@ -134,7 +135,7 @@ int swap_read_names(struct swap *s, const struct drafts *drafts)
 	const struct draft *d = s->draft;
 	const struct stage_id stage = draft_stage(d);
 	int err = mvcc_stage_read(s->p->m, &stage, swap_add_chunk, &s->entries);
-	if (plan_checked(s->p, err) < 0 || d->count > s->entries.size / NAME_BYTES_MIN)
+	if (plan_check_read(s->p, err) < 0 || d->count > s->entries.size / NAME_BYTES_MIN)
 		return -EINVAL;
 	struct names n = {.all = xcalloc((size_t)d->count + 1, sizeof(*n.all))};
 	s->wanted = xcalloc((size_t)d->count + 1, sizeof(*s->wanted));

@@ -74,7 +74,7 @@ int swap_read(struct swap *s)
 	int err = d->restores ? tree_each(s->p->m, d->path, (struct span){0}, d->revision,
 					  swap_add_record, &s->entries)
 			      : mvcc_stage_read(s->p->m, &stage, swap_add_chunk, &s->entries);
-	if (plan_checked(s->p, err) < 0 || d->count > s->entries.size / TREE_ENTRY_BYTES_MIN)
+	if (plan_check_read(s->p, err) < 0 || d->count > s->entries.size / TREE_ENTRY_BYTES_MIN)
 		return -EINVAL;
 	struct reader r = reader_over(s->entries.data, s->entries.size);
 	s->wanted = xcalloc((size_t)d->count + 1, sizeof(*s->wanted));
@@ -94,7 +94,7 @@ int swap_record(struct swap *s, const struct wanted *w, struct record *out)
 	const struct tree_entry *e = &w->entry;
 	struct record r = {.size = e->size, .data = e->data, .atime_ns = s->p->clock_ns};
 	if (e->source == TREE_PAST) {
-		int err = plan_checked(s->p, mvcc_get(s->p->m, e->key, w->revision, &r));
+		int err = plan_check_read(s->p, mvcc_get(s->p->m, e->key, w->revision, &r));
 		if (err < 0 || ((r.mode ^ e->mode) & S_IFMT) || tree_entry_of(&r).size != e->size) {
 			record_done(&r);
 			return -EINVAL;

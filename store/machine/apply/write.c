@@ -42,7 +42,7 @@ int staged_join(struct plan *p, const struct command *c, struct span *out)
 	struct stage_id id = {c->id.origin, c->id.epoch, c->stage.id};
 	if (mvcc_stage_borrow(p->m, &id, c->stage.chunk, out))
 		return 0;
-	int err = plan_checked(p, mvcc_stage_read(p->m, &id, append_staged_chunk, &j));
+	int err = plan_check_read(p, mvcc_stage_read(p->m, &id, append_staged_chunk, &j));
 	if (err < 0 || (c->stage.chunk != 0 && c->stage.chunk != j.chunks))
 		return -EIO;
 	*out = (struct span){p->staged.data, p->staged.size};
@@ -213,7 +213,7 @@ uint64_t write_appended_since(const struct command *c, const struct record *r)
 /* A mount defers changes of an open file's attributes, such as a chmod, until close. Returns the
  * mask of those changes that still apply. Meanwhile the caller may have lost ownership of the file.
  * `own` is true if the command creates its own file. */
-static uint32_t attributes_left(const struct command *c, const struct change *at, bool own)
+static uint32_t permitted_attributes(const struct command *c, const struct change *at, bool own)
 {
 	return own || rights_may_own(c, &at->record) ? c->set.mask & ~(uint32_t)SET_SIZE : 0;
 }
@@ -251,7 +251,7 @@ static bool write_is_late(const struct command *c, const struct edit *e, const s
 
 /* Cancels a delayed WRITE's truncation and extension if the file was rewritten after its base. The
  * exception is a new file (base 0) that merges into an empty one, which has no data to lose. */
-static void write_yield(const struct command *c, struct edit *e, const struct record *r)
+static void write_cancel_resize(const struct command *c, struct edit *e, const struct record *r)
 {
 	if (r->rewritten <= c->write.base || (c->write.base == 0 && r->size == 0))
 		return;
@@ -282,11 +282,11 @@ int apply_write(struct plan *p, const struct command *c)
 	if (c->hold.id.number != 0 && (err = plan_hold_ranges(p, c, &e)) < 0)
 		return err;
 	bool own = at->created && !p->merged, late = write_is_late(c, &e, at);
-	uint32_t set = attributes_left(c, at, own);
+	uint32_t set = permitted_attributes(c, at, own);
 	p->merged |=
 		c->write.base != 0 && !at->created && at->record.modified.main != c->write.base;
 	if (late)
-		write_yield(c, &e, &at->record);
+		write_cancel_resize(c, &e, &at->record);
 	if (write_is_overtaken(p, c, at)) {
 		e.truncate_to = COMMAND_NO_TRUNCATE;
 		p->merged = true;

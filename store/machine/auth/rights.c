@@ -7,16 +7,16 @@ int auth_rights_of(const struct auth_view *v, const struct command_client *clien
 		   struct auth_rights *out)
 {
 	if (v->closed)
-		return -EKEYREVOKED;
+		return AUTH_ROOT_CLOSED;
 	if (!v->enabled) {
 		*out = (struct auth_rights){.all = true};
 		return 0;
 	}
 	if (client->name.size == 0)
-		return -EKEYREJECTED;
+		return AUTH_USER_REQUIRED;
 	const struct auth_user *u = auth_find_user(&v->realm->state, client->name);
 	if (client->token_revision != 0 && (!u || client->token_revision < u->generation))
-		return -EKEYEXPIRED;
+		return AUTH_TOKEN_INVALID;
 	if (!u)
 		return -EACCES;
 	*out = (struct auth_rights){auth_user_has_role(u, AUTH_ROOT), v->realm, u};

@@ -1,10 +1,6 @@
 /* rights.h: decides what a client of etcd's API may do. Apply and the methods both use this.
  *
- * The errors are:
- *   -EKEYREJECTED  Authentication is on, and the client has named no user.
- *   -EKEYEXPIRED   The client's token is void.
- *   -EKEYREVOKED   The root is closed (auth_view.closed).
- *   -EACCES        The user lacks a right, or a certificate names no user. */
+ * -EACCES means that the user lacks a right, or that a certificate names no user. */
 #ifndef TALLY_STORE_MACHINE_AUTH_RIGHTS_H
 #define TALLY_STORE_MACHINE_AUTH_RIGHTS_H
 
@@ -12,6 +8,11 @@
 #include "store/machine/command/command.h"
 #include "store/machine/kv/txn.h"
 #include "store/machine/state/lease.h"
+
+/* The other errors, while authentication is on. For a closed root, see auth_view.closed. */
+#define AUTH_USER_REQUIRED (-EKEYREJECTED)
+#define AUTH_TOKEN_INVALID (-EKEYEXPIRED)
+#define AUTH_ROOT_CLOSED (-EKEYREVOKED)
 
 /* The rights of one client. The pointers are valid until the view is refreshed. */
 struct auth_rights {

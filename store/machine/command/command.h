@@ -215,7 +215,7 @@ struct command_range {
 
 /* A flag for setting a file's access ACL. It says that the caller is not in the file's group, so
  * the file's set-group-ID bit is cleared as in chmod(2). It counts only if the file still has the
- * permissions that the caller's kernel had cached (rights_stand). */
+ * permissions that the caller's kernel had cached (rights_still_valid). */
 #define COMMAND_XATTR_OUTSIDER (1u << 16)
 
 #define COMMAND_RANGES_MAX 65536u

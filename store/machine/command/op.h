@@ -66,8 +66,8 @@ struct store_op {
 	 * returns false, all held saves count. A thread of the store may call it several times, but
 	 * only while saves are held. */
 	bool (*scope)(struct store_op *op, struct store_scope *out);
-	/* The store sets this if a store_read succeeded without a quorum, so the data may be
-	 * stale. */
+	/* The store sets this if a store_await_readable succeeded without a quorum, so the data may
+	 * be stale. */
 	bool unconfirmed;
 	/* An optional second operation that takes over the command if this one fails with
 	 * -ETIMEDOUT or -EINTR. Such a detached command keeps its id. successor->done is called

@@ -72,7 +72,7 @@ int credentials_permit(const struct credentials *c, const struct record *r, unsi
 	return some_may && !c->complete && c->uid != r->uid ? -ESTALE : -EACCES;
 }
 
-bool rights_stand(const struct rights *rights, const struct record *r)
+bool rights_still_valid(const struct rights *rights, const struct record *r)
 {
 	if (rights->caller.uid == 0)
 		return true;

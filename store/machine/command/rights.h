@@ -63,7 +63,7 @@ int credentials_permit(const struct credentials *c, const struct record *r, unsi
 
 /* Returns true if the record still has the permissions that the kernel checked, or if the caller
  * is root. */
-bool rights_stand(const struct rights *rights, const struct record *r);
+bool rights_still_valid(const struct rights *rights, const struct record *r);
 
 /* Checks a SETATTR regardless of the kernel's check. The caller must own the file, except that
  * write access suffices to set both times to now. Returns 0, -EPERM, -EACCES or -ESTALE. */

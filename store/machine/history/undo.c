@@ -59,9 +59,10 @@ static int change_stop_at_previous_content(struct mvcc *m, struct name_change *c
 	return error == -ENOENT || error == -ENODATA ? 0 : error; /* No older content is known. */
 }
 
-/* Returns -ENOLINK if the save `s`, which `w` has just read, may have begun in compacted revisions.
- * An undo would then restore a state from the middle of the save, such as the moment at which an
- * editor had moved the file away. Only the time of the last compacted revision is still known. */
+/* Returns UNDO_START_COMPACTED if the save `s`, which `w` has just read, may have begun in
+ * compacted revisions. An undo would then restore a state from the middle of the save, such as the
+ * moment at which an editor had moved the file away. Only the time of the last compacted revision
+ * is still known. */
 static int check_beginning(const struct save_walk *w, const struct save *s)
 {
 	const uint64_t compacted = mvcc_compact_revision(w->m);
@@ -74,7 +75,7 @@ static int check_beginning(const struct save_walk *w, const struct save *s)
 	if (error || before.author_size == 0)
 		return error;
 	const int64_t began_ns = s->names[0]->time_ns - s->duration_ns;
-	return began_ns - before.time_ns < SAVE_PAUSE_NS ? -ENOLINK : 0;
+	return began_ns - before.time_ns < SAVE_PAUSE_NS ? UNDO_START_COMPACTED : 0;
 }
 
 /* Returns true if undoing `c` gives a single file its previous content. It then does not matter how
@@ -86,7 +87,8 @@ static bool restores_previous_content(const struct name_change *c)
 
 /* Fills *out with the change of the path `n` in the single revision `s`. An editor may take several
  * revisions to save a file, so the old side is the file before that save, but no older than its
- * previous content. With `for_undo`, returns -ENOLINK if the save's start may be compacted. */
+ * previous content. With `for_undo`, returns UNDO_START_COMPACTED if the save's start may be
+ * compacted. */
 static int find_change(struct mvcc *m, const struct save *s, const struct save_name *n,
 		       bool for_undo, struct name_change *out, uint64_t *work)
 {
@@ -331,9 +333,9 @@ int undo_last_save(struct mvcc *m, struct span path, const struct change_sink *o
 		struct save s = {0};
 		w.work_max = w.work + SAVE_WORK_MAX;
 		if (w.ended || w.work + u.work > HISTORY_WORK_MAX)
-			error = w.ended ? -ESRCH : -E2BIG;
+			error = w.ended ? UNDO_NO_CHANGES : UNDO_SEARCH_LIMIT;
 		else if (!(error = save_read(&w, &s)) && s.cut)
-			error = s.count > 0 ? -EFBIG : -E2BIG;
+			error = s.count > 0 ? UNDO_TOO_LARGE : UNDO_SEARCH_LIMIT;
 		for (size_t i = 0; i < s.count && !error; i++)
 			error = undo_add_name(&u, &w, &s, s.names[i]);
 		if (!error)
@@ -344,7 +346,7 @@ int undo_last_save(struct mvcc *m, struct span path, const struct change_sink *o
 	}
 	writer_free(&u.directory);
 	writer_free(&u.directories);
-	return !error && u.changed == 0 ? -ESRCH : error;
+	return !error && u.changed == 0 ? UNDO_NO_CHANGES : error;
 }
 
 int undo_revision(struct mvcc *m, uint64_t revision, const struct change_sink *out)
@@ -355,7 +357,7 @@ int undo_revision(struct mvcc *m, uint64_t revision, const struct change_sink *o
 	int error = save_read_revision(&w, &s);
 
 	if (!error && s.cut)
-		error = -EFBIG;
+		error = UNDO_TOO_LARGE;
 	for (size_t i = 0; i < s.count && !error; i++) {
 		struct name_change c;
 		if (!(error = find_change(m, &s, s.names[i], true, &c, &u.work)))
@@ -366,5 +368,5 @@ int undo_revision(struct mvcc *m, uint64_t revision, const struct change_sink *o
 	save_done(&s);
 	writer_free(&u.directory);
 	writer_free(&u.directories);
-	return !error && u.changed == 0 ? -ESRCH : error;
+	return !error && u.changed == 0 ? UNDO_NO_CHANGES : error;
 }

@@ -1,15 +1,20 @@
 /* undo.h: chooses the names that `tallyctl undo` restores, and their old states. These functions
  * only read. The change itself is a DRAFT_REVERT (store/machine/state/draft.h).
  *
- * Any thread may call these functions. Besides the errors of mvcc.h, they return:
- *   -ESRCH   There is nothing to undo.
- *   -E2BIG   The search has spent HISTORY_WORK_MAX without finding a change.
- *   -EFBIG   The save has too many changes for one undo.
- *   -ENOLINK The beginning of the save may have been compacted. */
+ * Any thread may call these functions. Besides the errors of mvcc.h, they return an undo_error. */
 #ifndef TALLY_STORE_MACHINE_HISTORY_UNDO_H
 #define TALLY_STORE_MACHINE_HISTORY_UNDO_H
 
 #include "store/machine/history/change.h"
+
+#include <errno.h>
+
+enum undo_error {
+	UNDO_NO_CHANGES = -ESRCH,
+	UNDO_SEARCH_LIMIT = -E2BIG, /* HISTORY_WORK_MAX was spent without finding a change. */
+	UNDO_TOO_LARGE = -EFBIG,
+	UNDO_START_COMPACTED = -ENOLINK, /* The save may have begun in compacted revisions. */
+};
 
 /* A callback that receives each path of an undo. The change is valid only during the call. A
  * directory above the restored files may be passed twice. */

@@ -28,7 +28,7 @@ static struct span space_written(const struct writer *w)
 	return (struct span){w->data, w->size};
 }
 
-static struct span space_from(struct span s, size_t offset)
+static struct span span_suffix(struct span s, size_t offset)
 {
 	return (struct span){(const char *)s.data + offset, s.size - offset};
 }
@@ -54,7 +54,7 @@ static size_t space_offset(struct span root)
 
 size_t kv_key_below(struct span root, struct span path, char *key)
 {
-	return space_is_below(root, path) ? kv_key_of(space_from(path, space_offset(root)), key)
+	return space_is_below(root, path) ? kv_key_of(span_suffix(path, space_offset(root)), key)
 					  : 0;
 }
 
@@ -62,7 +62,7 @@ bool kv_is_swap_path(struct span path)
 {
 	const char *slash = memrchr(path.data, '/', path.size);
 	return change_name_is_swap(
-		space_from(path, slash ? (size_t)(slash + 1 - (const char *)path.data) : 0));
+		span_suffix(path, slash ? (size_t)(slash + 1 - (const char *)path.data) : 0));
 }
 
 /* From store format 8 on, an etcd put escapes names that look like swap files. So a newer file with
@@ -156,7 +156,7 @@ int kv_find(const struct kv_space *s, struct span key, uint64_t revision, struct
 					       path, out);
 		if (error || !slash || out->type == 0)
 			return error;
-		key = space_from(key, segment.size + 1);
+		key = span_suffix(key, segment.size + 1);
 	}
 }
 
@@ -203,7 +203,7 @@ static void scan_pass_plain(struct kv_scan *scan, size_t path_size, size_t key_s
 	const struct span border = {scan->entry.path.data, path_size}, escaped = {"%", 1};
 	bool before_escaped = ((const uint8_t *)border.data)[path_size] < '%';
 	if (span_compare(scan->key, scan->range.key) < 0) {
-		struct span first = space_from(scan->range.key, key_size);
+		struct span first = span_suffix(scan->range.key, key_size);
 		const char *slash = memchr(first.data, '/', first.size);
 		if (slash)
 			first.size = (size_t)(slash + 1 - (const char *)first.data);
@@ -233,7 +233,7 @@ static void scan_skip(struct kv_scan *scan)
 	size_t offset = space_offset(scan->space->root), used;
 	for (scan->key.size = 0;; offset += used + 1) {
 		size_t key_size = scan->key.size;
-		enum kv_spelling spelling = kv_segment_decode(space_from(path, offset), &used,
+		enum kv_spelling spelling = kv_segment_decode(span_suffix(path, offset), &used,
 							      scan->key_bytes, &scan->key.size);
 		if (spelling == KV_SPELLING_INVALID || spelling == KV_SPELLING_FILE)
 			return;
@@ -271,7 +271,7 @@ int kv_scan_next(struct kv_scan *scan)
 		scan->over = true;
 		return found < 0 ? found : KV_SCAN_OVER;
 	}
-	const struct span path = space_from(scan->entry.path, space_offset(root));
+	const struct span path = span_suffix(scan->entry.path, space_offset(root));
 	scan->key = (struct span){scan->key_bytes, kv_key_of(path, scan->key_bytes)};
 	if (scan->key.size == 0)
 		return KV_SCAN_SKIPPED;

@@ -8,6 +8,10 @@
 
 #include "store/machine/kv/space.h"
 
+/* Errors of a transaction that no errno describes. */
+#define KV_TOO_MUCH_WORK (-ETIME)
+#define KV_NO_SUCH_KEY (-ENOKEY)
+
 #define KV_STEPS_MAX 2048u
 #define KV_DEPTH_MAX 64u /* The deepest nesting of KV_IFs. */
 /* The comparisons of one transaction may examine this many keys, because apply waits for them. */
@@ -68,8 +72,9 @@ bool kv_txn_has_duplicate(const struct kv_txn *t);
 /* Returns true if a step of this type that runs before the step `index` covers the key. */
 bool kv_txn_covers(const struct kv_txn *t, uint32_t index, enum kv_step_type type, struct span key);
 
-/* Returns -ETIME if the steps of all branches together would take too much time or memory in the
- * store as it is now. Otherwise returns 0, or an error of mvcc.h. Apply must not call this. */
+/* Returns KV_TOO_MUCH_WORK if the steps of all branches together would take too much time or memory
+ * in the store as it is now. Otherwise returns 0, or an error of mvcc.h. Apply must not call
+ * this. */
 int kv_txn_check_work(const struct kv_txn *t, const struct kv_space *s);
 
 /* Evaluates the comparisons at a revision, and sets `runs` and `succeeded`. Returns -E2BIG beyond

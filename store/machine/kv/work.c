@@ -53,7 +53,7 @@ int kv_txn_check_work(const struct kv_txn *t, const struct kv_space *s)
 			error = work_count_visits(s, &step->range,
 						  1 + (deletes ? i / STEPS_PER_VISIT : 0), &visits);
 		if (path_bytes > PATH_BYTES_MAX || visits > VISITS_MAX)
-			error = -ETIME;
+			error = KV_TOO_MUCH_WORK;
 	}
 	return error;
 }

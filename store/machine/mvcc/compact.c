@@ -192,7 +192,7 @@ struct chunk {
 	bool over;
 };
 
-/* Adds one scanned record to the chunk. Returns 1 to stop, if it is full or the pass is over. */
+/* Adds one scanned record to the chunk. Stops if it is full or the pass is over. */
 static int add_record(void *ctx, struct rev rev, struct span bytes)
 {
 	struct chunk *k = ctx;
@@ -204,7 +204,7 @@ static int add_record(void *ctx, struct rev rev, struct span bytes)
 		return -EIO;
 	if (rev.main > k->c->compact_rev) {
 		k->over = true;
-		return 1;
+		return SCAN_STOP;
 	}
 	*j = (struct candidate){.rev = rev};
 	int error = record_peek(bytes, &j->outline);
@@ -428,8 +428,7 @@ static void examine_block(struct pruning *p, uint64_t end, bool newest)
 		p->to_delete[p->to_delete_count++] = *b;
 }
 
-/* Decides on the previous block version, now that its successor `b` is known. Returns 1 at the end
- * of the file, 2 if the transaction is large enough, and otherwise 0. */
+/* Decides on the previous block version, now that its successor `b` is known. */
 static int next_block(void *ctx, const struct stored_block *b)
 {
 	struct pruning *p = ctx;
@@ -441,8 +440,9 @@ static int next_block(void *ctx, const struct stored_block *b)
 		p->c->to.older_kept = false;
 	p->last = same_file ? *b : (struct stored_block){0};
 	if (!same_file)
-		return 1;
-	return p->to_delete_count == BLOCKS_MAX || ++p->visits == BLOCK_VISITS_MAX ? 2 : 0;
+		return SCAN_STOP;
+	bool full = p->to_delete_count == BLOCKS_MAX || ++p->visits == BLOCK_VISITS_MAX;
+	return full ? SCAN_BATCH_FULL : SCAN_CONTINUE;
 }
 
 /* Finishes deleting the obsolete blocks of one file, and advances to the next file. If readers
@@ -473,10 +473,10 @@ static int prune_file(struct pruning *p, MDB_txn *txn)
 	int stopped = backend_scan_blocks(p->m->backend, txn, &c->to.block, next_block, p);
 	if (stopped < 0)
 		return stopped;
-	if (stopped == 0 && p->last.id.main > 0) /* The last block in LMDB has no successor. */
+	if (stopped == SCAN_CONTINUE && p->last.id.main > 0) /* The last block has no successor. */
 		examine_block(p, UINT64_MAX, true);
-	p->full = stopped == 2 || p->to_delete_count == BLOCKS_MAX;
-	if (stopped == 2) /* The transaction is full. Resume from this block next time. */
+	p->full = stopped == SCAN_BATCH_FULL || p->to_delete_count == BLOCKS_MAX;
+	if (stopped == SCAN_BATCH_FULL) /* Resume from this block next time. */
 		c->to.block = p->last.id;
 	else
 		end_prune(p->m, c, p->task);

@@ -155,24 +155,24 @@ static bool receiver_accepts(const struct filling *f, struct span key, struct sp
 	       dump_entry_is_valid(&f->dump->state, database, key, value);
 }
 
-/* Appends one entry to the chunk. Returns 1 if the chunk is full, and -EIO for a corrupt entry. */
+/* Appends one entry to the chunk. Stops if it is full. Returns -EIO for a corrupt entry. */
 static int dump_entry(void *ctx, struct span key, struct span value)
 {
 	struct filling *f = ctx;
 	size_t size = f->out->size - f->begin;
 	if (is_left_out(f->dump, f->which, key))
-		return 0;
+		return SCAN_CONTINUE;
 	if (key.size > DUMP_KEY_MAX || value.size > CHUNK_VALUE_MAX ||
 	    !receiver_accepts(f, key, value))
 		return -EIO;
 	if (size > 0 && size + CHUNK_ENTRY_HEAD + key.size + value.size > DUMP_CHUNK_BYTES)
-		return 1;
+		return SCAN_STOP;
 	dump_chunk_add(f->out, (uint8_t)f->which, key, value);
 	ASSERT(f->out->size - f->begin <= DUMP_CHUNK_BYTES_MAX);
 	f->at->database = (uint8_t)f->which;
 	f->at->key_size = (uint16_t)key.size;
 	memcpy(f->at->key, key.data, key.size);
-	return 0;
+	return SCAN_CONTINUE;
 }
 
 int mvcc_dump_read(struct mvcc_dump *d, struct dump_position *at, struct writer *out)

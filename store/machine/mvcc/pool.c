@@ -8,7 +8,7 @@ struct pool_piece {
 	struct pool_piece *next;
 };
 
-static size_t eights(size_t size)
+static size_t size_in_words(size_t size)
 {
 	ASSERT(size > 0);
 	ASSERT(size <= POOL_PIECE_MAX);
@@ -17,7 +17,7 @@ static size_t eights(size_t size)
 
 void *pool_alloc(struct pool *p, size_t size)
 {
-	struct pool_piece **list = &p->returned[eights(size)];
+	struct pool_piece **list = &p->returned[size_in_words(size)];
 	struct pool_piece *piece = *list;
 	if (!piece)
 		return arena_alloc(&p->arena, size);
@@ -27,7 +27,7 @@ void *pool_alloc(struct pool *p, size_t size)
 
 void pool_return(struct pool *p, void *piece, size_t size)
 {
-	struct pool_piece **list = &p->returned[eights(size)];
+	struct pool_piece **list = &p->returned[size_in_words(size)];
 	struct pool_piece *returned = piece;
 	returned->next = *list;
 	*list = returned;

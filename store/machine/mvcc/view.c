@@ -43,7 +43,7 @@ void mvcc_view_close(struct mvcc_view *v)
 	v->m = NULL;
 }
 
-bool views_need(const struct mvcc *m, uint64_t compact_rev)
+bool views_block_compaction(const struct mvcc *m, uint64_t compact_rev)
 {
 	for (const struct mvcc_view *v = LIST_FIRST(&m->committer.views); v; v = LIST_NEXT(v, link))
 		if (v->floor < compact_rev)

@@ -13,7 +13,7 @@
 
 /* Returns true if the stored block already has the content `wanted`. A missing block counts as a
  * hole, because compaction may delete holes at any time. */
-static bool xattr_block_is(struct mvcc *m, const struct block_id *id, struct span wanted)
+static bool xattr_block_equals(struct mvcc *m, const struct block_id *id, struct span wanted)
 {
 	struct span stored = {0};
 	MDB_txn *txn;
@@ -51,7 +51,7 @@ bool xattr_blocks_put(struct mvcc *m, const struct record *r)
 					    .block = XATTR_BLOCK_FIRST + i,
 					    .main = mvcc_next_revision(m)};
 		const struct span data = reader_raw(&in, MIN(reader_left(&in), MVCC_BLOCK_BYTES));
-		if (returns || !xattr_block_is(m, &id, data))
+		if (returns || !xattr_block_equals(m, &id, data))
 			mvcc_put_block(m, id.ino, id.block, data);
 	}
 	ASSERT(reader_left(&in) == 0);

@@ -10,6 +10,9 @@
 
 #include <pthread.h>
 
+/* This error is part of the wire format. */
+#define DRAFT_NOT_FOUND (-ESRCH)
+
 #define DRAFTS_MAX 64u
 #define DRAFT_TTL_S 30u
 /* The maximum data size of one draft step, which must fit into a log entry. */
@@ -20,8 +23,8 @@
 #define DRAFT_KEY_COST 512u
 
 /* The commands that build and commit a draft, the hidden tree of `tallyctl publish` or `rollback`.
- * A command that continues a draft fails with -ESRCH if the draft does not exist, and with -EINVAL
- * if it does not fit the draft. */
+ * A command that continues a draft fails with DRAFT_NOT_FOUND if the draft does not exist, and with
+ * -EINVAL if it does not fit the draft. */
 enum draft_verb {
 	/* Starts a draft of `count` entries for `path`. Its TREE_PAST entries refer to
 	 * `revision`. Errors:

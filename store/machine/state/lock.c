@@ -85,10 +85,10 @@ int locks_check(struct locks *l, const struct lock *want, bool waits, const stru
 	if (!has_room(t, want, ended))
 		return -ENOLCK;
 	if (!is_blocked(table_file(t, want->ino), want, ended))
-		return 0;
+		return LOCK_AVAILABLE;
 	if (!waits)
 		return -EAGAIN;
-	return want->kind == LOCK_KIND_POSIX && rules_deadlock(t, want) ? -EDEADLK : 1;
+	return want->kind == LOCK_KIND_POSIX && rules_deadlock(t, want) ? -EDEADLK : LOCK_MUST_WAIT;
 }
 
 void locks_conflicting_leases(struct locks *l, const struct lock *want, struct lease_set *out)
@@ -234,7 +234,7 @@ static void grant_waiters(struct locks *l, uint64_t ino)
 			struct lock lock = e->lock;
 			table_drop(l, e);
 			insert_and_merge(l, lock);
-			granted = l->turned = true; /* `turned` requests a wakeup. */
+			granted = l->needs_wakeup = true;
 		}
 	}
 }
@@ -340,7 +340,7 @@ static void drop_entries(struct locks *l, struct mvcc *m, uint64_t lease, bool h
 	for (uint32_t i = 0; i < count; i++)
 		grant_waiters(l, touched[i]);
 	ASSERT(!held || table_count_of(&l->has, lease) == 0);
-	l->turned |= count > 0; /* Makes locks_applied wake the waiting threads. */
+	l->needs_wakeup |= count > 0;
 	free(touched);
 	unlock_and_persist(l, m);
 }
@@ -463,10 +463,10 @@ void locks_listen(struct locks *l, void (*wake)(void *ctx), void *ctx)
 void locks_applied(struct locks *l)
 {
 	pthread_mutex_lock(&l->lock);
-	bool turned = l->turned;
-	l->turned = false;
+	bool needs_wakeup = l->needs_wakeup;
+	l->needs_wakeup = false;
 	pthread_mutex_unlock(&l->lock);
-	if (!turned)
+	if (!needs_wakeup)
 		return;
 	pthread_mutex_lock(&l->listener_lock);
 	if (l->wake)

@@ -45,9 +45,10 @@ bool lease_set_has(const struct lease_set *s, uint64_t lease);
 /* Adds a lease, unless the set has it already. */
 void lease_set_add(struct lease_set *s, uint64_t lease);
 
-/* Returns 0 if the lock can be granted now, and 1 if it must wait. Returns -EAGAIN instead of 1
- * if `waits` is false. Returns -ENOLCK if the table is full, and -EDEADLK if an fcntl(2) lock
- * would deadlock. The leases in `ended` count as gone, and must neither have nor block waiters. */
+enum lock_verdict { LOCK_AVAILABLE, LOCK_MUST_WAIT };
+/* Returns a lock_verdict, but -EAGAIN instead of LOCK_MUST_WAIT if `waits` is false. Returns
+ * -ENOLCK if the table is full, and -EDEADLK if an fcntl(2) lock would deadlock. The leases in
+ * `ended` count as gone, and must neither have nor block waiters. */
 int locks_check(struct locks *l, const struct lock *want, bool waits,
 		const struct lease_set *ended);
 /* Adds each lease with a lock that conflicts with `want` to `out`. */

@@ -61,7 +61,7 @@ struct locks {
 	uint32_t *changed; /* The slots whose changes have not been written to the store yet. */
 	uint32_t changed_count;
 	uint32_t changed_capacity;
-	bool turned; /* True if waiters were granted or dropped since the last locks_applied. */
+	bool needs_wakeup; /* Waiters were granted or dropped since the last locks_applied. */
 	pthread_mutex_t listener_lock;
 	void (*wake)(void *ctx);
 	void *wake_ctx;

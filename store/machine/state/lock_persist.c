@@ -316,7 +316,7 @@ int locks_load(struct locks *l, struct mvcc *m)
 		struct lock_table was = l->has;
 		l->has = loaded;
 		loaded = was;
-		l->turned = true; /* Any waiter may have been granted, so wake them. */
+		l->needs_wakeup = true; /* Any waiter may have been granted, so wake them. */
 		pthread_mutex_unlock(&l->lock);
 	}
 	table_clear(&loaded);

@@ -41,7 +41,7 @@ static bool rev_less(struct rev a, struct rev b)
 }
 
 /* Returns the position after an event. A rename takes two sub-revisions. */
-static struct rev after(struct rev rev, uint8_t type)
+static struct rev position_after(struct rev rev, uint8_t type)
 {
 	return (struct rev){rev.main, rev.sub + (type == MVCC_EVENT_RENAME ? 2u : 1u)};
 }
@@ -66,7 +66,7 @@ static void ring_drop_oldest(struct watch_hub *h)
 {
 	ASSERT(h->count > 0);
 	struct kept *oldest = ring_at(h, 0);
-	h->first = after(oldest->event.rev, oldest->event.type);
+	h->first = position_after(oldest->event.rev, oldest->event.type);
 	ASSERT(h->bytes >= oldest->event.key.size + oldest->event.to.size);
 	h->bytes -= oldest->event.key.size + oldest->event.to.size;
 	free(oldest->bytes);
@@ -240,7 +240,7 @@ static void batch_add_event(void *ctx, const struct mvcc_event *e)
 		r->resume = (struct rev){e->rev.main, 0};
 	} else if (b->out.size >= b->bytes_hard || b->paused) {
 		r->full = true;
-		r->resume = after(e->rev, e->type);
+		r->resume = position_after(e->rev, e->type);
 	}
 }
 

@@ -105,9 +105,9 @@ static uint64_t size_distance(const struct record *a, const struct record *b)
 
 /* Makes the file `dir` + `name` + `suffix` the base, if the mirror has it, `allowed` accepts it,
  * and it is nearer in size than the base so far. `dir` is empty or ends in a slash. */
-static void consider(struct deltas *d, const struct record *file, struct span dir, struct span name,
-		     const char *suffix,
-		     bool (*allowed)(const struct record *file, const struct record *base))
+static void consider_base(struct deltas *d, const struct record *file, struct span dir,
+			  struct span name, const char *suffix,
+			  bool (*allowed)(const struct record *file, const struct record *base))
 {
 	char bytes[MVCC_KEY_MAX];
 	const struct span key = {bytes, dir.size + name.size + strlen(suffix)};
@@ -162,9 +162,9 @@ static void search_directory(struct deltas *d, const struct record *file, struct
 	const size_t count = MIN(list.count, SEARCH_RECORDS_MAX);
 	for (size_t i = 0; i < count && d->search_work < SEARCH_WORK_MAX; i++, d->search_work++)
 		if (S_ISREG(list.names[i].mode))
-			consider(d, file, dir,
-				 (struct span){list.names[i].name, list.names[i].size}, "",
-				 has_same_access);
+			consider_base(d, file, dir,
+				      (struct span){list.names[i].name, list.names[i].size}, "",
+				      has_same_access);
 	mvcc_list_done(&list);
 	*c = (struct cached_base){at, d->base.stored};
 }
@@ -178,11 +178,11 @@ static void find_base(struct deltas *d, const struct record *file)
 	const struct span dir = {text, slash ? (size_t)(slash + 1 - text) : 0};
 	const struct span name = {text + dir.size, file->key.size - dir.size};
 
-	consider(d, file, dir, name, "", has_same_access);
+	consider_base(d, file, dir, name, "", has_same_access);
 	if (d->base.ino != 0)
 		return;
-	consider(d, file, dir, name, "~", has_same_access);
-	consider(d, file, dir, stem_of(name), "", may_replace);
+	consider_base(d, file, dir, name, "~", has_same_access);
+	consider_base(d, file, dir, stem_of(name), "", may_replace);
 	if (d->base.ino == 0)
 		search_directory(d, file, dir);
 }
@@ -287,5 +287,6 @@ ssize_t deltas_unpack(struct mvcc *m, const struct item *delta, uint8_t out[MVCC
 				   MVCC_BLOCK_BYTES);
 	record_done(&base);
 	writer_free(&old);
-	return size >= 0 && crc32c(0, out, (size_t)size) == delta->digest ? size : -EILSEQ;
+	return size >= 0 && crc32c(0, out, (size_t)size) == delta->digest ? size
+									  : FEED_DATA_MISMATCH;
 }

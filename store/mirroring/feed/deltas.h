@@ -39,8 +39,8 @@ bool deltas_add(struct deltas *d, const struct record *file, uint32_t block, str
 void deltas_end_file(struct deltas *d);
 
 /* Unpacks an ITEM_DELTA with the current revision of a mirror's store, and returns the size of the
- * block. Returns -EILSEQ if the base is missing or damaged, or the result has another checksum than
- * the item. The item need not be trusted. Any thread may call this function. */
+ * block. Returns FEED_DATA_MISMATCH if the base is missing or damaged, or the result has another
+ * checksum than the item. The item need not be trusted. Any thread may call this function. */
 ssize_t deltas_unpack(struct mvcc *m, const struct item *delta, uint8_t out[MVCC_BLOCK_BYTES]);
 
 #endif

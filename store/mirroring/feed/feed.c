@@ -271,7 +271,7 @@ static bool has_same_history(struct feed *f, const struct feed_position *p)
  * the `feed` thread when a request is admitted and again before data is sent, because a secret can
  * be revoked while its request waits. The mirror's position is verified only once; as a side
  * effect, success is remembered in w->scanned. */
-static uint8_t verdict(struct feed *f, struct waiter *w)
+static uint8_t check_request(struct feed *f, struct waiter *w)
 {
 	const struct feed_position *p = &w->request.position;
 
@@ -383,7 +383,7 @@ static void admit(struct feed *f, struct waiter *w)
 {
 	const struct feed_request *r = &w->request;
 	const bool polls = r->type == FEED_FOLLOW && r->wait_ms > 0 && r->cursor.rev.main == 0;
-	uint8_t status = verdict(f, w);
+	uint8_t status = check_request(f, w);
 	/* A mirror that is ahead of this node is refused, unless its request can wait. This node
 	 * may catch up during a long poll, and does so in a read barrier. */
 	const bool may_be_ahead = polls || r->type == FEED_BARRIER || r->type == FEED_REPORT;
@@ -441,7 +441,7 @@ static const struct shared_page *read_shared(struct feed *f, const struct waiter
 static void serve_poll(struct feed *f, struct waiter *w)
 {
 	const bool due = f->now_ns >= w->due_ns || w->request.labels_version < f->labels.version;
-	const uint8_t status = verdict(f, w);
+	const uint8_t status = check_request(f, w);
 	const struct shared_page *s = status == FEED_OK ? read_shared(f, w) : NULL;
 	const bool quiet = s ? has_no_changes(s) : status == FEED_BEHIND;
 
@@ -531,7 +531,7 @@ static void serve_jump(struct feed *f, struct waiter *w)
 static void serve_bulk_request(struct feed *f, struct waiter *w)
 {
 	const bool late = f->now_ns - w->arrived_ns > FEED_WAIT_NS_MAX;
-	const uint8_t status = late ? FEED_UNAVAILABLE : verdict(f, w);
+	const uint8_t status = late ? FEED_UNAVAILABLE : check_request(f, w);
 
 	if (status != FEED_OK) {
 		refuse(f, w, status);
@@ -584,7 +584,7 @@ void feed_barrier_done(struct feed *f, int error)
 /* After a read barrier, tells a mirror which revision it needs before it may serve its reads. */
 static void answer_barrier(struct feed *f, struct waiter *w)
 {
-	const uint8_t status = f->barrier_error ? FEED_UNAVAILABLE : verdict(f, w);
+	const uint8_t status = f->barrier_error ? FEED_UNAVAILABLE : check_request(f, w);
 	struct feed_answer a = {.position = f->head, .needs = f->head.revision};
 
 	if (status != FEED_OK) {

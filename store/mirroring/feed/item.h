@@ -13,6 +13,9 @@
 
 #include "store/mirroring/feed/paths.h"
 
+/* The error for a mirror's data that is damaged, or differs from its upstream's. */
+#define FEED_DATA_MISMATCH (-EILSEQ)
+
 enum item_type {
 	ITEM_REVISION = 1, /* A revision begins. */
 	ITEM_RECORD = 2,   /* A key gets a new record, or a tombstone. */

@@ -111,7 +111,7 @@ static void relay_answer(struct relay *r, uint64_t to, uint64_t id, uint32_t cur
 }
 
 /* Completes the matching question. A late or duplicate answer matches none, and is ignored. */
-static void relay_take_answer(struct relay *r, uint64_t from, uint64_t id, struct span page)
+static void relay_handle_answer(struct relay *r, uint64_t from, uint64_t id, struct span page)
 {
 	struct store_op *op = NULL;
 
@@ -135,6 +135,6 @@ void relay_frame(struct relay *r, uint64_t from, struct span payload)
 		if (reader_done(&in))
 			relay_answer(r, from, id, cursor);
 	} else if (type == RELAY_ANSWER && !in.failed) {
-		relay_take_answer(r, from, id, reader_raw(&in, reader_left(&in)));
+		relay_handle_answer(r, from, id, reader_raw(&in, reader_left(&in)));
 	}
 }

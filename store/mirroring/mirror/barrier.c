@@ -71,7 +71,7 @@ static void give_up(struct mirror *m, int error)
 }
 
 /* Sends a barrier request for the reads up to `read_id`, connecting first if needed. */
-static void ask(struct mirror *m, uint64_t read_id)
+static void send_barrier(struct mirror *m, uint64_t read_id)
 {
 	struct barrier_state *b = &m->barrier;
 
@@ -138,7 +138,7 @@ void mirror_run_barrier(struct mirror *m, uint64_t read_id, int wake_fd, int64_t
 		b->route = route;
 	}
 	if (may_ask && b->asked_id == 0)
-		ask(m, read_id);
+		send_barrier(m, read_id);
 	if (b->asked_id != 0)
 		await_answer(m, wake_fd, until_ns);
 	else

@@ -15,8 +15,9 @@ void check_begin(struct check *c, struct mvcc *m, uint64_t revision)
 	*c = (struct check){.revision = revision, .keys_left = stats.keys + 1};
 }
 
-/* Compares one file with the upstream's checksum. Returns -EILSEQ if it differs or is unreadable,
- * or if the upstream lists more keys than exist here. -ENODATA means the revision was compacted. */
+/* Compares one file with the upstream's checksum. Returns FEED_DATA_MISMATCH if it differs or is
+ * unreadable, or if the upstream lists more keys than exist here. -ENODATA means the revision was
+ * compacted. */
 static int check_file(struct check *c, struct mvcc *m, const struct mirror_paths *paths,
 		      const struct item *i)
 {
@@ -33,7 +34,7 @@ static int check_file(struct check *c, struct mvcc *m, const struct mirror_paths
 	writer_free(&scratch);
 	if (error == -ENODATA)
 		return error;
-	return error || digest != i->digest || c->keys_left-- == 0 ? -EILSEQ : 0;
+	return error || digest != i->digest || c->keys_left-- == 0 ? FEED_DATA_MISMATCH : 0;
 }
 
 int check_add(struct check *c, struct mvcc *m, const struct mirror_paths *paths, struct span items,
@@ -49,5 +50,5 @@ int check_add(struct check *c, struct mvcc *m, const struct mirror_paths *paths,
 	}
 	if (!more) /* All blocks were read, so shrink the resident set. */
 		mvcc_release_pages(m);
-	return !error && !more && c->keys_left > 0 ? -EILSEQ : error;
+	return !error && !more && c->keys_left > 0 ? FEED_DATA_MISMATCH : error;
 }

@@ -15,8 +15,9 @@ struct check {
 
 /* Begins a check of the store's current revision. The store must not change during this call. */
 void check_begin(struct check *c, struct mvcc *m, uint64_t revision);
-/* Compares the items of one answer, which is the last one unless `more` is set. Returns -EILSEQ if
- * the store differs, -EPROTO for invalid items, and -ENODATA if the revision has been compacted. */
+/* Compares the items of one answer, which is the last one unless `more` is set. Returns
+ * FEED_DATA_MISMATCH if the store differs, -EPROTO for invalid items, and -ENODATA if the revision
+ * has been compacted. */
 int check_add(struct check *c, struct mvcc *m, const struct mirror_paths *paths, struct span items,
 	      bool more);
 

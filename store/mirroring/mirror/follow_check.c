@@ -3,6 +3,7 @@
 #include "base/assertion.h"
 #include "base/clock.h"
 #include "base/log.h"
+#include "store/mirroring/feed/item.h"
 #include "store/mirroring/mirror/subscriber.h"
 
 #include <errno.h>
@@ -32,7 +33,7 @@ void follow_check_begin(struct subscriber *f)
 	check_begin(&f->check, f->m->mvcc, f->check_position.revision);
 	f->check_place.cursor = (struct feed_cursor){.rev.main = f->check_position.revision};
 	f->checks = true;
-	f->check_ns = subscriber_time_around(CHECK_AGAIN_NS); /* The retry, if it fails. */
+	f->check_ns = subscriber_jittered_time(CHECK_AGAIN_NS); /* The retry, if it fails. */
 }
 
 void follow_check_repair(struct subscriber *f)
@@ -68,7 +69,7 @@ void follow_check_turn(struct subscriber *f)
 	f->checks = !error && a.more;
 	if (f->checks) {
 		subscriber_set_place(&f->check_place, &a.cursor);
-	} else if (error == -EILSEQ) {
+	} else if (error == FEED_DATA_MISMATCH) {
 		follow_check_repair(f);
 	} else if (error && error != -ENODATA) {
 		subscriber_upstream_failed(f, error, 0);
@@ -76,9 +77,9 @@ void follow_check_turn(struct subscriber *f)
 		pthread_mutex_lock(&m->lock);
 		m->status.checks++;
 		pthread_mutex_unlock(&m->lock);
-		f->check_ns = subscriber_time_around(CHECK_NS);
+		f->check_ns = subscriber_jittered_time(CHECK_NS);
 		/* Failovers move mirrors to the upstreams that have never failed. A new random
 		 * choice after each check spreads the load again. */
-		source_choose_anew(&f->source);
+		source_choose_random(&f->source);
 	}
 }

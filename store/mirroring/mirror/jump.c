@@ -87,9 +87,9 @@ void jump_free(struct jump *j)
 }
 
 /* Blames the upstream if it was to send everything, and otherwise the old store. */
-static int mismatch(const struct jump *j)
+static int mismatch_error(const struct jump *j)
 {
-	return j->everything ? -EPROTO : -EILSEQ;
+	return j->everything ? -EPROTO : FEED_DATA_MISMATCH;
 }
 
 static int add_block(struct jump *j, struct span data)
@@ -112,7 +112,7 @@ static int copy_blocks(struct jump *j, uint32_t end)
 		writer_clear(&j->block);
 		if (j->before.ino != j->file.ino || j->next_block >= record_blocks(&j->before) ||
 		    mvcc_get_block(j->old, &j->before, j->next_block, &j->block, &b) != 0)
-			return mismatch(j);
+			return mismatch_error(j);
 		/* A repair takes nothing from the store that it replaces. */
 		ASSERT(!j->everything);
 		error = add_block(j, (struct span){j->block.data, j->block.size});
@@ -127,7 +127,7 @@ static int end_file(struct jump *j)
 
 	ASSERT(error || j->repeated || j->next_block == j->blocks);
 	record_done(&j->before);
-	return error || j->repeated || j->digest == j->wanted_digest ? error : mismatch(j);
+	return error || j->repeated || j->digest == j->wanted_digest ? error : mismatch_error(j);
 }
 
 static int by_version(const void *a, const void *b)
@@ -148,7 +148,7 @@ static int note_linked_file(struct jump *j, const struct record *r)
 		return 0;
 	free(file);
 	j->repeated = true;
-	return (*found)->blocks == j->blocks ? 0 : mismatch(j);
+	return (*found)->blocks == j->blocks ? 0 : mismatch_error(j);
 }
 
 /* Chooses the revision under which a new record is stored. The mount refers to records by that
@@ -192,7 +192,7 @@ static int add_record(struct jump *j, struct item *i)
 	if (!j->everything)
 		mvcc_get(j->old, i->record.key, 0, &j->before);
 	if (r->ino == 0) /* ITEM_SAME, but the old store lacks the key. */
-		return mismatch(j);
+		return mismatch_error(j);
 	j->digest = item_digest_begin(r);
 	j->wanted_digest = i->digest;
 	if (i->type == ITEM_RECORD)

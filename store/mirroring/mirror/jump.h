@@ -18,9 +18,9 @@ struct jump;
  * `everything`, nothing is taken from `old`. `old` and `data` are borrowed until jump_free. */
 int jump_begin(struct mvcc *old, const char *data, const struct mirror_paths *paths,
 	       const struct feed_position *to, bool everything, struct jump **out);
-/* Adds the items of one answer. Returns -EPROTO if they are invalid. Returns -EILSEQ if the old
- * store differs from what the upstream has assumed, in which case the caller must start over with
- * `everything`. */
+/* Adds the items of one answer. Returns -EPROTO if they are invalid. Returns FEED_DATA_MISMATCH if
+ * the old store differs from what the upstream has assumed, in which case the caller must start
+ * over with `everything`. */
 int jump_add(struct jump *j, struct span items);
 /* Makes the new store durable, and opens it. Errors are those of jump_add. */
 int jump_finish(struct jump *j, struct mvcc **out);

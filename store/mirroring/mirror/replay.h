@@ -19,7 +19,7 @@
  * Returns -EPROTO for invalid items, -E2BIG if the records exceed the limit above, and -ENODATA if
  * the upstream omitted blocks that the store can't have. In these cases the store is unchanged.
  *
- * Returns -EILSEQ if a delta does not fit the store. The revisions before that delta have been
+ * Returns FEED_DATA_MISMATCH if a delta does not fit the store. Earlier revisions have been
  * applied, and the store needs a repair. After any other error, such as -ENOSPC, the same batch
  * must be replayed again before any other. */
 int replay_journal(struct mvcc *m, const struct mirror_paths *paths, struct journal *j);

@@ -40,7 +40,7 @@ static uint64_t disk_free_bytes(const struct mirror *m)
 
 static uint64_t history_bytes(const struct mvcc_stats *s)
 {
-	return beyond(s->used_bytes, s->live_bytes + s->pinned_bytes);
+	return sub_or_zero(s->used_bytes, s->live_bytes + s->pinned_bytes);
 }
 
 /* Returns the most that history may take: half of the space that remains after the current files
@@ -48,10 +48,11 @@ static uint64_t history_bytes(const struct mvcc_stats *s)
 static uint64_t history_bytes_max(const struct mirror *m, const struct mvcc_stats *s)
 {
 	const uint64_t store = MAX(s->db_bytes, datadir_store_bytes(m->config->data));
-	const uint64_t space = disk_free_bytes(m) + beyond(store, s->live_bytes + s->pinned_bytes);
+	const uint64_t space =
+		disk_free_bytes(m) + sub_or_zero(store, s->live_bytes + s->pinned_bytes);
 	const uint64_t least = MAX(space / HISTORY_PART_MIN, SMALL_BYTES);
 
-	return MAX(beyond(space, s->live_bytes) / 2, least);
+	return MAX(sub_or_zero(space, s->live_bytes) / 2, least);
 }
 
 bool room_compact(struct mirror *m, uint64_t revision)

@@ -111,7 +111,7 @@ void source_close(struct source *s)
 	source_offer_route(s, 0);
 }
 
-void source_choose_anew(struct source *s)
+void source_choose_random(struct source *s)
 {
 	const unsigned configured = s->m->config->upstreams_count;
 
@@ -125,7 +125,7 @@ void source_open(struct source *s, struct mirror *m)
 {
 	*s = (struct source){.m = m};
 	mirror_addresses_load(&s->addresses, m->config);
-	source_choose_anew(s);
+	source_choose_random(s);
 }
 
 /* Drains the eventfd that wakes the `follow` thread. Returns -EINTR if the mirror stops or is

@@ -31,7 +31,7 @@ struct source {
 
 void source_open(struct source *s, struct mirror *m);
 /* Closes the connection, and chooses an upstream at random. */
-void source_choose_anew(struct source *s);
+void source_choose_random(struct source *s);
 void source_close(struct source *s);
 
 /* Sends a request, and waits for the answer, which stays valid until the next request. The upstream

@@ -30,7 +30,7 @@ void subscriber_set_place(struct place *p, const struct feed_cursor *cursor)
 		p->cursor.key.data = memcpy(p->key, cursor->key.data, cursor->key.size);
 }
 
-int64_t subscriber_time_around(int64_t around_ns)
+int64_t subscriber_jittered_time(int64_t around_ns)
 {
 	return clock_mono_ns() + around_ns / 2 + (int64_t)(random_nonzero() % (uint64_t)around_ns);
 }

@@ -53,7 +53,7 @@ struct subscriber {
 /* Copies a cursor out of an answer. */
 void subscriber_set_place(struct place *p, const struct feed_cursor *cursor);
 /* Returns a random monotonic time between 0.5 and 1.5 times `around_ns` from now. */
-int64_t subscriber_time_around(int64_t around_ns);
+int64_t subscriber_jittered_time(int64_t around_ns);
 /* Wakes the watchers, releases the mutex `writing`, and completes waiting read barriers. */
 void subscriber_end_writing(struct mirror *m);
 

@@ -100,10 +100,10 @@ static int execute_on_leader(struct membership *m, const struct raft_status *sta
 	j->look = membership_probe_address;
 	j->look_ctx = m;
 	j->usable = membership_usable(m, status);
-	return member_request_judge(j, from, number, begun, q, why);
+	return member_request_step(j, from, number, begun, q, why);
 }
 
-void membership_take_request(struct membership *m, uint64_t from, struct reader *r)
+void membership_handle_request(struct membership *m, uint64_t from, struct reader *r)
 {
 	struct member_request q;
 	struct raft_status status;
@@ -122,7 +122,7 @@ void membership_take_request(struct membership *m, uint64_t from, struct reader 
 			    execute_on_leader(m, &status, from, number, begun == 1, &q, why), why);
 }
 
-void membership_take_result(struct membership *m, struct reader *r)
+void membership_handle_result(struct membership *m, struct reader *r)
 {
 	char why[MEMBER_WHY_BYTES];
 	uint64_t number = reader_u64(r);
@@ -143,7 +143,7 @@ void membership_take_result(struct membership *m, struct reader *r)
 	}
 }
 
-void membership_take_challenge(struct membership *m, struct reader *r)
+void membership_handle_challenge(struct membership *m, struct reader *r)
 {
 	uint64_t number = reader_u64(r);
 	uint64_t challenge = reader_u64(r);
@@ -164,7 +164,7 @@ static bool admin_request_done(const struct membership *m, const struct member_r
 	if (q->type != MEMBER_REMOVE || !m->removed)
 		return false;
 	/* If the node has received the removal, its own configuration no longer lists it. */
-	const struct member *who = members_called(&m->now, q->target);
+	const struct member *who = members_by_name_or_id(&m->now, q->target);
 	return who ? who->id == m->identity->id : strcmp(q->target, m->identity->name) == 0;
 }
 

@@ -124,7 +124,7 @@ enum join_verdict join_notes_take(struct join_notes *n, const char *name, uint64
 
 /* Records that the node with this incarnation (data directory ID) is a founder of the cluster that
  * this node is founding. */
-static void join_notes_found(struct join_notes *n, const char *name, uint64_t incarnation)
+static void join_notes_add_founder(struct join_notes *n, const char *name, uint64_t incarnation)
 {
 	struct join_note *known = note_of(n, name);
 	if (!known && n->count < STORE_MEMBERS_MAX)
@@ -192,7 +192,7 @@ enum join_outcome join_decide(const struct join *j, bool waited)
 	return founders + 1 >= j->majority && (all || waited) ? JOIN_INITIAL : JOIN_GO_ON;
 }
 
-static struct join_heard *heard_of(struct join *j, const char *name)
+static struct join_heard *find_heard(struct join *j, const char *name)
 {
 	for (uint32_t i = 0; i < j->others_count; i++)
 		if (strcmp(j->others[i].name, name) == 0)
@@ -215,7 +215,7 @@ static void remember_verdict(struct join *j, const struct join_answer *a)
 
 enum join_outcome join_receive(struct join *j, const struct join_answer *a, bool waited)
 {
-	struct join_heard *o = heard_of(j, a->name);
+	struct join_heard *o = find_heard(j, a->name);
 	if (a->asked != j->incarnation)
 		return JOIN_GO_ON;
 	if (a->challenge) {
@@ -250,11 +250,11 @@ enum join_outcome join_receive(struct join *j, const struct join_answer *a, bool
 	return join_decide(j, waited);
 }
 
-void join_found(const struct join *j, struct join_notes *notes)
+void join_record_founders(const struct join *j, struct join_notes *notes)
 {
 	for (uint32_t i = 0; i < j->others_count; i++)
 		if (is_founder(&j->others[i]))
-			join_notes_found(notes, j->others[i].name, j->others[i].incarnation);
+			join_notes_add_founder(notes, j->others[i].name, j->others[i].incarnation);
 }
 
 bool join_heard_cluster(const struct join *j)

@@ -159,7 +159,7 @@ enum join_outcome join_receive(struct join *j, const struct join_answer *a, bool
 enum join_outcome join_decide(const struct join *j, bool waited);
 /* Records in `notes` which nodes founded the cluster. Call it after the join has ended with
  * JOIN_INITIAL. */
-void join_found(const struct join *j, struct join_notes *notes);
+void join_record_founders(const struct join *j, struct join_notes *notes);
 /* Returns true if the joining node knows that a cluster is already running. */
 bool join_heard_cluster(const struct join *j);
 /* Writes one line for users that says what the joining node is waiting for. `needs_slot` means that

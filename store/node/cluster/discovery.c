@@ -107,7 +107,7 @@ void membership_gossip(struct membership *m)
 	m->gossip_ns = m->now_ns + GOSSIP_NS;
 }
 
-void membership_take_gossip(struct membership *m, bool committed, struct span bytes)
+void membership_handle_gossip(struct membership *m, bool committed, struct span bytes)
 {
 	struct members t;
 	if (!membership_read(bytes, &t))

@@ -228,7 +228,7 @@ int identity_write_unnamed(const char *data, uint64_t cluster_id)
 
 static bool datadir_contains(const char *data, const char *part)
 {
-	char path[4200];
+	char path[DATADIR_PATH_BYTES];
 	snprintf(path, sizeof(path), "%s/%s", data, part);
 	return access(path, F_OK) == 0;
 }
@@ -255,7 +255,7 @@ static int describe_restored(const struct store_config *config, struct identity 
 
 void identity_withdraw(const struct identity *i, const char *data)
 {
-	char path[4200];
+	char path[DATADIR_PATH_BYTES];
 	if (!i->fresh)
 		return;
 	datadir_remove(data, DATADIR_LOG);
@@ -314,7 +314,7 @@ static int complete_identity(const struct store_config *config, struct identity 
 static int load_or_create_identity(const struct store_config *config, struct identity *i,
 				   struct error *why)
 {
-	char path[4200];
+	char path[DATADIR_PATH_BYTES];
 	bool changed;
 	snprintf(path, sizeof(path), "%s/node", config->data);
 	int rc = read_node_file(path, i, why);
@@ -360,7 +360,7 @@ int identity_open(const struct store_config *config, struct identity *out, struc
 
 int identity_read(const char *data, struct identity *out, struct error *why)
 {
-	char path[4200];
+	char path[DATADIR_PATH_BYTES];
 	snprintf(path, sizeof(path), "%s/node", data);
 	if (access(path, F_OK) < 0)
 		return identity_error(why, -errno, data, "is not the data directory of a node");
@@ -378,7 +378,7 @@ int identity_read(const char *data, struct identity *out, struct error *why)
 uint64_t identity_read_cluster_id(const char *data)
 {
 	struct identity i = {.lock_fd = -1};
-	char path[4200];
+	char path[DATADIR_PATH_BYTES];
 
 	snprintf(path, sizeof(path), "%s/node", data);
 	return read_node_file(path, &i, NULL) == 0 ? i.cluster_id : 0;
@@ -387,7 +387,7 @@ uint64_t identity_read_cluster_id(const char *data)
 void identity_read_address(const char *data, char address[STORE_ADDRESS_MAX])
 {
 	struct identity i = {.lock_fd = -1};
-	char path[4200];
+	char path[DATADIR_PATH_BYTES];
 
 	snprintf(path, sizeof(path), "%s/node", data);
 	if (read_node_file(path, &i, NULL) == 0 && find_self(&i, NULL))
@@ -396,7 +396,7 @@ void identity_read_address(const char *data, char address[STORE_ADDRESS_MAX])
 
 bool identity_read_name(const char *data, char name[STORE_NAME_MAX])
 {
-	char path[4200];
+	char path[DATADIR_PATH_BYTES];
 	struct identity i = {.lock_fd = -1};
 	snprintf(path, sizeof(path), "%s/node", data);
 	if (read_node_file(path, &i, NULL) < 0 || !i.name[0])

@@ -112,7 +112,7 @@ void membership_learn(struct membership *m, const struct members *t);
 /* Sends this node's configuration to all members, and to those that were removed recently. */
 void membership_gossip(struct membership *m);
 /* Learns from gossip. A newer committed configuration without this node means it was removed. */
-void membership_take_gossip(struct membership *m, bool committed, struct span bytes);
+void membership_handle_gossip(struct membership *m, bool committed, struct span bytes);
 
 /* --- addresses.c --- */
 /* Returns the address at which to reach a member. `who` is its entry in any configuration. */
@@ -136,10 +136,10 @@ void membership_ask_all(struct membership *m);
  * cluster. */
 void membership_tick_fresh(struct membership *m);
 /* Answers a join request from another cluster's leader, a leaderless member, or a new node. */
-void membership_take_ask(struct membership *m, const struct join_request *a);
+void membership_handle_join(struct membership *m, const struct join_request *a);
 /* Handles the answer to a join request or to a leader's probe of an address. A member learns the
  * configuration from it, and a new node may get its id. `epoch` identifies the sender's process. */
-void membership_take_answer(struct membership *m, const struct join_answer *a, uint64_t epoch);
+void membership_handle_answer(struct membership *m, const struct join_answer *a, uint64_t epoch);
 /* Returns the nonce that the node `who` must echo in its request to this leader, so that an old
  * request can't be replayed. The nonce is never 0, and changes with each Raft configuration. */
 uint64_t membership_challenge(const struct membership *m, uint64_t who);
@@ -147,11 +147,11 @@ uint64_t membership_challenge(const struct membership *m, uint64_t who);
 /* --- admin.c --- */
 void membership_end_requests(struct membership *m, int error, const char *why);
 /* On the leader, executes a forwarded request, or first demands a nonce to prevent replays. */
-void membership_take_request(struct membership *m, uint64_t from, struct reader *r);
+void membership_handle_request(struct membership *m, uint64_t from, struct reader *r);
 /* Completes the request that the leader has answered, or marks it as begun on -EINPROGRESS. */
-void membership_take_result(struct membership *m, struct reader *r);
+void membership_handle_result(struct membership *m, struct reader *r);
 /* Stores the leader's nonce against replays, and has the request resent with it immediately. */
-void membership_take_challenge(struct membership *m, struct reader *r);
+void membership_handle_challenge(struct membership *m, struct reader *r);
 /* Advances or times out the membership changes and leadership transfers that this node has
  * requested. `status` may be NULL before Raft has started. */
 void membership_run_requests(struct membership *m, const struct raft_status *status);

@@ -97,7 +97,7 @@ static void become_initial_member(struct membership *m)
 	wanted.cluster_id = wanted.origin;
 	wanted.id = members_initial_id(wanted.name);
 	wanted.unused = true;
-	join_found(&m->join, &wanted.notes);
+	join_record_founders(&m->join, &wanted.notes);
 	adopt_identity(m, &wanted);
 }
 
@@ -124,7 +124,7 @@ static void become_member(struct membership *m, const struct join_answer *a)
 
 /* Returns the interval between a new node's first join requests. Every new node sends requests to
  * every other new node, so the interval grows with the square of the number of nodes. */
-static int64_t ask_young_ns(const struct membership *m)
+static int64_t initial_retry_ns(const struct membership *m)
 {
 	int64_t count = m->identity->first_count;
 	return ASK_YOUNG_NS * (1 + count * count / 32);
@@ -139,15 +139,16 @@ void membership_tick_fresh(struct membership *m)
 	if (m->now_ns < m->ask_ns)
 		return;
 	membership_ask_all(m);
-	m->ask_ns =
-		m->now_ns + (m->now_ns - m->lively_ns < YOUNG_NS ? ask_young_ns(m)
-								 : MAX(ASK_NS, ask_young_ns(m)));
+	m->ask_ns = m->now_ns + (m->now_ns - m->lively_ns < YOUNG_NS
+					 ? initial_retry_ns(m)
+					 : MAX(ASK_NS, initial_retry_ns(m)));
 }
 
 /* Learns the cluster's members from the answer to a join request, while this node has no member id.
  * Two clusters may answer, for example after a restore. Only a leader can admit this node, so the
  * cluster whose leader answers wins. */
-static void learn_fresh(struct membership *m, const struct join_answer *a, const struct members *t)
+static void learn_members(struct membership *m, const struct join_answer *a,
+			  const struct members *t)
 {
 	bool leads = a->challenge != 0 || a->verdict == JOIN_GRANTED;
 	if (m->gossiped.count > 0 && a->cluster_id != m->gossiped_cluster) {
@@ -176,7 +177,7 @@ static void invite_new_member(struct membership *m, const struct join_answer *a)
 	send_join_answer(m, &asked, &out);
 }
 
-void membership_take_answer(struct membership *m, const struct join_answer *a, uint64_t epoch)
+void membership_handle_answer(struct membership *m, const struct join_answer *a, uint64_t epoch)
 {
 	struct members t = {0};
 	if (membership_note_probe(m, a, epoch)) {
@@ -201,7 +202,7 @@ void membership_take_answer(struct membership *m, const struct join_answer *a, u
 		return;
 	}
 	if (tells)
-		learn_fresh(m, a, &t);
+		learn_members(m, a, &t);
 	enum join_outcome outcome = join_receive(&m->join, a, answers_are_due(m));
 	if (outcome == JOIN_INITIAL)
 		become_initial_member(m);
@@ -289,10 +290,10 @@ static enum join_verdict decide_join(struct membership *m, const struct join_req
 	}
 	if (one->id == a->incarnation)
 		return membership_is_committed(m) ? JOIN_GRANTED : JOIN_WAIT;
-	bool notes = identity_is_initial(m->identity) && a->origin == m->identity->origin &&
-		     one->id == members_initial_id(a->who.name);
+	bool is_initial = identity_is_initial(m->identity) && a->origin == m->identity->origin &&
+			  one->id == members_initial_id(a->who.name);
 	if (!a->needs_slot)
-		return notes ? note_incarnation(m, a) : JOIN_RUNS;
+		return is_initial ? note_incarnation(m, a) : JOIN_RUNS;
 	membership_note_wiped(m, a->who.name);
 	return readmit_member(m, a, one, challenge);
 }
@@ -321,12 +322,12 @@ static void send_join_answer(struct membership *m, const struct join_request *as
 /* Another new node has appeared, so sends the next join request now, unless it is due soon. */
 static void hurry_join_request(struct membership *m)
 {
-	if (m->ask_ns <= m->now_ns + ask_young_ns(m))
+	if (m->ask_ns <= m->now_ns + initial_retry_ns(m))
 		return;
 	m->lively_ns = m->ask_ns = m->now_ns;
 }
 
-void membership_take_ask(struct membership *m, const struct join_request *a)
+void membership_handle_join(struct membership *m, const struct join_request *a)
 {
 	struct join_answer out = {0};
 	if (a->incarnation == m->identity->incarnation)

@@ -266,11 +266,12 @@ static int execute_move_leader(struct member_judge *j, const struct member_asked
 	return -EINPROGRESS;
 }
 
-int member_request_judge(struct member_judge *j, uint64_t from, uint64_t number, bool begun,
-			 const struct member_request *q, char why[MEMBER_WHY_BYTES])
+int member_request_step(struct member_judge *j, uint64_t from, uint64_t number, bool begun,
+			const struct member_request *q, char why[MEMBER_WHY_BYTES])
 {
 	const struct member_asked *seen = find_begun_request(j, from, number);
-	const struct member *who = q->type == MEMBER_ADD ? NULL : members_called(j->now, q->target);
+	const struct member *who =
+		q->type == MEMBER_ADD ? NULL : members_by_name_or_id(j->now, q->target);
 	int rc;
 	begun |= seen != NULL;
 	why[0] = '\0';

@@ -69,7 +69,7 @@ struct member_judge {
 /* Advances a membership change or leadership transfer on the leader. The sender repeats its request
  * until it is decided, and `begun` is true if a leader has already started on it. Returns 0 when
  * done, -EINPROGRESS if the sender must repeat it, or another error with one line in `why`. */
-int member_request_judge(struct member_judge *j, uint64_t from, uint64_t number, bool begun,
-			 const struct member_request *q, char why[MEMBER_WHY_BYTES]);
+int member_request_step(struct member_judge *j, uint64_t from, uint64_t number, bool begun,
+			const struct member_request *q, char why[MEMBER_WHY_BYTES]);
 
 #endif

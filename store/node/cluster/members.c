@@ -147,7 +147,7 @@ const struct member *members_named(const struct members *m, const char *name)
 	return found;
 }
 
-const struct member *members_called(const struct members *m, const char *text)
+const struct member *members_by_name_or_id(const struct members *m, const char *text)
 {
 	const struct member *found = members_named(m, text);
 	if (found || strlen(text) != 16 || strspn(text, "0123456789abcdefABCDEF") != 16)
@@ -360,7 +360,8 @@ bool members_quorum_without(const struct members *m, uint64_t id, const struct r
 	return answering > voters / 2;
 }
 
-bool members_due(const struct members *m, const struct raft_status *status, struct members *next)
+bool members_next_promotion(const struct members *m, const struct raft_status *status,
+			    struct members *next)
 {
 	for (uint32_t i = 0; i < m->raft.learners_count; i++) {
 		const struct member *one = members_find(m, m->raft.learners[i]);

@@ -55,7 +55,7 @@ struct raft_members members_raft(const struct members *m, struct writer *context
 const struct member *members_find(const struct members *m, uint64_t id);
 const struct member *members_named(const struct members *m, const char *name);
 /* Returns a member by its name or by its id in 16 hex digits, or NULL. */
-const struct member *members_called(const struct members *m, const char *text);
+const struct member *members_by_name_or_id(const struct members *m, const char *text);
 bool members_is_voter(const struct members *m, uint64_t id);
 
 /* These functions compute the configuration after adding a learner, promoting one to a voter, or
@@ -88,7 +88,8 @@ int members_move(const struct members *now, const struct store_member *moves, ui
 bool members_quorum_without(const struct members *m, uint64_t id, const struct raft_status *status);
 /* Computes the configuration that promotes a learner which has caught up and is meant to vote
  * (MEMBER_VOTES). Returns false if there is no such learner. */
-bool members_due(const struct members *m, const struct raft_status *status, struct members *next);
+bool members_next_promotion(const struct members *m, const struct raft_status *status,
+			    struct members *next);
 
 /* Returns the leader's replication progress for a member, or NULL. */
 const struct raft_progress *members_progress(const struct raft_status *s, uint64_t id);

@@ -113,9 +113,9 @@ void membership_frame(struct membership *m, const struct peer_frame *f)
 	struct join_answer answered;
 	if (f->kind == PEER_JOIN) {
 		if (join_request_decode(f->payload, &asked) == 0)
-			membership_take_ask(m, &asked);
+			membership_handle_join(m, &asked);
 		else if (join_answer_decode(f->payload, &answered) == 0)
-			membership_take_answer(m, &answered, f->epoch);
+			membership_handle_answer(m, &answered, f->epoch);
 		return;
 	}
 	uint8_t what = reader_u8(&r);
@@ -123,13 +123,13 @@ void membership_frame(struct membership *m, const struct peer_frame *f)
 		uint8_t committed = reader_u8(&r);
 		struct span bytes = reader_bytes(&r, RAFT_ENTRY_BYTES_MAX);
 		if (reader_done(&r) && committed <= 1)
-			membership_take_gossip(m, committed == 1, bytes);
+			membership_handle_gossip(m, committed == 1, bytes);
 	} else if (what == REQUEST && f->known) {
-		membership_take_request(m, f->from, &r);
+		membership_handle_request(m, f->from, &r);
 	} else if (what == RESULT && f->known) {
-		membership_take_result(m, &r);
+		membership_handle_result(m, &r);
 	} else if (what == CHALLENGE && f->known) {
-		membership_take_challenge(m, &r);
+		membership_handle_challenge(m, &r);
 	}
 }
 
@@ -139,7 +139,7 @@ static void tick_leader(struct membership *m, const struct raft_status *status)
 	const struct member *self = members_find(&m->now, m->identity->id);
 	struct members next;
 	const struct raft_status usable = membership_usable(m, status);
-	bool due = membership_is_committed(m) && members_due(&m->now, &usable, &next);
+	bool due = membership_is_committed(m) && members_next_promotion(&m->now, &usable, &next);
 	/* A node that started alone has no address in the table until it listens on one. */
 	if (!due && membership_is_committed(m) && self && !self->who.address[0] &&
 	    m->identity->address[0])
@@ -219,7 +219,7 @@ const struct members *membership_now(const struct membership *m)
 	return &m->now;
 }
 
-bool membership_begins(const struct membership *m)
+bool membership_may_bootstrap(const struct membership *m)
 {
 	return m->identity->id == 0 && !join_heard_cluster(&m->join);
 }

@@ -90,7 +90,7 @@ const struct members *membership_newest(const struct membership *m);
 bool membership_is_committed(const struct membership *m);
 /* Returns true if this node may be founding a cluster: it has no id, and knows of no running
  * one. */
-bool membership_begins(const struct membership *m);
+bool membership_may_bootstrap(const struct membership *m);
 /* Returns true if this node was removed from the cluster. It must then not request votes. */
 bool membership_is_removed(const struct membership *m);
 /* Returns true if this node was removed, and replaced by a member with a new id but the same name

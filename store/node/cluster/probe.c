@@ -49,8 +49,8 @@ static void send_probe(struct membership *m, struct probe *g, const char *addres
 
 /* Judges the node that has answered at the new address of a member. It must be that member, and
  * not a clone that runs beside the member. */
-static int judge_moved(struct membership *m, const struct member_request *q, const struct probe *g,
-		       char why[MEMBER_WHY_BYTES])
+static int verify_moved_member(struct membership *m, const struct member_request *q,
+			       const struct probe *g, char why[MEMBER_WHY_BYTES])
 {
 	const struct member *who = members_named(&m->now, q->who.name);
 	const struct raft_progress *p = members_progress(m->judge.status, who->id);
@@ -80,7 +80,7 @@ int membership_probe_address(void *ctx, const struct member_request *q, char why
 	struct probe *g = probe_of(m, q->id);
 	int64_t waited_ns = m->now_ns - g->began_ns;
 	if (g->answered && q->type == MEMBER_UPDATE)
-		return judge_moved(m, q, g, why);
+		return verify_moved_member(m, q, g, why);
 	if (g->answered && g->cluster_id == 0)
 		return 0;
 	if (g->answered) {

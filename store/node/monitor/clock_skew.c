@@ -71,7 +71,7 @@ bool clocks_of(const struct clocks *c, uint64_t id, int64_t mono_ns, int64_t *wa
 	return m != NULL;
 }
 
-static int earlier(const void *a, const void *b)
+static int compare_times(const void *a, const void *b)
 {
 	const int64_t *x = a, *y = b;
 	return (*x > *y) - (*x < *y);
@@ -91,13 +91,13 @@ bool clocks_agree(const struct clocks *c, const struct raft_members *members, ui
 	uint32_t majority = all / 2 + 1;
 	if (heard < majority)
 		return false;
-	qsort(times, heard, sizeof(times[0]), earlier);
+	qsort(times, heard, sizeof(times[0]), compare_times);
 	*least_ns = times[heard - majority];
 	*most_ns = times[majority - 1];
 	return true;
 }
 
-int64_t clocks_date(int64_t agreed_ns, int64_t own_ns)
+int64_t clocks_timestamp(int64_t agreed_ns, int64_t own_ns)
 {
 	return llabs(own_ns - agreed_ns) <= ROUND_TRIP_MAX_NS / 2 ? own_ns : agreed_ns;
 }
@@ -133,7 +133,7 @@ bool clock_monitor_stamp(struct clock_monitor *m, struct span command)
 	 * earliest time that a majority has not passed. */
 	bool behind = least_ns < mvcc_last_time(m->mvcc) - CLOCKS_APART_NS;
 	int64_t agreed_ns = behind ? most_ns : least_ns;
-	command_stamp_time((void *)command.data, clocks_date(agreed_ns, clock_wall_ns()));
+	command_stamp_time((void *)command.data, clocks_timestamp(agreed_ns, clock_wall_ns()));
 	return true;
 }
 

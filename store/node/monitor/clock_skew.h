@@ -60,7 +60,7 @@ bool clocks_agree(const struct clocks *c, const struct raft_members *members, ui
 		  struct clocks_now now, int64_t *least_ns, int64_t *most_ns);
 /* Returns the timestamp for a new command. This node's clock is more precise, so it is used if it
  * is within half a second of the majority's time, `agreed_ns`. */
-int64_t clocks_date(int64_t agreed_ns, int64_t own_ns);
+int64_t clocks_timestamp(int64_t agreed_ns, int64_t own_ns);
 
 /* The clock monitor measures the other members' clocks, and checks this node's clock against them.
  * Its functions run on the loop thread, unless their comment names another thread. */

@@ -38,7 +38,7 @@ void contacts_set_members(struct contacts *c, const struct raft_status *status)
 	memcpy(c->of, next, sizeof(next));
 }
 
-void contacts_take_note(struct contacts *c, uint64_t from, struct span payload)
+void contacts_handle_note(struct contacts *c, uint64_t from, struct span payload)
 {
 	struct reader r = reader_over(payload.data, payload.size);
 	struct contact *member = contacts_find(c, from);
@@ -58,7 +58,7 @@ void contacts_take_note(struct contacts *c, uint64_t from, struct span payload)
 
 static bool contact_is_heard(const struct contacts *c, const struct contact *member, int64_t now_ns)
 {
-	return liveness_ever(c->heard, member->id) &&
+	return liveness_ever_heard(c->heard, member->id) &&
 	       liveness_ago_ns(c->heard, member->id, now_ns) < CONTACTS_SILENCE_NS;
 }
 
@@ -148,8 +148,8 @@ static bool is_much_nearer(const struct contact *member, int64_t distance_us)
 
 /* Returns whether the member can take over from a witness or from a distant leader. It must keep up
  * with the log, so that writes wait only briefly. */
-static bool can_relieve(const struct contacts *c, const struct contact *member,
-			const struct raft_progress *progress, int64_t now_ns)
+static bool can_take_over(const struct contacts *c, const struct contact *member,
+			  const struct raft_progress *progress, int64_t now_ns)
 {
 	return !member->witness && member->count == contacts_count(c, now_ns) && progress->recent &&
 	       progress->match >= c->commit && now_ns >= member->retry_ns;
@@ -183,8 +183,8 @@ uint64_t contacts_better_leader(struct contacts *c, const struct raft_status *st
 		/* Postpone the transfer if the last round trip may have queued behind large frames.
 		 * The next one will show whether the distance is real. */
 		bool waits = member->trip_queued && !c->witness && member->count <= own;
-		bool better =
-			member->count > own || (wanted && can_relieve(c, member, progress, now_ns));
+		bool better = member->count > own ||
+			      (wanted && can_take_over(c, member, progress, now_ns));
 		if (status->role != RAFT_LEADER || !progress->voter ||
 		    !contact_is_mutual(c, member, now_ns) || !better) {
 			member->better_ns = 0;

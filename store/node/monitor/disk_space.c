@@ -50,14 +50,14 @@
 #define HIDDEN_SHARE 40u
 #define HIDDEN_BLOCKS_MAX 4096u
 
-static uint64_t within(uint64_t value, uint64_t low, uint64_t high)
+static uint64_t clamp(uint64_t value, uint64_t low, uint64_t high)
 {
 	return value < low ? low : value > high ? high : value;
 }
 
 uint32_t disk_segment_bytes(uint64_t disk_size)
 {
-	return (uint32_t)within(disk_size / SEGMENTS_SHARE, MIB, WAL_SEGMENT_BYTES);
+	return (uint32_t)clamp(disk_size / SEGMENTS_SHARE, MIB, WAL_SEGMENT_BYTES);
 }
 
 static uint64_t log_allowance(const struct disk_measurement *d)
@@ -81,8 +81,9 @@ uint64_t disk_log_growth_max(const struct disk_measurement *d)
 	/* A shorter log would not help a store that is waiting for disk space already. */
 	if (d->full)
 		return UINT64_MAX;
-	uint64_t room = beyond(d->free + d->reusable, d->buffered + SEGMENTS_MORE * segment);
-	uint64_t most = MAX(beyond(log_allowance(d) + segment, d->log), room / LOG_GROWTH_SHARE);
+	uint64_t room = sub_or_zero(d->free + d->reusable, d->buffered + SEGMENTS_MORE * segment);
+	uint64_t most =
+		MAX(sub_or_zero(log_allowance(d) + segment, d->log), room / LOG_GROWTH_SHARE);
 	/* If all applied entries are durable, waiting frees nothing. The log must then accept
 	 * entries, because Raft may need a new entry to commit the earlier ones. */
 	return d->flushed ? MAX(most, segment) : most;
@@ -100,11 +101,11 @@ bool disk_is_full(const struct disk_measurement *d)
 struct free_space disk_space_of(const struct disk_measurement *d)
 {
 	uint64_t log_most = log_allowance(d);
-	uint64_t held = within(d->size / HELD_SHARE, HELD_MIN, HELD_MAX);
-	uint64_t promised = d->buffered + d->deleting + beyond(log_most, d->log);
-	uint64_t free = disk_is_full(d) ? 0 : beyond(d->free + d->reusable, promised);
-	return (struct free_space){.left = beyond(free, held),
-				   .left_with_reserve = beyond(free, held / 4),
+	uint64_t held = clamp(d->size / HELD_SHARE, HELD_MIN, HELD_MAX);
+	uint64_t promised = d->buffered + d->deleting + sub_or_zero(log_most, d->log);
+	uint64_t free = disk_is_full(d) ? 0 : sub_or_zero(d->free + d->reusable, promised);
+	return (struct free_space){.left = sub_or_zero(free, held),
+				   .left_with_reserve = sub_or_zero(free, held / 4),
 				   .size = d->size,
 				   .compacted = d->compacted,
 				   .written = d->written};
@@ -169,8 +170,8 @@ struct disk_limits disk_table_limits(const struct disk_table *r, const struct ra
 			continue;
 		const struct free_space *b = &m->bytes;
 		/* The bytes that the member has yet to store pass through its log first. */
-		most[count] =
-			b->written + beyond(b->left_with_reserve, beyond(written, b->written));
+		most[count] = b->written +
+			      sub_or_zero(b->left_with_reserve, sub_or_zero(written, b->written));
 		/* HELD_MAX ranks any disk with space above those with only a reserve. */
 		room[count] = b->left > 0 ? b->left + HELD_MAX : b->left_with_reserve;
 		known[count++] = m;
@@ -184,7 +185,7 @@ struct disk_limits disk_table_limits(const struct disk_table *r, const struct ra
 /* Returns the free space that history may use. The rest is for writes during compaction. */
 static uint64_t left_for_history(const struct free_space *b)
 {
-	return beyond(b->left, within(b->size / HISTORY_SHARE, 0, WRITES_MAX));
+	return sub_or_zero(b->left, clamp(b->size / HISTORY_SHARE, 0, WRITES_MAX));
 }
 
 uint64_t disk_history_limit(struct free_space bytes, struct store_usage usage)
@@ -260,7 +261,7 @@ int disk_space_decode(struct span payload, struct free_space *out)
 bool disk_fits_segment(const struct statvfs *st, bool root)
 {
 	uint64_t hidden = MIN(st->f_blocks / HIDDEN_SHARE, HIDDEN_BLOCKS_MAX);
-	uint64_t blocks = MAX(st->f_bavail, root ? beyond(st->f_bfree, hidden) : 0);
+	uint64_t blocks = MAX(st->f_bavail, root ? sub_or_zero(st->f_bfree, hidden) : 0);
 	/* A file system without a limit for inodes reports none at all. */
 	return blocks * st->f_frsize >= disk_segment_bytes(st->f_blocks * st->f_frsize) &&
 	       (st->f_files == 0 || st->f_favail > 0);
@@ -349,7 +350,7 @@ bool disk_monitor_reports_full(const struct disk_monitor *m, uint64_t id, int64_
 }
 
 /* Returns whether a member has recently reported space for new data. */
-static bool disk_monitor_has_room(const struct disk_monitor *m, uint64_t id, int64_t now_ns)
+static bool disk_monitor_has_space(const struct disk_monitor *m, uint64_t id, int64_t now_ns)
 {
 	const struct disk_table_entry *report = report_of(&m->room, id, now_ns);
 	return report && report->bytes.left > 0;
@@ -358,7 +359,7 @@ static bool disk_monitor_has_room(const struct disk_monitor *m, uint64_t id, int
 /* Returns the id of a member whose disk has only its reserve left, or 0. This node comes first. */
 static uint64_t find_full_member(const struct disk_monitor *m, int64_t now_ns)
 {
-	if (!disk_monitor_has_room(m, m->peers->self, now_ns))
+	if (!disk_monitor_has_space(m, m->peers->self, now_ns))
 		return m->peers->self;
 	for (uint32_t i = 0; i < STORE_MEMBERS_MAX; i++) {
 		const struct disk_table_entry *e = &m->room.members[i];
@@ -423,14 +424,15 @@ static void pace_catching_up(struct disk_monitor *m, const struct disk_measureme
 /* Decides whether this node's disk is too full to lead or to accept entries. If a majority has
  * space without it (`left_out`), it saves the end of its last log segment for votes. Otherwise it
  * uses all of its space, so that deleting still works. */
-static void judge_own_disk(struct disk_monitor *m, const struct disk_measurement *d,
+static void check_own_disk(struct disk_monitor *m, const struct disk_measurement *d,
 			   bool snapshot_failed)
 {
 	m->unfit_to_lead = disk_space_of(d).left_with_reserve == 0 && atomic_load(&m->left) > 0;
 	m->full = disk_is_full(d);
 	bool left_out = m->full && m->unfit_to_lead;
 	if (left_out && d->no_segment)
-		m->log_growth_left = beyond(d->log_room, disk_segment_bytes(d->size) / VOTES_SHARE);
+		m->log_growth_left =
+			sub_or_zero(d->log_room, disk_segment_bytes(d->size) / VOTES_SHARE);
 	m->log_stands = snapshot_failed || d->log_full || m->log_growth_left == 0;
 	atomic_store(&m->left_out, left_out);
 	mvcc_allocate_ahead(m->mvcc, MIN(d->size / AHEAD_SHARE, WAL_SEGMENT_BYTES));
@@ -457,7 +459,7 @@ bool disk_monitor_tick(struct disk_monitor *m, struct wal_writer *writer, bool s
 	broadcast_free_space(m, bytes, now_ns);
 	publish_limits(m, bytes, now_ns);
 	pace_catching_up(m, &disk, now_ns);
-	judge_own_disk(m, &disk, snapshot_failed);
+	check_own_disk(m, &disk, snapshot_failed);
 	atomic_store(&m->live, stats->live_bytes);
 	/* The peak decays over about a day, so that `rm -r` does not shrink the history limit. */
 	m->live_peak = MAX(m->live_peak - m->live_peak / LIVE_PEAK_MEASUREMENTS,
@@ -474,7 +476,7 @@ bool disk_monitor_tick(struct disk_monitor *m, struct wal_writer *writer, bool s
 
 void disk_monitor_note_received(struct disk_monitor *m, uint64_t bytes)
 {
-	m->log_growth_left = beyond(m->log_growth_left, bytes);
+	m->log_growth_left = sub_or_zero(m->log_growth_left, bytes);
 }
 
 bool disk_monitor_log_must_wait(const struct disk_monitor *m)

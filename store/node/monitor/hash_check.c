@@ -91,8 +91,8 @@ static bool has_reported(const struct divergence_member *m, const struct diverge
 	return false;
 }
 
-static bool majority_says(const struct divergence *d, const uint64_t *voters, uint32_t voters_count,
-			  const struct divergence_point *point)
+static bool majority_has_hash(const struct divergence *d, const uint64_t *voters,
+			      uint32_t voters_count, const struct divergence_point *point)
 {
 	uint32_t count = 0;
 	for (uint32_t i = 0; i < RAFT_MEMBERS_MAX; i++)
@@ -112,7 +112,7 @@ uint64_t divergence_find(const struct divergence *d, const uint64_t *voters, uin
 			if (point->index == 0 || own(ctx, point->index, &mine) != 0 ||
 			    mine == point->hash)
 				continue;
-			if (majority_says(d, voters, voters_count, point))
+			if (majority_has_hash(d, voters, voters_count, point))
 				return point->index;
 		}
 	}

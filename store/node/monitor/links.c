@@ -33,7 +33,7 @@ static enum link_state link_blame(struct link_monitor *m, struct peer_net *net, 
 
 /* Adds a sample to the history. Returns true if at least 10 of the last 64 were bad, including one
  * of the last 16. That ignores a single burst, and a problem that is over. */
-static bool keeps_happening(uint64_t *history, bool bad)
+static bool sample_is_persistent(uint64_t *history, bool bad)
 {
 	*history = *history << 1 | bad;
 	return __builtin_popcountll(*history) >= 10 && (uint16_t)*history != 0;
@@ -59,8 +59,8 @@ struct link_report link_monitor_sample(struct link_monitor *m, struct peer_net *
 		*h = (struct link_history){.id = id};
 	if (!peer_net_link(net, id, &link))
 		return r;
-	r.lossy = keeps_happening(&h->lossy, has_lost_packets(&h->last, &link));
-	r.slow = keeps_happening(&h->slow, link.round_trip_ms >= LINK_SLOW_MS);
+	r.lossy = sample_is_persistent(&h->lossy, has_lost_packets(&h->last, &link));
+	r.slow = sample_is_persistent(&h->slow, link.round_trip_ms >= LINK_SLOW_MS);
 	h->last = link;
 	bool fails = counter_rises(&h->errors, link.connect_errors, now_ns);
 	if (link.connected)

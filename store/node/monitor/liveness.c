@@ -22,7 +22,7 @@ void liveness_set_members(struct liveness_table *h, const struct members *m, uin
 		if (id == self || !members_find(m, id))
 			continue;
 		next.of[next.count].id = id;
-		next.of[next.count].ever = liveness_ever(h, id);
+		next.of[next.count].ever = liveness_ever_heard(h, id);
 		next.of[next.count++].at_ns = last_ns(h, id, now_ns);
 	}
 	*h = next;
@@ -38,7 +38,7 @@ void liveness_record(struct liveness_table *h, uint64_t id, int64_t now_ns)
 	}
 }
 
-bool liveness_ever(const struct liveness_table *h, uint64_t id)
+bool liveness_ever_heard(const struct liveness_table *h, uint64_t id)
 {
 	for (uint32_t i = 0; i < h->count; i++)
 		if (h->of[i].id == id)

@@ -29,7 +29,7 @@ void liveness_set_members(struct liveness_table *h, const struct members *m, uin
 /* Records that a frame from a member has arrived. Unknown senders are ignored. */
 void liveness_record(struct liveness_table *h, uint64_t id, int64_t now_ns);
 /* Returns whether any frame from the member has arrived since this node started. */
-bool liveness_ever(const struct liveness_table *h, uint64_t id);
+bool liveness_ever_heard(const struct liveness_table *h, uint64_t id);
 /* Returns the time since the member's last frame, or 0 for this node itself. */
 int64_t liveness_ago_ns(const struct liveness_table *h, uint64_t id, int64_t now_ns);
 /* Writes the names of the silent members, separated by spaces, or "none". */

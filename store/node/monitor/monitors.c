@@ -41,7 +41,7 @@ bool monitors_receive(struct monitors *m, const struct peer_frame *frame)
 	else if (frame->kind == PEER_DISK_SPACE)
 		receive_space_or_report(m, frame);
 	else if (frame->kind == PEER_CONTACTS)
-		contacts_take_note(&m->contacts, frame->from, frame->payload);
+		contacts_handle_note(&m->contacts, frame->from, frame->payload);
 	else
 		return false;
 	return true;

@@ -291,7 +291,7 @@ const char *overview_role(const struct overview *v, const struct overview_member
 }
 
 /* Returns the report to measure lag against: the leader's, or else the most advanced one. */
-static const struct member_report *overview_front(const struct overview *v)
+static const struct member_report *overview_lag_reference(const struct overview *v)
 {
 	const struct member_report *front = &v->members[0].report;
 	for (const struct overview_member *m = v->members; m < v->members + v->count; m++) {
@@ -308,15 +308,15 @@ static const struct member_report *overview_front(const struct overview *v)
  * stored, and the member's own report gives those that it has not applied. */
 int64_t overview_lag(const struct overview *v, const struct overview_member *m)
 {
-	const struct member_report *front = overview_front(v);
+	const struct member_report *front = overview_lag_reference(v);
 	uint64_t stored = m->report.commit_index;
 	for (unsigned i = 0; i < front->matches_count; i++)
 		if (front->matches[i].id == m->id && front->matches[i].index > stored)
 			stored = front->matches[i].index;
 	if (front->commit_index == 0 || (stored == 0 && !m->report.version[0]))
 		return OVERVIEW_UNKNOWN;
-	return (int64_t)(beyond(front->commit_index, stored) +
-			 beyond(m->report.commit_index, m->report.applied_index));
+	return (int64_t)(sub_or_zero(front->commit_index, stored) +
+			 sub_or_zero(m->report.commit_index, m->report.applied_index));
 }
 
 static int64_t overview_percent(uint64_t done, uint64_t all)
@@ -332,7 +332,7 @@ int64_t overview_catch_up_percent(const struct overview *v, const struct overvie
 	if (r->snapshot_bytes > 0)
 		return overview_percent(r->snapshot_taken_bytes, r->snapshot_bytes);
 	if (overview_lag(v, m) > (r->complete ? LAG_USUAL_MAX : 0))
-		return overview_percent(r->applied_index, overview_front(v)->commit_index);
+		return overview_percent(r->applied_index, overview_lag_reference(v)->commit_index);
 	return OVERVIEW_UNKNOWN;
 }
 
@@ -406,7 +406,7 @@ void report_monitor_sample_links(struct report_monitor *monitor, struct contacts
 			continue;
 		const struct reporter *r = report_monitor_find(monitor, id);
 		bool hears = (r && now_ns - r->at_ns < OVERVIEW_DOWN_NS) ||
-			     (liveness_ever(heard, id) &&
+			     (liveness_ever_heard(heard, id) &&
 			      liveness_ago_ns(heard, id, now_ns) < OVERVIEW_DOWN_NS);
 		links[count] = link_monitor_sample(&monitor->link_monitor, monitor->peers->net, i,
 						   id, hears, now_ns);

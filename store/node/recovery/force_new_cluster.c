@@ -177,7 +177,7 @@ static int survivor_apply_log(struct survivor *s)
 /* Applies a single-member configuration as if it were the next log entry, in a new term. Joining
  * nodes trust the configuration with the highest version, and may also hear from the old
  * cluster. The log index serves as the version, because no old version can exceed it. */
-static int survivor_found(struct survivor *s)
+static int survivor_form_cluster(struct survivor *s)
 {
 	const struct identity *me = &s->me;
 	uint64_t index = mvcc_applied(s->store) + 1;
@@ -224,7 +224,7 @@ static int survivor_run(struct survivor *s)
 	if (rc == 0 && (rc = mvcc_leap(s->store, clock_wall_ns())) < 0)
 		survivor_error(s, rc, DATADIR_STORE);
 	if (rc == 0)
-		rc = survivor_found(s);
+		rc = survivor_form_cluster(s);
 	if (rc == 0)
 		rc = survivor_begin_log(s);
 	return rc < 0 ? rc : survivor_persist(s);

@@ -4,6 +4,7 @@
 
 #include "base/error.h"
 #include "base/log.h"
+#include "store/datadir.h"
 #include "store/machine/mvcc/dump.h"
 
 #include <errno.h>
@@ -40,7 +41,7 @@ static int reset_log_to_snapshot(struct wal *w, uint64_t index, uint64_t term)
 
 int startup_check_data(const struct mvcc *m, const char *data, struct error *why)
 {
-	char dir[4200];
+	char dir[DATADIR_PATH_BYTES];
 	snprintf(dir, sizeof(dir), "%s/wal", data);
 	int rc = wal_exists(dir);
 	if (rc < 0)

@@ -1,7 +1,7 @@
 /* admission.c: turns quota= and the members' free disk space into limits for one command (its
  * budget). Live data is the current files, and history is their old versions. Pinned bytes are old
  * versions that open files keep alive. A draft is a pending `tallyctl publish` or `rollback`.
- * Staged bytes are chunks of unfinished large writes. beyond(a, b) is a - b, but at least 0.
+ * Staged bytes are chunks of unfinished large writes. sub_or_zero(a, b) is a - b, but at least 0.
  *
  * Apply compares the limits with what the command really costs (store/machine/apply/budget.c). The
  * checks here only give a caller an early error. */
@@ -56,7 +56,7 @@
 
 /* Returns true for root and for the user who runs the node. These two have no per-user limit, and
  * their writes may force history to be compacted. */
-static bool quota_trusts(const struct admission *a, uint32_t uid)
+static bool quota_is_privileged(const struct admission *a, uint32_t uid)
 {
 	return uid == 0 || uid == a->own_uid;
 }
@@ -73,7 +73,7 @@ uint64_t admission_disk_limit(const struct admission *a, uint32_t uid)
 {
 	if (!atomic_load(&a->disks->known))
 		return UINT64_MAX;
-	return beyond(atomic_load(&a->disks->written_max), disk_reserve(a, uid));
+	return sub_or_zero(atomic_load(&a->disks->written_max), disk_reserve(a, uid));
 }
 
 /* Deleting must work on full disks, and install(1) deletes its target first. So for each file that
@@ -191,7 +191,7 @@ static uint64_t quota_held(struct admission *a, const struct mvcc_stats *stats, 
 static uint64_t quota_live_max(struct admission *a, const struct mvcc_stats *stats, uint32_t uid)
 {
 	uint64_t taken = quota_reserve(a, uid) + quota_held(a, stats, uid);
-	return a->config->quota == 0 ? 0 : MAX(beyond(a->config->quota, taken), 1);
+	return a->config->quota == 0 ? 0 : MAX(sub_or_zero(a->config->quota, taken), 1);
 }
 
 /* Returns the total space from which each user may take a share (user_share.h), or 0 for no limit.
@@ -201,16 +201,16 @@ static uint64_t quota_live_max(struct admission *a, const struct mvcc_stats *sta
 static uint64_t quota_shared(struct admission *a, const struct mvcc_stats *stats, uint32_t uid)
 {
 	uint64_t total = admission_quota(a, uid);
-	if (total == 0 || quota_trusts(a, uid))
+	if (total == 0 || quota_is_privileged(a, uid))
 		return 0;
-	total += beyond(stats->used_bytes, stats->live_bytes);
+	total += sub_or_zero(stats->used_bytes, stats->live_bytes);
 	if (a->config->quota > 0)
 		total = MIN(total, a->config->quota);
 	/* A user of etcd's API owns no files, so the share rule would leave nothing to others. */
 	if (user_is_of_etcd(uid))
 		total -= total / 4;
 	uint64_t own = stats->pinned_bytes > 0 ? mvcc_pinned_bytes(a->mvcc, uid) : 0;
-	return MAX(beyond(total, quota_reserve(a, uid) + stats->pinned_bytes + own), 1);
+	return MAX(sub_or_zero(total, quota_reserve(a, uid) + stats->pinned_bytes + own), 1);
 }
 
 /* Returns whether `bytes` more of live data fit into the quota, less root's reserve. */
@@ -246,7 +246,7 @@ int admission_check_value(struct admission *a, struct span key, uint64_t size, u
 	struct record r = {0};
 	struct mvcc_stats stats;
 	mvcc_stats(a->mvcc, &stats);
-	if (quota_trusts(a, uid) && quota_fits(a, &stats, size, uid))
+	if (quota_is_privileged(a, uid) && quota_fits(a, &stats, size, uid))
 		return 0;
 	int error = mvcc_get(a->mvcc, key, 0, &r);
 	uint64_t was = error ? 0 : r.size; /* Only growth is checked. */
@@ -264,9 +264,9 @@ bool quota_is_reached(struct admission *a, const struct mvcc_stats *stats)
 
 /* Returns the size of live data plus history. Chunks of large writes are temporary, and do not
  * count. */
-static uint64_t quota_kept(const struct mvcc_stats *stats)
+static uint64_t quota_used_bytes(const struct mvcc_stats *stats)
 {
-	return beyond(stats->used_bytes, stats->staged_bytes + OVERHEAD_BYTES) +
+	return sub_or_zero(stats->used_bytes, stats->staged_bytes + OVERHEAD_BYTES) +
 	       stats->buffered_bytes - stats->buffered_staged_bytes;
 }
 
@@ -274,7 +274,8 @@ static uint64_t quota_kept(const struct mvcc_stats *stats)
 static uint64_t quota_store_max(const struct admission *a, uint32_t uid)
 {
 	uint64_t quota = a->config->quota;
-	uint64_t excess = quota / (quota_trusts(a, uid) ? EXCESS_PART_ROOT : EXCESS_PART_USER);
+	uint64_t excess =
+		quota / (quota_is_privileged(a, uid) ? EXCESS_PART_ROOT : EXCESS_PART_USER);
 	return quota == 0 || quota > INT64_MAX / 2 ? INT64_MAX : quota + excess + OVERHEAD_BYTES;
 }
 
@@ -298,16 +299,18 @@ static uint64_t quota_written_max(struct admission *a, const struct command *c, 
 	/* Root and the user who runs the node may exceed quota= as far as the disks allow, because
 	 * compaction then deletes history to make room. They may not while a pending publish or
 	 * rollback (a draft) keeps history from being compacted. */
-	if (quota_trusts(a, c->uid) && draft_cache_oldest(apply_drafts(a->apply)) == UINT64_MAX)
+	if (quota_is_privileged(a, c->uid) &&
+	    draft_cache_oldest(apply_drafts(a->apply)) == UINT64_MAX)
 		return disks;
-	return MIN(disks, written + beyond(quota_store_max(a, c->uid), kept));
+	return MIN(disks, written + sub_or_zero(quota_store_max(a, c->uid), kept));
 }
 
 /* Returns the limit on the bytes of the command's revision, or 0 for no limit. */
 static uint64_t quota_revision_max(struct admission *a, const struct command *c, uint64_t live)
 {
-	uint64_t memory = quota_trusts(a, c->uid) ? REVISION_BYTES_ROOT : REVISION_BYTES_USER;
-	uint64_t room = MAX(beyond(quota_store_max(a, c->uid), live), ROOT_BYTES_MIN);
+	uint64_t memory =
+		quota_is_privileged(a, c->uid) ? REVISION_BYTES_ROOT : REVISION_BYTES_USER;
+	uint64_t room = MAX(sub_or_zero(quota_store_max(a, c->uid), live), ROOT_BYTES_MIN);
 	return quota_swaps_trees(c) ? 0 : MIN(memory, room);
 }
 
@@ -317,7 +320,7 @@ void quota_stamp_budget(struct admission *a, struct command *c, uint64_t disk_li
 	/* Read this first: a command applied between the two reads counts twice, which is safe. */
 	uint64_t written = apply_written(a->apply);
 	mvcc_stats(a->mvcc, &stats);
-	uint64_t kept = quota_kept(&stats), capacity = atomic_load(&a->disks->capacity);
+	uint64_t kept = quota_used_bytes(&stats), capacity = atomic_load(&a->disks->capacity);
 	c->space.quota = admission_quota(a, 0);
 	c->space.room = atomic_load(&a->disks->known) ? atomic_load(&a->disks->left_with_reserve)
 						      : UINT64_MAX;
@@ -327,28 +330,28 @@ void quota_stamp_budget(struct admission *a, struct command *c, uint64_t disk_li
 		.revision_max = quota_revision_max(a, c, stats.live_bytes),
 		.written_max = MAX(quota_written_max(a, c, disk_limit, written, kept), 1),
 	};
-	if (quota_trusts(a, c->uid))
+	if (quota_is_privileged(a, c->uid))
 		return;
 	/* Limit the user's history once the store, with space to delete all keys, is 3/4 full. */
 	c->checks.budget.capacity = retention_tight_bytes(capacity);
 	c->checks.budget.written_free =
-		written + beyond(capacity / 4 * 3, kept + 2 * stats.delete_bytes);
+		written + sub_or_zero(capacity / 4 * 3, kept + 2 * stats.delete_bytes);
 }
 
 bool quota_allows_stage(struct admission *a, uint64_t bytes, uint32_t uid)
 {
 	struct mvcc_stats stats;
 	uint64_t others = atomic_load(&a->disks->staged);
-	if (quota_trusts(a, uid))
+	if (quota_is_privileged(a, uid))
 		return true;
 	mvcc_stats(a->mvcc, &stats);
-	return quota_kept(&stats) + others + 2 * bytes <= quota_store_max(a, uid);
+	return quota_used_bytes(&stats) + others + 2 * bytes <= quota_store_max(a, uid);
 }
 
 bool quota_needs_compaction(struct admission *a, const struct mvcc_stats *stats)
 {
-	uint64_t capacity = atomic_load(&a->disks->capacity), kept = quota_kept(stats);
-	uint64_t history = beyond(kept, stats->live_bytes + stats->pinned_bytes);
+	uint64_t capacity = atomic_load(&a->disks->capacity), kept = quota_used_bytes(stats);
+	uint64_t history = sub_or_zero(kept, stats->live_bytes + stats->pinned_bytes);
 	if (capacity == 0 || history <= capacity / WAIT_PART)
 		return false;
 	uint64_t compact_rev = mvcc_compact_revision(a->mvcc);
@@ -362,7 +365,7 @@ bool quota_awaits_compaction(struct admission *a, uint64_t bytes, uint32_t uid, 
 {
 	struct mvcc_stats stats;
 	uint64_t capacity = atomic_load(&a->disks->capacity);
-	uint64_t written = apply_written(a->apply), on_disks = beyond(disk_limit, written);
+	uint64_t written = apply_written(a->apply), on_disks = sub_or_zero(disk_limit, written);
 	mvcc_stats(a->mvcc, &stats);
 	/* A large write is briefly stored twice: as chunks, and as the file. */
 	bytes = 2 * bytes + atomic_load(&a->disks->staged);
@@ -375,8 +378,8 @@ bool quota_awaits_compaction(struct admission *a, uint64_t bytes, uint32_t uid, 
 	if (bytes > on_disks &&
 	    bytes + disk_reserve(a, uid) <= atomic_load(&a->disks->left_with_reserve))
 		return true;
-	bool fits =
-		quota_kept(&stats) + bytes <= capacity && bytes + capacity / WAIT_PART <= on_disks;
+	bool fits = quota_used_bytes(&stats) + bytes <= capacity &&
+		    bytes + capacity / WAIT_PART <= on_disks;
 	return !fits && quota_needs_compaction(a, &stats);
 }
 
@@ -384,7 +387,7 @@ void quota_limit_holds(struct admission *a, const struct mvcc_stats *stats)
 {
 	uint64_t capacity = atomic_load(&a->disks->capacity),
 		 tight = retention_tight_bytes(capacity);
-	uint64_t of_users = beyond(stats->pinned_bytes, mvcc_pinned_bytes(a->mvcc, 0));
+	uint64_t of_users = sub_or_zero(stats->pinned_bytes, mvcc_pinned_bytes(a->mvcc, 0));
 	uint64_t needed = MIN(stats->live_bytes + stats->pinned_bytes, stats->used_bytes);
 	if (capacity == 0 || of_users <= capacity / HELD_PART || needed <= tight)
 		return;
@@ -493,7 +496,7 @@ static bool save_fits_budget(struct admission *a, const struct store_save *save)
 	const uint64_t written = apply_written(a->apply) + stored;
 	struct ledger ledger;
 
-	if (quota_trusts(a, save->uid) && !keeps_history)
+	if (quota_is_privileged(a, save->uid) && !keeps_history)
 		return true;
 	quota_stamp_budget(a, &c, UINT64_MAX);
 	/* Unless a draft keeps the history, compaction makes space while the save waits. */

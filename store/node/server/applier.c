@@ -140,7 +140,7 @@ static void install_snapshot(struct applier *a, struct mvcc *with)
 	if (!a->stopped && was_applied(a, UINT64_MAX))
 		a->events.went_back(a->events.ctx, GUARD_REPEATED);
 	else if (!a->stopped)
-		inflight_finish(inflight_take_passed(a->pending, was_applied, a));
+		inflight_finish(inflight_take_applied(a->pending, was_applied, a));
 	a->events.replaced(a->events.ctx);
 }
 

@@ -242,7 +242,7 @@ static void publish_cluster_status(struct store *s, int64_t now_ns)
 	now.heard = s->monitors.liveness.heard;
 	if (s->net)
 		read_transport_status(s, &now);
-	now.begins = membership_begins(s->membership);
+	now.begins = membership_may_bootstrap(s->membership);
 	log_health(s, now.health, now_ns);
 	pthread_mutex_lock(&s->status.mutex);
 	s->status.cluster = now;

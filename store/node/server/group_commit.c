@@ -22,7 +22,7 @@ static size_t group_commit_next_size(size_t wanted, size_t count, size_t in_flig
 	return size < GROUP_MIN ? 0 : size < GROUP_MAX ? size : GROUP_MAX;
 }
 
-static int64_t group_commit_patience_ns(size_t wanted)
+static int64_t group_commit_max_wait_ns(size_t wanted)
 {
 	int64_t ns = (int64_t)wanted * GROUP_COMMIT_EACH_NS;
 	return ns < GROUP_COMMIT_MIN_NS   ? GROUP_COMMIT_MIN_NS
@@ -37,7 +37,7 @@ bool group_commit_waits(struct group_commit *g, size_t in_flight, int64_t now_ns
 	if (count == 0)
 		return false;
 	if (g->due_ns == 0)
-		g->due_ns = now_ns + group_commit_patience_ns(wanted);
+		g->due_ns = now_ns + group_commit_max_wait_ns(wanted);
 	if (count < wanted && now_ns < g->due_ns)
 		return true;
 	g->due_ns = 0;

@@ -277,8 +277,8 @@ static struct question *hold_sync_slot(struct question *all, uint64_t peer)
 
 /* Records a question. Only a later query to the local mount (a round) is recent enough to answer
  * it. A repeated question keeps its round. */
-static void hold_sync_take_question(struct hold_sync *t, uint64_t from, uint64_t epoch,
-				    uint64_t question_id, bool relayed)
+static void hold_sync_handle_question(struct hold_sync *t, uint64_t from, uint64_t epoch,
+				      uint64_t question_id, bool relayed)
 {
 	struct question *q = hold_sync_slot(t->received, from);
 	if (!q->open || q->epoch != epoch || q->question_id < question_id)
@@ -288,8 +288,8 @@ static void hold_sync_take_question(struct hold_sync *t, uint64_t from, uint64_t
 }
 
 /* Marks the saves that `from` reports as still open, and wakes the waiting operations. */
-static void hold_sync_take_answer(struct hold_sync *s, uint64_t from, uint64_t question_id,
-				  struct reader *r)
+static void hold_sync_handle_answer(struct hold_sync *s, uint64_t from, uint64_t question_id,
+				    struct reader *r)
 {
 	struct hold_table *t = apply_holds(s->node.apply);
 	struct question *q = hold_sync_slot(s->sent, from);
@@ -344,10 +344,10 @@ void hold_sync_frame(struct hold_sync *s, uint64_t from, struct span payload)
 		/* A delayed write may end the save in question, so send it now. */
 		if (inflight_hurry(s->node.pending))
 			waker_wake(s->node.waker);
-		hold_sync_take_question(s, sender, epoch, question_id, relayed);
+		hold_sync_handle_question(s, sender, epoch, question_id, relayed);
 	} else if (type == FRAME_ANSWER && epoch == s->node.epoch &&
 		   question_id <= s->question_id) {
-		hold_sync_take_answer(s, sender, question_id, &r);
+		hold_sync_handle_answer(s, sender, question_id, &r);
 	}
 }
 

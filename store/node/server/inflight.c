@@ -731,8 +731,8 @@ static bool is_part(const struct store_op *op)
 	return command_peek_type((struct span){op->bytes.data, op->bytes.size}) == COMMAND_STAGE;
 }
 
-struct store_op *inflight_take_passed(struct inflight *p,
-				      bool (*applied)(void *ctx, uint64_t sequence), void *ctx)
+struct store_op *inflight_take_applied(struct inflight *p,
+				       bool (*applied)(void *ctx, uint64_t sequence), void *ctx)
 {
 	struct queue taken = {0};
 	pthread_mutex_lock(&p->mutex);

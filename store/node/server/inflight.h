@@ -125,8 +125,8 @@ bool inflight_has_issued(struct inflight *p, uint64_t sequence);
 /* Removes and returns the writes in flight that a newly installed snapshot already contains,
  * according to the callback `applied`. Their results are unknown, so they end with -ETIMEDOUT. The
  * chunks of a large write cannot fail, so they end with 0. */
-struct store_op *inflight_take_passed(struct inflight *p,
-				      bool (*applied)(void *ctx, uint64_t sequence), void *ctx);
+struct store_op *inflight_take_applied(struct inflight *p,
+				       bool (*applied)(void *ctx, uint64_t sequence), void *ctx);
 /* Takes the operations that timed out (-ETIMEDOUT) or were cancelled (-EINTR). If a write may have
  * been sent, op->successor stays in the table to receive the outcome. */
 struct store_op *inflight_take_overdue(struct inflight *p, int64_t now_ns);

@@ -231,7 +231,7 @@ static void replica_cb_members_committed(void *ctx, const struct raft_members *c
 
 /* Passes a frame to Raft, after updating Raft's time, because the process may have been paused.
  * With a stale time, a promise not to vote during a read lease would end too early. */
-static void take_replica_frame(struct store *s, const struct peer_frame *frame)
+static void handle_replica_frame(struct store *s, const struct peer_frame *frame)
 {
 	replica_tick(s->replica, clock_mono_ns());
 	replica_frame(s->replica, frame->from, frame->kind, frame->payload);
@@ -240,7 +240,7 @@ static void take_replica_frame(struct store *s, const struct peer_frame *frame)
 
 /* Handles a frame of the handshake that detects rolled-back or cloned machines (rollback_guard.h).
  * The verdict is updated immediately, because it decides whether the next frame is accepted. */
-static bool take_hello(struct store *s, const struct peer_frame *frame)
+static bool handle_hello(struct store *s, const struct peer_frame *frame)
 {
 	if (frame->kind != PEER_JOIN || !s->guard ||
 	    !rollback_guard_receive(s->guard, frame->payload, clock_mono_ns()))
@@ -250,12 +250,12 @@ static bool take_hello(struct store *s, const struct peer_frame *frame)
 }
 
 /* Receives a bounded number of frames, and passes each to the module that handles its kind. */
-static void take_frames(struct store *s)
+static void handle_frames(struct store *s)
 {
 	struct peer_frame frame;
 	for (int i = 0; s->net && i < FRAMES_AT_ONCE && peer_net_receive(s->net, &frame) == 1;
 	     i++) {
-		if (take_hello(s, &frame)) {
+		if (handle_hello(s, &frame)) {
 			peer_frame_done(&frame);
 			continue;
 		}
@@ -274,7 +274,7 @@ static void take_frames(struct store *s)
 		else if (frame.kind == PEER_FLEET)
 			relay_frame(&s->loop.relay, frame.from, frame.payload);
 		else if (!monitors_receive(&s->monitors, &frame) && s->replica)
-			take_replica_frame(s, &frame);
+			handle_replica_frame(s, &frame);
 		if (frame.known)
 			liveness_record(&s->monitors.liveness.heard, frame.from, clock_mono_ns());
 		peer_frame_done(&frame);
@@ -462,7 +462,7 @@ static void time_out_operations(struct store *s, struct turns *t)
 }
 
 /* Returns whether this node's disk keeps it from following the cluster, while its copy is valid. */
-static bool disk_cuts_off(struct store *s)
+static bool disk_blocks_following(struct store *s)
 {
 	return (atomic_load(&s->health.disk_error) != 0 || atomic_load(&s->health.disk_stalls)) &&
 	       store_readable(s) == 0;
@@ -484,7 +484,7 @@ static void handle_lost_quorum(struct store *s, struct turns *t)
 		atomic_load(&s->health.disk_stalls) && stall_monitor_is_behind(&s->monitors.stall);
 
 	atomic_store(&s->monitors.liveness.cannot_follow, lost || t->failed || hung_and_behind);
-	lost |= s->config.degraded_serial && (disk_cuts_off(s) || t->majority_is_full);
+	lost |= s->config.degraded_serial && (disk_blocks_following(s) || t->majority_is_full);
 	atomic_store(&s->monitors.liveness.cut_off, lost);
 	if (lost)
 		inflight_finish(inflight_take_stale_reads(s->pending));
@@ -553,7 +553,7 @@ static void watch_commits(struct store *s, struct turns *t, int64_t now_ns)
 
 /* Asks another voter to lead, because this leader's disk is full. Writes wait during an attempt, so
  * the next one is at least two election timeouts later. */
-static void hand_over_for_room(struct store *s, struct turns *t, int64_t now_ns)
+static void transfer_on_full_disk(struct store *s, struct turns *t, int64_t now_ns)
 {
 	const uint64_t successor = membership_successor(s->membership);
 	if (!successor || now_ns < t->transfer_ns || raft_transfer(s->raft, successor) < 0)
@@ -582,7 +582,7 @@ static void watch_full_disk(struct store *s, struct turns *t, int64_t now_ns)
 	t->applied = applied;
 	t->full_and_behind = now_ns - t->followed_ns >= FULL_WAIT_NS && store_complete(s);
 	if (leads && disks->unfit_to_lead)
-		hand_over_for_room(s, t, now_ns);
+		transfer_on_full_disk(s, t, now_ns);
 }
 
 /* Measures the disk. When space is short, compacts soon. On a nearly full disk, log writes may
@@ -713,7 +713,7 @@ static void *loop_run(void *arg)
 		if (s->replica)
 			replica_tick(s->replica, now_ns);
 		quorum_check_tick(&s->monitors.liveness.reach, now_ns);
-		take_frames(s);
+		handle_frames(s);
 		loop_cluster_tick(s, now_ns);
 		if (s->replica)
 			run_replica_turn(s, &t, now_ns);

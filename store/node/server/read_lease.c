@@ -64,7 +64,7 @@ void read_lease_publish(struct read_lease *l, struct raft_lease lease)
 		read_lease_granted(l);
 }
 
-bool read_lease_holds(const struct read_lease *l, uint64_t *index)
+bool read_lease_is_valid(const struct read_lease *l, uint64_t *index)
 {
 	if (clock_boot_ns() >= atomic_load(&l->end_ns))
 		return false;
@@ -78,5 +78,5 @@ bool read_lease_serves(struct read_lease *l, int64_t burst_ns, uint64_t *index)
 	if (burst_ns > atomic_load(&l->wanted_ns))
 		atomic_store(&l->wanted_ns, burst_ns);
 	return burst_ns != 0 && atomic_load(&l->end_ns) - LEASE_NS > burst_ns &&
-	       read_lease_holds(l, index);
+	       read_lease_is_valid(l, index);
 }

@@ -2,7 +2,7 @@
  *
  * Raft decides which nodes hold a lease (raft_lease). This module adds the clock: it asks for a
  * lease while a burst of reads (base/burst.h) wants one, and checks for expiry. Only
- * read_lease_holds and read_lease_serves may be called outside the loop thread. A zeroed struct
+ * read_lease_is_valid and read_lease_serves may be called outside the loop thread. A zeroed struct
  * holds no lease. */
 #ifndef TALLY_STORE_NODE_SERVER_READ_LEASE_H
 #define TALLY_STORE_NODE_SERVER_READ_LEASE_H
@@ -32,8 +32,8 @@ void read_lease_note_remote_write(struct read_lease *l, int64_t now_ns);
 void read_lease_publish(struct read_lease *l, struct raft_lease lease);
 /* Returns true while the lease is valid. A read that began before this call is linearizable once
  * *index is applied. */
-bool read_lease_holds(const struct read_lease *l, uint64_t *index);
-/* Requests a lease for the burst that began at `burst_ns`, and then works like read_lease_holds.
+bool read_lease_is_valid(const struct read_lease *l, uint64_t *index);
+/* Requests a lease for the burst that began at `burst_ns`, and then works like read_lease_is_valid.
  * Only a lease requested after that time counts, because an older one can look valid after the
  * machine was paused together with its clock. Returns false if `burst_ns` is 0. */
 bool read_lease_serves(struct read_lease *l, int64_t burst_ns, uint64_t *index);

@@ -73,7 +73,7 @@ bool loop_guard_passes(void *ctx, const struct raft_message *m)
 }
 
 /* Returns the log text for what another member knows that proves this node's rollback. */
-static const char *evidence(enum rollback_guard_verdict verdict)
+static const char *rollback_evidence_text(enum rollback_guard_verdict verdict)
 {
 	switch (verdict) {
 	case GUARD_REPEATED:
@@ -111,7 +111,7 @@ void loop_guard_refuse(struct store *s, enum rollback_guard_verdict verdict, con
 	if (verdict == GUARD_CLONE)
 		log_error("%s (%s receives messages from both)", health, witness);
 	else
-		log_error("%s (%s %s)", health, witness, evidence(verdict));
+		log_error("%s (%s %s)", health, witness, rollback_evidence_text(verdict));
 	watch_hub_wake(s->watch);
 	waker_wake(&s->waker);
 	if (verdict != GUARD_CLONE && s->config.went_back)

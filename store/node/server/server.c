@@ -58,7 +58,7 @@ static uint32_t store_segment_bytes(const struct store *s)
 /* Opens the Raft log, which also yields the boot epoch: the id of this run of the node. */
 static int open_log(struct store *s, struct error *why)
 {
-	char dir[4200];
+	char dir[DATADIR_PATH_BYTES];
 	snprintf(dir, sizeof(dir), "%s/wal", s->config.data);
 	struct wal_config config = {
 		.dir = dir, .cluster_id = s->identity.cluster_id, .node_id = s->identity.id};
@@ -427,7 +427,7 @@ static struct store *store_new(const struct store_config *config)
 	return s;
 }
 
-static bool knows_others(const struct identity *i, const struct store_config *config)
+static bool knows_other_members(const struct identity *i, const struct store_config *config)
 {
 	return config->members_count > 1 || i->first_count > 1 || i->peers_count > 0;
 }
@@ -496,7 +496,7 @@ static int open_member(const struct store_config *config, struct store **out, st
 		/* Keep DATA locked until the files of this failed start are removed. */
 		s->identity.lock_fd = -1;
 		bool damaged = s->unreadable,
-		     replaceable = damaged && knows_others(&identity, config);
+		     replaceable = damaged && knows_other_members(&identity, config);
 		teardown(s);
 		identity_withdraw(&identity, data);
 		identity_close(&identity);
@@ -534,7 +534,7 @@ struct settling {
 	bool done;
 };
 
-static void settled(struct store_op *op)
+static void on_settled(struct store_op *op)
 {
 	struct settling *w = (struct settling *)((char *)op - offsetof(struct settling, op));
 	pthread_mutex_lock(&w->mutex);
@@ -555,7 +555,7 @@ static void await_replay(struct store *s)
 
 void store_settle(struct store *s)
 {
-	struct settling w = {.op.done = settled,
+	struct settling w = {.op.done = on_settled,
 			     .mutex = PTHREAD_MUTEX_INITIALIZER,
 			     .over = PTHREAD_COND_INITIALIZER};
 	if (!s->alone) { /* A barrier would need other members. */
@@ -673,12 +673,12 @@ void store_leased_barrier(struct store *s, struct store_op *op)
 		store_barrier(s, op);
 }
 
-/* Despite its name, this reads no data. It calls op->done when the caller may read the local
+/* Calls op->done when the caller may read the local
  * store and see all writes that completed before the call. Any thread may call it. Normally that
  * takes a read index from Raft, and op->done runs on another thread. Under a read lease, it runs on
  * the caller's thread before this function returns. With degraded=serial, the operation also
  * succeeds without a quorum, and the data may then be stale (op->unconfirmed). */
-void store_read(struct store *s, struct store_op *op)
+void store_await_readable(struct store *s, struct store_op *op)
 {
 	if (!s->config.leased || !read_under_lease(s, op))
 		begin_read(s, op, s->config.degraded_serial);

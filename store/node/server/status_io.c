@@ -395,7 +395,7 @@ void store_status_text(struct store *s, struct writer *out)
 	writer_line(out, "requests_replayed: %" PRIu64, t.requests_replayed);
 	if (s->config.leased)
 		writer_line(out, "read_lease: %s",
-			    read_lease_holds(&s->read_lease, &(uint64_t){0}) ? "held" : "none");
+			    read_lease_is_valid(&s->read_lease, &(uint64_t){0}) ? "held" : "none");
 	if (s->mirror) {
 		mirror_io_status_text(s, out);
 		return;
@@ -512,7 +512,7 @@ static void overview_describe(struct store *s, const struct member *m, struct cl
 					.voter = members_is_voter(overview_member_list(s), m->id),
 					.heard_ns = OVERVIEW_UNKNOWN,
 					.clock_ahead_ns = overview_clock_ahead(s, m->id, now)};
-	if (liveness_ever(&s->status.cluster.heard, m->id))
+	if (liveness_ever_heard(&s->status.cluster.heard, m->id))
 		out->heard_ns = liveness_ago_ns(&s->status.cluster.heard, m->id, now.mono_ns);
 	else if (r)
 		out->heard_ns = now.mono_ns - r->at_ns;

@@ -94,7 +94,7 @@ static void receiver_log(struct receiver *k, const char *format, ...)
 	k->callbacks.say(k->callbacks.ctx, line);
 }
 
-static int64_t patience_ns(const struct receiver *k)
+static int64_t retry_timeout_ns(const struct receiver *k)
 {
 	return MIN(MAX(2 * k->chunk_ns, RECEIVER_AGAIN_NS), RECEIVER_AGAIN_NS_MAX);
 }
@@ -115,7 +115,7 @@ static uint64_t lacking_bytes(const struct receiver *k, uint64_t bytes)
 /* Returns true while offers are declined because a transfer ran out of space; each futile attempt
  * fills the disk for other programs too. Snapshot sizes are estimates, so a retry is allowed once
  * half of the missing space has been freed. */
-static bool still_lacks_room(struct receiver *k)
+static bool still_lacks_space(struct receiver *k)
 {
 	if (k->lacked_bytes > 0 && lacking_bytes(k, k->manifest.bytes) <= k->lacked_bytes / 2)
 		k->lacked_bytes = 0;
@@ -129,7 +129,7 @@ static void request_chunks(struct receiver *k, bool again, int64_t now_ns)
 	ASSERT(k->state == PULLING);
 	const struct load_progress *p = mvcc_load_progress(k->load);
 	k->until = p->chunks + (k->chunk_ns < 0 ? 1 : RECEIVER_AHEAD);
-	k->again_ns = now_ns + patience_ns(k);
+	k->again_ns = now_ns + retry_timeout_ns(k);
 	send_to_sender(k, k->from,
 		       &(struct transfer_frame){.kind = TRANSFER_PULL,
 						.id = k->id,
@@ -282,7 +282,7 @@ static void receive_offer(struct receiver *k, uint64_t from, const struct transf
 	k->manifest = m;
 	k->manifest.state = (struct span){NULL, 0}; /* It points into the frame. */
 	k->from = from;
-	if (still_lacks_room(k)) {
+	if (still_lacks_space(k)) {
 		k->stuck_at = k->callbacks.applied(k->callbacks.ctx) + 1;
 		send_over(k, from, f->id, TRANSFER_FAILED);
 		return;
@@ -297,7 +297,7 @@ static void receive_chunk(struct receiver *k, const struct transfer_frame *f, in
 	k->attempts = 0;
 	k->chunk_ns = now_ns - k->heard_ns;
 	k->heard_ns = now_ns;
-	k->again_ns = now_ns + patience_ns(k);
+	k->again_ns = now_ns + retry_timeout_ns(k);
 	if (f->number != p->chunks) {
 		/* The chunk is a duplicate, or an earlier chunk was lost. Drop it, and request a
 		 * lost chunk only once. */
@@ -350,7 +350,7 @@ void receiver_run(struct receiver *k, int64_t now_ns)
 		return;
 	if (k->state == IDLE) {
 		k->again_ns = now_ns + RECEIVER_AGAIN_NS;
-		if (!still_lacks_room(k))
+		if (!still_lacks_space(k))
 			send_over(k, k->from, TRANSFER_ID_ROOM, TRANSFER_BUSY);
 		return;
 	}

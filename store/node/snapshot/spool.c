@@ -66,7 +66,7 @@ static void spool_free(struct spool *s)
 }
 
 /* Returns true if the rest of the snapshot fits on the disk, and leaves a reserve free. */
-static bool spool_has_room(const struct spool *s, uint64_t written)
+static bool spool_has_space(const struct spool *s, uint64_t written)
 {
 	struct statvfs disk;
 	if (fstatvfs(s->fd, &disk) != 0)
@@ -81,7 +81,7 @@ static int spool_write_chunks(struct spool *s)
 	struct spooled_chunk c = {0};
 	struct writer w = {0};
 	int more = 1;
-	while (more > 0 && spool_has_room(s, c.offset)) {
+	while (more > 0 && spool_has_space(s, c.offset)) {
 		writer_clear(&w);
 		pthread_mutex_lock(&s->mutex);
 		more = s->dump ? mvcc_dump_read(s->dump, &c.end, &w) : -ECANCELED;

@@ -58,7 +58,7 @@ static const char *draft_error_text(int error)
 	case -EMFILE:
 		return "too many publishes are in progress or unconfirmed: confirm some, or try "
 		       "again later";
-	case -ESRCH:
+	case DRAFT_NOT_FOUND:
 		return "the cluster has dropped the prepared tree, because its lease expired: try "
 		       "again";
 	case -ESTALE:
@@ -110,7 +110,7 @@ void handler_draft_done(struct store *s, const struct rpc_request *r,
 				    out);
 	else if (error == -EALREADY)
 		draft_refuse_unconfirmed(s, step.path, out);
-	else if (error == -ESRCH && step.verb == DRAFT_CONFIRM)
+	else if (error == DRAFT_NOT_FOUND && step.verb == DRAFT_CONFIRM)
 		answer_refuse(out, error,
 			      "revision %" PRIu64
 			      " awaits no confirmation: if it was undone, `tallyctl log` shows a "

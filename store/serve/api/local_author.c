@@ -29,7 +29,7 @@ static bool local_author_of(const char *socket_path, int fd, struct author *out)
 	return true;
 }
 
-static bool local_author_backs(const struct author *client, const struct author *claim)
+static bool local_author_matches(const struct author *client, const struct author *claim)
 {
 	return client->uid == claim->uid && client->login_uid == claim->login_uid;
 }
@@ -44,14 +44,14 @@ void local_author_check(const char *socket_path, int *last_fd, struct author *cl
 		return;
 	}
 	bool backed = local_author_of(socket_path, *last_fd, &client) &&
-		      local_author_backs(&client, claim);
+		      local_author_matches(&client, claim);
 	DIR *descriptors = backed ? NULL : opendir("/proc/self/fd");
 	for (struct dirent *e; descriptors && !backed && (e = readdir(descriptors));) {
 		*last_fd = (int)strtol(e->d_name, NULL, 10);
 		if (e->d_name[0] == '.' || !local_author_of(socket_path, *last_fd, &client))
 			continue;
 		count++;
-		backed = local_author_backs(&client, claim);
+		backed = local_author_matches(&client, claim);
 	}
 	if (descriptors)
 		closedir(descriptors);

@@ -31,7 +31,7 @@ void readiness_probe(struct readiness *r, struct store_op *op)
 	bool readable = readiness_started(r) && store_readable(s) == 0;
 
 	if (readable && r->needs_quorum && !store_cut_off(s)) {
-		store_read(s, op);
+		store_await_readable(s, op);
 		store_interrupt(s, op, clock_mono_ns() + PROBE_TIMEOUT_NS);
 		return;
 	}
@@ -40,7 +40,7 @@ void readiness_probe(struct readiness *r, struct store_op *op)
 	op->done(op);
 }
 
-bool readiness_judge(struct readiness *r, int probe_error, char why[STORE_HEALTH_BYTES])
+bool readiness_evaluate(struct readiness *r, int probe_error, char why[STORE_HEALTH_BYTES])
 {
 	struct store_status status;
 
@@ -63,5 +63,5 @@ bool readiness_check(struct readiness *r, char why[STORE_HEALTH_BYTES])
 	while (sem_wait(&p.done) != 0)
 		;
 	sem_destroy(&p.done);
-	return readiness_judge(r, p.op.result.error, why);
+	return readiness_evaluate(r, p.op.result.error, why);
 }

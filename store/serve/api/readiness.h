@@ -23,8 +23,8 @@ struct readiness {
  * has started and may read without one. op->done runs within a second, possibly immediately. */
 void readiness_probe(struct readiness *r, struct store_op *op);
 /* Returns whether the result of a probe means ready. If not, writes the reason into `why`. */
-bool readiness_judge(struct readiness *r, int probe_error, char why[STORE_HEALTH_BYTES]);
-/* Runs readiness_probe, waits for its result, and passes that to readiness_judge. */
+bool readiness_evaluate(struct readiness *r, int probe_error, char why[STORE_HEALTH_BYTES]);
+/* Runs readiness_probe, waits for its result, and passes that to readiness_evaluate. */
 bool readiness_check(struct readiness *r, char why[STORE_HEALTH_BYTES]);
 
 #endif

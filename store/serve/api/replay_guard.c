@@ -194,7 +194,7 @@ enum replay_guard_verdict replay_guard_check(struct replay_guard *g, uint8_t *me
 					     struct writer *reply)
 {
 	*received = (struct sealed_head){0};
-	if (!sealed_is((struct span){message, size}))
+	if (!is_sealed((struct span){message, size}))
 		return reject_unsealed(reply,
 				       "this node accepts only requests that are authenticated "
 				       "with the cluster's secret (--secret FILE)");

@@ -136,20 +136,20 @@ static int saves_undo(struct mvcc *m, const struct rpc_request *r, bool by_path,
 
 	/* Having nothing to undo is no error here, so that the client can still print the temporary
 	 * files that were skipped. */
-	if (error == -ESRCH)
+	if (error == UNDO_NO_CHANGES)
 		return 0;
-	if (error == -E2BIG)
+	if (error == UNDO_SEARCH_LIMIT)
 		answer_refuse(out, error,
 			      "no change was found in the recent revisions: find one with "
 			      "`tallyctl log`, and undo that revision");
-	if (error == -ENOLINK)
+	if (error == UNDO_START_COMPACTED)
 		answer_refuse(out, -ENODATA,
 			      "nothing was undone, because the beginning of this save may have "
 			      "been compacted: "
 			      "the oldest state is at revision %" PRIu64
 			      "; see `tallyctl diff %" PRIu64 " PATH`",
 			      mvcc_compact_revision(m), mvcc_compact_revision(m));
-	if (error == -EFBIG || (!error && out->kvs.size > PROTOCOL_VALUE_MAX))
+	if (error == UNDO_TOO_LARGE || (!error && out->kvs.size > PROTOCOL_VALUE_MAX))
 		answer_refuse(out, -EFBIG,
 			      "the save is too large to undo name by name: use `tallyctl rollback "
 			      "PATH REV`");

@@ -2,6 +2,8 @@
  * that come from etcd must match it exactly. */
 #include "store/serve/etcd/error.h"
 
+#include "store/machine/auth/rights.h"
+
 #include <errno.h>
 #include <string.h>
 
@@ -129,32 +131,32 @@ const struct etcd_error_info *etcd_error_info(enum etcd_error error)
 
 enum etcd_error etcd_error_from_errno(int error)
 {
-	switch (-error) {
+	switch (error) {
 	case 0:
 		return ETCD_OK;
-	case ETIMEDOUT:
+	case -ETIMEDOUT:
 		return ETCD_TIMEOUT;
-	case EINTR:
-	case ESHUTDOWN:
+	case -EINTR:
+	case -ESHUTDOWN:
 		return ETCD_STOPPED;
-	case ENOSPC:
-	case EDQUOT:
+	case -ENOSPC:
+	case -EDQUOT:
 		return ETCD_NO_SPACE;
-	case EACCES:
-	case EPERM:
+	case -EACCES:
+	case -EPERM:
 		return ETCD_PERMISSION_DENIED;
-	case EKEYREJECTED:
+	case AUTH_USER_REQUIRED:
 		return ETCD_USER_EMPTY;
-	case EKEYEXPIRED:
+	case AUTH_TOKEN_INVALID:
 		return ETCD_INVALID_TOKEN;
-	case EKEYREVOKED:
+	case AUTH_ROOT_CLOSED:
 		return ETCD_ROOT_CLOSED;
-	case EFBIG:
-	case E2BIG:
+	case -EFBIG:
+	case -E2BIG:
 		return ETCD_REQUEST_TOO_LARGE;
-	case ENAMETOOLONG:
+	case -ENAMETOOLONG:
 		return ETCD_KEY_TOO_LONG;
-	case EBUSY:
+	case -EBUSY:
 		return ETCD_TOO_MANY_REQUESTS;
 	default:
 		return ETCD_INTERNAL;

@@ -36,7 +36,7 @@ struct command_client guard_client(const struct etcd_call *call)
 	return client;
 }
 
-static bool token_holds(struct etcd_call *call, const struct auth_state *state)
+static bool token_is_valid(struct etcd_call *call, const struct auth_state *state)
 {
 	struct etcd_shared *shared = call->service->methods;
 	return auth_token_verify(state, store_ids(call->service->store).cluster, call->token) &&
@@ -50,7 +50,7 @@ enum etcd_error guard_identify(struct etcd_call *call, struct auth_rights *out)
 	if (view->enabled && call->token) {
 		/* Verify once per call, but each time for a stream, whose token may expire. */
 		bool known = call->token_verified && !call->method->stream;
-		if (!known && !token_holds(call, &view->realm->state))
+		if (!known && !token_is_valid(call, &view->realm->state))
 			return ETCD_INVALID_TOKEN;
 		call->token_verified = true;
 	}

@@ -37,28 +37,28 @@ struct command etcd_command(const struct etcd_call *call, enum command_type type
 /* Translates the errors of store/machine/apply/kv.c and of store/machine/kv. */
 enum etcd_error kv_error(int error)
 {
-	switch (-error) {
-	case ENOENT:
+	switch (error) {
+	case -ENOENT:
 		return ETCD_LEASE_NOT_FOUND;
-	case ENOKEY:
+	case KV_NO_SUCH_KEY:
 		return ETCD_KEY_NOT_FOUND;
-	case EINVAL:
+	case -EINVAL:
 		return ETCD_DUPLICATE_KEY;
-	case ERANGE:
+	case -ERANGE:
 		return ETCD_FUTURE_REVISION;
-	case ENODATA:
+	case -ENODATA:
 		return ETCD_COMPACTED;
-	case EMSGSIZE:
+	case -EMSGSIZE:
 		return ETCD_RESPONSE_TOO_LARGE;
-	case E2BIG:
+	case -E2BIG:
 		return ETCD_TOO_MANY_KEYS;
-	case ETIME:
+	case KV_TOO_MUCH_WORK:
 		return ETCD_TOO_MUCH_WORK;
-	case EEXIST:
+	case -EEXIST:
 		return ETCD_PATH_TAKEN;
-	case ENOTDIR:
+	case -ENOTDIR:
 		return ETCD_ROOT_TAKEN;
-	case EBUSY:
+	case -EBUSY:
 		return ETCD_NAME_RESERVED;
 	default:
 		return etcd_error_from_errno(error);

@@ -35,7 +35,8 @@ void limits_warn(struct conn *c, const char *reason)
 
 /* Returns true if `a` should be closed rather than `b`. It prefers the host with more connections,
  * then a connection without calls, and then the one that has been idle longer. */
-static bool limits_prefer(const struct conn_set *set, const struct conn *a, const struct conn *b)
+static bool limits_closes_first(const struct conn_set *set, const struct conn *a,
+				const struct conn *b)
 {
 	if (set->per_host[a->host_bucket] != set->per_host[b->host_bucket])
 		return set->per_host[a->host_bucket] > set->per_host[b->host_bucket];
@@ -53,7 +54,7 @@ void limits_make_room(struct http_server *s, enum conn_state state)
 		return;
 	TAILQ_FOREACH(c, &set->list, state_link)
 	{
-		if (limits_prefer(set, c, victim))
+		if (limits_closes_first(set, c, victim))
 			victim = c;
 	}
 	limits_warn(victim, state == CONNECTION_NEWCOMER

@@ -71,7 +71,7 @@ static void page_ok(struct etcd_call *call)
 static void page_answer_ready(struct etcd_call *call, const struct command_result *probe)
 {
 	char why[STORE_HEALTH_BYTES + 1] = "ok";
-	bool ready = readiness_judge(call_of(call)->server->pages->readiness, probe->error, why);
+	bool ready = readiness_evaluate(call_of(call)->server->pages->readiness, probe->error, why);
 
 	memcpy(why + strlen(why), "\n", 2);
 	etcd_call_send_page(call, ready ? 200 : 503, PLAIN_TEXT_TYPE, why);

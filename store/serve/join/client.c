@@ -69,9 +69,9 @@ static int await_hello(struct attempt *a, struct join_conn *c, int64_t wait_ns)
 	uint8_t hello[HANDSHAKE_HELLO_BYTES];
 	int error;
 
-	join_conn_allow(&a->listener, wait_ns);
+	join_conn_set_timeout(&a->listener, wait_ns);
 	while ((error = join_conn_accept(&a->listener, c)) == 0) {
-		join_conn_allow(c, HELLO_NS);
+		join_conn_set_timeout(c, HELLO_NS);
 		if (join_conn_read(c, hello, HANDSHAKE_MAGIC_BYTES) == 0 &&
 		    memcmp(hello, HANDSHAKE_MAGIC, HANDSHAKE_MAGIC_BYTES) == 0 &&
 		    join_conn_read(c, hello + HANDSHAKE_MAGIC_BYTES,
@@ -88,7 +88,7 @@ static int knock_in_turn(struct attempt *a, struct join_conn *c, const struct to
 			 int64_t timeout_ns)
 {
 	for (unsigned i = 0; i < t->addresses_count; i++) {
-		join_conn_allow(&a->knocks[i], timeout_ns / t->addresses_count + SECOND_NS);
+		join_conn_set_timeout(&a->knocks[i], timeout_ns / t->addresses_count + SECOND_NS);
 		int error = knock_send(a, &a->knocks[i], t->addresses[i]);
 		if (i == 0)
 			a->first_error = error;
@@ -180,7 +180,7 @@ int join_admit(struct join_conn *c, const struct admit_request *q, struct admit_
 	/* A signal must not cancel the wait for the member's reply. The member may be adding the
 	 * learner, and a request to undo that can only follow the reply. */
 	c->cancelled = NULL;
-	join_conn_allow(c, REPLY_NS);
+	join_conn_set_timeout(c, REPLY_NS);
 	admit_request_encode(&w, q);
 	int error = join_conn_send(c, &w);
 	if (!error)
@@ -198,7 +198,7 @@ static int send_outcome(struct join_conn *c, enum admit_outcome outcome)
 {
 	struct writer w = {0};
 
-	join_conn_allow(c, REPLY_NS);
+	join_conn_set_timeout(c, REPLY_NS);
 	writer_u8(&w, outcome);
 	return join_conn_send(c, &w);
 }

@@ -17,7 +17,7 @@
 #define BACKLOG 32
 #define KEEPALIVE_S 5
 
-void join_conn_allow(struct join_conn *c, int64_t wait_ns)
+void join_conn_set_timeout(struct join_conn *c, int64_t wait_ns)
 {
 	c->deadline_ns = clock_mono_ns() + wait_ns;
 }

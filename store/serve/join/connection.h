@@ -22,7 +22,7 @@ struct join_conn {
 };
 
 /* Sets the deadline to `wait_ns` from now. */
-void join_conn_allow(struct join_conn *c, int64_t wait_ns);
+void join_conn_set_timeout(struct join_conn *c, int64_t wait_ns);
 /* Connect, listen or accept, and store the new socket in c->fd. Connect and accept wait until the
  * deadline; accept retries after any error. Call join_conn_close even if they fail. */
 int join_conn_connect(struct join_conn *c, const char *address);

@@ -200,7 +200,7 @@ static int ask_member(struct join_conn *c, const struct token *t, const char *me
 
 	handshake_knock(&h, t, "", &knock); /* No address: the member does not connect back. */
 	for (bool again = !error; again;) {
-		join_conn_allow(c, patience_ns);
+		join_conn_set_timeout(c, patience_ns);
 		error = ask_once(c, numeric, (struct span){knock.data, knock.size}, h, out);
 		again = error == -EPERM && strcmp(out->refusal, ASK_AGAIN) == 0 &&
 			clock_mono_ns() < deadline_ns;

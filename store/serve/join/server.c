@@ -59,7 +59,7 @@ static int receive_request(struct join_conn *c, const struct knock *k, struct ad
 	uint8_t hello[HANDSHAKE_HELLO_BYTES];
 	struct span message;
 
-	join_conn_allow(c, STEP_NS);
+	join_conn_set_timeout(c, STEP_NS);
 	int error = join_conn_connect(c, k->address);
 	if (!error)
 		error = handshake_answer(k, hello, &c->session);
@@ -105,7 +105,7 @@ static bool answer_request(struct join_server *j, struct join_conn *c, const str
 		 error ? reply.refusal : "accepted, sending the cluster's key");
 	admit_reply_encode(&w, &reply);
 	secret_file_free(secret);
-	join_conn_allow(c, STEP_NS);
+	join_conn_set_timeout(c, STEP_NS);
 	join_conn_send(c, &w); /* If this fails, await_outcome undoes the admission. */
 	return !error;
 }
@@ -118,7 +118,7 @@ static void await_outcome(struct join_server *j, struct join_conn *c, const stru
 	struct writer done = {0};
 	struct span outcome;
 
-	join_conn_allow(c, SETUP_NS);
+	join_conn_set_timeout(c, SETUP_NS);
 	int error = join_conn_receive(c, 1, &outcome);
 	if (error == -EINTR ||
 	    (!error && span_equal(outcome, (struct span){&(uint8_t){ADMIT_KEEP}, 1})))
@@ -131,7 +131,7 @@ static void await_outcome(struct join_server *j, struct join_conn *c, const stru
 	if (error)
 		return;
 	writer_u8(&done, ADMIT_UNDO);
-	join_conn_allow(c, STEP_NS);
+	join_conn_set_timeout(c, STEP_NS);
 	join_conn_send(c, &done);
 }
 

@@ -30,10 +30,11 @@ static bool client_address(const struct overview_member *m, char out[STORE_ADDRE
 			      STORE_ADDRESS_MAX) == 0;
 }
 
-/* Returns 0 for this node, 1 for another member that is up, and 2 for a member that is down. */
-static unsigned member_rank(const struct overview *v, const struct overview_member *m)
+enum rank { RANK_SELF, RANK_UP, RANK_DOWN };
+
+static enum rank member_rank(const struct overview *v, const struct overview_member *m)
 {
-	return m == overview_self(v) ? 0 : overview_is_up(m) ? 1 : 2;
+	return m == overview_self(v) ? RANK_SELF : overview_is_up(m) ? RANK_UP : RANK_DOWN;
 }
 
 void upstreams_collect(struct store *s, struct upstreams *out)
@@ -42,7 +43,7 @@ void upstreams_collect(struct store *s, struct upstreams *out)
 
 	store_overview(s, &v);
 	out->count = 0;
-	for (unsigned rank = 0; rank <= 2; rank++) {
+	for (enum rank rank = RANK_SELF; rank <= RANK_DOWN; rank++) {
 		for (const struct overview_member *m = v.members; m < v.members + v.count; m++) {
 			char *address = out->addresses[out->count];
 			/* A loopback address would lead a mirror to its own machine. */

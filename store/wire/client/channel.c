@@ -164,7 +164,7 @@ static void receive_session(struct channel *c)
 
 	if (!receive_bytes(c, &message, &size))
 		return;
-	if (!sealed_is((struct span){message, size})) {
+	if (!is_sealed((struct span){message, size})) {
 		c->seal = CHANNEL_DENIED;
 	} else if (sealed_decode(c->secret, message, size, c->last.nonce, &head, &body) == 0 &&
 		   head.kind == SEALED_SESSION) {

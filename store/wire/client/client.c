@@ -1,7 +1,7 @@
 /* The client library. A call is one request, which is retried on the configured nodes (endpoints)
  * until it is answered or times out; each attempt is a try. Connections (channels) are pooled. A
  * write is never resent if it may have been applied. call->on is the index of the endpoint being
- * tried, and call->only forbids failing over to another. */
+ * tried, and call->no_failover forbids failing over to another. */
 #include "store/wire/client/client.h"
 
 #include "base/alloc.h"
@@ -216,7 +216,7 @@ static void call_schedule_retry(struct client *c, struct client_call *call, int6
 		return;
 	}
 	call->avoid |= endpoint_bit(call->on);
-	if (call->only || __builtin_popcountll(call->avoid) >= (int)c->count) {
+	if (call->no_failover || __builtin_popcountll(call->avoid) >= (int)c->count) {
 		call->avoid = 0;
 		call->check_ns = now + ROUND_PAUSE_NS;
 	}
@@ -247,7 +247,7 @@ static void try_failed(struct client *c, struct client_call *call, int64_t now, 
 static void try_denied(struct client *c, struct client_call *call, int64_t now, const char *why)
 {
 	call->denied |= endpoint_bit(call->on);
-	if (!call->only && __builtin_popcountll(call->denied) < (int)c->count) {
+	if (!call->no_failover && __builtin_popcountll(call->denied) < (int)c->count) {
 		try_failed(c, call, now, why);
 		return;
 	}
@@ -283,16 +283,17 @@ static void call_try(struct client *c, struct client_call *call, int64_t now)
 	int64_t share = c->timeout_ns / c->count;
 	int error = 0;
 	bool named = call->endpoint != CLIENT_ANY &&
-		     (call->only || !(call->avoid & endpoint_bit((unsigned)call->endpoint)));
+		     (call->no_failover || !(call->avoid & endpoint_bit((unsigned)call->endpoint)));
 
 	call->on = named ? (unsigned)call->endpoint : balance_pick(&c->balance, call->avoid, now);
 	balance_started(&c->balance, call->on, now);
 	call->state = CALL_CONNECTING;
 	call->check_ns = now + CHECK_CONNECTING_NS;
 	call->ready = false;
-	call->try_deadline_ns = call->only ? call->deadline_ns
-					   : MIN(call->deadline_ns,
-						 now + (share > TRY_MIN_NS ? share : TRY_MIN_NS));
+	call->try_deadline_ns =
+		call->no_failover
+			? call->deadline_ns
+			: MIN(call->deadline_ns, now + (share > TRY_MIN_NS ? share : TRY_MIN_NS));
 	int barred = address_check_access(&c->endpoints[call->on].address);
 	if (barred) {
 		try_denied(c, call, now,
@@ -335,7 +336,7 @@ static bool should_fail_over(const struct client *c, const struct client_call *c
 {
 	if (error == -EBUSY) /* The node did not run the request, so even a write is safe. */
 		return true;
-	if (call->only || c->count == 1 || request_writes(call->type))
+	if (call->no_failover || c->count == 1 || request_writes(call->type))
 		return false;
 	/* A read gets -ENOSPC from a member that has fallen behind because its disk is full. */
 	return error == -ESHUTDOWN || error == -ETIMEDOUT || error == -EIO || error == -ENOSPC;

@@ -64,7 +64,7 @@ struct client_call {
 	 * that replied.
 	 */
 	int endpoint;
-	bool only; /* If true, the call never fails over from `endpoint` to another endpoint. */
+	bool no_failover; /* Only `endpoint` is tried. */
 	/* The following fields hold the result of the call. */
 	bool finished;
 	/*

@@ -61,7 +61,7 @@ static bool is_sent_by_client(uint8_t kind)
 	return kind == SEALED_HELLO || kind == SEALED_REQUEST || kind == SEALED_PART;
 }
 
-bool sealed_is(struct span message)
+bool is_sealed(struct span message)
 {
 	uint32_t magic;
 
@@ -95,7 +95,7 @@ int sealed_decode(const struct secret *s, uint8_t *message, size_t size,
 {
 	struct sealed_wire_header i;
 
-	if (!sealed_is((struct span){message, size}))
+	if (!is_sealed((struct span){message, size}))
 		return -EBADMSG;
 	memcpy(&i, message, sizeof(i));
 	if (i.format != FORMAT || i.kind < SEALED_HELLO || i.kind > SEALED_PART ||

@@ -45,7 +45,7 @@ struct sealed_head {
 };
 
 /* Returns true if the message has the magic number and minimum size of an encrypted message. */
-bool sealed_is(struct span message);
+bool is_sealed(struct span message);
 /* Encrypts `body` followed by `rest` into `out`, and replaces the old content of `out`. Sets
  * h->nonce to a new random value. An endpoint passes the nonce of the request that it answers as
  * `request_nonce`. A client passes NULL. */

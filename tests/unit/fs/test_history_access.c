@@ -20,7 +20,7 @@ static void *ask(void *arg)
 	struct asker *a = arg;
 
 	while (!atomic_load(&a->over))
-		a->refused += !past_names(&a->reader, text("d/f"), a->revision, R_OK);
+		a->refused += !past_may_see_name(&a->reader, text("d/f"), a->revision, R_OK);
 	return NULL;
 }
 
@@ -95,10 +95,10 @@ static void a_directory_that_has_replaced_another_counts(void **state)
 	take_away(w, "tls");
 	put(w, "tls/key", "2");
 	assert_true(may_read(w, "tls/key", then));
-	assert_true(past_names(&p, text("tls/key"), then, R_OK));
+	assert_true(past_may_see_name(&p, text("tls/key"), then, R_OK));
 	set_mode(w, "tls", 0700);
 	assert_false(may_read(w, "tls/key", then));
-	assert_false(past_names(&p, text("tls/key"), then, R_OK));
+	assert_false(past_may_see_name(&p, text("tls/key"), then, R_OK));
 }
 
 /* Each leave_by function moves "d/f" to "d/old" or "old/f", and puts a public file in its place. */

@@ -88,7 +88,7 @@ static bool leaves(struct inodes *t, struct inode *n)
 {
 	struct inode_place place;
 	inode_place(t, n, &place);
-	struct inode *parent = inode_leave(t, n, &place);
+	struct inode *parent = inode_note_moved_away(t, n, &place);
 	inode_put(t, parent);
 	return parent != NULL;
 }
@@ -165,7 +165,7 @@ static void a_directory_keeps_its_inode_unless_the_kernel_cannot_move_it(void **
 	struct inode *a = dir_at(t, &t->root, "a", 2), *b = dir_at(t, a, "b", 3),
 		     *c = dir_at(t, &t->root, "c", 4);
 	assert_ptr_equal(inode_dir(t, c, "moved", 3, 100), b);
-	inode_reached(b, 100);
+	inode_note_reached(b, 100);
 	assert_ptr_equal(inode_dir(t, c, "moved", 3, 100), b);
 	assert_place(t, b, 4, "moved");
 	/* The thread asks twice, and does not reach the directory in between. */

@@ -34,7 +34,7 @@ static void a_wait_for_a_change_or_a_lock_ends_a_burst(void **state)
 {
 	(void)state;
 	assert_true(burst_outlasts(&(struct request){.pid = 1}));
-	assert_false(burst_outlasts(&(struct request){.pid = 1, .impatient = true}));
+	assert_false(burst_outlasts(&(struct request){.pid = 1, .no_signal_grace = true}));
 }
 
 static void thread_0_has_a_burst_that_the_kernels_requests_do_not_prolong(void **state)

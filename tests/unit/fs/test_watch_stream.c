@@ -101,11 +101,11 @@ static void a_read_gets_whole_lines_as_many_as_fit(void **state)
 	(void)state;
 	const char *lines = "1\tput\ta\n2\tput\tb\n3\tput\tc\n";
 
-	assert_int_equal(stream_cut(lines, 24, 100), 24);
-	assert_int_equal(stream_cut(lines, 24, 24), 24);
-	assert_int_equal(stream_cut(lines, 24, 23), 16);
-	assert_int_equal(stream_cut(lines, 24, 16), 16);
-	assert_int_equal(stream_cut(lines, 24, 9), 8);
+	assert_int_equal(stream_read_size(lines, 24, 100), 24);
+	assert_int_equal(stream_read_size(lines, 24, 24), 24);
+	assert_int_equal(stream_read_size(lines, 24, 23), 16);
+	assert_int_equal(stream_read_size(lines, 24, 16), 16);
+	assert_int_equal(stream_read_size(lines, 24, 9), 8);
 }
 
 static void a_line_that_is_longer_than_the_read_comes_in_pieces(void **state)
@@ -113,10 +113,10 @@ static void a_line_that_is_longer_than_the_read_comes_in_pieces(void **state)
 	(void)state;
 	const char *lines = "1\tput\ta\n2\tput\tb\n";
 
-	assert_int_equal(stream_cut(lines, 16, 1), 1);
-	assert_int_equal(stream_cut(lines + 1, 15, 3), 3);
-	assert_int_equal(stream_cut(lines + 4, 12, 8), 4);
-	assert_int_equal(stream_cut(lines + 7, 9, 1), 1);
+	assert_int_equal(stream_read_size(lines, 16, 1), 1);
+	assert_int_equal(stream_read_size(lines + 1, 15, 3), 3);
+	assert_int_equal(stream_read_size(lines + 4, 12, 8), 4);
+	assert_int_equal(stream_read_size(lines + 7, 9, 1), 1);
 }
 
 static void a_read_of_many_pages_is_never_filled_to_its_end(void **state)
@@ -126,10 +126,10 @@ static void a_read_of_many_pages_is_never_filled_to_its_end(void **state)
 
 	memset(lines, 'x', sizeof(lines));
 	lines[sizeof(lines) - 1] = '\n';
-	assert_int_equal(stream_cut(lines, 8192, 8192), 8191);
-	assert_int_equal(stream_cut(lines, 8192, 4096), 4095);
-	assert_int_equal(stream_cut(lines + 4096, 4096, 8192), 4096);
-	assert_int_equal(stream_cut(lines, 8192, 4095), 4095);
+	assert_int_equal(stream_read_size(lines, 8192, 8192), 8191);
+	assert_int_equal(stream_read_size(lines, 8192, 4096), 4095);
+	assert_int_equal(stream_read_size(lines + 4096, 4096, 8192), 4096);
+	assert_int_equal(stream_read_size(lines, 8192, 4095), 4095);
 }
 
 int main(void)

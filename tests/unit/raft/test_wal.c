@@ -218,15 +218,15 @@ static void the_newest_segments_within_a_size_are_known_by_their_first_entry(voi
 {
 	struct fixture *f = *state;
 	fixture_must_open(f);
-	assert_int_equal(wal_within(f->wal, 10 * SMALL_SEGMENT), 1);
+	assert_int_equal(wal_first_within(f->wal, 10 * SMALL_SEGMENT), 1);
 	for (uint64_t i = 1; i <= 100; i++)
 		fixture_save(f, i, 1, 1000);
-	uint64_t recent = wal_within(f->wal, 3 * SMALL_SEGMENT);
+	uint64_t recent = wal_first_within(f->wal, 3 * SMALL_SEGMENT);
 	assert_in_range(recent, 60, 90);
-	assert_int_equal(wal_within(f->wal, 4 * SMALL_SEGMENT - 1), recent);
-	assert_true(wal_within(f->wal, 4 * SMALL_SEGMENT) < recent);
-	assert_true(wal_within(f->wal, 0) > recent);
-	assert_int_equal(wal_within(f->wal, UINT64_MAX), 1);
+	assert_int_equal(wal_first_within(f->wal, 4 * SMALL_SEGMENT - 1), recent);
+	assert_true(wal_first_within(f->wal, 4 * SMALL_SEGMENT) < recent);
+	assert_true(wal_first_within(f->wal, 0) > recent);
+	assert_int_equal(wal_first_within(f->wal, UINT64_MAX), 1);
 	assert_int_equal(wal_trim(f->wal, recent), 0);
 	assert_int_equal(wal_first(f->wal), recent);
 	assert_int_equal(wal_bytes(f->wal), 3 * SMALL_SEGMENT);

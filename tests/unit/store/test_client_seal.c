@@ -500,7 +500,7 @@ static void a_replayed_write_is_not_applied_again(void **state)
 		poll(NULL, 0, 1);
 	for (int i = 0; i < WAIT_MS && channel_receive(attacker, &message, &got) != 1; i++)
 		poll(NULL, 0, 1);
-	assert_true(sealed_is(got));
+	assert_true(is_sealed(got));
 	channel_message_free(message);
 	channel_close(attacker);
 	assert_written_once(n, "k");

@@ -141,9 +141,9 @@ static void notes_are_decoded_as_they_were_encoded(void **state)
 static void a_clock_that_agrees_with_the_others_is_more_exact_than_what_they_say(void **state)
 {
 	(void)state;
-	assert_int_equal(clocks_date(DATE, DATE - 400000000), DATE - 400000000);
-	assert_int_equal(clocks_date(DATE, DATE + 600000000), DATE);
-	assert_int_equal(clocks_date(DATE, DATE - 600000000), DATE);
+	assert_int_equal(clocks_timestamp(DATE, DATE - 400000000), DATE - 400000000);
+	assert_int_equal(clocks_timestamp(DATE, DATE + 600000000), DATE);
+	assert_int_equal(clocks_timestamp(DATE, DATE - 600000000), DATE);
 }
 
 int main(void)

@@ -58,7 +58,7 @@ static void run_node(struct world *w, uint64_t id)
 		}
 		contacts_encode_note(c, to, !w->unfit[id], w->now_ns, &note);
 		liveness_record(&w->heard[to->id], id, w->now_ns);
-		contacts_take_note(&w->contacts[to->id], id, (struct span){note.data, note.size});
+		contacts_handle_note(&w->contacts[to->id], id, (struct span){note.data, note.size});
 		writer_free(&note);
 	}
 	uint64_t better = contacts_better_leader(c, &status, w->now_ns);
@@ -316,10 +316,10 @@ static void a_note_is_understood_whole_and_in_the_parts_of_0_7_0(void **state)
 	static const uint8_t note[] = {200, 0, 0, 0, 1, 1, 4};
 	struct contacts c = {.of = {{.id = 1}, {.id = 2}}};
 	(void)state;
-	contacts_take_note(&c, 1, (struct span){note, sizeof(note)});
-	contacts_take_note(&c, 2, (struct span){note + 5, 2});
-	contacts_take_note(&c, 2, (struct span){note, 4});
-	contacts_take_note(&c, 2, (struct span){note + 4, 1});
+	contacts_handle_note(&c, 1, (struct span){note, sizeof(note)});
+	contacts_handle_note(&c, 2, (struct span){note + 5, 2});
+	contacts_handle_note(&c, 2, (struct span){note, 4});
+	contacts_handle_note(&c, 2, (struct span){note + 4, 1});
 	for (const struct contact *member = c.of; member < c.of + 2; member++) {
 		assert_int_equal(member->offer_us, 200);
 		assert_true(member->witness);

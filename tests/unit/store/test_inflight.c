@@ -100,7 +100,7 @@ static void writes_that_a_snapshot_has_passed_end_and_the_others_wait_on(void **
 	command_encode(&part->bytes, &chunk);
 	inflight_add_write(p, part, 0); /* This gets sequence number 5. */
 	inflight_send(p, 0, note_sent, &sent);
-	struct store_op *list = inflight_take_passed(p, is_odd, NULL);
+	struct store_op *list = inflight_take_applied(p, is_odd, NULL);
 	assert_ptr_equal(list, ops[0]);
 	assert_int_equal(list->result.error, -ETIMEDOUT);
 	assert_ptr_equal(list->next, ops[2]);
@@ -109,7 +109,7 @@ static void writes_that_a_snapshot_has_passed_end_and_the_others_wait_on(void **
 	assert_int_equal(part->result.error, 0);
 	assert_null(part->next);
 	assert_ptr_equal(inflight_take_write(p, 2), ops[1]);
-	assert_null(inflight_take_passed(p, is_odd, NULL));
+	assert_null(inflight_take_applied(p, is_odd, NULL));
 	writer_free(&ops[0]->bytes);
 	writer_free(&ops[1]->bytes);
 	writer_free(&ops[2]->bytes);

@@ -190,10 +190,10 @@ static void members_are_called_by_name_or_by_id(void **state)
 	struct members m = three();
 	char hex[20];
 	snprintf(hex, sizeof(hex), "%016llx", (unsigned long long)id_of(&m, "b"));
-	assert_ptr_equal(members_called(&m, "b"), members_called(&m, hex));
-	assert_null(members_called(&m, "x"));
-	assert_null(members_called(&m, hex + 1));
-	assert_null(members_called(&m, "0000000000000001"));
+	assert_ptr_equal(members_by_name_or_id(&m, "b"), members_by_name_or_id(&m, hex));
+	assert_null(members_by_name_or_id(&m, "x"));
+	assert_null(members_by_name_or_id(&m, hex + 1));
+	assert_null(members_by_name_or_id(&m, "0000000000000001"));
 }
 
 static struct raft_status leading(const struct members *m, uint64_t last)
@@ -214,18 +214,18 @@ static void a_learner_is_promoted_once_it_has_caught_up_and_only_if_it_is_to_vot
 	struct raft_progress *p = &s.members[3];
 	assert_int_equal(p->id, 77);
 	p->match = 5000 - RAFT_CAUGHT_UP_ENTRIES - 1;
-	assert_false(members_due(&next, &s, &due));
+	assert_false(members_next_promotion(&next, &s, &due));
 	p->match++;
-	assert_true(members_due(&next, &s, &due));
+	assert_true(members_next_promotion(&next, &s, &due));
 	assert_true(members_is_voter(&due, 77));
 	p->recent = false;
-	assert_false(members_due(&next, &s, &due));
+	assert_false(members_next_promotion(&next, &s, &due));
 	p->recent = true;
 	p->snapshot = true;
-	assert_false(members_due(&next, &s, &due));
+	assert_false(members_next_promotion(&next, &s, &due));
 	assert_int_equal(members_add(&m, 77, &(struct store_member){"d", "h:4"}, false, &next), 0);
 	s = leading(&next, 5000);
-	assert_false(members_due(&next, &s, &due));
+	assert_false(members_next_promotion(&next, &s, &due));
 }
 
 static void a_voter_may_go_only_if_those_that_answer_are_a_majority_without_it(void **state)

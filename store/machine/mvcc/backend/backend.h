@@ -144,6 +144,10 @@ int backend_find_block_main(struct backend *b, MDB_txn *txn, const struct block_
 int backend_find_meta(struct backend *b, MDB_txn *txn, struct span name, struct span *out);
 int backend_find_stage(struct backend *b, MDB_txn *txn, const struct stage_id *id, uint32_t chunk,
 		       struct span *out);
+
+/* What the callback of a scan returns, unless it fails with a negative errno. */
+enum scan_result { SCAN_CONTINUE, SCAN_STOP, SCAN_BATCH_FULL };
+
 /* Calls `fn` for the records from the revision `from` on, in order. Stops at the first nonzero
  * result of `fn`, and returns that result. */
 int backend_scan_records(struct backend *b, MDB_txn *txn, struct rev from,

@@ -82,14 +82,14 @@ static char *key_copy(const void *key, size_t size)
 	return memcpy(xcalloc(size + 1, 1), key, size);
 }
 
-/* Charges one sampled record to its path. Returns 1 when the range or its sample is complete. */
+/* Charges one sampled record to its path. Stops when the range or its sample is complete. */
 static int survey_record(void *ctx, struct rev rev, struct span bytes)
 {
 	struct survey *s = ctx;
 	struct record_outline o;
 
 	if (rev.main >= s->end)
-		return 1;
+		return SCAN_STOP;
 	int error = record_peek(bytes, &o);
 	if (error)
 		return error;
@@ -97,9 +97,9 @@ static int survey_record(void *ctx, struct rev rev, struct span bytes)
 		charges_add(&s->paths, (struct charge){key_copy(o.key.data, o.key.size), o.ino,
 						       cost_of_entry(bytes.size)});
 	if (++s->visited < RANGE_RECORDS_MAX)
-		return 0;
+		return SCAN_CONTINUE;
 	s->reached = rev.main + 1;
-	return 1;
+	return SCAN_STOP;
 }
 
 /* Samples the revisions in [from, end) in at most `ranges` ranges, and scales each sample up. */
