@@ -53,7 +53,7 @@ fstab() {
 # These tests depend on how libfuse mounts, what it tells the kernel, or what mount(8) passes.
 libfuse_tests() {
 	local name programs=(build/tests/unit/fs/test_workers)
-	for name in mounting lifecycle keep_mount cache slow_pages whole posix_modes locks \
+	for name in mounting lifecycle keep_mount cache slow_pages atomic_saves posix_modes locks \
 		etcd_server; do
 		name=$(echo tests/cluster/*/test_$name.c)
 		programs+=("build/${name%.c}")

@@ -17,6 +17,8 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+enum { N1, N2, N3 }; /* node indexes */
+
 #define ROUNDS 20
 #define SHOWN_MS 100
 
@@ -43,7 +45,7 @@ static long figure(const char *text, const char *name)
 }
 
 /* Reads the request counters. That itself costs a small, constant number of requests. */
-static struct asked look(const struct cluster *c, int node)
+static struct asked read_counters(const struct cluster *c, int node)
 {
 	static char text[256 << 10];
 	struct asked a;
@@ -55,20 +57,20 @@ static struct asked look(const struct cluster *c, int node)
 }
 
 /* Returns the requests that `work` caused. */
-static struct asked asked_by(const struct cluster *c, int node,
-			     void (*work)(const struct cluster *c, int node))
+static struct asked requests_caused_by(const struct cluster *c, int node,
+				       void (*work)(const struct cluster *c, int node))
 {
-	look(c, node);
-	struct asked first = look(c, node), before = look(c, node);
+	read_counters(c, node);
+	struct asked first = read_counters(c, node), before = read_counters(c, node);
 	work(c, node);
-	struct asked after = look(c, node);
+	struct asked after = read_counters(c, node);
 	for (size_t i = 0; i < KINDS; i++)
 		after.of[i] -= before.of[i] + (before.of[i] - first.of[i]);
 	after.barriers -= before.barriers;
 	return after;
 }
 
-static long of(const struct asked *a, const char *kind)
+static long count_of(const struct asked *a, const char *kind)
 {
 	for (size_t i = 0; i < KINDS; i++)
 		if (strcmp(kinds[i], kind) == 0)
@@ -96,45 +98,47 @@ static void make_files(const struct cluster *c)
 	char *large = malloc(300000);
 	assert_non_null(large);
 	memset(large, 'x', 300000);
-	assert_int_equal(mkdir(at(c, 0, "d"), 0755), 0);
-	assert_int_equal(file_write(at(c, 0, "d/small"), "unchanged"), 0);
-	assert_int_equal(file_put(at(c, 0, "d/large"), 0, large, 300000), 0);
+	assert_int_equal(mkdir(at(c, N1, "d"), 0755), 0);
+	assert_int_equal(file_write(at(c, N1, "d/small"), "unchanged"), 0);
+	assert_int_equal(file_put(at(c, N1, "d/large"), 0, large, 300000), 0);
 	free(large);
 }
 
-static void unchanged_files_are_read_without_a_request(struct cluster *c, int node)
+static void assert_cached_reads_send_only_open(struct cluster *c, int node)
 {
 	make_files(c);
 	cluster_settle(c);
 	/* On the mount that wrote the files, requests go on until the kernel has been notified of
 	 * the changes. */
-	struct asked a = asked_by(c, node, read_and_stat);
-	for (int i = 0; i < 100 && of(&a, "read") + of(&a, "lookup") + of(&a, "getattr") > 0; i++)
-		a = asked_by(c, node, read_and_stat);
-	assert_int_equal(of(&a, "open"), 2 * ROUNDS);
-	assert_int_equal(of(&a, "read"), 0);
-	assert_int_equal(of(&a, "lookup"), 0);
-	assert_int_equal(of(&a, "getattr"), 0);
-	assert_int_equal(of(&a, "flush"), linux_has(LINUX_NO_FLUSH) ? 0 : 2 * ROUNDS);
+	struct asked a = requests_caused_by(c, node, read_and_stat);
+	for (int i = 0;
+	     i < 100 && count_of(&a, "read") + count_of(&a, "lookup") + count_of(&a, "getattr") > 0;
+	     i++)
+		a = requests_caused_by(c, node, read_and_stat);
+	assert_int_equal(count_of(&a, "open"), 2 * ROUNDS);
+	assert_int_equal(count_of(&a, "read"), 0);
+	assert_int_equal(count_of(&a, "lookup"), 0);
+	assert_int_equal(count_of(&a, "getattr"), 0);
+	assert_int_equal(count_of(&a, "flush"), linux_has(LINUX_NO_FLUSH) ? 0 : 2 * ROUNDS);
 	assert_int_equal(a.barriers, 0);
 }
 
 static void a_serial_read_needs_no_request_but_open(void **state)
 {
 	(void)state;
-	unchanged_files_are_read_without_a_request(cluster_up(1, "consistency=serial"), 0);
+	assert_cached_reads_send_only_open(cluster_up(1, "consistency=serial"), N1);
 	assert_int_equal(cluster_teardown(NULL), 0);
-	unchanged_files_are_read_without_a_request(cluster_up(3, "consistency=serial"), 2);
+	assert_cached_reads_send_only_open(cluster_up(3, "consistency=serial"), N3);
 }
 
-static void stat_it(const struct cluster *c, int node)
+static void stat_repeatedly(const struct cluster *c, int node)
 {
 	struct stat st;
 	for (int i = 0; i < ROUNDS; i++)
 		assert_int_equal(stat(at(c, node, "d/small"), &st), 0);
 }
 
-static void list_it(const struct cluster *c, int node)
+static void list_directory(const struct cluster *c, int node)
 {
 	char entries[4096];
 	/* Avoid opendir(3), which also requests attributes. */
@@ -153,7 +157,7 @@ static void cache_attributes(const char *dir)
 	assert_int_equal(statx(AT_FDCWD, dir, AT_STATX_FORCE_SYNC, STATX_MODE, &st), 0);
 }
 
-static void a_linearizable_open_stat_or_opendir_is_one_request_with_one_round(void **state)
+static void stat_and_opendir_cost_one_request_and_one_read_barrier(void **state)
 {
 	(void)state;
 	struct cluster *c = cluster_up(3, NULL);
@@ -162,14 +166,14 @@ static void a_linearizable_open_stat_or_opendir_is_one_request_with_one_round(vo
 	cluster_settle(c);
 	read_and_stat(c, node);
 	cache_attributes(at(c, node, "d"));
-	struct asked a = asked_by(c, node, stat_it);
-	assert_int_equal(of(&a, "lookup"), ROUNDS);
-	assert_int_equal(of(&a, "getattr"), 0);
+	struct asked a = requests_caused_by(c, node, stat_repeatedly);
+	assert_int_equal(count_of(&a, "lookup"), ROUNDS);
+	assert_int_equal(count_of(&a, "getattr"), 0);
 	assert_int_equal(a.barriers, ROUNDS);
-	a = asked_by(c, node, list_it);
-	assert_int_equal(of(&a, "opendir"), 1);
-	assert_int_equal(of(&a, "lookup"), 0);
-	assert_int_equal(of(&a, "getattr"), 0);
+	a = requests_caused_by(c, node, list_directory);
+	assert_int_equal(count_of(&a, "opendir"), 1);
+	assert_int_equal(count_of(&a, "lookup"), 0);
+	assert_int_equal(count_of(&a, "getattr"), 0);
 	assert_int_equal(a.barriers, 1);
 }
 
@@ -183,13 +187,13 @@ static void an_open_of_a_file_that_shrank_has_the_new_size(void **state)
 
 	(void)state;
 	struct cluster *c = cluster_up_without_notifications(2, "consistency=serial");
-	assert_int_equal(file_write(at(c, 0, "f"), "a long text"), 0);
+	assert_int_equal(file_write(at(c, N1, "f"), "a long text"), 0);
 	cluster_settle(c);
-	assert_true(file_is(at(c, 1, "f"), "a long text"));
-	assert_int_equal(file_write(at(c, 0, "f"), "short"), 0);
-	assert_true(file_is(at(c, 0, "f"), "short"));
+	assert_true(file_is(at(c, N2, "f"), "a long text"));
+	assert_int_equal(file_write(at(c, N1, "f"), "short"), 0);
+	assert_true(file_is(at(c, N1, "f"), "short"));
 	cluster_settle(c);
-	int fd = open(at(c, 1, "f"), O_RDONLY | O_CLOEXEC);
+	int fd = open(at(c, N2, "f"), O_RDONLY | O_CLOEXEC);
 	int error = statx(fd, "", AT_EMPTY_PATH | AT_STATX_DONT_SYNC, STATX_SIZE, &cached);
 	assert_int_equal(close(fd) + error, 0);
 	assert_int_equal(cached.stx_size, strlen("short"));
@@ -211,7 +215,7 @@ static bool shows(void *ctx)
 }
 
 /* Returns the milliseconds until the mount shows `text` in the file. */
-static double shown_after(const struct cluster *c, int node, const char *name, const char *text)
+static double ms_until_shown(const struct cluster *c, int node, const char *name, const char *text)
 {
 	struct expected e = {at(c, node, name), text};
 	double began = now_seconds();
@@ -222,7 +226,7 @@ static double shown_after(const struct cluster *c, int node, const char *name, c
 	return (now_seconds() - began) * 1e3;
 }
 
-static void expect_shown(struct cluster *c, int node, const char *name, const char *text)
+static void assert_shown(struct cluster *c, int node, const char *name, const char *text)
 {
 	cluster_settle(c);
 	if (!shows(&(struct expected){at(c, node, name), text}))
@@ -230,9 +234,9 @@ static void expect_shown(struct cluster *c, int node, const char *name, const ch
 }
 
 /* Reads the file until the kernel has cached all of it for that mount. */
-static void warm(struct cluster *c, int node, const char *name, const char *text)
+static void warm_cache(struct cluster *c, int node, const char *name, const char *text)
 {
-	expect_shown(c, node, name, text);
+	assert_shown(c, node, name, text);
 	for (int i = 0; i < 5; i++)
 		assert_true(file_is(at(c, node, name), text));
 }
@@ -243,26 +247,26 @@ static void a_remote_change_shows_within_100_ms(void **state)
 	struct cluster *c = cluster_up(3, "consistency=serial");
 	double most = 0, ms;
 	char old[32], new[32];
-	assert_int_equal(file_write(at(c, 0, "f"), "0"), 0);
+	assert_int_equal(file_write(at(c, N1, "f"), "0"), 0);
 	snprintf(old, sizeof(old), "0");
 	for (int i = 1; i <= rounds(40); i++) {
-		warm(c, 2, "f", old);
+		warm_cache(c, N3, "f", old);
 		/* The new content is as long as the old, longer or shorter. It is written in place,
 		 * or renamed over the file. */
 		snprintf(new, sizeof(new), "%0*d", i % 4 + 1, i);
 		if (i % 2) {
-			assert_int_equal(file_write(at(c, 1, "f"), new), 0);
+			assert_int_equal(file_write(at(c, N2, "f"), new), 0);
 		} else {
-			assert_int_equal(file_write(at(c, 1, "g"), new), 0);
-			assert_int_equal(rename(at(c, 1, "g"), at(c, 1, "f")), 0);
+			assert_int_equal(file_write(at(c, N2, "g"), new), 0);
+			assert_int_equal(rename(at(c, N2, "g"), at(c, N2, "f")), 0);
 		}
-		ms = shown_after(c, 2, "f", new);
+		ms = ms_until_shown(c, 2, "f", new);
 		most = ms > most ? ms : most;
 		memcpy(old, new, sizeof(old));
 	}
-	warm(c, 2, "f", old);
-	assert_int_equal(unlink(at(c, 1, "f")), 0);
-	ms = shown_after(c, 2, "f", NULL);
+	warm_cache(c, N3, "f", old);
+	assert_int_equal(unlink(at(c, N2, "f")), 0);
+	ms = ms_until_shown(c, 2, "f", NULL);
 	most = ms > most ? ms : most;
 	note("a change on another node shows after at most %.1f ms", most);
 	/* The promised bound holds for an idle cluster. Allow more, because other tests may keep
@@ -277,48 +281,48 @@ static mode_t mode_of(const char *name)
 	return st.st_mode & 07777;
 }
 
-static void remote_attributes_and_directories_show(void **state)
+static void remote_chmod_and_directory_rename_invalidate_the_cache(void **state)
 {
 	(void)state;
 	struct cluster *c = cluster_up(3, "consistency=serial");
-	assert_int_equal(mkdir(at(c, 0, "d"), 0755), 0);
-	assert_int_equal(file_write(at(c, 0, "d/f"), "in d"), 0);
-	warm(c, 2, "d/f", "in d");
-	assert_int_equal(chmod(at(c, 0, "d/f"), 0600), 0);
+	assert_int_equal(mkdir(at(c, N1, "d"), 0755), 0);
+	assert_int_equal(file_write(at(c, N1, "d/f"), "in d"), 0);
+	warm_cache(c, N3, "d/f", "in d");
+	assert_int_equal(chmod(at(c, N1, "d/f"), 0600), 0);
 	cluster_settle(c);
-	assert_int_equal(mode_of(at(c, 2, "d/f")), 0600);
-	assert_true(file_is(at(c, 2, "d/f"), "in d"));
+	assert_int_equal(mode_of(at(c, N3, "d/f")), 0600);
+	assert_true(file_is(at(c, N3, "d/f"), "in d"));
 	/* The directory is renamed. A new directory takes its name, with another file in it. */
-	assert_int_equal(rename(at(c, 0, "d"), at(c, 0, "e")), 0);
-	expect_shown(c, 2, "d/f", NULL);
-	expect_shown(c, 2, "e/f", "in d");
-	assert_int_equal(mkdir(at(c, 0, "d"), 0755), 0);
-	assert_int_equal(file_write(at(c, 0, "d/f"), "another"), 0);
-	expect_shown(c, 2, "d/f", "another");
-	warm(c, 2, "e/f", "in d");
-	assert_int_equal(file_write(at(c, 0, "e/f"), "changed there"), 0);
-	expect_shown(c, 2, "e/f", "changed there");
+	assert_int_equal(rename(at(c, N1, "d"), at(c, N1, "e")), 0);
+	assert_shown(c, N3, "d/f", NULL);
+	assert_shown(c, N3, "e/f", "in d");
+	assert_int_equal(mkdir(at(c, N1, "d"), 0755), 0);
+	assert_int_equal(file_write(at(c, N1, "d/f"), "another"), 0);
+	assert_shown(c, N3, "d/f", "another");
+	warm_cache(c, N3, "e/f", "in d");
+	assert_int_equal(file_write(at(c, N1, "e/f"), "changed there"), 0);
+	assert_shown(c, N3, "e/f", "changed there");
 }
 
 /* --- changes on this mount --- */
 
-static void a_local_change_shows_at_once(void **state)
+static void a_local_change_is_visible_immediately(void **state)
 {
 	(void)state;
 	struct cluster *c = cluster_up(1, "consistency=serial");
-	const char *f = at(c, 0, "f");
+	const char *f = at(c, N1, "f");
 	char text[32], known[64];
 	struct stat st;
 	snprintf(known, sizeof(known), "0");
 	assert_int_equal(file_write(f, known), 0);
 	for (int i = 1; i <= rounds(100); i++) {
-		warm(c, 0, "f", known);
+		warm_cache(c, N1, "f", known);
 		snprintf(text, sizeof(text), "%d", i);
 		assert_int_equal(file_write(f, text), 0);
 		assert_int_equal(stat(f, &st), 0);
 		assert_int_equal(st.st_size, strlen(text));
 		assert_true(file_is(f, text));
-		warm(c, 0, "f", text);
+		warm_cache(c, N1, "f", text);
 		assert_int_equal(file_append(f, "+"), 0);
 		snprintf(known, sizeof(known), "%s+", text);
 		assert_true(file_is(f, known));
@@ -331,12 +335,12 @@ static void a_local_change_shows_at_once(void **state)
 		assert_int_equal(stat(f, &st), 0);
 		assert_int_equal(st.st_mode & 0777, i % 2 ? 0640 : 0604);
 	}
-	warm(c, 0, "f", known);
-	assert_int_equal(rename(f, at(c, 0, "g")), 0);
+	warm_cache(c, N1, "f", known);
+	assert_int_equal(rename(f, at(c, N1, "g")), 0);
 	assert_int_equal(try_open(f, O_RDONLY), -ENOENT);
-	assert_true(file_is(at(c, 0, "g"), known));
-	assert_int_equal(unlink(at(c, 0, "g")), 0);
-	assert_int_equal(stat(at(c, 0, "g"), &st), -1);
+	assert_true(file_is(at(c, N1, "g"), known));
+	assert_int_equal(unlink(at(c, N1, "g")), 0);
+	assert_int_equal(stat(at(c, N1, "g"), &st), -1);
 }
 
 /* --- handles --- */
@@ -352,9 +356,9 @@ static void assert_reads(int fd, const char *text)
 	assert_int_equal(st.st_size, strlen(text));
 }
 
-static int open_warm(struct cluster *c, int node, const char *name, const char *text)
+static int open_cached(struct cluster *c, int node, const char *name, const char *text)
 {
-	warm(c, node, name, text);
+	warm_cache(c, node, name, text);
 	int fd = open(at(c, node, name), O_RDONLY | O_CLOEXEC);
 	assert_true(fd >= 0);
 	assert_reads(fd, text);
@@ -368,27 +372,27 @@ static nlink_t links_of(int fd)
 	return st.st_nlink;
 }
 
-static void a_handle_goes_on_reading_what_it_opened(void **state)
+static void a_descriptor_keeps_its_version_after_a_remote_rewrite(void **state)
 {
 	(void)state;
 	struct cluster *c = cluster_up(3, "consistency=serial");
-	assert_int_equal(file_write(at(c, 0, "f"), "the first"), 0);
-	int first = open_warm(c, 2, "f", "the first");
-	assert_int_equal(file_write(at(c, 0, "f"), "2nd"), 0);
-	expect_shown(c, 2, "f", "2nd");
+	assert_int_equal(file_write(at(c, N1, "f"), "the first"), 0);
+	int first = open_cached(c, N3, "f", "the first");
+	assert_int_equal(file_write(at(c, N1, "f"), "2nd"), 0);
+	assert_shown(c, N3, "f", "2nd");
 	assert_reads(first, "the first");
 	/* A write on this mount shows at once through descriptors of the same version, and through
 	 * no other descriptor. */
-	int second = open_warm(c, 2, "f", "2nd");
-	assert_int_equal(file_write(at(c, 2, "f"), "the third version"), 0);
-	assert_true(file_is(at(c, 2, "f"), "the third version"));
+	int second = open_cached(c, N3, "f", "2nd");
+	assert_int_equal(file_write(at(c, N3, "f"), "the third version"), 0);
+	assert_true(file_is(at(c, N3, "f"), "the third version"));
 	assert_reads(first, "the first");
 	assert_reads(second, "the third version");
-	assert_int_equal(truncate(at(c, 2, "f"), 3), 0);
-	assert_true(file_is(at(c, 2, "f"), "the"));
-	int third = open_warm(c, 2, "f", "the");
-	assert_int_equal(unlink(at(c, 0, "f")), 0);
-	expect_shown(c, 2, "f", NULL);
+	assert_int_equal(truncate(at(c, N3, "f"), 3), 0);
+	assert_true(file_is(at(c, N3, "f"), "the"));
+	int third = open_cached(c, N3, "f", "the");
+	assert_int_equal(unlink(at(c, N1, "f")), 0);
+	assert_shown(c, N3, "f", NULL);
 	assert_reads(third, "the");
 	assert_int_equal(links_of(third), 0);
 	close(first);
@@ -400,11 +404,11 @@ static void an_open_file_that_is_replaced_elsewhere_loses_its_link(void **state)
 {
 	(void)state;
 	struct cluster *c = cluster_up(2, "consistency=serial");
-	assert_int_equal(file_write(at(c, 0, "f"), "replaced"), 0);
-	int fd = open_warm(c, 1, "f", "replaced");
-	assert_int_equal(file_write(at(c, 0, "g"), "new"), 0);
-	assert_int_equal(rename(at(c, 0, "g"), at(c, 0, "f")), 0);
-	expect_shown(c, 1, "f", "new");
+	assert_int_equal(file_write(at(c, N1, "f"), "replaced"), 0);
+	int fd = open_cached(c, N2, "f", "replaced");
+	assert_int_equal(file_write(at(c, N1, "g"), "new"), 0);
+	assert_int_equal(rename(at(c, N1, "g"), at(c, N1, "f")), 0);
+	assert_shown(c, N2, "f", "new");
 	assert_int_equal(links_of(fd), 0);
 	assert_reads(fd, "replaced");
 	close(fd);
@@ -416,16 +420,16 @@ static void an_open_file_that_is_renamed_elsewhere_replaces_a_cached_name(void *
 {
 	(void)state;
 	struct cluster *c = cluster_up(2, "consistency=serial");
-	assert_int_equal(file_write(at(c, 0, "f"), "replaced"), 0);
-	assert_int_equal(file_write(at(c, 0, "g"), "new"), 0);
-	assert_int_equal(chmod(at(c, 0, "g"), 0600), 0);
+	assert_int_equal(file_write(at(c, N1, "f"), "replaced"), 0);
+	assert_int_equal(file_write(at(c, N1, "g"), "new"), 0);
+	assert_int_equal(chmod(at(c, N1, "g"), 0600), 0);
 	cluster_settle(c);
-	int fd = open_warm(c, 1, "g", "new");
-	warm(c, 1, "f", "replaced");
-	assert_int_equal(rename(at(c, 0, "g"), at(c, 0, "f")), 0);
+	int fd = open_cached(c, N2, "g", "new");
+	warm_cache(c, N2, "f", "replaced");
+	assert_int_equal(rename(at(c, N1, "g"), at(c, N1, "f")), 0);
 	/* Without a notification, the kernel would keep the name for 10 s. */
 	cluster_settle(c);
-	assert_int_equal(mode_of(at(c, 1, "f")), 0600);
+	assert_int_equal(mode_of(at(c, N2, "f")), 0600);
 	close(fd);
 }
 
@@ -434,21 +438,21 @@ static void attributes_of_an_open_file_change_in_place(void **state)
 	(void)state;
 	struct cluster *c = cluster_up(2, "consistency=serial");
 	struct stat st, by_path;
-	assert_int_equal(file_write(at(c, 0, "f"), "content"), 0);
-	int fd = open_warm(c, 1, "f", "content");
+	assert_int_equal(file_write(at(c, N1, "f"), "content"), 0);
+	int fd = open_cached(c, N2, "f", "content");
 	assert_int_equal(fchmod(fd, 0600), 0);
 	assert_int_equal(fstat(fd, &st), 0);
 	assert_int_equal(st.st_mode & 0777, 0600);
 	assert_reads(fd, "content");
-	assert_int_equal(chmod(at(c, 0, "f"), 0644), 0);
-	assert_int_equal(chmod(at(c, 0, "f"), 0600), 0);
+	assert_int_equal(chmod(at(c, N1, "f"), 0644), 0);
+	assert_int_equal(chmod(at(c, N1, "f"), 0600), 0);
 	cluster_settle(c);
-	assert_int_equal(mode_of(at(c, 1, "f")), 0600);
-	assert_int_equal(rename(at(c, 1, "f"), at(c, 1, "g")), 0);
-	assert_true(file_is(at(c, 1, "g"), "content"));
+	assert_int_equal(mode_of(at(c, N2, "f")), 0600);
+	assert_int_equal(rename(at(c, N2, "f"), at(c, N2, "g")), 0);
+	assert_true(file_is(at(c, N2, "g"), "content"));
 	assert_reads(fd, "content");
 	assert_int_equal(fstat(fd, &st), 0);
-	assert_int_equal(stat(at(c, 1, "g"), &by_path), 0);
+	assert_int_equal(stat(at(c, N2, "g"), &by_path), 0);
 	assert_int_equal(st.st_ino, by_path.st_ino);
 	close(fd);
 }
@@ -457,29 +461,29 @@ static void a_file_can_be_mapped_shared_for_reading(void **state)
 {
 	(void)state;
 	struct cluster *c = cluster_up(2, "consistency=serial");
-	assert_int_equal(file_write(at(c, 0, "f"), "mapped"), 0);
-	int fd = open_warm(c, 1, "f", "mapped");
+	assert_int_equal(file_write(at(c, N1, "f"), "mapped"), 0);
+	int fd = open_cached(c, N2, "f", "mapped");
 	char *map = mmap(NULL, 4096, PROT_READ, MAP_SHARED, fd, 0);
 	assert_ptr_not_equal(map, MAP_FAILED);
 	close(fd);
 	assert_string_equal(map, "mapped");
-	assert_int_equal(file_write(at(c, 0, "f"), "changed"), 0);
-	expect_shown(c, 1, "f", "changed");
+	assert_int_equal(file_write(at(c, N1, "f"), "changed"), 0);
+	assert_shown(c, N2, "f", "changed");
 	assert_string_equal(map, "mapped");
 	munmap(map, 4096);
 }
 
 /* The kernel retries an open(2) after ESTALE only once. */
-static void writers_get_past_readers(void **state)
+static void a_cached_file_can_be_rewritten_while_a_reader_has_it_open(void **state)
 {
 	(void)state;
 	struct cluster *c = cluster_up(1, "consistency=serial");
-	const char *f = at(c, 0, "f");
+	const char *f = at(c, N1, "f");
 	char text[32];
 	assert_int_equal(file_write(f, "0"), 0);
 	for (int i = 1; i <= rounds(50); i++) {
 		snprintf(text, sizeof(text), "%d", i - 1);
-		int fd = open_warm(c, 0, "f", text);
+		int fd = open_cached(c, N1, "f", text);
 		snprintf(text, sizeof(text), "%d", i);
 		assert_int_equal(file_write(f, text), 0);
 		assert_true(file_is(f, text));
@@ -489,8 +493,8 @@ static void writers_get_past_readers(void **state)
 
 static bool has_forgotten(void *cluster)
 {
-	struct asked a = look(cluster, 1);
-	return of(&a, "forget") > 0;
+	struct asked a = read_counters(cluster, 1);
+	return count_of(&a, "forget") > 0;
 }
 
 /* Starts two nodes. The kernel of the second has cached d/large and d/small. */
@@ -499,8 +503,8 @@ static struct cluster *cluster_with_cached_files(void)
 	linux_require(LINUX_PRUNE);
 	struct cluster *c = cluster_up(2, NULL);
 	make_files(c);
-	assert_int_equal(access(at(c, 1, "d/large"), F_OK), 0);
-	stat_it(c, 1);
+	assert_int_equal(access(at(c, N2, "d/large"), F_OK), 0);
+	stat_repeatedly(c, 1);
 	assert_false(has_forgotten(c));
 	return c;
 }
@@ -510,19 +514,19 @@ static void many_remote_changes_cost_no_second_lookups(void **state)
 	(void)state;
 	struct cluster *c = cluster_with_cached_files();
 	/* The first changed file stays in the kernel, and with it the directory. */
-	assert_int_equal(file_write(at(c, 0, "d/large"), "changed"), 0);
-	assert_int_equal(file_write(at(c, 0, "d/small"), "changed"), 0);
+	assert_int_equal(file_write(at(c, N1, "d/large"), "changed"), 0);
+	assert_int_equal(file_write(at(c, N1, "d/small"), "changed"), 0);
 	cluster_settle(c);
 	/* The kernel sends FORGET when it likes. */
 	assert_true(wait_until(has_forgotten, c, CLUSTER_WAIT_MS));
-	struct asked a = asked_by(c, 1, stat_it);
-	assert_int_equal(of(&a, "lookup"), ROUNDS);
+	struct asked a = requests_caused_by(c, N2, stat_repeatedly);
+	assert_int_equal(count_of(&a, "lookup"), ROUNDS);
 	assert_int_equal(a.barriers, ROUNDS);
-	assert_true(file_is(at(c, 1, "d/small"), "changed"));
+	assert_true(file_is(at(c, N2, "d/small"), "changed"));
 }
 
 /* Nobody looks these names up again, so the kernel would keep their inodes. */
-static void forgets_after(const char *command)
+static void assert_kernel_forgets_inodes_after(const char *command)
 {
 	struct cluster *c = cluster_with_cached_files();
 	script_says(c, command, "");
@@ -532,50 +536,45 @@ static void forgets_after(const char *command)
 static void files_deleted_elsewhere_are_forgotten(void **state)
 {
 	(void)state;
-	forgets_after("cd $m1/d; rm large small");
+	assert_kernel_forgets_inodes_after("cd $m1/d; rm large small");
 }
 
 static void names_renamed_elsewhere_are_forgotten(void **state)
 {
 	(void)state;
-	forgets_after("cd $m1/d; mv large large.1; mv small small.1");
+	assert_kernel_forgets_inodes_after("cd $m1/d; mv large large.1; mv small small.1");
 }
 
 #define TEST(body) cmocka_unit_test_teardown(body, cluster_teardown)
 
-static void a_sticky_bit_protects_a_new_file_before_the_kernel_has_heard_of_it(void **state)
+static void sticky_bit_applies_before_the_kernel_is_notified(void **state)
 {
 	(void)state;
 	struct cluster *c = cluster_up_without_notifications(2, "allow_other,publish_idle=0");
-	script_says(c,
-		    "as() { setpriv --reuid 4711 --regid 4711 --clear-groups \"$@\"; }\n"
-		    "cd $m1; chmod 777 .; exec 3> open 4> closed; as unlink open\n"
-		    "stat . > /dev/null; chmod 1777 $m2; as unlink closed 2>&1 || :\n"
-		    "as sh -c 'exec > own; unlink own'; ls",
-		    "unlink: cannot unlink 'closed': Operation not permitted\nclosed\n");
+	SCRIPT_OF_THIS_TEST(c);
 }
 
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		TEST(a_serial_read_needs_no_request_but_open),
-		TEST(a_linearizable_open_stat_or_opendir_is_one_request_with_one_round),
+		TEST(stat_and_opendir_cost_one_request_and_one_read_barrier),
 		TEST(an_open_of_a_file_that_shrank_has_the_new_size),
 		TEST(a_remote_change_shows_within_100_ms),
-		TEST(remote_attributes_and_directories_show),
-		TEST(a_local_change_shows_at_once),
-		TEST(a_handle_goes_on_reading_what_it_opened),
+		TEST(remote_chmod_and_directory_rename_invalidate_the_cache),
+		TEST(a_local_change_is_visible_immediately),
+		TEST(a_descriptor_keeps_its_version_after_a_remote_rewrite),
 		TEST(an_open_file_that_is_replaced_elsewhere_loses_its_link),
 		TEST(an_open_file_that_is_renamed_elsewhere_replaces_a_cached_name),
 		TEST(attributes_of_an_open_file_change_in_place),
 		TEST(a_file_can_be_mapped_shared_for_reading),
-		TEST(writers_get_past_readers),
+		TEST(a_cached_file_can_be_rewritten_while_a_reader_has_it_open),
 		TEST(many_remote_changes_cost_no_second_lookups),
 		TEST(files_deleted_elsewhere_are_forgotten),
 		TEST(names_renamed_elsewhere_are_forgotten),
-		cmocka_unit_test_teardown(
-			a_sticky_bit_protects_a_new_file_before_the_kernel_has_heard_of_it,
-			cluster_teardown),
+		cmocka_unit_test_teardown(sticky_bit_applies_before_the_kernel_is_notified,
+					  cluster_teardown),
 	};
+	script_use("tests/cluster/fs/cache.sh");
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

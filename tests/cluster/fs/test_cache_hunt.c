@@ -80,7 +80,7 @@ static size_t length_of(long version)
 	return (size_t)LINE * (1 + (size_t)(version * 601) % LINES_MAX);
 }
 
-static void blame(struct actor *a, const char *what, long value, long other)
+static void record_failure(struct actor *a, const char *what, long value, long other)
 {
 	if (!atomic_flag_test_and_set(&a->h->told))
 		snprintf(a->h->why, sizeof(a->h->why), "n%d, %s: %s: %ld, %ld", a->node + 1,
@@ -88,7 +88,7 @@ static void blame(struct actor *a, const char *what, long value, long other)
 	a->h->failed = true;
 }
 
-static bool goes_on(const struct hunt *h)
+static bool should_continue(const struct hunt *h)
 {
 	/* A slow machine gets more time to do enough reads. */
 	bool enough = h->reads > 100 && h->mapped > 0;
@@ -146,7 +146,8 @@ static int put_in_place(struct actor *a, int flags, size_t size)
 		return -errno;
 	int error = write_whole(fd, a->text, size);
 	if (!error && a->h->linearizable && !holds(a->name, a->text, size))
-		blame(a, "does not show what is being written", a->h->begun[a->file], (long)size);
+		record_failure(a, "does not show what is being written", a->h->begun[a->file],
+			       (long)size);
 	if (close(fd) != 0 && !error)
 		error = -errno;
 	return error;
@@ -181,10 +182,10 @@ static void name_it(struct actor *a, int node)
 static void write_on(struct actor *a)
 {
 	struct hunt *h = a->h;
-	while (goes_on(h)) {
+	while (should_continue(h)) {
 		/* Steady writes would keep all leases away. So each write waits for one. */
 		if (h->leased && !leased_reads_await(h->c, a->file)) {
-			blame(a, "is not read under a lease", h->done[a->file], 0);
+			record_failure(a, "is not read under a lease", h->done[a->file], 0);
 			break;
 		}
 		/* Pick the writing node: any node except the one that only reads this file. */
@@ -196,15 +197,15 @@ static void write_on(struct actor *a)
 		size_t size = compose(a->text, version);
 		int error = put(a, size);
 		if (error) {
-			blame(a, "cannot be written", version, error);
+			record_failure(a, "cannot be written", version, error);
 			break;
 		}
 		if (!holds(a->name, a->text, size))
-			blame(a, "does not show what was written", version, (long)size);
+			record_failure(a, "does not show what was written", version, (long)size);
 		raise_to(&h->shown[node][a->name_of], version);
 		raise_to(&h->done[a->file], version);
 		if (version % 2 == 0 && chmod(a->name, version % 4 ? 0600 : 0644) != 0)
-			blame(a, "cannot be changed", version, -errno);
+			record_failure(a, "cannot be changed", version, -errno);
 		nanosleep(&pause, NULL);
 	}
 	h->writers--;
@@ -236,12 +237,12 @@ static long version_of(struct actor *a, const char *text, size_t size, const cha
 	line[LINE] = '\0';
 	long version = size >= LINE ? strtol(line, &end, 10) : 0;
 	if (version < 1 || size != length_of(version)) {
-		blame(a, how, version, (long)size);
+		record_failure(a, how, version, (long)size);
 		return -1;
 	}
 	for (size_t at = LINE; at < size; at += LINE) {
 		if (memcmp(text + at, line, LINE) != 0) {
-			blame(a, "a mix", version, (long)at);
+			record_failure(a, "a mix", version, (long)at);
 			return -1;
 		}
 	}
@@ -253,9 +254,9 @@ static void accept(struct actor *a, long version, long floor, const char *how)
 	if (version < 0)
 		return;
 	if (version < floor)
-		blame(a, how, version, floor);
+		record_failure(a, how, version, floor);
 	else if (version > a->h->begun[a->file])
-		blame(a, "from the future", version, a->h->begun[a->file]);
+		record_failure(a, "from the future", version, a->h->begun[a->file]);
 	raise_to(&a->h->shown[a->node][a->name_of], version);
 	a->h->reads++;
 }
@@ -301,13 +302,14 @@ static void judge_half(struct actor *a, size_t size, const char *how)
 	while (at < size && (!a->text[at] || is_written(a->text, at)))
 		at++;
 	if (at < size)
-		blame(a, how, a->text[at], (long)at);
-	while (good < size && goes_on(a->h)) {
+		record_failure(a, how, a->text[at], (long)at);
+	while (good < size && should_continue(a->h)) {
 		ssize_t got = file_read(a->name, a->text, sizeof(a->text));
 		size = got < 0 ? 0 : (size_t)got;
 		good = written_up_to(a->text, size);
 		if (good < size && now_seconds() > until)
-			blame(a, "zeros that nobody wrote, and that stay", (long)good, (long)size);
+			record_failure(a, "zeros that nobody wrote, and that stay", (long)good,
+				       (long)size);
 	}
 	a->h->halves++;
 }
@@ -316,7 +318,7 @@ static void judge_half(struct actor *a, size_t size, const char *how)
 static long judge(struct actor *a, const struct look *l, ssize_t size, const char *how)
 {
 	if (size < 0) {
-		blame(a, "cannot be read", (long)size, 0);
+		record_failure(a, "cannot be read", (long)size, 0);
 		return -1;
 	}
 	if (!undisturbed(a, l)) {
@@ -332,7 +334,7 @@ static int open_it(struct actor *a)
 {
 	int fd = open(a->name, O_RDONLY | O_CLOEXEC);
 	if (fd < 0)
-		blame(a, "cannot be opened", errno, 0);
+		record_failure(a, "cannot be opened", errno, 0);
 	return fd;
 }
 
@@ -340,7 +342,7 @@ static off_t size_by_handle(struct actor *a, int fd)
 {
 	struct stat st = {0};
 	if (fstat(fd, &st) != 0)
-		blame(a, "has no attributes, by handle", errno, 0);
+		record_failure(a, "has no attributes, by handle", errno, 0);
 	return st.st_size;
 }
 
@@ -353,7 +355,7 @@ static void read_by_path(struct actor *a)
 	ssize_t size = read_all(fd, a->text, rand_r(&a->seed) % 2 ? BYTES_MAX : 1000);
 	off_t said = size_by_handle(a, fd);
 	if (judge(a, &l, size, "read by path") > 0 && undisturbed(a, &l) && said != size)
-		blame(a, "not as long as it says", (long)size, (long)said);
+		record_failure(a, "not as long as it says", (long)size, (long)said);
 	close(fd);
 }
 
@@ -367,7 +369,7 @@ static void read_by_size(struct actor *a)
 	off_t said = size_by_handle(a, fd);
 	ssize_t size = read(fd, a->text, said < (off_t)BYTES_MAX ? (size_t)said : BYTES_MAX);
 	if (judge(a, &l, size, "read by size") > 0 && size != said)
-		blame(a, "not as long as it said", (long)size, (long)said);
+		record_failure(a, "not as long as it said", (long)size, (long)said);
 	close(fd);
 }
 
@@ -386,14 +388,15 @@ static void stat_by_path(struct actor *a)
 	struct stat st;
 	struct look l = look(a);
 	if (stat(a->name, &st) != 0) {
-		blame(a, "has no attributes", errno, 0);
+		record_failure(a, "has no attributes", errno, 0);
 		return;
 	}
 	long version = version_of_size(a, st.st_size, l.floor > 1 ? l.floor : 1);
 	if (!undisturbed(a, &l))
 		return;
 	if (!version)
-		blame(a, "a size of no version from the floor on", (long)st.st_size, l.floor);
+		record_failure(a, "a size of no version from the floor on", (long)st.st_size,
+			       l.floor);
 	else
 		accept(a, version, l.floor, "old, by size");
 }
@@ -410,7 +413,7 @@ static void read_afresh(struct actor *a)
 		const struct timespec pause = {.tv_nsec = rand_r(&a->seed) % 4000000};
 		long version = judge(a, &l, pread(fd, a->text, BYTES_MAX, 0), "read again");
 		if (first && version > 0 && version != first && undisturbed(a, &l))
-			blame(a, "another version, by the same handle", version, first);
+			record_failure(a, "another version, by the same handle", version, first);
 		first = version > 0 ? version : 0;
 		nanosleep(&pause, NULL);
 	}
@@ -428,7 +431,7 @@ static void map_it(struct actor *a)
 				rand_r(&a->seed) % 2 ? MAP_SHARED : MAP_PRIVATE, fd, 0)
 			 : MAP_FAILED;
 	if (map == MAP_FAILED && size)
-		blame(a, "cannot be mapped", errno, 0);
+		record_failure(a, "cannot be mapped", errno, 0);
 	if (map != MAP_FAILED) {
 		bool whole = copy_mapped(map, size, a->text);
 		if (undisturbed(a, &l)) {
@@ -443,7 +446,7 @@ static void map_it(struct actor *a)
 static void read_on(struct actor *a)
 {
 	/* A writer may still wait for a leased read. */
-	while (goes_on(a->h) ||
+	while (should_continue(a->h) ||
 	       (a->h->writers > 0 && now_seconds() < a->h->until + 2 * CLUSTER_WAIT_MS / 1e3)) {
 		const struct timespec pause = {.tv_nsec = rand_r(&a->seed) % 1000000};
 		/* Mostly pick the file whose reads are always checked on this node. */
@@ -519,7 +522,7 @@ static pid_t start(struct hunt *h, int i, unsigned seed, void (*work)(struct act
 	_exit(0);
 }
 
-static void hunt(struct cluster *c)
+static void assert_concurrent_reads_are_consistent(struct cluster *c)
 {
 	pid_t actors[FILES + NODES * READERS];
 	unsigned seed = (unsigned)time(NULL);
@@ -549,22 +552,27 @@ static void hunt(struct cluster *c)
 	munmap(h, sizeof(*h));
 }
 
-static void linearizable_mounts_show_nothing_torn_and_nothing_old(void **state)
+/* Three nodes rewrite and read the same files. Each read must return one complete version, no older
+ * than the last finished write. */
+static void linearizable_reads_are_never_torn_or_stale(void **state)
 {
 	(void)state;
-	hunt(cluster_up(NODES, "timeout=30s"));
+	assert_concurrent_reads_are_consistent(cluster_up(NODES, "timeout=30s"));
 }
 
-static void leased_mounts_show_nothing_torn_and_nothing_old(void **state)
+/* Three nodes rewrite and read the same files. Read leases must hide no finished write. */
+static void leased_reads_are_never_torn_or_stale(void **state)
 {
 	(void)state;
-	hunt(cluster_up(NODES, "timeout=30s,consistency=leased"));
+	assert_concurrent_reads_are_consistent(cluster_up(NODES, "timeout=30s,consistency=leased"));
 }
 
-static void serial_mounts_show_nothing_torn_and_never_go_back(void **state)
+/* Three nodes rewrite and read the same files. A read may lag, but must return one complete
+ * version, no older than the last that its mount returned. */
+static void serial_reads_are_never_torn_and_are_monotonic(void **state)
 {
 	(void)state;
-	hunt(cluster_up(NODES, "timeout=30s,consistency=serial"));
+	assert_concurrent_reads_are_consistent(cluster_up(NODES, "timeout=30s,consistency=serial"));
 }
 
 #define TEST(body) cmocka_unit_test_teardown(body, cluster_teardown)
@@ -572,9 +580,9 @@ static void serial_mounts_show_nothing_torn_and_never_go_back(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		TEST(linearizable_mounts_show_nothing_torn_and_nothing_old),
-		TEST(leased_mounts_show_nothing_torn_and_nothing_old),
-		TEST(serial_mounts_show_nothing_torn_and_never_go_back),
+		TEST(linearizable_reads_are_never_torn_or_stale),
+		TEST(leased_reads_are_never_torn_or_stale),
+		TEST(serial_reads_are_never_torn_and_are_monotonic),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

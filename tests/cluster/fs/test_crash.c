@@ -1,4 +1,4 @@
-/* test_crash.c: with keep_mount=, a crash is a stop. Writers go on without an error, no append
+/* test_crash.c: with keep_mount=, a crash is a stop. Writers continue without an error, no append
  * doubles, and no old save overwrites a newer one. */
 #include "fs/keep/internal.h"
 #include "tests/lib/mirrors.h"
@@ -10,6 +10,8 @@
 #include <stdlib.h>
 #include <sys/mman.h>
 #include <unistd.h>
+
+enum { VICTIM, OTHER }; /* the nodes of on_victim() and on_other() */
 
 #define OPTIONS "keep_mount=60s,timeout=60s,publish_idle=0,election=200ms,heartbeat=20ms"
 #define DROPPED " is dropped, because "
@@ -28,7 +30,7 @@ static const char *text_of(size_t size)
 	return text;
 }
 
-static void expect_content(const char *name, const char *text)
+static void assert_content(const char *name, const char *text)
 {
 	size_t size;
 	char *found = file_load(name, &size);
@@ -40,15 +42,15 @@ static void expect_content(const char *name, const char *text)
 }
 
 /* The path of a revision shows what the store has, whatever the mount has buffered or cached. */
-static void expect_published(const char *name, const char *text)
+static void assert_published(const char *name, const char *text)
 {
 	uint64_t revision = node_number(victim.cluster, victim.node, "revision");
 
-	expect_content(on_victim(name), text);
-	expect_content(on_victim(path("%s@%d", name, (int)revision)), text);
+	assert_content(on_victim(name), text);
+	assert_content(on_victim(path("%s@%d", name, (int)revision)), text);
 }
 
-static void expect_no_loss(void)
+static void assert_no_loss(void)
 {
 	assert_int_equal(victim_logged(DROPPED), 0);
 	assert_int_equal(victim_logged("mounting again"), 0);
@@ -87,28 +89,30 @@ static void unpublished_changes_outlive_two_crashes_in_a_row(void **state)
 	assert_int_equal(ftruncate(edit, 5) || write_text(edit, "ab"), 0);
 	assert_int_equal(fchmod(made, 0640) || fchown(made, 12, 34) || futimens(made, times), 0);
 	assert_int_equal(fchmod(old, 0600) || fstat(made, &before), 0);
-	uint64_t revision = node_number(victim.cluster, 0, "revision");
+	uint64_t revision = node_number(victim.cluster, VICTIM, "revision");
 	victim_crash();
 	victim_crash();
-	assert_int_equal(node_number(victim.cluster, 0, "revision"), revision);
-	expect_content(on_victim("new"), large);
+	assert_int_equal(node_number(victim.cluster, VICTIM, "revision"), revision);
+	assert_content(on_victim("new"), large);
 	assert_int_equal(write_text(old, "b") || write_text(log, "3") || write_text(edit, "c"), 0);
 	victim_crash();
 	assert_int_equal(close(old) || close(edit) || close(log) || close(made), 0);
-	expect_published("old", "ab");
-	expect_published("edit", "abc34");
-	expect_published("log", "123");
-	expect_published("new", large);
+	assert_published("old", "ab");
+	assert_published("edit", "abc34");
+	assert_published("log", "123");
+	assert_published("new", large);
 	assert_int_equal(stat(on_victim("new"), &after), 0);
 	assert_int_equal(after.st_ino, before.st_ino);
 	assert_true(after.st_mode == (S_IFREG | 0640) && after.st_uid == 12 && after.st_gid == 34);
 	assert_int_equal(after.st_mtime, 2000);
 	assert_int_equal(stat(on_victim("old"), &after), 0);
 	assert_int_equal(after.st_mode, S_IFREG | 0600);
-	expect_no_loss();
+	assert_no_loss();
 }
 
-static void a_write_without_a_reply_counts_once(void **state)
+/* The daemon is killed just after it receives a WRITE, or just before it replies. Each case runs
+ * with a small and a large write, and with one and two crashes. */
+static void a_write_interrupted_by_a_crash_is_applied_once(void **state)
 {
 	const char *points[] = {AT_RECEIVED(FUSE_WRITE), AT_REPLYING(FUSE_WRITE)};
 	const char *texts[] = {"small", text_of(LARGE)}, *all = "";
@@ -139,8 +143,8 @@ static void a_write_without_a_reply_counts_once(void **state)
 		all = path("%s%s", all, padding);
 	}
 	assert_int_equal(close(log), 0);
-	expect_published("log", all);
-	expect_no_loss();
+	assert_published("log", all);
+	assert_no_loss();
 }
 
 /* The kernel counts a page as clean once the daemon has answered its WRITE. */
@@ -159,11 +163,11 @@ static void mapped_pages_outlive_a_crash(void **state)
 	victim_crash();
 	map[9000] = text[9000] = '3';
 	assert_int_equal(munmap(map, strlen(text)) || close(fd), 0);
-	expect_published("f", text);
-	expect_no_loss();
+	assert_published("f", text);
+	assert_no_loss();
 }
 
-static void deleted_files_keep_their_bytes(void **state)
+static void unlinked_open_files_keep_their_content_after_a_crash(void **state)
 {
 	const char *names[] = {"old", "new"};
 	char text[8] = "";
@@ -184,12 +188,13 @@ static void deleted_files_keep_their_bytes(void **state)
 		assert_int_equal(close(fd), 0);
 		assert_int_equal(try_open(on_victim(names[i]), O_RDONLY), -ENOENT);
 	}
-	expect_no_loss();
+	assert_no_loss();
 }
 
 /* --- Commands in flight --- */
 
-static void a_writeback_in_flight_takes_effect_once(void **state)
+/* Tries each of three crash points with a small and a large append. */
+static void fsync_interrupted_by_a_crash_makes_exactly_one_revision(void **state)
 {
 	const char *points[] = {AT_LOGGING, AT_SYNCING, AT_REPLYING(FUSE_FSYNC)};
 	const char *texts[] = {"small", text_of(2000000)};
@@ -201,20 +206,21 @@ static void a_writeback_in_flight_takes_effect_once(void **state)
 		int log = must_open(on_victim(name), O_WRONLY | O_CREAT | O_APPEND);
 		/* The first writeback creates the file. */
 		for (int round = 0; round < 2; round++) {
-			uint64_t revision = node_number(victim.cluster, 0, "revision");
+			uint64_t revision = node_number(victim.cluster, VICTIM, "revision");
 			assert_int_equal(write_text(log, text), 0);
 			assert_int_equal(crash_at(points[i % 3],
 						  (struct blocked_call){CALL_FSYNC, .fd = log}),
 					 0);
-			assert_int_equal(node_number(victim.cluster, 0, "revision"), revision + 1);
+			assert_int_equal(node_number(victim.cluster, VICTIM, "revision"),
+					 revision + 1);
 		}
 		assert_int_equal(write_text(log, "end") || close(log), 0);
-		expect_published(name, path("%s%send", text, text));
+		assert_published(name, path("%s%send", text, text));
 	}
-	expect_no_loss();
+	assert_no_loss();
 }
 
-static void bytes_behind_a_writeback_in_flight_follow_it(void **state)
+static void append_during_a_writeback_keeps_its_order_after_a_crash(void **state)
 {
 	const char *points[] = {AT_LOGGING, AT_SYNCING};
 
@@ -232,9 +238,9 @@ static void bytes_behind_a_writeback_in_flight_follow_it(void **state)
 		assert_int_equal(write_text(other, "3"), 0);
 		victim_crash();
 		assert_int_equal(blocked_end(call) || write_text(other, "4") || close(other), 0);
-		expect_published(points[i], "1234");
+		assert_published(points[i], "1234");
 	}
-	expect_no_loss();
+	assert_no_loss();
 }
 
 static int change_file(int way)
@@ -255,8 +261,10 @@ static int change_file(int way)
 	}
 }
 
-/* The next daemon must not take the call for another machine's change. */
-static void a_call_in_flight_leaves_an_open_file_one_inode(void **state)
+/* The daemon crashes in chmod, chown, truncate, link or rename (way % 5). The next daemon must not
+ * take the call for another machine's change. A descriptor from before the crash would then miss
+ * later writes. */
+static void descriptors_share_one_inode_after_a_crash_in_a_metadata_call(void **state)
 {
 	char text[8];
 
@@ -320,7 +328,9 @@ static int program_step(int step)
 	}
 }
 
-static void no_call_fails_that_lacks_only_its_reply(void **state)
+/* Step i of program_step() sends the request opcodes[i]. Together, the steps save "abcd" as app,
+ * link it, and cut old to "ne". */
+static void no_call_fails_if_the_daemon_crashes_just_before_its_reply(void **state)
 {
 	const int opcodes[] = {FUSE_CREATE,  FUSE_WRITE,  FUSE_SETATTR, FUSE_FALLOCATE,
 			       FUSE_SETATTR, FUSE_RENAME, FUSE_WRITE,   FUSE_LINK,
@@ -337,8 +347,8 @@ static void no_call_fails_that_lacks_only_its_reply(void **state)
 		if (error)
 			fail_msg("step %d: %s", i, strerror(-error));
 	}
-	expect_published("app", "abcd");
-	expect_published("old", "ne");
+	assert_published("app", "abcd");
+	assert_published("old", "ne");
 	assert_int_equal(stat(on_victim("link"), &st), 0);
 	assert_true(st.st_mode == (S_IFREG | 0600) && st.st_nlink == 2);
 	/* This daemon dies before the cluster has released the name. */
@@ -347,7 +357,7 @@ static void no_call_fails_that_lacks_only_its_reply(void **state)
 				  (struct blocked_call){CALL_FUNCTION, .function = remove_scratch}),
 			 0);
 	assert_int_equal(close(fd) || file_put(on_victim("scratch"), O_EXCL, "", 0), 0);
-	expect_no_loss();
+	assert_no_loss();
 }
 
 static struct logger {
@@ -370,14 +380,14 @@ static void *logger_run(void *fd)
 	return NULL;
 }
 
-static bool logger_moves(void *ctx)
+static bool logger_has_progressed(void *ctx)
 {
 	(void)ctx;
 	return logger.error || logger.lines > logger.seen + 40;
 }
 
 /* These kills come at any moment, also while a journal is being written. */
-static void a_logger_loses_and_doubles_no_line(void **state)
+static void repeated_crashes_neither_lose_nor_duplicate_appended_lines(void **state)
 {
 	size_t size;
 
@@ -387,7 +397,7 @@ static void a_logger_loses_and_doubles_no_line(void **state)
 	assert_int_equal(pthread_create(&logger.thread, NULL, logger_run, &fd), 0);
 	for (int i = 0; i < rounds(20) && !logger.error; i++) {
 		logger.seen = logger.lines;
-		assert_true(wait_until(logger_moves, NULL, CLUSTER_WAIT_MS));
+		assert_true(wait_until(logger_has_progressed, NULL, CLUSTER_WAIT_MS));
 		victim_crash();
 	}
 	logger.ends = true;
@@ -397,9 +407,9 @@ static void a_logger_loses_and_doubles_no_line(void **state)
 	assert_int_equal(size, logger.lines * 8);
 	for (int i = 0; i < logger.lines; i++)
 		assert_int_equal(strtol(log + i * 8, NULL, 10), i);
-	expect_published("log", log);
+	assert_published("log", log);
 	free(log);
-	expect_no_loss();
+	assert_no_loss();
 }
 
 /* --- Held saves and other machines --- */
@@ -415,7 +425,9 @@ static int begin_held_save(const char *name, const char *text)
 	return fd;
 }
 
-static void the_rest_of_a_held_save_follows_it(void **state)
+/* In a held save, the cluster has stored the first part but does not show it before the last close.
+ * Tries an existing file and a new one. */
+static void a_held_save_can_be_continued_after_a_crash(void **state)
 {
 	const char *names[] = {"old", "new"};
 
@@ -426,16 +438,18 @@ static void the_rest_of_a_held_save_follows_it(void **state)
 		int fd = begin_held_save(names[i], "a");
 		assert_int_equal(write_text(fd, "b"), 0);
 		victim_crash();
-		expect_content(on_victim(names[i]), "ab");
+		assert_content(on_victim(names[i]), "ab");
 		assert_int_equal(write_text(fd, "c"), 0);
 		/* The cluster gets the next part, and the daemon does not learn that. */
 		assert_int_equal(
 			crash_at(AT_SYNCING, (struct blocked_call){CALL_CLOSE, .fd = dup(fd)}), 0);
 		assert_int_equal(write_text(fd, "d") || close(fd), 0);
-		expect_published(names[i], "abcd");
+		assert_published(names[i], "abcd");
 	}
-	expect_no_loss();
+	assert_no_loss();
 }
+
+enum { BY_FTRUNCATE, BY_TRUNCATE, BY_FCHMOD, BY_FCHOWN, BY_FUTIMENS };
 
 static int changed_fd;
 
@@ -445,15 +459,15 @@ static int restore_attribute(int way)
 	const struct timespec times[2] = {{.tv_sec = 1000}, {.tv_sec = 1000}};
 
 	switch (way) {
-	case 0:
+	case BY_FTRUNCATE:
 		return errno_of(ftruncate(changed_fd, 1));
-	case 1:
+	case BY_TRUNCATE:
 		return errno_of(truncate(path("/proc/self/fd/%d", changed_fd), 1));
-	case 2:
+	case BY_FCHMOD:
 		return errno_of(fchmod(changed_fd, 0640));
-	case 3:
+	case BY_FCHOWN:
 		return errno_of(fchown(changed_fd, 12, 34));
-	case 4:
+	case BY_FUTIMENS:
 		return errno_of(futimens(changed_fd, times));
 	default:
 		return errno_of(futimens(changed_fd, NULL));
@@ -487,8 +501,10 @@ static int crash_behind_close(const char *point, int way)
 	return blocked_end(closing) | blocked_end(call);
 }
 
-/* The cluster publishes the held save after the crash, so it looks like the effect of the call. */
-static void a_held_save_does_not_pass_for_a_change_of_attributes(void **state)
+/* Each way sets the size, mode, owner or mtime back to the value in the held save. The cluster
+ * publishes the held save after the crash, so it looks like the effect of the call. The next daemon
+ * must still apply the call. */
+static void setattr_in_flight_at_a_crash_is_applied_after_a_held_save(void **state)
 {
 	const struct timespec times[2] = {{.tv_sec = 2000}, {.tv_sec = 2000}};
 	struct stat st;
@@ -498,8 +514,8 @@ static void a_held_save_does_not_pass_for_a_change_of_attributes(void **state)
 	for (int way = 0; way < 6; way++) {
 		const char *name = path("%d", way);
 		int fd = changed_fd = begin_held_save(name, "a");
-		assert_int_equal(restore_attribute(2) || restore_attribute(3), 0);
-		assert_int_equal(restore_attribute(4), 0);
+		assert_int_equal(restore_attribute(BY_FCHMOD) || restore_attribute(BY_FCHOWN), 0);
+		assert_int_equal(restore_attribute(BY_FUTIMENS), 0);
 		/* In the last way, nothing is pending behind the held save. */
 		if (way < 5) {
 			assert_int_equal(close(dup(fd)), 0);
@@ -516,10 +532,10 @@ static void a_held_save_does_not_pass_for_a_change_of_attributes(void **state)
 		if (!done[way])
 			fail_msg("way %d: the call has had no effect", way);
 	}
-	expect_no_loss();
+	assert_no_loss();
 }
 
-static void a_closed_file_is_published_without_its_release(void **state)
+static void a_closed_file_is_published_despite_a_crash_in_release(void **state)
 {
 	(void)state;
 	victim_up(1, OPTIONS);
@@ -527,16 +543,18 @@ static void a_closed_file_is_published_without_its_release(void **state)
 	assert_int_equal(
 		crash_at(AT_RECEIVED(FUSE_RELEASE), (struct blocked_call){CALL_CLOSE, .fd = fd}),
 		0);
-	expect_published("f", "whole");
-	expect_no_loss();
+	assert_published("f", "whole");
+	assert_no_loss();
 }
 
-static bool says_mine(void *name)
+static bool contains_mine(void *name)
 {
 	return file_is(name, "mine");
 }
 
-static void no_old_save_overwrites_a_later_one_of_another_machine(void **state)
+/* The victim dies with four saves that the cluster already has. The other node then rewrites three
+ * of the files and deletes the fourth. The restarted victim must send none of them again. */
+static void crash_recovery_does_not_overwrite_a_later_remote_save(void **state)
 {
 	const char *names[] = {"held", "held-new", "committed", "removed"};
 	int fds[4];
@@ -556,10 +574,10 @@ static void no_old_save_overwrites_a_later_one_of_another_machine(void **state)
 	breakpoint_set(AT_APPLYING);
 	struct blocked_call *call = blocked_begin((struct blocked_call){CALL_FSYNC, .fd = fds[2]});
 	breakpoint_await(AT_LOGGING);
-	assert_true(wait_until(says_mine, (void *)on_other(names[2]), CLUSTER_WAIT_MS));
+	assert_true(wait_until(contains_mine, (void *)on_other(names[2]), CLUSTER_WAIT_MS));
 	victim_kill();
 	for (int i = 0; i < 4; i++) {
-		assert_true(wait_until(says_mine, (void *)on_other(names[i]), CLUSTER_WAIT_MS));
+		assert_true(wait_until(contains_mine, (void *)on_other(names[i]), CLUSTER_WAIT_MS));
 		assert_int_equal(file_write(on_other(names[i]), "the later save"), 0);
 	}
 	assert_int_equal(unlink(on_other("removed")), 0);
@@ -567,16 +585,16 @@ static void no_old_save_overwrites_a_later_one_of_another_machine(void **state)
 	assert_int_equal(blocked_end(call), 0);
 	assert_int_equal(close(fds[0]) || close(fds[1]) || close(fds[2]) || close(fds[3]), 0);
 	for (int i = 0; i < 3; i++) {
-		expect_content(on_victim(names[i]), "the later save");
-		expect_content(on_other(names[i]), "the later save");
+		assert_content(on_victim(names[i]), "the later save");
+		assert_content(on_other(names[i]), "the later save");
 	}
 	assert_int_equal(try_open(on_victim("removed"), O_RDONLY), -ENOENT);
-	expect_no_loss();
+	assert_no_loss();
 }
 
 /* The save that is closed last wins, as after a stop. Its rest is written before the crash, after
  * it, or after a second one. The other machine saves while no daemon runs, or afterwards. */
-static void a_save_that_goes_on_is_not_mixed_with_that_of_another_machine(void **state)
+static void a_save_resumed_after_a_crash_is_not_mixed_with_a_remote_save(void **state)
 {
 	const char *names[] = {"before", "before-new", "after", "after-new",
 			       "make",   "twice",      "late"};
@@ -593,7 +611,7 @@ static void a_save_that_goes_on_is_not_mixed_with_that_of_another_machine(void *
 	assert_int_equal(fcntl(fds[4], F_SETFL, O_APPEND), 0);
 	victim_kill();
 	for (int i = 0; i < 7; i++)
-		assert_true(wait_until(says_mine, (void *)on_other(names[i]), CLUSTER_WAIT_MS));
+		assert_true(wait_until(contains_mine, (void *)on_other(names[i]), CLUSTER_WAIT_MS));
 	for (int i = 0; i < 6; i++)
 		assert_int_equal(file_write(on_other(names[i]), "the other save"), 0);
 	victim_start();
@@ -604,13 +622,14 @@ static void a_save_that_goes_on_is_not_mixed_with_that_of_another_machine(void *
 		if (i >= 2)
 			assert_int_equal(write_text(fds[i], " too"), 0);
 		assert_int_equal(close(fds[i]), 0);
-		expect_content(on_other(names[i]), "mine too");
-		expect_published(names[i], "mine too");
+		assert_content(on_other(names[i]), "mine too");
+		assert_published(names[i], "mine too");
 	}
-	expect_no_loss();
+	assert_no_loss();
 }
 
-/* fsync(2) ends the save, so a later write changes only its own bytes. */
+/* fsync(2) ends the save, so a later write changes only its own bytes. The "!" lands at offset 4 of
+ * the other node's "theirs". */
 static void a_save_that_is_synced_after_a_crash_is_not_sent_again(void **state)
 {
 	const char *names[] = {"nothing-pending", "rest-pending"};
@@ -625,9 +644,9 @@ static void a_save_that_is_synced_after_a_crash_is_not_sent_again(void **state)
 	for (int i = 0; i < 2; i++) {
 		assert_int_equal(fsync(fds[i]) || file_write(on_other(names[i]), "theirs"), 0);
 		assert_int_equal(write_text(fds[i], "!") || close(fds[i]), 0);
-		expect_content(on_other(names[i]), "thei!s");
+		assert_content(on_other(names[i]), "thei!s");
 	}
-	expect_no_loss();
+	assert_no_loss();
 }
 
 static bool ends_with_2(void *name)
@@ -650,7 +669,8 @@ static struct blocked_call *die_with_committed_append(int log)
 	return call;
 }
 
-static void no_append_doubles_among_those_of_other_machines(void **state)
+/* The victim appends digits, and the other node appends letters. */
+static void crash_recovery_does_not_repeat_a_committed_append(void **state)
 {
 	(void)state;
 	victim_up(3, OPTIONS);
@@ -663,26 +683,26 @@ static void no_append_doubles_among_those_of_other_machines(void **state)
 	assert_int_equal(file_append(on_other("log"), "b"), 0);
 	victim_start();
 	assert_int_equal(blocked_end(call) || write_text(log, "3") || fsync(log), 0);
-	expect_content(on_other("log"), "1a2b3");
-	expect_no_loss();
+	assert_content(on_other("log"), "1a2b3");
+	assert_no_loss();
 
-	/* After a compaction, the outcome is unknown. That is a loss, but the writer goes on. */
+	/* After a compaction, the outcome is unknown. That is a loss, but the writer continues. */
 	assert_int_equal(write_text(log, "2"), 0);
 	call = die_with_committed_append(log);
 	assert_int_equal(file_append(on_other("log"), "c"), 0);
-	victim_ctl(1, path("compact %d", (int)node_number(victim.cluster, 1, "revision")));
+	victim_ctl(OTHER, path("compact %d", (int)node_number(victim.cluster, OTHER, "revision")));
 	victim_start();
 	assert_int_equal(blocked_end(call), -EIO);
 	assert_int_equal(victim_logged(DROPPED), 1);
 	assert_int_equal(write_text(log, "4"), 0);
 	assert_int_equal(errno_of(close(log)), -EIO);
-	expect_content(on_other("log"), "1a2b32c4");
+	assert_content(on_other("log"), "1a2b32c4");
 }
 
 static void compact_on_other(void)
 {
 	assert_int_equal(file_write(on_other("newest"), "x"), 0);
-	victim_ctl(1, path("compact %d", (int)node_number(victim.cluster, 1, "revision")));
+	victim_ctl(OTHER, path("compact %d", (int)node_number(victim.cluster, OTHER, "revision")));
 }
 
 static bool other_has_half(void *ctx)
@@ -692,7 +712,7 @@ static bool other_has_half(void *ctx)
 }
 
 /* The cluster publishes the first part, which the next daemon can't recognize any more. */
-static void half_a_new_file_with_an_unknown_outcome_is_marked(void **state)
+static void a_partly_recovered_new_file_fails_close_and_rename(void **state)
 {
 	(void)state;
 	victim_up(3, OPTIONS);
@@ -706,31 +726,31 @@ static void half_a_new_file_with_an_unknown_outcome_is_marked(void **state)
 	victim_start();
 	assert_int_equal(errno_of(close(fd)), -EIO);
 	assert_int_equal(errno_of(rename(on_victim("half"), on_victim("app"))), -EIO);
-	expect_content(on_other("half"), "one");
+	assert_content(on_other("half"), "one");
 }
 
 /* The rest of the save can't be sent with its first part, which compaction has removed. */
-static void a_save_whose_first_part_is_gone_fails_and_mixes_nothing(void **state)
+static void a_resumed_save_fails_if_its_first_part_was_compacted(void **state)
 {
 	(void)state;
 	victim_up(3, OPTIONS);
 	int fd = begin_held_save("f", "mine");
 	victim_kill();
-	assert_true(wait_until(says_mine, (void *)on_other("f"), CLUSTER_WAIT_MS));
+	assert_true(wait_until(contains_mine, (void *)on_other("f"), CLUSTER_WAIT_MS));
 	victim_start();
 	assert_int_equal(file_write(on_other("f"), "the other save"), 0);
 	compact_on_other();
 	cluster_settle(victim.cluster);
-	assert_true(node_number(victim.cluster, 0, "compact_revision") > 0);
+	assert_true(node_number(victim.cluster, VICTIM, "compact_revision") > 0);
 	victim_restart("");
 	assert_int_equal(write_text(fd, " too"), 0);
 	assert_int_equal(errno_of(close(fd)), -EIO);
-	expect_content(on_other("f"), "the other save");
-	expect_content(on_victim("f"), "the other save");
+	assert_content(on_other("f"), "the other save");
+	assert_content(on_victim("f"), "the other save");
 	assert_int_equal(victim_logged(DROPPED), 1);
 }
 
-static void a_logger_outlives_the_version_that_it_has_opened(void **state)
+static void appends_survive_a_crash_after_the_open_version_is_compacted(void **state)
 {
 	(void)state;
 	victim_up(3, OPTIONS);
@@ -739,17 +759,17 @@ static void a_logger_outlives_the_version_that_it_has_opened(void **state)
 	assert_int_equal(truncate(on_other("log"), 0), 0);
 	compact_on_other();
 	cluster_settle(victim.cluster);
-	assert_true(node_number(victim.cluster, 0, "compact_revision") > 0);
+	assert_true(node_number(victim.cluster, VICTIM, "compact_revision") > 0);
 	assert_int_equal(write_text(log, "1"), 0);
 	victim_restart("");
 	victim_crash();
 	assert_int_equal(write_text(log, "2"), 0);
 	assert_int_equal(close(log), 0);
-	expect_content(on_other("log"), "12");
-	expect_no_loss();
+	assert_content(on_other("log"), "12");
+	assert_no_loss();
 }
 
-static void a_file_that_has_lost_its_name_keeps_its_bytes(void **state)
+static void a_new_file_replaced_remotely_stays_readable_after_a_crash(void **state)
 {
 	char text[8] = "";
 
@@ -765,7 +785,7 @@ static void a_file_that_has_lost_its_name_keeps_its_bytes(void **state)
 	close(fd);
 }
 
-static void expect_reserved_names_to_last(void)
+static void assert_reserved_names_to_last(void)
 {
 	const char *points[] = {AT_RECEIVED(FUSE_CREATE), AT_LOGGING, AT_SYNCING,
 				AT_REPLYING(FUSE_CREATE)};
@@ -783,16 +803,18 @@ static void expect_reserved_names_to_last(void)
 		assert_int_equal(try_open(on_other(points[i]), O_RDONLY), -ENOENT);
 		assert_int_equal(file_put(on_other(points[i]), O_EXCL, "", 0), -EEXIST);
 		assert_int_equal(write_text(fds[i], "b") || close(fds[i]), 0);
-		expect_content(on_other(points[i]), "ab");
+		assert_content(on_other(points[i]), "ab");
 	}
-	expect_no_loss();
+	assert_no_loss();
 }
 
+/* The daemon crashes at four points of an open with O_EXCL. The open must succeed, and the other
+ * node must get EEXIST for that name. */
 static void reserved_names_outlive_a_crash(void **state)
 {
 	(void)state;
 	victim_up(2, OPTIONS);
-	expect_reserved_names_to_last();
+	assert_reserved_names_to_last();
 }
 
 /* --- What a crash can still cost --- */
@@ -817,7 +839,7 @@ static void damage_journal(const char *text)
 }
 
 /* `torn` has replaced "old" in the file of that name, and has lost its bytes. */
-static void expect_loss_by_crash(int torn)
+static void assert_loss_by_crash(int torn)
 {
 	char byte;
 
@@ -825,14 +847,14 @@ static void expect_loss_by_crash(int torn)
 	assert_int_equal(posix_fadvise(torn, 0, 0, POSIX_FADV_DONTNEED), 0);
 	assert_int_equal(errno_of(pread(torn, &byte, 1, 5)), -EIO);
 	assert_int_equal(errno_of(close(torn)), -EIO);
-	expect_published("torn", "old");
+	assert_published("torn", "old");
 	assert_int_equal(errno_of(rename(on_victim("torn"), on_victim("app"))), -EIO);
 	assert_int_equal(victim_logged(DROPPED "it can't be recovered"), 1);
 	assert_int_equal(victim_logged("of 0 bytes"), 0);
 	assert_int_equal(victim_logged("mounting again"), 0);
 }
 
-static void a_damaged_journal_costs_one_file(void **state)
+static void a_damaged_journal_loses_only_its_own_file(void **state)
 {
 	(void)state;
 	victim_up(1, OPTIONS);
@@ -845,8 +867,8 @@ static void a_damaged_journal_costs_one_file(void **state)
 	victim_start();
 	victim_crash();
 	assert_int_equal(write_text(whole, "b") || close(whole), 0);
-	expect_published("whole", "ab");
-	expect_loss_by_crash(torn);
+	assert_published("whole", "ab");
+	assert_loss_by_crash(torn);
 }
 
 static void a_crash_of_the_previous_release_loses_nothing(void **state)
@@ -859,12 +881,12 @@ static void a_crash_of_the_previous_release_loses_nothing(void **state)
 	assert_int_equal(write_text(torn, "the new text") || write_text(log, "1") || fsync(log), 0);
 	victim_crash();
 	assert_int_equal(write_text(torn, " goes on") || close(torn), 0);
-	expect_published("torn", "the new text goes on");
+	assert_published("torn", "the new text goes on");
 	/* The keeper is still the old one. */
 	assert_int_equal(write_text(log, "2"), 0);
 	victim_crash();
 	assert_int_equal(write_text(log, "3") || close(log), 0);
-	expect_published("log", "123");
+	assert_published("log", "123");
 }
 
 static void bytes_from_a_stop_of_the_previous_release_outlast_a_crash(void **state)
@@ -876,17 +898,19 @@ static void bytes_from_a_stop_of_the_previous_release_outlast_a_crash(void **sta
 	victim_restart("");
 	victim_crash();
 	assert_int_equal(write_text(fd, "b") || close(fd), 0);
-	expect_published("f", "ab");
-	expect_no_loss();
+	assert_published("f", "ab");
+	assert_no_loss();
 }
 
+/* Only the victim is upgraded. After it crashes in an open with O_EXCL, the older node must get
+ * EEXIST for that name. */
 static void a_member_of_the_previous_release_knows_the_reserved_names(void **state)
 {
 	(void)state;
 	victim_up_previous(2, OPTIONS);
 	assert_int_equal(mkdir(on_victim("d"), 0755), 0);
 	victim_restart("");
-	expect_reserved_names_to_last();
+	assert_reserved_names_to_last();
 }
 
 /* --- Inodes that the kernel has forgotten --- */
@@ -933,6 +957,8 @@ static bool held_dir_has_left(void *ctx)
 	       held.st_ino != named.st_ino;
 }
 
+/* The victim has the directory d open, and the other node exchanges it with e. A save of "f"
+ * through that descriptor must land in e/f. */
 static void an_open_in_a_moved_directory_outlives_the_dentry_of_its_file(void **state)
 {
 	(void)state;
@@ -942,10 +968,11 @@ static void an_open_in_a_moved_directory_outlives_the_dentry_of_its_file(void **
 	assert_true(wait_until(held_dir_has_left, NULL, CLUSTER_WAIT_MS));
 	assert_int_equal(blocked_end(blocked_begin(saving)), 0);
 	assert_int_equal(close(held_dir), 0);
-	expect_content(on_other("e/f"), "saved");
+	assert_content(on_other("e/f"), "saved");
 }
 
-/* The first LOOKUP finds a new version, so the kernel drops its dentry and sends another. */
+/* The victim saves "f" through a descriptor of d, which is exchanged with e in mid-call. The first
+ * LOOKUP finds a new version, so the kernel drops its dentry and sends another. */
 static void a_directory_may_move_between_the_two_lookups_of_an_open(void **state)
 {
 	(void)state;
@@ -958,7 +985,7 @@ static void a_directory_may_move_between_the_two_lookups_of_an_open(void **state
 	breakpoint_clear(AT_REPLYING(FUSE_LOOKUP));
 	assert_int_equal(blocked_end(call), 0);
 	assert_int_equal(close(held_dir), 0);
-	expect_content(on_other("e/f"), "saved");
+	assert_content(on_other("e/f"), "saved");
 }
 
 /* --- Memory and waits --- */
@@ -979,7 +1006,9 @@ static bool keeper_is_below(void *limit)
 	return keeper_bytes() < *(int64_t *)limit;
 }
 
-static void the_keepers_memory_returns(void **state)
+/* The keeper holds a journal of each unpublished file. The four ways close a file of 4 MiB: after
+ * six rewrites, after a crash, after an unlink, and after both of the last two. */
+static void keeper_memory_is_freed_when_files_are_closed(void **state)
 {
 	const char *text = text_of(4 << 20);
 
@@ -1018,7 +1047,7 @@ static void refused_writes_do_not_fill_the_keepers_memory(void **state)
 	/* The table of records grows too, until it is compacted. */
 	assert_in_range(keeper_bytes() - before, 0, 3 << 20);
 	victim_crash();
-	expect_content(on_victim("f"), "a");
+	assert_content(on_victim("f"), "a");
 	assert_int_equal(errno_of(close(fd)), -EFBIG);
 }
 
@@ -1039,7 +1068,8 @@ static int save_numbered(int number)
 	return errno_of(close(fd)) | error;
 }
 
-static void the_slots_of_many_waiting_calls_return(void **state)
+/* Each blocked call occupies a slot in the keeper's memory. A stalled disk blocks 64 saves. */
+static void keeper_memory_is_freed_when_blocked_calls_finish(void **state)
 {
 	struct blocked_call *calls[64];
 
@@ -1065,7 +1095,7 @@ static void the_slots_of_many_waiting_calls_return(void **state)
 	assert_int_equal(close(held_dir), 0);
 }
 
-static void expect_kept_mount(int dir)
+static void assert_kept_mount(int dir)
 {
 	char text[8] = "";
 	int fd = openat(dir, "conf", O_RDONLY | O_CLOEXEC);
@@ -1073,10 +1103,12 @@ static void expect_kept_mount(int dir)
 	assert_int_equal(read(fd, text, sizeof(text) - 1), 1);
 	assert_string_equal(text, "x");
 	assert_int_equal(close(fd) || close(dir), 0);
-	expect_no_loss();
+	assert_no_loss();
 }
 
-static void a_mirror_does_not_wait_for_revisions_of_other_paths(void **state)
+/* The newest revision is outside the mirrored directory. The restarted mirror must not wait for it,
+ * because the only member is down. */
+static void a_partial_mirror_resumes_its_mount_without_a_member(void **state)
 {
 	(void)state;
 	struct cluster *c = mirrors_cluster(1, NULL);
@@ -1092,7 +1124,7 @@ static void a_mirror_does_not_wait_for_revisions_of_other_paths(void **state)
 	node_kill(c, 0);
 	double began = now_seconds();
 	victim_start();
-	expect_kept_mount(dir);
+	assert_kept_mount(dir);
 	assert_true(now_seconds() - began < CLUSTER_WAIT_MS / 1000);
 }
 
@@ -1102,7 +1134,7 @@ static bool conf_is_readable(void *ctx)
 	return file_is(on_victim("conf"), "x");
 }
 
-/* The node has shown a revision that it can't know to be committed, so it may mount anew. */
+/* The node has shown a revision that it can't know to be committed, so it may mount again. */
 static void a_degraded_member_serves_again_without_a_majority(void **state)
 {
 	(void)state;
@@ -1112,7 +1144,7 @@ static void a_degraded_member_serves_again_without_a_majority(void **state)
 	victim_restart("");
 	assert_int_equal(file_write(on_victim("other"), "y"), 0);
 	victim_kill();
-	node_kill(victim.cluster, 1);
+	node_kill(victim.cluster, OTHER);
 	snprintf(victim.cluster->nodes[0].options, sizeof(victim.cluster->nodes[0].options),
 		 "keep_mount=1s,timeout=1s");
 	int decisions = victim_logged("the mount on ");
@@ -1139,37 +1171,37 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		TEST(unpublished_changes_outlive_two_crashes_in_a_row),
-		TEST(a_write_without_a_reply_counts_once),
+		TEST(a_write_interrupted_by_a_crash_is_applied_once),
 		TEST(mapped_pages_outlive_a_crash),
 		TEST(two_kept_mounts_create_the_same_name),
-		TEST(deleted_files_keep_their_bytes),
-		TEST(a_writeback_in_flight_takes_effect_once),
-		TEST(a_call_in_flight_leaves_an_open_file_one_inode),
-		TEST(bytes_behind_a_writeback_in_flight_follow_it),
-		TEST(no_call_fails_that_lacks_only_its_reply),
-		TEST(a_logger_loses_and_doubles_no_line),
-		TEST(the_rest_of_a_held_save_follows_it),
-		TEST(a_held_save_does_not_pass_for_a_change_of_attributes),
-		TEST(a_closed_file_is_published_without_its_release),
-		TEST(no_old_save_overwrites_a_later_one_of_another_machine),
-		TEST(a_save_that_goes_on_is_not_mixed_with_that_of_another_machine),
+		TEST(unlinked_open_files_keep_their_content_after_a_crash),
+		TEST(fsync_interrupted_by_a_crash_makes_exactly_one_revision),
+		TEST(descriptors_share_one_inode_after_a_crash_in_a_metadata_call),
+		TEST(append_during_a_writeback_keeps_its_order_after_a_crash),
+		TEST(no_call_fails_if_the_daemon_crashes_just_before_its_reply),
+		TEST(repeated_crashes_neither_lose_nor_duplicate_appended_lines),
+		TEST(a_held_save_can_be_continued_after_a_crash),
+		TEST(setattr_in_flight_at_a_crash_is_applied_after_a_held_save),
+		TEST(a_closed_file_is_published_despite_a_crash_in_release),
+		TEST(crash_recovery_does_not_overwrite_a_later_remote_save),
+		TEST(a_save_resumed_after_a_crash_is_not_mixed_with_a_remote_save),
 		TEST(a_save_that_is_synced_after_a_crash_is_not_sent_again),
-		TEST(no_append_doubles_among_those_of_other_machines),
-		TEST(half_a_new_file_with_an_unknown_outcome_is_marked),
-		TEST(a_save_whose_first_part_is_gone_fails_and_mixes_nothing),
-		TEST(a_logger_outlives_the_version_that_it_has_opened),
-		TEST(a_file_that_has_lost_its_name_keeps_its_bytes),
+		TEST(crash_recovery_does_not_repeat_a_committed_append),
+		TEST(a_partly_recovered_new_file_fails_close_and_rename),
+		TEST(a_resumed_save_fails_if_its_first_part_was_compacted),
+		TEST(appends_survive_a_crash_after_the_open_version_is_compacted),
+		TEST(a_new_file_replaced_remotely_stays_readable_after_a_crash),
 		TEST(reserved_names_outlive_a_crash),
-		TEST(a_damaged_journal_costs_one_file),
+		TEST(a_damaged_journal_loses_only_its_own_file),
 		TEST(a_crash_of_the_previous_release_loses_nothing),
 		TEST(bytes_from_a_stop_of_the_previous_release_outlast_a_crash),
 		TEST(a_member_of_the_previous_release_knows_the_reserved_names),
 		TEST(an_open_in_a_moved_directory_outlives_the_dentry_of_its_file),
 		TEST(a_directory_may_move_between_the_two_lookups_of_an_open),
-		TEST(the_keepers_memory_returns),
+		TEST(keeper_memory_is_freed_when_files_are_closed),
 		TEST(refused_writes_do_not_fill_the_keepers_memory),
-		TEST(the_slots_of_many_waiting_calls_return),
-		TEST(a_mirror_does_not_wait_for_revisions_of_other_paths),
+		TEST(keeper_memory_is_freed_when_blocked_calls_finish),
+		TEST(a_partial_mirror_resumes_its_mount_without_a_member),
 		TEST(a_degraded_member_serves_again_without_a_majority),
 	};
 

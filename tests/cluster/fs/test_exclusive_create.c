@@ -16,6 +16,8 @@
 #include <time.h>
 #include <unistd.h>
 
+enum { N1, N2 }; /* node indexes */
+
 #define EXCLUSIVE (O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC)
 /* Pausing or killing a node can delay the others by an election. */
 #define OPTIONS "timeout=30,publish_idle=0"
@@ -35,7 +37,7 @@ static uint64_t commits(const struct cluster *c, int node)
 
 /* The tree has 160 files of 2 commits each, 20 links of 3, and 21 directories of 4. The remaining
  * commits are for the cluster's own work, such as allocating inode numbers. */
-static void assert_commits(struct cluster *c, int node, const char *copy)
+static void assert_copy_is_within_commit_limit(struct cluster *c, int node, const char *copy)
 {
 	uint64_t before = commits(c, node);
 	script_says(c, path("m=$m%d; %s", node + 1, copy), "");
@@ -49,25 +51,17 @@ static void copying_a_tree_takes_two_commits_a_file(void **state)
 	struct cluster *c = *state = cluster_up(3, OPTIONS);
 	int follower = (cluster_leader(c) + 1) % 3;
 
-	script_says(c,
-		    "for d in $(seq 20); do mkdir -p src/$d; ln -s 1 src/$d/link\n"
-		    "for f in $(seq 8); do echo $d $f >src/$d/$f; done; done\n"
-		    "chmod 640 src/1/1; chmod 755 src/1/2; tar cf src.tar src",
-		    "");
-	assert_commits(c, follower, "cp -a src $m/copy");
-	assert_commits(c, follower, "tar xf src.tar -C $m");
-	script_says(c,
-		    "list() { (cd $1; find . -type f -printf '%p %m %Ts\\n' | sort); }\n"
-		    "for to in $m1/copy $m2/src; do diff -r src $to\n"
-		    "[ \"$(list src)\" = \"$(list $to)\" ]; done",
-		    "");
+	script_says(c, "make_source_tree", "");
+	assert_copy_is_within_commit_limit(c, follower, "cp -a src $m/copy");
+	assert_copy_is_within_commit_limit(c, follower, "tar xf src.tar -C $m");
+	script_says(c, "assert_copy_of_source $m1/copy; assert_copy_of_source $m2/src", "");
 }
 
 /* --- single files --- */
 
 /* Makes the directory `dir`, and fills it with files as cp -a does. Then it creates the file "lock"
  * there with O_EXCL, and returns its descriptor. */
-static int open_in_new_directory(struct cluster *c, int node, const char *dir)
+static int create_lock_file_in_new_directory(struct cluster *c, int node, const char *dir)
 {
 	const char *at = path("%s/%s", c->nodes[node].mount, dir);
 
@@ -86,29 +80,29 @@ static void assert_saves(struct cluster *c, int fd, int reader, const char *name
 	assert_true(file_is(path("%s/%s", c->nodes[reader].mount, name), "holder"));
 }
 
-static void an_open_name_is_taken_for_all_kinds_of_files(void **state)
+static void o_excl_reserves_the_name_against_remote_create_mkdir_and_symlink(void **state)
 {
 	struct cluster *c = *state = cluster_shared(3, OPTIONS);
-	int fd = open_in_new_directory(c, 0, "d");
-	const char *there = path("%s/d/lock", c->nodes[1].mount);
+	int fd = create_lock_file_in_new_directory(c, N1, "d");
+	const char *there = path("%s/d/lock", c->nodes[N2].mount);
 
 	assert_int_equal(try_open(there, EXCLUSIVE), -EEXIST);
 	assert_true(mkdir(there, 0755) == -1 && errno == EEXIST);
 	assert_true(symlink("target", there) == -1 && errno == EEXIST);
 	assert_int_equal(file_put(path("%s.free", there), EXCLUSIVE, "x", 1), 0);
-	assert_saves(c, fd, 1, "d/lock");
+	assert_saves(c, fd, N2, "d/lock");
 }
 
-static void an_open_name_stays_taken_when_its_directory_moves(void **state)
+static void o_excl_reservation_follows_a_renamed_directory(void **state)
 {
 	struct cluster *c = *state = cluster_shared(3, OPTIONS);
-	int fd = open_in_new_directory(c, 0, "old");
+	int fd = create_lock_file_in_new_directory(c, N1, "old");
 
 	assert_int_equal(
-		rename(path("%s/old", c->nodes[0].mount), path("%s/new", c->nodes[0].mount)), 0);
-	assert_int_equal(file_put(path("%s/new/lock", c->nodes[1].mount), EXCLUSIVE, "", 0),
+		rename(path("%s/old", c->nodes[N1].mount), path("%s/new", c->nodes[N1].mount)), 0);
+	assert_int_equal(file_put(path("%s/new/lock", c->nodes[N2].mount), EXCLUSIVE, "", 0),
 			 -EEXIST);
-	assert_saves(c, fd, 1, "new/lock");
+	assert_saves(c, fd, N2, "new/lock");
 }
 
 /* The close(2) of an empty file does not wait for the commit, so it could not report a lost name.
@@ -120,7 +114,7 @@ static void an_empty_lock_file_keeps_its_name_through_a_pause(void **state)
 
 	for (int round = 0; round < 16; round++) {
 		bool closes_first = round % 2;
-		int fd = open_in_new_directory(c, winner, path("d%d", round));
+		int fd = create_lock_file_in_new_directory(c, winner, path("d%d", round));
 		if (closes_first)
 			assert_int_equal(close(fd), 0);
 		node_stop(c, winner);
@@ -193,7 +187,7 @@ static void assert_one_winner_each(const struct racer *first, const struct racer
 }
 
 /* One node makes the directory, and creates the first files alone. The fault hits that node. */
-static void race_in_directory(struct cluster *c, int number, enum fault fault)
+static void assert_race_has_one_winner_per_name(struct cluster *c, int number, enum fault fault)
 {
 	static struct racer first, second;
 	int maker = number % 3, other = (maker + 1) % 3;
@@ -221,7 +215,7 @@ static void race_in_directory(struct cluster *c, int number, enum fault fault)
 	assert_one_winner_each(&first, &second, fault);
 }
 
-static void of_two_machines_one_wins_each_name(void **state)
+static void racing_o_excl_creates_have_exactly_one_winner(void **state)
 {
 	static const enum fault faults[] = {FAULT_NONE, FAULT_PAUSE, FAULT_KILL, FAULT_NONE,
 					    FAULT_NONE};
@@ -230,20 +224,21 @@ static void of_two_machines_one_wins_each_name(void **state)
 	int races = given ? (int)strtol(given, NULL, 10) : rounds(4 * NAMES), number = 0;
 
 	for (; number < 3 || number * NAMES < races; number++)
-		race_in_directory(c, number, faults[number % 5]);
+		assert_race_has_one_winner_per_name(c, number, faults[number % 5]);
 	note("%d races, each with one winner", number * NAMES);
 }
 
 int main(void)
 {
-#define STORY(f) cmocka_unit_test_teardown(f, cluster_leave)
+#define TEST(f) cmocka_unit_test_teardown(f, cluster_leave)
 	const struct CMUnitTest tests[] = {
-		STORY(an_open_name_is_taken_for_all_kinds_of_files),
-		STORY(an_open_name_stays_taken_when_its_directory_moves),
+		TEST(o_excl_reserves_the_name_against_remote_create_mkdir_and_symlink),
+		TEST(o_excl_reservation_follows_a_renamed_directory),
 		/* Each of these tests starts its own cluster. */
-		STORY(copying_a_tree_takes_two_commits_a_file),
-		STORY(an_empty_lock_file_keeps_its_name_through_a_pause),
-		STORY(of_two_machines_one_wins_each_name),
+		TEST(copying_a_tree_takes_two_commits_a_file),
+		TEST(an_empty_lock_file_keeps_its_name_through_a_pause),
+		TEST(racing_o_excl_creates_have_exactly_one_winner),
 	};
+	script_use("tests/cluster/fs/exclusive_create.sh");
 	return cmocka_run_group_tests(tests, NULL, cluster_teardown);
 }

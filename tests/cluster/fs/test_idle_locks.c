@@ -75,7 +75,7 @@ static long remaining_s(int node, const char *lease)
 	return seconds;
 }
 
-static void held_locks_write_nothing(void **state)
+static void idle_locks_and_lease_renewals_cause_no_disk_writes(void **state)
 {
 	(void)state;
 	const char *given = getenv("IDLE_SECONDS");
@@ -114,7 +114,8 @@ static void held_locks_write_nothing(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test_teardown(held_locks_write_nothing, cluster_teardown),
+		cmocka_unit_test_teardown(idle_locks_and_lease_renewals_cause_no_disk_writes,
+					  cluster_teardown),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -63,7 +63,7 @@ static const char *kind_of(uint32_t mask)
 	return "?";
 }
 
-static void put_down(struct watcher *w, const struct inotify_event *e)
+static void record_event(struct watcher *w, const struct inotify_event *e)
 {
 	char number[8] = "";
 
@@ -94,7 +94,7 @@ static bool take(struct watcher *w)
 
 	for (ssize_t at = 0; at < size;) {
 		const struct inotify_event *e = (const struct inotify_event *)(buffer + at);
-		put_down(w, e);
+		record_event(w, e);
 		at += (ssize_t)(sizeof(*e) + e->len);
 	}
 	return size > 0;
@@ -153,13 +153,13 @@ static void world_watch(struct world *x, struct cluster *c)
 	watcher_add(&x->w, 0, path("%s/d", x->here));
 }
 
-static void world_make(struct world *x, const char *options)
+static void start_and_watch_d(struct world *x, const char *options)
 {
 	world_watch(x, cluster_up(2, options));
 }
 
 /* Records all events that the changes so far raise. */
-static void take_all(struct world *x)
+static void collect_events(struct world *x)
 {
 	cluster_settle(x->c);
 	while (take(&x->w))
@@ -167,11 +167,11 @@ static void take_all(struct world *x)
 }
 
 /* Exactly these events must have been raised since the last call. */
-static void expect(struct world *x, const char *expected)
+static void assert_events(struct world *x, const char *expected)
 {
 	const char *whole = path("%s%s", expected, *expected ? " " : "");
 
-	take_all(x);
+	collect_events(x);
 	if (strcmp(x->w.seen, whole) != 0)
 		cluster_fail("the events are:\n%s\nand not:\n%s", x->w.seen, whole);
 	x->w.size = 0;
@@ -188,70 +188,70 @@ static void shell(const char *mount, const char *script)
 	run_done(&r);
 }
 
-static void world_end(struct world *x)
+static void close_watch(struct world *x)
 {
 	close(x->w.fd);
 }
 
 /* Makes every kind of change on the mount `by`. The events must be the same for either mount. */
-static void go_through_changes(struct world *x, const char *by)
+static void assert_events_of_each_change(struct world *x, const char *by)
 {
 	shell(by, "echo one > d/f");
-	expect(x, "create:f open:f modify:f close_write:f");
+	assert_events(x, "create:f open:f modify:f close_write:f");
 	shell(by, "echo two >> d/f");
-	expect(x, "open:f modify:f close_write:f");
+	assert_events(x, "open:f modify:f close_write:f");
 	shell(by, "truncate -s 0 d/f");
-	expect(x, "open:f modify:f close_write:f");
+	assert_events(x, "open:f modify:f close_write:f");
 	shell(by, "chmod 600 d/f");
-	expect(x, "attrib:f");
+	assert_events(x, "attrib:f");
 	shell(by, "mv d/f d/g");
-	expect(x, "moved_from:f moved_to:g");
+	assert_events(x, "moved_from:f moved_to:g");
 	shell(by, "rm d/g");
-	expect(x, "delete:g");
+	assert_events(x, "delete:g");
 	shell(by, "mkdir d/sub");
-	expect(x, "create:sub/");
+	assert_events(x, "create:sub/");
 	shell(by, "mv d/sub d/bus");
-	expect(x, "moved_from:sub/ moved_to:bus/");
+	assert_events(x, "moved_from:sub/ moved_to:bus/");
 	shell(by, "rmdir d/bus");
-	expect(x, "delete:bus/");
+	assert_events(x, "delete:bus/");
 	shell(by, "ln -s nowhere d/link");
-	expect(x, "create:link");
+	assert_events(x, "create:link");
 	shell(by, "mkfifo d/fifo");
-	expect(x, "create:fifo");
+	assert_events(x, "create:fifo");
 	shell(by, "rm d/link d/fifo");
-	expect(x, "delete:link delete:fifo");
+	assert_events(x, "delete:link delete:fifo");
 	shell(by, "echo out > out");
 	shell(by, "mv out d/in");
-	expect(x, "moved_to:in");
+	assert_events(x, "moved_to:in");
 	shell(by, "mv d/in out && rm out");
-	expect(x, "moved_from:in");
+	assert_events(x, "moved_from:in");
 }
 
-static void every_kind_of_change(const char *options)
+static void assert_remote_events_match_local_ones(const char *options)
 {
 	struct world x;
 
-	world_make(&x, options);
+	start_and_watch_d(&x, options);
 	/* Run the mount's own changes first. They show which events a local file system raises. */
-	go_through_changes(&x, x.here);
-	go_through_changes(&x, x.there);
+	assert_events_of_each_change(&x, x.here);
+	assert_events_of_each_change(&x, x.there);
 	/* The kernel's cache must still be correct afterwards. */
 	shell(x.there, "echo last > d/f");
-	expect(&x, "create:f open:f modify:f close_write:f");
+	assert_events(&x, "create:f open:f modify:f close_write:f");
 	assert_true(file_is(path("%s/d/f", x.here), "last\n"));
-	world_end(&x);
+	close_watch(&x);
 }
 
-static void changes_made_elsewhere_raise_what_local_ones_raise(void **state)
+static void changes_made_elsewhere_raise_the_same_events_as_local_ones(void **state)
 {
 	(void)state;
-	every_kind_of_change("inotify");
+	assert_remote_events_match_local_ones("inotify");
 }
 
-static void on_a_serial_mount_too(void **state)
+static void remote_changes_raise_events_on_a_serial_mount(void **state)
 {
 	(void)state;
-	every_kind_of_change("inotify,consistency=serial");
+	assert_remote_events_match_local_ones("inotify,consistency=serial");
 }
 
 static void a_read_only_mount_has_events_and_stays_read_only(void **state)
@@ -264,14 +264,14 @@ static void a_read_only_mount_has_events_and_stays_read_only(void **state)
 	snprintf(c->nodes[0].options, sizeof(c->nodes[0].options), "ro");
 	cluster_start(c);
 	world_watch(&x, c);
-	go_through_changes(&x, x.there);
+	assert_events_of_each_change(&x, x.there);
 	shell(x.there, "echo one > d/f");
-	expect(&x, "create:f open:f modify:f close_write:f");
+	assert_events(&x, "create:f open:f modify:f close_write:f");
 	assert_int_equal(file_write(path("%s/d/f", x.here), "two\n"), -EROFS);
 	assert_true(mkdir(path("%s/d/sub", x.here), 0755) == -1 && errno == EROFS);
 	assert_true(access(path("%s/d/f", x.here), W_OK) == -1 && errno == EROFS);
 	shell(x.here, "unshare -Urm sh -c 'test -r d/f && ! mount -i -o remount,bind,rw \"$PWD\"'");
-	expect(&x, "");
+	assert_events(&x, "");
 	/* The daemon's writable clone of the mount must not keep the file system alive after the
 	 * unmount. */
 	int daemon = pidfd_open(c->nodes[0].pid, 0);
@@ -280,80 +280,84 @@ static void a_read_only_mount_has_events_and_stays_read_only(void **state)
 			 1);
 	close(daemon);
 	assert_int_equal(node_end(c, 0), 0);
-	world_end(&x);
+	close_watch(&x);
 }
 
 /* Watches the files themselves while the mount `by` changes them. */
-static void go_through_ends(struct world *x, const char *by)
+static void assert_events_of_watched_files(struct world *x, const char *by)
 {
 	shell(by, "echo 1 > d/f && echo 1 > d/old");
-	expect(x, "create:f open:f modify:f close_write:f create:old open:old modify:old "
-		  "close_write:old");
+	assert_events(x, "create:f open:f modify:f close_write:f create:old open:old modify:old "
+			 "close_write:old");
 	watcher_add(&x->w, 1, path("%s/d/f", x->here));
 	watcher_add(&x->w, 2, path("%s/d/old", x->here));
 	shell(by, "echo 2 >> d/f");
-	expect(x, "open:f 1.open modify:f 1.modify close_write:f 1.close_write");
+	assert_events(x, "open:f 1.open modify:f 1.modify close_write:f 1.close_write");
 	/* An atomic save renames another file over the watched file. */
 	shell(by, "echo 3 > d/.new && mv d/.new d/old");
-	expect(x, "create:.new open:.new modify:.new close_write:.new moved_from:.new moved_to:old "
-		  "2.attrib 2.delete_self");
+	assert_events(
+		x,
+		"create:.new open:.new modify:.new close_write:.new moved_from:.new moved_to:old "
+		"2.attrib 2.delete_self");
 	shell(by, "mv d/f d/g");
-	expect(x, "moved_from:f moved_to:g 1.move_self");
+	assert_events(x, "moved_from:f moved_to:g 1.move_self");
 	shell(by, "rm d/g");
-	expect(x, "1.attrib 1.delete_self delete:g");
+	assert_events(x, "1.attrib 1.delete_self delete:g");
 	shell(by, "rm d/old");
-	expect(x, "delete:old");
+	assert_events(x, "delete:old");
 }
 
-static void a_watched_file_tells_its_own_end_and_its_moves(void **state)
+static void a_watched_file_gets_move_self_and_delete_self(void **state)
 {
 	struct world x;
 
 	(void)state;
-	world_make(&x, "inotify");
-	go_through_ends(&x, x.here);
-	go_through_ends(&x, x.there);
-	world_end(&x);
+	start_and_watch_d(&x, "inotify");
+	assert_events_of_watched_files(&x, x.here);
+	assert_events_of_watched_files(&x, x.there);
+	close_watch(&x);
 }
 
-/* A watch on a file keeps no directory in the kernel's cache. */
+/* A watch on a file keeps no directory in the kernel's cache. The prefix "1." marks the events of
+ * watch 1. */
 static void a_file_is_watched_without_its_directory(void **state)
 {
 	struct world x;
 
 	(void)state;
-	world_make(&x, "inotify");
+	start_and_watch_d(&x, "inotify");
 	shell(x.there, "mkdir e && echo 1 > e/f");
-	expect(&x, "");
+	assert_events(&x, "");
 	watcher_add(&x.w, 1, path("%s/e/f", x.here));
 	for (int i = 0; i < 5; i++) {
 		shell(x.there, "echo 2 >> e/f");
-		expect(&x, "1.open 1.modify 1.close_write");
+		assert_events(&x, "1.open 1.modify 1.close_write");
 	}
-	world_end(&x);
+	close_watch(&x);
 }
 
-static void a_directory_moves_with_all_that_is_in_it(void **state)
+/* The prefix "1." marks the events of watch 1. */
+static void a_watch_follows_a_remote_rename_of_its_parent(void **state)
 {
 	struct world x;
 
 	(void)state;
-	world_make(&x, "inotify");
+	start_and_watch_d(&x, "inotify");
 	shell(x.there, "mkdir d/a d/a/b && echo 1 > d/a/b/f && echo 2 > d/a/g");
-	expect(&x, "create:a/");
+	assert_events(&x, "create:a/");
 	watcher_add(&x.w, 1, path("%s/d/a/b", x.here));
-	expect(&x, "");
+	assert_events(&x, "");
 	shell(x.there, "mv d/a d/z");
-	expect(&x, "moved_from:a/ moved_to:z/");
+	assert_events(&x, "moved_from:a/ moved_to:z/");
 	/* The watch follows the directory when it moves. */
 	shell(x.there, "echo 3 > d/z/b/f");
-	expect(&x, "1.open:f 1.modify:f 1.close_write:f");
+	assert_events(&x, "1.open:f 1.modify:f 1.close_write:f");
 	assert_true(file_is(path("%s/d/z/b/f", x.here), "3\n"));
 	assert_int_equal(try_open(path("%s/d/a/b/f", x.here), O_RDONLY), -ENOENT);
-	expect(&x, "1.open:f");
+	assert_events(&x, "1.open:f");
 	shell(x.there, "rm -r d/z");
-	expect(&x, "1.delete:f 1.delete_self delete:z/");
-	world_end(&x);
+	assert_events(&x, "1.delete:f 1.delete_self delete:z/");
+	close_watch(&x);
 }
 
 static void ctl(struct world *x, int node, const char *verb, const char *key, const char *last)
@@ -366,48 +370,51 @@ static void ctl(struct world *x, int node, const char *verb, const char *key, co
 	run_done(&r);
 }
 
-/* A change by tallyctl bypasses this node's kernel, whichever node receives the request. */
-static void what_tallyctl_changes_counts_as_made_elsewhere(void **state)
+/* A change by tallyctl bypasses this node's kernel, whichever node receives the request. The prefix
+ * "1." marks the events of watch 1. */
+static void changes_by_tallyctl_raise_events(void **state)
 {
 	struct world x;
 
 	(void)state;
-	world_make(&x, "inotify");
+	start_and_watch_d(&x, "inotify");
 	ctl(&x, 0, "put", "d/k", "1");
-	expect(&x, "create:k open:k modify:k close_write:k");
+	assert_events(&x, "create:k open:k modify:k close_write:k");
 	ctl(&x, 1, "put", "d/k", "2");
-	expect(&x, "open:k modify:k close_write:k");
+	assert_events(&x, "open:k modify:k close_write:k");
 	ctl(&x, 0, "put", "d/t/k", "1");
-	expect(&x, "create:t/");
+	assert_events(&x, "create:t/");
 	watcher_add(&x.w, 1, path("%s/d/t", x.here));
 	ctl(&x, 0, "del", "d/t/k", NULL);
-	expect(&x, "1.delete:k");
+	assert_events(&x, "1.delete:k");
 	ctl(&x, 0, "put", "d/t/u/k", "1");
-	expect(&x, "1.create:u/");
+	assert_events(&x, "1.create:u/");
 	/* A tree is deleted in one revision. Its events come from the leaves up. */
 	ctl(&x, 1, "del", "d/t", "--recursive");
-	expect(&x, "1.delete:u/ 1.delete_self delete:t/");
-	world_end(&x);
+	assert_events(&x, "1.delete:u/ 1.delete_self delete:t/");
+	close_watch(&x);
 }
 
 /* A symbolic link or a bind mount leads out of the mount. The daemon must never touch its
  * target. */
-static void nothing_outside_of_the_mount_is_touched(void **state)
+static void event_replay_touches_nothing_outside_the_mount(void **state)
 {
 	struct world x;
 	const char *outside;
 
 	(void)state;
-	world_make(&x, "inotify");
+	start_and_watch_d(&x, "inotify");
 	outside = path("%s/outside", x.c->dir);
 	assert_int_equal(file_write(outside, "precious\n"), 0);
 	shell(x.there, "echo 1 > d/f && echo 1 > d/g");
-	expect(&x, "create:f open:f modify:f close_write:f create:g open:g modify:g close_write:g");
+	assert_events(
+		&x,
+		"create:f open:f modify:f close_write:f create:g open:g modify:g close_write:g");
 	shell(x.here, path("mount --bind %s d/f", outside));
 	shell(x.there, "echo 2 > d/f && chmod 600 d/f && rm d/f");
 	shell(x.there, path("ln -sf %s d/g", outside));
 	shell(x.there, "touch d/end && rm d/end");
-	take_all(&x);
+	collect_events(&x);
 	assert_true(ends_with(&x.w, "delete:end "));
 	struct stat st;
 	assert_int_equal(stat(outside, &st), 0);
@@ -415,19 +422,19 @@ static void nothing_outside_of_the_mount_is_touched(void **state)
 	assert_true(file_is(outside, "precious\n"));
 	shell(x.c->dir, path("umount %s/d/f 2>/dev/null; true", x.here));
 	assert_true(file_is(outside, "precious\n"));
-	world_end(&x);
+	close_watch(&x);
 }
 
-static void unmounting_is_not_held_up(void **state)
+static void inotify_option_does_not_keep_the_mount_busy(void **state)
 {
 	struct world x;
 	struct run_result r;
 
 	(void)state;
-	world_make(&x, "inotify");
+	start_and_watch_d(&x, "inotify");
 	shell(x.there, "echo 1 > d/f");
-	expect(&x, "create:f open:f modify:f close_write:f");
-	world_end(&x);
+	assert_events(&x, "create:f open:f modify:f close_write:f");
+	close_watch(&x);
 	run_shell(&r, "fusermount3 -u %s", x.here);
 	if (r.status != 0)
 		cluster_fail("fusermount3: %s", r.err);
@@ -474,7 +481,7 @@ static void under_load_no_event_is_missing_or_doubled(void **state)
 	void *failed;
 
 	(void)state;
-	world_make(&x, "inotify");
+	start_and_watch_d(&x, "inotify");
 	struct writer_thread both[2] = {{.mount = x.here, .prefix = 'h'},
 					{.mount = x.there, .prefix = 't'}};
 	for (int i = 0; i < 2; i++)
@@ -484,7 +491,7 @@ static void under_load_no_event_is_missing_or_doubled(void **state)
 		assert_null(failed);
 	}
 	assert_int_equal(mkdir(path("%s/d/end", x.there), 0755), 0);
-	take_all(&x);
+	collect_events(&x);
 	assert_true(ends_with(&x.w, "create:end/ "));
 	static const char *const words[][2] = {{"create", ""},      {"open", ""},
 					       {"modify", ""},      {"close_write", ""},
@@ -498,7 +505,7 @@ static void under_load_no_event_is_missing_or_doubled(void **state)
 				cluster_fail("'%s' is there %d times", word, count(x.w.seen, word));
 		}
 	}
-	world_end(&x);
+	close_watch(&x);
 }
 
 /* --- programs that use inotify --- */
@@ -538,16 +545,16 @@ static int by_size(const void *a, const void *b)
 
 /* Measures the time from a write on one node to the event on another. It only prints the result:
  * the benchmark checks the limit. */
-static void how_long_an_event_takes(void **state)
+static void each_remote_write_raises_close_write_and_latency_is_printed(void **state)
 {
 	struct world x;
 	int64_t took[200];
 	int n = rounds(200);
 
 	(void)state;
-	world_make(&x, "inotify");
+	start_and_watch_d(&x, "inotify");
 	assert_int_equal(file_write(path("%s/d/f", x.there), "0\n"), 0);
-	expect(&x, "create:f open:f modify:f close_write:f");
+	assert_events(&x, "create:f open:f modify:f close_write:f");
 	for (int i = 0; i < n; i++) {
 		int64_t began = clock_mono_ns();
 		assert_int_equal(file_write(path("%s/d/f", x.there), i % 2 ? "1\n" : "2\n"), 0);
@@ -560,7 +567,7 @@ static void how_long_an_event_takes(void **state)
 	print_message("note: open, write, close on one node to IN_CLOSE_WRITE on another: median "
 		      "%.2f ms, p99 %.2f ms\n",
 		      (double)took[n / 2] / 1e6, (double)took[n * 99 / 100] / 1e6);
-	world_end(&x);
+	close_watch(&x);
 }
 
 /* --- exchanged directories --- */
@@ -569,9 +576,9 @@ static void how_long_an_event_takes(void **state)
  * this node, and watches "open". Then the other node exchanges the two. */
 static int exchange_elsewhere(struct world *x)
 {
-	world_make(x, "inotify");
+	start_and_watch_d(x, "inotify");
 	shell(x->there, "mkdir -m 700 closed && touch closed/secret1 && mkdir -m 777 open");
-	expect(x, "");
+	assert_events(x, "");
 	int closed = open(path("%s/closed", x->here), O_PATH | O_CLOEXEC);
 	assert_true(closed >= 0);
 	watcher_add(&x->w, 1, path("%s/open", x->here));
@@ -581,22 +588,24 @@ static int exchange_elsewhere(struct world *x)
 	return closed;
 }
 
-/* Any user who may write the parent can exchange the directories. */
-static void a_watch_gets_no_names_of_the_directory_that_takes_its_path(void **state)
+/* The watch is on a public directory. After the exchange, the private one has the path "open", and
+ * its changes must raise no event. */
+static void a_watch_leaks_no_names_after_a_directory_exchange(void **state)
 {
 	struct world x;
 
 	(void)state;
 	close(exchange_elsewhere(&x));
 	shell(x.there, "cd open && touch secret2 && mv secret2 secret3 && rm secret1");
-	expect(&x, "");
+	assert_events(&x, "");
 	shell(x.there, "mv open/secret3 d/shown && mv d/shown open/secret4");
-	expect(&x, "moved_to:shown moved_from:shown");
-	world_end(&x);
+	assert_events(&x, "moved_to:shown moved_from:shown");
+	close_watch(&x);
 }
 
-/* The kernel checks other users' calls by the attributes that a replay has given it. */
-static void a_replay_gives_a_directory_no_mode_of_the_one_that_takes_its_path(void **state)
+/* `closed` is a directory of mode 0700 that was exchanged with one of mode 0777. The kernel checks
+ * other users' calls by the attributes that a replay has given it. */
+static void event_replay_keeps_the_mode_of_an_exchanged_directory(void **state)
 {
 	struct world x;
 	struct statx st;
@@ -604,61 +613,50 @@ static void a_replay_gives_a_directory_no_mode_of_the_one_that_takes_its_path(vo
 	(void)state;
 	int closed = exchange_elsewhere(&x);
 	shell(x.there, "mkdir d/sub closed/in && mv d/sub closed/in/ && mkdir d/end");
-	take_all(&x);
+	collect_events(&x);
 	assert_true(ends_with(&x.w, "create:end/ "));
 	assert_int_equal(statx(closed, "", AT_EMPTY_PATH | AT_STATX_DONT_SYNC, STATX_MODE, &st), 0);
 	close(closed);
 	assert_int_equal(st.stx_mode, S_IFDIR | 0700);
-	world_end(&x);
+	close_watch(&x);
 }
 
 /* --- shutdown --- */
 
-static void it_ends_while_changes_pour_in(void **state)
+static void the_daemon_stops_cleanly_while_it_replays_events(void **state)
 {
 	struct world x;
 
 	(void)state;
-	world_make(&x, "inotify");
+	start_and_watch_d(&x, "inotify");
 	struct writer_thread other = {.mount = x.there, .prefix = 't'};
 	assert_int_equal(pthread_create(&other.thread, NULL, write_files, &other), 0);
 	wait_until_events(&x.w, contains, "close_write:t0 ");
 	assert_int_equal(node_end(x.c, 0), 0);
 	assert_int_equal(pthread_join(other.thread, NULL), 0);
-	world_end(&x);
+	close_watch(&x);
 }
+
+#define TEST(name) cmocka_unit_test_teardown(name, cluster_teardown)
 
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test_teardown(changes_made_elsewhere_raise_what_local_ones_raise,
-					  cluster_teardown),
-		cmocka_unit_test_teardown(on_a_serial_mount_too, cluster_teardown),
-		cmocka_unit_test_teardown(a_read_only_mount_has_events_and_stays_read_only,
-					  cluster_teardown),
-		cmocka_unit_test_teardown(a_watched_file_tells_its_own_end_and_its_moves,
-					  cluster_teardown),
-		cmocka_unit_test_teardown(a_file_is_watched_without_its_directory,
-					  cluster_teardown),
-		cmocka_unit_test_teardown(a_directory_moves_with_all_that_is_in_it,
-					  cluster_teardown),
-		cmocka_unit_test_teardown(what_tallyctl_changes_counts_as_made_elsewhere,
-					  cluster_teardown),
-		cmocka_unit_test_teardown(nothing_outside_of_the_mount_is_touched,
-					  cluster_teardown),
-		cmocka_unit_test_teardown(unmounting_is_not_held_up, cluster_teardown),
-		cmocka_unit_test_teardown(under_load_no_event_is_missing_or_doubled,
-					  cluster_teardown),
-		cmocka_unit_test_teardown(inotifywait_reacts_to_an_edit_on_another_node,
-					  cluster_teardown),
-		cmocka_unit_test_teardown(how_long_an_event_takes, cluster_teardown),
-		cmocka_unit_test_teardown(
-			a_watch_gets_no_names_of_the_directory_that_takes_its_path,
-			cluster_teardown),
-		cmocka_unit_test_teardown(
-			a_replay_gives_a_directory_no_mode_of_the_one_that_takes_its_path,
-			cluster_teardown),
-		cmocka_unit_test_teardown(it_ends_while_changes_pour_in, cluster_teardown),
+		TEST(changes_made_elsewhere_raise_the_same_events_as_local_ones),
+		TEST(remote_changes_raise_events_on_a_serial_mount),
+		TEST(a_read_only_mount_has_events_and_stays_read_only),
+		TEST(a_watched_file_gets_move_self_and_delete_self),
+		TEST(a_file_is_watched_without_its_directory),
+		TEST(a_watch_follows_a_remote_rename_of_its_parent),
+		TEST(changes_by_tallyctl_raise_events),
+		TEST(event_replay_touches_nothing_outside_the_mount),
+		TEST(inotify_option_does_not_keep_the_mount_busy),
+		TEST(under_load_no_event_is_missing_or_doubled),
+		TEST(inotifywait_reacts_to_an_edit_on_another_node),
+		TEST(each_remote_write_raises_close_write_and_latency_is_printed),
+		TEST(a_watch_leaks_no_names_after_a_directory_exchange),
+		TEST(event_replay_keeps_the_mode_of_an_exchanged_directory),
+		TEST(the_daemon_stops_cleanly_while_it_replays_events),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -47,7 +47,7 @@ static void set_timer(int first_us, int every_us)
 			_exit(__LINE__);                                                           \
 	} while (0)
 
-static void work(const char *dir, int round)
+static void make_many_calls(const char *dir, int round)
 {
 	char a[256], b[256];
 	struct stat st;
@@ -60,7 +60,9 @@ static void work(const char *dir, int round)
 	MUST(file_put(b, O_EXCL, "x", 1) == 0 && rename(b, a) == 0 && unlink(a) == 0);
 }
 
-static void a_timer_fails_no_call(void **state)
+/* The child gets SIGALRM every 500 microseconds. It exits with 0 if all its calls succeed, and at
+ * least 25 signals have arrived. */
+static void frequent_caught_signals_fail_no_call(void **state)
 {
 	static const char *const modes[] = {"consistency=linearizable", "consistency=serial"};
 	(void)state;
@@ -71,7 +73,7 @@ static void a_timer_fails_no_call(void **state)
 		if (pid == 0) {
 			set_timer(500, 500);
 			for (int round = 0; round < 25; round++)
-				work(c->nodes[on].mount, round);
+				make_many_calls(c->nodes[on].mount, round);
 			_exit(alarms < 25);
 		}
 		assert_true(run_wait(pid, CLUSTER_WAIT_MS, &status));
@@ -80,7 +82,8 @@ static void a_timer_fails_no_call(void **state)
 	}
 }
 
-static void without_a_majority_a_signal_ends_the_wait(void **state)
+/* SIGALRM arrives after 0.1 s. If it is caught, the call gets EINTR after a second of grace. */
+static void a_signal_interrupts_a_call_that_waits_for_a_majority(void **state)
 {
 	(void)state;
 	struct cluster *c = cluster_up(3, "timeout=20s");
@@ -112,7 +115,7 @@ static void without_a_majority_a_signal_ends_the_wait(void **state)
 	node_continue(c, 2);
 }
 
-static void stopping_and_continuing_fails_no_call(void **state)
+static void sigstop_and_sigcont_fail_no_call(void **state)
 {
 	(void)state;
 	struct cluster *c = cluster_up(3, "");
@@ -120,7 +123,7 @@ static void stopping_and_continuing_fails_no_call(void **state)
 
 	if (pid == 0) {
 		for (int round = 0; round < 25; round++)
-			work(c->nodes[0].mount, round);
+			make_many_calls(c->nodes[0].mount, round);
 		_exit(0);
 	}
 	for (;; stops++) {
@@ -163,7 +166,7 @@ static bool was_interrupted(void *pid)
 /* Interrupts the child's call without a signal, as a debugger or the freezer does, and then kills
  * the child. The daemon reads requests in order, so it knows the call after the first save, and the
  * interrupt after the second. */
-static void interrupt_and_kill(struct cluster *c, int pid, long number)
+static void assert_killable_after_interrupt(struct cluster *c, int pid, long number)
 {
 	const char *other = path("%s/other", c->nodes[0].mount);
 	int status;
@@ -190,7 +193,7 @@ static void a_lock_waiter_can_be_killed_after_an_interrupt(void **state)
 	int pid = fork();
 	if (pid == 0)
 		_exit(flock(open(name, O_RDONLY), LOCK_EX));
-	interrupt_and_kill(c, pid, SYS_flock);
+	assert_killable_after_interrupt(c, pid, SYS_flock);
 	close(holder);
 }
 
@@ -206,18 +209,18 @@ static void a_watcher_can_be_killed_after_an_interrupt(void **state)
 	if (pid == 0)
 		_exit(read(watch, line, sizeof(line)) < 0);
 	close(watch);
-	interrupt_and_kill(c, pid, SYS_read);
+	assert_killable_after_interrupt(c, pid, SYS_read);
 }
 
 int main(void)
 {
-#define STORY(f) cmocka_unit_test_teardown(f, cluster_teardown)
+#define TEST(f) cmocka_unit_test_teardown(f, cluster_teardown)
 	const struct CMUnitTest tests[] = {
-		STORY(a_timer_fails_no_call),
-		STORY(without_a_majority_a_signal_ends_the_wait),
-		STORY(stopping_and_continuing_fails_no_call),
-		STORY(a_lock_waiter_can_be_killed_after_an_interrupt),
-		STORY(a_watcher_can_be_killed_after_an_interrupt),
+		TEST(frequent_caught_signals_fail_no_call),
+		TEST(a_signal_interrupts_a_call_that_waits_for_a_majority),
+		TEST(sigstop_and_sigcont_fail_no_call),
+		TEST(a_lock_waiter_can_be_killed_after_an_interrupt),
+		TEST(a_watcher_can_be_killed_after_an_interrupt),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -57,13 +57,13 @@ static void spawn_kept(void)
 	node_spawn(c, kept);
 }
 
-static void start(void)
+static void start_daemon(void)
 {
 	starter_do(spawn_kept);
 	node_wait(c, kept);
 }
 
-static void end_by(int signal_number)
+static void stop_daemon_with(int signal_number)
 {
 	if (signal_number == SIGKILL)
 		node_kill(c, kept);
@@ -73,11 +73,11 @@ static void end_by(int signal_number)
 
 static void restart(int signal_number)
 {
-	end_by(signal_number);
-	start();
+	stop_daemon_with(signal_number);
+	start_daemon();
 }
 
-static void up(int count, const char *options)
+static void start_cluster(int count, const char *options)
 {
 	c = cluster_up(count, path(OPTIONS "%s", options));
 	kept = (cluster_leader(c) + 1) % count;
@@ -93,7 +93,7 @@ static const char *there(const char *name)
 	return path("%s/%s", c->nodes[(kept + 1) % c->count].mount, name);
 }
 
-static int opened(const char *name, int flags)
+static int open_ok(const char *name, int flags)
 {
 	int fd = open(name, flags | O_CLOEXEC, 0644);
 
@@ -106,7 +106,7 @@ static int result_of(long returned)
 	return returned < 0 ? -errno : 0;
 }
 
-static int put(int fd, const char *text)
+static int write_string(int fd, const char *text)
 {
 	return result_of(write(fd, text, strlen(text)));
 }
@@ -119,7 +119,7 @@ static const char *next_bytes(int fd, size_t size)
 	return path("%s", text);
 }
 
-static void expect_log(const char *words)
+static void assert_log(const char *words)
 {
 	char *log = file_load(c->nodes[kept].log, &(size_t){0});
 	bool has = strstr(log, words);
@@ -150,28 +150,33 @@ static bool keeper_is_gone(void *ctx)
 
 /* --- Saves --- */
 
+/* Three saves stay open through two restarts. The other node sees neither the rewrite nor the new
+ * file before the close, and the name of the new file stays reserved. */
 static void half_written_saves_pass_to_the_next_daemon(void **state)
 {
 	struct stat before, after;
 
 	(void)state;
-	up(3, "");
+	start_cluster(3, "");
 	assert_int_equal(file_write(here("old"), "old"), 0);
-	int old = opened(here("old"), O_WRONLY | O_TRUNC),
-	    log = opened(here("log"), O_WRONLY | O_CREAT | O_APPEND);
-	int made = opened(here("new"), O_WRONLY | O_CREAT | O_EXCL);
+	int old = open_ok(here("old"), O_WRONLY | O_TRUNC),
+	    log = open_ok(here("log"), O_WRONLY | O_CREAT | O_APPEND);
+	int made = open_ok(here("new"), O_WRONLY | O_CREAT | O_EXCL);
 	assert_int_equal(close(dup(old)), 0);
-	assert_int_equal(put(old, "a") | put(made, "b") | put(log, "c") | fchmod(made, 0600), 0);
+	assert_int_equal(write_string(old, "a") | write_string(made, "b") | write_string(log, "c") |
+				 fchmod(made, 0600),
+			 0);
 	assert_int_equal(close(dup(old)) | fstat(made, &before), 0);
 	for (int round = 0; round < 2; round++) {
-		end_by(SIGTERM);
+		stop_daemon_with(SIGTERM);
 		assert_true(file_is(there("old"), "old"));
-		start();
+		start_daemon();
 		assert_int_equal(mkdir(here(path("%d", round)), 0755), 0);
 		assert_int_equal(try_open(there("new"), O_RDONLY), -ENOENT);
 		assert_int_equal(file_put(there("new"), O_EXCL, "", 0), -EEXIST);
 	}
-	assert_int_equal(put(old, "1") | put(made, "2") | put(log, "3"), 0);
+	assert_int_equal(write_string(old, "1") | write_string(made, "2") | write_string(log, "3"),
+			 0);
 	assert_int_equal(close(old) | close(made) | close(log), 0);
 	assert_true(file_is(there("old"), "a1") && file_is(there("new"), "b2") &&
 		    file_is(there("log"), "c3"));
@@ -180,19 +185,22 @@ static void half_written_saves_pass_to_the_next_daemon(void **state)
 	assert_int_equal(after.st_mode, S_IFREG | 0600);
 }
 
-static void a_kill_fails_no_writer(void **state)
+static void open_writers_continue_after_the_daemon_is_killed(void **state)
 {
 	(void)state;
-	up(1, "");
+	start_cluster(1, "");
 	assert_int_equal(file_write(here("old"), "old"), 0);
-	int old = opened(here("old"), O_WRONLY | O_TRUNC),
-	    made = opened(here("new"), O_WRONLY | O_CREAT);
-	int log = opened(here("log"), O_WRONLY | O_CREAT | O_APPEND);
-	assert_int_equal(put(old, "longer") | put(made, "b") | put(log, "c") | fsync(log), 0);
+	int old = open_ok(here("old"), O_WRONLY | O_TRUNC),
+	    made = open_ok(here("new"), O_WRONLY | O_CREAT);
+	int log = open_ok(here("log"), O_WRONLY | O_CREAT | O_APPEND);
+	assert_int_equal(write_string(old, "longer") | write_string(made, "b") |
+				 write_string(log, "c") | fsync(log),
+			 0);
 	restart(SIGKILL);
 	restart(SIGKILL);
 	assert_true(file_is(here("old"), "longer") && file_is(here("new"), "b"));
-	assert_int_equal(put(old, "1") | put(made, "2") | put(log, "3"), 0);
+	assert_int_equal(write_string(old, "1") | write_string(made, "2") | write_string(log, "3"),
+			 0);
 	assert_int_equal(flock(made, LOCK_EX) | flock(made, LOCK_UN), 0);
 	assert_int_equal(close(old) | close(made) | close(log), 0);
 	assert_true(file_is(here("old"), "longer1") && file_is(here("new"), "b2") &&
@@ -202,12 +210,12 @@ static void a_kill_fails_no_writer(void **state)
 static void a_refused_write_fails_the_close_after_a_kill(void **state)
 {
 	(void)state;
-	up(1, ",max_file=1M");
+	start_cluster(1, ",max_file=1M");
 	assert_int_equal(file_write(here("f"), "old"), 0);
-	int fd = opened(here("f"), O_WRONLY | O_TRUNC);
+	int fd = open_ok(here("f"), O_WRONLY | O_TRUNC);
 	assert_int_equal(result_of(pwrite(fd, "a", 1, 2 << 20)), -EFBIG);
 	restart(SIGKILL);
-	assert_int_equal(put(fd, "b"), -EFBIG);
+	assert_int_equal(write_string(fd, "b"), -EFBIG);
 	assert_int_equal(result_of(close(fd)), -EFBIG);
 	assert_true(file_is(here("f"), "old"));
 }
@@ -218,30 +226,30 @@ static bool takes_name(void *name)
 }
 
 /* The reservation outlives the daemon, and it would last for a minute. */
-static void a_lost_file_frees_its_name(void **state)
+static void a_new_file_lost_in_a_crash_releases_its_reserved_name(void **state)
 {
 	(void)state;
-	up(1, ",keep_mount=100ms");
-	int fd = opened(here("new"), O_WRONLY | O_CREAT | O_EXCL);
-	end_by(SIGKILL);
+	start_cluster(1, ",keep_mount=100ms");
+	int fd = open_ok(here("new"), O_WRONLY | O_CREAT | O_EXCL);
+	stop_daemon_with(SIGKILL);
 	assert_int_equal(result_of(close(fd)), -ENOTCONN);
-	start();
+	start_daemon();
 	assert_true(wait_until(takes_name, (void *)here("new"), CLUSTER_WAIT_MS));
 }
 
 static int begin_held_save(void)
 {
-	int held = opened(here("held"), O_WRONLY | O_CREAT | O_TRUNC);
+	int held = open_ok(here("held"), O_WRONLY | O_CREAT | O_TRUNC);
 
 	assert_int_equal(close(dup(held)), 0);
-	assert_int_equal(put(held, "a"), 0);
+	assert_int_equal(write_string(held, "a"), 0);
 	assert_int_equal(close(dup(held)), 0);
 	return held;
 }
 
 static void finish_held_save(int held)
 {
-	assert_int_equal(put(held, "b"), 0);
+	assert_int_equal(write_string(held, "b"), 0);
 	assert_int_equal(close(held), 0);
 	assert_true(file_is(here("held"), "ab"));
 }
@@ -251,9 +259,9 @@ static void finish_held_save(int held)
 static void a_reader_keeps_a_held_save_after_a_kill(void **state)
 {
 	(void)state;
-	up(3, "");
+	start_cluster(3, "");
 	assert_int_equal(file_write(here("held"), "old"), 0);
-	int held = begin_held_save(), reader = opened(here("held"), O_RDONLY);
+	int held = begin_held_save(), reader = open_ok(here("held"), O_RDONLY);
 	restart(SIGKILL);
 	assert_true(file_is(here("held"), "a"));
 	assert_string_equal(next_bytes(reader, 10), "a");
@@ -293,14 +301,14 @@ static bool mapper_run(const char *name, int line)
 
 /* The mappers are processes. A thread's page fault that waits for the next daemon would block the
  * fork(2) that starts this daemon. */
-static void busy_mappings_do_not_spoil_a_stop(void **state)
+static void busy_mappings_survive_a_restart_and_lose_no_other_save(void **state)
 {
 	pid_t mappers[MAPPERS];
 	int lines[MAPPERS][2], status;
 	char began;
 
 	(void)state;
-	up(1, "");
+	start_cluster(1, "");
 	for (int i = 0; i < MAPPERS; i++) {
 		const char *name = here(path("%d", i));
 		assert_int_equal(socketpair(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0, lines[i]), 0);
@@ -312,10 +320,10 @@ static void busy_mappings_do_not_spoil_a_stop(void **state)
 	for (int i = 0; i < MAPPERS; i++)
 		assert_int_equal(read(lines[i][0], &began, 1), 1);
 	int held = begin_held_save();
-	end_by(SIGTERM);
+	stop_daemon_with(SIGTERM);
 	for (int i = 0; i < MAPPERS; i++)
 		assert_int_equal(shutdown(lines[i][0], SHUT_WR) | close(lines[i][0]), 0);
-	start();
+	start_daemon();
 	for (int i = 0; i < MAPPERS; i++) {
 		assert_int_equal(waitpid(mappers[i], &status, 0), mappers[i]);
 		assert_int_equal(status, 0);
@@ -339,23 +347,24 @@ static void claim_elsewhere(const char *name, struct busy_file *f)
 	struct flock lock = {.l_type = F_RDLCK, .l_len = 1};
 
 	assert_int_equal(file_write(there(name), "12345678"), 0);
-	f->fd = opened(there(name), O_RDWR);
+	f->fd = open_ok(there(name), O_RDWR);
 	f->map = mmap(NULL, 8, PROT_READ | PROT_WRITE, MAP_SHARED, f->fd, 0);
 	assert_int_equal(madvise(f->map, 8, MADV_DONTFORK), 0);
 	for (; lock.l_start < 2; lock.l_start++, ++*f->map)
 		assert_int_equal(fcntl(f->fd, F_SETLK, &lock), 0);
 }
 
-/* Such writes can't be postponed, and each waits for the cluster. So the mount never rests. */
-static void a_stop_without_rest_spares_other_saves(void **state)
+/* O_SYNC writes to files that another node has mapped can't be postponed, and each waits for the
+ * cluster. So the daemon has to stop while requests are in progress. */
+static void a_held_save_survives_a_restart_under_constant_sync_writes(void **state)
 {
 	static struct busy_file claimed[SYNCERS], all[SYNCERS];
 
 	(void)state;
-	up(3, ",timeout=8s");
+	start_cluster(3, ",timeout=8s");
 	for (int i = 0; i < SYNCERS; i++) {
 		claim_elsewhere(path("%d", i), &claimed[i]);
-		all[i].fd = opened(here(path("%d", i)), O_RDWR | O_SYNC);
+		all[i].fd = open_ok(here(path("%d", i)), O_RDWR | O_SYNC);
 	}
 	int held = begin_held_save();
 	writers_end = false;
@@ -363,9 +372,9 @@ static void a_stop_without_rest_spares_other_saves(void **state)
 		assert_int_equal(pthread_create(&f->thread, NULL, syncer_run, f) ||
 					 sem_wait(&writer_began),
 				 0);
-	end_by(SIGTERM);
+	stop_daemon_with(SIGTERM);
 	writers_end = true;
-	start();
+	start_daemon();
 	for (int i = 0; i < SYNCERS; i++) {
 		pthread_join(all[i].thread, NULL);
 		close(all[i].fd);
@@ -413,7 +422,7 @@ static void *changer_run(void *arg)
 	return NULL;
 }
 
-static bool changer_moves(void *arg)
+static bool changer_has_progressed(void *arg)
 {
 	static int seen;
 	struct changer *ch = arg;
@@ -423,16 +432,18 @@ static bool changer_moves(void *arg)
 	return moves;
 }
 
+/* A thread repeats a cycle of CHANGES calls, such as mkdir and rename, while the daemon restarts.
+ * Each call must succeed and make exactly one revision. */
 static void a_change_in_flight_takes_effect_once(void **state)
 {
 	static struct changer ch;
 
 	(void)state;
-	up(1, "");
+	start_cluster(1, "");
 	uint64_t first = node_number(c, kept, "revision");
 	assert_int_equal(pthread_create(&ch.thread, NULL, changer_run, &ch), 0);
 	for (int i = 0; i < rounds(200) && !ch.failed_step; i++) {
-		assert_true(wait_until(changer_moves, &ch, CLUSTER_WAIT_MS));
+		assert_true(wait_until(changer_has_progressed, &ch, CLUSTER_WAIT_MS));
 		restart(i % 8 ? SIGKILL : SIGTERM);
 	}
 	ch.ends = true;
@@ -444,20 +455,20 @@ static void a_change_in_flight_takes_effect_once(void **state)
 
 /* --- What programs hold --- */
 
-static void mappings_listings_and_old_versions_go_on(void **state)
+static void mappings_listings_and_old_versions_survive_restarts(void **state)
 {
 	int count = 0;
 
 	(void)state;
-	up(1, "");
+	start_cluster(1, "");
 	assert_int_equal(file_write(here("map"), "....") | file_write(here("gone"), "abcd") |
 				 mkdir(here("d"), 0755),
 			 0);
-	int past = opened(here(path("map@%d", (int)node_number(c, kept, "revision"))), O_RDONLY);
+	int past = open_ok(here(path("map@%d", (int)node_number(c, kept, "revision"))), O_RDONLY);
 	for (int i = 0; i < 400; i++)
 		assert_int_equal(symlink("x", here(path("d/%0200d", i))), 0);
-	int mapped = opened(here("map"), O_RDWR), gone = opened(here("gone"), O_RDONLY),
-	    status = opened(here("@status"), O_RDONLY);
+	int mapped = open_ok(here("map"), O_RDWR), gone = open_ok(here("gone"), O_RDONLY),
+	    status = open_ok(here("@status"), O_RDONLY);
 	char *map = mmap(NULL, 4, PROT_READ | PROT_WRITE, MAP_SHARED, mapped, 0);
 	assert_int_equal(madvise(map, 4, MADV_DONTFORK), 0);
 	DIR *listing = opendir(here("d"));
@@ -469,7 +480,7 @@ static void mappings_listings_and_old_versions_go_on(void **state)
 	restart(SIGTERM);
 	while (readdir(listing))
 		count++;
-	assert_int_equal(count, 402);
+	assert_int_equal(count, 400 + 2); /* with "." and ".." */
 	assert_string_equal(next_bytes(gone, 9), "abcd");
 	assert_string_equal(next_bytes(past, 9), "....");
 	assert_string_equal(next_bytes(status, 5), "name:");
@@ -493,11 +504,11 @@ static void a_listing_with_a_new_file_skips_no_name(void **state)
 	static const char *const names[] = {".", "..", "a", "b", "c", "d", ""};
 
 	(void)state;
-	up(1, "");
+	start_cluster(1, "");
 	assert_int_equal(file_write(here("b"), "") | file_write(here("d"), ""), 0);
-	int a = opened(here("a"), O_WRONLY | O_CREAT),
-	    later = opened(here("c"), O_WRONLY | O_CREAT);
-	int dir = opened(here(""), O_RDONLY);
+	int a = open_ok(here("a"), O_WRONLY | O_CREAT),
+	    later = open_ok(here("c"), O_WRONLY | O_CREAT);
+	int dir = open_ok(here(""), O_RDONLY);
 	for (size_t i = 0; i < sizeof(names) / sizeof(*names); i++) {
 		if (i == 3)
 			restart(SIGTERM);
@@ -516,8 +527,9 @@ static bool is_missing(void *name)
 	return !is_present(name);
 }
 
-/* The kernel still has the name of the open file, and the next daemon lacks its version. */
-static void a_cached_name_does_not_lead_to_a_lost_version(void **state)
+/* The mirror restarts with a key that excludes b, and then with the full key again. The kernel
+ * still has the name of the open file, and the next daemon lacks its version. */
+static void a_file_is_readable_after_a_mirror_drops_and_regains_it(void **state)
 {
 	struct stat st;
 
@@ -531,7 +543,7 @@ static void a_cached_name_does_not_lead_to_a_lost_version(void **state)
 		   *part = mirror_key_file(c, 0, "fleet --only a");
 	kept = mirror_up(c, all, "1", "keep_mount=60s");
 	mirror_sync(c, kept);
-	int fd = opened(here("b/f"), O_RDONLY);
+	int fd = open_ok(here("b/f"), O_RDONLY);
 	mirror_configure(c, kept, part, "1", "keep_mount=60s");
 	restart(SIGTERM);
 	assert_true(wait_until(is_missing, (void *)here("b"), CLUSTER_WAIT_MS));
@@ -555,17 +567,18 @@ static bool has_lock_waiter(void *fd)
 	return flock(*(int *)fd, LOCK_SH | LOCK_NB) != 0 || flock(*(int *)fd, LOCK_UN) != 0;
 }
 
-static void locks_and_their_waiters_go_on(void **state)
+/* The restarted node holds the lock of "a", and waits for the lock of "b". */
+static void locks_and_their_waiters_survive_restarts(void **state)
 {
 	pthread_t thread;
 	void *result;
 
 	(void)state;
-	up(3, "");
+	start_cluster(3, "");
 	assert_int_equal(file_write(here("a"), "a") | file_write(here("b"), "b"), 0);
-	int held = opened(here("a"), O_RDONLY), rival = opened(there("a"), O_RDONLY);
-	int waiter = opened(here("b"), O_RDONLY), holder = opened(there("b"), O_RDONLY),
-	    probe = opened(there("b"), O_RDONLY);
+	int held = open_ok(here("a"), O_RDONLY), rival = open_ok(there("a"), O_RDONLY);
+	int waiter = open_ok(here("b"), O_RDONLY), holder = open_ok(there("b"), O_RDONLY),
+	    probe = open_ok(there("b"), O_RDONLY);
 	assert_int_equal(flock(held, LOCK_EX) | flock(holder, LOCK_SH), 0);
 	assert_int_equal(pthread_create(&thread, NULL, lock_run, &waiter), 0);
 	for (int i = 0; i < 2; i++) {
@@ -574,9 +587,9 @@ static void locks_and_their_waiters_go_on(void **state)
 		assert_int_equal(result_of(flock(rival, LOCK_EX | LOCK_NB)), -EAGAIN);
 	}
 	bool close_waits = !linux_has(LINUX_NO_FLUSH);
-	end_by(SIGKILL);
+	stop_daemon_with(SIGKILL);
 	assert_int_equal((close_waits ? 0 : close(held)) | flock(holder, LOCK_UN), 0);
-	start();
+	start_daemon();
 	if (close_waits)
 		assert_int_equal(close(held), 0);
 	pthread_join(thread, &result);
@@ -590,22 +603,22 @@ static void locks_and_their_waiters_go_on(void **state)
 static void a_daemon_with_locks_stops_without_a_majority(void **state)
 {
 	(void)state;
-	up(3, "");
+	start_cluster(3, "");
 	assert_int_equal(file_write(here("a"), "a"), 0);
-	int held = opened(here("a"), O_RDONLY);
+	int held = open_ok(here("a"), O_RDONLY);
 	assert_int_equal(flock(held, LOCK_EX), 0);
 	for (int i = 1; i < 3; i++)
 		node_stop(c, (kept + i) % 3);
-	end_by(SIGTERM);
+	stop_daemon_with(SIGTERM);
 	for (int i = 1; i < 3; i++)
 		node_continue(c, (kept + i) % 3);
-	start();
-	int rival = opened(there("a"), O_RDONLY);
+	start_daemon();
+	int rival = open_ok(there("a"), O_RDONLY);
 	assert_int_equal(result_of(flock(rival, LOCK_EX | LOCK_NB)), -EAGAIN);
 	assert_int_equal(close(held) | close(rival), 0);
 }
 
-static void expect_event(int events, const char *name)
+static void assert_event(int events, const char *name)
 {
 	_Alignas(struct inotify_event) char bytes[sizeof(struct inotify_event) * 2];
 	const struct inotify_event *e = (void *)bytes;
@@ -619,74 +632,77 @@ static void expect_event(int events, const char *name)
 }
 
 /* Each restart falls into the middle of a line of @watch. */
-static void expect_watchers_to_go_on(void)
+static void assert_watches_report_changes_during_restarts(void)
 {
-	int lines = opened(here("@watch"), O_RDONLY), events = inotify_init1(IN_CLOEXEC);
+	int lines = open_ok(here("@watch"), O_RDONLY), events = inotify_init1(IN_CLOEXEC);
 
 	assert_true(inotify_add_watch(events, here(""), IN_CREATE) >= 0);
 	assert_int_equal(mkdir(there("0"), 0755), 0);
 	for (int i = 1; i <= 2; i++) {
 		assert_string_equal(next_bytes(lines, 2), path("%d\t", i + 1));
-		end_by(i == 1 ? SIGKILL : SIGTERM);
+		stop_daemon_with(i == 1 ? SIGKILL : SIGTERM);
 		assert_int_equal(mkdir(there(path("%d", i)), 0755), 0);
-		start();
+		start_daemon();
 		assert_string_equal(next_bytes(lines, 6), path("put\t%d\n", i - 1));
-		expect_event(events, path("%d", i));
+		assert_event(events, path("%d", i));
 	}
 	assert_int_equal(close(lines) | close(events), 0);
 }
 
-static void watchers_of_a_member_see_the_gap(void **state)
+static void watchers_of_a_member_get_changes_made_during_a_restart(void **state)
 {
 	(void)state;
-	up(3, ",inotify");
-	expect_watchers_to_go_on();
+	start_cluster(3, ",inotify");
+	assert_watches_report_changes_during_restarts();
 }
 
-static void watchers_of_a_mirror_see_the_gap(void **state)
+static void watchers_of_a_mirror_get_changes_made_during_a_restart(void **state)
 {
 	(void)state;
 	linux_require(LINUX_MOUNT_SETATTR);
 	c = mirrors_cluster(1, NULL);
 	kept = mirror_up(c, mirror_key_file(c, 0, "fleet"), "1", "keep_mount=60s,inotify");
-	expect_watchers_to_go_on();
+	assert_watches_report_changes_during_restarts();
 }
 
 /* --- Without a daemon --- */
 
-static void calls_fail_after_the_wait_and_a_late_daemon_revives_the_mount(void **state)
+/* "torn" misses a write while no daemon runs, so its save is dropped. "whole" misses none. */
+static void calls_fail_after_keep_mount_expires_until_a_daemon_starts(void **state)
 {
 	(void)state;
-	up(1, ",keep_mount=100ms");
+	start_cluster(1, ",keep_mount=100ms");
 	assert_int_equal(file_write(here("lock"), ""), 0);
-	int torn = opened(here("torn"), O_WRONLY | O_CREAT),
-	    whole = opened(here("whole"), O_WRONLY | O_CREAT);
-	int lock = opened(here("lock"), O_RDONLY);
-	assert_int_equal(put(torn, "a") | put(whole, "a") | flock(lock, LOCK_EX), 0);
-	end_by(SIGTERM);
+	int torn = open_ok(here("torn"), O_WRONLY | O_CREAT),
+	    whole = open_ok(here("whole"), O_WRONLY | O_CREAT);
+	int lock = open_ok(here("lock"), O_RDONLY);
+	assert_int_equal(write_string(torn, "a") | write_string(whole, "a") | flock(lock, LOCK_EX),
+			 0);
+	stop_daemon_with(SIGTERM);
 	assert_int_equal(result_of(close(lock)), linux_has(LINUX_NO_FLUSH) ? 0 : -ENOTCONN);
-	assert_int_equal(put(torn, "b"), -ENOTCONN);
+	assert_int_equal(write_string(torn, "b"), -ENOTCONN);
 	assert_int_equal(mkdir(here("d"), 0755), -1);
-	start();
-	assert_int_equal(put(torn, "c"), -EIO);
+	start_daemon();
+	assert_int_equal(write_string(torn, "c"), -EIO);
 	assert_int_equal(result_of(close(torn)), -EIO);
-	assert_int_equal(put(whole, "b") | close(whole), 0);
+	assert_int_equal(write_string(whole, "b") | close(whole), 0);
 	assert_true(file_is(here("whole"), "ab"));
 	assert_int_equal(try_open(here("torn"), O_RDONLY), -ENOENT);
-	lock = opened(here("lock"), O_RDONLY);
+	lock = open_ok(here("lock"), O_RDONLY);
 	assert_int_equal(flock(lock, LOCK_EX) | close(lock), 0);
 }
 
-static void umount_and_the_end_of_the_keeper_end_all(void **state)
+/* Ways 0 and 1 unmount, and ways 2 and 3 stop the keeper. In the odd ways, the daemon is dead. */
+static void umount_or_stopping_the_keeper_leaves_no_mount_or_process(void **state)
 {
 	struct statfs st;
 	int status;
 
 	(void)state;
-	up(1, "");
+	start_cluster(1, "");
 	for (int way = 0; way < 4; way++) {
 		if (way % 2)
-			end_by(SIGKILL);
+			stop_daemon_with(SIGKILL);
 		if (way < 2)
 			assert_int_equal(umount(here("")), 0);
 		else
@@ -696,41 +712,41 @@ static void umount_and_the_end_of_the_keeper_end_all(void **state)
 		assert_true(wait_until(keeper_is_gone, NULL, CLUSTER_END_MS));
 		assert_int_equal(statfs(here(""), &st), 0);
 		assert_false(mount_answers(here("")));
-		start();
+		start_daemon();
 	}
 }
 
 /* Starts the next daemon, which must end the mount of `fd` for this reason. */
-static void expect_new_mount(int fd, const char *reason)
+static void assert_new_mount(int fd, const char *reason)
 {
-	start();
-	expect_log(reason);
+	start_daemon();
+	assert_log(reason);
 	assert_int_equal(result_of(mkdirat(fd, "d", 0755)), -ENOTCONN);
 	assert_int_equal(close(fd) | file_write(here("f"), "new"), 0);
 }
 
-static int end_with_open_root(void)
+static int open_root_and_stop_daemon(void)
 {
-	int fd = opened(here(""), O_RDONLY);
+	int fd = open_ok(here(""), O_RDONLY);
 
 	assert_int_equal(file_write(here("f"), "old"), 0);
-	end_by(SIGTERM);
+	stop_daemon_with(SIGTERM);
 	return fd;
 }
 
 static void other_options_or_other_data_get_a_new_mount(void **state)
 {
 	(void)state;
-	up(1, "");
-	int fd = end_with_open_root();
+	start_cluster(1, "");
+	int fd = open_root_and_stop_daemon();
 	snprintf(c->nodes[kept].options, sizeof(c->nodes[kept].options), "noacl");
-	expect_new_mount(fd, "because its options differ");
-	fd = end_with_open_root();
+	assert_new_mount(fd, "because its options differ");
+	fd = open_root_and_stop_daemon();
 	dir_remove(c->nodes[kept].data);
-	expect_new_mount(fd, "because DATA has no keeper");
-	fd = end_with_open_root();
+	assert_new_mount(fd, "because DATA has no keeper");
+	fd = open_root_and_stop_daemon();
 	snprintf(c->nodes[kept].options, sizeof(c->nodes[kept].options), "keep_mount=0");
-	expect_new_mount(fd, "because this daemon has no keep_mount=");
+	assert_new_mount(fd, "because this daemon has no keep_mount=");
 }
 
 static void crash_by(int signal_number)
@@ -744,18 +760,19 @@ static void crash_by(int signal_number)
 	assert_int_equal(status, 128 + signal_number);
 }
 
-/* Each daemon serves calls before it crashes, as it does if a timer fails an assertion. */
+/* In the string, A is a crash by SIGABRT and K is a SIGKILL. Each daemon serves calls before it
+ * crashes, as it does if a timer fails an assertion. */
 static void five_crashes_in_a_row_get_a_new_mount_but_kills_do_not(void **state)
 {
 	(void)state;
-	up(1, "");
-	int fd = end_with_open_root();
+	start_cluster(1, "");
+	int fd = open_root_and_stop_daemon();
 	for (const char *end = "AAAAKKKKKKAAAAA"; *end; end++) {
-		start();
+		start_daemon();
 		assert_int_equal(mkdirat(fd, end, 0755), 0);
 		crash_by(*end == 'A' ? SIGABRT : SIGKILL);
 	}
-	expect_new_mount(fd, "because each daemon that took it over has crashed");
+	assert_new_mount(fd, "because each daemon that took it over has crashed");
 }
 
 /* --- Other histories --- */
@@ -774,13 +791,13 @@ static void copy_data(const char *from, const char *to)
 	}
 }
 
-static void save_all(void)
+static void back_up_all(void)
 {
 	for (int i = 0; i < c->count; i++)
 		copy_data(c->nodes[i].data, path("%s.old", c->nodes[i].data));
 }
 
-static void put_all_back(void)
+static void restore_all(void)
 {
 	for (int i = 0; i < c->count; i++)
 		copy_data(path("%s.old", c->nodes[i].data), c->nodes[i].data);
@@ -829,13 +846,13 @@ static bool has_caught_up(void *ctx)
 static void run_without_mount(void)
 {
 	c->nodes[kept].nomount = true;
-	start();
+	start_daemon();
 	assert_true(wait_until(has_caught_up, NULL, CLUSTER_WAIT_MS));
-	end_by(SIGTERM);
+	stop_daemon_with(SIGTERM);
 	c->nodes[kept].nomount = false;
 }
 
-enum { UNPUBLISHED = 1, COMPACTED = 2, UNMOUNTED = 4, MIRROR = 8, SAME_ID = 16 };
+enum { PLAIN = 0, UNPUBLISHED = 1, COMPACTED = 2, UNMOUNTED = 4, MIRROR = 8, SAME_ID = 16 };
 
 static void up_member_or_mirror(bool mirror)
 {
@@ -843,7 +860,7 @@ static void up_member_or_mirror(bool mirror)
 		c = mirrors_cluster(1, OPTIONS);
 		kept = mirror_up(c, mirror_key_file(c, 0, "fleet"), "1", "keep_mount=60s");
 	} else {
-		up(3, "");
+		start_cluster(3, "");
 	}
 }
 
@@ -863,9 +880,9 @@ static void health_and_doctor_report_a_dead_keeper(void **state)
 	(void)state;
 	for (int mirror = 0; mirror < 2; mirror++) {
 		up_member_or_mirror(mirror);
-		end_by(SIGTERM);
+		stop_daemon_with(SIGTERM);
 		pid_t keeper = keeper_pid();
-		start();
+		start_daemon();
 		assert_false(doctor_warns_of_keeper(NULL));
 		assert_true(keeper > 0 && kill(keeper, SIGKILL) == 0);
 		assert_true(wait_until(doctor_warns_of_keeper, NULL, CLUSTER_WAIT_MS));
@@ -885,11 +902,11 @@ static void health_and_doctor_report_a_dead_keeper(void **state)
 static int open_own_file(unsigned how)
 {
 	if (how & UNPUBLISHED)
-		return opened(here("mine"), O_RDWR | O_CREAT);
+		return open_ok(here("mine"), O_RDWR | O_CREAT);
 	assert_int_equal(file_write(how & MIRROR ? there("mine") : here("mine"), "mine"), 0);
 	if (how & MIRROR)
 		mirror_sync(c, kept);
-	return opened(here("mine"), O_RDONLY);
+	return open_ok(here("mine"), O_RDONLY);
 }
 
 static void write_secrets(void)
@@ -899,13 +916,13 @@ static void write_secrets(void)
 }
 
 /* Starts the kept node, which must end the mount of `fd`. Then ends the cluster. */
-static void expect_replaced(int fd)
+static void assert_descriptor_is_disconnected(int fd)
 {
-	start();
+	start_daemon();
 	int result = result_of(fsync(fd));
 	close(fd);
 	assert_int_equal(result, -ENOTCONN);
-	expect_log("cannot be reused because");
+	assert_log("cannot be reused because");
 	assert_int_equal(cluster_teardown(NULL), 0);
 }
 
@@ -915,52 +932,56 @@ static void put_all_back_but_the_id(void)
 	const char *data = c->nodes[kept].data;
 
 	assert_int_equal(rename(path("%s/kept_mount", data), path("%s.old/kept_mount", data)), 0);
-	put_all_back();
+	restore_all();
 }
 
 /* All machines are put back, and give the numbers of a descriptor's file to other files. */
-static void expect_no_other_history(unsigned how)
+static void assert_rollback_disconnects_descriptor(unsigned how)
 {
 	/* The start of tallyctl closes a copy of the descriptor, while no daemon serves it. */
 	if (how & (COMPACTED | UNMOUNTED))
 		linux_require(LINUX_NO_FLUSH);
 	up_member_or_mirror(how & MIRROR);
-	while_all_are_stopped(save_all);
-	start();
+	while_all_are_stopped(back_up_all);
+	start_daemon();
 	int fd = open_own_file(how);
-	while_all_are_stopped(how & SAME_ID ? put_all_back_but_the_id : put_all_back);
+	while_all_are_stopped(how & SAME_ID ? put_all_back_but_the_id : restore_all);
 	write_secrets();
 	if (how & COMPACTED)
 		compact_all((kept + 1) % c->count);
 	if (how & UNMOUNTED)
 		run_without_mount();
-	expect_replaced(fd);
+	assert_descriptor_is_disconnected(fd);
 }
 
-static void no_descriptor_outlives_its_history(void **state)
+/* After all nodes are restored from a backup, other files reuse the inode number of the open file.
+ * Its descriptor must get ENOTCONN. */
+static void restoring_older_data_disconnects_open_descriptors(void **state)
 {
 	(void)state;
-	expect_no_other_history(0);
-	expect_no_other_history(MIRROR);
-	expect_no_other_history(COMPACTED);
+	assert_rollback_disconnects_descriptor(PLAIN);
+	assert_rollback_disconnects_descriptor(MIRROR);
+	assert_rollback_disconnects_descriptor(COMPACTED);
 }
 
 /* The file has an inode number, which took a log entry but no revision. */
-static void no_new_file_outlives_its_history(void **state)
+static void restoring_older_data_disconnects_an_unpublished_file(void **state)
 {
 	(void)state;
-	expect_no_other_history(UNPUBLISHED);
-	expect_no_other_history(UNPUBLISHED | SAME_ID);
+	assert_rollback_disconnects_descriptor(UNPUBLISHED);
+	assert_rollback_disconnects_descriptor(UNPUBLISHED | SAME_ID);
 }
 
-static void another_history_is_found_after_data_has_caught_up_with_it(void **state)
+/* The restored node first catches up with nomount, so its revision is no longer behind the mount's.
+ * The old descriptor must still get ENOTCONN. */
+static void a_rollback_is_detected_after_the_node_ran_without_its_mount(void **state)
 {
 	(void)state;
-	expect_no_other_history(UNMOUNTED);
-	expect_no_other_history(UNMOUNTED | COMPACTED);
+	assert_rollback_disconnects_descriptor(UNMOUNTED);
+	assert_rollback_disconnects_descriptor(UNMOUNTED | COMPACTED);
 }
 
-/* Goes back to the data of save_all, and keeps the present data for put_all_back. */
+/* Goes back to the data of back_up_all, and keeps the present data for restore_all. */
 static void exchange_all(void)
 {
 	for (int i = 0; i < c->count; i++) {
@@ -972,38 +993,38 @@ static void exchange_all(void)
 }
 
 /* The data that comes back is longer than what the mount has shown, and has earlier times. */
-static void no_descriptor_outlives_a_rollback_that_is_undone(void **state)
+static void undoing_a_rollback_disconnects_open_descriptors(void **state)
 {
 	(void)state;
 	for (int mirror = 0; mirror < 2; mirror++) {
 		up_member_or_mirror(mirror);
-		while_all_are_stopped(save_all);
-		start();
+		while_all_are_stopped(back_up_all);
+		start_daemon();
 		write_secrets();
 		compact_all((kept + 1) % c->count);
 		assert_true(wait_until(has_caught_up, NULL, CLUSTER_WAIT_MS));
 		while_all_are_stopped(exchange_all);
-		start();
+		start_daemon();
 		int fd = open_own_file(mirror ? MIRROR : 0);
-		while_all_are_stopped(put_all_back);
-		expect_replaced(fd);
+		while_all_are_stopped(restore_all);
+		assert_descriptor_is_disconnected(fd);
 	}
 }
 
-static void a_mount_outlives_the_compaction_of_all_that_it_has_shown(void **state)
+static void a_kept_mount_survives_compaction_while_its_daemon_is_down(void **state)
 {
 	(void)state;
-	up(3, "");
+	start_cluster(3, "");
 	assert_int_equal(mkdir(here("d"), 0755), 0);
-	int dir = opened(here("d"), O_RDONLY);
+	int dir = open_ok(here("d"), O_RDONLY);
 	for (int round = 0; round < 3; round++) {
-		end_by(round ? SIGKILL : SIGTERM);
+		stop_daemon_with(round ? SIGKILL : SIGTERM);
 		compact_all((kept + 1) % c->count);
 		if (round == 2) {
 			write_secrets();
 			run_without_mount();
 		}
-		start();
+		start_daemon();
 		assert_int_equal(mkdirat(dir, path("%d", round), 0755), 0);
 	}
 	close(dir);
@@ -1034,60 +1055,47 @@ static void damage_records(enum kept_kind kind)
 static void damaged_records_get_a_new_mount(void **state)
 {
 	(void)state;
-	up(1, "");
+	start_cluster(1, "");
 	for (enum kept_kind kind = KEPT_MOUNT; kind <= KEPT_DIRECTORY; kind++) {
-		int status = opened(here("@status"), O_RDONLY), fd = end_with_open_root();
+		int status = open_ok(here("@status"), O_RDONLY), fd = open_root_and_stop_daemon();
 		damage_records(kind);
-		expect_new_mount(fd, "is damaged: mounting again");
+		assert_new_mount(fd, "is damaged: mounting again");
 		close(status);
 	}
 }
+
+#define TEST(name) cmocka_unit_test_teardown(name, cluster_teardown)
 
 int main(void)
 {
 	pthread_t starter;
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test_teardown(half_written_saves_pass_to_the_next_daemon,
-					  cluster_teardown),
-		cmocka_unit_test_teardown(a_kill_fails_no_writer, cluster_teardown),
-		cmocka_unit_test_teardown(a_refused_write_fails_the_close_after_a_kill,
-					  cluster_teardown),
-		cmocka_unit_test_teardown(a_lost_file_frees_its_name, cluster_teardown),
-		cmocka_unit_test_teardown(busy_mappings_do_not_spoil_a_stop, cluster_teardown),
-		cmocka_unit_test_teardown(a_stop_without_rest_spares_other_saves, cluster_teardown),
-		cmocka_unit_test_teardown(a_change_in_flight_takes_effect_once, cluster_teardown),
-		cmocka_unit_test_teardown(a_reader_keeps_a_held_save_after_a_kill,
-					  cluster_teardown),
-		cmocka_unit_test_teardown(mappings_listings_and_old_versions_go_on,
-					  cluster_teardown),
-		cmocka_unit_test_teardown(a_listing_with_a_new_file_skips_no_name,
-					  cluster_teardown),
-		cmocka_unit_test_teardown(a_cached_name_does_not_lead_to_a_lost_version,
-					  cluster_teardown),
-		cmocka_unit_test_teardown(locks_and_their_waiters_go_on, cluster_teardown),
-		cmocka_unit_test_teardown(a_daemon_with_locks_stops_without_a_majority,
-					  cluster_teardown),
-		cmocka_unit_test_teardown(watchers_of_a_member_see_the_gap, cluster_teardown),
-		cmocka_unit_test_teardown(watchers_of_a_mirror_see_the_gap, cluster_teardown),
-		cmocka_unit_test_teardown(
-			calls_fail_after_the_wait_and_a_late_daemon_revives_the_mount,
-			cluster_teardown),
-		cmocka_unit_test_teardown(umount_and_the_end_of_the_keeper_end_all,
-					  cluster_teardown),
-		cmocka_unit_test_teardown(other_options_or_other_data_get_a_new_mount,
-					  cluster_teardown),
-		cmocka_unit_test_teardown(five_crashes_in_a_row_get_a_new_mount_but_kills_do_not,
-					  cluster_teardown),
-		cmocka_unit_test_teardown(health_and_doctor_report_a_dead_keeper, cluster_teardown),
-		cmocka_unit_test_teardown(no_descriptor_outlives_its_history, cluster_teardown),
-		cmocka_unit_test_teardown(no_new_file_outlives_its_history, cluster_teardown),
-		cmocka_unit_test_teardown(another_history_is_found_after_data_has_caught_up_with_it,
-					  cluster_teardown),
-		cmocka_unit_test_teardown(no_descriptor_outlives_a_rollback_that_is_undone,
-					  cluster_teardown),
-		cmocka_unit_test_teardown(a_mount_outlives_the_compaction_of_all_that_it_has_shown,
-					  cluster_teardown),
-		cmocka_unit_test_teardown(damaged_records_get_a_new_mount, cluster_teardown),
+		TEST(half_written_saves_pass_to_the_next_daemon),
+		TEST(open_writers_continue_after_the_daemon_is_killed),
+		TEST(a_refused_write_fails_the_close_after_a_kill),
+		TEST(a_new_file_lost_in_a_crash_releases_its_reserved_name),
+		TEST(busy_mappings_survive_a_restart_and_lose_no_other_save),
+		TEST(a_held_save_survives_a_restart_under_constant_sync_writes),
+		TEST(a_change_in_flight_takes_effect_once),
+		TEST(a_reader_keeps_a_held_save_after_a_kill),
+		TEST(mappings_listings_and_old_versions_survive_restarts),
+		TEST(a_listing_with_a_new_file_skips_no_name),
+		TEST(a_file_is_readable_after_a_mirror_drops_and_regains_it),
+		TEST(locks_and_their_waiters_survive_restarts),
+		TEST(a_daemon_with_locks_stops_without_a_majority),
+		TEST(watchers_of_a_member_get_changes_made_during_a_restart),
+		TEST(watchers_of_a_mirror_get_changes_made_during_a_restart),
+		TEST(calls_fail_after_keep_mount_expires_until_a_daemon_starts),
+		TEST(umount_or_stopping_the_keeper_leaves_no_mount_or_process),
+		TEST(other_options_or_other_data_get_a_new_mount),
+		TEST(five_crashes_in_a_row_get_a_new_mount_but_kills_do_not),
+		TEST(health_and_doctor_report_a_dead_keeper),
+		TEST(restoring_older_data_disconnects_open_descriptors),
+		TEST(restoring_older_data_disconnects_an_unpublished_file),
+		TEST(a_rollback_is_detected_after_the_node_ran_without_its_mount),
+		TEST(undoing_a_rollback_disconnects_open_descriptors),
+		TEST(a_kept_mount_survives_compaction_while_its_daemon_is_down),
+		TEST(damaged_records_get_a_new_mount),
 	};
 
 	sem_init(&start_wanted, 0, 0);

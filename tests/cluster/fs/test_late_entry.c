@@ -9,6 +9,8 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+enum { N1, N2 }; /* node indexes */
+
 static struct cluster *c;
 static int held = -1;
 static int gate = -1; /* Closing this descriptor delivers the late reply. */
@@ -22,12 +24,12 @@ static const char *at(int node, const char *name)
 static bool reply_is_taken(void *unused)
 {
 	(void)unused;
-	return access(path("%s.gate", c->nodes[1].data), F_OK) != 0;
+	return access(path("%s.gate", c->nodes[N2].data), F_OK) != 0;
 }
 
 static bool look_up(void *unused)
 {
-	close(open(at(1, "live"), O_PATH));
+	close(open(at(N2, "live"), O_PATH));
 	return reply_is_taken(unused);
 }
 
@@ -53,35 +55,37 @@ static int teardown(void **state)
 	return cluster_teardown(state);
 }
 
-static void a_path_finds_the_new_directory_after_a_late_reply(void **state)
+/* N2's reply to a LOOKUP of "live" is held at a FIFO, while N1 exchanges that directory. */
+static void a_late_lookup_reply_does_not_revive_an_exchanged_name(void **state)
 {
 	(void)state;
 	c = cluster_up_with_late_entry(2, "timeout=30s");
-	const char *fifo = path("%s.gate", c->nodes[1].data);
-	assert_int_equal(mkdir(at(0, "first"), 0755), 0);
-	assert_int_equal(mkdir(at(0, "second"), 0755), 0);
-	assert_int_equal(file_write(at(0, "first/f"), "first"), 0);
-	assert_int_equal(file_write(at(0, "second/f"), "second"), 0);
-	held = open(at(1, "first"), O_RDONLY | O_DIRECTORY);
+	const char *fifo = path("%s.gate", c->nodes[N2].data);
+	assert_int_equal(mkdir(at(N1, "first"), 0755), 0);
+	assert_int_equal(mkdir(at(N1, "second"), 0755), 0);
+	assert_int_equal(file_write(at(N1, "first/f"), "first"), 0);
+	assert_int_equal(file_write(at(N1, "second/f"), "second"), 0);
+	held = open(at(N2, "first"), O_RDONLY | O_DIRECTORY);
 	/* The kernel revalidates the new name of a moved directory until it may cache that name. */
-	assert_int_equal(rename(at(0, "first"), at(0, "live")), 0);
+	assert_int_equal(rename(at(N1, "first"), at(N1, "live")), 0);
 	assert_int_equal(mkfifo(fifo, 0600), 0);
 	gate = open(fifo, O_RDWR | O_CLOEXEC);
 	assert_int_equal(pthread_create(&caller, NULL, look_up_until_delayed, NULL), 0);
 	assert_true(wait_until(reply_is_taken, NULL, CLUSTER_WAIT_MS));
 
 	assert_int_equal(
-		renameat2(AT_FDCWD, at(0, "second"), AT_FDCWD, at(0, "live"), RENAME_EXCHANGE), 0);
+		renameat2(AT_FDCWD, at(N1, "second"), AT_FDCWD, at(N1, "live"), RENAME_EXCHANGE),
+		0);
 	/* This call waits for the expiry, and uses up the one ESTALE that a thread gets. */
 	close(openat(held, "f", O_RDONLY));
 	deliver_reply();
-	assert_true(file_is(at(1, "live/f"), "second"));
+	assert_true(file_is(at(N2, "live/f"), "second"));
 }
 
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test_teardown(a_path_finds_the_new_directory_after_a_late_reply,
+		cmocka_unit_test_teardown(a_late_lookup_reply_does_not_revive_an_exchanged_name,
 					  teardown),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -14,6 +14,9 @@
 #include <sys/xattr.h>
 #include <unistd.h>
 
+enum { VICTIM, OTHER }; /* the nodes of on_victim() and on_other() */
+enum { LINK_DOWN, LINK_UP };
+
 #define OPTIONS "publish_idle=0,timeout=60s,heartbeat=40ms,election=200ms"
 #define LASTING OPTIONS ",lock_ttl=1h"
 #define USER 1234
@@ -37,7 +40,7 @@ static int lock_directory(const char *dir)
 	return fd;
 }
 
-static int shared_with_lock(void)
+static int start_with_lock_in_d(void)
 {
 	victim_choose(cluster_shared(2, LASTING), 0);
 	return lock_directory("d");
@@ -48,19 +51,19 @@ static void lose_locks_through(int node)
 	victim_ctl(node, "lease list | sed 1d | cut -c-16 | xargs -n1 $ctl lease revoke");
 }
 
-static void lose_locks(void)
+static void revoke_lock_leases(void)
 {
-	lose_locks_through(0);
+	lose_locks_through(VICTIM);
 }
 
 static uint64_t revision(void)
 {
 	cluster_settle(victim.cluster);
-	return node_number(victim.cluster, 0, "revision");
+	return node_number(victim.cluster, VICTIM, "revision");
 }
 
 /* The kernel reports the last close a moment after close(2) has returned. */
-static void let_go(int lock, const char *name)
+static void assert_writable_after_close(int lock, const char *name)
 {
 	close(lock);
 	cluster_settle(victim.cluster);
@@ -162,7 +165,7 @@ static int change_in(const char *dir, enum change kind)
 	}
 }
 
-static void expect_fenced(const char *dir)
+static void assert_each_change_gives_eio(const char *dir)
 {
 	uint64_t before = revision();
 
@@ -175,13 +178,13 @@ static void expect_fenced(const char *dir)
 	assert_true(file_is(on_victim(path("%s/f", dir)), "old"));
 }
 
-static void each_change_in_the_directory_fails_until_the_holder_lets_go(void **state)
+static void a_lost_lock_fences_its_directory_until_it_is_closed(void **state)
 {
 	(void)state;
-	int lock = shared_with_lock();
-	lose_locks();
-	expect_fenced("d");
-	let_go(lock, "d/f");
+	int lock = start_with_lock_in_d();
+	revoke_lock_leases();
+	assert_each_change_gives_eio("d");
+	assert_writable_after_close(lock, "d/f");
 }
 
 static int change_in_own_directory(int kind)
@@ -191,7 +194,7 @@ static int change_in_own_directory(int kind)
 
 static bool log_reaches(void *index)
 {
-	return node_number(victim.cluster, 0, "raft_index") >= *(uint64_t *)index;
+	return node_number(victim.cluster, VICTIM, "raft_index") >= *(uint64_t *)index;
 }
 
 static void await_commands(uint64_t since, uint64_t count)
@@ -203,18 +206,19 @@ static void await_commands(uint64_t since, uint64_t count)
  * that end when AT_SYNCING is cleared. Returns the index of the log's last entry. */
 static uint64_t lose_locks_unnoticed(void)
 {
-	const char *lease = victim_shell(0, "$ctl lease list | sed 1d");
-	uint64_t index = node_number(victim.cluster, 0, "raft_index");
+	const char *lease = victim_shell(VICTIM, "$ctl lease list | sed 1d");
+	uint64_t index = node_number(victim.cluster, VICTIM, "raft_index");
 
 	breakpoint_set(AT_SYNCING);
-	victim_shell(0, path("$ctl --timeout 60s lease revoke %.16s >/dev/null 2>&1 &", lease));
+	victim_shell(VICTIM,
+		     path("$ctl --timeout 60s lease revoke %.16s >/dev/null 2>&1 &", lease));
 	breakpoint_await(AT_SYNCING);
 	await_commands(index, 1);
 	return index + 1;
 }
 
 /* Each change has a directory of its own, because the kernel lets one call at a time change one. */
-static void expect_refusals(int first, int end)
+static void assert_in_flight_changes_give_eio(int first, int end)
 {
 	struct blocked_call *calls[CHANGES];
 	int locks[CHANGES], wrong = 0;
@@ -240,49 +244,51 @@ static void expect_refusals(int first, int end)
 	assert_int_equal(revision(), before);
 }
 
-/* The kernel also allows only one rename between directories at a time. */
-static void the_cluster_refuses_each_change_that_was_sent_before_the_mount_knew(void **state)
+/* Tries each kind of `enum change`. That takes two batches, because the kernel allows only one
+ * rename between directories at a time. */
+static void changes_in_flight_when_a_lock_is_lost_are_refused(void **state)
 {
 	preload_require();
-	expect_refusals(0, RENAME_OUT);
+	assert_in_flight_changes_give_eio(SAVE, RENAME_OUT);
 	victim_teardown(state);
-	expect_refusals(RENAME_OUT, CHANGES);
+	assert_in_flight_changes_give_eio(RENAME_OUT, CHANGES);
 }
 
 /* --- Pending bytes --- */
 
-static void bytes_that_were_pending_at_the_grant_end_with_the_lock(void **state)
+static void a_lost_lock_drops_writes_buffered_before_it_was_granted(void **state)
 {
 	(void)state;
-	int lock = shared_with_lock();
+	int lock = start_with_lock_in_d();
 	assert_int_equal(errno_of(flock(lock, LOCK_UN)), 0);
 	int early = must_open(on_victim("d/f"), O_WRONLY);
 	int made = must_open(on_victim("d/new"), O_WRONLY | O_CREAT);
 	assert_int_equal(write_text(early, "new") || write_text(made, "new"), 0);
 	assert_int_equal(errno_of(flock(lock, LOCK_EX)), 0);
-	lose_locks();
-	let_go(lock, "d/other");
+	revoke_lock_leases();
+	assert_writable_after_close(lock, "d/other");
 	assert_int_equal(errno_of(close(early)), -EIO);
 	assert_int_equal(errno_of(close(made)), -EIO);
 	assert_true(file_is(on_other("d/f"), "old"));
 	assert_int_equal(try_open(on_other("d/new"), O_RDONLY), -ENOENT);
 }
 
-static void a_new_file_that_was_pending_never_appears(void **state)
+/* Each open flag is tried with an empty file and with a written one. */
+static void a_lost_lock_drops_unpublished_new_files_in_its_directory(void **state)
 {
 	const int flags[] = {0, O_TRUNC, O_EXCL, O_APPEND};
 	int made[8];
 	char names[128];
 
 	(void)state;
-	int lock = shared_with_lock();
+	int lock = start_with_lock_in_d();
 	for (int i = 0; i < 8; i++) {
 		made[i] =
 			must_open(on_victim(path("d/new%d", i)), O_WRONLY | O_CREAT | flags[i / 2]);
 		assert_int_equal(i % 2 ? write_text(made[i], "new") : 0, 0);
 	}
-	lose_locks();
-	let_go(lock, "d/f");
+	revoke_lock_leases();
+	assert_writable_after_close(lock, "d/f");
 	for (int i = 0; i < 8; i++)
 		assert_int_equal(errno_of(close(made[i])), -EIO);
 	dir_names(on_victim("d"), names, sizeof(names));
@@ -293,15 +299,15 @@ static void a_new_file_that_was_pending_never_appears(void **state)
 	assert_int_equal(file_put(on_other("d/new4"), O_EXCL, "", 0), 0);
 }
 
-static void bytes_outlast_the_lease_once_the_unlock_is_confirmed(void **state)
+static void buffered_writes_survive_a_lease_revoked_after_the_unlock(void **state)
 {
 	(void)state;
-	int lock = shared_with_lock(), during = must_open(on_victim("d/f"), O_WRONLY);
+	int lock = start_with_lock_in_d(), during = must_open(on_victim("d/f"), O_WRONLY);
 	assert_int_equal(write_text(during, "new"), 0);
 	assert_int_equal(errno_of(flock(lock, LOCK_UN)), 0);
 	int after = must_open(on_victim("d/new"), O_WRONLY | O_CREAT);
 	assert_int_equal(write_text(after, "new"), 0);
-	lose_locks();
+	revoke_lock_leases();
 	assert_int_equal(close(during) || close(after) || close(lock), 0);
 	assert_true(file_is(on_other("d/f"), "new") && file_is(on_other("d/new"), "new"));
 }
@@ -312,19 +318,19 @@ static bool is_answered(void *name)
 }
 
 /* The fsync of "g" times out, so its bytes are pending again when the lock ends. */
-static void the_end_of_a_program_that_is_cut_off_frees_no_bytes(void **state)
+static void writes_stay_fenced_if_the_lock_is_closed_during_a_partition(void **state)
 {
 	(void)state;
 	victim_up_on_hosts(LASTING, "timeout=2s");
 	int lock = lock_directory("d"), unsent = must_open(on_victim("d/f"), O_WRONLY);
 	assert_int_equal(file_write(on_victim("d/g"), "old"), 0);
 	int sent = must_open(on_victim("d/g"), O_WRONLY);
-	victim_link(0, false);
+	victim_link(VICTIM, LINK_DOWN);
 	assert_int_equal(write_text(unsent, "new") || write_text(sent, "new"), 0);
 	assert_int_equal(errno_of(close(lock)), 0);
 	assert_int_equal(errno_of(fsync(sent)), -ETIMEDOUT);
-	lose_locks_through(1);
-	victim_link(0, true);
+	lose_locks_through(OTHER);
+	victim_link(VICTIM, LINK_UP);
 	assert_true(wait_until(is_answered, (void *)on_victim("d/lock"), CLUSTER_WAIT_MS));
 	assert_int_equal(errno_of(close(unsent)), -EIO);
 	assert_int_equal(errno_of(close(sent)), -EIO);
@@ -334,7 +340,8 @@ static void the_end_of_a_program_that_is_cut_off_frees_no_bytes(void **state)
 }
 
 /* The command of each file's first close is in flight when a second call comes. That call waits for
- * the command, and its own change is dropped meanwhile. */
+ * the command, and its own change is dropped meanwhile. All eight calls, two for each file, must
+ * get EIO. */
 static void a_call_that_waits_behind_a_refused_command_fails_too(void **state)
 {
 	/* The last close also releases an fcntl(2) lock. The last fsync is to publish the change
@@ -364,10 +371,10 @@ static void a_call_that_waits_behind_a_refused_command_fails_too(void **state)
 	breakpoint_await(AT_LOOPING);
 	for (int i = 0; i < 4; i++)
 		first[i] = blocked_begin((struct blocked_call){CALL_CLOSE, .fd = early[i]});
-	victim_ctl(1, "--timeout 30s lease list");
+	victim_ctl(OTHER, "--timeout 30s lease list");
 	for (int i = 0; i < 4; i++)
 		second[i] = blocked_begin(kinds[i]);
-	lose_locks_through(1);
+	lose_locks_through(OTHER);
 	breakpoint_clear(AT_LOOPING);
 	for (int i = 0; i < 4; i++)
 		refused += (blocked_end(first[i]) == -EIO) + (blocked_end(second[i]) == -EIO);
@@ -381,7 +388,7 @@ static void a_call_that_waits_behind_a_refused_command_fails_too(void **state)
 static void a_lock_publishes_no_unfinished_save_of_a_neighbour(void **state)
 {
 	(void)state;
-	int lock = shared_with_lock(), save = must_open(on_victim("d/f"), O_WRONLY | O_TRUNC);
+	int lock = start_with_lock_in_d(), save = must_open(on_victim("d/f"), O_WRONLY | O_TRUNC);
 	assert_int_equal(write_text(save, "half"), 0);
 	assert_int_equal(flock(lock, LOCK_UN) || flock(lock, LOCK_EX) || fsync(lock), 0);
 	assert_int_equal(flock(lock, LOCK_SH) || close(lock), 0);
@@ -396,14 +403,14 @@ static void a_lock_publishes_no_unfinished_save_of_a_neighbour(void **state)
 static void a_close_that_releases_a_lock_first_publishes_the_neighbours(void **state)
 {
 	(void)state;
-	int lock = shared_with_lock(), late = must_open(on_victim("d/f"), O_WRONLY);
+	int lock = start_with_lock_in_d(), late = must_open(on_victim("d/f"), O_WRONLY);
 	assert_int_equal(flock(lock, LOCK_UN) || lockf(lock, F_LOCK, 0), 0);
 	assert_int_equal(write_text(late, "new") || close(lock), 0);
 	assert_true(file_is(on_other("d/f"), "new"));
 	assert_int_equal(errno_of(close(late)), 0);
 }
 
-static void pending_bytes_are_found_at_the_grant_after_a_restart(void **state)
+static void a_lost_lock_drops_writes_buffered_before_a_crash(void **state)
 {
 	(void)state;
 	victim_up(2, LASTING ",keep_mount=60s");
@@ -411,7 +418,7 @@ static void pending_bytes_are_found_at_the_grant_after_a_restart(void **state)
 	assert_int_equal(flock(lock, LOCK_UN) || write_text(early, "new"), 0);
 	victim_crash();
 	assert_int_equal(errno_of(flock(lock, LOCK_EX)), 0);
-	lose_locks();
+	revoke_lock_leases();
 	assert_int_equal(errno_of(close(early)), -EIO);
 	assert_true(file_is(on_other("d/f"), "old"));
 	close(lock);
@@ -425,7 +432,7 @@ static void a_crash_brings_no_released_lock_back(void **state)
 	int lock = lock_directory("d"), second = must_open(on_victim("d/lock"), O_RDWR);
 	assert_int_equal(flock(lock, LOCK_UN) || lockf(lock, F_LOCK, 0) || close(second), 0);
 	victim_crash();
-	lose_locks();
+	revoke_lock_leases();
 	assert_int_equal(file_write(on_victim("d/f"), "new"), 0);
 	close(lock);
 }
@@ -441,14 +448,14 @@ static char *map_neighbour(int *fd)
 	return map;
 }
 
-static void a_mapped_page_does_not_wait_for_the_end_of_the_fence(void **state)
+static void a_page_dirtied_under_a_lost_lock_is_dropped_after_the_unlock(void **state)
 {
 	int fd;
 
 	(void)state;
-	int lock = shared_with_lock();
+	int lock = start_with_lock_in_d();
 	char *map = map_neighbour(&fd);
-	lose_locks();
+	revoke_lock_leases();
 	map[0] = 'X';
 	assert_int_equal(errno_of(flock(lock, LOCK_UN)), -EIO);
 	munmap(map, 3);
@@ -458,18 +465,18 @@ static void a_mapped_page_does_not_wait_for_the_end_of_the_fence(void **state)
 }
 
 /* The kernel sends the page through the descriptor that was mapped last. */
-static void a_mapped_page_does_not_pass_as_another_users(void **state)
+static void another_users_mapping_does_not_bypass_the_fence(void **state)
 {
 	int own, foreign;
 
 	(void)state;
-	int lock = shared_with_lock();
+	int lock = start_with_lock_in_d();
 	assert_int_equal(chmod(on_victim("d/f"), 0666) || chmod(victim.cluster->dir, 0711), 0);
 	char *map = map_neighbour(&own);
 	setfsuid(USER);
 	char *other = map_neighbour(&foreign);
 	setfsuid(0);
-	lose_locks();
+	revoke_lock_leases();
 	map[0] = 'X';
 	assert_int_equal(errno_of(msync(map, 3, MS_SYNC)), -EIO);
 	assert_int_equal(munmap(map, 3) || munmap(other, 3), 0);
@@ -482,13 +489,13 @@ static void a_mapped_page_does_not_pass_as_another_users(void **state)
 static void a_descriptor_from_before_setuid_is_fenced_too(void **state)
 {
 	(void)state;
-	int lock = shared_with_lock(), early = must_open(on_victim("d/f"), O_WRONLY);
+	int lock = start_with_lock_in_d(), early = must_open(on_victim("d/f"), O_WRONLY);
 	assert_int_equal(errno_of(flock(lock, LOCK_UN)), 0);
 	setfsuid(USER);
 	int locked = errno_of(flock(lock, LOCK_EX));
 	setfsuid(0);
 	assert_int_equal(locked, 0);
-	lose_locks();
+	revoke_lock_leases();
 	setfsuid(USER);
 	int wrote = write_text(early, "late");
 	setfsuid(0);
@@ -502,53 +509,54 @@ static void a_descriptor_from_before_setuid_is_fenced_too(void **state)
 static void the_fence_moves_with_its_directory(void **state)
 {
 	(void)state;
-	int lock = shared_with_lock();
+	int lock = start_with_lock_in_d();
 	assert_int_equal(rename(on_victim("d"), on_victim("e")), 0);
-	lose_locks();
-	expect_fenced("e");
+	revoke_lock_leases();
+	assert_each_change_gives_eio("e");
 	assert_int_equal(rename(on_other("e"), on_other("moved")) || mkdir(on_other("d"), 0755), 0);
-	expect_fenced("moved");
+	assert_each_change_gives_eio("moved");
 	assert_int_equal(file_write(on_victim("d/lock"), "free"), 0);
-	let_go(lock, "moved/f");
+	assert_writable_after_close(lock, "moved/f");
 }
 
 static void a_lock_on_a_file_that_was_replaced_fences_its_directory(void **state)
 {
 	(void)state;
-	int lock = shared_with_lock();
+	int lock = start_with_lock_in_d();
 	assert_int_equal(errno_of(flock(lock, LOCK_UN)), 0);
 	assert_int_equal(file_write(on_other("d/tmp"), ""), 0);
 	assert_int_equal(rename(on_other("d/tmp"), on_other("d/lock")), 0);
 	cluster_settle(victim.cluster);
 	assert_int_equal(errno_of(flock(lock, LOCK_EX)), 0);
-	lose_locks();
-	expect_fenced("d");
+	revoke_lock_leases();
+	assert_each_change_gives_eio("d");
 	assert_int_equal(file_write(on_victim("d/lock"), "late"), -EIO);
-	let_go(lock, "d/f");
+	assert_writable_after_close(lock, "d/f");
 }
 
-static void no_commit_succeeds_in_a_neighbour_that_the_successor_has_deleted(void **state)
+static void a_lost_lock_fences_open_files_that_were_deleted_remotely(void **state)
 {
 	(void)state;
-	int lock = shared_with_lock(), dirty = must_open(on_victim("d/f"), O_WRONLY);
+	int lock = start_with_lock_in_d(), dirty = must_open(on_victim("d/f"), O_WRONLY);
 	assert_int_equal(file_write(on_victim("d/g"), "old"), 0);
 	int clean = must_open(on_victim("d/g"), O_WRONLY);
 	assert_int_equal(write_text(dirty, "new"), 0);
 	assert_int_equal(unlink(on_other("d/f")) || unlink(on_other("d/g")), 0);
-	lose_locks();
+	revoke_lock_leases();
 	assert_int_equal(errno_of(fsync(dirty)), -EIO);
 	assert_int_equal(write_text(clean, "new"), -EIO);
 	close(dirty);
 	close(clean);
-	let_go(lock, "d/f");
+	assert_writable_after_close(lock, "d/f");
 }
 
 /* --- What the fence leaves alone --- */
 
-static void other_users_and_subdirectories_are_not_stopped(void **state)
+/* Only the locked file itself is fenced for all users. */
+static void the_fence_spares_other_users_and_other_directories(void **state)
 {
 	(void)state;
-	int lock = shared_with_lock();
+	int lock = start_with_lock_in_d();
 	assert_int_equal(chmod(on_victim("d"), 0777) || chmod(on_victim("d/f"), 0666) ||
 				 chmod(on_victim("d/lock"), 0666),
 			 0);
@@ -557,7 +565,7 @@ static void other_users_and_subdirectories_are_not_stopped(void **state)
 	int pending = open(on_victim("d/pending"), O_WRONLY | O_CREAT | O_CLOEXEC, 0644);
 	int wrote = write_text(pending, "new");
 	setfsuid(0);
-	lose_locks();
+	revoke_lock_leases();
 	assert_int_equal(file_write(on_victim("d/sub/f"), "new"), 0);
 	assert_int_equal(file_write(on_victim("above"), "new"), 0);
 	setfsuid(USER);
@@ -573,7 +581,7 @@ static void other_users_and_subdirectories_are_not_stopped(void **state)
 	assert_int_equal(write, -EIO);
 	assert_int_equal(replace, -EIO);
 	assert_int_equal(create, -EIO);
-	let_go(lock, "d/lock");
+	assert_writable_after_close(lock, "d/lock");
 }
 
 /* --- Restarts --- */
@@ -585,21 +593,21 @@ static void the_fence_lasts_through_a_crash_and_two_restarts(void **state)
 	int lock = lock_directory("d"), pending = must_open(on_victim("d/f"), O_WRONLY);
 	assert_int_equal(write_text(pending, "new"), 0);
 	victim_kill();
-	lose_locks_through(1);
+	lose_locks_through(OTHER);
 	assert_int_equal(rename(on_other("d"), on_other("e")) || unlink(on_other("e/lock")), 0);
 	victim_start();
-	expect_fenced("e");
+	assert_each_change_gives_eio("e");
 	assert_int_equal(errno_of(close(pending)), -EIO);
 	victim_restart("");
 	/* The mount gets a new lease, which must not revive the lost lock. */
 	int fresh = lock_directory("fresh");
 	victim_restart("");
-	expect_fenced("e");
+	assert_each_change_gives_eio("e");
 	victim_crash();
-	expect_fenced("e");
+	assert_each_change_gives_eio("e");
 	assert_int_equal(errno_of(fsync(lock)), -EIO);
 	assert_int_equal(file_write(on_victim("fresh/f"), "new") || close(fresh), 0);
-	let_go(lock, "e/f");
+	assert_writable_after_close(lock, "e/f");
 }
 
 static void a_lock_from_the_previous_release_gets_the_fence(void **state)
@@ -611,9 +619,9 @@ static void a_lock_from_the_previous_release_gets_the_fence(void **state)
 	int rival = must_open(on_victim("d/lock"), O_RDONLY);
 	assert_int_equal(errno_of(flock(rival, LOCK_EX | LOCK_NB)), -EWOULDBLOCK);
 	assert_int_equal(close(rival) || fsync(lock) || file_write(on_victim("d/g"), "new"), 0);
-	lose_locks();
-	expect_fenced("d");
-	let_go(lock, "d/f");
+	revoke_lock_leases();
+	assert_each_change_gives_eio("d");
+	assert_writable_after_close(lock, "d/f");
 }
 
 /* --- Reports --- */
@@ -638,21 +646,21 @@ static int lock_and_stay(int flags)
 
 static const char *doctor(void)
 {
-	return victim_shell(0, "$ctl doctor; true");
+	return victim_shell(VICTIM, "$ctl doctor; true");
 }
 
-static void expect_named_until_closed(int lock)
+static void assert_named_until_closed(int lock)
 {
 	const char *words = path("process %d of user 0 has lost its lock on %s", (int)getpid(),
 				 on_victim("d/lock"));
 	int before = victim_logged(words);
 
 	assert_true(lock >= 0);
-	lose_locks();
+	revoke_lock_leases();
 	if (!strstr(doctor(), words))
 		fail_msg("doctor does not say \"%s\":\n%s", words, doctor());
 	victim_await_log(words, before + 1);
-	let_go(lock, "d/f");
+	assert_writable_after_close(lock, "d/f");
 	assert_null(strstr(doctor(), "has lost its lock"));
 }
 
@@ -661,16 +669,16 @@ static void the_log_and_doctor_name_the_process_even_if_a_thread_took_the_lock(v
 	struct blocked_call call = {CALL_FUNCTION, .function = lock_and_stay, .flags = O_RDWR};
 
 	(void)state;
-	expect_named_until_closed(shared_with_lock());
+	assert_named_until_closed(start_with_lock_in_d());
 	pthread_barrier_init(&steps, NULL, 2);
 	struct blocked_call *thread = blocked_begin(call);
 	pthread_barrier_wait(&steps);
-	expect_named_until_closed(thread_lock);
+	assert_named_until_closed(thread_lock);
 	pthread_barrier_wait(&steps);
 	blocked_end(thread);
 	/* This thread has ended by the time that its lock is lost. */
 	call.function = open_and_lock;
-	expect_named_until_closed(blocked_end(blocked_begin(call)));
+	assert_named_until_closed(blocked_end(blocked_begin(call)));
 }
 
 #define SHARED(body) cmocka_unit_test_teardown(body, cluster_leave)
@@ -679,26 +687,26 @@ static void the_log_and_doctor_name_the_process_even_if_a_thread_took_the_lock(v
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		OWN(the_cluster_refuses_each_change_that_was_sent_before_the_mount_knew),
-		OWN(the_end_of_a_program_that_is_cut_off_frees_no_bytes),
+		OWN(changes_in_flight_when_a_lock_is_lost_are_refused),
+		OWN(writes_stay_fenced_if_the_lock_is_closed_during_a_partition),
 		OWN(a_call_that_waits_behind_a_refused_command_fails_too),
 		OWN(the_fence_lasts_through_a_crash_and_two_restarts),
 		OWN(a_lock_from_the_previous_release_gets_the_fence),
-		OWN(pending_bytes_are_found_at_the_grant_after_a_restart),
+		OWN(a_lost_lock_drops_writes_buffered_before_a_crash),
 		OWN(a_crash_brings_no_released_lock_back),
-		SHARED(each_change_in_the_directory_fails_until_the_holder_lets_go),
-		SHARED(bytes_that_were_pending_at_the_grant_end_with_the_lock),
-		SHARED(a_new_file_that_was_pending_never_appears),
-		SHARED(bytes_outlast_the_lease_once_the_unlock_is_confirmed),
+		SHARED(a_lost_lock_fences_its_directory_until_it_is_closed),
+		SHARED(a_lost_lock_drops_writes_buffered_before_it_was_granted),
+		SHARED(a_lost_lock_drops_unpublished_new_files_in_its_directory),
+		SHARED(buffered_writes_survive_a_lease_revoked_after_the_unlock),
 		SHARED(a_lock_publishes_no_unfinished_save_of_a_neighbour),
 		SHARED(a_close_that_releases_a_lock_first_publishes_the_neighbours),
-		SHARED(a_mapped_page_does_not_wait_for_the_end_of_the_fence),
-		SHARED(a_mapped_page_does_not_pass_as_another_users),
+		SHARED(a_page_dirtied_under_a_lost_lock_is_dropped_after_the_unlock),
+		SHARED(another_users_mapping_does_not_bypass_the_fence),
 		SHARED(a_descriptor_from_before_setuid_is_fenced_too),
 		SHARED(the_fence_moves_with_its_directory),
 		SHARED(a_lock_on_a_file_that_was_replaced_fences_its_directory),
-		SHARED(no_commit_succeeds_in_a_neighbour_that_the_successor_has_deleted),
-		SHARED(other_users_and_subdirectories_are_not_stopped),
+		SHARED(a_lost_lock_fences_open_files_that_were_deleted_remotely),
+		SHARED(the_fence_spares_other_users_and_other_directories),
 		SHARED(the_log_and_doctor_name_the_process_even_if_a_thread_took_the_lock),
 	};
 	return cmocka_run_group_tests(tests, NULL, cluster_teardown);

@@ -14,6 +14,10 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+enum { BY_STOP, BY_CRASH };
+enum { VICTIM, OTHER }; /* the nodes of on_victim() and on_other() */
+enum { LINK_DOWN, LINK_UP };
+
 #define FAST "publish_idle=0,heartbeat=40ms,election=200ms"
 #define DROPPED " is dropped, because "
 #define USER 1234
@@ -74,16 +78,16 @@ static bool is_answered(void *fd)
 }
 
 /* Waits until the victim has reached the cluster. Returns what it then says of the lock. */
-static int ask(int fd)
+static int fsync_when_connected(int fd)
 {
 	assert_true(wait_until(is_answered, &fd, CLUSTER_WAIT_MS));
 	return errno_of(fsync(fd));
 }
 
 /* The victim must still have the lock of "f". */
-static void expect_held(int fd)
+static void assert_held(int fd)
 {
-	assert_int_equal(ask(fd), 0);
+	assert_int_equal(fsync_when_connected(fd), 0);
 	int rival = must_open(on_other("f"), O_RDONLY);
 	assert_int_equal(errno_of(flock(rival, LOCK_EX | LOCK_NB)), -EWOULDBLOCK);
 	close(rival);
@@ -116,31 +120,31 @@ static void a_holder_keeps_its_lock_without_a_majority(void **state)
 	unsigned seconds = up_for_outage();
 	int fd = locked_file("f");
 	for (int i = 0; i < 3; i++)
-		victim_link(i, false);
+		victim_link(i, LINK_DOWN);
 	let_outage_last(seconds);
 	assert_int_equal(errno_of(fsync(fd)), -ETIMEDOUT);
 	for (int i = 0; i < 3; i++)
-		victim_link(i, true);
-	assert_int_equal(ask(fd), 0);
+		victim_link(i, LINK_UP);
+	assert_int_equal(fsync_when_connected(fd), 0);
 	cluster_settle(victim.cluster);
-	expect_held(fd);
+	assert_held(fd);
 	note("the lock has outlasted %u s without a majority", seconds);
 }
 
-static void a_holder_that_is_cut_off_is_in_doubt_and_keeps_its_lock(void **state)
+static void a_partitioned_holder_times_out_but_keeps_an_uncontended_lock(void **state)
 {
 	(void)state;
 	unsigned seconds = up_for_outage();
 	int clean = locked_file("f"), dirty = locked_file("dirty"), late = old_file("late");
-	victim_link(0, false);
+	victim_link(VICTIM, LINK_DOWN);
 	let_outage_last(seconds);
 	assert_true(wait_until(a_lease_is_expired, NULL, CLUSTER_WAIT_MS));
 	assert_int_equal(write_text(dirty, "new"), 0);
 	assert_int_equal(errno_of(fsync(clean)), -ETIMEDOUT);
 	assert_int_equal(errno_of(fsync(dirty)), -ETIMEDOUT);
 	assert_int_equal(errno_of(flock(late, LOCK_EX | LOCK_NB)), -ETIMEDOUT);
-	victim_link(0, true);
-	expect_held(clean);
+	victim_link(VICTIM, LINK_UP);
+	assert_held(clean);
 	assert_int_equal(errno_of(close(dirty)), 0);
 	assert_true(file_is(on_other("dirty"), "new"));
 	assert_int_equal(take_lock(late), 0);
@@ -156,8 +160,9 @@ static long wake_ups(void)
 	const char *sum = "awk '/ctxt_switches|^sysc/ { n += $2 } END { print n }'";
 	const char *proc = path("/proc/%d", victim.cluster->nodes[0].pid);
 
-	return strtol(victim_shell(0, path("cat %s/task/*/status %s/io | %s", proc, proc, sum)),
-		      NULL, 10);
+	return strtol(
+		victim_shell(VICTIM, path("cat %s/task/*/status %s/io | %s", proc, proc, sum)),
+		NULL, 10);
 }
 
 /* Waits for a lock, and returns the first byte that the file has then. */
@@ -176,7 +181,7 @@ static int first_byte_under_fcntl(int fd)
 	return fcntl(fd, F_SETLKW, &all) == 0 && pread(fd, &byte, 1, 0) == 1 ? byte : -errno;
 }
 
-static struct blocked_call *begin(int (*function)(int), int fd)
+static struct blocked_call *call_in_thread(int (*function)(int), int fd)
 {
 	return blocked_begin(
 		(struct blocked_call){CALL_FUNCTION, .function = function, .flags = fd});
@@ -194,8 +199,9 @@ static int result_of(struct blocked_call *call)
 	return blocked_end(call);
 }
 
-/* The lease can't expire here, so only the unlocks can end the waits. */
-static void an_unlock_that_timed_out_takes_effect_later_and_after_its_bytes(void **state)
+/* The lease can't expire here, so only the unlocks can end the waits. Each waiter returns the first
+ * byte that it reads under the lock: 'o' of "old" or 'n' of "new". */
+static void an_unlock_during_a_partition_is_applied_after_its_writes(void **state)
 {
 	const char *names[] = {"clean", "dirty", "released", "closed"};
 	struct blocked_call *waiters[4];
@@ -207,10 +213,10 @@ static void an_unlock_that_timed_out_takes_effect_later_and_after_its_bytes(void
 		held[i] = old_file(names[i]);
 		assert_int_equal(i < 3 ? take_lock(held[i]) : lock_range(held[i], F_WRLCK), 0);
 		next[i] = must_open(on_other(names[i]), O_RDWR);
-		waiters[i] =
-			begin(i < 3 ? first_byte_under_flock : first_byte_under_fcntl, next[i]);
+		waiters[i] = call_in_thread(i < 3 ? first_byte_under_flock : first_byte_under_fcntl,
+					    next[i]);
 	}
-	victim_link(0, false);
+	victim_link(VICTIM, LINK_DOWN);
 	assert_int_equal(write_text(held[1], "new") || write_text(held[3], "new"), 0);
 	assert_int_equal(errno_of(close(held[3])), -ETIMEDOUT);
 	assert_int_equal(errno_of(flock(held[0], LOCK_UN)), 0);
@@ -223,7 +229,7 @@ static void an_unlock_that_timed_out_takes_effect_later_and_after_its_bytes(void
 	long rate = (long)((double)(wake_ups() - before) / (now_seconds() - began));
 	note("%ld wake-ups a second with four unlocks to retry", rate);
 	assert_in_range(rate, 1, 2000);
-	victim_link(0, true);
+	victim_link(VICTIM, LINK_UP);
 	assert_int_equal(result_of(waiters[0]), 'o');
 	assert_int_equal(result_of(waiters[1]), 'n');
 	assert_int_equal(result_of(waiters[2]), 'o');
@@ -251,7 +257,8 @@ static bool has_left_the_queue(void *probe)
 	return !is_queued(probe);
 }
 
-static void a_waiter_outlasts_an_outage_of_its_machine(void **state)
+/* The waiter must get the lock after the holder's write, and so read the 'n' of "new". */
+static void a_lock_waiter_queues_again_after_its_daemon_was_paused(void **state)
 {
 	(void)state;
 	victim_up(3, FAST ",lock_ttl=2s,timeout=30s");
@@ -261,18 +268,18 @@ static void a_waiter_outlasts_an_outage_of_its_machine(void **state)
 		int other = has_other ? locked_file("f") : -1;
 		int probe = must_open(on_other(name), O_RDONLY);
 		assert_int_equal(errno_of(flock(holder, LOCK_SH)), 0);
-		struct blocked_call *waiter = begin(first_byte_under_flock, fd);
+		struct blocked_call *waiter = call_in_thread(first_byte_under_flock, fd);
 		assert_true(wait_until(is_queued, &probe, CLUSTER_WAIT_MS));
-		node_stop(victim.cluster, 0);
+		node_stop(victim.cluster, VICTIM);
 		assert_true(wait_until(has_left_the_queue, &probe, CLUSTER_WAIT_MS));
-		node_continue(victim.cluster, 0);
+		node_continue(victim.cluster, VICTIM);
 		assert_true(wait_until(is_queued, &probe, CLUSTER_WAIT_MS));
 		assert_int_equal(write_text(holder, "new") || close(holder), 0);
 		assert_int_equal(result_of(waiter), 'n');
 		close(fd);
 		close(probe);
 		if (has_other)
-			expect_held(other);
+			assert_held(other);
 	}
 }
 
@@ -283,8 +290,9 @@ static bool is_queued_or_has_returned(void *probe)
 	return standby->returned || is_queued(probe);
 }
 
-/* The large files make the victim apply the grant long before the end of its lease. */
-static void a_waiter_that_was_away_takes_no_grant_that_has_ended(void **state)
+/* The large files make the victim apply the grant long before the end of its lease. The waiter must
+ * queue again, and so read the 'n' of "new". */
+static void a_paused_waiter_ignores_a_grant_that_has_expired(void **state)
 {
 	static char filler[100000];
 
@@ -293,14 +301,14 @@ static void a_waiter_that_was_away_takes_no_grant_that_has_ended(void **state)
 	int fd = old_file("f"), holder = must_open(on_other("f"), O_RDWR);
 	int probe = must_open(on_other("f"), O_RDONLY);
 	assert_int_equal(errno_of(flock(holder, LOCK_SH)), 0);
-	standby = begin(first_byte_under_flock, fd);
+	standby = call_in_thread(first_byte_under_flock, fd);
 	assert_true(wait_until(is_queued, &probe, CLUSTER_WAIT_MS));
-	node_stop(victim.cluster, 0);
+	node_stop(victim.cluster, VICTIM);
 	assert_int_equal(errno_of(flock(holder, LOCK_UN)), 0);
 	for (int i = 0; i < 40; i++)
 		assert_int_equal(file_put(on_other("large"), O_TRUNC, filler, sizeof(filler)), 0);
 	assert_int_equal(errno_of(flock(holder, LOCK_SH)), 0);
-	node_continue(victim.cluster, 0);
+	node_continue(victim.cluster, VICTIM);
 	assert_true(wait_until(is_queued_or_has_returned, &probe, CLUSTER_WAIT_MS));
 	assert_int_equal(write_text(holder, "new") || close(holder), 0);
 	assert_int_equal(result_of(standby), 'n');
@@ -337,7 +345,9 @@ static int by_mapping(int fd)
 	return error;
 }
 
-static void each_way_of_asking_ends_an_expired_lease_even_without_privileges(void **state)
+/* The holder's daemon is paused beyond lock_ttl=. A user on the other node then asks for the file
+ * in one of four ways. That succeeds, and the holder gets EIO. */
+static void any_users_conflicting_request_revokes_an_expired_lock(void **state)
 {
 	int (*const ways[])(int) = {by_request, by_waiting, by_getlk, by_mapping};
 
@@ -352,15 +362,15 @@ static void each_way_of_asking_ends_an_expired_lease_even_without_privileges(voi
 		assert_int_equal(lock_range(fd, F_WRLCK), 0);
 		map[0] = 'O';
 		assert_int_equal(lock_range(fd, F_RDLCK), 0);
-		node_stop(victim.cluster, 0);
+		node_stop(victim.cluster, VICTIM);
 		if (ways[i] != by_waiting)
 			assert_true(wait_until(a_lease_is_expired, NULL, CLUSTER_WAIT_MS));
 		setfsuid(USER);
 		int result = ways[i](rival);
 		setfsuid(0);
-		node_continue(victim.cluster, 0);
+		node_continue(victim.cluster, VICTIM);
 		assert_int_equal(result, 0);
-		assert_int_equal(ask(fd), -EIO);
+		assert_int_equal(fsync_when_connected(fd), -EIO);
 		munmap(map, 3);
 		close(fd);
 		close(rival);
@@ -370,43 +380,43 @@ static void each_way_of_asking_ends_an_expired_lease_even_without_privileges(voi
 /* --- Restarts --- */
 
 /* The first daemon leaves the lock of a closed file in the cluster. */
-static void restart_while_cut_off(const char *options, bool crashes)
+static void assert_lock_survives_partitioned_restart(const char *options, bool crashes)
 {
 	victim_up_on_hosts(FAST ",lock_ttl=2s", path("timeout=2s,%s", options));
 	int fd = locked_file("f"), left = locked_file("left");
 	/* The store commits lazily, and a crash would set it back to before the locks. */
 	victim_restart(path("timeout=2s,%s", options));
 	int rival = must_open(on_other("left"), O_RDONLY);
-	victim_link(0, false);
+	victim_link(VICTIM, LINK_DOWN);
 	assert_int_equal(errno_of(close(left)), 0);
 	if (crashes)
 		victim_kill();
 	else
-		assert_int_equal(node_end(victim.cluster, 0), 0);
+		assert_int_equal(node_end(victim.cluster, VICTIM), 0);
 	victim_start();
 	assert_true(wait_until(a_lease_is_expired, NULL, CLUSTER_WAIT_MS));
 	assert_int_equal(errno_of(fsync(fd)), -ETIMEDOUT);
-	victim_link(0, true);
-	assert_int_equal(ask(fd), 0);
+	victim_link(VICTIM, LINK_UP);
+	assert_int_equal(fsync_when_connected(fd), 0);
 	assert_true(wait_until(is_free, &rival, CLUSTER_WAIT_MS));
 	close(rival);
-	expect_held(fd);
+	assert_held(fd);
 }
 
 static void a_restart_while_cut_off_keeps_the_lock(void **state)
 {
 	(void)state;
-	restart_while_cut_off("keep_mount=30s", false);
+	assert_lock_survives_partitioned_restart("keep_mount=30s", BY_STOP);
 }
 
 static void a_serial_mount_keeps_the_lock_through_a_crash_while_cut_off(void **state)
 {
 	(void)state;
-	restart_while_cut_off("keep_mount=2s,consistency=serial", true);
+	assert_lock_survives_partitioned_restart("keep_mount=2s,consistency=serial", BY_CRASH);
 }
 
 /* The next daemon's store lacks the newest lock, and can't learn of it without the cluster. */
-static void a_lock_from_just_before_a_crash_does_not_outlast_its_file(void **state)
+static void a_lock_taken_just_before_a_crash_is_released_by_close(void **state)
 {
 	const char *options = "timeout=2s,keep_mount=2s,consistency=serial";
 
@@ -417,11 +427,11 @@ static void a_lock_from_just_before_a_crash_does_not_outlast_its_file(void **sta
 	victim_restart(options);
 	assert_int_equal(take_lock(newest), 0);
 	victim_kill();
-	victim_link(0, false);
+	victim_link(VICTIM, LINK_DOWN);
 	victim_start();
 	close(newest);
-	victim_link(0, true);
-	ask(fd);
+	victim_link(VICTIM, LINK_UP);
+	fsync_when_connected(fd);
 	assert_true(wait_until(is_free, &rival, CLUSTER_WAIT_MS));
 	close(rival);
 	close(fd);
@@ -429,6 +439,8 @@ static void a_lock_from_just_before_a_crash_does_not_outlast_its_file(void **sta
 
 /* --- Idle leases --- */
 
+/* A mount gives up its lock lease once it has no locks. Saves that began under a lock must still
+ * succeed. */
 static void an_idle_lease_is_revoked_but_fails_no_save(void **state)
 {
 	(void)state;
@@ -455,14 +467,14 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		TEST(a_holder_keeps_its_lock_without_a_majority),
-		TEST(a_holder_that_is_cut_off_is_in_doubt_and_keeps_its_lock),
-		TEST(an_unlock_that_timed_out_takes_effect_later_and_after_its_bytes),
-		TEST(a_waiter_outlasts_an_outage_of_its_machine),
-		TEST(a_waiter_that_was_away_takes_no_grant_that_has_ended),
-		TEST(each_way_of_asking_ends_an_expired_lease_even_without_privileges),
+		TEST(a_partitioned_holder_times_out_but_keeps_an_uncontended_lock),
+		TEST(an_unlock_during_a_partition_is_applied_after_its_writes),
+		TEST(a_lock_waiter_queues_again_after_its_daemon_was_paused),
+		TEST(a_paused_waiter_ignores_a_grant_that_has_expired),
+		TEST(any_users_conflicting_request_revokes_an_expired_lock),
 		TEST(a_restart_while_cut_off_keeps_the_lock),
 		TEST(a_serial_mount_keeps_the_lock_through_a_crash_while_cut_off),
-		TEST(a_lock_from_just_before_a_crash_does_not_outlast_its_file),
+		TEST(a_lock_taken_just_before_a_crash_is_released_by_close),
 		TEST(an_idle_lease_is_revoked_but_fails_no_save),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);

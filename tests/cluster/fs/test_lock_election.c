@@ -11,6 +11,8 @@
 #include <string.h>
 #include <sys/stat.h>
 
+#define NOBODY (-1)
+
 #define OPTIONS "lock_ttl=1s,heartbeat=40ms,election=200ms"
 /* The command has a lock on the local disk for as long as it runs. At its start, it appends the
  * digit of its host to "terms", or a "!" if another command has that lock. */
@@ -63,7 +65,7 @@ static bool is_replaced(void *host)
 	return primary() != *(int *)host;
 }
 
-static int successor_of(int host)
+static int await_successor_of(int host)
 {
 	if (!wait_until(is_replaced, &host, 2 * CLUSTER_WAIT_MS))
 		cluster_fail("no machine takes over from n%d", host + 1);
@@ -71,7 +73,7 @@ static int successor_of(int host)
 }
 
 /* The end of the script must end its command too. */
-static void expect_clean_end(void)
+static void assert_clean_end(void)
 {
 	script_says(c, "hostname | cmp - $m1/primary/name", "");
 	candidates_end();
@@ -79,40 +81,42 @@ static void expect_clean_end(void)
 	primary();
 }
 
-static void one_primary_runs_through_a_stop_a_kill_a_cut_link_and_a_pause(void **state)
+/* Each fault hits the current primary. The wait for its successor fails if none takes over, or if
+ * two primaries ever run at the same time. */
+static void election_script_fails_over_on_stop_kill_partition_and_pause(void **state)
 {
 	(void)state;
 	candidates_up(OPTIONS ",keep_mount=60s");
-	int stopped = successor_of(-1);
+	int stopped = await_successor_of(NOBODY);
 	assert_int_equal(node_end(c, stopped), 0);
-	int killed = successor_of(stopped);
+	int killed = await_successor_of(stopped);
 	node_start(c, stopped);
 	node_kill(c, killed);
-	int cut = successor_of(killed);
+	int cut = await_successor_of(killed);
 	node_start(c, killed);
 	netns_link(cut, false);
 	/* Three machines have given up by now, so one of them has queued again. */
-	int paused = successor_of(cut);
+	int paused = await_successor_of(cut);
 	netns_link(cut, true);
 	node_stop(c, paused);
-	successor_of(paused);
+	await_successor_of(paused);
 	node_continue(c, paused);
-	expect_clean_end();
+	assert_clean_end();
 }
 
 /* A stop ends the lock at once. After a kill, the path of the lock leads to a new mount. */
-static void one_primary_runs_although_mounts_end(void **state)
+static void election_script_fails_over_without_keep_mount(void **state)
 {
 	(void)state;
 	candidates_up(OPTIONS);
-	int stopped = successor_of(-1);
+	int stopped = await_successor_of(NOBODY);
 	assert_int_equal(node_end(c, stopped), 0);
-	int killed = successor_of(stopped);
+	int killed = await_successor_of(stopped);
 	node_start(c, stopped);
 	node_kill(c, killed);
 	node_start(c, killed);
-	successor_of(killed);
-	expect_clean_end();
+	await_successor_of(killed);
+	assert_clean_end();
 }
 
 static int teardown(void **state)
@@ -125,8 +129,8 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test_teardown(
-			one_primary_runs_through_a_stop_a_kill_a_cut_link_and_a_pause, teardown),
-		cmocka_unit_test_teardown(one_primary_runs_although_mounts_end, teardown),
+			election_script_fails_over_on_stop_kill_partition_and_pause, teardown),
+		cmocka_unit_test_teardown(election_script_fails_over_without_keep_mount, teardown),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -16,6 +16,8 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
+enum { N1, N2 }; /* node indexes */
+
 #define OPTIONS "publish_idle=0,lock_ttl=1h"
 #define USER 1234
 
@@ -31,18 +33,18 @@ static int open_ok(const char *name, int flags)
 	return fd;
 }
 
-static int outcome(ssize_t result)
+static int result_of(ssize_t result)
 {
 	return result < 0 ? -errno : 0;
 }
 
 static int lock_all(int fd, int command, short type)
 {
-	return outcome(fcntl(fd, command, &(struct flock){.l_type = type}));
+	return result_of(fcntl(fd, command, &(struct flock){.l_type = type}));
 }
 
 /* Revokes the only lease of the cluster, which is the lease of the locks. */
-static void lose_locks(const struct cluster *c)
+static void revoke_lock_lease(const struct cluster *c)
 {
 	struct run_result list, r;
 	tallyctl(c, 0, &list, "lease", "list", NULL);
@@ -57,45 +59,45 @@ static void lose_locks(const struct cluster *c)
 /* The file "f" holds "old". The first node locks it through a read-only descriptor. */
 static int lock_file(const struct cluster *c)
 {
-	assert_int_equal(file_write(at(c, 0, "f"), "old"), 0);
-	assert_int_equal(mkdir(at(c, 0, "sub"), 0755), 0);
-	int fd = open_ok(at(c, 0, "f"), O_RDONLY);
+	assert_int_equal(file_write(at(c, N1, "f"), "old"), 0);
+	assert_int_equal(mkdir(at(c, N1, "sub"), 0755), 0);
+	int fd = open_ok(at(c, N1, "f"), O_RDONLY);
 	assert_int_equal(flock(fd, LOCK_EX), 0);
 	return fd;
 }
 
 static void assert_fenced(const struct cluster *c)
 {
-	const char *f = at(c, 0, "f"), *tmp = at(c, 0, "sub/tmp");
+	const char *f = at(c, N1, "f"), *tmp = at(c, N1, "sub/tmp");
 	assert_int_equal(file_write(tmp, "other directories are not fenced"), 0);
 	assert_int_equal(file_write(f, "late"), -EIO);
 	assert_int_equal(file_append(f, "late"), -EIO);
 	assert_int_equal(file_put(f, 0, "late", 4), -EIO);
-	assert_int_equal(outcome(rename(tmp, f)), -EIO);
+	assert_int_equal(result_of(rename(tmp, f)), -EIO);
 }
 
-static void no_way_of_changing_the_file_passes_a_lost_lock(void **state)
+static void every_change_to_a_file_fails_after_its_lock_is_lost(void **state)
 {
 	(void)state;
 	struct cluster *c = cluster_up(1, OPTIONS);
-	const char *f = at(c, 0, "f");
+	const char *f = at(c, N1, "f");
 	int locked = lock_file(c), other = open_ok(f, O_RDWR);
 	char *map = mmap(NULL, 3, PROT_READ | PROT_WRITE, MAP_SHARED, other, 0);
 	assert_ptr_not_equal(map, MAP_FAILED);
-	assert_int_equal(link(f, at(c, 0, "sub/link")), 0);
-	lose_locks(c);
+	assert_int_equal(link(f, at(c, N1, "sub/link")), 0);
+	revoke_lock_lease(c);
 	assert_fenced(c);
-	assert_int_equal(file_write(at(c, 0, "sub/link"), "late"), -EIO);
-	assert_int_equal(outcome(truncate(f, 1)), -EIO);
-	assert_int_equal(outcome(ftruncate(other, 1)), -EIO);
-	assert_int_equal(outcome(fallocate(other, 0, 0, 100)), -EIO);
-	assert_int_equal(outcome(unlink(f)), -EIO);
-	assert_int_equal(outcome(rename(f, at(c, 0, "sub/away"))), -EIO);
+	assert_int_equal(file_write(at(c, N1, "sub/link"), "late"), -EIO);
+	assert_int_equal(result_of(truncate(f, 1)), -EIO);
+	assert_int_equal(result_of(ftruncate(other, 1)), -EIO);
+	assert_int_equal(result_of(fallocate(other, 0, 0, 100)), -EIO);
+	assert_int_equal(result_of(unlink(f)), -EIO);
+	assert_int_equal(result_of(rename(f, at(c, N1, "sub/away"))), -EIO);
 	assert_int_equal(
-		outcome(renameat2(AT_FDCWD, at(c, 0, "sub/tmp"), AT_FDCWD, f, RENAME_EXCHANGE)),
+		result_of(renameat2(AT_FDCWD, at(c, N1, "sub/tmp"), AT_FDCWD, f, RENAME_EXCHANGE)),
 		-EIO);
 	map[0] = 'X';
-	assert_int_equal(outcome(msync(map, 3, MS_SYNC)), -EIO);
+	assert_int_equal(result_of(msync(map, 3, MS_SYNC)), -EIO);
 	munmap(map, 3);
 	close(other);
 	assert_true(file_is(f, "old"));
@@ -110,32 +112,32 @@ static void the_fence_covers_the_name_of_a_file_that_was_replaced_or_removed(voi
 	(void)state;
 	struct cluster *c = cluster_up(2, OPTIONS);
 	int locked = lock_file(c);
-	lose_locks(c);
-	assert_int_equal(file_write(at(c, 1, "new"), "newer"), 0);
-	assert_int_equal(rename(at(c, 1, "new"), at(c, 1, "f")), 0);
+	revoke_lock_lease(c);
+	assert_int_equal(file_write(at(c, N2, "new"), "newer"), 0);
+	assert_int_equal(rename(at(c, N2, "new"), at(c, N2, "f")), 0);
 	assert_fenced(c);
-	assert_true(file_is(at(c, 1, "f"), "newer"));
-	assert_int_equal(unlink(at(c, 1, "f")), 0);
+	assert_true(file_is(at(c, N2, "f"), "newer"));
+	assert_int_equal(unlink(at(c, N2, "f")), 0);
 	assert_fenced(c);
-	assert_int_equal(outcome(flock(locked, LOCK_UN)), -EIO);
-	assert_int_equal(file_write(at(c, 0, "f"), "next"), 0);
+	assert_int_equal(result_of(flock(locked, LOCK_UN)), -EIO);
+	assert_int_equal(file_write(at(c, N1, "f"), "next"), 0);
 	close(locked);
 }
 
-static void the_close_of_its_owner_ends_the_fence_of_an_fcntl_lock(void **state)
+static void closing_a_lost_fcntl_lock_lifts_its_fence(void **state)
 {
 	(void)state;
 	struct cluster *c = cluster_up(1, OPTIONS);
-	assert_int_equal(file_write(at(c, 0, "f"), "old"), 0);
-	int locked = open_ok(at(c, 0, "f"), O_RDWR), duplicate = dup(locked);
+	assert_int_equal(file_write(at(c, N1, "f"), "old"), 0);
+	int locked = open_ok(at(c, N1, "f"), O_RDWR), duplicate = dup(locked);
 	assert_int_equal(lock_all(locked, F_SETLK, F_WRLCK), 0);
-	lose_locks(c);
+	revoke_lock_lease(c);
 	struct run_result r;
-	run_shell(&r, "echo late > %s", at(c, 0, "f"));
+	run_shell(&r, "echo late > %s", at(c, N1, "f"));
 	assert_int_not_equal(r.status, 0);
 	run_done(&r);
 	close(locked);
-	assert_int_equal(file_write(at(c, 0, "f"), "next"), 0);
+	assert_int_equal(file_write(at(c, N1, "f"), "next"), 0);
 	close(duplicate);
 }
 
@@ -143,18 +145,18 @@ static void the_next_holder_does_not_publish_writes_of_a_lost_lock(void **state)
 {
 	(void)state;
 	struct cluster *c = cluster_up(1, OPTIONS);
-	const char *f = at(c, 0, "f");
+	const char *f = at(c, N1, "f");
 	int locked = lock_file(c), writer = open_ok(f, O_WRONLY);
 	assert_int_equal(pwrite(writer, "X", 1, 0), 1);
-	lose_locks(c);
+	revoke_lock_lease(c);
 	int next = open_ok(f, O_RDWR);
 	assert_int_equal(flock(next, LOCK_EX), 0);
 	assert_int_equal(pwrite(next, "Y", 1, 2), 1);
 	assert_int_equal(fsync(next), 0);
 	assert_true(file_is(f, "olY"));
 	close(locked);
-	assert_int_equal(outcome(pwrite(writer, "X", 1, 0)), -EIO);
-	assert_int_equal(outcome(close(writer)), -EIO);
+	assert_int_equal(result_of(pwrite(writer, "X", 1, 0)), -EIO);
+	assert_int_equal(result_of(close(writer)), -EIO);
 	close(next);
 }
 
@@ -162,18 +164,18 @@ static void writes_after_an_unlock_do_not_depend_on_the_lock(void **state)
 {
 	(void)state;
 	struct cluster *c = cluster_up(2, OPTIONS);
-	assert_int_equal(file_write(at(c, 0, "f"), "old"), 0);
-	int locked = open_ok(at(c, 0, "f"), O_RDONLY);
+	assert_int_equal(file_write(at(c, N1, "f"), "old"), 0);
+	int locked = open_ok(at(c, N1, "f"), O_RDONLY);
 	/* The writer gets a different inode from the lock, so releasing a read lock writes nothing
 	 * back. */
-	assert_int_equal(file_write(at(c, 1, "f"), "new"), 0);
-	int writer = open_ok(at(c, 0, "f"), O_WRONLY);
+	assert_int_equal(file_write(at(c, N2, "f"), "new"), 0);
+	int writer = open_ok(at(c, N1, "f"), O_WRONLY);
 	assert_int_equal(flock(locked, LOCK_SH), 0);
 	assert_int_equal(pwrite(writer, "X", 1, 0), 1);
 	assert_int_equal(flock(locked, LOCK_UN), 0);
-	lose_locks(c);
+	revoke_lock_lease(c);
 	assert_int_equal(close(writer), 0);
-	assert_true(file_is(at(c, 1, "f"), "Xew"));
+	assert_true(file_is(at(c, N2, "f"), "Xew"));
 	close(locked);
 }
 
@@ -181,32 +183,32 @@ static void an_unlock_publishes_what_another_descriptor_wrote(void **state)
 {
 	(void)state;
 	struct cluster *c = cluster_up(2, OPTIONS);
-	assert_int_equal(file_write(at(c, 0, "f"), "old"), 0);
-	int locked = open_ok(at(c, 0, "f"), O_RDONLY), next = open_ok(at(c, 1, "f"), O_RDONLY);
-	assert_int_equal(file_write(at(c, 1, "f"), "new"), 0);
-	int writer = open_ok(at(c, 0, "f"), O_WRONLY);
+	assert_int_equal(file_write(at(c, N1, "f"), "old"), 0);
+	int locked = open_ok(at(c, N1, "f"), O_RDONLY), next = open_ok(at(c, N2, "f"), O_RDONLY);
+	assert_int_equal(file_write(at(c, N2, "f"), "new"), 0);
+	int writer = open_ok(at(c, N1, "f"), O_WRONLY);
 	assert_int_equal(flock(locked, LOCK_EX), 0);
 	assert_int_equal(pwrite(writer, "X", 1, 0), 1);
 	close(locked);
 	cluster_settle(c);
 	assert_int_equal(flock(next, LOCK_EX | LOCK_NB), 0);
-	assert_true(file_is(at(c, 1, "f"), "Xew"));
+	assert_true(file_is(at(c, N2, "f"), "Xew"));
 	close(writer);
 	close(next);
 }
 
-static void a_user_who_may_only_read_fences_nobody_else(void **state)
+static void a_lost_lock_of_a_read_only_user_does_not_fence_others(void **state)
 {
 	(void)state;
 	struct cluster *c = cluster_up(1, OPTIONS);
-	assert_int_equal(file_write(at(c, 0, "f"), "old"), 0);
-	int locked = open_ok(at(c, 0, "f"), O_RDONLY);
+	assert_int_equal(file_write(at(c, N1, "f"), "old"), 0);
+	int locked = open_ok(at(c, N1, "f"), O_RDONLY);
 	assert_int_equal(seteuid(USER), 0);
 	int result = flock(locked, LOCK_EX);
 	assert_int_equal(seteuid(0), 0);
 	assert_int_equal(result, 0);
-	lose_locks(c);
-	assert_int_equal(file_write(at(c, 0, "f"), "next"), 0);
+	revoke_lock_lease(c);
+	assert_int_equal(file_write(at(c, N1, "f"), "next"), 0);
 	close(locked);
 }
 
@@ -235,9 +237,9 @@ static void a_read_lock_ends_with_its_process(void **state)
 {
 	(void)state;
 	struct cluster *c = cluster_up(2, NULL);
-	assert_int_equal(file_write(at(c, 0, "f"), "old"), 0);
-	int reader = open_ok(at(c, 0, "f"), O_RDONLY);
-	int here = open_ok(at(c, 0, "f"), O_RDWR), there = open_ok(at(c, 1, "f"), O_RDWR);
+	assert_int_equal(file_write(at(c, N1, "f"), "old"), 0);
+	int reader = open_ok(at(c, N1, "f"), O_RDONLY);
+	int here = open_ok(at(c, N1, "f"), O_RDWR), there = open_ok(at(c, N2, "f"), O_RDWR);
 	pid_t child = read_lock_and_exit(reader, F_SETLK);
 	assert_true(can_be_write_locked(&here));
 	assert_int_equal(lock_all(here, F_SETLK, F_UNLCK), 0);
@@ -255,7 +257,7 @@ static void a_read_lock_ends_with_its_process(void **state)
 
 static void *take_lock(void *fd)
 {
-	return (void *)(intptr_t)outcome(flock(*(int *)fd, LOCK_EX));
+	return (void *)(intptr_t)result_of(flock(*(int *)fd, LOCK_EX));
 }
 
 /* The pause is the fault itself: the first lease has expired by the time that it is granted. */
@@ -265,13 +267,13 @@ static void a_lock_waits_for_a_cluster_that_stalls_beyond_lock_ttl(void **state)
 	struct cluster *c = cluster_up(3, "lock_ttl=1s,timeout=60s");
 	pthread_t thread;
 	void *result;
-	assert_int_equal(file_write(at(c, 0, "f"), "old"), 0);
-	int fd = open_ok(at(c, 0, "f"), O_RDONLY);
-	node_stop(c, 1);
+	assert_int_equal(file_write(at(c, N1, "f"), "old"), 0);
+	int fd = open_ok(at(c, N1, "f"), O_RDONLY);
+	node_stop(c, N2);
 	node_stop(c, 2);
 	assert_int_equal(pthread_create(&thread, NULL, take_lock, &fd), 0);
 	nanosleep(&(struct timespec){1, 500000000}, NULL);
-	node_continue(c, 1);
+	node_continue(c, N2);
 	node_continue(c, 2);
 	pthread_join(thread, &result);
 	close(fd);
@@ -283,13 +285,13 @@ static void a_lock_waits_for_a_cluster_that_stalls_beyond_lock_ttl(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		TEST(no_way_of_changing_the_file_passes_a_lost_lock),
+		TEST(every_change_to_a_file_fails_after_its_lock_is_lost),
 		TEST(the_fence_covers_the_name_of_a_file_that_was_replaced_or_removed),
-		TEST(the_close_of_its_owner_ends_the_fence_of_an_fcntl_lock),
+		TEST(closing_a_lost_fcntl_lock_lifts_its_fence),
 		TEST(the_next_holder_does_not_publish_writes_of_a_lost_lock),
 		TEST(writes_after_an_unlock_do_not_depend_on_the_lock),
 		TEST(an_unlock_publishes_what_another_descriptor_wrote),
-		TEST(a_user_who_may_only_read_fences_nobody_else),
+		TEST(a_lost_lock_of_a_read_only_user_does_not_fence_others),
 		TEST(a_read_lock_ends_with_its_process),
 		TEST(a_lock_waits_for_a_cluster_that_stalls_beyond_lock_ttl),
 	};

@@ -19,6 +19,8 @@
 #include <time.h>
 #include <unistd.h>
 
+#define NONE_CUT (-1)
+
 #define TTL_S 2
 #define HOLD_MS 60
 #define NUMBERS_MAX 1000000u
@@ -119,7 +121,7 @@ struct progress {
 	uint32_t from[3];
 };
 
-static bool all_go_on(void *ctx)
+static bool all_have_progressed(void *ctx)
 {
 	const struct progress *p = ctx;
 	for (int i = 0; i < 3; i++)
@@ -128,12 +130,12 @@ static bool all_go_on(void *ctx)
 	return true;
 }
 
-static void expect_progress(const struct cluster *c, int cut)
+static void assert_progress(const struct cluster *c, int cut)
 {
 	struct progress p = {.c = c, .cut = cut};
 	for (int i = 0; i < 3; i++)
 		p.from[i] = lines_of(c, i);
-	if (!wait_until(all_go_on, &p, CLUSTER_WAIT_MS))
+	if (!wait_until(all_have_progressed, &p, CLUSTER_WAIT_MS))
 		cluster_fail("somebody waits for a lock for ever");
 }
 
@@ -158,6 +160,8 @@ static struct cluster *hosts_up(void)
 	return c;
 }
 
+/* Three hosts increment one counter under a lock, and the holder is cut off in mid-increment.
+ * gather() fails if two hosts were acknowledged the same number. */
 static void two_sides_of_a_partition_never_both_hold_a_lock(void **state)
 {
 	static uint8_t seen[NUMBERS_MAX];
@@ -175,16 +179,16 @@ static void two_sides_of_a_partition_never_both_hold_a_lock(void **state)
 		if ((pids[i] = fork()) == 0)
 			counter(file, log, i);
 	}
-	expect_progress(c, -1);
+	assert_progress(c, NONE_CUT);
 	for (int i = 0; i < cuts; i++) {
 		int host = holder_now();
 		netns_link(host, false);
 		/* The other hosts go on, at the latest when the lock of the isolated host has
 		 * expired. */
-		expect_progress(c, host);
+		assert_progress(c, host);
 		pass_time(TTL_S * 1000);
 		netns_link(host, true);
-		expect_progress(c, -1);
+		assert_progress(c, NONE_CUT);
 	}
 	uint32_t total = 0;
 	for (int i = 0; i < 3; i++) {

@@ -18,6 +18,9 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
+enum { N1, N2, N3 }; /* node indexes */
+enum { WITH_FLOCK, WITH_FCNTL };
+
 static int open_on(const struct cluster *c, int node, const char *name, int flags)
 {
 	int fd = open(path("%s/%s", c->nodes[node].mount, name), flags | O_CLOEXEC, 0644);
@@ -27,21 +30,21 @@ static int open_on(const struct cluster *c, int node, const char *name, int flag
 }
 
 /* Locks or unlocks a byte range. Returns 0 or a negative errno. */
-static int range(int fd, int command, short type, off_t start, off_t size)
+static int lock_range(int fd, int command, short type, off_t start, off_t size)
 {
 	struct flock l = {.l_type = type, .l_whence = SEEK_SET, .l_start = start, .l_len = size};
 	return fcntl(fd, command, &l) == 0 ? 0 : -errno;
 }
 
-static int whole(int fd, int operation)
+static int try_flock(int fd, int operation)
 {
 	return flock(fd, operation) == 0 ? 0 : -errno;
 }
 
 /* Creates a file that holds "0", and opens it on each of three nodes. */
-static void open_everywhere(struct cluster *c, const char *name, int fds[3])
+static void open_on_each_node(struct cluster *c, const char *name, int fds[3])
 {
-	assert_int_equal(file_write(path("%s/%s", c->nodes[0].mount, name), "0"), 0);
+	assert_int_equal(file_write(path("%s/%s", c->nodes[N1].mount, name), "0"), 0);
 	cluster_settle(c);
 	for (int i = 0; i < 3; i++)
 		fds[i] = open_on(c, i, name, O_RDWR);
@@ -73,8 +76,8 @@ static void *wait_for_lock(void *ctx)
 {
 	struct waiter *w = ctx;
 	w->tid = gettid();
-	w->result = w->command ? range(w->fd, w->command, F_WRLCK, w->start, w->size)
-			       : whole(w->fd, LOCK_EX);
+	w->result = w->command ? lock_range(w->fd, w->command, F_WRLCK, w->start, w->size)
+			       : try_flock(w->fd, LOCK_EX);
 	w->at = now_seconds();
 	w->order = granted_so_far + 1;
 	granted_so_far++;
@@ -106,95 +109,96 @@ static void waiter_join(struct waiter *w)
 static bool is_queued(void *ctx)
 {
 	int fd = *(int *)ctx;
-	int rc = whole(fd, LOCK_SH | LOCK_NB);
+	int rc = try_flock(fd, LOCK_SH | LOCK_NB);
 	if (rc == 0)
-		whole(fd, LOCK_UN);
+		try_flock(fd, LOCK_UN);
 	return rc == -EWOULDBLOCK;
 }
 
 /* --- the tests --- */
 
-static void one_writer_or_many_readers_on_all_nodes(void **state)
+static void flock_allows_one_writer_or_many_readers_across_nodes(void **state)
 {
 	(void)state;
 	struct cluster *c = cluster_up(3, NULL);
 	int fds[3];
-	open_everywhere(c, "f", fds);
-	assert_int_equal(whole(fds[0], LOCK_SH | LOCK_NB), 0);
-	assert_int_equal(whole(fds[1], LOCK_SH | LOCK_NB), 0);
-	assert_int_equal(whole(fds[2], LOCK_EX | LOCK_NB), -EWOULDBLOCK);
-	assert_int_equal(whole(fds[0], LOCK_EX | LOCK_NB), -EWOULDBLOCK);
-	assert_int_equal(whole(fds[1], LOCK_UN), 0);
-	assert_int_equal(whole(fds[0], LOCK_EX | LOCK_NB), 0);
-	assert_int_equal(whole(fds[1], LOCK_SH | LOCK_NB), -EWOULDBLOCK);
+	open_on_each_node(c, "f", fds);
+	assert_int_equal(try_flock(fds[N1], LOCK_SH | LOCK_NB), 0);
+	assert_int_equal(try_flock(fds[N2], LOCK_SH | LOCK_NB), 0);
+	assert_int_equal(try_flock(fds[N3], LOCK_EX | LOCK_NB), -EWOULDBLOCK);
+	assert_int_equal(try_flock(fds[N1], LOCK_EX | LOCK_NB), -EWOULDBLOCK);
+	assert_int_equal(try_flock(fds[N2], LOCK_UN), 0);
+	assert_int_equal(try_flock(fds[N1], LOCK_EX | LOCK_NB), 0);
+	assert_int_equal(try_flock(fds[N2], LOCK_SH | LOCK_NB), -EWOULDBLOCK);
 	/* A second open by the same process is a different holder. fcntl(2) locks are independent
 	 * of flock(2) locks. */
-	int again = open_on(c, 0, "f", O_RDWR);
-	assert_int_equal(whole(again, LOCK_SH | LOCK_NB), -EWOULDBLOCK);
-	assert_int_equal(range(fds[1], F_SETLK, F_WRLCK, 0, 0), 0);
-	close(fds[0]);
-	assert_int_equal(whole(again, LOCK_EX), 0);
+	int again = open_on(c, N1, "f", O_RDWR);
+	assert_int_equal(try_flock(again, LOCK_SH | LOCK_NB), -EWOULDBLOCK);
+	assert_int_equal(lock_range(fds[N2], F_SETLK, F_WRLCK, 0, 0), 0);
+	close(fds[N1]);
+	assert_int_equal(try_flock(again, LOCK_EX), 0);
 	close(again);
-	assert_int_equal(whole(fds[2], LOCK_EX), 0);
-	close(fds[1]);
-	close(fds[2]);
+	assert_int_equal(try_flock(fds[N3], LOCK_EX), 0);
+	close(fds[N2]);
+	close(fds[N3]);
 }
 
-static void ranges_belong_to_one_owner_each(void **state)
+/* The last two arguments of lock_range() are the start and the length. Length 0 has no end. */
+static void fcntl_byte_ranges_conflict_across_nodes(void **state)
 {
 	(void)state;
 	struct cluster *c = cluster_up(3, "consistency=serial");
 	int fds[3];
-	open_everywhere(c, "f", fds);
-	assert_int_equal(range(fds[0], F_SETLK, F_WRLCK, 0, 100), 0);
-	assert_int_equal(range(fds[1], F_SETLK, F_WRLCK, 100, 0), 0);
-	assert_int_equal(range(fds[2], F_SETLK, F_RDLCK, 99, 1), -EAGAIN);
-	assert_int_equal(range(fds[0], F_SETLK, F_UNLCK, 40, 20), 0);
-	assert_int_equal(range(fds[2], F_SETLK, F_WRLCK, 40, 20), 0);
-	assert_int_equal(range(fds[2], F_SETLK, F_WRLCK, 39, 1), -EAGAIN);
-	assert_int_equal(range(fds[0], F_SETLK, F_RDLCK, 0, 40), 0);
-	assert_int_equal(range(fds[1], F_SETLK, F_RDLCK, 0, 40), 0);
+	open_on_each_node(c, "f", fds);
+	assert_int_equal(lock_range(fds[N1], F_SETLK, F_WRLCK, 0, 100), 0);
+	assert_int_equal(lock_range(fds[N2], F_SETLK, F_WRLCK, 100, 0), 0);
+	assert_int_equal(lock_range(fds[N3], F_SETLK, F_RDLCK, 99, 1), -EAGAIN);
+	assert_int_equal(lock_range(fds[N1], F_SETLK, F_UNLCK, 40, 20), 0);
+	assert_int_equal(lock_range(fds[N3], F_SETLK, F_WRLCK, 40, 20), 0);
+	assert_int_equal(lock_range(fds[N3], F_SETLK, F_WRLCK, 39, 1), -EAGAIN);
+	assert_int_equal(lock_range(fds[N1], F_SETLK, F_RDLCK, 0, 40), 0);
+	assert_int_equal(lock_range(fds[N2], F_SETLK, F_RDLCK, 0, 40), 0);
 	struct flock l = {.l_type = F_WRLCK, .l_whence = SEEK_SET, .l_start = 45, .l_len = 100};
-	assert_int_equal(fcntl(fds[0], F_GETLK, &l), 0);
+	assert_int_equal(fcntl(fds[N1], F_GETLK, &l), 0);
 	assert_int_equal(l.l_type, F_WRLCK);
 	assert_int_equal(l.l_start, 40);
 	assert_int_equal(l.l_len, 20);
 	/* Closing any descriptor of the file releases the process's locks on that mount. */
-	close(open_on(c, 2, "f", O_RDWR));
-	assert_int_equal(range(fds[0], F_SETLK, F_WRLCK, 40, 60), 0);
+	close(open_on(c, N3, "f", O_RDWR));
+	assert_int_equal(lock_range(fds[N1], F_SETLK, F_WRLCK, 40, 60), 0);
 	close_all(fds);
-	int fd = open_on(c, 1, "f", O_RDWR);
-	assert_int_equal(range(fd, F_SETLK, F_WRLCK, 0, 0), 0);
+	int fd = open_on(c, N2, "f", O_RDWR);
+	assert_int_equal(lock_range(fd, F_SETLK, F_WRLCK, 0, 0), 0);
 	close(fd);
 }
 
-static bool one_is_over(void *ctx)
+static bool a_waiter_has_returned(void *ctx)
 {
 	(void)ctx;
 	return granted_so_far > 0;
 }
 
-static void who_would_wait_for_himself_is_told(void **state)
+static void a_deadlock_across_nodes_gives_edeadlk(void **state)
 {
 	(void)state;
 	struct cluster *c = cluster_up(3, NULL);
 	struct waiter w[2];
 	int a[3], b[3];
-	open_everywhere(c, "a", a);
-	open_everywhere(c, "b", b);
+	open_on_each_node(c, "a", a);
+	open_on_each_node(c, "b", b);
 	granted_so_far = 0;
-	assert_int_equal(range(a[0], F_SETLK, F_WRLCK, 0, 0), 0);
-	assert_int_equal(range(b[1], F_SETLK, F_WRLCK, 0, 0), 0);
-	waiter_start(&w[0], b[0], true);
-	waiter_start(&w[1], a[1], true);
-	assert_true(wait_until(one_is_over, NULL, CLUSTER_WAIT_MS));
+	assert_int_equal(lock_range(a[0], F_SETLK, F_WRLCK, 0, 0), 0);
+	assert_int_equal(lock_range(b[1], F_SETLK, F_WRLCK, 0, 0), 0);
+	waiter_start(&w[0], b[0], WITH_FCNTL);
+	waiter_start(&w[1], a[1], WITH_FCNTL);
+	assert_true(wait_until(a_waiter_has_returned, NULL, CLUSTER_WAIT_MS));
 	/* The later request completes the cycle and fails. Its owner then releases its lock. */
-	int told = w[0].order == 1 ? 0 : 1;
-	waiter_join(&w[told]);
-	assert_int_equal(w[told].result, -EDEADLK);
-	assert_int_equal(range(told == 0 ? a[0] : b[1], F_SETLK, F_UNLCK, 0, 0), 0);
-	waiter_join(&w[!told]);
-	assert_int_equal(w[!told].result, 0);
+	int refused = w[0].order == 1 ? 0 : 1;
+	waiter_join(&w[refused]);
+	assert_int_equal(w[refused].result, -EDEADLK);
+	assert_int_equal(lock_range(refused == 0 ? a[0] : b[1], F_SETLK, F_UNLCK, 0, 0), 0);
+	waiter_join(&w[!refused]);
+	assert_int_equal(w[!refused].result, 0);
 	close_all(a);
 	close_all(b);
 }
@@ -208,14 +212,15 @@ struct byte {
 static bool is_wanted(void *ctx)
 {
 	const struct byte *b = ctx;
-	int rc = range(b->fd, F_OFD_SETLK, F_RDLCK, b->at, 1);
+	int rc = lock_range(b->fd, F_OFD_SETLK, F_RDLCK, b->at, 1);
 	if (rc == 0)
-		range(b->fd, F_OFD_SETLK, F_UNLCK, b->at, 1);
+		lock_range(b->fd, F_OFD_SETLK, F_UNLCK, b->at, 1);
 	return rc == -EAGAIN;
 }
 
-/* This is no deadlock, because any thread may release the lock of an open file description. */
-static void open_file_descriptions_that_wait_for_each_other_are_no_deadlock(void **state)
+/* `a` locks byte 0 and `b` byte 10, and then each waits for the other's byte. This is no deadlock,
+ * because any thread may release the lock of an open file description. */
+static void a_cycle_of_ofd_locks_gives_no_edeadlk(void **state)
 {
 	(void)state;
 	struct cluster *c = cluster_up(1, NULL);
@@ -224,18 +229,18 @@ static void open_file_descriptions_that_wait_for_each_other_are_no_deadlock(void
 		/* Use a new file, because the locks of the previous round are released some time
 		 * after close(2). */
 		const char *f = posix ? "posix" : "ofd";
-		int a = open_on(c, 0, f, O_RDWR | O_CREAT), b = open_on(c, 0, f, O_RDWR),
-		    other = open_on(c, 0, f, O_RDWR);
-		assert_int_equal(range(a, F_OFD_SETLK, F_WRLCK, 0, 1), 0);
-		assert_int_equal(range(b, posix ? F_SETLK : F_OFD_SETLK, F_WRLCK, 10, 1), 0);
+		int a = open_on(c, N1, f, O_RDWR | O_CREAT), b = open_on(c, N1, f, O_RDWR),
+		    other = open_on(c, N1, f, O_RDWR);
+		assert_int_equal(lock_range(a, F_OFD_SETLK, F_WRLCK, 0, 1), 0);
+		assert_int_equal(lock_range(b, posix ? F_SETLK : F_OFD_SETLK, F_WRLCK, 10, 1), 0);
 		waiter_start_range(&w[0], a, F_OFD_SETLKW, 10, 2);
 		assert_true(wait_until(is_wanted, &(struct byte){other, 11}, CLUSTER_WAIT_MS));
 		waiter_start_range(&w[1], b, posix ? F_SETLKW : F_OFD_SETLKW, 0, 2);
 		assert_true(wait_until(is_wanted, &(struct byte){other, 1}, CLUSTER_WAIT_MS));
-		assert_int_equal(range(a, F_OFD_SETLK, F_UNLCK, 0, 1), 0);
+		assert_int_equal(lock_range(a, F_OFD_SETLK, F_UNLCK, 0, 1), 0);
 		waiter_join(&w[1]);
 		assert_int_equal(w[1].result, 0);
-		assert_int_equal(range(b, posix ? F_SETLK : F_OFD_SETLK, F_UNLCK, 0, 0), 0);
+		assert_int_equal(lock_range(b, posix ? F_SETLK : F_OFD_SETLK, F_UNLCK, 0, 0), 0);
 		waiter_join(&w[0]);
 		assert_int_equal(w[0].result, 0);
 		close(a);
@@ -244,29 +249,29 @@ static void open_file_descriptions_that_wait_for_each_other_are_no_deadlock(void
 	}
 }
 
-static void waiters_get_it_in_the_order_of_asking(void **state)
+static void lock_waiters_are_served_in_fifo_order(void **state)
 {
 	(void)state;
 	struct cluster *c = cluster_up(3, "timeout=1s");
 	struct waiter w[2];
 	int fds[3];
-	open_everywhere(c, "f", fds);
-	int probe = open_on(c, 0, "f", O_RDWR);
+	open_on_each_node(c, "f", fds);
+	int probe = open_on(c, N1, "f", O_RDWR);
 	granted_so_far = 0;
-	assert_int_equal(whole(fds[0], LOCK_SH), 0);
-	waiter_start(&w[0], fds[2], false);
+	assert_int_equal(try_flock(fds[N1], LOCK_SH), 0);
+	waiter_start(&w[0], fds[N3], WITH_FLOCK);
 	assert_true(wait_until(is_queued, &probe, CLUSTER_WAIT_MS));
-	waiter_start(&w[1], fds[1], false);
+	waiter_start(&w[1], fds[N2], WITH_FLOCK);
 	/* Wait for longer than timeout=, which does not limit the wait for a lock. */
 	struct timespec pause = {.tv_sec = 1, .tv_nsec = 500000000};
 	nanosleep(&pause, NULL);
 	assert_int_equal(granted_so_far, 0);
 	double released = now_seconds();
-	assert_int_equal(whole(fds[0], LOCK_UN), 0);
+	assert_int_equal(try_flock(fds[N1], LOCK_UN), 0);
 	waiter_join(&w[0]);
 	assert_int_equal(w[0].result, 0);
 	assert_int_equal(granted_so_far, 1);
-	assert_int_equal(whole(fds[2], LOCK_UN), 0);
+	assert_int_equal(try_flock(fds[N3], LOCK_UN), 0);
 	waiter_join(&w[1]);
 	assert_int_equal(w[1].result, 0);
 	assert_int_equal(w[1].order, 2);
@@ -294,23 +299,23 @@ static void a_waiter_can_be_interrupted(void **state)
 	struct cluster *c = cluster_up(3, NULL);
 	struct sigaction action = {.sa_handler = on_alarm};
 	int fds[3];
-	open_everywhere(c, "f", fds);
-	assert_int_equal(whole(fds[0], LOCK_EX), 0);
+	open_on_each_node(c, "f", fds);
+	assert_int_equal(try_flock(fds[N1], LOCK_EX), 0);
 	assert_int_equal(sigaction(SIGALRM, &action, NULL), 0);
-	assert_int_equal(range(fds[2], F_SETLK, F_WRLCK, 0, 0), 0);
+	assert_int_equal(lock_range(fds[N3], F_SETLK, F_WRLCK, 0, 0), 0);
 	alarm_every(300);
-	int whole_result = whole(fds[1], LOCK_EX);
-	int range_result = range(fds[1], F_SETLKW, F_WRLCK, 0, 0);
+	int whole_result = try_flock(fds[N2], LOCK_EX);
+	int range_result = lock_range(fds[N2], F_SETLKW, F_WRLCK, 0, 0);
 	alarm_every(0);
 	assert_int_equal(whole_result, -EINTR);
 	assert_int_equal(range_result, -EINTR);
 	/* The interrupted request has left the queue, so the next request is granted at once. */
-	assert_int_equal(whole(fds[0], LOCK_UN), 0);
-	assert_int_equal(whole(fds[2], LOCK_EX | LOCK_NB), 0);
+	assert_int_equal(try_flock(fds[N1], LOCK_UN), 0);
+	assert_int_equal(try_flock(fds[N3], LOCK_EX | LOCK_NB), 0);
 	/* This child is killed while it waits. */
 	int pid = fork();
 	if (pid == 0) {
-		whole(fds[1], LOCK_EX);
+		try_flock(fds[N2], LOCK_EX);
 		_exit(0);
 	}
 	struct timespec pause = {.tv_nsec = 200000000};
@@ -323,10 +328,10 @@ static void a_waiter_can_be_interrupted(void **state)
 }
 
 /* Uses flock(1) as scripts do. The first contender creates the lock file. */
-static void mutex(struct cluster *c, const char *counter)
+static void assert_flock_serializes_increments(struct cluster *c, const char *counter)
 {
 	int pids[6], each = rounds(15);
-	assert_int_equal(file_write(path("%s/%s", c->nodes[0].mount, counter), "0"), 0);
+	assert_int_equal(file_write(path("%s/%s", c->nodes[N1].mount, counter), "0"), 0);
 	for (int i = 0; i < 6; i++) {
 		const char *m = c->nodes[i % 3].mount;
 		const char *script = path("for i in $(seq %d); do flock %s/%s.lock sh -c 'n=$(cat "
@@ -342,16 +347,16 @@ static void mutex(struct cluster *c, const char *counter)
 			cluster_fail("contender %d ended with %d: %s", i, status,
 				     file_load(path("%s/contender%d", c->dir, i), &(size_t){0}));
 	}
-	assert_int_equal(whole(open_on(c, 1, path("%s.lock", counter), O_RDWR), LOCK_EX), 0);
-	if (!file_is(path("%s/%s", c->nodes[1].mount, counter), path("%d\n", 6 * each)))
+	assert_int_equal(try_flock(open_on(c, N2, path("%s.lock", counter), O_RDWR), LOCK_EX), 0);
+	if (!file_is(path("%s/%s", c->nodes[N2].mount, counter), path("%d\n", 6 * each)))
 		cluster_fail("%d increments came to %s", 6 * each,
-			     file_load(path("%s/%s", c->nodes[1].mount, counter), &(size_t){0}));
+			     file_load(path("%s/%s", c->nodes[N2].mount, counter), &(size_t){0}));
 }
 
-static void flock_1_is_a_mutex_on_all_nodes(void **state)
+static void flock_command_is_a_mutex_across_nodes(void **state)
 {
 	(void)state;
-	mutex(cluster_up(3, NULL), "counter");
+	assert_flock_serializes_increments(cluster_up(3, NULL), "counter");
 }
 
 /* Increments a counter under a lock, through one descriptor that stays open throughout. One child
@@ -361,34 +366,35 @@ static int count_up(const char *file, int times)
 	char text[32];
 	int fd = open(file, O_RDWR | O_CLOEXEC);
 	for (int i = 0; i < times; i++) {
-		if (fd < 0 || range(fd, F_SETLKW, F_WRLCK, 0, 0))
+		if (fd < 0 || lock_range(fd, F_SETLKW, F_WRLCK, 0, 0))
 			return 1;
 		ssize_t got = pread(fd, text, sizeof(text) - 1, 0);
 		if (got <= 0)
 			return 2;
 		text[got] = '\0';
 		int size = snprintf(text, sizeof(text), "%d\n", (int)strtol(text, NULL, 10) + 1);
-		if (pwrite(fd, text, (size_t)size, 0) != size || range(fd, F_SETLK, F_UNLCK, 0, 0))
+		if (pwrite(fd, text, (size_t)size, 0) != size ||
+		    lock_range(fd, F_SETLK, F_UNLCK, 0, 0))
 			return 3;
 	}
 	return close(fd) ? 4 : 0;
 }
 
-static void flock_1_is_a_mutex_on_serial_mounts(void **state)
+static void flock_command_is_a_mutex_on_serial_mounts(void **state)
 {
 	(void)state;
-	mutex(cluster_up(3, "consistency=serial"), "counter");
+	assert_flock_serializes_increments(cluster_up(3, "consistency=serial"), "counter");
 }
 
 /* Many processes create the same lock file at once. A process that loses the race opens the
  * existing file. */
-static void whoever_comes_second_opens_the_lock_file_that_the_first_one_made(void **state)
+static void concurrent_creators_of_a_lock_file_all_succeed(void **state)
 {
 	(void)state;
 	struct cluster *c = cluster_up(1, NULL);
 	const char *script = path("cd %s && for i in $(seq %d); do for k in 1 2 3 4 5 6; do flock "
 				  "l$i true || echo no >>%s/no & done; wait; done",
-				  c->nodes[0].mount, rounds(40), c->dir);
+				  c->nodes[N1].mount, rounds(40), c->dir);
 	struct run_result r;
 	run_shell(&r, "%s", script);
 	assert_int_equal(r.status, 0);
@@ -397,12 +403,13 @@ static void whoever_comes_second_opens_the_lock_file_that_the_first_one_made(voi
 	run_done(&r);
 }
 
-static void what_the_one_before_wrote_is_there_through_an_old_descriptor(void **state)
+/* One child on each node increments a counter under a lock, and never reopens the file. */
+static void a_lock_refreshes_an_open_descriptor_on_a_serial_mount(void **state)
 {
 	(void)state;
 	struct cluster *c = cluster_up(3, "consistency=serial");
 	int pids[3], each = rounds(60);
-	assert_int_equal(file_write(path("%s/f", c->nodes[0].mount), "0\n"), 0);
+	assert_int_equal(file_write(path("%s/f", c->nodes[N1].mount), "0\n"), 0);
 	cluster_settle(c);
 	for (int i = 0; i < 3; i++) {
 		const char *file = path("%s/f", c->nodes[i].mount);
@@ -415,19 +422,19 @@ static void what_the_one_before_wrote_is_there_through_an_old_descriptor(void **
 		assert_int_equal(status, 0);
 	}
 	cluster_settle(c);
-	assert_true(file_is(path("%s/f", c->nodes[1].mount), path("%d\n", 3 * each)));
+	assert_true(file_is(path("%s/f", c->nodes[N2].mount), path("%d\n", 3 * each)));
 }
 
-static void a_clean_end_gives_back_everything_at_once(void **state)
+static void a_clean_shutdown_releases_locks_immediately(void **state)
 {
 	(void)state;
 	struct cluster *c = cluster_up(3, "lock_ttl=1h");
 	struct waiter w;
 	int fds[3];
-	open_everywhere(c, "f", fds);
-	assert_int_equal(whole(fds[0], LOCK_EX), 0);
-	waiter_start(&w, fds[1], false);
-	assert_int_equal(node_end(c, 0), 0);
+	open_on_each_node(c, "f", fds);
+	assert_int_equal(try_flock(fds[N1], LOCK_EX), 0);
+	waiter_start(&w, fds[N2], WITH_FLOCK);
+	assert_int_equal(node_end(c, N1), 0);
 	waiter_join(&w);
 	assert_int_equal(w.result, 0);
 	close_all(fds);
@@ -447,7 +454,7 @@ static unsigned long term_at(const struct cluster *c, int node)
 
 /* Kills a lock holder and checks when the next waiter gets the lock. The holder's last renewal is
  * at most a third of the TTL old. Each new leader restarts the full TTL. */
-static double killed_holder(struct cluster *c, int round, double ttl)
+static double assert_lock_passes_on_after_ttl(struct cluster *c, int round, double ttl)
 {
 	int leader = cluster_leader(c), holder = (leader + round) % 3;
 	struct waiter w;
@@ -455,8 +462,8 @@ static double killed_holder(struct cluster *c, int round, double ttl)
 	bool leads = holder == leader;
 	int held = open_on(c, holder, "f", O_RDWR | O_CREAT);
 	int waits = open_on(c, next, "f", O_RDWR | O_CREAT);
-	assert_int_equal(whole(held, LOCK_EX), 0);
-	waiter_start(&w, waits, false);
+	assert_int_equal(try_flock(held, LOCK_EX), 0);
+	waiter_start(&w, waits, WITH_FLOCK);
 	unsigned long term = term_at(c, next);
 	double killed = now_seconds();
 	node_kill(c, holder);
@@ -473,7 +480,7 @@ static double killed_holder(struct cluster *c, int round, double ttl)
 	return took;
 }
 
-static void the_lock_of_a_dead_holder_is_free_when_its_time_is_over_and_no_sooner(void **state)
+static void a_dead_holders_lock_is_released_after_lock_ttl(void **state)
 {
 	(void)state;
 	const char *long_run = getenv("LOCK_ROUNDS");
@@ -481,7 +488,7 @@ static void the_lock_of_a_dead_holder_is_free_when_its_time_is_over_and_no_soone
 	struct cluster *c = cluster_up(3, "lock_ttl=2s,heartbeat=40ms,election=200ms");
 	double least = 1e9, most = 0, sum = 0;
 	for (int i = 0; i < n; i++) {
-		double took = killed_holder(c, i, 2);
+		double took = assert_lock_passes_on_after_ttl(c, i, 2);
 		least = took < least ? took : least;
 		most = took > most ? took : most;
 		sum += took;
@@ -498,7 +505,7 @@ static bool is_lost(void *ctx)
 
 /* The holder's daemon is stopped for longer than lock_ttl=. When it continues, it has lost its
  * locks without knowing it. */
-static void what_a_holder_writes_that_was_away_never_lands(void **state)
+static void writes_of_a_holder_whose_lock_expired_fail_with_eio(void **state)
 {
 	(void)state;
 	struct cluster *c = cluster_up(3, "lock_ttl=2s");
@@ -507,13 +514,13 @@ static void what_a_holder_writes_that_was_away_never_lands(void **state)
 	assert_int_equal(file_write(path("%s/f", c->nodes[holder].mount), "0"), 0);
 	assert_int_equal(file_write(path("%s/idle", c->nodes[holder].mount), "0"), 0);
 	int idle = open_on(c, holder, "idle", O_RDWR);
-	assert_int_equal(whole(idle, LOCK_EX), 0);
+	assert_int_equal(try_flock(idle, LOCK_EX), 0);
 	held = open_on(c, holder, "f", O_RDWR);
 	other = open_on(c, next, "f", O_RDWR);
-	assert_int_equal(whole(held, LOCK_EX), 0);
+	assert_int_equal(try_flock(held, LOCK_EX), 0);
 	assert_int_equal(pwrite(held, "1", 1, 0), 1);
 	node_stop(c, holder);
-	assert_int_equal(whole(other, LOCK_EX), 0);
+	assert_int_equal(try_flock(other, LOCK_EX), 0);
 	assert_int_equal(pwrite(other, "2", 1, 0), 1);
 	assert_int_equal(fsync(other), 0);
 	node_continue(c, holder);
@@ -522,9 +529,9 @@ static void what_a_holder_writes_that_was_away_never_lands(void **state)
 	assert_int_equal(fsync(held) == 0 ? 0 : -errno, -EIO);
 	assert_true(wait_until(is_lost, &held, 0));
 	assert_int_equal(errno, EIO);
-	assert_int_equal(whole(held, LOCK_EX | LOCK_NB), -EIO);
-	assert_int_equal(whole(held, LOCK_UN), -EIO);
-	assert_int_equal(range(held, F_SETLK, F_RDLCK, 0, 0), -EIO);
+	assert_int_equal(try_flock(held, LOCK_EX | LOCK_NB), -EIO);
+	assert_int_equal(try_flock(held, LOCK_UN), -EIO);
+	assert_int_equal(lock_range(held, F_SETLK, F_RDLCK, 0, 0), -EIO);
 	assert_int_equal(close(held) == 0 ? 0 : -errno, -EIO);
 	assert_true(file_is(path("%s/f", c->nodes[holder].mount), "2"));
 	/* A descriptor that has written nothing reports the loss too. */
@@ -532,9 +539,9 @@ static void what_a_holder_writes_that_was_away_never_lands(void **state)
 	assert_int_equal(close(idle) == 0 ? 0 : -errno, -EIO);
 	/* A new descriptor works normally. */
 	held = open_on(c, holder, "f", O_RDWR);
-	assert_int_equal(whole(held, LOCK_EX | LOCK_NB), -EWOULDBLOCK);
-	assert_int_equal(whole(other, LOCK_UN), 0);
-	assert_int_equal(whole(held, LOCK_EX), 0);
+	assert_int_equal(try_flock(held, LOCK_EX | LOCK_NB), -EWOULDBLOCK);
+	assert_int_equal(try_flock(other, LOCK_UN), 0);
+	assert_int_equal(try_flock(held, LOCK_EX), 0);
 	assert_int_equal(pwrite(held, "3", 1, 0), 1);
 	assert_int_equal(close(held), 0);
 	close(other);
@@ -553,7 +560,7 @@ static void ctl(const struct cluster *c, const char *command, const char *argume
 
 /* Revokes the lock lease of the only mount that holds locks. The mount learns of the loss by its
  * next request. */
-static void end_lease(const struct cluster *c)
+static void revoke_lock_lease(const struct cluster *c)
 {
 	struct run_result r;
 	tallyctl(c, 0, &r, "lease", "list", NULL);
@@ -565,39 +572,39 @@ static void end_lease(const struct cluster *c)
 }
 
 /* A shell does this when it opens the file with "9>" and then requests the lock. */
-static void what_is_cut_off_before_a_lock_goes_before_others_write(void **state)
+static void a_truncation_before_flock_does_not_erase_a_later_put(void **state)
 {
 	(void)state;
 	struct cluster *c = cluster_up(1, "publish_idle=0");
-	assert_int_equal(file_write(path("%s/f", c->nodes[0].mount), "old"), 0);
-	int fd = open_on(c, 0, "f", O_WRONLY | O_TRUNC);
-	assert_int_equal(whole(fd, LOCK_EX), 0);
+	assert_int_equal(file_write(path("%s/f", c->nodes[N1].mount), "old"), 0);
+	int fd = open_on(c, N1, "f", O_WRONLY | O_TRUNC);
+	assert_int_equal(try_flock(fd, LOCK_EX), 0);
 	ctl(c, "put", "f", "new");
-	assert_int_equal(whole(fd, LOCK_UN), 0);
-	assert_true(file_is(path("%s/f", c->nodes[0].mount), "new"));
+	assert_int_equal(try_flock(fd, LOCK_UN), 0);
+	assert_true(file_is(path("%s/f", c->nodes[N1].mount), "new"));
 	close(fd);
 }
 
-static void who_gets_a_lock_reads_the_newest_below_what_was_written_here(void **state)
+static void flock_merges_buffered_writes_with_the_newest_version(void **state)
 {
 	(void)state;
 	struct cluster *c = cluster_up(1, "publish_idle=0");
 	char text[8] = "";
-	assert_int_equal(file_write(path("%s/f", c->nodes[0].mount), "0000"), 0);
-	int fd = open_on(c, 0, "f", O_RDWR);
+	assert_int_equal(file_write(path("%s/f", c->nodes[N1].mount), "0000"), 0);
+	int fd = open_on(c, N1, "f", O_RDWR);
 	assert_int_equal(pwrite(fd, "x", 1, 3), 1);
 	ctl(c, "put", "f", "1111");
-	assert_int_equal(whole(fd, LOCK_EX), 0);
+	assert_int_equal(try_flock(fd, LOCK_EX), 0);
 	assert_int_equal(pread(fd, text, sizeof(text) - 1, 0), 4);
 	assert_string_equal(text, "111x");
 	assert_int_equal(close(fd), 0);
-	assert_true(file_is(path("%s/f", c->nodes[0].mount), "111x"));
+	assert_true(file_is(path("%s/f", c->nodes[N1].mount), "111x"));
 }
 
 static bool is_logged(void *ctx)
 {
 	const struct cluster *c = ctx;
-	char *log = file_load(c->nodes[0].log, &(size_t){0});
+	char *log = file_load(c->nodes[N1].log, &(size_t){0});
 	bool is = log && strstr(log, "could not be published");
 	free(log);
 	return is;
@@ -612,64 +619,64 @@ static bool is_stored(void *ctx)
 	return is;
 }
 
-static void a_file_that_cannot_be_published_holds_up_no_other(void **state)
+static void a_failed_writeback_does_not_block_other_files(void **state)
 {
 	(void)state;
 	struct cluster *c = cluster_up(2, "publish_idle=20ms");
-	assert_int_equal(mkdir(path("%s/d", c->nodes[0].mount), 0755), 0);
-	int fd = open_on(c, 0, "d/f", O_RDWR | O_CREAT);
-	assert_int_equal(rmdir(path("%s/d", c->nodes[1].mount)), 0);
+	assert_int_equal(mkdir(path("%s/d", c->nodes[N1].mount), 0755), 0);
+	int fd = open_on(c, N1, "d/f", O_RDWR | O_CREAT);
+	assert_int_equal(rmdir(path("%s/d", c->nodes[N2].mount)), 0);
 	/* The idle timer skips a new file until its first writeback. */
 	assert_int_equal(fsync(fd) == 0 ? 0 : -errno, -ENOENT);
 	assert_int_equal(pwrite(fd, "new", 3, 0), 3);
 	assert_true(wait_until(is_logged, c, CLUSTER_WAIT_MS));
 	assert_false(is_stored(c));
-	int other = open_on(c, 0, "other", O_WRONLY | O_CREAT | O_APPEND);
+	int other = open_on(c, N1, "other", O_WRONLY | O_CREAT | O_APPEND);
 	assert_int_equal(write(other, "text", 4), 4);
 	assert_true(wait_until(is_stored, c, CLUSTER_WAIT_MS));
 	close(other);
 	close(fd);
 }
 
-/* Forks a child that writes once a byte arrives on `told`. The child is the last to close the
+/* Forks a child that writes once a byte arrives on `go_pipe`. The child is the last to close the
  * file. */
-static int last_writer(int fd, int told, const void *data, size_t size)
+static int last_writer(int fd, int go_pipe, const void *data, size_t size)
 {
 	char go;
 	int pid = fork();
 	if (pid == 0)
-		_exit(read(told, &go, 1) != 1 || write(fd, data, size) != (ssize_t)size);
+		_exit(read(go_pipe, &go, 1) != 1 || write(fd, data, size) != (ssize_t)size);
 	return pid;
 }
 
 /* The parent opens and locks the file, and the child writes to it. Neither of their closes
  * publishes the file. */
-static void who_gets_a_lock_finds_what_was_written_before_the_last_close(void **state)
+static void the_next_holder_sees_writes_made_before_the_last_close(void **state)
 {
 	(void)state;
 	struct cluster *c = cluster_up(3, "publish_idle=0");
 	static char data[3 << 20];
 	struct waiter w;
-	int fds[3], told[2], status = -1;
+	int fds[3], go_pipe[2], status = -1;
 	struct stat st;
-	open_everywhere(c, "f", fds);
-	assert_int_equal(pipe(told), 0);
-	assert_int_equal(whole(fds[0], LOCK_SH), 0);
-	waiter_start(&w, fds[1], false);
-	assert_true(wait_until(is_queued, &fds[2], CLUSTER_WAIT_MS));
-	int pid = last_writer(fds[0], told[0], data, sizeof(data));
-	assert_int_equal(close(fds[0]), 0);
-	assert_int_equal(write(told[1], "", 1), 1);
+	open_on_each_node(c, "f", fds);
+	assert_int_equal(pipe(go_pipe), 0);
+	assert_int_equal(try_flock(fds[N1], LOCK_SH), 0);
+	waiter_start(&w, fds[N2], WITH_FLOCK);
+	assert_true(wait_until(is_queued, &fds[N3], CLUSTER_WAIT_MS));
+	int pid = last_writer(fds[N1], go_pipe[0], data, sizeof(data));
+	assert_int_equal(close(fds[N1]), 0);
+	assert_int_equal(write(go_pipe[1], "", 1), 1);
 	waiter_join(&w);
 	assert_int_equal(w.result, 0);
-	assert_int_equal(fstat(fds[1], &st), 0);
+	assert_int_equal(fstat(fds[N2], &st), 0);
 	assert_int_equal(st.st_size, sizeof(data));
 	assert_true(run_wait(pid, CLUSTER_WAIT_MS, &status));
 	assert_int_equal(status, 0);
-	close(fds[1]);
-	close(fds[2]);
-	close(told[0]);
-	close(told[1]);
+	close(fds[N2]);
+	close(fds[N3]);
+	close(go_pipe[0]);
+	close(go_pipe[1]);
 }
 
 static void closing_a_lock_publishes_what_another_descriptor_wrote_under_it(void **state)
@@ -679,32 +686,32 @@ static void closing_a_lock_publishes_what_another_descriptor_wrote_under_it(void
 	struct waiter w;
 	int fds[3];
 	struct stat st;
-	open_everywhere(c, "f", fds);
-	int lock = open(path("%s/f", c->nodes[0].mount), O_RDONLY);
-	assert_int_equal(whole(lock, LOCK_EX), 0);
-	assert_int_equal(pwrite(fds[0], "x", 1, 99), 1);
-	waiter_start(&w, fds[1], false);
+	open_on_each_node(c, "f", fds);
+	int lock = open(path("%s/f", c->nodes[N1].mount), O_RDONLY);
+	assert_int_equal(try_flock(lock, LOCK_EX), 0);
+	assert_int_equal(pwrite(fds[N1], "x", 1, 99), 1);
+	waiter_start(&w, fds[N2], WITH_FLOCK);
 	assert_int_equal(close(lock), 0);
 	waiter_join(&w);
 	assert_int_equal(w.result, 0);
-	assert_int_equal(fstat(fds[1], &st), 0);
+	assert_int_equal(fstat(fds[N2], &st), 0);
 	assert_int_equal(st.st_size, 100);
 	for (int i = 0; i < 3; i++)
 		close(fds[i]);
 }
 
-/* The program retries the writeback. */
-static void what_was_pending_under_a_lost_lock_never_lands(void **state)
+/* The first round has a buffered write, and the second a buffered truncation. */
+static void retrying_fsync_does_not_commit_writes_of_a_lost_lock(void **state)
 {
 	(void)state;
 	struct cluster *c = cluster_up(1, "publish_idle=0,lock_ttl=1h");
-	const char *f = path("%s/f", c->nodes[0].mount);
+	const char *f = path("%s/f", c->nodes[N1].mount);
 	assert_int_equal(file_write(f, "old"), 0);
 	for (int cuts = 0; cuts < 2; cuts++) {
-		int fd = open_on(c, 0, "f", O_RDWR);
-		assert_int_equal(whole(fd, LOCK_EX), 0);
+		int fd = open_on(c, N1, "f", O_RDWR);
+		assert_int_equal(try_flock(fd, LOCK_EX), 0);
 		assert_int_equal(cuts ? ftruncate(fd, 1) : pwrite(fd, "new", 3, 0), cuts ? 0 : 3);
-		end_lease(c);
+		revoke_lock_lease(c);
 		for (int i = 0; i < 2; i++)
 			assert_int_equal(fsync(fd) == 0 ? 0 : -errno, -EIO);
 		assert_int_equal(close(fd) == 0 ? 0 : -errno, -EIO);
@@ -720,13 +727,13 @@ static void a_file_can_be_written_again_after_its_lock_was_lost(void **state)
 {
 	(void)state;
 	struct cluster *c = cluster_up(1, "publish_idle=0,lock_ttl=1h");
-	const char *f = path("%s/f", c->nodes[0].mount);
+	const char *f = path("%s/f", c->nodes[N1].mount);
 	assert_int_equal(file_write(f, "old"), 0);
-	int fd = open_on(c, 0, "f", O_RDWR);
-	assert_int_equal(whole(fd, LOCK_EX), 0);
+	int fd = open_on(c, N1, "f", O_RDWR);
+	assert_int_equal(try_flock(fd, LOCK_EX), 0);
 	assert_int_equal(pwrite(fd, "new", 3, 0), 3);
-	end_lease(c);
-	assert_int_equal(whole(fd, LOCK_UN), -EIO);
+	revoke_lock_lease(c);
+	assert_int_equal(try_flock(fd, LOCK_UN), -EIO);
 	assert_int_equal(close(fd) == 0 ? 0 : -errno, -EIO);
 	assert_true(file_is(f, "old"));
 	assert_int_equal(file_write(f, "next"), 0);
@@ -735,18 +742,18 @@ static void a_file_can_be_written_again_after_its_lock_was_lost(void **state)
 
 /* The read gives the new version an inode, and the lock then switches a second inode to it. The
  * close of a duplicate makes the last close a held save. */
-static void a_save_under_a_lock_shows_beside_another_inode_of_its_version(void **state)
+static void a_save_under_a_lock_is_visible_through_a_second_inode(void **state)
 {
 	(void)state;
 	struct cluster *c = cluster_up(3, NULL);
-	const char *here = path("%s/f", c->nodes[0].mount),
-		   *there = path("%s/f", c->nodes[1].mount);
+	const char *here = path("%s/f", c->nodes[N1].mount),
+		   *there = path("%s/f", c->nodes[N2].mount);
 	assert_int_equal(file_write(here, "old"), 0);
 	for (int i = 0; i < 20; i++) {
-		int fd = open_on(c, 0, "f", O_RDWR);
+		int fd = open_on(c, N1, "f", O_RDWR);
 		assert_int_equal(file_write(there, "two"), 0);
 		assert_true(file_is(here, "two"));
-		assert_int_equal(whole(fd, LOCK_EX) || close(dup(fd)), 0);
+		assert_int_equal(try_flock(fd, LOCK_EX) || close(dup(fd)), 0);
 		assert_int_equal(pwrite(fd, "new", 3, 0), 3);
 		assert_int_equal(close(fd), 0);
 		assert_true(file_is(here, "new"));
@@ -805,19 +812,19 @@ static void a_killed_process_has_no_fcntl_lock_once_it_has_ended(void **state)
 	(void)state;
 	struct cluster *c = cluster_up(3, "timeout=30s");
 	int fds[3], status;
-	open_everywhere(c, "f", fds);
+	open_on_each_node(c, "f", fds);
 	for (int i = 0; i < 12; i++) {
 		pid_t child = fork();
 		if (child == 0) {
-			if (range(fds[0], F_SETLK, F_WRLCK, 0, 0) == 0 &&
-			    write(fds[0], "x", 1) == 1)
+			if (lock_range(fds[N1], F_SETLK, F_WRLCK, 0, 0) == 0 &&
+			    write(fds[N1], "x", 1) == 1)
 				kill(getpid(), SIGKILL);
 			_exit(1);
 		}
 		assert_int_equal(waitpid(child, &status, 0), child);
 		assert_true(WIFSIGNALED(status));
-		assert_int_equal(range(fds[i % 3], F_SETLK, F_WRLCK, 0, 0), 0);
-		assert_int_equal(range(fds[i % 3], F_SETLK, F_UNLCK, 0, 0), 0);
+		assert_int_equal(lock_range(fds[i % 3], F_SETLK, F_WRLCK, 0, 0), 0);
+		assert_int_equal(lock_range(fds[i % 3], F_SETLK, F_UNLCK, 0, 0), 0);
 	}
 	close_all(fds);
 }
@@ -840,23 +847,23 @@ static void a_lock_that_is_requested_again_after_a_timeout_is_kept(void **state)
 	struct cluster *c = cluster_up(3, "election=2s,timeout=1s,lock_ttl=60s");
 	int fds[3], here = cluster_leader(c), there = (here + 1) % 3, third = (here + 2) % 3;
 	struct waiter again;
-	open_everywhere(c, "f", fds);
+	open_on_each_node(c, "f", fds);
 	/* Another lock keeps the mount's lock lease alive. */
 	int other = open_on(c, here, "g", O_RDWR | O_CREAT);
-	assert_int_equal(whole(other, LOCK_EX), 0);
+	assert_int_equal(try_flock(other, LOCK_EX), 0);
 	node_stop(c, there);
 	node_stop(c, third);
-	assert_int_equal(whole(fds[here], LOCK_EX), -ETIMEDOUT);
-	waiter_start(&again, fds[here], false);
+	assert_int_equal(try_flock(fds[here], LOCK_EX), -ETIMEDOUT);
+	waiter_start(&again, fds[here], WITH_FLOCK);
 	assert_true(wait_until(has_asked, &again, CLUSTER_WAIT_MS));
 	node_continue(c, there);
 	node_continue(c, third);
 	waiter_join(&again);
 	cluster_settle(c);
 	if (again.result == -ETIMEDOUT)
-		again.result = whole(fds[here], LOCK_EX);
+		again.result = try_flock(fds[here], LOCK_EX);
 	assert_int_equal(again.result, 0);
-	assert_int_equal(whole(fds[there], LOCK_EX | LOCK_NB), -EWOULDBLOCK);
+	assert_int_equal(try_flock(fds[there], LOCK_EX | LOCK_NB), -EWOULDBLOCK);
 	close(other);
 	close_all(fds);
 }
@@ -864,28 +871,28 @@ static void a_lock_that_is_requested_again_after_a_timeout_is_kept(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		CLUSTER_TEST(one_writer_or_many_readers_on_all_nodes),
-		CLUSTER_TEST(ranges_belong_to_one_owner_each),
-		CLUSTER_TEST(who_would_wait_for_himself_is_told),
-		CLUSTER_TEST(open_file_descriptions_that_wait_for_each_other_are_no_deadlock),
-		CLUSTER_TEST(waiters_get_it_in_the_order_of_asking),
+		CLUSTER_TEST(flock_allows_one_writer_or_many_readers_across_nodes),
+		CLUSTER_TEST(fcntl_byte_ranges_conflict_across_nodes),
+		CLUSTER_TEST(a_deadlock_across_nodes_gives_edeadlk),
+		CLUSTER_TEST(a_cycle_of_ofd_locks_gives_no_edeadlk),
+		CLUSTER_TEST(lock_waiters_are_served_in_fifo_order),
 		CLUSTER_TEST(a_waiter_can_be_interrupted),
 		CLUSTER_TEST(a_lock_that_is_requested_again_after_a_timeout_is_kept),
-		CLUSTER_TEST(flock_1_is_a_mutex_on_all_nodes),
-		CLUSTER_TEST(flock_1_is_a_mutex_on_serial_mounts),
-		CLUSTER_TEST(whoever_comes_second_opens_the_lock_file_that_the_first_one_made),
-		CLUSTER_TEST(what_the_one_before_wrote_is_there_through_an_old_descriptor),
-		CLUSTER_TEST(a_clean_end_gives_back_everything_at_once),
-		CLUSTER_TEST(the_lock_of_a_dead_holder_is_free_when_its_time_is_over_and_no_sooner),
-		CLUSTER_TEST(what_a_holder_writes_that_was_away_never_lands),
-		CLUSTER_TEST(what_is_cut_off_before_a_lock_goes_before_others_write),
-		CLUSTER_TEST(who_gets_a_lock_reads_the_newest_below_what_was_written_here),
-		CLUSTER_TEST(a_file_that_cannot_be_published_holds_up_no_other),
-		CLUSTER_TEST(who_gets_a_lock_finds_what_was_written_before_the_last_close),
+		CLUSTER_TEST(flock_command_is_a_mutex_across_nodes),
+		CLUSTER_TEST(flock_command_is_a_mutex_on_serial_mounts),
+		CLUSTER_TEST(concurrent_creators_of_a_lock_file_all_succeed),
+		CLUSTER_TEST(a_lock_refreshes_an_open_descriptor_on_a_serial_mount),
+		CLUSTER_TEST(a_clean_shutdown_releases_locks_immediately),
+		CLUSTER_TEST(a_dead_holders_lock_is_released_after_lock_ttl),
+		CLUSTER_TEST(writes_of_a_holder_whose_lock_expired_fail_with_eio),
+		CLUSTER_TEST(a_truncation_before_flock_does_not_erase_a_later_put),
+		CLUSTER_TEST(flock_merges_buffered_writes_with_the_newest_version),
+		CLUSTER_TEST(a_failed_writeback_does_not_block_other_files),
+		CLUSTER_TEST(the_next_holder_sees_writes_made_before_the_last_close),
 		CLUSTER_TEST(closing_a_lock_publishes_what_another_descriptor_wrote_under_it),
-		CLUSTER_TEST(what_was_pending_under_a_lost_lock_never_lands),
+		CLUSTER_TEST(retrying_fsync_does_not_commit_writes_of_a_lost_lock),
 		CLUSTER_TEST(a_file_can_be_written_again_after_its_lock_was_lost),
-		CLUSTER_TEST(a_save_under_a_lock_shows_beside_another_inode_of_its_version),
+		CLUSTER_TEST(a_save_under_a_lock_is_visible_through_a_second_inode),
 		CLUSTER_TEST(a_killed_process_has_no_fcntl_lock_once_it_has_ended),
 		CLUSTER_TEST(an_election_with_flock_has_one_winner_and_then_the_next),
 	};

@@ -1,5 +1,5 @@
 /* test_losses.c: a loss belongs to the file. A file that has lost its new content can't be put into
- * place, no read is short without an error, and the log tells of it. */
+ * place, no read is short without an error, and the log reports it. */
 #include "fs/fuse/losses.h"
 #include "tests/lib/victim.h"
 
@@ -14,11 +14,13 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+enum { VICTIM, OTHER }; /* the nodes of on_victim() and on_other() */
+
 #define OPTIONS                                                                                    \
 	"keep_mount=60s,timeout=60s,lock_ttl=1h,publish_idle=0,allow_other,max_file=2M,quota=8M,"  \
 	"election=200ms,heartbeat=20ms"
 /* The victim has this option only while the cluster can't answer. */
-#define HASTY "timeout=300ms"
+#define SHORT_TIMEOUT "timeout=300ms"
 #define USER 1234
 #define SMALL 5000
 #define LARGE 1500000 /* A save of this size takes several log entries. */
@@ -32,7 +34,7 @@ static struct {
 	size_t size;
 } save;
 
-static void up(int count, const char *options)
+static void start_cluster(int count, const char *options)
 {
 	victim_up(count, path(OPTIONS "%s", options));
 	assert_int_equal(chmod(victim.cluster->dir, 0755), 0);
@@ -58,14 +60,14 @@ static void save_write(size_t size)
 	assert_int_equal(written, size);
 }
 
-static int refused_write(int fd)
+static int write_beyond_max_file(int fd)
 {
 	return errno_of(pwrite(fd, "x", 1, 4 << 20));
 }
 
 /* --- What each loss must do --- */
 
-static void expect_report(const char *reason, int error)
+static void assert_loss_is_logged(const char *reason, int error)
 {
 	const char *advice = strstr(reason, "lock") ? "the lock's next holder may own the file now"
 						    : "write the file again";
@@ -77,7 +79,7 @@ static void expect_report(const char *reason, int error)
 }
 
 /* The kernel may still have the pages, so a read can also give all that was written. */
-static void expect_no_short_read(void)
+static void assert_no_short_read(void)
 {
 	size_t done = 0;
 	ssize_t got;
@@ -93,7 +95,7 @@ static void expect_no_short_read(void)
 	assert_int_equal(errno_of(pread(save.reader, found, 10, 0)), -EIO);
 }
 
-static void expect_marked(int error)
+static void assert_rename_and_link_fail_with(int error)
 {
 	const char *t = on_victim("d/t"), *app = on_victim("app");
 
@@ -125,26 +127,26 @@ static bool is_forgotten(void *id)
 	       node_id(on_victim("d/t")) != *(uint64_t *)id;
 }
 
-static void expect_loss(int error)
+static void assert_save_is_lost_with(int error)
 {
 	const char *t = on_victim("d/t");
 
-	expect_no_short_read();
+	assert_no_short_read();
 	assert_true(file_is(t, ""));
-	expect_no_short_read();
-	expect_marked(error);
+	assert_no_short_read();
+	assert_rename_and_link_fail_with(error);
 	victim_crash();
-	expect_no_short_read();
+	assert_no_short_read();
 	assert_true(file_is(t, ""));
 	assert_int_equal(close(save.reader), 0);
 	assert_true(wait_until(is_forgotten, &(uint64_t){node_id(t)}, CLUSTER_WAIT_MS));
-	expect_marked(error);
+	assert_rename_and_link_fail_with(error);
 	/* Neither an append nor an edit makes the file whole. */
 	cluster_settle(victim.cluster);
 	assert_int_equal(file_append(t, "xx"), 0);
 	assert_int_equal(file_put(t, 0, "y", 1), 0);
 	victim_restart("");
-	expect_marked(error);
+	assert_rename_and_link_fail_with(error);
 	assert_int_equal(file_write(t, "new"), 0);
 	victim_crash();
 	assert_int_equal(link(t, on_victim("link")) || rename(t, on_victim("app")), 0);
@@ -159,33 +161,33 @@ static void lose_by_refused_write(void)
 {
 	save_open();
 	save_write(SMALL);
-	assert_int_equal(refused_write(save.writer), -EFBIG);
+	assert_int_equal(write_beyond_max_file(save.writer), -EFBIG);
 	assert_int_equal(errno_of(close(save.writer)), -EFBIG);
-	expect_report("a write was refused", -EFBIG);
+	assert_loss_is_logged("a write was refused", -EFBIG);
 }
 
-static void a_refused_write_is_a_loss(void **state)
+static void a_write_beyond_max_file_drops_the_save_and_blocks_rename(void **state)
 {
-	up(1, *state);
+	start_cluster(1, *state);
 	lose_by_refused_write();
-	expect_loss(-EFBIG);
+	assert_save_is_lost_with(-EFBIG);
 }
 
-static void a_refused_close_is_a_loss(void **state)
+static void enospc_at_close_drops_the_save_and_blocks_rename(void **state)
 {
 	int count = 0;
 
-	up(1, *state);
+	start_cluster(1, *state);
 	save_open();
 	save_write(LARGE);
 	while (file_put(on_victim(path("fill%d", count)), 0, bytes, LARGE / 4) == 0)
 		count++;
 	assert_int_equal(errno_of(close(save.writer)), -ENOSPC);
-	expect_report("a write was refused", -ENOSPC);
-	/* Without room, rename(2) could fail with the same error for its own reasons. */
+	assert_loss_is_logged("a write was refused", -ENOSPC);
+	/* Without space, rename(2) could fail with the same error for its own reasons. */
 	while (count-- > 0)
 		assert_int_equal(unlink(on_victim(path("fill%d", count))), 0);
-	expect_loss(-ENOSPC);
+	assert_save_is_lost_with(-ENOSPC);
 }
 
 static bool has_passed(void *deadline)
@@ -196,59 +198,59 @@ static bool has_passed(void *deadline)
 /* dpkg opens its empty lock files with O_TRUNC. Those lose nothing, unlike a file with content. */
 static void a_truncation_that_expires_is_no_loss_for_an_empty_file(void **state)
 {
-	up(2, *state);
+	start_cluster(2, *state);
 	assert_int_equal(file_write(on_victim("lock"), ""), 0);
 	int lock = must_open(on_victim("lock"), O_RDWR | O_TRUNC);
 	int app = must_open(on_victim("app"), O_RDWR | O_TRUNC);
 	/* The close of an emptied file waits only if it unlocks, or is not the first. */
 	assert_int_equal(lockf(lock, F_LOCK, 0) || close(dup(app)), 0);
-	victim_restart(HASTY);
+	victim_restart(SHORT_TIMEOUT);
 	int outages = victim_logged("no leader: ");
-	node_kill(victim.cluster, 1);
+	node_kill(victim.cluster, OTHER);
 	victim_await_log("no leader: ", outages + 1);
 	assert_int_equal(errno_of(close(lock)), -ETIMEDOUT);
 	assert_int_equal(errno_of(close(app)), -ETIMEDOUT);
 	assert_true(wait_until(has_passed, &(double){now_seconds() + 1}, CLUSTER_WAIT_MS));
-	victim_spawn_other(1);
+	victim_spawn_other(OTHER);
 	victim_await_log(path("again: %s\n", on_victim("app")), 1);
 	victim_restart("");
 	assert_int_equal(victim_logged(DROPPED), 1);
 	assert_int_equal(errno_of(rename(on_victim("lock"), on_victim("app"))), 0);
 }
 
-static void a_command_that_expires_is_a_loss(void **state)
+static void a_timeout_at_close_drops_the_save_and_blocks_rename(void **state)
 {
-	up(2, *state);
+	start_cluster(2, *state);
 	save_open();
-	victim_restart(HASTY);
+	victim_restart(SHORT_TIMEOUT);
 	int outages = victim_logged("no leader: ");
-	node_kill(victim.cluster, 1);
+	node_kill(victim.cluster, OTHER);
 	victim_await_log("no leader: ", outages + 1);
 	save_write(SMALL);
 	assert_int_equal(errno_of(close(save.writer)), -ETIMEDOUT);
 	/* The command expires after 1.5 times timeout=. Only a majority can confirm that. */
 	assert_true(wait_until(has_passed, &(double){now_seconds() + 0.45}, CLUSTER_WAIT_MS));
-	victim_spawn_other(1);
-	expect_report("the cluster did not answer in time", -ETIMEDOUT);
+	victim_spawn_other(OTHER);
+	assert_loss_is_logged("the cluster did not answer in time", -ETIMEDOUT);
 	victim_restart("");
-	expect_loss(-ETIMEDOUT);
+	assert_save_is_lost_with(-ETIMEDOUT);
 }
 
-static void a_lost_lock_is_a_loss(void **state)
+static void a_lost_lock_drops_the_save_and_blocks_rename(void **state)
 {
-	up(1, *state);
+	start_cluster(1, *state);
 	save_open();
 	assert_int_equal(flock(save.writer, LOCK_EX), 0);
 	save_write(SMALL);
-	victim_ctl(0, "lease revoke $($ctl lease list | sed -n 2p | cut -c -16)");
+	victim_ctl(VICTIM, "lease revoke $($ctl lease list | sed -n 2p | cut -c -16)");
 	assert_int_equal(errno_of(close(save.writer)), -EIO);
-	expect_report("its lock was lost", -EIO);
-	expect_loss(-EIO);
+	assert_loss_is_logged("its lock was lost", -EIO);
+	assert_save_is_lost_with(-EIO);
 }
 
-static void a_refusal_by_the_keeper_is_a_loss(void **state)
+static void a_close_without_a_daemon_drops_the_save_and_blocks_rename(void **state)
 {
-	up(1, *state);
+	start_cluster(1, *state);
 	save_open();
 	save_write(SMALL);
 	victim_restart("keep_mount=50ms");
@@ -256,14 +258,15 @@ static void a_refusal_by_the_keeper_is_a_loss(void **state)
 	assert_int_equal(errno_of(close(save.writer)), -ENOTCONN);
 	victim.cluster->nodes[0].options[0] = '\0';
 	victim_start();
-	expect_report("no daemon started within keep_mount=", -EIO);
-	expect_loss(-EIO);
+	assert_loss_is_logged("no daemon started within keep_mount=", -EIO);
+	assert_save_is_lost_with(-EIO);
 }
 
-/* The save has become a stream, which loses nothing. But the file is not whole. */
-static void a_refusal_by_the_keeper_after_a_sync_bars_replacing(void **state)
+/* After fsync, a failed write drops no accepted data. But the file is incomplete, so it may only be
+ * renamed to a free name. */
+static void a_synced_file_that_missed_a_write_cannot_replace_another(void **state)
 {
-	up(1, *state);
+	start_cluster(1, *state);
 	save_open();
 	save_write(SMALL);
 	assert_int_equal(fsync(save.writer), 0);
@@ -281,16 +284,17 @@ static void a_refusal_by_the_keeper_after_a_sync_bars_replacing(void **state)
 
 /* --- Saves that are undecided --- */
 
-/* A rename that did not wait would stand in the log behind the save, and take effect later. */
+/* The disk stalls while d/t is closed, so the save times out. A rename that did not wait would
+ * stand in the log behind the save, and take effect later. */
 static void rename_and_link_wait_for_a_save_that_then_fails(void **state)
 {
 	const struct blocked_call calls[] = {{.kind = CALL_RENAME}, {.kind = CALL_LINK}};
 
-	up(1, *state);
+	start_cluster(1, *state);
 	for (int i = 0; i < 2; i++) {
 		save_open();
 		save_write(LARGE);
-		victim_restart(HASTY);
+		victim_restart(SHORT_TIMEOUT);
 		breakpoint_set(AT_LOGGING);
 		struct blocked_call *closing =
 			blocked_begin((struct blocked_call){CALL_CLOSE, .fd = save.writer});
@@ -304,8 +308,8 @@ static void rename_and_link_wait_for_a_save_that_then_fails(void **state)
 		breakpoint_clear(AT_LOGGING);
 		victim_restart("");
 		assert_int_equal(try_open(on_victim("new"), O_RDONLY), -ENOENT);
-		expect_no_short_read();
-		expect_marked(-ETIMEDOUT);
+		assert_no_short_read();
+		assert_rename_and_link_fail_with(-ETIMEDOUT);
 		assert_int_equal(close(save.reader) || unlink(on_victim("d/t")), 0);
 	}
 }
@@ -316,7 +320,7 @@ static void abandon_save_at(const char *point)
 	save_open();
 	save_write(SMALL);
 	victim.debug = true;
-	victim_restart(HASTY);
+	victim_restart(SHORT_TIMEOUT);
 	victim.debug = false;
 	int abandoned = victim_logged(" to abandoned");
 	breakpoint_set(point);
@@ -330,7 +334,7 @@ static void abandon_save_at(const char *point)
 
 static void a_save_that_commits_after_its_timeout_is_no_loss(void **state)
 {
-	up(1, *state);
+	start_cluster(1, *state);
 	for (int crashes = 0; crashes < 2; crashes++) {
 		abandon_save_at(AT_SYNCING);
 		if (crashes) {
@@ -349,11 +353,11 @@ static void a_save_that_commits_after_its_timeout_is_no_loss(void **state)
 /* The writer has got an error, so its save must not take effect much later. */
 static void a_crash_does_not_revive_a_save_that_has_timed_out(void **state)
 {
-	up(1, *state);
+	start_cluster(1, *state);
 	abandon_save_at(AT_LOGGING);
 	victim_crash();
-	expect_report("the cluster did not answer in time", -ETIMEDOUT);
-	expect_loss(-ETIMEDOUT);
+	assert_loss_is_logged("the cluster did not answer in time", -ETIMEDOUT);
+	assert_save_is_lost_with(-ETIMEDOUT);
 }
 
 /* --- New files, which lose their name with their content --- */
@@ -369,49 +373,49 @@ static void lose_new_file(int flags)
 }
 
 /* `./generate > t; echo end >> t; mv t app` must not put the last line alone into place. */
-static void a_file_that_continues_a_lost_one_is_marked(void **state)
+static void appending_to_a_lost_new_file_still_blocks_rename(void **state)
 {
-	up(1, *state);
+	start_cluster(1, *state);
 	lose_new_file(O_TRUNC);
 	victim_crash();
 	assert_int_equal(file_put(on_victim("d/t"), O_APPEND, "end", 3), 0);
-	expect_marked(-EFBIG);
+	assert_rename_and_link_fail_with(-EFBIG);
 	assert_int_equal(unlink(on_victim("d/t")), 0);
 	/* These are the calls of cp(1) and touch(1). */
 	lose_new_file(O_EXCL);
 	assert_int_equal(file_put(on_victim("d/t"), 0, "", 0), 0);
-	expect_marked(-EFBIG);
+	assert_rename_and_link_fail_with(-EFBIG);
 }
 
 /* Another machine creates the name meanwhile, so the file gets that machine's inode number. */
-static void a_mark_follows_a_file_that_merges_into_another(void **state)
+static void a_loss_still_blocks_rename_after_a_remote_create_of_the_name(void **state)
 {
 	(void)state;
-	up(2, "");
+	start_cluster(2, "");
 	assert_int_equal(chmod(on_victim("d"), 0755), 0);
 	lose_new_file(O_TRUNC);
 	int fd = must_open(on_victim("d/t"), O_WRONLY | O_CREAT | O_APPEND);
 	assert_int_equal(write(fd, "end", 3), 3);
 	assert_int_equal(file_put(on_other("d/t"), O_EXCL, "", 0), 0);
 	assert_int_equal(close(fd), 0);
-	expect_marked(-EFBIG);
+	assert_rename_and_link_fail_with(-EFBIG);
 }
 
-static void expect_unmarked_after(int flags)
+static void assert_renamable_after_write_with(int flags)
 {
 	assert_int_equal(file_put(on_victim("d/t"), flags, "new", 3), 0);
 	assert_int_equal(rename(on_victim("d/t"), on_victim("app")), 0);
 }
 
-static void a_file_that_begins_anew_is_not_marked(void **state)
+static void recreating_a_lost_file_allows_rename(void **state)
 {
 	const int flags[] = {O_TRUNC, O_EXCL, 0};
 
-	up(1, *state);
+	start_cluster(1, *state);
 	for (size_t i = 0; i < 3; i++) {
 		lose_new_file(flags[i]);
-		expect_unmarked_after(flags[i]);
-		expect_unmarked_after(O_APPEND);
+		assert_renamable_after_write_with(flags[i]);
+		assert_renamable_after_write_with(O_APPEND);
 	}
 	lose_new_file(O_TRUNC);
 	setfsuid(USER);
@@ -425,10 +429,10 @@ static void mark_old_file(void)
 {
 	assert_int_equal(file_write(on_victim("d/t"), "old"), 0);
 	int fd = must_open(on_victim("d/t"), O_WRONLY | O_TRUNC);
-	assert_int_equal(refused_write(fd), -EFBIG);
+	assert_int_equal(write_beyond_max_file(fd), -EFBIG);
 	assert_int_equal(errno_of(close(fd)), -EFBIG);
 	cluster_settle(victim.cluster);
-	expect_marked(-EFBIG);
+	assert_rename_and_link_fail_with(-EFBIG);
 }
 
 /* Runs a script in the directory d of a node's mount. */
@@ -438,7 +442,8 @@ static void change_on(int node, const char *script)
 				victim.cluster->nodes[node].mount, victim.cluster->dir, script));
 }
 
-static void any_complete_rewrite_clears_a_mark(void **state)
+/* mark_old_file() loses a save of d/t, which blocks its rename. Each way runs on both nodes. */
+static void any_complete_rewrite_allows_rename_after_a_loss(void **state)
 {
 	const char *ways[] = {"echo new > t",
 			      "printf old > t",
@@ -451,9 +456,9 @@ static void any_complete_rewrite_clears_a_mark(void **state)
 			      "at=$(cat ../first); cd /; $ctl rollback d/t $at",
 			      "echo new > t; echo more >> t; chmod 600 t"};
 
-	up(2, *state);
+	start_cluster(2, *state);
 	assert_int_equal(file_write(on_victim("d/t"), "first"), 0);
-	uint64_t first = node_number(victim.cluster, 0, "revision");
+	uint64_t first = node_number(victim.cluster, VICTIM, "revision");
 	assert_int_equal(file_write(on_victim("first"), path("%d", (int)first)), 0);
 	for (size_t i = 0; i < 2 * sizeof(ways) / sizeof(*ways); i++) {
 		mark_old_file();
@@ -464,42 +469,42 @@ static void any_complete_rewrite_clears_a_mark(void **state)
 	}
 }
 
-static void only_a_later_rewrite_clears_a_mark(void **state)
+static void only_a_rewrite_after_the_loss_allows_rename_again(void **state)
 {
-	up(3, *state);
+	start_cluster(3, *state);
 	lose_by_refused_write();
 	assert_int_equal(close(save.reader) || file_put(on_victim("d/t"), 0, "new", 3), 0);
 	assert_int_equal(link(on_victim("d/t"), on_victim("was-empty")), 0);
 
-	change_on(1, "echo earlier > t");
+	change_on(OTHER, "echo earlier > t");
 	int fd = must_open(on_victim("d/t"), O_WRONLY | O_TRUNC);
-	assert_int_equal(refused_write(fd), -EFBIG);
+	assert_int_equal(write_beyond_max_file(fd), -EFBIG);
 	assert_int_equal(errno_of(close(fd)), -EFBIG);
-	change_on(1, "echo more >> t; chmod 600 t; touch t; mv t u; mv u t");
-	expect_marked(-EFBIG);
+	change_on(OTHER, "echo more >> t; chmod 600 t; touch t; mv t u; mv u t");
+	assert_rename_and_link_fail_with(-EFBIG);
 	victim_crash();
-	expect_marked(-EFBIG);
+	assert_rename_and_link_fail_with(-EFBIG);
 
 	victim_kill();
-	change_on(1, "echo later > t");
+	change_on(OTHER, "echo later > t");
 	victim_start();
 	assert_int_equal(errno_of(rename(on_victim("d/t"), on_victim("app"))), 0);
 }
 
 /* --- What has no mark --- */
 
-static void a_mark_goes_with_its_file(void **state)
+static void replacing_or_deleting_a_file_clears_its_loss_mark(void **state)
 {
 	const char *t;
 
-	up(1, *state);
+	start_cluster(1, *state);
 	t = on_victim("d/t");
 	lose_by_refused_write();
 	/* A marked file can be replaced. */
 	assert_int_equal(file_write(on_victim("other"), "new") || rename(on_victim("other"), t), 0);
 	assert_int_equal(rename(t, on_victim("app")) || close(save.reader), 0);
 	save_open();
-	assert_int_equal(refused_write(save.writer), -EFBIG);
+	assert_int_equal(write_beyond_max_file(save.writer), -EFBIG);
 	assert_int_equal(errno_of(close(save.writer)), -EFBIG);
 	assert_int_equal(errno_of(rename(t, on_victim("app"))), -EFBIG);
 	assert_int_equal(unlink(t) || close(save.reader), 0);
@@ -508,9 +513,9 @@ static void a_mark_goes_with_its_file(void **state)
 }
 
 /* A user's oldest mark goes when that user's share of the table is full. */
-static void deleted_files_do_not_displace_a_mark(void **state)
+static void losses_of_deleted_files_evict_no_loss_mark(void **state)
 {
-	up(1, *state);
+	start_cluster(1, *state);
 	const char *name = on_victim("own/scratch");
 	assert_int_equal(mkdir(on_victim("own"), 0755), 0);
 	assert_int_equal(chown(on_victim("own"), USER, 0), 0);
@@ -520,18 +525,18 @@ static void deleted_files_do_not_displace_a_mark(void **state)
 		for (unsigned i = 0; i < LOSSES_MARKS_MAX / 2; i++) {
 			int fd = must_open(name, O_WRONLY | O_CREAT);
 			assert_int_equal(unlinks_first ? unlink(name) : 0, 0);
-			assert_int_equal(refused_write(fd), -EFBIG);
+			assert_int_equal(write_beyond_max_file(fd), -EFBIG);
 			assert_int_equal(unlinks_first ? 0 : unlink(name), 0);
 			close(fd);
 		}
 		setfsuid(0);
-		expect_marked(-EFBIG);
+		assert_rename_and_link_fail_with(-EFBIG);
 	}
 }
 
 static void a_log_with_a_refused_append_can_be_rotated(void **state)
 {
-	up(1, *state);
+	start_cluster(1, *state);
 	const char *name = on_victim("log");
 	int log = must_open(name, O_WRONLY | O_CREAT | O_APPEND);
 	assert_int_equal(write(log, bytes, LARGE), LARGE);
@@ -546,9 +551,9 @@ static void a_log_with_a_refused_append_can_be_rotated(void **state)
 }
 
 /* `./generate >> "$t"` fills a file too. */
-static void an_empty_file_with_a_refused_append_replaces_none(void **state)
+static void a_file_filled_by_a_refused_append_cannot_replace_another(void **state)
 {
-	up(1, *state);
+	start_cluster(1, *state);
 	assert_int_equal(file_put(on_victim("d/t"), O_EXCL, "", 0), 0);
 	int fd = must_open(on_victim("d/t"), O_WRONLY | O_APPEND);
 	while (write(fd, bytes, 100000) > 0)
@@ -567,28 +572,28 @@ static void an_empty_file_with_a_refused_append_replaces_none(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		TEST(a_refused_write_is_a_loss),
-		SERIAL(a_refused_write_is_a_loss),
-		TEST(a_refused_close_is_a_loss),
-		SERIAL(a_refused_close_is_a_loss),
-		TEST(a_command_that_expires_is_a_loss),
+		TEST(a_write_beyond_max_file_drops_the_save_and_blocks_rename),
+		SERIAL(a_write_beyond_max_file_drops_the_save_and_blocks_rename),
+		TEST(enospc_at_close_drops_the_save_and_blocks_rename),
+		SERIAL(enospc_at_close_drops_the_save_and_blocks_rename),
+		TEST(a_timeout_at_close_drops_the_save_and_blocks_rename),
 		TEST(a_truncation_that_expires_is_no_loss_for_an_empty_file),
-		TEST(a_lost_lock_is_a_loss),
-		TEST(a_refusal_by_the_keeper_is_a_loss),
-		TEST(a_refusal_by_the_keeper_after_a_sync_bars_replacing),
+		TEST(a_lost_lock_drops_the_save_and_blocks_rename),
+		TEST(a_close_without_a_daemon_drops_the_save_and_blocks_rename),
+		TEST(a_synced_file_that_missed_a_write_cannot_replace_another),
 		TEST(rename_and_link_wait_for_a_save_that_then_fails),
 		TEST(a_save_that_commits_after_its_timeout_is_no_loss),
 		TEST(a_crash_does_not_revive_a_save_that_has_timed_out),
-		TEST(a_file_that_continues_a_lost_one_is_marked),
-		SERIAL(a_file_that_continues_a_lost_one_is_marked),
-		TEST(a_mark_follows_a_file_that_merges_into_another),
-		TEST(a_file_that_begins_anew_is_not_marked),
-		TEST(any_complete_rewrite_clears_a_mark),
-		TEST(only_a_later_rewrite_clears_a_mark),
-		TEST(a_mark_goes_with_its_file),
-		TEST(deleted_files_do_not_displace_a_mark),
+		TEST(appending_to_a_lost_new_file_still_blocks_rename),
+		SERIAL(appending_to_a_lost_new_file_still_blocks_rename),
+		TEST(a_loss_still_blocks_rename_after_a_remote_create_of_the_name),
+		TEST(recreating_a_lost_file_allows_rename),
+		TEST(any_complete_rewrite_allows_rename_after_a_loss),
+		TEST(only_a_rewrite_after_the_loss_allows_rename_again),
+		TEST(replacing_or_deleting_a_file_clears_its_loss_mark),
+		TEST(losses_of_deleted_files_evict_no_loss_mark),
 		TEST(a_log_with_a_refused_append_can_be_rotated),
-		TEST(an_empty_file_with_a_refused_append_replaces_none),
+		TEST(a_file_filled_by_a_refused_append_cannot_replace_another),
 	};
 
 	for (size_t i = 0; i < sizeof(bytes); i++)

@@ -51,7 +51,7 @@ static const char *here(const char *name)
 	return path("%s/%d/%s", cluster->nodes[node].mount, number, name);
 }
 
-static void arrive(void)
+static void await_changes_here(void)
 {
 	if (mode->mirror)
 		mirror_sync(cluster, node);
@@ -59,7 +59,7 @@ static void arrive(void)
 		cluster_settle(cluster);
 }
 
-static void make_there(const char *dir, const char *text)
+static void make_dir_with_f_there(const char *dir, const char *text)
 {
 	works(mkdir(there(dir), 0755));
 	equal(file_write(there(path("%s/f", dir)), text), 0);
@@ -70,9 +70,9 @@ static void move_there(const char *from, const char *to)
 	works(rename(there(from), there(to)));
 }
 
-static int hold(const char *name)
+static int open_dir_here(const char *name)
 {
-	arrive();
+	await_changes_here();
 	return (int)works(open(here(name), O_RDONLY | O_DIRECTORY));
 }
 
@@ -107,7 +107,7 @@ static int count_names(int dir)
 }
 
 /* Makes the call with this number in a directory whose file "f" holds "own". */
-static void call_in(int dir, int call)
+static void assert_call_works_in(int dir, int call)
 {
 	struct stat st;
 
@@ -150,19 +150,20 @@ static void call_in(int dir, int call)
 	}
 }
 
-/* Each kind of call is the first after a move, and another directory has the old path by then. */
-static void a_descriptor_follows_its_directory_and_the_one_above(void)
+/* The first ten rounds move the directory, and the others its parent. Each kind of call is the
+ * first after a move, and another directory has the old path by then. */
+static void a_directory_descriptor_follows_remote_renames(void)
 {
 	works(mkdir(there("p"), 0755));
 	for (int i = 0; i < 20; i++) {
-		make_there("p/d", "own");
-		int dir = hold("p/d");
+		make_dir_with_f_there("p/d", "own");
+		int dir = open_dir_here("p/d");
 		holds(has_text(dir, "f", "own"));
 		move_there(i < 10 ? "p/d" : "p", path("old%d", i));
 		mkdir(there("p"), 0755);
-		make_there("p/d", "other");
-		arrive();
-		call_in(dir, i);
+		make_dir_with_f_there("p/d", "other");
+		await_changes_here();
+		assert_call_works_in(dir, i);
 		holds(has_text(dir, "f", "own"));
 		holds(file_is(there("p/d/f"), "other"));
 		equal(posix_mode(there("p/d")), 0755);
@@ -172,17 +173,18 @@ static void a_descriptor_follows_its_directory_and_the_one_above(void)
 	}
 }
 
-/* The call through the descriptor must not make the next call count as its repetition. */
-static void a_path_leads_to_what_has_it_now(void)
+/* Odd rounds first use the old descriptor. The daemon must not mistake the next call by path for
+ * the kernel's retry of that call. */
+static void a_path_resolves_to_the_new_directory_while_the_old_is_open(void)
 {
 	char live[32], name[64];
 
 	for (int i = 0; i < rounds(60); i++) {
 		/* Each round has its own name, because one that was just replaced is not cached. */
 		snprintf(live, sizeof(live), "live%d", i);
-		make_there(live, "old");
-		make_there("new", "new");
-		int dir = hold(live);
+		make_dir_with_f_there(live, "old");
+		make_dir_with_f_there("new", "new");
+		int dir = open_dir_here(live);
 		holds(file_is(here(path("%s/f", live)), "old"));
 		/* A mount that lags could find the path missing between two renames. */
 		if (mode->lags) {
@@ -200,7 +202,7 @@ static void a_path_leads_to_what_has_it_now(void)
 		if (!mode->mirror && i % 3 == 0) {
 			snprintf(name, sizeof(name), "%s/sub", live);
 			works(mkdir(here(name), 0755));
-			arrive();
+			await_changes_here();
 			works(access(there(name), F_OK));
 		}
 		if (mode->lags)
@@ -229,14 +231,14 @@ static void no_call_fails_while_its_directory_keeps_moving(void)
 	pthread_t mover;
 
 	works(mkdir(there("p"), 0755));
-	make_there("d", "own");
-	int dir = hold("d");
+	make_dir_with_f_there("d", "own");
+	int dir = open_dir_here("d");
 	snprintf(names[0], PATH_MAX, "%s", there("d"));
 	snprintf(names[1], PATH_MAX, "%s", there("p/e"));
 	moving = true;
 	equal(pthread_create(&mover, NULL, keep_moving, names), 0);
 	for (int i = 0; i < rounds(300); i++)
-		call_in(dir, i);
+		assert_call_works_in(dir, i);
 	bool moved = atomic_exchange(&moving, false);
 	pthread_join(mover, NULL);
 	holds(moved);
@@ -266,8 +268,8 @@ static void threads_open_one_file_while_its_directory_is_moved(void)
 	struct reader_thread readers[3];
 
 	for (int i = 0; i < rounds(20); i++) {
-		make_there("d", "own");
-		int dir = hold("d");
+		make_dir_with_f_there("d", "own");
+		int dir = open_dir_here("d");
 		moving = true;
 		for (int j = 0; j < 3; j++) {
 			readers[j] = (struct reader_thread){.dir = dir};
@@ -275,7 +277,7 @@ static void threads_open_one_file_while_its_directory_is_moved(void)
 			      0);
 		}
 		move_there("d", path("old%d", i));
-		arrive();
+		await_changes_here();
 		holds(has_text(dir, "f", "own"));
 		moving = false;
 		for (int j = 0; j < 3; j++) {
@@ -286,15 +288,15 @@ static void threads_open_one_file_while_its_directory_is_moved(void)
 	}
 }
 
-static void a_removed_directory_never_becomes_its_successor(void)
+static void a_descriptor_of_a_removed_directory_does_not_see_its_successor(void)
 {
 	struct stat st;
 
 	works(mkdir(there("d"), 0755));
-	int dir = hold("d");
+	int dir = open_dir_here("d");
 	works(rmdir(there("d")));
-	make_there("d", "other");
-	arrive();
+	make_dir_with_f_there("d", "other");
+	await_changes_here();
 	refused(ENOENT, openat(dir, "f", O_RDONLY));
 	equal(count_names(dir), 0);
 	works(fstat(dir, &st));
@@ -321,7 +323,7 @@ static void new_files_follow_their_directory(void)
 	works(mkdir(there("p"), 0755));
 	works(mkdir(there("p/d"), 0755));
 	refused(EEXIST, open(there("q/d/reserved"), O_WRONLY | O_CREAT | O_EXCL, 0644));
-	arrive();
+	await_changes_here();
 	works(access(here("q/d/plain"), F_OK));
 	const int fds[] = {plain, reserved, held};
 	for (int i = 0; i < 3; i++) {
@@ -360,13 +362,13 @@ static bool works_in(void *name)
 	return getcwd(now, sizeof(now)) && strcmp(now, here(name)) == 0;
 }
 
-static void expect_cwd(const char *name)
+static void assert_cwd(const char *name)
 {
 	cluster_settle(cluster);
 	holds(works_in((void *)name));
 }
 
-static void expect_no_cwd(void)
+static void assert_no_cwd(void)
 {
 	char now[PATH_MAX];
 
@@ -379,53 +381,53 @@ static void exchange_there(const char *a, const char *b)
 	works(renameat2(AT_FDCWD, there(a), AT_FDCWD, there(b), RENAME_EXCHANGE));
 }
 
-static void getcwd_follows_into_a_closed_directory_that_the_kernel_does_not_know(void)
+static void getcwd_follows_a_move_into_an_uncached_private_directory(void)
 {
-	make_there("d", "own");
-	works(fchdir(hold("d")));
+	make_dir_with_f_there("d", "own");
+	works(fchdir(open_dir_here("d")));
 	works(mkdir(there("p"), 0700));
 	works(mkdir(there("p/q"), 0700));
 	if (geteuid() == 0)
 		works(chown(there("p"), 54321, 54321));
 	move_there("d", "p/q/e");
-	expect_cwd("p/q/e");
+	assert_cwd("p/q/e");
 	equal(posix_stat("..").st_ino, posix_stat(there("p/q")).st_ino);
 }
 
 static void getcwd_follows_to_a_name_that_another_directory_had(void)
 {
 	works(mkdir(there("p"), 0755));
-	make_there("p/live", "old");
-	make_there("new", "new");
-	int old = hold("p/live");
-	works(fchdir(hold("new")));
+	make_dir_with_f_there("p/live", "old");
+	make_dir_with_f_there("new", "new");
+	int old = open_dir_here("p/live");
+	works(fchdir(open_dir_here("new")));
 	move_there("p/live", "p/old");
 	move_there("new", "p/live");
-	expect_cwd("p/live");
+	assert_cwd("p/live");
 	works(fchdir(old));
-	expect_cwd("p/old");
+	assert_cwd("p/old");
 }
 
 static void getcwd_follows_exchanges_and_chains_of_moves_above_it(void)
 {
 	works(mkdir(there("a"), 0755));
 	works(mkdir(there("b"), 0755));
-	make_there("a/in", "a");
-	make_there("b/in", "b");
-	int a = hold("a/in"), b = hold("b/in");
+	make_dir_with_f_there("a/in", "a");
+	make_dir_with_f_there("b/in", "b");
+	int a = open_dir_here("a/in"), b = open_dir_here("b/in");
 	exchange_there("a", "b");
 	works(fchdir(a));
-	expect_cwd("b/in");
+	assert_cwd("b/in");
 	works(fchdir(b));
-	expect_cwd("a/in");
+	assert_cwd("a/in");
 	for (int i = 0; i < 10; i++)
 		move_there(i ? path("c%d", i - 1) : "a", path("c%d", i));
-	expect_cwd("c9/in");
+	assert_cwd("c9/in");
 	/* The parent moves below its child. */
 	move_there("b/in", "out");
 	move_there("b", "out/b");
 	move_there("c9", "out/b/c");
-	expect_cwd("out/b/c/in");
+	assert_cwd("out/b/c/in");
 }
 
 /* The old path would lead to the successor. */
@@ -435,51 +437,51 @@ static void getcwd_fails_in_a_removed_directory(void)
 	works(mkdir(there("d/in"), 0755));
 	works(mkdir(there("next"), 0755));
 	works(mkdir(there("next/in"), 0755));
-	int outer = hold("d"), inner = hold("d/in"), next = hold("next");
+	int outer = open_dir_here("d"), inner = open_dir_here("d/in"), next = open_dir_here("next");
 	works(rmdir(there("d/in")));
 	move_there("next", "d");
 	works(fchdir(inner));
-	expect_no_cwd();
+	assert_no_cwd();
 	works(fchdir(outer));
-	expect_no_cwd();
+	assert_no_cwd();
 	works(fchdir(next));
-	expect_cwd("d");
+	assert_cwd("d");
 }
 
 /* The kernel can move no dentry during a rename between directories, nor below itself. */
-static void a_directory_is_reached_where_the_kernel_cannot_move_it(void)
+static void a_descriptor_works_when_the_kernel_cannot_move_its_dentry(void)
 {
 	works(mkdir(there("a"), 0755));
 	works(mkdir(there("b"), 0755));
-	make_there("a/d", "own");
-	int dir = hold("a/d"), a = hold("a");
+	make_dir_with_f_there("a/d", "own");
+	int dir = open_dir_here("a/d"), a = open_dir_here("a");
 	move_there("a/d", "b/d");
-	arrive();
+	await_changes_here();
 	if (!mode->mirror)
 		works(rename(here("b/d"), here("d")));
 	holds(has_text(dir, "f", "own"));
 	/* Replays for inotify would move both directories during the calls that follow. */
 	if (mode->inotify)
 		return;
-	make_there("a/in", "inner");
-	int in = hold("a/in");
+	make_dir_with_f_there("a/in", "inner");
+	int in = open_dir_here("a/in");
 	move_there("a/in", "out");
 	equal(file_write(there("a/f"), "outer"), 0);
 	move_there("a", "out/a");
-	arrive();
+	await_changes_here();
 	holds(has_text(in, "a/f", "outer"));
 	holds(has_text(a, "f", "outer"));
 }
 
 /* The kernel sends no rename whose source and target have one inode. */
-static void one_machine_wins_the_rename_of_a_directory(void)
+static void rename_acts_on_current_names_after_a_remote_rename(void)
 {
 	for (int i = 0; i < rounds(40) && !mode->lags; i++) {
 		char from[16], to[16];
 		snprintf(from, sizeof(from), "a%d", i);
 		snprintf(to, sizeof(to), "b%d", i);
-		make_there(from, "first");
-		make_there(path("c%d", i), "second");
+		make_dir_with_f_there(from, "first");
+		make_dir_with_f_there(path("c%d", i), "second");
 		holds(file_is(here(path("%s/f", from)), "first"));
 		move_there(from, to);
 		refused(ENOENT, rename(here(from), here(to)));
@@ -500,11 +502,11 @@ static void a_watch_follows_its_directory(void)
 	works(mkdir(there("p"), 0755));
 	works(mkdir(there("d"), 0755));
 	works(mkdir(there("other"), 0755));
-	hold("other");
+	open_dir_here("other");
 	int watcher = (int)works(inotify_init());
 	works(inotify_add_watch(watcher, here("d"), IN_CREATE));
 	move_there("d", "p/e");
-	arrive();
+	await_changes_here();
 	works(access(here("p/e"), F_OK));
 	equal(file_write(there("p/e/moved"), "1"), 0);
 	holds(has_event_for(watcher, "moved"));
@@ -523,8 +525,8 @@ static void a_rename_into_an_exchanged_directory_raises_its_event(void)
 		linux_require(LINUX_MOUNT_SETATTR);
 	works(mkdir(there("a"), 0755));
 	works(mkdir(there("b"), 0755));
-	hold("a");
-	hold("b");
+	open_dir_here("a");
+	open_dir_here("b");
 	int watcher = (int)works(inotify_init());
 	works(inotify_add_watch(watcher, here("a"), IN_MOVED_TO));
 	works(renameat2(AT_FDCWD, there("a"), AT_FDCWD, there("b"), RENAME_EXCHANGE));
@@ -553,7 +555,7 @@ static bool has_path(void *out)
 
 /* Renames the working directory into "p", and checks its path until all earlier changes are
  * replayed. The path may lag behind those changes. But once it is the new one, it must stay. */
-static void rename_and_check_path(int watcher, const char *name)
+static void assert_cwd_stays_renamed(int watcher, const char *name)
 {
 	char to[NAME_MAX], last[NAME_MAX], expected[PATH_MAX], now[PATH_MAX];
 	pthread_t checker;
@@ -577,7 +579,7 @@ static void rename_and_check_path(int watcher, const char *name)
 
 /* One revision has so many files that their replay is still under way at the rename. The events of
  * the directory's own changes come after them. */
-static void a_late_replay_leaves_a_directory_where_this_mount_has_moved_it(void)
+static void a_late_inotify_replay_does_not_undo_a_local_rename(void)
 {
 	struct run_result r;
 	char tree[PATH_MAX];
@@ -592,19 +594,19 @@ static void a_late_replay_leaves_a_directory_where_this_mount_has_moved_it(void)
 	works(mkdir(there("d"), 0755));
 	int watcher = (int)works(inotify_init());
 	works(inotify_add_watch(watcher, here(""), IN_CREATE));
-	works(fchdir(hold("d")));
+	works(fchdir(open_dir_here("d")));
 	tallyctl(cluster, 0, &r, "publish", tree, path("%d/d", number), NULL);
 	equal(r.status, 0);
 	run_done(&r);
 	works(chmod(there("d"), 0750));
 	move_there("d", "c");
 	move_there("c", "d");
-	rename_and_check_path(watcher, "d");
+	assert_cwd_stays_renamed(watcher, "d");
 }
 
-/* The daemon takes the directory to its passing name, for the replay of two moves or for an
- * exchange. The pauses make the rename meet each step of that. */
-static void a_replay_under_way_leaves_a_directory_where_this_mount_has_moved_it(void)
+/* The other node moves the working directory, and this mount renames it while the daemon replays
+ * that move. The varying pauses make the rename meet each step of the replay. */
+static void a_concurrent_inotify_replay_does_not_undo_a_local_rename(void)
 {
 	char name[16], other[16];
 
@@ -629,7 +631,7 @@ static void a_replay_under_way_leaves_a_directory_where_this_mount_has_moved_it(
 		}
 		long pause_us = i * 997 % (exchanges ? 1500 : 4000);
 		nanosleep(&(struct timespec){.tv_nsec = pause_us * 1000}, NULL);
-		rename_and_check_path(watcher, name);
+		assert_cwd_stays_renamed(watcher, name);
 	}
 }
 
@@ -643,18 +645,18 @@ static void publish_and_rollback_keep_a_held_directory(void)
 	works(mkdir(path("%s/d", tree), 0755));
 	equal(file_write(path("%s/d/f", tree), "new"), 0);
 	works(mkdir(there("app"), 0755));
-	make_there("app/d", "old");
-	int dir = hold("app/d");
+	make_dir_with_f_there("app/d", "old");
+	int dir = open_dir_here("app/d");
 	long before = (long)node_number(cluster, 0, "revision");
 	tallyctl(cluster, 0, &r, "publish", tree, path("%d/app", number), NULL);
 	equal(r.status, 0);
 	run_done(&r);
-	arrive();
+	await_changes_here();
 	holds(has_text(dir, "f", "new"));
 	tallyctl(cluster, 0, &r, "rollback", path("%d/app", number), path("%ld", before), NULL);
 	equal(r.status, 0);
 	run_done(&r);
-	arrive();
+	await_changes_here();
 	holds(has_text(dir, "f", "old"));
 }
 
@@ -681,7 +683,7 @@ static void run_rule(void **state)
 		was_open[fd] = fcntl(fd, F_GETFD) >= 0;
 	number++;
 	works(mkdir(there(""), 0755));
-	arrive();
+	await_changes_here();
 	rule->check();
 	for (int fd = 0; fd < FDS_MAX; fd++)
 		if (!was_open[fd])
@@ -698,22 +700,22 @@ static void run_rule(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		TEST(a_descriptor_follows_its_directory_and_the_one_above),
-		TEST(a_path_leads_to_what_has_it_now),
+		TEST(a_directory_descriptor_follows_remote_renames),
+		TEST(a_path_resolves_to_the_new_directory_while_the_old_is_open),
 		TEST(no_call_fails_while_its_directory_keeps_moving),
 		TEST(threads_open_one_file_while_its_directory_is_moved),
-		TEST(a_removed_directory_never_becomes_its_successor),
+		TEST(a_descriptor_of_a_removed_directory_does_not_see_its_successor),
 		TEST(new_files_follow_their_directory),
-		TEST(getcwd_follows_into_a_closed_directory_that_the_kernel_does_not_know),
+		TEST(getcwd_follows_a_move_into_an_uncached_private_directory),
 		TEST(getcwd_follows_exchanges_and_chains_of_moves_above_it),
 		TEST(getcwd_fails_in_a_removed_directory),
 		TEST(getcwd_follows_to_a_name_that_another_directory_had),
-		TEST(a_directory_is_reached_where_the_kernel_cannot_move_it),
-		TEST(one_machine_wins_the_rename_of_a_directory),
+		TEST(a_descriptor_works_when_the_kernel_cannot_move_its_dentry),
+		TEST(rename_acts_on_current_names_after_a_remote_rename),
 		TEST(a_watch_follows_its_directory),
 		TEST(a_rename_into_an_exchanged_directory_raises_its_event),
-		TEST(a_late_replay_leaves_a_directory_where_this_mount_has_moved_it),
-		TEST(a_replay_under_way_leaves_a_directory_where_this_mount_has_moved_it),
+		TEST(a_late_inotify_replay_does_not_undo_a_local_rename),
+		TEST(a_concurrent_inotify_replay_does_not_undo_a_local_rename),
 		TEST(publish_and_rollback_keep_a_held_directory),
 	};
 	int failed = 0;

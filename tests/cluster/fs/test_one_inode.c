@@ -10,6 +10,8 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+enum { VICTIM, OTHER }; /* the nodes of on_victim() and on_other() */
+
 #define OPTIONS "timeout=60s,publish_idle=1h"
 
 enum use { READ, MAPPED, APPENDED, REPLACED, HELD, SYNCING, USES };
@@ -103,13 +105,13 @@ static void open_files(const char *dir)
 						     .flags = files[SYNCING]});
 }
 
-static void change_files_on(int node)
+static void assert_inodes_survive_changes_by(int node)
 {
 	const char *here = on_victim(path("by%d", node));
 	const char *there = path("%s/by%d", victim.cluster->nodes[node].mount, node);
 	char names[64];
 
-	victim_shell(0, path("mkdir -p %s/d", here));
+	victim_shell(VICTIM, path("mkdir -p %s/d", here));
 	open_files(path("%s/d", here));
 	for (size_t c = 0; c < sizeof(changes) / sizeof(*changes); c++) {
 		const char *dir = path("%s/%s", here, changes[c].place);
@@ -127,12 +129,12 @@ static void change_files_on(int node)
 		assert_true(file_is(on_other(path("by%d/z/%d", node, i)), "new"));
 }
 
-static void other_names_and_wider_rights_keep_the_inode(void **state)
+static void rename_link_and_wider_permissions_keep_an_open_files_inode(void **state)
 {
 	(void)state;
 	victim_up(3, OPTIONS);
-	change_files_on(0);
-	change_files_on(1);
+	assert_inodes_survive_changes_by(VICTIM);
+	assert_inodes_survive_changes_by(OTHER);
 }
 
 /* The other machine's change races with the writeback, which is nearly always in flight. */
@@ -164,7 +166,9 @@ static int try_mapping(const char *name, int flags, int kind)
 	return error;
 }
 
-static void narrower_rights_refuse_a_second_shared_mapping(void **state)
+/* After another node narrows the permissions, new opens get a second inode with its own pages. So
+ * shared mappings fail until the first descriptor is closed. */
+static void narrowed_permissions_refuse_a_second_shared_mapping(void **state)
 {
 	const char *const scripts[] = {"chmod o-r", "chown 7", "chgrp 7", "chmod u+s",
 				       "setfacl -m m::-"};
@@ -175,7 +179,7 @@ static void narrower_rights_refuse_a_second_shared_mapping(void **state)
 		const char *name = on_victim(path("%d", i));
 		assert_int_equal(file_write(name, "text"), 0);
 		files[MAPPED] = must_open(name, O_RDWR);
-		victim_shell(1, path("%s %s", scripts[i], on_other(path("%d", i))));
+		victim_shell(OTHER, path("%s %s", scripts[i], on_other(path("%d", i))));
 		assert_int_equal(try_mapping(name, O_RDWR, MAP_SHARED), -ENODEV);
 		assert_int_equal(try_mapping(name, O_RDONLY, MAP_SHARED), -ENODEV);
 		assert_int_equal(try_mapping(name, O_RDONLY, MAP_PRIVATE), 0);
@@ -189,7 +193,7 @@ static void narrower_rights_refuse_a_second_shared_mapping(void **state)
 	}
 }
 
-static void after_narrower_rights_writers_see_what_the_other_publishes(void **state)
+static void descriptors_split_by_a_remote_chmod_see_each_others_fsync(void **state)
 {
 	struct statx st;
 	char got;
@@ -212,7 +216,9 @@ static void after_narrower_rights_writers_see_what_the_other_publishes(void **st
 	}
 }
 
-static void a_save_that_is_published_for_a_silent_daemon_keeps_the_inode(void **state)
+/* The cluster publishes the held saves of a paused daemon. Its writers then continue, and local
+ * readers see their data, unless another node has rewritten the file. */
+static void a_held_save_published_during_a_pause_keeps_its_inode(void **state)
 {
 	const char *const names[] = {"old", "new", "overtaken"};
 
@@ -240,8 +246,9 @@ static void a_save_that_is_published_for_a_silent_daemon_keeps_the_inode(void **
 	assert_true(file_is(on_other("overtaken"), "x"));
 }
 
-/* Both machines choose the same mtime, as `cp -p` can. */
-static void such_a_save_keeps_the_inode_with_a_chosen_mtime_too(void **state)
+/* The cluster publishes the held saves of a paused daemon, and another node overwrites one. Both
+ * machines choose the same mtime, as `cp -p` can. */
+static void a_published_held_save_is_recognized_despite_equal_mtimes(void **state)
 {
 	const char *const names[] = {"kept", "overtaken"};
 	const struct timespec times[] = {{.tv_sec = 5}, {.tv_sec = 5}};
@@ -264,7 +271,7 @@ static void such_a_save_keeps_the_inode_with_a_chosen_mtime_too(void **state)
 	assert_true(file_is(on_victim("kept"), "12"));
 }
 
-static void a_truncation_does_not_yield_to_its_own_save(void **state)
+static void a_truncation_survives_the_publication_of_its_own_held_save(void **state)
 {
 	(void)state;
 	victim_up(3, OPTIONS);
@@ -284,16 +291,19 @@ static void a_truncation_does_not_yield_to_its_own_save(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test_teardown(other_names_and_wider_rights_keep_the_inode, teardown),
+		cmocka_unit_test_teardown(
+			rename_link_and_wider_permissions_keep_an_open_files_inode, teardown),
 		cmocka_unit_test_teardown(a_writeback_in_flight_keeps_the_inode, teardown),
-		cmocka_unit_test_teardown(narrower_rights_refuse_a_second_shared_mapping, teardown),
-		cmocka_unit_test_teardown(
-			a_save_that_is_published_for_a_silent_daemon_keeps_the_inode, teardown),
-		cmocka_unit_test_teardown(
-			after_narrower_rights_writers_see_what_the_other_publishes, teardown),
-		cmocka_unit_test_teardown(such_a_save_keeps_the_inode_with_a_chosen_mtime_too,
+		cmocka_unit_test_teardown(narrowed_permissions_refuse_a_second_shared_mapping,
 					  teardown),
-		cmocka_unit_test_teardown(a_truncation_does_not_yield_to_its_own_save, teardown),
+		cmocka_unit_test_teardown(a_held_save_published_during_a_pause_keeps_its_inode,
+					  teardown),
+		cmocka_unit_test_teardown(descriptors_split_by_a_remote_chmod_see_each_others_fsync,
+					  teardown),
+		cmocka_unit_test_teardown(a_published_held_save_is_recognized_despite_equal_mtimes,
+					  teardown),
+		cmocka_unit_test_teardown(
+			a_truncation_survives_the_publication_of_its_own_held_save, teardown),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

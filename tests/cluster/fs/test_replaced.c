@@ -27,6 +27,8 @@
 #include <time.h>
 #include <unistd.h>
 
+enum { LINEARIZABLE, SERIAL };
+
 #define NODES 3
 /* The last name is a symbolic link, and node 0 writes it. Every other name i is written on node
  * i. */
@@ -59,7 +61,7 @@ struct actor {
 	char text[DIGITS + LENGTHS + 2];
 };
 
-static void blame(struct actor *a, const char *what, long value, long other)
+static void record_failure(struct actor *a, const char *what, long value, long other)
 {
 	if (!atomic_flag_test_and_set(&a->s->told))
 		snprintf(a->s->why, sizeof(a->s->why), "n%d, %s: %s: %ld, %ld", a->node + 1,
@@ -67,7 +69,7 @@ static void blame(struct actor *a, const char *what, long value, long other)
 	a->s->failed = true;
 }
 
-static bool goes_on(const struct shared *s)
+static bool should_continue(const struct shared *s)
 {
 	/* A slow machine gets more time to make enough calls. */
 	return !s->failed &&
@@ -112,7 +114,7 @@ static void replace(struct actor *a)
 	if (!error && rename(fresh, a->name) != 0)
 		error = -errno;
 	if (error)
-		blame(a, "cannot be replaced", version, error);
+		record_failure(a, "cannot be replaced", version, error);
 	s->done[a->what] = version;
 	raise_to(&s->shown[a->node][a->what], version);
 }
@@ -125,7 +127,7 @@ static void name_it(struct actor *a)
 static void replace_on(struct actor *a)
 {
 	name_it(a);
-	while (goes_on(a->s))
+	while (should_continue(a->s))
 		replace(a);
 }
 
@@ -139,9 +141,9 @@ static long floor_of(const struct actor *a)
 static void accept(struct actor *a, long version, long floor, const char *how)
 {
 	if (version < floor)
-		blame(a, how, version, floor);
+		record_failure(a, how, version, floor);
 	else if (version > a->s->begun[a->what])
-		blame(a, "from the future", version, a->s->begun[a->what]);
+		record_failure(a, "from the future", version, a->s->begun[a->what]);
 	raise_to(&a->s->shown[a->node][a->what], version);
 }
 
@@ -151,19 +153,19 @@ static void read_it(struct actor *a, int flags)
 	long floor = floor_of(a);
 	int fd = open(a->name, flags | O_CLOEXEC);
 	if (fd < 0) {
-		blame(a, "cannot be opened", errno, 0);
+		record_failure(a, "cannot be opened", errno, 0);
 		return;
 	}
 	ssize_t size = read(fd, a->text, sizeof(a->text));
 	close(fd);
 	long version = size > DIGITS ? strtol(a->text, &end, 10) : -1;
 	if (version < 1 || (size_t)size != length_of(version) || *end != '\n') {
-		blame(a, "torn", version, (long)size);
+		record_failure(a, "torn", version, (long)size);
 		return;
 	}
 	for (char *at = end + 1; at < a->text + size; at++)
 		if (*at != 'a' + (int)(version % 26))
-			blame(a, "a mix", version, at - a->text);
+			record_failure(a, "a mix", version, at - a->text);
 	accept(a, version, floor, "old, by open");
 }
 
@@ -174,14 +176,14 @@ static void stat_it(struct actor *a)
 	struct stat st;
 	long floor = floor_of(a);
 	if (stat(a->name, &st) != 0) {
-		blame(a, "cannot be asked for attributes", errno, 0);
+		record_failure(a, "cannot be asked for attributes", errno, 0);
 		return;
 	}
 	long ahead = (st.st_size - (off_t)length_of(floor) + LENGTHS) % LENGTHS;
 	if (ahead < LENGTHS / 2)
 		accept(a, floor + ahead, floor, "old, by stat");
 	else
-		blame(a, "old, by stat", (long)st.st_size, floor);
+		record_failure(a, "old, by stat", (long)st.st_size, floor);
 }
 
 static void follow_it(struct actor *a)
@@ -189,7 +191,7 @@ static void follow_it(struct actor *a)
 	long floor = floor_of(a);
 	ssize_t size = readlink(a->name, a->text, sizeof(a->text) - 1);
 	if (size < 0) {
-		blame(a, "cannot be followed", errno, 0);
+		record_failure(a, "cannot be followed", errno, 0);
 		return;
 	}
 	a->text[size] = '\0';
@@ -215,12 +217,12 @@ static void ask_of_it(struct actor *a)
 		well = chmod(a->name, 0644) == 0;
 	}
 	if (!well)
-		blame(a, what, errno, 0);
+		record_failure(a, what, errno, 0);
 }
 
 static void read_on(struct actor *a)
 {
-	while (goes_on(a->s)) {
+	while (should_continue(a->s)) {
 		a->what = (int)(rand_r(&a->seed) % NAMES);
 		name_it(a);
 		unsigned how = rand_r(&a->seed) % 8;
@@ -262,7 +264,7 @@ static void make_all(struct shared *s)
 	cluster_settle(s->c);
 }
 
-static void hammer(const char *options, bool serial)
+static void assert_reads_succeed_during_renames(const char *options, bool serial)
 {
 	pid_t actors[ACTORS];
 	unsigned seed = (unsigned)time(NULL);
@@ -288,16 +290,20 @@ static void hammer(const char *options, bool serial)
 	munmap(s, sizeof(*s));
 }
 
-static void on_a_linearizable_mount_a_replaced_file_is_always_there(void **state)
+/* Writers on two nodes keep renaming new versions over three names. Each open, stat and readlink
+ * must find a complete and current version. */
+static void replace_by_rename_is_atomic_on_linearizable_mounts(void **state)
 {
 	(void)state;
-	hammer("timeout=30s", false);
+	assert_reads_succeed_during_renames("timeout=30s", LINEARIZABLE);
 }
 
-static void on_a_serial_mount_it_is_there_for_all_who_look(void **state)
+/* Writers on two nodes keep renaming new versions over three names. Each open, stat and readlink
+ * must find a complete version, no older than the last that its mount returned. */
+static void replace_by_rename_is_atomic_on_serial_mounts(void **state)
 {
 	(void)state;
-	hammer("timeout=30s,consistency=serial", true);
+	assert_reads_succeed_during_renames("timeout=30s,consistency=serial", SERIAL);
 }
 
 #define TEST(body) cmocka_unit_test_teardown(body, cluster_teardown)
@@ -305,8 +311,8 @@ static void on_a_serial_mount_it_is_there_for_all_who_look(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		TEST(on_a_linearizable_mount_a_replaced_file_is_always_there),
-		TEST(on_a_serial_mount_it_is_there_for_all_who_look),
+		TEST(replace_by_rename_is_atomic_on_linearizable_mounts),
+		TEST(replace_by_rename_is_atomic_on_serial_mounts),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -17,6 +17,8 @@
 #include <time.h>
 #include <unistd.h>
 
+enum { MAY_RETRY = 1, MUST_RETRY = 2 }; /* the kernel's least number of attempts */
+
 #define USER 54321
 /* The caller exits with this status if it reads something other than a version. */
 #define WRONG 200
@@ -127,7 +129,7 @@ static int assert_opens(const struct scene *s)
 	return attempts;
 }
 
-static struct cluster *up(const char *options)
+static struct cluster *start_cluster(const char *options)
 {
 	struct cluster *c = cluster_up(3, path("timeout=30s,allow_other,%s", options));
 
@@ -137,9 +139,9 @@ static struct cluster *up(const char *options)
 	return c;
 }
 
-static void assert_all_open(const char *options, int attempts_min)
+static void assert_opens_succeed_while_replaced(const char *options, int attempts_min)
 {
-	struct scene s = {.c = up(options)};
+	struct scene s = {.c = start_cluster(options)};
 
 	for (int i = 0; i < 8; i++) {
 		s.replacer = i & 1;
@@ -149,22 +151,25 @@ static void assert_all_open(const char *options, int attempts_min)
 	}
 }
 
-static void a_linearizable_mount_opens_the_file(void **state)
+static void linearizable_open_succeeds_if_the_file_is_replaced_after_lookup(void **state)
 {
 	(void)state;
-	assert_all_open("consistency=linearizable", 1);
+	assert_opens_succeed_while_replaced("consistency=linearizable", MAY_RETRY);
 }
 
-static void a_serial_mount_opens_the_file(void **state)
+static void serial_open_succeeds_if_the_file_is_replaced_after_lookup(void **state)
 {
 	(void)state;
-	assert_all_open("consistency=serial", 2);
+	assert_opens_succeed_while_replaced("consistency=serial", MUST_RETRY);
 }
 
-static void a_retry_that_waits_for_a_quorum_opens_the_file(void **state)
+/* The file is replaced during each attempt to open it. The kernel's second attempt must succeed. */
+static void an_open_retried_after_estale_survives_a_quorum_outage(void **state)
 {
-	const struct scene s = {
-		.c = up("consistency=serial"), .replacer = 1, .flags = O_RDWR, .outage = true};
+	const struct scene s = {.c = start_cluster("consistency=serial"),
+				.replacer = 1,
+				.flags = O_RDWR,
+				.outage = true};
 
 	(void)state;
 	assert_int_equal(assert_opens(&s), 2);
@@ -173,9 +178,12 @@ static void a_retry_that_waits_for_a_quorum_opens_the_file(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test_teardown(a_linearizable_mount_opens_the_file, teardown),
-		cmocka_unit_test_teardown(a_serial_mount_opens_the_file, teardown),
-		cmocka_unit_test_teardown(a_retry_that_waits_for_a_quorum_opens_the_file, teardown),
+		cmocka_unit_test_teardown(
+			linearizable_open_succeeds_if_the_file_is_replaced_after_lookup, teardown),
+		cmocka_unit_test_teardown(serial_open_succeeds_if_the_file_is_replaced_after_lookup,
+					  teardown),
+		cmocka_unit_test_teardown(an_open_retried_after_estale_survives_a_quorum_outage,
+					  teardown),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -14,11 +14,13 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+enum { N1, N2 }; /* node indexes */
+
 #define ROUNDS 10
 
 static struct cluster *c;
 
-static void up(const char *options)
+static void start_cluster(const char *options)
 {
 	preload_require();
 	c = cluster_shared(2, options);
@@ -29,31 +31,31 @@ static const char *at(int node, const char *name)
 	return path("%s/%s", c->nodes[node].mount, name);
 }
 
-static void cached_names_are_current(void **state)
+static void settle_waits_for_dentry_invalidation(void **state)
 {
 	(void)state;
-	up("consistency=serial");
+	start_cluster("consistency=serial");
 	for (int i = 1; i <= ROUNDS; i++) {
 		struct stat st;
-		assert_int_equal(file_write(at(0, "new"), path("%*s", i, "")), 0);
-		assert_int_equal(rename(at(0, "new"), at(0, "f")), 0);
+		assert_int_equal(file_write(at(N1, "new"), path("%*s", i, "")), 0);
+		assert_int_equal(rename(at(N1, "new"), at(N1, "f")), 0);
 		cluster_settle(c);
-		assert_int_equal(stat(at(1, "f"), &st), 0);
+		assert_int_equal(stat(at(N2, "f"), &st), 0);
 		assert_int_equal(st.st_size, i);
 	}
 }
 
-static void mapped_pages_are_current(void **state)
+static void settle_waits_for_page_invalidation(void **state)
 {
 	(void)state;
-	up("consistency=serial");
-	assert_int_equal(file_write(at(0, "log"), "x"), 0);
+	start_cluster("consistency=serial");
+	assert_int_equal(file_write(at(N1, "log"), "x"), 0);
 	cluster_settle(c);
-	int fd = open(at(1, "log"), O_RDONLY | O_CLOEXEC), current = 0;
+	int fd = open(at(N2, "log"), O_RDONLY | O_CLOEXEC), current = 0;
 	char *map = mmap(NULL, ROUNDS + 1, PROT_READ, MAP_SHARED, fd, 0);
 	assert_true(map != MAP_FAILED);
 	for (int i = 1; i <= ROUNDS && map[0] == 'x'; i++) {
-		assert_int_equal(file_append(at(0, "log"), "y"), 0);
+		assert_int_equal(file_append(at(N1, "log"), "y"), 0);
 		cluster_settle(c);
 		current += map[i] == 'y';
 	}
@@ -62,33 +64,33 @@ static void mapped_pages_are_current(void **state)
 	assert_int_equal(current, ROUNDS);
 }
 
-static void working_directories_have_moved(void **state)
+static void settle_waits_until_renamed_directories_have_their_new_path(void **state)
 {
 	char link[PATH_MAX];
 	int moved = 0;
 	(void)state;
-	up("consistency=serial");
-	assert_int_equal(mkdir(at(1, "0"), 0755), 0);
-	int fd = open(at(1, "0"), O_PATH | O_CLOEXEC);
+	start_cluster("consistency=serial");
+	assert_int_equal(mkdir(at(N2, "0"), 0755), 0);
+	int fd = open(at(N2, "0"), O_PATH | O_CLOEXEC);
 	cluster_settle(c);
 	for (int i = 1; i <= ROUNDS; i++) {
-		assert_int_equal(rename(at(0, path("%d", i - 1)), at(0, path("%d", i))), 0);
+		assert_int_equal(rename(at(N1, path("%d", i - 1)), at(N1, path("%d", i))), 0);
 		cluster_settle(c);
 		memset(link, 0, sizeof(link));
 		assert_true(readlink(path("/proc/self/fd/%d", fd), link, sizeof(link) - 1) > 0);
-		moved += strcmp(link, at(1, path("%d", i))) == 0;
+		moved += strcmp(link, at(N2, path("%d", i))) == 0;
 	}
 	close(fd);
 	assert_int_equal(moved, ROUNDS);
 }
 
 /* close(2) does not wait for the RELEASE, which is what ends a flock. */
-static void closed_files_are_released(void **state)
+static void settle_waits_for_the_release_of_closed_files(void **state)
 {
 	int granted = 0;
 	(void)state;
-	up("consistency=serial");
-	assert_int_equal(file_write(at(0, "f"), "-"), 0);
+	start_cluster("consistency=serial");
+	assert_int_equal(file_write(at(N1, "f"), "-"), 0);
 	cluster_settle(c);
 	for (int i = 0; i < 2 * ROUNDS; i++) {
 		int fd = open(at(i % 2, "f"), O_RDWR | O_CLOEXEC);
@@ -99,16 +101,16 @@ static void closed_files_are_released(void **state)
 	assert_int_equal(granted, 2 * ROUNDS);
 }
 
-static void inotify_events_are_raised(void **state)
+static void settle_waits_for_inotify_events(void **state)
 {
 	char events[4096];
 	int raised = 0;
 	(void)state;
-	up("inotify");
+	start_cluster("inotify");
 	int fd = inotify_init1(IN_NONBLOCK | IN_CLOEXEC);
-	assert_true(inotify_add_watch(fd, c->nodes[1].mount, IN_CREATE) >= 0);
+	assert_true(inotify_add_watch(fd, c->nodes[N2].mount, IN_CREATE) >= 0);
 	for (int i = 0; i < ROUNDS; i++) {
-		assert_int_equal(mkdir(at(0, path("%d", i)), 0755), 0);
+		assert_int_equal(mkdir(at(N1, path("%d", i)), 0755), 0);
 		cluster_settle(c);
 		raised += read(fd, events, sizeof(events)) > 0;
 	}
@@ -119,11 +121,13 @@ static void inotify_events_are_raised(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test_teardown(cached_names_are_current, cluster_leave),
-		cmocka_unit_test_teardown(mapped_pages_are_current, cluster_leave),
-		cmocka_unit_test_teardown(working_directories_have_moved, cluster_leave),
-		cmocka_unit_test_teardown(closed_files_are_released, cluster_leave),
-		cmocka_unit_test_teardown(inotify_events_are_raised, cluster_leave),
+		cmocka_unit_test_teardown(settle_waits_for_dentry_invalidation, cluster_leave),
+		cmocka_unit_test_teardown(settle_waits_for_page_invalidation, cluster_leave),
+		cmocka_unit_test_teardown(
+			settle_waits_until_renamed_directories_have_their_new_path, cluster_leave),
+		cmocka_unit_test_teardown(settle_waits_for_the_release_of_closed_files,
+					  cluster_leave),
+		cmocka_unit_test_teardown(settle_waits_for_inotify_events, cluster_leave),
 	};
 	setenv("TEST_LAG_MS", "50", 1);
 	return cmocka_run_group_tests(tests, NULL, cluster_teardown);

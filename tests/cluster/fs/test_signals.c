@@ -38,7 +38,7 @@ static const char *on(int node, const char *name)
 	return path("%s/%s", c->nodes[node].mount, name);
 }
 
-static void expect_bytes(const char *name, size_t size)
+static void assert_bytes(const char *name, size_t size)
 {
 	for (int node = 0; node < 2; node++) {
 		size_t found = 0;
@@ -70,7 +70,8 @@ static void do_nothing(int signal_number)
 }
 
 /* Starts a child that writes `size` bytes to a file of the first node, and leaves it open. With
- * O_RDWR, the child has a lock on the file. After writer_go, it exits with the result of `last`. */
+ * O_RDWR, the child has a lock on the file. After writer_make_last_call, it exits with
+ * the result of `last`. */
 static struct writer_process writer_start(const char *name, int flags, size_t size,
 					  int (*last)(int fd))
 {
@@ -96,12 +97,12 @@ static struct writer_process writer_start(const char *name, int flags, size_t si
 	return (struct writer_process){pid, go[1]};
 }
 
-static void writer_go(struct writer_process w)
+static void writer_make_last_call(struct writer_process w)
 {
 	assert_int_equal(write(w.go, "", 1), 1);
 }
 
-static void expect_exit(int pid, int expected)
+static void assert_exit(int pid, int expected)
 {
 	int status = -1;
 
@@ -109,9 +110,9 @@ static void expect_exit(int pid, int expected)
 	assert_int_equal(status, expected);
 }
 
-static void writer_expect(struct writer_process w, int status)
+static void assert_writer_exits(struct writer_process w, int status)
 {
-	expect_exit(w.pid, status);
+	assert_exit(w.pid, status);
 	close(w.go);
 }
 
@@ -163,13 +164,13 @@ static void a_killed_writer_loses_nothing(void **state)
 			assert_int_equal(file_write(on(0, name), flags & O_APPEND ? "" : "old"), 0);
 		struct writer_process w = writer_start(name, flags, size, NULL);
 		kill(w.pid, signal_number);
-		writer_expect(w, 128 + signal_number);
-		expect_bytes(name, size);
+		assert_writer_exits(w, 128 + signal_number);
+		assert_bytes(name, size);
 	}
 }
 
 /* The successor reads through its own descriptor, at the moment when it gets the lock. */
-static void the_bytes_of_a_killed_holder_come_before_its_unlock(void **state)
+static void a_killed_holders_writes_commit_before_its_lock_is_released(void **state)
 {
 	const char *there = on(1, "locked");
 	struct writer_process w = writer_start("locked", O_RDWR, LARGE, NULL);
@@ -182,8 +183,8 @@ static void the_bytes_of_a_killed_holder_come_before_its_unlock(void **state)
 	}
 	await_call(successor, SYS_fcntl);
 	kill(w.pid, SIGKILL);
-	writer_expect(w, 128 + SIGKILL);
-	expect_exit(successor, 0);
+	assert_writer_exits(w, 128 + SIGKILL);
+	assert_exit(successor, 0);
 }
 
 static void a_writer_that_is_killed_in_fsync_loses_nothing(void **state)
@@ -193,12 +194,12 @@ static void a_writer_that_is_killed_in_fsync_loses_nothing(void **state)
 		const char *name = path("syncing%zu", size);
 		struct writer_process w = writer_start(name, O_WRONLY, size, fsync);
 		stop_majority();
-		writer_go(w);
+		writer_make_last_call(w);
 		await_call(w.pid, SYS_fsync);
 		kill(w.pid, SIGKILL);
 		continue_majority();
-		writer_expect(w, 128 + SIGKILL);
-		expect_bytes(name, size);
+		assert_writer_exits(w, 128 + SIGKILL);
+		assert_bytes(name, size);
 	}
 }
 
@@ -233,20 +234,20 @@ static bool is_large(void *name)
 	return size == LARGE;
 }
 
-static void the_writeback_of_an_interrupted_fsync_goes_on(void **state)
+static void an_interrupted_fsync_still_completes_its_writeback(void **state)
 {
 	struct writer_process w = writer_start("interrupted", O_WRONLY, LARGE, fsync_until_signal);
 
 	(void)state;
 	stop_majority();
-	writer_go(w);
+	writer_make_last_call(w);
 	bool interrupted = wait_until(is_stopped, &w.pid, CLUSTER_WAIT_MS);
 	continue_majority();
 	bool published = wait_until(is_large, (void *)on(1, "interrupted"), CLUSTER_WAIT_MS);
 	kill(w.pid, SIGKILL);
-	writer_expect(w, 128 + SIGKILL);
+	assert_writer_exits(w, 128 + SIGKILL);
 	assert_true(interrupted && published);
-	expect_bytes("interrupted", LARGE);
+	assert_bytes("interrupted", LARGE);
 }
 
 static int close_under_signals(int fd)
@@ -271,21 +272,21 @@ static void a_caught_signal_fails_no_close_and_no_synchronous_write(void **state
 
 	(void)state;
 	stop_majority();
-	writer_go(closer);
+	writer_make_last_call(closer);
 	await_call(closer.pid, SYS_close);
-	writer_go(logger);
+	writer_make_last_call(logger);
 	await_call(logger.pid, SYS_write);
-	writer_go(syncer);
+	writer_make_last_call(syncer);
 	bool interrupted = wait_until(is_stopped, &syncer.pid, CLUSTER_WAIT_MS);
 	continue_majority();
 	kill(syncer.pid, SIGKILL);
-	writer_expect(syncer, 128 + SIGKILL);
+	assert_writer_exits(syncer, 128 + SIGKILL);
 	assert_true(interrupted);
-	writer_expect(closer, 0);
-	writer_expect(logger, 0);
-	expect_bytes("closed", LARGE);
-	expect_bytes("log", 2 * SMALL);
-	expect_bytes("synced", SMALL);
+	assert_writer_exits(closer, 0);
+	assert_writer_exits(logger, 0);
+	assert_bytes("closed", LARGE);
+	assert_bytes("log", 2 * SMALL);
+	assert_bytes("synced", SMALL);
 }
 
 /* A daemon revokes the lease of its locks when it ends, and needs a majority for that. So the two
@@ -303,9 +304,9 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(a_killed_writer_loses_nothing),
-		cmocka_unit_test(the_bytes_of_a_killed_holder_come_before_its_unlock),
+		cmocka_unit_test(a_killed_holders_writes_commit_before_its_lock_is_released),
 		cmocka_unit_test(a_writer_that_is_killed_in_fsync_loses_nothing),
-		cmocka_unit_test(the_writeback_of_an_interrupted_fsync_goes_on),
+		cmocka_unit_test(an_interrupted_fsync_still_completes_its_writeback),
 		cmocka_unit_test(a_caught_signal_fails_no_close_and_no_synchronous_write),
 	};
 

@@ -40,7 +40,7 @@ static void stall_next_invalidation(void)
 	assert_true(wait_until(is_gone, (void *)name, CLUSTER_WAIT_MS));
 }
 
-static void start(void *(*call_of_root)(void *unused))
+static void stall_invalidation_and_run_as_root(void *(*call_of_root)(void *unused))
 {
 	gate = users_file = -1;
 	root_succeeded = false;
@@ -85,7 +85,7 @@ static bool has_succeeded(void *unused)
 static void a_slow_invalidation_delays_no_lock_of_another_file(void **state)
 {
 	(void)state;
-	start(lock_own_file);
+	stall_invalidation_and_run_as_root(lock_own_file);
 	assert_true(wait_until(has_succeeded, NULL, CLUSTER_WAIT_MS));
 }
 
@@ -98,7 +98,7 @@ static void *read_users_file(void *unused)
 static void endless_invalidations_starve_no_reader(void **state)
 {
 	(void)state;
-	start(read_users_file);
+	stall_invalidation_and_run_as_root(read_users_file);
 	for (double end = now_seconds() + CLUSTER_WAIT_MS / 1000; !root_succeeded;) {
 		assert_true(now_seconds() < end);
 		stall_next_invalidation();

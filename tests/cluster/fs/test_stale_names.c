@@ -398,8 +398,8 @@ static const char *judge(const struct replacement *r, const struct call *call, c
 	return NULL;
 }
 
-static void run(struct scene *s, const struct replacement *r, const struct call *calls,
-		size_t count)
+static void assert_calls_after(struct scene *s, const struct replacement *r,
+			       const struct call *calls, size_t count)
 {
 	pid_t pids[CALLS_MAX];
 	int held[CALLS_MAX], statuses[CALLS_MAX], failed = 0;
@@ -436,7 +436,7 @@ static void run(struct scene *s, const struct replacement *r, const struct call 
 	assert_int_equal(failed, 0);
 }
 
-static struct scene scene_up(const char *consistency)
+static struct scene start_cluster(const char *consistency)
 {
 	struct cluster *c =
 		cluster_up(3, path("timeout=30s,allow_other,consistency=%s", consistency));
@@ -447,7 +447,9 @@ static struct scene scene_up(const char *consistency)
 static const struct replacement exchanged_directory = {
 	"an exchange of directories", exchange_directories, "d/sub", "next/sub", 0};
 
-static void a_change_on_a_serial_mount_reaches_the_file_that_has_the_name(void **state)
+/* Another node replaces a cached file in each of these ways. Calls such as chmod must then change
+ * the new file, and leave the old one alone. */
+static void a_change_by_path_ignores_a_stale_dentry_on_a_serial_mount(void **state)
 {
 	static const struct replacement replacements[] = {
 		{"a rename over the file", rename_over_file, "d/sub", NULL, 0},
@@ -456,20 +458,20 @@ static void a_change_on_a_serial_mount_reaches_the_file_that_has_the_name(void *
 		{"a deletion", delete_file, NULL, NULL, ENOENT},
 	};
 	(void)state;
-	struct scene s = scene_up("serial");
+	struct scene s = start_cluster("serial");
 	for (size_t i = 0; i < COUNT(replacements); i++)
-		run(&s, &replacements[i], file_changes, COUNT(file_changes));
-	run(&s, &exchanged_directory, file_changes, COUNT(file_changes));
-	run(&s, &exchanged_directory, directory_changes, COUNT(directory_changes));
+		assert_calls_after(&s, &replacements[i], file_changes, COUNT(file_changes));
+	assert_calls_after(&s, &exchanged_directory, file_changes, COUNT(file_changes));
+	assert_calls_after(&s, &exchanged_directory, directory_changes, COUNT(directory_changes));
 	s.uid = USER;
 	s.held = true;
-	run(&s, &replacements[1], file_changes, COUNT(file_changes));
+	assert_calls_after(&s, &replacements[1], file_changes, COUNT(file_changes));
 }
 
 /* The kernel repeats no call through a descriptor, so ESTALE would reach the program. */
 static void a_change_through_a_descriptor_stays_with_its_file(void **state)
 {
-	struct scene s = scene_up("serial");
+	struct scene s = start_cluster("serial");
 	const char *here = s.c->nodes[0].mount, *there = s.c->nodes[1].mount;
 	int status;
 	(void)state;
@@ -502,25 +504,27 @@ static void a_call_below_a_replaced_directory_follows_the_new_path(void **state)
 						"next/sub/f/sub", ENOTDIR};
 	static const struct replacement upwards = {
 		"an exchange with a link to ..", exchange_with_link_upwards, "next/sub", "link", 0};
-	struct scene s = scene_up("linearizable");
+	struct scene s = start_cluster("linearizable");
 	(void)state;
-	run(&s, &exchanged_link, calls_below, COUNT(calls_below));
-	run(&s, &exchanged_directory, calls_below, COUNT(calls_below));
-	run(&s, &file, calls_below, COUNT(calls_below));
+	assert_calls_after(&s, &exchanged_link, calls_below, COUNT(calls_below));
+	assert_calls_after(&s, &exchanged_directory, calls_below, COUNT(calls_below));
+	assert_calls_after(&s, &file, calls_below, COUNT(calls_below));
 	/* The daemon does not follow this link, so the calls from mkdir(2) on are left out. */
-	run(&s, &upwards, calls_below, 6);
+	assert_calls_after(&s, &upwards, calls_below, 6);
 	const struct call added = {"open of a name that the old one lacks", call_open_added, NULL};
-	run(&s, &exchanged_link, &added, 1);
-	run(&s, &exchanged_directory, &added, 1);
+	assert_calls_after(&s, &exchanged_link, &added, 1);
+	assert_calls_after(&s, &exchanged_directory, &added, 1);
 	s.uid = USER;
-	run(&s, &exchanged_link, calls_below, COUNT(calls_below));
+	assert_calls_after(&s, &exchanged_link, calls_below, COUNT(calls_below));
 }
 
-static void so_it_does_on_a_leased_mount(void **state)
+/* Another node exchanges a cached directory with a symlink. Each call must act on the new
+ * target. */
+static void a_leased_mount_follows_a_directory_replaced_by_a_symlink(void **state)
 {
-	struct scene s = scene_up("leased");
+	struct scene s = start_cluster("leased");
 	(void)state;
-	run(&s, &exchanged_link, calls_below, COUNT(calls_below));
+	assert_calls_after(&s, &exchanged_link, calls_below, COUNT(calls_below));
 }
 
 /* Reads until the file "end" is there. Both versions are always whole. A failed read reports its
@@ -541,10 +545,10 @@ static int read_during_exchanges(const char *dir)
 }
 
 /* One exchange is complete when a call begins. The next can happen while the kernel retries the
- * path walk. */
+ * path walk. The calls return WRONG for the old version, which is back in place in odd rounds. */
 static void a_directory_that_is_exchanged_over_and_over_is_never_missing_or_old(void **state)
 {
-	struct scene s = scene_up("linearizable");
+	struct scene s = start_cluster("linearizable");
 	const char *there = dir_of(&s, 0, 0), *here = dir_of(&s, 1, 0);
 	int status, wrong = 0;
 	(void)state;
@@ -576,10 +580,10 @@ static void a_directory_that_is_exchanged_over_and_over_is_never_missing_or_old(
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		TEST(a_change_on_a_serial_mount_reaches_the_file_that_has_the_name),
+		TEST(a_change_by_path_ignores_a_stale_dentry_on_a_serial_mount),
 		TEST(a_change_through_a_descriptor_stays_with_its_file),
 		TEST(a_call_below_a_replaced_directory_follows_the_new_path),
-		TEST(so_it_does_on_a_leased_mount),
+		TEST(a_leased_mount_follows_a_directory_replaced_by_a_symlink),
 		TEST(a_directory_that_is_exchanged_over_and_over_is_never_missing_or_old),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);

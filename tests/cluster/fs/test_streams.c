@@ -12,16 +12,20 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#define BEYOND_MAX_FILE (4 << 20)
+#define OLD_SIZE 3      /* Each test begins with "old" in the file f. */
+enum { VICTIM, OTHER }; /* the nodes of on_victim() and on_other() */
+
 /* With publish_idle=0, the timer only repeats what has failed. */
 #define OPTIONS                                                                                    \
 	"keep_mount=60s,timeout=60s,lock_ttl=1h,publish_idle=0,max_file=2M,quota=4M,"              \
 	"election=200ms,heartbeat=20ms"
 #define DROPPED " is dropped, because "
-#define MUCH 600000
+#define LARGE 600000
 
-static const char bytes[MUCH];
+static const char bytes[LARGE];
 
-static void up(int count, const char *options)
+static void start_cluster(int count, const char *options)
 {
 	victim_up(count, path(OPTIONS "%s", options));
 	assert_int_equal(file_write(on_victim("f"), "old") || file_write(on_victim("lock"), "l"),
@@ -31,20 +35,20 @@ static void up(int count, const char *options)
 
 static void fill_store(void)
 {
-	for (int i = 0; file_put(on_victim(path("junk/%d", i)), 0, bytes, MUCH / 3) == 0;)
+	for (int i = 0; file_put(on_victim(path("junk/%d", i)), 0, bytes, LARGE / 3) == 0;)
 		i++;
 }
 
-static void make_room(void)
+static void free_space(void)
 {
-	victim_ctl(0, "del --recursive junk");
+	victim_ctl(VICTIM, "del --recursive junk");
 }
 
 static void begin_outage(void)
 {
 	victim_restart("timeout=300ms");
 	int outages = victim_logged("no leader: ");
-	node_kill(victim.cluster, 1);
+	node_kill(victim.cluster, OTHER);
 	victim_await_log("no leader: ", outages + 1);
 }
 
@@ -63,7 +67,7 @@ static bool victim_answers(void *ctx)
 static void end_outage(void)
 {
 	assert_true(wait_until(has_passed, &(double){now_seconds() + 0.45}, CLUSTER_WAIT_MS));
-	victim_spawn_other(1);
+	victim_spawn_other(OTHER);
 	assert_true(wait_until(victim_answers, NULL, CLUSTER_WAIT_MS));
 	victim_restart("");
 }
@@ -93,47 +97,51 @@ static int lock_bytes(int fd, short type, off_t start, off_t size)
 	return errno_of(fcntl(fd, F_OFD_SETLK, &range));
 }
 
-static bool gets_first_byte(void *fd)
+static bool can_lock_first_byte(void *fd)
 {
 	return lock_bytes(*(int *)fd, F_WRLCK, 0, 1) == 0;
 }
 
 /* --- Errors --- */
 
-static void a_refused_write_fails_only_itself(void **state)
+static void a_refused_write_in_place_does_not_fail_later_writes(void **state)
 {
 	(void)state;
-	up(1, "");
+	start_cluster(1, "");
 	int fd = must_open(on_victim("f"), O_RDWR);
 	assert_int_equal(write_text(fd, "ne"), 0);
-	assert_int_equal(errno_of(pwrite(fd, "x", 1, 4 << 20)), -EFBIG);
+	assert_int_equal(errno_of(pwrite(fd, "x", 1, BEYOND_MAX_FILE)), -EFBIG);
 	victim_crash();
 	assert_int_equal(write_text(fd, "w") || fsync(fd) || close(fd), 0);
 	assert_true(file_is(on_victim("f"), "new"));
 }
 
-static void the_log_says_once_why_a_stream_cannot_replace_a_file(void **state)
+static void a_missed_write_blocks_replacing_and_is_logged_once(void **state)
 {
 	(void)state;
-	up(1, "");
+	start_cluster(1, "");
 	int fd = must_open(on_victim("t"), O_WRONLY | O_CREAT | O_TRUNC);
 	assert_int_equal(write_text(fd, "part") || fsync(fd), 0);
-	assert_int_equal(pwrite(fd, "x", 1, 4 << 20) + pwrite(fd, "x", 1, 4 << 20), -2);
+	assert_int_equal(pwrite(fd, "x", 1, BEYOND_MAX_FILE) + pwrite(fd, "x", 1, BEYOND_MAX_FILE),
+			 -2);
 	assert_int_equal(close(fd), 0);
 	assert_int_equal(errno_of(rename(on_victim("t"), on_victim("f"))), -EFBIG);
 	victim_await_log(path("%s has missed a write: File too large", on_victim("t")), 1);
 	assert_int_equal(victim_logged("has missed a write"), 1);
 }
 
-static void a_new_file_beside_a_record_lock_is_a_stream(void **state)
+/* A file in the directory of a record lock counts as part of a database, so an error fails only one
+ * call. In another directory, the error fails the whole save. */
+static void a_new_file_beside_an_fcntl_lock_survives_a_failed_write(void **state)
 {
 	(void)state;
-	up(1, "");
+	start_cluster(1, "");
 	int db = must_open(on_victim("lock"), O_RDWR);
 	assert_int_equal(fcntl(db, F_SETLK, &(struct flock){.l_type = F_RDLCK}), 0);
 	int wal = must_open(on_victim("wal"), O_RDWR | O_CREAT);
 	int save = must_open(on_victim("junk/save"), O_RDWR | O_CREAT);
-	assert_int_equal(pwrite(wal, "x", 1, 4 << 20) + pwrite(save, "x", 1, 4 << 20), -2);
+	assert_int_equal(
+		pwrite(wal, "x", 1, BEYOND_MAX_FILE) + pwrite(save, "x", 1, BEYOND_MAX_FILE), -2);
 	assert_int_equal(write_text(wal, "row") || close(wal) || close(db), 0);
 	assert_true(file_is(on_victim("wal"), "row"));
 	assert_int_equal(write_text(save, "part"), -EFBIG);
@@ -143,10 +151,10 @@ static void a_new_file_beside_a_record_lock_is_a_stream(void **state)
 static void a_save_with_a_refused_append_replaces_nothing(void **state)
 {
 	(void)state;
-	up(1, "");
+	start_cluster(1, "");
 	int save = must_open(on_victim("lock"), O_WRONLY | O_TRUNC);
 	int more = must_open(on_victim("lock"), O_WRONLY | O_APPEND);
-	while (write(more, bytes, MUCH) > 0)
+	while (write(more, bytes, LARGE) > 0)
 		continue;
 	assert_int_equal(errno, EFBIG);
 	assert_int_equal(close(more) || close(save), 0);
@@ -156,9 +164,9 @@ static void a_save_with_a_refused_append_replaces_nothing(void **state)
 static void appends_outlast_a_refused_close(void **state)
 {
 	(void)state;
-	up(2, "");
+	start_cluster(2, "");
 	int log = must_open(on_victim("f"), O_WRONLY | O_APPEND);
-	assert_int_equal(write(log, bytes, MUCH), MUCH);
+	assert_int_equal(write(log, bytes, LARGE), LARGE);
 	fill_store();
 	assert_int_equal(errno_of(close(log)), -ENOSPC);
 	assert_int_equal(errno_of(rename(on_victim("f"), on_victim("g"))), -ENOSPC);
@@ -167,15 +175,17 @@ static void appends_outlast_a_refused_close(void **state)
 	int lock = must_open(on_victim("lock"), O_RDWR);
 	assert_int_equal(flock(lock, LOCK_EX) || flock(lock, LOCK_UN) || close(lock), 0);
 	victim_crash();
-	make_room();
-	await_size(3 + MUCH);
+	free_space();
+	await_size(OLD_SIZE + LARGE);
 	assert_int_equal(victim_logged(path("%s\n", on_victim("f"))), 0);
 }
 
+/* Both closes time out. The append to "f" is published after the outage. The overwrite of "lock" is
+ * dropped and logged. */
 static void appends_outlast_a_timeout_and_overwrites_expire(void **state)
 {
 	(void)state;
-	up(2, "");
+	start_cluster(2, "");
 	int log = must_open(on_victim("f"), O_WRONLY | O_APPEND);
 	int table = must_open(on_victim("lock"), O_WRONLY);
 	begin_outage();
@@ -183,29 +193,31 @@ static void appends_outlast_a_timeout_and_overwrites_expire(void **state)
 	assert_int_equal(errno_of(close(log)), -ETIMEDOUT);
 	assert_int_equal(errno_of(close(table)), -ETIMEDOUT);
 	end_outage();
-	await_size(4);
+	await_size(OLD_SIZE + 1);
 	victim_await_log(path("%s\n", on_victim("lock")), 1);
 	assert_true(file_is(on_other("lock"), "l"));
 }
 
+/* The store is full, so the write stays buffered. It is dropped and logged when the other node
+ * rewrites the file. */
 static void a_late_write_at_the_end_erases_no_later_save(void **state)
 {
 	(void)state;
-	up(2, "");
+	start_cluster(2, "");
 	int log = must_open(on_victim("f"), O_WRONLY);
-	assert_int_equal(pwrite(log, bytes, MUCH, 3), MUCH);
+	assert_int_equal(pwrite(log, bytes, LARGE, OLD_SIZE), LARGE);
 	fill_store();
 	assert_int_equal(errno_of(close(log)), -ENOSPC);
 	assert_int_equal(file_write(on_other("f"), "a later save"), 0);
 	victim_await_log(path("%s\n", on_victim("f")), 1);
-	make_room();
+	free_space();
 	assert_true(file_is(on_victim("f"), "a later save"));
 }
 
-static void only_a_deletion_elsewhere_is_a_loss(void **state)
+static void dropped_appends_are_logged_only_after_a_remote_unlink(void **state)
 {
 	(void)state;
-	up(2, "");
+	start_cluster(2, "");
 	int own = must_open(on_victim("lock"), O_WRONLY | O_APPEND);
 	int log = must_open(on_victim("f"), O_WRONLY | O_APPEND);
 	assert_int_equal(write_text(own, "a") || write_text(log, "b"), 0);
@@ -222,10 +234,10 @@ static bool appends_until_seen(void *fd)
 	return write_text(*(int *)fd, "line\n") == 0 && published_size("f") > 3;
 }
 
-static void only_appends_are_published_without_a_pause(void **state)
+static void only_appends_are_published_before_the_file_is_idle(void **state)
 {
 	(void)state;
-	up(2, ",publish_idle=1h");
+	start_cluster(2, ",publish_idle=1h");
 	int table = must_open(on_victim("lock"), O_WRONLY);
 	int save = must_open(on_victim("new"), O_WRONLY | O_CREAT | O_TRUNC);
 	int log = must_open(on_victim("f"), O_WRONLY | O_APPEND);
@@ -244,56 +256,58 @@ static struct {
 
 static void lock_and_write(const char *locked)
 {
-	up(2, "");
+	start_cluster(2, "");
 	db.lock = must_open(on_victim(locked), O_RDWR);
 	db.data = must_open(on_victim("f"), O_RDWR);
 	assert_int_equal(lock_bytes(db.lock, F_WRLCK, 0, 0), 0);
-	assert_int_equal(write(db.data, bytes, MUCH), MUCH);
+	assert_int_equal(write(db.data, bytes, LARGE), LARGE);
 }
 
-static void unlock_without_room(const char *locked)
+static void write_and_unlock_in_full_store(const char *locked)
 {
 	lock_and_write(locked);
 	fill_store();
 	assert_int_equal(lock_bytes(db.lock, F_UNLCK, 0, 0), 0);
 	db.rival = must_open(on_other(locked), O_RDWR);
-	assert_false(gets_first_byte(&db.rival));
+	assert_false(can_lock_first_byte(&db.rival));
 }
 
-static void expect_next_holder_finds(off_t size)
+static void assert_next_holder_sees_size(off_t size)
 {
-	assert_true(wait_until(gets_first_byte, &db.rival, CLUSTER_WAIT_MS));
+	assert_true(wait_until(can_lock_first_byte, &db.rival, CLUSTER_WAIT_MS));
 	assert_int_equal(published_size("f"), size);
 }
 
-static void an_unlock_waits_for_room_across_a_crash(void **state)
+/* The rival must not get the lock before the data that was written under it is published. */
+static void an_unlock_waits_for_free_space_across_a_crash(void **state)
 {
-	unlock_without_room(*state);
+	write_and_unlock_in_full_store(*state);
 	assert_int_equal(errno_of(fsync(db.data)), -ENOSPC);
 	victim_crash();
 	assert_int_equal(errno_of(fsync(db.data)), -ENOSPC);
-	assert_false(gets_first_byte(&db.rival));
-	make_room();
-	expect_next_holder_finds(MUCH);
+	assert_false(can_lock_first_byte(&db.rival));
+	free_space();
+	assert_next_holder_sees_size(LARGE);
 	assert_int_equal(close(db.rival) || close(db.data) || close(db.lock), 0);
 }
 
-static void a_delayed_unlock_spares_what_is_locked_again(void **state)
+/* The unlock of the whole file waits for free space. Meanwhile, its owner locks byte 5. */
+static void a_delayed_unlock_keeps_a_range_that_was_locked_again(void **state)
 {
-	unlock_without_room(*state);
+	write_and_unlock_in_full_store(*state);
 	assert_int_equal(lock_bytes(db.lock, F_WRLCK, 5, 1), 0);
-	make_room();
-	expect_next_holder_finds(MUCH);
+	free_space();
+	assert_next_holder_sees_size(LARGE);
 	assert_int_equal(lock_bytes(db.rival, F_WRLCK, 5, 1), -EAGAIN);
 	assert_int_equal(close(db.rival) || close(db.data) || close(db.lock), 0);
 }
 
-static void bytes_that_are_refused_after_their_close_free_the_lock(void **state)
+static void writes_refused_at_close_are_dropped_and_free_the_lock(void **state)
 {
-	unlock_without_room(*state);
+	write_and_unlock_in_full_store(*state);
 	assert_int_equal(errno_of(close(db.data)), -ENOSPC);
 	close(db.lock);
-	expect_next_holder_finds(3);
+	assert_next_holder_sees_size(OLD_SIZE);
 	victim_await_log(path("%s\n", on_victim("f")), 1);
 	assert_int_equal(close(db.rival), 0);
 }
@@ -305,7 +319,7 @@ static void an_unlock_needs_no_majority(void **state)
 	assert_int_equal(lock_bytes(db.lock, F_UNLCK, 0, 0), 0);
 	end_outage();
 	db.rival = must_open(on_other(*state), O_RDWR);
-	expect_next_holder_finds(MUCH);
+	assert_next_holder_sees_size(LARGE);
 	assert_int_equal(close(db.rival) || close(db.data) || close(db.lock), 0);
 }
 
@@ -319,7 +333,7 @@ static void an_unlock_needs_no_daemon(void **state)
 	victim.cluster->nodes[0].options[0] = '\0';
 	victim_start();
 	db.rival = must_open(on_other(*state), O_RDWR);
-	expect_next_holder_finds(MUCH);
+	assert_next_holder_sees_size(LARGE);
 	assert_int_equal(write_text(db.data, "accepted"), 0);
 	assert_int_equal(close(db.rival) || close(db.data) || close(db.lock), 0);
 }
@@ -327,40 +341,41 @@ static void an_unlock_needs_no_daemon(void **state)
 static void a_log_that_has_failed_earlier_delays_no_unlock(void **state)
 {
 	(void)state;
-	up(1, "");
+	start_cluster(1, "");
 	int log = must_open(on_victim("f"), O_WRONLY | O_APPEND);
-	assert_int_equal(write(log, bytes, MUCH), MUCH);
+	assert_int_equal(write(log, bytes, LARGE), LARGE);
 	fill_store();
 	assert_int_equal(errno_of(fsync(log)), -ENOSPC);
 	db.lock = must_open(on_victim("lock"), O_RDWR);
 	db.rival = must_open(on_victim("lock"), O_RDWR);
-	assert_true(gets_first_byte(&db.lock));
+	assert_true(can_lock_first_byte(&db.lock));
 	assert_int_equal(errno_of(fsync(log)), -ENOSPC);
 	assert_int_equal(lock_bytes(db.lock, F_UNLCK, 0, 0), 0);
-	assert_true(gets_first_byte(&db.rival));
-	make_room();
+	assert_true(can_lock_first_byte(&db.rival));
+	free_space();
 	assert_int_equal(close(db.rival) || close(db.lock) || close(log), 0);
 }
 
+/* Root's append waits for free space. A user's lock and unlock of the file must not drop it. */
 static void the_unlock_of_a_reader_drops_nothing_of_another_user(void **state)
 {
 	(void)state;
 	if (geteuid() != 0)
 		skip();
-	up(2, ",allow_other");
+	start_cluster(2, ",allow_other");
 	db.lock = must_open(on_victim("lock"), O_RDWR);
-	assert_true(gets_first_byte(&db.lock));
+	assert_true(can_lock_first_byte(&db.lock));
 	int log = must_open(on_victim("f"), O_WRONLY | O_APPEND);
 	int reader = must_open(on_victim("f"), O_RDONLY);
-	assert_int_equal(write(log, bytes, MUCH), MUCH);
+	assert_int_equal(write(log, bytes, LARGE), LARGE);
 	fill_store();
 	assert_int_equal(errno_of(close(log)), -ENOSPC);
 	setfsuid(54321);
 	bool failed = flock(reader, LOCK_SH) || flock(reader, LOCK_UN);
 	setfsuid(0);
 	assert_false(failed);
-	make_room();
-	await_size(3 + MUCH);
+	free_space();
+	await_size(OLD_SIZE + LARGE);
 	assert_int_equal(close(reader) || close(db.lock), 0);
 }
 
@@ -379,24 +394,26 @@ static bool both_had_their_turn(void *ctx)
 	return turns == 2;
 }
 
-static void two_waiters_do_not_wait_for_what_they_have_unlocked(void **state)
+/* Two readers unlock while the store is full, which delays both unlocks. Each then waits for a
+ * write lock. */
+static void delayed_unlocks_do_not_deadlock_two_waiters(void **state)
 {
 	(void)state;
 	pthread_t threads[2];
-	up(1, "");
+	start_cluster(1, "");
 	db.lock = must_open(on_victim("lock"), O_RDWR);
 	db.rival = must_open(on_victim("lock"), O_RDWR);
 	db.data = must_open(on_victim("f"), O_RDWR);
 	assert_int_equal(lock_bytes(db.lock, F_RDLCK, 0, 0) || lock_bytes(db.rival, F_RDLCK, 0, 0),
 			 0);
-	assert_int_equal(write(db.data, bytes, MUCH), MUCH);
+	assert_int_equal(write(db.data, bytes, LARGE), LARGE);
 	fill_store();
 	assert_int_equal(errno_of(fsync(db.data)), -ENOSPC);
 	assert_int_equal(lock_bytes(db.lock, F_UNLCK, 0, 0) || lock_bytes(db.rival, F_UNLCK, 0, 0),
 			 0);
 	assert_int_equal(pthread_create(&threads[0], NULL, take_turn, &db.lock), 0);
 	assert_int_equal(pthread_create(&threads[1], NULL, take_turn, &db.rival), 0);
-	make_room();
+	free_space();
 	assert_true(wait_until(both_had_their_turn, NULL, CLUSTER_WAIT_MS));
 	assert_int_equal(pthread_join(threads[0], NULL) || pthread_join(threads[1], NULL), 0);
 	assert_int_equal(close(db.rival) || close(db.data) || close(db.lock), 0);
@@ -408,27 +425,27 @@ static void two_waiters_do_not_wait_for_what_they_have_unlocked(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		TEST(a_refused_write_fails_only_itself),
-		TEST(the_log_says_once_why_a_stream_cannot_replace_a_file),
-		TEST(a_new_file_beside_a_record_lock_is_a_stream),
+		TEST(a_refused_write_in_place_does_not_fail_later_writes),
+		TEST(a_missed_write_blocks_replacing_and_is_logged_once),
+		TEST(a_new_file_beside_an_fcntl_lock_survives_a_failed_write),
 		TEST(a_save_with_a_refused_append_replaces_nothing),
 		TEST(appends_outlast_a_refused_close),
 		TEST(appends_outlast_a_timeout_and_overwrites_expire),
 		TEST(a_late_write_at_the_end_erases_no_later_save),
-		TEST(only_a_deletion_elsewhere_is_a_loss),
-		TEST(only_appends_are_published_without_a_pause),
-		TEST(an_unlock_waits_for_room_across_a_crash),
-		BESIDE(an_unlock_waits_for_room_across_a_crash),
-		TEST(a_delayed_unlock_spares_what_is_locked_again),
-		TEST(bytes_that_are_refused_after_their_close_free_the_lock),
-		BESIDE(bytes_that_are_refused_after_their_close_free_the_lock),
+		TEST(dropped_appends_are_logged_only_after_a_remote_unlink),
+		TEST(only_appends_are_published_before_the_file_is_idle),
+		TEST(an_unlock_waits_for_free_space_across_a_crash),
+		BESIDE(an_unlock_waits_for_free_space_across_a_crash),
+		TEST(a_delayed_unlock_keeps_a_range_that_was_locked_again),
+		TEST(writes_refused_at_close_are_dropped_and_free_the_lock),
+		BESIDE(writes_refused_at_close_are_dropped_and_free_the_lock),
 		TEST(an_unlock_needs_no_majority),
 		BESIDE(an_unlock_needs_no_majority),
 		TEST(an_unlock_needs_no_daemon),
 		BESIDE(an_unlock_needs_no_daemon),
 		TEST(a_log_that_has_failed_earlier_delays_no_unlock),
 		TEST(the_unlock_of_a_reader_drops_nothing_of_another_user),
-		TEST(two_waiters_do_not_wait_for_what_they_have_unlocked),
+		TEST(delayed_unlocks_do_not_deadlock_two_waiters),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

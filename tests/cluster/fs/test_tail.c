@@ -18,6 +18,8 @@
 #include <sys/param.h>
 #include <unistd.h>
 
+enum { N1, N2, N3 }; /* node indexes */
+
 #define SERIAL "consistency=serial"
 #define SHOWN_MS 10000
 
@@ -34,7 +36,7 @@ struct tail {
 	char expected[300000];
 };
 
-static bool has_told(void *ctx)
+static bool has_printed(void *ctx)
 {
 	const struct tail *t = ctx;
 	size_t size;
@@ -44,10 +46,10 @@ static bool has_told(void *ctx)
 	return all;
 }
 
-static void assert_tells(struct tail *t)
+static void assert_printed(struct tail *t)
 {
 	static char text[4096];
-	if (wait_until(has_told, t, SHOWN_MS))
+	if (wait_until(has_printed, t, SHOWN_MS))
 		return;
 	file_read(t->log, text, sizeof(text));
 	cluster_fail("tail does not say what was expected, but \"%s\"", text);
@@ -69,7 +71,7 @@ static void tail_start(struct tail *t, const char *dir, const char *how, const c
 	snprintf(t->expected, sizeof(t->expected), "%s", text);
 	t->pid = run_spawn(argv, t->log);
 	assert_true(t->pid > 0);
-	assert_tells(t);
+	assert_printed(t);
 }
 
 static void tail_end(struct tail *t)
@@ -81,17 +83,17 @@ static void tail_end(struct tail *t)
 	unlink(t->log);
 }
 
-static void assert_goes_on(struct tail *t, const char *text)
+static void assert_prints_next(struct tail *t, const char *text)
 {
 	size_t size = strlen(t->expected);
 	snprintf(t->expected + size, sizeof(t->expected) - size, "%s", text);
-	assert_tells(t);
+	assert_printed(t);
 }
 
 static void append(struct tail *t, const char *name, const char *text)
 {
 	assert_int_equal(file_append(name, text), 0);
-	assert_goes_on(t, text);
+	assert_prints_next(t, text);
 }
 
 /* Returns a line of 4,000 bytes. Such lines make a file outgrow its record and cross block
@@ -104,7 +106,7 @@ static const char *long_line(int i)
 	return intern(line);
 }
 
-static void a_file_that_grows_is_followed(struct cluster *c, int reader, int writer)
+static void assert_tail_follows_appends(struct cluster *c, int reader, int writer)
 {
 	assert_int_equal(mknod(at(c, writer, "log"), S_IFREG | 0644, 0), 0);
 	cluster_settle(c);
@@ -122,7 +124,7 @@ static void a_file_that_grows_is_followed(struct cluster *c, int reader, int wri
 	for (int i = 0; i < 3; i++) {
 		assert_int_equal(write(fd, "synced\n", 7), 7);
 		assert_int_equal(fsync(fd), 0);
-		assert_goes_on(t, "synced\n");
+		assert_prints_next(t, "synced\n");
 	}
 	close(fd);
 	/* tail follows the file through a rename and a chmod. */
@@ -133,7 +135,7 @@ static void a_file_that_grows_is_followed(struct cluster *c, int reader, int wri
 	tail_end(t);
 }
 
-static void a_name_is_followed(struct cluster *c, int reader, int writer)
+static void assert_tail_follows_rotation(struct cluster *c, int reader, int writer)
 {
 	assert_int_equal(file_write(at(c, writer, "name"), "the first file\n"), 0);
 	cluster_settle(c);
@@ -146,12 +148,12 @@ static void a_name_is_followed(struct cluster *c, int reader, int writer)
 	/* Programs save by writing a new file and renaming it over the old one. */
 	assert_int_equal(file_write(at(c, writer, "name.new"), "the third file\n"), 0);
 	assert_int_equal(rename(at(c, writer, "name.new"), at(c, writer, "name")), 0);
-	assert_goes_on(t, "the third file\n");
+	assert_prints_next(t, "the third file\n");
 	append(t, at(c, writer, "name"), "has a second line as well\n");
 	tail_end(t);
 }
 
-static void a_file_that_is_cut_is_followed(struct cluster *c, int reader, int writer)
+static void assert_tail_follows_truncation(struct cluster *c, int reader, int writer)
 {
 	assert_int_equal(file_write(at(c, writer, "cut"), "what was in it before\n"), 0);
 	cluster_settle(c);
@@ -167,39 +169,39 @@ static void tail_works_on_one_linearizable_mount(void **state)
 {
 	(void)state;
 	struct cluster *c = cluster_up(1, NULL);
-	a_file_that_grows_is_followed(c, 0, 0);
-	a_name_is_followed(c, 0, 0);
-	a_file_that_is_cut_is_followed(c, 0, 0);
+	assert_tail_follows_appends(c, N1, N1);
+	assert_tail_follows_rotation(c, N1, N1);
+	assert_tail_follows_truncation(c, N1, N1);
 }
 
 static void tail_works_on_one_serial_mount(void **state)
 {
 	(void)state;
 	struct cluster *c = cluster_up(1, SERIAL);
-	a_file_that_grows_is_followed(c, 0, 0);
-	a_name_is_followed(c, 0, 0);
+	assert_tail_follows_appends(c, N1, N1);
+	assert_tail_follows_rotation(c, N1, N1);
 }
 
 static void tail_works_among_three_linearizable_mounts(void **state)
 {
 	(void)state;
 	struct cluster *c = cluster_shared(3, NULL);
-	a_file_that_grows_is_followed(c, 2, 0);
-	a_name_is_followed(c, 1, 2);
-	a_file_that_is_cut_is_followed(c, 1, 1);
+	assert_tail_follows_appends(c, N3, N1);
+	assert_tail_follows_rotation(c, N2, N3);
+	assert_tail_follows_truncation(c, N2, N2);
 }
 
 static void tail_works_among_three_serial_mounts(void **state)
 {
 	(void)state;
 	struct cluster *c = cluster_up(3, SERIAL);
-	a_file_that_grows_is_followed(c, 2, 0);
-	a_name_is_followed(c, 1, 2);
+	assert_tail_follows_appends(c, N3, N1);
+	assert_tail_follows_rotation(c, N2, N3);
 }
 
 /* --- handles --- */
 
-static void assert_next(int fd, const char *text)
+static void assert_next_read(int fd, const char *text)
 {
 	char got[256];
 	assert_int_equal(read(fd, got, sizeof(got)), strlen(text));
@@ -214,7 +216,7 @@ static int open_at(const struct cluster *c, int node, const char *name)
 }
 
 /* Reads until all of `text` has arrived. Appends by other machines show after a short delay. */
-static void assert_reads_on(int fd, const char *text)
+static void assert_eventually_reads(int fd, const char *text)
 {
 	char got[256];
 	size_t size = 0, wanted = strlen(text);
@@ -230,59 +232,59 @@ static void assert_reads_on(int fd, const char *text)
 
 /* open(2) sends a LOOKUP and an OPEN, and O_PATH separates the two. The mount follows changes in
  * order, so the second file shows when the first is up to date. */
-static void what_is_added_between_lookup_and_open_is_read(void **state)
+static void an_append_between_lookup_and_open_is_read(void **state)
 {
 	(void)state;
 	struct cluster *c = cluster_shared(3, NULL);
-	assert_int_equal(file_write(at(c, 0, "f"), "found"), 0);
-	assert_int_equal(file_write(at(c, 0, "second"), "1"), 0);
-	int second = open_at(c, 1, "second"), found = open(at(c, 1, "f"), O_PATH | O_CLOEXEC);
-	assert_int_equal(file_append(at(c, 0, "f"), "+added"), 0);
-	assert_int_equal(file_append(at(c, 0, "second"), "2"), 0);
-	assert_reads_on(second, "12");
+	assert_int_equal(file_write(at(c, N1, "f"), "found"), 0);
+	assert_int_equal(file_write(at(c, N1, "second"), "1"), 0);
+	int second = open_at(c, N2, "second"), found = open(at(c, N2, "f"), O_PATH | O_CLOEXEC);
+	assert_int_equal(file_append(at(c, N1, "f"), "+added"), 0);
+	assert_int_equal(file_append(at(c, N1, "second"), "2"), 0);
+	assert_eventually_reads(second, "12");
 	int fd = open(path("/proc/self/fd/%d", found), O_RDONLY | O_CLOEXEC);
-	assert_reads_on(fd, "found+added");
+	assert_eventually_reads(fd, "found+added");
 	close(fd);
 	close(found);
 	close(second);
 }
 
-static void a_descriptor_reads_on_in_what_was_added_elsewhere(void **state)
+static void an_open_descriptor_sees_remote_appends(void **state)
 {
 	(void)state;
 	struct cluster *c = cluster_shared(3, NULL);
-	assert_int_equal(file_write(at(c, 0, "f"), "opened"), 0);
-	int fd = open_at(c, 1, "f");
-	assert_int_equal(file_append(at(c, 2, "f"), "+added"), 0);
-	assert_reads_on(fd, "opened+added");
+	assert_int_equal(file_write(at(c, N1, "f"), "opened"), 0);
+	int fd = open_at(c, N2, "f");
+	assert_int_equal(file_append(at(c, N3, "f"), "+added"), 0);
+	assert_eventually_reads(fd, "opened+added");
 	for (int i = 0; i < rounds(20); i++) {
 		assert_int_equal(file_append(at(c, i % 3, "f"), "+more"), 0);
-		assert_reads_on(fd, "+more");
+		assert_eventually_reads(fd, "+more");
 	}
-	assert_next(fd, "");
-	assert_int_equal(unlink(at(c, 2, "f")), 0);
-	assert_next(fd, "");
+	assert_next_read(fd, "");
+	assert_int_equal(unlink(at(c, N3, "f")), 0);
+	assert_next_read(fd, "");
 	close(fd);
 }
 
-static void a_descriptor_keeps_what_was_written_anew_elsewhere(void **state)
+static void an_open_descriptor_does_not_see_a_remote_rewrite(void **state)
 {
 	(void)state;
 	struct cluster *c = cluster_shared(2, NULL);
-	assert_int_equal(file_write(at(c, 0, "f"), "the old text"), 0);
-	int fd = open_at(c, 1, "f");
-	assert_next(fd, "the old text");
-	assert_int_equal(file_write(at(c, 0, "f"), "The old text is another one"), 0);
+	assert_int_equal(file_write(at(c, N1, "f"), "the old text"), 0);
+	int fd = open_at(c, N2, "f");
+	assert_next_read(fd, "the old text");
+	assert_int_equal(file_write(at(c, N1, "f"), "The old text is another one"), 0);
 	cluster_settle(c);
-	assert_next(fd, "");
+	assert_next_read(fd, "");
 	/* The old descriptor does not see appends to the new text either. */
-	assert_int_equal(file_append(at(c, 0, "f"), ", and longer"), 0);
+	assert_int_equal(file_append(at(c, N1, "f"), ", and longer"), 0);
 	cluster_settle(c);
-	assert_next(fd, "");
+	assert_next_read(fd, "");
 	assert_int_equal(lseek(fd, 0, SEEK_END), 12);
 	assert_int_equal(lseek(fd, 0, SEEK_SET), 0);
-	assert_next(fd, "the old text");
-	assert_true(file_is(at(c, 1, "f"), "The old text is another one, and longer"));
+	assert_next_read(fd, "the old text");
+	assert_true(file_is(at(c, N2, "f"), "The old text is another one, and longer"));
 	close(fd);
 }
 
@@ -297,28 +299,28 @@ static void handles_and_mappings_of_a_serial_mount_grow_together(void **state)
 {
 	(void)state;
 	struct cluster *c = cluster_up(2, SERIAL);
-	assert_int_equal(file_write(at(c, 0, "f"), "opened"), 0);
+	assert_int_equal(file_write(at(c, N1, "f"), "opened"), 0);
 	cluster_settle(c);
-	int fd = open_at(c, 1, "f");
+	int fd = open_at(c, N2, "f");
 	const char *map = mmap(NULL, 4096, PROT_READ, MAP_PRIVATE, fd, 0);
 	assert_ptr_not_equal(map, MAP_FAILED);
 	assert_string_equal(map, "opened");
-	assert_next(fd, "opened");
-	assert_next(fd, "");
-	assert_int_equal(file_append(at(c, 0, "f"), "+added"), 0);
+	assert_next_read(fd, "opened");
+	assert_next_read(fd, "");
+	assert_int_equal(file_append(at(c, N1, "f"), "+added"), 0);
 	cluster_settle(c);
 	assert_int_equal(size_of(fd), 12);
 	assert_string_equal(map, "opened+added");
-	assert_next(fd, "+added");
-	assert_int_equal(file_append(at(c, 1, "f"), "+here"), 0);
+	assert_next_read(fd, "+added");
+	assert_int_equal(file_append(at(c, N2, "f"), "+here"), 0);
 	cluster_settle(c);
 	assert_int_equal(size_of(fd), 17);
 	assert_string_equal(map, "opened+added+here");
-	assert_next(fd, "+here");
+	assert_next_read(fd, "+here");
 	/* This write is not an append, so the descriptor and the mapping keep their content. */
-	assert_int_equal(file_write(at(c, 0, "f"), "written anew, and longer than before"), 0);
+	assert_int_equal(file_write(at(c, N1, "f"), "written anew, and longer than before"), 0);
 	cluster_settle(c);
-	assert_int_equal(size_of(open_at(c, 1, "f")), 36);
+	assert_int_equal(size_of(open_at(c, N2, "f")), 36);
 	assert_int_equal(size_of(fd), 17);
 	assert_string_equal(map, "opened+added+here");
 	munmap((void *)map, 4096);
@@ -327,7 +329,7 @@ static void handles_and_mappings_of_a_serial_mount_grow_together(void **state)
 
 /* --- the cost --- */
 
-static long figure(const struct cluster *c, int node, const char *name)
+static long metric(const struct cluster *c, int node, const char *name)
 {
 	static char text[256 << 10];
 	assert_true(file_read(at(c, node, "@metrics"), text, sizeof(text)) > 0);
@@ -335,53 +337,53 @@ static long figure(const struct cluster *c, int node, const char *name)
 	return found ? strtol(found + strlen(name), NULL, 10) : 0;
 }
 
-static long rounds_of(const struct cluster *c)
+static long read_barriers(const struct cluster *c)
 {
-	return figure(c, 0, "\ntallyfs_read_barriers_total ");
+	return metric(c, 0, "\ntallyfs_read_barriers_total ");
 }
 
-static void a_whole_read_is_one_round(void **state)
+static void open_read_and_close_cost_one_read_barrier(void **state)
 {
 	struct stat st;
 	(void)state;
 	struct cluster *c = cluster_up(1, NULL);
-	assert_int_equal(file_write(at(c, 0, "f"), "text"), 0);
-	assert_true(file_is(at(c, 0, "f"), "text"));
-	long before = rounds_of(c);
-	int fd = open_at(c, 0, "f");
-	assert_next(fd, "text");
-	assert_next(fd, "");
+	assert_int_equal(file_write(at(c, N1, "f"), "text"), 0);
+	assert_true(file_is(at(c, N1, "f"), "text"));
+	long before = read_barriers(c);
+	int fd = open_at(c, N1, "f");
+	assert_next_read(fd, "text");
+	assert_next_read(fd, "");
 	assert_int_equal(fstat(fd, &st), 0);
 	assert_int_equal(lseek(fd, 1, SEEK_SET), 1);
-	assert_next(fd, "ext");
+	assert_next_read(fd, "ext");
 	close(fd);
-	assert_int_equal(rounds_of(c), before + 1);
+	assert_int_equal(read_barriers(c), before + 1);
 }
 
-static void the_end_that_lseek_tells_is_that_of_what_is_read(void **state)
+static void seek_end_matches_the_version_of_the_descriptor(void **state)
 {
 	(void)state;
 	struct cluster *c = cluster_shared(2, NULL);
 	struct stat st;
-	assert_int_equal(file_write(at(c, 1, "f"), "text"), 0);
-	int old = open_at(c, 0, "f");
-	assert_int_equal(file_write(at(c, 1, "f"), "longer"), 0);
-	int new = open(at(c, 0, "f"), O_RDWR | O_CLOEXEC);
+	assert_int_equal(file_write(at(c, N2, "f"), "text"), 0);
+	int old = open_at(c, N1, "f");
+	assert_int_equal(file_write(at(c, N2, "f"), "longer"), 0);
+	int new = open(at(c, N1, "f"), O_RDWR | O_CLOEXEC);
 	assert_true(new >= 0);
 	assert_int_equal(fstat(old, &st), 0);
 	assert_int_equal(st.st_size, 4);
 	assert_int_equal(lseek(old, 0, SEEK_END), 4);
 	assert_int_equal(lseek(old, 0, SEEK_SET), 0);
-	assert_next(old, "text");
+	assert_next_read(old, "text");
 	assert_int_equal(lseek(new, 0, SEEK_END), 6);
 	/* The descriptor advances to the other node's append, and its own write goes after that. */
-	assert_int_equal(file_append(at(c, 1, "f"), "!"), 0);
+	assert_int_equal(file_append(at(c, N2, "f"), "!"), 0);
 	cluster_settle(c);
 	assert_int_equal(lseek(new, 0, SEEK_END), 7);
 	assert_int_equal(write(new, "?", 1), 1);
 	assert_int_equal(close(new), 0);
 	close(old);
-	assert_true(file_is(at(c, 1, "f"), "longer!?"));
+	assert_true(file_is(at(c, N2, "f"), "longer!?"));
 }
 
 struct appender {
@@ -398,8 +400,9 @@ static void *append_bytes(void *arg)
 	return NULL;
 }
 
-/* The kernel ignores a new size if a write(2) to the file ends while it asks for that size. */
-static void a_read_beside_a_busy_appender_has_what_was_added_elsewhere(void **state)
+/* The kernel ignores a new size if a write(2) to the file ends while it asks for that size. The
+ * other node appends zeros, and the local thread appends dots. */
+static void a_read_sees_remote_appends_despite_a_busy_local_appender(void **state)
 {
 	enum { ROUNDS = 100, PIECE = 8192, ROOM = 16 << 20 };
 	static char piece[PIECE], content[ROOM];
@@ -408,13 +411,13 @@ static void a_read_beside_a_busy_appender_has_what_was_added_elsewhere(void **st
 	pthread_t thread;
 	int short_reads = 0;
 
-	assert_int_equal(file_write(at(c, 0, "log"), ""), 0);
-	a.fd = open(at(c, 0, "log"), O_WRONLY | O_APPEND | O_CLOEXEC);
+	assert_int_equal(file_write(at(c, N1, "log"), ""), 0);
+	a.fd = open(at(c, N1, "log"), O_WRONLY | O_APPEND | O_CLOEXEC);
 	assert_true(a.fd >= 0);
 	assert_int_equal(pthread_create(&thread, NULL, append_bytes, &a), 0);
 	for (long round = 1; round <= ROUNDS; round++) {
-		int error = file_put(at(c, 1, "log"), O_APPEND, piece, PIECE);
-		int fd = open(at(c, 0, "log"), O_RDONLY | O_CLOEXEC);
+		int error = file_put(at(c, N2, "log"), O_APPEND, piece, PIECE);
+		int fd = open(at(c, N1, "log"), O_RDONLY | O_CLOEXEC);
 		long size = read(fd, content, ROOM), from_elsewhere = 0;
 		for (long i = 0; i < size; i++)
 			from_elsewhere += content[i] == 0;
@@ -433,17 +436,17 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		TEST(tail_works_among_three_linearizable_mounts),
-		TEST(what_is_added_between_lookup_and_open_is_read),
-		TEST(a_descriptor_reads_on_in_what_was_added_elsewhere),
-		TEST(a_descriptor_keeps_what_was_written_anew_elsewhere),
-		TEST(the_end_that_lseek_tells_is_that_of_what_is_read),
-		TEST(a_read_beside_a_busy_appender_has_what_was_added_elsewhere),
+		TEST(an_append_between_lookup_and_open_is_read),
+		TEST(an_open_descriptor_sees_remote_appends),
+		TEST(an_open_descriptor_does_not_see_a_remote_rewrite),
+		TEST(seek_end_matches_the_version_of_the_descriptor),
+		TEST(a_read_sees_remote_appends_despite_a_busy_local_appender),
 		/* Each of these tests starts its own cluster. */
 		TEST(tail_works_on_one_linearizable_mount),
 		TEST(tail_works_on_one_serial_mount),
 		TEST(tail_works_among_three_serial_mounts),
 		TEST(handles_and_mappings_of_a_serial_mount_grow_together),
-		TEST(a_whole_read_is_one_round),
+		TEST(open_read_and_close_cost_one_read_barrier),
 	};
 	return cmocka_run_group_tests(tests, NULL, cluster_teardown);
 }

@@ -26,6 +26,8 @@
 #include <time.h>
 #include <unistd.h>
 
+enum { SERIAL, LINEARIZABLE };
+
 #define NODES 3
 #define FILES NODES
 #define READERS 2 /* on each mount */
@@ -74,7 +76,7 @@ struct held {
 
 static const long lines_per_generation = 10000000;
 
-static void blame(struct actor *a, const char *what, long value, long other)
+static void record_failure(struct actor *a, const char *what, long value, long other)
 {
 	if (!atomic_flag_test_and_set(&a->h->told))
 		snprintf(a->h->why, sizeof(a->h->why), "n%d, f%d: %s: %ld, %ld", a->node + 1,
@@ -145,7 +147,7 @@ static void write_on(struct actor *a)
 			h->appends[a->node][a->file]++;
 		}
 		if (error)
-			blame(a, "cannot be written", error, generation);
+			record_failure(a, "cannot be written", error, generation);
 		lines += count;
 		h->done[a->file] = generation * lines_per_generation + lines;
 		pause_up_to(a, 10000000);
@@ -172,7 +174,7 @@ static void judge_half(struct actor *a, const char *text, size_t size, const cha
 		size--;
 	for (size_t at = 0; at < size; at++) {
 		if ((text[at] < '0' || text[at] > '9') && text[at] != ' ' && text[at] != '\n') {
-			blame(a, how, text[at], (long)at);
+			record_failure(a, how, text[at], (long)at);
 			return;
 		}
 	}
@@ -190,11 +192,11 @@ static bool fits(struct actor *a, struct held *d, const char *text, size_t size,
 		return false;
 	}
 	if (size % LINE != 0)
-		blame(a, how, (long)size, line);
+		record_failure(a, how, (long)size, line);
 	for (size_t at = 0; at + LINE <= size; at += LINE, line++) {
 		line_of(expected, d->generation, line);
 		if (memcmp(text + at, expected, LINE) != 0) {
-			blame(a, how, d->generation, line);
+			record_failure(a, how, d->generation, line);
 			return false;
 		}
 	}
@@ -210,7 +212,7 @@ static void read_on(struct actor *a, struct held *d)
 		size_t room = rand_r(&a->seed) % 2 ? (size_t)LINE * PART : 1024;
 		ssize_t got = pread(d->fd, a->text, room, d->lines * LINE);
 		if (got < 0)
-			blame(a, "cannot be read", errno, d->lines);
+			record_failure(a, "cannot be read", errno, d->lines);
 		if (got < 0 || !fits(a, d, a->text, (size_t)got, d->lines, "read on"))
 			return;
 		d->lines += got / LINE;
@@ -221,8 +223,8 @@ static void read_on(struct actor *a, struct held *d)
 	h->grown += before > 0 && d->lines > before;
 	bool same = d->generation == d->floor / lines_per_generation;
 	if (h->linearizable && same && d->lines < d->floor % lines_per_generation && !is_over(a, d))
-		blame(a, "lacks what was there before it was opened", d->lines,
-		      d->floor % lines_per_generation);
+		record_failure(a, "lacks what was there before it was opened", d->lines,
+			       d->floor % lines_per_generation);
 }
 
 /* Checks that lines which were read earlier are still there. */
@@ -235,7 +237,7 @@ static void read_back(struct actor *a, struct held *d)
 	ssize_t got = pread(d->fd, a->text, (size_t)count * LINE, line * LINE);
 	if (fits(a, d, a->text, got < 0 ? 0 : (size_t)got, line, "read back") &&
 	    got != count * LINE)
-		blame(a, "what was read is there no more", got, count * LINE);
+		record_failure(a, "what was read is there no more", got, count * LINE);
 }
 
 /* Maps the file at its current size, and checks the content. */
@@ -244,7 +246,7 @@ static void map_it(struct actor *a, struct held *d)
 	struct stat st;
 	unsigned appends = a->h->appends[a->node][a->file];
 	if (fstat(d->fd, &st) != 0) {
-		blame(a, "has no attributes", errno, d->lines);
+		record_failure(a, "has no attributes", errno, d->lines);
 		return;
 	}
 	/* During a write(2) on the same mount, Linux reports a size that mappings do not have yet
@@ -257,12 +259,12 @@ static void map_it(struct actor *a, struct held *d)
 	char *map = mmap(NULL, size, PROT_READ, rand_r(&a->seed) % 2 ? MAP_SHARED : MAP_PRIVATE,
 			 d->fd, 0);
 	if (map == MAP_FAILED) {
-		blame(a, "cannot be mapped", errno, 0);
+		record_failure(a, "cannot be mapped", errno, 0);
 		return;
 	}
 	bool whole = copy_mapped(map, size, a->text);
 	if (!whole && !is_over(a, d))
-		blame(a, "is not as long as it said", (long)size, d->lines);
+		record_failure(a, "is not as long as it said", (long)size, d->lines);
 	if (whole && fits(a, d, a->text, size, 0, "mapped"))
 		a->h->mapped++;
 	munmap(map, size);
@@ -288,7 +290,7 @@ static struct held hold(struct actor *a)
 	struct held d = {.generation = -1, .floor = a->h->done[a->file]};
 	d.fd = open(a->name, O_RDONLY | O_CLOEXEC);
 	if (d.fd < 0)
-		blame(a, "cannot be opened", errno, 0);
+		record_failure(a, "cannot be opened", errno, 0);
 	return d;
 }
 
@@ -300,8 +302,8 @@ static void read_to_the_last(struct actor *a, struct held *d)
 	while (!a->h->failed && !d->over && d->generation == done / lines_per_generation &&
 	       d->lines < done % lines_per_generation) {
 		if (now_seconds() > until)
-			blame(a, "never sees the last of it", d->lines,
-			      done % lines_per_generation);
+			record_failure(a, "never sees the last of it", d->lines,
+				       done % lines_per_generation);
 		read_on(a, d);
 		pause_up_to(a, 5000000);
 	}
@@ -346,7 +348,7 @@ static pid_t start(struct hunt *h, int i, unsigned seed, void (*work)(struct act
 	_exit(0);
 }
 
-static void hunt(const char *options, bool linearizable)
+static void assert_readers_follow_growing_files(const char *options, bool linearizable)
 {
 	pid_t actors[FILES + NODES * READERS];
 	const int count = sizeof(actors) / sizeof(actors[0]);
@@ -383,16 +385,20 @@ static void hunt(const char *options, bool linearizable)
 	munmap(h, sizeof(*h));
 }
 
-static void linearizable_mounts_mix_nothing_and_miss_nothing(void **state)
+/* Writers on three nodes append to files and rewrite them. An open descriptor must read consecutive
+ * lines of one version, including all that preceded its open. */
+static void linearizable_readers_of_growing_files_miss_and_mix_no_lines(void **state)
 {
 	(void)state;
-	hunt("timeout=30s", true);
+	assert_readers_follow_growing_files("timeout=30s", LINEARIZABLE);
 }
 
-static void serial_mounts_mix_nothing(void **state)
+/* Writers on three nodes append to files and rewrite them. An open descriptor must read consecutive
+ * lines of one version. */
+static void serial_readers_of_growing_files_mix_no_versions(void **state)
 {
 	(void)state;
-	hunt("timeout=30s,consistency=serial", false);
+	assert_readers_follow_growing_files("timeout=30s,consistency=serial", SERIAL);
 }
 
 #define TEST(body) cmocka_unit_test_teardown(body, cluster_teardown)
@@ -400,8 +406,8 @@ static void serial_mounts_mix_nothing(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		TEST(linearizable_mounts_mix_nothing_and_miss_nothing),
-		TEST(serial_mounts_mix_nothing),
+		TEST(linearizable_readers_of_growing_files_miss_and_mix_no_lines),
+		TEST(serial_readers_of_growing_files_mix_no_versions),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -18,6 +18,10 @@
 #include <time.h>
 #include <unistd.h>
 
+#define MAX_PAUSE_US 1000
+
+#define MAX_FILE 4096 /* the value of max_file=, in the tests that set it */
+
 #define NODES 3
 
 struct expected {
@@ -31,7 +35,7 @@ static bool holds_text(void *ctx)
 	return file_is(e->name, e->text);
 }
 
-static void expect_soon(const char *name, const char *text)
+static void assert_eventually_contains(const char *name, const char *text)
 {
 	struct expected e = {name, text};
 	char found[64] = "";
@@ -42,7 +46,7 @@ static void expect_soon(const char *name, const char *text)
 	}
 }
 
-static struct cluster *up(const char *options)
+static struct cluster *start_with_old_file(const char *options)
 {
 	cluster_require();
 	struct cluster *c = cluster_new(NODES, options);
@@ -79,10 +83,10 @@ static int start_others(struct cluster *c, int node)
 	return (node + 1) % c->count;
 }
 
-static void a_close_publishes_what_an_fsync_before_it_could_not(void **state)
+static void close_publishes_the_data_of_an_fsync_that_timed_out(void **state)
 {
 	(void)state;
-	struct cluster *c = up("timeout=1s,publish_idle=0");
+	struct cluster *c = start_with_old_file("timeout=1s,publish_idle=0");
 	int node = follower(c);
 	int fd = open(path("%s/f", c->nodes[node].mount), O_WRONLY | O_CLOEXEC);
 	assert_true(fd >= 0);
@@ -95,10 +99,10 @@ static void a_close_publishes_what_an_fsync_before_it_could_not(void **state)
 	assert_true(file_is(path("%s/f", c->nodes[other].mount), "new"));
 }
 
-static void what_was_left_alone_during_an_outage_is_published_after_it(void **state)
+static void the_idle_timer_retries_a_writeback_after_an_outage(void **state)
 {
 	(void)state;
-	struct cluster *c = up("timeout=1s,publish_idle=200ms");
+	struct cluster *c = start_with_old_file("timeout=1s,publish_idle=200ms");
 	int node = follower(c);
 	int fd = open(path("%s/f", c->nodes[node].mount), O_WRONLY | O_CLOEXEC);
 	assert_true(fd >= 0);
@@ -108,7 +112,7 @@ static void what_was_left_alone_during_an_outage_is_published_after_it(void **st
 	const struct timespec outage = {.tv_sec = 3};
 	nanosleep(&outage, NULL);
 	int other = start_others(c, node);
-	expect_soon(path("%s/f", c->nodes[other].mount), "new");
+	assert_eventually_contains(path("%s/f", c->nodes[other].mount), "new");
 	assert_int_equal(close(fd), 0);
 }
 
@@ -146,10 +150,11 @@ static void settle(struct cluster *c, int node)
 	assert_true(wait_until(is_settled, &c->nodes[node], CLUSTER_WAIT_MS));
 }
 
+/* The truncation may commit or expire. Either way, it must not cut off later appends. */
 static void a_truncation_that_timed_out_takes_effect_once(void **state)
 {
 	(void)state;
-	struct cluster *c = up("timeout=1s");
+	struct cluster *c = start_with_old_file("timeout=1s");
 	int node = follower(c);
 	const char *f = path("%s/f", c->nodes[node].mount);
 	int fd = open(f, O_PATH | O_CLOEXEC);
@@ -167,11 +172,12 @@ static void a_truncation_that_timed_out_takes_effect_once(void **state)
 }
 
 /* close(2) only waits for the command that fsync(2) has sent. Sending it again would overwrite what
- * other nodes have written since. */
+ * other nodes have written since. Only if the command has expired does close(2) write "new" over
+ * the start of "theirs". */
 static void a_write_that_timed_out_takes_effect_once(void **state)
 {
 	(void)state;
-	struct cluster *c = up("timeout=1s,publish_idle=0");
+	struct cluster *c = start_with_old_file("timeout=1s,publish_idle=0");
 	int node = follower(c);
 	int fd = open(path("%s/f", c->nodes[node].mount), O_WRONLY | O_CLOEXEC);
 	assert_true(fd >= 0);
@@ -187,16 +193,16 @@ static void a_write_that_timed_out_takes_effect_once(void **state)
 	assert_true(file_is(there, expired ? "newirs" : "theirs"));
 }
 
-static void a_refused_write_fails_the_close_also_of_who_holds_a_lock(void **state)
+static void a_refused_write_fails_the_close_but_releases_the_lock(void **state)
 {
 	(void)state;
-	struct cluster *c = up("max_file=4096");
+	struct cluster *c = start_with_old_file("max_file=4096");
 	struct flock lock = {.l_type = F_WRLCK, .l_whence = SEEK_SET};
 	int fd = open(path("%s/f", c->nodes[0].mount), O_WRONLY | O_CLOEXEC);
 	assert_true(fd >= 0);
 	assert_int_equal(fcntl(fd, F_SETLK, &lock) || ftruncate(fd, 0), 0);
 	assert_int_equal(write(fd, "new", 3), 3);
-	assert_int_equal(pwrite(fd, "far", 3, 4096), -1);
+	assert_int_equal(pwrite(fd, "far", 3, MAX_FILE), -1);
 	assert_int_equal(errno, EFBIG);
 	assert_int_equal(close(fd), -1);
 	assert_int_equal(errno, EFBIG);
@@ -220,16 +226,16 @@ static int open_replacing(const char *name)
 static void nothing_is_published_between_a_refused_write_and_the_close(void **state)
 {
 	(void)state;
-	struct cluster *c = up("max_file=4096,publish_idle=100ms");
+	struct cluster *c = start_with_old_file("max_file=4096,publish_idle=100ms");
 	const char *here = c->nodes[0].mount, *there = c->nodes[1].mount;
 	int fd = open_replacing(path("%s/f", here));
 	assert_int_equal(write(fd, "new", 3), 3);
-	assert_int_equal(pwrite(fd, "far", 3, 4096), -1);
+	assert_int_equal(pwrite(fd, "far", 3, MAX_FILE), -1);
 	/* The close of an open file that has written nothing changes nothing. */
 	assert_int_equal(close(open(path("%s/f", here), O_RDWR | O_CLOEXEC)), 0);
 	int later = open(path("%s/later", here), O_WRONLY | O_CREAT | O_APPEND | O_CLOEXEC, 0644);
 	assert_int_equal(write(later, "text", 4), 4);
-	expect_soon(path("%s/later", there), "text");
+	assert_eventually_contains(path("%s/later", there), "text");
 	assert_int_equal(close(later), 0);
 	assert_true(file_is(path("%s/f", there), "old"));
 	assert_int_equal(close(fd), -1);
@@ -240,7 +246,7 @@ static void nothing_is_published_between_a_refused_write_and_the_close(void **st
 static void a_save_over_the_quota_leaves_no_empty_file(void **state)
 {
 	(void)state;
-	struct cluster *c = up("quota=2M");
+	struct cluster *c = start_with_old_file("quota=2M");
 	struct run_result r;
 	run_shell(&r, "cd %s && ! head -c 3M /dev/zero > f && ! head -c 3M /dev/zero > new",
 		  c->nodes[0].mount);
@@ -272,7 +278,7 @@ static void a_directory_with_a_new_file_in_it_is_not_replaced(void **state)
 static void a_new_file_takes_the_name_of_a_directory_that_was_removed_elsewhere(void **state)
 {
 	(void)state;
-	struct cluster *c = up(NULL);
+	struct cluster *c = start_with_old_file(NULL);
 	for (int i = 0; i < 2; i++) {
 		const char *here = path("%s/d%d", c->nodes[0].mount, i),
 			   *there = path("%s/d%d", c->nodes[1].mount, i);
@@ -292,7 +298,7 @@ static void a_new_file_takes_the_name_of_a_directory_that_was_removed_elsewhere(
 static void a_close_after_ftruncate_publishes_the_empty_file(void **state)
 {
 	(void)state;
-	struct cluster *c = up("publish_idle=0");
+	struct cluster *c = start_with_old_file("publish_idle=0");
 	int fd = open(path("%s/f", c->nodes[0].mount), O_WRONLY | O_CLOEXEC), duplicate = dup(fd);
 	assert_int_equal(ftruncate(fd, 0), 0);
 	assert_int_equal(close(fd), 0);
@@ -300,11 +306,11 @@ static void a_close_after_ftruncate_publishes_the_empty_file(void **state)
 	assert_int_equal(close(duplicate), 0);
 }
 
-/* As above, the duplicate simulates a late RELEASE. */
-static void a_writer_that_has_closed_the_file_holds_nothing_back(void **state)
+/* The duplicate keeps the closed file open, which simulates a late RELEASE. */
+static void a_late_release_does_not_delay_later_changes(void **state)
 {
 	(void)state;
-	struct cluster *c = up("publish_idle=0,max_file=4096");
+	struct cluster *c = start_with_old_file("publish_idle=0,max_file=4096");
 	const char *f = path("%s/f", c->nodes[0].mount);
 	int fd = open(f, O_WRONLY | O_CLOEXEC), duplicate = dup(fd);
 	assert_int_equal(write(fd, "new", 3), 3);
@@ -313,7 +319,7 @@ static void a_writer_that_has_closed_the_file_holds_nothing_back(void **state)
 	assert_true(file_is(path("%s/f", c->nodes[1].mount), "ne"));
 	fd = open(f, O_WRONLY | O_TRUNC | O_CLOEXEC);
 	assert_int_equal(write(fd, "N", 1), 1);
-	assert_int_equal(pwrite(fd, "far", 3, 4096), -1);
+	assert_int_equal(pwrite(fd, "far", 3, MAX_FILE), -1);
 	assert_int_equal(close(fd), -1);
 	assert_true(file_is(f, "ne"));
 	assert_int_equal(close(duplicate), 0);
@@ -335,10 +341,11 @@ static void the_time_of_a_directory_with_a_new_file_does_not_go_back(void **stat
 	assert_memory_equal(&after.st_mtim, &before.st_mtim, sizeof(before.st_mtim));
 }
 
-static void a_lock_whose_holder_timed_out_is_free_once_the_data_are_there(void **state)
+/* The write may commit or expire, but the file must not change under the next holder. */
+static void data_of_a_timed_out_close_never_arrives_after_the_unlock(void **state)
 {
 	(void)state;
-	struct cluster *c = up("timeout=1s");
+	struct cluster *c = start_with_old_file("timeout=1s");
 	struct flock lock = {.l_type = F_WRLCK, .l_whence = SEEK_SET};
 	int node = follower(c);
 	int fd = open(path("%s/f", c->nodes[node].mount), O_WRONLY | O_CLOEXEC);
@@ -359,11 +366,11 @@ static void a_lock_whose_holder_timed_out_is_free_once_the_data_are_there(void *
 }
 
 /* Opens the file and writes beyond max_file=. The close fails only for a replacing save. */
-static void write_in_vain(const char *name, int flags)
+static void write_beyond_max_file(const char *name, int flags)
 {
 	int fd = open(name, O_WRONLY | O_CLOEXEC | flags);
 	assert_true(fd >= 0);
-	assert_int_equal(pwrite(fd, "far", 3, 4096), -1);
+	assert_int_equal(pwrite(fd, "far", 3, MAX_FILE), -1);
 	assert_int_equal(close(fd) ? errno : 0, flags & O_TRUNC ? EFBIG : 0);
 }
 
@@ -372,7 +379,7 @@ static void write_in_vain(const char *name, int flags)
 static void a_refused_write_does_not_touch_what_others_wrote(void **state)
 {
 	(void)state;
-	struct cluster *c = up("max_file=4096,publish_idle=0");
+	struct cluster *c = start_with_old_file("max_file=4096,publish_idle=0");
 	const char *f = path("%s/f", c->nodes[0].mount), *there = path("%s/f", c->nodes[1].mount);
 	for (int written = 0; written < 2; written++) {
 		int fd = open(f, O_RDWR | O_CLOEXEC), other = open(f, O_RDONLY | O_CLOEXEC);
@@ -387,7 +394,7 @@ static void a_refused_write_does_not_touch_what_others_wrote(void **state)
 						SYNC_FILE_RANGE_WRITE | SYNC_FILE_RANGE_WAIT_AFTER),
 				0);
 		}
-		write_in_vain(f, written ? 0 : O_TRUNC);
+		write_beyond_max_file(f, written ? 0 : O_TRUNC);
 		assert_int_equal(munmap(map, 3), 0);
 		assert_int_equal(close(other), 0);
 		cluster_settle(c);
@@ -398,7 +405,7 @@ static void a_refused_write_does_not_touch_what_others_wrote(void **state)
 static void a_line_that_timed_out_is_appended_once(void **state)
 {
 	(void)state;
-	struct cluster *c = up("timeout=1s");
+	struct cluster *c = start_with_old_file("timeout=1s");
 	int node = follower(c);
 	const char *f = path("%s/f", c->nodes[node].mount);
 	int fd = open(f, O_RDWR | O_APPEND | O_CLOEXEC);
@@ -414,7 +421,7 @@ static void a_line_that_timed_out_is_appended_once(void **state)
 	assert_true(file_is(f, "old-one-two"));
 }
 
-static bool sends(void *ctx)
+static bool has_command_in_flight(void *ctx)
 {
 	const struct cluster_node *node = ctx;
 	size_t size;
@@ -428,7 +435,7 @@ static bool sends(void *ctx)
 static void a_refused_close_drops_what_was_written_during_a_publication(void **state)
 {
 	(void)state;
-	struct cluster *c = up("max_file=4096,publish_idle=100ms");
+	struct cluster *c = start_with_old_file("max_file=4096,publish_idle=100ms");
 	int node = follower(c);
 	const char *f = path("%s/f", c->nodes[node].mount);
 	/* The save of an empty file has nothing pending before its first write. */
@@ -437,13 +444,13 @@ static void a_refused_close_drops_what_was_written_during_a_publication(void **s
 	assert_true(fd >= 0);
 	stop_others(c, node);
 	assert_int_equal(write(fd, "new", 3), 3);
-	assert_true(wait_until(sends, &c->nodes[node], CLUSTER_WAIT_MS));
+	assert_true(wait_until(has_command_in_flight, &c->nodes[node], CLUSTER_WAIT_MS));
 	assert_int_equal(write(fd, "-refused", 8), 8);
-	assert_int_equal(pwrite(fd, "far", 3, 4096), -1);
+	assert_int_equal(pwrite(fd, "far", 3, MAX_FILE), -1);
 	assert_int_equal(close(fd), -1);
 	assert_int_equal(errno, EFBIG);
 	const char *there = path("%s/f", c->nodes[continue_others(c, node)].mount);
-	expect_soon(there, "new");
+	assert_eventually_contains(there, "new");
 	assert_int_equal(file_put(f, 0, "N", 1), 0);
 	assert_true(file_is(there, "New"));
 }
@@ -502,10 +509,10 @@ static void *close_it(void *arg)
 	return NULL;
 }
 
-static void all_who_close_a_file_without_a_quorum_wait_for_one_timeout(void **state)
+static void concurrent_closes_without_a_quorum_share_one_timeout(void **state)
 {
 	(void)state;
-	struct cluster *c = up("timeout=1s");
+	struct cluster *c = start_with_old_file("timeout=1s");
 	struct closing closings[4];
 	pthread_t threads[4];
 	int node = follower(c);
@@ -529,12 +536,12 @@ static void all_who_close_a_file_without_a_quorum_wait_for_one_timeout(void **st
 	settle(c, node);
 	kill(pid, SIGKILL);
 	assert_true(run_wait(pid, CLUSTER_WAIT_MS, &status));
-	expect_soon(path("%s/f", c->nodes[other].mount), "nnnnew!");
+	assert_eventually_contains(path("%s/f", c->nodes[other].mount), "nnnnew!");
 }
 
 /* ftruncate(2) may wait for the outcome of the writeback, or fail. Either way, a later append by
  * another node must survive. */
-static void a_truncation_during_a_publication_spares_what_others_append_after_it(void **state)
+static void a_truncation_during_a_writeback_keeps_later_remote_appends(void **state)
 {
 	(void)state;
 	struct cluster *c = hosts_up("timeout=2s,publish_idle=0");
@@ -548,7 +555,7 @@ static void a_truncation_during_a_publication_spares_what_others_append_after_it
 	netns_link(node, false);
 	assert_int_equal(write(closing.fd, "-mine", 5), 5);
 	assert_int_equal(pthread_create(&thread, NULL, close_it, &closing), 0);
-	assert_true(wait_until(sends, &c->nodes[node], CLUSTER_WAIT_MS));
+	assert_true(wait_until(has_command_in_flight, &c->nodes[node], CLUSTER_WAIT_MS));
 	int cut = ftruncate(fd, 0);
 	assert_int_equal(file_append(there, "-theirs"), 0);
 	netns_link(node, true);
@@ -578,14 +585,14 @@ static void *close_late(void *arg)
 
 /* The close and the rename race. In either order, the data must stay with the file that it was
  * written to. */
-static void a_file_that_replaces_one_that_is_being_published_stays_whole(void **state)
+static void rename_over_a_file_being_closed_keeps_the_renamed_content(void **state)
 {
 	(void)state;
 	struct cluster *c = cluster_up(1, NULL);
 	for (int i = 0; i < rounds(200); i++) {
 		const char *from = path("%s/from%d", c->nodes[0].mount, i),
 			   *to = path("%s/to%d", c->nodes[0].mount, i);
-		struct late_close late = {.after_us = i * 37 % 1000};
+		struct late_close late = {.after_us = i * 37 % MAX_PAUSE_US};
 		pthread_t thread;
 		assert_int_equal(file_write(from, "whole"), 0);
 		late.fd = open(to, O_WRONLY | O_CREAT | O_CLOEXEC, 0644);
@@ -598,7 +605,7 @@ static void a_file_that_replaces_one_that_is_being_published_stays_whole(void **
 	}
 }
 
-static void a_new_file_that_is_closed_while_its_directory_is_renamed_goes_along(void **state)
+static void a_new_file_follows_a_directory_renamed_during_its_close(void **state)
 {
 	(void)state;
 	struct cluster *c = cluster_up(3, NULL);
@@ -608,7 +615,7 @@ static void a_new_file_that_is_closed_while_its_directory_is_renamed_goes_along(
 		assert_int_equal(mkdir(from, 0755), 0);
 		struct late_close late = {
 			.fd = open(path("%s/f", from), O_WRONLY | O_CREAT | O_CLOEXEC, 0644),
-			.after_us = i * 37 % 1000};
+			.after_us = i * 37 % MAX_PAUSE_US};
 		pthread_t thread;
 		assert_int_equal(write(late.fd, "whole", 5), 5);
 		assert_int_equal(pthread_create(&thread, NULL, close_late, &late), 0);
@@ -637,60 +644,32 @@ static void a_new_file_that_is_deleted_while_it_is_closed_stays_deleted(void **s
 	}
 }
 
+#define TEST(name) cmocka_unit_test_teardown(name, cluster_teardown)
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test_teardown(a_close_publishes_what_an_fsync_before_it_could_not,
-					  cluster_teardown),
-		cmocka_unit_test_teardown(
-			what_was_left_alone_during_an_outage_is_published_after_it,
-			cluster_teardown),
-		cmocka_unit_test_teardown(a_truncation_that_timed_out_takes_effect_once,
-					  cluster_teardown),
-		cmocka_unit_test_teardown(a_write_that_timed_out_takes_effect_once,
-					  cluster_teardown),
-		cmocka_unit_test_teardown(a_refused_write_fails_the_close_also_of_who_holds_a_lock,
-					  cluster_teardown),
-		cmocka_unit_test_teardown(
-			nothing_is_published_between_a_refused_write_and_the_close,
-			cluster_teardown),
-		cmocka_unit_test_teardown(a_save_over_the_quota_leaves_no_empty_file,
-					  cluster_teardown),
-		cmocka_unit_test_teardown(a_directory_with_a_new_file_in_it_is_not_replaced,
-					  cluster_teardown),
-		cmocka_unit_test_teardown(
-			a_new_file_takes_the_name_of_a_directory_that_was_removed_elsewhere,
-			cluster_teardown),
-		cmocka_unit_test_teardown(a_close_after_ftruncate_publishes_the_empty_file,
-					  cluster_teardown),
-		cmocka_unit_test_teardown(a_writer_that_has_closed_the_file_holds_nothing_back,
-					  cluster_teardown),
-		cmocka_unit_test_teardown(the_time_of_a_directory_with_a_new_file_does_not_go_back,
-					  cluster_teardown),
-		cmocka_unit_test_teardown(a_refused_write_does_not_touch_what_others_wrote,
-					  cluster_teardown),
-		cmocka_unit_test_teardown(
-			a_lock_whose_holder_timed_out_is_free_once_the_data_are_there,
-			cluster_teardown),
-		cmocka_unit_test_teardown(a_line_that_timed_out_is_appended_once, cluster_teardown),
-		cmocka_unit_test_teardown(
-			a_refused_close_drops_what_was_written_during_a_publication,
-			cluster_teardown),
-		cmocka_unit_test_teardown(
-			all_who_close_a_file_without_a_quorum_wait_for_one_timeout,
-			cluster_teardown),
-		cmocka_unit_test_teardown(
-			a_truncation_during_a_publication_spares_what_others_append_after_it,
-			cluster_teardown),
-		cmocka_unit_test_teardown(
-			a_file_that_replaces_one_that_is_being_published_stays_whole,
-			cluster_teardown),
-		cmocka_unit_test_teardown(
-			a_new_file_that_is_closed_while_its_directory_is_renamed_goes_along,
-			cluster_teardown),
-		cmocka_unit_test_teardown(
-			a_new_file_that_is_deleted_while_it_is_closed_stays_deleted,
-			cluster_teardown),
+		TEST(close_publishes_the_data_of_an_fsync_that_timed_out),
+		TEST(the_idle_timer_retries_a_writeback_after_an_outage),
+		TEST(a_truncation_that_timed_out_takes_effect_once),
+		TEST(a_write_that_timed_out_takes_effect_once),
+		TEST(a_refused_write_fails_the_close_but_releases_the_lock),
+		TEST(nothing_is_published_between_a_refused_write_and_the_close),
+		TEST(a_save_over_the_quota_leaves_no_empty_file),
+		TEST(a_directory_with_a_new_file_in_it_is_not_replaced),
+		TEST(a_new_file_takes_the_name_of_a_directory_that_was_removed_elsewhere),
+		TEST(a_close_after_ftruncate_publishes_the_empty_file),
+		TEST(a_late_release_does_not_delay_later_changes),
+		TEST(the_time_of_a_directory_with_a_new_file_does_not_go_back),
+		TEST(a_refused_write_does_not_touch_what_others_wrote),
+		TEST(data_of_a_timed_out_close_never_arrives_after_the_unlock),
+		TEST(a_line_that_timed_out_is_appended_once),
+		TEST(a_refused_close_drops_what_was_written_during_a_publication),
+		TEST(concurrent_closes_without_a_quorum_share_one_timeout),
+		TEST(a_truncation_during_a_writeback_keeps_later_remote_appends),
+		TEST(rename_over_a_file_being_closed_keeps_the_renamed_content),
+		TEST(a_new_file_follows_a_directory_renamed_during_its_close),
+		TEST(a_new_file_that_is_deleted_while_it_is_closed_stays_deleted),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

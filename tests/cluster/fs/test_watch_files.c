@@ -20,6 +20,9 @@
 #include <sys/time.h>
 #include <unistd.h>
 
+enum { ROOT = 0, ALICE = 1001, BOB = 1002 };
+#define BLOCKING 0 /* open_watch() without O_NONBLOCK */
+
 static int open_watch(const char *name, int flags)
 {
 	int fd = open(name, O_RDONLY | O_CLOEXEC | flags);
@@ -35,7 +38,7 @@ static bool readable(int fd, int limit_ms)
 }
 
 /* The watch must deliver exactly these lines, and nothing after them. */
-static void told(int fd, const char *expected)
+static void assert_watch_lines(int fd, const char *expected)
 {
 	char got[8192];
 	size_t size = 0, want = strlen(expected);
@@ -53,7 +56,7 @@ static void told(int fd, const char *expected)
 	assert_false(readable(fd, 0));
 }
 
-static void fails_with(int fd, int error)
+static void assert_read_fails_with(int fd, int error)
 {
 	char byte;
 	assert_int_equal(read(fd, &byte, 1), -1);
@@ -72,15 +75,15 @@ static int revision(const struct cluster *c)
 	return (int)node_number(c, 0, "revision");
 }
 
-static void all_that_happens_below_is_told_in_order(const char *options)
+static void assert_watches_report_changes_in_order(const char *options)
 {
 	struct cluster *c = cluster_up(1, options);
 	const char *m = c->nodes[0].mount;
 	assert_int_equal(mkdir(path("%s/d", m), 0755), 0);
 	must_write(path("%s/d/k", m), "before");
-	int all = open_watch(path("%s/@watch", m), 0);
-	int dir = open_watch(path("%s/d/@watch", m), 0);
-	int key = open_watch(path("%s/d/k@watch", m), 0);
+	int all = open_watch(path("%s/@watch", m), BLOCKING);
+	int dir = open_watch(path("%s/d/@watch", m), BLOCKING);
+	int key = open_watch(path("%s/d/k@watch", m), BLOCKING);
 	int rev = revision(c);
 	must_write(path("%s/d/a b", m), "x");
 	must_write(path("%s/d/k", m), "y");
@@ -98,32 +101,33 @@ static void all_that_happens_below_is_told_in_order(const char *options)
 		 "k\tl\\\\\\n\303\244\\377\n%d\tput\td/e\n%d\tput\td/e/f\n"
 		 "%d\trename\td/e\td/g\n%d\trename\td/e/f\td/g/f\n%d\tdelete\td/g/f\n",
 		 rev + 1, rev + 2, rev + 4, rev + 5, rev + 6, rev + 7, rev + 8, rev + 8, rev + 9);
-	told(dir, below);
-	told(key, path("%d\tput\td/k\n%d\tput\td/k\n%d\trename\td/k\tl\\\\\\n\303\244\\377\n",
-		       rev + 2, rev + 4, rev + 5));
+	assert_watch_lines(dir, below);
+	assert_watch_lines(
+		key, path("%d\tput\td/k\n%d\tput\td/k\n%d\trename\td/k\tl\\\\\\n\303\244\\377\n",
+			  rev + 2, rev + 4, rev + 5));
 	char everything[1024];
 	char *after = strstr(below, path("%d\tput\td/k\n", rev + 4));
 	snprintf(everything, sizeof(everything), "%.*s%d\tput\tdd\n%s", (int)(after - below), below,
 		 rev + 3, after);
-	told(all, everything);
+	assert_watch_lines(all, everything);
 	close(all);
 	close(dir);
 	close(key);
 }
 
-static void all_that_happens_below_is_told_in_order_on_a_linearizable_mount(void **state)
+static void watch_reports_changes_in_order_on_a_linearizable_mount(void **state)
 {
 	(void)state;
-	all_that_happens_below_is_told_in_order("consistency=linearizable");
+	assert_watches_report_changes_in_order("consistency=linearizable");
 }
 
-static void all_that_happens_below_is_told_in_order_on_a_serial_mount(void **state)
+static void watch_reports_changes_in_order_on_a_serial_mount(void **state)
 {
 	(void)state;
-	all_that_happens_below_is_told_in_order("consistency=serial");
+	assert_watches_report_changes_in_order("consistency=serial");
 }
 
-static void it_is_a_hidden_file_that_can_only_be_read(void **state)
+static void watch_file_is_hidden_read_only_and_not_seekable(void **state)
 {
 	(void)state;
 	struct cluster *c = cluster_shared(1, NULL);
@@ -143,7 +147,7 @@ static void it_is_a_hidden_file_that_can_only_be_read(void **state)
 	assert_int_equal(try_open(path("%s/missing@watch", m), O_RDONLY), -ENOENT);
 	assert_int_equal(try_open(path("%s/missing/@watch", m), O_RDONLY), -ENOENT);
 	assert_int_equal(try_open(path("%s/k/@watch", m), O_RDONLY), -ENOTDIR);
-	int fd = open_watch(path("%s/k@watch", m), 0);
+	int fd = open_watch(path("%s/k@watch", m), BLOCKING);
 	assert_int_equal(lseek(fd, 0, SEEK_CUR), -1);
 	assert_int_equal(errno, ESPIPE);
 	/* The kernel may still cache the name of the watch, but the watched file is gone. */
@@ -152,12 +156,12 @@ static void it_is_a_hidden_file_that_can_only_be_read(void **state)
 	/* A watch belongs to a path, so it also reports a new file at that path. */
 	int rev = revision(c);
 	must_write(path("%s/k", m), "again");
-	told(fd, path("%d\tdelete\tk\n%d\tput\tk\n", rev, rev + 1));
+	assert_watch_lines(fd, path("%d\tdelete\tk\n%d\tput\tk\n", rev, rev + 1));
 	close(fd);
 }
 
 /* The lines must have equal lengths, so this needs the one-digit revisions of a new cluster. */
-static void a_read_takes_as_many_lines_as_fit_and_waits_no_longer_than_it_must(void **state)
+static void watch_read_returns_as_many_whole_lines_as_fit(void **state)
 {
 	(void)state;
 	struct cluster *c = cluster_up(1, NULL);
@@ -165,7 +169,7 @@ static void a_read_takes_as_many_lines_as_fit_and_waits_no_longer_than_it_must(v
 	char got[64];
 	must_write(path("%s/k", m), "x");
 	int fd = open_watch(path("%s/k@watch", m), O_NONBLOCK);
-	fails_with(fd, EAGAIN);
+	assert_read_fails_with(fd, EAGAIN);
 	int rev = revision(c);
 	for (int i = 0; i < 3; i++)
 		must_write(path("%s/k", m), "y");
@@ -175,7 +179,7 @@ static void a_read_takes_as_many_lines_as_fit_and_waits_no_longer_than_it_must(v
 	assert_int_equal(read(fd, got, 3), 3);
 	assert_int_equal(read(fd, got + 3, sizeof(got) - 3), line - 3);
 	assert_memory_equal(got, path("%d\tput\tk\n", rev + 3), line);
-	fails_with(fd, EAGAIN);
+	assert_read_fails_with(fd, EAGAIN);
 	close(fd);
 }
 
@@ -201,14 +205,14 @@ static pthread_t start_writer(struct later *l, const char *name)
 	return thread;
 }
 
-static void has_written(pthread_t thread)
+static void join_writer(pthread_t thread)
 {
 	void *error;
 	assert_int_equal(pthread_join(thread, &error), 0);
 	assert_null(error);
 }
 
-static void whoever_waits_by_read_poll_select_or_epoll_is_woken(void **state)
+static void watch_wakes_read_poll_select_and_epoll(void **state)
 {
 	(void)state;
 	struct cluster *c = cluster_shared(1, NULL);
@@ -216,18 +220,18 @@ static void whoever_waits_by_read_poll_select_or_epoll_is_woken(void **state)
 	struct later l;
 	char got[64];
 	must_write(name, "x");
-	int fd = open_watch(path("%s@watch", name), 0);
+	int fd = open_watch(path("%s@watch", name), BLOCKING);
 	int rev = revision(c);
 
 	pthread_t writer = start_writer(&l, name);
 	assert_int_equal(read(fd, got, sizeof(got)), strlen(path("%d\tput\tk\n", rev + 1)));
-	has_written(writer);
+	join_writer(writer);
 
 	assert_false(readable(fd, 0));
 	writer = start_writer(&l, name);
 	assert_true(readable(fd, CLUSTER_WAIT_MS));
-	has_written(writer);
-	told(fd, path("%d\tput\tk\n", rev + 2));
+	join_writer(writer);
+	assert_watch_lines(fd, path("%d\tput\tk\n", rev + 2));
 
 	writer = start_writer(&l, name);
 	fd_set set;
@@ -235,8 +239,8 @@ static void whoever_waits_by_read_poll_select_or_epoll_is_woken(void **state)
 	FD_SET(fd, &set);
 	struct timeval limit = {.tv_sec = CLUSTER_WAIT_MS / 1000};
 	assert_int_equal(select(fd + 1, &set, NULL, NULL, &limit), 1);
-	has_written(writer);
-	told(fd, path("%d\tput\tk\n", rev + 3));
+	join_writer(writer);
+	assert_watch_lines(fd, path("%d\tput\tk\n", rev + 3));
 
 	int epoll = epoll_create1(EPOLL_CLOEXEC);
 	struct epoll_event e = {.events = EPOLLIN | EPOLLET};
@@ -245,9 +249,10 @@ static void whoever_waits_by_read_poll_select_or_epoll_is_woken(void **state)
 	for (int i = 4; i < 7; i++) {
 		writer = start_writer(&l, name);
 		assert_int_equal(epoll_wait(epoll, &e, 1, CLUSTER_WAIT_MS), 1);
-		has_written(writer);
+		join_writer(writer);
 	}
-	told(fd, path("%d\tput\tk\n%d\tput\tk\n%d\tput\tk\n", rev + 4, rev + 5, rev + 6));
+	assert_watch_lines(fd,
+			   path("%d\tput\tk\n%d\tput\tk\n%d\tput\tk\n", rev + 4, rev + 5, rev + 6));
 	close(epoll);
 	close(fd);
 }
@@ -257,18 +262,18 @@ static void caught(int number)
 	(void)number;
 }
 
-static void a_signal_ends_the_wait_unless_it_is_ignored(void **state)
+static void a_signal_interrupts_a_watch_read_unless_ignored(void **state)
 {
 	(void)state;
 	struct cluster *c = cluster_shared(1, NULL);
-	int fd = open_watch(path("%s/@watch", c->nodes[0].mount), 0);
+	int fd = open_watch(path("%s/@watch", c->nodes[0].mount), BLOCKING);
 	struct sigaction action = {.sa_handler = caught}, before;
 	/* The signal repeats, because the first one can arrive before the read. */
 	struct itimerval soon = {{.tv_usec = 100000}, {.tv_usec = 100000}}, off = {0};
 
 	sigaction(SIGALRM, &action, &before);
 	setitimer(ITIMER_REAL, &soon, NULL);
-	fails_with(fd, EINTR);
+	assert_read_fails_with(fd, EINTR);
 	/* An ignored signal does not interrupt the read. */
 	struct later l;
 	action.sa_handler = SIG_IGN;
@@ -278,8 +283,8 @@ static void a_signal_ends_the_wait_unless_it_is_ignored(void **state)
 	setitimer(ITIMER_REAL, &soon, NULL);
 	int rev = revision(c);
 	pthread_t writer = start_writer(&l, path("%s/k", c->nodes[0].mount));
-	told(fd, path("%d\tput\tk\n", rev + 1));
-	has_written(writer);
+	assert_watch_lines(fd, path("%d\tput\tk\n", rev + 1));
+	join_writer(writer);
 	setitimer(ITIMER_REAL, &off, NULL);
 	sigaction(SIGALRM, &before, NULL);
 	close(fd);
@@ -293,7 +298,7 @@ static char *read_until(int fd, const char *marker, char *got, size_t room)
 	while (!strstr(got, marker)) {
 		assert_true(size + 1 < room);
 		if (!readable(fd, CLUSTER_WAIT_MS))
-			cluster_fail("\"%s\" was not told, only:\n%s", marker, got);
+			cluster_fail("\"%s\" was not reported, only:\n%s", marker, got);
 		ssize_t n = read(fd, got + size, room - 1 - size);
 		if (n <= 0)
 			cluster_fail("read: %s", n ? strerror(errno) : "the end");
@@ -312,7 +317,7 @@ static void *write_many(void *ctx)
 	return (void *)(intptr_t)error;
 }
 
-static void assert_told_once_and_in_order(const char *lines)
+static void assert_reported_once_in_order(const char *lines)
 {
 	unsigned long last = 0;
 	int count = 0;
@@ -324,7 +329,7 @@ static void assert_told_once_and_in_order(const char *lines)
 	assert_int_equal(count, 2 * rounds(60) + 1);
 }
 
-static void three_nodes_tell_the_same(const char *options)
+static void assert_three_nodes_report_same_events(const char *options)
 {
 	struct cluster *c = cluster_up(3, options);
 	static char got[3][16384];
@@ -333,48 +338,48 @@ static void three_nodes_tell_the_same(const char *options)
 	assert_int_equal(mkdir(path("%s/d", c->nodes[0].mount), 0755), 0);
 	cluster_settle(c);
 	for (int i = 0; i < 3; i++)
-		fd[i] = open_watch(path("%s/d/@watch", c->nodes[i].mount), 0);
+		fd[i] = open_watch(path("%s/d/@watch", c->nodes[i].mount), BLOCKING);
 	char dirs[2][160];
 	for (int i = 0; i < 2; i++) {
 		snprintf(dirs[i], sizeof(dirs[i]), "%s/d", c->nodes[i + 1].mount);
 		assert_int_equal(pthread_create(&writers[i], NULL, write_many, dirs[i]), 0);
 	}
 	for (int i = 0; i < 2; i++)
-		has_written(writers[i]);
+		join_writer(writers[i]);
 	must_write(path("%s/d/last", c->nodes[0].mount), "x");
 	for (int i = 0; i < 3; i++) {
-		assert_told_once_and_in_order(
+		assert_reported_once_in_order(
 			read_until(fd[i], "\tput\td/last\n", got[i], sizeof(got[i])));
 		assert_string_equal(got[i], got[0]);
 		close(fd[i]);
 	}
 }
 
-static void what_is_done_on_one_node_is_told_on_all_linearizable_mounts(void **state)
+static void all_linearizable_mounts_report_the_same_watch_events(void **state)
 {
 	(void)state;
-	three_nodes_tell_the_same("consistency=linearizable");
+	assert_three_nodes_report_same_events("consistency=linearizable");
 }
 
-static void what_is_done_on_one_node_is_told_on_all_serial_mounts(void **state)
+static void all_serial_mounts_report_the_same_watch_events(void **state)
 {
 	(void)state;
-	three_nodes_tell_the_same("consistency=serial");
+	assert_three_nodes_report_same_events("consistency=serial");
 }
 
-static void what_had_completed_elsewhere_before_the_open_is_not_told(void **state)
+static void watch_omits_changes_completed_before_its_open(void **state)
 {
 	(void)state;
 	struct cluster *c = cluster_up(3, NULL);
 	for (int i = 0; i < rounds(40); i++) {
 		const char *there = c->nodes[i % 3].mount;
 		must_write(path("%s/before", there), "x");
-		int fd = open_watch(path("%s/@watch", c->nodes[(i + 1) % 3].mount), 0);
+		int fd = open_watch(path("%s/@watch", c->nodes[(i + 1) % 3].mount), BLOCKING);
 		must_write(path("%s/after", there), "x");
 		char got[256];
 		read_until(fd, "\n", got, sizeof(got));
 		if (!strstr(got, "\tput\tafter\n") || strstr(got, "before"))
-			cluster_fail("round %d told: %s", i, got);
+			cluster_fail("round %d reported: %s", i, got);
 		close(fd);
 	}
 }
@@ -386,7 +391,7 @@ static void a_watch_outlives_the_leader(void **state)
 	int leader = cluster_leader(c);
 	int here = (leader + 1) % 3;
 	char got[1024];
-	int fd = open_watch(path("%s/@watch", c->nodes[here].mount), 0);
+	int fd = open_watch(path("%s/@watch", c->nodes[here].mount), BLOCKING);
 	must_write(path("%s/one", c->nodes[leader].mount), "x");
 	node_kill(c, leader);
 	must_write(path("%s/two", c->nodes[(leader + 2) % 3].mount), "x");
@@ -406,7 +411,7 @@ static void compact(const struct cluster *c, int rev)
 	run_done(&r);
 }
 
-static void a_revision_path_says_where_to_begin(void **state)
+static void watch_below_a_revision_path_starts_after_that_revision(void **state)
 {
 	(void)state;
 	struct cluster *c = cluster_up(1, NULL);
@@ -417,22 +422,23 @@ static void a_revision_path_says_where_to_begin(void **state)
 	must_write(path("%s/d/l", m), "x");
 	must_write(path("%s/d/k", m), "y");
 	must_write(path("%s/m", m), "y");
-	int root = open_watch(path("%s/@%d/@watch", m, rev), 0);
-	int dir = open_watch(path("%s/d/@%d/@watch", m, rev), 0);
-	int key = open_watch(path("%s/@%d/d/k@watch", m, rev), 0);
+	int root = open_watch(path("%s/@%d/@watch", m, rev), BLOCKING);
+	int dir = open_watch(path("%s/d/@%d/@watch", m, rev), BLOCKING);
+	int key = open_watch(path("%s/@%d/d/k@watch", m, rev), BLOCKING);
 	must_write(path("%s/d/k", m), "z");
-	told(root, path("%d\tput\td/l\n%d\tput\td/k\n%d\tput\tm\n%d\tput\td/k\n", rev + 1, rev + 2,
-			rev + 3, rev + 4));
-	told(dir, path("%d\tput\td/l\n%d\tput\td/k\n%d\tput\td/k\n", rev + 1, rev + 2, rev + 4));
-	told(key, path("%d\tput\td/k\n%d\tput\td/k\n", rev + 2, rev + 4));
+	assert_watch_lines(root, path("%d\tput\td/l\n%d\tput\td/k\n%d\tput\tm\n%d\tput\td/k\n",
+				      rev + 1, rev + 2, rev + 3, rev + 4));
+	assert_watch_lines(
+		dir, path("%d\tput\td/l\n%d\tput\td/k\n%d\tput\td/k\n", rev + 1, rev + 2, rev + 4));
+	assert_watch_lines(key, path("%d\tput\td/k\n%d\tput\td/k\n", rev + 2, rev + 4));
 	assert_int_equal(try_open(path("%s/@%d/d/l@watch", m, rev), O_RDONLY), -ENOENT);
 	assert_int_equal(try_open(path("%s/@%d/@watch", m, rev + 5), O_RDONLY), -ENOENT);
 	/* A watch can start at the compact revision, because all later changes are still there. */
 	compact(c, rev + 2);
 	assert_int_equal(try_open(path("%s/@%d/@watch", m, rev), O_RDONLY), -ENODATA);
 	assert_int_equal(try_open(path("%s/@%d/@watch", m, rev + 1), O_RDONLY), -ENODATA);
-	int left = open_watch(path("%s/@%d/@watch", m, rev + 2), 0);
-	told(left, path("%d\tput\tm\n%d\tput\td/k\n", rev + 3, rev + 4));
+	int left = open_watch(path("%s/@%d/@watch", m, rev + 2), BLOCKING);
+	assert_watch_lines(left, path("%d\tput\tm\n%d\tput\td/k\n", rev + 3, rev + 4));
 	close(left);
 	close(root);
 	close(dir);
@@ -441,7 +447,7 @@ static void a_revision_path_says_where_to_begin(void **state)
 
 /* Makes more events than the node keeps in memory. Each revision has a hundred keys of almost 4,095
  * bytes. */
-static void change_much(const struct cluster *c)
+static void overflow_event_cache(const struct cluster *c)
 {
 	const char *local = path("%s/much", c->dir);
 	char dirs[4000] = "much";
@@ -464,7 +470,7 @@ static void change_much(const struct cluster *c)
 static void write_and_await_watchers(const char *name, const char *text)
 {
 	struct epoll_event event = {.events = EPOLLIN};
-	int epoll = epoll_create1(EPOLL_CLOEXEC), fd = open_watch(path("%s@watch", name), 0);
+	int epoll = epoll_create1(EPOLL_CLOEXEC), fd = open_watch(path("%s@watch", name), BLOCKING);
 	assert_int_equal(epoll_ctl(epoll, EPOLL_CTL_ADD, fd, &event), 0);
 	must_write(name, text);
 	assert_int_equal(epoll_wait(epoll, &event, 1, CLUSTER_WAIT_MS), 1);
@@ -472,27 +478,27 @@ static void write_and_await_watchers(const char *name, const char *text)
 	close(epoll);
 }
 
-static void a_reader_that_compaction_has_passed_is_told_and_nobody_else(void **state)
+static void compaction_fails_only_watches_with_unread_events(void **state)
 {
 	(void)state;
 	struct cluster *c = cluster_up(1, NULL);
 	const char *m = c->nodes[0].mount;
 	must_write(path("%s/k", m), "x");
 	must_write(path("%s/quiet", m), "x");
-	int slow = open_watch(path("%s/k@watch", m), 0);
-	int quiet = open_watch(path("%s/quiet@watch", m), 0);
-	int begun = open_watch(path("%s/k@watch", m), 0);
+	int slow = open_watch(path("%s/k@watch", m), BLOCKING);
+	int quiet = open_watch(path("%s/quiet@watch", m), BLOCKING);
+	int begun = open_watch(path("%s/k@watch", m), BLOCKING);
 	must_write(path("%s/k", m), "y");
 	int rev = revision(c);
 	assert_true(readable(begun, CLUSTER_WAIT_MS));
-	change_much(c);
+	overflow_event_cache(c);
 	write_and_await_watchers(path("%s/k", m), "z");
 	int last = revision(c);
 	compact(c, last);
 	/* Compaction removed events that this watch had not read. The error is permanent. */
-	fails_with(slow, ENODATA);
+	assert_read_fails_with(slow, ENODATA);
 	must_write(path("%s/k", m), "more");
-	fails_with(slow, ENODATA);
+	assert_read_fails_with(slow, ENODATA);
 	struct pollfd p = {.fd = slow, .events = POLLIN};
 	assert_int_equal(poll(&p, 1, 0), 1);
 	assert_int_equal(p.revents, POLLIN | POLLERR);
@@ -500,10 +506,10 @@ static void a_reader_that_compaction_has_passed_is_told_and_nobody_else(void **s
 	char got[64];
 	ssize_t n = read(begun, got, sizeof(got));
 	assert_int_equal(n, strlen(path("%d\tput\tk\n", rev)));
-	fails_with(begun, ENODATA);
+	assert_read_fails_with(begun, ENODATA);
 	/* This watch had no pending events, so it missed nothing. */
 	must_write(path("%s/quiet", m), "y");
-	told(quiet, path("%d\tput\tquiet\n", last + 2));
+	assert_watch_lines(quiet, path("%d\tput\tquiet\n", last + 2));
 	close(slow);
 	close(quiet);
 	close(begun);
@@ -528,10 +534,10 @@ static void *park(void *ctx)
 	return NULL;
 }
 
-static void start_parked(struct parked *p, int count, const char *name)
+static void start_blocked_readers(struct parked *p, int count, const char *name)
 {
 	for (int i = 0; i < count; i++) {
-		p[i].fd = open_watch(name, 0);
+		p[i].fd = open_watch(name, BLOCKING);
 		assert_int_equal(pthread_create(&p[i].thread, NULL, park, &p[i]), 0);
 	}
 }
@@ -542,7 +548,7 @@ static void allow_files(rlim_t count)
 	assert_int_equal(setrlimit(RLIMIT_NOFILE, &limit), 0);
 }
 
-static void twelve_hundred_readers_are_all_told_at_once(void **state)
+static void one_change_wakes_1200_watch_readers(void **state)
 {
 	(void)state;
 	struct cluster *c = cluster_up(1, NULL);
@@ -559,7 +565,7 @@ static void twelve_hundred_readers_are_all_told_at_once(void **state)
 			open_watch(path("%s/d/%s", m, i % 2 ? "@watch" : "k@watch"), O_NONBLOCK);
 		assert_int_equal(epoll_ctl(epoll, EPOLL_CTL_ADD, polled[i], &e), 0);
 	}
-	start_parked(parked, PARKED, path("%s/d/k@watch", m));
+	start_blocked_readers(parked, PARKED, path("%s/d/k@watch", m));
 	int rev = revision(c);
 	const char *line = path("%d\tput\td/k\n", rev + 1);
 	double began = now_seconds();
@@ -578,17 +584,17 @@ static void twelve_hundred_readers_are_all_told_at_once(void **state)
 		close(parked[i].fd);
 	}
 	double seconds = now_seconds() - began;
-	note("%d readers were told after %.0f ms", PARKED + POLLED, seconds * 1000);
+	note("%d readers were reported after %.0f ms", PARKED + POLLED, seconds * 1000);
 
 	for (int i = 0; i < POLLED; i++) {
-		told(polled[i], line);
+		assert_watch_lines(polled[i], line);
 		close(polled[i]);
 	}
 	close(epoll);
 }
 
 /* Opens the file as `uid` until ENFILE. Returns the number of descriptors. */
-static int open_all(const char *name, uid_t uid, int *fd)
+static int open_until_enfile(const char *name, uid_t uid, int *fd)
 {
 	int count = 0;
 	setfsuid(uid);
@@ -600,7 +606,8 @@ static int open_all(const char *name, uid_t uid, int *fd)
 	return count;
 }
 
-static void of_4096_that_can_be_open_each_user_has_a_share(void **state)
+/* A mount has 4,096 watches. Root may take all that remain. */
+static void a_user_may_open_half_of_the_remaining_watches(void **state)
 {
 	(void)state;
 	struct cluster *c = cluster_up(1, "allow_other");
@@ -608,9 +615,9 @@ static void of_4096_that_can_be_open_each_user_has_a_share(void **state)
 	static int fd[4097];
 	allow_files(8192);
 	assert_int_equal(chmod(c->dir, 0755), 0);
-	assert_int_equal(open_all(name, 1001, fd), 2048);
-	assert_int_equal(open_all(name, 1002, fd + 2048), 1024);
-	assert_int_equal(open_all(name, 0, fd + 3072), 1024);
+	assert_int_equal(open_until_enfile(name, ALICE, fd), 2048);
+	assert_int_equal(open_until_enfile(name, BOB, fd + 2048), 1024);
+	assert_int_equal(open_until_enfile(name, ROOT, fd + 3072), 1024);
 	for (int i = 0; i < 4096; i++)
 		close(fd[i]);
 	/* The kernel sends RELEASE asynchronously, after close(2) has returned. */
@@ -618,14 +625,14 @@ static void of_4096_that_can_be_open_each_user_has_a_share(void **state)
 	assert_int_equal(try_open(name, O_RDONLY), 0);
 }
 
-static void the_end_of_the_daemon_ends_those_who_wait(void **state)
+static void shutdown_wakes_blocked_watch_readers(void **state)
 {
 	(void)state;
 	struct cluster *c = cluster_up(1, NULL);
 	static struct parked parked[PARKED];
 	const char *name = path("%s/@watch", c->nodes[0].mount);
-	start_parked(parked, PARKED, name);
-	int polled = open_watch(name, 0);
+	start_blocked_readers(parked, PARKED, name);
+	int polled = open_watch(name, BLOCKING);
 	double began = now_seconds();
 	assert_int_equal(node_end(c, 0), 0);
 	for (int i = 0; i < PARKED; i++) {
@@ -642,7 +649,8 @@ static void the_end_of_the_daemon_ends_those_who_wait(void **state)
 }
 
 /* Runs a program that reads three changes from @watch, and checks its output. */
-static void a_program(const struct cluster *c, const char *program, const char *expected)
+static void assert_program_prints(const struct cluster *c, const char *program,
+				  const char *expected)
 {
 	struct run_result r;
 	const char *m = c->nodes[0].mount;
@@ -663,46 +671,49 @@ static const char *stopped_after(const struct cluster *c, int lines, const char 
 		    c->dir, program, lines);
 }
 
-static void real_programs_read_it(void **state)
+/* Each program has d/@watch as descriptor 3, after d/k1 to d/k3 were written. */
+static void cat_head_grep_bash_and_python_can_read_a_watch(void **state)
 {
 	(void)state;
 	struct cluster *c = cluster_shared(1, NULL);
 	const char *three = "put\td/k1\nput\td/k2\nput\td/k3\n";
-	a_program(c, stopped_after(c, 3, "cat <&3"), three);
-	a_program(c, "head -n 3 <&3", three);
-	a_program(c, stopped_after(c, 1, "grep --line-buffered k2 <&3"), "put\td/k2\n");
+	assert_program_prints(c, stopped_after(c, 3, "cat <&3"), three);
+	assert_program_prints(c, "head -n 3 <&3", three);
+	assert_program_prints(c, stopped_after(c, 1, "grep --line-buffered k2 <&3"), "put\td/k2\n");
 	/* bash reads byte by byte. No byte may be lost between two readers that take turns. */
-	a_program(c, "bash -c 'for i in 1 2 3; do read -r rev line <&3; echo \"$line\"; done'",
-		  three);
-	a_program(c, "bash -c 'read -r rev line <&3; echo \"$line\"; head -n 2 <&3'", three);
-	a_program(c,
-		  "python3 -c 'import os,select\np = select.poll()\np.register(3, "
-		  "select.POLLIN)\nwhile p.poll(500):\n  os.write(1, "
-		  "os.read(3, 4096))'",
-		  three);
+	assert_program_prints(
+		c, "bash -c 'for i in 1 2 3; do read -r rev line <&3; echo \"$line\"; done'",
+		three);
+	assert_program_prints(c, "bash -c 'read -r rev line <&3; echo \"$line\"; head -n 2 <&3'",
+			      three);
+	assert_program_prints(c,
+			      "python3 -c 'import os,select\np = select.poll()\np.register(3, "
+			      "select.POLLIN)\nwhile p.poll(500):\n  os.write(1, "
+			      "os.read(3, 4096))'",
+			      three);
 }
 
 int main(void)
 {
-#define STORY(f) cmocka_unit_test_teardown(f, cluster_leave)
+#define TEST(f) cmocka_unit_test_teardown(f, cluster_leave)
 	const struct CMUnitTest tests[] = {
-		STORY(it_is_a_hidden_file_that_can_only_be_read),
-		STORY(whoever_waits_by_read_poll_select_or_epoll_is_woken),
-		STORY(a_signal_ends_the_wait_unless_it_is_ignored),
-		STORY(real_programs_read_it),
+		TEST(watch_file_is_hidden_read_only_and_not_seekable),
+		TEST(watch_wakes_read_poll_select_and_epoll),
+		TEST(a_signal_interrupts_a_watch_read_unless_ignored),
+		TEST(cat_head_grep_bash_and_python_can_read_a_watch),
 		/* Each of these tests starts its own cluster. */
-		STORY(all_that_happens_below_is_told_in_order_on_a_linearizable_mount),
-		STORY(all_that_happens_below_is_told_in_order_on_a_serial_mount),
-		STORY(a_read_takes_as_many_lines_as_fit_and_waits_no_longer_than_it_must),
-		STORY(what_is_done_on_one_node_is_told_on_all_linearizable_mounts),
-		STORY(what_is_done_on_one_node_is_told_on_all_serial_mounts),
-		STORY(what_had_completed_elsewhere_before_the_open_is_not_told),
-		STORY(a_watch_outlives_the_leader),
-		STORY(a_revision_path_says_where_to_begin),
-		STORY(a_reader_that_compaction_has_passed_is_told_and_nobody_else),
-		STORY(twelve_hundred_readers_are_all_told_at_once),
-		STORY(of_4096_that_can_be_open_each_user_has_a_share),
-		STORY(the_end_of_the_daemon_ends_those_who_wait),
+		TEST(watch_reports_changes_in_order_on_a_linearizable_mount),
+		TEST(watch_reports_changes_in_order_on_a_serial_mount),
+		TEST(watch_read_returns_as_many_whole_lines_as_fit),
+		TEST(all_linearizable_mounts_report_the_same_watch_events),
+		TEST(all_serial_mounts_report_the_same_watch_events),
+		TEST(watch_omits_changes_completed_before_its_open),
+		TEST(a_watch_outlives_the_leader),
+		TEST(watch_below_a_revision_path_starts_after_that_revision),
+		TEST(compaction_fails_only_watches_with_unread_events),
+		TEST(one_change_wakes_1200_watch_readers),
+		TEST(a_user_may_open_half_of_the_remaining_watches),
+		TEST(shutdown_wakes_blocked_watch_readers),
 	};
 	return cmocka_run_group_tests(tests, NULL, cluster_teardown);
 }

@@ -11,6 +11,10 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+enum { ONE_WRITER, TWO_WRITERS };
+enum { CLOSE_AFTER, CLOSE_DURING };
+enum { VICTIM, OTHER }; /* the nodes of on_victim() and on_other() */
+
 /* With these options the idle timer starts no writeback, so only the test moves a file. */
 #define OPTIONS "keep_mount=60s,timeout=60s,publish_idle=1h,max_file=4M"
 /* A save of this size takes several log entries. It ends at its timeout, while a small one stays in
@@ -35,7 +39,7 @@ static struct subject subject_new(const char *name)
 	s.fd = must_open(s.name, O_RDWR);
 	s.second = must_open(s.name, O_WRONLY);
 	/* A refused write waits for the last page, so that must not be the mapped one. */
-	victim_ctl(0, path("put %s $(printf %%010000d 0)", name));
+	victim_ctl(VICTIM, path("put %s $(printf %%010000d 0)", name));
 	assert_int_equal(try_open(s.name, O_RDONLY), 0);
 	assert_int_equal(fstat(s.fd, &st), 0);
 	assert_int_equal(st.st_size, 10000);
@@ -44,12 +48,12 @@ static struct subject subject_new(const char *name)
 }
 
 /* Waits for the file's first move of this kind. */
-static void moves(const struct subject *s, const char *move)
+static void await_transition(const struct subject *s, const char *move)
 {
 	victim_await_log(path("writeback of inode %llu: %s\n", s->ino, move), 1);
 }
 
-static void held_moves(const struct subject *s, const char *move)
+static void await_held_transition(const struct subject *s, const char *move)
 {
 	victim_await_log(path("held save of inode %llu: %s\n", s->ino, move), 1);
 }
@@ -59,17 +63,17 @@ static void writes(const struct subject *s)
 	assert_int_equal(pwrite(s->fd, "x", 1, 8192), 1);
 }
 
-static void is_refused(const struct subject *s)
+static void assert_write_is_refused(const struct subject *s)
 {
 	assert_int_equal(errno_of(pwrite(s->fd, "x", 1, 8 << 20)), -EFBIG);
 }
 
-static void is_refused_again(const struct subject *s)
+static void assert_second_writer_is_refused(const struct subject *s)
 {
-	is_refused(&(struct subject){.fd = s->second});
+	assert_write_is_refused(&(struct subject){.fd = s->second});
 }
 
-static void closes_in_vain(const struct subject *s)
+static void assert_close_fails(const struct subject *s)
 {
 	assert_int_equal(s->map ? munmap(s->map, 1) : 0, 0);
 	assert_int_equal(errno_of(close(s->fd)), -EFBIG);
@@ -83,20 +87,20 @@ static void a_write_is_refused(void)
 	int other = must_open(s.name, O_WRONLY);
 
 	writes(&s);
-	is_refused(&s);
-	moves(&s, "dirty to failed");
+	assert_write_is_refused(&s);
+	await_transition(&s, "dirty to failed");
 	assert_int_equal(write_text(s.second, "x"), 0);
-	moves(&s, "failed to dirty");
-	is_refused_again(&s);
+	await_transition(&s, "failed to dirty");
+	assert_second_writer_is_refused(&s);
 	assert_int_equal(fsync(other) | close(other), 0);
-	moves(&s, "failed to sending");
-	closes_in_vain(&s);
+	await_transition(&s, "failed to sending");
+	assert_close_fails(&s);
 
 	const struct subject given_up = subject_new("given-up");
 	writes(&given_up);
-	is_refused(&given_up);
-	closes_in_vain(&given_up);
-	moves(&given_up, "failed to clean");
+	assert_write_is_refused(&given_up);
+	assert_close_fails(&given_up);
+	await_transition(&given_up, "failed to clean");
 }
 
 static void a_write_is_refused_during_a_writeback(bool forgiven, bool closes)
@@ -109,21 +113,22 @@ static void a_write_is_refused_during_a_writeback(bool forgiven, bool closes)
 	struct blocked_call *call =
 		blocked_begin((struct blocked_call){CALL_CLOSE, .fd = dup(s.fd)});
 	breakpoint_await(AT_LOGGING);
-	is_refused(&s);
-	moves(&s, "sending to sending-failed");
+	assert_write_is_refused(&s);
+	await_transition(&s, "sending to sending-failed");
 	if (forgiven) {
 		assert_int_equal(close(s.second), 0);
-		moves(&s, "sending-failed to sending");
+		await_transition(&s, "sending-failed to sending");
 	}
 	if (closes) {
-		closes_in_vain(&s);
-		moves(&s, forgiven ? "sending to abandoned" : "sending-failed to abandoned");
+		assert_close_fails(&s);
+		await_transition(&s,
+				 forgiven ? "sending to abandoned" : "sending-failed to abandoned");
 	}
 	breakpoint_clear(AT_LOGGING);
 	assert_int_equal(blocked_end(call), 0);
-	moves(&s, closes ? "abandoned to failed" : "sending-failed to failed");
+	await_transition(&s, closes ? "abandoned to failed" : "sending-failed to failed");
 	if (!closes)
-		closes_in_vain(&s);
+		assert_close_fails(&s);
 }
 
 /* After a first close, each further one only holds the save. */
@@ -134,7 +139,7 @@ static struct subject held_new(const char *name)
 	assert_int_equal(close(dup(s.fd)), 0);
 	writes(&s);
 	assert_int_equal(close(dup(s.fd)), 0);
-	held_moves(&s, "storing to open");
+	await_held_transition(&s, "storing to open");
 	return s;
 }
 
@@ -143,15 +148,15 @@ static void held_saves_are_committed(void)
 	const struct subject synced = held_new("synced"), closed = held_new("closed");
 
 	assert_int_equal(fsync(synced.fd), 0);
-	held_moves(&synced, "committing to open");
-	held_moves(&synced, "open to none");
+	await_held_transition(&synced, "committing to open");
+	await_held_transition(&synced, "open to none");
 	assert_int_equal(close(synced.fd) | close(synced.second), 0);
 
 	writes(&closed);
 	assert_int_equal(close(closed.fd), 0);
-	held_moves(&closed, "open to storing");
-	held_moves(&closed, "closed to committing-closed");
-	held_moves(&closed, "closed to none");
+	await_held_transition(&closed, "open to storing");
+	await_held_transition(&closed, "closed to committing-closed");
+	await_held_transition(&closed, "closed to none");
 	assert_int_equal(close(closed.second), 0);
 }
 
@@ -165,9 +170,9 @@ static void a_held_save_is_released_during_its_commit(void)
 	breakpoint_set(AT_LOGGING);
 	struct blocked_call *call =
 		blocked_begin((struct blocked_call){CALL_FSYNC, .fd = s.second});
-	held_moves(&s, "open to committing");
+	await_held_transition(&s, "open to committing");
 	assert_int_equal(munmap(map, 1), 0);
-	held_moves(&s, "committing to committing-closed");
+	await_held_transition(&s, "committing to committing-closed");
 	breakpoint_clear(AT_LOGGING);
 	assert_int_equal(blocked_end(call), 0);
 	assert_int_equal(close(s.second), 0);
@@ -220,8 +225,8 @@ static void quiet_writebacks_time_out(void)
 
 	assert_int_equal(close(abandoned.second) | close(dropped.second), 0);
 	writes_much(&dropped);
-	is_refused(&abandoned);
-	is_refused(&dropped);
+	assert_write_is_refused(&abandoned);
+	assert_write_is_refused(&dropped);
 	victim_restart("timeout=300ms");
 	const struct subject *all[] = {&late, &small, &abandoned, &large, &failed, &dropped};
 	for (size_t i = 0; i < sizeof(all) / sizeof(*all); i++)
@@ -237,35 +242,35 @@ static void quiet_writebacks_time_out(void)
 		sends_quietly(all[i]);
 		victim_await_log(sent, before + 1);
 	}
-	is_refused(&small);
-	is_refused(&failed);
+	assert_write_is_refused(&small);
+	assert_write_is_refused(&failed);
 	breakpoint_clear(AT_LOOPING);
 
-	moves(&late, "sending to sending-retry");
-	moves(&small, "sending-failed to sending-retry");
-	is_refused_again(&small);
-	moves(&small, "sending-retry to sending-failed");
-	moves(&abandoned, "sending to sending-retry");
-	closes_in_vain(&abandoned);
-	moves(&abandoned, "sending-retry to abandoned");
-	held_moves(&abandoned, "storing to storing-closed");
-	moves(&failed, "failed to retry");
-	is_refused_again(&failed);
-	moves(&failed, "retry to failed");
-	moves(&dropped, "dirty to retry");
-	closes_in_vain(&dropped);
-	moves(&dropped, "retry to clean");
-	moves(&large, "dirty to retry");
+	await_transition(&late, "sending to sending-retry");
+	await_transition(&small, "sending-failed to sending-retry");
+	assert_second_writer_is_refused(&small);
+	await_transition(&small, "sending-retry to sending-failed");
+	await_transition(&abandoned, "sending to sending-retry");
+	assert_close_fails(&abandoned);
+	await_transition(&abandoned, "sending-retry to abandoned");
+	await_held_transition(&abandoned, "storing to storing-closed");
+	await_transition(&failed, "failed to retry");
+	assert_second_writer_is_refused(&failed);
+	await_transition(&failed, "retry to failed");
+	await_transition(&dropped, "dirty to retry");
+	assert_close_fails(&dropped);
+	await_transition(&dropped, "retry to clean");
+	await_transition(&large, "dirty to retry");
 	sends_quietly(&large);
-	moves(&large, "retry to sending-retry");
-	moves(&large, "sending-retry to retry");
+	await_transition(&large, "retry to sending-retry");
+	await_transition(&large, "sending-retry to retry");
 
 	breakpoint_clear(AT_LOGGING);
-	moves(&late, "sending-retry to retry");
-	held_moves(&abandoned, "storing-closed to closed");
+	await_transition(&late, "sending-retry to retry");
+	await_held_transition(&abandoned, "storing-closed to closed");
 	victim_restart("");
-	closes_in_vain(&small);
-	closes_in_vain(&failed);
+	assert_close_fails(&small);
+	assert_close_fails(&failed);
 	assert_int_equal(munmap(late.map, 1) | close(late.fd), 0);
 	assert_int_equal(munmap(large.map, 1) | close(large.fd), 0);
 }
@@ -279,9 +284,9 @@ static void the_timer_retries(void)
 	await_invalidation(&s);
 	breakpoint_set(AT_LOGGING);
 	sends_quietly(&s);
-	moves(&s, "sending to sending-retry");
+	await_transition(&s, "sending to sending-retry");
 	breakpoint_clear(AT_LOGGING);
-	moves(&s, "retry to dirty");
+	await_transition(&s, "retry to dirty");
 	victim_restart("");
 	assert_int_equal(munmap(s.map, 1) | close(s.fd), 0);
 }
@@ -294,7 +299,8 @@ static bool is_missing(const char *from, const char *to)
 	return true;
 }
 
-static void each_allowed_move_is_reached(void **state)
+/* Runs the scenarios above, and then looks for each allowed transition in the debug log. */
+static void every_allowed_writeback_state_transition_is_reachable(void **state)
 {
 	int missing = 0;
 
@@ -304,9 +310,9 @@ static void each_allowed_move_is_reached(void **state)
 	held_saves_are_committed();
 	a_held_save_is_released_during_its_commit();
 	a_write_is_refused();
-	a_write_is_refused_during_a_writeback(false, false);
-	a_write_is_refused_during_a_writeback(false, true);
-	a_write_is_refused_during_a_writeback(true, true);
+	a_write_is_refused_during_a_writeback(ONE_WRITER, CLOSE_AFTER);
+	a_write_is_refused_during_a_writeback(ONE_WRITER, CLOSE_DURING);
+	a_write_is_refused_during_a_writeback(TWO_WRITERS, CLOSE_DURING);
 	quiet_writebacks_time_out();
 	the_timer_retries();
 	for (enum writeback_state from = 0; from < WRITEBACK_STATES; from++)
@@ -323,7 +329,8 @@ static void each_allowed_move_is_reached(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test_teardown(each_allowed_move_is_reached, victim_teardown),
+		cmocka_unit_test_teardown(every_allowed_writeback_state_transition_is_reachable,
+					  victim_teardown),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -101,7 +101,7 @@ static const char *seen(struct followed *x)
 	return (const char *)x->lines.data;
 }
 
-static void each_change_is_handed_over_once_and_says_what_kind_it_is(void **state)
+static void each_change_is_delivered_once_with_its_kind(void **state)
 {
 	struct followed *x = *state;
 	struct world *w = &x->w;
@@ -116,7 +116,7 @@ static void each_change_is_handed_over_once_and_says_what_kind_it_is(void **stat
 				     "4\tput\td/k\n5\trename\td/k\td/l\n6\tdelete\td/l\n");
 }
 
-static void nothing_is_handed_over_before_those_who_asked_for_it_were_told(void **state)
+static void no_event_is_delivered_before_its_batch_is_announced(void **state)
 {
 	struct followed *x = *state;
 	struct timespec until;
@@ -140,7 +140,7 @@ static void nothing_is_handed_over_before_those_who_asked_for_it_were_told(void 
 	assert_string_equal(seen(x), "new 2\tput\ta\nnew 3\tput\tb\n");
 }
 
-static void who_wants_to_be_called_again_is(void **state)
+static void the_idle_callback_runs_again_after_the_delay_it_returns(void **state)
 {
 	struct followed *x = *state;
 	x->again_ms = 20;
@@ -150,7 +150,8 @@ static void who_wants_to_be_called_again_is(void **state)
 	assert_true(clock_mono_ns() - begin >= 20000000);
 }
 
-static void who_falls_behind_compaction_is_told_and_goes_on_from_now(void **state)
+/* The ten puts make the revisions 2 to 11. */
+static void compacted_events_are_reported_lost_and_delivery_resumes(void **state)
 {
 	struct followed *x = *state;
 	struct world *w = &x->w;
@@ -169,16 +170,15 @@ static void who_falls_behind_compaction_is_told_and_goes_on_from_now(void **stat
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
+		cmocka_unit_test_setup_teardown(each_change_is_delivered_once_with_its_kind,
+						follow_setup, follow_teardown),
+		cmocka_unit_test_setup_teardown(no_event_is_delivered_before_its_batch_is_announced,
+						follow_setup, follow_teardown),
 		cmocka_unit_test_setup_teardown(
-			each_change_is_handed_over_once_and_says_what_kind_it_is, follow_setup,
+			the_idle_callback_runs_again_after_the_delay_it_returns, follow_setup,
 			follow_teardown),
 		cmocka_unit_test_setup_teardown(
-			nothing_is_handed_over_before_those_who_asked_for_it_were_told,
-			follow_setup, follow_teardown),
-		cmocka_unit_test_setup_teardown(who_wants_to_be_called_again_is, follow_setup,
-						follow_teardown),
-		cmocka_unit_test_setup_teardown(
-			who_falls_behind_compaction_is_told_and_goes_on_from_now, follow_setup,
+			compacted_events_are_reported_lost_and_delivery_resumes, follow_setup,
 			follow_teardown),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);

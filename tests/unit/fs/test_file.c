@@ -7,6 +7,9 @@
 
 #include <stdint.h>
 
+#define ROOT 0u
+enum { AT_OFFSET, AT_END }; /* for file_write_at() */
+
 #define USER 1000u
 
 /* Opens the current version of the file that `key` names. */
@@ -20,7 +23,7 @@ static void file_open(struct world *w, struct file *f, const char *key)
 	record_done(&r);
 }
 
-static void add(struct file *f, uint64_t offset, const char *data)
+static void write_text_at(struct file *f, uint64_t offset, const char *data)
 {
 	assert_int_equal(file_write_at(f, data, strlen(data), &offset, false, 0), 0);
 }
@@ -28,11 +31,11 @@ static void add(struct file *f, uint64_t offset, const char *data)
 static void append(struct file *f, const char *data, uint64_t expected_at)
 {
 	uint64_t at = 0;
-	assert_int_equal(file_write_at(f, data, strlen(data), &at, true, 0), 0);
+	assert_int_equal(file_write_at(f, data, strlen(data), &at, AT_END, ROOT), 0);
 	assert_int_equal(at, expected_at);
 }
 
-static void assert_shows(struct world *w, const struct file *f, const char *expected)
+static void assert_local_content(struct world *w, const struct file *f, const char *expected)
 {
 	char buffer[64] = "";
 	assert_int_equal(file_read_at(f, w->m, 0, buffer, sizeof(buffer) - 1), strlen(expected));
@@ -41,7 +44,7 @@ static void assert_shows(struct world *w, const struct file *f, const char *expe
 }
 
 /* Applies the file's frozen writes to the store, as a writeback would. */
-static void send(struct world *w, const struct file *f)
+static void apply_frozen_writes(struct world *w, const struct file *f)
 {
 	struct command c = {
 		.type = COMMAND_WRITE, .ino = (uint64_t)f->st.st_ino, .time_ns = clock_wall_ns()};
@@ -50,62 +53,62 @@ static void send(struct world *w, const struct file *f)
 	free((void *)c.write.ranges);
 }
 
-static void arrive(struct world *w, struct file *f)
+static void finish_writeback(struct world *w, struct file *f)
 {
 	struct record r = {0};
 	assert_int_equal(mvcc_get_stored(w->m, w->out.result.attr.stored, &r), 0);
 	file_writeback_done(f, &r);
 }
 
-static void writes_back(struct world *w, struct file *f)
+static void write_back(struct world *w, struct file *f)
 {
 	file_freeze(f);
-	send(w, f);
-	arrive(w, f);
+	apply_frozen_writes(w, f);
+	finish_writeback(w, f);
 }
 
-static void what_is_written_is_seen_here_and_published_as_one_version(void **state)
+static void buffered_writes_are_visible_locally_and_make_one_version(void **state)
 {
 	struct world *w = *state;
 	struct file f;
 	put(w, "f", "0123456789");
 	file_open(w, &f, "f");
 	assert_false(file_pending(&f));
-	add(&f, 2, "ab");
-	assert_int_equal(file_truncate(&f, 6, 0), 0);
+	write_text_at(&f, 2, "ab");
+	assert_int_equal(file_truncate(&f, 6, ROOT), 0);
 	append(&f, "end", 6);
-	assert_shows(w, &f, "01ab45end");
+	assert_local_content(w, &f, "01ab45end");
 	assert_content(w, "f", "0123456789");
 	assert_true(file_pending(&f));
-	writes_back(w, &f);
+	write_back(w, &f);
 	assert_false(file_pending(&f));
-	assert_shows(w, &f, "01ab45end");
+	assert_local_content(w, &f, "01ab45end");
 	assert_content(w, "f", "01ab45end");
 	assert_int_equal(stat_of(w, "f").version, 2);
 	file_done(&f);
 }
 
-static void what_is_written_during_a_publication_is_the_next_one(void **state)
+static void a_write_during_a_writeback_goes_into_the_next_writeback(void **state)
 {
 	struct world *w = *state;
 	struct file f;
 	put(w, "f", "old");
 	file_open(w, &f, "f");
-	add(&f, 0, "one");
+	write_text_at(&f, 0, "one");
 	file_freeze(&f);
-	add(&f, 2, "two");
-	send(w, &f);
-	assert_shows(w, &f, "ontwo");
+	write_text_at(&f, 2, "two");
+	apply_frozen_writes(w, &f);
+	assert_local_content(w, &f, "ontwo");
 	assert_content(w, "f", "one");
-	arrive(w, &f);
-	assert_shows(w, &f, "ontwo");
+	finish_writeback(w, &f);
+	assert_local_content(w, &f, "ontwo");
 	assert_true(file_pending(&f));
-	writes_back(w, &f);
+	write_back(w, &f);
 	assert_content(w, "f", "ontwo");
 	file_done(&f);
 }
 
-static void what_was_not_published_stays_below_what_came_after(void **state)
+static void a_failed_writeback_is_merged_under_later_changes(void **state)
 {
 	struct world *w = *state;
 	struct file f;
@@ -119,8 +122,8 @@ static void what_was_not_published_stays_below_what_came_after(void **state)
 	append(&f, "+two", 7);
 	file_set_attr(&f, &b);
 	file_thaw(&f);
-	assert_shows(w, &f, "old+one+two");
-	writes_back(w, &f);
+	assert_local_content(w, &f, "old+one+two");
+	write_back(w, &f);
 	assert_content(w, "f", "old+one+two");
 	assert_int_equal(stat_of(w, "f").mode & 07777, 0640);
 	assert_int_equal(stat_of(w, "f").version, 2);
@@ -128,7 +131,7 @@ static void what_was_not_published_stays_below_what_came_after(void **state)
 }
 
 /* Both buffers have many separate ranges, and one command can't hold them all. */
-static void a_writeback_that_comes_back_drops_no_accepted_write(void **state)
+static void a_failed_writeback_drops_no_accepted_write(void **state)
 {
 	struct world *w = *state;
 	struct file f;
@@ -137,11 +140,11 @@ static void a_writeback_that_comes_back_drops_no_accepted_write(void **state)
 	file_open(w, &f, "f");
 	for (uint32_t i = 0; i < COMMAND_RANGES_MAX + 10; i++) {
 		if (i == COMMAND_RANGES_MAX / 2) {
-			assert_int_equal(file_write_at(&f, "t", 1, &at, true, 0), 0);
+			assert_int_equal(file_write_at(&f, "t", 1, &at, AT_END, ROOT), 0);
 			file_freeze(&f);
 		}
 		at = 4 * (uint64_t)i;
-		int error = file_write_at(&f, "x", 1, &at, false, 0);
+		int error = file_write_at(&f, "x", 1, &at, AT_OFFSET, ROOT);
 		assert_true(error == 0 || error == -EFBIG);
 		accepted = error ? accepted : at + 1;
 	}
@@ -151,7 +154,7 @@ static void a_writeback_that_comes_back_drops_no_accepted_write(void **state)
 	file_done(&f);
 }
 
-static void attributes_are_what_they_were_when_others_see_them(void **state)
+static void stat_is_the_same_before_and_after_a_writeback(void **state)
 {
 	struct world *w = *state;
 	struct file f;
@@ -163,13 +166,13 @@ static void attributes_are_what_they_were_when_others_see_them(void **state)
 			     .mode = 04755),
 			 0);
 	file_open(w, &f, "f");
-	assert_int_equal(file_write_at(&f, "new", 3, &at, false, USER), 0);
+	assert_int_equal(file_write_at(&f, "new", 3, &at, AT_OFFSET, USER), 0);
 	file_set_attr(&f, &owner);
 	file_stat(&f, &here);
 	/* A write to an executable clears its set-user-ID bit. */
 	assert_int_equal(here.st_mode, S_IFREG | 0755);
 	assert_int_equal(here.st_uid, USER);
-	writes_back(w, &f);
+	write_back(w, &f);
 	file_stat(&f, &there);
 	assert_memory_equal(&here, &there, sizeof(here));
 	file_done(&f);
@@ -182,13 +185,13 @@ static void a_truncation_spares_what_others_append_meanwhile(void **state)
 	struct file f;
 	put(w, "f", "old");
 	file_open(w, &f, "f");
-	assert_int_equal(file_truncate(&f, 0, 0), 0);
-	add(&f, 0, "new");
+	assert_int_equal(file_truncate(&f, 0, ROOT), 0);
+	write_text_at(&f, 0, "new");
 	assert_int_equal(rename_flags(w, "f", "g", 0), 0);
 	assert_int_equal(write_at(w, "g", WRITE_APPEND, 0, "line"), 0);
-	writes_back(w, &f);
+	write_back(w, &f);
 	assert_content(w, "g", "newline");
-	assert_shows(w, &f, "newline");
+	assert_local_content(w, &f, "newline");
 	file_done(&f);
 }
 
@@ -204,7 +207,7 @@ static mode_t mode_of_program(struct world *w, const char *key, uint32_t owner, 
 	struct stat st;
 	uint64_t at = 0;
 	file_init(&f, &r, 0);
-	assert_int_equal(file_write_at(&f, "code", 4, &at, false, writer), 0);
+	assert_int_equal(file_write_at(&f, "code", 4, &at, AT_OFFSET, writer), 0);
 	file_stat(&f, &st);
 	file_freeze(&f);
 	file_command(&f, &c);
@@ -216,11 +219,12 @@ static mode_t mode_of_program(struct world *w, const char *key, uint32_t owner, 
 	return st.st_mode & 07777;
 }
 
-static void a_new_program_keeps_its_privileges_if_root_alone_wrote_it(void **state)
+/* The last two arguments are the file's owner and its writer. */
+static void a_new_file_keeps_setuid_only_if_root_wrote_it(void **state)
 {
-	assert_int_equal(mode_of_program(*state, "a", 0, 0), 04755);
-	assert_int_equal(mode_of_program(*state, "b", USER, 0), 04755);
-	assert_int_equal(mode_of_program(*state, "c", 0, USER), 0755);
+	assert_int_equal(mode_of_program(*state, "a", ROOT, ROOT), 04755);
+	assert_int_equal(mode_of_program(*state, "b", USER, ROOT), 04755);
+	assert_int_equal(mode_of_program(*state, "c", ROOT, USER), 0755);
 	assert_int_equal(mode_of_program(*state, "d", USER, USER), 0755);
 }
 
@@ -232,7 +236,7 @@ static void a_truncation_to_the_same_size_is_a_change(void **state)
 	put(w, "f", "");
 	file_open(w, &f, "f");
 	file_stat(&f, &before);
-	assert_int_equal(file_truncate(&f, 0, 0), 0);
+	assert_int_equal(file_truncate(&f, 0, ROOT), 0);
 	file_stat(&f, &after);
 	assert_true(attr_time_ns(after.st_mtim) > attr_time_ns(before.st_mtim));
 	assert_true(file_pending(&f));
@@ -241,7 +245,7 @@ static void a_truncation_to_the_same_size_is_a_change(void **state)
 }
 
 /* Offers the store's newest version to the open file. Returns 1 if the file switches to it. */
-static int take_over(struct world *w, struct file *f, const char *key)
+static int switch_to_newest(struct world *w, struct file *f, const char *key)
 {
 	struct record r = {0};
 	assert_int_equal(mvcc_get(w->m, text(key), 0, &r), 0);
@@ -250,47 +254,47 @@ static int take_over(struct world *w, struct file *f, const char *key)
 	return taken;
 }
 
-static void an_open_file_goes_on_to_a_version_that_only_adds(void **state)
+static void an_open_file_switches_version_on_append_but_not_on_rewrite(void **state)
 {
 	struct world *w = *state;
 	struct file f;
 	put(w, "f", "line\n");
 	file_open(w, &f, "f");
 	assert_int_equal(write_at(w, "f", WRITE_APPEND, 0, "more\n"), 0);
-	assert_int_equal(take_over(w, &f, "f"), 1);
-	assert_shows(w, &f, "line\nmore\n");
+	assert_int_equal(switch_to_newest(w, &f, "f"), 1);
+	assert_local_content(w, &f, "line\nmore\n");
 	assert_int_equal(rename_flags(w, "f", "g", 0), 0);
-	assert_int_equal(take_over(w, &f, "g"), 1);
+	assert_int_equal(switch_to_newest(w, &f, "g"), 1);
 	put(w, "g", "another text");
-	assert_int_equal(take_over(w, &f, "g"), 0);
-	assert_shows(w, &f, "line\nmore\n");
+	assert_int_equal(switch_to_newest(w, &f, "g"), 0);
+	assert_local_content(w, &f, "line\nmore\n");
 	file_done(&f);
 }
 
-static void what_others_appended_survives_a_truncation_here(void **state)
+static void a_remote_append_survives_a_buffered_truncation(void **state)
 {
 	struct world *w = *state;
 	struct file f;
 	put(w, "f", "line\n");
 	file_open(w, &f, "f");
-	assert_int_equal(file_truncate(&f, 0, 0), 0);
+	assert_int_equal(file_truncate(&f, 0, ROOT), 0);
 	assert_int_equal(write_at(w, "f", WRITE_APPEND, 0, "more\n"), 0);
-	assert_int_equal(take_over(w, &f, "f"), 0);
-	writes_back(w, &f);
-	assert_shows(w, &f, "more\n");
+	assert_int_equal(switch_to_newest(w, &f, "f"), 0);
+	write_back(w, &f);
+	assert_local_content(w, &f, "more\n");
 	assert_content(w, "f", "more\n");
 	file_done(&f);
 }
 
-static void emptying_an_empty_file_takes_nothing_from_others(void **state)
+static void truncating_an_empty_file_keeps_a_concurrent_put(void **state)
 {
 	struct world *w = *state;
 	struct file f;
 	put(w, "f", "");
 	file_open(w, &f, "f");
-	assert_int_equal(file_truncate(&f, 0, 0), 0);
+	assert_int_equal(file_truncate(&f, 0, ROOT), 0);
 	put(w, "f", "text");
-	writes_back(w, &f);
+	write_back(w, &f);
 	assert_content(w, "f", "text");
 	file_done(&f);
 }
@@ -313,7 +317,7 @@ static void a_version_that_was_compacted_is_not_opened(void **state)
 }
 
 /* The budget is 100 bytes for all users together. Root is not limited to a share. */
-static void each_user_has_a_share_of_the_memory_for_what_is_not_published(void **state)
+static void a_user_may_buffer_half_of_the_memory_that_others_leave(void **state)
 {
 	struct world *w = *state;
 	struct file f;
@@ -326,13 +330,13 @@ static void each_user_has_a_share_of_the_memory_for_what_is_not_published(void *
 	f.part.uid = USER;
 	assert_true(budget_allows(&u, USER, 50));
 	assert_false(budget_allows(&u, USER, 51));
-	add(&f, 0, "0123456789012345678901234567890123456789");
+	write_text_at(&f, 0, "0123456789012345678901234567890123456789");
 	assert_true(budget_allows(&u, USER, 10));
 	assert_false(budget_allows(&u, USER, 11));
 	assert_true(budget_allows(&u, USER + 1, 30));
 	assert_false(budget_allows(&u, USER + 1, 31));
-	assert_true(budget_allows(&u, 0, 60));
-	assert_false(budget_allows(&u, 0, 61));
+	assert_true(budget_allows(&u, ROOT, 60));
+	assert_false(budget_allows(&u, ROOT, 61));
 	budget_count(&u, &other, USER + 1, 30);
 	/* Another user's writes have shrunk this user's share. A request for no more memory, such
 	 * as a truncation, is still allowed. */
@@ -342,8 +346,8 @@ static void each_user_has_a_share_of_the_memory_for_what_is_not_published(void *
 	file_freeze(&f);
 	append(&f, "x", 40);
 	assert_int_equal(u.bytes, 71);
-	send(w, &f);
-	arrive(w, &f);
+	apply_frozen_writes(w, &f);
+	finish_writeback(w, &f);
 	assert_int_equal(u.bytes, 31);
 	file_done(&f);
 	assert_int_equal(u.bytes, 30);
@@ -366,22 +370,22 @@ static void a_file_that_was_copied_again_is_a_new_version(void **state)
 
 int main(void)
 {
-#define STORY(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
+#define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
 	const struct CMUnitTest tests[] = {
-		STORY(what_is_written_is_seen_here_and_published_as_one_version),
-		STORY(what_is_written_during_a_publication_is_the_next_one),
-		STORY(what_was_not_published_stays_below_what_came_after),
-		STORY(a_writeback_that_comes_back_drops_no_accepted_write),
-		STORY(a_truncation_spares_what_others_append_meanwhile),
-		STORY(attributes_are_what_they_were_when_others_see_them),
-		STORY(a_new_program_keeps_its_privileges_if_root_alone_wrote_it),
-		STORY(a_truncation_to_the_same_size_is_a_change),
-		STORY(an_open_file_goes_on_to_a_version_that_only_adds),
-		STORY(what_others_appended_survives_a_truncation_here),
-		STORY(emptying_an_empty_file_takes_nothing_from_others),
-		STORY(a_version_that_was_compacted_is_not_opened),
-		STORY(a_file_that_was_copied_again_is_a_new_version),
-		STORY(each_user_has_a_share_of_the_memory_for_what_is_not_published),
+		TEST(buffered_writes_are_visible_locally_and_make_one_version),
+		TEST(a_write_during_a_writeback_goes_into_the_next_writeback),
+		TEST(a_failed_writeback_is_merged_under_later_changes),
+		TEST(a_failed_writeback_drops_no_accepted_write),
+		TEST(a_truncation_spares_what_others_append_meanwhile),
+		TEST(stat_is_the_same_before_and_after_a_writeback),
+		TEST(a_new_file_keeps_setuid_only_if_root_wrote_it),
+		TEST(a_truncation_to_the_same_size_is_a_change),
+		TEST(an_open_file_switches_version_on_append_but_not_on_rewrite),
+		TEST(a_remote_append_survives_a_buffered_truncation),
+		TEST(truncating_an_empty_file_keeps_a_concurrent_put),
+		TEST(a_version_that_was_compacted_is_not_opened),
+		TEST(a_file_that_was_copied_again_is_a_new_version),
+		TEST(a_user_may_buffer_half_of_the_memory_that_others_leave),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -6,6 +6,8 @@
 #include <pthread.h>
 #include <stdatomic.h>
 
+#define USER 1000
+
 #define ROUNDS 2000
 
 struct asker {
@@ -28,7 +30,7 @@ static void *ask(void *arg)
 static void compaction_hides_no_name(void **state)
 {
 	struct world *w = *state;
-	struct asker a = {.reader = {.m = w->m, .user.uid = 1000}};
+	struct asker a = {.reader = {.m = w->m, .user.uid = USER}};
 	pthread_t thread;
 
 	put(w, "d/f", "1");
@@ -57,13 +59,13 @@ static void move(struct world *w, const char *from, const char *to, uint32_t fla
 	assert_int_equal(rename_flags(w, from, to, flags), 0);
 }
 
-static void take_away(struct world *w, const char *key)
+static void delete_key(struct world *w, const char *key)
 {
 	bool dir = S_ISDIR(stat_of(w, key).mode);
 	assert_int_equal(RUN(w, .type = dir ? COMMAND_RMDIR : COMMAND_UNLINK, .key = text(key)), 0);
 }
 
-static bool reads(struct past_reader *p, const char *key, uint64_t rev, unsigned want)
+static bool may_access(struct past_reader *p, const char *key, uint64_t rev, unsigned want)
 {
 	struct record r = {0};
 	int error = past_read(p, text(key), rev, want, &r);
@@ -74,25 +76,25 @@ static bool reads(struct past_reader *p, const char *key, uint64_t rev, unsigned
 
 static bool may_read(struct world *w, const char *key, uint64_t rev)
 {
-	return reads(&(struct past_reader){.m = w->m, .user.uid = 1000}, key, rev, R_OK);
+	return may_access(&(struct past_reader){.m = w->m, .user.uid = USER}, key, rev, R_OK);
 }
 
 /* Creates a file, replacing any file at `key`, and returns the revision. */
-static uint64_t make(struct world *w, const char *key)
+static uint64_t create_file(struct world *w, const char *key)
 {
 	assert_int_equal(put(w, "new", "text"), 0);
 	move(w, "new", key, 0);
 	return mvcc_revision(w->m);
 }
 
-static void a_directory_that_has_replaced_another_counts(void **state)
+static void the_mode_of_a_recreated_directory_governs_old_files(void **state)
 {
 	struct world *w = *state;
-	struct past_reader p = {.m = w->m, .user.uid = 1000};
+	struct past_reader p = {.m = w->m, .user.uid = USER};
 	make_dir(w, "tls");
-	uint64_t then = make(w, "tls/key");
-	take_away(w, "tls/key");
-	take_away(w, "tls");
+	uint64_t then = create_file(w, "tls/key");
+	delete_key(w, "tls/key");
+	delete_key(w, "tls");
 	put(w, "tls/key", "2");
 	assert_true(may_read(w, "tls/key", then));
 	assert_true(past_may_see_name(&p, text("tls/key"), then, R_OK));
@@ -106,12 +108,12 @@ static void leave_by_rename(struct world *w)
 {
 	move(w, "d/f", "d/between", 0);
 	move(w, "d/between", "d/old", 0);
-	make(w, "d/f");
+	create_file(w, "d/f");
 }
 
 static void leave_by_exchange(struct world *w)
 {
-	make(w, "d/old");
+	create_file(w, "d/old");
 	move(w, "d/f", "d/old", RENAME_EXCHANGE);
 }
 
@@ -120,7 +122,7 @@ static void leave_by_link(struct world *w)
 	assert_int_equal(
 		RUN(w, .type = COMMAND_LINK, .ino = stat_of(w, "d/f").ino, .key = text("d/old")),
 		0);
-	make(w, "d/f");
+	create_file(w, "d/f");
 }
 
 static void leave_with_directory(struct world *w)
@@ -142,7 +144,9 @@ static void leave_with_directory_exchanged_for_an_empty_one(struct world *w)
 	put(w, "d/f", "2");
 }
 
-static void what_was_moved_and_deleted_counts_with_its_last_permissions(void **state)
+/* Each way moves d/f to `file`, which is then deleted. The old version must be readable unless
+ * `closed` was made private before the deletion. */
+static void a_moved_and_deleted_file_is_judged_by_its_last_permissions(void **state)
 {
 	static const struct {
 		void (*leave)(struct world *w);
@@ -158,37 +162,37 @@ static void what_was_moved_and_deleted_counts_with_its_last_permissions(void **s
 	make_dir(w, "d");
 	for (size_t i = 0; i < 2 * sizeof(ways) / sizeof(*ways); i++) {
 		bool closes = i % 2;
-		uint64_t then = make(w, "d/f");
+		uint64_t then = create_file(w, "d/f");
 		ways[i / 2].leave(w);
 		if (closes)
 			set_mode(w, ways[i / 2].closed, 0700);
-		take_away(w, ways[i / 2].file);
+		delete_key(w, ways[i / 2].file);
 		if (is_there(w, "old"))
-			take_away(w, "old");
+			delete_key(w, "old");
 		if (may_read(w, "d/f", then) == closes)
 			fail_msg("way %zu, %s", i / 2, closes ? "closed" : "open");
 	}
 }
 
-static void a_private_directory_still_counts_after_the_file_is_deleted(void **state)
+static void a_file_deleted_in_a_private_directory_has_private_history(void **state)
 {
 	struct world *w = *state;
 	make_dir(w, "private");
 	set_mode(w, "private", 0700);
-	uint64_t then = make(w, "f");
+	uint64_t then = create_file(w, "f");
 	move(w, "f", "private/f", 0);
-	make(w, "f");
-	take_away(w, "private/f");
+	create_file(w, "f");
+	delete_key(w, "private/f");
 	assert_false(may_read(w, "f", then));
 }
 
-static void an_owner_does_not_read_what_root_has_taken_away(void **state)
+static void an_owner_cannot_read_history_moved_to_a_private_directory(void **state)
 {
 	struct world *w = *state;
 	make_dir(w, "private");
-	make(w, "f");
+	create_file(w, "f");
 	assert_int_equal(RUN(w, .type = COMMAND_SETATTR, .ino = stat_of(w, "f").ino,
-			     .set.mask = SET_UID, .set.uid = 1000),
+			     .set.mask = SET_UID, .set.uid = USER),
 			 0);
 	uint64_t then = mvcc_revision(w->m);
 	move(w, "f", "private/f", 0);
@@ -197,41 +201,41 @@ static void an_owner_does_not_read_what_root_has_taken_away(void **state)
 	assert_false(may_read(w, "f", then));
 }
 
-static void an_old_program_or_device_keeps_no_power(void **state)
+static void old_setuid_programs_and_devices_are_unusable_after_chmod(void **state)
 {
 	struct world *w = *state;
-	struct past_reader p = {.m = w->m, .user.uid = 1000};
-	make(w, "su");
+	struct past_reader p = {.m = w->m, .user.uid = USER};
+	create_file(w, "su");
 	set_mode(w, "su", 04755);
 	assert_int_equal(RUN(w, .type = COMMAND_MKNOD, .key = text("disk"), .mode = S_IFBLK | 0666),
 			 0);
 	set_mode(w, "disk", 0666);
 	uint64_t then = mvcc_revision(w->m);
 	set_mode(w, "su", 0755);
-	assert_true(reads(&p, "su", then, R_OK));
-	assert_false(reads(&p, "su", then, R_OK | X_OK));
-	assert_true(reads(&p, "su", then + 1, R_OK | X_OK));
-	assert_true(reads(&p, "disk", then, 0));
+	assert_true(may_access(&p, "su", then, R_OK));
+	assert_false(may_access(&p, "su", then, R_OK | X_OK));
+	assert_true(may_access(&p, "su", then + 1, R_OK | X_OK));
+	assert_true(may_access(&p, "disk", then, 0));
 	set_mode(w, "disk", 0644);
-	assert_false(reads(&p, "disk", then, 0));
+	assert_false(may_access(&p, "disk", then, 0));
 }
 
-static void a_user_with_unknown_groups_may_be_in_one_that_is_barred(void **state)
+static void a_user_with_unknown_groups_is_denied_if_the_group_is_denied(void **state)
 {
 	struct world *w = *state;
-	struct past_reader p = {.m = w->m, .user.uid = 1000, .user.more_groups = true};
-	uint64_t then = make(w, "f");
-	assert_true(reads(&p, "f", then, R_OK));
+	struct past_reader p = {.m = w->m, .user.uid = USER, .user.more_groups = true};
+	uint64_t then = create_file(w, "f");
+	assert_true(may_access(&p, "f", then, R_OK));
 	set_mode(w, "f", 0604);
-	assert_false(reads(&p, "f", then, R_OK));
+	assert_false(may_access(&p, "f", then, R_OK));
 }
 
 #define DEPTH 300
 
-static void a_check_is_linear_in_the_depth_and_has_a_limit(void **state)
+static void the_cost_of_an_access_check_is_linear_in_depth_and_bounded(void **state)
 {
 	struct world *w = *state;
-	struct past_reader p = {.m = w->m, .user.uid = 1000};
+	struct past_reader p = {.m = w->m, .user.uid = USER};
 	char key[2 * DEPTH + 2] = "";
 	for (size_t i = 0; i < DEPTH; i++)
 		memcpy(key + 2 * i, "a/f", 4);
@@ -239,34 +243,34 @@ static void a_check_is_linear_in_the_depth_and_has_a_limit(void **state)
 	uint64_t then = mvcc_revision(w->m);
 	move(w, "a", "b", 0);
 	put(w, key, "2");
-	assert_true(reads(&p, key, then, R_OK));
+	assert_true(may_access(&p, key, then, R_OK));
 	assert_in_range(p.reads, DEPTH, 6 * DEPTH);
 	/* Once the directories are deleted, the check must also visit the last location of each. */
 	key[0] = 'b';
 	for (size_t i = DEPTH + 1; i-- > 0;) {
 		key[2 * i + 1] = '\0';
-		take_away(w, key);
+		delete_key(w, key);
 	}
 	for (size_t i = 0; i < DEPTH; i++)
 		memcpy(key + 2 * i, "a/f", 4);
 	p.reads = 0;
-	assert_false(reads(&p, key, then, R_OK));
+	assert_false(may_access(&p, key, then, R_OK));
 	assert_in_range(p.reads, PAST_READS_MAX, PAST_READS_MAX + 16);
 }
 
-#define STORY(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
+#define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
 
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		STORY(compaction_hides_no_name),
-		STORY(a_directory_that_has_replaced_another_counts),
-		STORY(what_was_moved_and_deleted_counts_with_its_last_permissions),
-		STORY(a_private_directory_still_counts_after_the_file_is_deleted),
-		STORY(an_owner_does_not_read_what_root_has_taken_away),
-		STORY(an_old_program_or_device_keeps_no_power),
-		STORY(a_user_with_unknown_groups_may_be_in_one_that_is_barred),
-		STORY(a_check_is_linear_in_the_depth_and_has_a_limit),
+		TEST(compaction_hides_no_name),
+		TEST(the_mode_of_a_recreated_directory_governs_old_files),
+		TEST(a_moved_and_deleted_file_is_judged_by_its_last_permissions),
+		TEST(a_file_deleted_in_a_private_directory_has_private_history),
+		TEST(an_owner_cannot_read_history_moved_to_a_private_directory),
+		TEST(old_setuid_programs_and_devices_are_unusable_after_chmod),
+		TEST(a_user_with_unknown_groups_is_denied_if_the_group_is_denied),
+		TEST(the_cost_of_an_access_check_is_linear_in_depth_and_bounded),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -20,6 +20,11 @@
 #include <stdlib.h>
 #include <string.h>
 
+enum { REMOTE_VERSION, MAYBE_OWN_VERSION }; /* for inode_file() */
+
+enum { PLAIN_RENAME, EXCHANGE };
+#define THREAD 100
+
 #define MANY 5000
 
 static int setup(void **state)
@@ -52,12 +57,14 @@ static struct inode *create(struct inodes *t, struct inode *parent, const char *
 	return n;
 }
 
-static struct inode *dir_at(struct inodes *t, struct inode *parent, const char *name, uint64_t ino)
+static struct inode *look_up_dir(struct inodes *t, struct inode *parent, const char *name,
+				 uint64_t ino)
 {
 	return inode_dir(t, parent, name, ino, INODE_NO_THREAD);
 }
 
-static void assert_place(struct inodes *t, struct inode *n, uint64_t dir, const char *name)
+static void assert_parent_and_name(struct inodes *t, struct inode *n, uint64_t dir,
+				   const char *name)
 {
 	struct inode_place place;
 	inode_place(t, n, &place);
@@ -65,7 +72,7 @@ static void assert_place(struct inodes *t, struct inode *n, uint64_t dir, const 
 	assert_string_equal(place.name, name);
 }
 
-static void assert_dir(struct inodes *t, uint64_t ino, const struct inode *expected)
+static void assert_dir_of_ino(struct inodes *t, uint64_t ino, const struct inode *expected)
 {
 	struct inode *n = inode_find_dir(t, ino);
 	assert_ptr_equal(n, expected);
@@ -84,7 +91,7 @@ static size_t count_named(struct inodes *t, const char *name)
 }
 
 /* Lets a directory with a cached name leave it. Returns whether that name must expire. */
-static bool leaves(struct inodes *t, struct inode *n)
+static bool leave_cached_name(struct inodes *t, struct inode *n)
 {
 	struct inode_place place;
 	inode_place(t, n, &place);
@@ -96,10 +103,12 @@ static bool leaves(struct inodes *t, struct inode *n)
 static void each_version_of_a_file_has_an_inode_of_its_own(void **state)
 {
 	struct inodes *t = *state;
-	struct record one = version_of(7, 100), two = version_of(7, 101);
-	struct inode *a = inode_file(t, &one, false), *b = inode_file(t, &two, false), **all;
+	struct record one = version_of(/* ino */ 7, /* revision */ 100),
+		      two = version_of(/* ino */ 7, /* revision */ 101);
+	struct inode *a = inode_file(t, &one, REMOTE_VERSION),
+		     *b = inode_file(t, &two, REMOTE_VERSION), **all;
 	assert_ptr_not_equal(a, b);
-	assert_ptr_equal(inode_file(t, &one, false), a);
+	assert_ptr_equal(inode_file(t, &one, REMOTE_VERSION), a);
 	assert_ptr_equal(inode_from_id(t, inode_id(t, b)), b);
 	assert_int_equal(inodes_of(t, 7, &all), 2);
 	for (int i = 0; i < 2; i++)
@@ -116,10 +125,11 @@ static void each_version_of_a_file_has_an_inode_of_its_own(void **state)
 	assert_int_equal(t->table.count, 0);
 }
 
-static void the_past_is_the_same_inode_until_the_kernel_forgets_it(void **state)
+static void an_old_version_has_one_inode_per_path_and_revision(void **state)
 {
 	struct inodes *t = *state;
-	struct record one = version_of(7, 100), other = version_of(7, 100);
+	struct record one = version_of(/* ino */ 7, /* revision */ 100),
+		      other = version_of(/* ino */ 7, /* revision */ 100);
 	one.key = (struct span){"a/f", 3};
 	other.key = (struct span){"a/g", 3};
 	struct inode *n = inode_past(t, &t->root, &one, 120);
@@ -132,65 +142,69 @@ static void the_past_is_the_same_inode_until_the_kernel_forgets_it(void **state)
 	assert_int_equal(t->table.count, 2);
 }
 
-static void a_path_follows_the_directories_above(void **state)
+static void inode_walk_follows_the_rename_of_a_parent(void **state)
 {
 	struct inodes *t = *state;
-	struct inode *a = dir_at(t, &t->root, "a", 2), *b = dir_at(t, a, "b", 3);
-	inode_rename(t, &t->root, "a", &t->root, "c", false);
+	struct inode *a = look_up_dir(t, &t->root, "a", 2), *b = look_up_dir(t, a, "b", 3);
+	inode_rename(t, &t->root, "a", &t->root, "c", PLAIN_RENAME);
 	struct inode *found = inode_walk(t, "c/b", 3);
 	assert_ptr_equal(found, b);
 	inode_put(t, found);
 	assert_null(inode_walk(t, "a/b", 3));
 	/* A directory's inode stays as long as any inode below it does. */
 	inode_forget(t, a, 1);
-	assert_place(t, b, 2, "b");
+	assert_parent_and_name(t, b, 2, "b");
 	inode_forget(t, b, 1);
 	assert_int_equal(t->table.count, 0);
 }
 
-static void two_directories_change_places(void **state)
+static void an_exchange_swaps_the_names_of_two_directories(void **state)
 {
 	struct inodes *t = *state;
-	struct inode *a = dir_at(t, &t->root, "a", 2), *b = dir_at(t, &t->root, "b", 3),
-		     *in = dir_at(t, a, "in", 4);
-	inode_rename(t, &t->root, "a", &t->root, "b", true);
-	assert_place(t, a, t->root.ino, "b");
-	assert_place(t, b, t->root.ino, "a");
-	assert_place(t, in, 2, "in");
+	struct inode *a = look_up_dir(t, &t->root, "a", 2), *b = look_up_dir(t, &t->root, "b", 3),
+		     *in = look_up_dir(t, a, "in", 4);
+	inode_rename(t, &t->root, "a", &t->root, "b", EXCHANGE);
+	assert_parent_and_name(t, a, t->root.ino, "b");
+	assert_parent_and_name(t, b, t->root.ino, "a");
+	assert_parent_and_name(t, in, 2, "in");
 }
 
+/* The directory b has the inode number 3, and is found under other names. A thread repeats a lookup
+ * only if the kernel could not move the dentry, and then gets a second inode. */
 static void a_directory_keeps_its_inode_unless_the_kernel_cannot_move_it(void **state)
 {
 	struct inodes *t = *state;
-	struct inode *a = dir_at(t, &t->root, "a", 2), *b = dir_at(t, a, "b", 3),
-		     *c = dir_at(t, &t->root, "c", 4);
-	assert_ptr_equal(inode_dir(t, c, "moved", 3, 100), b);
-	inode_note_reached(b, 100);
-	assert_ptr_equal(inode_dir(t, c, "moved", 3, 100), b);
-	assert_place(t, b, 4, "moved");
+	struct inode *a = look_up_dir(t, &t->root, "a", 2), *b = look_up_dir(t, a, "b", 3),
+		     *c = look_up_dir(t, &t->root, "c", 4);
+	assert_ptr_equal(inode_dir(t, c, "moved", 3, THREAD), b);
+	inode_note_reached(b, THREAD);
+	assert_ptr_equal(inode_dir(t, c, "moved", 3, THREAD), b);
+	assert_parent_and_name(t, b, 4, "moved");
 	/* The thread asks twice, and does not reach the directory in between. */
-	assert_ptr_equal(inode_dir(t, a, "b", 3, 100), b);
-	struct inode *second = inode_dir(t, a, "b", 3, 100);
+	assert_ptr_equal(inode_dir(t, a, "b", 3, THREAD), b);
+	struct inode *second = inode_dir(t, a, "b", 3, THREAD);
 	assert_ptr_not_equal(second, b);
-	assert_dir(t, 3, second);
+	assert_dir_of_ino(t, 3, second);
 	/* Both inodes have the directory's new files. */
 	create(t, b, "f", 9);
 	assert_true(inode_has_created(t, second));
 	/* No directory gets below itself. */
-	assert_ptr_not_equal(dir_at(t, second, "a", 2), a);
+	assert_ptr_not_equal(look_up_dir(t, second, "a", 2), a);
 }
 
-static void a_cached_name_is_left_once_and_its_path_is_kept(void **state)
+/* leave_cached_name() returns true if the kernel's dentry must expire. Setting named_ns marks the
+ * name as cached. */
+static void a_moved_directory_expires_its_name_once_and_keeps_its_old_path(void **state)
 {
 	struct inodes *t = *state;
 	char path[INODE_KEY_SIZE];
-	struct inode *a = dir_at(t, &t->root, "a", 2), *in = dir_at(t, a, "in", 3);
-	assert_false(leaves(t, a));
+	struct inode *a = look_up_dir(t, &t->root, "a", 2), *in = look_up_dir(t, a, "in", 3);
+	assert_false(leave_cached_name(t, a));
 	a->dentry.named_ns = clock_mono_ns();
-	assert_true(leaves(t, a));
-	assert_false(leaves(t, a));
+	assert_true(leave_cached_name(t, a));
+	assert_false(leave_cached_name(t, a));
 	assert_int_equal(count_named(t, "a"), 1);
-	assert_ptr_equal(dir_at(t, &t->root, "b", 2), a);
+	assert_ptr_equal(look_up_dir(t, &t->root, "b", 2), a);
 	assert_int_equal(count_named(t, "a"), 0);
 	assert_int_equal(inode_former_path(t, in, a, path), 5);
 	assert_string_equal(path, "/a/in");
@@ -199,29 +213,30 @@ static void a_cached_name_is_left_once_and_its_path_is_kept(void **state)
 static void a_directory_that_was_replaced_elsewhere_keeps_its_inode(void **state)
 {
 	struct inodes *t = *state;
-	struct inode *old = dir_at(t, &t->root, "d", 2), *new = dir_at(t, &t->root, "d", 3);
+	struct inode *old = look_up_dir(t, &t->root, "d", 2),
+		     *new = look_up_dir(t, &t->root, "d", 3);
 	assert_ptr_not_equal(old, new);
-	assert_ptr_equal(dir_at(t, &t->root, "d", 3), new);
-	assert_dir(t, 2, old);
-	assert_dir(t, 3, new);
+	assert_ptr_equal(look_up_dir(t, &t->root, "d", 3), new);
+	assert_dir_of_ino(t, 2, old);
+	assert_dir_of_ino(t, 3, new);
 }
 
 static void a_directory_that_was_removed_here_has_no_path(void **state)
 {
 	struct inodes *t = *state;
-	struct inode *d = dir_at(t, &t->root, "d", 2);
+	struct inode *d = look_up_dir(t, &t->root, "d", 2);
 	inode_remove(t, d);
-	assert_dir(t, 2, NULL);
+	assert_dir_of_ino(t, 2, NULL);
 	assert_null(inode_at(t, &t->root, "d"));
-	assert_ptr_not_equal(dir_at(t, &t->root, "d", 2), d);
+	assert_ptr_not_equal(look_up_dir(t, &t->root, "d", 2), d);
 }
 
-static void a_file_has_a_place_until_it_is_published(void **state)
+static void a_new_file_is_found_by_name_until_it_is_published(void **state)
 {
 	struct inodes *t = *state;
 	struct writer names = {0};
-	struct inode *d = dir_at(t, &t->root, "d", 2), *f = create(t, d, "f", 9);
-	assert_place(t, f, 2, "f");
+	struct inode *d = look_up_dir(t, &t->root, "d", 2), *f = create(t, d, "f", 9);
+	assert_parent_and_name(t, f, 2, "f");
 	struct inode *found = inode_at(t, d, "f");
 	assert_ptr_equal(found, f);
 	inode_put(t, found);
@@ -231,58 +246,60 @@ static void a_file_has_a_place_until_it_is_published(void **state)
 	assert_int_equal(names.size, 8 + 2);
 	assert_string_equal((const char *)names.data + 8, "f");
 	writer_free(&names);
-	inode_rename(t, d, "f", &t->root, "g", false);
-	assert_place(t, f, t->root.ino, "g");
+	inode_rename(t, d, "f", &t->root, "g", PLAIN_RENAME);
+	assert_parent_and_name(t, f, t->root.ino, "g");
 	/* The file is written back, and gets a different inode number than was planned. */
 	inode_set_ino(t, f, 10);
 	inode_remove(t, f);
 	inode_clear_changed(t, f);
 	assert_null(inode_at(t, &t->root, "g"));
-	struct record r = version_of(10, 0);
-	assert_ptr_equal(inode_file(t, &r, false), f);
+	struct record r = version_of(/* ino */ 10, /* revision */ 0);
+	assert_ptr_equal(inode_file(t, &r, REMOTE_VERSION), f);
 }
 
 /* A lookup during a writeback must return the same inode that the writer uses. */
-static void a_file_that_is_being_published_may_be_the_newest_version(void **state)
+static void a_lookup_during_a_writeback_returns_the_writers_inode(void **state)
 {
 	struct inodes *t = *state;
-	struct record before = version_of(9, 5), after = version_of(9, 6);
-	struct inode *n = inode_file(t, &before, true);
+	struct record before = version_of(/* ino */ 9, /* revision */ 5),
+		      after = version_of(/* ino */ 9, /* revision */ 6);
+	struct inode *n = inode_file(t, &before, MAYBE_OWN_VERSION);
 	writeback_move(t, n, WRITEBACK_DIRTY);
 	writeback_move(t, n, WRITEBACK_SENDING);
-	assert_ptr_equal(inode_file(t, &after, true), n);
-	assert_ptr_not_equal(inode_file(t, &after, false), n);
+	assert_ptr_equal(inode_file(t, &after, MAYBE_OWN_VERSION), n);
+	assert_ptr_not_equal(inode_file(t, &after, REMOTE_VERSION), n);
 }
 
-static void a_path_has_a_longest_length(void **state)
+static void an_overlong_former_path_gives_enametoolong(void **state)
 {
 	struct inodes *t = *state;
 	char key[INODE_KEY_SIZE], name[NAME_MAX + 1];
 	struct inode *n = &t->root;
 	memset(name, 'n', NAME_MAX);
 	name[NAME_MAX] = '\0';
-	struct inode *top = n = dir_at(t, n, "top", 2);
+	struct inode *top = n = look_up_dir(t, n, "top", 2);
 	top->dentry.named_ns = clock_mono_ns();
-	assert_true(leaves(t, top));
+	assert_true(leave_cached_name(t, top));
 	for (uint64_t i = 1; i < (MVCC_KEY_MAX + 1) / (NAME_MAX + 1); i++)
-		n = dir_at(t, n, name, 2 + i);
+		n = look_up_dir(t, n, name, 2 + i);
 	int size = inode_former_path(t, n, top, key);
 	assert_int_equal(size, strlen("/top") + MVCC_KEY_MAX - NAME_MAX);
 	assert_int_equal(strlen(key), size);
-	assert_int_equal(inode_former_path(t, dir_at(t, n, name, 99), top, key), -ENAMETOOLONG);
+	assert_int_equal(inode_former_path(t, look_up_dir(t, n, name, 99), top, key),
+			 -ENAMETOOLONG);
 }
 
-static void many_are_found(void **state)
+static void the_table_finds_and_frees_thousands_of_inodes(void **state)
 {
 	struct inodes *t = *state;
 	struct inode **all = calloc(MANY, sizeof(*all));
 	for (uint64_t i = 0; i < MANY; i++) {
-		struct record r = version_of(i + 2, 5);
-		all[i] = inode_file(t, &r, false);
+		struct record r = version_of(/* ino */ i + 2, /* revision */ 5);
+		all[i] = inode_file(t, &r, REMOTE_VERSION);
 	}
 	for (uint64_t i = 0; i < MANY; i++) {
-		struct record r = version_of(i + 2, 5);
-		assert_ptr_equal(inode_file(t, &r, false), all[i]);
+		struct record r = version_of(/* ino */ i + 2, /* revision */ 5);
+		assert_ptr_equal(inode_file(t, &r, REMOTE_VERSION), all[i]);
 		inode_forget(t, all[i], 2);
 	}
 	assert_int_equal(t->table.count, 0);
@@ -290,7 +307,7 @@ static void many_are_found(void **state)
 }
 
 /* Another machine has deleted the file, so this kernel still has a dentry for it. */
-static void what_was_written_to_a_deleted_file_goes_with_its_last_close(void **state)
+static void the_last_close_of_a_deleted_file_frees_its_buffer(void **state)
 {
 	(void)state;
 	struct fs *fs = calloc(1, sizeof(*fs));
@@ -317,13 +334,14 @@ static void what_was_written_to_a_deleted_file_goes_with_its_last_close(void **s
 	free(fs);
 }
 
+/* A node id is a slot's use counter in the high 32 bits, and the slot's index in the low ones. */
 static void a_node_id_is_never_given_twice(void **state)
 {
 	struct inodes *t = *state;
-	struct record r = version_of(7, 100);
+	struct record r = version_of(/* ino */ 7, /* revision */ 100);
 	uint64_t ids[100];
 	for (size_t i = 0; i < 100; i++) {
-		struct inode *n = inode_file(t, &r, false);
+		struct inode *n = inode_file(t, &r, REMOTE_VERSION);
 		ids[i] = inode_id(t, n);
 		for (size_t earlier = 0; earlier < i; earlier++)
 			assert_int_not_equal(ids[earlier], ids[i]);
@@ -332,28 +350,28 @@ static void a_node_id_is_never_given_twice(void **state)
 	assert_int_equal(t->ids.count, 1);
 	/* A slot is retired when its use counter reaches the maximum. */
 	t->ids.slots[0].uses = UINT32_MAX - 1;
-	inode_forget(t, inode_file(t, &r, false), 1);
-	assert_int_equal(inode_id(t, inode_file(t, &r, false)), UINT64_C(1) << 32 | 1);
+	inode_forget(t, inode_file(t, &r, REMOTE_VERSION), 1);
+	assert_int_equal(inode_id(t, inode_file(t, &r, REMOTE_VERSION)), UINT64_C(1) << 32 | 1);
 }
 
 int main(void)
 {
-#define STORY(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
+#define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
 	const struct CMUnitTest tests[] = {
-		STORY(each_version_of_a_file_has_an_inode_of_its_own),
-		STORY(the_past_is_the_same_inode_until_the_kernel_forgets_it),
-		STORY(a_path_follows_the_directories_above),
-		STORY(two_directories_change_places),
-		STORY(a_directory_keeps_its_inode_unless_the_kernel_cannot_move_it),
-		STORY(a_cached_name_is_left_once_and_its_path_is_kept),
-		STORY(a_directory_that_was_replaced_elsewhere_keeps_its_inode),
-		STORY(a_directory_that_was_removed_here_has_no_path),
-		STORY(a_file_has_a_place_until_it_is_published),
-		STORY(a_file_that_is_being_published_may_be_the_newest_version),
-		STORY(a_path_has_a_longest_length),
-		STORY(many_are_found),
-		STORY(a_node_id_is_never_given_twice),
-		cmocka_unit_test(what_was_written_to_a_deleted_file_goes_with_its_last_close),
+		TEST(each_version_of_a_file_has_an_inode_of_its_own),
+		TEST(an_old_version_has_one_inode_per_path_and_revision),
+		TEST(inode_walk_follows_the_rename_of_a_parent),
+		TEST(an_exchange_swaps_the_names_of_two_directories),
+		TEST(a_directory_keeps_its_inode_unless_the_kernel_cannot_move_it),
+		TEST(a_moved_directory_expires_its_name_once_and_keeps_its_old_path),
+		TEST(a_directory_that_was_replaced_elsewhere_keeps_its_inode),
+		TEST(a_directory_that_was_removed_here_has_no_path),
+		TEST(a_new_file_is_found_by_name_until_it_is_published),
+		TEST(a_lookup_during_a_writeback_returns_the_writers_inode),
+		TEST(an_overlong_former_path_gives_enametoolong),
+		TEST(the_table_finds_and_frees_thousands_of_inodes),
+		TEST(a_node_id_is_never_given_twice),
+		cmocka_unit_test(the_last_close_of_a_deleted_file_frees_its_buffer),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

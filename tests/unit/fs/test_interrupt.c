@@ -13,9 +13,11 @@
 
 #include <cmocka.h>
 
+enum { UNBLOCKED, BLOCKED };
+
 /* Returns what interrupt_of reports for a child with `sig` pending. The child is stopped first, so
  * the signal is not delivered. The signal has the disposition `handler`, and may be `blocked`. */
-static enum interrupt meaning(int sig, void (*handler)(int), bool blocked)
+static enum interrupt interrupt_for_pending(int sig, void (*handler)(int), bool blocked)
 {
 	int ready[2];
 	char byte;
@@ -52,28 +54,28 @@ static void handle(int sig)
 	(void)sig;
 }
 
-static void a_signal_that_ends_the_caller_lets_it_go_at_once(void **state)
+static void a_terminating_signal_is_classified_as_fatal(void **state)
 {
 	(void)state;
-	assert_int_equal(meaning(SIGTERM, SIG_DFL, false), INTERRUPT_FATAL);
+	assert_int_equal(interrupt_for_pending(SIGTERM, SIG_DFL, UNBLOCKED), INTERRUPT_FATAL);
 }
 
-static void a_signal_that_is_caught_lets_it_finish_what_takes_no_longer_than_usual(void **state)
+static void a_signal_with_a_handler_is_classified_as_caught(void **state)
 {
 	(void)state;
-	assert_int_equal(meaning(SIGUSR1, handle, false), INTERRUPT_CAUGHT);
-	assert_int_equal(meaning(SIGCHLD, handle, false), INTERRUPT_CAUGHT);
+	assert_int_equal(interrupt_for_pending(SIGUSR1, handle, UNBLOCKED), INTERRUPT_CAUGHT);
+	assert_int_equal(interrupt_for_pending(SIGCHLD, handle, UNBLOCKED), INTERRUPT_CAUGHT);
 }
 
-static void a_signal_that_is_blocked_or_ignored_does_not_matter(void **state)
+static void a_blocked_or_ignored_signal_is_classified_as_ignored(void **state)
 {
 	(void)state;
-	assert_int_equal(meaning(SIGTERM, SIG_DFL, true), INTERRUPT_IGNORED);
-	assert_int_equal(meaning(SIGTERM, SIG_IGN, false), INTERRUPT_IGNORED);
-	assert_int_equal(meaning(SIGCHLD, SIG_DFL, true), INTERRUPT_IGNORED);
+	assert_int_equal(interrupt_for_pending(SIGTERM, SIG_DFL, BLOCKED), INTERRUPT_IGNORED);
+	assert_int_equal(interrupt_for_pending(SIGTERM, SIG_IGN, UNBLOCKED), INTERRUPT_IGNORED);
+	assert_int_equal(interrupt_for_pending(SIGCHLD, SIG_DFL, BLOCKED), INTERRUPT_IGNORED);
 }
 
-static void a_caller_that_cannot_be_seen_is_let_go(void **state)
+static void an_interrupt_of_an_unknown_process_is_classified_as_fatal(void **state)
 {
 	(void)state;
 	assert_int_equal(interrupt_of(0), INTERRUPT_FATAL);
@@ -83,11 +85,10 @@ static void a_caller_that_cannot_be_seen_is_let_go(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(a_signal_that_ends_the_caller_lets_it_go_at_once),
-		cmocka_unit_test(
-			a_signal_that_is_caught_lets_it_finish_what_takes_no_longer_than_usual),
-		cmocka_unit_test(a_signal_that_is_blocked_or_ignored_does_not_matter),
-		cmocka_unit_test(a_caller_that_cannot_be_seen_is_let_go),
+		cmocka_unit_test(a_terminating_signal_is_classified_as_fatal),
+		cmocka_unit_test(a_signal_with_a_handler_is_classified_as_caught),
+		cmocka_unit_test(a_blocked_or_ignored_signal_is_classified_as_ignored),
+		cmocka_unit_test(an_interrupt_of_an_unknown_process_is_classified_as_fatal),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

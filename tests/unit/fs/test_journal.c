@@ -64,7 +64,7 @@ static void rewrite(enum file_journal_rewrite how)
 	shared_log_free(&fs.keep->blocks, &old);
 }
 
-static void take_off(void)
+static void begin_writeback(void)
 {
 	sent = expected;
 	inode.writeback.state = WRITEBACK_SENDING;
@@ -73,7 +73,7 @@ static void take_off(void)
 }
 
 /* Ends the writeback as kept_file_settled does. */
-static void land(enum kept_outcome outcome)
+static void end_writeback(enum kept_outcome outcome)
 {
 	inode.writeback.state = WRITEBACK_DIRTY;
 	if (outcome == KEPT_COMMITTED) {
@@ -92,7 +92,7 @@ static void land(enum kept_outcome outcome)
 }
 
 /* Replays the journal on `base`. With `skips`, that already has the last checkpoint's changes. */
-static void expect_replay(const struct image *base, bool skips)
+static void assert_replay(const struct image *base, bool skips)
 {
 	static struct image got;
 	struct file_journal_content content = {0};
@@ -112,7 +112,7 @@ static void expect_replay(const struct image *base, bool skips)
 	file_journal_content_done(&content);
 }
 
-static void run(void)
+static void assert_replay_matches_after_random_steps(void)
 {
 	const struct file_observer observer = {edited, &fs};
 
@@ -124,16 +124,16 @@ static void run(void)
 		if (step == 0 || below(6))
 			edit();
 		else if (!writeback_in_flight(&inode))
-			take_off();
+			begin_writeback();
 		else
-			land((enum kept_outcome[]){KEPT_COMMITTED, KEPT_HELD,
-						   KEPT_FAILED}[below(3)]);
+			end_writeback((enum kept_outcome[]){KEPT_COMMITTED, KEPT_HELD,
+							    KEPT_FAILED}[below(3)]);
 		file_journal_commit(&fs, &inode, 0);
 		if (file_journal_is_bloated(&inode) || below(30) == 0)
 			rewrite(JOURNAL_COMPACT);
-		expect_replay(&stored, false);
+		assert_replay(&stored, false);
 		if (writeback_in_flight(&inode))
-			expect_replay(&sent, true);
+			assert_replay(&sent, true);
 	}
 	struct shared_log last = file_journal_remove(&fs, &inode);
 	shared_log_free(&fs.keep->blocks, &last);
@@ -141,7 +141,7 @@ static void run(void)
 	assert_int_equal(fs.keep->state->undecided, 0);
 }
 
-static void a_journal_gives_what_the_buffers_give(void **state)
+static void replaying_a_journal_reproduces_the_buffered_content(void **state)
 {
 	static struct kept_state shared;
 	static struct keep keep = {.state = &shared};
@@ -157,7 +157,7 @@ static void a_journal_gives_what_the_buffers_give(void **state)
 	fs.mvcc = ((struct fixture *)*state)->m;
 	for (unsigned round = 1; round <= 25; round++) {
 		seed = round;
-		run();
+		assert_replay_matches_after_random_steps();
 	}
 	assert_int_equal(munmap(keep.blocks.memory, size), 0);
 	shared_blocks_close(&keep.blocks);
@@ -166,7 +166,7 @@ static void a_journal_gives_what_the_buffers_give(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test_setup_teardown(a_journal_gives_what_the_buffers_give,
+		cmocka_unit_test_setup_teardown(replaying_a_journal_reproduces_the_buffered_content,
 						fixture_setup, fixture_teardown),
 	};
 

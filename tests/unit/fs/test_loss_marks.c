@@ -9,6 +9,8 @@
 #include <stdarg.h>
 #include <cmocka.h>
 
+enum { ROOT, ALICE, BOB, CAROL }; /* user ids */
+
 static struct fs_fuse part;
 static struct fs fs = {.fuse = &part};
 
@@ -20,7 +22,7 @@ static int setup(void **state)
 }
 
 /* Marks `count` files from the inode number `first` on. */
-static void mark(uint32_t uid, uint64_t first, uint32_t count)
+static void mark_enospc(uint32_t uid, uint64_t first, uint32_t count)
 {
 	for (uint64_t ino = first; ino < first + count; ino++)
 		losses_mark(&fs, (struct loss_mark){.ino = ino, .uid = uid, .error = -ENOSPC});
@@ -29,7 +31,7 @@ static void mark(uint32_t uid, uint64_t first, uint32_t count)
 static void a_file_has_one_mark_with_its_last_error(void **state)
 {
 	(void)state;
-	mark(1, 10, 3);
+	mark_enospc(ALICE, /* first inode */ 10, /* count */ 3);
 	/* An append that is lost later does not weaken the mark. */
 	losses_mark(&fs, (struct loss_mark){.ino = 11, .error = -EIO, .bars = BARS_WHILE_EMPTY});
 	assert_int_equal(part.losses.marked, 3);
@@ -43,20 +45,20 @@ static void a_file_has_one_mark_with_its_last_error(void **state)
 	assert_int_equal(losses_check(&fs, 0), 0);
 }
 
-static void bar(uint64_t ino, enum loss_bars bars)
+static void mark_eio(uint64_t ino, enum loss_bars bars)
 {
 	losses_mark(&fs, (struct loss_mark){.ino = ino, .error = -EIO, .bars = bars});
 }
 
-static void two_partial_marks_bar_what_each_of_them_does(void **state)
+static void two_loss_marks_on_one_file_combine_their_restrictions(void **state)
 {
 	uint64_t ino;
 
 	put_file(*state, "log", "");
 	assert_int_equal(mvcc_locate(fs.mvcc, text("log"), &ino, &(struct rev){0}), 0);
-	bar(ino, BARS_REPLACING);
+	mark_eio(ino, BARS_REPLACING);
 	assert_int_equal(losses_check(&fs, ino), 0);
-	bar(ino, BARS_WHILE_EMPTY);
+	mark_eio(ino, BARS_WHILE_EMPTY);
 	assert_int_equal(losses_check(&fs, ino), -EIO);
 	/* A log that has content again can be rotated. */
 	put_file(*state, "log", "a line");
@@ -64,31 +66,32 @@ static void two_partial_marks_bar_what_each_of_them_does(void **state)
 	assert_int_equal(losses_check_replacing(&fs, ino), -EIO);
 }
 
-static void a_user_beyond_the_share_gives_up_only_own_marks(void **state)
+/* A user may fill half of the slots that others leave. */
+static void a_user_over_the_limit_evicts_only_their_own_loss_marks(void **state)
 {
 	(void)state;
-	mark(0, 1, 1);
-	mark(1, 2, 1);
-	mark(2, 10000, LOSSES_MARKS_MAX);
+	mark_enospc(ROOT, /* first inode */ 1, /* count */ 1);
+	mark_enospc(ALICE, /* first inode */ 2, /* count */ 1);
+	mark_enospc(BOB, /* first inode */ 10000, /* count */ LOSSES_MARKS_MAX);
 	assert_int_equal(part.losses.marked, 2 + (LOSSES_MARKS_MAX - 2) / 2);
 	assert_int_equal(losses_check(&fs, 10000), 0);
 	assert_int_equal(losses_check(&fs, 10000 + LOSSES_MARKS_MAX - 1), -ENOSPC);
-	mark(3, 3, 1);
+	mark_enospc(CAROL, /* first inode */ 3, /* count */ 1);
 	for (uint64_t ino = 1; ino <= 3; ino++)
 		assert_int_equal(losses_check(&fs, ino), -ENOSPC);
 }
 
-static void root_takes_the_oldest_mark_of_a_full_table(void **state)
+static void root_evicts_the_oldest_loss_mark_from_a_full_table(void **state)
 {
 	(void)state;
-	mark(1, 1, 1);
-	mark(0, 10000, LOSSES_MARKS_MAX - 1);
+	mark_enospc(ALICE, /* first inode */ 1, /* count */ 1);
+	mark_enospc(ROOT, /* first inode */ 10000, /* count */ LOSSES_MARKS_MAX - 1);
 	assert_int_equal(losses_check(&fs, 1), -ENOSPC);
-	mark(0, 2, 1);
+	mark_enospc(ROOT, /* first inode */ 2, /* count */ 1);
 	assert_int_equal(part.losses.marked, LOSSES_MARKS_MAX);
 	assert_int_equal(losses_check(&fs, 1), 0);
 	assert_int_equal(losses_check(&fs, 2), -ENOSPC);
-	mark(1, 3, 1);
+	mark_enospc(ALICE, /* first inode */ 3, /* count */ 1);
 	assert_int_equal(losses_check(&fs, 10000), -ENOSPC);
 }
 
@@ -98,10 +101,10 @@ static void mark_name(uint64_t ino)
 		    (struct loss_mark){.ino = ino, .error = -EIO, .name = losses_name(ino, "t")});
 }
 
-static void names_displace_each_other_before_a_file(void **state)
+static void loss_marks_of_names_are_evicted_before_those_of_files(void **state)
 {
 	(void)state;
-	mark(0, 1, 1);
+	mark_enospc(ROOT, /* first inode */ 1, /* count */ 1);
 	for (uint64_t ino = 2; ino < 2 + LOSSES_MARKS_MAX; ino++)
 		mark_name(ino);
 	assert_int_equal(losses_check(&fs, 1), -ENOSPC);
@@ -123,11 +126,14 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test_setup(a_file_has_one_mark_with_its_last_error, setup),
-		cmocka_unit_test_setup(a_user_beyond_the_share_gives_up_only_own_marks, setup),
-		cmocka_unit_test_setup(root_takes_the_oldest_mark_of_a_full_table, setup),
-		cmocka_unit_test_setup(names_displace_each_other_before_a_file, setup),
+		cmocka_unit_test_setup(a_user_over_the_limit_evicts_only_their_own_loss_marks,
+				       setup),
+		cmocka_unit_test_setup(root_evicts_the_oldest_loss_mark_from_a_full_table, setup),
+		cmocka_unit_test_setup(loss_marks_of_names_are_evicted_before_those_of_files,
+				       setup),
 		cmocka_unit_test_setup(the_mark_of_a_name_expires, setup),
-		cmocka_unit_test_setup(two_partial_marks_bar_what_each_of_them_does, setup),
+		cmocka_unit_test_setup(two_loss_marks_on_one_file_combine_their_restrictions,
+				       setup),
 	};
 
 	return cmocka_run_group_tests(tests, fixture_setup, fixture_teardown);

@@ -47,7 +47,8 @@ static void assert_append_survives(struct world *w, const char *key, size_t page
 	free(page);
 }
 
-static void the_zeros_in_an_old_page_do_not_overwrite_what_was_appended(void **state)
+/* The page has zeros where another node has appended. Tries pages of 4, 16 and 64 KiB. */
+static void writing_back_a_stale_page_keeps_a_remote_append(void **state)
 {
 	assert_append_survives(*state, "4", 4 << 10);
 	assert_append_survives(*state, "16", 16 << 10);
@@ -57,9 +58,8 @@ static void the_zeros_in_an_old_page_do_not_overwrite_what_was_appended(void **s
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test_setup_teardown(
-			the_zeros_in_an_old_page_do_not_overwrite_what_was_appended, setup,
-			teardown),
+		cmocka_unit_test_setup_teardown(writing_back_a_stale_page_keeps_a_remote_append,
+						setup, teardown),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

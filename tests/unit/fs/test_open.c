@@ -8,6 +8,8 @@
 #include <fcntl.h>
 #include <malloc.h>
 
+#define ROOT 0u
+
 #define USER 1000u
 #define NAMES 300
 
@@ -40,7 +42,7 @@ static const char *name_of(int number)
 }
 
 /* Creates d/000 to d/299, and opens d. */
-static struct directory *open_many(struct world *w, struct fs *fs)
+static struct directory *open_dir_of_300_files(struct world *w, struct fs *fs)
 {
 	for (int i = 0; i < NAMES; i++)
 		assert_int_equal(put(w, name_of(i), ""), 0);
@@ -67,56 +69,59 @@ static bool take(void *ctx, const char *name, const struct stat *st, off_t next)
 	return true;
 }
 
-static void assert_reads(struct fs *fs, struct directory *d, size_t index, const char *expected)
+static void assert_entries_at(struct fs *fs, struct directory *d, size_t index,
+			      const char *expected)
 {
 	struct taken t = {.room = 3};
 	assert_int_equal(directory_read(fs, d, index, take, &t), 0);
 	assert_string_equal(t.text, expected);
 }
 
-static void a_listing_keeps_its_positions_and_no_names(void **state)
+/* Entries are shown as NAME>NEXT_OFFSET. The offsets of a second listing begin at 2^24. */
+static void a_listing_has_stable_offsets_without_storing_names(void **state)
 {
 	struct world *w = *state;
 	struct fs *fs = fs_over(w, OPEN_BYTES_MAX);
-	struct directory *d = open_many(w, fs);
+	struct directory *d = open_dir_of_300_files(w, fs);
 	assert_in_range(handles_budget(fs)->bytes, DIRECTORY_COST, 2 * DIRECTORY_COST);
 	for (int i = 0; i < 200; i++)
 		assert_int_equal(RUN(w, .type = COMMAND_UNLINK, .key = text(name_of(i))), 0);
 	put(w, "d/0000", "");
-	assert_reads(fs, d, 0, ".>1 ..>2 000>3 ");
-	assert_reads(fs, d, 3, "001>4 002>5 003>6 ");
+	assert_entries_at(fs, d, 0, ".>1 ..>2 000>3 ");
+	assert_entries_at(fs, d, 3, "001>4 002>5 003>6 ");
 	assert_true(directory_is_near(d, 4) && directory_is_near(d, 6) &&
 		    !directory_is_near(d, 65));
-	assert_reads(fs, d, 4, "002>5 003>6 004>7 ");
-	assert_reads(fs, d, 65, "063>66 064>67 065>68 ");
-	assert_reads(fs, d, 300, "298>301 299>302 ");
-	assert_reads(fs, d, 302, "");
-	assert_reads(fs, d, 10, "008>11 009>12 010>13 ");
+	assert_entries_at(fs, d, 4, "002>5 003>6 004>7 ");
+	assert_entries_at(fs, d, 65, "063>66 064>67 065>68 ");
+	assert_entries_at(fs, d, 300, "298>301 299>302 ");
+	assert_entries_at(fs, d, 302, "");
+	assert_entries_at(fs, d, 10, "008>11 009>12 010>13 ");
 	/* A new listing skips whole ranges that contain only deleted names. */
 	assert_int_equal(directory_fill(fs, d), 0);
-	assert_reads(fs, d, 0, ".>16777217 ..>16777218 0000>16777219 ");
-	assert_reads(fs, d, 16777219, "200>16777220 201>16777221 202>16777222 ");
+	assert_entries_at(fs, d, 0, ".>16777217 ..>16777218 0000>16777219 ");
+	assert_entries_at(fs, d, 16777219, "200>16777220 201>16777221 202>16777222 ");
 	/* The first listing's offsets stay valid. A rewind without changes keeps its offsets. */
 	assert_int_equal(directory_fill(fs, d), 0);
-	assert_reads(fs, d, 10, "008>11 009>12 010>13 ");
-	assert_reads(fs, d, 0, ".>16777217 ..>16777218 0000>16777219 ");
+	assert_entries_at(fs, d, 10, "008>11 009>12 010>13 ");
+	assert_entries_at(fs, d, 0, ".>16777217 ..>16777218 0000>16777219 ");
 	fs_end(fs);
 }
 
+/* Entries are shown as NAME>NEXT_OFFSET. The offsets of a second listing begin at 2^24. */
 static void a_listing_survives_compaction_and_stays_with_its_directory(void **state)
 {
 	struct world *w = *state;
 	struct fs *fs = fs_over(w, OPEN_BYTES_MAX);
-	struct directory *d = open_many(w, fs);
-	assert_reads(fs, d, 2, "000>3 001>4 002>5 ");
+	struct directory *d = open_dir_of_300_files(w, fs);
+	assert_entries_at(fs, d, 2, "000>3 001>4 002>5 ");
 	assert_int_equal(RUN(w, .type = COMMAND_UNLINK, .key = text(name_of(0))), 0);
 	assert_int_equal(rename_flags(w, "d", "old", 0), 0);
 	put(w, "d/secret", "");
 	assert_int_equal(RUN(w, .type = COMMAND_COMPACT, .compact.revision = mvcc_revision(w->m)),
 			 0);
-	assert_reads(fs, d, 5, "003>6 004>7 005>8 ");
+	assert_entries_at(fs, d, 5, "003>6 004>7 005>8 ");
 	assert_int_equal(directory_fill(fs, d), 0);
-	assert_reads(fs, d, 0, ".>16777217 ..>16777218 001>16777219 ");
+	assert_entries_at(fs, d, 0, ".>16777217 ..>16777218 001>16777219 ");
 	fs_end(fs);
 }
 
@@ -133,7 +138,8 @@ static int open_as(struct fs *fs, struct inode *n, uint32_t uid)
 	return handle_charge(fs, h, uid);
 }
 
-static void users_share_what_is_open_and_root_is_never_refused(void **state)
+/* The budget has space for eight handles, and one user may take half of it. */
+static void open_files_are_limited_per_user_but_not_for_root(void **state)
 {
 	struct world *w = *state;
 	struct fs *fs = fs_over(w, 8 * HANDLE_COST);
@@ -145,12 +151,13 @@ static void users_share_what_is_open_and_root_is_never_refused(void **state)
 	assert_int_equal(n->open.handles, 4);
 	assert_null(directory_open(fs, &fs->inodes.root, USER, 0));
 	for (int i = 0; i < 20; i++)
-		assert_int_equal(open_as(fs, n, 0), 0);
+		assert_int_equal(open_as(fs, n, ROOT), 0);
 	assert_int_equal(open_as(fs, n, USER + 1), 0);
 	fs_end(fs);
 }
 
-static void many_users_leave_root_room_to_write(void **state)
+/* Root can always take an eighth of the budget. */
+static void users_cannot_exhaust_roots_reserve_of_a_budget(void **state)
 {
 	(void)state;
 	struct budget b;
@@ -160,8 +167,8 @@ static void many_users_leave_root_room_to_write(void **state)
 		while (budget_take(&b, &parts[i], USER + i, parts[i].bytes + 1))
 			;
 	assert_int_equal(b.bytes, 1023);
-	assert_true(budget_allows(&b, 0, 128));
-	assert_false(budget_allows(&b, 0, 129));
+	assert_true(budget_allows(&b, ROOT, 128));
+	assert_false(budget_allows(&b, ROOT, 129));
 	budget_done(&b);
 }
 
@@ -183,7 +190,7 @@ static void an_open_file_keeps_no_large_attributes(void **state)
 	fs_end(fs);
 }
 
-static void a_user_can_keep_only_so_many_versions_of_a_file(void **state)
+static void inodes_of_one_file_are_limited_per_user_and_can_be_swept(void **state)
 {
 	struct fs *fs = fs_over(*state, OPEN_BYTES_MAX);
 	struct inodes *t = &fs->inodes;
@@ -201,17 +208,17 @@ static void a_user_can_keep_only_so_many_versions_of_a_file(void **state)
 	fs_end(fs);
 }
 
-#define STORY(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
+#define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
 
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		STORY(a_listing_keeps_its_positions_and_no_names),
-		STORY(a_listing_survives_compaction_and_stays_with_its_directory),
-		STORY(users_share_what_is_open_and_root_is_never_refused),
-		STORY(many_users_leave_root_room_to_write),
-		STORY(an_open_file_keeps_no_large_attributes),
-		STORY(a_user_can_keep_only_so_many_versions_of_a_file),
+		TEST(a_listing_has_stable_offsets_without_storing_names),
+		TEST(a_listing_survives_compaction_and_stays_with_its_directory),
+		TEST(open_files_are_limited_per_user_but_not_for_root),
+		TEST(users_cannot_exhaust_roots_reserve_of_a_budget),
+		TEST(an_open_file_keeps_no_large_attributes),
+		TEST(inodes_of_one_file_are_limited_per_user_and_can_be_swept),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

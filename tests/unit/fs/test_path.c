@@ -9,9 +9,12 @@
 
 #include "fs/inode/path.h"
 
-static void expect(const char *name, enum path_shape shape, size_t base_len, uint64_t number)
+enum { IN_SUBDIR, IN_ROOT };
+
+static void assert_parses_as(const char *name, enum path_shape shape, size_t base_len,
+			     uint64_t number)
 {
-	struct path_name p = path_parse(name, false, PATH_MARK);
+	struct path_name p = path_parse(name, IN_SUBDIR, PATH_MARK);
 
 	assert_int_equal(p.shape, shape);
 	assert_int_equal(p.base_len, base_len);
@@ -19,49 +22,49 @@ static void expect(const char *name, enum path_shape shape, size_t base_len, uin
 		assert_true(p.number == number);
 }
 
-static void names_with_a_mark_that_leads_nowhere_are_ordinary(void **state)
+static void an_at_sign_without_a_valid_suffix_is_a_plain_name(void **state)
 {
 	(void)state;
-	expect("plain", PATH_PLAIN, 5, 0);
-	expect("bob@example.com", PATH_PLAIN, 15, 0);
-	expect("getty@tty1.service", PATH_PLAIN, 18, 0);
-	expect("x@12a", PATH_PLAIN, 5, 0);
-	expect("x@-", PATH_PLAIN, 3, 0);
-	expect("x@-1a", PATH_PLAIN, 5, 0);
-	expect("x@+1", PATH_PLAIN, 4, 0);
-	expect("120", PATH_PLAIN, 3, 0);
+	assert_parses_as("plain", PATH_PLAIN, /* base_len */ 5, 0);
+	assert_parses_as("bob@example.com", PATH_PLAIN, /* base_len */ 15, 0);
+	assert_parses_as("getty@tty1.service", PATH_PLAIN, /* base_len */ 18, 0);
+	assert_parses_as("x@12a", PATH_PLAIN, /* base_len */ 5, 0);
+	assert_parses_as("x@-", PATH_PLAIN, /* base_len */ 3, 0);
+	assert_parses_as("x@-1a", PATH_PLAIN, /* base_len */ 5, 0);
+	assert_parses_as("x@+1", PATH_PLAIN, /* base_len */ 4, 0);
+	assert_parses_as("120", PATH_PLAIN, /* base_len */ 3, 0);
 }
 
 static void digits_after_the_last_mark_are_a_revision(void **state)
 {
 	(void)state;
-	expect("app@120", PATH_REVISION, 3, 120);
-	expect("@7", PATH_REVISION, 0, 7);
-	expect("bob@example.com@9", PATH_REVISION, 15, 9);
-	expect("x@007", PATH_REVISION, 1, 7);
-	expect("x@99999999999999999999999", PATH_REVISION, 1, UINT64_MAX);
-	expect("x@18446744073709551615", PATH_REVISION, 1, UINT64_MAX);
-	expect("x@18446744073709551614", PATH_REVISION, 1, UINT64_MAX - 1);
+	assert_parses_as("app@120", PATH_REVISION, /* base_len */ 3, 120);
+	assert_parses_as("@7", PATH_REVISION, /* base_len */ 0, 7);
+	assert_parses_as("bob@example.com@9", PATH_REVISION, /* base_len */ 15, 9);
+	assert_parses_as("x@007", PATH_REVISION, /* base_len */ 1, 7);
+	assert_parses_as("x@99999999999999999999999", PATH_REVISION, /* base_len */ 1, UINT64_MAX);
+	assert_parses_as("x@18446744073709551615", PATH_REVISION, /* base_len */ 1, UINT64_MAX);
+	assert_parses_as("x@18446744073709551614", PATH_REVISION, /* base_len */ 1, UINT64_MAX - 1);
 }
 
 static void a_minus_counts_versions_back(void **state)
 {
 	(void)state;
-	expect("app@-1", PATH_BACK, 3, 1);
-	expect("app@-20", PATH_BACK, 3, 20);
+	assert_parses_as("app@-1", PATH_BACK, /* base_len */ 3, 1);
+	assert_parses_as("app@-20", PATH_BACK, /* base_len */ 3, 20);
 }
 
 static void nothing_after_the_mark_lists_versions(void **state)
 {
 	(void)state;
-	expect("app@", PATH_VERSIONS, 3, 0);
-	expect("@", PATH_VERSIONS, 0, 0);
-	expect("a@@", PATH_VERSIONS, 2, 0);
+	assert_parses_as("app@", PATH_VERSIONS, /* base_len */ 3, 0);
+	assert_parses_as("@", PATH_VERSIONS, /* base_len */ 0, 0);
+	assert_parses_as("a@@", PATH_VERSIONS, /* base_len */ 2, 0);
 }
 
-static void expect_time(const char *name, int64_t seconds, int64_t ns)
+static void assert_time(const char *name, int64_t seconds, int64_t ns)
 {
-	struct path_name p = path_parse(name, false, PATH_MARK);
+	struct path_name p = path_parse(name, IN_SUBDIR, PATH_MARK);
 
 	assert_int_equal(p.shape, PATH_TIME);
 	assert_int_equal(p.base_len, strchr(name, '@') - name);
@@ -69,7 +72,7 @@ static void expect_time(const char *name, int64_t seconds, int64_t ns)
 	assert_true(p.time_ns == seconds * 1000000000 + ns);
 }
 
-static void times_in_utc_are_a_shape_and_others_are_not(void **state)
+static void only_complete_utc_timestamps_parse_as_times(void **state)
 {
 	static const char *const others[] = {
 		"a@2026-11-22T10:00:00",       "a@2026-11-22 10:00:00Z",
@@ -82,11 +85,11 @@ static void times_in_utc_are_a_shape_and_others_are_not(void **state)
 		"a@2026-11-22T10:00:00ZZ",     "a@2026-11-22T10:00:00.1234567890Z"};
 
 	(void)state;
-	expect_time("a@2026-11-22T10:00:00Z", 1795341600, 0);
-	expect_time("@2026-11-22T10:00:00Z", 1795341600, 0);
-	expect_time("a@1970-01-01T00:00:00Z", 0, 0);
+	assert_time("a@2026-11-22T10:00:00Z", 1795341600, 0);
+	assert_time("@2026-11-22T10:00:00Z", 1795341600, 0);
+	assert_time("a@1970-01-01T00:00:00Z", 0, 0);
 	for (size_t i = 0; i < sizeof(others) / sizeof(*others); i++)
-		expect(others[i], PATH_PLAIN, strlen(others[i]), 0);
+		assert_parses_as(others[i], PATH_PLAIN, strlen(others[i]), 0);
 }
 
 static void dates_and_ages_are_times_but_not_reserved(void **state)
@@ -97,7 +100,7 @@ static void dates_and_ages_are_times_but_not_reserved(void **state)
 	const int64_t now_ns = INT64_C(1000) * 1000000000;
 
 	(void)state;
-	expect("app@10m", PATH_PLAIN, 7, 0);
+	assert_parses_as("app@10m", PATH_PLAIN, /* base_len */ 7, 0);
 	struct path_name p = path_parse_unreserved("app@10m", PATH_MARK, now_ns);
 	assert_true(p.shape == PATH_TIME && p.base_len == 3 && p.time_ns == INT64_C(400000000000));
 	assert_true(path_parse_revision("2026-11-22", 0).time_ns == INT64_C(1795305600000000000));
@@ -111,12 +114,12 @@ static void dates_and_ages_are_times_but_not_reserved(void **state)
 static void fractions_of_a_second_go_down_to_the_nanosecond(void **state)
 {
 	(void)state;
-	expect_time("a@2026-11-22T10:00:00.5Z", 1795341600, 500000000);
-	expect_time("a@2026-11-22T10:00:00.123456789Z", 1795341600, 123456789);
-	expect_time("a@2026-11-22T10:00:00.000000001Z", 1795341600, 1);
+	assert_time("a@2026-11-22T10:00:00.5Z", 1795341600, 500000000);
+	assert_time("a@2026-11-22T10:00:00.123456789Z", 1795341600, 123456789);
+	assert_time("a@2026-11-22T10:00:00.000000001Z", 1795341600, 1);
 }
 
-static void the_calendar_is_the_gregorian_one(void **state)
+static void timestamps_follow_the_gregorian_calendar(void **state)
 {
 	static const char *const none[] = {
 		"a@2026-02-29T00:00:00Z", "a@2100-02-29T00:00:00Z", "a@2026-13-01T00:00:00Z",
@@ -126,90 +129,93 @@ static void the_calendar_is_the_gregorian_one(void **state)
 	char name[64];
 
 	(void)state;
-	expect_time("a@2024-02-29T23:59:59Z", 1709251199, 0);
-	expect_time("a@2000-02-29T00:00:00Z", 951782400, 0);
+	assert_time("a@2024-02-29T23:59:59Z", 1709251199, 0);
+	assert_time("a@2000-02-29T00:00:00Z", 951782400, 0);
 	/* A leap second maps to the following second. */
-	expect_time("a@2016-12-31T23:59:60Z", 1483228800, 0);
+	assert_time("a@2016-12-31T23:59:60Z", 1483228800, 0);
 	/* Compare every day of four centuries with the C library. */
 	for (int64_t seconds = -6000000000; seconds < 6622700800; seconds += 86399) {
 		const time_t t = (time_t)seconds;
 		assert_non_null(gmtime_r(&t, &tm));
 		assert_true(strftime(name, sizeof(name), "a@%Y-%m-%dT%H:%M:%SZ", &tm) > 0);
-		expect_time(name, seconds, 0);
+		assert_time(name, seconds, 0);
 	}
 	/* A name in the form of a time is reserved even if the date is invalid. It names no
 	 * file. */
 	for (size_t i = 0; i < sizeof(none) / sizeof(*none); i++) {
-		expect(none[i], PATH_TIME, 1, 0);
-		assert_true(path_parse(none[i], false, PATH_MARK).no_date);
+		assert_parses_as(none[i], PATH_TIME, 1, 0);
+		assert_true(path_parse(none[i], IN_SUBDIR, PATH_MARK).no_date);
 	}
 }
 
-static void times_beyond_what_nanoseconds_can_count_are_the_end_of_it(void **state)
+static void timestamps_out_of_range_saturate(void **state)
 {
 	(void)state;
-	assert_true(path_parse("a@9999-12-31T23:59:59Z", false, PATH_MARK).time_ns == INT64_MAX);
-	assert_true(path_parse("a@0000-01-01T00:00:00Z", false, PATH_MARK).time_ns == INT64_MIN);
-	assert_true(path_parse("a@2262-04-11T23:47:17Z", false, PATH_MARK).time_ns == INT64_MAX);
-	expect_time("a@2262-04-11T23:47:16Z", 9223372036, 0);
+	assert_true(path_parse("a@9999-12-31T23:59:59Z", IN_SUBDIR, PATH_MARK).time_ns ==
+		    INT64_MAX);
+	assert_true(path_parse("a@0000-01-01T00:00:00Z", IN_SUBDIR, PATH_MARK).time_ns ==
+		    INT64_MIN);
+	assert_true(path_parse("a@2262-04-11T23:47:17Z", IN_SUBDIR, PATH_MARK).time_ns ==
+		    INT64_MAX);
+	assert_time("a@2262-04-11T23:47:16Z", 9223372036, 0);
 }
 
-static void only_what_follows_the_last_mark_counts(void **state)
+static void only_the_suffix_after_the_last_at_sign_is_parsed(void **state)
 {
 	(void)state;
-	expect("a@b@120", PATH_REVISION, 3, 120);
-	expect("a@120@", PATH_VERSIONS, 5, 0);
-	expect("a@120@x", PATH_PLAIN, 7, 0);
-	expect("a@120@-1", PATH_BACK, 5, 1);
-	expect("@@120", PATH_REVISION, 1, 120);
-	expect("a@2026-11-22T10:00:00Z@120", PATH_REVISION, 22, 120);
+	assert_parses_as("a@b@120", PATH_REVISION, /* base_len */ 3, 120);
+	assert_parses_as("a@120@", PATH_VERSIONS, /* base_len */ 5, 0);
+	assert_parses_as("a@120@x", PATH_PLAIN, /* base_len */ 7, 0);
+	assert_parses_as("a@120@-1", PATH_BACK, /* base_len */ 5, 1);
+	assert_parses_as("@@120", PATH_REVISION, /* base_len */ 1, 120);
+	assert_parses_as("a@2026-11-22T10:00:00Z@120", PATH_REVISION, /* base_len */ 22, 120);
 }
 
-static void another_mark_takes_the_place_of_the_usual_one(void **state)
+static void rev_mark_replaces_the_at_sign(void **state)
 {
-	struct path_name p = path_parse("a%120", false, '%');
+	struct path_name p = path_parse("a%120", IN_SUBDIR, '%');
 
 	(void)state;
 	assert_int_equal(p.shape, PATH_REVISION);
 	assert_int_equal(p.number, 120);
 	assert_int_equal(p.base_len, 1);
-	assert_int_equal(path_parse("a@120", false, '%').shape, PATH_PLAIN);
-	assert_int_equal(path_parse("@status", true, '%').shape, PATH_PLAIN);
-	assert_int_equal(path_parse("%status", true, '%').shape, PATH_STATUS);
-	assert_int_equal(path_parse("%2026-11-22T10:00:00Z", false, '%').shape, PATH_TIME);
-	assert_int_equal(path_parse("x%watch", false, '%').shape, PATH_WATCH);
+	assert_int_equal(path_parse("a@120", IN_SUBDIR, '%').shape, PATH_PLAIN);
+	assert_int_equal(path_parse("@status", IN_ROOT, '%').shape, PATH_PLAIN);
+	assert_int_equal(path_parse("%status", IN_ROOT, '%').shape, PATH_STATUS);
+	assert_int_equal(path_parse("%2026-11-22T10:00:00Z", IN_SUBDIR, '%').shape, PATH_TIME);
+	assert_int_equal(path_parse("x%watch", IN_SUBDIR, '%').shape, PATH_WATCH);
 	for (int c = -128; c < 128; c++)
 		assert_int_equal(path_mark_valid((char)c),
 				 c > 0 && strchr("!\"#$%&'()*+;<=>?@[\\]^_`{|}~", c) != NULL);
 }
 
-static void control_names_count_in_the_root_and_watch_everywhere(void **state)
+static void status_files_exist_only_in_the_root_and_watch_everywhere(void **state)
 {
 	(void)state;
-	assert_int_equal(path_parse("@status", true, PATH_MARK).shape, PATH_STATUS);
-	assert_int_equal(path_parse("@members", true, PATH_MARK).shape, PATH_MEMBERS);
-	assert_int_equal(path_parse("@metrics", true, PATH_MARK).shape, PATH_METRICS);
-	assert_int_equal(path_parse("@status", false, PATH_MARK).shape, PATH_PLAIN);
-	assert_int_equal(path_parse("bob@status", true, PATH_MARK).shape, PATH_PLAIN);
-	assert_int_equal(path_parse("bob@watch", false, PATH_MARK).shape, PATH_WATCH);
-	assert_int_equal(path_parse("@watch", false, PATH_MARK).shape, PATH_WATCH);
+	assert_int_equal(path_parse("@status", IN_ROOT, PATH_MARK).shape, PATH_STATUS);
+	assert_int_equal(path_parse("@members", IN_ROOT, PATH_MARK).shape, PATH_MEMBERS);
+	assert_int_equal(path_parse("@metrics", IN_ROOT, PATH_MARK).shape, PATH_METRICS);
+	assert_int_equal(path_parse("@status", IN_SUBDIR, PATH_MARK).shape, PATH_PLAIN);
+	assert_int_equal(path_parse("bob@status", IN_ROOT, PATH_MARK).shape, PATH_PLAIN);
+	assert_int_equal(path_parse("bob@watch", IN_SUBDIR, PATH_MARK).shape, PATH_WATCH);
+	assert_int_equal(path_parse("@watch", IN_SUBDIR, PATH_MARK).shape, PATH_WATCH);
 }
 
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(names_with_a_mark_that_leads_nowhere_are_ordinary),
+		cmocka_unit_test(an_at_sign_without_a_valid_suffix_is_a_plain_name),
 		cmocka_unit_test(digits_after_the_last_mark_are_a_revision),
 		cmocka_unit_test(a_minus_counts_versions_back),
 		cmocka_unit_test(nothing_after_the_mark_lists_versions),
-		cmocka_unit_test(times_in_utc_are_a_shape_and_others_are_not),
+		cmocka_unit_test(only_complete_utc_timestamps_parse_as_times),
 		cmocka_unit_test(dates_and_ages_are_times_but_not_reserved),
 		cmocka_unit_test(fractions_of_a_second_go_down_to_the_nanosecond),
-		cmocka_unit_test(the_calendar_is_the_gregorian_one),
-		cmocka_unit_test(times_beyond_what_nanoseconds_can_count_are_the_end_of_it),
-		cmocka_unit_test(only_what_follows_the_last_mark_counts),
-		cmocka_unit_test(another_mark_takes_the_place_of_the_usual_one),
-		cmocka_unit_test(control_names_count_in_the_root_and_watch_everywhere),
+		cmocka_unit_test(timestamps_follow_the_gregorian_calendar),
+		cmocka_unit_test(timestamps_out_of_range_saturate),
+		cmocka_unit_test(only_the_suffix_after_the_last_at_sign_is_parsed),
+		cmocka_unit_test(rev_mark_replaces_the_at_sign),
+		cmocka_unit_test(status_files_exist_only_in_the_root_and_watch_everywhere),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

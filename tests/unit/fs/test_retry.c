@@ -8,6 +8,9 @@
 
 #include <cmocka.h>
 
+enum { THREAD = 7, FILE_ID = 3, ROOT = 0, USER = 1000 };
+#define ANY_AGE INT64_MAX
+
 static void threads_whose_ids_collide_keep_their_records(void **state)
 {
 	static struct fs fs;
@@ -18,65 +21,67 @@ static void threads_whose_ids_collide_keep_their_records(void **state)
 		pid_t second = first + (pid_t)CALLING_THREADS;
 		retry_refuse(&fs, first, (struct refusal){.name_hash = 1});
 		retry_defer(&fs, second, 2);
-		assert_int_equal(retry_advance(&fs, first, INT64_MAX).name_hash, 1);
-		retry_refuse(&fs, first, (struct refusal){.file = 3});
-		assert_true(retry_is_deferred(&fs, second, 2, INT64_MAX));
+		assert_int_equal(retry_advance(&fs, first, ANY_AGE).name_hash, 1);
+		retry_refuse(&fs, first, (struct refusal){.file = FILE_ID});
+		assert_true(retry_is_deferred(&fs, second, 2, ANY_AGE));
 		assert_int_equal(retry_refused_ns(&fs, second), 0);
 	}
 }
 
-static void ordinary_calls_of_many_threads_push_out_no_refusal(void **state)
+static void lookups_by_many_threads_evict_no_estale_record(void **state)
 {
 	static struct fs fs;
 
 	(void)state;
-	retry_refuse(&fs, 7, (struct refusal){.file = 3});
-	for (pid_t other = 8; other < 8 * (pid_t)CALLING_THREADS; other++) {
+	retry_refuse(&fs, THREAD, (struct refusal){.file = FILE_ID});
+	for (pid_t other = THREAD + 1; other < 8 * (pid_t)CALLING_THREADS; other++) {
 		struct last_lookup *last = &calling_thread_claim(&fs.callers, other)->last_lookup;
 		assert_int_equal(last->at_ns, 0);
 		last->at_ns = 1;
 	}
-	assert_int_equal(retry_refused_file(&fs, 7, INT64_MAX, NULL), 3);
+	assert_int_equal(retry_refused_file(&fs, THREAD, ANY_AGE, NULL), FILE_ID);
 }
 
-static void threads_of_another_user_push_out_no_refusal(void **state)
+static void threads_of_another_user_evict_no_estale_record(void **state)
 {
 	static struct fs fs;
 
 	(void)state;
-	retry_refuse(&fs, 7, (struct refusal){.file = 3});
-	calling_thread_charge(&fs.callers, 7, 0);
-	for (pid_t other = 8; other < 8 * (pid_t)CALLING_THREADS; other++) {
+	retry_refuse(&fs, THREAD, (struct refusal){.file = FILE_ID});
+	calling_thread_charge(&fs.callers, THREAD, ROOT);
+	for (pid_t other = THREAD + 1; other < 8 * (pid_t)CALLING_THREADS; other++) {
 		retry_note_dir(&fs, other, 1);
-		calling_thread_charge(&fs.callers, other, 1000);
+		calling_thread_charge(&fs.callers, other, USER);
 	}
-	assert_int_equal(retry_refused_file(&fs, 7, INT64_MAX, NULL), 3);
+	assert_int_equal(retry_refused_file(&fs, THREAD, ANY_AGE, NULL), FILE_ID);
 }
 
-static void a_refused_file_outlasts_the_walk_but_not_the_call(void **state)
+/* After ESTALE the kernel walks the path again. Only the first step of that walk is handed the
+ * refusal, but the refused file is remembered until the call ends. */
+static void an_estale_record_outlasts_the_path_walk_but_not_the_call(void **state)
 {
 	static struct fs fs;
 
 	(void)state;
-	assert_int_equal(retry_refuse(&fs, 7, (struct refusal){.file = 3}), -ESTALE);
-	assert_int_equal(retry_advance(&fs, 7, INT64_MAX).file, 3);
-	assert_int_equal(retry_advance(&fs, 7, INT64_MAX).file, 0);
-	assert_true(retry_is_walking(&fs, 7, INT64_MAX));
-	retry_end_walk(&fs, 7);
-	assert_false(retry_is_walking(&fs, 7, INT64_MAX));
-	assert_int_equal(retry_refused_file(&fs, 7, INT64_MAX, NULL), 3);
-	retry_end_call(&fs, 7);
-	assert_int_equal(retry_refused_file(&fs, 7, INT64_MAX, NULL), 0);
-	assert_false(retry_was_for_dir(&fs, 7));
+	assert_int_equal(retry_refuse(&fs, THREAD, (struct refusal){.file = FILE_ID}), -ESTALE);
+	assert_int_equal(retry_advance(&fs, THREAD, ANY_AGE).file, FILE_ID);
+	assert_int_equal(retry_advance(&fs, THREAD, ANY_AGE).file, 0);
+	assert_true(retry_is_walking(&fs, THREAD, ANY_AGE));
+	retry_end_walk(&fs, THREAD);
+	assert_false(retry_is_walking(&fs, THREAD, ANY_AGE));
+	assert_int_equal(retry_refused_file(&fs, THREAD, ANY_AGE, NULL), FILE_ID);
+	retry_end_call(&fs, THREAD);
+	assert_int_equal(retry_refused_file(&fs, THREAD, ANY_AGE, NULL), 0);
+	assert_false(retry_was_for_dir(&fs, THREAD));
 }
 
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(threads_whose_ids_collide_keep_their_records),
-		cmocka_unit_test(ordinary_calls_of_many_threads_push_out_no_refusal),
-		cmocka_unit_test(threads_of_another_user_push_out_no_refusal),
-		cmocka_unit_test(a_refused_file_outlasts_the_walk_but_not_the_call),
+		cmocka_unit_test(lookups_by_many_threads_evict_no_estale_record),
+		cmocka_unit_test(threads_of_another_user_evict_no_estale_record),
+		cmocka_unit_test(an_estale_record_outlasts_the_path_walk_but_not_the_call),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

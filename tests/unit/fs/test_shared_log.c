@@ -13,6 +13,9 @@
 #include <unistd.h>
 #include <cmocka.h>
 
+#define PAYLOAD (BLOCK - 16) /* a block without its header */
+#define DAMAGED (-1)
+
 #define BLOCKS 64u
 #define BLOCK ((size_t)SHARED_BLOCK_BYTES)
 /* The pool follows one block for `shared`. */
@@ -20,7 +23,7 @@
 
 static struct {
 	_Atomic uint32_t count;
-	_Atomic uint32_t first, committed; /* A child tells here what it has committed. */
+	_Atomic uint32_t first, committed; /* A child records here what it has committed. */
 } * shared;
 static int memory_fd;
 static struct shared_blocks pool;
@@ -84,13 +87,13 @@ static long adopt(uint32_t first, struct shared_log *log)
 	return size;
 }
 
-static long next_process_finds(uint32_t first)
+static long size_after_reopen(uint32_t first)
 {
 	pool_reopen();
 	return adopt(first, &(struct shared_log){0});
 }
 
-static void expect_content(const struct shared_log *log, size_t size)
+static void assert_content(const struct shared_log *log, size_t size)
 {
 	struct writer out = {0};
 
@@ -112,22 +115,22 @@ static unsigned blocks_with_pages(void)
 	return count;
 }
 
-static void only_committed_bytes_count(void **state)
+static void a_reopened_log_has_only_its_committed_bytes(void **state)
 {
 	(void)state;
-	/* These sizes lie on both sides of the room in one block. */
+	/* These sizes lie on both sides of the capacity of one block. */
 	for (size_t size = BLOCK - 18; size < BLOCK - 13; size++) {
 		struct shared_log log = committed_log(size);
 		grow(&log, 1);
 		grow(&log, 2 * BLOCK);
-		expect_content(&log, size + 1 + 2 * BLOCK);
-		assert_int_equal(next_process_finds(log.first), size);
+		assert_content(&log, size + 1 + 2 * BLOCK);
+		assert_int_equal(size_after_reopen(log.first), size);
 		shared_log_commit(&pool, &log);
-		assert_int_equal(next_process_finds(log.first), size + 1 + 2 * BLOCK);
+		assert_int_equal(size_after_reopen(log.first), size + 1 + 2 * BLOCK);
 	}
 	struct shared_log never = {0};
 	grow(&never, 10);
-	assert_int_equal(next_process_finds(never.first), -1);
+	assert_int_equal(size_after_reopen(never.first), DAMAGED);
 }
 
 static _Noreturn void append_until_killed(void)
@@ -145,7 +148,8 @@ static _Noreturn void append_until_killed(void)
 		pause();
 }
 
-static void a_kill_tears_no_log(void **state)
+/* The child commits 100 bytes at a time, and may die before it reports its last commit. */
+static void killing_the_writer_leaves_a_log_at_a_commit_boundary(void **state)
 {
 	(void)state;
 	for (uint32_t round = 0; round < 30; round++) {
@@ -159,12 +163,12 @@ static void a_kill_tears_no_log(void **state)
 			sched_yield();
 		assert_int_equal(kill(child, SIGKILL), 0);
 		assert_int_equal(waitpid(child, NULL, 0), child);
-		long size = next_process_finds(shared->first);
+		long size = size_after_reopen(shared->first);
 		assert_true(size == shared->committed || size == shared->committed + 100);
 	}
 }
 
-static void damage_is_noticed(void **state)
+static void a_flipped_bit_invalidates_only_its_own_log(void **state)
 {
 	/* These are the length, the checksum, the links, and bytes of each block. */
 	const size_t places[] = {0,  3,         4,         8,          11,
@@ -176,16 +180,16 @@ static void damage_is_noticed(void **state)
 	for (size_t i = 0; i < sizeof(places) / sizeof(*places); i++) {
 		for (int bit = 0; bit < 8; bit++) {
 			pool.memory[places[i]] ^= (char)(1 << bit);
-			assert_int_equal(next_process_finds(log.first), -1);
-			assert_int_equal(next_process_finds(other.first), 100);
+			assert_int_equal(size_after_reopen(log.first), DAMAGED);
+			assert_int_equal(size_after_reopen(other.first), 100);
 			pool.memory[places[i]] ^= (char)(1 << bit);
 		}
 	}
-	assert_int_equal(next_process_finds(log.first), 2 * BLOCK);
-	assert_int_equal(next_process_finds(0), -1);
-	assert_int_equal(next_process_finds(shared->count + 1), -1);
+	assert_int_equal(size_after_reopen(log.first), 2 * BLOCK);
+	assert_int_equal(size_after_reopen(0), DAMAGED);
+	assert_int_equal(size_after_reopen(shared->count + 1), DAMAGED);
 	shared->count = UINT32_MAX;
-	assert_int_equal(next_process_finds(BLOCKS + 1), -1);
+	assert_int_equal(size_after_reopen(BLOCKS + 1), DAMAGED);
 }
 
 static void a_sweep_frees_all_but_the_adopted_logs(void **state)
@@ -195,34 +199,34 @@ static void a_sweep_frees_all_but_the_adopted_logs(void **state)
 	(void)state;
 	/* The blocks of the three logs alternate. */
 	for (int i = 0; i < 12; i++) {
-		grow(&logs[i % 3], BLOCK - 16);
+		grow(&logs[i % 3], PAYLOAD);
 		shared_log_commit(&pool, &logs[i % 3]);
 	}
 	grow(&logs[1], BLOCK);
 	pool_reopen();
-	assert_int_equal(adopt(logs[1].first, &kept), 4 * (BLOCK - 16));
+	assert_int_equal(adopt(logs[1].first, &kept), 4 * PAYLOAD);
 	shared_blocks_sweep(&pool);
 	assert_int_equal(blocks_with_pages(), 4);
-	struct shared_log rest = committed_log((BLOCKS - 4) * (BLOCK - 16));
-	expect_content(&kept, 4 * (BLOCK - 16));
+	struct shared_log rest = committed_log((BLOCKS - 4) * PAYLOAD);
+	assert_content(&kept, 4 * PAYLOAD);
 	shared_log_free(&pool, &kept);
-	committed_log(4 * (BLOCK - 16));
-	expect_content(&rest, (BLOCKS - 4) * (BLOCK - 16));
+	committed_log(4 * PAYLOAD);
+	assert_content(&rest, (BLOCKS - 4) * PAYLOAD);
 	pool_reopen();
 	shared_blocks_sweep(&pool);
 	assert_int_equal(blocks_with_pages(), 0);
 }
 
-static void a_freed_log_gives_its_pages_back(void **state)
+static void pages_of_a_freed_log_are_reused_until_trimmed(void **state)
 {
 	(void)state;
 	for (int round = 0; round < 3; round++) {
-		struct shared_log log = committed_log(40 * (BLOCK - 16));
+		struct shared_log log = committed_log(40 * PAYLOAD);
 		assert_int_equal(blocks_with_pages(), 40);
 		shared_log_free(&pool, &log);
 		assert_int_equal(log.first | log.size, 0);
 		/* The next log uses the same pages, in the opposite order. */
-		log = committed_log((size_t)(1 + round * 19) * (BLOCK - 16));
+		log = committed_log((size_t)(1 + round * 19) * PAYLOAD);
 		assert_int_equal(blocks_with_pages(), 40);
 		shared_log_free(&pool, &log);
 		shared_blocks_trim(&pool);
@@ -230,21 +234,21 @@ static void a_freed_log_gives_its_pages_back(void **state)
 	}
 }
 
-static void a_log_without_room_commits_no_part(void **state)
+static void an_overflowed_log_keeps_its_last_commit(void **state)
 {
 	(void)state;
 	struct shared_log other = committed_log(10 * BLOCK), log = committed_log(100);
 	grow(&log, (BLOCKS - 10) * BLOCK);
 	assert_true(log.overflowed);
-	expect_content(&other, 10 * BLOCK);
-	/* Later bytes would lie behind a hole, even if there is room again. */
+	assert_content(&other, 10 * BLOCK);
+	/* Later bytes would lie behind a hole, even if there is space again. */
 	shared_log_free(&pool, &other);
 	grow(&log, 1);
 	assert_true(log.overflowed);
 	shared_log_commit(&pool, &log);
 	assert_int_equal(adopt(log.first, &(struct shared_log){0}), 100);
 	shared_log_free(&pool, &log);
-	committed_log(BLOCKS * (BLOCK - 16));
+	committed_log(BLOCKS * PAYLOAD);
 }
 
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
@@ -252,12 +256,12 @@ static void a_log_without_room_commits_no_part(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		TEST(only_committed_bytes_count),
-		TEST(a_kill_tears_no_log),
-		TEST(damage_is_noticed),
+		TEST(a_reopened_log_has_only_its_committed_bytes),
+		TEST(killing_the_writer_leaves_a_log_at_a_commit_boundary),
+		TEST(a_flipped_bit_invalidates_only_its_own_log),
 		TEST(a_sweep_frees_all_but_the_adopted_logs),
-		TEST(a_freed_log_gives_its_pages_back),
-		TEST(a_log_without_room_commits_no_part),
+		TEST(pages_of_a_freed_log_are_reused_until_trimmed),
+		TEST(an_overflowed_log_keeps_its_last_commit),
 	};
 
 	for (size_t i = 0; i < sizeof(pattern); i++)

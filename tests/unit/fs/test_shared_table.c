@@ -13,6 +13,8 @@
 #include <unistd.h>
 #include <cmocka.h>
 
+enum { KIND = 2, SLOT = 7 }; /* an arbitrary record */
+
 #define HALF_BYTES (1u << 20)
 #define RECORDS 500u
 
@@ -76,16 +78,16 @@ static void a_kill_loses_at_most_the_put_in_progress(void **state)
 	munmap(m, sizeof(*m));
 }
 
-static void each_flipped_bit_and_an_overflow_are_noticed(void **state)
+static void a_flipped_bit_or_an_overflow_makes_open_fail_with_ebadmsg(void **state)
 {
 	struct memory *m = memory_new();
 	struct shared_table t;
 
 	(void)state;
 	assert_int_equal(shared_table_open(&t, &m->head, m->halves, HALF_BYTES, HALF_BYTES), 0);
-	shared_table_put(&t, 2, 7, (struct span){"12345678", 8});
-	shared_table_put(&t, 2, 7, (struct span){0});
-	assert_int_equal(shared_table_get(&t, 2, 7).size, 0);
+	shared_table_put(&t, KIND, SLOT, (struct span){"12345678", 8});
+	shared_table_put(&t, KIND, SLOT, (struct span){0});
+	assert_int_equal(shared_table_get(&t, KIND, SLOT).size, 0);
 	for (size_t bit = 0; bit < 8 * t.end; bit++) {
 		m->halves[bit / 8] ^= (char)(1 << bit % 8);
 		assert_int_equal(check_memory(m), -EBADMSG);
@@ -107,7 +109,7 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(a_kill_loses_at_most_the_put_in_progress),
-		cmocka_unit_test(each_flipped_bit_and_an_overflow_are_noticed),
+		cmocka_unit_test(a_flipped_bit_or_an_overflow_makes_open_fail_with_ebadmsg),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -30,6 +30,8 @@ static bool burst_outlasts(struct request *slow)
 	return thread_bursts_read(&rq) == began_ns;
 }
 
+/* A burst is a rapid series of reads by one thread. A slow request does not end it, unless the
+ * request is `impatient`: one that waits for a lock or for @watch. */
 static void a_wait_for_a_change_or_a_lock_ends_a_burst(void **state)
 {
 	(void)state;
@@ -37,13 +39,16 @@ static void a_wait_for_a_change_or_a_lock_ends_a_burst(void **state)
 	assert_false(burst_outlasts(&(struct request){.pid = 1, .no_signal_grace = true}));
 }
 
-static void thread_0_has_a_burst_that_the_kernels_requests_do_not_prolong(void **state)
+/* Pid 0 stands both for callers in another PID namespace and for the kernel itself. Here, the
+ * request with a stage is a caller's. */
+static void kernel_requests_do_not_prolong_the_read_burst_of_pid_0(void **state)
 {
 	(void)state;
 	assert_true(burst_outlasts(&(struct request){.pid = 0, .stage = 1}));
 	assert_false(burst_outlasts(&(struct request){.pid = 0}));
 }
 
+/* Each thread must make BURST_READS reads of its own before it is in a burst. */
 static void a_new_thread_inherits_no_burst_from_a_full_table(void **state)
 {
 	(void)state;
@@ -58,7 +63,7 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(a_wait_for_a_change_or_a_lock_ends_a_burst),
-		cmocka_unit_test(thread_0_has_a_burst_that_the_kernels_requests_do_not_prolong),
+		cmocka_unit_test(kernel_requests_do_not_prolong_the_read_burst_of_pid_0),
 		cmocka_unit_test(a_new_thread_inherits_no_burst_from_a_full_table),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -10,6 +10,8 @@
 #include <string.h>
 #include <cmocka.h>
 
+enum { KEY_ONLY, SUBTREE };
+
 static struct key_watcher *watch(struct watch_index *t, const char *key, bool below)
 {
 	struct key_watcher *w = calloc(1, sizeof(*w));
@@ -20,77 +22,77 @@ static struct key_watcher *watch(struct watch_index *t, const char *key, bool be
 	return w;
 }
 
-struct told {
+struct matches {
 	const struct key_watcher *of;
 	int times;
 	int all;
 };
 
-static void tell(void *ctx, struct key_watcher *w)
+static void count_match(void *ctx, struct key_watcher *w)
 {
-	struct told *told = ctx;
-	told->times += w == told->of;
-	told->all++;
+	struct matches *matches = ctx;
+	matches->times += w == matches->of;
+	matches->all++;
 }
 
-static int times(struct watch_index *t, const char *key, const struct key_watcher *w)
+static int matches_of_watcher(struct watch_index *t, const char *key, const struct key_watcher *w)
 {
-	struct told told = {.of = w};
-	watch_index_match(t, (struct span){key, strlen(key)}, tell, &told);
-	return told.times;
+	struct matches matches = {.of = w};
+	watch_index_match(t, (struct span){key, strlen(key)}, count_match, &matches);
+	return matches.times;
 }
 
-static int everyone(struct watch_index *t, const char *key)
+static int count_matching_watchers(struct watch_index *t, const char *key)
 {
-	struct told told = {0};
-	watch_index_match(t, (struct span){key, strlen(key)}, tell, &told);
-	return told.all;
+	struct matches matches = {0};
+	watch_index_match(t, (struct span){key, strlen(key)}, count_match, &matches);
+	return matches.all;
 }
 
-static void a_change_matters_to_its_key_and_to_all_directories_above_it(void **state)
+static void a_change_matches_watchers_of_its_key_and_its_ancestors(void **state)
 {
 	(void)state;
 	struct watch_index *t = calloc(1, sizeof(*t));
-	struct key_watcher *all = watch(t, "", true);
-	struct key_watcher *dir = watch(t, "a", true);
-	struct key_watcher *inner = watch(t, "a/b", true);
-	struct key_watcher *file = watch(t, "a/b/c", false);
-	struct key_watcher *twin = watch(t, "a/b/c", false);
+	struct key_watcher *all = watch(t, "", SUBTREE);
+	struct key_watcher *dir = watch(t, "a", SUBTREE);
+	struct key_watcher *inner = watch(t, "a/b", SUBTREE);
+	struct key_watcher *file = watch(t, "a/b/c", KEY_ONLY);
+	struct key_watcher *twin = watch(t, "a/b/c", KEY_ONLY);
 
-	assert_int_equal(everyone(t, "a/b/c"), 5);
-	assert_int_equal(times(t, "a/b/c", file), 1);
-	assert_int_equal(times(t, "a/b/c", twin), 1);
-	assert_int_equal(times(t, "a/b/c/d", file), 0);
-	assert_int_equal(times(t, "a/b/c/d", inner), 1);
+	assert_int_equal(count_matching_watchers(t, "a/b/c"), 5);
+	assert_int_equal(matches_of_watcher(t, "a/b/c", file), 1);
+	assert_int_equal(matches_of_watcher(t, "a/b/c", twin), 1);
+	assert_int_equal(matches_of_watcher(t, "a/b/c/d", file), 0);
+	assert_int_equal(matches_of_watcher(t, "a/b/c/d", inner), 1);
 	/* A directory's watcher matches keys below the directory, but not the directory itself. */
-	assert_int_equal(times(t, "a/b", inner), 0);
-	assert_int_equal(times(t, "a/b", dir), 1);
-	assert_int_equal(everyone(t, "a"), 1);
-	assert_int_equal(everyone(t, "ab/c"), 1);
-	assert_int_equal(times(t, "ab/c", all), 1);
+	assert_int_equal(matches_of_watcher(t, "a/b", inner), 0);
+	assert_int_equal(matches_of_watcher(t, "a/b", dir), 1);
+	assert_int_equal(count_matching_watchers(t, "a"), 1);
+	assert_int_equal(count_matching_watchers(t, "ab/c"), 1);
+	assert_int_equal(matches_of_watcher(t, "ab/c", all), 1);
 	watch_index_remove(twin);
 	watch_index_remove(all);
-	assert_int_equal(everyone(t, "a/b/c"), 3);
+	assert_int_equal(count_matching_watchers(t, "a/b/c"), 3);
 	watch_index_remove(file);
 	watch_index_remove(inner);
 	watch_index_remove(dir);
-	assert_int_equal(everyone(t, "a/b/c"), 0);
+	assert_int_equal(count_matching_watchers(t, "a/b/c"), 0);
 	for (struct key_watcher *w[] = {all, dir, inner, file, twin}, **at = w; at < w + 5; at++)
 		free(*at);
 	free(t);
 }
 
-static void a_directory_and_a_key_of_one_name_are_watched_apart(void **state)
+static void key_and_subtree_watchers_of_one_name_match_separately(void **state)
 {
 	(void)state;
 	struct watch_index *t = calloc(1, sizeof(*t));
-	struct key_watcher *below = watch(t, "a", true);
-	struct key_watcher *alone = watch(t, "a", false);
+	struct key_watcher *below = watch(t, "a", SUBTREE);
+	struct key_watcher *alone = watch(t, "a", KEY_ONLY);
 
-	assert_int_equal(times(t, "a", alone), 1);
-	assert_int_equal(times(t, "a", below), 0);
-	assert_int_equal(times(t, "a/x", alone), 0);
-	assert_int_equal(times(t, "a/x", below), 1);
+	assert_int_equal(matches_of_watcher(t, "a", alone), 1);
+	assert_int_equal(matches_of_watcher(t, "a", below), 0);
+	assert_int_equal(matches_of_watcher(t, "a/x", alone), 0);
+	assert_int_equal(matches_of_watcher(t, "a/x", below), 1);
 	free(below);
 	free(alone);
 	free(t);
@@ -101,11 +103,11 @@ static void a_read_gets_whole_lines_as_many_as_fit(void **state)
 	(void)state;
 	const char *lines = "1\tput\ta\n2\tput\tb\n3\tput\tc\n";
 
-	assert_int_equal(stream_read_size(lines, 24, 100), 24);
-	assert_int_equal(stream_read_size(lines, 24, 24), 24);
-	assert_int_equal(stream_read_size(lines, 24, 23), 16);
-	assert_int_equal(stream_read_size(lines, 24, 16), 16);
-	assert_int_equal(stream_read_size(lines, 24, 9), 8);
+	assert_int_equal(stream_read_size(lines, 24, /* requested */ 100), 24);
+	assert_int_equal(stream_read_size(lines, 24, /* requested */ 24), 24);
+	assert_int_equal(stream_read_size(lines, 24, /* requested */ 23), 16);
+	assert_int_equal(stream_read_size(lines, 24, /* requested */ 16), 16);
+	assert_int_equal(stream_read_size(lines, 24, /* requested */ 9), 8);
 }
 
 static void a_line_that_is_longer_than_the_read_comes_in_pieces(void **state)
@@ -113,33 +115,33 @@ static void a_line_that_is_longer_than_the_read_comes_in_pieces(void **state)
 	(void)state;
 	const char *lines = "1\tput\ta\n2\tput\tb\n";
 
-	assert_int_equal(stream_read_size(lines, 16, 1), 1);
-	assert_int_equal(stream_read_size(lines + 1, 15, 3), 3);
-	assert_int_equal(stream_read_size(lines + 4, 12, 8), 4);
-	assert_int_equal(stream_read_size(lines + 7, 9, 1), 1);
+	assert_int_equal(stream_read_size(lines, 16, /* requested */ 1), 1);
+	assert_int_equal(stream_read_size(lines + 1, 15, /* requested */ 3), 3);
+	assert_int_equal(stream_read_size(lines + 4, 12, /* requested */ 8), 4);
+	assert_int_equal(stream_read_size(lines + 7, 9, /* requested */ 1), 1);
 }
 
-static void a_read_of_many_pages_is_never_filled_to_its_end(void **state)
+static void a_read_of_a_page_or_more_is_left_one_byte_short(void **state)
 {
 	(void)state;
 	char lines[8192];
 
 	memset(lines, 'x', sizeof(lines));
 	lines[sizeof(lines) - 1] = '\n';
-	assert_int_equal(stream_read_size(lines, 8192, 8192), 8191);
-	assert_int_equal(stream_read_size(lines, 8192, 4096), 4095);
-	assert_int_equal(stream_read_size(lines + 4096, 4096, 8192), 4096);
-	assert_int_equal(stream_read_size(lines, 8192, 4095), 4095);
+	assert_int_equal(stream_read_size(lines, 8192, /* requested */ 8192), 8191);
+	assert_int_equal(stream_read_size(lines, 8192, /* requested */ 4096), 4095);
+	assert_int_equal(stream_read_size(lines + 4096, 4096, /* requested */ 8192), 4096);
+	assert_int_equal(stream_read_size(lines, 8192, /* requested */ 4095), 4095);
 }
 
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(a_change_matters_to_its_key_and_to_all_directories_above_it),
-		cmocka_unit_test(a_directory_and_a_key_of_one_name_are_watched_apart),
+		cmocka_unit_test(a_change_matches_watchers_of_its_key_and_its_ancestors),
+		cmocka_unit_test(key_and_subtree_watchers_of_one_name_match_separately),
 		cmocka_unit_test(a_read_gets_whole_lines_as_many_as_fit),
 		cmocka_unit_test(a_line_that_is_longer_than_the_read_comes_in_pieces),
-		cmocka_unit_test(a_read_of_many_pages_is_never_filled_to_its_end),
+		cmocka_unit_test(a_read_of_a_page_or_more_is_left_one_byte_short),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

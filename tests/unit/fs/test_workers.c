@@ -48,7 +48,7 @@ static void on_readlink(fuse_req_t req, fuse_ino_t ino)
 	fuse_reply_readlink(req, "target");
 }
 
-static void ask(struct rig *r, uint32_t opcode, uint64_t ino)
+static void send_request(struct rig *r, uint32_t opcode, uint64_t ino)
 {
 	struct {
 		struct fuse_in_header head;
@@ -58,7 +58,7 @@ static void ask(struct rig *r, uint32_t opcode, uint64_t ino)
 	assert_int_equal(write(r->kernel, &m, sizeof(m)), sizeof(m));
 }
 
-static void expect_answer(struct rig *r, uint64_t ino)
+static void assert_answer(struct rig *r, uint64_t ino)
 {
 	struct fuse_out_header head;
 	assert_int_equal(
@@ -113,12 +113,12 @@ static struct rig *rig_start(void)
 	fuse_opt_free_args(&args);
 	assert_int_equal(fuse_session_mount(r->session, path("/dev/fd/%d", pair[1])), 0);
 	assert_int_equal(pthread_create(&r->thread, NULL, serve, r), 0);
-	ask(r, FUSE_INIT, QUICK);
-	expect_answer(r, QUICK);
+	send_request(r, FUSE_INIT, QUICK);
+	assert_answer(r, QUICK);
 	return r;
 }
 
-static void expect_end(struct rig *r, int result)
+static void assert_serve_returns(struct rig *r, int result)
 {
 	struct timespec until = deadline();
 	assert_int_equal(pthread_timedjoin_np(r->thread, NULL, &until), 0);
@@ -130,35 +130,35 @@ static void expect_end(struct rig *r, int result)
 	free(r);
 }
 
-static void get_stuck(struct rig *r, int count)
+static void block_workers(struct rig *r, int count)
 {
 	struct timespec until = deadline();
 	for (int i = 0; i < count; i++)
-		ask(r, FUSE_READLINK, STUCK);
+		send_request(r, FUSE_READLINK, STUCK);
 	for (int i = 0; i < count; i++)
 		assert_int_equal(sem_timedwait(&r->entered, &until), 0);
 }
 
-static void release(struct rig *r, int count)
+static void unblock_workers(struct rig *r, int count)
 {
 	for (int i = 0; i < count; i++) {
 		sem_post(&r->released);
-		expect_answer(r, STUCK);
+		assert_answer(r, STUCK);
 	}
 }
 
-static void one_free_worker_is_enough(void **state)
+static void requests_are_served_while_any_worker_is_free(void **state)
 {
 	(void)state;
 	struct rig *r = rig_start();
 	for (int round = 0; round < 3 * WORKERS; round++) {
-		get_stuck(r, round % WORKERS);
-		ask(r, FUSE_READLINK, QUICK);
-		expect_answer(r, QUICK);
-		release(r, round % WORKERS);
+		block_workers(r, round % WORKERS);
+		send_request(r, FUSE_READLINK, QUICK);
+		assert_answer(r, QUICK);
+		unblock_workers(r, round % WORKERS);
 	}
 	eventfd_write(r->end_fd, 1);
-	expect_end(r, 0);
+	assert_serve_returns(r, 0);
 }
 
 static void no_request_or_worker_is_lost_between_bursts(void **state)
@@ -167,46 +167,46 @@ static void no_request_or_worker_is_lost_between_bursts(void **state)
 	struct rig *r = rig_start();
 	for (int round = 0; round < 1000; round++) {
 		for (int i = 0; i < round % 40; i++)
-			ask(r, FUSE_READLINK, QUICK);
+			send_request(r, FUSE_READLINK, QUICK);
 		for (int i = 0; i < round % 40; i++)
-			expect_answer(r, QUICK);
+			assert_answer(r, QUICK);
 	}
-	get_stuck(r, WORKERS);
-	release(r, WORKERS);
+	block_workers(r, WORKERS);
+	unblock_workers(r, WORKERS);
 	eventfd_write(r->end_fd, 1);
-	expect_end(r, 0);
+	assert_serve_returns(r, 0);
 }
 
-static void requests_that_were_taken_are_answered_at_the_end(void **state)
+static void shutdown_answers_requests_in_progress(void **state)
 {
 	(void)state;
 	struct rig *r = rig_start();
-	get_stuck(r, 3);
+	block_workers(r, 3);
 	eventfd_write(r->end_fd, 1);
-	release(r, 3);
-	expect_end(r, 0);
+	unblock_workers(r, 3);
+	assert_serve_returns(r, 0);
 }
 
-static void an_unmount_is_an_end_and_another_error_is_returned(void **state)
+static void workers_serve_returns_0_on_unmount_and_eio_on_a_read_error(void **state)
 {
 	(void)state;
 	struct rig *r = rig_start();
 	/* libfuse does this when a read of /dev/fuse fails with ENODEV. */
 	fuse_session_exit(r->session);
 	shutdown(r->kernel, SHUT_WR);
-	expect_end(r, 0);
+	assert_serve_returns(r, 0);
 	r = rig_start();
 	shutdown(r->kernel, SHUT_WR);
-	expect_end(r, -EIO);
+	assert_serve_returns(r, -EIO);
 }
 
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(one_free_worker_is_enough),
+		cmocka_unit_test(requests_are_served_while_any_worker_is_free),
 		cmocka_unit_test(no_request_or_worker_is_lost_between_bursts),
-		cmocka_unit_test(requests_that_were_taken_are_answered_at_the_end),
-		cmocka_unit_test(an_unmount_is_an_end_and_another_error_is_returned),
+		cmocka_unit_test(shutdown_answers_requests_in_progress),
+		cmocka_unit_test(workers_serve_returns_0_on_unmount_and_eio_on_a_read_error),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

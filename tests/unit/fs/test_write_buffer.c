@@ -152,7 +152,7 @@ static void any_sequence_of_changes_reduces_to_one_command(void **state)
 	}
 }
 
-static void a_later_layer_merges_into_an_earlier_one(void **state)
+static void merging_two_write_buffers_equals_applying_them_in_order(void **state)
 {
 	(void)state;
 	srand(8);
@@ -185,28 +185,28 @@ static void appends_stay_appends_until_an_offset_is_needed(void **state)
 	struct write_buffer d;
 
 	write_buffer_init(&d);
-	write_buffer_truncate(&d, 10, 0);
+	write_buffer_truncate(&d, /* base size */ 10, 0);
 	write_buffer_append(&d, "ab", 2);
 	write_buffer_append(&d, "cd", 2);
 	assert_int_equal(d.count, 0);
 	assert_int_equal(d.tail.size, 4);
-	write_buffer_write(&d, 10, 1, "X", 1);
+	write_buffer_write(&d, /* base size */ 10, 1, "X", 1);
 	assert_int_equal(d.tail.size, 0);
 	assert_int_equal(d.count, 1);
 	assert_memory_equal(d.ranges[0].data, "aXcd", 4);
 	write_buffer_done(&d);
 }
 
-static void cutting_an_empty_file_changes_nothing(void **state)
+static void truncation_to_zero_is_pending_only_for_a_nonempty_file(void **state)
 {
 	(void)state;
 	struct write_buffer d;
 
 	write_buffer_init(&d);
-	assert_false(write_buffer_pending(&d, 0));
-	write_buffer_truncate(&d, 0, 0);
-	assert_false(write_buffer_pending(&d, 0));
-	assert_true(write_buffer_pending(&d, 5));
+	assert_false(write_buffer_pending(&d, /* base size */ 0));
+	write_buffer_truncate(&d, /* base size */ 0, 0);
+	assert_false(write_buffer_pending(&d, /* base size */ 0));
+	assert_true(write_buffer_pending(&d, /* base size */ 5));
 	write_buffer_done(&d);
 }
 
@@ -229,19 +229,20 @@ static void more_ranges_than_a_command_holds_are_refused(void **state)
 	write_buffer_done(&d);
 }
 
-static void memory_follows_what_is_charged(void **state)
+/* assert_well_formed() checks that the buffer allocates at most about twice its reported cost. */
+static void a_write_buffer_frees_memory_when_truncated(void **state)
 {
 	(void)state;
 	static const char large[1 << 20];
 	struct write_buffer d;
 	write_buffer_init(&d);
-	assert_int_equal(write_buffer_write(&d, 0, 0, large, sizeof(large)), 0);
-	assert_int_equal(write_buffer_truncate(&d, 0, 1), 0);
+	assert_int_equal(write_buffer_write(&d, /* base size */ 0, 0, large, sizeof(large)), 0);
+	assert_int_equal(write_buffer_truncate(&d, /* base size */ 0, 1), 0);
 	assert_well_formed(&d);
 	for (uint64_t i = 1; i < 10000; i++)
-		assert_int_equal(write_buffer_write(&d, 0, 2 * i, "x", 1), 0);
+		assert_int_equal(write_buffer_write(&d, /* base size */ 0, 2 * i, "x", 1), 0);
 	assert_well_formed(&d);
-	assert_int_equal(write_buffer_truncate(&d, 0, 1), 0);
+	assert_int_equal(write_buffer_truncate(&d, /* base size */ 0, 1), 0);
 	assert_well_formed(&d);
 	assert_int_equal(write_buffer_cost(&d), 1);
 	write_buffer_done(&d);
@@ -251,11 +252,11 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(any_sequence_of_changes_reduces_to_one_command),
-		cmocka_unit_test(a_later_layer_merges_into_an_earlier_one),
+		cmocka_unit_test(merging_two_write_buffers_equals_applying_them_in_order),
 		cmocka_unit_test(appends_stay_appends_until_an_offset_is_needed),
-		cmocka_unit_test(cutting_an_empty_file_changes_nothing),
+		cmocka_unit_test(truncation_to_zero_is_pending_only_for_a_nonempty_file),
 		cmocka_unit_test(more_ranges_than_a_command_holds_are_refused),
-		cmocka_unit_test(memory_follows_what_is_charged),
+		cmocka_unit_test(a_write_buffer_frees_memory_when_truncated),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

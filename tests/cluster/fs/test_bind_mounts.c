@@ -18,6 +18,9 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+enum { NEVER_LAGS, MAY_LAG };
+enum { DURING_CHMOD, DURING_SAVE };
+
 #define OPENERS 4
 #define OPENS 200
 
@@ -26,7 +29,7 @@ static struct cluster *c;
 static const char *here, *there, *bound;
 static int follower;
 
-static void start(const char *options)
+static void start_cluster_with_file(const char *options)
 {
 	c = cluster_up(3, options);
 	int leader = cluster_leader(c);
@@ -52,7 +55,7 @@ static const char *version(int i)
 	return path("%0*d", i % 2 ? 3 : 5000 + i, i);
 }
 
-static void expect(const char *name, const char *text)
+static void assert_content(const char *name, const char *text)
 {
 	char got[8192] = "";
 	struct stat st;
@@ -67,11 +70,11 @@ static void expect(const char *name, const char *text)
 	assert_string_equal(got, text);
 }
 
-static void each_open_is_up_to_date(const char *options, bool lags)
+static void assert_each_open_reads_latest_save(const char *options, bool lags)
 {
 	struct stat st;
 
-	start(options);
+	start_cluster_with_file(options);
 	assert_int_equal(mount(here, bound, NULL, MS_BIND, NULL), 0);
 	for (int i = 0; i < 40; i++) {
 		/* The LOOKUP of an earlier call must not count for the open, once the follower has
@@ -82,49 +85,49 @@ static void each_open_is_up_to_date(const char *options, bool lags)
 			assert_int_equal(stat(here, &st), 0);
 		assert_int_equal(file_write(there, version(i)), 0);
 		if (lags || looks_up) {
-			expect(there, version(i));
+			assert_content(there, version(i));
 			cluster_settle(c);
 		}
 		if (i % 5 == 4)
 			assert_int_equal(stat(bound, &st), 0);
-		expect(bound, version(i));
+		assert_content(bound, version(i));
 	}
 }
 
 static void a_bound_file_is_up_to_date_at_each_open(void **state)
 {
 	(void)state;
-	each_open_is_up_to_date(NULL, false);
+	assert_each_open_reads_latest_save(NULL, NEVER_LAGS);
 	assert_int_equal(file_write(there, "a"), 0);
 	assert_int_equal(file_append(bound, "b"), 0);
-	expect(there, "ab");
+	assert_content(there, "ab");
 	assert_int_equal(file_write(here, "local"), 0);
-	expect(bound, "local");
+	assert_content(bound, "local");
 }
 
-static void also_under_a_read_lease(void **state)
+static void bind_mounted_file_is_current_on_a_leased_mount(void **state)
 {
 	(void)state;
-	each_open_is_up_to_date("consistency=leased", false);
+	assert_each_open_reads_latest_save("consistency=leased", NEVER_LAGS);
 }
 
-static void also_on_a_serial_mount_that_has_the_revision(void **state)
+static void bind_mounted_file_is_current_once_a_serial_mount_catches_up(void **state)
 {
 	(void)state;
-	each_open_is_up_to_date("consistency=serial", true);
+	assert_each_open_reads_latest_save("consistency=serial", MAY_LAG);
 }
 
-static void so_is_a_file_that_is_opened_through_proc(void **state)
+static void file_reopened_through_proc_is_current(void **state)
 {
 	(void)state;
-	start(NULL);
+	start_cluster_with_file(NULL);
 	int fd = open(here, O_PATH | O_CLOEXEC);
 	for (int i = 0; i < 20; i++) {
 		assert_int_equal(file_write(there, version(i)), 0);
 		/* The LOOKUP for O_PATH counts until the follower has received a save. */
 		if (i == 0)
 			cluster_settle(c);
-		expect(path("/proc/self/fd/%d", fd), version(i));
+		assert_content(path("/proc/self/fd/%d", fd), version(i));
 	}
 	close(fd);
 }
@@ -134,18 +137,18 @@ static void an_open_descriptor_keeps_its_version_until_it_is_closed(void **state
 	char got[8] = "";
 
 	(void)state;
-	start(NULL);
+	start_cluster_with_file(NULL);
 	assert_int_equal(mount(here, bound, NULL, MS_BIND, NULL), 0);
 	int fd = open(bound, O_RDONLY | O_CLOEXEC);
 	assert_int_equal(file_append(there, "+"), 0);
-	expect(bound, "first+");
+	assert_content(bound, "first+");
 	assert_int_equal(file_write(there, "second"), 0);
 	assert_int_equal(try_open(bound, O_RDONLY), 0);
 	assert_int_equal(read(fd, got, sizeof(got) - 1), 6);
 	assert_string_equal(got, "first+");
 	close(fd);
 	cluster_settle(c);
-	expect(bound, "second");
+	assert_content(bound, "second");
 }
 
 static int read_two_pages(int fd)
@@ -175,7 +178,7 @@ static void start_with_long_file(void)
 
 /* The kernel learns the shorter size from the reply to the READ, unless an invalidation overtakes
  * that reply. The file "later" shows when the daemon has handled the next change. */
-static void expect_no_zeros(int fd, bool saves)
+static void assert_no_zeros(int fd, bool saves)
 {
 	int later = must_open(on_victim("later"), O_RDONLY);
 
@@ -204,11 +207,12 @@ static void a_save_during_the_first_read_of_a_shorter_version_adds_no_zeros(void
 	assert_int_equal(file_write(on_other("f"), "short"), 0);
 	int fd = must_open(path("/proc/self/fd/%d", held), O_RDONLY);
 	close(held);
-	expect_no_zeros(fd, true);
+	assert_no_zeros(fd, DURING_SAVE);
 }
 
-/* The daemon takes this open for one without a LOOKUP, and so switches its inode. */
-static void nor_does_a_chmod_after_a_delayed_open_by_path(void **state)
+/* Another node shortens the file between the LOOKUP and the OPEN. The daemon takes this open for
+ * one without a LOOKUP, and so switches its inode. */
+static void chmod_during_first_read_of_a_shrunken_file_adds_no_zeros(void **state)
 {
 	(void)state;
 	start_with_long_file();
@@ -222,7 +226,7 @@ static void nor_does_a_chmod_after_a_delayed_open_by_path(void **state)
 	void *mapping = mmap(NULL, 1, PROT_READ, MAP_SHARED, fd, 0);
 	assert_ptr_not_equal(mapping, MAP_FAILED);
 	munmap(mapping, 1);
-	expect_no_zeros(fd, false);
+	assert_no_zeros(fd, DURING_CHMOD);
 }
 
 static long barriers(void)
@@ -264,10 +268,10 @@ static long barriers_of_opens(const char *name)
 }
 
 /* A thread that is not scheduled for long between LOOKUP and OPEN passes a second barrier. */
-static void an_open_passes_one_barrier_by_either_path(void **state)
+static void open_costs_one_read_barrier_with_or_without_a_bind_mount(void **state)
 {
 	(void)state;
-	start(NULL);
+	start_cluster_with_file(NULL);
 	assert_int_equal(mount(here, bound, NULL, MS_BIND, NULL), 0);
 	assert_int_equal(barriers_of_opens(bound), OPENERS * OPENS);
 	assert_in_range(barriers_of_opens(here), OPENERS * OPENS, OPENERS * OPENS + OPENERS);
@@ -288,7 +292,7 @@ static void with_inotify_a_new_file_can_be_bound_and_raises_its_event(void **sta
 	char events[4096] __attribute__((aligned(__alignof__(struct inotify_event))));
 
 	(void)state;
-	start("inotify");
+	start_cluster_with_file("inotify");
 	struct pollfd watch = {.fd = inotify_init1(IN_CLOEXEC), .events = POLLIN};
 	assert_true(inotify_add_watch(watch.fd, c->nodes[follower].mount, IN_CREATE) > 0);
 	for (int i = 0; i < files; i++) {
@@ -308,21 +312,21 @@ static void with_inotify_a_new_file_can_be_bound_and_raises_its_event(void **sta
 	close(watch.fd);
 }
 
-#define STORY(name) cmocka_unit_test_teardown(name, teardown)
+#define TEST(name) cmocka_unit_test_teardown(name, teardown)
 #define HELD(name) cmocka_unit_test_teardown(name, victim_teardown)
 
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		STORY(a_bound_file_is_up_to_date_at_each_open),
-		STORY(also_under_a_read_lease),
+		TEST(a_bound_file_is_up_to_date_at_each_open),
+		TEST(bind_mounted_file_is_current_on_a_leased_mount),
 		HELD(a_save_during_the_first_read_of_a_shorter_version_adds_no_zeros),
-		HELD(nor_does_a_chmod_after_a_delayed_open_by_path),
-		STORY(also_on_a_serial_mount_that_has_the_revision),
-		STORY(an_open_descriptor_keeps_its_version_until_it_is_closed),
-		STORY(an_open_passes_one_barrier_by_either_path),
-		STORY(with_inotify_a_new_file_can_be_bound_and_raises_its_event),
-		STORY(so_is_a_file_that_is_opened_through_proc),
+		HELD(chmod_during_first_read_of_a_shrunken_file_adds_no_zeros),
+		TEST(bind_mounted_file_is_current_once_a_serial_mount_catches_up),
+		TEST(an_open_descriptor_keeps_its_version_until_it_is_closed),
+		TEST(open_costs_one_read_barrier_with_or_without_a_bind_mount),
+		TEST(with_inotify_a_new_file_can_be_bound_and_raises_its_event),
+		TEST(file_reopened_through_proc_is_current),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -56,7 +56,7 @@ static int watch(const char *name)
 	return error;
 }
 
-static int go(enum way way, const char *name)
+static int try_access(enum way way, const char *name)
 {
 	char text[64];
 	struct stat st;
@@ -81,8 +81,8 @@ static int go(enum way way, const char *name)
 }
 
 /* Accesses a path as `uid` on each node. The result must be `error`. */
-static void expect(struct cluster *c, int line, int error, uid_t uid, enum way way,
-		   const char *format, ...)
+static void assert_access(struct cluster *c, int line, int error, uid_t uid, enum way way,
+			  const char *format, ...)
 {
 	char name[64];
 	va_list args;
@@ -94,7 +94,7 @@ static void expect(struct cluster *c, int line, int error, uid_t uid, enum way w
 	for (int i = 0; i < c->count; i++) {
 		assert_int_equal(chdir(c->nodes[i].mount), 0);
 		become(uid);
-		int got = go(way, name);
+		int got = try_access(way, name);
 		become(0);
 		assert_int_equal(chdir("/"), 0);
 		if (got != error)
@@ -103,11 +103,11 @@ static void expect(struct cluster *c, int line, int error, uid_t uid, enum way w
 	}
 }
 
-#define MAY(...) expect(c, __LINE__, 0, __VA_ARGS__)
-#define MAY_NOT(...) expect(c, __LINE__, EACCES, __VA_ARGS__)
+#define MAY(...) assert_access(c, __LINE__, 0, __VA_ARGS__)
+#define MAY_NOT(...) assert_access(c, __LINE__, EACCES, __VA_ARGS__)
 
 /* Runs a script as root on the first node. Returns the revision after the script. */
-static int run(struct cluster *c, const char *script)
+static int run_as_root(struct cluster *c, const char *script)
 {
 	struct run_result r;
 
@@ -118,14 +118,14 @@ static int run(struct cluster *c, const char *script)
 	return (int)node_number(c, 0, "revision");
 }
 
-static void a_closed_file(struct cluster *c)
+static void assert_history_follows_file_mode(struct cluster *c)
 {
 	static const char *const names[] = {"k@%d", "@%d/k", "k@/%d", "k@-1"};
-	int then = run(c, "echo KEY >k; echo KEY2 >>k");
+	int then = run_as_root(c, "echo KEY >k; echo KEY2 >>k");
 
 	for (size_t i = 0; i < 4; i++)
 		MAY(BOB, READ, names[i], then);
-	run(c, "chmod 600 k");
+	run_as_root(c, "chmod 600 k");
 	for (size_t i = 0; i < 4; i++) {
 		MAY_NOT(BOB, READ, names[i], then);
 		MAY_NOT(BOB, VALUE, names[i], then);
@@ -133,100 +133,100 @@ static void a_closed_file(struct cluster *c)
 		MAY(0, READ, names[i], then);
 	}
 	MAY_NOT(BOB, LIST, "k@");
-	run(c, "setfacl -m u:1002:r k");
+	run_as_root(c, "setfacl -m u:1002:r k");
 	MAY(BOB, READ, "k@%d", then);
 	MAY(BOB, WATCH, "k@watch");
 	MAY_NOT(ALICE, WATCH, "k@watch");
-	run(c, "setfacl -b k; chgrp 2000 k; chmod 640 k");
+	run_as_root(c, "setfacl -b k; chgrp 2000 k; chmod 640 k");
 	MAY(BOB, READ, "k@%d", then);
 	MAY_NOT(ALICE, READ, "k@%d", then);
-	run(c, "rm k");
+	run_as_root(c, "rm k");
 	for (size_t i = 0; i < 4; i++)
 		MAY_NOT(BOB, READ, names[i], then);
 	/* A new file of the same name does not open the old file to users whom its last permissions
 	 * shut out. */
-	run(c, "echo PUBLIC >k");
+	run_as_root(c, "echo PUBLIC >k");
 	MAY(BOB, READ, "k@%d", then);
 	MAY_NOT(ALICE, READ, "k@%d", then);
 }
 
-static void a_closed_directory(struct cluster *c)
+static void assert_history_follows_directory_mode(struct cluster *c)
 {
-	int then = run(c, "mkdir -p closed/in; echo s >closed/s; echo s >closed/in/s");
+	int then = run_as_root(c, "mkdir -p closed/in; echo s >closed/s; echo s >closed/in/s");
 
 	MAY(BOB, READ, "@%d/closed/s", then);
 	MAY(BOB, READ, "closed/@%d/in/s", then);
 	MAY(BOB, LIST, "@%d/closed", then);
-	int closed = run(c, "chmod 700 closed");
+	int closed = run_as_root(c, "chmod 700 closed");
 	MAY_NOT(BOB, READ, "@%d/closed/s", then);
 	MAY_NOT(BOB, READ, "closed/@%d/in/s", then);
 	MAY_NOT(BOB, LIST, "@%d/closed", then);
 	MAY_NOT(BOB, LOOK, "@%d/closed/s", then);
 	MAY_NOT(BOB, LOOK, "@%d/closed/nothing", then);
 	/* The directory is open again, but the revisions from its closed period stay closed. */
-	run(c, "chmod 755 closed");
+	run_as_root(c, "chmod 755 closed");
 	MAY(BOB, READ, "@%d/closed/s", then);
 	MAY_NOT(BOB, READ, "closed/s@%d", closed);
-	run(c, "chmod 700 closed; rm -r closed");
+	run_as_root(c, "chmod 700 closed; rm -r closed");
 	MAY_NOT(BOB, LOOK, "@%d/closed/s", then);
 	MAY_NOT(BOB, LIST, "@%d/closed", then);
 }
 
-static void deleted_files(struct cluster *c)
+static void assert_only_owner_reads_deleted_files(struct cluster *c)
 {
-	int then = run(
+	int then = run_as_root(
 		c, "mkdir -m 777 d; echo a >d/f; ln -s /a/secret d/l; chown -h 1001:1001 d/f d/l");
 
 	MAY(BOB, READ, "@%d/d/f", then);
 	MAY(BOB, FOLLOW, "@%d/d/l", then);
-	run(c, "rm d/f d/l");
+	run_as_root(c, "rm d/f d/l");
 	MAY(ALICE, READ, "@%d/d/f", then);
 	MAY(ALICE, FOLLOW, "@%d/d/l", then);
 	MAY_NOT(BOB, READ, "@%d/d/f", then);
 	MAY_NOT(BOB, FOLLOW, "@%d/d/l", then);
 	/* Bob owns a new file of that name, which gives him no access to the old file. */
-	run(c, "echo b >d/f; chown 1002 d/f");
+	run_as_root(c, "echo b >d/f; chown 1002 d/f");
 	MAY_NOT(BOB, READ, "@%d/d/f", then);
 	MAY(ALICE, READ, "@%d/d/f", then);
-	run(c, "rm -r d");
+	run_as_root(c, "rm -r d");
 	MAY(ALICE, READ, "@%d/d/f", then);
 	MAY_NOT(BOB, READ, "@%d/d/f", then);
 	MAY_NOT(BOB, LIST, "@%d/d", then);
 }
 
-static void replaced_and_moved_files(struct cluster *c)
+static void assert_history_follows_moved_files(struct cluster *c)
 {
-	run(c, "echo 1 >app; mkdir -m 700 private");
+	run_as_root(c, "echo 1 >app; mkdir -m 700 private");
 	/* Save by rename, as editors do. */
-	int then = run(c, "echo 2 >new; mv new app");
+	int then = run_as_root(c, "echo 2 >new; mv new app");
 	MAY(BOB, READ, "app@-1");
 	MAY(BOB, READ, "app@%d", then);
 	/* The old file moves to a directory that Bob cannot enter. */
-	run(c, "mv app private/app; echo 3 >app");
+	run_as_root(c, "mv app private/app; echo 3 >app");
 	MAY_NOT(BOB, READ, "app@%d", then);
-	run(c, "chmod 755 private");
+	run_as_root(c, "chmod 755 private");
 	MAY(BOB, READ, "app@%d", then);
-	run(c, "chmod 600 private/app");
+	run_as_root(c, "chmod 600 private/app");
 	MAY_NOT(BOB, READ, "app@%d", then);
 	/* A whole directory moves. */
-	then = run(c, "mkdir one; echo x >one/f");
-	run(c, "mv one two; chmod 700 two; mkdir one; echo y >one/f");
+	then = run_as_root(c, "mkdir one; echo x >one/f");
+	run_as_root(c, "mv one two; chmod 700 two; mkdir one; echo y >one/f");
 	MAY_NOT(BOB, READ, "@%d/one/f", then);
 }
 
-static void nobody_reads_the_past_of_what_is_closed_today(void **state)
+static void reading_old_revisions_requires_current_permissions(void **state)
 {
 	(void)state;
 	struct cluster *c = cluster_up(2, "allow_other");
-	a_closed_file(c);
-	a_closed_directory(c);
-	deleted_files(c);
-	replaced_and_moved_files(c);
+	assert_history_follows_file_mode(c);
+	assert_history_follows_directory_mode(c);
+	assert_only_owner_reads_deleted_files(c);
+	assert_history_follows_moved_files(c);
 }
 
 /* Reads a watch up to the line for the key "end". Without their revisions, the lines must equal
  * `expected`. */
-static void told(int fd, const char *expected)
+static void assert_watch_lines(int fd, const char *expected)
 {
 	char text[1024];
 	size_t size = 0;
@@ -246,38 +246,40 @@ static void told(int fd, const char *expected)
 	assert_string_equal(names, expected);
 }
 
-static void a_watch_tells_no_names_that_its_reader_may_not_list(void **state)
+static void a_watch_hides_names_that_its_reader_may_not_list(void **state)
 {
 	(void)state;
 	struct cluster *c = cluster_up(1, "allow_other");
 	const char *const changes = "echo 1 >closed/s; echo 1 >open/o; mv closed/s open/s; mv "
 				    "open/s closed/t; rm open/o; echo >end";
-	int then = run(c, "mkdir open; mkdir -m 700 closed");
+	int then = run_as_root(c, "mkdir open; mkdir -m 700 closed");
 
 	assert_int_equal(chdir(c->nodes[0].mount), 0);
 	become(BOB);
 	int fd = open("@watch", O_RDONLY | O_CLOEXEC);
 	become(0);
 	assert_true(fd >= 0);
-	run(c, changes);
-	told(fd, "put\topen/o\nput\topen/s\ndelete\topen/s\ndelete\topen/o\nput\tend\n");
+	run_as_root(c, changes);
+	assert_watch_lines(fd,
+			   "put\topen/o\nput\topen/s\ndelete\topen/s\ndelete\topen/o\nput\tend\n");
 	close(fd);
 	/* Past events are filtered by the same rule. */
-	run(c, "chmod 700 open; chmod 755 closed");
+	run_as_root(c, "chmod 700 open; chmod 755 closed");
 	become(BOB);
 	fd = open(path("@%d/@watch", then), O_RDONLY | O_CLOEXEC);
 	become(0);
 	assert_true(fd >= 0);
-	told(fd, "put\tend\nput\topen\nput\tclosed\n");
+	assert_watch_lines(fd, "put\tend\nput\topen\nput\tclosed\n");
 	close(fd);
 	/* Events of a renamed file are hidden from users who cannot reach its new location. */
-	then = run(c, "mkdir -p -m 700 private");
-	run(c, "mkdir moved; echo >moved/m; mv moved private/moved; mkdir moved; echo >end");
+	then = run_as_root(c, "mkdir -p -m 700 private");
+	run_as_root(c,
+		    "mkdir moved; echo >moved/m; mv moved private/moved; mkdir moved; echo >end");
 	become(BOB);
 	fd = open(path("@%d/@watch", then), O_RDONLY | O_CLOEXEC);
 	become(0);
 	assert_true(fd >= 0);
-	told(fd, "put\tmoved\ndelete\tmoved\nput\tmoved\nput\tend\n");
+	assert_watch_lines(fd, "put\tmoved\ndelete\tmoved\nput\tmoved\nput\tend\n");
 	close(fd);
 	assert_int_equal(chdir("/"), 0);
 }
@@ -304,17 +306,17 @@ static int bob_opens_at(int dir, const char *name)
 	return error;
 }
 
-static void descriptors_that_are_held_show_nothing_new(void **state)
+static void open_watch_and_version_list_obey_a_later_chmod(void **state)
 {
 	(void)state;
 	struct cluster *c = cluster_up(1, "allow_other");
 	char names[256];
-	run(c, "mkdir d; echo 1 >d/f");
+	run_as_root(c, "mkdir d; echo 1 >d/f");
 	int versions = open_as_bob(c, 0, "d/f@", O_RDONLY),
 	    file = open_as_bob(c, 0, "d/f@watch", O_RDONLY | O_NONBLOCK);
-	run(c, "echo 2 >d/f");
+	run_as_root(c, "echo 2 >d/f");
 	assert_true(read(file, names, sizeof(names)) > 0);
-	run(c, "chmod 700 d; echo 3 >d/f");
+	run_as_root(c, "chmod 700 d; echo 3 >d/f");
 	assert_int_equal(read(file, names, sizeof(names)), -1);
 	assert_int_equal(errno, EAGAIN);
 	become(BOB);
@@ -327,11 +329,11 @@ static void descriptors_that_are_held_show_nothing_new(void **state)
 }
 
 /* A node without a majority can't know whether the permissions have changed. */
-static void a_descriptor_in_the_past_does_not_spare_the_barrier(void **state)
+static void a_users_openat_in_an_old_revision_needs_a_quorum(void **state)
 {
 	(void)state;
 	struct cluster *c = cluster_up(2, "allow_other,timeout=1s");
-	int then = run(c, "mkdir d; echo 1 >d/f");
+	int then = run_as_root(c, "mkdir d; echo 1 >d/f");
 	int dir = open_as_bob(c, 0, path("@%d/d", then), O_PATH);
 	assert_int_equal(chdir("/"), 0);
 	assert_int_equal(bob_opens_at(dir, "f"), 0);
@@ -342,28 +344,30 @@ static void a_descriptor_in_the_past_does_not_spare_the_barrier(void **state)
 	assert_int_equal(error, ETIMEDOUT);
 }
 
-/* The permission checks take many passes, and no line may be lost between them. */
-static void a_watch_goes_on_after_long_checks(void **state)
+/* Bob may not see 60 events at a depth of 100 directories. The permission checks take many passes,
+ * and no line may be lost between them. */
+static void a_watch_continues_after_many_hidden_events(void **state)
 {
 	(void)state;
 	struct cluster *c = cluster_up(1, "allow_other");
-	int then = run(c, "mkdir -p $(printf 'a/%.0s' $(seq 100))");
-	run(c, "(cd $(printf 'a/%.0s' $(seq 100)); chmod 700 .; mkdir $(seq 60)); echo >end");
+	int then = run_as_root(c, "mkdir -p $(printf 'a/%.0s' $(seq 100))");
+	run_as_root(c,
+		    "(cd $(printf 'a/%.0s' $(seq 100)); chmod 700 .; mkdir $(seq 60)); echo >end");
 	int fd = open_as_bob(c, 0, path("@%d/@watch", then + 1), O_RDONLY);
-	told(fd, "put\tend\n");
+	assert_watch_lines(fd, "put\tend\n");
 	close(fd);
 	assert_int_equal(chdir("/"), 0);
 }
 
 /* An overlay reads its layers with the credentials of its mounter, as an NFS server does with those
  * of a client. /proc shows the groups of the calling thread instead. */
-static void a_thread_that_acts_for_another_user_lends_that_user_no_group(void **state)
+static void access_through_overlayfs_ignores_the_callers_groups(void **state)
 {
 	(void)state;
 	const gid_t team = TEAM;
 	struct cluster *c = cluster_up(1, "allow_other");
-	int then = run(c, "mkdir d e; echo 1 >d/open; echo 1 >d/team");
-	run(c, "chgrp 2000 d/team; chmod 640 d/team");
+	int then = run_as_root(c, "mkdir d e; echo 1 >d/open; echo 1 >d/team");
+	run_as_root(c, "chgrp 2000 d/team; chmod 640 d/team");
 	const char *overlay = path("%s/overlay", c->dir);
 	assert_int_equal(mkdir(overlay, 0755), 0);
 	assert_int_equal(chmod(c->dir, 0755), 0);
@@ -376,8 +380,8 @@ static void a_thread_that_acts_for_another_user_lends_that_user_no_group(void **
 		skip();
 	assert_int_equal(error, 0);
 	assert_int_equal(setgroups(1, &team), 0);
-	int open_error = go(READ, path("%s/open@%d", overlay, then)),
-	    team_error = go(READ, path("%s/team@%d", overlay, then));
+	int open_error = try_access(READ, path("%s/open@%d", overlay, then)),
+	    team_error = try_access(READ, path("%s/team@%d", overlay, then));
 	become(0);
 	assert_int_equal(umount(overlay), 0);
 	assert_int_equal(open_error, 0);
@@ -387,18 +391,18 @@ static void a_thread_that_acts_for_another_user_lends_that_user_no_group(void **
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test_teardown(nobody_reads_the_past_of_what_is_closed_today,
+		cmocka_unit_test_teardown(reading_old_revisions_requires_current_permissions,
 					  cluster_teardown),
-		cmocka_unit_test_teardown(a_watch_tells_no_names_that_its_reader_may_not_list,
+		cmocka_unit_test_teardown(a_watch_hides_names_that_its_reader_may_not_list,
 					  cluster_teardown),
-		cmocka_unit_test_teardown(descriptors_that_are_held_show_nothing_new,
+		cmocka_unit_test_teardown(open_watch_and_version_list_obey_a_later_chmod,
 					  cluster_teardown),
-		cmocka_unit_test_teardown(a_descriptor_in_the_past_does_not_spare_the_barrier,
+		cmocka_unit_test_teardown(a_users_openat_in_an_old_revision_needs_a_quorum,
 					  cluster_teardown),
-		cmocka_unit_test_teardown(a_watch_goes_on_after_long_checks, cluster_teardown),
-		cmocka_unit_test_teardown(
-			a_thread_that_acts_for_another_user_lends_that_user_no_group,
-			cluster_teardown),
+		cmocka_unit_test_teardown(a_watch_continues_after_many_hidden_events,
+					  cluster_teardown),
+		cmocka_unit_test_teardown(access_through_overlayfs_ignores_the_callers_groups,
+					  cluster_teardown),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

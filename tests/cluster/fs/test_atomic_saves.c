@@ -99,7 +99,8 @@ static int count_partial(const char *name, int *whole)
 }
 
 /* Node 0 writes, and node 1 reads. */
-static void try_way(struct cluster *c, size_t i, bool is_new, bool serial, bool pids)
+static void assert_way_matches_table(struct cluster *c, size_t i, bool is_new, bool serial,
+				     bool pids)
 {
 	const struct way *w = &ways[i];
 	const char *here = path("%s/f%zu", c->nodes[0].mount, i),
@@ -127,7 +128,13 @@ static void try_way(struct cluster *c, size_t i, bool is_new, bool serial, bool 
 			     is_whole ? "whole" : "not whole");
 }
 
-static void try_ways(struct cluster *c, size_t round, bool serial, bool pids)
+struct variant {
+	bool first_is_new; /* The ways alternate between a new file and an existing one. */
+	bool serial;
+	bool hidden_pids;
+};
+
+static void assert_each_way_to_save_is_atomic(struct cluster *c, struct variant v)
 {
 	const char *generate = path("%s/generate", c->dir);
 
@@ -140,29 +147,33 @@ static void try_ways(struct cluster *c, size_t round, bool serial, bool pids)
 	assert_int_equal(chmod(generate, 0755), 0);
 	for (size_t i = 0; i < sizeof(ways) / sizeof(ways[0]); i++)
 		if (!ways[i].needs || is_installed(ways[i].needs))
-			try_way(c, i, (i + round) % 2, serial, pids);
+			assert_way_matches_table(c, i, (i + v.first_is_new) % 2, v.serial,
+						 !v.hidden_pids);
 }
 
-static void on_linearizable_mounts(void **state)
+static void common_saves_make_one_revision_on_linearizable_mounts(void **state)
 {
 	(void)state;
-	try_ways(cluster_up(2, "timeout=20s"), 0, false, true);
+	assert_each_way_to_save_is_atomic(cluster_up(2, "timeout=20s"),
+					  (struct variant){.first_is_new = false});
 }
 
-static void on_leased_mounts(void **state)
+static void common_saves_make_one_revision_on_leased_mounts(void **state)
 {
 	(void)state;
-	try_ways(cluster_up(2, "timeout=20s,consistency=leased"), 1, false, true);
+	assert_each_way_to_save_is_atomic(cluster_up(2, "timeout=20s,consistency=leased"),
+					  (struct variant){.first_is_new = true});
 }
 
-static void on_serial_mounts(void **state)
+static void common_saves_make_one_revision_on_serial_mounts(void **state)
 {
 	(void)state;
-	try_ways(cluster_up(2, "timeout=20s,consistency=serial"), 0, true, true);
+	assert_each_way_to_save_is_atomic(cluster_up(2, "timeout=20s,consistency=serial"),
+					  (struct variant){.serial = true});
 }
 
 /* The kernel reports process ID 0 for all callers outside the daemon's PID namespace. */
-static void with_the_daemon_in_a_container(void **state)
+static void common_saves_make_one_revision_across_pid_namespaces(void **state)
 {
 	(void)state;
 	cluster_require();
@@ -176,16 +187,21 @@ static void with_the_daemon_in_a_container(void **state)
 	node_wait(c, 0);
 	node_wait(c, 1);
 	cluster_leader(c);
-	try_ways(c, 1, false, false);
+	assert_each_way_to_save_is_atomic(
+		c, (struct variant){.first_is_new = true, .hidden_pids = true});
 }
 
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test_teardown(on_linearizable_mounts, cluster_teardown),
-		cmocka_unit_test_teardown(on_leased_mounts, cluster_teardown),
-		cmocka_unit_test_teardown(on_serial_mounts, cluster_teardown),
-		cmocka_unit_test_teardown(with_the_daemon_in_a_container, cluster_teardown),
+		cmocka_unit_test_teardown(common_saves_make_one_revision_on_linearizable_mounts,
+					  cluster_teardown),
+		cmocka_unit_test_teardown(common_saves_make_one_revision_on_leased_mounts,
+					  cluster_teardown),
+		cmocka_unit_test_teardown(common_saves_make_one_revision_on_serial_mounts,
+					  cluster_teardown),
+		cmocka_unit_test_teardown(common_saves_make_one_revision_across_pid_namespaces,
+					  cluster_teardown),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);
