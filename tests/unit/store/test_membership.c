@@ -12,6 +12,11 @@
 
 #include <cmocka.h>
 
+enum { N1, N2, N3 }; /* The positions of the nodes n1 to n3 in struct world. */
+enum { LEADERS_CLUSTER = 0x123, OTHER_CLUSTER = 0x456 };
+enum { PLACEHOLDER_ID = 77, INCARNATION_A = 1001, INCARNATION_B = 1002 };
+enum { NO_CHALLENGE };
+
 #define MS INT64_C(1000000)
 #define NODES_MAX 6
 #define FRAMES_MAX 512
@@ -34,7 +39,7 @@ struct node {
 	struct identity memory;
 	struct membership *membership;
 	struct raft *raft;
-	struct writer said; /* The last message that was sent to a member. */
+	struct writer last_sent; /* The last message that was sent to a member. */
 	uint64_t links[PEER_MEMBERS_MAX];
 	uint32_t links_count;
 	uint32_t links_fewest; /* The node never had fewer links since it first got some. */
@@ -48,7 +53,7 @@ struct world {
 	bool cut[NODES_MAX][NODES_MAX];
 	int loss_percent;
 	int crash_percent; /* The chance of a crash at each durable write. */
-	int keeps;
+	int durable_writes;
 	int crash_at; /* The number of the durable write that crashes, or -1 for none. */
 	bool crash_before;
 	struct node nodes[NODES_MAX];
@@ -98,8 +103,8 @@ static void port_send(void *ctx, uint64_t to, enum peer_kind kind, struct span p
 {
 	struct node *n = ctx;
 	(void)to, (void)kind;
-	writer_clear(&n->said);
-	writer_raw(&n->said, payload.data, payload.size);
+	writer_clear(&n->last_sent);
+	writer_raw(&n->last_sent, payload.data, payload.size);
 }
 
 static void port_links(void *ctx, const struct peer_member *members, uint32_t count)
@@ -118,7 +123,7 @@ static int port_keep(void *ctx, const struct identity *identity)
 {
 	struct node *n = ctx;
 	struct world *w = n->world;
-	bool crash = w->keeps++ == w->crash_at || percent(w, w->crash_percent);
+	bool crash = w->durable_writes++ == w->crash_at || percent(w, w->crash_percent);
 	bool before = crash && (w->crash_at >= 0 ? w->crash_before : percent(w, 50));
 	n->doomed |= crash;
 	if (!before)
@@ -166,7 +171,7 @@ static struct raft *new_raft(const struct world *w, const struct identity *me,
 }
 
 /* Starts raft on a node that has its identity. No node becomes leader unless a test says so. */
-static void take_part(struct node *n)
+static void start_raft(struct node *n)
 {
 	struct writer context = {0};
 	struct members first;
@@ -202,20 +207,20 @@ static void stop_node(struct world *w, int i)
 		return;
 	membership_free(n->membership);
 	raft_free(n->raft);
-	writer_free(&n->said);
+	writer_free(&n->last_sent);
 	n->membership = NULL;
 	n->raft = NULL;
 	n->up = false;
 }
 
-static void look_after(struct world *w, int i)
+static void restart_or_start_raft(struct world *w, int i)
 {
 	struct node *n = &w->nodes[i];
 	if (n->doomed) {
 		stop_node(w, i);
 		start_node(w, i);
 	} else if (n->memory.id != 0 && !n->raft) {
-		take_part(n);
+		start_raft(n);
 	}
 }
 
@@ -232,7 +237,7 @@ static void deliver(struct world *w)
 				   .upgrades = PEER_UPGRADES_MAX,
 				   .payload = {f.data, f.size}};
 	membership_frame(n->membership, &frame);
-	look_after(w, f.to);
+	restart_or_start_raft(w, f.to);
 }
 
 static void step(struct world *w)
@@ -242,7 +247,7 @@ static void step(struct world *w)
 		if (!w->nodes[i].up)
 			continue;
 		membership_tick(w->nodes[i].membership, w->now_ns);
-		look_after(w, i);
+		restart_or_start_raft(w, i);
 	}
 	for (int k = 0; k < 4 && w->frames_count > 0; k++)
 		deliver(w);
@@ -277,30 +282,30 @@ static void free_world(struct world *w)
 	free(w);
 }
 
-static bool is_first(const struct world *w, int i)
+static bool is_founder(const struct world *w, int i)
 {
 	return w->nodes[i].disk.id != 0 &&
 	       w->nodes[i].disk.id == members_initial_id(w->nodes[i].disk.name);
 }
 
-static int count_first(const struct world *w)
+static int count_founders(const struct world *w)
 {
 	int n = 0;
 	for (int i = 0; i < w->count; i++)
-		n += is_first(w, i);
+		n += is_founder(w, i);
 	return n;
 }
 
 /* --- scenarios --- */
 
-static void new_nodes_that_all_answer_begin_at_once(void **state)
+static void bootstrap_is_immediate_if_all_initial_members_answer(void **state)
 {
 	(void)state;
-	struct world *w = new_world(1, 3);
+	struct world *w = new_world(/*seed=*/1, /*nodes=*/3);
 	for (int i = 0; i < 3; i++)
 		start_node(w, i);
 	run_ms(w, 60);
-	assert_int_equal(count_first(w), 3);
+	assert_int_equal(count_founders(w), 3);
 	for (int i = 0; i < 3; i++)
 		assert_int_equal(w->nodes[i].disk.cluster_id, 0xabc);
 	free_world(w);
@@ -310,71 +315,71 @@ static void new_nodes_that_all_answer_begin_at_once(void **state)
 static void a_new_node_has_links_to_all_initial_members_until_it_runs_raft(void **state)
 {
 	(void)state;
-	struct world *w = new_world(1, 5);
+	struct world *w = new_world(/*seed=*/1, /*nodes=*/5);
 	for (int i = 0; i < 5; i++)
 		start_node(w, i);
-	for (int ms = 0; ms < 1000 && count_first(w) < 5; ms++) {
+	for (int ms = 0; ms < 1000 && count_founders(w) < 5; ms++) {
 		step(w);
 		for (int i = 0; i < 5; i++)
 			assert_int_equal(w->nodes[i].links_fewest, 5);
 	}
-	assert_int_equal(count_first(w), 5);
+	assert_int_equal(count_founders(w), 5);
 	free_world(w);
 }
 
-static void a_majority_of_new_nodes_begins_once_the_others_had_time_to_answer(void **state)
+static void a_majority_bootstraps_after_waiting_for_the_other_members(void **state)
 {
 	(void)state;
-	struct world *w = new_world(2, 3);
-	start_node(w, 0);
+	struct world *w = new_world(/*seed=*/2, /*nodes=*/3);
+	start_node(w, N1);
 	run_ms(w, 2000);
-	assert_int_equal(count_first(w), 0);
-	start_node(w, 1);
+	assert_int_equal(count_founders(w), 0);
+	start_node(w, N2);
 	run_ms(w, 40);
-	assert_int_equal(count_first(w), 2); /* The first node had waited long enough. */
-	start_node(w, 2);
+	assert_int_equal(count_founders(w), 2); /* The first node had waited long enough. */
+	start_node(w, N3);
 	run_ms(w, 60);
-	assert_int_equal(count_first(w), 3);
+	assert_int_equal(count_founders(w), 3);
 	free_world(w);
 }
 
-static void the_last_of_the_first_members_needs_all_that_could_have_known_it(void **state)
+static void a_late_initial_member_waits_until_all_founders_answer(void **state)
 {
 	(void)state;
-	struct world *w = new_world(3, 3);
-	start_node(w, 0);
-	start_node(w, 1);
+	struct world *w = new_world(/*seed=*/3, /*nodes=*/3);
+	start_node(w, N1);
+	start_node(w, N2);
 	run_ms(w, 600);
-	assert_int_equal(count_first(w), 2);
-	stop_node(w, 1);
-	start_node(w, 2);
+	assert_int_equal(count_founders(w), 2);
+	stop_node(w, N2);
+	start_node(w, N3);
 	run_ms(w, 3000);
 	/* n2 could have founded the cluster with an earlier n3 that has since lost its data. */
-	assert_false(is_first(w, 2));
-	start_node(w, 1);
+	assert_false(is_founder(w, N3));
+	start_node(w, N2);
 	run_ms(w, 300);
-	assert_true(is_first(w, 2));
+	assert_true(is_founder(w, N3));
 	free_world(w);
 }
 
 /* If n1 and n3 lost their data, no other node would know that n3 had existed. */
-static void a_founder_that_only_one_other_knows_of_does_not_act_in_a_cluster_of_five(void **state)
+static void a_founder_of_five_waits_until_two_others_have_recorded_it(void **state)
 {
 	(void)state;
-	struct world *w = new_world(4, 5);
-	w->cut[1][2] = w->cut[2][1] = true;
+	struct world *w = new_world(/*seed=*/4, /*nodes=*/5);
+	w->cut[N2][N3] = w->cut[N3][N2] = true;
 	for (int i = 0; i < 3; i++)
 		start_node(w, i);
 	run_ms(w, 2000);
-	assert_true(is_first(w, 0));
-	assert_false(is_first(w, 1) || is_first(w, 2));
-	w->cut[1][2] = w->cut[2][1] = false;
+	assert_true(is_founder(w, N1));
+	assert_false(is_founder(w, N2) || is_founder(w, N3));
+	w->cut[N2][N3] = w->cut[N3][N2] = false;
 	run_ms(w, 500);
-	assert_true(is_first(w, 1) && is_first(w, 2));
+	assert_true(is_founder(w, N2) && is_founder(w, N3));
 	free_world(w);
 }
 
-static void every_crash_while_a_cluster_begins_is_survived(void **state)
+static void bootstrap_survives_a_crash_at_each_durable_write(void **state)
 {
 	(void)state;
 	for (int count = 2; count <= 5; count++) {
@@ -386,16 +391,16 @@ static void every_crash_while_a_cluster_begins_is_survived(void **state)
 				for (int i = 0; i < count; i++)
 					start_node(w, i);
 				run_ms(w, 4000);
-				if (count_first(w) != count)
+				if (count_founders(w) != count)
 					fail_msg("%d nodes, crash at %d: %d have begun", count, at,
-						 count_first(w));
+						 count_founders(w));
 				free_world(w);
 			}
 		}
 	}
 }
 
-static void a_cluster_begins_whatever_is_lost_and_whoever_crashes(void **state)
+static void bootstrap_completes_despite_random_message_loss_and_crashes(void **state)
 {
 	(void)state;
 	for (uint64_t seed = 0; seed < 150; seed++) {
@@ -405,7 +410,7 @@ static void a_cluster_begins_whatever_is_lost_and_whoever_crashes(void **state)
 		w->crash_percent = 10;
 		for (int i = 0; i < count; i++)
 			start_node(w, i);
-		for (int round = 0; round < 300 && count_first(w) < count; round++) {
+		for (int round = 0; round < 300 && count_founders(w) < count; round++) {
 			int i = (int)(draw(w) % (uint64_t)count);
 			run_ms(w, 20);
 			if (percent(w, 10) && w->nodes[i].up)
@@ -418,8 +423,9 @@ static void a_cluster_begins_whatever_is_lost_and_whoever_crashes(void **state)
 			if (!w->nodes[i].up)
 				start_node(w, i);
 		run_ms(w, 2000);
-		if (count_first(w) != count)
-			fail_msg("seed %d: %d of %d have begun", (int)seed, count_first(w), count);
+		if (count_founders(w) != count)
+			fail_msg("seed %d: %d of %d have begun", (int)seed, count_founders(w),
+				 count);
 		free_world(w);
 	}
 }
@@ -427,7 +433,7 @@ static void a_cluster_begins_whatever_is_lost_and_whoever_crashes(void **state)
 /* This is the main safety property. A node that ran under its initial id and lost its data never
  * gets that id again. This holds while a majority of the initial members keep their data, whichever
  * of them are down. */
-static void a_minority_that_lost_its_data_never_gets_its_first_ids_again(void **state)
+static void a_node_that_lost_its_data_never_reuses_its_initial_id(void **state)
 {
 	(void)state;
 	for (uint64_t seed = 0; seed < 150; seed++) {
@@ -438,7 +444,7 @@ static void a_minority_that_lost_its_data_never_gets_its_first_ids_again(void **
 		for (int i = 0; i < count; i++)
 			start_node(w, i);
 		run_ms(w, 2000);
-		assert_int_equal(count_first(w), count);
+		assert_int_equal(count_founders(w), count);
 		w->loss_percent = 20;
 		w->crash_percent = 10;
 		for (int round = 0; round < 200; round++) {
@@ -453,7 +459,7 @@ static void a_minority_that_lost_its_data_never_gets_its_first_ids_again(void **
 				if (!w->nodes[k].up && percent(w, 50))
 					start_node(w, k);
 			for (int k = 0; k < count; k++)
-				if (lost[k] && is_first(w, k))
+				if (lost[k] && is_founder(w, k))
 					fail_msg("seed %d: n%d acts again under the id that it had",
 						 (int)seed, k + 1);
 		}
@@ -463,64 +469,65 @@ static void a_minority_that_lost_its_data_never_gets_its_first_ids_again(void **
 
 /* All nodes know that they have run before (identity_forget). No cluster is founded, and DATA/node
  * stays unchanged in case the data comes back. */
-static void nodes_that_know_that_they_lost_their_data_begin_no_cluster(void **state)
+static void nodes_that_lost_their_data_do_not_bootstrap_again(void **state)
 {
 	(void)state;
-	struct world *w = new_world(13, 3);
+	struct world *w = new_world(/*seed=*/13, /*nodes=*/3);
 	char text[200];
 	for (int i = 0; i < 3; i++) {
 		w->nodes[i].disk.lost = w->nodes[i].disk.notes.lost = true;
 		start_node(w, i);
 	}
 	run_ms(w, 3000);
-	assert_int_equal(count_first(w), 0);
-	assert_int_equal(w->keeps, 0);
-	membership_health(w->nodes[0].membership, text, sizeof(text));
+	assert_int_equal(count_founders(w), 0);
+	assert_int_equal(w->durable_writes, 0);
+	membership_health(w->nodes[N1].membership, text, sizeof(text));
 	assert_non_null(strstr(text, "waiting for a leader to readmit it"));
 	free_world(w);
 }
 
-static void who_is_left_without_a_majority_is_told_of_recover(void **state)
+static void health_suggests_recover_if_a_majority_lost_its_data(void **state)
 {
 	(void)state;
-	struct world *w = new_world(14, 3);
+	struct world *w = new_world(/*seed=*/14, /*nodes=*/3);
 	char text[STORE_HEALTH_BYTES];
 	for (int i = 0; i < 3; i++)
 		start_node(w, i);
 	run_ms(w, 2000);
-	assert_int_equal(count_first(w), 3);
+	assert_int_equal(count_founders(w), 3);
 	for (int i = 1; i < 3; i++) {
 		stop_node(w, i);
-		set_new_disk(w, i, i + 1, 3);
+		set_new_disk(w, i, i + 1, /*founders=*/3);
 		start_node(w, i);
 	}
 	run_ms(w, 1000);
-	membership_health(w->nodes[0].membership, text, sizeof(text));
+	membership_health(w->nodes[N1].membership, text, sizeof(text));
 	assert_non_null(strstr(text, "lost their data"));
 	assert_non_null(strstr(text, "tallyctl recover"));
 	free_world(w);
 }
 
-static void of_two_nodes_of_one_name_at_most_one_begins(void **state)
+static void at_most_one_of_two_nodes_with_the_same_name_bootstraps(void **state)
 {
 	(void)state;
 	for (uint64_t seed = 0; seed < 100; seed++) {
-		struct world *w = new_world(seed, 3);
+		struct world *w = new_world(seed, /*nodes=*/3);
 		w->count = 4;
-		set_new_disk(w, 3, 3, 3); /* This is a second n3, at another address. */
+		set_new_disk(w, 3, /*name=*/3,
+			     /*founders=*/3); /* This is a second n3, at another address. */
 		w->loss_percent = 20;
 		for (int i = 3; i >= 0; i--)
 			start_node(w, i);
 		run_ms(w, 1500);
-		assert_true(is_first(w, 0) && is_first(w, 1));
-		assert_false(is_first(w, 2) && is_first(w, 3));
+		assert_true(is_founder(w, N1) && is_founder(w, N2));
+		assert_false(is_founder(w, N3) && is_founder(w, 3));
 		free_world(w);
 	}
 }
 
 /* --- with a leader: n1, the only voter --- */
 
-static void carry_out(struct node *n)
+static void run_raft(struct node *n)
 {
 	raft_tick(n->raft, (uint64_t)(n->world->now_ns / MS));
 	while (raft_has_ready(n->raft)) {
@@ -542,54 +549,55 @@ static void carry_out(struct node *n)
 
 static struct world *new_leader(void)
 {
-	struct world *w = new_world(11, 1);
-	w->nodes[0].disk.id = members_initial_id("n1");
-	w->nodes[0].disk.cluster_id = 0x123;
-	start_node(w, 0);
-	look_after(w, 0);
-	carry_out(&w->nodes[0]);
-	carry_out(&w->nodes[0]);
+	struct world *w = new_world(/*seed=*/11, /*nodes=*/1);
+	w->nodes[N1].disk.id = members_initial_id("n1");
+	w->nodes[N1].disk.cluster_id = LEADERS_CLUSTER;
+	start_node(w, N1);
+	restart_or_start_raft(w, N1);
+	run_raft(&w->nodes[N1]);
+	run_raft(&w->nodes[N1]);
 	w->count = 2; /* Frames to the second address are now queued. */
 	return w;
 }
 
-struct asked {
+struct request_result {
 	struct store_op op;
-	bool over;
+	bool done;
 	int error;
 	char why[MEMBER_WHY_BYTES];
 };
 
 static void note_done(struct store_op *op)
 {
-	struct asked *a = (struct asked *)op;
-	a->over = true;
+	struct request_result *a = (struct request_result *)op;
+	a->done = true;
 	a->error = op->result.error;
 	snprintf(a->why, sizeof(a->why), "%.*s", (int)op->result.reply.size,
 		 op->result.reply.size ? (char *)op->result.reply.data : "");
 	writer_free(&op->result.reply);
 }
 
-static void ask(struct world *w, struct asked *a, const struct member_request *q)
+static void submit_and_wait(struct world *w, struct request_result *a,
+			    const struct member_request *q)
 {
-	*a = (struct asked){.op.done = note_done, .op.deadline_ns = w->now_ns + 2000 * MS};
+	*a = (struct request_result){.op.done = note_done, .op.deadline_ns = w->now_ns + 2000 * MS};
 	member_request_encode(q, &a->op.bytes);
-	membership_submit(w->nodes[0].membership, &a->op);
-	for (int i = 0; i < 2000 && !a->over; i++) {
+	membership_submit(w->nodes[N1].membership, &a->op);
+	for (int i = 0; i < 2000 && !a->done; i++) {
 		step(w);
-		carry_out(&w->nodes[0]);
+		run_raft(&w->nodes[N1]);
 	}
-	assert_true(a->over);
+	assert_true(a->done);
 }
 
-static const struct member *named(struct world *w, const char *name)
+static const struct member *member_named(struct world *w, const char *name)
 {
-	return members_named(membership_now(w->nodes[0].membership), name);
+	return members_named(membership_now(w->nodes[N1].membership), name);
 }
 
 /* Sends n1 a join request from n2, and returns the answer. */
-static struct join_answer question(struct world *w, uint64_t incarnation, uint64_t challenge,
-				   bool needs_slot)
+static struct join_answer request_join(struct world *w, uint64_t incarnation, uint64_t challenge,
+				       bool needs_slot)
 {
 	struct join_request a = {.incarnation = incarnation,
 				 .origin = 5,
@@ -603,11 +611,11 @@ static struct join_answer question(struct world *w, uint64_t incarnation, uint64
 	struct peer_frame f = {
 		.from = incarnation, .kind = PEER_JOIN, .payload = {bytes.data, bytes.size}};
 	w->frames_count = 0;
-	membership_frame(w->nodes[0].membership, &f);
+	membership_frame(w->nodes[N1].membership, &f);
 	writer_free(&bytes);
 	w->now_ns += MS;
-	membership_tick(w->nodes[0].membership, w->now_ns);
-	carry_out(&w->nodes[0]);
+	membership_tick(w->nodes[N1].membership, w->now_ns);
+	run_raft(&w->nodes[N1]);
 	for (int i = 0; i < w->frames_count; i++)
 		if (join_answer_decode((struct span){w->frames[i].data, w->frames[i].size},
 				       &answer) == 0)
@@ -618,95 +626,101 @@ static struct join_answer question(struct world *w, uint64_t incarnation, uint64
 
 static struct member_request add_n2(void)
 {
-	struct member_request q = {.type = MEMBER_ADD, .votes = true, .id = 77};
+	struct member_request q = {.type = MEMBER_ADD, .votes = true, .id = PLACEHOLDER_ID};
 	snprintf(q.who.name, sizeof(q.who.name), "n2");
 	snprintf(q.who.address, sizeof(q.who.address), "h:7001");
 	return q;
 }
 
-static void a_place_is_given_to_who_answers_the_challenge_and_each_life_gets_its_own(void **state)
+/* An incarnation is the random number of one data directory. The leader adds n2 under a placeholder
+ * id, and replaces it with the incarnation that repeats the leader's challenge. */
+static void joining_needs_a_fresh_challenge_for_each_incarnation(void **state)
 {
 	(void)state;
 	struct world *w = new_leader();
-	struct asked a;
+	struct request_result a;
 	struct member_request q = add_n2();
-	assert_int_equal(question(w, 1001, 0, false).verdict, JOIN_STRANGER);
-	ask(w, &a, &q);
+	assert_int_equal(request_join(w, INCARNATION_A, NO_CHALLENGE, /*needs_slot=*/false).verdict,
+			 JOIN_STRANGER);
+	submit_and_wait(w, &a, &q);
 	assert_int_equal(a.error, 0);
-	assert_int_equal(named(w, "n2")->id, 77);
-	assert_int_equal(question(w, 1001, 0, false).verdict, JOIN_RUNS);
-	struct join_answer answer = question(w, 1001, 0, true);
+	assert_int_equal(member_named(w, "n2")->id, PLACEHOLDER_ID);
+	assert_int_equal(request_join(w, INCARNATION_A, NO_CHALLENGE, /*needs_slot=*/false).verdict,
+			 JOIN_RUNS);
+	struct join_answer answer =
+		request_join(w, INCARNATION_A, NO_CHALLENGE, /*needs_slot=*/true);
 	assert_int_equal(answer.verdict, JOIN_WAIT);
 	assert_int_not_equal(answer.challenge, 0);
-	assert_int_equal(named(w, "n2")->id, 77); /* Nothing has changed. */
+	assert_int_equal(member_named(w, "n2")->id, PLACEHOLDER_ID); /* Nothing has changed. */
 	uint64_t first = answer.challenge;
-	question(w, 1001, first, true);
-	assert_int_equal(named(w, "n2")->id, 1001);
-	assert_false(members_is_voter(membership_now(w->nodes[0].membership), 1001));
-	answer = question(w, 1001, first, true);
+	request_join(w, INCARNATION_A, first, /*needs_slot=*/true);
+	assert_int_equal(member_named(w, "n2")->id, INCARNATION_A);
+	assert_false(members_is_voter(membership_now(w->nodes[N1].membership), INCARNATION_A));
+	answer = request_join(w, INCARNATION_A, first, /*needs_slot=*/true);
 	assert_int_equal(answer.verdict, JOIN_GRANTED);
-	assert_int_equal(answer.cluster_id, 0x123);
+	assert_int_equal(answer.cluster_id, LEADERS_CLUSTER);
 	/* The joiner loses its data before it has sent anything as a member. */
-	uint64_t challenge = question(w, 1002, 0, true).challenge;
-	question(w, 1002, challenge, true);
-	assert_int_equal(named(w, "n2")->id, 1002);
+	uint64_t challenge =
+		request_join(w, INCARNATION_B, NO_CHALLENGE, /*needs_slot=*/true).challenge;
+	request_join(w, INCARNATION_B, challenge, /*needs_slot=*/true);
+	assert_int_equal(member_named(w, "n2")->id, INCARNATION_B);
 	/* Replayed requests of the first incarnation change nothing. A challenge is valid only for
 	 * one incarnation, and for the configuration in which it was issued. */
-	question(w, 1001, challenge, true);
-	question(w, 1001, first, true);
-	assert_int_equal(named(w, "n2")->id, 1002);
+	request_join(w, INCARNATION_A, challenge, /*needs_slot=*/true);
+	request_join(w, INCARNATION_A, first, /*needs_slot=*/true);
+	assert_int_equal(member_named(w, "n2")->id, INCARNATION_B);
 	free_world(w);
 }
 
 /* Gives node `i` the disk of an n2 that has founded a single-node cluster. */
-static void set_alone(struct world *w, int i, uint64_t cluster_id)
+static void set_single_node_disk(struct world *w, int i, uint64_t cluster_id)
 {
 	struct identity *d = &w->nodes[i].disk;
-	set_new_disk(w, i, 2, 0);
+	set_new_disk(w, i, /*name=*/2, /*founders=*/0);
 	d->first[d->first_count++] = (struct store_member){"n2", "h:7001"};
 	d->id = members_initial_id("n2");
 	d->cluster_id = cluster_id;
 }
 
 /* The added node would keep its own files, and both clusters would look healthy. */
-static void who_belongs_to_another_cluster_is_not_added(void **state)
+static void member_add_refuses_a_node_of_another_cluster(void **state)
 {
 	(void)state;
 	struct world *w = new_leader();
-	struct asked a;
+	struct request_result a;
 	struct member_request q = add_n2();
-	set_alone(w, 1, 0x456);
-	start_node(w, 1);
-	look_after(w, 1);
-	ask(w, &a, &q);
+	set_single_node_disk(w, N2, OTHER_CLUSTER);
+	start_node(w, N2);
+	restart_or_start_raft(w, N2);
+	submit_and_wait(w, &a, &q);
 	assert_int_equal(a.error, -EEXIST);
 	assert_non_null(strstr(a.why, "n2 at h:7001 has data from another cluster"));
 	assert_non_null(strstr(a.why, "keep the one whose files are current"));
-	assert_null(named(w, "n2"));
+	assert_null(member_named(w, "n2"));
 	/* The data of n2 is moved away. */
-	stop_node(w, 1);
-	set_new_disk(w, 1, 2, 2);
-	start_node(w, 1);
+	stop_node(w, N2);
+	set_new_disk(w, N2, /*name=*/2, /*founders=*/2);
+	start_node(w, N2);
 	q.id++;
-	ask(w, &a, &q);
+	submit_and_wait(w, &a, &q);
 	assert_int_equal(a.error, 0);
-	assert_non_null(named(w, "n2"));
+	assert_non_null(member_named(w, "n2"));
 	free_world(w);
 }
 
 /* The node may have a different secret=, for example. It could never join. */
-static void who_listens_and_does_not_answer_is_not_added(void **state)
+static void member_add_refuses_a_node_that_listens_but_never_answers(void **state)
 {
 	(void)state;
 	struct world *w = new_leader();
-	struct asked a;
+	struct request_result a;
 	struct member_request q = add_n2();
-	set_new_disk(w, 1, 2, 2);
-	start_node(w, 1);
+	set_new_disk(w, N2, /*name=*/2, /*founders=*/2);
+	start_node(w, N2);
 	w->loss_percent = 100;
-	ask(w, &a, &q);
+	submit_and_wait(w, &a, &q);
 	assert_int_equal(a.error, -EHOSTUNREACH);
-	assert_null(named(w, "n2"));
+	assert_null(member_named(w, "n2"));
 	free_world(w);
 }
 
@@ -719,21 +733,21 @@ static void assert_health(struct world *w, int i, const char *words)
 }
 
 /* The member was not running when it was added, and was then started as a single-node cluster. */
-static void a_member_with_a_cluster_of_its_own_is_told_on_both_sides(void **state)
+static void both_nodes_report_that_they_belong_to_different_clusters(void **state)
 {
 	(void)state;
 	struct world *w = new_leader();
-	struct asked a;
+	struct request_result a;
 	struct member_request q = add_n2();
-	ask(w, &a, &q);
+	submit_and_wait(w, &a, &q);
 	assert_int_equal(a.error, 0);
-	set_alone(w, 1, 0x456);
-	start_node(w, 1);
-	look_after(w, 1);
+	set_single_node_disk(w, N2, OTHER_CLUSTER);
+	start_node(w, N2);
+	restart_or_start_raft(w, N2);
 	for (int i = 0; i < 4000; i++) {
 		step(w);
-		carry_out(&w->nodes[0]);
-		carry_out(&w->nodes[1]);
+		run_raft(&w->nodes[N1]);
+		run_raft(&w->nodes[N2]);
 	}
 	/* Either node may have the only current files. */
 	for (int i = 0; i < 2; i++) {
@@ -750,88 +764,90 @@ static void run_with_leader(struct world *w, int ms)
 {
 	for (int i = 0; i < ms; i++) {
 		step(w);
-		carry_out(&w->nodes[0]);
+		run_raft(&w->nodes[N1]);
 	}
 }
 
 /* n1 was recovered, and the cluster= option of the other nodes predates n1. Each of them is added
  * and then started. */
-static void added_nodes_that_know_only_each_other_begin_no_cluster(void **state)
+static void added_nodes_join_instead_of_bootstrapping_with_each_other(void **state)
 {
 	(void)state;
 	struct world *w = new_leader();
 	w->count = 3;
 	for (int i = 1; i < 3; i++) {
-		struct asked a;
+		struct request_result a;
 		struct member_request q = add_n2();
 		struct identity *d = &w->nodes[i].disk;
-		set_new_disk(w, i, i + 1, 3);
+		set_new_disk(w, i, i + 1, /*founders=*/3);
 		d->first[0] = d->first[1];
 		d->first[1] = d->first[2];
 		d->first_count = 2;
 		q.id += (uint64_t)i;
 		memcpy(q.who.name, d->name, sizeof(q.who.name));
 		snprintf(q.who.address, sizeof(q.who.address), "%s", d->address);
-		ask(w, &a, &q);
+		submit_and_wait(w, &a, &q);
 		assert_int_equal(a.error, 0);
 		start_node(w, i);
 		run_with_leader(w, 3000);
 	}
 	for (int i = 1; i < 3; i++) {
-		assert_int_equal(w->nodes[i].disk.cluster_id, 0x123);
-		assert_int_equal(named(w, w->nodes[i].disk.name)->id, w->nodes[i].disk.id);
+		assert_int_equal(w->nodes[i].disk.cluster_id, LEADERS_CLUSTER);
+		assert_int_equal(member_named(w, w->nodes[i].disk.name)->id, w->nodes[i].disk.id);
 	}
 	free_world(w);
 }
 
 /* The new node has the address of a member with another name. So no cluster is waiting for this
  * node. */
-static void a_new_node_at_the_address_of_a_lost_member_may_begin_a_cluster(void **state)
+static void a_new_node_at_a_lost_members_address_may_bootstrap(void **state)
 {
 	(void)state;
 	struct world *w = new_leader();
-	struct asked a;
+	struct request_result a;
 	struct member_request q = add_n2();
-	ask(w, &a, &q);
+	submit_and_wait(w, &a, &q);
 	assert_int_equal(a.error, 0);
 	w->count = 3;
 	for (int i = 1; i < 3; i++) {
 		struct identity *d = &w->nodes[i].disk;
-		set_new_disk(w, i, i + 3, 0);
+		set_new_disk(w, i, i + 3, /*founders=*/0);
 		d->first_count = 2;
 		d->first[0] = (struct store_member){"n4", "h:7001"};
 		d->first[1] = (struct store_member){"n5", "h:7002"};
 		start_node(w, i);
 		run_with_leader(w, 3000);
 	}
-	assert_true(is_first(w, 1) && is_first(w, 2));
+	assert_true(is_founder(w, N2) && is_founder(w, N3));
 	free_world(w);
 }
 
-static void a_member_that_answers_keeps_its_place(void **state)
+static void a_joiner_cannot_replace_a_member_that_is_still_alive(void **state)
 {
 	(void)state;
 	struct world *w = new_leader();
-	struct asked a;
+	struct request_result a;
 	struct member_request q = add_n2();
 	q.votes = false; /* Otherwise n2 would be promoted, and n1 would wait for it. */
-	ask(w, &a, &q);
+	submit_and_wait(w, &a, &q);
 	struct raft_status status;
-	raft_status(w->nodes[0].raft, &status);
+	raft_status(w->nodes[N1].raft, &status);
 	struct raft_message stored = {.type = RAFT_APPEND_REPLY,
-				      .from = 77,
+				      .from = PLACEHOLDER_ID,
 				      .to = status.id,
 				      .term = status.term,
 				      .log_index = status.log_last};
-	raft_step(w->nodes[0].raft, &stored);
-	uint64_t challenge = question(w, 1001, 0, true).challenge;
-	assert_int_equal(question(w, 1001, challenge, true).verdict, JOIN_ALIVE);
-	assert_int_equal(named(w, "n2")->id, 77);
+	raft_step(w->nodes[N1].raft, &stored);
+	uint64_t challenge =
+		request_join(w, INCARNATION_A, NO_CHALLENGE, /*needs_slot=*/true).challenge;
+	assert_int_equal(request_join(w, INCARNATION_A, challenge, /*needs_slot=*/true).verdict,
+			 JOIN_ALIVE);
+	assert_int_equal(member_named(w, "n2")->id, PLACEHOLDER_ID);
 	/* The member falls silent. */
 	w->now_ns += 2 * ELECTION_MS * MS;
-	carry_out(&w->nodes[0]);
-	question(w, 1001, challenge, true);
-	assert_int_equal(named(w, "n2")->id, 1001);
+	run_raft(&w->nodes[N1]);
+	request_join(w, INCARNATION_A, challenge, /*needs_slot=*/true);
+	assert_int_equal(member_named(w, "n2")->id, INCARNATION_A);
 	free_world(w);
 }
 
@@ -839,7 +855,7 @@ static void a_member_that_answers_keeps_its_place(void **state)
 static uint64_t ask_removal(struct world *w, uint64_t number, uint64_t challenge)
 {
 	struct member_request q = {.type = MEMBER_REMOVE, .target = "n3"};
-	struct node *n = &w->nodes[0];
+	struct node *n = &w->nodes[N1];
 	struct writer bytes = {0};
 	writer_u8(&bytes, 2);
 	writer_u64(&bytes, number);
@@ -850,37 +866,37 @@ static uint64_t ask_removal(struct world *w, uint64_t number, uint64_t challenge
 			       .known = true,
 			       .kind = PEER_MEMBERS,
 			       .payload = {bytes.data, bytes.size}};
-	writer_clear(&n->said);
+	writer_clear(&n->last_sent);
 	membership_frame(n->membership, &f);
 	writer_free(&bytes);
-	struct reader said = reader_over(n->said.data, n->said.size);
-	bool challenged = reader_u8(&said) == 4 && reader_u64(&said) == number;
-	uint64_t given = challenged ? reader_u64(&said) : 0;
-	carry_out(n);
+	struct reader last_sent = reader_over(n->last_sent.data, n->last_sent.size);
+	bool challenged = reader_u8(&last_sent) == 4 && reader_u64(&last_sent) == number;
+	uint64_t given = challenged ? reader_u64(&last_sent) : 0;
+	run_raft(n);
 	return given;
 }
 
-static void a_repeated_request_does_not_carry_out_its_change_again(void **state)
+static void a_replayed_member_remove_request_has_no_effect(void **state)
 {
 	(void)state;
 	struct world *w = new_leader();
-	struct asked a;
+	struct request_result a;
 	struct member_request n3 = add_n2();
 	n3.votes = false;
 	snprintf(n3.who.name, sizeof(n3.who.name), "n3");
-	ask(w, &a, &n3);
+	submit_and_wait(w, &a, &n3);
 	assert_int_equal(a.error, 0);
-	uint64_t challenge = ask_removal(w, 5, 0);
+	uint64_t challenge = ask_removal(w, /*request=*/5, NO_CHALLENGE);
 	assert_int_not_equal(challenge, 0);
-	assert_non_null(named(w, "n3")); /* Nothing has changed. */
-	assert_int_equal(ask_removal(w, 5, challenge), 0);
-	assert_null(named(w, "n3"));
+	assert_non_null(member_named(w, "n3")); /* Nothing has changed. */
+	assert_int_equal(ask_removal(w, /*request=*/5, challenge), 0);
+	assert_null(member_named(w, "n3"));
 	/* n3 is added again, and an attacker replays the recorded removal. */
 	n3.id = 78;
-	ask(w, &a, &n3);
+	submit_and_wait(w, &a, &n3);
 	assert_int_equal(a.error, 0);
-	assert_int_not_equal(ask_removal(w, 5, challenge), challenge);
-	assert_non_null(named(w, "n3"));
+	assert_int_not_equal(ask_removal(w, /*request=*/5, challenge), challenge);
+	assert_non_null(member_named(w, "n3"));
 	free_world(w);
 }
 
@@ -897,7 +913,7 @@ static struct node *start_after_removal(struct world *w, int i, const char *name
 {
 	struct node *n = &w->nodes[i];
 	n->disk.id = members_initial_id(n->disk.name);
-	n->disk.cluster_id = 0x123;
+	n->disk.cluster_id = LEADERS_CLUSTER;
 	start_node(w, i);
 	struct members first, without;
 	struct writer context = {0}, next_context = {0}, bytes = {0};
@@ -926,28 +942,28 @@ static struct node *start_after_removal(struct world *w, int i, const char *name
 static void a_member_is_linked_until_its_removal_is_committed(void **state)
 {
 	(void)state;
-	struct world *w = new_world(12, 3);
-	const struct node *n = start_after_removal(w, 0, "n3", false);
+	struct world *w = new_world(/*seed=*/12, /*nodes=*/3);
+	const struct node *n = start_after_removal(w, N1, "n3", /*committed=*/false);
 	assert_true(is_linked(n, members_initial_id("n2")));
 	assert_true(is_linked(n, members_initial_id("n3")));
 	free_world(w);
 }
 
 /* n1 has received its removal, but no longer hears from a leader that could answer its request. */
-static void a_member_that_leaves_needs_no_answer_from_the_leader(void **state)
+static void leaving_succeeds_once_any_member_has_committed_the_removal(void **state)
 {
 	(void)state;
 	const struct member_request leave = {.type = MEMBER_REMOVE, .target = "n1"};
-	struct world *w = new_world(13, 3);
-	struct asked a;
-	start_after_removal(w, 0, "n1", false);
-	start_after_removal(w, 1, "n1", false);
-	ask(w, &a, &leave);
+	struct world *w = new_world(/*seed=*/13, /*nodes=*/3);
+	struct request_result a;
+	start_after_removal(w, N1, "n1", /*committed=*/false);
+	start_after_removal(w, N2, "n1", /*committed=*/false);
+	submit_and_wait(w, &a, &leave);
 	assert_int_equal(a.error, -ETIMEDOUT); /* The removal could still be reverted. */
-	start_after_removal(w, 2, "n1", true);
-	ask(w, &a, &leave);
+	start_after_removal(w, N3, "n1", /*committed=*/true);
+	submit_and_wait(w, &a, &leave);
 	assert_int_equal(a.error, 0);
-	ask(w, &a, &(struct member_request){.type = MEMBER_REMOVE, .target = "n3"});
+	submit_and_wait(w, &a, &(struct member_request){.type = MEMBER_REMOVE, .target = "n3"});
 	assert_int_equal(a.error, -ETIMEDOUT);
 	free_world(w);
 }
@@ -979,119 +995,117 @@ static void hear_survivor(struct world *w, int listener)
 	writer_free(&bytes);
 }
 
-static void who_joins_a_restored_cluster_believes_it_and_not_a_survivor_of_the_old_one(void **state)
+static void a_joiner_of_a_restored_cluster_ignores_old_members(void **state)
 {
 	(void)state;
 	struct world *w = new_leader();
-	struct node *joiner = &w->nodes[1];
-	struct asked a;
+	struct node *joiner = &w->nodes[N2];
+	struct request_result a;
 	struct member_request q = add_n2();
-	ask(w, &a, &q);
+	submit_and_wait(w, &a, &q);
 	assert_int_equal(a.error, 0);
-	set_new_disk(w, 1, 2, 3);
-	start_node(w, 1);
+	set_new_disk(w, N2, /*name=*/2, /*founders=*/3);
+	start_node(w, N2);
 	for (int i = 0; i < 2000 && joiner->disk.id == 0; i++) {
 		if (i % 50 == 0)
-			hear_survivor(w, 1);
+			hear_survivor(w, N2);
 		step(w);
-		carry_out(&w->nodes[0]);
+		run_raft(&w->nodes[N1]);
 	}
-	assert_int_equal(joiner->disk.cluster_id, 0x123);
+	assert_int_equal(joiner->disk.cluster_id, LEADERS_CLUSTER);
 	assert_true(is_linked(joiner, members_initial_id("n1")));
 	assert_false(is_linked(joiner, 501));
 	free_world(w);
 }
 
-static void a_request_that_is_repeated_is_done_once(void **state)
+static void a_retried_member_add_succeeds_without_a_second_change(void **state)
 {
 	(void)state;
 	struct world *w = new_leader();
-	struct asked a;
+	struct request_result a;
 	struct member_request q = add_n2();
-	ask(w, &a, &q);
-	uint64_t version = membership_now(w->nodes[0].membership)->version;
-	ask(w, &a, &q); /* The same fresh id marks a retry. */
+	submit_and_wait(w, &a, &q);
+	uint64_t version = membership_now(w->nodes[N1].membership)->version;
+	submit_and_wait(w, &a, &q); /* The same fresh id marks a retry. */
 	assert_int_equal(a.error, 0);
-	assert_int_equal(membership_now(w->nodes[0].membership)->version, version);
+	assert_int_equal(membership_now(w->nodes[N1].membership)->version, version);
 	q.id = 78; /* Another id makes a new request. */
-	ask(w, &a, &q);
+	submit_and_wait(w, &a, &q);
 	assert_int_equal(a.error, -EEXIST);
 	assert_non_null(strstr(a.why, "n2 is already a member"));
 	struct member_request gone = {.type = MEMBER_REMOVE, .target = "n2"};
-	ask(w, &a, &gone);
+	submit_and_wait(w, &a, &gone);
 	assert_int_equal(a.error, 0);
-	ask(w, &a, &gone);
+	submit_and_wait(w, &a, &gone);
 	assert_int_equal(a.error, -ENOENT);
 	struct member_request last = {.type = MEMBER_REMOVE, .target = "n1"};
-	ask(w, &a, &last);
+	submit_and_wait(w, &a, &last);
 	assert_int_equal(a.error, -EINVAL);
 	free_world(w);
 }
 
-static void nodes_with_different_lists_do_not_begin_together(void **state)
+static void nodes_with_different_cluster_options_do_not_bootstrap(void **state)
 {
 	(void)state;
-	struct world *w = new_world(9, 3);
+	struct world *w = new_world(/*seed=*/9, /*nodes=*/3);
 	char text[200];
-	w->nodes[1].disk.origin = w->nodes[2].disk.origin = 0xdef;
-	start_node(w, 0);
-	start_node(w, 1);
+	w->nodes[N2].disk.origin = w->nodes[N3].disk.origin = 0xdef;
+	start_node(w, N1);
+	start_node(w, N2);
 	run_ms(w, 2000);
-	assert_int_equal(count_first(w), 0);
-	membership_health(w->nodes[0].membership, text, sizeof(text));
+	assert_int_equal(count_founders(w), 0);
+	membership_health(w->nodes[N1].membership, text, sizeof(text));
 	assert_non_null(strstr(text, "n2 was started with another cluster="));
 	free_world(w);
 }
 
-static void data_of_the_first_format_keeps_its_id_and_vouches_for_nobody(void **state)
+/* Format 1 did not record which nodes had run before, so n1 and n2 can't confirm that n3 is new. */
+static void members_with_format_1_data_do_not_vouch_for_a_new_founder(void **state)
 {
 	(void)state;
-	struct world *w = new_world(10, 3);
+	struct world *w = new_world(/*seed=*/10, /*nodes=*/3);
 	for (int i = 0; i < 2; i++) {
 		struct identity *d = &w->nodes[i].disk;
 		d->id = d->incarnation = members_initial_id(d->name);
 		d->cluster_id = d->origin;
 		d->notes.lost = true;
 		start_node(w, i);
-		look_after(w, i);
+		restart_or_start_raft(w, i);
 	}
-	start_node(w, 2);
+	start_node(w, N3);
 	run_ms(w, 3000);
-	assert_false(is_first(w, 2));
+	assert_false(is_founder(w, N3));
 	free_world(w);
 }
 
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(new_nodes_that_all_answer_begin_at_once),
+		cmocka_unit_test(bootstrap_is_immediate_if_all_initial_members_answer),
 		cmocka_unit_test(a_new_node_has_links_to_all_initial_members_until_it_runs_raft),
-		cmocka_unit_test(a_majority_of_new_nodes_begins_once_the_others_had_time_to_answer),
-		cmocka_unit_test(the_last_of_the_first_members_needs_all_that_could_have_known_it),
-		cmocka_unit_test(
-			a_founder_that_only_one_other_knows_of_does_not_act_in_a_cluster_of_five),
-		cmocka_unit_test(every_crash_while_a_cluster_begins_is_survived),
-		cmocka_unit_test(a_cluster_begins_whatever_is_lost_and_whoever_crashes),
-		cmocka_unit_test(a_minority_that_lost_its_data_never_gets_its_first_ids_again),
-		cmocka_unit_test(nodes_that_know_that_they_lost_their_data_begin_no_cluster),
-		cmocka_unit_test(who_is_left_without_a_majority_is_told_of_recover),
-		cmocka_unit_test(of_two_nodes_of_one_name_at_most_one_begins),
-		cmocka_unit_test(nodes_with_different_lists_do_not_begin_together),
-		cmocka_unit_test(
-			a_place_is_given_to_who_answers_the_challenge_and_each_life_gets_its_own),
-		cmocka_unit_test(who_belongs_to_another_cluster_is_not_added),
-		cmocka_unit_test(who_listens_and_does_not_answer_is_not_added),
-		cmocka_unit_test(a_member_with_a_cluster_of_its_own_is_told_on_both_sides),
-		cmocka_unit_test(added_nodes_that_know_only_each_other_begin_no_cluster),
-		cmocka_unit_test(a_new_node_at_the_address_of_a_lost_member_may_begin_a_cluster),
-		cmocka_unit_test(a_member_that_answers_keeps_its_place),
-		cmocka_unit_test(a_repeated_request_does_not_carry_out_its_change_again),
+		cmocka_unit_test(a_majority_bootstraps_after_waiting_for_the_other_members),
+		cmocka_unit_test(a_late_initial_member_waits_until_all_founders_answer),
+		cmocka_unit_test(a_founder_of_five_waits_until_two_others_have_recorded_it),
+		cmocka_unit_test(bootstrap_survives_a_crash_at_each_durable_write),
+		cmocka_unit_test(bootstrap_completes_despite_random_message_loss_and_crashes),
+		cmocka_unit_test(a_node_that_lost_its_data_never_reuses_its_initial_id),
+		cmocka_unit_test(nodes_that_lost_their_data_do_not_bootstrap_again),
+		cmocka_unit_test(health_suggests_recover_if_a_majority_lost_its_data),
+		cmocka_unit_test(at_most_one_of_two_nodes_with_the_same_name_bootstraps),
+		cmocka_unit_test(nodes_with_different_cluster_options_do_not_bootstrap),
+		cmocka_unit_test(joining_needs_a_fresh_challenge_for_each_incarnation),
+		cmocka_unit_test(member_add_refuses_a_node_of_another_cluster),
+		cmocka_unit_test(member_add_refuses_a_node_that_listens_but_never_answers),
+		cmocka_unit_test(both_nodes_report_that_they_belong_to_different_clusters),
+		cmocka_unit_test(added_nodes_join_instead_of_bootstrapping_with_each_other),
+		cmocka_unit_test(a_new_node_at_a_lost_members_address_may_bootstrap),
+		cmocka_unit_test(a_joiner_cannot_replace_a_member_that_is_still_alive),
+		cmocka_unit_test(a_replayed_member_remove_request_has_no_effect),
 		cmocka_unit_test(a_member_is_linked_until_its_removal_is_committed),
-		cmocka_unit_test(a_member_that_leaves_needs_no_answer_from_the_leader),
-		cmocka_unit_test(
-			who_joins_a_restored_cluster_believes_it_and_not_a_survivor_of_the_old_one),
-		cmocka_unit_test(a_request_that_is_repeated_is_done_once),
-		cmocka_unit_test(data_of_the_first_format_keeps_its_id_and_vouches_for_nobody),
+		cmocka_unit_test(leaving_succeeds_once_any_member_has_committed_the_removal),
+		cmocka_unit_test(a_joiner_of_a_restored_cluster_ignores_old_members),
+		cmocka_unit_test(a_retried_member_add_succeeds_without_a_second_change),
+		cmocka_unit_test(members_with_format_1_data_do_not_vouch_for_a_new_founder),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

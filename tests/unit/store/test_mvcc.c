@@ -12,14 +12,14 @@ static void a_new_store_has_a_root_and_nothing_else(void **state)
 	assert_int_equal(mvcc_revision(f->m), 1);
 	assert_int_equal(mvcc_applied(f->m), 0);
 	assert_int_equal(mvcc_compact_revision(f->m), 0);
-	assert_int_equal(mvcc_get(f->m, text(""), 0, &root), 0);
+	assert_int_equal(mvcc_get(f->m, text(""), LATEST, &root), 0);
 	assert_int_equal(root.ino, MVCC_ROOT_INO);
 	assert_int_equal(root.mode, S_IFDIR | 0755);
 	assert_int_equal(root.nlink, 2);
 	assert_int_equal(root.version, 1);
 	assert_int_equal(root.stored.main, 1);
 	assert_int_equal(mvcc_key_of(f->m, MVCC_ROOT_INO, key), 0);
-	assert_string_equal(names(f, "", 0), "");
+	assert_string_equal(names(f, "", LATEST), "");
 	begin(f);
 	assert_int_equal(mvcc_next_ino(f->m), 2);
 	assert_int_equal(mvcc_next_revision(f->m), 2);
@@ -29,7 +29,7 @@ static void a_new_store_has_a_root_and_nothing_else(void **state)
 }
 
 /* Runs `check` three times: against the write buffer, against LMDB, and after a restart. */
-static void each_where(struct fixture *f, void (*check)(struct fixture *f))
+static void check_buffered_flushed_and_reopened(struct fixture *f, void (*check)(struct fixture *f))
 {
 	check(f);
 	assert_int_equal(mvcc_flush(f->m), 0);
@@ -40,15 +40,17 @@ static void each_where(struct fixture *f, void (*check)(struct fixture *f))
 
 static void check_revisions(struct fixture *f)
 {
-	assert_string_equal(content(f, "k", 0), "three");
-	assert_string_equal(content(f, "k", 1), "ENOENT");
-	assert_string_equal(content(f, "k", 2), "one");
-	assert_string_equal(content(f, "k", 3), "two");
-	assert_string_equal(content(f, "k", 4), "two"); /* Revision 4 changed another key. */
-	assert_string_equal(content(f, "k", 5), "ENOENT");
-	assert_string_equal(content(f, "k", 6), "three");
-	assert_string_equal(content(f, "k", 7), "ENOENT"); /* Revision 7 is in the future. */
-	assert_string_equal(content(f, "other", 0), "x");
+	assert_string_equal(content(f, "k", LATEST), "three");
+	assert_string_equal(content(f, "k", /*rev=*/1), "ENOENT");
+	assert_string_equal(content(f, "k", /*rev=*/2), "one");
+	assert_string_equal(content(f, "k", /*rev=*/3), "two");
+	assert_string_equal(content(f, "k", /*rev=*/4),
+			    "two"); /* Revision 4 changed another key. */
+	assert_string_equal(content(f, "k", /*rev=*/5), "ENOENT");
+	assert_string_equal(content(f, "k", /*rev=*/6), "three");
+	assert_string_equal(content(f, "k", /*rev=*/7),
+			    "ENOENT"); /* Revision 7 is in the future. */
+	assert_string_equal(content(f, "other", LATEST), "x");
 }
 
 static void every_revision_of_a_key_can_be_read_and_a_tombstone_hides_it(void **state)
@@ -58,15 +60,15 @@ static void every_revision_of_a_key_can_be_read_and_a_tombstone_hides_it(void **
 	assert_int_equal(put_file(f, "k", "two"), 3);
 	assert_int_equal(put_file(f, "other", "x"), 4);
 	assert_int_equal(delete_key(f, "k"), 5);
-	assert_string_equal(content(f, "k", 0), "ENOENT");
+	assert_string_equal(content(f, "k", LATEST), "ENOENT");
 	assert_int_equal(put_file(f, "k", "three"), 6);
-	each_where(f, check_revisions);
+	check_buffered_flushed_and_reopened(f, check_revisions);
 }
 
 static void check_record(struct fixture *f)
 {
 	struct record r = {0};
-	assert_int_equal(mvcc_get(f->m, text("dir/file"), 0, &r), 0);
+	assert_int_equal(mvcc_get(f->m, text("dir/file"), LATEST, &r), 0);
 	assert_int_equal(r.ino, 9);
 	assert_int_equal(r.mode, S_IFREG | 0640);
 	assert_int_equal(r.uid, 1);
@@ -92,7 +94,7 @@ static void check_record(struct fixture *f)
 	record_done(&r);
 }
 
-static void a_record_comes_back_with_every_field(void **state)
+static void mvcc_get_returns_every_field_that_was_put(void **state)
 {
 	struct fixture *f = *state;
 	struct record r = {.ino = 9,
@@ -117,7 +119,7 @@ static void a_record_comes_back_with_every_field(void **state)
 	assert_int_equal(r.stored.main, 2);
 	assert_int_equal(r.stored.sub, 1);
 	assert_int_equal(end(f), 2);
-	each_where(f, check_record);
+	check_buffered_flushed_and_reopened(f, check_record);
 }
 
 static void check_touch(struct fixture *f)
@@ -125,9 +127,9 @@ static void check_touch(struct fixture *f)
 	struct record touched = {0}, before = {0}, now = {0};
 	struct mvcc_version *versions;
 	size_t count;
-	assert_int_equal(mvcc_get(f->m, text("d"), 4, &touched), 0);
-	assert_int_equal(mvcc_get(f->m, text("d"), 2, &before), 0);
-	assert_int_equal(mvcc_get(f->m, text("d"), 0, &now), -ENOENT);
+	assert_int_equal(mvcc_get(f->m, text("d"), /*rev=*/4, &touched), 0);
+	assert_int_equal(mvcc_get(f->m, text("d"), /*rev=*/2, &before), 0);
+	assert_int_equal(mvcc_get(f->m, text("d"), LATEST, &now), -ENOENT);
 	assert_int_equal(touched.nlink, 3);
 	assert_int_equal(before.nlink, 1);
 	assert_int_equal(touched.stored.main, 4);
@@ -146,28 +148,28 @@ static void check_touch(struct fixture *f)
 	assert_int_equal(mvcc_history(f->m, text("never"), &versions, &count), -ENOENT);
 }
 
-static void a_touch_is_no_version_but_is_seen(void **state)
+static void touching_a_directory_updates_it_without_adding_a_version(void **state)
 {
 	struct fixture *f = *state;
 	put_dir(f, "d");
-	touch_dir(f, "d", 2);
-	touch_dir(f, "d", 3);
+	touch_dir(f, "d", /*nlink=*/2);
+	touch_dir(f, "d", /*nlink=*/3);
 	assert_int_equal(delete_key(f, "d"), 5);
-	each_where(f, check_touch);
+	check_buffered_flushed_and_reopened(f, check_touch);
 }
 
 static void check_list(struct fixture *f)
 {
 	struct mvcc_list l;
-	assert_string_equal(names(f, "", 0), "a a!b a-b a.txt a0 b ");
-	assert_string_equal(names(f, "a", 0), "deep x y ");
-	assert_string_equal(names(f, "a/deep", 0), "er ");
-	assert_string_equal(names(f, "a/deep/er", 0), "est ");
-	assert_string_equal(names(f, "a!b", 0), "z ");
-	assert_string_equal(names(f, "b", 0), "ENOTDIR");
-	assert_string_equal(names(f, "nothing", 0), "ENOENT");
-	assert_string_equal(names(f, "nothing", 10000), "ENOENT");
-	assert_int_equal(mvcc_list(f->m, text(""), 0, &l), 0);
+	assert_string_equal(names(f, "", LATEST), "a a!b a-b a.txt a0 b ");
+	assert_string_equal(names(f, "a", LATEST), "deep x y ");
+	assert_string_equal(names(f, "a/deep", LATEST), "er ");
+	assert_string_equal(names(f, "a/deep/er", LATEST), "est ");
+	assert_string_equal(names(f, "a!b", LATEST), "z ");
+	assert_string_equal(names(f, "b", LATEST), "ENOTDIR");
+	assert_string_equal(names(f, "nothing", LATEST), "ENOENT");
+	assert_string_equal(names(f, "nothing", /*rev=*/10000), "ENOENT");
+	assert_int_equal(mvcc_list(f->m, text(""), LATEST, &l), 0);
 	assert_true(S_ISDIR(l.names[0].mode));
 	assert_true(S_ISREG(l.names[3].mode));
 	assert_true(S_ISLNK(l.names[4].mode));
@@ -175,7 +177,8 @@ static void check_list(struct fixture *f)
 	mvcc_list_done(&l);
 }
 
-static void a_list_has_the_children_alone_whatever_their_siblings_are_called(void **state)
+/* Siblings such as "a!b" and "a0" sort immediately before and after the keys under "a/". */
+static void mvcc_list_returns_only_direct_children(void **state)
 {
 	struct fixture *f = *state;
 	const char *dirs[] = {"a", "a/deep", "a/deep/er", "a!b"};
@@ -189,7 +192,7 @@ static void a_list_has_the_children_alone_whatever_their_siblings_are_called(voi
 	begin(f);
 	put(f, "a0", S_IFLNK | 0777, "a/x", 3);
 	end(f);
-	each_where(f, check_list);
+	check_buffered_flushed_and_reopened(f, check_list);
 	assert_true(mvcc_has_children(f->m, text("a!b")));
 	delete_key(f, "a!b/z");
 	assert_false(mvcc_has_children(f->m, text("a!b")));
@@ -200,25 +203,25 @@ static void a_list_has_the_children_alone_whatever_their_siblings_are_called(voi
 static void check_old_list(struct fixture *f)
 {
 	struct mvcc_list l;
-	assert_string_equal(names(f, "d", 1), "ENOENT");
-	assert_string_equal(names(f, "d", 2), "");
-	assert_string_equal(names(f, "d", 4), "a b ");
-	assert_string_equal(names(f, "d", 5), "b ");
-	assert_string_equal(names(f, "d", 6), "a b ");
+	assert_string_equal(names(f, "d", /*rev=*/1), "ENOENT");
+	assert_string_equal(names(f, "d", /*rev=*/2), "");
+	assert_string_equal(names(f, "d", /*rev=*/4), "a b ");
+	assert_string_equal(names(f, "d", /*rev=*/5), "b ");
+	assert_string_equal(names(f, "d", /*rev=*/6), "a b ");
 	/* "a" was a file with inode 3, and is now a directory with inode 5. */
 	assert_int_equal(mvcc_list(f->m, text("d"), 4, &l), 0);
 	assert_int_equal(l.names[0].ino, 3);
 	assert_true(S_ISREG(l.names[0].mode));
 	mvcc_list_done(&l);
-	assert_int_equal(mvcc_list(f->m, text("d"), 0, &l), 0);
+	assert_int_equal(mvcc_list(f->m, text("d"), LATEST, &l), 0);
 	assert_int_equal(l.names[0].ino, 5);
 	assert_true(S_ISDIR(l.names[0].mode));
 	mvcc_list_done(&l);
-	assert_string_equal(names(f, "d/a", 4), "ENOTDIR");
-	assert_string_equal(names(f, "d/a", 0), "");
+	assert_string_equal(names(f, "d/a", /*rev=*/4), "ENOTDIR");
+	assert_string_equal(names(f, "d/a", LATEST), "");
 }
 
-static void a_list_at_an_old_revision_is_as_it_was_then(void **state)
+static void mvcc_list_at_an_old_revision_returns_the_old_entries(void **state)
 {
 	struct fixture *f = *state;
 	put_dir(f, "d");        /* revision 2, inode 2 */
@@ -226,7 +229,7 @@ static void a_list_at_an_old_revision_is_as_it_was_then(void **state)
 	put_file(f, "d/b", ""); /* revision 4, inode 4 */
 	delete_key(f, "d/a");   /* revision 5 */
 	put_dir(f, "d/a");      /* revision 6, inode 5 */
-	each_where(f, check_old_list);
+	check_buffered_flushed_and_reopened(f, check_old_list);
 }
 
 struct seen {
@@ -264,21 +267,21 @@ static uint64_t count_of(struct fixture *f, const char *start, const char *stop,
 static void check_ranges(struct fixture *f)
 {
 	uint64_t count;
-	assert_string_equal(range(f, "", "", 0, 0, 0), "a=1 b=5 c/d=3 e=6 ");
-	assert_string_equal(range(f, "b", "e", 0, 0, 0), "b=5 c/d=3 ");
-	assert_string_equal(range(f, "b", "", 0, 2, 0), "b=5 c/d=3 ");
-	assert_string_equal(range(f, "bb", "", 0, 0, 0), "c/d=3 e=6 ");
-	assert_string_equal(range(f, "", "", 0, 0, 1), "a=1 ");
-	assert_string_equal(range(f, "", "", 5, 0, 0), "a=1 b=2 c/d=3 e=4 ");
-	assert_string_equal(range(f, "x", "", 0, 0, 0), "");
-	assert_string_equal(range(f, "", "", 1, 0, 0), "");
-	assert_int_equal(count_of(f, "", "", 0), 4);
-	assert_int_equal(count_of(f, "", "c", 0), 2);
-	assert_int_equal(count_of(f, "", "", 3), 2);
+	assert_string_equal(range(f, "", "", LATEST, /*limit=*/0, 0), "a=1 b=5 c/d=3 e=6 ");
+	assert_string_equal(range(f, "b", "e", LATEST, /*limit=*/0, 0), "b=5 c/d=3 ");
+	assert_string_equal(range(f, "b", "", LATEST, /*limit=*/2, 0), "b=5 c/d=3 ");
+	assert_string_equal(range(f, "bb", "", LATEST, /*limit=*/0, 0), "c/d=3 e=6 ");
+	assert_string_equal(range(f, "", "", LATEST, /*limit=*/0, 1), "a=1 ");
+	assert_string_equal(range(f, "", "", /*rev=*/5, /*limit=*/0, 0), "a=1 b=2 c/d=3 e=4 ");
+	assert_string_equal(range(f, "x", "", LATEST, /*limit=*/0, 0), "");
+	assert_string_equal(range(f, "", "", /*rev=*/1, /*limit=*/0, 0), "");
+	assert_int_equal(count_of(f, "", "", LATEST), 4);
+	assert_int_equal(count_of(f, "", "c", LATEST), 2);
+	assert_int_equal(count_of(f, "", "", /*rev=*/3), 2);
 	assert_int_equal(mvcc_count(f->m, text(""), text(""), 99, &count), -ENOENT);
 }
 
-static void a_range_is_one_picture_of_one_revision(void **state)
+static void mvcc_range_honours_its_bounds_revision_and_limit(void **state)
 {
 	struct fixture *f = *state;
 	put_file(f, "a", "1");
@@ -288,7 +291,7 @@ static void a_range_is_one_picture_of_one_revision(void **state)
 	put_file(f, "b", "5");
 	delete_key(f, "e");
 	put_file(f, "e", "6");
-	each_where(f, check_ranges);
+	check_buffered_flushed_and_reopened(f, check_ranges);
 }
 
 static int count_up(void *ctx, const struct record *r)
@@ -298,7 +301,7 @@ static int count_up(void *ctx, const struct record *r)
 	return 0;
 }
 
-static void a_range_longer_than_a_chunk_misses_nothing(void **state)
+static void mvcc_range_visits_all_keys_of_a_large_range(void **state)
 {
 	struct fixture *f = *state;
 	char key[32];
@@ -315,16 +318,18 @@ static void a_range_longer_than_a_chunk_misses_nothing(void **state)
 	}
 	end(f);
 	int count = 0;
-	assert_int_equal(mvcc_range(f->m, text("k"), text("l"), 0, 0, count_up, &count), 0);
+	assert_int_equal(
+		mvcc_range(f->m, text("k"), text("l"), LATEST, /*limit=*/0, count_up, &count), 0);
 	assert_int_equal(count, 10000);
-	assert_int_equal(count_of(f, "", "", 0), 10000);
+	assert_int_equal(count_of(f, "", "", LATEST), 10000);
 	assert_int_equal(count_of(f, "", "", all), 20000);
 	count = 0;
-	assert_int_equal(mvcc_range(f->m, text(""), text(""), all, 777, count_up, &count), 0);
+	assert_int_equal(mvcc_range(f->m, text(""), text(""), all, /*limit=*/777, count_up, &count),
+			 0);
 	assert_int_equal(count, 777);
 }
 
-static void the_writer_sees_its_own_changes_and_nobody_else_does_yet(void **state)
+static void an_open_transaction_reads_its_own_changes(void **state)
 {
 	struct fixture *f = *state;
 	put_dir(f, "d");
@@ -333,11 +338,11 @@ static void the_writer_sees_its_own_changes_and_nobody_else_does_yet(void **stat
 	put(f, "d/a", S_IFREG | 0644, "new", 3);
 	put(f, "d/b", S_IFREG | 0644, "b", 1);
 	mvcc_put_meta(f->m, text("m"), text("v"));
-	assert_string_equal(content(f, "d/a", 0), "new");
-	assert_string_equal(content(f, "d/a", 4), "new");
-	assert_string_equal(content(f, "d/a", 3), "old");
-	assert_string_equal(names(f, "d", 0), "a b ");
-	assert_string_equal(range(f, "", "", 0, 0, 0), "d= d/a=new d/b=b ");
+	assert_string_equal(content(f, "d/a", LATEST), "new");
+	assert_string_equal(content(f, "d/a", /*rev=*/4), "new");
+	assert_string_equal(content(f, "d/a", /*rev=*/3), "old");
+	assert_string_equal(names(f, "d", LATEST), "a b ");
+	assert_string_equal(range(f, "", "", LATEST, /*limit=*/0, 0), "d= d/a=new d/b=b ");
 	assert_true(mvcc_has_children(f->m, text("d")));
 	assert_int_equal(mvcc_revision(f->m), 3);
 	void *value;
@@ -345,7 +350,7 @@ static void the_writer_sees_its_own_changes_and_nobody_else_does_yet(void **stat
 	assert_int_equal(mvcc_get_meta(f->m, text("m"), &value, &size), 0);
 	free(value);
 	mvcc_tombstone(f->m, text("d/b"));
-	assert_string_equal(content(f, "d/b", 0), "ENOENT");
+	assert_string_equal(content(f, "d/b", LATEST), "ENOENT");
 	assert_int_equal(end(f), 4);
 }
 
@@ -366,14 +371,14 @@ static void the_key_of_an_inode_follows_a_rename(void **state)
 	put_file(f, "dead", "v");
 	delete_key(f, "dead");
 	begin(f);
-	assert_int_equal(mvcc_get(f->m, text("old"), 0, &r), 0);
+	assert_int_equal(mvcc_get(f->m, text("old"), LATEST, &r), 0);
 	mvcc_tombstone(f->m, text("old"));
 	r.key = text("new");
 	r.modified.main = r.created.main = mvcc_next_revision(f->m);
 	mvcc_put(f->m, &r);
 	end(f);
 	record_done(&r);
-	each_where(f, check_inodes);
+	check_buffered_flushed_and_reopened(f, check_inodes);
 }
 
 static void check_stats(struct fixture *f)
@@ -387,16 +392,17 @@ static void check_stats(struct fixture *f)
 	assert_in_range(s.db_bytes, 4096, 1 << 20);
 }
 
-static void stats_count_what_lives(void **state)
+/* Only "a" and "d" remain. */
+static void mvcc_stats_counts_only_live_keys(void **state)
 {
 	struct fixture *f = *state;
 	put_file(f, "a", "1");
 	put_file(f, "a", "123456");
 	put_file(f, "b", "12345");
 	put_dir(f, "d");
-	touch_dir(f, "d", 3);
+	touch_dir(f, "d", /*nlink=*/3);
 	delete_key(f, "b");
-	each_where(f, check_stats);
+	check_buffered_flushed_and_reopened(f, check_stats);
 }
 
 static int join(void *ctx, struct span name, struct span value)
@@ -423,7 +429,8 @@ static void check_meta(struct fixture *f)
 	assert_string_equal(s.text, "a=two ");
 }
 
-static void named_values_are_kept_replaced_and_deleted(void **state)
+/* An empty value deletes the entry. Metadata creates no revision. */
+static void metadata_can_be_stored_replaced_and_deleted(void **state)
 {
 	struct fixture *f = *state;
 	begin(f);
@@ -435,7 +442,7 @@ static void named_values_are_kept_replaced_and_deleted(void **state)
 	mvcc_put_meta(f->m, text("a"), text("two"));
 	mvcc_put_meta(f->m, text("b"), text(""));
 	assert_int_equal(end(f), 1);
-	each_where(f, check_meta);
+	check_buffered_flushed_and_reopened(f, check_meta);
 }
 
 int main(void)
@@ -444,16 +451,16 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		STORY(a_new_store_has_a_root_and_nothing_else),
 		STORY(every_revision_of_a_key_can_be_read_and_a_tombstone_hides_it),
-		STORY(a_record_comes_back_with_every_field),
-		STORY(a_touch_is_no_version_but_is_seen),
-		STORY(a_list_has_the_children_alone_whatever_their_siblings_are_called),
-		STORY(a_list_at_an_old_revision_is_as_it_was_then),
-		STORY(a_range_is_one_picture_of_one_revision),
-		STORY(a_range_longer_than_a_chunk_misses_nothing),
-		STORY(the_writer_sees_its_own_changes_and_nobody_else_does_yet),
+		STORY(mvcc_get_returns_every_field_that_was_put),
+		STORY(touching_a_directory_updates_it_without_adding_a_version),
+		STORY(mvcc_list_returns_only_direct_children),
+		STORY(mvcc_list_at_an_old_revision_returns_the_old_entries),
+		STORY(mvcc_range_honours_its_bounds_revision_and_limit),
+		STORY(mvcc_range_visits_all_keys_of_a_large_range),
+		STORY(an_open_transaction_reads_its_own_changes),
 		STORY(the_key_of_an_inode_follows_a_rename),
-		STORY(stats_count_what_lives),
-		STORY(named_values_are_kept_replaced_and_deleted),
+		STORY(mvcc_stats_counts_only_live_keys),
+		STORY(metadata_can_be_stored_replaced_and_deleted),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -36,7 +36,7 @@ static int byte_at(struct fixture *f, uint64_t rev, uint64_t offset)
 }
 
 /* A member of release 0.3.0 stores every block, and its hash must be the same. */
-static void a_kept_block_gives_the_hash_of_a_stored_one(void **state)
+static void mvcc_keep_block_and_mvcc_put_block_give_the_same_hash(void **state)
 {
 	struct mvcc_hash hashes[2];
 	(void)state;
@@ -48,17 +48,17 @@ static void a_kept_block_gives_the_hash_of_a_stored_one(void **state)
 			begin(f);
 			(keeps && version ? mvcc_keep_block : mvcc_put_block)(m, 9, 0,
 									      text("aaaa"));
-			put_large(f, 9, BLOCK);
+			put_large(f, /*ino=*/9, BLOCK);
 			end(f);
 		}
-		assert_int_equal(byte_at(f, 0, 3), 'a');
+		assert_int_equal(byte_at(f, LATEST, /*offset=*/3), 'a');
 		mvcc_hash_now(m, &hashes[keeps]);
 		fixture_teardown(&f);
 	}
 	assert_int_equal(hashes[0].hash, hashes[1].hash);
 }
 
-static void each_where(struct fixture *f, void (*check)(struct fixture *f))
+static void check_buffered_flushed_and_reopened(struct fixture *f, void (*check)(struct fixture *f))
 {
 	check(f);
 	assert_int_equal(mvcc_flush(f->m), 0);
@@ -71,20 +71,20 @@ static void check_versions(struct fixture *f)
 {
 	/* Revision 2 has the blocks aaaa bbbb cccc. Revision 3 replaces the middle block. Revision
 	 * 4 truncates the file inside that block, and revision 5 extends it again. */
-	assert_int_equal(byte_at(f, 2, 0), 'a');
-	assert_int_equal(byte_at(f, 2, BLOCK), 'b');
-	assert_int_equal(byte_at(f, 2, 3 * BLOCK - 1), 'c');
-	assert_int_equal(byte_at(f, 2, 3 * BLOCK), -1);
-	assert_int_equal(byte_at(f, 3, BLOCK - 1), 'a');
-	assert_int_equal(byte_at(f, 3, BLOCK), 'B');
-	assert_int_equal(byte_at(f, 3, 2 * BLOCK), 'c');
-	assert_int_equal(byte_at(f, 4, BLOCK + 99), 'B');
-	assert_int_equal(byte_at(f, 4, BLOCK + 100), -1);
-	assert_int_equal(byte_at(f, 0, 0), 'a');
-	assert_int_equal(byte_at(f, 0, BLOCK + 99), 'B');
-	assert_int_equal(byte_at(f, 0, BLOCK + 100), 0);
-	assert_int_equal(byte_at(f, 0, 2 * BLOCK), 0);
-	assert_int_equal(byte_at(f, 0, 3 * BLOCK - 1), 0);
+	assert_int_equal(byte_at(f, /*rev=*/2, /*offset=*/0), 'a');
+	assert_int_equal(byte_at(f, /*rev=*/2, BLOCK), 'b');
+	assert_int_equal(byte_at(f, /*rev=*/2, 3 * BLOCK - 1), 'c');
+	assert_int_equal(byte_at(f, /*rev=*/2, 3 * BLOCK), -1);
+	assert_int_equal(byte_at(f, /*rev=*/3, BLOCK - 1), 'a');
+	assert_int_equal(byte_at(f, /*rev=*/3, BLOCK), 'B');
+	assert_int_equal(byte_at(f, /*rev=*/3, 2 * BLOCK), 'c');
+	assert_int_equal(byte_at(f, /*rev=*/4, BLOCK + 99), 'B');
+	assert_int_equal(byte_at(f, /*rev=*/4, BLOCK + 100), -1);
+	assert_int_equal(byte_at(f, LATEST, /*offset=*/0), 'a');
+	assert_int_equal(byte_at(f, LATEST, BLOCK + 99), 'B');
+	assert_int_equal(byte_at(f, LATEST, BLOCK + 100), 0);
+	assert_int_equal(byte_at(f, LATEST, 2 * BLOCK), 0);
+	assert_int_equal(byte_at(f, LATEST, 3 * BLOCK - 1), 0);
 }
 
 static void a_version_stores_the_blocks_that_it_changed_and_shares_the_others(void **state)
@@ -97,21 +97,21 @@ static void a_version_stores_the_blocks_that_it_changed_and_shares_the_others(vo
 	put_large(f, ino, 3 * BLOCK);
 	end(f);
 	begin(f);
-	put_block(f, ino, 1, 'B', BLOCK);
+	put_block(f, ino, /*block=*/1, 'B', BLOCK);
 	put_large(f, ino, 3 * BLOCK);
 	end(f);
 	begin(f);
-	put_block(f, ino, 1, 'B', 100);
-	put_block(f, ino, 2, 0, 0);
+	put_block(f, ino, /*block=*/1, 'B', 100);
+	put_block(f, ino, /*block=*/2, 0, 0);
 	put_large(f, ino, BLOCK + 100);
 	end(f);
 	begin(f);
 	put_large(f, ino, 3 * BLOCK);
 	end(f);
-	each_where(f, check_versions);
+	check_buffered_flushed_and_reopened(f, check_versions);
 }
 
-static void versions_are_told_apart_wherever_their_blocks_are(void **state)
+static void each_version_reads_its_own_blocks_across_flushes(void **state)
 {
 	struct fixture *f = *state;
 	begin(f);
@@ -119,14 +119,14 @@ static void versions_are_told_apart_wherever_their_blocks_are(void **state)
 	end(f);
 	for (int v = 0; v < 6; v++) {
 		begin(f);
-		put_block(f, ino, 0, 'a' + v, BLOCK);
+		put_block(f, ino, /*block=*/0, 'a' + v, BLOCK);
 		put_large(f, ino, 2 * BLOCK);
 		end(f);
 		if (v % 2)
 			assert_int_equal(mvcc_flush(f->m), 0);
 	}
 	for (int v = 0; v < 6; v++) {
-		assert_int_equal(byte_at(f, 2 + (uint64_t)v, 5), 'a' + v);
+		assert_int_equal(byte_at(f, 2 + (uint64_t)v, /*offset=*/5), 'a' + v);
 		assert_int_equal(byte_at(f, 2 + (uint64_t)v, BLOCK + 5), 0);
 	}
 }
@@ -136,7 +136,7 @@ static void check_sparse(struct fixture *f)
 	enum { FROM = 7 * BLOCK - 3, SIZE = 60 * BLOCK };
 	static uint8_t data[SIZE];
 	struct record r = {0};
-	assert_int_equal(mvcc_get(f->m, text("large"), 0, &r), 0);
+	assert_int_equal(mvcc_get(f->m, text("large"), LATEST, &r), 0);
 	memset(data, 1, sizeof data);
 	assert_int_equal(mvcc_read(f->m, &r, FROM, data, SIZE), SIZE);
 	for (size_t i = 0; i < SIZE; i++) {
@@ -151,18 +151,18 @@ static void check_sparse(struct fixture *f)
 	record_done(&r);
 }
 
-static void what_was_never_written_is_zeros(void **state)
+static void holes_in_a_sparse_file_read_as_zeros(void **state)
 {
 	struct fixture *f = *state;
 	begin(f);
 	uint64_t ino = mvcc_next_ino(f->m);
-	put_block(f, ino, 50, 'x', 10);
+	put_block(f, ino, /*block=*/50, 'x', 10);
 	put_large(f, ino, 100 * BLOCK);
 	/* These blocks of adjacent inodes must not be taken for blocks of the file. */
-	put_block(f, ino - 1, 50, 'y', 10);
-	put_block(f, ino + 1, 51, 'y', 10);
+	put_block(f, ino - 1, /*block=*/50, 'y', 10);
+	put_block(f, ino + 1, /*block=*/51, 'y', 10);
 	end(f);
-	each_where(f, check_sparse);
+	check_buffered_flushed_and_reopened(f, check_sparse);
 }
 
 static void a_small_file_is_read_from_its_record(void **state)
@@ -171,12 +171,12 @@ static void a_small_file_is_read_from_its_record(void **state)
 	struct record r = {0};
 	char data[8];
 	put_file(f, "small", "0123456789");
-	assert_int_equal(mvcc_get(f->m, text("small"), 0, &r), 0);
-	assert_int_equal(mvcc_read(f->m, &r, 3, data, 4), 4);
+	assert_int_equal(mvcc_get(f->m, text("small"), LATEST, &r), 0);
+	assert_int_equal(mvcc_read(f->m, &r, /*offset=*/3, data, 4), 4);
 	assert_memory_equal(data, "3456", 4);
-	assert_int_equal(mvcc_read(f->m, &r, 8, data, 8), 2);
+	assert_int_equal(mvcc_read(f->m, &r, /*offset=*/8, data, 8), 2);
 	assert_memory_equal(data, "89", 2);
-	assert_int_equal(mvcc_read(f->m, &r, 10, data, 8), 0);
+	assert_int_equal(mvcc_read(f->m, &r, /*offset=*/10, data, 8), 0);
 	record_done(&r);
 }
 
@@ -211,36 +211,40 @@ static void check_extended(struct fixture *f)
 	assert_false(extends(f, 4, 7));
 }
 
-static void a_version_extends_another_if_only_its_end_is_new(void **state)
+/* Each row is the file's second block in one revision, from revision 2 on. */
+static void mvcc_extends_is_true_only_for_appends_to_a_large_file(void **state)
 {
 	struct fixture *f = *state;
 	const struct {
 		int byte;
 		size_t size;
-	} seconds[] = {{'b', 200}, {'b', 300}, {'b', BLOCK}, {'B', BLOCK}, {0, 0}, {'b', 200}};
-	for (size_t i = 0; i < sizeof(seconds) / sizeof(seconds[0]); i++) {
+	} second_blocks[] = {{'b', 200},   {'b', 300}, {'b', BLOCK},
+			     {'B', BLOCK}, {0, 0},     {'b', 200}};
+	for (size_t i = 0; i < sizeof(second_blocks) / sizeof(second_blocks[0]); i++) {
 		begin(f);
 		uint64_t ino = i == 0 ? mvcc_next_ino(f->m) : 2;
 		assert_int_equal(ino, 2);
 		if (i == 0)
-			put_block(f, ino, 0, 'a', BLOCK);
-		put_block(f, ino, 1, seconds[i].byte, seconds[i].size);
-		if (seconds[i].size == BLOCK)
-			put_block(f, ino, 2, 'c', 10);
+			put_block(f, ino, /*block=*/0, 'a', BLOCK);
+		put_block(f, ino, /*block=*/1, second_blocks[i].byte, second_blocks[i].size);
+		if (second_blocks[i].size == BLOCK)
+			put_block(f, ino, /*block=*/2, 'c', 10);
 		else if (i == 4)
-			put_block(f, ino, 2, 0, 0);
-		put_large(f, ino, BLOCK + seconds[i].size + (seconds[i].size == BLOCK ? 10 : 0));
+			put_block(f, ino, /*block=*/2, 0, 0);
+		put_large(f, ino,
+			  BLOCK + second_blocks[i].size +
+				  (second_blocks[i].size == BLOCK ? 10 : 0));
 		end(f);
 	}
-	each_where(f, check_extended);
+	check_buffered_flushed_and_reopened(f, check_extended);
 }
 
 static void check_small(struct fixture *f)
 {
 	struct record a = {0}, b = {0}, c = {0};
-	assert_int_equal(mvcc_get(f->m, text("f"), 2, &a), 0);
-	assert_int_equal(mvcc_get(f->m, text("f"), 3, &b), 0);
-	assert_int_equal(mvcc_get(f->m, text("f"), 4, &c), 0);
+	assert_int_equal(mvcc_get(f->m, text("f"), /*rev=*/2, &a), 0);
+	assert_int_equal(mvcc_get(f->m, text("f"), /*rev=*/3, &b), 0);
+	assert_int_equal(mvcc_get(f->m, text("f"), /*rev=*/4, &c), 0);
 	assert_int_equal(mvcc_extends(f->m, &a, &b), 1);
 	assert_int_equal(mvcc_extends(f->m, &a, &c), 0);
 	assert_int_equal(mvcc_extends(f->m, &b, &c), 0);
@@ -249,13 +253,13 @@ static void check_small(struct fixture *f)
 	record_done(&c);
 }
 
-static void small_files_are_compared(void **state)
+static void mvcc_extends_is_true_only_for_appends_to_a_small_file(void **state)
 {
 	struct fixture *f = *state;
 	put_file(f, "f", "one");
 	put_file(f, "f", "one two");
 	put_file(f, "f", "One two three");
-	each_where(f, check_small);
+	check_buffered_flushed_and_reopened(f, check_small);
 }
 
 static int collect(void *ctx, struct span data)
@@ -274,20 +278,20 @@ static const char *staged(struct fixture *f, const struct stage_id *id)
 	return error == -ENOENT ? "ENOENT" : error ? "?" : intern(all);
 }
 
-static void chunks_come_back_in_order_from_wherever_they_are(void **state)
+static void staged_chunks_keep_their_order_across_flushes_and_restarts(void **state)
 {
 	struct fixture *f = *state;
 	struct stage_id id = {1, 2, 3};
 	begin(f);
-	mvcc_stage_put(f->m, &id, 0, text("a"));
+	mvcc_stage_put(f->m, &id, /*chunk=*/0, text("a"));
 	end(f);
 	assert_int_equal(mvcc_flush(f->m), 0);
 	begin(f);
-	mvcc_stage_put(f->m, &id, 1, text("b"));
+	mvcc_stage_put(f->m, &id, /*chunk=*/1, text("b"));
 	assert_int_equal(end(f), 1);
 	store_restart(f);
 	begin(f);
-	mvcc_stage_put(f->m, &id, 2, text("c"));
+	mvcc_stage_put(f->m, &id, /*chunk=*/2, text("c"));
 	end(f);
 	assert_string_equal(staged(f, &id), "abc");
 	store_restart(f);
@@ -303,7 +307,9 @@ static void check_dropped(struct fixture *f)
 	assert_string_equal(staged(f, &(struct stage_id){2, 1, 1}), "k2");
 }
 
-static void borrowed_chunks_outlive_their_buffer_and_their_stage(void **state)
+/* The block starts at the last byte of the first chunk (all ones), and continues in the second (all
+ * twos). */
+static void borrowed_chunks_stay_valid_after_a_flush_and_a_stage_drop(void **state)
 {
 	static uint8_t chunk[256u << 10];
 	struct fixture *f = *state;
@@ -315,39 +321,40 @@ static void borrowed_chunks_outlive_their_buffer_and_their_stage(void **state)
 			f->m, &id, i,
 			(struct span){memset(chunk, (int)i + 1, sizeof(chunk)), sizeof(chunk)});
 	end(f);
-	assert_false(mvcc_stage_borrow(f->m, &id, 1, &all));
-	assert_true(mvcc_stage_borrow(f->m, &id, 2, &all));
+	assert_false(mvcc_stage_borrow(f->m, &id, /*chunks=*/1, &all));
+	assert_true(mvcc_stage_borrow(f->m, &id, /*chunks=*/2, &all));
 	assert_int_equal(all.size, 2 * sizeof(chunk));
 	assert_int_equal(mvcc_flush(f->m), 0);
 	begin(f);
-	mvcc_put_block(f->m, 7, 0,
+	mvcc_put_block(f->m, /*ino=*/7, /*block=*/0,
 		       (struct span){(const char *)all.data + sizeof(chunk) - 1, BLOCK});
-	put_large(f, 7, BLOCK);
+	put_large(f, /*ino=*/7, BLOCK);
 	mvcc_stage_drop_one(f->m, &id);
 	end(f);
-	assert_int_equal(byte_at(f, 0, 0), 1);
-	assert_int_equal(byte_at(f, 0, 1), 2);
+	assert_int_equal(byte_at(f, LATEST, /*offset=*/0), 1);
+	assert_int_equal(byte_at(f, LATEST, /*offset=*/1), 2);
 	store_restart(f);
-	assert_int_equal(byte_at(f, 0, BLOCK - 1), 2);
+	assert_int_equal(byte_at(f, LATEST, BLOCK - 1), 2);
 }
 
-static void dropping_takes_the_older_stages_of_one_origin(void **state)
+/* A stage id is {origin, epoch, number}. */
+static void mvcc_stage_drop_removes_older_stages_of_the_same_origin(void **state)
 {
 	struct fixture *f = *state;
 	begin(f);
-	mvcc_stage_put(f->m, &(struct stage_id){1, 1, 9}, 0, text("gone"));
-	mvcc_stage_put(f->m, &(struct stage_id){1, 2, 4}, 0, text("k4"));
-	mvcc_stage_put(f->m, &(struct stage_id){2, 1, 1}, 0, text("k2"));
+	mvcc_stage_put(f->m, &(struct stage_id){1, 1, 9}, /*chunk=*/0, text("gone"));
+	mvcc_stage_put(f->m, &(struct stage_id){1, 2, 4}, /*chunk=*/0, text("k4"));
+	mvcc_stage_put(f->m, &(struct stage_id){2, 1, 1}, /*chunk=*/0, text("k2"));
 	end(f);
 	assert_int_equal(mvcc_flush(f->m), 0);
 	begin(f);
-	mvcc_stage_put(f->m, &(struct stage_id){1, 2, 3}, 0, text("gone"));
-	mvcc_stage_put(f->m, &(struct stage_id){1, 3, 1}, 0, text("k3"));
+	mvcc_stage_put(f->m, &(struct stage_id){1, 2, 3}, /*chunk=*/0, text("gone"));
+	mvcc_stage_put(f->m, &(struct stage_id){1, 3, 1}, /*chunk=*/0, text("k3"));
 	end(f);
 	begin(f);
 	mvcc_stage_drop(f->m, &(struct stage_id){1, 2, 4});
 	end(f);
-	each_where(f, check_dropped);
+	check_buffered_flushed_and_reopened(f, check_dropped);
 }
 
 int main(void)
@@ -355,15 +362,15 @@ int main(void)
 #define STORY(name) cmocka_unit_test_setup_teardown(name, fixture_setup, fixture_teardown)
 	const struct CMUnitTest tests[] = {
 		STORY(a_version_stores_the_blocks_that_it_changed_and_shares_the_others),
-		STORY(versions_are_told_apart_wherever_their_blocks_are),
-		cmocka_unit_test(a_kept_block_gives_the_hash_of_a_stored_one),
-		STORY(what_was_never_written_is_zeros),
+		STORY(each_version_reads_its_own_blocks_across_flushes),
+		cmocka_unit_test(mvcc_keep_block_and_mvcc_put_block_give_the_same_hash),
+		STORY(holes_in_a_sparse_file_read_as_zeros),
 		STORY(a_small_file_is_read_from_its_record),
-		STORY(a_version_extends_another_if_only_its_end_is_new),
-		STORY(small_files_are_compared),
-		STORY(chunks_come_back_in_order_from_wherever_they_are),
-		STORY(borrowed_chunks_outlive_their_buffer_and_their_stage),
-		STORY(dropping_takes_the_older_stages_of_one_origin),
+		STORY(mvcc_extends_is_true_only_for_appends_to_a_large_file),
+		STORY(mvcc_extends_is_true_only_for_appends_to_a_small_file),
+		STORY(staged_chunks_keep_their_order_across_flushes_and_restarts),
+		STORY(borrowed_chunks_stay_valid_after_a_flush_and_a_stage_drop),
+		STORY(mvcc_stage_drop_removes_older_stages_of_the_same_origin),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

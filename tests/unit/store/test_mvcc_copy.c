@@ -5,7 +5,7 @@
 
 #define BLOCK MVCC_BLOCK_BYTES
 
-static void follow(struct pair *p)
+static void sync_mirror(struct pair *p)
 {
 	assert_int_equal(copy_follow(&p->mirror, p->member.m), 0);
 }
@@ -34,13 +34,13 @@ static uint64_t leave_and_return(struct pair *p)
 	return mvcc_revision(w->m) - 1;
 }
 
-static void compaction_keeps_the_blocks_of_an_inode_that_has_come_back(void **state)
+static void mirror_compaction_keeps_blocks_of_a_file_moved_out_and_back(void **state)
 {
 	struct pair *p = *state;
 	const uint64_t left = leave_and_return(p);
 
 	assert_int_equal(RUN(&p->member, .type = COMMAND_DELETE, .key = text("web/big")), 0);
-	follow(p);
+	sync_mirror(p);
 	copy_compact(&p->mirror, left);
 	copy_restart(&p->mirror);
 	copy_assert_equal(&p->mirror, p->member.m, left + 1);
@@ -48,7 +48,8 @@ static void compaction_keeps_the_blocks_of_an_inode_that_has_come_back(void **st
 	assert_int_equal(stored_blocks(p->mirror.m), 0);
 }
 
-static void a_file_that_was_cut_outside_does_not_get_its_old_bytes_back(void **state)
+/* The mirror follows web/ but not db/. */
+static void a_mirror_sees_a_truncation_made_outside_its_paths(void **state)
 {
 	struct pair *p = *state;
 	struct world *w = &p->member;
@@ -58,7 +59,7 @@ static void a_file_that_was_cut_outside_does_not_get_its_old_bytes_back(void **s
 	assert_int_equal(set_size(w, "db/big", BLOCK), 0);
 	assert_int_equal(rename_flags(w, "db/big", "web/big", 0), 0);
 	assert_int_equal(set_size(w, "web/big", 4 * BLOCK), 0);
-	follow(p);
+	sync_mirror(p);
 	copy_assert_equal(&p->mirror, w->m, mvcc_revision(w->m));
 }
 
@@ -68,7 +69,7 @@ static void compaction_frees_the_blocks_that_a_truncation_has_cut_off(void **sta
 
 	assert_int_equal(fill_at(&p->member, "web/big", 0, 4 * BLOCK, 'a'), 0);
 	assert_int_equal(set_size(&p->member, "web/big", BLOCK), 0);
-	follow(p);
+	sync_mirror(p);
 	copy_compact(&p->mirror, mvcc_revision(p->mirror.m));
 	assert_int_equal(stored_blocks(p->mirror.m), 1);
 }
@@ -80,7 +81,7 @@ static uint64_t make_gaps(struct pair *p)
 
 	for (int i = 0; i < 6; i++)
 		assert_int_equal(put(&p->member, i % 3 ? "db/f" : "web/f", i % 2 ? "a" : "b"), 0);
-	follow(p);
+	sync_mirror(p);
 	assert_int_equal(mvcc_revision(p->mirror.m), first + 6);
 	return first;
 }
@@ -91,7 +92,8 @@ static void count_event(void *count, const struct mvcc_event *e)
 	++*(int *)count;
 }
 
-static void a_watcher_moves_on_over_a_gap(void **state)
+/* The mirror stores only first + 1 and first + 4 of six revisions. */
+static void mvcc_events_skips_revisions_that_a_mirror_lacks(void **state)
 {
 	struct pair *p = *state;
 	const uint64_t first = make_gaps(p);
@@ -112,7 +114,8 @@ static int64_t time_of(struct mvcc *m, uint64_t revision)
 	return commit.time_ns;
 }
 
-static void a_gap_has_the_time_of_the_next_revision(void **state)
+/* The mirror stores first + 1 and first + 4, and has followed up to first + 6. */
+static void a_revision_that_a_mirror_lacks_has_the_next_ones_time(void **state)
 {
 	struct pair *p = *state;
 	struct mvcc *member = p->member.m, *mirror = p->mirror.m;
@@ -126,7 +129,8 @@ static void a_gap_has_the_time_of_the_next_revision(void **state)
 	assert_in_range(found, first + 1, first + 3);
 }
 
-static void the_last_stored_revision_lies_before_its_gap(void **state)
+/* The mirror stores only first + 1 and first + 4 of six revisions. */
+static void mvcc_last_stored_returns_the_revision_before_a_gap(void **state)
 {
 	struct pair *p = *state;
 	const uint64_t first = make_gaps(p);
@@ -140,12 +144,12 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 #define TEST(name) cmocka_unit_test_setup_teardown(name, pair_setup, pair_teardown)
-		TEST(compaction_keeps_the_blocks_of_an_inode_that_has_come_back),
-		TEST(a_file_that_was_cut_outside_does_not_get_its_old_bytes_back),
+		TEST(mirror_compaction_keeps_blocks_of_a_file_moved_out_and_back),
+		TEST(a_mirror_sees_a_truncation_made_outside_its_paths),
 		TEST(compaction_frees_the_blocks_that_a_truncation_has_cut_off),
-		TEST(a_watcher_moves_on_over_a_gap),
-		TEST(a_gap_has_the_time_of_the_next_revision),
-		TEST(the_last_stored_revision_lies_before_its_gap),
+		TEST(mvcc_events_skips_revisions_that_a_mirror_lacks),
+		TEST(a_revision_that_a_mirror_lacks_has_the_next_ones_time),
+		TEST(mvcc_last_stored_returns_the_revision_before_a_gap),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

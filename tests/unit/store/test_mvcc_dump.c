@@ -36,7 +36,7 @@ static void block_put(struct fixture *f, uint64_t ino, uint32_t block, uint8_t b
 
 /* Writes about 2 MB: small files with history, directories, metadata and staged writes. It also
  * writes a large file, changes its middle and renames it. */
-static void write_much(struct fixture *f)
+static void write_sample_data(struct fixture *f)
 {
 	put_dir(f, "d");
 	for (int i = 0; i < 40; i++) {
@@ -63,22 +63,23 @@ static void write_much(struct fixture *f)
 	big.modified.main = mvcc_next_revision(f->m);
 	big.version = 2;
 	mvcc_put(f->m, &big);
-	block_put(f, ino, 20, 0xaa);
-	mvcc_put_block(f->m, ino, 21, (struct span){NULL, 0});
+	block_put(f, ino, /*block=*/20, 0xaa);
+	mvcc_put_block(f->m, ino, /*block=*/21, (struct span){NULL, 0});
 	end(f);
-	touch_dir(f, "d", 5);
+	touch_dir(f, "d", /*nlink=*/5);
 	static uint8_t chunk[300000];
 	memset(chunk, 0x5a, sizeof chunk);
 	begin(f);
 	mvcc_put_meta(f->m, text("session/1"), text("one"));
 	mvcc_put_meta(f->m, text("members"), text("all"));
-	mvcc_stage_put(f->m, &(struct stage_id){1, 2, 3}, 0, (struct span){chunk, sizeof chunk});
-	mvcc_stage_put(f->m, &(struct stage_id){1, 2, 3}, 1, text("end"));
+	mvcc_stage_put(f->m, &(struct stage_id){1, 2, 3}, /*chunk=*/0,
+		       (struct span){chunk, sizeof chunk});
+	mvcc_stage_put(f->m, &(struct stage_id){1, 2, 3}, /*chunk=*/1, text("end"));
 	end(f);
 	assert_int_equal(mvcc_flush(f->m), 0);
 }
 
-static struct stream take_stream(struct fixture *f)
+static struct stream dump_to_memory(struct fixture *f)
 {
 	struct stream s = {0};
 	struct mvcc_dump *d;
@@ -139,7 +140,7 @@ static int try_load(struct fixture *f, const struct stream *s, struct span name,
 	return error;
 }
 
-static struct mvcc_load *load(struct fixture *f, const struct stream *s)
+static struct mvcc_load *open_load(struct fixture *f, const struct stream *s)
 {
 	struct mvcc_load *l = NULL;
 	assert_int_equal(try_load(f, s, stream_name, CLUSTER, &l), 0);
@@ -188,14 +189,14 @@ static int same_record(void *ctx, const struct record *r)
 	return 0;
 }
 
-static void same_big_file(struct fixture *f, struct fixture *g, uint64_t rev)
+static void assert_big_files_equal(struct fixture *f, struct fixture *g, uint64_t rev)
 {
 	static uint8_t a[50 * MVCC_BLOCK_BYTES], b[50 * MVCC_BLOCK_BYTES];
 	struct record x = {0}, y = {0};
 	assert_int_equal(mvcc_get(f->m, text("big"), rev, &x), 0);
 	assert_int_equal(mvcc_get(g->m, text("big"), rev, &y), 0);
-	assert_int_equal(mvcc_read(f->m, &x, 0, a, sizeof a), sizeof a);
-	assert_int_equal(mvcc_read(g->m, &y, 0, b, sizeof b), sizeof b);
+	assert_int_equal(mvcc_read(f->m, &x, /*offset=*/0, a, sizeof a), sizeof a);
+	assert_int_equal(mvcc_read(g->m, &y, /*offset=*/0, b, sizeof b), sizeof b);
 	assert_memory_equal(a, b, sizeof a);
 	record_done(&x);
 	record_done(&y);
@@ -207,7 +208,7 @@ static int add_size(void *ctx, struct span data)
 	return 0;
 }
 
-static void must_be_same(struct fixture *f, struct fixture *g)
+static void assert_stores_equal(struct fixture *f, struct fixture *g)
 {
 	void *meta;
 	size_t size = 0, staged = 0;
@@ -217,13 +218,13 @@ static void must_be_same(struct fixture *f, struct fixture *g)
 	assert_int_equal(mvcc_last_time(g->m), mvcc_last_time(f->m));
 	for (uint64_t rev = 1; rev <= mvcc_revision(f->m); rev++) {
 		uint64_t keys, other;
-		assert_int_equal(mvcc_range(f->m, none, none, rev, 0, same_record, g), 0);
+		assert_int_equal(mvcc_range(f->m, none, none, rev, /*limit=*/0, same_record, g), 0);
 		assert_int_equal(mvcc_count(f->m, none, none, rev, &keys), 0);
 		assert_int_equal(mvcc_count(g->m, none, none, rev, &other), 0);
 		assert_int_equal(keys, other);
 	}
-	same_big_file(f, g, 0);
-	same_big_file(f, g, mvcc_revision(f->m) - 2);
+	assert_big_files_equal(f, g, LATEST);
+	assert_big_files_equal(f, g, mvcc_revision(f->m) - 2);
 	assert_int_equal(mvcc_get_meta(g->m, text("session/1"), &meta, &size), 0);
 	assert_memory_equal(meta, "one", 3);
 	free(meta);
@@ -238,12 +239,12 @@ static void a_store_loaded_from_a_dump_is_the_same(void **state)
 {
 	struct fixture *f = *state, g;
 	uint64_t index = 0, term = 0;
-	write_much(f);
-	struct stream s = take_stream(f);
+	write_sample_data(f);
+	struct stream s = dump_to_memory(f);
 	assert_in_range(s.count, 6, 20);
-	load_rest(load(f, &s), &s);
+	load_rest(open_load(f, &s), &s);
 	open_loaded(f, CLUSTER, &g);
-	must_be_same(f, &g);
+	assert_stores_equal(f, &g);
 	assert_true(mvcc_origin(g.m, &index, &term));
 	assert_int_equal(index, f->index);
 	assert_int_equal(term, 1);
@@ -253,13 +254,13 @@ static void a_store_loaded_from_a_dump_is_the_same(void **state)
 	free_stream(&s);
 }
 
-static void a_dump_shows_one_commit_whatever_is_written_meanwhile(void **state)
+static void a_dump_is_unaffected_by_later_writes(void **state)
 {
 	struct fixture *f = *state, g;
 	struct mvcc_dump *d;
 	struct dump_manifest m;
-	write_much(f);
-	struct stream before = take_stream(f);
+	write_sample_data(f);
+	struct stream before = dump_to_memory(f);
 	uint64_t revision = mvcc_revision(f->m);
 	assert_int_equal(mvcc_dump_open(f->m, &d), 0);
 	for (int i = 0; i < 20; i++) {
@@ -277,38 +278,38 @@ static void a_dump_shows_one_commit_whatever_is_written_meanwhile(void **state)
 		writer_free(&w);
 	}
 	mvcc_dump_close(d);
-	load_rest(load(f, &before), &before);
+	load_rest(open_load(f, &before), &before);
 	open_loaded(f, CLUSTER, &g);
 	assert_int_equal(mvcc_revision(g.m), revision);
 	close_loaded(&g);
 	free_stream(&before);
 }
 
-static void a_load_goes_on_from_every_chunk(void **state)
+static void a_load_can_resume_after_any_chunk(void **state)
 {
 	struct fixture *f = *state, g;
-	write_much(f);
-	struct stream s = take_stream(f);
+	write_sample_data(f);
+	struct stream s = dump_to_memory(f);
 	for (size_t i = 0; i < s.count; i++) {
-		struct mvcc_load *l = load(f, &s);
+		struct mvcc_load *l = open_load(f, &s);
 		assert_int_equal(mvcc_load_progress(l)->chunks, i);
 		assert_int_equal(mvcc_load_chunk(l, chunk_of(&s, i)), 0);
 		mvcc_load_close(l);
 	}
-	load_rest(load(f, &s), &s);
-	load_rest(load(f, &s), &s);
+	load_rest(open_load(f, &s), &s);
+	load_rest(open_load(f, &s), &s);
 	open_loaded(f, CLUSTER, &g);
-	must_be_same(f, &g);
+	assert_stores_equal(f, &g);
 	close_loaded(&g);
 	free_stream(&s);
 }
 
 /* The loading process dies with chunks in memory. The dump has more chunks than one transaction
  * takes. */
-static void a_load_that_dies_goes_on_from_its_last_commit(void **state)
+static void a_crashed_load_resumes_from_its_last_commit(void **state)
 {
 	struct fixture *f = *state, g;
-	write_much(f);
+	write_sample_data(f);
 	begin(f);
 	put(f, "another", S_IFREG | 0644, "", 0);
 	uint64_t ino = mvcc_next_ino(f->m);
@@ -316,7 +317,7 @@ static void a_load_that_dies_goes_on_from_its_last_commit(void **state)
 		block_put(f, ino, b, (uint8_t)(b + 1));
 	end(f);
 	assert_int_equal(mvcc_flush(f->m), 0);
-	struct stream s = take_stream(f);
+	struct stream s = dump_to_memory(f);
 	for (size_t round = 1; round <= s.count; round += 5) {
 		fflush(NULL);
 		pid_t pid = fork();
@@ -334,7 +335,7 @@ static void a_load_that_dies_goes_on_from_its_last_commit(void **state)
 		assert_int_equal(waitpid(pid, &status, 0), pid);
 		assert_int_equal(status, 0);
 	}
-	struct mvcc_load *l = load(f, &s);
+	struct mvcc_load *l = open_load(f, &s);
 	assert_true(mvcc_load_progress(l)->chunks > 0);
 	load_rest(l, &s);
 	open_loaded(f, CLUSTER, &g);
@@ -343,14 +344,14 @@ static void a_load_that_dies_goes_on_from_its_last_commit(void **state)
 	free_stream(&s);
 }
 
-static void what_is_not_finished_is_no_store_and_what_is_of_another_stream_goes(void **state)
+static void a_partial_load_cannot_be_opened_or_resumed_by_another_stream(void **state)
 {
 	struct fixture *f = *state, g = {0};
 	struct error why = {0};
 	struct mvcc_load *l;
-	write_much(f);
-	struct stream s = take_stream(f);
-	l = load(f, &s);
+	write_sample_data(f);
+	struct stream s = dump_to_memory(f);
+	l = open_load(f, &s);
 	assert_int_equal(mvcc_load_chunk(l, chunk_of(&s, 0)), 0);
 	assert_int_equal(mvcc_load_finish(l, s.sum), -EBADMSG);
 	mvcc_load_close(l);
@@ -374,7 +375,7 @@ static bool keep_members(struct span meta)
 	return meta.size == 7 && memcmp(meta.data, "members", 7) == 0;
 }
 
-static void a_restored_store_begins_a_cluster_of_its_own(void **state)
+static void a_restore_keeps_files_but_drops_sessions_and_staged_writes(void **state)
 {
 	struct fixture *f = *state, g;
 	char dir[256];
@@ -382,8 +383,8 @@ static void a_restored_store_begins_a_cluster_of_its_own(void **state)
 	struct mvcc_load *l;
 	void *meta;
 	size_t size = 0, staged = 0;
-	write_much(f);
-	struct stream s = take_stream(f);
+	write_sample_data(f);
+	struct stream s = dump_to_memory(f);
 	target_dir(f, dir, sizeof dir);
 	struct mvcc_load_config config = {.dir = dir,
 					  .cluster_id = 77,
@@ -392,9 +393,9 @@ static void a_restored_store_begins_a_cluster_of_its_own(void **state)
 					  .no_sync = true};
 	assert_int_equal(mvcc_load_open(&config, stream_name, manifest_of(&s), &l, &why), 0);
 	load_rest(l, &s);
-	open_loaded(f, 77, &g);
-	assert_string_equal(content(&g, "d/file 03", 0), content(f, "d/file 03", 0));
-	same_big_file(f, &g, 0);
+	open_loaded(f, /*cluster=*/77, &g);
+	assert_string_equal(content(&g, "d/file 03", LATEST), content(f, "d/file 03", LATEST));
+	assert_big_files_equal(f, &g, LATEST);
 	assert_int_equal(mvcc_get_meta(g.m, text("session/1"), &meta, &size), -ENOENT);
 	assert_int_equal(mvcc_get_meta(g.m, text("members"), &meta, &size), 0);
 	free(meta);
@@ -409,9 +410,9 @@ static void a_restored_store_begins_a_cluster_of_its_own(void **state)
 static void chunks_out_of_order_twice_or_missing_are_refused(void **state)
 {
 	struct fixture *f = *state, g;
-	write_much(f);
-	struct stream s = take_stream(f);
-	struct mvcc_load *l = load(f, &s);
+	write_sample_data(f);
+	struct stream s = dump_to_memory(f);
+	struct mvcc_load *l = open_load(f, &s);
 	assert_int_equal(mvcc_load_chunk(l, chunk_of(&s, 0)), 0);
 	assert_int_equal(mvcc_load_chunk(l, chunk_of(&s, 1)), 0);
 	assert_int_equal(mvcc_load_chunk(l, chunk_of(&s, 0)), -EBADMSG);
@@ -425,7 +426,7 @@ static void chunks_out_of_order_twice_or_missing_are_refused(void **state)
 	assert_int_equal(mvcc_load_finish(l, mvcc_load_progress(l)->sum), -EBADMSG);
 	assert_int_equal(mvcc_load_finish(l, s.sum), -EBADMSG);
 	mvcc_load_close(l);
-	load_rest(load(f, &s), &s);
+	load_rest(open_load(f, &s), &s);
 	open_loaded(f, CLUSTER, &g);
 	close_loaded(&g);
 	free_stream(&s);
@@ -443,7 +444,7 @@ static bool is_refused(const struct stream *s, size_t which, struct span instead
 	return dump_end_check(&m, &p, s->sum) != 0;
 }
 
-static void no_byte_of_a_stream_changes_unseen(void **state)
+static void a_flipped_bit_or_truncation_in_a_dump_is_detected(void **state)
 {
 	struct fixture *f = *state;
 	struct dump_manifest m;
@@ -451,36 +452,36 @@ static void no_byte_of_a_stream_changes_unseen(void **state)
 	put_file(f, "a", "some more");
 	begin(f);
 	put(f, "b", S_IFREG | 0644, "", 0);
-	block_put(f, 9, 0, 1);
+	block_put(f, /*ino=*/9, /*block=*/0, 1);
 	mvcc_put_meta(f->m, text("session/1"), text("one"));
-	mvcc_stage_put(f->m, &(struct stage_id){1, 2, 3}, 0, text("staged"));
+	mvcc_stage_put(f->m, &(struct stage_id){1, 2, 3}, /*chunk=*/0, text("staged"));
 	end(f);
 	assert_int_equal(mvcc_flush(f->m), 0);
-	struct stream s = take_stream(f);
+	struct stream s = dump_to_memory(f);
 	assert_int_equal(s.count, 1);
-	assert_false(is_refused(&s, 0, chunk_of(&s, 0)));
+	assert_false(is_refused(&s, /*chunk=*/0, chunk_of(&s, 0)));
 	for (size_t i = 0; i < s.chunks[0].size; i += i < 1200 ? 1 : 97) {
 		s.chunks[0].data[i] ^= 0x10;
-		assert_true(is_refused(&s, 0, chunk_of(&s, 0)));
+		assert_true(is_refused(&s, /*chunk=*/0, chunk_of(&s, 0)));
 		s.chunks[0].data[i] ^= 0x10;
 	}
 	for (size_t size = 0; size < s.chunks[0].size; size += size < 1200 ? 1 : 97)
-		assert_true(is_refused(&s, 0, (struct span){s.chunks[0].data, size}));
+		assert_true(is_refused(&s, /*chunk=*/0, (struct span){s.chunks[0].data, size}));
 	for (size_t i = 0; i < s.manifest.size; i++) {
 		s.manifest.data[i] ^= 0x10;
 		/* The manifest's checksum covers neither the size estimate nor the counts. The
 		 * counts are checked against the stream. */
 		bool estimate = i >= s.manifest.size - 8;
 		assert_true(estimate || dump_manifest_decode(manifest_of(&s), &m) ||
-			    is_refused(&s, 0, chunk_of(&s, 0)));
+			    is_refused(&s, /*chunk=*/0, chunk_of(&s, 0)));
 		s.manifest.data[i] ^= 0x10;
 	}
 	free_stream(&s);
 }
 
 /* Returns true if a hand-made entry is accepted in a stream whose manifest expects it. */
-static bool entry_is_taken(const struct stream *s, uint8_t database, const void *key,
-			   size_t key_size, const void *value, size_t value_size)
+static bool accepts_entry(const struct stream *s, uint8_t database, const void *key,
+			  size_t key_size, const void *value, size_t value_size)
 {
 	struct dump_manifest m;
 	struct load_progress p = {0};
@@ -499,8 +500,8 @@ static bool entry_is_taken(const struct stream *s, uint8_t database, const void 
 	return error == 0;
 }
 
-/* Like entry_is_taken, but appends the checksum that these entries carry. */
-static bool checked_is_taken(const struct stream *s, uint8_t database, const void *key,
+/* Like accepts_entry, but appends the checksum that these entries carry. */
+static bool accepts_with_crc(const struct stream *s, uint8_t database, const void *key,
 			     size_t key_size, const void *value, size_t value_size)
 {
 	uint8_t bytes[16] = {0};
@@ -509,37 +510,38 @@ static bool checked_is_taken(const struct stream *s, uint8_t database, const voi
 		memcpy(bytes, value, value_size);
 	uint32_t crc = htobe32(crc32c(crc32c(0, key, key_size), value, value_size));
 	memcpy(bytes + value_size, &crc, sizeof crc);
-	bool taken = entry_is_taken(s, database, key, key_size, bytes, value_size + 4);
+	bool taken = accepts_entry(s, database, key, key_size, bytes, value_size + 4);
 	bytes[value_size] ^= 1;
-	assert_false(entry_is_taken(s, database, key, key_size, bytes, value_size + 4));
+	assert_false(accepts_entry(s, database, key, key_size, bytes, value_size + 4));
 	return taken;
 }
 
-static void entries_that_make_no_sense_are_refused(void **state)
+/* After the database come the key and the value, each with its size. The first three are valid. */
+static void dump_chunk_check_refuses_malformed_entries(void **state)
 {
 	struct fixture *f = *state;
 	uint8_t zeros[600] = {0};
 	put_file(f, "a", "1");
 	assert_int_equal(mvcc_flush(f->m), 0);
-	struct stream s = take_stream(f);
-	assert_true(checked_is_taken(&s, 3, "uname", 5, "v", 1));
-	assert_true(checked_is_taken(&s, 4, zeros, 28, "", 0));
-	assert_true(entry_is_taken(&s, 2, zeros, 24, "", 0));
-	assert_false(checked_is_taken(&s, 0, "uname", 5, "v", 1));
-	assert_false(checked_is_taken(&s, 5, "uname", 5, "v", 1));
-	assert_false(checked_is_taken(&s, 3, "sstate", 6, "v", 1));
-	assert_false(checked_is_taken(&s, 3, "lload", 5, "v", 1));
-	assert_false(checked_is_taken(&s, 3, "u", 1, "v", 1));
-	assert_false(entry_is_taken(&s, 3, "uname", 5, "", 0));
-	assert_false(entry_is_taken(&s, 3, "", 0, "v", 1));
+	struct stream s = dump_to_memory(f);
+	assert_true(accepts_with_crc(&s, BACKEND_METAS, "uname", 5, "v", 1));
+	assert_true(accepts_with_crc(&s, BACKEND_STAGES, zeros, 28, "", 0));
+	assert_true(accepts_entry(&s, BACKEND_BLOCKS, zeros, 24, "", 0));
+	assert_false(accepts_with_crc(&s, /*database=*/0, "uname", 5, "v", 1));
+	assert_false(accepts_with_crc(&s, /*database=*/5, "uname", 5, "v", 1));
+	assert_false(accepts_with_crc(&s, BACKEND_METAS, "sstate", 6, "v", 1));
+	assert_false(accepts_with_crc(&s, BACKEND_METAS, "lload", 5, "v", 1));
+	assert_false(accepts_with_crc(&s, BACKEND_METAS, "u", 1, "v", 1));
+	assert_false(accepts_entry(&s, BACKEND_METAS, "uname", 5, "", 0));
+	assert_false(accepts_entry(&s, BACKEND_METAS, "", 0, "v", 1));
 	memset(zeros, 'u', sizeof zeros);
-	assert_false(entry_is_taken(&s, 3, zeros, 512, "v", 1));
+	assert_false(accepts_entry(&s, BACKEND_METAS, zeros, 512, "v", 1));
 	memset(zeros, 0, sizeof zeros);
-	assert_false(checked_is_taken(&s, 4, zeros, 27, "", 0));
-	assert_false(entry_is_taken(&s, 1, zeros, 12, zeros, 3));
-	assert_false(entry_is_taken(&s, 1, zeros, 12, zeros, 200));
-	assert_false(entry_is_taken(&s, 2, zeros, 24, "x", 1));
-	assert_false(entry_is_taken(&s, 2, zeros, 23, "", 0));
+	assert_false(accepts_with_crc(&s, BACKEND_STAGES, zeros, 27, "", 0));
+	assert_false(accepts_entry(&s, BACKEND_RECORDS, zeros, 12, zeros, 3));
+	assert_false(accepts_entry(&s, BACKEND_RECORDS, zeros, 12, zeros, 200));
+	assert_false(accepts_entry(&s, BACKEND_BLOCKS, zeros, 24, "x", 1));
+	assert_false(accepts_entry(&s, BACKEND_BLOCKS, zeros, 23, "", 0));
 	free_stream(&s);
 }
 
@@ -586,7 +588,7 @@ static int teardown(void **state)
 static uint64_t dumped_entries(struct fixture *f, enum backend_database which)
 {
 	struct dump_manifest m;
-	struct stream s = take_stream(f);
+	struct stream s = dump_to_memory(f);
 	assert_int_equal(dump_manifest_decode(manifest_of(&s), &m), 0);
 	free_stream(&s);
 	return m.entries[which - 1];
@@ -636,13 +638,14 @@ static void put_orphan(struct fixture *f)
 	end(f);
 }
 
-static void a_dump_omits_what_is_erased_but_not_yet_deleted(void **state)
+/* The file "big" has 50 blocks. An orphan is a block without a record. */
+static void a_dump_omits_compacted_data_that_is_still_on_disk(void **state)
 {
 	struct fixture *f = *state;
 	struct record open_file = {0};
 	struct mvcc_view view;
-	write_much(f);
-	assert_int_equal(mvcc_get(f->m, text("big"), 0, &open_file), 0);
+	write_sample_data(f);
+	assert_int_equal(mvcc_get(f->m, text("big"), LATEST, &open_file), 0);
 	mvcc_view_open(f->m, &view); /* The view delays the pass. */
 	erase_history(f);
 	assert_int_equal(dumped_entries(f, BACKEND_BLOCKS), 50);
@@ -680,16 +683,16 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		story(a_store_loaded_from_a_dump_is_the_same),
-		story(a_dump_shows_one_commit_whatever_is_written_meanwhile),
-		story(a_load_goes_on_from_every_chunk),
-		story(a_load_that_dies_goes_on_from_its_last_commit),
-		story(what_is_not_finished_is_no_store_and_what_is_of_another_stream_goes),
-		story(a_restored_store_begins_a_cluster_of_its_own),
+		story(a_dump_is_unaffected_by_later_writes),
+		story(a_load_can_resume_after_any_chunk),
+		story(a_crashed_load_resumes_from_its_last_commit),
+		story(a_partial_load_cannot_be_opened_or_resumed_by_another_stream),
+		story(a_restore_keeps_files_but_drops_sessions_and_staged_writes),
 		story(chunks_out_of_order_twice_or_missing_are_refused),
-		story(a_dump_omits_what_is_erased_but_not_yet_deleted),
+		story(a_dump_omits_compacted_data_that_is_still_on_disk),
 		story(a_loaded_store_frees_erased_blocks_without_a_record),
-		story(no_byte_of_a_stream_changes_unseen),
-		story(entries_that_make_no_sense_are_refused),
+		story(a_flipped_bit_or_truncation_in_a_dump_is_detected),
+		story(dump_chunk_check_refuses_malformed_entries),
 		cmocka_unit_test(a_manifest_with_impossible_counters_is_refused),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);

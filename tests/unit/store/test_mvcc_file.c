@@ -16,7 +16,7 @@ static const struct timespec nap = {.tv_nsec = 20000000};
 static atomic_uint free_mib = DISK_MIB;
 static atomic_uint measurements;
 
-/* Overrides the C library's function, by which the store learns whether a copy has room. */
+/* Overrides the C library's function, by which the store learns whether a copy would fit. */
 int fstatvfs(int fd, struct statvfs *out)
 {
 	(void)fd;
@@ -56,13 +56,13 @@ static uint64_t resident_bytes(void)
 	return sum * 1024;
 }
 
-static void a_start_and_a_snapshot_leave_little_resident(void **state)
+static void startup_and_dumps_release_the_mapped_pages(void **state)
 {
 	struct fixture *f = *state;
 	struct dump_position at = {0};
 	struct writer chunk = {0};
 	struct mvcc_dump *d;
-	write_history(f, 32);
+	write_history(f, /*mib=*/32);
 	store_restart(f);
 	assert_in_range(resident_bytes(), 0, 8 * MIB);
 
@@ -99,7 +99,7 @@ static void the_file_shrinks_after_a_compaction_while_it_is_used(void **state)
 	char moved[sizeof(f->dir)], number[16];
 	int writes = 0;
 	put_file(f, "kept", "from before");
-	write_history(f, 72);
+	write_history(f, /*mib=*/72);
 	assert_true(file_bytes(f, "data.mdb") > 70 * MIB);
 	/* A store that came as a snapshot has been renamed since it was opened. */
 	snprintf(moved, sizeof(moved), "%.200s.moved", f->dir);
@@ -113,7 +113,7 @@ static void the_file_shrinks_after_a_compaction_while_it_is_used(void **state)
 		assert_true(++writes < 6000);
 		snprintf(number, sizeof(number), "%d", writes);
 		put_file(f, number, number);
-		assert_string_equal(content(f, "kept", 0), "from before");
+		assert_string_equal(content(f, "kept", LATEST), "from before");
 	}
 	assert_in_range(file_bytes(f, "data.mdb"), 1, 16 * MIB);
 
@@ -127,11 +127,11 @@ static void the_file_shrinks_after_a_compaction_while_it_is_used(void **state)
 
 	put_file(f, "later", "from after");
 	store_restart(f);
-	assert_string_equal(content(f, "kept", 0), "from before");
-	assert_string_equal(content(f, "later", 0), "from after");
+	assert_string_equal(content(f, "kept", LATEST), "from before");
+	assert_string_equal(content(f, "later", LATEST), "from after");
 	for (; writes > 0; writes--) {
 		snprintf(number, sizeof(number), "%d", writes);
-		assert_string_equal(content(f, number, 0), number);
+		assert_string_equal(content(f, number, LATEST), number);
 	}
 }
 
@@ -145,7 +145,7 @@ static void the_file_does_not_shrink_if_the_disk_would_count_as_full(void **stat
 		disk.free += MIB;
 	free_mib = (unsigned)(disk.free / MIB);
 	measurements = 0;
-	write_history(f, 72);
+	write_history(f, /*mib=*/72);
 	begin(f);
 	mvcc_compact(f->m, mvcc_revision(f->m));
 	end(f);
@@ -171,7 +171,7 @@ static void shrinking_the_file_leaves_no_memory_behind(void **state)
 		put(f, name, S_IFREG | 0644, data, sizeof(data));
 		end(f);
 	}
-	write_history(f, 72);
+	write_history(f, /*mib=*/72);
 	begin(f);
 	mvcc_compact(f->m, mvcc_revision(f->m));
 	end(f);
@@ -183,7 +183,7 @@ static void shrinking_the_file_leaves_no_memory_behind(void **state)
 	assert_in_range(after_shrinking, 0, mallinfo2().uordblks + 2 * MIB);
 }
 
-static void a_start_removes_an_unfinished_copy(void **state)
+static void startup_removes_the_file_of_an_interrupted_shrink(void **state)
 {
 	struct fixture *f = *state;
 	char path[300];
@@ -200,11 +200,11 @@ int main(void)
 {
 #define STORY(name) cmocka_unit_test_setup_teardown(name, fixture_setup, fixture_teardown)
 	const struct CMUnitTest tests[] = {
-		STORY(a_start_and_a_snapshot_leave_little_resident),
+		STORY(startup_and_dumps_release_the_mapped_pages),
 		STORY(the_file_shrinks_after_a_compaction_while_it_is_used),
 		STORY(the_file_does_not_shrink_if_the_disk_would_count_as_full),
 		STORY(shrinking_the_file_leaves_no_memory_behind),
-		STORY(a_start_removes_an_unfinished_copy),
+		STORY(startup_removes_the_file_of_an_interrupted_shrink),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -6,9 +6,9 @@
 #include <stdatomic.h>
 
 static atomic_bool disk_full;
-static atomic_bool half_full; /* Every second transaction fails with ENOSPC. */
-static atomic_bool sync_lost; /* Earlier writes were lost. */
-static atomic_bool fills_up;  /* The disk is full after the next transaction. */
+static atomic_bool every_second_fails; /* Every second transaction fails with ENOSPC. */
+static atomic_bool sync_lost;          /* Earlier writes were lost. */
+static atomic_bool fills_up;           /* The disk is full after the next transaction. */
 
 /* Overrides LMDB's function. The linker finds the test program's definition first. */
 int mdb_txn_commit(MDB_txn *txn)
@@ -18,7 +18,7 @@ int mdb_txn_commit(MDB_txn *txn)
 	if (!real)
 		*(void **)&real = dlsym(RTLD_NEXT, "mdb_txn_commit");
 	if (!atomic_load(&disk_full) &&
-	    !(atomic_load(&half_full) && atomic_fetch_add(&turns, 1) % 2 == 0)) {
+	    !(atomic_load(&every_second_fails) && atomic_fetch_add(&turns, 1) % 2 == 0)) {
 		if (atomic_exchange(&fills_up, false))
 			disk_full = true;
 		return real(txn);
@@ -34,13 +34,13 @@ int fsync(int fd)
 	return atomic_load(&sync_lost) ? -1 : 0;
 }
 
-static int room_again(void **state)
+static int teardown(void **state)
 {
-	disk_full = half_full = sync_lost = fills_up = false;
+	disk_full = every_second_fails = sync_lost = fills_up = false;
 	return fixture_teardown(state);
 }
 
-static void a_full_disk_delays_commits_and_stops_nothing(void **state)
+static void a_full_disk_delays_commits_while_reads_and_writes_continue(void **state)
 {
 	struct fixture *f = *state;
 	struct mvcc_stats s;
@@ -56,16 +56,16 @@ static void a_full_disk_delays_commits_and_stops_nothing(void **state)
 	assert_true(s.full);
 	assert_int_equal(s.error, 0);
 	assert_int_equal(mvcc_durable(f->m), durable);
-	assert_string_equal(content(f, "second", 0), "2");
-	assert_string_equal(content(f, "first", 0), "3");
+	assert_string_equal(content(f, "second", LATEST), "2");
+	assert_string_equal(content(f, "first", LATEST), "3");
 	disk_full = false;
 	assert_int_equal(mvcc_flush(f->m), 0);
 	mvcc_stats(f->m, &s);
 	assert_false(s.full);
 	assert_int_equal(mvcc_durable(f->m), mvcc_applied(f->m));
 	store_restart(f);
-	assert_string_equal(content(f, "second", 0), "2");
-	assert_string_equal(content(f, "first", 0), "3");
+	assert_string_equal(content(f, "second", LATEST), "2");
+	assert_string_equal(content(f, "first", LATEST), "3");
 }
 
 /* Only durable entries leave the Raft log, and the log may hold the space that the commit needs. */
@@ -100,11 +100,11 @@ static void one_transaction_stores_an_entry_and_the_applied_index(void **state)
 	assert_true(atomic_exchange(&disk_full, false));
 	store_start(f);
 	assert_int_equal(mvcc_applied(f->m), applied);
-	assert_string_equal(content(f, "first", 0), "1");
+	assert_string_equal(content(f, "first", LATEST), "1");
 }
 
 /* After a failed sync, pages of the previous commit may be lost. */
-static void a_sync_that_failed_stops_the_store_whatever_the_disk_has_room_for(void **state)
+static void a_failed_sync_is_permanent_even_if_space_is_freed(void **state)
 {
 	struct fixture *f = *state;
 	struct mvcc_stats s;
@@ -118,44 +118,44 @@ static void a_sync_that_failed_stops_the_store_whatever_the_disk_has_room_for(vo
 	assert_int_equal(mvcc_flush(f->m), -ENOSPC);
 }
 
-static void compaction_on_a_full_disk_goes_on_where_it_was(void **state)
+static void compaction_completes_if_every_second_commit_gets_enospc(void **state)
 {
 	struct model m = {.f = *state, .dice = 88172645463325252u};
 	for (int round = 0; round < 4; round++) {
 		for (int step = 0; step < 100; step++)
 			model_step(&m);
 		assert_int_equal(mvcc_flush(m.f->m), 0);
-		half_full = true;
+		every_second_fails = true;
 		uint64_t last = mvcc_revision(m.f->m);
 		m.compact_rev += 1 + throw_dice(&m, last - m.compact_rev);
 		raise_floor(m.f, m.compact_rev);
 		await_compacted(m.f, m.compact_rev);
-		half_full = false;
+		every_second_fails = false;
 		check_revisions(&m, 7);
 		check_left(&m);
 	}
 	model_free(&m);
 }
 
-static void *write_much(void *arg)
+static void *overfill_write_buffer(void *arg)
 {
 	static char data[MVCC_BLOCK_BYTES];
 	struct fixture *f = arg;
 	for (uint32_t i = 0; i < 4 * MVCC_COMMIT_BYTES / sizeof data; i++) {
 		begin(f);
-		mvcc_put_block(f->m, 99, i, (struct span){data, sizeof data});
+		mvcc_put_block(f->m, /*ino=*/99, i, (struct span){data, sizeof data});
 		end(f);
 	}
 	return NULL;
 }
 
-static void a_writer_that_waits_for_room_is_let_go_when_the_store_closes(void **state)
+static void mvcc_stop_waiting_releases_a_writer_blocked_by_a_full_disk(void **state)
 {
 	struct fixture *f = *state;
 	struct mvcc_stats s;
 	pthread_t writer;
 	disk_full = true;
-	assert_int_equal(pthread_create(&writer, NULL, write_much, f), 0);
+	assert_int_equal(pthread_create(&writer, NULL, overfill_write_buffer, f), 0);
 	int64_t until_ns = clock_mono_ns() + INT64_C(20000000000);
 	do {
 		mvcc_stats(f->m, &s);
@@ -169,14 +169,14 @@ static void a_writer_that_waits_for_room_is_let_go_when_the_store_closes(void **
 
 /* Entries that other members committed may still be applied during the close. The disk may fill up
  * only then. */
-static void so_is_one_that_meets_the_full_disk_while_the_store_closes(void **state)
+static void a_full_disk_blocks_no_writer_after_mvcc_stop_waiting(void **state)
 {
 	struct fixture *f = *state;
 	struct timespec until;
 	pthread_t writer;
 	mvcc_stop_waiting(f->m);
 	disk_full = true;
-	assert_int_equal(pthread_create(&writer, NULL, write_much, f), 0);
+	assert_int_equal(pthread_create(&writer, NULL, overfill_write_buffer, f), 0);
 	clock_gettime(CLOCK_REALTIME, &until);
 	until.tv_sec += 20;
 	int rc = pthread_timedjoin_np(writer, NULL, &until);
@@ -187,18 +187,18 @@ static void so_is_one_that_meets_the_full_disk_while_the_store_closes(void **sta
 	assert_int_equal(mvcc_applied(f->m), f->index);
 }
 
-#define STORY(f) cmocka_unit_test_setup_teardown(f, fixture_setup, room_again)
+#define STORY(f) cmocka_unit_test_setup_teardown(f, fixture_setup, teardown)
 
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		STORY(a_full_disk_delays_commits_and_stops_nothing),
+		STORY(a_full_disk_delays_commits_while_reads_and_writes_continue),
 		STORY(a_commit_that_finds_no_space_makes_the_previous_one_durable),
 		STORY(one_transaction_stores_an_entry_and_the_applied_index),
-		STORY(a_sync_that_failed_stops_the_store_whatever_the_disk_has_room_for),
-		STORY(compaction_on_a_full_disk_goes_on_where_it_was),
-		STORY(a_writer_that_waits_for_room_is_let_go_when_the_store_closes),
-		STORY(so_is_one_that_meets_the_full_disk_while_the_store_closes),
+		STORY(a_failed_sync_is_permanent_even_if_space_is_freed),
+		STORY(compaction_completes_if_every_second_commit_gets_enospc),
+		STORY(mvcc_stop_waiting_releases_a_writer_blocked_by_a_full_disk),
+		STORY(a_full_disk_blocks_no_writer_after_mvcc_stop_waiting),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

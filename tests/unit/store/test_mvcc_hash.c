@@ -50,11 +50,11 @@ static void put_all(struct fixture *f)
 	const struct stage_id id = {1, 2, 3}, later = {1, 2, 4};
 	put_dir(f, "d");
 	put_file(f, "d/f", "content");
-	touch_dir(f, "d", 3);
+	touch_dir(f, "d", /*nlink=*/3);
 	begin(f);
-	mvcc_put_block(f->m, 77, 3, (struct span){block, sizeof block});
+	mvcc_put_block(f->m, /*ino=*/77, /*block=*/3, (struct span){block, sizeof block});
 	mvcc_put_meta(f->m, text("session/1"), text("seen"));
-	mvcc_stage_put(f->m, &id, 0, text("chunk"));
+	mvcc_stage_put(f->m, &id, /*chunk=*/0, text("chunk"));
 	put(f, "d/g", S_IFREG | 0600, "g", 1);
 	end(f);
 	begin(f);
@@ -80,7 +80,7 @@ static void equal_histories_have_equal_hashes_and_others_not(void **state)
 }
 
 /* Each kind of change gives a hash that differs from all earlier ones. */
-static void every_kind_of_change_counts(void **state)
+static void every_kind_of_change_alters_the_hash(void **state)
 {
 	struct pair *p = *state;
 	struct fixture *f = &p->a;
@@ -93,11 +93,11 @@ static void every_kind_of_change_counts(void **state)
 	delete_key(f, "k");
 	seen[count++] = hash_now(f);
 	begin(f);
-	mvcc_put_block(f->m, 5, 0, text("x"));
+	mvcc_put_block(f->m, /*ino=*/5, /*block=*/0, text("x"));
 	end(f);
 	seen[count++] = hash_now(f);
 	begin(f);
-	mvcc_put_block(f->m, 5, 1, text("x"));
+	mvcc_put_block(f->m, /*ino=*/5, /*block=*/1, text("x"));
 	end(f);
 	seen[count++] = hash_now(f);
 	begin(f);
@@ -105,7 +105,7 @@ static void every_kind_of_change_counts(void **state)
 	end(f);
 	seen[count++] = hash_now(f);
 	begin(f);
-	mvcc_stage_put(f->m, &id, 0, text("x"));
+	mvcc_stage_put(f->m, &id, /*chunk=*/0, text("x"));
 	end(f);
 	seen[count++] = hash_now(f);
 	begin(f);
@@ -113,7 +113,7 @@ static void every_kind_of_change_counts(void **state)
 	end(f);
 	seen[count++] = hash_now(f);
 	begin(f);
-	mvcc_compact(f->m, 2);
+	mvcc_compact(f->m, /*rev=*/2);
 	end(f);
 	seen[count++] = hash_now(f);
 	for (size_t i = 0; i < count; i++)
@@ -125,7 +125,7 @@ static void every_kind_of_change_counts(void **state)
 	assert_true(hash_now(f) == seen[count - 1]);
 }
 
-static void a_restart_and_compaction_of_one_of_them_change_nothing(void **state)
+static void restart_and_background_compaction_do_not_alter_the_hash(void **state)
 {
 	struct pair *p = *state;
 	put_all(&p->a);
@@ -133,7 +133,7 @@ static void a_restart_and_compaction_of_one_of_them_change_nothing(void **state)
 	for (int side = 0; side < 2; side++) {
 		struct fixture *f = side ? &p->b : &p->a;
 		begin(f);
-		mvcc_compact(f->m, 4);
+		mvcc_compact(f->m, /*rev=*/4);
 		end(f);
 	}
 	/* The restart commits store a, which lets it compact. Store b keeps everything in its write
@@ -145,6 +145,8 @@ static void a_restart_and_compaction_of_one_of_them_change_nothing(void **state)
 	assert_true(hash_now(&p->a) == hash_now(&p->b));
 }
 
+/* The store remembers the last 1024 hashes, and one for every MVCC_HASH_STEP entries before
+ * them. */
 static void hashes_of_recent_entries_are_remembered(void **state)
 {
 	struct pair *p = *state;
@@ -172,10 +174,10 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test_setup_teardown(equal_histories_have_equal_hashes_and_others_not,
 						pair_setup, pair_teardown),
-		cmocka_unit_test_setup_teardown(every_kind_of_change_counts, pair_setup,
+		cmocka_unit_test_setup_teardown(every_kind_of_change_alters_the_hash, pair_setup,
 						pair_teardown),
 		cmocka_unit_test_setup_teardown(
-			a_restart_and_compaction_of_one_of_them_change_nothing, pair_setup,
+			restart_and_background_compaction_do_not_alter_the_hash, pair_setup,
 			pair_teardown),
 		cmocka_unit_test_setup_teardown(hashes_of_recent_entries_are_remembered, pair_setup,
 						pair_teardown),

@@ -2,7 +2,7 @@
 #include "tests/unit/fixtures/mvcc.h"
 
 /* Takes 3 seconds, which is how long a commit waits. */
-static void a_flush_gives_up_on_a_stalled_log_and_the_next_one_commits_all(void **state)
+static void mvcc_flush_times_out_until_the_log_has_the_entries(void **state)
 {
 	struct fixture *f = *state;
 	const uint64_t logged = f->index;
@@ -12,13 +12,13 @@ static void a_flush_gives_up_on_a_stalled_log_and_the_next_one_commits_all(void 
 	assert_true(mvcc_durable(f->m) <= logged);
 	assert_int_equal(mvcc_logged(f->m), logged);
 	put_file(f, "second", "2");
-	assert_string_equal(content(f, "first", 0), "1");
+	assert_string_equal(content(f, "first", LATEST), "1");
 	mvcc_note_logged(f->m, f->index);
 	assert_int_equal(mvcc_flush(f->m), 0);
 	assert_int_equal(mvcc_durable(f->m), f->index);
 }
 
-static void a_store_that_closes_drops_what_the_log_lacks(void **state)
+static void a_closing_store_does_not_commit_unlogged_entries(void **state)
 {
 	struct fixture *f = *state;
 	struct mvcc_stats stats;
@@ -41,8 +41,8 @@ static void a_store_that_closes_drops_what_the_log_lacks(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		STORY(a_flush_gives_up_on_a_stalled_log_and_the_next_one_commits_all),
-		STORY(a_store_that_closes_drops_what_the_log_lacks),
+		STORY(mvcc_flush_times_out_until_the_log_has_the_entries),
+		STORY(a_closing_store_does_not_commit_unlogged_entries),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

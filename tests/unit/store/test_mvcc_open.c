@@ -15,7 +15,7 @@
 
 static uint64_t dice = 1234567;
 
-static uint64_t roll(void)
+static uint64_t next_random(void)
 {
 	dice ^= dice << 13;
 	dice ^= dice >> 7;
@@ -37,11 +37,13 @@ static int sum_record(void *ctx, const struct record *r)
 }
 
 /* Returns a checksum of everything that can be read. */
-static uint32_t sum_store(struct fixture *f)
+static uint32_t checksum_store(struct fixture *f)
 {
 	uint32_t sum = 0;
 	for (uint64_t rev = 1; rev <= mvcc_revision(f->m); rev += 7) {
-		assert_int_equal(mvcc_range(f->m, text(""), text(""), rev, 0, sum_record, &sum), 0);
+		assert_int_equal(
+			mvcc_range(f->m, text(""), text(""), rev, /*limit=*/0, sum_record, &sum),
+			0);
 		const char *list = names(f, "", rev);
 		sum = crc32c(sum, list, strlen(list));
 	}
@@ -61,14 +63,14 @@ static void random_command(struct fixture *f)
 {
 	char key[16];
 	struct record old = {0};
-	snprintf(key, sizeof key, "k%d", (int)(roll() % 60));
+	snprintf(key, sizeof key, "k%d", (int)(next_random() % 60));
 	begin(f);
-	bool there = mvcc_get(f->m, text(key), 0, &old) == 0;
+	bool there = mvcc_get(f->m, text(key), LATEST, &old) == 0;
 	record_done(&old);
-	if (there && roll() % 3 == 0)
+	if (there && next_random() % 3 == 0)
 		mvcc_tombstone(f->m, text(key));
 	else
-		put(f, key, S_IFREG | 0600, "0123456789", roll() % 10);
+		put(f, key, S_IFREG | 0600, "0123456789", next_random() % 10);
 	end(f);
 }
 
@@ -77,9 +79,9 @@ static void a_restart_changes_nothing_that_can_be_read(void **state)
 	struct fixture *f = *state;
 	for (int i = 0; i < 500; i++)
 		random_command(f);
-	uint32_t before = sum_store(f);
+	uint32_t before = checksum_store(f);
 	store_restart(f);
-	assert_int_equal(sum_store(f), before);
+	assert_int_equal(checksum_store(f), before);
 	begin(f);
 	uint64_t ino = mvcc_next_ino(f->m);
 	end(f);
@@ -119,7 +121,7 @@ static void await_commits(struct fixture *f, uint64_t commits)
 	assert_int_equal(s.commits, commits);
 }
 
-static void the_last_commit_is_not_called_durable_as_a_power_cut_may_undo_it(void **state)
+static void a_commit_is_durable_only_after_the_next_commit_or_a_sync(void **state)
 {
 	struct fixture *f = *state;
 	const int64_t began_ns = clock_mono_ns();
@@ -150,7 +152,7 @@ static void small_changes_and_unfinished_writes_wait_for_a_lazy_commit(void **st
 		put_file(f, "a", "small");
 	assert_int_equal(atomic_load(&f->m->committer.urgency), COMMIT_LAZY);
 	begin(f);
-	mvcc_stage_put(f->m, &id, 0, text("chunk"));
+	mvcc_stage_put(f->m, &id, /*chunk=*/0, text("chunk"));
 	for (size_t i = 0; i < MVCC_COMMIT_LAZY_BYTES / sizeof(data); i++)
 		put(f, "b", S_IFREG | 0644, data, sizeof(data));
 	end(f);
@@ -167,7 +169,7 @@ static void small_changes_and_unfinished_writes_wait_for_a_lazy_commit(void **st
 	await_commits(f, 3);
 }
 
-static void a_shortage_of_space_ends_the_wait_for_a_commit(void **state)
+static void low_disk_space_triggers_an_early_commit(void **state)
 {
 	static const uint8_t data[MVCC_INLINE_MAX];
 	struct fixture *f = *state;
@@ -202,7 +204,7 @@ static uint32_t sum_file(const struct fixture *f)
 
 /* Asserts that opening fails with `error` and a message with `words`, and leaves the file
  * unchanged. */
-static void expect_refusal(struct fixture *f, uint64_t cluster, int error, const char *words)
+static void assert_open_fails(struct fixture *f, uint64_t cluster, int error, const char *words)
 {
 	struct error why = {0};
 	char path[300];
@@ -223,10 +225,10 @@ static void a_store_of_another_cluster_is_refused(void **state)
 	struct fixture *f = *state;
 	put_file(f, "k", "v");
 	mvcc_close(f->m);
-	expect_refusal(f, CLUSTER + 1, -EPERM,
-		       "belongs to cluster 0000000000c0ffee, not 0000000000c0ffef");
+	assert_open_fails(f, CLUSTER + 1, -EPERM,
+			  "belongs to cluster 0000000000c0ffee, not 0000000000c0ffef");
 	store_start(f);
-	assert_string_equal(content(f, "k", 0), "v");
+	assert_string_equal(content(f, "k", LATEST), "v");
 }
 
 /* Overwrites the store's state record, as another program might. */
@@ -251,10 +253,10 @@ static void a_store_of_another_format_is_refused(void **state)
 	struct fixture *f = *state;
 	mvcc_close(f->m);
 	overwrite_state(f, "\x09\0\0\0whatever format 9 has here", 30);
-	expect_refusal(f, CLUSTER, -EPROTONOSUPPORT,
-		       "in format 9, this tallyfs reads up to format");
+	assert_open_fails(f, CLUSTER, -EPROTONOSUPPORT,
+			  "in format 9, this tallyfs reads up to format");
 	overwrite_state(f, "\x02\0\0\x02two bits have flipped here", 30);
-	expect_refusal(f, CLUSTER, -EBADMSG, "its state is damaged");
+	assert_open_fails(f, CLUSTER, -EBADMSG, "its state is damaged");
 }
 
 static void a_damaged_state_is_refused(void **state)
@@ -268,7 +270,7 @@ static void a_damaged_state_is_refused(void **state)
 	for (size_t i = 0; i < w.size; i++) {
 		w.data[i] ^= 4;
 		overwrite_state(f, w.data, w.size);
-		expect_refusal(f, CLUSTER, -EBADMSG, "its state is damaged");
+		assert_open_fails(f, CLUSTER, -EBADMSG, "its state is damaged");
 		w.data[i] ^= 4;
 	}
 	writer_free(&w);
@@ -290,7 +292,7 @@ static void a_file_that_is_not_lmdb_is_refused(void **state)
 	char zeros[8192] = "hello";
 	mvcc_close(f->m);
 	overwrite_file(f, 0, zeros, sizeof zeros);
-	expect_refusal(f, CLUSTER, -EBADMSG, "not an LMDB file");
+	assert_open_fails(f, CLUSTER, -EBADMSG, "not an LMDB file");
 }
 
 static void a_file_of_another_lmdb_version_is_refused(void **state)
@@ -300,7 +302,7 @@ static void a_file_of_another_lmdb_version_is_refused(void **state)
 	mvcc_close(f->m);
 	/* This is the offset of mm_version, after the page header and mm_magic. */
 	overwrite_file(f, 16 + 4, &version, sizeof version);
-	expect_refusal(f, CLUSTER, -EPROTONOSUPPORT, "another version of LMDB");
+	assert_open_fails(f, CLUSTER, -EPROTONOSUPPORT, "another version of LMDB");
 }
 
 static void a_file_of_another_program_is_refused(void **state)
@@ -319,10 +321,10 @@ static void a_file_of_another_program_is_refused(void **state)
 	assert_int_equal(mdb_dbi_open(txn, "strangers", MDB_CREATE, &dbi), 0);
 	assert_int_equal(mdb_txn_commit(txn), 0);
 	mdb_env_close(env);
-	expect_refusal(f, CLUSTER, -EBADMSG, "not a tallyfs store");
+	assert_open_fails(f, CLUSTER, -EBADMSG, "not a tallyfs store");
 }
 
-static void fill(struct fixture *f, int count)
+static void put_needle_files(struct fixture *f, int count)
 {
 	char key[32], value[1500];
 	memset(value, 'v', sizeof value);
@@ -334,20 +336,20 @@ static void fill(struct fixture *f, int count)
 	end(f);
 }
 
-static void a_file_that_was_cut_off_is_refused(void **state)
+static void a_truncated_store_file_is_refused(void **state)
 {
 	struct fixture *f = *state;
 	char path[300];
-	fill(f, 2000);
+	put_needle_files(f, 2000);
 	mvcc_close(f->m);
 	file_of(f, path, sizeof path);
 	assert_int_equal(truncate(path, 512 * 1024), 0);
-	expect_refusal(f, CLUSTER, -EBADMSG, "truncated");
+	assert_open_fails(f, CLUSTER, -EBADMSG, "truncated");
 }
 
 /* Closes the store, and replaces the first occurrence of `words` in its file with `others`, of the
  * same length. */
-static void damage(struct fixture *f, const char *words, const char *others)
+static void close_and_replace_bytes(struct fixture *f, const char *words, const char *others)
 {
 	char path[300];
 	static char bytes[8 << 20];
@@ -366,9 +368,9 @@ static void damage(struct fixture *f, const char *words, const char *others)
 static void a_damaged_record_is_refused(void **state)
 {
 	struct fixture *f = *state;
-	fill(f, 100);
-	damage(f, "needle00050", "nEedle");
-	expect_refusal(f, CLUSTER, -EBADMSG, "a record is damaged");
+	put_needle_files(f, 100);
+	close_and_replace_bytes(f, "needle00050", "nEedle");
+	assert_open_fails(f, CLUSTER, -EBADMSG, "a record is damaged");
 }
 
 struct losses {
@@ -397,23 +399,23 @@ static void salvage(struct fixture *f, struct losses *l)
 	store_start(f);
 }
 
-static void a_damaged_store_opens_without_what_is_damaged(void **state)
+static void salvage_drops_and_reports_only_the_damaged_entries(void **state)
 {
 	struct fixture *f = *state;
 	struct losses lost = {0};
 	put_file(f, "other", "as it was");
 	put_file(f, "needle00050", "before");
-	fill(f, 100);
+	put_needle_files(f, 100);
 	mvcc_begin(f->m, ++f->index, 1);
 	mvcc_put_meta(f->m, text("session/7"), text("applied up to here"));
 	mvcc_end(f->m, 1);
-	damage(f, "vvvvvvvv", "vvvvvvvV");
-	damage(f, "applied up to here", "Applied");
+	close_and_replace_bytes(f, "vvvvvvvv", "vvvvvvvV");
+	close_and_replace_bytes(f, "applied up to here", "Applied");
 	salvage(f, &lost);
 	assert_int_equal(lost.count, 2);
 	assert_non_null(strstr(lost.lines, "the metadata entry session/7\n"));
 	assert_non_null(strstr(lost.lines, "revision 4 of needle"));
-	assert_string_equal(content(f, "other", 0), "as it was");
+	assert_string_equal(content(f, "other", LATEST), "as it was");
 	struct mvcc_stats s;
 	mvcc_stats(f->m, &s);
 	assert_in_range(s.keys, 100, 101);
@@ -423,7 +425,7 @@ static void a_damaged_store_opens_without_what_is_damaged(void **state)
 	assert_int_equal(lost.count, 0);
 }
 
-static void damaged_content_is_told_and_the_rest_can_be_read(void **state)
+static void a_damaged_block_gives_eio_and_other_files_stay_readable(void **state)
 {
 	struct fixture *f = *state;
 	static char block[MVCC_BLOCK_BYTES];
@@ -439,18 +441,18 @@ static void damaged_content_is_told_and_the_rest_can_be_read(void **state)
 			       .size = sizeof block};
 	large.ino = mvcc_next_ino(f->m);
 	large.modified.main = large.created.main = mvcc_next_revision(f->m);
-	mvcc_put_block(f->m, large.ino, 0, (struct span){block, sizeof block});
+	mvcc_put_block(f->m, large.ino, /*block=*/0, (struct span){block, sizeof block});
 	mvcc_put(f->m, &large);
 	end(f);
-	damage(f, "bbbbbbbb", "bbbbBbbb");
+	close_and_replace_bytes(f, "bbbbbbbb", "bbbbBbbb");
 	store_start(f);
 	assert_false(mvcc_damaged(f->m, key));
-	assert_int_equal(mvcc_get(f->m, text("large\n"), 0, &r), 0);
-	assert_int_equal(mvcc_read(f->m, &r, 0, block, 10), -EIO);
+	assert_int_equal(mvcc_get(f->m, text("large\n"), LATEST, &r), 0);
+	assert_int_equal(mvcc_read(f->m, &r, /*offset=*/0, block, 10), -EIO);
 	record_done(&r);
 	assert_true(mvcc_damaged(f->m, key));
 	assert_string_equal(key, "large?");
-	assert_string_equal(content(f, "small", 0), "fine");
+	assert_string_equal(content(f, "small", LATEST), "fine");
 }
 
 static void a_damaged_meta_is_refused(void **state)
@@ -469,10 +471,10 @@ static void a_damaged_meta_is_refused(void **state)
 	assert_non_null(at);
 	close(fd);
 	overwrite_file(f, at - bytes, "Applied", 7);
-	expect_refusal(f, CLUSTER, -EBADMSG, "a record is damaged");
+	assert_open_fails(f, CLUSTER, -EBADMSG, "a record is damaged");
 }
 
-static void a_directory_that_cannot_be_made_is_told(void **state)
+static void mvcc_open_reports_an_unusable_directory(void **state)
 {
 	struct fixture *f = *state;
 	struct mvcc *m = NULL;
@@ -497,24 +499,24 @@ static void a_full_map_stops_commits_but_not_reads(void **state)
 	put_file(f, "first", "1");
 	mvcc_close(f->m);
 	assert_int_equal(mvcc_open(&config, &f->m, &why), 0);
-	fill(f, 2000);
+	put_needle_files(f, 2000);
 	assert_int_equal(mvcc_flush(f->m), -ENOSPC);
 	struct mvcc_stats s;
 	mvcc_stats(f->m, &s);
 	assert_int_equal(s.error, -ENOSPC);
 	assert_int_equal(s.keys, 2001);
 	struct record r = {0};
-	assert_int_equal(mvcc_get(f->m, text("needle00001"), 0, &r), 0);
+	assert_int_equal(mvcc_get(f->m, text("needle00001"), LATEST, &r), 0);
 	assert_int_equal(r.data.size, 1500);
 	record_done(&r);
-	assert_string_equal(content(f, "first", 0), "1");
+	assert_string_equal(content(f, "first", LATEST), "1");
 	assert_int_equal(mvcc_durable(f->m), 1);
 	/* A restart with a larger map finds the committed data, and none of the uncommitted
 	 * data. */
 	store_restart(f);
 	assert_int_equal(mvcc_applied(f->m), 1);
-	assert_string_equal(content(f, "needle00001", 0), "ENOENT");
-	assert_string_equal(content(f, "first", 0), "1");
+	assert_string_equal(content(f, "needle00001", LATEST), "ENOENT");
+	assert_string_equal(content(f, "first", LATEST), "1");
 }
 
 int main(void)
@@ -523,21 +525,21 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		STORY(a_restart_changes_nothing_that_can_be_read),
 		STORY(the_applied_index_is_durable_after_a_flush_and_never_ahead),
-		STORY(the_last_commit_is_not_called_durable_as_a_power_cut_may_undo_it),
+		STORY(a_commit_is_durable_only_after_the_next_commit_or_a_sync),
 		STORY(small_changes_and_unfinished_writes_wait_for_a_lazy_commit),
-		STORY(a_shortage_of_space_ends_the_wait_for_a_commit),
+		STORY(low_disk_space_triggers_an_early_commit),
 		STORY(a_store_of_another_cluster_is_refused),
 		STORY(a_store_of_another_format_is_refused),
 		STORY(a_damaged_state_is_refused),
 		STORY(a_file_that_is_not_lmdb_is_refused),
 		STORY(a_file_of_another_lmdb_version_is_refused),
 		STORY(a_file_of_another_program_is_refused),
-		STORY(a_file_that_was_cut_off_is_refused),
+		STORY(a_truncated_store_file_is_refused),
 		STORY(a_damaged_record_is_refused),
-		STORY(a_damaged_store_opens_without_what_is_damaged),
-		STORY(damaged_content_is_told_and_the_rest_can_be_read),
+		STORY(salvage_drops_and_reports_only_the_damaged_entries),
+		STORY(a_damaged_block_gives_eio_and_other_files_stay_readable),
 		STORY(a_damaged_meta_is_refused),
-		STORY(a_directory_that_cannot_be_made_is_told),
+		STORY(mvcc_open_reports_an_unusable_directory),
 		STORY(a_full_map_stops_commits_but_not_reads),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -1,4 +1,4 @@
-/* Tests that packed history takes little room, and that every version reads back as it was saved.
+/* Tests that packed history takes little space, and that every version reads back as it was saved.
  * SEED=n chooses other changes for the random test. */
 #include "base/clock.h"
 #include "tests/unit/fixtures/compact.h"
@@ -128,9 +128,9 @@ static void save(enum how how)
 		write_file("f", inode_of("f"), old);
 	} else if (how == BY_RENAME) {
 		write_file("new", 0, NULL);
-		add_name("new", "f", t.size, true);
+		add_name("new", "f", t.size, /*moves=*/true);
 	} else {
-		add_name("f", "f~", old->size, true);
+		add_name("f", "f~", old->size, /*moves=*/true);
 		write_file("f", 0, NULL);
 		delete_key(t.f, "f~");
 	}
@@ -163,7 +163,7 @@ static struct record open_version(size_t i)
 static bool reads_back(const struct record *r, size_t i)
 {
 	static uint8_t got[FILE_BYTES_MAX];
-	const ssize_t size = mvcc_read(t.f->m, r, 0, got, sizeof got);
+	const ssize_t size = mvcc_read(t.f->m, r, /*offset=*/0, got, sizeof got);
 	if (size == -EIO)
 		return false;
 	assert_int_equal(size, t.saved[i].size);
@@ -216,7 +216,7 @@ static struct census census_of(enum backend_database which, size_t wanted)
 	return c;
 }
 
-static struct census census(void)
+static struct census count_blocks(void)
 {
 	return census_of(BACKEND_BLOCKS, 0);
 }
@@ -246,9 +246,9 @@ static void damage(enum backend_database which, size_t entry, ssize_t bit)
 static void await_content_blocks(size_t count)
 {
 	const int64_t end_ns = clock_mono_ns() + INT64_C(20000000000) + 20 * t.compaction_ns;
-	while (census().content != count && clock_mono_ns() < end_ns)
+	while (count_blocks().content != count && clock_mono_ns() < end_ns)
 		poll(NULL, 0, 5);
-	assert_int_equal(census().content, count);
+	assert_int_equal(count_blocks().content, count);
 }
 
 static void compact_all(void)
@@ -287,26 +287,28 @@ static void pass_through_snapshot(void)
 
 /* --- Tests --- */
 
-/* Noise stays plain at the end of a chain. Reads fail if a chain is longer than the limit. */
-static void each_way_to_save_takes_little_room_and_keeps_chains_short(void **state)
+/* Noise stays plain at the end of a chain. Reads fail if a chain is longer than the limit. 140
+ * versions must fit in the space of five. */
+static void packed_history_stays_small_for_each_way_of_saving(void **state)
 {
 	(void)state;
 	for (enum how how = 0; how < HOWS; how++) {
-		const size_t before = census().bytes;
-		save_edits(how, 70);
+		const size_t before = count_blocks().bytes;
+		save_edits(how, /*versions=*/70);
 		store_restart(t.f);
-		save_edits(how, 70);
-		assert_in_range(census().bytes - before, 2 * t.size, 5 * t.size);
+		save_edits(how, /*versions=*/70);
+		assert_in_range(count_blocks().bytes - before, 2 * t.size, 5 * t.size);
 	}
 	assert_int_equal(unreadable_versions(), 0);
 	compact_all();
-	assert_int_equal(census().packed, 0);
+	assert_int_equal(count_blocks().packed, 0);
 	delete_key(t.f, "f");
 	compact_all();
-	assert_int_equal(census().entries, 0);
+	assert_int_equal(count_blocks().entries, 0);
 }
 
-static void chains_stay_short_if_the_ways_to_save_alternate(void **state)
+/* A version is unreadable if its chain of deltas exceeds the limit. */
+static void delta_chains_stay_short_if_the_ways_of_saving_alternate(void **state)
 {
 	(void)state;
 	for (int i = 0; i < 50; i++)
@@ -317,43 +319,44 @@ static void chains_stay_short_if_the_ways_to_save_alternate(void **state)
 static void nothing_is_packed_until_all_members_can_read_it(void **state)
 {
 	(void)state;
-	save_edits(IN_PLACE, 2);
-	save_edits(BY_RENAME, 2);
-	assert_int_equal(census().packed, 0);
+	save_edits(IN_PLACE, /*versions=*/2);
+	save_edits(BY_RENAME, /*versions=*/2);
+	assert_int_equal(count_blocks().packed, 0);
 	use_format(MVCC_FORMAT_PACKED);
-	save_edits(IN_PLACE, 1);
-	assert_int_equal(census().packed, 3);
+	save_edits(IN_PLACE, /*versions=*/1);
+	assert_int_equal(count_blocks().packed, 3);
 }
 
-static void a_file_with_another_name_stays_plain(void **state)
+static void a_file_with_a_remaining_hard_link_is_not_packed(void **state)
 {
 	(void)state;
-	save_edits(IN_PLACE, 1);
-	add_name("f", "link", t.size, false);
-	save_edits(BY_RENAME, 1);
-	assert_int_equal(census().packed, 0);
+	save_edits(IN_PLACE, /*versions=*/1);
+	add_name("f", "link", t.size, /*moves=*/false);
+	save_edits(BY_RENAME, /*versions=*/1);
+	assert_int_equal(count_blocks().packed, 0);
 }
 
 static void a_file_is_not_packed_against_that_of_another_owner(void **state)
 {
 	(void)state;
-	save_edits(IN_PLACE, 1);
+	save_edits(IN_PLACE, /*versions=*/1);
 	t.uid = 1000;
-	save_edits(BY_RENAME, 1);
-	assert_int_equal(census().packed, 0);
+	save_edits(BY_RENAME, /*versions=*/1);
+	assert_int_equal(count_blocks().packed, 0);
 }
 
-static void an_open_file_keeps_its_bases_until_it_is_closed(void **state)
+/* After the close, only the three blocks of the current version remain. */
+static void compaction_keeps_the_delta_bases_of_an_open_version(void **state)
 {
 	(void)state;
 	for (enum how how = 0; how < HOWS; how++) {
-		save_edits(how, 10);
+		save_edits(how, /*versions=*/10);
 		const size_t held = t.count - 8;
 		struct record r = open_version(held);
 		for (int i = 0; i < 3; i++) {
 			compact_all();
 			assert_true(reads_back(&r, held));
-			save_edits(how, 30);
+			save_edits(how, /*versions=*/30);
 		}
 		compact_all();
 		assert_true(reads_back(&r, held));
@@ -368,39 +371,41 @@ static void open_versions_of_a_sparse_file_do_not_stall_compaction(void **state)
 {
 	static struct record open[10000];
 	(void)state;
-	save_edits(IN_PLACE, 1);
+	save_edits(IN_PLACE, /*versions=*/1);
 	for (size_t i = 0; i < sizeof open / sizeof *open; i++) {
-		add_name("f", "f", i == 0 ? t.size : (size_t)UINT32_MAX, false);
-		assert_int_equal(mvcc_get(t.f->m, text("f"), 0, &open[i]), 0);
+		add_name("f", "f", i == 0 ? t.size : (size_t)UINT32_MAX, /*moves=*/false);
+		assert_int_equal(mvcc_get(t.f->m, text("f"), LATEST, &open[i]), 0);
 	}
-	save_edits(IN_PLACE, 2);
+	save_edits(IN_PLACE, /*versions=*/2);
 	compact_all();
-	assert_true(reads_back(&open[0], 0));
+	assert_true(reads_back(&open[0], /*version=*/0));
 	for (size_t i = 0; i < sizeof open / sizeof *open; i++)
 		record_done(&open[i]);
 	await_content_blocks(3);
 }
 
-static void a_missing_base_is_damage_and_no_hole(void **state)
+static void a_missing_delta_base_is_reported_as_damage(void **state)
 {
 	char key[MVCC_DAMAGED_BYTES];
 	(void)state;
-	save_edits(IN_PLACE, 4);
-	damage(BACKEND_BLOCKS, 3, DELETE_ENTRY);
+	save_edits(IN_PLACE, /*versions=*/4);
+	damage(BACKEND_BLOCKS, /*entry=*/3, DELETE_ENTRY);
 	struct record r = open_version(0);
-	assert_false(reads_back(&r, 0));
+	assert_false(reads_back(&r, /*version=*/0));
 	record_done(&r);
 	assert_true(mvcc_damaged(t.f->m, key));
 }
 
+/* The second version is damaged, and the first is a delta against it. The second flip repairs
+ * it. */
 static void each_flipped_bit_of_a_delta_is_found(void **state)
 {
 	(void)state;
-	save_edits(IN_PLACE, 3);
+	save_edits(IN_PLACE, /*versions=*/3);
 	for (ssize_t bit = 0; bit < 8 * 80; bit++) {
-		damage(BACKEND_BLOCKS, 2, bit);
+		damage(BACKEND_BLOCKS, /*entry=*/2, bit);
 		assert_int_equal(unreadable_versions(), 2);
-		damage(BACKEND_BLOCKS, 2, bit);
+		damage(BACKEND_BLOCKS, /*entry=*/2, bit);
 	}
 }
 
@@ -409,13 +414,15 @@ static void ignore_loss(void *ctx, const char *line)
 	(void)ctx, (void)line;
 }
 
+/* Salvage drops the damaged last record, so the first version, which is packed, is current
+ * again. */
 static void a_version_that_salvage_makes_current_outlives_compaction(void **state)
 {
 	const struct mvcc_config config = {.dir = t.f->dir, .cluster_id = CLUSTER, .no_sync = true};
 	struct error why;
 	(void)state;
-	save_edits(BY_RENAME, 2);
-	damage(BACKEND_RECORDS, census_of(BACKEND_RECORDS, 0).entries, 0);
+	save_edits(BY_RENAME, /*versions=*/2);
+	damage(BACKEND_RECORDS, census_of(BACKEND_RECORDS, 0).entries, /*bit=*/0);
 	mvcc_close(t.f->m);
 	assert_int_equal(mvcc_salvage(&config, NULL,
 				      &(struct mvcc_salvage_events){.lost = ignore_loss}, &why),
@@ -423,8 +430,8 @@ static void a_version_that_salvage_makes_current_outlives_compaction(void **stat
 	store_start(t.f);
 	compact_all();
 	struct record r;
-	assert_int_equal(mvcc_get(t.f->m, text("f"), 0, &r), 0);
-	assert_true(reads_back(&r, 0));
+	assert_int_equal(mvcc_get(t.f->m, text("f"), LATEST, &r), 0);
+	assert_true(reads_back(&r, /*version=*/0));
 	record_done(&r);
 }
 
@@ -466,11 +473,11 @@ static size_t any_readable_version(void)
 	return i;
 }
 
-static void flip_and_mend(void)
+static void flip_bit_and_restore(void)
 {
 	flush();
 	committer_pause(t.f->m);
-	const size_t entries = census().entries, entry = 1 + pick(entries + 1);
+	const size_t entries = count_blocks().entries, entry = 1 + pick(entries + 1);
 	const ssize_t bit = (ssize_t)pick(8 * BLOCK);
 	for (int i = 0; i < 2 && entry <= entries; i++) {
 		damage(BACKEND_BLOCKS, entry, bit);
@@ -496,17 +503,17 @@ static void random_histories_equal_a_plain_model(void **state)
 			(what < 15 ? compact_to : raise_floor)(t.f, t.saved[version].revision);
 			assert_int_equal(unreadable_versions(), 0);
 		} else if (what == 20 || what == 21) {
-			check_held(held, true);
+			check_held(held, /*closes=*/true);
 			what == 20 ? store_restart(t.f) : pass_through_snapshot();
 		} else if (what >= 22 && what < 26) {
-			flip_and_mend();
+			flip_bit_and_restore();
 		} else if (what < 50) {
 			flush();
-			most_packed = MAX(most_packed, census().packed);
+			most_packed = MAX(most_packed, count_blocks().packed);
 		}
-		check_held(held, false);
+		check_held(held, /*closes=*/false);
 	}
-	check_held(held, true);
+	check_held(held, /*closes=*/true);
 	assert_int_equal(unreadable_versions(), 0);
 	assert_true(most_packed > 20);
 }
@@ -515,15 +522,15 @@ int main(void)
 {
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
 	const struct CMUnitTest tests[] = {
-		TEST(each_way_to_save_takes_little_room_and_keeps_chains_short),
-		TEST(chains_stay_short_if_the_ways_to_save_alternate),
+		TEST(packed_history_stays_small_for_each_way_of_saving),
+		TEST(delta_chains_stay_short_if_the_ways_of_saving_alternate),
 		cmocka_unit_test_setup_teardown(nothing_is_packed_until_all_members_can_read_it,
 						setup_unpacked, teardown),
-		TEST(a_file_with_another_name_stays_plain),
+		TEST(a_file_with_a_remaining_hard_link_is_not_packed),
 		TEST(a_file_is_not_packed_against_that_of_another_owner),
-		TEST(an_open_file_keeps_its_bases_until_it_is_closed),
+		TEST(compaction_keeps_the_delta_bases_of_an_open_version),
 		TEST(open_versions_of_a_sparse_file_do_not_stall_compaction),
-		TEST(a_missing_base_is_damage_and_no_hole),
+		TEST(a_missing_delta_base_is_reported_as_damage),
 		TEST(each_flipped_bit_of_a_delta_is_found),
 		TEST(a_version_that_salvage_makes_current_outlives_compaction),
 		TEST(random_histories_equal_a_plain_model),

@@ -55,7 +55,7 @@ static void put_large(struct fixture *f, const char *key, uint8_t byte)
 	memset(data, byte, sizeof data);
 	begin(f);
 	r.modified.main = r.created.main = mvcc_next_revision(f->m);
-	r.ino = mvcc_get(f->m, text(key), 0, &old) == 0 ? old.ino : mvcc_next_ino(f->m);
+	r.ino = mvcc_get(f->m, text(key), LATEST, &old) == 0 ? old.ino : mvcc_next_ino(f->m);
 	mvcc_put(f->m, &r);
 	for (uint32_t b = 0; b < BLOCKS; b++)
 		mvcc_put_block(f->m, r.ino, b, (struct span){data, sizeof data});
@@ -118,14 +118,14 @@ static struct mvcc *snapshot_of_ahead(struct pair *p)
 	return m;
 }
 
-static void replace(struct pair *p)
+static void install_snapshot_of_ahead(struct pair *p)
 {
 	mvcc_replace(p->behind->m, snapshot_of_ahead(p));
 	p->behind->index = mvcc_applied(p->behind->m);
 	p->behind->now = p->ahead.now;
 }
 
-static void after_it_everything_is_as_in_the_snapshot_and_goes_on(void **state)
+static void a_replaced_store_equals_the_snapshot_and_accepts_writes(void **state)
 {
 	struct pair *p = *state;
 	struct mvcc_hash a, b;
@@ -137,18 +137,18 @@ static void after_it_everything_is_as_in_the_snapshot_and_goes_on(void **state)
 	put_file(&p->ahead, "a", "2");
 	put_dir(&p->ahead, "d");
 	put_file(&p->ahead, "d/b", "3");
-	put_large(&p->ahead, "large", 7);
+	put_large(&p->ahead, "large", /*fill=*/7);
 	begin(&p->ahead);
 	mvcc_put_meta(p->ahead.m, text("name"), text("value"));
-	mvcc_stage_put(p->ahead.m, &(struct stage_id){1, 2, 3}, 0, text("staged"));
+	mvcc_stage_put(p->ahead.m, &(struct stage_id){1, 2, 3}, /*chunk=*/0, text("staged"));
 	end(&p->ahead);
-	replace(p);
+	install_snapshot_of_ahead(p);
 	struct fixture *f = p->behind;
 	assert_int_equal(mvcc_applied(f->m), p->ahead.index);
 	assert_int_equal(mvcc_durable(f->m), p->ahead.index);
-	assert_string_equal(content(f, "a", 0), "2");
-	assert_string_equal(content(f, "a", 2), "1");
-	assert_string_equal(names(f, "d", 0), "b ");
+	assert_string_equal(content(f, "a", LATEST), "2");
+	assert_string_equal(content(f, "a", /*rev=*/2), "1");
+	assert_string_equal(names(f, "d", LATEST), "b ");
 	assert_int_equal(mvcc_get_meta(f->m, text("name"), &meta, &size), 0);
 	free(meta);
 	mvcc_hash_now(f->m, &a);
@@ -168,11 +168,11 @@ static void after_it_everything_is_as_in_the_snapshot_and_goes_on(void **state)
 	mvcc_close(f->m);
 	snprintf(f->dir + strlen(f->dir), sizeof f->dir - strlen(f->dir), ".new");
 	store_start(f);
-	assert_string_equal(content(f, "a", 0), "4");
+	assert_string_equal(content(f, "a", LATEST), "4");
 	f->dir[strlen(f->dir) - 4] = 0;
 }
 
-static void what_was_buffered_and_not_committed_is_gone_with_the_old_store(void **state)
+static void mvcc_replace_discards_the_old_write_buffer(void **state)
 {
 	struct pair *p = *state;
 	for (int i = 0; i < 50; i++) {
@@ -180,21 +180,21 @@ static void what_was_buffered_and_not_committed_is_gone_with_the_old_store(void 
 		put_file(&p->ahead, "a", "x");
 	}
 	put_file(&p->ahead, "a", "y");
-	replace(p);
-	assert_string_equal(content(p->behind, "a", 0), "y");
+	install_snapshot_of_ahead(p);
+	assert_string_equal(content(p->behind, "a", LATEST), "y");
 	put_file(p->behind, "b", "z");
 	assert_int_equal(mvcc_flush(p->behind->m), 0);
-	assert_string_equal(content(p->behind, "b", 0), "z");
-	assert_string_equal(content(p->behind, "a", 20), "x");
+	assert_string_equal(content(p->behind, "b", LATEST), "z");
+	assert_string_equal(content(p->behind, "a", /*rev=*/20), "x");
 }
 
 /* The disk monitor counts the unused part of LMDB's file as free space. */
-static void the_used_space_is_that_of_the_snapshot_at_once(void **state)
+static void mvcc_replace_updates_the_used_space_immediately(void **state)
 {
 	struct pair *p = *state;
 	struct mvcc_stats stats;
 	put_large(&p->ahead, "large", 'a');
-	replace(p);
+	install_snapshot_of_ahead(p);
 	mvcc_stats(p->behind->m, &stats);
 	assert_true(stats.used_bytes >= BLOCKS * MVCC_BLOCK_BYTES);
 }
@@ -202,7 +202,7 @@ static void the_used_space_is_that_of_the_snapshot_at_once(void **state)
 static int read_all(struct fixture *f, const struct record *r, uint8_t byte)
 {
 	static uint8_t got[BLOCKS * MVCC_BLOCK_BYTES];
-	ssize_t n = mvcc_read(f->m, r, 0, got, sizeof got);
+	ssize_t n = mvcc_read(f->m, r, /*offset=*/0, got, sizeof got);
 	if (n < 0)
 		return (int)n;
 	assert_int_equal(n, sizeof got);
@@ -211,39 +211,39 @@ static int read_all(struct fixture *f, const struct record *r, uint8_t byte)
 	return 0;
 }
 
-static void an_open_file_is_read_on_if_the_snapshot_has_its_version_and_else_is_stale(void **state)
+static void an_open_file_is_stale_only_if_the_snapshot_lacks_its_version(void **state)
 {
 	struct pair *p = *state;
 	struct fixture *both[] = {p->behind, &p->ahead};
 	struct record kept = {0}, changed = {0}, changed_late = {0}, deleted = {0};
 	for (int i = 0; i < 2; i++) {
-		put_large(both[i], "kept", 1);
-		put_large(both[i], "changed", 2);
-		put_large(both[i], "deleted", 3);
-		put_large(both[i], "changed late", 4);
+		put_large(both[i], "kept", /*fill=*/1);
+		put_large(both[i], "changed", /*fill=*/2);
+		put_large(both[i], "deleted", /*fill=*/3);
+		put_large(both[i], "changed late", /*fill=*/4);
 	}
 	assert_int_equal(mvcc_flush(p->behind->m), 0);
-	assert_int_equal(mvcc_get(p->behind->m, text("kept"), 0, &kept), 0);
-	assert_int_equal(mvcc_get(p->behind->m, text("changed"), 0, &changed), 0);
-	assert_int_equal(mvcc_get(p->behind->m, text("deleted"), 0, &deleted), 0);
-	assert_int_equal(mvcc_get(p->behind->m, text("changed late"), 0, &changed_late), 0);
-	put_large(&p->ahead, "changed", 12);
+	assert_int_equal(mvcc_get(p->behind->m, text("kept"), LATEST, &kept), 0);
+	assert_int_equal(mvcc_get(p->behind->m, text("changed"), LATEST, &changed), 0);
+	assert_int_equal(mvcc_get(p->behind->m, text("deleted"), LATEST, &deleted), 0);
+	assert_int_equal(mvcc_get(p->behind->m, text("changed late"), LATEST, &changed_late), 0);
+	put_large(&p->ahead, "changed", /*fill=*/12);
 	delete_key(&p->ahead, "deleted");
 	uint64_t floor = put_file(&p->ahead, "x", "1");
-	put_large(&p->ahead, "changed late", 14);
+	put_large(&p->ahead, "changed late", /*fill=*/14);
 	compact_to(&p->ahead, floor);
 	wait_for_compaction(&p->ahead);
-	replace(p);
-	assert_int_equal(read_all(p->behind, &kept, 1), 0);
-	assert_int_equal(read_all(p->behind, &changed_late, 4), 0);
-	assert_int_equal(read_all(p->behind, &changed, 2), -ESTALE);
-	assert_int_equal(read_all(p->behind, &deleted, 3), -ESTALE);
+	install_snapshot_of_ahead(p);
+	assert_int_equal(read_all(p->behind, &kept, /*fill=*/1), 0);
+	assert_int_equal(read_all(p->behind, &changed_late, /*fill=*/4), 0);
+	assert_int_equal(read_all(p->behind, &changed, /*fill=*/2), -ESTALE);
+	assert_int_equal(read_all(p->behind, &deleted, /*fill=*/3), -ESTALE);
 	record_done(&kept);
 	record_done(&changed);
 	record_done(&deleted);
 	record_done(&changed_late);
-	assert_int_equal(mvcc_get(p->behind->m, text("changed"), 0, &changed), 0);
-	assert_int_equal(read_all(p->behind, &changed, 12), 0);
+	assert_int_equal(mvcc_get(p->behind->m, text("changed"), LATEST, &changed), 0);
+	assert_int_equal(read_all(p->behind, &changed, /*fill=*/12), 0);
 	record_done(&changed);
 }
 
@@ -271,7 +271,7 @@ static void exchange_keys(struct fixture *f, const char *keys[2])
 {
 	struct record r[2] = {0};
 	for (int i = 0; i < 2; i++)
-		assert_int_equal(mvcc_get(f->m, text(keys[i]), 0, &r[i]), 0);
+		assert_int_equal(mvcc_get(f->m, text(keys[i]), LATEST, &r[i]), 0);
 	begin(f);
 	for (int i = 0; i < 2; i++) {
 		struct record moved = {.mode = S_IFREG | 0644,
@@ -289,7 +289,7 @@ static void exchange_keys(struct fixture *f, const char *keys[2])
 
 /* After the exchange, the open file has its partner's key. At the compact revision, that key holds
  * a record of the same revision, but of the other file. */
-static void an_open_file_whose_version_is_gone_is_not_taken_for_its_exchange_partner(void **state)
+static void a_stale_open_file_is_not_confused_with_its_exchange_partner(void **state)
 {
 	struct pair *p = *state;
 	const char *keys[2] = {"a", "b"};
@@ -297,14 +297,14 @@ static void an_open_file_whose_version_is_gone_is_not_taken_for_its_exchange_par
 	put_two(p->behind, keys);
 	put_two(&p->ahead, keys);
 	assert_int_equal(mvcc_flush(p->behind->m), 0);
-	assert_int_equal(mvcc_get(p->behind->m, text("a"), 0, &open), 0);
-	put_large(&p->ahead, "a", 11);
+	assert_int_equal(mvcc_get(p->behind->m, text("a"), LATEST, &open), 0);
+	put_large(&p->ahead, "a", /*fill=*/11);
 	uint64_t floor = put_file(&p->ahead, "x", "1");
 	exchange_keys(&p->ahead, keys);
 	compact_to(&p->ahead, floor);
 	wait_for_compaction(&p->ahead);
-	replace(p);
-	assert_int_equal(read_all(p->behind, &open, 1), -ESTALE);
+	install_snapshot_of_ahead(p);
+	assert_int_equal(read_all(p->behind, &open, /*fill=*/1), -ESTALE);
 	record_done(&open);
 }
 
@@ -313,7 +313,7 @@ static void link_key(struct fixture *f, const char *key, const char *name)
 {
 	const char *const keys[] = {key, name};
 	struct record old = {0};
-	assert_int_equal(mvcc_get(f->m, text(key), 0, &old), 0);
+	assert_int_equal(mvcc_get(f->m, text(key), LATEST, &old), 0);
 	begin(f);
 	for (int i = 0; i < 2; i++) {
 		struct record r = {.mode = S_IFREG | 0644,
@@ -328,21 +328,21 @@ static void link_key(struct fixture *f, const char *key, const char *name)
 	record_done(&old);
 }
 
-static void an_open_file_is_read_on_if_it_has_another_name_since(void **state)
+static void an_open_file_survives_a_snapshot_that_adds_a_hard_link(void **state)
 {
 	struct pair *p = *state;
 	struct record open = {0};
 	struct mvcc_list list;
-	put_large(p->behind, "b", 1);
-	put_large(&p->ahead, "b", 1);
+	put_large(p->behind, "b", /*fill=*/1);
+	put_large(&p->ahead, "b", /*fill=*/1);
 	assert_int_equal(mvcc_flush(p->behind->m), 0);
-	assert_int_equal(mvcc_get(p->behind->m, text("b"), 0, &open), 0);
+	assert_int_equal(mvcc_get(p->behind->m, text("b"), LATEST, &open), 0);
 	uint64_t floor = put_file(&p->ahead, "x", "1");
 	link_key(&p->ahead, "b", "a");
 	compact_to(&p->ahead, floor);
 	wait_for_compaction(&p->ahead);
-	replace(p);
-	assert_int_equal(read_all(p->behind, &open, 1), 0);
+	install_snapshot_of_ahead(p);
+	assert_int_equal(read_all(p->behind, &open, /*fill=*/1), 0);
 	assert_int_equal(mvcc_names_of(p->behind->m, open.ino, &list), 0);
 	assert_int_equal(list.count, 2);
 	assert_string_equal(list.names[0].name, "a");
@@ -369,17 +369,17 @@ static void *keep_reading(void *arg)
 	while (!atomic_load(&x->over)) {
 		struct record r = {0};
 		struct mvcc_list l = {0};
-		if (mvcc_get(m, text("large"), 0, &r)) {
+		if (mvcc_get(m, text("large"), LATEST, &r)) {
 			atomic_fetch_add(&x->torn, 1);
 			continue;
 		}
-		ssize_t n = mvcc_read(m, &r, 0, got, BLOCKS * MVCC_BLOCK_BYTES);
+		ssize_t n = mvcc_read(m, &r, /*offset=*/0, got, BLOCKS * MVCC_BLOCK_BYTES);
 		bool same = n == (ssize_t)(BLOCKS * MVCC_BLOCK_BYTES) &&
 			    memcmp(got, got + 1, (size_t)n - 1) == 0;
 		if (n != -ESTALE && (!same || got[0] < last))
 			atomic_fetch_add(&x->torn, 1);
 		last = n > 0 ? got[0] : last;
-		if (mvcc_list(m, text(""), 0, &l) || l.count == 0)
+		if (mvcc_list(m, text(""), LATEST, &l) || l.count == 0)
 			atomic_fetch_add(&x->torn, 1);
 		mvcc_list_done(&l);
 		record_done(&r);
@@ -389,14 +389,14 @@ static void *keep_reading(void *arg)
 	return NULL;
 }
 
-static void readers_never_see_a_mixture(void **state)
+static void concurrent_readers_see_no_torn_file_during_mvcc_replace(void **state)
 {
 	struct pair *p = *state;
 	struct reading x = {.p = p};
 	pthread_t threads[READERS];
 	const struct timespec nap = {.tv_nsec = 1000000};
-	put_large(p->behind, "large", 1);
-	put_large(&p->ahead, "large", 1);
+	put_large(p->behind, "large", /*fill=*/1);
+	put_large(&p->ahead, "large", /*fill=*/1);
 	for (int i = 0; i < READERS; i++)
 		assert_int_equal(pthread_create(&threads[i], NULL, keep_reading, &x), 0);
 	for (uint8_t round = 2; round < 12; round++) {
@@ -406,7 +406,7 @@ static void readers_never_see_a_mixture(void **state)
 		if (round % 2 == 0)
 			compact_to(&p->ahead, floor);
 		wait_for_compaction(&p->ahead);
-		replace(p);
+		install_snapshot_of_ahead(p);
 		/* The open store stays usable after its files are unlinked. */
 		mvcc_load_remove(p->loaded);
 		while (atomic_load(&x.reads) < before + READERS && !atomic_load(&x.torn))
@@ -423,13 +423,13 @@ static void readers_never_see_a_mixture(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		story(after_it_everything_is_as_in_the_snapshot_and_goes_on),
-		story(what_was_buffered_and_not_committed_is_gone_with_the_old_store),
-		story(an_open_file_is_read_on_if_the_snapshot_has_its_version_and_else_is_stale),
-		story(an_open_file_whose_version_is_gone_is_not_taken_for_its_exchange_partner),
-		story(an_open_file_is_read_on_if_it_has_another_name_since),
-		story(readers_never_see_a_mixture),
-		story(the_used_space_is_that_of_the_snapshot_at_once),
+		story(a_replaced_store_equals_the_snapshot_and_accepts_writes),
+		story(mvcc_replace_discards_the_old_write_buffer),
+		story(an_open_file_is_stale_only_if_the_snapshot_lacks_its_version),
+		story(a_stale_open_file_is_not_confused_with_its_exchange_partner),
+		story(an_open_file_survives_a_snapshot_that_adds_a_hard_link),
+		story(concurrent_readers_see_no_torn_file_during_mvcc_replace),
+		story(mvcc_replace_updates_the_used_space_immediately),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

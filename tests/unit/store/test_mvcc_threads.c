@@ -34,7 +34,8 @@ static uint64_t number_in(struct race *race, const char *key, uint64_t rev, uint
 	int error = mvcc_get(race->f->m, text(key), rev, &r);
 	if (error == -ENOENT)
 		return 0;
-	if (error || mvcc_read(race->f->m, &r, 0, &number, sizeof number) != sizeof number)
+	if (error ||
+	    mvcc_read(race->f->m, &r, /*offset=*/0, &number, sizeof number) != sizeof number)
 		fail_race(race, "cannot be read", (uint64_t)-error, 0);
 	*written = r.stored.main;
 	record_done(&r);
@@ -62,7 +63,7 @@ static void *reader(void *arg)
 		revision = now;
 		snprintf(a, sizeof a, "a%02u", k);
 		snprintf(b, sizeof b, "b%02u", k);
-		uint64_t number = number_in(race, a, 0, &at);
+		uint64_t number = number_in(race, a, LATEST, &at);
 		if (number < last[k])
 			fail_race(race, "a key went backwards", last[k], number);
 		last[k] = number;
@@ -70,10 +71,10 @@ static void *reader(void *arg)
 			fail_race(race, "half a command was seen", at, at_b);
 		if (i % 64 == 0) {
 			uint64_t seen[2] = {0};
-			mvcc_range(race->f->m, text("a00"), text("a01"), now, 0, pair_in_range,
-				   seen);
-			mvcc_range(race->f->m, text("b00"), text("b01"), now, 0, pair_in_range,
-				   seen);
+			mvcc_range(race->f->m, text("a00"), text("a01"), now, /*limit=*/0,
+				   pair_in_range, seen);
+			mvcc_range(race->f->m, text("b00"), text("b01"), now, /*limit=*/0,
+				   pair_in_range, seen);
 			if (seen[0] != seen[1])
 				fail_race(race, "a range saw half a command", seen[0], seen[1]);
 		}
@@ -125,20 +126,20 @@ static void wait_until(struct race *race, uint64_t reads, uint64_t commits)
 		 (unsigned long long)s.commits);
 }
 
-static void readers_see_whole_commands_that_only_go_forward_while_commits_run(void **state)
+static void concurrent_reads_are_atomic_and_monotonic_during_commits(void **state)
 {
 	struct race race = {.f = *state};
 	pthread_t threads[READERS + 1];
 	for (int i = 0; i < READERS; i++)
 		assert_int_equal(pthread_create(&threads[i], NULL, reader, &race), 0);
 	assert_int_equal(pthread_create(&threads[READERS], NULL, flusher, &race), 0);
-	wait_until(&race, 1, 0);
+	wait_until(&race, /*reads=*/1, /*commits=*/0);
 	for (uint64_t n = 1; n <= COMMANDS; n++) {
 		write_pair(race.f, n);
 		if (n == COMMANDS / 2)
-			wait_until(&race, 1, 1);
+			wait_until(&race, /*reads=*/1, /*commits=*/1);
 	}
-	wait_until(&race, 1, 2);
+	wait_until(&race, /*reads=*/1, /*commits=*/2);
 	atomic_store(&race.over, true);
 	for (int i = 0; i <= READERS; i++)
 		pthread_join(threads[i], NULL);
@@ -149,7 +150,7 @@ static void readers_see_whole_commands_that_only_go_forward_while_commits_run(vo
 		char a[16];
 		uint64_t at;
 		snprintf(a, sizeof a, "a%02u", k);
-		assert_in_range(number_in(&race, a, 0, &at), COMMANDS - PAIRS + 1, COMMANDS);
+		assert_in_range(number_in(&race, a, LATEST, &at), COMMANDS - PAIRS + 1, COMMANDS);
 	}
 }
 
@@ -160,9 +161,9 @@ static void *block_reader(void *arg)
 	uint8_t *data = malloc(size);
 	while (!atomic_load(&race->over)) {
 		struct record r = {0};
-		if (mvcc_get(race->f->m, text("large"), 0, &r))
+		if (mvcc_get(race->f->m, text("large"), LATEST, &r))
 			continue;
-		if (mvcc_read(race->f->m, &r, 0, data, size) != (ssize_t)size ||
+		if (mvcc_read(race->f->m, &r, /*offset=*/0, data, size) != (ssize_t)size ||
 		    memchr(data, 0, size))
 			fail_race(race, "a block is missing", r.stored.main, 0);
 		else if (data[0] != data[size - 1] || data[0] != 1 + r.stored.main % 200)
@@ -198,7 +199,7 @@ static void a_large_file_is_never_torn_while_its_versions_are_committed(void **s
 	for (int i = 0; i < 2; i++)
 		assert_int_equal(pthread_create(&threads[i], NULL, block_reader, &race), 0);
 	for (int i = 0; i < COMMANDS / 8; i++)
-		write_large(race.f, 2);
+		write_large(race.f, /*ino=*/2);
 	atomic_store(&race.over, true);
 	for (int i = 0; i < 2; i++)
 		pthread_join(threads[i], NULL);
@@ -206,7 +207,7 @@ static void a_large_file_is_never_torn_while_its_versions_are_committed(void **s
 	assert_int_equal(mvcc_flush(race.f->m), 0);
 }
 
-static void what_is_buffered_is_committed_without_being_asked(void **state)
+static void buffered_writes_are_committed_without_a_flush(void **state)
 {
 	struct fixture *f = *state;
 	struct mvcc_stats s = {0};
@@ -217,16 +218,16 @@ static void what_is_buffered_is_committed_without_being_asked(void **state)
 		mvcc_stats(f->m, &s);
 	}
 	assert_int_equal(s.commits, 1);
-	assert_string_equal(content(f, "k", 0), "v");
+	assert_string_equal(content(f, "k", LATEST), "v");
 }
 
 int main(void)
 {
 #define STORY(name) cmocka_unit_test_setup_teardown(name, fixture_setup, fixture_teardown)
 	const struct CMUnitTest tests[] = {
-		STORY(readers_see_whole_commands_that_only_go_forward_while_commits_run),
+		STORY(concurrent_reads_are_atomic_and_monotonic_during_commits),
 		STORY(a_large_file_is_never_torn_while_its_versions_are_committed),
-		STORY(what_is_buffered_is_committed_without_being_asked),
+		STORY(buffered_writes_are_committed_without_a_flush),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

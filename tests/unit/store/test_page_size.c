@@ -58,7 +58,7 @@ static void assert_counted(int page_bytes, size_t size)
 			 page_bytes, size, (double)taken / (double)counted);
 }
 
-static void files_take_what_the_quota_counts(void **state)
+static void disk_usage_matches_the_quota_cost_for_every_page_size(void **state)
 {
 	static const size_t sizes[] = {100, 1000, 3000, 4200, 8160, 16400, 33000, 50000};
 	(void)state;
@@ -120,7 +120,7 @@ static void a_store_with_large_pages_works_and_a_snapshot_of_it_has_small_ones(v
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(files_take_what_the_quota_counts),
+		cmocka_unit_test(disk_usage_matches_the_quota_cost_for_every_page_size),
 		cmocka_unit_test_setup_teardown(
 			a_store_with_large_pages_works_and_a_snapshot_of_it_has_small_ones, setup,
 			teardown),

@@ -396,7 +396,7 @@ static bool has_majority(const struct world *w)
 	return up > NODES / 2;
 }
 
-static void run_world(uint64_t seed, bool crashes)
+static void assert_random_history_is_consistent(uint64_t seed, bool crashes)
 {
 	struct world *w = the_world = calloc(1, sizeof(*w));
 	w->random = seed * 0x9e3779b97f4a7c15u + 1;
@@ -449,7 +449,7 @@ static void every_operation_completes_once_over_a_lossy_network(void **state)
 	(void)state;
 	for (uint64_t seed = 1; seed <= SEEDS; seed++) {
 		print_message("seed %llu\n", (unsigned long long)seed);
-		run_world(seed, false);
+		assert_random_history_is_consistent(seed, /*crashes=*/false);
 	}
 }
 
@@ -458,7 +458,7 @@ static void no_acknowledged_write_is_lost_and_no_read_is_stale_when_nodes_crash(
 	(void)state;
 	for (uint64_t seed = 1; seed <= SEEDS; seed++) {
 		print_message("seed %llu\n", (unsigned long long)seed);
-		run_world(seed, true);
+		assert_random_history_is_consistent(seed, /*crashes=*/true);
 	}
 }
 

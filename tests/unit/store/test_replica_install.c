@@ -10,7 +10,7 @@
 
 #include "store/node/server/replica.h"
 
-struct told {
+struct reported {
 	uint32_t in_force; /* Both fields are numbers of voters. */
 	uint32_t committed;
 	uint64_t reset;
@@ -30,17 +30,17 @@ static void port_save(void *ctx, uint64_t save, const struct raft_hard_state *ha
 static void port_reset(void *ctx, uint64_t index, uint64_t term)
 {
 	(void)term;
-	((struct told *)ctx)->reset = index;
+	((struct reported *)ctx)->reset = index;
 }
 
 static void port_members(void *ctx, const struct raft_members *in_force)
 {
-	((struct told *)ctx)->in_force = in_force->voters_count;
+	((struct reported *)ctx)->in_force = in_force->voters_count;
 }
 
 static void port_members_committed(void *ctx, const struct raft_members *committed)
 {
-	((struct told *)ctx)->committed = committed->voters_count;
+	((struct reported *)ctx)->committed = committed->voters_count;
 }
 
 static bool port_never_full(void *ctx)
@@ -49,10 +49,10 @@ static bool port_never_full(void *ctx)
 	return false;
 }
 
-static void a_configuration_that_comes_right_behind_a_snapshot_is_not_committed_by_it(void **unused)
+static void a_snapshot_does_not_commit_the_configuration_that_follows_it(void **unused)
 {
 	(void)unused;
-	struct told told = {0};
+	struct reported reported = {0};
 	const struct raft_members three = {.voters = {1, 2, 3}, .voters_count = 3},
 				  four = {.voters = {1, 2, 3, 4}, .voters_count = 4};
 	struct raft_config config = {.id = 1,
@@ -62,7 +62,7 @@ static void a_configuration_that_comes_right_behind_a_snapshot_is_not_committed_
 				     .log_first = 1,
 				     .cache_bytes_max = 1 << 20,
 				     .inflight_max = 4};
-	const struct replica_callbacks ports = {.ctx = &told,
+	const struct replica_callbacks ports = {.ctx = &reported,
 						.send = port_send,
 						.save = port_save,
 						.reset = port_reset,
@@ -91,12 +91,12 @@ static void a_configuration_that_comes_right_behind_a_snapshot_is_not_committed_
 				       .entries = &e,
 				       .entries_count = 1};
 	raft_message_encode(&frame, &m);
-	assert_int_equal(replica_install(r, 9, 3, &three), 0);
-	replica_frame(r, 2, PEER_RAFT, (struct span){frame.data, frame.size});
+	assert_int_equal(replica_install(r, /*index=*/9, /*term=*/3, &three), 0);
+	replica_frame(r, /*from=*/2, PEER_RAFT, (struct span){frame.data, frame.size});
 	replica_run(r);
-	assert_int_equal(told.reset, 9);
-	assert_int_equal(told.in_force, 4);
-	assert_int_equal(told.committed, 3);
+	assert_int_equal(reported.reset, 9);
+	assert_int_equal(reported.in_force, 4);
+	assert_int_equal(reported.committed, 3);
 
 	replica_free(r);
 	raft_free(raft);
@@ -108,8 +108,7 @@ static void a_configuration_that_comes_right_behind_a_snapshot_is_not_committed_
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(
-			a_configuration_that_comes_right_behind_a_snapshot_is_not_committed_by_it),
+		cmocka_unit_test(a_snapshot_does_not_commit_the_configuration_that_follows_it),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

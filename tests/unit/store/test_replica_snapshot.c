@@ -19,15 +19,15 @@ struct world {
 	struct raft *raft;
 	struct inflight *pending;
 	struct replica *replica;
-	char told[512]; /* A trace of the callbacks, in order. */
+	char trace[512]; /* A trace of the callbacks, in order. */
 	uint64_t saves;
 	int sent;
 };
 
-static void tell(struct world *w, const char *format, uint64_t a, uint64_t b)
+static void add_to_trace(struct world *w, const char *format, uint64_t a, uint64_t b)
 {
-	size_t at = strlen(w->told);
-	snprintf(w->told + at, sizeof(w->told) - at, format, (unsigned long long)a,
+	size_t at = strlen(w->trace);
+	snprintf(w->trace + at, sizeof(w->trace) - at, format, (unsigned long long)a,
 		 (unsigned long long)b);
 }
 
@@ -44,22 +44,22 @@ static void port_save(void *ctx, uint64_t save, const struct raft_hard_state *ha
 	struct world *w = ctx;
 	(void)hard, (void)entries;
 	w->saves = save;
-	tell(w, "save %llu ", count, 0);
+	add_to_trace(w, "save %llu ", count, 0);
 }
 
 static void port_reset(void *ctx, uint64_t index, uint64_t term)
 {
-	tell(ctx, "reset %llu,%llu ", index, term);
+	add_to_trace(ctx, "reset %llu,%llu ", index, term);
 }
 
 static void port_installed(void *ctx)
 {
-	tell(ctx, "installed ", 0, 0);
+	add_to_trace(ctx, "installed ", 0, 0);
 }
 
 static void port_apply(void *ctx, const struct raft_entry *entries, uint32_t count)
 {
-	tell(ctx, "apply %llu+%llu ", entries[0].index, count);
+	add_to_trace(ctx, "apply %llu+%llu ", entries[0].index, count);
 }
 
 static void port_members(void *ctx, const struct raft_members *m)
@@ -151,58 +151,59 @@ static void leader_appends(struct world *w, uint64_t from, uint64_t to, uint64_t
 	replica_run(w->replica);
 }
 
-static void it_begins_a_save_and_is_in_use_once_that_is_durable(void **state)
+/* The trace shows "save COUNT", "apply FIRST+COUNT" and "reset INDEX,TERM". */
+static void a_snapshot_is_installed_only_after_its_save_is_durable(void **state)
 {
 	struct world *w = *state;
 	replica_tick(w->replica, SECOND / 10);
-	leader_appends(w, 1, 3, 0, 2);
+	leader_appends(w, /*from=*/1, /*to=*/3, /*before_term=*/0, /*commit=*/2);
 	replica_stored(w->replica, w->saves);
 	replica_run(w->replica);
-	assert_string_equal(w->told, "save 3 apply 1+2 ");
-	w->told[0] = 0;
-	assert_int_equal(replica_install(w->replica, 100, 4, &three), 0);
-	assert_int_equal(replica_install(w->replica, 200, 4, &three), -EBUSY);
+	assert_string_equal(w->trace, "save 3 apply 1+2 ");
+	w->trace[0] = 0;
+	assert_int_equal(replica_install(w->replica, /*index=*/100, /*term=*/4, &three), 0);
+	assert_int_equal(replica_install(w->replica, /*index=*/200, /*term=*/4, &three), -EBUSY);
 	replica_run(w->replica);
-	assert_string_equal(w->told, "reset 100,4 save 0 ");
-	assert_int_equal(replica_install(w->replica, 200, 4, &three), -EBUSY);
+	assert_string_equal(w->trace, "reset 100,4 save 0 ");
+	assert_int_equal(replica_install(w->replica, /*index=*/200, /*term=*/4, &three), -EBUSY);
 	/* Later entries arrive before the snapshot is durable. They are still applied after it. */
-	leader_appends(w, 101, 102, 4, 102);
-	assert_string_equal(w->told, "reset 100,4 save 0 save 2 ");
+	leader_appends(w, /*from=*/101, /*to=*/102, /*before_term=*/4, /*commit=*/102);
+	assert_string_equal(w->trace, "reset 100,4 save 0 save 2 ");
 	int before = w->sent;
 	replica_stored(w->replica, w->saves - 1);
 	replica_run(w->replica);
-	assert_string_equal(w->told, "reset 100,4 save 0 save 2 installed ");
+	assert_string_equal(w->trace, "reset 100,4 save 0 save 2 installed ");
 	assert_true(w->sent > before);
 	replica_stored(w->replica, w->saves);
 	replica_run(w->replica);
-	assert_string_equal(w->told, "reset 100,4 save 0 save 2 installed apply 101+2 ");
-	assert_int_equal(replica_install(w->replica, 90, 4, &three), -EALREADY);
-	assert_int_equal(replica_install(w->replica, 200, 4, &three), 0);
+	assert_string_equal(w->trace, "reset 100,4 save 0 save 2 installed apply 101+2 ");
+	assert_int_equal(replica_install(w->replica, /*index=*/90, /*term=*/4, &three), -EALREADY);
+	assert_int_equal(replica_install(w->replica, /*index=*/200, /*term=*/4, &three), 0);
 }
 
-static void a_leader_is_not_told_of_it_before_it_is_durable(void **state)
+static void a_snapshot_is_acknowledged_only_once_it_is_durable(void **state)
 {
 	struct world *w = *state;
 	replica_tick(w->replica, SECOND / 10);
-	leader_appends(w, 1, 1, 0, 0);
+	leader_appends(w, /*from=*/1, /*to=*/1, /*before_term=*/0, /*commit=*/0);
 	replica_stored(w->replica, w->saves);
 	replica_run(w->replica);
 	int before = w->sent;
-	assert_int_equal(replica_install(w->replica, 100, 4, &three), 0);
+	assert_int_equal(replica_install(w->replica, /*index=*/100, /*term=*/4, &three), 0);
 	replica_run(w->replica);
 	assert_int_equal(w->sent, before);
 	replica_stored(w->replica, w->saves);
 	assert_int_equal(w->sent, before + 1);
 }
 
-static void a_node_whose_disk_failed_takes_none(void **state)
+static void a_replica_with_a_failed_disk_refuses_snapshots(void **state)
 {
 	struct world *w = *state;
 	replica_fail(w->replica);
-	assert_int_equal(replica_install(w->replica, 100, 4, &three), -EBUSY);
+	assert_int_equal(replica_install(w->replica, /*index=*/100, /*term=*/4, &three), -EBUSY);
 }
 
-static void the_log_is_trimmed_to_what_somebody_may_yet_need(void **state)
+static void trim_point_retains_entries_that_are_still_needed(void **state)
 {
 	(void)state;
 	struct trim_facts f = {.last = 50000,
@@ -244,10 +245,10 @@ static void the_log_is_trimmed_to_what_somebody_may_yet_need(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		story(it_begins_a_save_and_is_in_use_once_that_is_durable),
-		story(a_leader_is_not_told_of_it_before_it_is_durable),
-		story(a_node_whose_disk_failed_takes_none),
-		cmocka_unit_test(the_log_is_trimmed_to_what_somebody_may_yet_need),
+		story(a_snapshot_is_installed_only_after_its_save_is_durable),
+		story(a_snapshot_is_acknowledged_only_once_it_is_durable),
+		story(a_replica_with_a_failed_disk_refuses_snapshots),
+		cmocka_unit_test(trim_point_retains_entries_that_are_still_needed),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

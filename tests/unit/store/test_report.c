@@ -26,7 +26,9 @@ static const struct overview cluster = {
 		    {.id = 3, .voter = true},
 		    {.id = 4, .heard_ns = OVERVIEW_UNKNOWN}}};
 
-static void an_old_report_makes_neither_lag_nor_a_second_leader(void **state)
+/* Member 2 last reported as leader, with 3 entries unapplied. The real leader knows that it lacks
+ * 10 committed entries, which makes a lag of 13. */
+static void a_stale_report_shows_neither_false_lag_nor_a_second_leader(void **state)
 {
 	(void)state;
 	static const int64_t lags[] = {0, 13, 5, OVERVIEW_UNKNOWN};
@@ -40,7 +42,8 @@ static void an_old_report_makes_neither_lag_nor_a_second_leader(void **state)
 	}
 }
 
-static void catching_up_counts_entries_or_the_bytes_of_a_snapshot(void **state)
+/* The leader has committed 8000 entries. */
+static void catch_up_percent_counts_entries_or_snapshot_bytes(void **state)
 {
 	(void)state;
 	struct overview v = cluster;
@@ -72,7 +75,7 @@ static void an_overview_that_is_cut_short_is_refused(void **state)
 	writer_free(&again);
 }
 
-static void a_report_can_grow_and_is_never_taken_for_room(void **state)
+static void member_report_decode_allows_new_fields_but_not_bad_sizes(void **state)
 {
 	(void)state;
 	struct member_report r = {0};
@@ -97,7 +100,7 @@ static void a_report_can_grow_and_is_never_taken_for_room(void **state)
 	writer_free(&w);
 }
 
-static void watchers_that_do_not_fit_are_not_dropped_in_silence(void **state)
+static void watchers_encode_puts_failures_first_and_marks_an_overflow(void **state)
 {
 	static struct watcher list[WATCHERS_MAX];
 	struct watchers all;
@@ -125,11 +128,11 @@ static void watchers_that_do_not_fit_are_not_dropped_in_silence(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(an_old_report_makes_neither_lag_nor_a_second_leader),
-		cmocka_unit_test(catching_up_counts_entries_or_the_bytes_of_a_snapshot),
+		cmocka_unit_test(a_stale_report_shows_neither_false_lag_nor_a_second_leader),
+		cmocka_unit_test(catch_up_percent_counts_entries_or_snapshot_bytes),
 		cmocka_unit_test(an_overview_that_is_cut_short_is_refused),
-		cmocka_unit_test(a_report_can_grow_and_is_never_taken_for_room),
-		cmocka_unit_test(watchers_that_do_not_fit_are_not_dropped_in_silence),
+		cmocka_unit_test(member_report_decode_allows_new_fields_but_not_bad_sizes),
+		cmocka_unit_test(watchers_encode_puts_failures_first_and_marks_an_overflow),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

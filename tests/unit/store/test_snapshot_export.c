@@ -9,7 +9,7 @@
 
 #define SECOND INT64_C(1000000000)
 
-static void write_much(struct fixture *f)
+static void write_sample_data(struct fixture *f)
 {
 	static char large[4000];
 	for (int i = 0; i < 300; i++) {
@@ -33,7 +33,7 @@ static uint64_t begin_dump(struct exports *d, int64_t now_ns)
 	return id;
 }
 
-static void all_that_was_applied_is_in_it_and_every_page_can_be_had_twice(void **state)
+static void an_export_is_complete_and_each_page_can_be_repeated(void **state)
 {
 	struct fixture *f = *state;
 	struct dump_manifest m;
@@ -42,9 +42,9 @@ static void all_that_was_applied_is_in_it_and_every_page_can_be_had_twice(void *
 	struct writer manifest = {0}, page = {0}, again = {0};
 	uint64_t id = 0;
 	uint32_t sum = 0;
-	write_much(f);
+	write_sample_data(f);
 	struct exports *d = export_new(f->m, f->dir, 1);
-	assert_int_equal(export_begin(d, 0, &id, &manifest), 0);
+	assert_int_equal(export_begin(d, /*now_ns=*/0, &id, &manifest), 0);
 	assert_int_equal(dump_manifest_decode((struct span){manifest.data, manifest.size}, &m), 0);
 	assert_int_equal(m.revision, mvcc_revision(f->m));
 	for (int more = 1; more;) {
@@ -52,20 +52,23 @@ static void all_that_was_applied_is_in_it_and_every_page_can_be_had_twice(void *
 		writer_clear(&page);
 		writer_clear(&again);
 		uint64_t number = p.chunks;
-		more = export_page(d, 0, id, number, &at, &page, &sum);
+		more = export_page(d, /*now_ns=*/0, id, number, &at, &page, &sum);
 		assert_in_range(more, 0, 1);
 		assert_int_equal(dump_chunk_check(&m, (struct span){page.data, page.size}, &p), 0);
 		assert_int_equal(sum, p.sum);
-		assert_int_equal(export_page(d, 0, id, number, &same, &again, &sum), more);
+		assert_int_equal(export_page(d, /*now_ns=*/0, id, number, &same, &again, &sum),
+				 more);
 		assert_int_equal(sum, p.sum);
 		assert_int_equal(again.size, page.size);
 		assert_memory_equal(again.data, page.data, page.size);
-		assert_int_equal(export_page(d, 0, id, number + 2, &same, &again, &sum), -EINVAL);
+		assert_int_equal(export_page(d, /*now_ns=*/0, id, number + 2, &same, &again, &sum),
+				 -EINVAL);
 	}
 	assert_true(p.chunks > 3);
 	assert_int_equal(dump_end_check(&m, &p, sum), 0);
 	export_end(d, id);
-	assert_int_equal(export_page(d, 0, id, 0, &(struct dump_position){0}, &page, &sum),
+	assert_int_equal(export_page(d, /*now_ns=*/0, id, /*page=*/0, &(struct dump_position){0},
+				     &page, &sum),
 			 -ENOENT);
 	writer_free(&manifest);
 	writer_free(&page);
@@ -73,7 +76,7 @@ static void all_that_was_applied_is_in_it_and_every_page_can_be_had_twice(void *
 	export_free(d);
 }
 
-static void there_are_few_and_the_forgotten_ones_make_room(void **state)
+static void exports_are_limited_in_number_and_expire_when_idle(void **state)
 {
 	struct fixture *f = *state;
 	struct exports *d = export_new(f->m, f->dir, 1);
@@ -81,26 +84,28 @@ static void there_are_few_and_the_forgotten_ones_make_room(void **state)
 	uint64_t id, ids[EXPORT_MAX];
 	uint32_t sum;
 	for (unsigned i = 0; i < EXPORT_MAX; i++)
-		ids[i] = begin_dump(d, 0);
+		ids[i] = begin_dump(d, /*now_ns=*/0);
 	assert_int_equal(export_begin(d, 30 * SECOND, &id, &w), -EBUSY);
-	assert_int_equal(
-		export_page(d, 30 * SECOND, ids[1], 0, &(struct dump_position){0}, &w, &sum), 0);
+	assert_int_equal(export_page(d, 30 * SECOND, ids[1], /*page=*/0, &(struct dump_position){0},
+				     &w, &sum),
+			 0);
 	export_expire(d, 60 * SECOND);
-	assert_int_equal(
-		export_page(d, 60 * SECOND, ids[0], 0, &(struct dump_position){0}, &w, &sum),
-		-ENOENT);
-	assert_int_equal(
-		export_page(d, 60 * SECOND, ids[1], 0, &(struct dump_position){0}, &w, &sum), 0);
+	assert_int_equal(export_page(d, 60 * SECOND, ids[0], /*page=*/0, &(struct dump_position){0},
+				     &w, &sum),
+			 -ENOENT);
+	assert_int_equal(export_page(d, 60 * SECOND, ids[1], /*page=*/0, &(struct dump_position){0},
+				     &w, &sum),
+			 0);
 	assert_true(begin_dump(d, 60 * SECOND) > ids[EXPORT_MAX - 1]);
 	/* No export lives for more than an hour, even if it is in use. */
 	for (int64_t s = 90; s < 3600; s += 30)
-		assert_int_equal(
-			export_page(d, s * SECOND, ids[1], 0, &(struct dump_position){0}, &w, &sum),
-			0);
+		assert_int_equal(export_page(d, s * SECOND, ids[1], /*page=*/0,
+					     &(struct dump_position){0}, &w, &sum),
+				 0);
 	export_expire(d, 3600 * SECOND);
-	assert_int_equal(
-		export_page(d, 3600 * SECOND, ids[1], 0, &(struct dump_position){0}, &w, &sum),
-		-ENOENT);
+	assert_int_equal(export_page(d, 3600 * SECOND, ids[1], /*page=*/0,
+				     &(struct dump_position){0}, &w, &sum),
+			 -ENOENT);
 	writer_free(&w);
 	export_free(d);
 }
@@ -115,10 +120,10 @@ static bool has_no_readers(void *ctx)
 }
 
 /* Writes about 10 MB, and waits until no snapshot keeps LMDB from reusing pages. */
-static void outrun_snapshots(struct fixture *f)
+static void write_until_exports_spill(struct fixture *f)
 {
 	for (int i = 0; i < 8; i++)
-		write_much(f);
+		write_sample_data(f);
 	assert_int_equal(mvcc_flush(f->m), 0);
 	assert_true(wait_until(has_no_readers, f->m->backend, 60000));
 }
@@ -132,17 +137,17 @@ static void a_stalled_export_releases_the_store_and_stays_whole(void **state)
 	struct writer manifest = {0}, page = {0};
 	uint64_t id = 0;
 	uint32_t sum = 0;
-	write_much(f);
+	write_sample_data(f);
 	struct exports *d = export_new(f->m, f->dir, 1);
-	assert_int_equal(export_begin(d, 0, &id, &manifest), 0);
+	assert_int_equal(export_begin(d, /*now_ns=*/0, &id, &manifest), 0);
 	assert_int_equal(dump_manifest_decode((struct span){manifest.data, manifest.size}, &m), 0);
 	for (int more = 1; more;) {
 		writer_clear(&page);
-		more = export_page(d, 0, id, p.chunks, &at, &page, &sum);
+		more = export_page(d, /*now_ns=*/0, id, p.chunks, &at, &page, &sum);
 		assert_in_range(more, 0, 1);
 		assert_int_equal(dump_chunk_check(&m, (struct span){page.data, page.size}, &p), 0);
 		if (p.chunks == 1)
-			outrun_snapshots(f);
+			write_until_exports_spill(f);
 	}
 	assert_int_equal(dump_end_check(&m, &p, sum), 0);
 	writer_free(&manifest);
@@ -150,15 +155,17 @@ static void a_stalled_export_releases_the_store_and_stays_whole(void **state)
 	export_free(d);
 }
 
-static void a_stalled_export_that_cannot_be_copied_is_given_up(void **state)
+static void a_stalled_export_fails_if_it_cannot_spill_to_a_file(void **state)
 {
 	struct fixture *f = *state;
 	struct exports *d = export_new(f->m, "/dev/null", 1);
 	struct writer w = {0};
 	uint32_t sum;
-	uint64_t id = begin_dump(d, 0);
-	outrun_snapshots(f);
-	assert_int_equal(export_page(d, 0, id, 0, &(struct dump_position){0}, &w, &sum), -ENOTDIR);
+	uint64_t id = begin_dump(d, /*now_ns=*/0);
+	write_until_exports_spill(f);
+	assert_int_equal(
+		export_page(d, /*now_ns=*/0, id, /*page=*/0, &(struct dump_position){0}, &w, &sum),
+		-ENOTDIR);
 	export_free(d);
 }
 
@@ -167,10 +174,10 @@ static void a_stalled_export_that_cannot_be_copied_is_given_up(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		story(all_that_was_applied_is_in_it_and_every_page_can_be_had_twice),
+		story(an_export_is_complete_and_each_page_can_be_repeated),
 		story(a_stalled_export_releases_the_store_and_stays_whole),
-		story(a_stalled_export_that_cannot_be_copied_is_given_up),
-		story(there_are_few_and_the_forgotten_ones_make_room),
+		story(a_stalled_export_fails_if_it_cannot_spill_to_a_file),
+		story(exports_are_limited_in_number_and_expire_when_idle),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

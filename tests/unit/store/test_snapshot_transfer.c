@@ -12,9 +12,13 @@
 
 #include <sys/param.h>
 
-#define SOURCE 1u
+#define SENDER 1u
 #define BYTES_PER_S (32u << 20)
-#define SINK 2u
+#define RECEIVER 2u
+#define OTHER_SENDER 3u
+#define OTHER_RECEIVER 9u
+#define RETAINS_NOTHING UINT64_MAX
+#define NO_OUTCOME (-1)
 #define MS INT64_C(1000000)
 #define FRAMES_MAX 256
 
@@ -35,22 +39,22 @@ struct world {
 	int64_t line_free_ns;
 	struct frame frames[FRAMES_MAX];
 	int frames_count;
-	struct sender *source;
-	struct receiver *sink;
+	struct sender *sender;
+	struct receiver *receiver;
 	uint64_t applied; /* The receiver's applied index. */
 	struct mvcc *ready;
 	uint64_t ready_index;
-	int over;
+	int transfers_ended;
 	int damaged;
 	int readies;
 	int pulls, chunks;
 	uint64_t chunk_bytes;
-	int outcome; /* The outcome in the receiver's last TRANSFER_OVER, or -1 for none. */
+	int outcome; /* The outcome in the receiver's last TRANSFER_OVER, or NO_OUTCOME. */
 	uint64_t seed;
 	uint64_t segment_bytes; /* See struct receiver_config. */
-	char said[700];
+	char last_log_line[700];
 	/* Tampers with the sender's frames. */
-	void (*meddle)(struct world *w, struct transfer_frame *f);
+	void (*tamper)(struct world *w, struct transfer_frame *f);
 };
 
 static struct world *world_of(void **state)
@@ -73,7 +77,7 @@ static void note_frame(struct world *w, uint64_t from, const struct transfer_fra
 		w->chunks++;
 		w->chunk_bytes += f->chunk.size;
 	}
-	if (from == SINK && f->kind == TRANSFER_OVER)
+	if (from == RECEIVER && f->kind == TRANSFER_OVER)
 		w->outcome = f->outcome;
 }
 
@@ -93,27 +97,27 @@ static void put_on_wire(struct world *w, uint64_t from, uint64_t to, struct span
 					      (int64_t)(draw(w) % (uint64_t)(w->delay_ns + 1))};
 		if (w->chunk_ns > 0 && f.kind == TRANSFER_CHUNK)
 			x->due_ns = w->line_free_ns = MAX(w->line_free_ns, w->now_ns) + w->chunk_ns;
-		if (w->meddle && from == SOURCE)
-			w->meddle(w, &f);
+		if (w->tamper && from == SENDER)
+			w->tamper(w, &f);
 		transfer_encode(&x->bytes, &f);
 	}
 }
 
 static void source_sends(void *ctx, uint64_t to, struct span payload)
 {
-	put_on_wire(ctx, SOURCE, to, payload);
+	put_on_wire(ctx, SENDER, to, payload);
 }
 
 static void sink_sends(void *ctx, uint64_t to, struct span payload)
 {
-	put_on_wire(ctx, SINK, to, payload);
+	put_on_wire(ctx, RECEIVER, to, payload);
 }
 
 static void source_is_over(void *ctx, uint64_t to)
 {
 	struct world *w = ctx;
 	(void)to;
-	w->over++;
+	w->transfers_ended++;
 }
 
 static void source_is_damaged(void *ctx)
@@ -139,16 +143,16 @@ static void sink_is_ready(void *ctx, struct mvcc *store, uint64_t index, uint64_
 static void sink_says(void *ctx, const char *line)
 {
 	struct world *w = ctx;
-	snprintf(w->said, sizeof w->said, "%s", line);
+	snprintf(w->last_log_line, sizeof w->last_log_line, "%s", line);
 }
 
-static void start_source(struct world *w)
+static void start_sender(struct world *w)
 {
 	const struct sender_callbacks ports = {w, source_sends, source_is_over, source_is_damaged};
-	w->source = sender_new(w->a.m, w->a.dir, ++w->seed, BYTES_PER_S, &ports);
+	w->sender = sender_new(w->a.m, w->a.dir, ++w->seed, BYTES_PER_S, &ports);
 }
 
-static void start_sink(struct world *w)
+static void start_receiver(struct world *w)
 {
 	const struct receiver_callbacks ports = {w, sink_sends, sink_applied, sink_is_ready,
 						 sink_says};
@@ -157,12 +161,12 @@ static void start_sink(struct world *w)
 					       .map_bytes = 1 << 28,
 					       .segment_bytes = w->segment_bytes,
 					       .no_sync = true};
-	w->sink = receiver_new(&config, &ports);
+	w->receiver = receiver_new(&config, &ports);
 }
 
-static void stop_sink(struct world *w)
+static void stop_receiver(struct world *w)
 {
-	receiver_free(w->sink);
+	receiver_free(w->receiver);
 	if (w->ready)
 		mvcc_close(w->ready);
 	w->ready = NULL;
@@ -193,10 +197,10 @@ static int setup(void **state)
 	assert_int_equal(mkdir(w->data, 0700), 0);
 	w->random = 88172645463325252u;
 	w->delay_ns = MS;
-	w->outcome = -1;
+	w->outcome = NO_OUTCOME;
 	w->now_ns = 1000 * MS;
-	start_source(w);
-	start_sink(w);
+	start_sender(w);
+	start_receiver(w);
 	*state = w;
 	return 0;
 }
@@ -204,8 +208,8 @@ static int setup(void **state)
 static int teardown(void **state)
 {
 	struct world *w = *state;
-	stop_sink(w);
-	sender_free(w->source);
+	stop_receiver(w);
+	sender_free(w->sender);
 	for (int i = 0; i < w->frames_count; i++)
 		writer_free(&w->frames[i].bytes);
 	mvcc_close(w->a.m);
@@ -224,31 +228,31 @@ static void deliver(struct world *w)
 			continue;
 		w->frames[i--] = w->frames[--w->frames_count];
 		assert_int_equal(transfer_decode((struct span){x.bytes.data, x.bytes.size}, &f), 0);
-		if (x.to == SINK)
-			receiver_frame(w->sink, x.from, &f, w->now_ns);
-		else if (x.to == SOURCE)
-			sender_frame(w->source, x.from, &f, w->now_ns);
+		if (x.to == RECEIVER)
+			receiver_frame(w->receiver, x.from, &f, w->now_ns);
+		else if (x.to == SENDER)
+			sender_frame(w->sender, x.from, &f, w->now_ns);
 		writer_free(&x.bytes);
 	}
 }
 
-static void step(struct world *w)
+static void run_one_ms(struct world *w)
 {
 	w->now_ns += MS;
 	deliver(w);
-	if (w->now_ns >= sender_deadline_ns(w->source))
-		sender_run(w->source, w->now_ns);
-	if (w->now_ns >= receiver_deadline_ns(w->sink))
-		receiver_run(w->sink, w->now_ns);
+	if (w->now_ns >= sender_deadline_ns(w->sender))
+		sender_run(w->sender, w->now_ns);
+	if (w->now_ns >= receiver_deadline_ns(w->receiver))
+		receiver_run(w->receiver, w->now_ns);
 }
 
 static void run_ms(struct world *w, int64_t ms)
 {
 	for (; ms > 0 && !w->ready; ms--)
-		step(w);
+		run_one_ms(w);
 }
 
-static void must_be_ready(struct world *w)
+static void assert_snapshot_received(struct world *w)
 {
 	void *meta;
 	size_t size;
@@ -260,74 +264,74 @@ static void must_be_ready(struct world *w)
 	assert_int_equal(
 		mvcc_count(w->ready, (struct span){NULL, 0}, (struct span){NULL, 0}, 0, &keys), 0);
 	assert_int_equal(keys, 700);
-	assert_int_equal(mvcc_get(w->ready, text("file 299"), 0, &r), 0);
+	assert_int_equal(mvcc_get(w->ready, text("file 299"), LATEST, &r), 0);
 	assert_int_equal(*(const char *)r.data.data, 'a' + 999 % 26);
 	record_done(&r);
 	assert_int_equal(mvcc_get_meta(w->ready, text("other"), &meta, &size), 0);
 	free(meta);
 }
 
-static void settle(struct world *w)
+static void finish_install(struct world *w)
 {
 	mvcc_close(w->ready);
 	w->ready = NULL;
 	w->applied = w->ready_index;
 	/* This test has no old store to replace. */
 	assert_int_equal(datadir_switch(w->data), -ENOENT);
-	receiver_settled(w->sink, true);
+	receiver_settled(w->receiver, true);
 }
 
-static void a_snapshot_is_offered_pulled_and_taken(void **state)
+static void a_snapshot_is_transferred_and_the_log_retained_meanwhile(void **state)
 {
 	struct world *w = world_of(state);
-	assert_int_equal(sender_retain_index(w->source), UINT64_MAX);
-	sender_want(w->source, SINK);
+	assert_int_equal(sender_retain_index(w->sender), RETAINS_NOTHING);
+	sender_want(w->sender, RECEIVER);
 	run_ms(w, 3000);
-	must_be_ready(w);
-	assert_int_equal(sender_retain_index(w->source), w->a.index);
-	assert_int_equal(w->over, 0);
-	settle(w);
+	assert_snapshot_received(w);
+	assert_int_equal(sender_retain_index(w->sender), w->a.index);
+	assert_int_equal(w->transfers_ended, 0);
+	finish_install(w);
 	for (int i = 0; i < 10; i++)
-		step(w);
-	assert_int_equal(w->over, 1);
+		run_one_ms(w);
+	assert_int_equal(w->transfers_ended, 1);
 	assert_int_equal(w->outcome, TRANSFER_TAKEN);
 	/* No chunk was sent twice, and the sender retains the log for a while longer. */
 	assert_in_range(w->chunks, 12, 20);
-	assert_int_equal(sender_retain_index(w->source), w->a.index);
+	assert_int_equal(sender_retain_index(w->sender), w->a.index);
 	w->now_ns += SENDER_IDLE_NS;
-	step(w);
-	assert_int_equal(sender_retain_index(w->source), UINT64_MAX);
-	assert_int_equal(w->over, 1);
+	run_one_ms(w);
+	assert_int_equal(sender_retain_index(w->sender), RETAINS_NOTHING);
+	assert_int_equal(w->transfers_ended, 1);
 }
 
-static void the_log_is_held_back_no_longer_than_the_member_needs_it(void **state)
+static void the_sender_retains_the_log_until_the_receiver_catches_up(void **state)
 {
 	struct world *w = world_of(state);
-	sender_want(w->source, SINK);
+	sender_want(w->sender, RECEIVER);
 	while (w->chunks < 3)
-		step(w);
+		run_one_ms(w);
 	/* The member caught up from its old log. The transfer continues. */
-	sender_caught_up(w->source, SINK);
+	sender_caught_up(w->sender, RECEIVER);
 	run_ms(w, 3000);
-	must_be_ready(w);
-	settle(w);
+	assert_snapshot_received(w);
+	finish_install(w);
 	for (int i = 0; i < 10; i++)
-		step(w);
-	assert_int_equal(sender_retain_index(w->source), w->a.index);
-	sender_caught_up(w->source, 9);
-	assert_int_equal(sender_retain_index(w->source), w->a.index);
-	sender_caught_up(w->source, SINK);
-	assert_int_equal(sender_retain_index(w->source), UINT64_MAX);
+		run_one_ms(w);
+	assert_int_equal(sender_retain_index(w->sender), w->a.index);
+	sender_caught_up(w->sender, OTHER_RECEIVER);
+	assert_int_equal(sender_retain_index(w->sender), w->a.index);
+	sender_caught_up(w->sender, RECEIVER);
+	assert_int_equal(sender_retain_index(w->sender), RETAINS_NOTHING);
 }
 
-static void it_keeps_to_its_pace_and_is_never_far_ahead(void **state)
+static void a_transfer_honours_its_rate_limit_and_window(void **state)
 {
 	struct world *w = world_of(state);
 	w->delay_ns = 0;
-	sender_want(w->source, SINK);
+	sender_want(w->sender, RECEIVER);
 	int64_t began = w->now_ns;
 	while (!w->ready) {
-		step(w);
+		run_one_ms(w);
 		assert_in_range(w->frames_count, 0, RECEIVER_AHEAD + 2);
 		int64_t due = (int64_t)(w->chunk_bytes * 1000000000u / BYTES_PER_S);
 		/* The margin allows for the last chunk, which was just sent, for the size of a
@@ -335,10 +339,10 @@ static void it_keeps_to_its_pace_and_is_never_far_ahead(void **state)
 		assert_true(w->now_ns - began + 15 * MS >= due);
 		assert_true(w->now_ns - began < 3000 * MS);
 	}
-	must_be_ready(w);
+	assert_snapshot_received(w);
 }
 
-static void it_arrives_over_a_network_that_loses_a_third(void **state)
+static void a_transfer_completes_despite_33_percent_frame_loss(void **state)
 {
 	struct world *w = world_of(state);
 	for (uint64_t seed = 1; seed <= 10; seed++) {
@@ -346,156 +350,158 @@ static void it_arrives_over_a_network_that_loses_a_third(void **state)
 		w->loss_percent = 33;
 		w->delay_ns = 30 * MS;
 		w->applied = 0;
-		sender_want(w->source, SINK);
+		sender_want(w->sender, RECEIVER);
 		run_ms(w, 120000);
-		must_be_ready(w);
-		settle(w);
+		assert_snapshot_received(w);
+		finish_install(w);
 		mvcc_load_remove(w->data);
 		char dir[300];
 		snprintf(dir, sizeof dir, "%s/" DATADIR_NEW, w->data);
 		assert_int_equal(mvcc_load_remove(dir), 0);
 		w->loss_percent = 0;
 		for (int i = 0; i < 100; i++)
-			step(w);
+			run_one_ms(w);
 		w->now_ns += SENDER_IDLE_NS;
-		step(w);
-		assert_int_equal(sender_retain_index(w->source), UINT64_MAX);
+		run_one_ms(w);
+		assert_int_equal(sender_retain_index(w->sender), RETAINS_NOTHING);
 	}
 }
 
-static void a_sink_that_goes_away_goes_on_where_it_was(void **state)
+static void a_restarted_receiver_resumes_the_transfer(void **state)
 {
 	struct world *w = world_of(state);
 	struct receiver_stats stats = {0};
 	uint64_t last = 0;
-	sender_want(w->source, SINK);
+	sender_want(w->sender, RECEIVER);
 	for (int round = 0; round < 4; round++) {
 		w->chunks = 0;
 		while (w->chunks < 4)
-			step(w);
+			run_one_ms(w);
 		assert_null(w->ready);
-		stop_sink(w);
-		start_sink(w);
+		stop_receiver(w);
+		start_receiver(w);
 		do {
-			step(w);
-			receiver_stats(w->sink, &stats);
+			run_one_ms(w);
+			receiver_stats(w->receiver, &stats);
 		} while (stats.id == 0);
 		assert_true(stats.resumed_bytes > last);
 		assert_int_equal(stats.bytes, stats.resumed_bytes);
 		last = stats.resumed_bytes;
 	}
 	run_ms(w, 10000);
-	must_be_ready(w);
+	assert_snapshot_received(w);
 }
 
-static void a_whole_snapshot_that_was_not_handed_over_is_after_a_restart(void **state)
+static void a_complete_snapshot_is_not_resent_after_a_receiver_restart(void **state)
 {
 	struct world *w = world_of(state);
-	sender_want(w->source, SINK);
+	sender_want(w->sender, RECEIVER);
 	run_ms(w, 3000);
-	must_be_ready(w);
-	stop_sink(w);
-	start_sink(w);
+	assert_snapshot_received(w);
+	stop_receiver(w);
+	start_receiver(w);
 	w->chunks = 0;
 	run_ms(w, 3000);
-	must_be_ready(w);
+	assert_snapshot_received(w);
 	assert_int_equal(w->chunks, 0);
 }
 
-static void a_source_that_came_back_has_another_one_and_it_begins_anew(void **state)
+/* A whole snapshot has about 16 chunks. */
+static void a_restarted_sender_starts_the_transfer_again(void **state)
 {
 	struct world *w = world_of(state);
-	sender_want(w->source, SINK);
+	sender_want(w->sender, RECEIVER);
 	while (w->chunks < 8)
-		step(w);
-	sender_free(w->source);
-	start_source(w);
-	sender_want(w->source, SINK);
+		run_one_ms(w);
+	sender_free(w->sender);
+	start_sender(w);
+	sender_want(w->sender, RECEIVER);
 	w->chunks = 0;
 	run_ms(w, 10000);
-	must_be_ready(w);
+	assert_snapshot_received(w);
 	assert_in_range(w->chunks, 12, 24);
 }
 
-static void a_source_that_fell_silent_is_given_up_and_what_it_gave_is_kept(void **state)
+/* A whole snapshot has about 16 chunks. */
+static void a_receiver_times_out_but_keeps_its_chunks_for_resuming(void **state)
 {
 	struct world *w = world_of(state);
 	struct receiver_stats stats;
-	sender_want(w->source, SINK);
+	sender_want(w->sender, RECEIVER);
 	while (w->chunks < 8)
-		step(w);
+		run_one_ms(w);
 	w->loss_percent = 100;
 	for (int i = 0; i < 20000; i++)
-		step(w);
-	receiver_stats(w->sink, &stats);
+		run_one_ms(w);
+	receiver_stats(w->receiver, &stats);
 	assert_int_equal(stats.id, 0);
 	w->loss_percent = 0;
 	w->chunks = 0;
 	run_ms(w, 5000);
-	must_be_ready(w);
+	assert_snapshot_received(w);
 	assert_in_range(w->chunks, 1, 12);
 }
 
-static void a_member_that_is_silent_for_a_minute_is_given_up(void **state)
+static void a_sender_abandons_a_receiver_after_a_minute_of_silence(void **state)
 {
 	struct world *w = world_of(state);
 	w->loss_percent = 100;
-	sender_want(w->source, SINK);
+	sender_want(w->sender, RECEIVER);
 	for (int i = 0; i < 59000; i++)
-		step(w);
-	assert_int_equal(w->over, 0);
-	assert_int_equal(sender_retain_index(w->source), w->a.index);
+		run_one_ms(w);
+	assert_int_equal(w->transfers_ended, 0);
+	assert_int_equal(sender_retain_index(w->sender), w->a.index);
 	for (int i = 0; i < 2000; i++)
-		step(w);
-	assert_int_equal(w->over, 1);
-	assert_int_equal(sender_retain_index(w->source), UINT64_MAX);
-	assert_int_equal(sender_deadline_ns(w->source), INT64_MAX);
+		run_one_ms(w);
+	assert_int_equal(w->transfers_ended, 1);
+	assert_int_equal(sender_retain_index(w->sender), RETAINS_NOTHING);
+	assert_int_equal(sender_deadline_ns(w->sender), INT64_MAX);
 }
 
-static void what_a_member_has_already_is_not_sent(void **state)
+static void an_up_to_date_receiver_declines_the_snapshot(void **state)
 {
 	struct world *w = world_of(state);
 	w->applied = w->a.index;
-	sender_want(w->source, SINK);
+	sender_want(w->sender, RECEIVER);
 	run_ms(w, 100);
 	assert_int_equal(w->outcome, TRANSFER_NEEDLESS);
 	assert_int_equal(w->chunks, 0);
-	assert_int_equal(w->over, 1);
+	assert_int_equal(w->transfers_ended, 1);
 }
 
-static void a_second_one_has_to_wait_until_the_first_is_taken(void **state)
+static void a_receiver_refuses_a_second_offer_during_a_transfer(void **state)
 {
 	struct world *w = world_of(state);
 	struct mvcc_dump *d;
-	sender_want(w->source, SINK);
+	sender_want(w->sender, RECEIVER);
 	while (w->chunks < 4)
-		step(w);
+		run_one_ms(w);
 	assert_int_equal(mvcc_dump_open(w->a.m, &d), 0);
 	struct transfer_frame f = {
 		.kind = TRANSFER_OFFER, .id = 77, .manifest = mvcc_dump_manifest(d)};
-	receiver_frame(w->sink, 3, &f, w->now_ns);
+	receiver_frame(w->receiver, OTHER_SENDER, &f, w->now_ns);
 	assert_int_equal(w->outcome, TRANSFER_BUSY);
 	run_ms(w, 3000);
-	must_be_ready(w);
-	w->outcome = -1;
-	receiver_frame(w->sink, 3, &f, w->now_ns);
+	assert_snapshot_received(w);
+	w->outcome = NO_OUTCOME;
+	receiver_frame(w->receiver, OTHER_SENDER, &f, w->now_ns);
 	assert_int_equal(w->outcome, TRANSFER_BUSY);
-	settle(w);
-	receiver_frame(w->sink, 3, &f, w->now_ns);
+	finish_install(w);
+	receiver_frame(w->receiver, OTHER_SENDER, &f, w->now_ns);
 	assert_int_equal(w->outcome, TRANSFER_NEEDLESS);
 	mvcc_dump_close(d);
 }
 
-static void a_busy_member_is_offered_a_fresh_one_later(void **state)
+static void a_busy_receiver_is_offered_a_newer_snapshot_later(void **state)
 {
 	struct world *w = world_of(state);
-	sender_want(w->source, SINK);
-	step(w);
+	sender_want(w->sender, RECEIVER);
+	run_one_ms(w);
 	struct transfer_frame busy = {
 		.kind = TRANSFER_OVER, .id = w->seed * (1 << 20) + 1, .outcome = TRANSFER_BUSY};
-	sender_frame(w->source, SINK, &busy, w->now_ns);
-	assert_int_equal(sender_retain_index(w->source), UINT64_MAX);
-	assert_int_equal(w->over, 0);
+	sender_frame(w->sender, RECEIVER, &busy, w->now_ns);
+	assert_int_equal(sender_retain_index(w->sender), RETAINS_NOTHING);
+	assert_int_equal(w->transfers_ended, 0);
 	put_file(&w->a, "one more", "x");
 	assert_int_equal(mvcc_flush(w->a.m), 0);
 	run_ms(w, 5000);
@@ -503,83 +509,83 @@ static void a_busy_member_is_offered_a_fresh_one_later(void **state)
 	assert_int_equal(w->ready_index, w->a.index);
 }
 
-static void only_so_many_are_sent_at_once(void **state)
+static void a_sender_runs_at_most_two_transfers_at_a_time(void **state)
 {
 	struct world *w = world_of(state);
 	w->loss_percent = 100;
 	for (uint64_t to = 10; to < 14; to++)
-		sender_want(w->source, to);
-	step(w);
-	uint64_t first = sender_retain_index(w->source);
+		sender_want(w->sender, to);
+	run_one_ms(w);
+	uint64_t first = sender_retain_index(w->sender);
 	put_file(&w->a, "one more", "x");
 	assert_int_equal(mvcc_flush(w->a.m), 0);
 	for (int i = 0; i < 1000; i++)
-		step(w);
-	assert_int_equal(sender_retain_index(w->source), first);
+		run_one_ms(w);
+	assert_int_equal(sender_retain_index(w->sender), first);
 	/* The first two transfers are abandoned after a minute. The other members then get a
 	 * snapshot of the newer state. */
 	for (int i = 0; i < 61000; i++)
-		step(w);
-	assert_int_equal(w->over, 2);
-	assert_int_equal(sender_retain_index(w->source), first + 1);
+		run_one_ms(w);
+	assert_int_equal(w->transfers_ended, 2);
+	assert_int_equal(sender_retain_index(w->sender), first + 1);
 }
 
-static void when_leadership_goes_what_nobody_pulls_goes_and_the_rest_goes_on(void **state)
+static void losing_leadership_cancels_only_unstarted_transfers(void **state)
 {
 	struct world *w = world_of(state);
-	sender_want(w->source, SINK);
+	sender_want(w->sender, RECEIVER);
 	while (w->chunks < 2)
-		step(w);
-	sender_want(w->source, 9);
-	step(w);
-	sender_lead(w->source, false);
+		run_one_ms(w);
+	sender_want(w->sender, OTHER_RECEIVER);
+	run_one_ms(w);
+	sender_lead(w->sender, false);
 	run_ms(w, 3000);
-	must_be_ready(w);
-	settle(w);
+	assert_snapshot_received(w);
+	finish_install(w);
 	for (int i = 0; i < 100; i++)
-		step(w);
-	assert_int_equal(w->over, 1);
+		run_one_ms(w);
+	assert_int_equal(w->transfers_ended, 1);
 }
 
 /* A later snapshot holds entries that other leaders have committed, in terms that the receiver may
  * not know. Only the current leader may send it. */
-static void who_does_not_lead_any_more_takes_no_new_picture(void **state)
+static void a_former_leader_takes_no_new_snapshot(void **state)
 {
 	struct world *w = world_of(state);
-	sender_want(w->source, SINK);
+	sender_want(w->sender, RECEIVER);
 	while (w->chunks < 2)
-		step(w);
-	sender_lead(w->source, false);
+		run_one_ms(w);
+	sender_lead(w->sender, false);
 	struct transfer_frame busy = {
 		.kind = TRANSFER_OVER, .id = w->seed * (1 << 20) + 1, .outcome = TRANSFER_BUSY};
-	sender_frame(w->source, SINK, &busy, w->now_ns);
-	assert_int_equal(w->over, 1);
+	sender_frame(w->sender, RECEIVER, &busy, w->now_ns);
+	assert_int_equal(w->transfers_ended, 1);
 	run_ms(w, 5000);
 	assert_null(w->ready);
-	assert_int_equal(sender_retain_index(w->source), UINT64_MAX);
+	assert_int_equal(sender_retain_index(w->sender), RETAINS_NOTHING);
 	/* Once the sender leads again, it takes a new snapshot. */
-	sender_want(w->source, SINK);
+	sender_want(w->sender, RECEIVER);
 	run_ms(w, 5000);
-	must_be_ready(w);
+	assert_snapshot_received(w);
 }
 
 /* Members come and go. A member for which only the log is retained gives up its slot. Otherwise a
  * new member would wait forever for a snapshot. */
-static void members_that_took_one_are_in_nobody_s_way(void **state)
+static void finished_transfers_do_not_block_a_new_one(void **state)
 {
 	struct world *w = world_of(state);
 	for (uint64_t n = 1; n <= 16; n++) {
 		struct transfer_frame taken = {.kind = TRANSFER_OVER,
 					       .id = w->seed * (1 << 20) + n,
 					       .outcome = TRANSFER_TAKEN};
-		sender_want(w->source, 100 + n);
-		step(w);
-		sender_frame(w->source, 100 + n, &taken, w->now_ns);
-		assert_int_equal(w->over, n);
+		sender_want(w->sender, 100 + n);
+		run_one_ms(w);
+		sender_frame(w->sender, 100 + n, &taken, w->now_ns);
+		assert_int_equal(w->transfers_ended, n);
 	}
-	sender_want(w->source, SINK);
+	sender_want(w->sender, RECEIVER);
 	run_ms(w, 5000);
-	must_be_ready(w);
+	assert_snapshot_received(w);
 }
 
 static void spoil_seventh(struct world *w, struct transfer_frame *f)
@@ -599,7 +605,8 @@ static void spoil_sum(struct world *w, struct transfer_frame *f)
 	f->sum ^= 1;
 }
 
-static void a_damaged_one_is_refused_removed_and_had_anew(void **state)
+/* The sender retries after five seconds. */
+static void a_corrupted_transfer_is_discarded_and_retried(void **state)
 {
 	struct world *w = world_of(state);
 	char dir[300];
@@ -607,71 +614,72 @@ static void a_damaged_one_is_refused_removed_and_had_anew(void **state)
 	void (*const spoils[])(struct world *, struct transfer_frame *) = {spoil_seventh,
 									   spoil_sum};
 	for (int i = 0; i < 2; i++) {
-		w->meddle = spoils[i];
-		w->outcome = -1;
-		sender_want(w->source, SINK);
-		while (w->outcome == -1)
-			step(w);
+		w->tamper = spoils[i];
+		w->outcome = NO_OUTCOME;
+		sender_want(w->sender, RECEIVER);
+		while (w->outcome == NO_OUTCOME)
+			run_one_ms(w);
 		assert_int_equal(w->outcome, TRANSFER_FAILED);
 		assert_null(w->ready);
 		assert_int_equal(access(dir, F_OK), -1);
-		assert_non_null(strstr(w->said, "could not be received"));
-		w->meddle = NULL;
+		assert_non_null(strstr(w->last_log_line, "could not be received"));
+		w->tamper = NULL;
 		run_ms(w, 4900);
 		assert_null(w->ready);
 		run_ms(w, 5000);
-		must_be_ready(w);
-		settle(w);
+		assert_snapshot_received(w);
+		finish_install(w);
 		assert_int_equal(mvcc_load_remove(dir), 0);
 		w->applied = 0;
 		for (int n = 0; n < 100; n++)
-			step(w);
+			run_one_ms(w);
 	}
 }
 
-static void a_slow_line_is_not_filled_with_duplicates(void **state)
+/* A whole snapshot has about 16 chunks. */
+static void chunks_are_rarely_resent_over_a_slow_link(void **state)
 {
 	struct world *w = world_of(state);
 	w->chunk_ns = 4000 * MS;
-	sender_want(w->source, SINK);
+	sender_want(w->sender, RECEIVER);
 	run_ms(w, 100000);
-	must_be_ready(w);
+	assert_snapshot_received(w);
 	assert_in_range(w->chunks, 12, 24);
 }
 
 static void a_snapshot_that_leaves_no_space_for_the_log_is_refused(void **state)
 {
 	struct world *w = world_of(state);
-	stop_sink(w);
+	stop_receiver(w);
 	w->segment_bytes = UINT64_MAX / 2;
-	start_sink(w);
-	sender_want(w->source, SINK);
+	start_receiver(w);
+	sender_want(w->sender, RECEIVER);
 	run_ms(w, 3000);
 	assert_null(w->ready);
 	assert_int_equal(w->outcome, TRANSFER_FAILED);
 }
 
-static void offers_slow_down_until_the_member_has_room(void **state)
+static void offers_back_off_until_the_receiver_reports_free_space(void **state)
 {
 	struct world *w = world_of(state);
 	static const int64_t delays_s[] = {5, 10, 20, 20};
 	struct transfer_frame over = {
 		.kind = TRANSFER_OVER, .id = w->seed << 20, .outcome = TRANSFER_FAILED};
 	w->loss_percent = 100;
-	sender_want(w->source, SINK);
+	sender_want(w->sender, RECEIVER);
 	for (size_t i = 0; i < 4; i++) {
-		w->now_ns = MAX(w->now_ns, sender_deadline_ns(w->source));
-		step(w);
+		w->now_ns = MAX(w->now_ns, sender_deadline_ns(w->sender));
+		run_one_ms(w);
 		over.id++;
-		sender_frame(w->source, SINK, &over, w->now_ns);
-		assert_int_equal(sender_deadline_ns(w->source) - w->now_ns,
+		sender_frame(w->sender, RECEIVER, &over, w->now_ns);
+		assert_int_equal(sender_deadline_ns(w->sender) - w->now_ns,
 				 delays_s[i] * 1000 * MS);
 	}
 	w->loss_percent = 0;
 	over.id = TRANSFER_ID_ROOM;
-	sender_frame(w->source, SINK, &over, w->now_ns);
+	sender_frame(w->sender, RECEIVER, &over, w->now_ns);
 	run_ms(w, 3000);
-	must_be_ready(w);
+	assert_snapshot_received(w);
 }
 
 /* Flips a bit of the last record on the sender's disk. */
@@ -693,21 +701,21 @@ static void flip_a_bit(struct mvcc *m)
 	assert_int_equal(mdb_txn_commit(txn), 0);
 }
 
-static void what_is_damaged_at_its_source_is_not_sent_and_told_each_time(void **state)
+static void a_sender_reports_its_damaged_store_instead_of_sending_it(void **state)
 {
 	struct world *w = world_of(state);
 	flip_a_bit(w->a.m);
-	sender_want(w->source, SINK);
+	sender_want(w->sender, RECEIVER);
 	run_ms(w, 4000);
 	assert_int_equal(w->damaged, 1);
 	assert_null(w->ready);
-	assert_int_equal(w->outcome, -1); /* The receiver has refused nothing. */
+	assert_int_equal(w->outcome, NO_OUTCOME); /* The receiver has refused nothing. */
 	run_ms(w, 5000);
 	assert_int_equal(w->damaged, 2);
 	assert_null(w->ready);
 }
 
-static void frames_are_read_as_written_and_nothing_else_is(void **state)
+static void transfer_frames_round_trip_and_malformed_ones_are_refused(void **state)
 {
 	(void)state;
 	struct transfer_frame f,
@@ -759,28 +767,28 @@ static void frames_are_read_as_written_and_nothing_else_is(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		story(what_is_damaged_at_its_source_is_not_sent_and_told_each_time),
-		cmocka_unit_test(frames_are_read_as_written_and_nothing_else_is),
-		story(a_snapshot_is_offered_pulled_and_taken),
-		story(the_log_is_held_back_no_longer_than_the_member_needs_it),
-		story(it_keeps_to_its_pace_and_is_never_far_ahead),
-		story(it_arrives_over_a_network_that_loses_a_third),
-		story(a_sink_that_goes_away_goes_on_where_it_was),
-		story(a_whole_snapshot_that_was_not_handed_over_is_after_a_restart),
-		story(a_source_that_came_back_has_another_one_and_it_begins_anew),
-		story(a_source_that_fell_silent_is_given_up_and_what_it_gave_is_kept),
-		story(a_member_that_is_silent_for_a_minute_is_given_up),
-		story(what_a_member_has_already_is_not_sent),
-		story(a_second_one_has_to_wait_until_the_first_is_taken),
-		story(a_busy_member_is_offered_a_fresh_one_later),
-		story(a_slow_line_is_not_filled_with_duplicates),
+		story(a_sender_reports_its_damaged_store_instead_of_sending_it),
+		cmocka_unit_test(transfer_frames_round_trip_and_malformed_ones_are_refused),
+		story(a_snapshot_is_transferred_and_the_log_retained_meanwhile),
+		story(the_sender_retains_the_log_until_the_receiver_catches_up),
+		story(a_transfer_honours_its_rate_limit_and_window),
+		story(a_transfer_completes_despite_33_percent_frame_loss),
+		story(a_restarted_receiver_resumes_the_transfer),
+		story(a_complete_snapshot_is_not_resent_after_a_receiver_restart),
+		story(a_restarted_sender_starts_the_transfer_again),
+		story(a_receiver_times_out_but_keeps_its_chunks_for_resuming),
+		story(a_sender_abandons_a_receiver_after_a_minute_of_silence),
+		story(an_up_to_date_receiver_declines_the_snapshot),
+		story(a_receiver_refuses_a_second_offer_during_a_transfer),
+		story(a_busy_receiver_is_offered_a_newer_snapshot_later),
+		story(chunks_are_rarely_resent_over_a_slow_link),
 		story(a_snapshot_that_leaves_no_space_for_the_log_is_refused),
-		story(offers_slow_down_until_the_member_has_room),
-		story(only_so_many_are_sent_at_once),
-		story(when_leadership_goes_what_nobody_pulls_goes_and_the_rest_goes_on),
-		story(who_does_not_lead_any_more_takes_no_new_picture),
-		story(members_that_took_one_are_in_nobody_s_way),
-		story(a_damaged_one_is_refused_removed_and_had_anew),
+		story(offers_back_off_until_the_receiver_reports_free_space),
+		story(a_sender_runs_at_most_two_transfers_at_a_time),
+		story(losing_leadership_cancels_only_unstarted_transfers),
+		story(a_former_leader_takes_no_new_snapshot),
+		story(finished_transfers_do_not_block_a_new_one),
+		story(a_corrupted_transfer_is_discarded_and_retried),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -30,7 +30,7 @@ struct fixture {
 	struct mvcc *store;
 };
 
-static const char *below(const struct fixture *f, const char *folder)
+static const char *data_path(const struct fixture *f, const char *folder)
 {
 	char path[DATADIR_PATH_BYTES];
 	datadir_path(f->data, folder, path);
@@ -39,7 +39,7 @@ static const char *below(const struct fixture *f, const char *folder)
 
 static bool exists(const struct fixture *f, const char *folder)
 {
-	return access(below(f, folder), F_OK) == 0;
+	return access(data_path(f, folder), F_OK) == 0;
 }
 
 static int setup(void **state)
@@ -73,7 +73,7 @@ static int teardown(void **state)
 static struct mvcc *open_store(struct fixture *f, const char *folder)
 {
 	struct mvcc *m = NULL;
-	struct mvcc_config config = {.dir = below(f, folder),
+	struct mvcc_config config = {.dir = data_path(f, folder),
 				     .cluster_id = CLUSTER,
 				     .map_bytes = 1 << 28,
 				     .no_sync = true};
@@ -99,7 +99,7 @@ static void apply(struct mvcc *m, uint64_t index, uint64_t term)
 
 static void open_log(struct fixture *f)
 {
-	struct wal_config config = {.dir = below(f, "wal"),
+	struct wal_config config = {.dir = data_path(f, "wal"),
 				    .cluster_id = CLUSTER,
 				    .node_id = 1,
 				    .segment_bytes = 16384};
@@ -122,13 +122,13 @@ static void make_node(struct fixture *f, uint64_t last, uint64_t applied)
 				 0);
 	f->store = open_store(f, DATADIR_STORE);
 	for (uint64_t i = 1; i <= applied; i++)
-		apply(f->store, i, 2);
+		apply(f->store, i, /*term=*/2);
 	assert_int_equal(mvcc_flush(f->store), 0);
 	stop_node(f);
 }
 
 /* Creates store.new with a complete or partial snapshot as of the entry (index, term). */
-static void receive(struct fixture *f, uint64_t index, uint64_t term, bool whole)
+static void receive_snapshot(struct fixture *f, uint64_t index, uint64_t term, bool whole)
 {
 	struct mvcc *from = open_store(f, "from");
 	struct mvcc_dump *d;
@@ -139,7 +139,7 @@ static void receive(struct fixture *f, uint64_t index, uint64_t term, bool whole
 	assert_int_equal(mvcc_flush(from), 0);
 	assert_int_equal(mvcc_dump_open(from, &d), 0);
 	struct mvcc_load_config config = {
-		.dir = below(f, DATADIR_NEW), .cluster_id = CLUSTER, .map_bytes = 1 << 28};
+		.dir = data_path(f, DATADIR_NEW), .cluster_id = CLUSTER, .map_bytes = 1 << 28};
 	assert_int_equal(
 		mvcc_load_open(&config, (struct span){"x", 1}, mvcc_dump_manifest(d), &l, &f->why),
 		0);
@@ -161,7 +161,7 @@ static int start(struct fixture *f)
 	return startup_check_log(f->wal, f->store, f->data, &f->why);
 }
 
-static void must_stand_behind(struct fixture *f, uint64_t index, uint64_t term)
+static void assert_snapshot_installed(struct fixture *f, uint64_t index, uint64_t term)
 {
 	assert_int_equal(mvcc_applied(f->store), index);
 	assert_int_equal(wal_first(f->wal), index + 1);
@@ -172,80 +172,81 @@ static void must_stand_behind(struct fixture *f, uint64_t index, uint64_t term)
 	assert_false(exists(f, DATADIR_OLD));
 }
 
-static void nothing_happens_to_what_belongs_together(void **state)
+static void startup_leaves_a_matching_log_and_store_unchanged(void **state)
 {
 	struct fixture *f = *state;
-	make_node(f, 20, 15);
+	make_node(f, /*last=*/20, /*applied=*/15);
 	assert_int_equal(start(f), 0);
 	assert_int_equal(wal_first(f->wal), 1);
 	assert_int_equal(wal_last(f->wal), 20);
 }
 
-static void a_snapshot_that_is_not_whole_waits_and_disturbs_nothing(void **state)
+static void startup_keeps_a_partial_snapshot_without_installing_it(void **state)
 {
 	struct fixture *f = *state;
-	make_node(f, 20, 15);
-	receive(f, 100, 3, false);
+	make_node(f, /*last=*/20, /*applied=*/15);
+	receive_snapshot(f, /*index=*/100, /*term=*/3, /*whole=*/false);
 	assert_int_equal(start(f), 0);
 	assert_int_equal(wal_last(f->wal), 20);
 	assert_true(exists(f, DATADIR_NEW));
 }
 
-static void a_whole_one_whose_turn_had_not_come_waits_too(void **state)
+static void startup_keeps_a_complete_snapshot_without_installing_it(void **state)
 {
 	struct fixture *f = *state;
-	make_node(f, 20, 15);
-	receive(f, 100, 3, true);
+	make_node(f, /*last=*/20, /*applied=*/15);
+	receive_snapshot(f, /*index=*/100, /*term=*/3, /*whole=*/true);
 	assert_int_equal(start(f), 0);
 	assert_int_equal(mvcc_applied(f->store), 15);
 	assert_true(exists(f, DATADIR_NEW));
 }
 
-static void a_crash_between_the_two_renames_is_made_good(void **state)
+static void startup_finishes_an_install_that_crashed_between_renames(void **state)
 {
 	struct fixture *f = *state;
 	char old[DATADIR_PATH_BYTES];
-	make_node(f, 20, 15);
-	receive(f, 100, 3, true);
+	make_node(f, /*last=*/20, /*applied=*/15);
+	receive_snapshot(f, /*index=*/100, /*term=*/3, /*whole=*/true);
 	datadir_path(f->data, DATADIR_OLD, old);
-	assert_int_equal(rename(below(f, DATADIR_STORE), old), 0);
+	assert_int_equal(rename(data_path(f, DATADIR_STORE), old), 0);
 	assert_int_equal(start(f), 0);
-	must_stand_behind(f, 100, 3);
+	assert_snapshot_installed(f, /*index=*/100, /*term=*/3);
 	assert_false(exists(f, DATADIR_NEW));
 }
 
-static void a_crash_before_the_log_was_emptied_empties_it_at_the_start(void **state)
+static void startup_resets_a_log_that_ends_before_the_snapshot(void **state)
 {
 	struct fixture *f = *state;
-	make_node(f, 20, 15);
-	receive(f, 100, 3, true);
+	make_node(f, /*last=*/20, /*applied=*/15);
+	receive_snapshot(f, /*index=*/100, /*term=*/3, /*whole=*/true);
 	assert_int_equal(datadir_switch(f->data), 0);
 	assert_true(exists(f, DATADIR_OLD));
 	assert_int_equal(start(f), 0);
-	must_stand_behind(f, 100, 3);
+	assert_snapshot_installed(f, /*index=*/100, /*term=*/3);
 }
 
-static void so_does_one_whose_log_has_other_entries_up_to_there(void **state)
+/* The log's entries have term 2. */
+static void startup_resets_a_log_that_conflicts_with_the_snapshot(void **state)
 {
 	struct fixture *f = *state;
-	make_node(f, 20, 5);
-	receive(f, 12, 3, true);
+	make_node(f, /*last=*/20, /*applied=*/5);
+	receive_snapshot(f, /*index=*/12, /*term=*/3, /*whole=*/true);
 	assert_int_equal(datadir_switch(f->data), 0);
 	assert_int_equal(start(f), 0);
-	must_stand_behind(f, 12, 3);
+	assert_snapshot_installed(f, /*index=*/12, /*term=*/3);
 	stop_node(f);
 	assert_int_equal(start(f), 0);
-	must_stand_behind(f, 12, 3);
+	assert_snapshot_installed(f, /*index=*/12, /*term=*/3);
 }
 
-static void a_crash_after_the_log_was_emptied_finds_all_done(void **state)
+static void startup_keeps_entries_saved_after_an_installed_snapshot(void **state)
 {
 	struct fixture *f = *state;
-	make_node(f, 20, 15);
-	receive(f, 100, 3, true);
+	make_node(f, /*last=*/20, /*applied=*/15);
+	receive_snapshot(f, /*index=*/100, /*term=*/3, /*whole=*/true);
 	assert_int_equal(datadir_switch(f->data), 0);
 	open_log(f);
-	assert_int_equal(wal_reset(f->wal, 100, 3), 0);
+	assert_int_equal(wal_reset(f->wal, /*index=*/100, /*term=*/3), 0);
 	assert_int_equal(
 		wal_save(f->wal, NULL,
 			 &(struct raft_entry){.term = 4, .index = 101, .size = 5, .data = f}, 1),
@@ -257,24 +258,24 @@ static void a_crash_after_the_log_was_emptied_finds_all_done(void **state)
 	assert_int_equal(mvcc_applied(f->store), 100);
 }
 
-static void a_new_snapshot_takes_the_place_of_one_whose_old_store_is_still_there(void **state)
+static void a_second_snapshot_installs_before_the_old_store_is_removed(void **state)
 {
 	struct fixture *f = *state;
-	make_node(f, 20, 15);
-	receive(f, 100, 3, true);
+	make_node(f, /*last=*/20, /*applied=*/15);
+	receive_snapshot(f, /*index=*/100, /*term=*/3, /*whole=*/true);
 	assert_int_equal(datadir_switch(f->data), 0);
-	receive(f, 200, 3, true);
+	receive_snapshot(f, /*index=*/200, /*term=*/3, /*whole=*/true);
 	assert_int_equal(datadir_switch(f->data), 0);
 	assert_int_equal(start(f), 0);
-	must_stand_behind(f, 200, 3);
+	assert_snapshot_installed(f, /*index=*/200, /*term=*/3);
 }
 
-static void a_store_ahead_of_its_log_that_is_no_snapshot_is_refused(void **state)
+static void startup_refuses_a_store_that_is_ahead_of_its_log(void **state)
 {
 	struct fixture *f = *state;
-	make_node(f, 10, 10);
+	make_node(f, /*last=*/10, /*applied=*/10);
 	f->store = open_store(f, DATADIR_STORE);
-	apply(f->store, 11, 2);
+	apply(f->store, /*index=*/11, /*term=*/2);
 	stop_node(f);
 	assert_int_equal(start(f), -EBADMSG);
 	assert_non_null(strstr(f->why.text, "has applied entry 11 of term 2"));
@@ -282,28 +283,28 @@ static void a_store_ahead_of_its_log_that_is_no_snapshot_is_refused(void **state
 	assert_int_equal(wal_last(f->wal), 10);
 }
 
-static void so_is_a_snapshot_that_has_gone_on_without_its_log(void **state)
+static void startup_refuses_a_snapshot_with_later_unlogged_entries(void **state)
 {
 	struct fixture *f = *state;
-	make_node(f, 20, 15);
-	receive(f, 100, 3, true);
+	make_node(f, /*last=*/20, /*applied=*/15);
+	receive_snapshot(f, /*index=*/100, /*term=*/3, /*whole=*/true);
 	assert_int_equal(datadir_switch(f->data), 0);
 	f->store = open_store(f, DATADIR_STORE);
-	apply(f->store, 101, 3);
+	apply(f->store, /*index=*/101, /*term=*/3);
 	stop_node(f);
 	assert_int_equal(start(f), -EBADMSG);
 }
 
 /* Another copy of the store's directory was put back. Accepting it would lose what the log has
  * acknowledged since. */
-static void so_is_a_snapshot_that_its_log_has_left_behind(void **state)
+static void startup_refuses_a_snapshot_older_than_the_start_of_the_log(void **state)
 {
 	struct fixture *f = *state;
-	make_node(f, 20, 15);
-	receive(f, 100, 3, true);
+	make_node(f, /*last=*/20, /*applied=*/15);
+	receive_snapshot(f, /*index=*/100, /*term=*/3, /*whole=*/true);
 	assert_int_equal(datadir_switch(f->data), 0);
 	open_log(f);
-	assert_int_equal(wal_reset(f->wal, 200, 3), 0);
+	assert_int_equal(wal_reset(f->wal, /*index=*/200, /*term=*/3), 0);
 	assert_int_equal(
 		wal_save(f->wal, NULL,
 			 &(struct raft_entry){.term = 4, .index = 201, .size = 5, .data = f}, 1),
@@ -313,12 +314,13 @@ static void so_is_a_snapshot_that_its_log_has_left_behind(void **state)
 	assert_int_equal(wal_last(f->wal), 201);
 }
 
-static void so_is_a_log_with_another_term_at_the_store_s_last_entry(void **state)
+/* The log's entries have term 2. */
+static void startup_refuses_a_log_and_store_that_disagree_on_a_term(void **state)
 {
 	struct fixture *f = *state;
-	make_node(f, 10, 9);
+	make_node(f, /*last=*/10, /*applied=*/9);
 	f->store = open_store(f, DATADIR_STORE);
-	apply(f->store, 10, 1);
+	apply(f->store, /*index=*/10, /*term=*/1);
 	stop_node(f);
 	assert_int_equal(start(f), -EBADMSG);
 	assert_non_null(strstr(f->why.text, "another term"));
@@ -329,18 +331,18 @@ static void so_is_a_log_with_another_term_at_the_store_s_last_entry(void **state
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		story(nothing_happens_to_what_belongs_together),
-		story(a_snapshot_that_is_not_whole_waits_and_disturbs_nothing),
-		story(a_whole_one_whose_turn_had_not_come_waits_too),
-		story(a_crash_between_the_two_renames_is_made_good),
-		story(a_crash_before_the_log_was_emptied_empties_it_at_the_start),
-		story(so_does_one_whose_log_has_other_entries_up_to_there),
-		story(a_crash_after_the_log_was_emptied_finds_all_done),
-		story(a_new_snapshot_takes_the_place_of_one_whose_old_store_is_still_there),
-		story(a_store_ahead_of_its_log_that_is_no_snapshot_is_refused),
-		story(so_is_a_snapshot_that_has_gone_on_without_its_log),
-		story(so_is_a_snapshot_that_its_log_has_left_behind),
-		story(so_is_a_log_with_another_term_at_the_store_s_last_entry),
+		story(startup_leaves_a_matching_log_and_store_unchanged),
+		story(startup_keeps_a_partial_snapshot_without_installing_it),
+		story(startup_keeps_a_complete_snapshot_without_installing_it),
+		story(startup_finishes_an_install_that_crashed_between_renames),
+		story(startup_resets_a_log_that_ends_before_the_snapshot),
+		story(startup_resets_a_log_that_conflicts_with_the_snapshot),
+		story(startup_keeps_entries_saved_after_an_installed_snapshot),
+		story(a_second_snapshot_installs_before_the_old_store_is_removed),
+		story(startup_refuses_a_store_that_is_ahead_of_its_log),
+		story(startup_refuses_a_snapshot_with_later_unlogged_entries),
+		story(startup_refuses_a_snapshot_older_than_the_start_of_the_log),
+		story(startup_refuses_a_log_and_store_that_disagree_on_a_term),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -119,7 +119,7 @@ static struct command_result put_as(struct store *s, uint32_t uid, const char *k
 
 static struct command_result put(struct store *s, const char *key, const void *value, size_t size)
 {
-	return put_as(s, 0, key, value, size);
+	return put_as(s, /*uid=*/0, key, value, size);
 }
 
 static int barrier(struct store *s)
@@ -171,13 +171,14 @@ static int remove_data(void **state)
 static void assert_value(struct store *s, const char *key, const char *value)
 {
 	struct record r = {0};
-	assert_int_equal(mvcc_get(store_mvcc(s), (struct span){key, strlen(key)}, 0, &r), 0);
+	assert_int_equal(mvcc_get(store_mvcc(s), (struct span){key, strlen(key)}, /*rev=*/0, &r),
+			 0);
 	assert_int_equal(r.size, strlen(value));
 	assert_memory_equal(r.data.data, value, r.size);
 	record_done(&r);
 }
 
-static void what_was_put_is_there_after_a_barrier_and_after_a_restart(void **state)
+static void a_put_is_readable_after_a_barrier_and_after_a_restart(void **state)
 {
 	struct store *s = start();
 	(void)state;
@@ -195,7 +196,7 @@ static void what_was_put_is_there_after_a_barrier_and_after_a_restart(void **sta
 	store_close(s);
 }
 
-static void a_value_larger_than_an_entry_is_staged_and_one_revision(void **state)
+static void a_value_larger_than_a_log_entry_takes_one_revision(void **state)
 {
 	size_t size = 5 << 20;
 	uint8_t *value = malloc(size), *back = malloc(size);
@@ -208,7 +209,7 @@ static void a_value_larger_than_an_entry_is_staged_and_one_revision(void **state
 	uint64_t before = mvcc_revision(store_mvcc(s));
 	assert_int_equal(put(s, "large", value, size).error, 0);
 	assert_int_equal(mvcc_revision(store_mvcc(s)), before + 1);
-	assert_int_equal(mvcc_get(store_mvcc(s), (struct span){"large", 5}, 0, &r), 0);
+	assert_int_equal(mvcc_get(store_mvcc(s), (struct span){"large", 5}, /*rev=*/0, &r), 0);
 	assert_int_equal(r.size, size);
 	assert_int_equal(mvcc_read(store_mvcc(s), &r, 0, back, size), size);
 	assert_memory_equal(back, value, size);
@@ -220,7 +221,7 @@ static void a_value_larger_than_an_entry_is_staged_and_one_revision(void **state
 
 /* The large write takes a slot in the window of sequence numbers when it starts. Meanwhile, batches
  * of 300 small writes would fill the window many times. */
-static void small_writes_go_on_beside_a_large_one(void **state)
+static void small_writes_succeed_during_a_large_write(void **state)
 {
 	size_t size = 48 << 20;
 	struct store *s = start();
@@ -276,16 +277,16 @@ static void the_last_twentieth_of_the_quota_is_for_root(void **state)
 
 	config.quota = 19800;
 	assert_int_equal(store_open(&config, &s, &why), 0);
-	assert_int_equal(put_as(s, 1, "d/a", value, 1000).error, 0);
+	assert_int_equal(put_as(s, /*uid=*/1, "d/a", value, 1000).error, 0);
 	assert_int_equal(put(s, "b", value, sizeof(value)).error, 0);
-	assert_int_equal(put_as(s, 1, "d/c", value, 1000).error, -ENOSPC);
-	assert_int_equal(put_as(s, 2, "d/c", value, 1000).error, -ENOSPC);
+	assert_int_equal(put_as(s, /*uid=*/1, "d/c", value, 1000).error, -ENOSPC);
+	assert_int_equal(put_as(s, /*uid=*/2, "d/c", value, 1000).error, -ENOSPC);
 	assert_int_equal(put(s, "d/c", value, 1000).error, 0);
 	store_close(s);
 }
 
 /* The write is sent in many chunks, but is charged as one write. */
-static void a_large_write_of_a_user_needs_room_for_no_more_than_itself(void **state)
+static void a_large_write_reserves_only_its_own_size(void **state)
 {
 	size_t size = 48 << 20;
 	char *value = calloc(1, size);
@@ -294,13 +295,13 @@ static void a_large_write_of_a_user_needs_room_for_no_more_than_itself(void **st
 	disk_bytes = UINT64_C(1) << 30;
 	struct store *s = start();
 	assert_int_equal(barrier(s), 0);
-	assert_int_equal(put_as(s, 1, "d/large", value, size).error, 0);
+	assert_int_equal(put_as(s, /*uid=*/1, "d/large", value, size).error, 0);
 	store_close(s);
 	free(value);
 	disk_bytes = 0;
 }
 
-static void a_large_write_that_was_refused_takes_no_room_from_the_next(void **state)
+static void a_refused_large_write_releases_its_reserved_space(void **state)
 {
 	size_t size = 30 << 20;
 	char *value = calloc(1, size);
@@ -309,8 +310,8 @@ static void a_large_write_that_was_refused_takes_no_room_from_the_next(void **st
 	disk_bytes = UINT64_C(64) << 20;
 	struct store *s = start();
 	assert_int_equal(barrier(s), 0);
-	assert_int_equal(put_as(s, 1, "d/large", value, size).error, -ENOSPC);
-	assert_int_equal(put_as(s, 1, "d/small", value, 2 << 20).error, 0);
+	assert_int_equal(put_as(s, /*uid=*/1, "d/large", value, size).error, -ENOSPC);
+	assert_int_equal(put_as(s, /*uid=*/1, "d/small", value, 2 << 20).error, 0);
 	store_close(s);
 	free(value);
 	disk_bytes = 0;
@@ -321,7 +322,7 @@ struct measurements {
 	atomic_bool running;
 };
 
-/* Acts as measurements of the disks that alternate between no room and plenty of room. */
+/* Acts as measurements of the disks that alternate between full and almost empty. */
 static void *alternate_limit(void *ctx)
 {
 	struct measurements *m = ctx;
@@ -333,7 +334,7 @@ static void *alternate_limit(void *ctx)
 	return NULL;
 }
 
-/* A write waits if the disks have no room yet, and fits if they have. So it must not be refused,
+/* A write waits if the disks have no space yet, and fits if they have. So it must not be refused,
  * whichever measurement it meets. The larger size is sent in chunks. */
 static void a_new_disk_measurement_fails_no_write(void **state)
 {
@@ -388,7 +389,7 @@ static const char *last_event(int watch)
 	return intern(e->name);
 }
 
-static void a_start_that_fails_on_new_data_leaves_it_new(void **state)
+static void a_failed_first_start_leaves_the_data_directory_reusable(void **state)
 {
 	struct store *s = NULL;
 	int watch = inotify_init1(IN_NONBLOCK);
@@ -433,7 +434,7 @@ static void move_part(const char *part, bool away)
 	assert_int_equal(away ? rename(here, there) : rename(there, here), 0);
 }
 
-static void expect_refusal(int error, const char *words)
+static void assert_open_fails(int error, const char *words)
 {
 	struct store *s = NULL;
 	struct store_config config = one_node();
@@ -445,42 +446,43 @@ static void expect_refusal(int error, const char *words)
 
 /* An empty store would hide the loss, so the node refuses to start. It runs as before once the data
  * is back. */
-static void a_node_alone_whose_data_is_gone_does_not_begin_with_nothing(void **state)
+static void a_single_node_refuses_to_start_if_its_data_is_missing(void **state)
 {
 	struct store *s = start();
 	(void)state;
 
 	put(s, "a", "1", 1);
 	store_close(s);
-	move_part("wal", true);
-	expect_refusal(-EBADMSG, "the log is missing");
-	move_part("store", true);
+	move_part("wal", /*away=*/true);
+	assert_open_fails(-EBADMSG, "the log is missing");
+	move_part("store", /*away=*/true);
 	for (int again = 0; again < 2; again++)
-		expect_refusal(-ENODATA, "this node had data, but its log and store are missing");
-	move_part("wal", false);
-	move_part("store", false);
+		assert_open_fails(-ENODATA,
+				  "this node had data, but its log and store are missing");
+	move_part("wal", /*away=*/false);
+	move_part("store", /*away=*/false);
 	s = start();
 	assert_int_equal(barrier(s), 0);
 	assert_value(s, "a", "1");
 	store_close(s);
 }
 
-static void so_does_one_that_was_restored_and_has_lost_its_store(void **state)
+static void a_restored_node_refuses_to_start_if_its_store_is_missing(void **state)
 {
 	(void)state;
-	assert_int_equal(identity_write_unnamed(data, 5), 0);
+	assert_int_equal(identity_write_unnamed(data, /*cluster_id=*/5), 0);
 	for (int again = 0; again < 2; again++)
-		expect_refusal(-ENODATA, "restore it again");
+		assert_open_fails(-ENODATA, "restore it again");
 }
 
-static void a_store_that_is_gone_is_made_again_from_a_whole_log(void **state)
+static void a_missing_store_is_rebuilt_from_a_complete_log(void **state)
 {
 	struct store *s = start();
 	(void)state;
 
 	put(s, "a", "1", 1);
 	store_close(s);
-	move_part("store", true);
+	move_part("store", /*away=*/true);
 	s = start();
 	assert_int_equal(barrier(s), 0);
 	assert_value(s, "a", "1");
@@ -571,7 +573,7 @@ static void note_loss(void *ctx, const char *line)
 	snprintf(l->lines + used, sizeof(l->lines) - used, "%s\n", line);
 }
 
-static void recover_the_rest(struct losses *lost)
+static void recover_with_salvage(struct losses *lost)
 {
 	struct store *s = NULL;
 	struct store_config config = one_node();
@@ -583,7 +585,7 @@ static void recover_the_rest(struct losses *lost)
 		fail_msg("%s", why.text);
 }
 
-static void a_node_alone_gets_back_what_is_not_damaged(void **state)
+static void recover_salvages_the_undamaged_data_of_a_single_node(void **state)
 {
 	struct losses lost = {""};
 	struct store *s = start();
@@ -592,7 +594,7 @@ static void a_node_alone_gets_back_what_is_not_damaged(void **state)
 	put(s, "b", "value of b", 10);
 	store_close(s);
 	damage("store/data.mdb", "value of b");
-	recover_the_rest(&lost);
+	recover_with_salvage(&lost);
 	assert_string_equal(lost.lines, "revision 3 of b\n");
 	s = start();
 	assert_int_equal(barrier(s), 0);
@@ -601,7 +603,7 @@ static void a_node_alone_gets_back_what_is_not_damaged(void **state)
 	store_close(s);
 	damage("wal/*.wal", "tallywal");
 	lost.lines[0] = '\0';
-	recover_the_rest(&lost);
+	recover_with_salvage(&lost);
 	assert_non_null(strstr(lost.lines, "the log from entry "));
 	s = start();
 	assert_int_equal(barrier(s), 0);
@@ -628,7 +630,7 @@ static void plant_undecodable(const char *name)
 	mvcc_close(m);
 }
 
-static void expect_undecodable(const struct store_config *config)
+static void assert_open_reports_undecodable(const struct store_config *config)
 {
 	struct store *s;
 	assert_int_equal(store_open(config, &s, &why), -EBADMSG);
@@ -641,7 +643,7 @@ static void expect_undecodable(const struct store_config *config)
 }
 
 /* The other members probably hold the same record. If all set their data aside, none could lead. */
-static void state_that_cannot_be_decoded_stays_in_place(void **state)
+static void undecodable_state_fails_startup_and_is_not_moved_aside(void **state)
 {
 	static const char *const names[] = {"session/7", "lease/7", "drafts", "lock/7"};
 	(void)state;
@@ -651,18 +653,18 @@ static void state_that_cannot_be_decoded_stays_in_place(void **state)
 		dir_remove(data);
 		assert_int_equal(mkdir(data, 0700), 0);
 		plant_undecodable(names[i]);
-		expect_undecodable(&config);
+		assert_open_reports_undecodable(&config);
 		free_address(address);
 		config.listen = address;
 		config.members_count = 2;
 		config.members[0] = (struct store_member){"n1", ""};
 		config.members[1] = (struct store_member){"n2", "127.0.0.1:1"};
-		expect_undecodable(&config);
+		assert_open_reports_undecodable(&config);
 	}
 }
 
 /* The member has moved its data aside, and no other member is left to send it a copy. */
-static void a_survivor_gets_back_what_its_node_has_set_aside(void **state)
+static void recover_salvages_data_that_startup_moved_aside(void **state)
 {
 	struct losses lost = {""};
 	const struct mvcc_salvage_events events = {&lost, note_loss};
@@ -703,12 +705,12 @@ static void a_node_without_any_data_is_not_recovered(void **state)
 	(void)state;
 	put(s, "a", "1", 1);
 	store_close(s);
-	move_part("wal", true);
-	move_part("store", true);
+	move_part("wal", /*away=*/true);
+	move_part("store", /*away=*/true);
 	assert_int_equal(store_salvage(data, &events, &why), -ENODATA);
 	assert_non_null(strstr(why.text, "nothing to recover"));
-	move_part("wal", false);
-	move_part("store", false);
+	move_part("wal", /*away=*/false);
+	move_part("store", /*away=*/false);
 	s = start();
 	assert_int_equal(barrier(s), 0);
 	assert_value(s, "a", "1");
@@ -730,7 +732,7 @@ static void a_file_that_cannot_be_read_shows_in_health(void **state)
 	assert_int_equal(barrier(s), 0);
 	store_status(s, &status);
 	assert_string_equal(status.health, "ok");
-	assert_int_equal(mvcc_get(store_mvcc(s), (struct span){"large", 5}, 0, &r), 0);
+	assert_int_equal(mvcc_get(store_mvcc(s), (struct span){"large", 5}, /*rev=*/0, &r), 0);
 	assert_int_equal(mvcc_read(store_mvcc(s), &r, 0, large, sizeof(large)), -EIO);
 	record_done(&r);
 	store_status(s, &status);
@@ -760,7 +762,7 @@ static int fetch_snapshot(struct store *s)
 	return a.head.error;
 }
 
-static void a_snapshot_that_meets_damage_says_so_and_shows_it_in_health(void **state)
+static void a_snapshot_of_a_damaged_store_fails_and_shows_in_health(void **state)
 {
 	static char large[40000];
 	struct store *s = start();
@@ -782,7 +784,7 @@ static void a_snapshot_that_meets_damage_says_so_and_shows_it_in_health(void **s
 	store_close(s);
 }
 
-static void recover_and_go_on(void)
+static void assert_recovers_and_accepts_writes(void)
 {
 	struct restored got;
 	if (store_recover(data, &(struct recover_options){0}, &got, &why) < 0)
@@ -812,7 +814,7 @@ static uint64_t members_version(struct store *s)
 	return members.version;
 }
 
-static void a_survivor_becomes_a_cluster_of_its_own_with_all_that_its_log_has(void **state)
+static void recover_creates_a_new_cluster_from_the_survivors_whole_log(void **state)
 {
 	struct restored got;
 	(void)state;
@@ -831,7 +833,7 @@ static void a_survivor_becomes_a_cluster_of_its_own_with_all_that_its_log_has(vo
 	assert_int_not_equal(now.cluster_id, was.cluster_id);
 	assert_int_not_equal(now.id, was.id);
 	assert_int_equal(now.cluster_id, got.cluster_id);
-	recover_and_go_on();
+	assert_recovers_and_accepts_writes();
 	s = start();
 	assert_int_equal(barrier(s), 0);
 	/* A joining node trusts the configuration with the highest version. Each old entry could
@@ -883,54 +885,54 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test_setup_teardown(
-			what_was_put_is_there_after_a_barrier_and_after_a_restart, new_data,
+			a_put_is_readable_after_a_barrier_and_after_a_restart, new_data,
 			remove_data),
-		cmocka_unit_test_setup_teardown(
-			a_value_larger_than_an_entry_is_staged_and_one_revision, new_data,
-			remove_data),
-		cmocka_unit_test_setup_teardown(small_writes_go_on_beside_a_large_one, new_data,
+		cmocka_unit_test_setup_teardown(a_value_larger_than_a_log_entry_takes_one_revision,
+						new_data, remove_data),
+		cmocka_unit_test_setup_teardown(small_writes_succeed_during_a_large_write, new_data,
 						remove_data),
 		cmocka_unit_test_setup_teardown(a_value_over_max_file_or_quota_is_refused, new_data,
 						remove_data),
 		cmocka_unit_test_setup_teardown(the_last_twentieth_of_the_quota_is_for_root,
 						new_data, remove_data),
-		cmocka_unit_test_setup_teardown(
-			a_large_write_of_a_user_needs_room_for_no_more_than_itself, new_data,
-			remove_data),
-		cmocka_unit_test_setup_teardown(
-			a_large_write_that_was_refused_takes_no_room_from_the_next, new_data,
-			remove_data),
+		cmocka_unit_test_setup_teardown(a_large_write_reserves_only_its_own_size, new_data,
+						remove_data),
+		cmocka_unit_test_setup_teardown(a_refused_large_write_releases_its_reserved_space,
+						new_data, remove_data),
 		cmocka_unit_test_setup_teardown(a_new_disk_measurement_fails_no_write, new_data,
 						remove_data),
 		cmocka_unit_test_setup_teardown(a_second_daemon_on_the_same_data_is_refused,
 						new_data, remove_data),
-		cmocka_unit_test_setup_teardown(a_start_that_fails_on_new_data_leaves_it_new,
-						new_data, remove_data),
+		cmocka_unit_test_setup_teardown(
+			a_failed_first_start_leaves_the_data_directory_reusable, new_data,
+			remove_data),
 		cmocka_unit_test_setup_teardown(a_name_that_is_not_a_member_is_refused, new_data,
 						remove_data),
 		cmocka_unit_test_setup_teardown(a_file_that_cannot_be_read_shows_in_health,
 						new_data, remove_data),
 		cmocka_unit_test_setup_teardown(
-			a_snapshot_that_meets_damage_says_so_and_shows_it_in_health, new_data,
+			a_snapshot_of_a_damaged_store_fails_and_shows_in_health, new_data,
 			remove_data),
-		cmocka_unit_test_setup_teardown(state_that_cannot_be_decoded_stays_in_place,
-						new_data, remove_data),
-		cmocka_unit_test_setup_teardown(a_node_alone_gets_back_what_is_not_damaged,
-						new_data, remove_data),
-		cmocka_unit_test_setup_teardown(a_survivor_gets_back_what_its_node_has_set_aside,
+		cmocka_unit_test_setup_teardown(
+			undecodable_state_fails_startup_and_is_not_moved_aside, new_data,
+			remove_data),
+		cmocka_unit_test_setup_teardown(
+			recover_salvages_the_undamaged_data_of_a_single_node, new_data,
+			remove_data),
+		cmocka_unit_test_setup_teardown(recover_salvages_data_that_startup_moved_aside,
 						new_data, remove_data),
 		cmocka_unit_test_setup_teardown(a_node_without_any_data_is_not_recovered, new_data,
 						remove_data),
 		cmocka_unit_test_setup_teardown(
-			a_survivor_becomes_a_cluster_of_its_own_with_all_that_its_log_has, new_data,
+			recover_creates_a_new_cluster_from_the_survivors_whole_log, new_data,
 			remove_data),
 		cmocka_unit_test_setup_teardown(
-			a_node_alone_whose_data_is_gone_does_not_begin_with_nothing, new_data,
+			a_single_node_refuses_to_start_if_its_data_is_missing, new_data,
 			remove_data),
 		cmocka_unit_test_setup_teardown(
-			so_does_one_that_was_restored_and_has_lost_its_store, new_data,
+			a_restored_node_refuses_to_start_if_its_store_is_missing, new_data,
 			remove_data),
-		cmocka_unit_test_setup_teardown(a_store_that_is_gone_is_made_again_from_a_whole_log,
+		cmocka_unit_test_setup_teardown(a_missing_store_is_rebuilt_from_a_complete_log,
 						new_data, remove_data),
 		cmocka_unit_test_setup_teardown(a_leader_watches_leases_without_reading_its_disk,
 						new_data, remove_data),

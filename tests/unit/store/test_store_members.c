@@ -11,11 +11,13 @@
 
 #include <cmocka.h>
 
+enum { UNKNOWN_ID = 5, NEW_ID = 77 };
+
 #define SECOND INT64_C(1000000000)
 
 static const struct store_member abc[] = {{"c", "h:3"}, {"a", "h:1"}, {"b", "h:2"}};
 
-static struct members three(void)
+static struct members voters_abc(void)
 {
 	struct members m;
 	members_initial(abc, 3, &m);
@@ -30,7 +32,7 @@ static uint64_t id_of(const struct members *m, const char *name)
 }
 
 /* Returns a copy of the table that was encoded as a raft configuration and decoded again. */
-static struct members copied(const struct members *m)
+static struct members encode_and_decode(const struct members *m)
 {
 	struct writer context = {0}, bytes = {0};
 	struct raft_members raft = members_raft(m, &context), got;
@@ -47,7 +49,7 @@ static void the_first_configuration_is_the_same_whatever_the_order_of_its_list(v
 {
 	(void)state;
 	const struct store_member other[] = {{"b", "h:2"}, {"c", "h:3"}, {"a", "h:1"}};
-	struct members x = three(), y;
+	struct members x = voters_abc(), y;
 	members_initial(other, 3, &y);
 	struct writer a = {0}, b = {0};
 	members_raft(&x, &a);
@@ -60,26 +62,28 @@ static void the_first_configuration_is_the_same_whatever_the_order_of_its_list(v
 	writer_free(&b);
 }
 
-static void a_table_comes_back_as_it_was(void **state)
+static void the_member_table_survives_encoding_and_decoding(void **state)
 {
 	(void)state;
-	struct members m = three(), next;
-	assert_int_equal(members_add(&m, 77, &(struct store_member){"d", "h:4"}, false, &next), 0);
-	struct members got = copied(&next);
+	struct members m = voters_abc(), next;
+	assert_int_equal(
+		members_add(&m, NEW_ID, &(struct store_member){"d", "h:4"}, /*votes=*/false, &next),
+		0);
+	struct members got = encode_and_decode(&next);
 	assert_int_equal(got.version, 1);
 	assert_int_equal(got.count, 4);
-	const struct member *d = members_find(&got, 77);
+	const struct member *d = members_find(&got, NEW_ID);
 	assert_string_equal(d->who.name, "d");
 	assert_string_equal(d->who.address, "h:4");
 	assert_int_equal(d->flags, 0);
-	assert_int_equal(d->added, 77);
-	assert_false(members_is_voter(&got, 77));
+	assert_int_equal(d->added, NEW_ID);
+	assert_false(members_is_voter(&got, NEW_ID));
 }
 
 static void malformed_contexts_are_refused(void **state)
 {
 	(void)state;
-	struct members m = three(), out = {.version = 9};
+	struct members m = voters_abc(), out = {.version = 9};
 	struct writer w = {0};
 	struct raft_members raft = members_raft(&m, &w);
 	for (uint32_t size = 0; size < raft.context_size; size++) {
@@ -101,46 +105,52 @@ static void malformed_contexts_are_refused(void **state)
 	assert_int_equal(out.count, 0);
 }
 
-static void who_is_added_learns_first_and_names_and_addresses_are_given_once(void **state)
+static void a_new_member_starts_as_a_learner_and_must_be_unique(void **state)
 {
 	(void)state;
-	struct members m = three(), next, after;
-	assert_int_equal(members_add(&m, 77, &(struct store_member){"d", "h:4"}, true, &next), 0);
-	assert_false(members_is_voter(&next, 77));
-	assert_int_equal(members_add(&next, 78, &(struct store_member){"d", "h:5"}, true, &after),
+	struct members m = voters_abc(), next, after;
+	assert_int_equal(
+		members_add(&m, NEW_ID, &(struct store_member){"d", "h:4"}, /*votes=*/true, &next),
+		0);
+	assert_false(members_is_voter(&next, NEW_ID));
+	assert_int_equal(members_add(&next, /*id=*/78, &(struct store_member){"d", "h:5"},
+				     /*votes=*/true, &after),
 			 -EEXIST);
-	assert_int_equal(members_add(&next, 78, &(struct store_member){"e", "h:4"}, true, &after),
+	assert_int_equal(members_add(&next, /*id=*/78, &(struct store_member){"e", "h:4"},
+				     /*votes=*/true, &after),
 			 -EEXIST);
-	assert_int_equal(members_add(&next, 77, &(struct store_member){"e", "h:5"}, true, &after),
+	assert_int_equal(members_add(&next, NEW_ID, &(struct store_member){"e", "h:5"},
+				     /*votes=*/true, &after),
 			 -EEXIST);
-	assert_int_equal(members_promote(&next, 77, &after), 0);
-	assert_true(members_is_voter(&after, 77));
+	assert_int_equal(members_promote(&next, NEW_ID, &after), 0);
+	assert_true(members_is_voter(&after, NEW_ID));
 	assert_int_equal(after.raft.learners_count, 0);
 	assert_int_equal(after.version, 2);
-	assert_int_equal(members_promote(&after, 77, &next), -EEXIST);
-	assert_int_equal(members_promote(&after, 5, &next), -ENOENT);
+	assert_int_equal(members_promote(&after, NEW_ID, &next), -EEXIST);
+	assert_int_equal(members_promote(&after, UNKNOWN_ID, &next), -ENOENT);
 }
 
-static void there_is_an_end_to_members(void **state)
+static void members_add_fails_when_the_table_is_full(void **state)
 {
 	(void)state;
-	struct members m = three(), next;
+	struct members m = voters_abc(), next;
 	for (uint64_t id = 100; m.count < STORE_MEMBERS_MAX; id++) {
 		struct store_member who;
 		snprintf(who.name, sizeof(who.name), "m%d", (int)id);
 		snprintf(who.address, sizeof(who.address), "h:%d", (int)id);
-		assert_int_equal(members_add(&m, id, &who, true, &next), 0);
+		assert_int_equal(members_add(&m, id, &who, /*votes=*/true, &next), 0);
 		m = next;
 	}
-	assert_int_equal(members_add(&m, 1, &(struct store_member){"z", "h:9"}, true, &next),
+	assert_int_equal(members_add(&m, /*id=*/1, &(struct store_member){"z", "h:9"},
+				     /*votes=*/true, &next),
 			 -ENOSPC);
-	copied(&m); /* The full table can still be encoded. */
+	encode_and_decode(&m); /* The full table can still be encoded. */
 }
 
-static void the_last_voter_stays(void **state)
+static void members_remove_refuses_the_last_voter(void **state)
 {
 	(void)state;
-	struct members m = three(), next;
+	struct members m = voters_abc(), next;
 	const char *const names[] = {"a", "b"};
 	for (int i = 0; i < 2; i++) {
 		assert_int_equal(members_remove(&m, id_of(&m, names[i]), &next), 0);
@@ -149,15 +159,15 @@ static void the_last_voter_stays(void **state)
 	}
 	assert_int_equal(m.count, 1);
 	assert_int_equal(members_remove(&m, id_of(&m, "c"), &next), -EINVAL);
-	assert_int_equal(members_remove(&m, 5, &next), -ENOENT);
+	assert_int_equal(members_remove(&m, UNKNOWN_ID, &next), -ENOENT);
 }
 
-static void who_lost_its_data_keeps_name_and_wish_and_gets_another_id(void **state)
+static void members_replace_changes_the_id_and_keeps_name_and_flags(void **state)
 {
 	(void)state;
-	struct members m = three(), next, again;
+	struct members m = voters_abc(), next, again;
 	uint64_t old = id_of(&m, "b");
-	assert_int_equal(members_replace(&m, old, 500, "", &next), 0);
+	assert_int_equal(members_replace(&m, old, /*new_id=*/500, "", &next), 0);
 	assert_null(members_find(&next, old));
 	assert_int_equal(next.version, m.version + 1);
 	const struct member *b = members_find(&next, 500);
@@ -167,27 +177,28 @@ static void who_lost_its_data_keeps_name_and_wish_and_gets_another_id(void **sta
 	assert_int_equal(b->flags, MEMBER_VOTES);
 	assert_int_equal(next.raft.voters_count, 2);
 	assert_int_equal(next.raft.learners_count, 1);
-	assert_int_equal(members_replace(&next, 500, 501, "h:22", &again), 0);
+	assert_int_equal(members_replace(&next, 500, /*new_id=*/501, "h:22", &again), 0);
 	assert_string_equal(members_find(&again, 501)->who.address, "h:22");
 	assert_int_equal(members_find(&again, 501)->added, old);
 }
 
-static void while_two_majorities_are_needed_nothing_is_changed(void **state)
+static void a_joint_configuration_refuses_further_member_changes(void **state)
 {
 	(void)state;
-	struct members m = three(), next;
+	struct members m = voters_abc(), next;
 	m.raft.outgoing[0] = m.raft.voters[0];
 	m.raft.outgoing_count = 1;
-	assert_int_equal(members_add(&m, 77, &(struct store_member){"d", "h:4"}, true, &next),
-			 -EBUSY);
+	assert_int_equal(
+		members_add(&m, NEW_ID, &(struct store_member){"d", "h:4"}, /*votes=*/true, &next),
+		-EBUSY);
 	assert_int_equal(members_remove(&m, m.raft.voters[0], &next), -EBUSY);
 	assert_int_equal(members_promote(&m, m.raft.voters[0], &next), -EBUSY);
 }
 
-static void members_are_called_by_name_or_by_id(void **state)
+static void members_are_found_by_name_or_by_full_hex_id(void **state)
 {
 	(void)state;
-	struct members m = three();
+	struct members m = voters_abc();
 	char hex[20];
 	snprintf(hex, sizeof(hex), "%016llx", (unsigned long long)id_of(&m, "b"));
 	assert_ptr_equal(members_by_name_or_id(&m, "b"), members_by_name_or_id(&m, hex));
@@ -196,7 +207,7 @@ static void members_are_called_by_name_or_by_id(void **state)
 	assert_null(members_by_name_or_id(&m, "0000000000000001"));
 }
 
-static struct raft_status leading(const struct members *m, uint64_t last)
+static struct raft_status leader_status(const struct members *m, uint64_t last)
 {
 	struct raft_status s = {.role = RAFT_LEADER, .log_last = last};
 	for (uint32_t i = 0; i < m->count; i++)
@@ -208,31 +219,35 @@ static struct raft_status leading(const struct members *m, uint64_t last)
 static void a_learner_is_promoted_once_it_has_caught_up_and_only_if_it_is_to_vote(void **state)
 {
 	(void)state;
-	struct members m = three(), next, due;
-	assert_int_equal(members_add(&m, 77, &(struct store_member){"d", "h:4"}, true, &next), 0);
-	struct raft_status s = leading(&next, 5000);
+	struct members m = voters_abc(), next, due;
+	assert_int_equal(
+		members_add(&m, NEW_ID, &(struct store_member){"d", "h:4"}, /*votes=*/true, &next),
+		0);
+	struct raft_status s = leader_status(&next, /*last=*/5000);
 	struct raft_progress *p = &s.members[3];
-	assert_int_equal(p->id, 77);
+	assert_int_equal(p->id, NEW_ID);
 	p->match = 5000 - RAFT_CAUGHT_UP_ENTRIES - 1;
 	assert_false(members_next_promotion(&next, &s, &due));
 	p->match++;
 	assert_true(members_next_promotion(&next, &s, &due));
-	assert_true(members_is_voter(&due, 77));
+	assert_true(members_is_voter(&due, NEW_ID));
 	p->recent = false;
 	assert_false(members_next_promotion(&next, &s, &due));
 	p->recent = true;
 	p->snapshot = true;
 	assert_false(members_next_promotion(&next, &s, &due));
-	assert_int_equal(members_add(&m, 77, &(struct store_member){"d", "h:4"}, false, &next), 0);
-	s = leading(&next, 5000);
+	assert_int_equal(
+		members_add(&m, NEW_ID, &(struct store_member){"d", "h:4"}, /*votes=*/false, &next),
+		0);
+	s = leader_status(&next, /*last=*/5000);
 	assert_false(members_next_promotion(&next, &s, &due));
 }
 
-static void a_voter_may_go_only_if_those_that_answer_are_a_majority_without_it(void **state)
+static void removing_a_voter_needs_a_live_majority_without_it(void **state)
 {
 	(void)state;
-	struct members m = three();
-	struct raft_status s = leading(&m, 10);
+	struct members m = voters_abc();
+	struct raft_status s = leader_status(&m, /*last=*/10);
 	uint64_t a = id_of(&m, "a"), b = id_of(&m, "b");
 	assert_true(members_quorum_without(&m, a, &s));
 	for (uint32_t i = 0; i < s.members_count; i++)
@@ -241,10 +256,10 @@ static void a_voter_may_go_only_if_those_that_answer_are_a_majority_without_it(v
 	assert_false(members_quorum_without(&m, a, &s)); /* Member a is up. */
 }
 
-static void a_member_is_silent_once_nothing_came_from_it_for_a_while(void **state)
+static void liveness_lists_members_that_have_been_silent_too_long(void **state)
 {
 	(void)state;
-	struct members m = three(), next;
+	struct members m = voters_abc(), next;
 	struct liveness_table heard = {.count = 0};
 	char silent[100];
 	liveness_set_members(&heard, &m, id_of(&m, "a"), SECOND);
@@ -263,11 +278,12 @@ static void a_member_is_silent_once_nothing_came_from_it_for_a_while(void **stat
 	assert_string_equal(silent, "none");
 }
 
-static void the_list_is_by_name_and_the_leader_adds_how_far_each_is(void **state)
+/* The last two columns are the seconds of silence and the match index. */
+static void the_member_list_is_sorted_and_shows_progress_on_the_leader(void **state)
 {
 	(void)state;
-	struct members m = three();
-	struct raft_status s = leading(&m, 10);
+	struct members m = voters_abc();
+	struct raft_status s = leader_status(&m, /*last=*/10);
 	struct writer w = {0};
 	char expected[300];
 	struct liveness_table heard = {.count = 0};
@@ -287,7 +303,7 @@ static void the_list_is_by_name_and_the_leader_adds_how_far_each_is(void **state
 	writer_free(&w);
 }
 
-static void who_was_alone_without_an_address_may_get_one(void **state)
+static void members_locate_sets_an_address_only_if_there_is_none(void **state)
 {
 	(void)state;
 	struct members m, next;
@@ -302,21 +318,20 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(
 			the_first_configuration_is_the_same_whatever_the_order_of_its_list),
-		cmocka_unit_test(a_table_comes_back_as_it_was),
+		cmocka_unit_test(the_member_table_survives_encoding_and_decoding),
 		cmocka_unit_test(malformed_contexts_are_refused),
-		cmocka_unit_test(who_is_added_learns_first_and_names_and_addresses_are_given_once),
-		cmocka_unit_test(there_is_an_end_to_members),
-		cmocka_unit_test(the_last_voter_stays),
-		cmocka_unit_test(who_lost_its_data_keeps_name_and_wish_and_gets_another_id),
-		cmocka_unit_test(while_two_majorities_are_needed_nothing_is_changed),
-		cmocka_unit_test(members_are_called_by_name_or_by_id),
+		cmocka_unit_test(a_new_member_starts_as_a_learner_and_must_be_unique),
+		cmocka_unit_test(members_add_fails_when_the_table_is_full),
+		cmocka_unit_test(members_remove_refuses_the_last_voter),
+		cmocka_unit_test(members_replace_changes_the_id_and_keeps_name_and_flags),
+		cmocka_unit_test(a_joint_configuration_refuses_further_member_changes),
+		cmocka_unit_test(members_are_found_by_name_or_by_full_hex_id),
 		cmocka_unit_test(
 			a_learner_is_promoted_once_it_has_caught_up_and_only_if_it_is_to_vote),
-		cmocka_unit_test(
-			a_voter_may_go_only_if_those_that_answer_are_a_majority_without_it),
-		cmocka_unit_test(a_member_is_silent_once_nothing_came_from_it_for_a_while),
-		cmocka_unit_test(the_list_is_by_name_and_the_leader_adds_how_far_each_is),
-		cmocka_unit_test(who_was_alone_without_an_address_may_get_one),
+		cmocka_unit_test(removing_a_voter_needs_a_live_majority_without_it),
+		cmocka_unit_test(liveness_lists_members_that_have_been_silent_too_long),
+		cmocka_unit_test(the_member_list_is_sorted_and_shows_progress_on_the_leader),
+		cmocka_unit_test(members_locate_sets_an_address_only_if_there_is_none),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -8,6 +8,9 @@
 #include <pthread.h>
 #include <stdatomic.h>
 
+enum { EXACT_KEY, PREFIX };
+enum { FROM_NOW };
+
 struct watched {
 	struct world w; /* This must be first, for the world's setup and teardown. */
 	struct watch_hub *h;
@@ -53,17 +56,17 @@ static const char *lines_of(struct watched *x, struct watch *w, size_t soft, siz
 
 static const char *all_lines(struct watched *x, struct watch *w)
 {
-	return lines_of(x, w, 4096, 65536);
+	return lines_of(x, w, /*soft=*/4096, /*hard=*/65536);
 }
 
-static void a_watcher_sees_what_its_filter_says(void **state)
+static void a_watch_reports_only_events_for_its_key_or_prefix(void **state)
 {
 	struct watched *x = *state;
 	struct world *w = &x->w;
 	struct watch key, dir, all;
-	watch_begin(x->h, &key, text("d/k"), false, 0);
-	watch_begin(x->h, &dir, text("d/"), true, 0);
-	watch_begin(x->h, &all, text(""), true, 0);
+	watch_begin(x->h, &key, text("d/k"), EXACT_KEY, FROM_NOW);
+	watch_begin(x->h, &dir, text("d/"), PREFIX, FROM_NOW);
+	watch_begin(x->h, &all, text(""), PREFIX, FROM_NOW);
 	assert_false(watch_ready(x->h, &key));
 	put(w, "d/k", "1");
 	put(w, "d/kk", "1");
@@ -86,7 +89,7 @@ static void a_watcher_sees_what_its_filter_says(void **state)
 	watch_end(&all);
 }
 
-static void a_watcher_goes_on_from_any_revision(void **state)
+static void a_watch_can_start_at_a_past_or_future_revision(void **state)
 {
 	struct watched *x = *state;
 	struct watch early, late;
@@ -96,9 +99,9 @@ static void a_watcher_goes_on_from_any_revision(void **state)
 	 * from the ring. The late watch starts at a future revision. */
 	struct watch_hub *newer = watch_hub_new(x->w.m);
 	struct watched y = {.w = x->w, .h = newer};
-	watch_begin(newer, &early, text("k"), false, 9);
+	watch_begin(newer, &early, text("k"), EXACT_KEY, /*from=*/9);
 	assert_string_equal(all_lines(&y, &early), "9\tput\tk\n10\tput\tk\n11\tput\tk\n");
-	watch_begin(newer, &late, text("k"), false, 13);
+	watch_begin(newer, &late, text("k"), EXACT_KEY, /*from=*/13);
 	put(&x->w, "k", "x");
 	assert_false(watch_ready(newer, &late));
 	assert_string_equal(all_lines(&y, &late), "");
@@ -115,7 +118,7 @@ static void a_batch_is_made_of_whole_revisions(void **state)
 	struct watched *x = *state;
 	struct writer pairs = {0};
 	struct watch w;
-	watch_begin(x->h, &w, text(""), true, 0);
+	watch_begin(x->h, &w, text(""), PREFIX, FROM_NOW);
 	for (const char *key = "abcdefgh"; *key; key++) {
 		writer_u32(&pairs, 1);
 		writer_u8(&pairs, (uint8_t)*key);
@@ -146,7 +149,7 @@ static void a_batch_is_made_of_whole_revisions(void **state)
 	assert_int_equal(b.events, 3);
 	assert_int_equal(w.next.main, 5);
 	assert_true(w.next.sub > 0);
-	assert_string_equal(lines_of(x, &w, 10, 17),
+	assert_string_equal(lines_of(x, &w, /*soft=*/10, /*hard=*/17),
 			    "5\tput\td\n5\tput\te\n5\tput\tf\n5\tput\tg\n5\tput\th\n");
 	writer_free(&b.out);
 	watch_end(&w);
@@ -154,7 +157,7 @@ static void a_batch_is_made_of_whole_revisions(void **state)
 
 /* The test makes more events than the hub's ring holds. Each revision has more events than the hub
  * copies into the ring in one step. */
-static void who_comes_late_misses_nothing(void **state)
+static void a_slow_watcher_misses_no_event_after_the_ring_overflows(void **state)
 {
 	struct watched *x = *state;
 	struct writer pairs = {0};
@@ -165,8 +168,8 @@ static void who_comes_late_misses_nothing(void **state)
 		writer_string(&pairs, key);
 		writer_string(&pairs, "");
 	}
-	watch_begin(x->h, &slow, text("k01999"), false, 0);
-	watch_begin(x->h, &fast, text("k00000"), false, 0);
+	watch_begin(x->h, &slow, text("k01999"), EXACT_KEY, FROM_NOW);
+	watch_begin(x->h, &fast, text("k00000"), EXACT_KEY, FROM_NOW);
 	char expected[256] = "";
 	for (int i = 2; i < 12; i++) {
 		assert_int_equal(put_pairs(&x->w, &pairs), 0);
@@ -181,7 +184,7 @@ static void who_comes_late_misses_nothing(void **state)
 	watch_end(&fast);
 }
 
-static void who_fell_behind_compaction_is_told(void **state)
+static void a_watch_from_a_compacted_revision_fails_with_enodata(void **state)
 {
 	struct watched *x = *state;
 	struct watch behind, ahead;
@@ -192,8 +195,8 @@ static void who_fell_behind_compaction_is_told(void **state)
 	newer = watch_hub_new(x->w.m);
 	struct watched y = {.w = x->w, .h = newer};
 	struct watch_batch b = {.format = watch_format_line, .bytes_soft = 100, .bytes_hard = 1000};
-	watch_begin(newer, &behind, text("k"), false, 5);
-	watch_begin(newer, &ahead, text("k"), false, 6);
+	watch_begin(newer, &behind, text("k"), EXACT_KEY, /*from=*/5);
+	watch_begin(newer, &ahead, text("k"), EXACT_KEY, /*from=*/6);
 	assert_int_equal(watch_read(newer, &behind, &b), -ENODATA);
 	assert_int_equal(watch_oldest(newer), 6);
 	assert_int_equal(b.out.size, 0);
@@ -214,7 +217,7 @@ static void count_wake(struct watch_listener *l)
 	((struct counting_listener *)l)->count++;
 }
 
-static void listeners_are_told_once_for_each_batch_that_changed_something(void **state)
+static void listeners_wake_once_per_batch_with_changes(void **state)
 {
 	struct watched *x = *state;
 	struct counting_listener a = {.listener.wake = count_wake}, b = a;
@@ -257,7 +260,7 @@ static void *follow(void *arg)
 	struct watch w;
 	struct watch_batch b = {.format = check_line, .bytes_soft = f->soft, .bytes_hard = 1 << 20};
 	uint64_t next = f->from;
-	watch_begin(f->x->h, &w, text("k"), false, f->from);
+	watch_begin(f->x->h, &w, text("k"), EXACT_KEY, f->from);
 	while (next < REVISIONS + 2 && !f->wrong) {
 		writer_clear(&b.out);
 		b.events = 0;
@@ -307,12 +310,12 @@ int main(void)
 {
 #define STORY(f) cmocka_unit_test_setup_teardown(f, hub_setup, hub_teardown)
 	const struct CMUnitTest tests[] = {
-		STORY(a_watcher_sees_what_its_filter_says),
-		STORY(a_watcher_goes_on_from_any_revision),
+		STORY(a_watch_reports_only_events_for_its_key_or_prefix),
+		STORY(a_watch_can_start_at_a_past_or_future_revision),
 		STORY(a_batch_is_made_of_whole_revisions),
-		STORY(who_comes_late_misses_nothing),
-		STORY(who_fell_behind_compaction_is_told),
-		STORY(listeners_are_told_once_for_each_batch_that_changed_something),
+		STORY(a_slow_watcher_misses_no_event_after_the_ring_overflows),
+		STORY(a_watch_from_a_compacted_revision_fails_with_enodata),
+		STORY(listeners_wake_once_per_batch_with_changes),
 		STORY(many_watchers_each_see_every_revision_once_while_it_is_written),
 		cmocka_unit_test(names_are_escaped_as_ls_does),
 	};
