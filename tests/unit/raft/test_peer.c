@@ -23,6 +23,9 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
+enum { A, B }; /* The two members' positions in struct pair. */
+enum { ID_A = 1, ID_B = 2 };
+
 #define CLUSTER 0xabcu
 #define WAIT_MS 10000
 #define STEP_MS 20
@@ -50,7 +53,7 @@ static int open_net(struct pair *p, int which, uint64_t cluster, uint64_t epoch,
 	return peer_net_open(&config, out, why);
 }
 
-static void must_open(struct pair *p, int which, uint64_t cluster, uint64_t epoch)
+static void open_member(struct pair *p, int which, uint64_t cluster, uint64_t epoch)
 {
 	struct error why;
 	int rc = open_net(p, which, cluster, epoch, &p->net[which], &why);
@@ -72,8 +75,8 @@ static int setup(void **state)
 static int teardown(void **state)
 {
 	struct pair *p = *state;
-	peer_net_close(p->net[0]);
-	peer_net_close(p->net[1]);
+	peer_net_close(p->net[A]);
+	peer_net_close(p->net[B]);
 	secret_free(p->secret);
 	free(p);
 	return 0;
@@ -112,7 +115,7 @@ static void send_text(struct peer_net *n, uint64_t to, const char *text)
 }
 
 /* Opens a bare PUSH socket, which can send arbitrary bytes. */
-static int raw_push(const char *address)
+static int open_raw_socket(const char *address)
 {
 	char url[80];
 	int timeout_ms = WAIT_MS;
@@ -152,10 +155,10 @@ static struct small_frame frame_of(uint64_t from, uint64_t to, uint64_t epoch)
 /* Member 1 gets a frame from member 2 over the socket `answers`. */
 static void answer(struct pair *p, int answers)
 {
-	const struct small_frame good = frame_of(2, 1, 1);
+	const struct small_frame good = frame_of(/*from=*/2, /*to=*/1, /*epoch=*/1);
 	struct peer_frame f;
 	push(answers, good.bytes, sizeof(good.bytes));
-	assert_true(receive(p->net[0], &f, WAIT_MS));
+	assert_true(receive(p->net[A], &f, WAIT_MS));
 	peer_frame_done(&f);
 }
 
@@ -164,31 +167,32 @@ static void answer(struct pair *p, int answers)
 static int send_largest(struct pair *p, int answers, const uint8_t *payload)
 {
 	answer(p, answers);
-	return peer_net_send(p->net[0], 2, PEER_PROPOSE, (struct span){payload, PEER_PAYLOAD_MAX});
+	return peer_net_send(p->net[A], ID_B, PEER_PROPOSE,
+			     (struct span){payload, PEER_PAYLOAD_MAX});
 }
 
 static void a_frame_reaches_the_member_it_is_for(void **state)
 {
 	struct pair *p = *state;
 	struct peer_frame f;
-	must_open(p, 0, CLUSTER, 7);
-	must_open(p, 1, CLUSTER, 8);
-	send_text(p->net[0], 2, "hello");
-	assert_true(receive(p->net[1], &f, WAIT_MS));
-	assert_int_equal(f.from, 1);
+	open_member(p, A, CLUSTER, /*epoch=*/7);
+	open_member(p, B, CLUSTER, /*epoch=*/8);
+	send_text(p->net[A], ID_B, "hello");
+	assert_true(receive(p->net[B], &f, WAIT_MS));
+	assert_int_equal(f.from, ID_A);
 	assert_int_equal(f.epoch, 7);
 	assert_int_equal(f.kind, PEER_RAFT);
 	assert_int_equal(f.payload.size, 5);
 	assert_memory_equal(f.payload.data, "hello", 5);
 	peer_frame_done(&f);
-	send_text(p->net[1], 1, "");
-	assert_true(receive(p->net[0], &f, WAIT_MS));
-	assert_int_equal(f.from, 2);
+	send_text(p->net[B], ID_A, "");
+	assert_true(receive(p->net[A], &f, WAIT_MS));
+	assert_int_equal(f.from, ID_B);
 	assert_int_equal(f.payload.size, 0);
 	peer_frame_done(&f);
-	assert_int_equal(stats(p->net[0]).sent, 1);
-	assert_int_equal(stats(p->net[1]).received, 1);
-	assert_int_equal(peer_net_receive(p->net[0], &f), 0);
+	assert_int_equal(stats(p->net[A]).sent, 1);
+	assert_int_equal(stats(p->net[B]).received, 1);
+	assert_int_equal(peer_net_receive(p->net[A], &f), 0);
 }
 
 static void a_burst_over_a_busy_connection_arrives_whole_and_in_order(void **state)
@@ -197,13 +201,13 @@ static void a_burst_over_a_busy_connection_arrives_whole_and_in_order(void **sta
 	struct peer_frame f;
 	enum { COUNT = 8 };
 	uint8_t *big = malloc(PEER_PAYLOAD_MAX);
-	must_open(p, 0, CLUSTER, 1);
-	must_open(p, 1, CLUSTER, 1);
-	send_text(p->net[0], 2, "first");
-	assert_true(receive(p->net[1], &f, WAIT_MS));
+	open_member(p, A, CLUSTER, /*epoch=*/1);
+	open_member(p, B, CLUSTER, /*epoch=*/1);
+	send_text(p->net[A], ID_B, "first");
+	assert_true(receive(p->net[B], &f, WAIT_MS));
 	peer_frame_done(&f);
-	int answers = raw_push(p->address[0]);
-	uint64_t dropped_connecting = stats(p->net[0]).dropped;
+	int answers = open_raw_socket(p->address[A]);
+	uint64_t dropped_connecting = stats(p->net[A]).dropped;
 	for (int i = 0; i < COUNT; i++) {
 		memset(big, i, PEER_PAYLOAD_MAX);
 		assert_int_equal(send_largest(p, answers, big), 0);
@@ -212,8 +216,8 @@ static void a_burst_over_a_busy_connection_arrives_whole_and_in_order(void **sta
 	int64_t until = clock_mono_ns() + WAIT_MS * INT64_C(1000000);
 	for (int i = 0; i < COUNT && clock_mono_ns() < until;) {
 		struct peer_frame none;
-		assert_int_equal(peer_net_receive(p->net[0], &none), 0);
-		if (!receive(p->net[1], &f, STEP_MS))
+		assert_int_equal(peer_net_receive(p->net[A], &none), 0);
+		if (!receive(p->net[B], &f, STEP_MS))
 			continue;
 		assert_int_equal(f.payload.size, PEER_PAYLOAD_MAX);
 		memset(big, i, PEER_PAYLOAD_MAX);
@@ -221,74 +225,75 @@ static void a_burst_over_a_busy_connection_arrives_whole_and_in_order(void **sta
 		peer_frame_done(&f);
 		i++;
 	}
-	assert_int_equal(stats(p->net[1]).received, COUNT + 1);
-	assert_int_equal(stats(p->net[0]).dropped, dropped_connecting);
+	assert_int_equal(stats(p->net[B]).received, COUNT + 1);
+	assert_int_equal(stats(p->net[A]).dropped, dropped_connecting);
 	free(big);
 }
 
-static void the_fd_is_readable_when_a_busy_connection_takes_more(void **state)
+static void the_fd_becomes_readable_when_the_send_backlog_can_drain(void **state)
 {
 	struct pair *p = *state;
 	struct peer_frame f;
 	uint8_t *big = calloc(1, PEER_PAYLOAD_MAX);
-	must_open(p, 0, CLUSTER, 1);
-	must_open(p, 1, CLUSTER, 1);
-	send_text(p->net[0], 2, "first");
-	assert_true(receive(p->net[1], &f, WAIT_MS));
+	open_member(p, A, CLUSTER, /*epoch=*/1);
+	open_member(p, B, CLUSTER, /*epoch=*/1);
+	send_text(p->net[A], ID_B, "first");
+	assert_true(receive(p->net[B], &f, WAIT_MS));
 	peer_frame_done(&f);
-	int answers = raw_push(p->address[0]);
-	uint64_t dropped_connecting = stats(p->net[0]).dropped;
+	int answers = open_raw_socket(p->address[A]);
+	uint64_t dropped_connecting = stats(p->net[A]).dropped;
 	int sent = 0;
 	while (sent < 1000 && send_largest(p, answers, big) == 0)
 		sent++;
 	nn_close(answers);
 	assert_in_range(sent, 7, 999);
-	assert_int_equal(stats(p->net[0]).dropped, dropped_connecting + 1);
+	assert_int_equal(stats(p->net[A]).dropped, dropped_connecting + 1);
 	int64_t until = clock_mono_ns() + WAIT_MS * INT64_C(1000000);
-	while (stats(p->net[1]).received < (uint64_t)sent + 1 && clock_mono_ns() < until) {
+	while (stats(p->net[B]).received < (uint64_t)sent + 1 && clock_mono_ns() < until) {
 		/* The sender makes progress only when its file descriptor is readable. */
-		struct pollfd pfd = {.fd = peer_net_fd(p->net[0]), .events = POLLIN};
-		while (poll(&pfd, 1, 0) == 1 && stats(p->net[0]).sent < (uint64_t)sent + 1)
-			assert_int_equal(peer_net_receive(p->net[0], &(struct peer_frame){0}), 0);
-		if (!receive(p->net[1], &f, STEP_MS))
+		struct pollfd pfd = {.fd = peer_net_fd(p->net[A]), .events = POLLIN};
+		while (poll(&pfd, 1, 0) == 1 && stats(p->net[A]).sent < (uint64_t)sent + 1)
+			assert_int_equal(peer_net_receive(p->net[A], &(struct peer_frame){0}), 0);
+		if (!receive(p->net[B], &f, STEP_MS))
 			continue;
 		peer_frame_done(&f);
 		until = clock_mono_ns() + WAIT_MS * INT64_C(1000000);
 	}
-	assert_int_equal(stats(p->net[1]).received, (uint64_t)sent + 1);
+	assert_int_equal(stats(p->net[B]).received, (uint64_t)sent + 1);
 	free(big);
 }
 
-static void a_member_that_is_away_costs_nothing_and_gets_nothing_stale(void **state)
+static void frames_for_an_offline_member_are_dropped_instead_of_queued(void **state)
 {
 	struct pair *p = *state;
 	struct peer_frame f;
-	must_open(p, 0, CLUSTER, 1);
+	open_member(p, A, CLUSTER, /*epoch=*/1);
 	for (int i = 0; i < 10; i++)
-		assert_int_equal(peer_net_send(p->net[0], 2, PEER_RAFT, (struct span){"x", 1}),
+		assert_int_equal(peer_net_send(p->net[A], ID_B, PEER_RAFT, (struct span){"x", 1}),
 				 -EAGAIN);
-	assert_int_equal(stats(p->net[0]).dropped, 10);
-	must_open(p, 1, CLUSTER, 1);
-	send_text(p->net[0], 2, "now");
-	assert_true(receive(p->net[1], &f, WAIT_MS));
+	assert_int_equal(stats(p->net[A]).dropped, 10);
+	open_member(p, B, CLUSTER, /*epoch=*/1);
+	send_text(p->net[A], ID_B, "now");
+	assert_true(receive(p->net[B], &f, WAIT_MS));
 	assert_memory_equal(f.payload.data, "now", 3);
 	peer_frame_done(&f);
 }
 
-static void what_cannot_be_sent_is_refused(void **state)
+static void peer_net_send_refuses_oversized_frames_and_unknown_peers(void **state)
 {
 	struct pair *p = *state;
 	uint8_t *big = calloc(1, PEER_PAYLOAD_MAX + 1);
-	must_open(p, 0, CLUSTER, 1);
+	open_member(p, A, CLUSTER, /*epoch=*/1);
 	assert_int_equal(
-		peer_net_send(p->net[0], 2, PEER_RAFT, (struct span){big, PEER_PAYLOAD_MAX + 1}),
+		peer_net_send(p->net[A], ID_B, PEER_RAFT, (struct span){big, PEER_PAYLOAD_MAX + 1}),
 		-EMSGSIZE);
-	assert_int_equal(peer_net_send(p->net[0], 3, PEER_RAFT, (struct span){big, 1}), -ENOENT);
-	assert_int_equal(peer_net_send(p->net[0], 1, PEER_RAFT, (struct span){big, 1}), -ENOENT);
+	assert_int_equal(peer_net_send(p->net[A], /*to=*/3, PEER_RAFT, (struct span){big, 1}),
+			 -ENOENT);
+	assert_int_equal(peer_net_send(p->net[A], ID_A, PEER_RAFT, (struct span){big, 1}), -ENOENT);
 	free(big);
 }
 
-static void wait_counted(struct peer_net *n, size_t field, uint64_t value)
+static void assert_counter_reaches(struct peer_net *n, size_t field, uint64_t value)
 {
 	int64_t until = clock_mono_ns() + WAIT_MS * INT64_C(1000000);
 	struct peer_frame f;
@@ -305,20 +310,20 @@ static void wait_counted(struct peer_net *n, size_t field, uint64_t value)
 static void a_frame_of_another_cluster_is_counted_and_dropped(void **state)
 {
 	struct pair *p = *state;
-	must_open(p, 0, CLUSTER, 1);
-	must_open(p, 1, CLUSTER + 1, 1);
-	send_text(p->net[1], 1, "intruder");
-	wait_counted(p->net[0], offsetof(struct peer_stats, foreign), 1);
-	assert_int_equal(stats(p->net[0]).received, 0);
+	open_member(p, A, CLUSTER, /*epoch=*/1);
+	open_member(p, B, CLUSTER + 1, /*epoch=*/1);
+	send_text(p->net[B], ID_A, "intruder");
+	assert_counter_reaches(p->net[A], offsetof(struct peer_stats, foreign), 1);
+	assert_int_equal(stats(p->net[A]).received, 0);
 }
 
 static void malformed_bytes_are_counted_and_dropped(void **state)
 {
 	struct pair *p = *state;
-	struct small_frame good = frame_of(2, 1, 1);
+	struct small_frame good = frame_of(/*from=*/2, /*to=*/1, /*epoch=*/1);
 	struct peer_frame f;
-	must_open(p, 0, CLUSTER, 1);
-	int s = raw_push(p->address[0]);
+	open_member(p, A, CLUSTER, /*epoch=*/1);
+	int s = open_raw_socket(p->address[A]);
 	uint64_t bad = 0;
 	/* A flipped bit in any byte of the header or the payload is refused. */
 	for (size_t i = 0; i < sizeof(good.bytes); i++) {
@@ -336,9 +341,9 @@ static void malformed_bytes_are_counted_and_dropped(void **state)
 	memcpy(longer, good.bytes, sizeof(good.bytes));
 	push(s, longer, sizeof(longer));
 	bad++;
-	wait_counted(p->net[0], offsetof(struct peer_stats, malformed), bad);
+	assert_counter_reaches(p->net[A], offsetof(struct peer_stats, malformed), bad);
 	push(s, good.bytes, sizeof(good.bytes));
-	assert_true(receive(p->net[0], &f, WAIT_MS));
+	assert_true(receive(p->net[A], &f, WAIT_MS));
 	assert_memory_equal(f.payload.data, "data", 4);
 	peer_frame_done(&f);
 	nn_close(s);
@@ -347,15 +352,15 @@ static void malformed_bytes_are_counted_and_dropped(void **state)
 static void a_frame_for_another_node_or_from_no_member_is_foreign(void **state)
 {
 	struct pair *p = *state;
-	must_open(p, 0, CLUSTER, 1);
-	int s = raw_push(p->address[0]);
-	struct small_frame f = frame_of(2, 9, 1);
+	open_member(p, A, CLUSTER, /*epoch=*/1);
+	int s = open_raw_socket(p->address[A]);
+	struct small_frame f = frame_of(/*from=*/2, /*to=*/9, /*epoch=*/1);
 	push(s, f.bytes, sizeof(f.bytes));
-	f = frame_of(9, 1, 1);
+	f = frame_of(/*from=*/9, /*to=*/1, /*epoch=*/1);
 	push(s, f.bytes, sizeof(f.bytes));
-	f = frame_of(1, 1, 1);
+	f = frame_of(/*from=*/1, /*to=*/1, /*epoch=*/1);
 	push(s, f.bytes, sizeof(f.bytes));
-	wait_counted(p->net[0], offsetof(struct peer_stats, foreign), 3);
+	assert_counter_reaches(p->net[A], offsetof(struct peer_stats, foreign), 3);
 	nn_close(s);
 }
 
@@ -363,18 +368,18 @@ static void a_frame_of_an_older_boot_is_stale(void **state)
 {
 	struct pair *p = *state;
 	struct peer_frame f;
-	must_open(p, 0, CLUSTER, 1);
-	int s = raw_push(p->address[0]);
+	open_member(p, A, CLUSTER, /*epoch=*/1);
+	int s = open_raw_socket(p->address[A]);
 	for (uint64_t epoch = 4; epoch <= 5; epoch++) {
-		struct small_frame raw = frame_of(2, 1, epoch);
+		struct small_frame raw = frame_of(/*from=*/2, /*to=*/1, epoch);
 		push(s, raw.bytes, sizeof(raw.bytes));
-		assert_true(receive(p->net[0], &f, WAIT_MS));
+		assert_true(receive(p->net[A], &f, WAIT_MS));
 		assert_int_equal(f.epoch, epoch);
 		peer_frame_done(&f);
 	}
-	struct small_frame raw = frame_of(2, 1, 4);
+	struct small_frame raw = frame_of(/*from=*/2, /*to=*/1, /*epoch=*/4);
 	push(s, raw.bytes, sizeof(raw.bytes));
-	wait_counted(p->net[0], offsetof(struct peer_stats, stale), 1);
+	assert_counter_reaches(p->net[A], offsetof(struct peer_stats, stale), 1);
 	nn_close(s);
 }
 
@@ -383,14 +388,14 @@ static void a_message_too_large_for_the_transport_does_no_harm(void **state)
 	struct pair *p = *state;
 	struct peer_frame f;
 	uint8_t *huge = calloc(1, 2 << 20);
-	must_open(p, 0, CLUSTER, 1);
-	int s = raw_push(p->address[0]);
+	open_member(p, A, CLUSTER, /*epoch=*/1);
+	int s = open_raw_socket(p->address[A]);
 	push(s, huge, PEER_PAYLOAD_MAX);
-	wait_counted(p->net[0], offsetof(struct peer_stats, malformed), 1);
+	assert_counter_reaches(p->net[A], offsetof(struct peer_stats, malformed), 1);
 	push(s, huge, 2 << 20);
-	must_open(p, 1, CLUSTER, 1);
-	send_text(p->net[1], 1, "alive");
-	assert_true(receive(p->net[0], &f, WAIT_MS));
+	open_member(p, B, CLUSTER, /*epoch=*/1);
+	send_text(p->net[B], ID_A, "alive");
+	assert_true(receive(p->net[A], &f, WAIT_MS));
 	assert_memory_equal(f.payload.data, "alive", 5);
 	peer_frame_done(&f);
 	nn_close(s);
@@ -412,11 +417,11 @@ static int take_connection(int listener, int wait_ms)
 }
 
 /* Sends frames for `during_ms`. Returns true if a second connection arrived meanwhile. */
-static bool connects_anew(struct pair *p, int listener, int during_ms, int answers)
+static bool reconnects_within(struct pair *p, int listener, int during_ms, int answers)
 {
 	int64_t until = clock_mono_ns() + during_ms * INT64_C(1000000);
 	while (clock_mono_ns() < until) {
-		peer_net_send(p->net[0], 2, PEER_RAFT, (struct span){"x", 1});
+		peer_net_send(p->net[A], ID_B, PEER_RAFT, (struct span){"x", 1});
 		if (answers >= 0)
 			answer(p, answers);
 		int fd = take_connection(listener, 50);
@@ -428,21 +433,21 @@ static bool connects_anew(struct pair *p, int listener, int during_ms, int answe
 	return false;
 }
 
-static void a_link_that_brings_no_answer_is_connected_anew(void **state)
+static void a_link_reconnects_if_the_peer_stops_answering(void **state)
 {
 	struct pair *p = *state;
 	int port;
 	int listener = listen_on_free_port(&port);
-	snprintf(p->address[1], sizeof(p->address[1]), "127.0.0.1:%d", port);
-	must_open(p, 0, CLUSTER, 1);
+	snprintf(p->address[B], sizeof(p->address[B]), "127.0.0.1:%d", port);
+	open_member(p, A, CLUSTER, /*epoch=*/1);
 	int first = take_connection(listener, WAIT_MS);
 	assert_true(first >= 0);
 	/* The sender does not reconnect while the member answers, although the answers use the
 	 * member's own connection. */
-	int answers = raw_push(p->address[0]);
-	assert_false(connects_anew(p, listener, 3000, answers));
+	int answers = open_raw_socket(p->address[A]);
+	assert_false(reconnects_within(p, listener, 3000, answers));
 	nn_close(answers);
-	assert_true(connects_anew(p, listener, WAIT_MS, -1));
+	assert_true(reconnects_within(p, listener, WAIT_MS, -1));
 	close(first);
 	close(listener);
 }
@@ -453,12 +458,12 @@ static void a_port_that_another_node_has_is_refused_in_one_line(void **state)
 	struct peer_net *other = NULL;
 	char expected[320];
 	struct error why = {0};
-	must_open(p, 0, CLUSTER, 1);
-	assert_int_equal(open_net(p, 0, CLUSTER, 1, &other, &why), -EADDRINUSE);
+	open_member(p, A, CLUSTER, /*epoch=*/1);
+	assert_int_equal(open_net(p, A, CLUSTER, /*epoch=*/1, &other, &why), -EADDRINUSE);
 	assert_null(other);
 	snprintf(expected, sizeof(expected),
 		 "listen=%s: the port is in use by another program; stop it or choose another port",
-		 p->address[0]);
+		 p->address[A]);
 	assert_string_equal(why.text, expected);
 }
 
@@ -468,37 +473,37 @@ static void a_port_that_another_program_has_is_refused(void **state)
 	struct error why = {0};
 	int port;
 	int fd = listen_on_free_port(&port);
-	snprintf(p->address[0], sizeof(p->address[0]), "127.0.0.1:%d", port);
-	assert_int_equal(open_net(p, 0, CLUSTER, 1, &p->net[0], &why), -EADDRINUSE);
+	snprintf(p->address[A], sizeof(p->address[A]), "127.0.0.1:%d", port);
+	assert_int_equal(open_net(p, A, CLUSTER, /*epoch=*/1, &p->net[A], &why), -EADDRINUSE);
 	assert_non_null(strstr(why.text, "in use"));
 	close(fd);
-	must_open(p, 0, CLUSTER, 1);
+	open_member(p, A, CLUSTER, /*epoch=*/1);
 }
 
-static void a_port_is_free_again_at_once_after_a_close(void **state)
+static void a_port_can_be_reused_immediately_after_a_close(void **state)
 {
 	struct pair *p = *state;
 	struct peer_frame f;
-	must_open(p, 0, CLUSTER, 1);
-	must_open(p, 1, CLUSTER, 1);
+	open_member(p, A, CLUSTER, /*epoch=*/1);
+	open_member(p, B, CLUSTER, /*epoch=*/1);
 	for (uint64_t epoch = 2; epoch < 5; epoch++) {
 		/* Frames sent into the closed connection are lost, so the test resends until one
 		 * arrives. */
 		int64_t until = clock_mono_ns() + WAIT_MS * INT64_C(1000000);
 		bool heard = false;
 		while (!heard && clock_mono_ns() < until) {
-			send_text(p->net[1], 1, "again");
-			heard = receive(p->net[0], &f, STEP_MS);
+			send_text(p->net[B], ID_A, "again");
+			heard = receive(p->net[A], &f, STEP_MS);
 		}
 		assert_true(heard);
 		peer_frame_done(&f);
-		peer_net_close(p->net[0]);
-		p->net[0] = NULL;
-		must_open(p, 0, CLUSTER, epoch);
+		peer_net_close(p->net[A]);
+		p->net[A] = NULL;
+		open_member(p, A, CLUSTER, epoch);
 	}
 }
 
-static void an_address_that_is_none_is_refused_by_name(void **state)
+static void a_malformed_address_is_refused_and_named_in_the_error(void **state)
 {
 	static const char *const bad[] = {"",
 					  "127.0.0.1",
@@ -514,16 +519,16 @@ static void an_address_that_is_none_is_refused_by_name(void **state)
 	char listen[64];
 	struct error why;
 	for (size_t i = 0; i < sizeof(bad) / sizeof(*bad); i++) {
-		snprintf(listen, sizeof(listen), "%s", p->address[0]);
-		snprintf(p->address[0], sizeof(p->address[0]), "%s", bad[i]);
-		assert_int_equal(open_net(p, 0, CLUSTER, 1, &p->net[0], &why), -EINVAL);
+		snprintf(listen, sizeof(listen), "%s", p->address[A]);
+		snprintf(p->address[A], sizeof(p->address[A]), "%s", bad[i]);
+		assert_int_equal(open_net(p, A, CLUSTER, /*epoch=*/1, &p->net[A], &why), -EINVAL);
 		assert_non_null(strstr(why.text, "listen="));
 		assert_non_null(strstr(why.text, bad[i]));
-		snprintf(p->address[0], sizeof(p->address[0]), "%s", listen);
-		p->members[1].address = bad[i];
-		assert_int_equal(open_net(p, 0, CLUSTER, 1, &p->net[0], &why), -EINVAL);
+		snprintf(p->address[A], sizeof(p->address[A]), "%s", listen);
+		p->members[B].address = bad[i];
+		assert_int_equal(open_net(p, A, CLUSTER, /*epoch=*/1, &p->net[A], &why), -EINVAL);
 		assert_non_null(strstr(why.text, "member address"));
-		p->members[1].address = p->address[1];
+		p->members[B].address = p->address[B];
 	}
 }
 
@@ -531,24 +536,24 @@ static void an_address_of_another_machine_cannot_be_listened_on(void **state)
 {
 	struct pair *p = *state;
 	struct error why;
-	snprintf(p->address[0], sizeof(p->address[0]), "192.0.2.1:7701");
+	snprintf(p->address[A], sizeof(p->address[A]), "192.0.2.1:7701");
 	assert_int_equal(secret_new((struct span){"sixteen bytes it", 16}, &p->secret), 0);
-	assert_int_equal(open_net(p, 0, CLUSTER, 1, &p->net[0], &why), -EADDRNOTAVAIL);
+	assert_int_equal(open_net(p, A, CLUSTER, /*epoch=*/1, &p->net[A], &why), -EADDRNOTAVAIL);
 	assert_string_equal(why.text,
 			    "listen=192.0.2.1:7701: this machine does not have that address");
 }
 
-static void a_host_may_be_a_name(void **state)
+static void an_address_may_use_a_host_name(void **state)
 {
 	struct pair *p = *state;
 	struct peer_frame f;
 	char port[16];
-	snprintf(port, sizeof(port), "%s", strchr(p->address[0], ':'));
-	snprintf(p->address[0], sizeof(p->address[0]), "localhost%s", port);
-	must_open(p, 0, CLUSTER, 1);
-	must_open(p, 1, CLUSTER, 1);
-	send_text(p->net[1], 1, "named");
-	assert_true(receive(p->net[0], &f, WAIT_MS));
+	snprintf(port, sizeof(port), "%s", strchr(p->address[A], ':'));
+	snprintf(p->address[A], sizeof(p->address[A]), "localhost%s", port);
+	open_member(p, A, CLUSTER, /*epoch=*/1);
+	open_member(p, B, CLUSTER, /*epoch=*/1);
+	send_text(p->net[B], ID_A, "named");
+	assert_true(receive(p->net[A], &f, WAIT_MS));
 	peer_frame_done(&f);
 }
 
@@ -557,15 +562,15 @@ static void a_host_may_be_a_name(void **state)
 /* --- links that change --- */
 
 /* The first members to learn their cluster id send frames to members that do not know it yet. */
-static void a_node_without_a_cluster_takes_no_frame_for_foreign(void **state)
+static void a_node_without_a_cluster_id_counts_no_frame_as_foreign(void **state)
 {
 	struct pair *p = *state;
 	struct peer_frame f;
 	struct error why;
-	struct peer_config config = {.cluster_id = 0, .self = 99, .listen = p->address[0]};
-	assert_int_equal(peer_net_open(&config, &p->net[0], &why), 0);
-	int s = raw_push(p->address[0]);
-	struct small_frame raw = frame_of(2, 1, 1);
+	struct peer_config config = {.cluster_id = 0, .self = 99, .listen = p->address[A]};
+	assert_int_equal(peer_net_open(&config, &p->net[A], &why), 0);
+	int s = open_raw_socket(p->address[A]);
+	struct small_frame raw = frame_of(/*from=*/2, /*to=*/1, /*epoch=*/1);
 	push(s, raw.bytes, sizeof(raw.bytes));
 	struct peer_frame_head join = {.kind = PEER_JOIN,
 				       .size = 4,
@@ -576,80 +581,84 @@ static void a_node_without_a_cluster_takes_no_frame_for_foreign(void **state)
 				       .seq = 2};
 	peer_frame_encode(&join, NULL, raw.bytes);
 	push(s, raw.bytes, sizeof(raw.bytes));
-	assert_true(receive(p->net[0], &f, WAIT_MS));
+	assert_true(receive(p->net[A], &f, WAIT_MS));
 	assert_int_equal(f.kind, PEER_JOIN);
 	peer_frame_done(&f);
-	assert_int_equal(stats(p->net[0]).foreign, 0);
+	assert_int_equal(stats(p->net[A]).foreign, 0);
 	nn_close(s);
 }
 
-static void a_member_that_is_added_is_reached_and_one_that_is_left_out_is_not(void **state)
+static void peer_net_set_members_removes_and_adds_links(void **state)
 {
 	struct pair *p = *state;
 	struct peer_frame f;
-	must_open(p, 0, CLUSTER, 1);
-	must_open(p, 1, CLUSTER, 1);
+	open_member(p, A, CLUSTER, /*epoch=*/1);
+	open_member(p, B, CLUSTER, /*epoch=*/1);
 	/* The only member is the node itself. */
-	assert_int_equal(peer_net_set_members(p->net[0], &p->members[0], 1), 0);
-	assert_int_equal(peer_net_send(p->net[0], 2, PEER_RAFT, (struct span){"x", 1}), -ENOENT);
-	send_text(p->net[1], 1, "x");
-	wait_counted(p->net[0], offsetof(struct peer_stats, foreign), 1);
-	assert_int_equal(peer_net_set_members(p->net[0], p->members, 2), 0);
-	send_text(p->net[1], 1, "y");
-	assert_true(receive(p->net[0], &f, WAIT_MS));
+	assert_int_equal(peer_net_set_members(p->net[A], &p->members[A], 1), 0);
+	assert_int_equal(peer_net_send(p->net[A], ID_B, PEER_RAFT, (struct span){"x", 1}), -ENOENT);
+	send_text(p->net[B], ID_A, "x");
+	assert_counter_reaches(p->net[A], offsetof(struct peer_stats, foreign), 1);
+	assert_int_equal(peer_net_set_members(p->net[A], p->members, 2), 0);
+	send_text(p->net[B], ID_A, "y");
+	assert_true(receive(p->net[A], &f, WAIT_MS));
 	assert_true(f.known);
 	peer_frame_done(&f);
-	send_text(p->net[0], 2, "z");
-	assert_true(receive(p->net[1], &f, WAIT_MS));
+	send_text(p->net[A], ID_B, "z");
+	assert_true(receive(p->net[B], &f, WAIT_MS));
 	peer_frame_done(&f);
 }
 
-static void a_changed_address_is_connected_to_anew(void **state)
+static void a_link_reconnects_when_the_members_address_changes(void **state)
 {
 	struct pair *p = *state;
 	struct peer_frame f;
 	char old[64];
-	must_open(p, 0, CLUSTER, 1);
-	memcpy(old, p->address[1], sizeof(old));
-	free_address(p->address[1]);
-	must_open(p, 1, CLUSTER, 1); /* No member knows this address. */
-	assert_int_equal(peer_net_send(p->net[0], 2, PEER_RAFT, (struct span){"x", 1}), -EAGAIN);
-	assert_int_equal(peer_net_set_members(p->net[0], p->members, 2), 0);
-	send_text(p->net[0], 2, "y");
-	assert_true(receive(p->net[1], &f, WAIT_MS));
+	open_member(p, A, CLUSTER, /*epoch=*/1);
+	memcpy(old, p->address[B], sizeof(old));
+	free_address(p->address[B]);
+	open_member(p, B, CLUSTER, /*epoch=*/1); /* No member knows this address. */
+	assert_int_equal(peer_net_send(p->net[A], ID_B, PEER_RAFT, (struct span){"x", 1}), -EAGAIN);
+	assert_int_equal(peer_net_set_members(p->net[A], p->members, 2), 0);
+	send_text(p->net[A], ID_B, "y");
+	assert_true(receive(p->net[B], &f, WAIT_MS));
 	assert_memory_equal(f.payload.data, "y", 1);
 	peer_frame_done(&f);
 }
 
-static void an_address_that_cannot_be_used_does_not_keep_the_others_out(void **state)
+static void one_invalid_member_address_does_not_block_the_other_links(void **state)
 {
 	struct pair *p = *state;
-	struct peer_member members[3] = {{3, "nonsense"}, p->members[0], p->members[1]};
-	must_open(p, 0, CLUSTER, 1);
-	assert_int_equal(peer_net_set_members(p->net[0], members, 3), -EINVAL);
-	assert_int_equal(peer_net_send(p->net[0], 3, PEER_RAFT, (struct span){"x", 1}), -ENOENT);
-	must_open(p, 1, CLUSTER, 1);
-	send_text(p->net[0], 2, "y");
+	struct peer_member members[3] = {{3, "nonsense"}, p->members[A], p->members[B]};
+	open_member(p, A, CLUSTER, /*epoch=*/1);
+	assert_int_equal(peer_net_set_members(p->net[A], members, 3), -EINVAL);
+	assert_int_equal(peer_net_send(p->net[A], /*to=*/3, PEER_RAFT, (struct span){"x", 1}),
+			 -ENOENT);
+	open_member(p, B, CLUSTER, /*epoch=*/1);
+	send_text(p->net[A], ID_B, "y");
 }
 
-static void whoever_joins_is_heard_though_it_is_no_member_and_nothing_else_of_it_is(void **state)
+static void a_non_member_may_send_only_join_and_member_list_frames(void **state)
 {
 	struct pair *p = *state;
 	struct peer_frame f;
 	char address[64];
 	struct error why;
 	free_address(address);
-	must_open(p, 0, CLUSTER, 1);
+	open_member(p, A, CLUSTER, /*epoch=*/1);
 	struct peer_config config = {
 		.cluster_id = 0, .self = 99, .listen = address, .secret = p->secret};
-	assert_int_equal(peer_net_open(&config, &p->net[1], &why), 0);
+	assert_int_equal(peer_net_open(&config, &p->net[B], &why), 0);
 	int64_t until = clock_mono_ns() + WAIT_MS * INT64_C(1000000);
 	bool heard = false;
 	while (!heard && clock_mono_ns() < until) {
-		peer_net_send_to(p->net[1], p->address[0], 5, PEER_RAFT, (struct span){"r", 1});
-		peer_net_send_to(p->net[1], p->address[0], 5, PEER_MEMBERS, (struct span){"m", 1});
-		peer_net_send_to(p->net[1], p->address[0], 5, PEER_JOIN, (struct span){"j", 1});
-		heard = receive(p->net[0], &f, 50);
+		peer_net_send_to(p->net[B], p->address[A], /*to=*/5, PEER_RAFT,
+				 (struct span){"r", 1});
+		peer_net_send_to(p->net[B], p->address[A], /*to=*/5, PEER_MEMBERS,
+				 (struct span){"m", 1});
+		peer_net_send_to(p->net[B], p->address[A], /*to=*/5, PEER_JOIN,
+				 (struct span){"j", 1});
+		heard = receive(p->net[A], &f, 50);
 	}
 	assert_true(heard);
 	assert_int_equal(f.kind, PEER_JOIN);
@@ -658,20 +667,22 @@ static void whoever_joins_is_heard_though_it_is_no_member_and_nothing_else_of_it
 	peer_frame_done(&f);
 	/* The connection may have come up between two sends, so the join frame may have been the
 	 * first to arrive. */
-	while (stats(p->net[0]).foreign == 0 && clock_mono_ns() < until) {
-		peer_net_send_to(p->net[1], p->address[0], 5, PEER_RAFT, (struct span){"r", 1});
-		if (receive(p->net[0], &f, STEP_MS)) {
+	while (stats(p->net[A]).foreign == 0 && clock_mono_ns() < until) {
+		peer_net_send_to(p->net[B], p->address[A], /*to=*/5, PEER_RAFT,
+				 (struct span){"r", 1});
+		if (receive(p->net[A], &f, STEP_MS)) {
 			assert_int_equal(f.kind, PEER_JOIN);
 			peer_frame_done(&f);
 		}
 	}
-	assert_true(stats(p->net[0]).foreign >= 1);
+	assert_true(stats(p->net[A]).foreign >= 1);
 	/* An unknown node of the same cluster may send the list of members. */
-	peer_net_become(p->net[1], CLUSTER, 99, 1);
+	peer_net_become(p->net[B], CLUSTER, 99, 1);
 	heard = false;
 	while (!heard && clock_mono_ns() < until) {
-		peer_net_send_to(p->net[1], p->address[0], 1, PEER_MEMBERS, (struct span){"m", 1});
-		while (!heard && receive(p->net[0], &f, 50)) {
+		peer_net_send_to(p->net[B], p->address[A], /*to=*/1, PEER_MEMBERS,
+				 (struct span){"m", 1});
+		while (!heard && receive(p->net[A], &f, 50)) {
 			heard = f.kind == PEER_MEMBERS;
 			peer_frame_done(&f);
 		}
@@ -685,26 +696,26 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		TEST(a_frame_reaches_the_member_it_is_for),
 		TEST(a_burst_over_a_busy_connection_arrives_whole_and_in_order),
-		TEST(the_fd_is_readable_when_a_busy_connection_takes_more),
-		TEST(a_member_that_is_away_costs_nothing_and_gets_nothing_stale),
-		TEST(what_cannot_be_sent_is_refused),
+		TEST(the_fd_becomes_readable_when_the_send_backlog_can_drain),
+		TEST(frames_for_an_offline_member_are_dropped_instead_of_queued),
+		TEST(peer_net_send_refuses_oversized_frames_and_unknown_peers),
 		TEST(a_frame_of_another_cluster_is_counted_and_dropped),
 		TEST(malformed_bytes_are_counted_and_dropped),
 		TEST(a_frame_for_another_node_or_from_no_member_is_foreign),
-		TEST(a_node_without_a_cluster_takes_no_frame_for_foreign),
+		TEST(a_node_without_a_cluster_id_counts_no_frame_as_foreign),
 		TEST(a_frame_of_an_older_boot_is_stale),
 		TEST(a_message_too_large_for_the_transport_does_no_harm),
-		TEST(a_link_that_brings_no_answer_is_connected_anew),
+		TEST(a_link_reconnects_if_the_peer_stops_answering),
 		TEST(a_port_that_another_node_has_is_refused_in_one_line),
 		TEST(a_port_that_another_program_has_is_refused),
-		TEST(a_port_is_free_again_at_once_after_a_close),
-		TEST(an_address_that_is_none_is_refused_by_name),
+		TEST(a_port_can_be_reused_immediately_after_a_close),
+		TEST(a_malformed_address_is_refused_and_named_in_the_error),
 		TEST(an_address_of_another_machine_cannot_be_listened_on),
-		TEST(a_host_may_be_a_name),
-		TEST(a_member_that_is_added_is_reached_and_one_that_is_left_out_is_not),
-		TEST(a_changed_address_is_connected_to_anew),
-		TEST(an_address_that_cannot_be_used_does_not_keep_the_others_out),
-		TEST(whoever_joins_is_heard_though_it_is_no_member_and_nothing_else_of_it_is),
+		TEST(an_address_may_use_a_host_name),
+		TEST(peer_net_set_members_removes_and_adds_links),
+		TEST(a_link_reconnects_when_the_members_address_changes),
+		TEST(one_invalid_member_address_does_not_block_the_other_links),
+		TEST(a_non_member_may_send_only_join_and_member_list_frames),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -23,11 +23,13 @@
 #include <string.h>
 #include <unistd.h>
 
+#define NO_SECRET NULL
+
 #define CLUSTER 0xabcu
 #define WAIT_MS 10000
 #define PAYLOAD "vote for me"
 
-static struct secret *made(const char *content)
+static struct secret *secret_from(const char *content)
 {
 	struct secret *s = NULL;
 	assert_int_equal(secret_new((struct span){content, strlen(content)}, &s), 0);
@@ -46,8 +48,8 @@ struct scene {
 static int setup(void **state)
 {
 	struct scene *s = calloc(1, sizeof(*s));
-	s->ours = made("this is our secret");
-	s->theirs = made("this is their secret");
+	s->ours = secret_from("this is our secret");
+	s->theirs = secret_from("this is their secret");
 	s->socket = -1;
 	free_address(s->address);
 	*state = s;
@@ -135,7 +137,7 @@ static bool receive(struct scene *s, struct peer_frame *f, int wait_ms)
 	return false;
 }
 
-static void expect_taken(struct scene *s)
+static void assert_frame_accepted(struct scene *s)
 {
 	struct peer_frame f;
 	assert_true(receive(s, &f, WAIT_MS));
@@ -150,7 +152,7 @@ static struct peer_stats stats_after(struct scene *s, const struct frame *good)
 {
 	struct peer_stats stats;
 	push(s, good);
-	expect_taken(s);
+	assert_frame_accepted(s);
 	peer_net_stats(s->net, &stats);
 	return stats;
 }
@@ -158,7 +160,7 @@ static struct peer_stats stats_after(struct scene *s, const struct frame *good)
 static void a_sealed_frame_hides_its_payload_and_opens_for_the_same_secret(void **state)
 {
 	struct scene *s = *state;
-	struct frame f = frame_of(s->ours, 1, 1);
+	struct frame f = frame_of(s->ours, /*epoch=*/1, /*seq=*/1);
 	struct peer_frame_head h;
 	assert_null(memmem(f.bytes, f.size, PAYLOAD, 6));
 	assert_int_equal(peer_frame_decode(f.bytes, f.size, s->ours, &h), PEER_FRAME_GOOD);
@@ -166,10 +168,10 @@ static void a_sealed_frame_hides_its_payload_and_opens_for_the_same_secret(void 
 	assert_memory_equal(f.bytes + peer_frame_payload(s->ours), PAYLOAD, sizeof(PAYLOAD));
 }
 
-static void every_bit_of_a_sealed_frame_is_covered(void **state)
+static void a_sealed_frame_with_any_bit_flipped_or_truncated_is_refused(void **state)
 {
 	struct scene *s = *state;
-	const struct frame good = frame_of(s->ours, 1, 1);
+	const struct frame good = frame_of(s->ours, /*epoch=*/1, /*seq=*/1);
 	for (size_t bit = 0; bit < good.size * 8; bit++) {
 		struct frame bad = good;
 		bad.bytes[bit / 8] ^= (uint8_t)(1u << bit % 8);
@@ -184,7 +186,7 @@ static void every_bit_of_a_sealed_frame_is_covered(void **state)
 
 /* Checks the verdict for a change to each header field. A changed header counts as a forgery, not
  * as a frame of another cluster or boot. */
-static void a_touched_header_field_is_a_forgery(void **state)
+static void a_sealed_frame_with_a_modified_header_is_refused(void **state)
 {
 	struct scene *s = *state;
 	static const struct {
@@ -199,27 +201,32 @@ static void a_touched_header_field_is_a_forgery(void **state)
 		{88, PEER_FRAME_FORGED},
 	};
 	for (size_t i = 0; i < sizeof(fields) / sizeof(fields[0]); i++) {
-		struct frame bad = frame_of(s->ours, 1, 1);
+		struct frame bad = frame_of(s->ours, /*epoch=*/1, /*seq=*/1);
 		bad.bytes[fields[i].offset] ^= 1;
 		assert_int_equal(verdict(bad, s->ours), fields[i].verdict);
 	}
 }
 
-static void another_secret_or_none_does_not_open_it(void **state)
+static void a_frame_decodes_only_with_the_senders_secret(void **state)
 {
 	struct scene *s = *state;
-	assert_int_equal(verdict(frame_of(s->theirs, 1, 1), s->ours), PEER_FRAME_FORGED);
-	assert_int_equal(verdict(frame_of(NULL, 1, 1), s->ours), PEER_FRAME_UNSEALED);
-	assert_int_equal(verdict(frame_of(s->ours, 1, 1), NULL), PEER_FRAME_UNSEALED);
-	assert_int_equal(verdict(frame_of(NULL, 1, 1), NULL), PEER_FRAME_GOOD);
+	assert_int_equal(verdict(frame_of(s->theirs, /*epoch=*/1, /*seq=*/1), s->ours),
+			 PEER_FRAME_FORGED);
+	assert_int_equal(verdict(frame_of(NO_SECRET, /*epoch=*/1, /*seq=*/1), s->ours),
+			 PEER_FRAME_UNSEALED);
+	assert_int_equal(verdict(frame_of(s->ours, /*epoch=*/1, /*seq=*/1), NO_SECRET),
+			 PEER_FRAME_UNSEALED);
+	assert_int_equal(verdict(frame_of(NO_SECRET, /*epoch=*/1, /*seq=*/1), NO_SECRET),
+			 PEER_FRAME_GOOD);
 }
 
-static void a_member_with_a_secret_takes_only_what_is_sealed_with_it(void **state)
+static void a_member_with_a_secret_refuses_unsealed_and_forged_frames(void **state)
 {
 	struct scene *s = *state;
-	struct frame bare = frame_of(NULL, 9, 1), wrong = frame_of(s->theirs, 9, 2),
-		     good = frame_of(s->ours, 1, 1);
-	struct frame touched = frame_of(s->ours, 1, 2);
+	struct frame bare = frame_of(NO_SECRET, /*epoch=*/9, /*seq=*/1),
+		     wrong = frame_of(s->theirs, /*epoch=*/9, /*seq=*/2),
+		     good = frame_of(s->ours, /*epoch=*/1, /*seq=*/1);
+	struct frame touched = frame_of(s->ours, /*epoch=*/1, /*seq=*/2);
 	/* Changes the epoch. If the receiver believed it, all later frames would seem to be from an
 	 * older boot. */
 	touched.bytes[40] ^= 0x80;
@@ -234,37 +241,40 @@ static void a_member_with_a_secret_takes_only_what_is_sealed_with_it(void **stat
 	assert_int_equal(stats.received, 1);
 }
 
-static void a_member_without_a_secret_takes_nothing_sealed(void **state)
+static void a_member_without_a_secret_refuses_sealed_frames(void **state)
 {
 	struct scene *s = *state;
-	struct frame sealed = frame_of(s->ours, 1, 1), bare = frame_of(NULL, 1, 1);
-	listen_with(s, NULL);
+	struct frame sealed = frame_of(s->ours, /*epoch=*/1, /*seq=*/1),
+		     bare = frame_of(NO_SECRET, /*epoch=*/1, /*seq=*/1);
+	listen_with(s, NO_SECRET);
 	push(s, &sealed);
 	struct peer_stats stats = stats_after(s, &bare);
 	assert_int_equal(stats.unsealed, 1);
 	assert_int_equal(stats.received, 1);
 }
 
-static void a_sealed_frame_is_taken_once(void **state)
+static void a_replayed_sealed_frame_is_refused(void **state)
 {
 	struct scene *s = *state;
-	struct frame first = frame_of(s->ours, 5, 1), second = frame_of(s->ours, 5, 2),
-		     third = frame_of(s->ours, 5, 3);
+	struct frame first = frame_of(s->ours, /*epoch=*/5, /*seq=*/1),
+		     second = frame_of(s->ours, /*epoch=*/5, /*seq=*/2),
+		     third = frame_of(s->ours, /*epoch=*/5, /*seq=*/3);
 	listen_with(s, s->ours);
 	push(s, &second);
-	expect_taken(s);
+	assert_frame_accepted(s);
 	/* A late frame, as after a reconnect, is accepted if it has not been seen before. */
 	push(s, &first);
-	expect_taken(s);
+	assert_frame_accepted(s);
 	push(s, &first);
 	push(s, &second);
 	struct peer_stats stats = stats_after(s, &third);
 	assert_int_equal(stats.replayed, 2);
 	/* A new boot counts from 1 again. Frames of the old boot are no longer accepted. */
-	struct frame reborn = frame_of(s->ours, 6, 1), old = frame_of(s->ours, 5, 4),
-		     next = frame_of(s->ours, 6, 2);
+	struct frame reborn = frame_of(s->ours, /*epoch=*/6, /*seq=*/1),
+		     old = frame_of(s->ours, /*epoch=*/5, /*seq=*/4),
+		     next = frame_of(s->ours, /*epoch=*/6, /*seq=*/2);
 	push(s, &reborn);
-	expect_taken(s);
+	assert_frame_accepted(s);
 	push(s, &old);
 	stats = stats_after(s, &next);
 	assert_int_equal(stats.stale, 1);
@@ -315,7 +325,7 @@ static struct peer_net *open_member(const struct peer_member members[2], uint64_
 	return n;
 }
 
-static void say(struct peer_net *n, uint64_t to)
+static void send_payload(struct peer_net *n, uint64_t to)
 {
 	int64_t until = clock_mono_ns() + WAIT_MS * INT64_C(1000000);
 	while (peer_net_send(n, to, PEER_RAFT, (struct span){PAYLOAD, sizeof(PAYLOAD)}) ==
@@ -324,25 +334,25 @@ static void say(struct peer_net *n, uint64_t to)
 		poll(NULL, 0, 1);
 }
 
-static void a_link_made_anew_is_not_taken_for_a_repetition(void **state)
+static void frames_on_a_recreated_link_do_not_count_as_replays(void **state)
 {
 	struct scene *s = *state;
 	char second[64];
 	struct peer_stats stats;
 	free_address(second);
 	const struct peer_member members[2] = {{1, s->address}, {2, second}};
-	s->net = open_member(members, 1, s->ours);
-	struct peer_net *other = open_member(members, 2, s->ours);
+	s->net = open_member(members, /*self=*/1, s->ours);
+	struct peer_net *other = open_member(members, /*self=*/2, s->ours);
 	for (int i = 0; i < 10; i++) {
-		say(other, 1);
-		expect_taken(s);
+		send_payload(other, /*to=*/1);
+		assert_frame_accepted(s);
 	}
 	/* The other member removes member 1 and adds it again, within one boot. */
 	assert_int_equal(peer_net_set_members(other, &members[1], 1), 0);
 	assert_int_equal(peer_net_set_members(other, members, 2), 0);
 	for (int i = 0; i < 3; i++) {
-		say(other, 1);
-		expect_taken(s);
+		send_payload(other, /*to=*/1);
+		assert_frame_accepted(s);
 	}
 	peer_net_stats(s->net, &stats);
 	assert_int_equal(stats.replayed, 0);
@@ -351,7 +361,7 @@ static void a_link_made_anew_is_not_taken_for_a_repetition(void **state)
 
 /* --- the replay window, compared with a table of all sequence numbers --- */
 
-static void a_window_takes_each_number_once_and_none_that_left_it(void **state)
+static void the_replay_window_refuses_repeated_and_too_old_numbers(void **state)
 {
 	struct peer_window w = {0};
 	enum { NUMBERS = 80000 };
@@ -370,17 +380,17 @@ static void a_window_takes_each_number_once_and_none_that_left_it(void **state)
 		bool left = seq + PEER_WINDOW_FRAMES <= top;
 		enum peer_window_verdict expected =
 			left || taken[seq] ? PEER_WINDOW_SEEN : PEER_WINDOW_NEW;
-		assert_int_equal(replay_window_accept(&w, 3, seq), expected);
+		assert_int_equal(replay_window_accept(&w, /*epoch=*/3, seq), expected);
 		taken[seq] = true;
 		top = seq > top ? seq : top;
 	}
 	assert_in_range(top, NUMBERS / 2, NUMBERS);
-	assert_int_equal(replay_window_accept(&w, 2, top + 1), PEER_WINDOW_OLD_EPOCH);
-	assert_int_equal(replay_window_accept(&w, 4, 1), PEER_WINDOW_NEW);
-	assert_int_equal(replay_window_accept(&w, 4, 1), PEER_WINDOW_SEEN);
-	assert_int_equal(replay_window_accept(&w, 4, UINT64_MAX), PEER_WINDOW_NEW);
-	assert_int_equal(replay_window_accept(&w, 4, UINT64_MAX), PEER_WINDOW_SEEN);
-	assert_int_equal(replay_window_accept(&w, 4, 2), PEER_WINDOW_SEEN);
+	assert_int_equal(replay_window_accept(&w, /*epoch=*/2, top + 1), PEER_WINDOW_OLD_EPOCH);
+	assert_int_equal(replay_window_accept(&w, /*epoch=*/4, 1), PEER_WINDOW_NEW);
+	assert_int_equal(replay_window_accept(&w, /*epoch=*/4, 1), PEER_WINDOW_SEEN);
+	assert_int_equal(replay_window_accept(&w, /*epoch=*/4, UINT64_MAX), PEER_WINDOW_NEW);
+	assert_int_equal(replay_window_accept(&w, /*epoch=*/4, UINT64_MAX), PEER_WINDOW_SEEN);
+	assert_int_equal(replay_window_accept(&w, /*epoch=*/4, 2), PEER_WINDOW_SEEN);
 }
 
 int main(void)
@@ -388,15 +398,15 @@ int main(void)
 #define STORY(f) cmocka_unit_test_setup_teardown(f, setup, teardown)
 	const struct CMUnitTest tests[] = {
 		STORY(a_sealed_frame_hides_its_payload_and_opens_for_the_same_secret),
-		STORY(every_bit_of_a_sealed_frame_is_covered),
-		STORY(a_touched_header_field_is_a_forgery),
-		STORY(another_secret_or_none_does_not_open_it),
-		STORY(a_member_with_a_secret_takes_only_what_is_sealed_with_it),
-		STORY(a_member_without_a_secret_takes_nothing_sealed),
-		STORY(a_sealed_frame_is_taken_once),
+		STORY(a_sealed_frame_with_any_bit_flipped_or_truncated_is_refused),
+		STORY(a_sealed_frame_with_a_modified_header_is_refused),
+		STORY(a_frame_decodes_only_with_the_senders_secret),
+		STORY(a_member_with_a_secret_refuses_unsealed_and_forged_frames),
+		STORY(a_member_without_a_secret_refuses_sealed_frames),
+		STORY(a_replayed_sealed_frame_is_refused),
 		STORY(without_a_secret_only_loopback_is_used),
-		STORY(a_link_made_anew_is_not_taken_for_a_repetition),
-		STORY(a_window_takes_each_number_once_and_none_that_left_it),
+		STORY(frames_on_a_recreated_link_do_not_count_as_replays),
+		STORY(the_replay_window_refuses_repeated_and_too_old_numbers),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -72,7 +72,7 @@ static void command_on(struct net *n, const char *verb, uint64_t a, const char *
 	else if (!strcmp(verb, "wake"))
 		wake(n, a);
 	else if (!strcmp(verb, "store"))
-		net_store(n, a);
+		net_sync_disk(n, a);
 	else if (!strcmp(verb, "drop"))
 		n->cut[a][b] = true;
 	else if (!strcmp(verb, "propose"))
@@ -85,17 +85,17 @@ static void command_on(struct net *n, const char *verb, uint64_t a, const char *
 	else if (!strcmp(verb, "restart"))
 		net_start(n, a);
 	else if (!strcmp(verb, "change"))
-		fprintf(n->trace, "%s", net_change(n, a, word) ? "  refused\n" : "");
+		fprintf(n->trace, "%s", net_propose_config(n, a, word) ? "  refused\n" : "");
 	else if (!strcmp(verb, "trim"))
 		fprintf(n->trace, "%s", net_trim(n, a, b) ? "" : "  nothing to trim\n");
 	else if (!strcmp(verb, "join"))
-		assert_int_equal(net_join(n), a);
+		assert_int_equal(net_start_joiner(n), a);
 	else if (!strcmp(verb, "transfer"))
 		fprintf(n->trace, "%s", raft_transfer(net_raft(n, a), b) ? "  refused\n" : "");
 	else
 		fail_msg("unknown command %s", verb);
 	if (!strcmp(verb, "transfer"))
-		net_pump(n, net_at(n, a));
+		net_handle_ready(n, net_at(n, a));
 }
 
 static void end_snapshot(struct net *n, bool arrives)
@@ -128,10 +128,10 @@ static void run_line(struct net **n, const char *line, FILE *out)
 	if (fields < 1 || verb[0] == '#')
 		return;
 	if (!strcmp(verb, "members")) {
-		*n = net_new((uint32_t)a, word[0] ? strtoull(word, NULL, 10) : 1);
+		*n = net_new_seeded((uint32_t)a, word[0] ? strtoull(word, NULL, 10) : 1);
 		(*n)->trace = out;
 	} else if (!strcmp(verb, "log")) {
-		net_give_log(*n, a, word, strtoull(more, NULL, 10));
+		net_set_log_terms(*n, a, word, strtoull(more, NULL, 10));
 	} else if (!strcmp(verb, "state")) {
 		show_state(*n);
 	} else if (!strcmp(verb, "settle")) {

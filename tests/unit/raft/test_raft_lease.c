@@ -4,51 +4,48 @@
 #include "store/node/server/read_lease.h"
 #include "tests/unit/fixtures/raft_net.h"
 
-static struct net *led_by_1(uint32_t count)
-{
-	struct net *n = net_new_led(count);
-	return n;
-}
+enum { NO_LEASE }; /* Any other stamp is the time at which the lease was requested. */
 
 /* Makes member `id` request a lease. Returns the time of the request. */
-static uint64_t ask(struct net *n, uint64_t id)
+static uint64_t request_lease(struct net *n, uint64_t id)
 {
 	raft_lease_ask(net_raft(n, id), n->now_ms);
 	net_settle(n);
 	return n->now_ms;
 }
 
-static uint64_t stamp(struct net *n, uint64_t id)
+static uint64_t lease_stamp(struct net *n, uint64_t id)
 {
 	return raft_lease(net_raft(n, id)).stamp;
 }
 
-static uint64_t acquire(struct net *n, uint64_t id)
+static uint64_t acquire_lease(struct net *n, uint64_t id)
 {
-	uint64_t asked = ask(n, id);
-	net_run(n, 10);
-	assert_int_equal(stamp(n, id), asked);
+	uint64_t asked = request_lease(n, id);
+	net_run_ms(n, 10);
+	assert_int_equal(lease_stamp(n, id), asked);
 	return asked;
 }
 
 /* Asserts that nothing commits until the promise for a lease requested at `asked` has ended. An
  * entry must then commit within `slack_ms`. */
-static void assert_commit_waits(struct net *n, uint64_t before, uint64_t asked, uint64_t slack_ms)
+static void assert_commit_waits_for_lease(struct net *n, uint64_t before, uint64_t asked,
+					  uint64_t slack_ms)
 {
-	net_run(n, asked + RAFT_PROMISE_MS - 10 - n->now_ms);
+	net_run_ms(n, asked + RAFT_PROMISE_MS - 10 - n->now_ms);
 	assert_int_equal(n->committed, before);
-	net_run(n, 10 + slack_ms);
+	net_run_ms(n, 10 + slack_ms);
 	assert_true(n->committed > before);
 }
 
-static void leader_and_followers_get_leases_and_writes_go_on(void **state)
+static void writes_commit_while_every_member_holds_a_lease(void **state)
 {
 	(void)state;
-	struct net *n = led_by_1(3);
+	struct net *n = net_new_led_by_n1(3);
 	for (uint64_t id = 1; id <= 3; id++)
-		acquire(n, id);
+		acquire_lease(n, id);
 	uint64_t before = n->committed;
-	net_propose(n, 1, "x");
+	net_propose(n, N1, "x");
 	net_settle(n);
 	net_assert_agreed(n, before + 1);
 	for (uint64_t id = 1; id <= 3; id++)
@@ -56,191 +53,196 @@ static void leader_and_followers_get_leases_and_writes_go_on(void **state)
 	net_free(n);
 }
 
-static void a_silent_holder_delays_writes_once(void **state)
+static void an_unreachable_lease_holder_delays_only_the_first_write(void **state)
 {
 	(void)state;
-	struct net *n = led_by_1(3);
-	uint64_t asked = acquire(n, 3), before = n->committed;
-	net_isolate(n, 3, true);
-	net_propose(n, 1, "x");
-	assert_commit_waits(n, before, asked, 0);
-	net_propose(n, 1, "y");
+	struct net *n = net_new_led_by_n1(3);
+	uint64_t asked = acquire_lease(n, N3), before = n->committed;
+	net_isolate(n, N3);
+	net_propose(n, N1, "x");
+	assert_commit_waits_for_lease(n, before, asked, /*slack_ms=*/0);
+	net_propose(n, N1, "y");
 	net_settle(n);
 	assert_int_equal(n->committed, before + 2);
 	net_free(n);
 }
 
-static void promises_from_before_the_request_grant_nothing(void **state)
+static void a_lease_needs_a_majority_of_replies_after_its_request(void **state)
 {
 	(void)state;
-	struct net *n = led_by_1(5);
-	uint64_t first = acquire(n, 2);
+	struct net *n = net_new_led_by_n1(5);
+	uint64_t first = acquire_lease(n, N2);
 	for (uint64_t id = 3; id <= 5; id++)
-		net_isolate(n, id, true);
-	ask(n, 1);
-	ask(n, 2);
-	net_run(n, 300);
-	assert_int_equal(stamp(n, 1), 0);
-	assert_int_equal(stamp(n, 2), first);
+		net_isolate(n, id);
+	request_lease(n, N1);
+	request_lease(n, N2);
+	net_run_ms(n, 300);
+	assert_int_equal(lease_stamp(n, N1), NO_LEASE);
+	assert_int_equal(lease_stamp(n, N2), first);
 	net_free(n);
 }
 
-static void a_reply_without_a_promise_grants_nothing(void **state)
+static void a_heartbeat_reply_without_a_promise_grants_no_lease(void **state)
 {
 	(void)state;
-	struct net *n = led_by_1(3);
-	uint64_t asked = ask(n, 1);
+	struct net *n = net_new_led_by_n1(3);
+	uint64_t asked = request_lease(n, N1);
 	n->now_ms += 10;
-	net_tick_one(n, 1);
-	struct raft_message beat = net_sent(n, 2, RAFT_HEARTBEAT);
+	net_tick_one(n, N1);
+	struct raft_message beat = net_last_sent_to(n, N2, RAFT_HEARTBEAT);
 	struct raft_message reply = {.type = RAFT_HEARTBEAT_REPLY,
-				     .from = 2,
-				     .to = 1,
+				     .from = N2,
+				     .to = N1,
 				     .term = beat.term,
 				     .round = beat.round};
-	net_step(n, reply);
-	assert_int_equal(stamp(n, 1), 0);
+	net_inject(n, reply);
+	assert_int_equal(lease_stamp(n, N1), NO_LEASE);
 	reply.promises = true;
-	net_step(n, reply);
-	assert_int_equal(stamp(n, 1), asked);
+	net_inject(n, reply);
+	assert_int_equal(lease_stamp(n, N1), asked);
 	net_free(n);
 }
 
-static void a_member_that_stores_nothing_gets_no_lease(void **state)
+static void a_lagging_member_gets_no_lease_that_would_delay_writes(void **state)
 {
 	(void)state;
-	struct net *n = led_by_1(3);
-	n->cut[1][3] = true;
-	net_propose(n, 1, "x");
-	ask(n, 3);
-	net_run(n, 20);
+	struct net *n = net_new_led_by_n1(3);
+	n->cut[N1][N3] = true;
+	net_propose(n, N1, "x");
+	request_lease(n, N3);
+	net_run_ms(n, 20);
 	uint64_t before = n->committed;
-	net_propose(n, 1, "y");
+	net_propose(n, N1, "y");
 	net_settle(n);
 	assert_int_equal(n->committed, before + 1);
 	net_free(n);
 }
 
-static void a_grant_names_what_was_committed_without_the_member(void **state)
+static void a_lease_index_includes_commits_that_the_holder_missed(void **state)
 {
 	(void)state;
-	struct net *n = led_by_1(3);
-	ask(n, 3);
-	n->cut[1][3] = n->cut[3][1] = true;
-	net_propose(n, 1, "x");
+	struct net *n = net_new_led_by_n1(3);
+	request_lease(n, N3);
+	n->cut[N1][N3] = n->cut[N3][N1] = true;
+	net_propose(n, N1, "x");
 	net_settle(n);
-	n->cut[1][3] = false;
-	net_run(n, 10);
-	assert_int_not_equal(stamp(n, 3), 0);
-	assert_true(net_status(n, 3).log_last < n->committed);
-	assert_int_equal(raft_lease(net_raft(n, 3)).index, n->committed);
+	n->cut[N1][N3] = false;
+	net_run_ms(n, 10);
+	assert_int_not_equal(lease_stamp(n, N3), NO_LEASE);
+	assert_true(net_status(n, N3).log_last < n->committed);
+	assert_int_equal(raft_lease(net_raft(n, N3)).index, n->committed);
 	net_free(n);
 }
 
-static void a_grant_from_before_a_restart_is_ignored(void **state)
+static void a_lease_requested_before_a_restart_is_ignored(void **state)
 {
 	(void)state;
-	struct net *n = led_by_1(3);
-	ask(n, 3);
-	net_restart(n, 3);
-	net_run(n, 100);
-	assert_int_equal(stamp(n, 3), 0);
+	struct net *n = net_new_led_by_n1(3);
+	request_lease(n, N3);
+	net_restart(n, N3);
+	net_run_ms(n, 100);
+	assert_int_equal(lease_stamp(n, N3), NO_LEASE);
 	net_free(n);
 }
 
-static void a_hand_over_waits_for_the_leases(void **state)
+static void a_leader_transfer_waits_for_leases_to_expire(void **state)
 {
 	(void)state;
-	struct net *n = led_by_1(5);
-	uint64_t asked = acquire(n, 3), before = n->committed;
-	net_isolate(n, 3, true);
-	assert_int_equal(raft_transfer(net_raft(n, 1), 2), 0);
-	assert_commit_waits(n, before, asked, 70);
-	assert_int_equal(net_leader(n), 2);
+	struct net *n = net_new_led_by_n1(5);
+	uint64_t asked = acquire_lease(n, N3), before = n->committed;
+	net_isolate(n, N3);
+	assert_int_equal(raft_transfer(net_raft(n, N1), N2), 0);
+	assert_commit_waits_for_lease(n, before, asked, /*slack_ms=*/70);
+	assert_int_equal(net_leader(n), N2);
 	net_free(n);
 }
 
-static void a_hand_over_outlasts_an_election_timeout_shorter_than_a_promise(void **state)
+/* The election timeout, which normally aborts a transfer, is shorter than RAFT_PROMISE_MS here. */
+static void a_leader_transfer_does_not_time_out_while_leases_expire(void **state)
 {
 	(void)state;
-	struct net *n = net_new(3, 1);
+	struct net *n = net_new(3);
 	n->election_ms = 100;
 	net_restart_all(n);
-	net_run(n, 2000);
+	net_run_ms(n, 2000);
 	uint64_t leader = net_leader(n), heir = leader % 3 + 1, term = net_status(n, leader).term;
-	acquire(n, leader);
+	acquire_lease(n, leader);
 	assert_int_equal(raft_transfer(net_raft(n, leader), heir), 0);
-	net_run(n, 2000);
+	net_run_ms(n, 2000);
 	assert_int_equal(net_leader(n), heir);
 	assert_int_equal(net_status(n, heir).term, term + 1);
 	net_free(n);
 }
 
 /* Members 1 and 2 make the promise for a lease, and 3 does not. Then member 1 is cut off. */
-static void campaign_without_the_holder(uint64_t candidate, bool restart)
+static void assert_election_waits_for_lease(uint64_t candidate, bool restart)
 {
-	struct net *n = led_by_1(3);
-	n->cut[1][3] = true;
-	uint64_t asked = acquire(n, 1), before = n->committed;
-	net_isolate(n, 1, true);
+	struct net *n = net_new_led_by_n1(3);
+	n->cut[N1][N3] = true;
+	uint64_t asked = acquire_lease(n, N1), before = n->committed;
+	net_isolate(n, N1);
 	if (restart)
-		net_restart(n, 2);
-	net_step(n, (struct raft_message){.type = RAFT_TIMEOUT_NOW,
-					  .from = 1,
-					  .to = candidate,
-					  .term = net_status(n, 1).term});
-	assert_commit_waits(n, before, asked, 70);
+		net_restart(n, N2);
+	net_inject(n, (struct raft_message){.type = RAFT_TIMEOUT_NOW,
+					    .from = N1,
+					    .to = candidate,
+					    .term = net_status(n, N1).term});
+	assert_commit_waits_for_lease(n, before, asked, /*slack_ms=*/70);
 	net_free(n);
 }
 
-static void a_voter_keeps_its_promise_across_a_restart(void **state)
+/* N2 has promised to honour the lease of N1, which is then cut off. N3 has promised nothing. */
+static void a_restarted_voter_elects_no_leader_until_the_lease_expires(void **state)
 {
 	(void)state;
-	campaign_without_the_holder(3, true);
+	assert_election_waits_for_lease(/*candidate=*/3, /*restart=*/true);
 }
 
-static void a_candidate_keeps_its_own_promise(void **state)
+/* N2 has promised to honour the lease of N1, which is then cut off. */
+static void a_candidate_waits_for_a_lease_that_it_promised_to_honour(void **state)
 {
 	(void)state;
-	campaign_without_the_holder(2, false);
+	assert_election_waits_for_lease(/*candidate=*/2, /*restart=*/false);
 }
 
-static void the_old_leader_keeps_its_promise(void **state)
+/* N3, the new leader, has never heard of N2's lease. */
+static void a_former_leader_honours_a_lease_that_it_granted(void **state)
 {
 	(void)state;
-	struct net *n = led_by_1(3);
-	n->cut[1][3] = true;
-	uint64_t asked = acquire(n, 2), before = n->committed;
-	n->cut[1][3] = false;
-	net_isolate(n, 2, true);
-	assert_int_equal(raft_transfer(net_raft(n, 1), 3), 0);
-	assert_commit_waits(n, before, asked, 70);
+	struct net *n = net_new_led_by_n1(3);
+	n->cut[N1][N3] = true;
+	uint64_t asked = acquire_lease(n, N2), before = n->committed;
+	n->cut[N1][N3] = false;
+	net_isolate(n, N2);
+	assert_int_equal(raft_transfer(net_raft(n, N1), N3), 0);
+	assert_commit_waits_for_lease(n, before, asked, /*slack_ms=*/70);
 	net_free(n);
 }
 
-static void a_change_of_members_waits_for_the_leases_and_none_is_renewed(void **state)
+static void a_membership_change_waits_for_leases_and_blocks_renewals(void **state)
 {
 	(void)state;
-	struct net *n = led_by_1(3);
+	struct net *n = net_new_led_by_n1(3);
 	const struct raft_members two = {.voters = {1, 2}, .voters_count = 2};
-	uint64_t asked = acquire(n, 2), before = n->committed;
-	assert_int_equal(raft_change(net_raft(n, 1), &two), 0);
-	net_run(n, 100);
-	ask(n, 2);
-	assert_commit_waits(n, before, asked, 0);
+	uint64_t asked = acquire_lease(n, N2), before = n->committed;
+	assert_int_equal(raft_change(net_raft(n, N1), &two), 0);
+	net_run_ms(n, 100);
+	request_lease(n, N2);
+	assert_commit_waits_for_lease(n, before, asked, /*slack_ms=*/0);
 	net_free(n);
 }
 
+/* Both entries of the change commit without time passing. A lease would have delayed them. */
 static void no_lease_is_granted_in_the_middle_of_a_joint_change(void **state)
 {
 	(void)state;
-	struct net *n = led_by_1(5);
+	struct net *n = net_new_led_by_n1(5);
 	const struct raft_members three = {.voters = {1, 2, 3}, .voters_count = 3};
 	uint64_t before = n->committed;
-	assert_int_equal(raft_change(net_raft(n, 1), &three), 0);
-	raft_lease_ask(net_raft(n, 1), 1);
+	assert_int_equal(raft_change(net_raft(n, N1), &three), 0);
+	raft_lease_ask(net_raft(n, N1), /*stamp=*/1);
 	n->now_ms += 10;
-	net_tick_one(n, 1);
+	net_tick_one(n, N1);
 	while (n->wire.count > 0)
 		net_deliver(n, 0); /* The promises arrive before anything is stored. */
 	net_settle(n);
@@ -248,7 +250,7 @@ static void no_lease_is_granted_in_the_middle_of_a_joint_change(void **state)
 	net_free(n);
 }
 
-static void a_member_whose_grants_come_too_late_stops_asking_for_a_while(void **state)
+static void lease_requests_back_off_after_repeated_expired_grants(void **state)
 {
 	(void)state;
 	struct read_lease l = {0};
@@ -260,7 +262,8 @@ static void a_member_whose_grants_come_too_late_stops_asking_for_a_while(void **
 	assert_true(l.due_ns > began_ns + second_ns);
 }
 
-static void a_gap_ends_a_burst_and_a_wait_does_not(void **state)
+/* burst_read returns the burst's start time once it has BURST_READS reads, and 0 before that. */
+static void a_read_burst_survives_slow_replies_but_not_an_idle_gap(void **state)
 {
 	(void)state;
 	struct burst b = {0};
@@ -271,7 +274,7 @@ static void a_gap_ends_a_burst_and_a_wait_does_not(void **state)
 		now_ns += 10 * BURST_GAP_NS;
 	}
 	assert_true(burst_read(&b, now_ns, now_ns) > 0);
-	/* The next burst wants a lease at once, but a new one. A short burst passes nothing on. */
+	/* The next burst wants a new lease immediately, unless the last one was short. */
 	const int64_t later_ns = clock_boot_ns();
 	now_ns += BURST_GAP_NS + 1;
 	assert_true(burst_read(&b, now_ns, now_ns) >= later_ns);
@@ -279,60 +282,61 @@ static void a_gap_ends_a_burst_and_a_wait_does_not(void **state)
 	assert_int_equal(burst_read(&b, now_ns, now_ns), 0);
 }
 
-static bool asks_at(struct read_lease *l, struct net *n, int64_t ms)
+static bool requests_lease_at_ms(struct read_lease *l, struct net *n, int64_t ms)
 {
-	read_lease_renew(l, net_raft(n, 2), ms * 1000000, ms * 1000000);
+	read_lease_renew(l, net_raft(n, N2), ms * 1000000, ms * 1000000);
 	net_settle(n);
 	return l->asked_ns == ms * 1000000;
 }
 
-static void a_member_asks_only_for_a_burst_and_not_beside_a_steady_writer(void **state)
+static void a_lease_is_requested_for_read_bursts_unless_writes_are_frequent(void **state)
 {
 	(void)state;
-	struct net *n = led_by_1(3);
+	struct net *n = net_new_led_by_n1(3);
 	struct read_lease l = {0};
 	uint64_t index;
-	read_lease_serves(&l, 0, &index);
-	assert_false(asks_at(&l, n, 1));
-	read_lease_serves(&l, 1, &index);
-	assert_true(asks_at(&l, n, 2));
-	read_lease_serves(&l, 1, &index);
-	assert_false(asks_at(&l, n, 3));
-	read_lease_serves(&l, 3000000, &index); /* A new burst does not wait for the renewal. */
-	assert_true(asks_at(&l, n, 4));
-	assert_false(asks_at(&l, n, 100));
+	read_lease_serves(&l, /*burst_ns=*/0, &index);
+	assert_false(requests_lease_at_ms(&l, n, 1));
+	read_lease_serves(&l, /*burst_ns=*/1, &index);
+	assert_true(requests_lease_at_ms(&l, n, 2));
+	read_lease_serves(&l, /*burst_ns=*/1, &index);
+	assert_false(requests_lease_at_ms(&l, n, 3));
+	read_lease_serves(&l, /*burst_ns=*/3000000,
+			  &index); /* A new burst does not wait for the renewal. */
+	assert_true(requests_lease_at_ms(&l, n, 4));
+	assert_false(requests_lease_at_ms(&l, n, 100));
 	assert_int_equal(l.due_ns, 0);
 
 	for (int i = 0; i < 1000; i++)
 		read_lease_note_remote_write(&l, 100000000);
-	read_lease_serves(&l, 1, &index);
-	assert_false(asks_at(&l, n, 1000));
-	assert_false(asks_at(&l, n, 1200));
-	read_lease_serves(&l, 1, &index);
-	assert_true(asks_at(&l, n, 1201));
+	read_lease_serves(&l, /*burst_ns=*/1, &index);
+	assert_false(requests_lease_at_ms(&l, n, 1000));
+	assert_false(requests_lease_at_ms(&l, n, 1200));
+	read_lease_serves(&l, /*burst_ns=*/1, &index);
+	assert_true(requests_lease_at_ms(&l, n, 1201));
 	net_free(n);
 }
 
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(leader_and_followers_get_leases_and_writes_go_on),
-		cmocka_unit_test(a_silent_holder_delays_writes_once),
-		cmocka_unit_test(promises_from_before_the_request_grant_nothing),
-		cmocka_unit_test(a_reply_without_a_promise_grants_nothing),
-		cmocka_unit_test(a_member_that_stores_nothing_gets_no_lease),
-		cmocka_unit_test(a_grant_names_what_was_committed_without_the_member),
-		cmocka_unit_test(a_grant_from_before_a_restart_is_ignored),
-		cmocka_unit_test(a_hand_over_waits_for_the_leases),
-		cmocka_unit_test(a_hand_over_outlasts_an_election_timeout_shorter_than_a_promise),
-		cmocka_unit_test(a_voter_keeps_its_promise_across_a_restart),
-		cmocka_unit_test(a_candidate_keeps_its_own_promise),
-		cmocka_unit_test(the_old_leader_keeps_its_promise),
-		cmocka_unit_test(a_change_of_members_waits_for_the_leases_and_none_is_renewed),
+		cmocka_unit_test(writes_commit_while_every_member_holds_a_lease),
+		cmocka_unit_test(an_unreachable_lease_holder_delays_only_the_first_write),
+		cmocka_unit_test(a_lease_needs_a_majority_of_replies_after_its_request),
+		cmocka_unit_test(a_heartbeat_reply_without_a_promise_grants_no_lease),
+		cmocka_unit_test(a_lagging_member_gets_no_lease_that_would_delay_writes),
+		cmocka_unit_test(a_lease_index_includes_commits_that_the_holder_missed),
+		cmocka_unit_test(a_lease_requested_before_a_restart_is_ignored),
+		cmocka_unit_test(a_leader_transfer_waits_for_leases_to_expire),
+		cmocka_unit_test(a_leader_transfer_does_not_time_out_while_leases_expire),
+		cmocka_unit_test(a_restarted_voter_elects_no_leader_until_the_lease_expires),
+		cmocka_unit_test(a_candidate_waits_for_a_lease_that_it_promised_to_honour),
+		cmocka_unit_test(a_former_leader_honours_a_lease_that_it_granted),
+		cmocka_unit_test(a_membership_change_waits_for_leases_and_blocks_renewals),
 		cmocka_unit_test(no_lease_is_granted_in_the_middle_of_a_joint_change),
-		cmocka_unit_test(a_gap_ends_a_burst_and_a_wait_does_not),
-		cmocka_unit_test(a_member_asks_only_for_a_burst_and_not_beside_a_steady_writer),
-		cmocka_unit_test(a_member_whose_grants_come_too_late_stops_asking_for_a_while),
+		cmocka_unit_test(a_read_burst_survives_slow_replies_but_not_an_idle_gap),
+		cmocka_unit_test(a_lease_is_requested_for_read_bursts_unless_writes_are_frequent),
+		cmocka_unit_test(lease_requests_back_off_after_repeated_expired_grants),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

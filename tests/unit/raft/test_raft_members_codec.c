@@ -31,7 +31,7 @@ static int decode(const void *bytes, size_t size)
 	return rc;
 }
 
-static int rules(struct raft_members m)
+static int encode_and_decode(struct raft_members m)
 {
 	struct writer w = {0};
 	raft_members_encode(&w, &m);
@@ -59,7 +59,7 @@ static void a_configuration_is_read_as_it_was_written(void **unused)
 	writer_free(&w);
 }
 
-static void who_is_in_any_of_the_three_is_a_member(void **unused)
+static void raft_members_has_finds_voters_outgoing_voters_and_learners(void **unused)
 {
 	(void)unused;
 	for (uint64_t id = 1; id <= 5; id++)
@@ -80,35 +80,37 @@ static void a_configuration_cut_short_anywhere_is_refused(void **unused)
 	writer_free(&w);
 }
 
-static void what_breaks_a_rule_is_refused(void **unused)
+static void raft_members_decode_refuses_invalid_member_sets(void **unused)
 {
 	(void)unused;
 	struct raft_members m = joint;
-	assert_int_equal(rules(m), 0);
+	assert_int_equal(encode_and_decode(m), 0);
 	m = joint, m.voters[1] = 0;
-	assert_int_equal(rules(m), -EBADMSG);
+	assert_int_equal(encode_and_decode(m), -EBADMSG);
 	m = joint, m.voters[1] = 1; /* A voter is listed twice. */
-	assert_int_equal(rules(m), -EBADMSG);
+	assert_int_equal(encode_and_decode(m), -EBADMSG);
 	m = joint, m.outgoing[1] = 3;
-	assert_int_equal(rules(m), -EBADMSG);
+	assert_int_equal(encode_and_decode(m), -EBADMSG);
 	m = joint, m.learners[0] = 2; /* A member is both voter and learner. */
-	assert_int_equal(rules(m), -EBADMSG);
+	assert_int_equal(encode_and_decode(m), -EBADMSG);
 	m = joint, m.voters_count = 0;
-	assert_int_equal(rules(m), -EBADMSG);
+	assert_int_equal(encode_and_decode(m), -EBADMSG);
 	m = (struct raft_members){0};
-	assert_int_equal(rules(m), 0); /* A node that has not joined yet has no members. */
+	/* A node that has not joined yet has no members. */
+	assert_int_equal(encode_and_decode(m), 0);
 	m = joint, m.voters_count = 1;
 	for (uint32_t i = 0; i < 12; i++)
 		m.learners[i] = 100 + i;
 	m.learners_count = 12;
-	assert_int_equal(rules(m), 0);
+	assert_int_equal(encode_and_decode(m), 0);
 	/* 3 voters, 12 learners and outgoing member 4 make the maximum of 16. */
 	m.voters_count = 3;
-	assert_int_equal(rules(m), 0);
+	assert_int_equal(encode_and_decode(m), 0);
 	m.learners[12] = 200, m.learners_count = 13;
-	assert_int_equal(rules(m), -EBADMSG);
+	assert_int_equal(encode_and_decode(m), -EBADMSG);
 }
 
+/* The first four bytes are the format and the three counts. */
 static void counts_and_sizes_out_of_range_are_refused(void **unused)
 {
 	(void)unused;
@@ -124,18 +126,18 @@ static void counts_and_sizes_out_of_range_are_refused(void **unused)
 	static char context[RAFT_CONTEXT_BYTES_MAX + 1];
 	struct raft_members m = joint;
 	m.context = context, m.context_size = RAFT_CONTEXT_BYTES_MAX;
-	assert_int_equal(rules(m), 0);
+	assert_int_equal(encode_and_decode(m), 0);
 	m.context_size++;
-	assert_int_equal(rules(m), -EBADMSG);
+	assert_int_equal(encode_and_decode(m), -EBADMSG);
 }
 
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(a_configuration_is_read_as_it_was_written),
-		cmocka_unit_test(who_is_in_any_of_the_three_is_a_member),
+		cmocka_unit_test(raft_members_has_finds_voters_outgoing_voters_and_learners),
 		cmocka_unit_test(a_configuration_cut_short_anywhere_is_refused),
-		cmocka_unit_test(what_breaks_a_rule_is_refused),
+		cmocka_unit_test(raft_members_decode_refuses_invalid_member_sets),
 		cmocka_unit_test(counts_and_sizes_out_of_range_are_refused),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);

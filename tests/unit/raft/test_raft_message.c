@@ -11,7 +11,7 @@
 
 #include "raft/raft.h"
 
-static struct raft_entry room[RAFT_APPEND_ENTRIES_MAX];
+static struct raft_entry decoded_entries[RAFT_APPEND_ENTRIES_MAX];
 
 static struct raft_message an_append(const struct raft_entry *entries, uint32_t count)
 {
@@ -41,7 +41,7 @@ static int decode(const void *bytes, size_t size, struct raft_message *out)
 	uint8_t *copy = malloc(size + 1);
 	memcpy(copy, bytes, size);
 	copy = realloc(copy, size ? size : 1);
-	int rc = raft_message_decode((struct span){copy, size}, room, out);
+	int rc = raft_message_decode((struct span){copy, size}, decoded_entries, out);
 	if (rc == 0)
 		for (uint32_t i = 0; i < out->entries_count; i++)
 			out->entries[i].size > 0
@@ -60,7 +60,8 @@ static void a_message_is_read_as_it_was_written(void **unused)
 	struct raft_message m = an_append(three, 3), out;
 	raft_message_encode(&w, &m);
 	assert_int_equal(w.size, 2 + 9 * 8 + 4 + 3 * 13 + 5);
-	assert_int_equal(raft_message_decode((struct span){w.data, w.size}, room, &out), 0);
+	assert_int_equal(raft_message_decode((struct span){w.data, w.size}, decoded_entries, &out),
+			 0);
 	assert_int_equal(out.type, RAFT_APPEND);
 	assert_int_equal(out.from, 1);
 	assert_int_equal(out.to, 2);
@@ -119,7 +120,7 @@ static void a_message_cut_short_anywhere_is_refused(void **unused)
 	writer_free(&w);
 }
 
-static void refuse_with(size_t offset, const void *patch, size_t size)
+static void assert_patch_refused(size_t offset, const void *patch, size_t size)
 {
 	struct writer w = {0};
 	struct raft_message m = an_append(three, 3), out;
@@ -129,26 +130,27 @@ static void refuse_with(size_t offset, const void *patch, size_t size)
 	writer_free(&w);
 }
 
-static void what_breaks_the_format_is_refused(void **unused)
+/* Each line overwrites one field of a valid append, given by its offset and size. */
+static void raft_message_decode_refuses_invalid_fields(void **unused)
 {
 	(void)unused;
 	const uint64_t none = 0, end = UINT64_MAX - 1;
 	const uint32_t many = RAFT_APPEND_ENTRIES_MAX + 1, huge = UINT32_MAX,
 		       long_data = RAFT_ENTRY_BYTES_MAX + 1;
-	refuse_with(0, "\0", 1);        /* type 0 */
-	refuse_with(0, "\x0c", 1);      /* an unknown type */
-	refuse_with(0, "\x07", 1);      /* a heartbeat with entries */
-	refuse_with(1, "\x04", 1);      /* an unknown flag */
-	refuse_with(2, &none, 8);       /* sender id 0 */
-	refuse_with(10, &none, 8);      /* receiver id 0 */
-	refuse_with(26, &end, 8);       /* entries past the last index */
-	refuse_with(74, &many, 4);      /* too many entries */
-	refuse_with(74, &huge, 4);      /* far more than the bytes that follow */
-	refuse_with(78, &none, 8);      /* an entry of term 0 */
-	refuse_with(86, "\x03", 1);     /* an unknown entry type */
-	refuse_with(86, "\0", 1);       /* a no-op with data */
-	refuse_with(87, &long_data, 4); /* an entry too large */
-	refuse_with(87, &huge, 4);
+	assert_patch_refused(0, "\0", 1);        /* type 0 */
+	assert_patch_refused(0, "\x0c", 1);      /* an unknown type */
+	assert_patch_refused(0, "\x07", 1);      /* a heartbeat with entries */
+	assert_patch_refused(1, "\x04", 1);      /* an unknown flag */
+	assert_patch_refused(2, &none, 8);       /* sender id 0 */
+	assert_patch_refused(10, &none, 8);      /* receiver id 0 */
+	assert_patch_refused(26, &end, 8);       /* entries past the last index */
+	assert_patch_refused(74, &many, 4);      /* too many entries */
+	assert_patch_refused(74, &huge, 4);      /* far more than the bytes that follow */
+	assert_patch_refused(78, &none, 8);      /* an entry of term 0 */
+	assert_patch_refused(86, "\x03", 1);     /* an unknown entry type */
+	assert_patch_refused(86, "\0", 1);       /* a no-op with data */
+	assert_patch_refused(87, &long_data, 4); /* an entry too large */
+	assert_patch_refused(87, &huge, 4);
 }
 
 static void garbage_is_refused_or_read_within_its_bounds(void **unused)
@@ -194,7 +196,7 @@ int main(void)
 		cmocka_unit_test(a_message_is_read_as_it_was_written),
 		cmocka_unit_test(every_type_and_flag_survives_the_wire),
 		cmocka_unit_test(a_message_cut_short_anywhere_is_refused),
-		cmocka_unit_test(what_breaks_the_format_is_refused),
+		cmocka_unit_test(raft_message_decode_refuses_invalid_fields),
 		cmocka_unit_test(garbage_is_refused_or_read_within_its_bounds),
 		cmocka_unit_test(the_largest_append_fits_a_frame),
 	};

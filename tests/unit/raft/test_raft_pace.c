@@ -1,21 +1,23 @@
 /* Tests which messages a leader under load delays (raft/core/pace.c). */
 #include "tests/unit/fixtures/raft_net.h"
 
+enum { LIGHT_LOAD = 10, HEAVY_LOAD = 30 }; /* Numbers of writes. Only the second starts pacing. */
+
 #define PACE_MS 3
 
 static void write_one(struct net *n)
 {
-	assert_int_equal(net_propose(n, 1, "x"), 0);
+	assert_int_equal(net_propose(n, N1, "x"), 0);
 	net_settle(n);
 }
 
 /* Returns a cluster after `count` writes. Member 1 leads, and member 2 answers first. */
 static struct net *after_writes(int count)
 {
-	struct net *n = net_new(3, 1);
+	struct net *n = net_new(3);
 	n->pace_ms = PACE_MS;
-	net_restart(n, 1);
-	net_elect(n, 1);
+	net_restart(n, N1);
+	net_elect(n, N1);
 	for (int i = 0; i < count; i++)
 		write_one(n);
 	return n;
@@ -23,83 +25,84 @@ static struct net *after_writes(int count)
 
 static void pass_to_deadline(struct net *n)
 {
-	assert_in_range(raft_deadline_ms(net_raft(n, 1)), n->now_ms + 1, n->now_ms + PACE_MS);
-	n->now_ms = raft_deadline_ms(net_raft(n, 1));
-	net_tick_one(n, 1);
+	assert_in_range(raft_deadline_ms(net_raft(n, N1)), n->now_ms + 1, n->now_ms + PACE_MS);
+	n->now_ms = raft_deadline_ms(net_raft(n, N1));
+	net_tick_one(n, N1);
 	net_settle(n);
 }
 
-static void a_few_writes_reach_everybody_at_once(void **state)
+static void pacing_delays_nothing_under_light_load(void **state)
 {
 	(void)state;
-	struct net *n = after_writes(10);
-	net_assert_agreed(n, net_status(n, 1).log_last);
+	struct net *n = after_writes(LIGHT_LOAD);
+	net_assert_agreed(n, net_status(n, N1).log_last);
 	net_free(n);
 }
 
-static void under_load_a_write_takes_one_append_and_the_rest_follows(void **state)
+static void under_load_appends_beyond_the_majority_are_delayed(void **state)
 {
 	(void)state;
-	struct net *n = after_writes(30);
+	struct net *n = after_writes(HEAVY_LOAD);
 	uint64_t appends = n->appends;
 	write_one(n);
 	assert_int_equal(n->appends, appends + 1);
-	assert_int_equal(n->committed, net_status(n, 1).log_last);
+	assert_int_equal(n->committed, net_status(n, N1).log_last);
 	pass_to_deadline(n);
 	assert_int_equal(n->appends, appends + 2);
 	net_assert_agreed(n, n->committed);
 	net_free(n);
 }
 
-static void another_member_takes_over_from_one_that_fails(void **state)
+static void pacing_switches_to_the_other_follower_if_one_crashes(void **state)
 {
 	(void)state;
-	struct net *n = after_writes(30);
-	net_crash(n, 2);
+	struct net *n = after_writes(HEAVY_LOAD);
+	net_crash(n, N2);
 	write_one(n);
-	uint64_t read_id = net_read(n, 1);
+	uint64_t read_id = net_read(n, N1);
 	pass_to_deadline(n);
-	assert_int_equal(net_at(n, 1)->read_id, read_id);
+	assert_int_equal(net_at(n, N1)->read_id, read_id);
 	write_one(n);
-	assert_int_equal(n->committed, net_status(n, 1).log_last);
+	assert_int_equal(n->committed, net_status(n, N1).log_last);
 	net_free(n);
 }
 
-static void a_member_that_reads_waits_for_nothing(void **state)
+static void a_paced_follower_catches_up_immediately_when_it_reads(void **state)
 {
 	(void)state;
-	struct net *n = after_writes(30);
-	assert_true(net_at(n, 3)->applied < n->committed);
-	net_read(n, 3);
+	struct net *n = after_writes(HEAVY_LOAD);
+	assert_true(net_at(n, N3)->applied < n->committed);
+	net_read(n, N3);
 	net_settle(n);
-	assert_int_equal(net_at(n, 3)->applied, n->committed);
+	assert_int_equal(net_at(n, N3)->applied, n->committed);
 	net_free(n);
 }
 
-static void a_holder_of_a_lease_holds_no_write_up(void **state)
+/* A commit needs the lease holder's acknowledgement. The reads put the leader under load. */
+static void appends_to_a_lease_holder_are_not_paced(void **state)
 {
 	(void)state;
 	struct net *n = after_writes(0);
-	raft_lease_ask(net_raft(n, 3), 1);
-	net_run(n, 20);
-	assert_int_equal(raft_lease(net_raft(n, 3)).stamp, 1);
+	raft_lease_ask(net_raft(n, N3), /*stamp=*/1);
+	net_run_ms(n, 20);
+	assert_int_equal(raft_lease(net_raft(n, N3)).stamp, 1);
 	for (int i = 0; i < 30; i++) {
-		net_read(n, 1);
+		net_read(n, N1);
 		net_settle(n);
 	}
 	write_one(n);
-	assert_int_equal(n->committed, net_status(n, 1).log_last);
+	assert_int_equal(n->committed, net_status(n, N1).log_last);
 	net_free(n);
 }
 
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(a_few_writes_reach_everybody_at_once),
-		cmocka_unit_test(under_load_a_write_takes_one_append_and_the_rest_follows),
-		cmocka_unit_test(another_member_takes_over_from_one_that_fails),
-		cmocka_unit_test(a_member_that_reads_waits_for_nothing),
-		cmocka_unit_test(a_holder_of_a_lease_holds_no_write_up),
+		cmocka_unit_test(pacing_delays_nothing_under_light_load),
+		cmocka_unit_test(under_load_appends_beyond_the_majority_are_delayed),
+		cmocka_unit_test(pacing_switches_to_the_other_follower_if_one_crashes),
+		cmocka_unit_test(a_paced_follower_catches_up_immediately_when_it_reads),
+		cmocka_unit_test(appends_to_a_lease_holder_are_not_paced),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

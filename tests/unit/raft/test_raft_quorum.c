@@ -17,7 +17,7 @@ static void a_majority_is_more_than_half(void **unused)
 		assert_int_equal(quorum_size(n), sizes[n - 1]);
 }
 
-static void what_a_majority_has_reached_is_the_middle_value(void **unused)
+static void quorum_reached_returns_the_highest_value_of_a_majority(void **unused)
 {
 	(void)unused;
 	assert_int_equal(quorum_reached((const uint64_t[]){7}, 1), 7);
@@ -29,7 +29,7 @@ static void what_a_majority_has_reached_is_the_middle_value(void **unused)
 }
 
 /* Compares by brute force with the definition: the largest value that a majority has reached. */
-static void what_a_majority_has_reached_agrees_with_its_definition(void **unused)
+static void quorum_reached_agrees_with_brute_force(void **unused)
 {
 	(void)unused;
 	for (uint32_t n = 1; n <= 5; n++) {
@@ -49,7 +49,7 @@ static void what_a_majority_has_reached_agrees_with_its_definition(void **unused
 	}
 }
 
-static void an_election_is_won_by_a_majority_and_lost_when_none_is_left(void **unused)
+static void an_election_is_pending_until_a_majority_is_won_or_impossible(void **unused)
 {
 	(void)unused;
 	const enum quorum_vote y = VOTE_GRANTED, n = VOTE_REJECTED, x = VOTE_NONE;
@@ -70,9 +70,9 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(a_majority_is_more_than_half),
-		cmocka_unit_test(what_a_majority_has_reached_is_the_middle_value),
-		cmocka_unit_test(what_a_majority_has_reached_agrees_with_its_definition),
-		cmocka_unit_test(an_election_is_won_by_a_majority_and_lost_when_none_is_left),
+		cmocka_unit_test(quorum_reached_returns_the_highest_value_of_a_majority),
+		cmocka_unit_test(quorum_reached_agrees_with_brute_force),
+		cmocka_unit_test(an_election_is_pending_until_a_majority_is_won_or_impossible),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -29,7 +29,7 @@ static uint64_t leaders, changes, joints, promotions, installs, refused_installs
  * up. */
 static bool asleep[NET_MEMBERS_MAX + 1];
 
-static uint64_t below(uint64_t n)
+static uint64_t random_below(uint64_t n)
 {
 	state ^= state << 13;
 	state ^= state >> 7;
@@ -69,8 +69,8 @@ static void act_read(struct net *n, uint64_t id)
 	struct pending_read *r = &reads[id][reads_count[id]++];
 	r->committed = known_commit(n);
 	r->read_id = raft_read(net_raft(n, id));
-	if (below(4) > 0)
-		net_pump(n, net_at(n, id));
+	if (random_below(4) > 0)
+		net_handle_ready(n, net_at(n, id));
 }
 
 static void act_propose(struct net *n, uint64_t id)
@@ -78,21 +78,22 @@ static void act_propose(struct net *n, uint64_t id)
 	static char command[20000];
 	if (!net_raft(n, id))
 		return;
-	uint32_t size = below(8) == 0 ? (uint32_t)below(sizeof(command)) : (uint32_t)below(40);
+	uint32_t size = random_below(8) == 0 ? (uint32_t)random_below(sizeof(command))
+					     : (uint32_t)random_below(40);
 	if (raft_propose(net_raft(n, id), command, size) == 0)
 		commands++;
-	if (below(2))
-		raft_forwarded(net_raft(n, id), 1 + below(n->count));
-	if (below(4) > 0)
-		net_pump(n, net_at(n, id));
+	if (random_below(2))
+		raft_forwarded(net_raft(n, id), 1 + random_below(n->count));
+	if (random_below(4) > 0)
+		net_handle_ready(n, net_at(n, id));
 }
 
 static void act_wire(struct net *n)
 {
 	if (n->wire.count == 0)
 		return;
-	uint32_t at = below(4) > 0 ? 0 : (uint32_t)below(n->wire.count);
-	uint64_t luck = below(100);
+	uint32_t at = random_below(4) > 0 ? 0 : (uint32_t)random_below(n->wire.count);
+	uint64_t luck = random_below(100);
 	struct net_frame *f = n->wire.head;
 	for (uint32_t i = 0; i < at; i++)
 		f = f->next;
@@ -118,14 +119,14 @@ static void act_crash(struct net *n, uint64_t id)
 	} else {
 		/* The applied index may be behind the stored log. */
 		struct net_node *node = net_at(n, id);
-		node->applied -= below(node->applied - (node->log_first - 1) + 1);
+		node->applied -= random_below(node->applied - (node->log_first - 1) + 1);
 		net_start(n, id);
 	}
 }
 
 static void act_trim(struct net *n, uint64_t id)
 {
-	uint64_t back = below(30), applied = net_at(n, id)->applied;
+	uint64_t back = random_below(30), applied = net_at(n, id)->applied;
 	if (net_raft(n, id))
 		net_trim(n, id,
 			 changing ? applied - (back < applied ? back : applied)
@@ -146,7 +147,7 @@ static void set_out(uint64_t *ids, uint32_t *count, uint64_t id)
 static void put_member(struct net *n, struct raft_members *m, uint64_t id)
 {
 	bool informed = net_raft(n, id) && raft_members_now(net_raft(n, id))->voters_count > 0;
-	uint64_t what = below(5);
+	uint64_t what = random_below(5);
 	set_out(m->voters, &m->voters_count, id);
 	set_out(m->learners, &m->learners_count, id);
 	if (what < 3 && informed)
@@ -162,8 +163,8 @@ static void act_change(struct net *n, uint64_t id)
 	struct raft_members next = *raft_members_now(net_raft(n, id));
 	const struct raft_members now = next;
 	next.outgoing_count = 0;
-	for (uint64_t many = below(2) ? 1 : 2 + below(n->count); many > 0; many--)
-		put_member(n, &next, 1 + below(n->count));
+	for (uint64_t many = random_below(2) ? 1 : 2 + random_below(n->count); many > 0; many--)
+		put_member(n, &next, 1 + random_below(n->count));
 	if (raft_change(net_raft(n, id), &next) < 0)
 		return;
 	changes++;
@@ -171,18 +172,18 @@ static void act_change(struct net *n, uint64_t id)
 	for (uint32_t i = 0; i < next.voters_count; i++)
 		for (uint32_t k = 0; k < now.learners_count; k++)
 			promotions += next.voters[i] == now.learners[k];
-	if (below(4) > 0)
-		net_pump(n, net_at(n, id));
+	if (random_below(4) > 0)
+		net_handle_ready(n, net_at(n, id));
 }
 
 static void act_snapshot(struct net *n)
 {
 	struct net_snapshot *s = n->snapshots;
-	for (uint64_t skip = below(4); s && s->next && skip > 0; skip--)
+	for (uint64_t skip = random_below(4); s && s->next && skip > 0; skip--)
 		s = s->next;
 	if (!s)
 		return;
-	if (below(5) == 0) {
+	if (random_below(5) == 0) {
 		/* Queues a delayed copy of the snapshot, which arrives when no member waits for it
 		 * any more. */
 		struct net_snapshot *late = calloc(1, sizeof(*late));
@@ -191,7 +192,7 @@ static void act_snapshot(struct net *n)
 		late->next = n->snapshots;
 		n->snapshots = late;
 	}
-	if (below(4) == 0) {
+	if (random_below(4) == 0) {
 		net_lose_snapshot(n, s);
 		lost_snapshots++;
 		return;
@@ -204,7 +205,7 @@ static void act_snapshot(struct net *n)
 /* Partitions the members into two random sides. */
 static void split(struct net *n)
 {
-	uint64_t sides = below(1u << n->count);
+	uint64_t sides = random_below(1u << n->count);
 	for (uint64_t a = 1; a <= n->count; a++)
 		for (uint64_t b = 1; b <= n->count; b++)
 			n->cut[a][b] = (sides >> (a - 1) & 1) != (sides >> (b - 1) & 1);
@@ -212,26 +213,26 @@ static void split(struct net *n)
 
 static void act_rare(struct net *n, uint64_t id)
 {
-	uint64_t other = 1 + below(n->count);
-	switch (below(10)) {
+	uint64_t other = 1 + random_below(n->count);
+	switch (random_below(10)) {
 	case 0:
 		act_crash(n, id);
 		break;
 	case 1:
-		n->cut[id][other] = id != other && below(2);
+		n->cut[id][other] = id != other && random_below(2);
 		break;
 	case 2:
-		net_isolate(n, id, below(2));
+		net_set_isolated(n, id, random_below(2));
 		break;
 	case 3:
 		if (net_raft(n, id))
-			raft_transfer(net_raft(n, id), below(2) ? other : 0);
+			raft_transfer(net_raft(n, id), random_below(2) ? other : 0);
 		break;
 	case 4:
 		act_trim(n, id);
 		break;
 	case 5:
-		asleep[id] = !asleep[id] && below(2);
+		asleep[id] = !asleep[id] && random_below(2);
 		break;
 	case 6:
 	case 7:
@@ -246,27 +247,27 @@ static void act_rare(struct net *n, uint64_t id)
 
 static void act(struct net *n)
 {
-	uint64_t id = 1 + below(n->count), what = below(1000);
+	uint64_t id = 1 + random_below(n->count), what = random_below(1000);
 	if (what < 550) {
-		for (uint64_t many = 1 + below(n->count); many > 0; many--)
+		for (uint64_t many = 1 + random_below(n->count); many > 0; many--)
 			act_wire(n);
 	} else if (what < 700) {
 		if (net_raft(n, id) && net_at(n, id)->saves) {
-			net_store_one(n, net_at(n, id));
-			if (below(4) > 0)
-				net_pump(n, net_at(n, id));
+			net_sync_one_save(n, net_at(n, id));
+			if (random_below(4) > 0)
+				net_handle_ready(n, net_at(n, id));
 		}
 	} else if (what < 800) {
-		n->now_ms += below(30);
+		n->now_ms += random_below(30);
 		for (uint64_t i = 1; i <= n->count; i++)
 			if (!asleep[i])
 				net_tick_one(n, i);
 	} else if (what < 900) {
-		act_propose(n, net_leader(n) && below(4) ? net_leader(n) : id);
+		act_propose(n, net_leader(n) && random_below(4) ? net_leader(n) : id);
 	} else if (what < 950) {
 		act_read(n, id);
 	} else if (changing && what < 970) {
-		act_change(n, net_leader(n) && below(4) ? net_leader(n) : id);
+		act_change(n, net_leader(n) && random_below(4) ? net_leader(n) : id);
 	} else if (changing && what < 980) {
 		act_snapshot(n);
 	} else if (what < 985) {
@@ -285,7 +286,7 @@ static void heal_and_agree(struct net *n)
 		if (!net_raft(n, id))
 			net_start(n, id);
 	net_settle(n);
-	net_run(n, 4000);
+	net_run_ms(n, 4000);
 	uint64_t leader = net_leader(n);
 	assert_int_not_equal(leader, 0);
 	struct raft_members members = *raft_members_now(net_raft(n, leader));
@@ -294,27 +295,27 @@ static void heal_and_agree(struct net *n)
 	for (uint64_t id = 1; id <= n->count; id++)
 		if (raft_members_has(&members, id))
 			act_read(n, id);
-	net_run(n, 500);
+	net_run_ms(n, 500);
 	net_assert_agreed(n, net_status(n, leader).log_last);
 	assert_int_equal(net_status(n, leader).commit, net_status(n, leader).log_last);
 	for (uint64_t id = 1; id <= n->count; id++)
 		assert_true(reads_count[id] == 0 || !raft_members_has(&members, id));
 }
 
-static void one_history(uint64_t seed, uint32_t members, uint32_t joiners)
+static void assert_history_is_safe(uint64_t seed, uint32_t members, uint32_t joiners)
 {
 	seed_now = seed;
 	finished = false;
 	state = seed * 0x9e3779b97f4a7c15u + members;
-	struct net *n = net_new(members, seed);
+	struct net *n = net_new_seeded(members, seed);
 	n->on_read = check_read;
-	n->cache_bytes_max = 1u << (8 + below(10));
-	n->inflight_max = 1 + (uint32_t)below(8);
+	n->cache_bytes_max = 1u << (8 + random_below(10));
+	n->inflight_max = 1 + (uint32_t)random_below(8);
 	memset(reads_count, 0, sizeof(reads_count));
 	memset(asleep, 0, sizeof(asleep));
 	changing = joiners > 0;
 	while (joiners-- > 0)
-		net_join(n);
+		net_start_joiner(n);
 	net_restart_all(n);
 	for (int i = 0; i < STEPS; i++)
 		act(n);
@@ -337,8 +338,8 @@ static void run_reading(struct net *n, uint64_t ms)
 		for (uint64_t id = 1; id <= n->count; id++)
 			if (!asleep[id])
 				net_tick_one(n, id);
-		act_read(n, 1 + below(n->count));
-		if (net_leader(n) && below(4) == 0)
+		act_read(n, 1 + random_below(n->count));
+		if (net_leader(n) && random_below(4) == 0)
 			act_propose(n, net_leader(n));
 		for (int left = 200; left > 0 && n->wire.count > 0; left--) {
 			const uint64_t to = n->wire.head->to;
@@ -346,25 +347,26 @@ static void run_reading(struct net *n, uint64_t ms)
 				net_frame_free(net_take(&n->wire, 0));
 			else
 				act_wire(n);
-			net_store(n, to);
-			if (below(16) == 0)
-				act_read(n, 1 + below(n->count));
+			net_sync_disk(n, to);
+			if (random_below(16) == 0)
+				act_read(n, 1 + random_below(n->count));
 		}
 	}
 }
 
-/* Cuts the leader off with some followers, and lets the others go on. The clocks on its side stand
- * still, so it keeps its followers. They read before and after they reach the others again. */
+/* Cuts the leader off with some followers, and lets the others continue. The clocks on its side
+ * stand still, so it keeps its followers. They read before and after they reach the others
+ * again. */
 static void depose(struct net *n, uint64_t leader)
 {
 	for (uint64_t id = 1; id <= n->count; id++)
-		asleep[id] = id == leader || below(4) < (lagging >> id & 1 ? 3 : 1);
+		asleep[id] = id == leader || random_below(4) < (lagging >> id & 1 ? 3 : 1);
 	for (uint64_t a = 1; a <= n->count; a++)
 		for (uint64_t b = 1; b <= n->count; b++)
 			n->cut[a][b] = asleep[a] != asleep[b];
 	run_reading(n, 1000);
 	for (int links = 0; links < 6; links++) {
-		uint64_t a = 1 + below(n->count), b = 1 + below(n->count);
+		uint64_t a = 1 + random_below(n->count), b = 1 + random_below(n->count);
 		n->cut[a][b] = n->cut[b][a] = false;
 		run_reading(n, 50);
 	}
@@ -385,12 +387,12 @@ static void demote_lagging(struct net *n, uint64_t leader)
 	run_reading(n, 200);
 }
 
-static void one_history_of_deposed_leaders(uint64_t seed)
+static void assert_fresh_reads_while_deposing(uint64_t seed)
 {
 	seed_now = seed;
 	finished = false;
 	state = seed * 0x9e3779b97f4a7c15u;
-	struct net *n = net_new(5 + (uint32_t)below(3), seed);
+	struct net *n = net_new_seeded(5 + (uint32_t)random_below(3), seed);
 	n->on_read = check_read;
 	memset(reads_count, 0, sizeof(reads_count));
 	memset(asleep, 0, sizeof(asleep));
@@ -398,8 +400,8 @@ static void one_history_of_deposed_leaders(uint64_t seed)
 	for (int i = 0; i < 6; i++) {
 		lagging = 0;
 		run_reading(n, 300);
-		lagging = below(256);
-		lagging &= below(256);
+		lagging = random_below(256);
+		lagging &= random_below(256);
 		for (int k = 0; k < 3 && seed % 3 == 1 && net_leader(n); k++) {
 			act_change(n, net_leader(n));
 			run_reading(n, 100);
@@ -422,13 +424,13 @@ static void seeds(unsigned long long *from, unsigned long long *to)
 		fail_msg("RAFT_SEEDS=FROM-TO");
 }
 
-static void histories(uint32_t members)
+static void assert_random_histories_are_safe(uint32_t members)
 {
 	unsigned long long from, to;
 	seeds(&from, &to);
 	reads_served = commands = leaders = 0;
 	for (uint64_t seed = from; seed <= to; seed++)
-		one_history(seed, members, 0);
+		assert_history_is_safe(seed, members, /*joiners=*/0);
 	fprintf(stderr, "%u members: %llu leaders, %llu commands proposed, %llu reads served\n",
 		members, (unsigned long long)leaders, (unsigned long long)commands,
 		(unsigned long long)reads_served);
@@ -436,26 +438,26 @@ static void histories(uint32_t members)
 	assert_true(commands >= to - from && reads_served >= to - from);
 }
 
-static void random_histories_of_three_members_keep_every_promise(void **unused)
+static void raft_invariants_hold_under_random_faults_with_three_members(void **unused)
 {
 	(void)unused;
-	histories(3);
+	assert_random_histories_are_safe(/*members=*/3);
 }
 
-static void random_histories_of_five_members_keep_every_promise(void **unused)
+static void raft_invariants_hold_under_random_faults_with_five_members(void **unused)
 {
 	(void)unused;
-	histories(5);
+	assert_random_histories_are_safe(/*members=*/5);
 }
 
-static void random_histories_of_one_member_keep_every_promise(void **unused)
+static void raft_invariants_hold_under_random_faults_with_one_member(void **unused)
 {
 	(void)unused;
 	for (uint64_t seed = 1; seed <= 10; seed++)
-		one_history(seed, 1, 0);
+		assert_history_is_safe(seed, /*members=*/1, /*joiners=*/0);
 }
 
-static void random_histories_of_changing_members_keep_every_promise(void **unused)
+static void raft_invariants_hold_under_random_membership_changes(void **unused)
 {
 	unsigned long long from, to;
 	(void)unused;
@@ -463,7 +465,8 @@ static void random_histories_of_changing_members_keep_every_promise(void **unuse
 	leaders = changes = joints = promotions = installs = refused_installs = lost_snapshots =
 		reads_served = commands = 0;
 	for (uint64_t seed = from; seed <= to; seed++)
-		one_history(seed, 1 + (uint32_t)(seed % 5), 1 + (uint32_t)(seed / 5 % 2));
+		assert_history_is_safe(seed, 1 + (uint32_t)(seed % 5),
+				       1 + (uint32_t)(seed / 5 % 2));
 	fprintf(stderr,
 		"changing members: %llu leaders, %llu commands, %llu reads, %llu changes (%llu "
 		"joint, %llu promotions), %llu installs, "
@@ -486,7 +489,7 @@ static void followers_of_deposed_leaders_read_nothing_stale(void **unused)
 	seeds(&from, &to);
 	reads_served = 0;
 	for (uint64_t seed = from; seed <= to; seed++)
-		one_history_of_deposed_leaders(seed);
+		assert_fresh_reads_while_deposing(seed);
 	assert_true(reads_served >= 100 * (to - from));
 }
 
@@ -505,13 +508,13 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test_teardown(followers_of_deposed_leaders_read_nothing_stale,
 					  name_the_seed),
-		cmocka_unit_test_teardown(random_histories_of_one_member_keep_every_promise,
+		cmocka_unit_test_teardown(raft_invariants_hold_under_random_faults_with_one_member,
 					  name_the_seed),
-		cmocka_unit_test_teardown(random_histories_of_three_members_keep_every_promise,
-					  name_the_seed),
-		cmocka_unit_test_teardown(random_histories_of_five_members_keep_every_promise,
-					  name_the_seed),
-		cmocka_unit_test_teardown(random_histories_of_changing_members_keep_every_promise,
+		cmocka_unit_test_teardown(
+			raft_invariants_hold_under_random_faults_with_three_members, name_the_seed),
+		cmocka_unit_test_teardown(
+			raft_invariants_hold_under_random_faults_with_five_members, name_the_seed),
+		cmocka_unit_test_teardown(raft_invariants_hold_under_random_membership_changes,
 					  name_the_seed),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);

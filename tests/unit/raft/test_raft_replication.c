@@ -7,30 +7,30 @@
 static void a_proposal_is_applied_on_every_member(void **unused)
 {
 	(void)unused;
-	struct net *n = net_new_led(3);
-	uint64_t last = net_status(n, 1).log_last;
-	assert_int_equal(net_propose(n, 1, "hello"), 0);
+	struct net *n = net_new_led_by_n1(3);
+	uint64_t last = net_status(n, N1).log_last;
+	assert_int_equal(net_propose(n, N1, "hello"), 0);
 	net_settle(n);
 	net_assert_agreed(n, last + 1);
-	assert_memory_equal(net_at(n, 3)->log[last + 1].data, "hello", 5);
+	assert_memory_equal(net_at(n, N3)->log[last + 1].data, "hello", 5);
 	net_free(n);
 }
 
 static void only_a_leader_takes_proposals(void **unused)
 {
 	(void)unused;
-	struct net *n = net_new(3, 1);
-	assert_int_equal(net_propose(n, 1, "x"), -EAGAIN);
-	net_elect(n, 1);
-	assert_int_equal(net_propose(n, 2, "x"), -EAGAIN);
+	struct net *n = net_new(3);
+	assert_int_equal(net_propose(n, N1, "x"), -EAGAIN);
+	net_elect(n, N1);
+	assert_int_equal(net_propose(n, N2, "x"), -EAGAIN);
 	net_free(n);
 }
 
-static void a_proposal_is_sent_in_the_ready_that_saves_it(void **unused)
+static void a_leader_sends_and_saves_proposals_in_parallel(void **unused)
 {
 	(void)unused;
-	struct net *n = net_new_led(3);
-	struct raft *r = net_raft(n, 1);
+	struct net *n = net_new_led_by_n1(3);
+	struct raft *r = net_raft(n, N1);
 	assert_int_equal(raft_propose(r, "a", 1), 0);
 	assert_int_equal(raft_propose(r, "b", 1), 0);
 	const struct raft_ready *ready = raft_ready(r);
@@ -48,10 +48,10 @@ static void a_proposal_is_sent_in_the_ready_that_saves_it(void **unused)
 static void a_new_leader_appends_a_no_op(void **unused)
 {
 	(void)unused;
-	struct net *n = net_new(3, 1);
-	net_give_log(n, 1, "1", 1);
-	uint64_t term = net_lead_alone(n);
-	struct raft_message m = net_sent(n, 2, RAFT_APPEND);
+	struct net *n = net_new(3);
+	net_set_log_terms(n, N1, "1", /*term=*/1);
+	uint64_t term = net_elect_n1_by_hand(n);
+	struct raft_message m = net_last_sent_to(n, N2, RAFT_APPEND);
 	assert_int_equal(m.entries_count, 1);
 	assert_int_equal(m.entries[0].type, RAFT_ENTRY_NOOP);
 	assert_int_equal(m.entries[0].term, term);
@@ -61,29 +61,29 @@ static void a_new_leader_appends_a_no_op(void **unused)
 static void an_entry_is_committed_once_a_majority_has_it_on_disk(void **unused)
 {
 	(void)unused;
-	struct net *n = net_new(5, 1);
-	uint64_t term = net_lead_alone(n);
-	net_acknowledge(n, 2, term, 1);
-	assert_int_equal(net_status(n, 1).commit, 0);
-	net_acknowledge(n, 2, term, 1);
-	assert_int_equal(net_status(n, 1).commit, 0);
-	net_acknowledge(n, 3, term, 1);
-	assert_int_equal(net_status(n, 1).commit, 1);
+	struct net *n = net_new(5);
+	uint64_t term = net_elect_n1_by_hand(n);
+	net_ack_append(n, N2, term, /*index=*/1);
+	assert_int_equal(net_status(n, N1).commit, 0);
+	net_ack_append(n, N2, term, /*index=*/1);
+	assert_int_equal(net_status(n, N1).commit, 0);
+	net_ack_append(n, N3, term, /*index=*/1);
+	assert_int_equal(net_status(n, N1).commit, 1);
 	net_free(n);
 }
 
 static void a_leader_counts_itself_only_up_to_what_it_has_stored(void **unused)
 {
 	(void)unused;
-	struct net *n = net_new(3, 1);
-	uint64_t term = net_lead_alone(n);
-	assert_int_equal(net_propose(n, 1, "x"), 0);
+	struct net *n = net_new(3);
+	uint64_t term = net_elect_n1_by_hand(n);
+	assert_int_equal(net_propose(n, N1, "x"), 0);
 	/* The leader sends the entry while its own sync is still running. */
-	assert_int_equal(net_sent(n, 2, RAFT_APPEND).type, RAFT_APPEND);
-	net_acknowledge(n, 2, term, 2);
-	assert_int_equal(net_status(n, 1).commit, 1);
-	net_store(n, 1);
-	assert_int_equal(net_status(n, 1).commit, 2);
+	assert_int_equal(net_last_sent_to(n, N2, RAFT_APPEND).type, RAFT_APPEND);
+	net_ack_append(n, N2, term, /*index=*/2);
+	assert_int_equal(net_status(n, N1).commit, 1);
+	net_sync_disk(n, N1);
+	assert_int_equal(net_status(n, N1).commit, 2);
 	net_free(n);
 }
 
@@ -91,204 +91,205 @@ static void a_leader_counts_itself_only_up_to_what_it_has_stored(void **unused)
 static void a_leader_commits_only_entries_of_its_own_term_by_counting(void **unused)
 {
 	(void)unused;
-	struct net *n = net_new(3, 1);
-	net_give_log(n, 1, "12", 3);
-	uint64_t term = net_lead_alone(n);
-	net_acknowledge(n, 2, term, 2);
-	assert_int_equal(net_status(n, 1).commit, 0);
-	net_acknowledge(n, 2, term, 3);
-	assert_int_equal(net_status(n, 1).commit, 3);
+	struct net *n = net_new(3);
+	net_set_log_terms(n, N1, "12", /*term=*/3);
+	uint64_t term = net_elect_n1_by_hand(n);
+	net_ack_append(n, N2, term, /*index=*/2);
+	assert_int_equal(net_status(n, N1).commit, 0);
+	net_ack_append(n, N2, term, /*index=*/3);
+	assert_int_equal(net_status(n, N1).commit, 3);
 	net_free(n);
 }
 
 static void an_append_is_acknowledged_only_once_it_is_stored(void **unused)
 {
 	(void)unused;
-	struct net *n = net_new(3, 1);
+	struct net *n = net_new(3);
 	const struct raft_entry e = {
 		.term = 1, .index = 1, .type = RAFT_ENTRY_COMMAND, .size = 1, .data = "x"};
-	net_step(n, (struct raft_message){.type = RAFT_APPEND,
-					  .from = 2,
-					  .to = 1,
-					  .term = 1,
-					  .entries = &e,
-					  .entries_count = 1});
+	net_inject(n, (struct raft_message){.type = RAFT_APPEND,
+					    .from = N2,
+					    .to = N1,
+					    .term = 1,
+					    .entries = &e,
+					    .entries_count = 1});
 	assert_int_equal(n->wire.count, 0);
-	net_store(n, 1);
-	assert_int_equal(net_sent(n, 2, RAFT_APPEND_REPLY).log_index, 1);
+	net_sync_disk(n, N1);
+	assert_int_equal(net_last_sent_to(n, N2, RAFT_APPEND_REPLY).log_index, 1);
 	net_free(n);
 }
 
 static void a_heartbeat_is_acknowledged_without_waiting_for_the_disk(void **unused)
 {
 	(void)unused;
-	struct net *n = net_new(3, 1);
-	net_step(n, (struct raft_message){
-			    .type = RAFT_HEARTBEAT, .from = 2, .to = 1, .term = 1, .round = 7});
-	assert_non_null(net_at(n, 1)->saves);
-	assert_int_equal(net_sent(n, 2, RAFT_HEARTBEAT_REPLY).round, 7);
+	struct net *n = net_new(3);
+	net_inject(n, (struct raft_message){
+			      .type = RAFT_HEARTBEAT, .from = N2, .to = N1, .term = 1, .round = 7});
+	assert_non_null(net_at(n, N1)->saves);
+	assert_int_equal(net_last_sent_to(n, N2, RAFT_HEARTBEAT_REPLY).round, 7);
 	net_free(n);
 }
 
 static void an_entry_is_applied_only_once_it_is_stored_here(void **unused)
 {
 	(void)unused;
-	struct net *n = net_new(3, 1);
+	struct net *n = net_new(3);
 	const struct raft_entry e = {
 		.term = 1, .index = 1, .type = RAFT_ENTRY_COMMAND, .size = 1, .data = "x"};
 	struct raft_message m = {.type = RAFT_APPEND,
-				 .from = 2,
-				 .to = 1,
+				 .from = N2,
+				 .to = N1,
 				 .term = 1,
 				 .commit = 1,
 				 .entries = &e,
 				 .entries_count = 1};
-	net_step(n, m);
-	assert_int_equal(net_status(n, 1).commit, 1);
-	assert_int_equal(net_at(n, 1)->applied, 0);
-	net_store(n, 1);
-	assert_int_equal(net_at(n, 1)->applied, 1);
+	net_inject(n, m);
+	assert_int_equal(net_status(n, N1).commit, 1);
+	assert_int_equal(net_at(n, N1)->applied, 0);
+	net_sync_disk(n, N1);
+	assert_int_equal(net_at(n, N1)->applied, 1);
 	net_free(n);
 }
 
-static void an_append_that_does_not_follow_on_is_refused_with_a_hint(void **unused)
+static void a_mismatched_append_is_rejected_with_a_hint(void **unused)
 {
 	(void)unused;
-	struct net *n = net_new(3, 1);
-	net_give_log(n, 1, "11133", 3);
+	struct net *n = net_new(3);
+	net_set_log_terms(n, N1, "11133", /*term=*/3);
 	/* The follower's log is too short, which would leave a gap. */
-	net_step(n, (struct raft_message){.type = RAFT_APPEND,
-					  .from = 2,
-					  .to = 1,
-					  .term = 4,
-					  .log_index = 9,
-					  .log_term = 4});
-	struct raft_message m = net_sent(n, 2, RAFT_APPEND_REPLY);
+	net_inject(n, (struct raft_message){.type = RAFT_APPEND,
+					    .from = N2,
+					    .to = N1,
+					    .term = 4,
+					    .log_index = 9,
+					    .log_term = 4});
+	struct raft_message m = net_last_sent_to(n, N2, RAFT_APPEND_REPLY);
 	assert_true(m.reject);
 	assert_int_equal(m.log_index, 9);
 	assert_int_equal(m.hint_index, 5);
 	assert_int_equal(m.hint_term, 3);
 	/* The follower has another term at that index. No entry of a later term can match. */
-	net_step(n, (struct raft_message){.type = RAFT_APPEND,
-					  .from = 2,
-					  .to = 1,
-					  .term = 4,
-					  .log_index = 5,
-					  .log_term = 2});
-	m = net_sent(n, 2, RAFT_APPEND_REPLY);
+	net_inject(n, (struct raft_message){.type = RAFT_APPEND,
+					    .from = N2,
+					    .to = N1,
+					    .term = 4,
+					    .log_index = 5,
+					    .log_term = 2});
+	m = net_last_sent_to(n, N2, RAFT_APPEND_REPLY);
 	assert_int_equal(m.log_index, 5);
 	assert_int_equal(m.hint_index, 3);
 	assert_int_equal(m.hint_term, 1);
-	assert_int_equal(net_status(n, 1).log_last, 5);
+	assert_int_equal(net_status(n, N1).log_last, 5);
 	net_free(n);
 }
 
 static void a_conflicting_tail_is_replaced(void **unused)
 {
 	(void)unused;
-	struct net *n = net_new(3, 1);
-	net_give_log(n, 1, "1122", 2);
+	struct net *n = net_new(3);
+	net_set_log_terms(n, N1, "1122", /*term=*/2);
 	const struct raft_entry e[] = {{.term = 1, .index = 2}, {.term = 3, .index = 3}};
 	struct raft_message m = {.type = RAFT_APPEND,
-				 .from = 2,
-				 .to = 1,
+				 .from = N2,
+				 .to = N1,
 				 .term = 3,
 				 .log_index = 1,
 				 .log_term = 1,
 				 .entries = e,
 				 .entries_count = 2};
-	net_step(n, m);
-	assert_int_equal(net_status(n, 1).log_last, 3);
-	assert_int_equal(raft_term_at(net_raft(n, 1), 3), 3);
-	assert_int_equal(net_status(n, 1).stored, 2);
-	net_store(n, 1);
-	assert_int_equal(net_status(n, 1).stored, 3);
-	assert_int_equal(net_sent(n, 2, RAFT_APPEND_REPLY).log_index, 3);
+	net_inject(n, m);
+	assert_int_equal(net_status(n, N1).log_last, 3);
+	assert_int_equal(raft_term_at(net_raft(n, N1), /*index=*/3), 3);
+	assert_int_equal(net_status(n, N1).stored, 2);
+	net_sync_disk(n, N1);
+	assert_int_equal(net_status(n, N1).stored, 3);
+	assert_int_equal(net_last_sent_to(n, N2, RAFT_APPEND_REPLY).log_index, 3);
 	net_free(n);
 }
 
-static void a_delayed_append_does_not_cut_off_what_came_after_it(void **unused)
+static void a_delayed_append_does_not_truncate_later_entries(void **unused)
 {
 	(void)unused;
-	struct net *n = net_new(3, 1);
-	net_give_log(n, 1, "1111", 1);
+	struct net *n = net_new(3);
+	net_set_log_terms(n, N1, "1111", /*term=*/1);
 	const struct raft_entry e = {.term = 1, .index = 2};
 	struct raft_message m = {.type = RAFT_APPEND,
-				 .from = 2,
-				 .to = 1,
+				 .from = N2,
+				 .to = N1,
 				 .term = 1,
 				 .log_index = 1,
 				 .log_term = 1,
 				 .entries = &e,
 				 .entries_count = 1};
-	net_step(n, m);
-	assert_int_equal(net_status(n, 1).log_last, 4);
-	net_store(n, 1);
-	assert_int_equal(net_sent(n, 2, RAFT_APPEND_REPLY).log_index, 2);
+	net_inject(n, m);
+	assert_int_equal(net_status(n, N1).log_last, 4);
+	net_sync_disk(n, N1);
+	assert_int_equal(net_last_sent_to(n, N2, RAFT_APPEND_REPLY).log_index, 2);
 	net_free(n);
 }
 
-static void an_append_that_reaches_back_behind_the_commit_index_still_brings_its_news(void **unused)
+static void an_append_that_overlaps_committed_entries_adds_the_new_ones(void **unused)
 {
 	(void)unused;
-	struct net *n = net_new(3, 1);
-	net_give_log(n, 1, "111", 1);
-	net_step(n, (struct raft_message){
-			    .type = RAFT_HEARTBEAT, .from = 2, .to = 1, .term = 1, .commit = 3});
+	struct net *n = net_new(3);
+	net_set_log_terms(n, N1, "111", /*term=*/1);
+	net_inject(n,
+		   (struct raft_message){
+			   .type = RAFT_HEARTBEAT, .from = N2, .to = N1, .term = 1, .commit = 3});
 	const struct raft_entry e[] = {
 		{.term = 1, .index = 2}, {.term = 1, .index = 3}, {.term = 1, .index = 4}};
 	struct raft_message m = {.type = RAFT_APPEND,
-				 .from = 2,
-				 .to = 1,
+				 .from = N2,
+				 .to = N1,
 				 .term = 1,
 				 .log_index = 1,
 				 .log_term = 1,
 				 .entries = e,
 				 .entries_count = 3};
-	net_step(n, m);
-	net_store(n, 1);
-	assert_int_equal(net_sent(n, 2, RAFT_APPEND_REPLY).log_index, 4);
+	net_inject(n, m);
+	net_sync_disk(n, N1);
+	assert_int_equal(net_last_sent_to(n, N2, RAFT_APPEND_REPLY).log_index, 4);
 	m.entries_count = 1;
-	net_step(n, m);
-	assert_int_equal(net_sent(n, 2, RAFT_APPEND_REPLY).log_index, 3);
-	assert_int_equal(net_status(n, 1).log_last, 4);
+	net_inject(n, m);
+	assert_int_equal(net_last_sent_to(n, N2, RAFT_APPEND_REPLY).log_index, 3);
+	assert_int_equal(net_status(n, N1).log_last, 4);
 	net_free(n);
 }
 
 static void a_follower_commits_no_further_than_an_append_proves_to_match(void **unused)
 {
 	(void)unused;
-	struct net *n = net_new(3, 1);
-	net_give_log(n, 1, "1222", 2);
+	struct net *n = net_new(3);
+	net_set_log_terms(n, N1, "1222", /*term=*/2);
 	struct raft_message m = {.type = RAFT_APPEND,
-				 .from = 2,
-				 .to = 1,
+				 .from = N2,
+				 .to = N1,
 				 .term = 3,
 				 .log_index = 1,
 				 .log_term = 1,
 				 .commit = 4};
-	net_step(n, m);
-	assert_int_equal(net_status(n, 1).commit, 1);
+	net_inject(n, m);
+	assert_int_equal(net_status(n, N1).commit, 1);
 	net_free(n);
 }
 
-static void entries_that_do_not_follow_each_other_are_dropped(void **unused)
+static void an_append_with_inconsistent_indexes_or_terms_is_dropped(void **unused)
 {
 	(void)unused;
-	struct net *n = net_new(3, 1);
+	struct net *n = net_new(3);
 	const struct raft_entry gap[] = {{.term = 1, .index = 1}, {.term = 1, .index = 3}};
 	const struct raft_entry falling[] = {{.term = 2, .index = 1}, {.term = 1, .index = 2}};
 	const struct raft_entry future[] = {{.term = 9, .index = 1}, {.term = 9, .index = 2}};
 	const struct raft_entry *bad[] = {gap, falling, future};
 	for (int i = 0; i < 3; i++) {
 		struct raft_message m = {.type = RAFT_APPEND,
-					 .from = 2,
-					 .to = 1,
+					 .from = N2,
+					 .to = N1,
 					 .term = 2,
 					 .entries = bad[i],
 					 .entries_count = 2};
-		raft_step(net_raft(n, 1), &m);
-		assert_int_equal(net_status(n, 1).log_last, 0);
+		raft_step(net_raft(n, N1), &m);
+		assert_int_equal(net_status(n, N1).log_last, 0);
 	}
 	net_free(n);
 }
@@ -301,41 +302,42 @@ static void logs_that_diverged_agree_after_backing_off_a_term_at_a_time(void **u
 								    "11144556666", "111445566677",
 								    "1114444",     "11122233333"};
 	for (size_t i = 0; i < sizeof(others) / sizeof(others[0]); i++) {
-		struct net *n = net_new(3, i + 1);
-		net_give_log(n, 1, leader, 7);
-		net_give_log(n, 2, leader, 7);
-		net_give_log(n, 3, others[i], 7);
+		struct net *n = net_new_seeded(3, i + 1);
+		net_set_log_terms(n, N1, leader, /*term=*/7);
+		net_set_log_terms(n, N2, leader, /*term=*/7);
+		net_set_log_terms(n, N3, others[i], /*term=*/7);
 		/* Member 1 leads with a majority whose logs agree. */
-		net_isolate(n, 3, true);
-		net_run(n, 1500);
-		net_elect(n, 1);
+		net_isolate(n, N3);
+		net_run_ms(n, 3 * ELECTION_MS);
+		net_elect(n, N1);
 		uint64_t before = n->appends;
-		net_isolate(n, 3, false);
-		net_run(n, 300);
-		if (net_leader(n) != 1)
-			net_run(n, 2000);
+		net_reconnect(n, N3);
+		net_run_ms(n, 300);
+		if (net_leader(n) != N1)
+			net_run_ms(n, 2000);
 		net_assert_agreed(n, net_status(n, net_leader(n)).log_last);
 		assert_true(n->appends - before < 30);
 		net_free(n);
 	}
 }
 
-static void a_leader_sends_ahead_of_acknowledgements_up_to_its_limit(void **unused)
+static void a_leader_pipelines_at_most_inflight_max_appends(void **unused)
 {
 	(void)unused;
-	struct net *n = net_new(3, 1);
+	struct net *n = net_new(3);
 	n->inflight_max = 4;
-	net_restart(n, 1);
-	uint64_t term = net_lead_alone(n);
-	net_acknowledge(n, 2, term, 1);
-	net_clear(n);
+	net_restart(n, N1);
+	uint64_t term = net_elect_n1_by_hand(n);
+	net_ack_append(n, N2, term, /*index=*/1);
+	net_drop_messages(n);
 	for (int i = 0; i < 10; i++)
-		assert_int_equal(net_propose(n, 1, "x"), 0);
-	assert_int_equal(net_sent(n, 2, RAFT_APPEND).log_index, 4); /* This is the fourth append. */
+		assert_int_equal(net_propose(n, N1, "x"), 0);
+	/* This is the fourth append. */
+	assert_int_equal(net_last_sent_to(n, N2, RAFT_APPEND).log_index, 4);
 	/* Member 3 is still being probed, with one append at a time. */
-	assert_int_equal(net_sent(n, 3, RAFT_APPEND).type, 0);
-	net_acknowledge(n, 2, term, 3);
-	struct raft_message m = net_sent(n, 2, RAFT_APPEND);
+	assert_int_equal(net_last_sent_to(n, N3, RAFT_APPEND).type, NOT_SENT);
+	net_ack_append(n, N2, term, /*index=*/3);
+	struct raft_message m = net_last_sent_to(n, N2, RAFT_APPEND);
 	assert_int_equal(m.log_index, 5);
 	assert_int_equal(m.entries_count, 6); /* The waiting entries go in one append. */
 	net_free(n);
@@ -349,38 +351,40 @@ static uint32_t count_large_frames(const struct net *n, uint64_t to)
 	return count;
 }
 
-static void a_leader_sends_ahead_only_as_many_bytes_as_the_transport_queues(void **unused)
+/* Twelve entries of 256 KiB fill RAFT_INFLIGHT_BYTES_MAX. Acknowledging two lets two more
+ * follow. */
+static void a_leader_limits_the_bytes_in_flight_to_a_follower(void **unused)
 {
 	(void)unused;
 	static char data[256 << 10];
-	struct net *n = net_new(3, 1);
-	uint64_t term = net_lead_alone(n);
-	net_acknowledge(n, 2, term, 1);
-	net_clear(n);
+	struct net *n = net_new(3);
+	uint64_t term = net_elect_n1_by_hand(n);
+	net_ack_append(n, N2, term, /*index=*/1);
+	net_drop_messages(n);
 	for (uint64_t i = 0; i < 15; i++) {
-		assert_int_equal(raft_propose(net_raft(n, 1), data, sizeof(data)), 0);
-		net_pump(n, net_at(n, 1));
-		net_acknowledge(n, 3, term, i + 2);
-		net_store(n, 1);
+		assert_int_equal(raft_propose(net_raft(n, N1), data, sizeof(data)), 0);
+		net_handle_ready(n, net_at(n, N1));
+		net_ack_append(n, N3, term, i + 2);
+		net_sync_disk(n, N1);
 	}
-	assert_int_equal(count_large_frames(n, 2), 12);
-	net_acknowledge(n, 2, term, 3);
-	net_pump(n, net_at(n, 1));
-	assert_int_equal(count_large_frames(n, 2), 14);
+	assert_int_equal(count_large_frames(n, N2), 12);
+	net_ack_append(n, N2, term, /*index=*/3);
+	net_handle_ready(n, net_at(n, N1));
+	assert_int_equal(count_large_frames(n, N2), 14);
 	net_free(n);
 }
 
-static void an_append_holds_about_as_many_bytes_as_a_frame_may(void **unused)
+static void large_entries_are_split_into_appends_that_fit_a_frame(void **unused)
 {
 	(void)unused;
 	static char data[100000];
-	struct net *n = net_new(3, 1);
-	uint64_t term = net_lead_alone(n);
-	net_acknowledge(n, 2, term, 1);
-	net_clear(n);
+	struct net *n = net_new(3);
+	uint64_t term = net_elect_n1_by_hand(n);
+	net_ack_append(n, N2, term, /*index=*/1);
+	net_drop_messages(n);
 	for (int i = 0; i < 9; i++)
-		assert_int_equal(raft_propose(net_raft(n, 1), data, sizeof(data)), 0);
-	net_pump(n, net_at(n, 1));
+		assert_int_equal(raft_propose(net_raft(n, N1), data, sizeof(data)), 0);
+	net_handle_ready(n, net_at(n, N1));
 	uint32_t entries = 0;
 	for (struct net_frame *f = n->wire.head; f; f = f->next) {
 		assert_true(f->bytes.size < RAFT_ENTRY_BYTES_MAX + 1000);
@@ -393,30 +397,30 @@ static void an_append_holds_about_as_many_bytes_as_a_frame_may(void **unused)
 static void a_lost_append_is_sent_again_when_the_next_heartbeat_is_answered(void **unused)
 {
 	(void)unused;
-	struct net *n = net_new_led(3);
-	n->cut[1][2] = true;
-	net_propose(n, 1, "lost");
+	struct net *n = net_new_led_by_n1(3);
+	n->cut[N1][N2] = true;
+	net_propose(n, N1, "lost");
 	net_settle(n);
-	n->cut[1][2] = false;
-	uint64_t last = net_status(n, 1).log_last;
-	assert_int_equal(net_status(n, 2).log_last, last - 1);
-	net_run(n, 70);
+	n->cut[N1][N2] = false;
+	uint64_t last = net_status(n, N1).log_last;
+	assert_int_equal(net_status(n, N2).log_last, last - 1);
+	net_run_ms(n, HEARTBEAT_MS + 20);
 	net_assert_agreed(n, last);
 	net_free(n);
 }
 
-static void a_lost_acknowledgement_is_asked_for_without_sending_the_entries_again(void **unused)
+static void a_lost_ack_is_recovered_without_resending_entries(void **unused)
 {
 	(void)unused;
-	struct net *n = net_new_led(3);
-	n->cut[2][1] = n->cut[3][1] = true;
-	net_propose(n, 1, "x");
+	struct net *n = net_new_led_by_n1(3);
+	n->cut[N2][N1] = n->cut[N3][N1] = true;
+	net_propose(n, N1, "x");
 	net_settle(n);
-	n->cut[2][1] = n->cut[3][1] = false;
+	n->cut[N2][N1] = n->cut[N3][N1] = false;
 	uint64_t entries = n->append_entries;
-	assert_true(net_status(n, 1).commit < net_status(n, 1).log_last);
-	net_run(n, 120);
-	net_assert_agreed(n, net_status(n, 1).log_last);
+	assert_true(net_status(n, N1).commit < net_status(n, N1).log_last);
+	net_run_ms(n, 120);
+	net_assert_agreed(n, net_status(n, N1).log_last);
 	assert_int_equal(n->append_entries, entries);
 	net_free(n);
 }
@@ -424,8 +428,8 @@ static void a_lost_acknowledgement_is_asked_for_without_sending_the_entries_agai
 static void appends_that_wait_for_a_slow_disk_are_not_sent_again(void **unused)
 {
 	(void)unused;
-	struct net *n = net_new_led(3);
-	net_propose(n, 1, "x");
+	struct net *n = net_new_led_by_n1(3);
+	net_propose(n, N1, "x");
 	uint64_t entries = n->append_entries;
 	for (int i = 0; i < 40; i++) { /* Messages are delivered, but no save completes. */
 		while (n->wire.count > 0)
@@ -435,52 +439,52 @@ static void appends_that_wait_for_a_slow_disk_are_not_sent_again(void **unused)
 			net_tick_one(n, id);
 	}
 	assert_int_equal(n->append_entries, entries);
-	assert_int_equal(net_leader(n), 1);
+	assert_int_equal(net_leader(n), N1);
 	net_settle(n);
-	net_assert_agreed(n, net_status(n, 1).log_last);
+	net_assert_agreed(n, net_status(n, N1).log_last);
 	net_free(n);
 }
 
-static void a_follower_that_lost_what_it_had_not_stored_gets_it_again(void **unused)
+static void a_follower_gets_unsynced_entries_again_after_a_crash(void **unused)
 {
 	(void)unused;
-	struct net *n = net_new_led(3);
+	struct net *n = net_new_led_by_n1(3);
 	for (int i = 0; i < 5; i++)
-		net_propose(n, 1, "x");
+		net_propose(n, N1, "x");
 	while (n->wire.count > 0)
 		net_deliver(n, 0);
-	net_crash(n, 2);
+	net_crash(n, N2);
 	net_settle(n);
-	net_start(n, 2);
-	net_run(n, 200);
-	assert_int_equal(net_leader(n), 1);
-	net_assert_agreed(n, net_status(n, 1).log_last);
+	net_start(n, N2);
+	net_run_ms(n, 200);
+	assert_int_equal(net_leader(n), N1);
+	net_assert_agreed(n, net_status(n, N1).log_last);
 	net_free(n);
 }
 
 static void followers_learn_of_a_commit_without_waiting_for_a_heartbeat(void **unused)
 {
 	(void)unused;
-	struct net *n = net_new_led(3);
-	net_propose(n, 1, "x");
+	struct net *n = net_new_led_by_n1(3);
+	net_propose(n, N1, "x");
 	net_settle(n); /* No time passes. */
-	net_assert_agreed(n, net_status(n, 1).log_last);
+	net_assert_agreed(n, net_status(n, N1).log_last);
 	net_free(n);
 }
 
-static void a_heartbeat_names_no_commit_index_beyond_what_its_receiver_has(void **unused)
+static void a_heartbeats_commit_index_is_capped_at_the_match_index(void **unused)
 {
 	(void)unused;
-	struct net *n = net_new(3, 1);
-	uint64_t term = net_lead_alone(n);
-	net_propose(n, 1, "x");
-	net_store(n, 1);
-	net_acknowledge(n, 2, term, 2);
-	net_clear(n);
-	n->now_ms += 50;
-	net_tick_one(n, 1);
-	assert_int_equal(net_sent(n, 2, RAFT_HEARTBEAT).commit, 2);
-	assert_int_equal(net_sent(n, 3, RAFT_HEARTBEAT).commit, 0);
+	struct net *n = net_new(3);
+	uint64_t term = net_elect_n1_by_hand(n);
+	net_propose(n, N1, "x");
+	net_sync_disk(n, N1);
+	net_ack_append(n, N2, term, /*index=*/2);
+	net_drop_messages(n);
+	n->now_ms += HEARTBEAT_MS;
+	net_tick_one(n, N1);
+	assert_int_equal(net_last_sent_to(n, N2, RAFT_HEARTBEAT).commit, 2);
+	assert_int_equal(net_last_sent_to(n, N3, RAFT_HEARTBEAT).commit, 0);
 	net_free(n);
 }
 
@@ -488,8 +492,8 @@ static void proposals_over_the_uncommitted_limit_are_refused_until_some_commit(v
 {
 	(void)unused;
 	static char data[300000];
-	struct net *n = net_new_led(3);
-	struct raft *r = net_raft(n, 1);
+	struct net *n = net_new_led_by_n1(3);
+	struct raft *r = net_raft(n, N1);
 	for (int i = 0; i < 3; i++)
 		assert_int_equal(raft_propose(r, data, sizeof(data)), 0);
 	assert_int_equal(raft_propose(r, data, sizeof(data)), -ENOBUFS);
@@ -502,39 +506,39 @@ static void proposals_over_the_uncommitted_limit_are_refused_until_some_commit(v
 static void entries_older_than_the_cache_are_fetched_for_a_follower_that_is_behind(void **unused)
 {
 	(void)unused;
-	struct net *n = net_new(3, 1);
+	struct net *n = net_new(3);
 	n->cache_bytes_max = 1000;
 	net_restart_all(n);
-	net_elect(n, 1);
-	net_isolate(n, 3, true);
+	net_elect(n, N1);
+	net_isolate(n, N3);
 	for (int i = 0; i < 200; i++) {
-		net_propose(n, 1, "twenty bytes of data");
+		net_propose(n, N1, "twenty bytes of data");
 		net_settle(n);
 	}
-	net_isolate(n, 3, false);
-	net_run(n, 500);
+	net_reconnect(n, N3);
+	net_run_ms(n, 500);
 	net_assert_agreed(n, net_status(n, net_leader(n)).log_last);
 	net_free(n);
 }
 
-static void a_fetch_that_finds_nothing_is_asked_again(void **unused)
+static void a_failed_fetch_from_the_log_is_retried(void **unused)
 {
 	(void)unused;
-	struct net *n = net_new(3, 1);
+	struct net *n = net_new(3);
 	n->cache_bytes_max = 100;
 	net_restart_all(n);
-	net_elect(n, 1);
-	net_isolate(n, 3, true);
+	net_elect(n, N1);
+	net_isolate(n, N3);
 	for (int i = 0; i < 50; i++) {
-		net_propose(n, 1, "x");
+		net_propose(n, N1, "x");
 		net_settle(n);
 	}
-	n->slow_fetch = true;
-	net_isolate(n, 3, false);
-	net_run(n, 300);
-	assert_true(net_at(n, 3)->applied < 50);
-	n->slow_fetch = false;
-	net_run(n, 300);
+	n->fetches_fail = true;
+	net_reconnect(n, N3);
+	net_run_ms(n, 300);
+	assert_true(net_at(n, N3)->applied < 50);
+	n->fetches_fail = false;
+	net_run_ms(n, 300);
 	net_assert_agreed(n, net_status(n, net_leader(n)).log_last);
 	net_free(n);
 }
@@ -542,17 +546,17 @@ static void a_fetch_that_finds_nothing_is_asked_again(void **unused)
 /* Returns whether member 3 gets an entry without a read from disk, after it was away so long. */
 static bool stays_cached(uint64_t away_ms)
 {
-	struct net *n = net_new(3, 1);
+	struct net *n = net_new(3);
 	n->election_ms = 2000;
 	net_restart_all(n);
-	net_elect(n, 1);
-	net_isolate(n, 3, true);
-	net_propose(n, 1, "x");
-	net_run(n, away_ms);
-	n->slow_fetch = true;
-	net_isolate(n, 3, false);
-	net_run(n, 200);
-	bool cached = net_at(n, 3)->applied == net_status(n, 1).log_last;
+	net_elect(n, N1);
+	net_isolate(n, N3);
+	net_propose(n, N1, "x");
+	net_run_ms(n, away_ms);
+	n->fetches_fail = true;
+	net_reconnect(n, N3);
+	net_run_ms(n, 200);
+	bool cached = net_at(n, N3)->applied == net_status(n, N1).log_last;
 	net_free(n);
 	return cached;
 }
@@ -560,8 +564,8 @@ static bool stays_cached(uint64_t away_ms)
 static void entries_that_an_absent_member_lacks_are_cached_only_briefly(void **unused)
 {
 	(void)unused;
-	assert_true(stays_cached(300));
-	assert_false(stays_cached(1200));
+	assert_true(stays_cached(/*away_ms=*/300));
+	assert_false(stays_cached(/*away_ms=*/1200));
 }
 
 /* Counts the heartbeats that member 1 sends to member 2 in 1.2 seconds. */
@@ -569,95 +573,96 @@ static int count_heartbeats(struct net *n)
 {
 	int count = 0;
 	for (int i = 0; i < 24; i++) {
-		n->now_ms += 50;
-		net_tick_one(n, 1);
-		count += net_sent(n, 2, RAFT_HEARTBEAT).type == RAFT_HEARTBEAT;
+		n->now_ms += HEARTBEAT_MS;
+		net_tick_one(n, N1);
+		count += net_last_sent_to(n, N2, RAFT_HEARTBEAT).type == RAFT_HEARTBEAT;
 		net_settle(n);
 	}
 	return count;
 }
 
+/* Each row is an election timeout, and the heartbeats expected in 24 heartbeat intervals. */
 static void an_idle_leader_skips_heartbeats_while_all_members_answer(void **unused)
 {
 	(void)unused;
 	static const int expected[][2] = {{450, 24}, {500, 12}, {750, 8}, {2000, 8}};
 	for (size_t i = 0; i < sizeof(expected) / sizeof(expected[0]); i++) {
-		struct net *n = net_new(3, 1);
+		struct net *n = net_new(3);
 		n->election_ms = (uint32_t)expected[i][0];
 		net_restart_all(n);
-		net_elect(n, 1);
-		net_run(n, 1200);
+		net_elect(n, N1);
+		net_run_ms(n, 1200);
 		assert_int_equal(count_heartbeats(n), expected[i][1]);
-		net_isolate(n, 3, true);
-		net_run(n, 200);
+		net_isolate(n, N3);
+		net_run_ms(n, 200);
 		assert_int_equal(count_heartbeats(n), 24);
 		net_free(n);
 	}
 }
 
-static void all_members_learn_what_is_stored_everywhere(void **unused)
+static void all_members_learn_the_index_that_is_stored_everywhere(void **unused)
 {
 	(void)unused;
-	struct net *n = net_new_led(3);
-	net_isolate(n, 3, true);
-	uint64_t before = net_status(n, 1).log_last;
-	net_propose(n, 1, "x");
-	net_run(n, 100);
-	assert_int_equal(net_status(n, 1).everywhere, before);
-	net_isolate(n, 3, false);
-	net_run(n, 200);
+	struct net *n = net_new_led_by_n1(3);
+	net_isolate(n, N3);
+	uint64_t before = net_status(n, N1).log_last;
+	net_propose(n, N1, "x");
+	net_run_ms(n, 100);
+	assert_int_equal(net_status(n, N1).everywhere, before);
+	net_reconnect(n, N3);
+	net_run_ms(n, 200);
 	for (uint64_t id = 1; id <= 3; id++)
 		assert_int_equal(net_status(n, id).everywhere, before + 1);
 	net_free(n);
 }
 
-static void a_save_that_was_overwritten_proves_nothing_about_what_replaced_it(void **unused)
+static void syncing_overwritten_entries_does_not_advance_the_stored_index(void **unused)
 {
 	(void)unused;
-	struct net *n = net_new(3, 1);
+	struct net *n = net_new(3);
 	const struct raft_entry old[] = {
 		{.term = 1, .index = 1}, {.term = 1, .index = 2}, {.term = 1, .index = 3}};
 	const struct raft_entry new[] = {{.term = 2, .index = 2}, {.term = 2, .index = 3}};
-	net_step(n, (struct raft_message){.type = RAFT_APPEND,
-					  .from = 2,
-					  .to = 1,
-					  .term = 1,
-					  .entries = old,
-					  .entries_count = 3});
-	net_step(n, (struct raft_message){.type = RAFT_APPEND,
-					  .from = 3,
-					  .to = 1,
-					  .term = 2,
-					  .log_index = 1,
-					  .log_term = 1,
-					  .entries = new,
-					  .entries_count = 2});
-	net_store_one(n, net_at(n, 1));
-	assert_int_equal(net_status(n, 1).stored, 1);
-	net_store(n, 1);
-	assert_int_equal(net_status(n, 1).stored, 3);
+	net_inject(n, (struct raft_message){.type = RAFT_APPEND,
+					    .from = N2,
+					    .to = N1,
+					    .term = 1,
+					    .entries = old,
+					    .entries_count = 3});
+	net_inject(n, (struct raft_message){.type = RAFT_APPEND,
+					    .from = N3,
+					    .to = N1,
+					    .term = 2,
+					    .log_index = 1,
+					    .log_term = 1,
+					    .entries = new,
+					    .entries_count = 2});
+	net_sync_one_save(n, net_at(n, N1));
+	assert_int_equal(net_status(n, N1).stored, 1);
+	net_sync_disk(n, N1);
+	assert_int_equal(net_status(n, N1).stored, 3);
 	net_free(n);
 }
 
-static void a_restarted_member_lists_what_was_not_applied_and_nothing_twice(void **unused)
+static void a_restarted_member_applies_each_remaining_entry_once(void **unused)
 {
 	(void)unused;
-	struct net *n = net_new(1, 1);
-	net_run(n, 100);
+	struct net *n = net_new(1);
+	net_run_ms(n, 100);
 	for (int i = 0; i < 5; i++)
-		net_propose(n, 1, "x");
+		net_propose(n, N1, "x");
 	net_settle(n);
-	net_crash(n, 1);
-	net_at(n, 1)->applied = 3; /* Its store had persisted this much. */
-	net_start(n, 1);
-	net_run(n, 100);
+	net_crash(n, N1);
+	net_at(n, N1)->applied = 3; /* Its store had persisted this much. */
+	net_start(n, N1);
+	net_run_ms(n, 100);
 	/* The log has two no-ops and five commands. The simulated network checks that each is
 	 * applied once. */
-	assert_int_equal(net_at(n, 1)->applied, 7);
+	assert_int_equal(net_at(n, N1)->applied, 7);
 	net_free(n);
 }
 
-static void a_log_that_does_not_follow_on_is_refused_at_restore(void **unused)
+static void raft_restore_refuses_a_wrong_index_term_or_type(void **unused)
 {
 	(void)unused;
 	static const struct raft_members members = {.voters = {1}, .voters_count = 1};
@@ -683,13 +688,13 @@ static void a_log_that_does_not_follow_on_is_refused_at_restore(void **unused)
 		raft_restore(r, &(struct raft_entry){.index = 11, .term = 2, .type = 0xff}),
 		-EINVAL);
 	assert_int_equal(raft_restore(r, &(struct raft_entry){.index = 11, .term = 2}), 0);
-	assert_int_equal(raft_term_at(r, 10), 2);
+	assert_int_equal(raft_term_at(r, /*index=*/10), 2);
 	raft_free(r);
 }
 
 static void a_commit_index_is_saved_once_on_request(void **state)
 {
-	struct net *n = net_new_led(3);
+	struct net *n = net_new_led_by_n1(3);
 	(void)state;
 	for (uint64_t id = 1; id <= 3; id++) {
 		const struct net_node *node = net_at(n, id);
@@ -697,7 +702,7 @@ static void a_commit_index_is_saved_once_on_request(void **state)
 		assert_true(node->hard.commit < commit);
 		for (int request = 0; request < 2; request++) {
 			raft_save_commit(net_raft(n, id));
-			net_pump(n, net_at(n, id));
+			net_handle_ready(n, net_at(n, id));
 			net_settle(n);
 		}
 		assert_int_equal(node->hard.commit, commit);
@@ -712,7 +717,7 @@ int main(void)
 		cmocka_unit_test(a_commit_index_is_saved_once_on_request),
 		cmocka_unit_test(a_proposal_is_applied_on_every_member),
 		cmocka_unit_test(only_a_leader_takes_proposals),
-		cmocka_unit_test(a_proposal_is_sent_in_the_ready_that_saves_it),
+		cmocka_unit_test(a_leader_sends_and_saves_proposals_in_parallel),
 		cmocka_unit_test(a_new_leader_appends_a_no_op),
 		cmocka_unit_test(an_entry_is_committed_once_a_majority_has_it_on_disk),
 		cmocka_unit_test(a_leader_counts_itself_only_up_to_what_it_has_stored),
@@ -720,35 +725,33 @@ int main(void)
 		cmocka_unit_test(an_append_is_acknowledged_only_once_it_is_stored),
 		cmocka_unit_test(a_heartbeat_is_acknowledged_without_waiting_for_the_disk),
 		cmocka_unit_test(an_entry_is_applied_only_once_it_is_stored_here),
-		cmocka_unit_test(an_append_that_does_not_follow_on_is_refused_with_a_hint),
+		cmocka_unit_test(a_mismatched_append_is_rejected_with_a_hint),
 		cmocka_unit_test(a_conflicting_tail_is_replaced),
-		cmocka_unit_test(a_delayed_append_does_not_cut_off_what_came_after_it),
-		cmocka_unit_test(
-			an_append_that_reaches_back_behind_the_commit_index_still_brings_its_news),
+		cmocka_unit_test(a_delayed_append_does_not_truncate_later_entries),
+		cmocka_unit_test(an_append_that_overlaps_committed_entries_adds_the_new_ones),
 		cmocka_unit_test(a_follower_commits_no_further_than_an_append_proves_to_match),
-		cmocka_unit_test(entries_that_do_not_follow_each_other_are_dropped),
+		cmocka_unit_test(an_append_with_inconsistent_indexes_or_terms_is_dropped),
 		cmocka_unit_test(logs_that_diverged_agree_after_backing_off_a_term_at_a_time),
-		cmocka_unit_test(a_leader_sends_ahead_of_acknowledgements_up_to_its_limit),
-		cmocka_unit_test(an_append_holds_about_as_many_bytes_as_a_frame_may),
-		cmocka_unit_test(a_leader_sends_ahead_only_as_many_bytes_as_the_transport_queues),
+		cmocka_unit_test(a_leader_pipelines_at_most_inflight_max_appends),
+		cmocka_unit_test(large_entries_are_split_into_appends_that_fit_a_frame),
+		cmocka_unit_test(a_leader_limits_the_bytes_in_flight_to_a_follower),
 		cmocka_unit_test(a_lost_append_is_sent_again_when_the_next_heartbeat_is_answered),
-		cmocka_unit_test(
-			a_lost_acknowledgement_is_asked_for_without_sending_the_entries_again),
+		cmocka_unit_test(a_lost_ack_is_recovered_without_resending_entries),
 		cmocka_unit_test(appends_that_wait_for_a_slow_disk_are_not_sent_again),
-		cmocka_unit_test(a_follower_that_lost_what_it_had_not_stored_gets_it_again),
+		cmocka_unit_test(a_follower_gets_unsynced_entries_again_after_a_crash),
 		cmocka_unit_test(followers_learn_of_a_commit_without_waiting_for_a_heartbeat),
-		cmocka_unit_test(a_heartbeat_names_no_commit_index_beyond_what_its_receiver_has),
+		cmocka_unit_test(a_heartbeats_commit_index_is_capped_at_the_match_index),
 		cmocka_unit_test(
 			proposals_over_the_uncommitted_limit_are_refused_until_some_commit),
 		cmocka_unit_test(
 			entries_older_than_the_cache_are_fetched_for_a_follower_that_is_behind),
-		cmocka_unit_test(a_fetch_that_finds_nothing_is_asked_again),
+		cmocka_unit_test(a_failed_fetch_from_the_log_is_retried),
 		cmocka_unit_test(entries_that_an_absent_member_lacks_are_cached_only_briefly),
 		cmocka_unit_test(an_idle_leader_skips_heartbeats_while_all_members_answer),
-		cmocka_unit_test(all_members_learn_what_is_stored_everywhere),
-		cmocka_unit_test(a_save_that_was_overwritten_proves_nothing_about_what_replaced_it),
-		cmocka_unit_test(a_restarted_member_lists_what_was_not_applied_and_nothing_twice),
-		cmocka_unit_test(a_log_that_does_not_follow_on_is_refused_at_restore),
+		cmocka_unit_test(all_members_learn_the_index_that_is_stored_everywhere),
+		cmocka_unit_test(syncing_overwritten_entries_does_not_advance_the_stored_index),
+		cmocka_unit_test(a_restarted_member_applies_each_remaining_entry_once),
+		cmocka_unit_test(raft_restore_refuses_a_wrong_index_term_or_type),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -10,62 +10,62 @@ static void deliver_all(struct net *n)
 		net_deliver(n, 0);
 }
 
-static uint64_t propose(struct net *n)
+static uint64_t propose_and_deliver(struct net *n)
 {
-	assert_int_equal(net_propose(n, 1, "x"), 0);
+	assert_int_equal(net_propose(n, N1, "x"), 0);
 	deliver_all(n);
-	return net_status(n, 1).log_last;
+	return net_status(n, N1).log_last;
 }
 
-static void store(struct net *n, uint64_t id)
+static void sync_and_deliver(struct net *n, uint64_t id)
 {
-	net_store(n, id);
+	net_sync_disk(n, id);
 	deliver_all(n);
 }
 
-static void a_member_applies_what_the_two_others_have_stored(void **state)
+static void a_member_applies_a_committed_entry_before_its_own_sync(void **state)
 {
 	(void)state;
 	for (uint64_t slow = 1; slow <= 2; slow++) {
-		struct net *n = net_new_led(3);
-		uint64_t index = propose(n);
-		store(n, 3);
+		struct net *n = net_new_led_by_n1(3);
+		uint64_t index = propose_and_deliver(n);
+		sync_and_deliver(n, N3);
 		assert_int_equal(net_at(n, slow)->applied, index - 1);
-		store(n, 3 - slow);
+		sync_and_deliver(n, 3 - slow);
 		assert_int_equal(net_at(n, slow)->applied, index);
 		assert_int_equal(raft_logged(net_raft(n, slow)), index - 1);
-		store(n, slow);
+		sync_and_deliver(n, slow);
 		assert_int_equal(raft_logged(net_raft(n, slow)), index);
 		net_free(n);
 	}
 }
 
-static void a_member_that_is_told_to_wait_applies_only_what_it_has_stored(void **state)
+static void raft_apply_waits_delays_apply_until_the_local_sync(void **state)
 {
 	(void)state;
-	struct net *n = net_new_led(3);
-	raft_apply_waits(net_raft(n, 2), true);
-	uint64_t index = propose(n);
-	store(n, 1);
-	store(n, 3);
-	assert_int_equal(net_status(n, 2).commit, index);
-	assert_int_equal(net_at(n, 2)->applied, index - 1);
-	store(n, 2);
-	assert_int_equal(net_at(n, 2)->applied, index);
+	struct net *n = net_new_led_by_n1(3);
+	raft_apply_waits(net_raft(n, N2), true);
+	uint64_t index = propose_and_deliver(n);
+	sync_and_deliver(n, N1);
+	sync_and_deliver(n, N3);
+	assert_int_equal(net_status(n, N2).commit, index);
+	assert_int_equal(net_at(n, N2)->applied, index - 1);
+	sync_and_deliver(n, N2);
+	assert_int_equal(net_at(n, N2)->applied, index);
 	net_free(n);
 }
 
 static void a_commit_costs_a_slow_follower_one_message(void **state)
 {
 	(void)state;
-	struct net *n = net_new_led(3);
-	propose(n);
-	store(n, 1);
-	net_store(n, 3);
+	struct net *n = net_new_led_by_n1(3);
+	propose_and_deliver(n);
+	sync_and_deliver(n, N1);
+	net_sync_disk(n, N3);
 	net_deliver(n, 0);
 	assert_int_equal(n->wire.count, 2); /* One for each follower. */
 	deliver_all(n);
-	net_store(n, 2);
+	net_sync_disk(n, N2);
 	assert_int_equal(n->wire.count, 1); /* The acknowledgement of the entry. */
 	net_deliver(n, 0);
 	assert_int_equal(n->wire.count, 0);
@@ -75,111 +75,111 @@ static void a_commit_costs_a_slow_follower_one_message(void **state)
 static void a_follower_with_another_entry_at_that_index_commits_nothing(void **state)
 {
 	(void)state;
-	struct net *n = net_new_led(3);
-	const uint64_t term = net_status(n, 1).term, index = net_status(n, 1).log_last + 1;
+	struct net *n = net_new_led_by_n1(3);
+	const uint64_t term = net_status(n, N1).term, index = net_status(n, N1).log_last + 1;
 	const struct raft_entry lost = {.term = term, .index = index};
-	net_step(n, (struct raft_message){.type = RAFT_APPEND,
-					  .from = 1,
-					  .to = 2,
-					  .term = term,
-					  .log_index = index - 1,
-					  .log_term = term,
-					  .entries = &lost,
-					  .entries_count = 1});
-	net_step(n, (struct raft_message){.type = RAFT_APPEND,
-					  .from = 3,
-					  .to = 2,
-					  .term = term + 1,
-					  .log_index = index,
-					  .log_term = term + 1,
-					  .commit = index,
-					  .no_reply = true});
-	assert_int_equal(net_status(n, 2).log_last, index);
-	assert_int_equal(net_at(n, 2)->applied, index - 1);
+	net_inject(n, (struct raft_message){.type = RAFT_APPEND,
+					    .from = N1,
+					    .to = N2,
+					    .term = term,
+					    .log_index = index - 1,
+					    .log_term = term,
+					    .entries = &lost,
+					    .entries_count = 1});
+	net_inject(n, (struct raft_message){.type = RAFT_APPEND,
+					    .from = N3,
+					    .to = N2,
+					    .term = term + 1,
+					    .log_index = index,
+					    .log_term = term + 1,
+					    .commit = index,
+					    .no_reply = true});
+	assert_int_equal(net_status(n, N2).log_last, index);
+	assert_int_equal(net_at(n, N2)->applied, index - 1);
 	net_free(n);
 }
 
-static void a_member_that_crashes_ahead_of_its_log_applies_the_entry_again(void **state)
+static void a_member_reapplies_an_unsynced_entry_after_a_crash(void **state)
 {
 	(void)state;
-	struct net *n = net_new_led(3);
-	uint64_t index = propose(n);
-	store(n, 1);
-	store(n, 3);
-	assert_int_equal(net_at(n, 2)->applied, index);
-	net_restart(n, 2);
-	assert_int_equal(net_status(n, 2).log_last, index - 1);
-	net_run(n, 300);
-	assert_int_equal(net_at(n, 2)->applied, index);
+	struct net *n = net_new_led_by_n1(3);
+	uint64_t index = propose_and_deliver(n);
+	sync_and_deliver(n, N1);
+	sync_and_deliver(n, N3);
+	assert_int_equal(net_at(n, N2)->applied, index);
+	net_restart(n, N2);
+	assert_int_equal(net_status(n, N2).log_last, index - 1);
+	net_run_ms(n, 300);
+	assert_int_equal(net_at(n, N2)->applied, index);
 	net_free(n);
 }
 
 static void a_removed_member_that_lost_the_entry_still_gets_it(void **state)
 {
 	(void)state;
-	struct net *n = net_new_led(3);
-	n->cut[1][3] = true;
-	assert_int_equal(net_change(n, 1, "12"), 0);
+	struct net *n = net_new_led_by_n1(3);
+	n->cut[N1][N3] = true;
+	assert_int_equal(net_propose_config(n, N1, "12"), 0);
 	net_settle(n);
-	n->cut[1][3] = false;
-	net_run(n, 500);
-	assert_int_equal(net_at(n, 3)->applied, net_status(n, 1).log_last);
+	n->cut[N1][N3] = false;
+	net_run_ms(n, 500);
+	assert_int_equal(net_at(n, N3)->applied, net_status(n, N1).log_last);
 	net_free(n);
 }
 
-static int install(struct net *n, uint64_t index)
+static int install_snapshot_on_n2(struct net *n, uint64_t index)
 {
-	int rc = raft_install(net_raft(n, 2), index, net_status(n, 1).term, &n->founders);
-	net_pump(n, net_at(n, 2));
+	int rc = raft_install(net_raft(n, N2), index, net_status(n, N1).term, &n->founders);
+	net_handle_ready(n, net_at(n, N2));
 	return rc;
 }
 
-static void a_snapshot_is_refused_until_the_log_has_all_that_was_applied(void **state)
+static void a_snapshot_is_refused_until_all_applied_entries_are_synced(void **state)
 {
 	(void)state;
-	struct net *n = net_new_led(3);
-	uint64_t index = propose(n);
-	store(n, 1);
-	store(n, 3);
-	assert_int_equal(install(n, index + 5), -EBUSY);
-	store(n, 2);
-	assert_int_equal(install(n, index + 5), 0);
+	struct net *n = net_new_led_by_n1(3);
+	uint64_t index = propose_and_deliver(n);
+	sync_and_deliver(n, N1);
+	sync_and_deliver(n, N3);
+	assert_int_equal(install_snapshot_on_n2(n, index + 5), -EBUSY);
+	sync_and_deliver(n, N2);
+	assert_int_equal(install_snapshot_on_n2(n, index + 5), 0);
 	net_free(n);
 }
 
 static void nothing_is_applied_while_a_snapshot_is_installed(void **state)
 {
 	(void)state;
-	struct net *n = net_new_led(3);
-	const uint64_t term = net_status(n, 1).term;
+	struct net *n = net_new_led_by_n1(3);
+	const uint64_t term = net_status(n, N1).term;
 	const struct raft_entry next = {.term = term, .index = 10};
-	assert_int_equal(install(n, 9), 0);
-	net_step(n, (struct raft_message){.type = RAFT_APPEND,
-					  .from = 1,
-					  .to = 2,
-					  .term = term,
-					  .log_index = 9,
-					  .log_term = term,
-					  .commit = 10,
-					  .entries = &next,
-					  .entries_count = 1});
-	assert_int_equal(net_status(n, 2).commit, 10);
-	assert_int_equal(net_at(n, 2)->applied, 9);
-	net_store(n, 2);
-	assert_int_equal(net_at(n, 2)->applied, 10);
+	assert_int_equal(install_snapshot_on_n2(n, /*index=*/9), 0);
+	net_inject(n, (struct raft_message){.type = RAFT_APPEND,
+					    .from = N1,
+					    .to = N2,
+					    .term = term,
+					    .log_index = 9,
+					    .log_term = term,
+					    .commit = 10,
+					    .entries = &next,
+					    .entries_count = 1});
+	assert_int_equal(net_status(n, N2).commit, 10);
+	assert_int_equal(net_at(n, N2)->applied, 9);
+	net_sync_disk(n, N2);
+	assert_int_equal(net_at(n, N2)->applied, 10);
 	net_free(n);
 }
 
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(a_member_that_is_told_to_wait_applies_only_what_it_has_stored),
-		cmocka_unit_test(a_member_applies_what_the_two_others_have_stored),
+		cmocka_unit_test(raft_apply_waits_delays_apply_until_the_local_sync),
+		cmocka_unit_test(a_member_applies_a_committed_entry_before_its_own_sync),
 		cmocka_unit_test(a_commit_costs_a_slow_follower_one_message),
 		cmocka_unit_test(a_follower_with_another_entry_at_that_index_commits_nothing),
-		cmocka_unit_test(a_member_that_crashes_ahead_of_its_log_applies_the_entry_again),
+		cmocka_unit_test(a_member_reapplies_an_unsynced_entry_after_a_crash),
 		cmocka_unit_test(a_removed_member_that_lost_the_entry_still_gets_it),
-		cmocka_unit_test(a_snapshot_is_refused_until_the_log_has_all_that_was_applied),
+		cmocka_unit_test(a_snapshot_is_refused_until_all_applied_entries_are_synced),
 		cmocka_unit_test(nothing_is_applied_while_a_snapshot_is_installed),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);

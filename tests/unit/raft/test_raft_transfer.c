@@ -6,132 +6,136 @@
 static void leadership_moves_to_the_member_named_without_waiting_for_a_timeout(void **unused)
 {
 	(void)unused;
-	struct net *n = net_new_led(3);
-	uint64_t term = net_status(n, 1).term;
-	assert_int_equal(raft_transfer(net_raft(n, 1), 3), 0);
+	struct net *n = net_new_led_by_n1(3);
+	uint64_t term = net_status(n, N1).term;
+	assert_int_equal(raft_transfer(net_raft(n, N1), N3), 0);
 	net_settle(n); /* No time passes. */
-	assert_int_equal(net_leader(n), 3);
-	assert_int_equal(net_status(n, 3).term, term + 1);
-	assert_int_equal(net_status(n, 1).leader, 3);
+	assert_int_equal(net_leader(n), N3);
+	assert_int_equal(net_status(n, N3).term, term + 1);
+	assert_int_equal(net_status(n, N1).leader, N3);
 	net_free(n);
 }
 
-static void with_nobody_named_it_moves_to_the_most_caught_up_member(void **unused)
+static void a_transfer_without_a_target_picks_the_most_caught_up_member(void **unused)
 {
 	(void)unused;
-	struct net *n = net_new_led(3);
-	net_isolate(n, 2, true);
-	net_propose(n, 1, "x");
+	struct net *n = net_new_led_by_n1(3);
+	net_isolate(n, N2);
+	net_propose(n, N1, "x");
 	net_settle(n);
-	net_isolate(n, 2, false);
-	assert_int_equal(raft_transfer(net_raft(n, 1), 0), 0);
+	net_reconnect(n, N2);
+	assert_int_equal(raft_transfer(net_raft(n, N1), NOBODY), 0);
 	net_settle(n);
-	assert_int_equal(net_leader(n), 3);
+	assert_int_equal(net_leader(n), N3);
 	net_free(n);
 }
 
-static void a_member_that_lags_is_brought_up_to_date_first(void **unused)
+static void a_transfer_waits_until_its_target_has_caught_up(void **unused)
 {
 	(void)unused;
-	struct net *n = net_new(3, 1);
-	uint64_t term = net_lead_alone(n);
-	net_acknowledge(n, 2, term, 1);
-	net_propose(n, 1, "x");
-	net_store(n, 1);
-	net_clear(n);
-	assert_int_equal(raft_transfer(net_raft(n, 1), 2), 0);
-	net_pump(n, net_at(n, 1));
-	assert_int_equal(net_sent(n, 2, RAFT_TIMEOUT_NOW).type, 0);
-	net_acknowledge(n, 2, term, 2);
-	assert_int_equal(net_sent(n, 2, RAFT_TIMEOUT_NOW).term, term);
+	struct net *n = net_new(3);
+	uint64_t term = net_elect_n1_by_hand(n);
+	net_ack_append(n, N2, term, /*index=*/1);
+	net_propose(n, N1, "x");
+	net_sync_disk(n, N1);
+	net_drop_messages(n);
+	assert_int_equal(raft_transfer(net_raft(n, N1), N2), 0);
+	net_handle_ready(n, net_at(n, N1));
+	assert_int_equal(net_last_sent_to(n, N2, RAFT_TIMEOUT_NOW).type, NOT_SENT);
+	net_ack_append(n, N2, term, /*index=*/2);
+	assert_int_equal(net_last_sent_to(n, N2, RAFT_TIMEOUT_NOW).term, term);
 	net_free(n);
 }
 
-static void a_leader_that_hands_over_takes_no_proposals(void **unused)
+static void a_leader_refuses_proposals_during_a_transfer(void **unused)
 {
 	(void)unused;
-	struct net *n = net_new_led(3);
-	n->cut[1][2] = true;
-	assert_int_equal(raft_transfer(net_raft(n, 1), 2), 0);
-	assert_int_equal(raft_propose(net_raft(n, 1), "x", 1), -EAGAIN);
+	struct net *n = net_new_led_by_n1(3);
+	n->cut[N1][N2] = true;
+	assert_int_equal(raft_transfer(net_raft(n, N1), N2), 0);
+	assert_int_equal(raft_propose(net_raft(n, N1), "x", 1), -EAGAIN);
 	net_free(n);
 }
 
-static void a_hand_over_is_given_up_after_an_election_timeout(void **unused)
+static void a_transfer_is_aborted_after_an_election_timeout(void **unused)
 {
 	(void)unused;
-	struct net *n = net_new_led(3);
-	net_isolate(n, 2, true);
-	assert_int_equal(raft_transfer(net_raft(n, 1), 2), 0);
-	net_run(n, 480);
-	assert_int_equal(raft_propose(net_raft(n, 1), "x", 1), -EAGAIN);
-	net_run(n, 40);
-	assert_int_equal(net_leader(n), 1);
-	assert_int_equal(raft_propose(net_raft(n, 1), "x", 1), 0);
+	struct net *n = net_new_led_by_n1(3);
+	net_isolate(n, N2);
+	assert_int_equal(raft_transfer(net_raft(n, N1), N2), 0);
+	net_run_ms(n, ELECTION_MS - 20);
+	assert_int_equal(raft_propose(net_raft(n, N1), "x", 1), -EAGAIN);
+	net_run_ms(n, 40);
+	assert_int_equal(net_leader(n), N1);
+	assert_int_equal(raft_propose(net_raft(n, N1), "x", 1), 0);
 	net_free(n);
 }
 
-static void a_lost_word_to_campaign_is_said_again(void **unused)
+static void a_lost_timeout_now_message_is_resent(void **unused)
 {
 	(void)unused;
-	struct net *n = net_new_led(3);
-	assert_int_equal(raft_transfer(net_raft(n, 1), 2), 0);
-	net_pump(n, net_at(n, 1));
-	net_clear(n);
-	net_run(n, 60);
-	assert_int_equal(net_leader(n), 2);
+	struct net *n = net_new_led_by_n1(3);
+	assert_int_equal(raft_transfer(net_raft(n, N1), N2), 0);
+	net_handle_ready(n, net_at(n, N1));
+	net_drop_messages(n);
+	net_run_ms(n, HEARTBEAT_MS + 10);
+	assert_int_equal(net_leader(n), N2);
 	net_free(n);
 }
 
-static void there_must_be_somebody_to_hand_over_to(void **unused)
+static void raft_transfer_needs_a_leader_and_another_voter(void **unused)
 {
 	(void)unused;
-	struct net *n = net_new(3, 1);
-	assert_int_equal(raft_transfer(net_raft(n, 1), 2), -EAGAIN);
-	net_elect(n, 1);
-	assert_int_equal(raft_transfer(net_raft(n, 2), 3), -EAGAIN);
-	assert_int_equal(raft_transfer(net_raft(n, 1), 1), -ENOENT);
-	assert_int_equal(raft_transfer(net_raft(n, 1), 9), -ENOENT);
+	struct net *n = net_new(3);
+	assert_int_equal(raft_transfer(net_raft(n, N1), N2), -EAGAIN);
+	net_elect(n, N1);
+	assert_int_equal(raft_transfer(net_raft(n, N2), N3), -EAGAIN);
+	assert_int_equal(raft_transfer(net_raft(n, N1), N1), -ENOENT);
+	assert_int_equal(raft_transfer(net_raft(n, N1), N9), -ENOENT);
 	net_free(n);
-	n = net_new(1, 1);
-	net_run(n, 100);
-	assert_int_equal(raft_transfer(net_raft(n, 1), 0), -ENOENT);
-	net_free(n);
-}
-
-static void a_member_told_to_campaign_asks_no_pre_votes_and_overrides_the_lease(void **unused)
-{
-	(void)unused;
-	struct net *n = net_new(3, 1);
-	net_step(n, (struct raft_message){.type = RAFT_HEARTBEAT, .from = 2, .to = 1, .term = 1});
-	net_step(n, (struct raft_message){.type = RAFT_TIMEOUT_NOW, .from = 2, .to = 1, .term = 1});
-	assert_int_equal(net_status(n, 1).role, RAFT_CANDIDATE);
-	net_store(n, 1);
-	assert_int_equal(net_sent(n, 3, RAFT_PREVOTE).type, 0);
-	assert_true(net_sent(n, 3, RAFT_VOTE).transfer);
-	assert_int_equal(net_sent(n, 3, RAFT_VOTE).term, 2);
+	n = net_new(1);
+	net_run_ms(n, 100);
+	assert_int_equal(raft_transfer(net_raft(n, N1), NOBODY), -ENOENT);
 	net_free(n);
 }
 
-static void a_late_word_to_campaign_is_ignored(void **unused)
+static void timeout_now_starts_an_election_without_a_pre_vote(void **unused)
 {
 	(void)unused;
-	struct net *n = net_new(3, 1);
-	net_step(n, (struct raft_message){.type = RAFT_HEARTBEAT, .from = 3, .to = 1, .term = 2});
-	net_step(n, (struct raft_message){.type = RAFT_TIMEOUT_NOW, .from = 2, .to = 1, .term = 1});
-	assert_int_equal(net_status(n, 1).role, RAFT_FOLLOWER);
+	struct net *n = net_new(3);
+	net_inject(n,
+		   (struct raft_message){.type = RAFT_HEARTBEAT, .from = N2, .to = N1, .term = 1});
+	net_inject(n, (struct raft_message){
+			      .type = RAFT_TIMEOUT_NOW, .from = N2, .to = N1, .term = 1});
+	assert_int_equal(net_status(n, N1).role, RAFT_CANDIDATE);
+	net_sync_disk(n, N1);
+	assert_int_equal(net_last_sent_to(n, N3, RAFT_PREVOTE).type, NOT_SENT);
+	assert_true(net_last_sent_to(n, N3, RAFT_VOTE).transfer);
+	assert_int_equal(net_last_sent_to(n, N3, RAFT_VOTE).term, 2);
 	net_free(n);
 }
 
-static void a_leader_told_to_step_down_follows_nobody(void **unused)
+static void timeout_now_from_an_earlier_term_is_ignored(void **unused)
 {
 	(void)unused;
-	struct net *n = net_new_led(3);
-	raft_step_down(net_raft(n, 1));
-	assert_int_equal(net_status(n, 1).role, RAFT_FOLLOWER);
-	assert_int_equal(net_status(n, 1).leader, 0);
-	net_run(n, 2500);
-	assert_int_not_equal(net_leader(n), 0);
+	struct net *n = net_new(3);
+	net_inject(n,
+		   (struct raft_message){.type = RAFT_HEARTBEAT, .from = N3, .to = N1, .term = 2});
+	net_inject(n, (struct raft_message){
+			      .type = RAFT_TIMEOUT_NOW, .from = N2, .to = N1, .term = 1});
+	assert_int_equal(net_status(n, N1).role, RAFT_FOLLOWER);
+	net_free(n);
+}
+
+static void raft_step_down_leaves_no_leader_until_the_next_election(void **unused)
+{
+	(void)unused;
+	struct net *n = net_new_led_by_n1(3);
+	raft_step_down(net_raft(n, N1));
+	assert_int_equal(net_status(n, N1).role, RAFT_FOLLOWER);
+	assert_int_equal(net_status(n, N1).leader, NOBODY);
+	net_run_ms(n, 5 * ELECTION_MS);
+	assert_int_not_equal(net_leader(n), NOBODY);
 	net_free(n);
 }
 
@@ -140,16 +144,15 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(
 			leadership_moves_to_the_member_named_without_waiting_for_a_timeout),
-		cmocka_unit_test(with_nobody_named_it_moves_to_the_most_caught_up_member),
-		cmocka_unit_test(a_member_that_lags_is_brought_up_to_date_first),
-		cmocka_unit_test(a_leader_that_hands_over_takes_no_proposals),
-		cmocka_unit_test(a_hand_over_is_given_up_after_an_election_timeout),
-		cmocka_unit_test(a_lost_word_to_campaign_is_said_again),
-		cmocka_unit_test(there_must_be_somebody_to_hand_over_to),
-		cmocka_unit_test(
-			a_member_told_to_campaign_asks_no_pre_votes_and_overrides_the_lease),
-		cmocka_unit_test(a_late_word_to_campaign_is_ignored),
-		cmocka_unit_test(a_leader_told_to_step_down_follows_nobody),
+		cmocka_unit_test(a_transfer_without_a_target_picks_the_most_caught_up_member),
+		cmocka_unit_test(a_transfer_waits_until_its_target_has_caught_up),
+		cmocka_unit_test(a_leader_refuses_proposals_during_a_transfer),
+		cmocka_unit_test(a_transfer_is_aborted_after_an_election_timeout),
+		cmocka_unit_test(a_lost_timeout_now_message_is_resent),
+		cmocka_unit_test(raft_transfer_needs_a_leader_and_another_voter),
+		cmocka_unit_test(timeout_now_starts_an_election_without_a_pre_vote),
+		cmocka_unit_test(timeout_now_from_an_earlier_term_is_ignored),
+		cmocka_unit_test(raft_step_down_leaves_no_leader_until_the_next_election),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -32,16 +32,16 @@ static struct error why;
 static uint64_t dice;
 
 /* Builds an entry whose data is derived from its index and term. */
-static struct raft_entry entry_of(uint64_t index, uint64_t term, uint8_t *room)
+static struct raft_entry entry_of(uint64_t index, uint64_t term, uint8_t *buffer)
 {
 	uint32_t size = (uint32_t)((index * 37 + term * 11) % 1500);
 	for (uint32_t i = 0; i < size; i++)
-		room[i] = (uint8_t)(index + term * 3 + i);
+		buffer[i] = (uint8_t)(index + term * 3 + i);
 	return (struct raft_entry){.term = term,
 				   .index = index,
 				   .type = RAFT_ENTRY_COMMAND,
 				   .size = size,
-				   .data = room};
+				   .data = buffer};
 }
 
 /* Appends as the writer thread does: a write that failed with ENOSPC is retried. */
@@ -62,12 +62,12 @@ static int append(const struct raft_hard_state *hard, const struct raft_entry *e
 /* Saves `count` entries from `index` on, of `term`, with a hard state of that term. */
 static bool save(uint64_t index, uint64_t term, uint32_t count)
 {
-	static uint8_t room[8][1500];
+	static uint8_t buffer[8][1500];
 	struct raft_entry entries[8];
 	attempted.hard = (struct raft_hard_state){
 		.term = term, .vote = term % 3 + 1, .commit = kept.hard.commit};
 	for (uint32_t i = 0; i < count; i++) {
-		entries[i] = entry_of(index + i, term, room[i]);
+		entries[i] = entry_of(index + i, term, buffer[i]);
 		attempted.terms[index + i] = term;
 	}
 	if (count > 0)
@@ -86,11 +86,11 @@ static bool trim(uint64_t index)
 
 static int check_entry(void *ctx, const struct raft_entry *e)
 {
-	static uint8_t room[1500];
+	static uint8_t buffer[1500];
 	const struct promise *p = ctx;
-	struct raft_entry expected = entry_of(e->index, p->terms[e->index], room);
+	struct raft_entry expected = entry_of(e->index, p->terms[e->index], buffer);
 	return e->term == expected.term && e->size == expected.size &&
-			       memcmp(e->data, room, e->size) == 0
+			       memcmp(e->data, buffer, e->size) == 0
 		       ? 0
 		       : 1;
 }
@@ -148,7 +148,7 @@ static void close_log(void)
 	w = NULL;
 }
 
-static void must_hold(const char *when, uint64_t first, uint64_t second)
+static void assert_acknowledged_saves_kept(const char *when, uint64_t first, uint64_t second)
 {
 	if (!open_log())
 		fail_msg("%s at effect %" PRIu64 ", then at %" PRIu64 ": %s", when, first, second,
@@ -159,7 +159,7 @@ static void must_hold(const char *when, uint64_t first, uint64_t second)
 
 /* Runs a sample workload: a few segments, replaced tails, votes, a trim and a reset. It stops at
  * the first call that fails. */
-static void live(void)
+static void run_workload(void)
 {
 	bool ok = open_log();
 	uint64_t term = 1;
@@ -190,81 +190,81 @@ static void recover(uint64_t first, uint64_t second)
 	close_log();
 }
 
-static void begin_life_full(uint64_t full_at, uint64_t dies_at)
+static void run_workload_with_enospc(uint64_t full_at, uint64_t dies_at)
 {
 	memory_format();
 	memset(&kept, 0, sizeof(kept));
 	attempted = kept;
 	memory.full_at = full_at;
 	memory.dies_at = dies_at;
-	live();
+	run_workload();
 }
 
-static void begin_life(uint64_t dies_at)
+static void run_workload_until(uint64_t dies_at)
 {
-	begin_life_full(UINT64_MAX, dies_at);
+	run_workload_with_enospc(UINT64_MAX, dies_at);
 }
 
-static uint64_t effects_of_a_life(void)
+static uint64_t count_disk_operations(void)
 {
-	begin_life(UINT64_MAX);
+	run_workload_until(UINT64_MAX);
 	return memory.effects;
 }
 
-static void a_power_cut_before_any_effect_keeps_what_was_promised(void **state)
+static void acknowledged_saves_survive_a_power_cut_at_any_disk_operation(void **state)
 {
-	static const uint32_t percents[] = {0, 100, 50, 20, 80};
+	static const uint32_t surviving_percents[] = {0, 100, 50, 20, 80};
 	(void)state;
-	uint64_t effects = effects_of_a_life();
+	uint64_t effects = count_disk_operations();
 	assert_true(effects > 100);
 	for (uint64_t at = 0; at <= effects; at++)
 		for (uint32_t k = 0; k < 5; k++) {
 			dice = at * 5 + k;
-			begin_life(at);
-			memory_cut(percents[k], &dice);
-			must_hold("power cut", at, 0);
+			run_workload_until(at);
+			memory_cut(surviving_percents[k], &dice);
+			assert_acknowledged_saves_kept("power cut", at, 0);
 		}
 }
 
 /* The next process sees what a killed process left in the page cache. A power cut then loses that
  * data. */
-static void a_kill_and_a_power_cut_in_the_recovery_keep_what_was_promised(void **state)
+static void acknowledged_saves_survive_a_power_cut_during_recovery(void **state)
 {
 	(void)state;
-	uint64_t effects = effects_of_a_life();
+	uint64_t effects = count_disk_operations();
 	for (uint64_t at = 0; at <= effects; at++)
 		for (uint64_t second = 0, more = 1; more; second++) {
 			dice = at * 1000 + second;
-			begin_life(at);
+			run_workload_until(at);
 			memory_kill();
 			memory.dies_at = second;
 			recover(at, second);
 			more = memory.effects > second;
 			memory_cut(second % 3 == 0 ? 0 : 50, &dice);
-			must_hold("killed", at, second);
+			assert_acknowledged_saves_kept("killed", at, second);
 		}
 }
 
 /* The log continues unharmed, whichever part of the failed write had reached the disk. */
-static void a_disk_without_room_for_a_while_loses_nothing(void **state)
+static void acknowledged_saves_survive_enospc_followed_by_a_power_cut(void **state)
 {
 	(void)state;
-	uint64_t effects = effects_of_a_life();
+	uint64_t effects = count_disk_operations();
 	for (uint64_t at = 0; at <= effects; at++)
 		for (uint64_t later = 1; later <= 9; later++) {
 			dice = at * 10 + later;
-			begin_life_full(at, later < 9 ? at + later : UINT64_MAX);
+			run_workload_with_enospc(at, later < 9 ? at + later : UINT64_MAX);
 			memory_cut(later % 3 * 50, &dice);
-			must_hold("full", at, later);
+			assert_acknowledged_saves_kept("full", at, later);
 		}
 }
 
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(a_power_cut_before_any_effect_keeps_what_was_promised),
-		cmocka_unit_test(a_kill_and_a_power_cut_in_the_recovery_keep_what_was_promised),
-		cmocka_unit_test(a_disk_without_room_for_a_while_loses_nothing),
+		cmocka_unit_test(acknowledged_saves_survive_a_power_cut_at_any_disk_operation),
+		cmocka_unit_test(acknowledged_saves_survive_a_power_cut_during_recovery),
+		cmocka_unit_test(acknowledged_saves_survive_enospc_followed_by_a_power_cut),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

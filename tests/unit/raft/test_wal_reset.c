@@ -13,7 +13,7 @@ struct image {
 	size_t sizes[FILES_MAX];
 };
 
-static void take_image(const struct fixture *f, struct image *out)
+static void copy_segments(const struct fixture *f, struct image *out)
 {
 	out->count = fixture_segments(f, out->names, FILES_MAX);
 	for (int i = 0; i < out->count; i++) {
@@ -58,92 +58,95 @@ static void free_image(struct image *m)
 static void save_many(struct fixture *f, uint64_t from, uint64_t to, uint64_t term)
 {
 	for (uint64_t i = from; i <= to; i++)
-		fixture_save(f, i, term, 3000);
+		save_entry(f, i, term, /*size=*/3000);
 }
 
-static void vote(struct fixture *f, uint64_t term, uint64_t who)
+static void save_vote(struct fixture *f, uint64_t term, uint64_t who)
 {
 	struct raft_hard_state hard = {.term = term, .vote = who, .commit = 1};
 	assert_int_equal(wal_save(f->wal, &hard, NULL, 0), 0);
 }
 
-static void must_be_new(struct fixture *f, uint64_t index, uint64_t term)
+static void assert_log_empty_after(struct fixture *f, uint64_t index, uint64_t term)
 {
 	assert_int_equal(wal_first(f->wal), index + 1);
 	assert_int_equal(wal_last(f->wal), index);
 	assert_int_equal(wal_base_term(f->wal), term);
 	assert_int_equal(wal_last_term(f->wal), term);
-	assert_int_equal(wal_read(f->wal, index, index + 1, 100, fixture_check_entry, NULL),
-			 -ERANGE);
-	assert_int_equal(wal_read(f->wal, 1, 2, 100, fixture_check_entry, NULL), -ERANGE);
+	assert_int_equal(
+		wal_read(f->wal, index, index + 1, /*bytes_max=*/100, fixture_check_entry, NULL),
+		-ERANGE);
+	assert_int_equal(
+		wal_read(f->wal, /*lo=*/1, /*hi=*/2, /*bytes_max=*/100, fixture_check_entry, NULL),
+		-ERANGE);
 	assert_int_equal(wal_hard_state(f->wal).term, 7);
 	assert_int_equal(wal_hard_state(f->wal).vote, 3);
 }
 
-static void it_begins_behind_the_snapshot_and_goes_on_from_there(void **state)
+static void wal_reset_restarts_the_log_after_the_snapshot(void **state)
 {
 	struct fixture *f = *state;
 	fixture_must_open(f);
-	save_many(f, 1, 20, 5);
-	vote(f, 7, 3);
+	save_many(f, /*from=*/1, /*to=*/20, /*term=*/5);
+	save_vote(f, /*term=*/7, /*who=*/3);
 	uint64_t epoch = wal_epoch(f->wal);
-	fixture_must_read(f, 1, 21, 5);
-	assert_int_equal(wal_reset(f->wal, 1000, 6), 0);
-	must_be_new(f, 1000, 6);
-	save_many(f, 1001, 1020, 7);
-	fixture_must_read(f, 1001, 1021, 7);
+	assert_log_entries(f, /*from=*/1, /*end=*/21, /*term=*/5);
+	assert_int_equal(wal_reset(f->wal, /*index=*/1000, /*term=*/6), 0);
+	assert_log_empty_after(f, /*index=*/1000, /*term=*/6);
+	save_many(f, /*from=*/1001, /*to=*/1020, /*term=*/7);
+	assert_log_entries(f, /*from=*/1001, /*end=*/1021, /*term=*/7);
 	fixture_reopen(f);
 	assert_int_equal(wal_epoch(f->wal), epoch + 1);
 	assert_int_equal(wal_first(f->wal), 1001);
 	assert_int_equal(wal_hard_state(f->wal).vote, 3);
 	assert_int_equal(wal_hard_state(f->wal).commit, 1000);
-	fixture_must_read(f, 1001, 1021, 7);
+	assert_log_entries(f, /*from=*/1001, /*end=*/1021, /*term=*/7);
 }
 
-static void an_empty_log_stays_empty_and_leaves_one_segment(void **state)
+static void resetting_an_empty_log_leaves_one_segment(void **state)
 {
 	struct fixture *f = *state;
 	char names[FILES_MAX][64];
 	fixture_must_open(f);
-	vote(f, 7, 3);
-	assert_int_equal(wal_reset(f->wal, 41, 2), 0);
-	must_be_new(f, 41, 2);
+	save_vote(f, /*term=*/7, /*who=*/3);
+	assert_int_equal(wal_reset(f->wal, /*index=*/41, /*term=*/2), 0);
+	assert_log_empty_after(f, /*index=*/41, /*term=*/2);
 	fixture_reopen(f);
-	must_be_new(f, 41, 2);
+	assert_log_empty_after(f, /*index=*/41, /*term=*/2);
 	assert_int_equal(fixture_segments(f, names, FILES_MAX), 1);
-	assert_int_equal(wal_reset(f->wal, 50, 6), 0);
-	assert_int_equal(wal_reset(f->wal, 60, 7), 0);
+	assert_int_equal(wal_reset(f->wal, /*index=*/50, /*term=*/6), 0);
+	assert_int_equal(wal_reset(f->wal, /*index=*/60, /*term=*/7), 0);
 	fixture_reopen(f);
-	must_be_new(f, 60, 7);
+	assert_log_empty_after(f, /*index=*/60, /*term=*/7);
 	assert_int_equal(fixture_segments(f, names, FILES_MAX), 1);
 }
 
-static void what_the_log_held_beyond_the_snapshot_goes_too(void **state)
+static void wal_reset_also_drops_entries_after_the_snapshot(void **state)
 {
 	struct fixture *f = *state;
 	fixture_must_open(f);
-	save_many(f, 1, 20, 5);
-	vote(f, 7, 3);
-	assert_int_equal(wal_reset(f->wal, 10, 7), 0);
-	must_be_new(f, 10, 7);
-	save_many(f, 11, 12, 7);
+	save_many(f, /*from=*/1, /*to=*/20, /*term=*/5);
+	save_vote(f, /*term=*/7, /*who=*/3);
+	assert_int_equal(wal_reset(f->wal, /*index=*/10, /*term=*/7), 0);
+	assert_log_empty_after(f, /*index=*/10, /*term=*/7);
+	save_many(f, /*from=*/11, /*to=*/12, /*term=*/7);
 	fixture_reopen(f);
 	assert_int_equal(wal_last(f->wal), 12);
-	fixture_must_read(f, 11, 13, 7);
+	assert_log_entries(f, /*from=*/11, /*end=*/13, /*term=*/7);
 	assert_int_equal(wal_trim(f->wal, 12), 0);
-	fixture_must_read(f, wal_first(f->wal), 13, 7);
+	assert_log_entries(f, wal_first(f->wal), /*end=*/13, /*term=*/7);
 }
 
-static void a_crash_before_the_new_segment_has_its_name_leaves_the_old_log(void **state)
+static void a_crash_before_the_rename_in_wal_reset_leaves_the_old_log(void **state)
 {
 	struct fixture *f = *state;
 	struct image old, new;
 	fixture_must_open(f);
-	save_many(f, 1, 20, 7);
-	vote(f, 7, 3);
-	take_image(f, &old);
-	assert_int_equal(wal_reset(f->wal, 1000, 7), 0);
-	take_image(f, &new);
+	save_many(f, /*from=*/1, /*to=*/20, /*term=*/7);
+	save_vote(f, /*term=*/7, /*who=*/3);
+	copy_segments(f, &old);
+	assert_int_equal(wal_reset(f->wal, /*index=*/1000, /*term=*/7), 0);
+	copy_segments(f, &new);
 	fixture_close(f);
 	assert_int_equal(new.count, 1);
 	remove_segments(f);
@@ -152,22 +155,22 @@ static void a_crash_before_the_new_segment_has_its_name_leaves_the_old_log(void 
 	put_file(f, "next.tmp", new.data[0], new.sizes[0]);
 	fixture_must_open(f);
 	assert_int_equal(wal_last(f->wal), 20);
-	fixture_must_read(f, 1, 21, 7);
+	assert_log_entries(f, /*from=*/1, /*end=*/21, /*term=*/7);
 	free_image(&old);
 	free_image(&new);
 }
 
-static void a_crash_after_it_leaves_the_new_log_whatever_is_left_of_the_old(void **state)
+static void a_crash_after_the_rename_in_wal_reset_leaves_the_new_log(void **state)
 {
 	struct fixture *f = *state;
 	struct image old, new, left;
 	fixture_must_open(f);
-	save_many(f, 1, 20, 7);
-	vote(f, 7, 3);
-	take_image(f, &old);
+	save_many(f, /*from=*/1, /*to=*/20, /*term=*/7);
+	save_vote(f, /*term=*/7, /*who=*/3);
+	copy_segments(f, &old);
 	assert_true(old.count > 3);
-	assert_int_equal(wal_reset(f->wal, 1000, 6), 0);
-	take_image(f, &new);
+	assert_int_equal(wal_reset(f->wal, /*index=*/1000, /*term=*/6), 0);
+	copy_segments(f, &new);
 	fixture_close(f);
 	for (int gone = 0; gone <= old.count; gone++) {
 		remove_segments(f);
@@ -175,14 +178,14 @@ static void a_crash_after_it_leaves_the_new_log_whatever_is_left_of_the_old(void
 			put_file(f, old.names[i], old.data[i], old.sizes[i]);
 		put_file(f, new.names[0], new.data[0], new.sizes[0]);
 		fixture_must_open(f);
-		must_be_new(f, 1000, 6);
-		take_image(f, &left);
+		assert_log_empty_after(f, /*index=*/1000, /*term=*/6);
+		copy_segments(f, &left);
 		assert_int_equal(left.count, 1);
 		assert_string_equal(left.names[0], new.names[0]);
 		free_image(&left);
-		save_many(f, 1001, 1001, 7);
+		save_many(f, /*from=*/1001, /*to=*/1001, /*term=*/7);
 		fixture_reopen(f);
-		fixture_must_read(f, 1001, 1002, 7);
+		assert_log_entries(f, /*from=*/1001, /*end=*/1002, /*term=*/7);
 		fixture_close(f);
 	}
 	free_image(&old);
@@ -191,28 +194,28 @@ static void a_crash_after_it_leaves_the_new_log_whatever_is_left_of_the_old(void
 
 /* A crash can come before the hard state with the snapshot's term is saved. The reopened log must
  * still be valid for raft. */
-static void it_does_not_begin_in_a_term_that_the_hard_state_has_not_seen(void **state)
+static void wal_reset_raises_the_hard_state_to_the_snapshots_term(void **state)
 {
 	struct fixture *f = *state;
 	fixture_must_open(f);
-	save_many(f, 1, 3, 5);
-	vote(f, 5, 3);
-	assert_int_equal(wal_reset(f->wal, 1000, 9), 0);
+	save_many(f, /*from=*/1, /*to=*/3, /*term=*/5);
+	save_vote(f, /*term=*/5, /*who=*/3);
+	assert_int_equal(wal_reset(f->wal, /*index=*/1000, /*term=*/9), 0);
 	fixture_reopen(f);
 	assert_int_equal(wal_base_term(f->wal), 9);
 	assert_int_equal(wal_hard_state(f->wal).term, 9);
 	assert_int_equal(wal_hard_state(f->wal).vote, 0);
 }
 
-static void a_changed_byte_of_its_head_is_refused(void **state)
+static void a_corrupt_segment_header_after_a_reset_is_refused(void **state)
 {
 	struct fixture *f = *state;
 	struct image m;
 	fixture_must_open(f);
-	save_many(f, 1, 3, 7);
-	assert_int_equal(wal_reset(f->wal, 1000, 7), 0);
+	save_many(f, /*from=*/1, /*to=*/3, /*term=*/7);
+	assert_int_equal(wal_reset(f->wal, /*index=*/1000, /*term=*/7), 0);
 	fixture_close(f);
-	take_image(f, &m);
+	copy_segments(f, &m);
 	for (size_t i = 0; i < 80; i++) {
 		m.data[0][i] ^= 1;
 		put_file(f, m.names[0], m.data[0], m.sizes[0]);
@@ -227,13 +230,13 @@ static void a_changed_byte_of_its_head_is_refused(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		story(it_begins_behind_the_snapshot_and_goes_on_from_there),
-		story(an_empty_log_stays_empty_and_leaves_one_segment),
-		story(what_the_log_held_beyond_the_snapshot_goes_too),
-		story(a_crash_before_the_new_segment_has_its_name_leaves_the_old_log),
-		story(a_crash_after_it_leaves_the_new_log_whatever_is_left_of_the_old),
-		story(it_does_not_begin_in_a_term_that_the_hard_state_has_not_seen),
-		story(a_changed_byte_of_its_head_is_refused),
+		story(wal_reset_restarts_the_log_after_the_snapshot),
+		story(resetting_an_empty_log_leaves_one_segment),
+		story(wal_reset_also_drops_entries_after_the_snapshot),
+		story(a_crash_before_the_rename_in_wal_reset_leaves_the_old_log),
+		story(a_crash_after_the_rename_in_wal_reset_leaves_the_new_log),
+		story(wal_reset_raises_the_hard_state_to_the_snapshots_term),
+		story(a_corrupt_segment_header_after_a_reset_is_refused),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

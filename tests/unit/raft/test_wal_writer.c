@@ -46,7 +46,7 @@ int openat(int dir, const char *name, int flags, ...)
 }
 
 /* Records what the writer's callbacks reported. */
-struct told {
+struct reported {
 	pthread_mutex_t lock;
 	pthread_cond_t changed;
 	uint64_t stored;
@@ -66,7 +66,7 @@ struct told {
 
 static void on_stored(void *ctx, uint64_t save_id)
 {
-	struct told *t = ctx;
+	struct reported *t = ctx;
 	pthread_mutex_lock(&t->lock);
 	t->out_of_order |= save_id <= t->stored;
 	t->stored = save_id;
@@ -77,7 +77,7 @@ static void on_stored(void *ctx, uint64_t save_id)
 
 static void on_fetched(void *ctx, uint64_t to, const struct raft_entry *entries, uint32_t count)
 {
-	struct told *t = ctx;
+	struct reported *t = ctx;
 	pthread_mutex_lock(&t->lock);
 	if (count > 0)
 		t->fetched.next = entries[0].index;
@@ -92,7 +92,7 @@ static void on_fetched(void *ctx, uint64_t to, const struct raft_entry *entries,
 
 static void on_failed(void *ctx, int error)
 {
-	struct told *t = ctx;
+	struct reported *t = ctx;
 	pthread_mutex_lock(&t->lock);
 	t->failed = error;
 	t->failed_calls++;
@@ -102,7 +102,7 @@ static void on_failed(void *ctx, int error)
 
 static int on_resetting(void *ctx, uint64_t index, uint64_t term)
 {
-	struct told *t = ctx;
+	struct reported *t = ctx;
 	(void)term;
 	pthread_mutex_lock(&t->lock);
 	t->reset_index = index;
@@ -112,7 +112,7 @@ static int on_resetting(void *ctx, uint64_t index, uint64_t term)
 	return t->refuse_reset;
 }
 
-static struct wal_writer *start(struct fixture *f, struct told *t)
+static struct wal_writer *start(struct fixture *f, struct reported *t)
 {
 	struct wal_writer *w = NULL;
 	struct wal_writer_events events = {.ctx = t,
@@ -121,7 +121,7 @@ static struct wal_writer *start(struct fixture *f, struct told *t)
 					   .failed = on_failed,
 					   .resetting = on_resetting};
 	pthread_condattr_t attr;
-	*t = (struct told){.lock = PTHREAD_MUTEX_INITIALIZER};
+	*t = (struct reported){.lock = PTHREAD_MUTEX_INITIALIZER};
 	pthread_condattr_init(&attr);
 	pthread_condattr_setclock(&attr, CLOCK_MONOTONIC);
 	pthread_cond_init(&t->changed, &attr);
@@ -130,7 +130,7 @@ static struct wal_writer *start(struct fixture *f, struct told *t)
 }
 
 /* Waits up to WAIT_S until *field has reached `value`. */
-static void wait_for(struct told *t, const uint64_t *field, uint64_t value)
+static void wait_for(struct reported *t, const uint64_t *field, uint64_t value)
 {
 	struct timespec until;
 	int rc = 0;
@@ -148,34 +148,34 @@ static void wait_for(struct told *t, const uint64_t *field, uint64_t value)
 static void queue_entry(struct wal_writer *w, uint64_t save_id, uint64_t index, uint64_t term,
 			uint32_t size)
 {
-	uint8_t *room = malloc(size + 1);
-	struct raft_entry e = fixture_entry(index, term, room, size);
+	uint8_t *buffer = malloc(size + 1);
+	struct raft_entry e = fixture_entry(index, term, buffer, size);
 	wal_writer_save(w, save_id, NULL, &e, 1);
-	memset(room, 0xee, size);
-	free(room);
+	memset(buffer, 0xee, size);
+	free(buffer);
 }
 
-static void a_save_is_told_when_it_is_durable(void **state)
+static void the_writer_reports_each_save_once_it_is_durable(void **state)
 {
 	struct fixture *f = *state;
-	struct told t;
+	struct reported t;
 	fixture_must_open(f);
 	struct wal_writer *w = start(f, &t);
-	wal_writer_save(w, 1, &(struct raft_hard_state){.term = 4, .vote = 1}, NULL, 0);
+	wal_writer_save(w, /*save_id=*/1, &(struct raft_hard_state){.term = 4, .vote = 1}, NULL, 0);
 	wait_for(&t, &t.stored, 1);
-	queue_entry(w, 2, 1, 4, 100);
+	queue_entry(w, /*save_id=*/2, /*index=*/1, /*term=*/4, /*size=*/100);
 	wait_for(&t, &t.stored, 2);
 	wal_writer_stop(w);
 	assert_int_equal(t.stored_calls, 2);
 	fixture_reopen(f);
 	assert_int_equal(wal_hard_state(f->wal).term, 4);
-	fixture_must_read(f, 1, 2, 4);
+	assert_log_entries(f, /*from=*/1, /*end=*/2, /*term=*/4);
 }
 
 static void saves_are_durable_in_order_and_share_syncs_under_load(void **state)
 {
 	struct fixture *f = *state;
-	struct told t;
+	struct reported t;
 	struct wal_writer_stats before, after;
 	enum { COUNT = 5000 };
 	f->segment_bytes = 1 << 20;
@@ -183,7 +183,7 @@ static void saves_are_durable_in_order_and_share_syncs_under_load(void **state)
 	struct wal_writer *w = start(f, &t);
 	wal_writer_stats(w, &before);
 	for (uint64_t i = 1; i <= COUNT; i++)
-		queue_entry(w, i, i, 1, 300);
+		queue_entry(w, i, i, /*term=*/1, /*size=*/300);
 	wait_for(&t, &t.stored, COUNT);
 	wal_writer_stats(w, &after);
 	assert_int_equal(after.saves - before.saves, COUNT);
@@ -191,57 +191,57 @@ static void saves_are_durable_in_order_and_share_syncs_under_load(void **state)
 	assert_false(t.out_of_order);
 	assert_true(after.bytes > before.bytes);
 	wal_writer_stop(w);
-	fixture_must_read(f, 1, COUNT + 1, 1);
+	assert_log_entries(f, /*from=*/1, COUNT + 1, /*term=*/1);
 	fixture_reopen(f);
-	fixture_must_read(f, 1, COUNT + 1, 1);
+	assert_log_entries(f, /*from=*/1, COUNT + 1, /*term=*/1);
 }
 
 static void replaced_tails_keep_their_order_when_saves_are_merged(void **state)
 {
 	struct fixture *f = *state;
-	struct told t;
+	struct reported t;
 	uint64_t save_id = 0;
 	fixture_must_open(f);
 	struct wal_writer *w = start(f, &t);
 	for (uint64_t term = 1; term <= 50; term++)
 		for (uint64_t i = 1; i <= 20 - term % 3; i++)
-			queue_entry(w, ++save_id, i, term, 20);
+			queue_entry(w, ++save_id, i, term, /*size=*/20);
 	wal_writer_stop(w);
 	assert_int_equal(t.stored, save_id);
 	fixture_reopen(f);
 	assert_int_equal(wal_last(f->wal), 18);
 	assert_int_equal(wal_last_term(f->wal), 50);
-	fixture_must_read(f, 1, 19, 50);
+	assert_log_entries(f, /*from=*/1, /*end=*/19, /*term=*/50);
 }
 
 static void stopping_stores_what_is_queued(void **state)
 {
 	struct fixture *f = *state;
-	struct told t;
+	struct reported t;
 	fixture_must_open(f);
 	struct wal_writer *w = start(f, &t);
 	for (uint64_t i = 1; i <= 100; i++)
-		queue_entry(w, i, i, 1, 1000);
+		queue_entry(w, i, i, /*term=*/1, /*size=*/1000);
 	wal_writer_stop(w);
 	assert_int_equal(t.stored, 100);
 	assert_int_equal(wal_last(f->wal), 100);
-	fixture_must_read(f, 1, 101, 1);
+	assert_log_entries(f, /*from=*/1, /*end=*/101, /*term=*/1);
 }
 
 static void a_fetch_sees_the_saves_before_it(void **state)
 {
 	struct fixture *f = *state;
-	struct told t;
+	struct reported t;
 	fixture_must_open(f);
 	struct wal_writer *w = start(f, &t);
 	for (uint64_t i = 1; i <= 60; i++)
-		queue_entry(w, i, i, 1, 500);
-	wal_writer_fetch(w, 9, 31, 61, 5000);
+		queue_entry(w, i, i, /*term=*/1, /*size=*/500);
+	wal_writer_fetch(w, /*to=*/9, /*lo=*/31, /*hi=*/61, /*bytes_max=*/5000);
 	wait_for(&t, &t.fetched_calls, 1);
 	assert_int_equal(t.fetched_to, 9);
 	assert_int_equal(t.fetched_count, 10);
 	assert_int_equal(t.fetched.next, 41);
-	wal_writer_fetch(w, 8, 61, 70, 5000);
+	wal_writer_fetch(w, /*to=*/8, /*lo=*/61, /*hi=*/70, /*bytes_max=*/5000);
 	wait_for(&t, &t.fetched_calls, 2);
 	assert_int_equal(t.fetched_to, 8);
 	assert_int_equal(t.fetched_count, 0);
@@ -253,14 +253,14 @@ static void a_fetch_sees_the_saves_before_it(void **state)
 static void a_fetch_for_one_member_too_many_is_dropped(void **state)
 {
 	struct fixture *f = *state;
-	struct told t;
+	struct reported t;
 	fixture_must_open(f);
 	struct wal_writer *w = start(f, &t);
 	pthread_mutex_lock(&t.lock);
 	/* The held lock blocks the thread's report that this is stored. */
-	queue_entry(w, 1, 1, 1, 500);
+	queue_entry(w, /*save_id=*/1, /*index=*/1, /*term=*/1, /*size=*/500);
 	for (uint64_t to = 1; to <= 2 * RAFT_MEMBERS_MAX; to++)
-		wal_writer_fetch(w, to, 1, 2, 5000);
+		wal_writer_fetch(w, to, /*lo=*/1, /*hi=*/2, /*bytes_max=*/5000);
 	pthread_mutex_unlock(&t.lock);
 	wait_for(&t, &t.stored_calls, 1);
 	wal_writer_stop(w);
@@ -271,27 +271,27 @@ static void a_fetch_for_one_member_too_many_is_dropped(void **state)
 static void a_fetch_gives_at_most_one_append_of_entries(void **state)
 {
 	struct fixture *f = *state;
-	struct told t;
+	struct reported t;
 	f->segment_bytes = 1 << 20;
 	fixture_must_open(f);
 	struct wal_writer *w = start(f, &t);
 	for (uint64_t i = 1; i <= RAFT_APPEND_ENTRIES_MAX + 10; i++)
-		queue_entry(w, i, i, 1, 3);
-	wal_writer_fetch(w, 2, 1, RAFT_APPEND_ENTRIES_MAX + 11, SIZE_MAX);
+		queue_entry(w, i, i, /*term=*/1, /*size=*/3);
+	wal_writer_fetch(w, /*to=*/2, /*lo=*/1, RAFT_APPEND_ENTRIES_MAX + 11, SIZE_MAX);
 	wait_for(&t, &t.fetched_calls, 1);
 	assert_int_equal(t.fetched_count, RAFT_APPEND_ENTRIES_MAX);
 	wal_writer_stop(w);
 }
 
-static void trimming_shows_in_the_figures(void **state)
+static void wal_writer_trim_advances_the_first_index_in_the_stats(void **state)
 {
 	struct fixture *f = *state;
-	struct told t;
+	struct reported t;
 	struct wal_writer_stats s;
 	fixture_must_open(f);
 	struct wal_writer *w = start(f, &t);
 	for (uint64_t i = 1; i <= 100; i++) {
-		queue_entry(w, i, i, 1, 1000);
+		queue_entry(w, i, i, /*term=*/1, /*size=*/1000);
 		/* Without these waits, merged saves would fill one huge segment. */
 		if (i % 5 == 0)
 			wait_for(&t, &t.stored, i);
@@ -305,24 +305,24 @@ static void trimming_shows_in_the_figures(void **state)
 	assert_in_range(s.first, 2, 90);
 	wal_writer_stop(w);
 	assert_int_equal(wal_first(f->wal), s.first);
-	fixture_must_read(f, s.first, 101, 1);
+	assert_log_entries(f, s.first, /*end=*/101, /*term=*/1);
 }
 
 static void the_next_segment_is_ready_before_it_is_needed(void **state)
 {
 	struct fixture *f = *state;
-	struct told t;
+	struct reported t;
 	struct wal_writer_stats s;
 	f->segment_bytes = 2 << 20;
 	fixture_must_open(f);
 	/* The frames are small, because no segment is prepared ahead of large frames. */
 	for (uint64_t index = 1; index <= 10; index++) {
-		static uint8_t room[100u << 10];
-		struct raft_entry entry = fixture_entry(index, 1, room, sizeof(room));
+		static uint8_t buffer[100u << 10];
+		struct raft_entry entry = fixture_entry(index, /*term=*/1, buffer, sizeof(buffer));
 		assert_int_equal(wal_save(f->wal, NULL, &entry, 1), 0);
 	}
 	struct wal_writer *w = start(f, &t);
-	queue_entry(w, 1, 11, 1, 100 << 10);
+	queue_entry(w, /*save_id=*/1, /*index=*/11, /*term=*/1, /*size=*/100 << 10);
 	int64_t until = clock_mono_ns() + WAIT_S * INT64_C(1000000000);
 	do {
 		wal_writer_stats(w, &s);
@@ -332,10 +332,10 @@ static void the_next_segment_is_ready_before_it_is_needed(void **state)
 	wal_writer_stop(w);
 }
 
-static void a_failing_disk_is_told_once_and_nothing_is_stored_after(void **state)
+static void a_disk_error_is_reported_once_and_fails_later_saves(void **state)
 {
 	struct fixture *f = *state;
-	struct told t;
+	struct reported t;
 	char taken[400];
 	fixture_must_open(f);
 	/* The next segment cannot be created, because a directory has its temporary name. */
@@ -343,7 +343,7 @@ static void a_failing_disk_is_told_once_and_nothing_is_stored_after(void **state
 	assert_int_equal(mkdir(taken, 0700), 0);
 	struct wal_writer *w = start(f, &t);
 	for (uint64_t i = 1; i <= 40; i++)
-		queue_entry(w, i, i, 1, 1000);
+		queue_entry(w, i, i, /*term=*/1, /*size=*/1000);
 	wal_writer_stop(w);
 	assert_int_equal(t.failed_calls, 1);
 	assert_int_equal(t.failed, -EISDIR);
@@ -358,15 +358,16 @@ static void a_failing_disk_is_told_once_and_nothing_is_stored_after(void **state
 static void a_reset_comes_between_the_saves_around_it(void **state)
 {
 	struct fixture *f = *state;
-	struct told t;
+	struct reported t;
 	fixture_must_open(f);
 	struct wal_writer *w = start(f, &t);
 	for (uint64_t i = 1; i <= 10; i++)
-		queue_entry(w, i, i, 1, 1000);
-	wal_writer_save(w, 11, &(struct raft_hard_state){.term = 3, .vote = 2}, NULL, 0);
-	wal_writer_reset(w, 500, 2);
-	queue_entry(w, 12, 501, 3, 1000);
-	queue_entry(w, 13, 502, 3, 1000);
+		queue_entry(w, i, i, /*term=*/1, /*size=*/1000);
+	wal_writer_save(w, /*save_id=*/11, &(struct raft_hard_state){.term = 3, .vote = 2}, NULL,
+			0);
+	wal_writer_reset(w, /*index=*/500, /*term=*/2);
+	queue_entry(w, /*save_id=*/12, /*index=*/501, /*term=*/3, /*size=*/1000);
+	queue_entry(w, /*save_id=*/13, /*index=*/502, /*term=*/3, /*size=*/1000);
 	wait_for(&t, &t.stored, 13);
 	assert_int_equal(t.reset_index, 500);
 	assert_in_range(t.stored_at_reset, 0, 11);
@@ -375,25 +376,25 @@ static void a_reset_comes_between_the_saves_around_it(void **state)
 	assert_int_equal(wal_first(f->wal), 501);
 	assert_int_equal(wal_base_term(f->wal), 2);
 	assert_int_equal(wal_hard_state(f->wal).vote, 2);
-	fixture_must_read(f, 501, 503, 3);
+	assert_log_entries(f, /*from=*/501, /*end=*/503, /*term=*/3);
 }
 
-static void a_snapshot_that_cannot_be_made_durable_leaves_the_log_and_stops_it(void **state)
+static void a_failed_snapshot_install_keeps_the_log_and_stops_the_writer(void **state)
 {
 	struct fixture *f = *state;
-	struct told t;
+	struct reported t;
 	fixture_must_open(f);
 	struct wal_writer *w = start(f, &t);
-	queue_entry(w, 1, 1, 1, 100);
+	queue_entry(w, /*save_id=*/1, /*index=*/1, /*term=*/1, /*size=*/100);
 	wait_for(&t, &t.stored, 1);
 	t.refuse_reset = -EIO;
-	wal_writer_reset(w, 500, 2);
-	wal_writer_save(w, 2, &(struct raft_hard_state){.term = 3}, NULL, 0);
+	wal_writer_reset(w, /*index=*/500, /*term=*/2);
+	wal_writer_save(w, /*save_id=*/2, &(struct raft_hard_state){.term = 3}, NULL, 0);
 	wal_writer_stop(w);
 	assert_int_equal(t.failed, -EIO);
 	assert_int_equal(t.stored, 1);
 	fixture_reopen(f);
-	fixture_must_read(f, 1, 2, 1);
+	assert_log_entries(f, /*from=*/1, /*end=*/2, /*term=*/1);
 }
 
 static void wait_until_full(struct wal_writer *w)
@@ -407,20 +408,20 @@ static void wait_until_full(struct wal_writer *w)
 	assert_true(s.full);
 }
 
-static void saves_wait_for_room_on_the_disk_and_fetches_do_not(void **state)
+static void a_full_disk_blocks_saves_but_not_fetches(void **state)
 {
 	struct fixture *f = *state;
-	struct told t;
+	struct reported t;
 	fixture_must_open(f);
 	struct wal_writer *w = start(f, &t);
-	queue_entry(w, 1, 1, 1, 1000);
+	queue_entry(w, /*save_id=*/1, /*index=*/1, /*term=*/1, /*size=*/1000);
 	wait_for(&t, &t.stored, 1);
 	atomic_store(&disk_full, true);
 	for (uint64_t i = 2; i <= 60; i++)
-		queue_entry(w, i, i, 1, 1000);
+		queue_entry(w, i, i, /*term=*/1, /*size=*/1000);
 	wait_until_full(w);
 	t.fetched = (struct expected){.term = 1};
-	wal_writer_fetch(w, 9, 1, 2, SIZE_MAX);
+	wal_writer_fetch(w, /*to=*/9, /*lo=*/1, /*hi=*/2, SIZE_MAX);
 	wait_for(&t, &t.fetched_calls, 1);
 	assert_int_equal(t.fetched_count, 1);
 	assert_true(t.stored < 60);
@@ -429,18 +430,18 @@ static void saves_wait_for_room_on_the_disk_and_fetches_do_not(void **state)
 	wal_writer_stop(w);
 	assert_int_equal(t.failed_calls, 0);
 	fixture_reopen(f);
-	fixture_must_read(f, 1, 61, 1);
+	assert_log_entries(f, /*from=*/1, /*end=*/61, /*term=*/1);
 }
 
 static void saves_wait_while_a_quota_forbids_a_new_file(void **state)
 {
 	struct fixture *f = *state;
-	struct told t;
+	struct reported t;
 	fixture_must_open(f);
 	struct wal_writer *w = start(f, &t);
 	atomic_store(&quota_reached, true);
 	for (uint64_t i = 1; i <= 60; i++)
-		queue_entry(w, i, i, 1, 1000);
+		queue_entry(w, i, i, /*term=*/1, /*size=*/1000);
 	wait_until_full(w);
 	atomic_store(&quota_reached, false);
 	wait_for(&t, &t.stored, 60);
@@ -448,15 +449,15 @@ static void saves_wait_while_a_quota_forbids_a_new_file(void **state)
 	assert_int_equal(t.failed_calls, 0);
 }
 
-static void a_reset_that_waits_for_room_puts_the_snapshot_in_place_once(void **state)
+static void a_reset_retried_on_a_full_disk_installs_the_snapshot_once(void **state)
 {
 	struct fixture *f = *state;
-	struct told t;
+	struct reported t;
 	fixture_must_open(f);
 	struct wal_writer *w = start(f, &t);
 	atomic_store(&disk_full, true);
-	wal_writer_reset(w, 500, 2);
-	queue_entry(w, 1, 501, 3, 1000);
+	wal_writer_reset(w, /*index=*/500, /*term=*/2);
+	queue_entry(w, /*save_id=*/1, /*index=*/501, /*term=*/3, /*size=*/1000);
 	wait_until_full(w);
 	assert_int_equal(t.stored, 0);
 	atomic_store(&disk_full, false);
@@ -465,18 +466,18 @@ static void a_reset_that_waits_for_room_puts_the_snapshot_in_place_once(void **s
 	assert_int_equal(t.resets, 1);
 	fixture_reopen(f);
 	assert_int_equal(wal_first(f->wal), 501);
-	fixture_must_read(f, 501, 502, 3);
+	assert_log_entries(f, /*from=*/501, /*end=*/502, /*term=*/3);
 }
 
 static void a_full_disk_does_not_keep_the_writer_from_stopping(void **state)
 {
 	struct fixture *f = *state;
-	struct told t;
+	struct reported t;
 	fixture_must_open(f);
 	struct wal_writer *w = start(f, &t);
 	atomic_store(&disk_full, true);
 	for (uint64_t i = 1; i <= 40; i++)
-		queue_entry(w, i, i, 1, 1000);
+		queue_entry(w, i, i, /*term=*/1, /*size=*/1000);
 	wait_until_full(w);
 	wal_writer_stop(w);
 	atomic_store(&disk_full, false);
@@ -489,14 +490,14 @@ static void a_full_disk_does_not_keep_the_writer_from_stopping(void **state)
 static void half_a_segment_is_allocated_ahead_under_large_frames(void **state)
 {
 	struct fixture *f = *state;
-	struct told t;
+	struct reported t;
 	uint64_t least = UINT64_MAX;
 	f->segment_bytes = 1 << 20;
 	fixture_must_open(f);
 	struct wal_writer *w = start(f, &t);
 	for (uint64_t i = 1; i <= 12; i++) {
 		struct wal_writer_stats stats;
-		queue_entry(w, i, i, 1, 200000);
+		queue_entry(w, i, i, /*term=*/1, /*size=*/200000);
 		wait_for(&t, &t.stored, i);
 		wal_writer_stats(w, &stats);
 		least = stats.room < least ? stats.room : least;
@@ -504,7 +505,7 @@ static void half_a_segment_is_allocated_ahead_under_large_frames(void **state)
 	wal_writer_stop(w);
 	assert_in_range(least, f->segment_bytes / 2, f->segment_bytes);
 	fixture_reopen(f);
-	fixture_must_read(f, 1, 13, 1);
+	assert_log_entries(f, /*from=*/1, /*end=*/13, /*term=*/1);
 }
 
 #define TEST(name) cmocka_unit_test_setup_teardown(name, fixture_setup, fixture_teardown)
@@ -512,22 +513,22 @@ static void half_a_segment_is_allocated_ahead_under_large_frames(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		TEST(a_save_is_told_when_it_is_durable),
+		TEST(the_writer_reports_each_save_once_it_is_durable),
 		TEST(saves_are_durable_in_order_and_share_syncs_under_load),
 		TEST(replaced_tails_keep_their_order_when_saves_are_merged),
 		TEST(stopping_stores_what_is_queued),
 		TEST(a_fetch_sees_the_saves_before_it),
 		TEST(a_fetch_for_one_member_too_many_is_dropped),
 		TEST(a_fetch_gives_at_most_one_append_of_entries),
-		TEST(trimming_shows_in_the_figures),
+		TEST(wal_writer_trim_advances_the_first_index_in_the_stats),
 		TEST(the_next_segment_is_ready_before_it_is_needed),
 		TEST(half_a_segment_is_allocated_ahead_under_large_frames),
 		TEST(a_reset_comes_between_the_saves_around_it),
-		TEST(a_snapshot_that_cannot_be_made_durable_leaves_the_log_and_stops_it),
-		TEST(a_failing_disk_is_told_once_and_nothing_is_stored_after),
-		TEST(saves_wait_for_room_on_the_disk_and_fetches_do_not),
+		TEST(a_failed_snapshot_install_keeps_the_log_and_stops_the_writer),
+		TEST(a_disk_error_is_reported_once_and_fails_later_saves),
+		TEST(a_full_disk_blocks_saves_but_not_fetches),
 		TEST(saves_wait_while_a_quota_forbids_a_new_file),
-		TEST(a_reset_that_waits_for_room_puts_the_snapshot_in_place_once),
+		TEST(a_reset_retried_on_a_full_disk_installs_the_snapshot_once),
 		TEST(a_full_disk_does_not_keep_the_writer_from_stopping),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -44,12 +44,12 @@ static void check_revisions(struct fixture *f)
 	assert_string_equal(content(f, "k", /*rev=*/1), "ENOENT");
 	assert_string_equal(content(f, "k", /*rev=*/2), "one");
 	assert_string_equal(content(f, "k", /*rev=*/3), "two");
-	assert_string_equal(content(f, "k", /*rev=*/4),
-			    "two"); /* Revision 4 changed another key. */
+	/* Revision 4 changed another key. */
+	assert_string_equal(content(f, "k", /*rev=*/4), "two");
 	assert_string_equal(content(f, "k", /*rev=*/5), "ENOENT");
 	assert_string_equal(content(f, "k", /*rev=*/6), "three");
-	assert_string_equal(content(f, "k", /*rev=*/7),
-			    "ENOENT"); /* Revision 7 is in the future. */
+	/* Revision 7 is in the future. */
+	assert_string_equal(content(f, "k", /*rev=*/7), "ENOENT");
 	assert_string_equal(content(f, "other", LATEST), "x");
 }
 
