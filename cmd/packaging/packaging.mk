@@ -63,13 +63,13 @@ STATIC       = $(STATIC_BUILD)/static
 STATIC_DEPS ?= $(BUILD)/static-deps
 STATIC_ROOT  = $(abspath $(STATIC_DEPS))/$(ARCH)/root
 # To add a library, name it here, and its package in cmd/packaging/static/libraries.sh.
-STATIC_LIBS := fuse3 lmdb nanomsg sodium isal zstd smartcols mount blkid nghttp2 protobuf-c \
-	jansson http_parser gnutls hogweed nettle gmp tasn1 crypt m
+STATIC_LIBS  = fuse3 lmdb nanomsg sodium isal zstd smartcols mount blkid nghttp2 protobuf-c \
+	jansson $(HTTP_PARSER) gnutls hogweed nettle gmp tasn1 crypt m
 VERSION      = $(shell sed -n 's/^.define TALLYFS_VERSION "\(.*\)"/\1/p' store/config.h)
 
 static:
 	@ARCH=$(ARCH) GNU_ARCH=$(GNU_ARCH) $(DEPS) static
-	@cmd/packaging/static/libraries.sh $(ARCH) $(STATIC_DEPS)/$(ARCH)
+	@cmd/packaging/static/libraries.sh $(ARCH) $(STATIC_DEPS)/$(ARCH) $(HTTP_PARSER)
 	@$(MAKE) --no-print-directory -j$$(nproc) BUILD=$(STATIC_BUILD) STATIC_DEPS=$(STATIC_DEPS) \
 		$(if $(FOREIGN_ARCH),CC=$(GNU_ARCH)-gcc AR=$(GNU_ARCH)-ar) static-programs
 

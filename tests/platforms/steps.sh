@@ -54,7 +54,7 @@ fstab() {
 libfuse_tests() {
 	local name programs=(build/tests/unit/fs/test_workers)
 	for name in mounting lifecycle keep_mount cache slow_pages atomic_saves posix_modes locks \
-		etcd_server; do
+		etcd_server http; do
 		name=$(echo tests/cluster/*/test_$name.c)
 		programs+=("build/${name%.c}")
 	done
@@ -76,7 +76,8 @@ package() {
 
 cross_build() {
 	local libraries
-	libraries=$(grep -oE 'lib[a-z0-9.+-]+-dev' cmd/packaging/debian/control | sed 's/$/:arm64/')
+	libraries=$(grep -oE 'lib[a-z0-9.+-]+-dev' cmd/packaging/debian/control |
+		grep -v http-parser | sed 's/$/:arm64/')
 	dpkg --add-architecture arm64
 	apt-get update -qq
 	# shellcheck disable=SC2086

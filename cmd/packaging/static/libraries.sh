@@ -1,5 +1,6 @@
 #!/bin/bash
-# libraries.sh ARCH DIR: puts the static libraries for a Debian architecture into DIR.
+# libraries.sh ARCH DIR PARSER: puts the static libraries for a Debian architecture into DIR. PARSER
+# is llhttp or http_parser.
 #
 # All of them come from the Debian release of this machine, through its sources for apt. The script
 # installs nothing, and does not repeat a step that it has finished. Remove DIR to get Debian's
@@ -8,12 +9,12 @@
 set -euo pipefail
 
 # Debian has these libraries as .a files. Each line names a package and the licence of its library.
-PACKAGES='
+PACKAGES="
 libc6-dev          LGPL-2.1-or-later
 libcrypt-dev       LGPL-2.1-or-later
 libfuse3-dev       LGPL-2.1-only
 libgmp-dev         LGPL-3.0-or-later OR GPL-2.0-or-later
-libhttp-parser-dev MIT
+lib${3/_/-}-dev    MIT
 libjansson-dev     MIT
 liblmdb-dev        OLDAP-2.8
 libnghttp2-dev     MIT
@@ -22,7 +23,7 @@ libsodium-dev      ISC
 libtasn1-6-dev     LGPL-2.1-or-later
 libzstd-dev        BSD-3-Clause OR GPL-2.0-only
 nettle-dev         LGPL-3.0-or-later OR GPL-2.0-or-later
-'
+"
 # These source packages are built here, each by the function build_NAME. Debian has no .a files of
 # the first three. Its GnuTLS needs p11-kit, which loads modules and can't be linked statically.
 SOURCES='

@@ -216,7 +216,7 @@ static bool conn_write(struct conn *c)
 	c->blocked = byte_queue_size(&c->output) > 0;
 	if (!c->blocked && size >= CONNECTION_WRITE_BYTES) /* The protocol may have more. */
 		conn_want_flush(c);
-	else if (!c->blocked && c->closing)
+	else if (!c->blocked && c->closing && (!c->lingers || shutdown(c->fd, SHUT_WR) != 0))
 		return false;
 	return c->blocked == was_blocked || conn_poll(c, EPOLL_CTL_MOD);
 }

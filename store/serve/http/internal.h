@@ -137,6 +137,9 @@ struct conn {
 	bool blocked;     /* The socket is full. The connection reads nothing meanwhile. */
 	bool input_ended; /* The client has closed its side, and still waits for a page. */
 	bool closing;     /* The connection closes once `output` is written. */
+	/* With `closing`: the client may still be sending, so only this side is shut down. A close
+	 * would reset the connection, and the client could miss the response. */
+	bool lingers;
 	char host[HOST_PORT_NUMERIC_BYTES];
 	char common_name[TLS_NAME_BYTES]; /* See etcd_call.common_name. */
 	char user[USERS_NAME_BYTES];

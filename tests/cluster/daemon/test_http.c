@@ -190,14 +190,15 @@ static void the_port_has_no_part_of_the_api_of_etcd(void **state)
 {
 	(void)state;
 	static const char http2[] = "PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
-	char byte;
+	char reply[256] = "";
 	struct cluster *c = prepared(1);
 	cluster_start(c);
 	assert_int_equal(ask(0, "POST /v3/kv/range"), 405);
 	assert_int_equal(ask(0, "GET /version"), 404);
 	int fd = connect_from(1, 0);
 	dprintf(fd, "%s", http2);
-	assert_int_equal(read(fd, &byte, 1), 0);
+	assert_in_range(recv(fd, reply, sizeof(reply) - 1, MSG_WAITALL), 1, sizeof(reply) - 2);
+	assert_non_null(strstr(reply, "HTTP/1.1 400 Bad Request"));
 	close(fd);
 }
 

@@ -155,8 +155,7 @@ def http1():
     assert post(good, "kv/deleterange", iter([key[:5], key[5:]]))[1]["deleted"] == "1"
 
     last = (request(b"kv/range", key, b"Connection: close\r\n"),
-            request(b"kv/range", key, version=b"1.0"),
-            request(b"kv/range", key) + b"malformed\r\n\r\n")
+            request(b"kv/range", key, version=b"1.0"))
     for data in last:
         with connect() as sock, sock.makefile("rb") as reader:
             sock.sendall(data)
@@ -164,14 +163,27 @@ def http1():
     with connect() as sock, sock.makefile("rb") as reader:
         sock.sendall(request(b"lease/keepalive", b'{"ID":1}', version=b"1.0"))
         assert response(reader)[:2] == (200, "close") and json.load(reader)["result"]["ID"] == "1"
-    with connect() as sock:
-        sock.sendall(request(b"kv/range", key, b"Content-Length: %d\r\n" % len(key)))
-        assert sock.recv(1) == b""
     with connect() as sock, sock.makefile("rb") as reader:
         sock.sendall(b"HEAD /health HTTP/1.1\r\nConnection: close\r\n\r\n")
         head, _, body = reader.read().partition(b"\r\n\r\n")
         assert head.startswith(b"HTTP/1.1 200 ") and body == b"", (head, body)
-    await_close(connect(), b"GET /health HTTP/1.1\r\nPadding: " + b"a" * 200000)
+    bad_requests_get_an_error(key)
+
+
+def bad_requests_get_an_error(key):
+    malformed = 400, "close", b"the request is not valid HTTP/1.1\n"
+    too_large = 431, "close", b"the URL and the headers exceed 80 KiB\n"
+    for data, expected in (
+            (b"malformed\r\n\r\n", malformed),
+            (request(b"kv/range", key, b"Content-Length: %d\r\n" % len(key)), malformed),
+            (b"GET /health HTTP/1.1\r\nPadding: " + b"a" * 200000, too_large),
+            (b"GET /health HTTP/1.1\r\n" + b"Padding: abc\r\n" * 10000 + b"\r\n", too_large),
+            (b"GET /" + b"a" * 100000 + b" HTTP/1.1\r\n\r\n", too_large)):
+        for good_before in 0, 1:
+            with connect() as sock, sock.makefile("rb") as reader:
+                sock.sendall(request(b"kv/range", key) * good_before + data)
+                assert all(response(reader)[0] == 200 for _ in range(good_before))
+                assert response(reader) == expected and reader.read() == b"", data[:40]
 
 
 def encode(text):
