@@ -1,6 +1,7 @@
 # Longer checks:
 #   make check-long       runs more rounds, simulated clusters and power cuts
 #   make check-upgrade    builds the previous release, and tests the upgrade from it
+#   make check-model      checks the models of our Raft rules with Spin
 #   make mutants          plants bugs that the tests must notice: MUTANTS="name name"
 #   make stress           runs stress-ng, fio and dbench: STRESS_SECONDS=n STRESS_ONLY="name name"
 #   make locks            kills the holder of a lock a hundred times: LOCK_ROUNDS=n
@@ -55,6 +56,11 @@ power: deps
 	@NOTES=1 POWER_CUTS=$${POWER_CUTS:-3000} POWER_IMAGES=$${POWER_IMAGES:-3} \
 		POWER_OPS=$${POWER_OPS:-150} TEST_TIMEOUT=$${TEST_TIMEOUT:-3600} \
 		tests/scripts/run.sh $(POWER)
+
+.PHONY: check-model
+check-model:
+	@$(DEPS) model
+	@tests/spec/run.sh
 
 # Plants one bug at a time, which the test that it names must detect: see tests/mutants/README.md.
 mutants:
