@@ -6,7 +6,7 @@
 # mirrors/README.md lists. `network` stands for the aims of docs/design/speed.md, and
 # `resources` for those of small machines.
 set -u
-cd "$(dirname "$0")/../.."
+cd "$(dirname "$0")/../.." || exit 2
 alone() { "${BUILD:-build}/tests/bench/bench" "$@"; }
 compare() { python3 -B tests/bench/compare/main.py "$@"; }
 mirrors() { PYTHONPATH=tests/bench/compare python3 -B tests/bench/mirrors/main.py "$@"; }

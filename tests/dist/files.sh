@@ -1,3 +1,4 @@
+# shellcheck shell=bash
 # The three files have the same programs, and list the libraries inside. run.sh starts this script.
 (cd "$DIST"; sha256sum --check SHA256SUMS)
 for file in "$ARCHIVE" "$RPM" "$IMAGE"; do grep -F " ${file##*/}" "$DIST/SHA256SUMS"; done

@@ -1,3 +1,4 @@
+# shellcheck shell=bash
 # podman loads the image, and runs a node and its health check. run.sh starts this script.
 for dir in /run /var/lib /var/tmp /dev/shm; do mount -t tmpfs -o mode=755 tmpfs $dir; done
 umount -l /sys/fs/cgroup

@@ -1,3 +1,4 @@
+# shellcheck shell=bash
 # The static programs have no stubs, and load no code of the host. run.sh starts this script.
 
 # Prints the functions that do nothing but abort. The parts that gcc splits off have a dot.

@@ -1,3 +1,4 @@
+# shellcheck shell=bash
 # roots.sh OLD NEW: a root with busybox alone, and the Debian systems OLD and NEW, install the
 # archive. They form a cluster by the README's commands. run.sh starts this script.
 machines=(none)

@@ -46,6 +46,7 @@ part_systemd() {
 		python3 -B "$HERE/systemd.py" "$work/part" "$cache/trixie" "$cgroup"
 }
 
+# shellcheck disable=SC2048
 for part in ${*:-$parts}; do
 	if [ "$part" = systemd ]; then
 		cgroup=$(findmnt -fn -t cgroup2 -o TARGET)$(sed -n 's/^0:://p' /proc/self/cgroup)

@@ -6,7 +6,7 @@
 set -u
 build=$1
 seconds=${FUZZ_SECONDS:-60}
-targets=$(ls "$build"/tests/fuzz/fuzz_* | grep -v '\.[od]$' | sed 's/.*fuzz_//')
+targets=$(printf '%s\n' "$build"/tests/fuzz/fuzz_* | grep -v '\.[od]$' | sed 's/.*fuzz_//')
 scratch=$(mktemp -d "${TMPDIR:-/tmp}/tally-fuzz.XXXXXX")
 trap 'rm -rf "$scratch"' EXIT
 trap 'exit 130' INT

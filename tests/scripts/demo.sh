@@ -38,6 +38,7 @@ expect() {
 	status=$?
 	[ -z "$out" ] || printf '%s\n' "$out"
 	[ $status = "$1" ] || die "the exit status is $status instead of $1"
+	# shellcheck disable=SC2053 # $3 is a pattern.
 	[[ $out == ${3:-*} ]] || die "the output should be: $3"
 }
 run() { expect 0 "$@"; }

@@ -1,6 +1,7 @@
 #!/bin/sh
 # lint.sh: checks formatting, line width, who includes whom, banned calls, function length, and
-# words that mark unfinished work. It prints "file:line: what" for each finding, and then fails.
+# words that mark unfinished work. It also runs shellcheck and pyflakes. It prints
+# "file:line: what" for each finding, and then fails.
 set -u
 cd "$(dirname "$0")/../.." || exit 2
 sources=$(find base raft store fs cmd tests -name '*.[ch]' | sort)
@@ -10,6 +11,17 @@ bad=0
 
 command -v clang-format >/dev/null || { echo "lint: clang-format is missing: make deps"; exit 2; }
 echo "$sources" | xargs -n 50 -P "$(nproc)" clang-format --dry-run -Werror --ferror-limit=3 || bad=1
+
+# Our scripts write `name= other=` for empty values (SC1007), and split the output of commands into
+# words on purpose (SC2046). A file without "#!" is sourced, so its variables and `set -e` may come
+# from elsewhere (SC2034, SC2154, SC2164), and it runs in dash or bash, which have `local` (SC3043).
+# shellcheck disable=SC2086
+programs=$(awk 'FNR == 1 && /^#!.*sh$/ { print FILENAME }' $texts)
+sourced=$(echo "$texts" | grep -E '\.(ba)?sh$' | grep -vxF "$programs")
+check_shell() { xargs -n 8 -P "$(nproc)" shellcheck -S warning -f gcc -e SC1007,SC2046 "$@"; }
+echo "$programs" | check_shell || bad=1
+echo "$sourced" | check_shell -e SC2034,SC2154,SC2164,SC3043 || bad=1
+echo "$texts" | grep '\.py$' | xargs pyflakes3 || bad=1
 
 # A folder includes only from itself and from the folders before it in this list. Tests may include
 # anything. docs/architecture.md says what each folder is for.

@@ -124,7 +124,7 @@ chmod 711 "$scratch" # tests act as other users too
 : >"$scratch/sums"
 : >"$scratch/kept"
 workers=
-trap 'for w in $workers; do kill $w 2>/dev/null; done; wait
+trap 'kill $workers 2>/dev/null; wait
 	rm -rf --one-file-system "$scratch"' EXIT
 trap 'exit 130' INT
 trap 'exit 143' TERM

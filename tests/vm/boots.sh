@@ -58,7 +58,7 @@ open_files() {
 		trap 'sleep 3; echo second; exit 0' TERM
 		echo first; touch /run/job.ready; sleep infinity & wait
 	END
-	echo "cd $shared; exec >>log; echo line; touch /run/logger.ready; exec sleep inf" >logger
+	echo "cd $shared; exec >>log; echo line; touch /run/logger.ready; exec sleep inf" >./logger
 	printf '%s\n' '[Unit]' {Wants,After}=tallyfs@shared.service \
 		'[Service]' 'ExecStart=sh /test/app' '[Install]' WantedBy=multi-user.target \
 		>/etc/systemd/system/app.service

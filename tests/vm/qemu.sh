@@ -1,4 +1,5 @@
 #!/bin/bash
+# shellcheck disable=SC2054 # The options of qemu and mkfs contain commas.
 # qemu.sh KERNEL LOGS --run COMMAND...: runs a command as root in a virtual machine.
 # qemu.sh KERNEL LOGS --boot TREE: boots a copy of the system in TREE, until that powers off.
 #

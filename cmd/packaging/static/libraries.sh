@@ -157,6 +157,7 @@ build_gnutls28() {
 	make "$jobs" -C lib
 	cp lib/.libs/libgnutls.a "$lib"
 	# Debian's patches add files to gl/, which only a new run of automake would list.
+	# shellcheck disable=SC2044
 	for file in $(find .pc -path '.pc/*/gl/*.c' -empty -printf '%f\n'); do
 		$CC $CFLAGS -I. -Igl -c -o "${file%.c}.o" "gl/$file"
 		$AR rs "$lib/libgnutls.a" "${file%.c}.o"
@@ -175,6 +176,7 @@ once() {
 summary() {
 	local name licence
 	while read -r name licence; do
+		# shellcheck disable=SC2183 # The file has two words.
 		[ -z "$name" ] || printf '%-12s %-28s %s\n' $(cat "$name.version") "$licence"
 	done <<<"$PACKAGES$SOURCES"
 	printf '%-12s %-28s %s\n' libgcc "$($CC -dumpfullversion)" \

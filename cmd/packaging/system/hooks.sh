@@ -1,3 +1,4 @@
+# shellcheck shell=sh
 # The Debian package, the RPM and the archive's installer all include these functions.
 
 # Call this after files were installed, upgraded or removed. An upgrade restarts no node, because

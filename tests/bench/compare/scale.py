@@ -8,7 +8,7 @@ from contextlib import closing
 from http.client import HTTPConnection
 from statistics import median
 
-from cluster import BASELINE, BUILD, Cluster, Node, Unmeasured, old_and_new, ports, run
+from cluster import BASELINE, BUILD, Cluster, Node, Unmeasured, old_and_new, ports
 from etcd import ETCD, enable_auth, etcd_follower, grpc
 from pairs import AS_FAST, PAIRS, Pairs, expect_mean, ratio_of_rates, timed, verdict
 from runner import scaled

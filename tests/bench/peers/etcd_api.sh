@@ -1,3 +1,4 @@
+# shellcheck shell=bash
 # Sourced by run.sh: the same gRPC client against etcd, and against tallyfs as the system "api".
 
 api_rates() {

@@ -15,7 +15,7 @@ set -euo pipefail
 cd "$(dirname "$0")/../../.."
 export LC_ALL=C
 build=${BUILD:-build} pairs=${PAIRS:-3} seconds=${BENCH_SECONDS:-1} base=${BASE:+base}
-etcd=build-etcd/usr/bin/etcd
+etcd="build-etcd/usr/bin/etcd"
 
 wanted() { [[ " ${PARTS:-$1} " == *" $1 "* ]]; }
 
