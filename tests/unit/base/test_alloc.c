@@ -67,6 +67,7 @@ static int status_after_reserving(size_t count)
 	return status;
 }
 
+/* The capacity is a uint8_t here, so it cannot double beyond 128. */
 static void a_capacity_that_would_wrap_around_aborts(void **state)
 {
 	(void)state;

@@ -30,7 +30,7 @@ static _Noreturn void break_an_invariant(int log_fd, int two)
 }
 enum { FAILING_LINE = __LINE__ - 3 };
 
-static void a_failure_names_place_node_term_and_index(void **state)
+static void failed_assertion_logs_location_node_term_and_index(void **state)
 {
 	char said[512] = "";
 	int ends[2], status;
@@ -54,6 +54,6 @@ static void a_failure_names_place_node_term_and_index(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(a_failure_names_place_node_term_and_index)};
+		cmocka_unit_test(failed_assertion_logs_location_node_term_and_index)};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

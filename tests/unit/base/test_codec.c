@@ -9,7 +9,7 @@
 
 #include <string.h>
 
-static void what_is_written_is_read_back(void **state)
+static void reader_returns_every_type_that_the_writer_wrote(void **state)
 {
 	struct writer w = {0};
 	(void)state;
@@ -78,7 +78,7 @@ static void a_length_over_the_limit_or_over_the_end_fails(void **state)
 	assert_true(r.failed);
 }
 
-static void a_reader_told_to_fail_is_not_done(void **state)
+static void reader_done_is_false_after_reader_fail(void **state)
 {
 	struct reader r = reader_over("a", 1);
 	(void)state;
@@ -88,7 +88,7 @@ static void a_reader_told_to_fail_is_not_done(void **state)
 	assert_false(reader_done(&r));
 }
 
-static void reading_nothing_of_nothing_is_fine(void **state)
+static void reading_zero_bytes_from_an_empty_buffer_succeeds(void **state)
 {
 	struct reader r = reader_over(NULL, 0);
 	(void)state;
@@ -140,7 +140,7 @@ static void a_writer_grows_and_keeps_its_memory_when_cleared(void **state)
 	assert_int_equal(w.capacity, 0);
 }
 
-static void a_text_fits_whole_or_not_at_all_and_has_no_nul(void **state)
+static void reader_text_refuses_overlong_text_and_embedded_nul(void **state)
 {
 	(void)state;
 	struct writer w = {0};
@@ -165,16 +165,16 @@ static void a_text_fits_whole_or_not_at_all_and_has_no_nul(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(what_is_written_is_read_back),
+		cmocka_unit_test(reader_returns_every_type_that_the_writer_wrote),
 		cmocka_unit_test(integers_are_little_endian),
 		cmocka_unit_test(a_read_past_the_end_fails_and_stays_failed),
 		cmocka_unit_test(a_length_over_the_limit_or_over_the_end_fails),
-		cmocka_unit_test(a_reader_told_to_fail_is_not_done),
-		cmocka_unit_test(reading_nothing_of_nothing_is_fine),
+		cmocka_unit_test(reader_done_is_false_after_reader_fail),
+		cmocka_unit_test(reading_zero_bytes_from_an_empty_buffer_succeeds),
 		cmocka_unit_test(an_empty_writer_gives_no_null_pointer),
 		cmocka_unit_test(a_length_can_be_filled_in_later),
 		cmocka_unit_test(a_writer_grows_and_keeps_its_memory_when_cleared),
-		cmocka_unit_test(a_text_fits_whole_or_not_at_all_and_has_no_nul),
+		cmocka_unit_test(reader_text_refuses_overlong_text_and_embedded_nul),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -22,17 +22,17 @@
 
 #include <cmocka.h>
 
-#define GUESTS 12
-#define MAX 8u
+#define CONNECTIONS 12
+#define LIMIT 8u
 #define MESSAGE "more than a greeting"
 
 /* A listening socket and its connections. The test owns both ends of each connection. */
 struct scene {
 	int listener;
 	char address[32];
-	int theirs[GUESTS];
-	int ours[GUESTS];
-	struct conn_limit visitors;
+	int theirs[CONNECTIONS];
+	int ours[CONNECTIONS];
+	struct conn_limit limit;
 };
 
 /* The last `others` connections come from a different address. */
@@ -44,79 +44,81 @@ static void open_scene_with(struct scene *s, int others)
 	at.sin_addr.s_addr = htonl(INADDR_LOOPBACK);
 	*s = (struct scene){.listener = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0)};
 	assert_int_equal(bind(s->listener, (struct sockaddr *)&at, sizeof(at)), 0);
-	assert_int_equal(listen(s->listener, GUESTS), 0);
+	assert_int_equal(listen(s->listener, CONNECTIONS), 0);
 	assert_int_equal(getsockname(s->listener, (struct sockaddr *)&at, &size), 0);
 	snprintf(s->address, sizeof(s->address), "127.0.0.1:%u", ntohs(at.sin_port));
-	for (int i = 0; i < GUESTS; i++) {
+	for (int i = 0; i < CONNECTIONS; i++) {
 		s->theirs[i] = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0);
 		other.sin_addr.s_addr =
-			htonl(i < GUESTS - others ? INADDR_LOOPBACK : INADDR_LOOPBACK + 1);
+			htonl(i < CONNECTIONS - others ? INADDR_LOOPBACK : INADDR_LOOPBACK + 1);
 		assert_int_equal(bind(s->theirs[i], (struct sockaddr *)&other, sizeof(other)), 0);
 		assert_int_equal(connect(s->theirs[i], (struct sockaddr *)&at, sizeof(at)), 0);
 		s->ours[i] = accept(s->listener, NULL, NULL);
 		assert_true(s->ours[i] >= 0);
 	}
-	conn_limit_open(&s->visitors, s->address, MAX);
+	conn_limit_open(&s->limit, s->address, LIMIT);
 }
 
 static void open_scene(struct scene *s)
 {
-	open_scene_with(s, 0);
+	open_scene_with(s, /*others=*/0);
 }
 
 static void close_scene(struct scene *s)
 {
-	conn_limit_close(&s->visitors);
-	for (int i = 0; i < GUESTS; i++) {
+	conn_limit_close(&s->limit);
+	for (int i = 0; i < CONNECTIONS; i++) {
 		close(s->theirs[i]);
 		close(s->ours[i]);
 	}
 	close(s->listener);
 }
 
-static void speak(struct scene *s, int i)
+static void send_data(struct scene *s, int i)
 {
 	char heard[sizeof(MESSAGE)];
 	assert_int_equal(write(s->theirs[i], MESSAGE, sizeof(MESSAGE)), sizeof(MESSAGE));
 	assert_int_equal(recv(s->ours[i], heard, sizeof(heard), MSG_WAITALL), sizeof(heard));
 }
 
-static bool stands(const struct scene *s, int i)
+static bool is_connected(const struct scene *s, int i)
 {
 	struct pollfd pfd = {.fd = s->theirs[i], .events = POLLIN};
 	return poll(&pfd, 1, 0) == 0;
 }
 
-static void those_that_say_nothing_go_first(void **state)
+static void silent_connections_are_closed_first(void **state)
 {
 	struct scene s;
 	(void)state;
 	open_scene(&s);
 	/* The oldest connections send data. */
 	for (int i = 0; i < 6; i++)
-		speak(&s, i);
-	assert_int_equal(conn_limit_enforce(&s.visitors, GUESTS, 1), GUESTS - MAX);
+		send_data(&s, i);
+	assert_int_equal(conn_limit_enforce(&s.limit, CONNECTIONS, /*now_ns=*/1),
+			 CONNECTIONS - LIMIT);
 	int left = 0;
-	for (int i = 0; i < GUESTS; i++) {
-		left += stands(&s, i);
-		assert_true(i >= 6 || stands(&s, i));
+	for (int i = 0; i < CONNECTIONS; i++) {
+		left += is_connected(&s, i);
+		assert_true(i >= 6 || is_connected(&s, i));
 	}
-	assert_int_equal(left, MAX);
+	assert_int_equal(left, LIMIT);
 	/* A later scan does not count the closed connections again. */
-	assert_int_equal(conn_limit_enforce(&s.visitors, GUESTS + 1, 1 + CONN_LIMIT_PAUSE_NS), 0);
+	assert_int_equal(conn_limit_enforce(&s.limit, CONNECTIONS + 1, 1 + CONN_LIMIT_PAUSE_NS), 0);
 	close_scene(&s);
 }
 
-static void a_host_that_floods_the_port_takes_nothing_from_others(void **state)
+static void flooding_host_loses_only_its_own_connections(void **state)
 {
 	struct scene s;
 	(void)state;
-	open_scene_with(&s, 3);
-	for (int i = 0; i < GUESTS - 3; i++)
-		speak(&s, i);
-	assert_int_equal(conn_limit_enforce(&s.visitors, GUESTS, 1), GUESTS - MAX);
-	for (int i = GUESTS - 3; i < GUESTS; i++)
-		assert_true(stands(&s, i));
+	open_scene_with(&s, /*others=*/3);
+	for (int i = 0; i < CONNECTIONS - 3; i++)
+		send_data(&s, i);
+	assert_int_equal(conn_limit_enforce(&s.limit, CONNECTIONS, /*now_ns=*/1),
+			 CONNECTIONS - LIMIT);
+	for (int i = CONNECTIONS - 3; i < CONNECTIONS; i++)
+		assert_true(is_connected(&s, i));
 	close_scene(&s);
 }
 
@@ -125,24 +127,26 @@ static void only_a_new_connection_causes_a_scan(void **state)
 	struct scene s;
 	(void)state;
 	open_scene(&s);
-	assert_int_equal(conn_limit_enforce(&s.visitors, GUESTS, 1), GUESTS - MAX);
-	s.visitors.max = MAX - 1;
-	assert_int_equal(conn_limit_enforce(&s.visitors, GUESTS, 1 + CONN_LIMIT_PAUSE_NS), 0);
+	assert_int_equal(conn_limit_enforce(&s.limit, CONNECTIONS, /*now_ns=*/1),
+			 CONNECTIONS - LIMIT);
+	s.limit.max = LIMIT - 1;
+	assert_int_equal(conn_limit_enforce(&s.limit, CONNECTIONS, 1 + CONN_LIMIT_PAUSE_NS), 0);
 	/* A connection that arrives during the pause is not forgotten. */
-	assert_int_equal(conn_limit_enforce(&s.visitors, GUESTS + 1, 2), 0);
-	assert_int_equal(conn_limit_enforce(&s.visitors, GUESTS + 1, 1 + CONN_LIMIT_PAUSE_NS), 1);
+	assert_int_equal(conn_limit_enforce(&s.limit, CONNECTIONS + 1, /*now_ns=*/2), 0);
+	assert_int_equal(conn_limit_enforce(&s.limit, CONNECTIONS + 1, 1 + CONN_LIMIT_PAUSE_NS), 1);
 	close_scene(&s);
 }
 
-static void other_ports_are_left_alone(void **state)
+static void connection_limit_does_not_affect_other_ports(void **state)
 {
 	struct scene s, other;
 	(void)state;
 	open_scene(&s);
 	open_scene(&other);
-	assert_int_equal(conn_limit_enforce(&s.visitors, GUESTS, 1), GUESTS - MAX);
-	for (int i = 0; i < GUESTS; i++)
-		assert_true(stands(&other, i));
+	assert_int_equal(conn_limit_enforce(&s.limit, CONNECTIONS, /*now_ns=*/1),
+			 CONNECTIONS - LIMIT);
+	for (int i = 0; i < CONNECTIONS; i++)
+		assert_true(is_connected(&other, i));
 	close_scene(&other);
 	close_scene(&s);
 }
@@ -162,9 +166,9 @@ static void the_backlog_grows_on_this_port_alone(void **state)
 	(void)state;
 	open_scene(&s);
 	open_scene(&other);
-	conn_limit_tune_listener(&s.visitors);
+	conn_limit_tune_listener(&s.limit);
 	assert_true(backlog_of(&s) > 100);
-	assert_int_equal(backlog_of(&other), GUESTS);
+	assert_int_equal(backlog_of(&other), CONNECTIONS);
 	close_scene(&other);
 	close_scene(&s);
 }
@@ -176,7 +180,7 @@ static void accepted_connections_get_keepalives(void **state)
 	int enabled = 0, idle_s = 0;
 	(void)state;
 	open_scene(&s);
-	conn_limit_tune_listener(&s.visitors);
+	conn_limit_tune_listener(&s.limit);
 	assert_int_equal(getsockname(s.listener, (void *)&at, &(socklen_t){sizeof(at)}), 0);
 	const int theirs = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0);
 	assert_int_equal(connect(theirs, (struct sockaddr *)&at, sizeof(at)), 0);
@@ -195,7 +199,7 @@ struct hog {
 	struct rlimit was;
 };
 
-static void take_all(struct hog *h)
+static void exhaust_descriptors(struct hog *h)
 {
 	struct rlimit few;
 	assert_int_equal(getrlimit(RLIMIT_NOFILE, &h->was), 0);
@@ -214,12 +218,12 @@ static void *give_back(void *arg)
 	return NULL;
 }
 
-static void whoever_finds_no_descriptor_waits_for_one(void **state)
+static void directory_sync_waits_for_a_free_file_descriptor(void **state)
 {
 	struct hog h;
 	pthread_t thread;
 	(void)state;
-	take_all(&h);
+	exhaust_descriptors(&h);
 	assert_int_equal(pthread_create(&thread, NULL, give_back, &h), 0);
 	int rc = dir_sync_entries("/");
 	pthread_join(thread, NULL);
@@ -227,7 +231,7 @@ static void whoever_finds_no_descriptor_waits_for_one(void **state)
 	assert_int_equal(rc, 0);
 }
 
-static void other_errors_are_not_waited_for(void **state)
+static void fd_limit_wait_waits_only_for_descriptors_or_memory(void **state)
 {
 	unsigned waits = 0;
 	(void)state;
@@ -239,7 +243,7 @@ static void other_errors_are_not_waited_for(void **state)
 	assert_int_equal(waits, 2);
 }
 
-static void the_limit_is_raised_and_never_lowered(void **state)
+static void fd_limit_raise_lifts_the_soft_limit_to_the_maximum(void **state)
 {
 	struct rlimit was, now;
 	(void)state;
@@ -255,15 +259,15 @@ static void the_limit_is_raised_and_never_lowered(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(those_that_say_nothing_go_first),
-		cmocka_unit_test(a_host_that_floods_the_port_takes_nothing_from_others),
+		cmocka_unit_test(silent_connections_are_closed_first),
+		cmocka_unit_test(flooding_host_loses_only_its_own_connections),
 		cmocka_unit_test(only_a_new_connection_causes_a_scan),
-		cmocka_unit_test(other_ports_are_left_alone),
+		cmocka_unit_test(connection_limit_does_not_affect_other_ports),
 		cmocka_unit_test(the_backlog_grows_on_this_port_alone),
 		cmocka_unit_test(accepted_connections_get_keepalives),
-		cmocka_unit_test(whoever_finds_no_descriptor_waits_for_one),
-		cmocka_unit_test(other_errors_are_not_waited_for),
-		cmocka_unit_test(the_limit_is_raised_and_never_lowered),
+		cmocka_unit_test(directory_sync_waits_for_a_free_file_descriptor),
+		cmocka_unit_test(fd_limit_wait_waits_only_for_descriptors_or_memory),
+		cmocka_unit_test(fd_limit_raise_lifts_the_soft_limit_to_the_maximum),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -22,14 +22,14 @@ static uint32_t crc_by_definition(const uint8_t *bytes, size_t size)
 	return ~crc;
 }
 
-static void it_gives_the_check_value_of_the_standard(void **state)
+static void crc32c_gives_the_standard_check_value(void **state)
 {
 	(void)state;
 	assert_int_equal(crc32c(0, "123456789", 9), 0xe3069283);
 	assert_int_equal(crc_by_definition((const uint8_t *)"123456789", 9), 0xe3069283);
 }
 
-static void it_gives_the_values_of_rfc_3720(void **state)
+static void crc32c_matches_the_vectors_of_rfc_3720(void **state)
 {
 	uint8_t bytes[32] = {0};
 	(void)state;
@@ -41,14 +41,14 @@ static void it_gives_the_values_of_rfc_3720(void **state)
 	assert_int_equal(crc32c(0, bytes, 32), 0x46dd794e);
 }
 
-static void nothing_changes_nothing(void **state)
+static void crc32c_of_empty_input_returns_the_seed(void **state)
 {
 	(void)state;
 	assert_int_equal(crc32c(0, NULL, 0), 0);
 	assert_int_equal(crc32c(0x1234, "", 0), 0x1234);
 }
 
-static void it_continues_across_any_split(void **state)
+static void crc32c_can_be_continued_across_any_split(void **state)
 {
 	uint8_t bytes[100];
 	(void)state;
@@ -61,7 +61,7 @@ static void it_continues_across_any_split(void **state)
 			whole);
 }
 
-static void it_matches_the_definition_at_any_size_and_alignment(void **state)
+static void crc32c_matches_the_definition_at_any_size_and_alignment(void **state)
 {
 	uint8_t bytes[300];
 	(void)state;
@@ -74,7 +74,7 @@ static void it_matches_the_definition_at_any_size_and_alignment(void **state)
 }
 
 /* The sanitizers do not see what ISA-L's assembly code reads, so guard pages check its bounds. */
-static void it_reads_nothing_beyond_its_input(void **state)
+static void crc32c_reads_nothing_beyond_its_input(void **state)
 {
 	size_t page = (size_t)sysconf(_SC_PAGESIZE);
 	uint8_t *map = mmap(NULL, 3 * page, PROT_NONE, MAP_PRIVATE | MAP_ANONYMOUS, -1, 0);
@@ -94,12 +94,12 @@ static void it_reads_nothing_beyond_its_input(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(it_gives_the_check_value_of_the_standard),
-		cmocka_unit_test(it_gives_the_values_of_rfc_3720),
-		cmocka_unit_test(nothing_changes_nothing),
-		cmocka_unit_test(it_continues_across_any_split),
-		cmocka_unit_test(it_matches_the_definition_at_any_size_and_alignment),
-		cmocka_unit_test(it_reads_nothing_beyond_its_input),
+		cmocka_unit_test(crc32c_gives_the_standard_check_value),
+		cmocka_unit_test(crc32c_matches_the_vectors_of_rfc_3720),
+		cmocka_unit_test(crc32c_of_empty_input_returns_the_seed),
+		cmocka_unit_test(crc32c_can_be_continued_across_any_split),
+		cmocka_unit_test(crc32c_matches_the_definition_at_any_size_and_alignment),
+		cmocka_unit_test(crc32c_reads_nothing_beyond_its_input),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -29,7 +29,9 @@ static int make_blocks(void **state)
 	return 0;
 }
 
-static void an_insertion_takes_few_bytes_also_after_a_failure(void **state)
+/* `data` is the random block `base` with ten bytes inserted. Without a base, it does not
+ * compress. */
+static void delta_of_an_insertion_is_small_even_after_a_failed_call(void **state)
 {
 	(void)state;
 	assert_int_equal(delta_make(data, (struct span){0}, delta, BLOCK / 2), 0);
@@ -39,7 +41,7 @@ static void an_insertion_takes_few_bytes_also_after_a_failure(void **state)
 	assert_memory_equal(out, new, BLOCK);
 }
 
-static void only_one_whole_frame_that_fits_is_applied(void **state)
+static void delta_apply_refuses_wrong_sizes_and_a_missing_base(void **state)
 {
 	(void)state;
 	size_t size = delta_make(data, base, delta, BLOCK);
@@ -55,8 +57,8 @@ static void only_one_whole_frame_that_fits_is_applied(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(an_insertion_takes_few_bytes_also_after_a_failure),
-		cmocka_unit_test(only_one_whole_frame_that_fits_is_applied),
+		cmocka_unit_test(delta_of_an_insertion_is_small_even_after_a_failed_call),
+		cmocka_unit_test(delta_apply_refuses_wrong_sizes_and_a_missing_base),
 	};
 	return cmocka_run_group_tests_name("delta", tests, make_blocks, NULL);
 }

@@ -41,7 +41,7 @@ static int remove_directory(void **state)
 	return chdir("/") || rmdir(dir);
 }
 
-static void expect_file(const char *name, mode_t mode, const char *content)
+static void assert_file(const char *name, mode_t mode, const char *content)
 {
 	char text[16] = "";
 	struct stat st;
@@ -59,10 +59,10 @@ static void create_keeps_an_existing_file(void **state)
 	(void)state;
 	assert_int_equal(durable_file_create("file", 0666, TEXT("old")), 0);
 	assert_int_equal(durable_file_create("file", 0600, TEXT("new")), -EEXIST);
-	expect_file("file", 0644, "old");
+	assert_file("file", 0644, "old");
 }
 
-static void replace_writes_through_no_link(void **state)
+static void replace_does_not_follow_symlinks(void **state)
 {
 	const int fd = open(".", O_RDONLY | O_DIRECTORY | O_CLOEXEC);
 
@@ -73,8 +73,8 @@ static void replace_writes_through_no_link(void **state)
 	assert_int_equal(chdir("/"), 0);
 	assert_int_equal(durable_file_replace(fd, "temporary", "file", 0600, TEXT("new")), 0);
 	assert_int_equal(fchdir(fd), 0);
-	expect_file("file", 0600, "new");
-	expect_file("other", 0644, "old");
+	assert_file("file", 0600, "new");
+	assert_file("other", 0644, "old");
 	close(fd);
 }
 
@@ -90,7 +90,7 @@ static void a_short_write_keeps_the_old_file(void **state)
 	const int error = durable_file_replace(AT_FDCWD, "temporary", "file", 0644, TEXT("new"));
 	assert_int_equal(setrlimit(RLIMIT_FSIZE, &limit), 0);
 	assert_int_equal(error, -EFBIG);
-	expect_file("file", 0644, "old");
+	assert_file("file", 0644, "old");
 }
 
 int main(void)
@@ -98,7 +98,7 @@ int main(void)
 #define TEST(f) cmocka_unit_test_setup_teardown(f, enter_new_directory, remove_directory)
 	const struct CMUnitTest tests[] = {
 		TEST(create_keeps_an_existing_file),
-		TEST(replace_writes_through_no_link),
+		TEST(replace_does_not_follow_symlinks),
 		TEST(a_short_write_keeps_the_old_file),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -10,7 +10,7 @@
 
 #include <cmocka.h>
 
-static void a_line_is_replaced_and_extended(void **state)
+static void error_fail_replaces_the_message_and_error_append_extends_it(void **state)
 {
 	struct error why;
 
@@ -21,7 +21,7 @@ static void a_line_is_replaced_and_extended(void **state)
 	assert_string_equal(why.text, "3 is odd; give another");
 }
 
-static void a_line_that_is_too_long_is_cut(void **state)
+static void overlong_error_message_is_truncated(void **state)
 {
 	struct error why;
 
@@ -32,7 +32,7 @@ static void a_line_that_is_too_long_is_cut(void **state)
 	assert_string_equal(why.text + ERROR_BYTES - 2, "a");
 }
 
-static void a_caller_may_do_without_the_line(void **state)
+static void error_functions_accept_null(void **state)
 {
 	(void)state;
 	assert_int_equal(error_fail(NULL, -EIO, "lost"), -EIO);
@@ -42,9 +42,9 @@ static void a_caller_may_do_without_the_line(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(a_line_is_replaced_and_extended),
-		cmocka_unit_test(a_line_that_is_too_long_is_cut),
-		cmocka_unit_test(a_caller_may_do_without_the_line),
+		cmocka_unit_test(error_fail_replaces_the_message_and_error_append_extends_it),
+		cmocka_unit_test(overlong_error_message_is_truncated),
+		cmocka_unit_test(error_functions_accept_null),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -9,7 +9,7 @@
 
 #define US 1000
 
-static struct histogram_snapshot after(const int64_t *ns, size_t count)
+static struct histogram_snapshot histogram_of(const int64_t *ns, size_t count)
 {
 	struct histogram h = {0};
 	struct histogram_snapshot f;
@@ -22,7 +22,7 @@ static struct histogram_snapshot after(const int64_t *ns, size_t count)
 
 static unsigned bucket_of(int64_t ns)
 {
-	struct histogram_snapshot f = after(&ns, 1);
+	struct histogram_snapshot f = histogram_of(&ns, 1);
 	unsigned i = 0;
 
 	while (f.buckets[i] == 0)
@@ -31,7 +31,7 @@ static unsigned bucket_of(int64_t ns)
 	return i;
 }
 
-static void a_bucket_holds_what_is_below_its_power_of_two(void **state)
+static void histogram_buckets_are_powers_of_two_in_microseconds(void **state)
 {
 	(void)state;
 	assert_int_equal(bucket_of(0), 0);
@@ -42,19 +42,19 @@ static void a_bucket_holds_what_is_below_its_power_of_two(void **state)
 	}
 }
 
-static void the_last_bucket_holds_all_that_is_longer(void **state)
+static void last_histogram_bucket_counts_all_longer_durations(void **state)
 {
 	(void)state;
 	assert_int_equal(bucket_of((int64_t)US << (HISTOGRAM_BUCKETS - 2)), HISTOGRAM_BUCKETS - 1);
 	assert_int_equal(bucket_of((int64_t)US << 40), HISTOGRAM_BUCKETS - 1);
 }
 
-static void the_sum_is_exact_and_time_never_negative(void **state)
+static void histogram_sum_is_exact_and_negative_durations_count_as_zero(void **state)
 {
 	static const int64_t took[] = {1, 999, 1000, 123456789, -5};
 
 	(void)state;
-	struct histogram_snapshot f = after(took, 5);
+	struct histogram_snapshot f = histogram_of(took, 5);
 	assert_int_equal(f.sum_ns, 1 + 999 + 1000 + 123456789);
 	assert_int_equal(f.buckets[0], 3);
 	assert_int_equal(f.buckets[1], 1);
@@ -64,9 +64,9 @@ static void the_sum_is_exact_and_time_never_negative(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(a_bucket_holds_what_is_below_its_power_of_two),
-		cmocka_unit_test(the_last_bucket_holds_all_that_is_longer),
-		cmocka_unit_test(the_sum_is_exact_and_time_never_negative),
+		cmocka_unit_test(histogram_buckets_are_powers_of_two_in_microseconds),
+		cmocka_unit_test(last_histogram_bucket_counts_all_longer_durations),
+		cmocka_unit_test(histogram_sum_is_exact_and_negative_durations_count_as_zero),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

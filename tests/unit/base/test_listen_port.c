@@ -36,7 +36,7 @@ static void port_without_a_key_waits_for_its_address(void **state)
 	assert_int_equal(o.binds, 0);
 }
 
-static void failed_attempt_to_narrow_a_port_is_repeated(void **state)
+static void failed_rebind_from_wildcard_to_configured_address_is_retried(void **state)
 {
 	struct owner o = {0};
 	struct listen_port p = {.may_widen = true, .bind = count_bind, .ctx = &o};
@@ -58,7 +58,7 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(port_without_a_key_waits_for_its_address),
-		cmocka_unit_test(failed_attempt_to_narrow_a_port_is_repeated),
+		cmocka_unit_test(failed_rebind_from_wildcard_to_configured_address_is_retried),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

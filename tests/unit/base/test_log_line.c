@@ -56,7 +56,7 @@ static void a_name_cannot_forge_a_line_or_control_the_terminal(void **state)
 }
 
 /* A thread that crashes inside the allocator still holds its lock while the crash is logged. */
-static void a_line_allocates_nothing(void **state)
+static void logging_a_line_allocates_no_memory(void **state)
 {
 	(void)state;
 	if (!COUNTS_ALLOCATIONS)
@@ -68,7 +68,7 @@ static void a_line_allocates_nothing(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(a_line_allocates_nothing),
+		cmocka_unit_test(logging_a_line_allocates_no_memory),
 		cmocka_unit_test(a_name_cannot_forge_a_line_or_control_the_terminal),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);

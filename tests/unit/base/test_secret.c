@@ -18,7 +18,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#define SIXTEEN "0123456789abcdef"
+#define KEY "0123456789abcdef"
 #define TEXT "attack at dawn"
 
 static char dir[96];
@@ -53,7 +53,7 @@ static void write_file(const char *content, mode_t mode)
 	close(fd);
 }
 
-static void expect_refused(int error, const char *says)
+static void assert_load_fails(int error, const char *says)
 {
 	struct secret *s = NULL;
 	why.text[0] = '\0';
@@ -73,7 +73,7 @@ static struct secret *loaded(void)
 	return s;
 }
 
-static struct secret *made(const char *content)
+static struct secret *secret_of(const char *content)
 {
 	struct secret *s = NULL;
 	assert_int_equal(secret_new((struct span){content, strlen(content)}, &s), 0);
@@ -103,65 +103,65 @@ static bool opens(const struct secret *s, enum secret_use use, struct sealed in)
 	return ok;
 }
 
-static void a_file_that_others_may_read_is_refused_by_name(void **state)
+static void key_file_with_a_mode_wider_than_0600_is_refused(void **state)
 {
 	static const mode_t modes[] = {0644, 0640, 0604, 0660, 0666, 0700, 0610, 0601, 04600};
 	(void)state;
 	for (size_t i = 0; i < sizeof(modes) / sizeof(modes[0]); i++) {
-		write_file(SIXTEEN, modes[i]);
-		expect_refused(-EACCES, "0600");
+		write_file(KEY, modes[i]);
+		assert_load_fails(-EACCES, "0600");
 	}
-	write_file(SIXTEEN, 0600);
+	write_file(KEY, 0600);
 	secret_free(loaded());
-	write_file(SIXTEEN, 0400);
+	write_file(KEY, 0400);
 	secret_free(loaded());
 }
 
-static void a_file_of_another_user_is_refused(void **state)
+static void key_file_of_another_user_is_refused(void **state)
 {
 	(void)state;
-	write_file(SIXTEEN, 0600);
+	write_file(KEY, 0600);
 	if (chown(file, geteuid() + 1, 0) != 0) {
 		assert_true(errno == EPERM || errno == EINVAL);
 		printf("# skip: this user can't give a file to another\n");
 		skip();
 	}
-	expect_refused(-EACCES, "another user");
+	assert_load_fails(-EACCES, "another user");
 }
 
-static void what_is_no_file_or_too_short_or_too_long_is_refused(void **state)
+static void missing_short_long_or_irregular_key_file_is_refused(void **state)
 {
 	(void)state;
 	unlink(file);
-	expect_refused(-ENOENT, "No such file");
+	assert_load_fails(-ENOENT, "No such file");
 	write_file("", 0600);
-	expect_refused(-EINVAL, "at least 16 bytes");
+	assert_load_fails(-EINVAL, "at least 16 bytes");
 	write_file("0123456789abcde\n", 0600);
-	expect_refused(-EINVAL, "at least 16 bytes");
+	assert_load_fails(-EINVAL, "at least 16 bytes");
 	char *huge = calloc(1, SECRET_FILE_MAX + 3);
 	memset(huge, 'x', SECRET_FILE_MAX + 1);
 	write_file(huge, 0600);
-	expect_refused(-EFBIG, "too long");
+	assert_load_fails(-EFBIG, "too long");
 	huge[SECRET_FILE_MAX] = '\n';
 	write_file(huge, 0600);
 	secret_free(loaded());
 	huge[SECRET_FILE_MAX + 1] = 'x';
 	write_file(huge, 0600);
-	expect_refused(-EFBIG, "too long");
+	assert_load_fails(-EFBIG, "too long");
 	free(huge);
 	unlink(file);
 	assert_int_equal(mkfifo(file, 0600), 0);
-	expect_refused(-EINVAL, "not a file");
+	assert_load_fails(-EINVAL, "not a file");
 }
 
 static void a_newline_at_the_end_of_the_file_does_not_count(void **state)
 {
 	(void)state;
-	struct secret *plain = made(SIXTEEN);
-	write_file(SIXTEEN "\n", 0600);
+	struct secret *plain = secret_of(KEY);
+	write_file(KEY "\n", 0600);
 	struct secret *with_newline = loaded();
 	assert_true(opens(with_newline, SECRET_PEER, seal(plain, SECRET_PEER)));
-	write_file(SIXTEEN "\n\n", 0600);
+	write_file(KEY "\n\n", 0600);
 	struct secret *with_two = loaded();
 	assert_false(opens(with_two, SECRET_PEER, seal(plain, SECRET_PEER)));
 	secret_free(plain);
@@ -171,15 +171,15 @@ static void a_newline_at_the_end_of_the_file_does_not_count(void **state)
 
 /* Compares with direct calls to libsodium. A different key derivation, cipher or argument order
  * would change the protocol. */
-static void keys_and_seals_are_those_of_the_table(void **state)
+static void seal_uses_the_documented_key_derivation_and_cipher(void **state)
 {
 	(void)state;
 	static const char label[] = "tallyfs 1 frames between members";
-	struct secret *s = made(SIXTEEN);
+	struct secret *s = secret_of(KEY);
 	uint8_t key[32], text[64];
 	unsigned long long size = 0;
 	struct sealed in = seal(s, SECRET_PEER);
-	crypto_generichash(key, sizeof(key), (const uint8_t *)SIXTEEN, 16, (const uint8_t *)label,
+	crypto_generichash(key, sizeof(key), (const uint8_t *)KEY, 16, (const uint8_t *)label,
 			   strlen(label));
 	assert_int_equal(crypto_aead_xchacha20poly1305_ietf_decrypt(text, &size, NULL, in.text,
 								    sizeof(in.text), ad.data,
@@ -190,10 +190,10 @@ static void keys_and_seals_are_those_of_the_table(void **state)
 	secret_free(s);
 }
 
-static void a_seal_opens_for_the_same_secret_and_use_alone(void **state)
+static void seal_opens_only_with_the_same_secret_and_purpose(void **state)
 {
 	(void)state;
-	struct secret *ours = made(SIXTEEN), *theirs = made("0123456789abcdeF");
+	struct secret *ours = secret_of(KEY), *theirs = secret_of("0123456789abcdeF");
 	for (int sealed_for = 0; sealed_for < SECRET_USES; sealed_for++)
 		for (int opened_for = 0; opened_for < SECRET_USES; opened_for++) {
 			struct sealed in = seal(ours, (enum secret_use)sealed_for);
@@ -208,7 +208,7 @@ static void a_seal_opens_for_the_same_secret_and_use_alone(void **state)
 static void any_changed_bit_breaks_a_seal(void **state)
 {
 	(void)state;
-	struct secret *s = made(SIXTEEN);
+	struct secret *s = secret_of(KEY);
 	const struct sealed good = seal(s, SECRET_REQUEST);
 	for (size_t bit = 0; bit < sizeof(good) * 8; bit++) {
 		struct sealed bad = good;
@@ -228,14 +228,14 @@ static void any_changed_bit_breaks_a_seal(void **state)
 static void sealing_the_same_twice_gives_different_bytes(void **state)
 {
 	(void)state;
-	struct secret *s = made(SIXTEEN);
+	struct secret *s = secret_of(KEY);
 	struct sealed a = seal(s, SECRET_PEER), b = seal(s, SECRET_PEER);
 	assert_memory_not_equal(a.nonce, b.nonce, sizeof(a.nonce));
 	assert_memory_not_equal(a.text, b.text, sizeof(a.text));
 	secret_free(s);
 }
 
-#define OTHER "ghijklmnopqrstuv"
+#define OTHER_KEY "ghijklmnopqrstuv"
 
 static struct secret *loaded_with(const char *content)
 {
@@ -246,8 +246,8 @@ static struct secret *loaded_with(const char *content)
 static void two_lines_are_two_keys_and_the_first_one_seals(void **state)
 {
 	(void)state;
-	struct secret *first = made(SIXTEEN), *second = made(OTHER),
-		      *both = loaded_with(SIXTEEN "\n" OTHER "\n");
+	struct secret *first = secret_of(KEY), *second = secret_of(OTHER_KEY),
+		      *both = loaded_with(KEY "\n" OTHER_KEY "\n");
 	for (int use = 0; use < SECRET_USES; use++) {
 		assert_true(opens(both, (enum secret_use)use, seal(first, (enum secret_use)use)));
 		assert_true(opens(both, (enum secret_use)use, seal(second, (enum secret_use)use)));
@@ -262,12 +262,12 @@ static void two_lines_are_two_keys_and_the_first_one_seals(void **state)
 /* Key files that predate support for two keys may hold random bytes or several lines of text. */
 static void other_content_with_newlines_is_one_key(void **state)
 {
-	static const char *const contents[] = {SIXTEEN "\nshort", "short\n" SIXTEEN,
-					       SIXTEEN "\n" OTHER "\n" SIXTEEN,
-					       SIXTEEN "\x01\n" OTHER, SIXTEEN "\n\xff" OTHER};
+	static const char *const contents[] = {KEY "\nshort", "short\n" KEY,
+					       KEY "\n" OTHER_KEY "\n" KEY, KEY "\x01\n" OTHER_KEY,
+					       KEY "\n\xff" OTHER_KEY};
 	(void)state;
 	for (size_t i = 0; i < sizeof(contents) / sizeof(contents[0]); i++) {
-		struct secret *first = made(SIXTEEN), *s = loaded_with(contents[i]);
+		struct secret *first = secret_of(KEY), *s = loaded_with(contents[i]);
 		assert_false(opens(first, SECRET_PEER, seal(s, SECRET_PEER)));
 		assert_false(opens(s, SECRET_PEER, seal(first, SECRET_PEER)));
 		assert_true(opens(s, SECRET_PEER, seal(s, SECRET_PEER)));
@@ -276,25 +276,25 @@ static void other_content_with_newlines_is_one_key(void **state)
 	}
 }
 
-static void a_key_is_replaced_while_it_is_in_use(void **state)
+static void secret_reload_rotates_keys_and_refuses_an_unrelated_key(void **state)
 {
 	(void)state;
-	struct secret *old = made(SIXTEEN), *new = made(OTHER), *s = loaded_with(SIXTEEN);
-	write_file(SIXTEEN "\n" OTHER, 0600);
+	struct secret *old = secret_of(KEY), *new = secret_of(OTHER_KEY), *s = loaded_with(KEY);
+	write_file(KEY "\n" OTHER_KEY, 0600);
 	assert_int_equal(secret_reload(s, file, &why), 2);
 	assert_true(opens(old, SECRET_PEER, seal(s, SECRET_PEER)));
-	write_file(OTHER "\n" SIXTEEN, 0600);
+	write_file(OTHER_KEY "\n" KEY, 0600);
 	assert_int_equal(secret_reload(s, file, &why), 2);
 	assert_true(opens(new, SECRET_PEER, seal(s, SECRET_PEER)));
 	assert_true(opens(s, SECRET_PEER, seal(old, SECRET_PEER)));
-	write_file(OTHER, 0600);
+	write_file(OTHER_KEY, 0600);
 	assert_int_equal(secret_reload(s, file, &why), 1);
 	assert_false(opens(s, SECRET_PEER, seal(old, SECRET_PEER)));
 	/* A reload changes nothing if the file would cut the node off, or cannot be used. */
-	write_file(SIXTEEN, 0600);
+	write_file(KEY, 0600);
 	assert_int_equal(secret_reload(s, file, &why), -EINVAL);
 	assert_non_null(strstr(why.text, "none of the keys in use"));
-	write_file(OTHER, 0644);
+	write_file(OTHER_KEY, 0644);
 	assert_int_equal(secret_reload(s, file, &why), -EACCES);
 	assert_true(opens(new, SECRET_PEER, seal(s, SECRET_PEER)));
 	secret_free(old);
@@ -306,17 +306,17 @@ int main(void)
 {
 #define STORY(f) cmocka_unit_test_setup_teardown(f, setup, teardown)
 	const struct CMUnitTest tests[] = {
-		STORY(a_file_that_others_may_read_is_refused_by_name),
-		STORY(a_file_of_another_user_is_refused),
-		STORY(what_is_no_file_or_too_short_or_too_long_is_refused),
+		STORY(key_file_with_a_mode_wider_than_0600_is_refused),
+		STORY(key_file_of_another_user_is_refused),
+		STORY(missing_short_long_or_irregular_key_file_is_refused),
 		STORY(a_newline_at_the_end_of_the_file_does_not_count),
-		STORY(keys_and_seals_are_those_of_the_table),
-		STORY(a_seal_opens_for_the_same_secret_and_use_alone),
+		STORY(seal_uses_the_documented_key_derivation_and_cipher),
+		STORY(seal_opens_only_with_the_same_secret_and_purpose),
 		STORY(any_changed_bit_breaks_a_seal),
 		STORY(sealing_the_same_twice_gives_different_bytes),
 		STORY(two_lines_are_two_keys_and_the_first_one_seals),
 		STORY(other_content_with_newlines_is_one_key),
-		STORY(a_key_is_replaced_while_it_is_in_use),
+		STORY(secret_reload_rotates_keys_and_refuses_an_unrelated_key),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -7,7 +7,7 @@
 #include <string.h>
 #include <cmocka.h>
 
-static bool finds(const struct overview *v, const char *words)
+static bool doctor_says(const struct overview *v, const char *words)
 {
 	struct findings f = {.list = json_array()};
 
@@ -30,20 +30,20 @@ static void a_member_without_a_report_is_not_said_to_agree(void **state)
 			{.id = 2, .who.name = "n2"}}};
 
 	(void)state;
-	assert_false(finds(&v, "agree on limits"));
-	assert_false(finds(&v, "the same version"));
-	assert_true(finds(&v, "n2 has sent no report"));
+	assert_false(doctor_says(&v, "agree on limits"));
+	assert_false(doctor_says(&v, "the same version"));
+	assert_true(doctor_says(&v, "n2 has sent no report"));
 	v.members[1].report = v.members[0].report;
-	assert_true(finds(&v, "agree on limits"));
-	assert_true(finds(&v, "agree on the time"));
+	assert_true(doctor_says(&v, "agree on limits"));
+	assert_true(doctor_says(&v, "agree on the time"));
 	v.members[1].clock_ahead_ns = OVERVIEW_UNKNOWN;
-	assert_false(finds(&v, "agree on the time"));
-	assert_true(finds(&v, "n2 has not sent its time"));
-	assert_false(finds(&v, "have enough free space"));
-	assert_true(finds(&v, "the size of the disk of n2 is unknown"));
+	assert_false(doctor_says(&v, "agree on the time"));
+	assert_true(doctor_says(&v, "n2 has not sent its time"));
+	assert_false(doctor_says(&v, "have enough free space"));
+	assert_true(doctor_says(&v, "the size of the disk of n2 is unknown"));
 }
 
-static void only_a_member_that_stands_out_is_slow(void **state)
+static void doctor_calls_a_member_slow_only_relative_to_the_others(void **state)
 {
 	static struct overview v = {
 		.node = "n1",
@@ -53,13 +53,13 @@ static void only_a_member_that_stands_out_is_slow(void **state)
 
 	(void)state;
 	v.members[1].report.timer_delay_ms = 99;
-	assert_false(finds(&v, "is slow"));
+	assert_false(doctor_says(&v, "is slow"));
 	v.members[1].report.timer_delay_ms = 450;
-	assert_true(finds(&v, "n2 is slow: its daemon"));
+	assert_true(doctor_says(&v, "n2 is slow: its daemon"));
 	v.members[0].report.timer_delay_ms = 150;
-	assert_false(finds(&v, "is slow"));
+	assert_false(doctor_says(&v, "is slow"));
 	v.members[0].report.disk_delay_ms = 150;
-	assert_true(finds(&v, "n1 is slow: its disk"));
+	assert_true(doctor_says(&v, "n1 is slow: its disk"));
 }
 
 static bool proposes(const char *status, const char *words)
@@ -75,7 +75,7 @@ static bool proposes(const char *status, const char *words)
 
 #define CUT_OFF(why) "health: not following: " why "\n"
 
-static void no_stray_word_chooses_the_remedy_for_a_mirror(void **state)
+static void mirror_remedy_ignores_keywords_in_host_names_and_paths(void **state)
 {
 	(void)state;
 	assert_true(proposes(CUT_OFF("a:1 does not answer: Connection reset by peer"), "firewall"));
@@ -95,7 +95,7 @@ static unsigned warnings_about_saves(const char *status)
 	return f.warnings;
 }
 
-static void a_dropped_save_warns_for_a_day_and_a_mark_while_it_lasts(void **state)
+static void doctor_warns_of_dropped_saves_for_a_day_and_of_marked_files_always(void **state)
 {
 #define DROPPED "dropped_saves: 1\ndropped_reasons: lock: 1\ndropped_seconds_ago: "
 #define MARKED "marked_files: 1\nmarked_paths: /m/f\n"
@@ -111,9 +111,10 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(a_member_without_a_report_is_not_said_to_agree),
-		cmocka_unit_test(only_a_member_that_stands_out_is_slow),
-		cmocka_unit_test(no_stray_word_chooses_the_remedy_for_a_mirror),
-		cmocka_unit_test(a_dropped_save_warns_for_a_day_and_a_mark_while_it_lasts),
+		cmocka_unit_test(doctor_calls_a_member_slow_only_relative_to_the_others),
+		cmocka_unit_test(mirror_remedy_ignores_keywords_in_host_names_and_paths),
+		cmocka_unit_test(
+			doctor_warns_of_dropped_saves_for_a_day_and_of_marked_files_always),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -13,7 +13,7 @@
 
 #define LINES_MAX 24
 
-static void prints(const char *from, const char *to, const char *hunks)
+static void assert_diff(const char *from, const char *to, const char *hunks)
 {
 	struct line_diff d =
 		line_diff_compare((struct span){from, strlen(from)}, (struct span){to, strlen(to)});
@@ -29,18 +29,18 @@ static void prints(const char *from, const char *to, const char *hunks)
 static void hunks_have_the_unified_format(void **state)
 {
 	(void)state;
-	prints("a\n", "a\n", "");
-	prints("", "a\nb\n", "@@ -0,0 +1,2 @@\n+a\n+b\n");
-	prints("a\n", "a", "@@ -1 +1 @@\n-a\n+a\n\\ No newline at end of file\n");
-	prints("a\n1\n2\n3\n4\n5\n6\n", "1\n2\n3\n4\n5\n6\nb\n",
-	       "@@ -1,7 +1,7 @@\n-a\n 1\n 2\n 3\n 4\n 5\n 6\n+b\n");
-	prints("a\n1\n2\n3\n4\n5\n6\n7\n", "1\n2\n3\n4\n5\n6\n7\nb\n",
-	       "@@ -1,4 +1,3 @@\n-a\n 1\n 2\n 3\n@@ -6,3 +5,4 @@\n 5\n 6\n 7\n+b\n");
+	assert_diff("a\n", "a\n", "");
+	assert_diff("", "a\nb\n", "@@ -0,0 +1,2 @@\n+a\n+b\n");
+	assert_diff("a\n", "a", "@@ -1 +1 @@\n-a\n+a\n\\ No newline at end of file\n");
+	assert_diff("a\n1\n2\n3\n4\n5\n6\n", "1\n2\n3\n4\n5\n6\nb\n",
+		    "@@ -1,7 +1,7 @@\n-a\n 1\n 2\n 3\n 4\n 5\n 6\n+b\n");
+	assert_diff("a\n1\n2\n3\n4\n5\n6\n7\n", "1\n2\n3\n4\n5\n6\n7\nb\n",
+		    "@@ -1,4 +1,3 @@\n-a\n 1\n 2\n 3\n@@ -6,3 +5,4 @@\n 5\n 6\n 7\n+b\n");
 }
 
 /* Compares two random texts, checks that their unchanged lines agree, and counts those. */
-static int compare_random(struct writer texts[2], const int lines[2], int letters,
-			  struct line_diff *d)
+static int count_unchanged_in_random_diff(struct writer texts[2], const int lines[2], int letters,
+					  struct line_diff *d)
 {
 	int same = 0, y = 0;
 
@@ -76,7 +76,7 @@ static void the_unchanged_lines_are_a_longest_common_subsequence(void **state)
 		int best[LINES_MAX][LINES_MAX] = {0};
 		struct writer texts[2] = {0};
 		struct line_diff d;
-		const int same = compare_random(texts, lines, 1 + round % 9, &d);
+		const int same = count_unchanged_in_random_diff(texts, lines, 1 + round % 9, &d);
 		for (int x = 0; x < lines[0]; x++)
 			for (int y = 0; y < lines[1]; y++)
 				best[x + 1][y + 1] = texts[0].data[2 * x] == texts[1].data[2 * y]
@@ -93,7 +93,8 @@ static void an_expensive_search_ends_early_with_a_valid_result(void **state)
 	struct writer texts[2] = {0};
 	struct line_diff d;
 
-	assert_true(compare_random(texts, (int[]){50000, 50000}, 4, &d) < 100);
+	assert_true(count_unchanged_in_random_diff(texts, (int[]){50000, 50000}, /*letters=*/4,
+						   &d) < 100);
 	release(texts, &d);
 }
 

@@ -43,7 +43,7 @@ static void assert_refused(const char *list, const char *word)
 	assert_null(strchr(why.text, '\n'));
 }
 
-static void durations_have_units_and_are_seconds_without(void **state)
+static void durations_take_units_and_default_to_seconds(void **state)
 {
 	int64_t ns;
 
@@ -95,18 +95,18 @@ static void addresses_are_host_and_port(void **state)
 					  "[]:1",    "[fe80::1%eth0]:1",
 					  "a;b:1",   "a b"};
 	(void)state;
-	assert_string_equal(parsed("10.0.0.1:7701", 0), "10.0.0.1:7701");
-	assert_string_equal(parsed("node-1.example:1", 7701), "node-1.example:1");
-	assert_string_equal(parsed("[FD00:0::01]:7", 0), "[fd00::1]:7");
-	assert_string_equal(parsed("10.0.0.1", 7701), "10.0.0.1:7701");
-	assert_string_equal(parsed("[fd00::1]", 7800), "[fd00::1]:7800");
-	assert_string_equal(parsed("fd00::1", 7701), "[fd00::1]:7701");
-	assert_string_equal(parsed("10.0.0.1", 0), "bad");
+	assert_string_equal(parsed("10.0.0.1:7701", /*default_port=*/0), "10.0.0.1:7701");
+	assert_string_equal(parsed("node-1.example:1", /*default_port=*/7701), "node-1.example:1");
+	assert_string_equal(parsed("[FD00:0::01]:7", /*default_port=*/0), "[fd00::1]:7");
+	assert_string_equal(parsed("10.0.0.1", /*default_port=*/7701), "10.0.0.1:7701");
+	assert_string_equal(parsed("[fd00::1]", /*default_port=*/7800), "[fd00::1]:7800");
+	assert_string_equal(parsed("fd00::1", /*default_port=*/7701), "[fd00::1]:7701");
+	assert_string_equal(parsed("10.0.0.1", /*default_port=*/0), "bad");
 	for (size_t i = 0; i < sizeof(bad) / sizeof(bad[0]); i++)
-		assert_string_equal(parsed(bad[i], 7701), "bad");
+		assert_string_equal(parsed(bad[i], /*default_port=*/7701), "bad");
 }
 
-static void loopback_is_what_never_leaves_this_machine(void **state)
+static void is_loopback_accepts_only_loopback_addresses(void **state)
 {
 	(void)state;
 	assert_true(is_loopback("127.0.0.1:1"));
@@ -149,7 +149,7 @@ static void without_options_the_defaults_hold(void **state)
 	assert_string_equal(o.store.name, o.name);
 }
 
-static void a_cluster_is_read_with_its_members(void **state)
+static void cluster_option_is_parsed_into_members(void **state)
 {
 	static struct options o;
 
@@ -168,7 +168,7 @@ static void a_cluster_is_read_with_its_members(void **state)
 	assert_null(o.store.listen);
 }
 
-static void a_wrong_cluster_is_refused_by_its_fault(void **state)
+static void invalid_cluster_option_is_refused_with_the_reason(void **state)
 {
 	(void)state;
 	assert_refused("cluster=", "cluster");
@@ -224,7 +224,7 @@ static void unknown_and_malformed_options_are_refused_by_name(void **state)
 	assert_refused("heartbeat=1s", "heartbeat");
 }
 
-static void the_mark_of_revisions_is_one_punctuation_character(void **state)
+static void rev_mark_must_be_one_punctuation_character(void **state)
 {
 	static const char *const wrong[] = {
 		"rev_mark",    "rev_mark=",  "rev_mark=/",    "rev_mark=-",
@@ -255,14 +255,14 @@ static void inotify_is_off_unless_asked_for(void **state)
 	assert_refused("inotify=1", "takes no value");
 }
 
-static void options_of_later_are_not_supported_yet(void **state)
+static void reserved_options_are_refused_as_not_supported_yet(void **state)
 {
 	(void)state;
 	assert_refused("endpoints=h:1", "'endpoints' is not supported yet");
 	assert_refused("balance=random", "'balance' is not supported yet");
 }
 
-static void an_open_network_needs_a_secret(void **state)
+static void remote_peers_and_client_ports_need_a_secret(void **state)
 {
 	static struct options o;
 
@@ -287,7 +287,7 @@ static void an_open_network_needs_a_secret(void **state)
 	assert_int_equal(parse_list("client=0.0.0.0:7701,secret=x", &o), 0);
 }
 
-static void words_of_mount_are_taken(void **state)
+static void standard_mount_options_are_accepted(void **state)
 {
 	static struct options o;
 
@@ -330,7 +330,7 @@ static void max_read_is_at_least_one_page(void **state)
 	assert_int_equal(o.max_read, 64 << 10);
 }
 
-static void what_the_kernel_shows_of_a_mount_is_taken_back_to_change_it(void **state)
+static void remount_accepts_the_options_that_the_kernel_reports(void **state)
 {
 	static struct options o;
 
@@ -379,7 +379,7 @@ static void a_remount_may_repeat_any_option_and_change_few(void **state)
 	}
 }
 
-static void options_of_one_machine_are_not_passed_on(void **state)
+static void per_machine_options_are_not_inherited_by_joining_nodes(void **state)
 {
 	static struct options o;
 
@@ -436,24 +436,24 @@ static void flags_and_paths_may_come_in_any_order(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(durations_have_units_and_are_seconds_without),
+		cmocka_unit_test(durations_take_units_and_default_to_seconds),
 		cmocka_unit_test(sizes_count_in_powers_of_1024),
 		cmocka_unit_test(addresses_are_host_and_port),
-		cmocka_unit_test(loopback_is_what_never_leaves_this_machine),
+		cmocka_unit_test(is_loopback_accepts_only_loopback_addresses),
 		cmocka_unit_test(without_options_the_defaults_hold),
-		cmocka_unit_test(a_cluster_is_read_with_its_members),
-		cmocka_unit_test(a_wrong_cluster_is_refused_by_its_fault),
+		cmocka_unit_test(cluster_option_is_parsed_into_members),
+		cmocka_unit_test(invalid_cluster_option_is_refused_with_the_reason),
 		cmocka_unit_test(more_than_sixteen_members_are_refused),
 		cmocka_unit_test(unknown_and_malformed_options_are_refused_by_name),
-		cmocka_unit_test(the_mark_of_revisions_is_one_punctuation_character),
+		cmocka_unit_test(rev_mark_must_be_one_punctuation_character),
 		cmocka_unit_test(inotify_is_off_unless_asked_for),
-		cmocka_unit_test(options_of_later_are_not_supported_yet),
-		cmocka_unit_test(an_open_network_needs_a_secret),
-		cmocka_unit_test(words_of_mount_are_taken),
+		cmocka_unit_test(reserved_options_are_refused_as_not_supported_yet),
+		cmocka_unit_test(remote_peers_and_client_ports_need_a_secret),
+		cmocka_unit_test(standard_mount_options_are_accepted),
 		cmocka_unit_test(max_read_is_at_least_one_page),
-		cmocka_unit_test(what_the_kernel_shows_of_a_mount_is_taken_back_to_change_it),
+		cmocka_unit_test(remount_accepts_the_options_that_the_kernel_reports),
 		cmocka_unit_test(a_remount_may_repeat_any_option_and_change_few),
-		cmocka_unit_test(options_of_one_machine_are_not_passed_on),
+		cmocka_unit_test(per_machine_options_are_not_inherited_by_joining_nodes),
 		cmocka_unit_test(selinux_contexts_are_passed_on_with_their_commas),
 		cmocka_unit_test(flags_and_paths_may_come_in_any_order),
 	};

@@ -9,7 +9,9 @@
 
 #define TAG (UINT64_C(0x715534a1) << 32)
 
-static void a_stop_keeps_its_revision_after_a_leap(void **state)
+/* A stop has a tag and the low 32 bits of its revision. The high bits come from a nearby revision,
+ * which is very large after a restore. */
+static void rollout_stop_recovers_its_full_revision_from_32_bits(void **state)
 {
 	const uint64_t leap = UINT64_C(0x663f980000000);
 
@@ -19,7 +21,7 @@ static void a_stop_keeps_its_revision_after_a_leap(void **state)
 	assert_int_equal(rolling_stop_revision(TAG | (uint32_t)leap, leap - 1), leap);
 }
 
-static void a_stop_from_before_a_restore_is_older_than_the_next_change(void **state)
+static void rollout_stop_from_before_a_restore_precedes_the_next_change(void **state)
 {
 	const uint64_t first = UINT64_C(18000000000000);
 
@@ -31,8 +33,8 @@ static void a_stop_from_before_a_restore_is_older_than_the_next_change(void **st
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(a_stop_keeps_its_revision_after_a_leap),
-		cmocka_unit_test(a_stop_from_before_a_restore_is_older_than_the_next_change),
+		cmocka_unit_test(rollout_stop_recovers_its_full_revision_from_32_bits),
+		cmocka_unit_test(rollout_stop_from_before_a_restore_precedes_the_next_change),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

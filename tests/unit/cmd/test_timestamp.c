@@ -12,7 +12,7 @@
 /* This is 2026-03-29T22:30:00Z. In the zone of the tests, a day of 23 hours has just ended. */
 #define NOW_NS INT64_C(1774823400000000000)
 
-static void each_form_has_its_meaning_and_is_printed_so_that_it_reads_back(void **state)
+static void each_time_format_is_parsed_and_round_trips(void **state)
 {
 	(void)state;
 	static const char *const forms[][2] = {
@@ -70,7 +70,7 @@ static void other_words_and_impossible_times_are_refused(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(each_form_has_its_meaning_and_is_printed_so_that_it_reads_back),
+		cmocka_unit_test(each_time_format_is_parsed_and_round_trips),
 		cmocka_unit_test(other_words_and_impossible_times_are_refused),
 	};
 	setenv("TZ", "CET-1CEST,M3.5.0,M10.5.0/3", 1);

@@ -167,7 +167,7 @@ static void a_moved_and_deleted_file_is_judged_by_its_last_permissions(void **st
 		if (closes)
 			set_mode(w, ways[i / 2].closed, 0700);
 		delete_key(w, ways[i / 2].file);
-		if (is_there(w, "old"))
+		if (key_exists(w, "old"))
 			delete_key(w, "old");
 		if (may_read(w, "d/f", then) == closes)
 			fail_msg("way %zu, %s", i / 2, closes ? "closed" : "open");

@@ -10,7 +10,11 @@
 #include <string.h>
 #include <cmocka.h>
 
-enum { A = 1, B = 2 };
+/* The last two arguments of an operation: the times of its call and of its return. */
+#define DURING(called, returned) (called), (returned)
+#define CALLED_AT(called) (called), 0 /* The operation has never returned. */
+
+enum { KEY_A = 1, KEY_B = 2 };
 
 static struct lin_history *h;
 static struct lin_result result;
@@ -85,7 +89,7 @@ static void swapped(uint64_t from, uint64_t to, enum lin_outcome outcome, int64_
 {
 	struct lin_op op = {.kind = LIN_SWAP,
 			    .outcome = outcome,
-			    .key = A,
+			    .key = KEY_A,
 			    .value = to,
 			    .called = called,
 			    .returned = returned};
@@ -94,7 +98,7 @@ static void swapped(uint64_t from, uint64_t to, enum lin_outcome outcome, int64_
 	lin_add(h, &op);
 }
 
-static void expect(enum lin_verdict verdict)
+static void assert_verdict(enum lin_verdict verdict)
 {
 	lin_check(h, NULL, &result);
 	if (result.verdict != verdict)
@@ -103,34 +107,34 @@ static void expect(enum lin_verdict verdict)
 	assert_int_equal(result.report[0] == '\0', verdict == LIN_GOOD);
 }
 
-static void an_empty_history_is_good(void **state)
+static void lincheck_accepts_an_empty_history(void **state)
 {
 	(void)state;
-	expect(LIN_GOOD);
+	assert_verdict(LIN_GOOD);
 	assert_int_equal(result.keys, 0);
 }
 
-static void a_read_sees_the_last_write_or_one_under_way(void **state)
+static void lincheck_accepts_reads_of_the_last_or_a_concurrent_write(void **state)
 {
 	(void)state;
-	saw_none(A, 0, 1);
-	wrote(A, 1, 2, 3);
-	wrote(A, 2, 4, 10);
-	saw(A, 1, 5, 6);
-	saw(A, 2, 7, 8);
-	saw(A, 2, 11, 12);
-	expect(LIN_GOOD);
+	saw_none(KEY_A, DURING(0, 1));
+	wrote(KEY_A, 1, DURING(2, 3));
+	wrote(KEY_A, 2, DURING(4, 10));
+	saw(KEY_A, 1, DURING(5, 6));
+	saw(KEY_A, 2, DURING(7, 8));
+	saw(KEY_A, 2, DURING(11, 12));
+	assert_verdict(LIN_GOOD);
 }
 
-static void a_stale_read_is_bad_and_named(void **state)
+static void lincheck_rejects_and_reports_a_stale_read(void **state)
 {
 	(void)state;
-	wrote(B, 9, 0, 1);
-	wrote(A, 1, 2, 3);
-	wrote(A, 2, 4, 5);
-	saw(A, 1, 6, 7);
-	expect(LIN_BAD);
-	assert_int_equal(result.key, A);
+	wrote(KEY_B, 9, DURING(0, 1));
+	wrote(KEY_A, 1, DURING(2, 3));
+	wrote(KEY_A, 2, DURING(4, 5));
+	saw(KEY_A, 1, DURING(6, 7));
+	assert_verdict(LIN_BAD);
+	assert_int_equal(result.key, KEY_A);
 	assert_int_equal(result.op, 3);
 	assert_int_equal(result.from, 6);
 	assert_int_equal(result.to, 7);
@@ -138,265 +142,265 @@ static void a_stale_read_is_bad_and_named(void **state)
 	assert_non_null(strstr(result.report, "what it saw was made by:\n  #1"));
 }
 
-static void two_reads_must_not_go_back_while_the_write_is_under_way(void **state)
+static void lincheck_rejects_reads_that_go_back_during_a_write(void **state)
 {
 	(void)state;
-	wrote(A, 1, 0, 1);
-	wrote(A, 2, 2, 100);
-	saw(A, 2, 3, 4);
-	saw(A, 1, 5, 6);
-	expect(LIN_BAD);
+	wrote(KEY_A, 1, DURING(0, 1));
+	wrote(KEY_A, 2, DURING(2, 100));
+	saw(KEY_A, 2, DURING(3, 4));
+	saw(KEY_A, 1, DURING(5, 6));
+	assert_verdict(LIN_BAD);
 }
 
-static void a_read_from_the_future_is_bad(void **state)
+static void lincheck_rejects_a_read_of_a_future_write(void **state)
 {
 	(void)state;
-	saw(A, 1, 0, 1);
-	wrote(A, 1, 2, 3);
-	expect(LIN_BAD);
+	saw(KEY_A, 1, DURING(0, 1));
+	wrote(KEY_A, 1, DURING(2, 3));
+	assert_verdict(LIN_BAD);
 	assert_int_equal(result.op, 0);
 }
 
-static void a_read_of_what_nobody_wrote_is_bad(void **state)
+static void lincheck_rejects_a_read_of_a_value_never_written(void **state)
 {
 	(void)state;
-	wrote(A, 1, 0, 1);
-	saw(A, 7, 2, 3);
-	expect(LIN_BAD);
+	wrote(KEY_A, 1, DURING(0, 1));
+	saw(KEY_A, 7, DURING(2, 3));
+	assert_verdict(LIN_BAD);
 }
 
-static void a_lost_update_is_bad(void **state)
+static void lincheck_rejects_a_lost_update(void **state)
 {
 	(void)state;
-	wrote(A, 1, 0, 1);
-	swapped(1, 2, LIN_OK, 2, 5);
-	swapped(1, 3, LIN_OK, 3, 6);
-	expect(LIN_BAD);
+	wrote(KEY_A, 1, DURING(0, 1));
+	swapped(1, 2, LIN_OK, DURING(2, 5));
+	swapped(1, 3, LIN_OK, DURING(3, 6));
+	assert_verdict(LIN_BAD);
 }
 
-static void of_two_swaps_one_may_be_refused(void **state)
+static void lincheck_accepts_one_of_two_racing_swaps_failing(void **state)
 {
 	(void)state;
-	wrote(A, 1, 0, 1);
-	swapped(1, 2, LIN_OK, 2, 5);
-	swapped(1, 3, LIN_REFUSED, 3, 6);
-	saw(A, 2, 7, 8);
-	expect(LIN_GOOD);
+	wrote(KEY_A, 1, DURING(0, 1));
+	swapped(1, 2, LIN_OK, DURING(2, 5));
+	swapped(1, 3, LIN_REFUSED, DURING(3, 6));
+	saw(KEY_A, 2, DURING(7, 8));
+	assert_verdict(LIN_GOOD);
 }
 
-static void a_swap_refused_for_no_reason_is_bad(void **state)
+static void lincheck_rejects_a_swap_that_fails_without_cause(void **state)
 {
 	(void)state;
-	wrote(A, 1, 0, 1);
-	swapped(1, 2, LIN_REFUSED, 2, 3);
-	expect(LIN_BAD);
+	wrote(KEY_A, 1, DURING(0, 1));
+	swapped(1, 2, LIN_REFUSED, DURING(2, 3));
+	assert_verdict(LIN_BAD);
 }
 
-static void a_double_create_is_bad(void **state)
+static void lincheck_rejects_two_successful_creates(void **state)
 {
 	(void)state;
-	add(LIN_CREATE, LIN_OK, A, 1, 0, 5);
-	add(LIN_CREATE, LIN_OK, A, 2, 0, 5);
-	expect(LIN_BAD);
+	add(LIN_CREATE, LIN_OK, KEY_A, 1, DURING(0, 5));
+	add(LIN_CREATE, LIN_OK, KEY_A, 2, DURING(0, 5));
+	assert_verdict(LIN_BAD);
 }
 
-static void of_two_creates_one_is_refused(void **state)
+static void lincheck_accepts_one_of_two_racing_creates_failing(void **state)
 {
 	(void)state;
-	add(LIN_CREATE, LIN_REFUSED, A, 2, 0, 5);
-	add(LIN_CREATE, LIN_OK, A, 1, 0, 5);
-	add(LIN_DELETE, LIN_OK, A, 0, 6, 7);
-	add(LIN_CREATE, LIN_OK, A, 3, 8, 9);
-	saw(A, 3, 10, 11);
-	expect(LIN_GOOD);
+	add(LIN_CREATE, LIN_REFUSED, KEY_A, 2, DURING(0, 5));
+	add(LIN_CREATE, LIN_OK, KEY_A, 1, DURING(0, 5));
+	add(LIN_DELETE, LIN_OK, KEY_A, 0, DURING(6, 7));
+	add(LIN_CREATE, LIN_OK, KEY_A, 3, DURING(8, 9));
+	saw(KEY_A, 3, DURING(10, 11));
+	assert_verdict(LIN_GOOD);
 }
 
-static void a_create_refused_although_nothing_was_there_is_bad(void **state)
+static void lincheck_rejects_a_refused_create_of_an_absent_key(void **state)
 {
 	(void)state;
-	add(LIN_CREATE, LIN_REFUSED, A, 1, 0, 1);
-	add(LIN_CREATE, LIN_OK, A, 2, 2, 3);
-	expect(LIN_BAD);
+	add(LIN_CREATE, LIN_REFUSED, KEY_A, 1, DURING(0, 1));
+	add(LIN_CREATE, LIN_OK, KEY_A, 2, DURING(2, 3));
+	assert_verdict(LIN_BAD);
 }
 
-static void an_unknown_write_may_appear_late(void **state)
+static void write_with_unknown_outcome_may_take_effect_late(void **state)
 {
 	(void)state;
-	wrote(A, 1, 0, 1);
-	add(LIN_WRITE, LIN_UNKNOWN, A, 2, 2, 0);
-	saw(A, 1, 100, 101);
-	wrote(A, 3, 102, 103);
-	saw(A, 3, 104, 105);
-	saw(A, 2, 200, 201);
-	expect(LIN_GOOD);
+	wrote(KEY_A, 1, DURING(0, 1));
+	add(LIN_WRITE, LIN_UNKNOWN, KEY_A, 2, CALLED_AT(2));
+	saw(KEY_A, 1, DURING(100, 101));
+	wrote(KEY_A, 3, DURING(102, 103));
+	saw(KEY_A, 3, DURING(104, 105));
+	saw(KEY_A, 2, DURING(200, 201));
+	assert_verdict(LIN_GOOD);
 }
 
-static void an_unknown_write_that_appeared_stays(void **state)
+static void write_with_unknown_outcome_cannot_vanish_once_read(void **state)
 {
 	(void)state;
-	wrote(A, 1, 0, 1);
-	add(LIN_WRITE, LIN_UNKNOWN, A, 2, 2, 0);
-	saw(A, 2, 100, 101);
-	saw(A, 1, 102, 103);
-	expect(LIN_BAD);
+	wrote(KEY_A, 1, DURING(0, 1));
+	add(LIN_WRITE, LIN_UNKNOWN, KEY_A, 2, CALLED_AT(2));
+	saw(KEY_A, 2, DURING(100, 101));
+	saw(KEY_A, 1, DURING(102, 103));
+	assert_verdict(LIN_BAD);
 }
 
-static void an_unknown_write_is_not_seen_before_it_was_called(void **state)
+static void write_with_unknown_outcome_cannot_precede_its_call(void **state)
 {
 	(void)state;
-	saw(A, 2, 0, 1);
-	add(LIN_WRITE, LIN_UNKNOWN, A, 2, 2, 0);
-	expect(LIN_BAD);
+	saw(KEY_A, 2, DURING(0, 1));
+	add(LIN_WRITE, LIN_UNKNOWN, KEY_A, 2, CALLED_AT(2));
+	assert_verdict(LIN_BAD);
 }
 
-static void an_unknown_delete_explains_one_absence_only(void **state)
+static void delete_with_unknown_outcome_takes_effect_at_most_once(void **state)
 {
 	(void)state;
-	wrote(A, 1, 0, 1);
-	add(LIN_DELETE, LIN_UNKNOWN, A, 0, 2, 0);
-	saw(A, 1, 3, 4);
-	saw_none(A, 5, 6);
-	wrote(A, 2, 7, 8);
-	expect(LIN_GOOD);
-	saw_none(A, 9, 10);
-	expect(LIN_BAD);
+	wrote(KEY_A, 1, DURING(0, 1));
+	add(LIN_DELETE, LIN_UNKNOWN, KEY_A, 0, CALLED_AT(2));
+	saw(KEY_A, 1, DURING(3, 4));
+	saw_none(KEY_A, DURING(5, 6));
+	wrote(KEY_A, 2, DURING(7, 8));
+	assert_verdict(LIN_GOOD);
+	saw_none(KEY_A, DURING(9, 10));
+	assert_verdict(LIN_BAD);
 }
 
-static void an_unknown_write_that_nobody_saw_explains_a_refusal(void **state)
+static void write_with_unknown_outcome_can_explain_a_refused_create(void **state)
 {
 	(void)state;
-	add(LIN_WRITE, LIN_UNKNOWN, A, 1, 0, 0);
-	add(LIN_CREATE, LIN_REFUSED, A, 2, 1, 2);
-	add(LIN_DELETE, LIN_OK, A, 0, 3, 4);
-	saw_none(A, 5, 6);
-	expect(LIN_GOOD);
-	add(LIN_DELETE, LIN_OK, A, 0, 7, 8);
-	expect(LIN_BAD);
+	add(LIN_WRITE, LIN_UNKNOWN, KEY_A, 1, CALLED_AT(0));
+	add(LIN_CREATE, LIN_REFUSED, KEY_A, 2, DURING(1, 2));
+	add(LIN_DELETE, LIN_OK, KEY_A, 0, DURING(3, 4));
+	saw_none(KEY_A, DURING(5, 6));
+	assert_verdict(LIN_GOOD);
+	add(LIN_DELETE, LIN_OK, KEY_A, 0, DURING(7, 8));
+	assert_verdict(LIN_BAD);
 }
 
-static void what_failed_for_sure_explains_nothing(void **state)
+static void lincheck_rejects_a_read_of_a_failed_write(void **state)
 {
 	(void)state;
-	add(LIN_WRITE, LIN_FAILED, A, 1, 0, 1);
-	saw_none(A, 2, 3);
-	expect(LIN_GOOD);
-	saw(A, 1, 4, 5);
-	expect(LIN_BAD);
+	add(LIN_WRITE, LIN_FAILED, KEY_A, 1, DURING(0, 1));
+	saw_none(KEY_A, DURING(2, 3));
+	assert_verdict(LIN_GOOD);
+	saw(KEY_A, 1, DURING(4, 5));
+	assert_verdict(LIN_BAD);
 }
 
-static void appends_are_seen_in_one_order(void **state)
+static void lincheck_rejects_appends_read_in_two_orders(void **state)
 {
 	(void)state;
 	static const uint64_t both[] = {2, 1}, other[] = {1, 2};
-	add(LIN_APPEND, LIN_OK, A, 1, 0, 10);
-	add(LIN_APPEND, LIN_OK, A, 2, 0, 10);
-	saw_all(A, both, 1, 5, 6);
-	saw_all(A, both, 2, 11, 12);
-	expect(LIN_GOOD);
-	saw_all(A, other, 2, 13, 14);
-	expect(LIN_BAD);
+	add(LIN_APPEND, LIN_OK, KEY_A, 1, DURING(0, 10));
+	add(LIN_APPEND, LIN_OK, KEY_A, 2, DURING(0, 10));
+	saw_all(KEY_A, both, 1, DURING(5, 6));
+	saw_all(KEY_A, both, 2, DURING(11, 12));
+	assert_verdict(LIN_GOOD);
+	saw_all(KEY_A, other, 2, DURING(13, 14));
+	assert_verdict(LIN_BAD);
 }
 
-static void a_duplicated_append_is_bad(void **state)
+static void lincheck_rejects_a_duplicated_append(void **state)
 {
 	(void)state;
 	static const uint64_t twice[] = {1, 1};
-	add(LIN_APPEND, LIN_UNKNOWN, A, 1, 0, 0);
-	saw_all(A, twice, 1, 1, 2);
-	expect(LIN_GOOD);
-	saw_all(A, twice, 2, 3, 4);
-	expect(LIN_BAD);
+	add(LIN_APPEND, LIN_UNKNOWN, KEY_A, 1, CALLED_AT(0));
+	saw_all(KEY_A, twice, 1, DURING(1, 2));
+	assert_verdict(LIN_GOOD);
+	saw_all(KEY_A, twice, 2, DURING(3, 4));
+	assert_verdict(LIN_BAD);
 }
 
-static void a_lost_append_is_bad(void **state)
+static void lincheck_rejects_a_lost_append(void **state)
 {
 	(void)state;
 	static const uint64_t seen[] = {1, 3};
-	add(LIN_APPEND, LIN_OK, A, 1, 0, 1);
-	add(LIN_APPEND, LIN_OK, A, 2, 2, 3);
-	add(LIN_APPEND, LIN_OK, A, 3, 4, 5);
-	saw_all(A, seen, 2, 6, 7);
-	expect(LIN_BAD);
+	add(LIN_APPEND, LIN_OK, KEY_A, 1, DURING(0, 1));
+	add(LIN_APPEND, LIN_OK, KEY_A, 2, DURING(2, 3));
+	add(LIN_APPEND, LIN_OK, KEY_A, 3, DURING(4, 5));
+	saw_all(KEY_A, seen, 2, DURING(6, 7));
+	assert_verdict(LIN_BAD);
 }
 
-static void a_rename_is_seen_whole(void **state)
+static void lincheck_accepts_an_atomic_rename(void **state)
 {
 	(void)state;
-	wrote(A, 1, 0, 1);
-	moved(A, B, LIN_OK, 2, 20);
-	saw(A, 1, 3, 4);
-	saw_none(A, 5, 6);
-	saw(B, 1, 7, 8);
-	moved(A, B, LIN_REFUSED, 9, 10);
-	expect(LIN_GOOD);
+	wrote(KEY_A, 1, DURING(0, 1));
+	moved(KEY_A, KEY_B, LIN_OK, DURING(2, 20));
+	saw(KEY_A, 1, DURING(3, 4));
+	saw_none(KEY_A, DURING(5, 6));
+	saw(KEY_B, 1, DURING(7, 8));
+	moved(KEY_A, KEY_B, LIN_REFUSED, DURING(9, 10));
+	assert_verdict(LIN_GOOD);
 	assert_int_equal(result.keys, 1);
 }
 
-static void a_rename_half_seen_is_bad(void **state)
+static void lincheck_rejects_a_rename_with_neither_name_visible(void **state)
 {
 	(void)state;
-	wrote(A, 1, 0, 1);
-	moved(A, B, LIN_OK, 2, 20);
-	saw_none(A, 3, 4);
-	saw_none(B, 5, 6);
-	expect(LIN_BAD);
+	wrote(KEY_A, 1, DURING(0, 1));
+	moved(KEY_A, KEY_B, LIN_OK, DURING(2, 20));
+	saw_none(KEY_A, DURING(3, 4));
+	saw_none(KEY_B, DURING(5, 6));
+	assert_verdict(LIN_BAD);
 }
 
-static void a_rename_that_leaves_the_old_name_is_bad(void **state)
+static void lincheck_rejects_a_rename_that_leaves_the_old_name(void **state)
 {
 	(void)state;
-	wrote(A, 1, 0, 1);
-	moved(A, B, LIN_UNKNOWN, 2, 0);
-	saw(B, 1, 3, 4);
-	saw(A, 1, 5, 6);
-	expect(LIN_BAD);
+	wrote(KEY_A, 1, DURING(0, 1));
+	moved(KEY_A, KEY_B, LIN_UNKNOWN, CALLED_AT(2));
+	saw(KEY_B, 1, DURING(3, 4));
+	saw(KEY_A, 1, DURING(5, 6));
+	assert_verdict(LIN_BAD);
 }
 
 /* This history is sequentially consistent, but it violates real-time order. */
 static void sequential_consistency_does_not_suffice(void **state)
 {
 	(void)state;
-	wrote(A, 1, 0, 1);
-	wrote(A, 2, 2, 3);
-	saw(A, 1, 4, 5);
-	saw(A, 2, 6, 7);
-	expect(LIN_BAD);
+	wrote(KEY_A, 1, DURING(0, 1));
+	wrote(KEY_A, 2, DURING(2, 3));
+	saw(KEY_A, 1, DURING(4, 5));
+	saw(KEY_A, 2, DURING(6, 7));
+	assert_verdict(LIN_BAD);
 }
 
-static void keys_are_checked_apart(void **state)
+static void lincheck_checks_each_key_independently(void **state)
 {
 	(void)state;
 	for (uint64_t key = 0; key < 50; key++) {
-		wrote(key, 100 + key, 0, 1);
-		saw(key, 100 + key, 2, 3);
+		wrote(key, 100 + key, DURING(0, 1));
+		saw(key, 100 + key, DURING(2, 3));
 	}
-	expect(LIN_GOOD);
+	assert_verdict(LIN_GOOD);
 	assert_int_equal(result.keys, 50);
-	saw(33, 100, 4, 5);
-	expect(LIN_BAD);
+	saw(33, 100, DURING(4, 5));
+	assert_verdict(LIN_BAD);
 	assert_int_equal(result.key, 33);
 }
 
 static void an_empty_file_is_not_an_absent_one(void **state)
 {
 	(void)state;
-	wrote(A, 0, 0, 1);
-	saw_all(A, NULL, 0, 2, 3);
-	expect(LIN_GOOD);
-	saw_none(A, 4, 5);
-	expect(LIN_BAD);
+	wrote(KEY_A, 0, DURING(0, 1));
+	saw_all(KEY_A, NULL, 0, DURING(2, 3));
+	assert_verdict(LIN_GOOD);
+	saw_none(KEY_A, DURING(4, 5));
+	assert_verdict(LIN_BAD);
 }
 
 /* Twenty concurrent writes, followed by reads that no order explains. The search exceeds its
  * limits. */
-static void too_little_room_is_no_success(void **state)
+static void lincheck_gives_up_when_it_exceeds_its_limits(void **state)
 {
 	(void)state;
 	struct lin_limits limits = {.steps_max = 100};
 	for (uint64_t i = 1; i <= 20; i++)
-		wrote(A, i, 0, 100);
+		wrote(KEY_A, i, DURING(0, 100));
 	for (uint64_t i = 1; i <= 20; i++)
-		saw(A, i, 101, 102);
+		saw(KEY_A, i, DURING(101, 102));
 	lin_check(h, &limits, &result);
 	assert_int_equal(result.verdict, LIN_GAVE_UP);
 	limits = (struct lin_limits){.bytes_max = 100000};
@@ -406,18 +410,18 @@ static void too_little_room_is_no_success(void **state)
 }
 
 /* A key that is not linearizable takes precedence over a key that exceeded the limits. */
-static void what_is_bad_is_said_even_if_something_else_was_too_much(void **state)
+static void lincheck_reports_a_violation_even_if_it_gave_up_on_another_key(void **state)
 {
 	(void)state;
 	struct lin_limits limits = {.bytes_max = 100000};
 	for (uint64_t i = 1; i <= 20; i++)
-		wrote(A, i, 0, 100);
+		wrote(KEY_A, i, DURING(0, 100));
 	for (uint64_t i = 1; i <= 20; i++)
-		saw(A, i, 101, 102);
-	saw(B, 77, 0, 1);
+		saw(KEY_A, i, DURING(101, 102));
+	saw(KEY_B, 77, DURING(0, 1));
 	lin_check(h, &limits, &result);
 	assert_int_equal(result.verdict, LIN_BAD);
-	assert_int_equal(result.key, B);
+	assert_int_equal(result.key, KEY_B);
 }
 
 #define IN_TURN(test) cmocka_unit_test_setup_teardown(test, begin, end)
@@ -425,35 +429,35 @@ static void what_is_bad_is_said_even_if_something_else_was_too_much(void **state
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		IN_TURN(an_empty_history_is_good),
-		IN_TURN(a_read_sees_the_last_write_or_one_under_way),
-		IN_TURN(a_stale_read_is_bad_and_named),
-		IN_TURN(two_reads_must_not_go_back_while_the_write_is_under_way),
-		IN_TURN(a_read_from_the_future_is_bad),
-		IN_TURN(a_read_of_what_nobody_wrote_is_bad),
-		IN_TURN(a_lost_update_is_bad),
-		IN_TURN(of_two_swaps_one_may_be_refused),
-		IN_TURN(a_swap_refused_for_no_reason_is_bad),
-		IN_TURN(a_double_create_is_bad),
-		IN_TURN(of_two_creates_one_is_refused),
-		IN_TURN(a_create_refused_although_nothing_was_there_is_bad),
-		IN_TURN(an_unknown_write_may_appear_late),
-		IN_TURN(an_unknown_write_that_appeared_stays),
-		IN_TURN(an_unknown_write_is_not_seen_before_it_was_called),
-		IN_TURN(an_unknown_delete_explains_one_absence_only),
-		IN_TURN(an_unknown_write_that_nobody_saw_explains_a_refusal),
-		IN_TURN(what_failed_for_sure_explains_nothing),
-		IN_TURN(appends_are_seen_in_one_order),
-		IN_TURN(a_duplicated_append_is_bad),
-		IN_TURN(a_lost_append_is_bad),
-		IN_TURN(a_rename_is_seen_whole),
-		IN_TURN(a_rename_half_seen_is_bad),
-		IN_TURN(a_rename_that_leaves_the_old_name_is_bad),
+		IN_TURN(lincheck_accepts_an_empty_history),
+		IN_TURN(lincheck_accepts_reads_of_the_last_or_a_concurrent_write),
+		IN_TURN(lincheck_rejects_and_reports_a_stale_read),
+		IN_TURN(lincheck_rejects_reads_that_go_back_during_a_write),
+		IN_TURN(lincheck_rejects_a_read_of_a_future_write),
+		IN_TURN(lincheck_rejects_a_read_of_a_value_never_written),
+		IN_TURN(lincheck_rejects_a_lost_update),
+		IN_TURN(lincheck_accepts_one_of_two_racing_swaps_failing),
+		IN_TURN(lincheck_rejects_a_swap_that_fails_without_cause),
+		IN_TURN(lincheck_rejects_two_successful_creates),
+		IN_TURN(lincheck_accepts_one_of_two_racing_creates_failing),
+		IN_TURN(lincheck_rejects_a_refused_create_of_an_absent_key),
+		IN_TURN(write_with_unknown_outcome_may_take_effect_late),
+		IN_TURN(write_with_unknown_outcome_cannot_vanish_once_read),
+		IN_TURN(write_with_unknown_outcome_cannot_precede_its_call),
+		IN_TURN(delete_with_unknown_outcome_takes_effect_at_most_once),
+		IN_TURN(write_with_unknown_outcome_can_explain_a_refused_create),
+		IN_TURN(lincheck_rejects_a_read_of_a_failed_write),
+		IN_TURN(lincheck_rejects_appends_read_in_two_orders),
+		IN_TURN(lincheck_rejects_a_duplicated_append),
+		IN_TURN(lincheck_rejects_a_lost_append),
+		IN_TURN(lincheck_accepts_an_atomic_rename),
+		IN_TURN(lincheck_rejects_a_rename_with_neither_name_visible),
+		IN_TURN(lincheck_rejects_a_rename_that_leaves_the_old_name),
 		IN_TURN(sequential_consistency_does_not_suffice),
-		IN_TURN(keys_are_checked_apart),
+		IN_TURN(lincheck_checks_each_key_independently),
 		IN_TURN(an_empty_file_is_not_an_absent_one),
-		IN_TURN(too_little_room_is_no_success),
-		IN_TURN(what_is_bad_is_said_even_if_something_else_was_too_much),
+		IN_TURN(lincheck_gives_up_when_it_exceeds_its_limits),
+		IN_TURN(lincheck_reports_a_violation_even_if_it_gave_up_on_another_key),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

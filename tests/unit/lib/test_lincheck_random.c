@@ -135,7 +135,7 @@ static enum lin_verdict judge(struct lin_result *result)
 }
 
 /* Corrupts the recorded result or time of one random operation. */
-static void spoil(void)
+static void corrupt_one_operation(void)
 {
 	struct made *m = &made[below(made_count)];
 	static uint64_t id;
@@ -154,7 +154,7 @@ static void spoil(void)
 	}
 }
 
-static void real_histories_are_good(void **state)
+static void lincheck_accepts_random_valid_histories(void **state)
 {
 	(void)state;
 	struct lin_result result;
@@ -175,7 +175,7 @@ static void real_histories_are_good(void **state)
 }
 
 /* The checker must agree with the brute-force checker, on both good and bad histories. */
-static void small_histories_are_judged_as_by_trying_every_order(void **state)
+static void lincheck_agrees_with_brute_force_on_small_histories(void **state)
 {
 	(void)state;
 	struct lin_result result;
@@ -192,7 +192,7 @@ static void small_histories_are_judged_as_by_trying_every_order(void **state)
 		s.unknown_percent = (uint32_t)below(2) * 30;
 		make_history(&s);
 		for (uint64_t i = below(3); i > 0; i--)
-			spoil();
+			corrupt_one_operation();
 		for (uint32_t i = 0; i < made_count; i++)
 			ops[i] = made[i].op;
 		object_init(&o);
@@ -208,7 +208,7 @@ static void small_histories_are_judged_as_by_trying_every_order(void **state)
 	assert_true(good > 1000 && bad > 1000);
 }
 
-static void spoilt_histories_are_mostly_bad(void **state)
+static void lincheck_rejects_most_corrupted_histories(void **state)
 {
 	(void)state;
 	struct lin_result result;
@@ -219,7 +219,7 @@ static void spoilt_histories_are_mostly_bad(void **state)
 		struct shape s = {.ops = 200, .clients = 5, .keys = 2, .unknown_percent = 2};
 		make_history(&s);
 		for (unsigned i = 0; i < 3; i++)
-			spoil();
+			corrupt_one_operation();
 		enum lin_verdict verdict = judge(&result);
 		assert_int_not_equal(verdict, LIN_GAVE_UP);
 		bad += verdict == LIN_BAD;
@@ -228,12 +228,12 @@ static void spoilt_histories_are_mostly_bad(void **state)
 	assert_true(bad >= 180);
 }
 
-static void a_long_history_takes_few_steps(const struct shape *s, bool spoilt)
+static void assert_checked_in_few_steps(const struct shape *s, bool corrupted)
 {
 	struct lin_result result;
 	random_state = 0x1234567;
 	make_history(s);
-	if (spoilt) {
+	if (corrupted) {
 		struct made *m = &made[made_count - 1];
 		m->op = (struct lin_op){.kind = LIN_READ,
 					.seen_count = 1,
@@ -247,9 +247,10 @@ static void a_long_history_takes_few_steps(const struct shape *s, bool spoilt)
 	enum lin_verdict verdict = judge(&result);
 	double took = now_seconds() - start;
 	note("%u operations of %u clients on %u keys%s: %.3f s, %llu steps", s->ops, s->clients,
-	     s->keys, spoilt ? ", spoilt at the end" : "", took, (unsigned long long)result.steps);
+	     s->keys, corrupted ? ", spoilt at the end" : "", took,
+	     (unsigned long long)result.steps);
 	drop_history();
-	assert_int_equal(verdict, spoilt ? LIN_BAD : LIN_GOOD);
+	assert_int_equal(verdict, corrupted ? LIN_BAD : LIN_GOOD);
 	assert_true(result.steps < STEPS_FEW);
 }
 
@@ -260,18 +261,18 @@ static void long_histories_take_few_steps(void **state)
 	const struct shape many = {.ops = 6000, .clients = 24, .keys = 3, .unknown_percent = 1};
 	const struct shape joined = {
 		.ops = 5000, .clients = 6, .keys = 3, .unknown_percent = 2, .renames = true};
-	a_long_history_takes_few_steps(&few, false);
-	a_long_history_takes_few_steps(&many, false);
-	a_long_history_takes_few_steps(&joined, false);
-	a_long_history_takes_few_steps(&few, true);
+	assert_checked_in_few_steps(&few, /*corrupted=*/false);
+	assert_checked_in_few_steps(&many, /*corrupted=*/false);
+	assert_checked_in_few_steps(&joined, /*corrupted=*/false);
+	assert_checked_in_few_steps(&few, /*corrupted=*/true);
 }
 
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(real_histories_are_good),
-		cmocka_unit_test(small_histories_are_judged_as_by_trying_every_order),
-		cmocka_unit_test(spoilt_histories_are_mostly_bad),
+		cmocka_unit_test(lincheck_accepts_random_valid_histories),
+		cmocka_unit_test(lincheck_agrees_with_brute_force_on_small_histories),
+		cmocka_unit_test(lincheck_rejects_most_corrupted_histories),
 		cmocka_unit_test(long_histories_take_few_steps),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);

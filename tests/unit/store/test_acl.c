@@ -159,7 +159,8 @@ static void an_acl_that_is_not_valid_is_refused(void **state)
 	writer_free(&acl);
 }
 
-static void an_acl_may_have_as_many_entries_as_the_kernel_reads(void **state)
+/* The kernel reads an ACL into 4096 bytes. That fits the 4 mandatory entries and 507 named ones. */
+static void acl_set_accepts_507_named_entries_but_not_508(void **state)
 {
 	struct writer acl = {0}, out = {0};
 	uint32_t mode = S_IFREG | 0640;
@@ -184,7 +185,7 @@ static void an_acl_may_have_as_many_entries_as_the_kernel_reads(void **state)
 	writer_free(&out);
 }
 
-static void acls_are_for_what_can_have_them(void **state)
+static void default_acl_needs_a_directory_and_symlinks_have_no_acl(void **state)
 {
 	static const struct {
 		uint32_t type;
@@ -211,7 +212,7 @@ static void acls_are_for_what_can_have_them(void **state)
 	writer_free(&acl);
 }
 
-static void a_mode_is_written_into_the_acl(void **state)
+static void chmod_updates_the_access_acl(void **state)
 {
 	static const struct {
 		const char *before;
@@ -245,7 +246,7 @@ static void a_mode_is_written_into_the_acl(void **state)
 	writer_free(&out);
 }
 
-static void what_is_made_inherits_the_default_acl_and_else_the_umask_counts(void **state)
+static void new_file_inherits_the_default_acl_or_else_uses_the_umask(void **state)
 {
 	static const struct {
 		const char *dir; /* The default ACL of the directory. */
@@ -281,7 +282,7 @@ static void what_is_made_inherits_the_default_acl_and_else_the_umask_counts(void
 			encode(cases[i].dir, &acl);
 			xattrs_add(&dir, text(ACL_DEFAULT), bytes_of(&acl));
 		}
-		acl_inherit(bytes_of(&dir), 027, &mode, &out);
+		acl_inherit(bytes_of(&dir), /*umask=*/027, &mode, &out);
 		assert_int_equal(mode, cases[i].made);
 		assert_acl(bytes_of(&out), ACL_ACCESS, cases[i].access);
 		assert_acl(bytes_of(&out), ACL_DEFAULT, S_ISDIR(mode) ? cases[i].dir : NULL);
@@ -305,34 +306,34 @@ static int set_acl(struct world *w, const char *key, const char *name, const cha
 	return error;
 }
 
-static void assert_key(struct world *w, const char *key, uint32_t mode, const char *access)
+static void assert_mode_and_acl(struct world *w, const char *key, uint32_t mode, const char *access)
 {
 	struct record r = {0};
 
-	assert_int_equal(mvcc_get(w->m, text(key), 0, &r), 0);
+	assert_int_equal(mvcc_get(w->m, text(key), LATEST_REVISION, &r), 0);
 	assert_int_equal(r.mode & 07777, mode);
 	assert_acl(r.xattrs, ACL_ACCESS, access);
 	record_done(&r);
 }
 
-static void mode_and_acl_keep_in_step(void **state)
+static void mode_and_acl_stay_in_sync_on_all_hard_links(void **state)
 {
 	struct world *w = *state;
 
 	put(w, "f", "content");
 	RUN(w, .type = COMMAND_LINK, .ino = stat_of(w, "f").ino, .key = text("g"));
-	assert_int_equal(set_acl(w, "f", ACL_ACCESS, "u::6 u:7:6 g::4 m::6 o::0", 0), 0);
+	assert_int_equal(set_acl(w, "f", ACL_ACCESS, "u::6 u:7:6 g::4 m::6 o::0", NO_FLAGS), 0);
 	assert_int_equal(w->out.result.attr.mode, S_IFREG | 0660);
-	assert_key(w, "f", 0660, "u::6 u:7:6 g::4 m::6 o::0");
-	assert_key(w, "g", 0660, "u::6 u:7:6 g::4 m::6 o::0");
+	assert_mode_and_acl(w, "f", 0660, "u::6 u:7:6 g::4 m::6 o::0");
+	assert_mode_and_acl(w, "g", 0660, "u::6 u:7:6 g::4 m::6 o::0");
 	RUN(w, .type = COMMAND_SETATTR, .key = text("g"), .set.mask = SET_MODE, .mode = 04604);
-	assert_key(w, "f", 04604, "u::6 u:7:6 g::4 m::0 o::4");
-	assert_int_equal(set_acl(w, "f", ACL_ACCESS, "u::6 g::4 o::0", 0), 0);
-	assert_key(w, "f", 04640, NULL);
+	assert_mode_and_acl(w, "f", 04604, "u::6 u:7:6 g::4 m::0 o::4");
+	assert_int_equal(set_acl(w, "f", ACL_ACCESS, "u::6 g::4 o::0", NO_FLAGS), 0);
+	assert_mode_and_acl(w, "f", 04640, NULL);
 	assert_content(w, "f", "content");
 }
 
-static void an_acl_that_is_not_there_can_be_removed(void **state)
+static void removing_a_missing_acl_succeeds_without_a_revision(void **state)
 {
 	struct world *w = *state;
 
@@ -341,57 +342,57 @@ static void an_acl_that_is_not_there_can_be_removed(void **state)
 	assert_int_equal(
 		RUN(w, .type = COMMAND_REMOVEXATTR, .key = text("f"), .key2 = text(ACL_ACCESS)), 0);
 	assert_int_equal(mvcc_revision(w->m), revision);
-	assert_int_equal(set_acl(w, "f", ACL_ACCESS, "u::6 u:7:6 g::4 m::6 o::0", 0), 0);
+	assert_int_equal(set_acl(w, "f", ACL_ACCESS, "u::6 u:7:6 g::4 m::6 o::0", NO_FLAGS), 0);
 	assert_int_equal(
 		RUN(w, .type = COMMAND_REMOVEXATTR, .key = text("f"), .key2 = text(ACL_ACCESS)), 0);
-	assert_key(w, "f", 0660, NULL);
+	assert_mode_and_acl(w, "f", 0660, NULL);
 }
 
-static void who_is_not_in_the_group_takes_set_group_id_away(void **state)
+static void setting_an_acl_from_outside_the_group_clears_setgid(void **state)
 {
 	struct world *w = *state;
 
 	RUN(w, .type = COMMAND_MKDIR, .key = text("d"), .mode = 02775);
-	assert_int_equal(set_acl(w, "d", ACL_ACCESS, "u::7 g::7 m::7 o::0", 0), 0);
-	assert_key(w, "d", 02770, "u::7 g::7 m::7 o::0");
+	assert_int_equal(set_acl(w, "d", ACL_ACCESS, "u::7 g::7 m::7 o::0", NO_FLAGS), 0);
+	assert_mode_and_acl(w, "d", 02770, "u::7 g::7 m::7 o::0");
 	assert_int_equal(set_acl(w, "d", ACL_ACCESS, "u::7 g::7 m::7 o::0", COMMAND_XATTR_OUTSIDER),
 			 0);
-	assert_key(w, "d", 0770, "u::7 g::7 m::7 o::0");
+	assert_mode_and_acl(w, "d", 0770, "u::7 g::7 m::7 o::0");
 }
 
-static void every_way_to_make_something_goes_by_the_default_acl(void **state)
+static void every_create_command_applies_the_default_acl(void **state)
 {
 	static const char *const all = "u::7 u:7:7 g::5 m::7 o::0";
 	struct world *w = *state;
 
 	make_dir(w, "d");
-	assert_int_equal(set_acl(w, "d", ACL_DEFAULT, all, 0), 0);
-	assert_key(w, "d", 0755, NULL);
+	assert_int_equal(set_acl(w, "d", ACL_DEFAULT, all, NO_FLAGS), 0);
+	assert_mode_and_acl(w, "d", 0755, NULL);
 	RUN(w, .type = COMMAND_MKDIR, .key = text("d/dir"), .mode = 0777, .create.umask = 077);
-	assert_key(w, "d/dir", 0770, all);
+	assert_mode_and_acl(w, "d/dir", 0770, all);
 	RUN(w, .type = COMMAND_MKNOD, .key = text("d/fifo"), .mode = S_IFIFO | 0666,
 	    .create.umask = 077);
-	assert_key(w, "d/fifo", 0660, "u::6 u:7:7 g::5 m::6 o::0");
+	assert_mode_and_acl(w, "d/fifo", 0660, "u::6 u:7:7 g::5 m::6 o::0");
 	RUN(w, .type = COMMAND_WRITE, .key = text("d/file"), .mode = 0644,
 	    .write.flags = WRITE_CREATE);
-	assert_key(w, "d/file", 0640, "u::6 u:7:7 g::5 m::4 o::0");
+	assert_mode_and_acl(w, "d/file", 0640, "u::6 u:7:7 g::5 m::4 o::0");
 	RUN(w, .type = COMMAND_WRITE, .key = text("d/set"), .mode = 0666,
 	    .write.flags = WRITE_CREATE, .set.mask = SET_MODE);
-	assert_key(w, "d/set", 0666, "u::6 u:7:7 g::5 m::6 o::6");
+	assert_mode_and_acl(w, "d/set", 0666, "u::6 u:7:7 g::5 m::6 o::6");
 	put(w, "d/below/these/put", "x");
-	assert_key(w, "d/below/these", 0770, all);
-	assert_key(w, "d/below/these/put", 0660, "u::6 u:7:7 g::5 m::6 o::0");
+	assert_mode_and_acl(w, "d/below/these", 0770, all);
+	assert_mode_and_acl(w, "d/below/these/put", 0660, "u::6 u:7:7 g::5 m::6 o::0");
 	RUN(w, .type = COMMAND_SYMLINK, .key = text("d/link"), .key2 = text("f"));
-	assert_key(w, "d/link", 0777, NULL);
+	assert_mode_and_acl(w, "d/link", 0777, NULL);
 	RUN(w, .type = COMMAND_MKDIR, .key = text("plain"), .mode = 0777, .create.umask = 027);
-	assert_key(w, "plain", 0750, NULL);
+	assert_mode_and_acl(w, "plain", 0750, NULL);
 	put(w, "plain/dir/put", "x");
-	assert_key(w, "plain/dir", 0755, NULL);
-	assert_key(w, "plain/dir/put", 0644, NULL);
+	assert_mode_and_acl(w, "plain/dir", 0755, NULL);
+	assert_mode_and_acl(w, "plain/dir/put", 0644, NULL);
 }
 
 /* The user `uid` is in groups 70 and 71. The file belongs to user 1 and to the group `gid`. */
-static void users_are_let_in_as_the_kernel_does(void **state)
+static void acl_permits_follows_the_kernels_rules(void **state)
 {
 	static const struct {
 		const char *acl; /* NULL if the file has only a mode. */
@@ -440,18 +441,19 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(an_access_acl_sets_the_mode),
 		cmocka_unit_test(an_acl_that_is_not_valid_is_refused),
-		cmocka_unit_test(an_acl_may_have_as_many_entries_as_the_kernel_reads),
-		cmocka_unit_test(acls_are_for_what_can_have_them),
-		cmocka_unit_test(a_mode_is_written_into_the_acl),
-		cmocka_unit_test(users_are_let_in_as_the_kernel_does),
-		cmocka_unit_test(what_is_made_inherits_the_default_acl_and_else_the_umask_counts),
-		cmocka_unit_test_setup_teardown(mode_and_acl_keep_in_step, setup, teardown),
-		cmocka_unit_test_setup_teardown(an_acl_that_is_not_there_can_be_removed, setup,
+		cmocka_unit_test(acl_set_accepts_507_named_entries_but_not_508),
+		cmocka_unit_test(default_acl_needs_a_directory_and_symlinks_have_no_acl),
+		cmocka_unit_test(chmod_updates_the_access_acl),
+		cmocka_unit_test(acl_permits_follows_the_kernels_rules),
+		cmocka_unit_test(new_file_inherits_the_default_acl_or_else_uses_the_umask),
+		cmocka_unit_test_setup_teardown(mode_and_acl_stay_in_sync_on_all_hard_links, setup,
 						teardown),
-		cmocka_unit_test_setup_teardown(who_is_not_in_the_group_takes_set_group_id_away,
+		cmocka_unit_test_setup_teardown(removing_a_missing_acl_succeeds_without_a_revision,
 						setup, teardown),
-		cmocka_unit_test_setup_teardown(every_way_to_make_something_goes_by_the_default_acl,
+		cmocka_unit_test_setup_teardown(setting_an_acl_from_outside_the_group_clears_setgid,
 						setup, teardown),
+		cmocka_unit_test_setup_teardown(every_create_command_applies_the_default_acl, setup,
+						teardown),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

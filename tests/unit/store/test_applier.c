@@ -2,7 +2,10 @@
 #include "store/node/server/applier.h"
 #include "tests/unit/fixtures/apply_store.h"
 
+enum { CALLERS_SEQUENCE = 1, UNISSUED_SEQUENCE = 2 };
+
 #define EPOCH (UINT64_C(5) << 32 | 50)
+#define EARLIER_EPOCH (UINT64_C(4) << 32 | 99)
 #define CLOCK_NS 1000
 #define UNANSWERED 1
 
@@ -41,8 +44,8 @@ static bool on_send(void *ctx, struct span command, int64_t expires_ns)
 
 /* Applies an entry with this epoch, sequence number and clock, while a caller waits for sequence
  * number 1 of EPOCH. */
-static void apply_beside_a_caller(struct world *w, uint64_t epoch, uint64_t sequence,
-				  int64_t clock_ns)
+static void apply_while_caller_waits(struct world *w, uint64_t epoch, uint64_t sequence,
+				     int64_t clock_ns)
 {
 	static struct histogram durations;
 	const struct applier_events events = {.went_back = on_went_back,
@@ -81,45 +84,49 @@ static void apply_beside_a_caller(struct world *w, uint64_t epoch, uint64_t sequ
 	writer_free(&entry);
 }
 
-static void the_own_command_answers_its_caller(void **state)
+static void caller_gets_the_result_of_its_own_command(void **state)
 {
-	apply_beside_a_caller(*state, EPOCH, 1, CLOCK_NS);
+	apply_while_caller_waits(*state, EPOCH, CALLERS_SEQUENCE, CLOCK_NS);
 	assert_int_equal(answer, 0);
 	assert_int_equal(verdict, GUARD_OK);
 }
 
-static void a_command_that_lands_before_its_withdrawal_is_no_rollback(void **state)
+static void command_applied_before_its_withdrawal_is_not_a_rollback(void **state)
 {
 	withdraws = true;
-	apply_beside_a_caller(*state, EPOCH, 1, CLOCK_NS);
+	apply_while_caller_waits(*state, EPOCH, CALLERS_SEQUENCE, CLOCK_NS);
 	assert_int_equal(verdict, GUARD_OK);
 	assert_int_equal(answer, 0);
 }
 
-static void a_command_of_an_earlier_boot_means_nothing(void **state)
+static void command_from_an_earlier_boot_does_not_answer_the_caller(void **state)
 {
-	apply_beside_a_caller(*state, UINT64_C(4) << 32 | 99, 1, CLOCK_NS);
+	apply_while_caller_waits(*state, EARLIER_EPOCH, CALLERS_SEQUENCE, CLOCK_NS);
 	assert_int_equal(answer, UNANSWERED);
 	assert_int_equal(verdict, GUARD_OK);
 }
 
-static void a_command_of_another_boot_with_this_count_shows_a_rollback(void **state)
+/* EPOCH - 1 has this boot's count but another random part, so the data directory was rolled
+ * back. */
+static void command_with_a_repeated_boot_count_reveals_a_rollback(void **state)
 {
-	apply_beside_a_caller(*state, EPOCH - 1, 1, CLOCK_NS);
+	apply_while_caller_waits(*state, EPOCH - 1, CALLERS_SEQUENCE, CLOCK_NS);
 	assert_int_equal(answer, UNANSWERED);
 	assert_int_equal(verdict, GUARD_REPEATED);
 }
 
-static void another_command_with_the_callers_sequence_is_no_answer(void **state)
+/* The entry has the caller's id but another timestamp, so this process has used the id twice. */
+static void different_command_with_the_callers_id_fails_it_with_eio(void **state)
 {
-	apply_beside_a_caller(*state, EPOCH, 1, CLOCK_NS + 1);
+	apply_while_caller_waits(*state, EPOCH, CALLERS_SEQUENCE, CLOCK_NS + 1);
 	assert_int_equal(answer, -EIO);
 	assert_int_equal(verdict, GUARD_REWOUND);
 }
 
-static void a_sequence_that_was_not_given_out_shows_that_memory_went_back(void **state)
+/* The log has a command that this process does not remember, as after reverting a VM snapshot. */
+static void unissued_sequence_number_reveals_a_memory_rollback(void **state)
 {
-	apply_beside_a_caller(*state, EPOCH, 2, CLOCK_NS);
+	apply_while_caller_waits(*state, EPOCH, UNISSUED_SEQUENCE, CLOCK_NS);
 	assert_int_equal(answer, UNANSWERED);
 	assert_int_equal(verdict, GUARD_REWOUND);
 }
@@ -129,7 +136,7 @@ static void on_stopped(void *ctx, int error)
 	*(int *)ctx = error;
 }
 
-static void a_snapshot_that_would_take_the_revision_back_stops_apply(void **state)
+static void snapshot_with_an_older_revision_stops_the_applier(void **state)
 {
 	static struct histogram durations;
 	struct world *w = *state, snapshot;
@@ -142,7 +149,7 @@ static void a_snapshot_that_would_take_the_revision_back_stops_apply(void **stat
 	assert_int_equal(put(w, "k", "v"), 0);
 	world_make(&snapshot);
 	apply_close(snapshot.a);
-	mvcc_begin(snapshot.m, 10, 1);
+	mvcc_begin(snapshot.m, /*index=*/10, /*term=*/1);
 	mvcc_end(snapshot.m, 0);
 	assert_int_equal(mvcc_flush(snapshot.m), 0);
 
@@ -163,13 +170,13 @@ int main(void)
 {
 #define STORY(f) cmocka_unit_test_setup_teardown(f, setup, teardown)
 	const struct CMUnitTest tests[] = {
-		STORY(the_own_command_answers_its_caller),
-		STORY(a_command_that_lands_before_its_withdrawal_is_no_rollback),
-		STORY(a_command_of_an_earlier_boot_means_nothing),
-		STORY(a_command_of_another_boot_with_this_count_shows_a_rollback),
-		STORY(another_command_with_the_callers_sequence_is_no_answer),
-		STORY(a_sequence_that_was_not_given_out_shows_that_memory_went_back),
-		STORY(a_snapshot_that_would_take_the_revision_back_stops_apply),
+		STORY(caller_gets_the_result_of_its_own_command),
+		STORY(command_applied_before_its_withdrawal_is_not_a_rollback),
+		STORY(command_from_an_earlier_boot_does_not_answer_the_caller),
+		STORY(command_with_a_repeated_boot_count_reveals_a_rollback),
+		STORY(different_command_with_the_callers_id_fails_it_with_eio),
+		STORY(unissued_sequence_number_reveals_a_memory_rollback),
+		STORY(snapshot_with_an_older_revision_stops_the_applier),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -5,9 +5,12 @@
 
 #include <stdint.h>
 
+enum { NODE_A = 1, NODE_B = 2, NODE_C = 5 };
+enum { FIRST_BOOT = 1, SECOND_BOOT = 2 };
+
 /* Applies an append with this command id. Returns true unless it was dropped as a duplicate. */
-static bool append_as(struct world *w, uint64_t origin, uint64_t epoch, uint64_t sequence,
-		      uint64_t low_water)
+static bool try_append(struct world *w, uint64_t origin, uint64_t epoch, uint64_t sequence,
+		       uint64_t low_water)
 {
 	struct writer bytes = {0};
 	const struct command_range range = {0, text("x")};
@@ -27,43 +30,44 @@ static bool append_as(struct world *w, uint64_t origin, uint64_t epoch, uint64_t
 	return w->out.fresh;
 }
 
-static void a_command_met_twice_is_applied_once(void **state)
+static void duplicate_command_is_applied_once(void **state)
 {
 	struct world *w = *state;
-	assert_true(append_as(w, 1, 1, 1, 1));
-	assert_false(append_as(w, 1, 1, 1, 1));
+	assert_true(try_append(w, NODE_A, FIRST_BOOT, /*sequence=*/1, /*low_water=*/1));
+	assert_false(try_append(w, NODE_A, FIRST_BOOT, /*sequence=*/1, /*low_water=*/1));
 	assert_int_equal(mvcc_applied(w->m), w->index);
-	assert_true(append_as(w, 2, 1, 1, 1));
+	assert_true(try_append(w, NODE_B, FIRST_BOOT, /*sequence=*/1, /*low_water=*/1));
 	assert_content(w, "log", "xx");
 }
 
-static void a_duplicate_is_known_after_a_restart(void **state)
+static void duplicates_are_detected_after_a_restart(void **state)
 {
 	struct world *w = *state;
 	for (uint64_t sequence = 1; sequence <= 200; sequence += 2)
-		assert_true(append_as(w, 1, 1, sequence, 1));
+		assert_true(try_append(w, NODE_A, FIRST_BOOT, sequence, /*low_water=*/1));
 	world_restart(w);
 	for (uint64_t sequence = 1; sequence <= 200; sequence++)
-		assert_int_equal(append_as(w, 1, 1, sequence, 1), sequence % 2 == 0);
+		assert_int_equal(try_append(w, NODE_A, FIRST_BOOT, sequence, /*low_water=*/1),
+				 sequence % 2 == 0);
 	world_restart(w);
 	assert_int_equal(mvcc_applied(w->m), w->index);
-	assert_false(append_as(w, 1, 1, 200, 1));
+	assert_false(try_append(w, NODE_A, FIRST_BOOT, /*sequence=*/200, /*low_water=*/1));
 	assert_int_equal(stat_of(w, "log").size, 200);
 }
 
 static void a_command_of_an_older_boot_is_not_applied(void **state)
 {
 	struct world *w = *state;
-	assert_true(append_as(w, 1, 1, 1, 1));
-	assert_true(append_as(w, 1, 2, 1, 1));
-	assert_false(append_as(w, 1, 1, 2, 1));
+	assert_true(try_append(w, NODE_A, FIRST_BOOT, /*sequence=*/1, /*low_water=*/1));
+	assert_true(try_append(w, NODE_A, SECOND_BOOT, /*sequence=*/1, /*low_water=*/1));
+	assert_false(try_append(w, NODE_A, FIRST_BOOT, /*sequence=*/2, /*low_water=*/1));
 	world_restart(w);
-	assert_false(append_as(w, 1, 1, 3, 1));
-	assert_false(append_as(w, 1, 2, 1, 1));
+	assert_false(try_append(w, NODE_A, FIRST_BOOT, /*sequence=*/3, /*low_water=*/1));
+	assert_false(try_append(w, NODE_A, SECOND_BOOT, /*sequence=*/1, /*low_water=*/1));
 	assert_content(w, "log", "xx");
 }
 
-static void a_refused_command_counts_as_applied(void **state)
+static void failed_command_is_not_retried_by_its_duplicate(void **state)
 {
 	struct world *w = *state;
 	struct command c = {.type = COMMAND_RMDIR, .key = text("d"), .id = {9, 1, 1, 1}};
@@ -74,11 +78,11 @@ static void a_refused_command_counts_as_applied(void **state)
 	make_dir(w, "d");
 	apply_bytes(w, (struct span){bytes.data, bytes.size});
 	assert_false(w->out.fresh);
-	assert_true(is_there(w, "d"));
+	assert_true(key_exists(w, "d"));
 	writer_free(&bytes);
 }
 
-static void an_empty_entry_and_one_that_is_no_command_move_the_applied_index_only(void **state)
+static void empty_or_malformed_entry_only_advances_the_applied_index(void **state)
 {
 	struct world *w = *state;
 	put(w, "f", "x");
@@ -97,7 +101,7 @@ static void an_empty_entry_and_one_that_is_no_command_move_the_applied_index_onl
 
 /* Corrupts each page of the closed store's file that has a run of 64 `mark` bytes. Returns the
  * number of such pages. */
-static int spoil(struct world *w, char mark)
+static int corrupt_pages_with(struct world *w, char mark)
 {
 	char path[512];
 	char pattern[64];
@@ -120,7 +124,7 @@ static int spoil(struct world *w, char mark)
 	return spoiled;
 }
 
-static void a_disk_that_fails_stops_the_node_before_anything_is_applied(void **state)
+static void corrupt_block_stops_apply_at_the_command_that_reads_it(void **state)
 {
 	struct world *w = *state;
 	char *big = malloc(40001);
@@ -130,10 +134,10 @@ static void a_disk_that_fails_stops_the_node_before_anything_is_applied(void **s
 	free(big);
 	apply_close(w->a);
 	mvcc_close(w->m);
-	assert_true(spoil(w, 'Q') > 0);
+	assert_true(corrupt_pages_with(w, 'Q') > 0);
 	world_open(w);
 	uint64_t applied = mvcc_applied(w->m);
-	assert_true(append_as(w, 5, 1, 2, 2));
+	assert_true(try_append(w, NODE_C, FIRST_BOOT, /*sequence=*/2, /*low_water=*/2));
 	assert_false(w->out.stopped);
 	const struct command_range range = {5, text("x")};
 	assert_int_equal(RUN(w, .type = COMMAND_WRITE, .key = text("f"), .write.ranges = &range,
@@ -141,7 +145,7 @@ static void a_disk_that_fails_stops_the_node_before_anything_is_applied(void **s
 			 -EIO);
 	assert_true(w->out.stopped);
 	assert_int_equal(mvcc_applied(w->m), applied + 1);
-	assert_true(append_as(w, 5, 1, 9, 9));
+	assert_true(try_append(w, NODE_C, FIRST_BOOT, /*sequence=*/9, /*low_water=*/9));
 	assert_true(w->out.stopped);
 	assert_int_equal(w->out.result.error, -EIO);
 	assert_int_equal(mvcc_applied(w->m), applied + 1);
@@ -149,68 +153,71 @@ static void a_disk_that_fails_stops_the_node_before_anything_is_applied(void **s
 
 /* --- random commands --- */
 
-struct dice {
+struct rng {
 	uint32_t random;
 	char value[9000];
 };
 
-static uint32_t roll(struct dice *d, uint32_t sides)
+static uint32_t random_below(struct rng *d, uint32_t sides)
 {
 	d->random = d->random * 1664525u + 1013904223u;
 	return (d->random >> 8) % sides;
 }
 
-static struct span some_key(struct dice *d, char *room)
+static struct span some_key(struct rng *d, char *buffer)
 {
 	int size = 0;
-	for (uint32_t depth = 1 + roll(d, 3); depth > 0; depth--)
-		size += snprintf(room + size, 3, "%s%c", size ? "/" : "", (int)('a' + roll(d, 4)));
-	return (struct span){room, (size_t)size};
+	for (uint32_t depth = 1 + random_below(d, 3); depth > 0; depth--)
+		size += snprintf(buffer + size, 3, "%s%c", size ? "/" : "",
+				 (int)('a' + random_below(d, 4)));
+	return (struct span){buffer, (size_t)size};
 }
 
-static void fill_write(struct dice *d, struct command *c, struct command_range *range)
+static void fill_write(struct rng *d, struct command *c, struct command_range *range)
 {
-	memset(d->value, (int)('a' + roll(d, 26)), sizeof(d->value));
+	memset(d->value, (int)('a' + random_below(d, 26)), sizeof(d->value));
 	*range = (struct command_range){
-		roll(d, 2) ? roll(d, 70000) : roll(d, 50),
-		{d->value, roll(d, 2) ? roll(d, 20) : roll(d, sizeof(d->value))}};
-	c->write.flags = roll(d, 8); /* Any mix of create, exclusive and append. */
-	c->write.truncate_to = roll(d, 3) ? COMMAND_NO_TRUNCATE : roll(d, 40000);
-	c->write.extend_to = roll(d, 5) ? 0 : roll(d, 80000);
+		random_below(d, 2) ? random_below(d, 70000) : random_below(d, 50),
+		{d->value,
+		 random_below(d, 2) ? random_below(d, 20) : random_below(d, sizeof(d->value))}};
+	c->write.flags = random_below(d, 8); /* Any mix of create, exclusive and append. */
+	c->write.truncate_to = random_below(d, 3) ? COMMAND_NO_TRUNCATE : random_below(d, 40000);
+	c->write.extend_to = random_below(d, 5) ? 0 : random_below(d, 80000);
 	c->write.ranges = range;
-	c->write.ranges_count = roll(d, 4) ? 1 : 0;
+	c->write.ranges_count = random_below(d, 4) ? 1 : 0;
 }
 
 /* Encodes a random command. Some commands name their file by inode number. Most use a few keys, so
  * they collide. */
-static void encode_some(struct dice *d, uint64_t sequence, struct writer *out)
+static void encode_random_command(struct rng *d, uint64_t sequence, struct writer *out)
 {
 	char keys[2][16];
 	struct command_range range;
-	struct command c = {.type = (uint8_t)(1 + roll(d, COMMAND_DELETE + 3)),
+	struct command c = {.type = (uint8_t)(1 + random_below(d, COMMAND_DELETE + 3)),
 			    .write.truncate_to = COMMAND_NO_TRUNCATE};
 	if (c.type == COMMAND_DELETE + 1)
 		c.type = COMMAND_KV;
 	else if (c.type > COMMAND_DELETE)
 		c.type = COMMAND_LINK;
 	struct writer pairs = {0}, txn = {0};
-	c.id = (struct command_id){1 + roll(d, 3), 1, sequence, sequence > 3 ? sequence - 3 : 1};
-	c.time_ns = (int64_t)roll(d, 1000) * SECOND;
-	c.uid = roll(d, 2) * 1000;
-	c.mode = roll(d, 07777);
+	c.id = (struct command_id){1 + random_below(d, 3), 1, sequence,
+				   sequence > 3 ? sequence - 3 : 1};
+	c.time_ns = (int64_t)random_below(d, 1000) * SECOND;
+	c.uid = random_below(d, 2) * 1000;
+	c.mode = random_below(d, 07777);
 	c.key = some_key(d, keys[0]);
 	c.key2 = some_key(d, keys[1]);
-	c.ino = roll(d, 5) && c.type != COMMAND_LINK ? 0 : 1 + roll(d, 60);
-	c.set.mask = roll(d, 256);
-	c.set.size = roll(d, 70000);
-	c.rename.flags = roll(d, 4) ? 0 : roll(d, 3);
-	c.delete.recursive = roll(d, 4) == 0;
+	c.ino = random_below(d, 5) && c.type != COMMAND_LINK ? 0 : 1 + random_below(d, 60);
+	c.set.mask = random_below(d, 256);
+	c.set.size = random_below(d, 70000);
+	c.rename.flags = random_below(d, 4) ? 0 : random_below(d, 3);
+	c.delete.recursive = random_below(d, 4) == 0;
 	fill_write(d, &c, &range);
-	c.value = (struct span){d->value, roll(d, 6000)};
+	c.value = (struct span){d->value, random_below(d, 6000)};
 	if (c.type == COMMAND_PUT)
 		c.write.flags = 0;
 	if (c.type == COMMAND_STAGE)
-		c.stage.id = sequence + roll(d, 2);
+		c.stage.id = sequence + random_below(d, 2);
 	if (c.type == COMMAND_KV) {
 		writer_bytes(&pairs, c.key.data, c.key.size);
 		writer_bytes(&pairs, d->value, 5);
@@ -326,7 +333,8 @@ static uint32_t check_names(struct world *w, const struct record *r)
 	assert_int_equal(mvcc_key_of(w->m, r->ino, first), (int)strlen(names.names[0].name));
 	for (size_t i = 0; i < names.count; i++) {
 		struct record one;
-		assert_int_equal(mvcc_get(w->m, text(names.names[i].name), 0, &one), 0);
+		assert_int_equal(mvcc_get(w->m, text(names.names[i].name), LATEST_REVISION, &one),
+				 0);
 		assert_int_equal(one.ino, r->ino);
 		assert_int_equal(one.modified.main, r->modified.main);
 		assert_int_equal(one.mode, r->mode);
@@ -356,9 +364,9 @@ static int check_record(void *ctx, const struct record *r)
 	struct record parent = {0};
 	struct mvcc_list list;
 	uint32_t names = check_names(w, r);
-	assert_int_equal(
-		mvcc_get(w->m, (struct span){key, slash ? (size_t)(slash - key) : 0}, 0, &parent),
-		0);
+	assert_int_equal(mvcc_get(w->m, (struct span){key, slash ? (size_t)(slash - key) : 0},
+				  LATEST_REVISION, &parent),
+			 0);
 	assert_true(S_ISDIR(parent.mode));
 	record_done(&parent);
 	if (!S_ISDIR(r->mode)) {
@@ -367,7 +375,7 @@ static int check_record(void *ctx, const struct record *r)
 	}
 	assert_int_equal(names, 1);
 	uint32_t links = 2;
-	assert_int_equal(mvcc_list(w->m, r->key, 0, &list), 0);
+	assert_int_equal(mvcc_list(w->m, r->key, LATEST_REVISION, &list), 0);
 	for (size_t i = 0; i < list.count; i++)
 		links += S_ISDIR(list.names[i].mode) ? 1 : 0;
 	mvcc_list_done(&list);
@@ -375,27 +383,28 @@ static int check_record(void *ctx, const struct record *r)
 	return 0;
 }
 
-static void check_tree(struct world *w)
+static void assert_tree_consistent(struct world *w)
 {
 	struct record root = {0};
-	assert_int_equal(mvcc_get(w->m, text(""), 0, &root), 0);
+	assert_int_equal(mvcc_get(w->m, text(""), LATEST_REVISION, &root), 0);
 	check_record(w, &root);
 	record_done(&root);
-	assert_int_equal(mvcc_range(w->m, text(""), text(""), 0, 0, check_record, w), 0);
+	assert_int_equal(mvcc_range(w->m, text(""), text(""), LATEST_REVISION, 0, check_record, w),
+			 0);
 }
 
-static void random_commands_do_the_same_on_two_stores_of_which_one_restarts(void **state)
+static void random_commands_are_deterministic_across_restarts(void **state)
 {
 	enum { COMMANDS = 1500 };
 	struct world *steady = *state;
 	struct world restarted;
-	struct dice dice = {.random = 11};
+	struct rng rng = {.random = 11};
 	struct writer bytes = {0};
 	uint64_t done = 0;
 	world_make(&restarted);
 	for (uint64_t i = 1; i <= COMMANDS; i++) {
 		writer_clear(&bytes);
-		encode_some(&dice, i, &bytes);
+		encode_random_command(&rng, i, &bytes);
 		apply_bytes(steady, (struct span){bytes.data, bytes.size});
 		apply_bytes(&restarted, (struct span){bytes.data, bytes.size});
 		assert_int_equal(steady->out.result.error, restarted.out.result.error);
@@ -406,7 +415,7 @@ static void random_commands_do_the_same_on_two_stores_of_which_one_restarts(void
 		if (i % 211 == 0)
 			world_restart(&restarted);
 		if (i % 50 == 0)
-			check_tree(&restarted);
+			assert_tree_consistent(&restarted);
 	}
 	assert_in_range(done, COMMANDS / 8, COMMANDS);
 	assert_same_dump(steady, &restarted);
@@ -426,7 +435,7 @@ static int64_t put_at(struct world *w, int64_t time_ns)
 	return mvcc_last_time(w->m);
 }
 
-static void times_of_revisions_rise_whatever_the_clocks_say(void **state)
+static void revision_times_increase_even_if_clocks_go_back(void **state)
 {
 	struct world *w = *state;
 	uint64_t first = mvcc_revision(w->m) + 1, rev;
@@ -453,7 +462,7 @@ static void times_of_revisions_rise_whatever_the_clocks_say(void **state)
 }
 
 /* Puts a key. The issuer's clock shows `clock_s`, and the revision is dated `time_s`. */
-static struct record put_by(struct world *w, const char *key, int64_t clock_s, int64_t time_s)
+static struct record put_dated(struct world *w, const char *key, int64_t clock_s, int64_t time_s)
 {
 	assert_int_equal(RUN(w, .type = COMMAND_PUT, .key = text(key), .value = text("v"),
 			     .clock_ns = clock_s * SECOND, .time_ns = time_s * SECOND),
@@ -461,18 +470,22 @@ static struct record put_by(struct world *w, const char *key, int64_t clock_s, i
 	return stat_of(w, key);
 }
 
-static void a_clock_that_is_ahead_dates_only_what_it_writes(void **state)
+static void fast_clock_affects_only_the_times_of_files_it_writes(void **state)
 {
 	struct world *w = *state;
-	assert_int_equal(put_by(w, "by-wrong", 9000, 1000).mtime_ns, 9000 * SECOND);
+	assert_int_equal(put_dated(w, "by-wrong", /*clock_s=*/9000, /*time_s=*/1000).mtime_ns,
+			 9000 * SECOND);
 	assert_int_equal(mvcc_last_time(w->m), 1000 * SECOND);
 	/* Files get the issuer's time even if a majority's clocks were once ahead. Revision times
 	 * must continue from that high value. */
-	assert_int_equal(put_by(w, "by-all", 9000, 9000).mtime_ns, 9000 * SECOND);
-	assert_int_equal(put_by(w, "later", 1001, 1001).mtime_ns, 1001 * SECOND);
+	assert_int_equal(put_dated(w, "by-all", /*clock_s=*/9000, /*time_s=*/9000).mtime_ns,
+			 9000 * SECOND);
+	assert_int_equal(put_dated(w, "later", /*clock_s=*/1001, /*time_s=*/1001).mtime_ns,
+			 1001 * SECOND);
 	assert_int_equal(mvcc_last_time(w->m), 9000 * SECOND + 1);
 	/* The next change gives the file and its directory correct times again. */
-	assert_int_equal(put_by(w, "by-wrong", 1002, 1002).ctime_ns, 1002 * SECOND);
+	assert_int_equal(put_dated(w, "by-wrong", /*clock_s=*/1002, /*time_s=*/1002).ctime_ns,
+			 1002 * SECOND);
 	assert_int_equal(
 		RUN(w, .type = COMMAND_UNLINK, .key = text("later"), .clock_ns = 1003 * SECOND), 0);
 	assert_int_equal(stat_of(w, "").mtime_ns, 1003 * SECOND);
@@ -486,10 +499,10 @@ static void a_clock_that_is_ahead_dates_only_what_it_writes(void **state)
 	assert_int_equal(stat_of(w, "b").mtime_ns, 1005 * SECOND);
 }
 
-static void a_clock_that_is_a_little_behind_does_not_hide_a_change(void **state)
+static void write_advances_mtime_even_if_the_clock_is_slightly_behind(void **state)
 {
 	struct world *w = *state;
-	int64_t before = put_by(w, "f", 1000, 1000).mtime_ns;
+	int64_t before = put_dated(w, "f", /*clock_s=*/1000, /*time_s=*/1000).mtime_ns;
 	const struct command_range range = {.data = text("x")};
 	assert_int_equal(RUN(w, .type = COMMAND_WRITE, .key = text("f"),
 			     .clock_ns = before - SECOND / 2, .write.ranges = &range,
@@ -503,17 +516,17 @@ int main(void)
 {
 #define STORY(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test_setup_teardown(times_of_revisions_rise_whatever_the_clocks_say,
+		cmocka_unit_test_setup_teardown(revision_times_increase_even_if_clocks_go_back,
 						setup, teardown),
-		STORY(a_clock_that_is_ahead_dates_only_what_it_writes),
-		STORY(a_clock_that_is_a_little_behind_does_not_hide_a_change),
-		STORY(a_command_met_twice_is_applied_once),
-		STORY(a_duplicate_is_known_after_a_restart),
+		STORY(fast_clock_affects_only_the_times_of_files_it_writes),
+		STORY(write_advances_mtime_even_if_the_clock_is_slightly_behind),
+		STORY(duplicate_command_is_applied_once),
+		STORY(duplicates_are_detected_after_a_restart),
 		STORY(a_command_of_an_older_boot_is_not_applied),
-		STORY(a_refused_command_counts_as_applied),
-		STORY(an_empty_entry_and_one_that_is_no_command_move_the_applied_index_only),
-		STORY(a_disk_that_fails_stops_the_node_before_anything_is_applied),
-		STORY(random_commands_do_the_same_on_two_stores_of_which_one_restarts),
+		STORY(failed_command_is_not_retried_by_its_duplicate),
+		STORY(empty_or_malformed_entry_only_advances_the_applied_index),
+		STORY(corrupt_block_stops_apply_at_the_command_that_reads_it),
+		STORY(random_commands_are_deterministic_across_restarts),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

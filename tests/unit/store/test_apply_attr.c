@@ -33,7 +33,7 @@ static void a_mode_is_set_without_changing_the_type_or_the_content(void **state)
 	assert_content(w, "f", "content");
 }
 
-static void the_root_has_attributes(void **state)
+static void setattr_works_on_the_root_directory(void **state)
 {
 	struct world *w = *state;
 	assert_int_equal(set_mode(w, "", 0711), 0);
@@ -45,7 +45,7 @@ static void the_root_has_attributes(void **state)
 	assert_int_equal(stat_of(w, "").uid, 3);
 }
 
-static void a_size_is_set_as_truncate_2_does(void **state)
+static void setattr_size_behaves_like_truncate(void **state)
 {
 	struct world *w = *state;
 	size_t size;
@@ -57,7 +57,7 @@ static void a_size_is_set_as_truncate_2_does(void **state)
 	assert_content(w, "f", "ab");
 	assert_true(stat_of(w, "f").mtime_ns > before.mtime_ns);
 	assert_int_equal(set_size(w, "f", 4), 0);
-	char *bytes = content_at(w, "f", 0, &size);
+	char *bytes = content_at(w, "f", LATEST_REVISION, &size);
 	assert_int_equal(size, 4);
 	assert_memory_equal(bytes, "ab\0\0", 4);
 	free(bytes);
@@ -81,7 +81,7 @@ static void a_size_is_set_as_truncate_2_does(void **state)
 			 -ESTALE);
 }
 
-static void a_block_cut_inside_reads_as_zeros_when_the_file_grows_again(void **state)
+static void truncated_part_of_a_block_reads_as_zeros_after_extension(void **state)
 {
 	struct world *w = *state;
 	size_t size;
@@ -92,14 +92,14 @@ static void a_block_cut_inside_reads_as_zeros_when_the_file_grows_again(void **s
 	set_size(w, "f", 40000);
 	set_size(w, "f", 70000);
 	memset(big + 40000, 0, 30000);
-	char *bytes = content_at(w, "f", 0, &size);
+	char *bytes = content_at(w, "f", LATEST_REVISION, &size);
 	assert_int_equal(size, 70000);
 	assert_memory_equal(bytes, big, size);
 	free(bytes);
 	free(big);
 }
 
-static void times_are_set_given_or_to_now(void **state)
+static void setattr_sets_times_to_a_given_value_or_to_now(void **state)
 {
 	struct world *w = *state;
 	put(w, "f", "x");
@@ -166,7 +166,7 @@ static void assert_xattr(struct world *w, const char *key, const char *name, con
 {
 	struct record r = {0};
 	struct span value = {NULL, 0};
-	assert_int_equal(mvcc_get(w->m, text(key), 0, &r), 0);
+	assert_int_equal(mvcc_get(w->m, text(key), LATEST_REVISION, &r), 0);
 	assert_int_equal(xattrs_find(r.xattrs, text(name), &value), expected ? 0 : -ENODATA);
 	if (expected) {
 		assert_int_equal(value.size, strlen(expected));
@@ -182,7 +182,7 @@ static void user_attributes_are_set_replaced_and_removed(void **state)
 	assert_int_equal(set_xattr(w, "f", "user.a", "1", XATTR_REPLACE), -ENODATA);
 	assert_int_equal(set_xattr(w, "f", "user.a", "1", XATTR_CREATE), 0);
 	assert_int_equal(set_xattr(w, "f", "user.a", "2", XATTR_CREATE), -EEXIST);
-	assert_int_equal(set_xattr(w, "f", "user.b", "other", 0), 0);
+	assert_int_equal(set_xattr(w, "f", "user.b", "other", NO_FLAGS), 0);
 	assert_int_equal(set_xattr(w, "f", "user.a", "3", XATTR_REPLACE), 0);
 	assert_xattr(w, "f", "user.a", "3");
 	assert_int_equal(stat_of(w, "f").version, 4);
@@ -191,14 +191,14 @@ static void user_attributes_are_set_replaced_and_removed(void **state)
 	assert_xattr(w, "f", "user.a", NULL);
 	assert_xattr(w, "f", "user.b", "other");
 	assert_content(w, "f", "content");
-	rename_flags(w, "f", "g", 0);
+	rename_flags(w, "f", "g", NO_FLAGS);
 	assert_xattr(w, "g", "user.b", "other");
-	assert_int_equal(set_xattr(w, "", "user.root", "yes", 0), 0);
+	assert_int_equal(set_xattr(w, "", "user.root", "yes", NO_FLAGS), 0);
 	assert_xattr(w, "", "user.root", "yes");
-	assert_int_equal(set_xattr(w, "none", "user.a", "1", 0), -ENOENT);
+	assert_int_equal(set_xattr(w, "none", "user.a", "1", NO_FLAGS), -ENOENT);
 }
 
-static void user_attributes_have_limits(void **state)
+static void setxattr_limits_name_length_and_total_size(void **state)
 {
 	struct world *w = *state;
 	static char large[MVCC_XATTRS_MAX + 1];
@@ -206,15 +206,15 @@ static void user_attributes_have_limits(void **state)
 	put(w, "f", "x");
 	memset(name, 'n', sizeof(name) - 1);
 	name[256] = 0;
-	assert_int_equal(set_xattr(w, "f", name, "v", 0), -ERANGE);
+	assert_int_equal(set_xattr(w, "f", name, "v", NO_FLAGS), -ERANGE);
 	name[255] = 0;
-	assert_int_equal(set_xattr(w, "f", name, "v", 0), 0);
+	assert_int_equal(set_xattr(w, "f", name, "v", NO_FLAGS), 0);
 	memset(large, 'v', sizeof(large) - 1);
-	assert_int_equal(set_xattr(w, "f", "user.a", large, 0), -ENOSPC);
+	assert_int_equal(set_xattr(w, "f", "user.a", large, NO_FLAGS), -ENOSPC);
 	large[40000] = 0;
-	assert_int_equal(set_xattr(w, "f", "user.a", large, 0), 0);
-	assert_int_equal(set_xattr(w, "f", "user.b", large, 0), -ENOSPC);
-	assert_int_equal(set_xattr(w, "f", "user.a", large, 0), 0);
+	assert_int_equal(set_xattr(w, "f", "user.a", large, NO_FLAGS), 0);
+	assert_int_equal(set_xattr(w, "f", "user.b", large, NO_FLAGS), -ENOSPC);
+	assert_int_equal(set_xattr(w, "f", "user.a", large, NO_FLAGS), 0);
 }
 
 int main(void)
@@ -222,13 +222,13 @@ int main(void)
 #define STORY(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
 	const struct CMUnitTest tests[] = {
 		STORY(a_mode_is_set_without_changing_the_type_or_the_content),
-		STORY(the_root_has_attributes),
-		STORY(a_size_is_set_as_truncate_2_does),
-		STORY(a_block_cut_inside_reads_as_zeros_when_the_file_grows_again),
-		STORY(times_are_set_given_or_to_now),
+		STORY(setattr_works_on_the_root_directory),
+		STORY(setattr_size_behaves_like_truncate),
+		STORY(truncated_part_of_a_block_reads_as_zeros_after_extension),
+		STORY(setattr_sets_times_to_a_given_value_or_to_now),
 		STORY(a_change_of_owner_clears_the_set_id_bits),
 		STORY(user_attributes_are_set_replaced_and_removed),
-		STORY(user_attributes_have_limits),
+		STORY(setxattr_limits_name_length_and_total_size),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -12,7 +12,7 @@ static int compact(struct world *w, uint64_t revision)
 	return run(w, (struct command){.type = COMMAND_COMPACT, .compact.revision = revision});
 }
 
-static void the_floor_rises_and_makes_no_revision(void **state)
+static void compact_drops_older_revisions_without_creating_one(void **state)
 {
 	struct world *w = *state;
 	assert_int_equal(put_value(w, "k", "one"), 0);
@@ -23,13 +23,13 @@ static void the_floor_rises_and_makes_no_revision(void **state)
 	assert_int_equal(w->out.result.revision, 4);
 	assert_int_equal(mvcc_compact_revision(w->m), 3);
 	struct record r = {0};
-	assert_int_equal(mvcc_get(w->m, text("k"), 2, &r), -ENODATA);
-	assert_int_equal(mvcc_get(w->m, text("k"), 3, &r), 0);
+	assert_int_equal(mvcc_get(w->m, text("k"), /*revision=*/2, &r), -ENODATA);
+	assert_int_equal(mvcc_get(w->m, text("k"), /*revision=*/3, &r), 0);
 	assert_memory_equal(r.data.data, "two", 3);
 	record_done(&r);
 }
 
-static void a_floor_only_rises_and_not_beyond_the_present(void **state)
+static void compact_refuses_compacted_and_future_revisions(void **state)
 {
 	struct world *w = *state;
 	put_value(w, "k", "one");
@@ -45,7 +45,7 @@ static void a_floor_only_rises_and_not_beyond_the_present(void **state)
 	assert_int_equal(mvcc_compact_revision(w->m), 3);
 }
 
-static void a_command_without_a_revision_is_malformed(void **state)
+static void compact_without_a_revision_is_malformed(void **state)
 {
 	struct world *w = *state;
 	struct writer bytes = {0};
@@ -57,7 +57,7 @@ static void a_command_without_a_revision_is_malformed(void **state)
 }
 
 /* A write after a compaction of all history builds on the current version of the file. */
-static void files_go_on_from_where_compaction_left_them(void **state)
+static void writes_after_full_compaction_keep_the_files_content(void **state)
 {
 	struct world *w = *state;
 	char *large = malloc(100000);
@@ -70,21 +70,21 @@ static void files_go_on_from_where_compaction_left_them(void **state)
 				.write.flags = WRITE_CREATE,
 				.write.ranges = &range,
 				.write.ranges_count = 1};
-	assert_int_equal(run_uncut(w, write), 0);
+	assert_int_equal(run_no_truncate(w, write), 0);
 	for (int i = 0; i < 30; i++) {
 		memset(large, 'b' + i % 20, 50000);
-		assert_int_equal(run_uncut(w, write), 0);
+		assert_int_equal(run_no_truncate(w, write), 0);
 		assert_int_equal(compact(w, mvcc_revision(w->m)), 0);
 		assert_int_equal(mvcc_flush(w->m), 0);
 	}
 	write.write.ranges = &tail;
 	write.write.flags = WRITE_APPEND;
-	assert_int_equal(run_uncut(w, write), 0);
+	assert_int_equal(run_no_truncate(w, write), 0);
 	assert_int_equal(compact(w, mvcc_revision(w->m)), 0);
 	world_restart(w);
 	struct record r = {0};
 	char got[100004];
-	assert_int_equal(mvcc_get(w->m, text("f"), 0, &r), 0);
+	assert_int_equal(mvcc_get(w->m, text("f"), LATEST_REVISION, &r), 0);
 	assert_int_equal(r.size, sizeof(got));
 	assert_int_equal(mvcc_read(w->m, &r, 0, got, sizeof(got)), sizeof(got));
 	assert_memory_equal(got, large, 100000);
@@ -96,14 +96,14 @@ static void files_go_on_from_where_compaction_left_them(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test_setup_teardown(the_floor_rises_and_makes_no_revision, setup,
-						teardown),
-		cmocka_unit_test_setup_teardown(a_floor_only_rises_and_not_beyond_the_present,
+		cmocka_unit_test_setup_teardown(compact_drops_older_revisions_without_creating_one,
 						setup, teardown),
-		cmocka_unit_test_setup_teardown(a_command_without_a_revision_is_malformed, setup,
+		cmocka_unit_test_setup_teardown(compact_refuses_compacted_and_future_revisions,
+						setup, teardown),
+		cmocka_unit_test_setup_teardown(compact_without_a_revision_is_malformed, setup,
 						teardown),
-		cmocka_unit_test_setup_teardown(files_go_on_from_where_compaction_left_them, setup,
-						teardown),
+		cmocka_unit_test_setup_teardown(writes_after_full_compaction_keep_the_files_content,
+						setup, teardown),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -3,10 +3,12 @@
 
 #include "store/machine/state/hold.h"
 
+enum { SAVE_ID = 1, TRUNCATE_TO_ZERO = 0 };
+
 #define MIB (UINT64_C(1) << 20)
 #define QUOTA (16 * MIB)
 #define USER 1000u
-#define KEEP COMMAND_NO_TRUNCATE
+#define NO_TRUNCATE COMMAND_NO_TRUNCATE
 
 static const uint8_t zeros[MIB];
 
@@ -26,8 +28,8 @@ static int run_as(struct world *w, uint32_t uid, struct command c)
 
 static void put_size(struct world *w, const char *key, size_t size)
 {
-	assert_int_equal(AS(w, 0, .type = COMMAND_PUT, .key = text(key), .value = {zeros, size}),
-			 0);
+	assert_int_equal(
+		AS(w, ROOT_UID, .type = COMMAND_PUT, .key = text(key), .value = {zeros, size}), 0);
 }
 
 static int add_link(struct world *w, uint32_t uid, int number)
@@ -41,8 +43,8 @@ static int append(struct world *w, uint32_t uid, size_t size)
 {
 	const struct command_range range = {0, {zeros, size}};
 	return AS(w, uid, .type = COMMAND_WRITE, .ino = stat_of(w, "d/f").ino,
-		  .write.truncate_to = KEEP, .write.flags = WRITE_APPEND, .write.ranges = &range,
-		  .write.ranges_count = 1);
+		  .write.truncate_to = NO_TRUNCATE, .write.flags = WRITE_APPEND,
+		  .write.ranges = &range, .write.ranges_count = 1);
 }
 
 /* Returns a command that holds a save of d/f under `number`. The save has no data yet. */
@@ -58,7 +60,8 @@ static struct command save_of(struct world *w, uint64_t number, uint64_t truncat
 				.hold.id.number = number};
 }
 
-static int hold(struct world *w, uint64_t number, uint64_t truncate_to, uint64_t offset)
+static int hold_one_byte_save(struct world *w, uint64_t number, uint64_t truncate_to,
+			      uint64_t offset)
 {
 	const struct command_range range = {offset, text("y")};
 	struct command c = save_of(w, number, truncate_to);
@@ -76,7 +79,7 @@ static uint64_t live_bytes(struct world *w)
 
 /* Root uses up the budget of the save, and the save's node dies. The save must be published all the
  * same, and take no more than it has reserved. */
-static void assert_published(struct world *w, const char *key, uint64_t offset)
+static void assert_publishes_within_reserve(struct world *w, const char *key, uint64_t offset)
 {
 	size_t size;
 	for (uint64_t bytes = 0; bytes <= QUOTA; bytes += MIB)
@@ -88,64 +91,64 @@ static void assert_published(struct world *w, const char *key, uint64_t offset)
 			 0);
 	assert_in_range(apply_written(w->a), written + 1, written + save.cost);
 	assert_in_range(live_bytes(w), 0, live + save.growth);
-	char *content = content_at(w, key, 0, &size);
+	char *content = content_at(w, key, LATEST_REVISION, &size);
 	assert_true(size > offset && content[offset] == 'y');
 	free(content);
 }
 
-static void a_save_is_published_after_its_file_was_linked(void **state)
+static void held_save_is_published_after_its_file_gains_hard_links(void **state)
 {
 	struct world *w = *state;
 	put_size(w, "d/f", 1);
-	assert_int_equal(hold(w, 1, KEEP, MVCC_INLINE_MAX - 1), 0);
+	assert_int_equal(hold_one_byte_save(w, SAVE_ID, NO_TRUNCATE, MVCC_INLINE_MAX - 1), 0);
 	for (int i = 0; i < 100; i++)
 		assert_int_equal(add_link(w, i % 2 ? USER : 0, i), 0);
-	assert_published(w, "d/99", MVCC_INLINE_MAX - 1);
+	assert_publishes_within_reserve(w, "d/99", MVCC_INLINE_MAX - 1);
 }
 
-static void or_moved_to_a_long_path(void **state)
+static void held_save_is_published_after_a_rename_to_a_long_path(void **state)
 {
 	struct world *w = *state;
 	char key[MVCC_KEY_MAX + 1] = "";
 	put_size(w, "d/f", 1);
-	assert_int_equal(hold(w, 1, 0, 0), 0);
+	assert_int_equal(hold_one_byte_save(w, SAVE_ID, TRUNCATE_TO_ZERO, /*offset=*/0), 0);
 	for (size_t i = 0; i < 4010; i++)
 		key[i] = i % 200 == 199 ? '/' : 'x';
 	put_size(w, key, 1);
-	assert_int_equal(AS(w, 0, .type = COMMAND_RENAME, .key = text("d/f"), .key2 = text(key)),
-			 0);
-	assert_published(w, key, 0);
+	assert_int_equal(
+		AS(w, ROOT_UID, .type = COMMAND_RENAME, .key = text("d/f"), .key2 = text(key)), 0);
+	assert_publishes_within_reserve(w, key, /*offset=*/0);
 }
 
-static void or_emptied(void **state)
+static void held_save_is_published_after_its_file_was_emptied(void **state)
 {
 	struct world *w = *state;
 	put_size(w, "d/f", MIB);
-	assert_int_equal(hold(w, 1, KEEP, MIB - 1), 0);
+	assert_int_equal(hold_one_byte_save(w, SAVE_ID, NO_TRUNCATE, MIB - 1), 0);
 	put_size(w, "d/f", 0);
-	assert_published(w, "d/f", MIB - 1);
+	assert_publishes_within_reserve(w, "d/f", MIB - 1);
 }
 
-static void or_appended_to(void **state)
+static void held_save_is_published_after_another_user_appended(void **state)
 {
 	struct world *w = *state;
 	put_size(w, "d/f", 1);
-	assert_int_equal(hold(w, 1, 0, 0), 0);
+	assert_int_equal(hold_one_byte_save(w, SAVE_ID, TRUNCATE_TO_ZERO, /*offset=*/0), 0);
 	assert_int_equal(append(w, USER + 1, MIB), 0);
-	assert_published(w, "d/f", 0);
+	assert_publishes_within_reserve(w, "d/f", /*offset=*/0);
 	assert_int_equal(stat_of(w, "d/f").size, 1 + MIB);
 }
 
-static void a_later_part_without_data_keeps_the_room(void **state)
+static void held_save_keeps_its_reserved_space_after_a_part_without_data(void **state)
 {
 	struct world *w = *state;
 	put_size(w, "d/f", 1);
-	assert_int_equal(hold(w, 1, 0, MIB), 0);
-	struct command times = save_of(w, 1, 0);
+	assert_int_equal(hold_one_byte_save(w, SAVE_ID, TRUNCATE_TO_ZERO, MIB), 0);
+	struct command times = save_of(w, SAVE_ID, TRUNCATE_TO_ZERO);
 	times.hold.parts = 1;
 	times.set.mask = SET_MTIME;
 	assert_int_equal(run_as(w, USER, times), 0);
-	assert_published(w, "d/f", MIB);
+	assert_publishes_within_reserve(w, "d/f", MIB);
 }
 
 static uint64_t reserved_bytes(struct world *w)
@@ -157,12 +160,12 @@ static uint64_t reserved_bytes(struct world *w)
 	return bytes;
 }
 
-static void parts_that_overlap_count_while_they_are_held(void **state)
+static void overlapping_parts_of_a_held_save_each_reserve_space(void **state)
 {
 	struct world *w = *state;
 	const struct command_range range = {0, {zeros, MIB / 8}};
 	put_size(w, "d/f", 1);
-	struct command c = save_of(w, 1, 0);
+	struct command c = save_of(w, SAVE_ID, TRUNCATE_TO_ZERO);
 	c.write.ranges = &range;
 	c.write.ranges_count = 1;
 	for (; c.hold.parts < 8; c.hold.parts++)
@@ -170,20 +173,22 @@ static void parts_that_overlap_count_while_they_are_held(void **state)
 	assert_true(reserved_bytes(w) >= MIB);
 }
 
-static void saves_reserve_at_most_a_quarter_of_the_quota(void **state)
+/* One user gets an eighth. A new hard link doubles the cost of the saves, so only root may add
+ * one. */
+static void held_saves_reserve_at_most_a_quarter_of_the_quota(void **state)
 {
 	struct world *w = *state;
 	uint64_t number = 1;
 	put_size(w, "d/f", 1);
-	while (hold(w, number, 0, 0) == 0)
+	while (hold_one_byte_save(w, number, TRUNCATE_TO_ZERO, /*offset=*/0) == 0)
 		number++;
 	assert_int_equal(w->out.result.error, -EBUSY);
 	assert_in_range(reserved_bytes(w), QUOTA / 9, QUOTA / 8);
-	assert_int_equal(add_link(w, USER, 0), -ENOSPC);
+	assert_int_equal(add_link(w, USER, /*number=*/0), -ENOSPC);
 	assert_int_equal(append(w, USER + 1, MIB), -ENOSPC);
-	assert_int_equal(append(w, 0, MIB), 0);
-	assert_int_equal(add_link(w, 0, 0), 0);
-	assert_int_equal(add_link(w, 0, 1), -ENOSPC);
+	assert_int_equal(append(w, ROOT_UID, MIB), 0);
+	assert_int_equal(add_link(w, ROOT_UID, /*number=*/0), 0);
+	assert_int_equal(add_link(w, ROOT_UID, /*number=*/1), -ENOSPC);
 	assert_in_range(reserved_bytes(w), QUOTA / 5, QUOTA / 4);
 }
 
@@ -193,7 +198,7 @@ static void a_member_that_has_lost_the_held_data_stops_applying(void **state)
 	struct world *w = *state;
 	struct writer bytes = {0};
 	put_size(w, "d/f", 1);
-	assert_int_equal(hold(w, 1, KEEP, 0), 0);
+	assert_int_equal(hold_one_byte_save(w, SAVE_ID, NO_TRUNCATE, /*offset=*/0), 0);
 	const struct hold_entry *save = apply_holds(w->a)->entries[0];
 	mvcc_begin(w->m, ++w->index, 1);
 	mvcc_stage_drop_one(w->m, &(struct stage_id){.number = save->stage});
@@ -211,13 +216,13 @@ int main(void)
 {
 #define STORY(f) cmocka_unit_test_setup_teardown(f, setup, teardown)
 	const struct CMUnitTest tests[] = {
-		STORY(a_save_is_published_after_its_file_was_linked),
-		STORY(or_moved_to_a_long_path),
-		STORY(or_emptied),
-		STORY(or_appended_to),
-		STORY(a_later_part_without_data_keeps_the_room),
-		STORY(parts_that_overlap_count_while_they_are_held),
-		STORY(saves_reserve_at_most_a_quarter_of_the_quota),
+		STORY(held_save_is_published_after_its_file_gains_hard_links),
+		STORY(held_save_is_published_after_a_rename_to_a_long_path),
+		STORY(held_save_is_published_after_its_file_was_emptied),
+		STORY(held_save_is_published_after_another_user_appended),
+		STORY(held_save_keeps_its_reserved_space_after_a_part_without_data),
+		STORY(overlapping_parts_of_a_held_save_each_reserve_space),
+		STORY(held_saves_reserve_at_most_a_quarter_of_the_quota),
 		STORY(a_member_that_has_lost_the_held_data_stops_applying),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);

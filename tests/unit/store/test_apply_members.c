@@ -4,7 +4,7 @@
 
 #include "raft/raft.h"
 
-static void apply_members_of(struct world *w, const uint64_t *voters, uint32_t count)
+static void set_voters(struct world *w, const uint64_t *voters, uint32_t count)
 {
 	struct raft_members m = {.voters_count = count, .context = "table", .context_size = 5};
 	struct writer bytes = {0};
@@ -16,7 +16,7 @@ static void apply_members_of(struct world *w, const uint64_t *voters, uint32_t c
 }
 
 /* Sends a put from this origin. Returns true if the put was applied. */
-static bool put_as(struct world *w, uint64_t origin, uint64_t sequence, const char *value)
+static bool try_put(struct world *w, uint64_t origin, uint64_t sequence, const char *value)
 {
 	struct writer bytes = {0};
 	struct command c = {.type = COMMAND_PUT,
@@ -41,7 +41,7 @@ static bool has_meta(struct world *w, const char *name)
 	return rc == 0;
 }
 
-static void the_configuration_is_kept_with_the_applied_index(void **state)
+static void configuration_survives_a_restart(void **state)
 {
 	struct world *w = *state;
 	const uint64_t ids[] = {1, 2, 3};
@@ -49,7 +49,7 @@ static void the_configuration_is_kept_with_the_applied_index(void **state)
 	void *value;
 	size_t size;
 	assert_false(has_meta(w, APPLY_MEMBERS));
-	apply_members_of(w, ids, 3);
+	set_voters(w, ids, /*count=*/3);
 	assert_int_equal(mvcc_revision(w->m), 1); /* A configuration changes no key. */
 	world_restart(w);
 	assert_int_equal(mvcc_get_meta(w->m, text(APPLY_MEMBERS), &value, &size), 0);
@@ -59,69 +59,69 @@ static void the_configuration_is_kept_with_the_applied_index(void **state)
 	free(value);
 }
 
-static void what_a_removed_member_did_is_forgotten_and_late_copies_of_it_do_nothing(void **state)
+static void removed_member_loses_its_session_and_its_commands_are_ignored(void **state)
 {
 	struct world *w = *state;
 	const uint64_t ids[] = {1, 2};
-	apply_members_of(w, ids, 2);
-	assert_true(put_as(w, 1, 1, "one"));
-	assert_true(put_as(w, 2, 1, "two"));
+	set_voters(w, ids, /*count=*/2);
+	assert_true(try_put(w, /*origin=*/1, /*sequence=*/1, "one"));
+	assert_true(try_put(w, /*origin=*/2, /*sequence=*/1, "two"));
 	assert_true(has_meta(w, "session/2"));
-	apply_members_of(w, ids, 1);
+	set_voters(w, ids, /*count=*/1);
 	assert_false(has_meta(w, "session/2"));
 	assert_true(has_meta(w, "session/1"));
-	assert_false(put_as(w, 2, 1, "again"));
+	assert_false(try_put(w, /*origin=*/2, /*sequence=*/1, "again"));
 	assert_false(w->out.fresh);
-	assert_false(put_as(w, 2, 2, "late"));
+	assert_false(try_put(w, /*origin=*/2, /*sequence=*/2, "late"));
 	assert_false(has_meta(w, "session/2"));
 	world_restart(w);
-	assert_false(put_as(w, 2, 1, "after a restart"));
-	assert_false(put_as(w, 1, 1, "a copy"));
-	assert_true(put_as(w, 1, 2, "goes on"));
+	assert_false(try_put(w, /*origin=*/2, /*sequence=*/1, "after a restart"));
+	assert_false(try_put(w, /*origin=*/1, /*sequence=*/1, "a copy"));
+	assert_true(try_put(w, /*origin=*/1, /*sequence=*/2, "goes on"));
 }
 
 /* Only a node that has installed a snapshot makes this query, about its own operations. */
-static void a_question_about_an_origin_leaves_nothing_that_another_node_would_not_have(void **state)
+static void apply_has_seen_does_not_change_the_state_hash(void **state)
 {
 	struct world *w = *state;
 	const uint64_t ids[] = {1, 2};
 	struct mvcc_hash asked, other;
-	apply_members_of(w, ids, 2);
-	assert_false(apply_has_seen(w->a, 7, 1, 1));
-	apply_members_of(w, ids, 1);
+	set_voters(w, ids, /*count=*/2);
+	assert_false(apply_has_seen(w->a, /*origin=*/7, /*epoch=*/1, /*sequence=*/1));
+	set_voters(w, ids, /*count=*/1);
 	mvcc_hash_now(w->m, &asked);
 	teardown(state);
 	setup(state);
 	w = *state;
-	apply_members_of(w, ids, 2);
-	apply_members_of(w, ids, 1);
+	set_voters(w, ids, /*count=*/2);
+	set_voters(w, ids, /*count=*/1);
 	mvcc_hash_now(w->m, &other);
 	assert_int_equal(asked.hash, other.hash);
 }
 
 /* Leaving a joint configuration removes two members at once. A restarted node has loaded them in a
  * different order from the one in which other nodes first saw them. */
-static uint64_t hash_after_two_went(void **state, bool restarts)
+static uint64_t hash_after_removing_two(void **state, bool restarts)
 {
 	struct world *w = *state;
 	const uint64_t ids[] = {1, 2, 3};
 	struct mvcc_hash now;
-	apply_members_of(w, ids, 3);
-	assert_true(put_as(w, 3, 1, "three"));
-	assert_true(put_as(w, 2, 1, "two"));
+	set_voters(w, ids, /*count=*/3);
+	assert_true(try_put(w, /*origin=*/3, /*sequence=*/1, "three"));
+	assert_true(try_put(w, /*origin=*/2, /*sequence=*/1, "two"));
 	if (restarts)
 		world_restart(w);
-	apply_members_of(w, ids, 1);
+	set_voters(w, ids, /*count=*/1);
 	mvcc_hash_now(w->m, &now);
 	return now.hash;
 }
 
-static void windows_that_go_together_go_in_one_order_on_all_nodes(void **state)
+static void removing_two_members_gives_the_same_hash_after_a_restart(void **state)
 {
-	uint64_t hash = hash_after_two_went(state, false);
+	uint64_t hash = hash_after_removing_two(state, /*restarts=*/false);
 	teardown(state);
 	setup(state);
-	assert_int_equal(hash_after_two_went(state, true), hash);
+	assert_int_equal(hash_after_removing_two(state, /*restarts=*/true), hash);
 }
 
 /* Without its dedup windows, the store would apply duplicate commands again. */
@@ -129,8 +129,8 @@ static void a_store_whose_dedup_windows_cannot_be_read_applies_nothing(void **st
 {
 	struct world *w = *state;
 	const uint64_t ids[] = {1};
-	apply_members_of(w, ids, 1);
-	assert_true(put_as(w, 1, 1, "one"));
+	set_voters(w, ids, /*count=*/1);
+	assert_true(try_put(w, /*origin=*/1, /*sequence=*/1, "one"));
 	mvcc_begin(w->m, ++w->index, 1);
 	mvcc_put_meta(w->m, text("session/1"), text("rubbish"));
 	mvcc_end(w->m, 1);
@@ -143,32 +143,32 @@ static void a_store_whose_dedup_windows_cannot_be_read_applies_nothing(void **st
 	assert_int_equal(mvcc_applied(w->m), applied);
 }
 
-static void a_store_without_a_configuration_applies_whatever_comes(void **state)
+static void store_without_a_configuration_accepts_any_origin(void **state)
 {
 	struct world *w = *state;
-	assert_true(put_as(w, 9, 1, "x"));
+	assert_true(try_put(w, /*origin=*/9, /*sequence=*/1, "x"));
 }
 
-static void a_configuration_that_is_none_changes_nothing(void **state)
+static void malformed_configuration_is_ignored(void **state)
 {
 	struct world *w = *state;
 	assert_true(apply_members(w->a, ++w->index, 1, text("rubbish")));
 	assert_int_equal(mvcc_applied(w->m), w->index);
 	assert_false(has_meta(w, APPLY_MEMBERS));
-	assert_true(put_as(w, 9, 1, "x"));
+	assert_true(try_put(w, /*origin=*/9, /*sequence=*/1, "x"));
 }
 
 int main(void)
 {
 #define STORY(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
 	const struct CMUnitTest tests[] = {
-		STORY(the_configuration_is_kept_with_the_applied_index),
-		STORY(what_a_removed_member_did_is_forgotten_and_late_copies_of_it_do_nothing),
-		STORY(a_question_about_an_origin_leaves_nothing_that_another_node_would_not_have),
-		STORY(windows_that_go_together_go_in_one_order_on_all_nodes),
+		STORY(configuration_survives_a_restart),
+		STORY(removed_member_loses_its_session_and_its_commands_are_ignored),
+		STORY(apply_has_seen_does_not_change_the_state_hash),
+		STORY(removing_two_members_gives_the_same_hash_after_a_restart),
 		STORY(a_store_whose_dedup_windows_cannot_be_read_applies_nothing),
-		STORY(a_store_without_a_configuration_applies_whatever_comes),
-		STORY(a_configuration_that_is_none_changes_nothing),
+		STORY(store_without_a_configuration_accepts_any_origin),
+		STORY(malformed_configuration_is_ignored),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

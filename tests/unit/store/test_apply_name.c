@@ -1,37 +1,37 @@
 /* Tests the commands that create, remove and rename files and directories. */
 #include "tests/unit/fixtures/apply_store.h"
 
-static int of_key(struct world *w, uint8_t type, const char *key)
+static int run_on_key(struct world *w, uint8_t type, const char *key)
 {
 	return RUN(w, .type = type, .key = text(key));
 }
 
 static int rename_to(struct world *w, const char *from, const char *to)
 {
-	return rename_flags(w, from, to, 0);
+	return rename_flags(w, from, to, NO_FLAGS);
 }
 
-static void a_parent_must_be_there_and_be_a_directory(void **state)
+static void parent_must_exist_and_be_a_directory(void **state)
 {
 	struct world *w = *state;
 	put(w, "file", "x");
 	static const uint8_t makers[] = {COMMAND_MKDIR, COMMAND_MKNOD};
 	for (size_t i = 0; i < sizeof(makers); i++) {
-		assert_int_equal(of_key(w, makers[i], "no/child"), -ENOENT);
-		assert_int_equal(of_key(w, makers[i], "file/child"), -ENOTDIR);
-		assert_int_equal(of_key(w, makers[i], "file/deep/child"), -ENOTDIR);
+		assert_int_equal(run_on_key(w, makers[i], "no/child"), -ENOENT);
+		assert_int_equal(run_on_key(w, makers[i], "file/child"), -ENOTDIR);
+		assert_int_equal(run_on_key(w, makers[i], "file/deep/child"), -ENOTDIR);
 	}
 	static const uint8_t removers[] = {COMMAND_RMDIR, COMMAND_UNLINK, COMMAND_DELETE,
 					   COMMAND_SETATTR};
 	for (size_t i = 0; i < sizeof(removers); i++) {
-		assert_int_equal(of_key(w, removers[i], "no"), -ENOENT);
-		assert_int_equal(of_key(w, removers[i], "no/child"), -ENOENT);
-		assert_int_equal(of_key(w, removers[i], "file/child"), -ENOTDIR);
+		assert_int_equal(run_on_key(w, removers[i], "no"), -ENOENT);
+		assert_int_equal(run_on_key(w, removers[i], "no/child"), -ENOENT);
+		assert_int_equal(run_on_key(w, removers[i], "file/child"), -ENOTDIR);
 	}
 	assert_int_equal(w->out.result.attr.ino, 0);
 }
 
-static void what_exists_is_not_made_again(void **state)
+static void creating_an_existing_name_fails_with_eexist(void **state)
 {
 	struct world *w = *state;
 	make_dir(w, "d");
@@ -39,14 +39,14 @@ static void what_exists_is_not_made_again(void **state)
 	uint64_t before = mvcc_revision(w->m);
 	assert_int_equal(make_dir(w, "d"), -EEXIST);
 	assert_int_equal(make_dir(w, "f"), -EEXIST);
-	assert_int_equal(of_key(w, COMMAND_MKNOD, "d"), -EEXIST);
+	assert_int_equal(run_on_key(w, COMMAND_MKNOD, "d"), -EEXIST);
 	assert_int_equal(RUN(w, .type = COMMAND_SYMLINK, .key = text("f"), .key2 = text("t")),
 			 -EEXIST);
 	assert_int_equal(w->out.result.revision, before);
 	assert_int_equal(mvcc_revision(w->m), before);
 }
 
-static void a_new_directory_counts_in_its_parent(void **state)
+static void mkdir_sets_attributes_and_updates_the_parent(void **state)
 {
 	struct world *w = *state;
 	w->uid = 5;
@@ -69,11 +69,11 @@ static void a_new_directory_counts_in_its_parent(void **state)
 	assert_int_equal(root.mtime_ns, 100 * SECOND);
 	assert_int_equal(root.flags, RECORD_TOUCH);
 	assert_int_equal(root.stored.main, d.stored.main);
-	assert_int_equal(of_key(w, COMMAND_RMDIR, "d"), 0);
+	assert_int_equal(run_on_key(w, COMMAND_RMDIR, "d"), 0);
 	assert_int_equal(stat_of(w, "").nlink, 2);
 }
 
-static void a_touched_directory_keeps_its_version(void **state)
+static void creating_a_child_changes_directory_mtime_but_not_its_version(void **state)
 {
 	struct world *w = *state;
 	make_dir(w, "d");
@@ -91,7 +91,7 @@ static void a_touched_directory_keeps_its_version(void **state)
 	assert_int_equal(after.version, before.version + 1);
 }
 
-static void names_in_a_sticky_directory_are_for_their_owners(void **state)
+static void sticky_directory_lets_only_owners_remove_or_rename(void **state)
 {
 	struct world *w = *state;
 	make_dir(w, "d");
@@ -106,22 +106,22 @@ static void names_in_a_sticky_directory_are_for_their_owners(void **state)
 	w->uid = 7;
 	put(w, "d/mine", "x");
 	put(w, "e/mine", "x");
-	assert_int_equal(of_key(w, COMMAND_UNLINK, "d/f"), -EPERM);
-	assert_int_equal(of_key(w, COMMAND_UNLINK, "d/none"), -ENOENT);
-	assert_int_equal(of_key(w, COMMAND_RMDIR, "d/sub"), -EPERM);
+	assert_int_equal(run_on_key(w, COMMAND_UNLINK, "d/f"), -EPERM);
+	assert_int_equal(run_on_key(w, COMMAND_UNLINK, "d/none"), -ENOENT);
+	assert_int_equal(run_on_key(w, COMMAND_RMDIR, "d/sub"), -EPERM);
 	assert_int_equal(rename_to(w, "d/f", "d/g"), -EPERM);
 	assert_int_equal(rename_to(w, "d/f", "e/g"), -EPERM);
 	assert_int_equal(rename_to(w, "d/mine", "d/f"), -EPERM);
 	assert_int_equal(rename_to(w, "e/mine", "d/f"), -EPERM);
 	assert_int_equal(rename_flags(w, "d/mine", "d/f", RENAME_EXCHANGE), -EPERM);
 	assert_int_equal(rename_to(w, "e/f", "d/mine"), 0);
-	assert_int_equal(of_key(w, COMMAND_UNLINK, "e/mine"), 0);
+	assert_int_equal(run_on_key(w, COMMAND_UNLINK, "e/mine"), 0);
 	w->uid = 6;
-	assert_int_equal(of_key(w, COMMAND_UNLINK, "d/f"), 0);
+	assert_int_equal(run_on_key(w, COMMAND_UNLINK, "d/f"), 0);
 	w->uid = 5;
-	assert_int_equal(of_key(w, COMMAND_UNLINK, "d/mine"), 0);
+	assert_int_equal(run_on_key(w, COMMAND_UNLINK, "d/mine"), 0);
 	w->uid = 0;
-	assert_int_equal(of_key(w, COMMAND_RMDIR, "d/sub"), 0);
+	assert_int_equal(run_on_key(w, COMMAND_RMDIR, "d/sub"), 0);
 }
 
 static void children_of_a_setgid_directory_inherit_its_group(void **state)
@@ -131,7 +131,7 @@ static void children_of_a_setgid_directory_inherit_its_group(void **state)
 	assert_int_equal(RUN(w, .type = COMMAND_MKDIR, .key = text("d"), .mode = 02775), 0);
 	w->gid = 40;
 	make_dir(w, "d/sub");
-	of_key(w, COMMAND_MKNOD, "d/f");
+	run_on_key(w, COMMAND_MKNOD, "d/f");
 	assert_int_equal(stat_of(w, "d/sub").gid, 30);
 	assert_int_equal(stat_of(w, "d/sub").mode, S_IFDIR | 02755);
 	assert_int_equal(stat_of(w, "d/f").gid, 30);
@@ -151,28 +151,28 @@ static void times_never_run_backwards(void **state)
 	assert_int_equal(stat_of(w, "d").mtime_ns, 60 * SECOND);
 }
 
-static void directories_and_files_are_removed_each_by_its_own_call(void **state)
+static void rmdir_and_unlink_refuse_the_wrong_file_type(void **state)
 {
 	struct world *w = *state;
 	make_dir(w, "d");
 	put(w, "d/f", "x");
-	assert_int_equal(of_key(w, COMMAND_RMDIR, "d/f"), -ENOTDIR);
-	assert_int_equal(of_key(w, COMMAND_UNLINK, "d"), -EISDIR);
-	assert_int_equal(of_key(w, COMMAND_RMDIR, "d"), -ENOTEMPTY);
-	assert_int_equal(of_key(w, COMMAND_DELETE, "d"), -ENOTEMPTY);
-	assert_int_equal(of_key(w, COMMAND_UNLINK, "d/f"), 0);
-	assert_false(is_there(w, "d/f"));
-	assert_int_equal(of_key(w, COMMAND_RMDIR, "d"), 0);
-	assert_false(is_there(w, "d"));
+	assert_int_equal(run_on_key(w, COMMAND_RMDIR, "d/f"), -ENOTDIR);
+	assert_int_equal(run_on_key(w, COMMAND_UNLINK, "d"), -EISDIR);
+	assert_int_equal(run_on_key(w, COMMAND_RMDIR, "d"), -ENOTEMPTY);
+	assert_int_equal(run_on_key(w, COMMAND_DELETE, "d"), -ENOTEMPTY);
+	assert_int_equal(run_on_key(w, COMMAND_UNLINK, "d/f"), 0);
+	assert_false(key_exists(w, "d/f"));
+	assert_int_equal(run_on_key(w, COMMAND_RMDIR, "d"), 0);
+	assert_false(key_exists(w, "d"));
 }
 
-static void links_fifos_and_devices_are_kept(void **state)
+static void symlinks_fifos_and_devices_can_be_created(void **state)
 {
 	struct world *w = *state;
 	struct record r = {0};
 	assert_int_equal(
 		RUN(w, .type = COMMAND_SYMLINK, .key = text("l"), .key2 = text("../target")), 0);
-	assert_int_equal(mvcc_get(w->m, text("l"), 0, &r), 0);
+	assert_int_equal(mvcc_get(w->m, text("l"), LATEST_REVISION, &r), 0);
 	assert_int_equal(r.mode, S_IFLNK | 0777);
 	assert_int_equal(r.size, 9);
 	assert_memory_equal(r.data.data, "../target", 9);
@@ -187,10 +187,10 @@ static void links_fifos_and_devices_are_kept(void **state)
 	assert_int_equal(stat_of(w, "p").rdev, 0);
 	assert_int_equal(RUN(w, .type = COMMAND_MKNOD, .key = text("x"), .mode = S_IFDIR), -EPERM);
 	assert_int_equal(RUN(w, .type = COMMAND_MKNOD, .key = text("x"), .mode = S_IFLNK), -EINVAL);
-	assert_int_equal(write_at(w, "p", 0, 0, "x"), -EINVAL);
+	assert_int_equal(write_at(w, "p", NO_FLAGS, 0, "x"), -EINVAL);
 }
 
-static void a_renamed_file_keeps_its_number_and_replaces_the_target(void **state)
+static void rename_keeps_the_inode_and_replaces_the_target(void **state)
 {
 	struct world *w = *state;
 	put(w, "a", "new");
@@ -198,7 +198,7 @@ static void a_renamed_file_keeps_its_number_and_replaces_the_target(void **state
 	struct record a = stat_of(w, "a");
 	assert_int_equal(rename_to(w, "a", "b"), 0);
 	struct record b = stat_of(w, "b");
-	assert_false(is_there(w, "a"));
+	assert_false(key_exists(w, "a"));
 	assert_content(w, "b", "new");
 	assert_int_equal(b.ino, a.ino);
 	assert_int_equal(b.version, 1);
@@ -211,7 +211,7 @@ static void a_renamed_file_keeps_its_number_and_replaces_the_target(void **state
 	assert_int_equal(key[0], 'b');
 }
 
-static void a_large_file_is_renamed_without_its_blocks(void **state)
+static void renamed_large_file_keeps_its_content_and_history(void **state)
 {
 	struct world *w = *state;
 	char *big = malloc(100001);
@@ -220,7 +220,7 @@ static void a_large_file_is_renamed_without_its_blocks(void **state)
 	big[100000] = 0;
 	put(w, "a", big);
 	assert_int_equal(rename_to(w, "a", "b"), 0);
-	char *got = content_at(w, "b", 0, &size);
+	char *got = content_at(w, "b", LATEST_REVISION, &size);
 	assert_string_equal(got, big);
 	free(got);
 	got = content_at(w, "a", mvcc_revision(w->m) - 1, &size);
@@ -229,7 +229,7 @@ static void a_large_file_is_renamed_without_its_blocks(void **state)
 	free(big);
 }
 
-static void rename_refuses_as_rename_2_does(void **state)
+static void invalid_renames_fail_with_the_posix_errors(void **state)
 {
 	struct world *w = *state;
 	make_dir(w, "d");
@@ -270,9 +270,9 @@ static void a_directory_moves_with_all_below_it_in_one_revision(void **state)
 	uint64_t before = mvcc_revision(w->m);
 	assert_int_equal(rename_to(w, "from", "to/empty"), 0);
 	assert_int_equal(mvcc_revision(w->m), before + 1);
-	assert_false(is_there(w, "from"));
-	assert_false(is_there(w, "from/sub"));
-	assert_false(is_there(w, "from/sub/f"));
+	assert_false(key_exists(w, "from"));
+	assert_false(key_exists(w, "from/sub"));
+	assert_false(key_exists(w, "from/sub/f"));
 	assert_content(w, "to/empty/sub/f", "deep");
 	assert_content(w, "from-not", "stays");
 	struct record moved = stat_of(w, "to/empty/sub/f");
@@ -290,7 +290,7 @@ static void a_directory_moves_with_all_below_it_in_one_revision(void **state)
 	free(then);
 }
 
-static void exchanged_trees_swap_all_that_is_below(void **state)
+static void rename_exchange_swaps_whole_subtrees(void **state)
 {
 	struct world *w = *state;
 	put(w, "d/a/both", "a-both");
@@ -307,8 +307,8 @@ static void exchanged_trees_swap_all_that_is_below(void **state)
 	assert_content(w, "e/b/only-a", "1");
 	assert_content(w, "d/a/both", "b-both");
 	assert_content(w, "d/a/sub/only-b", "2");
-	assert_false(is_there(w, "d/a/only-a"));
-	assert_false(is_there(w, "e/b/sub"));
+	assert_false(key_exists(w, "d/a/only-a"));
+	assert_false(key_exists(w, "e/b/sub"));
 	assert_int_equal(stat_of(w, "e/b/both").ino, ino);
 	char key[MVCC_KEY_MAX + 1] = "";
 	key[mvcc_key_of(w->m, ino, key)] = 0;
@@ -341,7 +341,7 @@ static void a_move_that_would_make_a_key_too_long_is_refused(void **state)
 	assert_content(w, deep, "x");
 }
 
-static void a_recursive_deletion_takes_a_key_and_what_is_below_it(void **state)
+static void recursive_delete_removes_the_subtree_but_not_similar_names(void **state)
 {
 	struct world *w = *state;
 	static const char *const stay[] = {"nginx2/conf", "nginx.old", "nginx-x/a", "ngin"};
@@ -355,8 +355,8 @@ static void a_recursive_deletion_takes_a_key_and_what_is_below_it(void **state)
 		RUN(w, .type = COMMAND_DELETE, .key = text("nginx"), .delete.recursive = true), 0);
 	assert_int_equal(w->out.result.count, 4);
 	assert_int_equal(mvcc_revision(w->m), before + 1);
-	assert_false(is_there(w, "nginx") || is_there(w, "nginx/conf") ||
-		     is_there(w, "nginx/sites"));
+	assert_false(key_exists(w, "nginx") || key_exists(w, "nginx/conf") ||
+		     key_exists(w, "nginx/sites"));
 	for (size_t i = 0; i < 4; i++)
 		assert_content(w, stay[i], "1");
 	assert_int_equal(stat_of(w, "").nlink, 4);
@@ -370,7 +370,7 @@ static void a_recursive_deletion_takes_a_key_and_what_is_below_it(void **state)
 }
 
 /* Fills `out` with every command that creates, removes or moves a name in directory `d`. */
-static size_t in_directory(uint64_t d, struct command *out)
+static size_t commands_in_directory(uint64_t d, struct command *out)
 {
 	const struct command all[] = {
 		{.type = COMMAND_WRITE,
@@ -407,64 +407,64 @@ static uint64_t fill_directory(struct world *w)
 	return stat_of(w, "d").ino;
 }
 
-static void assert_all_stale(struct world *w, uint64_t d)
+static void assert_all_commands_stale(struct world *w, uint64_t d)
 {
 	struct command all[16];
-	size_t count = in_directory(d, all);
+	size_t count = commands_in_directory(d, all);
 	uint64_t before = mvcc_revision(w->m);
 	for (size_t i = 0; i < count; i++)
-		assert_int_equal(run_uncut(w, all[i]), -ESTALE);
+		assert_int_equal(run_no_truncate(w, all[i]), -ESTALE);
 	assert_int_equal(mvcc_revision(w->m), before);
 }
 
-static void a_name_is_changed_only_in_the_directory_that_was_meant(void **state)
+static void commands_fail_with_estale_if_their_directory_was_replaced(void **state)
 {
 	struct world *w = *state;
 	uint64_t d = fill_directory(w);
 	RUN(w, .type = COMMAND_DELETE, .key = text("d"), .delete.recursive = true);
-	assert_all_stale(w, d);
+	assert_all_commands_stale(w, d);
 	put(w, "d", "a file");
-	assert_all_stale(w, d);
+	assert_all_commands_stale(w, d);
 	RUN(w, .type = COMMAND_UNLINK, .key = text("d"));
 	fill_directory(w);
-	assert_all_stale(w, d);
+	assert_all_commands_stale(w, d);
 	assert_content(w, "d/f", "x");
 }
 
-static void a_name_is_changed_in_the_directory_that_was_meant(void **state)
+static void commands_succeed_if_their_directory_inode_matches(void **state)
 {
 	struct world *w = *state;
 	struct command all[16];
-	size_t count = in_directory(0, all);
+	size_t count = commands_in_directory(0, all);
 	for (size_t i = 0; i < count; i++) {
 		uint64_t d = fill_directory(w);
-		in_directory(d, all);
-		assert_int_equal(run_uncut(w, all[i]), 0);
+		commands_in_directory(d, all);
+		assert_int_equal(run_no_truncate(w, all[i]), 0);
 		RUN(w, .type = COMMAND_DELETE, .key = text("d"), .delete.recursive = true);
 	}
 }
 
-static void a_command_follows_its_directory(void **state)
+static void commands_follow_their_directory_across_a_rename(void **state)
 {
 	struct world *w = *state;
 	struct command all[16];
-	size_t count = in_directory(0, all);
+	size_t count = commands_in_directory(0, all);
 	for (size_t i = 0; i < count; i++) {
-		in_directory(fill_directory(w), all);
+		commands_in_directory(fill_directory(w), all);
 		make_dir(w, "p");
 		rename_to(w, "d", "p/moved");
 		fill_directory(w);
 		const struct rev before = stat_of(w, "d").stored;
-		assert_int_equal(run_uncut(w, all[i]), 0);
+		assert_int_equal(run_no_truncate(w, all[i]), 0);
 		assert_int_equal(stat_of(w, "d").stored.main, before.main);
 		assert_content(w, "d/f", "x");
 		RUN(w, .type = COMMAND_DELETE, .key = text("p"), .delete.recursive = true);
-		assert_int_equal(run_uncut(w, all[i]), -ESTALE);
+		assert_int_equal(run_no_truncate(w, all[i]), -ESTALE);
 		RUN(w, .type = COMMAND_DELETE, .key = text("d"), .delete.recursive = true);
 	}
 }
 
-static void a_file_found_by_its_number_may_be_in_any_directory(void **state)
+static void write_by_inode_ignores_an_outdated_path(void **state)
 {
 	struct world *w = *state;
 	put(w, "d/f", "x");
@@ -480,26 +480,26 @@ int main(void)
 {
 #define STORY(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
 	const struct CMUnitTest tests[] = {
-		STORY(a_parent_must_be_there_and_be_a_directory),
-		STORY(what_exists_is_not_made_again),
-		STORY(a_new_directory_counts_in_its_parent),
-		STORY(a_touched_directory_keeps_its_version),
-		STORY(names_in_a_sticky_directory_are_for_their_owners),
+		STORY(parent_must_exist_and_be_a_directory),
+		STORY(creating_an_existing_name_fails_with_eexist),
+		STORY(mkdir_sets_attributes_and_updates_the_parent),
+		STORY(creating_a_child_changes_directory_mtime_but_not_its_version),
+		STORY(sticky_directory_lets_only_owners_remove_or_rename),
 		STORY(children_of_a_setgid_directory_inherit_its_group),
 		STORY(times_never_run_backwards),
-		STORY(directories_and_files_are_removed_each_by_its_own_call),
-		STORY(links_fifos_and_devices_are_kept),
-		STORY(a_renamed_file_keeps_its_number_and_replaces_the_target),
-		STORY(a_large_file_is_renamed_without_its_blocks),
-		STORY(rename_refuses_as_rename_2_does),
+		STORY(rmdir_and_unlink_refuse_the_wrong_file_type),
+		STORY(symlinks_fifos_and_devices_can_be_created),
+		STORY(rename_keeps_the_inode_and_replaces_the_target),
+		STORY(renamed_large_file_keeps_its_content_and_history),
+		STORY(invalid_renames_fail_with_the_posix_errors),
 		STORY(a_directory_moves_with_all_below_it_in_one_revision),
-		STORY(exchanged_trees_swap_all_that_is_below),
+		STORY(rename_exchange_swaps_whole_subtrees),
 		STORY(a_move_that_would_make_a_key_too_long_is_refused),
-		STORY(a_recursive_deletion_takes_a_key_and_what_is_below_it),
-		STORY(a_name_is_changed_only_in_the_directory_that_was_meant),
-		STORY(a_name_is_changed_in_the_directory_that_was_meant),
-		STORY(a_command_follows_its_directory),
-		STORY(a_file_found_by_its_number_may_be_in_any_directory),
+		STORY(recursive_delete_removes_the_subtree_but_not_similar_names),
+		STORY(commands_fail_with_estale_if_their_directory_was_replaced),
+		STORY(commands_succeed_if_their_directory_inode_matches),
+		STORY(commands_follow_their_directory_across_a_rename),
+		STORY(write_by_inode_ignores_an_outdated_path),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -3,13 +3,13 @@
 
 #include <stdint.h>
 
-static void pair(struct writer *w, const char *key, const char *value)
+static void add_pair(struct writer *w, const char *key, const char *value)
 {
 	writer_string(w, key);
 	writer_string(w, value);
 }
 
-static int load(struct world *w, struct writer *pairs)
+static int commit_pairs(struct world *w, struct writer *pairs)
 {
 	int err = put_pairs(w, pairs);
 	writer_clear(pairs);
@@ -64,7 +64,7 @@ static void a_file_and_a_directory_cannot_share_a_name(void **state)
 	assert_int_equal(mvcc_revision(w->m), before);
 }
 
-static void many_puts_make_one_revision(void **state)
+static void transaction_of_several_puts_makes_one_revision(void **state)
 {
 	struct world *w = *state;
 	struct writer pairs = {0};
@@ -74,10 +74,10 @@ static void many_puts_make_one_revision(void **state)
 	big[50000] = 0;
 	put(w, "was/large", big);
 	uint64_t before = mvcc_revision(w->m);
-	pair(&pairs, "was/large", "small");
-	pair(&pairs, "x/f", "last");
-	pair(&pairs, "x/large", big);
-	assert_int_equal(load(w, &pairs), 0);
+	add_pair(&pairs, "was/large", "small");
+	add_pair(&pairs, "x/f", "last");
+	add_pair(&pairs, "x/large", big);
+	assert_int_equal(commit_pairs(w, &pairs), 0);
 	assert_int_equal(mvcc_revision(w->m), before + 1);
 	assert_content(w, "was/large", "small");
 	assert_content(w, "x/f", "last");
@@ -99,7 +99,7 @@ static int count_one(void *ctx, const struct record *r)
 	return 0;
 }
 
-static void a_thousand_pairs_touch_each_directory_once(void **state)
+static void transaction_of_1000_puts_updates_each_directory_once(void **state)
 {
 	struct world *w = *state;
 	struct writer pairs = {0};
@@ -108,10 +108,11 @@ static void a_thousand_pairs_touch_each_directory_once(void **state)
 	make_dir(w, "d");
 	for (int i = 0; i < 1000; i++) {
 		snprintf(key, sizeof(key), "%s/s%d/k%d", i % 2 ? "d" : "e", i % 10, i);
-		pair(&pairs, key, key);
+		add_pair(&pairs, key, key);
 	}
-	assert_int_equal(load(w, &pairs), 0);
-	assert_int_equal(mvcc_range(w->m, text(""), text(""), 0, 0, count_one, &count), 0);
+	assert_int_equal(commit_pairs(w, &pairs), 0);
+	assert_int_equal(
+		mvcc_range(w->m, text(""), text(""), LATEST_REVISION, 0, count_one, &count), 0);
 	assert_int_equal(count, 1000 + 2 + 10);
 	assert_int_equal(stat_of(w, "d").nlink, 7);
 	assert_int_equal(stat_of(w, "e").nlink, 7);
@@ -135,12 +136,12 @@ static int apply_as(struct world *w, uint64_t sequence, uint64_t low_water, stru
 	return w->out.result.error;
 }
 
-static void stage(struct world *w, uint64_t sequence, uint64_t number, uint32_t chunk,
-		  struct span data)
+static void stage_chunk(struct world *w, uint64_t sequence, uint64_t id, uint32_t chunk,
+			struct span data)
 {
-	assert_int_equal(apply_as(w, sequence, number,
+	assert_int_equal(apply_as(w, sequence, id,
 				  (struct command){.type = COMMAND_STAGE,
-						   .stage.id = number,
+						   .stage.id = id,
 						   .stage.chunk = chunk,
 						   .value = data}),
 			 0);
@@ -172,10 +173,11 @@ static void a_staged_write_takes_its_ranges_from_the_chunks(void **state)
 	size_t size;
 	command_ranges_encode(&ranges, two, 2);
 	uint64_t before = mvcc_revision(w->m);
-	stage(w, 2, 1, 0, (struct span){ranges.data, 7});
-	stage(w, 3, 1, 1, (struct span){ranges.data + 7, ranges.size - 7});
+	stage_chunk(w, /*sequence=*/2, /*id=*/1, /*chunk=*/0, (struct span){ranges.data, 7});
+	stage_chunk(w, /*sequence=*/3, /*id=*/1, /*chunk=*/1,
+		    (struct span){ranges.data + 7, ranges.size - 7});
 	assert_int_equal(mvcc_revision(w->m), before);
-	assert_int_equal(staged_bytes(w, 1, 1), ranges.size);
+	assert_int_equal(staged_bytes(w, /*epoch=*/1, /*id=*/1), ranges.size);
 	struct command c = {.type = COMMAND_WRITE,
 			    .key = text("f"),
 			    .mode = 0644,
@@ -183,57 +185,57 @@ static void a_staged_write_takes_its_ranges_from_the_chunks(void **state)
 			    .stage.id = 1,
 			    .stage.chunk = 2};
 	c.write.flags = WRITE_CREATE | WRITE_STAGED;
-	assert_int_equal(apply_as(w, 1, 1, c), 0);
-	char *bytes = content_at(w, "f", 0, &size);
+	assert_int_equal(apply_as(w, /*sequence=*/1, /*low_water=*/1, c), 0);
+	char *bytes = content_at(w, "f", LATEST_REVISION, &size);
 	assert_int_equal(size, 15);
 	assert_memory_equal(bytes, "hello\0\0\0\0\0world", 15);
 	free(bytes);
-	assert_int_equal(staged_bytes(w, 1, 1), 0);
+	assert_int_equal(staged_bytes(w, /*epoch=*/1, /*id=*/1), 0);
 	writer_free(&ranges);
 }
 
-static void a_staged_write_whose_chunks_are_not_all_there_fails(void **state)
+static void staged_write_with_missing_chunks_fails(void **state)
 {
 	struct world *w = *state;
 	struct command c = {.type = COMMAND_WRITE,
 			    .key = text("f"),
 			    .write.flags = WRITE_CREATE | WRITE_STAGED,
 			    .stage.id = 1};
-	assert_int_equal(apply_as(w, 1, 1, c), -EIO);
-	stage(w, 3, 2, 0, text("\x01\0\0"));
+	assert_int_equal(apply_as(w, /*sequence=*/1, /*low_water=*/1, c), -EIO);
+	stage_chunk(w, /*sequence=*/3, /*id=*/2, /*chunk=*/0, text("\x01\0\0"));
 	c.stage.id = 2;
-	assert_int_equal(apply_as(w, 2, 2, c), -EIO);
-	stage(w, 5, 4, 0, text("part"));
+	assert_int_equal(apply_as(w, /*sequence=*/2, /*low_water=*/2, c), -EIO);
+	stage_chunk(w, /*sequence=*/5, /*id=*/4, /*chunk=*/0, text("part"));
 	c = (struct command){.type = COMMAND_PUT,
 			     .key = text("f"),
 			     .write.flags = WRITE_STAGED,
 			     .stage.id = 4,
 			     .stage.chunk = 2};
-	assert_int_equal(apply_as(w, 4, 4, c), -EIO);
-	assert_false(is_there(w, "f"));
+	assert_int_equal(apply_as(w, /*sequence=*/4, /*low_water=*/4, c), -EIO);
+	assert_false(key_exists(w, "f"));
 	assert_false(w->out.stopped);
 }
 
 /* Each chunk uses its own sequence number in the window of operations in flight. */
-static void a_chunk_with_a_wild_number_is_refused(void **state)
+static void chunk_number_beyond_the_window_is_refused(void **state)
 {
 	struct world *w = *state;
 	struct command c = {.type = COMMAND_STAGE,
 			    .stage.id = 1,
 			    .stage.chunk = UINT32_MAX,
 			    .value = text("x")};
-	assert_int_equal(apply_as(w, 2, 1, c), -EINVAL);
+	assert_int_equal(apply_as(w, /*sequence=*/2, /*low_water=*/1, c), -EINVAL);
 	c.stage.chunk = COMMAND_WINDOW;
-	assert_int_equal(apply_as(w, 3, 1, c), -EINVAL);
-	assert_int_equal(staged_bytes(w, 1, 1), 0);
+	assert_int_equal(apply_as(w, /*sequence=*/3, /*low_water=*/1, c), -EINVAL);
+	assert_int_equal(staged_bytes(w, /*epoch=*/1, /*id=*/1), 0);
 }
 
 static void a_staged_put_joins_the_chunks(void **state)
 {
 	struct world *w = *state;
-	stage(w, 2, 1, 0, text("first "));
-	stage(w, 3, 1, 1, text("second"));
-	assert_int_equal(apply_as(w, 1, 1,
+	stage_chunk(w, /*sequence=*/2, /*id=*/1, /*chunk=*/0, text("first "));
+	stage_chunk(w, /*sequence=*/3, /*id=*/1, /*chunk=*/1, text("second"));
+	assert_int_equal(apply_as(w, /*sequence=*/1, /*low_water=*/1,
 				  (struct command){.type = COMMAND_PUT,
 						   .key = text("a/f"),
 						   .write.flags = WRITE_STAGED,
@@ -242,33 +244,37 @@ static void a_staged_put_joins_the_chunks(void **state)
 	assert_content(w, "a/f", "first second");
 }
 
-static void stages_that_were_given_up_are_dropped_also_after_a_restart(void **state)
+/* A stage is abandoned once the low-water mark passes its id. Staging a chunk raises the mark to
+ * the chunk's stage id. */
+static void abandoned_chunks_are_dropped_even_after_a_restart(void **state)
 {
 	struct world *w = *state;
-	stage(w, 2, 1, 0, text("abandoned"));
-	stage(w, 4, 3, 0, text("in flight"));
-	assert_int_equal(staged_bytes(w, 1, 1), 0);
+	stage_chunk(w, /*sequence=*/2, /*id=*/1, /*chunk=*/0, text("abandoned"));
+	stage_chunk(w, /*sequence=*/4, /*id=*/3, /*chunk=*/0, text("in flight"));
+	assert_int_equal(staged_bytes(w, /*epoch=*/1, /*id=*/1), 0);
 	world_restart(w);
-	assert_int_equal(staged_bytes(w, 1, 3), 9);
-	assert_int_equal(apply_as(w, 5, 3,
+	assert_int_equal(staged_bytes(w, /*epoch=*/1, /*id=*/3), 9);
+	assert_int_equal(apply_as(w, /*sequence=*/5, /*low_water=*/3,
 				  (struct command){.type = COMMAND_STAGE,
 						   .stage.id = 1,
 						   .value = text("late")}),
 			 -EINVAL);
-	assert_int_equal(staged_bytes(w, 1, 1), 0);
-	assert_int_equal(
-		apply_as(w, 6, 5, (struct command){.type = COMMAND_MKDIR, .key = text("d")}), 0);
-	assert_int_equal(staged_bytes(w, 1, 3), 0);
+	assert_int_equal(staged_bytes(w, /*epoch=*/1, /*id=*/1), 0);
+	assert_int_equal(apply_as(w, /*sequence=*/6, /*low_water=*/5,
+				  (struct command){.type = COMMAND_MKDIR, .key = text("d")}),
+			 0);
+	assert_int_equal(staged_bytes(w, /*epoch=*/1, /*id=*/3), 0);
 }
 
-static void a_newer_boot_drops_the_stages_of_the_older(void **state)
+static void new_boot_drops_the_chunks_staged_by_the_previous_boot(void **state)
 {
 	struct world *w = *state;
-	stage(w, 2, 1, 0, text("before"));
+	stage_chunk(w, /*sequence=*/2, /*id=*/1, /*chunk=*/0, text("before"));
 	w->epoch = 2;
-	assert_int_equal(
-		apply_as(w, 1, 1, (struct command){.type = COMMAND_MKDIR, .key = text("d")}), 0);
-	assert_int_equal(staged_bytes(w, 1, 1), 0);
+	assert_int_equal(apply_as(w, /*sequence=*/1, /*low_water=*/1,
+				  (struct command){.type = COMMAND_MKDIR, .key = text("d")}),
+			 0);
+	assert_int_equal(staged_bytes(w, /*epoch=*/1, /*id=*/1), 0);
 }
 
 int main(void)
@@ -278,14 +284,14 @@ int main(void)
 		STORY(a_put_makes_the_directories_that_are_missing),
 		STORY(a_put_replaces_the_content_and_nothing_else),
 		STORY(a_file_and_a_directory_cannot_share_a_name),
-		STORY(many_puts_make_one_revision),
-		STORY(a_thousand_pairs_touch_each_directory_once),
+		STORY(transaction_of_several_puts_makes_one_revision),
+		STORY(transaction_of_1000_puts_updates_each_directory_once),
 		STORY(a_staged_write_takes_its_ranges_from_the_chunks),
-		STORY(a_staged_write_whose_chunks_are_not_all_there_fails),
-		STORY(a_chunk_with_a_wild_number_is_refused),
+		STORY(staged_write_with_missing_chunks_fails),
+		STORY(chunk_number_beyond_the_window_is_refused),
 		STORY(a_staged_put_joins_the_chunks),
-		STORY(stages_that_were_given_up_are_dropped_also_after_a_restart),
-		STORY(a_newer_boot_drops_the_stages_of_the_older),
+		STORY(abandoned_chunks_are_dropped_even_after_a_restart),
+		STORY(new_boot_drops_the_chunks_staged_by_the_previous_boot),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

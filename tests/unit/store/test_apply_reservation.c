@@ -3,6 +3,10 @@
 
 #include "store/machine/state/reservation.h"
 
+enum { NODE_A = 11, NODE_B = 12 };
+enum { ALICE = 7, BOB = 8 };
+enum { RESERVED_INO = 999 };
+
 /* Issues the operations of one boot of one node. */
 struct node {
 	struct world *w;
@@ -48,7 +52,7 @@ static int reserve(struct node *n, const char *key)
 }
 
 /* Makes a reservation that must succeed, and returns its token. */
-static uint64_t reserved(struct node *n, const char *key)
+static uint64_t must_reserve(struct node *n, const char *key)
 {
 	assert_int_equal(reserve(n, key), 0);
 	return n->sequence;
@@ -79,16 +83,16 @@ static int rename_by(struct node *n, const char *from, const char *to, uint32_t 
 		     .rename.flags = flags);
 }
 
-static void a_reserved_key_is_not_there_and_makes_no_revision(void **state)
+static void reserving_creates_neither_a_file_nor_a_revision(void **state)
 {
 	struct world *w = *state;
-	struct node a = node_of(w, 11);
+	struct node a = node_of(w, NODE_A);
 	uint64_t before = mvcc_revision(w->m);
 	assert_int_equal(reserve(&a, "f"), 0);
 	assert_int_equal(w->out.result.revision, before);
 	assert_int_equal(w->out.result.attr.ino, 0);
 	assert_int_equal(mvcc_revision(w->m), before);
-	assert_false(is_there(w, "f"));
+	assert_false(key_exists(w, "f"));
 	assert_int_equal(ISSUE(&a, .type = COMMAND_UNLINK, .key = text("f")), -ENOENT);
 }
 
@@ -101,8 +105,8 @@ static int renew_at(struct node *n, uint64_t reservation, int64_t time_ns)
 static void a_reservation_is_renewed_until_it_has_expired(void **state)
 {
 	struct world *w = *state;
-	struct node a = node_of(w, 11), b = node_of(w, 12);
-	uint64_t id = reserved(&a, "f");
+	struct node a = node_of(w, NODE_A), b = node_of(w, NODE_B);
+	uint64_t id = must_reserve(&a, "f");
 	assert_int_equal(renew_at(&a, id, 50 * SECOND), 0);
 	world_restart(w);
 	assert_int_equal(reserve_at(&b, "f", 100 * SECOND), -EEXIST);
@@ -113,31 +117,33 @@ static void a_reservation_is_renewed_until_it_has_expired(void **state)
 static int reserve_file(struct node *n, const char *key, uint32_t uid, uint32_t mode)
 {
 	return ISSUE(n, .type = COMMAND_RESERVE, .key = text(key), .uid = uid, .mode = mode,
-		     .checks.rights.caller = {.uid = uid, .complete = true}, .reserve.ino = 999,
-		     .reserve.flags = RESERVE_MERGES);
+		     .checks.rights.caller = {.uid = uid, .complete = true},
+		     .reserve.ino = RESERVED_INO, .reserve.flags = RESERVE_MERGES);
 }
 
-static void a_bequeathed_reservation_passes_to_the_next_boot(void **state)
+/* The next boot refers to the reservation by inode number, because the old token is no longer
+ * valid. */
+static void reservation_can_be_handed_over_to_the_nodes_next_boot(void **state)
 {
 	struct world *w = *state;
-	struct node a = node_of(w, 11), b = node_of(w, 12);
-	assert_int_equal(reserve_file(&a, "f", 0, 0644), 0);
+	struct node a = node_of(w, NODE_A), b = node_of(w, NODE_B);
+	assert_int_equal(reserve_file(&a, "f", ROOT_UID, 0644), 0);
 	assert_int_equal(ISSUE(&a, .type = COMMAND_RESERVE, .reserve.id = a.sequence,
 			       .reserve.flags = RESERVE_RENEWS | RESERVE_BEQUEATHS),
 			 0);
 	world_restart(w);
 	a.epoch++;
 	assert_int_equal(cancel(&a, 1), -ENOENT);
-	assert_int_equal(cancel(&b, 999 | RESERVE_INHERITED_BIT), -ENOENT);
+	assert_int_equal(cancel(&b, RESERVED_INO | RESERVE_INHERITED_BIT), -ENOENT);
 	assert_int_equal(reserve(&b, "f"), -EEXIST);
-	assert_int_equal(cancel(&a, 999 | RESERVE_INHERITED_BIT), 0);
+	assert_int_equal(cancel(&a, RESERVED_INO | RESERVE_INHERITED_BIT), 0);
 	assert_int_equal(reserve(&b, "f"), 0);
 }
 
 static void inode_numbers_outlast_a_boot_unless_it_begins_with_a_bare_command(void **state)
 {
 	struct world *w = *state;
-	struct node a = node_of(w, 11);
+	struct node a = node_of(w, NODE_A);
 	for (int bare = 0; bare <= 1; bare++) {
 		assert_int_equal(
 			ISSUE(&a, .type = COMMAND_NUMBERS, .numbers.count = COMMAND_NUMBERS_COUNT),
@@ -154,25 +160,25 @@ static void inode_numbers_outlast_a_boot_unless_it_begins_with_a_bare_command(vo
 	}
 }
 
-static void a_later_creator_is_judged_by_the_reserved_file(void **state)
+static void second_creator_is_checked_against_the_reserved_files_mode(void **state)
 {
 	struct world *w = *state;
-	struct node a = node_of(w, 11), b = node_of(w, 12);
+	struct node a = node_of(w, NODE_A), b = node_of(w, NODE_B);
 	assert_int_equal(RUN(w, .type = COMMAND_MKDIR, .key = text("t"), .mode = 0777), 0);
-	assert_int_equal(reserve_file(&a, "t/closed", 7, 0644), 0);
-	assert_int_equal(reserve_file(&a, "t/open", 7, 0666), 0);
+	assert_int_equal(reserve_file(&a, "t/closed", ALICE, 0644), 0);
+	assert_int_equal(reserve_file(&a, "t/open", ALICE, 0666), 0);
 	world_restart(w);
-	assert_int_equal(reserve_file(&b, "t/closed", 8, 0644), -EACCES);
-	assert_int_equal(reserve_file(&b, "t/closed", 7, 0644), -EEXIST);
-	assert_int_equal(reserve_file(&b, "t/open", 8, 0644), -EEXIST);
+	assert_int_equal(reserve_file(&b, "t/closed", BOB, 0644), -EACCES);
+	assert_int_equal(reserve_file(&b, "t/closed", ALICE, 0644), -EEXIST);
+	assert_int_equal(reserve_file(&b, "t/open", BOB, 0644), -EEXIST);
 	/* The content of a private file must not get into one that all users can read. */
-	assert_int_equal(reserve_file(&b, "t/open", 8, 0600), -EACCES);
+	assert_int_equal(reserve_file(&b, "t/open", BOB, 0600), -EACCES);
 }
 
 static void only_an_absent_key_in_a_directory_can_be_reserved(void **state)
 {
 	struct world *w = *state;
-	struct node a = node_of(w, 11);
+	struct node a = node_of(w, NODE_A);
 	put(w, "f", "x");
 	make_dir(w, "d");
 	assert_int_equal(reserve(&a, "f"), -EEXIST);
@@ -182,23 +188,23 @@ static void only_an_absent_key_in_a_directory_can_be_reserved(void **state)
 	assert_int_equal(reserve(&a, "d/x"), 0);
 }
 
-static void of_two_that_reserve_a_key_the_first_wins(void **state)
+static void reserving_a_reserved_key_fails_with_eexist(void **state)
 {
 	struct world *w = *state;
-	struct node a = node_of(w, 11);
-	struct node b = node_of(w, 12);
+	struct node a = node_of(w, NODE_A);
+	struct node b = node_of(w, NODE_B);
 	assert_int_equal(reserve(&a, "f"), 0);
 	assert_int_equal(reserve(&b, "f"), -EEXIST);
 	assert_int_equal(reserve(&a, "f"), -EEXIST);
 	assert_int_equal(reserve(&b, "g"), 0);
 }
 
-static void nobody_else_makes_a_reserved_key_exclusively(void **state)
+static void exclusive_create_of_a_reserved_key_fails(void **state)
 {
 	struct world *w = *state;
-	struct node a = node_of(w, 11);
-	struct node b = node_of(w, 12);
-	uint64_t token = reserved(&a, "f");
+	struct node a = node_of(w, NODE_A);
+	struct node b = node_of(w, NODE_B);
+	uint64_t token = must_reserve(&a, "f");
 	put(w, "other", "x");
 	make_dir(w, "dir");
 	struct node *const both[] = {&a, &b};
@@ -220,24 +226,24 @@ static void nobody_else_makes_a_reserved_key_exclusively(void **state)
 	assert_content(w, "f", "mine");
 }
 
-static void what_will_be_a_file_does_not_become_a_directory(void **state)
+static void reserved_key_cannot_become_a_directory(void **state)
 {
 	struct world *w = *state;
-	struct node a = node_of(w, 11);
+	struct node a = node_of(w, NODE_A);
 	make_dir(w, "dir");
 	assert_int_equal(reserve(&a, "f"), 0);
-	assert_int_equal(rename_by(&a, "dir", "f", 0), -ENOTDIR);
+	assert_int_equal(rename_by(&a, "dir", "f", NO_FLAGS), -ENOTDIR);
 	assert_int_equal(put(w, "f/below", "x"), -ENOTDIR);
 	assert_int_equal(put(w, "f/deep/below", "x"), -ENOTDIR);
 	assert_int_equal(reserve(&a, "f"), -EEXIST);
 }
 
-static void publication_makes_the_file_in_one_revision_and_ends_the_reservation(void **state)
+static void publishing_creates_the_file_and_releases_the_reservation(void **state)
 {
 	struct world *w = *state;
-	struct node a = node_of(w, 11);
-	struct node b = node_of(w, 12);
-	uint64_t token = reserved(&a, "f");
+	struct node a = node_of(w, NODE_A);
+	struct node b = node_of(w, NODE_B);
+	uint64_t token = must_reserve(&a, "f");
 	uint64_t before = mvcc_revision(w->m);
 	assert_int_equal(publish(&a, "f", token, "content"), 0);
 	assert_int_equal(mvcc_revision(w->m), before + 1);
@@ -251,8 +257,8 @@ static void publication_makes_the_file_in_one_revision_and_ends_the_reservation(
 static void publication_of_nothing_makes_an_empty_file_once(void **state)
 {
 	struct world *w = *state;
-	struct node a = node_of(w, 11);
-	uint64_t token = reserved(&a, "f");
+	struct node a = node_of(w, NODE_A);
+	uint64_t token = must_reserve(&a, "f");
 	uint64_t before = mvcc_revision(w->m);
 	assert_int_equal(publish(&a, "f", token, ""), 0);
 	assert_content(w, "f", "");
@@ -260,18 +266,19 @@ static void publication_of_nothing_makes_an_empty_file_once(void **state)
 	assert_int_equal(mvcc_revision(w->m), before + 1);
 }
 
-static void writers_that_do_not_insist_win_and_the_holder_writes_into_theirs(void **state)
+/* The holder's later write goes into the file that the other writer has created. */
+static void non_exclusive_create_overrides_a_reservation(void **state)
 {
 	struct world *w = *state;
-	struct node a = node_of(w, 11);
-	struct node b = node_of(w, 12);
-	uint64_t written = reserved(&a, "written");
-	uint64_t was_put = reserved(&a, "was-put");
-	uint64_t renamed = reserved(&a, "renamed");
+	struct node a = node_of(w, NODE_A);
+	struct node b = node_of(w, NODE_B);
+	uint64_t written = must_reserve(&a, "written");
+	uint64_t was_put = must_reserve(&a, "was-put");
+	uint64_t renamed = must_reserve(&a, "renamed");
 	put(w, "src", "theirs-r");
 	assert_int_equal(write_at(w, "written", WRITE_CREATE, 0, "theirs-w"), 0);
 	assert_int_equal(put(w, "was-put", "theirs-p"), 0);
-	assert_int_equal(rename_by(&b, "src", "renamed", 0), 0);
+	assert_int_equal(rename_by(&b, "src", "renamed", NO_FLAGS), 0);
 	const uint64_t tokens[] = {written, was_put, renamed};
 	static const char *const keys[] = {"written", "was-put", "renamed"};
 	static const char *const merged[] = {"MINErs-w", "MINErs-p", "MINErs-r"};
@@ -283,12 +290,12 @@ static void writers_that_do_not_insist_win_and_the_holder_writes_into_theirs(voi
 	}
 }
 
-static void a_reservation_that_is_given_back_is_free_for_all(void **state)
+static void only_the_holder_can_cancel_a_reservation(void **state)
 {
 	struct world *w = *state;
-	struct node a = node_of(w, 11);
-	struct node b = node_of(w, 12);
-	uint64_t token = reserved(&a, "f");
+	struct node a = node_of(w, NODE_A);
+	struct node b = node_of(w, NODE_B);
+	uint64_t token = must_reserve(&a, "f");
 	uint64_t before = mvcc_revision(w->m);
 	b.sequence = 50;
 	assert_int_equal(cancel(&b, token), -ENOENT); /* The token belongs to another node. */
@@ -300,11 +307,11 @@ static void a_reservation_that_is_given_back_is_free_for_all(void **state)
 	assert_int_equal(mvcc_revision(w->m), before);
 }
 
-static void a_reservation_lapses_with_time(void **state)
+static void reservation_expires_after_its_timeout(void **state)
 {
 	struct world *w = *state;
-	struct node a = node_of(w, 11);
-	struct node b = node_of(w, 12);
+	struct node a = node_of(w, NODE_A);
+	struct node b = node_of(w, NODE_B);
 	int64_t then = 1000 * SECOND;
 	assert_int_equal(reserve_at(&a, "f", then), 0);
 	uint64_t token = a.sequence;
@@ -320,10 +327,10 @@ static void a_reservation_lapses_with_time(void **state)
 	assert_content(w, "f", "SErst");
 }
 
-static void a_lapsed_reservation_can_still_be_published(void **state)
+static void expired_reservation_can_still_be_published(void **state)
 {
 	struct world *w = *state;
-	struct node a = node_of(w, 11);
+	struct node a = node_of(w, NODE_A);
 	assert_int_equal(reserve_at(&a, "f", 1000 * SECOND), 0);
 	uint64_t token = a.sequence;
 	assert_int_equal(RUN(w, .type = COMMAND_MKDIR, .key = text("d"), .mode = 0755,
@@ -333,15 +340,15 @@ static void a_lapsed_reservation_can_still_be_published(void **state)
 	assert_content(w, "f", "late");
 }
 
-static void a_newer_boot_of_its_origin_ends_a_reservation(void **state)
+static void reboot_of_a_node_releases_its_reservations(void **state)
 {
 	struct world *w = *state;
-	struct node a = node_of(w, 11);
-	struct node b = node_of(w, 12);
+	struct node a = node_of(w, NODE_A);
+	struct node b = node_of(w, NODE_B);
 	assert_int_equal(reserve(&a, "f"), 0);
 	assert_int_equal(reserve(&a, "g"), 0);
 	assert_int_equal(reserve(&b, "h"), 0);
-	struct node rebooted = node_of(w, 11);
+	struct node rebooted = node_of(w, NODE_A);
 	rebooted.epoch = 2;
 	assert_int_equal(reserve(&b, "f"), -EEXIST);
 	assert_int_equal(reserve(&rebooted, "g"), 0);
@@ -353,11 +360,11 @@ static void a_newer_boot_of_its_origin_ends_a_reservation(void **state)
 static void reservations_outlive_a_restart(void **state)
 {
 	struct world *w = *state;
-	struct node a = node_of(w, 11);
-	struct node b = node_of(w, 12);
-	uint64_t kept = reserved(&a, "kept");
-	uint64_t ended = reserved(&a, "ended");
-	uint64_t last = reserved(&a, "last");
+	struct node a = node_of(w, NODE_A);
+	struct node b = node_of(w, NODE_B);
+	uint64_t kept = must_reserve(&a, "kept");
+	uint64_t ended = must_reserve(&a, "ended");
+	uint64_t last = must_reserve(&a, "last");
 	assert_int_equal(cancel(&a, ended), 0);
 	world_restart(w);
 	assert_int_equal(reserve(&b, "kept"), -EEXIST);
@@ -372,12 +379,12 @@ static void reservations_outlive_a_restart(void **state)
 }
 
 /* This happens when a snapshot replaces a store that has reservations. */
-static void reservations_are_those_of_the_store_once_it_is_another(void **state)
+static void apply_reload_restores_reservations_from_the_store(void **state)
 {
 	struct world *w = *state;
 	struct node one = node_of(w, 1), two = node_of(w, 2);
-	uint64_t token = reserved(&one, "kept");
-	uint64_t gone = reserved(&one, "given back");
+	uint64_t token = must_reserve(&one, "kept");
+	uint64_t gone = must_reserve(&one, "given back");
 	assert_int_equal(cancel(&one, gone), 0);
 	for (int i = 0; i < 2; i++)
 		assert_int_equal(apply_reload(w->a), 0);
@@ -390,8 +397,8 @@ static void reservations_are_those_of_the_store_once_it_is_another(void **state)
 static void an_operation_that_is_sent_twice_reserves_once(void **state)
 {
 	struct world *w = *state;
-	struct node a = node_of(w, 11);
-	uint64_t token = reserved(&a, "f");
+	struct node a = node_of(w, NODE_A);
+	uint64_t token = must_reserve(&a, "f");
 	assert_int_equal(cancel(&a, token), 0);
 	struct writer bytes = {0};
 	const struct command again = {
@@ -403,17 +410,17 @@ static void an_operation_that_is_sent_twice_reserves_once(void **state)
 	assert_int_equal(reserve(&a, "f"), 0);
 }
 
-static void a_directory_takes_along_what_is_reserved_in_it(void **state)
+static void reservations_follow_a_renamed_directory(void **state)
 {
 	struct world *w = *state;
-	struct node a = node_of(w, 11);
-	struct node b = node_of(w, 12);
+	struct node a = node_of(w, NODE_A);
+	struct node b = node_of(w, NODE_B);
 	make_dir(w, "d");
 	make_dir(w, "d/sub");
 	make_dir(w, "e");
-	uint64_t token = reserved(&a, "d/sub/f");
-	uint64_t other = reserved(&a, "e/f");
-	assert_int_equal(rename_by(&b, "d", "moved", 0), 0);
+	uint64_t token = must_reserve(&a, "d/sub/f");
+	uint64_t other = must_reserve(&a, "e/f");
+	assert_int_equal(rename_by(&b, "d", "moved", NO_FLAGS), 0);
 	assert_int_equal(reserve(&b, "moved/sub/f"), -EEXIST);
 	world_restart(w);
 	assert_int_equal(reserve(&b, "moved/sub/f"), -EEXIST);
@@ -433,7 +440,7 @@ static int kept_by_long_rename(struct node *n, int count)
 	make_dir(n->w, "d");
 	for (int i = 0; i < count; i++) {
 		snprintf(key, sizeof(key), "d/%d", i);
-		reserved(n, key);
+		must_reserve(n, key);
 	}
 	uint64_t last = n->sequence;
 	snprintf(name, sizeof(name), "%0255d", count);
@@ -445,9 +452,11 @@ static int kept_by_long_rename(struct node *n, int count)
 	return kept;
 }
 
+/* A long path takes two slots. The rename drops the reservations that would not fit in half the
+ * table. */
 static void a_longer_path_stays_reserved_while_half_the_table_is_free(void **state)
 {
-	struct node a = node_of(*state, 11);
+	struct node a = node_of(*state, NODE_A);
 	assert_int_equal(kept_by_long_rename(&a, 2), 2);
 	assert_int_equal(kept_by_long_rename(&a, 1100), RESERVATIONS_MAX / 2 - 1100);
 }
@@ -455,23 +464,25 @@ static void a_longer_path_stays_reserved_while_half_the_table_is_free(void **sta
 static void a_directory_with_nothing_but_reservations_is_empty(void **state)
 {
 	struct world *w = *state;
-	struct node a = node_of(w, 11);
+	struct node a = node_of(w, NODE_A);
 	make_dir(w, "d");
 	make_dir(w, "e");
-	uint64_t token = reserved(&a, "d/f");
-	uint64_t replaced = reserved(&a, "e/f");
+	uint64_t token = must_reserve(&a, "d/f");
+	uint64_t replaced = must_reserve(&a, "e/f");
 	assert_int_equal(ISSUE(&a, .type = COMMAND_RMDIR, .key = text("d")), 0);
 	assert_int_equal(publish(&a, "d/f", token, "x"), -ENOENT);
 	assert_int_equal(cancel(&a, token), 0);
 	make_dir(w, "d");
-	assert_int_equal(rename_by(&a, "d", "e", 0), 0);
+	assert_int_equal(rename_by(&a, "d", "e", NO_FLAGS), 0);
 	assert_int_equal(cancel(&a, replaced), -ENOENT);
 }
 
-static void their_number_is_bounded_and_dead_ones_make_room(void **state)
+/* The reservation of "f77" is 30 s older than the rest, so it expires first. "fN" has the token N +
+ * 1. */
+static void full_reservation_table_reuses_cancelled_and_expired_slots(void **state)
 {
 	struct world *w = *state;
-	struct node a = node_of(w, 11);
+	struct node a = node_of(w, NODE_A);
 	char key[32];
 	int64_t then = 1000 * SECOND;
 	for (unsigned i = 0; i < RESERVATIONS_MAX; i++) {
@@ -506,20 +517,20 @@ static unsigned reserve_all(struct node *n, uint32_t uid)
 	return count;
 }
 
-static void each_user_has_a_share_of_them(void **state)
+static void user_can_reserve_half_of_the_free_slots_and_root_all(void **state)
 {
 	struct world *w = *state;
-	struct node a = node_of(w, 11);
-	assert_int_equal(reserve_all(&a, 1), RESERVATIONS_MAX / 2);
+	struct node a = node_of(w, NODE_A);
+	assert_int_equal(reserve_all(&a, /*uid=*/1), RESERVATIONS_MAX / 2);
 	world_restart(w);
 	assert_int_equal(ISSUE(&a, .type = COMMAND_RESERVE, .uid = 1, .key = text("more"),
 			       .time_ns = SECOND),
 			 -EBUSY);
-	assert_int_equal(reserve_all(&a, 2), RESERVATIONS_MAX / 4);
-	assert_int_equal(reserve_all(&a, 0), RESERVATIONS_MAX / 4);
+	assert_int_equal(reserve_all(&a, /*uid=*/2), RESERVATIONS_MAX / 4);
+	assert_int_equal(reserve_all(&a, ROOT_UID), RESERVATIONS_MAX / 4);
 }
 
-static void a_reservation_that_cannot_be_read_is_no_reservation(void **state)
+static void malformed_reservation_record_fails_apply_open(void **state)
 {
 	(void)state;
 	static const struct {
@@ -583,32 +594,32 @@ int main(void)
 {
 #define RULE(f) cmocka_unit_test_setup_teardown(f, setup, teardown)
 	const struct CMUnitTest tests[] = {
-		RULE(a_reserved_key_is_not_there_and_makes_no_revision),
-		RULE(a_bequeathed_reservation_passes_to_the_next_boot),
+		RULE(reserving_creates_neither_a_file_nor_a_revision),
+		RULE(reservation_can_be_handed_over_to_the_nodes_next_boot),
 		RULE(inode_numbers_outlast_a_boot_unless_it_begins_with_a_bare_command),
 		RULE(a_reservation_is_renewed_until_it_has_expired),
-		RULE(a_later_creator_is_judged_by_the_reserved_file),
+		RULE(second_creator_is_checked_against_the_reserved_files_mode),
 		RULE(only_an_absent_key_in_a_directory_can_be_reserved),
-		RULE(of_two_that_reserve_a_key_the_first_wins),
-		RULE(nobody_else_makes_a_reserved_key_exclusively),
-		RULE(what_will_be_a_file_does_not_become_a_directory),
-		RULE(publication_makes_the_file_in_one_revision_and_ends_the_reservation),
+		RULE(reserving_a_reserved_key_fails_with_eexist),
+		RULE(exclusive_create_of_a_reserved_key_fails),
+		RULE(reserved_key_cannot_become_a_directory),
+		RULE(publishing_creates_the_file_and_releases_the_reservation),
 		RULE(publication_of_nothing_makes_an_empty_file_once),
-		RULE(writers_that_do_not_insist_win_and_the_holder_writes_into_theirs),
-		RULE(a_reservation_that_is_given_back_is_free_for_all),
-		RULE(a_reservation_lapses_with_time),
-		RULE(a_lapsed_reservation_can_still_be_published),
-		RULE(a_newer_boot_of_its_origin_ends_a_reservation),
+		RULE(non_exclusive_create_overrides_a_reservation),
+		RULE(only_the_holder_can_cancel_a_reservation),
+		RULE(reservation_expires_after_its_timeout),
+		RULE(expired_reservation_can_still_be_published),
+		RULE(reboot_of_a_node_releases_its_reservations),
 		RULE(reservations_outlive_a_restart),
-		RULE(reservations_are_those_of_the_store_once_it_is_another),
+		RULE(apply_reload_restores_reservations_from_the_store),
 		RULE(an_operation_that_is_sent_twice_reserves_once),
-		RULE(a_directory_takes_along_what_is_reserved_in_it),
+		RULE(reservations_follow_a_renamed_directory),
 		RULE(a_longer_path_stays_reserved_while_half_the_table_is_free),
 		RULE(a_directory_with_nothing_but_reservations_is_empty),
-		RULE(their_number_is_bounded_and_dead_ones_make_room),
-		RULE(each_user_has_a_share_of_them),
+		RULE(full_reservation_table_reuses_cancelled_and_expired_slots),
+		RULE(user_can_reserve_half_of_the_free_slots_and_root_all),
 		RULE(an_expired_delegation_reserves_nothing),
-		cmocka_unit_test(a_reservation_that_cannot_be_read_is_no_reservation),
+		cmocka_unit_test(malformed_reservation_record_fails_apply_open),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -6,7 +6,8 @@
 #define BOB 1001u
 #define STAFF 50u
 
-static void own(struct world *w, const char *key, uint32_t uid, uint32_t gid, uint32_t mode)
+static void set_owner_and_mode(struct world *w, const char *key, uint32_t uid, uint32_t gid,
+			       uint32_t mode)
 {
 	const uint32_t mask = SET_UID | SET_GID | SET_MODE;
 
@@ -18,7 +19,7 @@ static void own(struct world *w, const char *key, uint32_t uid, uint32_t gid, ui
 
 /* Returns Alice's rights if her kernel has seen the key's current permissions. Her groups are
  * unknown. */
-static struct rights seen(struct world *w, const char *key)
+static struct rights rights_cached_for(struct world *w, const char *key)
 {
 	const struct record r = stat_of(w, key);
 
@@ -31,20 +32,20 @@ static int as_alice(struct world *w, const struct rights *rights, struct command
 {
 	c.checks.rights = *rights;
 	w->uid = w->gid = ALICE;
-	return run_uncut(w, c);
+	return run_no_truncate(w, c);
 }
 
 #define AS_ALICE(w, rights, ...) as_alice(w, rights, (struct command){__VA_ARGS__})
 
-static void the_kernels_decision_stands_while_the_permissions_do(void **state)
+static void apply_rechecks_permissions_only_if_they_have_changed(void **state)
 {
 	struct world *w = *state;
 
 	assert_int_equal(make_dir(w, "d"), 0);
-	const struct rights rights = seen(w, "d");
+	const struct rights rights = rights_cached_for(w, "d");
 	/* Alice may have CAP_DAC_OVERRIDE. */
 	assert_int_equal(AS_ALICE(w, &rights, .type = COMMAND_MKDIR, .key = text("d/a")), 0);
-	own(w, "d", 0, 0, 0711);
+	set_owner_and_mode(w, "d", ROOT_UID, /*gid=*/0, 0711);
 	assert_int_equal(AS_ALICE(w, &rights, .type = COMMAND_MKDIR, .key = text("d/b")), -EACCES);
 	assert_int_equal(AS_ALICE(w, &rights, .type = COMMAND_RMDIR, .key = text("d/a")), -EACCES);
 	assert_int_equal(AS_ALICE(w, &rights, .type = COMMAND_RESERVE, .key = text("d/b")),
@@ -54,16 +55,16 @@ static void the_kernels_decision_stands_while_the_permissions_do(void **state)
 			 -EACCES);
 }
 
-static void a_command_without_the_groups_that_decide_is_stale(void **state)
+static void command_is_stale_if_it_lacks_groups_that_the_check_needs(void **state)
 {
 	struct world *w = *state;
 	const struct command make = {.type = COMMAND_MKDIR, .key = text("d/a")};
 
 	assert_int_equal(make_dir(w, "d"), 0);
-	struct rights rights = seen(w, "d");
-	own(w, "d", 0, STAFF, 0707);
+	struct rights rights = rights_cached_for(w, "d");
+	set_owner_and_mode(w, "d", ROOT_UID, STAFF, 0707);
 	assert_int_equal(as_alice(w, &rights, make), -ESTALE);
-	own(w, "d", 0, STAFF, 0770);
+	set_owner_and_mode(w, "d", ROOT_UID, STAFF, 0770);
 	assert_int_equal(as_alice(w, &rights, make), -ESTALE);
 	rights.caller.complete = true;
 	assert_int_equal(as_alice(w, &rights, make), -EACCES);
@@ -71,14 +72,14 @@ static void a_command_without_the_groups_that_decide_is_stale(void **state)
 	assert_int_equal(as_alice(w, &rights, make), 0);
 }
 
-static void a_directory_moves_to_another_parent_only_with_a_right_of_its_own(void **state)
+static void moving_a_directory_to_another_parent_needs_write_access_to_it(void **state)
 {
 	struct world *w = *state;
 	const struct rights rights = {.caller = {.uid = ALICE, .complete = true}};
 
 	assert_int_equal(make_dir(w, "a") + make_dir(w, "a/d") + make_dir(w, "b"), 0);
-	own(w, "a", ALICE, ALICE, 0755);
-	own(w, "b", ALICE, ALICE, 0755);
+	set_owner_and_mode(w, "a", ALICE, ALICE, 0755);
+	set_owner_and_mode(w, "b", ALICE, ALICE, 0755);
 	assert_int_equal(AS_ALICE(w, &rights, .type = COMMAND_RENAME, .key = text("a/d"),
 				  .key2 = text("b/d")),
 			 -EACCES);
@@ -87,32 +88,32 @@ static void a_directory_moves_to_another_parent_only_with_a_right_of_its_own(voi
 			 0);
 }
 
-static void no_user_makes_a_program_run_as_root(void **state)
+static void user_cannot_set_setuid_on_a_file_of_root(void **state)
 {
 	struct world *w = *state;
 
 	assert_int_equal(put(w, "f", "1"), 0);
-	const struct rights rights = seen(w, "f");
+	const struct rights rights = rights_cached_for(w, "f");
 	assert_int_equal(AS_ALICE(w, &rights, .type = COMMAND_SETATTR, .key = text("f"),
 				  .set.mask = SET_MODE, .mode = 04755),
 			 -EPERM);
 }
 
-static void setgid_needs_the_group_that_the_file_has_now(void **state)
+static void chmod_drops_setgid_if_the_files_group_has_changed(void **state)
 {
 	struct world *w = *state;
 
 	assert_int_equal(put(w, "f", "1"), 0);
-	own(w, "f", ALICE, ALICE, 0755);
-	const struct rights rights = seen(w, "f");
-	own(w, "f", ALICE, STAFF, 0755);
+	set_owner_and_mode(w, "f", ALICE, ALICE, 0755);
+	const struct rights rights = rights_cached_for(w, "f");
+	set_owner_and_mode(w, "f", ALICE, STAFF, 0755);
 	assert_int_equal(AS_ALICE(w, &rights, .type = COMMAND_SETATTR, .key = text("f"),
 				  .set.mask = SET_MODE, .mode = 02750),
 			 0);
 	assert_int_equal(stat_of(w, "f").mode, S_IFREG | 0750);
 }
 
-static void a_new_file_merges_unless_that_opens_it_to_others(void **state)
+static void racing_create_merges_unless_that_would_expose_its_content(void **state)
 {
 	static const struct {
 		uint32_t dir;       /* The mode of the directory. */
@@ -133,9 +134,9 @@ static void a_new_file_merges_unless_that_opens_it_to_others(void **state)
 
 	assert_int_equal(put(w, "f", "1"), 0);
 	for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
-		own(w, "", 0, ALICE, cases[i].dir);
-		own(w, "f", cases[i].uid, ALICE, cases[i].mode);
-		struct rights rights = seen(w, "");
+		set_owner_and_mode(w, "", ROOT_UID, ALICE, cases[i].dir);
+		set_owner_and_mode(w, "f", cases[i].uid, ALICE, cases[i].mode);
+		struct rights rights = rights_cached_for(w, "");
 		rights.caller.groups[rights.caller.groups_count++] = ALICE;
 		rights.caller.complete = true;
 		int error =
@@ -197,12 +198,12 @@ static void rights_are_decoded_as_they_were_encoded(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		STORY(the_kernels_decision_stands_while_the_permissions_do),
-		STORY(a_command_without_the_groups_that_decide_is_stale),
-		STORY(a_directory_moves_to_another_parent_only_with_a_right_of_its_own),
-		STORY(no_user_makes_a_program_run_as_root),
-		STORY(setgid_needs_the_group_that_the_file_has_now),
-		STORY(a_new_file_merges_unless_that_opens_it_to_others),
+		STORY(apply_rechecks_permissions_only_if_they_have_changed),
+		STORY(command_is_stale_if_it_lacks_groups_that_the_check_needs),
+		STORY(moving_a_directory_to_another_parent_needs_write_access_to_it),
+		STORY(user_cannot_set_setuid_on_a_file_of_root),
+		STORY(chmod_drops_setgid_if_the_files_group_has_changed),
+		STORY(racing_create_merges_unless_that_would_expose_its_content),
 		STORY(a_command_without_checks_stops_apply),
 		STORY(rights_are_decoded_as_they_were_encoded),
 	};

@@ -4,7 +4,7 @@
 #include "tests/unit/fixtures/apply_store.h"
 
 /* Takes one key out of the store, and leaves all other keys as they are. */
-static void lose(struct world *w, const char *key)
+static void drop_record(struct world *w, const char *key)
 {
 	mvcc_begin(w->m, ++w->index, 1);
 	mvcc_tombstone(w->m, text(key));
@@ -15,18 +15,18 @@ static void a_prefix_below_a_lost_directory_is_not_deleted(void **state)
 {
 	struct world *w = *state;
 	assert_int_equal(put(w, "d/f", "v"), 0);
-	lose(w, "d");
+	drop_record(w, "d");
 	assert_int_equal(delete_prefix(w, "d/"), -ENOTDIR);
 	assert_int_equal(put(w, "d", "a file takes the name"), 0);
 	assert_int_equal(delete_prefix(w, "d/"), -ENOTDIR);
-	assert_true(is_there(w, "d/f"));
+	assert_true(key_exists(w, "d/f"));
 }
 
-static void nothing_is_made_below_a_lost_root(void **state)
+static void commands_fail_if_the_root_record_is_lost(void **state)
 {
 	struct world *w = *state;
 	assert_int_equal(put(w, "f", "v"), 0);
-	lose(w, "");
+	drop_record(w, "");
 	assert_int_equal(delete_prefix(w, "f"), -ENOTDIR);
 	assert_int_equal(put(w, "d/g", "v"), -ENOENT);
 }
@@ -46,8 +46,8 @@ static void a_rename_onto_a_lost_directory_can_store_one_key_twice(void **state)
 	assert_int_equal(make_dir(w, "d"), 0);
 	uint64_t ino = stat_of(w, "x/f").ino;
 	assert_int_equal(RUN(w, .type = COMMAND_LINK, .ino = ino, .key = text("d/f")), 0);
-	lose(w, "d");
-	assert_int_equal(rename_flags(w, "x", "d", 0), 0);
+	drop_record(w, "d");
+	assert_int_equal(rename_flags(w, "x", "d", NO_FLAGS), 0);
 	struct rev from = {mvcc_revision(w->m), 0};
 	assert_int_equal(mvcc_records(w->m, &from, 100, count_d_f, &records), 0);
 	assert_int_equal(records, 2);
@@ -59,7 +59,7 @@ int main(void)
 #define STORY(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
 	const struct CMUnitTest tests[] = {
 		STORY(a_prefix_below_a_lost_directory_is_not_deleted),
-		STORY(nothing_is_made_below_a_lost_root),
+		STORY(commands_fail_if_the_root_record_is_lost),
 		STORY(a_rename_onto_a_lost_directory_can_store_one_key_twice),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);

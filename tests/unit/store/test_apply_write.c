@@ -3,6 +3,8 @@
 
 #include <stdint.h>
 
+enum { NO_INO = 0 };
+
 static int truncate_by_write(struct world *w, const char *key, uint64_t truncate_to,
 			     uint64_t extend_to)
 {
@@ -12,11 +14,11 @@ static int truncate_by_write(struct world *w, const char *key, uint64_t truncate
 				       .write.extend_to = extend_to});
 }
 
-static void a_write_makes_a_file_only_when_asked_to(void **state)
+static void write_creates_a_file_only_with_the_create_flag(void **state)
 {
 	struct world *w = *state;
 	w->uid = 8;
-	assert_int_equal(write_at(w, "f", 0, 0, "x"), -ENOENT);
+	assert_int_equal(write_at(w, "f", NO_FLAGS, 0, "x"), -ENOENT);
 	assert_int_equal(write_at(w, "d/f", WRITE_CREATE, 0, "x"), -ENOENT);
 	assert_int_equal(write_at(w, "f", WRITE_CREATE, 0, "hello"), 0);
 	struct record f = stat_of(w, "f");
@@ -64,7 +66,7 @@ static void an_equal_save_stores_no_second_copy(void **state)
 	assert_int_equal(put(w, "f", data), 0);
 	assert_int_equal(truncate_by_write(w, "f", COMMAND_NO_TRUNCATE, sizeof(data) - 1), 0);
 	memset(data + sizeof(data) - 10, 0, 10);
-	char *bytes = content_at(w, "f", 0, &(size_t){0});
+	char *bytes = content_at(w, "f", LATEST_REVISION, &(size_t){0});
 	assert_memory_equal(bytes, data, sizeof(data) - 1);
 	free(bytes);
 }
@@ -81,13 +83,13 @@ static void writers_of_different_ranges_both_survive(void **state)
 {
 	struct world *w = *state;
 	put(w, "f", "aaaaaaaa");
-	write_at(w, "f", 0, 0, "bb");
-	write_at(w, "f", 0, 6, "cccc");
+	write_at(w, "f", NO_FLAGS, 0, "bb");
+	write_at(w, "f", NO_FLAGS, 6, "cccc");
 	assert_content(w, "f", "bbaaaacccc");
 	assert_int_equal(stat_of(w, "f").version, 3);
 }
 
-static void ranges_are_laid_over_in_order(void **state)
+static void overlapping_ranges_are_applied_in_order(void **state)
 {
 	struct world *w = *state;
 	const struct command_range ranges[] = {
@@ -97,13 +99,13 @@ static void ranges_are_laid_over_in_order(void **state)
 			     .write.ranges_count = 4),
 			 0);
 	size_t size;
-	char *bytes = content_at(w, "f", 0, &size);
+	char *bytes = content_at(w, "f", LATEST_REVISION, &size);
 	assert_int_equal(size, 10);
 	assert_memory_equal(bytes, "\0\0xxyy\0\0\0z", 10);
 	free(bytes);
 }
 
-static void appends_land_at_the_end_as_it_is(void **state)
+static void append_ignores_its_offset(void **state)
 {
 	struct world *w = *state;
 	write_at(w, "log", WRITE_CREATE | WRITE_APPEND, 0, "one\n");
@@ -128,13 +130,13 @@ static void only_the_last_of_several_ranges_is_appended(void **state)
 	c.write.truncate_to = 5;
 	assert_int_equal(run(w, c), 0);
 	size_t size;
-	char *bytes = content_at(w, "f", 0, &size);
+	char *bytes = content_at(w, "f", LATEST_REVISION, &size);
 	assert_int_equal(size, 11);
 	assert_memory_equal(bytes, "aXYde\0\0Zend", 11);
 	free(bytes);
 	c.write.extend_to = 9;
 	assert_int_equal(run(w, c), 0);
-	bytes = content_at(w, "f", 0, &size);
+	bytes = content_at(w, "f", LATEST_REVISION, &size);
 	assert_int_equal(size, 12);
 	assert_memory_equal(bytes, "aXYde\0\0Z\0end", 12);
 	free(bytes);
@@ -153,19 +155,19 @@ static void truncation_comes_first_and_extension_last(void **state)
 	size_t size;
 	put(w, "f", "abcdefgh");
 	assert_int_equal(run(w, c), 0);
-	char *bytes = content_at(w, "f", 0, &size);
+	char *bytes = content_at(w, "f", LATEST_REVISION, &size);
 	assert_int_equal(size, 5);
 	assert_memory_equal(bytes, "a\0Z\0\0", 5);
 	free(bytes);
 }
 
-static void nothing_to_publish_makes_no_revision(void **state)
+static void write_that_changes_nothing_makes_no_revision(void **state)
 {
 	struct world *w = *state;
 	put(w, "f", "abc");
 	uint64_t before = mvcc_revision(w->m);
-	assert_int_equal(truncate_by_write(w, "f", COMMAND_NO_TRUNCATE, 0), 0);
-	assert_int_equal(truncate_by_write(w, "f", 3, 2), 0);
+	assert_int_equal(truncate_by_write(w, "f", COMMAND_NO_TRUNCATE, /*extend_to=*/0), 0);
+	assert_int_equal(truncate_by_write(w, "f", /*truncate_to=*/3, /*extend_to=*/2), 0);
 	assert_int_equal(write_at(w, "f", WRITE_CREATE, 100, ""), 0);
 	assert_int_equal(w->out.result.revision, before);
 	assert_int_equal(w->out.result.attr.size, 3);
@@ -174,13 +176,13 @@ static void nothing_to_publish_makes_no_revision(void **state)
 	assert_int_equal(mvcc_revision(w->m), before + 1);
 }
 
-static void a_write_by_number_follows_a_rename_and_notices_a_deletion(void **state)
+static void write_by_inode_follows_a_rename_and_fails_after_unlink(void **state)
 {
 	struct world *w = *state;
 	const struct command_range range = {0, text("X")};
 	put(w, "a", "old");
 	uint64_t ino = stat_of(w, "a").ino;
-	rename_flags(w, "a", "b", 0);
+	rename_flags(w, "a", "b", NO_FLAGS);
 	put(w, "a", "other");
 	assert_int_equal(RUN(w, .type = COMMAND_WRITE, .key = text("a"), .ino = ino,
 			     .write.ranges = &range, .write.ranges_count = 1),
@@ -192,7 +194,7 @@ static void a_write_by_number_follows_a_rename_and_notices_a_deletion(void **sta
 			     .write.flags = WRITE_CREATE, .write.ranges = &range,
 			     .write.ranges_count = 1),
 			 -ESTALE);
-	assert_false(is_there(w, "b"));
+	assert_false(key_exists(w, "b"));
 }
 
 static void set_id_bits_do_not_survive_a_write_by_a_user(void **state)
@@ -200,14 +202,15 @@ static void set_id_bits_do_not_survive_a_write_by_a_user(void **state)
 	struct world *w = *state;
 	put(w, "f", "x");
 	RUN(w, .type = COMMAND_SETATTR, .key = text("f"), .set.mask = SET_MODE, .mode = 06755);
-	write_at(w, "f", 0, 0, "y");
+	write_at(w, "f", NO_FLAGS, 0, "y");
 	assert_int_equal(stat_of(w, "f").mode, S_IFREG | 06755);
 	w->uid = 1000;
-	write_at(w, "f", 0, 0, "z");
+	write_at(w, "f", NO_FLAGS, 0, "z");
 	assert_int_equal(stat_of(w, "f").mode, S_IFREG | 0755);
 }
 
-static void a_late_truncation_yields(void **state)
+/* The command has no data, and its truncate_to is 0. */
+static void truncation_of_an_outdated_version_is_discarded(void **state)
 {
 	struct world *w = *state;
 	put(w, "f", "old");
@@ -222,7 +225,7 @@ static void a_late_truncation_yields(void **state)
 	assert_content(w, "f", "newer");
 }
 
-static void a_write_sets_no_mode_for_a_user_who_has_lost_the_file(void **state)
+static void write_ignores_a_chmod_by_a_user_who_is_not_the_owner(void **state)
 {
 	struct world *w = *state;
 	put(w, "f", "old");
@@ -234,7 +237,7 @@ static void a_write_sets_no_mode_for_a_user_who_has_lost_the_file(void **state)
 	assert_int_equal(stat_of(w, "f").mode, old.mode);
 }
 
-static void attributes_travel_with_the_content(void **state)
+static void write_sets_attributes_and_content_in_one_version(void **state)
 {
 	struct world *w = *state;
 	const struct command_range range = {0, text("x")};
@@ -257,7 +260,7 @@ static int write_changed(struct world *w, const char *key, int64_t changed_ns)
 		   .write.changed_ns = changed_ns, .write.ranges = &range, .write.ranges_count = 1);
 }
 
-static void times_are_those_of_the_change_and_never_stand_still(void **state)
+static void write_uses_the_writers_time_only_if_it_is_plausible(void **state)
 {
 	struct world *w = *state;
 	make_dir(w, "d");
@@ -285,18 +288,19 @@ static void a_file_too_large_for_any_store_is_refused(void **state)
 {
 	struct world *w = *state;
 	put(w, "f", "x");
-	assert_int_equal(truncate_by_write(w, "f", COMMAND_NO_TRUNCATE, UINT64_MAX), -EFBIG);
-	assert_int_equal(write_at(w, "f", 0, UINT64_C(1) << 50, "x"), -EFBIG);
+	assert_int_equal(truncate_by_write(w, "f", COMMAND_NO_TRUNCATE, /*extend_to=*/UINT64_MAX),
+			 -EFBIG);
+	assert_int_equal(write_at(w, "f", NO_FLAGS, UINT64_C(1) << 50, "x"), -EFBIG);
 	assert_int_equal(truncate_by_write(w, "f", COMMAND_NO_TRUNCATE, UINT64_C(1) << 35), 0);
 	assert_int_equal(stat_of(w, "f").size, UINT64_C(1) << 35);
-	assert_int_equal(truncate_by_write(w, "f", 1, 0), 0);
+	assert_int_equal(truncate_by_write(w, "f", /*truncate_to=*/1, /*extend_to=*/0), 0);
 	assert_content(w, "f", "x");
 }
 
 /* --- truncations by writers that have not seen later changes --- */
 
 /* Truncates the version `base` of the file to zero, writes "new", and appends "end". */
-static int rewrite(struct world *w, const char *key, uint64_t ino, struct record base)
+static int write_new_append_end(struct world *w, const char *key, uint64_t ino, struct record base)
 {
 	const struct command_range ranges[] = {{0, text("new")}, {0, text("end")}};
 	return run(w, (struct command){.type = COMMAND_WRITE,
@@ -309,23 +313,23 @@ static int rewrite(struct world *w, const char *key, uint64_t ino, struct record
 				       .write.ranges_count = 2});
 }
 
-static void a_truncation_leaves_what_others_have_appended_since(void **state)
+static void truncation_keeps_concurrent_appends(void **state)
 {
 	struct world *w = *state;
 	put(w, "f", "old");
 	struct record base = stat_of(w, "f");
 	write_at(w, "f", WRITE_APPEND, 0, "one");
 	write_at(w, "f", WRITE_APPEND, 0, "two");
-	assert_int_equal(rewrite(w, "f", 0, base), 0);
+	assert_int_equal(write_new_append_end(w, "f", NO_INO, base), 0);
 	assert_true(w->out.result.merged);
 	assert_int_equal(w->out.result.attr.size, 12);
 	assert_content(w, "f", "newonetwoend");
-	assert_int_equal(rewrite(w, "f", 0, stat_of(w, "f")), 0);
+	assert_int_equal(write_new_append_end(w, "f", NO_INO, stat_of(w, "f")), 0);
 	assert_false(w->out.result.merged);
 	assert_content(w, "f", "newend");
 }
 
-static void what_was_appended_follows_zeros(void **state)
+static void concurrent_append_lands_after_the_zeros_of_an_extension(void **state)
 {
 	struct world *w = *state;
 	put(w, "f", "old");
@@ -339,13 +343,13 @@ static void what_was_appended_follows_zeros(void **state)
 			      .write.extend_to = 3};
 	assert_int_equal(run(w, cut), 0);
 	size_t size;
-	char *bytes = content_at(w, "f", 0, &size);
+	char *bytes = content_at(w, "f", LATEST_REVISION, &size);
 	assert_int_equal(size, 4);
 	assert_memory_equal(bytes, "o\0\0x", 4);
 	free(bytes);
 }
 
-static void a_truncation_that_removes_nothing_moves_nothing(void **state)
+static void truncating_an_empty_version_keeps_a_concurrent_append(void **state)
 {
 	struct world *w = *state;
 	put(w, "f", "");
@@ -361,19 +365,19 @@ static void a_truncation_that_removes_nothing_moves_nothing(void **state)
 	assert_content(w, "f", "hello");
 }
 
-static void a_truncation_removes_everything_from_a_file_that_was_changed_otherwise(void **state)
+static void truncation_drops_appends_that_follow_a_concurrent_overwrite(void **state)
 {
 	struct world *w = *state;
 	put(w, "f", "old");
 	struct record base = stat_of(w, "f");
-	write_at(w, "f", 0, 0, "O");
+	write_at(w, "f", NO_FLAGS, 0, "O");
 	write_at(w, "f", WRITE_APPEND, 0, "one");
-	assert_int_equal(rewrite(w, "f", 0, base), 0);
+	assert_int_equal(write_new_append_end(w, "f", NO_INO, base), 0);
 	assert_true(w->out.result.merged);
 	assert_content(w, "f", "newend");
 }
 
-static void a_file_that_was_written_anew_was_not_appended_to(void **state)
+static void concurrent_rewrite_is_not_mistaken_for_an_append(void **state)
 {
 	struct world *w = *state;
 	const struct command_range range = {0, text("one\n")};
@@ -394,55 +398,55 @@ static void without_its_base_a_truncation_removes_everything(void **state)
 	struct world *w = *state;
 	put(w, "f", "old");
 	write_at(w, "f", WRITE_APPEND, 0, "one");
-	assert_int_equal(rewrite(w, "f", 0, (struct record){0}), 0);
+	assert_int_equal(write_new_append_end(w, "f", NO_INO, (struct record){0}), 0);
 	assert_false(w->out.result.merged);
 	assert_content(w, "f", "newend");
 }
 
 /* A mount sends no key, and the file may have been renamed since the mount read it. The store may
  * also have forgotten that version. */
-static void what_was_appended_stays_whatever_the_file_is_called(void **state)
+static void concurrent_append_survives_rename_link_and_compaction(void **state)
 {
 	struct world *w = *state;
 	put(w, "f", "old");
 	struct record base = stat_of(w, "f");
-	rename_flags(w, "f", "g", 0);
+	rename_flags(w, "f", "g", NO_FLAGS);
 	put(w, "f", "another");
 	write_at(w, "g", WRITE_APPEND, 0, "one");
-	assert_int_equal(rewrite(w, "", base.ino, base), 0);
+	assert_int_equal(write_new_append_end(w, "", base.ino, base), 0);
 	assert_content(w, "g", "newoneend");
 	assert_content(w, "f", "another");
 	base = stat_of(w, "g");
 	assert_int_equal(RUN(w, .type = COMMAND_LINK, .ino = base.ino, .key = text("a")), 0);
 	write_at(w, "g", WRITE_APPEND, 0, "two");
-	assert_int_equal(rewrite(w, "", base.ino, base), 0);
+	assert_int_equal(write_new_append_end(w, "", base.ino, base), 0);
 	assert_content(w, "g", "newtwoend");
 	base = stat_of(w, "g");
 	write_at(w, "g", WRITE_APPEND, 0, "three");
 	assert_int_equal(RUN(w, .type = COMMAND_COMPACT, .compact.revision = mvcc_revision(w->m)),
 			 0);
-	assert_int_equal(rewrite(w, "", base.ino, base), 0);
+	assert_int_equal(write_new_append_end(w, "", base.ino, base), 0);
 	assert_content(w, "g", "newthreeend");
 }
 
-static void a_new_file_has_no_base(void **state)
+static void rewrite_keeps_nothing_of_a_recreated_file(void **state)
 {
 	struct world *w = *state;
 	put(w, "f", "old");
 	struct record base = stat_of(w, "f");
 	RUN(w, .type = COMMAND_UNLINK, .key = text("f"));
-	assert_int_equal(rewrite(w, "f", 0, base), 0);
+	assert_int_equal(write_new_append_end(w, "f", NO_INO, base), 0);
 	assert_false(w->out.result.merged);
 	assert_content(w, "f", "newend");
 	/* A different file now has the name, so none of its content counts as appended. */
 	RUN(w, .type = COMMAND_UNLINK, .key = text("f"));
 	put(w, "f", "old and more");
-	assert_int_equal(rewrite(w, "f", 0, base), 0);
+	assert_int_equal(write_new_append_end(w, "f", NO_INO, base), 0);
 	assert_true(w->out.result.merged);
 	assert_content(w, "f", "newend");
 }
 
-static void more_than_can_be_moved_is_refused(void **state)
+static void truncation_fails_if_over_64_mib_were_appended_concurrently(void **state)
 {
 	static const char much[(64u << 20) + 1];
 	const struct command_range range = {0, {much, sizeof(much)}};
@@ -453,8 +457,8 @@ static void more_than_can_be_moved_is_refused(void **state)
 			     .write.flags = WRITE_APPEND, .write.ranges = &range,
 			     .write.ranges_count = 1),
 			 0);
-	assert_int_equal(rewrite(w, "f", 0, base), -EFBIG);
-	assert_int_equal(rewrite(w, "f", 0, stat_of(w, "f")), 0);
+	assert_int_equal(write_new_append_end(w, "f", NO_INO, base), -EFBIG);
+	assert_int_equal(write_new_append_end(w, "f", NO_INO, stat_of(w, "f")), 0);
 	assert_content(w, "f", "newend");
 }
 
@@ -560,7 +564,7 @@ static void edit_both(struct world *w, struct model *m)
 	assert_int_equal(run(w, c), 0);
 }
 
-static void any_edits_leave_the_same_bytes_as_in_memory_and_old_versions_as_they_were(void **state)
+static void random_edits_match_a_model_and_preserve_old_versions(void **state)
 {
 	enum { ROUNDS = 240, KEPT = 8 };
 	struct world *w = *state;
@@ -573,7 +577,7 @@ static void any_edits_leave_the_same_bytes_as_in_memory_and_old_versions_as_they
 		edit_both(w, &m);
 		if (i % 61 == 0)
 			world_restart(w);
-		char *bytes = content_at(w, "f", 0, &size);
+		char *bytes = content_at(w, "f", LATEST_REVISION, &size);
 		assert_int_equal(size, m.size);
 		assert_memory_equal(bytes, m.bytes, size);
 		free(bytes);
@@ -591,7 +595,7 @@ static void any_edits_leave_the_same_bytes_as_in_memory_and_old_versions_as_they
 	}
 }
 
-static uint64_t make_with(struct world *w, const char *key, uint64_t ino)
+static uint64_t create_with_ino(struct world *w, const char *key, uint64_t ino)
 {
 	const struct command_range range = {0, text("x")};
 	assert_int_equal(RUN(w, .type = COMMAND_WRITE, .key = text(key), .ino = ino,
@@ -602,35 +606,36 @@ static uint64_t make_with(struct world *w, const char *key, uint64_t ino)
 	return w->out.result.attr.ino;
 }
 
-static void a_file_gets_the_number_that_its_maker_was_given(void **state)
+static void new_file_gets_an_inode_number_allocated_to_its_node(void **state)
 {
 	struct world *w = *state;
-	uint64_t fresh = make_with(w, "before", 0);
+	uint64_t fresh = create_with_ino(w, "before", NO_INO);
 	/* An inode number that was not allocated to the node is replaced by a fresh one. */
-	assert_int_equal(make_with(w, "guessed", fresh + 100), fresh + 1);
+	assert_int_equal(create_with_ino(w, "guessed", fresh + 100), fresh + 1);
 	uint64_t revision = mvcc_revision(w->m);
 	assert_int_equal(RUN(w, .type = COMMAND_NUMBERS, .numbers.count = COMMAND_NUMBERS_COUNT),
 			 0);
 	uint64_t first = w->out.result.count;
 	assert_int_equal(first, fresh + 2);
 	assert_int_equal(mvcc_revision(w->m), revision);
-	assert_int_equal(make_with(w, "a", first + 7), first + 7);
-	assert_int_equal(make_with(w, "b", first), first);
+	assert_int_equal(create_with_ino(w, "a", first + 7), first + 7);
+	assert_int_equal(create_with_ino(w, "b", first), first);
 	/* Fresh numbers come after the allocated range. No number is used twice, even if its file
 	 * is gone. */
-	assert_int_equal(make_with(w, "c", 0), first + COMMAND_NUMBERS_COUNT);
-	assert_int_equal(make_with(w, "d", first), first + COMMAND_NUMBERS_COUNT + 1);
+	assert_int_equal(create_with_ino(w, "c", NO_INO), first + COMMAND_NUMBERS_COUNT);
+	assert_int_equal(create_with_ino(w, "d", first), first + COMMAND_NUMBERS_COUNT + 1);
 	assert_int_equal(RUN(w, .type = COMMAND_UNLINK, .key = text("a")), 0);
-	assert_int_equal(make_with(w, "a", first + 7), first + COMMAND_NUMBERS_COUNT + 2);
+	assert_int_equal(create_with_ino(w, "a", first + 7), first + COMMAND_NUMBERS_COUNT + 2);
 	/* An existing file keeps its inode number. */
-	assert_int_equal(make_with(w, "b", first + 8), first);
-	assert_int_equal(make_with(w, "e", first + 8), first + 8);
+	assert_int_equal(create_with_ino(w, "b", first + 8), first);
+	assert_int_equal(create_with_ino(w, "e", first + 8), first + 8);
 	world_restart(w);
-	assert_int_equal(make_with(w, "f", first + 8), first + COMMAND_NUMBERS_COUNT + 3);
-	assert_int_equal(make_with(w, "g", first + 9), first + 9);
+	assert_int_equal(create_with_ino(w, "f", first + 8), first + COMMAND_NUMBERS_COUNT + 3);
+	assert_int_equal(create_with_ino(w, "g", first + 9), first + 9);
 }
 
-static void a_file_made_earlier_keeps_the_group_that_it_was_made_with(void **state)
+/* WRITE_NUMBERED marks a file that the mount has already created locally, with its group. */
+static void delayed_create_keeps_its_group_in_a_setgid_directory(void **state)
 {
 	struct world *w = *state;
 	w->gid = 5;
@@ -649,35 +654,35 @@ int main(void)
 {
 #define STORY(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test_setup_teardown(a_file_gets_the_number_that_its_maker_was_given,
+		cmocka_unit_test_setup_teardown(new_file_gets_an_inode_number_allocated_to_its_node,
 						setup, teardown),
-		STORY(a_file_made_earlier_keeps_the_group_that_it_was_made_with),
-		STORY(a_write_makes_a_file_only_when_asked_to),
+		STORY(delayed_create_keeps_its_group_in_a_setgid_directory),
+		STORY(write_creates_a_file_only_with_the_create_flag),
 		STORY(an_equal_save_stores_no_second_copy),
 		STORY(of_two_exclusive_creations_one_wins),
 		STORY(writers_of_different_ranges_both_survive),
-		STORY(ranges_are_laid_over_in_order),
-		STORY(appends_land_at_the_end_as_it_is),
+		STORY(overlapping_ranges_are_applied_in_order),
+		STORY(append_ignores_its_offset),
 		STORY(only_the_last_of_several_ranges_is_appended),
 		STORY(truncation_comes_first_and_extension_last),
-		STORY(a_truncation_leaves_what_others_have_appended_since),
-		STORY(what_was_appended_follows_zeros),
-		STORY(a_truncation_that_removes_nothing_moves_nothing),
-		STORY(a_truncation_removes_everything_from_a_file_that_was_changed_otherwise),
-		STORY(a_file_that_was_written_anew_was_not_appended_to),
+		STORY(truncation_keeps_concurrent_appends),
+		STORY(concurrent_append_lands_after_the_zeros_of_an_extension),
+		STORY(truncating_an_empty_version_keeps_a_concurrent_append),
+		STORY(truncation_drops_appends_that_follow_a_concurrent_overwrite),
+		STORY(concurrent_rewrite_is_not_mistaken_for_an_append),
 		STORY(without_its_base_a_truncation_removes_everything),
-		STORY(what_was_appended_stays_whatever_the_file_is_called),
-		STORY(a_new_file_has_no_base),
-		STORY(more_than_can_be_moved_is_refused),
-		STORY(nothing_to_publish_makes_no_revision),
-		STORY(a_write_by_number_follows_a_rename_and_notices_a_deletion),
+		STORY(concurrent_append_survives_rename_link_and_compaction),
+		STORY(rewrite_keeps_nothing_of_a_recreated_file),
+		STORY(truncation_fails_if_over_64_mib_were_appended_concurrently),
+		STORY(write_that_changes_nothing_makes_no_revision),
+		STORY(write_by_inode_follows_a_rename_and_fails_after_unlink),
 		STORY(set_id_bits_do_not_survive_a_write_by_a_user),
-		STORY(a_late_truncation_yields),
-		STORY(a_write_sets_no_mode_for_a_user_who_has_lost_the_file),
-		STORY(attributes_travel_with_the_content),
-		STORY(times_are_those_of_the_change_and_never_stand_still),
+		STORY(truncation_of_an_outdated_version_is_discarded),
+		STORY(write_ignores_a_chmod_by_a_user_who_is_not_the_owner),
+		STORY(write_sets_attributes_and_content_in_one_version),
+		STORY(write_uses_the_writers_time_only_if_it_is_plausible),
 		STORY(a_file_too_large_for_any_store_is_refused),
-		STORY(any_edits_leave_the_same_bytes_as_in_memory_and_old_versions_as_they_were),
+		STORY(random_edits_match_a_model_and_preserve_old_versions),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -9,6 +9,10 @@
 
 #include <semaphore.h>
 
+/* The auth revision in a client's token. */
+enum { NO_TOKEN = 0, FIRST_TOKEN = 8, NEWER_TOKEN = 9 };
+enum { OUR_CLUSTER = 9, OTHER_CLUSTER = 10, LEASE_ID = 7 };
+
 #define ROOT "keys"
 #define CHANGE(w, by, ...) run_change(w, ROOT, by, (struct auth_change){__VA_ARGS__})
 #define STEP(w, by, ...) run_step(w, ROOT, by, (struct kv_step){__VA_ARGS__})
@@ -24,7 +28,7 @@ static int run_payload(struct world *w, struct command c, struct writer *payload
 {
 	c.format = MVCC_FORMAT_6;
 	c.value = writer_span(payload, 0, payload->size);
-	int error = run_uncut(w, c);
+	int error = run_no_truncate(w, c);
 	writer_free(&w->out.result.reply);
 	writer_free(payload);
 	return error;
@@ -51,12 +55,12 @@ static int run_step(struct world *w, const char *root, struct command_client by,
 static int run_lease(struct world *w, uint8_t type, struct command_client by)
 {
 	return RUN(w, .type = type, .format = MVCC_FORMAT_6, .client = by,
-		   .lease = {7, kv_lease_scope(text(ROOT)), 60});
+		   .lease = {LEASE_ID, kv_lease_scope(text(ROOT)), 60});
 }
 
 /* Turns authentication on at the auth revision 8. The user "app" may read and write from "a" to
  * "c", and write "w". */
-static void enable(struct world *w)
+static void enable_auth(struct world *w)
 {
 	const struct span app = text("app");
 	assert_int_equal(CHANGE(w, nobody, AUTH_USER_ADD, .user = AUTH_ROOT), 0);
@@ -74,17 +78,19 @@ static void enable(struct world *w)
 	assert_int_equal(CHANGE(w, nobody, AUTH_ENABLE, .secret = text("0123456789abcdef")), 0);
 }
 
+/* The user "app" may read and write the range ["a", "c"), and may only write "w". */
 static void apply_checks_the_rights_of_writes_also_after_a_restart(void **state)
 {
 	struct world *w = *state;
-	const struct command_client app = client("app", 8);
+	const struct command_client app = client("app", FIRST_TOKEN);
 	const uint64_t revision = mvcc_revision(w->m);
-	enable(w);
+	enable_auth(w);
 	assert_int_equal(mvcc_revision(w->m), revision);
 	assert_int_equal(mvcc_format(w->m), MVCC_FORMAT_AUTH);
 	world_restart(w);
 	assert_int_equal(STEP(w, nobody, KV_PUT, .range.key = text("a")), -EKEYREJECTED);
-	assert_int_equal(STEP(w, client("stranger", 0), KV_PUT, .range.key = text("a")), -EACCES);
+	assert_int_equal(STEP(w, client("stranger", NO_TOKEN), KV_PUT, .range.key = text("a")),
+			 -EACCES);
 	assert_int_equal(STEP(w, app, KV_PUT, .range.key = text("c")), -EACCES);
 	assert_int_equal(STEP(w, app, KV_PUT, .range.key = text("w"), .reads = true), -EACCES);
 	assert_int_equal(STEP(w, app, KV_RANGE, .range.key = text("w"), .reads = true), -EACCES);
@@ -103,44 +109,48 @@ static void apply_checks_the_rights_of_writes_also_after_a_restart(void **state)
 static void a_lease_needs_the_right_to_write_all_its_keys(void **state)
 {
 	struct world *w = *state;
-	const struct command_client app = client("app", 8), root = client("root", 8);
-	enable(w);
+	const struct command_client app = client("app", FIRST_TOKEN),
+				    root = client("root", FIRST_TOKEN);
+	enable_auth(w);
 	assert_int_equal(run_lease(w, COMMAND_LEASE_GRANT, nobody), -EKEYREJECTED);
 	assert_int_equal(run_lease(w, COMMAND_LEASE_GRANT, app), 0);
-	assert_int_equal(STEP(w, app, KV_PUT, .range.key = text("a"), .number = 7), 0);
-	assert_int_equal(STEP(w, root, KV_PUT, .range.key = text("/z"), .number = 7), 0);
-	assert_int_equal(STEP(w, app, KV_PUT, .range.key = text("b"), .number = 7), -EACCES);
+	assert_int_equal(STEP(w, app, KV_PUT, .range.key = text("a"), .number = LEASE_ID), 0);
+	assert_int_equal(STEP(w, root, KV_PUT, .range.key = text("/z"), .number = LEASE_ID), 0);
+	assert_int_equal(STEP(w, app, KV_PUT, .range.key = text("b"), .number = LEASE_ID), -EACCES);
 	assert_int_equal(run_lease(w, COMMAND_LEASE_REVOKE, app), -EACCES);
 	assert_int_equal(STEP(w, root, KV_DELETE, .range.key = text("/z")), 0);
 	assert_int_equal(run_lease(w, COMMAND_LEASE_REVOKE, app), 0);
 }
 
-/* A node that lags can accept a token that has ended. */
-static void apply_refuses_a_token_that_has_ended(void **state)
+/* A node that lags can accept an expired token, so apply checks it again. */
+static void password_change_or_reenabling_auth_expires_tokens(void **state)
 {
 	struct world *w = *state;
 	struct writer bytes = {0};
-	enable(w);
-	assert_int_equal(CHANGE(w, client("root", 8), AUTH_USER_PASSWORD, .user = text("app")), 0);
-	assert_int_equal(STEP(w, client("app", 8), KV_PUT, .range.key = text("a")), -EKEYEXPIRED);
-	assert_int_equal(STEP(w, client("app", 9), KV_PUT, .range.key = text("a")), 0);
+	enable_auth(w);
+	assert_int_equal(
+		CHANGE(w, client("root", FIRST_TOKEN), AUTH_USER_PASSWORD, .user = text("app")), 0);
+	assert_int_equal(STEP(w, client("app", FIRST_TOKEN), KV_PUT, .range.key = text("a")),
+			 -EKEYEXPIRED);
+	assert_int_equal(STEP(w, client("app", NEWER_TOKEN), KV_PUT, .range.key = text("a")), 0);
 	const struct span disable = auth_change_force_disable();
 	writer_raw(&bytes, disable.data, disable.size);
 	assert_int_equal(run_payload(w, (struct command){COMMAND_AUTH, .key = text(ROOT)}, &bytes),
 			 0);
 	assert_int_equal(CHANGE(w, nobody, AUTH_ENABLE, .secret = text("fedcba9876543210")), 0);
-	assert_int_equal(STEP(w, client("app", 9), KV_PUT, .range.key = text("a")), -EKEYEXPIRED);
-	assert_int_equal(STEP(w, client("app", 0), KV_PUT, .range.key = text("a")), 0);
+	assert_int_equal(STEP(w, client("app", NEWER_TOKEN), KV_PUT, .range.key = text("a")),
+			 -EKEYEXPIRED);
+	assert_int_equal(STEP(w, client("app", NO_TOKEN), KV_PUT, .range.key = text("a")), 0);
 }
 
-static void roots_above_and_below_are_closed(void **state)
+static void auth_on_one_etcd_root_blocks_overlapping_roots(void **state)
 {
 	struct world *w = *state;
 	const struct kv_step step = {KV_PUT, .range.key = text("a")};
 	const struct auth_change add = {AUTH_ROLE_ADD, .role = text("r")};
-	enable(w);
+	enable_auth(w);
 	assert_int_equal(run_step(w, "", nobody, step), -EKEYREVOKED);
-	assert_int_equal(run_step(w, ROOT "/sub", client("root", 0), step), -EKEYREVOKED);
+	assert_int_equal(run_step(w, ROOT "/sub", client("root", NO_TOKEN), step), -EKEYREVOKED);
 	assert_int_equal(run_change(w, ROOT "/sub", nobody, add), -EKEYREVOKED);
 	assert_int_equal(run_step(w, ROOT "2", nobody, step), 0);
 	for (unsigned i = 1; i <= AUTH_REALMS_MAX; i++) {
@@ -151,14 +161,14 @@ static void roots_above_and_below_are_closed(void **state)
 	}
 }
 
-static void a_full_state_fits_into_a_snapshot_and_can_be_turned_off(void **state)
+static void largest_auth_state_fits_a_snapshot_and_can_be_disabled(void **state)
 {
 	struct world *w = *state;
-	const struct command_client root = client("root", 0);
+	const struct command_client root = client("root", NO_TOKEN);
 	char key[AUTH_GRANT_KEY_MAX] = {0};
 	int error = 0;
 	unsigned count = 0;
-	enable(w);
+	enable_auth(w);
 	for (; !error && count < 1000; count++) {
 		memcpy(key, &count, sizeof(count));
 		error = CHANGE(w, root, AUTH_ROLE_GRANT, .role = text("app"),
@@ -172,12 +182,12 @@ static void a_full_state_fits_into_a_snapshot_and_can_be_turned_off(void **state
 	assert_int_equal(STEP(w, nobody, KV_PUT, .range.key = text("z")), 0);
 }
 
-static void a_cut_state_is_refused(void **state)
+static void truncated_auth_state_is_refused(void **state)
 {
 	struct world *w = *state;
 	struct auth_state s;
 	struct writer bytes = {0};
-	enable(w);
+	enable_auth(w);
 	assert_int_equal(auth_state_load(w->m, text(ROOT), &s), 0);
 	assert_int_equal(auth_state_encode(&s, &bytes), 0);
 	auth_state_done(&s);
@@ -270,36 +280,36 @@ static bool verifies(const struct auth_state *s, uint64_t cluster_id, const char
 	return auth_token_verify(s, cluster_id, &t);
 }
 
-static void a_token_holds_only_unchanged_and_in_its_cluster(void **state)
+static void token_is_invalid_if_altered_or_from_another_cluster(void **state)
 {
 	struct auth_state s = {.revision = 5, .secret = {1}};
 	char token[AUTH_TOKEN_TEXT_BYTES + 7] = "Bearer ";
 	(void)state;
-	auth_token_issue(&s, 9, text("app"), 1000, token + 7);
-	assert_true(verifies(&s, 9, token) && verifies(&s, 9, token + 7));
-	assert_false(verifies(&s, 10, token));
+	auth_token_issue(&s, OUR_CLUSTER, text("app"), 1000, token + 7);
+	assert_true(verifies(&s, OUR_CLUSTER, token) && verifies(&s, OUR_CLUSTER, token + 7));
+	assert_false(verifies(&s, OTHER_CLUSTER, token));
 	for (char *at = token + 7; *at; at++) {
 		const char old = *at;
 		*at = old == 'A' ? 'Q' : 'A';
-		assert_false(verifies(&s, 9, token));
+		assert_false(verifies(&s, OUR_CLUSTER, token));
 		*at = '\0';
-		assert_false(verifies(&s, 9, token));
+		assert_false(verifies(&s, OUR_CLUSTER, token));
 		*at = old;
 	}
 	s.secret[15] = 1;
-	assert_false(verifies(&s, 9, token));
+	assert_false(verifies(&s, OUR_CLUSTER, token));
 }
 
-static void a_token_lapses_after_five_minutes_without_use(void **state)
+static void token_expires_after_five_minutes_without_use(void **state)
 {
 	struct auth_token_uses here = {0}, there = {0};
 	const struct auth_token t = {.revision = 1, .issued_s = 1000, .mac = {1, [8] = 1}};
 	(void)state;
 	for (int64_t s = 300; s <= 3000; s += 300)
 		assert_true(auth_token_use(&here, &t, (uint64_t)(1000 + s), s));
-	assert_false(auth_token_use(&there, &t, 4000, 3000));
-	assert_false(auth_token_use(&here, &t, 4301, 3301));
-	assert_false(auth_token_use(&here, &t, 4302, 3302));
+	assert_false(auth_token_use(&there, &t, /*now_s=*/4000, /*mono_s=*/3000));
+	assert_false(auth_token_use(&here, &t, /*now_s=*/4301, /*mono_s=*/3301));
+	assert_false(auth_token_use(&here, &t, /*now_s=*/4302, /*mono_s=*/3302));
 	auth_token_uses_done(&here);
 	auth_token_uses_done(&there);
 }
@@ -317,7 +327,7 @@ static struct password_result next_result(struct passwords *p, sem_t *ended)
 	return result;
 }
 
-static void only_the_right_password_fits_and_only_with_bcrypt(void **state)
+static void password_check_needs_the_right_password_and_a_bcrypt_hash(void **state)
 {
 	/* The first hash is a test vector for "U*U". The others are too costly, or no bcrypt. */
 	static const char *const hashes[] = {
@@ -341,7 +351,7 @@ static void only_the_right_password_fits_and_only_with_bcrypt(void **state)
 	passwords_free(p);
 }
 
-static void a_flood_of_logins_is_bounded_and_lets_others_pass(void **state)
+static void login_flood_is_bounded_and_does_not_starve_other_clients(void **state)
 {
 	const struct span hash =
 		text("$2a$10$CCCCCCCCCCCCCCCCCCCCC.E5YPO9kmyuRGyh0XouQYb4YMJKvyOeW");
@@ -369,16 +379,16 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		TEST(apply_checks_the_rights_of_writes_also_after_a_restart),
 		TEST(a_lease_needs_the_right_to_write_all_its_keys),
-		TEST(apply_refuses_a_token_that_has_ended),
-		TEST(roots_above_and_below_are_closed),
-		TEST(a_full_state_fits_into_a_snapshot_and_can_be_turned_off),
-		TEST(a_cut_state_is_refused),
+		TEST(password_change_or_reenabling_auth_expires_tokens),
+		TEST(auth_on_one_etcd_root_blocks_overlapping_roots),
+		TEST(largest_auth_state_fits_a_snapshot_and_can_be_disabled),
+		TEST(truncated_auth_state_is_refused),
 		cmocka_unit_test(a_range_is_covered_if_each_of_its_keys_is),
 		cmocka_unit_test(a_reversed_range_is_denied_across_the_start_of_a_grant),
-		cmocka_unit_test(a_token_holds_only_unchanged_and_in_its_cluster),
-		cmocka_unit_test(a_token_lapses_after_five_minutes_without_use),
-		cmocka_unit_test(only_the_right_password_fits_and_only_with_bcrypt),
-		cmocka_unit_test(a_flood_of_logins_is_bounded_and_lets_others_pass),
+		cmocka_unit_test(token_is_invalid_if_altered_or_from_another_cluster),
+		cmocka_unit_test(token_expires_after_five_minutes_without_use),
+		cmocka_unit_test(password_check_needs_the_right_password_and_a_bcrypt_hash),
+		cmocka_unit_test(login_flood_is_bounded_and_does_not_starve_other_clients),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

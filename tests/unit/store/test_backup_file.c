@@ -7,6 +7,8 @@
 
 #include <fcntl.h>
 
+enum { ALL_CHUNKS = 100 };
+
 static struct error why;
 
 static const char *file_path(const struct fixture *f)
@@ -76,7 +78,7 @@ static int read_all(struct fixture *f, struct load_progress *out)
 	return rc;
 }
 
-static void write_some(struct fixture *f)
+static void put_200_files(struct fixture *f)
 {
 	static char large[3001];
 	memset(large, 'x', sizeof large - 1);
@@ -87,34 +89,35 @@ static void write_some(struct fixture *f)
 	}
 }
 
-static void a_saved_store_is_read_back_whole(void **state)
+/* The 200 files and the root directory fill three chunks. */
+static void backup_contains_every_record(void **state)
 {
 	struct fixture *f = *state;
 	struct load_progress p;
-	write_some(f);
-	assert_int_equal(save(f, 100), 0);
+	put_200_files(f);
+	assert_int_equal(save(f, ALL_CHUNKS), 0);
 	assert_int_equal(access(temporary_path(f), F_OK), -1);
 	assert_int_equal(read_all(f, &p), 0);
 	assert_int_equal(p.entries[0], 201);
 	assert_int_equal(p.chunks, 3);
 }
 
-static void a_part_of_a_snapshot_gets_no_name_and_leaves_nothing(void **state)
+static void incomplete_backup_leaves_no_file(void **state)
 {
 	struct fixture *f = *state;
-	write_some(f);
-	assert_int_equal(save(f, 2), -EBADMSG);
+	put_200_files(f);
+	assert_int_equal(save(f, /*chunks=*/2), -EBADMSG);
 	assert_non_null(strstr(why.text, "is incomplete"));
 	assert_int_equal(access(file_path(f), F_OK), -1);
 	assert_int_equal(access(temporary_path(f), F_OK), -1);
 }
 
-static void an_attempt_that_broke_off_leaves_the_last_file_as_it_was(void **state)
+static void failed_backup_keeps_the_previous_file(void **state)
 {
 	struct fixture *f = *state;
 	struct mvcc_dump *d;
 	put_file(f, "a", "1");
-	assert_int_equal(save(f, 100), 0);
+	assert_int_equal(save(f, ALL_CHUNKS), 0);
 	put_file(f, "a", "2");
 	assert_int_equal(mvcc_dump_open(f->m, &d), 0);
 	struct backup_file *file = create(f, mvcc_dump_manifest(d));
@@ -128,7 +131,7 @@ static void an_attempt_that_broke_off_leaves_the_last_file_as_it_was(void **stat
 	assert_int_equal(write(fd, "rubbish", 7), 7);
 	close(fd);
 	unlink(file_path(f));
-	assert_int_equal(save(f, 100), 0);
+	assert_int_equal(save(f, ALL_CHUNKS), 0);
 	assert_int_equal(read_all(f, NULL), 0);
 }
 
@@ -140,13 +143,13 @@ static void put_bytes(struct fixture *f, const uint8_t *bytes, size_t size)
 	close(fd);
 }
 
-static void no_byte_of_it_changes_unseen_and_none_may_be_missing(void **state)
+static void any_changed_missing_or_extra_byte_is_detected(void **state)
 {
 	struct fixture *f = *state;
 	struct stat st;
 	put_file(f, "a", "1");
 	put_file(f, "a", "2");
-	assert_int_equal(save(f, 100), 0);
+	assert_int_equal(save(f, ALL_CHUNKS), 0);
 	int fd = open(file_path(f), O_RDONLY);
 	assert_int_equal(fstat(fd, &st), 0);
 	size_t size = (size_t)st.st_size;
@@ -182,7 +185,7 @@ static int teardown(void **state)
 	return fixture_teardown(state);
 }
 
-static void a_read_error_is_not_called_damage(void **state)
+static void read_error_is_not_reported_as_corruption(void **state)
 {
 	struct fixture *f = *state;
 	struct backup_file *file;
@@ -194,11 +197,11 @@ static void a_read_error_is_not_called_damage(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		story(a_saved_store_is_read_back_whole),
-		story(a_part_of_a_snapshot_gets_no_name_and_leaves_nothing),
-		story(an_attempt_that_broke_off_leaves_the_last_file_as_it_was),
-		story(no_byte_of_it_changes_unseen_and_none_may_be_missing),
-		story(a_read_error_is_not_called_damage),
+		story(backup_contains_every_record),
+		story(incomplete_backup_leaves_no_file),
+		story(failed_backup_keeps_the_previous_file),
+		story(any_changed_missing_or_extra_byte_is_detected),
+		story(read_error_is_not_reported_as_corruption),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

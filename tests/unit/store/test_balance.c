@@ -7,17 +7,20 @@
 #include <stdlib.h>
 
 #include <cmocka.h>
+#include <errno.h>
+
+enum { ENDPOINTS = 3, AVOID_NONE = 0, AVOID_ALL = 7 };
 
 #define PICKS 3000u
 #define MS INT64_C(1000000)
 
-static const uint32_t even[] = {1, 1, 1};
+static const uint32_t equal_weights[] = {1, 1, 1};
 
 static void pick_many(struct balance *b, unsigned *hits, unsigned picks)
 {
 	for (unsigned i = 0; i < picks; i++) {
-		unsigned at = balance_pick(b, 0, 0);
-		balance_started(b, at, 0);
+		unsigned at = balance_pick(b, AVOID_NONE, /*now_ns=*/0);
+		balance_started(b, at, /*now_ns=*/0);
 		balance_finished(b, at);
 		balance_ok(b, at);
 		hits[at]++;
@@ -30,20 +33,20 @@ static void round_robin_gives_a_third_each(void **state)
 	struct balance b;
 	unsigned hits[3] = {0};
 
-	balance_init(&b, BALANCE_ROUND_ROBIN, even, 3, 0);
+	balance_init(&b, BALANCE_ROUND_ROBIN, equal_weights, ENDPOINTS, /*seed=*/0);
 	pick_many(&b, hits, PICKS);
 	for (unsigned i = 0; i < 3; i++)
 		assert_int_equal(hits[i], 1000);
 }
 
-static void the_seed_says_where_round_robin_begins(void **state)
+static void seed_selects_the_first_round_robin_endpoint(void **state)
 {
 	(void)state;
 	struct balance b;
 
 	for (unsigned seed = 0; seed < 6; seed++) {
-		balance_init(&b, BALANCE_ROUND_ROBIN, even, 3, seed);
-		assert_int_equal(balance_pick(&b, 0, 0), seed % 3);
+		balance_init(&b, BALANCE_ROUND_ROBIN, equal_weights, ENDPOINTS, seed);
+		assert_int_equal(balance_pick(&b, AVOID_NONE, /*now_ns=*/0), seed % 3);
 	}
 }
 
@@ -53,7 +56,7 @@ static void random_gives_a_third_each_within_five_percent(void **state)
 	struct balance b;
 	unsigned hits[3] = {0};
 
-	balance_init(&b, BALANCE_RANDOM, even, 3, 42);
+	balance_init(&b, BALANCE_RANDOM, equal_weights, ENDPOINTS, /*seed=*/42);
 	pick_many(&b, hits, 10 * PICKS);
 	for (unsigned i = 0; i < 3; i++)
 		assert_in_range(hits[i], 9500, 10500);
@@ -68,9 +71,9 @@ static void weighted_follows_the_weights_and_spreads_them(void **state)
 	unsigned streak = 0;
 	unsigned last = 9;
 
-	balance_init(&b, BALANCE_WEIGHTED, weights, 3, 0);
+	balance_init(&b, BALANCE_WEIGHTED, weights, ENDPOINTS, /*seed=*/0);
 	for (unsigned i = 0; i < PICKS; i++) {
-		unsigned at = balance_pick(&b, 0, 0);
+		unsigned at = balance_pick(&b, AVOID_NONE, /*now_ns=*/0);
 		streak = at == last ? streak + 1 : 1;
 		last = at;
 		assert_true(streak <= 2);
@@ -81,19 +84,19 @@ static void weighted_follows_the_weights_and_spreads_them(void **state)
 	assert_in_range(hits[2], 495, 505);
 }
 
-static void least_connections_stays_away_from_a_slow_one(void **state)
+static void least_connections_avoids_a_slow_endpoint(void **state)
 {
 	(void)state;
 	struct balance b;
 	unsigned hits[3] = {0};
 	unsigned slow_out = 0;
 
-	/* Two endpoints answer at once. Endpoint 0 answers only one request in every hundred
+	/* Two endpoints answer immediately. Endpoint 0 answers only one request in every hundred
 	 * picks. */
-	balance_init(&b, BALANCE_LEAST_CONNECTIONS, even, 3, 0);
+	balance_init(&b, BALANCE_LEAST_CONNECTIONS, equal_weights, ENDPOINTS, /*seed=*/0);
 	for (unsigned i = 0; i < PICKS; i++) {
-		unsigned at = balance_pick(&b, 0, 0);
-		balance_started(&b, at, 0);
+		unsigned at = balance_pick(&b, AVOID_NONE, /*now_ns=*/0);
+		balance_started(&b, at, /*now_ns=*/0);
 		hits[at]++;
 		if (at == 0)
 			slow_out++;
@@ -109,52 +112,52 @@ static void least_connections_stays_away_from_a_slow_one(void **state)
 	assert_in_range(hits[2], 1400, 1550);
 }
 
-static void least_connections_takes_equals_in_turn(void **state)
+static void least_connections_rotates_among_equal_endpoints(void **state)
 {
 	(void)state;
 	struct balance b;
 	unsigned hits[3] = {0};
 
-	balance_init(&b, BALANCE_LEAST_CONNECTIONS, even, 3, 0);
+	balance_init(&b, BALANCE_LEAST_CONNECTIONS, equal_weights, ENDPOINTS, /*seed=*/0);
 	pick_many(&b, hits, PICKS);
 	for (unsigned i = 0; i < 3; i++)
 		assert_int_equal(hits[i], 1000);
 }
 
-static void a_failed_endpoint_is_passed_over_and_tried_again_later(void **state)
+static void failed_endpoint_is_skipped_until_its_backoff_expires(void **state)
 {
 	(void)state;
 	struct balance b;
 
-	balance_init(&b, BALANCE_ROUND_ROBIN, even, 3, 0);
-	balance_failed(&b, 1, 0);
+	balance_init(&b, BALANCE_ROUND_ROBIN, equal_weights, ENDPOINTS, /*seed=*/0);
+	balance_failed(&b, /*endpoint=*/1, /*now_ns=*/0);
 	for (unsigned i = 0; i < 100; i++)
-		assert_int_not_equal(balance_pick(&b, 0, BALANCE_BACKOFF_NS - 1), 1);
+		assert_int_not_equal(balance_pick(&b, AVOID_NONE, BALANCE_BACKOFF_NS - 1), 1);
 	unsigned hits = 0;
 	for (unsigned i = 0; i < 99; i++)
-		hits += balance_pick(&b, 0, BALANCE_BACKOFF_NS) == 1;
+		hits += balance_pick(&b, AVOID_NONE, BALANCE_BACKOFF_NS) == 1;
 	assert_int_equal(hits, 33);
 }
 
-static void its_back_off_doubles_up_to_the_longest(void **state)
+static void backoff_doubles_up_to_the_maximum_and_resets_on_success(void **state)
 {
 	(void)state;
 	struct balance b;
 	int64_t now = 0;
 	int64_t expected = BALANCE_BACKOFF_NS;
 
-	balance_init(&b, BALANCE_ROUND_ROBIN, even, 3, 0);
+	balance_init(&b, BALANCE_ROUND_ROBIN, equal_weights, ENDPOINTS, /*seed=*/0);
 	for (unsigned i = 0; i < 10; i++) {
-		balance_failed(&b, 0, now);
+		balance_failed(&b, /*endpoint=*/0, now);
 		assert_int_equal(b.endpoints[0].until_ns - now, expected);
 		now = b.endpoints[0].until_ns;
-		balance_started(&b, 0, now);
+		balance_started(&b, /*endpoint=*/0, now);
 		balance_finished(&b, 0);
 		expected = expected * 2 < BALANCE_BACKOFF_MAX_NS ? expected * 2
 								 : BALANCE_BACKOFF_MAX_NS;
 	}
 	balance_ok(&b, 0);
-	balance_failed(&b, 0, now);
+	balance_failed(&b, /*endpoint=*/0, now);
 	assert_int_equal(b.endpoints[0].until_ns - now, BALANCE_BACKOFF_NS);
 }
 
@@ -163,9 +166,9 @@ static void requests_that_fail_together_are_one_failure(void **state)
 	(void)state;
 	struct balance b;
 
-	balance_init(&b, BALANCE_ROUND_ROBIN, even, 3, 0);
+	balance_init(&b, BALANCE_ROUND_ROBIN, equal_weights, ENDPOINTS, /*seed=*/0);
 	for (unsigned i = 0; i < 64; i++)
-		balance_failed(&b, 0, i * MS);
+		balance_failed(&b, /*endpoint=*/0, i * MS);
 	assert_int_equal(b.endpoints[0].failures, 1);
 }
 
@@ -175,33 +178,33 @@ static void only_one_request_tries_a_failed_endpoint(void **state)
 	struct balance b;
 	int64_t later = BALANCE_BACKOFF_NS + MS;
 
-	balance_init(&b, BALANCE_ROUND_ROBIN, even, 3, 0);
-	balance_failed(&b, 0, 0);
-	while (balance_pick(&b, 0, later) != 0)
+	balance_init(&b, BALANCE_ROUND_ROBIN, equal_weights, ENDPOINTS, /*seed=*/0);
+	balance_failed(&b, /*endpoint=*/0, /*now_ns=*/0);
+	while (balance_pick(&b, AVOID_NONE, later) != 0)
 		;
-	balance_started(&b, 0, later);
+	balance_started(&b, /*endpoint=*/0, later);
 	for (unsigned i = 0; i < 20; i++)
-		assert_int_not_equal(balance_pick(&b, 0, later), 0);
+		assert_int_not_equal(balance_pick(&b, AVOID_NONE, later), 0);
 	balance_finished(&b, 0);
 	balance_ok(&b, 0);
 	unsigned hits = 0;
 	for (unsigned i = 0; i < 9; i++)
-		hits += balance_pick(&b, 0, later) == 0;
+		hits += balance_pick(&b, AVOID_NONE, later) == 0;
 	assert_int_equal(hits, 3);
 }
 
-static void when_all_failed_the_first_to_be_well_again_is_picked(void **state)
+static void if_all_endpoints_failed_the_earliest_failure_is_retried(void **state)
 {
 	(void)state;
 	struct balance b;
 
-	balance_init(&b, BALANCE_ROUND_ROBIN, even, 3, 0);
-	balance_failed(&b, 0, 30 * MS);
-	balance_failed(&b, 1, 10 * MS);
-	balance_failed(&b, 2, 20 * MS);
-	assert_int_equal(balance_pick(&b, 0, 40 * MS), 1);
+	balance_init(&b, BALANCE_ROUND_ROBIN, equal_weights, ENDPOINTS, /*seed=*/0);
+	balance_failed(&b, /*endpoint=*/0, 30 * MS);
+	balance_failed(&b, /*endpoint=*/1, 10 * MS);
+	balance_failed(&b, /*endpoint=*/2, 20 * MS);
+	assert_int_equal(balance_pick(&b, AVOID_NONE, 40 * MS), 1);
 	assert_int_equal(balance_pick(&b, 1u << 1, 40 * MS), 2);
-	assert_int_equal(balance_pick(&b, 7, 40 * MS), 1);
+	assert_int_equal(balance_pick(&b, AVOID_ALL, 40 * MS), 1);
 }
 
 static void an_avoided_endpoint_is_picked_only_if_no_other_is_left(void **state)
@@ -209,16 +212,16 @@ static void an_avoided_endpoint_is_picked_only_if_no_other_is_left(void **state)
 	(void)state;
 	struct balance b;
 
-	balance_init(&b, BALANCE_ROUND_ROBIN, even, 3, 0);
+	balance_init(&b, BALANCE_ROUND_ROBIN, equal_weights, ENDPOINTS, /*seed=*/0);
 	for (unsigned i = 0; i < 10; i++)
-		assert_int_equal(balance_pick(&b, 1u << 0 | 1u << 2, 0), 1);
-	balance_failed(&b, 1, 0);
+		assert_int_equal(balance_pick(&b, 1u << 0 | 1u << 2, /*now_ns=*/0), 1);
+	balance_failed(&b, /*endpoint=*/1, /*now_ns=*/0);
 	/* Endpoint 1 has failed, but this request has not tried it yet. */
-	assert_int_equal(balance_pick(&b, 1u << 0 | 1u << 2, 0), 1);
-	assert_int_not_equal(balance_pick(&b, 7, 0), 1);
+	assert_int_equal(balance_pick(&b, 1u << 0 | 1u << 2, /*now_ns=*/0), 1);
+	assert_int_not_equal(balance_pick(&b, AVOID_ALL, /*now_ns=*/0), 1);
 }
 
-static void policies_go_by_their_names(void **state)
+static void balance_policy_parse_accepts_only_known_names(void **state)
 {
 	(void)state;
 	enum balance_policy policy = BALANCE_ROUND_ROBIN;
@@ -227,7 +230,7 @@ static void policies_go_by_their_names(void **state)
 	assert_int_equal(policy, BALANCE_WEIGHTED);
 	assert_int_equal(balance_policy_parse("least_connections", &policy), 0);
 	assert_int_equal(policy, BALANCE_LEAST_CONNECTIONS);
-	assert_int_equal(balance_policy_parse("fastest", &policy), -22);
+	assert_int_equal(balance_policy_parse("fastest", &policy), -EINVAL);
 	assert_int_equal(policy, BALANCE_LEAST_CONNECTIONS);
 }
 
@@ -235,18 +238,18 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(round_robin_gives_a_third_each),
-		cmocka_unit_test(the_seed_says_where_round_robin_begins),
+		cmocka_unit_test(seed_selects_the_first_round_robin_endpoint),
 		cmocka_unit_test(random_gives_a_third_each_within_five_percent),
 		cmocka_unit_test(weighted_follows_the_weights_and_spreads_them),
-		cmocka_unit_test(least_connections_stays_away_from_a_slow_one),
-		cmocka_unit_test(least_connections_takes_equals_in_turn),
-		cmocka_unit_test(a_failed_endpoint_is_passed_over_and_tried_again_later),
-		cmocka_unit_test(its_back_off_doubles_up_to_the_longest),
+		cmocka_unit_test(least_connections_avoids_a_slow_endpoint),
+		cmocka_unit_test(least_connections_rotates_among_equal_endpoints),
+		cmocka_unit_test(failed_endpoint_is_skipped_until_its_backoff_expires),
+		cmocka_unit_test(backoff_doubles_up_to_the_maximum_and_resets_on_success),
 		cmocka_unit_test(requests_that_fail_together_are_one_failure),
 		cmocka_unit_test(only_one_request_tries_a_failed_endpoint),
-		cmocka_unit_test(when_all_failed_the_first_to_be_well_again_is_picked),
+		cmocka_unit_test(if_all_endpoints_failed_the_earliest_failure_is_retried),
 		cmocka_unit_test(an_avoided_endpoint_is_picked_only_if_no_other_is_left),
-		cmocka_unit_test(policies_go_by_their_names),
+		cmocka_unit_test(balance_policy_parse_accepts_only_known_names),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -65,7 +65,7 @@ static unsigned walk_tree(struct walk *w, uint64_t page)
 	return depth + 1;
 }
 
-static unsigned write_and_walk(uint32_t keys, size_t (*value_size)(uint32_t number))
+static unsigned assert_writes_valid_tree(uint32_t keys, size_t (*value_size)(uint32_t number))
 {
 	struct bolt_writer writer;
 	uint32_t key[BOLT_WRITE_KEY_MAX / sizeof(uint32_t)] = {0};
@@ -108,18 +108,20 @@ static size_t mixed(uint32_t number)
 	return number % 5 < 2 ? near_a_page(number) : small(number);
 }
 
+/* The assertion returns the depth of the tree. Its second argument chooses the sizes of the
+ * values. */
 static void trees_of_each_size_are_balanced_and_have_no_lone_child(void **state)
 {
 	(void)state;
 	for (uint32_t keys = 0; keys < 120; keys++) {
-		write_and_walk(keys, small);
-		write_and_walk(keys, near_a_page);
-		write_and_walk(keys, mixed);
+		assert_writes_valid_tree(keys, small);
+		assert_writes_valid_tree(keys, near_a_page);
+		assert_writes_valid_tree(keys, mixed);
 	}
-	assert_int_equal(write_and_walk(3000, mixed), 6);
+	assert_int_equal(assert_writes_valid_tree(3000, mixed), 6);
 }
 
-static void the_first_error_ends_the_file(void **state)
+static void bolt_write_end_returns_the_first_error(void **state)
 {
 	(void)state;
 	struct bolt_writer w;
@@ -140,7 +142,7 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(trees_of_each_size_are_balanced_and_have_no_lone_child),
-		cmocka_unit_test(the_first_error_ends_the_file),
+		cmocka_unit_test(bolt_write_end_returns_the_first_error),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -9,9 +9,13 @@
 
 #include <cmocka.h>
 
+enum { NODE_1 = 1, NODE_2, NODE_3 };
+
 #define MS INT64_C(1000000)
 #define ELECTION_MS 500
 #define EPOCH(count, random) ((uint64_t)(count) << 32 | (random))
+#define INITIAL_EPOCH EPOCH(5, 50)
+#define NEXT_EPOCH EPOCH(6, 1)
 #define QUEUE_MAX 256u
 
 /* Process i, from 1 to 3, listens at the address of member i. Process CLONE listens elsewhere. */
@@ -89,7 +93,7 @@ static void deliver(void)
 	queued = 0;
 }
 
-static void pass(int ms)
+static void advance_ms(int ms)
 {
 	for (int i = 0; i < ms; i++) {
 		now_ns += MS;
@@ -128,9 +132,9 @@ static int setup(void **state)
 	for (size_t i = 1; i <= 3; i++) {
 		processes[i].state = (struct rollback_guard_state){
 			.term = 2, .applied = 5, .last = {2, 10}, .commit = {2, 5}};
-		boot(i, i, EPOCH(5, 50));
+		boot(i, i, INITIAL_EPOCH);
 	}
-	pass(2);
+	advance_ms(2);
 	return 0;
 }
 
@@ -144,34 +148,35 @@ static int teardown(void **state)
 	return 0;
 }
 
-static void a_restart_is_accepted_at_once_and_ends_the_old_boot(void **state)
+static void restart_is_accepted_after_one_handshake_and_replaces_the_old_boot(void **state)
 {
 	(void)state;
-	assert_true(accepts(1, 3, EPOCH(5, 50)));
-	acknowledge(2, 10);
-	boot(3, 3, EPOCH(6, 1));
-	assert_false(accepts(1, 3, EPOCH(6, 1)));
-	assert_false(accepts(3, 1, EPOCH(5, 50)));
-	pass(2);
-	assert_true(accepts(1, 3, EPOCH(6, 1)));
-	assert_true(accepts(3, 1, EPOCH(5, 50)));
-	assert_false(accepts(1, 3, EPOCH(5, 50)));
-	pass(2000);
-	assert_int_equal(verdict(3), GUARD_OK);
+	assert_true(accepts(NODE_1, NODE_3, INITIAL_EPOCH));
+	acknowledge(/*term=*/2, /*index=*/10);
+	boot(NODE_3, NODE_3, NEXT_EPOCH);
+	assert_false(accepts(NODE_1, NODE_3, NEXT_EPOCH));
+	assert_false(accepts(NODE_3, NODE_1, INITIAL_EPOCH));
+	advance_ms(2);
+	assert_true(accepts(NODE_1, NODE_3, NEXT_EPOCH));
+	assert_true(accepts(NODE_3, NODE_1, INITIAL_EPOCH));
+	assert_false(accepts(NODE_1, NODE_3, INITIAL_EPOCH));
+	advance_ms(2000);
+	assert_int_equal(verdict(NODE_3), GUARD_OK);
 }
 
 /* Restarts process 3 with the configuration `known`, and loses the hellos that `lost` names. */
-static void restart_and_lose(const struct raft_members *known, uint64_t lost)
+static void assert_handshake_despite_losses(const struct raft_members *known, uint64_t lost)
 {
 	static uint32_t count = 6;
 	const uint64_t epoch = EPOCH(count++, 1);
-	boot(3, 3, epoch);
+	boot(NODE_3, NODE_3, epoch);
 	processes[3].members = known;
 	losses = lost;
-	for (int ms = 0; !accepts(1, 3, epoch) || !accepts(3, 1, EPOCH(5, 50)); ms++) {
+	for (int ms = 0; !accepts(NODE_1, NODE_3, epoch) || !accepts(NODE_3, NODE_1, INITIAL_EPOCH);
+	     ms++) {
 		if (ms == 30000)
 			fail_msg("no handshake after the losses %llx", (unsigned long long)lost);
-		pass(1);
+		advance_ms(1);
 	}
 }
 
@@ -184,21 +189,22 @@ static void the_handshake_survives_the_loss_of_any_hellos(void **state)
 	const struct raft_members *const known[] = {&members, &none, &outdated};
 	for (size_t i = 0; i < sizeof(known) / sizeof(known[0]); i++) {
 		for (uint64_t lost = 0; lost < 1 << 8; lost++)
-			restart_and_lose(known[i], lost);
-		restart_and_lose(known[i], UINT32_MAX);
+			assert_handshake_despite_losses(known[i], lost);
+		assert_handshake_despite_losses(known[i], UINT32_MAX);
 	}
 }
 
+/* All nodes are in their fifth boot, so the next boot must have a count of at least 6. */
 static void a_boot_with_a_repeated_count_is_refused(void **state)
 {
 	(void)state;
 	static const uint64_t epochs[] = {EPOCH(5, 51), EPOCH(5, 49), EPOCH(3, 99)};
 	for (size_t i = 0; i < sizeof(epochs) / sizeof(epochs[0]); i++) {
-		boot(3, 3, epochs[i]);
-		pass(1000);
-		assert_int_equal(verdict(3), GUARD_REPEATED);
-		assert_false(accepts(1, 3, epochs[i]));
-		assert_false(accepts(3, 1, EPOCH(5, 50)));
+		boot(NODE_3, NODE_3, epochs[i]);
+		advance_ms(1000);
+		assert_int_equal(verdict(NODE_3), GUARD_REPEATED);
+		assert_false(accepts(NODE_1, NODE_3, epochs[i]));
+		assert_false(accepts(NODE_3, NODE_1, INITIAL_EPOCH));
 	}
 }
 
@@ -206,75 +212,76 @@ static enum rollback_guard_verdict restart_with(uint64_t term, uint64_t last)
 {
 	static uint32_t count = 6;
 	processes[3].state = (struct rollback_guard_state){.term = term, .last = {2, last}};
-	boot(3, 3, EPOCH(count++, 1));
-	pass(2);
-	return verdict(3);
+	boot(NODE_3, NODE_3, EPOCH(count++, 1));
+	advance_ms(2);
+	return verdict(NODE_3);
 }
 
-static void a_node_must_keep_its_term_and_what_it_acknowledged_or_applied(void **state)
+/* Node 3 had term 2, and had applied the entries up to index 5. */
+static void restart_that_lost_its_term_or_acknowledged_entries_is_detected(void **state)
 {
 	(void)state;
-	acknowledge(2, 10);
-	assert_int_equal(restart_with(2, 9), GUARD_FORGOTTEN);
-	assert_int_equal(restart_with(1, 10), GUARD_FORGOTTEN);
-	assert_int_equal(restart_with(3, 4), GUARD_FORGOTTEN);
+	acknowledge(/*term=*/2, /*index=*/10);
+	assert_int_equal(restart_with(/*term=*/2, /*last=*/9), GUARD_FORGOTTEN);
+	assert_int_equal(restart_with(/*term=*/1, /*last=*/10), GUARD_FORGOTTEN);
+	assert_int_equal(restart_with(/*term=*/3, /*last=*/4), GUARD_FORGOTTEN);
 	/* The leader of a later term may have truncated uncommitted entries. */
-	assert_int_equal(restart_with(3, 5), GUARD_OK);
+	assert_int_equal(restart_with(/*term=*/3, /*last=*/5), GUARD_OK);
 }
 
 static void a_new_boot_waits_for_a_silent_voter_for_one_election_timeout(void **state)
 {
 	(void)state;
 	processes[1].cut = true;
-	boot(3, 3, EPOCH(6, 1));
-	pass(ELECTION_MS - 1);
-	assert_false(accepts(3, 2, EPOCH(5, 50)));
-	pass(1);
-	assert_true(accepts(3, 2, EPOCH(5, 50)));
-	assert_false(accepts(3, 1, EPOCH(5, 50)));
+	boot(NODE_3, NODE_3, NEXT_EPOCH);
+	advance_ms(ELECTION_MS - 1);
+	assert_false(accepts(NODE_3, NODE_2, INITIAL_EPOCH));
+	advance_ms(1);
+	assert_true(accepts(NODE_3, NODE_2, INITIAL_EPOCH));
+	assert_false(accepts(NODE_3, NODE_1, INITIAL_EPOCH));
 }
 
-static void a_process_whose_memory_went_back_finds_out(void **state)
+static void process_detects_that_its_memory_was_rolled_back(void **state)
 {
 	(void)state;
-	pass(60000);
+	advance_ms(60000);
 	/* The process has the same epoch, and the serial of a minute ago. */
-	boot(3, 3, EPOCH(5, 50));
-	pass(500);
-	assert_int_equal(verdict(3), GUARD_REWOUND);
+	boot(NODE_3, NODE_3, INITIAL_EPOCH);
+	advance_ms(500);
+	assert_int_equal(verdict(NODE_3), GUARD_REWOUND);
 }
 
-static void a_clone_is_told_only_while_the_original_answers(void **state)
+static void clone_is_detected_only_while_the_original_is_reachable(void **state)
 {
 	(void)state;
 	processes[CLONE].state = processes[3].state;
 	processes[3].cut = true;
-	boot(CLONE, 3, EPOCH(6, 1));
-	pass(3000);
+	boot(CLONE, NODE_3, NEXT_EPOCH);
+	advance_ms(3000);
 	assert_int_equal(verdict(CLONE), GUARD_OK);
 	processes[3].cut = false;
-	pass(1500);
+	advance_ms(1500);
 	assert_int_equal(verdict(CLONE), GUARD_CLONE);
-	assert_int_equal(verdict(3), GUARD_OK);
-	assert_true(accepts(1, 3, EPOCH(5, 50)));
-	assert_false(accepts(1, 3, EPOCH(6, 1)));
+	assert_int_equal(verdict(NODE_3), GUARD_OK);
+	assert_true(accepts(NODE_1, NODE_3, INITIAL_EPOCH));
+	assert_false(accepts(NODE_1, NODE_3, NEXT_EPOCH));
 }
 
-static void a_hello_for_another_boot_or_a_damaged_one_changes_nothing(void **state)
+static void replayed_or_truncated_hello_is_ignored(void **state)
 {
 	(void)state;
-	pass(1000);
-	boot(3, 3, EPOCH(1, 1));
+	advance_ms(1000);
+	boot(NODE_3, NODE_3, EPOCH(1, 1));
 	assert_true(rollback_guard_receive(processes[3].boots,
 					   (struct span){recorded.data, recorded.size}, now_ns));
 	for (size_t size = 0; size < recorded.size; size++)
 		assert_false(rollback_guard_receive(processes[3].boots,
 						    (struct span){recorded.data, size}, now_ns));
-	assert_int_equal(verdict(3), GUARD_OK);
+	assert_int_equal(verdict(NODE_3), GUARD_OK);
 	deliver();
 }
 
-static bool may_win(uint64_t last)
+static bool may_win_with_last_index(uint64_t last)
 {
 	return rollback_guard_allows_vote(
 		processes[3].boots,
@@ -282,28 +289,30 @@ static bool may_win(uint64_t last)
 		now_ns);
 }
 
+/* The members have reported the last index 10 and the commit index 5. After a while, only the
+ * commit index is required. */
 static void a_candidate_needs_the_entries_that_members_have_reported(void **state)
 {
 	(void)state;
-	assert_false(may_win(9));
-	assert_true(may_win(10));
-	pass(4 * ELECTION_MS);
-	assert_false(may_win(4));
-	assert_true(may_win(5));
+	assert_false(may_win_with_last_index(9));
+	assert_true(may_win_with_last_index(10));
+	advance_ms(4 * ELECTION_MS);
+	assert_false(may_win_with_last_index(4));
+	assert_true(may_win_with_last_index(5));
 }
 
 int main(void)
 {
 #define STORY(f) cmocka_unit_test_setup_teardown(f, setup, teardown)
 	const struct CMUnitTest tests[] = {
-		STORY(a_restart_is_accepted_at_once_and_ends_the_old_boot),
+		STORY(restart_is_accepted_after_one_handshake_and_replaces_the_old_boot),
 		STORY(the_handshake_survives_the_loss_of_any_hellos),
 		STORY(a_boot_with_a_repeated_count_is_refused),
-		STORY(a_node_must_keep_its_term_and_what_it_acknowledged_or_applied),
+		STORY(restart_that_lost_its_term_or_acknowledged_entries_is_detected),
 		STORY(a_new_boot_waits_for_a_silent_voter_for_one_election_timeout),
-		STORY(a_process_whose_memory_went_back_finds_out),
-		STORY(a_clone_is_told_only_while_the_original_answers),
-		STORY(a_hello_for_another_boot_or_a_damaged_one_changes_nothing),
+		STORY(process_detects_that_its_memory_was_rolled_back),
+		STORY(clone_is_detected_only_while_the_original_is_reachable),
+		STORY(replayed_or_truncated_hello_is_ignored),
 		STORY(a_candidate_needs_the_entries_that_members_have_reported),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);

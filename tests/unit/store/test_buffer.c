@@ -3,7 +3,7 @@
 
 #include "store/machine/mvcc/buffer.h"
 
-static void expect(struct span s, const char *wanted)
+static void assert_span_is(struct span s, const char *wanted)
 {
 	assert_int_equal(s.size, strlen(wanted));
 	assert_memory_equal(s.data, wanted, s.size);
@@ -55,10 +55,10 @@ static void the_newest_block_at_or_before_a_revision_is_found(void **state)
 	}
 	assert_true(buffer_find_block(&b, &(struct block_id){.ino = 7, .block = 3, .main = 105},
 				      &found));
-	expect(found, "7/3/104");
+	assert_span_is(found, "7/3/104");
 	assert_true(buffer_find_block(&b, &(struct block_id){.ino = 39, .block = 4, .main = 5000},
 				      &found));
-	expect(found, "39/4/108");
+	assert_span_is(found, "39/4/108");
 	assert_false(buffer_find_block(&b, &(struct block_id){.ino = 7, .block = 3, .main = 99},
 				       &found));
 	assert_false(buffer_find_block(&b, &(struct block_id){.ino = 7, .block = 5, .main = 105},
@@ -68,12 +68,12 @@ static void the_newest_block_at_or_before_a_revision_is_found(void **state)
 			 NULL);
 	assert_true(buffer_find_block(&b, &(struct block_id){.ino = 7, .block = 3, .main = 108},
 				      &found));
-	expect(found, "again");
+	assert_span_is(found, "again");
 	assert_int_equal(b.blocks_count, 5 * 39 * 5);
 	buffer_free(&b);
 }
 
-static void a_meta_value_takes_the_place_of_the_last(void **state)
+static void putting_a_meta_value_replaces_the_previous_one(void **state)
 {
 	struct buffer b = {0};
 	struct span found;
@@ -84,9 +84,9 @@ static void a_meta_value_takes_the_place_of_the_last(void **state)
 	buffer_put_meta(&b, text("b"), text(""));
 	assert_int_equal(b.metas_count, 2);
 	assert_true(buffer_find_meta(&b, text("a"), &found));
-	expect(found, "longer");
+	assert_span_is(found, "longer");
 	assert_true(buffer_find_meta(&b, text("b"), &found));
-	expect(found, "");
+	assert_span_is(found, "");
 	assert_false(buffer_find_meta(&b, text("c"), &found));
 	buffer_free(&b);
 }
@@ -107,26 +107,26 @@ static void a_hundred_thousand_meta_values_are_each_found(void **state)
 	for (int i = 0; i < 100000; i++) {
 		snprintf(name, sizeof(name), "lease/%d", i);
 		assert_true(buffer_find_meta(&b, text(name), &found));
-		expect(found, name + 1);
+		assert_span_is(found, name + 1);
 	}
 	buffer_free(&b);
 }
 
-static void a_chunk_that_was_dropped_is_dead_and_the_drop_is_kept_for_lmdb(void **state)
+static void dropping_a_stage_hides_its_chunks_and_queues_the_drop_for_lmdb(void **state)
 {
 	struct buffer b = {0};
 	struct stage_id one = {1, 2, 3}, other = {1, 2, 4};
 	struct span found;
 	(void)state;
-	buffer_put_stage(&b, &one, 0, text("zero"));
-	buffer_put_stage(&b, &one, 1, text("one"));
-	buffer_put_stage(&b, &other, 0, text("other"));
-	assert_true(buffer_find_stage(&b, &one, 1, &found));
-	expect(found, "one");
+	buffer_put_stage(&b, &one, /*chunk=*/0, text("zero"));
+	buffer_put_stage(&b, &one, /*chunk=*/1, text("one"));
+	buffer_put_stage(&b, &other, /*chunk=*/0, text("other"));
+	assert_true(buffer_find_stage(&b, &one, /*chunk=*/1, &found));
+	assert_span_is(found, "one");
 	buffer_drop_stage(&b, &one, 2);
-	assert_false(buffer_find_stage(&b, &one, 0, &found));
-	assert_false(buffer_find_stage(&b, &one, 1, &found));
-	assert_true(buffer_find_stage(&b, &other, 0, &found));
+	assert_false(buffer_find_stage(&b, &one, /*chunk=*/0, &found));
+	assert_false(buffer_find_stage(&b, &one, /*chunk=*/1, &found));
+	assert_true(buffer_find_stage(&b, &other, /*chunk=*/0, &found));
 	assert_true(b.stages[0].dead);
 	assert_false(b.stages[2].dead);
 	assert_true(b.stages[3].drop);
@@ -135,7 +135,7 @@ static void a_chunk_that_was_dropped_is_dead_and_the_drop_is_kept_for_lmdb(void 
 	assert_false(buffer_has_changes(&b));
 }
 
-static void pieces_of_an_arena_do_not_overlap(void **state)
+static void arena_allocations_are_aligned_and_do_not_overlap(void **state)
 {
 	struct arena a = {0};
 	uint8_t *pieces[400];
@@ -159,10 +159,10 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(a_record_is_found_under_its_revision_and_no_other),
 		cmocka_unit_test(the_newest_block_at_or_before_a_revision_is_found),
-		cmocka_unit_test(a_meta_value_takes_the_place_of_the_last),
+		cmocka_unit_test(putting_a_meta_value_replaces_the_previous_one),
 		cmocka_unit_test(a_hundred_thousand_meta_values_are_each_found),
-		cmocka_unit_test(a_chunk_that_was_dropped_is_dead_and_the_drop_is_kept_for_lmdb),
-		cmocka_unit_test(pieces_of_an_arena_do_not_overlap),
+		cmocka_unit_test(dropping_a_stage_hides_its_chunks_and_queues_the_drop_for_lmdb),
+		cmocka_unit_test(arena_allocations_are_aligned_and_do_not_overlap),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

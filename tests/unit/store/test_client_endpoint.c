@@ -22,6 +22,8 @@
 
 #include <cmocka.h>
 
+enum { LATEST_REVISION = 0, NO_FLAGS = 0 };
+
 #define SECOND INT64_C(1000000000)
 #define LONG_NAME                                                                                  \
 	"a-directory-whose-path-is-longer-than-the-107-bytes-that-the-address-of-a-unix-socket-"   \
@@ -92,7 +94,7 @@ static int setup(void **state)
 	if (setup_bare(state))
 		return -1;
 	start_store();
-	start_endpoint(NULL);
+	start_endpoint(/*tcp=*/NULL);
 	open_client(data);
 	return 0;
 }
@@ -154,7 +156,7 @@ static void assert_value(const char *key, uint64_t rev, uint8_t flags, const cha
 	client_call_done(&call);
 }
 
-static int error_of(const struct rpc_request *r, const char *says)
+static int error_with_message(const struct rpc_request *r, const char *says)
 {
 	struct client_call call;
 	int error = ask(&call, r);
@@ -168,16 +170,16 @@ static int error_of(const struct rpc_request *r, const char *says)
 	return error;
 }
 
-static void what_was_put_can_be_got_at_each_revision(void **state)
+static void get_returns_the_value_at_each_revision(void **state)
 {
 	(void)state;
 	uint64_t first = put("config/app", "one");
 	uint64_t second = put("config/app", "two");
 
 	assert_true(second == first + 1);
-	assert_value("config/app", 0, 0, "two");
-	assert_value("config/app", 0, REQUEST_SERIAL, "two");
-	assert_value("config/app", first, 0, "one");
+	assert_value("config/app", LATEST_REVISION, NO_FLAGS, "two");
+	assert_value("config/app", LATEST_REVISION, REQUEST_SERIAL, "two");
+	assert_value("config/app", first, NO_FLAGS, "one");
 	struct endpoint_metrics metrics;
 	assert_true(endpoint_metrics(endpoint, REQUEST_PUT, &metrics));
 	assert_int_equal(metrics.requests, 2);
@@ -185,54 +187,56 @@ static void what_was_put_can_be_got_at_each_revision(void **state)
 	assert_int_equal(metrics.errors, 0);
 }
 
-static void each_refusal_says_what_is_wrong(void **state)
+static void invalid_requests_get_an_errno_and_an_explanation(void **state)
 {
 	(void)state;
 	uint64_t revision = put("dir/file", "x");
 
-	assert_int_equal(
-		error_of(&(struct rpc_request){.type = REQUEST_GET, .key = span_of("nothing")},
-			 "nothing: no such key"),
-		-ENOENT);
-	assert_int_equal(error_of(&(struct rpc_request){.type = REQUEST_GET, .key = span_of("dir")},
-				  "--prefix dir/"),
-			 -EISDIR);
-	assert_int_equal(error_of(&(struct rpc_request){.type = REQUEST_GET,
-							.key = span_of("dir/file"),
-							.rev = revision + 9},
-				  "does not exist yet"),
+	assert_int_equal(error_with_message(&(struct rpc_request){.type = REQUEST_GET,
+								  .key = span_of("nothing")},
+					    "nothing: no such key"),
 			 -ENOENT);
-	assert_int_equal(
-		error_of(&(struct rpc_request){.type = REQUEST_GET, .key = span_of("/etc")},
-			 "not a valid key"),
-		-EINVAL);
-	assert_int_equal(
-		error_of(&(struct rpc_request){.type = REQUEST_PUT, .key = span_of("a/../b")},
-			 "not a valid key"),
-		-EINVAL);
-	assert_int_equal(error_of(&(struct rpc_request){.type = REQUEST_PUT, .key = span_of("dir")},
-				  "directory"),
+	assert_int_equal(error_with_message(
+				 &(struct rpc_request){.type = REQUEST_GET, .key = span_of("dir")},
+				 "--prefix dir/"),
 			 -EISDIR);
-	assert_int_equal(
-		error_of(&(struct rpc_request){.type = REQUEST_PUT, .key = span_of("dir/file/x")},
-			 "file"),
-		-ENOTDIR);
-	assert_int_equal(
-		error_of(&(struct rpc_request){.type = REQUEST_DELETE, .key = span_of("gone")},
-			 "no such key"),
-		-ENOENT);
-	assert_int_equal(
-		error_of(&(struct rpc_request){.type = REQUEST_DELETE, .key = span_of("dir")},
-			 "use --recursive"),
-		-ENOTEMPTY);
-	assert_int_equal(
-		error_of(&(struct rpc_request){.type = REQUEST_DELETE, .flags = REQUEST_RECURSIVE},
-			 "not a valid key"),
-		-EINVAL);
-	assert_int_equal(error_of(&(struct rpc_request){.type = REQUEST_DELETE,
-							.flags = REQUEST_PREFIX,
-							.key = span_of("dir")},
-				  "use --recursive"),
+	assert_int_equal(error_with_message(&(struct rpc_request){.type = REQUEST_GET,
+								  .key = span_of("dir/file"),
+								  .rev = revision + 9},
+					    "does not exist yet"),
+			 -ENOENT);
+	assert_int_equal(error_with_message(
+				 &(struct rpc_request){.type = REQUEST_GET, .key = span_of("/etc")},
+				 "not a valid key"),
+			 -EINVAL);
+	assert_int_equal(error_with_message(&(struct rpc_request){.type = REQUEST_PUT,
+								  .key = span_of("a/../b")},
+					    "not a valid key"),
+			 -EINVAL);
+	assert_int_equal(error_with_message(
+				 &(struct rpc_request){.type = REQUEST_PUT, .key = span_of("dir")},
+				 "directory"),
+			 -EISDIR);
+	assert_int_equal(error_with_message(&(struct rpc_request){.type = REQUEST_PUT,
+								  .key = span_of("dir/file/x")},
+					    "file"),
+			 -ENOTDIR);
+	assert_int_equal(error_with_message(&(struct rpc_request){.type = REQUEST_DELETE,
+								  .key = span_of("gone")},
+					    "no such key"),
+			 -ENOENT);
+	assert_int_equal(error_with_message(&(struct rpc_request){.type = REQUEST_DELETE,
+								  .key = span_of("dir")},
+					    "use --recursive"),
+			 -ENOTEMPTY);
+	assert_int_equal(error_with_message(&(struct rpc_request){.type = REQUEST_DELETE,
+								  .flags = REQUEST_RECURSIVE},
+					    "not a valid key"),
+			 -EINVAL);
+	assert_int_equal(error_with_message(&(struct rpc_request){.type = REQUEST_DELETE,
+								  .flags = REQUEST_PREFIX,
+								  .key = span_of("dir")},
+					    "use --recursive"),
 			 -EINVAL);
 }
 
@@ -243,9 +247,9 @@ static void a_put_with_a_lease_is_refused_and_changes_nothing(void **state)
 	const struct rpc_request grant = {.type = REQUEST_LEASE_GRANT, .lease_id = 7, .ttl_s = 600};
 
 	put("k", "v");
-	assert_int_equal(error_of(&grant, ""), 0);
-	assert_int_equal(error_of(&leased, "support leases"), -EOPNOTSUPP);
-	assert_value("k", 0, 0, "v");
+	assert_int_equal(error_with_message(&grant, ""), 0);
+	assert_int_equal(error_with_message(&leased, "support leases"), -EOPNOTSUPP);
+	assert_value("k", LATEST_REVISION, NO_FLAGS, "v");
 }
 
 /* A type that lacks a function in the table of handlers would end the process. */
@@ -351,7 +355,8 @@ static void a_long_listing_comes_in_pages_of_one_revision(void **state)
 	assert_true(pages >= 4);
 }
 
-static void a_value_over_the_default_message_size_passes_both_ways(void **state)
+/* nanomsg's default limit for a message is 1 MiB. */
+static void value_of_3_mib_can_be_put_and_read(void **state)
 {
 	(void)state;
 	size_t size = 3u << 20;
@@ -381,15 +386,15 @@ static void a_value_over_max_file_is_refused(void **state)
 	char *value = calloc(1, size);
 
 	assert_non_null(value);
-	assert_int_equal(error_of(&(struct rpc_request){.type = REQUEST_PUT,
-							.key = span_of("huge"),
-							.value = {value, size}},
-				  "max_file"),
+	assert_int_equal(error_with_message(&(struct rpc_request){.type = REQUEST_PUT,
+								  .key = span_of("huge"),
+								  .value = {value, size}},
+					    "max_file"),
 			 -EFBIG);
 	free(value);
 }
 
-static void a_delete_tells_its_count_and_revision(void **state)
+static void delete_returns_its_count_and_revision(void **state)
 {
 	(void)state;
 	struct client_call call;
@@ -411,10 +416,11 @@ static void status_and_health_answer(void **state)
 	assert_int_equal(ask(&call, &(struct rpc_request){.type = REQUEST_HEALTH}), 0);
 	assert_memory_equal(call.response.text.data, "ok", 2);
 	client_call_done(&call);
-	assert_int_equal(error_of(&(struct rpc_request){.type = REQUEST_STATUS}, "name: n1"), 0);
+	assert_int_equal(
+		error_with_message(&(struct rpc_request){.type = REQUEST_STATUS}, "name: n1"), 0);
 }
 
-static void many_requests_at_once_are_all_answered(void **state)
+static void concurrent_requests_are_all_answered(void **state)
 {
 	(void)state;
 	static struct client_call calls[64];
@@ -439,7 +445,7 @@ static void many_requests_at_once_are_all_answered(void **state)
 	}
 }
 
-static void the_socket_is_private_and_gone_after_the_end(void **state)
+static void socket_has_mode_0600_and_is_removed_on_stop(void **state)
 {
 	(void)state;
 	char path[300];
@@ -463,7 +469,7 @@ static void a_socket_left_over_is_replaced(void **state)
 	assert_int_equal(bind(fd, (struct sockaddr *)&address, sizeof(address)), 0);
 	close(fd);
 	start_store();
-	start_endpoint(NULL);
+	start_endpoint(/*tcp=*/NULL);
 	open_client(data);
 	put("k", "v");
 }
@@ -475,13 +481,13 @@ static void a_data_path_too_long_for_a_socket_works(void **state)
 	snprintf(data, sizeof(data), "%s/%s", base_dir, LONG_NAME);
 	assert_int_equal(mkdir(data, 0700), 0);
 	start_store();
-	start_endpoint(NULL);
+	start_endpoint(/*tcp=*/NULL);
 	open_client(data);
 	put("k", "v");
-	assert_value("k", 0, 0, "v");
+	assert_value("k", LATEST_REVISION, NO_FLAGS, "v");
 }
 
-static void a_port_in_use_is_said_and_a_free_one_serves(void **state)
+static void endpoint_reports_a_port_in_use_and_starts_once_it_is_free(void **state)
 {
 	(void)state;
 	char address[64], path[300];
@@ -501,10 +507,10 @@ static void a_port_in_use_is_said_and_a_free_one_serves(void **state)
 	start_endpoint(address);
 	open_client(address);
 	put("k", "v");
-	assert_value("k", 0, 0, "v");
+	assert_value("k", LATEST_REVISION, NO_FLAGS, "v");
 }
 
-static void an_endpoint_ends_with_requests_in_hand(void **state)
+static void endpoint_restart_leaves_no_request_hanging(void **state)
 {
 	(void)state;
 	static struct client_call calls[32];
@@ -524,7 +530,7 @@ static void an_endpoint_ends_with_requests_in_hand(void **state)
 	store_close(store);
 	store = NULL;
 	start_store();
-	start_endpoint(NULL);
+	start_endpoint(/*tcp=*/NULL);
 	/* Requests that were never sent are applied now. The others are answered or have an unknown
 	 * outcome. No request hangs. */
 	while (done < 32)
@@ -535,7 +541,7 @@ static void an_endpoint_ends_with_requests_in_hand(void **state)
 	}
 }
 
-static void a_node_that_diverged_shows_nothing_of_its_store(void **state)
+static void diverged_node_refuses_reads_but_answers_status(void **state)
 {
 	(void)state;
 	static const uint8_t shows[] = {REQUEST_GET, REQUEST_LOG, REQUEST_WATCH, REQUEST_SNAPSHOT,
@@ -545,10 +551,10 @@ static void a_node_that_diverged_shows_nothing_of_its_store(void **state)
 	put("k", "v");
 	atomic_store(&store->monitors.hashes.diverged, 7);
 	for (unsigned i = 0; i < sizeof(shows); i++)
-		assert_int_equal(error_of(&(struct rpc_request){.type = shows[i],
-								.flags = REQUEST_SERIAL,
-								.key = span_of("k")},
-					  "diverged at index 7"),
+		assert_int_equal(error_with_message(&(struct rpc_request){.type = shows[i],
+									  .flags = REQUEST_SERIAL,
+									  .key = span_of("k")},
+						    "diverged at index 7"),
 				 -EIO);
 	assert_int_equal(ask(&call, &(struct rpc_request){.type = REQUEST_STATUS}), 0);
 	client_call_done(&call);
@@ -560,23 +566,23 @@ static void a_node_that_diverged_shows_nothing_of_its_store(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		TEST(what_was_put_can_be_got_at_each_revision),
-		TEST(each_refusal_says_what_is_wrong),
+		TEST(get_returns_the_value_at_each_revision),
+		TEST(invalid_requests_get_an_errno_and_an_explanation),
 		TEST(a_put_with_a_lease_is_refused_and_changes_nothing),
 		TEST(each_type_of_request_is_answered),
 		TEST(a_prefix_lists_files_and_no_directories),
 		TEST(a_long_listing_comes_in_pages_of_one_revision),
-		TEST(a_value_over_the_default_message_size_passes_both_ways),
+		TEST(value_of_3_mib_can_be_put_and_read),
 		TEST(a_value_over_max_file_is_refused),
-		TEST(a_delete_tells_its_count_and_revision),
+		TEST(delete_returns_its_count_and_revision),
 		TEST(status_and_health_answer),
-		TEST(many_requests_at_once_are_all_answered),
-		TEST(the_socket_is_private_and_gone_after_the_end),
+		TEST(concurrent_requests_are_all_answered),
+		TEST(socket_has_mode_0600_and_is_removed_on_stop),
 		TEST_BARE(a_socket_left_over_is_replaced),
 		TEST_BARE(a_data_path_too_long_for_a_socket_works),
-		TEST_BARE(a_port_in_use_is_said_and_a_free_one_serves),
-		TEST(an_endpoint_ends_with_requests_in_hand),
-		TEST(a_node_that_diverged_shows_nothing_of_its_store),
+		TEST_BARE(endpoint_reports_a_port_in_use_and_starts_once_it_is_free),
+		TEST(endpoint_restart_leaves_no_request_hanging),
+		TEST(diverged_node_refuses_reads_but_answers_status),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

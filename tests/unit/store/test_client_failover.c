@@ -39,9 +39,9 @@ struct server {
 	struct listener listener;
 	pthread_t thread;
 	bool running;
-	int64_t delay_ns;       /* The delay of each answer. */
-	bool dies_of_a_request; /* The server closes without answering. */
-	int error;              /* The error in each answer. */
+	int64_t delay_ns;     /* The delay of each answer. */
+	bool dies_on_request; /* The server closes without answering. */
+	int error;            /* The error in each answer. */
 	atomic_bool stop;
 	atomic_uint gets;
 	atomic_uint puts;
@@ -104,7 +104,7 @@ static void *server_run(void *ctx)
 		poll(&fd, 1, 1);
 		int64_t now = clock_mono_ns();
 		while (server_take(s, now)) {
-			if (s->dies_of_a_request)
+			if (s->dies_on_request)
 				goto out;
 		}
 		server_answer_due(s, now);
@@ -204,7 +204,7 @@ static struct client_call any_call(void)
 	return (struct client_call){.endpoint = CLIENT_ANY};
 }
 
-/* A load of read requests, of which `at_once` are in flight at a time. */
+/* A load of read requests, of which `parallel` are in flight at a time. */
 struct load {
 	struct client *client;
 	unsigned left;
@@ -225,13 +225,13 @@ static void load_next(struct client_call *call)
 	assert_int_equal(client_submit(load.client, call, &a_get), 0);
 }
 
-static unsigned run_load(struct client *c, unsigned count, unsigned at_once)
+static unsigned count_failed_reads(struct client *c, unsigned count, unsigned parallel)
 {
 	static struct client_call calls[32];
 	unsigned done = 0;
 
-	load = (struct load){.client = c, .left = count - at_once};
-	for (unsigned i = 0; i < at_once; i++) {
+	load = (struct load){.client = c, .left = count - parallel};
+	for (unsigned i = 0; i < parallel; i++) {
 		calls[i] = any_call();
 		calls[i].done = load_next;
 		assert_int_equal(client_submit(c, &calls[i], &a_get), 0);
@@ -241,7 +241,7 @@ static unsigned run_load(struct client *c, unsigned count, unsigned at_once)
 	return load.failed;
 }
 
-static uint64_t answered(struct client *c, unsigned i)
+static uint64_t answers_from(struct client *c, unsigned i)
 {
 	struct client_stats stats;
 
@@ -250,21 +250,22 @@ static uint64_t answered(struct client *c, unsigned i)
 	return stats.answered;
 }
 
-static void reads_fall_as_each_policy_says(void **state)
+/* The three endpoints have the weights 3, 2 and 1. */
+static void reads_are_distributed_according_to_the_policy(void **state)
 {
 	(void)state;
 	start_all();
-	struct client *c = open_client(3, BALANCE_ROUND_ROBIN, 5 * SECOND);
-	assert_int_equal(run_load(c, 3000, 16), 0);
+	struct client *c = open_client(/*count=*/3, BALANCE_ROUND_ROBIN, 5 * SECOND);
+	assert_int_equal(count_failed_reads(c, /*count=*/3000, /*parallel=*/16), 0);
 	for (unsigned i = 0; i < 3; i++)
-		assert_in_range(answered(c, i), 950, 1050);
+		assert_in_range(answers_from(c, i), 950, 1050);
 	client_close(c);
 
-	c = open_client(3, BALANCE_WEIGHTED, 5 * SECOND);
-	assert_int_equal(run_load(c, 600, 8), 0);
-	assert_in_range(answered(c, 0), 285, 315);
-	assert_in_range(answered(c, 1), 190, 210);
-	assert_in_range(answered(c, 2), 95, 105);
+	c = open_client(/*count=*/3, BALANCE_WEIGHTED, 5 * SECOND);
+	assert_int_equal(count_failed_reads(c, /*count=*/600, /*parallel=*/8), 0);
+	assert_in_range(answers_from(c, 0), 285, 315);
+	assert_in_range(answers_from(c, 1), 190, 210);
+	assert_in_range(answers_from(c, 2), 95, 105);
 	client_close(c);
 }
 
@@ -274,10 +275,10 @@ static void a_slowed_endpoint_gets_fewer_under_least_connections(void **state)
 	/* This server is so slow that the others are much faster even on a busy machine. */
 	servers[1].delay_ns = 300 * MS;
 	start_all();
-	struct client *c = open_client(3, BALANCE_LEAST_CONNECTIONS, 5 * SECOND);
-	assert_int_equal(run_load(c, 3000, 9), 0);
-	assert_true(answered(c, 1) * 3 < answered(c, 0));
-	assert_true(answered(c, 1) * 3 < answered(c, 2));
+	struct client *c = open_client(/*count=*/3, BALANCE_LEAST_CONNECTIONS, 5 * SECOND);
+	assert_int_equal(count_failed_reads(c, /*count=*/3000, /*parallel=*/9), 0);
+	assert_true(answers_from(c, 1) * 3 < answers_from(c, 0));
+	assert_true(answers_from(c, 1) * 3 < answers_from(c, 2));
 	client_close(c);
 }
 
@@ -290,7 +291,7 @@ static void no_read_fails_when_an_endpoint_is_killed(void **state)
 	/* Server 1 will not have answered yet, however late it is killed. */
 	servers[1].delay_ns = 60 * SECOND;
 	start_all();
-	struct client *c = open_client(3, BALANCE_ROUND_ROBIN, 30 * SECOND);
+	struct client *c = open_client(/*count=*/3, BALANCE_ROUND_ROBIN, 30 * SECOND);
 	static struct client_call calls[12];
 	unsigned done = 0;
 	int64_t begin = clock_mono_ns();
@@ -309,18 +310,18 @@ static void no_read_fails_when_an_endpoint_is_killed(void **state)
 		assert_int_not_equal(calls[i].endpoint, 1);
 		client_call_done(&calls[i]);
 	}
-	assert_int_equal(run_load(c, 300, 8), 0);
-	/* The client notices the dead server at once, not by a timeout. */
+	assert_int_equal(count_failed_reads(c, /*count=*/300, /*parallel=*/8), 0);
+	/* The client notices the dead server immediately, not by a timeout. */
 	assert_true(clock_mono_ns() - begin < 8 * SECOND);
-	assert_int_equal(answered(c, 1), 0);
+	assert_int_equal(answers_from(c, 1), 0);
 	client_close(c);
 }
 
-static void an_endpoint_that_was_never_there_costs_a_read_nothing(void **state)
+static void read_skips_dead_endpoints_without_waiting_for_the_timeout(void **state)
 {
 	(void)state;
 	server_start(2);
-	struct client *c = open_client(3, BALANCE_ROUND_ROBIN, 30 * SECOND);
+	struct client *c = open_client(/*count=*/3, BALANCE_ROUND_ROBIN, 30 * SECOND);
 	struct client_call call = any_call();
 	int64_t begin = clock_mono_ns();
 
@@ -335,26 +336,26 @@ static void an_endpoint_that_came_back_is_used_again(void **state)
 {
 	(void)state;
 	server_start(0);
-	struct client *c = open_client(2, BALANCE_ROUND_ROBIN, 5 * SECOND);
-	assert_int_equal(run_load(c, 20, 4), 0);
-	assert_int_equal(answered(c, 1), 0);
+	struct client *c = open_client(/*count=*/2, BALANCE_ROUND_ROBIN, 5 * SECOND);
+	assert_int_equal(count_failed_reads(c, /*count=*/20, /*parallel=*/4), 0);
+	assert_int_equal(answers_from(c, 1), 0);
 	server_start(1);
 	int64_t begin = clock_mono_ns();
-	while (answered(c, 1) == 0) {
+	while (answers_from(c, 1) == 0) {
 		assert_true(clock_mono_ns() - begin < 20 * SECOND);
-		assert_int_equal(run_load(c, 1, 1), 0);
+		assert_int_equal(count_failed_reads(c, /*count=*/1, /*parallel=*/1), 0);
 	}
 	client_close(c);
 }
 
-static void a_read_goes_on_from_an_endpoint_that_stalls(void **state)
+static void read_fails_over_from_a_stalled_endpoint(void **state)
 {
 	(void)state;
 	servers[0].delay_ns = 60 * SECOND;
 	server_start(0);
 	server_start(1);
 	/* Each endpoint gets half of the timeout, including the time to connect. */
-	struct client *c = open_client(2, BALANCE_ROUND_ROBIN, 4 * SECOND);
+	struct client *c = open_client(/*count=*/2, BALANCE_ROUND_ROBIN, 4 * SECOND);
 	struct client_call call = any_call();
 
 	assert_int_equal(client_call(c, &call, &a_get), 0);
@@ -367,9 +368,9 @@ static void a_read_goes_on_from_an_endpoint_that_stalls(void **state)
 static void a_write_that_was_sent_is_never_sent_again(void **state)
 {
 	(void)state;
-	servers[0].dies_of_a_request = true;
+	servers[0].dies_on_request = true;
 	start_all();
-	struct client *c = open_client(3, BALANCE_ROUND_ROBIN, 30 * SECOND);
+	struct client *c = open_client(/*count=*/3, BALANCE_ROUND_ROBIN, 30 * SECOND);
 	struct client_call call = any_call();
 	int64_t begin = clock_mono_ns();
 
@@ -381,7 +382,7 @@ static void a_write_that_was_sent_is_never_sent_again(void **state)
 	assert_true(clock_mono_ns() - begin < 8 * SECOND);
 	client_call_done(&call);
 	/* Later requests of the same client do not cause the write to be sent again. */
-	assert_int_equal(run_load(c, 30, 4), 0);
+	assert_int_equal(count_failed_reads(c, /*count=*/30, /*parallel=*/4), 0);
 	assert_int_equal(atomic_load(&servers[1].puts) + atomic_load(&servers[2].puts), 0);
 	client_close(c);
 }
@@ -401,7 +402,7 @@ static void a_waiting_call_sleeps_until_its_connection_is_lost(void **state)
 
 	servers[0].delay_ns = 3600 * SECOND;
 	server_start(0);
-	struct client *c = open_client(1, BALANCE_ROUND_ROBIN, 20 * SECOND);
+	struct client *c = open_client(/*count=*/1, BALANCE_ROUND_ROBIN, 20 * SECOND);
 	assert_int_equal(client_submit(c, &call, &a_put), 0);
 	while (atomic_load(&servers[0].puts) == 0)
 		assert_int_equal(client_run(c, MS), 0);
@@ -415,13 +416,13 @@ static void a_waiting_call_sleeps_until_its_connection_is_lost(void **state)
 	client_close(c);
 }
 
-static void a_write_without_an_answer_ends_in_time(void **state)
+static void unanswered_write_times_out_and_is_not_retried(void **state)
 {
 	(void)state;
 	servers[0].delay_ns = 60 * SECOND;
 	server_start(0);
 	server_start(1);
-	struct client *c = open_client(2, BALANCE_ROUND_ROBIN, 200 * MS);
+	struct client *c = open_client(/*count=*/2, BALANCE_ROUND_ROBIN, 200 * MS);
 	struct client_call call = any_call();
 	int64_t begin = clock_mono_ns();
 
@@ -433,11 +434,11 @@ static void a_write_without_an_answer_ends_in_time(void **state)
 	client_close(c);
 }
 
-static void a_write_that_never_left_goes_elsewhere(void **state)
+static void unsent_write_fails_over_to_another_endpoint(void **state)
 {
 	(void)state;
 	server_start(1);
-	struct client *c = open_client(2, BALANCE_ROUND_ROBIN, 5 * SECOND);
+	struct client *c = open_client(/*count=*/2, BALANCE_ROUND_ROBIN, 5 * SECOND);
 	struct client_call call = any_call();
 
 	assert_int_equal(client_call(c, &call, &a_put), 0);
@@ -448,13 +449,13 @@ static void a_write_that_never_left_goes_elsewhere(void **state)
 	client_close(c);
 }
 
-static void a_busy_endpoint_is_left_for_another_by_writes_too(void **state)
+static void write_fails_over_from_a_busy_endpoint(void **state)
 {
 	(void)state;
 	servers[0].error = -EBUSY;
 	server_start(0);
 	server_start(1);
-	struct client *c = open_client(2, BALANCE_ROUND_ROBIN, 5 * SECOND);
+	struct client *c = open_client(/*count=*/2, BALANCE_ROUND_ROBIN, 5 * SECOND);
 	struct client_call call = any_call();
 
 	assert_int_equal(client_call(c, &call, &a_put), 0);
@@ -470,7 +471,7 @@ static void a_write_that_timed_out_in_the_cluster_is_not_tried_elsewhere(void **
 	servers[0].error = -ETIMEDOUT;
 	server_start(0);
 	server_start(1);
-	struct client *c = open_client(2, BALANCE_ROUND_ROBIN, 5 * SECOND);
+	struct client *c = open_client(/*count=*/2, BALANCE_ROUND_ROBIN, 5 * SECOND);
 	struct client_call call = any_call();
 
 	assert_int_equal(client_call(c, &call, &a_put), 0);
@@ -486,10 +487,10 @@ static void a_write_that_timed_out_in_the_cluster_is_not_tried_elsewhere(void **
 	client_close(c);
 }
 
-static void with_nobody_there_a_call_ends_in_time_and_says_why(void **state)
+static void call_times_out_with_a_reason_if_no_endpoint_is_up(void **state)
 {
 	(void)state;
-	struct client *c = open_client(2, BALANCE_ROUND_ROBIN, 150 * MS);
+	struct client *c = open_client(/*count=*/2, BALANCE_ROUND_ROBIN, 150 * MS);
 	struct client_call call = any_call();
 	int64_t begin = clock_mono_ns();
 
@@ -501,8 +502,8 @@ static void with_nobody_there_a_call_ends_in_time_and_says_why(void **state)
 	client_close(c);
 }
 
-/* Makes one call to the first server's directory. Returns its error, which must come at once. */
-static int call_barred(const char *words)
+/* Makes one call to the first server's directory. Returns its error, which must come immediately. */
+static int call_error_with_message(const char *words)
 {
 	struct client *c = NULL;
 	struct client_call call = {.endpoint = CLIENT_ANY};
@@ -519,7 +520,7 @@ static int call_barred(const char *words)
 	return said ? error : 0;
 }
 
-static void a_local_node_that_this_user_cannot_reach_is_not_waited_for(void **state)
+static void inaccessible_data_directory_fails_the_call_immediately(void **state)
 {
 	int status = -1;
 
@@ -533,7 +534,8 @@ static void a_local_node_that_this_user_cannot_reach_is_not_waited_for(void **st
 		pid_t child = fork();
 		if (child == 0)
 			_exit(setresuid(65534, 65534, 65534) == 0 &&
-					      call_barred("permission denied") == -EACCES
+					      call_error_with_message("permission denied") ==
+						      -EACCES
 				      ? 0
 				      : 1);
 		assert_int_equal(waitpid(child, &status, 0), child);
@@ -541,7 +543,7 @@ static void a_local_node_that_this_user_cannot_reach_is_not_waited_for(void **st
 		server_kill(0);
 	}
 	assert_int_equal(rename(servers[0].dir, servers[1].dir), 0);
-	assert_int_equal(call_barred("no such data directory"), -EACCES);
+	assert_int_equal(call_error_with_message("no such data directory"), -EACCES);
 	assert_int_equal(mkdir(servers[0].dir, 0700), 0);
 }
 
@@ -549,7 +551,7 @@ static void one_call_too_many_is_refused(void **state)
 {
 	(void)state;
 	static struct client_call calls[CLIENT_CALLS_MAX + 1];
-	struct client *c = open_client(1, BALANCE_ROUND_ROBIN, 50 * MS);
+	struct client *c = open_client(/*count=*/1, BALANCE_ROUND_ROBIN, 50 * MS);
 	unsigned done = 0;
 
 	for (unsigned i = 0; i < CLIENT_CALLS_MAX; i++) {
@@ -568,35 +570,35 @@ static void one_call_too_many_is_refused(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test_setup_teardown(reads_fall_as_each_policy_says, setup, teardown),
+		cmocka_unit_test_setup_teardown(reads_are_distributed_according_to_the_policy,
+						setup, teardown),
 		cmocka_unit_test_setup_teardown(
 			a_slowed_endpoint_gets_fewer_under_least_connections, setup, teardown),
 		cmocka_unit_test_setup_teardown(no_read_fails_when_an_endpoint_is_killed, setup,
 						teardown),
 		cmocka_unit_test_setup_teardown(
-			an_endpoint_that_was_never_there_costs_a_read_nothing, setup, teardown),
+			read_skips_dead_endpoints_without_waiting_for_the_timeout, setup, teardown),
 		cmocka_unit_test_setup_teardown(an_endpoint_that_came_back_is_used_again, setup,
 						teardown),
-		cmocka_unit_test_setup_teardown(a_read_goes_on_from_an_endpoint_that_stalls, setup,
+		cmocka_unit_test_setup_teardown(read_fails_over_from_a_stalled_endpoint, setup,
 						teardown),
 		cmocka_unit_test_setup_teardown(a_write_that_was_sent_is_never_sent_again, setup,
 						teardown),
 		cmocka_unit_test_setup_teardown(a_waiting_call_sleeps_until_its_connection_is_lost,
 						setup, teardown),
-		cmocka_unit_test_setup_teardown(a_write_without_an_answer_ends_in_time, setup,
-						teardown),
-		cmocka_unit_test_setup_teardown(a_write_that_never_left_goes_elsewhere, setup,
-						teardown),
-		cmocka_unit_test_setup_teardown(a_busy_endpoint_is_left_for_another_by_writes_too,
+		cmocka_unit_test_setup_teardown(unanswered_write_times_out_and_is_not_retried,
 						setup, teardown),
+		cmocka_unit_test_setup_teardown(unsent_write_fails_over_to_another_endpoint, setup,
+						teardown),
+		cmocka_unit_test_setup_teardown(write_fails_over_from_a_busy_endpoint, setup,
+						teardown),
 		cmocka_unit_test_setup_teardown(
 			a_write_that_timed_out_in_the_cluster_is_not_tried_elsewhere, setup,
 			teardown),
-		cmocka_unit_test_setup_teardown(with_nobody_there_a_call_ends_in_time_and_says_why,
+		cmocka_unit_test_setup_teardown(call_times_out_with_a_reason_if_no_endpoint_is_up,
 						setup, teardown),
 		cmocka_unit_test_setup_teardown(
-			a_local_node_that_this_user_cannot_reach_is_not_waited_for, setup,
-			teardown),
+			inaccessible_data_directory_fails_the_call_immediately, setup, teardown),
 		cmocka_unit_test_setup_teardown(one_call_too_many_is_refused, setup, teardown),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -64,7 +64,7 @@ static void sample_response(struct writer *w)
 	writer_free(&kvs);
 }
 
-static void a_request_comes_back_as_it_was(void **state)
+static void request_survives_encoding_and_decoding(void **state)
 {
 	(void)state;
 	struct writer w = {0};
@@ -82,7 +82,7 @@ static void a_request_comes_back_as_it_was(void **state)
 	writer_free(&w);
 }
 
-static void a_response_comes_back_as_it_was(void **state)
+static void response_survives_encoding_and_decoding(void **state)
 {
 	(void)state;
 	struct writer w = {0};
@@ -111,7 +111,7 @@ static void a_response_comes_back_as_it_was(void **state)
 }
 
 /* Decodes from a copy of exactly `size` bytes, so that a sanitizer sees a read past the end. */
-static int decode_cut(const struct writer *w, size_t size, bool response)
+static int decode_first_bytes(const struct writer *w, size_t size, bool response)
 {
 	struct rpc_request q;
 	struct response r = {0};
@@ -126,22 +126,22 @@ static int decode_cut(const struct writer *w, size_t size, bool response)
 	return rc;
 }
 
-static void every_truncation_is_refused(void **state)
+static void truncated_or_padded_message_is_refused(void **state)
 {
 	(void)state;
 	struct writer w = {0};
 
 	sample_request(&w);
 	for (size_t size = 0; size < w.size; size++)
-		assert_int_equal(decode_cut(&w, size, false), -EBADMSG);
+		assert_int_equal(decode_first_bytes(&w, size, /*response=*/false), -EBADMSG);
 	writer_u8(&w, 0);
-	assert_int_equal(decode_cut(&w, w.size, false), -EBADMSG);
+	assert_int_equal(decode_first_bytes(&w, w.size, /*response=*/false), -EBADMSG);
 	writer_clear(&w);
 	sample_response(&w);
 	for (size_t size = 0; size < w.size; size++)
-		assert_int_equal(decode_cut(&w, size, true), -EBADMSG);
+		assert_int_equal(decode_first_bytes(&w, size, /*response=*/true), -EBADMSG);
 	writer_u8(&w, 0);
-	assert_int_equal(decode_cut(&w, w.size, true), -EBADMSG);
+	assert_int_equal(decode_first_bytes(&w, w.size, /*response=*/true), -EBADMSG);
 	writer_free(&w);
 }
 
@@ -158,7 +158,7 @@ static void any_flipped_bit_decodes_or_is_refused_within_bounds(void **state)
 			sample_request(&w);
 		for (size_t at = 0; at < w.size * 8; at++) {
 			w.data[at / 8] ^= (uint8_t)(1u << at % 8);
-			int rc = decode_cut(&w, w.size, response);
+			int rc = decode_first_bytes(&w, w.size, response);
 			assert_true(rc == 0 || rc == -EBADMSG);
 			w.data[at / 8] ^= (uint8_t)(1u << at % 8);
 		}
@@ -179,22 +179,22 @@ static void unknown_formats_types_and_flags_are_refused(void **state)
 		writer_clear(&w);
 		sample_request(&w);
 		w.data[wrong[i].offset] = wrong[i].value;
-		assert_int_equal(decode_cut(&w, w.size, false), -EBADMSG);
+		assert_int_equal(decode_first_bytes(&w, w.size, /*response=*/false), -EBADMSG);
 	}
 	writer_free(&w);
 }
 
-static void a_count_of_kvs_beyond_the_message_allocates_nothing(void **state)
+static void key_count_larger_than_the_message_is_refused(void **state)
 {
 	(void)state;
 	struct writer w = {0};
 
 	response_encode_head(&w, &(struct response){.type = REQUEST_GET, .kvs_count = UINT32_MAX});
-	assert_int_equal(decode_cut(&w, w.size, true), -EBADMSG);
+	assert_int_equal(decode_first_bytes(&w, w.size, /*response=*/true), -EBADMSG);
 	writer_free(&w);
 }
 
-static void only_changes_count_as_writes(void **state)
+static void request_writes_is_true_only_for_modifying_requests(void **state)
 {
 	(void)state;
 	static const bool writes[REQUEST_TYPES] = {
@@ -222,7 +222,7 @@ static void only_changes_count_as_writes(void **state)
 }
 
 /* Older and newer programs talk to each other, so a number never changes its meaning. */
-static void each_type_keeps_its_number(void **state)
+static void request_type_numbers_are_stable(void **state)
 {
 	(void)state;
 	struct writer names = {0};
@@ -241,7 +241,7 @@ static void each_type_keeps_its_number(void **state)
 	writer_free(&names);
 }
 
-static void a_mirror_serves_only_these_types(void **state)
+static void mirror_serves_only_reads_and_its_own_reset(void **state)
 {
 	(void)state;
 	static const bool served[REQUEST_TYPES] = {
@@ -255,7 +255,7 @@ static void a_mirror_serves_only_these_types(void **state)
 			assert_int_equal(request_info(type)->refusal == NULL, served[type]);
 }
 
-static void prefixes_follow_the_rules_of_keys_but_for_their_end(void **state)
+static void prefix_is_validated_like_a_key_except_for_its_last_segment(void **state)
 {
 	(void)state;
 	static const char *const good[] = {"", "a", "a/", "a/b", ".", "a/..", "a/.h"};
@@ -272,7 +272,7 @@ static void prefixes_follow_the_rules_of_keys_but_for_their_end(void **state)
 	assert_false(prefix_valid((struct span){"a\0b", 3}));
 }
 
-static void the_end_of_a_prefix_is_the_next_key_without_it(void **state)
+static void prefix_end_returns_the_first_key_after_the_prefix(void **state)
 {
 	(void)state;
 	char end[16];
@@ -288,17 +288,17 @@ static void the_end_of_a_prefix_is_the_next_key_without_it(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(a_request_comes_back_as_it_was),
-		cmocka_unit_test(a_response_comes_back_as_it_was),
-		cmocka_unit_test(every_truncation_is_refused),
+		cmocka_unit_test(request_survives_encoding_and_decoding),
+		cmocka_unit_test(response_survives_encoding_and_decoding),
+		cmocka_unit_test(truncated_or_padded_message_is_refused),
 		cmocka_unit_test(any_flipped_bit_decodes_or_is_refused_within_bounds),
 		cmocka_unit_test(unknown_formats_types_and_flags_are_refused),
-		cmocka_unit_test(a_count_of_kvs_beyond_the_message_allocates_nothing),
-		cmocka_unit_test(only_changes_count_as_writes),
-		cmocka_unit_test(each_type_keeps_its_number),
-		cmocka_unit_test(a_mirror_serves_only_these_types),
-		cmocka_unit_test(prefixes_follow_the_rules_of_keys_but_for_their_end),
-		cmocka_unit_test(the_end_of_a_prefix_is_the_next_key_without_it),
+		cmocka_unit_test(key_count_larger_than_the_message_is_refused),
+		cmocka_unit_test(request_writes_is_true_only_for_modifying_requests),
+		cmocka_unit_test(request_type_numbers_are_stable),
+		cmocka_unit_test(mirror_serves_only_reads_and_its_own_reset),
+		cmocka_unit_test(prefix_is_validated_like_a_key_except_for_its_last_segment),
+		cmocka_unit_test(prefix_end_returns_the_first_key_after_the_prefix),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

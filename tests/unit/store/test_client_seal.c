@@ -33,7 +33,7 @@
 static const struct span none;
 static const struct span body = {BODY, sizeof(BODY)};
 
-static struct secret *made(const char *content)
+static struct secret *secret_of(const char *content)
 {
 	struct secret *s = NULL;
 	assert_int_equal(secret_new((struct span){content, strlen(content)}, &s), 0);
@@ -43,9 +43,9 @@ static struct secret *made(const char *content)
 /* --- the replay guard alone --- */
 
 struct scene {
-	struct secret *ours;
-	struct secret *theirs;
-	struct replay_guard *gate;
+	struct secret *our_secret;
+	struct secret *wrong_secret;
+	struct replay_guard *guard;
 	struct writer message; /* The client's message. */
 	struct writer reply;
 	struct sealed_head sent;
@@ -56,9 +56,9 @@ struct scene {
 static int setup(void **state)
 {
 	struct scene *s = calloc(1, sizeof(*s));
-	s->ours = made("this is our secret");
-	s->theirs = made("this is their secret");
-	s->gate = replay_guard_new(s->ours);
+	s->our_secret = secret_of("this is our secret");
+	s->wrong_secret = secret_of("this is their secret");
+	s->guard = replay_guard_new(s->our_secret);
 	*state = s;
 	return 0;
 }
@@ -66,9 +66,9 @@ static int setup(void **state)
 static int teardown(void **state)
 {
 	struct scene *s = *state;
-	replay_guard_free(s->gate);
-	secret_free(s->ours);
-	secret_free(s->theirs);
+	replay_guard_free(s->guard);
+	secret_free(s->our_secret);
+	secret_free(s->wrong_secret);
 	writer_free(&s->message);
 	writer_free(&s->reply);
 	free(s);
@@ -76,29 +76,29 @@ static int teardown(void **state)
 }
 
 /* The replay guard unseals a message in place, so it gets a copy. */
-static enum replay_guard_verdict pass(struct scene *s, const void *bytes, size_t size)
+static enum replay_guard_verdict guard_check_bytes(struct scene *s, const void *bytes, size_t size)
 {
 	static uint8_t copy[4096];
 	memcpy(copy, bytes, size);
-	return replay_guard_check(s->gate, copy, size, &s->asked, &s->passed, &s->reply);
+	return replay_guard_check(s->guard, copy, size, &s->asked, &s->passed, &s->reply);
 }
 
-static enum replay_guard_verdict pass_message(struct scene *s)
+static enum replay_guard_verdict guard_check(struct scene *s)
 {
-	return pass(s, s->message.data, s->message.size);
+	return guard_check_bytes(s, s->message.data, s->message.size);
 }
 
 /* Requests a session, and stores its id in `session`. */
-static void greet(struct scene *s, uint8_t session[SEALED_SESSION_BYTES])
+static void open_session(struct scene *s, uint8_t session[SEALED_SESSION_BYTES])
 {
 	struct sealed_head got;
 	struct span text;
 	s->sent = (struct sealed_head){.kind = SEALED_HELLO};
-	sealed_encode(s->ours, &s->sent, NULL, none, none, &s->message);
-	assert_int_equal(pass_message(s), REPLAY_GUARD_REPLY);
-	assert_int_equal(
-		sealed_decode(s->ours, s->reply.data, s->reply.size, s->sent.nonce, &got, &text),
-		0);
+	sealed_encode(s->our_secret, &s->sent, NULL, none, none, &s->message);
+	assert_int_equal(guard_check(s), REPLAY_GUARD_REPLY);
+	assert_int_equal(sealed_decode(s->our_secret, s->reply.data, s->reply.size, s->sent.nonce,
+				       &got, &text),
+			 0);
 	assert_int_equal(got.kind, SEALED_SESSION);
 	assert_int_equal(text.size, 0);
 	memcpy(session, got.session, SEALED_SESSION_BYTES);
@@ -112,190 +112,193 @@ static void make_request(struct scene *s, const struct secret *secret,
 	sealed_encode(secret, &s->sent, NULL, body, none, &s->message);
 }
 
-static void a_request_passes_in_its_session_and_its_answer_opens(void **state)
+static void sealed_request_and_its_answer_can_be_decrypted(void **state)
 {
 	struct scene *s = *state;
 	uint8_t session[SEALED_SESSION_BYTES];
 	struct sealed_head got;
 	struct span text;
-	greet(s, session);
-	make_request(s, s->ours, session, 1);
+	open_session(s, session);
+	make_request(s, s->our_secret, session, /*seq=*/1);
 	assert_null(memmem(s->message.data, s->message.size, BODY, 5));
-	assert_int_equal(pass_message(s), REPLAY_GUARD_PASS);
+	assert_int_equal(guard_check(s), REPLAY_GUARD_PASS);
 	assert_int_equal(s->passed.size, sizeof(BODY));
 	assert_memory_equal(s->passed.data, BODY, sizeof(BODY));
-	assert_true(replay_guard_seal(s->gate, &s->asked, (struct span){"do", 2},
+	assert_true(replay_guard_seal(s->guard, &s->asked, (struct span){"do", 2},
 				      (struct span){"ne", 2}, &s->reply));
-	assert_int_equal(
-		sealed_decode(s->ours, s->reply.data, s->reply.size, s->sent.nonce, &got, &text),
-		0);
+	assert_int_equal(sealed_decode(s->our_secret, s->reply.data, s->reply.size, s->sent.nonce,
+				       &got, &text),
+			 0);
 	assert_int_equal(got.kind, SEALED_ANSWER);
 	assert_int_equal(text.size, 4);
 	assert_memory_equal(text.data, "done", 4);
 }
 
-static void an_answer_opens_for_its_own_request_alone(void **state)
+static void sealed_answer_is_valid_only_for_its_own_request(void **state)
 {
 	struct scene *s = *state;
 	uint8_t session[SEALED_SESSION_BYTES];
 	struct sealed_head got;
 	struct span text;
 	struct writer copy = {0};
-	greet(s, session);
-	make_request(s, s->ours, session, 1);
-	assert_int_equal(pass_message(s), REPLAY_GUARD_PASS);
-	replay_guard_seal(s->gate, &s->asked, body, none, &s->reply);
+	open_session(s, session);
+	make_request(s, s->our_secret, session, /*seq=*/1);
+	assert_int_equal(guard_check(s), REPLAY_GUARD_PASS);
+	replay_guard_seal(s->guard, &s->asked, body, none, &s->reply);
 	/* A recorded reply is replayed as the reply to the next request, and then as a request. */
-	make_request(s, s->ours, session, 2);
+	make_request(s, s->our_secret, session, /*seq=*/2);
 	writer_raw(&copy, s->reply.data, s->reply.size);
-	assert_int_equal(sealed_decode(s->ours, copy.data, copy.size, s->sent.nonce, &got, &text),
-			 -EACCES);
+	assert_int_equal(
+		sealed_decode(s->our_secret, copy.data, copy.size, s->sent.nonce, &got, &text),
+		-EACCES);
 	writer_clear(&copy);
 	writer_raw(&copy, s->reply.data, s->reply.size);
-	assert_int_equal(pass(s, copy.data, copy.size), REPLAY_GUARD_REFUSED);
+	assert_int_equal(guard_check_bytes(s, copy.data, copy.size), REPLAY_GUARD_REFUSED);
 	/* A request is not accepted as a reply either. */
-	assert_int_equal(sealed_decode(s->ours, s->message.data, s->message.size, s->sent.nonce,
-				       &got, &text),
+	assert_int_equal(sealed_decode(s->our_secret, s->message.data, s->message.size,
+				       s->sent.nonce, &got, &text),
 			 -EBADMSG);
 	writer_free(&copy);
 }
 
-static void every_bit_of_a_request_is_covered(void **state)
+static void sealed_request_with_any_flipped_bit_is_refused(void **state)
 {
 	struct scene *s = *state;
 	uint8_t session[SEALED_SESSION_BYTES], bad[256];
-	greet(s, session);
-	make_request(s, s->ours, session, 1);
+	open_session(s, session);
+	make_request(s, s->our_secret, session, /*seq=*/1);
 	assert_true(s->message.size <= sizeof(bad));
 	for (size_t bit = 0; bit < s->message.size * 8; bit++) {
 		memcpy(bad, s->message.data, s->message.size);
 		bad[bit / 8] ^= (uint8_t)(1u << bit % 8);
-		assert_int_equal(pass(s, bad, s->message.size), REPLAY_GUARD_REFUSED);
+		assert_int_equal(guard_check_bytes(s, bad, s->message.size), REPLAY_GUARD_REFUSED);
 	}
 	for (size_t size = 0; size < s->message.size; size++)
-		assert_int_equal(pass(s, s->message.data, size), REPLAY_GUARD_REFUSED);
-	assert_int_equal(pass_message(s), REPLAY_GUARD_PASS);
+		assert_int_equal(guard_check_bytes(s, s->message.data, size), REPLAY_GUARD_REFUSED);
+	assert_int_equal(guard_check(s), REPLAY_GUARD_PASS);
 }
 
-static void another_secret_or_none_is_refused_in_the_open(void **state)
+static void wrong_or_missing_secret_gets_a_plaintext_refusal(void **state)
 {
 	struct scene *s = *state;
 	uint8_t session[SEALED_SESSION_BYTES];
 	struct response r;
-	greet(s, session);
-	make_request(s, s->theirs, session, 1);
-	assert_int_equal(pass_message(s), REPLAY_GUARD_REFUSED);
-	assert_int_equal(pass(s, BODY, sizeof(BODY)), REPLAY_GUARD_REFUSED);
+	open_session(s, session);
+	make_request(s, s->wrong_secret, session, /*seq=*/1);
+	assert_int_equal(guard_check(s), REPLAY_GUARD_REFUSED);
+	assert_int_equal(guard_check_bytes(s, BODY, sizeof(BODY)), REPLAY_GUARD_REFUSED);
 	assert_int_equal(response_decode((struct span){s->reply.data, s->reply.size}, &r), 0);
 	assert_int_equal(r.error, -EACCES);
 	assert_non_null(memmem(r.text.data, r.text.size, "--secret", 8));
 }
 
-static void a_request_passes_once(void **state)
+static void replayed_or_reordered_request_is_rejected(void **state)
 {
 	struct scene *s = *state;
 	uint8_t session[SEALED_SESSION_BYTES], old[256];
-	greet(s, session);
-	make_request(s, s->ours, session, 1);
+	open_session(s, session);
+	make_request(s, s->our_secret, session, /*seq=*/1);
 	size_t old_size = s->message.size;
 	memcpy(old, s->message.data, old_size);
-	assert_int_equal(pass(s, old, old_size), REPLAY_GUARD_PASS);
-	assert_int_equal(pass(s, old, old_size), REPLAY_GUARD_REPLAYED);
-	make_request(s, s->ours, session, 5);
-	assert_int_equal(pass_message(s), REPLAY_GUARD_PASS);
-	assert_int_equal(pass(s, old, old_size), REPLAY_GUARD_REPLAYED);
-	make_request(s, s->ours, session, 4);
-	assert_int_equal(pass_message(s), REPLAY_GUARD_REPLAYED);
-	make_request(s, s->ours, session, 6);
-	assert_int_equal(pass_message(s), REPLAY_GUARD_PASS);
+	assert_int_equal(guard_check_bytes(s, old, old_size), REPLAY_GUARD_PASS);
+	assert_int_equal(guard_check_bytes(s, old, old_size), REPLAY_GUARD_REPLAYED);
+	make_request(s, s->our_secret, session, /*seq=*/5);
+	assert_int_equal(guard_check(s), REPLAY_GUARD_PASS);
+	assert_int_equal(guard_check_bytes(s, old, old_size), REPLAY_GUARD_REPLAYED);
+	make_request(s, s->our_secret, session, /*seq=*/4);
+	assert_int_equal(guard_check(s), REPLAY_GUARD_REPLAYED);
+	make_request(s, s->our_secret, session, /*seq=*/6);
+	assert_int_equal(guard_check(s), REPLAY_GUARD_PASS);
 }
 
 /* The replay guard never accepts a request from a session that it has forgotten. An unknown session
  * id gets only a new session. */
-static void a_request_of_a_forgotten_session_or_an_earlier_boot_never_passes(void **state)
+static void request_from_an_evicted_session_or_earlier_boot_is_rejected(void **state)
 {
 	struct scene *s = *state;
 	uint8_t session[SEALED_SESSION_BYTES], other[SEALED_SESSION_BYTES], old[256];
-	greet(s, session);
-	make_request(s, s->ours, session, 1);
+	open_session(s, session);
+	make_request(s, s->our_secret, session, /*seq=*/1);
 	size_t old_size = s->message.size;
 	memcpy(old, s->message.data, old_size);
-	assert_int_equal(pass(s, old, old_size), REPLAY_GUARD_PASS);
+	assert_int_equal(guard_check_bytes(s, old, old_size), REPLAY_GUARD_PASS);
 	for (unsigned i = 0; i < REPLAY_GUARD_SESSIONS - 1; i++)
-		greet(s, other);
-	assert_int_equal(pass(s, old, old_size), REPLAY_GUARD_REPLAYED);
-	greet(s, other);
-	assert_int_equal(pass(s, old, old_size), REPLAY_GUARD_REPLY);
-	replay_guard_free(s->gate);
-	s->gate = replay_guard_new(s->ours);
-	assert_int_equal(pass(s, old, old_size), REPLAY_GUARD_REPLY);
-	make_request(s, s->ours, other, 1);
-	assert_int_equal(pass_message(s), REPLAY_GUARD_REPLY);
+		open_session(s, other);
+	assert_int_equal(guard_check_bytes(s, old, old_size), REPLAY_GUARD_REPLAYED);
+	open_session(s, other);
+	assert_int_equal(guard_check_bytes(s, old, old_size), REPLAY_GUARD_REPLY);
+	replay_guard_free(s->guard);
+	s->guard = replay_guard_new(s->our_secret);
+	assert_int_equal(guard_check_bytes(s, old, old_size), REPLAY_GUARD_REPLY);
+	make_request(s, s->our_secret, other, /*seq=*/1);
+	assert_int_equal(guard_check(s), REPLAY_GUARD_REPLY);
 }
 
-static void a_request_that_the_network_has_delayed_never_passes(void **state)
+/* REPLAY_GUARD_REPLY offers a new session instead of running the request. Lifting the limit does
+ * not revive the request. */
+static void request_delayed_beyond_the_limit_is_rejected(void **state)
 {
 	struct scene *s = *state;
 	uint8_t session[SEALED_SESSION_BYTES];
-	greet(s, session);
-	make_request(s, s->ours, session, 1);
-	replay_guard_limit_delay(s->gate, 1);
-	assert_int_equal(pass_message(s), REPLAY_GUARD_REPLY);
-	replay_guard_limit_delay(s->gate, 0);
-	assert_int_equal(pass_message(s), REPLAY_GUARD_REPLY);
+	open_session(s, session);
+	make_request(s, s->our_secret, session, /*seq=*/1);
+	replay_guard_limit_delay(s->guard, 1);
+	assert_int_equal(guard_check(s), REPLAY_GUARD_REPLY);
+	replay_guard_limit_delay(s->guard, 0);
+	assert_int_equal(guard_check(s), REPLAY_GUARD_REPLY);
 }
 
-static void a_session_in_use_outlives_those_that_are_not(void **state)
+static void active_session_is_not_evicted_by_idle_sessions(void **state)
 {
 	struct scene *s = *state;
 	uint8_t session[SEALED_SESSION_BYTES], other[SEALED_SESSION_BYTES];
-	greet(s, session);
+	open_session(s, session);
 	for (unsigned i = 0; i < 2 * REPLAY_GUARD_SESSIONS; i++) {
-		greet(s, other);
+		open_session(s, other);
 		if (i % 1000 == 0) {
-			make_request(s, s->ours, session, i + 1);
-			assert_int_equal(pass_message(s), REPLAY_GUARD_PASS);
+			make_request(s, s->our_secret, session, i + 1);
+			assert_int_equal(guard_check(s), REPLAY_GUARD_PASS);
 		}
 	}
 }
 
 /* Sends one piece of a large request, and expects the reply that allows the next piece. */
-static void pass_part(struct scene *s, const uint8_t session[SEALED_SESSION_BYTES], uint64_t seq,
-		      const char *piece)
+static void assert_part_accepted(struct scene *s, const uint8_t session[SEALED_SESSION_BYTES],
+				 uint64_t seq, const char *piece)
 {
 	struct sealed_head got;
 	struct span text;
 	s->sent = (struct sealed_head){.kind = SEALED_PART, .seq = seq};
 	memcpy(s->sent.session, session, SEALED_SESSION_BYTES);
-	sealed_encode(s->ours, &s->sent, NULL, (struct span){piece, strlen(piece)}, none,
+	sealed_encode(s->our_secret, &s->sent, NULL, (struct span){piece, strlen(piece)}, none,
 		      &s->message);
-	assert_int_equal(pass_message(s), REPLAY_GUARD_REPLY);
-	assert_int_equal(
-		sealed_decode(s->ours, s->reply.data, s->reply.size, s->sent.nonce, &got, &text),
-		0);
+	assert_int_equal(guard_check(s), REPLAY_GUARD_REPLY);
+	assert_int_equal(sealed_decode(s->our_secret, s->reply.data, s->reply.size, s->sent.nonce,
+				       &got, &text),
+			 0);
 	assert_int_equal(got.kind, SEALED_ANSWER);
 	assert_int_equal(text.size, 0);
 }
 
-static void the_pieces_of_a_request_wait_in_its_session(void **state)
+static void parts_of_a_large_request_are_collected_per_session(void **state)
 {
 	struct scene *s = *state;
 	uint8_t session[SEALED_SESSION_BYTES], other[SEALED_SESSION_BYTES];
-	greet(s, session);
-	greet(s, other);
-	pass_part(s, session, 1, "one ");
-	pass_part(s, other, 1, "something else");
-	pass_part(s, session, 2, "two ");
-	make_request(s, s->ours, session, 3);
-	assert_int_equal(pass_message(s), REPLAY_GUARD_PASS);
-	struct writer parts = replay_guard_take_parts(s->gate, &s->asked);
+	open_session(s, session);
+	open_session(s, other);
+	assert_part_accepted(s, session, /*seq=*/1, "one ");
+	assert_part_accepted(s, other, /*seq=*/1, "something else");
+	assert_part_accepted(s, session, /*seq=*/2, "two ");
+	make_request(s, s->our_secret, session, /*seq=*/3);
+	assert_int_equal(guard_check(s), REPLAY_GUARD_PASS);
+	struct writer parts = replay_guard_take_parts(s->guard, &s->asked);
 	assert_int_equal(parts.size, 8);
 	assert_memory_equal(parts.data, "one two ", 8);
 	writer_free(&parts);
 	/* The next request has no pieces. */
-	make_request(s, s->ours, session, 4);
-	assert_int_equal(pass_message(s), REPLAY_GUARD_PASS);
-	assert_int_equal(replay_guard_take_parts(s->gate, &s->asked).size, 0);
+	make_request(s, s->our_secret, session, /*seq=*/4);
+	assert_int_equal(guard_check(s), REPLAY_GUARD_PASS);
+	assert_int_equal(replay_guard_take_parts(s->guard, &s->asked).size, 0);
 }
 
 /* --- the whole path: client, endpoint and store of one node --- */
@@ -303,8 +306,8 @@ static void the_pieces_of_a_request_wait_in_its_session(void **state)
 struct node {
 	char dir[64];
 	char tcp[64];
-	struct secret *ours;
-	struct secret *theirs;
+	struct secret *our_secret;
+	struct secret *wrong_secret;
 	struct store *store;
 	struct endpoint *endpoint;
 	struct client *client;
@@ -333,8 +336,8 @@ static int node_setup(void **state)
 	snprintf(n->dir, sizeof(n->dir), "%.40s/seal-XXXXXX", tmp ? tmp : "/tmp");
 	if (!mkdtemp(n->dir))
 		return -1;
-	n->ours = made("this is our secret");
-	n->theirs = made("this is their secret");
+	n->our_secret = secret_of("this is our secret");
+	n->wrong_secret = secret_of("this is their secret");
 	free_address(n->tcp);
 	*state = n;
 	return 0;
@@ -348,8 +351,8 @@ static int node_teardown(void **state)
 	endpoint_stop(n->endpoint);
 	if (n->store)
 		store_close(n->store);
-	secret_free(n->ours);
-	secret_free(n->theirs);
+	secret_free(n->our_secret);
+	secret_free(n->wrong_secret);
 	memcpy(dir, n->dir, sizeof(dir));
 	free(n);
 	dir_remove(dir);
@@ -375,7 +378,7 @@ static struct span span_of(const char *text)
 	return (struct span){text, strlen(text)};
 }
 
-static uint64_t refused(const struct node *n)
+static uint64_t refused_count(const struct node *n)
 {
 	struct store_status status;
 	store_status(n->store, &status);
@@ -386,11 +389,11 @@ static void a_client_with_the_secret_reads_and_writes(void **state)
 {
 	struct node *n = *state;
 	struct client_call call;
-	node_open(n, n->ours);
+	node_open(n, n->our_secret);
 	size_t size = 5u << 20;
 	char *big = malloc(size);
 	memset(big, 'b', size);
-	assert_int_equal(ask(n, n->tcp, n->ours,
+	assert_int_equal(ask(n, n->tcp, n->our_secret,
 			     &(struct rpc_request){.type = REQUEST_PUT,
 						   .key = span_of("k"),
 						   .value = {big, size}},
@@ -409,32 +412,32 @@ static void a_client_with_the_secret_reads_and_writes(void **state)
 		}
 		client_call_done(&call);
 	}
-	assert_int_equal(refused(n), 0);
+	assert_int_equal(refused_count(n), 0);
 	free(big);
 }
 
-static void a_client_without_it_or_with_another_is_refused_and_counted(void **state)
+static void client_with_a_wrong_or_missing_secret_is_refused_and_counted(void **state)
 {
 	struct node *n = *state;
 	struct client_call call;
 	const struct rpc_request r = {
 		.type = REQUEST_PUT, .key = span_of("k"), .value = span_of("v")};
-	node_open(n, n->ours);
+	node_open(n, n->our_secret);
 	assert_int_equal(ask(n, n->tcp, NULL, &r, &call), -EACCES);
 	assert_non_null(memmem(call.response.text.data, call.response.text.size, "--secret", 8));
 	client_call_done(&call);
-	assert_int_equal(refused(n), 1);
-	assert_int_equal(ask(n, n->tcp, n->theirs, &r, &call), -EACCES);
+	assert_int_equal(refused_count(n), 1);
+	assert_int_equal(ask(n, n->tcp, n->wrong_secret, &r, &call), -EACCES);
 	assert_false(call.may_have_applied);
 	assert_non_null(strstr(call.why, "did not accept the secret"));
 	client_call_done(&call);
-	assert_int_equal(refused(n), 2);
+	assert_int_equal(refused_count(n), 2);
 	/* The local endpoint is guarded by the mode of its socket. */
 	assert_int_equal(ask(n, n->dir, NULL, &r, &call), 0);
 	client_call_done(&call);
-	assert_int_equal(ask(n, n->dir, n->theirs, &r, &call), 0);
+	assert_int_equal(ask(n, n->dir, n->wrong_secret, &r, &call), 0);
 	client_call_done(&call);
-	assert_int_equal(refused(n), 2);
+	assert_int_equal(refused_count(n), 2);
 }
 
 static void assert_written_once(struct node *n, const char *key)
@@ -442,7 +445,7 @@ static void assert_written_once(struct node *n, const char *key)
 	const struct rpc_request get = {.type = REQUEST_GET, .key = span_of(key)};
 	struct client_call call;
 
-	assert_int_equal(ask(n, n->tcp, n->ours, &get, &call), 0);
+	assert_int_equal(ask(n, n->tcp, n->our_secret, &get, &call), 0);
 	assert_int_equal(call.response.kvs[0].version, 1);
 	client_call_done(&call);
 }
@@ -456,9 +459,9 @@ static void a_replayed_write_is_not_applied_again(void **state)
 	int error = 0;
 	struct writer request = {0};
 	struct store_status status;
-	node_open(n, n->ours);
+	node_open(n, n->our_secret);
 	snprintf(url, sizeof(url), "tcp://%s", n->tcp);
-	struct channel *c = channel_open(url, n->ours, &error);
+	struct channel *c = channel_open(url, n->our_secret, &error);
 	struct channel *attacker = channel_open(url, NULL, &error);
 	assert_true(c && attacker);
 	request_encode(&request, &(struct rpc_request){.type = REQUEST_PUT,
@@ -492,7 +495,7 @@ static void a_replayed_write_is_not_applied_again(void **state)
 	endpoint_stop(n->endpoint);
 	n->endpoint = NULL;
 	store_close(n->store);
-	node_open(n, n->ours);
+	node_open(n, n->our_secret);
 	store_status(n->store, &status);
 	attacker = channel_open(url, NULL, &error);
 	assert_non_null(attacker);
@@ -509,7 +512,7 @@ static void a_replayed_write_is_not_applied_again(void **state)
 }
 
 /* nanomsg buffers a whole message before the endpoint can check its seal. */
-static void a_stranger_cannot_make_an_endpoint_keep_a_large_message(void **state)
+static void endpoint_disconnects_a_peer_that_announces_a_large_message(void **state)
 {
 	struct node *n = *state;
 	struct sockaddr_in at = {
@@ -518,7 +521,7 @@ static void a_stranger_cannot_make_an_endpoint_keep_a_large_message(void **state
 	/* These bytes are the greeting of a REQ socket, and the size field of a 1 MiB message. */
 	static const uint8_t begin[] = {0, 'S', 'P', 0, 0, 0x30, 0, 0, 0, 0, 0, 0, 0, 0x10, 0, 0};
 	uint8_t greeting[8];
-	node_open(n, n->ours);
+	node_open(n, n->our_secret);
 	int fd = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0);
 	at.sin_addr.s_addr = htonl(INADDR_LOOPBACK);
 	assert_int_equal(connect(fd, (struct sockaddr *)&at, sizeof(at)), 0);
@@ -568,10 +571,10 @@ static void *answer_slowly(void *arg)
 		if (listener_receive(&slow->listener, &route, &message, &size) != 1)
 			continue;
 		nanosleep(&while_away, NULL);
-		verdict = replay_guard_check(s->gate, message, size, &s->asked, &s->passed,
+		verdict = replay_guard_check(s->guard, message, size, &s->asked, &s->passed,
 					     &s->reply);
 		if (verdict == REPLAY_GUARD_PASS)
-			replay_guard_seal(s->gate, &s->asked, (struct span){head.data, head.size},
+			replay_guard_seal(s->guard, &s->asked, (struct span){head.data, head.size},
 					  none, &s->reply);
 		listener_reply(&slow->listener, &route, (struct span){s->reply.data, s->reply.size},
 			       none);
@@ -582,7 +585,7 @@ static void *answer_slowly(void *arg)
 }
 
 /* All pieces of the request together take longer than the timeout. */
-static void the_timeout_bounds_the_wait_for_a_piece_not_for_a_large_request(void **state)
+static void timeout_applies_to_each_part_of_a_large_request(void **state)
 {
 	static char value[12 * SEALED_PIECE_MAX];
 	struct slow slow = {.scene = *state};
@@ -597,7 +600,7 @@ static void the_timeout_bounds_the_wait_for_a_piece_not_for_a_large_request(void
 		listener_open(url, SEALED_PIECE_MAX + SEALED_OVERHEAD_BYTES, &slow.listener), 0);
 	assert_int_equal(pthread_create(&thread, NULL, answer_slowly, &slow), 0);
 	const struct client_config config = {
-		.endpoints = address, .timeout_ns = SECOND, .secret = slow.scene->ours};
+		.endpoints = address, .timeout_ns = SECOND, .secret = slow.scene->our_secret};
 	assert_int_equal(client_open(&config, &client, &why), 0);
 	const struct rpc_request put = {
 		.type = REQUEST_PUT, .key = span_of("k"), .value = {value, sizeof(value)}};
@@ -614,19 +617,19 @@ int main(void)
 #define GATE(f) cmocka_unit_test_setup_teardown(f, setup, teardown)
 #define NODE(f) cmocka_unit_test_setup_teardown(f, node_setup, node_teardown)
 	const struct CMUnitTest tests[] = {
-		GATE(a_request_passes_in_its_session_and_its_answer_opens),
-		GATE(an_answer_opens_for_its_own_request_alone),
-		GATE(every_bit_of_a_request_is_covered),
-		GATE(another_secret_or_none_is_refused_in_the_open),
-		GATE(a_request_passes_once),
-		GATE(a_request_of_a_forgotten_session_or_an_earlier_boot_never_passes),
-		GATE(a_session_in_use_outlives_those_that_are_not),
-		GATE(a_request_that_the_network_has_delayed_never_passes),
-		GATE(the_pieces_of_a_request_wait_in_its_session),
-		GATE(the_timeout_bounds_the_wait_for_a_piece_not_for_a_large_request),
+		GATE(sealed_request_and_its_answer_can_be_decrypted),
+		GATE(sealed_answer_is_valid_only_for_its_own_request),
+		GATE(sealed_request_with_any_flipped_bit_is_refused),
+		GATE(wrong_or_missing_secret_gets_a_plaintext_refusal),
+		GATE(replayed_or_reordered_request_is_rejected),
+		GATE(request_from_an_evicted_session_or_earlier_boot_is_rejected),
+		GATE(active_session_is_not_evicted_by_idle_sessions),
+		GATE(request_delayed_beyond_the_limit_is_rejected),
+		GATE(parts_of_a_large_request_are_collected_per_session),
+		GATE(timeout_applies_to_each_part_of_a_large_request),
 		NODE(a_client_with_the_secret_reads_and_writes),
-		NODE(a_client_without_it_or_with_another_is_refused_and_counted),
-		NODE(a_stranger_cannot_make_an_endpoint_keep_a_large_message),
+		NODE(client_with_a_wrong_or_missing_secret_is_refused_and_counted),
+		NODE(endpoint_disconnects_a_peer_that_announces_a_large_message),
 		NODE(a_replayed_write_is_not_applied_again),
 		NODE(an_endpoint_over_tcp_needs_a_secret),
 	};

@@ -17,6 +17,8 @@
 
 #include <cmocka.h>
 
+enum { NO_FLAGS = 0, FROM_NOW = 0, NO_WAIT = 0, LONG_WAIT_MS = 60000 };
+
 #define SECOND INT64_C(1000000000)
 #define WATCHES 100
 
@@ -77,8 +79,8 @@ static uint64_t put(const char *key)
 	return revision;
 }
 
-static void ask(struct client_call *call, const char *key, uint8_t flags, uint64_t rev,
-		uint64_t wait_ms)
+static void start_watch(struct client_call *call, const char *key, uint8_t flags, uint64_t rev,
+			uint64_t wait_ms)
 {
 	*call = (struct client_call){.endpoint = CLIENT_ANY};
 	const struct rpc_request r = {.type = REQUEST_WATCH,
@@ -98,36 +100,36 @@ static void wait_for(struct client_call *call)
 
 /* A response may stop where the store's write buffer begins. The client then continues from the
  * revision in the response. */
-static void what_has_happened_is_answered_at_once(void **state)
+static void watch_returns_past_events_immediately(void **state)
 {
 	(void)state;
 	static const char *const keys[] = {"d/a", "d/b"};
 	struct client_call call;
-	uint64_t first = put(keys[0]), next = first, told = 0;
+	uint64_t first = put(keys[0]), next = first, received = 0;
 	put(keys[1]);
 	put("x");
-	while (told < 2) {
-		ask(&call, "d/", REQUEST_PREFIX, next, 60000);
+	while (received < 2) {
+		start_watch(&call, "d/", REQUEST_PREFIX, next, LONG_WAIT_MS);
 		wait_for(&call);
 		assert_int_equal(call.response.error, 0);
-		assert_in_range(call.response.kvs_count, 1, 2 - told);
-		for (uint32_t i = 0; i < call.response.kvs_count; i++, told++) {
-			assert_int_equal(call.response.kvs[i].mod_revision, first + told);
-			assert_memory_equal(call.response.kvs[i].key.data, keys[told], 3);
+		assert_in_range(call.response.kvs_count, 1, 2 - received);
+		for (uint32_t i = 0; i < call.response.kvs_count; i++, received++) {
+			assert_int_equal(call.response.kvs[i].mod_revision, first + received);
+			assert_memory_equal(call.response.kvs[i].key.data, keys[received], 3);
 		}
 		next = call.response.revision;
-		assert_in_range(next, first + told, first + 3);
+		assert_in_range(next, first + received, first + 3);
 		assert_int_equal(call.response.next_sub, 0);
 		client_call_done(&call);
 	}
 }
 
-static void what_is_still_to_come_is_waited_for(void **state)
+static void watch_waits_for_the_next_change_of_its_key(void **state)
 {
 	(void)state;
 	struct client_call call;
 	put("k");
-	ask(&call, "k", 0, 0, 60000);
+	start_watch(&call, "k", NO_FLAGS, FROM_NOW, LONG_WAIT_MS);
 	assert_int_equal(client_run(client, SECOND / 20), 0);
 	put("other");
 	assert_false(call.finished);
@@ -139,38 +141,38 @@ static void what_is_still_to_come_is_waited_for(void **state)
 	client_call_done(&call);
 }
 
-static void a_wait_that_is_over_tells_where_to_go_on(void **state)
+static void watch_that_times_out_returns_the_revision_to_resume_from(void **state)
 {
 	(void)state;
 	struct client_call call;
 	uint64_t revision = put("k");
-	ask(&call, "k", 0, 0, 0);
+	start_watch(&call, "k", NO_FLAGS, FROM_NOW, NO_WAIT);
 	wait_for(&call);
 	assert_int_equal(call.response.kvs_count, 0);
 	assert_int_equal(call.response.revision, revision + 1);
 	client_call_done(&call);
-	ask(&call, "k", 0, 0, 30);
+	start_watch(&call, "k", NO_FLAGS, FROM_NOW, /*wait_ms=*/30);
 	wait_for(&call);
 	assert_int_equal(call.response.kvs_count, 0);
 	client_call_done(&call);
-	ask(&call, "a//b", 0, 0, 30);
+	start_watch(&call, "a//b", NO_FLAGS, FROM_NOW, /*wait_ms=*/30);
 	wait_for(&call);
 	assert_int_equal(call.response.error, -EINVAL);
 	client_call_done(&call);
 }
 
-static void what_was_compacted_is_refused_to_who_begins_though_it_is_remembered(void **state)
+static void watch_from_a_compacted_revision_fails_even_if_cached(void **state)
 {
 	(void)state;
 	struct client_call call;
 	uint64_t first = put("k");
 	/* This read makes the node cache the event outside the store. */
-	ask(&call, "k", 0, first, 0);
+	start_watch(&call, "k", NO_FLAGS, first, NO_WAIT);
 	wait_for(&call);
 	assert_int_equal(call.response.kvs_count, 1);
 	client_call_done(&call);
 	/* The store was empty at revision 1, so a watch from there starts with the first change. */
-	ask(&call, "k", 0, 1, 0);
+	start_watch(&call, "k", NO_FLAGS, /*rev=*/1, NO_WAIT);
 	wait_for(&call);
 	assert_int_equal(call.response.error, 0);
 	client_call_done(&call);
@@ -181,28 +183,29 @@ static void what_was_compacted_is_refused_to_who_begins_though_it_is_remembered(
 			 0);
 	assert_int_equal(call.response.error, 0);
 	client_call_done(&call);
-	ask(&call, "k", 0, first, 0);
+	start_watch(&call, "k", NO_FLAGS, first, NO_WAIT);
 	wait_for(&call);
 	assert_int_equal(call.response.error, -ENODATA);
 	assert_int_equal(call.response.revision, last + 1);
 	client_call_done(&call);
-	ask(&call, "k", 0, last + 1, 0);
+	start_watch(&call, "k", NO_FLAGS, last + 1, NO_WAIT);
 	wait_for(&call);
 	assert_int_equal(call.response.error, 0);
 	client_call_done(&call);
-	ask(&call, "k", 0, 1, 0);
+	start_watch(&call, "k", NO_FLAGS, /*rev=*/1, NO_WAIT);
 	wait_for(&call);
 	assert_int_equal(call.response.error, -ENODATA);
 	client_call_done(&call);
 }
 
-static void many_wait_for_one_key_and_all_are_told(void **state)
+static void put_wakes_all_watches_of_its_key(void **state)
 {
 	(void)state;
 	static struct client_call calls[WATCHES];
 	uint64_t first = put("k");
 	for (int i = 0; i < WATCHES; i++)
-		ask(&calls[i], i % 2 ? "k" : "never", 0, first + 1, i % 2 ? 60000 : 300);
+		start_watch(&calls[i], i % 2 ? "k" : "never", NO_FLAGS, first + 1,
+			    i % 2 ? 60000 : 300);
 	client_run(client, SECOND / 20);
 	uint64_t revision = put("k");
 	for (int i = 0; i < WATCHES; i++) {
@@ -218,11 +221,11 @@ static void many_wait_for_one_key_and_all_are_told(void **state)
 	assert_int_equal(metrics.requests, WATCHES);
 }
 
-static void an_endpoint_that_stops_ends_who_watches(void **state)
+static void stopping_the_endpoint_fails_pending_watches(void **state)
 {
 	(void)state;
 	struct client_call call;
-	ask(&call, "k", 0, 0, 60000);
+	start_watch(&call, "k", NO_FLAGS, FROM_NOW, LONG_WAIT_MS);
 	assert_int_equal(client_run(client, SECOND / 20), 0);
 	endpoint_stop(endpoint);
 	endpoint = NULL;
@@ -234,11 +237,11 @@ static void an_endpoint_that_stops_ends_who_watches(void **state)
 	client_call_done(&call);
 }
 
-static void who_waits_when_the_node_is_found_to_have_diverged_is_told(void **state)
+static void pending_watch_fails_when_the_node_diverges(void **state)
 {
 	(void)state;
 	struct client_call call;
-	ask(&call, "k", 0, 0, 60000);
+	start_watch(&call, "k", NO_FLAGS, FROM_NOW, LONG_WAIT_MS);
 	assert_int_equal(client_run(client, SECOND / 20), 0);
 	atomic_store(&store->monitors.hashes.diverged, 7);
 	/* There is no other endpoint to try, so the client returns this error. */
@@ -247,22 +250,22 @@ static void who_waits_when_the_node_is_found_to_have_diverged_is_told(void **sta
 	client_call_done(&call);
 }
 
-static void a_call_that_is_given_up_leaves_the_others_alone(void **state)
+static void cancelling_a_watch_does_not_affect_other_watches(void **state)
 {
 	(void)state;
-	struct client_call given_up, kept;
-	ask(&given_up, "k", 0, 0, 60000);
-	ask(&kept, "k", 0, 0, 60000);
+	struct client_call cancelled, kept;
+	start_watch(&cancelled, "k", NO_FLAGS, FROM_NOW, LONG_WAIT_MS);
+	start_watch(&kept, "k", NO_FLAGS, FROM_NOW, LONG_WAIT_MS);
 	assert_int_equal(client_run(client, SECOND / 20), 0);
-	client_cancel(client, &given_up);
-	client_call_done(&given_up);
+	client_cancel(client, &cancelled);
+	client_call_done(&cancelled);
 	uint64_t revision = put("k");
 	wait_for(&kept);
 	assert_int_equal(kept.response.kvs[0].mod_revision, revision);
 	client_call_done(&kept);
 }
 
-static void a_call_that_has_failed_at_once_can_be_given_up(void **state)
+static void call_that_failed_on_submit_can_be_cancelled(void **state)
 {
 	(void)state;
 	const struct client_config config = {.endpoints = "/no/such/data", .timeout_ns = SECOND};
@@ -270,7 +273,7 @@ static void a_call_that_has_failed_at_once_can_be_given_up(void **state)
 	struct error why;
 	client_close(client);
 	assert_int_equal(client_open(&config, &client, &why), 0);
-	ask(&call, "k", 0, 0, 60000);
+	start_watch(&call, "k", NO_FLAGS, FROM_NOW, LONG_WAIT_MS);
 	client_cancel(client, &call);
 	assert_int_equal(client_run(client, 0), 0);
 	client_call_done(&call);
@@ -280,15 +283,15 @@ int main(void)
 {
 #define STORY(f) cmocka_unit_test_setup_teardown(f, setup, teardown)
 	const struct CMUnitTest tests[] = {
-		STORY(what_has_happened_is_answered_at_once),
-		STORY(what_is_still_to_come_is_waited_for),
-		STORY(a_wait_that_is_over_tells_where_to_go_on),
-		STORY(what_was_compacted_is_refused_to_who_begins_though_it_is_remembered),
-		STORY(many_wait_for_one_key_and_all_are_told),
-		STORY(an_endpoint_that_stops_ends_who_watches),
-		STORY(who_waits_when_the_node_is_found_to_have_diverged_is_told),
-		STORY(a_call_that_is_given_up_leaves_the_others_alone),
-		STORY(a_call_that_has_failed_at_once_can_be_given_up),
+		STORY(watch_returns_past_events_immediately),
+		STORY(watch_waits_for_the_next_change_of_its_key),
+		STORY(watch_that_times_out_returns_the_revision_to_resume_from),
+		STORY(watch_from_a_compacted_revision_fails_even_if_cached),
+		STORY(put_wakes_all_watches_of_its_key),
+		STORY(stopping_the_endpoint_fails_pending_watches),
+		STORY(pending_watch_fails_when_the_node_diverges),
+		STORY(cancelling_a_watch_does_not_affect_other_watches),
+		STORY(call_that_failed_on_submit_can_be_cancelled),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -169,7 +169,7 @@ static int decode(const struct writer *w, size_t size, struct command *out)
 	return err;
 }
 
-static void what_is_encoded_is_decoded(void **state)
+static void every_command_type_survives_encoding_and_decoding(void **state)
 {
 	struct command all[48];
 	size_t count = every_type(all);
@@ -228,7 +228,7 @@ static void what_is_encoded_is_decoded(void **state)
 	}
 }
 
-static void a_command_cut_at_any_length_or_with_a_byte_too_many_is_refused(void **state)
+static void truncated_or_padded_command_is_refused(void **state)
 {
 	struct command all[48];
 	size_t count = every_type(all);
@@ -244,7 +244,7 @@ static void a_command_cut_at_any_length_or_with_a_byte_too_many_is_refused(void 
 	}
 }
 
-static void no_changed_byte_makes_decoding_read_outside_or_break_a_rule(void **state)
+static void decoding_a_corrupt_command_stays_within_bounds(void **state)
 {
 	struct command all[48];
 	size_t count = every_type(all);
@@ -288,7 +288,7 @@ static void identity_and_time_are_stamped_in_place(void **state)
 	writer_free(&w);
 }
 
-static void a_time_that_would_use_up_all_later_times_is_refused(void **state)
+static void negative_or_maximal_command_time_is_refused(void **state)
 {
 	(void)state;
 	struct writer w = encoded((struct command){.type = COMMAND_MKDIR, .key = text("d")});
@@ -332,7 +332,7 @@ static int decode_of(struct command c)
 	return err;
 }
 
-static void the_root_is_a_target_of_attributes_only(void **state)
+static void only_attribute_commands_may_target_the_root(void **state)
 {
 	(void)state;
 	for (uint8_t type = COMMAND_WRITE; type <= COMMAND_RESERVE; type++) {
@@ -499,7 +499,7 @@ static void set(struct writer *x, const char *name, const char *value)
 	*x = next;
 }
 
-static void attributes_are_kept_in_order_of_name(void **state)
+static void xattrs_are_sorted_by_name(void **state)
 {
 	struct writer x = {0};
 	struct writer without = {0};
@@ -529,18 +529,18 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(formats_up_to_8_are_in_the_mask_and_later_ones_in_the_first_byte),
-		cmocka_unit_test(what_is_encoded_is_decoded),
-		cmocka_unit_test(a_command_cut_at_any_length_or_with_a_byte_too_many_is_refused),
-		cmocka_unit_test(no_changed_byte_makes_decoding_read_outside_or_break_a_rule),
+		cmocka_unit_test(every_command_type_survives_encoding_and_decoding),
+		cmocka_unit_test(truncated_or_padded_command_is_refused),
+		cmocka_unit_test(decoding_a_corrupt_command_stays_within_bounds),
 		cmocka_unit_test(identity_and_time_are_stamped_in_place),
-		cmocka_unit_test(a_time_that_would_use_up_all_later_times_is_refused),
+		cmocka_unit_test(negative_or_maximal_command_time_is_refused),
 		cmocka_unit_test(keys_are_relative_paths_without_empty_or_dot_segments),
-		cmocka_unit_test(the_root_is_a_target_of_attributes_only),
+		cmocka_unit_test(only_attribute_commands_may_target_the_root),
 		cmocka_unit_test(invalid_fields_are_refused),
 		cmocka_unit_test(the_retired_type_is_refused),
 		cmocka_unit_test(commands_that_only_old_versions_issue_are_too_old),
 		cmocka_unit_test(a_chunk_and_a_withdrawal_keep_their_bytes),
-		cmocka_unit_test(attributes_are_kept_in_order_of_name),
+		cmocka_unit_test(xattrs_are_sorted_by_name),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -8,7 +8,9 @@
 #include <signal.h>
 #include <sys/wait.h>
 
-static void the_floor_can_be_read_and_nothing_below_it(void **state)
+enum { LARGE_INO = 900 };
+
+static void compact_revision_is_readable_but_older_revisions_are_not(void **state)
 {
 	struct fixture *f = *state;
 	struct mvcc_version *versions;
@@ -43,7 +45,7 @@ static void the_floor_can_be_read_and_nothing_below_it(void **state)
 	assert_string_equal(content(f, "d/a", 4), "ENODATA");
 }
 
-static void a_history_does_not_show_how_far_deleting_has_come(void **state)
+static void history_is_the_same_before_and_after_background_deletion(void **state)
 {
 	struct fixture *f = *state;
 	struct mvcc_version *versions;
@@ -54,7 +56,7 @@ static void a_history_does_not_show_how_far_deleting_has_come(void **state)
 	touch_dir(f, "d", 3);
 	touch_dir(f, "d", 4);
 	/* Without a flush, LMDB has not seen the compact revision, so nothing is deleted yet. */
-	raise_floor(f, 6);
+	set_compact_revision(f, 6);
 	for (int round = 0; round < 2; round++) {
 		assert_int_equal(mvcc_history(f->m, text("gone"), &versions, &count), -ENOENT);
 		assert_int_equal(mvcc_history(f->m, text("d"), &versions, &count), 0);
@@ -66,7 +68,7 @@ static void a_history_does_not_show_how_far_deleting_has_come(void **state)
 	}
 }
 
-static void a_tombstone_at_the_floor_stays_until_the_floor_has_passed_it(void **state)
+static void tombstone_is_kept_until_compaction_passes_its_revision(void **state)
 {
 	struct fixture *f = *state;
 	struct mvcc_version *versions;
@@ -89,7 +91,7 @@ static void a_tombstone_at_the_floor_stays_until_the_floor_has_passed_it(void **
 	assert_string_equal(content(f, "other", 0), "y");
 }
 
-static void a_busy_directory_keeps_one_record_of_all_its_touches(void **state)
+static void compaction_keeps_one_record_of_a_busy_directory(void **state)
 {
 	struct fixture *f = *state;
 	struct mark one;
@@ -109,21 +111,21 @@ static void a_busy_directory_keeps_one_record_of_all_its_touches(void **state)
 	record_done(&r);
 }
 
-static void random_histories_compacted_at_random_show_what_they_did(void **state)
+static void random_compactions_of_random_histories_match_the_model(void **state)
 {
-	struct model m = {.f = *state, .dice = 88172645463325252u};
+	struct model m = {.f = *state, .seed = 88172645463325252u};
 	for (int round = 0; round < 12; round++) {
 		for (int step = 0; step < 150; step++)
 			model_step(&m);
 		uint64_t last = mvcc_revision(m.f->m);
-		m.compact_rev += 1 + throw_dice(&m, last - m.compact_rev);
+		m.compact_rev += 1 + model_random(&m, last - m.compact_rev);
 		compact_to(m.f, m.compact_rev);
-		check_revisions(&m, 7);
-		check_left(&m);
+		assert_revisions_match_model(&m, 7);
+		assert_only_needed_data_left(&m);
 		if (round % 3 == 2) {
 			store_restart(m.f);
-			check_revisions(&m, 31);
-			check_left(&m);
+			assert_revisions_match_model(&m, 31);
+			assert_only_needed_data_left(&m);
 		}
 	}
 	model_free(&m);
@@ -179,7 +181,7 @@ static size_t run_and_kill(struct model *m)
 	size_t before = entries_left_by(child, env);
 	while (entries_left_by(child, env) == before && clock_mono_ns() < until_ns)
 		ppoll(NULL, 0, &(struct timespec){.tv_nsec = 500000}, NULL);
-	ppoll(NULL, 0, &(struct timespec){.tv_nsec = (long)throw_dice(m, 1500000)}, NULL);
+	ppoll(NULL, 0, &(struct timespec){.tv_nsec = (long)model_random(m, 1500000)}, NULL);
 	kill(child, SIGKILL);
 	waitpid(child, NULL, 0);
 	size_t left = entries_left(env);
@@ -190,23 +192,23 @@ static size_t run_and_kill(struct model *m)
 
 static void a_crash_at_any_point_of_compaction_leaves_a_correct_store(void **state)
 {
-	struct model m = {.f = *state, .dice = 1234567u};
+	struct model m = {.f = *state, .seed = 1234567u};
 	int crashes = 0;
 	for (int step = 0; step < 16000; step++)
 		model_step(&m);
 	m.compact_rev = mvcc_revision(m.f->m) - 100;
 	size_t end = records_to_stay(&m) + blocks_to_stay(&m);
-	raise_floor(m.f, m.compact_rev);
+	set_compact_revision(m.f, m.compact_rev);
 	mvcc_close(m.f->m);
 	m.f->m = NULL;
 	while (crashes <= 100 && run_and_kill(&m) > end)
 		crashes++;
 	assert_in_range(crashes, 3, 100);
 	store_start(m.f);
-	check_revisions(&m, 23);
+	assert_revisions_match_model(&m, 23);
 	await_compacted(m.f, m.compact_rev);
-	check_revisions(&m, 101);
-	check_left(&m);
+	assert_revisions_match_model(&m, 101);
+	assert_only_needed_data_left(&m);
 	model_free(&m);
 }
 
@@ -230,7 +232,7 @@ static uint64_t write_blocks(struct fixture *f, uint64_t ino, char byte, uint32_
 	return end(f);
 }
 
-static void expect_bytes(struct fixture *f, const struct record *r, char byte)
+static void assert_filled_with(struct fixture *f, const struct record *r, char byte)
 {
 	char got;
 	for (uint64_t at = 0; at < r->size; at += MVCC_BLOCK_BYTES) {
@@ -244,19 +246,19 @@ static void a_record_that_is_being_read_keeps_its_blocks(void **state)
 	struct fixture *f = *state;
 	struct record reader = {0}, second = {0};
 	uint64_t records, blocks;
-	write_blocks(f, 900, 'a', 20);
+	write_blocks(f, LARGE_INO, 'a', /*blocks=*/20);
 	assert_int_equal(mvcc_get(f->m, text("large"), 0, &reader), 0);
-	write_blocks(f, 900, 'b', 20);
+	write_blocks(f, LARGE_INO, 'b', /*blocks=*/20);
 	assert_int_equal(mvcc_get(f->m, text("large"), 0, &second), 0);
-	write_blocks(f, 900, 'c', 20);
+	write_blocks(f, LARGE_INO, 'c', /*blocks=*/20);
 	uint64_t last = put_file(f, "x", "x");
 	compact_to(f, last);
-	expect_bytes(f, &reader, 'a');
-	expect_bytes(f, &second, 'b');
+	assert_filled_with(f, &reader, 'a');
+	assert_filled_with(f, &second, 'b');
 	delete_key(f, "large");
 	last = put_file(f, "x", "y");
 	compact_to(f, last);
-	expect_bytes(f, &reader, 'a');
+	assert_filled_with(f, &reader, 'a');
 	count_stored(f, &records, &blocks);
 	assert_int_equal(blocks, 40);
 	/* Pinned blocks are deleted when their reader is done, or at a restart, which ends all
@@ -268,7 +270,7 @@ static void a_record_that_is_being_read_keeps_its_blocks(void **state)
 		count_stored(f, &records, &blocks);
 	}
 	assert_int_equal(blocks, 20);
-	expect_bytes(f, &reader, 'a');
+	assert_filled_with(f, &reader, 'a');
 	record_done(&reader);
 	while (blocks > 0 && clock_mono_ns() < until_ns) {
 		poll(NULL, 0, 1);
@@ -277,25 +279,25 @@ static void a_record_that_is_being_read_keeps_its_blocks(void **state)
 	assert_int_equal(blocks, 0);
 }
 
-static void a_hole_stays_in_front_of_what_a_reader_keeps(void **state)
+static void compaction_keeps_a_hole_that_hides_a_pinned_block(void **state)
 {
 	struct fixture *f = *state;
 	struct record reader = {0}, now = {0};
 	char byte;
-	write_blocks(f, 900, 'a', 2);
+	write_blocks(f, LARGE_INO, 'a', /*blocks=*/2);
 	assert_int_equal(mvcc_get(f->m, text("large"), 0, &reader), 0);
 	begin(f); /* The file is truncated to one block, and extended again with zeros. */
-	mvcc_put_block(f->m, 900, 1, (struct span){NULL, 0});
+	mvcc_put_block(f->m, LARGE_INO, 1, (struct span){NULL, 0});
 	struct record r = {.mode = S_IFREG | 0644,
 			   .nlink = 1,
 			   .version = 2,
 			   .key = text("large"),
-			   .ino = 900,
+			   .ino = LARGE_INO,
 			   .size = 2 * MVCC_BLOCK_BYTES};
 	r.modified.main = mvcc_next_revision(f->m);
 	mvcc_put(f->m, &r);
 	compact_to(f, end(f));
-	expect_bytes(f, &reader, 'a');
+	assert_filled_with(f, &reader, 'a');
 	assert_int_equal(mvcc_get(f->m, text("large"), 0, &now), 0);
 	assert_int_equal(mvcc_read(f->m, &now, MVCC_BLOCK_BYTES, &byte, 1), 1);
 	assert_int_equal(byte, 0);
@@ -303,12 +305,12 @@ static void a_hole_stays_in_front_of_what_a_reader_keeps(void **state)
 	record_done(&reader);
 }
 
-static void what_readers_held_goes_after_a_restart(void **state)
+static void pinned_blocks_are_freed_after_a_restart(void **state)
 {
 	struct fixture *f = *state;
 	struct record reader = {0};
 	uint64_t records, blocks;
-	write_blocks(f, 900, 'a', 20);
+	write_blocks(f, LARGE_INO, 'a', /*blocks=*/20);
 	assert_int_equal(mvcc_get(f->m, text("large"), 0, &reader), 0);
 	delete_key(f, "large");
 	uint64_t last = put_file(f, "x", "x");
@@ -352,7 +354,7 @@ static uint64_t busy_cycle(struct fixture *f, uint64_t *ino)
 		last = delete_key(f, key);
 	}
 	for (int i = 0; i < 6; i++)
-		last = write_blocks(f, 900 + *ino % 3, (char)('a' + i), 40);
+		last = write_blocks(f, LARGE_INO + *ino % 3, (char)('a' + i), /*blocks=*/40);
 	return last;
 }
 
@@ -393,17 +395,17 @@ static void a_revision_is_found_by_its_time(void **state)
 	assert_int_equal(mvcc_revision_by(f->m, first_ns + 9999), 0);
 }
 
-static uint64_t at(struct fixture *f, int64_t ns)
+static uint64_t revision_at_or_errno(struct fixture *f, int64_t ns)
 {
 	uint64_t rev = 0;
 	int error = mvcc_revision_at(f->m, ns, &rev);
 	return error ? (uint64_t)-error : rev;
 }
 
-static void a_time_names_the_newest_revision_that_is_not_later(void **state)
+static void revision_at_returns_the_newest_revision_up_to_a_time(void **state)
 {
 	struct fixture *f = *state;
-	assert_int_equal(at(f, INT64_MAX), ENOENT);
+	assert_int_equal(revision_at_or_errno(f, INT64_MAX), ENOENT);
 	f->now = 1000000;
 	uint64_t first = put_file(f, "k", "x");
 	int64_t first_ns = mvcc_last_time(f->m);
@@ -419,32 +421,34 @@ static void a_time_names_the_newest_revision_that_is_not_later(void **state)
 			assert_int_equal(mvcc_flush(f->m), 0);
 	}
 	for (int round = 0; round < 2; round++) {
-		assert_int_equal(at(f, INT64_MIN), ENOENT);
-		assert_int_equal(at(f, 0), ENOENT);
-		assert_int_equal(at(f, first_ns - 1), ENOENT);
+		assert_int_equal(revision_at_or_errno(f, INT64_MIN), ENOENT);
+		assert_int_equal(revision_at_or_errno(f, 0), ENOENT);
+		assert_int_equal(revision_at_or_errno(f, first_ns - 1), ENOENT);
 		for (int64_t i = 0; i < 9000; i += 7) {
-			assert_int_equal(at(f, first_ns + i * 10), first + (uint64_t)i);
-			assert_int_equal(at(f, first_ns + i * 10 + 9), first + (uint64_t)i);
+			assert_int_equal(revision_at_or_errno(f, first_ns + i * 10),
+					 first + (uint64_t)i);
+			assert_int_equal(revision_at_or_errno(f, first_ns + i * 10 + 9),
+					 first + (uint64_t)i);
 		}
-		assert_int_equal(at(f, first_ns + 90000), first + 9000);
-		assert_int_equal(at(f, INT64_MAX), first + 9000);
+		assert_int_equal(revision_at_or_errno(f, first_ns + 90000), first + 9000);
+		assert_int_equal(revision_at_or_errno(f, INT64_MAX), first + 9000);
 		store_restart(f);
 	}
 	compact_to(f, first + 4321);
 	for (int round = 0; round < 2; round++) {
-		assert_int_equal(at(f, 0), ENODATA);
-		assert_int_equal(at(f, first_ns + 43209), ENODATA);
-		assert_int_equal(at(f, first_ns + 43210), first + 4321);
-		assert_int_equal(at(f, first_ns + 43219), first + 4321);
-		assert_int_equal(at(f, first_ns + 43220), first + 4322);
-		assert_int_equal(at(f, INT64_MAX), first + 9000);
+		assert_int_equal(revision_at_or_errno(f, 0), ENODATA);
+		assert_int_equal(revision_at_or_errno(f, first_ns + 43209), ENODATA);
+		assert_int_equal(revision_at_or_errno(f, first_ns + 43210), first + 4321);
+		assert_int_equal(revision_at_or_errno(f, first_ns + 43219), first + 4321);
+		assert_int_equal(revision_at_or_errno(f, first_ns + 43220), first + 4322);
+		assert_int_equal(revision_at_or_errno(f, INT64_MAX), first + 9000);
 		store_restart(f);
 	}
 	/* Compacts all history except the current revision, including deletions. */
 	delete_key(f, "l");
 	compact_to(f, mvcc_revision(f->m));
-	assert_int_equal(at(f, mvcc_last_time(f->m) - 1), ENODATA);
-	assert_int_equal(at(f, mvcc_last_time(f->m)), first + 9001);
+	assert_int_equal(revision_at_or_errno(f, mvcc_last_time(f->m) - 1), ENODATA);
+	assert_int_equal(revision_at_or_errno(f, mvcc_last_time(f->m)), first + 9001);
 }
 
 /* Stores the record of revision `from` under the LMDB key of revision `to`. No checksum covers that
@@ -498,7 +502,7 @@ static void assert_compaction_fails(struct fixture *f, uint64_t revision)
 {
 	struct mvcc_stats s;
 	int64_t until_ns = clock_mono_ns() + INT64_C(20000000000);
-	raise_floor(f, revision);
+	set_compact_revision(f, revision);
 	for (mvcc_stats(f->m, &s); s.error == 0 && s.compacted < revision; mvcc_stats(f->m, &s)) {
 		assert_true(clock_mono_ns() < until_ns);
 		poll(NULL, 0, 1);
@@ -510,7 +514,7 @@ static void a_record_that_the_index_lacks_is_a_disk_error(void **state)
 {
 	struct fixture *f = *state;
 	put_revisions_2_to_9(f);
-	move_record(f, 7, 1);
+	move_record(f, /*from=*/7, /*to=*/1);
 	assert_compaction_fails(f, 9);
 }
 
@@ -519,14 +523,14 @@ static void records_out_of_order_are_a_disk_error(void **state)
 	struct fixture *f = *state;
 	put_revisions_2_to_9(f);
 	mvcc_close(f->m);
-	overwrite_key(f, 7, 1);
+	overwrite_key(f, /*from=*/7, /*to=*/1);
 	store_start(f);
 	assert_compaction_fails(f, 9);
 }
 
 /* A snapshot can hold such a revision. So can a salvaged store, after a rename onto a lost
  * directory. */
-static void of_one_key_twice_in_a_revision_the_later_record_stays(void **state)
+static void compaction_keeps_the_later_of_two_records_in_one_revision(void **state)
 {
 	struct fixture *f = *state;
 	uint64_t records, blocks;
@@ -545,32 +549,34 @@ static void of_one_key_twice_in_a_revision_the_later_record_stays(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test_setup_teardown(the_floor_can_be_read_and_nothing_below_it,
-						fixture_setup, fixture_teardown),
-		cmocka_unit_test_setup_teardown(a_history_does_not_show_how_far_deleting_has_come,
-						fixture_setup, fixture_teardown),
 		cmocka_unit_test_setup_teardown(
-			a_tombstone_at_the_floor_stays_until_the_floor_has_passed_it, fixture_setup,
+			compact_revision_is_readable_but_older_revisions_are_not, fixture_setup,
 			fixture_teardown),
 		cmocka_unit_test_setup_teardown(
-			a_busy_directory_keeps_one_record_of_all_its_touches, fixture_setup,
+			history_is_the_same_before_and_after_background_deletion, fixture_setup,
 			fixture_teardown),
 		cmocka_unit_test_setup_teardown(
-			random_histories_compacted_at_random_show_what_they_did, fixture_setup,
+			tombstone_is_kept_until_compaction_passes_its_revision, fixture_setup,
+			fixture_teardown),
+		cmocka_unit_test_setup_teardown(compaction_keeps_one_record_of_a_busy_directory,
+						fixture_setup, fixture_teardown),
+		cmocka_unit_test_setup_teardown(
+			random_compactions_of_random_histories_match_the_model, fixture_setup,
 			fixture_teardown),
 		cmocka_unit_test_setup_teardown(
 			a_crash_at_any_point_of_compaction_leaves_a_correct_store, fixture_setup,
 			fixture_teardown),
 		cmocka_unit_test_setup_teardown(a_record_that_is_being_read_keeps_its_blocks,
 						fixture_setup, fixture_teardown),
-		cmocka_unit_test_setup_teardown(a_hole_stays_in_front_of_what_a_reader_keeps,
+		cmocka_unit_test_setup_teardown(compaction_keeps_a_hole_that_hides_a_pinned_block,
 						fixture_setup, fixture_teardown),
-		cmocka_unit_test_setup_teardown(what_readers_held_goes_after_a_restart,
+		cmocka_unit_test_setup_teardown(pinned_blocks_are_freed_after_a_restart,
 						fixture_setup, fixture_teardown),
 		cmocka_unit_test_setup_teardown(pages_that_are_freed_are_used_again, fixture_setup,
 						fixture_teardown),
-		cmocka_unit_test_setup_teardown(a_time_names_the_newest_revision_that_is_not_later,
-						fixture_setup, fixture_teardown),
+		cmocka_unit_test_setup_teardown(
+			revision_at_returns_the_newest_revision_up_to_a_time, fixture_setup,
+			fixture_teardown),
 		cmocka_unit_test_setup_teardown(a_revision_is_found_by_its_time, fixture_setup,
 						fixture_teardown),
 		cmocka_unit_test_setup_teardown(a_record_that_the_index_lacks_is_a_disk_error,
@@ -578,7 +584,7 @@ int main(void)
 		cmocka_unit_test_setup_teardown(records_out_of_order_are_a_disk_error,
 						fixture_setup, fixture_teardown),
 		cmocka_unit_test_setup_teardown(
-			of_one_key_twice_in_a_revision_the_later_record_stays, fixture_setup,
+			compaction_keeps_the_later_of_two_records_in_one_revision, fixture_setup,
 			fixture_teardown),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -18,18 +18,18 @@ struct world {
 	bool cut[NODES + 1][NODES + 1];
 	bool unfit[NODES + 1];
 	bool lags[NODES + 1];
-	int64_t away_us[NODES + 1];   /* A round trip takes the sum of this time for both ends. */
-	int64_t jitter_us[NODES + 1]; /* Each end adds up to this time. */
+	int64_t latency_us[NODES + 1]; /* A round trip takes the sum of this time for both ends. */
+	int64_t jitter_us[NODES + 1];  /* Each end adds up to this time. */
 	unsigned seed;
 	bool transfers_fail;
 	uint64_t leader;
-	int hand_overs;
+	int transfers;
 	int64_t now_ns;
 };
 
 static int64_t end_ns(struct world *w, uint64_t id)
 {
-	return 1000 * (w->away_us[id] + rand_r(&w->seed) % (w->jitter_us[id] + 1));
+	return 1000 * (w->latency_us[id] + rand_r(&w->seed) % (w->jitter_us[id] + 1));
 }
 
 static void run_node(struct world *w, uint64_t id)
@@ -62,7 +62,7 @@ static void run_node(struct world *w, uint64_t id)
 		writer_free(&note);
 	}
 	uint64_t better = contacts_better_leader(c, &status, w->now_ns);
-	w->hand_overs += better != 0;
+	w->transfers += better != 0;
 	w->leader = better && !w->transfers_fail ? better : w->leader;
 }
 
@@ -75,7 +75,7 @@ static void run_seconds(struct world *w, int seconds)
 	}
 }
 
-static void the_leader_hands_over_once_whichever_way_its_link_is_broken(void **state)
+static void leader_transfers_once_if_a_link_fails_in_either_direction(void **state)
 {
 	(void)state;
 	for (int ways = 1; ways <= 3; ways++) {
@@ -89,7 +89,7 @@ static void the_leader_hands_over_once_whichever_way_its_link_is_broken(void **s
 		run_seconds(&w, 100);
 		w.cut[1][2] = w.cut[2][1] = false;
 		run_seconds(&w, 100);
-		assert_int_equal(w.hand_overs, 1);
+		assert_int_equal(w.transfers, 1);
 	}
 }
 
@@ -109,10 +109,10 @@ static void transfers_that_do_not_help_become_rare_but_never_stop(void **state)
 	struct world w = {.leader = 1, .lags[5] = true};
 	(void)state;
 	run_with_wrong_mtu(&w, 300);
-	assert_in_range(w.hand_overs, 2, 8);
-	w.hand_overs = 0;
+	assert_in_range(w.transfers, 2, 8);
+	w.transfers = 0;
 	run_with_wrong_mtu(&w, 3600);
-	assert_in_range(w.hand_overs, 10, 12);
+	assert_in_range(w.transfers, 10, 12);
 }
 
 static void the_pause_between_transfers_is_short_again_after_a_quiet_time(void **state)
@@ -121,12 +121,12 @@ static void the_pause_between_transfers_is_short_again_after_a_quiet_time(void *
 	(void)state;
 	run_with_wrong_mtu(&w, 300);
 	run_seconds(&w, 700);
-	w.hand_overs = 0;
+	w.transfers = 0;
 	run_with_wrong_mtu(&w, 30);
-	assert_int_equal(w.hand_overs, 4);
+	assert_int_equal(w.transfers, 4);
 }
 
-static void a_member_that_dies_and_returns_moves_nothing(void **state)
+static void member_outage_causes_no_leadership_transfer(void **state)
 {
 	struct world w = {.leader = 1};
 	(void)state;
@@ -140,17 +140,17 @@ static void a_member_that_dies_and_returns_moves_nothing(void **state)
 		}
 	}
 	run_seconds(&w, 20);
-	assert_int_equal(w.hand_overs, 0);
+	assert_int_equal(w.transfers, 0);
 }
 
-static void leadership_rests_if_nobody_reaches_everybody(void **state)
+static void no_transfer_if_no_member_reaches_all_others(void **state)
 {
 	struct world w = {.leader = 1};
 	(void)state;
 	for (uint64_t i = 1; i <= NODES; i++)
 		w.cut[i][i % NODES + 1] = true;
 	run_seconds(&w, 100);
-	assert_int_equal(w.hand_overs, 0);
+	assert_int_equal(w.transfers, 0);
 }
 
 static void a_witness_hands_over_once_a_member_with_a_mount_can_lead(void **state)
@@ -159,12 +159,12 @@ static void a_witness_hands_over_once_a_member_with_a_mount_can_lead(void **stat
 	(void)state;
 	w.contacts[1].witness = w.contacts[2].witness = w.contacts[5].witness = true;
 	run_seconds(&w, 100);
-	assert_int_equal(w.hand_overs, 0);
+	assert_int_equal(w.transfers, 0);
 	w.lags[4] = false;
 	run_seconds(&w, 5);
 	assert_int_equal(w.leader, 4);
 	run_seconds(&w, 100);
-	assert_int_equal(w.hand_overs, 1);
+	assert_int_equal(w.transfers, 1);
 }
 
 static void a_witness_leads_if_only_it_reaches_everybody(void **state)
@@ -174,7 +174,7 @@ static void a_witness_leads_if_only_it_reaches_everybody(void **state)
 	w.contacts[1].witness = w.cut[2][3] = w.cut[4][5] = true;
 	run_seconds(&w, 100);
 	assert_int_equal(w.leader, 1);
-	assert_int_equal(w.hand_overs, 1);
+	assert_int_equal(w.transfers, 1);
 }
 
 static void a_witness_asks_each_member_once_if_transfers_fail(void **state)
@@ -183,109 +183,109 @@ static void a_witness_asks_each_member_once_if_transfers_fail(void **state)
 	(void)state;
 	w.contacts[1].witness = true;
 	run_seconds(&w, 590);
-	assert_int_equal(w.hand_overs, NODES - 1);
+	assert_int_equal(w.transfers, NODES - 1);
 	w.transfers_fail = false;
 	run_seconds(&w, 20);
 	assert_int_not_equal(w.leader, 1);
 }
 
-static void leadership_rests_among_witnesses(void **state)
+static void no_transfer_if_all_members_are_witnesses(void **state)
 {
 	struct world w = {.leader = 1};
 	(void)state;
 	for (uint64_t i = 1; i <= NODES; i++)
 		w.contacts[i].witness = true;
 	run_seconds(&w, 100);
-	assert_int_equal(w.hand_overs, 0);
+	assert_int_equal(w.transfers, 0);
 }
 
 static void a_distant_leader_hands_over_once_to_the_nearest_voter(void **state)
 {
-	struct world w = {.leader = 1, .away_us = {0, 500, 900, 700, 300, 700}};
+	struct world w = {.leader = 1, .latency_us = {0, 500, 900, 700, 300, 700}};
 	(void)state;
 	run_seconds(&w, 20);
-	w.away_us[1] = 30000;
+	w.latency_us[1] = 30000;
 	run_seconds(&w, 11);
 	assert_int_equal(w.leader, 4);
 	assert_int_equal(w.contacts[1].majority_us, 30700);
 	run_seconds(&w, 2000);
-	assert_int_equal(w.hand_overs, 1);
+	assert_int_equal(w.transfers, 1);
 }
 
-static void leadership_rests_among_equals_with_jitter(void **state)
+static void jitter_between_equally_distant_members_causes_no_transfer(void **state)
 {
 	(void)state;
-	for (int64_t away_us = 0; away_us <= 15000; away_us += 5000) {
+	for (int64_t latency_us = 0; latency_us <= 15000; latency_us += 5000) {
 		struct world w = {.leader = 1};
 		for (uint64_t i = 1; i <= NODES; i++) {
-			w.away_us[i] = away_us;
+			w.latency_us[i] = latency_us;
 			w.jitter_us[i] = 15000;
 		}
 		run_seconds(&w, 3600);
-		assert_int_equal(w.hand_overs, 0);
+		assert_int_equal(w.transfers, 0);
 	}
 }
 
-static void a_small_gain_or_a_short_delay_moves_nothing(void **state)
+static void small_latency_gain_or_brief_delay_causes_no_transfer(void **state)
 {
 	struct world w = {.leader = 1};
 	(void)state;
 	for (int i = 0; i < 10; i++) {
-		w.away_us[1] = 500000;
+		w.latency_us[1] = 500000;
 		run_seconds(&w, 8);
-		w.away_us[1] = 1900;
+		w.latency_us[1] = 1900;
 		run_seconds(&w, 20);
 	}
-	assert_int_equal(w.hand_overs, 0);
+	assert_int_equal(w.transfers, 0);
 }
 
-static void a_leader_stays_while_it_is_chosen_or_loaded_or_beside_an_old_member(void **state)
+static void distant_leader_stays_while_manually_chosen_or_under_load(void **state)
 {
 	const struct contacts_self reasons[] = {
 		{.chosen = true}, {.sends_bulk = true}, {.timer_delay_ms = 8}};
 	(void)state;
 	for (size_t i = 0; i < sizeof(reasons) / sizeof(reasons[0]); i++) {
-		struct world w = {.leader = 1, .away_us[1] = 30000};
+		struct world w = {.leader = 1, .latency_us[1] = 30000};
 		w.contacts[1].self = reasons[i];
 		run_seconds(&w, 1000);
-		assert_int_equal(w.hand_overs, 0);
+		assert_int_equal(w.transfers, 0);
 		w.contacts[1].self = (struct contacts_self){0};
 		run_seconds(&w, 5);
-		assert_int_equal(w.hand_overs, 1);
+		assert_int_equal(w.transfers, 1);
 	}
 }
 
 static void a_distant_leader_hands_over_between_large_saves(void **state)
 {
-	struct world w = {.leader = 1, .away_us[1] = 30000};
+	struct world w = {.leader = 1, .latency_us[1] = 30000};
 	(void)state;
 	for (int second = 0; second < 15; second++) {
 		w.contacts[1].self.sends_bulk = second % 3 != 0;
 		run_seconds(&w, 1);
 	}
-	assert_int_equal(w.hand_overs, 1);
+	assert_int_equal(w.transfers, 1);
 }
 
-static void the_end_of_a_long_queue_moves_nothing(void **state)
+static void latency_measured_during_bulk_sends_causes_no_transfer(void **state)
 {
 	(void)state;
 	for (int phase = 0; phase < 2; phase++) {
 		struct world w = {
-			.leader = 1, .away_us[1] = 300000, .now_ns = phase * CONTACTS_NOTE_NS};
+			.leader = 1, .latency_us[1] = 300000, .now_ns = phase * CONTACTS_NOTE_NS};
 		w.contacts[1].self.sends_bulk = true;
 		run_seconds(&w, 30);
 		w.contacts[1].self.sends_bulk = false;
-		w.away_us[1] = 500;
+		w.latency_us[1] = 500;
 		run_seconds(&w, 30);
-		assert_int_equal(w.hand_overs, 0);
+		assert_int_equal(w.transfers, 0);
 	}
 }
 
-static void a_near_member_must_be_as_fit_as_the_leader(void **state)
+static void no_transfer_to_a_nearer_member_that_has_any_fault(void **state)
 {
 	(void)state;
 	for (int fault = 0; fault < 6; fault++) {
-		struct world w = {.leader = 1, .away_us[1] = 30000};
+		struct world w = {.leader = 1, .latency_us[1] = 30000};
 		for (uint64_t i = 2; i <= NODES; i++) {
 			w.unfit[i] = fault == 0;
 			w.lags[i] = fault == 1;
@@ -295,7 +295,7 @@ static void a_near_member_must_be_as_fit_as_the_leader(void **state)
 			w.contacts[i].self.disk_delay_ms = fault == 5 ? 20 : 0;
 		}
 		run_seconds(&w, 100);
-		assert_int_equal(w.hand_overs, 0);
+		assert_int_equal(w.transfers, 0);
 	}
 }
 
@@ -305,10 +305,10 @@ static void a_delay_that_follows_the_leader_does_not_bring_leadership_back(void 
 	(void)state;
 	for (int second = 0; second < 600; second++) {
 		for (uint64_t i = 1; i <= NODES; i++)
-			w.away_us[i] = i == w.leader ? 30000 : 500;
+			w.latency_us[i] = i == w.leader ? 30000 : 500;
 		run_seconds(&w, 1);
 	}
-	assert_int_equal(w.hand_overs, NODES - 1);
+	assert_int_equal(w.transfers, NODES - 1);
 }
 
 static void a_note_is_understood_whole_and_in_the_parts_of_0_7_0(void **state)
@@ -331,23 +331,22 @@ static void a_note_is_understood_whole_and_in_the_parts_of_0_7_0(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(the_leader_hands_over_once_whichever_way_its_link_is_broken),
+		cmocka_unit_test(leader_transfers_once_if_a_link_fails_in_either_direction),
 		cmocka_unit_test(transfers_that_do_not_help_become_rare_but_never_stop),
 		cmocka_unit_test(the_pause_between_transfers_is_short_again_after_a_quiet_time),
-		cmocka_unit_test(a_member_that_dies_and_returns_moves_nothing),
-		cmocka_unit_test(leadership_rests_if_nobody_reaches_everybody),
+		cmocka_unit_test(member_outage_causes_no_leadership_transfer),
+		cmocka_unit_test(no_transfer_if_no_member_reaches_all_others),
 		cmocka_unit_test(a_witness_hands_over_once_a_member_with_a_mount_can_lead),
 		cmocka_unit_test(a_witness_leads_if_only_it_reaches_everybody),
 		cmocka_unit_test(a_witness_asks_each_member_once_if_transfers_fail),
-		cmocka_unit_test(leadership_rests_among_witnesses),
+		cmocka_unit_test(no_transfer_if_all_members_are_witnesses),
 		cmocka_unit_test(a_distant_leader_hands_over_once_to_the_nearest_voter),
-		cmocka_unit_test(leadership_rests_among_equals_with_jitter),
-		cmocka_unit_test(a_small_gain_or_a_short_delay_moves_nothing),
-		cmocka_unit_test(
-			a_leader_stays_while_it_is_chosen_or_loaded_or_beside_an_old_member),
+		cmocka_unit_test(jitter_between_equally_distant_members_causes_no_transfer),
+		cmocka_unit_test(small_latency_gain_or_brief_delay_causes_no_transfer),
+		cmocka_unit_test(distant_leader_stays_while_manually_chosen_or_under_load),
 		cmocka_unit_test(a_distant_leader_hands_over_between_large_saves),
-		cmocka_unit_test(the_end_of_a_long_queue_moves_nothing),
-		cmocka_unit_test(a_near_member_must_be_as_fit_as_the_leader),
+		cmocka_unit_test(latency_measured_during_bulk_sends_causes_no_transfer),
+		cmocka_unit_test(no_transfer_to_a_nearer_member_that_has_any_fault),
 		cmocka_unit_test(a_delay_that_follows_the_leader_does_not_bring_leadership_back),
 		cmocka_unit_test(a_note_is_understood_whole_and_in_the_parts_of_0_7_0),
 	};

@@ -16,55 +16,55 @@ static bool admit(struct dedup_window *s, uint64_t epoch, uint64_t sequence, uin
 	return dedup_admit(s, &id, &moved);
 }
 
-static void an_operation_is_fresh_once(void **state)
+static void dedup_admits_each_sequence_number_once(void **state)
 {
 	struct dedup_window s = {0};
 	(void)state;
-	assert_true(admit(&s, 1, 1, 1));
-	assert_false(admit(&s, 1, 1, 1));
-	assert_true(admit(&s, 1, 3, 1));
-	assert_true(admit(&s, 1, 2, 1));
-	assert_false(admit(&s, 1, 3, 1));
+	assert_true(admit(&s, /*epoch=*/1, /*sequence=*/1, /*low_water=*/1));
+	assert_false(admit(&s, /*epoch=*/1, /*sequence=*/1, /*low_water=*/1));
+	assert_true(admit(&s, /*epoch=*/1, /*sequence=*/3, /*low_water=*/1));
+	assert_true(admit(&s, /*epoch=*/1, /*sequence=*/2, /*low_water=*/1));
+	assert_false(admit(&s, /*epoch=*/1, /*sequence=*/3, /*low_water=*/1));
 }
 
-static void what_is_below_the_floor_is_not_fresh(void **state)
+static void dedup_rejects_sequences_below_the_low_water_mark(void **state)
 {
 	struct dedup_window s = {0};
 	(void)state;
-	assert_true(admit(&s, 1, 10, 10));
-	assert_false(admit(&s, 1, 9, 5));
-	assert_false(admit(&s, 1, 11, 12));
-	assert_true(admit(&s, 1, 12, 10));
+	assert_true(admit(&s, /*epoch=*/1, /*sequence=*/10, /*low_water=*/10));
+	assert_false(admit(&s, /*epoch=*/1, /*sequence=*/9, /*low_water=*/5));
+	assert_false(admit(&s, /*epoch=*/1, /*sequence=*/11, /*low_water=*/12));
+	assert_true(admit(&s, /*epoch=*/1, /*sequence=*/12, /*low_water=*/10));
 }
 
-static void a_floor_never_falls(void **state)
+static void low_water_mark_never_decreases(void **state)
 {
 	struct dedup_window s = {0};
 	(void)state;
-	assert_true(admit(&s, 1, 200, 200));
-	assert_true(admit(&s, 1, 201, 100));
+	assert_true(admit(&s, /*epoch=*/1, /*sequence=*/200, /*low_water=*/200));
+	assert_true(admit(&s, /*epoch=*/1, /*sequence=*/201, /*low_water=*/100));
 	assert_int_equal(s.low_water, 200);
 }
 
-static void an_older_boot_is_not_fresh_and_a_newer_one_starts_over(void **state)
+static void dedup_rejects_older_epochs_and_resets_for_a_newer_one(void **state)
 {
 	struct dedup_window s = {0};
 	(void)state;
-	assert_true(admit(&s, 5, 7, 7));
-	assert_false(admit(&s, 4, 8, 8));
-	assert_true(admit(&s, 6, 7, 1));
-	assert_true(admit(&s, 6, 1, 1));
-	assert_false(admit(&s, 5, 9, 9));
+	assert_true(admit(&s, /*epoch=*/5, /*sequence=*/7, /*low_water=*/7));
+	assert_false(admit(&s, /*epoch=*/4, /*sequence=*/8, /*low_water=*/8));
+	assert_true(admit(&s, /*epoch=*/6, /*sequence=*/7, /*low_water=*/1));
+	assert_true(admit(&s, /*epoch=*/6, /*sequence=*/1, /*low_water=*/1));
+	assert_false(admit(&s, /*epoch=*/5, /*sequence=*/9, /*low_water=*/9));
 }
 
-static void a_sequence_beyond_the_window_is_not_fresh(void **state)
+static void dedup_rejects_a_sequence_beyond_the_window(void **state)
 {
 	struct dedup_window s = {0};
 	(void)state;
-	assert_true(admit(&s, 1, 10, 10));
-	assert_true(admit(&s, 1, 10 + COMMAND_WINDOW - 1, 10));
-	assert_false(admit(&s, 1, 10 + COMMAND_WINDOW, 10));
-	assert_true(admit(&s, 1, 10 + COMMAND_WINDOW, 11));
+	assert_true(admit(&s, /*epoch=*/1, /*sequence=*/10, /*low_water=*/10));
+	assert_true(admit(&s, /*epoch=*/1, 10 + COMMAND_WINDOW - 1, /*low_water=*/10));
+	assert_false(admit(&s, /*epoch=*/1, 10 + COMMAND_WINDOW, /*low_water=*/10));
+	assert_true(admit(&s, /*epoch=*/1, 10 + COMMAND_WINDOW, /*low_water=*/11));
 }
 
 static struct dedup_window reloaded(const struct dedup_window *s)
@@ -77,23 +77,23 @@ static struct dedup_window reloaded(const struct dedup_window *s)
 	return got;
 }
 
-static void a_floor_that_leaps_past_the_window_forgets_all_below(void **state)
+static void low_water_jump_past_the_window_clears_the_bitmap(void **state)
 {
 	struct dedup_window s = {0};
 	(void)state;
 	for (uint64_t sequence = 1; sequence <= 100; sequence++)
-		assert_true(admit(&s, 1, sequence, 1));
+		assert_true(admit(&s, /*epoch=*/1, sequence, /*low_water=*/1));
 	/* These sequence numbers map to the same bits of the ring, so the old bits must be
 	 * cleared. */
 	uint64_t leap = (uint64_t)DEDUP_WORDS * 64 * 3;
 	for (uint64_t sequence = 1; sequence <= 100; sequence++)
-		assert_true(admit(&s, 1, leap + sequence, leap));
-	assert_false(admit(&s, 1, leap + 50, leap));
+		assert_true(admit(&s, /*epoch=*/1, leap + sequence, leap));
+	assert_false(admit(&s, /*epoch=*/1, leap + 50, leap));
 }
 
 /* Runs random operations while the low-water mark advances. The verdicts must match a table of all
  * sequence numbers, also after each reload. */
-static void a_window_that_is_kept_and_read_again_decides_the_same(void **state)
+static void reloaded_window_makes_the_same_decisions(void **state)
 {
 	static bool applied[40000];
 	struct dedup_window s = {.origin = 3};
@@ -107,40 +107,42 @@ static void a_window_that_is_kept_and_read_again_decides_the_same(void **state)
 		bool expected = !applied[sequence];
 		if (i % 64 == 0)
 			s = reloaded(&s);
-		assert_int_equal(admit(&s, 1, sequence, low_water), expected);
+		assert_int_equal(admit(&s, /*epoch=*/1, sequence, low_water), expected);
 		applied[sequence] = true;
 		low_water += (random >> 8) % 4 == 0;
 	}
 	assert_in_range(s.low_water, low_water - 1, low_water);
 }
 
-static void what_is_kept_grows_with_the_operations_in_flight_only(void **state)
+static void encoded_window_grows_only_with_operations_in_flight(void **state)
 {
 	struct dedup_window s = {0};
 	struct writer w = {0};
 	(void)state;
 	for (uint64_t sequence = 1; sequence <= 5000; sequence++)
-		assert_true(admit(&s, 1, sequence, sequence > 8 ? sequence - 8 : 1));
+		assert_true(admit(&s, /*epoch=*/1, sequence, sequence > 8 ? sequence - 8 : 1));
 	dedup_encode(&s, &w);
 	assert_in_range(w.size, 24, 32);
 	writer_free(&w);
 }
 
-static void what_was_seen_can_be_asked_for_without_a_change(void **state)
+static void dedup_has_seen_does_not_modify_the_window(void **state)
 {
 	struct dedup_window s = {0};
 	(void)state;
-	admit(&s, 3, 10, 5);
-	admit(&s, 3, 12, 5);
-	assert_true(dedup_has_seen(&s, 3, 10));
-	assert_false(dedup_has_seen(&s, 3, 11));
-	assert_true(dedup_has_seen(&s, 3, 12));
-	assert_false(dedup_has_seen(&s, 3, 13));
-	assert_false(dedup_has_seen(&s, 3, 12 + COMMAND_WINDOW));
-	assert_true(dedup_has_seen(&s, 3, 4));  /* The issuer has abandoned this one. */
-	assert_true(dedup_has_seen(&s, 2, 11)); /* This one is from an earlier boot. */
-	assert_false(dedup_has_seen(&s, 4, 10));
-	assert_true(admit(&s, 3, 11, 5));
+	admit(&s, /*epoch=*/3, /*sequence=*/10, /*low_water=*/5);
+	admit(&s, /*epoch=*/3, /*sequence=*/12, /*low_water=*/5);
+	assert_true(dedup_has_seen(&s, /*epoch=*/3, /*sequence=*/10));
+	assert_false(dedup_has_seen(&s, /*epoch=*/3, /*sequence=*/11));
+	assert_true(dedup_has_seen(&s, /*epoch=*/3, /*sequence=*/12));
+	assert_false(dedup_has_seen(&s, /*epoch=*/3, /*sequence=*/13));
+	assert_false(dedup_has_seen(&s, /*epoch=*/3, 12 + COMMAND_WINDOW));
+	assert_true(dedup_has_seen(&s, /*epoch=*/3,
+				   /*sequence=*/4)); /* The issuer has abandoned this one. */
+	assert_true(dedup_has_seen(&s, /*epoch=*/2,
+				   /*sequence=*/11)); /* This one is from an earlier boot. */
+	assert_false(dedup_has_seen(&s, /*epoch=*/4, /*sequence=*/10));
+	assert_true(admit(&s, /*epoch=*/3, /*sequence=*/11, /*low_water=*/5));
 }
 
 static void malformed_windows_are_refused(void **state)
@@ -149,7 +151,7 @@ static void malformed_windows_are_refused(void **state)
 	struct dedup_window got = {0};
 	struct writer w = {0};
 	(void)state;
-	admit(&s, 1, 70, 70);
+	admit(&s, /*epoch=*/1, /*sequence=*/70, /*low_water=*/70);
 	dedup_encode(&s, &w);
 	for (size_t size = 0; size < w.size; size++)
 		assert_int_equal(dedup_decode((struct span){w.data, size}, &got),
@@ -159,11 +161,11 @@ static void malformed_windows_are_refused(void **state)
 	writer_free(&w);
 }
 
-static void numbers_that_were_given_are_used_once(void **state)
+static void allocated_inode_numbers_can_be_used_once(void **state)
 {
 	(void)state;
 	struct dedup_window s = {.origin = 3};
-	assert_true(admit(&s, 1, 1, 1));
+	assert_true(admit(&s, /*epoch=*/1, /*sequence=*/1, /*low_water=*/1));
 	assert_false(dedup_ino_available(&s, 100));
 	dedup_allocate_inos(&s, 100);
 	assert_false(dedup_ino_available(&s, 99));
@@ -186,13 +188,13 @@ static void numbers_that_were_given_are_used_once(void **state)
 	assert_true(dedup_ino_available(&s, 1000));
 }
 
-static void a_window_is_kept_with_numbers_and_without_whatever_is_open(void **state)
+static void window_of_any_size_reloads_with_or_without_inode_ranges(void **state)
 {
 	(void)state;
 	for (uint64_t open = 0; open < 200; open += 9) {
 		struct dedup_window s = {.origin = 3};
 		for (uint64_t i = 1; i <= open; i += 3)
-			assert_true(admit(&s, 1, i, 1));
+			assert_true(admit(&s, /*epoch=*/1, i, /*low_water=*/1));
 		struct dedup_window without = reloaded(&s);
 		dedup_allocate_inos(&s, 7);
 		dedup_use_ino(&s, 9);
@@ -208,17 +210,17 @@ static void a_window_is_kept_with_numbers_and_without_whatever_is_open(void **st
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(numbers_that_were_given_are_used_once),
-		cmocka_unit_test(a_window_is_kept_with_numbers_and_without_whatever_is_open),
-		cmocka_unit_test(an_operation_is_fresh_once),
-		cmocka_unit_test(what_is_below_the_floor_is_not_fresh),
-		cmocka_unit_test(a_floor_never_falls),
-		cmocka_unit_test(an_older_boot_is_not_fresh_and_a_newer_one_starts_over),
-		cmocka_unit_test(a_sequence_beyond_the_window_is_not_fresh),
-		cmocka_unit_test(a_floor_that_leaps_past_the_window_forgets_all_below),
-		cmocka_unit_test(a_window_that_is_kept_and_read_again_decides_the_same),
-		cmocka_unit_test(what_is_kept_grows_with_the_operations_in_flight_only),
-		cmocka_unit_test(what_was_seen_can_be_asked_for_without_a_change),
+		cmocka_unit_test(allocated_inode_numbers_can_be_used_once),
+		cmocka_unit_test(window_of_any_size_reloads_with_or_without_inode_ranges),
+		cmocka_unit_test(dedup_admits_each_sequence_number_once),
+		cmocka_unit_test(dedup_rejects_sequences_below_the_low_water_mark),
+		cmocka_unit_test(low_water_mark_never_decreases),
+		cmocka_unit_test(dedup_rejects_older_epochs_and_resets_for_a_newer_one),
+		cmocka_unit_test(dedup_rejects_a_sequence_beyond_the_window),
+		cmocka_unit_test(low_water_jump_past_the_window_clears_the_bitmap),
+		cmocka_unit_test(reloaded_window_makes_the_same_decisions),
+		cmocka_unit_test(encoded_window_grows_only_with_operations_in_flight),
+		cmocka_unit_test(dedup_has_seen_does_not_modify_the_window),
 		cmocka_unit_test(malformed_windows_are_refused),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -14,7 +14,7 @@
 #define MIB (UINT64_C(1) << 20)
 #define SECOND INT64_C(1000000000)
 
-static void a_part_of_a_disk_is_held_back_for_the_log_and_for_deleting(void **state)
+static void free_space_excludes_a_reserve_for_the_log_and_for_deletes(void **state)
 {
 	struct disk_measurement d = {.size = 100 * MIB, .free = 90 * MIB, .log = 10 * MIB};
 	(void)state;
@@ -35,7 +35,7 @@ static void a_part_of_a_disk_is_held_back_for_the_log_and_for_deleting(void **st
 	assert_int_equal(disk_space_of(&d).left, 0);
 }
 
-static void room_is_kept_for_deleting_every_key(void **state)
+static void space_is_reserved_for_deleting_every_key(void **state)
 {
 	struct disk_measurement d = {.size = 96 * MIB, .free = 60 * MIB};
 	uint64_t left_with_reserve = disk_space_of(&d).left_with_reserve;
@@ -54,7 +54,7 @@ static void a_full_log_stops_writes_unless_it_is_about_to_be_trimmed(void **stat
 	assert_true(disk_space_of(&d).left_with_reserve > 30 * MIB);
 }
 
-static void a_long_log_matters_only_on_a_disk_with_little_room(void **state)
+static void log_counts_as_long_only_relative_to_disk_space(void **state)
 {
 	(void)state;
 	assert_false(disk_log_is_long(
@@ -67,7 +67,7 @@ static void a_long_log_matters_only_on_a_disk_with_little_room(void **state)
 		.size = 9000 * MIB, .free = 5000 * MIB, .log = 900 * MIB}));
 }
 
-static void a_disk_on_which_something_waits_for_room_has_none(void **state)
+static void disk_marked_full_reports_no_free_space(void **state)
 {
 	const struct disk_measurement d = {.size = 1000 * MIB, .free = 900 * MIB, .full = true};
 	(void)state;
@@ -82,36 +82,37 @@ static void segments_of_the_log_are_smaller_on_a_small_disk(void **state)
 	assert_int_equal(disk_segment_bytes(1000000 * MIB), WAL_SEGMENT_BYTES);
 }
 
-static const struct raft_members three = {
+static const struct raft_members three_voters = {
 	.voters = {1, 2, 3}, .voters_count = 3, .learners = {4}, .learners_count = 1};
 
-static uint64_t fullest(const struct disk_table *r, const struct raft_members *members,
-			int64_t now_ns)
+static uint64_t limiting_id(const struct disk_table *r, const struct raft_members *members,
+			    int64_t now_ns)
 {
-	return disk_table_limits(r, members, NULL, 0, now_ns).fullest.id;
+	return disk_table_limits(r, members, NULL, /*written=*/0, now_ns).fullest.id;
 }
 
-static void the_majority_with_the_most_room_sets_the_limits(void **state)
+static void majority_with_the_most_free_space_sets_the_limits(void **state)
 {
-	const struct raft_members five = {.voters = {1, 2, 3, 4, 5}, .voters_count = 5};
-	const struct raft_members two = {.voters = {1, 2}, .voters_count = 2};
+	const struct raft_members five_voters = {.voters = {1, 2, 3, 4, 5}, .voters_count = 5};
+	const struct raft_members two_voters = {.voters = {1, 2}, .voters_count = 2};
 	const int64_t later = SECOND + DISK_FORGET_NS;
 	struct disk_table r = {0};
 	(void)state;
-	assert_int_equal(fullest(&r, &three, SECOND), 0);
+	assert_int_equal(limiting_id(&r, &three_voters, SECOND), 0);
 	for (uint64_t id = 1; id <= 5; id++)
 		disk_table_record(&r, id, (struct free_space){.left = 100 * id}, SECOND);
 	/* Neither the learner nor the former member counts. */
-	assert_int_equal(fullest(&r, &three, SECOND), 2);
-	assert_int_equal(fullest(&r, &five, SECOND), 3);
-	assert_int_equal(fullest(&r, &two, SECOND), 1);
+	assert_int_equal(limiting_id(&r, &three_voters, SECOND), 2);
+	assert_int_equal(limiting_id(&r, &five_voters, SECOND), 3);
+	assert_int_equal(limiting_id(&r, &two_voters, SECOND), 1);
 	/* With the third voter silent, the majority needs the fullest one. */
-	disk_table_record(&r, 1, (struct free_space){.left_with_reserve = 9}, later);
-	disk_table_record(&r, 2, (struct free_space){.left = 1, .left_with_reserve = 2}, later);
-	assert_int_equal(fullest(&r, &three, later), 1);
+	disk_table_record(&r, /*id=*/1, (struct free_space){.left_with_reserve = 9}, later);
+	disk_table_record(&r, /*id=*/2, (struct free_space){.left = 1, .left_with_reserve = 2},
+			  later);
+	assert_int_equal(limiting_id(&r, &three_voters, later), 1);
 	/* Of two full disks, the fullest is the one with less spare space. */
-	disk_table_record(&r, 2, (struct free_space){0}, later);
-	assert_int_equal(fullest(&r, &three, later), 2);
+	disk_table_record(&r, /*id=*/2, (struct free_space){0}, later);
+	assert_int_equal(limiting_id(&r, &three_voters, later), 2);
 }
 
 /* Member 1 has free space, and hears only member 3, whose disk is full. Returns the member that
@@ -122,7 +123,7 @@ static uint64_t limiting_member(struct disk_monitor *m, int64_t now_ns)
 		1, {.left = 100 * MIB, .left_with_reserve = 110 * MIB}, now_ns};
 	disk_table_record(&m->room, self.id, self.bytes, now_ns);
 	disk_monitor_receive(m, 3, (struct free_space){0}, now_ns);
-	return disk_monitor_limits(m, &three, &self, now_ns).fullest.id;
+	return disk_monitor_limits(m, &three_voters, &self, now_ns).fullest.id;
 }
 
 static void a_silent_voter_counts_as_down_only_after_3_seconds_of_contact(void **state)
@@ -137,15 +138,15 @@ static void a_silent_voter_counts_as_down_only_after_3_seconds_of_contact(void *
 	}
 }
 
-static void a_member_more_than_there_can_be_takes_the_place_of_the_oldest(void **state)
+static void full_disk_table_evicts_the_oldest_report(void **state)
 {
 	struct disk_table r = {0};
 	(void)state;
 	for (uint64_t id = 1; id <= STORE_MEMBERS_MAX; id++)
 		disk_table_record(&r, id, (struct free_space){.left = 100 - id},
 				  SECOND + (int64_t)id);
-	disk_table_record(&r, 99, (struct free_space){.left = 1000}, 2 * SECOND);
-	assert_int_equal(fullest(&r, &three, 2 * SECOND), 3);
+	disk_table_record(&r, /*id=*/99, (struct free_space){.left = 1000}, 2 * SECOND);
+	assert_int_equal(limiting_id(&r, &three_voters, 2 * SECOND), 3);
 }
 
 static struct store_usage all_live(uint64_t bytes)
@@ -161,38 +162,41 @@ static void history_leaves_space_for_a_snapshot(void **state)
 	assert_int_equal(disk_history_limit(disk, all_live(300 * MIB)), 400 * MIB);
 }
 
-static void only_reports_prove_that_a_majority_is_full(void **state)
+static void majority_is_full_only_if_a_majority_reports_so(void **state)
 {
 	struct disk_table r = {0};
 	(void)state;
-	disk_table_record(&r, 3, (struct free_space){0}, SECOND);
-	assert_false(disk_table_majority_is_full(&r, &three, SECOND));
-	disk_table_record(&r, 1, (struct free_space){.left = 1}, SECOND);
-	assert_false(disk_table_majority_is_full(&r, &three, SECOND));
-	disk_table_record(&r, 2, (struct free_space){.left_with_reserve = 1}, SECOND);
-	assert_true(disk_table_majority_is_full(&r, &three, SECOND));
+	disk_table_record(&r, /*id=*/3, (struct free_space){0}, SECOND);
+	assert_false(disk_table_majority_is_full(&r, &three_voters, SECOND));
+	disk_table_record(&r, /*id=*/1, (struct free_space){.left = 1}, SECOND);
+	assert_false(disk_table_majority_is_full(&r, &three_voters, SECOND));
+	disk_table_record(&r, /*id=*/2, (struct free_space){.left_with_reserve = 1}, SECOND);
+	assert_true(disk_table_majority_is_full(&r, &three_voters, SECOND));
 }
 
-static void history_yields_only_to_a_majority_of_the_disks(void **state)
+static void history_is_limited_only_if_a_majority_lacks_space(void **state)
 {
 	const struct free_space small = {.left = 10 * MIB, .size = 64 * MIB, .compacted = 99};
 	struct disk_table r = {0};
 	(void)state;
-	disk_table_record(&r, 1, (struct free_space){.size = 64 * MIB, .compacted = 99}, SECOND);
-	disk_table_record(&r, 4, small, SECOND);
+	disk_table_record(&r, /*id=*/1, (struct free_space){.size = 64 * MIB, .compacted = 99},
+			  SECOND);
+	disk_table_record(&r, /*id=*/4, small, SECOND);
 	/* Compaction would not help a large disk that other files fill. The third voter is down. */
-	disk_table_record(&r, 2, (struct free_space){.size = 76000 * MIB}, SECOND);
-	assert_true(disk_table_history_limit(&r, &three, all_live(40 * MIB), 0, SECOND) ==
-		    UINT64_MAX);
-	disk_table_record(&r, 3, small, SECOND);
-	assert_int_equal(disk_table_history_limit(&r, &three, all_live(40 * MIB), 99, SECOND),
+	disk_table_record(&r, /*id=*/2, (struct free_space){.size = 76000 * MIB}, SECOND);
+	assert_true(disk_table_history_limit(&r, &three_voters, all_live(40 * MIB),
+					     /*compact_rev=*/0, SECOND) == UINT64_MAX);
+	disk_table_record(&r, /*id=*/3, small, SECOND);
+	assert_int_equal(disk_table_history_limit(&r, &three_voters, all_live(40 * MIB),
+						  /*compact_rev=*/99, SECOND),
 			 42 * MIB);
-	assert_true(disk_table_history_limit(&r, &three, all_live(7 * MIB), 0, SECOND) ==
-		    UINT64_MAX);
+	assert_true(disk_table_history_limit(&r, &three_voters, all_live(7 * MIB),
+					     /*compact_rev=*/0, SECOND) == UINT64_MAX);
 	/* Members that still delete history ask for no more, and silent members for none. */
-	assert_true(disk_table_history_limit(&r, &three, all_live(40 * MIB), 100, SECOND) ==
-		    UINT64_MAX);
-	assert_true(disk_table_history_limit(&r, &three, all_live(40 * MIB), 0,
+	assert_true(disk_table_history_limit(&r, &three_voters, all_live(40 * MIB),
+					     /*compact_rev=*/100, SECOND) == UINT64_MAX);
+	assert_true(disk_table_history_limit(&r, &three_voters, all_live(40 * MIB),
+					     /*compact_rev=*/0,
 					     SECOND + DISK_FORGET_NS) == UINT64_MAX);
 }
 
@@ -200,17 +204,23 @@ static void writes_that_a_member_has_not_seen_count_against_its_disk(void **stat
 {
 	struct disk_table r = {0};
 	(void)state;
-	disk_table_record(&r, 1, (struct free_space){.left_with_reserve = 50, .written = 1000},
-			  SECOND);
-	disk_table_record(&r, 2, (struct free_space){.left_with_reserve = 80, .written = 900},
-			  SECOND);
-	assert_int_equal(disk_table_limits(&r, &three, NULL, 900, SECOND).written_max, 980);
+	disk_table_record(&r, /*id=*/1,
+			  (struct free_space){.left_with_reserve = 50, .written = 1000}, SECOND);
+	disk_table_record(&r, /*id=*/2,
+			  (struct free_space){.left_with_reserve = 80, .written = 900}, SECOND);
+	assert_int_equal(
+		disk_table_limits(&r, &three_voters, NULL, /*written=*/900, SECOND).written_max,
+		980);
 	/* Such writes count twice: for the log and for the store. */
-	assert_int_equal(disk_table_limits(&r, &three, NULL, 930, SECOND).written_max, 950);
+	assert_int_equal(
+		disk_table_limits(&r, &three_voters, NULL, /*written=*/930, SECOND).written_max,
+		950);
 	/* A member that lags is no part of the majority. */
-	disk_table_record(&r, 3, (struct free_space){.left_with_reserve = 40, .written = 1000},
-			  SECOND);
-	assert_int_equal(disk_table_limits(&r, &three, NULL, 1000, SECOND).written_max, 1040);
+	disk_table_record(&r, /*id=*/3,
+			  (struct free_space){.left_with_reserve = 40, .written = 1000}, SECOND);
+	assert_int_equal(
+		disk_table_limits(&r, &three_voters, NULL, /*written=*/1000, SECOND).written_max,
+		1040);
 }
 
 static void a_long_log_leaves_the_store_space_to_commit(void **state)
@@ -232,7 +242,7 @@ static void a_long_log_leaves_the_store_space_to_commit(void **state)
 	assert_true(disk_log_growth_max(&d) > 0);
 }
 
-static void a_frame_of_another_length_is_refused(void **state)
+static void disk_report_round_trips_and_is_refused_if_truncated(void **state)
 {
 	struct writer w = {0};
 	struct free_space bytes = {.left = 7};
@@ -255,37 +265,37 @@ static void a_frame_of_another_length_is_refused(void **state)
 	writer_free(&w);
 }
 
-static void blocks_that_ext4_keeps_from_root_hold_no_segment(void **state)
+static void ext4_internal_reserve_does_not_count_as_space_for_a_segment(void **state)
 {
 	(void)state;
 	struct statvfs st = {.f_frsize = 4096, .f_blocks = 250000, .f_bfree = 4096};
-	assert_false(disk_fits_segment(&st, true));
+	assert_false(disk_fits_segment(&st, /*root=*/true));
 	st.f_bfree += st.f_blocks / 20;
-	assert_true(disk_fits_segment(&st, true));
-	assert_false(disk_fits_segment(&st, false));
+	assert_true(disk_fits_segment(&st, /*root=*/true));
+	assert_false(disk_fits_segment(&st, /*root=*/false));
 	st.f_bfree = st.f_bavail = 4096;
-	assert_true(disk_fits_segment(&st, true));
+	assert_true(disk_fits_segment(&st, /*root=*/true));
 }
 
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(a_part_of_a_disk_is_held_back_for_the_log_and_for_deleting),
-		cmocka_unit_test(room_is_kept_for_deleting_every_key),
+		cmocka_unit_test(free_space_excludes_a_reserve_for_the_log_and_for_deletes),
+		cmocka_unit_test(space_is_reserved_for_deleting_every_key),
 		cmocka_unit_test(a_full_log_stops_writes_unless_it_is_about_to_be_trimmed),
-		cmocka_unit_test(a_long_log_matters_only_on_a_disk_with_little_room),
-		cmocka_unit_test(a_disk_on_which_something_waits_for_room_has_none),
+		cmocka_unit_test(log_counts_as_long_only_relative_to_disk_space),
+		cmocka_unit_test(disk_marked_full_reports_no_free_space),
 		cmocka_unit_test(segments_of_the_log_are_smaller_on_a_small_disk),
-		cmocka_unit_test(the_majority_with_the_most_room_sets_the_limits),
+		cmocka_unit_test(majority_with_the_most_free_space_sets_the_limits),
 		cmocka_unit_test(a_silent_voter_counts_as_down_only_after_3_seconds_of_contact),
-		cmocka_unit_test(a_member_more_than_there_can_be_takes_the_place_of_the_oldest),
+		cmocka_unit_test(full_disk_table_evicts_the_oldest_report),
 		cmocka_unit_test(history_leaves_space_for_a_snapshot),
-		cmocka_unit_test(only_reports_prove_that_a_majority_is_full),
-		cmocka_unit_test(history_yields_only_to_a_majority_of_the_disks),
+		cmocka_unit_test(majority_is_full_only_if_a_majority_reports_so),
+		cmocka_unit_test(history_is_limited_only_if_a_majority_lacks_space),
 		cmocka_unit_test(writes_that_a_member_has_not_seen_count_against_its_disk),
 		cmocka_unit_test(a_long_log_leaves_the_store_space_to_commit),
-		cmocka_unit_test(blocks_that_ext4_keeps_from_root_hold_no_segment),
-		cmocka_unit_test(a_frame_of_another_length_is_refused),
+		cmocka_unit_test(ext4_internal_reserve_does_not_count_as_space_for_a_segment),
+		cmocka_unit_test(disk_report_round_trips_and_is_refused_if_truncated),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -8,6 +8,8 @@
 #include "store/machine/mvcc/leap.h"
 #include "store/machine/state/draft.h"
 
+enum { NO_QUOTA = 0, KEY_LEASE = 5 };
+
 #define LEASE 77u
 #define LARGE (9u << 20) /* This is more than one command copies. */
 
@@ -16,19 +18,20 @@ static struct draft_outcome outcome; /* The outcome of the last step. */
 static uint32_t format;
 static bool other_draft; /* Steps go to a second draft. */
 
-static int step_within(struct world *w, uint64_t quota, uint64_t room, struct draft_step s)
+static int step_within(struct world *w, uint64_t quota, uint64_t space, struct draft_step s)
 {
 	struct writer value = {0};
 	draft_step_encode(&value, &s);
 	int err = RUN(w, .type = COMMAND_DRAFT, .lease.id = LEASE + other_draft, .format = format,
-		      .value = {value.data, value.size}, .space.quota = quota, .space.room = room);
+		      .value = {value.data, value.size}, .space.quota = quota, .space.room = space);
 	struct reader reply = reader_over(w->out.result.reply.data, w->out.result.reply.size);
 	draft_outcome_decode(&reply, &outcome);
 	writer_free(&w->out.result.reply);
 	writer_free(&value);
 	return err;
 }
-#define STEP(w, ...) step_within(w, 0, UINT64_MAX, (struct draft_step){.verb = __VA_ARGS__})
+#define STEP(w, ...)                                                                               \
+	step_within(w, NO_QUOTA, /*space=*/UINT64_MAX, (struct draft_step){.verb = __VA_ARGS__})
 
 static void roll_back(struct world *w, const char *path, uint64_t revision)
 {
@@ -59,7 +62,7 @@ static int send_block(struct world *w, uint32_t entry, uint32_t number)
 	return err;
 }
 
-static int end_lease(struct world *w)
+static int revoke_draft_lease(struct world *w)
 {
 	return RUN(w, .type = COMMAND_LEASE_REVOKE, .lease.id = LEASE);
 }
@@ -103,7 +106,7 @@ static void change_something(struct world *w, unsigned *seed)
 	else if (kind == 3)
 		RUN(w, .type = COMMAND_DELETE, .key = text(key), .delete.recursive = true);
 	else if (kind == 4)
-		rename_flags(w, key, other, 0);
+		rename_flags(w, key, other, NO_FLAGS);
 	else if (kind == 5)
 		RUN(w, .type = COMMAND_SYMLINK, .key = text(key), .key2 = text(other));
 	else if (kind == 6)
@@ -112,8 +115,9 @@ static void change_something(struct world *w, unsigned *seed)
 	else if (kind == 7)
 		RUN(w, .type = COMMAND_SETXATTR, .key = text(key), .key2 = text("user.x"),
 		    .value = text(other));
-	else if (ino_at(w, other, 0))
-		RUN(w, .type = COMMAND_LINK, .key = text(key), .ino = ino_at(w, other, 0));
+	else if (ino_at(w, other, LATEST_REVISION))
+		RUN(w, .type = COMMAND_LINK, .key = text(key),
+		    .ino = ino_at(w, other, LATEST_REVISION));
 }
 
 static void describe(struct world *w, unsigned i, uint64_t revision, char out[128])
@@ -145,7 +149,7 @@ static int check_link_count(void *ctx, const struct record *r)
 	return 0;
 }
 
-static void a_rollback_restores_any_tree_and_nothing_around_it(void **state)
+static void rollback_restores_random_trees_and_touches_nothing_outside(void **state)
 {
 	struct world *w = *state;
 	char is[128], wanted[128], was[128];
@@ -159,14 +163,16 @@ static void a_rollback_restores_any_tree_and_nothing_around_it(void **state)
 		roll_back(w, "t", then);
 		assert_in_range(mvcc_revision(w->m), before, before + 1);
 		for (unsigned i = 0; i < KEYS; i++) {
-			describe(w, i, 0, is);
+			describe(w, i, LATEST_REVISION, is);
 			describe(w, i, before, was);
 			describe(w, i, i < KEYS_INSIDE ? then : before, wanted);
 			assert_string_equal(is, wanted);
 			if (strcmp(was, is) == 0)
-				assert_int_equal(ino_at(w, keys[i], 0), ino_at(w, keys[i], before));
+				assert_int_equal(ino_at(w, keys[i], LATEST_REVISION),
+						 ino_at(w, keys[i], before));
 		}
-		assert_int_equal(mvcc_range(w->m, text(""), text(""), 0, 0, check_link_count, w->m),
+		assert_int_equal(mvcc_range(w->m, text(""), text(""), LATEST_REVISION, 0,
+					    check_link_count, w->m),
 				 0);
 		roll_back(w, "t", then);
 		assert_false(w->out.result.changed);
@@ -185,16 +191,16 @@ static void an_abandoned_upload_leaves_nothing(void **state)
 {
 	struct world *w = *state;
 	begin_publish(w, (struct tree_entry[]){directory, two_blocks}, 2);
-	assert_int_equal(send_block(w, 1, 0), 0);
+	assert_int_equal(send_block(w, /*entry=*/1, /*number=*/0), 0);
 	assert_int_equal(
 		RUN(w, .type = COMMAND_PUT, .key = text("neighbour"), .value = {filler, 5000}), 0);
 	world_restart(w);
-	assert_stored(w, 2, 1);
-	assert_int_equal(send_block(w, 1, 1), 0);
-	assert_int_equal(end_lease(w), 0);
-	assert_stored(w, 1, 0);
+	assert_stored(w, /*blocks=*/2, /*chunks=*/1);
+	assert_int_equal(send_block(w, /*entry=*/1, /*number=*/1), 0);
+	assert_int_equal(revoke_draft_lease(w), 0);
+	assert_stored(w, /*blocks=*/1, /*chunks=*/0);
 	assert_int_equal(STEP(w, DRAFT_COMMIT), -ESRCH);
-	assert_false(is_there(w, "t"));
+	assert_false(key_exists(w, "t"));
 	assert_int_equal(RUN(w, .type = COMMAND_COMPACT, .compact.revision = 2), 0);
 }
 
@@ -203,7 +209,7 @@ static void assert_stale_and_begin_again(struct world *w)
 	const uint64_t revision = mvcc_revision(w->m);
 	assert_int_equal(STEP(w, DRAFT_COMMIT_IF_UNCHANGED), -ESTALE);
 	assert_int_equal(mvcc_revision(w->m), revision);
-	assert_int_equal(end_lease(w), 0);
+	assert_int_equal(revoke_draft_lease(w), 0);
 	begin_publish(w, &directory, 1);
 }
 
@@ -218,15 +224,15 @@ static void a_conditional_commit_fails_after_any_change_of_its_tree(void **state
 	assert_stale_and_begin_again(w);
 	assert_int_equal(put(w, "t/d/f", "2"), 0);
 	assert_stale_and_begin_again(w);
-	assert_int_equal(rename_flags(w, "old/d/f", "t/d/f", 0), 0);
+	assert_int_equal(rename_flags(w, "old/d/f", "t/d/f", NO_FLAGS), 0);
 	assert_stale_and_begin_again(w);
-	assert_int_equal(rename_flags(w, "t", "away", 0), 0);
+	assert_int_equal(rename_flags(w, "t", "away", NO_FLAGS), 0);
 	assert_stale_and_begin_again(w);
-	assert_int_equal(rename_flags(w, "away", "t", 0), 0);
+	assert_int_equal(rename_flags(w, "away", "t", NO_FLAGS), 0);
 	assert_stale_and_begin_again(w);
 	assert_int_equal(put(w, "t.beside", "1"), 0);
 	assert_int_equal(STEP(w, DRAFT_COMMIT_IF_UNCHANGED), 0);
-	assert_false(is_there(w, "t/d"));
+	assert_false(key_exists(w, "t/d"));
 	format = 0;
 }
 
@@ -243,44 +249,44 @@ static void a_publish_cannot_build_on_a_revision_from_before_a_restore(void **st
 	begin_publish(w, &directory, 1);
 	assert_int_equal(STEP(w, DRAFT_COMMIT), 0);
 	roll_back(w, "t", saved);
-	assert_true(is_there(w, "t/f"));
+	assert_true(key_exists(w, "t/f"));
 }
 
-static void a_new_tree_replaces_nothing_that_came_meanwhile(void **state)
+static void commit_new_fails_if_the_tree_has_appeared_or_is_not_empty(void **state)
 {
 	struct world *w = *state;
 	begin_publish(w, &directory, 1);
 	assert_int_equal(make_dir(w, "t"), 0);
 	assert_int_equal(STEP(w, DRAFT_COMMIT_NEW), -EEXIST);
-	assert_int_equal(end_lease(w), 0);
+	assert_int_equal(revoke_draft_lease(w), 0);
 	begin_publish(w, &directory, 1);
 	assert_int_equal(STEP(w, DRAFT_COMMIT_NEW), 0);
 	assert_int_equal(RUN(w, .type = COMMAND_PUT, .key = text("t/f"), .value = text("x")), 0);
 	begin_publish(w, &directory, 1);
 	assert_int_equal(STEP(w, DRAFT_COMMIT_NEW), -EEXIST);
-	assert_true(is_there(w, "t/f"));
+	assert_true(key_exists(w, "t/f"));
 }
 
-static void only_a_whole_upload_becomes_the_tree(void **state)
+static void commit_needs_all_blocks_in_order_and_enough_quota(void **state)
 {
 	struct world *w = *state;
 	begin_publish(w, (struct tree_entry[]){directory, two_blocks}, 2);
-	assert_int_equal(send_block(w, 1, 1), -EINVAL);
-	assert_int_equal(send_block(w, 2, 0), -EINVAL);
-	assert_int_equal(send_block(w, 1, 0), 0);
-	assert_int_equal(send_block(w, 1, 0), -EINVAL);
+	assert_int_equal(send_block(w, /*entry=*/1, /*number=*/1), -EINVAL);
+	assert_int_equal(send_block(w, /*entry=*/2, /*number=*/0), -EINVAL);
+	assert_int_equal(send_block(w, /*entry=*/1, /*number=*/0), 0);
+	assert_int_equal(send_block(w, /*entry=*/1, /*number=*/0), -EINVAL);
 	assert_int_equal(STEP(w, DRAFT_COMMIT), -EINVAL);
-	assert_int_equal(send_block(w, 1, 1), 0);
+	assert_int_equal(send_block(w, /*entry=*/1, /*number=*/1), 0);
 	assert_int_equal(put(w, "t/meanwhile", "x"), 0);
-	assert_int_equal(
-		step_within(w, 60000, UINT64_MAX, (struct draft_step){.verb = DRAFT_COMMIT}),
-		-ENOSPC);
+	assert_int_equal(step_within(w, /*quota=*/60000, /*space=*/UINT64_MAX,
+				     (struct draft_step){.verb = DRAFT_COMMIT}),
+			 -ENOSPC);
 	assert_int_equal(STEP(w, DRAFT_COMMIT), 0);
-	assert_false(is_there(w, "t/meanwhile"));
-	assert_stored(w, 2, 0);
+	assert_false(key_exists(w, "t/meanwhile"));
+	assert_stored(w, /*blocks=*/2, /*chunks=*/0);
 }
 
-static void entries_that_are_no_tree_are_refused(void **state)
+static void duplicate_unsorted_or_orphaned_entries_are_refused(void **state)
 {
 	struct world *w = *state;
 	static const char *const wrong[] = {"t/b",         "t/a", "t/b/below-a-file",
@@ -292,14 +298,16 @@ static void entries_that_are_no_tree_are_refused(void **state)
 						    {.key = text(wrong[i]), .mode = S_IFREG}},
 			      3);
 		assert_int_equal(STEP(w, DRAFT_COMMIT), -EINVAL);
-		assert_int_equal(end_lease(w), 0);
+		assert_int_equal(revoke_draft_lease(w), 0);
 	}
 	assert_int_equal(mvcc_revision(w->m), 1);
 }
 
 /* --- undoing --- */
 
-static void an_undo_keeps_its_revision_and_copies_in_steps(void **state)
+/* Revision 2 has the large file, and the publish at revision 3 deletes it. Without a confirmation,
+ * revoking the draft's lease undoes the publish. */
+static void pending_undo_blocks_compaction_and_copies_large_files_in_steps(void **state)
 {
 	struct world *w = *state;
 	size_t size;
@@ -310,21 +318,21 @@ static void an_undo_keeps_its_revision_and_copies_in_steps(void **state)
 	assert_int_equal(RUN(w, .type = COMMAND_COMPACT, .compact.revision = 3), -EALREADY);
 	assert_int_equal(RUN(w, .type = COMMAND_COMPACT, .compact.revision = 2), 0);
 	for (int i = 0; i < 3; i++) {
-		assert_false(is_there(w, "t/large"));
+		assert_false(key_exists(w, "t/large"));
 		world_restart(w);
-		assert_int_equal(end_lease(w), 0);
+		assert_int_equal(revoke_draft_lease(w), 0);
 	}
 	assert_int_equal(w->out.result.undone, 3);
 	assert_int_equal(STEP(w, DRAFT_CONFIRM, .revision = 3), -ESRCH);
-	roll_back(w, "t", 2);
+	roll_back(w, "t", /*revision=*/2);
 	assert_int_equal(mvcc_revision(w->m), 4);
 	assert_int_equal(RUN(w, .type = COMMAND_COMPACT, .compact.revision = 4), 0);
-	char *content = content_at(w, "t/large", 0, &size);
+	char *content = content_at(w, "t/large", LATEST_REVISION, &size);
 	assert_true(size == LARGE && memcmp(content, filler, LARGE) == 0);
 	free(content);
 }
 
-static void a_rollback_needs_room_and_restores_the_directories_above(void **state)
+static void rollback_needs_free_space_and_restores_parent_directories(void **state)
 {
 	struct world *w = *state;
 	const struct draft_step commit = {.verb = DRAFT_COMMIT};
@@ -335,73 +343,74 @@ static void a_rollback_needs_room_and_restores_the_directories_above(void **stat
 		RUN(w, .type = COMMAND_DELETE, .key = text("private"), .delete.recursive = true),
 		0);
 	assert_int_equal(STEP(w, DRAFT_ROLLBACK, .path = text("private/f"), .revision = 3), 0);
-	assert_int_equal(step_within(w, 8000, UINT64_MAX, commit), -ENOSPC);
-	assert_int_equal(step_within(w, 0, 8000, commit), -ENOSPC);
-	assert_int_equal(end_lease(w), 0);
-	roll_back(w, "private/f", 3);
+	assert_int_equal(step_within(w, /*quota=*/8000, /*space=*/UINT64_MAX, commit), -ENOSPC);
+	assert_int_equal(step_within(w, NO_QUOTA, /*space=*/8000, commit), -ENOSPC);
+	assert_int_equal(revoke_draft_lease(w), 0);
+	roll_back(w, "private/f", /*revision=*/3);
 	assert_int_equal(stat_of(w, "private").mode, S_IFDIR | 0700);
 }
 
-static void leased_keys_stay_with_their_directories(void **state)
+static void rollback_keeps_leased_keys_and_their_directories(void **state)
 {
 	struct world *w = *state;
-	assert_int_equal(RUN(w, .type = COMMAND_LEASE_GRANT, .lease.id = 5, .lease.ttl_s = 60), 0);
+	assert_int_equal(
+		RUN(w, .type = COMMAND_LEASE_GRANT, .lease.id = KEY_LEASE, .lease.ttl_s = 60), 0);
 	assert_int_equal(put(w, "t/file", "x"), 0);
 	assert_int_equal(RUN(w, .type = COMMAND_PUT, .key = text("t/alive"), .value = text("old"),
-			     .write.flags = WRITE_LEASED, .lease.id = 5),
+			     .write.flags = WRITE_LEASED, .lease.id = KEY_LEASE),
 			 0);
 	assert_int_equal(RUN(w, .type = COMMAND_PUT, .key = text("t/alive"), .value = text("newer"),
-			     .write.flags = WRITE_LEASED, .lease.id = 5),
+			     .write.flags = WRITE_LEASED, .lease.id = KEY_LEASE),
 			 0);
 	assert_int_equal(RUN(w, .type = COMMAND_PUT, .key = text("t/a/b/held"),
-			     .write.flags = WRITE_LEASED, .lease.id = 5),
+			     .write.flags = WRITE_LEASED, .lease.id = KEY_LEASE),
 			 0);
 	assert_int_equal(RUN(w, .type = COMMAND_DELETE, .key = text("t/file")), 0);
 	assert_int_equal(RUN(w, .type = COMMAND_PUT, .key = text("t/file/b/held"),
-			     .write.flags = WRITE_LEASED, .lease.id = 5),
+			     .write.flags = WRITE_LEASED, .lease.id = KEY_LEASE),
 			 0);
 	assert_int_equal(put(w, "t/a/c/plain", "x"), 0);
-	roll_back(w, "t", 3);
-	assert_true(is_there(w, "t/a/b/held") && is_there(w, "t/a/b"));
-	assert_false(is_there(w, "t/a/c"));
-	assert_true(is_there(w, "t/file/b/held"));
+	roll_back(w, "t", /*revision=*/3);
+	assert_true(key_exists(w, "t/a/b/held") && key_exists(w, "t/a/b"));
+	assert_false(key_exists(w, "t/a/c"));
+	assert_true(key_exists(w, "t/file/b/held"));
 	assert_false(S_ISREG(stat_of(w, "t/file").mode));
 	assert_int_equal(stat_of(w, "t/a").nlink, 3);
 	assert_int_equal(stat_of(w, "t/alive").size, 5);
-	roll_back(w, "t", 1);
+	roll_back(w, "t", /*revision=*/1);
 	assert_int_equal(outcome.deleted, 0);
-	assert_int_equal(RUN(w, .type = COMMAND_LEASE_REVOKE, .lease.id = 5), 0);
+	assert_int_equal(RUN(w, .type = COMMAND_LEASE_REVOKE, .lease.id = KEY_LEASE), 0);
 	assert_int_equal(w->out.result.count, 3);
 }
 
-static void an_undo_needs_room_when_it_is_promised_and_when_it_runs(void **state)
+static void undo_needs_free_space_at_publish_and_when_it_runs(void **state)
 {
 	struct world *w = *state;
 	const struct draft_step commit = {.verb = DRAFT_COMMIT, .confirm_s = 60};
 	assert_int_equal(RUN(w, .type = COMMAND_PUT, .key = text("t/f"), .value = {filler, 9000}),
 			 0);
 	begin_publish(w, &directory, 1);
-	assert_int_equal(step_within(w, 0, 8000, commit), -EDQUOT);
-	assert_int_equal(step_within(w, 0, 99000, commit), 0);
+	assert_int_equal(step_within(w, NO_QUOTA, /*space=*/8000, commit), -EDQUOT);
+	assert_int_equal(step_within(w, NO_QUOTA, /*space=*/99000, commit), 0);
 	assert_int_equal(RUN(w, .type = COMMAND_LEASE_REVOKE, .lease.id = LEASE,
 			     .author.known = true, .space.room = 8000),
 			 -ENOSPC);
-	assert_stored(w, 1, 0);
+	assert_stored(w, /*blocks=*/1, /*chunks=*/0);
 	for (int i = 0; i < 2; i++)
 		assert_int_equal(RUN(w, .type = COMMAND_LEASE_REVOKE, .lease.id = LEASE,
 				     .author.known = true, .space.room = 99000),
 				 0);
-	assert_true(is_there(w, "t/f"));
+	assert_true(key_exists(w, "t/f"));
 }
 
-static void assert_needs_more_than(struct world *w, uint64_t room)
+static void assert_needs_more_than(struct world *w, uint64_t space)
 {
-	assert_int_equal(step_within(w, 0, room, (struct draft_step){.verb = DRAFT_COMMIT}),
+	assert_int_equal(step_within(w, NO_QUOTA, space, (struct draft_step){.verb = DRAFT_COMMIT}),
 			 -ENOSPC);
-	assert_int_equal(end_lease(w), 0);
+	assert_int_equal(revoke_draft_lease(w), 0);
 }
 
-static void records_and_edits_need_room_but_deletions_do_not(void **state)
+static void draft_needs_free_space_for_changes_but_not_for_deletions(void **state)
 {
 	struct world *w = *state;
 	static const char acl[] =
@@ -418,7 +427,9 @@ static void records_and_edits_need_room_but_deletions_do_not(void **state)
 	begin_publish(w, (struct tree_entry[]){directory, file}, 2);
 	assert_needs_more_than(w, 3000);
 	assert_int_equal(STEP(w, DRAFT_ROLLBACK, .path = text("t"), .revision = 1), 0);
-	assert_int_equal(step_within(w, 1, 0, (struct draft_step){.verb = DRAFT_COMMIT}), 0);
+	assert_int_equal(
+		step_within(w, /*quota=*/1, /*space=*/0, (struct draft_step){.verb = DRAFT_COMMIT}),
+		0);
 	assert_int_equal(RUN(w, .type = COMMAND_SETXATTR, .key2 = text(ACL_DEFAULT),
 			     .value = {acl, sizeof(acl) - 1}),
 			 0);
@@ -426,17 +437,17 @@ static void records_and_edits_need_room_but_deletions_do_not(void **state)
 	assert_needs_more_than(w, 2 * (DRAFT_KEY_COST + sizeof(ACL_DEFAULT) + sizeof(acl)));
 }
 
-static void a_rollback_to_a_later_revision_leaves_the_undo(void **state)
+static void rollback_to_the_published_revision_keeps_the_pending_undo(void **state)
 {
 	struct world *w = *state;
 	begin_publish(w, &directory, 1);
 	assert_int_equal(STEP(w, DRAFT_COMMIT, .confirm_s = 60), 0);
 	assert_int_equal(put(w, "t/later", "x"), 0);
 	other_draft = true;
-	roll_back(w, "t", 2);
+	roll_back(w, "t", /*revision=*/2);
 	other_draft = false;
-	assert_int_equal(end_lease(w), 0);
-	assert_false(is_there(w, "t"));
+	assert_int_equal(revoke_draft_lease(w), 0);
+	assert_false(key_exists(w, "t"));
 }
 
 /* Publishes "t" with an undo and deletes it again. Then rolls `path` back to the revision before
@@ -454,8 +465,8 @@ static bool undo_outlasts_rollback(struct world *w, const char *path, int error)
 	assert_int_equal(committed, error);
 	assert_int_equal(mvcc_revision(w->m), before + 2);
 	assert_int_equal(put(w, "t/later", "x"), 0);
-	end_lease(w);
-	bool undone = !is_there(w, "t/later");
+	revoke_draft_lease(w);
+	bool undone = !key_exists(w, "t/later");
 	RUN(w, .type = COMMAND_DELETE, .key = text("t"), .delete.recursive = true);
 	return undone;
 }
@@ -464,12 +475,13 @@ static void a_rollback_with_nothing_to_change_cancels_the_undo(void **state)
 {
 	struct world *w = *state;
 	assert_int_equal(put(w, "u", "x"), 0);
-	assert_false(undo_outlasts_rollback(w, "", 0));
-	assert_false(undo_outlasts_rollback(w, "t", 0));
-	assert_true(undo_outlasts_rollback(w, "u", 0));
+	assert_false(undo_outlasts_rollback(w, "", /*error=*/0));
+	assert_false(undo_outlasts_rollback(w, "t", /*error=*/0));
+	assert_true(undo_outlasts_rollback(w, "u", /*error=*/0));
 	assert_true(undo_outlasts_rollback(w, "t/part", -ENOENT));
 }
 
+/* In a small tree, a file of this size takes three steps. */
 static void a_tree_of_many_keys_is_copied_in_larger_steps(void **state)
 {
 	struct world *w = *state;
@@ -485,26 +497,26 @@ static void a_tree_of_many_keys_is_copied_in_larger_steps(void **state)
 		STEP(w, DRAFT_ROLLBACK, .path = text("t"), .revision = mvcc_revision(w->m) - 1), 0);
 	for (int i = 0; i < 2; i++)
 		assert_int_equal(STEP(w, DRAFT_COMMIT), 0);
-	assert_true(is_there(w, "t/large"));
+	assert_true(key_exists(w, "t/large"));
 }
 
 int main(void)
 {
 #define STORY(f) cmocka_unit_test_setup_teardown(f, setup, teardown)
 	const struct CMUnitTest tests[] = {
-		STORY(a_rollback_restores_any_tree_and_nothing_around_it),
+		STORY(rollback_restores_random_trees_and_touches_nothing_outside),
 		STORY(an_abandoned_upload_leaves_nothing),
 		STORY(a_conditional_commit_fails_after_any_change_of_its_tree),
 		STORY(a_publish_cannot_build_on_a_revision_from_before_a_restore),
-		STORY(a_new_tree_replaces_nothing_that_came_meanwhile),
-		STORY(only_a_whole_upload_becomes_the_tree),
-		STORY(entries_that_are_no_tree_are_refused),
-		STORY(an_undo_keeps_its_revision_and_copies_in_steps),
-		STORY(a_rollback_needs_room_and_restores_the_directories_above),
-		STORY(leased_keys_stay_with_their_directories),
-		STORY(an_undo_needs_room_when_it_is_promised_and_when_it_runs),
-		STORY(records_and_edits_need_room_but_deletions_do_not),
-		STORY(a_rollback_to_a_later_revision_leaves_the_undo),
+		STORY(commit_new_fails_if_the_tree_has_appeared_or_is_not_empty),
+		STORY(commit_needs_all_blocks_in_order_and_enough_quota),
+		STORY(duplicate_unsorted_or_orphaned_entries_are_refused),
+		STORY(pending_undo_blocks_compaction_and_copies_large_files_in_steps),
+		STORY(rollback_needs_free_space_and_restores_parent_directories),
+		STORY(rollback_keeps_leased_keys_and_their_directories),
+		STORY(undo_needs_free_space_at_publish_and_when_it_runs),
+		STORY(draft_needs_free_space_for_changes_but_not_for_deletions),
+		STORY(rollback_to_the_published_revision_keeps_the_pending_undo),
 		STORY(a_rollback_with_nothing_to_change_cancels_the_undo),
 		STORY(a_tree_of_many_keys_is_copied_in_larger_steps),
 	};

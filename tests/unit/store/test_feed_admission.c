@@ -81,7 +81,7 @@ static int feed_teardown(void **state)
 }
 
 /* Returns a request for what follows the member's current revision. */
-static struct feed_request request_now(void)
+static struct feed_request request_from_current_revision(void)
 {
 	struct mvcc *m = t.pair->member.m;
 
@@ -99,7 +99,7 @@ static int run_feed(void)
 }
 
 /* Sends a request with a key for the label and path `web`, and returns the answer's status. */
-static int ask(struct feed_request r)
+static int status_of_request(struct feed_request r)
 {
 	const struct mirror_paths paths = paths_of("web");
 	struct mirror_secret keys[SECRET_KEYS_MAX];
@@ -120,64 +120,65 @@ static int ask(struct feed_request r)
 
 static void a_key_that_is_revoked_during_a_long_poll_gets_nothing(void **state)
 {
-	struct feed_request r = request_now();
+	struct feed_request r = request_from_current_revision();
 
 	(void)state;
 	r.wait_ms = 5000;
-	assert_int_equal(ask(r), UNANSWERED);
+	assert_int_equal(status_of_request(r), UNANSWERED);
 	labels_revoke(&t.labels, "web", 1);
 	store_labels();
 	assert_int_equal(put(&t.pair->member, "web/f", "two"), 0);
 	assert_int_equal(run_feed(), FEED_REVOKED);
-	assert_int_equal(ask((struct feed_request){.type = FEED_JUMP, .sender = r.sender}),
-			 FEED_REVOKED);
+	assert_int_equal(
+		status_of_request((struct feed_request){.type = FEED_JUMP, .sender = r.sender}),
+		FEED_REVOKED);
 }
 
 /* A node that lacks some of the request's paths must refuse. Its answer would tell the mirror that
  * the missing files were deleted. */
-static void a_store_serves_no_paths_beyond_its_own(void **state)
+static void feed_refuses_paths_that_its_store_lacks(void **state)
 {
 	(void)state;
 	t.source.paths = paths_of("web tls");
-	assert_int_equal(ask(request_now()), FEED_OK);
+	assert_int_equal(status_of_request(request_from_current_revision()), FEED_OK);
 	t.source.paths = paths_of("web/sub tls");
-	assert_int_equal(ask(request_now()), FEED_UNAVAILABLE);
+	assert_int_equal(status_of_request(request_from_current_revision()), FEED_UNAVAILABLE);
 }
 
 /* After the compaction, the time of the mirror's revision can no longer tell the two clusters
  * apart. */
 static void a_position_in_a_wiped_cluster_is_refused(void **state)
 {
-	struct feed_request r = request_now();
+	struct feed_request r = request_from_current_revision();
 	struct world *w = &t.pair->member;
 
 	(void)state;
 	assert_int_equal(put(w, "web/f", "two"), 0);
 	member_compact(w, mvcc_revision(w->m));
-	assert_int_equal(ask(r), FEED_COMPACTED);
+	assert_int_equal(status_of_request(r), FEED_COMPACTED);
 	r.type = FEED_JUMP;
-	assert_int_equal(ask(r), FEED_OK);
+	assert_int_equal(status_of_request(r), FEED_OK);
 	r.position.birth++;
-	assert_int_equal(ask(r), FEED_OTHER_CLUSTER);
+	assert_int_equal(status_of_request(r), FEED_OTHER_CLUSTER);
 	r.position.birth--;
 	r.position.cluster_id++;
-	assert_int_equal(ask(r), FEED_OTHER_CLUSTER);
+	assert_int_equal(status_of_request(r), FEED_OTHER_CLUSTER);
 }
 
-static void a_position_with_another_time_is_refused(void **state)
+static void feed_refuses_a_position_whose_timestamp_differs(void **state)
 {
-	const struct feed_request r = request_now();
+	const struct feed_request r = request_from_current_revision();
 	struct feed_request earlier = r, later = r, ahead = r;
 
 	(void)state;
 	earlier.position.time_ns--;
 	later.position.time_ns++;
 	ahead.position.revision++;
-	assert_int_equal(ask(ahead), FEED_BEHIND);
+	assert_int_equal(status_of_request(ahead), FEED_BEHIND);
 	for (int i = 0; i < 2; i++) {
-		assert_int_equal(ask(r), FEED_OK);
-		assert_int_equal(ask(earlier), FEED_OTHER_HISTORY);
-		assert_int_equal(ask(later), FEED_OTHER_HISTORY);
+		assert_int_equal(status_of_request(r), FEED_OK);
+		assert_int_equal(status_of_request(earlier), FEED_OTHER_HISTORY);
+		assert_int_equal(status_of_request(later), FEED_OTHER_HISTORY);
 		assert_int_equal(put(&t.pair->member, "web/f", "two"), 0);
 	}
 }
@@ -187,9 +188,9 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 #define TEST(name) cmocka_unit_test_setup_teardown(name, feed_setup, feed_teardown)
 		TEST(a_key_that_is_revoked_during_a_long_poll_gets_nothing),
-		TEST(a_store_serves_no_paths_beyond_its_own),
+		TEST(feed_refuses_paths_that_its_store_lacks),
 		TEST(a_position_in_a_wiped_cluster_is_refused),
-		TEST(a_position_with_another_time_is_refused),
+		TEST(feed_refuses_a_position_whose_timestamp_differs),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -21,7 +21,7 @@ static int deltas_setup(void **state)
 }
 
 /* Writes the noise from `shift` on. Files with similar shifts are alike. */
-static void save(struct pair *p, const char *key, uint32_t mode, size_t shift, size_t size)
+static void save_noise(struct pair *p, const char *key, uint32_t mode, size_t shift, size_t size)
 {
 	for (size_t at = 0; at < size; at += 16 * BLOCK) {
 		const size_t part = size - at < 16 * BLOCK ? size - at : 16 * BLOCK;
@@ -34,18 +34,18 @@ static void save(struct pair *p, const char *key, uint32_t mode, size_t shift, s
 }
 
 /* Returns the number of bytes that the mirror needs to catch up. */
-static size_t follow(struct pair *p)
+static size_t sync_mirror(struct pair *p)
 {
 	assert_int_equal(copy_follow(&p->mirror, p->member.m), 0);
 	copy_assert_equal(&p->mirror, p->member.m, mvcc_revision(p->member.m));
 	return p->mirror.received.size;
 }
 
-static size_t cost(struct pair *p, const char *key, uint32_t mode, size_t shift)
+static size_t bytes_sent_for_save(struct pair *p, const char *key, uint32_t mode, size_t shift)
 {
-	follow(p);
-	save(p, key, mode, shift, SIZE);
-	return follow(p);
+	sync_mirror(p);
+	save_noise(p, key, mode, shift, SIZE);
+	return sync_mirror(p);
 }
 
 static unsigned count_deltas(const struct copy *c, const struct writer *items)
@@ -58,14 +58,14 @@ static unsigned count_deltas(const struct copy *c, const struct writer *items)
 	return count;
 }
 
-static void a_file_builds_on_its_old_version_or_on_a_neighbour(void **state)
+static void delta_base_is_the_old_version_or_a_sibling_file(void **state)
 {
 	struct pair *p = *state;
 
-	save(p, "web/a", 0644, 2 * SIZE, SIZE + 500);
-	save(p, "web/hosts", 0644, 0, SIZE);
-	assert_in_range(cost(p, "web/hosts", 0644, 10), 1, FEW_BYTES);
-	assert_in_range(cost(p, "web/sed123", 0644, 20), 1, FEW_BYTES);
+	save_noise(p, "web/a", 0644, 2 * SIZE, SIZE + 500);
+	save_noise(p, "web/hosts", 0644, /*shift=*/0, SIZE);
+	assert_in_range(bytes_sent_for_save(p, "web/hosts", 0644, /*shift=*/10), 1, FEW_BYTES);
+	assert_in_range(bytes_sent_for_save(p, "web/sed123", 0644, /*shift=*/20), 1, FEW_BYTES);
 }
 
 static void a_mirror_that_does_not_ask_gets_no_delta(void **state)
@@ -74,87 +74,89 @@ static void a_mirror_that_does_not_ask_gets_no_delta(void **state)
 
 	delta_cache_free(p->mirror.deltas);
 	p->mirror.deltas = NULL;
-	save(p, "web/hosts", 0644, 0, SIZE);
-	assert_true(cost(p, "web/hosts", 0644, 10) > SIZE);
+	save_noise(p, "web/hosts", 0644, /*shift=*/0, SIZE);
+	assert_true(bytes_sent_for_save(p, "web/hosts", 0644, /*shift=*/10) > SIZE);
 }
 
-static void no_file_outside_the_paths_is_a_base(void **state)
+static void file_outside_the_mirrored_paths_is_never_a_delta_base(void **state)
 {
 	struct pair *p = *state;
 	struct world *w = &p->member;
 
 	/* The mirror's path `tls/web` becomes a file, whose neighbours are all outside. */
-	assert_int_equal(rename_flags(w, "tls/web", "db/web", 0), 0);
-	save(p, "tls/web~", 0644, 0, SIZE);
-	save(p, "tls/key", 0644, 0, SIZE);
-	assert_true(cost(p, "tls/web", 0644, 10) > SIZE);
-	assert_int_equal(rename_flags(w, "tls/key", "web/moved", 0), 0);
-	assert_true(follow(p) > SIZE);
+	assert_int_equal(rename_flags(w, "tls/web", "db/web", NO_FLAGS), 0);
+	save_noise(p, "tls/web~", 0644, /*shift=*/0, SIZE);
+	save_noise(p, "tls/key", 0644, /*shift=*/0, SIZE);
+	assert_true(bytes_sent_for_save(p, "tls/web", 0644, /*shift=*/10) > SIZE);
+	assert_int_equal(rename_flags(w, "tls/key", "web/moved", NO_FLAGS), 0);
+	assert_true(sync_mirror(p) > SIZE);
 }
 
-static void a_hard_link_inside_the_paths_is_a_base(void **state)
+static void hard_link_inside_the_mirrored_paths_can_be_a_delta_base(void **state)
 {
 	struct pair *p = *state;
 	struct world *w = &p->member;
 
-	save(p, "db/big", 0644, 0, SIZE);
+	save_noise(p, "db/big", 0644, /*shift=*/0, SIZE);
 	const uint64_t ino = stat_of(w, "db/big").ino;
 	assert_int_equal(RUN(w, .type = COMMAND_LINK, .key = text("web/link"), .ino = ino), 0);
-	assert_true(follow(p) > SIZE);
-	assert_in_range(cost(p, "db/big", 0644, 10), 1, FEW_BYTES);
+	assert_true(sync_mirror(p) > SIZE);
+	assert_in_range(bytes_sent_for_save(p, "db/big", 0644, /*shift=*/10), 1, FEW_BYTES);
 }
 
-static void a_base_has_the_same_owner_and_permissions(void **state)
+/* Otherwise, the size of a delta would reveal how close a guess is to a secret file. */
+static void delta_base_must_have_the_same_owner_and_permissions(void **state)
 {
 	struct pair *p = *state;
 
 	assert_int_equal(RUN(&p->member, .type = COMMAND_SETATTR, .key = text("web"),
 			     .set.mask = SET_MODE, .mode = 0777),
 			 0);
-	save(p, "web/secret", 0600, 0, SIZE);
-	assert_true(cost(p, "web/secret.guess", 0666, 10) > SIZE);
+	save_noise(p, "web/secret", 0600, /*shift=*/0, SIZE);
+	assert_true(bytes_sent_for_save(p, "web/secret.guess", 0666, /*shift=*/10) > SIZE);
 	p->member.gid = 7;
-	assert_true(cost(p, "web/other-group", 0600, 10) > SIZE);
+	assert_true(bytes_sent_for_save(p, "web/other-group", 0600, /*shift=*/10) > SIZE);
 	p->member.gid = 0;
 	p->member.uid = 7;
-	assert_true(cost(p, "web/secret.mine", 0600, 10) > SIZE);
+	assert_true(bytes_sent_for_save(p, "web/secret.mine", 0600, /*shift=*/10) > SIZE);
 }
 
-static void a_private_temporary_file_builds_on_what_only_its_owner_writes(void **state)
+static void private_temporary_file_needs_a_base_that_only_its_owner_writes(void **state)
 {
 	struct pair *p = *state;
 
-	save(p, "web/open", 0664, 0, SIZE);
-	assert_true(cost(p, "web/.open.a1B2c3", 0600, 10) > SIZE);
-	save(p, "web/hosts", 0644, 2 * SIZE, SIZE);
-	assert_in_range(cost(p, "web/.hosts.a1B2c3", 0600, 2 * SIZE + 10), 1, FEW_BYTES);
+	save_noise(p, "web/open", 0664, /*shift=*/0, SIZE);
+	assert_true(bytes_sent_for_save(p, "web/.open.a1B2c3", 0600, /*shift=*/10) > SIZE);
+	save_noise(p, "web/hosts", 0644, 2 * SIZE, SIZE);
+	assert_in_range(bytes_sent_for_save(p, "web/.hosts.a1B2c3", 0600, 2 * SIZE + 10), 1,
+			FEW_BYTES);
 }
 
 /* Any user can fill a directory like this, and all mirrors would wait for each search. */
-static void a_search_reads_few_bytes_of_xattrs(void **state)
+static void search_for_a_delta_base_gives_up_on_large_xattrs(void **state)
 {
 	struct pair *p = *state;
 	char key[32];
 
 	for (int i = 0; i < 100; i++) {
 		snprintf(key, sizeof(key), "web/a%d", i);
-		save(p, key, 0644, 0, 1);
+		save_noise(p, key, 0644, /*shift=*/0, 1);
 		assert_int_equal(fill_xattr(&p->member, key, 60000, 'x'), 0);
 	}
-	save(p, "web/last", 0644, 0, SIZE);
-	assert_true(cost(p, "web/sed123", 0644, 10) > SIZE);
+	save_noise(p, "web/last", 0644, /*shift=*/0, SIZE);
+	assert_true(bytes_sent_for_save(p, "web/sed123", 0644, /*shift=*/10) > SIZE);
 }
 
 static void deltas_stop_at_the_first_block_that_does_not_shrink(void **state)
 {
 	struct pair *p = *state;
 
-	save(p, "web/big", 0644, 0, SIZE);
-	follow(p);
+	save_noise(p, "web/big", 0644, /*shift=*/0, SIZE);
+	sync_mirror(p);
 	/* The second block of the next version has nothing in common with the old one. */
 	memcpy(noise + BLOCK + 10, noise + LARGE, BLOCK);
-	save(p, "web/big", 0644, 10, SIZE);
-	follow(p);
+	save_noise(p, "web/big", 0644, /*shift=*/10, SIZE);
+	sync_mirror(p);
 	assert_int_equal(count_deltas(&p->mirror, &p->mirror.received), 1);
 }
 
@@ -180,10 +182,10 @@ static void a_page_unpacks_to_a_bounded_size(void **state)
 	struct pair *p = *state;
 	struct page page = {0};
 
-	save(p, "web/big", 0644, 0, LARGE);
-	follow(p);
-	save(p, "db/big", 0644, 10, LARGE);
-	assert_int_equal(rename_flags(&p->member, "db/big", "web/big", 0), 0);
+	save_noise(p, "web/big", 0644, /*shift=*/0, LARGE);
+	sync_mirror(p);
+	save_noise(p, "db/big", 0644, /*shift=*/10, LARGE);
+	assert_int_equal(rename_flags(&p->member, "db/big", "web/big", NO_FLAGS), 0);
 	next_page(p, &page);
 	assert_true(page.more);
 	assert_int_equal(count_deltas(&p->mirror, &page.items), DELTAS_PER_PAGE_MAX);
@@ -191,18 +193,18 @@ static void a_page_unpacks_to_a_bounded_size(void **state)
 		&page.items,
 		&(struct item){.type = ITEM_DELTA, .block = DELTAS_PER_PAGE_MAX, .base_ino = 1});
 	assert_int_equal(replay(&p->mirror, &page.items), -EPROTO);
-	assert_in_range(follow(p), 1, LARGE / 100);
+	assert_in_range(sync_mirror(p), 1, LARGE / 100);
 	page_free(&page);
 }
 
-static void a_wrong_base_is_detected(void **state)
+static void mirror_detects_a_corrupt_delta_base(void **state)
 {
 	struct pair *p = *state;
 	struct copy *c = &p->mirror;
 	struct page page = {0};
 
-	save(p, "web/big", 0644, 0, SIZE);
-	follow(p);
+	save_noise(p, "web/big", 0644, /*shift=*/0, SIZE);
+	sync_mirror(p);
 	const struct record file = stat_of(&p->member, "web/big");
 	mvcc_begin_at(c->m, mvcc_revision(c->m) + 1);
 	mvcc_put_block(c->m, file.ino, 1, (struct span){noise + LARGE, BLOCK});
@@ -210,12 +212,12 @@ static void a_wrong_base_is_detected(void **state)
 	assert_int_equal(fill_xattr(&p->member, "web/big", 1, 'x'), 0);
 	assert_int_equal(copy_follow(c, p->member.m), 0);
 
-	save(p, "web/big", 0644, 10, SIZE);
+	save_noise(p, "web/big", 0644, /*shift=*/10, SIZE);
 	next_page(p, &page);
 	assert_int_equal(replay(c, &page.items), -EILSEQ);
 	assert_int_equal(mvcc_revision(c->m), mvcc_revision(p->member.m) - 1);
-	assert_int_equal(copy_jump(c, p->member.m, true), 0);
-	assert_in_range(cost(p, "web/big", 0644, 20), 1, FEW_BYTES);
+	assert_int_equal(copy_jump(c, p->member.m, /*everything=*/true), 0);
+	assert_in_range(bytes_sent_for_save(p, "web/big", 0644, /*shift=*/20), 1, FEW_BYTES);
 	page_free(&page);
 }
 
@@ -227,9 +229,9 @@ static void a_second_mirror_gets_the_cached_deltas(void **state)
 	struct writer first = {0}, second = {0};
 	struct record file = {0};
 
-	save(p, "web/big", 0644, 0, SIZE);
-	save(p, "web/big", 0644, 10, SIZE);
-	assert_int_equal(mvcc_get(d.m, text("web/big"), 0, &file), 0);
+	save_noise(p, "web/big", 0644, /*shift=*/0, SIZE);
+	save_noise(p, "web/big", 0644, /*shift=*/10, SIZE);
+	assert_int_equal(mvcc_get(d.m, text("web/big"), LATEST_REVISION, &file), 0);
 	assert_true(deltas_add(&d, &file, 1, &first));
 	deltas_end_file(&d);
 	file.size = BLOCK;
@@ -246,16 +248,16 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 #define TEST(name) cmocka_unit_test_setup_teardown(name, deltas_setup, pair_teardown)
-		TEST(a_file_builds_on_its_old_version_or_on_a_neighbour),
+		TEST(delta_base_is_the_old_version_or_a_sibling_file),
 		TEST(a_mirror_that_does_not_ask_gets_no_delta),
-		TEST(no_file_outside_the_paths_is_a_base),
-		TEST(a_hard_link_inside_the_paths_is_a_base),
-		TEST(a_base_has_the_same_owner_and_permissions),
-		TEST(a_private_temporary_file_builds_on_what_only_its_owner_writes),
-		TEST(a_search_reads_few_bytes_of_xattrs),
+		TEST(file_outside_the_mirrored_paths_is_never_a_delta_base),
+		TEST(hard_link_inside_the_mirrored_paths_can_be_a_delta_base),
+		TEST(delta_base_must_have_the_same_owner_and_permissions),
+		TEST(private_temporary_file_needs_a_base_that_only_its_owner_writes),
+		TEST(search_for_a_delta_base_gives_up_on_large_xattrs),
 		TEST(deltas_stop_at_the_first_block_that_does_not_shrink),
 		TEST(a_page_unpacks_to_a_bounded_size),
-		TEST(a_wrong_base_is_detected),
+		TEST(mirror_detects_a_corrupt_delta_base),
 		TEST(a_second_mirror_gets_the_cached_deltas),
 	};
 	unsigned seed = 1;

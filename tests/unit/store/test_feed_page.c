@@ -17,12 +17,12 @@ static bool covers(const char *outer, const char *inner)
 	return paths_cover(&a, &b);
 }
 
-static bool holds(const struct writer *items, const char *word)
+static bool contains(const struct writer *items, const char *word)
 {
 	return items->size > 0 && memmem(items->data, items->size, word, strlen(word));
 }
 
-static void a_path_ends_at_a_slash(void **state)
+static void mirrored_paths_match_whole_components(void **state)
 {
 	(void)state;
 	assert_int_equal(place_of("tls/web", "tls/web"), PATH_INSIDE);
@@ -34,7 +34,7 @@ static void a_path_ends_at_a_slash(void **state)
 	assert_int_equal(place_of("", "tls"), PATH_INSIDE);
 }
 
-static void paths_cover_only_what_lies_inside_them(void **state)
+static void paths_cover_only_their_own_subtrees(void **state)
 {
 	(void)state;
 	assert_true(covers("a b/c", "a/x b/c") && covers("", "a") && covers("", ""));
@@ -59,45 +59,50 @@ static void equal_sets_of_paths_have_one_encoding(void **state)
 }
 
 /* In byte order, `web-old` lies between `web` and `web/f`. */
-static void a_jump_passes_over_names_that_sort_between_its_keys(void **state)
+static void full_copy_omits_outside_names_that_sort_between_mirrored_keys(void **state)
 {
 	struct pair *p = *state;
 
 	assert_int_equal(put(&p->member, "web-old", "HIDDEN") | put(&p->member, "web0", "HIDDEN") |
 				 put(&p->member, "tls/web.d/f", "HIDDEN"),
 			 0);
-	assert_int_equal(copy_jump(&p->mirror, p->member.m, true), 0);
-	assert_false(holds(&p->mirror.received, "HIDDEN"));
+	assert_int_equal(copy_jump(&p->mirror, p->member.m, /*everything=*/true), 0);
+	assert_false(contains(&p->mirror.received, "HIDDEN"));
 	copy_assert_equal(&p->mirror, p->member.m, mvcc_revision(p->member.m));
 }
 
-static void no_forged_cursor_leads_outside(void **state)
+static void forged_cursor_reveals_nothing_outside_the_mirrored_paths(void **state)
 {
 	static const char *const keys[] = {"", "db", "db/big", "tls", "tls/key", "tls0", "zzz"};
 	struct pair *p = *state;
 	struct world *w = &p->member;
 	struct page page = {0};
 
-	assert_int_equal(put(w, "tls/key", "HIDDEN") | fill_at(w, "db/big", 0, 3 * BLOCK, 'H'), 0);
-	assert_int_equal(write_at(w, "db/big", 0, BLOCK, "HIDDEN"), 0);
+	assert_int_equal(put(w, "tls/key", "HIDDEN") |
+				 fill_at(w, "db/big", /*offset=*/0, 3 * BLOCK, 'H'),
+			 0);
+	assert_int_equal(write_at(w, "db/big", NO_FLAGS, BLOCK, "HIDDEN"), 0);
 	const uint64_t last = mvcc_revision(w->m);
 	for (uint32_t part = 0; part < 5; part++) {
 		for (size_t i = 0; i < sizeof(keys) / sizeof(keys[0]); i++) {
 			const struct feed_cursor c = {
 				.rev.main = last, .key = text(keys[i]), .part = part};
 			assert_int_equal(page_jump(w->m, &p->mirror.paths, 0, &c, &page), 0);
-			assert_false(holds(&page.items, "HIDDEN") || holds(&page.items, "db"));
+			assert_false(contains(&page.items, "HIDDEN") ||
+				     contains(&page.items, "db"));
 		}
 		for (uint32_t i = 0; i < 4 * (last + 2); i++) {
 			const struct feed_cursor c = {.rev = {i / 4, i % 4}, .part = part};
 			page_history(w->m, &p->mirror.paths, 1, last, &c, NULL, &page);
-			assert_false(holds(&page.items, "HIDDEN") || holds(&page.items, "db"));
+			assert_false(contains(&page.items, "HIDDEN") ||
+				     contains(&page.items, "db"));
 		}
 	}
 	page_free(&page);
 }
 
-static void a_directory_above_hides_its_other_children_and_xattrs(void **state)
+/* The mirror has the paths "web" and "tls/web". */
+static void parent_of_a_mirrored_path_hides_other_children_and_xattrs(void **state)
 {
 	struct pair *p = *state;
 	struct world *w = &p->member;
@@ -107,10 +112,11 @@ static void a_directory_above_hides_its_other_children_and_xattrs(void **state)
 	assert_int_equal(p->mirror.received.size, 0);
 	assert_int_equal(fill_xattr(w, "tls", 6, 'H'), 0);
 	assert_int_equal(copy_follow(&p->mirror, w->m), 0);
-	assert_true(holds(&p->mirror.received, "tls"));
-	assert_false(holds(&p->mirror.received, "HHHHHH"));
+	assert_true(contains(&p->mirror.received, "tls"));
+	assert_false(contains(&p->mirror.received, "HHHHHH"));
 }
 
+/* The mirror has the path "tls/web". Its parent becomes a file with the content "HIDDEN". */
 static void a_file_above_the_paths_is_sent_as_a_tombstone(void **state)
 {
 	struct pair *p = *state;
@@ -118,10 +124,10 @@ static void a_file_above_the_paths_is_sent_as_a_tombstone(void **state)
 
 	assert_int_equal(rename_flags(w, "db/f", "tls", RENAME_EXCHANGE), 0);
 	assert_int_equal(copy_follow(&p->mirror, w->m), 0);
-	assert_false(holds(&p->mirror.received, "HIDDEN"));
+	assert_false(contains(&p->mirror.received, "HIDDEN"));
 	copy_assert_equal(&p->mirror, w->m, mvcc_revision(w->m));
-	assert_int_equal(copy_jump(&p->mirror, w->m, true), 0);
-	assert_false(holds(&p->mirror.received, "HIDDEN"));
+	assert_int_equal(copy_jump(&p->mirror, w->m, /*everything=*/true), 0);
+	assert_false(contains(&p->mirror.received, "HIDDEN"));
 }
 
 static void only_the_blocks_that_a_mirror_lacks_are_sent(void **state)
@@ -129,29 +135,32 @@ static void only_the_blocks_that_a_mirror_lacks_are_sent(void **state)
 	struct pair *p = *state;
 	struct world *w = &p->member;
 
-	assert_int_equal(fill_at(w, "db/big", 0, 20 * BLOCK, 'a'), 0);
-	assert_int_equal(rename_flags(w, "db/big", "web/big", 0), 0);
+	assert_int_equal(fill_at(w, "db/big", /*offset=*/0, 20 * BLOCK, 'a'), 0);
+	assert_int_equal(rename_flags(w, "db/big", "web/big", NO_FLAGS), 0);
 	assert_int_equal(copy_follow(&p->mirror, w->m), 0);
 	copy_assert_equal(&p->mirror, w->m, mvcc_revision(w->m));
-	assert_int_equal(rename_flags(w, "web/big", "web/b", 0) | fill_at(w, "web/b", 9, 1, 'b'),
+	assert_int_equal(rename_flags(w, "web/big", "web/b", NO_FLAGS) |
+				 fill_at(w, "web/b", /*offset=*/9, /*size=*/1, 'b'),
 			 0);
 	assert_int_equal(copy_follow(&p->mirror, w->m), 0);
 	assert_in_range(p->mirror.received.size, BLOCK, BLOCK + 1000);
-	assert_int_equal(fill_at(w, "web/b", 5 * BLOCK, 1, 'c'), 0);
-	assert_int_equal(copy_jump(&p->mirror, w->m, false), 0);
+	assert_int_equal(fill_at(w, "web/b", 5 * BLOCK, /*size=*/1, 'c'), 0);
+	assert_int_equal(copy_jump(&p->mirror, w->m, /*everything=*/false), 0);
 	assert_in_range(p->mirror.received.size, BLOCK, BLOCK + 1000);
 	copy_assert_equal(&p->mirror, w->m, mvcc_revision(w->m));
 }
 
+/* A jump brings a mirror to the current revision without replaying the history. The mirror has
+ * "web", but not "db". */
 static void a_jump_sends_the_old_blocks_of_a_file_that_has_moved_in(void **state)
 {
 	struct pair *p = *state;
 	struct world *w = &p->member;
 
-	assert_int_equal(fill_at(w, "db/big", 0, 2 * BLOCK, 'a'), 0);
+	assert_int_equal(fill_at(w, "db/big", /*offset=*/0, 2 * BLOCK, 'a'), 0);
 	assert_int_equal(copy_follow(&p->mirror, w->m), 0);
-	assert_int_equal(rename_flags(w, "db/big", "web/f", 0), 0);
-	assert_int_equal(copy_jump(&p->mirror, w->m, false), 0);
+	assert_int_equal(rename_flags(w, "db/big", "web/f", NO_FLAGS), 0);
+	assert_int_equal(copy_jump(&p->mirror, w->m, /*everything=*/false), 0);
 	copy_assert_equal(&p->mirror, w->m, mvcc_revision(w->m));
 }
 
@@ -161,11 +170,11 @@ static void a_jump_sends_holes_that_compaction_has_deleted(void **state)
 	struct pair *p = *state;
 	struct world *w = &p->member;
 
-	assert_int_equal(fill_at(w, "web/big", 0, 4 * BLOCK, 'a'), 0);
+	assert_int_equal(fill_at(w, "web/big", /*offset=*/0, 4 * BLOCK, 'a'), 0);
 	assert_int_equal(copy_follow(&p->mirror, w->m), 0);
 	assert_int_equal(set_size(w, "web/big", BLOCK) | set_size(w, "web/big", 4 * BLOCK), 0);
 	member_compact(w, mvcc_revision(w->m));
-	assert_int_equal(copy_jump(&p->mirror, w->m, false), 0);
+	assert_int_equal(copy_jump(&p->mirror, w->m, /*everything=*/false), 0);
 	copy_assert_equal(&p->mirror, w->m, mvcc_revision(w->m));
 }
 
@@ -184,13 +193,13 @@ static void a_barrier_waits_only_for_changes_inside_the_paths(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(a_path_ends_at_a_slash),
-		cmocka_unit_test(paths_cover_only_what_lies_inside_them),
+		cmocka_unit_test(mirrored_paths_match_whole_components),
+		cmocka_unit_test(paths_cover_only_their_own_subtrees),
 		cmocka_unit_test(equal_sets_of_paths_have_one_encoding),
 #define TEST(name) cmocka_unit_test_setup_teardown(name, pair_setup, pair_teardown)
-		TEST(a_jump_passes_over_names_that_sort_between_its_keys),
-		TEST(no_forged_cursor_leads_outside),
-		TEST(a_directory_above_hides_its_other_children_and_xattrs),
+		TEST(full_copy_omits_outside_names_that_sort_between_mirrored_keys),
+		TEST(forged_cursor_reveals_nothing_outside_the_mirrored_paths),
+		TEST(parent_of_a_mirrored_path_hides_other_children_and_xattrs),
 		TEST(a_file_above_the_paths_is_sent_as_a_tombstone),
 		TEST(only_the_blocks_that_a_mirror_lacks_are_sent),
 		TEST(a_jump_sends_the_old_blocks_of_a_file_that_has_moved_in),

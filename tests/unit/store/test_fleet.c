@@ -11,6 +11,9 @@
 
 #include <cmocka.h>
 
+/* The argument of gate_reports(). */
+enum { ONLY_CHANGES, ALL_ROWS };
+
 #define SECOND_NS INT64_C(1000000000)
 #define REVISION 100u
 
@@ -72,9 +75,9 @@ static void hear(struct fleet *f, struct request q)
 	fleet_heard(f, &(struct fleet_contact){&r, &grant, q.old_key, q.refused, now_ns});
 }
 
-#define HEAR(f, ...) hear(f, (struct request){.name = __VA_ARGS__})
+#define REQUEST(f, ...) hear(f, (struct request){.name = __VA_ARGS__})
 
-static void note_quiet(struct fleet *f, const char *label, uint64_t after, uint64_t last)
+static void note_no_changes(struct fleet *f, const char *label, uint64_t after, uint64_t last)
 {
 	const struct mirror_paths paths = paths_of(label);
 
@@ -82,7 +85,7 @@ static void note_quiet(struct fleet *f, const char *label, uint64_t after, uint6
 }
 
 /* Sends the table of the gate to the member, and returns the number of bytes. */
-static size_t report(bool all)
+static size_t gate_reports(bool all)
 {
 	uint32_t cursor = 0;
 	size_t bytes = 0;
@@ -91,7 +94,7 @@ static size_t report(bool all)
 		struct writer rows = {0};
 		cursor = fleet_report(gate, &(struct fleet_view){&labels, now_ns}, all, cursor,
 				      &rows);
-		HEAR(member, "gate", "site", ++gate_sequence, REVISION, .report = &rows);
+		REQUEST(member, "gate", "site", ++gate_sequence, REVISION, .report = &rows);
 		bytes += rows.size;
 		writer_free(&rows);
 	} while (cursor != 0);
@@ -112,7 +115,7 @@ static void add_table(struct inventory *c, struct fleet *f)
 }
 
 /* Expects the merged tables to hold these mirrors, each as NAME:LABEL:LAG and its marks. */
-static void expect_both(struct fleet *f, struct fleet *other, const char *expected)
+static void assert_merged_rows(struct fleet *f, struct fleet *other, const char *expected)
 {
 	struct inventory c = {0};
 	char text[512] = "";
@@ -130,9 +133,9 @@ static void expect_both(struct fleet *f, struct fleet *other, const char *expect
 	assert_string_equal(text, expected);
 }
 
-static void expect(const char *expected)
+static void assert_name_label_lag(const char *expected)
 {
-	expect_both(member, NULL, expected);
+	assert_merged_rows(member, NULL, expected);
 }
 
 static size_t count_label(const char *label)
@@ -150,154 +153,154 @@ static size_t count_label(const char *label)
 static void a_mirror_is_listed_then_silent_then_forgotten(void **state)
 {
 	(void)state;
-	HEAR(member, "a", "web", 1, 98);
-	HEAR(member, "b", "web", 1, 100, .old_key = true);
-	HEAR(member, "c", "db", 1, 500, .refused = true);
-	expect("c:db:100:refused a:web:2 b:web:0:old");
+	REQUEST(member, "a", "web", .sequence = 1, .revision = 98);
+	REQUEST(member, "b", "web", .sequence = 1, .revision = 100, .old_key = true);
+	REQUEST(member, "c", "db", .sequence = 1, .revision = 500, .refused = true);
+	assert_name_label_lag("c:db:100:refused a:web:2 b:web:0:old");
 	now_ns += FLEET_SILENT_NS;
-	HEAR(member, "a", "web", 2, 99);
-	expect("c:db:100:silent:refused a:web:1 b:web:0:silent:old");
+	REQUEST(member, "a", "web", .sequence = 2, .revision = 99);
+	assert_name_label_lag("c:db:100:silent:refused a:web:1 b:web:0:silent:old");
 	const struct fleet_counts n =
 		fleet_count(member, &(struct fleet_view){&labels, now_ns}, REVISION);
 	assert_true(n.mirrors == 3 && n.behind == 1 && n.silent == 2);
 	now_ns += FLEET_FORGET_NS - 1;
-	expect("a:web:1:silent");
+	assert_name_label_lag("a:web:1:silent");
 	now_ns++;
-	expect("");
+	assert_name_label_lag("");
 	assert_true(fleet_is_empty(member));
 }
 
-static void a_replay_changes_nothing(void **state)
+static void replayed_mirror_request_does_not_update_its_row(void **state)
 {
 	(void)state;
-	HEAR(member, "a", "web", 5, 100);
+	REQUEST(member, "a", "web", .sequence = 5, .revision = 100);
 	now_ns += SECOND_NS;
-	HEAR(member, "a", "web", 4, 90);
-	expect("a:web:0");
+	REQUEST(member, "a", "web", .sequence = 4, .revision = 90);
+	assert_name_label_lag("a:web:0");
 	now_ns += FLEET_SILENT_NS;
-	HEAR(member, "a", "web", 5, 100);
-	expect("a:web:0:silent");
+	REQUEST(member, "a", "web", .sequence = 5, .revision = 100);
+	assert_name_label_lag("a:web:0:silent");
 }
 
 static void a_mirror_whose_clock_was_set_back_is_heard_again(void **state)
 {
 	(void)state;
-	HEAR(gate, "a", "site", 5000, 90);
-	report(true);
+	REQUEST(gate, "a", "site", .sequence = 5000, .revision = 90);
+	gate_reports(ALL_ROWS);
 	now_ns += FLEET_SILENT_NS;
-	HEAR(member, "a", "site", 1, 100);
-	report(true);
-	expect("a:site:0 gate:site:0");
-	expect_both(gate, member, "a:site:0 gate:site:0");
+	REQUEST(member, "a", "site", .sequence = 1, .revision = 100);
+	gate_reports(ALL_ROWS);
+	assert_name_label_lag("a:site:0 gate:site:0");
+	assert_merged_rows(gate, member, "a:site:0 gate:site:0");
 }
 
-static void a_change_outside_its_paths_puts_no_mirror_behind(void **state)
+static void changes_outside_a_mirrors_paths_do_not_count_as_lag(void **state)
 {
 	(void)state;
-	HEAR(member, "a", "web", 1, 90);
-	HEAR(member, "b", "web", 1, 89);
-	HEAR(member, "c", "db", 1, 90);
-	HEAR(member, "new", "empty", 1, 0);
-	note_quiet(member, "web", 80, 85);
-	note_quiet(member, "web", 90, 95);
-	note_quiet(member, "web", 95, 100);
-	note_quiet(member, "web", 80, 85);
-	note_quiet(member, "db", 91, 100);
-	note_quiet(member, "empty", 0, 100);
-	expect("c:db:10 new:empty:100 a:web:0 b:web:11");
+	REQUEST(member, "a", "web", .sequence = 1, .revision = 90);
+	REQUEST(member, "b", "web", .sequence = 1, .revision = 89);
+	REQUEST(member, "c", "db", .sequence = 1, .revision = 90);
+	REQUEST(member, "new", "empty", .sequence = 1, .revision = 0);
+	note_no_changes(member, "web", /*after=*/80, /*last=*/85);
+	note_no_changes(member, "web", /*after=*/90, /*last=*/95);
+	note_no_changes(member, "web", /*after=*/95, /*last=*/100);
+	note_no_changes(member, "web", /*after=*/80, /*last=*/85);
+	note_no_changes(member, "db", /*after=*/91, /*last=*/100);
+	note_no_changes(member, "empty", /*after=*/0, /*last=*/100);
+	assert_name_label_lag("c:db:10 new:empty:100 a:web:0 b:web:11");
 }
 
-static void a_reported_mirror_is_behind_until_its_upstream_says_otherwise(void **state)
+static void relayed_mirror_lags_until_its_upstream_reports_no_changes(void **state)
 {
 	(void)state;
-	HEAR(gate, "a", "site/web", 1, 90);
-	report(false);
-	note_quiet(member, "site", 90, 94);
-	expect("gate:site:0 a:site/web:6");
-	note_quiet(member, "site", 95, 100);
-	expect("gate:site:0 a:site/web:10");
-	note_quiet(gate, "site/web", 90, 95);
-	report(false);
-	expect("gate:site:0 a:site/web:0");
+	REQUEST(gate, "a", "site/web", .sequence = 1, .revision = 90);
+	gate_reports(ONLY_CHANGES);
+	note_no_changes(member, "site", /*after=*/90, /*last=*/94);
+	assert_name_label_lag("gate:site:0 a:site/web:6");
+	note_no_changes(member, "site", /*after=*/95, /*last=*/100);
+	assert_name_label_lag("gate:site:0 a:site/web:10");
+	note_no_changes(gate, "site/web", /*after=*/90, /*last=*/95);
+	gate_reports(ONLY_CHANGES);
+	assert_name_label_lag("gate:site:0 a:site/web:0");
 }
 
 static void only_changes_are_reported_between_full_reports(void **state)
 {
 	(void)state;
-	assert_int_equal(report(true), 0);
-	HEAR(gate, "a", "site", 1, 90);
-	HEAR(gate, "b", "site", 1, 90);
-	const size_t row_bytes = report(false) / 2;
+	assert_int_equal(gate_reports(ALL_ROWS), 0);
+	REQUEST(gate, "a", "site", .sequence = 1, .revision = 90);
+	REQUEST(gate, "b", "site", .sequence = 1, .revision = 90);
+	const size_t row_bytes = gate_reports(ONLY_CHANGES) / 2;
 	assert_true(row_bytes > 0);
-	HEAR(gate, "a", "site", 2, 90);
-	assert_int_equal(report(false), 0);
-	HEAR(gate, "a", "site", 3, 100);
-	assert_int_equal(report(false), row_bytes);
-	HEAR(gate, "b", "site", 2, 90, .old_key = true);
-	assert_int_equal(report(false), row_bytes);
+	REQUEST(gate, "a", "site", .sequence = 2, .revision = 90);
+	assert_int_equal(gate_reports(ONLY_CHANGES), 0);
+	REQUEST(gate, "a", "site", .sequence = 3, .revision = 100);
+	assert_int_equal(gate_reports(ONLY_CHANGES), row_bytes);
+	REQUEST(gate, "b", "site", .sequence = 2, .revision = 90, .old_key = true);
+	assert_int_equal(gate_reports(ONLY_CHANGES), row_bytes);
 	now_ns += FLEET_SILENT_NS + FLEET_REFRESH_NS;
-	assert_int_equal(report(true), 2 * row_bytes);
-	expect("a:site:0:silent b:site:10:silent:old gate:site:0");
-	HEAR(gate, "a", "site", 4, 100);
-	assert_int_equal(report(false), row_bytes);
-	expect("a:site:0 b:site:10:silent:old gate:site:0");
+	assert_int_equal(gate_reports(ALL_ROWS), 2 * row_bytes);
+	assert_name_label_lag("a:site:0:silent b:site:10:silent:old gate:site:0");
+	REQUEST(gate, "a", "site", .sequence = 4, .revision = 100);
+	assert_int_equal(gate_reports(ONLY_CHANGES), row_bytes);
+	assert_name_label_lag("a:site:0 b:site:10:silent:old gate:site:0");
 }
 
-static void a_report_counts_once_even_if_it_was_overtaken(void **state)
+static void reordered_report_is_accepted_once(void **state)
 {
 	(void)state;
 	struct writer first = {0}, second = {0};
 
-	HEAR(gate, "a", "site", 1, 90);
+	REQUEST(gate, "a", "site", .sequence = 1, .revision = 90);
 	fleet_list(gate, &(struct fleet_view){&labels, now_ns}, 0, &first);
-	HEAR(gate, "a", "site", 2, 100);
+	REQUEST(gate, "a", "site", .sequence = 2, .revision = 100);
 	fleet_list(gate, &(struct fleet_view){&labels, now_ns}, 0, &second);
-	HEAR(member, "gate", "site", 9, 100);
-	HEAR(member, "gate", "site", 7, 100, .report = &first);
-	HEAR(member, "gate", "site", 8, 100, .report = &second);
-	expect("a:site:0 gate:site:0");
+	REQUEST(member, "gate", "site", .sequence = 9, .revision = 100);
+	REQUEST(member, "gate", "site", .sequence = 7, .revision = 100, .report = &first);
+	REQUEST(member, "gate", "site", .sequence = 8, .revision = 100, .report = &second);
+	assert_name_label_lag("a:site:0 gate:site:0");
 	now_ns += FLEET_SILENT_NS + FLEET_REFRESH_NS;
-	HEAR(member, "gate", "site", 10, 100);
-	HEAR(member, "gate", "site", 7, 100, .report = &first);
-	expect("a:site:0:silent gate:site:0");
+	REQUEST(member, "gate", "site", .sequence = 10, .revision = 100);
+	REQUEST(member, "gate", "site", .sequence = 7, .revision = 100, .report = &first);
+	assert_name_label_lag("a:site:0:silent gate:site:0");
 	writer_free(&first);
 	writer_free(&second);
 }
 
-static void a_reporter_speaks_only_for_its_label_and_those_below(void **state)
+static void mirror_may_report_only_its_own_label_and_sublabels(void **state)
 {
 	(void)state;
-	HEAR(member, "a", "db", 1, 90);
-	HEAR(gate, "a", "db", 2, 100);
-	HEAR(gate, "a", "site", 2, 100);
-	HEAR(gate, "b", "site2", 1, 100);
-	HEAR(gate, "c", "site/web", 1, 100);
-	report(true);
-	expect("a:db:10 a:site:0 gate:site:0 c:site/web:0");
+	REQUEST(member, "a", "db", .sequence = 1, .revision = 90);
+	REQUEST(gate, "a", "db", .sequence = 2, .revision = 100);
+	REQUEST(gate, "a", "site", .sequence = 2, .revision = 100);
+	REQUEST(gate, "b", "site2", .sequence = 1, .revision = 100);
+	REQUEST(gate, "c", "site/web", .sequence = 1, .revision = 100);
+	gate_reports(ALL_ROWS);
+	assert_name_label_lag("a:db:10 a:site:0 gate:site:0 c:site/web:0");
 }
 
-static void a_revoked_key_leaves_the_list_at_once(void **state)
+static void mirror_with_a_revoked_key_is_unlisted_immediately(void **state)
 {
 	(void)state;
-	HEAR(gate, "a", "site/web", 1, 100);
-	report(true);
-	HEAR(member, "b", "web", 1, 100);
-	HEAR(member, "renewed", "site", 1, 100, .stamp = 5);
+	REQUEST(gate, "a", "site/web", .sequence = 1, .revision = 100);
+	gate_reports(ALL_ROWS);
+	REQUEST(member, "b", "web", .sequence = 1, .revision = 100);
+	REQUEST(member, "renewed", "site", .sequence = 1, .revision = 100, .stamp = 5);
 	labels = (struct labels){.count = 1, .revoked = &(struct revocation){"site", 5}};
-	expect("renewed:site:0 b:web:0");
+	assert_name_label_lag("renewed:site:0 b:web:0");
 }
 
 static void a_mirror_that_moved_is_listed_once(void **state)
 {
 	(void)state;
-	HEAR(gate, "a", "web", 1, 90);
-	HEAR(gate, "relabelled", "db", 1, 90);
+	REQUEST(gate, "a", "web", .sequence = 1, .revision = 90);
+	REQUEST(gate, "relabelled", "db", .sequence = 1, .revision = 90);
 	now_ns += SECOND_NS;
-	HEAR(member, "a", "web", 2, 100);
-	expect_both(gate, member, "relabelled:db:10 a:web:0");
+	REQUEST(member, "a", "web", .sequence = 2, .revision = 100);
+	assert_merged_rows(gate, member, "relabelled:db:10 a:web:0");
 	now_ns += FLEET_SILENT_NS;
-	HEAR(member, "relabelled", "web", 2, 100);
-	expect_both(member, gate, "a:web:0:silent relabelled:web:0");
+	REQUEST(member, "relabelled", "web", .sequence = 2, .revision = 100);
+	assert_merged_rows(member, gate, "a:web:0:silent relabelled:web:0");
 }
 
 static void a_flood_of_one_label_drops_only_its_own_rows(void **state)
@@ -307,18 +310,18 @@ static void a_flood_of_one_label_drops_only_its_own_rows(void **state)
 
 	for (int i = 0; i < 500; i++) {
 		snprintf(name, sizeof(name), "m%d", i);
-		HEAR(member, name, "web", 1, 100);
-		HEAR(member, name, "site", 1, 100);
-		HEAR(gate, name, "site/db", 1, 100);
+		REQUEST(member, name, "web", .sequence = 1, .revision = 100);
+		REQUEST(member, name, "site", .sequence = 1, .revision = 100);
+		REQUEST(gate, name, "site/db", .sequence = 1, .revision = 100);
 	}
-	report(true);
+	gate_reports(ALL_ROWS);
 	for (int i = 0; i < 20000; i++) {
 		snprintf(name, sizeof(name), "m%d", i);
 		snprintf(label, sizeof(label), "site/evil/%d", i);
-		HEAR(gate, name, i % 2 ? label : "site/evil", 1, 100);
+		REQUEST(gate, name, i % 2 ? label : "site/evil", .sequence = 1, .revision = 100);
 	}
-	report(true);
-	HEAR(member, "late", "mail", 1, 100);
+	gate_reports(ALL_ROWS);
+	REQUEST(member, "late", "mail", .sequence = 1, .revision = 100);
 	assert_int_equal(count_label("web"), 500);
 	assert_int_equal(count_label("site"), 501);
 	assert_int_equal(count_label("site/db"), 500);
@@ -373,7 +376,7 @@ static void op_done(struct store_op *op)
 	op->sequence++;
 }
 
-static void a_lost_question_is_repeated_until_it_times_out(void **state)
+static void relay_resends_a_lost_query_until_it_times_out(void **state)
 {
 	(void)state;
 	struct store_op answered = {.done = op_done}, lost[RELAY_QUESTIONS_MAX + 1];
@@ -412,18 +415,18 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		TEST(a_mirror_is_listed_then_silent_then_forgotten),
-		TEST(a_replay_changes_nothing),
+		TEST(replayed_mirror_request_does_not_update_its_row),
 		TEST(a_mirror_whose_clock_was_set_back_is_heard_again),
-		TEST(a_change_outside_its_paths_puts_no_mirror_behind),
-		TEST(a_reported_mirror_is_behind_until_its_upstream_says_otherwise),
+		TEST(changes_outside_a_mirrors_paths_do_not_count_as_lag),
+		TEST(relayed_mirror_lags_until_its_upstream_reports_no_changes),
 		TEST(only_changes_are_reported_between_full_reports),
-		TEST(a_report_counts_once_even_if_it_was_overtaken),
-		TEST(a_reporter_speaks_only_for_its_label_and_those_below),
-		TEST(a_revoked_key_leaves_the_list_at_once),
+		TEST(reordered_report_is_accepted_once),
+		TEST(mirror_may_report_only_its_own_label_and_sublabels),
+		TEST(mirror_with_a_revoked_key_is_unlisted_immediately),
 		TEST(a_mirror_that_moved_is_listed_once),
 		TEST(a_flood_of_one_label_drops_only_its_own_rows),
 		TEST(a_malformed_page_is_refused),
-		TEST(a_lost_question_is_repeated_until_it_times_out),
+		TEST(relay_resends_a_lost_query_until_it_times_out),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

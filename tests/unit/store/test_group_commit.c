@@ -6,39 +6,40 @@
 
 #include <cmocka.h>
 
-static void a_few_callers_never_wait(void **state)
+static void group_commit_does_not_wait_with_few_callers(void **state)
 {
 	(void)state;
 	struct group_commit g = {0};
 	for (int i = 0; i < 100; i++) {
 		assert_true(group_commit_add(&g));
-		assert_false(group_commit_waits(&g, 7, 1));
+		assert_false(group_commit_waits(&g, /*in_flight=*/7, /*now_ns=*/1));
 	}
 }
 
-static void many_callers_go_in_groups_that_wake_the_loop_twice(void **state)
+/* With 20 callers, a group is full at 10. group_commit_add returns whether to wake the loop. */
+static void group_wakes_the_loop_only_for_its_first_and_last_caller(void **state)
 {
 	(void)state;
 	struct group_commit g = {0};
 	group_commit_add(&g);
-	assert_false(group_commit_waits(&g, 20, 1));
+	assert_false(group_commit_waits(&g, /*in_flight=*/20, /*now_ns=*/1));
 	for (int i = 1; i <= 10; i++) {
 		assert_int_equal(group_commit_add(&g), i == 1 || i == 10);
-		assert_int_equal(group_commit_waits(&g, 20, 1), i < 10);
+		assert_int_equal(group_commit_waits(&g, /*in_flight=*/20, /*now_ns=*/1), i < 10);
 	}
 }
 
-static void the_last_caller_of_a_crowd_waits_once(void **state)
+static void lone_caller_after_a_burst_waits_only_once(void **state)
 {
 	(void)state;
 	struct group_commit g = {.wanted = 32};
 	group_commit_add(&g);
-	assert_true(group_commit_waits(&g, 1, 1));
-	assert_true(group_commit_waits(&g, 1, GROUP_COMMIT_MAX_NS));
-	assert_false(group_commit_waits(&g, 1, 1 + GROUP_COMMIT_MAX_NS));
+	assert_true(group_commit_waits(&g, /*in_flight=*/1, /*now_ns=*/1));
+	assert_true(group_commit_waits(&g, /*in_flight=*/1, GROUP_COMMIT_MAX_NS));
+	assert_false(group_commit_waits(&g, /*in_flight=*/1, 1 + GROUP_COMMIT_MAX_NS));
 	assert_int_equal(g.due_ns, 0);
 	group_commit_add(&g);
-	assert_false(group_commit_waits(&g, 1, 1 + GROUP_COMMIT_MAX_NS));
+	assert_false(group_commit_waits(&g, /*in_flight=*/1, 1 + GROUP_COMMIT_MAX_NS));
 }
 
 static void a_larger_group_has_more_time_to_fill(void **state)
@@ -51,7 +52,7 @@ static void a_larger_group_has_more_time_to_fill(void **state)
 	for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
 		struct group_commit g = {.wanted = cases[i].wanted};
 		group_commit_add(&g);
-		assert_true(group_commit_waits(&g, 1, 0));
+		assert_true(group_commit_waits(&g, /*in_flight=*/1, /*now_ns=*/0));
 		assert_int_equal(g.due_ns, cases[i].ms * 1000000);
 	}
 }
@@ -59,9 +60,9 @@ static void a_larger_group_has_more_time_to_fill(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(a_few_callers_never_wait),
-		cmocka_unit_test(many_callers_go_in_groups_that_wake_the_loop_twice),
-		cmocka_unit_test(the_last_caller_of_a_crowd_waits_once),
+		cmocka_unit_test(group_commit_does_not_wait_with_few_callers),
+		cmocka_unit_test(group_wakes_the_loop_only_for_its_first_and_last_caller),
+		cmocka_unit_test(lone_caller_after_a_burst_waits_only_once),
 		cmocka_unit_test(a_larger_group_has_more_time_to_fill),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -11,6 +11,8 @@
 
 #include "store/node/monitor/hash_check.h"
 
+enum { WRONG_HASH = 77, OTHER_WRONG_HASH = 78, OWN_HASH_AT_512 = 1512 };
+
 /* This node's hash at entry i is 1000 + i, for the entries that it has applied. */
 static uint64_t applied = 5000;
 
@@ -23,102 +25,103 @@ static int own(void *ctx, uint64_t index, uint64_t *hash)
 	return 0;
 }
 
-static void hear(struct divergence *d, uint64_t from, uint64_t index, uint64_t hash)
+static void receive_hash(struct divergence *d, uint64_t from, uint64_t index, uint64_t hash)
 {
 	divergence_record(d, from, &(struct divergence_point){index, hash});
 }
 
-static uint64_t find(const struct divergence *d, uint32_t voters)
+static uint64_t diverged_index(const struct divergence *d, uint32_t voters)
 {
 	static const uint64_t ids[] = {1, 2, 3, 4, 5};
 	return divergence_find(d, ids, voters, own, NULL);
 }
 
-static void all_agree(void **state)
+static void no_divergence_if_all_hashes_match(void **state)
 {
 	struct divergence d = {0};
 	(void)state;
 	for (uint64_t index = 256; index < 4000; index += 256) {
-		hear(&d, 2, index, 1000 + index);
-		hear(&d, 3, index, 1000 + index);
+		receive_hash(&d, /*from=*/2, index, 1000 + index);
+		receive_hash(&d, /*from=*/3, index, 1000 + index);
 	}
-	assert_int_equal(find(&d, 3), 0);
+	assert_int_equal(diverged_index(&d, /*voters=*/3), 0);
 }
 
-static void a_majority_that_agrees_on_another_hash_means_that_this_node_diverged(void **state)
+static void node_has_diverged_if_a_majority_shares_another_hash(void **state)
 {
 	struct divergence d = {0};
 	(void)state;
-	hear(&d, 2, 512, 77);
-	assert_int_equal(find(&d, 3), 0); /* One of three is not a majority. */
-	hear(&d, 3, 512, 77);
-	assert_int_equal(find(&d, 3), 512);
-	assert_int_equal(find(&d, 5), 0); /* Two of five is not a majority either. */
+	receive_hash(&d, /*from=*/2, /*index=*/512, WRONG_HASH);
+	assert_int_equal(diverged_index(&d, /*voters=*/3), 0); /* One of three is not a majority. */
+	receive_hash(&d, /*from=*/3, /*index=*/512, WRONG_HASH);
+	assert_int_equal(diverged_index(&d, /*voters=*/3), 512);
+	assert_int_equal(diverged_index(&d, /*voters=*/5),
+			 0); /* Two of five is not a majority either. */
 }
 
-static void one_that_differs_is_not_believed(void **state)
+static void one_differing_member_does_not_prove_divergence(void **state)
 {
 	struct divergence d = {0};
 	(void)state;
-	hear(&d, 2, 512, 77);
-	hear(&d, 3, 512, 1512);
-	assert_int_equal(find(&d, 3), 0);
+	receive_hash(&d, /*from=*/2, /*index=*/512, WRONG_HASH);
+	receive_hash(&d, /*from=*/3, /*index=*/512, OWN_HASH_AT_512);
+	assert_int_equal(diverged_index(&d, /*voters=*/3), 0);
 }
 
-static void those_who_differ_among_themselves_are_no_majority(void **state)
+static void members_with_different_wrong_hashes_are_not_a_majority(void **state)
 {
 	struct divergence d = {0};
 	(void)state;
-	hear(&d, 2, 512, 77);
-	hear(&d, 3, 512, 78);
-	assert_int_equal(find(&d, 3), 0);
+	receive_hash(&d, /*from=*/2, /*index=*/512, WRONG_HASH);
+	receive_hash(&d, /*from=*/3, /*index=*/512, OTHER_WRONG_HASH);
+	assert_int_equal(diverged_index(&d, /*voters=*/3), 0);
 	/* Equal hashes of different entries do not make a majority either. */
-	hear(&d, 3, 768, 77);
-	assert_int_equal(find(&d, 3), 0);
+	receive_hash(&d, /*from=*/3, /*index=*/768, WRONG_HASH);
+	assert_int_equal(diverged_index(&d, /*voters=*/3), 0);
 }
 
-static void an_entry_that_is_not_applied_yet_is_judged_later(void **state)
+static void hash_of_an_unapplied_entry_is_compared_once_it_is_applied(void **state)
 {
 	struct divergence d = {0};
 	(void)state;
-	hear(&d, 2, 6000, 77);
-	hear(&d, 3, 6000, 77);
-	assert_int_equal(find(&d, 3), 0);
+	receive_hash(&d, /*from=*/2, /*index=*/6000, WRONG_HASH);
+	receive_hash(&d, /*from=*/3, /*index=*/6000, WRONG_HASH);
+	assert_int_equal(diverged_index(&d, /*voters=*/3), 0);
 	applied = 6000;
-	assert_int_equal(find(&d, 3), 6000);
+	assert_int_equal(diverged_index(&d, /*voters=*/3), 6000);
 	applied = 5000;
 }
 
-static void a_learner_and_a_removed_member_do_not_count(void **state)
+static void hashes_of_learners_and_removed_members_are_ignored(void **state)
 {
 	struct divergence d = {0};
 	static const uint64_t kept[] = {1, 2, 3};
 	(void)state;
-	hear(&d, 2, 512, 77);
-	hear(&d, 9, 512, 77);
-	assert_int_equal(find(&d, 3), 0);
-	hear(&d, 4, 512, 77);
-	hear(&d, 5, 512, 77);
+	receive_hash(&d, /*from=*/2, /*index=*/512, WRONG_HASH);
+	receive_hash(&d, /*from=*/9, /*index=*/512, WRONG_HASH);
+	assert_int_equal(diverged_index(&d, /*voters=*/3), 0);
+	receive_hash(&d, /*from=*/4, /*index=*/512, WRONG_HASH);
+	receive_hash(&d, /*from=*/5, /*index=*/512, WRONG_HASH);
 	divergence_retain(&d, kept, 3);
-	assert_int_equal(find(&d, 5), 0);
+	assert_int_equal(diverged_index(&d, /*voters=*/5), 0);
 }
 
-static void the_old_is_forgotten_and_memory_is_bounded(void **state)
+static void old_hashes_are_evicted_from_the_bounded_table(void **state)
 {
 	struct divergence d = {0};
 	(void)state;
 	for (uint64_t id = 2; id < 100; id++)
 		for (uint64_t index = 1; index < 300; index++)
-			hear(&d, id, index, 1000 + index);
-	hear(&d, 2, 512, 77);
-	hear(&d, 3, 512, 77);
-	assert_int_equal(find(&d, 3), 512);
+			receive_hash(&d, id, index, 1000 + index);
+	receive_hash(&d, /*from=*/2, /*index=*/512, WRONG_HASH);
+	receive_hash(&d, /*from=*/3, /*index=*/512, WRONG_HASH);
+	assert_int_equal(diverged_index(&d, /*voters=*/3), 512);
 	for (uint64_t index = 600; index < 600 + DIVERGENCE_REMEMBERED; index++)
-		hear(&d, 2, index, 1000 + index);
-	assert_int_equal(find(&d, 3), 0);
+		receive_hash(&d, /*from=*/2, index, 1000 + index);
+	assert_int_equal(diverged_index(&d, /*voters=*/3), 0);
 }
 
-static void a_frame_comes_back_as_it_was_and_a_malformed_one_is_refused(void **state)
+static void hash_frame_round_trips_and_malformed_frames_are_refused(void **state)
 {
 	const struct divergence_point points[] = {
 		{256, 0xabcdef0123456789u}, {UINT64_MAX, 0}, {1, UINT64_MAX}};
@@ -150,15 +153,14 @@ static void a_frame_comes_back_as_it_was_and_a_malformed_one_is_refused(void **s
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(all_agree),
-		cmocka_unit_test(
-			a_majority_that_agrees_on_another_hash_means_that_this_node_diverged),
-		cmocka_unit_test(one_that_differs_is_not_believed),
-		cmocka_unit_test(those_who_differ_among_themselves_are_no_majority),
-		cmocka_unit_test(an_entry_that_is_not_applied_yet_is_judged_later),
-		cmocka_unit_test(a_learner_and_a_removed_member_do_not_count),
-		cmocka_unit_test(the_old_is_forgotten_and_memory_is_bounded),
-		cmocka_unit_test(a_frame_comes_back_as_it_was_and_a_malformed_one_is_refused),
+		cmocka_unit_test(no_divergence_if_all_hashes_match),
+		cmocka_unit_test(node_has_diverged_if_a_majority_shares_another_hash),
+		cmocka_unit_test(one_differing_member_does_not_prove_divergence),
+		cmocka_unit_test(members_with_different_wrong_hashes_are_not_a_majority),
+		cmocka_unit_test(hash_of_an_unapplied_entry_is_compared_once_it_is_applied),
+		cmocka_unit_test(hashes_of_learners_and_removed_members_are_ignored),
+		cmocka_unit_test(old_hashes_are_evicted_from_the_bounded_table),
+		cmocka_unit_test(hash_frame_round_trips_and_malformed_frames_are_refused),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -61,7 +61,7 @@ static void hooks_run_in_order_before_and_in_reverse_after(void **state)
 	assert_string_equal(trail, "+a +b +c -c -b -a ");
 }
 
-static void a_refusal_ends_the_chain_and_only_those_passed_hear_the_end(void **state)
+static void refusing_hook_stops_the_chain_and_unwinds_earlier_hooks(void **state)
 {
 	(void)state;
 	struct note a = {"a", 0}, b = {"b", -EBUSY}, c = {"c", 0};
@@ -77,7 +77,7 @@ static void a_refusal_ends_the_chain_and_only_those_passed_hear_the_end(void **s
 	assert_string_equal(trail, "+a +b -a ");
 }
 
-static void limit_refuses_one_request_too_many_until_another_ends(void **state)
+static void limit_hook_refuses_requests_beyond_in_flight_max(void **state)
 {
 	(void)state;
 	struct hook_limit limit = {.in_flight_max = 2, .bytes_max = 1000};
@@ -164,7 +164,7 @@ static void count_adds_up_requests_errors_bytes_and_latency_by_type(void **state
 	assert_int_equal(counters.types[0].requests, 1);
 }
 
-static void what_limit_refuses_is_counted_when_count_is_around_it(void **state)
+static void count_hook_counts_refusals_of_a_later_limit_hook(void **state)
 {
 	(void)state;
 	struct hook_counters counters = {0};
@@ -185,12 +185,12 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(hooks_run_in_order_before_and_in_reverse_after),
-		cmocka_unit_test(a_refusal_ends_the_chain_and_only_those_passed_hear_the_end),
-		cmocka_unit_test(limit_refuses_one_request_too_many_until_another_ends),
+		cmocka_unit_test(refusing_hook_stops_the_chain_and_unwinds_earlier_hooks),
+		cmocka_unit_test(limit_hook_refuses_requests_beyond_in_flight_max),
 		cmocka_unit_test(watches_have_a_limit_of_their_own),
 		cmocka_unit_test(limit_bounds_the_bytes_but_lets_one_large_request_through),
 		cmocka_unit_test(count_adds_up_requests_errors_bytes_and_latency_by_type),
-		cmocka_unit_test(what_limit_refuses_is_counted_when_count_is_around_it),
+		cmocka_unit_test(count_hook_counts_refusals_of_a_later_limit_hook),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

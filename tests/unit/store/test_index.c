@@ -5,14 +5,14 @@
 
 #include <malloc.h>
 
-static uint64_t dice = 88172645463325252u;
+static uint64_t random_state = 88172645463325252u;
 
-static uint64_t roll(void)
+static uint64_t next_random(void)
 {
-	dice ^= dice << 13;
-	dice ^= dice >> 7;
-	dice ^= dice << 17;
-	return dice;
+	random_state ^= random_state << 13;
+	random_state ^= random_state >> 7;
+	random_state ^= random_state << 17;
+	return random_state;
 }
 
 static void add(struct index *x, const char *key, uint64_t main, uint64_t ino)
@@ -27,7 +27,7 @@ static int by_bytes(const void *a, const void *b)
 }
 
 /* Puts the keys in the order given, then walks the index and expects them sorted. */
-static void check_order(char **keys, size_t count)
+static void assert_iterates_sorted(char **keys, size_t count)
 {
 	struct index x = {0};
 	for (size_t i = 0; i < count; i++)
@@ -49,7 +49,7 @@ static void check_order(char **keys, size_t count)
 	index_free(&x);
 }
 
-static void keys_come_out_in_byte_order_however_they_went_in(void **state)
+static void index_iterates_in_byte_order_for_any_insertion_order(void **state)
 {
 	enum { COUNT = 30000 };
 	char **keys = calloc(COUNT, sizeof *keys);
@@ -63,26 +63,28 @@ static void keys_come_out_in_byte_order_however_they_went_in(void **state)
 			keys[i] = malloc(48);
 			snprintf(keys[i], 48, "k%.*s%010zu", (int)(n % 9), "//!-.a0zZ", n);
 		}
-		check_order(keys, COUNT);
+		assert_iterates_sorted(keys, COUNT);
 		for (size_t i = 0; i < COUNT; i++)
 			free(keys[i]);
 	}
 	free(keys);
 }
 
-static void a_seek_forward_lands_where_a_seek_does(void **state)
+static void index_seek_forward_matches_index_seek(void **state)
 {
 	struct index x = {0};
 	char key[32];
 	(void)state;
 	for (int i = 0; i < 5000; i++) {
-		snprintf(key, sizeof key, "%08llu", (unsigned long long)(roll() % 100000) * 2);
+		snprintf(key, sizeof key, "%08llu",
+			 (unsigned long long)(next_random() % 100000) * 2);
 		if (!index_find(&x, text(key)))
-			add(&x, key, 1, (uint64_t)i + 2);
+			add(&x, key, /*main=*/1, (uint64_t)i + 2);
 	}
 	for (int round = 0; round < 200; round++) {
 		struct index_cursor c = index_seek(&x, text(""));
-		for (uint64_t at = roll() % 50; at < 200000; at += 1 + roll() % 20000) {
+		for (uint64_t at = next_random() % 50; at < 200000;
+		     at += 1 + next_random() % 20000) {
 			snprintf(key, sizeof key, "%08llu", (unsigned long long)at);
 			index_seek_forward(&x, &c, text(key));
 			struct index_cursor direct = index_seek(&x, text(key));
@@ -97,9 +99,9 @@ static void a_revision_is_found_at_or_before_the_bound(void **state)
 	struct index x = {0};
 	struct index_view v;
 	(void)state;
-	add(&x, "k", 10, 5);
+	add(&x, "k", /*main=*/10, /*ino=*/5);
 	index_put(&x, text("k"), (struct mark){20, MARK_TOMBSTONE | 1}, &(struct index_put){0});
-	add(&x, "k", 30, 6);
+	add(&x, "k", /*main=*/30, /*ino=*/6);
 	index_put(&x, text("k"), (struct mark){31, MARK_TOUCH},
 		  &(struct index_put){.ino = 6, .size = 10, .mode = S_IFREG});
 	const struct index_node *n = index_find(&x, text("k"));
@@ -122,15 +124,15 @@ static void inode_numbers_follow_renames_exchanges_and_deletions(void **state)
 {
 	struct index x = {0};
 	(void)state;
-	add(&x, "a", 1, 101);
-	add(&x, "b", 2, 102);
+	add(&x, "a", /*main=*/1, /*ino=*/101);
+	add(&x, "b", /*main=*/2, /*ino=*/102);
 	/* A rename puts the new name first, and then the tombstone. */
-	add(&x, "c", 3, 101);
+	add(&x, "c", /*main=*/3, /*ino=*/101);
 	index_put(&x, text("a"), (struct mark){3, MARK_TOMBSTONE | 1}, &(struct index_put){0});
 	assert_ptr_equal(ino_index_find(&x.inodes, 101), index_find(&x, text("c")));
 	/* Two keys are exchanged. */
-	add(&x, "b", 4, 101);
-	add(&x, "c", 4, 102);
+	add(&x, "b", /*main=*/4, /*ino=*/101);
+	add(&x, "c", /*main=*/4, /*ino=*/102);
 	assert_ptr_equal(ino_index_find(&x.inodes, 101), index_find(&x, text("b")));
 	assert_ptr_equal(ino_index_find(&x.inodes, 102), index_find(&x, text("c")));
 	index_put(&x, text("b"), (struct mark){5, MARK_TOMBSTONE}, &(struct index_put){0});
@@ -150,7 +152,7 @@ static void the_inode_table_agrees_with_a_plain_list_under_random_use(void **sta
 	char key[16];
 	(void)state;
 	for (uint64_t rev = 1; rev <= 20000; rev++) {
-		size_t k = roll() % KEYS;
+		size_t k = next_random() % KEYS;
 		snprintf(key, sizeof key, "%zu", k);
 		if (ino_of[k]) {
 			index_put(&x, text(key), (struct mark){rev, MARK_TOMBSTONE},
@@ -171,7 +173,7 @@ static void the_inode_table_agrees_with_a_plain_list_under_random_use(void **sta
 	index_free(&x);
 }
 
-static void bury(struct index *x, const char *key, uint64_t main)
+static void add_tombstone(struct index *x, const char *key, uint64_t main)
 {
 	index_put(x, text(key), (struct mark){main, MARK_TOMBSTONE}, &(struct index_put){0});
 }
@@ -184,7 +186,7 @@ static void marks_are_forgotten_oldest_first_and_the_list_shrinks(void **state)
 	size_t count;
 	(void)state;
 	for (uint64_t main = 1; main <= 1000; main++)
-		add(&x, "k", main, 5);
+		add(&x, "k", main, /*ino=*/5);
 	struct index_node *n = index_find(&x, text("k"));
 	for (uint64_t main = 1; main <= 900; main++) {
 		index_remove_oldest(&x, n);
@@ -196,7 +198,7 @@ static void marks_are_forgotten_oldest_first_and_the_list_shrinks(void **state)
 	assert_true(index_view_at(n, 901, &v));
 	/* The shrunken list of marks can grow again. */
 	for (uint64_t main = 1001; main <= 1200; main++)
-		add(&x, "k", main, 5);
+		add(&x, "k", main, /*ino=*/5);
 	assert_true(index_view_at(n, 1100, &v));
 	assert_int_equal(v.mark.main, 1100);
 	while (index_marks(n, &one, &count), count > 1)
@@ -219,7 +221,7 @@ static int plain_order(const void *a, const void *b)
 	return strcmp(((const struct plain *)a)->key, ((const struct plain *)b)->key);
 }
 
-static void check_plain(const struct index *x, const struct plain *plain, size_t keys)
+static void assert_matches_model(const struct index *x, const struct plain *plain, size_t keys)
 {
 	struct index_cursor c = index_seek(x, text(""));
 	uint64_t live = 0;
@@ -243,13 +245,13 @@ static void check_plain(const struct index *x, const struct plain *plain, size_t
 	assert_int_equal(x->inodes.count, live);
 }
 
-static void step_plain(struct index *x, struct plain *p, uint64_t main, bool shrink)
+static void model_step(struct index *x, struct plain *p, uint64_t main, bool shrink)
 {
 	if (p->marks > 0 && !p->live && shrink) {
 		index_remove_oldest(x, index_find(x, text(p->key)));
 		p->marks--;
 	} else if (p->live && shrink) {
-		bury(x, p->key, main);
+		add_tombstone(x, p->key, main);
 		p->marks++;
 		p->live = false;
 	} else if (!shrink) {
@@ -259,7 +261,7 @@ static void step_plain(struct index *x, struct plain *p, uint64_t main, bool shr
 	}
 }
 
-static void keys_come_and_go_at_random_as_in_a_plain_list(void **state)
+static void random_inserts_and_removals_match_a_model(void **state)
 {
 	enum { KEYS = 9000, ROUNDS = 12, STEPS = 25000 };
 	struct index x = {0};
@@ -272,29 +274,29 @@ static void keys_come_and_go_at_random_as_in_a_plain_list(void **state)
 	for (int round = 0; round < ROUNDS; round++) {
 		/* Rounds alternate between growing and shrinking. Every third round works on a
 		 * narrow range of keys. */
-		size_t from = round % 3 == 2 ? roll() % (KEYS - 600) : 0;
+		size_t from = round % 3 == 2 ? next_random() % (KEYS - 600) : 0;
 		size_t span = round % 3 == 2 ? 600 : KEYS;
 		for (int step = 0; step < STEPS; step++)
-			step_plain(&x, &plain[from + roll() % span], ++main,
-				   (roll() % 8 < 6) == (round % 2));
-		check_plain(&x, plain, KEYS);
+			model_step(&x, &plain[from + next_random() % span], ++main,
+				   (next_random() % 8 < 6) == (round % 2));
+		assert_matches_model(&x, plain, KEYS);
 	}
 	for (size_t k = 0; k < KEYS; k++) {
 		if (plain[k].live)
-			step_plain(&x, &plain[k], ++main, true);
+			model_step(&x, &plain[k], ++main, /*shrink=*/true);
 		while (plain[k].marks > 0)
-			step_plain(&x, &plain[k], ++main, true);
+			model_step(&x, &plain[k], ++main, /*shrink=*/true);
 	}
-	check_plain(&x, plain, KEYS);
+	assert_matches_model(&x, plain, KEYS);
 	assert_null(x.root);
-	add(&x, "again", ++main, 7);
+	add(&x, "again", ++main, /*ino=*/7);
 	assert_non_null(index_find(&x, text("again")));
 	index_free(&x);
 	free(plain);
 }
 
 /* Puts the keys, removes them in one of several orders, and expects an empty tree each time. */
-static void keys_that_go_in_order_leave_nothing(void **state)
+static void removing_all_keys_in_any_order_empties_the_tree(void **state)
 {
 	enum { KEYS = 20000 };
 	struct index x = {0};
@@ -303,7 +305,7 @@ static void keys_that_go_in_order_leave_nothing(void **state)
 	for (int order = 0; order < 3; order++) {
 		for (uint64_t k = 0; k < KEYS; k++) {
 			snprintf(key, sizeof key, "%08llu", (unsigned long long)k);
-			bury(&x, key, 1);
+			add_tombstone(&x, key, 1);
 		}
 		for (uint64_t i = 0; i < KEYS; i++) {
 			uint64_t k = order == 0 ? i : order == 1 ? KEYS - 1 - i : i * 7919 % KEYS;
@@ -317,7 +319,7 @@ static void keys_that_go_in_order_leave_nothing(void **state)
 	index_free(&x);
 }
 
-static void memory_of_keys_that_went_is_used_again(void **state)
+static void memory_of_removed_keys_is_reused(void **state)
 {
 	struct index x = {0};
 	char key[40];
@@ -325,7 +327,7 @@ static void memory_of_keys_that_went_is_used_again(void **state)
 	(void)state;
 	for (uint64_t i = 0; i < 400000; i++) {
 		snprintf(key, sizeof key, "tmp.%020llu", (unsigned long long)(i * 2654435761u));
-		bury(&x, key, i + 1);
+		add_tombstone(&x, key, i + 1);
 		index_remove_oldest(&x, index_find(&x, text(key)));
 		if (i == 1000)
 			bytes = x.nodes.arena.bytes;
@@ -334,7 +336,7 @@ static void memory_of_keys_that_went_is_used_again(void **state)
 	index_free(&x);
 }
 
-static void a_key_of_32_bytes_costs_less_than_130(void **state)
+static void key_of_32_bytes_takes_less_than_130_bytes_of_memory(void **state)
 {
 	enum { COUNT = 200000 };
 	struct index x = {0};
@@ -360,16 +362,16 @@ static void a_key_of_32_bytes_costs_less_than_130(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(keys_come_out_in_byte_order_however_they_went_in),
-		cmocka_unit_test(a_seek_forward_lands_where_a_seek_does),
+		cmocka_unit_test(index_iterates_in_byte_order_for_any_insertion_order),
+		cmocka_unit_test(index_seek_forward_matches_index_seek),
 		cmocka_unit_test(a_revision_is_found_at_or_before_the_bound),
 		cmocka_unit_test(inode_numbers_follow_renames_exchanges_and_deletions),
 		cmocka_unit_test(the_inode_table_agrees_with_a_plain_list_under_random_use),
 		cmocka_unit_test(marks_are_forgotten_oldest_first_and_the_list_shrinks),
-		cmocka_unit_test(keys_come_and_go_at_random_as_in_a_plain_list),
-		cmocka_unit_test(keys_that_go_in_order_leave_nothing),
-		cmocka_unit_test(memory_of_keys_that_went_is_used_again),
-		cmocka_unit_test(a_key_of_32_bytes_costs_less_than_130),
+		cmocka_unit_test(random_inserts_and_removals_match_a_model),
+		cmocka_unit_test(removing_all_keys_in_any_order_empties_the_tree),
+		cmocka_unit_test(memory_of_removed_keys_is_reused),
+		cmocka_unit_test(key_of_32_bytes_takes_less_than_130_bytes_of_memory),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

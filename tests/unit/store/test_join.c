@@ -12,8 +12,8 @@
 #include <cmocka.h>
 
 #define EXPIRES_S 2000000000u
-#define BEFORE_NS ((int64_t)EXPIRES_S * 1000000000 - 1)
-#define AFTER_NS (BEFORE_NS + 1)
+#define BEFORE_EXPIRY_NS ((int64_t)EXPIRES_S * 1000000000 - 1)
+#define AT_EXPIRY_NS (BEFORE_EXPIRY_NS + 1)
 #define KEY "the key of the cluster"
 
 static struct secret *key, *other_key;
@@ -44,7 +44,7 @@ static struct token issue(const struct secret *under)
 }
 
 /* Returns true if the session decrypts the message. Changes neither of them. */
-static bool opens(struct session s, const struct writer *message)
+static bool decrypts(struct session s, const struct writer *message)
 {
 	uint8_t copy[128];
 	struct span plain;
@@ -60,13 +60,13 @@ static void record_join(struct recording *r)
 
 	*r = (struct recording){.token = issue(key)};
 	handshake_knock(&h, &r->token, "10.0.0.2:7701", &r->knock);
-	assert_int_equal(handshake_check(key, span_of(&r->knock), BEFORE_NS, &k), 0);
+	assert_int_equal(handshake_check(key, span_of(&r->knock), BEFORE_EXPIRY_NS, &k), 0);
 	assert_int_equal(handshake_answer(&k, r->hello, &r->member), 0);
 	assert_int_equal(handshake_finish(&h, r->hello, &r->machine), 0);
 	assert_true(sodium_is_zero(h.secret_key, sizeof(h.secret_key)));
 	session_seal(&r->machine, (struct span){"n2", 2}, &r->request);
 	session_seal(&r->member, (struct span){KEY, strlen(KEY)}, &r->reply);
-	assert_true(opens(r->member, &r->request) && opens(r->machine, &r->reply));
+	assert_true(decrypts(r->member, &r->request) && decrypts(r->machine, &r->reply));
 }
 
 static void recording_free(struct recording *r)
@@ -76,7 +76,7 @@ static void recording_free(struct recording *r)
 	writer_free(&r->reply);
 }
 
-static int knock_with(const struct token *t, int64_t wall_ns)
+static int try_token(const struct token *t, int64_t wall_ns)
 {
 	struct writer w = {0};
 	struct handshake h;
@@ -102,7 +102,7 @@ static void a_token_keeps_each_form_of_address(void **state)
 	assert_true(token_is_of(&parsed, key) && !token_is_of(&parsed, other_key));
 }
 
-static void each_typo_and_each_truncation_is_noticed(void **state)
+static void token_with_any_typo_or_truncation_is_refused(void **state)
 {
 	(void)state;
 	struct token t = issue(key);
@@ -124,14 +124,14 @@ static void a_member_refuses_expired_foreign_and_prolonged_tokens(void **state)
 	(void)state;
 	struct token t = issue(key), foreign = issue(other_key);
 
-	assert_int_equal(knock_with(&t, BEFORE_NS), 0);
-	assert_int_equal(knock_with(&t, AFTER_NS), -EKEYEXPIRED);
-	assert_int_equal(knock_with(&foreign, BEFORE_NS), -EACCES);
+	assert_int_equal(try_token(&t, BEFORE_EXPIRY_NS), 0);
+	assert_int_equal(try_token(&t, AT_EXPIRY_NS), -EKEYEXPIRED);
+	assert_int_equal(try_token(&foreign, BEFORE_EXPIRY_NS), -EACCES);
 	t.terms.expires_s++;
-	assert_int_equal(knock_with(&t, AFTER_NS), -EACCES);
+	assert_int_equal(try_token(&t, AT_EXPIRY_NS), -EACCES);
 }
 
-static void a_changed_knock_is_refused(void **state)
+static void first_handshake_message_with_any_flipped_bit_is_refused(void **state)
 {
 	(void)state;
 	struct recording r;
@@ -140,7 +140,8 @@ static void a_changed_knock_is_refused(void **state)
 	record_join(&r);
 	for (size_t bit = 0; bit < r.knock.size * 8; bit++) {
 		r.knock.data[bit / 8] ^= (uint8_t)(1 << bit % 8);
-		assert_int_not_equal(handshake_check(key, span_of(&r.knock), BEFORE_NS, &k), 0);
+		assert_int_not_equal(handshake_check(key, span_of(&r.knock), BEFORE_EXPIRY_NS, &k),
+				     0);
 		r.knock.data[bit / 8] ^= (uint8_t)(1 << bit % 8);
 	}
 	recording_free(&r);
@@ -163,7 +164,7 @@ static void a_server_without_the_token_is_refused(void **state)
 	writer_free(&w);
 }
 
-static void a_replayed_knock_gets_no_request_through(void **state)
+static void replayed_handshake_cannot_replay_the_join_request(void **state)
 {
 	(void)state;
 	uint8_t hello[HANDSHAKE_HELLO_BYTES];
@@ -172,15 +173,15 @@ static void a_replayed_knock_gets_no_request_through(void **state)
 	struct knock k;
 
 	record_join(&r);
-	assert_int_equal(handshake_check(key, span_of(&r.knock), AFTER_NS, &k), -EKEYEXPIRED);
-	assert_int_equal(handshake_check(key, span_of(&r.knock), BEFORE_NS, &k), 0);
+	assert_int_equal(handshake_check(key, span_of(&r.knock), AT_EXPIRY_NS, &k), -EKEYEXPIRED);
+	assert_int_equal(handshake_check(key, span_of(&r.knock), BEFORE_EXPIRY_NS, &k), 0);
 	assert_int_equal(handshake_answer(&k, hello, &s), 0);
-	assert_false(opens(s, &r.request));
+	assert_false(decrypts(s, &r.request));
 	recording_free(&r);
 }
 
 /* The attacker has the token and every recorded byte, and plays each side of the handshake. */
-static void a_leaked_token_opens_no_recording(void **state)
+static void leaked_token_cannot_decrypt_a_recorded_join(void **state)
 {
 	(void)state;
 	uint8_t hello[HANDSHAKE_HELLO_BYTES];
@@ -191,13 +192,13 @@ static void a_leaked_token_opens_no_recording(void **state)
 	record_join(&r);
 	assert_null(memmem(r.reply.data, r.reply.size, KEY, 8));
 	assert_null(memmem(r.knock.data, r.knock.size, r.token.psk, 8));
-	assert_int_equal(handshake_check(key, span_of(&r.knock), BEFORE_NS, &h.knock), 0);
+	assert_int_equal(handshake_check(key, span_of(&r.knock), BEFORE_EXPIRY_NS, &h.knock), 0);
 	assert_int_equal(handshake_answer(&h.knock, hello, &s), 0);
 	assert_memory_not_equal(s.send_key, r.member.send_key, HANDSHAKE_KEY_BYTES);
-	assert_false(opens(s, &r.request));
+	assert_false(decrypts(s, &r.request));
 	assert_int_equal(handshake_finish(&h, r.hello, &s), -EACCES);
 	s.received = r.machine.received;
-	assert_false(opens(s, &r.reply));
+	assert_false(decrypts(s, &r.reply));
 	recording_free(&r);
 }
 
@@ -205,12 +206,12 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(a_token_keeps_each_form_of_address),
-		cmocka_unit_test(each_typo_and_each_truncation_is_noticed),
+		cmocka_unit_test(token_with_any_typo_or_truncation_is_refused),
 		cmocka_unit_test(a_member_refuses_expired_foreign_and_prolonged_tokens),
-		cmocka_unit_test(a_changed_knock_is_refused),
+		cmocka_unit_test(first_handshake_message_with_any_flipped_bit_is_refused),
 		cmocka_unit_test(a_server_without_the_token_is_refused),
-		cmocka_unit_test(a_replayed_knock_gets_no_request_through),
-		cmocka_unit_test(a_leaked_token_opens_no_recording),
+		cmocka_unit_test(replayed_handshake_cannot_replay_the_join_request),
+		cmocka_unit_test(leaked_token_cannot_decrypt_a_recorded_join),
 	};
 	if (secret_new((struct span){KEY, strlen(KEY)}, &key) != 0 ||
 	    secret_new((struct span){"the key of another cluster", 26}, &other_key) != 0)

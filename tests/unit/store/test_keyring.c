@@ -14,6 +14,8 @@
 
 #include <cmocka.h>
 
+enum { MEMBER_PORT, CLIENT_PORT };
+
 #define OLD "the key of the cluster"
 #define NEW "the next key of the cluster"
 
@@ -51,8 +53,8 @@ static struct mirror_secret first_key(struct keyring *k)
 	return keys[0];
 }
 
-static struct mirror_secret child(struct mirror_secret parent, const char *component,
-				  const char *list)
+static struct mirror_secret derive_key(struct mirror_secret parent, const char *component,
+				       const char *list)
 {
 	const struct mirror_paths p = paths(list);
 
@@ -61,7 +63,7 @@ static struct mirror_secret child(struct mirror_secret parent, const char *compo
 }
 
 /* Loads a key file with this content, as a mirror's key or else as the cluster's. */
-static int load(struct span content, struct keyring **out)
+static int load_key_file(struct span content, struct keyring **out)
 {
 	char file[] = "/tmp/tallyfs-key-XXXXXX";
 	int fd = mkstemp(file);
@@ -84,13 +86,13 @@ static struct keyring *mirror_with(const struct mirror_secret *first,
 	mirror_secret_format(first, &w);
 	if (second)
 		mirror_secret_format(second, &w);
-	assert_int_equal(load(bytes_of(&w), &k), 0);
+	assert_int_equal(load_key_file(bytes_of(&w), &k), 0);
 	writer_free(&w);
 	return k;
 }
 
 /* Sends a request with the key, and returns what the server says. */
-static int ask(struct keyring *server, struct mirror_secret key, struct grant *grant)
+static int authenticate(struct keyring *server, struct mirror_secret key, struct grant *grant)
 {
 	struct exchange sent, received;
 	struct writer w = {0};
@@ -108,63 +110,63 @@ static void a_member_learns_label_and_paths_from_the_request(void **state)
 {
 	(void)state;
 	const struct mirror_secret web =
-		child(child(first_key(member), "site", "a b"), "web", "a/x");
+		derive_key(derive_key(first_key(member), "site", "a b"), "web", "a/x");
 	const struct mirror_paths expected = paths("a/x");
 	struct grant g;
 
-	assert_int_equal(ask(member, web, &g), 0);
+	assert_int_equal(authenticate(member, web, &g), 0);
 	assert_string_equal(g.label.name, "site/web");
 	assert_true(g.label.stamps[0] == 7 && g.label.stamps[1] == 7);
 	assert_true(paths_equal(&g.paths, &expected));
-	assert_int_equal(ask(stranger, web, NULL), -EACCES);
-	assert_int_equal(ask(member, first_key(member), NULL), -EACCES);
+	assert_int_equal(authenticate(stranger, web, NULL), -EACCES);
+	assert_int_equal(authenticate(member, first_key(member), NULL), -EACCES);
 }
 
 static void a_mirror_serves_only_its_own_key_and_keys_below(void **state)
 {
 	(void)state;
-	const struct mirror_secret root = first_key(member), site = child(root, "site", "a b");
-	const struct mirror_secret web = child(site, "web", "a");
+	const struct mirror_secret root = first_key(member), site = derive_key(root, "site", "a b");
+	const struct mirror_secret web = derive_key(site, "web", "a");
 	struct keyring *at_site = mirror_with(&site, NULL), *at_web = mirror_with(&web, NULL);
 
-	assert_int_equal(ask(at_site, site, NULL), 0);
-	assert_int_equal(ask(at_site, web, NULL), 0);
-	assert_int_equal(ask(at_web, site, NULL), -EACCES);
-	assert_int_equal(ask(at_web, child(site, "db", "a"), NULL), -EACCES);
-	assert_int_equal(ask(at_site, child(root, "other", "a"), NULL), -EACCES);
-	assert_int_equal(ask(at_site, child(root, "site", "a"), NULL), -EACCES);
+	assert_int_equal(authenticate(at_site, site, NULL), 0);
+	assert_int_equal(authenticate(at_site, web, NULL), 0);
+	assert_int_equal(authenticate(at_web, site, NULL), -EACCES);
+	assert_int_equal(authenticate(at_web, derive_key(site, "db", "a"), NULL), -EACCES);
+	assert_int_equal(authenticate(at_site, derive_key(root, "other", "a"), NULL), -EACCES);
+	assert_int_equal(authenticate(at_site, derive_key(root, "site", "a"), NULL), -EACCES);
 	keyring_free(at_site);
 	keyring_free(at_web);
 }
 
-static void a_hacked_mirror_gets_no_wider_key(void **state)
+static void compromised_mirror_cannot_derive_a_key_for_more_paths(void **state)
 {
 	(void)state;
-	struct mirror_secret web = child(first_key(member), "web", "a");
-	const struct mirror_secret all = child(first_key(member), "all", "");
+	struct mirror_secret web = derive_key(first_key(member), "web", "a");
+	const struct mirror_secret all = derive_key(first_key(member), "all", "");
 	const struct mirror_paths wider = paths("a b");
 
 	assert_int_equal(mirror_secret_derive(&web, "x", 0, &wider), -EACCES);
 	/* The attacker ignores the limits of its grant. */
 	web.grant = (struct grant){0};
-	assert_int_equal(ask(member, child(web, "x", "a/b"), NULL), 0);
-	assert_int_equal(ask(member, child(web, "x", "a b"), NULL), -EACCES);
-	assert_int_equal(ask(member, child(web, "x", ""), NULL), -EACCES);
+	assert_int_equal(authenticate(member, derive_key(web, "x", "a/b"), NULL), 0);
+	assert_int_equal(authenticate(member, derive_key(web, "x", "a b"), NULL), -EACCES);
+	assert_int_equal(authenticate(member, derive_key(web, "x", ""), NULL), -EACCES);
 	struct mirror_secret deep = web;
 	for (unsigned i = 0; i < LABEL_DEPTH_MAX; i++)
-		deep = child(deep, "x", "a");
-	assert_int_equal(ask(member, deep, NULL), -EACCES);
+		deep = derive_key(deep, "x", "a");
+	assert_int_equal(authenticate(member, deep, NULL), -EACCES);
 	/* The attacker has overheard the tickets of another key. */
 	memcpy(web.tickets, all.tickets, web.tickets_size = all.tickets_size);
-	assert_int_equal(ask(member, web, NULL), -EACCES);
+	assert_int_equal(authenticate(member, web, NULL), -EACCES);
 }
 
-static void keys_repeat_and_tickets_hide_their_content(void **state)
+static void key_derivation_is_deterministic_and_tickets_are_encrypted(void **state)
 {
 	(void)state;
 	const struct mirror_paths p = paths("passwords");
-	const struct mirror_secret one = child(first_key(member), "database", "passwords");
-	const struct mirror_secret again = child(first_key(member), "database", "passwords");
+	const struct mirror_secret one = derive_key(first_key(member), "database", "passwords");
+	const struct mirror_secret again = derive_key(first_key(member), "database", "passwords");
 	struct mirror_secret later = first_key(member);
 
 	assert_int_equal(mirror_secret_derive(&later, "database", 8, &p), 0);
@@ -177,7 +179,8 @@ static void keys_repeat_and_tickets_hide_their_content(void **state)
 static void each_changed_or_truncated_request_is_refused(void **state)
 {
 	(void)state;
-	const struct mirror_secret key = child(child(first_key(member), "site", ""), "web", "a");
+	const struct mirror_secret key =
+		derive_key(derive_key(first_key(member), "site", ""), "web", "a");
 	struct exchange x;
 	struct writer w = {0};
 	struct grant g;
@@ -195,10 +198,10 @@ static void each_changed_or_truncated_request_is_refused(void **state)
 	writer_free(&w);
 }
 
-static void an_answer_opens_only_for_its_request(void **state)
+static void feed_answer_decrypts_only_for_its_own_request(void **state)
 {
 	(void)state;
-	const struct mirror_secret key = child(first_key(member), "web", "");
+	const struct mirror_secret key = derive_key(first_key(member), "web", "");
 	struct exchange first, second, served;
 	struct writer request = {0}, answer = {0};
 	struct grant g;
@@ -223,7 +226,8 @@ static void an_answer_opens_only_for_its_request(void **state)
 static void both_keys_work_while_the_cluster_key_changes(void **state)
 {
 	(void)state;
-	const struct mirror_secret old = child(child(first_key(member), "site", "a"), "web", "a/b");
+	const struct mirror_secret old =
+		derive_key(derive_key(first_key(member), "site", "a"), "web", "a/b");
 	struct mirror_secret walked = first_key(member), twin = first_key(rotating_member);
 	struct exchange sent, received;
 	struct writer w = {0};
@@ -233,7 +237,7 @@ static void both_keys_work_while_the_cluster_key_changes(void **state)
 	assert_int_equal(mirror_secret_descend_twin(&walked, &twin,
 						    (struct span){old.tickets, old.tickets_size}),
 			 0);
-	assert_int_equal(ask(member, twin, NULL), -EACCES);
+	assert_int_equal(authenticate(member, twin, NULL), -EACCES);
 	struct keyring *mirror = mirror_with(&twin, &old);
 	for (int second = 0; second <= 1; second++) {
 		exchange_seal_request(mirror, second, text(""), &sent, &w);
@@ -250,18 +254,18 @@ static void both_keys_work_while_the_cluster_key_changes(void **state)
 static void a_wrong_key_file_is_explained(void **state)
 {
 	(void)state;
-	const struct mirror_secret key = child(first_key(member), "web", "a");
+	const struct mirror_secret key = derive_key(first_key(member), "web", "a");
 	struct mirror_secret parsed;
 	struct writer w = {0};
 	struct keyring *k;
 
 	mirror_secret_format(&key, &w);
 	assert_memory_equal(w.data, "tallyfs-mirror:web:", 19);
-	assert_int_equal(load(bytes_of(&w), NULL), -EINVAL);
+	assert_int_equal(load_key_file(bytes_of(&w), NULL), -EINVAL);
 	assert_non_null(strstr(why.text, "this is a mirror's key"));
-	assert_int_equal(load(text(OLD), &k), -EINVAL);
+	assert_int_equal(load_key_file(text(OLD), &k), -EINVAL);
 	assert_non_null(strstr(why.text, "does not take the cluster's key"));
-	assert_int_equal(load((struct span){w.data, w.size - 9}, &k), -EINVAL);
+	assert_int_equal(load_key_file((struct span){w.data, w.size - 9}, &k), -EINVAL);
 	assert_non_null(strstr(why.text, "truncated or mistyped"));
 	const struct span line = {w.data, w.size - 1};
 	assert_int_equal(mirror_secret_parse(line, &parsed), 0);
@@ -285,9 +289,9 @@ static void the_largest_key_fits_its_file_and_its_token(void **state)
 	for (size_t i = 0; i + 1 < sizeof(list); i++)
 		list[i] = i % 100 == 99 ? '/' : 'p';
 	for (unsigned i = 0; i < LABEL_DEPTH_MAX; i++)
-		key = child(key, component, list);
+		key = derive_key(key, component, list);
 	struct keyring *mirror = mirror_with(&key, &key);
-	assert_int_equal(ask(member, first_key(mirror), NULL), 0);
+	assert_int_equal(authenticate(member, first_key(mirror), NULL), 0);
 	keyring_free(mirror);
 	token_issue_mirror(secret, 1, &key, &t);
 	while (t.addresses_count < TOKEN_ADDRESSES_MAX)
@@ -298,7 +302,7 @@ static void the_largest_key_fits_its_file_and_its_token(void **state)
 }
 
 /* Returns what the port for clients says to the token, or else the port for members. */
-static int knock(const struct token *t, bool client_port)
+static int try_token(const struct token *t, bool client_port)
 {
 	struct writer w = {0};
 	struct handshake h;
@@ -311,24 +315,24 @@ static int knock(const struct token *t, bool client_port)
 	return error;
 }
 
-static void a_token_keeps_its_role_and_its_ticket(void **state)
+static void join_token_with_a_changed_role_or_ticket_is_refused(void **state)
 {
 	(void)state;
-	const struct mirror_secret web = child(first_key(member), "web", "a");
-	const struct mirror_secret all = child(first_key(member), "all", "");
+	const struct mirror_secret web = derive_key(first_key(member), "web", "a");
+	const struct mirror_secret all = derive_key(first_key(member), "all", "");
 	struct token mirror, changed;
 
 	token_issue_mirror(secret, 100, &web, &mirror);
-	assert_int_equal(knock(&mirror, true), 0);
-	assert_int_equal(knock(&mirror, false), -EBADMSG);
+	assert_int_equal(try_token(&mirror, CLIENT_PORT), 0);
+	assert_int_equal(try_token(&mirror, MEMBER_PORT), -EBADMSG);
 	changed = mirror;
 	changed.terms.role = TOKEN_MEMBER;
-	assert_int_equal(knock(&changed, false), -EACCES);
+	assert_int_equal(try_token(&changed, MEMBER_PORT), -EACCES);
 	changed = mirror;
 	memcpy(changed.terms.tickets, all.tickets, changed.terms.tickets_size = all.tickets_size);
-	assert_int_equal(knock(&changed, true), -EACCES);
+	assert_int_equal(try_token(&changed, CLIENT_PORT), -EACCES);
 	token_issue(secret, 100, &changed);
-	assert_int_equal(knock(&changed, true), -EBADMSG);
+	assert_int_equal(try_token(&changed, CLIENT_PORT), -EBADMSG);
 }
 
 int main(void)
@@ -336,14 +340,14 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(a_member_learns_label_and_paths_from_the_request),
 		cmocka_unit_test(a_mirror_serves_only_its_own_key_and_keys_below),
-		cmocka_unit_test(a_hacked_mirror_gets_no_wider_key),
-		cmocka_unit_test(keys_repeat_and_tickets_hide_their_content),
+		cmocka_unit_test(compromised_mirror_cannot_derive_a_key_for_more_paths),
+		cmocka_unit_test(key_derivation_is_deterministic_and_tickets_are_encrypted),
 		cmocka_unit_test(each_changed_or_truncated_request_is_refused),
-		cmocka_unit_test(an_answer_opens_only_for_its_request),
+		cmocka_unit_test(feed_answer_decrypts_only_for_its_own_request),
 		cmocka_unit_test(both_keys_work_while_the_cluster_key_changes),
 		cmocka_unit_test(a_wrong_key_file_is_explained),
 		cmocka_unit_test(the_largest_key_fits_its_file_and_its_token),
-		cmocka_unit_test(a_token_keeps_its_role_and_its_ticket),
+		cmocka_unit_test(join_token_with_a_changed_role_or_ticket_is_refused),
 	};
 	if (secret_new(text(OLD), &secret) || secret_new(text(NEW "\n" OLD), &rotating) ||
 	    secret_new(text("the key of another cluster"), &foreign))

@@ -130,7 +130,7 @@ static void keys_get_their_documented_paths(void **state)
 	assert_keys(*state, "", "%x /s/pg @status a a/b app@3 bob@example.org d d/e t/ u/.. x/y ");
 }
 
-static void a_name_that_no_put_would_write_is_no_key(void **state)
+static void non_canonical_escaped_name_is_not_a_key(void **state)
 {
 	static const char *const paths[] = {"%a",      "%%41=", "%%2f=", "%%2F=", "%a=/b",
 					    "%a+/%b=", "%a==",  "%=",    "%%4="};
@@ -151,7 +151,9 @@ static void a_key_whose_path_is_too_long_is_refused(void **state)
 	assert_false(mvcc_has_children(((struct world *)*state)->m, text("")));
 }
 
-static void no_key_gets_two_paths(void **state)
+/* "%a=" is the escaped file name for the key "a", and "%d" is the escaped name of the directory
+ * "d". */
+static void plain_and_escaped_paths_of_one_key_cannot_coexist(void **state)
 {
 	struct world *w = *state;
 	char plain[101] = {0};
@@ -174,22 +176,22 @@ static void no_key_gets_two_paths(void **state)
 	writer_free(&escaped);
 }
 
-static void implicit_directories_go_unless_they_were_changed(void **state)
+static void empty_implicit_directories_are_removed_unless_modified(void **state)
 {
 	struct world *w = *state;
 	assert_int_equal(TXN(w, "r", PUT("a/b/1", "", ), PUT("a/b/2", "", ), PUT("m/1", "", ),
 			     PUT("f/1", "", )),
 			 0);
 	world_restart(w);
-	set_owner(w, "r/m", 0, 0750);
+	set_owner(w, "r/m", /*uid=*/0, 0750);
 	assert_int_equal(RUN(w, .type = COMMAND_SYMLINK, .key = text("r/f/l"), .key2 = text("1")),
 			 0);
 	assert_int_equal(TXN(w, "r", DELETE("a/b/1", "")), 0);
 	assert_int_equal(TXN(w, "r", DELETE("a/b/2", ""), PUT("a/b/3", "", )), 0);
-	assert_true(is_there(w, "r/a/b/3"));
+	assert_true(key_exists(w, "r/a/b/3"));
 	assert_int_equal(TXN(w, "r", DELETE("a", "z"), DELETE("a", "g")), 0);
-	assert_false(is_there(w, "r/a"));
-	assert_true(is_there(w, "r/m") && is_there(w, "r/f/l"));
+	assert_false(key_exists(w, "r/a"));
+	assert_true(key_exists(w, "r/m") && key_exists(w, "r/f/l"));
 	assert_int_equal(stat_of(w, "r").nlink, 4);
 }
 
@@ -211,7 +213,7 @@ static void a_transaction_runs_one_branch_wholly_or_not_at_all(void **state)
 	assert_keys(w, "", "k ");
 }
 
-static void nothing_leads_out_of_the_root(void **state)
+static void dot_dot_and_links_cannot_escape_the_etcd_root(void **state)
 {
 	struct world *w = *state;
 	assert_int_equal(put(w, "out/secret", "s") | put(w, "r-sibling", "s") | make_dir(w, "r"),
@@ -234,20 +236,20 @@ static void nothing_leads_out_of_the_root(void **state)
 	assert_int_equal(TXN(w, "r/l", PUT("secret", "x", )), -ENOTDIR);
 }
 
-static void files_take_the_rights_of_their_directory(void **state)
+static void put_derives_owner_and_mode_from_the_directory(void **state)
 {
 	struct world *w = *state;
 	put_key(w, "r", "first");
 	assert_int_equal(stat_of(w, "r").mode, S_IFDIR | 0700);
-	set_owner(w, "r", 7, 0750);
+	set_owner(w, "r", /*uid=*/7, 0750);
 	put_key(w, "r", "d/k");
 	const struct record file = stat_of(w, "r/d/k");
 	assert_true(file.uid == 7 && file.gid == 8 && file.mode == (S_IFREG | 0640));
-	set_owner(w, "r/d/k", 0, 06755);
+	set_owner(w, "r/d/k", /*uid=*/0, 06755);
 	put_key(w, "r", "d/k");
 	assert_int_equal(stat_of(w, "r/d/k").mode, S_IFREG | 0755);
-	set_owner(w, "r/d", 0, 01733);
-	set_owner(w, "r/d/k", 9, 0666);
+	set_owner(w, "r/d", /*uid=*/0, 01733);
+	set_owner(w, "r/d/k", /*uid=*/9, 0666);
 	put_key(w, "r", "d/k");
 	assert_true(stat_of(w, "r/d/k").uid == 0 && stat_of(w, "r/d/k").ino != file.ino);
 	assert_int_equal(stat_of(w, "r/d/k").mode, S_IFREG | 0622);
@@ -271,7 +273,7 @@ static void a_new_root_does_not_belong_to_a_user_of_etcd(void **state)
 	assert_int_equal(stat_of(w, "above/r/k").uid, 0);
 }
 
-static void reservations_and_the_quota_hold(void **state)
+static void transactions_respect_reservations_and_the_quota(void **state)
 {
 	struct world *w = *state;
 	struct writer bytes = {0};
@@ -279,9 +281,9 @@ static void reservations_and_the_quota_hold(void **state)
 	assert_int_equal(RUN(w, .type = COMMAND_RESERVE, .key = text("d/new")), 0);
 	assert_int_equal(TXN(w, "", PUT("d/new", "", )), -EBUSY);
 	assert_int_equal(TXN(w, "", DELETE("d/k", "")), 0);
-	assert_true(is_there(w, "d"));
+	assert_true(key_exists(w, "d"));
 	put_key(w, "", "d/new/below");
-	assert_true(is_there(w, "d/%new/below"));
+	assert_true(key_exists(w, "d/%new/below"));
 	kv_txn_encode(&bytes,
 		      &(struct kv_txn){.steps = &(struct kv_step)PUT("q", "v", ), .count = 1});
 	assert_int_equal(RUN(w, .type = COMMAND_KV, .value = {bytes.data, bytes.size},
@@ -306,29 +308,30 @@ static void clients_use_only_the_leases_of_their_root(void **state)
 	assert_int_equal(TXN(w, "r", PUT("d/k", "", .number = 2), PUT("written", "", .number = 2),
 			     PUT("moved", "", .number = 2)),
 			 0);
-	set_owner(w, "r/d/k", 0, 0600);
-	assert_int_equal(
-		write_at(w, "r/written", 0, 0, "x") | rename_flags(w, "r/moved", "r/to", 0), 0);
+	set_owner(w, "r/d/k", /*uid=*/0, 0600);
+	assert_int_equal(write_at(w, "r/written", NO_FLAGS, 0, "x") |
+				 rename_flags(w, "r/moved", "r/to", NO_FLAGS),
+			 0);
 	assert_int_equal(stat_of(w, "r/d/k").lease, 2);
 	assert_int_equal(stat_of(w, "r/written").lease | stat_of(w, "r/to").lease, 0);
 	assert_int_equal(RUN(w, .type = COMMAND_LEASE_REVOKE, .lease.id = 2, .lease.scope = scope),
 			 0);
 	assert_keys(w, "r", "to written ");
-	assert_false(is_there(w, "r/d"));
+	assert_false(key_exists(w, "r/d"));
 }
 
-static void changes_of_files_are_events_of_keys(void **state)
+static void file_changes_produce_etcd_events(void **state)
 {
 	struct world *w = *state;
 	assert_int_equal(TXN(w, "r", PUT("d/1", "", ), PUT("d/2", "", )), 0);
 	assert_events(w, "r", "+d/1+d/2");
-	assert_int_equal(rename_flags(w, "r/d", "r/e", 0), 0);
+	assert_int_equal(rename_flags(w, "r/d", "r/e", NO_FLAGS), 0);
 	assert_events(w, "r", "-d/1-d/2+e/1+e/2");
-	assert_int_equal(rename_flags(w, "r/e/1", "out", 0), 0);
+	assert_int_equal(rename_flags(w, "r/e/1", "out", NO_FLAGS), 0);
 	assert_events(w, "r", "-e/1");
 	assert_int_equal(RUN(w, .type = COMMAND_SYMLINK, .key = text("r/l"), .key2 = text("e")), 0);
 	assert_events(w, "r", "");
-	assert_int_equal(rename_flags(w, "r/l", "r/e/2", 0), 0);
+	assert_int_equal(rename_flags(w, "r/l", "r/e/2", NO_FLAGS), 0);
 	assert_events(w, "r", "-e/2");
 	assert_int_equal(put(w, "r-sibling", "s"), 0);
 	assert_events(w, "r", "");
@@ -351,16 +354,16 @@ static void swap_files_are_no_keys_from_format_8_on(void **state)
 	assert_int_equal(TXN(w, "", DELETE("d/", "d0")), 0);
 	assert_events(w, "", "-d/k");
 	assert_content(w, "d/.k.swp", "swap");
-	assert_int_equal(rename_flags(w, "d/.k.swp", "d/k", 0), 0);
+	assert_int_equal(rename_flags(w, "d/.k.swp", "d/k", NO_FLAGS), 0);
 	assert_events(w, "", "+d/k");
-	assert_int_equal(rename_flags(w, "d/k", "d/#k#", 0), 0);
+	assert_int_equal(rename_flags(w, "d/k", "d/#k#", NO_FLAGS), 0);
 	assert_events(w, "", "-d/k");
 	assert_int_equal(RUN(w, .type = COMMAND_DELETE, .key = text("d/#k#")), 0);
 	assert_events(w, "", "");
 }
 
 /* The puts lack the mark of format 8, like those of a member that has not heard of it yet. */
-static void a_client_s_key_may_look_like_a_swap_file(void **state)
+static void etcd_client_can_put_a_key_named_like_a_swap_file(void **state)
 {
 	struct world *w = *state;
 	put_key(w, "", ".old.swp");
@@ -380,7 +383,9 @@ static void a_client_s_key_may_look_like_a_swap_file(void **state)
 	assert_content(w, ".k.swp", "swap");
 }
 
-static void a_leap_hides_the_past_from_all_roots_and_keeps_it_for_files(void **state)
+/* A restore makes the revision leap to the time in units of 100 us, so 500 s gives 5000000. If the
+ * clock is behind, it leaps by 10^9. */
+static void revision_leap_hides_history_from_etcd_but_not_from_files(void **state)
 {
 	struct world *w = *state;
 	uint64_t found;
@@ -411,7 +416,7 @@ static void a_leap_hides_the_past_from_all_roots_and_keeps_it_for_files(void **s
 	assert_int_equal(found, 5000000);
 }
 
-static void a_leap_counts_units_of_100_microseconds(void **state)
+static void revision_leaps_to_the_time_in_units_of_100_microseconds(void **state)
 {
 	struct world *w = *state;
 	const int64_t now_ns = INT64_C(1800000000) * SECOND;
@@ -426,7 +431,7 @@ static void a_leap_from_16_digits_still_follows_the_clock(void **state)
 {
 	struct world *w = *state;
 	struct record top;
-	assert_int_equal(mvcc_get(w->m, text(""), 0, &top), 0);
+	assert_int_equal(mvcc_get(w->m, text(""), LATEST_REVISION, &top), 0);
 	mvcc_begin(w->m, mvcc_applied(w->m), w->m->state.term);
 	w->m->writing.main = 1799000000000000; /* As after a restore by 0.7.0. */
 	top.flags = RECORD_TOUCH;
@@ -454,7 +459,7 @@ static void a_batch_has_the_events_on_disk_and_those_in_memory(void **state)
 	assert_int_equal(count, 2);
 }
 
-static void the_oldest_revision_has_its_events(void **state)
+static void events_of_the_compact_revision_are_still_readable(void **state)
 {
 	struct world *w = *state;
 	put_key(w, "", "d/k");
@@ -476,21 +481,21 @@ static void compact_hides_history_from_one_root_and_deletes_none(void **state)
 	struct record old = {0};
 	for (int i = 0; i < 4; i++)
 		put_key(w, "r", "k");
-	assert_int_equal(compact_keys(w, "r", 0), 0);
-	assert_int_equal(compact_keys(w, "r", 0), -ENODATA);
-	assert_int_equal(compact_keys(w, "r", 6), -ERANGE);
-	assert_int_equal(compact_keys(w, "r", 4), 0);
+	assert_int_equal(compact_keys(w, "r", /*revision=*/0), 0);
+	assert_int_equal(compact_keys(w, "r", /*revision=*/0), -ENODATA);
+	assert_int_equal(compact_keys(w, "r", /*revision=*/6), -ERANGE);
+	assert_int_equal(compact_keys(w, "r", /*revision=*/4), 0);
 	assert_int_equal(mvcc_revision(w->m), 5);
 	world_restart(w);
-	assert_int_equal(compact_keys(w, "r", 4), -ENODATA);
+	assert_int_equal(compact_keys(w, "r", /*revision=*/4), -ENODATA);
 	assert_int_equal(TXN(w, "r", PUT("x", "", ), {.type = KV_RANGE, .number = 3}), -ENODATA);
-	assert_false(is_there(w, "r/x"));
+	assert_false(key_exists(w, "r/x"));
 	assert_int_equal(TXN(w, "r", {.type = KV_RANGE, .number = 4}), 0);
 	assert_int_equal(TXN(w, "", {.type = KV_RANGE, .number = 2}), 0);
 	assert_int_equal(mvcc_get(w->m, text("r/k"), 2, &old), 0);
 	record_done(&old);
 	assert_int_equal(RUN(w, .type = COMMAND_COMPACT, .compact.revision = 5), 0);
-	assert_int_equal(compact_keys(w, "r", 5), -ENODATA);
+	assert_int_equal(compact_keys(w, "r", /*revision=*/5), -ENODATA);
 	assert_int_equal(TXN(w, "r", {.type = KV_RANGE, .number = 4}), -ENODATA);
 }
 
@@ -593,7 +598,7 @@ static size_t assert_pages(const struct kv_space *space, struct kv_request reque
 	return spent;
 }
 
-static void bookmarks_change_no_page_and_no_count(void **state)
+static void paging_returns_the_same_with_and_without_bookmarks(void **state)
 {
 	struct world *w = *state;
 	struct kv_space space = {.root = text("r")};
@@ -627,7 +632,7 @@ static void bookmarks_change_no_page_and_no_count(void **state)
 	mvcc_view_close(&space.view);
 }
 
-static void the_work_of_paging_grows_with_the_keys_and_not_their_square(void **state)
+static void paging_with_bookmarks_takes_linear_time(void **state)
 {
 	enum { KEYS = 2000 };
 	struct world *w = *state;
@@ -656,29 +661,29 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		TEST(keys_get_their_documented_paths),
-		TEST(a_name_that_no_put_would_write_is_no_key),
+		TEST(non_canonical_escaped_name_is_not_a_key),
 		TEST(a_key_whose_path_is_too_long_is_refused),
-		TEST(no_key_gets_two_paths),
-		TEST(implicit_directories_go_unless_they_were_changed),
+		TEST(plain_and_escaped_paths_of_one_key_cannot_coexist),
+		TEST(empty_implicit_directories_are_removed_unless_modified),
 		TEST(a_transaction_runs_one_branch_wholly_or_not_at_all),
-		TEST(nothing_leads_out_of_the_root),
-		TEST(files_take_the_rights_of_their_directory),
+		TEST(dot_dot_and_links_cannot_escape_the_etcd_root),
+		TEST(put_derives_owner_and_mode_from_the_directory),
 		TEST(a_new_root_does_not_belong_to_a_user_of_etcd),
-		TEST(reservations_and_the_quota_hold),
+		TEST(transactions_respect_reservations_and_the_quota),
 		TEST(clients_use_only_the_leases_of_their_root),
-		TEST(changes_of_files_are_events_of_keys),
+		TEST(file_changes_produce_etcd_events),
 		TEST(swap_files_are_no_keys_from_format_8_on),
-		TEST(a_client_s_key_may_look_like_a_swap_file),
-		TEST(a_leap_hides_the_past_from_all_roots_and_keeps_it_for_files),
-		TEST(a_leap_counts_units_of_100_microseconds),
+		TEST(etcd_client_can_put_a_key_named_like_a_swap_file),
+		TEST(revision_leap_hides_history_from_etcd_but_not_from_files),
+		TEST(revision_leaps_to_the_time_in_units_of_100_microseconds),
 		TEST(a_leap_from_16_digits_still_follows_the_clock),
 		TEST(a_batch_has_the_events_on_disk_and_those_in_memory),
-		TEST(the_oldest_revision_has_its_events),
+		TEST(events_of_the_compact_revision_are_still_readable),
 		TEST(compact_hides_history_from_one_root_and_deletes_none),
 		TEST(a_view_outlives_a_compaction),
 		TEST(a_range_has_exactly_the_keys_between_its_ends),
-		TEST(bookmarks_change_no_page_and_no_count),
-		TEST(the_work_of_paging_grows_with_the_keys_and_not_their_square),
+		TEST(paging_returns_the_same_with_and_without_bookmarks),
+		TEST(paging_with_bookmarks_takes_linear_time),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

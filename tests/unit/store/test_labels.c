@@ -44,7 +44,7 @@ static bool is_revoked(struct world *w, struct label label)
 	return revoked;
 }
 
-static void the_first_birth_number_stays(void **state)
+static void only_the_first_birth_command_sets_the_clusters_birth_number(void **state)
 {
 	struct world *w = *state;
 	const uint64_t revision = mvcc_revision(w->m);
@@ -61,7 +61,7 @@ static void the_first_birth_number_stays(void **state)
 	assert_int_equal(mvcc_revision(w->m), revision);
 }
 
-static void a_revocation_ends_earlier_keys_at_and_below_the_label(void **state)
+static void revoking_a_label_invalidates_earlier_keys_at_and_below_it(void **state)
 {
 	struct world *w = *state;
 	const struct label site = new_key(w, "site"), web = new_key(w, "site/web");
@@ -81,7 +81,7 @@ static void a_revocation_ends_earlier_keys_at_and_below_the_label(void **state)
 	assert_true(is_revoked(w, renewed));
 }
 
-static void a_stamp_grows_although_the_clock_goes_back(void **state)
+static void revocation_stamp_increases_even_if_the_clock_goes_back(void **state)
 {
 	(void)state;
 	struct labels l = {0};
@@ -167,7 +167,7 @@ static int record_mirror(struct world *w, struct label label, unsigned *number)
 	return error;
 }
 
-static void a_revocation_frees_the_room_of_its_mirrors_in_the_registry(void **state)
+static void revoking_a_label_frees_its_mirrors_registry_space(void **state)
 {
 	struct world *w = *state;
 	const struct label honest = new_key(w, "db"), hostile = new_key(w, "web/x");
@@ -196,12 +196,12 @@ static void a_revocation_frees_the_room_of_its_mirrors_in_the_registry(void **st
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		TEST(the_first_birth_number_stays),
-		TEST(a_revocation_ends_earlier_keys_at_and_below_the_label),
-		TEST(a_stamp_grows_although_the_clock_goes_back),
+		TEST(only_the_first_birth_command_sets_the_clusters_birth_number),
+		TEST(revoking_a_label_invalidates_earlier_keys_at_and_below_it),
+		TEST(revocation_stamp_increases_even_if_the_clock_goes_back),
 		TEST(an_issued_label_can_be_revoked_when_the_table_is_full),
 		TEST(a_mirror_learns_only_the_revocations_that_concern_it),
-		TEST(a_revocation_frees_the_room_of_its_mirrors_in_the_registry),
+		TEST(revoking_a_label_frees_its_mirrors_registry_space),
 		TEST(malformed_labels_are_refused),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -3,7 +3,9 @@
 
 #include "store/machine/state/draft.h"
 
-#define LEASE 5u
+enum { NO_LEASE = 0, NO_CONFIRM = 0 };
+
+#define KEY_LEASE 5u
 #define DRAFT 77u
 
 #define MUST(w, ...) assert_int_equal(RUN(w, __VA_ARGS__), 0)
@@ -16,7 +18,7 @@ static void grant(struct world *w, uint64_t lease)
 	MUST(w, .type = COMMAND_LEASE_GRANT, .lease.id = lease, .lease.ttl_s = 60);
 }
 
-static void end_lease(struct world *w, uint64_t lease)
+static void revoke_lease(struct world *w, uint64_t lease)
 {
 	MUST(w, .type = COMMAND_LEASE_REVOKE, .lease.id = lease);
 }
@@ -85,158 +87,160 @@ static void publish(struct world *w, const char *key, const char *value, uint32_
 	step(w, (struct draft_step){DRAFT_COMMIT, .confirm_s = confirm_s});
 }
 
-static void a_rollback_revives_no_key_whether_or_not_its_lease_lives(void **state)
+static void rollback_does_not_restore_keys_that_had_a_lease(void **state)
 {
 	struct world *w = *state;
-	grant(w, LEASE);
-	grant(w, LEASE + 1);
-	put_with(w, "t/expired", "x", LEASE);
-	put_with(w, "t/released", "x", LEASE + 1);
-	put_with(w, "t/taken", "leased", LEASE);
-	uint64_t good = put_with(w, "t/setting", "good", 0);
-	put_with(w, "t/setting", "bad", 0);
-	put_with(w, "t/taken", "plain", 0);
+	grant(w, KEY_LEASE);
+	grant(w, KEY_LEASE + 1);
+	put_with(w, "t/expired", "x", KEY_LEASE);
+	put_with(w, "t/released", "x", KEY_LEASE + 1);
+	put_with(w, "t/taken", "leased", KEY_LEASE);
+	uint64_t good = put_with(w, "t/setting", "good", NO_LEASE);
+	put_with(w, "t/setting", "bad", NO_LEASE);
+	put_with(w, "t/taken", "plain", NO_LEASE);
 	delete_tree(w, "t/released");
-	end_lease(w, LEASE);
+	revoke_lease(w, KEY_LEASE);
 	world_restart(w);
 	roll_back(w, good);
 	assert_content(w, "t/setting", "good");
-	assert_false(is_there(w, "t/expired") || is_there(w, "t/released"));
+	assert_false(key_exists(w, "t/expired") || key_exists(w, "t/released"));
 	assert_content(w, "t/taken", "plain");
 	assert_string_equal(left_alone, "t/expired t/released t/taken ");
 }
 
-static void a_living_key_stays_whatever_was_in_its_place(void **state)
+static void rollback_does_not_replace_a_leased_key(void **state)
 {
 	struct world *w = *state;
-	grant(w, LEASE);
-	put_with(w, "t/dir/f", "x", 0);
-	put_with(w, "t/file", "x", 0);
-	put_with(w, "t/linked", "x", 0);
+	grant(w, KEY_LEASE);
+	put_with(w, "t/dir/f", "x", NO_LEASE);
+	put_with(w, "t/file", "x", NO_LEASE);
+	put_with(w, "t/linked", "x", NO_LEASE);
 	MUST(w, .type = COMMAND_LINK, .key = text("t/name"), .ino = stat_of(w, "t/linked").ino);
 	uint64_t then = mvcc_revision(w->m);
 	delete_tree(w, "t");
-	put_with(w, "t/dir", "alive", LEASE);
-	put_with(w, "t/file/a/below", "alive", LEASE);
-	put_with(w, "t/file/plain", "x", 0);
-	put_with(w, "t/linked", "alive", LEASE);
+	put_with(w, "t/dir", "alive", KEY_LEASE);
+	put_with(w, "t/file/a/below", "alive", KEY_LEASE);
+	put_with(w, "t/file/plain", "x", NO_LEASE);
+	put_with(w, "t/linked", "alive", KEY_LEASE);
 	roll_back(w, then);
 	assert_content(w, "t/dir", "alive");
 	assert_content(w, "t/file/a/below", "alive");
 	assert_content(w, "t/linked", "alive");
-	assert_false(is_there(w, "t/file/plain"));
+	assert_false(key_exists(w, "t/file/plain"));
 	assert_string_equal(left_alone, "t/file/a/below t/dir t/dir/f t/file t/linked t/name ");
-	end_lease(w, LEASE);
+	revoke_lease(w, KEY_LEASE);
 	assert_int_equal(w->out.result.count, 3);
 }
 
 static void a_new_hard_link_does_not_detach_a_key_in_a_rollback(void **state)
 {
 	struct world *w = *state;
-	grant(w, LEASE);
-	uint64_t then = put_with(w, "t/k", "alive", LEASE);
+	grant(w, KEY_LEASE);
+	uint64_t then = put_with(w, "t/k", "alive", KEY_LEASE);
 	MUST(w, .type = COMMAND_LINK, .key = text("t/name"), .ino = stat_of(w, "t/k").ino);
 	roll_back(w, then);
-	assert_false(is_there(w, "t/name"));
-	end_lease(w, LEASE);
-	assert_false(is_there(w, "t/k"));
+	assert_false(key_exists(w, "t/name"));
+	revoke_lease(w, KEY_LEASE);
+	assert_false(key_exists(w, "t/k"));
 }
 
-static void a_lease_that_ends_during_a_publish_takes_its_key(void **state)
+static void publish_does_not_restore_a_key_whose_lease_was_revoked_meanwhile(void **state)
 {
 	struct world *w = *state;
-	grant(w, LEASE);
-	put_with(w, "t/k", "alive", LEASE);
+	grant(w, KEY_LEASE);
+	put_with(w, "t/k", "alive", KEY_LEASE);
 	upload(w, "t/k", NULL);
-	end_lease(w, LEASE);
+	revoke_lease(w, KEY_LEASE);
 	step(w, (struct draft_step){.verb = DRAFT_COMMIT});
-	assert_false(is_there(w, "t/k"));
+	assert_false(key_exists(w, "t/k"));
 	assert_string_equal(left_alone, "t/k ");
 }
 
-static void a_publish_leaves_out_the_copy_of_a_dead_key(void **state)
+static void publish_skips_a_copy_of_a_formerly_leased_key(void **state)
 {
 	struct world *w = *state;
 	for (int i = 0; i < 2; i++) {
-		grant(w, LEASE);
-		put_with(w, "t/leader", i ? "n2" : "n1", LEASE);
-		end_lease(w, LEASE);
+		grant(w, KEY_LEASE);
+		put_with(w, "t/leader", i ? "n2" : "n1", KEY_LEASE);
+		revoke_lease(w, KEY_LEASE);
 	}
-	publish(w, "t/leader", "n1", 0);
-	assert_false(is_there(w, "t/leader"));
+	publish(w, "t/leader", "n1", NO_CONFIRM);
+	assert_false(key_exists(w, "t/leader"));
 	assert_string_equal(left_alone, "t/leader ");
 	/* Other content is no copy. */
-	publish(w, "t/leader", "n3", 0);
-	publish(w, "t/leader", "n1", 0);
+	publish(w, "t/leader", "n3", NO_CONFIRM);
+	publish(w, "t/leader", "n1", NO_CONFIRM);
 	assert_content(w, "t/leader", "n3");
 	/* A put makes the old content configuration. */
-	put_with(w, "t/leader", "n1", 0);
+	put_with(w, "t/leader", "n1", NO_LEASE);
 	delete_tree(w, "t/leader");
-	publish(w, "t/leader", "n1", 0);
+	publish(w, "t/leader", "n1", NO_CONFIRM);
 	assert_content(w, "t/leader", "n1");
 	assert_string_equal(left_alone, "");
 }
 
-static void the_undo_of_a_publish_keeps_the_living_and_revives_none(void **state)
+static void undo_of_a_publish_neither_deletes_nor_restores_leased_keys(void **state)
 {
 	struct world *w = *state;
-	grant(w, LEASE);
-	grant(w, LEASE + 1);
-	put_with(w, "t/first", "", LEASE);
-	put_with(w, "t/setting", "good", 0);
-	publish(w, "t/setting", "bad", 60);
-	end_lease(w, LEASE);
-	put_with(w, "t/second", "", LEASE + 1);
-	end_lease(w, DRAFT);
+	grant(w, KEY_LEASE);
+	grant(w, KEY_LEASE + 1);
+	put_with(w, "t/first", "", KEY_LEASE);
+	put_with(w, "t/setting", "good", NO_LEASE);
+	publish(w, "t/setting", "bad", /*confirm_s=*/60);
+	revoke_lease(w, KEY_LEASE);
+	put_with(w, "t/second", "", KEY_LEASE + 1);
+	revoke_lease(w, DRAFT); /* This undoes the unconfirmed publish. */
 	assert_int_equal(w->out.result.left_alone, 2);
 	assert_content(w, "t/setting", "good");
-	assert_false(is_there(w, "t/first"));
-	assert_true(is_there(w, "t/second"));
+	assert_false(key_exists(w, "t/first"));
+	assert_true(key_exists(w, "t/second"));
 }
 
+/* Names with "%" are escaped spellings of etcd keys: "t/%a=" and the file "t/a" are the same
+ * key. */
 static void the_undo_of_a_publish_gives_no_key_a_second_path(void **state)
 {
 	struct world *w = *state;
-	grant(w, LEASE);
-	put_with(w, "t/a", "old", 0);
-	put_with(w, "t/%a/k", "old", 0);
-	put_with(w, "t/b/k", "old", 0);
-	put_with(w, "t/%b=", "old", 0);
-	put_with(w, "t/c", "old", 0);
-	publish(w, "t/%c=", "new", 60);
-	put_with(w, "t/a/k", "new", 0);
-	put_with(w, "t/%a=", "alive", LEASE);
-	put_with(w, "t/b", "new", 0);
-	put_with(w, "t/%b/k", "alive", LEASE);
-	end_lease(w, DRAFT);
+	grant(w, KEY_LEASE);
+	put_with(w, "t/a", "old", NO_LEASE);
+	put_with(w, "t/%a/k", "old", NO_LEASE);
+	put_with(w, "t/b/k", "old", NO_LEASE);
+	put_with(w, "t/%b=", "old", NO_LEASE);
+	put_with(w, "t/c", "old", NO_LEASE);
+	publish(w, "t/%c=", "new", /*confirm_s=*/60);
+	put_with(w, "t/a/k", "new", NO_LEASE);
+	put_with(w, "t/%a=", "alive", KEY_LEASE);
+	put_with(w, "t/b", "new", NO_LEASE);
+	put_with(w, "t/%b/k", "alive", KEY_LEASE);
+	revoke_lease(w, DRAFT); /* This undoes the unconfirmed publish. */
 	assert_content(w, "t/%a=", "alive");
 	assert_content(w, "t/%b/k", "alive");
 	assert_true(S_ISDIR(stat_of(w, "t/a").mode) && S_ISREG(stat_of(w, "t/b").mode));
-	assert_false(is_there(w, "t/%a") || is_there(w, "t/%b=") || is_there(w, "t/%c="));
+	assert_false(key_exists(w, "t/%a") || key_exists(w, "t/%b=") || key_exists(w, "t/%c="));
 	assert_content(w, "t/c", "old");
 }
 
 static void keys_keep_their_leases_when_a_directory_above_moves(void **state)
 {
 	struct world *w = *state;
-	grant(w, LEASE);
-	grant(w, LEASE + 1);
-	put_with(w, "d/sub/k", "", LEASE);
-	put_with(w, "d/both", "", LEASE);
-	put_with(w, "d/mixed", "", 0);
-	put_with(w, "t/both", "", LEASE + 1);
-	put_with(w, "t/mixed", "", LEASE + 1);
+	grant(w, KEY_LEASE);
+	grant(w, KEY_LEASE + 1);
+	put_with(w, "d/sub/k", "", KEY_LEASE);
+	put_with(w, "d/both", "", KEY_LEASE);
+	put_with(w, "d/mixed", "", NO_LEASE);
+	put_with(w, "t/both", "", KEY_LEASE + 1);
+	put_with(w, "t/mixed", "", KEY_LEASE + 1);
 	MUST(w, .type = COMMAND_RENAME, .key = text("d"), .key2 = text("e"));
 	MUST(w, .type = COMMAND_RENAME, .key = text("e"), .key2 = text("t"),
 	     .rename.flags = RENAME_EXCHANGE);
 	uint64_t moved = mvcc_revision(w->m);
 	world_restart(w);
-	end_lease(w, LEASE);
-	assert_false(is_there(w, "t/sub/k") || is_there(w, "t/both"));
-	assert_true(is_there(w, "e/both") && is_there(w, "e/mixed"));
-	end_lease(w, LEASE + 1);
-	assert_false(is_there(w, "e/both") || is_there(w, "e/mixed"));
-	assert_true(is_there(w, "t/mixed"));
+	revoke_lease(w, KEY_LEASE);
+	assert_false(key_exists(w, "t/sub/k") || key_exists(w, "t/both"));
+	assert_true(key_exists(w, "e/both") && key_exists(w, "e/mixed"));
+	revoke_lease(w, KEY_LEASE + 1);
+	assert_false(key_exists(w, "e/both") || key_exists(w, "e/mixed"));
+	assert_true(key_exists(w, "t/mixed"));
 	roll_back(w, moved);
 	assert_string_equal(left_alone, "t/both t/sub/k ");
 }
@@ -254,12 +258,12 @@ int main(void)
 {
 #define STORY(f) cmocka_unit_test_setup_teardown(f, setup, teardown)
 	const struct CMUnitTest tests[] = {
-		STORY(a_rollback_revives_no_key_whether_or_not_its_lease_lives),
-		STORY(a_living_key_stays_whatever_was_in_its_place),
+		STORY(rollback_does_not_restore_keys_that_had_a_lease),
+		STORY(rollback_does_not_replace_a_leased_key),
 		STORY(a_new_hard_link_does_not_detach_a_key_in_a_rollback),
-		STORY(a_lease_that_ends_during_a_publish_takes_its_key),
-		STORY(a_publish_leaves_out_the_copy_of_a_dead_key),
-		STORY(the_undo_of_a_publish_keeps_the_living_and_revives_none),
+		STORY(publish_does_not_restore_a_key_whose_lease_was_revoked_meanwhile),
+		STORY(publish_skips_a_copy_of_a_formerly_leased_key),
+		STORY(undo_of_a_publish_neither_deletes_nor_restores_leased_keys),
 		STORY(the_undo_of_a_publish_gives_no_key_a_second_path),
 		STORY(keys_keep_their_leases_when_a_directory_above_moves),
 		STORY(no_key_gets_the_lease_of_a_draft),

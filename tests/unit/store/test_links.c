@@ -48,21 +48,20 @@ static const char *names_of(struct world *w, const char *key)
 	return intern(out);
 }
 
-/* Collects events as text: "p KEY" (put), "d KEY" (delete) and "r OLD NEW" (rename). A put shows as
- * "p+" if the key is new, and as "p=" if only attributes changed. */
-struct told {
+/* Collects events as text, such as "create KEY, " or "rename OLD NEW, ". */
+struct event_log {
 	char text[4096];
 	size_t size;
 };
 
-static void tell(void *ctx, const struct mvcc_event *e)
+static void record_event(void *ctx, const struct mvcc_event *e)
 {
-	struct told *t = ctx;
-	const char *kind = e->type == MVCC_EVENT_DELETE   ? "d"
-			   : e->type == MVCC_EVENT_RENAME ? "r"
-			   : e->created                   ? "p+"
-			   : e->attributes                ? "p="
-							  : "p";
+	struct event_log *t = ctx;
+	const char *kind = e->type == MVCC_EVENT_DELETE   ? "delete"
+			   : e->type == MVCC_EVENT_RENAME ? "rename"
+			   : e->created                   ? "create"
+			   : e->attributes                ? "attrib"
+							  : "modify";
 	t->size += (size_t)snprintf(t->text + t->size, sizeof(t->text) - t->size, "%s %.*s%s%.*s, ",
 				    kind, (int)e->key.size, (const char *)e->key.data,
 				    e->to.size ? " " : "", (int)e->to.size,
@@ -70,22 +69,22 @@ static void tell(void *ctx, const struct mvcc_event *e)
 }
 
 /* Returns the events of the last revision. */
-static const char *events(struct world *w)
+static const char *last_events(struct world *w)
 {
-	struct told t;
+	struct event_log t;
 	struct rev from = {mvcc_revision(w->m), 0};
-	t = (struct told){.size = 0};
-	assert_int_equal(mvcc_events(w->m, &from, 1000, tell, &t), 0);
+	t = (struct event_log){.size = 0};
+	assert_int_equal(mvcc_events(w->m, &from, 1000, record_event, &t), 0);
 	return intern(t.text);
 }
 
-static void a_second_name_leads_to_the_same_file(void **state)
+static void hard_link_shares_the_inode_and_content(void **state)
 {
 	struct world *w = *state;
 	make_dir(w, "d");
 	put(w, "f", "one");
 	assert_int_equal(link_to(w, "f", "d/g"), 0);
-	assert_string_equal(events(w), "p+ d/g, p= f, ");
+	assert_string_equal(last_events(w), "create d/g, attrib f, ");
 	assert_int_equal(w->out.result.attr.ino, stat_of(w, "f").ino);
 	assert_int_equal(w->out.result.attr.nlink, 2);
 	assert_string_equal(names_of(w, "f"), "d/g f ");
@@ -99,7 +98,7 @@ static void a_second_name_leads_to_the_same_file(void **state)
 	assert_string_equal(names_of(w, "f"), "a d/g f ");
 }
 
-static void a_link_is_refused_where_a_name_cannot_come(void **state)
+static void invalid_links_fail_with_the_posix_errors(void **state)
 {
 	struct world *w = *state;
 	char name[32];
@@ -119,7 +118,7 @@ static void a_link_is_refused_where_a_name_cannot_come(void **state)
 	assert_int_equal(link_to(w, "d", "g"), -EPERM);
 	assert_int_equal(RUN(w, .type = COMMAND_RESERVE, .key = text("taken")), 0);
 	assert_int_equal(link_to(w, "f", "taken"), -EEXIST);
-	assert_false(is_there(w, "g"));
+	assert_false(key_exists(w, "g"));
 	for (uint32_t i = 1; i < COMMAND_LINKS_MAX; i++) {
 		snprintf(name, sizeof(name), "d/%u", i);
 		assert_int_equal(link_to(w, "f", name), 0);
@@ -130,7 +129,7 @@ static void a_link_is_refused_where_a_name_cannot_come(void **state)
 	assert_content(w, "d/999", "new");
 }
 
-static void whatever_changes_the_file_shows_under_every_name(void **state)
+static void changes_to_a_file_show_under_every_hard_link(void **state)
 {
 	struct world *w = *state;
 	struct record before, after;
@@ -138,7 +137,7 @@ static void whatever_changes_the_file_shows_under_every_name(void **state)
 	link_to(w, "a", "b");
 	uint64_t ino = stat_of(w, "a").ino;
 	assert_int_equal(write_at(w, "b", WRITE_APPEND, 0, " two"), 0);
-	assert_string_equal(events(w), "p b, p a, ");
+	assert_string_equal(last_events(w), "modify b, modify a, ");
 	assert_content(w, "a", "one two");
 	const struct command_range range = {0, text("ONE")};
 	assert_int_equal(RUN(w, .type = COMMAND_WRITE, .ino = ino, .write.ranges = &range,
@@ -151,7 +150,7 @@ static void whatever_changes_the_file_shows_under_every_name(void **state)
 	assert_int_equal(RUN(w, .type = COMMAND_SETATTR, .key = text("a"),
 			     .set.mask = SET_MODE | SET_UID, .mode = 0600, .set.uid = 7),
 			 0);
-	assert_string_equal(events(w), "p= a, p= b, ");
+	assert_string_equal(last_events(w), "attrib a, attrib b, ");
 	after = stat_of(w, "b");
 	assert_int_equal(after.mode, S_IFREG | 0600);
 	assert_int_equal(after.uid, 7);
@@ -160,13 +159,13 @@ static void whatever_changes_the_file_shows_under_every_name(void **state)
 	assert_int_equal(RUN(w, .type = COMMAND_SETATTR, .key = text("a"), .set.mask = SET_SIZE,
 			     .set.size = 2),
 			 0);
-	assert_string_equal(events(w), "p a, p b, ");
+	assert_string_equal(last_events(w), "modify a, modify b, ");
 	assert_content(w, "b", "wh");
 	assert_string_equal(names_of(w, "a"), "a b ");
 }
 
 /* Rewrites the file at `key`, as a writer that started from the version `base`. */
-static int write_anew(struct world *w, const char *key, const char *data, struct record base)
+static int rewrite_from(struct world *w, const char *key, const char *data, struct record base)
 {
 	const struct command_range range = {0, text(data)};
 	return run(w, (struct command){.type = COMMAND_WRITE,
@@ -177,22 +176,22 @@ static int write_anew(struct world *w, const char *key, const char *data, struct
 				       .write.base_size = base.size});
 }
 
-static void a_truncation_by_one_name_spares_what_was_appended_by_another(void **state)
+static void truncation_keeps_a_concurrent_append_through_another_link(void **state)
 {
 	struct world *w = *state;
 	put(w, "a", "one");
 	struct record base = stat_of(w, "a");
 	link_to(w, "a", "b");
 	write_at(w, "b", WRITE_APPEND, 0, " two");
-	assert_int_equal(write_anew(w, "a", "ONE", base), 0);
+	assert_int_equal(rewrite_from(w, "a", "ONE", base), 0);
 	assert_content(w, "b", "ONE two");
 	base = stat_of(w, "a");
 	put(w, "b", "whole");
-	assert_int_equal(write_anew(w, "a", "new", base), 0);
+	assert_int_equal(rewrite_from(w, "a", "new", base), 0);
 	assert_content(w, "b", "new");
 }
 
-static void user_attributes_belong_to_the_file(void **state)
+static void xattrs_are_shared_by_hard_links(void **state)
 {
 	struct world *w = *state;
 	struct record r;
@@ -202,18 +201,18 @@ static void user_attributes_belong_to_the_file(void **state)
 	assert_int_equal(RUN(w, .type = COMMAND_SETXATTR, .key = text("b"), .key2 = text("user.x"),
 			     .value = text("1")),
 			 0);
-	assert_int_equal(mvcc_get(w->m, text("a"), 0, &r), 0);
+	assert_int_equal(mvcc_get(w->m, text("a"), LATEST_REVISION, &r), 0);
 	assert_int_equal(xattrs_find(r.xattrs, text("user.x"), &value), 0);
 	record_done(&r);
 	assert_int_equal(
 		RUN(w, .type = COMMAND_REMOVEXATTR, .key = text("a"), .key2 = text("user.x")), 0);
-	assert_int_equal(mvcc_get(w->m, text("b"), 0, &r), 0);
+	assert_int_equal(mvcc_get(w->m, text("b"), LATEST_REVISION, &r), 0);
 	assert_int_equal(r.xattrs.size, 0);
 	record_done(&r);
 	assert_string_equal(names_of(w, "a"), "a b ");
 }
 
-static void a_file_lives_until_its_last_name_goes(void **state)
+static void file_exists_until_its_last_link_is_removed(void **state)
 {
 	struct world *w = *state;
 	put(w, "a", "x");
@@ -221,14 +220,14 @@ static void a_file_lives_until_its_last_name_goes(void **state)
 	link_to(w, "a", "c");
 	uint64_t ino = stat_of(w, "a").ino;
 	assert_int_equal(unlink_of(w, "a"), 0);
-	assert_string_equal(events(w), "d a, p= b, p= c, ");
+	assert_string_equal(last_events(w), "delete a, attrib b, attrib c, ");
 	assert_string_equal(names_of(w, "b"), "b c ");
 	assert_int_equal(RUN(w, .type = COMMAND_DELETE, .key = text("c")), 0);
-	assert_string_equal(events(w), "d c, p= b, ");
+	assert_string_equal(last_events(w), "delete c, attrib b, ");
 	assert_int_equal(stat_of(w, "b").nlink, 1);
 	assert_int_equal(stat_of(w, "b").ctime_ns, mvcc_last_time(w->m));
 	assert_int_equal(put(w, "b", "y"), 0);
-	assert_string_equal(events(w), "p b, ");
+	assert_string_equal(last_events(w), "modify b, ");
 	assert_int_equal(unlink_of(w, "b"), 0);
 	struct mvcc_list names;
 	assert_int_equal(mvcc_names_of(w->m, ino, &names), -ENOENT);
@@ -239,21 +238,21 @@ static void a_rename_moves_one_name(void **state)
 	struct world *w = *state;
 	put(w, "a", "x");
 	link_to(w, "a", "b");
-	assert_int_equal(rename_flags(w, "a", "z", 0), 0);
-	assert_string_equal(events(w), "r a z, p= b, ");
+	assert_int_equal(rename_flags(w, "a", "z", NO_FLAGS), 0);
+	assert_string_equal(last_events(w), "rename a z, attrib b, ");
 	assert_string_equal(names_of(w, "b"), "b z ");
 	/* The rename replaces one of the two names of another file, which loses that name. */
 	put(w, "m", "y");
 	link_to(w, "m", "n");
-	assert_int_equal(rename_flags(w, "z", "m", 0), 0);
+	assert_int_equal(rename_flags(w, "z", "m", NO_FLAGS), 0);
 	assert_string_equal(names_of(w, "m"), "b m ");
 	assert_int_equal(stat_of(w, "n").nlink, 1);
 	assert_content(w, "m", "x");
 	assert_content(w, "n", "y");
 	/* A file with a single name replaces a name of the linked file. */
 	put(w, "k", "k");
-	assert_int_equal(rename_flags(w, "k", "b", 0), 0);
-	assert_string_equal(events(w), "r k b, p= m, ");
+	assert_int_equal(rename_flags(w, "k", "b", NO_FLAGS), 0);
+	assert_string_equal(last_events(w), "rename k b, attrib m, ");
 	assert_int_equal(stat_of(w, "m").nlink, 1);
 	assert_int_equal(stat_of(w, "b").nlink, 1);
 }
@@ -264,7 +263,7 @@ static void a_rename_between_names_of_one_file_does_nothing(void **state)
 	put(w, "a", "x");
 	link_to(w, "a", "b");
 	uint64_t before = mvcc_revision(w->m);
-	assert_int_equal(rename_flags(w, "a", "b", 0), 0);
+	assert_int_equal(rename_flags(w, "a", "b", NO_FLAGS), 0);
 	assert_int_equal(w->out.result.attr.nlink, 2);
 	assert_int_equal(rename_flags(w, "a", "b", RENAME_EXCHANGE), 0);
 	assert_int_equal(rename_flags(w, "a", "b", RENAME_NOREPLACE), -EEXIST);
@@ -280,7 +279,7 @@ static void an_exchange_keeps_the_number_of_names(void **state)
 	link_to(w, "a1", "a2");
 	link_to(w, "b1", "b2");
 	assert_int_equal(rename_flags(w, "a1", "b1", RENAME_EXCHANGE), 0);
-	assert_string_equal(events(w), "p+ b1, p+ a1, p= a2, p= b2, ");
+	assert_string_equal(last_events(w), "create b1, create a1, attrib a2, attrib b2, ");
 	assert_string_equal(names_of(w, "a2"), "a2 b1 ");
 	assert_string_equal(names_of(w, "b2"), "a1 b2 ");
 	assert_content(w, "a1", "b");
@@ -293,8 +292,10 @@ static void names_below_a_renamed_directory_move_with_it(void **state)
 	link_to(w, "d/in", "out");
 	put(w, "d/1", "y");
 	link_to(w, "d/1", "d/2");
-	assert_int_equal(rename_flags(w, "d", "e", 0), 0);
-	assert_string_equal(events(w), "r d e, p= out, r d/1 e/1, r d/2 e/2, r d/in e/in, ");
+	assert_int_equal(rename_flags(w, "d", "e", NO_FLAGS), 0);
+	assert_string_equal(
+		last_events(w),
+		"rename d e, attrib out, rename d/1 e/1, rename d/2 e/2, rename d/in e/in, ");
 	assert_string_equal(names_of(w, "out"), "e/in out ");
 	assert_string_equal(names_of(w, "e/1"), "e/1 e/2 ");
 	/* Two directories are exchanged. Each holds a name of the same file. */
@@ -308,7 +309,7 @@ static void names_below_a_renamed_directory_move_with_it(void **state)
 	assert_string_equal(names_of(w, "out"), "e/in e/only f/in out ");
 }
 
-static void a_deleted_prefix_takes_the_names_that_begin_with_it(void **state)
+static void deleting_a_prefix_keeps_hard_links_outside_it(void **state)
 {
 	struct world *w = *state;
 	put(w, "d/1", "x");
@@ -318,12 +319,14 @@ static void a_deleted_prefix_takes_the_names_that_begin_with_it(void **state)
 	put(w, "d/3", "y");
 	link_to(w, "d/3", "d/4");
 	assert_int_equal(delete_prefix(w, "d/"), 0);
-	assert_string_equal(events(w), "d d/1, d d/2, d d/3, d d/4, p= out, p= out2, ");
+	assert_string_equal(
+		last_events(w),
+		"delete d/1, delete d/2, delete d/3, delete d/4, attrib out, attrib out2, ");
 	assert_string_equal(names_of(w, "out"), "out out2 ");
 	assert_content(w, "out", "x");
 }
 
-static void a_lease_takes_the_name_that_it_was_given(void **state)
+static void revoking_a_lease_deletes_only_the_leased_link(void **state)
 {
 	struct world *w = *state;
 	assert_int_equal(RUN(w, .type = COMMAND_LEASE_GRANT, .lease.id = 5, .lease.ttl_s = 60), 0);
@@ -339,7 +342,7 @@ static void a_lease_takes_the_name_that_it_was_given(void **state)
 	put(w, "l", "y");
 	assert_int_equal(RUN(w, .type = COMMAND_LEASE_REVOKE, .lease.id = 5), 0);
 	assert_int_equal(w->out.result.count, 1);
-	assert_string_equal(events(w), "d a, p= b, ");
+	assert_string_equal(last_events(w), "delete a, attrib b, ");
 	assert_int_equal(stat_of(w, "b").nlink, 1);
 	assert_string_equal(names_of(w, "k"), "k l ");
 }
@@ -388,19 +391,19 @@ static void the_quota_of_format_3_counts_content_once(void **state)
 	assert_int_equal(s.nominal_bytes, 2 * MVCC_KEY_COST + 7);
 }
 
-static void an_open_file_goes_on_under_another_name(void **state)
+static void mvcc_extends_recognizes_an_append_through_another_link(void **state)
 {
 	struct world *w = *state;
 	struct record open, now;
 	put(w, "a", "one");
 	link_to(w, "a", "b");
-	assert_int_equal(mvcc_get(w->m, text("a"), 0, &open), 0);
+	assert_int_equal(mvcc_get(w->m, text("a"), LATEST_REVISION, &open), 0);
 	write_at(w, "b", WRITE_APPEND, 0, " two");
-	assert_int_equal(mvcc_get(w->m, text("b"), 0, &now), 0);
+	assert_int_equal(mvcc_get(w->m, text("b"), LATEST_REVISION, &now), 0);
 	assert_int_equal(mvcc_extends(w->m, &open, &now), 1);
 	record_done(&now);
 	put(w, "b", "another");
-	assert_int_equal(mvcc_get(w->m, text("b"), 0, &now), 0);
+	assert_int_equal(mvcc_get(w->m, text("b"), LATEST_REVISION, &now), 0);
 	assert_int_equal(mvcc_extends(w->m, &open, &now), 0);
 	record_done(&now);
 	record_done(&open);
@@ -410,21 +413,21 @@ int main(void)
 {
 #define STORY(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
 	const struct CMUnitTest tests[] = {
-		STORY(a_second_name_leads_to_the_same_file),
-		STORY(a_link_is_refused_where_a_name_cannot_come),
-		STORY(whatever_changes_the_file_shows_under_every_name),
-		STORY(a_truncation_by_one_name_spares_what_was_appended_by_another),
-		STORY(user_attributes_belong_to_the_file),
-		STORY(a_file_lives_until_its_last_name_goes),
+		STORY(hard_link_shares_the_inode_and_content),
+		STORY(invalid_links_fail_with_the_posix_errors),
+		STORY(changes_to_a_file_show_under_every_hard_link),
+		STORY(truncation_keeps_a_concurrent_append_through_another_link),
+		STORY(xattrs_are_shared_by_hard_links),
+		STORY(file_exists_until_its_last_link_is_removed),
 		STORY(a_rename_moves_one_name),
 		STORY(a_rename_between_names_of_one_file_does_nothing),
 		STORY(an_exchange_keeps_the_number_of_names),
 		STORY(names_below_a_renamed_directory_move_with_it),
-		STORY(a_deleted_prefix_takes_the_names_that_begin_with_it),
-		STORY(a_lease_takes_the_name_that_it_was_given),
+		STORY(deleting_a_prefix_keeps_hard_links_outside_it),
+		STORY(revoking_a_lease_deletes_only_the_leased_link),
 		STORY(each_name_has_its_history),
 		STORY(the_quota_of_format_3_counts_content_once),
-		STORY(an_open_file_goes_on_under_another_name),
+		STORY(mvcc_extends_recognizes_an_append_through_another_link),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

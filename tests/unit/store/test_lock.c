@@ -7,6 +7,13 @@
 
 #include <stdint.h>
 
+/* Each mount has one lease for all its locks. The setup grants the first three. */
+enum { LEASE_A = 1, LEASE_B, LEASE_C, UNKNOWN_LEASE = 9 };
+enum { OWNER_1 = 1, OWNER_2, OWNER_3, OWNER_4, OWNER_5 };
+/* A request that may wait has an id. */
+enum { NO_WAIT, WAIT_1, WAIT_2, WAIT_3, WAIT_4, WAIT_7 = 7 };
+enum { FILE_INO = 50 };
+
 #define LEASES 3u
 
 struct locked {
@@ -66,7 +73,7 @@ static struct lock posix_lock(uint64_t lease, uint64_t owner, bool exclusive, ui
 			      uint64_t end)
 {
 	return (struct lock){.lease = lease,
-			     .ino = 50,
+			     .ino = FILE_INO,
 			     .owner = owner,
 			     .handle = owner,
 			     .start = start,
@@ -76,25 +83,25 @@ static struct lock posix_lock(uint64_t lease, uint64_t owner, bool exclusive, ui
 			     .exclusive = exclusive};
 }
 
-static struct lock whole(uint64_t lease, bool exclusive)
+static struct lock flock_of(uint64_t lease, bool exclusive)
 {
-	struct lock l = posix_lock(lease, 1, exclusive, 0, UINT64_MAX);
+	struct lock l = posix_lock(lease, OWNER_1, exclusive, 0, UINT64_MAX);
 	l.kind = LOCK_KIND_FLOCK;
 	return l;
 }
 
-#define WAITS (-1000)
+#define QUEUED (-1000)
 
 /* Requests a lock. Returns 0 if it is granted, WAITS if the request is queued, or the error. */
-static int get(struct locked *x, struct lock l, uint64_t request)
+static int acquire(struct locked *x, struct lock l, uint64_t request)
 {
 	int err = RUN(&x->w, .type = COMMAND_LOCK, .locking.lock = l,
 		      .locking.flags = request ? LOCK_WAITS : 0, .locking.request = request);
-	return err < 0 ? err : x->w.out.result.count ? 0 : WAITS;
+	return err < 0 ? err : x->w.out.result.count ? 0 : QUEUED;
 }
 
 /* Releases a lock. Returns the number of locks left, or the error. */
-static int give(struct locked *x, struct lock l)
+static int release(struct locked *x, struct lock l)
 {
 	int err = RUN(&x->w, .type = COMMAND_UNLOCK, .locking.lock = l);
 	return err < 0 ? err : (int)x->w.out.result.count;
@@ -115,7 +122,7 @@ static int cancel(struct locked *x, struct lock l, uint64_t request)
 	return err < 0 ? err : (int)x->w.out.result.count;
 }
 
-static int end_lease(struct locked *x, uint64_t id)
+static int revoke_lease(struct locked *x, uint64_t id)
 {
 	return RUN(&x->w, .type = COMMAND_LEASE_REVOKE, .lease.id = id);
 }
@@ -131,83 +138,92 @@ static bool holds(struct locked *x, struct lock l)
 	return locks_holds(x->l, &l);
 }
 
-static void one_writer_or_many_readers(void **state)
+static void flock_allows_one_writer_or_many_readers(void **state)
 {
 	struct locked *x = *state;
-	assert_int_equal(get(x, whole(1, false), 0), 0);
-	assert_int_equal(get(x, whole(2, false), 0), 0);
-	assert_int_equal(get(x, whole(3, true), 0), -EAGAIN);
-	assert_int_equal(give(x, whole(1, false)), 0);
-	assert_int_equal(get(x, whole(3, true), 0), -EAGAIN);
-	assert_int_equal(give(x, whole(2, false)), 0);
-	assert_int_equal(get(x, whole(3, true), 0), 0);
-	assert_int_equal(get(x, whole(1, false), 0), -EAGAIN);
+	assert_int_equal(acquire(x, flock_of(LEASE_A, READ_LOCK), NO_WAIT), 0);
+	assert_int_equal(acquire(x, flock_of(LEASE_B, READ_LOCK), NO_WAIT), 0);
+	assert_int_equal(acquire(x, flock_of(LEASE_C, WRITE_LOCK), NO_WAIT), -EAGAIN);
+	assert_int_equal(release(x, flock_of(LEASE_A, READ_LOCK)), 0);
+	assert_int_equal(acquire(x, flock_of(LEASE_C, WRITE_LOCK), NO_WAIT), -EAGAIN);
+	assert_int_equal(release(x, flock_of(LEASE_B, READ_LOCK)), 0);
+	assert_int_equal(acquire(x, flock_of(LEASE_C, WRITE_LOCK), NO_WAIT), 0);
+	assert_int_equal(acquire(x, flock_of(LEASE_A, READ_LOCK), NO_WAIT), -EAGAIN);
 	/* fcntl locks do not conflict with flock locks. */
-	assert_int_equal(get(x, posix_lock(1, 1, WRITE_LOCK, 0, 5), 0), 0);
+	assert_int_equal(acquire(x, posix_lock(LEASE_A, OWNER_1, WRITE_LOCK, 0, 5), NO_WAIT), 0);
 	assert_int_equal(mvcc_revision(x->w.m), 1);
 }
 
-static void waiters_are_granted_in_the_order_in_which_they_came(void **state)
+static void lock_waiters_are_granted_in_fifo_order(void **state)
 {
 	struct locked *x = *state;
-	assert_int_equal(get(x, whole(1, true), 1), 0);
-	assert_int_equal(get(x, whole(2, true), 7), WAITS);
-	assert_int_equal(get(x, whole(3, true), 7), WAITS);
-	assert_int_equal(give(x, whole(1, true)), 0);
-	assert_true(holds(x, whole(2, true)) && !holds(x, whole(3, true)));
-	assert_false(locks_waits(x->l, 50, 2, 7));
-	assert_true(locks_waits(x->l, 50, 3, 7));
+	assert_int_equal(acquire(x, flock_of(LEASE_A, WRITE_LOCK), WAIT_1), 0);
+	assert_int_equal(acquire(x, flock_of(LEASE_B, WRITE_LOCK), WAIT_7), QUEUED);
+	assert_int_equal(acquire(x, flock_of(LEASE_C, WRITE_LOCK), WAIT_7), QUEUED);
+	assert_int_equal(release(x, flock_of(LEASE_A, WRITE_LOCK)), 0);
+	assert_true(holds(x, flock_of(LEASE_B, WRITE_LOCK)) &&
+		    !holds(x, flock_of(LEASE_C, WRITE_LOCK)));
+	assert_false(locks_waits(x->l, FILE_INO, LEASE_B, WAIT_7));
+	assert_true(locks_waits(x->l, FILE_INO, LEASE_C, WAIT_7));
 	restart(x);
-	assert_int_equal(get(x, whole(1, true), 2), WAITS);
-	assert_int_equal(give(x, whole(2, true)), 0);
-	assert_true(holds(x, whole(3, true)) && !holds(x, whole(1, true)));
-	assert_int_equal(give(x, whole(3, true)), 0);
-	assert_true(holds(x, whole(1, true)));
-	assert_counts(x, 1, 0);
+	assert_int_equal(acquire(x, flock_of(LEASE_A, WRITE_LOCK), WAIT_2), QUEUED);
+	assert_int_equal(release(x, flock_of(LEASE_B, WRITE_LOCK)), 0);
+	assert_true(holds(x, flock_of(LEASE_C, WRITE_LOCK)) &&
+		    !holds(x, flock_of(LEASE_A, WRITE_LOCK)));
+	assert_int_equal(release(x, flock_of(LEASE_C, WRITE_LOCK)), 0);
+	assert_true(holds(x, flock_of(LEASE_A, WRITE_LOCK)));
+	assert_counts(x, /*held=*/1, /*waiting=*/0);
 }
 
-static void nobody_overtakes_a_waiter_that_conflicts(void **state)
+static void lock_request_cannot_overtake_a_conflicting_waiter(void **state)
 {
 	struct locked *x = *state;
-	assert_int_equal(get(x, posix_lock(1, 1, READ_LOCK, 0, 9), 1), 0);
-	assert_int_equal(get(x, posix_lock(2, 1, WRITE_LOCK, 0, 4), 1), WAITS);
-	assert_int_equal(get(x, posix_lock(3, 1, READ_LOCK, 0, 9), 0), -EAGAIN);
-	assert_int_equal(get(x, posix_lock(3, 1, READ_LOCK, 0, 9), 1), WAITS);
-	assert_int_equal(get(x, posix_lock(3, 2, READ_LOCK, 5, 9), 0), 0);
-	assert_int_equal(give(x, posix_lock(1, 1, READ_LOCK, 0, 9)), 0);
-	assert_true(holds(x, posix_lock(2, 1, WRITE_LOCK, 0, 4)) &&
-		    !holds(x, posix_lock(3, 1, READ_LOCK, 0, 9)));
-	assert_int_equal(give(x, posix_lock(2, 1, WRITE_LOCK, 0, 4)), 0);
-	assert_true(holds(x, posix_lock(3, 1, READ_LOCK, 0, 9)));
+	assert_int_equal(acquire(x, posix_lock(LEASE_A, OWNER_1, READ_LOCK, 0, 9), WAIT_1), 0);
+	assert_int_equal(acquire(x, posix_lock(LEASE_B, OWNER_1, WRITE_LOCK, 0, 4), WAIT_1),
+			 QUEUED);
+	assert_int_equal(acquire(x, posix_lock(LEASE_C, OWNER_1, READ_LOCK, 0, 9), NO_WAIT),
+			 -EAGAIN);
+	assert_int_equal(acquire(x, posix_lock(LEASE_C, OWNER_1, READ_LOCK, 0, 9), WAIT_1), QUEUED);
+	assert_int_equal(acquire(x, posix_lock(LEASE_C, OWNER_2, READ_LOCK, 5, 9), NO_WAIT), 0);
+	assert_int_equal(release(x, posix_lock(LEASE_A, OWNER_1, READ_LOCK, 0, 9)), 0);
+	assert_true(holds(x, posix_lock(LEASE_B, OWNER_1, WRITE_LOCK, 0, 4)) &&
+		    !holds(x, posix_lock(LEASE_C, OWNER_1, READ_LOCK, 0, 9)));
+	assert_int_equal(release(x, posix_lock(LEASE_B, OWNER_1, WRITE_LOCK, 0, 4)), 0);
+	assert_true(holds(x, posix_lock(LEASE_C, OWNER_1, READ_LOCK, 0, 9)));
 }
 
-static void who_holds_a_part_does_not_stand_behind_those_who_wait_for_it(void **state)
+static void lock_holder_can_upgrade_ahead_of_waiters(void **state)
 {
 	struct locked *x = *state;
-	assert_int_equal(get(x, posix_lock(1, 1, READ_LOCK, 0, 9), 1), 0);
-	assert_int_equal(get(x, posix_lock(2, 1, WRITE_LOCK, 0, 9), 1), WAITS);
-	assert_int_equal(get(x, posix_lock(1, 1, WRITE_LOCK, 0, 9), 0), 0);
-	assert_true(locks_waits(x->l, 50, 2, 1));
+	assert_int_equal(acquire(x, posix_lock(LEASE_A, OWNER_1, READ_LOCK, 0, 9), WAIT_1), 0);
+	assert_int_equal(acquire(x, posix_lock(LEASE_B, OWNER_1, WRITE_LOCK, 0, 9), WAIT_1),
+			 QUEUED);
+	assert_int_equal(acquire(x, posix_lock(LEASE_A, OWNER_1, WRITE_LOCK, 0, 9), NO_WAIT), 0);
+	assert_true(locks_waits(x->l, FILE_INO, LEASE_B, WAIT_1));
 }
 
 static void ranges_are_split_joined_and_replaced(void **state)
 {
 	struct locked *x = *state;
-	assert_int_equal(get(x, posix_lock(1, 1, WRITE_LOCK, 0, UINT64_MAX), 0), 0);
-	assert_int_equal(give(x, posix_lock(1, 1, WRITE_LOCK, 10, 19)), 2);
-	assert_int_equal(get(x, posix_lock(2, 1, WRITE_LOCK, 10, 19), 0), 0);
-	assert_int_equal(get(x, posix_lock(2, 1, WRITE_LOCK, 9, 9), 0), -EAGAIN);
-	assert_int_equal(get(x, posix_lock(2, 1, WRITE_LOCK, 20, 20), 0), -EAGAIN);
-	assert_int_equal(give(x, posix_lock(2, 1, WRITE_LOCK, 0, UINT64_MAX)), 0);
-	assert_int_equal(get(x, posix_lock(1, 1, WRITE_LOCK, 10, 19), 0), 0);
-	assert_counts(x, 1, 0);
-	assert_true(holds(x, posix_lock(1, 1, WRITE_LOCK, 0, UINT64_MAX)));
+	assert_int_equal(
+		acquire(x, posix_lock(LEASE_A, OWNER_1, WRITE_LOCK, 0, UINT64_MAX), NO_WAIT), 0);
+	assert_int_equal(release(x, posix_lock(LEASE_A, OWNER_1, WRITE_LOCK, 10, 19)), 2);
+	assert_int_equal(acquire(x, posix_lock(LEASE_B, OWNER_1, WRITE_LOCK, 10, 19), NO_WAIT), 0);
+	assert_int_equal(acquire(x, posix_lock(LEASE_B, OWNER_1, WRITE_LOCK, 9, 9), NO_WAIT),
+			 -EAGAIN);
+	assert_int_equal(acquire(x, posix_lock(LEASE_B, OWNER_1, WRITE_LOCK, 20, 20), NO_WAIT),
+			 -EAGAIN);
+	assert_int_equal(release(x, posix_lock(LEASE_B, OWNER_1, WRITE_LOCK, 0, UINT64_MAX)), 0);
+	assert_int_equal(acquire(x, posix_lock(LEASE_A, OWNER_1, WRITE_LOCK, 10, 19), NO_WAIT), 0);
+	assert_counts(x, /*held=*/1, /*waiting=*/0);
+	assert_true(holds(x, posix_lock(LEASE_A, OWNER_1, WRITE_LOCK, 0, UINT64_MAX)));
 	/* A part of the range is downgraded to shared. */
-	assert_int_equal(get(x, posix_lock(1, 1, READ_LOCK, 100, 199), 0), 0);
-	assert_counts(x, 3, 0);
-	assert_int_equal(get(x, posix_lock(2, 1, READ_LOCK, 100, 199), 0), 0);
-	assert_int_equal(get(x, posix_lock(2, 1, READ_LOCK, 99, 100), 0), -EAGAIN);
-	struct lock found, want = posix_lock(3, 1, WRITE_LOCK, 150, 160);
+	assert_int_equal(acquire(x, posix_lock(LEASE_A, OWNER_1, READ_LOCK, 100, 199), NO_WAIT), 0);
+	assert_counts(x, /*held=*/3, /*waiting=*/0);
+	assert_int_equal(acquire(x, posix_lock(LEASE_B, OWNER_1, READ_LOCK, 100, 199), NO_WAIT), 0);
+	assert_int_equal(acquire(x, posix_lock(LEASE_B, OWNER_1, READ_LOCK, 99, 100), NO_WAIT),
+			 -EAGAIN);
+	struct lock found, want = posix_lock(LEASE_C, OWNER_1, WRITE_LOCK, 150, 160);
 	assert_true(locks_conflict(x->l, &want, &found));
 	assert_int_equal(found.start, 100);
 	assert_int_equal(found.pid, 101);
@@ -216,16 +232,17 @@ static void ranges_are_split_joined_and_replaced(void **state)
 static void a_downgrade_lets_readers_in(void **state)
 {
 	struct locked *x = *state;
-	assert_int_equal(get(x, whole(1, true), 1), 0);
-	assert_int_equal(get(x, whole(2, false), 1), WAITS);
-	assert_int_equal(get(x, whole(1, false), 0), 0);
-	assert_true(holds(x, whole(1, false)) && holds(x, whole(2, false)));
-	assert_int_equal(give(x, whole(2, false)), 0);
+	assert_int_equal(acquire(x, flock_of(LEASE_A, WRITE_LOCK), WAIT_1), 0);
+	assert_int_equal(acquire(x, flock_of(LEASE_B, READ_LOCK), WAIT_1), QUEUED);
+	assert_int_equal(acquire(x, flock_of(LEASE_A, READ_LOCK), NO_WAIT), 0);
+	assert_true(holds(x, flock_of(LEASE_A, READ_LOCK)) &&
+		    holds(x, flock_of(LEASE_B, READ_LOCK)));
+	assert_int_equal(release(x, flock_of(LEASE_B, READ_LOCK)), 0);
 	/* A waiter does not prevent the holder from downgrading the lock. */
-	assert_int_equal(get(x, whole(1, true), 0), 0);
-	assert_int_equal(get(x, whole(2, true), 2), WAITS);
-	assert_int_equal(get(x, whole(1, false), 3), 0);
-	assert_true(locks_waits(x->l, 50, 2, 2));
+	assert_int_equal(acquire(x, flock_of(LEASE_A, WRITE_LOCK), NO_WAIT), 0);
+	assert_int_equal(acquire(x, flock_of(LEASE_B, WRITE_LOCK), WAIT_2), QUEUED);
+	assert_int_equal(acquire(x, flock_of(LEASE_A, READ_LOCK), WAIT_3), 0);
+	assert_true(locks_waits(x->l, FILE_INO, LEASE_B, WAIT_2));
 }
 
 /* Both owners drop the shared lock to wait for the exclusive one, so flock(2) has no deadlock
@@ -233,109 +250,119 @@ static void a_downgrade_lets_readers_in(void **state)
 static void two_flocks_can_be_upgraded_one_after_the_other(void **state)
 {
 	struct locked *x = *state;
-	assert_int_equal(get(x, whole(1, false), 0), 0);
-	assert_int_equal(get(x, whole(2, false), 0), 0);
-	assert_int_equal(get(x, whole(1, true), 0), -EAGAIN);
-	assert_true(holds(x, whole(1, false)));
-	assert_int_equal(get(x, whole(1, true), 1), WAITS);
-	assert_int_equal(get(x, whole(2, true), 1), WAITS);
-	assert_true(holds(x, whole(1, true)));
-	assert_int_equal(give(x, whole(1, true)), 0);
-	assert_true(holds(x, whole(2, true)));
+	assert_int_equal(acquire(x, flock_of(LEASE_A, READ_LOCK), NO_WAIT), 0);
+	assert_int_equal(acquire(x, flock_of(LEASE_B, READ_LOCK), NO_WAIT), 0);
+	assert_int_equal(acquire(x, flock_of(LEASE_A, WRITE_LOCK), NO_WAIT), -EAGAIN);
+	assert_true(holds(x, flock_of(LEASE_A, READ_LOCK)));
+	assert_int_equal(acquire(x, flock_of(LEASE_A, WRITE_LOCK), WAIT_1), QUEUED);
+	assert_int_equal(acquire(x, flock_of(LEASE_B, WRITE_LOCK), WAIT_1), QUEUED);
+	assert_true(holds(x, flock_of(LEASE_A, WRITE_LOCK)));
+	assert_int_equal(release(x, flock_of(LEASE_A, WRITE_LOCK)), 0);
+	assert_true(holds(x, flock_of(LEASE_B, WRITE_LOCK)));
 }
 
-static void a_circle_of_waiting_is_a_deadlock(void **state)
+static void cycle_of_lock_waiters_fails_with_edeadlk(void **state)
 {
 	struct locked *x = *state;
-	assert_int_equal(get(x, posix_lock(1, 1, WRITE_LOCK, 0, 0), 1), 0);
-	assert_int_equal(get(x, posix_lock(2, 1, WRITE_LOCK, 1, 1), 1), 0);
-	assert_int_equal(get(x, posix_lock(3, 1, WRITE_LOCK, 2, 2), 1), 0);
-	assert_int_equal(get(x, posix_lock(1, 1, WRITE_LOCK, 1, 1), 2), WAITS);
-	assert_int_equal(get(x, posix_lock(2, 1, WRITE_LOCK, 2, 2), 2), WAITS);
-	assert_int_equal(get(x, posix_lock(3, 1, WRITE_LOCK, 0, 0), 0), -EAGAIN);
-	assert_int_equal(get(x, posix_lock(3, 1, WRITE_LOCK, 0, 0), 2), -EDEADLK);
-	assert_counts(x, 3, 2);
+	assert_int_equal(acquire(x, posix_lock(LEASE_A, OWNER_1, WRITE_LOCK, 0, 0), WAIT_1), 0);
+	assert_int_equal(acquire(x, posix_lock(LEASE_B, OWNER_1, WRITE_LOCK, 1, 1), WAIT_1), 0);
+	assert_int_equal(acquire(x, posix_lock(LEASE_C, OWNER_1, WRITE_LOCK, 2, 2), WAIT_1), 0);
+	assert_int_equal(acquire(x, posix_lock(LEASE_A, OWNER_1, WRITE_LOCK, 1, 1), WAIT_2),
+			 QUEUED);
+	assert_int_equal(acquire(x, posix_lock(LEASE_B, OWNER_1, WRITE_LOCK, 2, 2), WAIT_2),
+			 QUEUED);
+	assert_int_equal(acquire(x, posix_lock(LEASE_C, OWNER_1, WRITE_LOCK, 0, 0), NO_WAIT),
+			 -EAGAIN);
+	assert_int_equal(acquire(x, posix_lock(LEASE_C, OWNER_1, WRITE_LOCK, 0, 0), WAIT_2),
+			 -EDEADLK);
+	assert_counts(x, /*held=*/3, /*waiting=*/2);
 	/* Another owner under the same lock lease does not close the cycle. */
-	assert_int_equal(get(x, posix_lock(3, 2, WRITE_LOCK, 0, 0), 2), WAITS);
+	assert_int_equal(acquire(x, posix_lock(LEASE_C, OWNER_2, WRITE_LOCK, 0, 0), WAIT_2),
+			 QUEUED);
 	/* Two readers both try to upgrade to a write lock. */
-	struct lock a = posix_lock(1, 5, READ_LOCK, 9, 9), b = posix_lock(2, 5, READ_LOCK, 9, 9);
-	assert_int_equal(get(x, a, 0), 0);
-	assert_int_equal(get(x, b, 0), 0);
+	struct lock a = posix_lock(LEASE_A, OWNER_5, READ_LOCK, 9, 9),
+		    b = posix_lock(LEASE_B, OWNER_5, READ_LOCK, 9, 9);
+	assert_int_equal(acquire(x, a, NO_WAIT), 0);
+	assert_int_equal(acquire(x, b, NO_WAIT), 0);
 	a.exclusive = b.exclusive = true;
-	assert_int_equal(get(x, a, 3), WAITS);
-	assert_int_equal(get(x, b, 3), -EDEADLK);
+	assert_int_equal(acquire(x, a, WAIT_3), QUEUED);
+	assert_int_equal(acquire(x, b, WAIT_3), -EDEADLK);
 }
 
 /* Several owners have the same pid only if they are open file descriptions. */
-static void what_an_open_file_description_waits_for_is_no_deadlock(void **state)
+static void ofd_locks_are_exempt_from_deadlock_detection(void **state)
 {
 	struct locked *x = *state;
-	struct lock a = posix_lock(1, 1, WRITE_LOCK, 0, 0), b = posix_lock(1, 2, WRITE_LOCK, 1, 1),
-		    c = posix_lock(2, 1, WRITE_LOCK, 2, 2);
+	struct lock a = posix_lock(LEASE_A, OWNER_1, WRITE_LOCK, 0, 0),
+		    b = posix_lock(LEASE_A, OWNER_2, WRITE_LOCK, 1, 1),
+		    c = posix_lock(LEASE_B, OWNER_1, WRITE_LOCK, 2, 2);
 	b.pid = a.pid;
-	assert_int_equal(get(x, a, 0), 0);
-	assert_int_equal(get(x, b, 0), 0);
-	assert_int_equal(get(x, c, 0), 0);
+	assert_int_equal(acquire(x, a, NO_WAIT), 0);
+	assert_int_equal(acquire(x, b, NO_WAIT), 0);
+	assert_int_equal(acquire(x, c, NO_WAIT), 0);
 	a.start = a.end = 1;
 	b.start = b.end = 2;
 	c.start = c.end = 0;
-	assert_int_equal(get(x, a, 1), WAITS);
-	assert_int_equal(get(x, b, 2), WAITS);
-	assert_int_equal(get(x, c, 1), WAITS);
+	assert_int_equal(acquire(x, a, WAIT_1), QUEUED);
+	assert_int_equal(acquire(x, b, WAIT_2), QUEUED);
+	assert_int_equal(acquire(x, c, WAIT_1), QUEUED);
 }
 
-static void who_is_interrupted_waits_no_more_or_has_it_already(void **state)
+static void cancel_dequeues_a_waiter_or_reports_that_it_was_granted(void **state)
 {
 	struct locked *x = *state;
-	assert_int_equal(get(x, whole(1, true), 1), 0);
-	assert_int_equal(get(x, whole(2, true), 1), WAITS);
-	assert_int_equal(get(x, whole(3, false), 1), WAITS);
-	assert_int_equal(cancel(x, whole(2, true), 1), 0);
-	assert_int_equal(give(x, whole(1, true)), 0);
-	assert_true(holds(x, whole(3, false)) && !holds(x, whole(2, true)));
-	assert_int_equal(cancel(x, whole(3, false), 1), 1);
-	assert_int_equal(cancel(x, whole(2, true), 1), 0);
+	assert_int_equal(acquire(x, flock_of(LEASE_A, WRITE_LOCK), WAIT_1), 0);
+	assert_int_equal(acquire(x, flock_of(LEASE_B, WRITE_LOCK), WAIT_1), QUEUED);
+	assert_int_equal(acquire(x, flock_of(LEASE_C, READ_LOCK), WAIT_1), QUEUED);
+	assert_int_equal(cancel(x, flock_of(LEASE_B, WRITE_LOCK), WAIT_1), 0);
+	assert_int_equal(release(x, flock_of(LEASE_A, WRITE_LOCK)), 0);
+	assert_true(holds(x, flock_of(LEASE_C, READ_LOCK)) &&
+		    !holds(x, flock_of(LEASE_B, WRITE_LOCK)));
+	assert_int_equal(cancel(x, flock_of(LEASE_C, READ_LOCK), WAIT_1), 1);
+	assert_int_equal(cancel(x, flock_of(LEASE_B, WRITE_LOCK), WAIT_1), 0);
 	/* A cancelled request unblocks the requests behind it. */
-	assert_int_equal(get(x, whole(1, true), 2), WAITS);
-	assert_int_equal(get(x, whole(2, false), 2), WAITS);
-	assert_int_equal(cancel(x, whole(1, true), 2), 0);
-	assert_true(holds(x, whole(2, false)));
+	assert_int_equal(acquire(x, flock_of(LEASE_A, WRITE_LOCK), WAIT_2), QUEUED);
+	assert_int_equal(acquire(x, flock_of(LEASE_B, READ_LOCK), WAIT_2), QUEUED);
+	assert_int_equal(cancel(x, flock_of(LEASE_A, WRITE_LOCK), WAIT_2), 0);
+	assert_true(holds(x, flock_of(LEASE_B, READ_LOCK)));
 }
 
-static void a_lease_takes_all_its_locks_with_it_and_the_next_get_theirs(void **state)
+static void revoking_a_lease_passes_its_locks_to_the_waiters(void **state)
 {
 	struct locked *x = *state;
-	struct lock other = whole(1, true);
+	struct lock other = flock_of(LEASE_A, WRITE_LOCK);
 	other.ino = 51;
-	assert_int_equal(get(x, whole(1, true), 1), 0);
-	assert_int_equal(get(x, other, 2), 0);
-	assert_int_equal(get(x, posix_lock(1, 4, WRITE_LOCK, 0, 9), 3), 0);
-	assert_int_equal(get(x, posix_lock(2, 1, WRITE_LOCK, 5, 5), 1), WAITS);
-	assert_int_equal(get(x, posix_lock(1, 5, WRITE_LOCK, 5, 5), 4), WAITS);
-	assert_int_equal(get(x, whole(2, true), 2), WAITS);
-	other.lease = 3;
-	assert_int_equal(get(x, other, 1), WAITS);
+	assert_int_equal(acquire(x, flock_of(LEASE_A, WRITE_LOCK), WAIT_1), 0);
+	assert_int_equal(acquire(x, other, WAIT_2), 0);
+	assert_int_equal(acquire(x, posix_lock(LEASE_A, OWNER_4, WRITE_LOCK, 0, 9), WAIT_3), 0);
+	assert_int_equal(acquire(x, posix_lock(LEASE_B, OWNER_1, WRITE_LOCK, 5, 5), WAIT_1),
+			 QUEUED);
+	assert_int_equal(acquire(x, posix_lock(LEASE_A, OWNER_5, WRITE_LOCK, 5, 5), WAIT_4),
+			 QUEUED);
+	assert_int_equal(acquire(x, flock_of(LEASE_B, WRITE_LOCK), WAIT_2), QUEUED);
+	other.lease = LEASE_C;
+	assert_int_equal(acquire(x, other, WAIT_1), QUEUED);
 	restart(x);
-	assert_int_equal(end_lease(x, 1), 0);
-	assert_true(holds(x, posix_lock(2, 1, WRITE_LOCK, 5, 5)) && holds(x, whole(2, true)) &&
-		    holds(x, other));
-	assert_counts(x, 3, 0);
-	assert_int_equal(get(x, whole(1, true), 0), -EIO);
-	assert_int_equal(give(x, whole(1, true)), -EIO);
-	assert_int_equal(cancel(x, whole(1, true), 1), -EIO);
+	assert_int_equal(revoke_lease(x, LEASE_A), 0);
+	assert_true(holds(x, posix_lock(LEASE_B, OWNER_1, WRITE_LOCK, 5, 5)) &&
+		    holds(x, flock_of(LEASE_B, WRITE_LOCK)) && holds(x, other));
+	assert_counts(x, /*held=*/3, /*waiting=*/0);
+	assert_int_equal(acquire(x, flock_of(LEASE_A, WRITE_LOCK), NO_WAIT), -EIO);
+	assert_int_equal(release(x, flock_of(LEASE_A, WRITE_LOCK)), -EIO);
+	assert_int_equal(cancel(x, flock_of(LEASE_A, WRITE_LOCK), WAIT_1), -EIO);
 }
 
-static void the_last_close_takes_what_was_set_through_its_handle(void **state)
+static void last_close_releases_only_the_locks_of_its_handle(void **state)
 {
 	struct locked *x = *state;
-	struct lock through_other = posix_lock(1, 1, WRITE_LOCK, 5, 9);
+	struct lock through_other = posix_lock(LEASE_A, OWNER_1, WRITE_LOCK, 5, 9);
 	through_other.handle = 77;
-	assert_int_equal(get(x, whole(1, false), 0), 0);
-	assert_int_equal(get(x, posix_lock(1, 1, WRITE_LOCK, 0, 9), 0), 0);
-	assert_int_equal(get(x, through_other, 0), 0);
-	assert_int_equal(drop_handle(x, posix_lock(1, 1, READ_LOCK, 0, 0)), 0);
-	assert_counts(x, 1, 0);
-	assert_true(holds(x, posix_lock(1, 1, WRITE_LOCK, 5, 9)));
+	assert_int_equal(acquire(x, flock_of(LEASE_A, READ_LOCK), NO_WAIT), 0);
+	assert_int_equal(acquire(x, posix_lock(LEASE_A, OWNER_1, WRITE_LOCK, 0, 9), NO_WAIT), 0);
+	assert_int_equal(acquire(x, through_other, NO_WAIT), 0);
+	assert_int_equal(drop_handle(x, posix_lock(LEASE_A, OWNER_1, READ_LOCK, 0, 0)), 0);
+	assert_counts(x, /*held=*/1, /*waiting=*/0);
+	assert_true(holds(x, posix_lock(LEASE_A, OWNER_1, WRITE_LOCK, 5, 9)));
 }
 
 static int fenced_write(struct locked *x, uint64_t lease)
@@ -346,61 +373,74 @@ static int fenced_write(struct locked *x, uint64_t lease)
 		   .write.ranges = &range, .write.ranges_count = 1);
 }
 
-static void what_was_written_under_a_lease_that_is_over_never_lands(void **state)
+static void write_fenced_by_a_revoked_lease_fails(void **state)
 {
 	struct locked *x = *state;
-	assert_int_equal(fenced_write(x, 9), -EIO);
-	assert_false(is_there(&x->w, "f"));
-	assert_int_equal(fenced_write(x, 1), 0);
+	assert_int_equal(fenced_write(x, UNKNOWN_LEASE), -EIO);
+	assert_false(key_exists(&x->w, "f"));
+	assert_int_equal(fenced_write(x, LEASE_A), 0);
 	uint64_t revision = mvcc_revision(x->w.m);
-	assert_int_equal(end_lease(x, 1), 0);
-	assert_int_equal(fenced_write(x, 1), -EIO);
+	assert_int_equal(revoke_lease(x, LEASE_A), 0);
+	assert_int_equal(fenced_write(x, LEASE_A), -EIO);
 	assert_int_equal(mvcc_revision(x->w.m), revision);
-	assert_int_equal(fenced_write(x, 2), 0);
+	assert_int_equal(fenced_write(x, LEASE_B), 0);
 }
 
-static void a_name_does_not_change_under_a_lease_that_is_over(void **state)
+static void rename_and_unlink_fenced_by_a_revoked_lease_fail(void **state)
 {
 	struct locked *x = *state;
-	assert_int_equal(fenced_write(x, 1), 0);
+	assert_int_equal(fenced_write(x, LEASE_A), 0);
 	assert_int_equal(RUN(&x->w, .type = COMMAND_RENAME, .key = text("f"), .key2 = text("g"),
-			     .checks.fence = 1),
+			     .checks.fence = LEASE_A),
 			 0);
-	assert_int_equal(end_lease(x, 1), 0);
+	assert_int_equal(revoke_lease(x, LEASE_A), 0);
 	assert_int_equal(RUN(&x->w, .type = COMMAND_RENAME, .key = text("g"), .key2 = text("f"),
-			     .checks.fence = 1),
+			     .checks.fence = LEASE_A),
 			 -EIO);
-	assert_int_equal(RUN(&x->w, .type = COMMAND_UNLINK, .key = text("g"), .checks.fence = 1),
-			 -EIO);
-	assert_true(is_there(&x->w, "g"));
+	assert_int_equal(
+		RUN(&x->w, .type = COMMAND_UNLINK, .key = text("g"), .checks.fence = LEASE_A),
+		-EIO);
+	assert_true(key_exists(&x->w, "g"));
 }
 
 static void locks_are_bounded(void **state)
 {
 	struct locked *x = *state;
 	for (uint64_t i = 0; i < LOCKS_PER_LEASE_MAX - 1; i++)
-		assert_int_equal(get(x, posix_lock(1, 1, WRITE_LOCK, 4 * i, 4 * i + 2), 0), 0);
-	assert_int_equal(get(x, posix_lock(1, 1, WRITE_LOCK, UINT32_MAX, UINT32_MAX), 0), -ENOLCK);
-	assert_int_equal(get(x, posix_lock(2, 1, WRITE_LOCK, UINT32_MAX, UINT32_MAX), 0), 0);
-	/* Unlocking the middle of a range splits one lock into two. */
-	assert_int_equal(give(x, posix_lock(1, 1, WRITE_LOCK, 1, 1)), LOCKS_PER_LEASE_MAX);
-	assert_int_equal(give(x, posix_lock(1, 1, WRITE_LOCK, 5, 5)), -ENOLCK);
-	assert_int_equal(give(x, posix_lock(1, 1, WRITE_LOCK, 0, UINT32_MAX)), 0);
-	assert_int_equal(get(x, posix_lock(1, 1, WRITE_LOCK, UINT32_MAX - 1, UINT32_MAX - 1), 0),
+		assert_int_equal(acquire(x,
+					 posix_lock(LEASE_A, OWNER_1, WRITE_LOCK, 4 * i, 4 * i + 2),
+					 NO_WAIT),
+				 0);
+	assert_int_equal(acquire(x,
+				 posix_lock(LEASE_A, OWNER_1, WRITE_LOCK, UINT32_MAX, UINT32_MAX),
+				 NO_WAIT),
+			 -ENOLCK);
+	assert_int_equal(acquire(x,
+				 posix_lock(LEASE_B, OWNER_1, WRITE_LOCK, UINT32_MAX, UINT32_MAX),
+				 NO_WAIT),
 			 0);
+	/* Unlocking the middle of a range splits one lock into two. */
+	assert_int_equal(release(x, posix_lock(LEASE_A, OWNER_1, WRITE_LOCK, 1, 1)),
+			 LOCKS_PER_LEASE_MAX);
+	assert_int_equal(release(x, posix_lock(LEASE_A, OWNER_1, WRITE_LOCK, 5, 5)), -ENOLCK);
+	assert_int_equal(release(x, posix_lock(LEASE_A, OWNER_1, WRITE_LOCK, 0, UINT32_MAX)), 0);
+	assert_int_equal(
+		acquire(x, posix_lock(LEASE_A, OWNER_1, WRITE_LOCK, UINT32_MAX - 1, UINT32_MAX - 1),
+			NO_WAIT),
+		0);
 }
 
 /* Takes one-byte locks as this user until one is refused. Returns the number granted. */
-static uint32_t fill(struct locked *x, uint32_t uid)
+static uint32_t lock_until_refused(struct locked *x, uint32_t uid)
 {
 	uint32_t count = 0;
 	int err;
 	x->w.uid = uid;
-	while ((err = get(x,
-			  posix_lock(1, uid + 1, WRITE_LOCK,
-				     2 * (count + uid * LOCKS_PER_LEASE_MAX),
-				     2 * (count + uid * LOCKS_PER_LEASE_MAX)),
-			  0)) == 0)
+	while ((err = acquire(x,
+			      posix_lock(LEASE_A, uid + 1, WRITE_LOCK,
+					 2 * (count + uid * LOCKS_PER_LEASE_MAX),
+					 2 * (count + uid * LOCKS_PER_LEASE_MAX)),
+			      NO_WAIT)) == 0)
 		count++;
 	assert_int_equal(err, -ENOLCK);
 	return count;
@@ -410,15 +450,18 @@ static uint32_t fill(struct locked *x, uint32_t uid)
 static void each_user_has_a_share_of_the_locks(void **state)
 {
 	struct locked *x = *state;
-	assert_in_range(fill(x, 1), LOCKS_PER_LEASE_MAX / 2 - 2, LOCKS_PER_LEASE_MAX / 2);
+	assert_in_range(lock_until_refused(x, /*uid=*/1), LOCKS_PER_LEASE_MAX / 2 - 2,
+			LOCKS_PER_LEASE_MAX / 2);
 	restart(x);
-	assert_int_equal(fill(x, 1), 0);
-	assert_in_range(fill(x, 2), LOCKS_PER_LEASE_MAX / 4 - 2, LOCKS_PER_LEASE_MAX / 4);
-	assert_in_range(fill(x, 0), LOCKS_PER_LEASE_MAX / 4 - 2, LOCKS_PER_LEASE_MAX / 4 + 2);
+	assert_int_equal(lock_until_refused(x, /*uid=*/1), 0);
+	assert_in_range(lock_until_refused(x, /*uid=*/2), LOCKS_PER_LEASE_MAX / 4 - 2,
+			LOCKS_PER_LEASE_MAX / 4);
+	assert_in_range(lock_until_refused(x, /*uid=*/0), LOCKS_PER_LEASE_MAX / 4 - 2,
+			LOCKS_PER_LEASE_MAX / 4 + 2);
 	/* Other users can take the locks that one user releases. */
 	x->w.uid = 1;
-	assert_int_equal(give(x, posix_lock(1, 2, WRITE_LOCK, 0, UINT64_MAX)), 0);
-	assert_true(fill(x, 2) > 0);
+	assert_int_equal(release(x, posix_lock(LEASE_A, OWNER_2, WRITE_LOCK, 0, UINT64_MAX)), 0);
+	assert_true(lock_until_refused(x, /*uid=*/2) > 0);
 }
 
 /* --- comparison with a model that tracks each byte --- */
@@ -510,29 +553,29 @@ static void assert_like_model(struct locked *x, const struct model *m)
 		}
 	}
 	for (int i = 0; i < m->count; i++)
-		assert_true(locks_waits(x->l, 50, lock_of(&m->waiters[i]).lease,
+		assert_true(locks_waits(x->l, FILE_INO, lock_of(&m->waiters[i]).lease,
 					m->waiters[i].request));
 	assert_int_equal(x->l->has.waiting_count, m->count);
 }
 
 static void model_get(struct locked *x, struct model *m, struct model_waiter w)
 {
-	int rc = get(x, lock_of(&w), w.request);
+	int rc = acquire(x, lock_of(&w), w.request);
 	if (rc == 0) {
 		assert_false(model_blocked(m, &w, m->count));
 		model_set(m, &w, w.exclusive ? EXCLUSIVE : SHARED);
 	} else {
 		assert_true(model_blocked(m, &w, m->count));
-		assert_int_equal(rc == WAITS || rc == -EDEADLK, w.request != 0);
+		assert_int_equal(rc == QUEUED || rc == -EDEADLK, w.request != 0);
 	}
-	if (rc == WAITS)
+	if (rc == QUEUED)
 		m->waiters[m->count++] = w;
 	model_turn(m);
 }
 
 static void model_end_lease(struct locked *x, struct model *m, uint64_t id)
 {
-	assert_int_equal(end_lease(x, id), 0);
+	assert_int_equal(revoke_lease(x, id), 0);
 	assert_int_equal(RUN(&x->w, .type = COMMAND_LEASE_GRANT, .lease.id = id, .lease.ttl_s = 10),
 			 0);
 	for (int o = (int)id - 1; o < OWNERS; o += LEASES)
@@ -554,7 +597,7 @@ static void model_step(struct locked *x, struct model *m, uint32_t *seed, uint64
 	if (what < 10) {
 		model_get(x, m, w);
 	} else if (what < 16) {
-		assert_true(give(x, lock_of(&w)) >= 0);
+		assert_true(release(x, lock_of(&w)) >= 0);
 		model_set(m, &w, FREE);
 		model_turn(m);
 	} else if (what < 19 && m->count > 0) {
@@ -569,7 +612,7 @@ static void model_step(struct locked *x, struct model *m, uint32_t *seed, uint64
 
 /* A second store is reloaded at random times. Its persisted state must end up identical, byte for
  * byte. */
-static void random_locks_are_those_of_a_model_and_the_same_after_a_restart(void **state)
+static void random_locks_match_a_model_across_restarts(void **state)
 {
 	struct locked *x = *state;
 	struct locked other = {0};
@@ -592,7 +635,7 @@ static void random_locks_are_those_of_a_model_and_the_same_after_a_restart(void 
 			model_end_lease(x, &m, id);
 			model_end_lease(&other, &again, id);
 		}
-		assert_counts(x, 0, 0);
+		assert_counts(x, /*held=*/0, /*waiting=*/0);
 	}
 	locks_free(other.l);
 	leases_free(other.leases);
@@ -601,16 +644,16 @@ static void random_locks_are_those_of_a_model_and_the_same_after_a_restart(void 
 
 /* --- expired leases --- */
 
-enum fate { ENDED, EXPIRED, LIVE };
+enum lease_status { REVOKED, EXPIRED, LIVE };
 
 static uint64_t renewals(struct locked *x, uint64_t id)
 {
 	return leases_renewals(x->leases, id, &(uint32_t){0});
 }
 
-static enum fate fate(struct locked *x, uint64_t id)
+static enum lease_status lease_status(struct locked *x, uint64_t id)
 {
-	return renewals(x, id) == 0 ? ENDED : leases_expired(x->leases, id) ? EXPIRED : LIVE;
+	return renewals(x, id) == 0 ? REVOKED : leases_expired(x->leases, id) ? EXPIRED : LIVE;
 }
 
 static int expire_at(struct locked *x, uint64_t id, uint64_t count)
@@ -619,10 +662,10 @@ static int expire_at(struct locked *x, uint64_t id, uint64_t count)
 		   .lease.renewals = count);
 }
 
-static enum fate expire(struct locked *x, uint64_t id)
+static enum lease_status expire(struct locked *x, uint64_t id)
 {
 	assert_int_equal(expire_at(x, id, renewals(x, id)), 0);
-	return fate(x, id);
+	return lease_status(x, id);
 }
 
 static void count_call(void *ctx)
@@ -633,140 +676,145 @@ static void count_call(void *ctx)
 static void an_expired_lease_keeps_its_locks_also_after_a_restart(void **state)
 {
 	struct locked *x = *state;
-	assert_int_equal(get(x, whole(1, true), 0), 0);
-	assert_int_equal(get(x, posix_lock(1, 1, WRITE_LOCK, 0, 9), 0), 0);
+	assert_int_equal(acquire(x, flock_of(LEASE_A, WRITE_LOCK), NO_WAIT), 0);
+	assert_int_equal(acquire(x, posix_lock(LEASE_A, OWNER_1, WRITE_LOCK, 0, 9), NO_WAIT), 0);
 	assert_int_equal(mvcc_format(x->w.m), MVCC_FORMAT_INODES);
-	assert_int_equal(expire(x, 1), EXPIRED);
+	assert_int_equal(expire(x, LEASE_A), EXPIRED);
 	restart(x);
 	assert_int_equal(mvcc_format(x->w.m), MVCC_FORMAT_6);
-	assert_int_equal(get(x, posix_lock(2, 1, WRITE_LOCK, 10, 19), 0), 0);
-	assert_true(holds(x, whole(1, true)));
-	assert_int_equal(fenced_write(x, 1), 0);
-	assert_int_equal(give(x, posix_lock(1, 1, WRITE_LOCK, 0, 9)), 1);
-	assert_int_equal(cancel(x, whole(1, true), 1), 1);
+	assert_int_equal(acquire(x, posix_lock(LEASE_B, OWNER_1, WRITE_LOCK, 10, 19), NO_WAIT), 0);
+	assert_true(holds(x, flock_of(LEASE_A, WRITE_LOCK)));
+	assert_int_equal(fenced_write(x, LEASE_A), 0);
+	assert_int_equal(release(x, posix_lock(LEASE_A, OWNER_1, WRITE_LOCK, 0, 9)), 1);
+	assert_int_equal(cancel(x, flock_of(LEASE_A, WRITE_LOCK), WAIT_1), 1);
 	assert_int_equal(RUN(&x->w, .type = COMMAND_PUT, .key = text("k"),
-			     .write.flags = WRITE_LEASED, .lease.id = 1),
+			     .write.flags = WRITE_LEASED, .lease.id = LEASE_A),
 			 -ENOENT);
-	assert_int_equal(fate(x, 1), EXPIRED);
+	assert_int_equal(lease_status(x, LEASE_A), EXPIRED);
 }
 
-static void a_lease_without_locks_or_with_keys_or_in_demand_ends_at_once(void **state)
+static void expiry_revokes_a_lease_unless_it_has_only_uncontended_locks(void **state)
 {
 	struct locked *x = *state;
-	assert_int_equal(get(x, whole(1, true), 0), 0);
-	assert_int_equal(get(x, whole(3, true), 1), WAITS);
-	assert_int_equal(get(x, whole(2, true), 1), WAITS);
-	assert_int_equal(expire(x, 3), ENDED);
-	assert_int_equal(expire(x, 1), ENDED);
-	assert_true(holds(x, whole(2, true)));
+	assert_int_equal(acquire(x, flock_of(LEASE_A, WRITE_LOCK), NO_WAIT), 0);
+	assert_int_equal(acquire(x, flock_of(LEASE_C, WRITE_LOCK), WAIT_1), QUEUED);
+	assert_int_equal(acquire(x, flock_of(LEASE_B, WRITE_LOCK), WAIT_1), QUEUED);
+	assert_int_equal(expire(x, LEASE_C), REVOKED);
+	assert_int_equal(expire(x, LEASE_A), REVOKED);
+	assert_true(holds(x, flock_of(LEASE_B, WRITE_LOCK)));
 	assert_int_equal(RUN(&x->w, .type = COMMAND_PUT, .key = text("k"),
-			     .write.flags = WRITE_LEASED, .lease.id = 2),
+			     .write.flags = WRITE_LEASED, .lease.id = LEASE_B),
 			 0);
-	assert_int_equal(expire(x, 2), ENDED);
-	assert_false(is_there(&x->w, "k"));
-	assert_counts(x, 0, 0);
+	assert_int_equal(expire(x, LEASE_B), REVOKED);
+	assert_false(key_exists(&x->w, "k"));
+	assert_counts(x, /*held=*/0, /*waiting=*/0);
 }
 
 static void expiry_drops_the_waiters_of_its_lease_and_wakes_the_listener(void **state)
 {
 	struct locked *x = *state;
 	int calls = 0;
-	assert_int_equal(get(x, posix_lock(1, 1, WRITE_LOCK, 0, 9), 0), 0);
-	assert_int_equal(get(x, posix_lock(1, 2, WRITE_LOCK, 0, 9), 1), WAITS);
-	assert_int_equal(get(x, whole(2, false), 0), 0);
-	assert_int_equal(get(x, whole(1, true), 2), WAITS);
-	assert_int_equal(get(x, whole(3, false), 1), WAITS);
+	assert_int_equal(acquire(x, posix_lock(LEASE_A, OWNER_1, WRITE_LOCK, 0, 9), NO_WAIT), 0);
+	assert_int_equal(acquire(x, posix_lock(LEASE_A, OWNER_2, WRITE_LOCK, 0, 9), WAIT_1),
+			 QUEUED);
+	assert_int_equal(acquire(x, flock_of(LEASE_B, READ_LOCK), NO_WAIT), 0);
+	assert_int_equal(acquire(x, flock_of(LEASE_A, WRITE_LOCK), WAIT_2), QUEUED);
+	assert_int_equal(acquire(x, flock_of(LEASE_C, READ_LOCK), WAIT_1), QUEUED);
 	locks_applied(x->l);
 	locks_listen(x->l, count_call, &calls);
-	assert_int_equal(expire(x, 1), EXPIRED);
+	assert_int_equal(expire(x, LEASE_A), EXPIRED);
 	locks_applied(x->l);
 	assert_int_equal(calls, 1);
-	assert_true(holds(x, whole(3, false)));
-	assert_false(holds(x, whole(1, true)));
+	assert_true(holds(x, flock_of(LEASE_C, READ_LOCK)));
+	assert_false(holds(x, flock_of(LEASE_A, WRITE_LOCK)));
 	restart(x);
-	assert_counts(x, 3, 0);
+	assert_counts(x, /*held=*/3, /*waiting=*/0);
 }
 
-static void a_conflicting_request_ends_each_expired_lease_in_its_way(void **state)
+static void conflicting_lock_request_revokes_expired_leases(void **state)
 {
 	struct locked *x = *state;
-	assert_int_equal(get(x, whole(1, false), 0), 0);
-	assert_int_equal(get(x, posix_lock(1, 1, WRITE_LOCK, 0, 9), 0), 0);
-	assert_int_equal(get(x, whole(2, false), 0), 0);
-	assert_int_equal(expire(x, 1), EXPIRED);
-	assert_int_equal(expire(x, 2), EXPIRED);
-	assert_int_equal(get(x, whole(3, true), 0), 0);
+	assert_int_equal(acquire(x, flock_of(LEASE_A, READ_LOCK), NO_WAIT), 0);
+	assert_int_equal(acquire(x, posix_lock(LEASE_A, OWNER_1, WRITE_LOCK, 0, 9), NO_WAIT), 0);
+	assert_int_equal(acquire(x, flock_of(LEASE_B, READ_LOCK), NO_WAIT), 0);
+	assert_int_equal(expire(x, LEASE_A), EXPIRED);
+	assert_int_equal(expire(x, LEASE_B), EXPIRED);
+	assert_int_equal(acquire(x, flock_of(LEASE_C, WRITE_LOCK), NO_WAIT), 0);
 	restart(x);
-	assert_true(fate(x, 1) == ENDED && fate(x, 2) == ENDED);
-	assert_counts(x, 1, 0);
-	assert_int_equal(fenced_write(x, 1), -EIO);
+	assert_true(lease_status(x, LEASE_A) == REVOKED && lease_status(x, LEASE_B) == REVOKED);
+	assert_counts(x, /*held=*/1, /*waiting=*/0);
+	assert_int_equal(fenced_write(x, LEASE_A), -EIO);
 }
 
-static void a_refused_request_ends_no_lease_but_a_waiter_does(void **state)
+static void failed_trylock_revokes_no_expired_lease_but_a_waiter_does(void **state)
 {
 	struct locked *x = *state;
-	assert_int_equal(get(x, whole(1, false), 0), 0);
-	assert_int_equal(get(x, whole(2, false), 0), 0);
-	assert_int_equal(expire(x, 1), EXPIRED);
-	assert_int_equal(get(x, whole(3, true), 0), -EAGAIN);
-	assert_int_equal(give(x, posix_lock(3, 1, WRITE_LOCK, 0, 0)), 0);
-	assert_int_equal(fate(x, 1), EXPIRED);
-	assert_int_equal(get(x, whole(3, true), 1), WAITS);
-	assert_int_equal(fate(x, 1), ENDED);
-	assert_int_equal(give(x, whole(2, false)), 0);
-	assert_true(holds(x, whole(3, true)));
+	assert_int_equal(acquire(x, flock_of(LEASE_A, READ_LOCK), NO_WAIT), 0);
+	assert_int_equal(acquire(x, flock_of(LEASE_B, READ_LOCK), NO_WAIT), 0);
+	assert_int_equal(expire(x, LEASE_A), EXPIRED);
+	assert_int_equal(acquire(x, flock_of(LEASE_C, WRITE_LOCK), NO_WAIT), -EAGAIN);
+	assert_int_equal(release(x, posix_lock(LEASE_C, OWNER_1, WRITE_LOCK, 0, 0)), 0);
+	assert_int_equal(lease_status(x, LEASE_A), EXPIRED);
+	assert_int_equal(acquire(x, flock_of(LEASE_C, WRITE_LOCK), WAIT_1), QUEUED);
+	assert_int_equal(lease_status(x, LEASE_A), REVOKED);
+	assert_int_equal(release(x, flock_of(LEASE_B, READ_LOCK)), 0);
+	assert_true(holds(x, flock_of(LEASE_C, WRITE_LOCK)));
 }
 
 static void a_renewal_or_a_lock_revives_a_lease_and_voids_a_late_revoke(void **state)
 {
 	struct locked *x = *state;
-	assert_int_equal(get(x, posix_lock(1, 1, WRITE_LOCK, 0, 9), 0), 0);
-	assert_int_equal(expire(x, 1), EXPIRED);
-	uint64_t seen = leases_expired(x->leases, 1);
-	assert_int_equal(RUN(&x->w, .type = COMMAND_LEASE_KEEPALIVE, .lease.id = 1), 0);
+	assert_int_equal(acquire(x, posix_lock(LEASE_A, OWNER_1, WRITE_LOCK, 0, 9), NO_WAIT), 0);
+	assert_int_equal(expire(x, LEASE_A), EXPIRED);
+	uint64_t seen = leases_expired(x->leases, LEASE_A);
+	assert_int_equal(RUN(&x->w, .type = COMMAND_LEASE_KEEPALIVE, .lease.id = LEASE_A), 0);
 	restart(x);
-	assert_int_equal(
-		RUN(&x->w, .type = COMMAND_LEASE_REVOKE, .lease.id = 1, .lease.renewals = seen),
-		-ESTALE);
-	assert_int_equal(get(x, posix_lock(2, 1, WRITE_LOCK, 0, 9), 0), -EAGAIN);
-	assert_int_equal(expire(x, 1), EXPIRED);
-	assert_int_equal(get(x, posix_lock(1, 2, WRITE_LOCK, 0, 9), 1), WAITS);
-	assert_int_equal(fate(x, 1), LIVE);
-	assert_int_equal(expire(x, 1), EXPIRED);
-	assert_int_equal(RUN(&x->w, .type = COMMAND_LEASE_REVOKE, .lease.id = 1,
-			     .lease.renewals = leases_expired(x->leases, 1)),
+	assert_int_equal(RUN(&x->w, .type = COMMAND_LEASE_REVOKE, .lease.id = LEASE_A,
+			     .lease.renewals = seen),
+			 -ESTALE);
+	assert_int_equal(acquire(x, posix_lock(LEASE_B, OWNER_1, WRITE_LOCK, 0, 9), NO_WAIT),
+			 -EAGAIN);
+	assert_int_equal(expire(x, LEASE_A), EXPIRED);
+	assert_int_equal(acquire(x, posix_lock(LEASE_A, OWNER_2, WRITE_LOCK, 0, 9), WAIT_1),
+			 QUEUED);
+	assert_int_equal(lease_status(x, LEASE_A), LIVE);
+	assert_int_equal(expire(x, LEASE_A), EXPIRED);
+	assert_int_equal(RUN(&x->w, .type = COMMAND_LEASE_REVOKE, .lease.id = LEASE_A,
+			     .lease.renewals = leases_expired(x->leases, LEASE_A)),
 			 0);
-	assert_counts(x, 0, 0);
+	assert_counts(x, /*held=*/0, /*waiting=*/0);
 }
 
-static void an_expired_lease_ends_after_a_day_and_not_by_a_repeated_expiry(void **state)
+static void expired_lease_is_revoked_after_a_day_and_not_earlier(void **state)
 {
 	struct locked *x = *state;
 	const int64_t day_ns = 86400 * INT64_C(1000000000);
 	struct lease_due due;
-	assert_true(end_lease(x, 2) == 0 && end_lease(x, 3) == 0);
-	assert_int_equal(get(x, whole(1, true), 0), 0);
-	uint64_t before = renewals(x, 1);
-	assert_int_equal(expire(x, 1), EXPIRED);
-	assert_int_equal(expire_at(x, 1, before), -ESTALE);
-	assert_int_equal(leases_tick(x->leases, 0, 1, true, &due, 1), 0);
-	assert_false(leases_prolong(x->leases, 1, 5));
-	assert_int_equal(leases_tick(x->leases, day_ns - 1, 1, true, &due, 1), 0);
-	assert_int_equal(leases_tick(x->leases, day_ns, 1, true, &due, 1), 1);
+	assert_true(revoke_lease(x, LEASE_B) == 0 && revoke_lease(x, LEASE_C) == 0);
+	assert_int_equal(acquire(x, flock_of(LEASE_A, WRITE_LOCK), NO_WAIT), 0);
+	uint64_t before = renewals(x, LEASE_A);
+	assert_int_equal(expire(x, LEASE_A), EXPIRED);
+	assert_int_equal(expire_at(x, LEASE_A, before), -ESTALE);
+	assert_int_equal(leases_tick(x->leases, /*now_ns=*/0, /*term=*/1, /*leads=*/true, &due, 1),
+			 0);
+	assert_false(leases_prolong(x->leases, LEASE_A, 5));
+	assert_int_equal(leases_tick(x->leases, day_ns - 1, /*term=*/1, /*leads=*/true, &due, 1),
+			 0);
+	assert_int_equal(leases_tick(x->leases, day_ns, /*term=*/1, /*leads=*/true, &due, 1), 1);
 	assert_int_equal(expire_at(x, due.id, due.renewals), 0);
-	assert_int_equal(fate(x, 1), ENDED);
-	assert_counts(x, 0, 0);
+	assert_int_equal(lease_status(x, LEASE_A), REVOKED);
+	assert_counts(x, /*held=*/0, /*waiting=*/0);
 }
 
 /* Takes a lock on a file that has no other lock. */
-static int get_fresh(struct locked *x, uint64_t lease)
+static int lock_new_file(struct locked *x, uint64_t lease)
 {
-	struct lock l = whole(lease, true);
+	struct lock l = flock_of(lease, WRITE_LOCK);
 	l.ino = 100 + mvcc_applied(x->w.m);
-	return get(x, l, 0);
+	return acquire(x, l, NO_WAIT);
 }
 
-static void a_full_share_of_the_locks_ends_as_many_expired_leases_as_it_needs(void **state)
+static void user_at_the_lock_limit_revokes_only_the_expired_leases_needed(void **state)
 {
 	struct locked *x = *state;
 	uint64_t last = LEASES;
@@ -776,15 +824,16 @@ static void a_full_share_of_the_locks_ends_as_many_expired_leases_as_it_needs(vo
 		assert_int_equal(RUN(&x->w, .type = COMMAND_LEASE_GRANT, .lease.id = ++last,
 				     .lease.ttl_s = 10),
 				 0);
-		for (grew = false; get_fresh(x, last) == 0;)
+		for (grew = false; lock_new_file(x, last) == 0;)
 			grew = true;
 	}
 	assert_true(expire(x, 5) == EXPIRED && expire(x, 6) == EXPIRED);
 	/* The end of other leases would not lift the limit for one lease. */
-	assert_int_equal(get_fresh(x, 4), -ENOLCK);
-	assert_int_equal(fate(x, 5), EXPIRED);
-	assert_int_equal(get_fresh(x, last), 0);
-	assert_true(fate(x, 4) == LIVE && fate(x, 5) == ENDED && fate(x, 6) == EXPIRED);
+	assert_int_equal(lock_new_file(x, 4), -ENOLCK);
+	assert_int_equal(lease_status(x, 5), EXPIRED);
+	assert_int_equal(lock_new_file(x, last), 0);
+	assert_true(lease_status(x, 4) == LIVE && lease_status(x, 5) == REVOKED &&
+		    lease_status(x, 6) == EXPIRED);
 }
 
 static int grant(struct locked *x, uint64_t id)
@@ -792,46 +841,46 @@ static int grant(struct locked *x, uint64_t id)
 	return RUN(&x->w, .type = COMMAND_LEASE_GRANT, .lease.id = id, .lease.ttl_s = 10);
 }
 
-static void a_full_table_of_leases_ends_an_expired_one(void **state)
+static void full_lease_table_evicts_an_expired_lease(void **state)
 {
 	struct locked *x = *state;
-	assert_int_equal(get(x, whole(2, true), 0), 0);
-	assert_int_equal(expire(x, 2), EXPIRED);
+	assert_int_equal(acquire(x, flock_of(LEASE_B, WRITE_LOCK), NO_WAIT), 0);
+	assert_int_equal(expire(x, LEASE_B), EXPIRED);
 	for (uint64_t id = LEASES + 1; id <= LEASES_MAX; id++)
 		assert_int_equal(grant(x, id), 0);
-	assert_int_equal(fate(x, 2), EXPIRED);
+	assert_int_equal(lease_status(x, LEASE_B), EXPIRED);
 	assert_int_equal(grant(x, LEASES_MAX + 1), 0);
-	assert_int_equal(fate(x, 2), ENDED);
-	assert_counts(x, 0, 0);
+	assert_int_equal(lease_status(x, LEASE_B), REVOKED);
+	assert_counts(x, /*held=*/0, /*waiting=*/0);
 	assert_int_equal(grant(x, LEASES_MAX + 2), -ENOSPC);
 }
 
-static void held_saves_are_settled_before_a_request_ends_a_lease(void **state)
+static void held_saves_are_settled_before_a_lock_request_revokes_a_lease(void **state)
 {
 	struct locked *x = *state;
 	struct command_range range = {0, text("y")};
-	assert_int_equal(get(x, whole(1, true), 0), 0);
-	assert_int_equal(fenced_write(x, 1), 0);
-	assert_int_equal(expire(x, 1), EXPIRED);
+	assert_int_equal(acquire(x, flock_of(LEASE_A, WRITE_LOCK), NO_WAIT), 0);
+	assert_int_equal(fenced_write(x, LEASE_A), 0);
+	assert_int_equal(expire(x, LEASE_A), EXPIRED);
 	assert_int_equal(RUN(&x->w, .type = COMMAND_WRITE, .key = text("f"), .ino = 2,
 			     .write.flags = WRITE_NAMES_HOLD | WRITE_HOLD | WRITE_FENCED,
-			     .hold.id.number = 1, .lease.id = 1, .write.ranges = &range,
+			     .hold.id.number = 1, .lease.id = LEASE_A, .write.ranges = &range,
 			     .write.ranges_count = 1),
 			 0);
-	assert_int_equal(get(x, posix_lock(2, 1, WRITE_LOCK, 0, 9), 0), 0);
+	assert_int_equal(acquire(x, posix_lock(LEASE_B, OWNER_1, WRITE_LOCK, 0, 9), NO_WAIT), 0);
 	struct writer bytes = {0};
 	uint64_t sequence = ++x->w.sequence;
 	command_encode(&bytes, &(struct command){.type = COMMAND_LOCK,
 						 .id = {ORIGIN, x->w.epoch, sequence, sequence},
-						 .locking.lock = whole(2, true)});
+						 .locking.lock = flock_of(LEASE_B, WRITE_LOCK)});
 	apply_bytes(&x->w, (struct span){bytes.data, bytes.size});
 	writer_free(&bytes);
 	assert_true(x->w.out.blocked);
-	assert_int_equal(fate(x, 1), EXPIRED);
-	assert_int_equal(
-		RUN(&x->w, .type = COMMAND_LOCK, .locking.lock = whole(2, true), .settled = true),
-		0);
-	assert_int_equal(fate(x, 1), ENDED);
+	assert_int_equal(lease_status(x, LEASE_A), EXPIRED);
+	assert_int_equal(RUN(&x->w, .type = COMMAND_LOCK,
+			     .locking.lock = flock_of(LEASE_B, WRITE_LOCK), .settled = true),
+			 0);
+	assert_int_equal(lease_status(x, LEASE_A), REVOKED);
 }
 
 #define LOCK_TEST(name) cmocka_unit_test_setup_teardown(name, lock_setup, lock_teardown)
@@ -839,33 +888,33 @@ static void held_saves_are_settled_before_a_request_ends_a_lease(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		LOCK_TEST(one_writer_or_many_readers),
-		LOCK_TEST(waiters_are_granted_in_the_order_in_which_they_came),
-		LOCK_TEST(nobody_overtakes_a_waiter_that_conflicts),
-		LOCK_TEST(who_holds_a_part_does_not_stand_behind_those_who_wait_for_it),
+		LOCK_TEST(flock_allows_one_writer_or_many_readers),
+		LOCK_TEST(lock_waiters_are_granted_in_fifo_order),
+		LOCK_TEST(lock_request_cannot_overtake_a_conflicting_waiter),
+		LOCK_TEST(lock_holder_can_upgrade_ahead_of_waiters),
 		LOCK_TEST(ranges_are_split_joined_and_replaced),
 		LOCK_TEST(a_downgrade_lets_readers_in),
 		LOCK_TEST(two_flocks_can_be_upgraded_one_after_the_other),
-		LOCK_TEST(a_circle_of_waiting_is_a_deadlock),
-		LOCK_TEST(what_an_open_file_description_waits_for_is_no_deadlock),
-		LOCK_TEST(who_is_interrupted_waits_no_more_or_has_it_already),
-		LOCK_TEST(a_lease_takes_all_its_locks_with_it_and_the_next_get_theirs),
-		LOCK_TEST(the_last_close_takes_what_was_set_through_its_handle),
-		LOCK_TEST(what_was_written_under_a_lease_that_is_over_never_lands),
-		LOCK_TEST(a_name_does_not_change_under_a_lease_that_is_over),
+		LOCK_TEST(cycle_of_lock_waiters_fails_with_edeadlk),
+		LOCK_TEST(ofd_locks_are_exempt_from_deadlock_detection),
+		LOCK_TEST(cancel_dequeues_a_waiter_or_reports_that_it_was_granted),
+		LOCK_TEST(revoking_a_lease_passes_its_locks_to_the_waiters),
+		LOCK_TEST(last_close_releases_only_the_locks_of_its_handle),
+		LOCK_TEST(write_fenced_by_a_revoked_lease_fails),
+		LOCK_TEST(rename_and_unlink_fenced_by_a_revoked_lease_fail),
 		LOCK_TEST(locks_are_bounded),
 		LOCK_TEST(each_user_has_a_share_of_the_locks),
-		LOCK_TEST(random_locks_are_those_of_a_model_and_the_same_after_a_restart),
+		LOCK_TEST(random_locks_match_a_model_across_restarts),
 		LOCK_TEST(an_expired_lease_keeps_its_locks_also_after_a_restart),
-		LOCK_TEST(a_lease_without_locks_or_with_keys_or_in_demand_ends_at_once),
+		LOCK_TEST(expiry_revokes_a_lease_unless_it_has_only_uncontended_locks),
 		LOCK_TEST(expiry_drops_the_waiters_of_its_lease_and_wakes_the_listener),
-		LOCK_TEST(a_conflicting_request_ends_each_expired_lease_in_its_way),
-		LOCK_TEST(a_refused_request_ends_no_lease_but_a_waiter_does),
+		LOCK_TEST(conflicting_lock_request_revokes_expired_leases),
+		LOCK_TEST(failed_trylock_revokes_no_expired_lease_but_a_waiter_does),
 		LOCK_TEST(a_renewal_or_a_lock_revives_a_lease_and_voids_a_late_revoke),
-		LOCK_TEST(an_expired_lease_ends_after_a_day_and_not_by_a_repeated_expiry),
-		LOCK_TEST(a_full_share_of_the_locks_ends_as_many_expired_leases_as_it_needs),
-		LOCK_TEST(a_full_table_of_leases_ends_an_expired_one),
-		LOCK_TEST(held_saves_are_settled_before_a_request_ends_a_lease),
+		LOCK_TEST(expired_lease_is_revoked_after_a_day_and_not_earlier),
+		LOCK_TEST(user_at_the_lock_limit_revokes_only_the_expired_leases_needed),
+		LOCK_TEST(full_lease_table_evicts_an_expired_lease),
+		LOCK_TEST(held_saves_are_settled_before_a_lock_request_revokes_a_lease),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

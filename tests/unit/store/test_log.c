@@ -54,7 +54,7 @@ static void a_line_is_logged_while_the_stream_of_stderr_is_locked(void **state)
 }
 
 /* A line may end with a path, and a part of a path could name another file. */
-static void a_line_that_is_cut_says_so(void **state)
+static void truncated_log_line_ends_with_an_ellipsis(void **state)
 {
 	(void)state;
 	int ends[2];
@@ -76,7 +76,7 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(a_line_is_logged_while_the_stream_of_stderr_is_locked),
-		cmocka_unit_test(a_line_that_is_cut_says_so),
+		cmocka_unit_test(truncated_log_line_ends_with_an_ellipsis),
 	};
 	return cmocka_run_group_tests_name("log", tests, NULL, NULL);
 }

@@ -23,8 +23,8 @@ static bool is_sealed_after_restart(struct copy *c)
 static void write_frames(struct copy *c, const char *first)
 {
 	assert_int_equal(journal_clear(&c->journal, false), 0);
-	assert_int_equal(journal_append(&c->journal, text(first), false), 0);
-	assert_int_equal(journal_append(&c->journal, text("last"), true), 0);
+	assert_int_equal(journal_append(&c->journal, text(first), /*last=*/false), 0);
+	assert_int_equal(journal_append(&c->journal, text("last"), /*last=*/true), 0);
 }
 
 static void a_torn_or_damaged_journal_is_emptied(void **state)
@@ -49,13 +49,13 @@ static void a_torn_or_damaged_journal_is_emptied(void **state)
 }
 
 /* A power cut can undo the truncation between two journals. */
-static void the_last_frame_of_an_earlier_journal_seals_nothing(void **state)
+static void leftover_frame_of_an_earlier_journal_does_not_seal_a_new_one(void **state)
 {
 	struct copy *c = &((struct pair *)*state)->mirror;
 
 	write_frames(c, "one");
 	c->journal = (struct journal){.fd = c->journal.fd};
-	assert_int_equal(journal_append(&c->journal, text("two"), false), 0);
+	assert_int_equal(journal_append(&c->journal, text("two"), /*last=*/false), 0);
 	assert_false(is_sealed_after_restart(c));
 }
 
@@ -64,9 +64,9 @@ static off_t file_size(const struct copy *c)
 	return lseek(c->journal.fd, 0, SEEK_END);
 }
 
-static void pass_batch(struct copy *c, const char *items)
+static void commit_batch(struct copy *c, const char *items)
 {
-	assert_int_equal(journal_append(&c->journal, text(items), true), 0);
+	assert_int_equal(journal_append(&c->journal, text(items), /*last=*/true), 0);
 	assert_int_equal(journal_next(&c->journal, c->m), 0);
 }
 
@@ -95,30 +95,30 @@ static void batches_survive_restarts_and_dropped_frames(void **state)
 {
 	struct copy *c = &((struct pair *)*state)->mirror;
 
-	pass_batch(c, "one");
-	assert_int_equal(journal_append(&c->journal, text("dropped"), false), 0);
+	commit_batch(c, "one");
+	assert_int_equal(journal_append(&c->journal, text("dropped"), /*last=*/false), 0);
 	assert_int_equal(journal_drop(&c->journal), 0);
-	pass_batch(c, "two");
-	assert_int_equal(journal_append(&c->journal, text("unfinished"), false), 0);
+	commit_batch(c, "two");
+	assert_int_equal(journal_append(&c->journal, text("unfinished"), /*last=*/false), 0);
 	assert_batches(c, "one;two;");
-	pass_batch(c, "three");
+	commit_batch(c, "three");
 	assert_batches(c, "one;two;three;");
 }
 
 /* The damaged batch arrives again with the same bytes, so the checksum of the third would fit. */
-static void batches_behind_a_damaged_one_never_return(void **state)
+static void batches_after_a_corrupt_batch_are_discarded_permanently(void **state)
 {
 	struct copy *c = &((struct pair *)*state)->mirror;
 
-	pass_batch(c, "one");
+	commit_batch(c, "one");
 	const off_t second = (off_t)c->journal.start;
-	pass_batch(c, "two");
-	pass_batch(c, "three");
+	commit_batch(c, "two");
+	commit_batch(c, "three");
 	assert_int_equal(pwrite(c->journal.fd, "!", 1, second + 8), 1);
 	assert_true(is_sealed_after_restart(c));
 	assert_int_equal(file_size(c), second);
 	assert_batches(c, "one;");
-	pass_batch(c, "two");
+	commit_batch(c, "two");
 	assert_batches(c, "one;two;");
 }
 
@@ -128,12 +128,12 @@ static void old_batches_behind_a_new_one_are_ignored(void **state)
 	struct copy *c = &((struct pair *)*state)->mirror;
 	char old[8 + sizeof("two") - 1];
 
-	pass_batch(c, "one");
+	commit_batch(c, "one");
 	const off_t second = (off_t)c->journal.start;
-	pass_batch(c, "two");
+	commit_batch(c, "two");
 	assert_int_equal(pread(c->journal.fd, old, sizeof(old), second), sizeof(old));
 	assert_int_equal(journal_retire(&c->journal, c->m, false), 0);
-	pass_batch(c, "new");
+	commit_batch(c, "new");
 	assert_int_equal(pwrite(c->journal.fd, old, sizeof(old), second), sizeof(old));
 	assert_batches(c, "new;");
 }
@@ -166,7 +166,8 @@ static void a_full_journal_is_emptied_after_a_flush(void **state)
 
 	do {
 		assert_true(++saves <= (int)(JOURNAL_FULL_BYTES / BLOCK));
-		assert_int_equal(fill_at(&p->member, "web/big", 0, BLOCK, (char)saves), 0);
+		assert_int_equal(fill_at(&p->member, "web/big", /*offset=*/0, BLOCK, (char)saves),
+				 0);
 		assert_int_equal(copy_follow(c, p->member.m), 0);
 	} while (file_size(c) > 0);
 	assert_true(saves > 1);
@@ -185,7 +186,8 @@ static void append_changes(struct pair *p, const struct item *more, size_t count
 	for (size_t i = 0; i < count; i++)
 		item_encode(&page.items, &more[i]);
 	assert_int_equal(journal_append(&p->mirror.journal,
-					(struct span){page.items.data, page.items.size}, true),
+					(struct span){page.items.data, page.items.size},
+					/*last=*/true),
 			 0);
 	page_free(&page);
 }
@@ -206,7 +208,7 @@ static void a_journal_may_be_replayed_twice(void **state)
 {
 	struct pair *p = *state;
 
-	assert_int_equal(fill_at(&p->member, "web/big", 0, 2 * BLOCK, 'a'), 0);
+	assert_int_equal(fill_at(&p->member, "web/big", /*offset=*/0, 2 * BLOCK, 'a'), 0);
 	assert_int_equal(put(&p->member, "web/f", "two"), 0);
 	journal_changes(p, NULL, 0);
 	assert_int_equal(replay(&p->mirror), 0);
@@ -214,7 +216,7 @@ static void a_journal_may_be_replayed_twice(void **state)
 	copy_assert_equal(&p->mirror, p->member.m, mvcc_revision(p->member.m));
 }
 
-static void one_invalid_item_keeps_the_whole_journal_out(void **state)
+static void one_invalid_item_rejects_the_whole_journal(void **state)
 {
 	struct pair *p = *state;
 	const uint64_t had = mvcc_revision(p->mirror.m);
@@ -328,7 +330,7 @@ static void write_note(struct copy *c)
 
 /* Opens the copy as a daemon does, and stops it again. Asserts that it has the member's revision.
  * Returns true if the start has waited for the end of the hold. */
-static bool start_and_stop(struct pair *p, int64_t hold_ns)
+static bool start_waits_for_hold(struct pair *p, int64_t hold_ns)
 {
 	struct copy *c = &p->mirror;
 	const struct store_config config = {
@@ -353,7 +355,7 @@ static bool start_and_stop(struct pair *p, int64_t hold_ns)
 
 /* Readers may have seen the journal's revisions before the crash. The file has one batch and no
  * padding, as 0.6.0 leaves it. */
-static void a_mirror_has_its_journal_before_it_serves(void **state)
+static void mirror_replays_its_journal_before_it_serves(void **state)
 {
 	struct pair *p = *state;
 
@@ -361,7 +363,7 @@ static void a_mirror_has_its_journal_before_it_serves(void **state)
 	assert_int_equal(put(&p->member, "web/f", "two"), 0);
 	journal_changes(p, NULL, 0);
 	assert_int_equal(ftruncate(p->mirror.journal.fd, (off_t)p->mirror.journal.size), 0);
-	assert_true(start_and_stop(p, 200 * MS));
+	assert_true(start_waits_for_hold(p, 200 * MS));
 }
 
 /* The store has committed two of four batches. All but the first have a delta, whose base is gone
@@ -373,21 +375,22 @@ static void a_start_replays_applied_batches_without_a_hold(void **state)
 
 	write_note(c);
 	copy_make(&other, "web tls/web");
-	assert_int_equal(copy_jump(&other, p->member.m, true), 0);
+	assert_int_equal(copy_jump(&other, p->member.m, /*everything=*/true), 0);
 	other.deltas = delta_cache_new();
 	for (int i = 0; i < 4; i++) {
-		assert_int_equal(
-			fill_at(&p->member, "web/big", 0, i ? 1 : 2 * BLOCK, (char)('a' + i)), 0);
+		assert_int_equal(fill_at(&p->member, "web/big", /*offset=*/0, i ? 1 : 2 * BLOCK,
+					 (char)('a' + i)),
+				 0);
 		assert_int_equal(copy_follow(&other, p->member.m), 0);
 		assert_true(i == 0 || other.received.size < 1000);
 		const struct span items = {other.received.data, other.received.size};
-		assert_int_equal(journal_append(&c->journal, items, true), 0);
+		assert_int_equal(journal_append(&c->journal, items, /*last=*/true), 0);
 		assert_int_equal(i < 2 ? replay(c) : 0, 0);
 		assert_int_equal(journal_next(&c->journal, c->m), 0);
 	}
 	copy_end(&other);
 	copy_compact(c, mvcc_revision(c->m));
-	assert_false(start_and_stop(p, 30000 * MS));
+	assert_false(start_waits_for_hold(p, 30000 * MS));
 }
 
 /* Gives the mirror a revision whose record is right, but whose second block is wrong. */
@@ -395,15 +398,15 @@ static void plant_wrong_block(struct pair *p)
 {
 	const struct item wrong = {.type = ITEM_BLOCK, .block = 1, .data = text("wrong")};
 
-	assert_int_equal(fill_at(&p->member, "web/big", 0, 2 * BLOCK, 'a'), 0);
+	assert_int_equal(fill_at(&p->member, "web/big", /*offset=*/0, 2 * BLOCK, 'a'), 0);
 	assert_int_equal(copy_follow(&p->mirror, p->member.m), 0);
 	assert_int_equal(copy_check(&p->mirror, p->member.m), 0);
-	assert_int_equal(fill_at(&p->member, "web/big", 0, 1, 'b'), 0);
+	assert_int_equal(fill_at(&p->member, "web/big", /*offset=*/0, /*size=*/1, 'b'), 0);
 	journal_changes(p, &wrong, 1);
 	assert_int_equal(replay(&p->mirror), 0);
 }
 
-static void a_check_finds_a_wrong_block(void **state)
+static void mirror_check_detects_a_wrong_block(void **state)
 {
 	struct pair *p = *state;
 
@@ -411,7 +414,7 @@ static void a_check_finds_a_wrong_block(void **state)
 	assert_int_equal(copy_check(&p->mirror, p->member.m), -EILSEQ);
 }
 
-static void a_check_finds_a_file_too_many(void **state)
+static void mirror_check_detects_an_extra_file(void **state)
 {
 	struct pair *p = *state;
 	struct world *w = &p->member;
@@ -423,14 +426,14 @@ static void a_check_finds_a_file_too_many(void **state)
 	assert_int_equal(copy_check(&p->mirror, w->m), -EILSEQ);
 }
 
-static void a_jump_takes_no_wrong_block_from_the_old_store(void **state)
+static void incremental_copy_detects_a_corrupt_block_and_full_copy_repairs_it(void **state)
 {
 	struct pair *p = *state;
 
 	plant_wrong_block(p);
 	assert_int_equal(put(&p->member, "web/f", "two"), 0);
-	assert_int_equal(copy_jump(&p->mirror, p->member.m, false), -EILSEQ);
-	assert_int_equal(copy_jump(&p->mirror, p->member.m, true), 0);
+	assert_int_equal(copy_jump(&p->mirror, p->member.m, /*everything=*/false), -EILSEQ);
+	assert_int_equal(copy_jump(&p->mirror, p->member.m, /*everything=*/true), 0);
 	copy_assert_equal(&p->mirror, p->member.m, mvcc_revision(p->member.m));
 }
 
@@ -439,21 +442,21 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 #define TEST(name) cmocka_unit_test_setup_teardown(name, pair_setup, pair_teardown)
 		TEST(a_torn_or_damaged_journal_is_emptied),
-		TEST(the_last_frame_of_an_earlier_journal_seals_nothing),
+		TEST(leftover_frame_of_an_earlier_journal_does_not_seal_a_new_one),
 		TEST(batches_survive_restarts_and_dropped_frames),
-		TEST(batches_behind_a_damaged_one_never_return),
+		TEST(batches_after_a_corrupt_batch_are_discarded_permanently),
 		TEST(old_batches_behind_a_new_one_are_ignored),
 		TEST(small_changes_neither_grow_the_file_nor_flush_the_store),
 		TEST(a_full_journal_is_emptied_after_a_flush),
 		TEST(a_start_replays_applied_batches_without_a_hold),
 		TEST(a_journal_may_be_replayed_twice),
-		TEST(one_invalid_item_keeps_the_whole_journal_out),
+		TEST(one_invalid_item_rejects_the_whole_journal),
 		TEST(a_file_grows_only_by_blocks_that_have_arrived),
 		TEST(a_hard_link_in_a_jump_is_as_large_as_its_file),
-		TEST(a_mirror_has_its_journal_before_it_serves),
-		TEST(a_check_finds_a_wrong_block),
-		TEST(a_check_finds_a_file_too_many),
-		TEST(a_jump_takes_no_wrong_block_from_the_old_store),
+		TEST(mirror_replays_its_journal_before_it_serves),
+		TEST(mirror_check_detects_a_wrong_block),
+		TEST(mirror_check_detects_an_extra_file),
+		TEST(incremental_copy_detects_a_corrupt_block_and_full_copy_repairs_it),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -47,7 +47,9 @@ static int note_key(void *ctx, const struct record *r)
 static const char *existing_name(struct model *t)
 {
 	t->keys_count = 0;
-	assert_int_equal(mvcc_range(t->member->m, text(""), text(""), 0, KEYS_MAX, note_key, t), 0);
+	assert_int_equal(mvcc_range(t->member->m, text(""), text(""), LATEST_REVISION, KEYS_MAX,
+				    note_key, t),
+			 0);
 	return t->keys_count > 0 ? t->keys[pick(t, t->keys_count)] : "a";
 }
 
@@ -76,10 +78,10 @@ static void run_command_at_random(struct model *t)
 	else if (what < 12)
 		fill_xattr(w, old, size % 40000, byte);
 	else if (what < 18)
-		rename_flags(w, old, any, 0);
+		rename_flags(w, old, any, NO_FLAGS);
 	else if (what < 21)
 		rename_flags(w, old, any, RENAME_EXCHANGE);
-	else if (what < 24 && is_there(w, old))
+	else if (what < 24 && key_exists(w, old))
 		RUN(w, .type = COMMAND_LINK, .key = text(any), .ino = stat_of(w, old).ino);
 	else if (what < 28)
 		make_dir(w, any);
@@ -115,7 +117,7 @@ static void catch_up(struct model *t, unsigned level)
 	const int error = copy_follow(c, from);
 	if (error) {
 		assert_int_equal(error, -ENODATA);
-		assert_int_equal(copy_jump(c, from, false), 0);
+		assert_int_equal(copy_jump(c, from, /*everything=*/false), 0);
 		t->jumps++;
 	}
 	copy_compact(c, mvcc_compact_revision(from));
@@ -131,7 +133,7 @@ static void compact_at_random(struct model *t)
 	member_compact(t->member, newest - MIN(back, newest));
 }
 
-static void run_model(void **state, bool deltas)
+static void assert_mirrors_follow_random_commands(void **state, bool deltas)
 {
 	const char *steps = getenv("MIRROR_STEPS"), *seed = getenv("SEED");
 	struct model t = {.member = &((struct pair *)*state)->member,
@@ -140,7 +142,9 @@ static void run_model(void **state, bool deltas)
 	copy_make(&t.mirrors[0], "a b/a/a");
 	copy_make(&t.mirrors[1], "a/a a/b/b b/a/a");
 	for (unsigned level = 0; level < 2; level++) {
-		assert_int_equal(copy_jump(&t.mirrors[level], upstream_of(&t, level), true), 0);
+		assert_int_equal(
+			copy_jump(&t.mirrors[level], upstream_of(&t, level), /*everything=*/true),
+			0);
 		t.mirrors[level].deltas = deltas ? delta_cache_new() : NULL;
 	}
 	for (long left = steps ? strtol(steps, NULL, 10) : 1500; left > 0; left--) {
@@ -162,12 +166,12 @@ static void run_model(void **state, bool deltas)
 
 static void mirrors_equal_the_member_at_each_revision(void **state)
 {
-	run_model(state, false);
+	assert_mirrors_follow_random_commands(state, /*deltas=*/false);
 }
 
 static void mirrors_equal_the_member_with_deltas(void **state)
 {
-	run_model(state, true);
+	assert_mirrors_follow_random_commands(state, /*deltas=*/true);
 }
 
 int main(void)

@@ -120,19 +120,19 @@ static void a_failed_sync_is_permanent_even_if_space_is_freed(void **state)
 
 static void compaction_completes_if_every_second_commit_gets_enospc(void **state)
 {
-	struct model m = {.f = *state, .dice = 88172645463325252u};
+	struct model m = {.f = *state, .seed = 88172645463325252u};
 	for (int round = 0; round < 4; round++) {
 		for (int step = 0; step < 100; step++)
 			model_step(&m);
 		assert_int_equal(mvcc_flush(m.f->m), 0);
 		every_second_fails = true;
 		uint64_t last = mvcc_revision(m.f->m);
-		m.compact_rev += 1 + throw_dice(&m, last - m.compact_rev);
-		raise_floor(m.f, m.compact_rev);
+		m.compact_rev += 1 + model_random(&m, last - m.compact_rev);
+		set_compact_revision(m.f, m.compact_rev);
 		await_compacted(m.f, m.compact_rev);
 		every_second_fails = false;
-		check_revisions(&m, 7);
-		check_left(&m);
+		assert_revisions_match_model(&m, 7);
+		assert_only_needed_data_left(&m);
 	}
 	model_free(&m);
 }

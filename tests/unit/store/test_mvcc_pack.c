@@ -500,7 +500,8 @@ static void random_histories_equal_a_plain_model(void **state)
 			record_done(&h->r);
 			*h = (struct held){open_version(version), version};
 		} else if (what < 20 && t.saved[version].revision > mvcc_compact_revision(t.f->m)) {
-			(what < 15 ? compact_to : raise_floor)(t.f, t.saved[version].revision);
+			(what < 15 ? compact_to : set_compact_revision)(t.f,
+									t.saved[version].revision);
 			assert_int_equal(unreadable_versions(), 0);
 		} else if (what == 20 || what == 21) {
 			check_held(held, /*closes=*/true);

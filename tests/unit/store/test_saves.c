@@ -10,37 +10,51 @@
 
 /* Each history changes the file f from "old" to "new", in the directory d. The steps are:
  *
- *   +t:x  creates t with mode 0600      =t:x  replaces the content      -t  deletes t
- *   ~t    sets the mode 0644            t>f   renames t                 ... pauses for 5 s */
+ *   create NAME [CONTENT]   with mode 0600
+ *   write NAME [CONTENT]    replaces the content
+ *   chmod NAME              sets the mode 0644
+ *   wait                    pauses for 5 s
+ *   rm NAME, mv FROM TO, mkdir NAME */
 static const struct history {
 	const char *tools;
 	const char *steps;
 	const char *other_name; /* The log also has a line for this name. */
 } histories[] = {
-	{"echo, cp, cp -a, ed, sudoedit", "=f:new", NULL},
-	{"truncate, then write", "=f: =f:new", NULL},
-	{"tar x, git checkout", "-f +f:new", NULL},
-	{"install, mv from another disk", "-f +f:new ~f", NULL},
-	{"install, if the empty file is published first", "-f +f: =f:new ~f", NULL},
-	{"Python", "+t:new t>f", NULL},
-	{"perl -pi, patch", "+t:new ~t t>f", NULL},
-	{"rsync", "+.f.a1B2c3:new ~.f.a1B2c3 ~.f.a1B2c3 .f.a1B2c3>f", NULL},
-	{"sed -i", "+sedAb1: ~sedAb1 =sedAb1:new sedAb1>f", NULL},
-	{"ansible", "+t: =t:new ~t ~t ~t t>f ~f", NULL},
-	{"dpkg", "+f.dpkg-new:new ~f.dpkg-new +f.dpkg-tmp:old f.dpkg-new>f -f.dpkg-tmp", NULL},
+	{"echo, cp, cp -a, ed, sudoedit", "write f new", NULL},
+	{"truncate, then write", "write f; write f new", NULL},
+	{"tar x, git checkout", "rm f; create f new", NULL},
+	{"install, mv from another disk", "rm f; create f new; chmod f", NULL},
+	{"install, if the empty file is published first", "rm f; create f; write f new; chmod f",
+	 NULL},
+	{"Python", "create t new; mv t f", NULL},
+	{"perl -pi, patch", "create t new; chmod t; mv t f", NULL},
+	{"rsync", "create .f.a1B2c3 new; chmod .f.a1B2c3; chmod .f.a1B2c3; mv .f.a1B2c3 f", NULL},
+	{"sed -i", "create sedAb1; chmod sedAb1; write sedAb1 new; mv sedAb1 f", NULL},
+	{"ansible", "create t; write t new; chmod t; chmod t; chmod t; mv t f; chmod f", NULL},
+	{"dpkg",
+	 "create f.dpkg-new new; chmod f.dpkg-new; create f.dpkg-tmp old; mv f.dpkg-new f; "
+	 "rm f.dpkg-tmp",
+	 NULL},
 	{"vim",
-	 "+.f.swp: -.f.swp +.f.swx: -.f.swx +.f.swp:a ... =.f.swp:b ... +4913: -4913 f>f~ +f:new "
-	 "~f "
-	 "-f~ ... -.f.swp",
+	 "create .f.swp; rm .f.swp; create .f.swx; rm .f.swx; create .f.swp a; wait; "
+	 "write .f.swp b; wait; create 4913; rm 4913; mv f f~; create f new; chmod f; rm f~; "
+	 "wait; rm .f.swp",
 	 NULL},
 	{"vim, which is still running",
-	 "+.f.swp: -.f.swp +.f.swp:a ... +4913: -4913 f>f~ +f:new ~f -f~ =.f.swp:b", NULL},
-	{"nano", "+.f.swp:a ... =f:new -.f.swp", NULL},
-	{"emacs", "+.#f:a ... f>f~ +f:new -.#f ~f", "d/f~"},
-	{"emacs with an auto-save file", "+.#f:a ... +#f#:n ... f>f~ +f:new -.#f ~f -#f#", "d/f~"},
-	{"visudo", "+f.tmp:old ... =f.tmp:new ~f.tmp ~f.tmp f.tmp>f", NULL},
-	{"mktemp in a slow script", "+tmp.Xy: ... =tmp.Xy:new ~tmp.Xy tmp.Xy>f", "d/tmp.Xy"},
-	{"a save, and the same content again", "=f:new ... =f:new ... -f +f:new ~f", NULL},
+	 "create .f.swp; rm .f.swp; create .f.swp a; wait; create 4913; rm 4913; mv f f~; "
+	 "create f new; chmod f; rm f~; write .f.swp b",
+	 NULL},
+	{"nano", "create .f.swp a; wait; write f new; rm .f.swp", NULL},
+	{"emacs", "create .#f a; wait; mv f f~; create f new; rm .#f; chmod f", "d/f~"},
+	{"emacs with an auto-save file",
+	 "create .#f a; wait; create #f# n; wait; mv f f~; create f new; rm .#f; chmod f; rm #f#",
+	 "d/f~"},
+	{"visudo", "create f.tmp old; wait; write f.tmp new; chmod f.tmp; chmod f.tmp; mv f.tmp f",
+	 NULL},
+	{"mktemp in a slow script",
+	 "create tmp.Xy; wait; write tmp.Xy new; chmod tmp.Xy; mv tmp.Xy f", "d/tmp.Xy"},
+	{"a save, and the same content again",
+	 "write f new; wait; write f new; wait; rm f; create f new; chmod f", NULL},
 };
 
 static int64_t now_ns;
@@ -55,29 +69,31 @@ static int run_now(struct world *w, struct command c)
 	return run(w, c);
 }
 
-static void play_step(struct world *w, char *step)
+static void play_step(struct world *w, const char *step)
 {
-	char key[64], key2[64], *to = strchr(step, '>'), *value = strchr(step, ':');
-	if (to || value)
-		*(to ? to++ : value++) = '\0';
-	snprintf(key, sizeof(key), "d/%s", to ? step : step + 1);
-	snprintf(key2, sizeof(key2), "d/%s", to ? to : "");
-	const struct command_range range = {0, text(value ? value : "")};
+	char verb[8], name[32], argument[32] = "", key[64], key2[64];
+	assert_true(sscanf(step, "%7s %31s %31s", verb, name, argument) >= 2);
+	snprintf(key, sizeof(key), "d/%s", name);
+	snprintf(key2, sizeof(key2), "d/%s", argument);
+	const struct command_range range = {0, text(argument)};
 	struct command c = {.key = text(key), .mode = 0644};
-	if (to) {
+	if (strcmp(verb, "mv") == 0) {
 		c.type = COMMAND_RENAME;
 		c.key2 = text(key2);
-	} else if (value) {
+	} else if (strcmp(verb, "create") == 0 || strcmp(verb, "write") == 0) {
 		c.type = COMMAND_WRITE;
 		c.mode = 0600;
-		c.write.flags = *step == '+' ? WRITE_CREATE : 0;
+		c.write.flags = strcmp(verb, "create") == 0 ? WRITE_CREATE : 0;
 		c.write.ranges = &range;
 		c.write.ranges_count = range.data.size > 0;
+	} else if (strcmp(verb, "rm") == 0) {
+		c.type = COMMAND_UNLINK;
+	} else if (strcmp(verb, "mkdir") == 0) {
+		c.type = COMMAND_MKDIR;
 	} else {
-		c.type = *step == '-'   ? COMMAND_UNLINK
-			 : *step == '/' ? COMMAND_MKDIR
-					: COMMAND_SETATTR;
-		c.set.mask = *step == '~' ? SET_MODE : 0;
+		assert_string_equal(verb, "chmod");
+		c.type = COMMAND_SETATTR;
+		c.set.mask = SET_MODE;
 	}
 	assert_int_equal(run_now(w, c), 0);
 }
@@ -86,26 +102,28 @@ static void play(struct world *w, const char *steps)
 {
 	char copy[512], *rest = copy;
 	snprintf(copy, sizeof(copy), "%s", steps);
-	for (char *step; (step = strsep(&rest, " "));) {
-		if (strcmp(step, "...") == 0)
+	for (char *step; (step = strsep(&rest, ";"));) {
+		step += strspn(step, " ");
+		if (strcmp(step, "wait") == 0)
 			now_ns += 5 * SECOND;
 		else
 			play_step(w, step);
 	}
 }
 
-static void begin(struct world *w, const char *steps)
+static void start_with_old_file_then(struct world *w, const char *steps)
 {
 	world_make(w);
 	assert_int_equal(
 		run_now(w, (struct command){.type = COMMAND_MKDIR, .key = text("d"), .mode = 0755}),
 		0);
-	play(w, "... +f:old ~f ...");
+	play(w, "wait; create f old; chmod f; wait");
 	play(w, steps);
 }
 
 /* Fills `changes`, and returns their number. */
-static uint32_t ask(struct world *w, enum change_question question, const char *path, uint64_t rev)
+static uint32_t query_changes(struct world *w, enum change_question question, const char *path,
+			      uint64_t rev)
 {
 	struct writer value = {0}, message = {0};
 	struct response response;
@@ -154,7 +172,8 @@ static int by_key(const void *a, const void *b)
 /* Sends the names of an undo, but does not commit them. Returns false if there is a conflict. */
 static bool prepare_undo(struct world *w, const char *path, uint64_t rev)
 {
-	uint32_t count = ask(w, rev ? ASK_UNDO_REVISION : ASK_UNDO_PATH, path, rev), names = 0;
+	uint32_t count = query_changes(w, rev ? ASK_UNDO_REVISION : ASK_UNDO_PATH, path, rev),
+		 names = 0;
 	struct writer data = {0};
 	qsort(changes, count, sizeof(*changes), by_key);
 	for (uint32_t i = 0; i < count; i++)
@@ -188,7 +207,7 @@ static bool exists(struct world *w, const char *key)
 static void assert_the_old_file(struct world *w, size_t others)
 {
 	struct mvcc_list list;
-	assert_int_equal(mvcc_list(w->m, text("d"), 0, &list), 0);
+	assert_int_equal(mvcc_list(w->m, text("d"), LATEST_REVISION, &list), 0);
 	assert_int_equal(list.count, 1 + others);
 	mvcc_list_done(&list);
 	assert_content(w, "d/f", "old");
@@ -207,9 +226,9 @@ static void assert_previous(struct world *w, bool (*may_read)(struct content_wal
 
 /* Checks that the log has the save, and before it only the creation of f and d. Returns the
  * revision of the save. */
-static uint64_t check_log(struct world *w, const struct history *h)
+static uint64_t assert_log_has_one_save(struct world *w, const struct history *h)
 {
-	uint32_t count = ask(w, ASK_LOG, "d", 0), at = 0;
+	uint32_t count = query_changes(w, ASK_LOG, "d", LATEST_REVISION), at = 0;
 	while (at < count && changes[at].aspects == 0)
 		at++;
 	assert_int_equal(count - at, h->other_name ? 4 : 3);
@@ -227,10 +246,10 @@ static void every_tool_makes_one_save_that_can_be_undone(void **state)
 	for (size_t i = 0; i < 3 * sizeof(histories) / sizeof(*histories); i++) {
 		const struct history *h = &histories[i / 3];
 		struct world w;
-		begin(&w, h->steps);
+		start_with_old_file_then(&w, h->steps);
 		print_message("%s, undo %zu\n", h->tools, i % 3);
-		assert_previous(&w, NULL, "old");
-		uint64_t revision = check_log(&w, h);
+		assert_previous(&w, /*may_read=*/NULL, "old");
+		uint64_t revision = assert_log_has_one_save(&w, h);
 		size_t others = exists(&w, "d/.f.swp") + (i % 3 > 0 && exists(&w, "d/f~"));
 		assert_true(prepare_undo(&w,
 					 i % 3 == 0   ? "d"
@@ -245,15 +264,15 @@ static void every_tool_makes_one_save_that_can_be_undone(void **state)
 }
 
 /* After `exec 3>f`, a shell publishes each write. So the one save has two contents. */
-static void a_save_of_two_contents_is_undone_whole_only_with_its_directory(void **state)
+static void undo_of_a_directory_reverts_a_whole_save_but_of_a_file_one_write(void **state)
 {
 	(void)state;
 	for (int whole = 0; whole < 2; whole++) {
 		struct world w;
-		begin(&w, "=f:ne =f:new");
-		assert_previous(&w, NULL, "ne");
-		check_log(&w, &(struct history){0});
-		assert_true(prepare_undo(&w, whole ? "d" : "d/f", 0));
+		start_with_old_file_then(&w, "write f ne; write f new");
+		assert_previous(&w, /*may_read=*/NULL, "ne");
+		assert_log_has_one_save(&w, &(struct history){0});
+		assert_true(prepare_undo(&w, whole ? "d" : "d/f", LATEST_REVISION));
 		assert_int_equal(commit(&w), 0);
 		assert_content(&w, "d/f", whole ? "old" : "ne");
 		world_end(&w);
@@ -261,13 +280,13 @@ static void a_save_of_two_contents_is_undone_whole_only_with_its_directory(void 
 }
 
 /* A user can give one large file many names, and each name would be compared. */
-static void a_request_stops_comparing_bytes_once_its_work_is_spent(void **state)
+static void change_compare_assumes_a_difference_once_its_budget_is_spent(void **state)
 {
 	(void)state;
 	static const char large[2 * MVCC_BLOCK_BYTES] = "x";
 	const struct command_range range = {0, {large, sizeof(large)}};
 	struct world w;
-	begin(&w, "-f");
+	start_with_old_file_then(&w, "rm f");
 	for (int i = 0; i < 2; i++) {
 		assert_int_equal(run_now(&w, (struct command){.type = COMMAND_WRITE,
 							      .key = text("d/t"),
@@ -275,7 +294,7 @@ static void a_request_stops_comparing_bytes_once_its_work_is_spent(void **state)
 							      .write.ranges = &range,
 							      .write.ranges_count = 1}),
 				 0);
-		play(&w, "t>f");
+		play(&w, "mv t f");
 	}
 	struct name_change c = {.key = text("d/f"),
 				.revision = {mvcc_revision(w.m) - 1, mvcc_revision(w.m)}};
@@ -292,15 +311,15 @@ static void an_undo_fails_if_a_name_changes_before_its_commit(void **state)
 	static const struct {
 		const char *save, *meanwhile;
 		int error;
-	} races[] = {{"=f:new", "=f:newer", -ESTALE},
-		     {"=f:new", "-f", -ESTALE},
-		     {"-f", "+f:other", -ESTALE},
-		     {"/sub +sub/a:1", "+sub/b:2", -ENOTEMPTY},
-		     {"=f:new", "+g:unrelated", 0}};
+	} races[] = {{"write f new", "write f newer", -ESTALE},
+		     {"write f new", "rm f", -ESTALE},
+		     {"rm f", "create f other", -ESTALE},
+		     {"mkdir sub; create sub/a 1", "create sub/b 2", -ENOTEMPTY},
+		     {"write f new", "create g unrelated", 0}};
 	for (size_t i = 0; i < sizeof(races) / sizeof(*races); i++) {
 		struct world w;
-		begin(&w, races[i].save);
-		assert_true(prepare_undo(&w, "d", 0));
+		start_with_old_file_then(&w, races[i].save);
+		assert_true(prepare_undo(&w, "d", LATEST_REVISION));
 		play(&w, races[i].meanwhile);
 		uint64_t revision = mvcc_revision(w.m);
 		assert_int_equal(commit(&w), races[i].error);
@@ -309,15 +328,15 @@ static void an_undo_fails_if_a_name_changes_before_its_commit(void **state)
 	}
 }
 
-static void another_user_ends_a_save_and_a_later_change_conflicts(void **state)
+static void write_by_another_user_is_a_separate_save_and_blocks_the_undo(void **state)
 {
 	(void)state;
 	struct world w;
-	begin(&w, "=f:new");
+	start_with_old_file_then(&w, "write f new");
 	uint64_t revision = mvcc_revision(w.m);
 	w.uid = 1000;
-	play(&w, "=f:newer");
-	assert_int_equal(ask(&w, ASK_LOG, "d/f", 0), 3);
+	play(&w, "write f newer");
+	assert_int_equal(query_changes(&w, ASK_LOG, "d/f", LATEST_REVISION), 3);
 	assert_false(prepare_undo(&w, "", revision));
 	world_end(&w);
 }
@@ -326,8 +345,8 @@ static void a_file_is_never_undone_beyond_its_previous_content(void **state)
 {
 	(void)state;
 	struct world w;
-	begin(&w, "=f:1 =f:2 =f:3");
-	assert_true(prepare_undo(&w, "d/f", 0));
+	start_with_old_file_then(&w, "write f 1; write f 2; write f 3");
+	assert_true(prepare_undo(&w, "d/f", LATEST_REVISION));
 	assert_int_equal(commit(&w), 0);
 	assert_content(&w, "d/f", "2");
 	world_end(&w);
@@ -345,29 +364,30 @@ static bool may_read_public(struct content_walk *w, uint64_t revision)
 static void a_version_that_the_reader_cannot_open_is_never_compared(void **state)
 {
 	(void)state;
-	static const char *const guesses[] = {"+t:key ~t t>f", "+t:kez ~t t>f"};
+	static const char *const guesses[] = {"create t key; chmod t; mv t f",
+					      "create t kez; chmod t; mv t f"};
 	struct world w;
 	for (int i = 0; i < 2; i++) {
-		begin(&w, "+t:key t>f ...");
+		start_with_old_file_then(&w, "create t key; mv t f; wait");
 		play(&w, guesses[i]);
 		assert_previous(&w, may_read_public, "key");
-		assert_previous(&w, NULL, i == 0 ? "old" : "key");
+		assert_previous(&w, /*may_read=*/NULL, i == 0 ? "old" : "key");
 		world_end(&w);
 	}
 	/* The same file under a narrower mode, as after install(1), is no secret. */
-	begin(&w, "-f +f:new ~f");
+	start_with_old_file_then(&w, "rm f; create f new; chmod f");
 	assert_previous(&w, may_read_public, "old");
 	world_end(&w);
 }
 
-static void a_large_old_directory_costs_less_than_the_revisions_since(void **state)
+static void finding_a_directorys_last_save_does_not_scan_later_revisions(void **state)
 {
 	enum { KEYS = 9000, LATER = 5000 };
 	struct world w;
 	struct save s;
 	char key[32];
 	(void)state;
-	begin(&w, "...");
+	start_with_old_file_then(&w, "wait");
 	for (int i = 0; i < KEYS; i++) {
 		snprintf(key, sizeof(key), "d/%d", i);
 		assert_int_equal(put(&w, key, "x"), 0);
@@ -386,13 +406,14 @@ static void a_large_old_directory_costs_less_than_the_revisions_since(void **sta
 	world_end(&w);
 }
 
-static void the_first_versions_of_a_key_can_be_listed_alone(void **state)
+static void mvcc_history_part_returns_a_prefix_of_the_history(void **state)
 {
 	struct world w;
 	struct mvcc_version *all, *part;
 	size_t count, got;
 	(void)state;
-	begin(&w, "=f:1 +g: =f:2 -f +g2: +f:3 =f:4");
+	start_with_old_file_then(
+		&w, "write f 1; create g; write f 2; rm f; create g2; create f 3; write f 4");
 	for (uint64_t compact = 1; compact <= mvcc_revision(w.m); compact++) {
 		mvcc_begin(w.m, ++w.index, 1);
 		mvcc_compact(w.m, compact);
@@ -412,11 +433,11 @@ static void undo_names_the_revision_that_the_log_shows(void **state)
 {
 	(void)state;
 	struct world w;
-	begin(&w, "f>f~ +f:new ~f ~f -f~");
-	assert_true(ask(&w, ASK_LOG, "d/f", 0) > 0);
+	start_with_old_file_then(&w, "mv f f~; create f new; chmod f; chmod f; rm f~");
+	assert_true(query_changes(&w, ASK_LOG, "d/f", LATEST_REVISION) > 0);
 	const uint64_t logged = changes[0].revision[NEW];
-	play(&w, "... ~f ... ~f");
-	assert_true(ask(&w, ASK_UNDO_PATH, "d/f", 0) > 0);
+	play(&w, "wait; chmod f; wait; chmod f");
+	assert_true(query_changes(&w, ASK_UNDO_PATH, "d/f", LATEST_REVISION) > 0);
 	assert_int_equal(changes[0].revision[NEW], logged);
 	world_end(&w);
 }
@@ -427,12 +448,15 @@ static void a_save_whose_beginning_was_compacted_is_not_undone(void **state)
 	static const struct {
 		const char *compacted, *kept, *path;
 		int error;
-	} cases[] = {{"f>f~", "+f:new", "d/f", -ENODATA}, {"=f:", "=f:new", "d/f", -ENODATA},
-		     {"+g:1", "=f:new", "d", -ENODATA},   {"-f", "+f:new", NULL, -ENODATA},
-		     {"+g:1", "=f:new", "d/f", 0},        {"+g:1", "... +h:1", "d", 0}};
+	} cases[] = {{"mv f f~", "create f new", "d/f", -ENODATA},
+		     {"write f", "write f new", "d/f", -ENODATA},
+		     {"create g 1", "write f new", "d", -ENODATA},
+		     {"rm f", "create f new", NULL, -ENODATA},
+		     {"create g 1", "write f new", "d/f", 0},
+		     {"create g 1", "wait; create h 1", "d", 0}};
 	for (size_t i = 0; i < sizeof(cases) / sizeof(*cases); i++) {
 		struct world w;
-		begin(&w, cases[i].compacted);
+		start_with_old_file_then(&w, cases[i].compacted);
 		const uint64_t compacted = mvcc_revision(w.m);
 		play(&w, cases[i].kept);
 		mvcc_begin(w.m, ++w.index, 1);
@@ -440,7 +464,8 @@ static void a_save_whose_beginning_was_compacted_is_not_undone(void **state)
 		mvcc_end(w.m, 0);
 		assert_int_equal(mvcc_flush(w.m), 0);
 		const char *path = cases[i].path;
-		ask(&w, path ? ASK_UNDO_PATH : ASK_UNDO_REVISION, path ? path : "", 0);
+		query_changes(&w, path ? ASK_UNDO_PATH : ASK_UNDO_REVISION, path ? path : "",
+			      LATEST_REVISION);
 		assert_int_equal(answer.head.error, cases[i].error);
 		world_end(&w);
 	}
@@ -459,13 +484,13 @@ int main(void)
 		cmocka_unit_test(a_save_whose_beginning_was_compacted_is_not_undone),
 		cmocka_unit_test(undo_names_the_revision_that_the_log_shows),
 		cmocka_unit_test(every_tool_makes_one_save_that_can_be_undone),
-		cmocka_unit_test(a_save_of_two_contents_is_undone_whole_only_with_its_directory),
-		cmocka_unit_test(a_request_stops_comparing_bytes_once_its_work_is_spent),
+		cmocka_unit_test(undo_of_a_directory_reverts_a_whole_save_but_of_a_file_one_write),
+		cmocka_unit_test(change_compare_assumes_a_difference_once_its_budget_is_spent),
 		cmocka_unit_test(an_undo_fails_if_a_name_changes_before_its_commit),
-		cmocka_unit_test(another_user_ends_a_save_and_a_later_change_conflicts),
+		cmocka_unit_test(write_by_another_user_is_a_separate_save_and_blocks_the_undo),
 		cmocka_unit_test(a_file_is_never_undone_beyond_its_previous_content),
-		cmocka_unit_test(a_large_old_directory_costs_less_than_the_revisions_since),
-		cmocka_unit_test(the_first_versions_of_a_key_can_be_listed_alone),
+		cmocka_unit_test(finding_a_directorys_last_save_does_not_scan_later_revisions),
+		cmocka_unit_test(mvcc_history_part_returns_a_prefix_of_the_history),
 		cmocka_unit_test(a_version_that_the_reader_cannot_open_is_never_compared),
 	};
 	return cmocka_run_group_tests_name("saves", tests, NULL, end);

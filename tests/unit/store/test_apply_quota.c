@@ -82,7 +82,7 @@ static void compact_all(struct world *w)
 
 /* --- what is charged --- */
 
-static void the_quota_counts_what_lmdb_takes(void **state)
+static void live_bytes_approximate_the_space_used_in_lmdb(void **state)
 {
 	static const size_t sizes[] = {100, 1300, 2100, 4096, 4097, 40000};
 	struct world *w = *state;
@@ -106,7 +106,8 @@ static void the_quota_counts_what_lmdb_takes(void **state)
 	}
 }
 
-static void the_owner_pays_for_each_name_and_once_for_large_attributes(void **state)
+/* Each of the ten names takes a page of 4 KiB. The xattr adds 60 KiB, not 600. */
+static void owner_is_charged_per_hard_link_but_once_for_large_xattrs(void **state)
 {
 	struct world *w = *state;
 	w->uid = USER;
@@ -122,57 +123,59 @@ static void the_owner_pays_for_each_name_and_once_for_large_attributes(void **st
 
 /* --- budgets --- */
 
-static void plant(struct world *w)
+static void create_sample_tree(struct world *w)
 {
 	put_size(w, "small", 10);
 	put_size(w, "large", 100000);
 	put_size(w, "linked", 10);
 	add_links(w, "linked", 20);
-	fill_directory(w, "d", 20, 1800);
-	fill_directory(w, "e", 1, 10);
+	fill_directory(w, "d", /*count=*/20, /*size=*/1800);
+	fill_directory(w, "e", /*count=*/1, /*size=*/10);
 	set_attribute(w, "d/0", "user.a", bytes_of(20000));
 }
 
 /* Runs the command without limits on `twin`. On `w`, a budget of one byte less than it used must
  * refuse the command. */
-static void assert_exact(struct world *w, struct world *twin, struct command c)
+static void assert_exact_budget(struct world *w, struct world *twin, struct command c)
 {
 	uint64_t revision = mvcc_revision(w->m), live = stats_of(w).live_bytes;
-	assert_int_equal(run_uncut(twin, c), 0);
+	assert_int_equal(run_no_truncate(twin, c), 0);
 	const struct command_budget took = {.live_max = stats_of(twin).live_bytes,
 					    .written_max = apply_written(twin->a)};
 	assert_true(took.live_max > live);
 	assert_true(took.written_max - apply_written(w->a) >= took.live_max - live);
 	c.checks.budget = (struct command_budget){.live_max = took.live_max - 1};
-	assert_int_equal(run_uncut(w, c), -ENOSPC);
+	assert_int_equal(run_no_truncate(w, c), -ENOSPC);
 	c.checks.budget = (struct command_budget){.written_max = took.written_max - 1};
-	assert_int_equal(run_uncut(w, c), -ENOSPC);
+	assert_int_equal(run_no_truncate(w, c), -ENOSPC);
 	assert_int_equal(mvcc_revision(w->m), revision);
 	c.checks.budget = took;
-	assert_int_equal(run_uncut(w, c), 0);
+	assert_int_equal(run_no_truncate(w, c), 0);
 }
 
-#define EXACT(...) assert_exact(w, &twin, (struct command){__VA_ARGS__})
+#define ASSERT_EXACT_BUDGET(...) assert_exact_budget(w, &twin, (struct command){__VA_ARGS__})
 
-static void a_command_is_refused_by_the_first_byte_too_many(void **state)
+static void command_one_byte_over_its_budget_is_refused(void **state)
 {
 	struct world *w = *state, twin;
 	char name[251] = "", target[3001] = "";
 	memset(name, 'n', sizeof(name) - 1);
 	memset(target, 't', sizeof(target) - 1);
 	world_make(&twin);
-	plant(w);
-	plant(&twin);
-	EXACT(.type = COMMAND_PUT, .key = text("new/dirs/file"), .value = bytes_of(50000));
-	EXACT(.type = COMMAND_PUT, .key = text("linked.3"), .value = bytes_of(4000));
-	EXACT(.type = COMMAND_SETXATTR, .key = text("linked"), .key2 = text("user.a"),
-	      .value = bytes_of(9000));
-	EXACT(.type = COMMAND_SETXATTR, .key = text("e"), .key2 = text("user.a"),
-	      .value = bytes_of(400));
-	EXACT(.type = COMMAND_LINK, .key = text("link"), .ino = stat_of(w, "large").ino);
-	EXACT(.type = COMMAND_SYMLINK, .key = text("symlink"), .key2 = text(target));
-	EXACT(.type = COMMAND_MKDIR, .key = text("e/dir"), .mode = 0755);
-	EXACT(.type = COMMAND_RENAME, .key = text("d"), .key2 = text(name));
+	create_sample_tree(w);
+	create_sample_tree(&twin);
+	ASSERT_EXACT_BUDGET(.type = COMMAND_PUT, .key = text("new/dirs/file"),
+			    .value = bytes_of(50000));
+	ASSERT_EXACT_BUDGET(.type = COMMAND_PUT, .key = text("linked.3"), .value = bytes_of(4000));
+	ASSERT_EXACT_BUDGET(.type = COMMAND_SETXATTR, .key = text("linked"), .key2 = text("user.a"),
+			    .value = bytes_of(9000));
+	ASSERT_EXACT_BUDGET(.type = COMMAND_SETXATTR, .key = text("e"), .key2 = text("user.a"),
+			    .value = bytes_of(400));
+	ASSERT_EXACT_BUDGET(.type = COMMAND_LINK, .key = text("link"),
+			    .ino = stat_of(w, "large").ino);
+	ASSERT_EXACT_BUDGET(.type = COMMAND_SYMLINK, .key = text("symlink"), .key2 = text(target));
+	ASSERT_EXACT_BUDGET(.type = COMMAND_MKDIR, .key = text("e/dir"), .mode = 0755);
+	ASSERT_EXACT_BUDGET(.type = COMMAND_RENAME, .key = text("d"), .key2 = text(name));
 	world_end(&twin);
 }
 
@@ -186,7 +189,8 @@ static void commands_in_flight_share_one_budget(void **state)
 	assert_int_equal(put_within(w, "a", 100000, same), -ENOSPC);
 }
 
-static void a_user_keeps_to_the_share_with_attributes_too(void **state)
+/* One user may take half of the shared space. */
+static void xattrs_count_against_a_users_share(void **state)
 {
 	struct world *w = *state;
 	struct command c = {.type = COMMAND_SETXATTR, .key = text("f"), .key2 = text("user.a")};
@@ -194,33 +198,34 @@ static void a_user_keeps_to_the_share_with_attributes_too(void **state)
 	w->uid = USER;
 	put_size(w, "f", 1);
 	c.value = bytes_of(60000);
-	assert_int_equal(run_uncut(w, c), -ENOSPC);
+	assert_int_equal(run_no_truncate(w, c), -ENOSPC);
 	c.value = bytes_of(40000);
-	assert_int_equal(run_uncut(w, c), 0);
+	assert_int_equal(run_no_truncate(w, c), 0);
 }
 
-static void a_revision_has_a_largest_size(void **state)
+/* Each command rewrites 100 records of a little more than 4 KiB. */
+static void command_larger_than_revision_max_is_refused(void **state)
 {
 	struct world *w = *state;
 	struct command rename = {.type = COMMAND_RENAME, .key = text("d"), .key2 = text("e")};
 	struct command chmod = {.type = COMMAND_SETATTR, .key = text("f"), .set.mask = SET_MODE};
-	fill_directory(w, "d", 100, 3000);
+	fill_directory(w, "d", /*count=*/100, /*size=*/3000);
 	put_size(w, "f", 3000);
 	add_links(w, "f", 99);
 	rename.checks.budget.revision_max = chmod.checks.budget.revision_max = 400 * KIB;
-	assert_int_equal(run_uncut(w, rename), -ENOSPC);
-	assert_int_equal(run_uncut(w, chmod), -ENOSPC);
-	assert_true(is_there(w, "d/99"));
+	assert_int_equal(run_no_truncate(w, rename), -ENOSPC);
+	assert_int_equal(run_no_truncate(w, chmod), -ENOSPC);
+	assert_true(key_exists(w, "d/99"));
 	rename.checks.budget.revision_max = chmod.checks.budget.revision_max = 450 * KIB;
-	assert_int_equal(run_uncut(w, rename), 0);
-	assert_int_equal(run_uncut(w, chmod), 0);
+	assert_int_equal(run_no_truncate(w, rename), 0);
+	assert_int_equal(run_no_truncate(w, chmod), 0);
 }
 
-static void deleting_needs_no_room_unless_it_rewrites_many_names(void **state)
+static void delete_needs_no_budget_unless_it_rewrites_many_hard_links(void **state)
 {
 	struct world *w = *state;
 	const struct command_budget none = {1, 1, 0, 1, 1, 0};
-	plant(w);
+	create_sample_tree(w);
 	put_size(w, "linked", 4000);
 	assert_int_equal(
 		RUN(w, .type = COMMAND_UNLINK, .key = text("small"), .checks.budget = none), 0);
@@ -238,7 +243,8 @@ static void deleting_needs_no_room_unless_it_rewrites_many_names(void **state)
 /* --- history --- */
 
 /* Returns how many versions of 100,000 bytes the user could write, up to 50. */
-static int churn(struct world *w, uint32_t uid, const char *key, uint64_t written_free)
+static int count_allowed_saves(struct world *w, uint32_t uid, const char *key,
+			       uint64_t written_free)
 {
 	const struct command_budget b = {.capacity = 2 * MIB, .written_free = written_free};
 	int count = 0, err = 0;
@@ -256,54 +262,55 @@ static void root_makes_history(struct world *w)
 	put_size(w, "app", 2);
 }
 
-static void a_user_is_stopped_at_half_of_the_room_for_history(void **state)
+/* The history has space for 20 versions. */
+static void user_can_fill_only_half_of_the_free_history_space(void **state)
 {
 	struct world *w = *state;
 	root_makes_history(w);
-	assert_int_equal(churn(w, USER, "a", 0), 10);
+	assert_int_equal(count_allowed_saves(w, USER, "a", /*written_free=*/0), 10);
 	world_restart(w);
-	assert_int_equal(churn(w, USER, "a", 0), 0);
-	assert_int_equal(churn(w, USER + 1, "b", 0), 5);
+	assert_int_equal(count_allowed_saves(w, USER, "a", /*written_free=*/0), 0);
+	assert_int_equal(count_allowed_saves(w, USER + 1, "b", /*written_free=*/0), 5);
 }
 
 /* The command carries the user only for the check of the user's right to set the time. */
-static void a_write_of_root_counts_for_root_despite_a_users_attributes(void **state)
+static void write_by_root_is_not_charged_to_the_user_who_set_its_mtime(void **state)
 {
 	struct world *w = *state;
 	struct command touch = {.type = COMMAND_WRITE, .key = text("a"), .set.mask = SET_MTIME};
 	root_makes_history(w);
-	churn(w, USER, "a", 0);
+	count_allowed_saves(w, USER, "a", /*written_free=*/0);
 	touch.ino = stat_of(w, "a").ino;
 	touch.checks.rights.caller.uid = USER;
 	touch.checks.budget.capacity = MIB;
-	assert_int_equal(run_uncut(w, touch), -ENOSPC);
+	assert_int_equal(run_no_truncate(w, touch), -ENOSPC);
 	w->uid = 0;
-	assert_int_equal(run_uncut(w, touch), 0);
+	assert_int_equal(run_no_truncate(w, touch), 0);
 }
 
-static void time_and_compaction_give_the_room_back(void **state)
+static void history_share_recovers_with_time_and_after_compaction(void **state)
 {
 	struct world *w = *state;
 	root_makes_history(w);
-	churn(w, USER, "a", 0);
+	count_allowed_saves(w, USER, "a", /*written_free=*/0);
 	/* In these tests, the log index is the clock. So each empty entry takes a second. */
 	for (unsigned i = 0; i < LEDGER_PERIOD_S / 2; i++)
 		apply_bytes(w, (struct span){NULL, 0});
-	assert_in_range(churn(w, USER, "a", 0), 4, 5);
+	assert_in_range(count_allowed_saves(w, USER, "a", /*written_free=*/0), 4, 5);
 	compact_all(w);
 	root_makes_history(w);
-	assert_int_equal(churn(w, USER, "a", 0), 9);
+	assert_int_equal(count_allowed_saves(w, USER, "a", /*written_free=*/0), 9);
 }
 
-static void a_user_who_threatens_no_history_is_not_stopped(void **state)
+static void history_share_applies_only_if_others_could_lose_history(void **state)
 {
 	struct world *w = *state;
 	put_size(w, "app", 1);
-	assert_int_equal(churn(w, USER, "a", 0), 50);
+	assert_int_equal(count_allowed_saves(w, USER, "a", /*written_free=*/0), 50);
 	root_makes_history(w);
-	assert_int_equal(churn(w, USER, "a", UINT64_MAX), 50);
-	assert_int_equal(churn(w, USER, "a", 0), 0);
-	assert_true(churn(w, USER + 1, "b", 0) > 0);
+	assert_int_equal(count_allowed_saves(w, USER, "a", /*written_free=*/UINT64_MAX), 50);
+	assert_int_equal(count_allowed_saves(w, USER, "a", /*written_free=*/0), 0);
+	assert_true(count_allowed_saves(w, USER + 1, "b", /*written_free=*/0) > 0);
 }
 
 /* --- large attributes --- */
@@ -330,25 +337,25 @@ static void large_attributes_are_stored_once_and_have_their_history(void **state
 	set_attribute(w, "d", "user.a", (struct span){first, sizeof(first)});
 	set_attribute(w, "d/f", "user.a", (struct span){first, sizeof(first)});
 	uint64_t before = mvcc_revision(w->m), used = used_bytes(w);
-	fill_directory(w, "d", 20, 1);
+	fill_directory(w, "d", /*count=*/20, /*size=*/1);
 	assert_int_equal(RUN(w, .type = COMMAND_SETATTR, .key = text("d/f"), .set.mask = SET_MODE),
 			 0);
 	assert_int_equal(RUN(w, .type = COMMAND_RENAME, .key = text("d"), .key2 = text("e")), 0);
 	assert_in_range(used_bytes(w), used, used + 60 * KIB);
 	set_attribute(w, "e/f.3", "user.a", (struct span){second, sizeof(second)});
-	assert_attribute(w, "e/f.7", 0, (struct span){second, sizeof(second)});
+	assert_attribute(w, "e/f.7", LATEST_REVISION, (struct span){second, sizeof(second)});
 	assert_attribute(w, "d/f.7", before, (struct span){first, sizeof(first)});
 	compact_all(w);
 	used_bytes(w);
-	assert_attribute(w, "e", 0, (struct span){first, sizeof(first)});
-	assert_attribute(w, "e/f", 0, (struct span){second, sizeof(second)});
+	assert_attribute(w, "e", LATEST_REVISION, (struct span){first, sizeof(first)});
+	assert_attribute(w, "e/f", LATEST_REVISION, (struct span){second, sizeof(second)});
 }
 
-static void the_blocks_of_attributes_go_when_nothing_needs_them(void **state)
+static void compaction_frees_the_blocks_of_unused_xattrs(void **state)
 {
 	struct world *w = *state;
 	char name[16];
-	fill_directory(w, "d", 40, 1);
+	fill_directory(w, "d", /*count=*/40, /*size=*/1);
 	uint64_t used = used_bytes(w);
 	for (int i = 0; i < 40; i++) {
 		snprintf(name, sizeof(name), "d/%d", i);
@@ -373,14 +380,15 @@ static struct record open_as(struct world *w, const char *key, uint64_t revision
 	return r;
 }
 
-static void an_open_version_counts_for_its_reader_once_the_file_gives_it_up(void **state)
+static void open_version_is_charged_to_its_reader_once_superseded(void **state)
 {
 	struct world *w = *state;
 	put_size(w, "a", MIB);
 	put_size(w, "b", MIB);
 	uint64_t revision = mvcc_revision(w->m);
-	struct record a = open_as(w, "a", 0, USER), b = open_as(w, "b", 0, USER);
-	assert_int_equal(rename_flags(w, "a", "c", 0), 0);
+	struct record a = open_as(w, "a", LATEST_REVISION, USER),
+		      b = open_as(w, "b", LATEST_REVISION, USER);
+	assert_int_equal(rename_flags(w, "a", "c", NO_FLAGS), 0);
 	assert_int_equal(stats_of(w).pinned_bytes, 0);
 	assert_int_equal(write_at(w, "c", WRITE_APPEND, 0, "more"), 0);
 	assert_in_range(mvcc_pinned_bytes(w->m, USER), 1, 33 * KIB);
@@ -395,14 +403,14 @@ static void an_open_version_counts_for_its_reader_once_the_file_gives_it_up(void
 	record_done(&b);
 }
 
-static void an_open_version_keeps_no_attributes(void **state)
+static void open_deleted_file_does_not_pin_its_xattrs(void **state)
 {
 	struct world *w = *state;
 	struct record held[16];
 	for (size_t i = 0; i < 16; i++) {
 		put_size(w, "f", MVCC_INLINE_MAX + 1);
 		set_attribute(w, "f", "user.a", bytes_of(60000));
-		held[i] = open_as(w, "f", 0, USER);
+		held[i] = open_as(w, "f", LATEST_REVISION, USER);
 		assert_int_equal(RUN(w, .type = COMMAND_UNLINK, .key = text("f")), 0);
 	}
 	put_size(w, "last", 1);
@@ -419,7 +427,7 @@ static void an_open_version_keeps_no_attributes(void **state)
 	assert_in_range(used, 1, 400 * KIB);
 }
 
-static void a_file_is_not_cut_in_steps_beyond_the_budget(void **state)
+static void without_budget_only_truncation_to_zero_succeeds(void **state)
 {
 	struct world *w = *state;
 	const struct command_budget none = {.written_max = 1};
@@ -432,7 +440,8 @@ static void a_file_is_not_cut_in_steps_beyond_the_budget(void **state)
 			 0);
 }
 
-static void a_long_reserved_name_counts_as_several(void **state)
+/* A user gets 2048 slots, and a key of 4000 bytes takes about 16. */
+static void long_reserved_name_takes_several_slots(void **state)
 {
 	struct world *w = *state;
 	char key[MVCC_KEY_MAX + 1];
@@ -449,7 +458,7 @@ static void a_long_reserved_name_counts_as_several(void **state)
 	assert_in_range(count, 120, 130);
 }
 
-static void the_user_who_holds_the_most_loses_the_old_versions(void **state)
+static void revoke_pins_picks_the_non_root_user_who_pins_the_most(void **state)
 {
 	static const char *const names[] = {"d/root", "d/most", "d/less"};
 	static const size_t sizes[] = {2 * MIB, MIB, MIB / 2};
@@ -458,10 +467,10 @@ static void the_user_who_holds_the_most_loses_the_old_versions(void **state)
 	char byte;
 	for (uint32_t i = 0; i < 3; i++) {
 		put_size(w, names[i], sizes[i]);
-		open[i] = open_as(w, names[i], 0, i * USER);
+		open[i] = open_as(w, names[i], LATEST_REVISION, i * USER);
 	}
 	put_size(w, "live", MIB);
-	struct record live = open_as(w, "live", 0, USER);
+	struct record live = open_as(w, "live", LATEST_REVISION, USER);
 	assert_int_equal(RUN(w, .type = COMMAND_DELETE, .key = text("d"), .delete.recursive = true),
 			 0);
 	assert_int_equal(mvcc_revoke_pins(w->m), USER);
@@ -478,24 +487,24 @@ int main(void)
 {
 #define STORY(f) cmocka_unit_test_setup_teardown(f, setup, teardown)
 	const struct CMUnitTest tests[] = {
-		STORY(the_quota_counts_what_lmdb_takes),
-		STORY(the_owner_pays_for_each_name_and_once_for_large_attributes),
-		STORY(a_command_is_refused_by_the_first_byte_too_many),
+		STORY(live_bytes_approximate_the_space_used_in_lmdb),
+		STORY(owner_is_charged_per_hard_link_but_once_for_large_xattrs),
+		STORY(command_one_byte_over_its_budget_is_refused),
 		STORY(commands_in_flight_share_one_budget),
-		STORY(a_user_keeps_to_the_share_with_attributes_too),
-		STORY(a_revision_has_a_largest_size),
-		STORY(deleting_needs_no_room_unless_it_rewrites_many_names),
-		STORY(a_user_is_stopped_at_half_of_the_room_for_history),
-		STORY(a_write_of_root_counts_for_root_despite_a_users_attributes),
-		STORY(time_and_compaction_give_the_room_back),
-		STORY(a_user_who_threatens_no_history_is_not_stopped),
+		STORY(xattrs_count_against_a_users_share),
+		STORY(command_larger_than_revision_max_is_refused),
+		STORY(delete_needs_no_budget_unless_it_rewrites_many_hard_links),
+		STORY(user_can_fill_only_half_of_the_free_history_space),
+		STORY(write_by_root_is_not_charged_to_the_user_who_set_its_mtime),
+		STORY(history_share_recovers_with_time_and_after_compaction),
+		STORY(history_share_applies_only_if_others_could_lose_history),
 		STORY(large_attributes_are_stored_once_and_have_their_history),
-		STORY(the_blocks_of_attributes_go_when_nothing_needs_them),
-		STORY(an_open_version_counts_for_its_reader_once_the_file_gives_it_up),
-		STORY(an_open_version_keeps_no_attributes),
-		STORY(a_file_is_not_cut_in_steps_beyond_the_budget),
-		STORY(a_long_reserved_name_counts_as_several),
-		STORY(the_user_who_holds_the_most_loses_the_old_versions),
+		STORY(compaction_frees_the_blocks_of_unused_xattrs),
+		STORY(open_version_is_charged_to_its_reader_once_superseded),
+		STORY(open_deleted_file_does_not_pin_its_xattrs),
+		STORY(without_budget_only_truncation_to_zero_succeeds),
+		STORY(long_reserved_name_takes_several_slots),
+		STORY(revoke_pins_picks_the_non_root_user_who_pins_the_most),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }
