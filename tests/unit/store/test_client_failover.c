@@ -502,7 +502,7 @@ static void call_times_out_with_a_reason_if_no_endpoint_is_up(void **state)
 	client_close(c);
 }
 
-/* Makes one call to the first server's directory. Returns its error, which must come immediately. */
+/* Calls the first server's directory. Returns the error, which must come immediately. */
 static int call_error_with_message(const char *words)
 {
 	struct client *c = NULL;
