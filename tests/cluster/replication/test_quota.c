@@ -4,16 +4,23 @@
 #include "tests/lib/disks.h"
 #include "tests/lib/files.h"
 #include "tests/lib/run.h"
+#include "tests/lib/script.h"
 
 #include <errno.h>
 #include <fcntl.h>
 #include <stdio.h>
 #include <string.h>
 #include <sys/fsuid.h>
+#include <sys/mount.h>
 #include <sys/stat.h>
 #include <sys/statvfs.h>
 #include <sys/xattr.h>
 #include <unistd.h>
+
+#define ROOT 0
+#define UNLIMITED_DISK 0
+
+enum { N1 }; /* The index of the first node. */
 
 #define USER 1000
 #define MIB (1u << 20)
@@ -22,35 +29,35 @@
 static char bytes[2 * MIB];
 
 /* Starts one node. Its mount becomes the working directory, and is writable for all users. */
-static struct cluster *up(const char *options, int megabytes)
+static struct cluster *start_node(const char *options, int megabytes)
 {
 	cluster_require();
 	struct cluster *c = cluster_new(1, path("allow_other,%s", options));
 	if (megabytes > 0)
-		disk_mount(c->nodes[0].data, megabytes);
+		disk_mount(c->nodes[N1].data, megabytes);
 	cluster_start(c);
-	assert_int_equal(chdir(c->nodes[0].mount), 0);
+	assert_int_equal(chdir(c->nodes[N1].mount), 0);
 	assert_int_equal(chmod(".", 0777), 0);
 	return c;
 }
 
-static int down(void **state)
+static int teardown(void **state)
 {
-	setfsuid(0);
+	setfsuid(ROOT);
 	return chdir("/") | cluster_teardown(state);
 }
 
-static void shell(struct cluster *c, const char *script)
+static void assert_script_succeeds(struct cluster *c, const char *script)
 {
 	struct run_result r;
 	run_shell(&r, "ctl() { %s --endpoints %s \"$@\"; }; cd %s && %s", tallyctl_binary(),
-		  c->nodes[0].data, c->dir, script);
+		  c->nodes[N1].data, c->dir, script);
 	if (r.status != 0)
 		cluster_fail("%s: %s", script, r.err);
 	run_done(&r);
 }
 
-/* Each save has new noise, because the history of similar saves takes little room. It saves as a
+/* Each save has new noise, because the history of similar saves takes little space. It saves as a
  * shell does, which learns only of the errors from open(2) and write(2). */
 static int put_as(uid_t uid, const char *name, size_t size)
 {
@@ -65,7 +72,7 @@ static int put_as(uid_t uid, const char *name, size_t size)
 		at += (size_t)put;
 	}
 	const int late = fd >= 0 && close(fd) < 0 && !error ? errno : 0;
-	setfsuid(0);
+	setfsuid(ROOT);
 	if (late)
 		cluster_fail("only the close of %s has failed: %s", name, strerror(late));
 	return error;
@@ -82,7 +89,7 @@ static int rewrite_as(uid_t uid, const char *name, size_t size, int times)
 
 static void assert_within_quota(struct cluster *c)
 {
-	assert_in_range(node_number(c, 0, "used_bytes"), 1, QUOTA + QUOTA / 4);
+	assert_in_range(node_number(c, N1, "used_bytes"), 1, QUOTA + QUOTA / 4);
 }
 
 static bool is_renamed(void *ctx)
@@ -91,16 +98,34 @@ static bool is_renamed(void *ctx)
 	return rename("zones", "moved") == 0;
 }
 
+/* Starts a node with zones/1 to zones/4, of 1,000 files each. They are published on a tmpfs,
+ * because a small btrfs can briefly report almost no free space during such a burst. */
+static struct cluster *start_with_16_mb_of_zones_on_40_mib(void)
+{
+	cluster_require();
+	struct cluster *c = cluster_new(1, "allow_other,timeout=5s");
+
+	assert_int_equal(mount("tmpfs", c->nodes[N1].data, "tmpfs", 0, "size=40m,mode=700"), 0);
+	cluster_start(c);
+	script_says(c, "publish_four_trees", "");
+	assert_int_equal(node_end(c, N1), 0);
+	script_says(c, "cp -a $d1 saved; umount -l $d1", "");
+	disk_mount(c->nodes[N1].data, 40);
+	script_says(c, "copy_saved_data_to_disk", "");
+	cluster_start(c);
+	assert_int_equal(chdir(c->nodes[N1].mount), 0);
+	return c;
+}
+
+/* A rename stores each small file of the tree again. Half of the tree fits. */
 static void a_rename_that_the_disk_cannot_take_is_refused(void **state)
 {
 	(void)state;
-	struct cluster *c = up("timeout=5s", 40);
-	shell(c, "mkdir t && head -c 3800000 /dev/zero | split -b 3800 - t/");
-	shell(c, "for i in 1 2 3 4; do ctl publish t zones/$i || exit; done");
+	struct cluster *c = start_with_16_mb_of_zones_on_40_mib();
 	assert_int_equal(rename("zones", "moved"), -1);
 	assert_int_equal(errno, ENOSPC);
 	assert_int_equal(file_write("other", "goes on"), 0);
-	shell(c, "ctl del zones/1 --recursive && ctl del zones/2 --recursive");
+	assert_script_succeeds(c, "ctl del zones/1 --recursive && ctl del zones/2 --recursive");
 	assert_true(wait_until(is_renamed, NULL, CLUSTER_WAIT_MS));
 	assert_int_equal(access("moved/4/aa", F_OK), 0);
 }
@@ -110,7 +135,7 @@ static void root_removes_hard_links_whose_history_exceeds_the_disk(void **state)
 {
 	(void)state;
 	/* btrfs takes some 12 MiB for metadata, and the log's share grows with the disk's size. */
-	up("timeout=10s", disk_is("btrfs") ? 48 : 32);
+	start_node("timeout=10s", disk_is("btrfs") ? 48 : 32);
 	assert_int_equal(put_as(USER, "f", 1), 0);
 	for (int i = 0; i < 100; i++)
 		assert_int_equal(link("f", path("%d", i)), 0);
@@ -120,10 +145,11 @@ static void root_removes_hard_links_whose_history_exceeds_the_disk(void **state)
 			cluster_fail("unlink of name %d: %s", i, strerror(errno));
 }
 
-static void attributes_count_towards_the_share(void **state)
+/* A user may take almost half of the quota, which is 15 or 16 xattrs of 60,000 bytes. */
+static void xattrs_count_towards_the_users_share(void **state)
 {
 	(void)state;
-	up("quota=2M", 0);
+	start_node("quota=2M", UNLIMITED_DISK);
 	int files = 0;
 	setfsuid(USER);
 	for (; files < 40; files++)
@@ -134,10 +160,11 @@ static void attributes_count_towards_the_share(void **state)
 	assert_in_range(files, 15, 16);
 }
 
-static void a_user_is_refused_before_the_history_of_root_goes(void **state)
+/* Each touch stores all 51 names of the file again, which adds about 200 KB of history. */
+static void user_gets_enospc_before_roots_history_is_compacted(void **state)
 {
 	(void)state;
-	struct cluster *c = up("quota=8M", 0);
+	struct cluster *c = start_node("quota=8M", UNLIMITED_DISK);
 	int touches = 0;
 	assert_int_equal(file_write("app", "good"), 0);
 	assert_int_equal(file_write("app", "bad"), 0);
@@ -153,14 +180,14 @@ static void a_user_is_refused_before_the_history_of_root_goes(void **state)
 	assert_in_range(touches, 8, 16);
 	assert_int_equal(put_as(USER, "f", 4000), -ENOSPC);
 	assert_int_equal(put_as(USER + 1, "other", 4000), 0);
-	assert_int_equal(node_number(c, 0, "compact_revision"), 0);
+	assert_int_equal(node_number(c, N1, "compact_revision"), 0);
 	assert_true(file_is("app@-1", "good"));
 }
 
-static void a_user_who_works_alone_is_slowed_and_never_refused(void **state)
+static void sole_user_can_rewrite_a_file_without_exceeding_the_quota(void **state)
 {
 	(void)state;
-	struct cluster *c = up("quota=8M", 0);
+	struct cluster *c = start_node("quota=8M", UNLIMITED_DISK);
 	for (int i = 0; i < 100; i++) {
 		assert_int_equal(put_as(USER, "f", 300000), 0);
 		assert_within_quota(c);
@@ -170,21 +197,22 @@ static void a_user_who_works_alone_is_slowed_and_never_refused(void **state)
 static void history_that_an_unconfirmed_publish_keeps_has_a_limit(void **state)
 {
 	(void)state;
-	struct cluster *c = up("quota=8M", 0);
-	shell(c, "mkdir t && echo new > t/f && ctl publish t tree --confirm 10m");
-	uint64_t published = node_number(c, 0, "revision");
+	struct cluster *c = start_node("quota=8M", UNLIMITED_DISK);
+	assert_script_succeeds(c, "mkdir t && echo new > t/f && ctl publish t tree --confirm 10m");
+	uint64_t published = node_number(c, N1, "revision");
 	assert_int_equal(rewrite_as(USER, "f", 100000, 200), -ENOSPC);
 	assert_int_equal(file_write("root", "has a reserve"), 0);
-	assert_int_equal(rewrite_as(0, "root", 100000, 200), -ENOSPC);
+	assert_int_equal(rewrite_as(ROOT, "root", 100000, 200), -ENOSPC);
 	assert_within_quota(c);
-	shell(c, path("ctl publish confirm %llu", (unsigned long long)published));
-	assert_int_equal(rewrite_as(0, "root", 100000, 20), 0);
+	assert_script_succeeds(c, path("ctl publish confirm %llu", (unsigned long long)published));
+	assert_int_equal(rewrite_as(ROOT, "root", 100000, 20), 0);
 }
 
+/* A user may take almost half of the quota, so the fourth file of 1 MiB is refused. */
 static void deleted_files_that_are_open_count_towards_the_share(void **state)
 {
 	(void)state;
-	up("quota=8M", 0);
+	start_node("quota=8M", UNLIMITED_DISK);
 	int kept[16], count = 0;
 	char byte;
 	setfsuid(USER);
@@ -214,12 +242,12 @@ static uint64_t free_bytes(void)
 static void a_user_does_not_pay_for_what_only_root_keeps_open(void **state)
 {
 	(void)state;
-	up("quota=8M", 0);
-	assert_int_equal(put_as(0, "lib", 2 * MIB), 0);
+	start_node("quota=8M", UNLIMITED_DISK);
+	assert_int_equal(put_as(ROOT, "lib", 2 * MIB), 0);
 	int kept = open("lib", O_RDONLY | O_CLOEXEC);
 	setfsuid(USER);
 	assert_int_equal(try_open("lib", O_RDONLY), 0);
-	setfsuid(0);
+	setfsuid(ROOT);
 	assert_int_equal(unlink("lib"), 0);
 	assert_in_range(free_bytes(), 5 * MIB, 6 * MIB);
 	assert_int_equal(put_as(USER, "a", MIB), 0);
@@ -238,14 +266,14 @@ static bool is_stale(void *ctx)
 static void a_reader_cannot_fill_the_store_with_old_versions_of_root(void **state)
 {
 	(void)state;
-	up("quota=8M", 0);
+	start_node("quota=8M", UNLIMITED_DISK);
 	int kept[12];
 	for (int i = 0; i < 12; i++) {
-		assert_int_equal(put_as(0, "new", MIB), 0);
+		assert_int_equal(put_as(ROOT, "new", MIB), 0);
 		assert_int_equal(rename("new", "f"), 0);
 		setfsuid(USER);
 		assert_true((kept[i] = open("f", O_RDONLY | O_CLOEXEC)) >= 0);
-		setfsuid(0);
+		setfsuid(ROOT);
 	}
 	assert_true(wait_until(is_stale, &kept[0], CLUSTER_WAIT_MS));
 	assert_false(is_stale(&kept[11]));
@@ -255,17 +283,18 @@ static void a_reader_cannot_fill_the_store_with_old_versions_of_root(void **stat
 
 int main(void)
 {
-#define STORY(f) cmocka_unit_test_teardown(f, down)
+#define TEST(f) cmocka_unit_test_teardown(f, teardown)
 	const struct CMUnitTest tests[] = {
-		STORY(a_rename_that_the_disk_cannot_take_is_refused),
-		STORY(root_removes_hard_links_whose_history_exceeds_the_disk),
-		STORY(attributes_count_towards_the_share),
-		STORY(a_user_is_refused_before_the_history_of_root_goes),
-		STORY(a_user_who_works_alone_is_slowed_and_never_refused),
-		STORY(history_that_an_unconfirmed_publish_keeps_has_a_limit),
-		STORY(deleted_files_that_are_open_count_towards_the_share),
-		STORY(a_user_does_not_pay_for_what_only_root_keeps_open),
-		STORY(a_reader_cannot_fill_the_store_with_old_versions_of_root),
+		TEST(a_rename_that_the_disk_cannot_take_is_refused),
+		TEST(root_removes_hard_links_whose_history_exceeds_the_disk),
+		TEST(xattrs_count_towards_the_users_share),
+		TEST(user_gets_enospc_before_roots_history_is_compacted),
+		TEST(sole_user_can_rewrite_a_file_without_exceeding_the_quota),
+		TEST(history_that_an_unconfirmed_publish_keeps_has_a_limit),
+		TEST(deleted_files_that_are_open_count_towards_the_share),
+		TEST(a_user_does_not_pay_for_what_only_root_keeps_open),
+		TEST(a_reader_cannot_fill_the_store_with_old_versions_of_root),
 	};
+	script_use("tests/cluster/replication/quota.sh");
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }
