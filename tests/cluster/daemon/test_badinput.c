@@ -16,12 +16,18 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#define NO_OPTIONS NULL
+#define STOPPED false
+#define KILLED true
+
+enum { N1 }; /* The index of the first node. */
+
 #define REFUSAL_MS 15000
 
 /* Runs tallyfs with these arguments. It must exit with a nonzero status, print one line that
  * contains `about` on stderr, and print nothing on stdout. */
-static void expect_refusal(const char *data, const char *mount, const char *options,
-			   const char *about)
+static void assert_start_is_refused(const char *data, const char *mount, const char *options,
+				    const char *about)
 {
 	struct run_result r;
 	const char *argv[8] = {tallyfs_binary(), data};
@@ -44,48 +50,48 @@ static void expect_refusal(const char *data, const char *mount, const char *opti
 	assert_false(mount && mount_answers(mount));
 }
 
-static struct cluster *folders(void)
+static struct cluster *new_unstarted_node(void)
 {
 	cluster_require();
 	return cluster_new(1, NULL);
 }
 
-static void data_that_is_a_file_is_refused(void **state)
+static void data_directory_that_is_a_file_is_refused(void **state)
 {
 	(void)state;
-	struct cluster *c = folders();
+	struct cluster *c = new_unstarted_node();
 	const char *file = path("%s/file", c->dir);
 	assert_int_equal(file_write(file, "precious"), 0);
-	expect_refusal(file, c->nodes[0].mount, NULL, file);
+	assert_start_is_refused(file, c->nodes[N1].mount, NO_OPTIONS, file);
 	assert_true(file_is(file, "precious"));
 }
 
-static void data_that_cannot_be_written_is_refused(void **state)
+static void read_only_data_directory_is_refused(void **state)
 {
 	(void)state;
-	struct cluster *c = folders();
+	struct cluster *c = new_unstarted_node();
 	const char *ro = path("%s/ro", c->dir);
 	assert_int_equal(mkdir(ro, 0755), 0);
 	assert_int_equal(mount("none", ro, "tmpfs", 0, NULL), 0);
 	assert_int_equal(mkdir(path("%s/data", ro), 0700), 0);
 	assert_int_equal(mount("none", ro, "tmpfs", MS_REMOUNT | MS_RDONLY, NULL), 0);
-	expect_refusal(path("%s/data", ro), c->nodes[0].mount, NULL, ro);
-	expect_refusal(path("%s/new", ro), c->nodes[0].mount, NULL, ro);
+	assert_start_is_refused(path("%s/data", ro), c->nodes[N1].mount, NO_OPTIONS, ro);
+	assert_start_is_refused(path("%s/new", ro), c->nodes[N1].mount, NO_OPTIONS, ro);
 }
 
-static void data_in_use_by_another_daemon_is_refused_and_the_first_goes_on(void **state)
+static void second_daemon_on_a_data_directory_is_refused_and_harms_nothing(void **state)
 {
 	(void)state;
 	struct cluster *c = cluster_up(1, NULL);
 	const char *other = path("%s/other", c->dir);
 	assert_int_equal(mkdir(other, 0755), 0);
-	assert_int_equal(file_write(path("%s/f", c->nodes[0].mount), "one"), 0);
-	expect_refusal(c->nodes[0].data, other, NULL, c->nodes[0].data);
-	assert_true(file_is(path("%s/f", c->nodes[0].mount), "one"));
-	assert_int_equal(file_write(path("%s/f", c->nodes[0].mount), "two"), 0);
-	node_kill(c, 0);
-	node_start(c, 0);
-	assert_true(file_is(path("%s/f", c->nodes[0].mount), "two"));
+	assert_int_equal(file_write(path("%s/f", c->nodes[N1].mount), "one"), 0);
+	assert_start_is_refused(c->nodes[N1].data, other, NO_OPTIONS, c->nodes[N1].data);
+	assert_true(file_is(path("%s/f", c->nodes[N1].mount), "one"));
+	assert_int_equal(file_write(path("%s/f", c->nodes[N1].mount), "two"), 0);
+	node_kill(c, N1);
+	node_start(c, N1);
+	assert_true(file_is(path("%s/f", c->nodes[N1].mount), "two"));
 }
 
 static void a_mount_point_that_is_missing_or_no_directory_or_in_use_is_refused(void **state)
@@ -94,40 +100,41 @@ static void a_mount_point_that_is_missing_or_no_directory_or_in_use_is_refused(v
 	struct cluster *c = cluster_up(1, NULL);
 	const char *data = path("%s/other", c->dir);
 	struct run_result r;
-	expect_refusal(data, path("%s/missing", c->dir), NULL, path("%s/missing", c->dir));
+	assert_start_is_refused(data, path("%s/missing", c->dir), NO_OPTIONS,
+				path("%s/missing", c->dir));
 	assert_int_equal(file_write(path("%s/file", c->dir), ""), 0);
-	expect_refusal(data, path("%s/file", c->dir), NULL, path("%s/file", c->dir));
-	assert_int_equal(file_write(path("%s/f", c->nodes[0].mount), "one"), 0);
-	const char *const argv[] = {tallyfs_binary(), data, c->nodes[0].mount, NULL};
+	assert_start_is_refused(data, path("%s/file", c->dir), NO_OPTIONS, path("%s/file", c->dir));
+	assert_int_equal(file_write(path("%s/f", c->nodes[N1].mount), "one"), 0);
+	const char *const argv[] = {tallyfs_binary(), data, c->nodes[N1].mount, NULL};
 	run_command(&r, argv, NULL, 0, REFUSAL_MS);
 	assert_true(r.status > 0 && r.status < 126);
-	assert_non_null(strstr(r.err, c->nodes[0].mount));
+	assert_non_null(strstr(r.err, c->nodes[N1].mount));
 	assert_ptr_equal(strchr(r.err, '\n'), r.err + r.err_size - 1);
 	run_done(&r);
-	assert_true(file_is(path("%s/f", c->nodes[0].mount), "one"));
+	assert_true(file_is(path("%s/f", c->nodes[N1].mount), "one"));
 }
 
 static void a_mount_that_does_not_answer_is_refused_in_bounded_time(void **state)
 {
 	(void)state;
 	struct cluster *c = cluster_up(1, NULL);
-	const char *const argv[] = {tallyfs_binary(), path("%s/new", c->dir), c->nodes[0].mount,
+	const char *const argv[] = {tallyfs_binary(), path("%s/new", c->dir), c->nodes[N1].mount,
 				    NULL};
 	struct run_result r;
-	node_stop(c, 0);
+	node_stop(c, N1);
 	run_command(&r, argv, NULL, 0, REFUSAL_MS);
-	node_continue(c, 0);
+	node_continue(c, N1);
 	assert_int_equal(r.status, 1);
 	assert_non_null(strstr(r.err, "umount -f"));
 	assert_int_equal(file_write(path("%s/said", c->dir), r.err), 0);
 	run_done(&r);
-	assert_true(mount_answers(c->nodes[0].mount));
-	node_stop(c, 0);
+	assert_true(mount_answers(c->nodes[N1].mount));
+	node_stop(c, N1);
 	script_says(c,
 		    SCRIPT_REMEDY "remedy 'serves it, or run ' ' on it' \"s|\\$| $m1|\"\n"
 				  "tallyfs new $m1; umount $m1; flock new/lock true",
 		    "");
-	node_kill(c, 0);
+	node_kill(c, N1);
 }
 
 static void a_dead_mount_is_cleared(void **state)
@@ -135,11 +142,11 @@ static void a_dead_mount_is_cleared(void **state)
 	(void)state;
 	struct cluster *c = cluster_up(1, NULL);
 	struct stat st;
-	assert_int_equal(file_write(path("%s/f", c->nodes[0].mount), "one"), 0);
-	node_kill(c, 0);
-	assert_int_equal(stat(c->nodes[0].mount, &st) < 0 ? errno : 0, ENOTCONN);
-	node_start(c, 0);
-	assert_true(file_is(path("%s/f", c->nodes[0].mount), "one"));
+	assert_int_equal(file_write(path("%s/f", c->nodes[N1].mount), "one"), 0);
+	node_kill(c, N1);
+	assert_int_equal(stat(c->nodes[N1].mount, &st) < 0 ? errno : 0, ENOTCONN);
+	node_start(c, N1);
+	assert_true(file_is(path("%s/f", c->nodes[N1].mount), "one"));
 }
 
 static void a_malformed_cluster_is_refused(void **state)
@@ -160,32 +167,34 @@ static void a_malformed_cluster_is_refused(void **state)
 		"n1=127.0.0.1:7701/n2=127.0.0.1:7701",
 	};
 	(void)state;
-	struct cluster *c = folders();
+	struct cluster *c = new_unstarted_node();
 	for (size_t i = 0; i < sizeof(malformed) / sizeof(malformed[0]); i++)
-		expect_refusal(c->nodes[0].data, c->nodes[0].mount,
-			       path("name=n1,cluster=%s", malformed[i]), "cluster=");
-	expect_refusal(c->nodes[0].data, c->nodes[0].mount,
-		       "name=n3,cluster=n1=127.0.0.1:7701/n2=127.0.0.1:7702", "n3");
+		assert_start_is_refused(c->nodes[N1].data, c->nodes[N1].mount,
+					path("name=n1,cluster=%s", malformed[i]), "cluster=");
+	assert_start_is_refused(c->nodes[N1].data, c->nodes[N1].mount,
+				"name=n3,cluster=n1=127.0.0.1:7701/n2=127.0.0.1:7702", "n3");
 	/* The refusals left no trace: a node starts on the same DATA. */
-	node_start(c, 0);
-	assert_int_equal(file_write(path("%s/f", c->nodes[0].mount), "one"), 0);
+	node_start(c, N1);
+	assert_int_equal(file_write(path("%s/f", c->nodes[N1].mount), "one"), 0);
 }
 
 static void a_port_in_use_is_refused(void **state)
 {
 	(void)state;
-	struct cluster *c = folders();
+	struct cluster *c = new_unstarted_node();
 	int port = free_port();
 	struct sockaddr_in at = {.sin_family = AF_INET, .sin_port = htons((uint16_t)port)};
 	at.sin_addr.s_addr = htonl(INADDR_LOOPBACK);
 	int fd = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0);
 	assert_int_equal(bind(fd, (struct sockaddr *)&at, sizeof(at)), 0);
 	assert_int_equal(listen(fd, 1), 0);
-	expect_refusal(c->nodes[0].data, c->nodes[0].mount,
-		       path("name=n1,cluster=n1=127.0.0.1:%d/n2=127.0.0.1:%d", port, free_port()),
-		       path("%d", port));
-	expect_refusal(c->nodes[0].data, c->nodes[0].mount,
-		       path("client=127.0.0.1:%d,secret=%s", port, cluster_secret(c)), "in use");
+	assert_start_is_refused(
+		c->nodes[N1].data, c->nodes[N1].mount,
+		path("name=n1,cluster=n1=127.0.0.1:%d/n2=127.0.0.1:%d", port, free_port()),
+		path("%d", port));
+	assert_start_is_refused(c->nodes[N1].data, c->nodes[N1].mount,
+				path("client=127.0.0.1:%d,secret=%s", port, cluster_secret(c)),
+				"in use");
 	close(fd);
 }
 
@@ -207,18 +216,21 @@ static void unknown_and_malformed_options_are_refused_by_name(void **state)
 	};
 	static const char *const later[] = {"endpoints=127.0.0.1:7701"};
 	(void)state;
-	struct cluster *c = folders();
+	struct cluster *c = new_unstarted_node();
 	for (size_t i = 0; i < sizeof(options) / sizeof(options[0]); i++)
-		expect_refusal(c->nodes[0].data, c->nodes[0].mount, options[i][0], options[i][1]);
+		assert_start_is_refused(c->nodes[N1].data, c->nodes[N1].mount, options[i][0],
+					options[i][1]);
 	for (size_t i = 0; i < sizeof(later) / sizeof(later[0]); i++)
-		expect_refusal(c->nodes[0].data, c->nodes[0].mount, later[i], "not supported yet");
+		assert_start_is_refused(c->nodes[N1].data, c->nodes[N1].mount, later[i],
+					"not supported yet");
 	/* Without secret=, messages are not protected. So client= is refused, and peers must be on
 	 * loopback. */
-	expect_refusal(c->nodes[0].data, c->nodes[0].mount, "client=127.0.0.1:7799",
-		       "client=127.0.0.1:7799 needs secret=");
-	expect_refusal(c->nodes[0].data, c->nodes[0].mount,
-		       "name=n1,cluster=n1=127.0.0.1:7701/n2=127.0.0.1:7702,listen=0.0.0.0:7701",
-		       "listen");
+	assert_start_is_refused(c->nodes[N1].data, c->nodes[N1].mount, "client=127.0.0.1:7799",
+				"client=127.0.0.1:7799 needs secret=");
+	assert_start_is_refused(
+		c->nodes[N1].data, c->nodes[N1].mount,
+		"name=n1,cluster=n1=127.0.0.1:7701/n2=127.0.0.1:7702,listen=0.0.0.0:7701",
+		"listen");
 }
 
 /* --- damage on the disk --- */
@@ -229,28 +241,28 @@ static void fill(struct cluster *c)
 {
 	for (int i = 0; i < FILES; i++)
 		assert_int_equal(
-			file_write(path("%s/f%d", c->nodes[0].mount, i), path("value %d", i)), 0);
+			file_write(path("%s/f%d", c->nodes[N1].mount, i), path("value %d", i)), 0);
 }
 
-static void expect_filled(struct cluster *c)
+static void assert_has_all_files(struct cluster *c)
 {
 	for (int i = 0; i < FILES; i++)
-		if (!file_is(path("%s/f%d", c->nodes[0].mount, i), path("value %d", i)))
+		if (!file_is(path("%s/f%d", c->nodes[N1].mount, i), path("value %d", i)))
 			cluster_fail("f%d is lost", i);
 }
 
 /* Finds the newest log segment, and how many of its bytes are in use. */
-static void segment(const struct cluster *c, char *file, size_t file_size, off_t *used)
+static void find_newest_segment(const struct cluster *c, char *file, size_t file_size, off_t *used)
 {
 	char names[8192];
 	char last[64] = "";
 	char *save;
 	size_t size;
-	dir_names(path("%s/wal", c->nodes[0].data), names, sizeof(names));
+	dir_names(path("%s/wal", c->nodes[N1].data), names, sizeof(names));
 	for (char *name = strtok_r(names, " ", &save); name; name = strtok_r(NULL, " ", &save))
 		if (strlen(name) > 4 && strcmp(name + strlen(name) - 4, ".wal") == 0)
 			snprintf(last, sizeof(last), "%s", name);
-	snprintf(file, file_size, "%s/wal/%s", c->nodes[0].data, last);
+	snprintf(file, file_size, "%s/wal/%s", c->nodes[N1].data, last);
 	char *bytes = file_load(file, &size);
 	assert_non_null(bytes);
 	while (size > 0 && bytes[size - 1] == '\0')
@@ -260,29 +272,29 @@ static void segment(const struct cluster *c, char *file, size_t file_size, off_t
 }
 
 /* Fills a node with files, kills or stops it, and copies its DATA to "copy". */
-static struct cluster *filled(bool killed)
+static struct cluster *node_with_files(bool killed)
 {
 	struct cluster *c = cluster_up(1, NULL);
 	fill(c);
 	if (killed)
-		node_kill(c, 0);
+		node_kill(c, N1);
 	else
-		assert_int_equal(node_end(c, 0), 0);
-	umount2(c->nodes[0].mount, MNT_DETACH);
-	dir_copy(c->nodes[0].data, path("%s/copy", c->dir));
+		assert_int_equal(node_end(c, N1), 0);
+	umount2(c->nodes[N1].mount, MNT_DETACH);
+	dir_copy(c->nodes[N1].data, path("%s/copy", c->dir));
 	return c;
 }
 
-static void restore_and_expect_filled(struct cluster *c)
+static void assert_restored_copy_has_all_files(struct cluster *c)
 {
-	dir_remove(c->nodes[0].data);
-	dir_copy(path("%s/copy", c->dir), c->nodes[0].data);
-	node_start(c, 0);
-	expect_filled(c);
-	assert_int_equal(node_end(c, 0), 0);
+	dir_remove(c->nodes[N1].data);
+	dir_copy(path("%s/copy", c->dir), c->nodes[N1].data);
+	node_start(c, N1);
+	assert_has_all_files(c);
+	assert_int_equal(node_end(c, N1), 0);
 }
 
-static void flip(const char *file, off_t at)
+static void flip_bit(const char *file, off_t at)
 {
 	unsigned char byte;
 	int fd = open(file, O_RDWR | O_CLOEXEC);
@@ -293,7 +305,7 @@ static void flip(const char *file, off_t at)
 	close(fd);
 }
 
-static off_t place_of(const char *file, const char *text)
+static off_t offset_of(const char *file, const char *text)
 {
 	size_t size;
 	char *bytes = file_load(file, &size);
@@ -309,97 +321,98 @@ static void a_changed_byte_inside_the_log_is_refused(void **state)
 {
 	(void)state;
 	for (int killed = 0; killed < 2; killed++) {
-		struct cluster *c = filled(killed);
+		struct cluster *c = node_with_files(killed);
 		off_t used;
 		char file[256];
-		segment(c, file, sizeof(file), &used);
-		const off_t places[] = {place_of(file, path("value %d", FILES / 2)), used / 2,
+		find_newest_segment(c, file, sizeof(file), &used);
+		const off_t places[] = {offset_of(file, path("value %d", FILES / 2)), used / 2,
 					used / 3, used / 5};
 		for (size_t i = 0; i < sizeof(places) / sizeof(places[0]); i++) {
-			flip(file, places[i]);
-			expect_refusal(c->nodes[0].data, c->nodes[0].mount, "name=n1", "wal");
+			flip_bit(file, places[i]);
+			assert_start_is_refused(c->nodes[N1].data, c->nodes[N1].mount, "name=n1",
+						"wal");
 			/* The refused start changed nothing. Once the byte is restored, all files
 			 * are there. */
-			flip(file, places[i]);
+			flip_bit(file, places[i]);
 		}
-		node_start(c, 0);
-		expect_filled(c);
-		assert_int_equal(node_end(c, 0), 0);
-		restore_and_expect_filled(c);
+		node_start(c, N1);
+		assert_has_all_files(c);
+		assert_int_equal(node_end(c, N1), 0);
+		assert_restored_copy_has_all_files(c);
 		assert_int_equal(cluster_teardown(NULL), 0);
 	}
 }
 
 /* Starts a node whose log may have lost entries, or may end before the store's applied index. The
  * node must either refuse to start or have all files. */
-static void refused_or_complete(struct cluster *c)
+static void assert_refused_or_has_all_files(struct cluster *c)
 {
 	const char *argv[16];
-	node_argv(c, 0, argv);
-	int pid = run_spawn(argv, c->nodes[0].log);
+	node_argv(c, N1, argv);
+	int pid = run_spawn(argv, c->nodes[N1].log);
 	int status = -1;
 	if (run_wait(pid, 2000, &status)) {
 		assert_true(status > 0 && status < 126);
 		return;
 	}
-	c->nodes[0].pid = pid;
-	node_wait(c, 0);
-	expect_filled(c);
-	assert_int_equal(node_end(c, 0), 0);
+	c->nodes[N1].pid = pid;
+	node_wait(c, N1);
+	assert_has_all_files(c);
+	assert_int_equal(node_end(c, N1), 0);
 }
 
 static void a_truncated_log_segment_is_refused_or_loses_nothing(void **state)
 {
 	(void)state;
-	struct cluster *c = filled(false);
+	struct cluster *c = node_with_files(STOPPED);
 	off_t used;
 	char file[256];
-	segment(c, file, sizeof(file), &used);
+	find_newest_segment(c, file, sizeof(file), &used);
 	const off_t sizes[] = {0, 10, used / 2, used - 3};
 	for (size_t i = 0; i < sizeof(sizes) / sizeof(sizes[0]); i++) {
 		assert_int_equal(truncate(file, sizes[i]), 0);
-		refused_or_complete(c);
-		restore_and_expect_filled(c);
+		assert_refused_or_has_all_files(c);
+		assert_restored_copy_has_all_files(c);
 	}
 	assert_int_equal(unlink(file), 0);
-	refused_or_complete(c);
-	restore_and_expect_filled(c);
+	assert_refused_or_has_all_files(c);
+	assert_restored_copy_has_all_files(c);
 }
 
 static void a_torn_tail_of_the_log_is_cut_off(void **state)
 {
 	(void)state;
-	struct cluster *c = filled(true);
+	struct cluster *c = node_with_files(KILLED);
 	char large[8192];
 	char file[256];
 	off_t used;
 	memset(large, 'x', sizeof(large));
-	node_start(c, 0);
+	node_start(c, N1);
 	assert_int_equal(
-		file_put(path("%s/large", c->nodes[0].mount), O_TRUNC, large, sizeof(large)), 0);
-	node_kill(c, 0);
+		file_put(path("%s/large", c->nodes[N1].mount), O_TRUNC, large, sizeof(large)), 0);
+	node_kill(c, N1);
 	/* Simulate a power cut before the last write was synced. Its last sector did not reach the
 	 * disk, and the store never applied the write. */
-	segment(c, file, sizeof(file), &used);
+	find_newest_segment(c, file, sizeof(file), &used);
 	static const char zeros[512];
 	off_t sector = (used - 1) / 512 * 512;
 	int fd = open(file, O_WRONLY | O_CLOEXEC);
 	assert_int_equal(pwrite(fd, zeros, sizeof(zeros), sector), sizeof(zeros));
 	close(fd);
-	dir_remove(path("%s/store", c->nodes[0].data));
-	dir_copy(path("%s/copy/store", c->dir), path("%s/store", c->nodes[0].data));
-	node_start(c, 0);
-	expect_filled(c);
-	assert_int_equal(try_open(path("%s/large", c->nodes[0].mount), O_RDONLY), -ENOENT);
-	assert_int_equal(file_write(path("%s/after", c->nodes[0].mount), "goes on"), 0);
+	dir_remove(path("%s/store", c->nodes[N1].data));
+	dir_copy(path("%s/copy/store", c->dir), path("%s/store", c->nodes[N1].data));
+	node_start(c, N1);
+	assert_has_all_files(c);
+	assert_int_equal(try_open(path("%s/large", c->nodes[N1].mount), O_RDONLY), -ENOENT);
+	assert_int_equal(file_write(path("%s/after", c->nodes[N1].mount), "goes on"), 0);
 }
 
 static void a_store_of_another_version_is_refused(void **state)
 {
 	(void)state;
-	struct cluster *c = filled(false);
+	struct cluster *c = node_with_files(STOPPED);
 	char file[256];
-	snprintf(file, sizeof(file), "%s/store/data.mdb", c->nodes[0].data);
+	snprintf(file, sizeof(file), "%s/store/data.mdb", c->nodes[N1].data);
 	/* Each of LMDB's two meta pages begins with a header of 16 bytes, the magic number, and the
 	 * version of the data format. */
 	static const uint32_t version = 99;
@@ -409,11 +422,11 @@ static void a_store_of_another_version_is_refused(void **state)
 		assert_int_equal(pwrite(fd, &version, sizeof(version), page * 4096 + 20),
 				 sizeof(version));
 	close(fd);
-	expect_refusal(c->nodes[0].data, c->nodes[0].mount, "name=n1", "store");
-	restore_and_expect_filled(c);
+	assert_start_is_refused(c->nodes[N1].data, c->nodes[N1].mount, "name=n1", "store");
+	assert_restored_copy_has_all_files(c);
 	assert_int_equal(file_put(file, O_TRUNC, "this is no store at all", 23), 0);
-	expect_refusal(c->nodes[0].data, c->nodes[0].mount, "name=n1", "store");
-	restore_and_expect_filled(c);
+	assert_start_is_refused(c->nodes[N1].data, c->nodes[N1].mount, "name=n1", "store");
+	assert_restored_copy_has_all_files(c);
 }
 
 /* Two cases: the node file is lost, or DATA is an unrelated directory that has a subdirectory
@@ -421,62 +434,62 @@ static void a_store_of_another_version_is_refused(void **state)
 static void data_without_its_node_file_is_refused_and_kept(void **state)
 {
 	(void)state;
-	struct cluster *c = filled(false);
-	const char *node = path("%s/node", c->nodes[0].data);
+	struct cluster *c = node_with_files(STOPPED);
+	const char *node = path("%s/node", c->nodes[N1].data);
 	const char *foreign = path("%s/foreign", c->dir);
 	const char *precious = path("%s/store/precious", foreign);
 	assert_int_equal(unlink(node), 0);
 	for (int i = 0; i < 2; i++)
-		expect_refusal(c->nodes[0].data, c->nodes[0].mount, NULL, node);
+		assert_start_is_refused(c->nodes[N1].data, c->nodes[N1].mount, NO_OPTIONS, node);
 	assert_int_equal(mkdir(foreign, 0755), 0);
 	assert_int_equal(mkdir(path("%s/store", foreign), 0755), 0);
 	assert_int_equal(file_write(precious, "kept"), 0);
-	expect_refusal(foreign, c->nodes[0].mount, NULL, foreign);
+	assert_start_is_refused(foreign, c->nodes[N1].mount, NO_OPTIONS, foreign);
 	assert_true(file_is(precious, "kept"));
 
 	dir_copy(path("%s/copy/node", c->dir), node);
-	node_start(c, 0);
-	expect_filled(c);
+	node_start(c, N1);
+	assert_has_all_files(c);
 }
 
 /* A home directory that was named by mistake is refused. The lost+found of a new disk is
  * accepted. */
-static void data_that_holds_other_files_is_refused(void **state)
+static void data_directory_with_foreign_files_is_refused(void **state)
 {
 	(void)state;
-	struct cluster *c = folders();
+	struct cluster *c = new_unstarted_node();
 	const char *home = path("%s/home", c->dir);
 	assert_int_equal(mkdir(home, 0755), 0);
 	assert_int_equal(file_write(path("%s/.profile", home), "kept"), 0);
-	expect_refusal(home, c->nodes[0].mount, NULL, ".profile");
+	assert_start_is_refused(home, c->nodes[N1].mount, NO_OPTIONS, ".profile");
 	assert_int_equal(access(path("%s/lock", home), F_OK), -1);
-	assert_int_equal(mkdir(path("%s/lost+found", c->nodes[0].data), 0700), 0);
-	node_start(c, 0);
+	assert_int_equal(mkdir(path("%s/lost+found", c->nodes[N1].data), 0700), 0);
+	node_start(c, N1);
 }
 
 /* The user runs `tallyfs MOUNTPOINT DATA`. */
 static void swapped_arguments_are_refused_and_data_is_kept(void **state)
 {
 	(void)state;
-	struct cluster *c = filled(false);
+	struct cluster *c = node_with_files(STOPPED);
 	const char *swapped = path("%s/swapped", c->dir);
-	expect_refusal(swapped, c->nodes[0].data, NULL, c->nodes[0].data);
-	node_start(c, 0);
-	expect_filled(c);
+	assert_start_is_refused(swapped, c->nodes[N1].data, NO_OPTIONS, c->nodes[N1].data);
+	node_start(c, N1);
+	assert_has_all_files(c);
 }
 
 int main(void)
 {
 #define STORY(f) cmocka_unit_test_teardown(f, cluster_teardown)
 	const struct CMUnitTest tests[] = {
-		STORY(data_that_is_a_file_is_refused),
-		STORY(data_that_cannot_be_written_is_refused),
-		STORY(data_in_use_by_another_daemon_is_refused_and_the_first_goes_on),
+		STORY(data_directory_that_is_a_file_is_refused),
+		STORY(read_only_data_directory_is_refused),
+		STORY(second_daemon_on_a_data_directory_is_refused_and_harms_nothing),
 		STORY(a_mount_point_that_is_missing_or_no_directory_or_in_use_is_refused),
 		STORY(a_mount_that_does_not_answer_is_refused_in_bounded_time),
 		STORY(a_dead_mount_is_cleared),
 		STORY(data_without_its_node_file_is_refused_and_kept),
-		STORY(data_that_holds_other_files_is_refused),
+		STORY(data_directory_with_foreign_files_is_refused),
 		STORY(swapped_arguments_are_refused_and_data_is_kept),
 		STORY(a_malformed_cluster_is_refused),
 		STORY(a_port_in_use_is_refused),

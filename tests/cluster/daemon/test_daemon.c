@@ -13,78 +13,66 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-static void expect_everything(const struct cluster *c, int files)
+enum { N1, N2, N3 }; /* The indexes of the nodes. */
+
+static void assert_has_files(const struct cluster *c, int files)
 {
 	for (int i = 0; i < files; i++)
-		if (!file_is(path("%s/d/f%d", c->nodes[0].mount, i), path("value %d\n", i)))
+		if (!file_is(path("%s/d/f%d", c->nodes[N1].mount, i), path("value %d\n", i)))
 			cluster_fail("f%d is not as it was written", i);
 }
 
-static void write_everything(const struct cluster *c, int files)
+static void write_files(const struct cluster *c, int files)
 {
-	assert_int_equal(mkdir(path("%s/d", c->nodes[0].mount), 0755), 0);
+	assert_int_equal(mkdir(path("%s/d", c->nodes[N1].mount), 0755), 0);
 	for (int i = 0; i < files; i++)
 		assert_int_equal(
-			file_write(path("%s/d/f%d", c->nodes[0].mount, i), path("value %d\n", i)),
+			file_write(path("%s/d/f%d", c->nodes[N1].mount, i), path("value %d\n", i)),
 			0);
 }
 
-static void a_clean_end_keeps_everything(void **state)
+static void clean_restart_keeps_all_files_and_the_revision(void **state)
 {
 	(void)state;
 	struct cluster *c = cluster_up(1, NULL);
-	write_everything(c, 200);
-	uint64_t revision = node_number(c, 0, "revision");
-	assert_int_equal(node_end(c, 0), 0);
-	assert_false(mount_answers(c->nodes[0].mount));
-	node_start(c, 0);
-	expect_everything(c, 200);
-	assert_int_equal(node_number(c, 0, "revision"), revision);
+	write_files(c, 200);
+	uint64_t revision = node_number(c, N1, "revision");
+	assert_int_equal(node_end(c, N1), 0);
+	assert_false(mount_answers(c->nodes[N1].mount));
+	node_start(c, N1);
+	assert_has_files(c, 200);
+	assert_int_equal(node_number(c, N1, "revision"), revision);
 }
 
-static void a_kill_keeps_everything_that_was_closed_and_its_dead_mount_is_cleared(void **state)
+static void restart_after_sigkill_keeps_all_closed_files(void **state)
 {
 	(void)state;
 	struct cluster *c = cluster_up(1, NULL);
-	write_everything(c, 200);
-	node_kill(c, 0);
-	assert_int_equal(try_open(path("%s/d/f0", c->nodes[0].mount), O_RDONLY), -ENOTCONN);
-	node_start(c, 0);
-	expect_everything(c, 200);
-	node_kill(c, 0);
-	node_start(c, 0);
-	expect_everything(c, 200);
+	write_files(c, 200);
+	node_kill(c, N1);
+	assert_int_equal(try_open(path("%s/d/f0", c->nodes[N1].mount), O_RDONLY), -ENOTCONN);
+	node_start(c, N1);
+	assert_has_files(c, 200);
+	node_kill(c, N1);
+	node_start(c, N1);
+	assert_has_files(c, 200);
 }
 
-static void large_files_survive_both_kinds_of_end(void **state)
+static void large_file_survives_sigkill_and_a_clean_restart(void **state)
 {
 	(void)state;
 	struct cluster *c = cluster_up(1, "timeout=30s");
-	struct run_result r;
-	const char *m = c->nodes[0].mount;
-	run_shell(&r,
-		  "head -c 20000000 /dev/urandom > %s/src && cp %s/src %s/big && cmp %s/src %s/big",
-		  c->dir, c->dir, m, c->dir, m);
-	assert_string_equal(r.err, "");
-	assert_int_equal(r.status, 0);
-	run_done(&r);
-	node_kill(c, 0);
-	node_start(c, 0);
-	run_shell(&r,
-		  "cmp %s/src %s/big && printf changed | dd of=%s/big bs=1 seek=10000000 "
-		  "conv=notrunc status=none",
-		  c->dir, m, m);
-	assert_int_equal(r.status, 0);
-	run_done(&r);
-	assert_int_equal(node_end(c, 0), 0);
-	node_start(c, 0);
-	run_shell(&r,
-		  "cmp %s/src %s/big@-1 && printf changed | dd of=%s/src bs=1 seek=10000000 "
-		  "conv=notrunc status=none && cmp %s/src %s/big",
-		  c->dir, m, c->dir, c->dir, m);
-	assert_string_equal(r.err, "");
-	assert_int_equal(r.status, 0);
-	run_done(&r);
+	const char *patch = "printf changed | dd bs=1 seek=10000000 conv=notrunc status=none";
+
+	script_says(c, "head -c 20000000 /dev/urandom >src; cp src $m1/big; cmp src $m1/big", "");
+	node_kill(c, N1);
+	node_start(c, N1);
+	script_says(c, "cmp src $m1/big", "");
+	script_says(c, path("%s of=$m1/big", patch), "");
+	assert_int_equal(node_end(c, N1), 0);
+	node_start(c, N1);
+	script_says(c, "cmp src $m1/big@-1", "");
+	script_says(c, path("%s of=src; cmp src $m1/big", patch), "");
 }
 
 static bool nothing_runs(void *ctx)
@@ -93,7 +81,7 @@ static bool nothing_runs(void *ctx)
 }
 
 /* The daemon must unpin the versions of open files before it closes the store. */
-static void it_ends_well_while_large_files_are_open(void **state)
+static void daemon_exits_cleanly_while_a_large_file_is_open(void **state)
 {
 	(void)state;
 	static char large[1 << 20];
@@ -101,43 +89,43 @@ static void it_ends_well_while_large_files_are_open(void **state)
 	char byte;
 	memset(large, 'x', sizeof(large));
 	assert_int_equal(
-		file_put(path("%s/large", c->nodes[0].mount), O_TRUNC, large, sizeof(large)), 0);
-	int fd = open(path("%s/large", c->nodes[0].mount), O_RDONLY | O_CLOEXEC);
+		file_put(path("%s/large", c->nodes[N1].mount), O_TRUNC, large, sizeof(large)), 0);
+	int fd = open(path("%s/large", c->nodes[N1].mount), O_RDONLY | O_CLOEXEC);
 	assert_true(fd >= 0);
 	assert_int_equal(read(fd, &byte, 1), 1);
-	assert_int_equal(node_end(c, 0), 0);
+	assert_int_equal(node_end(c, N1), 0);
 	close(fd);
-	node_start(c, 0);
-	assert_int_equal(try_open(path("%s/large", c->nodes[0].mount), O_RDONLY), 0);
+	node_start(c, N1);
+	assert_int_equal(try_open(path("%s/large", c->nodes[N1].mount), O_RDONLY), 0);
 }
 
-static void it_goes_to_the_background_once_the_mount_answers_and_ends_when_unmounted(void **state)
+static void daemon_detaches_once_mounted_and_exits_when_unmounted(void **state)
 {
 	(void)state;
 	cluster_require();
 	struct cluster *c = cluster_new(1, NULL);
 	struct run_result r;
-	const char *const start[] = {tallyfs_binary(), c->nodes[0].data, c->nodes[0].mount, NULL};
-	const char *const end[] = {"fusermount3", "-u", c->nodes[0].mount, NULL};
+	const char *const start[] = {tallyfs_binary(), c->nodes[N1].data, c->nodes[N1].mount, NULL};
+	const char *const end[] = {"fusermount3", "-u", c->nodes[N1].mount, NULL};
 	for (int round = 0; round < 2; round++) {
 		run_command(&r, start, NULL, 0, CLUSTER_WAIT_MS);
 		assert_string_equal(r.err, "");
 		assert_string_equal(r.out, "");
 		assert_int_equal(r.status, 0);
 		run_done(&r);
-		assert_true(mount_answers(c->nodes[0].mount));
+		assert_true(mount_answers(c->nodes[N1].mount));
 		if (round == 0)
-			assert_int_equal(file_write(path("%s/f", c->nodes[0].mount), "x"), 0);
-		assert_true(file_is(path("%s/f", c->nodes[0].mount), "x"));
+			assert_int_equal(file_write(path("%s/f", c->nodes[N1].mount), "x"), 0);
+		assert_true(file_is(path("%s/f", c->nodes[N1].mount), "x"));
 		run_command(&r, end, NULL, 0, CLUSTER_WAIT_MS);
 		assert_int_equal(r.status, 0);
 		run_done(&r);
-		assert_true(wait_until(nothing_runs, c->nodes[0].data, CLUSTER_END_MS));
-		assert_false(mount_answers(c->nodes[0].mount));
+		assert_true(wait_until(nothing_runs, c->nodes[N1].data, CLUSTER_END_MS));
+		assert_false(mount_answers(c->nodes[N1].mount));
 	}
 }
 
-static int shell(const char *script)
+static int shell_status(const char *script)
 {
 	struct run_result r;
 	const char *const argv[] = {"sh", "-c", script, NULL};
@@ -155,15 +143,16 @@ static void closed_standard_streams_are_not_taken_for_the_stores_files(void **st
 	char lock[256] = "";
 	unsigned high, low;
 	int pid, size = 0;
-	char *data = c->nodes[0].data, *mount = c->nodes[0].mount;
-	assert_int_equal(shell(path("%s %s %s <&- >&-", tallyfs_binary(), data, mount)), 0);
+	char *data = c->nodes[N1].data, *mount = c->nodes[N1].mount;
+	assert_int_equal(shell_status(path("%s %s %s <&- >&-", tallyfs_binary(), data, mount)), 0);
 	assert_true(mount_answers(mount));
 	assert_int_equal(file_write(path("%s/f", mount), "x"), 0);
-	assert_int_equal(shell(path("fusermount3 -u %s", mount)), 0);
+	assert_int_equal(shell_status(path("fusermount3 -u %s", mount)), 0);
 	assert_true(wait_until(nothing_runs, data, CLUSTER_END_MS));
-	assert_int_equal(shell(path("%s %s %s <&- >&- 2>&-", tallyfs_binary(), data, mount)), 0);
+	assert_int_equal(shell_status(path("%s %s %s <&- >&- 2>&-", tallyfs_binary(), data, mount)),
+			 0);
 	assert_true(file_is(path("%s/f", mount), "x"));
-	assert_int_equal(shell(path("fusermount3 -u %s", mount)), 0);
+	assert_int_equal(shell_status(path("fusermount3 -u %s", mount)), 0);
 	assert_true(wait_until(nothing_runs, data, CLUSTER_END_MS));
 	/* The lock file holds one line about the daemon, and none of the daemon's output. */
 	assert_true(file_read(path("%s/lock", data), lock, sizeof(lock)) > 0);
@@ -171,31 +160,31 @@ static void closed_standard_streams_are_not_taken_for_the_stores_files(void **st
 	assert_string_equal(lock + size, path("%s\n", data));
 }
 
-static void sigint_ends_it_cleanly(void **state)
+static void sigint_stops_the_daemon_cleanly(void **state)
 {
 	(void)state;
 	struct cluster *c = cluster_up(1, NULL);
 	int status = -1;
-	assert_int_equal(kill(c->nodes[0].pid, SIGINT), 0);
-	assert_true(run_wait(c->nodes[0].pid, CLUSTER_END_MS, &status));
-	c->nodes[0].pid = 0;
+	assert_int_equal(kill(c->nodes[N1].pid, SIGINT), 0);
+	assert_true(run_wait(c->nodes[N1].pid, CLUSTER_END_MS, &status));
+	c->nodes[N1].pid = 0;
 	assert_int_equal(status, 0);
-	assert_false(mount_answers(c->nodes[0].mount));
+	assert_false(mount_answers(c->nodes[N1].mount));
 }
 
 static void a_read_only_mount_refuses_writes(void **state)
 {
 	(void)state;
 	struct cluster *c = cluster_up(1, NULL);
-	assert_int_equal(file_write(path("%s/f", c->nodes[0].mount), "x"), 0);
-	assert_int_equal(node_end(c, 0), 0);
-	snprintf(c->nodes[0].options, sizeof(c->nodes[0].options), "ro");
-	node_start(c, 0);
-	assert_true(file_is(path("%s/f", c->nodes[0].mount), "x"));
-	assert_int_equal(file_write(path("%s/f", c->nodes[0].mount), "y"), -EROFS);
-	assert_int_equal(file_write(path("%s/g", c->nodes[0].mount), "y"), -EROFS);
-	assert_int_equal(unlink(path("%s/f", c->nodes[0].mount)) < 0 ? errno : 0, EROFS);
-	assert_int_equal(mkdir(path("%s/d", c->nodes[0].mount), 0755) < 0 ? errno : 0, EROFS);
+	assert_int_equal(file_write(path("%s/f", c->nodes[N1].mount), "x"), 0);
+	assert_int_equal(node_end(c, N1), 0);
+	snprintf(c->nodes[N1].options, sizeof(c->nodes[N1].options), "ro");
+	node_start(c, N1);
+	assert_true(file_is(path("%s/f", c->nodes[N1].mount), "x"));
+	assert_int_equal(file_write(path("%s/f", c->nodes[N1].mount), "y"), -EROFS);
+	assert_int_equal(file_write(path("%s/g", c->nodes[N1].mount), "y"), -EROFS);
+	assert_int_equal(unlink(path("%s/f", c->nodes[N1].mount)) < 0 ? errno : 0, EROFS);
+	assert_int_equal(mkdir(path("%s/d", c->nodes[N1].mount), 0755) < 0 ? errno : 0, EROFS);
 }
 
 static void a_node_without_a_mount_stores_and_answers(void **state)
@@ -204,25 +193,25 @@ static void a_node_without_a_mount_stores_and_answers(void **state)
 	cluster_require();
 	struct cluster *c = cluster_new(3, NULL);
 	struct run_result r;
-	c->nodes[2].nomount = true;
+	c->nodes[N3].nomount = true;
 	cluster_start(c);
-	assert_int_equal(file_write(path("%s/config", c->nodes[0].mount), "kept\n"), 0);
-	tallyctl(c, 2, &r, "get", "config", NULL);
+	assert_int_equal(file_write(path("%s/config", c->nodes[N1].mount), "kept\n"), 0);
+	tallyctl(c, N3, &r, "get", "config", NULL);
 	assert_int_equal(r.status, 0);
 	assert_non_null(strstr(r.out, "kept"));
 	run_done(&r);
 	/* The third node votes, so the cluster survives the loss of one of the other two. */
-	node_kill(c, 1);
+	node_kill(c, N2);
 	cluster_leader(c);
-	assert_int_equal(file_write(path("%s/config", c->nodes[0].mount), "still\n"), 0);
-	tallyctl(c, 2, &r, "get", "config", NULL);
+	assert_int_equal(file_write(path("%s/config", c->nodes[N1].mount), "still\n"), 0);
+	tallyctl(c, N3, &r, "get", "config", NULL);
 	assert_non_null(strstr(r.out, "still"));
 	run_done(&r);
 }
 
 static bool a_mounted_node_leads(void *ctx)
 {
-	return cluster_leader(ctx) != 2;
+	return cluster_leader(ctx) != N3;
 }
 
 static void a_witness_hands_the_lead_to_a_member_with_a_mount(void **state)
@@ -231,18 +220,18 @@ static void a_witness_hands_the_lead_to_a_member_with_a_mount(void **state)
 	cluster_require();
 	struct cluster *c = cluster_new(3, NULL);
 	struct run_result r;
-	c->nodes[2].nomount = true;
+	c->nodes[N3].nomount = true;
 	cluster_start(c);
-	uint64_t term = node_number(c, 0, "term") + (cluster_leader(c) != 2);
-	tallyctl(c, 2, &r, "move-leader", "n3", NULL);
+	uint64_t term = node_number(c, N1, "term") + (cluster_leader(c) != N3);
+	tallyctl(c, N3, &r, "move-leader", "n3", NULL);
 	assert_int_equal(r.status, 0);
 	run_done(&r);
-	assert_int_equal(file_write(path("%s/config", c->nodes[0].mount), "kept\n"), 0);
+	assert_int_equal(file_write(path("%s/config", c->nodes[N1].mount), "kept\n"), 0);
 	assert_true(wait_until(a_mounted_node_leads, c, CLUSTER_WAIT_MS));
-	assert_true(node_number(c, 0, "term") > term);
+	assert_true(node_number(c, N1, "term") > term);
 }
 
-static void version_and_help_say_what_it_is(void **state)
+static void version_and_help_options_print_name_and_usage(void **state)
 {
 	(void)state;
 	struct run_result r;
@@ -259,15 +248,15 @@ static void version_and_help_say_what_it_is(void **state)
 }
 
 /* The socket would be open to all users between bind(2) and chmod(2). */
-static void its_files_are_closed_to_others_whatever_the_umask(void **state)
+static void node_file_and_socket_are_private_whatever_the_umask(void **state)
 {
 	(void)state;
 	cluster_require();
 	struct cluster *c = cluster_new(1, NULL);
 	mode_t before = umask(0);
-	node_spawn(c, 0);
+	node_spawn(c, N1);
 	umask(before);
-	node_wait(c, 0);
+	node_wait(c, N1);
 	script_says(c, "find $d1/node $d1/ctl -perm /077", "");
 }
 
@@ -275,18 +264,18 @@ int main(void)
 {
 #define STORY(f) cmocka_unit_test_teardown(f, cluster_teardown)
 	const struct CMUnitTest tests[] = {
-		STORY(a_clean_end_keeps_everything),
-		STORY(a_kill_keeps_everything_that_was_closed_and_its_dead_mount_is_cleared),
-		STORY(large_files_survive_both_kinds_of_end),
-		STORY(it_ends_well_while_large_files_are_open),
-		STORY(it_goes_to_the_background_once_the_mount_answers_and_ends_when_unmounted),
+		STORY(clean_restart_keeps_all_files_and_the_revision),
+		STORY(restart_after_sigkill_keeps_all_closed_files),
+		STORY(large_file_survives_sigkill_and_a_clean_restart),
+		STORY(daemon_exits_cleanly_while_a_large_file_is_open),
+		STORY(daemon_detaches_once_mounted_and_exits_when_unmounted),
 		STORY(closed_standard_streams_are_not_taken_for_the_stores_files),
-		STORY(sigint_ends_it_cleanly),
+		STORY(sigint_stops_the_daemon_cleanly),
 		STORY(a_read_only_mount_refuses_writes),
 		STORY(a_node_without_a_mount_stores_and_answers),
 		STORY(a_witness_hands_the_lead_to_a_member_with_a_mount),
-		STORY(version_and_help_say_what_it_is),
-		STORY(its_files_are_closed_to_others_whatever_the_umask),
+		STORY(version_and_help_options_print_name_and_usage),
+		STORY(node_file_and_socket_are_private_whatever_the_umask),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

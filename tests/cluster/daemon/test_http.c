@@ -10,10 +10,12 @@
 #include <string.h>
 #include <unistd.h>
 
+enum { N1, N2 }; /* The indexes of the nodes. */
+
 static int ports[CLUSTER_NODES_MAX];
 static char answer[1 << 18];
 
-static struct cluster *prepared(int count)
+static struct cluster *new_cluster_with_metrics_ports(int count)
 {
 	cluster_require();
 	struct cluster *c = cluster_new(count, NULL);
@@ -45,7 +47,7 @@ static int connect_from(unsigned host, int node)
 }
 
 /* Returns the status code, or 0 without an answer. Headers and body are in `answer`. */
-static int ask(int node, const char *request)
+static int http_status(int node, const char *request)
 {
 	int fd = connect_from(1, node), code = 0;
 	size_t size = 0;
@@ -63,12 +65,13 @@ static int ask(int node, const char *request)
 
 static bool is_ready(void *node)
 {
-	return ask(*(int *)node, "GET /readyz") == 200;
+	return http_status(*(int *)node, "GET /readyz") == 200;
 }
 
 static bool lacks_a_leader(void *node)
 {
-	return ask(*(int *)node, "GET /readyz") == 503 && strstr(answer, "\r\n\r\nno leader");
+	return http_status(*(int *)node, "GET /readyz") == 503 &&
+	       strstr(answer, "\r\n\r\nno leader");
 }
 
 static void await(bool (*condition)(void *node), int node)
@@ -77,63 +80,63 @@ static void await(bool (*condition)(void *node), int node)
 		cluster_fail("n%d answers: %s", node + 1, answer);
 }
 
-static void a_node_is_ready_only_while_it_can_be_read(void **state)
+static void readyz_succeeds_only_while_the_node_can_serve_reads(void **state)
 {
 	(void)state;
-	struct cluster *c = prepared(2);
-	c->nodes[1].nomount = true;
-	node_start(c, 0);
-	assert_int_equal(ask(0, "GET /livez"), 200);
-	assert_int_equal(ask(0, "GET /readyz"), 503);
+	struct cluster *c = new_cluster_with_metrics_ports(2);
+	c->nodes[N2].nomount = true;
+	node_start(c, N1);
+	assert_int_equal(http_status(N1, "GET /livez"), 200);
+	assert_int_equal(http_status(N1, "GET /readyz"), 503);
 
-	node_start(c, 1);
-	await(is_ready, 0);
-	await(is_ready, 1);
-	assert_int_equal(file_write(path("%s/f", c->nodes[0].mount), "x"), 0);
-	assert_int_equal(ask(1, "GET /metrics"), 200);
+	node_start(c, N2);
+	await(is_ready, N1);
+	await(is_ready, N2);
+	assert_int_equal(file_write(path("%s/f", c->nodes[N1].mount), "x"), 0);
+	assert_int_equal(http_status(N2, "GET /metrics"), 200);
 	assert_non_null(strstr(answer, "\ntallyfs_raft_members 2\n"));
 	assert_null(strstr(answer, "tallyfs_fuse_"));
 
-	node_kill(c, 1);
-	assert_int_equal(ask(0, "GET /readyz"), 503);
-	await(lacks_a_leader, 0);
-	assert_int_equal(ask(0, "GET /livez"), 200);
-	assert_int_equal(ask(0, "GET /metrics"), 200);
+	node_kill(c, N2);
+	assert_int_equal(http_status(N1, "GET /readyz"), 503);
+	await(lacks_a_leader, N1);
+	assert_int_equal(http_status(N1, "GET /livez"), 200);
+	assert_int_equal(http_status(N1, "GET /metrics"), 200);
 	assert_non_null(strstr(answer, "\ntallyfs_healthy 0\n"));
 
-	assert_int_equal(node_end(c, 0), 0);
+	assert_int_equal(node_end(c, N1), 0);
 	snprintf(c->options, sizeof(c->options), "degraded=serial");
-	node_start(c, 0);
-	await(is_ready, 0);
-	assert_true(file_is(path("%s/f", c->nodes[0].mount), "x"));
+	node_start(c, N1);
+	await(is_ready, N1);
+	assert_true(file_is(path("%s/f", c->nodes[N1].mount), "x"));
 }
 
 /* Starts the member n1, and n2 as its mirror. */
 static struct cluster *member_and_mirror(void)
 {
-	struct cluster *c = prepared(1);
+	struct cluster *c = new_cluster_with_metrics_ports(1);
 
 	cluster_secret(c);
-	c->nodes[0].client_port = free_port();
+	c->nodes[N1].client_port = free_port();
 	cluster_start(c);
-	assert_int_equal(file_write(path("%s/f", c->nodes[0].mount), "x"), 0);
+	assert_int_equal(file_write(path("%s/f", c->nodes[N1].mount), "x"), 0);
 	ports[1] = free_port();
 	mirror_sync(c, mirror_up(c, mirror_key_file(c, 0, "all"), "1",
 				 path("metrics=127.0.0.1:%d", ports[1])));
 	return c;
 }
 
-static void a_mirror_is_ready_with_its_copy_alone(void **state)
+static void mirror_stays_ready_without_any_member(void **state)
 {
 	(void)state;
 	struct cluster *c = member_and_mirror();
-	await(is_ready, 1);
-	node_kill(c, 0);
-	assert_int_equal(node_end(c, 1), 0);
-	node_start(c, 1);
-	await(is_ready, 1);
-	mirror_await(c, 1, "health", "not following");
-	assert_int_equal(ask(1, "GET /readyz"), 200);
+	await(is_ready, N2);
+	node_kill(c, N1);
+	assert_int_equal(node_end(c, N2), 0);
+	node_start(c, N2);
+	await(is_ready, N2);
+	mirror_await(c, N2, "health", "not following");
+	assert_int_equal(http_status(N2, "GET /readyz"), 200);
 }
 
 /* Writes the node's /metrics to a file, and returns its path. */
@@ -141,7 +144,7 @@ static const char *save_metrics(const struct cluster *c, int node)
 {
 	const char *file = path("%s/metrics%d", c->dir, node);
 
-	assert_int_equal(ask(node, "GET /metrics"), 200);
+	assert_int_equal(http_status(node, "GET /metrics"), 200);
 	assert_non_null(strstr(answer, "\r\nContent-Type: text/plain; version=0.0.4"));
 	assert_non_null(strstr(answer, "\nprocess_resident_memory_bytes "));
 	assert_int_equal(file_write(file, strstr(answer, "\r\n\r\n") + 4), 0);
@@ -154,29 +157,29 @@ static void alerts_and_dashboard_fit_the_real_metrics(void **state)
 	struct run_result r;
 	struct cluster *c = member_and_mirror();
 	run_command(&r,
-		    (const char *[]){"python3", "tests/system/monitoring.py", save_metrics(c, 0),
-				     save_metrics(c, 1), NULL},
+		    (const char *[]){"python3", "tests/system/monitoring.py", save_metrics(c, N1),
+				     save_metrics(c, N2), NULL},
 		    NULL, 0, 4 * CLUSTER_WAIT_MS);
 	if (r.status != 0)
 		cluster_fail("%s%s", r.err, r.out);
 	run_done(&r);
 }
 
-static void silent_connections_keep_nobody_out_and_are_closed(void **state)
+static void idle_http_connections_block_no_request_and_are_closed(void **state)
 {
 	(void)state;
 	int silent[PAGES_CONNECTIONS_MAX];
 	char byte;
-	struct cluster *c = prepared(1);
+	struct cluster *c = new_cluster_with_metrics_ports(1);
 	cluster_start(c);
 	for (unsigned i = 0; i < PAGES_CONNECTIONS_MAX; i++)
-		silent[i] = connect_from(2, 0);
-	int stalled = connect_from(3, 0);
+		silent[i] = connect_from(2, N1);
+	int stalled = connect_from(3, N1);
 	dprintf(stalled, "GET /liv");
-	assert_int_equal(ask(0, "HEAD /livez"), 200);
+	assert_int_equal(http_status(N1, "HEAD /livez"), 200);
 	assert_string_equal(strstr(answer, "\r\n\r\n"), "\r\n\r\n");
-	assert_int_equal(ask(0, "GET /../etc/passwd"), 404);
-	assert_int_equal(ask(0, "POST /metrics"), 405);
+	assert_int_equal(http_status(N1, "GET /../etc/passwd"), 404);
+	assert_int_equal(http_status(N1, "POST /metrics"), 405);
 	assert_non_null(strstr(answer, "\r\nAllow: GET, HEAD\r\n"));
 	assert_int_equal(read(stalled, &byte, 1), 0);
 	close(stalled);
@@ -186,53 +189,53 @@ static void silent_connections_keep_nobody_out_and_are_closed(void **state)
 	}
 }
 
-static void the_port_has_no_part_of_the_api_of_etcd(void **state)
+static void metrics_port_does_not_serve_the_etcd_api(void **state)
 {
 	(void)state;
 	static const char http2[] = "PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
 	char reply[256] = "";
-	struct cluster *c = prepared(1);
+	struct cluster *c = new_cluster_with_metrics_ports(1);
 	cluster_start(c);
-	assert_int_equal(ask(0, "POST /v3/kv/range"), 405);
-	assert_int_equal(ask(0, "GET /version"), 404);
-	int fd = connect_from(1, 0);
+	assert_int_equal(http_status(N1, "POST /v3/kv/range"), 405);
+	assert_int_equal(http_status(N1, "GET /version"), 404);
+	int fd = connect_from(1, N1);
 	dprintf(fd, "%s", http2);
 	assert_in_range(recv(fd, reply, sizeof(reply) - 1, MSG_WAITALL), 1, sizeof(reply) - 2);
 	assert_non_null(strstr(reply, "HTTP/1.1 400 Bad Request"));
 	close(fd);
 }
 
-static void a_port_that_is_taken_is_refused(void **state)
+static void metrics_port_in_use_is_refused(void **state)
 {
 	(void)state;
 	struct run_result r;
-	struct cluster *c = prepared(1);
+	struct cluster *c = new_cluster_with_metrics_ports(1);
 	int port, taken = listen_on_free_port(&port);
-	run_shell(&r, "%s %s %s -f -o metrics=127.0.0.1:%d", tallyfs_binary(), c->nodes[0].data,
-		  c->nodes[0].mount, port);
+	run_shell(&r, "%s %s %s -f -o metrics=127.0.0.1:%d", tallyfs_binary(), c->nodes[N1].data,
+		  c->nodes[N1].mount, port);
 	close(taken);
 	assert_int_equal(r.status, 1);
 	assert_non_null(strstr(
 		r.err,
 		path("tallyfs: metrics=127.0.0.1:%d: Address already in use; give a free port",
 		     port)));
-	assert_false(mount_answers(c->nodes[0].mount));
+	assert_false(mount_answers(c->nodes[N1].mount));
 	run_done(&r);
 }
 
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test_teardown(a_node_is_ready_only_while_it_can_be_read,
+		cmocka_unit_test_teardown(readyz_succeeds_only_while_the_node_can_serve_reads,
 					  cluster_teardown),
-		cmocka_unit_test_teardown(a_mirror_is_ready_with_its_copy_alone, cluster_teardown),
+		cmocka_unit_test_teardown(mirror_stays_ready_without_any_member, cluster_teardown),
 		cmocka_unit_test_teardown(alerts_and_dashboard_fit_the_real_metrics,
 					  cluster_teardown),
-		cmocka_unit_test_teardown(silent_connections_keep_nobody_out_and_are_closed,
+		cmocka_unit_test_teardown(idle_http_connections_block_no_request_and_are_closed,
 					  cluster_teardown),
-		cmocka_unit_test_teardown(the_port_has_no_part_of_the_api_of_etcd,
+		cmocka_unit_test_teardown(metrics_port_does_not_serve_the_etcd_api,
 					  cluster_teardown),
-		cmocka_unit_test_teardown(a_port_that_is_taken_is_refused, cluster_teardown),
+		cmocka_unit_test_teardown(metrics_port_in_use_is_refused, cluster_teardown),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -19,16 +19,19 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
+enum { N1, N2, N3 }; /* The indexes of the nodes. */
+
 #define PROMPT_MS 3000 /* the limit for a step that should not block */
 #define UNMOUNT_ROUNDS 60
 #define UNMOUNT_FILES 200
 
+enum { LINEARIZABLE, SERIAL };
 static const char *const modes[] = {"consistency=linearizable,timeout=2s",
 				    "consistency=serial,timeout=2s,inotify"};
 #define MODES (sizeof(modes) / sizeof(modes[0]))
 
 /* Waits for the daemon to exit by itself. It must exit with 0 within `limit_ms`. */
-static void expect_end(struct cluster *c, int i, int limit_ms)
+static void assert_exits_cleanly(struct cluster *c, int i, int limit_ms)
 {
 	int status = -1;
 	if (!run_wait(c->nodes[i].pid, limit_ms, &status))
@@ -56,7 +59,7 @@ static int error_of(int result)
 }
 
 /* True for the errors that a call gets once no daemon serves the mount. */
-static bool is_cut_off(int error)
+static bool is_disconnect_error(int error)
 {
 	return error == ENOTCONN || error == ECONNABORTED || error == EIO;
 }
@@ -73,7 +76,7 @@ static bool is_there(void *ctx)
 }
 
 /* Waits until the file holds `text`. The file is on another node, which may lag a little. */
-static void expect_soon(const char *name, const char *text)
+static void await_content(const char *name, const char *text)
 {
 	struct content want = {name, text};
 	if (!wait_until(is_there, &want, CLUSTER_WAIT_MS))
@@ -82,13 +85,13 @@ static void expect_soon(const char *name, const char *text)
 
 /* --- unmounting --- */
 
-static void unmounting_a_busy_mount_is_refused_and_everything_goes_on(void **state)
+static void unmounting_a_busy_mount_fails_and_leaves_it_usable(void **state)
 {
 	(void)state;
 	for (size_t mode = 0; mode < MODES; mode++) {
 		struct cluster *c = cluster_up(1, modes[mode]);
 		struct run_result r;
-		const char *m = c->nodes[0].mount;
+		const char *m = c->nodes[N1].mount;
 		int fd = open(path("%s/f", m), O_WRONLY | O_CREAT | O_CLOEXEC, 0644);
 		assert_true(fd >= 0 && write_whole(fd, "one\n"));
 		assert_int_equal(error_of(umount2(m, 0)), EBUSY);
@@ -103,8 +106,8 @@ static void unmounting_a_busy_mount_is_refused_and_everything_goes_on(void **sta
 		assert_int_equal(close(fd), 0);
 		assert_true(file_is(path("%s/f", m), "one\ntwo\n"));
 		assert_int_equal(error_of(umount2(m, 0)), 0);
-		expect_end(c, 0, PROMPT_MS);
-		node_start(c, 0);
+		assert_exits_cleanly(c, N1, PROMPT_MS);
+		node_start(c, N1);
 		assert_true(file_is(path("%s/f", m), "one\ntwo\n"));
 		assert_int_equal(cluster_teardown(NULL), 0);
 	}
@@ -112,7 +115,7 @@ static void unmounting_a_busy_mount_is_refused_and_everything_goes_on(void **sta
 
 /* The kernel may abort the connection while the daemon reads a request. The read then fails with
  * ECONNABORTED, which must count as a normal unmount. */
-static void a_read_that_an_unmount_aborts_is_a_normal_end(void **state)
+static void daemon_exits_cleanly_if_an_unmount_aborts_its_fuse_read(void **state)
 {
 	(void)state;
 	const char *asan = getenv("ASAN_OPTIONS");
@@ -122,21 +125,21 @@ static void a_read_that_an_unmount_aborts_is_a_normal_end(void **state)
 	struct cluster *c = cluster_new(1, "consistency=serial");
 	snprintf(c->preload, sizeof(c->preload), "%s", preload_library("cluster/aborted_read"));
 	cluster_start(c);
-	assert_int_equal(error_of(umount2(c->nodes[0].mount, 0)), 0);
-	expect_end(c, 0, CLUSTER_END_MS);
+	assert_int_equal(error_of(umount2(c->nodes[N1].mount, 0)), 0);
+	assert_exits_cleanly(c, N1, CLUSTER_END_MS);
 	size_t size;
-	char *log = file_load(c->nodes[0].log, &size);
+	char *log = file_load(c->nodes[N1].log, &size);
 	bool aborted = log && strstr(log, strerror(ECONNABORTED));
 	free(log);
 	assert_true(aborted);
 }
 
 /* The kernel still has RELEASE requests queued for the daemon when the unmount comes. */
-static void unmounted_while_closes_are_on_their_way_it_ends_cleanly(void **state)
+static void daemon_exits_cleanly_if_unmounted_with_releases_queued(void **state)
 {
 	(void)state;
 	struct cluster *c = cluster_up(1, "consistency=serial");
-	const char *m = c->nodes[0].mount;
+	const char *m = c->nodes[N1].mount;
 	for (int round = 0; round < UNMOUNT_ROUNDS; round++) {
 		int fds[UNMOUNT_FILES];
 		for (int i = 0; i < UNMOUNT_FILES; i++) {
@@ -146,8 +149,8 @@ static void unmounted_while_closes_are_on_their_way_it_ends_cleanly(void **state
 		for (int i = 0; i < UNMOUNT_FILES; i++)
 			assert_int_equal(close(fds[i]), 0);
 		assert_int_equal(error_of(umount2(m, 0)), 0);
-		expect_end(c, 0, PROMPT_MS);
-		node_start(c, 0);
+		assert_exits_cleanly(c, N1, PROMPT_MS);
+		node_start(c, N1);
 	}
 }
 
@@ -156,7 +159,7 @@ static void a_lazily_unmounted_mount_lives_until_its_last_file_is_closed(void **
 	(void)state;
 	for (size_t mode = 0; mode < MODES; mode++) {
 		struct cluster *c = cluster_up(3, modes[mode]);
-		const char *m = c->nodes[0].mount;
+		const char *m = c->nodes[N1].mount;
 		assert_int_equal(mkdir(path("%s/d", m), 0755), 0);
 		int fd = open(path("%s/d/f", m), O_WRONLY | O_CREAT | O_CLOEXEC, 0644);
 		int dir = open(path("%s/d", m), O_RDONLY | O_DIRECTORY | O_CLOEXEC);
@@ -165,31 +168,31 @@ static void a_lazily_unmounted_mount_lives_until_its_last_file_is_closed(void **
 		assert_false(mount_answers(m));
 		assert_true(write_whole(fd, "two\n"));
 		assert_int_equal(close(fd), 0);
-		expect_soon(path("%s/d/f", c->nodes[1].mount), "one\ntwo\n");
+		await_content(path("%s/d/f", c->nodes[N2].mount), "one\ntwo\n");
 		/* The mount still works through the open directory. */
 		fd = openat(dir, "g", O_WRONLY | O_CREAT | O_CLOEXEC, 0644);
 		assert_true(fd >= 0 && write_whole(fd, "three\n"));
-		assert_true(still_runs(c, 0));
+		assert_true(still_runs(c, N1));
 		close(dir);
 		assert_int_equal(close(fd), 0);
-		expect_end(c, 0, PROMPT_MS);
-		expect_soon(path("%s/d/g", c->nodes[2].mount), "three\n");
+		assert_exits_cleanly(c, N1, PROMPT_MS);
+		await_content(path("%s/d/g", c->nodes[N3].mount), "three\n");
 		assert_int_equal(cluster_teardown(NULL), 0);
 	}
 }
 
-static void ending_a_lazily_unmounted_mount_leaves_alone_what_is_mounted_there_now(void **state)
+static void stop_after_a_lazy_unmount_spares_a_new_mount_at_the_same_path(void **state)
 {
 	(void)state;
-	struct cluster *c = cluster_up(1, modes[0]);
-	const char *m = c->nodes[0].mount;
+	struct cluster *c = cluster_up(1, modes[LINEARIZABLE]);
+	const char *m = c->nodes[N1].mount;
 	int fd = open(path("%s/f", m), O_WRONLY | O_CREAT | O_CLOEXEC, 0644);
 	assert_true(fd >= 0 && write_whole(fd, "one\n"));
 	assert_int_equal(umount2(m, MNT_DETACH), 0);
 	assert_int_equal(mount("none", m, "tmpfs", 0, NULL), 0);
 	assert_int_equal(file_write(path("%s/other", m), "x"), 0);
-	assert_int_equal(node_end(c, 0), 0);
-	assert_true(is_cut_off(error_of((int)write(fd, "x", 1))));
+	assert_int_equal(node_end(c, N1), 0);
+	assert_true(is_disconnect_error(error_of((int)write(fd, "x", 1))));
 	close(fd);
 	assert_true(file_is(path("%s/other", m), "x"));
 	assert_int_equal(umount2(m, 0), 0);
@@ -216,32 +219,32 @@ static bool mount_tmpfs_as(const char *at, dev_t device)
  * number first, the function starts the node again, and returns false. */
 static bool replace_mount(struct cluster *c)
 {
-	const char *m = c->nodes[0].mount;
+	const char *m = c->nodes[N1].mount;
 	struct statx st;
 	assert_int_equal(statx(AT_FDCWD, m, AT_STATX_DONT_SYNC, 0, &st), 0);
 	assert_int_equal(umount2(m, MNT_DETACH), 0);
 	if (mount_tmpfs_as(m, makedev(st.stx_dev_major, st.stx_dev_minor)))
 		return true;
-	node_kill(c, 0);
-	node_start(c, 0);
+	node_kill(c, N1);
+	node_start(c, N1);
 	return false;
 }
 
 static bool replace_mount_of_stopped_daemon(void *c)
 {
-	node_stop(c, 0);
+	node_stop(c, N1);
 	return replace_mount(c);
 }
 
-static void ending_leaves_alone_a_new_mount_with_the_same_device_number(void **state)
+static void exiting_daemon_spares_a_new_mount_with_the_same_device_number(void **state)
 {
 	(void)state;
-	struct cluster *c = cluster_up(1, modes[0]);
-	const char *m = c->nodes[0].mount;
+	struct cluster *c = cluster_up(1, modes[LINEARIZABLE]);
+	const char *m = c->nodes[N1].mount;
 	assert_true(wait_until(replace_mount_of_stopped_daemon, c, CLUSTER_WAIT_MS));
 	assert_int_equal(file_write(path("%s/other", m), "x"), 0);
-	node_continue(c, 0);
-	expect_end(c, 0, PROMPT_MS);
+	node_continue(c, N1);
+	assert_exits_cleanly(c, N1, PROMPT_MS);
 	assert_true(file_is(path("%s/other", m), "x"));
 	assert_int_equal(umount2(m, 0), 0);
 }
@@ -252,41 +255,41 @@ static bool exists(void *ctx)
 }
 
 /* Like replace_mount_of_stopped_daemon, but it stops only the main thread, which ends the daemon.
- * The other threads go on. */
+ * The other threads continue. */
 static bool replace_mount_of_slow_daemon(void *ctx)
 {
 	struct cluster *c = ctx;
-	const pid_t pid = c->nodes[0].pid;
+	const pid_t pid = c->nodes[N1].pid;
 	assert_int_equal(ptrace(PTRACE_SEIZE, pid, NULL, NULL), 0);
 	assert_int_equal(ptrace(PTRACE_INTERRUPT, pid, NULL, NULL), 0);
 	assert_int_equal(waitpid(pid, NULL, 0), pid);
 	return replace_mount(c);
 }
 
-static void no_replay_changes_a_new_mount_with_the_same_device_number(void **state)
+static void inotify_replay_spares_a_new_mount_with_the_same_device_number(void **state)
 {
 	(void)state;
 	struct cluster *c = cluster_up(1, "inotify");
-	const char *m = c->nodes[0].mount;
+	const char *m = c->nodes[N1].mount;
 	struct run_result r;
 	assert_true(wait_until(replace_mount_of_slow_daemon, c, CLUSTER_WAIT_MS));
-	tallyctl(c, 0, &r, "put", "new", "x", NULL);
+	tallyctl(c, N1, &r, "put", "new", "x", NULL);
 	/* The file must not appear, so this wait lasts its whole time. */
 	const bool replayed = wait_until(exists, (void *)path("%s/new", m), PROMPT_MS);
-	assert_int_equal(ptrace(PTRACE_DETACH, c->nodes[0].pid, NULL, NULL), 0);
+	assert_int_equal(ptrace(PTRACE_DETACH, c->nodes[N1].pid, NULL, NULL), 0);
 	assert_int_equal(r.status, 0);
 	run_done(&r);
 	assert_false(replayed);
-	expect_end(c, 0, PROMPT_MS);
+	assert_exits_cleanly(c, N1, PROMPT_MS);
 	assert_int_equal(umount2(m, 0), 0);
 }
 
 /* Starts a second daemon on the first node's DATA. It must be refused, with a message that contains
  * `about` and the first daemon's process ID. */
-static void expect_in_use(struct cluster *c, const char *about)
+static void assert_second_daemon_is_refused(struct cluster *c, const char *about)
 {
-	const char *const argv[] = {tallyfs_binary(), c->nodes[0].data, c->nodes[0].mount, NULL};
-	const char *daemon = path("process ID %d", c->nodes[0].pid);
+	const char *const argv[] = {tallyfs_binary(), c->nodes[N1].data, c->nodes[N1].mount, NULL};
+	const char *daemon = path("process ID %d", c->nodes[N1].pid);
 	struct run_result r;
 	run_command(&r, argv, NULL, 0, CLUSTER_WAIT_MS);
 	if (r.status != 1 || !strstr(r.err, daemon) || !strstr(r.err, about))
@@ -297,38 +300,38 @@ static void expect_in_use(struct cluster *c, const char *about)
 static void a_daemon_that_another_mount_namespace_keeps_alive_is_named(void **state)
 {
 	(void)state;
-	struct cluster *c = cluster_up(1, modes[0]);
-	const char *m = c->nodes[0].mount, *ready = path("%s/ready", c->dir);
+	struct cluster *c = cluster_up(1, modes[LINEARIZABLE]);
+	const char *m = c->nodes[N1].mount, *ready = path("%s/ready", c->dir);
 	const char *const container[] = {"unshare", "-m", "sh", "-c", ": > \"$0\"; exec sleep 60",
 					 ready,     NULL};
 	int status, holder = run_spawn(container, "/dev/null");
 	assert_true(holder > 0 && wait_until(exists, (void *)(uintptr_t)ready, CLUSTER_WAIT_MS));
 	assert_int_equal(error_of(umount2(m, 0)), 0);
-	expect_in_use(c, "another mount namespace");
-	assert_true(still_runs(c, 0));
+	assert_second_daemon_is_refused(c, "another mount namespace");
+	assert_true(still_runs(c, N1));
 	assert_int_equal(kill(holder, SIGKILL), 0);
 	assert_true(run_wait(holder, PROMPT_MS, &status));
-	expect_end(c, 0, PROMPT_MS);
-	node_start(c, 0);
+	assert_exits_cleanly(c, N1, PROMPT_MS);
+	node_start(c, N1);
 	/* DATA is also refused for another mount point while its daemon is mounted here. */
-	c->nodes[0].mount[strlen(m) - 1] = 'x';
+	c->nodes[N1].mount[strlen(m) - 1] = 'x';
 	assert_int_equal(mkdir(m, 0755), 0);
-	expect_in_use(c, "stop that one");
-	c->nodes[0].mount[strlen(m) - 1] = '1';
+	assert_second_daemon_is_refused(c, "stop that one");
+	c->nodes[N1].mount[strlen(m) - 1] = '1';
 }
 
-static void a_mount_inside_a_mount_goes_with_it(void **state)
+static void nested_daemon_exits_when_the_outer_mount_stops(void **state)
 {
 	(void)state;
-	struct cluster *c = cluster_up(1, modes[0]);
-	const char *data = path("%s/inner", c->dir), *inner = path("%s/sub", c->nodes[0].mount);
+	struct cluster *c = cluster_up(1, modes[LINEARIZABLE]);
+	const char *data = path("%s/inner", c->dir), *inner = path("%s/sub", c->nodes[N1].mount);
 	const char *const argv[] = {tallyfs_binary(), data, inner, "-f", NULL};
 	int status = -1;
 	assert_int_equal(mkdir(inner, 0755), 0);
-	int pid = run_spawn(argv, c->nodes[0].log);
+	int pid = run_spawn(argv, c->nodes[N1].log);
 	assert_true(wait_until(exists, (void *)path("%s/@status", inner), CLUSTER_WAIT_MS));
 	assert_int_equal(file_write(path("%s/f", inner), "inner"), 0);
-	assert_int_equal(node_end(c, 0), 0);
+	assert_int_equal(node_end(c, N1), 0);
 	assert_true(run_wait(pid, PROMPT_MS, &status));
 	assert_int_equal(status, 0);
 }
@@ -372,7 +375,7 @@ static bool all_under_way(void *ctx)
 	return all;
 }
 
-static void expect_closed(const struct cluster *c, int on, const struct closer *w)
+static void assert_closed_files_exist(const struct cluster *c, int on, const struct closer *w)
 {
 	for (int i = 0; i < CLOSERS; i++)
 		for (int k = 0; k < w[i].closed; k++)
@@ -382,7 +385,7 @@ static void expect_closed(const struct cluster *c, int on, const struct closer *
 					     k);
 }
 
-static void no_close_is_lost_by_a_signal(void **state)
+static void sigterm_under_load_loses_no_closed_file(void **state)
 {
 	static const struct {
 		int nodes;
@@ -405,19 +408,19 @@ static void no_close_is_lost_by_a_signal(void **state)
 			pthread_join(threads[i], NULL);
 		assert_true(busy);
 		if (c->count == 1)
-			node_start(c, 0);
+			node_start(c, N1);
 		cluster_settle(c);
-		expect_closed(c, c->count == 1 ? 0 : (on + 1) % 3, w);
+		assert_closed_files_exist(c, c->count == 1 ? 0 : (on + 1) % 3, w);
 		assert_int_equal(cluster_teardown(NULL), 0);
 	}
 }
 
-static void what_was_never_closed_is_not_published_by_a_signal_and_its_close_says_so(void **state)
+static void sigterm_discards_unsynced_writes_and_fails_their_close(void **state)
 {
 	(void)state;
 	for (size_t mode = 0; mode < MODES; mode++) {
 		struct cluster *c = cluster_up(1, modes[mode]);
-		const char *m = c->nodes[0].mount;
+		const char *m = c->nodes[N1].mount;
 		assert_int_equal(file_write(path("%s/config", m), "as it was\n"), 0);
 		int fd = open(path("%s/config", m), O_WRONLY | O_TRUNC | O_CLOEXEC);
 		int new = open(path("%s/new", m), O_WRONLY | O_CREAT | O_CLOEXEC, 0644);
@@ -428,13 +431,13 @@ static void what_was_never_closed_is_not_published_by_a_signal_and_its_close_say
 		assert_true(write_whole(fd, "half of ") && write_whole(new, "half of ") &&
 			    write_whole(synced, "all of it\n"));
 		assert_int_equal(fsync(synced), 0);
-		assert_int_equal(node_end(c, 0), 0);
-		assert_true(is_cut_off(error_of((int)write(fd, "it\n", 3))));
-		assert_true(is_cut_off(error_of(close(fd))));
-		assert_true(is_cut_off(error_of(close(new))));
+		assert_int_equal(node_end(c, N1), 0);
+		assert_true(is_disconnect_error(error_of((int)write(fd, "it\n", 3))));
+		assert_true(is_disconnect_error(error_of(close(fd))));
+		assert_true(is_disconnect_error(error_of(close(new))));
 		close(synced);
 		close(dir);
-		node_start(c, 0);
+		node_start(c, N1);
 		assert_true(file_is(path("%s/config", m), "as it was\n"));
 		assert_int_equal(try_open(path("%s/new", m), O_RDONLY), -ENOENT);
 		assert_true(file_is(path("%s/synced", m), "all of it\n"));
@@ -444,13 +447,13 @@ static void what_was_never_closed_is_not_published_by_a_signal_and_its_close_say
 
 /* A child writes to a file that its parent holds open, and closes it. That close(2) must be durable
  * too. Only a daemon that stops in good order knows that the file is still open. */
-static void what_a_child_closed_is_not_lost_though_its_parent_has_the_file_open(void **state)
+static void childs_close_is_durable_while_the_parent_has_the_file_open(void **state)
 {
 	static const char *const ends[] = {"a crash", "an unmount of the parent's last file"};
 	(void)state;
 	for (size_t end = 0; end < 2; end++) {
-		struct cluster *c = cluster_up(1, modes[0]);
-		const char *m = c->nodes[0].mount;
+		struct cluster *c = cluster_up(1, modes[LINEARIZABLE]);
+		const char *m = c->nodes[N1].mount;
 		int status = -1;
 		int fd = open(path("%s/f", m), O_WRONLY | O_CREAT | O_CLOEXEC, 0644);
 		assert_true(fd >= 0);
@@ -462,58 +465,58 @@ static void what_a_child_closed_is_not_lost_though_its_parent_has_the_file_open(
 		if (end == 1) {
 			assert_int_equal(close(fd), 0);
 			assert_int_equal(umount2(m, 0), 0);
-			expect_end(c, 0, PROMPT_MS);
+			assert_exits_cleanly(c, N1, PROMPT_MS);
 		} else {
-			node_kill(c, 0);
+			node_kill(c, N1);
 			close(fd);
 		}
-		node_start(c, 0);
+		node_start(c, N1);
 		if (!file_is(path("%s/f", m), "by the child\n"))
 			cluster_fail("lost by %s", ends[end]);
 		assert_int_equal(cluster_teardown(NULL), 0);
 	}
 }
 
-static void names_reserved_for_what_never_came_are_free_at_once(void **state)
+static void stop_releases_names_reserved_by_o_excl(void **state)
 {
 	(void)state;
-	struct cluster *c = cluster_up(3, modes[0]);
-	const char *here = path("%s/f", c->nodes[0].mount),
-		   *there = path("%s/f", c->nodes[1].mount);
+	struct cluster *c = cluster_up(3, modes[LINEARIZABLE]);
+	const char *here = path("%s/f", c->nodes[N1].mount),
+		   *there = path("%s/f", c->nodes[N2].mount);
 	int fd = open(here, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0644);
 	assert_true(fd >= 0 && write_whole(fd, "half"));
 	assert_int_equal(file_put(there, O_EXCL, "whole", 5), -EEXIST);
-	assert_int_equal(node_end(c, 0), 0);
+	assert_int_equal(node_end(c, N1), 0);
 	close(fd);
 	assert_int_equal(file_put(there, O_EXCL, "whole", 5), 0);
 	assert_true(file_is(there, "whole"));
 }
 
-static void signals_that_come_together_end_it_once(void **state)
+static void burst_of_signals_stops_the_daemon_cleanly(void **state)
 {
 	static const int numbers[] = {SIGTERM, SIGTERM, SIGINT, SIGHUP, SIGTERM};
 	(void)state;
-	struct cluster *c = cluster_up(1, modes[0]);
+	struct cluster *c = cluster_up(1, modes[LINEARIZABLE]);
 	for (size_t i = 0; i < sizeof(numbers) / sizeof(numbers[0]); i++)
-		assert_int_equal(kill(c->nodes[0].pid, numbers[i]), 0);
-	expect_end(c, 0, PROMPT_MS);
-	node_start(c, 0);
-	assert_int_equal(kill(c->nodes[0].pid, SIGHUP), 0);
-	expect_end(c, 0, PROMPT_MS);
+		assert_int_equal(kill(c->nodes[N1].pid, numbers[i]), 0);
+	assert_exits_cleanly(c, N1, PROMPT_MS);
+	node_start(c, N1);
+	assert_int_equal(kill(c->nodes[N1].pid, SIGHUP), 0);
+	assert_exits_cleanly(c, N1, PROMPT_MS);
 }
 
-static void a_hangup_that_is_ignored_does_not_end_it(void **state)
+static void ignored_sighup_does_not_stop_the_daemon(void **state)
 {
 	(void)state;
 	cluster_require();
 	struct cluster *c = cluster_new(1, NULL);
 	signal(SIGHUP, SIG_IGN);
-	node_start(c, 0);
-	assert_int_equal(kill(c->nodes[0].pid, SIGHUP), 0);
-	assert_int_equal(file_write(path("%s/f", c->nodes[0].mount), "x"), 0);
-	assert_true(file_is(path("%s/f", c->nodes[0].mount), "x"));
-	assert_true(still_runs(c, 0));
-	assert_int_equal(node_end(c, 0), 0);
+	node_start(c, N1);
+	assert_int_equal(kill(c->nodes[N1].pid, SIGHUP), 0);
+	assert_int_equal(file_write(path("%s/f", c->nodes[N1].mount), "x"), 0);
+	assert_true(file_is(path("%s/f", c->nodes[N1].mount), "x"));
+	assert_true(still_runs(c, N1));
+	assert_int_equal(node_end(c, N1), 0);
 }
 
 /* --- without a quorum --- */
@@ -550,50 +553,51 @@ static bool has_waiting(void *ctx)
 }
 
 /* Starts three nodes and stops all but node 0, where one request then waits for the quorum. */
-static struct cluster *alone(struct opener *o, pthread_t *thread, const char *options)
+static struct cluster *start_with_open_waiting_for_quorum(struct opener *o, pthread_t *thread,
+							  const char *options)
 {
 	struct cluster *c = cluster_up(3, options);
-	const char *kernel = connection(c, 0);
-	*o = (struct opener){.name = path("%s/f", c->nodes[0].mount)};
-	node_stop(c, 1);
-	node_stop(c, 2);
+	const char *kernel = connection(c, N1);
+	*o = (struct opener){.name = path("%s/f", c->nodes[N1].mount)};
+	node_stop(c, N2);
+	node_stop(c, N3);
 	assert_int_equal(pthread_create(thread, NULL, open_one, o), 0);
 	assert_true(wait_until(has_waiting, (void *)path("%s/waiting", kernel), CLUSTER_WAIT_MS));
 	return c;
 }
 
-static void without_a_majority_a_signal_ends_it_in_bounded_time(void **state)
+static void sigterm_without_a_majority_stops_the_daemon_in_bounded_time(void **state)
 {
 	(void)state;
 	struct opener o;
 	pthread_t thread;
-	struct cluster *c = alone(&o, &thread, modes[0]);
+	struct cluster *c = start_with_open_waiting_for_quorum(&o, &thread, modes[LINEARIZABLE]);
 	double begin = now_seconds();
-	assert_int_equal(kill(c->nodes[0].pid, SIGTERM), 0);
+	assert_int_equal(kill(c->nodes[N1].pid, SIGTERM), 0);
 	/* The limit covers timeout=, one second of slack, and one second to transfer leadership. */
-	expect_end(c, 0, 6000);
+	assert_exits_cleanly(c, N1, 6000);
 	pthread_join(thread, NULL);
-	assert_true(o.error == -ETIMEDOUT || is_cut_off(-o.error));
+	assert_true(o.error == -ETIMEDOUT || is_disconnect_error(-o.error));
 	assert_true(o.over - begin < 4.0);
-	node_start(c, 0);
+	node_start(c, N1);
 }
 
-static void whoever_waits_when_it_is_killed_is_told_at_once(void **state)
+static void sigkill_fails_a_waiting_call_immediately(void **state)
 {
 	(void)state;
 	struct opener o;
 	pthread_t thread;
-	struct cluster *c = alone(&o, &thread, "timeout=60s");
+	struct cluster *c = start_with_open_waiting_for_quorum(&o, &thread, "timeout=60s");
 	double begin = now_seconds();
-	node_kill(c, 0);
+	node_kill(c, N1);
 	pthread_join(thread, NULL);
-	assert_true(is_cut_off(-o.error));
+	assert_true(is_disconnect_error(-o.error));
 	assert_true(o.over - begin < 2.0);
 }
 
 /* --- the kernel aborts the connection --- */
 
-static void an_aborted_connection_ends_it_cleanly_and_leaves_no_dead_mount(void **state)
+static void aborted_fuse_connection_stops_the_daemon_and_leaves_no_dead_mount(void **state)
 {
 	(void)state;
 	for (size_t mode = 0; mode < MODES; mode++) {
@@ -605,8 +609,8 @@ static void an_aborted_connection_ends_it_cleanly_and_leaves_no_dead_mount(void 
 		int fd = open(path("%s/f", m), O_WRONLY | O_TRUNC | O_CLOEXEC);
 		assert_true(fd >= 0 && write_whole(fd, "half"));
 		assert_int_equal(file_put(path("%s/abort", connection(c, on)), 0, "1", 1), 0);
-		assert_true(is_cut_off(error_of(close(fd))));
-		expect_end(c, on, PROMPT_MS);
+		assert_true(is_disconnect_error(error_of(close(fd))));
+		assert_exits_cleanly(c, on, PROMPT_MS);
 		assert_int_equal(error_of(stat(m, &st)), 0);
 		assert_false(mount_answers(m));
 		/* The daemon transferred its leadership, so this write does not wait for an
@@ -624,12 +628,12 @@ static void an_aborted_connection_ends_it_cleanly_and_leaves_no_dead_mount(void 
 
 /* --- after a crash --- */
 
-static void it_is_mounted_again_over_a_dead_mount_that_is_still_in_use(void **state)
+static void daemon_restarts_over_a_dead_mount_that_is_still_in_use(void **state)
 {
 	(void)state;
 	for (size_t mode = 0; mode < MODES; mode++) {
 		struct cluster *c = cluster_up(1, modes[mode]);
-		const char *m = c->nodes[0].mount;
+		const char *m = c->nodes[N1].mount;
 		char byte;
 		assert_int_equal(file_write(path("%s/f", m), "one"), 0);
 		int fd = open(path("%s/f", m), O_RDWR | O_CLOEXEC);
@@ -638,18 +642,18 @@ static void it_is_mounted_again_over_a_dead_mount_that_is_still_in_use(void **st
 		for (int round = 0; round < 3; round++) {
 			/* Do not wait for the killed daemon. It may still hold the lock on DATA
 			 * while the next daemon starts. */
-			int killed = c->nodes[0].pid, status;
+			int killed = c->nodes[N1].pid, status;
 			assert_int_equal(kill(killed, SIGKILL), 0);
-			node_spawn(c, 0);
+			node_spawn(c, N1);
 			assert_true(run_wait(killed, PROMPT_MS, &status));
-			node_wait(c, 0);
+			node_wait(c, N1);
 			assert_true(file_is(path("%s/f", m), "one"));
 		}
-		assert_true(is_cut_off(error_of((int)pread(fd, &byte, 1, 0))));
+		assert_true(is_disconnect_error(error_of((int)pread(fd, &byte, 1, 0))));
 		assert_int_equal(openat(dir, "f", O_RDONLY | O_CLOEXEC), -1);
 		close(fd);
 		close(dir);
-		assert_int_equal(node_end(c, 0), 0);
+		assert_int_equal(node_end(c, N1), 0);
 		assert_int_equal(error_of(umount2(m, 0)), EINVAL); /* no dead mount is left */
 		assert_int_equal(cluster_teardown(NULL), 0);
 	}
@@ -657,9 +661,9 @@ static void it_is_mounted_again_over_a_dead_mount_that_is_still_in_use(void **st
 
 /* A lookup of a missing name holds the lock of its directory. Each notification about a name in
  * that directory waits for this lock. */
-static void end_amid_notifications(struct cluster *c)
+static void assert_stops_amid_blocked_invalidations(struct cluster *c)
 {
-	const struct cluster_node *n = &c->nodes[0];
+	const struct cluster_node *n = &c->nodes[N1];
 	struct run_result r;
 	int callers[4], status;
 
@@ -675,10 +679,10 @@ static void end_amid_notifications(struct cluster *c)
 	run_shell(&r, "cd %s && mkdir many && cd many && seq 5000 | xargs touch", c->dir);
 	assert_int_equal(r.status, 0);
 	run_done(&r);
-	tallyctl(c, 0, &r, "--timeout", "20s", "publish", path("%s/many", c->dir), "d", NULL);
+	tallyctl(c, N1, &r, "--timeout", "20s", "publish", path("%s/many", c->dir), "d", NULL);
 	assert_int_equal(r.status, 0);
 	run_done(&r);
-	assert_int_equal(node_end(c, 0), 0);
+	assert_int_equal(node_end(c, N1), 0);
 	for (int i = 0; i < 4; i++)
 		assert_true(run_wait(callers[i], PROMPT_MS, &status));
 }
@@ -689,11 +693,12 @@ static void end_amid_notifications(struct cluster *c)
 #define SHUTDOWN_ROUNDS 3
 #endif
 
-static void a_signal_ends_it_while_notifications_wait_for_callers(void **state)
+static void sigterm_stops_the_daemon_while_invalidations_are_blocked(void **state)
 {
 	(void)state;
 	for (int round = 0; round < SHUTDOWN_ROUNDS; round++) {
-		end_amid_notifications(cluster_up(1, "consistency=serial,timeout=20s"));
+		assert_stops_amid_blocked_invalidations(
+			cluster_up(1, "consistency=serial,timeout=20s"));
 		assert_int_equal(cluster_teardown(NULL), 0);
 	}
 }
@@ -702,26 +707,26 @@ int main(void)
 {
 #define STORY(f) cmocka_unit_test_teardown(f, cluster_teardown)
 	const struct CMUnitTest tests[] = {
-		STORY(unmounting_a_busy_mount_is_refused_and_everything_goes_on),
-		STORY(a_read_that_an_unmount_aborts_is_a_normal_end),
-		STORY(unmounted_while_closes_are_on_their_way_it_ends_cleanly),
+		STORY(unmounting_a_busy_mount_fails_and_leaves_it_usable),
+		STORY(daemon_exits_cleanly_if_an_unmount_aborts_its_fuse_read),
+		STORY(daemon_exits_cleanly_if_unmounted_with_releases_queued),
 		STORY(a_lazily_unmounted_mount_lives_until_its_last_file_is_closed),
-		STORY(ending_a_lazily_unmounted_mount_leaves_alone_what_is_mounted_there_now),
-		STORY(ending_leaves_alone_a_new_mount_with_the_same_device_number),
-		STORY(no_replay_changes_a_new_mount_with_the_same_device_number),
+		STORY(stop_after_a_lazy_unmount_spares_a_new_mount_at_the_same_path),
+		STORY(exiting_daemon_spares_a_new_mount_with_the_same_device_number),
+		STORY(inotify_replay_spares_a_new_mount_with_the_same_device_number),
 		STORY(a_daemon_that_another_mount_namespace_keeps_alive_is_named),
-		STORY(a_mount_inside_a_mount_goes_with_it),
-		STORY(no_close_is_lost_by_a_signal),
-		STORY(what_was_never_closed_is_not_published_by_a_signal_and_its_close_says_so),
-		STORY(what_a_child_closed_is_not_lost_though_its_parent_has_the_file_open),
-		STORY(names_reserved_for_what_never_came_are_free_at_once),
-		STORY(a_signal_ends_it_while_notifications_wait_for_callers),
-		STORY(signals_that_come_together_end_it_once),
-		STORY(a_hangup_that_is_ignored_does_not_end_it),
-		STORY(without_a_majority_a_signal_ends_it_in_bounded_time),
-		STORY(whoever_waits_when_it_is_killed_is_told_at_once),
-		STORY(an_aborted_connection_ends_it_cleanly_and_leaves_no_dead_mount),
-		STORY(it_is_mounted_again_over_a_dead_mount_that_is_still_in_use),
+		STORY(nested_daemon_exits_when_the_outer_mount_stops),
+		STORY(sigterm_under_load_loses_no_closed_file),
+		STORY(sigterm_discards_unsynced_writes_and_fails_their_close),
+		STORY(childs_close_is_durable_while_the_parent_has_the_file_open),
+		STORY(stop_releases_names_reserved_by_o_excl),
+		STORY(sigterm_stops_the_daemon_while_invalidations_are_blocked),
+		STORY(burst_of_signals_stops_the_daemon_cleanly),
+		STORY(ignored_sighup_does_not_stop_the_daemon),
+		STORY(sigterm_without_a_majority_stops_the_daemon_in_bounded_time),
+		STORY(sigkill_fails_a_waiting_call_immediately),
+		STORY(aborted_fuse_connection_stops_the_daemon_and_leaves_no_dead_mount),
+		STORY(daemon_restarts_over_a_dead_mount_that_is_still_in_use),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

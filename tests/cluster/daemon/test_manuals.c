@@ -7,7 +7,7 @@
 
 #define LIMIT_MS 240000
 
-static void all_descriptions_of_the_programs_agree(void **state)
+static void help_man_pages_completion_and_docs_agree(void **state)
 {
 	(void)state;
 	struct run_result r;
@@ -25,6 +25,6 @@ static void all_descriptions_of_the_programs_agree(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {cmocka_unit_test_teardown(
-		all_descriptions_of_the_programs_agree, cluster_teardown)};
+		help_man_pages_completion_and_docs_agree, cluster_teardown)};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -56,7 +56,7 @@ static void close_all(int count)
 		close(descriptors[--count]);
 }
 
-static void open_directories_keep_no_names(void **state)
+static void open_directories_do_not_keep_their_listings_in_memory(void **state)
 {
 	(void)state;
 	char entries[512];
@@ -74,7 +74,7 @@ static void open_directories_keep_no_names(void **state)
 	assert_in_range(after, 0, before + 20);
 }
 
-static void a_user_can_open_only_so_many_control_files(void **state)
+static void open_control_files_are_limited_per_user(void **state)
 {
 	(void)state;
 	int count = 0;
@@ -98,7 +98,7 @@ static void a_user_can_open_only_so_many_control_files(void **state)
 }
 
 /* Each name at each revision is an inode with a key of 3,800 bytes: 190 MiB for all of them. */
-static void the_kernel_is_made_to_forget_inodes(void **state)
+static void lookups_of_many_old_versions_take_bounded_memory(void **state)
 {
 	(void)state;
 	struct stat st;
@@ -147,9 +147,10 @@ static int leave(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test_teardown(open_directories_keep_no_names, leave),
-		cmocka_unit_test_teardown(a_user_can_open_only_so_many_control_files, leave),
-		cmocka_unit_test_teardown(the_kernel_is_made_to_forget_inodes, leave),
+		cmocka_unit_test_teardown(open_directories_do_not_keep_their_listings_in_memory,
+					  leave),
+		cmocka_unit_test_teardown(open_control_files_are_limited_per_user, leave),
+		cmocka_unit_test_teardown(lookups_of_many_old_versions_take_bounded_memory, leave),
 		cmocka_unit_test_teardown(memory_is_released_after_large_writes, leave),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);

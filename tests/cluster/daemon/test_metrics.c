@@ -17,9 +17,11 @@
 #include <sys/xattr.h>
 #include <unistd.h>
 
+enum { N1 }; /* The index of the first node. */
+
 #define TEXT_MAX (256 << 10)
 
-static char *load(const struct cluster *c, int node)
+static char *read_metrics(const struct cluster *c, int node)
 {
 	char *text = malloc(TEXT_MAX);
 	assert_non_null(text);
@@ -41,9 +43,9 @@ static double sample(const char *text, const char *name)
 	return -1;
 }
 
-static double figure(const struct cluster *c, int node, const char *name)
+static double metric(const struct cluster *c, int node, const char *name)
 {
-	char *text = load(c, node);
+	char *text = read_metrics(c, node);
 	double value = sample(text, name);
 	free(text);
 	if (value < 0)
@@ -141,7 +143,7 @@ static void take_sample(struct reading *r, const char *line)
 	r->samples++;
 }
 
-static int check_text(char *text)
+static int assert_valid_and_count_samples(char *text)
 {
 	static struct reading r;
 	r = (struct reading){0};
@@ -160,39 +162,39 @@ static int check_text(char *text)
 	return r.samples;
 }
 
-static void the_text_is_as_prometheus_has_it(void **state)
+static void metrics_file_is_valid_prometheus_text(void **state)
 {
 	(void)state;
 	struct cluster *c = cluster_up(3, NULL);
 	struct run_result r;
 
-	assert_int_equal(file_write(path("%s/f", c->nodes[0].mount), "x"), 0);
-	tallyctl(c, 0, &r, "get", "f", NULL);
+	assert_int_equal(file_write(path("%s/f", c->nodes[N1].mount), "x"), 0);
+	tallyctl(c, N1, &r, "get", "f", NULL);
 	run_done(&r);
 	for (int node = 0; node < 3; node++) {
-		char *text = load(c, node);
-		assert_true(check_text(text) > 100);
+		char *text = read_metrics(c, node);
+		assert_true(assert_valid_and_count_samples(text) > 100);
 		free(text);
 	}
 	/* The leader reports its role and knows the other members. */
 	int leader = cluster_leader(c);
-	assert_true(figure(c, leader, "tallyfs_raft_role{role=\"leader\"}") == 1);
-	assert_true(figure(c, leader, "tallyfs_raft_peer_heard{peer=\"n1\"}") == 1);
-	assert_true(figure(c, leader, "tallyfs_raft_members") == 3);
-	assert_true(figure(c, leader, "tallyfs_healthy") == 1);
-	assert_true(figure(c, (leader + 1) % 3, "tallyfs_raft_role{role=\"follower\"}") == 1);
-	assert_true(figure(c, (leader + 1) % 3, "tallyfs_peer_frames_sent_total") > 0);
+	assert_true(metric(c, leader, "tallyfs_raft_role{role=\"leader\"}") == 1);
+	assert_true(metric(c, leader, "tallyfs_raft_peer_heard{peer=\"n1\"}") == 1);
+	assert_true(metric(c, leader, "tallyfs_raft_members") == 3);
+	assert_true(metric(c, leader, "tallyfs_healthy") == 1);
+	assert_true(metric(c, (leader + 1) % 3, "tallyfs_raft_role{role=\"follower\"}") == 1);
+	assert_true(metric(c, (leader + 1) % 3, "tallyfs_peer_frames_sent_total") > 0);
 	/* @metrics is hidden and read-only. */
 	char names[256];
-	dir_names(c->nodes[0].mount, names, sizeof(names));
+	dir_names(c->nodes[N1].mount, names, sizeof(names));
 	assert_string_equal(names, "f ");
-	assert_int_equal(try_open(path("%s/@metrics", c->nodes[0].mount), O_WRONLY), -EROFS);
+	assert_int_equal(try_open(path("%s/@metrics", c->nodes[N1].mount), O_WRONLY), -EROFS);
 }
 
 /* --- the values --- */
 
 /* Measures how a script or a function changes the metrics of one node. */
-struct account {
+struct measurement {
 	const struct cluster *c;
 	int node;
 	/* Nothing happens between `first` and `before`. Their difference is the cost of reading
@@ -202,20 +204,20 @@ struct account {
 	char *after;
 };
 
-static void open_account(struct account *a, const struct cluster *c, int node)
+static void measure_begin(struct measurement *a, const struct cluster *c, int node)
 {
-	free(load(c, node));
-	*a = (struct account){.c = c, .node = node, .first = load(c, node)};
-	a->before = load(c, node);
+	free(read_metrics(c, node));
+	*a = (struct measurement){.c = c, .node = node, .first = read_metrics(c, node)};
+	a->before = read_metrics(c, node);
 }
 
-static void close_account(struct account *a)
+static void measure_end(struct measurement *a)
 {
 	free(a->after);
-	a->after = load(a->c, a->node);
+	a->after = read_metrics(a->c, a->node);
 }
 
-static void end_account(struct account *a)
+static void measure_free(struct measurement *a)
 {
 	free(a->first);
 	free(a->before);
@@ -228,90 +230,90 @@ static double value_of(const char *text, const char *name)
 	return value < 0 ? 0 : value;
 }
 
-static double did(const struct account *a, const char *name)
+static double increase_of(const struct measurement *a, const char *name)
 {
 	double own = value_of(a->before, name) - value_of(a->first, name);
 	return value_of(a->after, name) - value_of(a->before, name) - own;
 }
 
-static void moved(const struct account *a, const char *name, double by)
+static void assert_increase(const struct measurement *a, const char *name, double by)
 {
-	if (sample(a->after, name) < 0 || did(a, name) != by)
-		cluster_fail("%s moved by %.0f, not %.0f", name, did(a, name), by);
+	if (sample(a->after, name) < 0 || increase_of(a, name) != by)
+		cluster_fail("%s moved by %.0f, not %.0f", name, increase_of(a, name), by);
 }
 
 /* Allows one GETATTR. After a file is created, the kernel requests the attributes of its directory
  * once more, at an unpredictable time. */
-static void only_the_directory_was_asked_for(const struct account *a)
+static void assert_one_getattr_at_most(const struct measurement *a)
 {
-	double asked = did(a, "tallyfs_fuse_requests_total{op=\"getattr\"}");
+	double asked = increase_of(a, "tallyfs_fuse_requests_total{op=\"getattr\"}");
 	if (asked > 1 || asked < -1)
 		cluster_fail("%.0f GETATTRs, not one at most", asked);
 }
 
 /* Measures reads on the leader's mount. */
-static void the_cost_of_a_read_is_one_round(struct cluster *c)
+static void assert_leader_read_costs_one_round(struct cluster *c)
 {
-	struct account a;
+	struct measurement a;
 	int leader = cluster_leader(c);
 	const char *name = path("%s/known", c->nodes[leader].mount);
 	char text[16];
 
 	assert_int_equal(file_write(name, "text"), 0);
 	assert_int_equal(file_read(name, text, sizeof(text)), 4);
-	open_account(&a, c, leader);
+	measure_begin(&a, c, leader);
 	for (int i = 0; i < 10; i++) {
 		int fd = open(name, O_RDONLY | O_CLOEXEC);
 		assert_true(fd >= 0);
 		assert_int_equal(read(fd, text, sizeof(text)), 4);
 		close(fd);
 	}
-	close_account(&a);
-	moved(&a, "tallyfs_fuse_requests_total{op=\"open\"}", 10);
-	moved(&a, "tallyfs_fuse_requests_total{op=\"lookup\"}", 10);
-	only_the_directory_was_asked_for(&a);
-	moved(&a, "tallyfs_fuse_requests_total{op=\"read\"}", 0);
-	moved(&a, "tallyfs_fuse_requests_total{op=\"flush\"}", 0);
-	moved(&a, "tallyfs_read_barriers_total", 10);
-	moved(&a, "tallyfs_raft_read_rounds_total", 10);
-	moved(&a, "tallyfs_commands_total", 0);
-	moved(&a, "tallyfs_fuse_request_duration_seconds_count{op=\"open\"}", 10);
-	moved(&a, "tallyfs_fuse_errors_total{op=\"open\"}", 0);
-	end_account(&a);
+	measure_end(&a);
+	assert_increase(&a, "tallyfs_fuse_requests_total{op=\"open\"}", 10);
+	assert_increase(&a, "tallyfs_fuse_requests_total{op=\"lookup\"}", 10);
+	assert_one_getattr_at_most(&a);
+	assert_increase(&a, "tallyfs_fuse_requests_total{op=\"read\"}", 0);
+	assert_increase(&a, "tallyfs_fuse_requests_total{op=\"flush\"}", 0);
+	assert_increase(&a, "tallyfs_read_barriers_total", 10);
+	assert_increase(&a, "tallyfs_raft_read_rounds_total", 10);
+	assert_increase(&a, "tallyfs_commands_total", 0);
+	assert_increase(&a, "tallyfs_fuse_request_duration_seconds_count{op=\"open\"}", 10);
+	assert_increase(&a, "tallyfs_fuse_errors_total{op=\"open\"}", 0);
+	measure_free(&a);
 }
 
-static void a_read_costs_one_round_among_three(void **state)
+static void linearizable_read_costs_one_barrier_on_leader_and_follower(void **state)
 {
 	(void)state;
 	struct cluster *c = cluster_up(3, NULL);
-	the_cost_of_a_read_is_one_round(c);
+	assert_leader_read_costs_one_round(c);
 	/* A follower's mount needs as many barriers, and each of them sends a request to the
 	 * leader. */
-	struct account a;
+	struct measurement a;
 	int other = (cluster_leader(c) + 1) % 3;
 	const char *name = path("%s/known", c->nodes[other].mount);
 	assert_true(file_is(name, "text"));
-	open_account(&a, c, other);
+	measure_begin(&a, c, other);
 	for (int i = 0; i < 10; i++)
 		assert_int_equal(try_open(name, O_RDONLY), 0);
-	close_account(&a);
-	moved(&a, "tallyfs_fuse_requests_total{op=\"open\"}", 10);
-	moved(&a, "tallyfs_fuse_requests_total{op=\"lookup\"}", 10);
-	moved(&a, "tallyfs_read_barriers_total", 10);
-	moved(&a, "tallyfs_raft_read_rounds_total", 0);
+	measure_end(&a);
+	assert_increase(&a, "tallyfs_fuse_requests_total{op=\"open\"}", 10);
+	assert_increase(&a, "tallyfs_fuse_requests_total{op=\"lookup\"}", 10);
+	assert_increase(&a, "tallyfs_read_barriers_total", 10);
+	assert_increase(&a, "tallyfs_raft_read_rounds_total", 0);
 	assert_true(value_of(a.after, "tallyfs_raft_read_questions_total") >=
 		    value_of(a.before, "tallyfs_raft_read_questions_total") + 10);
-	end_account(&a);
+	measure_free(&a);
 }
 
 /* When the kernel checks permissions, it has cached the attributes of each directory in the path.
  * It sends requests only for the file. */
-static void a_long_way_costs_one_round_too(void **state)
+static void call_on_a_deep_path_costs_one_read_barrier(void **state)
 {
 	(void)state;
 	struct cluster *c = cluster_up(1, "allow_other");
-	const char *m = c->nodes[0].mount, *name = path("%s/a/b/c/f", m);
-	struct account a;
+	const char *m = c->nodes[N1].mount, *name = path("%s/a/b/c/f", m);
+	struct measurement a;
 	struct stat st;
 
 	assert_int_equal(mkdir(path("%s/a", m), 0755), 0);
@@ -319,114 +321,114 @@ static void a_long_way_costs_one_round_too(void **state)
 	assert_int_equal(mkdir(path("%s/a/b/c", m), 0755), 0);
 	assert_int_equal(file_write(name, "text"), 0);
 	assert_int_equal(lstat(name, &st), 0);
-	open_account(&a, c, 0);
+	measure_begin(&a, c, N1);
 	for (int i = 0; i < 10; i++) {
 		assert_int_equal(try_open(name, O_RDONLY), 0);
 		assert_int_equal(lstat(name, &st), 0);
 		assert_int_equal(try_open(path("%s/a/b/c", m), O_RDONLY | O_DIRECTORY), 0);
 	}
-	close_account(&a);
-	moved(&a, "tallyfs_fuse_requests_total{op=\"open\"}", 10);
-	moved(&a, "tallyfs_fuse_requests_total{op=\"opendir\"}", 10);
-	moved(&a, "tallyfs_fuse_requests_total{op=\"lookup\"}", 20);
-	moved(&a, "tallyfs_read_barriers_total", 30);
-	end_account(&a);
+	measure_end(&a);
+	assert_increase(&a, "tallyfs_fuse_requests_total{op=\"open\"}", 10);
+	assert_increase(&a, "tallyfs_fuse_requests_total{op=\"opendir\"}", 10);
+	assert_increase(&a, "tallyfs_fuse_requests_total{op=\"lookup\"}", 20);
+	assert_increase(&a, "tallyfs_read_barriers_total", 30);
+	measure_free(&a);
 }
 
-static void writes_are_counted_once(struct cluster *c)
+static void assert_writes_are_counted_once(struct cluster *c)
 {
-	struct account a;
-	const char *m = c->nodes[0].mount;
+	struct measurement a;
+	const char *m = c->nodes[N1].mount;
 
-	open_account(&a, c, 0);
+	measure_begin(&a, c, N1);
 	for (int i = 0; i < 5; i++)
 		assert_int_equal(file_write(path("%s/w%d", m, i), "text"), 0);
 	assert_int_equal(mkdir(path("%s/d", m), 0755), 0);
 	assert_int_equal(unlink(path("%s/w0", m)), 0);
 	assert_int_equal(rename(path("%s/w1", m), path("%s/d/w1", m)), 0);
-	close_account(&a);
-	moved(&a, "tallyfs_fuse_requests_total{op=\"create\"}", 5);
-	moved(&a, "tallyfs_fuse_requests_total{op=\"write\"}", 5);
-	moved(&a, "tallyfs_fuse_requests_total{op=\"flush\"}", 5);
-	moved(&a, "tallyfs_fuse_requests_total{op=\"mkdir\"}", 1);
-	moved(&a, "tallyfs_fuse_requests_total{op=\"unlink\"}", 1);
-	moved(&a, "tallyfs_fuse_requests_total{op=\"rename\"}", 1);
-	moved(&a, "tallyfs_commands_total", 8);
-	moved(&a, "tallyfs_store_revision", 8);
-	moved(&a, "tallyfs_store_keys", 5);
-	moved(&a, "tallyfs_store_apply_duration_seconds_count", 8);
-	end_account(&a);
+	measure_end(&a);
+	assert_increase(&a, "tallyfs_fuse_requests_total{op=\"create\"}", 5);
+	assert_increase(&a, "tallyfs_fuse_requests_total{op=\"write\"}", 5);
+	assert_increase(&a, "tallyfs_fuse_requests_total{op=\"flush\"}", 5);
+	assert_increase(&a, "tallyfs_fuse_requests_total{op=\"mkdir\"}", 1);
+	assert_increase(&a, "tallyfs_fuse_requests_total{op=\"unlink\"}", 1);
+	assert_increase(&a, "tallyfs_fuse_requests_total{op=\"rename\"}", 1);
+	assert_increase(&a, "tallyfs_commands_total", 8);
+	assert_increase(&a, "tallyfs_store_revision", 8);
+	assert_increase(&a, "tallyfs_store_keys", 5);
+	assert_increase(&a, "tallyfs_store_apply_duration_seconds_count", 8);
+	measure_free(&a);
 }
 
-static void errors_are_counted(struct cluster *c)
+static void assert_errors_are_counted(struct cluster *c)
 {
-	struct account a;
-	const char *m = c->nodes[0].mount;
+	struct measurement a;
+	const char *m = c->nodes[N1].mount;
 
 	assert_int_equal(file_write(path("%s/file", m), "text"), 0);
-	open_account(&a, c, 0);
+	measure_begin(&a, c, N1);
 	assert_int_equal(try_open(path("%s/missing", m), O_RDONLY), -ENOENT);
 	assert_int_equal(mkdir(path("%s/x@12345678", m), 0755), -1);
 	assert_int_equal(link(path("%s/file", m), path("%s/y@12345678", m)), -1);
 	assert_int_equal(try_open(path("%s/file@-0", m), O_WRONLY), -EROFS);
-	close_account(&a);
+	measure_end(&a);
 	/* The lookups of missing, x@12345678 and y@12345678 fail. */
-	moved(&a, "tallyfs_fuse_errors_total{op=\"lookup\"}", 3);
-	moved(&a, "tallyfs_fuse_errors_total{op=\"mkdir\"}", 1);
-	moved(&a, "tallyfs_fuse_errors_total{op=\"link\"}", 1);
-	moved(&a, "tallyfs_fuse_errors_total{op=\"open\"}", 1);
-	end_account(&a);
+	assert_increase(&a, "tallyfs_fuse_errors_total{op=\"lookup\"}", 3);
+	assert_increase(&a, "tallyfs_fuse_errors_total{op=\"mkdir\"}", 1);
+	assert_increase(&a, "tallyfs_fuse_errors_total{op=\"link\"}", 1);
+	assert_increase(&a, "tallyfs_fuse_errors_total{op=\"open\"}", 1);
+	measure_free(&a);
 }
 
-static void clients_are_counted(struct cluster *c)
+static void assert_clients_are_counted(struct cluster *c)
 {
-	struct account a;
+	struct measurement a;
 	struct run_result r;
 
-	open_account(&a, c, 0);
+	measure_begin(&a, c, N1);
 	for (int i = 0; i < 3; i++) {
-		tallyctl(c, 0, &r, "put", "by/client", "x", NULL);
+		tallyctl(c, N1, &r, "put", "by/client", "x", NULL);
 		assert_int_equal(r.status, 0);
 		run_done(&r);
 	}
-	tallyctl(c, 0, &r, "get", "not/there", NULL);
+	tallyctl(c, N1, &r, "get", "not/there", NULL);
 	assert_int_equal(r.status, 1);
 	run_done(&r);
-	close_account(&a);
-	moved(&a, "tallyfs_client_requests_total{type=\"put\"}", 3);
-	moved(&a, "tallyfs_client_errors_total{type=\"put\"}", 0);
-	moved(&a, "tallyfs_client_request_duration_seconds_count{type=\"put\"}", 3);
-	moved(&a, "tallyfs_client_requests_total{type=\"get\"}", 1);
-	end_account(&a);
+	measure_end(&a);
+	assert_increase(&a, "tallyfs_client_requests_total{type=\"put\"}", 3);
+	assert_increase(&a, "tallyfs_client_errors_total{type=\"put\"}", 0);
+	assert_increase(&a, "tallyfs_client_request_duration_seconds_count{type=\"put\"}", 3);
+	assert_increase(&a, "tallyfs_client_requests_total{type=\"get\"}", 1);
+	measure_free(&a);
 }
 
-static void figures_move_by_what_is_done(void **state)
+static void metrics_count_reads_writes_errors_and_client_requests(void **state)
 {
 	(void)state;
 	struct cluster *c = cluster_up(1, NULL);
-	the_cost_of_a_read_is_one_round(c);
-	writes_are_counted_once(c);
-	errors_are_counted(c);
-	clients_are_counted(c);
+	assert_leader_read_costs_one_round(c);
+	assert_writes_are_counted_once(c);
+	assert_errors_are_counted(c);
+	assert_clients_are_counted(c);
 }
 
-static void a_serial_read_asks_nobody(void **state)
+static void serial_read_needs_no_read_barrier(void **state)
 {
 	(void)state;
 	struct cluster *c = cluster_up(1, "consistency=serial");
-	struct account a;
-	assert_int_equal(file_write(path("%s/f", c->nodes[0].mount), "text"), 0);
-	open_account(&a, c, 0);
+	struct measurement a;
+	assert_int_equal(file_write(path("%s/f", c->nodes[N1].mount), "text"), 0);
+	measure_begin(&a, c, N1);
 	for (int i = 0; i < 10; i++)
-		assert_true(file_is(path("%s/f", c->nodes[0].mount), "text"));
-	close_account(&a);
-	moved(&a, "tallyfs_read_barriers_total", 0);
-	moved(&a, "tallyfs_raft_read_rounds_total", 0);
-	moved(&a, "tallyfs_fuse_requests_total{op=\"open\"}", 10);
-	end_account(&a);
+		assert_true(file_is(path("%s/f", c->nodes[N1].mount), "text"));
+	measure_end(&a);
+	assert_increase(&a, "tallyfs_read_barriers_total", 0);
+	assert_increase(&a, "tallyfs_raft_read_rounds_total", 0);
+	assert_increase(&a, "tallyfs_fuse_requests_total{op=\"open\"}", 10);
+	measure_free(&a);
 }
 
-static void read_without_a_quorum(const char *options)
+static void assert_control_files_need_no_quorum(const char *options)
 {
 	struct cluster *c = cluster_up(3, options);
 	int leader = cluster_leader(c), other = (leader + 1) % 3;
@@ -434,7 +436,7 @@ static void read_without_a_quorum(const char *options)
 	node_kill(c, (leader + 2) % 3);
 	/* A child creates a file, and waits for the cluster with the directory locked. The kernel
 	 * has already cached the control files, as it has after a start in the background. */
-	free(load(c, other));
+	free(read_metrics(c, other));
 	assert_int_equal(try_open(path("%s/@status", c->nodes[other].mount), O_RDONLY), 0);
 	const char *made = path("%s/new", c->nodes[other].mount);
 	pid_t maker = fork();
@@ -446,8 +448,8 @@ static void read_without_a_quorum(const char *options)
 	for (int i = 0; i < 20; i++)
 		assert_int_equal(try_open(path("%s/@status", c->nodes[other].mount), O_RDONLY), 0);
 	for (int i = 0; i < 20; i++) {
-		char *text = load(c, other);
-		check_text(text);
+		char *text = read_metrics(c, other);
+		assert_valid_and_count_samples(text);
 		free(text);
 		assert_int_equal(stat(path("%s/@status", c->nodes[other].mount), &st), 0);
 		assert_int_equal(getxattr(path("%s/@status", c->nodes[other].mount),
@@ -460,12 +462,12 @@ static void read_without_a_quorum(const char *options)
 	assert_int_equal(cluster_teardown(NULL), 0);
 }
 
-static void they_are_read_without_a_quorum(void **state)
+static void metrics_and_status_are_readable_without_a_quorum(void **state)
 {
 	(void)state;
-	read_without_a_quorum("timeout=30s,noallow_other");
+	assert_control_files_need_no_quorum("timeout=30s,noallow_other");
 	/* With allow_other, the kernel also sends requests for the root during the path walk. */
-	read_without_a_quorum("timeout=30s,allow_other");
+	assert_control_files_need_no_quorum("timeout=30s,allow_other");
 }
 
 /* --- what the kernel caches of old revisions --- */
@@ -481,7 +483,7 @@ static int list(const char *name)
 	return count;
 }
 
-static void read_the_past(const char *m, unsigned long long then)
+static void read_old_revision(const char *m, unsigned long long then)
 {
 	struct stat st;
 	char text[16];
@@ -497,42 +499,42 @@ static void read_the_past(const char *m, unsigned long long then)
 	assert_int_equal(lstat(path("%s/@%llu/link", m, then), &st), 0);
 }
 
-static void the_kernel_keeps_the_past_but_not_its_names(void **state)
+static void kernel_caches_data_of_old_revisions_but_repeats_lookups(void **state)
 {
 	(void)state;
 	static const char *const kinds[] = {NULL, "consistency=serial"};
 	for (size_t kind = 0; kind < 2; kind++) {
 		struct cluster *c = cluster_up(1, kinds[kind]);
-		const char *m = c->nodes[0].mount;
-		struct account a;
+		const char *m = c->nodes[N1].mount;
+		struct measurement a;
 		assert_int_equal(mkdir(path("%s/d", m), 0755), 0);
 		for (int i = 0; i < 5; i++)
 			assert_int_equal(file_write(path("%s/d/f%d", m, i), "then"), 0);
 		assert_int_equal(symlink("d", path("%s/link", m)), 0);
-		unsigned long long then = node_number(c, 0, "revision");
+		unsigned long long then = node_number(c, N1, "revision");
 		assert_int_equal(file_write(path("%s/d/f0", m), "now"), 0);
 		/* The daemon could otherwise invalidate attributes for these changes much later. */
-		assert_int_equal(node_end(c, 0), 0);
+		assert_int_equal(node_end(c, N1), 0);
 		cluster_start(c);
 		/* The attributes that come with the name of a directory would expire soon. */
 		assert_int_equal(statx(AT_FDCWD, path("%s/d", m), AT_STATX_FORCE_SYNC, STATX_MODE,
 				       &(struct statx){0}),
 				 0);
-		read_the_past(m, then);
-		read_the_past(m, then);
-		open_account(&a, c, 0);
-		read_the_past(m, then);
-		close_account(&a);
+		read_old_revision(m, then);
+		read_old_revision(m, then);
+		measure_begin(&a, c, N1);
+		read_old_revision(m, then);
+		measure_end(&a);
 		/* Each name in an old revision is looked up again for every caller. */
-		moved(&a, "tallyfs_fuse_requests_total{op=\"lookup\"}", 36);
-		moved(&a, "tallyfs_fuse_requests_total{op=\"getattr\"}", 0);
-		moved(&a, "tallyfs_fuse_requests_total{op=\"readdir\"}", 0);
-		moved(&a, "tallyfs_fuse_requests_total{op=\"readdirplus\"}", 0);
-		moved(&a, "tallyfs_fuse_requests_total{op=\"open\"}", 5);
-		moved(&a, "tallyfs_fuse_requests_total{op=\"opendir\"}", 1);
-		moved(&a, "tallyfs_read_barriers_total", 0);
-		moved(&a, "tallyfs_fuse_requests_total{op=\"read\"}", 0);
-		end_account(&a);
+		assert_increase(&a, "tallyfs_fuse_requests_total{op=\"lookup\"}", 36);
+		assert_increase(&a, "tallyfs_fuse_requests_total{op=\"getattr\"}", 0);
+		assert_increase(&a, "tallyfs_fuse_requests_total{op=\"readdir\"}", 0);
+		assert_increase(&a, "tallyfs_fuse_requests_total{op=\"readdirplus\"}", 0);
+		assert_increase(&a, "tallyfs_fuse_requests_total{op=\"open\"}", 5);
+		assert_increase(&a, "tallyfs_fuse_requests_total{op=\"opendir\"}", 1);
+		assert_increase(&a, "tallyfs_read_barriers_total", 0);
+		assert_increase(&a, "tallyfs_fuse_requests_total{op=\"read\"}", 0);
+		measure_free(&a);
 		assert_int_equal(cluster_teardown(NULL), 0);
 	}
 }
@@ -542,13 +544,13 @@ static void the_kernel_keeps_the_past_but_not_its_names(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		TEST(the_text_is_as_prometheus_has_it),
-		TEST(figures_move_by_what_is_done),
-		TEST(a_read_costs_one_round_among_three),
-		TEST(a_serial_read_asks_nobody),
-		TEST(they_are_read_without_a_quorum),
-		TEST(the_kernel_keeps_the_past_but_not_its_names),
-		TEST(a_long_way_costs_one_round_too),
+		TEST(metrics_file_is_valid_prometheus_text),
+		TEST(metrics_count_reads_writes_errors_and_client_requests),
+		TEST(linearizable_read_costs_one_barrier_on_leader_and_follower),
+		TEST(serial_read_needs_no_read_barrier),
+		TEST(metrics_and_status_are_readable_without_a_quorum),
+		TEST(kernel_caches_data_of_old_revisions_but_repeats_lookups),
+		TEST(call_on_a_deep_path_costs_one_read_barrier),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

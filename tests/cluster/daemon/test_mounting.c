@@ -23,14 +23,14 @@
 
 #define PROMPT_MS 3000
 
-static struct cluster *folders(void)
+static struct cluster *new_unstarted_node(void)
 {
 	cluster_require();
 	return cluster_new(1, NULL);
 }
 
 /* Runs a shell command that must exit with 0 and keep stderr empty. Returns its output. */
-static const char *expect_shell(const char *script)
+static const char *assert_shell(const char *script)
 {
 	struct run_result r;
 	run_shell(&r, "%s", script);
@@ -43,7 +43,7 @@ static const char *expect_shell(const char *script)
 
 /* Makes this process a subreaper. A background daemon then becomes its child when the daemon's
  * parent exits, so the test can see the daemon exit. */
-static void adopt(bool on)
+static void set_child_subreaper(bool on)
 {
 	assert_int_equal(prctl(PR_SET_CHILD_SUBREAPER, on ? 1 : 0), 0);
 }
@@ -58,7 +58,7 @@ static bool no_child_is_left(void *ctx)
 }
 
 /* Every adopted daemon must exit by itself with 0, and no other child may remain. */
-static void expect_ended(void)
+static void assert_daemons_exit_cleanly(void)
 {
 	int bad = 0;
 	assert_true(wait_until(no_child_is_left, &bad, CLUSTER_WAIT_MS));
@@ -97,55 +97,55 @@ static bool nothing_is_mounted(void *ctx)
 	return stat(ctx, &st) == 0 && stat(above, &parent) == 0 && st.st_dev == parent.st_dev;
 }
 
-static void mount_8_mounts_it_by_its_type(void **state)
+static void mount_command_accepts_type_fuse_tallyfs_and_generic_options(void **state)
 {
 	(void)state;
-	struct cluster *c = folders();
+	struct cluster *c = new_unstarted_node();
 	const char *data = c->nodes[0].data, *m = c->nodes[0].mount;
-	adopt(true);
-	expect_shell(path("mount -t fuse.tallyfs %s %s -o name=n1", data, m));
+	set_child_subreaper(true);
+	assert_shell(path("mount -t fuse.tallyfs %s %s -o name=n1", data, m));
 	assert_true(mount_answers(m));
 	assert_int_equal(file_write(path("%s/f", m), "one"), 0);
-	assert_string_equal(expect_shell(path("findmnt -n -o SOURCE,FSTYPE -r %s", m)),
+	assert_string_equal(assert_shell(path("findmnt -n -o SOURCE,FSTYPE -r %s", m)),
 			    path("%s fuse.tallyfs\n", data));
 	assert_non_null(
-		strstr(expect_shell("cat /proc/mounts"), path("%s %s fuse.tallyfs rw,", data, m)));
-	expect_shell(path("umount %s", m));
-	expect_ended();
+		strstr(assert_shell("cat /proc/mounts"), path("%s %s fuse.tallyfs rw,", data, m)));
+	assert_shell(path("umount %s", m));
+	assert_daemons_exit_cleanly();
 	/* Pass every option that mount(8) knows for all file systems. */
-	expect_shell(path("mount -t fuse.tallyfs %s %s -o "
+	assert_shell(path("mount -t fuse.tallyfs %s %s -o "
 			  "defaults,rw,nosuid,nodev,noexec,noatime,_netdev,noauto,nofail,nouser,x-"
 			  "systemd.automount,"
 			  "x-systemd.mount-timeout=30,x-gvfs-show,comment=ours,relatime,nodiratime,"
 			  "lazytime,async,name=n1,consistency=serial",
 			  data, m));
 	assert_true(file_is(path("%s/f", m), "one"));
-	const char *options = expect_shell(path("findmnt -n -o OPTIONS %s", m));
+	const char *options = assert_shell(path("findmnt -n -o OPTIONS %s", m));
 	assert_true(strstr(options, "nosuid") && strstr(options, "nodev") &&
 		    strstr(options, "noexec"));
-	expect_shell(path("umount %s", m));
-	expect_ended();
-	expect_shell(path("mount -t fuse.tallyfs -r %s %s -o name=n1", data, m));
+	assert_shell(path("umount %s", m));
+	assert_daemons_exit_cleanly();
+	assert_shell(path("mount -t fuse.tallyfs -r %s %s -o name=n1", data, m));
 	assert_int_equal(file_write(path("%s/f", m), "two"), -EROFS);
-	expect_shell(path("umount %s", m));
-	expect_ended();
-	adopt(false);
+	assert_shell(path("umount %s", m));
+	assert_daemons_exit_cleanly();
+	set_child_subreaper(false);
 }
 
 /* Returns true if a node that has such a /dev/shm puts LMDB's lock file beside its data. */
 static bool locks_beside_data(void **state, const char *options)
 {
-	struct cluster *c = folders();
+	struct cluster *c = new_unstarted_node();
 	const char *data = c->nodes[0].data, *m = c->nodes[0].mount;
-	adopt(true);
-	expect_shell(path("mount -t tmpfs -o %s none /dev/shm && trap 'umount -l /dev/shm' EXIT && "
+	set_child_subreaper(true);
+	assert_shell(path("mount -t tmpfs -o %s none /dev/shm && trap 'umount -l /dev/shm' EXIT && "
 			  "mount -t fuse.tallyfs %s %s -o name=n1",
 			  options, data, m));
 	assert_true(mount_answers(m));
 	const bool beside = access(path("%s/store/lock.mdb", data), F_OK) == 0;
-	expect_shell(path("umount %s", m));
-	expect_ended();
-	adopt(false);
+	assert_shell(path("umount %s", m));
+	assert_daemons_exit_cleanly();
+	set_child_subreaper(false);
 	assert_int_equal(cluster_teardown(state), 0);
 	return beside;
 }
@@ -162,10 +162,10 @@ static void dev_shm_is_not_used_if_it_follows_no_links(void **state)
 	assert_true(locks_beside_data(state, "nosymfollow"));
 }
 
-static void what_mount_8_is_told_wrong_is_said_in_a_line(void **state)
+static void mount_command_reports_an_unknown_option_in_one_line(void **state)
 {
 	(void)state;
-	struct cluster *c = folders();
+	struct cluster *c = new_unstarted_node();
 	struct run_result r;
 	run_shell(&r, "mount -t fuse.tallyfs %s %s -o name=n1,nonsense=1", c->nodes[0].data,
 		  c->nodes[0].mount);
@@ -182,23 +182,23 @@ static void write_fstab(const struct cluster *c, const char *options)
 	assert_int_equal(file_write("/etc/fstab", line), 0);
 }
 
-static void a_line_of_fstab_mounts_it(void **state)
+static void fstab_entry_mounts_tallyfs_also_after_a_crash(void **state)
 {
 	static const char *const modes[] = {"linearizable", "serial"};
 	(void)state;
-	struct cluster *c = folders();
+	struct cluster *c = new_unstarted_node();
 	const char *data = c->nodes[0].data, *m = c->nodes[0].mount;
-	adopt(true);
+	set_child_subreaper(true);
 	for (size_t mode = 0; mode < sizeof(modes) / sizeof(modes[0]); mode++) {
 		write_fstab(c, path("name=n1,consistency=%s,_netdev,nofail", modes[mode]));
-		expect_shell(path("mount %s", m));
+		assert_shell(path("mount %s", m));
 		assert_int_equal(file_write(path("%s/f", m), modes[mode]), 0);
 		/* mount -a does nothing when everything is already mounted. */
-		expect_shell("mount -a");
+		assert_shell("mount -a");
 		assert_true(file_is(path("%s/f", m), modes[mode]));
-		expect_shell(path("umount %s", m));
-		expect_ended();
-		expect_shell("mount -a");
+		assert_shell(path("umount %s", m));
+		assert_daemons_exit_cleanly();
+		assert_shell("mount -a");
 		assert_true(file_is(path("%s/f", m), modes[mode]));
 		/* The same fstab line mounts it again after a crash, by the command of doctor. */
 		int status, pid = process_with(data);
@@ -206,47 +206,47 @@ static void a_line_of_fstab_mounts_it(void **state)
 		assert_true(run_wait(pid, PROMPT_MS, &status));
 		script_says(c, SCRIPT_REMEDY "fails ctl1 doctor; remedy '-> run `(?=mount)'", "");
 		assert_true(file_is(path("%s/f", m), modes[mode]));
-		expect_shell(path("umount %s", m));
-		expect_ended();
+		assert_shell(path("umount %s", m));
+		assert_daemons_exit_cleanly();
 	}
-	adopt(false);
+	set_child_subreaper(false);
 }
 
-static void what_is_mounted_can_be_made_read_only_and_writable_again(void **state)
+static void remount_switches_between_ro_and_rw_but_changes_no_timeout(void **state)
 {
 	(void)state;
-	struct cluster *c = folders();
+	struct cluster *c = new_unstarted_node();
 	const char *m = c->nodes[0].mount;
-	adopt(true);
+	set_child_subreaper(true);
 	write_fstab(c, "name=n1,nodev");
-	expect_shell(path("mount %s", m));
+	assert_shell(path("mount %s", m));
 	assert_int_equal(file_write(path("%s/f", m), "one"), 0);
 	for (int round = 0; round < 2; round++) {
 		/* Remount first with the fstab line, and then without it. */
 		if (round == 1)
 			assert_int_equal(file_write("/etc/fstab", ""), 0);
-		expect_shell(path("mount -o remount,ro %s", m));
+		assert_shell(path("mount -o remount,ro %s", m));
 		assert_int_equal(file_write(path("%s/f", m), "two"), -EROFS);
 		assert_true(file_is(path("%s/f", m), "one"));
-		expect_shell(path("mount -o remount,rw %s", m));
+		assert_shell(path("mount -o remount,rw %s", m));
 		assert_int_equal(file_write(path("%s/f", m), "one"), 0);
-		assert_non_null(strstr(expect_shell(path("findmnt -n -o OPTIONS %s", m)), "nodev"));
+		assert_non_null(strstr(assert_shell(path("findmnt -n -o OPTIONS %s", m)), "nodev"));
 		struct run_result r;
 		run_shell(&r, "mount -o remount,timeout=3s %s", m);
 		if (r.status == 0 || !strstr(r.err, "timeout: a remount cannot change it"))
 			cluster_fail("status %d, said: %s", r.status, r.err);
 		run_done(&r);
 	}
-	expect_shell(path("umount %s", m));
-	expect_ended();
-	adopt(false);
+	assert_shell(path("umount %s", m));
+	assert_daemons_exit_cleanly();
+	set_child_subreaper(false);
 }
 
 /* Runs `command`. Of ST_NOSUID and ST_NODEV, the mount must then have exactly `flags`. */
-static void expect_flags(const struct cluster *c, const char *command, unsigned long flags)
+static void assert_flags(const struct cluster *c, const char *command, unsigned long flags)
 {
 	struct statvfs st;
-	expect_shell(command);
+	assert_shell(command);
 	assert_true(mount_answers(c->nodes[0].mount));
 	assert_int_equal(statvfs(c->nodes[0].mount, &st), 0);
 	unsigned long found = st.f_flag & (ST_NOSUID | ST_NODEV);
@@ -255,15 +255,15 @@ static void expect_flags(const struct cluster *c, const char *command, unsigned 
 }
 
 /* The mount keeps `flags` through a remount, with and without its line in fstab. */
-static void expect_lasting_flags(const struct cluster *c, const char *command, unsigned long flags)
+static void assert_lasting_flags(const struct cluster *c, const char *command, unsigned long flags)
 {
 	const char *m = c->nodes[0].mount;
-	expect_flags(c, command, flags);
-	expect_flags(c, path("mount -o remount,ro %s", m), flags);
+	assert_flags(c, command, flags);
+	assert_flags(c, path("mount -o remount,ro %s", m), flags);
 	assert_int_equal(file_write("/etc/fstab", ""), 0);
-	expect_flags(c, path("mount -o remount,rw %s", m), flags);
-	expect_shell(path("umount %s", m));
-	expect_ended();
+	assert_flags(c, path("mount -o remount,rw %s", m), flags);
+	assert_shell(path("umount %s", m));
+	assert_daemons_exit_cleanly();
 }
 
 static void a_mount_is_nosuid_and_nodev_unless_allowed(void **state)
@@ -279,29 +279,29 @@ static void a_mount_is_nosuid_and_nodev_unless_allowed(void **state)
 		{"name=n1,nosuid,nodev,allow_suid,allow_dev", ST_NOSUID | ST_NODEV},
 	};
 	(void)state;
-	struct cluster *c = folders();
+	struct cluster *c = new_unstarted_node();
 	const char *data = c->nodes[0].data, *m = c->nodes[0].mount;
 	const char *helper = path("%s/mount.tallyfs", c->dir);
-	expect_shell(path("sed 's|@PREFIX@|/usr/local|' cmd/packaging/system/mount.tallyfs > %s",
+	assert_shell(path("sed 's|@PREFIX@|/usr/local|' cmd/packaging/system/mount.tallyfs > %s",
 			  helper));
-	adopt(true);
+	set_child_subreaper(true);
 	for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
 		const char *arguments = path("%s %s -o %s", data, m, cases[i].options);
 		write_fstab(c, cases[i].options);
-		expect_lasting_flags(c, path("mount %s", m), cases[i].flags);
-		expect_lasting_flags(c, path("%s %s", tallyfs_binary(), arguments), cases[i].flags);
-		expect_lasting_flags(c, path("sh %s %s", helper, arguments), cases[i].flags);
+		assert_lasting_flags(c, path("mount %s", m), cases[i].flags);
+		assert_lasting_flags(c, path("%s %s", tallyfs_binary(), arguments), cases[i].flags);
+		assert_lasting_flags(c, path("sh %s %s", helper, arguments), cases[i].flags);
 	}
-	expect_lasting_flags(c, path("%s %s %s -o name=n1,suid", tallyfs_binary(), data, m),
+	assert_lasting_flags(c, path("%s %s %s -o name=n1,suid", tallyfs_binary(), data, m),
 			     ST_NODEV);
-	adopt(false);
+	set_child_subreaper(false);
 }
 
-static void the_log_tells_that_suid_is_ignored(void **state)
+static void log_warns_that_suid_is_ignored(void **state)
 {
 	char log[8192];
 	(void)state;
-	struct cluster *c = folders();
+	struct cluster *c = new_unstarted_node();
 	snprintf(c->nodes[0].options, sizeof(c->nodes[0].options), "rw,suid");
 	cluster_start(c);
 	assert_true(file_read(c->nodes[0].log, log, sizeof(log)) > 0);
@@ -310,26 +310,26 @@ static void the_log_tells_that_suid_is_ignored(void **state)
 	assert_null(strstr(log, "option dev"));
 }
 
-static void it_starts_from_anywhere_and_outlives_where_it_started(void **state)
+static void daemon_with_relative_paths_outlives_its_working_directory(void **state)
 {
 	(void)state;
-	struct cluster *c = folders();
-	adopt(true);
+	struct cluster *c = new_unstarted_node();
+	set_child_subreaper(true);
 	/* Start with relative paths. The working directory and the starting shell are both gone
 	 * afterwards. */
 	assert_int_equal(mkdir(path("%s/cwd", c->dir), 0755), 0);
-	expect_shell(path("cd %s/cwd && %s ../data1 ../mnt1 -o name=n1 && cd .. && rmdir cwd",
+	assert_shell(path("cd %s/cwd && %s ../data1 ../mnt1 -o name=n1 && cd .. && rmdir cwd",
 			  c->dir, tallyfs_binary()));
 	assert_int_equal(file_write(path("%s/f", c->nodes[0].mount), "x"), 0);
 	assert_true(file_is(path("%s/f", c->nodes[0].mount), "x"));
-	expect_shell(path("fusermount3 -u %s", c->nodes[0].mount));
-	expect_ended();
-	adopt(false);
+	assert_shell(path("fusermount3 -u %s", c->nodes[0].mount));
+	assert_daemons_exit_cleanly();
+	set_child_subreaper(false);
 }
 
 /* Mounts on `name`, writes a file and kills the daemon. Then mounts again over the dead mount,
  * reads the file and unmounts. */
-static void expect_usable(struct cluster *c, const char *name, const char *shown)
+static void assert_usable(struct cluster *c, const char *name, const char *shown)
 {
 	char as[PATH_MAX], real[PATH_MAX]; /* copies of `name` and `shown` */
 	snprintf(as, sizeof(as), "%s", name);
@@ -357,7 +357,7 @@ static void expect_usable(struct cluster *c, const char *name, const char *shown
 	assert_int_equal(umount2(real, 0) < 0 ? errno : 0, EINVAL);
 }
 
-static void any_name_will_do_for_a_mount_point(void **state)
+static void mount_point_may_have_an_odd_name_be_a_symlink_or_hold_files(void **state)
 {
 	static const char *const names[] = {"with space",
 					    "a,comma,rw",
@@ -370,104 +370,105 @@ static void any_name_will_do_for_a_mount_point(void **state)
 					    "quote\"'s",
 					    "umlaut-\xc3\xa4"};
 	(void)state;
-	struct cluster *c = folders();
-	adopt(true);
+	struct cluster *c = new_unstarted_node();
+	set_child_subreaper(true);
 	for (size_t i = 0; i < sizeof(names) / sizeof(names[0]); i++) {
 		char m[PATH_MAX];
 		snprintf(m, sizeof(m), "%s/%s", c->dir, names[i]);
 		assert_int_equal(mkdir(m, 0755), 0);
-		expect_usable(c, m, m);
+		assert_usable(c, m, m);
 	}
 	assert_int_equal(symlink(c->nodes[0].mount, path("%s/link", c->dir)), 0);
-	expect_usable(c, path("%s/link", c->dir), c->nodes[0].mount);
+	assert_usable(c, path("%s/link", c->dir), c->nodes[0].mount);
 	/* The mount point is not empty, so the daemon warns. Its files are visible again after the
 	 * unmount. */
 	assert_int_equal(file_write(path("%s/below", c->nodes[0].mount), "x"), 0);
-	expect_usable(c, path("%s/", c->nodes[0].mount), c->nodes[0].mount);
+	assert_usable(c, path("%s/", c->nodes[0].mount), c->nodes[0].mount);
 	assert_true(file_is(path("%s/below", c->nodes[0].mount), "x"));
-	adopt(false);
+	set_child_subreaper(false);
 }
 
-static void what_fuse_8_offers_besides_works(void **state)
+static void generic_fuse_mount_options_work(void **state)
 {
 	(void)state;
-	struct cluster *c = folders();
+	struct cluster *c = new_unstarted_node();
 	const char *m = c->nodes[0].mount;
 	int status;
-	adopt(true);
-	expect_shell(
+	set_child_subreaper(true);
+	assert_shell(
 		path("tallyfs %s %s -o auto_unmount,nonempty,clone_fd,max_read=65536,fsname=ours",
 		     c->nodes[0].data, m));
 	assert_int_equal(file_write(path("%s/f", m), "one"), 0);
 	assert_true(file_is(path("%s/f", m), "one"));
-	assert_string_equal(expect_shell(path("findmnt -n -o SOURCE,FSTYPE -r %s", m)),
+	assert_string_equal(assert_shell(path("findmnt -n -o SOURCE,FSTYPE -r %s", m)),
 			    "ours fuse.tallyfs\n");
 	/* A killed daemon leaves no dead mount. */
 	int pid = process_with(c->nodes[0].data);
 	assert_int_equal(kill(pid, SIGKILL), 0);
 	assert_true(run_wait(pid, PROMPT_MS, &status));
 	assert_true(wait_until(nothing_is_mounted, c->nodes[0].mount, CLUSTER_WAIT_MS));
-	expect_ended();
-	expect_shell(path("tallyfs %s %s -o allow_root,default_permissions", c->nodes[0].data,
+	assert_daemons_exit_cleanly();
+	assert_shell(path("tallyfs %s %s -o allow_root,default_permissions", c->nodes[0].data,
 			  c->nodes[0].mount));
-	assert_non_null(strstr(expect_shell(path("grep ' %s ' /proc/mounts", c->nodes[0].mount)),
+	assert_non_null(strstr(assert_shell(path("grep ' %s ' /proc/mounts", c->nodes[0].mount)),
 			       "default_permissions"));
 	assert_true(file_is(path("%s/f", c->nodes[0].mount), "one"));
-	expect_shell(path("umount %s", c->nodes[0].mount));
-	expect_ended();
-	adopt(false);
+	assert_shell(path("umount %s", c->nodes[0].mount));
+	assert_daemons_exit_cleanly();
+	set_child_subreaper(false);
 }
 
 /* The daemon's whole process group is killed, as timeout(1) does it. */
 static void auto_unmount_outlives_the_process_group(void **state)
 {
 	(void)state;
-	struct cluster *c = folders();
+	struct cluster *c = new_unstarted_node();
 	int status;
-	adopt(true);
+	set_child_subreaper(true);
 	for (int i = 0; i < 10; i++) {
-		expect_shell(path("taskset -c %d tallyfs %s %s -o auto_unmount", sched_getcpu(),
+		assert_shell(path("taskset -c %d tallyfs %s %s -o auto_unmount", sched_getcpu(),
 				  c->nodes[0].data, c->nodes[0].mount));
 		int pid = process_with(c->nodes[0].data);
 		assert_int_not_equal(getpgid(pid), getpgid(0));
 		assert_int_equal(killpg(getpgid(pid), SIGKILL), 0);
 		assert_true(run_wait(pid, CLUSTER_WAIT_MS, &status));
 		assert_true(wait_until(nothing_is_mounted, c->nodes[0].mount, CLUSTER_WAIT_MS));
-		expect_ended();
+		assert_daemons_exit_cleanly();
 	}
-	adopt(false);
+	set_child_subreaper(false);
 }
 
 /* A user owns a directory above the mount point, and makes the path lead to another dead mount. */
 static void auto_unmount_follows_no_symlink(void **state)
 {
 	(void)state;
-	struct cluster *c = folders();
+	struct cluster *c = new_unstarted_node();
 	const char *victim = path("%s/other/m", c->dir);
 	int status, bad = 0;
-	adopt(true);
-	expect_shell(path("cd %s; mkdir -p user/m other/m; exec 7<>/dev/fuse; mount -ic -t fuse -o "
+	set_child_subreaper(true);
+	assert_shell(path("cd %s; mkdir -p user/m other/m; exec 7<>/dev/fuse; mount -ic -t fuse -o "
 			  "fd=7,rootmode=40000,user_id=0,group_id=0 dead %s",
 			  c->dir, victim));
-	expect_shell(path("tallyfs %s %s/user/m -o auto_unmount", c->nodes[0].data, c->dir));
-	expect_shell(path("cd %s; mv user moved; ln -s other user", c->dir));
+	assert_shell(path("tallyfs %s %s/user/m -o auto_unmount", c->nodes[0].data, c->dir));
+	assert_shell(path("cd %s; mv user moved; ln -s other user", c->dir));
 	int pid = process_with(c->nodes[0].data);
 	assert_int_equal(kill(pid, SIGKILL), 0);
 	assert_true(run_wait(pid, CLUSTER_WAIT_MS, &status));
 	assert_true(wait_until(no_child_is_left, &bad, CLUSTER_WAIT_MS));
 	assert_int_equal(umount2(path("%s/moved/m", c->dir), MNT_DETACH), 0);
 	assert_int_equal(umount2(victim, MNT_DETACH), 0);
-	adopt(false);
+	set_child_subreaper(false);
 }
 
 /* Each start fails one step later than the one before, until no step is left to fail. One of the
  * starts must say `once`. */
-static void fail_each_step(const char *environment, const char *options, const char *once)
+static void assert_no_failed_start_leaves_a_mount(const char *environment, const char *options,
+						  const char *once)
 {
-	struct cluster *c = folders();
+	struct cluster *c = new_unstarted_node();
 	const char *library = preload_library("cluster/failing_start"), *m = c->nodes[0].mount;
 	bool started = false, said = false;
-	adopt(true);
+	set_child_subreaper(true);
 	for (int steps = 0; !started; steps++) {
 		struct run_result r;
 		int bad = 0;
@@ -479,7 +480,7 @@ static void fail_each_step(const char *environment, const char *options, const c
 		started = r.status == 0;
 		said |= strstr(r.err, once) != NULL;
 		if (started)
-			expect_shell(path("echo one >%s/f && umount %s", m, m));
+			assert_shell(path("echo one >%s/f && umount %s", m, m));
 		else if (r.status != 1 || !strstr(r.err, "tallyfs: "))
 			cluster_fail("after %d steps: status %d, said: %s", steps, r.status, r.err);
 		assert_true(wait_until(no_child_is_left, &bad, CLUSTER_WAIT_MS));
@@ -488,26 +489,27 @@ static void fail_each_step(const char *environment, const char *options, const c
 		run_done(&r);
 	}
 	assert_true(said);
-	adopt(false);
+	set_child_subreaper(false);
 }
 
 static void a_start_that_fails_at_any_step_leaves_no_mount(void **state)
 {
 	(void)state;
-	fail_each_step("", "", "cannot answer the kernel's first");
+	assert_no_failed_start_leaves_a_mount("", "", "cannot answer the kernel's first");
 }
 
 static void auto_unmount_covers_a_death_at_any_step_of_the_start(void **state)
 {
 	(void)state;
-	fail_each_step("DEATH=1", "-o auto_unmount", "exited before it was ready");
+	assert_no_failed_start_leaves_a_mount("DEATH=1", "-o auto_unmount",
+					      "exited before it was ready");
 }
 
-static void odd_names_of_data_are_shown_as_they_are(void **state)
+static void data_path_with_spaces_and_commas_appears_as_the_mount_source(void **state)
 {
 	(void)state;
-	struct cluster *c = folders();
-	adopt(true);
+	struct cluster *c = new_unstarted_node();
+	set_child_subreaper(true);
 	snprintf(c->nodes[0].data, sizeof(c->nodes[0].data), "%s/da ta,ro,x", c->dir);
 	const char *const argv[] = {tallyfs_binary(), c->nodes[0].data, c->nodes[0].mount, NULL};
 	struct run_result r;
@@ -516,14 +518,14 @@ static void odd_names_of_data_are_shown_as_they_are(void **state)
 	assert_int_equal(r.status, 0);
 	run_done(&r);
 	assert_int_equal(file_write(path("%s/f", c->nodes[0].mount), "x"), 0);
-	assert_string_equal(expect_shell(path("findmnt -n -o SOURCE %s", c->nodes[0].mount)),
+	assert_string_equal(assert_shell(path("findmnt -n -o SOURCE %s", c->nodes[0].mount)),
 			    path("%s\n", c->nodes[0].data));
-	expect_shell(path("umount %s", c->nodes[0].mount));
-	expect_ended();
-	adopt(false);
+	assert_shell(path("umount %s", c->nodes[0].mount));
+	assert_daemons_exit_cleanly();
+	set_child_subreaper(false);
 }
 
-static void expect_refused(const char *data, const char *mount, const char *about)
+static void assert_refused(const char *data, const char *mount, const char *about)
 {
 	struct run_result r;
 	const char *const argv[] = {tallyfs_binary(), data, mount, NULL};
@@ -535,34 +537,34 @@ static void expect_refused(const char *data, const char *mount, const char *abou
 	assert_false(mount_answers(mount));
 }
 
-static void places_where_it_would_stand_in_its_own_way_are_refused(void **state)
+static void mount_point_that_would_hide_the_data_directory_is_refused(void **state)
 {
 	(void)state;
-	struct cluster *c = folders();
+	struct cluster *c = new_unstarted_node();
 	const char *data = c->nodes[0].data;
-	expect_refused(data, data, "DATA");
+	assert_refused(data, data, "DATA");
 	assert_int_equal(mkdir(path("%s/deep", c->nodes[0].mount), 0755), 0);
-	expect_refused(path("%s/deep/data", c->nodes[0].mount), c->nodes[0].mount, "DATA");
+	assert_refused(path("%s/deep/data", c->nodes[0].mount), c->nodes[0].mount, "DATA");
 	assert_int_equal(symlink(path("%s/deep", c->nodes[0].mount), path("%s/link", c->dir)), 0);
-	expect_refused(path("%s/link/data", c->dir), c->nodes[0].mount, "DATA");
+	assert_refused(path("%s/link/data", c->dir), c->nodes[0].mount, "DATA");
 	/* The mount must not cover the daemon's own directories, whether or not they exist yet. */
 	assert_int_equal(mkdir(path("%s/wal", data), 0700), 0);
-	expect_refused(data, path("%s/wal", data), "DATA");
+	assert_refused(data, path("%s/wal", data), "DATA");
 	assert_int_equal(rmdir(path("%s/wal", data)), 0);
 	/* Any other mount point inside DATA is allowed. */
 	assert_int_equal(mkdir(path("%s/mnt", data), 0700), 0);
-	adopt(true);
-	expect_usable(c, path("%s/mnt", data), path("%s/mnt", data));
-	adopt(false);
+	set_child_subreaper(true);
+	assert_usable(c, path("%s/mnt", data), path("%s/mnt", data));
+	set_child_subreaper(false);
 }
 
 /* The sysctl applies to the whole machine, so a bind mount fakes its value in this mount namespace
  * only. */
-static void a_time_limit_for_requests_is_refused(void **state)
+static void start_is_refused_if_a_fuse_request_timeout_sysctl_is_set(void **state)
 {
 	static const char *const names[] = {"default_request_timeout", "max_request_timeout"};
 	(void)state;
-	struct cluster *c = folders();
+	struct cluster *c = new_unstarted_node();
 	const char *value = path("%s/value", c->dir);
 	for (int i = 0; i < 2; i++) {
 		const char *setting = path("/proc/sys/fs/fuse/%s", names[i]);
@@ -572,7 +574,7 @@ static void a_time_limit_for_requests_is_refused(void **state)
 		}
 		assert_int_equal(file_write(value, "60\n"), 0);
 		assert_int_equal(mount(value, setting, NULL, MS_BIND, NULL), 0);
-		expect_refused(c->nodes[0].data, c->nodes[0].mount,
+		assert_refused(c->nodes[0].data, c->nodes[0].mount,
 			       path("fs.fuse.%s is 60", names[i]));
 		script_says(c,
 			    SCRIPT_REMEDY
@@ -595,25 +597,25 @@ static const char *as_nobody(const struct cluster *c, const char *script)
 
 /* Prepares directories for the user nobody. It gets a copy of the program, because the build
  * directory may be closed to other users. */
-static struct cluster *folders_of_nobody(void)
+static struct cluster *new_node_for_user_nobody(void)
 {
-	struct cluster *c = folders();
+	struct cluster *c = new_unstarted_node();
 	assert_int_equal(chmod(c->dir, 0755), 0);
 	assert_int_equal(mkdir(path("%s/user", c->dir), 0755), 0);
 	assert_int_equal(chown(path("%s/user", c->dir), 65534, 65534), 0);
-	expect_shell(path("install -D -m 755 %s %s/bin/tallyfs", tallyfs_binary(), c->dir));
+	assert_shell(path("install -D -m 755 %s %s/bin/tallyfs", tallyfs_binary(), c->dir));
 	return c;
 }
 
-static void a_user_mounts_and_unmounts_it(void **state)
+static void unprivileged_user_can_mount_and_unmount(void **state)
 {
 	(void)state;
-	struct cluster *c = folders_of_nobody();
+	struct cluster *c = new_node_for_user_nobody();
 	char data[PATH_MAX];
 	int status = -1;
 	snprintf(data, sizeof(data), "%s/user/data", c->dir);
-	adopt(true);
-	const char *out = expect_shell(
+	set_child_subreaper(true);
+	const char *out = assert_shell(
 		as_nobody(c, "mkdir $DATA $MNT; tallyfs $DATA $MNT; echo one > $MNT/f; cat $MNT/f\n"
 			     "stat -c %u $MNT/f $MNT; fusermount3 -u $MNT; test ! -e $MNT/f\n"
 			     "tallyfs $DATA $MNT; cat $MNT/f\n"));
@@ -622,50 +624,50 @@ static void a_user_mounts_and_unmounts_it(void **state)
 	int pid = process_with(data);
 	assert_int_equal(kill(pid, SIGKILL), 0);
 	assert_true(run_wait(pid, PROMPT_MS, &status));
-	out = expect_shell(as_nobody(c, "test ! -e $MNT/f; tallyfs $DATA $MNT; cat $MNT/f; "
+	out = assert_shell(as_nobody(c, "test ! -e $MNT/f; tallyfs $DATA $MNT; cat $MNT/f; "
 					"fusermount3 -u $MNT; test ! -e $MNT/f\n"));
 	assert_string_equal(out, "one\n");
-	expect_ended();
-	adopt(false);
+	assert_daemons_exit_cleanly();
+	set_child_subreaper(false);
 }
 
 /* The daemon gives the root directory to the user just before it reports that it is ready. The
  * invalidation for this change must not overtake the user's first call. */
-static void a_user_can_write_as_soon_as_it_is_mounted(void **state)
+static void unprivileged_user_can_write_immediately_after_mounting(void **state)
 {
 	(void)state;
-	struct cluster *c = folders_of_nobody();
-	adopt(true);
-	expect_shell(as_nobody(c, "mkdir $MNT"));
+	struct cluster *c = new_node_for_user_nobody();
+	set_child_subreaper(true);
+	assert_shell(as_nobody(c, "mkdir $MNT"));
 	for (int i = 0; i < rounds(200); i++) {
-		expect_shell(as_nobody(c, "rm -rf $DATA; tallyfs $DATA $MNT\n"
+		assert_shell(as_nobody(c, "rm -rf $DATA; tallyfs $DATA $MNT\n"
 					  "trap 'fusermount3 -u $MNT' EXIT; echo one > $MNT/f\n"));
-		expect_ended();
+		assert_daemons_exit_cleanly();
 	}
-	adopt(false);
+	set_child_subreaper(false);
 }
 
 /* The owner of the root directory could replace each of root's files in it, on all machines. */
 static void a_user_does_not_get_the_root_directory_of_a_used_store(void **state)
 {
 	(void)state;
-	struct cluster *c = folders_of_nobody();
-	adopt(true);
-	expect_shell(
+	struct cluster *c = new_node_for_user_nobody();
+	set_child_subreaper(true);
+	assert_shell(
 		path("cd %s; mkdir mnt; tallyfs data mnt; echo one > mnt/f; umount mnt", c->dir));
-	expect_ended();
-	expect_shell(path("cd %s; mv data mnt user; chown -R 65534 user", c->dir));
-	const char *out = expect_shell(
+	assert_daemons_exit_cleanly();
+	assert_shell(path("cd %s; mv data mnt user; chown -R 65534 user", c->dir));
+	const char *out = assert_shell(
 		as_nobody(c, "tallyfs $DATA $MNT; stat -c %u $MNT $MNT/f; fusermount3 -u $MNT\n"));
 	assert_string_equal(out, "0\n0\n");
-	expect_ended();
-	adopt(false);
+	assert_daemons_exit_cleanly();
+	set_child_subreaper(false);
 }
 
-static void a_user_who_may_not_is_told_so_in_a_line(void **state)
+static void allow_other_without_user_allow_other_is_refused_in_one_line(void **state)
 {
 	(void)state;
-	struct cluster *c = folders_of_nobody();
+	struct cluster *c = new_node_for_user_nobody();
 	struct run_result r;
 	run_shell(&r, "%s",
 		  as_nobody(c, "mkdir $DATA $MNT\n! tallyfs $DATA $MNT -o allow_other\n"));
@@ -677,7 +679,7 @@ static void a_user_who_may_not_is_told_so_in_a_line(void **state)
 	run_done(&r);
 }
 
-static int go_home(void **state)
+static int teardown(void **state)
 {
 	(void)state;
 	prctl(PR_SET_CHILD_SUBREAPER, 0);
@@ -686,30 +688,30 @@ static int go_home(void **state)
 
 int main(void)
 {
-#define STORY(f) cmocka_unit_test_teardown(f, go_home)
+#define STORY(f) cmocka_unit_test_teardown(f, teardown)
 	const struct CMUnitTest tests[] = {
-		STORY(mount_8_mounts_it_by_its_type),
+		STORY(mount_command_accepts_type_fuse_tallyfs_and_generic_options),
 		STORY(dev_shm_is_not_used_if_other_users_can_swap_its_names),
 		STORY(dev_shm_is_not_used_if_it_follows_no_links),
-		STORY(what_mount_8_is_told_wrong_is_said_in_a_line),
-		STORY(a_line_of_fstab_mounts_it),
-		STORY(what_is_mounted_can_be_made_read_only_and_writable_again),
+		STORY(mount_command_reports_an_unknown_option_in_one_line),
+		STORY(fstab_entry_mounts_tallyfs_also_after_a_crash),
+		STORY(remount_switches_between_ro_and_rw_but_changes_no_timeout),
 		STORY(a_mount_is_nosuid_and_nodev_unless_allowed),
-		STORY(the_log_tells_that_suid_is_ignored),
-		STORY(it_starts_from_anywhere_and_outlives_where_it_started),
-		STORY(any_name_will_do_for_a_mount_point),
-		STORY(what_fuse_8_offers_besides_works),
+		STORY(log_warns_that_suid_is_ignored),
+		STORY(daemon_with_relative_paths_outlives_its_working_directory),
+		STORY(mount_point_may_have_an_odd_name_be_a_symlink_or_hold_files),
+		STORY(generic_fuse_mount_options_work),
 		STORY(auto_unmount_outlives_the_process_group),
 		STORY(auto_unmount_follows_no_symlink),
 		STORY(auto_unmount_covers_a_death_at_any_step_of_the_start),
 		STORY(a_start_that_fails_at_any_step_leaves_no_mount),
-		STORY(odd_names_of_data_are_shown_as_they_are),
-		STORY(places_where_it_would_stand_in_its_own_way_are_refused),
-		STORY(a_time_limit_for_requests_is_refused),
-		STORY(a_user_mounts_and_unmounts_it),
-		STORY(a_user_can_write_as_soon_as_it_is_mounted),
+		STORY(data_path_with_spaces_and_commas_appears_as_the_mount_source),
+		STORY(mount_point_that_would_hide_the_data_directory_is_refused),
+		STORY(start_is_refused_if_a_fuse_request_timeout_sysctl_is_set),
+		STORY(unprivileged_user_can_mount_and_unmount),
+		STORY(unprivileged_user_can_write_immediately_after_mounting),
 		STORY(a_user_does_not_get_the_root_directory_of_a_used_store),
-		STORY(a_user_who_may_not_is_told_so_in_a_line),
+		STORY(allow_other_without_user_allow_other_is_refused_in_one_line),
 	};
 	return cmocka_run_group_tests(tests, enter_own_namespace, NULL);
 }

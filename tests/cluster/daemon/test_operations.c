@@ -2,7 +2,7 @@
  * work. */
 #include "tests/lib/script.h"
 
-static void each_procedure_works_as_it_is_written(void **state)
+static void procedures_of_the_manual_work_as_written(void **state)
 {
 	(void)state;
 	script_system("tests/system/operations.py");
@@ -23,7 +23,8 @@ static void late_address_opens_no_port_too_widely(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test_teardown(each_procedure_works_as_it_is_written, cluster_teardown),
+		cmocka_unit_test_teardown(procedures_of_the_manual_work_as_written,
+					  cluster_teardown),
 		cmocka_unit_test_teardown(machines_change_their_addresses_and_names,
 					  cluster_teardown),
 		cmocka_unit_test_teardown(late_address_opens_no_port_too_widely, cluster_teardown),

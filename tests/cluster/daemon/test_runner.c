@@ -16,7 +16,7 @@ static const char *long_message(void)
 	return path("begin%*send", MESSAGE_BYTES, "");
 }
 
-static void meets_its_fate(void **state)
+static void child_passes_fails_or_dies_as_runner_fate_says(void **state)
 {
 	(void)state;
 	const char *fate = getenv("RUNNER_FATE");
@@ -59,7 +59,7 @@ static const char *output_of(const char *script)
 	return out;
 }
 
-static void a_program_that_passes_leaves_nothing(void **state)
+static void runner_leaves_no_files_after_a_passing_program(void **state)
 {
 	(void)state;
 	struct run_result r;
@@ -82,7 +82,7 @@ static void a_skipped_test_does_not_count_as_passed(void **state)
 }
 
 /* Runs this program under run.sh as root in an ordinary container, which can't mount. */
-static void run_without_mounts(const char *must_mount, int status, const char *words)
+static void assert_run_without_mounts(const char *must_mount, int status, const char *words)
 {
 	struct run_result r;
 	cluster_require();
@@ -96,14 +96,15 @@ static void run_without_mounts(const char *must_mount, int status, const char *w
 	run_done(&r);
 }
 
-static void a_missing_mount_is_counted_or_fails_if_it_is_required(void **state)
+static void runner_skips_tests_that_cannot_mount_unless_must_mount_is_set(void **state)
 {
 	(void)state;
-	run_without_mounts("", 0, "\nskipped for lack of a mount: 1, since root can't mount");
-	run_without_mounts("1", 1, "FAIL the tests must mount, but root can't mount");
+	assert_run_without_mounts("", 0,
+				  "\nskipped for lack of a mount: 1, since root can't mount");
+	assert_run_without_mounts("1", 1, "FAIL the tests must mount, but root can't mount");
 }
 
-static void a_program_that_fails_keeps_its_output_and_logs_and_says_where(void **state)
+static void runner_keeps_and_names_the_logs_of_a_failing_program(void **state)
 {
 	static const char *const fates[] = {"message", "assertion", "timeout", "killed"};
 
@@ -133,12 +134,12 @@ static void a_program_that_fails_keeps_its_output_and_logs_and_says_where(void *
 int main(void)
 {
 #define STORY(f) cmocka_unit_test_teardown(f, cluster_teardown)
-	const struct CMUnitTest inner[] = {STORY(meets_its_fate)};
+	const struct CMUnitTest inner[] = {STORY(child_passes_fails_or_dies_as_runner_fate_says)};
 	const struct CMUnitTest tests[] = {
-		STORY(a_program_that_passes_leaves_nothing),
+		STORY(runner_leaves_no_files_after_a_passing_program),
 		STORY(a_skipped_test_does_not_count_as_passed),
-		STORY(a_missing_mount_is_counted_or_fails_if_it_is_required),
-		STORY(a_program_that_fails_keeps_its_output_and_logs_and_says_where),
+		STORY(runner_skips_tests_that_cannot_mount_unless_must_mount_is_set),
+		STORY(runner_keeps_and_names_the_logs_of_a_failing_program),
 	};
 	if (getenv("RUNNER_FATE"))
 		return cmocka_run_group_tests(inner, NULL, NULL);

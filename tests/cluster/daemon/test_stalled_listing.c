@@ -23,6 +23,12 @@
 #include <sys/vfs.h>
 #include <unistd.h>
 
+#define FIRST_STALL 0
+#define SECOND_STALL 1
+#define NOT_EXCLUSIVE 0
+
+enum { N1, N2, N3 }; /* The indexes of the nodes. */
+
 #define NOBODY 65534
 
 static struct listing listings[2] = {{.faults = -1}, {.faults = -1}};
@@ -64,21 +70,21 @@ static bool has_exited(void *pid)
 static struct cluster *cluster_with_blocked_expiry(const char *options)
 {
 	struct cluster *c = cluster_up(3, options);
-	const char *here = c->nodes[0].mount, *there = c->nodes[1].mount;
+	const char *here = c->nodes[N1].mount, *there = c->nodes[N2].mount;
 
 	assert_int_equal(mkdir(path("%s/stalled", here), 0755), 0);
 	assert_int_equal(mkdir(path("%s/stalled/sub", here), 0755), 0);
 	listing_stall(&listings[0], path("%s/stalled", here));
 	assert_int_equal(rmdir(path("%s/stalled/sub", there)), 0);
-	assert_true(wait_until(expiry_is_blocked, &c->nodes[0].pid, CLUSTER_WAIT_MS));
+	assert_true(wait_until(expiry_is_blocked, &c->nodes[N1].pid, CLUSTER_WAIT_MS));
 	return c;
 }
 
-static void opens_in_other_directories_stay_linearizable(void **state)
+static void stalled_listing_leaves_opens_in_other_directories_linearizable(void **state)
 {
 	(void)state;
 	struct cluster *c = cluster_with_blocked_expiry("consistency=linearizable");
-	const char *here = c->nodes[0].mount, *there = c->nodes[1].mount;
+	const char *here = c->nodes[N1].mount, *there = c->nodes[N2].mount;
 
 	for (int i = 0; i < 5; i++) {
 		assert_int_equal(mkdir(path("%s/d", there), 0755), 0);
@@ -92,11 +98,11 @@ static void opens_in_other_directories_stay_linearizable(void **state)
 	}
 }
 
-/* Replaces the directory `name`, whose name the first node's kernel goes on caching. Both
+/* Replaces the directory `name`, whose name the first node's kernel still caches. Both
  * directories have a file "f", and a link "l" to a file outside. These hold "old" and "new". */
 static void replace_cached_dir(struct cluster *c, const char *name)
 {
-	const char *here = c->nodes[0].mount, *there = c->nodes[1].mount;
+	const char *here = c->nodes[N1].mount, *there = c->nodes[N2].mount;
 	const char *const texts[] = {"old", "new"};
 	char dirs[2][PATH_MAX];
 
@@ -112,11 +118,11 @@ static void replace_cached_dir(struct cluster *c, const char *name)
 }
 
 /* In these calls, the kernel ignores the error of a request that comes before the change. */
-static void chown_and_link_reach_the_file_that_has_the_path_now(void **state)
+static void chown_and_link_bypass_the_stale_dentry_of_a_replaced_directory(void **state)
 {
 	(void)state;
 	struct cluster *c = cluster_with_blocked_expiry("timeout=30s");
-	const char *here = c->nodes[0].mount, *there = c->nodes[1].mount;
+	const char *here = c->nodes[N1].mount, *there = c->nodes[N2].mount;
 	struct stat st;
 
 	replace_cached_dir(c, "a");
@@ -150,25 +156,25 @@ static void *expire_during_open(void *cluster)
 	bool opening = wait_until(main_thread_is_opening, NULL, CLUSTER_WAIT_MS);
 
 	listing_end(&listings[0]);
-	bool expired = wait_until(expiry_is_idle, &c->nodes[0].pid, CLUSTER_WAIT_MS);
-	node_continue(c, 1);
-	node_continue(c, 2);
+	bool expired = wait_until(expiry_is_idle, &c->nodes[N1].pid, CLUSTER_WAIT_MS);
+	node_continue(c, N2);
+	node_continue(c, N3);
 	return opening && expired ? c : NULL;
 }
 
-static void a_restart_before_the_expiry_does_not_count_for_the_next_call(void **state)
+static void open_is_fresh_if_its_stale_dentry_expires_during_the_call(void **state)
 {
 	(void)state;
 	struct cluster *c = cluster_with_blocked_expiry("timeout=30s");
-	const char *here = c->nodes[0].mount;
+	const char *here = c->nodes[N1].mount;
 	pthread_t thread;
 	void *arranged;
 
 	replace_cached_dir(c, "a");
 	replace_cached_dir(c, "b");
 	assert_true(file_is(path("%s/a/f", here), "new"));
-	node_stop(c, 1);
-	node_stop(c, 2);
+	node_stop(c, N2);
+	node_stop(c, N3);
 	assert_int_equal(pthread_create(&thread, NULL, expire_during_open, c), 0);
 	bool fresh = file_is(path("%s/b/f", here), "new");
 	assert_int_equal(pthread_join(thread, &arranged), 0);
@@ -187,7 +193,7 @@ static void a_cached_symbolic_link_in_a_replaced_directory_is_not_followed(void 
 {
 	(void)state;
 	struct cluster *c = cluster_with_blocked_expiry("timeout=30s");
-	const char *here = c->nodes[0].mount;
+	const char *here = c->nodes[N1].mount;
 	pthread_t thread;
 
 	replace_cached_dir(c, "a");
@@ -198,12 +204,12 @@ static void a_cached_symbolic_link_in_a_replaced_directory_is_not_followed(void 
 	assert_true(file_is(path("%s/a/l", here), "new"));
 }
 
-static void the_node_can_be_stopped_and_started(void **state)
+static void node_restarts_while_a_stalled_listing_blocks_its_old_daemon(void **state)
 {
 	(void)state;
 	struct cluster *c = cluster_with_blocked_expiry("inotify");
-	const char *name = path("%s/f", c->nodes[0].mount);
-	int old = c->nodes[0].pid, status = -1;
+	const char *name = path("%s/f", c->nodes[N1].mount);
+	int old = c->nodes[N1].pid, status = -1;
 	struct statfs st;
 
 	assert_int_equal(file_write(name, "kept"), 0);
@@ -212,8 +218,8 @@ static void the_node_can_be_stopped_and_started(void **state)
 	/* Programs that still use the old mount get an error, and do not hang. */
 	assert_int_equal(fstatfs(listings[0].directory, &st), -1);
 	assert_true(errno == ENOTCONN || errno == ECONNABORTED);
-	c->nodes[0].pid = 0;
-	node_start(c, 0);
+	c->nodes[N1].pid = 0;
+	node_start(c, N1);
 	assert_true(file_is(name, "kept"));
 	listing_end(&listings[0]);
 	assert_true(run_wait(old, CLUSTER_END_MS, &status));
@@ -226,26 +232,26 @@ static struct cluster *cluster_with_replay(void)
 	struct cluster *c = cluster_up(2, "inotify,allow_other,publish_idle=0");
 
 	assert_int_equal(chmod(c->dir, 0755), 0);
-	assert_int_equal(mkdir(path("%s/stalled0", c->nodes[0].mount), 0755), 0);
-	assert_int_equal(mkdir(path("%s/stalled1", c->nodes[0].mount), 0755), 0);
+	assert_int_equal(mkdir(path("%s/stalled0", c->nodes[N1].mount), 0755), 0);
+	assert_int_equal(mkdir(path("%s/stalled1", c->nodes[N1].mount), 0755), 0);
 	return c;
 }
 
 /* Holds up the replay of all later changes, until listings[i] ends. */
 static void stall_replay(struct cluster *c, int i)
 {
-	listing_stall(&listings[i], path("%s/stalled%d", c->nodes[0].mount, i));
-	assert_int_equal(mkdir(path("%s/stalled%d/sub", c->nodes[1].mount, i), 0755), 0);
+	listing_stall(&listings[i], path("%s/stalled%d", c->nodes[N1].mount, i));
+	assert_int_equal(mkdir(path("%s/stalled%d/sub", c->nodes[N2].mount, i), 0755), 0);
 }
 
-/* Lets the replay go on after stall_replay(c, 0), and waits until it has caught up. */
+/* Lets the replay continue after stall_replay(c, FIRST_STALL), and waits until it has caught up. */
 static void finish_replay(struct cluster *c)
 {
 	struct pollfd events = {.fd = inotify_init1(IN_CLOEXEC), .events = POLLIN};
 
-	assert_true(inotify_add_watch(events.fd, path("%s/stalled1", c->nodes[0].mount),
+	assert_true(inotify_add_watch(events.fd, path("%s/stalled1", c->nodes[N1].mount),
 				      IN_CREATE) >= 0);
-	assert_int_equal(mkdir(path("%s/stalled1/last", c->nodes[1].mount), 0755), 0);
+	assert_int_equal(mkdir(path("%s/stalled1/last", c->nodes[N2].mount), 0755), 0);
 	listing_end(&listings[0]);
 	assert_int_equal(poll(&events, 1, CLUSTER_WAIT_MS), 1);
 	close(events.fd);
@@ -253,7 +259,7 @@ static void finish_replay(struct cluster *c)
 
 static void rename_there(struct cluster *c, const char *from, const char *to)
 {
-	const char *there = c->nodes[1].mount;
+	const char *there = c->nodes[N2].mount;
 
 	assert_int_equal(rename(path("%s/%s", there, from), path("%s/%s", there, to)), 0);
 }
@@ -267,12 +273,12 @@ static bool is_named_a(void *fd)
 	       strcmp(strrchr(target, '/'), "/a") == 0;
 }
 
-/* Lets the replay go on after stall_replay(c, 0), until it has raised the event of the move of "a"
+/* Ends the first stall, and waits until the replay has raised the event of the move of "a"
  * to "b". Returns whether it has, and has left the directory `held` at "a", where it is again. */
 static bool replay_first_move(struct cluster *c, int held)
 {
 	struct pollfd events = {.fd = inotify_init1(IN_CLOEXEC), .events = POLLIN};
-	bool watches = inotify_add_watch(events.fd, c->nodes[0].mount, IN_MOVED_TO) >= 0;
+	bool watches = inotify_add_watch(events.fd, c->nodes[N1].mount, IN_MOVED_TO) >= 0;
 
 	listing_end(&listings[0]);
 	bool raised = watches && poll(&events, 1, CLUSTER_WAIT_MS) == 1;
@@ -300,11 +306,11 @@ static void *look_for_key(void *fd)
 }
 
 /* The held directory is back at "a" at the replay of its move to "b", which is root's by then. */
-static void a_late_replay_opens_no_other_directory_to_a_held_one(void **state)
+static void late_inotify_replay_does_not_expose_a_private_directory(void **state)
 {
 	(void)state;
 	struct cluster *c = cluster_with_replay();
-	const char *here = c->nodes[0].mount;
+	const char *here = c->nodes[N1].mount;
 	pthread_t thread;
 	void *found;
 
@@ -313,9 +319,9 @@ static void a_late_replay_opens_no_other_directory_to_a_held_one(void **state)
 	assert_int_equal(chmod(path("%s/closed/key", here), 0644), 0);
 	assert_int_equal(mkdir(path("%s/a", here), 0755), 0);
 	int held = open(path("%s/a", here), O_RDONLY);
-	stall_replay(c, 0);
+	stall_replay(c, FIRST_STALL);
 	rename_there(c, "a", "b");
-	stall_replay(c, 1);
+	stall_replay(c, SECOND_STALL);
 	rename_there(c, "b", "a");
 	rename_there(c, "closed", "b");
 	cluster_agree(c);
@@ -333,13 +339,13 @@ static void a_late_replay_opens_no_other_directory_to_a_held_one(void **state)
 
 /* Root creates the file `name`, while the rename of the directory "a" to "other/b" still awaits its
  * replay. The file must be published under its own name. */
-static void create_before_replay(const char *name)
+static void assert_new_file_survives_replayed_move(const char *name)
 {
 	struct cluster *c = cluster_with_replay();
-	const char *here = c->nodes[0].mount, *there = c->nodes[1].mount;
+	const char *here = c->nodes[N1].mount, *there = c->nodes[N2].mount;
 
 	assert_int_equal(mkdir(path("%s/other", here), 0777), 0);
-	stall_replay(c, 0);
+	stall_replay(c, FIRST_STALL);
 	assert_int_equal(mkdir(path("%s/a", there), 0755), 0);
 	rename_there(c, "a", "other/b");
 	rename_there(c, "other/b", "other/c");
@@ -350,16 +356,16 @@ static void create_before_replay(const char *name)
 	assert_true(file_is(path("%s/%s", there, name), "new"));
 }
 
-static void a_late_replay_moves_no_new_file(void **state)
+static void late_inotify_replay_spares_a_new_file_at_the_source_of_a_move(void **state)
 {
 	(void)state;
-	create_before_replay("a");
+	assert_new_file_survives_replayed_move("a");
 }
 
-static void a_late_replay_replaces_no_new_file(void **state)
+static void late_inotify_replay_spares_a_new_file_at_the_target_of_a_move(void **state)
 {
 	(void)state;
-	create_before_replay("other/b");
+	assert_new_file_survives_replayed_move("other/b");
 }
 
 static bool exists(void *name)
@@ -369,17 +375,17 @@ static bool exists(void *name)
 
 /* Creates "a/sub/f" after another machine has moved "a" to "b" and back, and closes the file when
  * only the first move has been replayed. Another directory is at "b/sub" by then. */
-static void close_between_replays(int flags, const char *text)
+static void assert_close_between_replays_publishes(int flags, const char *text)
 {
 	struct cluster *c = cluster_with_replay();
-	const char *here = c->nodes[0].mount, *there = c->nodes[1].mount;
+	const char *here = c->nodes[N1].mount, *there = c->nodes[N2].mount;
 	char name[PATH_MAX];
 
 	assert_int_equal(mkdir(path("%s/a", here), 0755), 0);
 	assert_int_equal(mkdir(path("%s/a/sub", here), 0755), 0);
-	stall_replay(c, 0);
+	stall_replay(c, FIRST_STALL);
 	rename_there(c, "a", "b");
-	stall_replay(c, 1);
+	stall_replay(c, SECOND_STALL);
 	rename_there(c, "b", "a");
 	assert_int_equal(mkdir(path("%s/b", there), 0755), 0);
 	assert_int_equal(mkdir(path("%s/b/sub", there), 0755), 0);
@@ -398,20 +404,20 @@ static void close_between_replays(int flags, const char *text)
 static void a_new_file_is_published_between_two_late_replays(void **state)
 {
 	(void)state;
-	close_between_replays(0, "new");
+	assert_close_between_replays_publishes(NOT_EXCLUSIVE, "new");
 }
 
 /* The close of an empty file does not wait for the outcome, so it could not report a loss. */
 static void an_empty_new_file_is_published_between_two_late_replays(void **state)
 {
 	(void)state;
-	close_between_replays(0, "");
+	assert_close_between_replays_publishes(NOT_EXCLUSIVE, "");
 }
 
 static void a_reserved_name_is_published_between_two_late_replays(void **state)
 {
 	(void)state;
-	close_between_replays(O_EXCL, "new");
+	assert_close_between_replays_publishes(O_EXCL, "new");
 }
 
 /* A move into a directory that has been replaced since is replayed as a removal. */
@@ -419,11 +425,11 @@ static void a_new_file_outlasts_the_replayed_removal_of_its_directory(void **sta
 {
 	(void)state;
 	struct cluster *c = cluster_with_replay();
-	const char *here = c->nodes[0].mount, *there = c->nodes[1].mount;
+	const char *here = c->nodes[N1].mount, *there = c->nodes[N2].mount;
 
 	assert_int_equal(mkdir(path("%s/a", here), 0755), 0);
 	assert_int_equal(mkdir(path("%s/x", here), 0755), 0);
-	stall_replay(c, 0);
+	stall_replay(c, FIRST_STALL);
 	rename_there(c, "a", "x/a");
 	rename_there(c, "x/a", "a");
 	assert_int_equal(rmdir(path("%s/x", there)), 0);
@@ -442,10 +448,10 @@ static void a_new_file_is_published_after_this_mount_undid_a_move(void **state)
 {
 	(void)state;
 	struct cluster *c = cluster_with_replay();
-	const char *here = c->nodes[0].mount, *there = c->nodes[1].mount;
+	const char *here = c->nodes[N1].mount, *there = c->nodes[N2].mount;
 
 	assert_int_equal(mkdir(path("%s/a", here), 0755), 0);
-	stall_replay(c, 0);
+	stall_replay(c, FIRST_STALL);
 	rename_there(c, "a", "b");
 	assert_int_equal(rename(path("%s/b", here), path("%s/a", here)), 0);
 	int fd = open(path("%s/a/f", here), O_WRONLY | O_CREAT, 0644);
@@ -469,11 +475,11 @@ static bool finder_waits(void *pid)
 
 /* A move of "a" is replayed while a lookup in it waits for a majority. The descriptor stands for a
  * call by path that has just passed "a". The kernel repeats such a call after ESTALE. */
-static void a_late_replay_makes_no_file_look_missing(void **state)
+static void late_inotify_replay_causes_no_false_enoent(void **state)
 {
 	(void)state;
 	struct cluster *c = cluster_with_replay();
-	const char *here = c->nodes[0].mount;
+	const char *here = c->nodes[N1].mount;
 	int self = getpid();
 	pthread_t thread;
 	struct stat st;
@@ -481,17 +487,17 @@ static void a_late_replay_makes_no_file_look_missing(void **state)
 
 	assert_int_equal(mkdir(path("%s/a", here), 0755), 0);
 	assert_int_equal(file_write(path("%s/a/f", here), "old"), 0);
-	stall_replay(c, 0);
+	stall_replay(c, FIRST_STALL);
 	rename_there(c, "a", "b");
-	stall_replay(c, 1);
+	stall_replay(c, SECOND_STALL);
 	rename_there(c, "b", "a");
 	int held = open(path("%s/a", here), O_RDONLY);
 	assert_int_equal(fstat(held, &st), 0);
-	node_stop(c, 1);
+	node_stop(c, N2);
 	assert_int_equal(pthread_create(&thread, NULL, find_file, &held), 0);
 	bool waits = wait_until(finder_waits, &self, CLUSTER_WAIT_MS);
 	bool moved = replay_first_move(c, held);
-	node_continue(c, 1);
+	node_continue(c, N2);
 	assert_int_equal(pthread_join(thread, &found), 0);
 	close(held);
 	assert_true(waits && moved);
@@ -501,18 +507,22 @@ static void a_late_replay_makes_no_file_look_missing(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test_teardown(opens_in_other_directories_stay_linearizable, teardown),
-		cmocka_unit_test_teardown(chown_and_link_reach_the_file_that_has_the_path_now,
-					  teardown),
 		cmocka_unit_test_teardown(
-			a_restart_before_the_expiry_does_not_count_for_the_next_call, teardown),
+			stalled_listing_leaves_opens_in_other_directories_linearizable, teardown),
+		cmocka_unit_test_teardown(
+			chown_and_link_bypass_the_stale_dentry_of_a_replaced_directory, teardown),
+		cmocka_unit_test_teardown(open_is_fresh_if_its_stale_dentry_expires_during_the_call,
+					  teardown),
 		cmocka_unit_test_teardown(
 			a_cached_symbolic_link_in_a_replaced_directory_is_not_followed, teardown),
-		cmocka_unit_test_teardown(the_node_can_be_stopped_and_started, teardown),
-		cmocka_unit_test_teardown(a_late_replay_opens_no_other_directory_to_a_held_one,
+		cmocka_unit_test_teardown(
+			node_restarts_while_a_stalled_listing_blocks_its_old_daemon, teardown),
+		cmocka_unit_test_teardown(late_inotify_replay_does_not_expose_a_private_directory,
 					  teardown),
-		cmocka_unit_test_teardown(a_late_replay_moves_no_new_file, teardown),
-		cmocka_unit_test_teardown(a_late_replay_replaces_no_new_file, teardown),
+		cmocka_unit_test_teardown(
+			late_inotify_replay_spares_a_new_file_at_the_source_of_a_move, teardown),
+		cmocka_unit_test_teardown(
+			late_inotify_replay_spares_a_new_file_at_the_target_of_a_move, teardown),
 		cmocka_unit_test_teardown(a_new_file_is_published_between_two_late_replays,
 					  teardown),
 		cmocka_unit_test_teardown(an_empty_new_file_is_published_between_two_late_replays,
@@ -523,7 +533,7 @@ int main(void)
 					  teardown),
 		cmocka_unit_test_teardown(a_new_file_is_published_after_this_mount_undid_a_move,
 					  teardown),
-		cmocka_unit_test_teardown(a_late_replay_makes_no_file_look_missing, teardown),
+		cmocka_unit_test_teardown(late_inotify_replay_causes_no_false_enoent, teardown),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -14,9 +14,9 @@
 
 #define LOCAL_TEMPLATE "/dev/shm/tally-acl-XXXXXX"
 
-#define AS "setpriv --reuid 1000 --regid 1000 "
+#define AS_USER "setpriv --reuid 1000 --regid 1000 "
 /* A script suffix that lists all files with their modes and ACLs. */
-#define LOOK                                                                                       \
+#define THEN_LIST                                                                                  \
 	"; find . | LC_ALL=C sort | xargs -d '\\n' stat -c '%a %u %g %F %n'; find . ! -type l | "  \
 	"LC_ALL=C sort | xargs -d '\\n' getfacl "                                                  \
 	"-np"
@@ -50,12 +50,12 @@ static const char *const scripts[] = {
 	     "-aAi t/ u",
 	TREE "mkdir u; setfacl -m d:u:5:rwx u; rsync -aA t u; rsync -rp t/a u/b",
 	TREE "tar --acls -c t | (mkdir u; cd u; tar --acls -x)",
-	"mkdir d; chown 1000:2000 d; chmod 2775 d; " AS "--groups 2000 setfacl -m u:7:rwx d",
-	"mkdir d; chown 1000:2000 d; chmod 2775 d; " AS "--clear-groups setfacl -m u:7:rwx d",
-	"mkdir d; chown 1000:1000 d; chmod 2775 d; " AS "--clear-groups setfacl -m u:7:rwx d",
-	"touch f; " AS "--clear-groups setfacl -m u:1000:rw f",
-	"touch f; chmod 600 f; " AS "--clear-groups cat f; setfacl -m u:1000:r f; " AS
-	"--clear-groups cat f; chmod 600 f; " AS "--clear-groups cat f",
+	"mkdir d; chown 1000:2000 d; chmod 2775 d; " AS_USER "--groups 2000 setfacl -m u:7:rwx d",
+	"mkdir d; chown 1000:2000 d; chmod 2775 d; " AS_USER "--clear-groups setfacl -m u:7:rwx d",
+	"mkdir d; chown 1000:1000 d; chmod 2775 d; " AS_USER "--clear-groups setfacl -m u:7:rwx d",
+	"touch f; " AS_USER "--clear-groups setfacl -m u:1000:rw f",
+	"touch f; chmod 600 f; " AS_USER "--clear-groups cat f; setfacl -m u:1000:r f; " AS_USER
+	"--clear-groups cat f; chmod 600 f; " AS_USER "--clear-groups cat f",
 	"exec 3>f; echo x >&3; chmod 640 f; setfacl -m u:7:rw f; getfacl f; echo y >&3; exec 3>&-",
 	"exec 3>f; setfacl -m u:7:rw f; echo y >&3; stat -c %s f; cat f; exec 3>&-",
 	"exec 3>f; setfacl -m u:7:rw f; chmod 600 f; getfacl f; echo y >&3; exec 3>&-",
@@ -66,7 +66,7 @@ static const char *const scripts[] = {
 static void run_in(const char *dir, const char *script, struct run_result *r)
 {
 	run_shell(r, "umask 022; rm -rf '%s/x'; mkdir '%s/x' && cd '%s/x' && { %s; } 2>&1%s", dir,
-		  dir, dir, script, LOOK);
+		  dir, dir, script, THEN_LIST);
 }
 
 static char local[sizeof(LOCAL_TEMPLATE)];
@@ -90,7 +90,7 @@ static void local_make(void)
 	assert_int_equal(chmod(local, 0755), 0);
 }
 
-static void compare_scripts(const char *options)
+static void assert_scripts_match_local_disk(const char *options)
 {
 	struct cluster *c = cluster_up(1, options);
 	int differ = 0;
@@ -111,19 +111,19 @@ static void compare_scripts(const char *options)
 	assert_int_equal(differ, 0);
 }
 
-static void commands_do_what_they_do_on_a_local_disk(void **state)
+static void acl_commands_behave_as_on_a_local_disk(void **state)
 {
 	(void)state;
-	compare_scripts("allow_other");
+	assert_scripts_match_local_disk("allow_other");
 }
 
-static void commands_do_so_on_a_serial_mount(void **state)
+static void acl_commands_on_a_serial_mount_behave_as_on_a_local_disk(void **state)
 {
 	(void)state;
-	compare_scripts("allow_other,consistency=serial");
+	assert_scripts_match_local_disk("allow_other,consistency=serial");
 }
 
-static void commands_do_so_on_a_mount_for_root_alone(void **state)
+static void rsync_copies_acls_on_a_mount_with_default_options(void **state)
 {
 	struct cluster *c = cluster_up(1, "");
 	struct run_result r;
@@ -136,18 +136,18 @@ static void commands_do_so_on_a_mount_for_root_alone(void **state)
 
 /* --- three nodes --- */
 
-static bool looks_so(const char *dir, const char *expected)
+static bool listing_equals(const char *dir, const char *expected)
 {
 	struct run_result r;
 
-	run_shell(&r, "cd '%s/x'%s", dir, LOOK);
+	run_shell(&r, "cd '%s/x'%s", dir, THEN_LIST);
 	bool so = strcmp(r.out, expected) == 0;
 	run_done(&r);
 	return so;
 }
 
 /* The trees that all scripts leave are the same on all nodes. */
-static void all_nodes_show_what_one_has_set(void **state)
+static void acls_set_on_one_node_appear_on_all_nodes(void **state)
 {
 	struct cluster *c = cluster_up(3, "allow_other");
 
@@ -159,10 +159,10 @@ static void all_nodes_show_what_one_has_set(void **state)
 		run_done(&r);
 		run_in(local, scripts[i], &r);
 		run_done(&r);
-		run_shell(&r, "cd '%s/x'%s", local, LOOK);
+		run_shell(&r, "cd '%s/x'%s", local, THEN_LIST);
 		cluster_settle(c);
 		for (int n = 0; n < 3; n++)
-			if (!looks_so(c->nodes[n].mount, r.out))
+			if (!listing_equals(c->nodes[n].mount, r.out))
 				cluster_fail("n%d does not show what n%zu has set by: %s", n + 1,
 					     i % 3 + 1, scripts[i]);
 		run_done(&r);
@@ -175,7 +175,7 @@ static bool user_reads(const char *mount)
 {
 	struct run_result r;
 
-	run_shell(&r, "cd '%s' && " AS "--clear-groups cat d/f", mount);
+	run_shell(&r, "cd '%s' && " AS_USER "--clear-groups cat d/f", mount);
 	bool so = r.status == 0 && strcmp(r.out, "content\n") == 0;
 	run_done(&r);
 	return so;
@@ -191,7 +191,7 @@ static bool user_kept_out(void *mount)
 	return !user_reads(mount);
 }
 
-static void shell(const char *script, const char *name)
+static void run_on_file(const char *script, const char *name)
 {
 	struct run_result r;
 
@@ -203,7 +203,7 @@ static void shell(const char *script, const char *name)
 
 /* On a linearizable mount, a file's ACL is enforced as soon as setfacl has returned on another
  * node. A directory's ACL, and any ACL on a serial mount, is enforced soon after. */
-static void user_comes_and_goes(const char *options)
+static void assert_remote_acls_grant_and_revoke_access(const char *options)
 {
 	struct cluster *c = cluster_up(3, options);
 	const bool serial = strstr(options, "serial");
@@ -226,8 +226,8 @@ static void user_comes_and_goes(const char *options)
 	assert_int_equal(file_write(path("%s/d/f", c->nodes[0].mount), "content\n"), 0);
 	for (int round = 0; round < 10; round++)
 		for (size_t i = 0; i < sizeof(steps) / sizeof(steps[0]); i++) {
-			shell(steps[i].command,
-			      path("%s/%s", c->nodes[round % 2].mount, steps[i].name));
+			run_on_file(steps[i].command,
+				    path("%s/%s", c->nodes[round % 2].mount, steps[i].name));
 			char *there = c->nodes[2].mount;
 			if (steps[i].settles)
 				cluster_settle(c);
@@ -237,16 +237,16 @@ static void user_comes_and_goes(const char *options)
 		}
 }
 
-static void a_user_is_let_in_and_kept_out_by_what_another_node_has_set(void **state)
+static void acl_set_on_another_node_is_enforced(void **state)
 {
 	(void)state;
-	user_comes_and_goes("allow_other");
+	assert_remote_acls_grant_and_revoke_access("allow_other");
 }
 
-static void a_user_of_a_serial_mount_is_so_soon(void **state)
+static void acl_set_on_another_node_is_eventually_enforced_on_a_serial_mount(void **state)
 {
 	(void)state;
-	user_comes_and_goes("allow_other,consistency=serial");
+	assert_remote_acls_grant_and_revoke_access("allow_other,consistency=serial");
 }
 
 static void a_mount_with_noacl_neither_shows_nor_sets_acls(void **state)
@@ -260,7 +260,7 @@ static void a_mount_with_noacl_neither_shows_nor_sets_acls(void **state)
 	snprintf(c->nodes[1].options, sizeof(c->nodes[1].options), "noacl");
 	cluster_start(c);
 	assert_int_equal(file_write(path("%s/f", n1), "content\n"), 0);
-	shell("setfacl -m u:7:rw", path("%s/f", n1));
+	run_on_file("setfacl -m u:7:rw", path("%s/f", n1));
 	assert_int_equal(getxattr(path("%s/f", n2), "system.posix_acl_access", NULL, 0) < 0 ? errno
 											    : 0,
 			 EOPNOTSUPP);
@@ -268,7 +268,7 @@ static void a_mount_with_noacl_neither_shows_nor_sets_acls(void **state)
 	run_shell(&r, "setfacl -m u:7:r '%s/f'", n2);
 	assert_non_null(strstr(r.err, "Operation not supported"));
 	run_done(&r);
-	shell("chmod 640", path("%s/f", n2));
+	run_on_file("chmod 640", path("%s/f", n2));
 	run_shell(&r, "getfacl -cn '%s/f'", n1);
 	assert_string_equal(
 		r.out,
@@ -279,13 +279,16 @@ static void a_mount_with_noacl_neither_shows_nor_sets_acls(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test_teardown(commands_do_what_they_do_on_a_local_disk, local_teardown),
-		cmocka_unit_test_teardown(commands_do_so_on_a_serial_mount, local_teardown),
-		cmocka_unit_test_teardown(commands_do_so_on_a_mount_for_root_alone, local_teardown),
-		cmocka_unit_test_teardown(all_nodes_show_what_one_has_set, local_teardown),
+		cmocka_unit_test_teardown(acl_commands_behave_as_on_a_local_disk, local_teardown),
+		cmocka_unit_test_teardown(acl_commands_on_a_serial_mount_behave_as_on_a_local_disk,
+					  local_teardown),
+		cmocka_unit_test_teardown(rsync_copies_acls_on_a_mount_with_default_options,
+					  local_teardown),
+		cmocka_unit_test_teardown(acls_set_on_one_node_appear_on_all_nodes, local_teardown),
+		cmocka_unit_test_teardown(acl_set_on_another_node_is_enforced, local_teardown),
 		cmocka_unit_test_teardown(
-			a_user_is_let_in_and_kept_out_by_what_another_node_has_set, local_teardown),
-		cmocka_unit_test_teardown(a_user_of_a_serial_mount_is_so_soon, local_teardown),
+			acl_set_on_another_node_is_eventually_enforced_on_a_serial_mount,
+			local_teardown),
 		cmocka_unit_test_teardown(a_mount_with_noacl_neither_shows_nor_sets_acls,
 					  local_teardown),
 	};

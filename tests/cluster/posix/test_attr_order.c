@@ -32,7 +32,7 @@ static int64_t ctime_ns(const struct stat *st)
 
 /* The writer sets mode and owner first. Other processes then change them, and the writer closes the
  * file last. */
-static void what_others_set_is_not_undone_by_the_writers_close(void **state)
+static void writers_close_keeps_attributes_that_others_set_later(void **state)
 {
 	(void)state;
 	struct cluster *c = cluster_up(3, "publish_idle=0");
@@ -147,7 +147,7 @@ static pid_t start_maker(const char *mount, const char *name)
 
 /* An empty new file is only held when close(2) returns. So attribute changes right after the
  * close race with the writeback. */
-static void what_is_set_right_after_a_file_was_made_keeps_its_order(void **state)
+static void chown_and_chmod_right_after_creation_apply_in_order(void **state)
 {
 	(void)state;
 	struct cluster *c = cluster_up(1, "consistency=serial");
@@ -167,10 +167,10 @@ int main(void)
 {
 #define STORY(f) cmocka_unit_test_teardown(f, cluster_teardown)
 	const struct CMUnitTest tests[] = {
-		STORY(what_others_set_is_not_undone_by_the_writers_close),
+		STORY(writers_close_keeps_attributes_that_others_set_later),
 		STORY(a_close_does_not_bring_back_set_user_id),
 		STORY(a_users_set_user_id_does_not_land_on_a_file_of_root),
-		STORY(what_is_set_right_after_a_file_was_made_keeps_its_order),
+		STORY(chown_and_chmod_right_after_creation_apply_in_order),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -3,6 +3,7 @@
 #include "tests/lib/cluster.h"
 #include "tests/lib/files.h"
 #include "tests/lib/run.h"
+#include "tests/lib/script.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -15,7 +16,7 @@
 #include <unistd.h>
 
 /* With this option no file is written back while it is open, however slow this machine is. */
-#define CLOSED "publish_idle=0"
+#define NO_IDLE_WRITEBACK "publish_idle=0"
 
 static const char *mnt(const struct cluster *c)
 {
@@ -28,7 +29,7 @@ static uint64_t revision(const struct cluster *c)
 }
 
 /* close(2) does not wait for the writeback of a file that was only created or truncated. */
-static void expect_revision(struct cluster *c, uint64_t expected)
+static void assert_revision(struct cluster *c, uint64_t expected)
 {
 	cluster_settle(c);
 	assert_int_equal(revision(c), expected);
@@ -44,20 +45,10 @@ static void put_elsewhere(const struct cluster *c, const char *key, const char *
 	run_done(&r);
 }
 
-static void the_usual_commands_do_the_usual_things(void **state)
+static void mkdir_echo_cat_ls_mv_and_rm_work(void **state)
 {
 	(void)state;
-	struct cluster *c = cluster_shared(1, NULL);
-	struct run_result r;
-	run_shell(&r,
-		  "cd %s && mkdir config && echo hello > config/app && cat config/app && ls && ls "
-		  "config && mv config/app config/app2 && "
-		  "ls config && echo more >> config/app2 && cat config/app2 && rm config/app2 && "
-		  "rmdir config && ls -A && cat nosuch",
-		  mnt(c));
-	assert_string_equal(r.out, "hello\nconfig\napp\napp2\nhello\nmore\n");
-	assert_non_null(strstr(r.err, "No such file or directory"));
-	run_done(&r);
+	SCRIPT_OF_THIS_TEST(cluster_shared(1, NULL));
 }
 
 static void each_command_that_writes_makes_exactly_one_revision(void **state)
@@ -89,7 +80,7 @@ static void each_command_that_writes_makes_exactly_one_revision(void **state)
 		"rmdir dir",
 	};
 	(void)state;
-	struct cluster *c = cluster_shared(1, CLOSED);
+	struct cluster *c = cluster_shared(1, NO_IDLE_WRITEBACK);
 	for (size_t i = 0; i < sizeof(scripts) / sizeof(scripts[0]); i++) {
 		struct run_result r;
 		uint64_t before = revision(c);
@@ -124,7 +115,7 @@ static int shell_status(const char *script, const char *name)
 static void an_exclusive_creation_is_decided_at_open_and_published_at_close(void **state)
 {
 	(void)state;
-	struct cluster *c = cluster_shared(1, CLOSED);
+	struct cluster *c = cluster_shared(1, NO_IDLE_WRITEBACK);
 	char names[64];
 	const char *f = path("%s/f", mnt(c));
 	uint64_t before = revision(c);
@@ -151,14 +142,14 @@ static void a_creation_without_a_write_makes_one_empty_file(void **state)
 	static const int ways[] = {O_WRONLY | O_CREAT | O_EXCL, O_WRONLY | O_CREAT,
 				   O_RDONLY | O_CREAT, O_RDWR | O_CREAT | O_TRUNC};
 	(void)state;
-	struct cluster *c = cluster_shared(1, CLOSED);
+	struct cluster *c = cluster_shared(1, NO_IDLE_WRITEBACK);
 	const char *f = path("%s/lock", mnt(c));
 	uint64_t before = revision(c);
 	for (size_t i = 0; i < sizeof(ways) / sizeof(ways[0]); i++) {
 		assert_int_equal(try_open(f, ways[i]), 0);
 		assert_true(file_is(f, ""));
 		assert_int_equal(try_open(f, O_WRONLY | O_CREAT | O_EXCL), -EEXIST);
-		expect_revision(c, before + 1);
+		assert_revision(c, before + 1);
 		assert_int_equal(try_open(f, O_WRONLY | O_CREAT | O_EXCL), -EEXIST);
 		assert_int_equal(unlink(f), 0);
 		before += 2;
@@ -166,10 +157,10 @@ static void a_creation_without_a_write_makes_one_empty_file(void **state)
 	}
 }
 
-static void an_exclusive_file_unlinked_before_close_leaves_nothing_and_frees_the_name(void **state)
+static void o_excl_file_unlinked_before_close_makes_no_revision(void **state)
 {
 	(void)state;
-	struct cluster *c = cluster_shared(1, CLOSED);
+	struct cluster *c = cluster_shared(1, NO_IDLE_WRITEBACK);
 	char names[64];
 	char buffer[8];
 	const char *f = path("%s/tmp", mnt(c));
@@ -203,10 +194,10 @@ static void an_exclusive_file_unlinked_before_close_leaves_nothing_and_frees_the
 
 /* execve(2) closes descriptors while its /proc entry is locked, and waits for the reply to
  * FLUSH. */
-static void a_process_with_an_unpublished_file_can_start_another(void **state)
+static void fork_and_exec_do_not_publish_the_parents_open_files(void **state)
 {
 	(void)state;
-	struct cluster *c = cluster_shared(1, CLOSED);
+	struct cluster *c = cluster_shared(1, NO_IDLE_WRITEBACK);
 	uint64_t before = revision(c);
 	int deferred = open(path("%s/deferred", mnt(c)), O_WRONLY | O_CREAT | O_CLOEXEC, 0644);
 	int exclusive = open_exclusively(path("%s/exclusive", mnt(c)));
@@ -242,7 +233,7 @@ static void a_temporary_file_can_be_renamed_before_its_close(void **state)
 	assert_string_equal(names, "target ");
 }
 
-static void a_handle_with_nothing_to_publish_publishes_nothing(void **state)
+static void open_and_close_without_a_write_make_no_revision(void **state)
 {
 	(void)state;
 	struct cluster *c = cluster_shared(1, NULL);
@@ -304,7 +295,7 @@ static void every_revision_of_a_key_can_be_read_by_path(void **state)
 	assert_int_equal(try_open(path("%s/dir/key@/%d", mnt(c), begin + 2), O_RDONLY), -ENOENT);
 }
 
-static void a_whole_tree_can_be_read_as_it_was(void **state)
+static void revision_path_shows_a_whole_tree_at_that_revision(void **state)
 {
 	(void)state;
 	struct cluster *c = cluster_up(1, NULL);
@@ -373,7 +364,7 @@ static void names_shaped_like_revision_paths_cannot_be_made(void **state)
 	}
 }
 
-static void hidden_names_are_never_listed(void **state)
+static void status_file_is_readable_but_not_listed(void **state)
 {
 	(void)state;
 	struct cluster *c = cluster_shared(1, NULL);
@@ -391,7 +382,7 @@ static void hidden_names_are_never_listed(void **state)
 	assert_int_equal(node_number(c, 0, "keys"), 1);
 }
 
-static void all_names_of_a_file_are_that_file(void **state)
+static void hard_links_share_inode_and_content(void **state)
 {
 	(void)state;
 	struct cluster *c = cluster_up(1, NULL);
@@ -435,7 +426,7 @@ static void a_file_over_max_file_is_refused_and_nothing_changes(void **state)
 	assert_true(revision(c) <= before + 1);
 }
 
-static void xattrs_tell_revisions_and_keep_what_users_set(void **state)
+static void xattrs_report_revisions_and_store_user_values(void **state)
 {
 	(void)state;
 	struct cluster *c = cluster_up(1, NULL);
@@ -486,7 +477,7 @@ static void renaming_a_directory_is_one_revision(void **state)
 	assert_int_equal(rmdir(path("%s/e", mnt(c))) < 0 ? errno : 0, ENOTEMPTY);
 }
 
-static void an_open_file_shows_what_is_written_to_it_on_this_machine(void **state)
+static void open_descriptor_sees_local_rewrites(void **state)
 {
 	(void)state;
 	struct cluster *c = cluster_shared(1, NULL);
@@ -512,7 +503,7 @@ static void an_open_file_shows_what_is_written_to_it_on_this_machine(void **stat
 	close(fd);
 }
 
-static void an_open_file_that_is_rewritten_elsewhere_stays_what_it_was(void **state)
+static void open_descriptor_keeps_its_version_after_a_remote_rewrite(void **state)
 {
 	(void)state;
 	struct cluster *c = cluster_shared(1, NULL);
@@ -531,10 +522,10 @@ static void an_open_file_that_is_rewritten_elsewhere_stays_what_it_was(void **st
 	close(fd);
 }
 
-static void of_two_machines_that_make_a_file_the_last_to_close_stands_whole(void **state)
+static void last_close_wins_when_two_machines_create_a_file(void **state)
 {
 	(void)state;
-	struct cluster *c = cluster_shared(1, CLOSED);
+	struct cluster *c = cluster_shared(1, NO_IDLE_WRITEBACK);
 	const char *f = path("%s/f", mnt(c));
 	int a = open(f, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0644);
 	assert_int_equal(write(a, "short\n", 6), 6);
@@ -548,7 +539,7 @@ static void of_two_machines_that_make_a_file_the_last_to_close_stands_whole(void
 static void o_trunc_empties_a_file_that_another_has_just_made(void **state)
 {
 	(void)state;
-	struct cluster *c = cluster_shared(1, CLOSED);
+	struct cluster *c = cluster_shared(1, NO_IDLE_WRITEBACK);
 	const char *f = path("%s/f", mnt(c));
 	int a = open(f, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0644);
 	assert_int_equal(write(a, "a longer text than that", 23), 23);
@@ -558,7 +549,7 @@ static void o_trunc_empties_a_file_that_another_has_just_made(void **state)
 	assert_true(file_is(f, "short\n"));
 }
 
-static void an_unlinked_file_shows_what_was_written_to_it_since(void **state)
+static void fstat_of_an_unlinked_file_counts_later_writes(void **state)
 {
 	(void)state;
 	struct cluster *c = cluster_shared(1, NULL);
@@ -596,7 +587,7 @@ static void fallocate_makes_a_file_as_large_as_asked_for_and_never_smaller(void 
 	assert_memory_equal(text, "a\0c\0\0\0", 6);
 }
 
-static void access_tells_what_is_there_and_what_can_be_executed(void **state)
+static void access_follows_the_mode_even_before_writeback(void **state)
 {
 	(void)state;
 	struct cluster *c = cluster_shared(1, NULL);
@@ -622,10 +613,10 @@ static void access_tells_what_is_there_and_what_can_be_executed(void **state)
 	close(fd);
 }
 
-static void a_file_whose_directory_went_elsewhere_before_its_close_is_reported_lost(void **state)
+static void close_fails_if_the_new_files_directory_was_deleted_remotely(void **state)
 {
 	(void)state;
-	struct cluster *c = cluster_shared(1, CLOSED);
+	struct cluster *c = cluster_shared(1, NO_IDLE_WRITEBACK);
 	struct run_result r;
 	assert_int_equal(mkdir(path("%s/d", mnt(c)), 0755), 0);
 	int fd = open(path("%s/d/f", mnt(c)), O_WRONLY | O_CREAT | O_CLOEXEC, 0644);
@@ -659,7 +650,7 @@ static void writers_of_different_ranges_and_appenders_merge(void **state)
 	assert_true(file_is(f, "AA234BB789DD"));
 }
 
-static void truncation_extension_and_holes_read_as_they_should(void **state)
+static void truncate_resizes_a_file_and_holes_read_as_zeros(void **state)
 {
 	(void)state;
 	struct cluster *c = cluster_shared(1, NULL);
@@ -681,7 +672,7 @@ static void truncation_extension_and_holes_read_as_they_should(void **state)
 	assert_int_equal(st.st_size, 1 << 20);
 }
 
-static void o_excl_finds_the_file_and_o_trunc_empties_it(void **state)
+static void o_excl_refuses_an_existing_file_and_o_trunc_empties_it(void **state)
 {
 	(void)state;
 	struct cluster *c = cluster_shared(1, NULL);
@@ -726,7 +717,7 @@ static void modes_times_links_and_fifos_are_kept(void **state)
 	assert_true(S_ISFIFO(st.st_mode));
 }
 
-static void editors_leave_a_sane_history(void **state)
+static void saves_by_rename_and_in_place_each_add_one_version(void **state)
 {
 	(void)state;
 	struct cluster *c = cluster_up(1, NULL);
@@ -765,39 +756,40 @@ int main(void)
 {
 #define STORY(f) cmocka_unit_test_teardown(f, cluster_leave)
 	const struct CMUnitTest tests[] = {
-		STORY(the_usual_commands_do_the_usual_things),
+		STORY(mkdir_echo_cat_ls_mv_and_rm_work),
 		STORY(a_temporary_file_can_be_renamed_before_its_close),
-		STORY(a_handle_with_nothing_to_publish_publishes_nothing),
+		STORY(open_and_close_without_a_write_make_no_revision),
 		STORY(fsync_publishes_and_close_adds_nothing),
-		STORY(hidden_names_are_never_listed),
-		STORY(an_open_file_shows_what_is_written_to_it_on_this_machine),
-		STORY(an_open_file_that_is_rewritten_elsewhere_stays_what_it_was),
-		STORY(an_unlinked_file_shows_what_was_written_to_it_since),
+		STORY(status_file_is_readable_but_not_listed),
+		STORY(open_descriptor_sees_local_rewrites),
+		STORY(open_descriptor_keeps_its_version_after_a_remote_rewrite),
+		STORY(fstat_of_an_unlinked_file_counts_later_writes),
 		STORY(fallocate_makes_a_file_as_large_as_asked_for_and_never_smaller),
-		STORY(access_tells_what_is_there_and_what_can_be_executed),
+		STORY(access_follows_the_mode_even_before_writeback),
 		STORY(writers_of_different_ranges_and_appenders_merge),
-		STORY(truncation_extension_and_holes_read_as_they_should),
-		STORY(o_excl_finds_the_file_and_o_trunc_empties_it),
+		STORY(truncate_resizes_a_file_and_holes_read_as_zeros),
+		STORY(o_excl_refuses_an_existing_file_and_o_trunc_empties_it),
 		STORY(each_command_that_writes_makes_exactly_one_revision),
 		STORY(an_exclusive_creation_is_decided_at_open_and_published_at_close),
 		STORY(a_creation_without_a_write_makes_one_empty_file),
-		STORY(an_exclusive_file_unlinked_before_close_leaves_nothing_and_frees_the_name),
-		STORY(a_process_with_an_unpublished_file_can_start_another),
-		STORY(of_two_machines_that_make_a_file_the_last_to_close_stands_whole),
+		STORY(o_excl_file_unlinked_before_close_makes_no_revision),
+		STORY(fork_and_exec_do_not_publish_the_parents_open_files),
+		STORY(last_close_wins_when_two_machines_create_a_file),
 		STORY(o_trunc_empties_a_file_that_another_has_just_made),
-		STORY(a_file_whose_directory_went_elsewhere_before_its_close_is_reported_lost),
+		STORY(close_fails_if_the_new_files_directory_was_deleted_remotely),
 		/* These tests need a fresh history, other options, or a restart. */
 		STORY(every_revision_of_a_key_can_be_read_by_path),
-		STORY(a_whole_tree_can_be_read_as_it_was),
+		STORY(revision_path_shows_a_whole_tree_at_that_revision),
 		STORY(revision_paths_are_read_only),
 		STORY(names_shaped_like_revision_paths_cannot_be_made),
-		STORY(all_names_of_a_file_are_that_file),
+		STORY(hard_links_share_inode_and_content),
 		STORY(a_file_over_max_file_is_refused_and_nothing_changes),
-		STORY(xattrs_tell_revisions_and_keep_what_users_set),
+		STORY(xattrs_report_revisions_and_store_user_values),
 		STORY(renaming_a_directory_is_one_revision),
 		STORY(modes_times_links_and_fifos_are_kept),
-		STORY(editors_leave_a_sane_history),
+		STORY(saves_by_rename_and_in_place_each_add_one_version),
 		STORY(a_deleted_file_stays_readable_through_its_handle_and_its_history),
 	};
+	script_use("tests/cluster/posix/basic.sh");
 	return cmocka_run_group_tests(tests, NULL, cluster_teardown);
 }

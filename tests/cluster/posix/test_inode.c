@@ -13,6 +13,8 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+enum { N1 }; /* The index of the first node. */
+
 #define MANY 600 /* more than two of the batches of numbers that a mount gets */
 
 static ino_t number_of(int fd)
@@ -46,7 +48,8 @@ static int by_value(const void *a, const void *b)
 
 /* Creates a file and returns its inode number. The number must be the same from the first fstat(2)
  * on, and on all nodes. */
-static ino_t a_file_keeps_its_number(struct cluster *c, int node, const char *name, int flags)
+static ino_t assert_new_file_keeps_its_number(struct cluster *c, int node, const char *name,
+					      int flags)
 {
 	const char *m = c->nodes[node].mount;
 	int fd = open(path("%s/%s", m, name), O_WRONLY | O_CREAT | O_CLOEXEC | flags, 0644);
@@ -65,17 +68,17 @@ static ino_t a_file_keeps_its_number(struct cluster *c, int node, const char *na
 	return number;
 }
 
-static void numbers_are_kept_and_never_shared(struct cluster *c)
+static void assert_numbers_are_stable_and_unique(struct cluster *c)
 {
 	static ino_t all[MANY + 8];
 	size_t count = 0;
 
-	all[count++] = a_file_keeps_its_number(c, 0, "plain", 0);
-	all[count++] = a_file_keeps_its_number(c, 0, "exclusive", O_EXCL);
-	all[count++] = a_file_keeps_its_number(c, c->count - 1, "truncated", O_TRUNC);
-	assert_int_equal(mkdir(path("%s/dir", c->nodes[0].mount), 0755), 0);
+	all[count++] = assert_new_file_keeps_its_number(c, N1, "plain", 0);
+	all[count++] = assert_new_file_keeps_its_number(c, N1, "exclusive", O_EXCL);
+	all[count++] = assert_new_file_keeps_its_number(c, c->count - 1, "truncated", O_TRUNC);
+	assert_int_equal(mkdir(path("%s/dir", c->nodes[N1].mount), 0755), 0);
 	cluster_settle(c);
-	all[count++] = number_at(path("%s/dir", c->nodes[0].mount));
+	all[count++] = number_at(path("%s/dir", c->nodes[N1].mount));
 	for (int i = 0; i < MANY; i++) {
 		const char *name = path("%s/dir/f%d", c->nodes[i % c->count].mount, i);
 		int fd = open(name, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0644);
@@ -86,8 +89,8 @@ static void numbers_are_kept_and_never_shared(struct cluster *c)
 		assert_int_equal(number_at(name), all[count++]);
 	}
 	/* The number of a deleted file is not reused. */
-	assert_int_equal(unlink(path("%s/plain", c->nodes[0].mount)), 0);
-	all[count++] = a_file_keeps_its_number(c, 0, "plain", 0);
+	assert_int_equal(unlink(path("%s/plain", c->nodes[N1].mount)), 0);
+	all[count++] = assert_new_file_keeps_its_number(c, N1, "plain", 0);
 	qsort(all, count, sizeof(*all), by_value);
 	for (size_t i = 1; i < count; i++)
 		assert_true(all[i] != all[i - 1]);
@@ -96,7 +99,7 @@ static void numbers_are_kept_and_never_shared(struct cluster *c)
 
 /* tar creates links that lead out of its tree last. They replace placeholder files, which tar
  * recognizes by their inode numbers. */
-static void tar_brings_back_links(struct cluster *c)
+static void assert_tar_restores_symlinks(struct cluster *c)
 {
 	struct run_result r;
 	run_shell(
@@ -104,7 +107,7 @@ static void tar_brings_back_links(struct cluster *c)
 		"cd %s && mkdir tree && ln -s /etc/passwd tree/absolute && ln -s ../../up tree/up "
 		"&& echo x >tree/file && tar cf - tree | "
 		"(mkdir out && tar xf - -C out) && cd out/tree && readlink absolute up && cat file",
-		c->nodes[0].mount);
+		c->nodes[N1].mount);
 	assert_string_equal(r.err, "");
 	assert_string_equal(r.out, "/etc/passwd\n../../up\nx\n");
 	run_done(&r);
@@ -139,7 +142,7 @@ static void *create_in_rounds(void *arg)
 
 /* All creators find the batch of numbers empty at once. Each has a directory of its own, because
  * the kernel makes the creators in one directory take turns. */
-static void simultaneous_creators_keep_their_numbers(struct cluster *c)
+static void assert_concurrent_creates_keep_their_numbers(struct cluster *c)
 {
 	struct creator all[CREATORS];
 	pthread_barrier_t round;
@@ -147,7 +150,7 @@ static void simultaneous_creators_keep_their_numbers(struct cluster *c)
 
 	pthread_barrier_init(&round, NULL, CREATORS);
 	for (int i = 0; i < CREATORS; i++) {
-		const char *dir = path("%s/creator%d", c->nodes[0].mount, i);
+		const char *dir = path("%s/creator%d", c->nodes[N1].mount, i);
 		assert_int_equal(mkdir(dir, 0755), 0);
 		all[i] = (struct creator){.round = &round, .dir = open(dir, O_PATH | O_CLOEXEC)};
 	}
@@ -162,32 +165,32 @@ static void simultaneous_creators_keep_their_numbers(struct cluster *c)
 	assert_int_equal(wrong, 0);
 }
 
-static void on_one_node(void **state)
+static void inode_numbers_are_stable_and_unique_on_one_node(void **state)
 {
 	(void)state;
 	struct cluster *c = cluster_up(1, NULL);
-	numbers_are_kept_and_never_shared(c);
-	tar_brings_back_links(c);
+	assert_numbers_are_stable_and_unique(c);
+	assert_tar_restores_symlinks(c);
 	/* A restarted node gets new numbers. */
-	assert_int_equal(node_end(c, 0), 0);
-	node_start(c, 0);
-	ino_t number = a_file_keeps_its_number(c, 0, "later", 0);
-	assert_true(number != number_at(path("%s/plain", c->nodes[0].mount)));
+	assert_int_equal(node_end(c, N1), 0);
+	node_start(c, N1);
+	ino_t number = assert_new_file_keeps_its_number(c, N1, "later", 0);
+	assert_true(number != number_at(path("%s/plain", c->nodes[N1].mount)));
 }
 
-static void on_three_serial_nodes(void **state)
+static void inode_numbers_are_stable_and_unique_on_three_serial_nodes(void **state)
 {
 	(void)state;
 	struct cluster *c = cluster_up(3, "consistency=serial");
-	simultaneous_creators_keep_their_numbers(c);
-	numbers_are_kept_and_never_shared(c);
-	tar_brings_back_links(c);
+	assert_concurrent_creates_keep_their_numbers(c);
+	assert_numbers_are_stable_and_unique(c);
+	assert_tar_restores_symlinks(c);
 }
 
-static void on_three_linearizable_nodes(void **state)
+static void inode_numbers_are_stable_and_unique_on_three_linearizable_nodes(void **state)
 {
 	(void)state;
-	numbers_are_kept_and_never_shared(cluster_up(3, NULL));
+	assert_numbers_are_stable_and_unique(cluster_up(3, NULL));
 }
 
 static struct file_handle *handle_for(const char *name)
@@ -217,13 +220,13 @@ static void a_file_handle_is_stale_after_a_restart(void **state)
 {
 	(void)state;
 	struct cluster *c = cluster_up(1, NULL);
-	const char *m = c->nodes[0].mount;
+	const char *m = c->nodes[N1].mount;
 	assert_int_equal(file_write(path("%s/motd", m), "motd"), 0);
 	assert_int_equal(file_write(path("%s/key", m), "key"), 0);
 	struct file_handle *old = handle_for(path("%s/motd", m));
 	assert_int_equal(open_handle(m, old), number_at(path("%s/motd", m)));
-	assert_int_equal(node_end(c, 0), 0);
-	node_start(c, 0);
+	assert_int_equal(node_end(c, N1), 0);
+	node_start(c, N1);
 	struct file_handle *key = handle_for(path("%s/key", m));
 	/* The generation follows the 8 bytes of the node id. */
 	assert_memory_not_equal(old->f_handle + 8, key->f_handle + 8, 4);
@@ -238,10 +241,10 @@ static void a_file_handle_is_stale_after_a_restart(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		TEST(on_one_node),
+		TEST(inode_numbers_are_stable_and_unique_on_one_node),
 		TEST(a_file_handle_is_stale_after_a_restart),
-		TEST(on_three_serial_nodes),
-		TEST(on_three_linearizable_nodes),
+		TEST(inode_numbers_are_stable_and_unique_on_three_serial_nodes),
+		TEST(inode_numbers_are_stable_and_unique_on_three_linearizable_nodes),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -21,6 +21,8 @@
 #include <sys/xattr.h>
 #include <unistd.h>
 
+#define ONLY_ROOT false
+#define SEVERAL_USERS true
 #define SOON_MS 2000
 #define SAID 2048
 #define OPEN_MAX 2
@@ -366,7 +368,7 @@ static bool agrees(void *ctx)
 	return strcmp(r->here->said, r->local->said) == 0 || !may_lag(r->here);
 }
 
-static void tell(int number, const struct step *s, const char *said)
+static void trace_step(int number, const struct step *s, const char *said)
 {
 	fprintf(stderr, "%d: %s %s %s descriptor %u flags %o mode %o size %u user %u: %s\n", number,
 		kind_names[s->kind], s->name, s->other, s->which, s->flags, s->mode, s->size,
@@ -419,7 +421,7 @@ static void compare_open(struct side *here, struct side *local, int number)
 	}
 }
 
-static void random_calls(struct cluster *c, bool users)
+static void assert_random_calls_match_local_disk(struct cluster *c, bool users)
 {
 	bool trace = getenv("TRACE");
 	const char *given = getenv("SEED");
@@ -449,7 +451,7 @@ static void random_calls(struct cluster *c, bool users)
 		perform(local, &s);
 		perform(here, &s);
 		if (trace)
-			tell(i, &s, local->said);
+			trace_step(i, &s, local->said);
 		compare(here, local, &s, others, i);
 		if (!others)
 			compare_open(here, local, i);
@@ -461,37 +463,41 @@ static void random_calls(struct cluster *c, bool users)
 	munmap(local, sizeof(*local));
 }
 
-static void on_a_linearizable_mount(void **state)
+static void random_calls_on_a_linearizable_mount_match_a_local_disk(void **state)
 {
 	(void)state;
-	random_calls(cluster_up(1, NULL), false);
+	assert_random_calls_match_local_disk(cluster_up(1, NULL), ONLY_ROOT);
 }
 
-static void on_a_serial_mount(void **state)
+static void random_calls_on_a_serial_mount_match_a_local_disk(void **state)
 {
 	(void)state;
-	random_calls(cluster_up(1, "consistency=serial"), false);
+	assert_random_calls_match_local_disk(cluster_up(1, "consistency=serial"), ONLY_ROOT);
 }
 
-static void by_several_users(void **state)
+static void random_calls_by_several_users_match_a_local_disk(void **state)
 {
 	(void)state;
-	random_calls(cluster_up(1, "allow_other"), true);
+	assert_random_calls_match_local_disk(cluster_up(1, "allow_other"), SEVERAL_USERS);
 }
 
-static void on_three_nodes_in_turn(void **state)
+static void random_calls_across_three_nodes_match_a_local_disk(void **state)
 {
 	(void)state;
-	random_calls(cluster_up(3, "allow_other"), true);
+	assert_random_calls_match_local_disk(cluster_up(3, "allow_other"), SEVERAL_USERS);
 }
 
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test_teardown(on_a_linearizable_mount, cluster_teardown),
-		cmocka_unit_test_teardown(on_a_serial_mount, cluster_teardown),
-		cmocka_unit_test_teardown(by_several_users, cluster_teardown),
-		cmocka_unit_test_teardown(on_three_nodes_in_turn, cluster_teardown),
+		cmocka_unit_test_teardown(random_calls_on_a_linearizable_mount_match_a_local_disk,
+					  cluster_teardown),
+		cmocka_unit_test_teardown(random_calls_on_a_serial_mount_match_a_local_disk,
+					  cluster_teardown),
+		cmocka_unit_test_teardown(random_calls_by_several_users_match_a_local_disk,
+					  cluster_teardown),
+		cmocka_unit_test_teardown(random_calls_across_three_nodes_match_a_local_disk,
+					  cluster_teardown),
 	};
 	umask(022);
 	setgroups(0, NULL);

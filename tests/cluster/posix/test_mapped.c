@@ -14,6 +14,12 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#define LINEARIZABLE NULL
+#define REMOTE_WRITER 0
+#define LOCAL_WRITER 1
+
+enum { N1, N2 }; /* The indexes of the nodes. */
+
 #define SERIAL "consistency=serial"
 #define SHOWN_MS 10000
 /* A little more than three pages. */
@@ -31,7 +37,7 @@ static const char *pages_of(char letter)
 	return intern(text);
 }
 
-static bool shows(const char *text, size_t size, char letter)
+static bool is_filled_with(const char *text, size_t size, char letter)
 {
 	for (size_t i = 0; i < size; i++) {
 		if (text[i] != letter)
@@ -70,7 +76,7 @@ static void assert_reads(int fd, off_t from, char letter)
 {
 	static char text[SIZE + 1];
 	assert_int_equal(pread(fd, text, sizeof(text), from), SIZE - from);
-	assert_true(shows(text, (size_t)(SIZE - from), letter));
+	assert_true(is_filled_with(text, (size_t)(SIZE - from), letter));
 }
 
 static bool begins_with(const char *name, char letter)
@@ -81,46 +87,46 @@ static bool begins_with(const char *name, char letter)
 
 /* The mapping and the descriptor show the version that was opened, whatever another machine
  * writes. */
-static void a_mapping_is_of_what_its_handle_reads(void **state)
+static void mapping_and_descriptor_keep_their_version_after_a_remote_rewrite(void **state)
 {
 	(void)state;
 	char end;
 	struct cluster *c = cluster_shared(2, NULL);
-	assert_int_equal(file_write(at(c, 0, "f"), pages_of('a')), 0);
-	int fd = open_at(c, 1, "f");
+	assert_int_equal(file_write(at(c, N1, "f"), pages_of('a')), 0);
+	int fd = open_at(c, N2, "f");
 	assert_reads(fd, 0, 'a');
 	assert_int_equal(pread(fd, &end, 1, SIZE), 0);
-	assert_int_equal(file_write(at(c, 0, "f"), pages_of('b')), 0);
+	assert_int_equal(file_write(at(c, N1, "f"), pages_of('b')), 0);
 	const char *text = map(fd);
-	assert_true(shows(text + 8192, SIZE - 8192, 'a'));
-	assert_true(shows(text, SIZE, 'a'));
+	assert_true(is_filled_with(text + 8192, SIZE - 8192, 'a'));
+	assert_true(is_filled_with(text, SIZE, 'a'));
 	assert_reads(fd, 1, 'a');
 	unmap(text);
 	close(fd);
 	/* A first read at offset 0 does not move the descriptor to a newer version either. */
-	fd = open_at(c, 1, "f");
+	fd = open_at(c, N2, "f");
 	text = map(fd);
-	assert_true(shows(text, SIZE, 'b'));
-	assert_int_equal(file_write(at(c, 0, "f"), pages_of('c')), 0);
-	assert_true(begins_with(at(c, 1, "f"), 'c'));
+	assert_true(is_filled_with(text, SIZE, 'b'));
+	assert_int_equal(file_write(at(c, N1, "f"), pages_of('c')), 0);
+	assert_true(begins_with(at(c, N2, "f"), 'c'));
 	assert_reads(fd, 0, 'b');
 	forget_pages(fd, text);
-	assert_true(shows(text, SIZE, 'b'));
+	assert_true(is_filled_with(text, SIZE, 'b'));
 	assert_reads(fd, 0, 'b');
 	unmap(text);
 	close(fd);
 }
 
 /* A /proc/self/fd link leads to the node id of its descriptor, and so to the same version. */
-static void a_mapped_file_can_be_opened_by_a_descriptor(void **state)
+static void reopening_through_proc_gives_the_mapped_version(void **state)
 {
 	(void)state;
 	struct cluster *c = cluster_shared(2, NULL);
-	assert_int_equal(file_write(at(c, 0, "f"), pages_of('a')), 0);
-	int fd = open_at(c, 1, "f");
+	assert_int_equal(file_write(at(c, N1, "f"), pages_of('a')), 0);
+	int fd = open_at(c, N2, "f");
 	const char *text = map(fd);
-	assert_true(shows(text, SIZE, 'a'));
-	assert_int_equal(file_write(at(c, 0, "f"), pages_of('b')), 0);
+	assert_true(is_filled_with(text, SIZE, 'a'));
+	assert_int_equal(file_write(at(c, N1, "f"), pages_of('b')), 0);
 	for (int i = 0; i < 3; i++) {
 		int again = open(path("/proc/self/fd/%d", fd), O_RDONLY | O_CLOEXEC);
 		assert_true(again >= 0);
@@ -128,31 +134,31 @@ static void a_mapped_file_can_be_opened_by_a_descriptor(void **state)
 		close(again);
 	}
 	/* A path leads to the newest version. */
-	int other = open_at(c, 1, "f");
+	int other = open_at(c, N2, "f");
 	const char *new = map(other);
-	assert_true(shows(new, SIZE, 'b'));
-	assert_true(shows(text, SIZE, 'a'));
+	assert_true(is_filled_with(new, SIZE, 'b'));
+	assert_true(is_filled_with(text, SIZE, 'a'));
 	unmap(new);
 	close(other);
-	assert_int_equal(rename(at(c, 0, "f"), at(c, 0, "g")), 0);
-	assert_int_equal(open(at(c, 1, "f"), O_RDONLY), -1);
+	assert_int_equal(rename(at(c, N1, "f"), at(c, N1, "g")), 0);
+	assert_int_equal(open(at(c, N2, "f"), O_RDONLY), -1);
 	assert_int_equal(errno, ENOENT);
 	unmap(text);
 	close(fd);
 }
 
 /* The descriptor advances to the appended data, and is then mapped again. */
-static void a_file_that_grows_is_mapped_again(void **state)
+static void new_mapping_of_an_open_file_shows_a_remote_append(void **state)
 {
 	(void)state;
 	char added[2];
 	struct cluster *c = cluster_shared(2, NULL);
-	assert_int_equal(file_write(at(c, 0, "f"), "some"), 0);
-	int fd = open_at(c, 1, "f");
+	assert_int_equal(file_write(at(c, N1, "f"), "some"), 0);
+	int fd = open_at(c, N2, "f");
 	const char *text = map(fd);
 	assert_string_equal(text, "some");
 	assert_int_equal(pread(fd, added, 2, 4), 0);
-	assert_int_equal(file_append(at(c, 0, "f"), "+a"), 0);
+	assert_int_equal(file_append(at(c, N1, "f"), "+a"), 0);
 	cluster_settle(c);
 	assert_int_equal(pread(fd, added, 2, 4), 2);
 	unmap(text);
@@ -164,7 +170,7 @@ static void a_file_that_grows_is_mapped_again(void **state)
 
 /* A mapping keeps its version when another machine writes the file. It shows writes on this machine
  * at once, as on a local disk. */
-static void revisions_are_mapped_side_by_side(const char *options, int writer)
+static void assert_mappings_on_n2_after_rewrites(const char *options, int writer)
 {
 	static const char letters[] = "abcd";
 	const bool local = writer == 1;
@@ -174,58 +180,58 @@ static void revisions_are_mapped_side_by_side(const char *options, int writer)
 	for (int i = 0; i < 4; i++) {
 		assert_int_equal(file_write(at(c, writer, "f"), pages_of(letters[i])), 0);
 		cluster_settle(c);
-		int fd = open_at(c, 1, "f");
+		int fd = open_at(c, N2, "f");
 		assert_int_equal(fstat(fd, &st), 0);
 		maps[i] = map(fd);
-		assert_true(shows(maps[i], SIZE, letters[i]));
+		assert_true(is_filled_with(maps[i], SIZE, letters[i]));
 		assert_reads(fd, 0, letters[i]);
 		close(fd);
 		/* The kernel may request pages again that a process has already read. */
 		for (int k = 0; k <= i; k++) {
 			assert_int_equal(madvise((void *)maps[k], SIZE, MADV_DONTNEED), 0);
-			assert_true(shows(maps[k], SIZE, letters[local ? i : k]));
+			assert_true(is_filled_with(maps[k], SIZE, letters[local ? i : k]));
 		}
 		if (i == 0)
 			first = st;
 		assert_int_equal(st.st_ino, first.st_ino);
-		assert_int_equal(stat(at(c, 1, "f"), &st), 0);
+		assert_int_equal(stat(at(c, N2, "f"), &st), 0);
 		assert_int_equal(st.st_ino, first.st_ino);
 	}
 	/* All the versions are still one file. */
-	assert_int_equal(rename(at(c, 1, "f"), at(c, 1, "g")), 0);
-	assert_true(begins_with(at(c, 1, "g"), 'd'));
-	assert_int_equal(access(at(c, 1, "f"), F_OK), -1);
-	assert_int_equal(unlink(at(c, 1, "g")), 0);
-	assert_int_equal(access(at(c, 1, "g"), F_OK), -1);
+	assert_int_equal(rename(at(c, N2, "f"), at(c, N2, "g")), 0);
+	assert_true(begins_with(at(c, N2, "g"), 'd'));
+	assert_int_equal(access(at(c, N2, "f"), F_OK), -1);
+	assert_int_equal(unlink(at(c, N2, "g")), 0);
+	assert_int_equal(access(at(c, N2, "g"), F_OK), -1);
 	for (int k = 0; k < 4; k++) {
 		assert_int_equal(madvise((void *)maps[k], SIZE, MADV_DONTNEED), 0);
-		assert_true(shows(maps[k], SIZE, letters[local ? 3 : k]));
+		assert_true(is_filled_with(maps[k], SIZE, letters[local ? 3 : k]));
 		unmap(maps[k]);
 	}
 }
 
-static void revisions_are_mapped_side_by_side_on_a_linearizable_mount(void **state)
+static void mappings_keep_their_versions_after_remote_rewrites(void **state)
 {
 	(void)state;
-	revisions_are_mapped_side_by_side(NULL, 0);
+	assert_mappings_on_n2_after_rewrites(LINEARIZABLE, REMOTE_WRITER);
 }
 
-static void and_if_that_mount_writes_them(void **state)
+static void mappings_show_local_rewrites(void **state)
 {
 	(void)state;
-	revisions_are_mapped_side_by_side(NULL, 1);
+	assert_mappings_on_n2_after_rewrites(LINEARIZABLE, LOCAL_WRITER);
 }
 
-static void revisions_are_mapped_side_by_side_on_a_serial_mount(void **state)
+static void mappings_on_a_serial_mount_keep_their_versions_after_remote_rewrites(void **state)
 {
 	(void)state;
-	revisions_are_mapped_side_by_side(SERIAL, 0);
+	assert_mappings_on_n2_after_rewrites(SERIAL, REMOTE_WRITER);
 }
 
-static void and_if_a_serial_mount_writes_them(void **state)
+static void mappings_on_a_serial_mount_show_local_rewrites(void **state)
 {
 	(void)state;
-	revisions_are_mapped_side_by_side(SERIAL, 1);
+	assert_mappings_on_n2_after_rewrites(SERIAL, LOCAL_WRITER);
 }
 
 /* --- programs --- */
@@ -241,7 +247,8 @@ static void run_ok(const char *script)
 
 static void install_program(const struct cluster *c, const char *program)
 {
-	run_ok(path("cp %s %s && chmod 755 %s", program, at(c, 0, "program"), at(c, 0, "program")));
+	run_ok(path("cp %s %s && chmod 755 %s", program, at(c, N1, "program"),
+		    at(c, N1, "program")));
 }
 
 struct beats {
@@ -269,13 +276,13 @@ static void assert_runs(const struct cluster *c)
 /* Another node overwrites a program that runs here. It may do so, because it does not know that the
  * program runs. A shorter version would kill the program, because a truncation also cuts the file's
  * mappings. */
-static void a_program_runs_on_while_its_file_is_written_over(void **state)
+static void running_program_survives_a_remote_overwrite_of_its_file(void **state)
 {
 	int status;
 	(void)state;
 	struct cluster *c = cluster_shared(2, NULL);
 	install_program(c, "/bin/dash");
-	const char *const argv[] = {at(c, 1, "program"), "-c",
+	const char *const argv[] = {at(c, N2, "program"), "-c",
 				    "trap 'exec /proc/self/exe -c \"exit 7\"' TERM; while :; do "
 				    "echo beat; sleep 0.02; done",
 				    NULL};
@@ -286,10 +293,10 @@ static void a_program_runs_on_while_its_file_is_written_over(void **state)
 	/* Start many processes at once, before any of them has looked the name up again. */
 	run_ok(path(
 		"test $(for i in 1 2 3 4 5 6 7 8; do %s -c 'echo new' & done | grep -c new) = 8",
-		at(c, 1, "program")));
+		at(c, N2, "program")));
 	assert_runs(c);
 	for (int i = 0; i < 3; i++) {
-		run_ok(path("test \"$(%s -c 'echo new')\" = new", at(c, 1, "program")));
+		run_ok(path("test \"$(%s -c 'echo new')\" = new", at(c, N2, "program")));
 		assert_runs(c);
 	}
 	/* On SIGTERM, the old program executes itself again. */
@@ -313,7 +320,7 @@ static void write_to_mapping(const char *name, double until)
 	_exit(0);
 }
 
-static void append_on(const char *name, double until)
+static void keep_appending(const char *name, double until)
 {
 	while (now_seconds() < until)
 		if (file_append(name, "more") != 0)
@@ -321,7 +328,7 @@ static void append_on(const char *name, double until)
 	_exit(0);
 }
 
-static void cut_on(const char *name, double until)
+static void keep_truncating(const char *name, double until)
 {
 	int fd = open(name, O_RDWR | O_CLOEXEC);
 	while (now_seconds() < until)
@@ -331,16 +338,16 @@ static void cut_on(const char *name, double until)
 }
 
 /* The kernel writes back no page of the mapping during a truncation. */
-static void a_file_is_cut_while_a_mapping_of_it_is_written_and_others_append(void **state)
+static void concurrent_truncate_mapped_write_and_remote_append_all_succeed(void **state)
 {
 	(void)state;
 	int status;
 	struct cluster *c = cluster_shared(2, NULL);
-	static void (*const work[])(const char *name, double until) = {write_to_mapping, cut_on,
-								       append_on};
+	static void (*const work[])(const char *name, double until) = {
+		write_to_mapping, keep_truncating, keep_appending};
 	pid_t pids[3];
 	double until = now_seconds() + rounds(3);
-	assert_int_equal(file_write(at(c, 0, "f"), pages_of('a')), 0);
+	assert_int_equal(file_write(at(c, N1, "f"), pages_of('a')), 0);
 	for (int i = 0; i < 3; i++) {
 		const char *name = at(c, i == 2, "f");
 		pids[i] = fork();
@@ -360,15 +367,15 @@ static void a_file_is_cut_while_a_mapping_of_it_is_written_and_others_append(voi
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		TEST(a_mapping_is_of_what_its_handle_reads),
-		TEST(a_mapped_file_can_be_opened_by_a_descriptor),
-		TEST(a_file_that_grows_is_mapped_again),
-		TEST(revisions_are_mapped_side_by_side_on_a_linearizable_mount),
-		TEST(and_if_that_mount_writes_them),
-		TEST(a_program_runs_on_while_its_file_is_written_over),
-		TEST(a_file_is_cut_while_a_mapping_of_it_is_written_and_others_append),
-		TEST(revisions_are_mapped_side_by_side_on_a_serial_mount),
-		TEST(and_if_a_serial_mount_writes_them),
+		TEST(mapping_and_descriptor_keep_their_version_after_a_remote_rewrite),
+		TEST(reopening_through_proc_gives_the_mapped_version),
+		TEST(new_mapping_of_an_open_file_shows_a_remote_append),
+		TEST(mappings_keep_their_versions_after_remote_rewrites),
+		TEST(mappings_show_local_rewrites),
+		TEST(running_program_survives_a_remote_overwrite_of_its_file),
+		TEST(concurrent_truncate_mapped_write_and_remote_append_all_succeed),
+		TEST(mappings_on_a_serial_mount_keep_their_versions_after_remote_rewrites),
+		TEST(mappings_on_a_serial_mount_show_local_rewrites),
 	};
 	return cmocka_run_group_tests(tests, NULL, cluster_teardown);
 }

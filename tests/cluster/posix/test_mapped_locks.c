@@ -2,6 +2,7 @@
 #include "tests/lib/cluster.h"
 #include "tests/lib/files.h"
 #include "tests/lib/run.h"
+#include "tests/lib/script.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -12,6 +13,8 @@
 #include <sys/file.h>
 #include <sys/mman.h>
 #include <unistd.h>
+
+enum { N1, N2, N3 }; /* The indexes of the nodes. */
 
 #define OPTIONS "publish_idle=0"
 #define PAGE 4096
@@ -40,7 +43,7 @@ static struct cluster *cluster_with_page(int count, const char *options)
 {
 	static const char zeros[PAGE];
 	struct cluster *c = cluster_up(count, options);
-	assert_int_equal(file_put(at(c, 0, "f"), 0, zeros, PAGE), 0);
+	assert_int_equal(file_put(at(c, N1, "f"), 0, zeros, PAGE), 0);
 	cluster_settle(c);
 	return c;
 }
@@ -71,11 +74,11 @@ static int byte_on(const struct cluster *c, int node, size_t offset)
 	return (uint8_t)text[offset];
 }
 
-static void machines_take_turns_on_a_mapping(void **state)
+static void mapped_counter_under_a_lock_is_coherent_across_nodes(void **state)
 {
 	(void)state;
 	struct cluster *c = cluster_with_page(2, OPTIONS);
-	struct mapped m[2] = {map_on(c, 0), map_on(c, 1)};
+	struct mapped m[2] = {map_on(c, N1), map_on(c, N2)};
 	for (int turn = 0; turn < 4; turn++) {
 		struct mapped *own = &m[turn % 2];
 		assert_int_equal(ftruncate(own->fd, PAGE), 0);
@@ -95,11 +98,11 @@ static void machines_take_turns_on_a_mapping(void **state)
 }
 
 /* The kernel has to learn the new size without a call of fstat(2). */
-static void a_mapping_reaches_what_another_machine_has_added(void **state)
+static void lock_makes_a_remote_extension_visible_in_a_mapping(void **state)
 {
 	(void)state;
 	struct cluster *c = cluster_with_page(2, OPTIONS);
-	int fd = open_on(c, 0, O_RDWR), other = open_on(c, 1, O_RDWR);
+	int fd = open_on(c, N1, O_RDWR), other = open_on(c, N2, O_RDWR);
 	char *bytes = mmap(NULL, 2 * PAGE, PROT_READ | PROT_WRITE, MAP_SHARED, fd, 0);
 	assert_ptr_not_equal(bytes, MAP_FAILED);
 	assert_int_equal(pwrite(other, "ab", 2, PAGE - 1), 2);
@@ -110,31 +113,31 @@ static void a_mapping_reaches_what_another_machine_has_added(void **state)
 	close(fd);
 }
 
-static void a_downgrade_publishes_like_an_unlock(void **state)
+static void lock_downgrade_publishes_mapped_writes(void **state)
 {
 	(void)state;
 	struct cluster *c = cluster_with_page(2, OPTIONS);
-	struct mapped m = map_on(c, 0);
+	struct mapped m = map_on(c, N1);
 	assert_int_equal(flock(m.fd, LOCK_EX), 0);
 	m.bytes[0] = 1;
 	assert_int_equal(flock(m.fd, LOCK_SH), 0);
-	assert_int_equal(byte_on(c, 1, 0), 1);
+	assert_int_equal(byte_on(c, N2, 0), 1);
 	unmap(m);
 }
 
-static void machines_change_different_bytes_of_one_page_at_once(void **state)
+static void mapped_writes_of_two_nodes_to_one_page_merge(void **state)
 {
 	(void)state;
 	struct cluster *c = cluster_with_page(2, OPTIONS);
-	struct mapped m[2] = {map_on(c, 0), map_on(c, 1)};
+	struct mapped m[2] = {map_on(c, N1), map_on(c, N2)};
 	for (int i = 0; i < 2; i++) {
 		assert_true(lock_byte(m[i].fd, F_WRLCK, i));
 		m[i].bytes[i] = 7;
 	}
 	for (int i = 0; i < 2; i++)
 		assert_true(lock_byte(m[i].fd, F_UNLCK, i));
-	assert_int_equal(byte_on(c, 0, 0), 7);
-	assert_int_equal(byte_on(c, 0, 1), 7);
+	assert_int_equal(byte_on(c, N1, 0), 7);
+	assert_int_equal(byte_on(c, N1, 1), 7);
 	unmap(m[0]);
 	unmap(m[1]);
 }
@@ -145,7 +148,7 @@ static void a_page_that_is_dirty_all_the_time_undoes_no_other_write(void **state
 	(void)state;
 	int status;
 	struct cluster *c = cluster_with_page(2, OPTIONS);
-	struct mapped m[2] = {map_on(c, 0), map_on(c, 1)};
+	struct mapped m[2] = {map_on(c, N1), map_on(c, N2)};
 	assert_true(lock_byte(m[0].fd, F_WRLCK, 100));
 	pid_t child = fork();
 	if (child == 0) {
@@ -173,14 +176,14 @@ static void a_mapping_takes_more_changes_than_a_command_has_ranges(void **state)
 	const size_t size = 64 * PAGE;
 	size_t got;
 	struct cluster *c = cluster_with_page(2, OPTIONS);
-	int fd = open_on(c, 0, O_RDWR);
+	int fd = open_on(c, N1, O_RDWR);
 	assert_int_equal(ftruncate(fd, (off_t)size), 0);
 	char *bytes = mmap(NULL, size, PROT_READ | PROT_WRITE, MAP_SHARED, fd, 0);
 	assert_ptr_not_equal(bytes, MAP_FAILED);
 	for (size_t i = 0; i < size; i += 2)
 		bytes[i] = 'x';
 	assert_int_equal(msync(bytes, size, MS_SYNC), 0);
-	char *text = file_load(at(c, 1, "f"), &got);
+	char *text = file_load(at(c, N2, "f"), &got);
 	assert_int_equal(got, size);
 	assert_memory_equal(text, bytes, size);
 	free(text);
@@ -191,18 +194,7 @@ static void a_mapping_takes_more_changes_than_a_command_has_ranges(void **state)
 static void three_tdbtools_keep_all_keys(void **state)
 {
 	(void)state;
-	struct run_result r;
-	struct cluster *c = cluster_up(3, "timeout=30s");
-	const char *script = path("echo create %s | tdbtool >/dev/null; node=0; for db in %s %s "
-				  "%s; do node=$((node + 1)); "
-				  "seq 40 | sed \"s/.*/store key$node-& value/\" | tdbtool $db "
-				  ">/dev/null || echo status $? & done; wait; "
-				  "tdbtool $db keys | grep -c '^key '; tdbtool $db check",
-				  at(c, 0, "db"), at(c, 0, "db"), at(c, 1, "db"), at(c, 2, "db"));
-	run_command(&r, (const char *const[]){"sh", "-c", script, NULL}, NULL, 0, WORK_MS);
-	if (!strstr(r.out, "120\nDatabase integrity is OK and has 120 records."))
-		cluster_fail("tdbtool said: %s%s", r.out, r.err);
-	run_done(&r);
+	SCRIPT_OF_THIS_TEST(cluster_up(3, "timeout=30s"));
 }
 
 /* LMDB sets up its lock file like this. */
@@ -210,26 +202,26 @@ static void shared_memory_is_mapped_on_one_machine_only(void **state)
 {
 	(void)state;
 	struct cluster *c = cluster_with_page(2, OPTIONS);
-	struct mapped first = map_on(c, 0);
+	struct mapped first = map_on(c, N1);
 	assert_true(lock_byte(first.fd, F_WRLCK, 0));
 	first.bytes[0] = 1;
 	assert_true(lock_byte(first.fd, F_RDLCK, 0));
-	unmap(map_on(c, 0));
-	int second = open_on(c, 1, O_RDWR | O_SYNC);
+	unmap(map_on(c, N1));
+	int second = open_on(c, N2, O_RDWR | O_SYNC);
 	assert_ptr_equal(mmap(NULL, PAGE, PROT_READ | PROT_WRITE, MAP_SHARED, second, 0),
 			 MAP_FAILED);
 	assert_int_equal(errno, ENODEV);
-	char *log = file_load(c->nodes[1].log, &(size_t){0});
+	char *log = file_load(c->nodes[N2].log, &(size_t){0});
 	assert_non_null(strstr(log, "another machine uses the file as shared memory"));
 	free(log);
-	/* Programs such as tdb go on without a mapping. */
-	assert_int_equal(byte_on(c, 1, 9), 0);
+	/* Programs such as tdb continue without a mapping. */
+	assert_int_equal(byte_on(c, N2, 9), 0);
 	assert_int_equal(pwrite(second, "\2", 1, 9), 1);
-	assert_int_equal(byte_on(c, 0, 9), 2);
-	assert_int_equal(byte_on(c, 1, 9), 2);
+	assert_int_equal(byte_on(c, N1, 9), 2);
+	assert_int_equal(byte_on(c, N2, 9), 2);
 	close(second);
 	assert_true(lock_byte(first.fd, F_UNLCK, 0));
-	unmap(map_on(c, 1));
+	unmap(map_on(c, N2));
 	unmap(first);
 }
 
@@ -238,29 +230,29 @@ static void shared_memory_is_recognised_if_it_was_set_up_under_two_write_locks(v
 {
 	(void)state;
 	struct cluster *c = cluster_with_page(2, OPTIONS);
-	struct mapped first = map_on(c, 0);
+	struct mapped first = map_on(c, N1);
 	/* A change under an earlier lock does not count. */
 	assert_true(lock_byte(first.fd, F_WRLCK, 0));
 	first.bytes[0] = 1;
 	assert_true(lock_byte(first.fd, F_UNLCK, 0) && lock_byte(first.fd, F_RDLCK, 0));
-	unmap(map_on(c, 1));
+	unmap(map_on(c, N2));
 	assert_true(lock_byte(first.fd, F_WRLCK, 1) && lock_byte(first.fd, F_WRLCK, 2));
 	first.bytes[0] = 2;
 	assert_true(lock_byte(first.fd, F_UNLCK, 2) && lock_byte(first.fd, F_UNLCK, 1));
-	int second = open_on(c, 1, O_RDWR);
+	int second = open_on(c, N2, O_RDWR);
 	void *map = mmap(NULL, PAGE, PROT_READ | PROT_WRITE, MAP_SHARED, second, 0);
 	assert_int_equal(map == MAP_FAILED ? errno : 0, ENODEV);
 	close(second);
 	unmap(first);
 }
 
-static void direct_reads_are_fresh(const char *options)
+static void assert_o_direct_reads_see_remote_writes(const char *options)
 {
 	static _Alignas(PAGE) char buffer[2 * PAGE], text[2 * PAGE];
 	struct cluster *c = cluster_with_page(2, options);
-	int direct = open_on(c, 0, O_RDWR | O_DIRECT), plain = open_on(c, 0, O_RDONLY);
+	int direct = open_on(c, N1, O_RDWR | O_DIRECT), plain = open_on(c, N1, O_RDONLY);
 	memset(text, 'a', sizeof(text));
-	assert_int_equal(file_put(at(c, 1, "f"), 0, text, PAGE), 0);
+	assert_int_equal(file_put(at(c, N2, "f"), 0, text, PAGE), 0);
 	assert_int_equal(pread(direct, buffer, PAGE, 0), PAGE);
 	assert_memory_equal(buffer, text, PAGE);
 	/* Other descriptors keep their version. */
@@ -268,14 +260,14 @@ static void direct_reads_are_fresh(const char *options)
 	assert_int_equal(buffer[0], 0);
 	/* The file is rewritten and grows, and then shrinks. */
 	memset(text, 'b', sizeof(text));
-	assert_int_equal(file_put(at(c, 1, "f"), 0, text, sizeof(text)), 0);
+	assert_int_equal(file_put(at(c, N2, "f"), 0, text, sizeof(text)), 0);
 	assert_int_equal(pread(direct, buffer, sizeof(buffer), 0), sizeof(buffer));
 	assert_memory_equal(buffer, text, sizeof(text));
-	assert_int_equal(file_write(at(c, 1, "f"), "c"), 0);
+	assert_int_equal(file_write(at(c, N2, "f"), "c"), 0);
 	assert_int_equal(pread(direct, buffer, sizeof(buffer), 0), 1);
 	/* This descriptor's writes that are not yet written back overlay the newest version. */
 	assert_int_equal(pwrite(direct, text, PAGE, PAGE), PAGE);
-	assert_int_equal(file_write(at(c, 1, "f"), "d"), 0);
+	assert_int_equal(file_write(at(c, N2, "f"), "d"), 0);
 	assert_int_equal(pread(direct, buffer, sizeof(buffer), 0), sizeof(buffer));
 	assert_string_equal(buffer, "d");
 	assert_memory_equal(buffer + PAGE, text, PAGE);
@@ -286,13 +278,13 @@ static void direct_reads_are_fresh(const char *options)
 static void direct_reads_are_fresh_on_a_linearizable_mount(void **state)
 {
 	(void)state;
-	direct_reads_are_fresh(OPTIONS);
+	assert_o_direct_reads_see_remote_writes(OPTIONS);
 }
 
 static void direct_reads_are_fresh_on_a_serial_mount(void **state)
 {
 	(void)state;
-	direct_reads_are_fresh(OPTIONS ",consistency=serial");
+	assert_o_direct_reads_see_remote_writes(OPTIONS ",consistency=serial");
 }
 
 #define TEST(body) cmocka_unit_test_teardown(body, cluster_teardown)
@@ -300,10 +292,10 @@ static void direct_reads_are_fresh_on_a_serial_mount(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		TEST(machines_take_turns_on_a_mapping),
-		TEST(a_mapping_reaches_what_another_machine_has_added),
-		TEST(a_downgrade_publishes_like_an_unlock),
-		TEST(machines_change_different_bytes_of_one_page_at_once),
+		TEST(mapped_counter_under_a_lock_is_coherent_across_nodes),
+		TEST(lock_makes_a_remote_extension_visible_in_a_mapping),
+		TEST(lock_downgrade_publishes_mapped_writes),
+		TEST(mapped_writes_of_two_nodes_to_one_page_merge),
 		TEST(a_page_that_is_dirty_all_the_time_undoes_no_other_write),
 		TEST(a_mapping_takes_more_changes_than_a_command_has_ranges),
 		TEST(three_tdbtools_keep_all_keys),
@@ -312,5 +304,6 @@ int main(void)
 		TEST(direct_reads_are_fresh_on_a_linearizable_mount),
 		TEST(direct_reads_are_fresh_on_a_serial_mount),
 	};
+	script_use("tests/cluster/posix/mapped_locks.sh");
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

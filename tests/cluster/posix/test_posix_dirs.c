@@ -33,7 +33,7 @@ static int count_names(DIR *d, int seen[1000])
 	return others;
 }
 
-static void entries_have_their_types_and_numbers(void)
+static void readdir_reports_types_and_inode_numbers(void)
 {
 	static const unsigned char types[POSIX_TYPES] = {
 		[REGULAR] = DT_REG,      [DIRECTORY] = DT_DIR,   [FIFO] = DT_FIFO,
@@ -60,7 +60,7 @@ static void entries_have_their_types_and_numbers(void)
 	works(closedir(d));
 }
 
-static void dot_and_dotdot_are_where_they_should_be(void)
+static void readdir_begins_with_dot_and_dotdot_also_after_a_move(void)
 {
 	static const char *const places[] = {".", "a", "a/b", "a/b/c"};
 
@@ -90,7 +90,7 @@ static void dot_and_dotdot_are_where_they_should_be(void)
 	equal(root.st_ino, above.st_ino);
 }
 
-static void every_name_comes_once(void)
+static void readdir_returns_every_name_once(void)
 {
 	int seen[1000] = {0};
 
@@ -102,7 +102,7 @@ static void every_name_comes_once(void)
 	works(closedir(d));
 }
 
-static void what_stays_comes_once_whatever_comes_and_goes(void)
+static void readdir_returns_unchanged_names_once_amid_changes(void)
 {
 	int seen[1000] = {0}, reads = 0;
 
@@ -135,7 +135,7 @@ static void what_stays_comes_once_whatever_comes_and_goes(void)
 	works(closedir(d));
 }
 
-static void places_told_by_telldir_stay_while_entries_go(void)
+static void telldir_positions_survive_unlinks(void)
 {
 	long places[MANY + 2];
 	char names[MANY + 2][16];
@@ -176,7 +176,7 @@ struct places {
 	int count;
 };
 
-static void tell_places(DIR *d, struct places *p)
+static void record_positions(DIR *d, struct places *p)
 {
 	struct dirent *e;
 
@@ -187,7 +187,7 @@ static void tell_places(DIR *d, struct places *p)
 
 /* Each saved position must lead to its name. The first position is exempt, because a seek to the
  * start is a rewind. */
-static void places_lead_to_their_names(DIR *d, const struct places *p)
+static void assert_seekdir_finds_each_name(DIR *d, const struct places *p)
 {
 	for (int i = 0; i < p->count; i++) {
 		posix_about("%s", p->names[i]);
@@ -197,7 +197,7 @@ static void places_lead_to_their_names(DIR *d, const struct places *p)
 	}
 }
 
-static void places_stay_when_new_files_are_published(void)
+static void telldir_positions_survive_the_writeback_of_new_files(void)
 {
 	static const char *const made[] = {"a", "n0030x", "n0063x", "z"};
 	struct places p;
@@ -207,36 +207,36 @@ static void places_stay_when_new_files_are_published(void)
 	for (int i = 0; i < 4; i++)
 		works(fds[i] = open(made[i], O_WRONLY | O_CREAT, 0644));
 	DIR *d = opendir(".");
-	tell_places(d, &p);
+	record_positions(d, &p);
 	equal(p.count, 2 + 70 + 4);
 	for (int i = 0; i < 4; i++)
 		works(fsync(fds[i]) < 0 ? -1 : close(fds[i]));
-	places_lead_to_their_names(d, &p);
+	assert_seekdir_finds_each_name(d, &p);
 	works(closedir(d));
-	/* An NFS server opens the directory anew for each read. */
+	/* An NFS server opens the directory again for each read. */
 	d = opendir(".");
-	places_lead_to_their_names(d, &p);
+	assert_seekdir_finds_each_name(d, &p);
 	works(closedir(d));
 }
 
-static void places_stay_when_names_come_before_a_rewind(void)
+static void telldir_positions_survive_new_names_and_rewinds(void)
 {
 	struct places p;
 
 	make_many(5);
 	DIR *d = opendir(".");
-	tell_places(d, &p);
+	record_positions(d, &p);
 	for (int i = 0; i < 3; i++) {
 		int seen[1000] = {0};
 		works(mknod(path("a%d", i), S_IFREG | 0644, 0));
-		places_lead_to_their_names(d, &p);
+		assert_seekdir_finds_each_name(d, &p);
 		rewinddir(d);
 		equal(count_names(d, seen), i + 1);
 	}
 	works(closedir(d));
 }
 
-static void all_can_be_removed_while_they_are_listed(void)
+static void unlinking_during_readdir_skips_no_entry(void)
 {
 	int removed = 0;
 
@@ -269,7 +269,7 @@ struct linux_dirent64 {
 
 /* With the smallest buffer, each call returns one entry. Each call continues at the offset that the
  * previous call returned. */
-static void any_buffer_will_do(void)
+static void getdents_with_a_tiny_buffer_returns_every_name_once(void)
 {
 	_Alignas(8) char buffer[64];
 	int seen[1000] = {0};
@@ -294,7 +294,7 @@ static void any_buffer_will_do(void)
 	works(close(fd));
 }
 
-static void two_readers_do_not_disturb_each_other(void)
+static void two_directory_streams_are_independent(void)
 {
 	int one[1000] = {0}, two[1000] = {0};
 
@@ -357,16 +357,16 @@ static void a_removed_directory_keeps_its_mode_and_owner_while_it_is_open(void)
 
 static const struct posix_rule rules[] = {
 	POSIX_RULE(a_removed_directory_keeps_its_mode_and_owner_while_it_is_open),
-	POSIX_RULE(entries_have_their_types_and_numbers),
-	POSIX_RULE(dot_and_dotdot_are_where_they_should_be),
-	POSIX_RULE(every_name_comes_once),
-	POSIX_RULE(what_stays_comes_once_whatever_comes_and_goes),
-	POSIX_RULE(places_told_by_telldir_stay_while_entries_go),
-	POSIX_RULE(places_stay_when_new_files_are_published),
-	POSIX_RULE(places_stay_when_names_come_before_a_rewind),
-	POSIX_RULE(all_can_be_removed_while_they_are_listed),
-	POSIX_RULE(any_buffer_will_do),
-	POSIX_RULE(two_readers_do_not_disturb_each_other),
+	POSIX_RULE(readdir_reports_types_and_inode_numbers),
+	POSIX_RULE(readdir_begins_with_dot_and_dotdot_also_after_a_move),
+	POSIX_RULE(readdir_returns_every_name_once),
+	POSIX_RULE(readdir_returns_unchanged_names_once_amid_changes),
+	POSIX_RULE(telldir_positions_survive_unlinks),
+	POSIX_RULE(telldir_positions_survive_the_writeback_of_new_files),
+	POSIX_RULE(telldir_positions_survive_new_names_and_rewinds),
+	POSIX_RULE(unlinking_during_readdir_skips_no_entry),
+	POSIX_RULE(getdents_with_a_tiny_buffer_returns_every_name_once),
+	POSIX_RULE(two_directory_streams_are_independent),
 	POSIX_RULE(a_file_that_was_just_written_is_listed_and_one_that_was_removed_is_not),
 	POSIX_RULE(listing_needs_a_directory_that_may_be_read),
 };

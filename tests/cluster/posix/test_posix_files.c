@@ -20,7 +20,7 @@
 #define STAFF 65530
 #define MIB (1024 * 1024)
 
-static void open_creates_only_what_it_is_asked_to(void)
+static void open_honours_o_creat_o_excl_and_the_creation_mode(void)
 {
 	refused(ENOENT, open("f", O_WRONLY));
 	refused(ENOENT, open("f", O_RDONLY | O_TRUNC));
@@ -74,7 +74,7 @@ static void directories_open_for_reading_only(void)
 	works(close(fd));
 }
 
-static void a_descriptor_does_what_it_was_opened_for(void)
+static void descriptor_enforces_its_access_mode(void)
 {
 	char byte;
 
@@ -94,7 +94,7 @@ static void a_descriptor_does_what_it_was_opened_for(void)
 	refused(EBADF, close(fd));
 }
 
-static void fifos_and_sockets_are_the_kernels(void)
+static void fifos_and_unix_sockets_carry_data(void)
 {
 	char byte = 0;
 	struct sockaddr_un address = {.sun_family = AF_UNIX, .sun_path = "socket"};
@@ -144,7 +144,7 @@ static bool is_padded(const char *name, const char *data, size_t count, size_t s
 	return so;
 }
 
-static void sizes_go_up_with_zeros_and_down(void)
+static void truncate_shrinks_a_file_or_extends_it_with_zeros(void)
 {
 	static const size_t sizes[] = {1,     10, 0,       4095, 4096, 4097,  100, 40000, 32752,
 				       32753, 5,  1234567, 567,  567,  70000, 0,   3};
@@ -172,7 +172,7 @@ static void sizes_go_up_with_zeros_and_down(void)
 	}
 }
 
-static void sizes_have_limits(void)
+static void negative_sizes_and_sizes_over_max_file_are_refused(void)
 {
 	posix_fill("f", "text", 4);
 	int fd = (int)works(open("f", O_RDWR));
@@ -230,7 +230,7 @@ static void a_write_beyond_the_end_leaves_zeros(void)
 	works(close(fd));
 }
 
-static void fallocate_makes_room_and_nothing_else(void)
+static void fallocate_extends_a_file_and_refuses_unsupported_modes(void)
 {
 	posix_fill("f", "text", 4);
 	int fd = (int)works(open("f", O_RDWR));
@@ -261,7 +261,7 @@ static void a_punched_hole_reads_as_zeros_and_keeps_the_size(void)
 	holds(posix_holds("f", "s\0\0\0 te\0\0", 9));
 }
 
-static void data_is_found_and_the_hole_behind_it(void)
+static void seek_data_and_seek_hole_treat_the_whole_file_as_data(void)
 {
 	posix_fill("f", "some text", 9);
 	int fd = (int)works(open("f", O_RDWR));
@@ -367,7 +367,7 @@ static void o_direct_and_the_sync_flags_are_accepted(void)
 	free(block);
 }
 
-static void a_file_lives_on_without_its_name(void)
+static void unlinked_file_stays_usable_through_its_descriptors(void)
 {
 	struct stat st;
 	char buffer[16] = "";
@@ -409,7 +409,7 @@ static void a_file_lives_on_without_its_name(void)
 	holds(posix_holds("f", "new", 3));
 }
 
-static void a_file_lives_on_when_another_takes_its_name(void)
+static void file_replaced_by_rename_stays_readable_through_its_descriptor(void)
 {
 	struct stat st;
 	char buffer[16] = "";
@@ -427,7 +427,7 @@ static void a_file_lives_on_when_another_takes_its_name(void)
 	holds(posix_holds("f", "new!", 4));
 }
 
-static void a_file_without_a_name_from_its_making_on(void)
+static void new_file_unlinked_before_its_close_stays_usable(void)
 {
 	struct stat st;
 	char buffer[16] = "";
@@ -449,7 +449,7 @@ static void a_file_without_a_name_from_its_making_on(void)
 	refused(EOPNOTSUPP, open(".", O_TMPFILE | O_RDWR, 0600));
 }
 
-static void what_has_no_name_left_can_still_be_changed(void)
+static void attributes_of_an_unlinked_file_can_be_changed(void)
 {
 	const struct timespec times[2] = {{1, 2}, {3, 4}};
 	struct stat st;
@@ -485,7 +485,7 @@ static void what_has_no_name_left_can_still_be_changed(void)
 	works(close(fd));
 }
 
-static void attributes_set_without_a_name_hide_nothing_that_is_written(void)
+static void fchmod_of_an_unlinked_file_keeps_its_written_size(void)
 {
 	struct stat st;
 
@@ -501,7 +501,7 @@ static void attributes_set_without_a_name_hide_nothing_that_is_written(void)
 	works(close(a));
 }
 
-static void what_is_cut_by_a_reader_is_empty_for_him(void)
+static void o_rdonly_with_o_trunc_empties_the_file(void)
 {
 	struct stat st;
 	char buffer[8];
@@ -515,7 +515,7 @@ static void what_is_cut_by_a_reader_is_empty_for_him(void)
 	equal(posix_stat("f").st_size, 0);
 }
 
-static void a_removed_directory_that_one_sits_in_is_empty(void)
+static void removed_working_directory_accepts_no_new_names(void)
 {
 	works(mkdir("d", 0755));
 	int fd = (int)works(open("d", O_RDONLY | O_DIRECTORY));
@@ -547,7 +547,7 @@ static void private_mappings_see_the_file_and_keep_their_changes(void)
 	holds(posix_holds("f", "mapped text", 11));
 }
 
-static void shared_mappings_are_the_file(void)
+static void shared_mappings_are_coherent_with_read_and_write(void)
 {
 	char buffer[16];
 
@@ -582,7 +582,7 @@ static off_t size_of(int fd)
 	return st.st_size;
 }
 
-static void all_descriptors_of_a_file_show_the_same(void)
+static void all_descriptors_of_a_file_see_the_same_size_and_content(void)
 {
 	char buffer[100];
 
@@ -603,7 +603,7 @@ static void all_descriptors_of_a_file_show_the_same(void)
 	holds(posix_holds("f", "\0\0\0later", 8));
 }
 
-static void appenders_take_turns(void)
+static void appends_through_several_descriptors_keep_their_order(void)
 {
 	int fds[3];
 
@@ -618,7 +618,7 @@ static void appenders_take_turns(void)
 	holds(posix_holds("f", "0123456789", 10));
 }
 
-static void reads_what_is_half_written(void)
+static void assert_reads_half_then_append(void)
 {
 	holds(posix_holds("new", "half", 4));
 	equal(posix_stat("new").st_size, 4);
@@ -633,7 +633,7 @@ static void others_see_a_new_file_before_it_is_closed(void)
 
 	holds(posix_holds("new", "", 0));
 	equal(write(fd, "half", 4), 4);
-	posix_in_child(reads_what_is_half_written);
+	posix_in_child(assert_reads_half_then_append);
 	equal(size_of(fd), 5);
 	equal(write(fd, "HALF", 4), 4);
 	works(close(fd));
@@ -693,7 +693,7 @@ static void a_program_that_runs_is_etxtbsy(void)
 	free(program);
 }
 
-static void whoever_may_not_execute_cannot(void)
+static void exec_without_execute_permission_is_eacces(void)
 {
 	copy_program("/bin/true", "true");
 	works(chmod("true", 0644));
@@ -705,7 +705,7 @@ static void whoever_may_not_execute_cannot(void)
 	refused(EACCES, execl("./true", "true", (char *)NULL));
 }
 
-static void statfs_says_what_df_needs(void)
+static void statfs_reports_the_quota_and_its_use(void)
 {
 	struct statvfs st, then;
 
@@ -733,35 +733,35 @@ static void statfs_says_what_df_needs(void)
 }
 
 static const struct posix_rule rules[] = {
-	POSIX_RULE(open_creates_only_what_it_is_asked_to),
+	POSIX_RULE(open_honours_o_creat_o_excl_and_the_creation_mode),
 	POSIX_RULE(directories_open_for_reading_only),
-	POSIX_RULE(a_descriptor_does_what_it_was_opened_for),
-	POSIX_RULE(fifos_and_sockets_are_the_kernels),
-	POSIX_RULE(sizes_go_up_with_zeros_and_down),
-	POSIX_RULE(sizes_have_limits),
+	POSIX_RULE(descriptor_enforces_its_access_mode),
+	POSIX_RULE(fifos_and_unix_sockets_carry_data),
+	POSIX_RULE(truncate_shrinks_a_file_or_extends_it_with_zeros),
+	POSIX_RULE(negative_sizes_and_sizes_over_max_file_are_refused),
 	POSIX_RULE(after_a_refused_write_the_close_fails_and_nothing_changes),
 	POSIX_RULE(a_write_beyond_the_end_leaves_zeros),
-	POSIX_RULE(fallocate_makes_room_and_nothing_else),
+	POSIX_RULE(fallocate_extends_a_file_and_refuses_unsupported_modes),
 	POSIX_RULE(a_punched_hole_reads_as_zeros_and_keeps_the_size),
-	POSIX_RULE(data_is_found_and_the_hole_behind_it),
+	POSIX_RULE(seek_data_and_seek_hole_treat_the_whole_file_as_data),
 	POSIX_RULE(copy_file_range_copies),
 	POSIX_RULE(o_append_writes_at_the_end_and_o_trunc_empties),
 	POSIX_RULE(o_direct_and_the_sync_flags_are_accepted),
-	POSIX_RULE(a_file_lives_on_without_its_name),
-	POSIX_RULE(a_file_lives_on_when_another_takes_its_name),
-	POSIX_RULE(a_file_without_a_name_from_its_making_on),
-	POSIX_RULE(what_has_no_name_left_can_still_be_changed),
-	POSIX_RULE(attributes_set_without_a_name_hide_nothing_that_is_written),
-	POSIX_RULE(what_is_cut_by_a_reader_is_empty_for_him),
-	POSIX_RULE(a_removed_directory_that_one_sits_in_is_empty),
+	POSIX_RULE(unlinked_file_stays_usable_through_its_descriptors),
+	POSIX_RULE(file_replaced_by_rename_stays_readable_through_its_descriptor),
+	POSIX_RULE(new_file_unlinked_before_its_close_stays_usable),
+	POSIX_RULE(attributes_of_an_unlinked_file_can_be_changed),
+	POSIX_RULE(fchmod_of_an_unlinked_file_keeps_its_written_size),
+	POSIX_RULE(o_rdonly_with_o_trunc_empties_the_file),
+	POSIX_RULE(removed_working_directory_accepts_no_new_names),
 	POSIX_RULE(private_mappings_see_the_file_and_keep_their_changes),
-	POSIX_RULE(shared_mappings_are_the_file),
-	POSIX_RULE(all_descriptors_of_a_file_show_the_same),
-	POSIX_RULE(appenders_take_turns),
+	POSIX_RULE(shared_mappings_are_coherent_with_read_and_write),
+	POSIX_RULE(all_descriptors_of_a_file_see_the_same_size_and_content),
+	POSIX_RULE(appends_through_several_descriptors_keep_their_order),
 	POSIX_RULE(others_see_a_new_file_before_it_is_closed),
 	POSIX_RULE(a_program_that_runs_is_etxtbsy),
-	POSIX_RULE(whoever_may_not_execute_cannot),
-	POSIX_RULE(statfs_says_what_df_needs),
+	POSIX_RULE(exec_without_execute_permission_is_eacces),
+	POSIX_RULE(statfs_reports_the_quota_and_its_use),
 };
 
 int main(void)

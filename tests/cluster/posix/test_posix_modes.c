@@ -8,6 +8,7 @@
 #include <sys/xattr.h>
 #include <unistd.h>
 
+#define ROOT 0
 #define ALICE 65534
 #define BOB 65533
 #define CAROL 65532
@@ -15,7 +16,7 @@
 #define GUESTS 65529
 
 /* Creates `name` as root, and sets its owner, group and mode. */
-static void give(enum posix_type type, const char *name, uid_t uid, gid_t gid, mode_t mode)
+static void create_owned(enum posix_type type, const char *name, uid_t uid, gid_t gid, mode_t mode)
 {
 	posix_make(type, name);
 	works(lchown(name, uid, gid));
@@ -23,7 +24,7 @@ static void give(enum posix_type type, const char *name, uid_t uid, gid_t gid, m
 		works(chmod(name, mode));
 }
 
-static void owned_by(const char *name, uid_t uid, gid_t gid)
+static void assert_owner(const char *name, uid_t uid, gid_t gid)
 {
 	struct stat st = posix_stat(name);
 
@@ -59,7 +60,7 @@ static void chmod_is_for_the_owner_and_root_alone(void)
 {
 	for (enum posix_type type = 0; type < SYMLINK; type++) {
 		posix_about("%s", posix_type_name(type));
-		give(type, "f", ALICE, STAFF, 0644);
+		create_owned(type, "f", ALICE, STAFF, 0644);
 		int64_t changed = posix_ctime("f");
 		posix_as(BOB, STAFF, STAFF);
 		refused(EPERM, chmod("f", 0777));
@@ -75,7 +76,7 @@ static void chmod_is_for_the_owner_and_root_alone(void)
 
 static void chmod_by_one_outside_of_the_group_loses_setgid(void)
 {
-	give(REGULAR, "f", ALICE, STAFF, 0755);
+	create_owned(REGULAR, "f", ALICE, STAFF, 0755);
 	posix_as(ALICE, STAFF, STAFF);
 	works(chmod("f", 02755));
 	equal(posix_mode("f"), 02755);
@@ -88,22 +89,22 @@ static void chmod_by_one_outside_of_the_group_loses_setgid(void)
 	equal(posix_mode("f"), 02755);
 }
 
-static void chown_by_root_changes_what_it_is_told(void)
+static void chown_by_root_changes_only_the_given_ids(void)
 {
 	for (enum posix_type type = 0; type < POSIX_TYPES; type++) {
 		posix_about("%s", posix_type_name(type));
 		posix_make(type, "f");
 		int64_t changed = posix_ctime("f"), modified = posix_mtime("f");
 		works(lchown("f", 123, 456));
-		owned_by("f", 123, 456);
+		assert_owner("f", 123, 456);
 		holds(posix_ctime("f") > changed);
 		equal(posix_mtime("f"), modified);
 		works(lchown("f", (uid_t)-1, 789));
-		owned_by("f", 123, 789);
+		assert_owner("f", 123, 789);
 		works(lchown("f", 321, (gid_t)-1));
-		owned_by("f", 321, 789);
+		assert_owner("f", 321, 789);
 		works(lchown("f", 4294967294u, 4294967294u));
-		owned_by("f", 4294967294u, 4294967294u);
+		assert_owner("f", 4294967294u, 4294967294u);
 		posix_remove(type, "f");
 	}
 }
@@ -113,47 +114,47 @@ static void chown_follows_links_and_lchown_does_not(void)
 	posix_make(REGULAR, "f");
 	works(symlink("f", "link"));
 	works(chown("link", 123, 456));
-	owned_by("f", 123, 456);
-	owned_by("link", 0, 0);
+	assert_owner("f", 123, 456);
+	assert_owner("link", ROOT, ROOT);
 	works(lchown("link", 1, 2));
-	owned_by("f", 123, 456);
-	owned_by("link", 1, 2);
+	assert_owner("f", 123, 456);
+	assert_owner("link", 1, 2);
 }
 
-static void an_owner_may_give_a_file_to_his_groups_only(void)
+static void owner_may_chgrp_only_to_own_groups(void)
 {
 	for (enum posix_type type = 0; type < POSIX_TYPES; type++) {
 		posix_about("%s", posix_type_name(type));
-		give(type, "f", ALICE, STAFF, 0644);
+		create_owned(type, "f", ALICE, STAFF, 0644);
 		int64_t changed = posix_ctime("f");
 		posix_as(ALICE, CAROL, GUESTS);
 		refused(EPERM, lchown("f", BOB, (gid_t)-1));
 		refused(EPERM, lchown("f", ALICE, 1));
 		refused(EPERM, lchown("f", (uid_t)-1, 1));
 		refused(EPERM, lchown("f", BOB, GUESTS));
-		owned_by("f", ALICE, STAFF);
+		assert_owner("f", ALICE, STAFF);
 		equal(posix_ctime("f"), changed);
 		works(lchown("f", (uid_t)-1, GUESTS));
-		owned_by("f", ALICE, GUESTS);
+		assert_owner("f", ALICE, GUESTS);
 		works(lchown("f", ALICE, CAROL));
-		owned_by("f", ALICE, CAROL);
+		assert_owner("f", ALICE, CAROL);
 		holds(posix_ctime("f") > changed);
 		posix_as(BOB, CAROL, GUESTS);
 		refused(EPERM, lchown("f", BOB, (gid_t)-1));
 		refused(EPERM, lchown("f", (uid_t)-1, GUESTS));
 		works(lchown("f", (uid_t)-1, (gid_t)-1));
 		posix_as_root();
-		owned_by("f", ALICE, CAROL);
+		assert_owner("f", ALICE, CAROL);
 		posix_remove(type, "f");
 	}
 }
 
-static void chown_takes_suid_and_sgid_from_all_but_directories(void)
+static void chown_clears_setuid_and_setgid_except_on_directories(void)
 {
 	for (enum posix_type type = 0; type < SYMLINK; type++) {
 		posix_about("%s", posix_type_name(type));
 		mode_t then = type == DIRECTORY ? 06555 : 0555;
-		give(type, "f", ALICE, STAFF, 06555);
+		create_owned(type, "f", ALICE, STAFF, 06555);
 		equal(posix_mode("f"), 06555);
 		posix_as(ALICE, STAFF, GUESTS);
 		works(chown("f", ALICE, GUESTS));
@@ -177,7 +178,8 @@ static void chown_takes_suid_and_sgid_from_all_but_directories(void)
 	}
 }
 
-static void write_as(uid_t uid, gid_t gid, const char *name, mode_t before, mode_t after)
+static void assert_mode_before_and_after_write(uid_t uid, gid_t gid, const char *name,
+					       mode_t before, mode_t after)
 {
 	struct stat st;
 
@@ -193,21 +195,21 @@ static void write_as(uid_t uid, gid_t gid, const char *name, mode_t before, mode
 	posix_as_root();
 }
 
-static void writing_by_others_than_root_takes_suid_and_sgid(void)
+static void write_by_non_root_clears_setuid_and_setgid(void)
 {
 	posix_fill("f", "old", 3);
 	works(chmod("f", 0666));
-	write_as(ALICE, STAFF, "f", 04777, 0777);
-	write_as(ALICE, STAFF, "f", 02777, 0777);
-	write_as(ALICE, STAFF, "f", 06777, 0777);
-	write_as(ALICE, STAFF, "f", 06676, 0676);
-	write_as(ALICE, STAFF, "f", 01777, 01777);
-	write_as(0, 0, "f", 06777, 06777);
+	assert_mode_before_and_after_write(ALICE, STAFF, "f", 04777, 0777);
+	assert_mode_before_and_after_write(ALICE, STAFF, "f", 02777, 0777);
+	assert_mode_before_and_after_write(ALICE, STAFF, "f", 06777, 0777);
+	assert_mode_before_and_after_write(ALICE, STAFF, "f", 06676, 0676);
+	assert_mode_before_and_after_write(ALICE, STAFF, "f", 01777, 01777);
+	assert_mode_before_and_after_write(ROOT, ROOT, "f", 06777, 06777);
 	works(chown("f", ALICE, STAFF));
-	write_as(ALICE, STAFF, "f", 06777, 0777);
+	assert_mode_before_and_after_write(ALICE, STAFF, "f", 06777, 0777);
 }
 
-static void truncating_by_others_than_root_takes_suid_and_sgid(void)
+static void truncate_by_non_root_clears_setuid_and_setgid(void)
 {
 	posix_fill("f", "old", 3);
 	works(chmod("f", 06777));
@@ -234,7 +236,7 @@ static void truncating_by_others_than_root_takes_suid_and_sgid(void)
 	equal(posix_mode("f"), 06777);
 }
 
-static void changes_of_an_open_file_come_in_their_order(void)
+static void fchmod_and_fchown_of_a_dirty_file_apply_in_order(void)
 {
 	struct stat st;
 
@@ -249,14 +251,14 @@ static void changes_of_an_open_file_come_in_their_order(void)
 	equal(st.st_uid, ALICE);
 	works(close(fd));
 	equal(posix_mode("f"), 0755);
-	owned_by("f", ALICE, STAFF);
+	assert_owner("f", ALICE, STAFF);
 	fd = (int)works(open("f", O_RDWR | O_CLOEXEC));
 	equal(write(fd, "y", 1), 1);
 	works(fchown(fd, BOB, GUESTS));
 	works(fchmod(fd, 06711));
 	works(close(fd));
 	equal(posix_mode("f"), 06711);
-	owned_by("f", BOB, GUESTS);
+	assert_owner("f", BOB, GUESTS);
 }
 
 static int make_with_mode(enum posix_type type, const char *name, mode_t mode)
@@ -270,7 +272,7 @@ static int make_with_mode(enum posix_type type, const char *name, mode_t mode)
 				 : mknod(name, posix_type_mode(type) | mode, 0);
 }
 
-static void umask_takes_bits_of_what_is_made(void)
+static void umask_applies_to_every_file_type(void)
 {
 	static const struct {
 		mode_t mask, mode, made;
@@ -292,7 +294,7 @@ static void umask_takes_bits_of_what_is_made(void)
 	}
 }
 
-static void what_is_made_belongs_to_its_maker(void)
+static void new_file_belongs_to_its_creator(void)
 {
 	works(chmod(".", 0777));
 	for (enum posix_type type = 0; type < POSIX_TYPES; type++) {
@@ -301,7 +303,7 @@ static void what_is_made_belongs_to_its_maker(void)
 		posix_about("%s", posix_type_name(type));
 		posix_as(ALICE, STAFF, GUESTS);
 		posix_make(type, "f");
-		owned_by("f", ALICE, STAFF);
+		assert_owner("f", ALICE, STAFF);
 		posix_remove(type, "f");
 		posix_as_root();
 	}
@@ -310,7 +312,7 @@ static void what_is_made_belongs_to_its_maker(void)
 	refused(EPERM, mknod("f", S_IFBLK | 0644, makedev(1, 2)));
 }
 
-static void what_is_made_in_a_setgid_directory_is_its_groups(void)
+static void new_file_inherits_the_group_of_a_setgid_directory(void)
 {
 	works(mkdir("d", 0755));
 	works(chown("d", 0, GUESTS));
@@ -321,7 +323,7 @@ static void what_is_made_in_a_setgid_directory_is_its_groups(void)
 			continue;
 		posix_about("%s", posix_type_name(type));
 		posix_make(type, "d/f");
-		owned_by("d/f", ALICE, GUESTS);
+		assert_owner("d/f", ALICE, GUESTS);
 		holds(!(posix_mode("d/f") & S_ISGID) == (type != DIRECTORY));
 		posix_remove(type, "d/f");
 	}
@@ -331,7 +333,7 @@ static void what_is_made_in_a_setgid_directory_is_its_groups(void)
 	equal(posix_mode("d/f"), 0755);
 	works(mkdir("d/a", 0755));
 	works(mkdir("d/a/b", 0700));
-	owned_by("d/a/b", ALICE, GUESTS);
+	assert_owner("d/a/b", ALICE, GUESTS);
 	equal(posix_mode("d/a/b"), 02700);
 }
 
@@ -344,7 +346,7 @@ static void the_owner_the_group_and_others_have_their_own_bits(void)
 		int shift;
 	} who[] = {{ALICE, STAFF, 6}, {BOB, STAFF, 3}, {BOB, GUESTS, 0}};
 
-	give(REGULAR, "f", ALICE, STAFF, 0);
+	create_owned(REGULAR, "f", ALICE, STAFF, 0);
 	for (size_t w = 0; w < sizeof(who) / sizeof(*who); w++) {
 		for (mode_t bits = 0; bits < 8; bits++) {
 			posix_about("user %u with %o", who[w].uid, bits);
@@ -368,9 +370,9 @@ static void the_owner_the_group_and_others_have_their_own_bits(void)
 	}
 }
 
-static void a_directory_is_passed_read_and_changed_by_its_bits(void)
+static void directory_mode_controls_search_listing_and_changes(void)
 {
-	give(DIRECTORY, "d", ALICE, STAFF, 0777);
+	create_owned(DIRECTORY, "d", ALICE, STAFF, 0777);
 	works(mkdir("d/sub", 0755));
 	posix_fill("d/f", "x", 1);
 	works(chmod("d/f", 0666));
@@ -402,12 +404,12 @@ static void a_directory_is_passed_read_and_changed_by_its_bits(void)
 	}
 }
 
-static void a_path_is_refused_where_a_directory_of_it_may_not_be_passed(void)
+static void path_through_an_unsearchable_directory_is_eacces(void)
 {
 	struct stat st;
 	char target[8];
 
-	give(DIRECTORY, "d", ALICE, STAFF, 0755);
+	create_owned(DIRECTORY, "d", ALICE, STAFF, 0755);
 	posix_fill("d/f", "x", 1);
 	works(symlink("f", "d/l"));
 	works(chown("d/f", BOB, STAFF));
@@ -428,7 +430,7 @@ static void a_path_is_refused_where_a_directory_of_it_may_not_be_passed(void)
 	refused(EACCES, getxattr("d/f", "user.a", target, sizeof(target)));
 }
 
-static void a_file_has_the_group_of_its_directory_from_its_making_on(void)
+static void new_file_has_the_setgid_directorys_group_before_its_close(void)
 {
 	struct stat st;
 
@@ -442,7 +444,7 @@ static void a_file_has_the_group_of_its_directory_from_its_making_on(void)
 	equal(posix_stat("d/f").st_gid, STAFF);
 }
 
-static void what_is_made_by_another_keeps_setuid(void)
+static void file_that_a_user_creates_setuid_keeps_the_bit(void)
 {
 	const struct timespec times[2] = {{1, 0}, {2, 0}};
 
@@ -457,7 +459,7 @@ static void what_is_made_by_another_keeps_setuid(void)
 
 /* Another user's change clears the set-ID bits, even if the size stays the same. The bits stay if
  * that user changes nothing. */
-static void a_change_by_another_takes_setuid_away_and_nothing_else_does(void)
+static void users_ftruncate_clears_setuid_but_not_after_a_later_fchmod(void)
 {
 	posix_fill("f", "text", 4);
 	works(chmod("f", 0666));
@@ -480,7 +482,7 @@ static void a_change_by_another_takes_setuid_away_and_nothing_else_does(void)
 	works(close(fd));
 }
 
-static void what_has_no_name_left_loses_setuid_too(void)
+static void users_write_clears_setuid_of_an_unlinked_file(void)
 {
 	struct stat st;
 
@@ -500,7 +502,7 @@ static void what_has_no_name_left_loses_setuid_too(void)
 	works(close(fd));
 }
 
-static void nobody_executes_what_has_no_bit_for_it(void)
+static void access_x_ok_needs_an_execute_bit_even_for_root(void)
 {
 	posix_make(FIFO, "fifo");
 	refused(EACCES, access("fifo", X_OK));
@@ -525,10 +527,10 @@ static void a_sticky_directory_protects_the_names_of_others(void)
 	for (enum posix_type type = 0; type < POSIX_TYPES; type++) {
 		for (size_t i = 0; i < sizeof(cases) / sizeof(*cases); i++) {
 			posix_about("%s, case %zu", posix_type_name(type), i);
-			give(DIRECTORY, "d", cases[i].of_directory, STAFF, 01777);
-			give(type, "d/f", cases[i].of_file, STAFF, 0777);
-			give(type == DIRECTORY ? DIRECTORY : REGULAR, "other/new", cases[i].caller,
-			     STAFF, 0777);
+			create_owned(DIRECTORY, "d", cases[i].of_directory, STAFF, 01777);
+			create_owned(type, "d/f", cases[i].of_file, STAFF, 0777);
+			create_owned(type == DIRECTORY ? DIRECTORY : REGULAR, "other/new",
+				     cases[i].caller, STAFF, 0777);
 			posix_as(cases[i].caller, GUESTS, GUESTS);
 			if (cases[i].may) {
 				works(rename("d/f", "other/f"));
@@ -560,7 +562,7 @@ static void moving_a_directory_of_others_needs_write_permission_in_it(void)
 	/* Moving a directory changes its ".." entry. */
 	works(mkdir("a", 0777));
 	works(mkdir("b", 0777));
-	give(DIRECTORY, "a/d", BOB, STAFF, 0755);
+	create_owned(DIRECTORY, "a/d", BOB, STAFF, 0755);
 	posix_as(ALICE, STAFF, STAFF);
 	refused(EACCES, rename("a/d", "b/d"));
 	works(rename("a/d", "a/e"));
@@ -574,24 +576,24 @@ static const struct posix_rule rules[] = {
 	POSIX_RULE(chmod_sets_all_twelve_bits_of_every_type),
 	POSIX_RULE(chmod_is_for_the_owner_and_root_alone),
 	POSIX_RULE(chmod_by_one_outside_of_the_group_loses_setgid),
-	POSIX_RULE(chown_by_root_changes_what_it_is_told),
+	POSIX_RULE(chown_by_root_changes_only_the_given_ids),
 	POSIX_RULE(chown_follows_links_and_lchown_does_not),
-	POSIX_RULE(an_owner_may_give_a_file_to_his_groups_only),
-	POSIX_RULE(chown_takes_suid_and_sgid_from_all_but_directories),
-	POSIX_RULE(writing_by_others_than_root_takes_suid_and_sgid),
-	POSIX_RULE(truncating_by_others_than_root_takes_suid_and_sgid),
-	POSIX_RULE(changes_of_an_open_file_come_in_their_order),
-	POSIX_RULE(umask_takes_bits_of_what_is_made),
-	POSIX_RULE(what_is_made_belongs_to_its_maker),
-	POSIX_RULE(what_is_made_in_a_setgid_directory_is_its_groups),
+	POSIX_RULE(owner_may_chgrp_only_to_own_groups),
+	POSIX_RULE(chown_clears_setuid_and_setgid_except_on_directories),
+	POSIX_RULE(write_by_non_root_clears_setuid_and_setgid),
+	POSIX_RULE(truncate_by_non_root_clears_setuid_and_setgid),
+	POSIX_RULE(fchmod_and_fchown_of_a_dirty_file_apply_in_order),
+	POSIX_RULE(umask_applies_to_every_file_type),
+	POSIX_RULE(new_file_belongs_to_its_creator),
+	POSIX_RULE(new_file_inherits_the_group_of_a_setgid_directory),
 	POSIX_RULE(the_owner_the_group_and_others_have_their_own_bits),
-	POSIX_RULE(a_directory_is_passed_read_and_changed_by_its_bits),
-	POSIX_RULE(a_path_is_refused_where_a_directory_of_it_may_not_be_passed),
-	POSIX_RULE(a_file_has_the_group_of_its_directory_from_its_making_on),
-	POSIX_RULE(what_is_made_by_another_keeps_setuid),
-	POSIX_RULE(a_change_by_another_takes_setuid_away_and_nothing_else_does),
-	POSIX_RULE(what_has_no_name_left_loses_setuid_too),
-	POSIX_RULE(nobody_executes_what_has_no_bit_for_it),
+	POSIX_RULE(directory_mode_controls_search_listing_and_changes),
+	POSIX_RULE(path_through_an_unsearchable_directory_is_eacces),
+	POSIX_RULE(new_file_has_the_setgid_directorys_group_before_its_close),
+	POSIX_RULE(file_that_a_user_creates_setuid_keeps_the_bit),
+	POSIX_RULE(users_ftruncate_clears_setuid_but_not_after_a_later_fchmod),
+	POSIX_RULE(users_write_clears_setuid_of_an_unlinked_file),
+	POSIX_RULE(access_x_ok_needs_an_execute_bit_even_for_root),
 	POSIX_RULE(a_sticky_directory_protects_the_names_of_others),
 	POSIX_RULE(moving_a_directory_of_others_needs_write_permission_in_it),
 };

@@ -152,7 +152,7 @@ static const struct path_call {
 
 #define CALLS (sizeof(calls) / sizeof(*calls))
 
-static void what_lies_below_something_else_than_a_directory_is_enotdir(void)
+static void path_below_a_non_directory_is_enotdir(void)
 {
 	posix_make(REGULAR, "source");
 	for (enum posix_type type = 0; type < SYMLINK; type++) {
@@ -168,7 +168,7 @@ static void what_lies_below_something_else_than_a_directory_is_enotdir(void)
 	}
 }
 
-static void what_is_not_there_is_enoent(void)
+static void missing_path_is_enoent(void)
 {
 	posix_make(REGULAR, "source");
 	works(symlink("none", "dangling"));
@@ -306,7 +306,7 @@ static void a_key_has_4095_bytes_at_most(void)
 	}
 }
 
-static void links_in_a_circle_are_eloop(void)
+static void symlink_loop_is_eloop(void)
 {
 	works(symlink("b", "a"));
 	works(symlink("a", "b"));
@@ -322,7 +322,7 @@ static void links_in_a_circle_are_eloop(void)
 	refused(ELOOP, open("a", O_RDONLY | O_NOFOLLOW));
 }
 
-static void what_is_there_cannot_be_made(void)
+static void creating_an_existing_name_is_eexist(void)
 {
 	int (*makes[])(const char *) = {call_create_new, call_mkdir, call_mkfifo, call_mknod,
 					call_symlink};
@@ -333,7 +333,7 @@ static void what_is_there_cannot_be_made(void)
 		for (size_t i = 0; i < sizeof(makes) / sizeof(*makes); i++) {
 			posix_about("%zu for %s", i, posix_type_name(type));
 			refused(EEXIST, makes[i]("f"));
-			refused(EEXIST, makes[i]("../what_is_there_cannot_be_made"));
+			refused(EEXIST, makes[i]("../creating_an_existing_name_is_eexist"));
 		}
 		refused(EEXIST, mkdir(".", 0755));
 		refused(EEXIST, mkdir("..", 0755));
@@ -362,7 +362,7 @@ static void unlink_removes_all_but_directories(void)
 	}
 }
 
-static void rmdir_removes_only_what_is_empty(void)
+static void rmdir_removes_only_empty_directories(void)
 {
 	for (enum posix_type type = 0; type < POSIX_TYPES; type++) {
 		posix_about("with %s in it", posix_type_name(type));
@@ -418,7 +418,7 @@ static void a_directory_has_two_links_and_one_for_each_directory_in_it(void)
 	equal(posix_stat("d").st_nlink, 2);
 }
 
-static void rename_keeps_the_file(void)
+static void rename_keeps_inode_and_attributes_and_updates_ctime(void)
 {
 	struct stat st;
 
@@ -450,7 +450,7 @@ static int rename_error(enum posix_type from, enum posix_type to)
 						      : 0;
 }
 
-static void rename_replaces_what_is_of_its_kind(void)
+static void rename_replaces_a_target_unless_only_one_side_is_a_directory(void)
 {
 	struct stat st;
 
@@ -509,7 +509,7 @@ static void rename_exchange_swaps_any_two(void)
 	refused(EINVAL, renameat2(AT_FDCWD, "d/e", AT_FDCWD, "d", RENAME_EXCHANGE));
 }
 
-static void rename_into_itself_is_einval_and_onto_what_is_not_empty_enotempty(void)
+static void rename_refuses_own_subtree_non_empty_target_and_dot_names(void)
 {
 	works(mkdir("d", 0755));
 	works(mkdir("d/e", 0755));
@@ -532,7 +532,7 @@ static void rename_into_itself_is_einval_and_onto_what_is_not_empty_enotempty(vo
 	refused(EXDEV, rename("other", "/tmp/tally-posix-nowhere"));
 }
 
-static void rename_of_a_directory_takes_along_what_is_in_it(void)
+static void renamed_directory_keeps_its_contents_and_open_descriptors(void)
 {
 	works(mkdir("d", 0755));
 	works(mkdir("d/sub", 0755));
@@ -581,7 +581,7 @@ static void links_hold_any_target_up_to_4095_bytes(void)
 	refused(EINVAL, readlink(".", back, sizeof(back)));
 }
 
-static void links_are_followed_where_they_should_be(void)
+static void open_follows_symlinks_except_with_o_nofollow_or_o_excl(void)
 {
 	works(mkdir("d", 0755));
 	posix_fill("d/f", "text", 4);
@@ -673,23 +673,23 @@ static void a_trailing_slash_wants_a_directory(void)
 }
 
 static const struct posix_rule rules[] = {
-	POSIX_RULE(what_lies_below_something_else_than_a_directory_is_enotdir),
-	POSIX_RULE(what_is_not_there_is_enoent),
+	POSIX_RULE(path_below_a_non_directory_is_enotdir),
+	POSIX_RULE(missing_path_is_enoent),
 	POSIX_RULE(a_name_has_255_bytes_at_most),
 	POSIX_RULE(a_path_has_4095_bytes_at_most),
 	POSIX_RULE(a_key_has_4095_bytes_at_most),
-	POSIX_RULE(links_in_a_circle_are_eloop),
-	POSIX_RULE(what_is_there_cannot_be_made),
+	POSIX_RULE(symlink_loop_is_eloop),
+	POSIX_RULE(creating_an_existing_name_is_eexist),
 	POSIX_RULE(unlink_removes_all_but_directories),
-	POSIX_RULE(rmdir_removes_only_what_is_empty),
+	POSIX_RULE(rmdir_removes_only_empty_directories),
 	POSIX_RULE(a_directory_has_two_links_and_one_for_each_directory_in_it),
-	POSIX_RULE(rename_keeps_the_file),
-	POSIX_RULE(rename_replaces_what_is_of_its_kind),
+	POSIX_RULE(rename_keeps_inode_and_attributes_and_updates_ctime),
+	POSIX_RULE(rename_replaces_a_target_unless_only_one_side_is_a_directory),
 	POSIX_RULE(rename_exchange_swaps_any_two),
-	POSIX_RULE(rename_into_itself_is_einval_and_onto_what_is_not_empty_enotempty),
-	POSIX_RULE(rename_of_a_directory_takes_along_what_is_in_it),
+	POSIX_RULE(rename_refuses_own_subtree_non_empty_target_and_dot_names),
+	POSIX_RULE(renamed_directory_keeps_its_contents_and_open_descriptors),
 	POSIX_RULE(links_hold_any_target_up_to_4095_bytes),
-	POSIX_RULE(links_are_followed_where_they_should_be),
+	POSIX_RULE(open_follows_symlinks_except_with_o_nofollow_or_o_excl),
 	POSIX_RULE(device_nodes_keep_their_numbers),
 	POSIX_RULE(a_hard_link_is_another_name_of_the_file),
 	POSIX_RULE(a_trailing_slash_wants_a_directory),

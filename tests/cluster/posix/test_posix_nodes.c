@@ -13,6 +13,13 @@
 #include <sys/xattr.h>
 #include <unistd.h>
 
+#define EVENTUALLY true
+#define ALWAYS true
+#define LINEARIZABLE false
+#define SERIAL true
+
+enum { N1, N2 }; /* The indexes of the nodes. */
+
 #define ALICE 65534
 #define BOB 65533
 #define STAFF 65530
@@ -21,7 +28,7 @@
 #define HERS 200
 #define TAKEN 30
 
-static void go(const struct cluster *c, int node)
+static void enter_as_root(const struct cluster *c, int node)
 {
 	posix_as_root();
 	works(chdir(c->nodes[node].mount));
@@ -36,14 +43,15 @@ static void same_times(struct timespec a, struct timespec b)
 /* All nodes must show the same attributes as `node`. On a linearizable mount, the kernel requests a
  * file's attributes each time. Those of directories, and all on a serial mount, are updated
  * soon. */
-static void same_on_all(struct cluster *c, int node, const char *name, bool serial)
+static void assert_same_stat_on_all_nodes(struct cluster *c, int node, const char *name,
+					  bool serial)
 {
-	go(c, node);
+	enter_as_root(c, node);
 	if (serial || S_ISDIR(posix_stat(name).st_mode))
 		cluster_settle(c);
 	const struct stat one = posix_stat(name);
 	for (int i = 0; i < c->count; i++) {
-		go(c, i);
+		enter_as_root(c, i);
 
 		struct stat st = posix_stat(name);
 		equal(st.st_ino, one.st_ino);
@@ -58,7 +66,7 @@ static void same_on_all(struct cluster *c, int node, const char *name, bool seri
 		same_times(st.st_mtim, one.st_mtim);
 		same_times(st.st_ctim, one.st_ctim);
 	}
-	go(c, node);
+	enter_as_root(c, node);
 }
 
 static bool is_there(void *name)
@@ -79,34 +87,34 @@ static void settle(struct cluster *c, bool needed)
 		cluster_settle(c);
 }
 
-static void every_type_is_the_same_on_all_nodes(struct cluster *c, bool serial)
+static void assert_every_file_type_replicates(struct cluster *c, bool serial)
 {
 	char f[] = "f", g[] = "g";
 
 	for (enum posix_type type = 0; type < POSIX_TYPES; type++) {
 		int node = (int)type % c->count;
 		posix_about("%s made on node %d", posix_type_name(type), node);
-		go(c, node);
+		enter_as_root(c, node);
 		posix_make(type, f);
 		/* close(2) does not wait for the writeback of an empty file. */
-		go(c, (node + 1) % c->count);
+		enter_as_root(c, (node + 1) % c->count);
 		settle(c, serial || type == REGULAR);
 		holds(is_there(f));
-		same_on_all(c, node, f, serial);
-		same_on_all(c, node, ".", serial);
+		assert_same_stat_on_all_nodes(c, node, f, serial);
+		assert_same_stat_on_all_nodes(c, node, ".", serial);
 		works(lchown(f, ALICE, STAFF));
 		works(utimensat(AT_FDCWD, f, (struct timespec[]){{1, 2}, {3, 4}},
 				AT_SYMLINK_NOFOLLOW));
 		settle(c, serial);
-		same_on_all(c, node, f, serial);
+		assert_same_stat_on_all_nodes(c, node, f, serial);
 		works(rename(f, g));
 		settle(c, serial);
-		same_on_all(c, node, g, serial);
-		go(c, (node + 1) % c->count);
+		assert_same_stat_on_all_nodes(c, node, g, serial);
+		enter_as_root(c, (node + 1) % c->count);
 		posix_remove(type, g);
 		settle(c, serial || type == DIRECTORY);
 		for (int i = 0; i < c->count; i++) {
-			go(c, i);
+			enter_as_root(c, i);
 			holds(is_gone(g));
 			holds(is_gone(f));
 		}
@@ -115,70 +123,70 @@ static void every_type_is_the_same_on_all_nodes(struct cluster *c, bool serial)
 
 /* All nodes have cached a file and a directory before another node changes their permissions. On a
  * linearizable mount, those of a file apply at once, and those of a directory a moment later. */
-static void permissions_changed_elsewhere_hold(struct cluster *c, bool serial)
+static void assert_remote_chmod_is_enforced(struct cluster *c, bool serial)
 {
-	go(c, 0);
+	enter_as_root(c, N1);
 	works(mkdir("dir", 0755));
 	posix_fill("dir/f", "text", 4);
-	settle(c, true);
+	settle(c, ALWAYS);
 	for (int round = 0; round < 6; round++) {
 		int writer = round % c->count, user = (round + 1) % c->count;
 		posix_about("round %d", round);
-		go(c, user);
+		enter_as_root(c, user);
 		posix_as(BOB, STAFF, STAFF);
 		equal(try_open("dir/f", O_RDONLY), 0);
-		go(c, writer);
+		enter_as_root(c, writer);
 		works(chmod("dir/f", 0600));
 		settle(c, serial);
-		go(c, user);
+		enter_as_root(c, user);
 		posix_as(BOB, STAFF, STAFF);
 		equal(try_open("dir/f", O_RDONLY), -EACCES);
-		go(c, writer);
+		enter_as_root(c, writer);
 		works(chown("dir/f", BOB, STAFF));
 		settle(c, serial);
-		go(c, user);
+		enter_as_root(c, user);
 		posix_as(BOB, STAFF, STAFF);
 		equal(try_open("dir/f", O_RDWR), 0);
-		go(c, writer);
+		enter_as_root(c, writer);
 		works(chmod("dir", 0700));
-		settle(c, true);
-		go(c, user);
+		settle(c, ALWAYS);
+		enter_as_root(c, user);
 		posix_as(BOB, STAFF, STAFF);
 		equal(try_open("dir/f", O_RDONLY), -EACCES);
 		refused(EACCES, mkdir("dir/new", 0755));
-		go(c, writer);
+		enter_as_root(c, writer);
 		works(chmod("dir", 0755));
 		works(chown("dir/f", 0, 0));
 		works(chmod("dir/f", 0644));
-		settle(c, true);
+		settle(c, ALWAYS);
 	}
 }
 
 /* Bob's node has cached him as the owner of a file. After another node gives the file away, he has
  * no owner's rights to it. */
-static void an_owner_unmade_elsewhere_may_not_act_any_more(struct cluster *c, bool serial)
+static void assert_former_owner_is_refused(struct cluster *c, bool serial)
 {
-	go(c, 0);
+	enter_as_root(c, N1);
 	works(mkdir("sticky", 0777));
 	works(chmod("sticky", 01777));
 	posix_as(BOB, STAFF, STAFF);
 	posix_fill("sticky/f", "text", 4);
 	posix_fill("sticky/g", "text", 4);
 	settle(c, serial);
-	go(c, 1);
+	enter_as_root(c, N2);
 	posix_as(BOB, STAFF, STAFF);
 	works(chmod("sticky/f", 0666));
 	works(rename("sticky/g", "sticky/h"));
 	settle(c, serial);
-	go(c, 1);
+	enter_as_root(c, N2);
 	posix_as(BOB, STAFF, STAFF);
 	int fd = (int)works(open("sticky/f", O_RDWR | O_CLOEXEC)),
 	    known = (int)works(open("sticky/f", O_RDONLY | O_CLOEXEC));
-	go(c, 0);
+	enter_as_root(c, N1);
 	works(chown("sticky/f", ALICE, STAFF));
 	works(chown("sticky/h", ALICE, STAFF));
-	settle(c, true);
-	go(c, 1);
+	settle(c, ALWAYS);
+	enter_as_root(c, N2);
 	posix_as(BOB, STAFF, STAFF);
 	/* Avoid the name, because a lookup would update the kernel. A notification has done so. */
 	struct stat st;
@@ -209,11 +217,11 @@ static void an_owner_unmade_elsewhere_may_not_act_any_more(struct cluster *c, bo
 
 /* The other node's kernel does not know of the chown yet and allows the calls. tallyfs must still
  * refuse them at once. */
-static void an_owner_is_none_from_the_very_moment_on(struct cluster *c)
+static void assert_former_owner_is_refused_immediately(struct cluster *c)
 {
 	posix_as_root();
-	const int one = (int)works(open(c->nodes[0].mount, O_PATH | O_CLOEXEC)),
-		  other = (int)works(open(c->nodes[1].mount, O_PATH | O_CLOEXEC));
+	const int one = (int)works(open(c->nodes[N1].mount, O_PATH | O_CLOEXEC)),
+		  other = (int)works(open(c->nodes[N2].mount, O_PATH | O_CLOEXEC));
 
 	for (int i = 0; i < 20; i++) {
 		const char *name = path("given%d", i), *in_sticky = path("sticky/given%d", i);
@@ -240,23 +248,23 @@ static void an_owner_is_none_from_the_very_moment_on(struct cluster *c)
 
 /* The kernel refuses by its cached attributes, without a request. A notification corrects them
  * soon. */
-static void an_owner_made_elsewhere_may_act_soon(struct cluster *c, bool serial)
+static void assert_new_owner_is_admitted(struct cluster *c, bool serial)
 {
 	char mine[] = "mine", sticky[] = "sticky/new";
 
-	go(c, 0);
+	enter_as_root(c, N1);
 	posix_fill(mine, "text", 4);
 	posix_fill(sticky, "text", 4);
 	settle(c, serial);
-	go(c, 1);
+	enter_as_root(c, N2);
 	posix_as(BOB, STAFF, STAFF);
 	refused(EPERM, chmod(mine, 0600));
 	refused(EPERM, unlink(sticky));
-	go(c, 0);
+	enter_as_root(c, N1);
 	works(chown(mine, BOB, STAFF));
 	works(chown(sticky, BOB, STAFF));
-	settle(c, true);
-	go(c, 1);
+	settle(c, ALWAYS);
+	enter_as_root(c, N2);
 	posix_as(BOB, STAFF, STAFF);
 	works(chmod(mine, 0600));
 	works(unlink(sticky));
@@ -272,7 +280,7 @@ static bool has_type(const char *name, mode_t type)
 
 /* The kernel refuses by the cached file type, without a request. A notification corrects it
  * soon. */
-static void what_took_a_name_elsewhere_is_that_soon(struct cluster *c, bool serial)
+static void assert_new_file_type_is_seen(struct cluster *c, bool serial)
 {
 	char name[] = "turns";
 
@@ -282,16 +290,16 @@ static void what_took_a_name_elsewhere_is_that_soon(struct cluster *c, bool seri
 				continue;
 			posix_about("%s that turns into %s", posix_type_name(from),
 				    posix_type_name(to));
-			go(c, 0);
+			enter_as_root(c, N1);
 			posix_make(from, name);
 			settle(c, serial || from == REGULAR);
-			go(c, 1);
+			enter_as_root(c, N2);
 			holds(has_type(name, posix_type_mode(from)));
-			go(c, 0);
+			enter_as_root(c, N1);
 			posix_remove(from, name);
 			posix_make(to, name);
-			settle(c, true);
-			go(c, 1);
+			settle(c, ALWAYS);
+			enter_as_root(c, N2);
 			if (to == DIRECTORY)
 				equal(try_open(name, O_RDONLY | O_DIRECTORY), 0);
 			works(to == DIRECTORY ? rmdir(name) : unlink(name));
@@ -303,7 +311,7 @@ static void what_took_a_name_elsewhere_is_that_soon(struct cluster *c, bool seri
 
 /* Another directory has taken the name. The kernel sends a request for the old directory, and must
  * then find the new one by itself. */
-static void a_directory_that_took_anothers_name_takes_names_at_once(int there)
+static void assert_replaced_directory_accepts_new_names(int there)
 {
 	for (int i = 0; i < TAKEN; i++) {
 		posix_about("round %d", i);
@@ -324,7 +332,7 @@ static void a_directory_that_took_anothers_name_takes_names_at_once(int there)
 }
 
 /* The kernel opens a FIFO without a request, and such an open would wait for the other end. */
-static void a_fifo_that_is_a_file_now_is_opened_as_one(int there)
+static void assert_file_that_replaced_a_fifo_is_read(int there)
 {
 	for (int i = 0; i < TAKEN; i++) {
 		posix_about("round %d", i);
@@ -342,17 +350,17 @@ static void a_fifo_that_is_a_file_now_is_opened_as_one(int there)
 
 /* Here the kernel checks no permissions, so it sends no requests for the directories of a path. The
  * changes are made on the leader, which learns of them first. */
-static void what_has_changed_elsewhere_is_new_at_once(void **state)
+static void remotely_replaced_name_leads_to_the_new_file_immediately(void **state)
 {
 	(void)state;
 	struct cluster *c = cluster_up(2, NULL);
 	int leader = cluster_leader(c);
 	posix_start();
-	go(c, leader);
+	enter_as_root(c, leader);
 	int there = (int)works(open(".", O_PATH | O_CLOEXEC));
-	go(c, 1 - leader);
-	a_directory_that_took_anothers_name_takes_names_at_once(there);
-	a_fifo_that_is_a_file_now_is_opened_as_one(there);
+	enter_as_root(c, 1 - leader);
+	assert_replaced_directory_accepts_new_names(there);
+	assert_file_that_replaced_a_fifo_is_read(there);
 	works(close(there));
 	posix_finish();
 }
@@ -371,7 +379,7 @@ static bool opens_so(void *ctx)
 
 /* Opens the file and expects `result`. With `soon`, it repeats the call until then. The next tests
  * don't settle, because their calls must race with the notifications. */
-static void opens(const char *name, bool soon, int flags, int result)
+static void assert_open_result(const char *name, bool soon, int flags, int result)
 {
 	struct attempt a = {name, flags, result};
 
@@ -381,18 +389,18 @@ static void opens(const char *name, bool soon, int flags, int result)
 }
 
 /* Each round uses a new path. A file's new mode applies at once, and a directory's soon. */
-static void a_way_that_is_closed_elsewhere_is_closed(struct cluster *c)
+static void assert_chmod_of_any_component_is_enforced(struct cluster *c)
 {
 	int leader = cluster_leader(c), other = (leader + 1) % c->count;
 
-	go(c, leader);
+	enter_as_root(c, leader);
 	const int there = (int)works(open(".", O_PATH | O_CLOEXEC));
 	for (int i = 0; i < WAYS; i++) {
 		works(mkdir(path("way%d", i), 0755));
 		works(mkdir(path("way%d/on", i), 0755));
 		posix_fill(path("way%d/on/f", i), "text", 4);
 	}
-	go(c, other);
+	enter_as_root(c, other);
 	for (int i = 0; i < WAYS; i++) {
 		const char *f = path("way%d/on/f", i), *closed = path(i % 3 == 0   ? "way%d"
 								      : i % 3 == 1 ? "way%d/on"
@@ -408,13 +416,13 @@ static void a_way_that_is_closed_elsewhere_is_closed(struct cluster *c)
 			works(fchmodat(there, f, 0744, 0));
 		works(fchmodat(there, closed, 0700, 0));
 		posix_as(BOB, STAFF, STAFF);
-		opens(f, i % 3 < 2, O_RDONLY, -EACCES);
+		assert_open_result(f, i % 3 < 2, O_RDONLY, -EACCES);
 		if (i % 3 < 2)
 			refused(EACCES, lstat(f, &(struct stat){0}));
 		posix_as_root();
 		works(fchmodat(there, closed, 0755, 0));
 		posix_as(BOB, STAFF, STAFF);
-		opens(f, i % 3 < 2, O_RDONLY, 0);
+		assert_open_result(f, i % 3 < 2, O_RDONLY, 0);
 		works(lstat(f, &(struct stat){0}));
 	}
 	posix_as_root();
@@ -423,7 +431,7 @@ static void a_way_that_is_closed_elsewhere_is_closed(struct cluster *c)
 
 /* Alice owns the directory and opens its file all the time. The answers to her must not decide the
  * access of Bob, who is in the directory's group. */
-static void one_users_way_is_not_anothers(struct cluster *c)
+static void assert_access_is_not_shared_between_users(struct cluster *c)
 {
 	int leader = cluster_leader(c), other = (leader + 1) % c->count;
 	_Atomic int *now =
@@ -431,14 +439,14 @@ static void one_users_way_is_not_anothers(struct cluster *c)
 	pid_t busy;
 
 	holds(now != MAP_FAILED);
-	go(c, leader);
+	enter_as_root(c, leader);
 	for (int i = 0; i < HERS; i++) {
 		works(mkdir(path("hers%d", i), 0750));
 		posix_fill(path("hers%d/f", i), "text", 4);
 		works(chown(path("hers%d", i), ALICE, STAFF + 1));
 	}
 	const int there = (int)works(open(".", O_PATH | O_CLOEXEC));
-	go(c, other);
+	enter_as_root(c, other);
 	if ((busy = fork()) == 0) {
 		posix_as(ALICE, STAFF, STAFF);
 		for (;;)
@@ -453,11 +461,11 @@ static void one_users_way_is_not_anothers(struct cluster *c)
 		posix_as_root();
 		works(fchmodat(there, hers, 0700, 0));
 		posix_as(BOB, STAFF, STAFF + 1);
-		opens(f, true, O_RDONLY, -EACCES);
+		assert_open_result(f, EVENTUALLY, O_RDONLY, -EACCES);
 		posix_as_root();
 		works(fchmodat(there, hers, 0750, 0));
 		posix_as(BOB, STAFF, STAFF + 1);
-		opens(f, true, O_RDONLY, 0);
+		assert_open_result(f, EVENTUALLY, O_RDONLY, 0);
 	}
 	posix_as_root();
 	works(kill(busy, SIGKILL));
@@ -468,15 +476,15 @@ static void one_users_way_is_not_anothers(struct cluster *c)
 
 /* The kernel discards attributes that it requested before a write to the same file. Under constant
  * writes it would keep the old attributes. So a lookup by name must return another node id. */
-static void a_busy_writer_lets_nobody_in(struct cluster *c)
+static void assert_chmod_of_a_busy_file_is_enforced(struct cluster *c)
 {
 	int leader = cluster_leader(c), other = (leader + 1) % c->count;
 	pid_t busy;
 
-	go(c, leader);
+	enter_as_root(c, leader);
 	posix_fill("busy", "text", 4);
 	const int there = (int)works(open(".", O_PATH | O_CLOEXEC));
-	go(c, other);
+	enter_as_root(c, other);
 	if ((busy = fork()) == 0) {
 		int fd = open("busy", O_WRONLY | O_APPEND | O_CLOEXEC);
 		for (unsigned i = 0; pwrite(fd, "line\n", 5, i % 4096) == 5; i++)
@@ -497,37 +505,37 @@ static void a_busy_writer_lets_nobody_in(struct cluster *c)
 	works(close(there));
 }
 
-static void attributes_set_elsewhere_are_there(struct cluster *c, bool serial)
+static void assert_xattrs_replicate(struct cluster *c, bool serial)
 {
 	char value[16];
 
-	go(c, 0);
+	enter_as_root(c, N1);
 	posix_fill("x", "text", 4);
 	for (int i = 0; i < 6; i++) {
-		go(c, i % c->count);
+		enter_as_root(c, i % c->count);
 		works(setxattr("x", "user.a", path("%d", i), 1, 0));
 		if (serial)
-			same_on_all(c, i % c->count, "x", true);
-		go(c, (i + 1) % c->count);
+			assert_same_stat_on_all_nodes(c, i % c->count, "x", true);
+		enter_as_root(c, (i + 1) % c->count);
 		equal(getxattr("x", "user.a", value, sizeof(value)), 1);
 		equal(value[0], '0' + i);
 	}
 }
 
-static void a_file_lives_on_where_it_is_open(struct cluster *c, bool serial)
+static void assert_open_file_survives_remote_unlink(struct cluster *c, bool serial)
 {
 	char text[16] = "";
 
-	go(c, 0);
+	enter_as_root(c, N1);
 	posix_fill("open", "Hello", 5);
 	settle(c, serial);
-	go(c, 1);
+	enter_as_root(c, N2);
 	int fd = (int)works(open("open", O_RDWR | O_CLOEXEC));
 	equal(pread(fd, text, sizeof(text), 0), 5);
-	go(c, 0);
+	enter_as_root(c, N1);
 	works(unlink("open"));
 	settle(c, serial);
-	go(c, 1);
+	enter_as_root(c, N2);
 	refused(ENOENT, open("open", O_RDONLY));
 	equal(pread(fd, text, sizeof(text), 0), 5);
 	holds(memcmp(text, "Hello", 5) == 0);
@@ -542,39 +550,39 @@ static void a_file_lives_on_where_it_is_open(struct cluster *c, bool serial)
 	refused(ENOENT, open("open", O_RDONLY));
 }
 
-static void on_three(bool serial)
+static void assert_changes_apply_on_other_nodes(bool serial)
 {
 	struct cluster *c =
 		cluster_up(3, serial ? "consistency=serial,allow_other,default_permissions"
 				     : "allow_other,default_permissions");
 
 	posix_start();
-	every_type_is_the_same_on_all_nodes(c, serial);
-	permissions_changed_elsewhere_hold(c, serial);
-	an_owner_unmade_elsewhere_may_not_act_any_more(c, serial);
+	assert_every_file_type_replicates(c, serial);
+	assert_remote_chmod_is_enforced(c, serial);
+	assert_former_owner_is_refused(c, serial);
 	if (!serial) {
-		an_owner_is_none_from_the_very_moment_on(c);
-		a_way_that_is_closed_elsewhere_is_closed(c);
-		one_users_way_is_not_anothers(c);
-		a_busy_writer_lets_nobody_in(c);
+		assert_former_owner_is_refused_immediately(c);
+		assert_chmod_of_any_component_is_enforced(c);
+		assert_access_is_not_shared_between_users(c);
+		assert_chmod_of_a_busy_file_is_enforced(c);
 	}
-	an_owner_made_elsewhere_may_act_soon(c, serial);
-	what_took_a_name_elsewhere_is_that_soon(c, serial);
-	attributes_set_elsewhere_are_there(c, serial);
-	a_file_lives_on_where_it_is_open(c, serial);
+	assert_new_owner_is_admitted(c, serial);
+	assert_new_file_type_is_seen(c, serial);
+	assert_xattrs_replicate(c, serial);
+	assert_open_file_survives_remote_unlink(c, serial);
 	posix_finish();
 }
 
-static void on_three_linearizable_nodes(void **state)
+static void attributes_and_permissions_apply_across_linearizable_nodes(void **state)
 {
 	(void)state;
-	on_three(false);
+	assert_changes_apply_on_other_nodes(LINEARIZABLE);
 }
 
-static void on_three_serial_nodes(void **state)
+static void attributes_and_permissions_apply_across_serial_nodes(void **state)
 {
 	(void)state;
-	on_three(true);
+	assert_changes_apply_on_other_nodes(SERIAL);
 }
 
 /* Creates a directory with a file in it, and then mounts again read-only. */
@@ -584,15 +592,15 @@ static void nothing_changes_on_a_read_only_mount(void **state)
 	struct cluster *c = cluster_up(1, "allow_other,default_permissions");
 
 	posix_start();
-	go(c, 0);
+	enter_as_root(c, N1);
 	works(mkdir("d", 0777));
 	posix_fill("d/f", "text", 4);
 	works(chmod("d/f", 0666));
 	works(chdir("/"));
-	assert_int_equal(node_end(c, 0), 0);
-	snprintf(c->nodes[0].options, sizeof(c->nodes[0].options), "ro");
-	node_start(c, 0);
-	go(c, 0);
+	assert_int_equal(node_end(c, N1), 0);
+	snprintf(c->nodes[N1].options, sizeof(c->nodes[N1].options), "ro");
+	node_start(c, N1);
+	enter_as_root(c, N1);
 	refused(EROFS, chmod("d/f", 0600));
 	refused(EROFS, chown("d/f", 1, 2));
 	refused(EROFS, truncate("d/f", 0));
@@ -628,7 +636,7 @@ static void a_file_may_be_larger_than_2_gib(void **state)
 	char byte = 0;
 
 	posix_start();
-	go(c, 0);
+	enter_as_root(c, N1);
 	int fd = (int)works(open("f", O_CREAT | O_WRONLY | O_CLOEXEC, 0755));
 	equal(pwrite(fd, "a", 1, far), 1);
 	works(close(fd));
@@ -648,9 +656,9 @@ static void a_file_may_be_larger_than_2_gib(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		TEST(on_three_linearizable_nodes),
-		TEST(on_three_serial_nodes),
-		TEST(what_has_changed_elsewhere_is_new_at_once),
+		TEST(attributes_and_permissions_apply_across_linearizable_nodes),
+		TEST(attributes_and_permissions_apply_across_serial_nodes),
+		TEST(remotely_replaced_name_leads_to_the_new_file_immediately),
 		TEST(nothing_changes_on_a_read_only_mount),
 		TEST(a_file_may_be_larger_than_2_gib),
 	};

@@ -9,6 +9,8 @@
 #include <time.h>
 #include <unistd.h>
 
+enum changed_times { NO_TIME, ONLY_CTIME, MTIME_AND_CTIME };
+
 #define ALICE 65534
 #define BOB 65533
 #define STAFF 65530
@@ -56,7 +58,7 @@ static void utimensat_sets_both_times_to_the_nanosecond(void)
 	}
 }
 
-static void times_too_far_away_become_the_last_or_first_possible(void)
+static void out_of_range_times_are_clamped(void)
 {
 	posix_make(REGULAR, "f");
 	works(set_times("f", (struct timespec){INT64_C(1) << 40, 5},
@@ -76,7 +78,7 @@ static void times_too_far_away_become_the_last_or_first_possible(void)
 	equal(posix_stat("f").st_mtim.tv_sec, st.st_mtim.tv_sec);
 }
 
-static void utime_now_and_utime_omit(void)
+static void utime_now_sets_and_utime_omit_keeps_each_time(void)
 {
 	const struct timespec now = {0, UTIME_NOW}, omit = {0, UTIME_OMIT},
 			      fixed = {1234567890, 42};
@@ -113,7 +115,7 @@ static void utime_now_and_utime_omit(void)
 
 /* Only the owner may set explicit times. Any user with write permission may set the current
  * time. */
-static void who_may_set_times(void)
+static void setting_times_needs_ownership_or_write_permission(void)
 {
 	static const struct {
 		uid_t uid;
@@ -159,12 +161,11 @@ static void who_may_set_times(void)
 	}
 }
 
-/* The effect of a call on the directory "d" and on "d/f". 'm' changes mtime and ctime, 'c' changes
- * only ctime, and '-' changes nothing. */
+/* The effect of a call on the directory "d" and on "d/f". */
 struct effect {
 	const char *what;
 	int (*act)(void);
-	char of_directory, of_file;
+	enum changed_times of_directory, of_file;
 };
 
 static int act_write(void)
@@ -330,38 +331,39 @@ static int act_utime_now(void)
 }
 
 static const struct effect effects[] = {
-	{"write", act_write, '-', 'm'},
-	{"truncate", act_truncate, '-', 'm'},
-	{"open with O_TRUNC", act_open_truncating, '-', 'm'},
-	{"ftruncate", act_ftruncate, '-', 'm'},
-	{"fallocate", act_fallocate, '-', 'm'},
-	{"chmod", act_chmod, '-', 'c'},
-	{"chown", act_chown, '-', 'c'},
-	{"setxattr", act_setxattr, '-', 'c'},
-	{"removexattr", act_removexattr, '-', 'c'},
-	{"open with O_CREAT of what is there", act_open_existing, '-', '-'},
-	{"read", act_read, '-', '-'},
-	{"stat", act_stat, '-', '-'},
-	{"creation with content", act_create, 'm', '-'},
-	{"creation", act_create_empty, 'm', '-'},
-	{"mkdir", act_mkdir, 'm', '-'},
-	{"rmdir", act_rmdir, 'm', '-'},
-	{"mkfifo", act_mkfifo, 'm', '-'},
-	{"symlink", act_symlink, 'm', '-'},
-	{"link", act_link, 'm', 'c'},
-	{"link and unlink elsewhere", act_unlink_link, '-', 'c'},
-	{"unlink", act_unlink, 'm', '-'},
-	{"rename", act_rename, 'm', 'c'},
-	{"rename over a file", act_rename_over, 'm', 'c'},
-	{"rename out of it", act_rename_away, 'm', '-'},
-	{"rename into it", act_rename_in, 'm', '-'},
-	{"RENAME_EXCHANGE", act_exchange, 'm', 'c'},
-	{"rename to itself", act_rename_to_itself, '-', '-'},
-	{"chmod of the directory", act_chmod_directory, 'c', '-'},
-	{"utimensat to now", act_utime_now, '-', 'm'},
+	{"write", act_write, NO_TIME, MTIME_AND_CTIME},
+	{"truncate", act_truncate, NO_TIME, MTIME_AND_CTIME},
+	{"open with O_TRUNC", act_open_truncating, NO_TIME, MTIME_AND_CTIME},
+	{"ftruncate", act_ftruncate, NO_TIME, MTIME_AND_CTIME},
+	{"fallocate", act_fallocate, NO_TIME, MTIME_AND_CTIME},
+	{"chmod", act_chmod, NO_TIME, ONLY_CTIME},
+	{"chown", act_chown, NO_TIME, ONLY_CTIME},
+	{"setxattr", act_setxattr, NO_TIME, ONLY_CTIME},
+	{"removexattr", act_removexattr, NO_TIME, ONLY_CTIME},
+	{"open with O_CREAT of what is there", act_open_existing, NO_TIME, NO_TIME},
+	{"read", act_read, NO_TIME, NO_TIME},
+	{"stat", act_stat, NO_TIME, NO_TIME},
+	{"creation with content", act_create, MTIME_AND_CTIME, NO_TIME},
+	{"creation", act_create_empty, MTIME_AND_CTIME, NO_TIME},
+	{"mkdir", act_mkdir, MTIME_AND_CTIME, NO_TIME},
+	{"rmdir", act_rmdir, MTIME_AND_CTIME, NO_TIME},
+	{"mkfifo", act_mkfifo, MTIME_AND_CTIME, NO_TIME},
+	{"symlink", act_symlink, MTIME_AND_CTIME, NO_TIME},
+	{"link", act_link, MTIME_AND_CTIME, ONLY_CTIME},
+	{"link and unlink elsewhere", act_unlink_link, NO_TIME, ONLY_CTIME},
+	{"unlink", act_unlink, MTIME_AND_CTIME, NO_TIME},
+	{"rename", act_rename, MTIME_AND_CTIME, ONLY_CTIME},
+	{"rename over a file", act_rename_over, MTIME_AND_CTIME, ONLY_CTIME},
+	{"rename out of it", act_rename_away, MTIME_AND_CTIME, NO_TIME},
+	{"rename into it", act_rename_in, MTIME_AND_CTIME, NO_TIME},
+	{"RENAME_EXCHANGE", act_exchange, MTIME_AND_CTIME, ONLY_CTIME},
+	{"rename to itself", act_rename_to_itself, NO_TIME, NO_TIME},
+	{"chmod of the directory", act_chmod_directory, ONLY_CTIME, NO_TIME},
+	{"utimensat to now", act_utime_now, NO_TIME, MTIME_AND_CTIME},
 };
 
-static void check_effect(char effect, const struct stat *before, const struct stat *after)
+static void assert_times_changed(enum changed_times effect, const struct stat *before,
+				 const struct stat *after)
 {
 	const struct timespec *m = &before->st_mtim, *M = &after->st_mtim, *c = &before->st_ctim,
 			      *C = &after->st_ctim;
@@ -369,13 +371,13 @@ static void check_effect(char effect, const struct stat *before, const struct st
 		M->tv_sec > m->tv_sec || (M->tv_sec == m->tv_sec && M->tv_nsec > m->tv_nsec);
 	bool changed = C->tv_sec > c->tv_sec || (C->tv_sec == c->tv_sec && C->tv_nsec > c->tv_nsec);
 
-	equal(modified, effect == 'm');
-	equal(changed, effect != '-');
-	if (effect != 'm')
+	equal(modified, effect == MTIME_AND_CTIME);
+	equal(changed, effect != NO_TIME);
+	if (effect != MTIME_AND_CTIME)
 		holds(m->tv_sec == M->tv_sec && m->tv_nsec == M->tv_nsec);
 }
 
-static void every_call_sets_the_times_that_it_should(void)
+static void each_call_updates_mtime_and_ctime_as_posix_requires(void)
 {
 	for (size_t i = 0; i < sizeof(effects) / sizeof(*effects); i++) {
 		posix_about("%s", effects[i].what);
@@ -388,8 +390,8 @@ static void every_call_sets_the_times_that_it_should(void)
 		struct stat d = posix_stat("d"), f = posix_stat("d/f");
 		equal(effects[i].act(), 0);
 		struct stat d2 = posix_stat("d"), f2 = posix_stat("d/f");
-		check_effect(effects[i].of_directory, &d, &d2);
-		check_effect(effects[i].of_file, &f, &f2);
+		assert_times_changed(effects[i].of_directory, &d, &d2);
+		assert_times_changed(effects[i].of_file, &f, &f2);
 		works(f.st_ino == f2.st_ino ? 0 : -1);
 		works(rename("d", path("done%zu", i)));
 	}
@@ -408,8 +410,8 @@ static void a_truncation_that_leaves_the_size_sets_the_times(void)
 		struct stat d = posix_stat("d"), f = posix_stat("d/f");
 		equal(acts[i](), 0);
 		struct stat d2 = posix_stat("d"), f2 = posix_stat("d/f");
-		check_effect('-', &d, &d2);
-		check_effect('m', &f, &f2);
+		assert_times_changed(NO_TIME, &d, &d2);
+		assert_times_changed(MTIME_AND_CTIME, &f, &f2);
 	}
 	/* A truncation after futimens(2) sets the mtime again. */
 	int fd = (int)works(open("d/f", O_WRONLY | O_TRUNC | O_CLOEXEC));
@@ -459,13 +461,13 @@ static void a_call_that_fails_changes_no_time(void)
 	refused(ENODATA, removexattr("d/f", "user.a"));
 	refused(ENODATA, setxattr("d/f", "user.a", "b", 1, XATTR_REPLACE));
 	struct stat d2 = posix_stat("d"), f2 = posix_stat("d/f"), sub2 = posix_stat("d/sub");
-	check_effect('-', &d, &d2);
-	check_effect('-', &f, &f2);
-	check_effect('-', &sub, &sub2);
+	assert_times_changed(NO_TIME, &d, &d2);
+	assert_times_changed(NO_TIME, &f, &f2);
+	assert_times_changed(NO_TIME, &sub, &sub2);
 	equal(d.st_nlink, d2.st_nlink);
 }
 
-static void a_new_file_has_the_time_of_its_making(void)
+static void creation_sets_the_times_of_the_file_and_its_directory(void)
 {
 	for (enum posix_type type = 0; type < POSIX_TYPES; type++) {
 		posix_about("%s", posix_type_name(type));
@@ -484,35 +486,35 @@ static void a_new_file_has_the_time_of_its_making(void)
 
 /* Other nodes learn of a change later than this machine does. That writeback must not change any
  * time. */
-static void no_time_moves_when_a_change_is_published(void)
+static void writeback_changes_no_timestamp(void)
 {
 	int fd = (int)works(open("f", O_RDWR | O_CREAT | O_CLOEXEC, 0644));
 	struct stat d = posix_stat("."), f = posix_stat("f");
 
 	works(fsync(fd));
 	struct stat d2 = posix_stat("."), f2 = posix_stat("f");
-	check_effect('-', &d, &d2);
-	check_effect('-', &f, &f2);
+	assert_times_changed(NO_TIME, &d, &d2);
+	assert_times_changed(NO_TIME, &f, &f2);
 	equal(write(fd, "x", 1), 1);
 	works(fchmod(fd, 0600));
 	f = posix_stat("f");
 	works(close(fd));
 	d2 = posix_stat(".");
 	f2 = posix_stat("f");
-	check_effect('-', &d, &d2);
-	check_effect('-', &f, &f2);
+	assert_times_changed(NO_TIME, &d, &d2);
+	assert_times_changed(NO_TIME, &f, &f2);
 	/* This file is deleted before any other node has learned of it. */
 	works(unlink("f"));
 	d = posix_stat(".");
 	fd = (int)works(open("f", O_RDWR | O_CREAT | O_CLOEXEC, 0644));
 	d2 = posix_stat(".");
-	check_effect('m', &d, &d2);
+	assert_times_changed(MTIME_AND_CTIME, &d, &d2);
 	works(unlink("f"));
 	d = posix_stat(".");
-	check_effect('m', &d2, &d);
+	assert_times_changed(MTIME_AND_CTIME, &d2, &d);
 	works(close(fd));
 	d2 = posix_stat(".");
-	check_effect('-', &d, &d2);
+	assert_times_changed(NO_TIME, &d, &d2);
 }
 
 /* fstat(2) shows the current times of a file that is being written. Explicit times survive later
@@ -546,14 +548,14 @@ static void an_open_file_shows_its_times_before_and_after_its_close(void)
 
 static const struct posix_rule rules[] = {
 	POSIX_RULE(utimensat_sets_both_times_to_the_nanosecond),
-	POSIX_RULE(times_too_far_away_become_the_last_or_first_possible),
-	POSIX_RULE(utime_now_and_utime_omit),
-	POSIX_RULE(who_may_set_times),
-	POSIX_RULE(every_call_sets_the_times_that_it_should),
+	POSIX_RULE(out_of_range_times_are_clamped),
+	POSIX_RULE(utime_now_sets_and_utime_omit_keeps_each_time),
+	POSIX_RULE(setting_times_needs_ownership_or_write_permission),
+	POSIX_RULE(each_call_updates_mtime_and_ctime_as_posix_requires),
 	POSIX_RULE(a_truncation_that_leaves_the_size_sets_the_times),
 	POSIX_RULE(a_call_that_fails_changes_no_time),
-	POSIX_RULE(a_new_file_has_the_time_of_its_making),
-	POSIX_RULE(no_time_moves_when_a_change_is_published),
+	POSIX_RULE(creation_sets_the_times_of_the_file_and_its_directory),
+	POSIX_RULE(writeback_changes_no_timestamp),
 	POSIX_RULE(an_open_file_shows_its_times_before_and_after_its_close),
 };
 

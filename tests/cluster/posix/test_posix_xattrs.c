@@ -61,7 +61,7 @@ static void attributes_are_set_read_listed_and_removed(void)
 	}
 }
 
-static void sizes_are_told_before_values(void)
+static void xattr_calls_report_the_size_and_refuse_small_buffers(void)
 {
 	char small[2];
 
@@ -73,7 +73,7 @@ static void sizes_are_told_before_values(void)
 	refused(ERANGE, listxattr("f", small, sizeof(small)));
 }
 
-static void values_may_be_large_but_not_without_limit(void)
+static void xattr_names_and_values_have_size_limits(void)
 {
 	static const size_t sizes[] = {100, 4000, 4096, 10000, 65000};
 	char *value = malloc(70000), *back = malloc(70000), name[300];
@@ -125,7 +125,7 @@ static void only_files_and_directories_have_user_attributes(void)
 	holds(value_is("f", "user.a", "x"));
 }
 
-static void other_namespaces_are_not_supported(void)
+static void unsupported_xattr_namespaces_are_eopnotsupp(void)
 {
 	static const char *const names[] = {"security.selinux", "security.other", "trusted.a",
 					    "system.other",     "other.a",        "user"};
@@ -170,7 +170,7 @@ static void attributes_follow_the_permissions_of_the_file(void)
 	works(setxattr("d", "user.a", "x", 1, 0));
 }
 
-static void a_file_being_made_has_attributes_too(void)
+static void xattr_can_be_set_on_a_new_file_before_its_close(void)
 {
 	char buffer[16];
 
@@ -185,7 +185,7 @@ static void a_file_being_made_has_attributes_too(void)
 	holds(posix_holds("f", "textmore", 8));
 }
 
-static void a_file_without_a_name_has_attributes_too(void)
+static void xattrs_of_an_unlinked_file_stay_readable(void)
 {
 	char buffer[16];
 
@@ -199,7 +199,7 @@ static void a_file_without_a_name_has_attributes_too(void)
 	works(close(fd));
 }
 
-static void what_the_store_knows_of_a_file_is_read_only(void)
+static void user_tallyfs_xattrs_are_read_only_and_unlisted(void)
 {
 	posix_fill("f", "text", 4);
 	holds(xattr_number("f", "user.tallyfs.mod_revision") > 0);
@@ -211,14 +211,14 @@ static void what_the_store_knows_of_a_file_is_read_only(void)
 
 static const struct posix_rule rules[] = {
 	POSIX_RULE(attributes_are_set_read_listed_and_removed),
-	POSIX_RULE(sizes_are_told_before_values),
-	POSIX_RULE(values_may_be_large_but_not_without_limit),
+	POSIX_RULE(xattr_calls_report_the_size_and_refuse_small_buffers),
+	POSIX_RULE(xattr_names_and_values_have_size_limits),
 	POSIX_RULE(only_files_and_directories_have_user_attributes),
-	POSIX_RULE(other_namespaces_are_not_supported),
+	POSIX_RULE(unsupported_xattr_namespaces_are_eopnotsupp),
 	POSIX_RULE(attributes_follow_the_permissions_of_the_file),
-	POSIX_RULE(a_file_being_made_has_attributes_too),
-	POSIX_RULE(a_file_without_a_name_has_attributes_too),
-	POSIX_RULE(what_the_store_knows_of_a_file_is_read_only),
+	POSIX_RULE(xattr_can_be_set_on_a_new_file_before_its_close),
+	POSIX_RULE(xattrs_of_an_unlinked_file_stay_readable),
+	POSIX_RULE(user_tallyfs_xattrs_are_read_only_and_unlisted),
 };
 
 int main(void)

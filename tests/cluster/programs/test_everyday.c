@@ -3,6 +3,7 @@
  *
  * Some tests run this program itself. `test_everyday save NAME TEXT` and `test_everyday busy DIR
  * SAVES` write as a Go program does. */
+#include "tests/cluster/programs/steps.h"
 #include "tests/lib/files.h"
 #include "tests/lib/run.h"
 #include "tests/lib/shape.h"
@@ -20,6 +21,9 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#define assert_step(command) assert_step_in("everyday.sh", command)
+
+#define LOCK_IS_TAKEN 4 /* an exit status of dotlockfile and lockfile-create */
 #define WRITERS 16
 #define BUSY_SAVES 60
 #define BUSY_MS 60000
@@ -125,7 +129,7 @@ static void busy(int epoll, const char *dir, int saves)
 
 /* Saves a file and reads it back. A child process does the work, so that a hang cannot block the
  * test. */
-static void expect_served(void)
+static void assert_mount_responds(void)
 {
 	const char *const argv[] = {"sh", "-c", "echo x > \"$0\" && read x < \"$0\"", here("other"),
 				    NULL};
@@ -152,7 +156,7 @@ static int busy_teardown(void **state)
 	return 0;
 }
 
-static void a_program_with_threads_and_epoll_holds_up_nobody(void **state)
+static void program_with_threads_and_epoll_does_not_block_the_mount(void **state)
 {
 	char saves[16];
 	int status = -1;
@@ -164,7 +168,7 @@ static void a_program_with_threads_and_epoll_holds_up_nobody(void **state)
 	assert_true(busy_pid > 0);
 	double end = now_seconds() + BUSY_MS / 1000;
 	while (!run_wait(busy_pid, 100, &status) && now_seconds() < end)
-		expect_served();
+		assert_mount_responds();
 	if (status < 0)
 		cluster_fail("the program does not end");
 	busy_pid = 0;
@@ -180,7 +184,7 @@ static bool is_there(void *ctx)
 	return file_is(want[0], want[1]);
 }
 
-static void expect_soon(const char *name, const char *text)
+static void await_content(const char *name, const char *text)
 {
 	const char *want[] = {name, text};
 
@@ -188,7 +192,7 @@ static void expect_soon(const char *name, const char *text)
 		cluster_fail("%s does not hold %s", name, text);
 }
 
-static void what_is_appended_to_an_emptied_file_that_is_still_open_stays(void **state)
+static void append_to_a_truncated_file_that_is_still_open_is_kept(void **state)
 {
 	(void)state;
 	shape_enter("emptied");
@@ -219,7 +223,7 @@ static int open_here(const char *name, int flags)
 	return fd;
 }
 
-static void what_one_descriptor_cuts_off_another_does_not_read(void **state)
+static void ftruncate_is_visible_through_another_descriptor(void **state)
 {
 	static const char text[] = "fifty-four bytes that are here before the file is cut\n";
 	char got[100];
@@ -247,7 +251,7 @@ struct model {
 	size_t size;
 };
 
-static void expect_model(const struct model *m, int fd, const char *when)
+static void assert_model(const struct model *m, int fd, const char *when)
 {
 	static char got[BLOCK * BLOCKS + 1];
 	ssize_t size = pread(fd, got, sizeof(got), 0);
@@ -272,7 +276,7 @@ static void rewrite_block(struct model *m, const int fds[DESCRIPTORS], unsigned 
 	m->size = m->size > at + BLOCK ? m->size : at + BLOCK;
 }
 
-static void an_encrypting_file_system_keeps_its_files_here(void **state)
+static void random_block_rewrites_through_several_descriptors_stay_coherent(void **state)
 {
 	static struct model m;
 	unsigned short random[3] = {11, 0, 0};
@@ -293,14 +297,14 @@ static void an_encrypting_file_system_keeps_its_files_here(void **state)
 		} else {
 			rewrite_block(&m, fds, random);
 		}
-		expect_model(&m, fds[nrand48(random) % DESCRIPTORS], path("after step %d", i));
+		assert_model(&m, fds[nrand48(random) % DESCRIPTORS], path("after step %d", i));
 	}
 	for (int i = 0; i < DESCRIPTORS; i++)
 		assert_int_equal(close(fds[i]), 0);
 	shape_settle();
 	int fd = open(there("f"), O_RDONLY | O_CLOEXEC);
 	assert_true(fd >= 0);
-	expect_model(&m, fd, "on the other machine");
+	assert_model(&m, fd, "on the other machine");
 	close(fd);
 }
 
@@ -395,25 +399,15 @@ static void each_save_is_one_revision_also_from_containers(void **state)
 
 /* --- bind mounts of single files --- */
 
-static void a_file_that_is_mounted_elsewhere_can_be_read_for_ever(void **state)
+static void bind_mount_of_a_file_behaves_as_on_a_local_disk(void **state)
 {
 	(void)state;
 	shape_enter("bound");
 	/* When the file is replaced, the bind mount keeps the old file, as on a local disk. */
-	for (int i = 0; i < 2; i++)
-		shell(0, "old\nnew\nold\n",
-		      path("echo old > c && touch $BESIDE/t && unshare -m sh -c 'mount --bind c "
-			   "$BESIDE/t && cat $BESIDE/t && "
-			   "(cd %s && until grep -q old c; do sleep 0.01; done && sed -i "
-			   "s/old/new/ c) && until grep new c; do sleep 0.01; "
-			   "done && "
-			   "cat $BESIDE/t'",
-			   i ? "$THERE" : "$HERE"));
+	assert_step("bind_mount_keeps_file_replaced_in $HERE");
+	assert_step("bind_mount_keeps_file_replaced_in $THERE");
 	/* A write in place eventually shows through the bind mount too. */
-	shell(0, "here\nthere\n",
-	      "unshare -m sh -c 'mount --bind c $BESIDE/t && echo here > c && cat $BESIDE/t && "
-	      "echo there > $THERE/c && "
-	      "until grep there $BESIDE/t; do sleep 0.01; done'");
+	assert_step("bind_mount_shows_writes_in_place");
 	shell(0, "", "unshare -m sh -c 'mount --bind c $BESIDE/t && echo through > $BESIDE/t'");
 	expect_file("c", "through\n");
 }
@@ -426,11 +420,8 @@ static void useradd_makes_a_user(void **state)
 	shape_enter("useradd");
 	/* A process holds the lock if its file has a link count of 2. */
 	shell(0, "2\n", "echo 17 > a && ln a b && stat -c %h a && rm a b");
-	shell(0, "",
-	      "mkdir etc && echo root:x:0:0:root:/root:/bin/sh > etc/passwd && echo root:*:1:::::: "
-	      "> etc/shadow && "
-	      "echo root:x:0: > etc/group && echo root:*:: > etc/gshadow && useradd --prefix $HERE "
-	      "-M bob");
+	assert_step("make_etc_with_only_root");
+	assert_step("useradd --prefix $HERE -M bob");
 	shape_settle();
 	shell(0, "group\ngshadow\npasswd\npasswd-\nshadow\nshadow-\n", "ls $THERE/etc");
 	shell(0, "root\nbob\nroot\nbob\n", "cd $THERE/etc && cut -d: -f1 passwd shadow");
@@ -440,11 +431,8 @@ static void ssh_keygen_removes_a_host(void **state)
 {
 	(void)state;
 	shape_enter("ssh-keygen");
-	shell(0, NULL,
-	      "ssh-keygen -q -t ed25519 -N '' -f $BESIDE/key && for host in one two; do echo $host "
-	      "$(cut -d' ' -f1,2 $BESIDE/key.pub); "
-	      "done > "
-	      "known_hosts && ssh-keygen -R one -f known_hosts");
+	assert_step("make_known_hosts one two");
+	assert_step("ssh-keygen -R one -f known_hosts >/dev/null");
 	shape_settle();
 	shell(0, "two\none\ntwo\n", "cd $THERE && cut -d' ' -f1 known_hosts known_hosts.old");
 	shell(0, "home\nknown_hosts\nknown_hosts.old\n", "ls $THERE");
@@ -454,16 +442,7 @@ static void dpkg_installs_a_package_and_its_next_version(void **state)
 {
 	(void)state;
 	shape_enter("dpkg");
-	shell(0, NULL,
-	      "for v in 1 2; do p=$BESIDE/$v && mkdir -p $p/DEBIAN $p/etc $p/usr/share/thing && "
-	      "printf 'Package: thing\\nVersion: %s\\nArchitecture: all\\nMaintainer: me "
-	      "<me@here>\\nDescription: a thing\\n' $v > "
-	      "$p/DEBIAN/control && echo /etc/thing.conf > $p/DEBIAN/conffiles && echo setting $v "
-	      "> $p/etc/thing.conf && "
-	      "echo data $v > $p/usr/share/thing/data && dpkg-deb -b $p $BESIDE/thing$v.deb; done "
-	      "&& "
-	      "mkdir -p root/var/log root/var/lib/dpkg/info root/var/lib/dpkg/updates && : > "
-	      "root/var/lib/dpkg/status");
+	assert_step("build_package 1; build_package 2; make_empty_dpkg_root");
 	shell(0, NULL, "dpkg --root=$HERE/root -i $BESIDE/thing1.deb");
 	expect_file("root/usr/share/thing/data", "data 1\n");
 	shell(0, NULL, "dpkg --root=$HERE/root -i $BESIDE/thing2.deb");
@@ -482,13 +461,13 @@ static void dotlockfile_and_lockfile_create_exclude_others(void **state)
 	/* dotlockfile is set-group-ID. FUSE admits such a program only with allow_other, which is
 	 * the default for root. */
 	shell(0, "", "dotlockfile -r 0 f.lock");
-	shell(4, "", "cd $THERE && dotlockfile -r 0 f.lock");
-	shell(4, "", "dotlockfile -r 0 f.lock");
+	shell(LOCK_IS_TAKEN, "", "cd $THERE && dotlockfile -r 0 f.lock");
+	shell(LOCK_IS_TAKEN, "", "dotlockfile -r 0 f.lock");
 	shell(0, "",
 	      "dotlockfile -u f.lock && cd $THERE && dotlockfile -r 0 f.lock && dotlockfile -u "
 	      "f.lock");
 	shell(0, "", "lockfile-create -r 0 f");
-	shell(4, "", "cd $THERE && lockfile-create -r 0 f");
+	shell(LOCK_IS_TAKEN, "", "cd $THERE && lockfile-create -r 0 f");
 	shell(0, "",
 	      "lockfile-check f && lockfile-remove f && cd $THERE && lockfile-create -r 0 f && "
 	      "lockfile-remove f");
@@ -551,12 +530,12 @@ static void the_output_of_a_running_service_can_be_read(void **state)
 	/* The output shows at once on the service's machine, and on others once the service pauses.
 	 * After O_TRUNC, that takes a minute or an fsync(2). */
 	shell(0, "17\nstarted\n", "cat pid log");
-	expect_soon(there("log"), "started\n");
-	expect_soon(there("pid"), "17\n");
+	await_content(there("log"), "started\n");
+	await_content(there("pid"), "17\n");
 	shell(0, "started\ngoes on\n", ": > $BESIDE/go && cat $BESIDE/said log");
-	expect_soon(there("log"), "started\ngoes on\n");
+	await_content(there("log"), "started\ngoes on\n");
 	shell(0, "", ": > $BESIDE/go");
-	expect_soon(there("log"), "started\ngoes on\nends\n");
+	await_content(there("log"), "started\ngoes on\nends\n");
 }
 
 #define TEST(f) cmocka_unit_test(f)
@@ -564,14 +543,14 @@ static void the_output_of_a_running_service_can_be_read(void **state)
 int main(int argc, char **argv)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test_teardown(a_program_with_threads_and_epoll_holds_up_nobody,
+		cmocka_unit_test_teardown(program_with_threads_and_epoll_does_not_block_the_mount,
 					  busy_teardown),
-		TEST(what_is_appended_to_an_emptied_file_that_is_still_open_stays),
-		TEST(what_one_descriptor_cuts_off_another_does_not_read),
-		TEST(an_encrypting_file_system_keeps_its_files_here),
+		TEST(append_to_a_truncated_file_that_is_still_open_is_kept),
+		TEST(ftruncate_is_visible_through_another_descriptor),
+		TEST(random_block_rewrites_through_several_descriptors_stay_coherent),
 		cmocka_unit_test_teardown(each_save_is_one_revision_also_from_containers,
 					  reader_end),
-		TEST(a_file_that_is_mounted_elsewhere_can_be_read_for_ever),
+		TEST(bind_mount_of_a_file_behaves_as_on_a_local_disk),
 		TEST(useradd_makes_a_user),
 		TEST(ssh_keygen_removes_a_host),
 		TEST(dpkg_installs_a_package_and_its_next_version),

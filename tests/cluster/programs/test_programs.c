@@ -1,5 +1,6 @@
 /* Tests common programs as Debian ships them: git, make, rsync, tar, cp, find, grep, sed, sqlite3
  * and flock. Each runs on one node, and its results are checked on another. */
+#include "tests/cluster/programs/steps.h"
 #include "tests/lib/files.h"
 #include "tests/lib/run.h"
 #include "tests/lib/shape.h"
@@ -10,23 +11,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-/* A script that lists the names, types, modes, owners, sizes, times and link targets of a tree, for
- * comparison. */
-#define LIST                                                                                       \
-	"find . -mindepth 1 \\( -type d -printf '%P %y %m %U:%G %T@\\n' -o -printf '%P %y %m "     \
-	"%U:%G %s %T@ %l\\n' \\) | sort"
-/* A script that makes the directory "tree", with everything that a copy must preserve. */
-#define TREE                                                                                       \
-	"mkdir -p tree/dir/empty && cd tree && printf 'text\\n' > file && head -c 200000 "         \
-	"/dev/urandom > dir/large && : > dir/none && "                                             \
-	"ln -s dir/large link && ln -s nowhere/at/all dangling && mkfifo -m 0620 fifo && "         \
-	"mkdir -m 2770 dir/setgid && printf '#!/bin/sh\\necho ran\\n' > 'a name with blanks' && "  \
-	"chmod 4751 'a name with blanks' && "                                                      \
-	"chmod 0400 file && chown 12:34 file dir && chown -h 56:78 link && chmod 1777 dir/empty "  \
-	"&& "                                                                                      \
-	"touch -d '2001-02-03 04:05:06.123456789' file dir/none && touch -h -d '2002-02-03 "       \
-	"04:05:06.987654321' link dangling fifo && "                                               \
-	"touch -d '1999-12-31 23:59:59.5' dir/empty dir/setgid dir && cd .. && "
+#define assert_step(command) assert_step_in("programs.sh", command)
 
 /* --- sed -i --- */
 
@@ -34,10 +19,8 @@ static void sed_edits_in_place(void **state)
 {
 	(void)state;
 	shape_enter("sed");
-	shell(0, "",
-	      "printf 'one\\ntwo\\n' > f && chmod 0640 f && chown 12:34 f && sed -i s/two/2/ f && "
-	      "sed -i s/one/1/ f && sed -i.old s/2/II/ "
-	      "f");
+	assert_step("printf 'one\\ntwo\\n' >f; chmod 0640 f; chown 12:34 f");
+	assert_step("sed -i s/two/2/ f; sed -i s/one/1/ f; sed -i.old s/2/II/ f");
 	expect_file("f", "1\nII\n");
 	expect_file("f.old", "1\n2\n");
 	expect_stat("f", "%A %u %g", "-rw-r----- 12 34");
@@ -49,14 +32,11 @@ static void sed_edits_in_place(void **state)
 
 /* --- git --- */
 
-static void git_keeps_a_repository(void **state)
+static void git_repository_is_usable_from_two_nodes(void **state)
 {
 	(void)state;
 	shape_enter("git");
-	shell(0, "",
-	      "git config --global user.name me && git config --global user.email me@here && git "
-	      "config --global safe.directory '*' && "
-	      "git config --global init.defaultBranch main");
+	assert_step("configure_git");
 	shell(0, "?? a\n?? sub/\n",
 	      "git init -q repo && cd repo && echo one > a && mkdir sub && echo two > sub/b && "
 	      "chmod 755 sub/b && git status --short");
@@ -88,10 +68,7 @@ static void git_keeps_a_repository(void **state)
 	      "git clone -q repo clone && cd clone && git fsck --no-progress && git status --short "
 	      "&& cat a");
 	shape_settle();
-	shell(0, "",
-	      "cd $THERE && git clone -q --no-local clone clone2 && diff -r --exclude=.git clone "
-	      "clone2 && git -C clone2 fsck "
-	      "--no-progress");
+	assert_step("clone_there_without_hard_links");
 	shape_settle();
 	shell(0, "",
 	      "diff -r --exclude=.git repo clone2 && find . -name '*.lock' -o -name 'tmp_*'");
@@ -109,14 +86,7 @@ static void make_builds_what_has_changed(void **state)
 	 * server. */
 	assert_int_equal(unsetenv("MAKELEVEL") | unsetenv("MAKEFLAGS") | unsetenv("MFLAGS"), 0);
 	shape_enter("make");
-	shell(0, "",
-	      "printf '#include \"b.h\"\\nint main(void)\\n{\\n\\treturn puts(word()) < 0;\\n}\\n' "
-	      "> a.c && "
-	      "printf '#include \"b.h\"\\nconst char *word(void)\\n{\\n\\treturn \"old\";\\n}\\n' "
-	      "> b.c && "
-	      "printf '#include <stdio.h>\\nconst char *word(void);\\n' > b.h && "
-	      "printf 'a: a.o b.o\\n\\tgcc -o $@ $^\\n%%.o: %%.c b.h\\n\\tgcc -c -o $@ $<\\n' > "
-	      "Makefile");
+	assert_step("write_c_project");
 	shell(0, NULL, "make -s && make -q && ./a > $BESIDE/out");
 	assert_true(file_is(path("%s/make/out", shape_cluster()->dir), "old\n"));
 	shape_settle();
@@ -141,27 +111,13 @@ static void cp_a_keeps_everything(void **state)
 {
 	(void)state;
 	shape_enter("cp");
-	shell(0, "",
-	      "cd $BESIDE && " TREE "cd $HERE && cp -a $BESIDE/tree . && "
-	      "python3 -c \"import os; os.setxattr('tree/dir/large', 'user.note', b'kept')\" && cp "
-	      "-a tree again");
+	assert_step("copy_tree_in_and_again_with_an_xattr");
 	shape_settle();
-	shell(0, "",
-	      "cd $BESIDE/tree && " LIST " > ../list && cd $THERE/tree && " LIST
-	      " | diff $BESIDE/list - && cd $THERE/again && " LIST " | diff $BESIDE/list -");
-	shell(0, "",
-	      "cd $THERE && for f in file dir/large dir/none; do cmp $BESIDE/tree/$f again/$f; "
-	      "done");
-	shell(0, "b'kept' ran\n",
-	      "cd $THERE/again && echo $(python3 -c \"import os; print(os.getxattr('dir/large', "
-	      "'user.note'))\") "
-	      "$(./'a name with blanks')");
-	shell(0, "",
-	      "cp -a again $BESIDE/back && cd $BESIDE/back && " LIST
-	      " | diff $BESIDE/list - && cd .. && "
-	      "for f in file dir/large dir/none; do cmp tree/$f back/$f; done");
+	assert_step("both_copies_are_complete_there");
+	assert_step("cp -a again $BESIDE/back");
+	assert_step("matches_listing $BESIDE/back; same_contents $BESIDE/tree $BESIDE/back");
 	expect_versions("again/file", 4, "text\n", NULL);
-	shell(0, "", "rm -r tree again");
+	assert_step("rm -r tree again");
 	shape_settle();
 	shell(0, "home\n", "ls -A $THERE");
 }
@@ -170,24 +126,19 @@ static void tar_packs_and_unpacks_everything(void **state)
 {
 	(void)state;
 	shape_enter("tar");
-	shell(0, "", TREE "cd tree && " LIST " > $BESIDE/list");
+	assert_step("make_tree tree");
 	/* The tree must not change while tar reads it, or tar would complain. */
 	shell(0, "", "tar --format=posix -cf all.tar tree && tar -df all.tar");
 	shape_settle();
-	shell(0, "",
-	      "cd $THERE && mkdir out && tar -xpf all.tar -C out && tar -df all.tar && cd out/tree "
-	      "&& " LIST " | diff $BESIDE/list -");
+	assert_step("cd $THERE; mkdir out; tar -xpf all.tar -C out; tar -df all.tar");
+	assert_step("matches_listing $THERE/out/tree");
 	shape_settle();
-	shell(0, "",
-	      "cd out/tree && " LIST " | diff $BESIDE/list - && cmp dir/large ../../tree/dir/large "
-	      "&& cmp file ../../tree/file");
-	shell(0, "",
-	      "tar --format=posix -C tree -czf - . | (mkdir piped && cd piped && tar -xpzf -) && "
-	      "cd piped && " LIST " | diff $BESIDE/list -");
-	/* Extracting over an existing tree creates each file anew. */
-	shell(0, "",
-	      "echo changed > out/tree/dir/none && tar -xpf all.tar -C out && cd out/tree && " LIST
-	      " | diff $BESIDE/list -");
+	assert_step("matches_listing out/tree; same_contents tree out/tree");
+	assert_step("mkdir piped; tar --format=posix -C tree -czf - . | tar -C piped -xpzf -");
+	assert_step("matches_listing piped");
+	/* Extracting over an existing tree creates each file again. */
+	assert_step("echo changed >out/tree/dir/none; tar -xpf all.tar -C out");
+	assert_step("matches_listing out/tree");
 	expect_versions("out/tree/file", 8, "text\n", NULL);
 }
 
@@ -195,10 +146,8 @@ static void rsync_copies_what_differs(void **state)
 {
 	(void)state;
 	shape_enter("rsync");
-	shell(0, "",
-	      "cd $BESIDE && " TREE "cd tree && " LIST
-	      " > ../list && cd $HERE && rsync -a $BESIDE/tree/ copy/ && cd copy && " LIST
-	      " | diff $BESIDE/list - && cmp dir/large $BESIDE/tree/dir/large");
+	assert_step("make_tree $BESIDE/tree; rsync -a $BESIDE/tree/ copy/");
+	assert_step("matches_listing copy; same_contents $BESIDE/tree copy");
 	shape_settle();
 	shell(0, "",
 	      "cd $THERE && rsync -ai copy/ $BESIDE/tree/ && rsync -aic $BESIDE/tree/ copy/");
@@ -215,18 +164,8 @@ static void rsync_copies_what_differs(void **state)
 	expect_gone("copy/file");
 	expect_gone("copy2/file");
 	shape_settle();
-	shell(0, "",
-	      "cd $BESIDE/tree && " LIST " > ../list && cd $THERE/copy2 && " LIST
-	      " | diff $BESIDE/list -");
-	/* With --inplace, rsync writes only the differences into the file. It compares times in
-	 * whole seconds. */
-	shell(0, "",
-	      "printf changed | dd status=none of=$BESIDE/tree/dir/large bs=1 seek=1000 "
-	      "conv=notrunc && touch -d 2003-01-01 "
-	      "$BESIDE/tree/dir/large && "
-	      "ino=$(stat -c %i copy/dir/large) && rsync -a --inplace --no-whole-file "
-	      "$BESIDE/tree/ copy/ && test $(stat -c %i "
-	      "copy/dir/large) = $ino");
+	assert_step("save_listing $BESIDE/tree; matches_listing $THERE/copy2");
+	assert_step("rsync_inplace_keeps_the_inode");
 	shape_settle();
 	shell(0, "empty\nlarge\nnone\nsetgid\n",
 	      "cmp $BESIDE/tree/dir/large $THERE/copy/dir/large && ls -A $THERE/copy/dir");
@@ -234,16 +173,11 @@ static void rsync_copies_what_differs(void **state)
 
 /* --- find and grep --- */
 
-static void find_and_grep_see_what_there_is_and_nothing_hidden(void **state)
+static void find_and_grep_see_a_tree_written_on_another_node(void **state)
 {
 	(void)state;
 	shape_enter("find");
-	shell(0, "",
-	      "mkdir -p a/b/c && for d in a a/b a/b/c; do printf 'needle\\n' > $d/f && printf "
-	      "'needle\\n' > $d/f && echo hay > $d/g; done "
-	      "&& "
-	      "ln -s f a/link && chmod 600 a/b/g && touch -d '2001-01-01' a/f && touch -d "
-	      "'2002-01-01' a/b/f && : > a/none");
+	assert_step("make_tree_to_search");
 	shape_settle();
 	shell(0, "a/b/c/f:1\na/b/f:1\na/f:1\n",
 	      "cd $THERE && grep -rc needle a | grep -v ':0' | sort");
@@ -271,18 +205,8 @@ static void sqlite_keeps_a_database_that_several_processes_write(void **state)
 	shape_enter("sqlite");
 	shell(0, "delete\n", "sqlite3 db 'pragma journal_mode; create table t(who, n)'");
 	/* One connection stays open while others write. Each side sees the writes of the other. */
-	shell(0, "1\n2\n4\nok\n",
-	      "sqlite3 db \"insert into t values ('a', 1); select count(*) from t;\" '.system "
-	      "sqlite3 db \"insert into t values (2, 2)\"' "
-	      "'select count(*) from t;' \"insert into t values ('a', 3);\" '.system sqlite3 db "
-	      "\"insert into t values (2, 4)\"' 'select "
-	      "count(*) from t;' 'pragma "
-	      "integrity_check'");
-	shell(0, "",
-	      "for who in b c d; do (for n in 1 2 3 4 5 6; do sqlite3 -cmd '.timeout 20000' db "
-	      "\"insert into t values ('$who', $n)\" || "
-	      "echo failed; "
-	      "done) & done; wait");
+	assert_step("open_connection_sees_inserts_of_others");
+	assert_step("three_writers_insert_six_rows_each");
 	shell(0, "ok\n22\nb|6|21\nc|6|21\nd|6|21\n",
 	      "sqlite3 db \"pragma integrity_check; select count(*) from t; select who, count(*), "
 	      "sum(n) from t where n and who in ('b', 'c', 'd') group by who\"");
@@ -292,19 +216,11 @@ static void sqlite_keeps_a_database_that_several_processes_write(void **state)
 	/* One transaction is rolled back. The process of another dies halfway, so its journal is
 	 * replayed. */
 	shell(0, "22\n", "sqlite3 db 'begin; delete from t; rollback; select count(*) from t'");
-	shell(137, NULL,
-	      "sqlite3 db 'pragma cache_size = 1; begin immediate' 'create table big as with "
-	      "recursive c(x) as (select 1 union all select "
-	      "x + 1 from c where "
-	      "x < 3000) select x, hex(randomblob(100)) from c' '.system kill -9 $PPID'");
+	assert_step("kill_sqlite_in_a_large_transaction");
 	shell(0, "ok\n22\nt\n",
 	      "sqlite3 db 'pragma integrity_check; select count(*) from t; select name from "
 	      "sqlite_master'");
-	shell(5, NULL,
-	      "sqlite3 db 'begin immediate; insert into t values (9, 9)' \".system sqlite3 db "
-	      "'insert into t values (8, 8)' || echo "
-	      "refused > refused\" "
-	      "'.exit 5'");
+	assert_step("try_second_writer_and_exit_in_a_transaction");
 	expect_file("refused", "refused\n");
 	/* That process exited without cleaning up, and left a journal that is not valid yet. */
 	shell(0, "22\n23\n",
@@ -317,7 +233,7 @@ static void sqlite_keeps_a_database_that_several_processes_write(void **state)
 
 /* --- what is refused --- */
 
-static void programs_say_why_something_is_refused(void **state)
+static void coreutils_report_the_usual_errors(void **state)
 {
 	(void)state;
 	shape_enter("refused");
@@ -342,15 +258,11 @@ static void programs_say_why_something_is_refused(void **state)
 static void flock_n_lets_one_job_run(void **state)
 {
 	struct cluster *c = shape_cluster();
-	char script[1200] = "mkfifo $BESIDE/over && ";
+	char script[1200];
 	(void)state;
 	shape_enter("cron");
 	/* The first job runs until all others have been refused. */
-	shell(0, "",
-	      "mkfifo $BESIDE/over $BESIDE/holds && (flock -n $HERE/lock sh -c 'echo ran >> "
-	      "$HERE/log; echo > $BESIDE/holds; cat "
-	      "$BESIDE/over' >/dev/null & ) && "
-	      "cat $BESIDE/holds >/dev/null");
+	assert_step("start_job_that_holds_the_lock");
 	for (int i = 0; i < c->count * 2; i++) {
 		snprintf(script, sizeof(script),
 			 "cd %s/cron && flock -n lock sh -c 'echo ran too >> log'",
@@ -372,14 +284,14 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		TEST(sed_edits_in_place),
-		TEST(git_keeps_a_repository),
+		TEST(git_repository_is_usable_from_two_nodes),
 		TEST(make_builds_what_has_changed),
 		TEST(cp_a_keeps_everything),
 		TEST(tar_packs_and_unpacks_everything),
 		TEST(rsync_copies_what_differs),
-		TEST(find_and_grep_see_what_there_is_and_nothing_hidden),
+		TEST(find_and_grep_see_a_tree_written_on_another_node),
 		TEST(sqlite_keeps_a_database_that_several_processes_write),
-		TEST(programs_say_why_something_is_refused),
+		TEST(coreutils_report_the_usual_errors),
 		TEST(flock_n_lets_one_job_run),
 	};
 	return shape_run(tests, sizeof(tests) / sizeof(*tests));

@@ -13,6 +13,13 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#define CTRL_X "\030"
+#define CTRL_S "\023"
+#define CTRL_C "\003"
+#define CTRL_O "\017"
+#define ESCAPE "\033"
+#define BACKSPACE "\177"
+
 #define BEFORE "first line\nsecond line\n"
 #define LIMIT_MS 20000
 /* These arguments turn on backups, which both editors skip only below /tmp. They also keep emacs
@@ -59,7 +66,7 @@ static void press(const char *keys)
 
 /* Presses the keys, and waits until the editor has saved `text`. A save shows at once on the
  * editor's own node. */
-static void press_until(const char *keys, const char *name, const char *text)
+static void press_until_saved(const char *keys, const char *name, const char *text)
 {
 	struct content c = {here("%s", name), text};
 	press(keys);
@@ -137,7 +144,7 @@ static void reader_end(struct reader *r)
 	assert_true(r->reads > 0);
 }
 
-static void give_file(const char *name)
+static void create_with_mode_and_owner(const char *name)
 {
 	assert_int_equal(file_write(here("%s", name), BEFORE), 0);
 	assert_int_equal(chmod(here("%s", name), 0640), 0);
@@ -145,7 +152,7 @@ static void give_file(const char *name)
 	shape_settle();
 }
 
-static void expect_kept(const char *name)
+static void assert_mode_and_owner_are_kept(const char *name)
 {
 	expect_stat(name, "%A %u %g %F", "-rw-r----- 12 34 regular file");
 }
@@ -160,16 +167,16 @@ static void vim_saves_twice_and_each_save_is_a_version(void **state)
 	struct reader reader = {.allowed = {BEFORE, "one\nsecond line\n", "two\nsecond line\n"}};
 	(void)state;
 	shape_enter("vim");
-	give_file("f");
+	create_with_mode_and_owner("f");
 	reader_begin(&reader, "f");
 	begin_edit("second line", argv);
 	assert_int_equal(access(here(".f.swp"), F_OK), 0);
-	press_until("ccone\033:w\r", "f", "one\nsecond line\n");
-	press_until("cctwo\033:w\r", "f", "two\nsecond line\n");
+	press_until_saved("ccone" ESCAPE ":w\r", "f", "one\nsecond line\n");
+	press_until_saved("cctwo" ESCAPE ":w\r", "f", "two\nsecond line\n");
 	end_edit(":q\r");
 	reader_end(&reader);
 	expect_file("f", "two\nsecond line\n");
-	expect_kept("f");
+	assert_mode_and_owner_are_kept("f");
 	/* Each save makes up to four revisions: content, owner, group and mode. */
 	expect_versions("f", 3 + 2 * 4, BEFORE, "one\nsecond line\n", "two\nsecond line\n", NULL);
 	expect_gone(".f.swp");
@@ -185,16 +192,16 @@ static void vim_saves_in_place_with_a_backup(void **state)
 	struct reader reader = {.allowed = {BEFORE, "one\nsecond line\n"}};
 	(void)state;
 	shape_enter("vim-in-place");
-	give_file("f");
+	create_with_mode_and_owner("f");
 	long before = (long)xattr_number(here("f"), "user.tallyfs.create_revision");
 	reader_begin(&reader, "f");
 	begin_edit("second line", argv);
-	press("ccone\033");
+	press("ccone" ESCAPE);
 	end_edit(":wq\r");
 	reader_end(&reader);
 	expect_file("f", "one\nsecond line\n");
 	expect_file("f~", BEFORE);
-	expect_kept("f");
+	assert_mode_and_owner_are_kept("f");
 	expect_versions("f", 5, BEFORE, "one\nsecond line\n", NULL);
 	assert_int_equal(xattr_number(here("f"), "user.tallyfs.create_revision"), before);
 }
@@ -206,8 +213,8 @@ static void vim_makes_a_file_and_a_second_vim_is_warned(void **state)
 	(void)state;
 	shape_enter("vim-new");
 	begin_edit("new", argv);
-	press_until("ihello\033:w\r", "new", "hello\n");
-	press_until_shown("othere\033:preserve\r", "File preserved");
+	press_until_saved("ihello" ESCAPE ":w\r", "new", "hello\n");
+	press_until_shown("othere" ESCAPE ":preserve\r", "File preserved");
 	expect_versions("new", 1, "hello\n", NULL);
 	assert_int_equal(terminal_start(&second, there("%s", ""), here("home"), argv), 0);
 	bool warned = terminal_shows(&second, "ATTENTION", LIMIT_MS);
@@ -236,20 +243,20 @@ static void emacs_saves_twice_with_a_backup_and_a_lock(void **state)
 		.allowed = {BEFORE, "Afirst line\nsecond line\n", "ABfirst line\nsecond line\n"}};
 	(void)state;
 	shape_enter("emacs");
-	give_file("f");
+	create_with_mode_and_owner("f");
 	reader_begin(&reader, "f");
 	begin_edit("second line", argv);
 	press_until_shown("A", "A");
-	press_until("\030\023", "f", "Afirst line\nsecond line\n");
-	press_until("B\030\023", "f", "ABfirst line\nsecond line\n");
+	press_until_saved(CTRL_X CTRL_S, "f", "Afirst line\nsecond line\n");
+	press_until_saved("B" CTRL_X CTRL_S, "f", "ABfirst line\nsecond line\n");
 	press_until_shown("C", "C");
 	assert_true(terminal_until(&terminal, is_locked, NULL, LIMIT_MS));
-	press("\177\030\023");
-	end_edit("\030\003");
+	press(BACKSPACE CTRL_X CTRL_S);
+	end_edit(CTRL_X CTRL_C);
 	reader_end(&reader);
 	expect_file("f", "ABfirst line\nsecond line\n");
 	expect_file("f~", BEFORE);
-	expect_kept("f");
+	assert_mode_and_owner_are_kept("f");
 	expect_versions("f", 8, BEFORE, "Afirst line\nsecond line\n", "ABfirst line\nsecond line\n",
 			NULL);
 	expect_gone(".#f");
@@ -265,15 +272,15 @@ static void nano_saves_twice(void **state)
 		.allowed = {BEFORE, "Afirst line\nsecond line\n", "ABfirst line\nsecond line\n"}};
 	(void)state;
 	shape_enter("nano");
-	give_file("f");
+	create_with_mode_and_owner("f");
 	reader_begin(&reader, "f");
 	begin_edit("second line", argv);
-	press_until("A\023", "f", "Afirst line\nsecond line\n");
-	press_until("B\023", "f", "ABfirst line\nsecond line\n");
-	end_edit("\030");
+	press_until_saved("A" CTRL_S, "f", "Afirst line\nsecond line\n");
+	press_until_saved("B" CTRL_S, "f", "ABfirst line\nsecond line\n");
+	end_edit(CTRL_X);
 	reader_end(&reader);
 	expect_file("f", "ABfirst line\nsecond line\n");
-	expect_kept("f");
+	assert_mode_and_owner_are_kept("f");
 	expect_versions("f", 5, BEFORE, "Afirst line\nsecond line\n", "ABfirst line\nsecond line\n",
 			NULL);
 }
@@ -286,10 +293,10 @@ static void nano_makes_a_file_and_keeps_a_backup(void **state)
 	begin_edit("new", argv);
 	press_until_shown("hello", "hello");
 	/* The words before this part of the prompt differ between versions of nano. */
-	press_until_shown("\017", "[Backup]: new");
-	press_until("\r", "new", "hello\n");
-	press_until("A\023", "new", "helloA\n");
-	end_edit("\030");
+	press_until_shown(CTRL_O, "[Backup]: new");
+	press_until_saved("\r", "new", "hello\n");
+	press_until_saved("A" CTRL_S, "new", "helloA\n");
+	end_edit(CTRL_X);
 	expect_file("new", "helloA\n");
 	expect_versions("new", 4, "hello\n", "helloA\n", NULL);
 }

@@ -12,6 +12,9 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#define LAST_10_LINES "10"
+#define LAST_LINE "1"
+#define FROM_THE_END "0"
 #define LONG_LINE_SIZE ((int)sizeof(LONG_LINE) - 1)
 #define LONG_LINE "one line that is longer than what comes later\n"
 
@@ -23,7 +26,7 @@ static void tail_f_prints_what_is_appended(void **state)
 	shape_enter("tail-f");
 	log_append("one\n");
 	shape_settle();
-	tail_begin("-f", "10");
+	tail_begin("-f", LAST_10_LINES);
 	tail_expect("one\n");
 	log_append("two\n");
 	tail_expect("one\ntwo\n");
@@ -37,25 +40,25 @@ static void tail_f_prints_what_is_appended(void **state)
 
 /* Runs a second tail, while the first one polls a few more times. With --pid, the second tail
  * prints the file before it ends, however late it starts. */
-static void second_tail_prints(const char *text)
+static void assert_second_tail_prints(const char *text)
 {
 	shell(0, text, "(sleep 0.2 & tail -s 0.02 -f --pid $! $THERE/log && wait)");
 }
 
 /* On another machine, tail keeps the version that it has open, even while the new content grows. A
  * new open reads the new content. Returns false, and checks nothing, on a cluster of one. */
-static bool another_machine_keeps_what_is_open(void)
+static bool assert_remote_tail_keeps_its_version(void)
 {
 	if (shape_cluster()->count == 1)
 		return false;
 	log_append(LONG_LINE);
 	shape_settle();
-	tail_begin("-f", "10");
+	tail_begin("-f", LAST_10_LINES);
 	tail_expect(LONG_LINE);
 	assert_int_equal(file_write(here("log"), "new\n"), 0);
 	log_append("newer\n");
 	expect_file("log", "new\nnewer\n");
-	second_tail_prints("new\nnewer\n");
+	assert_second_tail_prints("new\nnewer\n");
 	tail_expect(LONG_LINE);
 	assert_int_equal(tail_end(), 128 + SIGTERM);
 	return true;
@@ -65,10 +68,10 @@ static void tail_f_says_that_the_file_was_truncated(void **state)
 {
 	(void)state;
 	shape_enter("tail-cut");
-	if (another_machine_keeps_what_is_open())
+	if (assert_remote_tail_keeps_its_version())
 		return;
 	log_append(LONG_LINE);
-	tail_begin("-f", "10");
+	tail_begin("-f", LAST_10_LINES);
 	tail_expect(LONG_LINE);
 	assert_int_equal(file_write(here("log"), "new\n"), 0);
 	tail_expect(tail_said(LONG_LINE, "file truncated", "new\n"));
@@ -83,11 +86,11 @@ static void tail_f_that_began_at_the_end_says_that_the_file_was_truncated(void *
 {
 	(void)state;
 	shape_enter("tail-end");
-	if (another_machine_keeps_what_is_open())
+	if (assert_remote_tail_keeps_its_version())
 		return;
 	log_append(LONG_LINE);
 	shape_settle();
-	tail_begin("-f", "0");
+	tail_begin("-f", FROM_THE_END);
 	tail_wait_at(LONG_LINE_SIZE);
 	log_append("two\n");
 	tail_expect("two\n");
@@ -99,12 +102,12 @@ static void tail_f_that_began_at_the_end_says_that_the_file_was_truncated(void *
 }
 
 /* tail reads only the last line of a large file, which is then truncated before any append. */
-static void tail_f_of_a_large_file_that_is_truncated_at_once(void **state)
+static void tail_f_reports_the_truncation_of_a_large_file(void **state)
 {
 	static char large[100000];
 	(void)state;
 	shape_enter("tail-large");
-	if (another_machine_keeps_what_is_open())
+	if (assert_remote_tail_keeps_its_version())
 		return;
 	memset(large, 'x', sizeof(large) - 1);
 	for (size_t i = 99; i < sizeof(large) - 1; i += 100)
@@ -112,7 +115,7 @@ static void tail_f_of_a_large_file_that_is_truncated_at_once(void **state)
 	memcpy(large + sizeof(large) - 6, "\nlast\n", 6);
 	assert_int_equal(file_put(here("log"), O_TRUNC, large, sizeof(large)), 0);
 	shape_settle();
-	tail_begin("-f", "1");
+	tail_begin("-f", LAST_LINE);
 	tail_expect("last\n");
 	assert_int_equal(file_write(here("log"), "new\n"), 0);
 	tail_expect(tail_said("last\n", "file truncated", "new\n"));
@@ -122,13 +125,13 @@ static void tail_f_of_a_large_file_that_is_truncated_at_once(void **state)
 }
 
 /* tail -f follows the file through a rename, and prints nothing after the file is deleted. */
-static void tail_f_goes_with_a_file_that_is_renamed_and_deleted(void **state)
+static void tail_f_follows_its_file_through_rename_and_unlink(void **state)
 {
 	(void)state;
 	shape_enter("tail-renamed");
 	log_append("one\n");
 	shape_settle();
-	tail_begin("-f", "10");
+	tail_begin("-f", LAST_10_LINES);
 	tail_expect("one\n");
 	assert_int_equal(rename(here("log"), here("log.1")), 0);
 	assert_int_equal(file_append(here("log.1"), "two\n"), 0);
@@ -140,7 +143,7 @@ static void tail_f_goes_with_a_file_that_is_renamed_and_deleted(void **state)
 	shape_settle();
 	log_append("of another file\n");
 	shape_settle();
-	second_tail_prints("of another file\nof another file\n");
+	assert_second_tail_prints("of another file\nof another file\n");
 	tail_expect("one\ntwo\nthree\n");
 	assert_int_equal(tail_end(), 128 + SIGTERM);
 }
@@ -164,7 +167,7 @@ static bool is_shown(void *ctx)
 
 /* fstat(2) must show these attributes: at once on the machine that changed them, and soon on
  * others. No call may fail meanwhile. */
-static void expect_shown(int fd, ino_t ino, off_t size, mode_t mode, nlink_t links)
+static void assert_fstat(int fd, ino_t ino, off_t size, mode_t mode, nlink_t links)
 {
 	struct shown want = {
 		fd, {.st_ino = ino, .st_size = size, .st_mode = S_IFREG | mode, .st_nlink = links}};
@@ -187,8 +190,7 @@ static bool has_no_name(void *ctx)
 	return fstat(*fd, &st) == 0 && st.st_nlink == 0;
 }
 
-static void
-fstat_goes_on_when_the_file_is_changed_renamed_replaced_or_deleted_elsewhere(void **state)
+static void fstat_tracks_remote_append_chmod_rename_and_replacement(void **state)
 {
 	struct stat st, named;
 	char text[16];
@@ -203,17 +205,17 @@ fstat_goes_on_when_the_file_is_changed_renamed_replaced_or_deleted_elsewhere(voi
 	ino_t ino = st.st_ino;
 	log_append("two\n");
 	shape_settle();
-	expect_shown(fd, ino, 8, 0600, 1);
+	assert_fstat(fd, ino, 8, 0600, 1);
 	assert_int_equal(file_write(here("log.new"), "another\n"), 0);
 	assert_int_equal(rename(here("log"), here("log.1")), 0);
 	assert_int_equal(chmod(here("log.1"), 0640), 0);
 	shape_settle();
-	expect_shown(fd, ino, 8, 0640, 1);
+	assert_fstat(fd, ino, 8, 0640, 1);
 	assert_int_equal(fchmod(fd, 0644), 0);
-	expect_shown(fd, ino, 8, 0644, 1);
+	assert_fstat(fd, ino, 8, 0644, 1);
 	assert_int_equal(rename(here("log.new"), here("log")), 0);
 	shape_settle();
-	expect_shown(fd, ino, 8, 0644, 1);
+	assert_fstat(fd, ino, 8, 0644, 1);
 	assert_int_equal(stat(there("log"), &named), 0);
 	assert_int_not_equal(named.st_ino, ino);
 	assert_int_equal(rename(here("log"), here("log.1")), 0);
@@ -238,9 +240,9 @@ int main(void)
 		TEST(tail_f_prints_what_is_appended),
 		TEST(tail_f_says_that_the_file_was_truncated),
 		TEST(tail_f_that_began_at_the_end_says_that_the_file_was_truncated),
-		TEST(tail_f_of_a_large_file_that_is_truncated_at_once),
-		TEST(tail_f_goes_with_a_file_that_is_renamed_and_deleted),
-		TEST(fstat_goes_on_when_the_file_is_changed_renamed_replaced_or_deleted_elsewhere),
+		TEST(tail_f_reports_the_truncation_of_a_large_file),
+		TEST(tail_f_follows_its_file_through_rename_and_unlink),
+		TEST(fstat_tracks_remote_append_chmod_rename_and_replacement),
 	};
 	return shape_run(tests, sizeof(tests) / sizeof(*tests));
 }

@@ -16,15 +16,17 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#define LAST_10_LINES "10"
+
 /* --- tail -F --- */
 
-static void tail_F_follows_the_name_when_the_log_is_renamed_and_made_anew(void **state)
+static void tail_F_follows_a_log_that_is_renamed_and_recreated(void **state)
 {
 	(void)state;
 	shape_enter("tail-F");
 	log_append("one\n");
 	shape_settle();
-	tail_begin("-F", "10");
+	tail_begin("-F", LAST_10_LINES);
 	tail_expect_lines("one\n");
 	for (int i = 0; i < 3; i++) {
 		static const char *const lines[] = {"one\na\n", "one\na\nb\n", "one\na\nb\nc\n"};
@@ -53,7 +55,7 @@ static void logrotate_renames_and_creates_and_tail_F_follows(void **state)
 	log_append("one\n");
 	assert_int_equal(chmod(here("log"), 0640), 0);
 	shape_settle();
-	tail_begin("-F", "10");
+	tail_begin("-F", LAST_10_LINES);
 	tail_expect_lines("one\n");
 	log_rotate("create 0604 man games");
 	expect_file("log", "");
@@ -71,7 +73,7 @@ static void logrotate_renames_and_creates_and_tail_F_follows(void **state)
 	assert_int_equal(tail_end(), 128 + SIGTERM);
 }
 
-static void logrotate_copies_and_truncates_and_tail_f_goes_on(void **state)
+static void tail_f_continues_after_logrotate_copytruncate(void **state)
 {
 	(void)state;
 	shape_enter("copytruncate");
@@ -81,7 +83,7 @@ static void logrotate_copies_and_truncates_and_tail_f_goes_on(void **state)
 	/* On another machine, tail keeps the version that it has open. */
 	bool follows = shape_cluster()->count == 1;
 	if (follows) {
-		tail_begin("-f", "10");
+		tail_begin("-f", LAST_10_LINES);
 		tail_expect("one\ntwo\n");
 	}
 	log_rotate("copytruncate\\ncompress");
@@ -205,9 +207,9 @@ static void logrotate_truncates_under_a_writer_that_appends(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		TEST(tail_F_follows_the_name_when_the_log_is_renamed_and_made_anew),
+		TEST(tail_F_follows_a_log_that_is_renamed_and_recreated),
 		TEST(logrotate_renames_and_creates_and_tail_F_follows),
-		TEST(logrotate_copies_and_truncates_and_tail_f_goes_on),
+		TEST(tail_f_continues_after_logrotate_copytruncate),
 		TEST(logrotate_truncates_under_a_writer_that_appends),
 	};
 	return shape_run(tests, sizeof(tests) / sizeof(*tests));

@@ -128,7 +128,7 @@ static void watcher_end(struct watcher *w)
 	"    os.symlink('version %03d\\n' % i, 'link.new')\n"                                      \
 	"    os.replace('link.new', 'link')\n"
 
-static void savers_that_rename_show_only_whole_versions(void **state)
+static void saves_by_rename_show_readers_only_whole_versions(void **state)
 {
 	struct watcher w = {0};
 	char last[32];
@@ -154,7 +154,7 @@ static void savers_that_rename_show_only_whole_versions(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		TEST(savers_that_rename_show_only_whole_versions),
+		TEST(saves_by_rename_show_readers_only_whole_versions),
 	};
 	return shape_run(tests, sizeof(tests) / sizeof(*tests));
 }

@@ -41,9 +41,9 @@ struct instance {
 	int node, pid, socket;
 	FILE *answers;
 	pthread_t thread;
-	const char *open;            /* This command opens the database. */
-	atomic_bool reopens;         /* If true, a failure makes the instance open the file anew. */
-	atomic_bool ends;            /* Tells the thread to close the database, and to return. */
+	const char *open;    /* This command opens the database. */
+	atomic_bool reopens; /* If true, a failure makes the instance open the file again. */
+	atomic_bool ends;    /* Tells the thread to close the database, and to return. */
 	atomic_int hold_at, held_at; /* The thread is to wait at this place, and does wait there. */
 	atomic_uint commits, failures;
 	char error[256]; /* This is the last error message. */
@@ -145,7 +145,7 @@ static void instance_start(struct instance *s, int node)
 	assert_int_equal(socketpair(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0, ends), 0);
 	*s = (struct instance){.node = node, .socket = ends[0], .reopens = true};
 	s->answers = fdopen(ends[0], "r");
-	/* If `.open` fails, sqlite3 goes on with an empty database in memory. */
+	/* If `.open` fails, sqlite3 continues with an empty database in memory. */
 	s->open = path(".open %s\n" SETTINGS "select 1 from total where 0;", database(node));
 	posix_spawn_file_actions_init(&actions);
 	for (int fd = 0; fd < 3; fd++)
@@ -246,7 +246,7 @@ static void query(struct run_result *r, int node, const char *sql, const char *e
 			     r->status, r->out, r->err);
 }
 
-static void expect(int node, const char *sql, const char *expected)
+static void assert_query(int node, const char *sql, const char *expected)
 {
 	struct run_result r;
 
@@ -256,7 +256,7 @@ static void expect(int node, const char *sql, const char *expected)
 
 /* The database must be sound, and have whole transactions and all acknowledged ones. No instance
  * may commit meanwhile. Returns the number of acknowledged commits. */
-static unsigned check(int node)
+static unsigned assert_database_is_complete(int node)
 {
 	struct run_result r;
 	unsigned count = 0, row = 0;
@@ -287,7 +287,7 @@ static void up(const char *mode)
 	for (; last_number > 0; last_number--)
 		acknowledged[last_number % COMMITS_MAX] = false;
 	assert_int_equal(mkdir(path("%s/app", c->nodes[0].mount), 0755), 0);
-	expect(0, path("pragma journal_mode = %s;" SCHEMA, mode), mode);
+	assert_query(0, path("pragma journal_mode = %s;" SCHEMA, mode), mode);
 	instance_start(&instances[0], 0);
 	await_commits(&instances[0], 1);
 }
@@ -341,7 +341,7 @@ static void move(unsigned number, struct instance *old, struct instance *next, s
 		old->hold_at = NOWHERE;
 	instance_start(next, (old->node + 1 + (int)choose(2)) % 3);
 	await_commits(next, 3);
-	/* A successor that goes on could write over the damage, and so hide it. */
+	/* A successor that continues could write over the damage, and so hide it. */
 	if (first || choose(2))
 		hold(next, BETWEEN_TRANSACTIONS);
 	const unsigned commits = old->commits;
@@ -358,14 +358,14 @@ static void move(unsigned number, struct instance *old, struct instance *next, s
 	if (!instance_end(old))
 		cluster_fail("the old instance on n%d does not end", old->node + 1);
 	hold(next, BETWEEN_TRANSACTIONS);
-	check(next->node);
+	assert_database_is_complete(next->node);
 	f->left_running += !killed;
 	f->in_transaction += !killed && in_transaction;
 	f->refused += !killed && old->failures > failures;
 	f->late_commits += old->commits - commits;
 }
 
-static void hunt(const char *mode)
+static void assert_failovers_lose_no_commit(const char *mode)
 {
 	const unsigned moves = number_from("SQLITE_MOVES", FAULTS);
 	struct figures f = {0};
@@ -376,20 +376,20 @@ static void hunt(const char *mode)
 	assert_true(instance_end(&instances[moves % 2]));
 	note("%s: %u moves, %u commits, none lost; %u old instances ran on, %u from within a "
 	     "transaction; %u were refused, and they made %u late commits",
-	     mode, moves, check((instances[moves % 2].node + 1) % 3), f.left_running,
-	     f.in_transaction, f.refused, f.late_commits);
+	     mode, moves, assert_database_is_complete((instances[moves % 2].node + 1) % 3),
+	     f.left_running, f.in_transaction, f.refused, f.late_commits);
 }
 
-static void moves_lose_no_commit_in_wal_mode(void **state)
+static void sqlite_failover_loses_no_commit_in_wal_mode(void **state)
 {
 	(void)state;
-	hunt("wal");
+	assert_failovers_lose_no_commit("wal");
 }
 
-static void moves_lose_no_commit_in_delete_mode(void **state)
+static void sqlite_failover_loses_no_commit_in_delete_mode(void **state)
 {
 	(void)state;
-	hunt("delete");
+	assert_failovers_lose_no_commit("delete");
 }
 
 /* --- Outages --- */
@@ -399,7 +399,7 @@ static bool has_passed(void *ctx)
 	return now_seconds() > *(double *)ctx;
 }
 
-/* Cuts off the first `machines` machines, while the service on n1 goes on trying. */
+/* Cuts off the first `machines` machines, while the service on n1 keeps trying. */
 static void outage(struct instance *s, int machines, bool in_transaction)
 {
 	hold(s, in_transaction ? IN_TRANSACTION : NOWHERE);
@@ -416,7 +416,7 @@ static void outage(struct instance *s, int machines, bool in_transaction)
 	hold(s, BETWEEN_TRANSACTIONS);
 }
 
-static void outages(const char *mode)
+static void assert_service_survives_outages(const char *mode)
 {
 	struct instance *s = &instances[0];
 	const bool wal = strcmp(mode, "wal") == 0;
@@ -428,34 +428,35 @@ static void outages(const char *mode)
 	for (int i = 0; i < rounds(6); i++) {
 		outage(s, i % 2 ? 1 : 3, i % 3 == 0);
 		/* Any lock that is left over would stop one of these statements. */
-		expect(other, "begin exclusive; commit; pragma wal_checkpoint(truncate)", "0|");
-		check(other);
+		assert_query(other, "begin exclusive; commit; pragma wal_checkpoint(truncate)",
+			     "0|");
+		assert_database_is_complete(other);
 	}
 	assert_true(instance_end(s));
-	expect(2, "pragma journal_mode = delete; begin exclusive; commit", "delete\n");
-	note("%s: %u commits, and %u failures in %d outages", mode, check(2), s->failures,
-	     rounds(6));
+	assert_query(2, "pragma journal_mode = delete; begin exclusive; commit", "delete\n");
+	note("%s: %u commits, and %u failures in %d outages", mode, assert_database_is_complete(2),
+	     s->failures, rounds(6));
 }
 
-static void a_service_outlives_outages_in_wal_mode(void **state)
+static void sqlite_survives_network_outages_in_wal_mode(void **state)
 {
 	(void)state;
-	outages("wal");
+	assert_service_survives_outages("wal");
 }
 
-static void a_service_outlives_outages_in_delete_mode(void **state)
+static void sqlite_survives_network_outages_in_delete_mode(void **state)
 {
 	(void)state;
-	outages("delete");
+	assert_service_survives_outages("delete");
 }
 
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test_teardown(moves_lose_no_commit_in_wal_mode, teardown),
-		cmocka_unit_test_teardown(moves_lose_no_commit_in_delete_mode, teardown),
-		cmocka_unit_test_teardown(a_service_outlives_outages_in_wal_mode, teardown),
-		cmocka_unit_test_teardown(a_service_outlives_outages_in_delete_mode, teardown),
+		cmocka_unit_test_teardown(sqlite_failover_loses_no_commit_in_wal_mode, teardown),
+		cmocka_unit_test_teardown(sqlite_failover_loses_no_commit_in_delete_mode, teardown),
+		cmocka_unit_test_teardown(sqlite_survives_network_outages_in_wal_mode, teardown),
+		cmocka_unit_test_teardown(sqlite_survives_network_outages_in_delete_mode, teardown),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -13,14 +13,14 @@
 static const char *const modes[] = {"consistency=linearizable", "consistency=serial"};
 #define MODES (sizeof(modes) / sizeof(modes[0]))
 
-static void expect_clean(const struct run_result *r)
+static void assert_clean(const struct run_result *r)
 {
 	if (r->status != 0 || strstr(r->out, "fail") || strstr(r->out, "rror") || r->err_size > 0)
 		cluster_fail("status %d, said: %s%s", r->status, r->out, r->err);
 }
 
 /* The work directory must be empty, and all nodes must agree and be healthy. */
-static void expect_well(struct cluster *c)
+static void assert_empty_and_healthy(struct cluster *c)
 {
 	char names[256], health[64];
 	cluster_settle(c);
@@ -53,7 +53,7 @@ static void run_stress_ng(const char *work)
 	char *none = strstr(r.out, " failed: 0\n");
 	if (none)
 		memset(none, ' ', strlen(" failed: 0"));
-	expect_clean(&r);
+	assert_clean(&r);
 	run_done(&r);
 }
 
@@ -66,11 +66,11 @@ static void run_dbench(const char *work)
 	run_program(&r, path("dbench -D %s -t 1 2 && rm -r %s/*", work, work));
 	semctl(first, 0, IPC_RMID);
 	assert_non_null(strstr(r.out, "Throughput"));
-	expect_clean(&r);
+	assert_clean(&r);
 	run_done(&r);
 }
 
-static void programs_that_look_for_trouble_find_none(void **state)
+static void stress_ng_and_dbench_report_no_errors(void **state)
 {
 	(void)state;
 	for (size_t mode = 0; mode < MODES; mode++) {
@@ -79,7 +79,7 @@ static void programs_that_look_for_trouble_find_none(void **state)
 		assert_int_equal(mkdir(work, 0777), 0);
 		run_stress_ng(work);
 		run_dbench(work);
-		expect_well(c);
+		assert_empty_and_healthy(c);
 		assert_int_equal(cluster_teardown(NULL), 0);
 	}
 }
@@ -88,7 +88,7 @@ int main(void)
 {
 #define STORY(f) cmocka_unit_test_teardown(f, cluster_teardown)
 	const struct CMUnitTest tests[] = {
-		STORY(programs_that_look_for_trouble_find_none),
+		STORY(stress_ng_and_dbench_report_no_errors),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

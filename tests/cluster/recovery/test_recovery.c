@@ -1,5 +1,5 @@
-/* Tests that real programs are well after a trouble. All programs run side by side on one machine,
- * each in a directory of its own. When the trouble has ended, the same processes must work, also in
+/* Tests that real programs recover from a fault. All programs run side by side on one machine,
+ * each in a directory of its own. When the fault has ended, the same processes must work, also in
  * turn with a new one. Another machine must then find each record that was accepted, exactly once
  * and in an intact database. Busy logs must reach that machine while they are still open.
  *
@@ -32,9 +32,9 @@ static struct exceptions {
 	const char *restart;
 	/* If this is set, they may do so only with a message that contains it. */
 	const char *restart_message;
-	/* These may lose records from before the trouble's end. The daemon must log that. */
+	/* These may lose records from before the fault's end. The daemon must log that. */
 	const char *drop;
-	/* These may leave a lock file, because the trouble fails their unlink(2). */
+	/* These may leave a lock file, because the fault fails their unlink(2). */
 	const char *lock_file;
 } allowed;
 
@@ -42,7 +42,7 @@ static struct cluster *c;
 static struct service services[PROGRAMS];
 static struct progress {
 	int goal;        /* The count of requests, or the record, that the test waits for. */
-	int first_after; /* The first record that began after the trouble. */
+	int first_after; /* The first record that began after the fault. */
 	int lock;        /* The descriptor of a neighbour's lock, or 0. */
 	bool failed;
 } progress[PROGRAMS];
@@ -72,7 +72,7 @@ static void run_in(const char *dir, const char *command)
 	run_done(&r);
 }
 
-/* The test goes on with the other programs, so that one run names all that fail. */
+/* The test continues with the other programs, so that one run names all that fail. */
 static void blame(const struct service *s, const char *what)
 {
 	print_error("%s %s; its last message: %s\n", s->program->name, what, s->message);
@@ -83,7 +83,7 @@ static void fail_if_blamed(void)
 {
 	for (struct service *s = services; s < services + PROGRAMS; s++)
 		if (progress_of(s)->failed)
-			cluster_fail("the programs above are not well");
+			cluster_fail("the programs above have not recovered");
 }
 
 /* --- Waiting --- */
@@ -182,7 +182,7 @@ static void check_records(const struct service *s)
 	else if (repeated)
 		blame(s, path("has %d records twice", repeated));
 	else if (lost_after || (lost && !is_among(s, allowed.drop)))
-		blame(s, path("has lost %d records, %d from after the trouble", lost, lost_after));
+		blame(s, path("has lost %d records, %d from after the fault", lost, lost_after));
 	else if (lost && !drop_is_logged(s))
 		blame(s, path("has lost %d records, and the daemon has not logged it", lost));
 	else if (lost)
@@ -197,7 +197,7 @@ static void end_service(struct service *s)
 
 /* --- The course of each test --- */
 
-static void begin(const char *options)
+static void start_cluster_and_programs(const char *options)
 {
 	c = cluster_up(3, path(OPTIONS "%s", options));
 	allowed = (struct exceptions){0};
@@ -212,7 +212,7 @@ static void begin(const char *options)
 	}
 	for (struct service *s = services; s < services + PROGRAMS; s++)
 		service_start(s);
-	await_all(works, "does not work before the trouble");
+	await_all(works, "does not work before the fault");
 	for (struct service *s = services; s < services + PROGRAMS; s++)
 		s->in_trouble = true;
 	await_requests(1);
@@ -226,14 +226,14 @@ static bool has_failed(void *service)
 	return ((struct service *)service)->failures > 0;
 }
 
-/* Lets the trouble last for this time, and until each of the `victims` has got an error. */
-static void endure(int ms, const char *victims)
+/* Lets the fault last for this time, and until each of the `victims` has got an error. */
+static void wait_until_programs_fail(int ms, const char *victims)
 {
 	poll(NULL, 0, ms);
 	for (struct service *s = services; s < services + PROGRAMS; s++)
 		if (is_among(s, victims) && !may_be_slow(s) &&
 		    !wait_until(has_failed, s, CLUSTER_WAIT_MS))
-			blame(s, "has not met the trouble");
+			blame(s, "has not met the fault");
 }
 
 static void write_large_records(void)
@@ -275,10 +275,10 @@ static bool may_restart(const struct service *s)
 	       (!required || (message && strstr(message, required)));
 }
 
-static void recover(void)
+static void assert_programs_recover(void)
 {
 	if (!wait_until(can_write, (void *)path("%s/probe", c->nodes[HERE].mount), CLUSTER_WAIT_MS))
-		cluster_fail("the trouble does not end");
+		cluster_fail("the fault does not end");
 	for (struct service *s = services; s < services + PROGRAMS; s++) {
 		progress_of(s)->first_after = s->requests + 1;
 		s->in_trouble = false;
@@ -289,7 +289,7 @@ static void recover(void)
 		s->ends = s->streak == 0 && may_restart(s);
 	for (struct service *s = services; s < services + PROGRAMS; s++)
 		repair_if_allowed(s);
-	await_all(works, "does not work after the trouble");
+	await_all(works, "does not work after the fault");
 	for (struct service *s = services; s < services + PROGRAMS; s++)
 		if (s->program->shares)
 			service_start(s);
@@ -325,7 +325,7 @@ static int teardown(void **state)
 	return bad;
 }
 
-/* --- The troubles --- */
+/* --- The faults --- */
 
 /* Adds a file that is one hole, which counts towards the quota. Returns false after ENOSPC. */
 static bool add_ballast(int number, off_t size)
@@ -340,71 +340,72 @@ static bool add_ballast(int number, off_t size)
 	return !error;
 }
 
-static void programs_go_on_after_a_full_store(void **state)
+static void programs_recover_from_a_full_store(void **state)
 {
 	(void)state;
-	begin("");
+	start_cluster_and_programs("");
 	allowed = (struct exceptions){.restart = "redirect", .drop = "redirect"};
 	for (int size = 16 << 20, count = 0; size >= 4096; size /= 4)
 		while (add_ballast(count++, size))
 			continue;
 	write_large_records();
-	endure(BEYOND_IDLE_MS, "sqlite-delete|sqlite-wal|lmdb|append-children|git");
+	wait_until_programs_fail(BEYOND_IDLE_MS,
+				 "sqlite-delete|sqlite-wal|lmdb|append-children|git");
 	run_in(c->nodes[THERE].mount, "rm ballast*");
-	recover();
+	assert_programs_recover();
 }
 
-static void programs_go_on_after_a_file_was_too_large(void **state)
+static void programs_recover_from_exceeding_max_file(void **state)
 {
 	(void)state;
-	begin(",max_file=256K");
+	start_cluster_and_programs(",max_file=256K");
 	allowed = (struct exceptions){.restart = "redirect", .drop = "redirect"};
 	write_large_records();
-	endure(BEYOND_IDLE_MS, "!(sqlite-off)");
+	wait_until_programs_fail(BEYOND_IDLE_MS, "!(sqlite-off)");
 	snprintf(c->options, sizeof(c->options), OPTIONS);
 	for (int node = THIRD; node >= HERE; node--) {
 		assert_int_equal(node_end(c, node), 0);
 		node_start(c, node);
 	}
-	recover();
+	assert_programs_recover();
 }
 
-static void programs_go_on_after_a_lost_majority(void **state)
+static void programs_recover_from_a_lost_majority(void **state)
 {
 	(void)state;
-	begin(",timeout=3s,lock_ttl=5s");
+	start_cluster_and_programs(",timeout=3s,lock_ttl=5s");
 	/* LMDB gives up for good if the outage fails the write of its meta page. */
 	allowed = (struct exceptions){
 		.restart = "lmdb", .restart_message = "MDB_PANIC", .lock_file = "git"};
 	node_stop(c, THERE);
 	node_stop(c, THIRD);
 	/* A command expires after twice timeout=. */
-	endure(7000, "sqlite-!(off)|lmdb|append-children|git");
+	wait_until_programs_fail(7000, "sqlite-!(off)|lmdb|append-children|git");
 	node_continue(c, THERE);
 	node_continue(c, THIRD);
-	recover();
+	assert_programs_recover();
 }
 
-static void programs_go_on_after_a_stop_beyond_keep_mount(void **state)
+static void programs_recover_from_a_stop_longer_than_keep_mount(void **state)
 {
 	(void)state;
-	begin(",keep_mount=1s");
+	start_cluster_and_programs(",keep_mount=1s");
 	/* A page fault that the keeper refuses kills a program with SIGBUS. */
 	allowed = (struct exceptions){.restart = "sqlite-wal*|lmdb|redirect",
 				      .drop = "sqlite-wal-normal|redirect",
 				      .lock_file = "git"};
 	assert_int_equal(node_end(c, HERE), 0);
-	endure(1000 + BEYOND_IDLE_MS, "!(sqlite-off)");
+	wait_until_programs_fail(1000 + BEYOND_IDLE_MS, "!(sqlite-off)");
 	node_start(c, HERE);
-	recover();
+	assert_programs_recover();
 }
 
 /* A machine loses all its locks at once. The programs rest between two records meanwhile, so only
  * those that always hold a lock lose one of their own. */
-static void programs_go_on_after_a_neighbour_has_lost_its_lock(void **state)
+static void programs_recover_after_another_process_loses_its_lock(void **state)
 {
 	(void)state;
-	begin(",lock_ttl=2s");
+	start_cluster_and_programs(",lock_ttl=2s");
 	/* A new file that was never published would vanish with the lock, as the manual says. */
 	await_all(log_has_arrived, "does not reach the other machines while it runs");
 	allowed = (struct exceptions){.restart = "sqlite-wal*|lmdb|redirect*",
@@ -424,47 +425,49 @@ static void programs_go_on_after_a_neighbour_has_lost_its_lock(void **state)
 	node_continue(c, HERE);
 	for (struct service *s = services; s < services + PROGRAMS; s++)
 		s->pauses = false;
-	endure(BEYOND_IDLE_MS, "!(sqlite-off)");
+	wait_until_programs_fail(BEYOND_IDLE_MS, "!(sqlite-off)");
 	for (struct service *s = services; s < services + PROGRAMS; s++)
 		flock(progress_of(s)->lock, LOCK_UN);
 	release_locks();
-	recover();
+	assert_programs_recover();
 }
 
-static void programs_go_on_after_a_chmod_elsewhere(void **state)
+static void programs_survive_a_remote_chmod_of_their_files(void **state)
 {
 	(void)state;
-	begin("");
+	start_cluster_and_programs("");
 	/* Journals and lock files come and go, so chmod(1) can miss one. */
 	run_in(c->nodes[THERE].mount,
 	       "chmod -R g+w apps; find apps/lmdb/lock.mdb -perm -g+w | grep .");
 	await_requests(2);
-	recover();
+	assert_programs_recover();
 }
 
-/* SQLite and git use absolute paths. So the trouble lasts until a link has the old name. */
-static void programs_go_on_after_a_move_elsewhere(void **state)
+/* SQLite and git use absolute paths. So the fault lasts until a link has the old name. */
+static void programs_recover_from_a_remote_move_of_their_directory(void **state)
 {
 	(void)state;
-	begin("");
+	start_cluster_and_programs("");
 	allowed = (struct exceptions){.lock_file = "git"};
 	run_in(c->nodes[THERE].mount, "mv apps moved");
-	endure(BEYOND_IDLE_MS, "sqlite-delete");
+	wait_until_programs_fail(BEYOND_IDLE_MS, "sqlite-delete");
 	run_in(c->nodes[THERE].mount, "ln -sT moved apps");
-	recover();
+	assert_programs_recover();
 }
 
 int main(int argc, char **argv)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test_teardown(programs_go_on_after_a_full_store, teardown),
-		cmocka_unit_test_teardown(programs_go_on_after_a_file_was_too_large, teardown),
-		cmocka_unit_test_teardown(programs_go_on_after_a_lost_majority, teardown),
-		cmocka_unit_test_teardown(programs_go_on_after_a_stop_beyond_keep_mount, teardown),
-		cmocka_unit_test_teardown(programs_go_on_after_a_neighbour_has_lost_its_lock,
+		cmocka_unit_test_teardown(programs_recover_from_a_full_store, teardown),
+		cmocka_unit_test_teardown(programs_recover_from_exceeding_max_file, teardown),
+		cmocka_unit_test_teardown(programs_recover_from_a_lost_majority, teardown),
+		cmocka_unit_test_teardown(programs_recover_from_a_stop_longer_than_keep_mount,
 					  teardown),
-		cmocka_unit_test_teardown(programs_go_on_after_a_chmod_elsewhere, teardown),
-		cmocka_unit_test_teardown(programs_go_on_after_a_move_elsewhere, teardown),
+		cmocka_unit_test_teardown(programs_recover_after_another_process_loses_its_lock,
+					  teardown),
+		cmocka_unit_test_teardown(programs_survive_a_remote_chmod_of_their_files, teardown),
+		cmocka_unit_test_teardown(programs_recover_from_a_remote_move_of_their_directory,
+					  teardown),
 	};
 	char name[PATH_MAX];
 

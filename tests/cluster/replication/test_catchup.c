@@ -1,5 +1,5 @@
 /* Tests a node that was down for so long that the log no longer has the entries it needs. It gets a
- * snapshot while the other nodes go on, whichever node dies meanwhile. */
+ * snapshot while the other nodes continue, whichever node dies meanwhile. */
 #include "tests/lib/cluster.h"
 #include "tests/lib/files.h"
 #include "tests/lib/run.h"
@@ -44,7 +44,7 @@ static void write_large(const struct cluster *c, int node, unsigned from, unsign
 	}
 }
 
-static void must_hold_large(const struct cluster *c, int node, unsigned count)
+static void assert_has_large_files(const struct cluster *c, int node, unsigned count)
 {
 	for (unsigned n = 0; n < count; n++) {
 		size_t size;
@@ -101,7 +101,7 @@ static void outgrow_log(struct cluster *c, int writer)
 }
 
 /* Kills node `away`, and then writes until it needs a snapshot. */
-static void leave_behind(struct cluster *c, int away, int writer)
+static void kill_and_outgrow_its_log(struct cluster *c, int away, int writer)
 {
 	cluster_settle(c);
 	node_kill(c, away);
@@ -117,7 +117,7 @@ static bool has_part(void *ctx)
 }
 
 /* Waits until the node has received about a fifth of the snapshot. */
-static void wait_for_part(struct cluster *c, int node)
+static void wait_for_partial_snapshot(struct cluster *c, int node)
 {
 	struct asked a = {c, node, NULL};
 	if (!wait_until(has_part, &a, WAIT_MS))
@@ -160,14 +160,14 @@ static void *keep_writing(void *arg)
 	return NULL;
 }
 
-static void a_node_away_for_long_gets_a_snapshot_while_writing_goes_on(void **state)
+static void lagging_node_gets_a_snapshot_without_blocking_writes(void **state)
 {
 	(void)state;
 	struct cluster *c = cluster_up(3, NULL);
 	int leader = cluster_leader(c), away = (leader + 1) % 3;
 	pthread_t thread;
 	assert_int_equal(file_write(path("%s/old", c->nodes[leader].mount), "old"), 0);
-	leave_behind(c, away, leader);
+	kill_and_outgrow_its_log(c, away, leader);
 	struct writing w = {.mount = c->nodes[leader].mount};
 	assert_int_equal(pthread_create(&thread, NULL, keep_writing, &w), 0);
 	double began = now_seconds();
@@ -180,7 +180,7 @@ static void a_node_away_for_long_gets_a_snapshot_while_writing_goes_on(void **st
 	if (done < 10)
 		cluster_fail("only %d small files were written meanwhile", done);
 	cluster_settle(c);
-	must_hold_large(c, away, LARGE_FILES);
+	assert_has_large_files(c, away, LARGE_FILES);
 	assert_true(file_is(path("%s/old", c->nodes[away].mount), "old"));
 	assert_int_equal(file_write(path("%s/new", c->nodes[away].mount), "new"), 0);
 	assert_int_equal(node_end(c, away), 0);
@@ -194,14 +194,14 @@ static void a_node_away_for_long_gets_a_snapshot_while_writing_goes_on(void **st
 	     LARGE_FILES * 4, took, done, w.worst * 1000);
 }
 
-static void a_receiver_killed_in_the_middle_goes_on_from_there(void **state)
+static void snapshot_transfer_resumes_after_the_receiver_is_killed(void **state)
 {
 	(void)state;
 	struct cluster *c = cluster_up(3, NULL);
 	int leader = cluster_leader(c), away = (leader + 1) % 3;
-	leave_behind(c, away, leader);
+	kill_and_outgrow_its_log(c, away, leader);
 	node_spawn(c, away); /* Its mount may appear only once it has the files. */
-	wait_for_part(c, away);
+	wait_for_partial_snapshot(c, away);
 	node_kill(c, away);
 	node_start(c, away);
 	wait_for_log(c, away, "installed a snapshot");
@@ -210,28 +210,28 @@ static void a_receiver_killed_in_the_middle_goes_on_from_there(void **state)
 		cluster_fail("it began anew");
 	note("goes on from byte %llu", from);
 	cluster_settle(c);
-	must_hold_large(c, away, LARGE_FILES);
+	assert_has_large_files(c, away, LARGE_FILES);
 }
 
-static void the_leader_killed_in_the_middle_is_no_more_than_a_delay(void **state)
+static void snapshot_transfer_completes_after_the_leader_is_killed(void **state)
 {
 	(void)state;
 	struct cluster *c = cluster_up(3, NULL);
 	int leader = cluster_leader(c), away = (leader + 1) % 3;
-	leave_behind(c, away, leader);
+	kill_and_outgrow_its_log(c, away, leader);
 	node_spawn(c, away);
-	wait_for_part(c, away);
+	wait_for_partial_snapshot(c, away);
 	node_kill(c, leader);
 	node_start(c, leader);
 	node_wait(c, away);
 	wait_for_log(c, away, "installed a snapshot");
 	cluster_settle(c);
-	must_hold_large(c, away, LARGE_FILES);
+	assert_has_large_files(c, away, LARGE_FILES);
 }
 
 /* The node's kernel caches attributes and never looks up the root. The changes that it should be
  * notified of are compacted. */
-static void a_mount_that_missed_changes_shows_its_root_as_it_is(void **state)
+static void installed_snapshot_invalidates_the_cached_mode_of_the_root(void **state)
 {
 	(void)state;
 	struct cluster *c = cluster_up(3, NULL);
@@ -261,10 +261,10 @@ int main(void)
 {
 #define STORY(f) cmocka_unit_test_teardown(f, cluster_teardown)
 	const struct CMUnitTest tests[] = {
-		STORY(a_node_away_for_long_gets_a_snapshot_while_writing_goes_on),
-		STORY(a_receiver_killed_in_the_middle_goes_on_from_there),
-		STORY(the_leader_killed_in_the_middle_is_no_more_than_a_delay),
-		STORY(a_mount_that_missed_changes_shows_its_root_as_it_is),
+		STORY(lagging_node_gets_a_snapshot_without_blocking_writes),
+		STORY(snapshot_transfer_resumes_after_the_receiver_is_killed),
+		STORY(snapshot_transfer_completes_after_the_leader_is_killed),
+		STORY(installed_snapshot_invalidates_the_cached_mode_of_the_root),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -19,7 +19,7 @@ static const char *at(const struct cluster *c, int node, const char *name)
 }
 
 /* Starts three nodes, each with a clock that the test can set. */
-static struct cluster *up(void)
+static struct cluster *start_with_settable_clocks(void)
 {
 	cluster_require();
 	struct cluster *c = cluster_new(3, NULL);
@@ -56,10 +56,10 @@ static bool is_dated_now(const char *name)
 	return labs((long)(st.st_mtim.tv_sec - time(NULL))) < 60;
 }
 
-static void a_leader_with_a_wrong_clock_refuses_writes_and_stops_nobody(void **state)
+static void leader_with_a_wrong_clock_refuses_only_its_own_writes(void **state)
 {
 	(void)state;
-	struct cluster *c = up();
+	struct cluster *c = start_with_settable_clocks();
 	int leader = cluster_leader(c), other = (leader + 1) % 3;
 	assert_int_equal(file_write(at(c, leader, "f"), "before"), 0);
 
@@ -87,9 +87,8 @@ static void a_leader_with_a_wrong_clock_refuses_writes_and_stops_nobody(void **s
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test_teardown(
-			a_leader_with_a_wrong_clock_refuses_writes_and_stops_nobody,
-			cluster_teardown),
+		cmocka_unit_test_teardown(leader_with_a_wrong_clock_refuses_only_its_own_writes,
+					  cluster_teardown),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

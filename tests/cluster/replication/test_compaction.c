@@ -16,10 +16,20 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#define ROOT 0
+#define ALICE 1001
+#define BOB 1002
+#define CAROL 1003
+#define NO_REV NULL
+#define SUCCEEDS 0
+#define FAILS 1
+
+enum { N1, N2, N3 }; /* The indexes of the nodes. */
+
 #define LARGE 300000
 
-static void expect(struct cluster *c, int node, int status, const char *words, const char *a,
-		   const char *b, const char *rev)
+static void assert_tallyctl(struct cluster *c, int node, int status, const char *words,
+			    const char *a, const char *b, const char *rev)
 {
 	struct run_result r;
 	tallyctl(c, node, &r, a, b, rev ? "--rev" : NULL, rev, NULL);
@@ -38,27 +48,28 @@ static void fill(char *data, char byte)
 	memset(data, byte, LARGE);
 }
 
-static void the_floor_is_the_same_on_every_node_and_path(void **state)
+static void compaction_removes_the_same_revisions_on_every_node(void **state)
 {
 	(void)state;
 	struct cluster *c = cluster_up(3, NULL);
-	const char *m = c->nodes[0].mount;
+	const char *m = c->nodes[N1].mount;
 	char names[256];
 	assert_int_equal(mkdir(path("%s/d", m), 0755), 0);
 	for (int i = 1; i <= 5; i++)
 		assert_int_equal(file_write(path("%s/d/f", m), number((uint64_t)i)), 0);
 	cluster_settle(c);
-	uint64_t last = node_number(c, 0, "revision");
-	expect(c, 1, 0, "compacted revision", "compact", number(last - 1), NULL);
-	expect(c, 2, 1, "has already been compacted", "compact", number(last - 1), NULL);
-	expect(c, 2, 1, "does not exist yet", "compact", number(last + 1), NULL);
+	uint64_t last = node_number(c, N1, "revision");
+	assert_tallyctl(c, N2, SUCCEEDS, "compacted revision", "compact", number(last - 1), NO_REV);
+	assert_tallyctl(c, N3, FAILS, "has already been compacted", "compact", number(last - 1),
+			NO_REV);
+	assert_tallyctl(c, N3, FAILS, "does not exist yet", "compact", number(last + 1), NO_REV);
 	cluster_settle(c);
 	for (int i = 0; i < 3; i++) {
 		const char *mount = c->nodes[i].mount;
 		assert_int_equal(node_number(c, i, "compact_revision"), last - 1);
-		expect(c, i, 1, path("the oldest is %s", number(last - 1)), "get", "d/f",
-		       number(last - 2));
-		expect(c, i, 0, "4", "get", "d/f", number(last - 1));
+		assert_tallyctl(c, i, FAILS, path("the oldest is %s", number(last - 1)), "get",
+				"d/f", number(last - 2));
+		assert_tallyctl(c, i, SUCCEEDS, "4", "get", "d/f", number(last - 1));
 		assert_int_equal(try_open(path("%s/d/f@%s", mount, number(last - 2)), O_RDONLY),
 				 -ENODATA);
 		assert_int_equal(try_open(path("%s/d/@%s/f", mount, number(last - 2)), O_RDONLY),
@@ -77,8 +88,8 @@ static void the_floor_is_the_same_on_every_node_and_path(void **state)
 	assert_int_equal(try_open(path("%s/d/new@-1", m), O_RDONLY), -ENOENT);
 	/* All nodes have applied the same entries, but may have deleted different amounts of
 	 * history. Their hashes must agree, also after a restart. */
-	node_end(c, 2);
-	node_start(c, 2);
+	node_end(c, N3);
+	node_start(c, N3);
 	assert_int_equal(file_write(path("%s/d/f", m), "6"), 0);
 	cluster_settle(c);
 	char hashes[3][80];
@@ -99,17 +110,17 @@ struct revision_wait {
 	uint64_t revision;
 };
 
-static bool revision_is_there(void *ctx)
+static bool field_has_reached_revision(void *ctx)
 {
 	const struct revision_wait *w = ctx;
-	return node_number(w->c, 0, w->field) >= w->revision;
+	return node_number(w->c, N1, w->field) >= w->revision;
 }
 
-static void an_open_file_is_read_to_its_end_whatever_is_compacted(void **state)
+static void open_file_stays_readable_after_its_version_is_compacted(void **state)
 {
 	(void)state;
 	struct cluster *c = cluster_up(1, NULL);
-	const char *m = c->nodes[0].mount;
+	const char *m = c->nodes[N1].mount;
 	char data[LARGE], got[LARGE];
 	fill(data, 'a');
 	assert_int_equal(file_put(path("%s/f", m), O_TRUNC, data, LARGE), 0);
@@ -123,9 +134,10 @@ static void an_open_file_is_read_to_its_end_whatever_is_compacted(void **state)
 	}
 	assert_int_equal(unlink(path("%s/f", m)), 0);
 	assert_int_equal(file_write(path("%s/other", m), "x"), 0);
-	expect(c, 0, 0, "compacted", "compact", number(node_number(c, 0, "revision")), NULL);
-	struct revision_wait w = {c, "deleted_revision", node_number(c, 0, "compact_revision")};
-	assert_true(wait_until(revision_is_there, &w, CLUSTER_WAIT_MS));
+	assert_tallyctl(c, N1, SUCCEEDS, "compacted", "compact",
+			number(node_number(c, N1, "revision")), NO_REV);
+	struct revision_wait w = {c, "deleted_revision", node_number(c, N1, "compact_revision")};
+	assert_true(wait_until(field_has_reached_revision, &w, CLUSTER_WAIT_MS));
 	fill(data, 'a');
 	for (int at = 1000; at < LARGE; at += 10000)
 		assert_int_equal(pread(fd, got + at, 10000, at),
@@ -134,16 +146,16 @@ static void an_open_file_is_read_to_its_end_whatever_is_compacted(void **state)
 	close(fd);
 }
 
-static void history_goes_by_itself_as_retain_says(void **state)
+static void retain_option_compacts_history_automatically(void **state)
 {
 	(void)state;
 	struct cluster *c = cluster_up(1, "retain=50");
-	const char *m = c->nodes[0].mount;
+	const char *m = c->nodes[N1].mount;
 	for (int i = 0; i < 200; i++)
 		assert_int_equal(file_write(path("%s/f", m), number((uint64_t)i)), 0);
-	struct revision_wait w = {c, "compact_revision", node_number(c, 0, "revision") - 50};
-	assert_true(wait_until(revision_is_there, &w, CLUSTER_WAIT_MS));
-	assert_int_equal(node_number(c, 0, "compact_revision"), w.revision);
+	struct revision_wait w = {c, "compact_revision", node_number(c, N1, "revision") - 50};
+	assert_true(wait_until(field_has_reached_revision, &w, CLUSTER_WAIT_MS));
+	assert_int_equal(node_number(c, N1, "compact_revision"), w.revision);
 	assert_true(file_is(path("%s/f@%s", m, number(w.revision)), "149"));
 }
 
@@ -153,11 +165,11 @@ static bool health_says(struct cluster *c, int node, const char *words)
 	return node_field(c, node, "health", health, sizeof(health)) && strstr(health, words);
 }
 
-static void at_the_quota_history_yields_and_deleting_makes_room(void **state)
+static void quota_compacts_history_and_refuses_only_live_data(void **state)
 {
 	(void)state;
 	struct cluster *c = cluster_up(1, "quota=8M");
-	const char *m = c->nodes[0].mount;
+	const char *m = c->nodes[N1].mount;
 	char *data = malloc(1 << 20);
 	uint64_t most = 0;
 	/* Versions of one file add up to ten times the quota, and no write is refused. Each
@@ -165,12 +177,12 @@ static void at_the_quota_history_yields_and_deleting_makes_room(void **state)
 	for (int i = 0; i < 80; i++) {
 		noise_fill(data, 1 << 20, (uint64_t)i);
 		assert_int_equal(file_put(path("%s/f", m), O_TRUNC, data, 1 << 20), 0);
-		uint64_t bytes = node_number(c, 0, "db_bytes");
+		uint64_t bytes = node_number(c, N1, "db_bytes");
 		most = bytes > most ? bytes : most;
 		if (i >= 12 && i % 4 == 3) {
 			struct revision_wait w = {c, "compact_revision",
-						  node_number(c, 0, "revision") - 8};
-			assert_true(wait_until(revision_is_there, &w, CLUSTER_WAIT_MS));
+						  node_number(c, N1, "revision") - 8};
+			assert_true(wait_until(field_has_reached_revision, &w, CLUSTER_WAIT_MS));
 		}
 	}
 	note("quota=8M, 80M of versions: the store's file is %llu bytes at most",
@@ -182,10 +194,10 @@ static void at_the_quota_history_yields_and_deleting_makes_room(void **state)
 		error = file_put(path("%s/live%d", m, files), O_TRUNC, data, 1 << 20);
 	assert_int_equal(error, -ENOSPC);
 	assert_in_range(files, 7, 8);
-	assert_true(health_says(c, 0, "quota reached"));
+	assert_true(health_says(c, N1, "quota reached"));
 	assert_int_equal(unlink(path("%s/live0", m)), 0);
 	assert_int_equal(unlink(path("%s/live1", m)), 0);
-	assert_true(health_says(c, 0, "ok"));
+	assert_true(health_says(c, N1, "ok"));
 	assert_int_equal(file_put(path("%s/again", m), O_TRUNC, data, 1 << 20), 0);
 	free(data);
 }
@@ -202,7 +214,7 @@ static bool is_record_of(const MDB_val *record, const char *key)
 
 /* Changes the owner of the newest version of `key` in one node's store, and fixes the checksum.
  * Only a comparison with other nodes can detect this. */
-static void falsify(const char *dir, const char *key)
+static void corrupt_owner_in_store(const char *dir, const char *key)
 {
 	MDB_env *env;
 	MDB_txn *txn;
@@ -236,19 +248,19 @@ static void falsify(const char *dir, const char *key)
 
 static bool has_diverged(void *ctx)
 {
-	return health_says(ctx, 2, "diverged at index");
+	return health_says(ctx, N3, "diverged at index");
 }
 
 static int put_as(uid_t uid, const char *name, const char *data, size_t size)
 {
 	setfsuid(uid);
 	int error = file_put(name, O_TRUNC, data, size);
-	setfsuid(0);
+	setfsuid(ROOT);
 	return error;
 }
 
 /* Returns how many files of 500,000 bytes the user could add. */
-static int fill_as(uid_t uid, const char *mount, const char *name)
+static int count_files_until_enospc(uid_t uid, const char *mount, const char *name)
 {
 	static const char data[500000];
 	int count = 0, error;
@@ -258,56 +270,57 @@ static int fill_as(uid_t uid, const char *mount, const char *name)
 	return count;
 }
 
-/* Ordinary users share 7.97 MB of the quota. */
+/* Ordinary users share 7.97 MB of the quota, and each may take half of the space that the others
+ * leave. Each file has 0.5 MB. */
 static void no_user_takes_the_whole_quota(void **state)
 {
 	(void)state;
 	struct cluster *c = cluster_up(1, "quota=8M,allow_other");
-	const char *m = c->nodes[0].mount;
+	const char *m = c->nodes[N1].mount;
 	assert_int_equal(chmod(c->dir, 0755), 0);
 	assert_int_equal(chmod(m, 0777), 0);
-	assert_int_equal(fill_as(1002, m, "a"), 7);
-	assert_true(health_says(c, 0, "ok"));
-	assert_int_equal(node_end(c, 0), 0);
-	node_start(c, 0);
-	assert_int_equal(fill_as(1002, m, "b"), 0);
-	assert_int_equal(fill_as(1001, m, "c"), 4);
-	/* A file with two names counts once, for its new owner. Then 1002 has one file, and 2.97 MB
+	assert_int_equal(count_files_until_enospc(BOB, m, "a"), 7);
+	assert_true(health_says(c, N1, "ok"));
+	assert_int_equal(node_end(c, N1), 0);
+	node_start(c, N1);
+	assert_int_equal(count_files_until_enospc(BOB, m, "b"), 0);
+	assert_int_equal(count_files_until_enospc(ALICE, m, "c"), 4);
+	/* A file with two names counts once, for its new owner. Then Bob has one file, and 2.97 MB
 	 * are free. */
 	struct run_result r;
-	run_shell(&r, "cd %s && ln a0 0 && ln a1 z && chown 1003 a[1-5] && rm a6", m);
+	run_shell(&r, "cd %s && ln a0 0 && ln a1 z && chown %d a[1-5] && rm a6", m, CAROL);
 	assert_int_equal(r.status, 0);
 	run_done(&r);
-	assert_int_equal(fill_as(1003, m, "d"), 0);
-	assert_int_equal(fill_as(1002, m, "e"), 2);
-	assert_int_equal(fill_as(0, m, "f"), 4);
+	assert_int_equal(count_files_until_enospc(CAROL, m, "d"), 0);
+	assert_int_equal(count_files_until_enospc(BOB, m, "e"), 2);
+	assert_int_equal(count_files_until_enospc(ROOT, m, "f"), 4);
 }
 
-static void files_that_are_open_together_keep_to_the_share(void **state)
+static void close_fails_if_two_open_files_together_exceed_the_users_share(void **state)
 {
 	(void)state;
 	struct cluster *c = cluster_up(1, "quota=8M,allow_other,publish_idle=0");
 	int fds[2], failed = 0;
 	assert_int_equal(chmod(c->dir, 0755), 0);
-	assert_int_equal(chmod(c->nodes[0].mount, 0777), 0);
-	setfsuid(1001);
+	assert_int_equal(chmod(c->nodes[N1].mount, 0777), 0);
+	setfsuid(ALICE);
 	for (int i = 0; i < 2; i++) {
-		fds[i] = open(path("%s/%d", c->nodes[0].mount, i), O_WRONLY | O_CREAT | O_CLOEXEC,
+		fds[i] = open(path("%s/%d", c->nodes[N1].mount, i), O_WRONLY | O_CREAT | O_CLOEXEC,
 			      0644);
 		failed += ftruncate(fds[i], 3500000) != 0;
 	}
-	setfsuid(0);
+	setfsuid(ROOT);
 	assert_int_equal(failed, 0);
 	assert_int_equal(close(fds[0]), 0);
 	assert_int_equal(close(fds[1]), -1);
 	assert_int_equal(errno, ENOSPC);
 }
 
-static void what_a_file_takes_of_the_quota_is_its_size(void **state)
+static void quota_charges_a_file_for_its_size_however_it_is_written(void **state)
 {
 	(void)state;
 	struct cluster *c = cluster_up(1, "quota=8M,allow_other");
-	const char *m = c->nodes[0].mount, *f = path("%s/f", m);
+	const char *m = c->nodes[N1].mount, *f = path("%s/f", m);
 	size_t size = 5u << 20;
 	char *data = malloc(size);
 	/* Rewriting the file needs no more space, whether with O_TRUNC, in place, or by tallyctl
@@ -319,7 +332,7 @@ static void what_a_file_takes_of_the_quota_is_its_size(void **state)
 	struct run_result r;
 	for (int i = 0; i < 2; i++) {
 		run_shell(&r, "head -c 1900K /dev/zero | %s --endpoints %s put key -",
-			  tallyctl_binary(), c->nodes[0].data);
+			  tallyctl_binary(), c->nodes[N1].data);
 		if (r.status != 0)
 			cluster_fail("put: %s", r.err);
 		run_done(&r);
@@ -351,56 +364,56 @@ static void what_a_file_takes_of_the_quota_is_its_size(void **state)
 	assert_int_equal(stat(f, &st), 0);
 	assert_int_equal(st.st_size, size);
 	/* One request that was far too large does not make the node unhealthy. */
-	assert_true(health_says(c, 0, "ok"));
+	assert_true(health_says(c, N1, "ok"));
 	/* 1.2 MB are left, of which 0.4 MB are reserved for root. */
 	assert_int_equal(chmod(c->dir, 0755), 0);
 	assert_int_equal(mkdir(path("%s/all", m), 0777), 0);
 	assert_int_equal(chmod(path("%s/all", m), 0777), 0);
-	assert_int_equal(put_as(1001, path("%s/all/1", m), data, 800000), -ENOSPC);
-	assert_int_equal(put_as(1002, path("%s/all/2", m), data, 800000), -ENOSPC);
-	assert_int_equal(put_as(0, path("%s/all/0", m), data, 800000), 0);
+	assert_int_equal(put_as(ALICE, path("%s/all/1", m), data, 800000), -ENOSPC);
+	assert_int_equal(put_as(BOB, path("%s/all/2", m), data, 800000), -ENOSPC);
+	assert_int_equal(put_as(ROOT, path("%s/all/0", m), data, 800000), 0);
 	free(data);
 }
 
-static void a_node_that_holds_something_else_stops_and_says_so(void **state)
+static void diverged_node_stops_serving_and_reports_it(void **state)
 {
 	(void)state;
 	struct cluster *c = cluster_up(3, "consistency=serial,timeout=2s");
-	const char *m = c->nodes[0].mount;
+	const char *m = c->nodes[N1].mount;
 	char text[16];
 	assert_int_equal(file_write(path("%s/f", m), "one"), 0);
 	assert_int_equal(file_write(path("%s/other", m), "x"), 0);
 	cluster_settle(c);
-	assert_int_equal(node_end(c, 2), 0);
-	falsify(path("%s/store", c->nodes[2].data), "f");
-	node_start(c, 2);
+	assert_int_equal(node_end(c, N3), 0);
+	corrupt_owner_in_store(path("%s/store", c->nodes[N3].data), "f");
+	node_start(c, N3);
 	/* The wrong record goes unnoticed until the node stores something. The next change of the
 	 * file makes it store a different record than the other nodes. */
 	assert_int_equal(file_append(path("%s/f", m), "two"), 0);
 	assert_true(wait_until(has_diverged, c, CLUSTER_WAIT_MS));
-	assert_int_equal(file_read(path("%s/other", c->nodes[2].mount), text, sizeof(text)), -EIO);
-	assert_int_equal(file_write(path("%s/other", c->nodes[2].mount), "y"), -EIO);
-	expect(c, 2, 1, "diverged at index", "get", "other", NULL);
-	/* The other nodes go on. If the diverged node was the leader, it has stepped down. */
+	assert_int_equal(file_read(path("%s/other", c->nodes[N3].mount), text, sizeof(text)), -EIO);
+	assert_int_equal(file_write(path("%s/other", c->nodes[N3].mount), "y"), -EIO);
+	assert_tallyctl(c, N3, FAILS, "diverged at index", "get", "other", NO_REV);
+	/* The other nodes continue. If the diverged node was the leader, it has stepped down. */
 	assert_int_equal(file_append(path("%s/f", m), "three"), 0);
 	assert_true(file_is(path("%s/f", m), "onetwothree"));
-	assert_true(health_says(c, 0, "ok"));
-	assert_true(health_says(c, 1, "ok"));
-	assert_true(cluster_leader(c) != 2);
+	assert_true(health_says(c, N1, "ok"));
+	assert_true(health_says(c, N2, "ok"));
+	assert_true(cluster_leader(c) != N3);
 }
 
 int main(void)
 {
 #define STORY(f) cmocka_unit_test_teardown(f, cluster_teardown)
 	const struct CMUnitTest tests[] = {
-		STORY(the_floor_is_the_same_on_every_node_and_path),
-		STORY(an_open_file_is_read_to_its_end_whatever_is_compacted),
-		STORY(history_goes_by_itself_as_retain_says),
-		STORY(at_the_quota_history_yields_and_deleting_makes_room),
+		STORY(compaction_removes_the_same_revisions_on_every_node),
+		STORY(open_file_stays_readable_after_its_version_is_compacted),
+		STORY(retain_option_compacts_history_automatically),
+		STORY(quota_compacts_history_and_refuses_only_live_data),
 		STORY(no_user_takes_the_whole_quota),
-		STORY(files_that_are_open_together_keep_to_the_share),
-		STORY(what_a_file_takes_of_the_quota_is_its_size),
-		STORY(a_node_that_holds_something_else_stops_and_says_so),
+		STORY(close_fails_if_two_open_files_together_exceed_the_users_share),
+		STORY(quota_charges_a_file_for_its_size_however_it_is_written),
+		STORY(diverged_node_stops_serving_and_reports_it),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -7,12 +7,14 @@
 #include <stdio.h>
 #include <string.h>
 
+enum { N1, N2 }; /* The indexes of the nodes. */
+
 static int relay;
 
-static bool first_follows(void *cluster)
+static bool n1_is_follower(void *cluster)
 {
 	char name[64];
-	return node_field(cluster, 0, "leader", name, sizeof(name)) &&
+	return node_field(cluster, N1, "leader", name, sizeof(name)) &&
 	       (strcmp(name, "n2") == 0 || strcmp(name, "n3") == 0);
 }
 
@@ -23,15 +25,15 @@ static struct cluster *up_with_a_distant_leader(void)
 	struct cluster *c = cluster_new(3, "timeout=30s");
 	int port = free_port();
 	const char *const argv[] = {"python3", "tests/bench/compare/relay.py", "400",
-				    path("%d:%d", c->nodes[0].port, port), NULL};
+				    path("%d:%d", c->nodes[N1].port, port), NULL};
 	relay = run_spawn(argv, path("%s/relay.log", c->dir));
 	assert_true(relay > 0);
-	snprintf(c->nodes[0].options, sizeof(c->nodes[0].options),
+	snprintf(c->nodes[N1].options, sizeof(c->nodes[N1].options),
 		 "election=2s,listen=127.0.0.1:%d", port);
 	for (int i = 1; i < c->count; i++)
 		snprintf(c->nodes[i].options, sizeof(c->nodes[i].options), "election=30s");
 	cluster_start(c);
-	assert_int_equal(cluster_leader(c), 0);
+	assert_int_equal(cluster_leader(c), N1);
 	return c;
 }
 
@@ -40,11 +42,11 @@ static void a_distant_leader_hands_over_and_status_shows_why(void **state)
 	(void)state;
 	struct run_result r;
 	struct cluster *c = up_with_a_distant_leader();
-	assert_true(wait_until(first_follows, c, CLUSTER_WAIT_MS));
+	assert_true(wait_until(n1_is_follower, c, CLUSTER_WAIT_MS));
 	run_shell(&r,
 		  "grep -q 'lower latency to a majority' %s && %s --endpoints %s status | "
 		  "grep -E '^n1 .* ([4-9]|[0-9]{2})[0-9]{2}ms$'",
-		  c->nodes[0].log, tallyctl_binary(), c->nodes[1].data);
+		  c->nodes[N1].log, tallyctl_binary(), c->nodes[N2].data);
 	assert_int_equal(r.status, 0);
 	run_done(&r);
 }
@@ -54,11 +56,11 @@ static void move_leader_keeps_a_distant_member_that_leads_already(void **state)
 	(void)state;
 	struct run_result r;
 	struct cluster *c = up_with_a_distant_leader();
-	tallyctl(c, 1, &r, "move-leader", "n1", NULL);
+	tallyctl(c, N2, &r, "move-leader", "n1", NULL);
 	assert_int_equal(r.status, 0);
 	run_done(&r);
 	/* Without the command, the leader hands over within 10 seconds of its start. */
-	assert_false(wait_until(first_follows, c, 10000));
+	assert_false(wait_until(n1_is_follower, c, 10000));
 }
 
 static int teardown(void **state)

@@ -10,6 +10,16 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+/* These masks have one bit for each node. An old node runs the previous release. */
+#define NONE_LEASED 0
+#define TWO_LEASED 3
+#define THREE_LEASED 7
+#define NO_OLD_NODES 0
+#define N1_IS_OLD 1
+#define N3_AND_N5_ARE_OLD (1u << 2 | 1u << 4)
+
+enum { N1 }; /* The index of the first node. */
+
 static struct fault_run run;
 
 static void up_with(int nodes, uint32_t leased, uint32_t previous)
@@ -24,12 +34,12 @@ static void up_with(int nodes, uint32_t leased, uint32_t previous)
 	fault_run_up(&run, nodes);
 }
 
-static void up(int nodes)
+static void start_hosts_under_load(int nodes)
 {
-	up_with(nodes, 3, 0);
+	up_with(nodes, TWO_LEASED, NO_OLD_NODES);
 }
 
-static void suffer(enum fault_kind kind, uint32_t random)
+static void assert_survives(enum fault_kind kind, uint32_t random)
 {
 	const char *why = fault_missing(run.cluster, kind);
 	if (why)
@@ -51,59 +61,58 @@ static void three_hosts_survive_broken_networks(void **state)
 	static const enum fault_kind kinds[] = {
 		FAULT_CUT_FOLLOWER, FAULT_CUT_LEADER, FAULT_LEADER_DEAF, FAULT_LEADER_MUTE,
 		FAULT_LINK_DOWN,    FAULT_LOSS,       FAULT_DISORDER};
-	up(3);
+	start_hosts_under_load(3);
 	for (size_t i = 0; i < (size_t)rounds(sizeof(kinds) / sizeof(kinds[0])); i++)
-		suffer(kinds[i], (uint32_t)i);
+		assert_survives(kinds[i], (uint32_t)i);
 	report();
 }
 
-static void
-three_hosts_survive_stopped_and_killed_nodes_and_disks_that_are_full_or_lost(void **state)
+static void three_hosts_survive_process_and_disk_faults(void **state)
 {
 	(void)state;
 	static const enum fault_kind kinds[] = {FAULT_STOP_LEADER, FAULT_KILL_LEADER,
 						FAULT_KILL_ALL, FAULT_DISK_FULL, FAULT_DISK_LOST};
-	up(3);
+	start_hosts_under_load(3);
 	for (size_t i = 0; i < (size_t)rounds(sizeof(kinds) / sizeof(kinds[0])); i++)
-		suffer(kinds[i], (uint32_t)i);
+		assert_survives(kinds[i], (uint32_t)i);
 	report();
 }
 
 static void five_hosts_survive_the_loss_of_two(void **state)
 {
 	(void)state;
-	up(5);
-	suffer(FAULT_TWO_LOST, 0);
+	start_hosts_under_load(5);
+	assert_survives(FAULT_TWO_LOST, 0);
 	report();
 }
 
-static void lead(int node)
+static void move_leader_to(int node)
 {
 	struct run_result r;
-	tallyctl(run.cluster, 0, &r, "--timeout=30s", "move-leader", run.cluster->nodes[node].name,
+	tallyctl(run.cluster, N1, &r, "--timeout=30s", "move-leader", run.cluster->nodes[node].name,
 		 NULL);
 	assert_int_equal(r.status, 0);
 	run_done(&r);
 }
 
 /* Followers without leases poll the voters. FAULT_PASSES=5 lets each of the five nodes lead. */
-static void suffer_while_polling(uint32_t previous)
+static void assert_survives_link_and_member_faults(uint32_t previous)
 {
 	const char *given = getenv("FAULT_PASSES");
 	const int passes = given ? (int)strtol(given, NULL, 10) : 1;
-	up_with(5, 0, previous);
+	up_with(5, NONE_LEASED, previous);
 	for (int i = 0; i < passes; i++) {
-		lead(i % 5);
-		suffer(FAULT_MINORITY, 0);
-		lead(i % 5);
-		suffer(FAULT_ONE_WAY, (uint32_t)i);
+		move_leader_to(i % 5);
+		assert_survives(FAULT_MINORITY, 0);
+		move_leader_to(i % 5);
+		assert_survives(FAULT_ONE_WAY, (uint32_t)i);
 	}
 	/* The members change under load: n2 returns as a learner, and becomes a voter. */
 	run.during_ms = 200;
 	run.after_ms = 2000;
 	for (int i = 0; i < passes; i++) {
-		lead(0);
-		suffer(FAULT_DISK_LOST, 0);
+		move_leader_to(N1);
+		assert_survives(FAULT_DISK_LOST, 0);
 	}
 	report();
 }
@@ -111,41 +120,41 @@ static void suffer_while_polling(uint32_t previous)
 static void five_hosts_stay_linearizable_while_links_and_members_change(void **state)
 {
 	(void)state;
-	suffer_while_polling(0);
+	assert_survives_link_and_member_faults(NO_OLD_NODES);
 }
 
 static void five_hosts_stay_linearizable_with_two_of_the_previous_version(void **state)
 {
 	(void)state;
-	suffer_while_polling(1u << 2 | 1u << 4);
+	assert_survives_link_and_member_faults(N3_AND_N5_ARE_OLD);
 }
 
 /* Each fault hits a node that reads under a lease, and then the others write. */
-static void suffer_under_leases(uint32_t previous)
+static void assert_leased_reads_survive_faults(uint32_t previous)
 {
 	static const enum fault_kind kinds[] = {FAULT_CUT_FOLLOWER, FAULT_CUT_LEADER,
 						FAULT_STOP_FOLLOWER};
-	up_with(3, 7, previous);
+	up_with(3, THREE_LEASED, previous);
 	run.load.bursts = true;
 	run.before_ms = 0;
 	run.during_ms = 700;
 	for (int i = 0; i < rounds(sizeof(kinds) / sizeof(kinds[0])); i++) {
-		lead(0);
-		suffer(kinds[i], (uint32_t)i);
+		move_leader_to(N1);
+		assert_survives(kinds[i], (uint32_t)i);
 	}
 	report();
 }
 
-static void holders_of_leases_read_nothing_old(void **state)
+static void leased_reads_are_never_stale_under_faults(void **state)
 {
 	(void)state;
-	suffer_under_leases(0);
+	assert_leased_reads_survive_faults(NO_OLD_NODES);
 }
 
-static void holders_of_leases_from_the_previous_version_read_nothing_old(void **state)
+static void leased_reads_are_never_stale_under_a_leader_of_the_previous_version(void **state)
 {
 	(void)state;
-	suffer_under_leases(1);
+	assert_leased_reads_survive_faults(N1_IS_OLD);
 }
 
 int main(void)
@@ -153,9 +162,9 @@ int main(void)
 #define STORY(f) cmocka_unit_test_teardown(f, cluster_teardown)
 	const struct CMUnitTest tests[] = {
 		STORY(three_hosts_survive_broken_networks),
-		STORY(three_hosts_survive_stopped_and_killed_nodes_and_disks_that_are_full_or_lost),
-		STORY(holders_of_leases_read_nothing_old),
-		STORY(holders_of_leases_from_the_previous_version_read_nothing_old),
+		STORY(three_hosts_survive_process_and_disk_faults),
+		STORY(leased_reads_are_never_stale_under_faults),
+		STORY(leased_reads_are_never_stale_under_a_leader_of_the_previous_version),
 		STORY(five_hosts_survive_the_loss_of_two),
 		STORY(five_hosts_stay_linearizable_while_links_and_members_change),
 		STORY(five_hosts_stay_linearizable_with_two_of_the_previous_version),

@@ -16,11 +16,13 @@
 #include <sys/mount.h>
 #include <unistd.h>
 
-static struct cluster *alone(int megabytes, const char *options)
+enum { N1 }; /* The index of the first node. */
+
+static struct cluster *start_on_disk_of_mib(int megabytes, const char *options)
 {
 	cluster_require();
 	struct cluster *c = cluster_new(1, options);
-	disk_mount(c->nodes[0].data, megabytes);
+	disk_mount(c->nodes[N1].data, megabytes);
 	cluster_start(c);
 	script_says(c, "echo old >$m1/kept; cat $m1/kept", "old\n");
 	return c;
@@ -29,16 +31,16 @@ static struct cluster *alone(int megabytes, const char *options)
 static void a_full_member_starts_with_its_sockets(void **state)
 {
 	(void)state;
-	struct cluster *c = alone(40, "degraded=serial,keep_mount=5m");
+	struct cluster *c = start_on_disk_of_mib(40, "degraded=serial,keep_mount=5m");
 	for (int round = 0; round < 4; round++) {
 		if (round % 2)
-			node_kill(c, 0);
+			node_kill(c, N1);
 		else
-			assert_int_equal(node_end(c, 0), 0);
+			assert_int_equal(node_end(c, N1), 0);
 		if (round >= 2)
-			keeper_end(c->nodes[0].data);
-		disk_fill(c->nodes[0].data);
-		node_start(c, 0);
+			keeper_end(c->nodes[N1].data);
+		disk_fill(c->nodes[N1].data);
+		node_start(c, N1);
 		script_says(c, "cat $m1/kept; ctl1 get kept; test -S $d1/keeper", NULL);
 	}
 }
@@ -82,36 +84,26 @@ static bool socket_exists(void *data)
 static void a_member_without_inodes_starts_and_gets_its_socket_later(void **state)
 {
 	(void)state;
-	struct cluster *c = alone(40, "degraded=serial");
-	char *data = c->nodes[0].data;
-	assert_int_equal(node_end(c, 0), 0);
+	struct cluster *c = start_on_disk_of_mib(40, "degraded=serial");
+	char *data = c->nodes[N1].data;
+	assert_int_equal(node_end(c, N1), 0);
 	script_says(c, "rm -f $d1/ctl.reserve; mkdir $d1/many", "");
 	if (disk_is("xfs") || disk_is("btrfs"))
 		disk_fill(data);
 	use_up_inodes(data);
-	snprintf(c->nodes[0].options, sizeof(c->nodes[0].options), "keep_mount=5m");
-	node_start(c, 0);
+	snprintf(c->nodes[N1].options, sizeof(c->nodes[N1].options), "keep_mount=5m");
+	node_start(c, N1);
 	script_says(c, "cat $m1/kept; rm -rf $d1/ballast $d1/many", "old\n");
 	assert_true(wait_until(socket_exists, data, CLUSTER_WAIT_MS));
 	script_says(c, "ctl1 get kept", NULL);
 }
 
-/* Defines `cow DIR`, which prints the files of the log and the store that are copy-on-write. */
-#define COW                                                                                        \
-	"cow() { lsattr $1/store/data.mdb $(find $1 -name '*.wal') >flags &&"                      \
-	"  awk '$1 !~ /C/' flags; }\n"
-
 static void on_btrfs_new_data_is_not_copy_on_write(void **state)
 {
 	(void)state;
 	disk_require("btrfs");
-	struct cluster *c = alone(200, NULL);
-	script_says(c,
-		    COW "cow $d1; ctl1 doctor >said || :; ! grep copy-on-write said || exit\n"
-			"mkdir $d1/other; chattr -C $d1/other; chattr +c $d1/other\n"
-			"ctl1 backup saved >/dev/null\n"
-			"$ctl snapshot restore saved $d1/other/new >/dev/null; cow $d1/other/new",
-		    "");
+	struct cluster *c = start_on_disk_of_mib(200, NULL);
+	SCRIPT_OF_THIS_TEST(c);
 }
 
 /* Writes new files until the disk is full. Returns their number. */
@@ -135,12 +127,12 @@ static bool saves_large_file(void *mount)
 	return file_put(path("%s/large", (char *)mount), O_TRUNC, data, sizeof(data)) == 0;
 }
 
-static void files_come_and_go(struct cluster *c)
+static void assert_deleting_frees_a_full_store(struct cluster *c)
 {
 	for (int round = 0; round < 2; round++) {
-		note("%d files fit", fill_store(c->nodes[0].mount, (char)('c' + round)));
+		note("%d files fit", fill_store(c->nodes[N1].mount, (char)('c' + round)));
 		script_says(c, "rm -f $m1/[cd]*", "");
-		assert_true(wait_until(saves_large_file, c->nodes[0].mount, 2 * CLUSTER_WAIT_MS));
+		assert_true(wait_until(saves_large_file, c->nodes[N1].mount, 2 * CLUSTER_WAIT_MS));
 	}
 }
 
@@ -148,22 +140,24 @@ static void on_btrfs_old_data_stays_writable_and_doctor_converts_it(void **state
 {
 	(void)state;
 	disk_require("btrfs");
-	struct cluster *c = alone(200, "timeout=15s");
-	assert_int_equal(node_end(c, 0), 0);
+	struct cluster *c = start_on_disk_of_mib(200, "timeout=15s");
+	assert_int_equal(node_end(c, N1), 0);
 	script_says(c,
 		    "cd $d1; chattr -C . store wal; for f in store/data.mdb wal/*.wal; do\n"
 		    "cat $f >new; mv new $f; done",
 		    "");
-	node_start(c, 0);
+	node_start(c, N1);
 	script_says(c, "ctl1 doctor >said || :; grep -c 'is copy-on-write' said", "1\n");
-	fill_store(c->nodes[0].mount, 'b');
+	fill_store(c->nodes[N1].mount, 'b');
 	script_says(c, "rm -f $m1/b*[0-5]", "");
-	assert_true(wait_until(saves_large_file, c->nodes[0].mount, 2 * CLUSTER_WAIT_MS));
-	files_come_and_go(c);
-	assert_int_equal(node_end(c, 0), 0);
-	disk_grow(c->nodes[0].data, 500);
-	script_says(c, SCRIPT_REMEDY COW "(remedy 'stop the node, run `'); cow $d1", "");
-	node_start(c, 0);
+	assert_true(wait_until(saves_large_file, c->nodes[N1].mount, 2 * CLUSTER_WAIT_MS));
+	assert_deleting_frees_a_full_store(c);
+	assert_int_equal(node_end(c, N1), 0);
+	disk_grow(c->nodes[N1].data, 500);
+	script_says(c,
+		    SCRIPT_REMEDY "(remedy 'stop the node, run `'); assert_not_copy_on_write $d1",
+		    "");
+	node_start(c, N1);
 	script_says(c, "cat $m1/kept", "old\n");
 }
 
@@ -173,18 +167,14 @@ static void on_btrfs_a_store_stays_writable_next_to_its_snapshot(void **state)
 	(void)state;
 	disk_require("btrfs");
 	/* btrfs frees only whole extents, so each round can cost some 10 MiB for good. */
-	struct cluster *c = alone(240, "timeout=15s");
+	struct cluster *c = start_on_disk_of_mib(240, "timeout=15s");
 	script_says(c,
 		    "for i in $(seq 90); do head -c 1M /dev/urandom >$m1/b$i; done\n"
 		    "rm $m1/b*[0-5]; ctl1 compact now >/dev/null",
 		    "");
 	cluster_settle(c);
-	script_says(c,
-		    "mount $(losetup -nO NAME -j $d1.img) $d1.top\n"
-		    "btrfs -q subvolume snapshot $d1.top $d1.top/snapshot; umount $d1.top\n"
-		    "ctl1 doctor >said || :; grep -c 'shares blocks with a snapshot' said",
-		    "1\n");
-	files_come_and_go(c);
+	script_says(c, "take_snapshot_that_doctor_reports", "");
+	assert_deleting_frees_a_full_store(c);
 }
 
 int main(void)
@@ -198,5 +188,6 @@ int main(void)
 		STORY(on_btrfs_old_data_stays_writable_and_doctor_converts_it),
 		STORY(on_btrfs_a_store_stays_writable_next_to_its_snapshot),
 	};
+	script_use("tests/cluster/replication/file_systems.sh");
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

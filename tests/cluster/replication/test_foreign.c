@@ -17,6 +17,8 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+enum { N1, N2 }; /* The indexes of the nodes. */
+
 struct counted {
 	const struct cluster *c;
 	const char *field;
@@ -27,7 +29,7 @@ static bool has_counted(void *ctx)
 {
 	const struct counted *w = ctx;
 	char text[32];
-	return node_field(w->c, 0, w->field, text, sizeof(text)) &&
+	return node_field(w->c, N1, w->field, text, sizeof(text)) &&
 	       strtoull(text, NULL, 10) >= w->at_least;
 }
 
@@ -40,7 +42,7 @@ static void frames_that_are_garbage_are_counted_and_ignored(void **state)
 	int limit_ms = 5000;
 	assert_true(sock >= 0);
 	nn_setsockopt(sock, NN_SOL_SOCKET, NN_SNDTIMEO, &limit_ms, sizeof(limit_ms));
-	assert_true(nn_connect(sock, path("tcp://127.0.0.1:%d", c->nodes[0].port)) >= 0);
+	assert_true(nn_connect(sock, path("tcp://127.0.0.1:%d", c->nodes[N1].port)) >= 0);
 	srandom(1);
 	for (int i = 0; i < 200; i++) {
 		size_t size = (size_t)random() % sizeof(junk);
@@ -52,22 +54,22 @@ static void frames_that_are_garbage_are_counted_and_ignored(void **state)
 	if (!wait_until(has_counted, &w, CLUSTER_WAIT_MS))
 		cluster_fail("200 frames of garbage were not counted");
 	nn_close(sock);
-	assert_int_equal(file_write(path("%s/f", c->nodes[0].mount), "well"), 0);
-	assert_true(file_is(path("%s/f", c->nodes[1].mount), "well"));
+	assert_int_equal(file_write(path("%s/f", c->nodes[N1].mount), "well"), 0);
+	assert_true(file_is(path("%s/f", c->nodes[N2].mount), "well"));
 }
 
 static void frames_of_another_cluster_are_counted_and_ignored(void **state)
 {
 	(void)state;
 	struct cluster *c = cluster_up(3, NULL);
-	assert_int_equal(file_write(path("%s/f", c->nodes[0].mount), "ours"), 0);
+	assert_int_equal(file_write(path("%s/f", c->nodes[N1].mount), "ours"), 0);
 	char term[32];
-	assert_true(node_field(c, 0, "term", term, sizeof(term)));
+	assert_true(node_field(c, N1, "term", term, sizeof(term)));
 	/* Start a node of another cluster, which lists our first node as its second member. */
 	const char *data = path("%s/stranger", c->dir);
 	const char *options = path("nomount,name=x,cluster=x=127.0.0.1:%d/"
 				   "n1=127.0.0.1:%d,election=100ms,heartbeat=20ms",
-				   free_port(), c->nodes[0].port);
+				   free_port(), c->nodes[N1].port);
 	const char *const argv[] = {tallyfs_binary(), data, "-f", "-o", options, NULL};
 	int pid = run_spawn(argv, path("%s/stranger.log", c->dir));
 	assert_true(pid > 0);
@@ -83,11 +85,11 @@ static void frames_of_another_cluster_are_counted_and_ignored(void **state)
 	assert_true(ended);
 	assert_int_equal(status, 0);
 	char now[32];
-	assert_true(node_field(c, 0, "term", now, sizeof(now)));
+	assert_true(node_field(c, N1, "term", now, sizeof(now)));
 	assert_string_equal(now, term);
-	assert_true(file_is(path("%s/f", c->nodes[0].mount), "ours"));
-	assert_int_equal(file_write(path("%s/f", c->nodes[1].mount), "still"), 0);
-	assert_true(file_is(path("%s/f", c->nodes[0].mount), "still"));
+	assert_true(file_is(path("%s/f", c->nodes[N1].mount), "ours"));
+	assert_int_equal(file_write(path("%s/f", c->nodes[N2].mount), "still"), 0);
+	assert_true(file_is(path("%s/f", c->nodes[N1].mount), "still"));
 }
 
 int main(void)

@@ -22,10 +22,16 @@
 #include <sys/xattr.h>
 #include <unistd.h>
 
+#define SHORT_RETRY_MS 500
+#define LONG_RETRY_MS 5000
+#define ALL_NODES (-1)
+
+enum { N1, N2, N3 }; /* The indexes of the nodes. */
+
 #define FILE_BYTES 100000
 #define REFUSALS 40
 
-static struct cluster *up(int megabytes, const char *options)
+static struct cluster *start_on_disks_of_mib(int megabytes, const char *options)
 {
 	cluster_require();
 	struct cluster *c = cluster_new(3, options);
@@ -106,7 +112,7 @@ static void fill_as_users(struct cluster *c)
 	note("%d reads while the disks were filled", reads);
 }
 
-static void same_daemons(const struct cluster *c, const int pids[3])
+static void assert_no_daemon_has_exited(const struct cluster *c, const int pids[3])
 {
 	for (int i = 0; i < c->count; i++)
 		assert_int_equal(kill(pids[i], 0), 0);
@@ -115,9 +121,9 @@ static void same_daemons(const struct cluster *c, const int pids[3])
 static void users_who_fill_the_disks_stop_neither_readers_nor_root(void **state)
 {
 	(void)state;
-	struct cluster *c = up(40, "allow_other");
-	const char *m = c->nodes[0].mount;
-	const int pids[] = {c->nodes[0].pid, c->nodes[1].pid, c->nodes[2].pid};
+	struct cluster *c = start_on_disks_of_mib(40, "allow_other");
+	const char *m = c->nodes[N1].mount;
+	const int pids[] = {c->nodes[N1].pid, c->nodes[N2].pid, c->nodes[N3].pid};
 	assert_int_equal(file_write(path("%s/kept", m), "for all to read"), 0);
 	assert_int_equal(mkdir(path("%s/users", m), 0755), 0);
 	assert_int_equal(chmod(path("%s/users", m), 0777), 0);
@@ -130,10 +136,10 @@ static void users_who_fill_the_disks_stop_neither_readers_nor_root(void **state)
 	run_shell(&r, "rm -r %s/users", m);
 	assert_int_equal(r.status, 0);
 	run_done(&r);
-	await_health(c, -1, "ok");
+	await_health(c, ALL_NODES, "ok");
 	assert_int_equal(file_write(path("%s/again", m), "there is room"), 0);
 	cluster_settle(c);
-	same_daemons(c, pids);
+	assert_no_daemon_has_exited(c, pids);
 }
 
 static int set_xattr_as_user(const char *mount)
@@ -149,26 +155,26 @@ static int set_xattr_as_user(const char *mount)
 
 static bool third_node_follows(void *c)
 {
-	return cluster_leader(c) != 2;
+	return cluster_leader(c) != N3;
 }
 
 /* Fills the disk of the third node while it leads, and saves more than its log can take. */
 static void fill_third_member(struct cluster *c)
 {
 	script_says(c, "echo old >$m1/kept; ctl1 move-leader n3 >/dev/null; cat $m3/kept", "old\n");
-	disk_fill(c->nodes[2].data);
-	await_health(c, 0, "ok, but n3 is full");
+	disk_fill(c->nodes[N3].data);
+	await_health(c, N1, "ok, but n3 is full");
 	assert_true(wait_until(third_node_follows, c, CLUSTER_WAIT_MS));
 	script_says(c,
 		    "for i in $(seq 30); do head -c 100K /dev/urandom >$m1/$i; done\n"
 		    "echo new >new; install new $m2/kept; cmp new $m2/kept; cat $m1/kept",
 		    "new\n");
-	await_health(c, 2, "disk is nearly full: n3 refuses");
+	await_health(c, N3, "disk is nearly full: n3 refuses");
 }
 
-static struct cluster *up_with_full_member(const char *options)
+static struct cluster *start_with_n3_full(const char *options)
 {
-	struct cluster *c = up(40, options);
+	struct cluster *c = start_on_disks_of_mib(40, options);
 	fill_third_member(c);
 	return c;
 }
@@ -176,22 +182,23 @@ static struct cluster *up_with_full_member(const char *options)
 static void a_full_member_fails_only_its_own_calls(void **state)
 {
 	(void)state;
-	struct cluster *c = up_with_full_member("allow_other,timeout=30s");
-	const int pids[] = {c->nodes[0].pid, c->nodes[1].pid, c->nodes[2].pid};
-	assert_int_equal(file_write(path("%s/own", c->nodes[2].mount), "own"), -ENOSPC);
+	struct cluster *c = start_with_n3_full("allow_other,timeout=30s");
+	const int pids[] = {c->nodes[N1].pid, c->nodes[N2].pid, c->nodes[N3].pid};
+	assert_int_equal(file_write(path("%s/own", c->nodes[N3].mount), "own"), -ENOSPC);
 	script_refuses(c, "cat $m3/kept", 1, "No space left");
-	assert_int_equal(set_xattr_as_user(c->nodes[0].mount), 0);
-	assert_int_equal(unlink(path("%s/ballast", c->nodes[2].data)), 0);
+	assert_int_equal(set_xattr_as_user(c->nodes[N1].mount), 0);
+	assert_int_equal(unlink(path("%s/ballast", c->nodes[N3].data)), 0);
 	cluster_settle(c);
-	await_health(c, -1, "ok");
+	await_health(c, ALL_NODES, "ok");
 	script_says(c, "test ! -e $m1/own; echo more >$m3/more; cat $m3/kept", "new\n");
-	same_daemons(c, pids);
+	assert_no_daemon_has_exited(c, pids);
 }
 
+/* The file "kept" was changed from "old" to "new" after the disk of n3 had filled up. */
 static void a_full_member_reads_serially_deletes_nothing_and_votes(void **state)
 {
 	(void)state;
-	struct cluster *c = up_with_full_member("degraded=serial,timeout=30s");
+	struct cluster *c = start_with_n3_full("degraded=serial,timeout=30s");
 	script_says(c, "cat $m3/kept", "old\n");
 	script_refuses(c, "rm $m3/kept", 1, "No space left");
 	int leader = cluster_leader(c);
@@ -204,11 +211,11 @@ static void a_full_member_reads_serially_deletes_nothing_and_votes(void **state)
 static void a_full_member_that_lags_is_not_asked_to_lead(void **state)
 {
 	(void)state;
-	struct cluster *c = up_with_full_member("timeout=30s");
+	struct cluster *c = start_with_n3_full("timeout=30s");
 	script_refuses(c, "ctl1 --timeout 30s move-leader n3", 1, "n3 cannot keep up");
-	assert_int_equal(unlink(path("%s/ballast", c->nodes[2].data)), 0);
+	assert_int_equal(unlink(path("%s/ballast", c->nodes[N3].data)), 0);
 	cluster_settle(c);
-	await_health(c, -1, "ok");
+	await_health(c, ALL_NODES, "ok");
 	script_says(c, "ctl1 --timeout 30s move-leader n3", "leader n3\n");
 }
 
@@ -221,18 +228,13 @@ static void clients_leave_a_full_member(void **state)
 	struct cluster *c = cluster_new(3, "timeout=30s");
 	for (int i = 0; i < c->count; i++)
 		disk_mount(c->nodes[i].data, 40);
-	snprintf(c->nodes[2].options, sizeof(c->nodes[2].options), "etcd=127.0.0.1:%d,etcd_tls=off",
-		 port);
+	snprintf(c->nodes[N3].options, sizeof(c->nodes[N3].options),
+		 "etcd=127.0.0.1:%d,etcd_tls=off", port);
 	cluster_start(c);
 	fill_third_member(c);
 	script_refuses(c, "cat $m3/kept", 1, "No space left");
-	script_says(c,
-		    path("curl -s --noproxy '*' -m 10 -H 'Grpc-Metadata-Hasleader: true' \\\n"
-			 "  -d '{\"create_request\":{\"key\":\"YQ==\"}}' 127.0.0.1:%d/v3/watch |\n"
-			 "  grep -c 'no leader'\n"
-			 "$ctl --timeout 30s --endpoints $d3,$d1 get kept",
-			 port),
-		    "1\nnew\n");
+	script_says(c, path("assert_etcd_watch_reports_no_leader %d", port), "");
+	script_says(c, "$ctl --timeout 30s --endpoints $d3,$d1 get kept", "new\n");
 }
 
 static bool has_taken_over_twice(void *log)
@@ -246,20 +248,20 @@ static bool has_taken_over_twice(void *log)
 
 /* The last revisions that the mount has shown are only in the Raft log. A command would wait for
  * timeout=, which is longer than this test waits. */
-static void a_full_member_takes_its_mount_over_without_a_command(void **state)
+static void restarted_full_member_takes_over_its_mount_without_a_commit(void **state)
 {
 	(void)state;
-	struct cluster *c = up(40, "degraded=serial,keep_mount=5m,timeout=5m");
+	struct cluster *c = start_on_disks_of_mib(40, "degraded=serial,keep_mount=5m,timeout=5m");
 	/* A node whose store has never reached the disk must first catch up. A stop writes it. */
 	script_says(c, "echo first >$m3/first", "");
-	assert_int_equal(node_end(c, 2), 0);
-	node_start(c, 2);
+	assert_int_equal(node_end(c, N3), 0);
+	node_start(c, N3);
 	cluster_settle(c);
 	fill_third_member(c);
 	script_says(c, "ls -l $m3 >before", "");
-	assert_int_equal(node_end(c, 2), 0);
-	node_spawn(c, 2);
-	assert_true(wait_until(has_taken_over_twice, c->nodes[2].log, CLUSTER_WAIT_MS));
+	assert_int_equal(node_end(c, N3), 0);
+	node_spawn(c, N3);
+	assert_true(wait_until(has_taken_over_twice, c->nodes[N3].log, CLUSTER_WAIT_MS));
 	script_says(c, "cat $m3/kept", "old\n");
 }
 
@@ -276,18 +278,18 @@ static void a_healthy_member_restarts_beside_a_full_one(void **state)
 	fill_third_member(c);
 	script_says(c, "ctl1 --timeout 30s move-leader n1", "leader n1\n");
 	for (int round = 0; round < 4; round++) {
-		assert_int_equal(node_end(c, 1), 0);
-		node_spawn(c, 1);
+		assert_int_equal(node_end(c, N2), 0);
+		node_spawn(c, N2);
 		for (int i = 0; i < 50; i++)
-			assert_int_equal(file_write(path("%s/saved", c->nodes[1].mount), "1"), 0);
+			assert_int_equal(file_write(path("%s/saved", c->nodes[N2].mount), "1"), 0);
 	}
 }
 
 static void a_majority_of_full_disks_refuses_writes(void **state)
 {
 	(void)state;
-	struct cluster *c = up(40, "allow_other");
-	const char *m = c->nodes[0].mount;
+	struct cluster *c = start_on_disks_of_mib(40, "allow_other");
+	const char *m = c->nodes[N1].mount;
 	assert_int_equal(file_write(path("%s/kept", m), "for all to read"), 0);
 	/* A disk that is measured while it fills can be "nearly full", and still take writes. */
 	for (int i = 1; i <= 2; i++) {
@@ -295,10 +297,10 @@ static void a_majority_of_full_disks_refuses_writes(void **state)
 		disk_fill(c->nodes[i].data);
 		node_continue(c, i);
 	}
-	await_health(c, -1, "disk is nearly full: ");
+	await_health(c, ALL_NODES, "disk is nearly full: ");
 	assert_int_equal(set_xattr_as_user(m), -ENOSPC);
 	assert_int_equal(file_write(path("%s/more", m), "more"), -ENOSPC);
-	assert_true(file_is(path("%s/kept", c->nodes[2].mount), "for all to read"));
+	assert_true(file_is(path("%s/kept", c->nodes[N3].mount), "for all to read"));
 	assert_int_equal(unlink(path("%s/kept", m)), 0);
 }
 
@@ -307,15 +309,15 @@ static void a_majority_of_full_disks_refuses_writes(void **state)
 static void a_large_file_is_admitted_for_its_own_size(void **state)
 {
 	(void)state;
-	struct cluster *c = up(400, "allow_other,timeout=30s");
+	struct cluster *c = start_on_disks_of_mib(400, "allow_other,timeout=30s");
 	static char data[20 << 20];
 	int status;
 	memset(data, 'a', sizeof(data));
-	assert_int_equal(chmod(c->nodes[0].mount, 0777), 0);
+	assert_int_equal(chmod(c->nodes[N1].mount, 0777), 0);
 	pid_t pid = fork();
 	assert_true(pid >= 0);
 	if (pid == 0)
-		_exit(chdir(c->nodes[0].mount) || setgid(1000) || setuid(1000)
+		_exit(chdir(c->nodes[N1].mount) || setgid(1000) || setuid(1000)
 			      ? errno
 			      : -file_put("large", O_TRUNC, data, sizeof(data)));
 	assert_int_equal(waitpid(pid, &status, 0), pid);
@@ -337,7 +339,7 @@ static bool is_admitted(void *ctx)
 
 /* Rewrites one file as a user, until its versions exceed what the small disk can hold. A write that
  * is refused for lack of space is repeated for up to `retry_ms`. Returns 0 or an errno. */
-static int write_often(const char *mount, int retry_ms)
+static int rewrite_beyond_disk_size(const char *mount, int retry_ms)
 {
 	static char data[1 << 20];
 	int status;
@@ -359,7 +361,7 @@ static int write_often(const char *mount, int retry_ms)
 
 #define SMALL 2 /* The index of the node with the small disk. */
 
-/* The free space that statvfs(2) reports is limited by the majority with the most room. */
+/* The free space that statvfs(2) reports is limited by the majority with the most space. */
 static bool knows_small_disk(void *mount)
 {
 	struct statvfs st;
@@ -378,47 +380,48 @@ static struct cluster *up_with_small_followers(int count)
 	for (int i = 0; i < c->count; i++)
 		disk_mount(c->nodes[i].data, i > SMALL - count ? small : 4096);
 	cluster_start(c);
-	tallyctl(c, 0, &r, "move-leader", "n1", NULL);
+	tallyctl(c, N1, &r, "move-leader", "n1", NULL);
 	assert_int_equal(r.status, 0);
 	run_done(&r);
-	assert_int_equal(chmod(c->nodes[0].mount, 0777), 0);
-	assert_true(count == 1 || wait_until(knows_small_disk, c->nodes[0].mount, CLUSTER_WAIT_MS));
+	assert_int_equal(chmod(c->nodes[N1].mount, 0777), 0);
+	assert_true(count == 1 ||
+		    wait_until(knows_small_disk, c->nodes[N1].mount, CLUSTER_WAIT_MS));
 	return c;
 }
 
-static void history_makes_room_on_the_small_disks_of_followers(void **state)
+static void history_is_compacted_to_fit_the_small_disks_of_followers(void **state)
 {
 	(void)state;
 	struct cluster *c = up_with_small_followers(2);
-	assert_int_equal(write_often(c->nodes[0].mount, 5000), 0);
-	await_health(c, -1, "ok");
+	assert_int_equal(rewrite_beyond_disk_size(c->nodes[N1].mount, LONG_RETRY_MS), 0);
+	await_health(c, ALL_NODES, "ok");
 }
 
-/* The follower gets all the writes at once when it goes on. They must fit on its disk, and its log
+/* The follower gets all the writes together when it resumes. They must fit on its disk, and its log
  * must leave the store enough space to commit them. */
 static void a_small_follower_catches_up_after_a_burst(void **state)
 {
 	(void)state;
 	struct cluster *c = up_with_small_followers(2);
 	node_stop(c, SMALL);
-	int error = write_often(c->nodes[0].mount, 500);
+	int error = rewrite_beyond_disk_size(c->nodes[N1].mount, SHORT_RETRY_MS);
 	assert_true(error == 0 || error == ENOSPC);
 	node_continue(c, SMALL);
 	cluster_settle(c);
-	assert_int_equal(write_often(c->nodes[0].mount, 5000), 0);
-	await_health(c, -1, "ok");
+	assert_int_equal(rewrite_beyond_disk_size(c->nodes[N1].mount, LONG_RETRY_MS), 0);
+	await_health(c, ALL_NODES, "ok");
 }
 
 static bool doctor_names_small_disk(void *c)
 {
 	struct run_result r;
-	tallyctl(c, 0, &r, "doctor", NULL);
+	tallyctl(c, N1, &r, "doctor", NULL);
 	bool named = strstr(r.out, "outgrow the disk of n3");
 	run_done(&r);
 	return named;
 }
 
-static void root_writes_on_after_a_small_follower_has_died(void **state)
+static void dead_follower_with_a_small_disk_does_not_limit_roots_writes(void **state)
 {
 	(void)state;
 	static char data[1 << 20];
@@ -428,7 +431,7 @@ static void root_writes_on_after_a_small_follower_has_died(void **state)
 	for (int i = 0; i < 20; i++) {
 		memset(data, 'a' + i, sizeof(data));
 		assert_int_equal(
-			file_put(path("%s/often", c->nodes[0].mount), O_TRUNC, data, sizeof(data)),
+			file_put(path("%s/often", c->nodes[N1].mount), O_TRUNC, data, sizeof(data)),
 			0);
 	}
 }
@@ -448,21 +451,21 @@ static uint64_t trimmed_log_bytes(void)
 
 static bool log_is_trimmed(void *c)
 {
-	return node_number(c, 0, "wal_bytes") <= trimmed_log_bytes() &&
-	       node_number(c, 1, "wal_bytes") <= trimmed_log_bytes();
+	return node_number(c, N1, "wal_bytes") <= trimmed_log_bytes() &&
+	       node_number(c, N2, "wal_bytes") <= trimmed_log_bytes();
 }
 
 /* All disks are equal, and a snapshot does not fit beside the old store of the third node. */
-static void a_member_without_room_for_a_snapshot_stops_no_writes(void **state)
+static void member_without_space_for_a_snapshot_blocks_no_writes(void **state)
 {
 	(void)state;
 	static char data[1 << 20];
-	struct cluster *c = up(disk_is("btrfs") ? 45 : 40, "allow_other");
-	char *m = c->nodes[0].mount;
+	struct cluster *c = start_on_disks_of_mib(disk_is("btrfs") ? 45 : 40, "allow_other");
+	char *m = c->nodes[N1].mount;
 	for (int i = 0; i < 20; i++)
 		assert_int_equal(file_put(path("%s/%d", m, i), O_TRUNC, data, sizeof(data)), 0);
 	cluster_settle(c);
-	node_kill(c, 2);
+	node_kill(c, N3);
 	/* A new leader counts every member as alive for one election timeout. If it trims its log
 	 * within that time, it offers the dead member a snapshot, and retains the log for
 	 * SENDER_IDLE_NS. This wait avoids that after the death of a leader. */
@@ -475,16 +478,16 @@ static void a_member_without_room_for_a_snapshot_stops_no_writes(void **state)
 	}
 	/* A busy machine can have another election at any time. */
 	assert_true(wait_until(log_is_trimmed, c, SENDER_IDLE_NS / 1000000 + CLUSTER_WAIT_MS));
-	node_start(c, 2);
-	await_health(c, 2, "this node cannot catch up: ");
-	disk_fill(c->nodes[2].data);
-	await_health(c, 0, "ok, but n3 is full");
-	assert_int_equal(file_write(path("%s/own", c->nodes[2].mount), "own"), -ENOSPC);
+	node_start(c, N3);
+	await_health(c, N3, "this node cannot catch up: ");
+	disk_fill(c->nodes[N3].data);
+	await_health(c, N1, "ok, but n3 is full");
+	assert_int_equal(file_write(path("%s/own", c->nodes[N3].mount), "own"), -ENOSPC);
 	for (int i = 0; i < 2; i++)
 		assert_int_equal(file_put(path("%s/more", m), O_TRUNC, data, sizeof(data)), 0);
-	assert_int_equal(unlink(path("%s/ballast", c->nodes[2].data)), 0);
-	disk_grow(c->nodes[2].data, 96);
-	await_health(c, -1, "ok");
+	assert_int_equal(unlink(path("%s/ballast", c->nodes[N3].data)), 0);
+	disk_grow(c->nodes[N3].data, 96);
+	await_health(c, ALL_NODES, "ok");
 	cluster_settle(c);
 }
 
@@ -497,7 +500,7 @@ static bool logs_have_grown(void *mount)
 static bool second_log_is_trimmed(void *c)
 {
 	char bytes[32];
-	return node_field(c, 1, "wal_bytes", bytes, sizeof(bytes)) &&
+	return node_field(c, N2, "wal_bytes", bytes, sizeof(bytes)) &&
 	       strtoull(bytes, NULL, 10) <= trimmed_log_bytes();
 }
 
@@ -506,7 +509,7 @@ static bool second_log_is_trimmed(void *c)
 static bool write_beyond_log(struct cluster *c, const int logs[2])
 {
 	static char data[60000];
-	char *m = c->nodes[0].mount;
+	char *m = c->nodes[N1].mount;
 	for (int i = 0; i < 300; i++)
 		setxattr(path("%s/0", m), "user.none", data, sizeof(data), XATTR_REPLACE);
 	if (file_put(path("%s/1", m), O_APPEND, "-", 1) != 0 || write(logs[0], "b", 1) != 1 ||
@@ -515,20 +518,20 @@ static bool write_beyond_log(struct cluster *c, const int logs[2])
 	if (!wait_until(second_log_is_trimmed, c, SENDER_IDLE_NS / 1000000 + CLUSTER_WAIT_MS))
 		return false;
 	/* The leader may have begun a snapshot before these writes. */
-	node_kill(c, 0);
+	node_kill(c, N1);
 	return true;
 }
 
 static bool shell_succeeds(const struct cluster *c, const char *line)
 {
 	struct run_result r;
-	run_shell(&r, "PATH=$PATH:/usr/sbin; d=%s; %s", c->nodes[2].data, line);
+	run_shell(&r, "PATH=$PATH:/usr/sbin; d=%s; %s", c->nodes[N3].data, line);
 	bool succeeds = r.status == 0;
 	run_done(&r);
 	return succeeds;
 }
 
-static void logs_go_on_after_their_writes_came_within_a_snapshot(void **state)
+static void open_logs_stay_writable_after_a_snapshot_delivers_their_writes(void **state)
 {
 	(void)state;
 	int logs[2];
@@ -545,20 +548,20 @@ static void logs_go_on_after_their_writes_came_within_a_snapshot(void **state)
 	script_says(c, "ctl1 --timeout 30s move-leader n1", NULL);
 	for (int i = 0; i < 2; i++) {
 		int flags = O_WRONLY | O_CREAT | O_CLOEXEC | (i ? O_APPEND : O_TRUNC);
-		logs[i] = open(path("%s/%d", c->nodes[2].mount, i), flags, 0644);
+		logs[i] = open(path("%s/%d", c->nodes[N3].mount, i), flags, 0644);
 		assert_true(write(logs[i], "a", 1) == 1 && fsync(logs[i]) == 0);
 	}
-	int disk = open(c->nodes[2].data, O_RDONLY | O_CLOEXEC);
+	int disk = open(c->nodes[N3].data, O_RDONLY | O_CLOEXEC);
 	assert_int_equal(ioctl(disk, FIFREEZE, 0), 0);
 	bool written = write_beyond_log(c, logs);
 	assert_int_equal(ioctl(disk, FITHAW, 0) || close(disk), 0);
 	assert_true(written);
-	assert_int_equal(file_write(path("%s/later", c->nodes[2].mount), "later"), 0);
+	assert_int_equal(file_write(path("%s/later", c->nodes[N3].mount), "later"), 0);
 	for (int i = 0; i < 2; i++)
 		assert_true(write(logs[i], "c", 1) == 1 && close(logs[i]) == 0);
 	script_says(
 		c,
-		path("grep -q 'installed a snapshot' %s; cat $m2/[01] $m3/[01]", c->nodes[2].log),
+		path("grep -q 'installed a snapshot' %s; cat $m2/[01] $m3/[01]", c->nodes[N3].log),
 		"abca-bcabca-bc");
 }
 
@@ -571,15 +574,16 @@ int main(void)
 		STORY(a_full_member_reads_serially_deletes_nothing_and_votes),
 		STORY(a_full_member_that_lags_is_not_asked_to_lead),
 		STORY(clients_leave_a_full_member),
-		STORY(a_full_member_takes_its_mount_over_without_a_command),
+		STORY(restarted_full_member_takes_over_its_mount_without_a_commit),
 		STORY(a_healthy_member_restarts_beside_a_full_one),
 		STORY(a_majority_of_full_disks_refuses_writes),
 		STORY(a_large_file_is_admitted_for_its_own_size),
-		STORY(history_makes_room_on_the_small_disks_of_followers),
+		STORY(history_is_compacted_to_fit_the_small_disks_of_followers),
 		STORY(a_small_follower_catches_up_after_a_burst),
-		STORY(root_writes_on_after_a_small_follower_has_died),
-		STORY(a_member_without_room_for_a_snapshot_stops_no_writes),
-		STORY(logs_go_on_after_their_writes_came_within_a_snapshot),
+		STORY(dead_follower_with_a_small_disk_does_not_limit_roots_writes),
+		STORY(member_without_space_for_a_snapshot_blocks_no_writes),
+		STORY(open_logs_stay_writable_after_a_snapshot_delivers_their_writes),
 	};
+	script_use("tests/cluster/replication/full_disk.sh");
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

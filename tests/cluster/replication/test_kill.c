@@ -1,5 +1,5 @@
 /* Tests SIGKILL of any node under load. No data whose close(2) returned 0 is ever lost, and the
- * other nodes go on. */
+ * other nodes continue. */
 #include "tests/lib/cluster.h"
 #include "tests/lib/files.h"
 #include "tests/lib/run.h"
@@ -98,7 +98,7 @@ static bool enough_written(void *ctx)
 }
 
 /* Checks through one mount that every acknowledged write of this round is there. */
-static void verify_through(const struct cluster *c, int node)
+static void assert_acknowledged_writes_on(const struct cluster *c, int node)
 {
 	for (int i = 0; i < NODES; i++) {
 		const struct writer_state *w = &writers[i];
@@ -178,7 +178,7 @@ static void a_kill_of_any_node_under_load_loses_nothing_acknowledged(void **stat
 		}
 		node_start(c, victim);
 		for (int i = 0; i < NODES; i++) {
-			verify_through(c, i);
+			assert_acknowledged_writes_on(c, i);
 			acked += atomic_load(&writers[i].acked) + writers[i].hot_acked;
 		}
 	}
@@ -189,7 +189,7 @@ static void a_kill_of_any_node_under_load_loses_nothing_acknowledged(void **stat
 	     leaders, sum / leaders, worst);
 }
 
-static void all_three_killed_at_once_lose_nothing_acknowledged(void **state)
+static void killing_all_nodes_together_loses_no_acknowledged_write(void **state)
 {
 	(void)state;
 	struct cluster *c = cluster_up(NODES, NULL);
@@ -216,7 +216,7 @@ int main(void)
 #define STORY(f) cmocka_unit_test_teardown(f, cluster_teardown)
 	const struct CMUnitTest tests[] = {
 		STORY(a_kill_of_any_node_under_load_loses_nothing_acknowledged),
-		STORY(all_three_killed_at_once_lose_nothing_acknowledged),
+		STORY(killing_all_nodes_together_loses_no_acknowledged_write),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

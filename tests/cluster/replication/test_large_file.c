@@ -31,7 +31,7 @@ static bool store_has_grown(void *ctx)
 }
 
 /* With `held`, a duplicate of the descriptor is closed first, as a shell does. */
-static void save_and_count(struct cluster *c, const char *data, bool held)
+static void assert_save_writes_each_byte_twice(struct cluster *c, const char *data, bool held)
 {
 	struct growth g = {c, node_number(c, 0, "db_bytes") + FILE_BYTES};
 	uint64_t before = bytes_written(c);
@@ -55,7 +55,7 @@ static void new_overwritten_and_held_files_reach_the_store_once(void **state)
 	for (uint32_t round = 0; round < 3; round++) {
 		/* Similar versions would be packed, and the next would fill their free pages. */
 		noise_fill(data, FILE_BYTES, round + 1);
-		save_and_count(c, data, round == 2);
+		assert_save_writes_each_byte_twice(c, data, round == 2);
 	}
 	node_kill(c, 0);
 	node_start(c, 0);

@@ -15,6 +15,11 @@
 #include <sys/stat.h>
 #include <time.h>
 
+#define THE_LEADER 0
+#define A_FOLLOWER 1
+
+enum { N1 }; /* The index of the first node. */
+
 #define NODES 3
 #define READS 100
 
@@ -62,14 +67,14 @@ static void start_with_leases(int nodes, const char *timeout)
 {
 	char text[16];
 	c = cluster_up(nodes, path("consistency=leased,timeout=%s", timeout));
-	assert_true(node_field(c, 0, "consistency", text, sizeof(text)));
+	assert_true(node_field(c, N1, "consistency", text, sizeof(text)));
 	assert_string_equal(text, "leased");
-	assert_int_equal(file_write(file_on(0), "first"), 0);
+	assert_int_equal(file_write(file_on(N1), "first"), 0);
 	for (int node = 0; node < nodes; node++)
 		await_lease(node);
 }
 
-static void expect(int node, const char *text)
+static void assert_node_reads(int node, const char *text)
 {
 	struct stat st;
 	assert_int_equal(stat(file_on(node), &st), 0);
@@ -142,22 +147,22 @@ static void one_node_reads_under_its_own_lease(void **state)
 {
 	(void)state;
 	start_with_leases(1, "30s");
-	expect(0, "first");
+	assert_node_reads(N1, "first");
 	struct run_result r;
-	tallyctl(c, 0, &r, "status", "--raw", NULL);
+	tallyctl(c, N1, &r, "status", "--raw", NULL);
 	assert_non_null(strstr(r.out, "consistency: leased\n"));
 	run_done(&r);
 }
 
-static void every_node_shows_a_save_at_once(void **state)
+static void leased_read_sees_a_save_on_another_node_immediately(void **state)
 {
 	(void)state;
 	start_with_leases(NODES, "30s");
 	for (int i = 0; i < 90; i++) {
 		const char *text = path("%0*d", i + 2, i);
 		assert_int_equal(file_write(file_on(i % NODES), text), 0);
-		expect((i + 1) % NODES, text);
-		expect((i + 2) % NODES, text);
+		assert_node_reads((i + 1) % NODES, text);
+		assert_node_reads((i + 2) % NODES, text);
 	}
 }
 
@@ -183,7 +188,7 @@ static void busy_readers_see_each_save_under_their_leases(void **state)
 		assert_int_equal(readers[node].old_reads, 0);
 }
 
-static void a_holder_that_stood_still_shows_what_was_saved_meanwhile(void **state)
+static void paused_lease_holder_reads_nothing_stale_when_it_resumes(void **state)
 {
 	(void)state;
 	start_with_leases(NODES, "30s");
@@ -197,14 +202,14 @@ static void a_holder_that_stood_still_shows_what_was_saved_meanwhile(void **stat
 		assert_int_equal(file_write(file_on(cluster_leader(c)), text), 0);
 		saved_size = (int)strlen(text);
 		node_continue(c, node);
-		expect(node, text);
+		assert_node_reads(node, text);
 		await_reader(node);
 		stop_reader(node);
 		assert_int_equal(readers[node].old_reads, 0);
 	}
 }
 
-static void without_a_majority_the_lease_ends_and_reads_fail(void **state)
+static void lease_expires_and_reads_fail_without_a_majority(void **state)
 {
 	(void)state;
 	start_with_leases(NODES, "5s");
@@ -250,13 +255,13 @@ static bool holds_lease_after_reads(void *ctx)
 }
 
 /* The node's clock stands still, so its lease never ends. But the majority is gone. */
-static void pause_node(int behind_leader)
+static void assert_new_thread_ignores_lease_of_paused(int behind_leader)
 {
 	cluster_require();
 	c = cluster_new(NODES, "consistency=leased,timeout=5s");
 	wall_clocks(c);
 	cluster_start(c);
-	assert_int_equal(file_write(file_on(0), "first"), 0);
+	assert_int_equal(file_write(file_on(N1), "first"), 0);
 	int node = (cluster_leader(c) + behind_leader) % NODES;
 	assert_int_equal(file_write(path("%s/clock%d", c->dir, node), "paused"), 0);
 	assert_true(wait_until(holds_lease_after_reads, &node, CLUSTER_WAIT_MS));
@@ -274,13 +279,13 @@ static void pause_node(int behind_leader)
 static void a_new_thread_on_a_paused_follower_uses_no_old_lease(void **state)
 {
 	(void)state;
-	pause_node(1);
+	assert_new_thread_ignores_lease_of_paused(A_FOLLOWER);
 }
 
 static void a_new_thread_on_a_paused_leader_uses_no_old_lease(void **state)
 {
 	(void)state;
-	pause_node(0);
+	assert_new_thread_ignores_lease_of_paused(THE_LEADER);
 }
 
 /* Sends READS gets over one new connection. Returns how many reads have used a lease, or -1. */
@@ -288,14 +293,14 @@ static long leased_gets(int port)
 {
 	struct run_result r;
 	nanosleep(&gap, NULL);
-	long before = leased_reads(0);
+	long before = leased_reads(N1);
 	run_shell(&r,
 		  "curl -sf --fail-early --noproxy '*' -d '{\"key\":\"Zg==\"}' "
 		  "$(yes http://127.0.0.1:%d/v3/kv/range | head -n %d)",
 		  port, READS);
 	int status = r.status;
 	run_done(&r);
-	return status == 0 ? leased_reads(0) - before : -1;
+	return status == 0 ? leased_reads(N1) - before : -1;
 }
 
 static bool gets_use_lease(void *port)
@@ -303,17 +308,17 @@ static bool gets_use_lease(void *port)
 	return leased_gets(*(int *)port) > (long)BURST_READS;
 }
 
-static void a_connection_to_etcds_api_uses_a_lease_but_none_from_before_a_pause(void **state)
+static void new_etcd_connection_uses_no_lease_from_before_a_pause(void **state)
 {
 	(void)state;
 	cluster_require();
 	int node = 0, port = free_port();
 	c = cluster_new(NODES, "consistency=leased,timeout=30s");
-	snprintf(c->nodes[0].options, sizeof(c->nodes[0].options), "etcd=127.0.0.1:%d,etcd_tls=off",
-		 port);
+	snprintf(c->nodes[N1].options, sizeof(c->nodes[N1].options),
+		 "etcd=127.0.0.1:%d,etcd_tls=off", port);
 	wall_clocks(c);
 	cluster_start(c);
-	assert_int_equal(file_write(file_on(0), "first"), 0);
+	assert_int_equal(file_write(file_on(N1), "first"), 0);
 	assert_true(wait_until(gets_use_lease, &port, CLUSTER_WAIT_MS));
 	assert_int_equal(file_write(path("%s/clock0", c->dir), "paused"), 0);
 	assert_true(wait_until(holds_lease_after_reads, &node, CLUSTER_WAIT_MS));
@@ -326,14 +331,14 @@ int main(void)
 #define STORY(f) cmocka_unit_test_teardown(f, teardown)
 	const struct CMUnitTest tests[] = {
 		STORY(one_node_reads_under_its_own_lease),
-		STORY(every_node_shows_a_save_at_once),
+		STORY(leased_read_sees_a_save_on_another_node_immediately),
 		STORY(busy_readers_see_each_save_under_their_leases),
 		STORY(a_member_with_only_rare_reads_takes_no_lease),
 		STORY(a_new_thread_on_a_paused_follower_uses_no_old_lease),
 		STORY(a_new_thread_on_a_paused_leader_uses_no_old_lease),
-		STORY(a_connection_to_etcds_api_uses_a_lease_but_none_from_before_a_pause),
-		STORY(a_holder_that_stood_still_shows_what_was_saved_meanwhile),
-		STORY(without_a_majority_the_lease_ends_and_reads_fail),
+		STORY(new_etcd_connection_uses_no_lease_from_before_a_pause),
+		STORY(paused_lease_holder_reads_nothing_stale_when_it_resumes),
+		STORY(lease_expires_and_reads_fail_without_a_majority),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

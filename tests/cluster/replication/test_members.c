@@ -16,8 +16,14 @@
 #include <time.h>
 #include <unistd.h>
 
+#define SUCCEEDS 0
+#define FAILS 1
+#define USAGE_ERROR 2
+
+enum { N1, N2, N3, N4 }; /* The indexes of the nodes. */
+
 /* Sets node i's cluster= to the first `count` nodes. */
-static void list_for(struct cluster *c, int i, int count)
+static void set_cluster_option(struct cluster *c, int i, int count)
 {
 	const char *list = "";
 	for (int m = 0; m < count; m++)
@@ -33,14 +39,14 @@ static const char *address(const struct cluster *c, int i)
 
 /* Runs tallyctl against node i and checks the exit status. A refusal must be one line that contains
  * `word`. */
-#define expect(c, i, status_wanted, word, ...)                                                     \
+#define assert_tallyctl(c, i, status_wanted, word, ...)                                            \
 	do {                                                                                       \
 		struct run_result r_;                                                              \
 		tallyctl(c, i, &r_, __VA_ARGS__, NULL);                                            \
-		check(&r_, __LINE__, status_wanted, word);                                         \
+		assert_result(&r_, __LINE__, status_wanted, word);                                 \
 	} while (0)
 
-static void check(struct run_result *r, int line, int status, const char *word)
+static void assert_result(struct run_result *r, int line, int status, const char *word)
 {
 	const char *end = strchr(r->err, '\n');
 	bool one_line = end && end[1] == '\0';
@@ -123,11 +129,11 @@ struct load {
 	int written;
 };
 
-static void *write_on(void *arg)
+static void *keep_writing(void *arg)
 {
 	struct load *l = arg;
 	while (!atomic_load(&l->stop) && l->error == 0) {
-		l->error = file_write(path("%s/load-%d", l->c->nodes[0].mount, l->written),
+		l->error = file_write(path("%s/load-%d", l->c->nodes[N1].mount, l->written),
 				      path("%d", l->written));
 		l->written += l->error == 0;
 	}
@@ -137,7 +143,7 @@ static void *write_on(void *arg)
 static void load_begin(struct load *l, struct cluster *c)
 {
 	*l = (struct load){.c = c};
-	assert_int_equal(pthread_create(&l->thread, NULL, write_on, l), 0);
+	assert_int_equal(pthread_create(&l->thread, NULL, keep_writing, l), 0);
 }
 
 static void load_end(struct load *l)
@@ -148,7 +154,7 @@ static void load_end(struct load *l)
 		cluster_fail("write number %d failed: %s", l->written, strerror(-l->error));
 }
 
-static void check_load(const struct load *l, int node)
+static void assert_has_all_writes(const struct load *l, int node)
 {
 	for (int i = 0; i < l->written; i++)
 		if (!file_is(path("%s/load-%d", l->c->nodes[node].mount, i), path("%d", i)))
@@ -157,12 +163,12 @@ static void check_load(const struct load *l, int node)
 }
 
 /* Adds node i as a member and starts it. The cluster then has i + 1 voters. */
-static void grow(struct cluster *c, int i)
+static void add_and_start_member(struct cluster *c, int i)
 {
-	list_for(c, i, i + 1);
-	expect(c, 0, 0, "", "member", "add", c->nodes[i].name, address(c, i));
+	set_cluster_option(c, i, i + 1);
+	assert_tallyctl(c, N1, SUCCEEDS, "", "member", "add", c->nodes[i].name, address(c, i));
 	node_start(c, i);
-	await_role(c, 0, c->nodes[i].name, "voter");
+	await_role(c, N1, c->nodes[i].name, "voter");
 	await_role(c, i, c->nodes[i].name, "voter");
 }
 
@@ -172,25 +178,25 @@ static void a_cluster_grows_from_one_to_five_and_shrinks_again_under_load(void *
 	cluster_require();
 	struct cluster *c = cluster_new(5, NULL);
 	struct load l;
-	list_for(c, 0, 1);
-	node_start(c, 0);
+	set_cluster_option(c, N1, 1);
+	node_start(c, N1);
 	cluster_leader(c);
 	load_begin(&l, c);
 	for (int i = 1; i < 5; i++)
-		grow(c, i);
+		add_and_start_member(c, i);
 	load_end(&l);
 	for (int i = 0; i < 5; i++)
-		check_load(&l, i);
+		assert_has_all_writes(&l, i);
 	load_begin(&l, c);
 	for (int i = 4; i > 0; i--) {
-		expect(c, i % 2, 0, "", "member", "remove", c->nodes[i].name);
-		await_role(c, 0, c->nodes[i].name, "none");
+		assert_tallyctl(c, i % 2, SUCCEEDS, "", "member", "remove", c->nodes[i].name);
+		await_role(c, N1, c->nodes[i].name, "none");
 		await_health(c, i, "removed");
 		assert_int_equal(node_end(c, i), 0);
 	}
 	load_end(&l);
-	check_load(&l, 0);
-	expect(c, 0, 1, "last voter", "member", "remove", "n1");
+	assert_has_all_writes(&l, N1);
+	assert_tallyctl(c, N1, FAILS, "last voter", "member", "remove", "n1");
 }
 
 static bool is_silent(void *ctx)
@@ -202,7 +208,7 @@ static bool is_silent(void *ctx)
 }
 
 /* The viewer must report the member `dead` as silent, and itself as healthy. */
-static void expect_silent(const struct cluster *c, int viewer, const char *dead)
+static void assert_silent(const struct cluster *c, int viewer, const char *dead)
 {
 	struct sight s = {.c = c, .viewer = viewer, .what = dead};
 	struct run_result r;
@@ -219,59 +225,59 @@ static void expect_silent(const struct cluster *c, int viewer, const char *dead)
 	run_done(&r);
 }
 
-static void a_dead_member_is_replaced_with_one_command_each(void **state)
+static void member_remove_and_add_replace_a_dead_member(void **state)
 {
 	(void)state;
 	cluster_require();
 	struct cluster *c = cluster_new(4, NULL);
 	for (int i = 0; i < 3; i++) {
-		list_for(c, i, 3);
+		set_cluster_option(c, i, 3);
 		node_spawn(c, i);
 	}
 	for (int i = 0; i < 3; i++)
 		node_wait(c, i);
 	int leader = cluster_leader(c), dead = leader == 2 ? 1 : 2;
 	int other = 3 - leader - dead;
-	assert_int_equal(file_write(path("%s/f", c->nodes[0].mount), "kept"), 0);
+	assert_int_equal(file_write(path("%s/f", c->nodes[N1].mount), "kept"), 0);
 	cluster_settle(c);
 	node_kill(c, dead);
 	/* tallyctl recover waits 5 seconds for the daemon to exit. The dead member needs that long
 	 * anyway to count as silent. */
-	expect(c, leader, 1, "in use by the tallyfs daemon with process ID", "recover",
-	       c->nodes[leader].data);
-	expect_silent(c, leader, c->nodes[dead].name);
-	expect_silent(c, other, c->nodes[dead].name);
-	expect(c, other, 0, "", "member", "remove", c->nodes[dead].name);
-	expect(c, other, 0, "", "member", "add", "n4", address(c, 3));
+	assert_tallyctl(c, leader, FAILS, "in use by the tallyfs daemon with process ID", "recover",
+			c->nodes[leader].data);
+	assert_silent(c, leader, c->nodes[dead].name);
+	assert_silent(c, other, c->nodes[dead].name);
+	assert_tallyctl(c, other, SUCCEEDS, "", "member", "remove", c->nodes[dead].name);
+	assert_tallyctl(c, other, SUCCEEDS, "", "member", "add", "n4", address(c, N4));
 	/* The new node starts with its own cluster=, which names one existing member and itself. */
-	snprintf(c->nodes[3].cluster, sizeof(c->nodes[3].cluster), "%s=%s/n4=%s",
-		 c->nodes[other].name, address(c, other), address(c, 3));
-	node_start(c, 3);
+	snprintf(c->nodes[N4].cluster, sizeof(c->nodes[N4].cluster), "%s=%s/n4=%s",
+		 c->nodes[other].name, address(c, other), address(c, N4));
+	node_start(c, N4);
 	await_role(c, other, "n4", "voter");
-	assert_true(file_is(path("%s/f", c->nodes[3].mount), "kept"));
+	assert_true(file_is(path("%s/f", c->nodes[N4].mount), "kept"));
 	/* The new node votes: with the one remaining member, it forms a quorum. */
 	node_kill(c, leader);
 	cluster_leader(c);
-	assert_int_equal(file_write(path("%s/g", c->nodes[3].mount), "goes on"), 0);
+	assert_int_equal(file_write(path("%s/g", c->nodes[N4].mount), "goes on"), 0);
 	assert_true(file_is(path("%s/g", c->nodes[other].mount), "goes on"));
 	/* The health check comes before the node knows of the loss. It waits, but answers before
 	 * tallyctl times out. */
 	struct run_result r;
-	node_kill(c, 3);
+	node_kill(c, N4);
 	tallyctl(c, other, &r, "status", "--health", NULL);
 	if (r.status != 1 || !strstr(r.out, " unhealthy: no leader: "))
 		cluster_fail("health: status %d: %s%s", r.status, r.out, r.err);
 	run_done(&r);
 }
 
-static void a_follower_that_lost_its_data_comes_back_by_itself(void **state)
+static void follower_that_lost_its_data_rejoins_under_a_new_id(void **state)
 {
 	(void)state;
 	struct cluster *c = cluster_up(3, NULL);
 	char before[32], id[32], role[16];
 	int lost = (cluster_leader(c) + 1) % 3, other = (lost + 1) % 3;
 	for (int i = 0; i < 20; i++)
-		assert_int_equal(file_write(path("%s/f%d", c->nodes[0].mount, i), path("%d", i)),
+		assert_int_equal(file_write(path("%s/f%d", c->nodes[N1].mount, i), path("%d", i)),
 				 0);
 	assert_true(member_line(c, other, c->nodes[lost].name, before, role));
 	/* The node loses its data three times, and must not be trusted after any of them. The third
@@ -306,8 +312,8 @@ static void a_follower_that_lost_its_data_comes_back_by_itself(void **state)
 
 /* Replaces `from` by `to` in the node's files. LMDB may have old copies of a page, so every
  * occurrence is changed. */
-static void damage(const struct cluster *c, int node, const char *files, const char *from,
-		   const char *to)
+static void replace_in_data_files(const struct cluster *c, int node, const char *files,
+				  const char *from, const char *to)
 {
 	struct run_result r;
 	run_shell(&r, "cd %s && grep -q '%s' %s && LC_ALL=C sed -i 's/%s/%s/g' %s",
@@ -317,22 +323,23 @@ static void damage(const struct cluster *c, int node, const char *files, const c
 	run_done(&r);
 }
 
-static void a_node_that_finds_its_data_damaged_gets_a_copy_by_itself(void **state)
+static void node_with_damaged_data_rejoins_with_a_fresh_copy(void **state)
 {
 	(void)state;
 	struct cluster *c = cluster_up(3, NULL);
 	char before[32], id[32], role[16];
 	int lost = (cluster_leader(c) + 1) % 3, other = (lost + 1) % 3;
-	assert_int_equal(file_write(path("%s/f", c->nodes[0].mount), "what a bit was flipped in"),
+	assert_int_equal(file_write(path("%s/f", c->nodes[N1].mount), "what a bit was flipped in"),
 			 0);
 	cluster_settle(c);
 	assert_true(member_line(c, other, c->nodes[lost].name, before, role));
 	for (int round = 0; round < 2; round++) {
 		assert_int_equal(node_end(c, lost), 0);
 		if (round == 0)
-			damage(c, lost, "store/data.mdb", "what a bit", "what A bit");
+			replace_in_data_files(c, lost, "store/data.mdb", "what a bit",
+					      "what A bit");
 		else
-			damage(c, lost, "wal/*.wal", "tallywal", "tallyWal");
+			replace_in_data_files(c, lost, "wal/*.wal", "tallywal", "tallyWal");
 		node_start(c, lost);
 		await_role(c, lost, c->nodes[lost].name, "voter");
 		await_role(c, other, c->nodes[lost].name, "voter");
@@ -367,7 +374,7 @@ static bool waits_without_its_data(void *ctx)
 }
 
 /* The entry is only on `keeper` and `lost`. Then `lost` is wiped and `keeper` is down. The two
- * running nodes are a majority, but must not go on without the entry. */
+ * running nodes are a majority, but must not continue without the entry. */
 static void a_node_without_its_data_cannot_cause_a_lost_write(void **state)
 {
 	(void)state;
@@ -399,7 +406,7 @@ static void a_node_without_its_data_cannot_cause_a_lost_write(void **state)
 		assert_true(file_is(path("%s/precious", c->nodes[i].mount), "acknowledged"));
 }
 
-static void a_removed_node_learns_it_and_disturbs_nobody(void **state)
+static void removed_node_reports_its_removal_and_causes_no_election(void **state)
 {
 	(void)state;
 	struct cluster *c = cluster_up(3, NULL);
@@ -408,7 +415,7 @@ static void a_removed_node_learns_it_and_disturbs_nobody(void **state)
 	/* The node is removed while it is down, so only other members can tell it. It exits
 	 * cleanly, so it keeps what it has applied. */
 	assert_int_equal(node_end(c, gone), 0);
-	expect(c, other, 0, "", "member", "remove", c->nodes[gone].name);
+	assert_tallyctl(c, other, SUCCEEDS, "", "member", "remove", c->nodes[gone].name);
 	uint64_t term = node_number(c, leader, "term");
 	node_start(c, gone);
 	await_health(c, gone, "removed from the cluster");
@@ -429,117 +436,119 @@ static void leadership_moves_and_a_leader_that_is_removed_hands_over_first(void 
 	struct cluster *c = cluster_up(3, NULL);
 	int leader = cluster_leader(c), next = (leader + 1) % 3, third = (leader + 2) % 3;
 	char id[32], role[16];
-	expect(c, third, 0, "", "move-leader", c->nodes[next].name);
+	assert_tallyctl(c, third, SUCCEEDS, "", "move-leader", c->nodes[next].name);
 	assert_int_equal(cluster_leader(c), next);
 	assert_true(member_line(c, third, c->nodes[third].name, id, role));
-	expect(c, next, 0, "", "move-leader", id);
+	assert_tallyctl(c, next, SUCCEEDS, "", "move-leader", id);
 	assert_int_equal(cluster_leader(c), third);
-	expect(c, third, 0, "", "member", "remove", c->nodes[third].name);
+	assert_tallyctl(c, third, SUCCEEDS, "", "member", "remove", c->nodes[third].name);
 	assert_int_equal(node_end(c, third), 0);
 	cluster_leader(c);
 	assert_int_equal(file_write(path("%s/f", c->nodes[next].mount), "x"), 0);
 }
 
-static void what_cannot_be_done_is_refused_with_the_reason(void **state)
+static void invalid_membership_changes_are_refused_with_the_reason(void **state)
 {
 	(void)state;
 	cluster_require();
 	struct cluster *c = cluster_new(4, "timeout=4s");
 	for (int i = 0; i < 3; i++) {
-		list_for(c, i, 3);
+		set_cluster_option(c, i, 3);
 		node_spawn(c, i);
 	}
 	for (int i = 0; i < 3; i++)
 		node_wait(c, i);
 	int leader = cluster_leader(c), a = (leader + 1) % 3, b = (leader + 2) % 3;
-	expect(c, a, 1, "no such member", "member", "remove", "n9");
-	expect(c, a, 1, "already a member", "member", "add", "n1", "127.0.0.1:1");
-	expect(c, a, 1, "address of", "member", "add", "n8", address(c, 0));
-	expect(c, a, 1, "already a voter", "member", "promote", "n2");
-	expect(c, a, 2, "HOST:PORT", "member", "add", "n8", "nowhere");
-	expect(c, a, 0, "", "member", "add", "n4", address(c, 3), "--learner");
-	expect(c, a, 1, "has not caught up", "member", "promote", "n4");
-	expect(c, a, 1, "learner", "move-leader", "n4");
+	assert_tallyctl(c, a, FAILS, "no such member", "member", "remove", "n9");
+	assert_tallyctl(c, a, FAILS, "already a member", "member", "add", "n1", "127.0.0.1:1");
+	assert_tallyctl(c, a, FAILS, "address of", "member", "add", "n8", address(c, N1));
+	assert_tallyctl(c, a, FAILS, "already a voter", "member", "promote", "n2");
+	assert_tallyctl(c, a, USAGE_ERROR, "HOST:PORT", "member", "add", "n8", "nowhere");
+	assert_tallyctl(c, a, SUCCEEDS, "", "member", "add", "n4", address(c, N4), "--learner");
+	assert_tallyctl(c, a, FAILS, "has not caught up", "member", "promote", "n4");
+	assert_tallyctl(c, a, FAILS, "learner", "move-leader", "n4");
 	/* The learner receives the log, but does not count for the quorum. */
-	list_for(c, 3, 4);
-	node_start(c, 3);
+	set_cluster_option(c, N4, 4);
+	node_start(c, N4);
 	assert_int_equal(file_write(path("%s/f", c->nodes[a].mount), "x"), 0);
-	assert_true(file_is(path("%s/f", c->nodes[3].mount), "x"));
-	await_role(c, 3, "n4", "learner");
-	assert_true(node_field(c, 3, "role", (char[16]){0}, 16));
+	assert_true(file_is(path("%s/f", c->nodes[N4].mount), "x"));
+	await_role(c, N4, "n4", "learner");
+	assert_true(node_field(c, N4, "role", (char[16]){0}, 16));
 	node_kill(c, b);
 	/* The leader considers the killed node alive for an election timeout. */
 	const struct timespec timeout = {.tv_sec = 1};
 	nanosleep(&timeout, NULL);
-	expect(c, a, 1, "no majority", "member", "remove", c->nodes[a].name);
+	assert_tallyctl(c, a, FAILS, "no majority", "member", "remove", c->nodes[a].name);
 	node_kill(c, a);
 	assert_int_equal(file_write(path("%s/f", c->nodes[leader].mount), "y"), -ETIMEDOUT);
 	node_start(c, a);
 	cluster_leader(c);
-	expect(c, a, 0, "", "member", "promote", "n4");
+	assert_tallyctl(c, a, SUCCEEDS, "", "member", "promote", "n4");
 	await_role(c, a, "n4", "voter");
 }
 
 /* n1 and n2 are lost with their disks. n3 runs alone for a while, and is then killed. */
-static void the_only_survivor_begins_a_new_cluster(void **state)
+static void recover_starts_a_new_cluster_from_the_only_survivor(void **state)
 {
 	(void)state;
 	struct cluster *c = cluster_up(3, "timeout=2s");
 	struct run_result r;
-	const char *m = c->nodes[2].mount;
+	const char *m = c->nodes[N3].mount;
 	for (int i = 0; i < 20; i++)
 		assert_int_equal(
-			file_write(path("%s/f%d", c->nodes[0].mount, i / 2), path("%d", i)), 0);
+			file_write(path("%s/f%d", c->nodes[N1].mount, i / 2), path("%d", i)), 0);
 	for (int i = 0; i < 4; i++) {
-		expect(c, 0, 0, "", "member", "add", "n4", "127.0.0.1:1", "--learner");
-		expect(c, 0, 0, "", "member", "remove", "n4");
+		assert_tallyctl(c, N1, SUCCEEDS, "", "member", "add", "n4", "127.0.0.1:1",
+				"--learner");
+		assert_tallyctl(c, N1, SUCCEEDS, "", "member", "remove", "n4");
 	}
 	cluster_settle(c);
-	node_kill(c, 0);
-	node_kill(c, 1);
+	node_kill(c, N1);
+	node_kill(c, N2);
 	/* The daemon is still shutting down when the unmount returns. */
 	assert_int_equal(umount2(m, 0), 0);
-	tallyctl(c, 2, &r, "recover", c->nodes[2].data, NULL);
+	tallyctl(c, N3, &r, "recover", c->nodes[N3].data, NULL);
 	if (r.status != 0 || !strstr(r.out, "keys: 10\n") ||
 	    !strstr(r.err, "Never start another old member") ||
 	    !strstr(r.err, "tallyctl join TOKEN") ||
 	    !strstr(r.err, "cluster=: it must name that machine and this node"))
 		cluster_fail("recover: status %d: %s%s", r.status, r.out, r.err);
 	run_done(&r);
-	node_kill(c, 2);
+	node_kill(c, N3);
 	/* The node's cluster= still names all three old members. */
-	node_start(c, 2);
+	node_start(c, N3);
 	for (int i = 0; i < 10; i++) {
 		assert_true(file_is(path("%s/f%d", m, i), path("%d", 2 * i + 1)));
 		assert_true(file_is(path("%s/f%d@-1", m, i), path("%d", 2 * i)));
 	}
-	wipe(c, 0);
-	expect(c, 2, 0, "", "member", "add", "n1", address(c, 0));
+	wipe(c, N1);
+	assert_tallyctl(c, N3, SUCCEEDS, "", "member", "add", "n1", address(c, N1));
 	/* An old member that comes back anyway must not disturb the new cluster, although it has
 	 * seen more membership changes. */
-	node_start(c, 1);
-	node_start(c, 0);
-	await_role(c, 2, "n1", "voter");
-	assert_int_equal(file_write(path("%s/f0", c->nodes[0].mount), "new"), 0);
+	node_start(c, N2);
+	node_start(c, N1);
+	await_role(c, N3, "n1", "voter");
+	assert_int_equal(file_write(path("%s/f0", c->nodes[N1].mount), "new"), 0);
 	assert_true(file_is(path("%s/f0", m), "new"));
-	await_health(c, 1, "no leader");
-	await_role(c, 2, "n2", "none");
+	await_health(c, N2, "no leader");
+	await_role(c, N3, "n2", "none");
 }
 
 /* This happens after a recovery, with the old lines in fstab. n2 and n3 alone would be a majority
  * of the members in their cluster=. */
-static void added_machines_that_name_only_each_other_join_all_the_same(void **state)
+static void added_nodes_join_even_if_their_options_omit_the_leader(void **state)
 {
 	(void)state;
 	cluster_require();
 	struct cluster *c = cluster_new(3, NULL);
-	list_for(c, 0, 1);
-	node_start(c, 0);
-	assert_int_equal(file_write(path("%s/f", c->nodes[0].mount), "there"), 0);
+	set_cluster_option(c, N1, 1);
+	node_start(c, N1);
+	assert_int_equal(file_write(path("%s/f", c->nodes[N1].mount), "there"), 0);
 	for (int i = 1; i < 3; i++) {
 		snprintf(c->nodes[i].cluster, sizeof(c->nodes[i].cluster),
-			 "n2=127.0.0.1:%d/n3=127.0.0.1:%d", c->nodes[1].port, c->nodes[2].port);
-		expect(c, 0, 0, "", "member", "add", c->nodes[i].name, address(c, i));
+			 "n2=127.0.0.1:%d/n3=127.0.0.1:%d", c->nodes[N2].port, c->nodes[N3].port);
+		assert_tallyctl(c, N1, SUCCEEDS, "", "member", "add", c->nodes[i].name,
+				address(c, i));
 		node_start(c, i);
 		assert_true(file_is(path("%s/f", c->nodes[i].mount), "there"));
 	}
@@ -551,45 +560,46 @@ static void added_machines_that_name_only_each_other_join_all_the_same(void **st
 static bool has_applied_some(void *ctx)
 {
 	char text[32];
-	return node_field(ctx, 1, "keys", text, sizeof(text)) && strtoull(text, NULL, 10) > 0;
+	return node_field(ctx, N2, "keys", text, sizeof(text)) && strtoull(text, NULL, 10) > 0;
 }
 
 /* The joining node's small disk stops it halfway through catching up. */
-static void a_node_that_was_stopped_while_it_joined_shows_no_part_of_the_files(void **state)
+static void interrupted_join_never_serves_a_partial_tree(void **state)
 {
 	static const char data[200000];
 	(void)state;
 	cluster_require();
 	struct cluster *c = cluster_new(2, NULL);
-	list_for(c, 0, 1);
-	node_start(c, 0);
+	set_cluster_option(c, N1, 1);
+	node_start(c, N1);
 	for (int i = 0; i < 60; i++)
 		assert_int_equal(
-			file_put(path("%s/%d", c->nodes[0].mount, i), 0, data, sizeof(data)), 0);
-	list_for(c, 1, 2);
-	snprintf(c->nodes[1].options, sizeof(c->nodes[1].options), "consistency=serial,timeout=1s");
-	assert_int_equal(mount("tmpfs", c->nodes[1].data, "tmpfs", 0, "size=8m"), 0);
-	expect(c, 0, 0, "", "member", "add", "n2", address(c, 1), "--learner");
-	node_start(c, 1);
+			file_put(path("%s/%d", c->nodes[N1].mount, i), 0, data, sizeof(data)), 0);
+	set_cluster_option(c, N2, 2);
+	snprintf(c->nodes[N2].options, sizeof(c->nodes[N2].options),
+		 "consistency=serial,timeout=1s");
+	assert_int_equal(mount("tmpfs", c->nodes[N2].data, "tmpfs", 0, "size=8m"), 0);
+	assert_tallyctl(c, N1, SUCCEEDS, "", "member", "add", "n2", address(c, N2), "--learner");
+	node_start(c, N2);
 	assert_true(wait_until(has_applied_some, c, CLUSTER_WAIT_MS));
-	await_health(c, 1, "catching up");
+	await_health(c, N2, "catching up");
 	script_says(c,
 		    SCRIPT_REMEDY "ctl2 doctor >said || :; at=$d2\n"
 				  "remedy 'wait; `' | grep -m1 -c '^n2 .* [0-9][0-9]*% '",
 		    "1\n");
-	node_kill(c, 0);
-	node_kill(c, 1);
-	assert_int_equal(mount("tmpfs", c->nodes[1].data, "tmpfs", MS_REMOUNT, "size=200m"), 0);
-	node_start(c, 1);
-	assert_int_equal(try_open(path("%s/59", c->nodes[1].mount), 0), -ETIMEDOUT);
-	node_start(c, 0);
-	await_health(c, 1, "ok");
-	assert_int_equal(try_open(path("%s/59", c->nodes[1].mount), 0), 0);
+	node_kill(c, N1);
+	node_kill(c, N2);
+	assert_int_equal(mount("tmpfs", c->nodes[N2].data, "tmpfs", MS_REMOUNT, "size=200m"), 0);
+	node_start(c, N2);
+	assert_int_equal(try_open(path("%s/59", c->nodes[N2].mount), 0), -ETIMEDOUT);
+	node_start(c, N1);
+	await_health(c, N2, "ok");
+	assert_int_equal(try_open(path("%s/59", c->nodes[N2].mount), 0), 0);
 	/* Having caught up once, the node serves reads without any other member. */
-	node_kill(c, 0);
-	assert_int_equal(node_end(c, 1), 0);
-	node_start(c, 1);
-	assert_int_equal(try_open(path("%s/59", c->nodes[1].mount), 0), 0);
+	node_kill(c, N1);
+	assert_int_equal(node_end(c, N2), 0);
+	node_start(c, N2);
+	assert_int_equal(try_open(path("%s/59", c->nodes[N2].mount), 0), 0);
 }
 
 static void a_node_that_joins_is_mounted_once_it_has_the_files(void **state)
@@ -597,28 +607,28 @@ static void a_node_that_joins_is_mounted_once_it_has_the_files(void **state)
 	(void)state;
 	cluster_require();
 	struct cluster *c = cluster_new(2, "timeout=1s");
-	list_for(c, 0, 1);
-	node_start(c, 0);
-	assert_int_equal(file_write(path("%s/f", c->nodes[0].mount), "there"), 0);
-	list_for(c, 1, 2);
-	snprintf(c->nodes[1].options, sizeof(c->nodes[1].options), "consistency=serial");
-	expect(c, 0, 0, "", "member", "add", "n2", address(c, 1), "--learner");
-	node_start(c, 1);
-	assert_true(file_is(path("%s/f", c->nodes[1].mount), "there"));
+	set_cluster_option(c, N1, 1);
+	node_start(c, N1);
+	assert_int_equal(file_write(path("%s/f", c->nodes[N1].mount), "there"), 0);
+	set_cluster_option(c, N2, 2);
+	snprintf(c->nodes[N2].options, sizeof(c->nodes[N2].options), "consistency=serial");
+	assert_tallyctl(c, N1, SUCCEEDS, "", "member", "add", "n2", address(c, N2), "--learner");
+	node_start(c, N2);
+	assert_true(file_is(path("%s/f", c->nodes[N2].mount), "there"));
 	/* The node has lost its data, and no member answers. It exits and says why. */
-	assert_int_equal(node_end(c, 1), 0);
-	node_kill(c, 0);
-	dir_remove(path("%s/wal", c->nodes[1].data));
-	dir_remove(path("%s/store", c->nodes[1].data));
+	assert_int_equal(node_end(c, N2), 0);
+	node_kill(c, N1);
+	dir_remove(path("%s/wal", c->nodes[N2].data));
+	dir_remove(path("%s/store", c->nodes[N2].data));
 	const char *argv[16], *options;
 	struct run_result r;
-	node_argv(c, 1, argv);
+	node_argv(c, N2, argv);
 	options = argv[5];
 	argv[3] = "-o"; /* replaces -f, so the daemon starts in the background */
 	argv[4] = options;
 	argv[5] = NULL;
 	run_command(&r, argv, NULL, 0, CLUSTER_WAIT_MS);
-	check(&r, __LINE__, 1, "no member answers");
+	assert_result(&r, __LINE__, 1, "no member answers");
 }
 
 static void a_node_with_a_cluster_of_its_own_is_not_added(void **state)
@@ -631,13 +641,14 @@ static void a_node_with_a_cluster_of_its_own_is_not_added(void **state)
 			 path("%s=%s", c->nodes[i].name, address(c, i)));
 		node_start(c, i);
 	}
-	assert_int_equal(file_write(path("%s/f", c->nodes[1].mount), "its own"), 0);
-	expect(c, 0, 1, "has data from another cluster", "member", "add", "n2", address(c, 1));
-	await_role(c, 0, "n2", "none");
-	assert_true(file_is(path("%s/f", c->nodes[1].mount), "its own"));
+	assert_int_equal(file_write(path("%s/f", c->nodes[N2].mount), "its own"), 0);
+	assert_tallyctl(c, N1, FAILS, "has data from another cluster", "member", "add", "n2",
+			address(c, N2));
+	await_role(c, N1, "n2", "none");
+	assert_true(file_is(path("%s/f", c->nodes[N2].mount), "its own"));
 }
 
-static void expect_logged(const struct cluster *c, int i, const char *words)
+static void assert_logged(const struct cluster *c, int i, const char *words)
 {
 	char text[8192];
 	assert_true(file_read(c->nodes[i].log, text, sizeof(text)) >= 0);
@@ -645,18 +656,18 @@ static void expect_logged(const struct cluster *c, int i, const char *words)
 		cluster_fail("%s did not say: %s", c->nodes[i].name, words);
 }
 
-static void the_first_members_say_that_they_are_mounted_and_wait(void **state)
+static void new_member_logs_that_it_is_mounted_and_waits_for_a_leader(void **state)
 {
 	(void)state;
 	cluster_require();
 	/* No election begins during the test. */
 	struct cluster *c = cluster_new(2, "election=30s,timeout=1500ms");
-	node_spawn(c, 0);
-	node_start(c, 1);
-	expect_logged(c, 1, "tallyfs: waiting for the members to elect a leader\n");
-	expect_logged(
-		c, 1,
-		path("tallyfs: %s is mounted, and is waiting for the cluster", c->nodes[1].mount));
+	node_spawn(c, N1);
+	node_start(c, N2);
+	assert_logged(c, N2, "tallyfs: waiting for the members to elect a leader\n");
+	assert_logged(
+		c, N2,
+		path("tallyfs: %s is mounted, and is waiting for the cluster", c->nodes[N2].mount));
 }
 
 int main(void)
@@ -664,18 +675,18 @@ int main(void)
 #define STORY(f) cmocka_unit_test_teardown(f, cluster_teardown)
 	const struct CMUnitTest tests[] = {
 		STORY(a_cluster_grows_from_one_to_five_and_shrinks_again_under_load),
-		STORY(a_dead_member_is_replaced_with_one_command_each),
-		STORY(a_follower_that_lost_its_data_comes_back_by_itself),
-		STORY(a_node_that_finds_its_data_damaged_gets_a_copy_by_itself),
+		STORY(member_remove_and_add_replace_a_dead_member),
+		STORY(follower_that_lost_its_data_rejoins_under_a_new_id),
+		STORY(node_with_damaged_data_rejoins_with_a_fresh_copy),
 		STORY(a_node_without_its_data_cannot_cause_a_lost_write),
-		STORY(a_removed_node_learns_it_and_disturbs_nobody),
+		STORY(removed_node_reports_its_removal_and_causes_no_election),
 		STORY(leadership_moves_and_a_leader_that_is_removed_hands_over_first),
-		STORY(what_cannot_be_done_is_refused_with_the_reason),
-		STORY(the_only_survivor_begins_a_new_cluster),
-		STORY(added_machines_that_name_only_each_other_join_all_the_same),
-		STORY(a_node_that_was_stopped_while_it_joined_shows_no_part_of_the_files),
+		STORY(invalid_membership_changes_are_refused_with_the_reason),
+		STORY(recover_starts_a_new_cluster_from_the_only_survivor),
+		STORY(added_nodes_join_even_if_their_options_omit_the_leader),
+		STORY(interrupted_join_never_serves_a_partial_tree),
 		STORY(a_node_that_joins_is_mounted_once_it_has_the_files),
-		STORY(the_first_members_say_that_they_are_mounted_and_wait),
+		STORY(new_member_logs_that_it_is_mounted_and_waits_for_a_leader),
 		STORY(a_node_with_a_cluster_of_its_own_is_not_added),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -14,6 +14,13 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#define LOSS_PERCENT 20
+#define READS_SUCCEED 0
+#define WRITEBACK_AT_CLOSE false
+#define WRITEBACK_WHEN_IDLE true
+
+enum { N1, N2, N3 }; /* The indexes of the nodes. */
+
 /* This many calls take far longer than CLUSTER_WAIT_MS if each waits for timeout=. */
 #define CALLS 60
 
@@ -28,63 +35,63 @@ static bool can_write(void *name)
 }
 
 /* Reads and changes on the first node must fail without each waiting for its own timeout. */
-static void expect_calls_to_fail_at_once(const struct cluster *c, int read_error)
+static void assert_calls_on_n1_do_not_wait(const struct cluster *c, int read_error)
 {
 	double begin = now_seconds();
 	for (int i = 0; i < CALLS; i++) {
-		assert_int_equal(try_open(file_on(c, 0), O_RDONLY), read_error);
-		assert_int_equal(mkdir(path("%s/d%d", c->nodes[0].mount, i), 0755) < 0 ? errno : 0,
+		assert_int_equal(try_open(file_on(c, N1), O_RDONLY), read_error);
+		assert_int_equal(mkdir(path("%s/d%d", c->nodes[N1].mount, i), 0755) < 0 ? errno : 0,
 				 ETIMEDOUT);
 		if (now_seconds() - begin > CLUSTER_WAIT_MS / 1000)
 			cluster_fail("only %d calls have ended: each of them waits", 2 * i);
 	}
 }
 
-static void calls_fail_at_once_when_the_majority_was_silent_for_the_timeout(void **state)
+static void calls_fail_fast_after_the_majority_was_silent_for_the_timeout(void **state)
 {
 	(void)state;
 	struct cluster *c = cluster_up(3, "timeout=2s");
-	assert_int_equal(file_write(file_on(c, 0), "one"), 0);
-	node_kill(c, 1);
-	node_kill(c, 2);
-	expect_calls_to_fail_at_once(c, -ETIMEDOUT);
+	assert_int_equal(file_write(file_on(c, N1), "one"), 0);
+	node_kill(c, N2);
+	node_kill(c, N3);
+	assert_calls_on_n1_do_not_wait(c, -ETIMEDOUT);
 
 	/* A node that starts alone measures the outage from its start. With degraded=serial it
 	 * still serves reads. */
-	assert_int_equal(node_end(c, 0), 0);
-	snprintf(c->nodes[0].options, sizeof(c->nodes[0].options), "degraded=serial");
-	node_start(c, 0);
-	expect_calls_to_fail_at_once(c, 0);
+	assert_int_equal(node_end(c, N1), 0);
+	snprintf(c->nodes[N1].options, sizeof(c->nodes[N1].options), "degraded=serial");
+	node_start(c, N1);
+	assert_calls_on_n1_do_not_wait(c, READS_SUCCEED);
 
-	node_start(c, 1);
-	assert_true(wait_until(can_write, (void *)file_on(c, 0), CLUSTER_WAIT_MS));
+	node_start(c, N2);
+	assert_true(wait_until(can_write, (void *)file_on(c, N1), CLUSTER_WAIT_MS));
 }
 
-static void calls_fail_at_once_on_a_new_node_whose_cluster_never_began(void **state)
+static void calls_fail_fast_on_a_new_node_that_never_had_a_quorum(void **state)
 {
 	(void)state;
 	cluster_require();
 	struct cluster *c = cluster_new(5, "timeout=1s");
-	node_spawn(c, 1);
-	node_start(c, 0);
-	expect_calls_to_fail_at_once(c, -ETIMEDOUT);
+	node_spawn(c, N2);
+	node_start(c, N1);
+	assert_calls_on_n1_do_not_wait(c, -ETIMEDOUT);
 }
 
 static void an_unanswered_unlock_does_not_delay_the_stop(void **state)
 {
 	(void)state;
 	struct cluster *c = cluster_up(3, "timeout=3s,lock_ttl=120s");
-	int fd = open(file_on(c, 0), O_RDWR | O_CREAT | O_CLOEXEC, 0644);
+	int fd = open(file_on(c, N1), O_RDWR | O_CREAT | O_CLOEXEC, 0644);
 	assert_int_equal(fsync(fd), 0);
 	assert_int_equal(flock(fd, LOCK_EX), 0);
-	node_kill(c, 1);
-	node_kill(c, 2);
-	expect_calls_to_fail_at_once(c, -ETIMEDOUT);
+	node_kill(c, N2);
+	node_kill(c, N3);
+	assert_calls_on_n1_do_not_wait(c, -ETIMEDOUT);
 	assert_int_equal(flock(fd, LOCK_UN), 0);
 	close(fd);
 
 	double begin = now_seconds();
-	assert_int_equal(node_end(c, 0), 0);
+	assert_int_equal(node_end(c, N1), 0);
 	assert_true(now_seconds() - begin < 3);
 }
 
@@ -131,7 +138,7 @@ static bool can_write_newer(void *name)
 }
 
 /* With `idle`, the idle timer has begun to write back a part of the save before the close. */
-static void fail_a_save_and_overwrite_it(bool idle)
+static void assert_failed_save_never_replaces_a_newer_one(bool idle)
 {
 	struct cluster *c = cluster_up(3, LATE_OPTIONS);
 	int late = (cluster_leader(c) + 1) % 3, a = (late + 1) % 3, b = (late + 2) % 3;
@@ -158,20 +165,20 @@ static void fail_a_save_and_overwrite_it(bool idle)
 	assert_true(file_is(file_on(c, b), "newer"));
 }
 
-static void a_save_that_timed_out_does_not_land_later(void **state)
+static void timed_out_save_never_takes_effect_later(void **state)
 {
 	(void)state;
-	fail_a_save_and_overwrite_it(false);
+	assert_failed_save_never_replaces_a_newer_one(WRITEBACK_AT_CLOSE);
 }
 
 static void a_save_that_timed_out_is_not_repeated_in_the_background(void **state)
 {
 	(void)state;
-	fail_a_save_and_overwrite_it(true);
+	assert_failed_save_never_replaces_a_newer_one(WRITEBACK_WHEN_IDLE);
 }
 
 /* Only the old leader can be elected, because the member that comes back lacks its last entry. */
-static void a_change_in_the_log_of_a_lonely_leader_does_not_land_later(void **state)
+static void timed_out_entry_of_an_isolated_leader_never_takes_effect(void **state)
 {
 	(void)state;
 	struct cluster *c = cluster_up(3, LATE_OPTIONS);
@@ -194,19 +201,19 @@ static void a_forwarded_change_that_arrives_late_is_dropped(void **state)
 	(void)state;
 	cluster_require();
 	struct cluster *c = cluster_new(3, "timeout=1s,consistency=serial");
-	snprintf(c->nodes[1].options, sizeof(c->nodes[1].options), "election=60s");
-	snprintf(c->nodes[2].options, sizeof(c->nodes[2].options), "election=60s");
+	snprintf(c->nodes[N2].options, sizeof(c->nodes[N2].options), "election=60s");
+	snprintf(c->nodes[N3].options, sizeof(c->nodes[N3].options), "election=60s");
 	cluster_start(c);
-	assert_int_equal(cluster_leader(c), 0);
-	assert_true(wait_until(can_write, (void *)file_on(c, 1), CLUSTER_WAIT_MS));
-	int fd = open(file_on(c, 1), O_WRONLY | O_CLOEXEC);
+	assert_int_equal(cluster_leader(c), N1);
+	assert_true(wait_until(can_write, (void *)file_on(c, N2), CLUSTER_WAIT_MS));
+	int fd = open(file_on(c, N2), O_WRONLY | O_CLOEXEC);
 	assert_int_equal(write(fd, "failed", 6), 6);
-	node_stop(c, 0);
+	node_stop(c, N1);
 	assert_int_equal(close(fd) < 0 ? errno : 0, ETIMEDOUT);
 	let_changes_expire();
-	node_continue(c, 0);
-	assert_true(wait_until(is_settled, &c->nodes[1], CLUSTER_WAIT_MS));
-	assert_true(file_is(file_on(c, 1), "again"));
+	node_continue(c, N1);
+	assert_true(wait_until(is_settled, &c->nodes[N2], CLUSTER_WAIT_MS));
+	assert_true(file_is(file_on(c, N2), "again"));
 }
 
 /* Starts three nodes, each in its own network namespace. */
@@ -237,7 +244,7 @@ static uint64_t bytes_sent(int host)
 	return bytes;
 }
 
-static void a_save_crosses_a_slow_line_once(void **state)
+static void save_over_a_slow_link_is_sent_only_once(void **state)
 {
 	(void)state;
 	static char content[1 << 20];
@@ -255,7 +262,7 @@ static void a_save_crosses_a_slow_line_once(void **state)
 	assert_in_range(bytes_sent(slow), sizeof(content), sizeof(content) * 3 / 2);
 }
 
-static void a_member_whose_link_to_the_leader_is_broken_goes_on(void **state)
+static void broken_link_to_the_leader_moves_leadership_to_the_third_node(void **state)
 {
 	(void)state;
 	struct cluster *c = hosts_up("timeout=1s");
@@ -278,7 +285,7 @@ static int begin_held_save(struct cluster *c, int node)
 	return fd;
 }
 
-static void expect_old_file(const struct cluster *c, int node)
+static void assert_old_file(const struct cluster *c, int node)
 {
 	char names[64];
 
@@ -287,7 +294,7 @@ static void expect_old_file(const struct cluster *c, int node)
 	assert_true(file_is(file_on(c, node), "old"));
 }
 
-static void end_held_save(const struct cluster *c, int fd, int reader)
+static void assert_held_save_completes(const struct cluster *c, int fd, int reader)
 {
 	assert_int_equal(write(fd, " second", 7), 7);
 	assert_int_equal(close(fd), 0);
@@ -308,8 +315,8 @@ static void broken_links_publish_no_half_of_a_save(void **state)
 	netns_cut((leader + 4) % 5, holder);
 	netns_cut(holder, (leader + 4) % 5);
 	for (int i = 2; i < 5; i++)
-		expect_old_file(c, (leader + i) % 5);
-	end_held_save(c, fd, (leader + 4) % 5);
+		assert_old_file(c, (leader + i) % 5);
+	assert_held_save_completes(c, fd, (leader + 4) % 5);
 }
 
 /* The long election timeout keeps the leader in office for longer than it waits for a holder. */
@@ -322,7 +329,7 @@ static void a_leader_with_broken_links_publishes_no_half_of_a_save(void **state)
 
 	netns_cut(leader, holder);
 	netns_cut(holder, leader);
-	expect_old_file(c, leader);
+	assert_old_file(c, leader);
 	netns_cut(leader, third);
 	netns_cut(third, leader);
 	assert_true(wait_until(can_write, (void *)path("%s/g", c->nodes[third].mount),
@@ -330,8 +337,8 @@ static void a_leader_with_broken_links_publishes_no_half_of_a_save(void **state)
 	netns_heal();
 	assert_true(wait_until(can_write, (void *)path("%s/g", c->nodes[leader].mount),
 			       CLUSTER_WAIT_MS));
-	expect_old_file(c, leader);
-	end_held_save(c, fd, leader);
+	assert_old_file(c, leader);
+	assert_held_save_completes(c, fd, leader);
 }
 
 static bool has_no_connection_to_the_third(void *ctx)
@@ -339,7 +346,7 @@ static bool has_no_connection_to_the_third(void *ctx)
 	const struct cluster *c = ctx;
 	return shell_succeeds(
 		path("s=$(ip netns exec %s ss -Htn state established dst %s:%d) && test -z \"$s\"",
-		     netns_name(0), netns_address(2), c->nodes[2].port));
+		     netns_name(N1), netns_address(N3), c->nodes[N3].port));
 }
 
 /* TCP would keep the blocked connection, and back off for as long as the port was closed. The
@@ -348,19 +355,19 @@ static void a_connection_to_a_closed_port_is_given_up(void **state)
 {
 	(void)state;
 	struct cluster *c = hosts_up("timeout=1s");
-	assert_true(wait_until(can_write, (void *)file_on(c, 2), CLUSTER_WAIT_MS));
+	assert_true(wait_until(can_write, (void *)file_on(c, N3), CLUSTER_WAIT_MS));
 	assert_true(
 		shell_succeeds(path("ip netns exec %s nft add rule ip tally in tcp dport %d drop",
-				    netns_name(2), c->nodes[2].port)));
+				    netns_name(N3), c->nodes[N3].port)));
 	assert_true(wait_until(has_no_connection_to_the_third, c, CLUSTER_WAIT_MS));
 	netns_heal();
-	assert_true(wait_until(can_write, (void *)file_on(c, 2), CLUSTER_WAIT_MS));
+	assert_true(wait_until(can_write, (void *)file_on(c, N3), CLUSTER_WAIT_MS));
 }
 
 static bool doctor_names_the_third(void *c)
 {
 	struct run_result r;
-	tallyctl(c, 0, &r, "doctor", NULL);
+	tallyctl(c, N1, &r, "doctor", NULL);
 	bool named = strstr(r.out, "the network of n3 loses packets");
 	run_done(&r);
 	return named;
@@ -371,21 +378,21 @@ static void doctor_names_a_member_that_loses_packets(void **state)
 	(void)state;
 	struct cluster *c = hosts_up("election=2s");
 	assert_false(doctor_names_the_third(c));
-	netns_lose(2, 20);
+	netns_lose(N3, LOSS_PERCENT);
 	assert_true(wait_until(doctor_names_the_third, c, 3 * CLUSTER_WAIT_MS));
 }
 
 static bool first_node_stalls(void *c)
 {
 	char health[400];
-	return node_field(c, 0, "health", health, sizeof(health)) &&
+	return node_field(c, N1, "health", health, sizeof(health)) &&
 	       strstr(health, "disk has stalled");
 }
 
-static bool first_node_is_well(void *c)
+static bool first_node_is_healthy(void *c)
 {
 	char health[400];
-	return node_field(c, 0, "health", health, sizeof(health)) && strcmp(health, "ok") == 0;
+	return node_field(c, N1, "health", health, sizeof(health)) && strcmp(health, "ok") == 0;
 }
 
 /* Starts three nodes. The first has its data on an ext4 of its own, at DIR/disk. */
@@ -400,24 +407,24 @@ static struct cluster *up_with_disk(const char *options)
 		printf("# skip: no ext4 on a loop device\n");
 		skip();
 	}
-	snprintf(c->nodes[0].data, sizeof(c->nodes[0].data), "%.120s/data", disk);
+	snprintf(c->nodes[N1].data, sizeof(c->nodes[N1].data), "%.120s/data", disk);
 	cluster_start(c);
-	assert_true(wait_until(first_node_is_well, c, CLUSTER_WAIT_MS));
+	assert_true(wait_until(first_node_is_healthy, c, CLUSTER_WAIT_MS));
 	return c;
 }
 
 /* Nothing may fail the test while the disk is frozen, because the daemon could not be stopped
  * then. */
-static void a_node_whose_disk_has_stalled_says_so(void **state)
+static void health_reports_a_frozen_disk_until_it_thaws(void **state)
 {
 	(void)state;
 	struct cluster *c = up_with_disk("timeout=20s");
 	const char *disk = path("%s/disk", c->dir);
 	assert_true(shell_succeeds(path("fsfreeze -f %s", disk)));
-	int error = file_write(file_on(c, 1), "one");
+	int error = file_write(file_on(c, N2), "one");
 	bool said = wait_until(first_node_stalls, c, CLUSTER_WAIT_MS);
 	assert_true(shell_succeeds(path("fsfreeze -u %s", disk)));
-	bool recovered = wait_until(first_node_is_well, c, CLUSTER_WAIT_MS);
+	bool recovered = wait_until(first_node_is_healthy, c, CLUSTER_WAIT_MS);
 	assert_true(shell_succeeds(path("umount -l %s", disk)));
 	assert_int_equal(error, 0);
 	assert_true(said && recovered);
@@ -429,75 +436,75 @@ static bool has_appeared(void *name)
 }
 
 /* The reader runs in the background, because no signal would end its wait for the disk. */
-static void degraded_reads_go_on_while_the_disk_is_frozen(void **state)
+static void degraded_reads_work_while_the_disk_is_frozen(void **state)
 {
 	(void)state;
 	struct cluster *c = up_with_disk("timeout=20s,degraded=serial");
-	assert_int_equal(file_write(file_on(c, 0), "one"), 0);
+	assert_int_equal(file_write(file_on(c, N1), "one"), 0);
 	/* After a restart, the file is in LMDB and in no cache. */
-	assert_int_equal(node_end(c, 0), 0);
-	node_start(c, 0);
-	assert_true(wait_until(first_node_is_well, c, CLUSTER_WAIT_MS));
+	assert_int_equal(node_end(c, N1), 0);
+	node_start(c, N1);
+	assert_true(wait_until(first_node_is_healthy, c, CLUSTER_WAIT_MS));
 	assert_true(shell_succeeds(path("fsfreeze -f %s/disk", c->dir)));
-	int error = file_write(path("%s/other", c->nodes[1].mount), "x");
+	int error = file_write(path("%s/other", c->nodes[N2].mount), "x");
 	shell_succeeds(path("m=%s; (grep one $m/f && grep health $m/@status && touch %s/read) "
 			    ">/dev/null 2>&1 &",
-			    c->nodes[0].mount, c->dir));
+			    c->nodes[N1].mount, c->dir));
 	bool answered = wait_until(has_appeared, (void *)path("%s/read", c->dir), CLUSTER_WAIT_MS);
 	assert_true(shell_succeeds(path("d=%s/disk; fsfreeze -u $d && umount -l $d", c->dir)));
 	assert_int_equal(error, 0);
 	assert_true(answered);
-	assert_true(wait_until(first_node_is_well, c, CLUSTER_WAIT_MS));
-	assert_true(file_is(path("%s/other", c->nodes[0].mount), "x"));
+	assert_true(wait_until(first_node_is_healthy, c, CLUSTER_WAIT_MS));
+	assert_true(file_is(path("%s/other", c->nodes[N1].mount), "x"));
 }
 
 static bool first_node_reads_from_a_failed_disk(void *c)
 {
 	char health[400];
-	return node_field(c, 0, "health", health, sizeof(health)) &&
+	return node_field(c, N1, "health", health, sizeof(health)) &&
 	       strstr(health, "disk failed") && strstr(health, "may be stale");
 }
 
 #define EXT4_SHUTDOWN _IOR('X', 125, uint32_t)
 #define EXT4_SHUTDOWN_NO_FLUSH 2
 
-static void degraded_reads_go_on_after_the_disk_has_failed(void **state)
+static void degraded_reads_work_after_the_disk_has_failed(void **state)
 {
 	(void)state;
 	struct cluster *c = up_with_disk("timeout=20s,degraded=serial");
-	assert_int_equal(file_write(file_on(c, 0), "one"), 0);
+	assert_int_equal(file_write(file_on(c, N1), "one"), 0);
 	int fd = open(path("%s/disk", c->dir), O_RDONLY | O_CLOEXEC);
 	assert_true(shell_succeeds(path("umount -l %s/disk", c->dir)));
 	assert_int_equal(ioctl(fd, EXT4_SHUTDOWN, &(uint32_t){EXT4_SHUTDOWN_NO_FLUSH}), 0);
 	close(fd);
-	assert_int_equal(file_write(path("%s/other", c->nodes[1].mount), "x"), 0);
+	assert_int_equal(file_write(path("%s/other", c->nodes[N2].mount), "x"), 0);
 	assert_true(wait_until(first_node_reads_from_a_failed_disk, c, CLUSTER_WAIT_MS));
 	for (int i = 0; i < CALLS; i++)
-		assert_true(file_is(file_on(c, 0), "one"));
-	assert_int_equal(file_write(file_on(c, 0), "two"), -EIO);
-	node_kill(c, 0);
+		assert_true(file_is(file_on(c, N1), "one"));
+	assert_int_equal(file_write(file_on(c, N1), "two"), -EIO);
+	node_kill(c, N1);
 }
 
 int main(void)
 {
 #define STORY(f) cmocka_unit_test_teardown(f, cluster_teardown)
 	const struct CMUnitTest tests[] = {
-		STORY(calls_fail_at_once_when_the_majority_was_silent_for_the_timeout),
-		STORY(calls_fail_at_once_on_a_new_node_whose_cluster_never_began),
+		STORY(calls_fail_fast_after_the_majority_was_silent_for_the_timeout),
+		STORY(calls_fail_fast_on_a_new_node_that_never_had_a_quorum),
 		STORY(an_unanswered_unlock_does_not_delay_the_stop),
-		STORY(a_save_that_timed_out_does_not_land_later),
+		STORY(timed_out_save_never_takes_effect_later),
 		STORY(a_save_that_timed_out_is_not_repeated_in_the_background),
-		STORY(a_change_in_the_log_of_a_lonely_leader_does_not_land_later),
+		STORY(timed_out_entry_of_an_isolated_leader_never_takes_effect),
 		STORY(a_forwarded_change_that_arrives_late_is_dropped),
-		STORY(a_save_crosses_a_slow_line_once),
-		STORY(a_member_whose_link_to_the_leader_is_broken_goes_on),
+		STORY(save_over_a_slow_link_is_sent_only_once),
+		STORY(broken_link_to_the_leader_moves_leadership_to_the_third_node),
 		STORY(broken_links_publish_no_half_of_a_save),
 		STORY(a_leader_with_broken_links_publishes_no_half_of_a_save),
 		STORY(a_connection_to_a_closed_port_is_given_up),
 		STORY(doctor_names_a_member_that_loses_packets),
-		STORY(a_node_whose_disk_has_stalled_says_so),
-		STORY(degraded_reads_go_on_while_the_disk_is_frozen),
-		STORY(degraded_reads_go_on_after_the_disk_has_failed),
+		STORY(health_reports_a_frozen_disk_until_it_thaws),
+		STORY(degraded_reads_work_while_the_disk_is_frozen),
+		STORY(degraded_reads_work_after_the_disk_has_failed),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -17,6 +17,11 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#define LINK_DOWN false
+#define LINK_UP true
+
+enum { N1, N2, N3 }; /* The indexes of the nodes. */
+
 #define NODES 3
 #define READERS 4
 #define STATUS_SIZE 400
@@ -38,7 +43,7 @@ static void *read_now(void *arg)
 
 /* Stops the leader and lets the other nodes overwrite f. Then starts reads on the old leader's
  * mount, and continues the old leader. */
-static int depose_and_ask(struct cluster *c, int round)
+static int assert_deposed_leader_reads_fresh(struct cluster *c, int round)
 {
 	pthread_t threads[READERS];
 	struct pending_read reads[READERS];
@@ -86,13 +91,13 @@ static void a_deposed_leader_never_answers_a_stale_linearizable_read(void **stat
 	int count = rounds(20);
 	int answered = 0;
 	for (int round = 0; round < count; round++)
-		answered += depose_and_ask(c, round);
+		answered += assert_deposed_leader_reads_fresh(c, round);
 	note("deposed leader: %d reads answered with the new value in %d rounds, none stale",
 	     answered, count);
 	assert_true(answered > 0);
 }
 
-static void a_read_in_flight_when_the_leader_stops_is_old_or_new_and_never_lost(void **state)
+static void read_on_a_paused_leader_returns_a_written_value_or_times_out(void **state)
 {
 	(void)state;
 	struct cluster *c = cluster_up(NODES, NULL);
@@ -137,7 +142,7 @@ static void a_write_that_outlives_its_leader_takes_effect_exactly_once(void **st
 	}
 	char text[4096];
 	int lines = 0;
-	assert_true(file_read(path("%s/log", c->nodes[0].mount), text, sizeof(text)) >= 0);
+	assert_true(file_read(path("%s/log", c->nodes[N1].mount), text, sizeof(text)) >= 0);
 	for (char *line = text, *end; (end = strchr(line, '\n')) != NULL; line = end + 1, lines++) {
 		*end = '\0';
 		for (char *other = end + 1, *stop; (stop = strchr(other, '\n')) != NULL;
@@ -150,7 +155,7 @@ static void a_write_that_outlives_its_leader_takes_effect_exactly_once(void **st
 }
 
 /* An operation has to end with ETIMEDOUT within timeout=, which is one second. */
-static void expect_timeout(const char *what, int error, double seconds)
+static void assert_timeout(const char *what, int error, double seconds)
 {
 	if (error != -ETIMEDOUT || seconds > 1 + SLACK_S)
 		cluster_fail("%s: %s after %.2f s", what, error ? strerror(-error) : "done",
@@ -172,16 +177,16 @@ static void continue_all(struct cluster *c)
 	cluster_leader(c);
 }
 
-static void expect_no_quorum_on_linearizable(struct cluster *c, int node)
+static void assert_calls_time_out(struct cluster *c, int node)
 {
 	struct stat st;
 	const char *m = c->nodes[node].mount;
 	double begin = now_seconds();
 	int error = try_open(path("%s/f", m), O_RDONLY);
-	expect_timeout("linearizable open", error, now_seconds() - begin);
+	assert_timeout("linearizable open", error, now_seconds() - begin);
 	begin = now_seconds();
 	error = stat(path("%s/f", m), &st) < 0 ? -errno : 0;
-	expect_timeout("linearizable stat", error, now_seconds() - begin);
+	assert_timeout("linearizable stat", error, now_seconds() - begin);
 	begin = now_seconds();
 	error = mkdir(path("%s/newdir", m), 0755) < 0 ? -errno : 0;
 	if (error != -ETIMEDOUT || now_seconds() - begin > 2 + 2 * SLACK_S)
@@ -199,11 +204,11 @@ static void fsync_fails_until_the_line_is_known_to_be_appended(void **state)
 	cluster_require();
 	struct cluster *c = cluster_new(NODES, "timeout=1s");
 	cluster_start(c);
-	const char *f = path("%s/log", c->nodes[0].mount);
+	const char *f = path("%s/log", c->nodes[N1].mount);
 	assert_int_equal(file_write(f, "one\n"), 0);
 	int fd = open(f, O_WRONLY | O_APPEND | O_CLOEXEC);
 	assert_true(fd >= 0);
-	stop_all_but(c, 0);
+	stop_all_but(c, N1);
 	assert_int_equal(write(fd, "two\n", 4), 4);
 	for (int i = 0; i < 2; i++) {
 		assert_int_equal(fsync(fd), -1);
@@ -220,28 +225,28 @@ static void without_a_quorum_linearizable_times_out_and_serial_answers(void **st
 	(void)state;
 	cluster_require();
 	struct cluster *c = cluster_new(NODES, "timeout=1s");
-	snprintf(c->nodes[2].options, sizeof(c->nodes[2].options), "consistency=serial");
+	snprintf(c->nodes[N3].options, sizeof(c->nodes[N3].options), "consistency=serial");
 	cluster_start(c);
-	assert_int_equal(file_write(path("%s/f", c->nodes[0].mount), "value"), 0);
+	assert_int_equal(file_write(path("%s/f", c->nodes[N1].mount), "value"), 0);
 	cluster_settle(c);
 
-	stop_all_but(c, 0);
-	expect_no_quorum_on_linearizable(c, 0);
+	stop_all_but(c, N1);
+	assert_calls_time_out(c, N1);
 	continue_all(c);
-	assert_true(file_is(path("%s/f", c->nodes[0].mount), "value"));
+	assert_true(file_is(path("%s/f", c->nodes[N1].mount), "value"));
 
 	cluster_settle(c);
-	stop_all_but(c, 2);
+	stop_all_but(c, N3);
 	for (int i = 0; i < 100; i++) {
 		double begin = now_seconds();
-		assert_true(file_is(path("%s/f", c->nodes[2].mount), "value"));
+		assert_true(file_is(path("%s/f", c->nodes[N3].mount), "value"));
 		assert_true(now_seconds() - begin < 0.5);
 	}
 	double begin = now_seconds();
-	int error = file_write(path("%s/f", c->nodes[2].mount), "lost or late");
-	expect_timeout("write on a serial mount", error, now_seconds() - begin);
+	int error = file_write(path("%s/f", c->nodes[N3].mount), "lost or late");
+	assert_timeout("write on a serial mount", error, now_seconds() - begin);
 	continue_all(c);
-	assert_int_equal(file_write(path("%s/f", c->nodes[1].mount), "after"), 0);
+	assert_int_equal(file_write(path("%s/f", c->nodes[N2].mount), "after"), 0);
 	cluster_settle(c);
 	for (int i = 0; i < NODES; i++)
 		assert_true(file_is(path("%s/f", c->nodes[i].mount), "after"));
@@ -254,12 +259,12 @@ static void a_serial_mount_restarts_alone_with_its_recent_saves(void **state)
 	(void)state;
 	cluster_require();
 	struct cluster *c = cluster_new(NODES, "timeout=1s,consistency=serial");
-	const char *mount = c->nodes[0].mount;
+	const char *mount = c->nodes[N1].mount;
 	cluster_start(c);
 	cluster_settle(c);
-	assert_int_equal(node_end(c, 0), 0);
+	assert_int_equal(node_end(c, N1), 0);
 	script_says(c, "cp -a $d1/store store.before", "");
-	node_start(c, 0);
+	node_start(c, N1);
 	cluster_leader(c);
 	for (int i = 0; i <= 200; i++)
 		assert_int_equal(file_write(path("%s/f", mount), path("%d", i)), 0);
@@ -269,7 +274,7 @@ static void a_serial_mount_restarts_alone_with_its_recent_saves(void **state)
 	for (int i = 0; i < NODES; i++)
 		node_kill(c, i);
 	script_says(c, "rm -r $d1/store && mv store.before $d1/store", "");
-	node_start(c, 0);
+	node_start(c, N1);
 	assert_true(file_is(path("%s/f", mount), "200"));
 }
 
@@ -282,43 +287,43 @@ static void *write_now(void *arg)
 	return NULL;
 }
 
-static bool is_well(void *ctx)
+static bool is_healthy(void *ctx)
 {
 	char health[STATUS_SIZE];
-	return node_field(ctx, 0, "health", health, sizeof(health)) && strcmp(health, "ok") == 0;
+	return node_field(ctx, N1, "health", health, sizeof(health)) && strcmp(health, "ok") == 0;
 }
 
 static struct cluster *hosts_up(void)
 {
 	struct cluster *c = netns_cluster(NODES, "timeout=3s");
-	snprintf(c->nodes[0].options, sizeof(c->nodes[0].options), "degraded=serial");
+	snprintf(c->nodes[N1].options, sizeof(c->nodes[N1].options), "degraded=serial");
 	cluster_start(c);
 	return c;
 }
 
 /* Only the first read may have to wait to find out that no other node is reachable. */
-static void a_host_whose_cable_is_pulled_goes_on_reading_with_degraded_serial(void **state)
+static void isolated_host_serves_old_data_with_degraded_serial(void **state)
 {
 	(void)state;
 	struct cluster *c = hosts_up();
-	const char *m = c->nodes[0].mount;
+	const char *m = c->nodes[N1].mount;
 	struct pending_read late;
 	pthread_t writer;
 	char text[STATUS_SIZE];
-	assert_true(node_field(c, 0, "degraded", text, sizeof(text)));
+	assert_true(node_field(c, N1, "degraded", text, sizeof(text)));
 	assert_string_equal(text, "serial");
-	assert_true(node_field(c, 1, "degraded", text, sizeof(text)));
+	assert_true(node_field(c, N2, "degraded", text, sizeof(text)));
 	assert_string_equal(text, "fail");
 	assert_int_equal(file_write(path("%s/f", m), "old"), 0);
-	netns_link(0, false);
+	netns_link(N1, LINK_DOWN);
 	double begin = now_seconds();
 	assert_true(file_is(path("%s/f", m), "old"));
 	note("the first read without a quorum took %.2f s", now_seconds() - begin);
-	assert_true(node_field(c, 0, "health", text, sizeof(text)));
+	assert_true(node_field(c, N1, "health", text, sizeof(text)));
 	assert_non_null(strstr(text, "this node's own state"));
 	snprintf(late.name, sizeof(late.name), "%s/g", m);
 	assert_int_equal(pthread_create(&writer, NULL, write_now, &late), 0);
-	assert_int_equal(file_write(path("%s/f", c->nodes[1].mount), "new"), 0);
+	assert_int_equal(file_write(path("%s/f", c->nodes[N2].mount), "new"), 0);
 	for (int i = 0; i < 50; i++) {
 		begin = now_seconds();
 		assert_true(file_is(path("%s/f", m), "old"));
@@ -326,13 +331,13 @@ static void a_host_whose_cable_is_pulled_goes_on_reading_with_degraded_serial(vo
 	}
 	pthread_join(writer, NULL);
 	assert_int_equal(late.got, -ETIMEDOUT);
-	netns_link(0, true);
+	netns_link(N1, LINK_UP);
 	begin = now_seconds();
-	assert_true(wait_until(is_well, c, CLUSTER_WAIT_MS));
+	assert_true(wait_until(is_healthy, c, CLUSTER_WAIT_MS));
 	note("it heard the others again after %.2f s", now_seconds() - begin);
 	for (int i = 0; i < 10; i++) {
 		assert_true(file_is(path("%s/f", m), i ? path("%d", i - 1) : "new"));
-		assert_int_equal(file_write(path("%s/f", c->nodes[1].mount), path("%d", i)), 0);
+		assert_int_equal(file_write(path("%s/f", c->nodes[N2].mount), path("%d", i)), 0);
 	}
 }
 
@@ -359,7 +364,7 @@ static double seconds_to_read(const char *name, const char *expected)
 	return now_seconds() - begin;
 }
 
-static void expect_control_files(struct cluster *c, int node)
+static void assert_control_files_answer_quickly(struct cluster *c, int node)
 {
 	static const char *const files[][2] = {
 		{"@status", "health: "}, {"@members", "voter"}, {"@metrics", "# TYPE"}};
@@ -375,16 +380,16 @@ static void control_files_never_wait_for_the_cluster(void **state)
 {
 	(void)state;
 	struct cluster *c = cluster_up(NODES, "timeout=1s");
-	const char *m = c->nodes[1].mount;
+	const char *m = c->nodes[N2].mount;
 	struct stat st;
 	assert_int_equal(file_write(path("%s/f", m), "value"), 0);
 	cluster_settle(c);
-	stop_all_but(c, 1);
-	expect_control_files(c, 1);
+	stop_all_but(c, N2);
+	assert_control_files_answer_quickly(c, N2);
 	/* The control files also answer once the node knows that there is no leader. */
 	struct no_leader w = {c, 1};
 	assert_true(wait_until(knows_no_leader, &w, CLUSTER_WAIT_MS));
-	expect_control_files(c, 1);
+	assert_control_files_answer_quickly(c, N2);
 	/* stat(2) of the root needs no quorum either, but its listing and its files do. */
 	double begin = now_seconds();
 	assert_int_equal(stat(m, &st), 0);
@@ -395,17 +400,17 @@ static void control_files_never_wait_for_the_cluster(void **state)
 	assert_true(file_is(path("%s/f", m), "value"));
 }
 
-static void two_of_three_ended_and_restarted_agree_again(void **state)
+static void cluster_recovers_after_both_followers_restart(void **state)
 {
 	(void)state;
 	struct cluster *c = cluster_up(NODES, "timeout=1s");
-	assert_int_equal(file_write(path("%s/f", c->nodes[0].mount), "value"), 0);
+	assert_int_equal(file_write(path("%s/f", c->nodes[N1].mount), "value"), 0);
 	int stays = cluster_leader(c);
 	assert_true(file_is(path("%s/f", c->nodes[stays].mount), "value"));
 	for (int i = 0; i < NODES; i++)
 		if (i != stays)
 			assert_int_equal(node_end(c, i), 0);
-	expect_no_quorum_on_linearizable(c, stays);
+	assert_calls_time_out(c, stays);
 	for (int i = 0; i < NODES; i++)
 		if (i != stays)
 			node_start(c, i);
@@ -425,32 +430,32 @@ static bool is_gone(void *ctx)
 /* The kernel looks a directory's name up again after ten seconds. An error would make it unmount
  * whatever is mounted below. A path with several such names is one call, and must wait only
  * once. */
-static void a_directory_stays_known_without_a_quorum(void **state)
+static void submount_survives_and_path_walk_waits_once_without_a_quorum(void **state)
 {
 	(void)state;
 	struct cluster *c = cluster_up(NODES, "timeout=1s");
 	char deep[PATH_MAX];
-	snprintf(deep, sizeof(deep), "%s/1/2/3/4/5", c->nodes[0].mount);
-	for (char *end = deep + strlen(c->nodes[0].mount); (end = strchr(end + 1, '/'));
+	snprintf(deep, sizeof(deep), "%s/1/2/3/4/5", c->nodes[N1].mount);
+	for (char *end = deep + strlen(c->nodes[N1].mount); (end = strchr(end + 1, '/'));
 	     *end = '/') {
 		*end = '\0';
 		assert_int_equal(mkdir(deep, 0755), 0);
 	}
-	const char *d = path("%s/d", c->nodes[0].mount), *inside = path("%s/inside", d);
+	const char *d = path("%s/d", c->nodes[N1].mount), *inside = path("%s/inside", d);
 	assert_int_equal(mkdir(d, 0755), 0);
 	assert_int_equal(mount("none", d, "tmpfs", 0, NULL), 0);
 	assert_int_equal(file_write(inside, "x"), 0);
-	stop_all_but(c, 0);
+	stop_all_but(c, N1);
 	bool gone = wait_until(is_gone, (void *)(uintptr_t)inside, 12000);
 	umount2(d, MNT_DETACH);
 	double begin = now_seconds();
 	int error = try_open(deep, O_RDONLY);
-	expect_timeout("open at the end of a long path", error, now_seconds() - begin);
+	assert_timeout("open at the end of a long path", error, now_seconds() - begin);
 	/* A lookup of another name is a separate call, with its own timeout. */
 	for (int i = 0; i < 2; i++) {
 		begin = now_seconds();
-		error = try_open(path("%s/none%d", c->nodes[0].mount, i), O_RDONLY);
-		expect_timeout("open of a name that is not known", error, now_seconds() - begin);
+		error = try_open(path("%s/none%d", c->nodes[N1].mount, i), O_RDONLY);
+		assert_timeout("open of a name that is not known", error, now_seconds() - begin);
 	}
 	continue_all(c);
 	assert_false(gone);
@@ -461,15 +466,15 @@ int main(void)
 #define STORY(f) cmocka_unit_test_teardown(f, cluster_teardown)
 	const struct CMUnitTest tests[] = {
 		STORY(a_deposed_leader_never_answers_a_stale_linearizable_read),
-		STORY(a_read_in_flight_when_the_leader_stops_is_old_or_new_and_never_lost),
+		STORY(read_on_a_paused_leader_returns_a_written_value_or_times_out),
 		STORY(a_write_that_outlives_its_leader_takes_effect_exactly_once),
 		STORY(fsync_fails_until_the_line_is_known_to_be_appended),
 		STORY(without_a_quorum_linearizable_times_out_and_serial_answers),
 		STORY(a_serial_mount_restarts_alone_with_its_recent_saves),
-		STORY(a_host_whose_cable_is_pulled_goes_on_reading_with_degraded_serial),
+		STORY(isolated_host_serves_old_data_with_degraded_serial),
 		STORY(control_files_never_wait_for_the_cluster),
-		STORY(two_of_three_ended_and_restarted_agree_again),
-		STORY(a_directory_stays_known_without_a_quorum),
+		STORY(cluster_recovers_after_both_followers_restart),
+		STORY(submount_survives_and_path_walk_waits_once_without_a_quorum),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

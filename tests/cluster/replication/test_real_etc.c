@@ -8,12 +8,6 @@
 #define FAULT_REVISION 50
 #define COPY_LIMIT_MS (8 * CLUSTER_WAIT_MS)
 
-/* A shell function that prints the attributes and the checksum of each file in a tree. */
-#define DESCRIBE                                                                                   \
-	"describe() (cd $1; find . -type f -exec sha256sum {} + | sort\n"                          \
-	"  find . -type d -printf '%p %m %U:%G %T@\\n' -o \\\n"                                    \
-	"    -printf '%p %y %m %U:%G %T@ %n %l\\n' | sort)\n"
-
 static bool copy_has_begun(void *cluster)
 {
 	return node_number(cluster, 0, "revision") >= FAULT_REVISION;
@@ -45,22 +39,8 @@ static void assert_copy_still_runs_and_succeeds(struct cluster *c, int pid)
 static void assert_all_members_have_the_original(struct cluster *c)
 {
 	cluster_settle(c);
-	for (int n = 1; n <= 3; n++)
-		script_says(
-			c,
-			path("%s describe original >expected; describe $m%d/etc | diff expected -",
-			     DESCRIBE, n),
-			"");
-	/* All members show the same history, which names each file and can be read. */
-	script_says(c,
-		    "ctl1 log etc --all >history\n"
-		    "for n in 2 3; do ctl$n log etc --all | diff history -; done\n"
-		    "ctl1 log etc --json >saves; cd original\n"
-		    "find . -type f -printf 'etc/%P\\n' | grep -x '[A-Za-z0-9/._-]*' >../files\n"
-		    "cd ..; tr '\"' '\\n' <saves | grep -vxFf - files || true\n"
-		    "first=$(ctl1 log etc/passwd --all | awk 'END { print $1 }')\n"
-		    "for m in $m1 $m2 $m3; do cmp $m/etc/passwd@$first original/passwd; done",
-		    "");
+	script_says(c, "assert_all_trees_equal_the_original", "");
+	script_says(c, "assert_history_is_equal_complete_and_readable", "");
 	note("%d revisions", (int)node_number(c, 0, "revision"));
 }
 
@@ -102,5 +82,6 @@ int main(void)
 		cmocka_unit_test_teardown(a_real_etc_survives_a_hang_of_the_leaders_disk,
 					  cluster_teardown),
 	};
+	script_use("tests/cluster/replication/real_etc.sh");
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

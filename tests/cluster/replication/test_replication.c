@@ -14,6 +14,8 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+enum { N1, N2, N3 }; /* The indexes of the nodes. */
+
 #define NODES 3
 
 /* One thread for each node, all doing the same work at once. */
@@ -49,7 +51,7 @@ static void race_done(struct racer *racers)
 }
 
 /* In each round, exactly one racer must have got 0, and all others `lost`. */
-static void expect_one_winner(struct racer *racers, int count, int lost)
+static void assert_one_winner(struct racer *racers, int count, int lost)
 {
 	for (int round = 0; round < count; round++) {
 		int winners = 0;
@@ -63,7 +65,7 @@ static void expect_one_winner(struct racer *racers, int count, int lost)
 	}
 }
 
-static void what_one_mount_writes_the_others_read(void **state)
+static void changes_on_one_mount_are_visible_on_the_others(void **state)
 {
 	(void)state;
 	struct cluster *c = cluster_shared(NODES, NULL);
@@ -76,12 +78,12 @@ static void what_one_mount_writes_the_others_read(void **state)
 			assert_true(file_is(path("%s/d%d/l", c->nodes[j].mount, i),
 					    path("from %d", i)));
 	}
-	assert_int_equal(rename(path("%s/d0", c->nodes[1].mount), path("%s/e0", c->nodes[1].mount)),
-			 0);
-	assert_int_equal(unlink(path("%s/d1/f", c->nodes[2].mount)), 0);
-	assert_true(file_is(path("%s/e0/f", c->nodes[2].mount), "from 0"));
-	assert_int_equal(try_open(path("%s/d0/f", c->nodes[0].mount), O_RDONLY), -ENOENT);
-	assert_int_equal(try_open(path("%s/d1/f", c->nodes[0].mount), O_RDONLY), -ENOENT);
+	assert_int_equal(
+		rename(path("%s/d0", c->nodes[N2].mount), path("%s/e0", c->nodes[N2].mount)), 0);
+	assert_int_equal(unlink(path("%s/d1/f", c->nodes[N3].mount)), 0);
+	assert_true(file_is(path("%s/e0/f", c->nodes[N3].mount), "from 0"));
+	assert_int_equal(try_open(path("%s/d0/f", c->nodes[N1].mount), O_RDONLY), -ENOENT);
+	assert_int_equal(try_open(path("%s/d1/f", c->nodes[N1].mount), O_RDONLY), -ENOENT);
 	cluster_settle(c);
 }
 
@@ -96,7 +98,7 @@ static void *create_exclusively(void *arg)
 	return NULL;
 }
 
-static void of_nodes_that_race_on_o_excl_exactly_one_wins(void **state)
+static void o_excl_race_between_nodes_has_exactly_one_winner(void **state)
 {
 	(void)state;
 	struct cluster *c = cluster_up(NODES, NULL);
@@ -104,7 +106,7 @@ static void of_nodes_that_race_on_o_excl_exactly_one_wins(void **state)
 	int count = rounds(1000);
 	double begin = now_seconds();
 	race(c, count, create_exclusively, racers);
-	expect_one_winner(racers, count, -EEXIST);
+	assert_one_winner(racers, count, -EEXIST);
 	race_done(racers);
 	note("O_EXCL: %d rounds of three nodes in %.1f s, one winner each", count,
 	     now_seconds() - begin);
@@ -134,17 +136,17 @@ static void *remove_directories(void *arg)
 	return NULL;
 }
 
-static void of_nodes_that_race_on_mkdir_and_on_rmdir_exactly_one_wins(void **state)
+static void mkdir_and_rmdir_races_between_nodes_have_exactly_one_winner(void **state)
 {
 	(void)state;
 	struct cluster *c = cluster_shared(NODES, NULL);
 	struct racer racers[NODES];
 	int count = rounds(200);
 	race(c, count, make_directories, racers);
-	expect_one_winner(racers, count, -EEXIST);
+	assert_one_winner(racers, count, -EEXIST);
 	race_done(racers);
 	race(c, count, remove_directories, racers);
-	expect_one_winner(racers, count, -ENOENT);
+	assert_one_winner(racers, count, -ENOENT);
 	race_done(racers);
 }
 
@@ -171,7 +173,7 @@ static void no_line_that_three_nodes_append_is_lost_or_torn(void **state)
 		assert_int_equal(racers[i].error, 0);
 	race_done(racers);
 	size_t size;
-	char *text = file_load(path("%s/log", c->nodes[1].mount), &size);
+	char *text = file_load(path("%s/log", c->nodes[N2].mount), &size);
 	assert_non_null(text);
 	for (char *line = text, *end; (end = strchr(line, '\n')) != NULL; line = end + 1, lines++) {
 		int node = -1;
@@ -211,29 +213,29 @@ static void a_read_anywhere_right_after_a_close_elsewhere_sees_the_value(void **
 	     now_seconds() - begin);
 }
 
-static void a_directory_that_was_replaced_elsewhere_is_not_taken_for_the_new_one(void **state)
+static void descriptor_of_a_replaced_directory_cannot_change_the_new_one(void **state)
 {
 	(void)state;
 	struct cluster *c = cluster_shared(3, NULL);
-	assert_int_equal(mkdir(path("%s/d", c->nodes[0].mount), 0755), 0);
-	int dir = open(path("%s/d", c->nodes[1].mount), O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+	assert_int_equal(mkdir(path("%s/d", c->nodes[N1].mount), 0755), 0);
+	int dir = open(path("%s/d", c->nodes[N2].mount), O_RDONLY | O_DIRECTORY | O_CLOEXEC);
 	assert_true(dir >= 0);
-	assert_int_equal(rmdir(path("%s/d", c->nodes[0].mount)), 0);
-	assert_int_equal(mkdir(path("%s/d", c->nodes[0].mount), 0755), 0);
-	assert_int_equal(file_write(path("%s/d/f", c->nodes[0].mount), "new"), 0);
+	assert_int_equal(rmdir(path("%s/d", c->nodes[N1].mount)), 0);
+	assert_int_equal(mkdir(path("%s/d", c->nodes[N1].mount), 0755), 0);
+	assert_int_equal(file_write(path("%s/d/f", c->nodes[N1].mount), "new"), 0);
 	/* A descriptor of the old directory may look into the new one, but can change nothing
 	 * there. */
 	assert_int_equal(unlinkat(dir, "f", 0), -1);
 	assert_int_equal(mkdirat(dir, "made", 0755), -1);
 	assert_int_equal(openat(dir, "made", O_WRONLY | O_CREAT | O_CLOEXEC, 0644), -1);
-	assert_true(file_is(path("%s/d/f", c->nodes[1].mount), "new"));
-	assert_int_equal(access(path("%s/d/f", c->nodes[1].mount), F_OK), 0);
-	assert_int_equal(unlink(path("%s/d/f", c->nodes[0].mount)), 0);
-	assert_int_equal(access(path("%s/d/f", c->nodes[1].mount), F_OK), -1);
+	assert_true(file_is(path("%s/d/f", c->nodes[N2].mount), "new"));
+	assert_int_equal(access(path("%s/d/f", c->nodes[N2].mount), F_OK), 0);
+	assert_int_equal(unlink(path("%s/d/f", c->nodes[N1].mount)), 0);
+	assert_int_equal(access(path("%s/d/f", c->nodes[N2].mount), F_OK), -1);
 	close(dir);
 }
 
-static void stat_readdir_and_getxattr_see_it_too(void **state)
+static void stat_readdir_and_getxattr_see_remote_changes_immediately(void **state)
 {
 	(void)state;
 	struct cluster *c = cluster_shared(NODES, NULL);
@@ -266,7 +268,7 @@ static void writers_of_different_ranges_on_different_nodes_merge(void **state)
 	for (int round = 0; round < count; round++) {
 		int fds[NODES];
 		char want[NODES * 4 + 1];
-		assert_int_equal(file_write(path("%s/f", c->nodes[0].mount), "............"), 0);
+		assert_int_equal(file_write(path("%s/f", c->nodes[N1].mount), "............"), 0);
 		for (int i = 0; i < NODES; i++) {
 			fds[i] = open(path("%s/f", c->nodes[i].mount), O_WRONLY | O_CLOEXEC);
 			assert_true(fds[i] >= 0);
@@ -328,7 +330,7 @@ static void readers_never_see_torn_or_empty_content(void **state)
 	const char *elsewhere = names[NODES - 1];
 	memset(a, 'a', sizeof(a));
 	memset(b, 'b', sizeof(b));
-	assert_int_equal(file_put(path("%s/f", c->nodes[0].mount), O_TRUNC, a, sizeof(a)), 0);
+	assert_int_equal(file_put(path("%s/f", c->nodes[N1].mount), O_TRUNC, a, sizeof(a)), 0);
 	for (int i = 0; i < NODES; i++) {
 		snprintf(names[i], sizeof(names[i]), "%s/f", c->nodes[i].mount);
 		watchers[i] = (struct watcher){.name = elsewhere, .over = &over};
@@ -362,7 +364,7 @@ struct expecter {
 };
 
 /* Keeps reading the newest file, which must be either absent or whole. */
-static void *expect_whole_or_absent(void *arg)
+static void *read_newest_file(void *arg)
 {
 	struct expecter *e = arg;
 	char buffer[NEW_BYTES + 10];
@@ -400,13 +402,12 @@ static void a_reader_elsewhere_never_sees_a_new_file_empty(void **state)
 	assert_int_equal(file_put(path("%s/source", c->dir), O_TRUNC, data, sizeof(data)), 0);
 	for (int i = 0; i < 2; i++) {
 		expecters[i] = (struct expecter){.mount = c->nodes[i + 1].mount, .round = &newest};
-		assert_int_equal(
-			pthread_create(&threads[i], NULL, expect_whole_or_absent, &expecters[i]),
-			0);
+		assert_int_equal(pthread_create(&threads[i], NULL, read_newest_file, &expecters[i]),
+				 0);
 	}
 	for (int round = 0; round < count && error == 0; round++) {
-		const char *name = path("%s/new%d", c->nodes[0].mount, round);
-		uint64_t before = node_number(c, 0, "revision");
+		const char *name = path("%s/new%d", c->nodes[N1].mount, round);
+		uint64_t before = node_number(c, N1, "revision");
 		atomic_store(&newest, round);
 		if (round % 2) {
 			struct run_result r;
@@ -416,7 +417,7 @@ static void a_reader_elsewhere_never_sees_a_new_file_empty(void **state)
 		} else {
 			error = create_whole(name, data);
 		}
-		if (error == 0 && node_number(c, 0, "revision") != before + 1)
+		if (error == 0 && node_number(c, N1, "revision") != before + 1)
 			error = 1000;
 	}
 	atomic_store(&newest, -1);
@@ -438,8 +439,8 @@ static void a_name_reserved_on_one_node_is_refused_on_the_others(void **state)
 	char here[160];
 	char there[160];
 	struct stat st;
-	snprintf(here, sizeof(here), "%s/lock", c->nodes[0].mount);
-	snprintf(there, sizeof(there), "%s/lock", c->nodes[1].mount);
+	snprintf(here, sizeof(here), "%s/lock", c->nodes[N1].mount);
+	snprintf(there, sizeof(there), "%s/lock", c->nodes[N2].mount);
 	int fd = open(here, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0644);
 	assert_true(fd >= 0);
 	assert_int_equal(stat(there, &st) < 0 ? errno : 0, ENOENT);
@@ -460,25 +461,25 @@ static void a_name_reserved_on_one_node_is_refused_on_the_others(void **state)
 	/* The reservations of a killed node end as soon as that node has restarted. */
 	fd = open(here, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0644);
 	assert_true(fd >= 0);
-	node_kill(c, 0);
+	node_kill(c, N1);
 	close(fd);
 	cluster_leader(c);
 	assert_int_equal(try_open(there, O_WRONLY | O_CREAT | O_EXCL), -EEXIST);
-	node_start(c, 0);
-	assert_int_equal(file_write(path("%s/alive", c->nodes[0].mount), "x"), 0);
+	node_start(c, N1);
+	assert_int_equal(file_write(path("%s/alive", c->nodes[N1].mount), "x"), 0);
 	assert_int_equal(try_open(there, O_WRONLY | O_CREAT | O_EXCL), 0);
 	cluster_settle(c);
 }
 
-static void a_serial_mount_includes_its_own_writes_and_never_goes_back(void **state)
+static void serial_mount_reads_its_own_writes_and_is_monotonic(void **state)
 {
 	(void)state;
 	cluster_require();
 	struct cluster *c = cluster_new(NODES, NULL);
-	snprintf(c->nodes[2].options, sizeof(c->nodes[2].options), "consistency=serial");
+	snprintf(c->nodes[N3].options, sizeof(c->nodes[N3].options), "consistency=serial");
 	cluster_start(c);
 	char consistency[32];
-	assert_true(node_field(c, 2, "consistency", consistency, sizeof(consistency)));
+	assert_true(node_field(c, N3, "consistency", consistency, sizeof(consistency)));
 	assert_string_equal(consistency, "serial");
 	int last = -1;
 	for (int round = 0; round < rounds(500); round++) {
@@ -486,7 +487,7 @@ static void a_serial_mount_includes_its_own_writes_and_never_goes_back(void **st
 		int writer = round % NODES;
 		assert_int_equal(
 			file_write(path("%s/f", c->nodes[writer].mount), path("%d", round)), 0);
-		ssize_t got = file_read(path("%s/f", c->nodes[2].mount), text, sizeof(text));
+		ssize_t got = file_read(path("%s/f", c->nodes[N3].mount), text, sizeof(text));
 		if (got == -ENOENT && last < 0)
 			continue;
 		assert_true(got > 0);
@@ -501,19 +502,19 @@ int main(void)
 {
 #define STORY(f) cmocka_unit_test_teardown(f, cluster_leave)
 	const struct CMUnitTest tests[] = {
-		STORY(what_one_mount_writes_the_others_read),
-		STORY(of_nodes_that_race_on_mkdir_and_on_rmdir_exactly_one_wins),
+		STORY(changes_on_one_mount_are_visible_on_the_others),
+		STORY(mkdir_and_rmdir_races_between_nodes_have_exactly_one_winner),
 		STORY(no_line_that_three_nodes_append_is_lost_or_torn),
 		STORY(a_read_anywhere_right_after_a_close_elsewhere_sees_the_value),
-		STORY(a_directory_that_was_replaced_elsewhere_is_not_taken_for_the_new_one),
-		STORY(stat_readdir_and_getxattr_see_it_too),
+		STORY(descriptor_of_a_replaced_directory_cannot_change_the_new_one),
+		STORY(stat_readdir_and_getxattr_see_remote_changes_immediately),
 		STORY(writers_of_different_ranges_on_different_nodes_merge),
 		STORY(readers_never_see_torn_or_empty_content),
 		/* These tests leave many files, kill a node, or need other options. */
-		STORY(of_nodes_that_race_on_o_excl_exactly_one_wins),
+		STORY(o_excl_race_between_nodes_has_exactly_one_winner),
 		STORY(a_reader_elsewhere_never_sees_a_new_file_empty),
 		STORY(a_name_reserved_on_one_node_is_refused_on_the_others),
-		STORY(a_serial_mount_includes_its_own_writes_and_never_goes_back),
+		STORY(serial_mount_reads_its_own_writes_and_is_monotonic),
 	};
 	return cmocka_run_group_tests(tests, NULL, cluster_teardown);
 }

@@ -8,6 +8,8 @@
 #include <string.h>
 #include <unistd.h>
 
+enum { N1, N2, N3, N4 }; /* The indexes of the nodes. */
+
 #define ID_BYTES 32
 #define WENT_BACK "went back to older data"
 
@@ -27,7 +29,7 @@ static const char *snapshot_of(const struct cluster *c, int i)
 	return path("%s.snapshot", c->nodes[i].data);
 }
 
-static void take_snapshot(struct cluster *c, int i)
+static void take_disk_snapshot(struct cluster *c, int i)
 {
 	node_stop(c, i);
 	dir_copy(c->nodes[i].data, snapshot_of(c, i));
@@ -35,7 +37,7 @@ static void take_snapshot(struct cluster *c, int i)
 	unlink(path("%s/ctl", snapshot_of(c, i)));
 }
 
-static void roll_back(struct cluster *c, int i)
+static void kill_and_restore_disk_snapshot(struct cluster *c, int i)
 {
 	node_kill(c, i);
 	dir_remove(c->nodes[i].data);
@@ -71,7 +73,7 @@ static bool is_new_voter(void *ctx)
 	       strcmp(health, "ok") == 0;
 }
 
-static void await_healed(const struct cluster *c, int i, const char *old_id)
+static void assert_rejoins_under_new_id(const struct cluster *c, int i, const char *old_id)
 {
 	if (!wait_until(log_says, &(struct sight){c, i, WENT_BACK}, CLUSTER_WAIT_MS))
 		cluster_fail("%s does not say that it went back", c->nodes[i].name);
@@ -79,7 +81,7 @@ static void await_healed(const struct cluster *c, int i, const char *old_id)
 		cluster_fail("%s does not become a voter under a new id", c->nodes[i].name);
 }
 
-static void write_some(struct cluster *c, int i, const char *text)
+static void write_f0_to_f9(struct cluster *c, int i, const char *text)
 {
 	for (int k = 0; k < 10; k++)
 		assert_int_equal(file_write(in(c, i, path("f%d", k)), text), 0);
@@ -94,26 +96,26 @@ static void make_leader(struct cluster *c, int i)
 	assert_int_equal(cluster_leader(c), i);
 }
 
-static void a_follower_that_only_lacks_entries_heals_also_from_the_same_snapshot_again(void **state)
+static void follower_rejoins_after_each_restore_of_the_same_disk_snapshot(void **state)
 {
 	(void)state;
 	struct cluster *c = cluster_up(3, "");
 	int leader = cluster_leader(c), victim = (leader + 1) % 3;
 	const char *first_id = id_of(c, victim);
-	write_some(c, leader, "old");
-	take_snapshot(c, victim);
-	write_some(c, leader, "new");
+	write_f0_to_f9(c, leader, "old");
+	take_disk_snapshot(c, victim);
+	write_f0_to_f9(c, leader, "new");
 
-	roll_back(c, victim);
+	kill_and_restore_disk_snapshot(c, victim);
 	node_start(c, victim);
-	await_healed(c, victim, first_id);
+	assert_rejoins_under_new_id(c, victim, first_id);
 	assert_true(file_is(in(c, victim, "f9"), "new"));
 
 	const char *second_id = id_of(c, victim);
-	roll_back(c, victim);
+	kill_and_restore_disk_snapshot(c, victim);
 	assert_int_equal(truncate(c->nodes[victim].log, 0), 0);
 	node_start(c, victim);
-	await_healed(c, victim, second_id);
+	assert_rejoins_under_new_id(c, victim, second_id);
 	assert_string_not_equal(id_of(c, victim), first_id);
 	assert_true(file_is(in(c, victim, "f9"), "new"));
 }
@@ -129,34 +131,34 @@ static bool put_succeeds(void *ctx)
 }
 
 /* The node starts once after its snapshot, so its boot count repeats after the rollback. */
-static struct cluster *work_after_a_snapshot(int victim, const char **old_id)
+static struct cluster *start_and_write_past_disk_snapshot(int victim, const char **old_id)
 {
 	cluster_require();
 	struct cluster *c = cluster_new(3, "");
 	cluster_secret(c);
 	cluster_start(c);
 	*old_id = id_of(c, victim);
-	write_some(c, victim, "old");
-	take_snapshot(c, victim);
+	write_f0_to_f9(c, victim, "old");
+	take_disk_snapshot(c, victim);
 	assert_int_equal(node_end(c, victim), 0);
 	node_start(c, victim);
-	write_some(c, victim, "new");
+	write_f0_to_f9(c, victim, "new");
 	return c;
 }
 
-static void a_write_on_a_former_leader_is_not_answered_by_an_old_entry(void **state)
+static void write_on_a_restored_leader_is_not_mistaken_for_an_old_entry(void **state)
 {
 	(void)state;
 	const char *old_id;
-	struct cluster *c = work_after_a_snapshot(2, &old_id);
-	make_leader(c, 2);
+	struct cluster *c = start_and_write_past_disk_snapshot(N3, &old_id);
+	make_leader(c, N3);
 
-	roll_back(c, 2);
-	node_spawn(c, 2);
-	assert_true(wait_until(put_succeeds, &(struct sight){c, 2, "firewall"}, CLUSTER_WAIT_MS));
-	assert_true(file_is(in(c, 0, "firewall"), "closed"));
-	await_healed(c, 2, old_id);
-	assert_true(file_is(in(c, 2, "f9"), "new"));
+	kill_and_restore_disk_snapshot(c, N3);
+	node_spawn(c, N3);
+	assert_true(wait_until(put_succeeds, &(struct sight){c, N3, "firewall"}, CLUSTER_WAIT_MS));
+	assert_true(file_is(in(c, N1, "firewall"), "closed"));
+	assert_rejoins_under_new_id(c, N3, old_id);
+	assert_true(file_is(in(c, N3, "f9"), "new"));
 }
 
 static bool save_succeeds(void *ctx)
@@ -167,49 +169,49 @@ static bool save_succeeds(void *ctx)
 
 /* The other nodes have restarted and remember nothing, so only the log can reveal the rollback. The
  * node is mounted by then. While it heals, the save must not land in the bare mount point. */
-static void a_node_that_starts_before_the_others_heals_while_it_is_mounted(void **state)
+static void restored_node_that_starts_first_rejoins_while_mounted(void **state)
 {
 	(void)state;
 	const char *old_id;
-	struct cluster *c = work_after_a_snapshot(2, &old_id);
-	roll_back(c, 2);
-	assert_int_equal(node_end(c, 0), 0);
-	assert_int_equal(node_end(c, 1), 0);
+	struct cluster *c = start_and_write_past_disk_snapshot(N3, &old_id);
+	kill_and_restore_disk_snapshot(c, N3);
+	assert_int_equal(node_end(c, N1), 0);
+	assert_int_equal(node_end(c, N2), 0);
 
-	node_start(c, 2);
-	node_spawn(c, 0);
-	node_spawn(c, 1);
-	assert_true(wait_until(save_succeeds, &(struct sight){c, 2, "sshd"}, CLUSTER_WAIT_MS));
-	await_healed(c, 2, old_id);
-	node_wait(c, 0);
-	assert_true(file_is(in(c, 0, "sshd"), "off"));
-	assert_true(file_is(in(c, 2, "f9"), "new"));
+	node_start(c, N3);
+	node_spawn(c, N1);
+	node_spawn(c, N2);
+	assert_true(wait_until(save_succeeds, &(struct sight){c, N3, "sshd"}, CLUSTER_WAIT_MS));
+	assert_rejoins_under_new_id(c, N3, old_id);
+	node_wait(c, N1);
+	assert_true(file_is(in(c, N1, "sshd"), "off"));
+	assert_true(file_is(in(c, N3, "f9"), "new"));
 }
 
 /* Runs node 3 as a clone of node 2. The cluster must refuse the clone. */
-static void run_clone(struct cluster *c, const char *host)
+static void assert_clone_of_n3_is_refused(struct cluster *c, const char *host)
 {
 	struct run_result r;
 	char health[400];
-	struct cluster_node *clone = &c->nodes[3];
+	struct cluster_node *clone = &c->nodes[N4];
 	dir_remove(clone->data);
-	dir_copy(snapshot_of(c, 2), clone->data);
+	dir_copy(snapshot_of(c, N3), clone->data);
 	unlink(clone->log);
-	memcpy(clone->name, c->nodes[2].name, sizeof(clone->name));
+	memcpy(clone->name, c->nodes[N3].name, sizeof(clone->name));
 	snprintf(clone->options, sizeof(clone->options), "listen=%s:%d", host, clone->port);
-	node_start(c, 3);
-	if (!wait_until(log_says, &(struct sight){c, 3, "this node is a clone of n3"},
+	node_start(c, N4);
+	if (!wait_until(log_says, &(struct sight){c, N4, "this node is a clone of n3"},
 			CLUSTER_WAIT_MS))
 		cluster_fail("the clone does not say that it is one");
-	assert_true(node_field(c, 3, "health", health, sizeof(health)));
+	assert_true(node_field(c, N4, "health", health, sizeof(health)));
 	assert_non_null(strstr(health, "refused: this node is a clone"));
-	tallyctl(c, 3, &r, "put", "of-clone", "x", NULL);
+	tallyctl(c, N4, &r, "put", "of-clone", "x", NULL);
 	assert_int_not_equal(r.status, 0);
 	run_done(&r);
-	assert_int_equal(file_write(in(c, 2, "during"), host), 0);
-	assert_int_equal(node_end(c, 3), 0);
-	assert_int_equal(file_write(in(c, 2, "after"), host), 0);
-	assert_true(file_is(in(c, 0, "after"), host));
+	assert_int_equal(file_write(in(c, N3, "during"), host), 0);
+	assert_int_equal(node_end(c, N4), 0);
+	assert_int_equal(file_write(in(c, N3, "after"), host), 0);
+	assert_true(file_is(in(c, N1, "after"), host));
 }
 
 static void a_clone_is_refused_and_the_original_stays(void **state)
@@ -220,29 +222,29 @@ static void a_clone_is_refused_and_the_original_stays(void **state)
 	cluster_secret(c);
 	for (int i = 0; i < 4; i++)
 		snprintf(c->nodes[i].cluster, sizeof(c->nodes[i].cluster),
-			 "n1=127.0.0.1:%d/n2=127.0.0.1:%d/n3=127.0.0.1:%d", c->nodes[0].port,
-			 c->nodes[1].port, c->nodes[2].port);
+			 "n1=127.0.0.1:%d/n2=127.0.0.1:%d/n3=127.0.0.1:%d", c->nodes[N1].port,
+			 c->nodes[N2].port, c->nodes[N3].port);
 	for (int i = 0; i < 3; i++)
 		node_spawn(c, i);
 	for (int i = 0; i < 3; i++)
 		node_wait(c, i);
-	write_some(c, 2, "old");
-	const char *id = id_of(c, 2);
-	take_snapshot(c, 2);
+	write_f0_to_f9(c, N3, "old");
+	const char *id = id_of(c, N3);
+	take_disk_snapshot(c, N3);
 
-	make_leader(c, 0);
-	run_clone(c, "127.0.0.1");
-	make_leader(c, 2);
-	run_clone(c, "0.0.0.0");
-	assert_string_equal(id_of(c, 2), id);
+	make_leader(c, N1);
+	assert_clone_of_n3_is_refused(c, "127.0.0.1");
+	make_leader(c, N3);
+	assert_clone_of_n3_is_refused(c, "0.0.0.0");
+	assert_string_equal(id_of(c, N3), id);
 }
 
-static void restarts_and_a_rollback_of_all_machines_are_not_mistaken(void **state)
+static void restarting_or_restoring_all_nodes_is_not_reported_as_a_rollback(void **state)
 {
 	(void)state;
 	struct cluster *c = cluster_up(3, "");
 	for (int i = 0; i < 3; i++) {
-		write_some(c, i, "before");
+		write_f0_to_f9(c, i, "before");
 		if (i == 0)
 			assert_int_equal(node_end(c, i), 0);
 		else
@@ -251,21 +253,21 @@ static void restarts_and_a_rollback_of_all_machines_are_not_mistaken(void **stat
 		cluster_leader(c);
 	}
 	for (int i = 0; i < 3; i++) {
-		write_some(c, i, "kept");
-		take_snapshot(c, i);
+		write_f0_to_f9(c, i, "kept");
+		take_disk_snapshot(c, i);
 	}
 	for (int i = 0; i < 3; i++)
 		node_kill(c, i);
 	cluster_start(c);
-	write_some(c, 0, "undone");
+	write_f0_to_f9(c, N1, "undone");
 
 	for (int i = 0; i < 3; i++)
-		roll_back(c, i);
+		kill_and_restore_disk_snapshot(c, i);
 	/* The others wait only one election timeout for the machine with the newest snapshot. */
-	node_start(c, 2);
-	node_spawn(c, 0);
-	node_start(c, 1);
-	node_wait(c, 0);
+	node_start(c, N3);
+	node_spawn(c, N1);
+	node_start(c, N2);
+	node_wait(c, N1);
 	cluster_leader(c);
 	for (int i = 0; i < 3; i++) {
 		assert_true(file_is(in(c, i, "f9"), "kept"));
@@ -278,11 +280,11 @@ int main(void)
 {
 #define STORY(f) cmocka_unit_test_teardown(f, cluster_teardown)
 	const struct CMUnitTest tests[] = {
-		STORY(a_follower_that_only_lacks_entries_heals_also_from_the_same_snapshot_again),
-		STORY(a_write_on_a_former_leader_is_not_answered_by_an_old_entry),
-		STORY(a_node_that_starts_before_the_others_heals_while_it_is_mounted),
+		STORY(follower_rejoins_after_each_restore_of_the_same_disk_snapshot),
+		STORY(write_on_a_restored_leader_is_not_mistaken_for_an_old_entry),
+		STORY(restored_node_that_starts_first_rejoins_while_mounted),
 		STORY(a_clone_is_refused_and_the_original_stays),
-		STORY(restarts_and_a_rollback_of_all_machines_are_not_mistaken),
+		STORY(restarting_or_restoring_all_nodes_is_not_reported_as_a_rollback),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

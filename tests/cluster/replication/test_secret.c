@@ -22,6 +22,13 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#define NO_SECRET NULL
+#define SUCCEEDS 0
+#define FAILS 1
+#define USAGE_ERROR 2
+
+enum { N1, N2, N3 }; /* The indexes of the nodes. */
+
 /* Writes a secret to a file in the cluster's directory, and returns the path. */
 static const char *write_secret(struct cluster *c, const char *name, const char *content)
 {
@@ -31,7 +38,7 @@ static const char *write_secret(struct cluster *c, const char *name, const char 
 	return file;
 }
 
-static struct cluster *sealed_cluster(int count)
+static struct cluster *new_cluster_with_secret(int count)
 {
 	cluster_require();
 	struct cluster *c = cluster_new(count, NULL);
@@ -61,19 +68,19 @@ static void wait_counted(const struct cluster *c, int node, const char *field)
 		cluster_fail("%s of n%d does not rise", field, node + 1);
 }
 
-static void expect_working(struct cluster *c, int writer, int reader, const char *text)
+static void assert_replicates(struct cluster *c, int writer, int reader, const char *text)
 {
 	assert_int_equal(file_write(path("%s/f", c->nodes[writer].mount), text), 0);
 	assert_true(file_is(path("%s/f", c->nodes[reader].mount), text));
 }
 
-static void members_with_the_same_secret_are_a_cluster(void **state)
+static void members_with_the_same_secret_replicate_and_refuse_no_frame(void **state)
 {
 	(void)state;
-	struct cluster *c = sealed_cluster(3);
+	struct cluster *c = new_cluster_with_secret(3);
 	cluster_start(c);
 	for (int i = 0; i < 3; i++)
-		expect_working(c, i, (i + 1) % 3, path("by n%d", i + 1));
+		assert_replicates(c, i, (i + 1) % 3, path("by n%d", i + 1));
 	for (int i = 0; i < 3; i++) {
 		assert_int_equal(node_number(c, i, "frames_unsealed"), 0);
 		assert_int_equal(node_number(c, i, "frames_forged"), 0);
@@ -87,7 +94,7 @@ struct said {
 	const char *what;
 };
 
-static bool is_said(void *ctx)
+static bool health_contains(void *ctx)
 {
 	const struct said *s = ctx;
 	char text[400];
@@ -96,71 +103,71 @@ static bool is_said(void *ctx)
 
 /* Starts the third of three nodes with other options. It must stay outside the cluster, and both
  * sides must count the refused frames under `field`. */
-static struct cluster *expect_outsider(const char *options, const char *content, const char *field,
-				       const char *health)
+static struct cluster *assert_n3_is_refused(const char *options, const char *content,
+					    const char *field, const char *health)
 {
-	struct cluster *c = sealed_cluster(3);
+	struct cluster *c = new_cluster_with_secret(3);
 	char ours[128];
 	snprintf(ours, sizeof(ours), "%s/secret", c->dir);
 	c->options[0] = '\0';
 	for (int i = 0; i < 2; i++)
 		snprintf(c->nodes[i].options, sizeof(c->nodes[i].options), "secret=%s", ours);
 	if (content)
-		snprintf(c->nodes[2].options, sizeof(c->nodes[2].options), "secret=%s,%s",
+		snprintf(c->nodes[N3].options, sizeof(c->nodes[N3].options), "secret=%s,%s",
 			 write_secret(c, "other", content), options);
 	else
-		snprintf(c->nodes[2].options, sizeof(c->nodes[2].options), "%s", options);
+		snprintf(c->nodes[N3].options, sizeof(c->nodes[N3].options), "%s", options);
 	for (int i = 0; i < 3; i++)
 		node_start(c, i);
-	wait_counted(c, 0, field);
-	wait_counted(c, 1, field);
-	wait_counted(c, 2, field);
+	wait_counted(c, N1, field);
+	wait_counted(c, N2, field);
+	wait_counted(c, N3, field);
 	char leader[64];
-	assert_true(node_field(c, 2, "leader", leader, sizeof(leader)));
+	assert_true(node_field(c, N3, "leader", leader, sizeof(leader)));
 	assert_string_equal(leader, "none");
-	struct said why = {c, 2, health};
-	if (!wait_until(is_said, &why, CLUSTER_WAIT_MS))
+	struct said why = {c, N3, health};
+	if (!wait_until(health_contains, &why, CLUSTER_WAIT_MS))
 		cluster_fail("the health of n3 does not say: %s", health);
-	expect_working(c, 0, 1, "without it");
-	assert_int_equal(try_open(path("%s/f", c->nodes[2].mount), O_RDONLY), -ETIMEDOUT);
+	assert_replicates(c, N1, N2, "without it");
+	assert_int_equal(try_open(path("%s/f", c->nodes[N3].mount), O_RDONLY), -ETIMEDOUT);
 	/* With the right secret, the node joins the cluster. */
-	assert_int_equal(node_end(c, 2), 0);
-	snprintf(c->nodes[2].options, sizeof(c->nodes[2].options), "secret=%s", ours);
-	node_start(c, 2);
+	assert_int_equal(node_end(c, N3), 0);
+	snprintf(c->nodes[N3].options, sizeof(c->nodes[N3].options), "secret=%s", ours);
+	node_start(c, N3);
 	cluster_leader(c);
-	assert_true(file_is(path("%s/f", c->nodes[2].mount), "without it"));
+	assert_true(file_is(path("%s/f", c->nodes[N3].mount), "without it"));
 	return c;
 }
 
 static void a_node_with_another_secret_cannot_join(void **state)
 {
 	(void)state;
-	struct cluster *c =
-		expect_outsider("timeout=1s", "what only one of us knows", "frames_forged",
-				"other nodes refuse this node's messages: their secret= differs");
+	struct cluster *c = assert_n3_is_refused(
+		"timeout=1s", "what only one of us knows", "frames_forged",
+		"other nodes refuse this node's messages: their secret= differs");
 	/* With the wrong secret, the node is cut off again. It serves its own state, and reports
 	 * that. */
-	assert_int_equal(node_end(c, 2), 0);
-	snprintf(c->nodes[2].options, sizeof(c->nodes[2].options),
+	assert_int_equal(node_end(c, N3), 0);
+	snprintf(c->nodes[N3].options, sizeof(c->nodes[N3].options),
 		 "secret=%s/other,degraded=serial", c->dir);
-	node_start(c, 2);
-	assert_true(file_is(path("%s/f", c->nodes[2].mount), "without it"));
-	struct said old = {c, 2,
+	node_start(c, N3);
+	assert_true(file_is(path("%s/f", c->nodes[N3].mount), "without it"));
+	struct said old = {c, N3,
 			   "their secret= differs from this node's; reads are answered "
 			   "from this node's own state"};
-	if (!wait_until(is_said, &old, CLUSTER_WAIT_MS))
+	if (!wait_until(health_contains, &old, CLUSTER_WAIT_MS))
 		cluster_fail("the health of n3 does not say that reads may be old");
 }
 
 static void a_node_without_a_secret_cannot_join(void **state)
 {
 	(void)state;
-	expect_outsider("timeout=1s", NULL, "frames_unsealed",
-			"they have a secret=, and this node has none");
+	assert_n3_is_refused("timeout=1s", NO_SECRET, "frames_unsealed",
+			     "they have a secret=, and this node has none");
 }
 
-static void expect_ctl(const char *endpoint, const char *secret, int status, const char *out,
-		       const char *says)
+static void assert_get_of_f(const char *endpoint, const char *secret, int status, const char *out,
+			    const char *says)
 {
 	struct run_result r;
 	const char *with[] = {
@@ -176,24 +183,24 @@ static void expect_ctl(const char *endpoint, const char *secret, int status, con
 static void tallyctl_needs_the_secret_over_tcp(void **state)
 {
 	(void)state;
-	struct cluster *c = sealed_cluster(1);
-	c->nodes[0].client_port = free_port();
+	struct cluster *c = new_cluster_with_secret(1);
+	c->nodes[N1].client_port = free_port();
 	cluster_start(c);
 	const char *ours = path("%s/secret", c->dir),
 		   *other = write_secret(c, "other", "what only one of us knows");
-	const char *tcp = path("127.0.0.1:%d", c->nodes[0].client_port);
-	assert_int_equal(file_write(path("%s/f", c->nodes[0].mount), "value"), 0);
-	expect_ctl(tcp, ours, 0, "value", "");
-	expect_ctl(tcp, NULL, 1, "", "--secret");
-	expect_ctl(tcp, other, 1, "", "did not accept the secret");
-	assert_int_equal(node_number(c, 0, "requests_refused"), 2);
-	expect_ctl(c->nodes[0].data, NULL, 0, "value", "");
+	const char *tcp = path("127.0.0.1:%d", c->nodes[N1].client_port);
+	assert_int_equal(file_write(path("%s/f", c->nodes[N1].mount), "value"), 0);
+	assert_get_of_f(tcp, ours, SUCCEEDS, "value", "");
+	assert_get_of_f(tcp, NO_SECRET, FAILS, "", "--secret");
+	assert_get_of_f(tcp, other, FAILS, "", "did not accept the secret");
+	assert_int_equal(node_number(c, N1, "requests_refused"), 2);
+	assert_get_of_f(c->nodes[N1].data, NO_SECRET, SUCCEEDS, "value", "");
 	/* The secret's path can come from the environment. A file that other users can read is
 	 * refused, and the message names it. */
 	setenv("TALLYCTL_SECRET", ours, 1);
-	expect_ctl(tcp, NULL, 0, "value", "");
+	assert_get_of_f(tcp, NO_SECRET, SUCCEEDS, "value", "");
 	assert_int_equal(chmod(ours, 0640), 0);
-	expect_ctl(tcp, NULL, 2, "", ours);
+	assert_get_of_f(tcp, NO_SECRET, USAGE_ERROR, "", ours);
 	unsetenv("TALLYCTL_SECRET");
 }
 
@@ -207,7 +214,7 @@ struct load {
 	int error;
 };
 
-static void *write_on(void *arg)
+static void *keep_writing(void *arg)
 {
 	struct load *l = arg;
 	char name[200], text[20];
@@ -262,21 +269,21 @@ static void change_key(struct cluster *c, struct load *l, int step, const char *
 			cluster_fail(
 				"%s has not read its key again, or writing has stopped: error %d",
 				c->nodes[i].name, l->error);
-		expect_ctl(path("127.0.0.1:%d", c->nodes[0].client_port), c->secret, 0, "value",
-			   "");
+		assert_get_of_f(path("127.0.0.1:%d", c->nodes[N1].client_port), c->secret, SUCCEEDS,
+				"value", "");
 	}
 }
 
-static void a_key_is_changed_while_all_go_on(void **state)
+static void secret_is_rotated_under_load_without_a_failed_request(void **state)
 {
 	(void)state;
-	struct cluster *c = sealed_cluster(3);
-	c->nodes[0].client_port = free_port();
+	struct cluster *c = new_cluster_with_secret(3);
+	c->nodes[N1].client_port = free_port();
 	write_key(c, 0, "what all of us know\n");
 	cluster_start(c);
-	assert_int_equal(file_write(path("%s/f", c->nodes[0].mount), "value"), 0);
+	assert_int_equal(file_write(path("%s/f", c->nodes[N1].mount), "value"), 0);
 	struct load l = {.c = c};
-	assert_int_equal(pthread_create(&l.thread, NULL, write_on, &l), 0);
+	assert_int_equal(pthread_create(&l.thread, NULL, keep_writing, &l), 0);
 	change_key(c, &l, 1, "what all of us know\nwhat we shall all know\n");
 	change_key(c, &l, 2, "what we shall all know\nwhat all of us know\n");
 	change_key(c, &l, 3, "what we shall all know\n");
@@ -285,7 +292,7 @@ static void a_key_is_changed_while_all_go_on(void **state)
 	assert_int_equal(l.error, 0);
 	for (int i = 0; i < 3; i++)
 		assert_int_equal(node_number(c, i, "frames_forged"), 0);
-	assert_int_equal(node_number(c, 0, "requests_refused"), 0);
+	assert_int_equal(node_number(c, N1, "requests_refused"), 0);
 }
 
 /* --- host names --- */
@@ -314,28 +321,28 @@ static int forget_hosts(void **state)
 }
 
 /* nanomsg refuses names with an underscore, which containers often have. */
-static void members_are_found_by_names_and_one_without_address_is_reported(void **state)
+static void unresolvable_member_name_is_reported_until_it_resolves(void **state)
 {
 	(void)state;
-	struct cluster *c = sealed_cluster(3);
+	struct cluster *c = new_cluster_with_secret(3);
 	for (int i = 0; i < 3; i++)
 		snprintf(c->nodes[i].host, sizeof(c->nodes[i].host), "app_n%d_1", i + 1);
 	use_hosts(c, "127.0.0.1 localhost app_n1_1 app_n2_1\n");
-	node_spawn(c, 0);
-	node_spawn(c, 1);
-	node_wait(c, 0);
-	node_wait(c, 1);
-	expect_working(c, 0, 1, "by name");
-	struct said why = {c, 0, "does not resolve"};
-	if (!wait_until(is_said, &why, CLUSTER_WAIT_MS))
+	node_spawn(c, N1);
+	node_spawn(c, N2);
+	node_wait(c, N1);
+	node_wait(c, N2);
+	assert_replicates(c, N1, N2, "by name");
+	struct said why = {c, N1, "does not resolve"};
+	if (!wait_until(health_contains, &why, CLUSTER_WAIT_MS))
 		cluster_fail("the health of n1 does not tell of the name without an address");
 	/* The third name gets an address, and the other nodes notice. */
 	use_hosts(c, "127.0.0.1 localhost app_n1_1 app_n2_1 app_n3_1\n");
-	node_start(c, 2);
+	node_start(c, N3);
 	cluster_leader(c);
-	assert_true(file_is(path("%s/f", c->nodes[2].mount), "by name"));
+	assert_true(file_is(path("%s/f", c->nodes[N3].mount), "by name"));
 	why.what = "ok";
-	assert_true(wait_until(is_said, &why, CLUSTER_WAIT_MS));
+	assert_true(wait_until(health_contains, &why, CLUSTER_WAIT_MS));
 }
 
 #define CROWD 1200
@@ -343,7 +350,7 @@ static void members_are_found_by_names_and_one_without_address_is_reported(void 
 
 /* Opens up to CROWD connections that send nanomsg's greeting and nothing more. Returns their
  * number, which is smaller if the node runs out of descriptors. */
-static int crowd_in(int port, int *fds)
+static int open_idle_connections(int port, int *fds)
 {
 	struct sockaddr_in at = {.sin_family = AF_INET, .sin_port = htons((uint16_t)port)};
 	static const uint8_t greeting[8] = {0, 'S', 'P', 0, 0, 0x50, 0, 0};
@@ -360,7 +367,7 @@ static int crowd_in(int port, int *fds)
 }
 
 /* Both nodes are needed for the quorum, and both must open new log segments. */
-static void a_crowd_of_strangers_does_not_stop_the_cluster(void **state)
+static void flood_of_idle_connections_does_not_stop_the_cluster(void **state)
 {
 	(void)state;
 	static int fds[2][CROWD];
@@ -368,13 +375,13 @@ static void a_crowd_of_strangers_does_not_stop_the_cluster(void **state)
 	int count[2];
 	char health[256];
 	const struct rlimit few = {FEW_DESCRIPTORS, FEW_DESCRIPTORS};
-	struct cluster *c = sealed_cluster(2);
+	struct cluster *c = new_cluster_with_secret(2);
 	cluster_start(c);
 	fd_limit_raise();
 	for (int i = 0; i < 2; i++)
 		assert_int_equal(prlimit(c->nodes[i].pid, RLIMIT_NOFILE, &few, NULL), 0);
 	for (int i = 0; i < 2; i++)
-		count[i] = crowd_in(c->nodes[i].port, fds[i]);
+		count[i] = open_idle_connections(c->nodes[i].port, fds[i]);
 	memset(megabyte, 'm', sizeof(megabyte));
 	for (int i = 0; i < 20; i++)
 		assert_int_equal(file_put(path("%s/f%d", c->nodes[i % 2].mount, i), O_TRUNC,
@@ -392,15 +399,14 @@ int main(void)
 {
 #define STORY(f) cmocka_unit_test_teardown(f, cluster_teardown)
 	const struct CMUnitTest tests[] = {
-		STORY(members_with_the_same_secret_are_a_cluster),
+		STORY(members_with_the_same_secret_replicate_and_refuse_no_frame),
 		STORY(a_node_with_another_secret_cannot_join),
 		STORY(a_node_without_a_secret_cannot_join),
 		STORY(tallyctl_needs_the_secret_over_tcp),
-		STORY(a_crowd_of_strangers_does_not_stop_the_cluster),
-		STORY(a_key_is_changed_while_all_go_on),
-		cmocka_unit_test_teardown(
-			members_are_found_by_names_and_one_without_address_is_reported,
-			forget_hosts),
+		STORY(flood_of_idle_connections_does_not_stop_the_cluster),
+		STORY(secret_is_rotated_under_load_without_a_failed_request),
+		cmocka_unit_test_teardown(unresolvable_member_name_is_reported_until_it_resolves,
+					  forget_hosts),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,3 +1,4 @@
+# shellcheck shell=sh
 # The ordinary ways to save a file, for test_ways_to_save.c. These functions run with `set -e`.
 #
 # Each way has a file of its own name, which holds "old", and tries to make its last line "new".
@@ -50,4 +51,16 @@ judge() {
 		*) echo "$way: status $(cat status.$way), and $last" | tee -a table ;;
 		esac
 	done
+}
+
+# Leaves about 2,500 bytes free. The new content has 2,000 bytes, which take a page of 4 KiB.
+fill_quota() {
+	head -c 2000 /dev/zero | tr '\0' '#' >new
+	printf '\nnew\n' >>new
+	for i in 1 2 3 4 5 6 7 8 9; do echo >$m1/fill-gap$i; done
+	for size in 100000 5000 1; do
+		head -c $size /dev/zero >piece
+		while i=$((i + 1)) && cp piece $m1/fill$i; do :; done
+	done 2>/dev/null
+	rm $m1/fill-gap*
 }

@@ -10,6 +10,8 @@
 #include <sched.h>
 #include <unistd.h>
 
+enum { N1, N2 }; /* The indexes of the nodes. */
+
 #define STAFF 61000
 #define ALICE 61001
 
@@ -29,43 +31,43 @@ static struct cluster *cluster_with_container(const char *options)
 	cluster_require();
 	struct cluster *c = cluster_new(2, options);
 	spawn_in_container(c, 0);
-	node_spawn(c, 1);
-	node_wait(c, 0);
-	node_wait(c, 1);
+	node_spawn(c, N2);
+	node_wait(c, N1);
+	node_wait(c, N2);
 	cluster_leader(c);
 	return c;
 }
 
-static void a_read_from_outside_needs_a_majority(void **state)
+static void read_from_outside_the_pid_namespace_needs_a_majority(void **state)
 {
 	struct cluster *c = cluster_with_container("timeout=3s");
 	char text[8];
 
 	(void)state;
-	assert_int_equal(file_write(path("%s/f", c->nodes[1].mount), "1"), 0);
+	assert_int_equal(file_write(path("%s/f", c->nodes[N2].mount), "1"), 0);
 	cluster_settle(c);
-	assert_true(file_is(path("%s/f", c->nodes[0].mount), "1"));
-	node_kill(c, 1);
-	assert_int_equal(file_read(path("%s/f", c->nodes[0].mount), text, sizeof(text)),
+	assert_true(file_is(path("%s/f", c->nodes[N1].mount), "1"));
+	node_kill(c, N2);
+	assert_int_equal(file_read(path("%s/f", c->nodes[N1].mount), text, sizeof(text)),
 			 -ETIMEDOUT);
 }
 
-static bool makes_a_name(void *dir)
+static bool mkdir_succeeds(void *dir)
 {
 	return mkdirat(*(int *)dir, "new", 0700) == 0;
 }
 
-static void a_group_that_only_the_kernel_knows_counts_after_a_change(void **state)
+static void supplementary_group_counts_from_outside_the_pid_namespace(void **state)
 {
 	struct cluster *c = cluster_with_container("allow_other,timeout=30s");
 
 	(void)state;
 	posix_start();
-	works(mkdir(path("%s/d", c->nodes[1].mount), 0770));
-	int dir = (int)works(open(path("%s/d", c->nodes[0].mount), O_RDONLY));
-	works(chown(path("%s/d", c->nodes[1].mount), 0, STAFF));
+	works(mkdir(path("%s/d", c->nodes[N2].mount), 0770));
+	int dir = (int)works(open(path("%s/d", c->nodes[N1].mount), O_RDONLY));
+	works(chown(path("%s/d", c->nodes[N2].mount), 0, STAFF));
 	posix_as(ALICE, ALICE, STAFF);
-	holds(wait_until(makes_a_name, &dir, CLUSTER_WAIT_MS));
+	holds(wait_until(mkdir_succeeds, &dir, CLUSTER_WAIT_MS));
 	close(dir);
 	posix_finish();
 }
@@ -73,8 +75,9 @@ static void a_group_that_only_the_kernel_knows_counts_after_a_change(void **stat
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test_teardown(a_read_from_outside_needs_a_majority, cluster_teardown),
-		cmocka_unit_test_teardown(a_group_that_only_the_kernel_knows_counts_after_a_change,
+		cmocka_unit_test_teardown(read_from_outside_the_pid_namespace_needs_a_majority,
+					  cluster_teardown),
+		cmocka_unit_test_teardown(supplementary_group_counts_from_outside_the_pid_namespace,
 					  posix_teardown),
 	};
 

@@ -83,7 +83,7 @@ static void prepare(void)
 	holds(wait_until(has_settled, &changed_ns, CLUSTER_WAIT_MS));
 }
 
-static void expect_no_writes(void)
+static void assert_no_writes(void)
 {
 	refused(EACCES, open(here("f"), O_WRONLY));
 	refused(EACCES, truncate(here("f"), 0));
@@ -92,25 +92,25 @@ static void expect_no_writes(void)
 	refused(EACCES, renameat(dir, "in", dir, "out"));
 }
 
-static void expect_no_access(void)
+static void assert_no_access(void)
 {
 	refused(EACCES, open(here("f"), O_RDONLY));
 	refused(EACCES, getxattr(here("f"), "user.a", NULL, 0));
 	refused(EACCES, open(here("d"), O_RDONLY));
 	refused(EACCES, openat(dir, "in", O_RDONLY));
-	expect_no_writes();
+	assert_no_writes();
 }
 
-static void expect_reads(void)
+static void assert_reads(void)
 {
 	holds(file_is(here("f"), "secret"));
 	holds(file_is(here("d/in"), "secret"));
 	close((int)works(open(here("d"), O_RDONLY)));
 }
 
-static void expect_access(void)
+static void assert_access(void)
 {
-	expect_reads();
+	assert_reads();
 	close((int)works(open(here("f"), O_WRONLY)));
 	works(close((int)works(openat(dir, "mine", O_WRONLY | O_CREAT | O_EXCL, 02755))));
 	works(renameat(dir, "mine", dir, "moved"));
@@ -141,37 +141,39 @@ static void as_alice_in_many_groups(gid_t highest)
 	works(seteuid(ALICE));
 }
 
+/* The files now belong to Bob and STAFF, but the kernel still caches them as public. */
 static void only_the_new_owner_and_group_have_access(void)
 {
 	posix_as(BOB, BOB, BOB);
-	expect_access();
+	assert_access();
 	posix_as(ALICE, ALICE, STAFF);
-	expect_access();
+	assert_access();
 	posix_as(ALICE, ALICE, ALICE);
-	expect_no_access();
+	assert_no_access();
 }
 
-static void each_of_many_groups_counts(void)
+/* The files belong to STAFF. The argument is the highest of Alice's groups. */
+static void last_of_many_supplementary_groups_grants_access(void)
 {
 	as_alice_in_many_groups(STAFF);
-	expect_access();
+	assert_access();
 	as_alice_in_many_groups(STAFF - 1);
-	expect_no_access();
+	assert_no_access();
 }
 
-static void a_capability_gives_what_it_gives_on_a_disk(void)
+static void capabilities_grant_the_same_access_as_on_a_local_disk(void)
 {
 	as_user_with(ALICE, CAP_DAC_OVERRIDE);
-	expect_access();
+	assert_access();
 	as_user_with(ALICE, CAP_DAC_READ_SEARCH);
-	expect_reads();
-	expect_no_writes();
+	assert_reads();
+	assert_no_writes();
 	as_user_with(ALICE, CAP_NET_BIND_SERVICE);
-	expect_no_access();
+	assert_no_access();
 }
 
 /* The files' owner and group both lie just beyond the ranges that the namespace has. */
-static void try_as_root_of_own_namespace(void)
+static void assert_no_access_as_root_of_own_namespace(void)
 {
 	posix_as(ALICE, STAFF - 1, STAFF - 1);
 	/* Some systems forbid this, and the thread sanitizer's own thread prevents it. */
@@ -183,16 +185,16 @@ static void try_as_root_of_own_namespace(void)
 	equal(file_write("/proc/self/setgroups", "deny"), 0);
 	equal(file_write("/proc/self/uid_map", path("%d %d 1", BOB, ALICE)), 0);
 	equal(file_write("/proc/self/gid_map", path("%d %d 1", STAFF, STAFF - 1)), 0);
-	expect_no_access();
+	assert_no_access();
 }
 
-static void a_user_namespace_gives_nothing(void)
+static void capabilities_in_a_user_namespace_grant_no_access(void)
 {
-	posix_in_child(try_as_root_of_own_namespace);
+	posix_in_child(assert_no_access_as_root_of_own_namespace);
 }
 
 /* An overlay reads its layers as its mounter, but /proc shows the capabilities of its reader. */
-static void read_through_an_overlay_of_carol(void)
+static void assert_overlay_of_carol_hides_private_file(void)
 {
 	const char *layers = path("lowerdir=%s:%s", here("public"), here("d"));
 	const char *overlay = path("%s/overlay", cluster->dir);
@@ -215,9 +217,9 @@ static void read_through_an_overlay_of_carol(void)
 	refused(ESTALE, open(path("%s/in", overlay), O_RDONLY));
 }
 
-static void a_thread_that_acts_for_another_user_lends_no_capability(void)
+static void overlay_does_not_borrow_the_capabilities_of_its_reader(void)
 {
-	posix_in_child(read_through_an_overlay_of_carol);
+	posix_in_child(assert_overlay_of_carol_hides_private_file);
 }
 
 static void a_new_file_is_not_setgid_to_a_foreign_group(void)
@@ -270,10 +272,10 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		TEST(only_the_new_owner_and_group_have_access),
-		TEST(each_of_many_groups_counts),
-		TEST(a_capability_gives_what_it_gives_on_a_disk),
-		TEST(a_user_namespace_gives_nothing),
-		TEST(a_thread_that_acts_for_another_user_lends_no_capability),
+		TEST(last_of_many_supplementary_groups_grants_access),
+		TEST(capabilities_grant_the_same_access_as_on_a_local_disk),
+		TEST(capabilities_in_a_user_namespace_grant_no_access),
+		TEST(overlay_does_not_borrow_the_capabilities_of_its_reader),
 		TEST(a_new_file_is_not_setgid_to_a_foreign_group),
 		TEST(a_program_does_not_run_with_its_old_setuid),
 	};

@@ -43,7 +43,7 @@ static void *fetch_acl(void *arg)
 	return NULL;
 }
 
-static void a_directory_gets_no_acl_from_one_that_it_is_exchanged_with(void)
+static void racing_exchange_does_not_apply_the_other_directorys_acl(void)
 {
 	int opened = -1;
 
@@ -107,7 +107,7 @@ static void *look_for_subdirectory(void *arg)
 }
 
 /* The kernel has cached the name "sub", so only its own check keeps Bob out. */
-static void a_directory_gets_no_mode_from_one_that_it_is_exchanged_with(void)
+static void racing_exchange_does_not_apply_the_other_directorys_mode(void)
 {
 	works(mkdir("a", 0700));
 	works(mkdir("a/sub", 0755));
@@ -129,7 +129,7 @@ static void *look_for_key(void *arg)
 }
 
 /* A LOOKUP on a serial mount passes no barrier, so an exchange can overlap it. */
-static void a_lookup_finds_no_file_of_a_directory_that_its_own_is_exchanged_with(void)
+static void lookup_racing_an_exchange_finds_no_file_of_the_other_directory(void)
 {
 	works(mkdir("a", 0700));
 	equal(file_write("a/key", "secret"), 0);
@@ -152,7 +152,7 @@ static void *look_for_watch(void *arg)
 }
 
 /* NAME@watch shows the owner, the group and the read permissions of NAME. */
-static void a_lookup_finds_no_watch_of_a_directory_that_its_own_is_exchanged_with(void)
+static void lookup_racing_an_exchange_finds_no_watch_of_the_other_directory(void)
 {
 	works(mkdir("a", 0700));
 	equal(file_write("a/key", "secret"), 0);
@@ -202,7 +202,7 @@ static void *list_own_key(void *arg)
 
 /* Bob's new file is not in the store while it is open. If a listing left it out, Bob would learn
  * that root's directory has that name. */
-static void a_listing_shows_nothing_of_a_directory_that_its_own_is_exchanged_with(void)
+static void readdir_racing_an_exchange_reveals_nothing_of_the_other_directory(void)
 {
 	works(mkdir("a", 0700));
 	equal(file_write("a/key", "secret"), 0);
@@ -243,7 +243,7 @@ static void *open_as_bob(void *name)
 
 /* Root closes new files in its directory `roots`, while Bob exchanges "a" and "b" and opens both
  * `roots` and `bobs`. */
-static void save_under_attack(char *roots, char *bobs)
+static void assert_roots_saves_survive_exchanges(char *roots, char *bobs)
 {
 	int fds[8], lost = 0, exchanges = 0;
 	pthread_t threads[1 + INTRUDERS];
@@ -279,12 +279,12 @@ static void save_under_attack(char *roots, char *bobs)
 
 static void root_loses_no_new_file_in_a_directory_that_is_exchanged(void)
 {
-	save_under_attack((char[]){"a"}, (char[]){"b"});
+	assert_roots_saves_survive_exchanges((char[]){"a"}, (char[]){"b"});
 }
 
 static void root_loses_no_new_file_below_a_directory_that_is_exchanged(void)
 {
-	save_under_attack((char[]){"a/sub"}, (char[]){"b/sub"});
+	assert_roots_saves_survive_exchanges((char[]){"a/sub"}, (char[]){"b/sub"});
 }
 
 struct creator {
@@ -309,7 +309,7 @@ static void *create_key(void *arg)
 }
 
 /* Bob's directory holds a file of root that Bob can read. Root's secret must not go there. */
-static void a_create_opens_no_file_of_a_directory_that_its_own_is_exchanged_with(void)
+static void create_racing_an_exchange_opens_no_file_of_the_other_directory(void)
 {
 	pthread_t exchanger, opener, helper;
 	char name[] = "a";
@@ -379,13 +379,13 @@ static void root_finds_its_own_files_in_a_directory_that_is_exchanged(void)
 int main(void)
 {
 	static const struct posix_rule rules[] = {
-		POSIX_RULE(a_directory_gets_no_acl_from_one_that_it_is_exchanged_with),
-		POSIX_RULE(a_directory_gets_no_mode_from_one_that_it_is_exchanged_with),
-		POSIX_RULE(a_lookup_finds_no_file_of_a_directory_that_its_own_is_exchanged_with),
-		POSIX_RULE(a_lookup_finds_no_watch_of_a_directory_that_its_own_is_exchanged_with),
+		POSIX_RULE(racing_exchange_does_not_apply_the_other_directorys_acl),
+		POSIX_RULE(racing_exchange_does_not_apply_the_other_directorys_mode),
+		POSIX_RULE(lookup_racing_an_exchange_finds_no_file_of_the_other_directory),
+		POSIX_RULE(lookup_racing_an_exchange_finds_no_watch_of_the_other_directory),
 		POSIX_RULE(a_held_watch_shows_no_attributes_of_the_file_that_takes_its_path),
-		POSIX_RULE(a_listing_shows_nothing_of_a_directory_that_its_own_is_exchanged_with),
-		POSIX_RULE(a_create_opens_no_file_of_a_directory_that_its_own_is_exchanged_with),
+		POSIX_RULE(readdir_racing_an_exchange_reveals_nothing_of_the_other_directory),
+		POSIX_RULE(create_racing_an_exchange_opens_no_file_of_the_other_directory),
 		POSIX_RULE(root_finds_its_own_files_in_a_directory_that_is_exchanged),
 		POSIX_RULE(root_loses_no_new_file_in_a_directory_that_is_exchanged),
 		POSIX_RULE(root_loses_no_new_file_below_a_directory_that_is_exchanged),

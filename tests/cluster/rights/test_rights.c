@@ -25,6 +25,7 @@
 #include <sys/xattr.h>
 #include <unistd.h>
 
+#define ROOT 0
 #define ALICE 61001
 #define BOB 61002
 #define STAFF 61000
@@ -47,7 +48,7 @@ static const char *here(const char *name)
 	return path("%s/%d/%s", cluster->nodes[1].mount, number, name);
 }
 
-static const char *through(int fd)
+static const char *proc_fd_path(int fd)
 {
 	return path("/proc/self/fd/%d", fd);
 }
@@ -67,7 +68,7 @@ static void as_alice(void)
 }
 
 /* Root gives the file this content, owner and mode on the other machine. */
-static void put_there(const char *name, const char *text, uid_t owner, mode_t mode)
+static void root_puts_there(const char *name, const char *text, uid_t owner, mode_t mode)
 {
 	posix_as_root();
 	equal(file_write(there(name), text), 0);
@@ -75,7 +76,7 @@ static void put_there(const char *name, const char *text, uid_t owner, mode_t mo
 	works(chmod(there(name), mode));
 }
 
-static void expect_there(const char *name, const char *text, uid_t owner, mode_t mode)
+static void assert_file_there(const char *name, const char *text, uid_t owner, mode_t mode)
 {
 	posix_as_root();
 	holds(file_is(there(name), text));
@@ -91,14 +92,14 @@ static void a_descriptor_gives_no_rights_to_a_file_that_root_took_over(void)
 {
 	const struct timespec times[2] = {{1, 0}, {1, 0}};
 
-	put_there("f", "draft", ALICE, 0644);
+	root_puts_there("f", "draft", ALICE, 0644);
 	as_alice();
 	int fd = (int)works(open(here("f"), O_RDONLY));
-	put_there("f", "reviewed", 0, 0600);
+	root_puts_there("f", "reviewed", ROOT, 0600);
 	as_alice();
-	refused(EACCES, open(through(fd), O_WRONLY | O_TRUNC));
-	refused(EACCES, open(through(fd), O_RDONLY));
-	refused(EACCES, truncate(through(fd), 0));
+	refused(EACCES, open(proc_fd_path(fd), O_WRONLY | O_TRUNC));
+	refused(EACCES, open(proc_fd_path(fd), O_RDONLY));
+	refused(EACCES, truncate(proc_fd_path(fd), 0));
 	refused(EPERM, fchmod(fd, 04755));
 	refused(EPERM, fchmod(fd, 0666));
 	refused(EPERM, fchown(fd, ALICE, STAFF));
@@ -106,81 +107,85 @@ static void a_descriptor_gives_no_rights_to_a_file_that_root_took_over(void)
 	refused(EACCES, futimens(fd, NULL));
 	refused(EACCES, fsetxattr(fd, "user.a", "1", 1, 0));
 	refused(EPERM, fsetxattr(fd, ACCESS, &for_bob, sizeof(for_bob), 0));
-	refused(EPERM, linkat(AT_FDCWD, through(fd), AT_FDCWD, here("g"), AT_SYMLINK_FOLLOW));
-	expect_there("f", "reviewed", 0, 0600);
+	refused(EPERM, linkat(AT_FDCWD, proc_fd_path(fd), AT_FDCWD, here("g"), AT_SYMLINK_FOLLOW));
+	assert_file_there("f", "reviewed", ROOT, 0600);
 }
 
-static void a_descriptor_that_was_opened_rightly_goes_on_writing(void)
+/* Alice's "f" replaces the first byte of root's "new". */
+static void open_descriptor_stays_writable_after_chown_and_clears_setuid(void)
 {
-	put_there("f", "old", ALICE, 0644);
+	root_puts_there("f", "old", ALICE, 0644);
 	as_alice();
 	int fd = (int)works(open(here("f"), O_WRONLY));
-	put_there("f", "new", 0, 04711);
+	root_puts_there("f", "new", ROOT, 04711);
 	as_alice();
 	works(write(fd, "f", 1));
 	works(close(fd));
-	expect_there("f", "few", 0, 0711);
+	assert_file_there("f", "few", ROOT, 0711);
 }
 
+/* Alice's buffered "a" reaches root's "new", but her fchmod(2) does not. */
 static void a_pending_mode_does_not_land_on_a_file_that_root_took_over(void)
 {
-	put_there("f", "old", ALICE, 0644);
+	root_puts_there("f", "old", ALICE, 0644);
 	as_alice();
 	int fd = (int)works(open(here("f"), O_WRONLY));
 	works(write(fd, "a", 1));
 	works(fchmod(fd, 0666));
-	put_there("f", "new", 0, 0600);
+	root_puts_there("f", "new", ROOT, 0600);
 	as_alice();
 	refused(EPERM, fchmod(fd, 0777));
 	works(fsync(fd));
-	refused(EACCES, open(through(fd), O_RDONLY));
-	expect_there("f", "aew", 0, 0600);
+	refused(EACCES, open(proc_fd_path(fd), O_RDONLY));
+	assert_file_there("f", "aew", ROOT, 0600);
 }
 
+/* The close writes its one byte into the newer content, but must not restore mode and owner. */
 static void a_pending_mode_does_not_undo_a_later_one(void)
 {
-	put_there("f", "old", ALICE, 0644);
+	root_puts_there("f", "old", ALICE, 0644);
 	int fd = (int)works(open(here("f"), O_WRONLY));
 	works(write(fd, "n", 1));
 	works(fchmod(fd, 0644));
 	works(fchown(fd, ALICE, ALICE));
-	put_there("f", "secret", 0, 0600);
+	root_puts_there("f", "secret", ROOT, 0600);
 	works(close(fd));
-	expect_there("f", "necret", 0, 0600);
+	assert_file_there("f", "necret", ROOT, 0600);
 }
 
-static void a_mode_that_changes_nothing_here_closes_the_file_all_the_same(void)
+static void fchmod_to_the_cached_mode_overrides_a_remote_chmod(void)
 {
-	put_there("f", "old", 0, 0600);
+	root_puts_there("f", "old", ROOT, 0600);
 	int fd = (int)works(open(here("f"), O_WRONLY));
 	works(write(fd, "n", 1));
-	put_there("f", "new", 0, 0666);
+	root_puts_there("f", "new", ROOT, 0666);
 	works(fchmod(fd, 0600));
 	as_alice();
 	equal(try_open(there("f"), O_RDONLY), -EACCES);
 }
 
-static void an_old_owners_pending_times_cost_root_no_write(void)
+/* Alice's "a" and root's "r" share one writeback, and both must reach the content "new". */
+static void pending_futimens_of_a_former_owner_does_not_fail_roots_write(void)
 {
-	put_there("f", "old", ALICE, 0600);
+	root_puts_there("f", "old", ALICE, 0600);
 	int roots = (int)works(open(here("f"), O_WRONLY));
 	as_alice();
 	int fd = (int)works(open(here("f"), O_WRONLY));
 	works(write(fd, "a", 1));
 	works(futimens(fd, NULL));
-	put_there("f", "new", 0, 0644);
-	works(fchown(roots, 0, 0));
+	root_puts_there("f", "new", ROOT, 0644);
+	works(fchown(roots, ROOT, ROOT));
 	works(pwrite(roots, "r", 1, 1));
 	works(fsync(roots));
-	expect_there("f", "arw", 0, 0644);
+	assert_file_there("f", "arw", ROOT, 0644);
 }
 
-static void a_deleted_file_of_root_gets_no_mode_from_a_user(void)
+static void user_cannot_make_a_deleted_file_of_root_setuid(void)
 {
 	as_alice();
 	int fd = (int)works(open(here("f"), O_RDWR | O_CREAT, 0666));
 	works(write(fd, "a", 1));
-	put_there("f", "", 0, 0666);
+	root_puts_there("f", "", ROOT, 0666);
 	as_alice();
 	works(fsync(fd));
 	works(unlink(there("f")));
@@ -197,7 +202,7 @@ static void a_deleted_file_gets_no_setgid_for_another_group(void)
 	as_alice();
 	int fd = (int)works(open(here("f"), O_RDWR | O_CREAT, 0755));
 	works(write(fd, "a", 1));
-	put_there("f", "", ALICE, 0755);
+	root_puts_there("f", "", ALICE, 0755);
 	works(chown(there("f"), ALICE, BOB));
 	as_alice();
 	works(fsync(fd));
@@ -211,7 +216,7 @@ static void a_deleted_file_gets_no_setgid_for_another_group(void)
  * for it. */
 static void a_writers_chgrp_is_not_discarded_with_its_content(void)
 {
-	put_there("f", "1", ALICE, 0755);
+	root_puts_there("f", "1", ALICE, 0755);
 	works(chown(there("f"), ALICE, BOB));
 	as_alice();
 	int fd = (int)works(open(here("f"), O_WRONLY)),
@@ -225,28 +230,28 @@ static void a_writers_chgrp_is_not_discarded_with_its_content(void)
 	equal(posix_stat(there("f")).st_gid, ALICE);
 }
 
-static void the_last_mode_of_a_writer_counts(void)
+static void writers_last_fchmod_overrides_an_earlier_remote_chmod(void)
 {
-	put_there("f", "old", 0, 0644);
+	root_puts_there("f", "old", ROOT, 0644);
 	int fd = (int)works(open(here("f"), O_WRONLY));
 	works(write(fd, "new", 3));
-	works(fchown(fd, 0, 0));
+	works(fchown(fd, ROOT, ROOT));
 	works(fchmod(fd, 0744));
 	works(chmod(there("f"), 0664));
 	works(fchmod(fd, 0700));
 	works(close(fd));
-	expect_there("f", "new", 0, 0700);
+	assert_file_there("f", "new", ROOT, 0700);
 }
 
-static void a_wider_mode_does_not_open_the_content_before_it(void)
+static void wider_mode_does_not_expose_earlier_content(void)
 {
-	put_there("f", "secret", 0, 0622);
+	root_puts_there("f", "secret", ROOT, 0622);
 	as_alice();
 	int fd = (int)works(open(here("f"), O_WRONLY));
-	put_there("f", "public text", 0, 0666);
+	root_puts_there("f", "public text", ROOT, 0666);
 	as_alice();
 	works(futimens(fd, NULL));
-	holds(!file_is(through(fd), "secret"));
+	holds(!file_is(proc_fd_path(fd), "secret"));
 }
 
 static bool is_empty(int fd)
@@ -260,7 +265,7 @@ static bool is_empty(int fd)
 /* The kernel's pages still hold what the user wrote, and an O_PATH descriptor can execute them. */
 static void a_deleted_file_gets_no_setuid_back_at_its_last_close(void)
 {
-	put_there("f", "", 0, 04777);
+	root_puts_there("f", "", ROOT, 04777);
 	as_alice();
 	int fd = (int)works(open(here("f"), O_WRONLY)), held = (int)works(open(here("f"), O_PATH));
 	posix_as_root();
@@ -273,10 +278,10 @@ static void a_deleted_file_gets_no_setuid_back_at_its_last_close(void)
 	equal(mode_of(held), 0777);
 }
 
-static void a_deleted_file_stays_closed_after_its_last_close(void)
+static void deleted_file_keeps_its_narrowed_mode_after_its_last_close(void)
 {
-	put_there("f", "", 0, 0644);
-	put_there("g", "", 0, 04755);
+	root_puts_there("f", "", ROOT, 0644);
+	root_puts_there("g", "", ROOT, 04755);
 	int fd = (int)works(open(here("f"), O_WRONLY)), held = (int)works(open(here("f"), O_PATH));
 	int program = (int)works(open(here("g"), O_RDONLY)),
 	    held_program = (int)works(open(here("g"), O_PATH));
@@ -324,7 +329,7 @@ static void a_program_that_runs_gets_no_setuid_of_later_content(void)
 	int fd = (int)works(open(here("sleep"), O_RDONLY));
 	int pid = run_spawn((const char *const[]){here("sleep"), "60", NULL}, "/dev/null");
 	holds(wait_until(runs_from_here, &pid, 30000));
-	put_program_there("sleep", 'b', 0, 04755);
+	put_program_there("sleep", 'b', ROOT, 04755);
 	works(flock(fd, LOCK_SH));
 	mode_t held = mode_of(fd), named = posix_mode(here("sleep"));
 	kill(pid, SIGKILL);
@@ -333,20 +338,21 @@ static void a_program_that_runs_gets_no_setuid_of_later_content(void)
 	equal(named, 04755);
 }
 
-static void a_setuid_program_does_not_run_as_it_was_before(void)
+/* The file is no valid program, so ENOEXEC shows that the kernel has opened it. */
+static void exec_of_an_outdated_setuid_program_fails_with_estale(void)
 {
-	put_there("f", "no program", 0, 04755);
+	root_puts_there("f", "no program", ROOT, 04755);
 	int fd = (int)works(open(here("f"), O_RDONLY));
-	put_there("f", "mended", 0, 04755);
+	root_puts_there("f", "mended", ROOT, 04755);
 	works(access(here("f"), F_OK));
 	as_alice();
-	refused(ESTALE, execl(through(fd), "f", (char *)NULL));
+	refused(ESTALE, execl(proc_fd_path(fd), "f", (char *)NULL));
 	refused(ENOEXEC, execl(here("f"), "f", (char *)NULL));
 }
 
 static int overwrite_secret(const char *name)
 {
-	put_there(name, "secret", 0, 0600);
+	root_puts_there(name, "secret", ROOT, 0600);
 	int fd = (int)works(open(here(name), O_WRONLY | O_TRUNC));
 	works(write(fd, "public", 6));
 	return fd;
@@ -359,7 +365,7 @@ static void chmod_and_chown(void)
 }
 
 /* cp -p sets the mode through an ACL. In a shell, a process other than the writer sets the mode. */
-static void wider_permissions_do_not_open_what_was_overwritten(void)
+static void wider_permissions_do_not_expose_overwritten_content(void)
 {
 	const char *const names[] = {"acl", "mode", "owner"};
 
@@ -375,20 +381,20 @@ static void wider_permissions_do_not_open_what_was_overwritten(void)
 	}
 }
 
-static void a_writers_wider_mode_does_not_open_an_old_version(void)
+static void writers_fchmod_does_not_expose_an_old_version(void)
 {
-	put_there("f", "a secret", 0, 0600);
+	root_puts_there("f", "a secret", ROOT, 0600);
 	int fd = (int)works(open(here("f"), O_WRONLY));
-	put_there("f", "a public", 0, 0600);
+	root_puts_there("f", "a public", ROOT, 0600);
 	works(write(fd, "A", 1));
 	works(fchmod(fd, 0644));
 	as_alice();
-	holds(!file_is(through(fd), "A secret"));
+	holds(!file_is(proc_fd_path(fd), "A secret"));
 }
 
-static void the_owner_of_discarded_content_gets_no_older_content(void)
+static void new_owner_of_a_truncated_deleted_file_cannot_read_its_old_content(void)
 {
-	put_there("f", "secret", 0, 0600);
+	root_puts_there("f", "secret", ROOT, 0600);
 	int fd = (int)works(open(here("f"), O_WRONLY)), held = (int)works(open(here("f"), O_PATH));
 	works(unlink(here("f")));
 	works(ftruncate(fd, 0));
@@ -398,8 +404,8 @@ static void the_owner_of_discarded_content_gets_no_older_content(void)
 	 * owner. */
 	equal(file_write(here("g"), "1"), 0);
 	as_alice();
-	chmod(through(held), 0644);
-	holds(!file_is(through(held), "secret"));
+	chmod(proc_fd_path(held), 0644);
+	holds(!file_is(proc_fd_path(held), "secret"));
 }
 
 /* The kernel copies a write into its pages first. A refused write clears no set-ID bit. */
@@ -407,7 +413,7 @@ static void a_refused_write_is_not_read(void)
 {
 	static char page[4096], got[sizeof(page)];
 
-	put_there("f", "", 0, 0666);
+	root_puts_there("f", "", ROOT, 0666);
 	works(truncate(there("f"), 1 << 20));
 	as_alice();
 	int reader = (int)works(open(here("f"), O_RDONLY)),
@@ -427,12 +433,12 @@ static void a_refused_write_is_not_read(void)
 static void a_held_directory_gives_no_rights_after_root_took_it_over(void)
 {
 	works(mkdir(there("d"), 0777));
-	put_there("d/f", "1", 0, 0644);
+	root_puts_there("d/f", "1", ROOT, 0644);
 	works(chown(there("d"), ALICE, ALICE));
 	as_alice();
 	int dir = (int)works(open(here("d"), O_RDONLY));
 	posix_as_root();
-	works(chown(there("d"), 0, 0));
+	works(chown(there("d"), ROOT, ROOT));
 	works(chmod(there("d"), 0755));
 	as_alice();
 	refused(EPERM, fchmod(dir, 0777));
@@ -449,9 +455,9 @@ static void a_held_directory_gives_no_rights_after_root_took_it_over(void)
 
 /* The kernel's owner checks use cached attributes, even after an invalidation. So this test waits
  * out the period in which the daemon checks every call. */
-static void old_owners_have_no_rights_later_either(void)
+static void former_owner_is_still_refused_after_the_settle_period(void)
 {
-	put_there("f", "1", ALICE, 0644);
+	root_puts_there("f", "1", ALICE, 0644);
 	works(mkdir(there("d"), 0755));
 	works(chown(there("d"), ALICE, ALICE));
 	as_alice();
@@ -469,7 +475,7 @@ static void old_owners_have_no_rights_later_either(void)
 		refused(EPERM, fchown(fds[i], ALICE, ALICE));
 		refused(EPERM, fsetxattr(fds[i], ACCESS, &for_bob, sizeof(for_bob), 0));
 	}
-	expect_there("f", "1", BOB, 0644);
+	assert_file_there("f", "1", BOB, 0644);
 }
 
 struct slow_write {
@@ -496,7 +502,7 @@ static void an_old_owner_does_not_reopen_a_busy_file(void)
 		note("userfaultfd(2) is not available");
 		skip();
 	}
-	put_there("f", "1", ALICE, 0600);
+	root_puts_there("f", "1", ALICE, 0600);
 	struct slow_write w = {(int)works(open(here("f"), O_WRONLY)),
 			       mmap(NULL, size, PROT_READ, MAP_PRIVATE | MAP_ANONYMOUS, -1, 0)};
 	struct uffdio_register range = {.range = {(uintptr_t)w.page, size},
@@ -512,22 +518,22 @@ static void an_old_owner_does_not_reopen_a_busy_file(void)
 		  NULL);
 	/* seteuid(3) would wait for the other thread. */
 	setfsuid(ALICE);
-	refused(EACCES, open(through(w.fd), O_RDWR));
-	refused(EACCES, open(through(w.fd), O_RDONLY));
+	refused(EACCES, open(proc_fd_path(w.fd), O_RDWR));
+	refused(EACCES, open(proc_fd_path(w.fd), O_RDONLY));
 	setfsuid(0);
 	close(fault.fd);
 	pthread_join(writer, NULL);
 	munmap(w.page, size);
 }
 
-static void what_a_writer_takes_away_is_gone_before_its_close(void)
+static void writers_fchown_and_fchmod_revoke_access_before_its_close(void)
 {
-	put_there("given", "old", ALICE, 0644);
-	put_there("closed", "old", 0, 0666);
+	root_puts_there("given", "old", ALICE, 0644);
+	root_puts_there("closed", "old", ROOT, 0666);
 	int given = (int)works(open(there("given"), O_WRONLY)),
 	    closed = (int)works(open(there("closed"), O_WRONLY | O_TRUNC));
 	works(write(given, "new", 3));
-	works(fchown(given, 0, 0));
+	works(fchown(given, ROOT, ROOT));
 	works(fchmod(closed, 0644));
 	as_alice();
 	refused(EPERM, chmod(here("given"), 0666));
@@ -545,7 +551,7 @@ static void a_held_fifo_gets_new_permissions(void)
 	works(unlink(there("fifo")));
 	cluster_settle(cluster);
 	as_alice();
-	equal(try_open(through(fd), O_RDWR), -EACCES);
+	equal(try_open(proc_fd_path(fd), O_RDWR), -EACCES);
 }
 
 static void a_supplementary_group_counts_right_after_a_change(void)
@@ -554,7 +560,7 @@ static void a_supplementary_group_counts_right_after_a_change(void)
 	as_alice();
 	equal(file_write(here("d/f"), "1"), 0);
 	posix_as_root();
-	works(chown(there("d"), 0, STAFF));
+	works(chown(there("d"), ROOT, STAFF));
 	works(chmod(there("d"), 0770));
 	as_alice();
 	equal(file_write(here("d/g"), "2"), 0);
@@ -564,34 +570,34 @@ static void a_supplementary_group_counts_right_after_a_change(void)
 
 /* --- set-user-ID and set-group-ID --- */
 
-static void a_chown_of_nothing_changes_no_file_of_another_user(void)
+static void chown_without_ids_changes_no_file_of_another_user(void)
 {
-	put_there("program", "1", 0, 06755);
-	put_there("f", "1", 0, 0666);
+	root_puts_there("program", "1", ROOT, 06755);
+	root_puts_there("f", "1", ROOT, 0666);
 	as_alice();
 	refused(EPERM, chown(here("program"), (uid_t)-1, (gid_t)-1));
 	int fd = (int)works(open(here("f"), O_RDONLY));
-	put_there("f", "2", 0, 0600);
+	root_puts_there("f", "2", ROOT, 0600);
 	as_alice();
 	works(fchown(fd, (uid_t)-1, (gid_t)-1));
-	expect_there("program", "1", 0, 06755);
-	expect_there("f", "2", 0, 0600);
+	assert_file_there("program", "1", ROOT, 06755);
+	assert_file_there("f", "2", ROOT, 0600);
 }
 
-static void a_chown_of_nothing_by_root_puts_no_old_mode_back(void)
+static void chown_without_ids_by_root_restores_no_cached_mode(void)
 {
-	put_there("f", "1", 0, 0666);
+	root_puts_there("f", "1", ROOT, 0666);
 	int fd = (int)works(open(here("f"), O_RDONLY));
-	put_there("f", "2", 0, 04700);
+	root_puts_there("f", "2", ROOT, 04700);
 	works(fchown(fd, (uid_t)-1, (gid_t)-1));
-	expect_there("f", "2", 0, 0700);
+	assert_file_there("f", "2", ROOT, 0700);
 }
 
-static void an_outsiders_write_takes_setgid_away(void)
+static void write_from_outside_the_files_group_clears_setgid(void)
 {
-	put_there("outsider", "1", 0, 02666);
-	put_there("member", "1", STAFF, 02666);
-	put_there("program", "1", 0, 04777);
+	root_puts_there("outsider", "1", ROOT, 02666);
+	root_puts_there("member", "1", STAFF, 02666);
+	root_puts_there("program", "1", ROOT, 04777);
 	as_alice();
 	equal(file_append(here("outsider"), "2"), 0);
 	equal(file_append(here("member"), "2"), 0);
@@ -601,17 +607,17 @@ static void an_outsiders_write_takes_setgid_away(void)
 	works(statx(fd, "", AT_EMPTY_PATH, STATX_MODE, &cached));
 	equal(cached.stx_mode & 07777, 0777);
 	works(close(fd));
-	expect_there("outsider", "12", 0, 0666);
-	expect_there("member", "12", STAFF, 02666);
-	expect_there("program", "12", 0, 0777);
+	assert_file_there("outsider", "12", ROOT, 0666);
+	assert_file_there("member", "12", STAFF, 02666);
+	assert_file_there("program", "12", ROOT, 0777);
 }
 
-static void an_outsiders_truncation_of_an_empty_file_takes_setgid_away(void)
+static void truncating_an_empty_file_from_outside_its_group_clears_setgid(void)
 {
-	put_there("f", "", 0, 02666);
+	root_puts_there("f", "", ROOT, 02666);
 	as_alice();
 	works(truncate(here("f"), 0));
-	expect_there("f", "", 0, 0666);
+	assert_file_there("f", "", ROOT, 0666);
 }
 
 static void an_acl_leaves_setgid_on_a_directory_that_has_moved(void)
@@ -622,14 +628,14 @@ static void an_acl_leaves_setgid_on_a_directory_that_has_moved(void)
 	int fd = (int)works(open(here("d"), O_PATH));
 	works(rename(there("d"), there("e")));
 	equal(posix_mode(here("e")), 02777);
-	works(setxattr(through(fd), ACCESS, &for_bob, sizeof(for_bob), 0));
+	works(setxattr(proc_fd_path(fd), ACCESS, &for_bob, sizeof(for_bob), 0));
 	equal(mode_of((int)works(open(there("e"), O_RDONLY))), 02770);
 }
 
 /* Returns the mode after Alice has set an ACL through a descriptor that is older than a chgrp. */
 static mode_t mode_after_chgrp_and_acl(const char *name, gid_t before, gid_t after)
 {
-	put_there(name, "1", ALICE, 0755);
+	root_puts_there(name, "1", ALICE, 0755);
 	works(chown(there(name), ALICE, before));
 	int fd = (int)works(open(here(name), O_RDONLY));
 	equal(file_write(there(name), "2"), 0);
@@ -644,7 +650,7 @@ static mode_t mode_after_chgrp_and_acl(const char *name, gid_t before, gid_t aft
 /* Returns the mode after Alice has called fchown(2) on a descriptor that is older than a chgrp. */
 static mode_t mode_after_chgrp_and_chown(const char *name, gid_t before, gid_t after)
 {
-	put_there(name, "1", ALICE, 0644);
+	root_puts_there(name, "1", ALICE, 0644);
 	works(chown(there(name), ALICE, before));
 	works(chmod(there(name), 02644));
 	int fd = (int)works(open(here(name), O_RDONLY));
@@ -659,12 +665,12 @@ static mode_t mode_after_chgrp_and_chown(const char *name, gid_t before, gid_t a
 /* Returns the mode after Alice has truncated a file through a descriptor older than a chgrp. */
 static mode_t mode_after_chgrp_and_truncate(const char *name, gid_t before, gid_t after)
 {
-	put_there(name, "1", 0, 0666);
-	works(chown(there(name), 0, before));
+	root_puts_there(name, "1", ROOT, 0666);
+	works(chown(there(name), ROOT, before));
 	works(chmod(there(name), 02666));
 	int fd = (int)works(open(here(name), O_WRONLY));
 	equal(file_write(there(name), "2"), 0);
-	works(chown(there(name), 0, after));
+	works(chown(there(name), ROOT, after));
 	holds(file_is(here(name), "2"));
 	as_alice();
 	works(ftruncate(fd, 0));
@@ -673,6 +679,7 @@ static mode_t mode_after_chgrp_and_truncate(const char *name, gid_t before, gid_
 	return posix_mode(there(name));
 }
 
+/* The arguments are the file's old and new group. Alice is in STAFF, but not in BOB. */
 static void the_newest_group_decides_whether_a_call_takes_setgid_away(void)
 {
 	equal(mode_after_chgrp_and_acl("member", BOB, STAFF), 02770);
@@ -683,10 +690,10 @@ static void the_newest_group_decides_whether_a_call_takes_setgid_away(void)
 	equal(mode_after_chgrp_and_truncate("outsider3", STAFF, BOB), 0666);
 }
 
-static void a_member_links_a_file_that_its_write_took_setgid_from(void)
+static void group_member_can_link_a_file_after_its_write_cleared_setgid(void)
 {
-	put_there("f", "1", 0, 0775);
-	works(chown(there("f"), 0, STAFF));
+	root_puts_there("f", "1", ROOT, 0775);
+	works(chown(there("f"), ROOT, STAFF));
 	works(chmod(there("f"), 02775));
 	as_alice();
 	int fd = (int)works(open(here("f"), O_WRONLY));
@@ -703,7 +710,7 @@ static void a_users_new_file_does_not_merge_into_roots(void)
 	int fd = (int)works(open(here("f"), O_RDWR | O_CREAT | O_APPEND, 0644));
 	works(write(fd, "alice", 5));
 	works(fchmod(fd, 0666));
-	put_there("roots", "secret", 0, 0600);
+	root_puts_there("roots", "secret", ROOT, 0600);
 	works(rename(there("roots"), there("f")));
 	as_alice();
 	refused(EEXIST, fsync(fd));
@@ -711,7 +718,7 @@ static void a_users_new_file_does_not_merge_into_roots(void)
 	works(pread(fd, text, sizeof(text) - 1, 0));
 	holds(strcmp(text, "alice") == 0);
 	refused(EEXIST, close(fd));
-	expect_there("f", "secret", 0, 0600);
+	assert_file_there("f", "secret", ROOT, 0600);
 }
 
 static void roots_new_file_does_not_merge_into_a_users(void)
@@ -724,12 +731,12 @@ static void roots_new_file_does_not_merge_into_a_users(void)
 	works(rename(here("own"), here("f")));
 	posix_as_root();
 	refused(EEXIST, close(fd));
-	expect_there("f", "alice", ALICE, 0644);
+	assert_file_there("f", "alice", ALICE, 0644);
 }
 
-static void a_new_file_takes_no_reader_of_its_first_mode_into_another(void)
+static void once_readable_new_file_does_not_merge_into_a_private_file(void)
 {
-	put_there("key", "a secret", 0, 0600);
+	root_puts_there("key", "a secret", ROOT, 0600);
 	int fd = (int)works(open(here("f"), O_WRONLY | O_CREAT, 0644));
 	works(write(fd, "A", 1));
 	as_alice();
@@ -738,10 +745,10 @@ static void a_new_file_takes_no_reader_of_its_first_mode_into_another(void)
 	works(fchmod(fd, 0600));
 	works(rename(there("key"), there("f")));
 	refused(EEXIST, close(fd));
-	expect_there("f", "a secret", 0, 0600);
+	assert_file_there("f", "a secret", ROOT, 0600);
 }
 
-static void a_name_that_root_has_won_is_not_for_a_user(void)
+static void user_cannot_take_a_name_that_root_reserved_with_o_excl(void)
 {
 	works(chmod(there(""), 01777));
 	int fd = (int)works(open(there("f"), O_WRONLY | O_CREAT | O_EXCL, 0600));
@@ -752,17 +759,17 @@ static void a_name_that_root_has_won_is_not_for_a_user(void)
 	posix_as_root();
 	works(write(fd, "secret", 6));
 	works(close(fd));
-	expect_there("f", "secret", 0, 0600);
+	assert_file_there("f", "secret", ROOT, 0600);
 }
 
 static void an_exclusive_file_never_merges(void)
 {
-	put_there("g", "the renamed file", 0, 0644);
+	root_puts_there("g", "the renamed file", ROOT, 0644);
 	int fd = (int)works(open(here("f"), O_WRONLY | O_CREAT | O_EXCL, 0644));
 	works(write(fd, "old", 3));
 	works(rename(there("g"), there("f")));
 	refused(EEXIST, close(fd));
-	expect_there("f", "the renamed file", 0, 0644);
+	assert_file_there("f", "the renamed file", ROOT, 0644);
 }
 
 static void two_new_files_of_one_user_merge(void)
@@ -777,7 +784,7 @@ static void two_new_files_of_one_user_merge(void)
 
 static void members_of_a_group_append_to_one_new_file(void)
 {
-	works(chown(there(""), 0, STAFF));
+	works(chown(there(""), ROOT, STAFF));
 	works(chmod(there(""), 02770));
 	as_alice();
 	int alice = (int)works(open(here("log"), O_WRONLY | O_CREAT | O_APPEND, 0660));
@@ -807,7 +814,7 @@ static void a_new_file_does_not_appear_in_a_directory_that_root_took_over(void)
 static void a_harmless_change_of_its_directory_keeps_a_new_file(void)
 {
 	works(mkdir(there("d"), 0770));
-	works(chown(there("d"), 0, STAFF));
+	works(chown(there("d"), ROOT, STAFF));
 	as_alice();
 	int fd = (int)works(open(here("d/f"), O_WRONLY | O_CREAT, 0644));
 	works(write(fd, "1", 1));
@@ -815,7 +822,7 @@ static void a_harmless_change_of_its_directory_keeps_a_new_file(void)
 	works(chmod(there("d"), 0775));
 	as_alice();
 	works(close(fd));
-	expect_there("d/f", "1", ALICE, 0644);
+	assert_file_there("d/f", "1", ALICE, 0644);
 }
 
 static void a_directory_with_roots_new_file_is_not_empty(void)
@@ -842,9 +849,9 @@ static void a_new_file_has_the_default_acl_of_its_creation(void)
 
 /* --- directories --- */
 
-static void a_chmod_of_the_top_directory_arrives(void)
+static void chmod_of_the_mount_root_is_enforced_on_other_nodes(void)
 {
-	put_there("f", "1", 0, 0644);
+	root_puts_there("f", "1", ROOT, 0644);
 	as_alice();
 	holds(file_is(here("f"), "1"));
 	posix_as_root();
@@ -858,11 +865,11 @@ static void a_chmod_of_the_top_directory_arrives(void)
 	works(chmod(cluster->nodes[0].mount, 0755));
 }
 
-static void a_closed_directory_is_closed_at_once_on_other_machines(void)
+static void chmod_700_of_a_directory_is_enforced_immediately_on_other_nodes(void)
 {
 	works(mkdir(there("a"), 0755));
 	works(mkdir(there("a/b"), 0755));
-	put_there("a/b/f", "1", 0, 0644);
+	root_puts_there("a/b/f", "1", ROOT, 0644);
 	for (int i = 0; i < rounds(400); i++) {
 		works(chmod(here("a"), 0755));
 		as_alice();
@@ -879,7 +886,7 @@ static void a_closed_directory_is_closed_at_once_on_other_machines(void)
  * `below` stands for a call by path, which the kernel has let pass "a" by its old mode. The kernel
  * has the directory "a/b/c" cached, so a call on it sends no LOOKUP. The daemon checks ancestors
  * only for a while after a change, so a late call says nothing. */
-static void expect_refusal_below_a_closed_directory(int (*call)(int below))
+static void assert_eacces_after_chmod_700_of_ancestor(int (*call)(int below))
 {
 	static const char *const names[] = {"a/b", "a/b/c", "open", "open/c"};
 	bool in_time = false;
@@ -890,7 +897,7 @@ static void expect_refusal_below_a_closed_directory(int (*call)(int below))
 		works(mkdir(there(names[i]), 0755));
 		works(chown(there(names[i]), ALICE, ALICE));
 	}
-	put_there("a/b/f", "1", 0, 0644);
+	root_puts_there("a/b/f", "1", ROOT, 0644);
 	int below = (int)works(open(here("a/b"), O_PATH));
 	for (int i = 0; i < 20 && !in_time; i++) {
 		works(chmod(here("a"), 0755));
@@ -918,7 +925,7 @@ static int chmod_a_directory(int below)
 
 static int set_an_acl_of_a_directory(int below)
 {
-	return setxattr(path("%s/c", through(below)), ACCESS, &for_bob, sizeof(for_bob), 0);
+	return setxattr(path("%s/c", proc_fd_path(below)), ACCESS, &for_bob, sizeof(for_bob), 0);
 }
 
 /* The kernel looks up the target of each rename, except that of an exchange. */
@@ -931,32 +938,32 @@ static int exchange_with_a_directory(int below)
 static int get_an_xattr_of_a_directory(int below)
 {
 	equal(try_open(here("open"), O_RDONLY), 0);
-	return (int)getxattr(path("%s/c", through(below)), "user.a", NULL, 0);
+	return (int)getxattr(path("%s/c", proc_fd_path(below)), "user.a", NULL, 0);
 }
 
-static void an_open_that_has_passed_a_directory_is_refused_when_that_is_closed(void)
+static void open_is_refused_if_an_ancestor_became_private_during_the_walk(void)
 {
-	expect_refusal_below_a_closed_directory(open_a_file);
+	assert_eacces_after_chmod_700_of_ancestor(open_a_file);
 }
 
-static void a_chmod_that_has_passed_a_directory_is_refused_when_that_is_closed(void)
+static void chmod_is_refused_if_an_ancestor_became_private_during_the_walk(void)
 {
-	expect_refusal_below_a_closed_directory(chmod_a_directory);
+	assert_eacces_after_chmod_700_of_ancestor(chmod_a_directory);
 }
 
-static void a_setfacl_that_has_passed_a_directory_is_refused_when_that_is_closed(void)
+static void setfacl_is_refused_if_an_ancestor_became_private_during_the_walk(void)
 {
-	expect_refusal_below_a_closed_directory(set_an_acl_of_a_directory);
+	assert_eacces_after_chmod_700_of_ancestor(set_an_acl_of_a_directory);
 }
 
-static void a_getfattr_that_has_passed_a_directory_is_refused_when_that_is_closed(void)
+static void getxattr_is_refused_if_an_ancestor_became_private_during_the_walk(void)
 {
-	expect_refusal_below_a_closed_directory(get_an_xattr_of_a_directory);
+	assert_eacces_after_chmod_700_of_ancestor(get_an_xattr_of_a_directory);
 }
 
-static void an_exchange_that_has_passed_a_directory_is_refused_when_that_is_closed(void)
+static void exchange_is_refused_if_an_ancestor_became_private_during_the_walk(void)
 {
-	expect_refusal_below_a_closed_directory(exchange_with_a_directory);
+	assert_eacces_after_chmod_700_of_ancestor(exchange_with_a_directory);
 }
 
 static void a_working_directory_shows_nothing_of_the_tree_in_its_place(void)
@@ -976,7 +983,7 @@ static void a_working_directory_shows_nothing_of_the_tree_in_its_place(void)
 	posix_as_root();
 	works(mkdir(there("app/tls"), 0755));
 	works(setxattr(there("app/tls"), "user.a", "1", 1, 0));
-	put_there("app/tls/key", "secret", 0, 0644);
+	root_puts_there("app/tls/key", "secret", ROOT, 0644);
 	as_alice();
 	refused(ENOENT, open("key", O_RDONLY));
 	refused(ENOENT, open("no such name", O_RDONLY));
@@ -1006,7 +1013,7 @@ static void a_working_directory_shows_no_acl_of_the_tree_in_its_place(void)
 	holds(fgetxattr(removed, ACCESS, NULL, 0) < 0);
 }
 
-static void a_directory_that_was_moved_away_and_back_can_be_closed(void)
+static void chmod_is_enforced_on_a_directory_that_moved_away_and_back(void)
 {
 	works(mkdir(there("d"), 0755));
 	works(mkdir(there("other"), 0755));
@@ -1016,7 +1023,7 @@ static void a_directory_that_was_moved_away_and_back_can_be_closed(void)
 		equal(try_open(here("d"), O_RDONLY), 0);
 	}
 	works(chmod(there("d"), 0700));
-	put_there("d/key", "secret", 0, 0644);
+	root_puts_there("d/key", "secret", ROOT, 0644);
 	as_alice();
 	refused(EACCES, open("key", O_RDONLY));
 }
@@ -1046,7 +1053,7 @@ static void a_held_directory_keeps_its_own_rights_and_names(void)
 {
 	works(mkdir(there("d"), 0777));
 	works(mkdir(there("private"), 0700));
-	put_there("private/secret", "1", 0, 0666);
+	root_puts_there("private/secret", "1", ROOT, 0666);
 	int fd = (int)works(open(here("d"), O_PATH));
 	works(renameat2(AT_FDCWD, there("d"), AT_FDCWD, there("private"), RENAME_EXCHANGE));
 	as_alice();
@@ -1079,14 +1086,14 @@ static void exchange_there(const char *name, const char *name2)
 static void plant_link(void)
 {
 	works(mkdir(there("e"), 0777));
-	put_there("shadow", "secret", 0, 0600);
+	root_puts_there("shadow", "secret", ROOT, 0600);
 	works(symlink(there("shadow"), there("e/f")));
 }
 
-static void a_call_stays_in_its_moved_directory(void)
+static void fchmodat_follows_its_directory_through_a_remote_exchange(void)
 {
 	works(mkdir(there("d"), 0755));
-	put_there("d/f", "own", 0, 0644);
+	root_puts_there("d/f", "own", ROOT, 0644);
 	plant_link();
 	int fd = (int)works(open(here("d"), O_PATH));
 	exchange_there("d", "e");
@@ -1112,7 +1119,7 @@ static void a_removed_directory_shows_no_name_of_the_directory_at_its_path(void)
 	works(mkdir(there("d"), 0755));
 	works(mkdir(there("e"), 0755));
 	works(mkdir(there("e/sub"), 0777));
-	put_there("shadow", "secret", 0, 0600);
+	root_puts_there("shadow", "secret", ROOT, 0600);
 	works(symlink(there("shadow"), there("e/sub/f")));
 	int fd = (int)works(open(here("d"), O_PATH));
 	works(rename(there("e"), there("d")));
@@ -1139,9 +1146,9 @@ static void a_rename_publishes_no_file_of_the_directory_that_takes_its_path(void
 {
 	works(mkdir(there("d"), 0777));
 	works(mkdir(there("closed"), 0700));
-	put_there("d/f", "bait", ALICE, 0644);
-	put_there("d/g", "bait", ALICE, 0644);
-	put_there("closed/f", "old", 0, 0600);
+	root_puts_there("d/f", "bait", ALICE, 0644);
+	root_puts_there("d/g", "bait", ALICE, 0644);
+	root_puts_there("closed/f", "old", ROOT, 0600);
 	int writer = (int)works(open(here("closed/f"), O_WRONLY));
 	works(write(writer, "n", 1));
 	for (int exchanges = 0; exchanges < 2; exchanges++) {
@@ -1152,12 +1159,12 @@ static void a_rename_publishes_no_file_of_the_directory_that_takes_its_path(void
 		as_alice();
 		works(exchanges ? renameat(fd, "f", fd, "g")
 				: renameat2(fd, "g", fd, "f", RENAME_EXCHANGE));
-		expect_there("d/f", "old", 0, 0600);
+		assert_file_there("d/f", "old", ROOT, 0600);
 		exchange_there("d", "closed");
 	}
 	works(write(writer, "ew", 2));
 	works(close(writer));
-	expect_there("closed/f", "new", 0, 0600);
+	assert_file_there("closed/f", "new", ROOT, 0600);
 }
 
 /* The kernel uses READDIRPLUS at offset 0, and after a lookup in the directory. The listing starts
@@ -1169,8 +1176,8 @@ static void a_listing_leads_to_no_file_of_the_directory_that_takes_its_path(void
 
 	works(mkdir(there("d"), 0755));
 	works(mkdir(there("closed"), 0700));
-	put_there("d/f", "public", 0, 0644);
-	put_there("d/other", "public", 0, 0644);
+	root_puts_there("d/f", "public", ROOT, 0644);
+	root_puts_there("d/other", "public", ROOT, 0644);
 	cluster_settle(cluster);
 	as_alice();
 	int listing = (int)works(open(here("d"), O_RDONLY));
@@ -1180,22 +1187,22 @@ static void a_listing_leads_to_no_file_of_the_directory_that_takes_its_path(void
 	posix_as_root();
 	exchange_there("d", "closed");
 	works(rename(there("closed/f"), there("d/f")));
-	put_there("d/f", "secret", 0, 0644);
+	root_puts_there("d/f", "secret", ROOT, 0644);
 	cluster_settle(cluster);
 	as_alice();
 	works(getdents64(listing, &entry, sizeof(entry)));
 	equal(openat(listing, "f", O_RDONLY), -1);
 }
 
-static void a_held_watch_tells_nothing_of_a_closed_directory_that_takes_its_path(void)
+static void reopened_watch_reveals_nothing_of_a_private_directory_at_its_path(void)
 {
 	const char *names[] = {"public", "private", "missing"};
 	int fds[3];
 
 	works(mkdir(there("d"), 0777));
 	works(mkdir(there("closed"), 0700));
-	put_there("closed/public", "1", 0, 0644);
-	put_there("closed/private", "1", 0, 0600);
+	root_puts_there("closed/public", "1", ROOT, 0644);
+	root_puts_there("closed/private", "1", ROOT, 0600);
 	as_alice();
 	for (int i = 0; i < 3; i++) {
 		equal(file_write(here(path("d/%s", names[i])), "bait"), 0);
@@ -1203,7 +1210,7 @@ static void a_held_watch_tells_nothing_of_a_closed_directory_that_takes_its_path
 	}
 	works(renameat2(AT_FDCWD, there("d"), AT_FDCWD, there("closed"), RENAME_EXCHANGE));
 	for (int i = 0; i < 3; i++)
-		refused(EACCES, open(through(fds[i]), O_RDONLY));
+		refused(EACCES, open(proc_fd_path(fds[i]), O_RDONLY));
 }
 
 /* The kernel does not know that the directory is removed, and so sends the CREATE. */
@@ -1252,6 +1259,7 @@ static int open_placeholder(void)
 	return (int)works(open(there("tls/key"), O_RDONLY));
 }
 
+/* A lock advances a descriptor to the newest version, unless the permissions were narrowed. */
 static void publish_shows_no_secret_to_the_reader_of_a_placeholder(void)
 {
 	int fd = open_placeholder();
@@ -1272,17 +1280,17 @@ static void publish_shows_no_secret_to_the_reader_of_a_placeholder(void)
 	holds(reads_under_lock(fd, "public"));
 }
 
-static void publish_keeps_no_acl_that_a_user_has_put_in_its_way(void)
+static void publish_drops_an_acl_that_a_user_planted_on_the_file(void)
 {
 	works(mkdir(there("tls"), 0755));
-	put_there("tls/key", "", BOB, 0600);
+	root_puts_there("tls/key", "", BOB, 0600);
 	works(setxattr(there("tls/key"), ACCESS, &for_bob, sizeof(for_bob), 0));
 	publish("secret", 0755, 0640);
 	posix_as(BOB, BOB, BOB);
 	equal(try_open(there("tls/key"), O_RDONLY), -EACCES);
 }
 
-static void publish_keeps_no_acl_of_a_directory_that_a_user_has_put_in_its_way(void)
+static void publish_drops_an_acl_that_a_user_planted_on_the_directory(void)
 {
 	works(mkdir(there("tls"), 0755));
 	works(chown(there("tls"), BOB, BOB));
@@ -1294,6 +1302,7 @@ static void publish_keeps_no_acl_of_a_directory_that_a_user_has_put_in_its_way(v
 	refused(EACCES, unlink(there("tls/key")));
 }
 
+/* With an ACL, the group bits of the mode are its mask. The owning group itself has no rights. */
 static void publish_gives_a_group_no_rights_that_an_acl_denies_it(void)
 {
 	const char *key = path("%s/tree%d/key", cluster->dir, number);
@@ -1336,41 +1345,41 @@ static void run_on_two(void **state)
 
 static const struct CMUnitTest tests[] = {
 	TEST(a_descriptor_gives_no_rights_to_a_file_that_root_took_over),
-	TEST(a_descriptor_that_was_opened_rightly_goes_on_writing),
+	TEST(open_descriptor_stays_writable_after_chown_and_clears_setuid),
 	TEST(a_pending_mode_does_not_land_on_a_file_that_root_took_over),
 	TEST(a_pending_mode_does_not_undo_a_later_one),
-	TEST(a_mode_that_changes_nothing_here_closes_the_file_all_the_same),
-	TEST(an_old_owners_pending_times_cost_root_no_write),
-	TEST(a_deleted_file_of_root_gets_no_mode_from_a_user),
+	TEST(fchmod_to_the_cached_mode_overrides_a_remote_chmod),
+	TEST(pending_futimens_of_a_former_owner_does_not_fail_roots_write),
+	TEST(user_cannot_make_a_deleted_file_of_root_setuid),
 	TEST(a_deleted_file_gets_no_setgid_for_another_group),
 	TEST(a_writers_chgrp_is_not_discarded_with_its_content),
-	TEST(the_last_mode_of_a_writer_counts),
-	TEST(a_wider_mode_does_not_open_the_content_before_it),
+	TEST(writers_last_fchmod_overrides_an_earlier_remote_chmod),
+	TEST(wider_mode_does_not_expose_earlier_content),
 	TEST(a_deleted_file_gets_no_setuid_back_at_its_last_close),
-	TEST(a_deleted_file_stays_closed_after_its_last_close),
+	TEST(deleted_file_keeps_its_narrowed_mode_after_its_last_close),
 	TEST(a_program_that_runs_gets_no_setuid_of_later_content),
-	TEST(a_setuid_program_does_not_run_as_it_was_before),
-	TEST(wider_permissions_do_not_open_what_was_overwritten),
-	TEST(a_writers_wider_mode_does_not_open_an_old_version),
-	TEST(the_owner_of_discarded_content_gets_no_older_content),
+	TEST(exec_of_an_outdated_setuid_program_fails_with_estale),
+	TEST(wider_permissions_do_not_expose_overwritten_content),
+	TEST(writers_fchmod_does_not_expose_an_old_version),
+	TEST(new_owner_of_a_truncated_deleted_file_cannot_read_its_old_content),
 	TEST(a_refused_write_is_not_read),
 	TEST(a_held_directory_gives_no_rights_after_root_took_it_over),
-	TEST(old_owners_have_no_rights_later_either),
+	TEST(former_owner_is_still_refused_after_the_settle_period),
 	TEST(an_old_owner_does_not_reopen_a_busy_file),
-	TEST(what_a_writer_takes_away_is_gone_before_its_close),
+	TEST(writers_fchown_and_fchmod_revoke_access_before_its_close),
 	TEST(a_held_fifo_gets_new_permissions),
 	TEST(a_supplementary_group_counts_right_after_a_change),
-	TEST(a_chown_of_nothing_changes_no_file_of_another_user),
-	TEST(a_chown_of_nothing_by_root_puts_no_old_mode_back),
-	TEST(an_outsiders_write_takes_setgid_away),
-	TEST(an_outsiders_truncation_of_an_empty_file_takes_setgid_away),
+	TEST(chown_without_ids_changes_no_file_of_another_user),
+	TEST(chown_without_ids_by_root_restores_no_cached_mode),
+	TEST(write_from_outside_the_files_group_clears_setgid),
+	TEST(truncating_an_empty_file_from_outside_its_group_clears_setgid),
 	TEST(an_acl_leaves_setgid_on_a_directory_that_has_moved),
 	TEST(the_newest_group_decides_whether_a_call_takes_setgid_away),
-	TEST(a_member_links_a_file_that_its_write_took_setgid_from),
+	TEST(group_member_can_link_a_file_after_its_write_cleared_setgid),
 	TEST(a_users_new_file_does_not_merge_into_roots),
 	TEST(roots_new_file_does_not_merge_into_a_users),
-	TEST(a_new_file_takes_no_reader_of_its_first_mode_into_another),
-	TEST(a_name_that_root_has_won_is_not_for_a_user),
+	TEST(once_readable_new_file_does_not_merge_into_a_private_file),
+	TEST(user_cannot_take_a_name_that_root_reserved_with_o_excl),
 	TEST(an_exclusive_file_never_merges),
 	TEST(two_new_files_of_one_user_merge),
 	TEST(members_of_a_group_append_to_one_new_file),
@@ -1378,29 +1387,29 @@ static const struct CMUnitTest tests[] = {
 	TEST(a_harmless_change_of_its_directory_keeps_a_new_file),
 	TEST(a_directory_with_roots_new_file_is_not_empty),
 	TEST(a_new_file_has_the_default_acl_of_its_creation),
-	TEST(a_chmod_of_the_top_directory_arrives),
-	TEST(a_closed_directory_is_closed_at_once_on_other_machines),
-	TEST(an_open_that_has_passed_a_directory_is_refused_when_that_is_closed),
-	TEST(a_chmod_that_has_passed_a_directory_is_refused_when_that_is_closed),
-	TEST(a_setfacl_that_has_passed_a_directory_is_refused_when_that_is_closed),
-	TEST(a_getfattr_that_has_passed_a_directory_is_refused_when_that_is_closed),
-	TEST(an_exchange_that_has_passed_a_directory_is_refused_when_that_is_closed),
+	TEST(chmod_of_the_mount_root_is_enforced_on_other_nodes),
+	TEST(chmod_700_of_a_directory_is_enforced_immediately_on_other_nodes),
+	TEST(open_is_refused_if_an_ancestor_became_private_during_the_walk),
+	TEST(chmod_is_refused_if_an_ancestor_became_private_during_the_walk),
+	TEST(setfacl_is_refused_if_an_ancestor_became_private_during_the_walk),
+	TEST(getxattr_is_refused_if_an_ancestor_became_private_during_the_walk),
+	TEST(exchange_is_refused_if_an_ancestor_became_private_during_the_walk),
 	TEST(a_working_directory_shows_nothing_of_the_tree_in_its_place),
 	TEST(a_working_directory_shows_no_acl_of_the_tree_in_its_place),
-	TEST(a_directory_that_was_moved_away_and_back_can_be_closed),
+	TEST(chmod_is_enforced_on_a_directory_that_moved_away_and_back),
 	TEST(a_path_leads_into_a_directory_that_was_just_replaced),
 	TEST(a_held_directory_keeps_its_own_rights_and_names),
 	TEST(a_held_directory_shows_no_attributes_of_its_successor),
-	TEST(a_call_stays_in_its_moved_directory),
+	TEST(fchmodat_follows_its_directory_through_a_remote_exchange),
 	TEST(a_call_in_a_removed_directory_follows_no_link_of_its_successor),
 	TEST(a_removed_directory_shows_no_name_of_the_directory_at_its_path),
 	TEST(a_moved_directory_shows_no_special_name_of_the_directory_at_its_path),
 	TEST(a_rename_publishes_no_file_of_the_directory_that_takes_its_path),
-	TEST(a_held_watch_tells_nothing_of_a_closed_directory_that_takes_its_path),
+	TEST(reopened_watch_reveals_nothing_of_a_private_directory_at_its_path),
 	TEST(no_file_is_created_below_a_removed_directory),
 	TEST(publish_shows_no_secret_to_the_reader_of_a_placeholder),
-	TEST(publish_keeps_no_acl_that_a_user_has_put_in_its_way),
-	TEST(publish_keeps_no_acl_of_a_directory_that_a_user_has_put_in_its_way),
+	TEST(publish_drops_an_acl_that_a_user_planted_on_the_file),
+	TEST(publish_drops_an_acl_that_a_user_planted_on_the_directory),
 	TEST(publish_gives_a_group_no_rights_that_an_acl_denies_it),
 };
 

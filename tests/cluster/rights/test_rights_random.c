@@ -395,7 +395,7 @@ static void fail_call(unsigned number, const char *what, int error)
 	cluster_fail("call %u: %s: %s", number, what, strerror(error));
 }
 
-static void make_call(unsigned number)
+static void assert_random_call_matches_local_disk(unsigned number)
 {
 	struct call c = pick_call();
 	bool held = c.by || c.from, lags = may_lag(&c);
@@ -438,7 +438,7 @@ static void set_closed(int fd[2])
 	fd[TALLY] = fd[LOCAL] = -1;
 }
 
-static void no_user_gets_what_a_local_disk_refuses(void **state)
+static void random_calls_get_no_access_that_a_local_disk_refuses(void **state)
 {
 	const char *asked = getenv("RIGHTS_CALLS"), *seed = getenv("SEED");
 	unsigned calls = asked ? (unsigned)strtoul(asked, NULL, 10) : (unsigned)rounds(20000);
@@ -459,7 +459,7 @@ static void no_user_gets_what_a_local_disk_refuses(void **state)
 				 mkdir(t.top[0][LOCAL], 0777),
 			 0);
 	for (unsigned number = 1; number <= calls; number++) {
-		make_call(number);
+		assert_random_call_matches_local_disk(number);
 		if (number % 100 != 0 && number != calls)
 			continue;
 		cluster_settle(t.c);
@@ -480,8 +480,8 @@ static int teardown(void **state)
 
 int main(void)
 {
-	const struct CMUnitTest tests[] = {
-		cmocka_unit_test_teardown(no_user_gets_what_a_local_disk_refuses, teardown)};
+	const struct CMUnitTest tests[] = {cmocka_unit_test_teardown(
+		random_calls_get_no_access_that_a_local_disk_refuses, teardown)};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

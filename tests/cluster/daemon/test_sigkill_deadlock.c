@@ -112,7 +112,7 @@ static const char *kill_at_the_worst_moment(struct cluster *c)
 	return "killed, it did not end";
 }
 
-static void killed_while_it_waits_for_itself(const char *options)
+static void assert_sigkill_ends_blocked_daemon(const char *options)
 {
 	struct cluster *c = cluster_up(3, options);
 	struct load l = {.here = c->nodes[0].mount, .there = c->nodes[1].mount};
@@ -136,24 +136,25 @@ static void killed_while_it_waits_for_itself(const char *options)
 		cluster_fail("%s", problem);
 }
 
-static void killed_while_it_tells_the_kernel_what_changed(void **state)
+static void sigkill_works_while_a_cache_invalidation_is_blocked(void **state)
 {
 	(void)state;
-	killed_while_it_waits_for_itself("consistency=serial");
+	assert_sigkill_ends_blocked_daemon("consistency=serial");
 }
 
-static void killed_while_it_repeats_a_change(void **state)
+static void sigkill_works_while_an_inotify_replay_is_blocked(void **state)
 {
 	(void)state;
-	killed_while_it_waits_for_itself("inotify");
+	assert_sigkill_ends_blocked_daemon("inotify");
 }
 
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test_teardown(killed_while_it_tells_the_kernel_what_changed,
+		cmocka_unit_test_teardown(sigkill_works_while_a_cache_invalidation_is_blocked,
 					  cluster_teardown),
-		cmocka_unit_test_teardown(killed_while_it_repeats_a_change, cluster_teardown),
+		cmocka_unit_test_teardown(sigkill_works_while_an_inotify_replay_is_blocked,
+					  cluster_teardown),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

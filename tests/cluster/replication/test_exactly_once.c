@@ -47,7 +47,7 @@ static void put_key(struct writer *w)
 	run_done(&r);
 }
 
-static void *write_on(void *arg)
+static void *keep_writing(void *arg)
 {
 	struct writer *w = arg;
 	while (!atomic_load(w->stop) && !w->error[0]) {
@@ -68,7 +68,8 @@ static int occurrences(const char *text, const char *of)
 	return count;
 }
 
-static void check_lines(const struct cluster *c, int node, const struct writer *writers)
+static void assert_each_line_appended_once(const struct cluster *c, int node,
+					   const struct writer *writers)
 {
 	size_t size = 0;
 	char *log = file_load(path("%s/shared.log", c->nodes[node].mount), &size);
@@ -86,7 +87,8 @@ static void check_lines(const struct cluster *c, int node, const struct writer *
 	free(log);
 }
 
-static void check_keys(const struct cluster *c, int node, const struct writer *writers)
+static void assert_each_key_put_once(const struct cluster *c, int node,
+				     const struct writer *writers)
 {
 	struct run_result r;
 	tallyctl(c, node, &r, "get", "keys/", "--prefix", "--keys-only", "--output", "json", NULL);
@@ -113,7 +115,7 @@ static bool have_all_begun(void *ctx)
 	return true;
 }
 
-static void writes_outlive_their_leader_once_and_without_an_error(void **state)
+static void writes_in_flight_succeed_exactly_once_when_the_leader_dies(void **state)
 {
 	(void)state;
 	struct cluster *c = cluster_up(3, "timeout=20s");
@@ -128,7 +130,7 @@ static void writes_outlive_their_leader_once_and_without_an_error(void **state)
 					     .id = i,
 					     .by_mount = i < 4,
 					     .stop = &stop};
-		assert_int_equal(pthread_create(&threads[i], NULL, write_on, &writers[i]), 0);
+		assert_int_equal(pthread_create(&threads[i], NULL, keep_writing, &writers[i]), 0);
 	}
 	bool begun = wait_until(have_all_begun, writers, CLUSTER_WAIT_MS);
 	int before = writers[0].done;
@@ -144,8 +146,8 @@ static void writes_outlive_their_leader_once_and_without_an_error(void **state)
 		if (writers[i].error[0])
 			cluster_fail("%s", writers[i].error);
 	for (int node = 0; node < 3; node++) {
-		check_lines(c, node, writers);
-		check_keys(c, node, writers);
+		assert_each_line_appended_once(c, node, writers);
+		assert_each_key_put_once(c, node, writers);
 	}
 	note("%d appends and %d puts of one of each writer, a dead leader in between",
 	     writers[0].done, writers[5].done);
@@ -155,7 +157,7 @@ int main(void)
 {
 #define STORY(f) cmocka_unit_test_teardown(f, cluster_teardown)
 	const struct CMUnitTest tests[] = {
-		STORY(writes_outlive_their_leader_once_and_without_an_error),
+		STORY(writes_in_flight_succeed_exactly_once_when_the_leader_dies),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

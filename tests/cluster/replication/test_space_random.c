@@ -241,7 +241,7 @@ static bool nothing_waits(void *mount)
 	return none;
 }
 
-/* Refused appends wait for room until their files are gone. A daemon would send them at its stop,
+/* Refused appends wait for space until their files are gone. A daemon would send them at its stop,
  * and wait timeout= for peers that have stopped too. */
 static void remove_users_files(struct cluster *c)
 {
@@ -256,7 +256,7 @@ static void remove_users_files(struct cluster *c)
 		assert_true(wait_until(nothing_waits, c->nodes[i].mount, CLUSTER_WAIT_MS));
 }
 
-static void users_do_their_worst(uint64_t quota)
+static void assert_random_load_respects_limits(uint64_t quota)
 {
 	pid_t users[USERS];
 	struct peaks most = {0};
@@ -293,24 +293,26 @@ static void users_do_their_worst(uint64_t quota)
 	munmap(t, sizeof(*t));
 }
 
-static void users_keep_to_the_quota_and_never_stop_root(void **state)
+static void random_user_load_stays_within_the_quota_and_never_blocks_root(void **state)
 {
 	(void)state;
-	users_do_their_worst(24 * MIB);
+	const uint64_t quota = 24 * MIB; /* Each disk has 96 MiB. */
+	assert_random_load_respects_limits(quota);
 }
 
-static void users_keep_to_the_disks_and_never_stop_root(void **state)
+static void random_user_load_on_small_disks_never_blocks_root(void **state)
 {
 	(void)state;
-	users_do_their_worst(8192 * MIB);
+	const uint64_t quota = 8192 * MIB; /* Each disk has 96 MiB. */
+	assert_random_load_respects_limits(quota);
 }
 
 int main(void)
 {
 #define STORY(f) cmocka_unit_test_teardown(f, cluster_teardown)
 	const struct CMUnitTest tests[] = {
-		STORY(users_keep_to_the_quota_and_never_stop_root),
-		STORY(users_keep_to_the_disks_and_never_stop_root),
+		STORY(random_user_load_stays_within_the_quota_and_never_blocks_root),
+		STORY(random_user_load_on_small_disks_never_blocks_root),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }
