@@ -10,6 +10,7 @@
 #include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
+#include <string.h>
 
 /* A range of borrowed bytes. A span does not own its memory. */
 struct span {
@@ -20,11 +21,23 @@ bool span_equal(struct span a, struct span b);
 /* Compares two spans in byte order, like memcmp. A prefix sorts before the longer span. */
 int span_compare(struct span a, struct span b);
 
+/* Borrows a string, without its terminating NUL. */
+static inline struct span span_of_string(const char *text)
+{
+	return (struct span){text, strlen(text)};
+}
+
 struct writer {
 	uint8_t *data; /* The writer owns this buffer. It is NULL before the first write. */
 	size_t size;
 	size_t capacity;
 };
+
+/* Borrows all that was written, until the next write. The pointer may be NULL if nothing was. */
+static inline struct span span_of_writer(const struct writer *w)
+{
+	return (struct span){w->data, w->size};
+}
 
 /* These functions append a value to the writer's buffer. A zeroed struct writer is ready for use.
  * They abort if memory runs out, so a half-encoded message is never sent. */

@@ -87,7 +87,7 @@ static bool should_claim_root(struct fs *fs)
 
 	/* A node that is still copying the cluster's data cannot tell whether the store is new. */
 	if (geteuid() == 0 || fs->config.read_only || !store_complete(fs->store) ||
-	    mvcc_get(fs->mvcc, (struct span){"", 0}, 0, &r) != 0)
+	    mvcc_get(fs->mvcc, (struct span){"", 0}, MVCC_NEWEST, &r) != 0)
 		return false;
 	bool pristine = r.uid == 0 && r.ctime_ns == 0;
 	record_done(&r);

@@ -177,8 +177,9 @@ int store_check_clock(struct store *s);
  * Otherwise it is -ETIMEDOUT while store_is_stalled. */
 int store_writable(struct store *s);
 
+enum refused_reason { REFUSED_UNAUTHENTICATED, REFUSED_REPLAY };
 /* Counts, for @status, a TCP request that failed authentication or was a replay. */
-void store_count_refused(struct store *s, bool replayed);
+void store_count_refused(struct store *s, enum refused_reason reason);
 /* Increment and read the count of the mount's reads that failed during outages. */
 void store_count_failed_read(struct store *s);
 uint64_t store_failed_reads(struct store *s);

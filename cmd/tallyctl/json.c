@@ -37,7 +37,7 @@ json_t *ctl_json_string(struct span text)
 
 json_t *ctl_json_string_or_null(const char *text)
 {
-	return text[0] ? ctl_json_string((struct span){text, strlen(text)}) : json_null();
+	return text[0] ? ctl_json_string(span_of_string(text)) : json_null();
 }
 
 json_t *ctl_json_u64(uint64_t number)

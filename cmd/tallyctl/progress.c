@@ -53,7 +53,7 @@ static void progress_draw(int percent)
 	int width = room < 0 ? 0 : room < (int)strlen(full) ? room : (int)strlen(full);
 
 	bar.drawn_ns = clock_mono_ns();
-	int64_t took_ms = (bar.drawn_ns - bar.began_ns) / 1000000;
+	int64_t took_ms = (bar.drawn_ns - bar.began_ns) / NS_PER_MS;
 	uint64_t bytes_per_s =
 		took_ms > 0 ? (bar.done_bytes - bar.began_bytes) * 1000 / (uint64_t)took_ms : 0;
 	if (bytes_per_s > 0)

@@ -37,7 +37,7 @@ int revision_arg_resolve(struct ctl *ctl, const char *text, uint64_t *revision)
 	}
 	/* A time in the future probably means that the user gave local time instead of UTC. One
 	 * second is allowed for rounding. */
-	if (w.time_ns > clock_wall_ns() + 1000000000) {
+	if (w.time_ns > clock_wall_ns() + NS_PER_S) {
 		char now[TIMESTAMP_BYTES];
 		timestamp_format(clock_wall_ns(), w.informal, now);
 		ctl_message("%s is in the future: it is now %s", text, now);

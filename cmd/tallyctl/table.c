@@ -55,7 +55,7 @@ static void terminal_print(struct span text, void (*escape)(struct writer *, str
 
 	if (terminal_output()) {
 		escape(&escaped, text);
-		text = (struct span){escaped.data, escaped.size};
+		text = span_of_writer(&escaped);
 	}
 	if (text.size > 0)
 		fwrite(text.data, 1, text.size, stdout);
@@ -187,7 +187,7 @@ void table_cell(struct table *t, enum colour colour, const char *format, ...)
 	va_end(args);
 	for (char *rest = text; rest;) { /* Escape word by word, so that spaces stay unescaped. */
 		const char *word = strsep(&rest, " ");
-		escape_name(&escaped, (struct span){word, strlen(word)});
+		escape_name(&escaped, span_of_string(word));
 		if (rest)
 			writer_u8(&escaped, ' ');
 	}

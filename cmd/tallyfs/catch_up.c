@@ -9,7 +9,7 @@
 #include <time.h>
 
 #define CHECK_NS 20000000
-#define FIRST_MESSAGE_NS INT64_C(1000000000)
+#define FIRST_MESSAGE_NS NS_PER_S
 #define MESSAGE_INTERVAL_NS INT64_C(3000000000)
 
 bool catch_up_cancelled(const struct daemonize *background, const sigset_t *signals)

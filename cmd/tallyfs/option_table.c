@@ -3,6 +3,7 @@
 #include "cmd/tallyfs/option_table.h"
 
 #include "base/assertion.h"
+#include "base/clock.h"
 #include "base/host_port.h"
 #include "cmd/lib/cluster_option.h"
 #include "cmd/lib/quantity.h"
@@ -13,8 +14,6 @@
 #include <string.h>
 #include <sys/param.h>
 #include <unistd.h>
-
-#define NS_PER_MS INT64_C(1000000)
 
 int option_reject(struct error *why, const char *name, const char *what)
 {

@@ -42,7 +42,8 @@ static bool is_regular_file(struct fs *fs, struct span key, bool stored)
 	struct inode *made =
 		dir ? inode_created_at(&fs->inodes, dir, slash ? slash + 1 : text) : NULL;
 	struct record r = {0};
-	bool found = made || (stored && mvcc_get(fs->mvcc, key, 0, &r) == 0 && S_ISREG(r.mode));
+	bool found = made ||
+		     (stored && mvcc_get(fs->mvcc, key, MVCC_NEWEST, &r) == 0 && S_ISREG(r.mode));
 
 	record_done(&r);
 	inode_put(&fs->inodes, made);

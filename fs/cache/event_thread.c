@@ -117,9 +117,9 @@ static void process_batch(struct event_thread *f)
 /* Sleeps until the thread is woken, or for at most `wait_ms`. -1 means no timeout. */
 static void wait_for_wakeup(struct event_thread *f, int wait_ms)
 {
-	int64_t until_ns = clock_mono_ns() + wait_ms * 1000000ll;
-	const struct timespec until = {.tv_sec = until_ns / 1000000000,
-				       .tv_nsec = until_ns % 1000000000};
+	int64_t until_ns = clock_mono_ns() + wait_ms * NS_PER_MS;
+	const struct timespec until = {.tv_sec = until_ns / NS_PER_S,
+				       .tv_nsec = until_ns % NS_PER_S};
 	int error = 0;
 
 	pthread_mutex_lock(&f->lock);

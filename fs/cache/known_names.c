@@ -40,8 +40,7 @@ static void known_names_visit_dir(const struct visit *v, struct inode *dir)
 		struct mvcc_list list = {0};
 		struct writer last = {0};
 		int error = mvcc_list_part(v->fs->mvcc, (struct span){key, (size_t)size}, 0,
-					   (struct span){after.data, after.size}, NAMES_AT_ONCE,
-					   &list, &last);
+					   span_of_writer(&after), NAMES_AT_ONCE, &list, &last);
 		for (size_t i = 0; i < list.count; i++)
 			known_names_visit_name(v, dir, list.names[i].name);
 		mvcc_list_done(&list);

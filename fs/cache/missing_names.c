@@ -74,7 +74,7 @@ static struct missing_name **missing_set(struct missing_names *t, uint64_t dir, 
 
 static bool missing_name_equals(const struct missing_name *n, uint64_t dir, struct span name)
 {
-	return n && n->dir == dir && span_equal(name, (struct span){n->name, strlen(n->name)});
+	return n && n->dir == dir && span_equal(name, span_of_string(n->name));
 }
 
 /* --- Replies --- */
@@ -260,7 +260,8 @@ static void *missing_names_main(void *arg)
 		}
 		t->queue = n->next;
 		pthread_mutex_unlock(&t->lock);
-		const int error = connection_expire_entry(t->fs, n->node_id, n->name, false);
+		const int error =
+			connection_expire_entry(t->fs, n->node_id, n->name, DENTRY_EXPIRE);
 		free(n);
 		pthread_mutex_lock(&t->lock);
 		t->failed |= error && error != -ENOENT; /* ENOENT: the kernel had no such dentry. */

@@ -12,7 +12,7 @@
 #define WAYS 8u
 #define PROTECTION_NS INT64_C(60000000000)
 /* A record counts as free once it has not been needed for this long. */
-#define IDLE_NS INT64_C(1000000000)
+#define IDLE_NS NS_PER_S
 
 /* This lock keeps two threads from taking the same record. Its holder takes no other lock. */
 static pthread_mutex_t claim_lock = PTHREAD_MUTEX_INITIALIZER;

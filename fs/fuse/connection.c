@@ -152,10 +152,12 @@ static int connection_write(void *ctx)
 	return writev(n->device, n->parts, n->parts[2].iov_len ? 3 : 2) < 0 ? -errno : 0;
 }
 
+enum notify_kind { NEVER_BLOCKS, MAY_BLOCK };
+
 /* Sends the notification `code` (in the header's error field, as FUSE requires), with `body` and an
- * optional `tail`. `blocks` says whether the kernel may wait for a lock that a program holds.
+ * optional `tail`. MAY_BLOCK means that the kernel may wait for a lock that a program holds.
  * Returns the kernel's error. */
-static int connection_notify(struct fs *fs, int code, bool blocks, struct iovec body,
+static int connection_notify(struct fs *fs, int code, enum notify_kind kind, struct iovec body,
 			     struct iovec tail)
 {
 	struct fuse_out_header head = {
@@ -164,8 +166,8 @@ static int connection_notify(struct fs *fs, int code, bool blocks, struct iovec 
 	int error = -ENOTCONN;
 
 	if (!(fs->fuse->notifying++ & CLOSED))
-		error = blocks ? connection_call(fs, connection_write, &n, -1)
-			       : connection_write(&n);
+		error = kind == MAY_BLOCK ? connection_call(fs, connection_write, &n, -1)
+					  : connection_write(&n);
 	fs->fuse->notifying--;
 	/* ENOENT means that the kernel has nothing to invalidate, and other errors that the
 	 * connection has ended. */
@@ -174,11 +176,13 @@ static int connection_notify(struct fs *fs, int code, bool blocks, struct iovec 
 	return error;
 }
 
-int connection_expire_entry(struct fs *fs, uint64_t parent, const char *name, bool drop)
+int connection_expire_entry(struct fs *fs, uint64_t parent, const char *name,
+			    enum dentry_action action)
 {
-	struct notify_entry entry = {parent, (uint32_t)strlen(name), drop ? 0 : EXPIRE_ONLY};
+	struct notify_entry entry = {parent, (uint32_t)strlen(name),
+				     action == DENTRY_DROP ? 0 : EXPIRE_ONLY};
 
-	return connection_notify(fs, FUSE_NOTIFY_INVAL_ENTRY, true,
+	return connection_notify(fs, FUSE_NOTIFY_INVAL_ENTRY, MAY_BLOCK,
 				 (struct iovec){&entry, sizeof(entry)},
 				 (struct iovec){(char *)name, entry.name_size + 1});
 }
@@ -187,7 +191,7 @@ void connection_invalidate(struct fs *fs, uint64_t node_id, off_t offset, off_t 
 {
 	struct fuse_notify_inval_inode_out range = {.ino = node_id, .off = offset, .len = size};
 
-	connection_notify(fs, FUSE_NOTIFY_INVAL_INODE, offset >= 0,
+	connection_notify(fs, FUSE_NOTIFY_INVAL_INODE, offset >= 0 ? MAY_BLOCK : NEVER_BLOCKS,
 			  (struct iovec){&range, sizeof(range)}, (struct iovec){0});
 }
 
@@ -195,7 +199,7 @@ bool connection_has_inode(struct fs *fs, uint64_t node_id)
 {
 	struct fuse_notify_inval_inode_out attributes = {.ino = node_id, .off = -1};
 
-	return connection_notify(fs, FUSE_NOTIFY_INVAL_INODE, false,
+	return connection_notify(fs, FUSE_NOTIFY_INVAL_INODE, NEVER_BLOCKS,
 				 (struct iovec){&attributes, sizeof(attributes)},
 				 (struct iovec){0}) != -ENOENT;
 }
@@ -205,7 +209,7 @@ void connection_store_byte(struct fs *fs, uint64_t node_id, off_t offset, uint8_
 	struct fuse_notify_store_out range = {
 		.nodeid = node_id, .offset = (uint64_t)offset, .size = 1};
 
-	connection_notify(fs, FUSE_NOTIFY_STORE, true, (struct iovec){&range, sizeof(range)},
+	connection_notify(fs, FUSE_NOTIFY_STORE, MAY_BLOCK, (struct iovec){&range, sizeof(range)},
 			  (struct iovec){&byte, 1});
 }
 
@@ -214,13 +218,13 @@ void connection_prune(struct fs *fs, uint64_t node_id)
 	struct notify_prune prune = {.count = 1, .node_id = node_id};
 
 	if (fs->kernel.prunes)
-		connection_notify(fs, NOTIFY_PRUNE, false, (struct iovec){&prune, sizeof(prune)},
-				  (struct iovec){0});
+		connection_notify(fs, NOTIFY_PRUNE, NEVER_BLOCKS,
+				  (struct iovec){&prune, sizeof(prune)}, (struct iovec){0});
 }
 
 void connection_wake_poll(struct fs *fs, uint64_t id)
 {
-	connection_notify(fs, FUSE_NOTIFY_POLL, false, (struct iovec){&id, sizeof(id)},
+	connection_notify(fs, FUSE_NOTIFY_POLL, NEVER_BLOCKS, (struct iovec){&id, sizeof(id)},
 			  (struct iovec){0});
 }
 

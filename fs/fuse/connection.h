@@ -26,11 +26,13 @@ bool connection_has_calls(struct fs *fs);
 /* Any thread may send the next six notifications, but not with a file's lock held. They have no
  * effect on an inode that the kernel does not know, or after connection_close. */
 
+enum dentry_action { DENTRY_EXPIRE, DENTRY_DROP };
 /* Expires the dentry `name` in the directory `parent`, so that the kernel looks it up again. With
- * `drop`, or before protocol 7.38, the kernel drops the dentry and the mounts below it instead.
- * The call waits for the kernel's lock of the directory. It returns 0, -ENOENT if the kernel has no
- * such dentry, or another negative errno if the dentry may still be valid. */
-int connection_expire_entry(struct fs *fs, uint64_t parent, const char *name, bool drop);
+ * DENTRY_DROP, or before protocol 7.38, the kernel drops the dentry and the mounts below it
+ * instead. The call waits for the kernel's lock of the directory. It returns 0, -ENOENT if the
+ * kernel has no such dentry, or another negative errno if the dentry may still be valid. */
+int connection_expire_entry(struct fs *fs, uint64_t parent, const char *name,
+			    enum dentry_action action);
 /* Invalidates an inode's attributes, and `size` bytes of its pages from `offset` on. A size of 0
  * reaches to the end of the file, and a negative offset leaves all pages. The call waits for the
  * kernel's locks of these pages. */

@@ -34,9 +34,9 @@ COUNTED(RMDIR, rmdir, (fuse_req_t req, fuse_ino_t parent, const char *name), (re
 COUNTED(SYMLINK, symlink, (fuse_req_t req, const char *target, fuse_ino_t parent, const char *name),
 	(req, target, parent, name))
 COUNTED(RENAME, rename,
-	(fuse_req_t req, fuse_ino_t from, const char *name, fuse_ino_t to, const char *name2,
+	(fuse_req_t req, fuse_ino_t from, const char *name, fuse_ino_t to, const char *new_name,
 	 unsigned flags),
-	(req, from, name, to, name2, flags))
+	(req, from, name, to, new_name, flags))
 COUNTED(LINK, link, (fuse_req_t req, fuse_ino_t ino, fuse_ino_t parent, const char *name),
 	(req, ino, parent, name))
 COUNTED(OPEN, open, (fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *file), (req, ino, file))

@@ -69,7 +69,7 @@ static void request_unref(struct request *rq)
 	inode_put(&fs->inodes, rq->held2);
 	writer_free(&rq->value);
 	free(rq->name);
-	free(rq->name2);
+	free(rq->new_name);
 	free(rq->ask);
 	pthread_mutex_destroy(&rq->lock);
 	free(rq);
@@ -161,7 +161,7 @@ static bool request_scope(struct store_op *op, struct store_scope *out)
 	out->ino = n && n->kind == INODE_FILE && n->file.version ? n->ino : 0;
 	out->key_size = 0;
 	if (!n || n->kind != INODE_DIR || !rq->name || strchr(rq->name, rq->fs->config.rev_mark) ||
-	    rq->name2)
+	    rq->new_name)
 		return out->ino != 0;
 	int size = mvcc_key_in(rq->fs->mvcc, n->ino, rq->name, out->key, NULL);
 	out->key_size = size < 0 ? 0 : (size_t)size;

@@ -30,8 +30,8 @@ struct request {
 	/* The libfuse request, or NULL for a background request, which sends no reply. */
 	fuse_req_t req;
 	/* The fields from here to `call` carry an operation's state from step to step. */
-	struct inode *inode; /* The kernel keeps `inode` and `inode2` alive until the reply. */
-	struct inode *inode2;
+	struct inode *inode; /* The kernel keeps `inode` and `new_parent` alive until the reply. */
+	struct inode *new_parent;
 	/* A reference to an inode, or NULL. The request drops it when it ends. */
 	struct inode *held;
 	/* A second inode reference, or NULL. The request drops it when it ends. */
@@ -47,7 +47,7 @@ struct request {
 	/* The file name that the operation acts on. The request frees it when it ends. */
 	char *name;
 	/* A second name, such as the target of a rename. The request frees it when it ends. */
-	char *name2;
+	char *new_name;
 	struct writer value;
 	struct stat attr;
 	struct fuse_file_info file;

@@ -26,7 +26,7 @@ struct entry_id entry_id_of(uint64_t dir, struct span name)
 
 void inode_note_name(struct inode *n, const struct inode *parent, const char *name)
 {
-	const struct entry_id id = entry_id_of(parent->ino, (struct span){name, strlen(name)});
+	const struct entry_id id = entry_id_of(parent->ino, span_of_string(name));
 
 	n->dentry.name_hash = inode_name_hash(parent, name);
 	n->dentry.dir = id.dir;

@@ -528,7 +528,7 @@ void file_command(const struct file *f, struct command *c)
 		c->uid = f->st.st_uid;
 		c->gid = f->st.st_gid;
 		c->mode = f->st.st_mode;
-		c->write.acl = acl_access((struct span){f->inherited.data, f->inherited.size});
+		c->write.acl = acl_access(span_of_writer(&f->inherited));
 		/* For a new file, c->uid is the owner. So the writer's uid goes into c->author. */
 		c->author.known = f->sent_writer != 0;
 		c->author.uid = f->sent_writer;

@@ -59,7 +59,7 @@ uint64_t inode_name_hash(const struct inode *parent, const char *name)
 
 static uint64_t hash_dir(const struct inode *parent, const char *name)
 {
-	return hash_number(parent->number) ^ hash_bytes((struct span){name, strlen(name)});
+	return hash_number(parent->number) ^ hash_bytes(span_of_string(name));
 }
 
 static uint64_t hash_past(uint64_t ino, uint64_t rev)
@@ -736,32 +736,32 @@ static void follow_rename(struct inodes *t, struct inode *n, struct inode *paren
 		inode_move(t, n, parent, name);
 }
 
-void inode_rename(struct inodes *t, struct inode *parent, const char *name, struct inode *parent2,
-		  const char *name2, bool exchange)
+void inode_rename(struct inodes *t, struct inode *parent, const char *name,
+		  struct inode *new_parent, const char *new_name, bool exchange)
 {
 	pthread_mutex_lock(&t->lock);
-	struct inode *n = find_child(t, parent, name), *other = find_child(t, parent2, name2);
+	struct inode *n = find_child(t, parent, name), *other = find_child(t, new_parent, new_name);
 	if (other && exchange)
 		follow_rename(t, other, parent, name);
 	else if (other)
 		inode_unlink(t, other);
 	if (n)
-		follow_rename(t, n, parent2, name2);
+		follow_rename(t, n, new_parent, new_name);
 	pthread_mutex_unlock(&t->lock);
 }
 
 void inode_rename_dir(struct inodes *t, struct inode *parent, const char *name, uint64_t ino,
-		      struct inode *parent2, const char *name2, uint64_t replaced)
+		      struct inode *new_parent, const char *new_name, uint64_t replaced)
 {
 	pthread_mutex_lock(&t->lock);
-	struct inode *n = dir_find(t, parent, name), *other = dir_find(t, parent2, name2);
+	struct inode *n = dir_find(t, parent, name), *other = dir_find(t, new_parent, new_name);
 	bool moves = n && n->ino == ino;
 	if (other && other->ino == replaced)
 		inode_unlink(t, other);
 	else if (other && moves)
 		dir_hide(t, other);
 	if (moves)
-		follow_rename(t, n, parent2, name2);
+		follow_rename(t, n, new_parent, new_name);
 	pthread_mutex_unlock(&t->lock);
 }
 

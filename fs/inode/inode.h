@@ -460,12 +460,12 @@ void inode_unhash(struct inode *n, const struct record *newer);
 void inode_remove(struct inodes *t, struct inode *n);
 /* Moves the inode at the first name to the second name. An inode at the second name is removed, or
  * with `exchange` moves to the first name. */
-void inode_rename(struct inodes *t, struct inode *parent, const char *name, struct inode *parent2,
-		  const char *name2, bool exchange);
+void inode_rename(struct inodes *t, struct inode *parent, const char *name,
+		  struct inode *new_parent, const char *new_name, bool exchange);
 /* Follows an earlier rename of the directory `ino` over the directory `replaced`, which may be 0.
  * The names may have been used again since, so no other inode is moved or removed. */
 void inode_rename_dir(struct inodes *t, struct inode *parent, const char *name, uint64_t ino,
-		      struct inode *parent2, const char *name2, uint64_t replaced);
+		      struct inode *new_parent, const char *new_name, uint64_t replaced);
 /* Where the table has a directory or a new file. */
 struct inode_place {
 	uint64_t dir; /* The inode number of the parent, or 0 if the inode has none. */

@@ -235,7 +235,7 @@ static int drop_dentry(struct dir_mover *f, struct inode *n)
 	inode_place(&fs->inodes, n, &place);
 	dentry_inval_dir_and_wait(fs, n->ino);
 	if (parent && is_removed(fs, parent))
-		connection_expire_entry(fs, inode_id(&fs->inodes, parent), place.name, true);
+		connection_expire_entry(fs, inode_id(&fs->inodes, parent), place.name, DENTRY_DROP);
 	else if (parent && inode_has_name(&fs->inodes, n))
 		error = look_up_in(f, parent, place.name);
 	inode_put(&fs->inodes, parent);
@@ -325,7 +325,7 @@ int dir_mover_run(struct dir_mover *f, uint64_t replayed)
 			f->stopping ? attempt_end(f, a) : attempt_run(f, a, replayed);
 		}
 	}
-	return f->due_ns ? (int)(MAX(f->due_ns - clock_mono_ns(), 0) / 1000000 + 1) : -1;
+	return f->due_ns ? (int)(MAX(f->due_ns - clock_mono_ns(), 0) / NS_PER_MS + 1) : -1;
 }
 
 void dir_mover_move(struct dir_mover *f, struct inode *n)

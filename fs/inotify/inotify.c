@@ -131,7 +131,7 @@ static void replay_end(struct inotify *i, int error)
 	const struct event_replay s = *locked;
 	inotify_replay_unlock(i);
 	restore_name(i->fs, &s, &s.name);
-	restore_name(i->fs, &s, &s.name2);
+	restore_name(i->fs, &s, &s.new_name);
 	struct inode *dir = S_ISDIR(s.mode) ? inode_find_dir(&i->fs->inodes, s.ino) : NULL;
 	if (dir && error)
 		moved_dirs_add(i->fs, dir);
@@ -241,8 +241,8 @@ static int call_replay(struct inotify *i, struct call c)
 		error = call_mount(i, c);
 		struct event_replay *s = inotify_replay_lock(i);
 		bool again = error && s->postponed, second = !s->name.obstacle;
-		uint64_t obstacle = second ? s->name2.obstacle : s->name.obstacle;
-		s->postponed = s->name.looked_up = s->name2.looked_up = false;
+		uint64_t obstacle = second ? s->new_name.obstacle : s->name.obstacle;
+		s->postponed = s->name.looked_up = s->new_name.looked_up = false;
 		inotify_replay_unlock(i);
 		if (!again || event_thread_stopping(i->event_thread))
 			break;
@@ -253,7 +253,7 @@ static int call_replay(struct inotify *i, struct call c)
 			nanosleep(&pause, NULL);
 		}
 		s = inotify_replay_lock(i);
-		s->name.obstacle = s->name2.obstacle = 0;
+		s->name.obstacle = s->new_name.obstacle = 0;
 		s->evictions -= obstacle != 0;
 		inotify_replay_unlock(i);
 	}
@@ -287,7 +287,7 @@ static struct inode *place_directory(struct fs *fs, struct inode *parent, const 
 		n = entry_dir(fs, parent, name, ino, INODE_NO_THREAD);
 		inode_hold(&fs->inodes, n);
 		inode_forget(&fs->inodes, n, 1); /* Undo entry_dir's count: no LOOKUP was sent. */
-		connection_expire_entry(fs, inode_id(&fs->inodes, parent), name, false);
+		connection_expire_entry(fs, inode_id(&fs->inodes, parent), name, DENTRY_EXPIRE);
 		moved_dirs_add(fs, n);
 	}
 	inode_put(&fs->inodes, parent);
@@ -547,7 +547,7 @@ static void replay_rename(struct inotify *i, const struct mvcc_event *e, struct 
 	struct calls_target target = target_of(i, p), target2 = target_of(i, p2);
 
 	s.name = name_at(i->fs, p, e->key, e->rev.main - 1);
-	s.name2 = name_at(i->fs, p2, e->to, e->rev.main - 1);
+	s.new_name = name_at(i->fs, p2, e->to, e->rev.main - 1);
 	if (s.name.ino != e->ino)
 		return;
 	/* Same parent, other path: the file only moved along with an exchanged directory. */

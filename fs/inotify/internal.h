@@ -28,11 +28,11 @@ struct replay_name {
 struct event_replay {
 	/* True while a remote change is being replayed as system calls on this mount. */
 	bool on;
-	/* The revision before the change. `name` and `name2` describe that revision. */
+	/* The revision before the change. `name` and `new_name` describe that revision. */
 	uint64_t before;
 	uint64_t at; /* The revision of the replayed change. */
 	struct replay_name name;
-	struct replay_name name2; /* The target of a rename. */
+	struct replay_name new_name; /* The target of a rename. */
 	uint64_t ino; /* The inode number of the file that is created, changed or moved. */
 	uint32_t mode;
 	/* True once the replay thread has opened the changed file. Its handle is a dummy that

@@ -22,14 +22,14 @@
 #define IN_USE_NS INT64_C(100000000)
 /* A replay waits for a dentry in use until at most this long after its first LOOKUP, because all
  * later events are delayed meanwhile. */
-#define DENTRY_GRACE_NS INT64_C(1000000000)
+#define DENTRY_GRACE_NS NS_PER_S
 
 /* Reads the record of the file `ino` at the path n->key. It is the current record if the file is
  * still at that path, or else the record at revision `rev`. */
 static int find_replay_record(struct fs *fs, const struct replay_name *n, uint64_t rev,
 			      uint64_t ino, struct record *r)
 {
-	int error = mvcc_get(fs->mvcc, n->key, 0, r);
+	int error = mvcc_get(fs->mvcc, n->key, MVCC_NEWEST, r);
 
 	if (!error && r->ino == ino)
 		return 0;
@@ -243,7 +243,7 @@ static uint64_t obstacle_of(struct fs *fs, struct inode *parent, const struct ev
 	uint64_t ino = dir_mover_obstacle(fs, parent, n->name, 0);
 
 	/* The source of a rename gets a separate inode if the directory belongs there by now. */
-	if (s->name2.name)
+	if (s->new_name.name)
 		return ino != n->ino || ino == entry_ino(fs, parent, n->name) ? ino : 0;
 	return ino != n->ino && ino != s->ino ? ino : 0;
 }
@@ -279,10 +279,10 @@ static bool must_wait(struct fs *fs, struct inode *parent, const struct event_re
  * the kernel, so a directory that it has at the target may still be at the source. */
 static bool must_wait_for_target(struct fs *fs, struct event_replay *s)
 {
-	if (!s->name2.name || !S_ISDIR(s->mode))
+	if (!s->new_name.name || !S_ISDIR(s->mode))
 		return false;
-	struct inode *parent = inode_find_dir(&fs->inodes, s->name2.parent);
-	bool waits = parent && must_wait(fs, parent, s, &s->name2);
+	struct inode *parent = inode_find_dir(&fs->inodes, s->new_name.parent);
+	bool waits = parent && must_wait(fs, parent, s, &s->new_name);
 
 	inode_put(&fs->inodes, parent);
 	return waits;
@@ -320,10 +320,10 @@ static void recognise_lookup(fuse_req_t req, fuse_ino_t parent, const char *name
 		return;
 	}
 	struct event_replay *s = inotify_replay_lock(fs->inotify);
-	struct replay_name *n = !s->on                                          ? NULL
-				: is_replayed_name(fs, &s->name, parent, name)  ? &s->name
-				: is_replayed_name(fs, &s->name2, parent, name) ? &s->name2
-										: NULL;
+	struct replay_name *n = !s->on                                             ? NULL
+				: is_replayed_name(fs, &s->name, parent, name)     ? &s->name
+				: is_replayed_name(fs, &s->new_name, parent, name) ? &s->new_name
+										   : NULL;
 	struct found f = {0};
 	if (n && (must_wait(fs, inode_of(fs, parent), s, n) ||
 		  (n == &s->name && must_wait_for_target(fs, s)))) {
@@ -337,9 +337,10 @@ static void recognise_lookup(fuse_req_t req, fuse_ino_t parent, const char *name
 		n->looked_up = true;
 		if (n->ino)
 			f = replay_inode(fs, inode_of(fs, parent), n, s->before, n->ino, n->mode,
-					 s->name2.name != NULL);
+					 s->new_name.name != NULL);
 	} else if (s->on) {
-		f = evict(fs, inode_of(fs, parent), name, s->name.obstacle ? &s->name : &s->name2);
+		f = evict(fs, inode_of(fs, parent), name,
+			  s->name.obstacle ? &s->name : &s->new_name);
 	}
 	inotify_replay_unlock(fs->inotify);
 	if (!n && !f.inode) {
@@ -442,11 +443,11 @@ static void recognise_open(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info
 	struct event_replay *s = lock_replay_or_fail(req);
 	if (!s)
 		return;
-	bool right = inode_of(fs, ino)->ino == s->ino;
-	s->opened = right;
+	bool is_replayed = inode_of(fs, ino)->ino == s->ino;
+	s->opened = is_replayed;
 	unlock_replay(req);
 	struct request *rq = request_new(fs, req);
-	if (!right) {
+	if (!is_replayed) {
 		request_reply(rq, -ESTALE);
 		return;
 	}
@@ -471,14 +472,14 @@ static void recognise_setattr(fuse_req_t req, fuse_ino_t ino, struct stat *attr,
 	if (!s)
 		return;
 	struct inode *n = inode_of(fs, ino);
-	bool right = n->ino == s->ino;
+	bool is_replayed = n->ino == s->ino;
 	unlock_replay(req);
-	if (right && n->kind == INODE_DIR) {
+	if (is_replayed && n->kind == INODE_DIR) {
 		op_getattr(req, ino, NULL);
 		return;
 	}
 	struct request *rq = request_new(fs, req);
-	if (right) {
+	if (is_replayed) {
 		pthread_mutex_lock(&n->file.lock);
 		file_stat(&n->file, &st);
 		pthread_mutex_unlock(&n->file.lock);
@@ -529,16 +530,16 @@ static void recognise_rmdir(fuse_req_t req, fuse_ino_t parent, const char *name)
 /* Moves a renamed directory in the inode table. Files need no such move: committed files have no
  * name in the table, and an uncommitted new file keeps its name. */
 static void move_dir(struct fs *fs, const struct event_replay *s, fuse_ino_t parent,
-		     fuse_ino_t parent2)
+		     fuse_ino_t new_parent)
 {
 	if (S_ISDIR(s->mode))
 		inode_rename_dir(&fs->inodes, inode_of(fs, parent), s->name.name, s->name.ino,
-				 inode_of(fs, parent2), s->name2.name, s->name2.ino);
+				 inode_of(fs, new_parent), s->new_name.name, s->new_name.ino);
 }
 
 /* Pretends to rename. ESTALE makes the kernel look both names up first, if it has not. */
-static void rename_names(fuse_req_t req, fuse_ino_t parent, const char *name, fuse_ino_t parent2,
-			 const char *name2)
+static void rename_names(fuse_req_t req, fuse_ino_t parent, const char *name, fuse_ino_t new_parent,
+			 const char *new_name)
 {
 	struct fs *fs = fs_of(req);
 	struct event_replay *s = lock_replay_or_fail(req);
@@ -547,19 +548,20 @@ static void rename_names(fuse_req_t req, fuse_ino_t parent, const char *name, fu
 	if (!s)
 		return;
 	if (is_replayed_name(fs, &s->name, parent, name) &&
-	    is_replayed_name(fs, &s->name2, parent2, name2))
-		error = s->name.looked_up && s->name2.looked_up ? 0 : -ESTALE;
+	    is_replayed_name(fs, &s->new_name, new_parent, new_name))
+		error = s->name.looked_up && s->new_name.looked_up ? 0 : -ESTALE;
 	if (!error)
-		move_dir(fs, s, parent, parent2);
+		move_dir(fs, s, parent, new_parent);
 	unlock_replay(req);
 	request_refuse(req, error);
 }
 
 static void recognise_rename(fuse_req_t req, fuse_ino_t parent, const char *name,
-			     fuse_ino_t parent2, const char *name2, unsigned flags)
+			     fuse_ino_t new_parent, const char *new_name, unsigned flags)
 {
-	inotify_is_replay(req) ? rename_names(req, parent, name, parent2, name2)
-			       : fs_of(req)->plain.rename(req, parent, name, parent2, name2, flags);
+	inotify_is_replay(req)
+		? rename_names(req, parent, name, new_parent, new_name)
+		: fs_of(req)->plain.rename(req, parent, name, new_parent, new_name, flags);
 }
 
 static void recognise_flush(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *file)

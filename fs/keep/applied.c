@@ -21,8 +21,8 @@ struct change {
 	struct fs *fs;
 	const struct request_slot *slot;
 	enum { NO_CHANGE, MAKES, REMOVES, RENAMES, SETS } what;
-	struct inode *inode, *inode2;
-	const char *name, *name2;
+	struct inode *inode, *new_parent;
+	const char *name, *new_name;
 	bool exchanges;
 	/* The revision that has made the change, or 0, and the inode number of its file. */
 	struct rev found;
@@ -54,10 +54,10 @@ static void change_parse(struct change *c)
 			continue;
 		c->what = changes[i].what;
 		c->name = c->slot->body + changes[i].name_offset;
-		c->name2 = c->name + strlen(c->name) + 1;
+		c->new_name = c->name + strlen(c->name) + 1;
 	}
 	c->inode = kept_inode_find(c->fs, c->slot->in.nodeid);
-	c->inode2 = c->what == RENAMES ? kept_inode_find(c->fs, rename->newdir) : NULL;
+	c->new_parent = c->what == RENAMES ? kept_inode_find(c->fs, rename->newdir) : NULL;
 	c->exchanges = c->slot->in.opcode == FUSE_RENAME2 && rename->flags & RENAME_EXCHANGE;
 }
 
@@ -67,8 +67,7 @@ bool kept_is_entry(struct fs *fs, struct span key, uint64_t revision, uint64_t d
 	const char *text = key.data, *slash = memrchr(text, '/', key.size);
 	size_t from = slash ? (size_t)(slash - text) + 1 : 0;
 
-	return span_equal((struct span){text + from, key.size - from},
-			  (struct span){name, strlen(name)}) &&
+	return span_equal((struct span){text + from, key.size - from}, span_of_string(name)) &&
 	       entry_parent_at(fs, key, revision) == dir;
 }
 
@@ -97,19 +96,19 @@ static bool has_attributes(const struct fuse_setattr_in *set, const struct recor
 static bool reflects_attr_change(const struct change *c, const struct mvcc_event *e)
 {
 	const struct fuse_setxattr_in *xattr = (const void *)c->slot->body;
-	size_t room = (size_t)((const char *)(c->slot + 1) - c->name2);
+	size_t room = (size_t)((const char *)(c->slot + 1) - c->new_name);
 	uint32_t op = c->slot->in.opcode;
 	struct record r = {0};
 	struct span value;
 
 	if (mvcc_get_stored(c->fs->mvcc, e->rev, &r) != 0)
 		return false;
-	bool has = xattrs_find(r.xattrs, (struct span){c->name, strlen(c->name)}, &value) == 0;
+	bool has = xattrs_find(r.xattrs, span_of_string(c->name), &value) == 0;
 	bool set = op == FUSE_SETATTR ? has_attributes((const void *)c->slot->body, &r)
 		   : op == FUSE_REMOVEXATTR
 			   ? !has
 			   : has && xattr->size <= room &&
-				     span_equal(value, (struct span){c->name2, xattr->size});
+				     span_equal(value, (struct span){c->new_name, xattr->size});
 	record_done(&r);
 	return set;
 }
@@ -141,11 +140,12 @@ static bool is_change(const struct change *c, const struct mvcc_event *e)
 		/* The history shows an exchange as new files under both names. */
 		if (c->exchanges)
 			return e->type == MVCC_EVENT_PUT &&
-			       kept_is_entry(c->fs, e->key, revision, c->inode2->ino, c->name2) &&
+			       kept_is_entry(c->fs, e->key, revision, c->new_parent->ino,
+					     c->new_name) &&
 			       replaces_file(c->fs, e);
 		return e->type == MVCC_EVENT_RENAME &&
 		       kept_is_entry(c->fs, e->key, revision - 1, c->inode->ino, c->name) &&
-		       kept_is_entry(c->fs, e->to, revision, c->inode2->ino, c->name2);
+		       kept_is_entry(c->fs, e->to, revision, c->new_parent->ino, c->new_name);
 	default:
 		return e->type == MVCC_EVENT_PUT && e->ino == c->inode->ino &&
 		       reflects_attr_change(c, e);
@@ -213,13 +213,13 @@ static void update_inode_table(const struct change *c)
 {
 	struct inodes *t = &c->fs->inodes;
 	struct inode *n = inode_at(t, c->inode, c->name);
-	struct inode *other = c->inode2 ? inode_at(t, c->inode2, c->name2) : NULL;
+	struct inode *other = c->new_parent ? inode_at(t, c->new_parent, c->new_name) : NULL;
 	bool pending = n ? n->ino == c->ino : other && other->ino != c->ino;
 
 	if (pending && c->what == REMOVES)
 		inode_remove(t, n);
 	else if (pending)
-		inode_rename(t, c->inode, c->name, c->inode2, c->name2, c->exchanges);
+		inode_rename(t, c->inode, c->name, c->new_parent, c->new_name, c->exchanges);
 	inode_put(t, n);
 	inode_put(t, other);
 }

@@ -33,7 +33,7 @@ struct span fields_record(struct fields *c)
 	if (c->out.size == 0)
 		return (struct span){c->recent, c->used * sizeof(*c->recent)};
 	fields_flush(c);
-	return (struct span){c->out.data, c->out.size};
+	return span_of_writer(&c->out);
 }
 
 uint64_t fields_get(struct fields *c)

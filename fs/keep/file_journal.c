@@ -291,7 +291,7 @@ bool file_journal_decode(struct file_journal_content *content)
 
 	for (uint32_t i = 0; i <= JOURNAL_CHECKPOINTS_MAX; i++)
 		write_buffer_init(&content->parts[i]);
-	fields_decode(&c, (struct span){content->bytes.data, content->bytes.size}, 0);
+	fields_decode(&c, span_of_writer(&content->bytes), 0);
 	while (reader_left(&c.in) && !c.in.failed) {
 		uint64_t type = fields_get(&c);
 		if (type == RECORD_CHECKPOINT)

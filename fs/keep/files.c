@@ -213,9 +213,11 @@ static void file_rewrite(struct fs *fs, struct inode *n, enum file_journal_rewri
 				     : file_journal_remove(fs, n));
 }
 
+enum record_when { RECORD_IF_NEW, RECORD_ALWAYS };
+
 /* Commits the journal's new records. `written_by` is the id of the WRITE that has made them, or 0.
- * The file's record is written if the journal is new, or if `always` is true. */
-static void file_commit(struct fs *fs, struct inode *n, uint64_t written_by, bool always)
+ * The file's record is written if the journal is new, or with RECORD_ALWAYS. */
+static void file_commit(struct fs *fs, struct inode *n, uint64_t written_by, enum record_when when)
 {
 	if (is_final(n))
 		return;
@@ -223,7 +225,8 @@ static void file_commit(struct fs *fs, struct inode *n, uint64_t written_by, boo
 		file_put(fs, n, file_journal_remove(fs, n));
 	} else {
 		file_journal_commit(fs, n, written_by);
-		if (always || !(n->recorded & RECORDED_DIRTY) || n->journal->log.overflowed)
+		if (when == RECORD_ALWAYS || !(n->recorded & RECORDED_DIRTY) ||
+		    n->journal->log.overflowed)
 			file_put(fs, n, (struct shared_log){0});
 	}
 	kept_write_is_journaled(fs, written_by);
@@ -246,12 +249,12 @@ void kept_file_edited(void *fs, struct file *f, const struct file_edit *edit)
 
 void kept_file_written(struct fs *fs, struct inode *n)
 {
-	file_commit(fs, n, kept_write_in_progress(), false);
+	file_commit(fs, n, kept_write_in_progress(), RECORD_IF_NEW);
 }
 
 void kept_file_changed(struct fs *fs, struct inode *n)
 {
-	file_commit(fs, n, 0, true);
+	file_commit(fs, n, 0, RECORD_ALWAYS);
 }
 
 void kept_file_sent(struct fs *fs, struct inode *n, const struct command *c)
@@ -260,7 +263,7 @@ void kept_file_sent(struct fs *fs, struct inode *n, const struct command *c)
 		return;
 	kept_progress(fs);
 	file_journal_checkpoint(fs, n, c);
-	file_commit(fs, n, 0, false);
+	file_commit(fs, n, 0, RECORD_IF_NEW);
 }
 
 /* Trims the journal after a writeback. A held save (stored by the cluster, but not yet committed)

@@ -292,7 +292,7 @@ static const char *obstacle_of(struct fs *fs)
 		return DAMAGED;
 	if (k->state->attempts >= ATTEMPTS_MAX)
 		return "each daemon that took it over has crashed";
-	if (!span_equal(options, (struct span){k->options.data, k->options.size}))
+	if (!span_equal(options, span_of_writer(&k->options)))
 		return "its options differ";
 	if ((k->state->cluster && k->state->cluster != mvcc_cluster_id(fs->mvcc)) ||
 	    kept_history_went_back(fs->store, k->state))

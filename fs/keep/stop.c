@@ -103,7 +103,7 @@ static bool withdraw(struct stop *s, struct inode *n)
 	if (writeback_in_flight(n))
 		return true;
 	if (holds)
-		held_save_end(s->fs, n, false);
+		held_save_end(s->fs, n, SAVE_DISCARD);
 	return holds;
 }
 

@@ -279,7 +279,7 @@ static struct check check_name(struct fs *fs, const struct inode *parent, const 
 
 	if (fence_any(fs))
 		check_place(fs, &c, entry_ino(fs, parent, name),
-			    entry_id_of(parent->ino, (struct span){name, strlen(name)}));
+			    entry_id_of(parent->ino, span_of_string(name)));
 	return c;
 }
 

@@ -178,7 +178,7 @@ static void start_ttl(struct lock_lease *s, uint64_t id, int64_t sent_ns)
 static void set_lease(struct lock_lease *s, uint64_t id, uint32_t ttl_s)
 {
 	s->id = id;
-	s->ttl_ns = (int64_t)ttl_s * 1000000000;
+	s->ttl_ns = (int64_t)ttl_s * NS_PER_S;
 	s->until_ns = s->renew_ns = 0;
 	s->used_ns = clock_mono_ns();
 }
@@ -358,7 +358,7 @@ static void renew_or_revoke(struct lock_lease *s)
 
 static void lease_wait_until(struct lock_lease *s, int64_t at_ns)
 {
-	struct timespec at = {at_ns / 1000000000, at_ns % 1000000000};
+	struct timespec at = {at_ns / NS_PER_S, at_ns % NS_PER_S};
 
 	pthread_cond_timedwait(&s->changed, &s->lock, &at);
 }
@@ -472,7 +472,7 @@ void lock_lease_await_cluster(struct request *rq, request_step *next)
 /* Returns when to stop waiting for the revocation: at `until`, or when the lease expires anyway. */
 static struct timespec revoke_deadline(const struct lock_lease *s, const struct timespec *until)
 {
-	struct timespec runs_out = {s->until_ns / 1000000000, s->until_ns % 1000000000};
+	struct timespec runs_out = {s->until_ns / NS_PER_S, s->until_ns % NS_PER_S};
 
 	return s->id && runs_out.tv_sec < until->tv_sec ? runs_out : *until;
 }

@@ -297,7 +297,7 @@ static void *owners_run(void *ctx)
 
 	pthread_mutex_lock(&t->lock);
 	while (!t->ending || t->granted) {
-		const struct timespec at = {check_ns / 1000000000, check_ns % 1000000000};
+		const struct timespec at = {check_ns / NS_PER_S, check_ns % NS_PER_S};
 		if (clock_mono_ns() >= check_ns) {
 			owners_check(t);
 			check_ns = clock_mono_ns() + CHECK_NS;

@@ -22,10 +22,9 @@ static void write_path(struct fs *fs, const struct lost_fence *lost, struct writ
 
 	if (gone)
 		size = mvcc_key_in(fs->mvcc, lost->dir, "(deleted)", key, NULL);
-	escape_name(out, (struct span){fs->config.mountpoint, strlen(fs->config.mountpoint)});
+	escape_name(out, span_of_string(fs->config.mountpoint));
 	writer_u8(out, '/');
-	escape_name(out, size > 0 ? (struct span){key, (size_t)size}
-				  : (struct span){"(deleted)", strlen("(deleted)")});
+	escape_name(out, size > 0 ? (struct span){key, (size_t)size} : span_of_string("(deleted)"));
 }
 
 /* Replaces `out` with the C string "process P of user U has lost its lock on PATH". */

@@ -24,7 +24,7 @@ REFUSED(mkdir, (fuse_req_t req, fuse_ino_t parent, const char *name, mode_t mode
 REFUSED(removal, (fuse_req_t req, fuse_ino_t ino, const char *name))
 REFUSED(symlink, (fuse_req_t req, const char *target, fuse_ino_t parent, const char *name))
 REFUSED(rename, (fuse_req_t req, fuse_ino_t from, const char *name, fuse_ino_t to,
-		 const char *name2, unsigned flags))
+		 const char *new_name, unsigned flags))
 REFUSED(link, (fuse_req_t req, fuse_ino_t ino, fuse_ino_t parent, const char *name))
 REFUSED(create, (fuse_req_t req, fuse_ino_t parent, const char *name, mode_t mode,
 		 struct fuse_file_info *file))

@@ -1,7 +1,7 @@
 /* name.c: the operations on names: MKDIR, MKNOD, SYMLINK, LINK, RMDIR, UNLINK and RENAME. Each runs
  * as a chain of steps that take (rq, error), and submits a command. A "created" file is new on this
  * mount and not in the store yet, so the cluster can't check or remove it. rq->inode is the parent
- * directory, but the file itself during a writeback. rq->inode2 is a link's file or a rename's
+ * directory, but the file itself during a writeback. rq->new_parent is a link's file or a rename's
  * target directory. rq->held and rq->held2 keep inodes referenced until the request ends. */
 #include "base/alloc.h"
 #include "fs/ops/ops.h"
@@ -39,8 +39,8 @@ static void check_parents_ancestors(struct request *rq, int error)
 {
 	if (!error)
 		error = permission_check_above(rq, rq->inode);
-	if (!error && rq->inode2 && rq->inode2->kind == INODE_DIR)
-		error = permission_check_above(rq, rq->inode2);
+	if (!error && rq->new_parent && rq->new_parent->kind == INODE_DIR)
+		error = permission_check_above(rq, rq->new_parent);
 	request_resume(rq, error);
 }
 
@@ -49,7 +49,7 @@ static void check_parents_ancestors(struct request *rq, int error)
 static void check_dirs(struct request *rq, bool looked_up, request_step *next)
 {
 	struct inode *root = &rq->fs->inodes.root;
-	bool in_root = rq->inode == root && (!rq->inode2 || rq->inode2 == root);
+	bool in_root = rq->inode == root && (!rq->new_parent || rq->new_parent == root);
 
 	request_push(rq, next);
 	if (looked_up && (in_root || request_lookup_was_fresh(rq)))
@@ -109,7 +109,7 @@ static void make_name_submit(struct request *rq, int error)
 	c.mode = rq->mode;
 	c.create.rdev = rq->rdev;
 	if (c.type == COMMAND_SYMLINK)
-		c.key2 = (struct span){rq->name2, strlen(rq->name2)};
+		c.key2 = span_of_string(rq->new_name);
 	else
 		c.create.umask = fuse_req_ctx(rq->req)->umask;
 	submit_named(rq, &c, make_name_done);
@@ -138,7 +138,7 @@ void op_symlink(fuse_req_t req, const char *target, fuse_ino_t parent, const cha
 {
 	struct request *rq = named_request(req, parent, name);
 
-	rq->name2 = xstrdup(target);
+	rq->new_name = xstrdup(target);
 	make_name(rq, COMMAND_SYMLINK);
 }
 
@@ -156,8 +156,8 @@ static void link_done(struct request *rq, int error)
 {
 	if (!error)
 		revalidate_made_here(rq->fs, NULL, &rq->op.result.attr);
-	if (error == -ESTALE && revalidate_is_deleted(rq->fs, rq->inode2))
-		error = stale_name_refuse_deleted(rq, rq->inode2);
+	if (error == -ESTALE && revalidate_is_deleted(rq->fs, rq->new_parent))
+		error = stale_name_refuse_deleted(rq, rq->new_parent);
 	make_name_done(rq, error);
 }
 
@@ -167,14 +167,14 @@ static void link_submit(struct request *rq, int error)
 	struct command c = request_command(rq, COMMAND_LINK);
 
 	if (!error)
-		error = losses_check(rq->fs, rq->inode2->ino);
+		error = losses_check(rq->fs, rq->new_parent->ino);
 	if (error) {
 		request_reply(rq, error);
 		return;
 	}
 	rq->inode = rq->held2;
-	c.ino = rq->inode2->ino;
-	permission_attach_target(rq, rq->inode2, &c);
+	c.ino = rq->new_parent->ino;
+	permission_attach_target(rq, rq->new_parent, &c);
 	submit_named(rq, &c, link_done);
 }
 
@@ -213,7 +213,7 @@ static void link_begin(struct request *rq, int error)
 	/* Write back pending changes first, so that they are visible under the new name too. */
 	rq->held2 = rq->inode;
 	inode_hold(&rq->fs->inodes, rq->held2);
-	rq->inode = rq->inode2;
+	rq->inode = rq->new_parent;
 	stale_name_check(rq, link_write_back);
 }
 
@@ -225,11 +225,11 @@ void op_link(fuse_req_t req, fuse_ino_t ino, fuse_ino_t parent, const char *name
 	struct fs *fs = rq->fs;
 	int error = entry_admissible(fs, rq->inode, name);
 
-	rq->inode2 = inode_of(fs, ino);
-	if (!error && rq->inode2->kind != INODE_FILE)
+	rq->new_parent = inode_of(fs, ino);
+	if (!error && rq->new_parent->kind != INODE_FILE)
 		error = -EPERM;
 	/* An etcd key has a plain and an escaped file name, and only one of them may exist. */
-	if (!error && rq->inode2->type == S_IFREG)
+	if (!error && rq->new_parent->type == S_IFREG)
 		error = entry_check_spelling(fs, rq->inode, name, false);
 	if (error)
 		request_reply(rq, error);
@@ -288,9 +288,11 @@ static void name_changed(struct request *rq, uint64_t ino)
 	revalidate_names(rq->fs, ino);
 }
 
+enum removal_phase { REMOVAL_ENDS, REMOVAL_BEGINS };
+
 /* Flags the file `ino` while this mount removes one of its names, or clears the flag. Uncommitted
  * data is not reported as lost if its own machine deletes the file. */
-static void note_removing(struct fs *fs, uint64_t ino, bool begins)
+static void note_removing(struct fs *fs, uint64_t ino, enum removal_phase phase)
 {
 	struct inode **found;
 	size_t count = inodes_of(&fs->inodes, ino, &found);
@@ -298,7 +300,7 @@ static void note_removing(struct fs *fs, uint64_t ino, bool begins)
 	for (size_t i = 0; i < count; i++) {
 		struct file *f = &found[i]->file;
 		pthread_mutex_lock(&f->lock);
-		f->removed_here = begins || f->unlinked;
+		f->removed_here = phase == REMOVAL_BEGINS || f->unlinked;
 		pthread_mutex_unlock(&f->lock);
 		inode_put(&fs->inodes, found[i]);
 	}
@@ -309,7 +311,7 @@ static void unlink_done(struct request *rq, int error)
 {
 	if (!error && rq->removed_ino)
 		name_changed(rq, rq->removed_ino);
-	note_removing(rq->fs, rq->removed_ino, false);
+	note_removing(rq->fs, rq->removed_ino, REMOVAL_ENDS);
 	request_reply(rq, error);
 }
 
@@ -318,7 +320,7 @@ static void unlink_submit(struct request *rq)
 	struct command c = request_command(rq, COMMAND_UNLINK);
 
 	rq->removed_ino = entry_ino(rq->fs, rq->inode, rq->name);
-	note_removing(rq->fs, rq->removed_ino, true);
+	note_removing(rq->fs, rq->removed_ino, REMOVAL_BEGINS);
 	submit_named(rq, &c, unlink_done);
 }
 
@@ -333,16 +335,16 @@ static void unlink_stored_too(struct request *rq, int error)
 		request_reply(rq, 0);
 }
 
-/* Unlinks the new file rq->held from the directory rq->inode2. It first waits for a writeback in
- * flight, which would create the name again. One command then releases the name's reservation, or
- * drops the hidden copy (held save) that the cluster has; with both, the release goes
+/* Unlinks the new file rq->held from the directory rq->new_parent. It first waits for a writeback
+ * in flight, which would create the name again. One command then releases the name's reservation,
+ * or drops the hidden copy (held save) that the cluster has; with both, the release goes
  * separately. */
 static void unlink_created(struct request *rq, int error)
 {
 	struct command c = request_command(rq, COMMAND_RESERVE);
 	struct inode *n = rq->held;
 
-	rq->inode = rq->inode2;
+	rq->inode = rq->new_parent;
 	if (error) {
 		request_reply(rq, error);
 		return;
@@ -395,7 +397,7 @@ static void unlink_check_created(struct request *rq, int error)
 		request_reply(rq, error);
 		return;
 	}
-	rq->inode2 = rq->inode;
+	rq->new_parent = rq->inode;
 	rq->inode = rq->held;
 	writeback_await(rq, unlink_created);
 }
@@ -481,23 +483,23 @@ static void rename_done(struct request *rq, int error)
 	struct fs *fs = rq->fs;
 
 	if (!error)
-		inode_rename(&fs->inodes, rq->inode, rq->name, rq->inode2, rq->name2,
+		inode_rename(&fs->inodes, rq->inode, rq->name, rq->new_parent, rq->new_name,
 			     rq->rename_flags & RENAME_EXCHANGE);
 	end_move(fs, rq->renamed[0]);
 	end_move(fs, rq->renamed[1]);
 	if (error) {
-		note_removing(fs, rq->removed_ino, false);
+		note_removing(fs, rq->removed_ino, REMOVAL_ENDS);
 		request_reply(rq, error);
 		return;
 	}
-	uint64_t moved = entry_ino(fs, rq->inode2, rq->name2);
-	dentry_moved(fs, moved, rq->inode2, rq->name2);
+	uint64_t moved = entry_ino(fs, rq->new_parent, rq->new_name);
+	dentry_moved(fs, moved, rq->new_parent, rq->new_name);
 	if (rq->rename_flags & RENAME_EXCHANGE)
 		dentry_moved(fs, rq->removed_ino, rq->inode, rq->name);
 	name_changed(rq, moved);
 	if (rq->removed_ino)
 		name_changed(rq, rq->removed_ino);
-	note_removing(fs, rq->removed_ino, false);
+	note_removing(fs, rq->removed_ino, REMOVAL_ENDS);
 	request_reply(rq, 0);
 }
 
@@ -531,7 +533,7 @@ static int rename_check_losses(struct request *rq)
 	if (!losses_has_marks(fs))
 		return 0;
 	uint64_t ino = entry_ino(fs, rq->inode, rq->name),
-		 to = entry_ino(fs, rq->inode2, rq->name2);
+		 to = entry_ino(fs, rq->new_parent, rq->new_name);
 	int error = losses_check_replacing(fs, ino);
 	if (rq->rename_flags & RENAME_EXCHANGE)
 		return error ? error : losses_check_replacing(fs, to);
@@ -550,15 +552,15 @@ static void rename_submit(struct request *rq, int error)
 
 	rq->inode = rq->held2;
 	int size = entry_key(rq->fs, rq->inode, rq->name, key);
-	int size2 = entry_key(rq->fs, rq->inode2, rq->name2, key2);
+	int size2 = entry_key(rq->fs, rq->new_parent, rq->new_name, key2);
 	if (!error && (size < 0 || size2 < 0))
 		error = size < 0 ? size : size2;
 	if (!error)
 		error = rename_check_losses(rq);
 	if (!error && !is_known_dir(rq->fs, rq->inode, rq->name))
-		error = entry_check_spelling(rq->fs, rq->inode2, rq->name2, false);
+		error = entry_check_spelling(rq->fs, rq->new_parent, rq->new_name, false);
 	if (!error && rq->rename_flags & RENAME_EXCHANGE &&
-	    !is_known_dir(rq->fs, rq->inode2, rq->name2))
+	    !is_known_dir(rq->fs, rq->new_parent, rq->new_name))
 		error = entry_check_spelling(rq->fs, rq->inode, rq->name, false);
 	if (error) {
 		request_reply(rq, error);
@@ -567,27 +569,28 @@ static void rename_submit(struct request *rq, int error)
 	c.key = (struct span){key, (size_t)size};
 	c.key2 = (struct span){key2, (size_t)size2};
 	c.dir_ino = rq->inode->ino;
-	c.dir2_ino = rq->inode2->ino;
+	c.dir2_ino = rq->new_parent->ino;
 	c.rename.flags = rq->rename_flags;
 	permission_attach(rq, rq->inode, &c);
-	if (rq->inode2 != rq->inode) {
-		permission_attach(rq, rq->inode2, &c);
+	if (rq->new_parent != rq->inode) {
+		permission_attach(rq, rq->new_parent, &c);
 		attach_moved(rq, rq->inode, rq->name, &c);
-		attach_moved(rq, rq->inode2, rq->name2, &c);
+		attach_moved(rq, rq->new_parent, rq->new_name, &c);
 	}
-	rq->removed_ino = entry_ino(rq->fs, rq->inode2, rq->name2);
+	rq->removed_ino = entry_ino(rq->fs, rq->new_parent, rq->new_name);
 	error = fence_name(rq->fs, rq->inode, rq->name, rq->uid, &c.checks.fence);
 	if (!error)
-		error = fence_name(rq->fs, rq->inode2, rq->name2, rq->uid, &c.checks.fence);
+		error = fence_name(rq->fs, rq->new_parent, rq->new_name, rq->uid, &c.checks.fence);
 	if (error) {
 		request_reply(rq, error);
 		return;
 	}
-	rq->renamed[0] = begin_move(rq->fs, rq->inode, rq->name, rq->inode2, rq->name2);
+	rq->renamed[0] = begin_move(rq->fs, rq->inode, rq->name, rq->new_parent, rq->new_name);
 	if (rq->rename_flags & RENAME_EXCHANGE)
-		rq->renamed[1] = begin_move(rq->fs, rq->inode2, rq->name2, rq->inode, rq->name);
+		rq->renamed[1] =
+			begin_move(rq->fs, rq->new_parent, rq->new_name, rq->inode, rq->name);
 	retry_end_walk(rq->fs, rq->pid);
-	note_removing(rq->fs, rq->removed_ino, true);
+	note_removing(rq->fs, rq->removed_ino, REMOVAL_BEGINS);
 	request_submit(rq, &c, rename_done);
 }
 
@@ -654,9 +657,9 @@ static void rename_write_back_target(struct request *rq, int error)
 	if (error)
 		rename_submit(rq, error);
 	else if (rq->rename_flags & RENAME_EXCHANGE)
-		rename_write_back(rq, changed_at(rq, rq->inode2, rq->name2), rename_submit);
+		rename_write_back(rq, changed_at(rq, rq->new_parent, rq->new_name), rename_submit);
 	else
-		rename_write_back(rq, created_at(rq, rq->inode2, rq->name2), rename_submit);
+		rename_write_back(rq, created_at(rq, rq->new_parent, rq->new_name), rename_submit);
 }
 
 /* Returns whether the rename's target is a directory with uncommitted new files. The store would
@@ -664,7 +667,7 @@ static void rename_write_back_target(struct request *rq, int error)
 static bool replaces_created(struct request *rq)
 {
 	struct inodes *t = &rq->fs->inodes;
-	struct inode *n = inode_find_dir(t, entry_ino(rq->fs, rq->inode2, rq->name2));
+	struct inode *n = inode_find_dir(t, entry_ino(rq->fs, rq->new_parent, rq->new_name));
 	bool has = n && inode_has_created(t, n);
 
 	inode_put(t, n);
@@ -678,8 +681,8 @@ static bool rename_has_looked_up(struct request *rq)
 {
 	bool source_may_be_cached = rq->held && rq->held->kind == INODE_DIR;
 
-	return !source_may_be_cached ||
-	       (request_lookup_was_fresh(rq) && !is_known_dir(rq->fs, rq->inode2, rq->name2));
+	return !source_may_be_cached || (request_lookup_was_fresh(rq) &&
+					 !is_known_dir(rq->fs, rq->new_parent, rq->new_name));
 }
 
 static void rename_begin(struct request *rq, int error)
@@ -696,18 +699,18 @@ static void rename_begin(struct request *rq, int error)
 	rename_write_back(rq, changed_at(rq, rq->inode, rq->name), rename_write_back_target);
 }
 
-void op_rename(fuse_req_t req, fuse_ino_t parent, const char *name, fuse_ino_t parent2,
-	       const char *name2, unsigned flags)
+void op_rename(fuse_req_t req, fuse_ino_t parent, const char *name, fuse_ino_t new_parent,
+	       const char *new_name, unsigned flags)
 {
 	struct request *rq = named_request(req, parent, name);
 	struct fs *fs = rq->fs;
 	int error = check_removable(fs, rq->inode, name);
 
-	rq->inode2 = inode_of(fs, parent2);
-	rq->name2 = xstrdup(name2);
+	rq->new_parent = inode_of(fs, new_parent);
+	rq->new_name = xstrdup(new_name);
 	rq->rename_flags = flags;
 	if (!error)
-		error = entry_admissible(fs, rq->inode2, name2);
+		error = entry_admissible(fs, rq->new_parent, new_name);
 	if (!error && flags & ~(unsigned)(RENAME_NOREPLACE | RENAME_EXCHANGE))
 		error = -EINVAL;
 	if (error) {

@@ -408,7 +408,7 @@ static void create_new(struct request *rq, const struct record *dir, uint64_t re
 	    !caller_in_group(fuse_req_ctx(rq->req), r.gid))
 		r.mode &= ~(uint32_t)S_ISGID;
 	acl_inherit(dir->xattrs, fuse_req_ctx(rq->req)->umask, &r.mode, &xattrs);
-	r.xattrs = (struct span){xattrs.data, xattrs.size};
+	r.xattrs = span_of_writer(&xattrs);
 	struct inode *n = inode_create(&rq->fs->inodes, rq->inode, rq->name, &r);
 	writer_free(&xattrs);
 	rq->inode->dir.names_ns = now;

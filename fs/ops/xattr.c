@@ -24,7 +24,7 @@
 
 static bool is_acl(const char *name)
 {
-	return acl_is_name((struct span){name, strlen(name)});
+	return acl_is_name(span_of_string(name));
 }
 
 /* Only user.* attributes and ACLs are supported. The kernel often asks for security.*, and gets
@@ -164,7 +164,7 @@ static struct span fit_to_mode(struct request *rq, struct span acl)
 	pthread_mutex_unlock(&f->lock);
 	writer_raw(&rq->value, acl.data, acl.size);
 	acl_fit(rq->value.data, rq->value.size, st.st_mode);
-	return (struct span){rq->value.data, rq->value.size};
+	return span_of_writer(&rq->value);
 }
 
 /* Replies to GETXATTR with a virtual attribute, or with one stored in the record `r`. */
@@ -179,7 +179,7 @@ static void reply_value(struct request *rq, const struct record *r)
 		error = size < 0 ? size : 0;
 		value = (struct span){text, size < 0 ? 0 : (size_t)size};
 	} else {
-		error = xattrs_find(r->xattrs, (struct span){rq->name, strlen(rq->name)}, &value);
+		error = xattrs_find(r->xattrs, span_of_string(rq->name), &value);
 		if (!error && rq->inode->kind == INODE_FILE && strcmp(rq->name, ACL_ACCESS) == 0)
 			value = fit_to_mode(rq, value);
 	}
@@ -312,8 +312,8 @@ static void change_submit(struct request *rq, int error)
 		return;
 	}
 	c.ino = rq->inode->ino;
-	c.key2 = (struct span){rq->name, strlen(rq->name)};
-	c.value = (struct span){rq->value.data, rq->value.size};
+	c.xattr_name = span_of_string(rq->name);
+	c.value = span_of_writer(&rq->value);
 	c.xattr.flags = rq->xattr_flags;
 	permission_attach_target(rq, rq->inode, &c);
 	if (rq->uid && rq->to_set && strcmp(rq->name, ACL_ACCESS) == 0)
@@ -333,8 +333,7 @@ static bool acl_may_grant(const struct request *rq)
 	file_newest_record(rq->fs->mvcc, rq->inode->ino, &now);
 	uint32_t mode = now.mode;
 	bool valid = !rq->to_set || acl_set(now.xattrs, name, value, &mode, &xattrs) == 0;
-	bool same = span_equal(acl_access((struct span){xattrs.data, xattrs.size}),
-			       acl_access(now.xattrs));
+	bool same = span_equal(acl_access(span_of_writer(&xattrs)), acl_access(now.xattrs));
 	bool grants = valid && !permission_is_public(&now) && (!same || mode & ~now.mode);
 	writer_free(&xattrs);
 	record_done(&now);
@@ -413,8 +412,7 @@ static bool removes_nothing(struct request *rq)
 		return false;
 	bool nothing = find_xattr_record(rq, &r) == 0 && r.ino == rq->inode->ino &&
 		       (rq->uid == 0 || rq->uid == r.uid) &&
-		       xattrs_find(r.xattrs, (struct span){rq->name, strlen(rq->name)}, &value) ==
-			       -ENODATA;
+		       xattrs_find(r.xattrs, span_of_string(rq->name), &value) == -ENODATA;
 	record_done(&r);
 	return nothing;
 }

@@ -22,7 +22,7 @@
 #define STEPS_MAX 4096
 #define LINKS_MAX 8
 /* A request may arrive this long after its call has passed a cached name. */
-#define IN_FLIGHT_NS INT64_C(1000000000)
+#define IN_FLIGHT_NS NS_PER_S
 
 /* --- What a stale name leads to now --- */
 
@@ -243,7 +243,7 @@ bool stale_dir_is_possible(const struct request *rq, struct inode *n)
 /* Runs find_stale on each directory of the request, and returns the first result. */
 static struct inode *find_any_stale(const struct request *rq)
 {
-	struct inode *const dirs[] = {rq->inode, rq->inode2, rq->held}, *first = NULL;
+	struct inode *const dirs[] = {rq->inode, rq->new_parent, rq->held}, *first = NULL;
 	int64_t in_flight_ns = rq->dir_use == STALE_DIR_DESCRIPTOR ? 0 : IN_FLIGHT_NS;
 
 	for (size_t i = 0; i < sizeof(dirs) / sizeof(*dirs); i++) {

@@ -30,8 +30,8 @@ enum stale_dir_use {
 };
 
 /* Calls `next` with -ESTALE if the call may have come through a stale name, and otherwise with 0.
- * It checks the directories among rq->inode, rq->inode2 and rq->held, and all those above them. It
- * uses this node's state, so pass a read barrier first. */
+ * It checks the directories among rq->inode, rq->new_parent and rq->held, and all those above them.
+ * It uses this node's state, so pass a read barrier first. */
 void stale_dir_check(struct request *rq, enum stale_dir_use use, request_step *next);
 /* Passes a read barrier, and then does stale_dir_check. Use it for a change whose system call may
  * not have passed a barrier in a LOOKUP. */

@@ -20,7 +20,7 @@
  * long that the wait hardly counts. */
 #define NEXT_BYTES_MAX (64u << 10)
 /* The timeout of held_save_await_closed. */
-#define AWAIT_NS INT64_C(1000000000)
+#define AWAIT_NS NS_PER_S
 
 /* --- commands --- */
 
@@ -262,7 +262,7 @@ static void held_save_failed(struct fs *fs, struct inode *n, int error)
 	if (was_committing && error != -ERANGE) {
 		/* close(2) has already reported success for the save. So the cluster is told to
 		 * commit its copy by the id, which works even if this mount can't find the file. */
-		held_save_end(fs, n, true);
+		held_save_end(fs, n, SAVE_COMMIT);
 	} else {
 		n->held.changed = true;
 		n->file.changed_from = 0;
@@ -289,11 +289,11 @@ struct command held_save_take(struct fs *fs, struct inode *n, bool commits)
 	return c;
 }
 
-void held_save_end(struct fs *fs, struct inode *n, bool commits)
+void held_save_end(struct fs *fs, struct inode *n, enum save_ending how)
 {
 	if (!held_save_exists(n))
 		return;
-	const struct command c = held_save_take(fs, n, commits);
+	const struct command c = held_save_take(fs, n, how == SAVE_COMMIT);
 	request_submit(request_new(fs, NULL), &c, request_reply);
 }
 

@@ -79,8 +79,9 @@ void held_save_adopt_next(struct fs *fs, struct inode *n, struct request *next);
 /* Returns the command that commits the file's held save if `commits` is set, or else drops it.
  * The inode forgets the save. */
 struct command held_save_take(struct fs *fs, struct inode *n, bool commits);
+enum save_ending { SAVE_DISCARD, SAVE_COMMIT };
 /* Submits the command of held_save_take in the background, if the file has a held save. */
-void held_save_end(struct fs *fs, struct inode *n, bool commits);
+void held_save_end(struct fs *fs, struct inode *n, enum save_ending how);
 
 /* Returns whether any file of the mount has a held save. */
 bool held_save_any(const struct fs *fs);

@@ -15,7 +15,7 @@
 #define CHECKS_PER_IDLE 4
 #define CHECK_MAX_NS INT64_C(250000000)
 /* With publish_idle=0, the timer only retries failed background writebacks, after this delay. */
-#define WRITEBACK_RETRY_NS INT64_C(1000000000)
+#define WRITEBACK_RETRY_NS NS_PER_S
 /* The reservation of a new file's name is renewed at this age. It expires after 60 seconds. */
 #define RENEW_NS INT64_C(10000000000)
 
@@ -91,5 +91,5 @@ int idle_timer_run(struct fs *fs)
 	if (!fs->sync->writeback_timer_ns)
 		fs->sync->writeback_timer_ns =
 			now_ns + MIN(idle_ns_of(fs) / CHECKS_PER_IDLE, CHECK_MAX_NS);
-	return (int)((fs->sync->writeback_timer_ns - now_ns) / 1000000) + 1; /* Rounded up. */
+	return (int)((fs->sync->writeback_timer_ns - now_ns) / NS_PER_MS) + 1; /* Rounded up. */
 }

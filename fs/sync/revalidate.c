@@ -33,7 +33,7 @@
 /* A reply with the attributes of an outdated file version may take this long to reach the kernel.
  * An inode that is not open switches to the newest version after this time, or when a call reaches
  * it without a LOOKUP. */
-#define CATCH_UP_NS INT64_C(1000000000)
+#define CATCH_UP_NS NS_PER_S
 
 static bool is_recent(int64_t at_ns)
 {
@@ -645,7 +645,7 @@ static void revalidate_root(void *ctx, uint64_t revision)
 	struct record r = {0};
 
 	if (mvcc_directories_revision(fs->mvcc) > permission_followed(fs) &&
-	    mvcc_get(fs->mvcc, (struct span){"", 0}, 0, &r) == 0) {
+	    mvcc_get(fs->mvcc, (struct span){"", 0}, MVCC_NEWEST, &r) == 0) {
 		if (r.modified.main <= revision)
 			permission_note_sent(fs, &fs->inodes.root, &r);
 		if (r.modified.main > permission_followed(fs))

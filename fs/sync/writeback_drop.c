@@ -201,10 +201,10 @@ static void give_up_idle(struct fs *fs, struct inode *n, bool commits, bool shar
 
 	drop(fs, n, &n->file.written, !is_copied);
 	if (commits)
-		held_save_end(fs, n, true);
+		held_save_end(fs, n, SAVE_COMMIT);
 	if (!n->file.version && !n->file.unlinked && !shared)
 		unlink_new_file(fs, n);
-	held_save_end(fs, n, false); /* Does nothing if the save was committed above. */
+	held_save_end(fs, n, SAVE_DISCARD); /* Does nothing if the save was committed above. */
 }
 
 /* Drops the pending changes after an error, unless other handles are still writing the file. `told`
@@ -425,7 +425,7 @@ void writeback_drop_unlocked(struct fs *fs, struct inode *n)
 	if (!writeback_in_flight(n) && !n->file.version && !n->file.unlinked)
 		unlink_new_file(fs, n);
 	if (!writeback_in_flight(n))
-		held_save_end(fs, n, false);
+		held_save_end(fs, n, SAVE_DISCARD);
 	writeback_update(fs, n);
 }
 
@@ -471,7 +471,7 @@ void writeback_drop_at_unmount(struct fs *fs, struct inode *n, bool connected)
 	writeback_note_error(n, -ENOTCONN, LOSS_UNMOUNT);
 	if (file_pending(&n->file) && !(commits && held_save_is_current(n)))
 		report(fs, n, n->file.written.bytes);
-	held_save_end(fs, n, commits);
+	held_save_end(fs, n, commits ? SAVE_COMMIT : SAVE_DISCARD);
 	if (n->creation.reservation && !commits)
 		writeback_release_name(fs, n->creation.reservation);
 }
@@ -479,7 +479,7 @@ void writeback_drop_at_unmount(struct fs *fs, struct inode *n, bool connected)
 void writeback_drop_copied(struct fs *fs, struct inode *n)
 {
 	if (handle_others_write(n, NULL) || !file_pending(&n->file)) {
-		held_save_end(fs, n, true);
+		held_save_end(fs, n, SAVE_COMMIT);
 		return;
 	}
 	writeback_note_error(n, -ETIMEDOUT, LOSS_TIMEOUT);

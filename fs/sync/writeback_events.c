@@ -30,7 +30,7 @@ void writeback_update(struct fs *fs, struct inode *n)
 	KEEP(fs, file_changed, fs, n);
 	if (file_pending(&n->file) || writeback_in_flight(n))
 		return;
-	held_save_end(fs, n, false);
+	held_save_end(fs, n, SAVE_DISCARD);
 	/* Nothing is pending. Also forget the lock lease, as the next writer may hold no lock. */
 	n->writeback.save = (struct writeback_save){0};
 	n->writeback.orphaned = 0;

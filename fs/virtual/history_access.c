@@ -235,9 +235,7 @@ static bool may_access_moved(struct check *c, const struct record *then, uint64_
 		return may_access_deleted(c, then, rev, want);
 	charge_reads(c, names.count);
 	for (size_t i = 0; !may && i < names.count; i++)
-		may = past_current_path(
-			c, (struct span){names.names[i].name, strlen(names.names[i].name)},
-			then->ino, want);
+		may = past_current_path(c, span_of_string(names.names[i].name), then->ino, want);
 	mvcc_list_done(&names);
 	return may;
 }

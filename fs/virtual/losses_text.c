@@ -34,7 +34,7 @@ static void write_counts(struct fs *fs, struct writer *out)
 		return;
 	writer_line(out, "dropped_reasons: %s", reasons);
 	writer_line(out, "dropped_seconds_ago: %" PRId64,
-		    (clock_mono_ns() - losses_reported_ns(fs)) / 1000000000);
+		    (clock_mono_ns() - losses_reported_ns(fs)) / NS_PER_S);
 }
 
 /* Appends a space and a file's path. Returns false if it does not fit into the line. */
@@ -43,7 +43,7 @@ static bool append_path(struct fs *fs, struct writer *paths, struct span key)
 	size_t before = paths->size;
 
 	writer_u8(paths, ' ');
-	escape_name(paths, (struct span){fs->config.mountpoint, strlen(fs->config.mountpoint)});
+	escape_name(paths, span_of_string(fs->config.mountpoint));
 	writer_u8(paths, '/');
 	escape_name(paths, key);
 	if (paths->size > PATHS_BYTES_MAX)

@@ -162,7 +162,7 @@ static void write_store_metrics(const struct store_metrics *f, struct writer *ou
 	      "The oldest readable revision, or 0 if nothing has been compacted.");
 	gauge(out, "store_deleted_revision", f->status.deleted_revision,
 	      "History below this revision has been deleted.");
-	gauge(out, "history_seconds", (uint64_t)f->history_ns / 1000000000,
+	gauge(out, "history_seconds", (uint64_t)f->history_ns / NS_PER_S,
 	      "Time span covered by the retained history.");
 	gauge(out, "store_keys", f->status.keys, "Keys that currently exist.");
 	gauge(out, "store_live_bytes", f->live_bytes, "Bytes of the quota used by live keys.");

@@ -30,8 +30,7 @@ static int stat_watched_at(const struct request *rq, const struct inode *n, uint
 		error = -ENOTDIR;
 	if (!error) {
 		bool has_acl = rq->fs->config.acl &&
-			       xattrs_find(r.xattrs, (struct span){ACL_ACCESS, strlen(ACL_ACCESS)},
-					   &acl) == 0;
+			       xattrs_find(r.xattrs, span_of_string(ACL_ACCESS), &acl) == 0;
 		attr_synthetic(n->number, S_IFREG | (has_acl ? 0444 : r.mode & 0444), st);
 		control_show_size(0, st);
 		st->st_uid = r.uid;

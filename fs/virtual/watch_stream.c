@@ -258,7 +258,7 @@ static bool waiter_is_interrupted(struct streams *t, const struct waiter *w)
 	if (w->interrupted || !w->misses_signals)
 		return w->interrupted;
 	if (!t->signal_check_ns)
-		t->signal_check_ns = clock_mono_ns() + SIGNAL_CHECK_MS * INT64_C(1000000);
+		t->signal_check_ns = clock_mono_ns() + SIGNAL_CHECK_MS * NS_PER_MS;
 	return t->checks_signals && interrupt_of(w->rq->pid) != INTERRUPT_IGNORED;
 }
 
@@ -545,8 +545,7 @@ int stream_open(struct streams *t, struct past_reader reader, struct span key, b
 					.ctx = s,
 					.bytes_soft = uid ? STREAM_USER_BYTES : STREAM_BYTES,
 					.bytes_hard = uid ? STREAM_USER_BYTES : STREAM_BYTES_HARD};
-	watch_begin(t->hub, &s->watch, (struct span){prefix.data, prefix.size}, below,
-		    at.from.main);
+	watch_begin(t->hub, &s->watch, span_of_writer(&prefix), below, at.from.main);
 	s->watch.next.sub = at.from.sub;
 	s->skip = at.taken;
 	writer_free(&prefix);

@@ -221,8 +221,8 @@ static bool has_saves(const struct wal_writer *t)
  * caller holds the writer's mutex. */
 static void wal_writer_sleep(struct wal_writer *t)
 {
-	struct timespec until = {.tv_sec = t->retry_ns / 1000000000,
-				 .tv_nsec = t->retry_ns % 1000000000};
+	struct timespec until = {.tv_sec = t->retry_ns / NS_PER_S,
+				 .tv_nsec = t->retry_ns % NS_PER_S};
 	if (t->taken.saves > 0)
 		pthread_cond_timedwait(&t->work, &t->lock, &until);
 	else

@@ -56,7 +56,7 @@ static int restore(struct move_in *request, const char *root, const char *quota,
 		ctl_message("%s%s: give a size, such as 16G", request->quota_option, quota);
 		return CTL_USAGE;
 	}
-	request->root = (struct span){root, strlen(root)};
+	request->root = span_of_string(root);
 	request->progress = show_step;
 	/* A limit on the size of files must not kill the process before it has cleaned up. */
 	const sighandler_t before = signal(SIGXFSZ, SIG_IGN);

@@ -90,8 +90,7 @@ static int download_begin(struct download *f, const char *path)
 	if (f->backup)
 		status = backup_collect(f->ctl, &f->call, &settings);
 	if (!status &&
-	    backup_file_create(path, r->text, (struct span){settings.data, settings.size}, &f->file,
-			       &f->why))
+	    backup_file_create(path, r->text, span_of_writer(&settings), &f->file, &f->why))
 		status = download_failed(f);
 	writer_wipe(&settings);
 	if (status)

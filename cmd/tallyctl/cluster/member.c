@@ -105,11 +105,6 @@ static int request_member_change(struct ctl *ctl, const struct rpc_request *r, c
 	return CTL_DONE;
 }
 
-static struct span member_argument(const char *s)
-{
-	return (struct span){s, strlen(s)};
-}
-
 /* Runs `member add` or `member update`, which both take a name and an address. */
 static int member_address_command(struct ctl *ctl, uint8_t type, const char *done)
 {
@@ -127,8 +122,8 @@ static int member_address_command(struct ctl *ctl, uint8_t type, const char *don
 		return CTL_USAGE;
 	}
 	const struct rpc_request r = {.type = type,
-				      .key = member_argument(ctl->args[1]),
-				      .value = member_argument(address),
+				      .key = span_of_string(ctl->args[1]),
+				      .value = span_of_string(address),
 				      .stays_learner = ctl->options->learner ? 1 : 0};
 	return request_member_change(ctl, &r, done);
 }
@@ -155,7 +150,7 @@ int ctl_member(struct ctl *ctl)
 			return request_member_change(
 				ctl,
 				&(struct rpc_request){.type = changes[i].type,
-						      .key = member_argument(ctl->args[1])},
+						      .key = span_of_string(ctl->args[1])},
 				changes[i].done);
 	}
 	return ctl_usage(ctl->options);
@@ -164,6 +159,6 @@ int ctl_member(struct ctl *ctl)
 int ctl_move_leader(struct ctl *ctl)
 {
 	const struct rpc_request r = {.type = REQUEST_MOVE_LEADER,
-				      .key = member_argument(ctl->args[0])};
+				      .key = span_of_string(ctl->args[0])};
 	return request_member_change(ctl, &r, "leader");
 }

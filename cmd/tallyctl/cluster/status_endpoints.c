@@ -35,7 +35,7 @@ static struct span endpoint_error_text(const struct client_call *call, const cha
 		return call->response.text;
 	if (strncmp(why, name, strlen(name)) == 0 && why[strlen(name)] == ':')
 		why += strlen(name) + 2;
-	return (struct span){why, strlen(why)};
+	return span_of_string(why);
 }
 
 /* Returns the members that the node has not heard from. They follow "ok " in a health answer. */

@@ -118,7 +118,7 @@ int ctl_diff_begin(struct ctl *ctl)
 	char real[PATH_MAX];
 
 	if (ctl->args_count > 1 || revision_arg_parse(path, &(struct revision_arg){0}) ||
-	    ctl_key_reserved((struct span){path, strlen(path)}))
+	    ctl_key_reserved(span_of_string(path)))
 		return CTL_CONTINUE;
 	if (!copy_find(path, &o, real)) {
 		if (ctl->args_count == 0 && !ctl->options->json)

@@ -75,7 +75,7 @@ static void print_lines(const struct comparison *d, const struct copy_file *old,
 	else if (!is_text(&texts[OLD]) || !is_text(&texts[NEW]))
 		printf("\\ binary or large: %zu -> %zu bytes\n", texts[OLD].size, texts[NEW].size);
 	else
-		diff_print_lines((struct span){new->path, strlen(new->path)},
+		diff_print_lines(span_of_string(new->path),
 				 (const char *[]){d->copy.origin ? "\t(last synced)" : "\t(shared)",
 						  "\t(local)"},
 				 texts);
@@ -120,7 +120,7 @@ static void warn_of_conflict(const struct copy_options *o, const char *path)
 	copy_key(o, path, NULL, key);
 	ctl_message("warning: these edits are in conflict with newer shared files; to compare the "
 		    "two, run: diff -ru %s %s",
-		    copy_shown_key(o, (struct span){key, strlen(key)}, shared), path);
+		    copy_shown_key(o, span_of_string(key), shared), path);
 }
 
 /* Takes no lock, because the pager could otherwise keep the service waiting. */

@@ -38,7 +38,7 @@ struct install {
 	const struct copy *copy;
 	const struct copy_files *changes;
 	const struct copy_files *seen;
-	bool back;
+	bool rollback;
 	bool *written; /* For each change, true if its temporary file is ready to be renamed. */
 	int error;     /* The last error, which `why` describes. */
 	struct error *why;
@@ -356,8 +356,8 @@ static int write_new(const struct install *in, const struct target *t, const str
 		const struct copy_file narrow = with_narrowed_mode(f, t->st.st_mode);
 		return set_attributes(t, &narrow, t->name);
 	}
-	/* A rollback (`back`) has already tried and failed to remove this directory. */
-	if (S_ISDIR(t->st.st_mode) && in->back)
+	/* A rollback has already tried and failed to remove this directory. */
+	if (S_ISDIR(t->st.st_mode) && in->rollback)
 		return -ENOTEMPTY;
 	int error = S_ISDIR(f->mode) ? remove_old(in, t, f) : copy_content_get(in->copy, f, &bytes);
 	if (!error)
@@ -369,7 +369,7 @@ static int write_new(const struct install *in, const struct target *t, const str
 	}
 	/* Don't defer a mount point: while its temporary file exists, a rollback would mistake a
 	 * local edit for an unfinished write. */
-	if (in->back || S_ISDIR(f->mode) || target_is_mount_point(t, false))
+	if (in->rollback || S_ISDIR(f->mode) || target_is_mount_point(t, false))
 		return put_in_place(in, t, f);
 	in->written[f - in->changes->items] = true;
 	return 0;
@@ -392,32 +392,32 @@ static int rename_written(const struct install *in, const struct target *t,
 	return is_written(in, f) ? put_in_place(in, t, f) : 0;
 }
 
-static bool syncs_file_systems(const struct copy_files *files, bool back)
+static bool syncs_file_systems(const struct copy_files *files, bool rollback)
 {
-	return !back && files->count > COPY_SINGLE_SYNCS_MAX;
+	return !rollback && files->count > COPY_SINGLE_SYNCS_MAX;
 }
 
-/* Calls `step` for each change. An install stops at the first error. A rollback (`back`) continues,
- * and ignores errors that only mean that a file was edited or removed locally. */
+/* Calls `step` for each change. An install stops at the first error. A rollback
+ * continues, and ignores errors that only mean that a file was edited or removed locally. */
 static void install_each(struct install *in, enum order order,
 			 int (*step)(const struct install *, const struct target *,
 				     const struct copy_file *))
 {
 	const size_t count = in->changes->count;
-	const bool back = in->back;
+	const bool rollback = in->rollback;
 
-	for (size_t i = 0; i < count && (back || !in->error); i++) {
+	for (size_t i = 0; i < count && (rollback || !in->error); i++) {
 		const struct copy_file *f =
 			&in->changes->items[order == PARENTS_LAST ? count - 1 - i : i];
 		struct target t;
 		int error = target_open(f->path, &t);
 		t.seen = in->seen ? copy_files_find(in->seen, f->path) : NULL;
-		t.syncs = !syncs_file_systems(in->changes, back);
+		t.syncs = !syncs_file_systems(in->changes, rollback);
 		if (!error)
 			error = step(in, &t, f);
 		target_close(&t);
-		if (!error || ((error == -ENOTEMPTY || error == -ESTALE) && back) ||
-		    (error == -ENOENT && (back || !f->mode)))
+		if (!error || ((error == -ENOTEMPTY || error == -ESTALE) && rollback) ||
+		    (error == -ENOENT && (rollback || !f->mode)))
 			continue;
 		error_set(in->why, "%s: %s", f->path,
 			  error == -EBADMSG     ? "its content in the state directory is damaged"
@@ -442,7 +442,7 @@ static int sync_file_system(int dir, struct writer *devices)
 	return copy_sync_directory(dir, true);
 }
 
-int copy_install_sync(const struct copy_files *files, bool back, struct error *why)
+int copy_install_sync(const struct copy_files *files, bool rollback, struct error *why)
 {
 	struct writer devices = {0};
 	int error = 0;
@@ -453,8 +453,9 @@ int copy_install_sync(const struct copy_files *files, bool back, struct error *w
 		if (dir < 0) {
 			error = dir == -ENOENT ? 0 : dir;
 		} else {
-			error = syncs_file_systems(files, back) ? sync_file_system(dir, &devices)
-								: copy_sync_directory(dir, false);
+			error = syncs_file_systems(files, rollback)
+					? sync_file_system(dir, &devices)
+					: copy_sync_directory(dir, false);
 			close(dir);
 		}
 		if (error)
@@ -465,18 +466,19 @@ int copy_install_sync(const struct copy_files *files, bool back, struct error *w
 }
 
 int copy_install(const struct copy *c, const struct copy_files *changes,
-		 const struct copy_files *seen, bool back, struct error *why)
+		 const struct copy_files *seen, bool rollback, struct error *why)
 {
-	struct install in = {.copy = c, .changes = changes, .seen = seen, .back = back, .why = why};
+	struct install in = {
+		.copy = c, .changes = changes, .seen = seen, .rollback = rollback, .why = why};
 
 	in.written = xcalloc(changes->count + 1, sizeof(bool));
-	if (back) {
+	if (rollback) {
 		install_each(&in, PARENTS_LAST, remove_old);
 		install_each(&in, PARENTS_FIRST, write_new);
 	} else {
 		install_each(&in, PARENTS_FIRST, write_new);
-		if (!in.error && syncs_file_systems(changes, back)) {
-			in.error = copy_install_sync(changes, back, why);
+		if (!in.error && syncs_file_systems(changes, rollback)) {
+			in.error = copy_install_sync(changes, rollback, why);
 			install_each(&in, PARENTS_FIRST, check_written);
 		}
 		install_each(&in, PARENTS_LAST, remove_old);

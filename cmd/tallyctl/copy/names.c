@@ -74,7 +74,7 @@ bool copy_is_owners_key(const struct copy_options *o, struct span key)
 	char owners[COPY_KEY_BYTES];
 
 	snprintf(owners, sizeof(owners), "%s/" COPY_OWNERS, o->name);
-	return span_equal(key, (struct span){owners, strlen(owners)});
+	return span_equal(key, span_of_string(owners));
 }
 
 const char *copy_shown_key(const struct copy_options *o, struct span key, char out[COPY_KEY_BYTES])
@@ -98,7 +98,7 @@ bool copy_excludes_name(const struct copy_options *o, const char *name)
 		COPY_OWNERS, NULL};
 
 	return ctl_name_matches(always, name) || ctl_name_matches(o->excludes, name) ||
-	       change_name_is_temporary((struct span){name, strlen(name)});
+	       change_name_is_temporary(span_of_string(name));
 }
 
 bool copy_excludes(const struct copy_options *o, const char *path)

@@ -219,7 +219,7 @@ static void pass_choose_force(struct pass *p)
 	const bool reverts = c->options.edits == EDITS_REVERT && c->origin;
 	const bool keeps = r->keeps_edits || c->self_edits >= COPY_SELF_EDITS_MAX;
 
-	p->plan.force = r->only_revert || (reverts && (!keeps || r->has_news)) ? "/" : r->force;
+	p->plan.force = r->only_revert || (reverts && (!keeps || r->has_changes)) ? "/" : r->force;
 	p->plan.limits_kept = r->only_revert;
 	p->plan.keeps_edits = keeps && !r->only_revert && !r->force;
 }
@@ -265,7 +265,7 @@ static bool pass_plan(struct pass *p)
 	for (const char *const *top = c->options.paths; *top; top++)
 		if (!pass_check_top(p, *top))
 			return false;
-	p->result->has_news = pass_shared_files_changed(p);
+	p->result->has_changes = pass_shared_files_changed(p);
 	pass_choose_force(p);
 	return copy_plan_make(c, &p->source, &p->plan, &why) == 0 ||
 	       pass_end(p, COPY_REFUSED, "%s", why.text);
@@ -522,7 +522,7 @@ static bool pass_fail(struct pass *p)
 	const int status = roll_back(p->ctl->options, p->copy, &p->ran, &p->reloaded);
 
 	/* If the commands fail with the old files too, the new ones may not be at fault. */
-	if (!interrupted && r->has_news && !r->only_revert &&
+	if (!interrupted && r->has_changes && !r->only_revert &&
 	    (p->rejects || p->cut_off || p->reloaded))
 		r->wants_retry = !copy_reject(p->copy, &p->source.files, p->cut_off, r->message);
 	return status == CTL_DONE;
@@ -574,7 +574,7 @@ static void pass_run(struct pass *p)
 	const struct copy_options *o = &p->copy->options;
 
 	p->runner = (struct copy_runner){p->ctl->options, o, o->max_time_ns};
-	p->result->has_news = true; /* Assumed until pass_plan has compared the files. */
+	p->result->has_changes = true; /* Assumed until pass_plan has compared the files. */
 	if (copy_recover(p->ctl->options, p->copy) != CTL_DONE)
 		pass_end(p, COPY_FAILED,
 			 "the rollback in %s can't be finished: check for a full disk",

@@ -29,7 +29,7 @@ struct copy_pass {
 
 	enum copy_outcome outcome;
 	bool wants_retry;  /* True if the failure may have been an outage, and is to be retried. */
-	bool has_news;     /* False if the shared files are known to be the last good ones. */
+	bool has_changes;  /* False if the shared files are known to be the last good ones. */
 	bool has_edits;    /* True if there are local edits that `publish` could send. */
 	size_t installed;  /* The number of local files that have changed. */
 	char message[512]; /* The reason for the outcome, or the failed command's output. */

@@ -14,15 +14,14 @@
 #include <string.h>
 #include <sys/param.h>
 
-#define SECOND_NS INT64_C(1000000000)
 /* Edits are published or reverted only after the files have been unchanged for this long. */
-#define REST_NS (2 * SECOND_NS)
+#define REST_NS (2 * NS_PER_S)
 /* Fingerprints take at most 1/SCAN_SHARE of the time, however large the copy is. */
 #define SCAN_SHARE 20
 /* The intervals of looks while files keep changing or a conflict lasts, and otherwise. A failure
  * that may be temporary is retried at the second interval. */
-#define LOOK_SOON_NS (10 * SECOND_NS)
-#define LOOK_NS (60 * SECOND_NS)
+#define LOOK_SOON_NS (10 * NS_PER_S)
+#define LOOK_NS (60 * NS_PER_S)
 #define UNREAD_RETRY_MS 1000
 
 struct pull_service {
@@ -103,7 +102,7 @@ static bool follow_edits_have_settled(struct pull_service *f)
 	const uint64_t fingerprint = copy_local_fingerprint(&f->options);
 	const int64_t now_ns = clock_mono_ns();
 
-	f->scan_ns = now_ns + MAX(SECOND_NS, SCAN_SHARE * (now_ns - began_ns));
+	f->scan_ns = now_ns + MAX(NS_PER_S, SCAN_SHARE * (now_ns - began_ns));
 	if (fingerprint != f->fingerprint) {
 		f->fingerprint = fingerprint;
 		f->changed_ns = now_ns;
@@ -225,7 +224,7 @@ static void follow_handle(struct change_loop *l)
 	if (!follow_pass(f, &pass))
 		return;
 	if (l->rolls)
-		change_loop_end_run(l, pass.outcome != COPY_FAILED || !pass.has_news);
+		change_loop_end_run(l, pass.outcome != COPY_FAILED || !pass.has_changes);
 	if (pass.outcome == COPY_UNREAD) {
 		l->status = l->once ? CTL_NO_ANSWER : CTL_DONE;
 		ctl_pause(UNREAD_RETRY_MS);
@@ -318,7 +317,7 @@ static int follow_run(struct pull_service *f, struct ctl *ctl, const char *id)
 	    copy_options_refuse(&f->options) == CTL_DONE) {
 		f->loop.ctl = ctl;
 		f->loop.ctx = f;
-		f->loop.key = (struct span){f->first.name, strlen(f->first.name)};
+		f->loop.key = span_of_string(f->first.name);
 		f->loop.copy_id = id;
 		f->loop.rolls = f->first.rolling;
 		f->loop.initial = true;

@@ -335,7 +335,7 @@ int copy_send(struct ctl *ctl, struct copy *c, struct copy_send *request)
 	struct sending s = {.ctl = ctl, .copy = c, .options = &c->options, .request = request};
 
 	snprintf(request->key, sizeof(request->key), "%s", c->options.name);
-	request->result.path = (struct span){request->key, strlen(request->key)};
+	request->result.path = span_of_string(request->key);
 	const int status = send_run(&s);
 	copy_source_free(&s.source);
 	copy_files_free(&s.local);

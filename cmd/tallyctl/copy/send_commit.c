@@ -157,7 +157,7 @@ static void add_owners(struct sending *s, const struct listing *shared, struct l
 			   0);
 	snprintf(key, sizeof(key), "%s/" COPY_OWNERS, s->options->name);
 	if (record.size > 0)
-		add_entry(shared, (struct span){key, strlen(key)}, &record, wanted);
+		add_entry(shared, span_of_string(key), &record, wanted);
 }
 
 static int read_content(void *ctx, struct span key, struct writer *out)

@@ -20,11 +20,6 @@
 
 #define PATHS_TEXT_BYTES (4 * MIRROR_PATHS_BYTES + 1)
 
-static struct span span_of(const char *text)
-{
-	return (struct span){text, strlen(text)};
-}
-
 static void source_refuse(const struct copy_options *o, struct copy_source *s, struct span key,
 			  const char *why)
 {
@@ -73,8 +68,7 @@ static bool mirror_has(char *paths, struct span key)
 
 	escape_name(&escaped, key);
 	for (const char *path; !has && (path = strsep(&paths, " "));)
-		has = tree_has((struct span){path, strlen(path)},
-			       (struct span){escaped.data, escaped.size});
+		has = tree_has(span_of_string(path), span_of_writer(&escaped));
 	writer_free(&escaped);
 	return has;
 }
@@ -177,16 +171,17 @@ static int source_read_owners(struct ctl *ctl, const struct copy_options *o, str
 	int status = CTL_DONE;
 
 	snprintf(key, sizeof(key), "%s/" COPY_OWNERS, o->name);
-	const struct listing_item *record = listing_find(&s->listing, span_of(key));
+	const struct listing_item *record = listing_find(&s->listing, span_of_string(key));
 	if (!record)
 		return CTL_DONE;
 	if (!S_ISREG(record->entry.mode) || others_can_write(&record->entry))
 		source_refuse_unsafe(
-			o, s, span_of(key),
+			o, s, span_of_string(key),
 			"the record of owners must be a file that only root can write");
-	else if ((status = diff_download(ctl, span_of(key), s->revision, &text)) == CTL_DONE &&
+	else if ((status = diff_download(ctl, span_of_string(key), s->revision, &text)) ==
+			 CTL_DONE &&
 		 !copy_owners_decode(&s->owners, writer_span(&text, 0, text.size)))
-		source_refuse_unsafe(o, s, span_of(key),
+		source_refuse_unsafe(o, s, span_of_string(key),
 				     "each line must be /NAME USER:GROUP: correct the file, or "
 				     "undo its last change");
 	writer_free(&text);
@@ -221,7 +216,8 @@ static void source_add(const struct copy_options *o, struct copy_source *s,
 	const char *node;
 
 	if (!command_key_valid(e->key)) {
-		source_refuse_unsafe(o, s, span_of(o->name), "the node listed an invalid name");
+		source_refuse_unsafe(o, s, span_of_string(o->name),
+				     "the node listed an invalid name");
 		return;
 	}
 	if ((!S_ISDIR(e->mode) && !copy_has_content(e->mode)) ||
@@ -237,7 +233,7 @@ static void source_add(const struct copy_options *o, struct copy_source *s,
 		source_refuse(o, s, e->key, "its local path would be too long: rename it");
 	/* Without its suffix, a variant such as "..##n1" would leave the copy. */
 	if ((node && strcmp(node, s->node) != 0) || strlen(path) >= PATH_MAX ||
-	    !command_key_valid(span_of(path + 1)))
+	    !command_key_valid(span_of_string(path + 1)))
 		return;
 	struct copy_file *f = copy_files_add(node ? variants : &s->files, path, NULL);
 	f->mode = copy_mode(e->mode);
@@ -279,7 +275,7 @@ static void source_select(const struct copy_options *o, struct copy_source *s,
 struct span copy_source_key(const struct copy_options *o, const struct copy_source *s,
 			    const struct copy_file *f, char out[COPY_KEY_BYTES])
 {
-	return span_of(copy_key(o, f->path, f->variant ? s->node : NULL, out));
+	return span_of_string(copy_key(o, f->path, f->variant ? s->node : NULL, out));
 }
 
 const char *copy_source_missing(const struct copy_options *o, const struct copy_source *s)
@@ -296,7 +292,7 @@ int copy_source_fetch(struct ctl *ctl, const struct copy_options *o, uint64_t re
 {
 	char paths[PATHS_TEXT_BYTES], key[COPY_KEY_BYTES];
 	const char *slash = strrchr(o->name, '/');
-	const struct span whole = span_of(o->name),
+	const struct span whole = span_of_string(o->name),
 			  parent = {o->name, slash ? (size_t)(slash - o->name) : 0};
 	struct listing beside = {0};
 
@@ -308,7 +304,7 @@ int copy_source_fetch(struct ctl *ctl, const struct copy_options *o, uint64_t re
 	out->revision = out->listing.revision;
 	const bool directory = o->paths[1] || (out->listing.count > 0 &&
 					       S_ISDIR(out->listing.items[0].entry.mode));
-	const struct span variant = span_of(copy_key(o, o->paths[0], out->node, key));
+	const struct span variant = span_of_string(copy_key(o, o->paths[0], out->node, key));
 	/* A mirror (a read-only node) may replicate only some paths. */
 	if (out->mirror && !mirror_has(paths, directory ? whole : parent))
 		source_refuse_unsafe(

@@ -52,7 +52,7 @@ uint64_t copy_state_stamp(const char *id)
 	snprintf(index, sizeof(index), "%s/" INDEX_FILE, copy_state_directory(id, directory));
 	if (stat(index, &st) < 0)
 		return 0;
-	return (uint64_t)st.st_ctim.tv_sec * 1000000000 + (uint64_t)st.st_ctim.tv_nsec + st.st_ino;
+	return (uint64_t)st.st_ctim.tv_sec * NS_PER_S + (uint64_t)st.st_ctim.tv_nsec + st.st_ino;
 }
 
 int copy_record_read(const struct copy *c, const char *name, struct writer *out)
@@ -69,8 +69,7 @@ int copy_record_read(const struct copy *c, const char *name, struct writer *out)
 int copy_record_write(const struct copy *c, const char *name, struct writer *bytes)
 {
 	writer_u32(bytes, crc32c(0, bytes->data, bytes->size));
-	int error = durable_file_replace(c->fd, NEW_FILE, name, 0600,
-					 (struct span){bytes->data, bytes->size});
+	int error = durable_file_replace(c->fd, NEW_FILE, name, 0600, span_of_writer(bytes));
 	bytes->size -= sizeof(uint32_t);
 	return error;
 }

@@ -54,15 +54,15 @@ static void report_watcher(struct findings *f, struct watcher_walk *at)
 void check_watchers(struct findings *f, struct ctl *ctl)
 {
 	struct client_call call = {.endpoint = 0};
-	unsigned named[WATCHER_FAILED + 1] = {0};
+	unsigned reported[WATCHER_FAILED + 1] = {0};
 	struct inventory c;
 
 	if (!inventory_fetch(ctl, &call, &c))
 		findings_skip(f, "reloads", "the node did not return the machines' reports");
 	for (struct watcher_walk at = {.inventory = &c}; watchers_next_problem(&at);)
-		if (named[at.watcher.outcome]++ < WATCHERS_NAMED_MAX)
+		if (reported[at.watcher.outcome]++ < WATCHERS_NAMED_MAX)
 			report_watcher(f, &at);
-		else if (named[at.watcher.outcome] == WATCHERS_NAMED_MAX + 1)
+		else if (reported[at.watcher.outcome] == WATCHERS_NAMED_MAX + 1)
 			findings_add(f, FINDING_SKIPPED, "reloads",
 				     "more are in the state '%s': see `tallyctl mirror list`",
 				     watcher_outcome_name(at.watcher.outcome));

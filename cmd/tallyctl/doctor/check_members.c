@@ -159,7 +159,7 @@ static void check_small_disk(struct findings *f, const struct overview *v,
 static void check_certificate(struct findings *f, const struct overview_member *m)
 {
 	const int64_t left_s =
-		(int64_t)m->report.certificate_expires_s - clock_wall_ns() / 1000000000;
+		(int64_t)m->report.certificate_expires_s - clock_wall_ns() / NS_PER_S;
 
 	if (m->report.certificate_expires_s == 0 || left_s > CERTIFICATE_WARNING_DAYS * DAY_S)
 		return;

@@ -45,7 +45,7 @@ static int probe_open(const char *address, bool binds)
 /* Waits for the connection until `end_ns`, closes `fd`, and returns 0 or a negative errno. */
 static int probe_finish(int fd, int64_t end_ns)
 {
-	int64_t left_ms = (end_ns - clock_mono_ns()) / 1000000;
+	int64_t left_ms = (end_ns - clock_mono_ns()) / NS_PER_MS;
 	int error = ETIMEDOUT;
 
 	if (poll(&(struct pollfd){.fd = fd, .events = POLLOUT}, 1, left_ms > 0 ? (int)left_ms : 0) >

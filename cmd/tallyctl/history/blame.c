@@ -81,8 +81,7 @@ static int blame_step(struct blame *b, const struct name_change *newer)
 {
 	struct writer older = {0};
 	int status = diff_download(b->ctl, b->contents.path, newer[1].revision[NEW], &older);
-	struct line_diff d = line_diff_compare((struct span){older.data, older.size},
-					       (struct span){b->oldest.data, b->oldest.size});
+	struct line_diff d = line_diff_compare(span_of_writer(&older), span_of_writer(&b->oldest));
 
 	if (status == CTL_DONE)
 		blame_take_diff(b, &d, newer);

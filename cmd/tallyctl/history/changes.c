@@ -91,8 +91,7 @@ bool changes_made_by(const struct author *author, const char *user)
 
 static void changes_name_cell(struct table *t, const char *name)
 {
-	table_name(t, COLOUR_NONE,
-		   name[0] ? (struct span){name, strlen(name)} : (struct span){"-", 1});
+	table_name(t, COLOUR_NONE, name[0] ? span_of_string(name) : (struct span){"-", 1});
 }
 
 void changes_cells(struct table *t, uint64_t revision, int64_t time_ns, const struct author *author)

@@ -213,7 +213,7 @@ static int log_revisions(struct log_output *out, struct span path, const struct 
 	writer_u32(&value, 0); /* The offset within a revision. It is updated for each page. */
 	writer_u64(&value, (uint64_t)since->time_ns);
 	writer_u64(&value, since->revision);
-	r.value = (struct span){value.data, value.size};
+	r.value = span_of_writer(&value);
 	for (bool more = true; more && out->lines < limit && !ferror(stdout);) {
 		struct client_call call = {.endpoint = CLIENT_ANY};
 		r.limit = out->ctl->options->user ? UINT64_MAX : limit - out->lines;
@@ -385,7 +385,7 @@ static int log_split_arguments(struct ctl *ctl, int *revisions, char path[PATH_B
 	if (ctl->args_count == 3 || !revision_arg_parse(last, &parsed))
 		return CTL_DONE;
 	snprintf(path, PATH_BYTES, "%s%s", ctl->location->directory, last);
-	save.path = (struct span){path, strlen(path)};
+	save.path = span_of_string(path);
 	if (parsed.informal)
 		status = log_find_last(ctl, &save);
 	if (save.query.since == 0) {

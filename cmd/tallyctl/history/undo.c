@@ -27,7 +27,7 @@ static struct span undo_display_path(const struct ctl *ctl, struct span key, cha
 
 	snprintf(out, SHOWN_BYTES, "%s%s%.*s", top, *top ? "/" : "", (int)key.size,
 		 (const char *)key.data);
-	return (struct span){out, strlen(out)};
+	return span_of_string(out);
 }
 
 /* Orders by key. Of two entries for one key, the entry that changes the name comes first. */

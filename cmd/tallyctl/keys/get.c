@@ -114,7 +114,7 @@ int ctl_get(struct ctl *ctl)
 		r.rev = ctl->location->revision;
 	/* An explicit request overrides a mirror that is mounted with consistency=serial. */
 	if (o->consistency_given && !o->serial)
-		r.value = (struct span){"linearizable", strlen("linearizable")};
+		r.value = span_of_string("linearizable");
 	if (status != CTL_DONE)
 		return status;
 	for (bool first = true;; first = false) {

@@ -68,7 +68,7 @@ int ctl_put(struct ctl *ctl)
 			writer_free(&from_stdin);
 			return CTL_REFUSED;
 		}
-		r.value = (struct span){from_stdin.data, from_stdin.size};
+		r.value = span_of_writer(&from_stdin);
 	}
 	int status = write_and_print(ctl, &r, "put");
 	writer_free(&from_stdin);

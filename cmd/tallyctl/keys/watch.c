@@ -101,7 +101,7 @@ static int watch_until_interrupted(struct ctl *ctl, struct rpc_request *r, struc
 
 	while (status == CTL_DONE) {
 		r->rev = at->rev;
-		r->value = (struct span){at->sub.data, at->sub.size};
+		r->value = span_of_writer(&at->sub);
 		/* The first request does not wait: it only fetches the current revision. */
 		r->wait_ms = begun ? ctl_watch_wait_ms(ctl) : 0;
 		call.endpoint = CLIENT_ANY;

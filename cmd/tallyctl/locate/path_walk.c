@@ -104,7 +104,7 @@ static void read_until(void (*reader)(const char *, struct link *), const char *
 		_exit(write(0, out, sizeof(*out)) < 0);
 	}
 	close(ends[1]);
-	int64_t left_ms = (deadline_ns - clock_mono_ns()) / 1000000;
+	int64_t left_ms = (deadline_ns - clock_mono_ns()) / NS_PER_MS;
 	struct pollfd answer = {.fd = ends[0], .events = POLLIN};
 	if (poll(&answer, 1, left_ms > 0 ? (int)left_ms : 0) == 1 &&
 	    read(ends[0], out, sizeof(*out)) == sizeof(*out)) {

@@ -149,7 +149,7 @@ bool inventory_fetch(struct ctl *ctl, struct client_call *call, struct inventory
 	}
 	call->no_failover = false;
 	inventory_merge(out);
-	inventory_apply_roster(out, (struct span){records.data, records.size});
+	inventory_apply_roster(out, span_of_writer(&records));
 	writer_free(&records);
 	return taken;
 }

@@ -11,11 +11,6 @@
 #include <stdio.h>
 #include <string.h>
 
-static struct span span_of(const char *text)
-{
-	return (struct span){text, strlen(text)};
-}
-
 static int check_label(const char *label)
 {
 	if (label_valid(label))
@@ -34,7 +29,7 @@ static void note_missing_paths(struct ctl *ctl)
 	for (const char *path; (path = paths_next(&ctl->location->only, &at));) {
 		const struct rpc_request r = {.type = REQUEST_GET,
 					      .flags = REQUEST_KEYS_ONLY | REQUEST_SERIAL,
-					      .key = span_of(path)};
+					      .key = span_of_string(path)};
 		struct client_call call = {.endpoint = CLIENT_ANY};
 
 		if (client_call(ctl->client, &call, &r) == 0 && call.response.kvs_count == 0 &&
@@ -49,7 +44,7 @@ static void note_missing_paths(struct ctl *ctl)
 int mirror_issue(struct ctl *ctl, const char *label, uint64_t ttl_s, struct client_call *call)
 {
 	struct rpc_request r = {.type = REQUEST_MIRROR_KEY,
-				.key = span_of(label),
+				.key = span_of_string(label),
 				.can_register = ttl_s > 0,
 				.ttl_s = ttl_s};
 	struct client_call record = {.endpoint = CLIENT_ANY};
@@ -57,14 +52,15 @@ int mirror_issue(struct ctl *ctl, const char *label, uint64_t ttl_s, struct clie
 	int status = check_label(label);
 
 	paths_encode(&paths, &ctl->location->only);
-	r.value = (struct span){paths.data, paths.size};
+	r.value = span_of_writer(&paths);
 	if (status == CTL_DONE)
 		status = ctl_call(ctl, call, &r);
 	writer_free(&paths);
 	/* The key is printed only after the cluster has recorded its label. Otherwise a key could
 	 * be in use that can't be revoked. */
-	r = (struct rpc_request){
-		.type = REQUEST_MIRROR_ISSUE, .key = span_of(label), .value = call->response.next};
+	r = (struct rpc_request){.type = REQUEST_MIRROR_ISSUE,
+				 .key = span_of_string(label),
+				 .value = call->response.next};
 	if (status == CTL_DONE && r.value.size > 0)
 		status = ctl_call(ctl, &record, &r);
 	client_call_done(&record);
@@ -115,7 +111,7 @@ static int refuse_unknown(const char *label, struct span known)
 int ctl_mirror_revoke(struct ctl *ctl)
 {
 	const char *label = ctl->args[1];
-	const struct rpc_request r = {.type = REQUEST_MIRROR_REVOKE, .key = span_of(label)};
+	const struct rpc_request r = {.type = REQUEST_MIRROR_REVOKE, .key = span_of_string(label)};
 	struct client_call call = {.endpoint = CLIENT_ANY};
 	int status = check_label(label);
 

@@ -59,8 +59,7 @@ static bool has_paths(const struct mirror_poll *s, const struct mirror_paths *pa
 	struct writer w = {0};
 
 	paths_print(paths, &w);
-	const bool same = span_equal((struct span){w.data, w.size},
-				     (struct span){s->paths, strlen(s->paths)});
+	const bool same = span_equal(span_of_writer(&w), span_of_string(s->paths));
 	writer_free(&w);
 	return same;
 }

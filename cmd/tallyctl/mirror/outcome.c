@@ -180,7 +180,7 @@ void outcome_register_copy(const char *data, const char *copy_id, const char *ke
 	struct outcome_file f;
 
 	if (data[0] != '/' || outcome_of_copy(data, copy_id, &(struct watcher){0}) ||
-	    !outcome_prepare(&f, (struct span){key, strlen(key)}, copy_id))
+	    !outcome_prepare(&f, span_of_string(key), copy_id))
 		return;
 	f.data = data;
 	/* If the service has just locked the file, its own report is as good. */

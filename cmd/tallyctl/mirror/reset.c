@@ -68,7 +68,7 @@ int mirror_reset_and_wait(struct ctl *ctl, struct mirror_poll *now)
 {
 	const struct rpc_request r = {.type = REQUEST_MIRROR_RESET,
 				      .wait_ms = (uint64_t)(STALL_TIMEOUTS - 1) *
-						 (uint64_t)ctl->options->timeout_ns / 1000000};
+						 (uint64_t)ctl->options->timeout_ns / NS_PER_MS};
 	struct client_call call = {.endpoint = 0, .no_failover = true};
 
 	mirror_poll_once(ctl, now);

@@ -14,9 +14,8 @@
  * silent, and is no longer waited for. */
 #define WAIT_DEFAULT_NS INT64_C(30000000000)
 /* The first report of an `on-change` that has just started takes up to this long to arrive. */
-#define WAIT_MIN_NS INT64_C(1000000000)
+#define WAIT_MIN_NS NS_PER_S
 #define PAUSE_MIN_NS INT64_C(50000000)
-#define SECOND_NS INT64_C(1000000000)
 
 /* Returns true if each mirror has the revision or is silent. Each member that is up must have
  * answered, since its mirrors may lack the revision. A mirror that no member lists is awaited for
@@ -52,7 +51,7 @@ static void wait_report_lagging(const struct fleet_row *row, uint64_t revision)
 		snprintf(reason, sizeof(reason), "it is missing");
 	else if (fleet_row_is_silent(row))
 		snprintf(reason, sizeof(reason), "it has been silent for %" PRId64 " s",
-			 row->age_ns / SECOND_NS);
+			 row->age_ns / NS_PER_S);
 	else if (row->refused)
 		snprintf(reason, sizeof(reason), "it has another history");
 	else

@@ -49,7 +49,7 @@ static bool may_have_changed(const struct watcher_wait *w, struct span path)
 		found |= more && page->next_sub == 0;
 		writer_clear(&sub);
 		writer_u32(&sub, (uint32_t)page->next_sub);
-		r.value = (struct span){sub.data, sub.size};
+		r.value = span_of_writer(&sub);
 	}
 	writer_free(&sub);
 	return found;

@@ -84,7 +84,7 @@ static void watchers_print_table(const struct inventory *c)
 		const char *name = w->path[0] ? w->path : "/";
 		if (at.is_mirror && ++on_mirrors > WATCHERS_NAMED_MAX)
 			continue;
-		table_name(&t, COLOUR_NONE, (struct span){name, strlen(name)});
+		table_name(&t, COLOUR_NONE, span_of_string(name));
 		table_cell(&t, COLOUR_NONE, "%s", at.machine);
 		if (at.silent)
 			table_cell(&t, COLOUR_DIM, "unknown");

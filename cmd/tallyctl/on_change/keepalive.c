@@ -37,7 +37,7 @@ static int64_t keepalive_ttl_ns(const struct keepalive *k)
 /* Sleeps until the given monotonic time. Returns false if the thread must stop. */
 static bool keepalive_sleep_until(struct keepalive *k, int64_t until_ns)
 {
-	struct timespec until = {.tv_sec = until_ns / 1000000000, .tv_nsec = until_ns % 1000000000};
+	struct timespec until = {.tv_sec = until_ns / NS_PER_S, .tv_nsec = until_ns % NS_PER_S};
 	pthread_mutex_lock(&k->lock);
 	while (!k->stop && pthread_cond_timedwait(&k->wake, &k->lock, &until) != ETIMEDOUT)
 		;

@@ -28,7 +28,7 @@
 /* With --rolling, a machine checks at these intervals whether it may run the command: while another
  * machine runs it, and after it has failed on a machine. */
 #define TURN_POLL_NS INT64_C(200000000)
-#define STOP_POLL_NS INT64_C(1000000000)
+#define STOP_POLL_NS NS_PER_S
 
 static __attribute__((format(printf, 2, 3))) void loop_print(const struct change_loop *l,
 							     const char *format, ...)
@@ -279,7 +279,7 @@ static bool loop_search_log(struct change_loop *l, uint64_t *found)
 	writer_u32(&query, 0);
 	writer_u64(&query, 0);
 	writer_u64(&query, 0);
-	r.value = (struct span){query.data, query.size};
+	r.value = span_of_writer(&query);
 	while (!*found && (answered = loop_call(l, &r))) {
 		for (uint32_t i = 0; i < page->kvs_count && !*found; i++) {
 			const struct kv *event = &page->kvs[i];
@@ -362,7 +362,7 @@ static uint64_t loop_wait_ms(const struct change_loop *l)
 {
 	uint64_t most_ms = MIN(ctl_watch_wait_ms(l->ctl), l->handler->poll ? POLL_MS : UINT64_MAX);
 	int64_t left_ns = l->settled_ns - clock_mono_ns();
-	uint64_t left_ms = left_ns > 0 ? (uint64_t)left_ns / 1000000 + 1 : 1;
+	uint64_t left_ms = left_ns > 0 ? (uint64_t)left_ns / NS_PER_MS + 1 : 1;
 	return l->changed && left_ms < most_ms ? left_ms : most_ms;
 }
 

@@ -29,8 +29,8 @@ static bool on_change_watches(const struct change_loop *l, struct span key)
 			return false;
 		last = name;
 	}
-	return !last || !(strcmp(last, VIM_PROBE) == 0 ||
-			  change_name_is_temporary((struct span){last, strlen(last)}));
+	return !last ||
+	       !(strcmp(last, VIM_PROBE) == 0 || change_name_is_temporary(span_of_string(last)));
 }
 
 /* Runs a command, and returns its status. Without --max-time, only --rolling limits its time. */

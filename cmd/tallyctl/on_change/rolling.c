@@ -146,7 +146,7 @@ static enum rolling_verdict rolling_decide(struct rolling *r)
 	if (!up || state.suspect == r->suspect)
 		return ROLLING_GO;
 	if (r->yield_ns == 0)
-		r->yield_ns = clock_mono_ns() + (int64_t)rolling_ttl_s(r) * 1000000000;
+		r->yield_ns = clock_mono_ns() + (int64_t)rolling_ttl_s(r) * NS_PER_S;
 	return clock_mono_ns() < r->yield_ns ? ROLLING_WAIT : ROLLING_GO;
 }
 

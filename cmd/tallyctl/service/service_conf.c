@@ -87,8 +87,7 @@ static void merge_in_order(char *list, const char *given)
 			snprintf(opposite, sizeof(opposite), "no%s", name);
 		option_list_remove(list, opposite);
 		if (option_list_get(list, name, has) &&
-		    span_equal((struct span){has, strlen(has)},
-			       (struct span){at + skip, size - skip}))
+		    span_equal(span_of_string(has), (struct span){at + skip, size - skip}))
 			continue;
 		option_list_remove(list, name);
 		option_list_append(list, at, size);
@@ -229,7 +228,7 @@ static struct span write_settings(struct writer *w, const struct service_conf *c
 		writer_raw(w, s->comment, strlen(s->comment));
 		write_setting(w, s->name, s->value);
 	}
-	return (struct span){w->data, w->size};
+	return span_of_writer(w);
 }
 
 int service_conf_create(const struct service_conf *c, struct span secret)

@@ -77,7 +77,7 @@ static json_t *list_copy(const struct copy_options *o, bool json)
 	}
 	print_options(o);
 	snprintf(line, sizeof(line), "state = %s%s%s\n", state, *message ? ": " : "", message);
-	print_escaped((struct span){line, strlen(line)});
+	print_escaped(span_of_string(line));
 	return NULL;
 }
 
@@ -339,7 +339,7 @@ static void print_result(const struct adoption *a, const struct copy_options *o,
 {
 	char shared[COPY_KEY_BYTES];
 
-	copy_shown_key(o, (struct span){o->name, strlen(o->name)}, shared);
+	copy_shown_key(o, span_of_string(o->name), shared);
 	if (a->ctl->options->json) {
 		json_t *object = copy_options_json(o);
 		json_object_set_new(object, "local", ctl_json_string_or_null(o->paths[0]));

@@ -40,8 +40,7 @@ static int install_first_node(struct setup *s, const struct backup_settings *set
 	 * listen= instead, it would keep its old address after a later `tallyctl member update`. */
 	snprintf(own, sizeof(own), "cluster=%s=%s%s," SETUP_UNFINISHED "=%s", s->who.name,
 		 s->who.address, client, kept);
-	status = setup_install(s, (struct span){settings->secret.data, settings->secret.size}, own,
-			       settings->options);
+	status = setup_install(s, span_of_writer(&settings->secret), own, settings->options);
 	return status == CTL_DONE ? setup_start(s) : status;
 }
 

@@ -9,7 +9,7 @@
 #include <string.h>
 #include <unistd.h>
 
-#define QUIET_NS INT64_C(1000000000)
+#define QUIET_NS NS_PER_S
 #define POLL_NS INT64_C(250000000)
 #define LABEL "copying"
 

@@ -109,6 +109,6 @@ int listing_scan(const struct local_tree *tree, struct listing *out)
 	memcpy(walk.path, tree->path.data, tree->path.size);
 	const int result = local_walk(&walk, tree->fd, ".");
 	if (result != 0)
-		return local_status(tree, (struct span){walk.path, strlen(walk.path)}, result);
+		return local_status(tree, span_of_string(walk.path), result);
 	return listing_index(out);
 }

@@ -26,7 +26,7 @@
 /* The space that one more block or directory entry can need in a request. */
 #define ITEM_BYTES_MAX (MVCC_BLOCK_BYTES + 64u)
 /* Buffered data is sent this often, so that a slow disk can't let the draft's lease expire. */
-#define SEND_EVERY_NS INT64_C(1000000000)
+#define SEND_EVERY_NS NS_PER_S
 /* A question names at most this many keys, so that it fits on a screen. */
 #define SHOWN_KEYS_MAX 10u
 

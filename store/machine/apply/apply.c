@@ -78,8 +78,7 @@ static int load_members(struct apply *a)
 {
 	void *value;
 	size_t size;
-	int err = mvcc_get_meta(a->m, (struct span){APPLY_MEMBERS, strlen(APPLY_MEMBERS)}, &value,
-				&size);
+	int err = mvcc_get_meta(a->m, span_of_string(APPLY_MEMBERS), &value, &size);
 	if (err < 0)
 		return err == -ENOENT ? 0 : err;
 	err = raft_members_decode((struct span){value, size}, &a->members);
@@ -341,8 +340,7 @@ static void store_window(struct apply *a, const struct dedup_window *window)
 {
 	writer_clear(&a->window_bytes);
 	dedup_encode(window, &a->window_bytes);
-	mvcc_put_meta(a->m, (struct span){window->name, strlen(window->name)},
-		      (struct span){a->window_bytes.data, a->window_bytes.size});
+	mvcc_put_meta(a->m, span_of_string(window->name), span_of_writer(&a->window_bytes));
 }
 
 /* Each node gets batches of inode numbers in advance, for the files that its mount creates. Marks
@@ -375,7 +373,7 @@ static void step_commit(struct step *s)
 	if (s->planned->author.known) {
 		writer_clear(&a->author_bytes);
 		author_encode(&a->author_bytes, &s->planned->author);
-		mvcc_set_author(a->m, (struct span){a->author_bytes.data, a->author_bytes.size});
+		mvcc_set_author(a->m, span_of_writer(&a->author_bytes));
 	}
 	if (s->fresh && s->error == 0 && !command_holds(s->c)) {
 		plan_commit_budget(&a->plan, s->planned);
@@ -482,7 +480,7 @@ bool apply_members(struct apply *a, uint64_t index, uint64_t term, struct span m
 		return true;
 	}
 	mvcc_begin(a->m, index, term);
-	mvcc_put_meta(a->m, (struct span){APPLY_MEMBERS, strlen(APPLY_MEMBERS)}, members);
+	mvcc_put_meta(a->m, span_of_string(APPLY_MEMBERS), members);
 	dedup_table_retain(&a->dedup, a->m, &next);
 	mvcc_commit_soon(a->m); /* Startup reads the members before it replays the log. */
 	mvcc_end(a->m, mvcc_last_time(a->m));

@@ -101,10 +101,10 @@ static void put_xattrs(struct plan *p, struct change *at, struct writer *xattrs)
 static int set_acl(const struct command *c, struct change *at, struct writer *xattrs)
 {
 	uint32_t mode = at->record.mode;
-	int err = acl_set(at->record.xattrs, c->key2, c->value, &mode, xattrs);
+	int err = acl_set(at->record.xattrs, c->xattr_name, c->value, &mode, xattrs);
 	if (err < 0)
 		return err;
-	bool access = span_equal(c->key2, (struct span){ACL_ACCESS, sizeof(ACL_ACCESS) - 1});
+	bool access = span_equal(c->xattr_name, (struct span){ACL_ACCESS, sizeof(ACL_ACCESS) - 1});
 	bool outsider = rights_still_valid(&c->checks.rights, &at->record)
 				? c->xattr.flags & COMMAND_XATTR_OUTSIDER
 				: access && !rights_may_setgid(c, &at->record);
@@ -116,19 +116,19 @@ int apply_setxattr(struct plan *p, const struct command *c)
 {
 	struct change *at;
 	struct writer xattrs = {0};
-	if (c->key2.size > XATTR_NAME_BYTES_MAX) /* key2 is the attribute's name. */
+	if (c->xattr_name.size > XATTR_NAME_BYTES_MAX)
 		return -ERANGE;
 	int err = plan_target(p, c, &at);
 	if (err < 0)
 		return err;
 	uint32_t mode = at->record.mode;
-	bool acl = acl_is_name(c->key2);
+	bool acl = acl_is_name(c->xattr_name);
 	err = acl ? set_acl(c, at, &xattrs)
-		  : xattrs_set(at->record.xattrs, c->key2, c->value, c->xattr.flags, &xattrs);
+		  : xattrs_set(at->record.xattrs, c->xattr_name, c->value, c->xattr.flags, &xattrs);
 	p->target = at;
 	/* Editors set the ACL on every save, so an unchanged ACL must not create a revision. */
 	bool same = acl && mode == at->record.mode &&
-		    span_equal((struct span){xattrs.data, xattrs.size}, at->record.xattrs);
+		    span_equal(span_of_writer(&xattrs), at->record.xattrs);
 	if (err == 0 && !same)
 		put_xattrs(p, at, &xattrs);
 	writer_free(&xattrs);
@@ -142,11 +142,11 @@ int apply_removexattr(struct plan *p, const struct command *c)
 	int err = plan_target(p, c, &at);
 	if (err < 0)
 		return err;
-	err = xattrs_remove(at->record.xattrs, c->key2, &xattrs);
+	err = xattrs_remove(at->record.xattrs, c->xattr_name, &xattrs);
 	if (err == 0)
 		put_xattrs(p, at, &xattrs);
 	writer_free(&xattrs);
 	p->target = at;
 	/* Removing an ACL that does not exist succeeds, as on other file systems. */
-	return err == -ENODATA && acl_is_name(c->key2) ? 0 : err;
+	return err == -ENODATA && acl_is_name(c->xattr_name) ? 0 : err;
 }

@@ -253,7 +253,7 @@ static int drafting_swap(struct plan *p, const struct command *c, struct draftin
 		return err;
 	/* Refuse further uploads of blocks, which must not follow those that the commit copies. */
 	d->block_entry = d->count;
-	g->blocks = (struct span){s->blocks.data, s->blocks.size};
+	g->blocks = span_of_writer(&s->blocks);
 	g->action = s->outcome.left_bytes > 0 ? DRAFTING_FILL : DRAFTING_SWAP;
 	if (g->action == DRAFTING_SWAP)
 		err = swap_plan(s, c);

@@ -19,7 +19,7 @@ static bool implicit_is_in_use(struct plan *p, const struct change *dir)
 	for (uint32_t i = 0; i < p->holds->count; i++)
 		if (hold_affects_ino(p->holds->entries[i], dir->record.ino))
 			return true;
-	return plan_reserved_by_other_user(p, dir->key, true, AUTHOR_NOBODY);
+	return plan_reserved_by_other_user(p, dir->key, BELOW_KEY, AUTHOR_NOBODY);
 }
 
 static bool implicit_is_removable(struct plan *p, const struct change *dir, struct span root)

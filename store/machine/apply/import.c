@@ -39,7 +39,7 @@ static void import_commit(struct plan *p, const struct command *like)
 	struct writer author = {0};
 	author_encode(&author, &like->author);
 	mvcc_begin(p->m, mvcc_applied(p->m) + 1, APPLY_IMPORT_TERM);
-	mvcc_set_author(p->m, (struct span){author.data, author.size});
+	mvcc_set_author(p->m, span_of_writer(&author));
 	plan_commit(p);
 	import_detach(p);
 	mvcc_end(p->m, p->time_ns);

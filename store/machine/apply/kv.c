@@ -42,7 +42,7 @@ struct transaction {
 
 static struct span kv_path(const struct transaction *t)
 {
-	return (struct span){t->path.data, t->path.size};
+	return span_of_writer(&t->path);
 }
 
 /* Gives a new file or directory the owner, group and permissions of its directory. A file gets no

@@ -105,7 +105,7 @@ static int plan_followers(const struct group *g)
 		struct record r = {0};
 		if (is_moved(p, key) || !name_survives(g, key) || (at && at->action == CHANGE_PUT))
 			continue;
-		int err = plan_check_read(p, mvcc_get(p->m, key, 0, &r));
+		int err = plan_check_read(p, mvcc_get(p->m, key, MVCC_NEWEST, &r));
 		if (err == 0)
 			err = plan_cost_follower(p, g->put ? &g->put->at->record : &r, key);
 		record_done(&r);

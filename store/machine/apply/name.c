@@ -82,8 +82,8 @@ int apply_symlink(struct plan *p, const struct command *c)
 	int err = plan_new_name(p, c, S_IFLNK | 0777);
 	if (err < 0)
 		return err;
-	p->target->record.data = c->key2; /* The link's target. */
-	p->target->record.size = c->key2.size;
+	p->target->record.data = c->link_target;
+	p->target->record.size = c->link_target.size;
 	return 0;
 }
 

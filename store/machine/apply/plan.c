@@ -280,7 +280,7 @@ void plan_set_xattrs(struct change *at, struct writer *xattrs)
 {
 	writer_free(&at->xattrs);
 	at->xattrs = *xattrs;
-	at->record.xattrs = (struct span){xattrs->data, xattrs->size};
+	at->record.xattrs = span_of_writer(xattrs);
 	*xattrs = (struct writer){0};
 }
 

@@ -321,8 +321,11 @@ void plan_commit_links(struct plan *p);
 
 /* Returns the reservation by which another caller will create the path `key`, or NULL. */
 const struct reservation *plan_reserved(struct plan *p, const struct command *c, struct span key);
-/* Returns true if a user other than `uid` has reserved the key, or with `below`, a key below it. */
-bool plan_reserved_by_other_user(struct plan *p, struct span key, bool below, uint32_t uid);
+enum reserved_scope { AT_KEY, BELOW_KEY };
+/* Returns true if a user other than `uid` has reserved the key, or with BELOW_KEY, a key below
+ * it. */
+bool plan_reserved_by_other_user(struct plan *p, struct span key, enum reserved_scope scope,
+				 uint32_t uid);
 /* Plans to end all reservations of a key, because the key is being created. */
 void plan_unreserve(struct plan *p, struct span key);
 /* Plans to release the file name that the command's caller reserved earlier with open(O_EXCL).

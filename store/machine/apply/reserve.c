@@ -37,13 +37,14 @@ const struct reservation *plan_reserved(struct plan *p, const struct command *c,
 	return NULL;
 }
 
-bool plan_reserved_by_other_user(struct plan *p, struct span key, bool below, uint32_t uid)
+bool plan_reserved_by_other_user(struct plan *p, struct span key, enum reserved_scope scope,
+				 uint32_t uid)
 {
 	const struct reservations *all = p->reservations;
 	for (uint32_t slot = 0; slot < all->end; slot++) {
 		const struct reservation *r = &all->slots[slot];
 		if (!r->key.data || r->uid == uid ||
-		    !(below ? key_is_below(r->key, key) : span_equal(r->key, key)))
+		    !(scope == BELOW_KEY ? key_is_below(r->key, key) : span_equal(r->key, key)))
 			continue;
 		if (slot_is_live(p, slot))
 			return true;
@@ -193,7 +194,7 @@ static struct record announced_record(const struct command *c, const struct reco
 			   .uid = c->uid,
 			   .gid = dir->mode & S_ISGID ? dir->gid : c->gid};
 	acl_inherit(dir->xattrs, (uint32_t)c->create.umask, &r.mode, xattrs);
-	r.xattrs = (struct span){xattrs->data, xattrs->size};
+	r.xattrs = span_of_writer(xattrs);
 	return r;
 }
 
@@ -205,7 +206,7 @@ int reserved_record(const struct reservation *r, const struct record *dir, struc
 		.ino = file->ino, .mode = file->mode, .uid = file->uid, .gid = file->gid};
 	if (file->acl_crc != 0)
 		acl_inherit(dir->xattrs, 0, &out->mode, xattrs);
-	out->xattrs = (struct span){xattrs->data, xattrs->size};
+	out->xattrs = span_of_writer(xattrs);
 	const struct permissions now = permissions_of(out);
 	return permissions_equal(&now, file) ? 0 : -EACCES;
 }

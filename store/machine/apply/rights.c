@@ -63,15 +63,16 @@ static int rights_check_reserved(struct plan *p, const struct command *c)
 	int err = plan_at(p, key_parent(c->key2), &dir);
 	if (err < 0 || !(dir->record.mode & S_ISVTX) || rights_owns(c, &dir->record))
 		return err;
-	return plan_reserved_by_other_user(p, c->key2, false, c->checks.rights.caller.uid) ? -EPERM
-											   : 0;
+	return plan_reserved_by_other_user(p, c->key2, AT_KEY, c->checks.rights.caller.uid) ? -EPERM
+											    : 0;
 }
 
 /* A directory is not empty if another user has reserved a name in it with O_EXCL. */
 static int rights_check_empty(struct plan *p, const struct command *c, struct span dir)
 {
-	return plan_reserved_by_other_user(p, dir, true, c->checks.rights.caller.uid) ? -ENOTEMPTY
-										      : 0;
+	return plan_reserved_by_other_user(p, dir, BELOW_KEY, c->checks.rights.caller.uid)
+		       ? -ENOTEMPTY
+		       : 0;
 }
 
 /* Checks both parents, a moved directory, and other users' O_EXCL reservations at the target. */
@@ -105,9 +106,9 @@ static int rights_check_link(const struct command *c, const struct record *r)
 static int rights_check_xattr(const struct command *c, const struct record *r)
 {
 	bool sticky = S_ISDIR(r->mode) && r->mode & S_ISVTX;
-	if ((acl_is_name(c->key2) || sticky) && !rights_owns(c, r))
+	if ((acl_is_name(c->xattr_name) || sticky) && !rights_owns(c, r))
 		return -EPERM;
-	return acl_is_name(c->key2) ? 0 : rights_permit(c, r, W_OK);
+	return acl_is_name(c->xattr_name) ? 0 : rights_permit(c, r, W_OK);
 }
 
 /* Checks a link, setattr or xattr command against the file itself. */
@@ -141,7 +142,7 @@ static int rights_check_new_file(struct plan *p, const struct command *c)
 	struct change *dir;
 	/* A write may merge into a file that another user has reserved, but not take its name. */
 	if (!write_joins(p, c) &&
-	    plan_reserved_by_other_user(p, c->key, false, c->checks.rights.caller.uid))
+	    plan_reserved_by_other_user(p, c->key, AT_KEY, c->checks.rights.caller.uid))
 		return -EACCES;
 	int err = plan_at(p, key_parent(c->key), &dir);
 	if (err < 0 || !dir->live || rights_owns(c, &dir->record))

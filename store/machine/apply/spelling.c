@@ -17,7 +17,7 @@ static bool spelling_is_claimed(struct plan *p, struct span key, uint32_t uid)
 	for (uint32_t i = 0; i < p->holds->count; i++)
 		if (target.ino == 0 && hold_affects(p->holds->entries[i], &target))
 			return true;
-	return plan_reserved_by_other_user(p, key, false, uid);
+	return plan_reserved_by_other_user(p, key, AT_KEY, uid);
 }
 
 /* Returns -EEXIST if the other spelling of `path` exists with this file type after the command.

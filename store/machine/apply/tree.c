@@ -60,7 +60,7 @@ static int swap_published_xattrs(struct swap *s, const struct change *at, const 
 		if (err < 0)
 			return err;
 		acl_inherit(parent->record.xattrs, 0, &(uint32_t){mode}, &inherited);
-		xattrs = (struct span){inherited.data, inherited.size};
+		xattrs = span_of_writer(&inherited);
 	}
 	if (!acl_chmod(xattrs, mode, out))
 		writer_raw(out, xattrs.data, xattrs.size);
@@ -119,7 +119,7 @@ static int swap_first_record(struct swap *s, struct wanted *w, struct change *at
 		return err;
 	if (!s->draft->restores) {
 		err = swap_published_xattrs(s, at, r, &at->xattrs);
-		r->xattrs = (struct span){at->xattrs.data, at->xattrs.size};
+		r->xattrs = span_of_writer(&at->xattrs);
 	}
 	r->ino = w->fate == FATE_NEW ? s->draft->first_ino + w->first : now->ino;
 	r->nlink = w->fate != FATE_NEW ? now->nlink : S_ISDIR(r->mode) ? 2 : w->names;

@@ -146,8 +146,8 @@ static bool may_edit(struct swap *s, const struct wanted *w, const struct record
 		     const struct record *want)
 {
 	bool same = now->mode == want->mode && now->uid == want->uid && now->gid == want->gid;
-	bool public =
-		is_open_to_all(now->mode, now->xattrs, 044) && acl_access(want->xattrs).size == 0;
+	bool public = is_open_to_all(now->mode, now->xattrs, S_IRGRP | S_IROTH) &&
+		      acl_access(want->xattrs).size == 0;
 	return same && public && ancestors_are_public(s, w->entry.key);
 }
 
@@ -266,7 +266,7 @@ static int diff_file(struct swap *s, struct wanted *w)
 	int err = swap_record(s, w, &want);
 	if (err < 0)
 		return err;
-	bool there = plan_check_read(s->p, mvcc_get(s->p->m, w->entry.key, 0, &now)) == 0;
+	bool there = plan_check_read(s->p, mvcc_get(s->p->m, w->entry.key, MVCC_NEWEST, &now)) == 0;
 	if (S_ISDIR(want.mode))
 		w->public = is_open_to_all(want.mode, s->draft->restores ? want.xattrs : now.xattrs,
 					   011) &&
@@ -291,7 +291,7 @@ static int diff_file(struct swap *s, struct wanted *w)
 static int count_skipped_file(struct swap *s, const struct wanted *w)
 {
 	struct record now = {0};
-	if (plan_check_read(s->p, mvcc_get(s->p->m, w->entry.key, 0, &now)) == 0)
+	if (plan_check_read(s->p, mvcc_get(s->p->m, w->entry.key, MVCC_NEWEST, &now)) == 0)
 		s->growth += diff_live_bytes(&now, now.nlink);
 	record_done(&now);
 	return s->p->broken ? -EIO : 0;

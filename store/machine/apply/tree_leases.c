@@ -48,7 +48,7 @@ static void swap_report_left(struct swap *s, struct span key)
 {
 	if (s->outcome.leased++ < DRAFT_LEASED_KEYS_MAX)
 		writer_bytes(&s->leased_keys, key.data, key.size);
-	s->outcome.leased_keys = (struct span){s->leased_keys.data, s->leased_keys.size};
+	s->outcome.leased_keys = span_of_writer(&s->leased_keys);
 }
 
 /* Reports a living key that the draft lacks. No file may replace a directory above it. */
@@ -119,8 +119,7 @@ static void swap_leave_second_spellings(struct swap *s)
 				 kv_other_spelling(w->entry.key, S_ISDIR(mode), &other) &&
 				 other.size <= MVCC_KEY_MAX;
 		if ((parent && parent->left) ||
-		    (has_other &&
-		     swap_is_kept_by_lease(s, (struct span){other.data, other.size}, mode)))
+		    (has_other && swap_is_kept_by_lease(s, span_of_writer(&other), mode)))
 			s->wanted[w->first].left = true;
 	}
 	writer_free(&other);

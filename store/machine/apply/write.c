@@ -45,7 +45,7 @@ int staged_join(struct plan *p, const struct command *c, struct span *out)
 	int err = plan_check_read(p, mvcc_stage_read(p->m, &id, append_staged_chunk, &j));
 	if (err < 0 || (c->stage.chunk != 0 && c->stage.chunk != j.chunks))
 		return -EIO;
-	*out = (struct span){p->staged.data, p->staged.size};
+	*out = span_of_writer(&p->staged);
 	return 0;
 }
 
@@ -95,9 +95,8 @@ static int new_file_record(const struct command *c, struct record *made, struct 
 		return 0;
 	int err =
 		acl_set((struct span){0}, name, c->write.acl, &(uint32_t){made->mode}, &inherited);
-	if (err == 0 &&
-	    acl_chmod((struct span){inherited.data, inherited.size}, made->mode, xattrs))
-		made->xattrs = (struct span){xattrs->data, xattrs->size};
+	if (err == 0 && acl_chmod(span_of_writer(&inherited), made->mode, xattrs))
+		made->xattrs = span_of_writer(xattrs);
 	writer_free(&inherited);
 	return err;
 }

@@ -20,11 +20,6 @@
 #define TAGS_NEEDED (ACL_USER_OBJ | ACL_GROUP_OBJ | ACL_OTHER)
 #define TAGS_ALL (TAGS_NAMED | TAGS_NEEDED | ACL_MASK)
 
-static struct span acl_name(const char *name)
-{
-	return (struct span){name, strlen(name)};
-}
-
 static bool acl_name_is(struct span name, const char *other)
 {
 	return name.size == strlen(other) && memcmp(name.data, other, name.size) == 0;
@@ -133,7 +128,7 @@ void acl_fit(uint8_t *acl, size_t size, uint32_t mode)
 static void acl_fit_access(struct writer *w, uint32_t mode)
 {
 	struct span acl;
-	int err = xattrs_find((struct span){w->data, w->size}, acl_name(ACL_ACCESS), &acl);
+	int err = xattrs_find(span_of_writer(w), span_of_string(ACL_ACCESS), &acl);
 	ASSERT(err == 0);
 	acl_fit(w->data + ((const uint8_t *)acl.data - w->data), acl.size, mode);
 }
@@ -142,7 +137,7 @@ bool acl_chmod(struct span xattrs, uint32_t mode, struct writer *out)
 {
 	ASSERT(out->size == 0);
 	struct span acl;
-	if (xattrs_find(xattrs, acl_name(ACL_ACCESS), &acl) != 0)
+	if (xattrs_find(xattrs, span_of_string(ACL_ACCESS), &acl) != 0)
 		return false;
 	writer_raw(out, xattrs.data, xattrs.size);
 	acl_fit_access(out, mode);
@@ -180,24 +175,24 @@ void acl_inherit(struct span dir, uint32_t umask, uint32_t *mode, struct writer 
 	bool extended;
 	if (S_ISLNK(*mode))
 		return;
-	if (xattrs_find(dir, acl_name(ACL_DEFAULT), &acl) != 0) {
+	if (xattrs_find(dir, span_of_string(ACL_DEFAULT), &acl) != 0) {
 		*mode &= ~(umask & 0777);
 		return;
 	}
 	*mode &= ~0777u | acl_mode(acl, &extended);
 	if (extended) {
-		xattrs_add(out, acl_name(ACL_ACCESS), acl);
+		xattrs_add(out, span_of_string(ACL_ACCESS), acl);
 		acl_fit_access(out, *mode);
 	}
 	if (S_ISDIR(*mode))
-		xattrs_add(out, acl_name(ACL_DEFAULT), acl);
+		xattrs_add(out, span_of_string(ACL_DEFAULT), acl);
 }
 
 struct span acl_access(struct span xattrs)
 {
 	struct span acl = {0};
 	if (xattrs.size > 0)
-		xattrs_find(xattrs, acl_name(ACL_ACCESS), &acl);
+		xattrs_find(xattrs, span_of_string(ACL_ACCESS), &acl);
 	return acl;
 }
 

@@ -85,6 +85,8 @@
 #define NAME_FIELD_MAX 65536u
 #define RANGE_BYTES_MIN 12u
 #define DELETE_RECURSIVE 2u
+#define CHECKS_OUTSIDER 1u
+#define CHECKS_SHARED 2u
 #define CHECKS_SCOPED 64u
 #define CHECKS_FENCED 128u
 
@@ -667,10 +669,10 @@ static void decode_checks(struct reader *r, struct command *c)
 	if (flags & CHECKS_SCOPED && (c->lease.scope = reader_u64(r)) == 0)
 		reader_fail(r);
 	flags &= (uint8_t) ~(CHECKS_FENCED | CHECKS_SCOPED);
-	if (flags > 3) /* Only the bits for `outsider` and `shared` may remain. */
+	if (flags & ~(CHECKS_OUTSIDER | CHECKS_SHARED))
 		reader_fail(r);
-	c->checks.outsider = flags & 1;
-	c->write.shared = flags & 2;
+	c->checks.outsider = flags & CHECKS_OUTSIDER;
+	c->write.shared = flags & CHECKS_SHARED;
 	if (c->write.flags & WRITE_NUMBERED)
 		c->write.acl = reader_bytes(r, ACL_BYTES_MAX);
 }

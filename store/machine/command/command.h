@@ -19,16 +19,16 @@ enum command_type {
 	COMMAND_RMDIR = 3,   /* Removes the empty directory `key`. */
 	COMMAND_UNLINK = 4,  /* Removes the file name `key`. */
 	COMMAND_RENAME = 5,  /* Renames `key` to `key2`, according to rename.flags. */
-	COMMAND_SYMLINK = 6, /* Creates the symlink `key`, whose target is `key2`. */
+	COMMAND_SYMLINK = 6, /* Creates the symlink `key`, whose target is `link_target`. */
 	/* Creates a FIFO, socket, device or empty file at `key`, from `mode` and create.rdev. The
 	 * key must not exist. */
 	COMMAND_MKNOD = 7,
 	/* Sets the attributes in set.mask, including the size. An empty mask acts like chown(-1,
 	 * -1). */
 	COMMAND_SETATTR = 8,
-	/* Sets the xattr named `key2` to `value`, according to xattr.flags. */
+	/* Sets the xattr `xattr_name` to `value`, according to xattr.flags. */
 	COMMAND_SETXATTR = 9,
-	COMMAND_REMOVEXATTR = 10, /* Removes the xattr named `key2`. */
+	COMMAND_REMOVEXATTR = 10, /* Removes the xattr `xattr_name`. */
 	/* Stores `value` as chunk stage.chunk of a write that is too large for one log entry. */
 	COMMAND_STAGE = 11,
 	/* Replaces the content of the file `key` by `value`, and creates missing parent
@@ -472,7 +472,11 @@ struct command {
 
 	/* --- Operands. enum command_type says what they mean for each type. --- */
 	struct span key;
-	struct span key2;
+	union {
+		struct span key2;
+		struct span link_target;
+		struct span xattr_name;
+	};
 	struct span value;
 	/* The inode numbers of the parent directories of `key` and `key2`, or 0 to use the full
 	 * path. If set, only the key's last component is used, so the directory may have been

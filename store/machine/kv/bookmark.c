@@ -28,8 +28,7 @@ uint64_t kv_bookmarks_take(struct kv_bookmarks *t, const struct kv_range *range,
 			   struct kv_bookmark *out)
 {
 	for (struct kv_bookmark *b = t->all; b < t->all + KV_BOOKMARKS_MAX; b++) {
-		if (b->revision != revision ||
-		    !span_equal(range->end, (struct span){b->end.data, b->end.size}))
+		if (b->revision != revision || !span_equal(range->end, span_of_writer(&b->end)))
 			continue;
 		uint64_t count = bookmark_count_from(b, range->key);
 		if (count > 0) {

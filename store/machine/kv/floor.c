@@ -55,6 +55,6 @@ void kv_floor_set(struct mvcc *m, struct span root, uint64_t revision)
 	char name[NAME_BYTES];
 	struct writer value = {0};
 	writer_u64(&value, revision);
-	mvcc_put_meta(m, floor_name(root, name), (struct span){value.data, value.size});
+	mvcc_put_meta(m, floor_name(root, name), span_of_writer(&value));
 	writer_free(&value);
 }

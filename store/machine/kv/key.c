@@ -26,7 +26,7 @@ bool kv_range_has(const struct kv_range *r, struct span key)
 
 static bool key_is_text(struct span s, const char *text)
 {
-	return span_equal(s, (struct span){text, strlen(text)});
+	return span_equal(s, span_of_string(text));
 }
 
 static bool key_has_only(struct span s, const char *allowed)

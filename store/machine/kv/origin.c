@@ -16,7 +16,7 @@ void kv_origin_set(struct mvcc *m, struct span root)
 	/* An empty value would delete the name. */
 	writer_u8(&value, '/');
 	writer_raw(&value, root.data, root.size);
-	mvcc_put_meta(m, name, (struct span){value.data, value.size});
+	mvcc_put_meta(m, name, span_of_writer(&value));
 	writer_free(&value);
 }
 

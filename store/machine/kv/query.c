@@ -183,7 +183,7 @@ static bool query_is_pageable(const struct kv_request *r)
 static void query_note_run(struct kv_query *q)
 {
 	struct kv_bookmark *b = &q->bookmark;
-	if (span_compare(q->scan.key, (struct span){b->last.data, b->last.size}) <= 0)
+	if (span_compare(q->scan.key, span_of_writer(&b->last)) <= 0)
 		writer_bytes(&b->runs, q->scan.entry.path.data, q->scan.entry.path.size);
 	writer_clear(&b->last);
 	writer_raw(&b->last, q->scan.key.data, q->scan.key.size);

@@ -23,11 +23,6 @@ uint64_t kv_lease_scope(struct span root)
 	       (root.size > 0 ? crc32c(0, root.data, root.size) : 0);
 }
 
-static struct span space_written(const struct writer *w)
-{
-	return (struct span){w->data, w->size};
-}
-
 static struct span span_suffix(struct span s, size_t offset)
 {
 	return (struct span){(const char *)s.data + offset, s.size - offset};
@@ -125,15 +120,15 @@ static int space_find_segment(const struct kv_space *s, struct span segment, uin
 	size_t base = path->size;
 	if (kv_segment_is_plain(segment)) {
 		writer_raw(path, segment.data, segment.size);
-		int error = mvcc_view_find(&s->view, space_written(path), revision, out);
+		int error = mvcc_view_find(&s->view, span_of_writer(path), revision, out);
 		if (!error && out->type == type && type == S_IFREG)
-			error = kv_is_hidden(s, space_written(path), out->stored);
+			error = kv_is_hidden(s, span_of_writer(path), out->stored);
 		if (error < 0 || (!error && out->type == type))
 			return error;
 		path->size = base;
 	}
 	kv_segment_escape(segment, type == S_IFDIR, path);
-	int error = mvcc_view_find(&s->view, space_written(path), revision, out);
+	int error = mvcc_view_find(&s->view, span_of_writer(path), revision, out);
 	if (!error && out->type != type)
 		out->type = 0;
 	return error;
@@ -166,7 +161,7 @@ static void scan_seek(struct kv_scan *scan, struct span head, struct span tail)
 	writer_clear(&scan->path);
 	writer_raw(&scan->path, head.data, head.size);
 	writer_raw(&scan->path, tail.data, MIN(tail.size, MVCC_KEY_MAX));
-	mvcc_walk_seek(&scan->walk, space_written(&scan->path));
+	mvcc_walk_seek(&scan->walk, span_of_writer(&scan->path));
 }
 
 /* Continues the scan after everything below a directory. '0' is the byte after '/'. */

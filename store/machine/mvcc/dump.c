@@ -83,7 +83,7 @@ static void encode_manifest(struct mvcc_dump *d, struct dump_manifest *m)
 	if (d->state.format == MVCC_FORMAT_6)
 		d->state.format = MVCC_FORMAT_7;
 	state_encode(&d->state, &state);
-	m->state = (struct span){state.data, state.size};
+	m->state = span_of_writer(&state);
 	dump_manifest_encode(m, &d->manifest);
 	writer_free(&state);
 }
@@ -126,7 +126,7 @@ void mvcc_dump_close(struct mvcc_dump *d)
 
 struct span mvcc_dump_manifest(const struct mvcc_dump *d)
 {
-	return (struct span){d->manifest.data, d->manifest.size};
+	return span_of_writer(&d->manifest);
 }
 
 struct dump_cost mvcc_dump_cost(const struct mvcc_dump *d)

@@ -100,8 +100,7 @@ static int put_progress(struct mvcc_load *l)
 {
 	struct writer w = {0};
 	progress_encode(l, &w);
-	int error = backend_fill_internal(&l->backend, l->txn, LOAD_META,
-					  (struct span){w.data, w.size});
+	int error = backend_fill_internal(&l->backend, l->txn, LOAD_META, span_of_writer(&w));
 	writer_free(&w);
 	return error;
 }
@@ -198,8 +197,7 @@ int mvcc_load_open(const struct mvcc_load_config *config, struct span name, stru
 	writer_raw(&l->name, name.data, name.size);
 	writer_raw(&l->manifest_bytes, manifest.data, manifest.size);
 	/* Decode again, so that the manifest points into our own copy of the bytes. */
-	dump_manifest_decode((struct span){l->manifest_bytes.data, l->manifest_bytes.size},
-			     &l->manifest);
+	dump_manifest_decode(span_of_writer(&l->manifest_bytes), &l->manifest);
 	error_set(why, "%s: cannot be written", config->dir); /* The default message. */
 	int error = load_begin(l, &backend, why);
 	if (error) {
@@ -260,7 +258,7 @@ static int put_origin(struct backend *b, MDB_txn *txn, uint64_t index, uint64_t 
 	struct writer w = {0};
 	writer_u64(&w, index);
 	writer_u64(&w, term);
-	int error = backend_fill_internal(b, txn, ORIGIN_META, (struct span){w.data, w.size});
+	int error = backend_fill_internal(b, txn, ORIGIN_META, span_of_writer(&w));
 	writer_free(&w);
 	return error;
 }
@@ -274,8 +272,7 @@ static int put_state(struct mvcc_load *l)
 	state.cluster_id = l->cluster_id;
 	state_encode(&state, &w);
 	if (!error)
-		error = backend_fill_internal(&l->backend, l->txn, META_STATE,
-					      (struct span){w.data, w.size});
+		error = backend_fill_internal(&l->backend, l->txn, META_STATE, span_of_writer(&w));
 	if (!error)
 		error = put_origin(&l->backend, l->txn, l->manifest.index, l->manifest.term);
 	writer_free(&w);

@@ -325,7 +325,7 @@ static int get_record_in(struct mvcc *m, uint64_t dir, const char *name, struct 
 	}
 	error = load_and_unlock(m, stored, m->state.revision, out);
 	if (error == -EIO)
-		mvcc_note_damage(m, (struct span){key, strlen(key)});
+		mvcc_note_damage(m, span_of_string(key));
 	return error;
 }
 

@@ -35,10 +35,12 @@ struct path {
 	unsigned slots[HEIGHT_MAX];
 };
 
-/* Returns the first slot in [low, high) whose key is greater than `key`. With `equal`, an equal key
- * matches too. */
+enum bound { UPPER_BOUND, LOWER_BOUND };
+
+/* Returns the first slot in [low, high) whose key is greater than `key`. With LOWER_BOUND, an equal
+ * key matches too. */
 static unsigned search_slots(struct index_node *const *nodes, unsigned low, unsigned high,
-			     struct span key, bool equal)
+			     struct span key, enum bound bound)
 {
 	while (low < high) {
 		unsigned middle = (low + high) / 2;
@@ -47,7 +49,7 @@ static unsigned search_slots(struct index_node *const *nodes, unsigned low, unsi
 		__builtin_prefetch(&nodes[(low + middle) / 2]->key_size);
 		__builtin_prefetch(&nodes[(middle + high) / 2]->key_size);
 		int order = key_compare(index_node_key(nodes[middle]), key);
-		if (order > 0 || (equal && order == 0))
+		if (order > 0 || (bound == LOWER_BOUND && order == 0))
 			high = middle;
 		else
 			low = middle + 1;
@@ -61,7 +63,7 @@ static struct index_leaf *leaf_of(const struct index *x, struct span key, struct
 	void *at = x->root;
 	for (unsigned level = 0; level < x->height; level++) {
 		struct branch *b = at;
-		unsigned slot = search_slots(b->least, 1, b->count, key, false) - 1;
+		unsigned slot = search_slots(b->least, 1, b->count, key, UPPER_BOUND) - 1;
 		if (path) {
 			path->branches[level] = b;
 			path->slots[level] = slot;
@@ -178,7 +180,7 @@ static unsigned leaf_slot(const struct index_leaf *leaf, struct span key)
 {
 	if (leaf->count > 0 && key_compare(index_node_key(leaf->nodes[leaf->count - 1]), key) < 0)
 		return leaf->count;
-	return search_slots(leaf->nodes, 0, leaf->count, key, true);
+	return search_slots(leaf->nodes, 0, leaf->count, key, LOWER_BOUND);
 }
 
 /* Returns the node of `key` if the key is now the first path of the inode `ino`, or else NULL. */
@@ -365,7 +367,7 @@ static void remove_node(struct index *x, struct index_node *n)
 {
 	struct path path;
 	struct index_leaf *leaf = leaf_of(x, index_node_key(n), &path);
-	unsigned slot = search_slots(leaf->nodes, 0, leaf->count, index_node_key(n), true);
+	unsigned slot = search_slots(leaf->nodes, 0, leaf->count, index_node_key(n), LOWER_BOUND);
 	ASSERT(slot < leaf->count);
 	ASSERT(leaf->nodes[slot] == n);
 	leaf->count--;
@@ -410,7 +412,7 @@ struct index_cursor index_seek(const struct index *x, struct span key)
 	if (!x->root)
 		return c;
 	c.leaf = leaf_of(x, key, NULL);
-	c.slot = search_slots(c.leaf->nodes, 0, c.leaf->count, key, true);
+	c.slot = search_slots(c.leaf->nodes, 0, c.leaf->count, key, LOWER_BOUND);
 	return c;
 }
 
@@ -420,7 +422,7 @@ void index_seek_forward(const struct index *x, struct index_cursor *c, struct sp
 		return;
 	ASSERT(c->leaf->count > 0);
 	if (key_compare(index_node_key(c->leaf->nodes[c->leaf->count - 1]), key) >= 0)
-		c->slot = search_slots(c->leaf->nodes, c->slot, c->leaf->count, key, true);
+		c->slot = search_slots(c->leaf->nodes, c->slot, c->leaf->count, key, LOWER_BOUND);
 	else
 		*c = index_seek(x, key);
 }

@@ -48,6 +48,7 @@
 #define MVCC_COMMIT_BYTES (16u << 20)
 /* The chunks of unfinished large writes are counted separately, and have this limit. */
 #define MVCC_STAGE_WAIT_BYTES (72u << 20)
+#define MVCC_NEWEST 0 /* In place of a revision to read at. */
 #define MVCC_KEY_MAX 4095u
 #define MVCC_XATTRS_MAX 65536u
 /* Extended attributes above this size are stored in blocks, which all hard links of the file
@@ -381,7 +382,7 @@ void mvcc_hash_now(struct mvcc *m, struct mvcc_hash *out);
  * is not remembered. */
 int mvcc_hash_at(struct mvcc *m, uint64_t index, uint64_t *out);
 
-/* Reads a key at the revision `rev_main`, where 0 means the newest. The caller frees the record
+/* Reads a key at the revision `rev_main`, or MVCC_NEWEST. The caller frees the record
  * with record_done. */
 int mvcc_get(struct mvcc *m, struct span key, uint64_t rev_main, struct record *out);
 /* Gives the same result as mvcc_get, but faster if `ino` is the key's current inode number. */

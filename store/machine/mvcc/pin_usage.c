@@ -37,7 +37,8 @@ static enum pin_part superseded_part(struct mvcc *m, const struct record *r)
 	struct record now = {0};
 	enum pin_part part = PIN_WHOLE;
 	int size = mvcc_key_of(m, r->ino, key);
-	bool lives = size >= 0 && mvcc_get(m, (struct span){key, (size_t)size}, 0, &now) == 0;
+	bool lives =
+		size >= 0 && mvcc_get(m, (struct span){key, (size_t)size}, MVCC_NEWEST, &now) == 0;
 	if (lives && now.ino == r->ino && now.rewritten <= r->stored.main)
 		part = now.size == r->size ? PIN_NOTHING : PIN_TAIL;
 	record_done(&now);

@@ -140,7 +140,7 @@ static int walk_copy(struct mvcc_walk *w)
 	w->stride = MIN(MAX(2 * w->stride, STRIDE_MIN), STRIDE_MAX);
 	mvcc_lock_shared(m);
 	int error = view_check(w->view, w->revision);
-	struct index_cursor c = index_seek(&m->index, (struct span){w->from.data, w->from.size});
+	struct index_cursor c = index_seek(&m->index, span_of_writer(&w->from));
 	for (uint32_t i = 0; !error && i < w->stride && (n = index_at(&c)); i++, index_next(&c)) {
 		const struct copied head = view_describe(n, w->revision);
 		uint8_t *to = writer_reserve(&w->copied, sizeof(head) + n->key_size);

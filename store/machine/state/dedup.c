@@ -264,8 +264,7 @@ void dedup_table_retain(struct dedup_table *s, struct mvcc *m, const struct raft
 		}
 		const struct stage_id all = {one->origin, UINT64_MAX, 0}; /* Matches every epoch. */
 		mvcc_stage_drop(m, &all);
-		mvcc_put_meta(m, (struct span){one->name, strlen(one->name)},
-			      (struct span){NULL, 0});
+		mvcc_put_meta(m, span_of_string(one->name), (struct span){NULL, 0});
 		free(one);
 	}
 	s->count = kept;

@@ -183,7 +183,7 @@ void drafts_save(struct mvcc *m, const struct drafts *d)
 	for (uint32_t i = 0; i < d->count; i++)
 		if (d->all[i].lease != 0) /* A lease of 0 marks a deleted draft. */
 			draft_encode(&w, &d->all[i]);
-	mvcc_put_meta(m, meta_name, (struct span){w.data, w.size});
+	mvcc_put_meta(m, meta_name, span_of_writer(&w));
 	writer_free(&w);
 }
 

@@ -34,6 +34,6 @@ void early_compaction_set(struct mvcc *m, const struct early_compaction *e)
 	writer_u64(&value, (uint64_t)e->time_ns);
 	writer_u64(&value, e->quota);
 	writer_u64(&value, e->limit);
-	mvcc_put_meta(m, meta_name, (struct span){value.data, value.size});
+	mvcc_put_meta(m, meta_name, span_of_writer(&value));
 	writer_free(&value);
 }

@@ -42,7 +42,7 @@ static void hold_free(struct hold_entry *h)
 static int hold_decode_command(struct hold_entry *h)
 {
 	const struct command *c = &h->command;
-	int err = command_decode((struct span){h->encoded.data, h->encoded.size}, &h->command);
+	int err = command_decode(span_of_writer(&h->encoded), &h->command);
 	if (err < 0)
 		return err;
 	if (c->type != COMMAND_WRITE || !(c->write.flags & WRITE_HOLD))
@@ -233,8 +233,7 @@ static void hold_put_meta(struct mvcc *m, uint32_t slot, const struct writer *va
 {
 	char name[NAME_BYTES];
 	snprintf(name, sizeof(name), PREFIX "%u", slot);
-	mvcc_put_meta(m, (struct span){name, strlen(name)},
-		      (struct span){value->data, value->size});
+	mvcc_put_meta(m, span_of_string(name), span_of_writer(value));
 }
 
 void hold_persist(const struct hold_entry *h, struct mvcc *m)

@@ -188,14 +188,14 @@ void labels_store(struct mvcc *m, const struct labels *l)
 	struct writer w = {0};
 
 	labels_encode_for(&w, l, "");
-	mvcc_put_meta(m, table_name, (struct span){w.data, w.size});
+	mvcc_put_meta(m, table_name, span_of_writer(&w));
 	writer_free(&w);
 }
 
 static struct span issued_name(const char *label, char out[ISSUED_NAME_BYTES])
 {
 	snprintf(out, ISSUED_NAME_BYTES, ISSUED_PREFIX "%s", label);
-	return (struct span){out, strlen(out)};
+	return span_of_string(out);
 }
 
 int label_issued_load(struct mvcc *m, const char *label, struct writer *paths)

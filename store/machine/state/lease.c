@@ -53,9 +53,9 @@ struct lease {
 	uint32_t free_from;
 	/* The fields below are local to this node, and are not replicated. */
 	/* The value of `renewals` when this node last restarted the lease's timer. */
-	uint64_t noted;
+	uint64_t renewals_seen;
 	int64_t until_ns;
-	int64_t asked_ns;
+	int64_t revoke_sent_ns;
 	/* True if this node has proposed the lease's expiry, and that command may still take
 	 * effect. */
 	bool expiring;
@@ -314,13 +314,15 @@ int leases_each_key(struct leases *l, uint64_t id, int (*fn)(void *ctx, struct s
 	return rc;
 }
 
-/* Writes a lease's metadata value, or with `gone` deletes it by writing an empty one. */
-static void persist_lease(struct mvcc *m, const struct lease *one, bool gone)
+enum persist_action { PERSIST_WRITE, PERSIST_DELETE };
+
+/* Writes a lease's metadata value, or with PERSIST_DELETE deletes it by writing an empty one. */
+static void persist_lease(struct mvcc *m, const struct lease *one, enum persist_action action)
 {
 	char name[NAME_BYTES];
 	struct writer w = {0};
 	snprintf(name, sizeof(name), PREFIX "%016llx", (unsigned long long)one->id);
-	if (!gone) {
+	if (action == PERSIST_WRITE) {
 		ASSERT(one->id != 0);
 		ASSERT(one->ttl_s > 0);
 		ASSERT(one->ttl_s <= LEASE_TTL_S_MAX);
@@ -331,7 +333,7 @@ static void persist_lease(struct mvcc *m, const struct lease *one, bool gone)
 		if (one->expired)
 			writer_u8(&w, 1);
 	}
-	mvcc_put_meta(m, (struct span){name, strlen(name)}, (struct span){w.data, w.size});
+	mvcc_put_meta(m, span_of_string(name), span_of_writer(&w));
 	writer_free(&w);
 }
 
@@ -340,7 +342,7 @@ static void persist_lease_key(struct mvcc *m, const struct lease *one, uint32_t 
 {
 	char name[NAME_BYTES];
 	snprintf(name, sizeof(name), PREFIX "%016llx/%u", (unsigned long long)one->id, slot);
-	mvcc_put_meta(m, (struct span){name, strlen(name)}, key);
+	mvcc_put_meta(m, span_of_string(name), key);
 }
 
 void leases_grant(struct leases *l, struct mvcc *m, uint64_t id, uint32_t ttl_s, uint64_t renewals)
@@ -352,7 +354,7 @@ void leases_grant(struct leases *l, struct mvcc *m, uint64_t id, uint32_t ttl_s,
 	one->ttl_s = ttl_s;
 	one->renewals = renewals;
 	pthread_mutex_unlock(&l->lock);
-	persist_lease(m, one, false);
+	persist_lease(m, one, PERSIST_WRITE);
 }
 
 void leases_set_scope(struct leases *l, struct mvcc *m, uint64_t id, uint64_t scope)
@@ -361,7 +363,7 @@ void leases_set_scope(struct leases *l, struct mvcc *m, uint64_t id, uint64_t sc
 	pthread_mutex_lock(&l->lock);
 	one->scope = scope;
 	pthread_mutex_unlock(&l->lock);
-	persist_lease(m, one, false);
+	persist_lease(m, one, PERSIST_WRITE);
 }
 
 /* Raises the renewal count, which restarts the timer and cancels any expiry still in flight. */
@@ -372,7 +374,7 @@ static void begin_period(struct leases *l, struct mvcc *m, uint64_t id, bool exp
 	one->renewals++;
 	one->expired = expired;
 	pthread_mutex_unlock(&l->lock);
-	persist_lease(m, one, false);
+	persist_lease(m, one, PERSIST_WRITE);
 }
 
 void leases_renew(struct leases *l, struct mvcc *m, uint64_t id)
@@ -392,7 +394,7 @@ void leases_revoke(struct leases *l, struct mvcc *m, uint64_t id)
 	for (uint32_t i = 0; i < one->slots_count; i++)
 		if (one->slots[i])
 			persist_lease_key(m, one, i, (struct span){NULL, 0});
-	persist_lease(m, one, true);
+	persist_lease(m, one, PERSIST_DELETE);
 	pthread_mutex_lock(&l->lock);
 	drop_lease(l, one);
 	pthread_mutex_unlock(&l->lock);
@@ -429,9 +431,9 @@ void leases_attach(struct leases *l, struct mvcc *m, uint64_t id, struct span ke
 
 static void restart_ttl(struct lease *one, int64_t now_ns)
 {
-	one->noted = one->renewals;
+	one->renewals_seen = one->renewals;
 	one->until_ns = now_ns + (int64_t)(one->expired ? LEASE_GRACE_S : one->ttl_s) * 1000000000;
-	one->asked_ns = now_ns - LEASE_AGAIN_NS;
+	one->revoke_sent_ns = now_ns - LEASE_AGAIN_NS;
 	one->expiring = false;
 }
 
@@ -442,13 +444,13 @@ uint32_t leases_tick(struct leases *l, int64_t now_ns, uint64_t term, bool leads
 	pthread_mutex_lock(&l->lock);
 	for (uint32_t i = 0; i < l->has.count; i++) {
 		struct lease *one = l->has.items[i];
-		if (one->noted != one->renewals || term != l->term || leads != l->leads)
+		if (one->renewals_seen != one->renewals || term != l->term || leads != l->leads)
 			restart_ttl(one, now_ns);
 		if (!leads || count == max || now_ns < one->until_ns ||
-		    now_ns - one->asked_ns < LEASE_AGAIN_NS)
+		    now_ns - one->revoke_sent_ns < LEASE_AGAIN_NS)
 			continue;
 		due[count++] = (struct lease_due){one->id, one->renewals};
-		one->asked_ns = now_ns;
+		one->revoke_sent_ns = now_ns;
 		one->expiring = true;
 	}
 	l->term = term;
@@ -473,7 +475,8 @@ void leases_set_expiry(struct leases *l, uint64_t id, int64_t until_ns)
 	pthread_mutex_lock(&l->lock);
 	struct lease *one = find_lease(l, id);
 	if (one) {
-		one->noted = one->renewals; /* Keeps leases_tick from restarting the timer. */
+		one->renewals_seen =
+			one->renewals; /* Keeps leases_tick from restarting the timer. */
 		one->until_ns = until_ns;
 	}
 	pthread_mutex_unlock(&l->lock);
@@ -484,7 +487,7 @@ static int64_t remaining_time_ns(const struct lease *one, int64_t now_ns)
 {
 	if (one->expired)
 		return 0;
-	if (one->noted != one->renewals)
+	if (one->renewals_seen != one->renewals)
 		return (int64_t)one->ttl_s * 1000000000;
 	return one->until_ns > now_ns ? one->until_ns - now_ns : 0;
 }

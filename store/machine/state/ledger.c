@@ -65,7 +65,7 @@ void ledger_save(struct mvcc *m, const struct ledger *l)
 		writer_u64(&w, l->accounts[i].bytes);
 		writer_u64(&w, l->accounts[i].revision);
 	}
-	mvcc_put_meta(m, ledger_name, (struct span){w.data, w.size});
+	mvcc_put_meta(m, ledger_name, span_of_writer(&w));
 	writer_free(&w);
 }
 

@@ -267,15 +267,17 @@ void locks_wait(struct locks *l, struct mvcc *m, const struct lock *want, uint64
 	unlock_and_persist(l, m);
 }
 
-/* Returns the number of an open file handle's locks, after dropping them if `all` is set. */
-static uint64_t drop_handle(struct locks *l, const struct lock *what, bool all)
+enum drop_mode { COUNT_ONLY, DROP_ALL };
+
+/* Returns the number of an open file handle's locks, after dropping them with DROP_ALL. */
+static uint64_t drop_handle(struct locks *l, const struct lock *what, enum drop_mode mode)
 {
 	const struct locked_file *f;
 	uint64_t left = 0;
 	for (uint32_t i = 0; (f = table_file(&l->has, what->ino)) && i < f->held.count;) {
 		struct entry *e = f->held.items[i];
 		bool of_handle = e->lock.lease == what->lease && e->lock.handle == what->handle;
-		if (all && of_handle) {
+		if (mode == DROP_ALL && of_handle) {
 			table_drop(l, e);
 			continue;
 		}
@@ -290,7 +292,7 @@ uint64_t locks_release(struct locks *l, struct mvcc *m, const struct lock *what,
 	pthread_mutex_lock(&l->lock);
 	if (!by_handle)
 		unlock_range(l, what);
-	uint64_t left = drop_handle(l, what, by_handle);
+	uint64_t left = drop_handle(l, what, by_handle ? DROP_ALL : COUNT_ONLY);
 	grant_waiters(l, what->ino);
 	unlock_and_persist(l, m);
 	return left;
@@ -410,7 +412,7 @@ bool locks_owner_overlaps(struct locks *l, const struct lock *of)
 uint64_t locks_of_handle(struct locks *l, const struct lock *of)
 {
 	pthread_mutex_lock(&l->lock);
-	uint64_t count = drop_handle(l, of, false); /* Only counts the locks. */
+	uint64_t count = drop_handle(l, of, COUNT_ONLY);
 	pthread_mutex_unlock(&l->lock);
 	return count;
 }

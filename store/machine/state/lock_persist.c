@@ -242,7 +242,7 @@ void lock_table_persist(struct locks *l, struct mvcc *m)
 		if (slot < l->has.slots_count && l->has.slots[slot])
 			encode_lock_entry(&w, l->has.slots[slot]);
 		snprintf(name, sizeof(name), PREFIX "%u", slot);
-		mvcc_put_meta(m, (struct span){name, strlen(name)}, (struct span){w.data, w.size});
+		mvcc_put_meta(m, span_of_string(name), span_of_writer(&w));
 	}
 	l->changed_count = 0;
 	writer_free(&w);

@@ -151,7 +151,7 @@ static void persist_reservation(struct mvcc *m, uint32_t slot, const struct rese
 			permissions_encode(&w, &one->file);
 		}
 	}
-	mvcc_put_meta(m, (struct span){name, strlen(name)}, (struct span){w.data, w.size});
+	mvcc_put_meta(m, span_of_string(name), span_of_writer(&w));
 	writer_free(&w);
 }
 

@@ -76,7 +76,7 @@ static struct span acl_of(const struct record *r)
 {
 	struct span acl;
 
-	if (xattrs_find(r->xattrs, (struct span){ACL_ACCESS, strlen(ACL_ACCESS)}, &acl) != 0)
+	if (xattrs_find(r->xattrs, span_of_string(ACL_ACCESS), &acl) != 0)
 		return (struct span){"", 0};
 	return acl;
 }
@@ -234,8 +234,7 @@ static const struct cached_delta *get_delta(struct deltas *d, const struct recor
 	const bool readable = read_block(d->m, file, block, &data) == 0 &&
 			      (data.size == 0 || read_block(d->m, &d->base, block, &base) == 0);
 	if (readable) {
-		make_delta(d->cache, (struct span){data.data, data.size},
-			   (struct span){base.data, base.size}, c);
+		make_delta(d->cache, span_of_writer(&data), span_of_writer(&base), c);
 		c->id = id;
 	}
 	writer_free(&data);
@@ -281,10 +280,10 @@ ssize_t deltas_unpack(struct mvcc *m, const struct item *delta, uint8_t out[MVCC
 	struct writer old = {0};
 	ssize_t size = -1;
 
-	if (key_size >= 0 && mvcc_get(m, (struct span){key, (size_t)key_size}, 0, &base) == 0 &&
+	if (key_size >= 0 &&
+	    mvcc_get(m, (struct span){key, (size_t)key_size}, MVCC_NEWEST, &base) == 0 &&
 	    read_block(m, &base, delta->block, &old) == 0)
-		size = delta_apply(delta->data, (struct span){old.data, old.size}, out,
-				   MVCC_BLOCK_BYTES);
+		size = delta_apply(delta->data, span_of_writer(&old), out, MVCC_BLOCK_BYTES);
 	record_done(&base);
 	writer_free(&old);
 	return size >= 0 && crc32c(0, out, (size_t)size) == delta->digest ? size

@@ -190,17 +190,16 @@ static void reply(struct feed *f, struct waiter *w, struct feed_answer *a)
 	if (w->request.labels_version < f->labels.version) {
 		writer_clear(&f->labels_bytes);
 		labels_encode_for(&f->labels_bytes, &f->labels, w->grant.label.name);
-		a->labels = (struct span){f->labels_bytes.data, f->labels_bytes.size};
+		a->labels = span_of_writer(&f->labels_bytes);
 	}
 	if (a->status != FEED_REVOKED && w->request.type != 0 && needs_members(f, &w->request))
-		a->members = (struct span){f->members, strlen(f->members)};
+		a->members = span_of_string(f->members);
 	writer_clear(&f->answer_head);
 	feed_answer_encode_head(&f->answer_head, a);
-	exchange_seal_answer(&w->exchange, (struct span){f->answer_head.data, f->answer_head.size},
-			     a->items, &f->message);
+	exchange_seal_answer(&w->exchange, span_of_writer(&f->answer_head), a->items, &f->message);
 	/* A mirror refuses a larger answer, and would ask for it again and again. */
 	ASSERT(f->message.size < FEED_ANSWER_BYTES_MAX);
-	f->ports.reply(f->ports.ctx, w->route, (struct span){f->message.data, f->message.size});
+	f->ports.reply(f->ports.ctx, w->route, span_of_writer(&f->message));
 	f->count--;
 	--*w->label_count;
 	free(w);
@@ -324,8 +323,7 @@ bool feed_receive(struct feed *f, struct span route, struct span message, int64_
 	memcpy(copy, message.data, message.size);
 	if (exchange_open_request(f->keyring, copy, message.size, &w->exchange, &w->grant, &body)) {
 		exchange_deny(&f->message);
-		f->ports.reply(f->ports.ctx, route,
-			       (struct span){f->message.data, f->message.size});
+		f->ports.reply(f->ports.ctx, route, span_of_writer(&f->message));
 		free(w);
 		return false;
 	}

@@ -203,7 +203,7 @@ struct record item_view(const struct mirror_paths *paths, const struct record *r
 	writer_clear(scratch);
 	if (xattrs_find(r->xattrs, name, &acl) == 0)
 		xattrs_add(scratch, name, acl);
-	view.xattrs = (struct span){scratch->data, scratch->size};
+	view.xattrs = span_of_writer(scratch);
 	view.flags &= (uint8_t)~RECORD_TOUCH;
 	view.stored = (struct rev){r->modified.main, 0};
 	view.size = 0;

@@ -95,7 +95,7 @@ int mirror_secret_derive(struct mirror_secret *k, const char *component, uint64_
 	writer_string(&text, component);
 	writer_u64(&text, stamp);
 	paths_encode(&text, paths);
-	key_hash(k, for_nonce, (struct span){text.data, text.size}, ticket, SECRET_NONCE_BYTES);
+	key_hash(k, for_nonce, span_of_writer(&text), ticket, SECRET_NONCE_BYTES);
 	key_hash(k, for_ticket, (struct span){0}, key, sizeof(key));
 	crypto_aead_xchacha20poly1305_ietf_encrypt(ticket + SECRET_NONCE_BYTES, NULL, text.data,
 						   text.size, NULL, 0, NULL, ticket, key);

@@ -10,11 +10,6 @@
 #include <errno.h>
 #include <string.h>
 
-static struct span span_of(const char *text)
-{
-	return (struct span){text, strlen(text)};
-}
-
 const char *paths_next(const struct mirror_paths *p, size_t *at)
 {
 	if (*at >= p->size)
@@ -44,10 +39,10 @@ int paths_add(struct mirror_paths *p, struct span path)
 	if (p->size > 0 && paths_place(p, path) == PATH_INSIDE)
 		return 0;
 	for (const char *old; fits && (old = paths_next(p, &at));) {
-		if (!added && span_compare(path, span_of(old)) < 0)
+		if (!added && span_compare(path, span_of_string(old)) < 0)
 			fits = added = append(&next, path);
-		if (fits && !tree_has(path, span_of(old)))
-			fits = append(&next, span_of(old));
+		if (fits && !tree_has(path, span_of_string(old)))
+			fits = append(&next, span_of_string(old));
 	}
 	if (!fits || (!added && !append(&next, path)))
 		return -E2BIG;
@@ -65,7 +60,7 @@ bool paths_cover(const struct mirror_paths *outer, const struct mirror_paths *in
 	size_t at = 0;
 
 	for (const char *path; (path = paths_next(inner, &at));)
-		if (paths_place(outer, span_of(path)) != PATH_INSIDE)
+		if (paths_place(outer, span_of_string(path)) != PATH_INSIDE)
 			return false;
 	return inner->size > 0 || outer->size == 0;
 }
@@ -76,9 +71,9 @@ enum path_place paths_place(const struct mirror_paths *p, struct span key)
 	size_t at = 0;
 
 	for (const char *path; (path = paths_next(p, &at));) {
-		if (tree_has(span_of(path), key))
+		if (tree_has(span_of_string(path), key))
 			return PATH_INSIDE;
-		if (tree_has(key, span_of(path)))
+		if (tree_has(key, span_of_string(path)))
 			place = PATH_ABOVE;
 	}
 	return place;
@@ -114,7 +109,7 @@ bool paths_range(const struct mirror_paths *p, struct span from, struct key_rang
 		for (size_t i = 1; i <= size; i++)
 			if (i == size || path[i] == '/')
 				consider_range((struct span){path, i}, false, from, out);
-		consider_range(span_of(path), true, from, out);
+		consider_range(span_of_string(path), true, from, out);
 	}
 	if (span_compare((struct span){out->start, out->start_size}, from) < 0)
 		memcpy(out->start, from.data, out->start_size = from.size);
@@ -128,7 +123,7 @@ void paths_print(const struct mirror_paths *p, struct writer *out)
 	if (p->size == 0)
 		writer_u8(out, '/');
 	for (const char *path; (path = paths_next(p, &at));) {
-		escape_name(out, span_of(path));
+		escape_name(out, span_of_string(path));
 		if (at < p->size)
 			writer_u8(out, ' ');
 	}

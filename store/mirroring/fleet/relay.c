@@ -68,7 +68,7 @@ static void relay_send_question(struct relay *r, const struct relay_question *q)
 	writer_u8(&frame, RELAY_QUESTION);
 	writer_u64(&frame, q->id);
 	writer_u32(&frame, q->cursor);
-	r->ports.send(r->ports.ctx, q->member, (struct span){frame.data, frame.size});
+	r->ports.send(r->ports.ctx, q->member, span_of_writer(&frame));
 	writer_free(&frame);
 }
 
@@ -106,7 +106,7 @@ static void relay_answer(struct relay *r, uint64_t to, uint64_t id, uint32_t cur
 	writer_u8(&frame, RELAY_ANSWER);
 	writer_u64(&frame, id);
 	r->ports.page(r->ports.ctx, cursor, &frame);
-	r->ports.send(r->ports.ctx, to, (struct span){frame.data, frame.size});
+	r->ports.send(r->ports.ctx, to, span_of_writer(&frame));
 	writer_free(&frame);
 }
 

@@ -75,8 +75,7 @@ bool mirror_addresses_learn(struct mirror_addresses *a, const struct store_confi
 	addresses_merge(a, config);
 	addresses_first_line(config, text);
 	snprintf(text + strlen(text), LINE_BYTES, "%s\n", list);
-	int error = datadir_write_file(config->data, DATADIR_UPSTREAMS,
-				       (struct span){text, strlen(text)});
+	int error = datadir_write_file(config->data, DATADIR_UPSTREAMS, span_of_string(text));
 	if (error)
 		log_warn("%s/" DATADIR_UPSTREAMS
 			 ": %s; the addresses of new members will be lost on restart",

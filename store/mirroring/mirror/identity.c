@@ -51,7 +51,7 @@ int mirror_identity_open(const struct store_config *config, struct mirror_identi
 	snprintf(text, sizeof(text),
 		 "tallyfs-mirror 1\nid %016" PRIx64 "\nname %s\nmachine %016" PRIx64 "\n", out->id,
 		 out->name, out->machine);
-	int error = datadir_write_file(data, DATADIR_MIRROR, (struct span){text, strlen(text)});
+	int error = datadir_write_file(data, DATADIR_MIRROR, span_of_string(text));
 	if (error)
 		error_set(why, "%s/" DATADIR_MIRROR ": %s", data, strerror(-error));
 	return error;

@@ -115,7 +115,7 @@ static int copy_blocks(struct jump *j, uint32_t end)
 			return mismatch_error(j);
 		/* A repair takes nothing from the store that it replaces. */
 		ASSERT(!j->everything);
-		error = add_block(j, (struct span){j->block.data, j->block.size});
+		error = add_block(j, span_of_writer(&j->block));
 	}
 	return error;
 }
@@ -173,7 +173,7 @@ static bool is_in_order(const struct jump *j, const struct item *i)
 {
 	if (j->records == 0)
 		return i->type == ITEM_RECORD && i->record.key.size == 0;
-	return span_compare(i->record.key, (struct span){j->last_key.data, j->last_key.size}) > 0;
+	return span_compare(i->record.key, span_of_writer(&j->last_key)) > 0;
 }
 
 /* Finishes the previous file, and begins the next. ITEM_SAME reuses the old store's record. */
@@ -190,7 +190,7 @@ static int add_record(struct jump *j, struct item *i)
 	writer_clear(&j->last_key);
 	writer_raw(&j->last_key, i->record.key.data, i->record.key.size);
 	if (!j->everything)
-		mvcc_get(j->old, i->record.key, 0, &j->before);
+		mvcc_get(j->old, i->record.key, MVCC_NEWEST, &j->before);
 	if (r->ino == 0) /* ITEM_SAME, but the old store lacks the key. */
 		return mismatch_error(j);
 	j->digest = item_digest_begin(r);

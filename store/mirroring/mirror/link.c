@@ -155,7 +155,7 @@ int link_receive(struct link *l, int wake_fd, int64_t until_ns, uint8_t **answer
 		struct pollfd fds[] = {
 			{.fd = l->fd, .events = POLLIN | (l->out_sent < l->out.size ? POLLOUT : 0)},
 			{.fd = wake_fd, .events = POLLIN}};
-		poll(fds, 2, left_ns > 0 ? (int)(left_ns / 1000000) + 1 : 0);
+		poll(fds, 2, left_ns > 0 ? (int)(left_ns / NS_PER_MS) + 1 : 0);
 		error = fds[0].revents ? receive_some(l) : -EAGAIN;
 		if (!error) {
 			*answer = l->in.data + SIZE_BYTES + ID_BYTES;

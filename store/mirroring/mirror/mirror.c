@@ -33,7 +33,7 @@ int mirror_write_meta(struct mvcc *store, const struct copy_note *note, const st
 	paths_encode(&w, &note->paths);
 	writer_u64(&w, (uint64_t)note->repaired_ns);
 	mvcc_begin(store, mvcc_applied(store) + 1, 0);
-	mvcc_put_meta(store, note_name, (struct span){w.data, w.size});
+	mvcc_put_meta(store, note_name, span_of_writer(&w));
 	labels_store(store, labels);
 	mvcc_end(store, 0);
 	writer_free(&w);

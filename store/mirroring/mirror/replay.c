@@ -78,7 +78,7 @@ static int put_block(struct batch_replay *r, uint32_t block, struct span data)
 	writer_clear(&r->old_block);
 	if (block < record_blocks(&r->old) &&
 	    mvcc_get_block(r->m, &r->old, block, &r->old_block, &old) == 0 &&
-	    span_equal(data, (struct span){r->old_block.data, r->old_block.size}))
+	    span_equal(data, span_of_writer(&r->old_block)))
 		return 0;
 	mvcc_begin_at(r->m, r->revision);
 	mvcc_put_block(r->m, r->ino, block, data);
@@ -102,7 +102,7 @@ static void load_old(struct batch_replay *r)
 
 	record_done(&r->old);
 	if (size >= 0)
-		mvcc_get(r->m, (struct span){key, (size_t)size}, 0, &r->old);
+		mvcc_get(r->m, (struct span){key, (size_t)size}, MVCC_NEWEST, &r->old);
 }
 
 /* Sets how many of the current file's last blocks must arrive, because they are beyond both its
@@ -170,7 +170,8 @@ static void touch_parent(struct batch_replay *r, struct record *child)
 	struct record parent = {0};
 
 	if ((!(child->flags & RECORD_TOMBSTONE) && child->created.main != r->revision) ||
-	    paths_place(r->paths, key) != PATH_ABOVE || mvcc_get(r->m, key, 0, &parent) != 0)
+	    paths_place(r->paths, key) != PATH_ABOVE ||
+	    mvcc_get(r->m, key, MVCC_NEWEST, &parent) != 0)
 		return;
 	parent.flags = RECORD_TOUCH;
 	if (parent.stored.main != r->revision)

@@ -57,7 +57,7 @@ static bool reporter_send_table(struct fleet_reporter *r, bool all, uint32_t cur
 		writer_clear(&rows);
 		cursor = fleet_report(r->fleet, &(struct fleet_view){&none, clock_mono_ns()}, all,
 				      cursor, &rows);
-		sent = rows.size == 0 || reporter_send(r, (struct span){rows.data, rows.size});
+		sent = rows.size == 0 || reporter_send(r, span_of_writer(&rows));
 	} while (sent && cursor != 0);
 	writer_free(&rows);
 	return sent;
@@ -78,7 +78,7 @@ static bool reporter_send_own(struct fleet_reporter *r, bool all)
 		return true;
 	r->sent = own;
 	fleet_row_encode(&rows, &row);
-	const bool sent = reporter_send(r, (struct span){rows.data, rows.size});
+	const bool sent = reporter_send(r, span_of_writer(&rows));
 	writer_free(&rows);
 	return sent;
 }

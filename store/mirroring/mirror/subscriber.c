@@ -121,7 +121,7 @@ static bool is_encoding_of(struct span bytes, const struct labels *l)
 	struct writer w = {0};
 
 	labels_encode_for(&w, l, "");
-	const bool equal = span_equal(bytes, (struct span){w.data, w.size});
+	const bool equal = span_equal(bytes, span_of_writer(&w));
 	writer_free(&w);
 	return equal;
 }

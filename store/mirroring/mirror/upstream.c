@@ -7,9 +7,9 @@ void upstream_send(struct upstream *u, struct keyring *keyring, const struct fee
 	struct writer body = {0}, sealed = {0};
 
 	feed_request_encode(&body, r);
-	exchange_seal_request(keyring, u->second_secret, (struct span){body.data, body.size},
-			      &u->exchange, &sealed);
-	link_send(&u->link, (struct span){sealed.data, sealed.size}, patience_ns);
+	exchange_seal_request(keyring, u->second_secret, span_of_writer(&body), &u->exchange,
+			      &sealed);
+	link_send(&u->link, span_of_writer(&sealed), patience_ns);
 	writer_free(&body);
 	writer_free(&sealed);
 }

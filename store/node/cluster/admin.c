@@ -55,8 +55,7 @@ static void send_result(struct membership *m, uint64_t to, uint64_t number, int 
 	writer_u64(&m->payload, number);
 	writer_u32(&m->payload, (uint32_t)error);
 	writer_string(&m->payload, why);
-	m->callbacks.send(m->callbacks.ctx, to, PEER_MEMBERS,
-			  (struct span){m->payload.data, m->payload.size});
+	m->callbacks.send(m->callbacks.ctx, to, PEER_MEMBERS, span_of_writer(&m->payload));
 }
 
 static void send_challenge(struct membership *m, uint64_t to, uint64_t number, uint64_t challenge)
@@ -65,8 +64,7 @@ static void send_challenge(struct membership *m, uint64_t to, uint64_t number, u
 	writer_u8(&m->payload, CHALLENGE);
 	writer_u64(&m->payload, number);
 	writer_u64(&m->payload, challenge);
-	m->callbacks.send(m->callbacks.ctx, to, PEER_MEMBERS,
-			  (struct span){m->payload.data, m->payload.size});
+	m->callbacks.send(m->callbacks.ctx, to, PEER_MEMBERS, span_of_writer(&m->payload));
 }
 
 struct raft_status membership_usable(const struct membership *m, const struct raft_status *status)
@@ -176,8 +174,7 @@ static void send_request(struct membership *m, struct store_op *op, uint64_t lea
 	writer_u8(&m->payload, op->state == STATE_BEGUN);
 	writer_u64(&m->payload, op->challenge);
 	writer_raw(&m->payload, op->bytes.data, op->bytes.size);
-	m->callbacks.send(m->callbacks.ctx, leader, PEER_MEMBERS,
-			  (struct span){m->payload.data, m->payload.size});
+	m->callbacks.send(m->callbacks.ctx, leader, PEER_MEMBERS, span_of_writer(&m->payload));
 	op->resend_ns = m->now_ns + RESEND_NS;
 }
 

@@ -84,8 +84,7 @@ const struct members *membership_newest(const struct membership *m)
 static void send_gossip_to(struct membership *m, uint64_t to)
 {
 	if (to != m->identity->id)
-		m->callbacks.send(m->callbacks.ctx, to, PEER_MEMBERS,
-				  (struct span){m->payload.data, m->payload.size});
+		m->callbacks.send(m->callbacks.ctx, to, PEER_MEMBERS, span_of_writer(&m->payload));
 }
 
 void membership_gossip(struct membership *m)

@@ -185,7 +185,7 @@ int identity_persist(const struct identity *i, const char *data)
 		/* Format 1, or the node lost its data and waits to rejoin: keep the file. */
 		return 0;
 	print_node_file(&w, i);
-	int rc = datadir_write_file(data, "node", (struct span){w.data, w.size});
+	int rc = datadir_write_file(data, "node", span_of_writer(&w));
 	writer_free(&w);
 	return rc;
 }

@@ -20,8 +20,7 @@ static void send_join_answer(struct membership *m, const struct join_request *as
 static void request_join_at(struct membership *m, const char *address, uint64_t id)
 {
 	if (address[0] && strcmp(address, m->identity->address) != 0)
-		m->callbacks.send_to(m->callbacks.ctx, address, id,
-				     (struct span){m->payload.data, m->payload.size});
+		m->callbacks.send_to(m->callbacks.ctx, address, id, span_of_writer(&m->payload));
 }
 
 static void request_join_from(struct membership *m, const struct members *t)
@@ -310,13 +309,13 @@ static void send_join_answer(struct membership *m, const struct join_request *as
 		struct raft_members raft = members_raft(&m->now, &m->context);
 		raft_members_encode(&raft_bytes, &raft);
 	}
-	a->members = (struct span){raft_bytes.data, raft_bytes.size};
+	a->members = span_of_writer(&raft_bytes);
 	writer_clear(&m->payload);
 	join_answer_encode(a, &m->payload);
 	writer_free(&raft_bytes);
 	m->callbacks.send_to(m->callbacks.ctx, asked->who.address,
 			     asked->id ? asked->id : asked->incarnation,
-			     (struct span){m->payload.data, m->payload.size});
+			     span_of_writer(&m->payload));
 }
 
 /* Another new node has appeared, so sends the next join request now, unless it is due soon. */

@@ -44,7 +44,7 @@ static void send_probe(struct membership *m, struct probe *g, const char *addres
 	writer_clear(&m->payload);
 	join_request_encode(&a, &m->payload);
 	g->reached |= m->callbacks.send_to(m->callbacks.ctx, address, g->id,
-					   (struct span){m->payload.data, m->payload.size}) == 0;
+					   span_of_writer(&m->payload)) == 0;
 }
 
 /* Judges the node that has answered at the new address of a member. It must be that member, and

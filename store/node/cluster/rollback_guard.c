@@ -222,7 +222,7 @@ static void send_hello(struct rollback_guard *b, const struct boot_peer *p, uint
 	writer_clear(&b->payload);
 	hello_encode(&h, &b->payload);
 	c->send(c->ctx, p->id, flags & FLAG_CLONE ? p->rival_address : NULL,
-		(struct span){b->payload.data, b->payload.size});
+		span_of_writer(&b->payload));
 }
 
 static bool handshake_done(const struct boot_peer *p)

@@ -14,7 +14,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#define ROUND_TRIP_MAX_NS INT64_C(1000000000)
+#define ROUND_TRIP_MAX_NS NS_PER_S
 
 void clocks_encode(struct writer *w, const struct clocks_note *note)
 {
@@ -104,7 +104,7 @@ int64_t clocks_timestamp(int64_t agreed_ns, int64_t own_ns)
 
 /* --- the clock monitor --- */
 
-#define LOOK_NS INT64_C(1000000000)
+#define LOOK_NS NS_PER_S
 
 struct clocks_now clocks_read(void)
 {
@@ -143,7 +143,7 @@ static void request_times(struct clock_monitor *m)
 {
 	struct writer w = {0};
 	clocks_encode(&w, &(struct clocks_note){.asked_ns = clock_mono_ns()});
-	peers_broadcast(m->peers, PEER_CLOCK, (struct span){w.data, w.size});
+	peers_broadcast(m->peers, PEER_CLOCK, span_of_writer(&w));
 	writer_free(&w);
 }
 
@@ -168,7 +168,7 @@ int64_t clock_monitor_receive(struct clock_monitor *m, uint64_t from, struct spa
 	}
 	note.wall_ns = clock_wall_ns();
 	clocks_encode(&w, &note);
-	peers_send(m->peers, from, PEER_CLOCK, (struct span){w.data, w.size});
+	peers_send(m->peers, from, PEER_CLOCK, span_of_writer(&w));
 	writer_free(&w);
 	return -1;
 }
@@ -210,7 +210,7 @@ void clock_monitor_tick(struct clock_monitor *m, int64_t now_ns)
 	m->doubted = error_ns != 0;
 	if (sure)
 		set_clock_error(m, error_ns);
-	m->due_ns = now_ns + (sure ? LOOK_NS : m->heartbeat_ms * INT64_C(1000000));
+	m->due_ns = now_ns + (sure ? LOOK_NS : m->heartbeat_ms * NS_PER_MS);
 	publish_clocks(m);
 	request_times(m);
 }
@@ -223,6 +223,6 @@ bool clock_monitor_health(struct clock_monitor *m, char *out, size_t size)
 	snprintf(out, size,
 		 "this node's clock is %lld s %s a majority of the members, so it refuses writes: "
 		 "set the clock, and check that NTP is running",
-		 (llabs(error_ns) + 500000000) / 1000000000, error_ns > 0 ? "ahead of" : "behind");
+		 (llabs(error_ns) + 500000000) / NS_PER_S, error_ns > 0 ? "ahead of" : "behind");
 	return true;
 }

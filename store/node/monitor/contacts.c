@@ -219,7 +219,7 @@ void contacts_send_notes(const struct contacts *c, const struct peers *peers, bo
 			continue;
 		writer_clear(&note);
 		contacts_encode_note(c, to, fit, now_ns, &note);
-		peers_send(peers, to->id, PEER_CONTACTS, (struct span){note.data, note.size});
+		peers_send(peers, to->id, PEER_CONTACTS, span_of_writer(&note));
 	}
 	writer_free(&note);
 }

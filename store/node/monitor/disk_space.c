@@ -309,7 +309,7 @@ static void broadcast_free_space(struct disk_monitor *m, struct free_space bytes
 		return;
 	m->sent_ns = now_ns;
 	disk_space_encode(&w, bytes);
-	peers_broadcast(m->peers, PEER_DISK_SPACE, (struct span){w.data, w.size});
+	peers_broadcast(m->peers, PEER_DISK_SPACE, span_of_writer(&w));
 	writer_free(&w);
 }
 

@@ -165,7 +165,7 @@ static void broadcast_hashes(struct hash_monitor *m)
 	uint32_t count = own_points(m, points);
 	/* Even a frame without hashes is sent, because it shows that this node is alive. */
 	divergence_encode(&w, points, count);
-	peers_broadcast(m->peers, PEER_HASH, (struct span){w.data, w.size});
+	peers_broadcast(m->peers, PEER_HASH, span_of_writer(&w));
 	writer_free(&w);
 }
 

@@ -425,7 +425,6 @@ void report_monitor_send(struct report_monitor *monitor, const struct member_rep
 	member_report_encode(&w, own);
 	for (const struct member *m = members->table; m < members->table + members->count; m++)
 		if (m->id != monitor->peers->self && members_find(members, m->id))
-			peers_send(monitor->peers, m->id, PEER_REPORT,
-				   (struct span){w.data, w.size});
+			peers_send(monitor->peers, m->id, PEER_REPORT, span_of_writer(&w));
 	writer_free(&w);
 }

@@ -63,8 +63,7 @@ static int move_in_settings(struct moving *mv)
 	mvcc_raise_format(mv->m, MVCC_FORMAT_OLDEST);
 	if (!error &&
 	    (auth->enabled || auth->revision > 1 || auth->users_count || auth->roles_count))
-		mvcc_put_meta(mv->m, auth_meta_name(auth->root, name),
-			      (struct span){bytes.data, bytes.size});
+		mvcc_put_meta(mv->m, auth_meta_name(auth->root, name), span_of_writer(&bytes));
 	kv_origin_set(mv->m, mv->db.request->root);
 	if (compact_revision > 0)
 		mvcc_compact(mv->m, compact_revision);

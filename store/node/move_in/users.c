@@ -26,12 +26,12 @@ static int users_read_setting(void *ctx, struct span key, struct span value)
 {
 	struct etcd_db *s = ctx;
 	struct reader r = reader_over(value.data, value.size);
-	if (span_equal(key, (struct span){ETCD_AUTH_ENABLED, strlen(ETCD_AUTH_ENABLED)})) {
+	if (span_equal(key, span_of_string(ETCD_AUTH_ENABLED))) {
 		const uint8_t enabled = reader_u8(&r);
 		s->auth.enabled = enabled;
 		if (enabled > 1)
 			reader_fail(&r);
-	} else if (span_equal(key, (struct span){ETCD_AUTH_REVISION, strlen(ETCD_AUTH_REVISION)})) {
+	} else if (span_equal(key, span_of_string(ETCD_AUTH_REVISION))) {
 		const uint64_t revision = __builtin_bswap64(reader_u64(&r));
 		s->auth.revision = MAX(revision, 1);
 		if (revision > INT64_MAX)

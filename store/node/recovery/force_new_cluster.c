@@ -190,7 +190,7 @@ static int survivor_form_cluster(struct survivor *s)
 	raft_members_encode(&bytes, &raft);
 	mvcc_adopt(s->store, me->cluster_id);
 	bool applied = apply_members(s->apply, index, mvcc_applied_term(s->store) + 1,
-				     (struct span){bytes.data, bytes.size});
+				     span_of_writer(&bytes));
 	int rc = applied ? mvcc_flush(s->store) : -EIO;
 	writer_free(&context);
 	writer_free(&bytes);

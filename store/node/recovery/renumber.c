@@ -28,8 +28,7 @@ static int read_members(const char *data, const struct identity *me, struct memb
 	if (rc == 0 && (rc = mvcc_open(&config, &store, why)) < 0)
 		return rc;
 	if (rc == 0) {
-		rc = mvcc_get_meta(store, (struct span){APPLY_MEMBERS, strlen(APPLY_MEMBERS)},
-				   &value, &size);
+		rc = mvcc_get_meta(store, span_of_string(APPLY_MEMBERS), &value, &size);
 		mvcc_close(store);
 	}
 	if (rc == -ENOENT) {

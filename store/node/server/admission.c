@@ -248,7 +248,7 @@ int admission_check_value(struct admission *a, struct span key, uint64_t size, u
 	mvcc_stats(a->mvcc, &stats);
 	if (quota_is_privileged(a, uid) && quota_fits(a, &stats, size, uid))
 		return 0;
-	int error = mvcc_get(a->mvcc, key, 0, &r);
+	int error = mvcc_get(a->mvcc, key, MVCC_NEWEST, &r);
 	uint64_t was = error ? 0 : r.size; /* Only growth is checked. */
 	record_done(&r);
 	return !error && size <= was ? 0 : admission_check_bytes(a, size - was, uid);

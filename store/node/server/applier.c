@@ -46,7 +46,7 @@ static bool is_other_command(const struct store_op *op, const struct apply_outco
 {
 	struct command c;
 	if (outcome->type == 0 || outcome->stopped ||
-	    command_decode((struct span){op->bytes.data, op->bytes.size}, &c) < 0)
+	    command_decode(span_of_writer(&op->bytes), &c) < 0)
 		return false;
 	command_done(&c);
 	return c.clock_ns != outcome->clock_ns;

@@ -213,7 +213,7 @@ static int copy_final_command(struct staging *g, const struct command *c)
 	if (admission_needs_chunks(c))
 		split_off_content(g, &last);
 	command_encode(&g->last_bytes, &last);
-	return command_decode((struct span){g->last_bytes.data, g->last_bytes.size}, &g->last);
+	return command_decode(span_of_writer(&g->last_bytes), &g->last);
 }
 
 bool chunked_write_submit(struct chunked_writes *owner, const struct command *c,

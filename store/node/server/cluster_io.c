@@ -12,7 +12,7 @@
 
 #define PUBLISH_NS INT64_C(200000000)
 /* A replica that found no disk space for its log retries after this time. */
-#define BEGIN_AGAIN_NS INT64_C(1000000000)
+#define BEGIN_AGAIN_NS NS_PER_S
 
 /* --- the membership's callbacks --- */
 
@@ -122,8 +122,7 @@ int loop_cluster_members(struct store *s, struct writer *bytes, struct raft_memb
 {
 	void *value = NULL;
 	size_t size = 0;
-	int rc = mvcc_get_meta(s->mvcc, (struct span){APPLY_MEMBERS, strlen(APPLY_MEMBERS)}, &value,
-			       &size);
+	int rc = mvcc_get_meta(s->mvcc, span_of_string(APPLY_MEMBERS), &value, &size);
 	writer_clear(bytes);
 	if (rc == -ENOENT) {
 		struct members first;
@@ -135,7 +134,7 @@ int loop_cluster_members(struct store *s, struct writer *bytes, struct raft_memb
 		return rc;
 	writer_raw(bytes, value, size);
 	free(value);
-	return raft_members_decode((struct span){bytes->data, bytes->size}, out);
+	return raft_members_decode(span_of_writer(bytes), out);
 }
 
 /* Returns whether this node was stopped before it had caught up after joining. Its applied
@@ -185,7 +184,7 @@ static void start_replica_late(struct store *s, int64_t now_ns)
 }
 
 /* A health message is logged only if it lasts this long, as every start is briefly leaderless. */
-#define NEWS_NS INT64_C(1000000000)
+#define NEWS_NS NS_PER_S
 
 /* Logs a health message once, after it has stayed unchanged for NEWS_NS. */
 static void log_health(struct store *s, const char *health, int64_t now_ns)

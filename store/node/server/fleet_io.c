@@ -22,7 +22,7 @@ void store_fleet_page(struct store *s, uint32_t cursor, struct writer *out)
 	page.unused = labels.birth == 0; /* No mirror has ever connected. */
 	page.next = fleet_list(s->loop.fleet, &(struct fleet_view){&labels, clock_mono_ns()},
 			       cursor, &rows);
-	page.rows = (struct span){rows.data, rows.size};
+	page.rows = span_of_writer(&rows);
 	fleet_page_encode(out, &page);
 	writer_free(&rows);
 	labels_done(&labels);

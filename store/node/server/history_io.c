@@ -80,6 +80,6 @@ void history_space_text(struct store *s, struct writer *out)
 	writer_line(out, "history: %s", is_short ? text : "ok");
 	if (!is_short)
 		return;
-	writer_line(out, "history_seconds: %" PRId64, history_age_ns(s->mvcc) / 1000000000);
+	writer_line(out, "history_seconds: %" PRId64, history_age_ns(s->mvcc) / NS_PER_S);
 	cost_survey(s->mvcc, history_write_share, &(struct space_lines){.out = out});
 }

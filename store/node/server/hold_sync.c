@@ -359,7 +359,7 @@ static void hold_sync_relay(struct hold_sync *s, uint64_t recipient, struct span
 	writer_u64(&w, s->node.self);
 	writer_u64(&w, recipient);
 	writer_raw(&w, frame.data, frame.size);
-	peers_broadcast(s->node.peers, PEER_HOLD, (struct span){w.data, w.size});
+	peers_broadcast(s->node.peers, PEER_HOLD, span_of_writer(&w));
 	writer_free(&w);
 }
 
@@ -375,11 +375,11 @@ static void hold_sync_send(struct hold_sync *s, const struct question *q, uint8_
 		writer_raw(&w, s->result.data, s->result.size);
 	}
 	if (q->peer == s->node.self)
-		hold_sync_frame(s, q->peer, (struct span){w.data, w.size});
+		hold_sync_frame(s, q->peer, span_of_writer(&w));
 	else
-		peers_send(s->node.peers, q->peer, PEER_HOLD, (struct span){w.data, w.size});
+		peers_send(s->node.peers, q->peer, PEER_HOLD, span_of_writer(&w));
 	if (q->relayed && q->peer != s->node.self)
-		hold_sync_relay(s, q->peer, (struct span){w.data, w.size});
+		hold_sync_relay(s, q->peer, span_of_writer(&w));
 	writer_free(&w);
 }
 

@@ -472,7 +472,7 @@ static void replace_by_noop(struct inflight *p, struct store_op *op)
 				  .reserve.id = UINT64_MAX};
 	/* The applier recognizes this node's commands by their clock_ns, so the no-op must carry
 	 * the same value as the original. */
-	if (command_decode((struct span){op->bytes.data, op->bytes.size}, &original) == 0) {
+	if (command_decode(span_of_writer(&op->bytes), &original) == 0) {
 		nothing.clock_ns = original.clock_ns;
 		command_done(&original);
 	}
@@ -521,7 +521,7 @@ void inflight_send(struct inflight *p, int64_t now_ns,
 		if (is_deferred(p, op, now_ns))
 			break;
 		int64_t expires_ns = prepare_send(p, op, now_ns);
-		if (!send(ctx, (struct span){op->bytes.data, op->bytes.size}, expires_ns))
+		if (!send(ctx, span_of_writer(&op->bytes), expires_ns))
 			break;
 		op->state = STATE_SENT;
 		op->resend_ns = now_ns;
@@ -728,7 +728,7 @@ bool inflight_has_issued(struct inflight *p, uint64_t sequence)
 
 static bool is_part(const struct store_op *op)
 {
-	return command_peek_type((struct span){op->bytes.data, op->bytes.size}) == COMMAND_STAGE;
+	return command_peek_type(span_of_writer(&op->bytes)) == COMMAND_STAGE;
 }
 
 struct store_op *inflight_take_applied(struct inflight *p,

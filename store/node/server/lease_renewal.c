@@ -45,7 +45,7 @@ static void renewal_send(const struct lease_renewal *r, uint64_t to, const struc
 	writer_u64(&w, f->read_id);
 	writer_u64(&w, f->term);
 	writer_u64(&w, (uint64_t)f->remaining_ns);
-	peers_send(r->peers, to, PEER_LEASE, (struct span){w.data, w.size});
+	peers_send(r->peers, to, PEER_LEASE, span_of_writer(&w));
 	writer_free(&w);
 }
 
@@ -60,7 +60,7 @@ static bool renewal_decode(struct span payload, struct lease_frame *f)
 	f->term = reader_u64(&in);
 	f->remaining_ns = (int64_t)reader_u64(&in);
 	return reader_done(&in) && flags <= (FRAME_ANSWER | FRAME_RENEWS) && f->remaining_ns >= 0 &&
-	       f->remaining_ns / 1000000000 <= LEASE_TTL_S_MAX;
+	       f->remaining_ns / NS_PER_S <= LEASE_TTL_S_MAX;
 }
 
 /* Returns true if this node is the leader, and has applied all entries of earlier terms. */

@@ -16,13 +16,13 @@
 #include <unistd.h>
 
 #define FRAMES_AT_ONCE 256
-#define HOUSEKEEPING_NS 1000000000
+#define HOUSEKEEPING_NS NS_PER_S
 /* The disks are measured this often, because a nearly full store must be noticed quickly. */
 #define DISK_CHECK_NS 100000000
 #define FETCH_BYTES_MAX (440u << 10)
 #define SLEEP_MS_MAX 1000
 /* A full member stops waiting for its disk once apply has stood still for this long. */
-#define FULL_WAIT_NS 1000000000
+#define FULL_WAIT_NS NS_PER_S
 #define FAIL_WRITES_NS 20000000
 
 /* --- the log writer's thread calls these --- */
@@ -390,7 +390,7 @@ static void wait_for_work(struct store *s, int64_t due_ns)
 	if (s->loop.renewal.due_ns != 0 && s->loop.renewal.due_ns < due_ns)
 		due_ns = s->loop.renewal.due_ns;
 	int64_t left_ns = due_ns - clock_mono_ns();
-	int64_t left_ms = left_ns <= 0 ? 0 : left_ns / 1000000 + 1;
+	int64_t left_ms = left_ns <= 0 ? 0 : left_ns / NS_PER_MS + 1;
 
 	poll(fds, 2, left_ms > SLEEP_MS_MAX ? SLEEP_MS_MAX : (int)left_ms);
 	if (fds[0].revents & POLLIN)
@@ -514,7 +514,7 @@ static void group_commit_operations(struct store *s, int64_t now_ns)
 /* Flags and logs a disk that has finished no log write for STORE_STALL_S, and its recovery. */
 static void watch_disk(struct store *s)
 {
-	bool stalls = replica_disk_wait_ns(s->replica) >= STORE_STALL_S * INT64_C(1000000000);
+	bool stalls = replica_disk_wait_ns(s->replica) >= STORE_STALL_S * NS_PER_S;
 	if (stalls == atomic_load(&s->health.disk_stalls))
 		return;
 	atomic_store(&s->health.disk_stalls, stalls);
@@ -558,7 +558,7 @@ static void transfer_on_full_disk(struct store *s, struct turns *t, int64_t now_
 	const uint64_t successor = membership_successor(s->membership);
 	if (!successor || now_ns < t->transfer_ns || raft_transfer(s->raft, successor) < 0)
 		return;
-	t->transfer_ns = now_ns + 2 * INT64_C(1000000) * s->config.election_ms;
+	t->transfer_ns = now_ns + 2 * NS_PER_MS * s->config.election_ms;
 	log_warn("the disk of %s is full, so another member is asked to lead", s->config.data);
 	waker_wake(&s->waker);
 }
@@ -578,7 +578,7 @@ static void watch_full_disk(struct store *s, struct turns *t, int64_t now_ns)
 	if (commits || applied != t->applied || atomic_load(&disks->full_member) == 0)
 		t->committed_ns = now_ns;
 	t->majority_is_full =
-		(now_ns - t->committed_ns) / 1000000 >= 2 * (int64_t)s->config.election_ms;
+		(now_ns - t->committed_ns) / NS_PER_MS >= 2 * (int64_t)s->config.election_ms;
 	t->applied = applied;
 	t->full_and_behind = now_ns - t->followed_ns >= FULL_WAIT_NS && store_complete(s);
 	if (leads && disks->unfit_to_lead)

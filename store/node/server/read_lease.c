@@ -7,7 +7,7 @@
 
 #include <sys/param.h>
 
-#define LEASE_NS (RAFT_LEASE_MS * INT64_C(1000000))
+#define LEASE_NS (RAFT_LEASE_MS * NS_PER_MS)
 #define RENEW_NS (LEASE_NS / 5)
 /* Every write must wait for each node that holds a read lease. That is wasted if the node's grants
  * arrive so late that they have already expired. So after this many such grants in a row, the node

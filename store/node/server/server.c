@@ -31,7 +31,7 @@
 /* The id of a read index request holds the node's boot count from this bit up, and a counter in the
  * lower bits. */
 #define EPOCH_SHIFT 40
-#define HAND_OVER_NS 1000000000
+#define HAND_OVER_NS NS_PER_S
 
 static const char *keep_string(struct store *s, int slot, const char *text)
 {
@@ -147,9 +147,9 @@ static int open_raft(struct store *s, const struct raft_members *members, struct
 		.election_ms = s->config.election_ms,
 		.heartbeat_ms = s->config.heartbeat_ms,
 		.pace_ms = PACE_MS,
-		.abandon_ms = (uint64_t)(s->config.timeout_ns / 1000000),
+		.abandon_ms = (uint64_t)(s->config.timeout_ns / NS_PER_MS),
 		.seed = s->identity.id ^ (uint64_t)clock_wall_ns(),
-		.now_ms = (uint64_t)(clock_mono_ns() / 1000000),
+		.now_ms = (uint64_t)(clock_mono_ns() / NS_PER_MS),
 		.read_id_base = wal_epoch_count(s->epoch) << EPOCH_SHIFT,
 		.hard = wal_hard_state(s->wal),
 		.log_first = wal_first(s->wal),
@@ -577,8 +577,8 @@ static void transfer_leadership(struct store *s)
 {
 	struct timespec until;
 	int64_t until_ns = clock_mono_ns() + HAND_OVER_NS;
-	until.tv_sec = until_ns / 1000000000;
-	until.tv_nsec = until_ns % 1000000000;
+	until.tv_sec = until_ns / NS_PER_S;
+	until.tv_nsec = until_ns % NS_PER_S;
 	atomic_store(&s->loop.closing, true);
 	waker_wake(&s->waker);
 	pthread_mutex_lock(&s->status.mutex);

@@ -44,8 +44,7 @@ static void on_store_damaged(void *ctx)
 static int members_of(struct store *s, struct mvcc *m, void **bytes, struct raft_members *out)
 {
 	size_t size = 0;
-	int rc =
-		mvcc_get_meta(m, (struct span){APPLY_MEMBERS, strlen(APPLY_MEMBERS)}, bytes, &size);
+	int rc = mvcc_get_meta(m, span_of_string(APPLY_MEMBERS), bytes, &size);
 	if (rc == 0)
 		return raft_members_decode((struct span){*bytes, size}, out);
 	if (rc == -ENOENT)

@@ -294,9 +294,11 @@ struct store_ids store_ids(struct store *s)
 	return ids;
 }
 
-void store_count_refused(struct store *s, bool replayed)
+void store_count_refused(struct store *s, enum refused_reason reason)
 {
-	atomic_fetch_add(replayed ? &s->counts.requests_replayed : &s->counts.requests_refused, 1);
+	atomic_fetch_add(reason == REFUSED_REPLAY ? &s->counts.requests_replayed
+						  : &s->counts.requests_refused,
+			 1);
 }
 
 void store_count_failed_read(struct store *s)

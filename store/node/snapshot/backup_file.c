@@ -153,8 +153,7 @@ int backup_file_create(const char *path, struct span manifest, struct span setti
 		return backup_error(why, -EBADMSG, path, "the received data is not a snapshot");
 	struct backup_file *f = file_new(path, "standard output");
 	writer_raw(&f->manifest_bytes, manifest.data, manifest.size);
-	dump_manifest_decode((struct span){f->manifest_bytes.data, f->manifest_bytes.size},
-			     &f->manifest);
+	dump_manifest_decode(span_of_writer(&f->manifest_bytes), &f->manifest);
 	int fd = open_for_writing(f);
 	f->stream = fd < 0 ? NULL : fdopen(fd, "w");
 	if (!f->stream || (settings.size > 0 && !put_settings(f, settings)) || !put_head(f)) {
@@ -320,12 +319,12 @@ const struct dump_manifest *backup_file_manifest(const struct backup_file *f)
 
 struct span backup_file_manifest_bytes(const struct backup_file *f)
 {
-	return (struct span){f->manifest_bytes.data, f->manifest_bytes.size};
+	return span_of_writer(&f->manifest_bytes);
 }
 
 struct span backup_file_settings(const struct backup_file *f)
 {
-	return (struct span){f->settings.data, f->settings.size};
+	return span_of_writer(&f->settings);
 }
 
 const struct load_progress *backup_file_progress(const struct backup_file *f)

@@ -71,7 +71,7 @@ static void send_to_sender(struct receiver *k, uint64_t to, const struct transfe
 {
 	writer_clear(&k->payload);
 	transfer_encode(&k->payload, f);
-	k->callbacks.send(k->callbacks.ctx, to, (struct span){k->payload.data, k->payload.size});
+	k->callbacks.send(k->callbacks.ctx, to, span_of_writer(&k->payload));
 }
 
 static void send_over(struct receiver *k, uint64_t to, uint64_t id, uint8_t outcome)
@@ -122,9 +122,11 @@ static bool still_lacks_space(struct receiver *k)
 	return k->lacked_bytes > 0;
 }
 
+enum pull_from { PULL_NEXT, PULL_MISSING };
+
 /* Requests the next chunks, but only one until the first has shown how fast the link is. With
- * `again`, the sender restarts at the first missing chunk. */
-static void request_chunks(struct receiver *k, bool again, int64_t now_ns)
+ * PULL_MISSING, the sender restarts at the first missing chunk. */
+static void request_chunks(struct receiver *k, enum pull_from from, int64_t now_ns)
 {
 	ASSERT(k->state == PULLING);
 	const struct load_progress *p = mvcc_load_progress(k->load);
@@ -135,7 +137,7 @@ static void request_chunks(struct receiver *k, bool again, int64_t now_ns)
 						.id = k->id,
 						.number = p->chunks,
 						.until = k->until,
-						.again = again,
+						.again = from == PULL_MISSING,
 						.at = p->at});
 }
 
@@ -237,8 +239,7 @@ static void begin_transfer(struct receiver *k, uint64_t from, const struct trans
 	k->why.text[0] = '\0';
 	writer_u64(&name, from); /* Sender and id identify a partial download to resume. */
 	writer_u64(&name, f->id);
-	int rc = mvcc_load_open(&config, (struct span){name.data, name.size}, f->manifest, &k->load,
-				&k->why);
+	int rc = mvcc_load_open(&config, span_of_writer(&name), f->manifest, &k->load, &k->why);
 	writer_free(&name);
 	if (rc < 0) {
 		fail_transfer(k, rc);
@@ -252,7 +253,7 @@ static void begin_transfer(struct receiver *k, uint64_t from, const struct trans
 	if (mvcc_load_is_complete(k->load))
 		complete_transfer(k, mvcc_load_progress(k->load)->sum);
 	else
-		request_chunks(k, true, now_ns);
+		request_chunks(k, PULL_MISSING, now_ns);
 }
 
 /* Starts to fetch an offered snapshot, or tells the sender why it is declined. */
@@ -303,10 +304,10 @@ static void receive_chunk(struct receiver *k, const struct transfer_frame *f, in
 		 * lost chunk only once. */
 		if (f->number > p->chunks && !k->gap) {
 			k->gap = true;
-			request_chunks(k, true, now_ns);
+			request_chunks(k, PULL_MISSING, now_ns);
 		} else if (k->chunk_ns >= RECEIVER_AGAIN_NS) {
 			/* The sender must not give up while a slow line delivers duplicates. */
-			request_chunks(k, false, now_ns);
+			request_chunks(k, PULL_NEXT, now_ns);
 		}
 		return;
 	}
@@ -317,7 +318,7 @@ static void receive_chunk(struct receiver *k, const struct transfer_frame *f, in
 	else if (f->last)
 		complete_transfer(k, f->sum);
 	else if (k->until - p->chunks <= RECEIVER_AHEAD / 2)
-		request_chunks(k, false, now_ns);
+		request_chunks(k, PULL_NEXT, now_ns);
 }
 
 void receiver_frame(struct receiver *k, uint64_t from, const struct transfer_frame *f,
@@ -355,7 +356,7 @@ void receiver_run(struct receiver *k, int64_t now_ns)
 		return;
 	}
 	if (++k->attempts < RECEIVER_ATTEMPTS) {
-		request_chunks(k, true, now_ns);
+		request_chunks(k, PULL_MISSING, now_ns);
 		return;
 	}
 	receiver_log(k, "the member that was sending a snapshot no longer answers: keeping the "

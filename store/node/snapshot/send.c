@@ -111,7 +111,7 @@ static void send_to_receiver(struct sender *s, uint64_t to, const struct transfe
 {
 	writer_clear(&s->payload);
 	transfer_encode(&s->payload, f);
-	s->callbacks.send(s->callbacks.ctx, to, (struct span){s->payload.data, s->payload.size});
+	s->callbacks.send(s->callbacks.ctx, to, span_of_writer(&s->payload));
 }
 
 /* Returns the transfer to a member, or else a free slot, or else NULL. */

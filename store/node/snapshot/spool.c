@@ -132,8 +132,7 @@ static bool spool_await(struct spool *s, bool (*due)(const struct spool *s))
 {
 	while (s->dump && !due(s)) {
 		int64_t ns = clock_mono_ns() + WATCH_NS;
-		const struct timespec until = {.tv_sec = ns / 1000000000,
-					       .tv_nsec = ns % 1000000000};
+		const struct timespec until = {.tv_sec = ns / NS_PER_S, .tv_nsec = ns % NS_PER_S};
 		pthread_cond_timedwait(&s->closing, &s->mutex, &until);
 	}
 	return s->dump != NULL;
@@ -194,7 +193,7 @@ int spool_open(struct mvcc *m, const char *dir, struct spool **out)
 
 struct span spool_manifest(const struct spool *s)
 {
-	return (struct span){s->manifest.data, s->manifest.size};
+	return span_of_writer(&s->manifest);
 }
 
 static bool position_equal(const struct dump_position *a, const struct dump_position *b)

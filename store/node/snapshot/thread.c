@@ -167,8 +167,8 @@ static int64_t deadline_of(const struct snapshots *t)
 static bool wait_for_input(struct snapshots *t)
 {
 	int64_t deadline_ns = deadline_of(t);
-	struct timespec until = {.tv_sec = deadline_ns / 1000000000,
-				 .tv_nsec = deadline_ns % 1000000000};
+	struct timespec until = {.tv_sec = deadline_ns / NS_PER_S,
+				 .tv_nsec = deadline_ns % NS_PER_S};
 	while (!t->stop && t->in.count == 0 && t->wanted_count == 0 && t->caught_up_count == 0 &&
 	       !t->lost_lead && !t->settled && clock_mono_ns() < deadline_ns) {
 		if (deadline_ns == INT64_MAX)

@@ -34,7 +34,7 @@ void answer_refuse(struct answer *a, int error, const char *format, ...)
 	answer_clear(a);
 	a->head.error = error;
 	writer_raw(&a->text, line, strlen(line));
-	a->head.text = (struct span){a->text.data, a->text.size};
+	a->head.text = span_of_writer(&a->text);
 }
 
 bool handler_refuses_lost(struct store *s, uint64_t rev, struct answer *out)

@@ -43,7 +43,7 @@
 #define LISTENERS_MAX 2
 #define RECEIVE_BATCH 64
 #define POLL_MS 1000
-#define BIND_PAUSE_NS INT64_C(1000000000)
+#define BIND_PAUSE_NS NS_PER_S
 #define HEALTH_WAIT_NS INT64_C(3000000000)
 
 /* A client request that waits for the store, or for a watch event. */
@@ -156,8 +156,8 @@ static void send_response(struct endpoint *e, struct pending_request *incoming)
 	call->ended_ns = clock_mono_ns();
 	hooks_after(&e->hooks, call);
 	if (replay_guard_seal(e->replay_guard, &incoming->sealed, head, kvs, &e->sealed))
-		listener_reply(incoming->listener, &incoming->route,
-			       (struct span){e->sealed.data, e->sealed.size}, none);
+		listener_reply(incoming->listener, &incoming->route, span_of_writer(&e->sealed),
+			       none);
 	else
 		listener_reply(incoming->listener, &incoming->route, head, kvs);
 	/* Free the buffers after a large response, so that an idle endpoint holds little memory. */
@@ -328,7 +328,7 @@ static void answer_status(struct endpoint *e, const struct rpc_request *r)
 		port_states_text(&e->answer.text);
 	if (r->detail == STATUS_DISK_USAGE)
 		history_space_text(e->store, &e->answer.text);
-	e->answer.head.text = (struct span){e->answer.text.data, e->answer.text.size};
+	e->answer.head.text = span_of_writer(&e->answer.text);
 }
 
 /* Starts a read. Returns true if it must wait, and false if its response is in e->answer. */
@@ -402,8 +402,7 @@ static void join_parts(struct endpoint *e, struct pending_request *incoming)
 	struct writer parts = replay_guard_take_parts(e->replay_guard, &incoming->sealed);
 
 	if (parts.size > 0) {
-		void *whole = listener_message_join((struct span){parts.data, parts.size},
-						    incoming->body);
+		void *whole = listener_message_join(span_of_writer(&parts), incoming->body);
 		incoming->body = (struct span){whole, parts.size + incoming->body.size};
 		incoming->call.request_bytes += parts.size;
 		listener_message_free(incoming->message);
@@ -420,8 +419,8 @@ static bool answer_mirror_join(struct endpoint *e, struct pending_request *incom
 	if (!config->other_request ||
 	    !config->other_request(config->other_ctx, incoming->body, &e->sealed))
 		return false;
-	listener_reply(incoming->listener, &incoming->route,
-		       (struct span){e->sealed.data, e->sealed.size}, (struct span){NULL, 0});
+	listener_reply(incoming->listener, &incoming->route, span_of_writer(&e->sealed),
+		       (struct span){NULL, 0});
 	return true;
 }
 
@@ -447,10 +446,11 @@ static bool authenticate_request(struct endpoint *e, struct pending_request *inc
 	/* Count the rejected message before replying, so that a client that has the reply finds the
 	 * rejection in the metrics. */
 	if (verdict == REPLAY_GUARD_REFUSED || verdict == REPLAY_GUARD_REPLAYED)
-		store_count_refused(e->store, verdict == REPLAY_GUARD_REPLAYED);
+		store_count_refused(e->store, verdict == REPLAY_GUARD_REPLAYED
+						      ? REFUSED_REPLAY
+						      : REFUSED_UNAUTHENTICATED);
 	if (verdict == REPLAY_GUARD_REPLY || verdict == REPLAY_GUARD_REFUSED)
-		listener_reply(incoming->listener, &incoming->route,
-			       (struct span){e->sealed.data, e->sealed.size},
+		listener_reply(incoming->listener, &incoming->route, span_of_writer(&e->sealed),
 			       (struct span){NULL, 0});
 	if (verdict == REPLAY_GUARD_PASS)
 		join_parts(e, incoming);
@@ -535,7 +535,7 @@ static int endpoint_poll_ms(const struct endpoint *e)
 
 	if (left_ns <= 0)
 		return 0;
-	return left_ns < POLL_MS * INT64_C(1000000) ? (int)(left_ns / 1000000) + 1 : POLL_MS;
+	return left_ns < POLL_MS * NS_PER_MS ? (int)(left_ns / NS_PER_MS) + 1 : POLL_MS;
 }
 
 /* Creates the unix socket. If the disk has no space or inode for it, the node runs without one,

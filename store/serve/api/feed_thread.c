@@ -24,7 +24,7 @@
 /* With this many open requests, the thread pauses after each turn. It then takes new requests in
  * batches, and is not woken for each one. */
 #define CROWD_REQUESTS 64u
-#define CROWD_PAUSE_NS 1000000
+#define CROWD_PAUSE_NS NS_PER_MS
 /* A mirror tells the mirrors below it that it is stale once it has not been current for this long.
  * Otherwise mirrors that follow each other in a circle would never turn to another upstream. */
 #define MIRROR_STALE_NS INT64_C(20000000000)
@@ -33,7 +33,7 @@
 /* A member records new mirrors one by one, with this pause. So even a mirror that invents others
  * adds little to the log. After a failure, the pause is longer. */
 #define RECORD_PAUSE_NS INT64_C(10000000)
-#define RECORD_RETRY_NS INT64_C(1000000000)
+#define RECORD_RETRY_NS NS_PER_S
 
 struct feed_thread {
 	struct store *store;
@@ -242,7 +242,7 @@ static int64_t cpu_ns(void *ctx)
  * barrier to the feed. Returns false if the thread must exit. */
 static bool await_work(struct feed_thread *t, int64_t until_ns, struct writer *messages)
 {
-	const struct timespec until = {until_ns / 1000000000, until_ns % 1000000000};
+	const struct timespec until = {until_ns / NS_PER_S, until_ns % NS_PER_S};
 	int timed_out = until_ns <= clock_mono_ns();
 
 	pthread_mutex_lock(&t->lock);
@@ -274,7 +274,7 @@ static void *feed_thread_run(void *ctx)
 			const struct span route = reader_bytes(&r, LISTENER_ROUTE_MAX);
 			if (!feed_receive(t->feed, route, reader_bytes(&r, INBOX_BYTES_MAX),
 					  now_ns))
-				store_count_refused(t->store, false);
+				store_count_refused(t->store, REFUSED_UNAUTHENTICATED);
 		}
 		writer_clear(&messages);
 		if (is_member && now_ns >= t->members_ns)

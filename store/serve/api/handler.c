@@ -114,7 +114,7 @@ void handler_read(struct store *s, const struct rpc_request *r, struct answer *o
 	if (!handler_read_blocked(s, r, out) &&
 	    !(has_revision && handler_refuses_lost(s, r->rev, out)))
 		handlers[r->type].read(s, r, out);
-	out->head.text = (struct span){out->text.data, out->text.size};
+	out->head.text = span_of_writer(&out->text);
 }
 
 int handler_command(struct store *s, const struct rpc_request *r, struct command *c,
@@ -157,5 +157,5 @@ void handler_done(struct store *s, const struct rpc_request *r, const struct com
 		refuse_failed_barrier(s, r, result->error, out);
 	else
 		handler_read(s, r, out);
-	out->head.text = (struct span){out->text.data, out->text.size};
+	out->head.text = span_of_writer(&out->text);
 }

@@ -16,7 +16,7 @@ static bool root_admits_others(struct mvcc *m, struct span root)
 		struct record dir = {0};
 		if (size > 0 && size < root.size && ((const char *)root.data)[size] != '/')
 			continue;
-		admits = mvcc_get(m, (struct span){root.data, size}, 0, &dir) == 0 &&
+		admits = mvcc_get(m, (struct span){root.data, size}, MVCC_NEWEST, &dir) == 0 &&
 			 dir.mode & (S_IXGRP | S_IXOTH);
 		record_done(&dir);
 	}

@@ -8,7 +8,7 @@
 #include <semaphore.h>
 #include <stdio.h>
 
-#define PROBE_TIMEOUT_NS INT64_C(1000000000)
+#define PROBE_TIMEOUT_NS NS_PER_S
 
 struct probe {
 	struct store_op op;

@@ -50,7 +50,7 @@ void handler_token(struct store *s, const struct rpc_request *r, const struct mi
 {
 	const struct secret *key = store_settings(s)->secret;
 	/* Round up, so that the token lasts at least as long as requested. */
-	uint64_t expires_s = (uint64_t)clock_wall_ns() / 1000000000 + 1 + r->ttl_s;
+	uint64_t expires_s = (uint64_t)clock_wall_ns() / NS_PER_S + 1 + r->ttl_s;
 	char text[TOKEN_TEXT_BYTES];
 	struct token t = {0};
 

@@ -21,7 +21,6 @@
 #define COST_MAX 16
 /* The thread may work for this long without a pause, if it was idle for twice as long. */
 #define BURST_NS INT64_C(10000000000)
-#define NS_PER_S 1000000000
 
 struct password_job {
 	TAILQ_ENTRY(password_job) link;

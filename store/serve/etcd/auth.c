@@ -11,8 +11,6 @@
 #include <errno.h>
 #include <stdlib.h>
 
-#define NS_PER_S 1000000000
-
 struct etcd_auths {
 	struct etcd_task task; /* This field is first, because its callback casts it. */
 	struct etcd_service *service;

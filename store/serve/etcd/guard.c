@@ -8,8 +8,6 @@
 
 #include <string.h>
 
-#define NS_PER_S 1000000000
-
 const struct auth_view *guard_view(struct etcd_service *service)
 {
 	struct etcd_shared *shared = service->methods;

@@ -199,8 +199,7 @@ static void kv_written(struct etcd_call *call, const struct command_result *resu
 	struct etcd_kv *kv = call->state;
 	int error = result->error;
 	if (!error)
-		error = kv_outcome_decode((struct span){result->reply.data, result->reply.size},
-					  &kv->txn);
+		error = kv_outcome_decode(span_of_writer(&result->reply), &kv->txn);
 	kv->after = result->revision;
 	kv->before = result->revision - result->changed;
 	if (error)
@@ -215,7 +214,8 @@ uint32_t kv_payer(const struct etcd_call *call)
 	struct auth_rights rights;
 	struct record root = {0};
 	/* The first put creates the directory, which then belongs to the payer. */
-	if (mvcc_get(store_mvcc(call->service->store), call->service->root, 0, &root) != 0)
+	if (mvcc_get(store_mvcc(call->service->store), call->service->root, MVCC_NEWEST, &root) !=
+	    0)
 		return 0;
 	const uint32_t owner = root.uid;
 	record_done(&root);
@@ -242,7 +242,7 @@ static void kv_write(struct etcd_call *call)
 	kv_txn_encode(&bytes, &kv->txn);
 	c.uid = kv_payer(call);
 	c.key = call->service->root;
-	c.value = (struct span){bytes.data, bytes.size};
+	c.value = span_of_writer(&bytes);
 	etcd_call_submit(call, &c, kv_written);
 	writer_free(&bytes);
 }

@@ -188,7 +188,7 @@ static void time_to_live_answer(struct etcd_call *call)
 	lease_keys(call->service->root, &paths, &keys);
 	response.header = &header;
 	response.id = r->id;
-	response.ttl = exists ? remaining_ns / 1000000000 : -1;
+	response.ttl = exists ? remaining_ns / NS_PER_S : -1;
 	response.grantedttl = ttl_s;
 	response.keys = (ProtobufCBinaryData *)keys.data;
 	response.n_keys = keys.size / sizeof(*response.keys);

@@ -188,7 +188,7 @@ static void round_send(struct watch_round *r, struct etcd_call *call, int64_t id
 		writer_raw(&fragment, r->response.data + start, end - start);
 		round_append(&fragment, &head);
 		etcd_call_send_packed(call, &etcd__watch_response__descriptor,
-				      (struct span){fragment.data, fragment.size});
+				      span_of_writer(&fragment));
 		start = end;
 	}
 	writer_free(&fragment);

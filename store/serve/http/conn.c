@@ -114,7 +114,7 @@ static bool conn_greet(struct conn *c, struct span bytes)
 	c->protocol = http2 ? &grpc_protocol : &gateway_protocol;
 	c->protocol->open(c);
 	bool ok = conn_poll(c, EPOLL_CTL_ADD) &&
-		  c->protocol->receive(c, (struct span){c->greeting.data, c->greeting.size});
+		  c->protocol->receive(c, span_of_writer(&c->greeting));
 	writer_free(&c->greeting);
 	return ok;
 }
@@ -138,7 +138,7 @@ static bool conn_receive(struct conn *c, struct span bytes)
 				     byte_queue_size(&c->output), MSG_NOSIGNAL);
 			return false;
 		}
-		bytes = (struct span){plain->data, plain->size};
+		bytes = span_of_writer(plain);
 	}
 	if (bytes.size == 0)
 		return true;
@@ -195,8 +195,7 @@ static bool conn_produce(struct conn *c)
 	if (!c->tls)
 		return c->protocol->produce(c, &c->output.buffer);
 	writer_clear(plain);
-	return c->protocol->produce(c, plain) &&
-	       tls_session_encrypt(c->tls, (struct span){plain->data, plain->size});
+	return c->protocol->produce(c, plain) && tls_session_encrypt(c->tls, span_of_writer(plain));
 }
 
 /* Writes to the socket once, and schedules another write if output remains. Returns false if the

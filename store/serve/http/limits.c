@@ -4,10 +4,9 @@
  * one from the host that has the most. If memory runs out, it closes the connection that uses the
  * most memory. */
 #include "base/fd_limit.h"
+#include "base/clock.h"
 #include "base/log.h"
 #include "store/serve/http/internal.h"
-
-#define NS_PER_S INT64_C(1000000000)
 
 void limits_init(struct http_server *s)
 {

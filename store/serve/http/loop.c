@@ -11,7 +11,6 @@
 #include <sys/epoll.h>
 #include <sys/eventfd.h>
 
-#define NS_PER_MS INT64_C(1000000)
 #define TICK_NS (1000 * NS_PER_MS)
 #define EVENTS_MAX 64
 /* Accepting connections and TLS handshakes get at most 1/NEWCOMERS_SHARE of the thread's time,

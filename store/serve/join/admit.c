@@ -20,7 +20,7 @@
 #define UNUSED_PORT 9
 /* A member that has just died still counts as up for a while. So `join --replace` waits this long
  * for the old member to count as down. */
-#define DOWN_WAIT_NS (OVERVIEW_DOWN_NS + INT64_C(1000000000))
+#define DOWN_WAIT_NS (OVERVIEW_DOWN_NS + NS_PER_S)
 
 struct waited_op {
 	struct store_op op;

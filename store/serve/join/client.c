@@ -10,16 +10,15 @@
 #include <errno.h>
 #include <string.h>
 
-#define SECOND_NS INT64_C(1000000000)
 /* The joining machine asks the token's members, one by one, to connect back. It asks the next
  * member if none has connected after this time. */
-#define NEXT_KNOCK_NS SECOND_NS
+#define NEXT_KNOCK_NS NS_PER_S
 /* A member that connects back to the joining machine sends its handshake message immediately. A
  * connection that stays silent for this time is not from such a member, and is closed. */
-#define HELLO_NS (2 * SECOND_NS)
+#define HELLO_NS (2 * NS_PER_S)
 /* The joining machine waits this long for the answer to its request. The member may need several
  * membership changes first, each with its own timeout=. */
-#define REPLY_NS (120 * SECOND_NS)
+#define REPLY_NS (120 * NS_PER_S)
 
 struct attempt {
 	struct handshake handshake;
@@ -88,7 +87,7 @@ static int knock_in_turn(struct attempt *a, struct join_conn *c, const struct to
 			 int64_t timeout_ns)
 {
 	for (unsigned i = 0; i < t->addresses_count; i++) {
-		join_conn_set_timeout(&a->knocks[i], timeout_ns / t->addresses_count + SECOND_NS);
+		join_conn_set_timeout(&a->knocks[i], timeout_ns / t->addresses_count + NS_PER_S);
 		int error = knock_send(a, &a->knocks[i], t->addresses[i]);
 		if (i == 0)
 			a->first_error = error;
@@ -101,8 +100,7 @@ static int knock_in_turn(struct attempt *a, struct join_conn *c, const struct to
 		return a->first_error;
 	/* Only the members decide whether a token has expired. If it looks expired by this
 	 * machine's clock, the wait for their answer is merely shortened. */
-	return await_hello(a, c,
-			   token_expired(&t->terms, clock_wall_ns()) ? SECOND_NS : timeout_ns);
+	return await_hello(a, c, token_expired(&t->terms, clock_wall_ns()) ? NS_PER_S : timeout_ns);
 }
 
 /* Explains why no member has connected back. Members ignore bad tokens, so this must guess. */

@@ -142,7 +142,7 @@ int join_conn_send(struct join_conn *c, struct writer *message)
 	struct writer w = {0};
 
 	writer_u32(&w, (uint32_t)message->size + HANDSHAKE_TAG_BYTES);
-	session_seal(&c->session, (struct span){message->data, message->size}, &w);
+	session_seal(&c->session, span_of_writer(message), &w);
 	writer_wipe(message);
 	int error = join_conn_write(c, w.data, w.size);
 	writer_free(&w);

@@ -15,7 +15,6 @@
 #include <stdio.h>
 #include <string.h>
 
-#define SECOND_NS INT64_C(1000000000)
 #define GREETING_BYTES 8u
 #define REQUEST_ID_BYTES 4u
 /* After this refusal, the new machine sends the same knock again. */
@@ -86,7 +85,7 @@ static void encode_reply(const struct join_offer *offer, const struct join_gate 
 	if (refusal) {
 		snprintf(reply.refusal, sizeof(reply.refusal), "%s", refusal);
 	} else {
-		reply.secret = (struct span){key.data, key.size};
+		reply.secret = span_of_writer(&key);
 		snprintf(reply.mountpoint, sizeof(reply.mountpoint), "%s", offer->mountpoint);
 		snprintf(reply.options, sizeof(reply.options), "%s", offer->options);
 		list_upstreams(s, reply.voters);
@@ -108,13 +107,13 @@ void join_mirror_answer(const struct join_offer *offer, const struct join_gate *
 	writer_clear(out);
 	if (handshake_check_mirror(offer->secret, message, &k) != 0 ||
 	    handshake_answer(&k, hello, &session) != 0) {
-		store_count_refused(s, false); /* Failed authentication, not a replay. */
+		store_count_refused(s, REFUSED_UNAUTHENTICATED);
 		writer_raw(out, HANDSHAKE_MAGIC, HANDSHAKE_MAGIC_BYTES);
 		return;
 	}
 	encode_reply(offer, gate, s, &k, &reply);
 	writer_raw(out, hello, sizeof(hello));
-	session_seal(&session, (struct span){reply.data, reply.size}, out);
+	session_seal(&session, span_of_writer(&reply), out);
 	explicit_bzero(&session, sizeof(session));
 	writer_wipe(&reply);
 }
@@ -201,7 +200,7 @@ static int ask_member(struct join_conn *c, const struct token *t, const char *me
 	handshake_knock(&h, t, "", &knock); /* No address: the member does not connect back. */
 	for (bool again = !error; again;) {
 		join_conn_set_timeout(c, patience_ns);
-		error = ask_once(c, numeric, (struct span){knock.data, knock.size}, h, out);
+		error = ask_once(c, numeric, span_of_writer(&knock), h, out);
 		again = error == -EPERM && strcmp(out->refusal, ASK_AGAIN) == 0 &&
 			clock_mono_ns() < deadline_ns;
 		if (again) {
@@ -222,7 +221,7 @@ int join_mirror_ask(struct join_conn *c, const struct token *t, int64_t timeout_
 
 	for (unsigned i = 0; i < t->addresses_count; i++) {
 		int error = ask_member(c, t, t->addresses[i],
-				       timeout_ns / t->addresses_count + SECOND_NS, out);
+				       timeout_ns / t->addresses_count + NS_PER_S, out);
 		if (error == -EPERM && out->refusal[0])
 			error_set(why, "%s", out->refusal);
 		if (!error || (error == -EPERM && out->refusal[0]))

@@ -19,11 +19,10 @@
 #include <stdlib.h>
 #include <string.h>
 
-#define SECOND_NS INT64_C(1000000000)
 /* The limit on connecting, the handshake and the request together, and on sending a reply. */
-#define STEP_NS (10 * SECOND_NS)
+#define STEP_NS (10 * NS_PER_S)
 /* The limit on the new node's start, which includes copying all files. */
-#define SETUP_NS (86400 * SECOND_NS)
+#define SETUP_NS (86400 * NS_PER_S)
 #define CHECK_MS 20
 
 struct slot {

@@ -67,7 +67,7 @@ void token_derive_psk(const struct secret *secret, const struct token_terms *ter
 	struct writer w = {0};
 
 	token_terms_encode(&w, terms);
-	secret_derive(secret, SECRET_TOKEN, (struct span){w.data, w.size}, psk, TOKEN_PSK_BYTES);
+	secret_derive(secret, SECRET_TOKEN, span_of_writer(&w), psk, TOKEN_PSK_BYTES);
 	writer_free(&w);
 }
 
@@ -106,7 +106,7 @@ struct span token_record_name(const struct token_terms *terms, char out[TOKEN_RE
 {
 	snprintf(out, TOKEN_RECORD_NAME_BYTES, REGISTRY_TOKEN_PREFIX "%08x%04x", terms->expires_s,
 		 (uint16_t)terms->salt);
-	return (struct span){out, strlen(out)};
+	return span_of_string(out);
 }
 
 int token_check_record(struct mvcc *m, const struct token_terms *terms, bool *once)

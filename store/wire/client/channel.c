@@ -136,7 +136,7 @@ static int send_sealed(struct channel *c, enum sealed_kind kind, uint64_t seq, s
 	c->last.kind = (uint8_t)kind;
 	c->last.seq = seq;
 	sealed_encode(c->secret, &c->last, NULL, bytes, none, &c->sealed);
-	int rc = send_bytes(c, (struct span){c->sealed.data, c->sealed.size});
+	int rc = send_bytes(c, span_of_writer(&c->sealed));
 	if (rc == 0)
 		c->used_ns = clock_mono_ns();
 	/* Free the buffer after a large request, so that an idle channel holds little memory. */

@@ -202,16 +202,20 @@ static void call_finish(struct client *c, struct client_call *call, int error)
 	c->calls_count--;
 }
 
-/* Ends a failed attempt and schedules the next. With `other`, the call moves to another endpoint
- * immediately, or pauses if it has tried them all. Otherwise it retries after a short pause. */
-static void call_schedule_retry(struct client *c, struct client_call *call, int64_t now, bool other)
+enum retry_target { SAME_ENDPOINT, OTHER_ENDPOINT };
+
+/* Ends a failed attempt and schedules the next. With OTHER_ENDPOINT, the call moves to another
+ * endpoint immediately, or pauses if it has tried them all. Otherwise it retries after a short
+ * pause. */
+static void call_schedule_retry(struct client *c, struct client_call *call, int64_t now,
+				enum retry_target target)
 {
 	if (call->channel)
 		drop_channel(c, call);
 	balance_finished(&c->balance, call->on);
 	call->state = CALL_WAITING;
 	call->check_ns = now;
-	if (!other) {
+	if (target == SAME_ENDPOINT) {
 		call->check_ns = now + BACKLOG_PAUSE_NS;
 		return;
 	}
@@ -239,7 +243,7 @@ static void try_failed(struct client *c, struct client_call *call, int64_t now, 
 		call_finish(c, call, -ETIMEDOUT);
 		return;
 	}
-	call_schedule_retry(c, call, now, true);
+	call_schedule_retry(c, call, now, OTHER_ENDPOINT);
 }
 
 /* Handles an endpoint that rejects the client's secret, or denies its user access. The call tries
@@ -268,7 +272,7 @@ static int64_t call_next_check(const struct client_call *call, int64_t now)
 
 static bool call_send(struct client *c, struct client_call *call, int64_t now)
 {
-	if (channel_send(call->channel, (struct span){call->bytes.data, call->bytes.size}))
+	if (channel_send(call->channel, span_of_writer(&call->bytes)))
 		return false;
 	call->state = CALL_SENT;
 	call->check_ns = call_next_check(call, now);
@@ -323,7 +327,7 @@ static void call_connecting(struct client *c, struct client_call *call, int64_t 
 		/* The endpoint has refused the connection. If other connections to it work, its
 		 * listen backlog is merely full, so retry the same endpoint. */
 		if (c->endpoints[call->on].connected > 0)
-			call_schedule_retry(c, call, now, false);
+			call_schedule_retry(c, call, now, SAME_ENDPOINT);
 		else
 			try_failed(c, call, now, "connection refused");
 	} else if (channel_broken(call->channel)) {
@@ -370,7 +374,7 @@ static void call_answered(struct client *c, struct client_call *call, int64_t no
 		response_done(&response);
 		channel_message_free(message);
 		release_channel(c, call);
-		call_schedule_retry(c, call, now, true);
+		call_schedule_retry(c, call, now, OTHER_ENDPOINT);
 		return;
 	}
 	c->endpoints[call->on].answered++;
@@ -460,7 +464,7 @@ static void client_encode(struct client *c, struct rpc_request r, struct writer 
 				users_look_up(a.login_uid, a.login);
 			author_encode(&c->author, &a);
 		}
-		r.from = (struct span){c->author.data, c->author.size};
+		r.from = span_of_writer(&c->author);
 	}
 	request_encode(out, &r);
 }
@@ -538,7 +542,7 @@ static bool poll_channels(struct client *c, int64_t now, int64_t until, const si
 		fds[count++] = (struct pollfd){.fd = fd, .events = POLLIN};
 	}
 	int64_t ns = until > now ? until - now : 0;
-	struct timespec timeout = {.tv_sec = ns / 1000000000, .tv_nsec = ns % 1000000000};
+	struct timespec timeout = {.tv_sec = ns / NS_PER_S, .tv_nsec = ns % NS_PER_S};
 	fds[count] = (struct pollfd){.fd = c->alarm, .events = POLLIN};
 	if (ppoll(fds, count + 1, &timeout, mask) < 0)
 		return errno != EINTR;

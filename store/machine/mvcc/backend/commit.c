@@ -160,8 +160,7 @@ static int commit_state(struct backend *b, MDB_txn *txn, const struct state *sta
 	ASSERT(state_is_known(state));
 	struct writer w = {0};
 	state_encode(state, &w);
-	int rc = lmdb_put(txn, b->metas, META_STATE, strlen(META_STATE),
-			  (struct span){w.data, w.size});
+	int rc = lmdb_put(txn, b->metas, META_STATE, strlen(META_STATE), span_of_writer(&w));
 	writer_free(&w);
 	return rc;
 }

@@ -99,7 +99,7 @@ int mvcc_build_record(struct mvcc_build *b, const struct record *r)
 	writer_raw(&b->value, &crc, sizeof crc);
 	backend_record_key(key, r->stored);
 	return build_put(b, b->backend.records, (struct span){key, sizeof key},
-			 (struct span){b->value.data, b->value.size});
+			 span_of_writer(&b->value));
 }
 
 int mvcc_build_finish(struct mvcc_build *b, uint64_t cluster_id, uint64_t revision,
@@ -114,8 +114,8 @@ int mvcc_build_finish(struct mvcc_build *b, uint64_t cluster_id, uint64_t revisi
 				    .last_time_ns = b->time_ns};
 	writer_clear(&b->value);
 	state_encode(&state, &b->value);
-	int error = build_put(b, b->backend.metas, (struct span){META_STATE, strlen(META_STATE)},
-			      (struct span){b->value.data, b->value.size});
+	int error = build_put(b, b->backend.metas, span_of_string(META_STATE),
+			      span_of_writer(&b->value));
 	if (!error && b->txn)
 		error = build_commit(b);
 	b->backend.no_sync = false; /* Syncing was off while the store was being built. */

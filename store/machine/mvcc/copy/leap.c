@@ -75,7 +75,7 @@ bool mvcc_is_lost(struct mvcc *m, uint64_t revision)
  * If a salvage has dropped that record, this builds a new one with mode 0700, to be safe. */
 static int leap_read_top(struct mvcc *m, struct record *out)
 {
-	int error = mvcc_get(m, (struct span){"", 0}, 0, out);
+	int error = mvcc_get(m, (struct span){"", 0}, MVCC_NEWEST, out);
 	out->flags = RECORD_TOUCH;
 	if (error == -ENOENT)
 		*out = (struct record){.modified = {1, 0},
@@ -108,7 +108,7 @@ static void leap_commit(struct mvcc *m, struct record *top, int64_t now_ns)
 	mvcc_raise_format(m, MVCC_FORMAT_8);
 	writer_u64(&m->leaps, before);
 	writer_u64(&m->leaps, m->writing.main);
-	mvcc_put_meta(m, name, (struct span){m->leaps.data, m->leaps.size});
+	mvcc_put_meta(m, name, span_of_writer(&m->leaps));
 	mvcc_put(m, top);
 	mvcc_end(m, last_ns > 0 ? last_ns + 1 : 0);
 }

@@ -173,7 +173,7 @@ static int packer_block(struct packer *p, struct block_id old_id, struct block_i
 	backend_block_key(key, &old.block.id, old.block.crc);
 	writer_clear(&p->value);
 	entry_encode(&packed, key, &p->value);
-	old.value = (struct span){p->value.data, p->value.size};
+	old.value = span_of_writer(&p->value);
 	/* If the packed value has the content's CRC by chance, readers would take it as plain. */
 	if (entry_is_plain(&old))
 		return 0;

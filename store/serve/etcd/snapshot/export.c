@@ -68,11 +68,6 @@ static void proto_bytes(struct writer *w, unsigned field, struct span bytes)
 	writer_raw(w, bytes.data, bytes.size);
 }
 
-static struct span export_text(const char *text)
-{
-	return (struct span){text, strlen(text)};
-}
-
 /* Keeps the first error, which stops all further work. */
 static void export_set_error(struct exporter *x, int error)
 {
@@ -192,9 +187,9 @@ static void export_auth(struct exporter *x)
 {
 	bolt_write_bucket(&x->file, ETCD_BUCKET_AUTH);
 	writer_u8(&x->value, x->auth.enabled);
-	export_put(x, export_text(ETCD_AUTH_ENABLED));
+	export_put(x, span_of_string(ETCD_AUTH_ENABLED));
 	writer_raw(&x->value, &(uint64_t){htobe64(x->auth.revision)}, sizeof(uint64_t));
-	export_put(x, export_text(ETCD_AUTH_REVISION));
+	export_put(x, span_of_string(ETCD_AUTH_REVISION));
 	bolt_write_bucket(&x->file, ETCD_BUCKET_ROLES);
 	for (uint32_t i = 0; i < x->auth.roles_count; i++)
 		export_role(x, &x->auth.roles[i]);
@@ -362,8 +357,8 @@ static void export_meta(struct exporter *x)
 	bolt_write_bucket(&x->file, ETCD_BUCKET_META);
 	if (x->compacted == 0)
 		return;
-	bolt_put(&x->file, export_text(ETCD_FINISHED_COMPACT), revision);
-	bolt_put(&x->file, export_text(ETCD_SCHEDULED_COMPACT), revision);
+	bolt_put(&x->file, span_of_string(ETCD_FINISHED_COMPACT), revision);
+	bolt_put(&x->file, span_of_string(ETCD_SCHEDULED_COMPACT), revision);
 }
 
 int export_database(struct export_job *job)

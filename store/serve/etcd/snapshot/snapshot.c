@@ -238,8 +238,7 @@ struct etcd_snapshots *etcd_snapshots_new(struct etcd_service *service)
 void etcd_snapshots_tick(struct etcd_snapshots *all, int64_t now_ns)
 {
 	for (struct etcd_snapshot *s = all->slots; s < all->slots + ETCD_SNAPSHOTS_MAX; s++)
-		if (s->call && s->sending &&
-		    now_ns - s->sent_ns > ETCD_SNAPSHOT_STALL_S * INT64_C(1000000000))
+		if (s->call && s->sending && now_ns - s->sent_ns > ETCD_SNAPSHOT_STALL_S * NS_PER_S)
 			snapshot_finish(s->call, ETCD_TIMEOUT);
 }
 
