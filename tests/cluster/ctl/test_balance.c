@@ -16,6 +16,7 @@
 
 #define NODES 3
 #define READS 3000
+#define LINEARIZABLE 0 /* No request flag. */
 #define OUTSTANDING 12
 #define TIMEOUT_NS INT64_C(10000000000)
 
@@ -103,8 +104,8 @@ static void read_done(struct client_call *call)
 }
 
 /* Does READS reads, `outstanding` at a time. Calls at_third(ctx) after a third of them. */
-static void read_all(struct client *client, int flags, int outstanding, void (*at_third)(void *ctx),
-		     void *ctx)
+static void assert_reads_succeed_despite(struct client *client, int flags, int outstanding,
+					 void (*at_third)(void *ctx), void *ctx)
 {
 	static struct client_call calls[OUTSTANDING];
 	memset(&reads, 0, sizeof(reads));
@@ -126,6 +127,11 @@ static void read_all(struct client *client, int flags, int outstanding, void (*a
 		cluster_fail("%d reads failed; the last: %s", reads.failed, reads.why);
 }
 
+static void assert_reads_succeed(struct client *client, int flags)
+{
+	assert_reads_succeed_despite(client, flags, OUTSTANDING, NULL, NULL);
+}
+
 static int answered(const struct client *client, int endpoint)
 {
 	struct client_stats s;
@@ -133,7 +139,7 @@ static int answered(const struct client *client, int endpoint)
 	return (int)s.answered;
 }
 
-static void expect_share(const struct client *client, const int *want, int tolerance)
+static void assert_reads_per_endpoint(const struct client *client, const int *want, int tolerance)
 {
 	for (int i = 0; i < NODES; i++)
 		if (abs(answered(client, i) - want[i]) > tolerance)
@@ -150,8 +156,9 @@ static void round_robin_gives_each_endpoint_a_third(void **state)
 	for (int flags = 0; flags <= REQUEST_SERIAL; flags += REQUEST_SERIAL) {
 		struct client *client = client_of(c, BALANCE_ROUND_ROBIN, NULL);
 		double begin = now_seconds();
-		read_all(client, flags, OUTSTANDING, NULL, NULL);
-		expect_share(client, want, READS / 3 / 20);
+		assert_reads_succeed(client, flags);
+		assert_reads_per_endpoint(client, want,
+					  READS / 3 / 20); /* A tolerance of 5 percent. */
 		note("round robin, %s: %d %d %d in %.2f s", flags ? "serial" : "linearizable",
 		     answered(client, 0), answered(client, 1), answered(client, 2),
 		     now_seconds() - begin);
@@ -159,26 +166,26 @@ static void round_robin_gives_each_endpoint_a_third(void **state)
 	}
 }
 
-static void random_gives_each_endpoint_about_a_third(void **state)
+static void random_balancing_gives_each_endpoint_about_a_third(void **state)
 {
 	(void)state;
 	struct cluster *c = serving_cluster();
 	static const int want[NODES] = {READS / 3, READS / 3, READS / 3};
 	struct client *client = client_of(c, BALANCE_RANDOM, NULL);
-	read_all(client, REQUEST_SERIAL, OUTSTANDING, NULL, NULL);
-	expect_share(client, want, 150); /* six standard deviations */
+	assert_reads_succeed(client, REQUEST_SERIAL);
+	assert_reads_per_endpoint(client, want, 150); /* six standard deviations */
 	client_close(client);
 }
 
-static void weighted_gives_each_endpoint_its_weight(void **state)
+static void weighted_balancing_shares_reads_by_weight(void **state)
 {
 	(void)state;
 	struct cluster *c = serving_cluster();
 	static const char *const weights[NODES] = {"*3", "*2", ""};
 	static const int want[NODES] = {READS / 2, READS / 3, READS / 6};
 	struct client *client = client_of(c, BALANCE_WEIGHTED, weights);
-	read_all(client, REQUEST_SERIAL, OUTSTANDING, NULL, NULL);
-	expect_share(client, want, READS / 6 / 20);
+	assert_reads_succeed(client, REQUEST_SERIAL);
+	assert_reads_per_endpoint(client, want, READS / 6 / 20); /* A tolerance of 5 percent. */
 	client_close(client);
 }
 
@@ -203,7 +210,7 @@ static void *slow_down(void *arg)
 	return NULL;
 }
 
-static void least_connections_goes_away_from_a_slow_endpoint(void **state)
+static void least_connections_avoids_a_slow_endpoint(void **state)
 {
 	(void)state;
 	struct cluster *c = serving_cluster();
@@ -212,11 +219,12 @@ static void least_connections_goes_away_from_a_slow_endpoint(void **state)
 	pthread_t thread;
 	struct client *client = client_of(c, BALANCE_LEAST_CONNECTIONS, NULL);
 	assert_int_equal(pthread_create(&thread, NULL, slow_down, &s), 0);
-	read_all(client, REQUEST_SERIAL, OUTSTANDING, NULL, NULL);
+	assert_reads_succeed(client, REQUEST_SERIAL);
 	atomic_store(&s.over, true);
 	pthread_join(thread, NULL);
 	note("least connections: %d %d %d, n%d was slow", answered(client, 0), answered(client, 1),
 	     answered(client, 2), slow + 1);
+	/* The slow node gets less than half of its even share. */
 	assert_true(answered(client, slow) < READS / 6);
 	client_close(client);
 }
@@ -226,7 +234,7 @@ struct killing {
 	int node;
 };
 
-static void kill_it(void *ctx)
+static void kill_node(void *ctx)
 {
 	struct killing *k = ctx;
 	node_kill(k->c, k->node);
@@ -243,7 +251,7 @@ static void no_read_fails_when_an_endpoint_is_killed(void **state)
 					       ? cluster_leader(c)
 					       : (cluster_leader(c) + 1) % NODES};
 		struct client *client = client_of(c, (enum balance_policy)policy, NULL);
-		read_all(client, 0, OUTSTANDING, kill_it, &k);
+		assert_reads_succeed_despite(client, LINEARIZABLE, OUTSTANDING, kill_node, &k);
 		client_close(client);
 		node_start(c, k.node);
 		cluster_leader(c);
@@ -255,9 +263,9 @@ int main(void)
 #define STORY(f) cmocka_unit_test_teardown(f, end_cluster)
 	const struct CMUnitTest tests[] = {
 		STORY(round_robin_gives_each_endpoint_a_third),
-		STORY(random_gives_each_endpoint_about_a_third),
-		STORY(weighted_gives_each_endpoint_its_weight),
-		STORY(least_connections_goes_away_from_a_slow_endpoint),
+		STORY(random_balancing_gives_each_endpoint_about_a_third),
+		STORY(weighted_balancing_shares_reads_by_weight),
+		STORY(least_connections_avoids_a_slow_endpoint),
 		STORY(no_read_fails_when_an_endpoint_is_killed),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);

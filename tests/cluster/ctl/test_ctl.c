@@ -12,16 +12,21 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+enum { N1, N2, N3 }; /* Node indexes. */
+
+enum { OK, FAILED, BAD_USAGE, UNAVAILABLE }; /* The exit statuses of tallyctl. */
+#define ANY_OUTPUT NULL
+
 /* Runs tallyctl against the first node's DATA and checks the exit status. Unless `out_wanted` is
  * NULL, stdout must match it exactly. A nonzero status must come with one line on stderr. */
-#define expect(c, status_wanted, out_wanted, ...)                                                  \
+#define assert_ctl(c, status_wanted, out_wanted, ...)                                              \
 	do {                                                                                       \
 		struct run_result r_;                                                              \
-		tallyctl(c, 0, &r_, __VA_ARGS__, NULL);                                            \
-		check_result(&r_, __LINE__, status_wanted, out_wanted);                            \
+		tallyctl(c, N1, &r_, __VA_ARGS__, NULL);                                           \
+		assert_result(&r_, __LINE__, status_wanted, out_wanted);                           \
 	} while (0)
 
-static void check_result(struct run_result *r, int line, int status, const char *out)
+static void assert_result(struct run_result *r, int line, int status, const char *out)
 {
 	const char *end = strchr(r->err, '\n');
 	bool one_line = end && end[1] == '\0';
@@ -32,49 +37,49 @@ static void check_result(struct run_result *r, int line, int status, const char 
 	run_done(r);
 }
 
-static void keys_and_files_are_the_same_thing(void **state)
+static void put_get_and_del_act_on_the_files_of_the_mount(void **state)
 {
 	(void)state;
 	struct cluster *c = cluster_shared(1, NULL);
-	const char *m = c->nodes[0].mount;
-	expect(c, 0, NULL, "put", "config/app", "one");
+	const char *m = c->nodes[N1].mount;
+	assert_ctl(c, OK, ANY_OUTPUT, "put", "config/app", "one");
 	assert_true(file_is(path("%s/config/app", m), "one"));
 	assert_int_equal(file_write(path("%s/config/app", m), "two\n"), 0);
-	expect(c, 0, "two\n", "get", "config/app");
-	expect(c, 0, "one", "get", "config/app", "--rev",
-	       path("%d", (int)node_number(c, 0, "revision") - 1));
-	expect(c, 0, NULL, "del", "config/app");
+	assert_ctl(c, OK, "two\n", "get", "config/app");
+	assert_ctl(c, OK, "one", "get", "config/app", "--rev",
+		   path("%d", (int)node_number(c, N1, "revision") - 1));
+	assert_ctl(c, OK, ANY_OUTPUT, "del", "config/app");
 	assert_int_equal(try_open(path("%s/config/app", m), O_RDONLY), -ENOENT);
 	assert_int_equal(rmdir(path("%s/config", m)), 0);
 }
 
-static void prefixes_limits_and_counts(void **state)
+static void get_selects_by_prefix_and_del_needs_recursive_for_a_directory(void **state)
 {
 	(void)state;
 	struct cluster *c = cluster_shared(1, NULL);
-	expect(c, 0, NULL, "put", "d/a", "1");
-	expect(c, 0, NULL, "put", "d/b", "2");
-	expect(c, 0, NULL, "put", "d/sub/c", "3");
-	expect(c, 0, NULL, "put", "dx", "4");
-	expect(c, 0, "d/a\n1\nd/b\n2\nd/sub/c\n3\n", "get", "d/", "--prefix");
-	expect(c, 0, "d/a\nd/b\n", "get", "d/", "--prefix", "--keys-only", "--limit", "2");
-	expect(c, 0, "4\n", "get", "d", "--prefix", "--count-only");
-	expect(c, 0, "2", "get", "d/b", "--consistency", "serial");
-	expect(c, 0, "2", "get", "d/b", "--consistency", "linearizable");
-	expect(c, 1, "", "del", "d");
-	expect(c, 2, "", "del", "d", "--prefix");
-	expect(c, 0, NULL, "del", "d/", "--recursive");
-	expect(c, 0, "dx\n", "get", "d", "--prefix", "--keys-only");
-	expect(c, 1, "", "del", "d", "--recursive");
+	assert_ctl(c, OK, ANY_OUTPUT, "put", "d/a", "1");
+	assert_ctl(c, OK, ANY_OUTPUT, "put", "d/b", "2");
+	assert_ctl(c, OK, ANY_OUTPUT, "put", "d/sub/c", "3");
+	assert_ctl(c, OK, ANY_OUTPUT, "put", "dx", "4");
+	assert_ctl(c, OK, "d/a\n1\nd/b\n2\nd/sub/c\n3\n", "get", "d/", "--prefix");
+	assert_ctl(c, OK, "d/a\nd/b\n", "get", "d/", "--prefix", "--keys-only", "--limit", "2");
+	assert_ctl(c, OK, "4\n", "get", "d", "--prefix", "--count-only");
+	assert_ctl(c, OK, "2", "get", "d/b", "--consistency", "serial");
+	assert_ctl(c, OK, "2", "get", "d/b", "--consistency", "linearizable");
+	assert_ctl(c, FAILED, "", "del", "d");
+	assert_ctl(c, BAD_USAGE, "", "del", "d", "--prefix");
+	assert_ctl(c, OK, ANY_OUTPUT, "del", "d/", "--recursive");
+	assert_ctl(c, OK, "dx\n", "get", "d", "--prefix", "--keys-only");
+	assert_ctl(c, FAILED, "", "del", "d", "--recursive");
 }
 
-static void expect_on_terminal(struct cluster *c, const char *environment, const char *arguments,
-			       const char *text)
+static void assert_terminal_shows(struct cluster *c, const char *environment, const char *arguments,
+				  const char *text)
 {
 	struct terminal t;
 	const char *const argv[] = {"sh", "-c",
 				    path("%s %s --endpoints %s %s", environment, tallyctl_binary(),
-					 c->nodes[0].data, arguments),
+					 c->nodes[N1].data, arguments),
 				    NULL};
 	assert_int_equal(terminal_start(&t, ".", c->dir, argv), 0);
 	if (!terminal_shows(&t, text, CLUSTER_WAIT_MS))
@@ -86,31 +91,33 @@ static void a_terminal_gets_headings_colours_and_no_control_characters(void **st
 {
 	(void)state;
 	struct cluster *c = cluster_up(1, NULL);
-	expect(c, 0, NULL, "put", "k", "22");
-	int first = (int)node_number(c, 0, "revision");
-	expect(c, 0, NULL, "del", "k");
-	expect_on_terminal(c, "NO_COLOR=1", "log --all k", "REV  TIME                  NODE  USER");
-	expect_on_terminal(c, "NO_COLOR=1", "log --all k", path("\r\n%3d  2", first));
-	expect_on_terminal(c, "TERM=dumb", "log --all k", "  delete  k\r\n");
-	expect_on_terminal(c, "NO_COLOR=", "log --all k", "  \033[31mdelete\033[0m  k\r\n");
-	expect_on_terminal(c, "NO_COLOR=1", "member list", "ID                NAME  ADDRESS");
-	expect(c, 0, NULL, "put", "a\033[2J", "x");
-	expect_on_terminal(c, "", "get a --prefix --keys-only", "a\\033[2J\r\n");
-	expect(c, 0, "a\033[2J\n", "get", "a", "--prefix", "--keys-only");
+	assert_ctl(c, OK, ANY_OUTPUT, "put", "k", "22");
+	int first = (int)node_number(c, N1, "revision");
+	assert_ctl(c, OK, ANY_OUTPUT, "del", "k");
+	assert_terminal_shows(c, "NO_COLOR=1", "log --all k",
+			      "REV  TIME                  NODE  USER");
+	assert_terminal_shows(c, "NO_COLOR=1", "log --all k", path("\r\n%3d  2", first));
+	assert_terminal_shows(c, "TERM=dumb", "log --all k", "  delete  k\r\n");
+	assert_terminal_shows(c, "NO_COLOR=", "log --all k", "  \033[31mdelete\033[0m  k\r\n");
+	assert_terminal_shows(c, "NO_COLOR=1", "member list", "ID                NAME  ADDRESS");
+	assert_ctl(c, OK, ANY_OUTPUT, "put", "a\033[2J", "x");
+	assert_terminal_shows(c, "", "get a --prefix --keys-only", "a\\033[2J\r\n");
+	assert_ctl(c, OK, "a\033[2J\n", "get", "a", "--prefix", "--keys-only");
 }
 
 static void only_a_terminal_gets_progress_bars(void **state)
 {
 	(void)state;
 	struct cluster *c = cluster_shared(1, NULL);
-	expect(c, 0, NULL, "put", "k", "v");
-	expect_on_terminal(c, "", path("snapshot save %s/snap", c->dir),
-			   "\rsaving [#####################################] 100%  0:00 left ");
-	expect_on_terminal(c, "stty cols 51;",
-			   path("snapshot restore %s/snap %s/a", c->dir, c->dir),
-			   "\rrestoring [#####] 100%  0:00 left ");
-	expect(c, 0, NULL, "snapshot", "save", path("%s/snap2", c->dir));
-	expect(c, 0, NULL, "snapshot", "restore", path("%s/snap2", c->dir), path("%s/b", c->dir));
+	assert_ctl(c, OK, ANY_OUTPUT, "put", "k", "v");
+	assert_terminal_shows(c, "", path("snapshot save %s/snap", c->dir),
+			      "\rsaving [#####################################] 100%  0:00 left ");
+	assert_terminal_shows(c, "stty cols 51;",
+			      path("snapshot restore %s/snap %s/a", c->dir, c->dir),
+			      "\rrestoring [#####] 100%  0:00 left ");
+	assert_ctl(c, OK, ANY_OUTPUT, "snapshot", "save", path("%s/snap2", c->dir));
+	assert_ctl(c, OK, ANY_OUTPUT, "snapshot", "restore", path("%s/snap2", c->dir),
+		   path("%s/b", c->dir));
 }
 
 static void each_kind_of_failure_has_its_exit_status(void **state)
@@ -118,20 +125,20 @@ static void each_kind_of_failure_has_its_exit_status(void **state)
 	(void)state;
 	struct cluster *c = cluster_shared(1, NULL);
 	struct run_result r;
-	expect(c, 0, NULL, "put", "dir/f", "x");
-	expect(c, 1, "", "get", "nosuch");
-	expect(c, 1, "", "get", "dir/f", "--rev", "1000000");
-	expect(c, 1, "", "put", "dir", "x");
-	expect(c, 1, "", "put", "dir/f/below", "x");
-	expect(c, 1, "", "put", "a//b", "x");
-	expect(c, 1, "", "put", "/a", "x");
-	expect(c, 1, "", "put", "../a", "x");
-	expect(c, 1, "", "put", "k@12", "x");
-	expect(c, 2, "", "frobnicate");
-	expect(c, 2, "", "get");
-	expect(c, 2, "", "get", "k", "--rev", "soon");
-	expect(c, 2, "", "get", "k", "--nonsense");
-	expect(c, 2, "", "--balance", "dice", "get", "k");
+	assert_ctl(c, OK, ANY_OUTPUT, "put", "dir/f", "x");
+	assert_ctl(c, FAILED, "", "get", "nosuch");
+	assert_ctl(c, FAILED, "", "get", "dir/f", "--rev", "1000000");
+	assert_ctl(c, FAILED, "", "put", "dir", "x");
+	assert_ctl(c, FAILED, "", "put", "dir/f/below", "x");
+	assert_ctl(c, FAILED, "", "put", "a//b", "x");
+	assert_ctl(c, FAILED, "", "put", "/a", "x");
+	assert_ctl(c, FAILED, "", "put", "../a", "x");
+	assert_ctl(c, FAILED, "", "put", "k@12", "x");
+	assert_ctl(c, BAD_USAGE, "", "frobnicate");
+	assert_ctl(c, BAD_USAGE, "", "get");
+	assert_ctl(c, BAD_USAGE, "", "get", "k", "--rev", "soon");
+	assert_ctl(c, BAD_USAGE, "", "get", "k", "--nonsense");
+	assert_ctl(c, BAD_USAGE, "", "--balance", "dice", "get", "k");
 	const char *const nobody[] = {tallyctl_binary(),
 				      "--endpoints",
 				      path("127.0.0.1:%d", free_port()),
@@ -142,10 +149,10 @@ static void each_kind_of_failure_has_its_exit_status(void **state)
 				      NULL};
 	run_command(&r, nobody, NULL, 0, CLUSTER_WAIT_MS);
 	assert_true(r.seconds < 2);
-	check_result(&r, __LINE__, 3, "");
+	assert_result(&r, __LINE__, UNAVAILABLE, "");
 }
 
-static void large_values_pass_in_both_directions(void **state)
+static void a_5_mb_value_from_stdin_reads_back_on_every_node(void **state)
 {
 	(void)state;
 	struct cluster *c = cluster_up(3, "timeout=30s");
@@ -158,7 +165,7 @@ static void large_values_pass_in_both_directions(void **state)
 		value[i] = (char)random();
 	const char *const put[] = {tallyctl_binary(),
 				   "--endpoints",
-				   c->nodes[0].data,
+				   c->nodes[N1].data,
 				   "--timeout",
 				   "30s",
 				   "put",
@@ -166,7 +173,7 @@ static void large_values_pass_in_both_directions(void **state)
 				   "-",
 				   NULL};
 	run_command(&r, put, value, size, CLUSTER_WAIT_MS);
-	check_result(&r, __LINE__, 0, NULL);
+	assert_result(&r, __LINE__, OK, ANY_OUTPUT);
 	for (int i = 0; i < 3; i++) {
 		tallyctl(c, i, &r, "get", "big", NULL);
 		assert_int_equal(r.status, 0);
@@ -175,7 +182,7 @@ static void large_values_pass_in_both_directions(void **state)
 		run_done(&r);
 	}
 	size_t got;
-	char *file = file_load(path("%s/big", c->nodes[1].mount), &got);
+	char *file = file_load(path("%s/big", c->nodes[N2].mount), &got);
 	assert_non_null(file);
 	assert_int_equal(got, size);
 	assert_memory_equal(file, value, size);
@@ -196,32 +203,32 @@ static void status_and_health_answer_without_a_quorum(void **state)
 	cluster_require();
 	struct cluster *c = cluster_new(3, "timeout=1s");
 	struct run_result r;
-	c->nodes[0].client_port = free_port();
+	c->nodes[N1].client_port = free_port();
 	const char *secret = cluster_secret(c);
 	cluster_start(c);
-	expect(c, 0, NULL, "put", "k", "v");
-	expect(c, 0, NULL, "status", "--health");
-	expect(c, 2, "", "status", "--health", "--watch");
-	const char *endpoint = path("127.0.0.1:%d", c->nodes[0].client_port);
+	assert_ctl(c, OK, ANY_OUTPUT, "put", "k", "v");
+	assert_ctl(c, OK, ANY_OUTPUT, "status", "--health");
+	assert_ctl(c, BAD_USAGE, "", "status", "--health", "--watch");
+	const char *endpoint = path("127.0.0.1:%d", c->nodes[N1].client_port);
 	const char *const tcp[] = {
 		tallyctl_binary(), "--endpoints", endpoint, "--secret", secret, "get", "k", NULL};
 	run_command(&r, tcp, NULL, 0, CLUSTER_WAIT_MS);
-	check_result(&r, __LINE__, 0, "v");
+	assert_result(&r, __LINE__, OK, "v");
 	cluster_settle(c);
-	node_kill(c, 1);
-	node_kill(c, 2);
-	tallyctl(c, 0, &r, "status", "--raw", NULL);
+	node_kill(c, N2);
+	node_kill(c, N3);
+	tallyctl(c, N1, &r, "status", "--raw", NULL);
 	assert_int_equal(r.status, 0);
 	assert_non_null(strstr(r.out, "name: n1\n"));
 	assert_true(r.seconds < 1);
 	run_done(&r);
-	expect(c, 0, "v", "get", "k", "--consistency", "serial");
-	expect(c, 3, "", "get", "k");
-	expect(c, 3, "", "put", "k", "w");
+	assert_ctl(c, OK, "v", "get", "k", "--consistency", "serial");
+	assert_ctl(c, UNAVAILABLE, "", "get", "k");
+	assert_ctl(c, UNAVAILABLE, "", "put", "k", "w");
 	/* The health check reports the reason, and does not wait for a quorum. */
 	if (!wait_until(misses_its_leader, c, CLUSTER_WAIT_MS))
 		cluster_fail("n1 does not miss its leader");
-	tallyctl(c, 0, &r, "status", "--health", NULL);
+	tallyctl(c, N1, &r, "status", "--health", NULL);
 	assert_int_equal(r.status, 1);
 	assert_non_null(strstr(
 		r.out, " unhealthy: no leader: a majority of the 3 members does not answer\n"));
@@ -233,13 +240,13 @@ int main(void)
 {
 #define STORY(f) cmocka_unit_test_teardown(f, cluster_leave)
 	const struct CMUnitTest tests[] = {
-		STORY(keys_and_files_are_the_same_thing),
-		STORY(prefixes_limits_and_counts),
+		STORY(put_get_and_del_act_on_the_files_of_the_mount),
+		STORY(get_selects_by_prefix_and_del_needs_recursive_for_a_directory),
 		STORY(only_a_terminal_gets_progress_bars),
 		STORY(each_kind_of_failure_has_its_exit_status),
 		/* Each of these tests starts its own cluster. */
 		STORY(a_terminal_gets_headings_colours_and_no_control_characters),
-		STORY(large_values_pass_in_both_directions),
+		STORY(a_5_mb_value_from_stdin_reads_back_on_every_node),
 		STORY(status_and_health_answer_without_a_quorum),
 	};
 	return cmocka_run_group_tests(tests, NULL, cluster_teardown);

@@ -11,8 +11,8 @@
 #include <unistd.h>
 
 /* "Reset colours" in three encodings: with ESC, with CSI in UTF-8, and with CSI as one byte. */
-#define RAW "\033[m\302\233m\233m\rz"
-#define SHOWN "\\033[m\\302\\233m\\233m\\rz"
+#define CONTROLS "\033[m\302\233m\233m\rz"
+#define ESCAPED "\\033[m\\302\\233m\\233m\\rz"
 
 static const char *command(const struct cluster *c, const char *arguments)
 {
@@ -20,7 +20,7 @@ static const char *command(const struct cluster *c, const char *arguments)
 }
 
 /* The terminal must show `text`. Colours are off, so the output must have no escape sequence. */
-static void expect_shown(const struct cluster *c, const char *arguments, const char *text)
+static void assert_terminal_shows(const struct cluster *c, const char *arguments, const char *text)
 {
 	const char *script = path("NO_COLOR=1 %s; echo THE-END", command(c, arguments));
 	const char *const argv[] = {"sh", "-c", script, NULL};
@@ -45,50 +45,50 @@ static const char *piped(const struct cluster *c, const char *arguments)
 	return out;
 }
 
-static struct cluster *cluster_with(const char *name, const char *content)
+static struct cluster *cluster_with_file(const char *name, const char *content)
 {
 	struct cluster *c = cluster_up(1, NULL);
 	assert_int_equal(file_write(path("%s/%s", c->nodes[0].mount, name), content), 0);
 	return c;
 }
 
-static void get_escapes_values(void **state)
+static void get_escapes_control_characters_only_on_a_terminal(void **state)
 {
 	(void)state;
-	struct cluster *c = cluster_with("f", "a b\t\\ \303\251\n" RAW);
-	expect_shown(c, "get f", "a b\t\\ \303\251\r\n" SHOWN);
-	expect_shown(c, "get f --prefix", SHOWN);
-	assert_string_equal(piped(c, "get f"), "a b\t\\ \303\251\n" RAW);
+	struct cluster *c = cluster_with_file("f", "a b\t\\ \303\251\n" CONTROLS);
+	assert_terminal_shows(c, "get f", "a b\t\\ \303\251\r\n" ESCAPED);
+	assert_terminal_shows(c, "get f --prefix", ESCAPED);
+	assert_string_equal(piped(c, "get f"), "a b\t\\ \303\251\n" CONTROLS);
 }
 
 static void diff_escapes_lines_and_link_targets(void **state)
 {
 	(void)state;
-	struct cluster *c = cluster_with("f", RAW "\n");
-	assert_int_equal(symlink("to" RAW, path("%s/link", c->nodes[0].mount)), 0);
-	expect_shown(c, "diff 1", "\n+" SHOWN "\r\n");
-	expect_shown(c, "diff 1", "\n+to" SHOWN "\r\n");
-	assert_non_null(strstr(piped(c, "diff 1"), "\n+" RAW "\n"));
+	struct cluster *c = cluster_with_file("f", CONTROLS "\n");
+	assert_int_equal(symlink("to" CONTROLS, path("%s/link", c->nodes[0].mount)), 0);
+	assert_terminal_shows(c, "diff 1", "\n+" ESCAPED "\r\n");
+	assert_terminal_shows(c, "diff 1", "\n+to" ESCAPED "\r\n");
+	assert_non_null(strstr(piped(c, "diff 1"), "\n+" CONTROLS "\n"));
 }
 
-static void listings_escape_names(void **state)
+static void listings_escape_file_names_only_on_a_terminal(void **state)
 {
 	(void)state;
-	struct cluster *c = cluster_with("f\n" RAW, "text\n");
-	expect_shown(c, "get f --prefix --keys-only", "f\\n" SHOWN);
-	expect_shown(c, "diff 1", "+++ f\\n" SHOWN);
-	expect_shown(c, "log", "f\\n" SHOWN);
-	expect_shown(c, "rollback / 1 --dry-run", "f\\n" SHOWN);
-	assert_string_equal(piped(c, "get f --prefix --keys-only"), "f\n" RAW "\n");
+	struct cluster *c = cluster_with_file("f\n" CONTROLS, "text\n");
+	assert_terminal_shows(c, "get f --prefix --keys-only", "f\\n" ESCAPED);
+	assert_terminal_shows(c, "diff 1", "+++ f\\n" ESCAPED);
+	assert_terminal_shows(c, "log", "f\\n" ESCAPED);
+	assert_terminal_shows(c, "rollback / 1 --dry-run", "f\\n" ESCAPED);
+	assert_string_equal(piped(c, "get f --prefix --keys-only"), "f\n" CONTROLS "\n");
 }
 
 static void json_escapes_c1_controls(void **state)
 {
 	(void)state;
-	struct cluster *c = cluster_with("f\302\233m", "\302\233m\302\240");
-	expect_shown(c, "--output json get f --prefix --keys-only", "\"f\\u009bm\"");
-	expect_shown(c, "--output json get f --prefix", "\"\\u009bm\302\240\"");
-	expect_shown(c, "--output json log", "\"f\\u009bm\"");
+	struct cluster *c = cluster_with_file("f\302\233m", "\302\233m\302\240");
+	assert_terminal_shows(c, "--output json get f --prefix --keys-only", "\"f\\u009bm\"");
+	assert_terminal_shows(c, "--output json get f --prefix", "\"\\u009bm\302\240\"");
+	assert_terminal_shows(c, "--output json log", "\"f\\u009bm\"");
 }
 
 static void error_messages_hide_control_characters(void **state)
@@ -96,17 +96,18 @@ static void error_messages_hide_control_characters(void **state)
 	(void)state;
 	struct cluster *c = cluster_up(1, NULL);
 	assert_int_equal(mkdir(path("%s/tree", c->dir), 0755), 0);
-	assert_int_equal(file_write(path("%s/tree/f\n" RAW "@1", c->dir), "a reserved name"), 0);
-	expect_shown(c, path("publish %s/tree to", c->dir), "f??[m??m?m?z");
+	assert_int_equal(file_write(path("%s/tree/f\n" CONTROLS "@1", c->dir), "a reserved name"),
+			 0);
+	assert_terminal_shows(c, path("publish %s/tree to", c->dir), "f??[m??m?m?z");
 }
 
 int main(void)
 {
 #define STORY(f) cmocka_unit_test_teardown(f, cluster_teardown)
 	const struct CMUnitTest tests[] = {
-		STORY(get_escapes_values),
+		STORY(get_escapes_control_characters_only_on_a_terminal),
 		STORY(diff_escapes_lines_and_link_targets),
-		STORY(listings_escape_names),
+		STORY(listings_escape_file_names_only_on_a_terminal),
 		STORY(json_escapes_c1_controls),
 		STORY(error_messages_hide_control_characters),
 	};

@@ -15,6 +15,8 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+enum { N1, N2, N3 }; /* Node indexes. */
+
 static struct cluster *c;
 static const char *printed;
 
@@ -54,133 +56,139 @@ static void await(struct awaited a)
 		cluster_fail("%s does not print %s, but:\n%s", a.command, a.pattern, printed);
 }
 
-static void await_fault(int node, const char *pattern)
+/* Waits until doctor exits with 0, and prints a line that matches. */
+static void await_doctor_passes(int node, const char *pattern)
 {
-	await((struct awaited){node, "doctor", "text", 1, path("^fault +%s.*\n +-> ", pattern)});
+	await((struct awaited){
+		.node = node, .command = "doctor", .output = "text", .pattern = pattern});
 }
 
-static void await_reason(const char *pattern)
+static void await_doctor_fault(int node, const char *pattern)
 {
-	await((struct awaited){0, "status", "text", 3, pattern});
+	await((struct awaited){.node = node,
+			       .command = "doctor",
+			       .output = "text",
+			       .status = 1,
+			       .pattern = path("^fault +%s.*\n +-> ", pattern)});
 }
 
-static void expect(const char *pattern)
+static void await_status_line(const char *pattern)
+{
+	await((struct awaited){.node = N1,
+			       .command = "status",
+			       .output = "text",
+			       .status = 3,
+			       .pattern = pattern});
+}
+
+static void assert_printed(const char *pattern)
 {
 	if (!has_printed(pattern))
 		cluster_fail("no %s in:\n%s", pattern, printed);
 }
 
 /* Runs a script with doctor's last output in the file "said". */
-static void follow(const char *script, const char *out)
+static void run_with_doctor_output(const char *script, const char *out)
 {
 	assert_int_equal(file_write(path("%s/said", c->dir), printed), 0);
 	script_says(c, path("%s%s", SCRIPT_REMEDY, script), out);
 }
 
 /* Requires a line for each check that docs/reference/monitoring.md lists. */
-static void expect_all_checks(void)
+static void assert_all_checks_are_listed(void)
 {
 	static const char *const checks[] = {"node",   "keys",  "addresses", "majority", "health",
 					     "clocks", "disks", "versions",  "options",  "mount",
 					     "voters", "saves", "locks",     "history",  "inotify"};
 
 	for (size_t i = 0; i < sizeof(checks) / sizeof(*checks); i++)
-		expect(path("^(ok|skipped|warning|fault) +%s +[^ ]", checks[i]));
+		assert_printed(path("^(ok|skipped|warning|fault) +%s +[^ ]", checks[i]));
 }
 
-static void a_check_that_is_skipped_is_named_with_its_reason(void **state)
+static void doctor_lists_each_skipped_check_with_its_reason(void **state)
 {
 	(void)state;
 	cluster_require();
 	c = cluster_new(1, NULL);
-	c->nodes[0].nomount = true;
+	c->nodes[N1].nomount = true;
 	cluster_start(c);
-	await((struct awaited){0, "doctor", "text", 0, "^ok +majority "});
-	expect_all_checks();
-	expect("^skipped +mount +no mount point of .*/data1 is in the mount table");
-	expect("^skipped +saves +the node has no mount");
-	expect("^skipped +keys +no key file");
-	expect("^skipped +clocks +no other member");
-	await((struct awaited){0, "doctor", "json", 0,
-			       "\\{\"check\":\"mount\",\"result\":\"skipped\","
-			       "\"message\":\"no mount point[^\"]*\",\"remedy\":null"});
-	assert_int_equal(node_end(c, 0), 0);
-	await_fault(0, "node ");
-	expect_all_checks();
-	expect("^skipped +majority +this check needs a node that answers");
+	await_doctor_passes(N1, "^ok +majority ");
+	assert_all_checks_are_listed();
+	assert_printed("^skipped +mount +no mount point of .*/data1 is in the mount table");
+	assert_printed("^skipped +saves +the node has no mount");
+	assert_printed("^skipped +keys +no key file");
+	assert_printed("^skipped +clocks +no other member");
+	await((struct awaited){.node = N1,
+			       .command = "doctor",
+			       .output = "json",
+			       .status = 0,
+			       .pattern = "\\{\"check\":\"mount\",\"result\":\"skipped\","
+					  "\"message\":\"no mount point[^\"]*\",\"remedy\":null"});
+	assert_int_equal(node_end(c, N1), 0);
+	await_doctor_fault(N1, "node ");
+	assert_all_checks_are_listed();
+	assert_printed("^skipped +majority +this check needs a node that answers");
 }
 
-static void dropped_saves_are_counted_and_marked_files_are_named(void **state)
+static void doctor_counts_dropped_saves_and_names_their_files(void **state)
 {
 	(void)state;
 	c = cluster_up(1, "max_file=1M");
-	await((struct awaited){0, "doctor", "text", 0,
-			       "^ok +saves +this node has dropped no save"});
+	await_doctor_passes(N1, "^ok +saves +this node has dropped no save");
 	script_says(c,
 		    "grep -oP '^tallyfs_dropped_saves_total.reason=.\\K\\w+(?=.. 0$)' $m1/@metrics",
 		    "refused\ntimeout\nlock\nname\nkeeper\ncrash\nunmount\ndeleted\n");
-	script_says(c,
-		    "for f in \"$(printf 'a\\nb')\" c d e; do echo old >\"$m1/$f\"\n"
-		    "  if head -c 2M /dev/zero >\"$m1/$f\" 2>/dev/null; then exit 1; fi; done\n"
-		    "grep 'dropped_saves_total.*[1-9]$' $m1/@metrics; ! grep marked $m1/@status",
-		    "tallyfs_dropped_saves_total{reason=\"refused\"} 4\n");
-	await((struct awaited){0, "doctor", "text", 0,
-			       "^warning +saves +this node has dropped 4 saves .*\\(refused: 4\\)"
-			       ".*\n +-> search .* for \"is dropped\""});
-	expect("^warning +saves +4 files .*: /[^ ]*/a\\\\nb /[^ ]*/c /[^ ]*/d \\.\\.\\.\n +-> "
-	       "write ");
-	follow(path("grep -cF \"$(proposed ' for \"' '\"')\" %s", c->nodes[0].log), "4\n");
+	script_says(c, "save_four_files_larger_than_max_file", "");
+	await_doctor_passes(N1, "^warning +saves +this node has dropped 4 saves .*\\(refused: 4\\)"
+				".*\n +-> search .* for \"is dropped\"");
+	assert_printed(
+		"^warning +saves +4 files .*: /[^ ]*/a\\\\nb /[^ ]*/c /[^ ]*/d \\.\\.\\.\n +-> "
+		"write ");
+	run_with_doctor_output(path("grep -cF \"$(proposed ' for \"' '\"')\" %s", c->nodes[N1].log),
+			       "4\n");
 	/* Each of the two remedies clears a mark. */
 	script_says(c, "echo new >$m1/c; rm $m1/a?b $m1/d", "");
-	await((struct awaited){0, "doctor", "json", 0,
-			       "\\{\"check\":\"saves\",\"result\":\"warning\",\"message\":"
-			       "\"1 file has [^\"]*: /[^ ]*/e\",\"remedy\":\"write "});
+	await((struct awaited){.node = N1,
+			       .command = "doctor",
+			       .output = "json",
+			       .status = 0,
+			       .pattern =
+				       "\\{\"check\":\"saves\",\"result\":\"warning\",\"message\":"
+				       "\"1 file has [^\"]*: /[^ ]*/e\",\"remedy\":\"write "});
 }
 
-static void await_short_history(int node, const char *files)
+static void await_history_warning(int node, const char *files)
 {
-	await((struct awaited){node, "doctor", "text", 0,
-			       path("^warning +history +.* the quota was full: .*%s", files)});
-	script_says(
-		c,
-		path("m=$m%d; ctl%d status --health >out; grep ^health $m/@status | cut -c9-29\n"
-		     "grep -cE '^tallyfs_(healthy 1|history_short 1|history_seconds [0-9]+)$' "
-		     "$m/@metrics\n"
-		     "grep -q 'healthy.*; warning: the history is shorter' out\n"
-		     "ctl%d status --health --json | grep -q '\"warning\":\"the history is'",
-		     node + 1, node + 1, node + 1),
-		"ok, but the history i\n3\n");
+	await_doctor_passes(node, path("^warning +history +.* the quota was full: .*%s", files));
+	script_says(c, path("assert_healthy_with_short_history ctl%d $m%d", node + 1, node + 1),
+		    "");
 }
 
-static void await_whole_history(int node)
+static void await_history_ok(int node)
 {
-	await((struct awaited){node, "doctor", "text", 0, "^ok +history "});
+	await_doctor_passes(node, "^ok +history ");
 	script_says(c, path("grep ^health $m%d/@status", node + 1), "health: ok\n");
 }
 
-static void a_history_that_the_quota_shortens_is_a_warning_on_each_member(void **state)
+static void doctor_warns_on_each_member_if_the_quota_shortens_the_history(void **state)
 {
 	(void)state;
 	c = cluster_up(2, "quota=8M,timeout=30s");
 	script_says(c, "echo 1 >$m1/conf; echo 2 >$m1/conf; ctl1 compact now >out", "");
-	await_whole_history(0);
-	script_says(c,
-		    "mkdir $m1/spool; for i in $(seq 24); do\n"
-		    "  head -c 400K /dev/urandom >$m1/busy\n"
-		    "  head -c 250K /dev/urandom >$m1/spool/$i; rm $m1/spool/$i; done",
-		    "");
+	await_history_ok(N1);
+	script_says(c, "exceed_quota_with_versions_of_busy_and_spool", "");
 	const char *files = "versions: busy \\([0-9.]+M\\), spool/[0-9]+ .*by directory: spool \\(";
-	await_short_history(0, files);
-	expect("-> move busy .* the warning can stay for a day or more");
-	assert_int_equal(node_end(c, 1), 0);
-	node_start(c, 1);
-	await_short_history(1, files);
+	await_history_warning(N1, files);
+	assert_printed("-> move busy .* the warning can stay for a day or more");
+	assert_int_equal(node_end(c, N2), 0);
+	node_start(c, N2);
+	await_history_warning(N2, files);
 	script_says(c, "ctl1 compact now >out", "");
-	await_whole_history(0);
-	await_whole_history(1);
+	await_history_ok(N1);
+	await_history_ok(N2);
 }
 
-static void the_warning_follows_a_change_of_the_quota(void **state)
+static void the_history_warning_appears_and_clears_as_the_quota_changes(void **state)
 {
 	(void)state;
 	c = cluster_up(1, "timeout=30s");
@@ -188,18 +196,18 @@ static void the_warning_follows_a_change_of_the_quota(void **state)
 		    "mkdir $m1/keys; for i in $(seq 700); do\n"
 		    "  head -c 3000 /dev/urandom >$m1/keys/$((i % 100)); done",
 		    "");
-	await_whole_history(0);
-	assert_int_equal(node_end(c, 0), 0);
-	snprintf(c->nodes[0].options, sizeof(c->nodes[0].options), "quota=2M");
-	node_start(c, 0);
-	await_short_history(0, "by directory: keys \\(");
-	assert_int_equal(node_end(c, 0), 0);
-	snprintf(c->nodes[0].options, sizeof(c->nodes[0].options), "quota=1G");
-	node_start(c, 0);
-	await_whole_history(0);
+	await_history_ok(N1);
+	assert_int_equal(node_end(c, N1), 0);
+	snprintf(c->nodes[N1].options, sizeof(c->nodes[N1].options), "quota=2M");
+	node_start(c, N1);
+	await_history_warning(N1, "by directory: keys \\(");
+	assert_int_equal(node_end(c, N1), 0);
+	snprintf(c->nodes[N1].options, sizeof(c->nodes[N1].options), "quota=1G");
+	node_start(c, N1);
+	await_history_ok(N1);
 }
 
-static int watch(const char *directory)
+static int add_inotify_watch(const char *directory)
 {
 	int fd = inotify_init1(IN_CLOEXEC);
 
@@ -207,47 +215,49 @@ static int watch(const char *directory)
 	return fd;
 }
 
-static void a_watcher_is_named_while_the_option_inotify_is_off(void **state)
+static void doctor_names_inotify_users_if_the_mount_lacks_the_option(void **state)
 {
 	struct run_result r;
 
 	(void)state;
 	c = cluster_up(1, "timeout=30s");
 	const char *named = path("^warning +inotify +.*: test_doctor \\(pid %d\\)$", (int)getpid());
-	int fd = watch(c->dir);
-	await((struct awaited){0, "doctor", "text", 0, "^(ok|skipped) +inotify "});
+	/* A watch outside the mount causes no warning. */
+	int fd = add_inotify_watch(c->dir);
+	await_doctor_passes(N1, "^(ok|skipped) +inotify ");
 	assert_false(has_printed("^warning +inotify"));
 	close(fd);
-	fd = watch(c->nodes[0].mount);
-	await((struct awaited){0, "doctor", "text", 0, named});
-	expect("-> add inotify to OPTIONS= .* restart all programs that use the mount");
+	fd = add_inotify_watch(c->nodes[N1].mount);
+	await_doctor_passes(N1, named);
+	assert_printed("-> add inotify to OPTIONS= .* restart all programs that use the mount");
 
-	assert_int_equal(kill(c->nodes[0].pid, SIGSTOP), 0);
-	tallyctl(c, 0, &r, "doctor", "--timeout=1s", NULL);
-	assert_int_equal(kill(c->nodes[0].pid, SIGCONT), 0);
+	/* The check also works while the daemon is frozen. */
+	assert_int_equal(kill(c->nodes[N1].pid, SIGSTOP), 0);
+	tallyctl(c, N1, &r, "doctor", "--timeout=1s", NULL);
+	assert_int_equal(kill(c->nodes[N1].pid, SIGCONT), 0);
 	printed = path("%s", r.out);
 	run_done(&r);
-	expect("^fault +node +the node does not answer");
-	expect(named);
+	assert_printed("^fault +node +the node does not answer");
+	assert_printed(named);
 	close(fd);
 
-	assert_int_equal(node_end(c, 0), 0);
-	snprintf(c->nodes[0].options, sizeof(c->nodes[0].options), "inotify");
-	node_start(c, 0);
-	fd = watch(c->nodes[0].mount);
-	await((struct awaited){0, "doctor", "text", 0, "^ok +inotify +the mount has the option"});
+	assert_int_equal(node_end(c, N1), 0);
+	snprintf(c->nodes[N1].options, sizeof(c->nodes[N1].options), "inotify");
+	node_start(c, N1);
+	fd = add_inotify_watch(c->nodes[N1].mount);
+	await_doctor_passes(N1, "^ok +inotify +the mount has the option");
 	close(fd);
 }
 
 /* The kernel lists all watches again for each copy of the descriptor. */
-static void a_process_with_many_watches_does_not_hold_doctor_up(void **state)
+static void doctor_skips_the_inotify_check_when_it_exceeds_the_timeout(void **state)
 {
 	int fds[900];
 
 	(void)state;
 	c = cluster_up(1, "timeout=30s");
 	script_says(c, "mkdir many; cd many; seq 4000 | xargs touch", "");
-	fds[0] = watch(c->dir);
+	fds[0] = add_inotify_watch(c->dir);
 	for (int i = 1; i <= 4000; i++)
 		assert_true(inotify_add_watch(fds[0], path("%s/many/%d", c->dir, i), IN_OPEN) > 0);
 	for (size_t i = 1; i < sizeof(fds) / sizeof(*fds); i++)
@@ -258,35 +268,40 @@ static void a_process_with_many_watches_does_not_hold_doctor_up(void **state)
 		close(fds[i]);
 }
 
-static void a_good_cluster_passes_and_each_difference_is_a_fault(void **state)
+static void doctor_finds_clock_skew_differing_options_and_hidden_files(void **state)
 {
 	(void)state;
 	cluster_require();
 	c = cluster_new(3, "timeout=30s");
 	wall_clocks(c);
 	cluster_start(c);
-	await((struct awaited){0, "doctor", "text", 0, "^ok +addresses +each member reaches"});
-	expect("^ok +mount ");
-	expect_all_checks();
-	assert_int_equal(node_end(c, 2), 0);
-	assert_int_equal(file_write(path("%s/lost\033[2J", c->nodes[2].mount), ""), 0);
-	snprintf(c->nodes[2].options, sizeof(c->nodes[2].options), "quota=1G,retain=50");
-	wall_clock_set(c, 2, 95);
-	node_start(c, 2);
-	await_fault(2, "clocks +the clock of n3 is 9[45]\\.. s ahead");
+	await_doctor_passes(N1, "^ok +addresses +each member reaches");
+	assert_printed("^ok +mount ");
+	assert_all_checks_are_listed();
+	/* n3 restarts with a file under its mount point, other options, and a clock 95 s ahead. */
+	assert_int_equal(node_end(c, N3), 0);
+	assert_int_equal(file_write(path("%s/lost\033[2J", c->nodes[N3].mount), ""), 0);
+	snprintf(c->nodes[N3].options, sizeof(c->nodes[N3].options), "quota=1G,retain=50");
+	wall_clock_set(c, N3, 95);
+	node_start(c, N3);
+	await_doctor_fault(N3, "clocks +the clock of n3 is 9[45]\\.. s ahead");
 	/* A test must not set this machine's clock. So it only looks the arguments up. */
-	follow("set -- $(proposed 'for example with `'); [ \"$# $3\" = '3 true' ]\n"
-	       "! command -v $1 >/dev/null || $1 --help | grep -q \"^ *$2 BOOL\"",
-	       "");
-	await_fault(2, "options +n1 has quota=8G, but n3 has quota=1G$");
-	await_fault(2, "options +n2 has retain=7d, but n3 has retain=50$");
-	expect("^fault +mount +local files are hidden below .*: lost[^\033]*$");
-	await((struct awaited){2, "doctor", "json", 1,
-			       "^\\{\"faults\":[1-9].*\\{\"check\":\"mount\",\"result\":\"fault\","
-			       "\"message\":\"local[^\"]*\",\"remedy\":\"move"});
+	run_with_doctor_output("set -- $(proposed 'for example with `'); [ \"$# $3\" = '3 true' ]\n"
+			       "! command -v $1 >/dev/null || $1 --help | grep -q \"^ *$2 BOOL\"",
+			       "");
+	await_doctor_fault(N3, "options +n1 has quota=8G, but n3 has quota=1G$");
+	await_doctor_fault(N3, "options +n2 has retain=7d, but n3 has retain=50$");
+	assert_printed("^fault +mount +local files are hidden below .*: lost[^\033]*$");
+	await((struct awaited){
+		.node = N3,
+		.command = "doctor",
+		.output = "json",
+		.status = 1,
+		.pattern = "^\\{\"faults\":[1-9].*\\{\"check\":\"mount\",\"result\":\"fault\","
+			   "\"message\":\"local[^\"]*\",\"remedy\":\"move"});
 }
 
-static void each_reason_for_a_member_that_is_down_is_named_without_a_majority(void **state)
+static void status_and_doctor_explain_why_a_member_is_down(void **state)
 {
 	struct run_result r;
 
@@ -294,110 +309,118 @@ static void each_reason_for_a_member_that_is_down_is_named_without_a_majority(vo
 	cluster_require();
 	c = cluster_new(2, "timeout=30s");
 	const char *key = cluster_secret(c), *other = path("%s/other.key", c->dir);
-	struct cluster_node *n2 = &c->nodes[1];
+	struct cluster_node *n2 = &c->nodes[N2];
 	n2->nomount = true;
 	cluster_start(c);
-	await((struct awaited){0, "doctor", "text", 0, "^warning +voters +an even number"});
+	await_doctor_passes(N1, "^warning +voters +an even number");
 
-	assert_int_equal(node_end(c, 1), 0);
-	await_reason("^n2: down: connection refused");
-	await((struct awaited){0, "status", "json", 3, "\"reason\":\"connection refused"});
-	await_fault(1, "node +the node in .* is not running");
-	expect("^ok +addresses +n1 accepts connections");
-	await_fault(0, "addresses +n2 .* connection refused");
-	follow("at=$d2; remedy 'if it runs, `' | grep -c '^fault .* is not running'", "1\n");
+	/* First reason: n2 is not running. */
+	assert_int_equal(node_end(c, N2), 0);
+	await_status_line("^n2: down: connection refused");
+	await((struct awaited){.node = N1,
+			       .command = "status",
+			       .output = "json",
+			       .status = 3,
+			       .pattern = "\"reason\":\"connection refused"});
+	await_doctor_fault(N2, "node +the node in .* is not running");
+	assert_printed("^ok +addresses +n1 accepts connections");
+	await_doctor_fault(N1, "addresses +n2 .* connection refused");
+	run_with_doctor_output(
+		"at=$d2; remedy 'if it runs, `' | grep -c '^fault .* is not running'", "1\n");
 
+	/* Second reason: n2 has another key. */
 	assert_int_equal(file_write(other, "another key of sufficient length"), 0);
 	assert_int_equal(chmod(other, 0600), 0);
 	snprintf(n2->options, sizeof(n2->options), "secret=%s", other);
-	node_start(c, 1);
-	await_reason("^n2: down: wrong key");
+	node_start(c, N2);
+	await_status_line("^n2: down: wrong key");
 	assert_int_equal(chmod(key, 0644), 0);
-	await_fault(0, "keys +n2 at .* wrong key");
-	expect("^fault +majority +no majority: n1 is in contact with 1 of 2 voters");
-	expect("get --consistency serial.*degraded=serial");
-	expect("^skipped +members +n2 is down");
-	expect_all_checks();
-	expect("^fault +keys +the node can't start with its key file");
+	await_doctor_fault(N1, "keys +n2 at .* wrong key");
+	assert_printed("^fault +majority +no majority: n1 is in contact with 1 of 2 voters");
+	assert_printed("get --consistency serial.*degraded=serial");
+	assert_printed("^skipped +members +n2 is down");
+	assert_all_checks_are_listed();
+	assert_printed("^fault +keys +the node can't start with its key file");
 	assert_int_equal(chmod(key, 0600), 0);
 
-	assert_int_equal(node_end(c, 1), 0);
+	assert_int_equal(node_end(c, N2), 0);
+	/* Third reason: n2 belongs to another cluster. */
 	dir_remove(n2->data);
 	n2->options[0] = '\0';
 	snprintf(n2->cluster, sizeof(n2->cluster), "n2=127.0.0.1:%d", n2->port);
-	node_start(c, 1);
-	await((struct awaited){1, "doctor", "text", 0, "^ok +majority +1 of 1"});
+	node_start(c, N2);
+	await_doctor_passes(N2, "^ok +majority +1 of 1");
 	/* n2 has founded its own cluster. It would refuse the address of n1 if n1 answered. */
-	assert_int_equal(node_end(c, 0), 0);
-	tallyctl(c, 1, &r, "--timeout=30s", "member", "add", "n9",
-		 path("127.0.0.1:%d", c->nodes[0].port), "--learner", NULL);
+	assert_int_equal(node_end(c, N1), 0);
+	tallyctl(c, N2, &r, "--timeout=30s", "member", "add", "n9",
+		 path("127.0.0.1:%d", c->nodes[N1].port), "--learner", NULL);
 	assert_string_equal(r.err, "");
 	run_done(&r);
-	c->nodes[0].nomount = true;
-	node_start(c, 0);
-	await_reason("^n2: down: it belongs to another cluster");
+	c->nodes[N1].nomount = true;
+	node_start(c, N1);
+	await_status_line("^n2: down: it belongs to another cluster");
 }
 
-static void a_reinstalled_member_warns_while_its_old_cluster_keeps_sending(void **state)
+static void doctor_warns_while_a_reinstalled_node_hears_its_old_cluster(void **state)
 {
 	(void)state;
 	cluster_require();
 	c = cluster_new(2, "timeout=30s");
 	const char *keys[] = {cluster_secret(c), path("%s/new.key", c->dir)};
-	struct cluster_node *n2 = &c->nodes[1];
+	struct cluster_node *n2 = &c->nodes[N2];
 	n2->nomount = true;
 	cluster_start(c);
 	assert_int_equal(file_write(keys[1], "another key of sufficient length"), 0);
 	assert_int_equal(chmod(keys[1], 0600), 0);
 	snprintf(n2->cluster, sizeof(n2->cluster), "n2=127.0.0.1:%d", n2->port);
 	for (size_t i = 0; i < sizeof(keys) / sizeof(*keys); i++) {
-		assert_int_equal(node_end(c, 1), 0);
+		assert_int_equal(node_end(c, N2), 0);
 		dir_remove(n2->data);
 		snprintf(n2->options, sizeof(n2->options), "secret=%s", keys[i]);
-		node_start(c, 1);
-		await((struct awaited){1, "doctor", "text", 0,
-				       "^warning +keys +n2 keeps receiving"});
+		node_start(c, N2);
+		await_doctor_passes(N2, "^warning +keys +n2 keeps receiving");
 	}
-	assert_int_equal(node_end(c, 0), 0);
-	await((struct awaited){1, "doctor", "text", 0, "^skipped +keys +there is no other member"});
+	assert_int_equal(node_end(c, N1), 0);
+	await_doctor_passes(N2, "^skipped +keys +there is no other member");
 	assert_false(has_printed("^warning +keys"));
 }
 
-static void a_firewall_that_blocks_one_direction_is_named_from_all_sides(void **state)
+static void doctor_finds_a_firewall_that_blocks_one_direction(void **state)
 {
 	struct run_result r;
 
 	(void)state;
 	c = netns_cluster(3, "timeout=30s");
 	cluster_start(c);
-	await((struct awaited){0, "doctor", "text", 0, "^ok +addresses +each member reaches"});
+	await_doctor_passes(N1, "^ok +addresses +each member reaches");
 	run_shell(&r,
 		  "ip netns exec %s nft 'add table ip wall; "
 		  "add chain ip wall in { type filter hook input priority 0; }; "
 		  "add rule ip wall in ip saddr %s tcp dport %d drop'",
-		  netns_name(2), netns_address(1), c->nodes[2].port);
+		  netns_name(N3), netns_address(N2), c->nodes[N3].port);
 	assert_int_equal(r.status, 0);
 	run_done(&r);
-	await_fault(0,
-		    "addresses +(messages from n2 do not reach n3|n3 runs, but n2 can't connect)");
-	await_fault(2, "addresses +n2 runs and reaches n1, but not n3 at");
-	expect("-> check that firewalls let n2 connect .* the same MTU");
+	await_doctor_fault(
+		N1, "addresses +(messages from n2 do not reach n3|n3 runs, but n2 can't connect)");
+	await_doctor_fault(N3, "addresses +n2 runs and reaches n1, but not n3 at");
+	assert_printed("-> check that firewalls let n2 connect .* the same MTU");
 }
 
 int main(void)
 {
 #define STORY(f) cmocka_unit_test_teardown(f, cluster_teardown)
 	const struct CMUnitTest tests[] = {
-		STORY(a_check_that_is_skipped_is_named_with_its_reason),
-		STORY(dropped_saves_are_counted_and_marked_files_are_named),
-		STORY(a_history_that_the_quota_shortens_is_a_warning_on_each_member),
-		STORY(the_warning_follows_a_change_of_the_quota),
-		STORY(a_watcher_is_named_while_the_option_inotify_is_off),
-		STORY(a_process_with_many_watches_does_not_hold_doctor_up),
-		STORY(a_good_cluster_passes_and_each_difference_is_a_fault),
-		STORY(each_reason_for_a_member_that_is_down_is_named_without_a_majority),
-		STORY(a_reinstalled_member_warns_while_its_old_cluster_keeps_sending),
-		STORY(a_firewall_that_blocks_one_direction_is_named_from_all_sides),
+		STORY(doctor_lists_each_skipped_check_with_its_reason),
+		STORY(doctor_counts_dropped_saves_and_names_their_files),
+		STORY(doctor_warns_on_each_member_if_the_quota_shortens_the_history),
+		STORY(the_history_warning_appears_and_clears_as_the_quota_changes),
+		STORY(doctor_names_inotify_users_if_the_mount_lacks_the_option),
+		STORY(doctor_skips_the_inotify_check_when_it_exceeds_the_timeout),
+		STORY(doctor_finds_clock_skew_differing_options_and_hidden_files),
+		STORY(status_and_doctor_explain_why_a_member_is_down),
+		STORY(doctor_warns_while_a_reinstalled_node_hears_its_old_cluster),
+		STORY(doctor_finds_a_firewall_that_blocks_one_direction),
 	};
+	script_use("tests/cluster/ctl/doctor.sh");
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -13,7 +13,9 @@
 #include <string.h>
 #include <unistd.h>
 
-static void put_with(int node, const char *key, const char *lease)
+enum { N1, N2, N3 }; /* Node indexes. */
+
+static void put_with_lease(int node, const char *key, const char *lease)
 {
 	struct run_result r;
 	etcdctl(node, &r, path("put %s v --lease %s", key, lease), "");
@@ -32,20 +34,21 @@ static bool is_there(void *ctx)
 	return try_open(ctx, O_RDONLY) == 0;
 }
 
-static void a_key_goes_with_its_lease_and_not_before(void **state)
+static void a_key_expires_after_its_ttl_unless_the_lease_is_kept_alive(void **state)
 {
 	(void)state;
 	struct cluster *c = etcdctl_cluster_up(3, NULL);
-	const char *key = path("%s/dir/k", c->nodes[2].mount);
-	const char *kept = path("%s/kept", c->nodes[2].mount);
-	const char *lease = etcdctl_grant(1, 2);
-	int pid = etcdctl_keep_alive(0, lease, path("%s/keepalive", c->dir));
-	put_with(1, "kept", lease);
+	const char *key = path("%s/dir/k", c->nodes[N3].mount);
+	const int ttl_s = 2;
+	const char *kept = path("%s/kept", c->nodes[N3].mount);
+	const char *lease = etcdctl_grant(N2, ttl_s);
+	int pid = etcdctl_keep_alive(N1, lease, path("%s/keepalive", c->dir));
+	put_with_lease(N2, "kept", lease);
 	double granted = now_seconds();
-	put_with(1, "dir/k", etcdctl_grant(0, 2));
+	put_with_lease(N2, "dir/k", etcdctl_grant(N1, ttl_s));
 	assert_true(wait_until(is_gone, (void *)key, CLUSTER_WAIT_MS));
 	double lived = now_seconds() - granted;
-	if (lived < 2)
+	if (lived < ttl_s)
 		cluster_fail("the key of a lease of 2 s lived for %.2f s", lived);
 	assert_true(is_there((void *)kept));
 	int status;
@@ -56,22 +59,23 @@ static void a_key_goes_with_its_lease_and_not_before(void **state)
 	note("a lease of 2 s ended after %.2f s", lived);
 }
 
-static void a_new_leader_gives_a_lease_its_whole_time(void **state)
+static void a_new_leader_restarts_the_ttl_of_a_lease(void **state)
 {
 	(void)state;
 	struct cluster *c = etcdctl_cluster_up(3, NULL);
+	const int ttl_s = 3;
 	int leader = cluster_leader(c);
 	int other = (leader + 1) % 3;
 	const char *key = path("%s/k", c->nodes[other].mount);
-	const char *lease = etcdctl_grant(other, 3);
-	put_with(other, "k", lease);
+	const char *lease = etcdctl_grant(other, ttl_s);
+	put_with_lease(other, "k", lease);
 	/* Most of the lease's TTL passes before the leader dies. */
 	assert_false(wait_until(is_gone, (void *)key, 2000));
 	node_kill(c, leader);
 	double killed = now_seconds();
 	assert_true(wait_until(is_gone, (void *)key, CLUSTER_WAIT_MS));
 	double lived = now_seconds() - killed;
-	if (lived < 3)
+	if (lived < ttl_s)
 		cluster_fail("a lease of 3 s ended %.2f s after the death of its leader", lived);
 	note("a lease of 3 s ended %.2f s after the death of its leader", lived);
 }
@@ -80,24 +84,25 @@ static void tallyctl_lists_a_lease_and_revokes_it_with_its_keys(void **state)
 {
 	(void)state;
 	struct cluster *c = etcdctl_cluster_up(1, NULL);
-	const char *lease = etcdctl_grant(0, 600);
+	const int ttl_s = 600;
+	const char *lease = etcdctl_grant(N1, ttl_s);
 	struct run_result r;
-	put_with(0, "k", lease);
-	tallyctl(c, 0, &r, "lease", "list", NULL);
+	put_with_lease(N1, "k", lease);
+	tallyctl(c, N1, &r, "lease", "list", NULL);
 	assert_string_equal(r.out, path("found 1 leases\n%s\n", lease));
 	run_done(&r);
-	tallyctl(c, 0, &r, "--json", "lease", "revoke", lease, NULL);
+	tallyctl(c, N1, &r, "--json", "lease", "revoke", lease, NULL);
 	assert_string_equal(r.out, path("{\"id\":\"%s\",\"revision\":3,\"deleted\":1}\n", lease));
 	run_done(&r);
-	assert_true(is_gone((void *)path("%s/k", c->nodes[0].mount)));
+	assert_true(is_gone((void *)path("%s/k", c->nodes[N1].mount)));
 }
 
 int main(void)
 {
 #define STORY(f) cmocka_unit_test_teardown(f, cluster_teardown)
 	const struct CMUnitTest tests[] = {
-		STORY(a_key_goes_with_its_lease_and_not_before),
-		STORY(a_new_leader_gives_a_lease_its_whole_time),
+		STORY(a_key_expires_after_its_ttl_unless_the_lease_is_kept_alive),
+		STORY(a_new_leader_restarts_the_ttl_of_a_lease),
 		STORY(tallyctl_lists_a_lease_and_revokes_it_with_its_keys),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);

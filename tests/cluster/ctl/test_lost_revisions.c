@@ -5,31 +5,33 @@
 #include "tests/lib/mirrors.h"
 #include "tests/lib/script.h"
 
+enum { N1 }; /* Node indexes. */
+
 /* Restores a backup of revision 3, which loses the revisions 4 to 6. */
-static struct cluster *restored_cluster(void)
+static struct cluster *cluster_that_lost_revisions_4_to_6(void)
 {
 	struct cluster *c = mirrors_cluster(1, NULL);
 	script_says(c, "mkdir $m1/d; ctl1 put d/f kept; ctl1 snapshot save snap", NULL);
 	script_says(c, "for i in 4 5 6; do ctl1 put d/f lost$i; done", NULL);
 	script_says(c, "cat $m1/d/f@5", "lost5");
-	assert_int_equal(node_end(c, 0), 0);
+	assert_int_equal(node_end(c, N1), 0);
 	script_says(c, "rm -r $d1; $ctl snapshot restore snap $d1", NULL);
-	node_start(c, 0);
+	node_start(c, N1);
 	script_says(c, "ctl1 put d/f new", NULL);
 	return c;
 }
 
-static void paths_of_a_lost_revision_fail_with_enodata(void **state)
+static void paths_of_a_revision_lost_in_a_restore_fail_with_enodata(void **state)
 {
 	(void)state;
 	static const char *const paths[] = {"d/f@4", "d/f@5",  "d/f@/5",
 					    "d@5/f", "@5/d/f", "d/@5/@watch"};
-	struct cluster *c = restored_cluster();
+	struct cluster *c = cluster_that_lost_revisions_4_to_6();
 	for (size_t i = 0; i < sizeof(paths) / sizeof(*paths); i++)
 		script_refuses(c, path("head -c1 $m1/%s", paths[i]), 1, "No data available");
 }
 
-static void commands_refuse_a_lost_revision(void **state)
+static void commands_refuse_a_revision_lost_in_a_restore(void **state)
 {
 	(void)state;
 	static const char *const commands[] = {
@@ -49,25 +51,26 @@ static void commands_refuse_a_lost_revision(void **state)
 		"watch d --rev 5",
 		"watch d@4",
 	};
-	struct cluster *c = restored_cluster();
+	struct cluster *c = cluster_that_lost_revisions_4_to_6();
 	for (size_t i = 0; i < sizeof(commands) / sizeof(*commands); i++)
 		script_refuses(c, path("ctl1 %s", commands[i]), 1, "has lost revision");
 	script_says(c, "cat $m1/d/f $m1/d/f@3", "newkept");
 }
 
-static void a_mirror_refuses_a_lost_revision(void **state)
+static void a_mirror_refuses_a_revision_lost_in_a_restore(void **state)
 {
 	(void)state;
-	struct cluster *c = restored_cluster();
-	mirror_up(c, mirror_key_file(c, 0, "all"), "1", NULL);
+	struct cluster *c = cluster_that_lost_revisions_4_to_6();
+	mirror_up(c, mirror_key_file(c, N1, "all"), "1", NULL);
 	script_refuses(c, "cat $m2/d/f@5", 1, "No data available");
 	script_refuses(c, "ctl2 get d/f --rev 5", 1, "compacted");
 }
 
-static void history_reaches_across_lost_revisions(void **state)
+/* d/f holds "kept" at revision 3, which the backup has, and "new" after the restore. */
+static void history_from_before_a_restore_stays_usable(void **state)
 {
 	(void)state;
-	struct cluster *c = restored_cluster();
+	struct cluster *c = cluster_that_lost_revisions_4_to_6();
 	script_says(c, "cat $m1/d/f@-1 $m1/d/f@/3", "keptkept");
 	script_says(c, "{ ctl1 diff 3 d; ctl1 diff d/f@-1; } | grep -cx -e -kept", "2\n");
 	script_says(c, "ctl1 blame d/f; ctl1 log --all; ctl1 log -p; ctl1 show d", NULL);
@@ -79,10 +82,10 @@ int main(void)
 {
 #define STORY(f) cmocka_unit_test_teardown(f, cluster_teardown)
 	const struct CMUnitTest tests[] = {
-		STORY(paths_of_a_lost_revision_fail_with_enodata),
-		STORY(commands_refuse_a_lost_revision),
-		STORY(a_mirror_refuses_a_lost_revision),
-		STORY(history_reaches_across_lost_revisions),
+		STORY(paths_of_a_revision_lost_in_a_restore_fail_with_enodata),
+		STORY(commands_refuse_a_revision_lost_in_a_restore),
+		STORY(a_mirror_refuses_a_revision_lost_in_a_restore),
+		STORY(history_from_before_a_restore_stays_usable),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -14,18 +14,20 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
+enum { N1 }; /* Node indexes. */
+
 /* A script that prints "held", and then waits until the test removes the file "hold". */
-#define HOLD "echo held; while [ -e hold ]; do sleep 0.02; done"
+#define BLOCK "echo held; while [ -e hold ]; do sleep 0.02; done"
 
 static struct cluster *c;
 static int pid;
 static char said[8192];
 static size_t seen;
 
-#define shell(...)                                                                                 \
+#define run_in_mount(...)                                                                          \
 	do {                                                                                       \
 		struct run_result r_;                                                              \
-		run_shell(&r_, "cd %s && %s", c->nodes[0].mount, path(__VA_ARGS__));               \
+		run_shell(&r_, "cd %s && %s", c->nodes[N1].mount, path(__VA_ARGS__));              \
 		assert_int_equal(r_.status, 0);                                                    \
 		run_done(&r_);                                                                     \
 	} while (0)
@@ -37,7 +39,7 @@ static bool has_said(void *text)
 }
 
 /* Waits until on-change prints `text`. No run may be reported before that text. */
-static void await(const char *text)
+static void await_output(const char *text)
 {
 	char wanted[200];
 	snprintf(wanted, sizeof(wanted), "%s", text);
@@ -52,46 +54,55 @@ static void await(const char *text)
 
 static long long revision(void)
 {
-	return (long long)node_number(c, 0, "revision");
+	return (long long)node_number(c, N1, "revision");
 }
 
 static void await_run(long long rev, const char *event, int status)
 {
-	await(path("{\"revision\":%lld,\"event\":\"%s\",\"status\":%d}\n", rev, event, status));
+	await_output(
+		path("{\"revision\":%lld,\"event\":\"%s\",\"status\":%d}\n", rev, event, status));
 }
 
-/* Starts a node and on-change. `test` and `script` run in the cluster's directory, where "conf" is
+struct options {
+	const char *timeout;
+	const char *settle;
+	const char *test; /* May be NULL. */
+	const char *command;
+};
+
+/* Starts a node and on-change. `test` and `command` run in the cluster's directory, where "conf" is
  * a link to the watched directory. */
-static void start(const char *timeout, const char *settle, const char *test, const char *script)
+static void start_on_change(struct options o)
 {
 	c = cluster_up(1, "publish_idle=0");
-	shell("mkdir -p etc/conf && ln -s $PWD/etc/conf %s/conf && touch %s/hold", c->dir, c->dir);
+	run_in_mount("mkdir -p etc/conf && ln -s $PWD/etc/conf %s/conf && touch %s/hold", c->dir,
+		     c->dir);
 	const char *const argv[] = {tallyctl_binary(),
 				    "--endpoints",
-				    c->nodes[0].data,
+				    c->nodes[N1].data,
 				    "--timeout",
-				    timeout,
+				    o.timeout,
 				    "--output=json",
 				    "on-change",
 				    "etc/conf/",
 				    "--settle",
-				    settle,
-				    test ? path("--test=cd %s; %s", c->dir, test) : "--",
+				    o.settle,
+				    o.test ? path("--test=cd %s; %s", c->dir, o.test) : "--",
 				    "sh",
 				    "-c",
-				    path("cd %s; %s", c->dir, script),
+				    path("cd %s; %s", c->dir, o.command),
 				    NULL};
 	seen = 0;
 	pid = run_spawn(argv, path("%s/said", c->dir));
-	await("watching etc/conf/\n");
+	await_output("watching etc/conf/\n");
 }
 
-static void let_go(void)
+static void unblock_command(void)
 {
 	assert_int_equal(unlink(path("%s/hold", c->dir)), 0);
 }
 
-static void end(void)
+static void terminate_on_change(void)
 {
 	int status;
 	assert_int_equal(kill(pid, SIGTERM), 0);
@@ -101,156 +112,173 @@ static void end(void)
 	assert_false(has_said("\"status\":0"));
 }
 
-/* Makes one change and returns its revision, while the command or --test for it waits in HOLD. */
-static long long change_and_hold(void)
+/* Makes one change and returns its revision, while the command or --test for it waits in BLOCK. */
+static long long write_and_await_blocked_command(void)
 {
-	shell("echo 1 > etc/conf/first");
-	await("held\n");
+	run_in_mount("echo 1 > etc/conf/first");
+	await_output("held\n");
 	return revision();
 }
 
-static void an_rsync_during_the_command_gives_one_more_run_with_the_whole_tree(void **state)
+static void changes_during_the_command_cause_exactly_one_more_run(void **state)
 {
 	(void)state;
-	start("30s", "50ms", NULL, "echo files: $(ls conf/ | wc -l); " HOLD);
-	long long first = change_and_hold();
-	shell("cd %s && mkdir new && for i in $(seq 40); do echo $i > new/$i; done && rsync -a "
-	      "new/ conf/ && echo > conf/last",
-	      c->dir);
+	start_on_change((struct options){.timeout = "30s",
+					 .settle = "50ms",
+					 .command = "echo files: $(ls conf/ | wc -l); " BLOCK});
+	long long first = write_and_await_blocked_command();
+	run_in_mount(
+		"cd %s && mkdir new && for i in $(seq 40); do echo $i > new/$i; done && rsync -a "
+		"new/ conf/ && echo > conf/last",
+		c->dir);
 	long long last = revision();
-	shell("echo other > etc/config");
-	let_go();
-	await_run(first, "ran", 0);
-	await("files: 42\n");
-	await_run(last, "ran", 0);
-	shell("%s --endpoints %s --timeout 30s rollback etc %lld", tallyctl_binary(),
-	      c->nodes[0].data, first);
-	await("files: 1\n");
-	await_run(revision(), "ran", 0);
-	shell("mv etc gone");
-	await_run(revision(), "ran", 0);
-	shell("mv gone etc");
-	await_run(revision(), "ran", 0);
-	end();
+	/* This is outside the watched directory etc/conf. */
+	run_in_mount("echo other > etc/config");
+	unblock_command();
+	await_run(first, "ran", EXIT_SUCCESS);
+	/* The 40 copied files, "first" and "last". */
+	await_output("files: 42\n");
+	await_run(last, "ran", EXIT_SUCCESS);
+	/* A rollback and a move of the parent directory each cause a run too. */
+	run_in_mount("%s --endpoints %s --timeout 30s rollback etc %lld", tallyctl_binary(),
+		     c->nodes[N1].data, first);
+	await_output("files: 1\n");
+	await_run(revision(), "ran", EXIT_SUCCESS);
+	run_in_mount("mv etc gone");
+	await_run(revision(), "ran", EXIT_SUCCESS);
+	run_in_mount("mv gone etc");
+	await_run(revision(), "ran", EXIT_SUCCESS);
+	terminate_on_change();
 }
 
 /* A slow machine only delays the run, so it cannot fail this test. */
-static void each_change_begins_the_settling_anew(void **state)
+static void each_change_restarts_the_settle_delay(void **state)
 {
 	(void)state;
-	start("30s", "500ms", NULL, "true");
+	start_on_change((struct options){.timeout = "30s", .settle = "500ms", .command = "true"});
 	double began = now_seconds(), last;
 	do {
 		last = now_seconds();
-		shell("echo 1 > etc/conf/app");
+		run_in_mount("echo 1 > etc/conf/app");
 	} while (now_seconds() - began < 0.2);
 	char run[40];
 	snprintf(run, sizeof(run), "{\"revision\":%lld,", revision());
 	assert_true(wait_until(has_said, run, CLUSTER_WAIT_MS));
 	assert_true(now_seconds() - last >= 0.5);
 	seen = strlen(said);
-	end();
+	terminate_on_change();
 }
 
-static void the_command_runs_only_on_what_the_test_has_accepted(void **state)
+static void on_change_runs_the_command_only_if_the_latest_files_pass_the_test(void **state)
 {
 	(void)state;
-	start("30s", "0", "test ! -e conf/bad || exit 4; " HOLD, "echo run >> runs; exit 7");
-	change_and_hold();
-	shell("echo 1 > etc/conf/bad");
-	let_go();
+	start_on_change((struct options){.timeout = "30s",
+					 .settle = "0",
+					 .test = "test ! -e conf/bad || exit 4; " BLOCK,
+					 .command = "echo run >> runs; exit 7"});
+	write_and_await_blocked_command();
+	/* The file arrives while a test that will pass is still running. */
+	run_in_mount("echo 1 > etc/conf/bad");
+	unblock_command();
 	await_run(revision(), "test_failed", 4);
-	shell("rm etc/conf/bad");
+	run_in_mount("rm etc/conf/bad");
 	await_run(revision(), "ran", 7);
-	shell("chmod 700 etc/conf");
+	run_in_mount("chmod 700 etc/conf");
 	await_run(revision(), "ran", 7);
-	end();
+	terminate_on_change();
 	assert_true(file_is(path("%s/runs", c->dir), "run\nrun\n"));
 }
 
 static void ctl(const char *a, const char *b, const char *file, const char *data)
 {
 	struct run_result r;
-	tallyctl(c, 0, &r, a, b, file, data, NULL);
+	tallyctl(c, N1, &r, a, b, file, data, NULL);
 	assert_int_equal(r.status, 0);
 	run_done(&r);
 }
 
-static void restart_compaction_and_restore_hide_no_change(void **state)
+static void on_change_runs_for_changes_missed_in_a_compaction_or_restore(void **state)
 {
 	(void)state;
-	start("3s", "0", NULL, HOLD);
+	start_on_change((struct options){.timeout = "3s", .settle = "0", .command = BLOCK});
 	ctl("snapshot", "save", path("%s/snap", c->dir), NULL);
-	long long first = change_and_hold();
-	shell("echo 2 > etc/conf/first");
+	long long first = write_and_await_blocked_command();
+	/* While the command is blocked, a change is compacted and the node disappears. */
+	run_in_mount("echo 2 > etc/conf/first");
 	ctl("compact", path("%lld", revision()), NULL, NULL);
-	assert_int_equal(node_end(c, 0), 0);
-	assert_int_equal(rename(c->nodes[0].data, path("%s/away", c->dir)), 0);
-	let_go();
-	await_run(first, "ran", 0);
-	await("no such data directory");
-	assert_int_equal(rename(path("%s/away", c->dir), c->nodes[0].data), 0);
-	node_start(c, 0);
-	await("compacted");
-	await_run(revision(), "ran", 0);
-	assert_int_equal(node_end(c, 0), 0);
-	dir_remove(c->nodes[0].data);
-	ctl("snapshot", "restore", path("%s/snap", c->dir), c->nodes[0].data);
-	node_start(c, 0);
-	await("restored");
-	await_run(revision(), "ran", 0);
-	end();
+	assert_int_equal(node_end(c, N1), 0);
+	assert_int_equal(rename(c->nodes[N1].data, path("%s/away", c->dir)), 0);
+	unblock_command();
+	await_run(first, "ran", EXIT_SUCCESS);
+	await_output("no such data directory");
+	assert_int_equal(rename(path("%s/away", c->dir), c->nodes[N1].data), 0);
+	node_start(c, N1);
+	await_output("compacted");
+	await_run(revision(), "ran", EXIT_SUCCESS);
+	assert_int_equal(node_end(c, N1), 0);
+	dir_remove(c->nodes[N1].data);
+	ctl("snapshot", "restore", path("%s/snap", c->dir), c->nodes[N1].data);
+	node_start(c, N1);
+	await_output("restored");
+	await_run(revision(), "ran", EXIT_SUCCESS);
+	terminate_on_change();
 }
 
-static void a_new_cluster_with_the_same_files_counts_as_a_change(void **state)
+static void on_change_runs_after_a_recover_even_if_no_file_changed(void **state)
 {
 	(void)state;
-	start("3s", "0", NULL, "true");
-	assert_int_equal(node_end(c, 0), 0);
-	ctl("recover", c->nodes[0].data, NULL, NULL);
-	node_start(c, 0);
-	await("restored");
-	await_run(revision(), "ran", 0);
-	end();
+	start_on_change((struct options){.timeout = "3s", .settle = "0", .command = "true"});
+	assert_int_equal(node_end(c, N1), 0);
+	ctl("recover", c->nodes[N1].data, NULL, NULL);
+	node_start(c, N1);
+	await_output("restored");
+	await_run(revision(), "ran", EXIT_SUCCESS);
+	terminate_on_change();
 }
 
-static void a_run_that_loses_the_mount_is_repeated_when_it_is_back(void **state)
+static void on_change_repeats_a_run_that_lost_the_mount(void **state)
 {
 	(void)state;
-	start("3s", "0", NULL, HOLD "; test -e conf/first");
-	long long first = change_and_hold();
+	start_on_change((struct options){
+		.timeout = "3s", .settle = "0", .command = BLOCK "; test -e conf/first"});
+	long long first = write_and_await_blocked_command();
 	/* This descriptor keeps the daemon alive after the unmount, so its endpoint still
 	 * answers. */
-	int keeper = open(c->nodes[0].mount, O_PATH | O_CLOEXEC);
+	int keeper = open(c->nodes[N1].mount, O_PATH | O_CLOEXEC);
 	assert_true(keeper >= 0);
-	assert_int_equal(umount2(c->nodes[0].mount, MNT_DETACH), 0);
-	let_go();
+	assert_int_equal(umount2(c->nodes[N1].mount, MNT_DETACH), 0);
+	unblock_command();
 	await_run(first, "ran", 1);
-	await("waiting for the mount");
-	assert_int_equal(node_end(c, 0), 0);
+	await_output("waiting for the mount");
+	assert_int_equal(node_end(c, N1), 0);
 	close(keeper);
-	node_start(c, 0);
-	await_run(first, "ran", 0);
-	end();
+	node_start(c, N1);
+	await_run(first, "ran", EXIT_SUCCESS);
+	terminate_on_change();
 }
 
-static void a_signal_reaches_all_of_the_command(void **state)
+static void on_change_forwards_sigterm_to_the_children_of_the_command(void **state)
 {
 	(void)state;
-	start("30s", "0", NULL, "trap : TERM; (" HOLD "); echo child: $?; exit 9");
-	long long first = change_and_hold();
-	end();
-	await("child: 143\n");
+	start_on_change(
+		(struct options){.timeout = "30s",
+				 .settle = "0",
+				 .command = "trap : TERM; (" BLOCK "); echo child: $?; exit 9"});
+	long long first = write_and_await_blocked_command();
+	terminate_on_change();
+	/* 143 is 128 + SIGTERM. */
+	await_output("child: 143\n");
 	await_run(first, "ran", 9);
 }
 
-static void a_command_that_ignores_the_signal_is_killed(void **state)
+static void on_change_kills_a_command_that_ignores_sigterm(void **state)
 {
 	(void)state;
-	start("3s", "0", NULL, "trap '' TERM; " HOLD);
-	long long first = change_and_hold();
-	end();
-	await_run(first, "ran", 137);
+	start_on_change((struct options){
+		.timeout = "3s", .settle = "0", .command = "trap '' TERM; " BLOCK});
+	long long first = write_and_await_blocked_command();
+	terminate_on_change();
+	await_run(first, "ran", 128 + SIGKILL);
 }
 
 /* Starts on-change as tallyfs-on-change@.service does, with the recipe for local copies. */
@@ -262,36 +290,37 @@ static void start_as_unit(const char *watched)
 		     "COMMAND='rsync -rlc --delay-updates %s/conf/ local/' "
 		     "OPTIONS='--json --settle 0 --timeout 30s --exclude .git --exclude *.bak' "
 		     "exec sh service on-change test",
-		     c->dir, realpath(tallyctl_binary(), (char[PATH_MAX]){0}), c->nodes[0].mount,
-		     watched, c->nodes[0].mount);
+		     c->dir, realpath(tallyctl_binary(), (char[PATH_MAX]){0}), c->nodes[N1].mount,
+		     watched, c->nodes[N1].mount);
 
 	seen = 0;
 	unlink(path("%s/said", c->dir));
 	pid = run_spawn((const char *[]){"sh", "-c", script, NULL}, path("%s/said", c->dir));
 }
 
-static void the_unit_runs_at_its_start_and_not_for_temporary_files(void **state)
+static void the_on_change_service_runs_at_start_and_ignores_temporary_files(void **state)
 {
 	(void)state;
 	c = cluster_up(1, "publish_idle=0");
-	shell("mkdir conf; echo early >conf/a");
+	run_in_mount("mkdir conf; echo early >conf/a");
 	start_as_unit("conf");
-	await_run(revision(), "ran", 0);
-	shell("grep -qx early %s/local/a", c->dir);
-	shell("cd conf; for f in .a.swp 4913 '#a#' a.bak; do echo x >$f; rm $f; done; "
-	      "mkdir .git; echo x >.git/HEAD; echo new >a.tmp");
-	shell("mv conf/a.tmp conf/a");
-	await_run(revision(), "ran", 0);
-	shell("grep -qx new %s/local/a", c->dir);
-	shell("mkdir conf/d.tmp; ln -s ../a conf/d.tmp/link");
-	await_run(revision(), "ran", 0);
-	end();
+	await_run(revision(), "ran", EXIT_SUCCESS);
+	run_in_mount("grep -qx early %s/local/a", c->dir);
+	run_in_mount("cd conf; for f in .a.swp 4913 '#a#' a.bak; do echo x >$f; rm $f; done; "
+		     "mkdir .git; echo x >.git/HEAD; echo new >a.tmp");
+	run_in_mount("mv conf/a.tmp conf/a");
+	await_run(revision(), "ran", EXIT_SUCCESS);
+	run_in_mount("grep -qx new %s/local/a", c->dir);
+	run_in_mount("mkdir conf/d.tmp; ln -s ../a conf/d.tmp/link");
+	await_run(revision(), "ran", EXIT_SUCCESS);
+	terminate_on_change();
 
+	/* A temporary name counts if it is the watched path itself. */
 	start_as_unit("conf/b.tmp");
-	await_run(revision(), "ran", 0);
-	shell("ln -s a conf/b.tmp");
-	await_run(revision(), "ran", 0);
-	end();
+	await_run(revision(), "ran", EXIT_SUCCESS);
+	run_in_mount("ln -s a conf/b.tmp");
+	await_run(revision(), "ran", EXIT_SUCCESS);
+	terminate_on_change();
 }
 
 static int teardown(void **state)
@@ -306,15 +335,15 @@ int main(void)
 {
 #define STORY(f) cmocka_unit_test_teardown(f, teardown)
 	const struct CMUnitTest tests[] = {
-		STORY(an_rsync_during_the_command_gives_one_more_run_with_the_whole_tree),
-		STORY(each_change_begins_the_settling_anew),
-		STORY(the_command_runs_only_on_what_the_test_has_accepted),
-		STORY(restart_compaction_and_restore_hide_no_change),
-		STORY(a_new_cluster_with_the_same_files_counts_as_a_change),
-		STORY(a_run_that_loses_the_mount_is_repeated_when_it_is_back),
-		STORY(the_unit_runs_at_its_start_and_not_for_temporary_files),
-		STORY(a_signal_reaches_all_of_the_command),
-		STORY(a_command_that_ignores_the_signal_is_killed),
+		STORY(changes_during_the_command_cause_exactly_one_more_run),
+		STORY(each_change_restarts_the_settle_delay),
+		STORY(on_change_runs_the_command_only_if_the_latest_files_pass_the_test),
+		STORY(on_change_runs_for_changes_missed_in_a_compaction_or_restore),
+		STORY(on_change_runs_after_a_recover_even_if_no_file_changed),
+		STORY(on_change_repeats_a_run_that_lost_the_mount),
+		STORY(the_on_change_service_runs_at_start_and_ignores_temporary_files),
+		STORY(on_change_forwards_sigterm_to_the_children_of_the_command),
+		STORY(on_change_kills_a_command_that_ignores_sigterm),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

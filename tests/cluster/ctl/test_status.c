@@ -10,6 +10,8 @@
 #include <stdio.h>
 #include <string.h>
 
+enum { N1, N2, N3 }; /* Node indexes. */
+
 #define SIZE " +[0-9.]+[BKMGT]"
 
 /* `status --watch` on the first node, as a table and as JSON. */
@@ -26,7 +28,7 @@ static bool matches(void *ctx)
 	return a->t->text && regexec(&a->pattern, a->t->text + a->t->seen, 0, NULL, 0) == 0;
 }
 
-static void await(struct terminal *t, const char *pattern)
+static void await_match(struct terminal *t, const char *pattern)
 {
 	struct awaited a = {.t = t};
 	assert_int_equal(regcomp(&a.pattern, pattern, REG_EXTENDED | REG_NEWLINE | REG_NOSUB), 0);
@@ -37,10 +39,10 @@ static void await(struct terminal *t, const char *pattern)
 			     t->text ? t->text + (t->size > 1200 ? t->size - 1200 : 0) : "");
 }
 
-static void watch(struct cluster *c, struct terminal *t, const char *output)
+static void start_status_watch(struct cluster *c, struct terminal *t, const char *output)
 {
 	const char *const argv[] = {
-		"env",    "NO_COLOR=1", tallyctl_binary(), "--endpoints", c->nodes[0].data,
+		"env",    "NO_COLOR=1", tallyctl_binary(), "--endpoints", c->nodes[N1].data,
 		"status", "--watch",    "--output",        output,        NULL};
 	assert_int_equal(terminal_start(t, ".", c->dir, argv), 0);
 }
@@ -53,52 +55,57 @@ static void interrupt(struct terminal *t)
 	assert_int_equal(status, 0);
 }
 
-static void one_node_shows_all_members_also_without_a_majority(void **state)
+static void status_watch_goes_from_healthy_to_degraded_to_down(void **state)
 {
 	(void)state;
 	struct run_result r;
 	cluster_require();
 	struct cluster *c = cluster_new(3, "timeout=30s");
 	wall_clocks(c);
-	wall_clock_set(c, 2, 95);
+	/* The clock of n3 is 95 s ahead. */
+	wall_clock_set(c, N3, 95);
 	cluster_start(c);
-	watch(c, &table, "text");
-	watch(c, &json, "json");
-	await(&table,
-	      "\033\\[H\033\\[J.*Z, as seen by n1\r\nHealthy: all members are up.\r\n"
-	      "This is node n1, mounted on[ \r\n]+/.*\n\r\nNAME +STATE +ROLE +LAG +CATCH-UP "
-	      "+CLOCK +VERSION +DATA +FREE +HEARD +RTT\r$");
-	await(&table, "^n[123] +up +leader +0 ");
-	await(&table,
-	      "^n3 +up +(leader|follower) +0 +- +\\+9[45]\\.[0-9]s +" TALLYFS_VERSION SIZE SIZE
-	      " +[0-2]s +[0-9.]+ms\r$");
-	await(&json, "^\\{\"cluster_id\":\"[0-9a-f]+\",\"node\":\"n1\",\"leader\":\"n[123]\","
-		     "\"members\":\\[.*\\},\\{\"id\":\"[0-9a-f]+\","
-		     "\"name\":\"n3\",\"address\":\"[0-9.:]+\",\"state\":\"up\",\"role\":\"[a-z]+"
-		     "\",\"health\":\"ok\",\"revision\":[0-9]+,"
-		     "\"lag\":0,\"catch_up_percent\":null,\"clock_offset_ms\":9[45][0-9]{3},"
-		     "\"version\":\"" TALLYFS_VERSION "\","
-		     "\"data_bytes\":[0-9]+,\"disk_free_bytes\":[0-9]+,\"disk_bytes\":[0-9]+,"
-		     "\"heard_ms\":[0-9]+,\"round_trip_us\":[0-9]+,"
-		     "\"majority_round_trip_us\":[0-9]+\\}\\]\\}\r$");
+	start_status_watch(c, &table, "text");
+	start_status_watch(c, &json, "json");
+	await_match(&table,
+		    "\033\\[H\033\\[J.*Z, as seen by n1\r\nHealthy: all members are up.\r\n"
+		    "This is node n1, mounted on[ \r\n]+/.*\n\r\nNAME +STATE +ROLE +LAG +CATCH-UP "
+		    "+CLOCK +VERSION +DATA +FREE +HEARD +RTT\r$");
+	await_match(&table, "^n[123] +up +leader +0 ");
+	await_match(
+		&table,
+		"^n3 +up +(leader|follower) +0 +- +\\+9[45]\\.[0-9]s +" TALLYFS_VERSION SIZE SIZE
+		" +[0-2]s +[0-9.]+ms\r$");
+	await_match(&json,
+		    "^\\{\"cluster_id\":\"[0-9a-f]+\",\"node\":\"n1\",\"leader\":\"n[123]\","
+		    "\"members\":\\[.*\\},\\{\"id\":\"[0-9a-f]+\","
+		    "\"name\":\"n3\",\"address\":\"[0-9.:]+\",\"state\":\"up\",\"role\":\"[a-z]+"
+		    "\",\"health\":\"ok\",\"revision\":[0-9]+,"
+		    "\"lag\":0,\"catch_up_percent\":null,\"clock_offset_ms\":9[45][0-9]{3},"
+		    "\"version\":\"" TALLYFS_VERSION "\","
+		    "\"data_bytes\":[0-9]+,\"disk_free_bytes\":[0-9]+,\"disk_bytes\":[0-9]+,"
+		    "\"heard_ms\":[0-9]+,\"round_trip_us\":[0-9]+,"
+		    "\"majority_round_trip_us\":[0-9]+\\}\\]\\}\r$");
 	interrupt(&json);
-	node_kill(c, 2);
-	await(&table, "^Degraded: 1 of 3 members is down");
+	node_kill(c, N3);
+	await_match(&table, "^Degraded: 1 of 3 members is down");
+	/* These writes give n3 a lag of two digits. */
 	for (int i = 0; i < 10; i++)
-		assert_int_equal(file_write(path("%s/%d", c->nodes[0].mount, i), "x"), 0);
-	node_kill(c, 1);
+		assert_int_equal(file_write(path("%s/%d", c->nodes[N1].mount, i), "x"), 0);
+	node_kill(c, N2);
 	table.seen = table.size;
-	await(&table, "^n2 +down +voter .*\nn3 +down +voter +[1-9][0-9] .*\n\r\nn1: no leader");
-	await(&table, "^Down: no majority. This node reaches 1 of 3 voters, and needs 2");
-	assert_int_equal(node_number(c, 0, "frames_malformed"), 0);
+	await_match(&table,
+		    "^n2 +down +voter .*\nn3 +down +voter +[1-9][0-9] .*\n\r\nn1: no leader");
+	await_match(&table, "^Down: no majority. This node reaches 1 of 3 voters, and needs 2");
+	assert_int_equal(node_number(c, N1, "frames_malformed"), 0);
 
 	/* A node that has just started reports a member as up only after a message from that
 	 * member. */
-	assert_int_equal(node_end(c, 0), 0);
-	node_start(c, 0);
-	await(&table, "^n2 +down +voter( +-){8}\r$");
+	assert_int_equal(node_end(c, N1), 0);
+	node_start(c, N1);
+	await_match(&table, "^n2 +down +voter( +-){8}\r$");
 	interrupt(&table);
-	tallyctl(c, 0, &r, "status", NULL);
+	tallyctl(c, N1, &r, "status", NULL);
 	assert_int_equal(r.status, 3);
 	assert_non_null(strstr(r.out, "\nn3    down "));
 	assert_ptr_equal(strstr(r.out, "Down: no majority"), r.out);
@@ -120,6 +127,6 @@ static int teardown(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {cmocka_unit_test_teardown(
-		one_node_shows_all_members_also_without_a_majority, teardown)};
+		status_watch_goes_from_healthy_to_degraded_to_down, teardown)};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -9,6 +9,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+enum { N1, N2, N3 }; /* Node indexes. */
+
 #define COUNTERS 3
 
 struct counting {
@@ -50,14 +52,14 @@ static void *counter_run(void *arg)
 	return NULL;
 }
 
-static void counters_on_three_nodes_lose_no_update(void **state)
+static void concurrent_compare_and_swap_on_three_nodes_loses_no_update(void **state)
 {
 	(void)state;
 	struct cluster *c = etcdctl_cluster_up(3, NULL);
 	pthread_t threads[COUNTERS];
 	struct counting all[COUNTERS];
 	struct run_result r;
-	tallyctl(c, 0, &r, "put", "counter", "0", NULL);
+	tallyctl(c, N1, &r, "put", "counter", "0", NULL);
 	run_done(&r);
 	int each = rounds(20);
 	for (int i = 0; i < COUNTERS; i++) {
@@ -69,14 +71,14 @@ static void counters_on_three_nodes_lose_no_update(void **state)
 		if (all[i].failed)
 			cluster_fail("a counter: %s", all[i].why);
 	}
-	assert_true(file_is(path("%s/counter", c->nodes[2].mount), path("%d", COUNTERS * each)));
+	assert_true(file_is(path("%s/counter", c->nodes[N3].mount), path("%d", COUNTERS * each)));
 }
 
 int main(void)
 {
 #define STORY(f) cmocka_unit_test_teardown(f, cluster_teardown)
 	const struct CMUnitTest tests[] = {
-		STORY(counters_on_three_nodes_lose_no_update),
+		STORY(concurrent_compare_and_swap_on_three_nodes_loses_no_update),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

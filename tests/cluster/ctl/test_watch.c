@@ -12,6 +12,8 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+enum { N1, N2, N3 }; /* Node indexes. */
+
 struct lines {
 	const char *log;
 	const char *expected;
@@ -43,7 +45,7 @@ static int start_watch(const struct cluster *c, const char *endpoints, const cha
 	return pid;
 }
 
-static void end_watch(int pid)
+static void stop_watch(int pid)
 {
 	int status;
 	assert_int_equal(kill(pid, SIGINT), 0);
@@ -62,36 +64,37 @@ static unsigned long put(const struct cluster *c, int node, const char *key, con
 	return revision;
 }
 
-static void what_happens_below_a_directory_is_told_line_by_line(void **state)
+static void watch_prints_one_line_per_change_below_a_directory(void **state)
 {
 	(void)state;
 	struct cluster *c = cluster_up(1, NULL);
-	const char *m = c->nodes[0].mount;
+	const char *m = c->nodes[N1].mount;
 	const char *log = path("%s/watched", c->dir);
-	int rev = (int)node_number(c, 0, "revision");
-	int pid = start_watch(c, c->nodes[0].data, log, "d/", path("%d", rev + 1));
+	int rev = (int)node_number(c, N1, "revision");
+	int pid = start_watch(c, c->nodes[N1].data, log, "d/", path("%d", rev + 1));
 	assert_int_equal(mkdir(path("%s/d", m), 0755), 0);
 	assert_int_equal(file_write(path("%s/d/a b", m), "x"), 0);
 	assert_int_equal(file_append(path("%s/d/a b", m), "y"), 0);
 	assert_int_equal(file_write(path("%s/elsewhere", m), "x"), 0);
 	assert_int_equal(rename(path("%s/d/a b", m), path("%s/d/c", m)), 0);
 	assert_int_equal(unlink(path("%s/d/c", m)), 0);
+	/* rev + 1 created d itself, and rev + 4 wrote "elsewhere". Neither matches "d/". */
 	wait_for_lines(log, path("%d\tput\td/a\\ b\n%d\tput\td/a\\ b\n%d\trename\td/a\\ "
 				 "b\td/c\n%d\tdelete\td/c\n",
 				 rev + 2, rev + 3, rev + 5, rev + 6));
-	end_watch(pid);
+	stop_watch(pid);
 }
 
-static void a_watcher_outlives_every_endpoint_in_turn(void **state)
+static void watch_misses_no_event_when_each_endpoint_is_killed_in_turn(void **state)
 {
 	(void)state;
 	struct cluster *c = cluster_up(3, "timeout=10s");
 	const char *log = path("%s/watched", c->dir);
 	const char *endpoints =
-		path("%s,%s,%s", c->nodes[0].data, c->nodes[1].data, c->nodes[2].data);
+		path("%s,%s,%s", c->nodes[N1].data, c->nodes[N2].data, c->nodes[N3].data);
 	char expected[16384];
 	size_t size = 0;
-	unsigned long first = put(c, 0, "k", "first");
+	unsigned long first = put(c, N1, "k", "first");
 	int pid = start_watch(c, endpoints, log, "k", path("%lu", first));
 	size += (size_t)snprintf(expected, sizeof(expected), "%lu\tput\tk\n", first);
 	for (int i = 0; i < 9; i++) {
@@ -107,21 +110,21 @@ static void a_watcher_outlives_every_endpoint_in_turn(void **state)
 		node_start(c, victim);
 		wait_for_lines(log, expected);
 	}
-	end_watch(pid);
+	stop_watch(pid);
 }
 
-static void who_fell_behind_compaction_is_told(void **state)
+static void watch_fails_if_its_start_revision_is_compacted(void **state)
 {
 	(void)state;
 	struct cluster *c = cluster_up(1, NULL);
 	struct run_result r;
-	unsigned long first = put(c, 0, "k", "1");
+	unsigned long first = put(c, N1, "k", "1");
 	for (int i = 0; i < 3; i++)
-		put(c, 0, "k", "2");
-	tallyctl(c, 0, &r, "compact", path("%lu", first + 2), NULL);
+		put(c, N1, "k", "2");
+	tallyctl(c, N1, &r, "compact", path("%lu", first + 2), NULL);
 	assert_int_equal(r.status, 0);
 	run_done(&r);
-	tallyctl(c, 0, &r, "watch", "k", "--rev", path("%lu", first + 1), NULL);
+	tallyctl(c, N1, &r, "watch", "k", "--rev", path("%lu", first + 1), NULL);
 	assert_int_equal(r.status, 1);
 	assert_string_equal(r.out, "");
 	assert_string_equal(r.err, path("tallyctl: the changes of revision %lu have been "
@@ -131,60 +134,60 @@ static void who_fell_behind_compaction_is_told(void **state)
 	/* The remaining changes are reported. Compacting what a watcher has already seen does not
 	 * disturb that watcher. */
 	const char *log = path("%s/watched", c->dir);
-	int pid = start_watch(c, c->nodes[0].data, log, "k", path("%lu", first + 3));
+	int pid = start_watch(c, c->nodes[N1].data, log, "k", path("%lu", first + 3));
 	wait_for_lines(log, path("%lu\tput\tk\n", first + 3));
-	put(c, 0, "k", "3");
-	tallyctl(c, 0, &r, "compact", path("%lu", first + 4), NULL);
+	put(c, N1, "k", "3");
+	tallyctl(c, N1, &r, "compact", path("%lu", first + 4), NULL);
 	assert_int_equal(r.status, 0);
 	run_done(&r);
-	put(c, 0, "k", "4");
+	put(c, N1, "k", "4");
 	wait_for_lines(log, path("%lu\tput\tk\n%lu\tput\tk\n%lu\tput\tk\n", first + 3, first + 4,
 				 first + 5));
-	end_watch(pid);
+	stop_watch(pid);
 }
 
-static void who_has_seen_changes_that_a_restore_lost_is_told(void **state)
+static void watch_fails_if_restore_lost_its_revision(void **state)
 {
 	(void)state;
 	struct cluster *c = cluster_up(1, NULL);
 	const char *log = path("%s/watched", c->dir);
-	const unsigned long saved = put(c, 0, "k", "1");
+	const unsigned long saved = put(c, N1, "k", "1");
 	script_says(c, "ctl1 snapshot save snap", NULL);
-	const unsigned long lost = put(c, 0, "k", "2");
-	int status, pid = start_watch(c, c->nodes[0].data, log, "k", path("%lu", lost));
+	const unsigned long lost = put(c, N1, "k", "2");
+	int status, pid = start_watch(c, c->nodes[N1].data, log, "k", path("%lu", lost));
 	wait_for_lines(log, path("%lu\tput\tk\n", lost));
 	/* The stopped watcher never finds the data directory missing. */
 	assert_int_equal(kill(pid, SIGSTOP), 0);
-	assert_int_equal(node_end(c, 0), 0);
+	assert_int_equal(node_end(c, N1), 0);
 	script_says(c, "rm -r $d1; $ctl snapshot restore snap $d1", NULL);
-	node_start(c, 0);
+	node_start(c, N1);
 	assert_int_equal(kill(pid, SIGCONT), 0);
 	assert_true(run_wait(pid, CLUSTER_WAIT_MS, &status));
 	script_says(c, "grep -c 'restored or recovered' watched", "1\n");
 	assert_int_not_equal(status, 0);
 	/* A watcher that has seen nothing after the backup can continue. */
 	log = path("%s/continued", c->dir);
-	pid = start_watch(c, c->nodes[0].data, log, "k", path("%lu", saved + 1));
-	wait_for_lines(log, path("%lu\tput\tk\n", put(c, 0, "k", "3")));
-	end_watch(pid);
+	pid = start_watch(c, c->nodes[N1].data, log, "k", path("%lu", saved + 1));
+	wait_for_lines(log, path("%lu\tput\tk\n", put(c, N1, "k", "3")));
+	stop_watch(pid);
 }
 
-static void forty_watchers_of_one_node_are_all_told(void **state)
+static void forty_watchers_of_one_node_each_get_every_event(void **state)
 {
 	(void)state;
 	struct cluster *c = cluster_up(1, NULL);
 	int pids[40];
 	int count = rounds(40);
-	int rev = (int)node_number(c, 0, "revision");
+	int rev = (int)node_number(c, N1, "revision");
 	for (int i = 0; i < count; i++)
-		pids[i] = start_watch(c, c->nodes[0].data, path("%s/watched%d", c->dir, i), "k",
+		pids[i] = start_watch(c, c->nodes[N1].data, path("%s/watched%d", c->dir, i), "k",
 				      path("%d", rev + 1));
-	unsigned long one = put(c, 0, "k", "1");
-	unsigned long two = put(c, 0, "k", "2");
+	unsigned long one = put(c, N1, "k", "1");
+	unsigned long two = put(c, N1, "k", "2");
 	for (int i = 0; i < count; i++) {
 		wait_for_lines(path("%s/watched%d", c->dir, i),
 			       path("%lu\tput\tk\n%lu\tput\tk\n", one, two));
-		end_watch(pids[i]);
+		stop_watch(pids[i]);
 	}
 }
 
@@ -192,11 +195,11 @@ int main(void)
 {
 #define STORY(f) cmocka_unit_test_teardown(f, cluster_teardown)
 	const struct CMUnitTest tests[] = {
-		STORY(what_happens_below_a_directory_is_told_line_by_line),
-		STORY(a_watcher_outlives_every_endpoint_in_turn),
-		STORY(who_fell_behind_compaction_is_told),
-		STORY(who_has_seen_changes_that_a_restore_lost_is_told),
-		STORY(forty_watchers_of_one_node_are_all_told),
+		STORY(watch_prints_one_line_per_change_below_a_directory),
+		STORY(watch_misses_no_event_when_each_endpoint_is_killed_in_turn),
+		STORY(watch_fails_if_its_start_revision_is_compacted),
+		STORY(watch_fails_if_restore_lost_its_revision),
+		STORY(forty_watchers_of_one_node_each_get_every_event),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,0 +1,226 @@
+# shellcheck shell=sh
+# The scripts of test_remedies.c. See tests/lib/script.h.
+
+# `fails` saves a message. `remedy BEFORE [AFTER [SED]]` runs the command that this message has
+# between the two patterns, against the node in $at.
+. ./remedy.sh
+export source_tree="${source_tree:-$OLDPWD}" ctl port1
+stop_node() { kill $(cut -d' ' -f1 $1/lock); flock -w 30 $1/lock true; }
+wait_for() { eventually eval "{ $1; } >/dev/null 2>&1"; }
+
+stop_all_nodes() {
+	for data in *.data; do
+		[ ! -e $data/lock ] || flock -n $data/lock true || stop_node $data
+	done
+}
+
+commands_suggested_by_usage_errors_work() {
+	mkdir $m1/d $m1/e
+	echo 1 >$m1/d/f
+	echo 2 >$m1/e/f
+	# Each `remedy` runs the text after its first argument in the last error message.
+	fails ctl1 get d
+	expect_output d/f remedy 'use ' '' 's/^/tallyctl get --keys-only /'
+
+	fails ctl1 del d
+	remedy 'use ' '' 's/^/tallyctl del d /' >out
+	fails ctl1 del e --prefix
+	remedy 'use ' ' to' 's/^/tallyctl del e /' >out
+	expect_output '' ls $m1
+
+	fails ctl1 frobnicate
+	remedy 'try ' | grep -c '^usage: tallyctl' | output_is 1
+	fails tallyfs
+	remedy 'see ' '\)' | grep -c '^usage: tallyfs' | output_is 1
+
+	mkdir -p src/.git
+	fails ctl1 publish src t --exclude .git/
+	remedy 'write ' '' 's/^/tallyctl publish src t /' >out
+	expect_output '' ls -A $m1/t
+}
+
+commands_suggested_by_undo_and_publish_work() {
+	echo 1 >$m1/f
+	echo 2 >$m1/f
+	second=$(sed -n 's/^revision: //p' $m1/@status)
+	echo 3 >$m1/f
+	# The error suggests, in backticks, a command that shows the later change.
+	fails ctl1 undo $second
+	remedy '`' | grep -cx +3 | output_is 1
+	fails ctl1 undo 0s
+	remedy '`' '`' s/PATH/f/ | grep -c 'nothing to change' | output_is 1
+
+	mkdir src
+	publish_unconfirmed() { touch src/$1; ctl1 publish src t --confirm 1h >said; }
+	publish_unconfirmed a
+	remedy 'you run: ' >out
+	publish_unconfirmed b
+	fails ctl1 publish src t/x
+	remedy 'keep it with `' >out
+	publish_unconfirmed c
+	undone=$(proposed 'publish confirm ')
+	fails ctl1 publish src t/x
+	remedy 'undo it with `' >out
+	ls $m1/t | output_is a b
+	expect_output 'found 0 leases' ctl1 lease list
+	fails ctl1 publish confirm $undone
+	remedy '`' | grep -c 'root deleted t/c$' | output_is 1
+}
+
+the_suggested_command_resumes_a_stopped_rollout() {
+	trap 'kill -KILL $pids; wait 2>/dev/null' EXIT
+	for data in $d1 $d2; do
+		$ctl --timeout 30s --endpoints $data on-change / --rolling --ttl 3 --settle 0 -- \
+			sh -c 'echo >>runs; test -e fixed && touch succeeded' >>log 2>&1 &
+		pids="$pids $!"
+	done
+	wait_for '[ $(grep -c watching log) = 2 ]'
+	mkdir $m1/d
+	wait_for 'grep "resume with" log >said'
+	expect_output 1 wc -l <runs
+	touch fixed
+	remedy 'resume with `' >out
+	eventually test -e succeeded
+}
+
+commands_suggested_for_private_and_hidden_files_work() {
+	# Only its parent keeps v private, so adopt suggests a chmod.
+	chmod 755 .
+	mkdir -m 700 vault
+	mkdir vault/v
+	echo 1 >vault/v/f
+	fails ctl1 adopt vault/v --name v
+	remedy 'run: '
+	ctl1 adopt vault/v --name v --private >out
+	expect_output 750 stat -c %a $m1/v
+
+	# A mount hides a local file, so the daemon suggests how to import it.
+	mkdir m
+	echo hidden >m/f
+	tallyfs a.data m 2>said
+	umount m
+	flock a.data/lock true
+	mv m away
+	mkdir m
+	tallyfs a.data m
+	at=a.data
+	remedy 'and use ' '' 's|DIR PATH|away /|' >out
+	expect_output hidden cat m/f
+}
+
+the_command_suggested_by_doctor_unmounts_a_kept_mount() {
+	mkdir m
+	tallyfs a.data m -o keep_mount=60s
+	stop_node a.data
+	at=$PWD/a.data
+	fails tallyctl doctor
+	remedy 'unmount with `'
+	eventually test ! -e a.data/keeper
+	expect_output '' ls m
+}
+
+commands_suggested_by_startup_errors_work() {
+	unset SUDO_UID
+	chmod 755 .
+	# Everybody can write the parent of the data. After the remedy, there is no warning.
+	mkdir -m 777 open
+	tallyfs open/d -o nomount 2>said
+	stop_node open/d
+	remedy 'run ' ' on it' "s|\$| $(proposed 'can write ' ,)|"
+	tallyfs open/d -o nomount
+	stop_node open/d
+
+	# Everybody can read the key.
+	seq 20 >key
+	fails tallyfs a.data -o nomount,secret=key
+	remedy '\(' '\)' 's/$/ key/'
+	tallyfs a.data -o nomount,secret=key
+	stop_node a.data
+
+	# The arguments are swapped.
+	mkdir m
+	fails tallyfs m a.data
+	remedy 'write: ' '' 's/DATA MOUNTPOINT/a.data m/'
+	echo to-be-damaged >m/victim
+	echo kept >m/f
+	stop_node a.data
+
+	# The data directory is named like a command of tallyctl.
+	fails tallyfs init m
+	remedy 'write ' '' 's/.*/tallyfs & m/'
+	stop_node init
+
+	# The store is damaged.
+	sed -i s/to-be-damaged/it-is-damaged/ a.data/store/data.mdb
+	fails tallyfs a.data m
+	remedy 'alone, `' >out 2>&1
+	expect_output 1 grep -c 'lost: .*victim' out
+	tallyfs a.data m
+	expect_output kept cat m/f
+}
+
+the_suggested_member_add_commands_work() {
+	a=127.0.0.1:$port1 b=127.0.0.1:$port2 at=a.data
+	start_a() { tallyfs a.data a -o name=a,cluster=a=$a,timeout=30s; }
+	start_b() { tallyfs b.data -f -o nomount,name=b,cluster=a=$a/b=$b >log 2>&1 & }
+	mkdir a b
+	start_a
+	echo 1 >a/f
+	# The log of b says how to add it.
+	start_b
+	wait_for 'grep "not a member" log >said'
+	remedy 'waits for ' >out
+	wait_for 'tallyctl member list | grep " b .*voter"'
+
+	# recover says how to add the other machines again.
+	stop_node a.data
+	stop_node b.data
+	$ctl recover a.data >said 2>&1
+	start_a
+	rm -r b.data
+	remedy 'machine with: ' '' "s/NAME HOST:PORT/b $b/" >out
+	start_b
+	wait_for 'tallyctl member list | grep " b .*voter"'
+	expect_output 1 cat a/f
+}
+
+commands_suggested_by_doctor_for_mounts_disks_and_ports_work() {
+	mkdir etc disk
+	cp /etc/passwd /etc/group etc
+	unshare -m sh -e <<-'END'
+		. "$source_tree/tests/lib/script.sh"
+		. "$source_tree/tests/cluster/ctl/remedies.sh"
+		field() { sed -n "s/^$1: //p" disk/m/@status; }
+		mount --bind etc /etc
+		mount -t tmpfs -o size=48m disk disk
+		mkdir disk/m
+		at=$PWD/disk/data options=name=a,cluster=a=127.0.0.1:$port1
+		echo "$at $PWD/disk/m tallyfs $options" >/etc/fstab
+		tallyfs $at -o nomount,$options
+		stop_node $at
+
+		# A file was written to the bare mount point. The remedy prevents that.
+		touch disk/m/local
+		fails tallyctl doctor
+		rm disk/m/local
+		remedy 'unmounts it\); `'
+		fails touch disk/m/local
+
+		# The disk is nearly full. The remedy frees the old versions.
+		tallyfs $at disk/m -o timeout=30s
+		for i in 1 2 3; do head -c 1M /dev/urandom >disk/m/f; done
+		wait_for '[ $(field used_bytes) -gt 3000000 ]'
+		wait_for '! tallyctl doctor >said && grep "^fault  *disks" said'
+		remedy 'old history with `' '' s/REV/$(field revision)/ >out
+		wait_for '[ $(field used_bytes) -lt 2000000 ]'
+		stop_node $at
+
+		# Another daemon has the port, and the disk is read-only.
+		tallyfs b.data -o nomount,name=b,cluster=b=127.0.0.1:$port1
+		mount -o remount,ro disk
+		fails tallyctl doctor
+		remedy '-> `(?=.*has the port)' |
+			grep -c ":$port1 .*pid=$(cut -d' ' -f1 b.data/lock)," | output_is 1
+		remedy 'disk errors in `' >out
+	END
+}

@@ -1,0 +1,187 @@
+# shellcheck shell=sh
+# The scripts of test_reports.c. See tests/lib/script.h.
+
+# Each script starts with the local tree "new" published as "app". It stops its own processes.
+trap '[ $? = 0 ] || cat log >&2 || :; kill $pids 2>/dev/null || :; wait' EXIT
+mkdir -p new/sub
+echo 1 >new/f
+ctl1 publish new app >out
+
+in_background() { "$@" >>log 2>&1 & pids="$pids $!"; }
+daemon_pid() { cut -d' ' -f1 $1/lock; }
+# Prints the lines that report a problem, without their revisions.
+problems() { sed -n 's/ at revision [0-9]*//p' "$@"; }
+
+# start_on_change DATA ARGUMENT...
+start_on_change() {
+	data=$1
+	shift
+	in_background $ctl --endpoints $data on-change --settle 50ms "$@"
+}
+
+watchers_ok() {
+	reports=$(ctl1 status --json; ctl1 mirror list --json)
+	[ $(printf %s "$reports" | grep -o 'outcome":"ok' | wc -l) = $1 ]
+}
+
+# publish_and_wait [ARGUMENT...]: prints the exit status and the count of successful watchers.
+# The errors go to the file "err".
+# shellcheck disable=SC2048,SC2120
+publish_and_wait() {
+	status=0
+	ctl1 publish ${*:-new app} --wait --timeout 60s >out 2>err || status=$?
+	echo "exit $status:" $(grep -o '.* on-change' out)
+}
+
+assert_no_problems() { expect_output '' problems err; }
+
+a_failed_test_on_a_second_level_mirror_is_reported_everywhere() {
+	start_on_change $d2 $m2/app -- cp $m2/app/f loaded
+	eventually test -e $m4/app/f
+	start_on_change $d4 $m4/app --test "! grep secret $m4/app/f" -- true
+	eventually watchers_ok 2
+
+	printf 'secret\033\n' >new/f
+	expect_output 'exit 1: 1 of 2 on-change' publish_and_wait
+	problems err | output_is 'tallyctl: n4: app: failed: the test failed with status 1: secret?'
+	cmp new/f loaded
+	expect_output 'exit 1: 1 of 2 on-change' publish_and_wait
+	for command in 'ctl1 status' 'ctl4 status' 'ctl1 doctor' 'ctl4 doctor'; do
+		$command | grep -c 'n4: app: failed.*secret?' | output_is 1
+	done
+	ctl1 mirror list 2>err | cut -d' ' -f1,6 | output_is 'n3 current' 'n4 failed'
+	expect_output 1 grep -c secret err
+	grep -h 'on_change_problems 1' $m2/@metrics $m4/@metrics |
+		output_is 'tallyfs_fleet_on_change_problems 1' 'tallyfs_on_change_problems 1'
+	# Every user can read these files, so they must not quote the test's output.
+	expect_failure 1 '' grep 'secret.$' $m4/@metrics $m4/@status
+
+	echo 2 >new/f
+	expect_output 'exit 0: 2 of 2 on-change' publish_and_wait
+	assert_no_problems
+	ctl1 status | problems | output_is
+}
+
+publish_wait_counts_a_killed_on_change_only_if_its_path_changed() {
+	start_on_change $d1 $m1/app --exclude f --exclude g -- false
+	start_on_change $d1 $m1/app/sub -- true
+	eventually watchers_ok 2
+	kill -9 $!
+	wait $! 2>out || :
+
+	echo 2 >new/f
+	expect_output 'exit 0: 1 of 1 on-change' publish_and_wait
+	assert_no_problems
+	echo 1 >new/sub/g
+	expect_output 'exit 3: 1 of 2 on-change' publish_and_wait
+	problems err | cut -d: -f1-4 | output_is 'tallyctl: n1: app/sub: stopped'
+
+	start_on_change $d1 $m1/app/sub -- true
+	eventually watchers_ok 2
+	echo 2 >new/sub/g
+	expect_output 'exit 0: 2 of 2 on-change' publish_and_wait
+	assert_no_problems
+	# A clean exit removes the registration.
+	kill $!
+	wait $!
+	ls $d1/watchers | wc -l | output_is 1
+}
+
+publish_wait_reports_edits_conflicts_and_failed_tests_of_copies() {
+	adopt_and_follow() {
+		export TALLYCTL_STATE=$PWD/state$1
+		ctl1 adopt "$@" --name app >out 2>&1
+		in_background $ctl pull --follow $1
+	}
+	chmod 755 .
+	adopt_and_follow b --test "! grep broken $PWD/b/f"
+	adopt_and_follow a
+	eventually watchers_ok 2
+	echo 2 >new/f
+	expect_output 'exit 0: 2 of 2 on-change' publish_and_wait
+	assert_no_problems
+	cat a/f b/f | output_is 2 2
+
+	# A local edit is only reported, until the same file is published.
+	echo mine >b/f
+	echo 1 >new/g
+	expect_output 'exit 0: 2 of 2 on-change' publish_and_wait
+	problems err | cut -d: -f1,4 | output_is 'tallyctl: drift'
+	echo 3 >new/f
+	expect_output 'exit 1: 1 of 2 on-change' publish_and_wait
+	problems err | cut -d: -f1,4 | output_is 'tallyctl: conflict'
+
+	echo 2 >b/f
+	echo broken >a/f
+	expect_output 'exit 1: 1 of 2 on-change' publish_and_wait $PWD/a
+	expect_output 1 grep -c 'n1: .*failed.*broken' err
+}
+
+status_shows_a_running_service_once_adopt_has_returned() {
+	status_says_stopped() { ctl1 status | grep -q stopped; }
+	service_runs() { ! ctl1 adopt | grep -q 'state = stopped'; }
+	chmod 755 .
+	ctl1 adopt a --name app >out 2>&1
+	eventually status_says_stopped
+
+	thread=$(grep -lx watchers /proc/$(daemon_pid $d1)/task/*/comm | cut -d/ -f5)
+	strace -p $thread -e inject=getdents64:delay_enter=3s 2>trace &
+	pids=$!
+	eventually grep -qs getdents64 trace
+	in_background $ctl pull --follow a
+	eventually service_runs
+	ctl1 adopt a --name app >out 2>&1
+	if status_says_stopped; then wrong 'the status is out of date'; fi
+}
+
+status_shows_a_copy_as_waiting_while_there_is_no_quorum() {
+	copy_is_waiting() { ctl1 status 2>&1 | grep -q '^app  *n1  *waiting'; }
+	chmod 755 .
+	ctl1 adopt a --name app >out 2>&1
+	in_background $ctl pull --follow a --timeout 1s
+	eventually watchers_ok 1
+	kill -STOP $(daemon_pid $d2)
+	eventually copy_is_waiting
+	kill -CONT $(daemon_pid $d2)
+	eventually watchers_ok 1 2>out
+}
+
+on_change_runs_its_command_after_an_outage_that_failed_a_read() {
+	reads_fail() { ! ls $m1/app >out 2>&1; }
+	start_on_change $d1 $m1/app -- touch ran
+	eventually watchers_ok 1
+	test ! -e ran
+	kill -STOP $(daemon_pid $d2)
+	eventually reads_fail
+	kill -CONT $(daemon_pid $d2)
+	eventually test -e ran
+}
+
+a_background_child_can_still_print_after_on_change_exits() {
+	mkfifo input
+	start_on_change $d1 $m1/app --initial -- sh -c 'timeout 60 cat input &'
+	eventually watchers_ok 1
+	kill $!
+	wait $!
+	echo alive >input
+	eventually grep -q alive log
+}
+
+publish_wait_reports_a_member_that_was_down_before_a_restart() {
+	echo 2 >new/f
+	expect_output 'exit 3: 0 of 0 on-change' publish_and_wait
+	assert_no_problems
+	expect_output 1 grep -c 'silent: n3' err
+}
+
+publish_waits_for_the_first_report_of_a_member() {
+	echo 2 >new/f
+	publish_and_wait >result &
+	eventually grep -qs 2 $m2/app/f
+	# Give the publish two seconds in which it could wrongly give up on n3.
+	timeout 2 tail --pid=$! -s 0.1 -f /dev/null || :
+	kill -CONT $(daemon_pid $d3)
+	wait
+	output_is <result 'exit 0: 0 of 0 on-change'
+	assert_no_problems
+}
