@@ -5,11 +5,14 @@
 
 #include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
+
+enum { N1, N2 }; /* Node indexes. */
 
 #ifdef __SANITIZE_THREAD__
-#define STORY_MS (8 * CLUSTER_WAIT_MS)
+#define CLIENT_TIMEOUT_MS (8 * CLUSTER_WAIT_MS)
 #else
-#define STORY_MS (2 * CLUSTER_WAIT_MS)
+#define CLIENT_TIMEOUT_MS (2 * CLUSTER_WAIT_MS)
 #endif
 
 static int ports[CLUSTER_NODES_MAX];
@@ -21,7 +24,7 @@ static void serve(struct cluster *c, int i)
 		 ports[i]);
 }
 
-static struct cluster *cluster_serving(int count, const char *options)
+static struct cluster *new_etcd_cluster(int count, const char *options)
 {
 	cluster_require();
 	struct cluster *c = cluster_new(count, options);
@@ -31,21 +34,21 @@ static struct cluster *cluster_serving(int count, const char *options)
 	return c;
 }
 
-/* Runs a story of users.py against some nodes. "13" stands for n1 and n3. */
-static void story(const char *name, const char *nodes)
+/* Runs a function of users.py against some nodes, such as "n1 n3". */
+static void run_client(const char *name, const char *nodes)
 {
 	const char *line = path("exec python3 -B tests/cluster/etcd/users.py %s", name);
 	struct run_result r;
 
-	for (; *nodes; nodes++)
-		line = path("%s %d", line, ports[*nodes - '1']);
-	run_command(&r, (const char *[]){"sh", "-c", line, NULL}, NULL, 0, STORY_MS);
+	for (; (nodes = strchr(nodes, 'n')); nodes++)
+		line = path("%s %d", line, ports[nodes[1] - '1']);
+	run_command(&r, (const char *[]){"sh", "-c", line, NULL}, NULL, 0, CLIENT_TIMEOUT_MS);
 	if (r.status != 0)
 		cluster_fail("%s: %s%s", name, r.out, r.err);
 	run_done(&r);
 }
 
-static void restart_with_root(struct cluster *c, int i, const char *root)
+static void restart_with_etcd_root(struct cluster *c, int i, const char *root)
 {
 	assert_int_equal(node_end(c, i), 0);
 	snprintf(c->nodes[i].options, sizeof(c->nodes[i].options),
@@ -54,17 +57,18 @@ static void restart_with_root(struct cluster *c, int i, const char *root)
 	cluster_leader(c);
 }
 
-static void rights_and_tokens_hold_on_all_members_at_once(void **state)
+static void etcd_permissions_and_tokens_apply_on_all_members_immediately(void **state)
 {
 	(void)state;
-	struct cluster *c = cluster_serving(3, "");
+	struct cluster *c = new_etcd_cluster(3, "");
 	cluster_start(c);
 
-	story("enable", "13");
-	story("guarded", "123");
+	run_client("enable_auth", "n1 n3");
+	run_client("assert_login_is_required", "n1 n2 n3");
 	script_says(c, "ctl2 log a/1 | grep -cw app", "1\n");
-	story("rights", "2");
-	story("changes", "123");
+	run_client("assert_permissions_are_enforced", "n2");
+	run_client("assert_auth_changes_apply_immediately", "n1 n2 n3");
+	/* All members end with the same state hash. */
 	cluster_settle(c);
 	script_says(c,
 		    "for d in $d1 $d2 $d3; do $ctl --endpoints $d status --hash |\n"
@@ -75,27 +79,30 @@ static void rights_and_tokens_hold_on_all_members_at_once(void **state)
 static void a_watch_does_not_pass_to_a_new_user_of_the_same_name(void **state)
 {
 	(void)state;
-	struct cluster *c = cluster_serving(3, "");
+	struct cluster *c = new_etcd_cluster(3, "");
 	cluster_start(c);
 
-	story("enable", "1");
+	run_client("enable_auth", "n1");
 	const int leader = cluster_leader(c), follower = (leader + 1) % 3;
 	setenv("LAGGING_PID", path("%d", c->nodes[follower].pid), 1);
-	story("namesake", path("%d%d", leader + 1, follower + 1));
+	run_client("assert_recreating_a_user_cancels_its_watch",
+		   path("n%d n%d", leader + 1, follower + 1));
 }
 
-static void nodes_with_a_root_above_or_below_refuse_all_clients(void **state)
+static void a_node_whose_etcd_root_overlaps_a_protected_one_refuses_clients(void **state)
 {
 	(void)state;
-	struct cluster *c = cluster_serving(3, "");
+	struct cluster *c = new_etcd_cluster(3, "");
 	cluster_start(c);
 
-	restart_with_root(c, 0, "keys");
-	restart_with_root(c, 1, "keys/a");
-	story("enable", "1");
-	story("closed", "23");
-	restart_with_root(c, 1, "keys2");
-	story("unguarded", "2");
+	/* n1 protects "keys". n2 serves a directory below it, and n3 the whole tree. */
+	restart_with_etcd_root(c, N1, "keys");
+	restart_with_etcd_root(c, N2, "keys/a");
+	run_client("enable_auth", "n1");
+	run_client("assert_all_clients_are_refused", "n2 n3");
+	restart_with_etcd_root(c, N2, "keys2");
+	run_client("assert_no_login_is_required", "n2");
+	/* doctor warns only once local users can read the protected keys as files. */
 	script_says(c,
 		    "ctl3 doctor | grep -c 'authentication is on' || :; chmod 755 $m3/keys\n"
 		    "ctl3 doctor | grep -c 'authentication is on for /keys,'",
@@ -103,109 +110,108 @@ static void nodes_with_a_root_above_or_below_refuse_all_clients(void **state)
 	script_refuses(c, "ctl3 etcd-auth disable keys2", 2, "/keys");
 	script_says(c, "ctl3 etcd-auth disable | grep -c 'off for /keys:'; ctl3 etcd-auth disable",
 		    "1\nauthentication is already off\n");
-	story("unguarded", "123");
+	run_client("assert_no_login_is_required", "n1 n2 n3");
 }
 
-static void users_outlast_a_crash_but_reach_no_mirror(void **state)
+static void etcd_users_survive_a_crash_and_are_not_sent_to_mirrors(void **state)
 {
 	(void)state;
-	struct cluster *c = cluster_serving(1, "");
+	struct cluster *c = new_etcd_cluster(1, "");
 
 	cluster_secret(c);
-	c->nodes[0].client_port = free_port();
+	c->nodes[N1].client_port = free_port();
 	cluster_start(c);
-	story("enable", "1");
-	node_kill(c, 0);
-	node_start(c, 0);
-	story("guarded", "1");
-	int mirror = mirror_up(c, mirror_key_file(c, 0, "all"), "1", NULL);
+	run_client("enable_auth", "n1");
+	node_kill(c, N1);
+	node_start(c, N1);
+	run_client("assert_login_is_required", "n1");
+	int mirror = mirror_up(c, mirror_key_file(c, N1, "all"), "1", NULL);
 	mirror_sync(c, mirror);
 	script_says(c, "test -e $m2/a/1", "");
 	assert_int_equal(node_end(c, mirror), 0);
-	script_says(c,
-		    "for place in $d1 $m1/a $d2 *.log; do grep -rsqF '$2a$10$' $place && echo "
-		    "$place; done |\n"
-		    "  sed \"s|$d1|member|\"",
-		    "member\n");
+	/* Only the member's data has a bcrypt hash. */
+	script_says(c, "grep -rsqF '$2a$10$' $d1", "");
+	script_says(c, "! grep -rsqF '$2a$10$' $m1/a $d2 log1 log2", "");
 }
 
-static void users_outlast_a_restore_and_reach_a_new_member(void **state)
+static void etcd_users_survive_a_restore_and_reach_a_new_member(void **state)
 {
 	(void)state;
-	struct cluster *c = cluster_serving(2, "");
+	struct cluster *c = new_etcd_cluster(2, "");
 
 	cluster_start(c);
-	story("enable", "1");
+	run_client("enable_auth", "n1");
 	script_says(c, "ctl1 snapshot save saved", NULL);
-	assert_int_equal(node_end(c, 0), 0);
-	assert_int_equal(node_end(c, 1), 0);
+	assert_int_equal(node_end(c, N1), 0);
+	assert_int_equal(node_end(c, N2), 0);
 	script_says(c, "rm -r $d1 $d2; $ctl snapshot restore saved $d1", NULL);
-	snprintf(c->nodes[0].cluster, sizeof(c->nodes[0].cluster), "n1=127.0.0.1:%d",
-		 c->nodes[0].port);
-	node_start(c, 0);
-	story("guarded", "1");
-	script_says(c, path("ctl1 member add n2 127.0.0.1:%d 2>&1", c->nodes[1].port), NULL);
-	node_start(c, 1);
-	script_says(c, path("grep -c 'installed a snapshot' %s", c->nodes[1].log), "1\n");
-	story("guarded", "12");
+	snprintf(c->nodes[N1].cluster, sizeof(c->nodes[N1].cluster), "n1=127.0.0.1:%d",
+		 c->nodes[N1].port);
+	node_start(c, N1);
+	run_client("assert_login_is_required", "n1");
+	script_says(c, path("ctl1 member add n2 127.0.0.1:%d 2>&1", c->nodes[N2].port), NULL);
+	node_start(c, N2);
+	script_says(c, path("grep -c 'installed a snapshot' %s", c->nodes[N2].log), "1\n");
+	run_client("assert_login_is_required", "n1 n2");
 }
 
 /* Turns each copy of a text into capitals in the store of n1, and recovers that node. */
 static void damage_and_recover(struct cluster *c, const char *text)
 {
-	assert_int_equal(node_end(c, 0), 0);
+	assert_int_equal(node_end(c, N1), 0);
 	script_says(c,
 		    path("LC_ALL=C sed -i 's|%s|\\U&|g' $d1/store/data.mdb\n"
 			 "$ctl recover $d1 2>&1 | grep -c 'etcd-auth disable /'",
 			 text),
 		    "1\n");
-	node_start(c, 0);
+	node_start(c, N1);
 	cluster_leader(c);
 }
 
-static void damaged_users_leave_the_port_closed(void **state)
+static void etcd_clients_are_refused_after_recover_finds_corrupt_users(void **state)
 {
 	(void)state;
-	struct cluster *c = cluster_serving(1, "etcd_root=keys");
+	struct cluster *c = new_etcd_cluster(1, "etcd_root=keys");
 
 	cluster_start(c);
-	story("enable", "1");
+	run_client("enable_auth", "n1");
+	/* This text begins each password hash. */
 	damage_and_recover(c, "$2a$10");
-	story("closed", "1");
+	run_client("assert_all_clients_are_refused", "n1");
 	script_says(c, "ctl1 etcd-auth disable / | grep -c 'off for /:'", "1\n");
-	story("enable", "1");
+	run_client("enable_auth", "n1");
 	/* This time the damage hits the name under which the users are stored. */
 	damage_and_recover(c, "auth/");
-	story("closed", "1");
+	run_client("assert_all_clients_are_refused", "n1");
 }
 
 static void a_majority_of_a_new_cluster_can_enable_authentication(void **state)
 {
 	(void)state;
-	struct cluster *c = cluster_serving(3, "timeout=25");
+	struct cluster *c = new_etcd_cluster(3, "timeout=25");
 
-	node_spawn(c, 0);
-	node_start(c, 1);
-	node_wait(c, 0);
+	node_spawn(c, N1);
+	node_start(c, N2);
+	node_wait(c, N1);
 	cluster_leader(c);
-	story("unguarded", "1");
-	story("enable", "1");
+	run_client("assert_no_login_is_required", "n1");
+	run_client("enable_auth", "n1");
 }
 
-static void a_narrow_role_takes_neither_the_room_nor_the_history_of_root(void **state)
+static void a_restricted_etcd_user_cannot_fill_the_quota_or_evict_history(void **state)
 {
 	static const char *const ways[] = {"add", "replace", "delete", "lease"};
 
 	for (size_t i = 0; i < sizeof(ways) / sizeof(ways[0]); i++) {
-		struct cluster *c = cluster_serving(1, "quota=16M");
+		struct cluster *c = new_etcd_cluster(1, "quota=16M");
 
 		cluster_start(c);
-		story("enable", "1");
+		run_client("enable_auth", "n1");
 		script_says(c, "echo good >$m1/f", "");
-		const int good = (int)node_number(c, 0, "revision");
+		const int good = (int)node_number(c, N1, "revision");
 		script_says(c, "echo bad >$m1/f", "");
 		setenv("WAY", ways[i], 1);
-		story("runaway", "1");
+		run_client("write_as_app_until_refused", "n1");
 		script_says(c, path("head -c 300K /dev/urandom >$m1/new; cat $m1/f@%d", good),
 			    "good\n");
 		assert_int_equal(cluster_teardown(state), 0);
@@ -217,13 +223,13 @@ static void a_narrow_role_takes_neither_the_room_nor_the_history_of_root(void **
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		TEST(rights_and_tokens_hold_on_all_members_at_once),
+		TEST(etcd_permissions_and_tokens_apply_on_all_members_immediately),
 		TEST(a_watch_does_not_pass_to_a_new_user_of_the_same_name),
-		TEST(nodes_with_a_root_above_or_below_refuse_all_clients),
-		TEST(users_outlast_a_crash_but_reach_no_mirror),
-		TEST(users_outlast_a_restore_and_reach_a_new_member),
-		TEST(a_narrow_role_takes_neither_the_room_nor_the_history_of_root),
-		TEST(damaged_users_leave_the_port_closed),
+		TEST(a_node_whose_etcd_root_overlaps_a_protected_one_refuses_clients),
+		TEST(etcd_users_survive_a_crash_and_are_not_sent_to_mirrors),
+		TEST(etcd_users_survive_a_restore_and_reach_a_new_member),
+		TEST(a_restricted_etcd_user_cannot_fill_the_quota_or_evict_history),
+		TEST(etcd_clients_are_refused_after_recover_finds_corrupt_users),
 		TEST(a_majority_of_a_new_cluster_can_enable_authentication),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);

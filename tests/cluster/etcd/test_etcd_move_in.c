@@ -22,16 +22,16 @@ static void run_steps(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		STEPS(revisions_versions_events_and_leases_stay, "history"),
+		STEPS(etcd_import_keeps_revisions_versions_events_and_leases, "history"),
 		STEPS(a_snapshot_without_keys_keeps_its_revision, "empty"),
-		STEPS(users_passwords_and_rights_stay, "users"),
-		STEPS(init_takes_no_revision_and_members_and_mirrors_join, "cluster"),
-		STEPS(a_node_with_another_root_warns, "other_root"),
-		STEPS(init_needs_a_root_for_the_keys, "no_root"),
+		STEPS(etcd_import_keeps_users_passwords_and_permissions, "users"),
+		STEPS(init_keeps_etcds_revision_and_other_machines_can_join, "cluster"),
+		STEPS(a_node_warns_if_etcd_root_differs_from_the_import, "other_root"),
+		STEPS(init_from_an_etcd_snapshot_requires_etcd_root, "no_root"),
 		STEPS(init_over_local_files_does_not_list_the_keys, "local_files"),
-		STEPS(a_damaged_file_gets_one_line_and_leaves_nothing, "damage"),
-		STEPS(a_small_quota_or_disk_is_refused, "limits"),
-		STEPS(an_interrupt_leaves_nothing, "interrupt"),
+		STEPS(etcd_import_refuses_a_damaged_file_and_leaves_nothing, "damage"),
+		STEPS(etcd_import_refuses_a_small_quota_or_disk, "limits"),
+		STEPS(an_interrupted_etcd_import_leaves_nothing, "interrupt"),
 	};
 	char steps[PATH_MAX];
 

@@ -1,4 +1,4 @@
-"""users.py STORY PORT...: one story of test_etcd_auth.c, told through etcd's JSON API.
+"""users.py FUNCTION PORT...: runs one step of test_etcd_auth.c through etcd's JSON API.
 
 The story "enable" comes first. Its user "app" may read and write below "a/", and write "w"."""
 import base64
@@ -44,7 +44,7 @@ def watch(port, token, key):
     return stream
 
 
-def enable():
+def enable_auth():
     port = PORTS[0]
     early = watch(PORTS[-1], None, "a/1")
     for name in "root", "app":
@@ -62,7 +62,7 @@ def enable():
     assert "user name is empty" in read(early)["cancel_reason"]
 
 
-def guarded():
+def assert_login_is_required():
     token = login(PORTS[0], "app")
     for port in PORTS:
         call(port, None, "kv/range", NO_USER, key=b64("a/1"), serializable=True)
@@ -72,8 +72,8 @@ def guarded():
         assert call(port, token, "kv/range", key=b64("a/1"))["count"] == "1"
 
 
-def changes():
-    """Each change holds on the next member at once."""
+def assert_auth_changes_apply_immediately():
+    """Each change holds on the next member immediately."""
     root, app = login(PORTS[0], "root"), login(PORTS[0], "app")
     for turn in range(30):
         here, there = PORTS[turn % 3], PORTS[(turn + 1) % 3]
@@ -94,7 +94,7 @@ def changes():
     assert read(stream)["canceled"]
 
 
-def rights():
+def assert_permissions_are_enforced():
     port = PORTS[0]
     root, app = login(port, "root"), login(port, "app")
     nested = {"request_txn": {"failure": [{"request_range": {"key": b64("w")}}]}}
@@ -119,14 +119,14 @@ def rights():
     call(port, app, "election/resign", DENIED, leader=leader)
 
 
-def closed():
+def assert_all_clients_are_refused():
     for port in PORTS:
         for path in "kv/range", "kv/put", "lease/grant", "auth/enable", "auth/authenticate":
             assert "above or below" in call(port, None, path, DENIED, key=b64("k"))["message"]
         assert read(post(port, None, "watch", create_request={"key": b64("k")}))["canceled"]
 
 
-def namesake():
+def assert_recreating_a_user_cancels_its_watch():
     """The second node is paused, so it applies the deletion and the new user in one go."""
     port, lagging, pid = *PORTS, int(os.environ["LAGGING_PID"])
     root = login(port, "root")
@@ -141,7 +141,7 @@ def namesake():
     assert answer.get("canceled"), answer
 
 
-def runaway():
+def write_as_app_until_refused():
     """The user "app" writes in the way that WAY names, and is refused within a quota of 16 MiB."""
     port, way = PORTS[0], os.environ["WAY"]
     root, app = login(port, "root"), login(port, "app")
@@ -163,7 +163,7 @@ def runaway():
     call(port, app, "kv/deleterange", key=key)
 
 
-def unguarded():
+def assert_no_login_is_required():
     for port in PORTS:
         call(port, None, "kv/put", key=b64("k"))
 

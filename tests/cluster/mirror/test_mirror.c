@@ -9,6 +9,10 @@
 #include <stdlib.h>
 #include <string.h>
 
+enum { N1, N2 }; /* Node indexes. */
+
+#define SMALL_DISK_MB 16
+
 struct content {
 	const char *file;
 	const char *text;
@@ -35,19 +39,14 @@ static struct cluster *member_and_mirror(const char **key)
 {
 	struct cluster *c = mirrors_cluster(1, "");
 
-	script_says(
-		c,
-		"cd $m1; mkdir -p web/sub tls/web tls/db db; echo one >web/f; echo crt "
-		">tls/web/crt;"
-		"echo HIDDEN >db/HIDDEN; echo HIDDEN >tls/db/key; setfattr -n user.a -v HIDDEN tls;"
-		"head -c 1000000 /dev/urandom >web/big; ln -s f web/link",
-		"");
-	*key = mirror_key_file(c, 0, "web --only web --only tls/web");
+	script_says(c, "create_mirrored_and_hidden_files", "");
+	*key = mirror_key_file(c, N1, "web --only web --only tls/web");
 	mirror_up(c, *key, "1", NULL);
 	return c;
 }
 
-static void a_mirror_has_only_its_paths(void **state)
+/* The key covers web and tls/web. All other files contain the word HIDDEN. */
+static void a_mirror_receives_only_the_paths_of_its_key(void **state)
 {
 	const char *key;
 	struct cluster *c = member_and_mirror(&key);
@@ -60,15 +59,16 @@ static void a_mirror_has_only_its_paths(void **state)
 		    "cd $m1; echo HIDDEN >>db/HIDDEN; mv web/big db/; mv db/big web/back; echo two "
 		    ">web/f",
 		    "");
-	await_file(c, 1, "web/f", "two\n");
+	await_file(c, N2, "web/f", "two\n");
 	script_says(c,
 		    "cmp $m1/web/back $m2/web/back; cat $m2/web/f@-1; ! grep -rq HIDDEN $d2/store",
 		    "one\n");
 	script_refuses(c, "touch $m2/web/f", 1, "Read-only file system");
-	assert_int_equal(node_number(c, 1, "jumps"), 1);
+	/* "jumps" counts snapshot transfers. Only the initial one was needed. */
+	assert_int_equal(node_number(c, N2, "jumps"), 1);
 }
 
-static void a_large_change_arrives_as_one_revision(void **state)
+static void a_large_change_reaches_a_mirror_as_one_revision(void **state)
 {
 	const char *key;
 	struct cluster *c = member_and_mirror(&key);
@@ -79,70 +79,74 @@ static void a_large_change_arrives_as_one_revision(void **state)
 		    "done;"
 		    "mv $m1/db/t $m1/web/t",
 		    "");
-	mirror_sync(c, 1);
-	const uint64_t revision = node_number(c, 0, "revision");
-	const uint64_t received = node_number(c, 1, "received_bytes");
+	mirror_sync(c, N2);
+	const uint64_t revision = node_number(c, N1, "revision");
+	const uint64_t received = node_number(c, N2, "received_bytes");
 	script_says(c, path("diff -r $m1/web $m2/web; test ! -e $m2/web/t@%d", (int)revision - 1),
 		    "");
 	script_says(c,
 		    "mv $m1/web/t $m1/web/u; printf x | dd of=$m1/web/u/1 conv=notrunc status=none",
 		    "");
-	mirror_sync(c, 1);
+	mirror_sync(c, N2);
 	script_says(c, "diff -r $m1/web $m2/web", "");
-	assert_in_range(node_number(c, 1, "received_bytes") - received, 1, 4000);
+	/* The rename and the one-byte edit have not sent the 9 MB again. */
+	assert_in_range(node_number(c, N2, "received_bytes") - received, 1, 4000);
 }
 
-static void a_file_with_many_names_is_sent_once(void **state)
+static void a_hard_linked_file_is_sent_to_a_mirror_once(void **state)
 {
 	const char *key;
 	struct cluster *c = member_and_mirror(&key);
 
 	(void)state;
-	const uint64_t received = node_number(c, 1, "received_bytes");
+	const uint64_t received = node_number(c, N2, "received_bytes");
+	/* Two files of 500 kB have six names each. */
 	script_says(c,
 		    "mkdir $m1/db/t; cd $m1/db/t; for f in a b; do head -c 500000 /dev/urandom >$f;"
 		    "for i in 1 2 3 4 5; do ln $f $i$f; done; done; mv $m1/db/t $m1/web/t",
 		    "");
-	mirror_sync(c, 1);
-	assert_in_range(node_number(c, 1, "received_bytes") - received, 1000000, 1100000);
+	mirror_sync(c, N2);
+	assert_in_range(node_number(c, N2, "received_bytes") - received, 1000000, 1100000);
+	/* A new mirror, fed by n2, also needs the 1 MB of web/big. */
 	const int late = mirror_up(c, key, "2", NULL);
 	assert_in_range(node_number(c, late, "received_bytes"), 2000000, 2100000);
 	script_says(c, "diff -r $m1/web $m2/web; diff -r $m1/web $m3/web", "");
 }
 
-static void a_mirror_boots_alone_and_then_fetches_what_differs(void **state)
+static void a_mirror_starts_offline_and_later_fetches_only_differences(void **state)
 {
 	const char *key;
 	struct cluster *c = member_and_mirror(&key);
 
 	(void)state;
 	script_says(c, "echo two >$m1/web/f", "");
-	await_file(c, 1, "web/f", "two\n");
-	node_kill(c, 1);
+	await_file(c, N2, "web/f", "two\n");
+	node_kill(c, N2);
 	script_says(c,
 		    "cd $m1; echo three >web/f; rm web/link; echo more >>web/big; echo >db/x;"
 		    "ctl1 compact $(sed -n 's/^revision: //p' @status) >/dev/null",
 		    "");
-	node_stop(c, 0);
-	node_start(c, 1);
+	node_stop(c, N1);
+	node_start(c, N2);
 	script_says(c, "cat $m2/web/f", "two\n");
-	mirror_await(c, 1, "health", "does not answer");
-	node_continue(c, 0);
-	mirror_sync(c, 1);
-	await_file(c, 1, "web/f", "three\n");
+	mirror_await(c, N2, "health", "does not answer");
+	node_continue(c, N1);
+	mirror_sync(c, N2);
+	await_file(c, N2, "web/f", "three\n");
 	script_says(c, "diff -r $m1/web $m2/web", "");
-	assert_int_equal(node_number(c, 1, "jumps"), 1);
-	assert_in_range(node_number(c, 1, "received_bytes"), 1, 40000);
+	/* The compaction has forced one snapshot transfer, which skipped most of web/big (1 MB). */
+	assert_int_equal(node_number(c, N2, "jumps"), 1);
+	assert_in_range(node_number(c, N2, "received_bytes"), 1, 40000);
 }
 
-static void a_chain_of_mirrors_survives_its_upstreams(void **state)
+static void a_chain_of_mirrors_fails_over_when_its_upstream_member_dies(void **state)
 {
 	struct cluster *c = mirrors_cluster(3, "");
 	char upstream[128];
 
 	(void)state;
 	script_says(c, "mkdir $m1/web $m1/db; echo 0 >$m1/web/f", "");
-	const int site = mirror_up(c, mirror_key_file(c, 0, "site"), "123", NULL);
+	const int site = mirror_up(c, mirror_key_file(c, N1, "site"), "123", NULL);
 	const int leaf = mirror_up(c, mirror_key_file(c, site, "site/web --only web"), "4",
 				   "consistency=linearizable");
 	for (int i = 1; i <= 20; i++) {
@@ -150,6 +154,7 @@ static void a_chain_of_mirrors_survives_its_upstreams(void **state)
 				 0);
 		assert_true(file_is(path("%s/web/f", c->nodes[leaf].mount), path("%d", i)));
 	}
+	/* Kill the member that the site follows. */
 	assert_true(node_field(c, site, "upstream", upstream, sizeof(upstream)));
 	int followed = 0;
 	while (c->nodes[followed].client_port != strtol(strchr(upstream, ':') + 1, NULL, 10))
@@ -160,13 +165,13 @@ static void a_chain_of_mirrors_survives_its_upstreams(void **state)
 	await_file(c, leaf, "web/f", "on");
 }
 
-static void a_revoked_key_ends_in_the_whole_tree(void **state)
+static void revoking_a_key_stops_its_mirrors_at_every_level(void **state)
 {
 	struct cluster *c = mirrors_cluster(1, "");
 
 	(void)state;
 	script_says(c, "echo one >$m1/f", "");
-	const char *key = mirror_key_file(c, 0, "site");
+	const char *key = mirror_key_file(c, N1, "site");
 	const int site = mirror_up(c, key, "1", NULL), twin = mirror_up(c, key, "2", NULL);
 	const int web = mirror_up(c, mirror_key_file(c, site, "site/web"), "2", NULL);
 	script_says(c, "ctl1 mirror revoke site/web; echo two >$m1/f", NULL);
@@ -175,6 +180,7 @@ static void a_revoked_key_ends_in_the_whole_tree(void **state)
 	script_says(c, "ctl1 mirror revoke site; echo three >$m1/f", NULL);
 	mirror_await(c, site, "health", "revoked");
 	mirror_await(c, twin, "health", "revoked");
+	/* site, twin and web each keep what they had when they were revoked. */
 	script_says(c, "cat $m2/f $m3/f $m4/f", "two\ntwo\none\n");
 	script_says(c, path("ctl1 mirror key site >%s", key), "");
 	kill(c->nodes[site].pid, SIGHUP);
@@ -182,14 +188,14 @@ static void a_revoked_key_ends_in_the_whole_tree(void **state)
 }
 
 /* A wiped cluster with the same three members gets the same cluster id again. Only its random birth
- * number tells it from the old cluster. */
-static void a_wiped_cluster_is_refused_until_a_reset(void **state)
+ * number distinguishes it from the old cluster. */
+static void a_mirror_refuses_a_wiped_cluster_until_it_is_reset(void **state)
 {
 	struct cluster *c = mirrors_cluster(3, "");
 
 	(void)state;
 	script_says(c, "echo old >$m1/f", "");
-	const int mirror = mirror_up(c, mirror_key_file(c, 0, "web"), "123", NULL);
+	const int mirror = mirror_up(c, mirror_key_file(c, N1, "web"), "123", NULL);
 	for (int i = 0; i < 3; i++)
 		node_end(c, i);
 	for (int i = 0; i < 3; i++) {
@@ -206,33 +212,33 @@ static void a_wiped_cluster_is_refused_until_a_reset(void **state)
 	await_file(c, mirror, "f", "newer\n");
 }
 
-static void a_cluster_that_was_put_back_is_refused(void **state)
+static void a_mirror_refuses_a_member_that_runs_on_an_old_copy_of_its_data(void **state)
 {
 	const char *key;
 	struct cluster *c = member_and_mirror(&key);
 
 	(void)state;
-	node_end(c, 0);
+	node_end(c, N1);
 	script_says(c, "cp -a $d1 saved", "");
-	node_start(c, 0);
+	node_start(c, N1);
 	script_says(c, "echo two >$m1/web/f", "");
-	await_file(c, 1, "web/f", "two\n");
-	node_end(c, 0);
+	await_file(c, N2, "web/f", "two\n");
+	node_end(c, N1);
 	script_says(c, "rm -r $d1; mv saved $d1", "");
-	node_start(c, 0);
-	mirror_await(c, 1, "health", "is behind this mirror");
+	node_start(c, N1);
+	mirror_await(c, N2, "health", "is behind this mirror");
 	script_says(c, "for i in 1 2 3; do echo other >$m1/web/f; done", "");
-	mirror_await(c, 1, "health", "has another history");
+	mirror_await(c, N2, "health", "has another history");
 	script_says(c, "cat $m2/web/f", "two\n");
 }
 
-static void a_key_of_another_label_feeds_nothing(void **state)
+static void a_mirror_refuses_to_feed_a_mirror_with_an_unrelated_label(void **state)
 {
 	const char *key;
 	struct cluster *c = member_and_mirror(&key);
 
 	(void)state;
-	const char *other = mirror_key_file(c, 0, "other --only web");
+	const char *other = mirror_key_file(c, N1, "other --only web");
 	const int mirror = mirror_up(c, other, "1", NULL);
 	node_end(c, mirror);
 	mirror_configure(c, mirror, other, "2", NULL);
@@ -241,50 +247,48 @@ static void a_key_of_another_label_feeds_nothing(void **state)
 	script_says(c, "cat $m3/web/f", "one\n");
 }
 
-static void a_new_key_brings_other_paths(void **state)
+static void a_mirror_drops_the_paths_that_its_new_key_lacks(void **state)
 {
 	const char *key;
 	struct cluster *c = member_and_mirror(&key);
 
 	(void)state;
-	node_end(c, 1);
-	mirror_configure(c, 1, mirror_key_file(c, 0, "web --only tls/web"), "1", NULL);
-	node_start(c, 1);
+	node_end(c, N2);
+	mirror_configure(c, N2, mirror_key_file(c, N1, "web --only tls/web"), "1", NULL);
+	node_start(c, N2);
 	script_says(c, "cd $m2; find . | sort | xargs", ". ./tls ./tls/web ./tls/web/crt\n");
 }
 
-static void a_check_repairs_a_damaged_copy(void **state)
+static void a_mirror_detects_and_repairs_a_corrupt_store_at_startup(void **state)
 {
 	const char *key;
 	struct cluster *c = member_and_mirror(&key);
 
 	(void)state;
 	script_says(c, "yes NEEDLE | head -c 20000 >$m1/web/g", "");
-	mirror_sync(c, 1);
-	node_end(c, 1);
-	node_start(c, 1);
-	mirror_await(c, 1, "checks", "1");
-	assert_int_equal(node_number(c, 1, "jumps"), 0);
-	node_end(c, 1);
-	script_says(c,
-		    "at=$(grep -abo NEEDLE $d2/store/data.mdb | sed -n '100s/:.*//p');"
-		    "printf X | dd of=$d2/store/data.mdb bs=1 seek=$at conv=notrunc status=none",
-		    "");
-	node_start(c, 1);
-	char *text = file_load(path("%s/web/g", c->nodes[0].mount), &(size_t){0});
-	await_file(c, 1, "web/g", text);
+	mirror_sync(c, N2);
+	node_end(c, N2);
+	node_start(c, N2);
+	/* The check of an intact store causes no snapshot transfer ("jump"). */
+	mirror_await(c, N2, "checks", "1");
+	assert_int_equal(node_number(c, N2, "jumps"), 0);
+	node_end(c, N2);
+	script_says(c, "corrupt_one_byte_in_the_store_of_n2", "");
+	node_start(c, N2);
+	char *text = file_load(path("%s/web/g", c->nodes[N1].mount), &(size_t){0});
+	await_file(c, N2, "web/g", text);
 	free(text);
 	script_says(c, "grep -c 'copy differs' log2", "1\n");
 }
 
-static void on_a_full_disk_a_mirror_serves_what_it_has(void **state)
+static void a_mirror_with_a_full_disk_serves_old_files_and_recovers(void **state)
 {
 	struct cluster *c = mirrors_cluster(1, "");
 
 	(void)state;
 	script_says(c, "echo one >$m1/f", "");
-	const int mirror = mirror_add(c, mirror_key_file(c, 0, "web"), "1", NULL);
-	disk_mount(c->nodes[mirror].data, 16);
+	const int mirror = mirror_add(c, mirror_key_file(c, N1, "web"), "1", NULL);
+	disk_mount(c->nodes[mirror].data, SMALL_DISK_MB);
 	node_start(c, mirror);
 	script_says(
 		c,
@@ -297,15 +301,15 @@ static void on_a_full_disk_a_mirror_serves_what_it_has(void **state)
 	script_says(c, "cmp $m1/big $m2/big", "");
 }
 
-/* The disk has no room for the first byte of the journal. */
-static void a_full_disk_costs_no_new_copy(void **state)
+/* The disk has no space for the first byte of the journal. */
+static void a_mirror_recovers_from_a_full_disk_without_a_new_snapshot(void **state)
 {
 	struct cluster *c = mirrors_cluster(1, "");
 
 	(void)state;
 	script_says(c, "echo one >$m1/f", "");
-	const int mirror = mirror_add(c, mirror_key_file(c, 0, "web"), "1", NULL);
-	disk_mount(c->nodes[mirror].data, 16);
+	const int mirror = mirror_add(c, mirror_key_file(c, N1, "web"), "1", NULL);
+	disk_mount(c->nodes[mirror].data, SMALL_DISK_MB);
 	node_start(c, mirror);
 	script_says(c, "cat $m2/f", "one\n");
 	disk_fill(c->nodes[mirror].data);
@@ -314,23 +318,24 @@ static void a_full_disk_costs_no_new_copy(void **state)
 	script_says(c, "rm $d2/ballast", "");
 	await_file(c, mirror, "f", "two\n");
 	mirror_await(c, mirror, "health", "ok");
+	/* This counts only the initial snapshot transfer. */
 	assert_int_equal(node_number(c, mirror, "jumps"), 1);
 }
 
 static bool mirror_is_nearly_empty(void *c)
 {
-	return node_number(c, 1, "used_bytes") < 500 << 10;
+	return node_number(c, N2, "used_bytes") < 500 << 10;
 }
 
 /* The store has free pages. The disk has space for a few batches, but not for their padding. */
-static void the_journal_gives_its_space_back_to_a_full_disk(void **state)
+static void a_mirror_trims_its_journal_to_keep_following_on_a_full_disk(void **state)
 {
 	struct cluster *c = mirrors_cluster(1, "");
 
 	(void)state;
 	script_says(c, "head -c 1M /dev/urandom >$m1/big", "");
-	const int mirror = mirror_add(c, mirror_key_file(c, 0, "web"), "1", NULL);
-	disk_mount(c->nodes[mirror].data, 16);
+	const int mirror = mirror_add(c, mirror_key_file(c, N1, "web"), "1", NULL);
+	disk_mount(c->nodes[mirror].data, SMALL_DISK_MB);
 	node_start(c, mirror);
 	script_says(c, "cmp $m1/big $m2/big; rm $m1/big", "");
 	/* A mirror that missed the deletion would fetch a new store, which has no free pages. */
@@ -357,19 +362,21 @@ static void save_large_versions(struct cluster *c, int count)
 			 "echo %d >$m1/f",
 			 count, count),
 		    "");
-	await_file(c, 1, "f", path("%d\n", count));
+	await_file(c, N2, "f", path("%d\n", count));
 }
 
 static bool mirror_has_little_history(void *c)
 {
-	return node_number(c, 1, "used_bytes") < 17 << 20;
+	return node_number(c, N2, "used_bytes") < 17 << 20;
 }
 
-static void follow_on_a_small_disk(bool loses_reserve)
+enum reserve_file { RESERVE_KEPT, RESERVE_DELETED };
+
+static void assert_mirror_keeps_following_on_a_small_disk(enum reserve_file reserve)
 {
 	struct cluster *c = mirrors_cluster(1, "");
 
-	const int mirror = mirror_add(c, mirror_key_file(c, 0, "web"), "1", NULL);
+	const int mirror = mirror_add(c, mirror_key_file(c, N1, "web"), "1", NULL);
 	disk_mount(c->nodes[mirror].data, 56);
 	node_start(c, mirror);
 	save_large_versions(c, 30);
@@ -377,35 +384,37 @@ static void follow_on_a_small_disk(bool loses_reserve)
 		    "");
 	assert_false(mirror_has_little_history(c));
 	/* The mirror starts on a disk that another program has filled, and has no upstream. */
-	node_end(c, 0);
+	node_end(c, N1);
 	node_kill(c, mirror);
-	script_says(c, loses_reserve ? "rm $d2/reserve" : "test -s $d2/reserve", "");
+	script_says(c, reserve == RESERVE_DELETED ? "rm $d2/reserve" : "test -s $d2/reserve", "");
 	disk_fill(c->nodes[mirror].data);
 	node_start(c, mirror);
 	if (!wait_until(mirror_has_little_history, c, CLUSTER_WAIT_MS))
 		cluster_fail("the mirror keeps its history");
-	node_start(c, 0);
+	node_start(c, N1);
 	cluster_leader(c);
 	save_large_versions(c, 6);
 	script_says(c, "cmp $m1/big $m2/big", "");
 	assert_int_equal(node_number(c, mirror, "jumps"), 0);
 }
 
-static void a_mirror_gives_up_history_for_its_disk(void **state)
+/* The mirror follows 60 MiB of versions on a disk of 56 MiB, which another program then fills. */
+static void a_mirror_deletes_history_to_fit_its_disk(void **state)
 {
 	(void)state;
-	follow_on_a_small_disk(false);
+	assert_mirror_keeps_following_on_a_small_disk(RESERVE_KEPT);
 }
 
-static void a_mirror_gives_free_pages_back_to_a_full_disk(void **state)
+/* The reserve is a file that the mirror deletes when it needs space to compact its history. */
+static void a_mirror_without_a_reserve_releases_free_pages_on_a_full_disk(void **state)
 {
 	(void)state;
-	follow_on_a_small_disk(true);
+	assert_mirror_keeps_following_on_a_small_disk(RESERVE_DELETED);
 }
 
 static bool mirror_has_small_file(void *c)
 {
-	return node_number(c, 1, "db_bytes") < 17 << 20;
+	return node_number(c, N2, "db_bytes") < 17 << 20;
 }
 
 /* A store that has only grown has too few free pages for the commits of compaction. */
@@ -414,7 +423,7 @@ static void an_idle_mirror_uses_its_reserve_to_delete_history(void **state)
 	struct cluster *c = mirrors_cluster(1, "");
 
 	(void)state;
-	const int mirror = mirror_add(c, mirror_key_file(c, 0, "web"), "1", NULL);
+	const int mirror = mirror_add(c, mirror_key_file(c, N1, "web"), "1", NULL);
 	disk_mount(c->nodes[mirror].data, 128);
 	node_start(c, mirror);
 	script_says(c,
@@ -436,8 +445,8 @@ static void members_and_mirrors_refuse_each_others_data(void **state)
 	struct cluster *c = member_and_mirror(&key);
 
 	(void)state;
-	node_end(c, 0);
-	node_end(c, 1);
+	node_end(c, N1);
+	node_end(c, N2);
 	script_refuses(c, path("%s $d2 $m2", tallyfs_binary()), 1, "holds the copy of a mirror");
 	script_refuses(c, path("%s $d1 $m1 -o mirror=localhost,secret=%s", tallyfs_binary(), key),
 		       1, "holds the data of a member");
@@ -447,24 +456,25 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 #define TEST(name) cmocka_unit_test_teardown(name, cluster_teardown)
-		TEST(a_mirror_has_only_its_paths),
-		TEST(a_large_change_arrives_as_one_revision),
-		TEST(a_file_with_many_names_is_sent_once),
-		TEST(a_mirror_boots_alone_and_then_fetches_what_differs),
-		TEST(a_chain_of_mirrors_survives_its_upstreams),
-		TEST(a_revoked_key_ends_in_the_whole_tree),
-		TEST(a_wiped_cluster_is_refused_until_a_reset),
-		TEST(a_cluster_that_was_put_back_is_refused),
-		TEST(a_key_of_another_label_feeds_nothing),
-		TEST(a_new_key_brings_other_paths),
-		TEST(a_check_repairs_a_damaged_copy),
-		TEST(on_a_full_disk_a_mirror_serves_what_it_has),
-		TEST(a_full_disk_costs_no_new_copy),
-		TEST(the_journal_gives_its_space_back_to_a_full_disk),
-		TEST(a_mirror_gives_up_history_for_its_disk),
-		TEST(a_mirror_gives_free_pages_back_to_a_full_disk),
+		TEST(a_mirror_receives_only_the_paths_of_its_key),
+		TEST(a_large_change_reaches_a_mirror_as_one_revision),
+		TEST(a_hard_linked_file_is_sent_to_a_mirror_once),
+		TEST(a_mirror_starts_offline_and_later_fetches_only_differences),
+		TEST(a_chain_of_mirrors_fails_over_when_its_upstream_member_dies),
+		TEST(revoking_a_key_stops_its_mirrors_at_every_level),
+		TEST(a_mirror_refuses_a_wiped_cluster_until_it_is_reset),
+		TEST(a_mirror_refuses_a_member_that_runs_on_an_old_copy_of_its_data),
+		TEST(a_mirror_refuses_to_feed_a_mirror_with_an_unrelated_label),
+		TEST(a_mirror_drops_the_paths_that_its_new_key_lacks),
+		TEST(a_mirror_detects_and_repairs_a_corrupt_store_at_startup),
+		TEST(a_mirror_with_a_full_disk_serves_old_files_and_recovers),
+		TEST(a_mirror_recovers_from_a_full_disk_without_a_new_snapshot),
+		TEST(a_mirror_trims_its_journal_to_keep_following_on_a_full_disk),
+		TEST(a_mirror_deletes_history_to_fit_its_disk),
+		TEST(a_mirror_without_a_reserve_releases_free_pages_on_a_full_disk),
 		TEST(an_idle_mirror_uses_its_reserve_to_delete_history),
 		TEST(members_and_mirrors_refuse_each_others_data),
 	};
+	script_use("tests/cluster/mirror/mirror.sh");
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

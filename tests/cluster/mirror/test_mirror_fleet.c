@@ -11,8 +11,10 @@
 #include <stdlib.h>
 #include <string.h>
 
+enum { N1, N2, N3, N4, N5, N6 }; /* Node indexes. */
+
 /* Prints NAME LABEL STATE for each mirror, all in one line. */
-#define STATES " mirror list | cut -d' ' -f1,2,6 | xargs"
+#define LIST_MIRROR_STATES " mirror list | cut -d' ' -f1,2,6 | xargs"
 
 struct awaited {
 	const struct cluster *c;
@@ -42,26 +44,30 @@ static void await_output(const struct cluster *c, const char *script, const char
 }
 
 /* Starts the members n1 to n3, and these mirrors: n4 on n1, n5 on n4, and n6 on n2. */
-static struct cluster *two_levels(const char **db_key)
+static struct cluster *cluster_with_two_levels_of_mirrors(const char **db_key)
 {
 	struct cluster *c = mirrors_cluster(3, "");
 
 	script_says(c, "mkdir $m1/web $m1/mail $m1/db new; echo 1 >new/f", "");
-	mirror_up(c, mirror_key_file(c, 0, "site --only web --only mail"), "1", NULL);
-	mirror_up(c, mirror_key_file(c, 0, "site/web --only web"), "4", NULL);
-	*db_key = mirror_key_file(c, 0, "db --only db");
+	mirror_up(c, mirror_key_file(c, N1, "site --only web --only mail"), "1", NULL);
+	mirror_up(c, mirror_key_file(c, N1, "site/web --only web"), "4", NULL);
+	*db_key = mirror_key_file(c, N1, "db --only db");
 	mirror_up(c, *db_key, "2", NULL);
-	await_output(c, "ctl3" STATES, "n6 db current n4 site current n5 site/web current\n");
+	await_output(c, "ctl3" LIST_MIRROR_STATES,
+		     "n6 db current n4 site current n5 site/web current\n");
 	return c;
 }
 
-static void each_member_shows_the_whole_fleet(void **state)
+/* n1 to n3 are members. The mirror n4 follows n1, n5 follows n4, and n6 follows n2. */
+static void every_member_lists_all_mirrors_of_the_cluster(void **state)
 {
 	const char *db_key;
-	struct cluster *c = two_levels(&db_key);
+	struct cluster *c = cluster_with_two_levels_of_mirrors(&db_key);
 
 	(void)state;
-	script_says(c, "ctl1 mirror list | cut -d' ' -f1-4,7; ctl4" STATES "; ctl5 mirror list",
+	script_says(c,
+		    "ctl1 mirror list | cut -d' ' -f1-4,7; ctl4" LIST_MIRROR_STATES
+		    "; ctl5 mirror list",
 		    "n6 db 0 " TALLYFS_VERSION " ok\n"
 		    "n4 site 0 " TALLYFS_VERSION " ok\n"
 		    "n5 site/web 0 " TALLYFS_VERSION " ok\n"
@@ -79,49 +85,41 @@ static void each_member_shows_the_whole_fleet(void **state)
 		    "tallyfs_fleet_mirrors_silent 0 tallyfs_fleet_mirrors 1 "
 		    "tallyfs_fleet_mirrors_behind 0 tallyfs_fleet_mirrors_silent 0\n");
 
-	assert_int_equal(node_end(c, 5), 0);
-	mirror_configure(c, 5, db_key, "3", NULL);
-	node_start(c, 5);
+	/* A mirror that moves to another member is listed once. */
+	assert_int_equal(node_end(c, N6), 0);
+	mirror_configure(c, N6, db_key, "3", NULL);
+	node_start(c, N6);
 	script_says(
-		c, "ctl1 publish new db --wait | tail -1; cat $m6/db/f; ctl2" STATES,
+		c, "ctl1 publish new db --wait | tail -1; cat $m6/db/f; ctl2" LIST_MIRROR_STATES,
 		"3 of 3 mirrors have it\n1\nn6 db current n4 site current n5 site/web current\n");
 
-	node_stop(c, 1);
+	node_stop(c, N2);
 	cluster_leader(c);
 	script_says(c, "ctl1 mirror list 2>&1 | sed 1,3d",
 		    "tallyctl: the member n2 does not answer, so its mirrors may be missing from "
 		    "this list\n");
-	node_continue(c, 1);
-	script_says(c, "ctl1 mirror revoke site >/dev/null; ctl1" STATES, "n6 db current\n");
+	node_continue(c, N2);
+	script_says(c, "ctl1 mirror revoke site >/dev/null; ctl1" LIST_MIRROR_STATES,
+		    "n6 db current\n");
 }
 
-static void publish_waits_for_the_mirrors_that_a_change_concerns(void **state)
+static void publish_wait_waits_only_for_mirrors_of_the_changed_path(void **state)
 {
 	const char *db_key;
-	struct cluster *c = two_levels(&db_key);
+	struct cluster *c = cluster_with_two_levels_of_mirrors(&db_key);
 
 	(void)state;
-	mirror_up(c, mirror_key_file(c, 0, "site/web --only web"), "4", NULL);
+	mirror_up(c, mirror_key_file(c, N1, "site/web --only web"), "4", NULL);
 	await_output(c, "ctl3 mirror list | wc -l", "4\n");
 	script_says(c, "ctl3 publish new web --wait | tail -1; cat $m5/web/f $m7/web/f",
 		    "4 of 4 mirrors have it\n1\n1\n");
 
 	/* A frozen mirror sends no new request. So its upstream alone must work out that a change
 	 * outside the mirror's paths causes no lag. */
-	node_stop(c, 4);
+	node_stop(c, N5);
 	script_says(c, "ctl3 publish new mail --wait | tail -1", "4 of 4 mirrors have it\n");
-	script_says(c,
-		    "echo 2 >new/f; ctl3 publish new web --wait --timeout 2s >out 2>err || echo $?;"
-		    "grep -c 'the mirror n5 (site/web) lacks revision .*: it is at' err",
-		    "3\n1\n");
-	script_says(c,
-		    "ctl3 publish new web --wait --json 2>err >out || echo $?; grep -o "
-		    "'\"mirrors\".*' out",
-		    "3\n\"mirrors\":{\"count\":4,\"current\":3,\"behind\":[],\"silent\":[\"n5\"],"
-		    "\"unanswered\":[]}}\n");
-	script_says(c, "grep -c 'n5 .* has been silent' err; ctl1 status | tail -1",
-		    "1\n4 mirrors: 3 current, 0 behind, 1 silent\n");
-	node_continue(c, 4);
+	script_says(c, "assert_publish_of_web_reports_n5_behind_then_silent", "");
+	node_continue(c, N5);
 	await_output(c, "ctl3 status | tail -1", "4 mirrors: 4 current, 0 behind, 0 silent\n");
 }
 
@@ -131,16 +129,16 @@ static void a_mirror_of_a_wiped_cluster_is_listed_as_refused(void **state)
 
 	(void)state;
 	script_says(c, "for i in 1 2 3 4 5; do echo $i >$m1/f; done", "");
-	mirror_sync(c, mirror_up(c, mirror_key_file(c, 0, "all"), "1", NULL));
-	assert_int_equal(node_end(c, 0), 0);
-	dir_remove(c->nodes[0].data);
-	node_start(c, 0);
+	mirror_sync(c, mirror_up(c, mirror_key_file(c, N1, "all"), "1", NULL));
+	assert_int_equal(node_end(c, N1), 0);
+	dir_remove(c->nodes[N1].data);
+	node_start(c, N1);
 	await_output(c, "ctl1 mirror list | cut -d' ' -f1,3,6", "n2 - refused\n");
 }
 
 /* Reports `count` mirrors to n1, as the mirror "gate". The reporter knows no cluster, so the member
  * lists them all as refused. */
-static void report_many(const struct cluster *c, const char *key_file, int count)
+static void report_fake_mirrors(const struct cluster *c, const char *key_file, int count)
 {
 	struct feed_request request = {.type = FEED_REPORT, .sender.name = "gate"};
 	struct fleet_row row = {
@@ -152,7 +150,7 @@ static void report_many(const struct cluster *c, const char *key_file, int count
 	struct error why;
 
 	assert_int_equal(keyring_load(key_file, &keyring, &why), 0);
-	assert_int_equal(link_open(&u.link, path("127.0.0.1:%d", c->nodes[0].client_port)), 0);
+	assert_int_equal(link_open(&u.link, path("127.0.0.1:%d", c->nodes[N1].client_port)), 0);
 	for (int i = 1; i <= count; i++) {
 		snprintf(row.sender.name, sizeof(row.sender.name), "web%06d", i);
 		fleet_row_encode(&rows, &row);
@@ -171,16 +169,16 @@ static void report_many(const struct cluster *c, const char *key_file, int count
 }
 
 /* FLEET_MIRRORS=100000 makes a large run. */
-static void a_table_of_many_pages_reaches_another_member(void **state)
+static void mirror_list_shows_thousands_of_mirrors_of_another_member(void **state)
 {
 	const char *wanted = getenv("FLEET_MIRRORS");
 	const int count = wanted ? (int)strtol(wanted, NULL, 10) : 5000;
 	struct cluster *c = mirrors_cluster(2, "");
-	const char *key = mirror_key_file(c, 0, "site");
+	const char *key = mirror_key_file(c, N1, "site");
 
 	(void)state;
 	mirror_sync(c, mirror_up(c, key, "2", NULL));
-	report_many(c, key, count);
+	report_fake_mirrors(c, key, count);
 	const double began = now_seconds();
 	script_says(c, "ctl2 mirror list | grep -c ' site/web '", path("%d\n", count));
 	note("%d mirrors were listed in %.3f s", count, now_seconds() - began);
@@ -189,13 +187,15 @@ static void a_table_of_many_pages_reaches_another_member(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test_teardown(each_member_shows_the_whole_fleet, cluster_teardown),
-		cmocka_unit_test_teardown(publish_waits_for_the_mirrors_that_a_change_concerns,
+		cmocka_unit_test_teardown(every_member_lists_all_mirrors_of_the_cluster,
+					  cluster_teardown),
+		cmocka_unit_test_teardown(publish_wait_waits_only_for_mirrors_of_the_changed_path,
 					  cluster_teardown),
 		cmocka_unit_test_teardown(a_mirror_of_a_wiped_cluster_is_listed_as_refused,
 					  cluster_teardown),
-		cmocka_unit_test_teardown(a_table_of_many_pages_reaches_another_member,
+		cmocka_unit_test_teardown(mirror_list_shows_thousands_of_mirrors_of_another_member,
 					  cluster_teardown),
 	};
+	script_use("tests/cluster/mirror/mirror_fleet.sh");
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

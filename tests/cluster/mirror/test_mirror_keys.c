@@ -18,7 +18,9 @@
 #include <string.h>
 #include <sys/stat.h>
 
-#define PATIENCE_NS (CLUSTER_WAIT_MS * INT64_C(1000000))
+enum { N1, N2 }; /* Node indexes. */
+
+#define TIMEOUT_NS (CLUSTER_WAIT_MS * INT64_C(1000000))
 
 /* The attacker's connection. An answer stays valid until the next request. */
 static struct upstream attacker;
@@ -39,7 +41,7 @@ static struct span bytes_of(const struct writer *w)
 	return (struct span){w->data, w->size};
 }
 
-static struct mirror_secret key_in(const char *file)
+static struct mirror_secret load_key(const char *file)
 {
 	struct mirror_secret keys[SECRET_KEYS_MAX];
 	struct keyring *keyring;
@@ -63,7 +65,7 @@ static void send_body(const struct mirror_secret *key, struct span body)
 	struct writer sealed = {0};
 
 	exchange_seal_request_with(key, body, &attacker.exchange, &sealed);
-	link_send(&attacker.link, bytes_of(&sealed), PATIENCE_NS);
+	link_send(&attacker.link, bytes_of(&sealed), TIMEOUT_NS);
 	writer_free(&sealed);
 }
 
@@ -91,6 +93,11 @@ static int ask(const struct mirror_secret *key, struct feed_request r, struct fe
 	return receive(a);
 }
 
+static int request_snapshot(const struct mirror_secret *key, struct feed_answer *a)
+{
+	return ask(key, (struct feed_request){.type = FEED_JUMP}, a);
+}
+
 struct served {
 	const struct mirror_secret *key;
 	struct feed_answer answer;
@@ -100,11 +107,11 @@ static bool is_served(void *ctx)
 {
 	struct served *s = ctx;
 
-	return ask(s->key, (struct feed_request){.type = FEED_JUMP}, &s->answer) == FEED_OK;
+	return request_snapshot(s->key, &s->answer) == FEED_OK;
 }
 
 /* Returns the position of the connected node, once that node serves the key. */
-static struct feed_position head_for(const struct mirror_secret *key)
+static struct feed_position await_served_position(const struct mirror_secret *key)
 {
 	struct served s = {.key = key};
 
@@ -120,16 +127,10 @@ static struct cluster *member_and_mirror(struct mirror_secret *key)
 	struct cluster *c = mirrors_cluster(1, "");
 
 	script_says(c, "mkdir -p $m1/web $m1/db $m1/tls/web", "");
-	mirror_up(c, mirror_key_file(c, 0, "site --only web --only db --only tls"), "1", NULL);
-	script_says(c,
-		    "cd $m1; yes HIDDEN | head -c 70000 >db/HIDDEN; echo HIDDEN >tls/HIDDEN;"
-		    "echo HIDDEN >web-HIDDEN; echo HIDDEN >tls/web.HIDDEN; echo SHOWN >web/f;"
-		    "setfattr -n user.a -v HIDDEN tls; cp db/HIDDEN db/cut; echo SHOWN >db/short;"
-		    "yes SHOWN | head -c 6000 | dd of=db/cut conv=notrunc status=none;"
-		    "truncate -s 6000 db/cut; mv db/cut web/; mv db/HIDDEN tls/HIDDEN2",
-		    "");
-	mirror_sync(c, 1);
-	*key = key_in(mirror_key_file(c, 0, "site/web --only web --only tls/web"));
+	mirror_up(c, mirror_key_file(c, N1, "site --only web --only db --only tls"), "1", NULL);
+	script_says(c, "create_hidden_and_shown_files", "");
+	mirror_sync(c, N2);
+	*key = load_key(mirror_key_file(c, N1, "site/web --only web --only tls/web"));
 	return c;
 }
 
@@ -139,14 +140,15 @@ static void send_message(struct span message)
 	uint8_t *reply;
 	size_t size;
 
-	link_send(&attacker.link, message, PATIENCE_NS);
+	link_send(&attacker.link, message, TIMEOUT_NS);
 	assert_int_equal(link_receive(&attacker.link, -1, INT64_MAX, &reply, &size), 0);
 	assert_null(memmem(reply, size, "HIDDEN", 6));
 }
 
 /* Sends a request of tallyctl plain, encrypted with `secret`, and as the body of a mirror's
  * request. A node counts the first two as refused. */
-static void try_rpc(const struct mirror_secret *key, const struct secret *secret, uint8_t type)
+static void assert_rpc_is_refused(const struct mirror_secret *key, const struct secret *secret,
+				  uint8_t type)
 {
 	struct writer body = {0}, sealed = {0};
 	struct feed_answer a;
@@ -182,11 +184,11 @@ static void await_count(const struct cluster *c, int i, const char *field, uint6
 		cluster_fail("%s of %s stays below %d", field, c->nodes[i].name, (int)least);
 }
 
-static void the_key_opens_no_other_request(void **state)
+static void a_mirror_key_authorizes_no_client_request(void **state)
 {
 	struct mirror_secret key;
 	struct cluster *c = member_and_mirror(&key);
-	const uint64_t revision = node_number(c, 0, "revision");
+	const uint64_t revision = node_number(c, N1, "revision");
 	struct writer hello = {0};
 	struct secret *secret;
 	struct feed_answer a;
@@ -199,29 +201,32 @@ static void the_key_opens_no_other_request(void **state)
 		connect_to(c->nodes[i].client_port);
 		send_message(bytes_of(&hello));
 		for (uint8_t type = 1; type < REQUEST_TYPES; type++)
-			try_rpc(&key, secret, type);
+			assert_rpc_is_refused(&key, secret, type);
+		/* The hello, and each request type in plain and in encrypted form. */
 		await_count(c, i, "requests_refused", 1 + 2 * (REQUEST_TYPES - 1));
 		for (unsigned type = FEED_REPORT + 1; type <= UINT8_MAX + 1; type++)
 			assert_int_equal(
 				ask(&key, (struct feed_request){.type = (uint8_t)type}, &a),
 				FEED_OTHER_FORMAT);
 	}
-	assert_int_equal(node_number(c, 0, "revision"), revision);
+	assert_int_equal(node_number(c, N1, "revision"), revision);
 	writer_free(&hello);
 	secret_free(secret);
 }
 
-static void forged_tickets_open_nothing(void **state)
+/* A key's tickets prove its label and paths. Both the member and the mirror must check them. */
+static void a_mirror_key_with_forged_tickets_gets_eacces(void **state)
 {
 	struct mirror_secret key;
 	struct cluster *c = member_and_mirror(&key);
-	const struct mirror_secret db = key_in(mirror_key_file(c, 0, "site/db --only db"));
+	const struct mirror_secret db = load_key(mirror_key_file(c, N1, "site/db --only db"));
 	const struct mirror_paths none = {0};
 	struct mirror_paths wider = key.grant.paths;
 	struct mirror_secret forged[] = {key, key, key, key, key};
 	struct feed_answer a;
 
 	(void)state;
+	/* The attacker derives keys for more paths, and for all paths (an empty list). */
 	assert_int_equal(paths_add(&wider, text("db")), 0);
 	forged[0].grant.paths = forged[1].grant.paths = none;
 	assert_int_equal(mirror_secret_derive(&forged[0], "x", 0, &wider), 0);
@@ -233,11 +238,9 @@ static void forged_tickets_open_nothing(void **state)
 	forged[4].tickets_size = 0;
 	for (int i = 0; i < 2; i++) {
 		connect_to(c->nodes[i].client_port);
-		head_for(&key);
+		await_served_position(&key);
 		for (size_t k = 0; k < sizeof(forged) / sizeof(*forged); k++)
-			assert_int_equal(
-				ask(&forged[k], (struct feed_request){.type = FEED_JUMP}, &a),
-				-EACCES);
+			assert_int_equal(request_snapshot(&forged[k], &a), -EACCES);
 	}
 }
 
@@ -254,8 +257,8 @@ static bool shows_own_file(const struct mirror_secret *key, struct feed_request 
 }
 
 /* Tries cursors at each record of a revision, and at keys in, between and outside the paths. */
-static void try_cursors(const struct mirror_secret *key, struct feed_position from,
-			uint64_t revision, unsigned shown[FEED_JUMP + 1])
+static void assert_cursors_leak_nothing(const struct mirror_secret *key, struct feed_position from,
+					uint64_t revision, unsigned shown[FEED_JUMP + 1])
 {
 	static const char *const keys[] = {
 		"",          "db",         "db/HIDDEN",   "tls",      "tls/", "tls/HIDDEN",
@@ -276,7 +279,7 @@ static void try_cursors(const struct mirror_secret *key, struct feed_position fr
 			}
 }
 
-static void forged_positions_and_cursors_show_nothing_outside(void **state)
+static void forged_feed_cursors_reveal_no_file_outside_the_keys_paths(void **state)
 {
 	struct mirror_secret key;
 	struct cluster *c = member_and_mirror(&key);
@@ -286,13 +289,13 @@ static void forged_positions_and_cursors_show_nothing_outside(void **state)
 	for (int i = 0; i < 2; i++) {
 		unsigned shown[FEED_JUMP + 1] = {0};
 		connect_to(c->nodes[i].client_port);
-		const struct feed_position head = head_for(&key);
+		const struct feed_position head = await_served_position(&key);
 		struct feed_request r = {.type = FEED_FOLLOW, .position = head};
 		/* An upstream can't verify the time of a revision from before its history. */
 		r.position.revision = 1;
 		for (uint64_t revision = 0; revision <= head.revision + 1; revision++)
-			try_cursors(&key, r.position, revision, shown);
-		try_cursors(&key, r.position, FEED_NUMBER_MAX - 1, shown);
+			assert_cursors_leak_nothing(&key, r.position, revision, shown);
+		assert_cursors_leak_nothing(&key, r.position, FEED_NUMBER_MAX - 1, shown);
 		assert_true(shown[FEED_FOLLOW] > 0 && shown[FEED_JUMP] > 0);
 		r.position.revision = FEED_NUMBER_MAX - 1;
 		assert_int_equal(ask(&key, r, &a), FEED_BEHIND);
@@ -305,7 +308,7 @@ static void forged_positions_and_cursors_show_nothing_outside(void **state)
 	}
 }
 
-static void a_revoked_key_and_its_children_get_nothing(void **state)
+static void a_revoked_key_and_keys_derived_from_it_are_refused(void **state)
 {
 	struct mirror_secret keys[2];
 	struct cluster *c = member_and_mirror(&keys[0]);
@@ -314,10 +317,11 @@ static void a_revoked_key_and_its_children_get_nothing(void **state)
 	(void)state;
 	keys[1] = keys[0];
 	assert_int_equal(mirror_secret_derive(&keys[1], "x", UINT64_MAX, &keys[0].grant.paths), 0);
-	connect_to(c->nodes[0].client_port);
-	struct feed_request r = {.position = head_for(&keys[1])};
+	connect_to(c->nodes[N1].client_port);
+	struct feed_request r = {.position = await_served_position(&keys[1])};
 	script_says(c, "ctl1 mirror revoke site/web; echo later >$m1/web/f", NULL);
-	mirror_sync(c, 1);
+	mirror_sync(c, N2);
+	/* Try both keys on both nodes, with every request type. */
 	for (int i = 0; i < 4; i++) {
 		connect_to(c->nodes[i / 2].client_port);
 		for (r.type = FEED_FOLLOW; r.type <= FEED_REPORT; r.type++) {
@@ -331,8 +335,8 @@ static void a_revoked_key_and_its_children_get_nothing(void **state)
 static void a_mirror_with_a_new_label_learns_its_revocations(void **state)
 {
 	struct cluster *c = mirrors_cluster(1, "");
-	const char *old = mirror_key_file(c, 0, "old"), *site = mirror_key_file(c, 0, "site");
-	const struct mirror_secret key = key_in(mirror_key_file(c, 0, "site/web"));
+	const char *old = mirror_key_file(c, N1, "old"), *site = mirror_key_file(c, N1, "site");
+	const struct mirror_secret key = load_key(mirror_key_file(c, N1, "site/web"));
 	struct feed_answer a;
 
 	(void)state;
@@ -344,7 +348,7 @@ static void a_mirror_with_a_new_label_learns_its_revocations(void **state)
 	script_says(c, "echo later >$m1/f", "");
 	mirror_sync(c, mirror);
 	connect_to(c->nodes[mirror].client_port);
-	assert_int_equal(ask(&key, (struct feed_request){.type = FEED_JUMP}, &a), FEED_REVOKED);
+	assert_int_equal(request_snapshot(&key, &a), FEED_REVOKED);
 }
 
 static bool has_reloaded(void *log)
@@ -357,37 +361,37 @@ static bool has_reloaded(void *log)
 }
 
 /* A barrier under the new key says nothing about the files that only the old key opens. */
-static void a_narrowed_key_confirms_no_stale_read(void **state)
+static void a_mirror_serves_no_stale_read_of_a_path_removed_from_its_key(void **state)
 {
 	struct cluster *c = mirrors_cluster(1, "");
 	char seen[16];
 
 	(void)state;
 	script_says(c, "mkdir $m1/web $m1/db; echo old >$m1/db/f", "");
-	const char *key = mirror_key_file(c, 0, "web --only web --only db");
+	const char *key = mirror_key_file(c, N1, "web --only web --only db");
 	const int mirror = mirror_up(c, key, "1", "consistency=linearizable");
 	script_says(c, path("ctl1 mirror key web --only web >%s; cat $m2/db/f", key), "old\n");
 	kill(c->nodes[mirror].pid, SIGHUP);
 	assert_true(wait_until(has_reloaded, c->nodes[mirror].log, CLUSTER_WAIT_MS));
 	/* The upstream pauses after the first change, so the barrier overtakes the long poll. */
-	assert_int_equal(file_write(path("%s/outside", c->nodes[0].mount), ""), 0);
-	assert_int_equal(file_write(path("%s/db/f", c->nodes[0].mount), "new"), 0);
+	assert_int_equal(file_write(path("%s/outside", c->nodes[N1].mount), ""), 0);
+	assert_int_equal(file_write(path("%s/db/f", c->nodes[N1].mount), "new"), 0);
 	if (file_read(path("%s/db/f", c->nodes[mirror].mount), seen, sizeof(seen)) >= 0)
 		assert_memory_equal(seen, "new", 3);
 }
 
-static void one_label_leaves_room_for_the_requests_of_others(void **state)
+static void a_flood_of_polls_from_one_label_does_not_block_other_labels(void **state)
 {
 	struct cluster *c = mirrors_cluster(1, "");
-	const struct mirror_secret key = key_in(mirror_key_file(c, 0, "web"));
-	const struct mirror_secret other = key_in(mirror_key_file(c, 0, "db"));
+	const struct mirror_secret key = load_key(mirror_key_file(c, N1, "web"));
+	const struct mirror_secret other = load_key(mirror_key_file(c, N1, "db"));
 	struct feed_answer a;
 	uint8_t *reply;
 
 	(void)state;
-	connect_to(c->nodes[0].client_port);
+	connect_to(c->nodes[N1].client_port);
 	const struct feed_request poll = {.type = FEED_FOLLOW,
-					  .position = head_for(&key),
+					  .position = await_served_position(&key),
 					  .labels_version = UINT64_MAX,
 					  .wait_ms = UINT32_MAX};
 	for (unsigned i = 0; i <= FEED_REQUESTS_MAX; i++) {
@@ -397,17 +401,17 @@ static void one_label_leaves_room_for_the_requests_of_others(void **state)
 		send_request(&child, poll);
 	}
 	/* The node counts this last message once it has taken all the polls. */
-	link_send(&attacker.link, text("\xf1TMq"), PATIENCE_NS);
+	link_send(&attacker.link, text("\xf1TMq"), TIMEOUT_NS);
 	while (attacker.link.out_sent < attacker.link.out.size) {
 		writer_clear(&attacker.link.in);
 		link_receive(&attacker.link, -1, clock_mono_ns(), &reply, &(size_t){0});
 	}
-	await_count(c, 0, "requests_refused", 1);
-	connect_to(c->nodes[0].client_port);
-	assert_int_equal(ask(&other, (struct feed_request){.type = FEED_JUMP}, &a), FEED_OK);
+	await_count(c, N1, "requests_refused", 1);
+	connect_to(c->nodes[N1].client_port);
+	assert_int_equal(request_snapshot(&other, &a), FEED_OK);
 }
 
-static void the_key_feeds_no_other_label(void **state)
+static void a_mirror_refuses_keys_of_parent_sibling_and_unrelated_labels(void **state)
 {
 	struct mirror_secret key;
 	struct cluster *c = member_and_mirror(&key);
@@ -415,14 +419,13 @@ static void the_key_feeds_no_other_label(void **state)
 	struct feed_answer a;
 
 	(void)state;
-	const int web = mirror_up(c, mirror_key_file(c, 0, "site/web --only web --only tls/web"),
+	const int web = mirror_up(c, mirror_key_file(c, N1, "site/web --only web --only tls/web"),
 				  "2", NULL);
 	connect_to(c->nodes[web].client_port);
-	head_for(&key);
+	await_served_position(&key);
 	for (size_t i = 0; i < sizeof(others) / sizeof(*others); i++) {
-		const struct mirror_secret other = key_in(mirror_key_file(c, 0, others[i]));
-		assert_int_equal(ask(&other, (struct feed_request){.type = FEED_JUMP}, &a),
-				 -EACCES);
+		const struct mirror_secret other = load_key(mirror_key_file(c, N1, others[i]));
+		assert_int_equal(request_snapshot(&other, &a), -EACCES);
 	}
 }
 
@@ -436,26 +439,27 @@ static const char *as_cluster_secret(const struct cluster *c, const struct mirro
 	return file;
 }
 
-static void the_key_makes_no_member(void **state)
+static void a_mirror_key_cannot_be_used_to_act_as_a_member(void **state)
 {
 	struct cluster *c = mirrors_cluster(2, "");
-	const char *file = mirror_key_file(c, 0, "web");
-	const struct mirror_secret key = key_in(file);
+	const char *file = mirror_key_file(c, N1, "web");
+	const struct mirror_secret key = load_key(file);
 	struct feed_answer a;
 
 	(void)state;
-	connect_to(c->nodes[0].port);
-	assert_true(ask(&key, (struct feed_request){.type = FEED_JUMP}, &a) < 0);
-	node_end(c, 1);
+	connect_to(c->nodes[N1].port);
+	assert_true(request_snapshot(&key, &a) < 0);
+	node_end(c, N2);
 	script_refuses(c, path("%s $d2 $m2 -o secret=%s", tallyfs_binary(), file), 1, "mirror");
 	/* The attacker even has the data directory of a member. */
 	snprintf(c->options, sizeof(c->options), "secret=%s", as_cluster_secret(c, &key));
-	node_spawn(c, 1);
-	await_count(c, 0, "frames_forged", 1);
+	node_spawn(c, N2);
+	await_count(c, N1, "frames_forged", 1);
+	/* The impostor does not count toward the quorum, so a write times out. */
 	script_says(c, "ctl1 put f x --timeout 500ms 2>/dev/null || echo $?", "3\n");
 }
 
-static void the_key_opens_nothing_on_the_port_of_etcd(void **state)
+static void a_mirror_key_gives_no_access_to_the_etcd_port(void **state)
 {
 	const int port = free_port();
 	char script[PATH_MAX];
@@ -467,36 +471,31 @@ static void the_key_opens_nothing_on_the_port_of_etcd(void **state)
 	cluster_secret(c);
 	assert_non_null(realpath("tests/cluster/etcd/certificates.sh", script));
 	script_says(c, path("sh %s", script), "");
-	snprintf(c->nodes[0].options, sizeof(c->nodes[0].options), "etcd=127.0.0.1:%d,etcd_tls=%s",
-		 port, c->dir);
+	snprintf(c->nodes[N1].options, sizeof(c->nodes[N1].options),
+		 "etcd=127.0.0.1:%d,etcd_tls=%s", port, c->dir);
 	cluster_start(c);
-	const char *file = mirror_key_file(c, 0, "web");
-	const struct mirror_secret key = key_in(file);
+	const char *file = mirror_key_file(c, N1, "web");
+	const struct mirror_secret key = load_key(file);
 	connect_to(port);
-	assert_true(ask(&key, (struct feed_request){.type = FEED_JUMP}, &a) < 0);
-	script_says(c,
-		    path("ask() { curl -s --noproxy '*' --cacert ca.crt \"$@\" "
-			 "https://127.0.0.1:%d/health ||"
-			 " echo refused; }; key=$(cat %s); ask -H \"Authorization: $key\";"
-			 "ask -u \"$key\"; ask --cert client.crt --key client.key",
-			 port, file),
-		    "refused\nrefused\n{\"health\":\"true\"}");
+	assert_true(request_snapshot(&key, &a) < 0);
+	script_says(c, path("assert_only_a_certificate_is_accepted %d %s", port, file), "");
 }
 
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
 #define TEST(name) cmocka_unit_test_teardown(name, teardown)
-		TEST(the_key_opens_no_other_request),
-		TEST(forged_tickets_open_nothing),
-		TEST(forged_positions_and_cursors_show_nothing_outside),
-		TEST(a_revoked_key_and_its_children_get_nothing),
+		TEST(a_mirror_key_authorizes_no_client_request),
+		TEST(a_mirror_key_with_forged_tickets_gets_eacces),
+		TEST(forged_feed_cursors_reveal_no_file_outside_the_keys_paths),
+		TEST(a_revoked_key_and_keys_derived_from_it_are_refused),
 		TEST(a_mirror_with_a_new_label_learns_its_revocations),
-		TEST(a_narrowed_key_confirms_no_stale_read),
-		TEST(one_label_leaves_room_for_the_requests_of_others),
-		TEST(the_key_feeds_no_other_label),
-		TEST(the_key_makes_no_member),
-		TEST(the_key_opens_nothing_on_the_port_of_etcd),
+		TEST(a_mirror_serves_no_stale_read_of_a_path_removed_from_its_key),
+		TEST(a_flood_of_polls_from_one_label_does_not_block_other_labels),
+		TEST(a_mirror_refuses_keys_of_parent_sibling_and_unrelated_labels),
+		TEST(a_mirror_key_cannot_be_used_to_act_as_a_member),
+		TEST(a_mirror_key_gives_no_access_to_the_etcd_port),
 	};
+	script_use("tests/cluster/mirror/mirror_keys.sh");
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

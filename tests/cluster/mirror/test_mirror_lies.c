@@ -1,5 +1,5 @@
 /* Puts a lying upstream in the place of a member. The mirror must name each lie in `health`, and
- * go on serving what it has. */
+ * keep serving what it has. */
 #include "base/error.h"
 #include "store/serve/api/listener.h"
 #include "store/mirroring/feed/item.h"
@@ -11,6 +11,8 @@
 
 #include <string.h>
 #include <sys/stat.h>
+
+enum { N1 }; /* Node indexes. */
 
 enum lie {
 	NO_LIE,
@@ -172,7 +174,7 @@ static bool serve(void *ctx)
 	return false;
 }
 
-static void tell(enum lie lie)
+static void serve_until_health_reflects(enum lie lie)
 {
 	fake.lie = lie;
 	fake.awaited = lie == NO_LIE     ? NULL
@@ -197,30 +199,31 @@ static int teardown(void **state)
 	return cluster_teardown(state);
 }
 
-static void each_lie_is_named_and_changes_nothing(void **state)
+static void a_mirror_reports_and_ignores_each_invalid_answer_of_its_upstream(void **state)
 {
 	struct cluster *c = fake.c = mirrors_cluster(1, "");
 	struct error why;
 
 	(void)state;
 	script_says(c, "mkdir -p $m1/a/web; echo true >$m1/a/web/f", "");
-	const char *key = mirror_key_file(c, 0, "web --only a/web");
+	const char *key = mirror_key_file(c, N1, "web --only a/web");
 	const int mirror = mirror_up(c, key, "1", NULL);
 	const uint64_t revision = node_number(c, mirror, "revision");
-	node_end(c, 0);
+	node_end(c, N1);
 	mirror_await(c, mirror, "health", "not following");
+	/* The test takes over the port of the stopped member. */
 	assert_int_equal(keyring_load(key, &fake.keyring, &why), 0);
-	assert_int_equal(listener_open(path("tcp://127.0.0.1:%d", c->nodes[0].client_port),
+	assert_int_equal(listener_open(path("tcp://127.0.0.1:%d", c->nodes[N1].client_port),
 				       FEED_ANSWER_BYTES_MAX, &fake.listener),
 			 0);
 	for (enum lie lie = NO_LIE + 1; lie < LIES; lie++) {
-		tell(NO_LIE);
-		tell(lie);
+		serve_until_health_reflects(NO_LIE);
+		serve_until_health_reflects(lie);
 		assert_true(file_is(path("%s/a/web/f", c->nodes[mirror].mount), "true\n"));
 		assert_int_equal(node_number(c, mirror, "revision"), revision);
 	}
 	stop_lying();
-	node_start(c, 0);
+	node_start(c, N1);
 	script_says(c, "echo again >$m1/a/web/f", "");
 	mirror_sync(c, mirror);
 	script_says(c, "cat $m2/a/web/f; ls $m2", "again\na\n");
@@ -229,7 +232,8 @@ static void each_lie_is_named_and_changes_nothing(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test_teardown(each_lie_is_named_and_changes_nothing, teardown),
+		cmocka_unit_test_teardown(
+			a_mirror_reports_and_ignores_each_invalid_answer_of_its_upstream, teardown),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -22,6 +22,8 @@
 #include <time.h>
 #include <unistd.h>
 
+enum { N1, N2, N3 }; /* Node indexes. */
+
 #define OPENS 100
 #define ROUNDS 10
 
@@ -34,18 +36,23 @@ static struct {
 	const char *_Atomic name;
 } prober;
 
-static const char *on(int node, const char *name)
+static const char *on_member(const char *name)
 {
-	return path("%s/etc/%s", c->nodes[node].mount, name);
+	return path("%s/etc/%s", c->nodes[N1].mount, name);
 }
 
-static void start(const char *options)
+static const char *on_mirror(const char *name)
+{
+	return path("%s/etc/%s", c->nodes[N2].mount, name);
+}
+
+static void start_member_and_mirror(const char *options)
 {
 	c = mirrors_cluster(1, NULL);
 	script_says(c, "mkdir -p $m1/etc/d/sub $m1/etc/other", "");
-	key_file = mirror_key_file(c, 0, "web --only etc");
+	key_file = mirror_key_file(c, N1, "web --only etc");
 	mirror_up(c, key_file, "1", options);
-	mirror_sync(c, 1);
+	mirror_sync(c, N2);
 }
 
 static void *probe(void *unused)
@@ -73,7 +80,7 @@ static long lookups(void)
 {
 	static const char line[] = "\ntallyfs_fuse_requests_total{op=\"lookup\"} ";
 	size_t size;
-	char *text = file_load(path("%s/@metrics", c->nodes[1].mount), &size);
+	char *text = file_load(path("%s/@metrics", c->nodes[N2].mount), &size);
 
 	assert_non_null(text);
 	assert_non_null(strstr(text, line));
@@ -83,7 +90,7 @@ static long lookups(void)
 }
 
 /* Returns the LOOKUPs that OPENS opens of a missing name send. */
-static long lookups_of(const char *name)
+static long lookups_sent_by_opens(const char *name)
 {
 	const long before = lookups();
 
@@ -94,77 +101,78 @@ static long lookups_of(const char *name)
 
 static bool is_cached(void *name)
 {
-	return lookups_of(name) == 0;
+	return lookups_sent_by_opens(name) == 0;
 }
 
 /* The mirror caches no names for a while after it has waited for the kernel. */
-static void cache(const char *name)
+static void await_cached_as_missing(const char *name)
 {
-	assert_true(wait_until(is_cached, (void *)on(1, name), CLUSTER_WAIT_MS));
+	assert_true(wait_until(is_cached, (void *)on_mirror(name), CLUSTER_WAIT_MS));
 }
 
 static void create(const char *name)
 {
-	assert_int_equal(file_write(on(0, name), "x"), 0);
+	assert_int_equal(file_write(on_member(name), "x"), 0);
 }
 
 static void assert_found(const char *name)
 {
-	assert_int_equal(try_open(on(1, name), O_RDONLY), 0);
+	assert_int_equal(try_open(on_mirror(name), O_RDONLY), 0);
 }
 
 /* Returns as soon as the @status of this mirror shows the member's revision. */
-static void await_status(int node)
+static void await_caught_up(int node)
 {
 	/* A save can be published just after close(2) has returned. The listing waits for that. */
 	char names[256];
-	dir_names(on(0, "."), names, sizeof(names));
-	const uint64_t revision = node_number(c, 0, "revision");
+	dir_names(on_member("."), names, sizeof(names));
+	const uint64_t revision = node_number(c, N1, "revision");
 	const time_t end = time(NULL) + CLUSTER_WAIT_MS / 1000;
 
 	while (node_number(c, node, "revision") < revision)
 		assert_true(time(NULL) < end);
 }
 
-static void a_missing_name_sends_no_request(void **state)
+static void a_mirror_caches_a_missing_name_until_it_is_created(void **state)
 {
 	(void)state;
-	start(NULL);
-	cache("none");
-	cache("d/sub/none");
-	assert_true(lookups_of(on(1, "none@10m")) >= OPENS);
-	assert_true(lookups_of(on(1, path("none@%d", (int)node_number(c, 1, "revision")))) >=
-		    OPENS);
+	start_member_and_mirror(NULL);
+	await_cached_as_missing("none");
+	await_cached_as_missing("d/sub/none");
+	/* History names are never cached as missing. */
+	assert_true(lookups_sent_by_opens(on_mirror("none@10m")) >= OPENS);
+	assert_true(lookups_sent_by_opens(on_mirror(
+			    path("none@%d", (int)node_number(c, N2, "revision")))) >= OPENS);
 	script_says(c, "cd $m1/etc; ln -s d link", "");
-	cache("new");
+	await_cached_as_missing("new");
 	script_says(c, "mv $m1/etc/link $m1/etc/new", "");
-	await_status(1);
+	await_caught_up(N2);
 	assert_found("new");
 }
 
-static void linearizable_and_inotify_mirrors_cache_none(void **state)
+static void linearizable_and_inotify_mirrors_do_not_cache_missing_names(void **state)
 {
 	(void)state;
-	start("consistency=linearizable");
-	assert_true(lookups_of(on(1, "none")) >= OPENS);
-	assert_int_equal(node_end(c, 1), 0);
-	mirror_configure(c, 1, key_file, "1", "inotify");
-	node_start(c, 1);
-	assert_true(lookups_of(on(1, "none")) >= OPENS);
+	start_member_and_mirror("consistency=linearizable");
+	assert_true(lookups_sent_by_opens(on_mirror("none")) >= OPENS);
+	assert_int_equal(node_end(c, N2), 0);
+	mirror_configure(c, N2, key_file, "1", "inotify");
+	node_start(c, N2);
+	assert_true(lookups_sent_by_opens(on_mirror("none")) >= OPENS);
 }
 
 /* --- Each of these functions creates d/NAME, and returns once the mirror has reported that. --- */
 
-static void by_status(const char *name)
+static void create_and_await_status(const char *name)
 {
 	create(name);
-	await_status(1);
+	await_caught_up(N2);
 }
 
-static void by_relay(const char *name)
+static void create_and_await_downstream(const char *name)
 {
 	create(name);
-	await_status(2);
+	await_caught_up(N3);
 }
 
 static void create_and_read(const char *name, int fd)
@@ -178,85 +186,81 @@ static void create_and_read(const char *name, int fd)
 	close(fd);
 }
 
-static void by_watch_file(const char *name)
+static void create_and_await_watch(const char *name)
 {
-	create_and_read(name, open(on(1, "@watch"), O_RDONLY | O_CLOEXEC));
+	create_and_read(name, open(on_mirror("@watch"), O_RDONLY | O_CLOEXEC));
 }
 
-static void by_inotify(const char *name)
+static void create_and_await_inotify(const char *name)
 {
 	const int fd = inotify_init1(IN_CLOEXEC);
 
-	assert_true(inotify_add_watch(fd, on(1, "d"), IN_CREATE) >= 0);
+	assert_true(inotify_add_watch(fd, on_mirror("d"), IN_CREATE) >= 0);
 	create_and_read(name, fd);
 }
 
-static void by_barrier(const char *name)
+static void create_and_await_barrier(const char *name)
 {
 	create(name);
-	mirror_sync(c, 1);
+	mirror_sync(c, N2);
 }
 
-static void by_publish(const char *name)
+static void create_with_publish_wait(const char *name)
 {
 	script_says(c,
 		    path("rm -rf tree; mkdir -p tree/d; echo x >tree/%s; "
 			 "ctl1 publish tree/d etc/d --wait >/dev/null 2>&1; test -e %s",
-			 name, on(1, name)),
+			 name, on_mirror(name)),
 		    "");
 }
 
-static void by_on_change(const char *name)
+static void create_and_await_on_change(const char *name)
 {
-	script_says(c,
-		    path("rm -f said seen; $ctl --endpoints $d2 on-change etc/d --settle 1ms -- "
-			 "sh -c 'test -e %s; echo $? >>seen' 2>said & trap \"kill $!\" EXIT; "
-			 "until grep -qs watching said; do sleep 0.01; done; ln -s . %s; "
-			 "until [ -s seen ]; do sleep 0.01; done; head -1 seen",
-			 on(1, name), on(0, name)),
-		    "0\n");
+	script_says(c, path("assert_on_change_sees_new_file %s", name), "");
 }
 
-static void race(const char *way, void (*create_and_await)(const char *name))
+static void assert_new_files_are_found(const char *way, void (*create_and_await)(const char *name))
 {
 	for (int round = 0; round < ROUNDS; round++) {
 		const char *name = path("d/%s%d", way, round);
-		assert_int_equal(try_open(on(1, name), O_RDONLY), -ENOENT);
-		probe_for(on(1, name));
+		assert_int_equal(try_open(on_mirror(name), O_RDONLY), -ENOENT);
+		probe_for(on_mirror(name));
 		create_and_await(name);
 		assert_found(name);
 	}
 }
 
-static void no_open_misses_a_reported_file(void **state)
+static void a_new_file_opens_as_soon_as_the_mirror_reports_its_revision(void **state)
 {
 	(void)state;
 	/* Without a delay, the thread that expires the names would usually win the race, even if
 	 * the mirror did not wait for it. This test runs last, since the delay stays. */
 	preload_require();
 	setenv("TEST_LAG_MS", "50", 1);
-	start(NULL);
+	start_member_and_mirror(NULL);
 	mirror_sync(c, mirror_up(c, key_file, "2", NULL));
-	race("status", by_status);
-	race("watch", by_watch_file);
-	race("barrier", by_barrier);
-	race("relay", by_relay);
-	race("on-change", by_on_change);
+	assert_new_files_are_found("status", create_and_await_status);
+	assert_new_files_are_found("watch", create_and_await_watch);
+	assert_new_files_are_found("barrier", create_and_await_barrier);
+	assert_new_files_are_found("relay", create_and_await_downstream);
+	assert_new_files_are_found("on-change", create_and_await_on_change);
 }
 
-static void nor_after_publish_has_waited(void **state)
+/* A thread keeps opening the name beforehand, so that the kernel caches it as missing. */
+static void a_new_file_opens_on_the_mirror_once_publish_wait_returns(void **state)
 {
 	(void)state;
-	start(NULL);
-	race("publish", by_publish);
+	start_member_and_mirror(NULL);
+	assert_new_files_are_found("publish", create_with_publish_wait);
 }
 
-static void nor_after_an_inotify_event(void **state)
+/* A thread keeps opening the name beforehand, to race with its creation. */
+static void a_new_file_opens_on_the_mirror_once_inotify_reports_it(void **state)
 {
 	(void)state;
 	linux_require(LINUX_MOUNT_SETATTR);
-	start("inotify");
-	race("inotify", by_inotify);
+	start_member_and_mirror("inotify");
+	assert_new_files_are_found("inotify", create_and_await_inotify);
 }
 
 /* --- While a listing holds the lock of a directory, no notification for it gets through. --- */
@@ -290,7 +294,7 @@ static bool opener_is_past_the_cache(void *ctx)
  * only then, so that no late notification can help the open. */
 static void assert_found_despite_lock(const char *name)
 {
-	struct opener o = {.name = on(1, name), .result = 1};
+	struct opener o = {.name = on_mirror(name), .result = 1};
 	pthread_t thread;
 
 	assert_int_equal(pthread_create(&thread, NULL, opener_run, &o), 0);
@@ -301,86 +305,89 @@ static void assert_found_despite_lock(const char *name)
 	assert_int_equal(o.result, 0);
 }
 
-static void a_locked_directory_delays_the_mirror_until_the_timeout(void **state)
+/* A stalled listing holds the kernel's lock on d, which blocks the invalidation of d/new. */
+static void a_mirror_waits_out_a_missing_name_that_it_cannot_invalidate(void **state)
 {
 	(void)state;
-	start(NULL);
-	cache("d/new");
-	listing_stall(&listing, on(1, "d"));
-	by_status("d/new");
-	assert_true(lookups_of(on(1, "other/new")) >= OPENS);
-	by_status("other/new");
+	start_member_and_mirror(NULL);
+	await_cached_as_missing("d/new");
+	listing_stall(&listing, on_mirror("d"));
+	create_and_await_status("d/new");
+	/* After such a wait, the mirror stops caching missing names for a while. */
+	assert_true(lookups_sent_by_opens(on_mirror("other/new")) >= OPENS);
+	create_and_await_status("other/new");
 	assert_found("other/new");
 	assert_found_despite_lock("d/new");
 }
 
-/* The user has asked for the coming names in advance, and locks the directory anew for each. */
-static void names_that_have_timed_out_delay_the_mirror_no_more(void **state)
+/* The user has asked for the coming names in advance, and locks the directory again for each. */
+static void expired_missing_names_do_not_delay_the_mirror_again(void **state)
 {
 	const int names = 6;
 
 	(void)state;
-	start(NULL);
+	start_member_and_mirror(NULL);
 	for (int i = 0; i < names; i++)
-		cache(path("d/new%d", i));
+		await_cached_as_missing(path("d/new%d", i));
 	const int64_t began_ns = clock_mono_ns();
 	for (int i = 0; i < names; i++) {
-		listing_stall(&listing, on(1, "d"));
-		by_status(path("d/new%d", i));
+		listing_stall(&listing, on_mirror("d"));
+		create_and_await_status(path("d/new%d", i));
 		assert_found_despite_lock(path("d/new%d", i));
 	}
+	/* The mirror has not waited one cache timeout per name. */
 	assert_in_range(clock_mono_ns() - began_ns, 0, (names - 1) * FS_MISSING_NAME_NS);
 }
 
 /* The lock of etc keeps the old directory's name in the kernel. */
-static void a_replaced_directory_loses_its_missing_names(void **state)
+static void replacing_a_directory_invalidates_its_cached_missing_names(void **state)
 {
 	(void)state;
-	start(NULL);
+	start_member_and_mirror(NULL);
 	script_says(c, "mkdir $m1/etc/other/sub; echo x >$m1/etc/other/sub/new", "");
-	await_status(1);
-	cache("d/sub/new");
-	listing_stall(&listing, on(1, "."));
+	await_caught_up(N2);
+	await_cached_as_missing("d/sub/new");
+	listing_stall(&listing, on_mirror("."));
 	script_says(c, "cd $m1/etc; mv d old; mv other d", "");
-	await_status(1);
+	await_caught_up(N2);
 	assert_found_despite_lock("d/sub/new");
 }
 
-static void a_jump_expires_all_missing_names(void **state)
+static void a_snapshot_transfer_invalidates_all_cached_missing_names(void **state)
 {
 	(void)state;
-	start(NULL);
-	const uint64_t jumps = node_number(c, 1, "jumps");
-	cache("d/new");
-	listing_stall(&listing, on(1, "d"));
-	node_stop(c, 1);
+	start_member_and_mirror(NULL);
+	const uint64_t jumps = node_number(c, N2, "jumps");
+	await_cached_as_missing("d/new");
+	listing_stall(&listing, on_mirror("d"));
+	node_stop(c, N2);
 	/* The member may answer an open long poll with the first change. */
 	create("first");
 	script_says(c,
 		    "cd $m1/etc; mkdir second d/new third; "
 		    "ctl1 compact $(sed -n 's/^revision: //p' $m1/@status) >/dev/null",
 		    "");
-	node_continue(c, 1);
-	await_status(1);
+	node_continue(c, N2);
+	await_caught_up(N2);
 	assert_found_despite_lock("d/new");
-	mirror_await(c, 1, "jumps", path("%d", (int)jumps + 1));
+	mirror_await(c, N2, "jumps", path("%d", (int)jumps + 1));
 }
 
 /* The next daemon does not know which names the kernel has. */
-static void a_kept_mount_misses_nothing_after_a_restart(void **state)
+static void a_kept_mount_finds_files_created_while_its_daemon_was_down(void **state)
 {
 	(void)state;
-	start("keep_mount=60s");
+	start_member_and_mirror("keep_mount=60s");
 	for (int crashes = 0; crashes < 2; crashes++) {
 		const char *name = path("d/new%d", crashes);
-		cache(name);
-		listing_stall(&listing, on(1, "d"));
-		kill(c->nodes[1].pid, crashes ? SIGKILL : SIGTERM);
-		assert_int_equal(waitpid(c->nodes[1].pid, NULL, 0), c->nodes[1].pid);
-		c->nodes[1].pid = 0;
+		await_cached_as_missing(name);
+		listing_stall(&listing, on_mirror("d"));
+		kill(c->nodes[N2].pid, crashes ? SIGKILL : SIGTERM);
+		assert_int_equal(waitpid(c->nodes[N2].pid, NULL, 0), c->nodes[N2].pid);
+		c->nodes[N2].pid = 0;
 		create(name);
-		node_start(c, 1);
-		await_status(1);
+		node_start(c, N2);
+		await_caught_up(N2);
 		assert_found_despite_lock(name);
 	}
 }
@@ -388,18 +395,27 @@ static void a_kept_mount_misses_nothing_after_a_restart(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test_teardown(a_missing_name_sends_no_request, teardown),
-		cmocka_unit_test_teardown(linearizable_and_inotify_mirrors_cache_none, teardown),
-		cmocka_unit_test_teardown(nor_after_publish_has_waited, teardown),
-		cmocka_unit_test_teardown(nor_after_an_inotify_event, teardown),
-		cmocka_unit_test_teardown(a_locked_directory_delays_the_mirror_until_the_timeout,
+		cmocka_unit_test_teardown(a_mirror_caches_a_missing_name_until_it_is_created,
 					  teardown),
-		cmocka_unit_test_teardown(names_that_have_timed_out_delay_the_mirror_no_more,
+		cmocka_unit_test_teardown(
+			linearizable_and_inotify_mirrors_do_not_cache_missing_names, teardown),
+		cmocka_unit_test_teardown(a_new_file_opens_on_the_mirror_once_publish_wait_returns,
 					  teardown),
-		cmocka_unit_test_teardown(a_replaced_directory_loses_its_missing_names, teardown),
-		cmocka_unit_test_teardown(a_jump_expires_all_missing_names, teardown),
-		cmocka_unit_test_teardown(a_kept_mount_misses_nothing_after_a_restart, teardown),
-		cmocka_unit_test_teardown(no_open_misses_a_reported_file, teardown),
+		cmocka_unit_test_teardown(a_new_file_opens_on_the_mirror_once_inotify_reports_it,
+					  teardown),
+		cmocka_unit_test_teardown(
+			a_mirror_waits_out_a_missing_name_that_it_cannot_invalidate, teardown),
+		cmocka_unit_test_teardown(expired_missing_names_do_not_delay_the_mirror_again,
+					  teardown),
+		cmocka_unit_test_teardown(
+			replacing_a_directory_invalidates_its_cached_missing_names, teardown),
+		cmocka_unit_test_teardown(a_snapshot_transfer_invalidates_all_cached_missing_names,
+					  teardown),
+		cmocka_unit_test_teardown(
+			a_kept_mount_finds_files_created_while_its_daemon_was_down, teardown),
+		cmocka_unit_test_teardown(
+			a_new_file_opens_as_soon_as_the_mirror_reports_its_revision, teardown),
 	};
+	script_use("tests/cluster/mirror/mirror_missing.sh");
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

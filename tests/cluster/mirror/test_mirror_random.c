@@ -415,7 +415,7 @@ static void freeze(int node)
 	node_continue(t.c, node);
 }
 
-static void run_round(int round)
+static void inject_fault_and_assert_mirrors_match(int round)
 {
 	static void (*const faults[])(int node) = {kill_while_following, kill_while_jumping,
 						   freeze};
@@ -447,7 +447,7 @@ static void start_nodes(void)
 	mirror_up(t.c, t.keys[LEAF], "2", NULL);
 }
 
-static void mirrors_equal_the_member_and_learn_nothing_else(void **state)
+static void mirrors_match_the_member_and_leak_nothing_under_random_faults(void **state)
 {
 	const char *asked = getenv("MIRROR_ROUNDS"), *seed = getenv("SEED");
 	const int rounds_count = asked ? (int)strtol(asked, NULL, 10) : rounds(6);
@@ -456,7 +456,7 @@ static void mirrors_equal_the_member_and_learn_nothing_else(void **state)
 	t.seed = seed ? (unsigned)strtoul(seed, NULL, 10) : 1;
 	start_nodes();
 	for (int round = 0; round < rounds_count; round++)
-		run_round(round);
+		inject_fault_and_assert_mirrors_match(round);
 	/* A mirror checks its copy soon after each start. */
 	for (int node = SITE; node <= LEAF; node++) {
 		node_end(t.c, node);
@@ -475,7 +475,7 @@ static void mirrors_equal_the_member_and_learn_nothing_else(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {cmocka_unit_test_teardown(
-		mirrors_equal_the_member_and_learn_nothing_else, cluster_teardown)};
+		mirrors_match_the_member_and_leak_nothing_under_random_faults, cluster_teardown)};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

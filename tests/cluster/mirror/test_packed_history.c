@@ -106,7 +106,7 @@ static int unreadable_versions(int node)
 	return count;
 }
 
-static void check_all_nodes(void)
+static void assert_all_nodes_read_all_versions(void)
 {
 	for (int node = 0; node < NODES; node++)
 		assert_int_equal(unreadable_versions(node), 0);
@@ -132,7 +132,7 @@ static void start_nodes(void)
 	mirror_up(t.c, mirror_key_file(t.c, SITE, "site/leaf --only d"), "4", NULL);
 }
 
-static void kill_each_node(void)
+static void assert_versions_survive_killing_each_node(void)
 {
 	for (int node = 0; node < NODES; node++) {
 		save_versions(3);
@@ -141,14 +141,16 @@ static void kill_each_node(void)
 			save_versions(2);
 		node_start(t.c, node);
 	}
-	check_all_nodes();
+	assert_all_nodes_read_all_versions();
 	/* Plain history would take twice this much. */
 	assert_int_equal(node_end(t.c, VICTIM), 0);
 	node_start(t.c, VICTIM);
 	assert_in_range(node_number(t.c, VICTIM, "used_bytes"), 1, t.count * FILE_BYTES / 2);
 }
 
-static void compact_under_open_files(bool fills_disk)
+enum disk { DISK_HAS_SPACE, DISK_IS_FULL };
+
+static void assert_open_versions_survive_compaction(enum disk disk)
 {
 	const int held = t.first + 1;
 	int fds[NODES];
@@ -156,11 +158,11 @@ static void compact_under_open_files(bool fills_disk)
 	for (int node = 0; node < NODES; node++)
 		fds[node] = open(version_path(node, held), O_RDONLY | O_CLOEXEC);
 	save_versions(8);
-	check_all_nodes();
-	if (fills_disk)
+	assert_all_nodes_read_all_versions();
+	if (disk == DISK_IS_FULL)
 		disk_fill(t.c->nodes[VICTIM].data);
 	compact(4);
-	if (fills_disk) {
+	if (disk == DISK_IS_FULL) {
 		mirror_await(t.c, VICTIM, "health", "full");
 		mirror_await(t.c, 0, "health", "full");
 		assert_true(reads_back(fds[VICTIM], held));
@@ -174,7 +176,7 @@ static void compact_under_open_files(bool fills_disk)
 		assert_true(reads_back(fds[node], held));
 		close(fds[node]);
 	}
-	check_all_nodes();
+	assert_all_nodes_read_all_versions();
 }
 
 /* Flips a bit in the last packed block of the victim's store, which belongs to a kept version. */
@@ -217,10 +219,10 @@ static bool logs_are_trimmed(void *ctx)
 	return trimmed;
 }
 
-static void damage_and_heal(void)
+static void assert_flipped_bit_gives_eio_until_resync(void)
 {
 	save_versions(4);
-	check_all_nodes();
+	assert_all_nodes_read_all_versions();
 	assert_int_equal(node_end(t.c, VICTIM), 0);
 	flip_a_bit();
 	node_start(t.c, VICTIM);
@@ -234,18 +236,18 @@ static void damage_and_heal(void)
 	script_says(t.c, "rm -r $d3/*", "");
 	node_start(t.c, VICTIM);
 	save_versions(4);
-	check_all_nodes();
+	assert_all_nodes_read_all_versions();
 	script_says(t.c, "grep -q 'installed a snapshot' log3", "");
 }
 
-static void every_kept_version_reads_back_right_or_gives_an_error(void **state)
+static void every_version_reads_correctly_or_gives_eio_after_faults(void **state)
 {
 	(void)state;
 	start_nodes();
-	kill_each_node();
-	compact_under_open_files(false);
-	compact_under_open_files(true);
-	damage_and_heal();
+	assert_versions_survive_killing_each_node();
+	assert_open_versions_survive_compaction(DISK_HAS_SPACE);
+	assert_open_versions_survive_compaction(DISK_IS_FULL);
+	assert_flipped_bit_gives_eio_until_resync();
 }
 
 static bool history_is_small(void *ctx)
@@ -270,6 +272,7 @@ static void a_mirror_keeps_no_more_history_than_its_quota(void **state)
 	await_field(mirror, "revision", t.revisions[t.count - 1]);
 	if (!wait_until(history_is_small, &mirror, CLUSTER_WAIT_MS))
 		cluster_fail("the mirror keeps all history");
+	/* The member still has all 40 versions of 100 kB. The mirror has at least the last two. */
 	assert_int_equal(unreadable_versions(0), 0);
 	t.first = t.count - 2;
 	assert_int_equal(unreadable_versions(mirror), 0);
@@ -278,7 +281,7 @@ static void a_mirror_keeps_no_more_history_than_its_quota(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test_teardown(every_kept_version_reads_back_right_or_gives_an_error,
+		cmocka_unit_test_teardown(every_version_reads_correctly_or_gives_eio_after_faults,
 					  cluster_teardown),
 		cmocka_unit_test_teardown(a_mirror_keeps_no_more_history_than_its_quota,
 					  cluster_teardown),
