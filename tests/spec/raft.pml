@@ -246,7 +246,7 @@ inline drop_abandoned() {
 #define LAST_TERM(n) m[n].log[m[n].last]
 #define GRANTS_VOTE(n) \
 	(LAST_TERM(id) > LAST_TERM(n) || LAST_TERM(id) == LAST_TERM(n) && me.last >= m[n].last)
-inline core_lead(a, b, deposed_long_ago) { d_step {
+inline core_begin_leading(a, b, deposed_long_ago) { d_step {
 	newest_term < TERMS && GRANTS_VOTE(a) && GRANTS_VOTE(b) ->
 	newest_term++;
 	sync(a); sync(b); sync(id); /* Acknowledgements of the old term still go out. */
@@ -263,8 +263,8 @@ inline core_lead(a, b, deposed_long_ago) { d_step {
 
 inline win_election(first, second) {
 	if
-	:: core_lead(first, second, false)
-	:: core_lead(first, second, true)
+	:: core_begin_leading(first, second, false)
+	:: core_begin_leading(first, second, true)
 	fi
 }
 
