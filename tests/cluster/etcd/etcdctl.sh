@@ -1,3 +1,4 @@
+# shellcheck shell=sh
 # etcdctl's commands, for test_etcd_server.c. A function prints nothing unless a check fails.
 export ETCDCTL_ENDPOINTS="$e3,$e1,$e2" ETCDCTL_COMMAND_TIMEOUT=30s ETCDCTL_DIAL_TIMEOUT=30s
 export ETCDCTL_CACERT=ca.crt ETCDCTL_CERT=client.crt ETCDCTL_KEY=client.key
