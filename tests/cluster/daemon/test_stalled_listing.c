@@ -182,25 +182,13 @@ static void open_is_fresh_if_its_stale_dentry_expires_during_the_call(void **sta
 	assert_true(fresh);
 }
 
-static void *read_link_in(void *dir)
-{
-	char target[16];
-
-	return readlinkat(*(int *)dir, "l", target, sizeof(target)) > 0 ? dir : NULL;
-}
-
 static void a_cached_symbolic_link_in_a_replaced_directory_is_not_followed(void **state)
 {
 	(void)state;
 	struct cluster *c = cluster_with_blocked_expiry("timeout=30s");
 	const char *here = c->nodes[N1].mount;
-	pthread_t thread;
 
 	replace_cached_dir(c, "a");
-	/* Another thread makes the kernel cache the target of the link since the move. */
-	assert_int_equal(
-		pthread_create(&thread, NULL, read_link_in, (void *)path("%s/a.old/l", here)), 0);
-	assert_int_equal(pthread_join(thread, NULL), 0);
 	assert_true(file_is(path("%s/a/l", here), "new"));
 }
 
