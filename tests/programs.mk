@@ -91,7 +91,7 @@ $(BUILD)/%.so: %.c $(BUILD)/flags
 $(POWER): $(patsubst %,$(BUILD)/tests/power/%.o,journal disk gate load mirror_load verify trial) \
 	$(BUILD)/tests/power/record.so
 
-$(call cluster_tests,leased clocks copy doctor faults status) $(FAULTS_PROGRAM): \
+$(call cluster_tests,leased clocks copy_in_doubt doctor faults status) $(FAULTS_PROGRAM): \
 	| $(BUILD)/tests/cluster/wrong_clock.so
 # With TEST_LAG_MS, every program that a test starts loads this, so it must need no sanitizer.
 $(CLUSTER) $(POWER) $(FAULTS_PROGRAM): | $(BUILD)/tests/cluster/lag.so

@@ -150,7 +150,7 @@ def an_interrupted_or_killed_join_leaves_no_member():
              "rmdir /etc/shared; mv /etc/shared.local /etc/shared")
 
 
-def neither_the_token_nor_the_traffic_gives_the_key_later():
+def token_and_recorded_traffic_do_not_reveal_the_key():
     recorder = Recorder(n[2])
     token = new_token()
     out = n[2].run("tallyctl join " + token)
@@ -186,7 +186,7 @@ def a_second_join_does_no_harm():
     n[2].prints("cat /etc/shared/conf/a", "one")
 
 
-def two_machines_join_at_once():
+def two_machines_join_in_parallel():
     token = new_token(2)
     with ThreadPoolExecutor() as pool:
         list(pool.map(lambda i, more: n[i].run(f"tallyctl join {token} {more}"),
@@ -197,7 +197,7 @@ def two_machines_join_at_once():
                 "grep ' /run/elsewhere ' /proc/mounts || :", "one")
 
 
-def a_token_outlives_its_machine():
+def a_token_works_after_its_issuer_dies():
     """The witness answers, and the new machine takes the name and address of the dead one."""
     n[1].run("tallyctl move-leader n3")
     token = new_token(3)
@@ -295,8 +295,8 @@ for step in (a_failed_init_leaves_the_files_where_they_were, a_killed_init_is_fi
              init_makes_the_files_the_first_revision,
              each_failed_join_is_one_line_and_leaves_nothing,
              an_interrupted_or_killed_join_leaves_no_member,
-             neither_the_token_nor_the_traffic_gives_the_key_later, a_second_join_does_no_harm,
-             two_machines_join_at_once, a_token_outlives_its_machine,
+             token_and_recorded_traffic_do_not_reveal_the_key, a_second_join_does_no_harm,
+             two_machines_join_in_parallel, a_token_works_after_its_issuer_dies,
              a_machine_that_lost_its_disk_founds_no_cluster, join_warns_of_a_small_disk,
              a_cluster_comes_up_over_ipv6_alone, init_and_join_ask_if_the_address_may_float,
              init_takes_the_stable_address_of_an_ordinary_machine):

@@ -91,7 +91,7 @@ def a_killed_container_comes_back_at_a_new_address():
     assert "n2 10.0.0.22:7701 voter" in members(), members()
 
 
-def all_come_back_without_a_majority():
+def nodes_restart_without_a_majority():
     for i in 1, 2, 3:
         n[i].prints("stop TERM", "0")
     n[3].run("move 10.0.0.33; start tallyctl --timeout 1s join --foreground")
@@ -197,7 +197,7 @@ def no_process_id_crosses_a_namespace():
         n[i].power_off()
 
 
-def a_host_tells_a_container_from_its_own_node():
+def leave_distinguishes_container_and_host():
     """Both nodes know their DATA as /var/lib/tallyfs."""
     for i in 1, 2:
         boot(i)
@@ -273,11 +273,11 @@ def a_repeated_command_applies_or_refuses_its_arguments():
 isolate(WORK)
 install(WORK, BUILD)
 for step in (volumes_serve_as_data_and_mount_point, containers_join_and_show_no_token,
-             a_killed_container_comes_back_at_a_new_address, all_come_back_without_a_majority,
+             a_killed_container_comes_back_at_a_new_address, nodes_restart_without_a_majority,
              a_container_waits_for_its_name, a_wiped_founder_only_joins,
              a_killed_set_up_is_completed_by_the_next_start,
              a_mirror_keeps_its_name_and_can_be_wiped, a_backup_is_restored_into_a_volume_once,
-             no_process_id_crosses_a_namespace, a_host_tells_a_container_from_its_own_node,
+             no_process_id_crosses_a_namespace, leave_distinguishes_container_and_host,
              a_repeated_command_applies_or_refuses_its_arguments):
     began = time.monotonic()
     step()

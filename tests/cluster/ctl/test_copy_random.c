@@ -58,23 +58,29 @@ static void run_model(const char *mode, int full_steps)
 	assert_int_equal(status, 0);
 }
 
-static void random_commands_lose_no_edit(void **state)
+static void random_pulls_and_publishes_lose_no_edit(void **state)
 {
 	(void)state;
-	run_model("commands", 800);
+	const int steps = 800;
+
+	run_model("commands", steps);
 }
 
-static void services_publish_revert_and_converge(void **state)
+static void copy_services_converge_after_random_edits(void **state)
 {
 	(void)state;
-	run_model("services", 360);
+	const int steps = 360;
+
+	run_model("services", steps);
 }
 
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test_teardown(random_commands_lose_no_edit, cluster_teardown),
-		cmocka_unit_test_teardown(services_publish_revert_and_converge, cluster_teardown),
+		cmocka_unit_test_teardown(random_pulls_and_publishes_lose_no_edit,
+					  cluster_teardown),
+		cmocka_unit_test_teardown(copy_services_converge_after_random_edits,
+					  cluster_teardown),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,7 +1,7 @@
 /* Tests tallyctl init, token, join and leave. tests/system/setup.py does the work. */
 #include "tests/lib/script.h"
 
-static void machines_set_up_a_cluster(void **state)
+static void init_join_and_leave_work_across_network_namespaces(void **state)
 {
 	(void)state;
 	script_system("tests/system/setup.py");
@@ -10,7 +10,8 @@ static void machines_set_up_a_cluster(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test_teardown(machines_set_up_a_cluster, cluster_teardown),
+		cmocka_unit_test_teardown(init_join_and_leave_work_across_network_namespaces,
+					  cluster_teardown),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

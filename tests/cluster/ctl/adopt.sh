@@ -1,0 +1,167 @@
+# shellcheck shell=sh
+# The scripts of test_adopt.c.
+. "$OLDPWD/tests/cluster/ctl/expect.sh"
+chmod 755 .
+
+# These run tallyctl as the machine of node 1 or 2. Each has its own state directory.
+on1() (TALLYCTL_STATE=$PWD/state1 && ctl1 "$@")
+on2() (TALLYCTL_STATE=$PWD/state2 && ctl2 "$@")
+
+second_adopt_keeps_differing_files_until_a_forced_pull() {
+	mkdir -p a/web b
+	echo one >a/web/conf
+	ln -s conf a/web/link
+	cp -a a/web b
+	echo two >b/web/conf
+	echo mine >b/web/local
+	# The first machine uploads its files.
+	quietly on1 adopt a/web/ --name web
+	expect_output "Edit $m1/web, or edit $PWD/a/web and run: tallyctl publish $PWD/a/web" \
+		tail -n 1 said
+	expect_output web/ ls -AF a
+	diff -r -x .tallyfs-owners~ a/web $m2/web
+	# The second one has a conflict.
+	expect_failure 1 b/web/conf on2 adopt b/web --name web
+	expect_file b/web/conf two
+	quietly on2 pull b/web --force
+	expect_file b/web/conf one
+	expect_output mine cat state2/*/replaced/local.*
+	# A missing path is created. Nothing but the first adopt has made a revision.
+	on2 unadopt b/web >said
+	quietly on2 adopt missing --name web
+	expect_file missing/link one
+	expect_output 'revision: 2' grep ^revision: $m2/@status
+}
+
+only_one_of_two_concurrent_adopts_uploads_its_files() {
+	for name in p q r; do
+		mkdir -p a/$name b/$name
+		touch a/$name/from-a b/$name/from-b
+		on1 adopt a/$name --name $name >out1 2>&1 &
+		on2 adopt b/$name --name $name >out2 2>&1 &
+		wait
+		expect_equal 1 $(ls $m1/$name | wc -l)
+	done
+}
+
+adopt_that_ends_in_a_conflict_keeps_its_name_and_options() {
+	mkdir $m1/etc
+	echo shared | tee $m1/etc/f >$m1/etc/g
+	echo mine | tee f >g
+	expect_failure 1 conflict \
+		on1 adopt f --name etc/f --test "! grep -q bad $PWD/f" -- cp $PWD/f $PWD/loaded
+	# Later commands use that name, reload command and test.
+	quietly on1 pull f --force
+	expect_output etc ls $m1
+	expect_file loaded shared
+	echo bad >$m1/etc/f
+	expect_failure 1 'test failed' on1 adopt f
+	expect_file f shared
+	# The other remedy sends the local file.
+	expect_refusal 'publish .* --force' on1 adopt g --name etc/g
+	on1 publish $PWD/g --force >said
+	quietly on1 adopt g
+	expect_file $m1/etc/g mine
+}
+
+repeated_adopt_merges_options_and_the_service_uses_them() {
+	echo 1 >f
+	quietly on1 adopt f --name etc/f --test "test 'a' = a" --exclude a -- cp $PWD/f $PWD/loaded
+	quietly on1 adopt f --max-time 1m --exclude '*.db'
+	on1 adopt | grep -E '^(test|exclude|max|command|state)' >listed
+	diff - listed <<-END
+		test = test 'a' = a
+		command = cp $PWD/f $PWD/loaded
+		exclude = a
+		exclude = *.db
+		max-time = 60s
+		state = stopped: its service is not running
+	END
+	quietly on1 adopt f --json --exclude a
+	expect_said '"changed":false'
+	TALLYCTL_STATE=$PWD/state1 $ctl pull --follow f >log 2>&1 &
+	trap 'kill $!; wait' EXIT
+	echo 2 >$m1/etc/f
+	eventually file_is loaded 2
+}
+
+# At boot, neither the node nor the service runs yet. The reload here kills tallyctl.
+pull_repair_rolls_back_a_crash_without_a_node_or_a_reload() {
+	echo good >f
+	: >reload
+	quietly on1 adopt f --name f -- sh -c ". $PWD/reload"
+	echo 'kill -9 $PPID' >reload
+	echo bad >$m1/f
+	(on1 adopt f || :) >said 2>&1
+	expect_file f bad
+	quietly env TALLYCTL_STATE=$PWD/state1 $ctl --endpoints ./none pull --repair f
+	expect_file f good
+}
+
+unadopt_and_leave_keep_the_local_files() {
+	mkdir d
+	echo 1 >d/f
+	echo 2 >g
+	quietly on1 adopt d --name d
+	quietly on1 adopt g --name g
+	expect_error_line 'tallyctl unadopt' on1 adopt d/f
+	expect_error_line 'only a part' on1 unadopt d/f
+	on1 unadopt d >said
+	expect_words '1 1' cat d/f $m1/d/f
+	expect_error_line 'not in an adopted copy' on1 unadopt d
+	# When a second node leaves, it unadopts its own copy d, but not g.
+	mkdir m
+	${ctl%ctl}fs data m
+	trap 'umount -l m 2>said || :' EXIT
+	quietly on1 adopt d --name d --endpoints ./data
+	on1 leave --endpoints ./data >said
+	expect_output "$PWD/d is no longer a copy. Its files stay." grep 'a copy' said
+	on1 unadopt g >said
+	expect_file d/f 1
+}
+
+# $key is the node's key file.
+adopt_refuses_unsafe_paths_and_uploads_nothing() {
+	for path in $d1 $d1/wal $d1/new; do
+		expect_error_line 'the data that the node needs' on1 adopt $path
+	done
+	mkdir keys app
+	mv $key keys/key
+	ln -s keys/key $key
+	expect_error_line 'the key that the node needs' on1 adopt keys
+	expect_error_line 'it must stay local' on1 adopt /etc/tallyfs
+	expect_error_line 'No such file' on1 adopt nothing
+	expect_error_line 'below the top' on1 adopt app --name /
+	ln -s app link
+	expect_error_line 'is a link to' on1 adopt link
+	install -m 600 /dev/null app/secret
+	expect_error_line 'secret: a new private' on1 adopt app
+	expect_failure 1 'test failed' on1 adopt app --private --test false
+	expect_output '' ls $m1
+}
+
+mount_warns_if_it_hides_files() {
+	mkdir full
+	touch full/forgotten
+	${ctl%ctl}fs data full 2>said
+	umount full
+	flock data/lock true # Waits for the daemon to exit.
+	expect_said 'the mount hides its files, such as forgotten'
+}
+
+# join prints how the old files in its mount point t differ from the cluster's. Only "open" is
+# readable by all on both sides.
+join_prints_no_private_content_of_the_files_that_it_hides() {
+	for top in t $m1; do
+		mkdir -p $top/closed
+		for f in open here there closed/f; do echo "secret $f $top" >$top/$f; done
+	done
+	echo secret >t/gone
+	chmod 640 t/here t/gone $m1/there
+	chmod 750 t/closed
+	trap 'umount t; flock data/lock true' EXIT
+	ctl1 token | $ctl --timeout 30s join - $PWD/t --name t --data data --config conf \
+		--no-service --address 127.0.0.1:$port >said
+	expect_output 4 grep -c '^changed.*content' said
+	expect_words "-secret open t +secret open $m1" grep '^.secret' said
+}

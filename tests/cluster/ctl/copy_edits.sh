@@ -1,0 +1,151 @@
+# shellcheck shell=sh
+# The scripts of test_copy_edits.c. copy.sh explains their variables and helpers.
+. "$OLDPWD/tests/cluster/ctl/copy.sh"
+
+pull_keeps_local_edits_and_refuses_unsafe_shared_files() {
+	install_old_tree_and_publish_new
+	# An edit of a file that the cluster has changed blocks the whole install.
+	echo mine >$copy/a
+	expect_pull_fails
+	grep -q "$copy/a" said
+	expect_file $copy/y old
+	pull --force
+	expect_file state/*/replaced/* mine
+	# Any other edit stays. Of the new names, only this node's variant of b is installed.
+	echo mine >$copy/a
+	echo own | tee "$m1/app/b##n1" "$m1/app/c##n2" "$m1/app/..##n1" >$m1/app/d.dpkg-new
+	pull
+	grep -q "$copy/a: edited" said
+	# Shared files that all users can write, or that are missing, change nothing.
+	chmod o+w $m1/app/y
+	expect_pull_fails
+	mv $m1/app $m1/away
+	expect_pull_fails --force
+	expect_words 'a b x y' ls -A $copy
+	expect_words 'mine own' cat $copy/a $copy/b
+}
+
+# x is a directory in the old tree, and a link in the new one.
+no_local_file_is_lost_when_its_directory_becomes_a_link() {
+	install_old_tree_and_publish_new
+	echo mine >$copy/x/mine
+	echo backup >$copy/x/gone~
+	before=$(find etc -printf '%p %i %C@\n')
+	expect_pull_fails --test true
+	[ "$(find etc -printf '%p %i %C@\n')" = "$before" ] || wrong "the copy was touched"
+	grep -q "$copy/x/mine" said
+	expect_pull_fails --force --verify "$backdate; false"
+	expect_file $copy/x/mine mine
+	pull --force
+	copy_equals new
+	expect_words 'backup mine' cat state/*/replaced/*
+}
+
+# Pauses a pull of the files a and b after $renames renames, and writes "mine" to b. The pull must
+# fail. $1 is its verification.
+edit_b_during_pull() {
+	mkdir $m1/app
+	echo old | tee $m1/app/a >$m1/app/b
+	pull
+	$backdate
+	echo new | tee $m1/app/a >$m1/app/b
+	wrapper="env ASAN_OPTIONS=detect_leaks=0 strace -f -o trace -P $copy -e trace=/^rename"
+	wrapper="$wrapper -e inject=/^rename:signal=STOP:when=$renames"
+	expect_pull_fails --verify "$backdate; $1" &
+	eventually grep -qs 'stopped by' trace
+	echo mine >$copy/b
+	resume trace
+	wait $!
+	expect_words 'a b' ls -A $copy
+}
+
+edit_during_an_install_is_kept() {
+	renames=1 # The new a is installed, and b is next.
+	edit_b_during_pull $VERIFY_PASSES
+	expect_file $copy/a old
+	expect_file $copy/b mine
+}
+
+edit_during_a_rollback_is_kept() {
+	renames=3 # Both files were installed, and a has been rolled back.
+	edit_b_during_pull $VERIFY_FAILS
+	expect_file $copy/a old
+	expect_file $copy/b mine
+}
+
+first_publish_deletes_no_file_that_the_copy_never_had() {
+	mkdir $m1/app $copy
+	echo theirs | tee $m1/app/a >$m1/app/b
+	echo mine >$copy/a
+	expect_pull_fails
+	ctl1 publish $copy --force >said
+	pull
+	expect_words 'mine theirs' cat $m1/app/*
+	expect_words 'mine theirs' cat $copy/*
+}
+
+diff_without_a_path_finds_the_local_edits() {
+	mkdir $copy
+	echo old >$copy/f
+	ctl1 adopt $copy --name app >said
+	echo new >$copy/f
+	ctl1 diff >said 2>&1 || :
+	expect_said "tallyctl diff $copy"
+	(cd $copy && ctl1 diff || :) >said
+	expect_words '-old +new' tail -n 2 said
+}
+
+conflict_message_says_what_each_remedy_would_lose() {
+	install_good_conf_and_other
+	echo mine | tee $copy/conf >$copy/other
+	echo theirs >$m1/app/conf
+	rm $m1/app/other
+	start_service
+	eventually eval "ctl1 status | grep -q 'app: conflict'"
+	ctl1 diff $copy >said 2>&1 || :
+	expect_said "diff -ru .*app $copy"
+	grep -q 'other: not in the cluster, so pull --force would remove it' log
+}
+
+likely_mistakes_with_publish_and_adopt_are_explained() {
+	install_good_conf_and_other
+	configure --edits publish --exclude 'secret '
+	touch $copy/secret
+	expect_refusal 'no timer' ctl1 publish $copy --confirm 1m
+	quietly ctl1 publish $copy/typo
+	expect_said 'typo: No such file'
+	# A private file counts as new even if it replaces a shared link.
+	ln -s conf $m1/app/key
+	ctl1 pull $copy 2>said
+	rm $copy/key
+	(umask 077; echo secret >$copy/key)
+	expect_refusal 'a new private file' ctl1 publish $copy
+	expect_failure $USAGE_ERROR '' ctl1 adopt $copy --edits sometimes
+	expect_words 'conf key other' ls $m1/app
+}
+
+pull_reports_a_missing_node_as_no_answer() {
+	configure
+	set -- pull $copy --timeout 1ms
+	expect_failure $NO_ANSWER '' $ctl "$@" --endpoints $PWD/missing
+	d1=$PWD/missing
+	configure
+	# The namespaces hide all running nodes from tallyctl.
+	expect_failure $NO_ANSWER '' \
+		unshare -mpf --mount-proc sh -c 'umount -alcn -t fuse.tallyfs; "$@"' - \
+		env -u TALLYCTL_ENDPOINTS $ctl "$@"
+}
+
+malformed_options_file_gives_one_line_and_changes_nothing() {
+	install_old_tree_and_publish_new
+	file=state/copies/app.conf
+	cp $file good
+	for edit in '$a edits = sometimes' '$a tset = true' 's/^name.*/name = other/' '/^node/d'; do
+		sed "$edit" good >$file
+		expect_refusal app.conf $ctl pull $copy
+		expect_equal 1 $(wc -l <said)
+		copy_equals old
+	done
+	$ctl unadopt $copy >said
+	copy_equals old
+}

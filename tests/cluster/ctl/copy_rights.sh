@@ -1,0 +1,141 @@
+# shellcheck shell=sh
+# The scripts of test_copy_rights.c. copy.sh explains their variables and helpers.
+. "$OLDPWD/tests/cluster/ctl/copy.sh"
+
+# The user gets write access through an ACL, then as the owner, and then through the group.
+pull_refuses_a_shared_file_that_a_user_can_write() {
+	echo 1 >$m1/app
+	chmod 664 $m1/app
+	pull
+	setfacl -m u:$user:rw $m1/app
+	echo 2 >$m1/app
+	expect_pull_fails
+	setfacl -b $m1/app
+	chown $user $m1/app
+	expect_pull_fails
+	chown 0:72 $m1/app
+	expect_pull_fails
+	expect_file $copy 1
+}
+
+pull_refuses_shared_files_below_a_directory_that_a_user_can_write() {
+	mkdir -p $m1/a/b
+	echo 1 >$m1/a/b/f
+	name=a/b/f
+	for directory in / a a/b; do
+		chmod o+w $m1/$directory
+		expect_pull_fails
+		expect_output "$directory: users other than root" \
+			grep -o '[ab/]*: users other than root' said
+		chmod +t $m1/$directory # The sticky bit protects root's entries.
+		pull
+	done
+	chown $user $m1/a
+	expect_pull_fails
+}
+
+# ACLs are not shared, so on other machines the mode alone decides who can read the file.
+publish_refuses_a_file_that_only_its_acl_protects() {
+	echo secret >$copy
+	setfacl -m u:$user:- $copy
+	expect_refusal 'its ACL' ctl1 adopt $copy --name app
+	rm -f $m1/app
+	setfacl -b $copy
+	chmod 600 $copy
+	ctl1 adopt $copy --name app >said 2>&1
+	setfacl -m u:$user:r $copy
+	expect_refusal 'its ACL' ctl1 publish $copy
+	expect_output 600 stat -c %a $m1/app
+	chmod 640 $m1/app
+	ctl1 pull $copy 2>said
+	echo new >$copy
+	ctl1 publish $copy >said
+}
+
+# .tallyfs-owners~ has a line "PATH UID:GID" for each file. A user creates names that look like such
+# lines, and a record of their own. Neither may affect the copy on another machine.
+owners_are_shared_and_no_file_name_forges_one() {
+	mkdir -p $copy/home
+	(cd $copy/home && touch a .tallyfs-owners~ "$(printf 'b\n')x 0:0" 'c 0:0')
+	chown -R $user:$group $copy/home
+	ctl1 adopt $copy --name app >said
+	touch $m1/app/home/new $m1/app/new
+	TALLYCTL_STATE=$PWD/other ctl1 adopt etc/other --name app >said 2>&1
+	# The user owns home and its four files. Root owns the top and its file "new".
+	expect_equal 5 $(find etc/other -uid $user -gid $group -printf x | wc -c)
+	expect_equal 2 $(find etc/other -uid 0 -printf x | wc -c)
+	expect_output '' find $m1/app ! -uid 0 -o -path '*/home/.tallyfs-owners~'
+	echo /new no-such-user:0 >>$m1/app/.tallyfs-owners~
+	expect_refusal no-such-user ctl1 pull $copy
+}
+
+# Root takes a directory away from a user, and later creates a file that the user once had.
+former_owner_of_a_directory_gets_no_later_file() {
+	mkdir -p $copy/home
+	touch $copy/home/early $copy/home/late $copy/home/kept
+	chown -R $user:$user $copy/home
+	ctl1 adopt $copy --name app >said
+	rm $copy/home/early
+	ctl1 publish $copy >said
+	rm $copy/home/late
+	chown 0:0 $copy/home
+	ctl1 publish $copy >said
+	echo secret | tee $m1/app/home/early >$m1/app/home/late
+	ctl1 pull $copy 2>said
+	expect_words '0 0' stat -c %u $copy/home/early $copy/home/late
+	expect_output $user stat -c %u $copy/home/kept
+	expect_words 'early kept late' ls $copy/home
+}
+
+# Root takes over the user's directory "kept", and deletes and recreates the directory "gone".
+former_owner_of_a_directory_keeps_no_acl_or_recorded_file() {
+	mkdir -p $copy/kept $copy/gone
+	touch $copy/gone/hook
+	chown -R $user:$user $copy/kept $copy/gone
+	ctl1 adopt $copy --name app >said
+	setfacl -m u:$user:rx,d:u:$user:r $copy/kept
+	echo /kept 0:0 >>$m1/app/.tallyfs-owners~
+	ctl1 pull $copy 2>said
+	rm -r $copy/gone
+	ctl1 publish $copy --yes >said
+	mkdir $copy/gone
+	ctl1 publish $copy >said
+	touch $m1/app/gone/hook
+	ctl1 pull $copy 2>said
+	expect_output '' getfacl -ps $copy/kept
+	expect_output 0 stat -c %u $copy/gone/hook
+}
+
+# A user renames root's private directory to the name of his own shared one.
+user_cannot_get_a_directory_of_root_by_renaming_it() {
+	mkdir -p $copy/home/open $copy/home/closed.key
+	chown $user $copy/home $copy/home/open
+	chmod 700 $copy/home/closed.key
+	echo secret >$copy/home/closed.key/host.key
+	ctl1 adopt $copy --name app --exclude '*.key' --edits revert >said
+	mv -T $copy/home/closed.key $copy/home/open
+	expect_failure 1 '' ctl1 pull $copy
+	expect_output '0 700' stat -c '%u %a' $copy/home/open
+}
+
+# The owner of a directory replaces root's secret in it, in order to read the next version.
+service_does_not_publish_a_new_reader_of_a_secret() {
+	mkdir -p $copy/home
+	chown $user $copy/home
+	(umask 077 && echo old | tee $copy/home/key >$copy/home/gone && echo 1 >$copy/tls.key)
+	ctl1 adopt $copy --name app --private --edits publish >said
+	start_service --private yes --edits publish
+	rm $copy/home/gone
+	chown $user $copy/tls.key
+	eventually test ! -e $m1/app/home/gone
+	for file in key gone; do
+		install -o $user -m 600 /dev/null $copy/home/$file
+		eventually eval "ctl1 status | grep -q 'not published: .*home/$file'"
+		[ $file = gone ] || install -m 600 $m1/app/home/key $copy/home/key
+	done
+	grep -E 'key|gone' $m1/app/.tallyfs-owners~ | sort >owners
+	expect_words "/home/gone root:root /home/key root:root /tls.key $user:root" cat owners
+	# Root can still publish the change by hand.
+	ctl1 publish $copy >said
+	expect_output "/home/gone $user:root" grep gone $m1/app/.tallyfs-owners~
+}

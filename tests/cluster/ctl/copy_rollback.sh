@@ -1,0 +1,145 @@
+# shellcheck shell=sh
+# The scripts of test_copy_rollback.c. copy.sh explains their variables and helpers.
+. "$OLDPWD/tests/cluster/ctl/copy.sh"
+
+expect_good_files_loaded() {
+	expect_file $copy/conf good
+	expect_words 'good good' cat loaded
+}
+
+failed_test_or_reload_leaves_the_old_files() {
+	install_old_tree_and_publish_new '/a 71:72' '/x/gone 71:72'
+	python3 -c "import os; os.setxattr('$copy/a', 'trusted.mine', b'1')"
+	# The test sees the new file, while other processes still see the old one.
+	expect_pull_fails --test "cat $copy/a /proc/$$/root$copy/a >seen; false" -- touch ran
+	expect_words 'new old' cat seen
+	[ ! -e ran ]
+	rm seen
+	copy_equals old
+	# The reload fails with the new file, and is repeated with the old one.
+	expect_pull_fails -- sh -c "$backdate; cat $copy/a >>seen; grep old $copy/a"
+	expect_words 'new old' cat seen
+	copy_equals old
+	pull
+	copy_equals new
+	python3 -c "import os; os.getxattr('$copy/a', 'trusted.mine')"
+	expect_words '71:72 0:0' stat -c %u:%g $copy/a $copy/y/added
+}
+
+rollback_restores_acls_xattrs_and_set_id_bits() {
+	mkdir -p $m1/app/d
+	echo old | tee $m1/app/tool $m1/app/d/plain $m1/app/d/users >$m1/app/d/f
+	echo /d/users $user:0 >$m1/app/.tallyfs-owners~
+	pull
+	setfacl -m u:$user:r,g::- $copy/d/f
+	setfacl -d -m u:$user:rwx $copy/d
+	chmod ug+s $copy/tool $copy/d $copy/d/f
+	python3 -c "import os; os.setxattr('$copy/d/f', 'trusted.mine', b'1')"
+	rights() { (cd $copy && getfacl tool d d/*); }
+	before=$(rights)
+	chmod g+s $copy/d/users
+	rm -r $m1/app/d
+	echo new >$m1/app/tool
+	$backdate
+	expect_pull_fails --verify "$backdate; stat -c %a $copy/tool >seen; false"
+	[ "$(rights)" = "$before" ] || wrong "$(rights)"
+	python3 -c "import os; os.getxattr('$copy/d/f', 'trusted.mine')"
+	expect_file seen 644 # The new content never had the set-ID bits.
+}
+
+# The test demands that the certificate ($1) and the key ($2) are equal.
+paths_of_one_copy_are_tested_and_installed_together() {
+	mkdir etc/certs etc/keys
+	echo 1 | tee etc/certs/pair >etc/keys/pair
+	set -- $PWD/etc/certs/pair $PWD/etc/keys/pair
+	ctl1 adopt "$@" --name app --test "cmp $*" >said
+	echo 2 >$m1/app$1
+	expect_failure 1 '' ctl1 pull $2
+	expect_words '1 1' cat "$@"
+	echo 2 >$m1/app$2
+	ctl1 pull $2 2>said
+	expect_words '2 2' cat "$@"
+}
+
+publish_before_the_first_pull_is_loaded_and_verified() {
+	echo good >$m1/app
+	echo bad >$copy
+	expect_pull_fails --verify "! grep bad $copy"
+	ctl1 publish $copy --force >said
+	expect_pull_fails --verify "! grep bad $copy"
+	echo better >$copy
+	ctl1 publish $copy >said
+	pull -- cp $copy loaded
+	expect_file loaded better
+}
+
+# This machine already has the bad file that another one publishes.
+bad_file_is_rolled_back_even_if_it_was_already_here() {
+	install_good_conf_and_other
+	echo bad | tee $copy/conf >$m1/app/conf
+	expect_pull_fails -- sh load
+	expect_good_files_loaded
+}
+
+# Another machine's change makes the reload read an unpublished edit too.
+local_edit_that_breaks_the_reload_is_moved_aside() {
+	install_good_conf_and_other
+	# A harmless edit survives the rollback of a bad change.
+	echo draft >$copy/conf
+	echo bad >$m1/app/other
+	expect_pull_fails -- sh load
+	expect_file $copy/conf draft
+	expect_words 'draft good' cat loaded
+	# A harmful edit is moved aside, but only if the reload then succeeds.
+	echo bad-draft >$copy/conf
+	echo news >$m1/app/other
+	expect_pull_fails -- false
+	expect_file $copy/conf bad-draft
+	expect_pull_fails -- sh load
+	expect_good_files_loaded
+	expect_said 'tallyctl pull'
+	grep -qx bad-draft state/*/replaced/*
+	pull -- sh load
+	expect_words 'good news' cat loaded
+}
+
+# Makes a harmful local edit, and pulls another change with the given options, which loads the edit.
+# The last good files must be running afterwards.
+expect_bad_edit_is_removed() {
+	echo bad-draft >$copy/conf
+	echo $((news = news + 1)) >$m1/app/other
+	expect_pull_fails "$@"
+	expect_good_files_loaded
+}
+
+# The edit breaks the verification or the reload. At the end, the reload also kills tallyctl.
+harmful_edit_is_removed_despite_large_files_and_signals() {
+	install_good_conf_and_other
+	touch $m1/app/large $m1/app/local
+	pull -- sh load
+	expect_bad_edit_is_removed --verify '! grep -q bad loaded' -- sh -c 'sh load; :'
+	expect_bad_edit_is_removed --exclude local -- sh load
+	truncate -s 1G $copy/large
+	truncate -s 40M $copy/new1 $copy/new2
+	expect_bad_edit_is_removed --exclude local -- sh load
+	expect_words 'conf large local new2 other' ls $copy # Only new1 fits into the backup.
+	rm $copy/large $copy/new2
+	expect_bad_edit_is_removed -- sh -c 'grep -q bad loaded && kill $PPID; sleep 0.3; sh load'
+}
+
+# The daemon exits with 0 on a bad file, so its unit then looks like that of a standby.
+unit_that_a_local_edit_has_stopped_is_restarted() {
+	install_good_conf_and_other
+	mkdir bin
+	cat >bin/systemctl <<-'END'
+		#!/bin/sh
+		case $* in
+		*ActiveState*) if grep -q bad loaded; then echo inactive; else echo active; fi ;;
+		*InvocationID*) echo 1 ;;
+		*restart*) sh load || : ;;
+		esac
+	END
+	chmod +x bin/systemctl
+	PATH=$PWD/bin:$PATH
+	expect_bad_edit_is_removed --reload app
+}

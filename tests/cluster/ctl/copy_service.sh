@@ -1,0 +1,115 @@
+# shellcheck shell=sh
+# The scripts of test_copy_service.c. copy.sh explains their variables and helpers.
+. "$OLDPWD/tests/cluster/ctl/copy.sh"
+
+rolling_install_stops_at_a_failure_but_not_at_a_conflict() {
+	echo 1 >$m1/app
+	for n in 1 2; do
+		eval data=\$d$n
+		TALLYCTL_STATE=$PWD/state$n $ctl --endpoints $data --timeout 30s adopt $copy$n \
+			--name app --rolling --verify "! grep bad $copy$n >>seen" >said 2>&1
+		TALLYCTL_STATE=$PWD/state$n $ctl pull --follow $copy$n >log$n 2>&1 &
+		pids="$pids $!"
+		eventually eval "ctl$n status | grep -q '^app  *n$n  *ok'"
+	done
+	echo bad >$m1/app
+	eventually grep -q 'stopped, because' log1 log2
+	expect_file seen bad # Only one machine has tried the bad file.
+	expect_words '1 1' cat ${copy}1 ${copy}2
+	echo mine >${copy}1
+	echo 2 >$m1/app
+	eventually grep -q conflict log1
+	eventually file_is ${copy}2 2
+	echo own >"$m1/app##n2"
+	eventually file_is ${copy}2 own
+}
+
+# The pull for another machine's change waits for the lock while a publish runs its test.
+service_does_not_revert_the_publish_that_it_waited_for() {
+	mkdir $m1/app
+	echo 1 | tee $m1/app/mine >$m1/app/other
+	start_service --test "while [ -e $PWD/hold ]; do touch $PWD/held; sleep 0.1; done" \
+		-- sh -c "cat $copy/mine >>$PWD/loaded"
+	eventually grep -qs installed log
+	rm loaded
+	echo 2 >$copy/mine
+	touch hold
+	ctl1 publish $copy --wait --timeout 60s >said 2>&1 &
+	publisher=$! pids="$pids $!"
+	eventually test -e held
+	echo 2 >$m1/app/other
+	eventually grep -q 'waiting for another process' log
+	rm hold
+	wait $publisher
+	expect_words '2 2' cat $copy/*
+	expect_file loaded 2
+}
+
+starting_service_does_not_retry_a_failed_verification() {
+	echo bad >$m1/app
+	verify="echo ran >>seen; test -e well"
+	expect_pull_fails --verify "$verify"
+	start_service --verify "$verify"
+	eventually grep -q 'verification failed' log
+	expect_file seen ran # It has run only once. An explicit pull does try again.
+	touch well
+	pull --verify "$verify"
+	expect_file $copy bad
+}
+
+# Starts the service with the given options. The shared directory has the file "a". The copy also
+# has "local", which blocks the first install.
+start_service_with_conflict() {
+	mkdir $m1/app $copy
+	echo same | tee $m1/app/a >$copy/a
+	echo mine >$copy/local
+	start_service "$@"
+	eventually grep -q 'held back by a conflict' log
+	grep -q local log
+	expect_pull_fails "$@"
+}
+
+service_does_not_publish_a_conflict_of_the_first_pull() {
+	start_service_with_conflict --edits publish
+	expect_output a ls $m1/app
+	expect_file $copy/local mine
+}
+
+service_does_not_revert_a_conflict_of_the_first_pull() {
+	start_service_with_conflict --edits revert
+	expect_output a ls $m1/app
+	expect_file $copy/local mine
+}
+
+unadopt_stops_the_service_and_leaves_no_state() {
+	echo 1 >$m1/app
+	start_service --edits revert
+	eventually grep -q installed log
+	$ctl unadopt $copy >said
+	echo 2 >$m1/app
+	eventually eval 'grep -q "no longer" log || file_is $copy 2'
+	expect_file $copy 1
+	wait $pids
+	expect_output '' find state $d1/watchers -mindepth 1 ! -name copies
+}
+
+service_publishes_a_bad_edit_and_then_its_correction() {
+	echo 1 >$m1/app
+	start_service --edits publish --verify "! grep bad $copy"
+	eventually file_is $copy 1
+	eventually grep -qs installed log
+	echo bad >$copy
+	eventually grep -qs 'are back' log
+	expect_file $copy 1
+	expect_file $m1/app bad
+	echo 2 >$copy
+	eventually file_is $m1/app 2
+}
+
+# The node refuses an edit that is larger than its quota.
+status_reports_an_edit_that_the_node_has_refused() {
+	install_good_conf_and_other
+	start_service --edits publish
+	head -c 2M /dev/zero >$copy/conf
+	eventually eval "ctl1 status | grep -q 'not published: the node'"
+}

@@ -1,0 +1,69 @@
+/* Tests what a failed test, reload or verification leaves in an adopted copy. Each test runs the
+ * function of its name in copy_rollback.sh. */
+#include "tests/lib/script.h"
+
+static void failed_test_or_reload_leaves_the_old_files(void **state)
+{
+	(void)state;
+	SCRIPT_OF_THIS_TEST(cluster_up(1, NULL));
+}
+
+static void rollback_restores_acls_xattrs_and_set_id_bits(void **state)
+{
+	(void)state;
+	SCRIPT_OF_THIS_TEST(cluster_up(1, NULL));
+}
+
+static void paths_of_one_copy_are_tested_and_installed_together(void **state)
+{
+	(void)state;
+	SCRIPT_OF_THIS_TEST(cluster_up(1, NULL));
+}
+
+static void publish_before_the_first_pull_is_loaded_and_verified(void **state)
+{
+	(void)state;
+	SCRIPT_OF_THIS_TEST(cluster_up(1, NULL));
+}
+
+static void bad_file_is_rolled_back_even_if_it_was_already_here(void **state)
+{
+	(void)state;
+	SCRIPT_OF_THIS_TEST(cluster_up(1, NULL));
+}
+
+static void local_edit_that_breaks_the_reload_is_moved_aside(void **state)
+{
+	(void)state;
+	SCRIPT_OF_THIS_TEST(cluster_up(1, NULL));
+}
+
+static void harmful_edit_is_removed_despite_large_files_and_signals(void **state)
+{
+	(void)state;
+	SCRIPT_OF_THIS_TEST(cluster_up(1, NULL));
+}
+
+static void unit_that_a_local_edit_has_stopped_is_restarted(void **state)
+{
+	(void)state;
+	SCRIPT_OF_THIS_TEST(cluster_up(1, NULL));
+}
+
+int main(void)
+{
+#define TEST(name) cmocka_unit_test_teardown(name, cluster_teardown)
+	const struct CMUnitTest tests[] = {
+		TEST(failed_test_or_reload_leaves_the_old_files),
+		TEST(rollback_restores_acls_xattrs_and_set_id_bits),
+		TEST(paths_of_one_copy_are_tested_and_installed_together),
+		TEST(publish_before_the_first_pull_is_loaded_and_verified),
+		TEST(bad_file_is_rolled_back_even_if_it_was_already_here),
+		TEST(local_edit_that_breaks_the_reload_is_moved_aside),
+		TEST(harmful_edit_is_removed_despite_large_files_and_signals),
+		TEST(unit_that_a_local_edit_has_stopped_is_restarted),
+	};
+
+	script_use("tests/cluster/ctl/copy_rollback.sh");
+	return cmocka_run_group_tests(tests, NULL, NULL);
+}

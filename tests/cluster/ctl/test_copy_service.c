@@ -1,0 +1,69 @@
+/* Tests `tallyctl pull --follow`, the service that keeps an adopted copy up to date. Each test
+ * runs the function of its name in copy_service.sh. */
+#include "tests/lib/script.h"
+
+static void rolling_install_stops_at_a_failure_but_not_at_a_conflict(void **state)
+{
+	(void)state;
+	SCRIPT_OF_THIS_TEST(cluster_up(2, NULL));
+}
+
+static void service_does_not_revert_the_publish_that_it_waited_for(void **state)
+{
+	(void)state;
+	SCRIPT_OF_THIS_TEST(cluster_up(1, NULL));
+}
+
+static void starting_service_does_not_retry_a_failed_verification(void **state)
+{
+	(void)state;
+	SCRIPT_OF_THIS_TEST(cluster_up(1, NULL));
+}
+
+static void service_does_not_publish_a_conflict_of_the_first_pull(void **state)
+{
+	(void)state;
+	SCRIPT_OF_THIS_TEST(cluster_up(1, NULL));
+}
+
+static void service_does_not_revert_a_conflict_of_the_first_pull(void **state)
+{
+	(void)state;
+	SCRIPT_OF_THIS_TEST(cluster_up(1, NULL));
+}
+
+static void unadopt_stops_the_service_and_leaves_no_state(void **state)
+{
+	(void)state;
+	SCRIPT_OF_THIS_TEST(cluster_up(1, NULL));
+}
+
+static void service_publishes_a_bad_edit_and_then_its_correction(void **state)
+{
+	(void)state;
+	SCRIPT_OF_THIS_TEST(cluster_up(1, NULL));
+}
+
+static void status_reports_an_edit_that_the_node_has_refused(void **state)
+{
+	(void)state;
+	SCRIPT_OF_THIS_TEST(cluster_up(1, "quota=1M"));
+}
+
+int main(void)
+{
+#define TEST(name) cmocka_unit_test_teardown(name, cluster_teardown)
+	const struct CMUnitTest tests[] = {
+		TEST(rolling_install_stops_at_a_failure_but_not_at_a_conflict),
+		TEST(service_does_not_revert_the_publish_that_it_waited_for),
+		TEST(starting_service_does_not_retry_a_failed_verification),
+		TEST(service_does_not_publish_a_conflict_of_the_first_pull),
+		TEST(service_does_not_revert_a_conflict_of_the_first_pull),
+		TEST(unadopt_stops_the_service_and_leaves_no_state),
+		TEST(service_publishes_a_bad_edit_and_then_its_correction),
+		TEST(status_reports_an_edit_that_the_node_has_refused),
+	};
+
+	script_use("tests/cluster/ctl/copy_service.sh");
+	return cmocka_run_group_tests(tests, NULL, NULL);
+}
