@@ -140,7 +140,7 @@ static bool conn_receive(struct conn *c, struct span bytes)
 		}
 		bytes = span_of_writer(plain);
 	}
-	if (bytes.size == 0)
+	if (bytes.size == 0 || c->lingers)
 		return true;
 	/* A newcomer keeps its time of accept, so that slow input can't extend the handshake. */
 	c->active_ns = c->protocol ? c->server->now_ns : c->active_ns;

@@ -138,7 +138,8 @@ struct conn {
 	bool input_ended; /* The client has closed its side, and still waits for a page. */
 	bool closing;     /* The connection closes once `output` is written. */
 	/* With `closing`: the client may still be sending, so only this side is shut down. A close
-	 * would reset the connection, and the client could miss the response. */
+	 * would reset the connection, and the client could miss the response. Input is dropped
+	 * until the client closes, or for a few seconds. */
 	bool lingers;
 	char host[HOST_PORT_NUMERIC_BYTES];
 	char common_name[TLS_NAME_BYTES]; /* See etcd_call.common_name. */

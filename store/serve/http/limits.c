@@ -87,7 +87,8 @@ static void limits_expire_set(struct http_server *s, enum conn_state state, int6
 {
 	for (struct conn *c, *next = TAILQ_FIRST(&s->connections[state].list); (c = next);) {
 		next = TAILQ_NEXT(c, state_link);
-		if (s->now_ns - c->active_ns > seconds * NS_PER_S)
+		bool may_idle = state == CONNECTION_ESTABLISHED && !s->pages_only && !c->lingers;
+		if (!may_idle && s->now_ns - c->active_ns > seconds * NS_PER_S)
 			conn_close(c);
 	}
 }
@@ -95,6 +96,5 @@ static void limits_expire_set(struct http_server *s, enum conn_state state, int6
 void limits_expire(struct http_server *s)
 {
 	limits_expire_set(s, CONNECTION_NEWCOMER, s->pages_only ? PAGES_IDLE_S : ETCD_HANDSHAKE_S);
-	if (s->pages_only)
-		limits_expire_set(s, CONNECTION_ESTABLISHED, PAGES_IDLE_S);
+	limits_expire_set(s, CONNECTION_ESTABLISHED, PAGES_IDLE_S);
 }

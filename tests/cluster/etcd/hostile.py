@@ -1,5 +1,6 @@
 """hostile.py clients|http1|costs|strangers|waiters URL: sends odd input and floods."""
 import base64
+import contextlib
 import http.client
 import json
 import os
@@ -9,6 +10,7 @@ import socket
 import ssl
 import struct
 import sys
+import time
 
 PORT = int(sys.argv[2].rsplit(":", 1)[1])
 DATA, HEADERS, SETTINGS, PING = 0, 1, 4, 6
@@ -176,7 +178,8 @@ def bad_requests_get_an_error(key):
     for data, expected in (
             (b"malformed\r\n\r\n", malformed),
             (request(b"kv/range", key, b"Content-Length: %d\r\n" % len(key)), malformed),
-            (b"GET /health HTTP/1.1\r\nPadding: " + b"a" * 200000, too_large),
+            (b"GET /health HTTP/1.1\r\nPadding: " + b"a" * 8000000, too_large),
+            (b"GET /health HTTP/1.1\r\nPadding:" + b" " * 200000, too_large),
             (b"GET /health HTTP/1.1\r\n" + b"Padding: abc\r\n" * 10000 + b"\r\n", too_large),
             (b"GET /" + b"a" * 100000 + b" HTTP/1.1\r\n\r\n", too_large)):
         for good_before in 0, 1:
@@ -184,6 +187,12 @@ def bad_requests_get_an_error(key):
                 sock.sendall(request(b"kv/range", key) * good_before + data)
                 assert all(response(reader)[0] == 200 for _ in range(good_before))
                 assert response(reader) == expected and reader.read() == b"", data[:40]
+    # A refused client can't keep its connection by sending more.
+    with connect() as sock, contextlib.suppress(ConnectionError):
+        for _ in range(600):
+            sock.sendall(b"malformed\r\n")
+            time.sleep(0.1)
+        raise AssertionError("the connection is still open")
 
 
 def encode(text):
