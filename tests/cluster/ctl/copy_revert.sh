@@ -27,7 +27,7 @@ revert_loads_only_the_last_good_files() {
 	chmod o+w $m1/app/other
 	echo intruder >$copy/other
 	start_service --edits revert -- sh load
-	eventually grep -qs reverted log
+	eventually grep -qs 'reverted the local edits' log
 	expect_words 'good good' cat loaded
 }
 
