@@ -80,7 +80,7 @@
 /* The error text for data in an unsupported old format. Print it after the data's name. */
 #define MVCC_TOO_OLD_TEXT                                                                          \
 	"in the format of tallyfs 0.5.0 or older; upgrade through 0.6.0: run that version on all " \
-	"members, and change a file"
+	"members, change a file, and continue with 0.7.0"
 #define MVCC_AUTHOR_MAX 255u
 /* The store remembers the hash of its changes for each recent log index. It remembers the hash for
  * longer at indexes that are multiples of these numbers. */
