@@ -178,7 +178,7 @@ def bad_requests_get_an_error(key):
     for data, expected in (
             (b"malformed\r\n\r\n", malformed),
             (request(b"kv/range", key, b"Content-Length: %d\r\n" % len(key)), malformed),
-            (b"GET /health HTTP/1.1\r\nPadding: " + b"a" * 8000000, too_large),
+            (b"GET /health HTTP/1.1\r\nPadding: " + b"a" * 200000, too_large),
             (b"GET /health HTTP/1.1\r\nPadding:" + b" " * 200000, too_large),
             (b"GET /health HTTP/1.1\r\n" + b"Padding: abc\r\n" * 10000 + b"\r\n", too_large),
             (b"GET /" + b"a" * 100000 + b" HTTP/1.1\r\n\r\n", too_large)):
@@ -187,6 +187,10 @@ def bad_requests_get_an_error(key):
                 sock.sendall(request(b"kv/range", key) * good_before + data)
                 assert all(response(reader)[0] == 200 for _ in range(good_before))
                 assert response(reader) == expected and reader.read() == b"", data[:40]
+    # A client that sends its whole request before it reads must not be cut off.
+    with connect() as sock, sock.makefile("rb") as reader:
+        sock.sendall(b"GET /health HTTP/1.1\r\nPadding: " + b"a" * 8000000)
+        assert response(reader) == too_large
     # A refused client can't keep its connection by sending more.
     with connect() as sock, contextlib.suppress(ConnectionError):
         for _ in range(600):
