@@ -244,18 +244,16 @@ static void source_add(const struct copy_options *o, struct copy_source *s,
 		memcpy(f->digest, e->data.data, sizeof(f->digest));
 }
 
-/* Fills s->files from the listing, with this node's variants in place of the common files. `beside`
- * holds the variant of a single-file copy, which is outside NAME. */
-static void source_select(const struct copy_options *o, struct copy_source *s,
-			  const struct listing *beside)
+/* Fills s->files from the listing, with this node's variants in place of the common files. */
+static void source_select(const struct copy_options *o, struct copy_source *s)
 {
 	struct copy_files variants = {0};
 	char key[COPY_KEY_BYTES];
 
 	for (size_t i = 0; i < s->listing.count; i++)
 		source_add(o, s, &s->listing.items[i].entry, &variants);
-	if (beside->count > 0)
-		source_add(o, s, &beside->items[0].entry, &variants);
+	if (s->beside.count > 0)
+		source_add(o, s, &s->beside.items[0].entry, &variants);
 	copy_files_sort(&s->files);
 	copy_files_sort(&variants);
 	for (size_t i = 0; i < variants.count; i++) {
@@ -294,7 +292,6 @@ int copy_source_fetch(struct ctl *ctl, const struct copy_options *o, uint64_t re
 	const char *slash = strrchr(o->name, '/');
 	const struct span whole = span_of_string(o->name),
 			  parent = {o->name, slash ? (size_t)(slash - o->name) : 0};
-	struct listing beside = {0};
 
 	*out = (struct copy_source){0};
 	int status = listing_fetch(ctl, whole, revision, 0, &out->listing);
@@ -314,10 +311,9 @@ int copy_source_fetch(struct ctl *ctl, const struct copy_options *o, uint64_t re
 				  : "it is missing, or this mirror lacks its directory, which "
 				    "holds the variants: check the mirror's --only paths");
 	else if (!directory && command_key_valid(variant))
-		status = listing_fetch(ctl, variant, out->revision, 0, &beside);
+		status = listing_fetch(ctl, variant, out->revision, 0, &out->beside);
 	if (status == CTL_DONE && (status = source_read_owners(ctl, o, out)) == CTL_DONE)
-		source_select(o, out, &beside);
-	listing_free(&beside);
+		source_select(o, out);
 	return status == CTL_DONE ? source_check_parents(ctl, o, out) : status;
 }
 
@@ -399,6 +395,7 @@ void copy_source_free(struct copy_source *s)
 {
 	copy_files_free(&s->files);
 	listing_free(&s->listing);
+	listing_free(&s->beside);
 	copy_owners_free(&s->owners);
 	*s = (struct copy_source){0};
 }

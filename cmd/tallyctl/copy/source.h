@@ -21,6 +21,7 @@ struct copy_source {
 	struct copy_files files;
 	/* All keys at and below NAME. The variants of a single file are not among them. */
 	struct listing listing;
+	struct listing beside; /* This node's variant of a single file. */
 	struct copy_owners owners;
 	char refusal[512]; /* Why a pass must not install these files, or an empty string. */
 	bool unsafe;       /* True if that is also a reason to publish nothing there. */

@@ -16,6 +16,8 @@ void check_backup_timer(struct findings *f, const struct node_config *c);
 void check_etckeeper(struct findings *f, const struct node_config *c);
 /* Warns of mounts over files of the mount. The local node must answer. */
 void check_covered(struct findings *f, struct ctl *ctl, const struct node_config *config);
+/* Warns of links into the mount, and of outdated variants, in the copies of a node that answers. */
+void check_copy_files(struct findings *f, const struct ctl *ctl, const struct node_config *config);
 /* Checks the options and the services of this machine's copies. It needs no running node. */
 void check_copies(struct findings *f);
 /* Checks that no process watches the mount with inotify(7) while that option is off. The search

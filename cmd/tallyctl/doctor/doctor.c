@@ -200,6 +200,8 @@ static int doctor_mirror(struct ctl *ctl, struct findings *f, const struct node_
 	else if (!answers)
 		doctor_report_silent(f, &call);
 	check_machine(f, config, answers);
+	if (answers)
+		check_copy_files(f, ctl, config);
 	check_copies(f);
 	check_inotify(f, config, ctl->options->timeout_ns);
 	if (answers) {
@@ -263,8 +265,10 @@ int ctl_doctor(struct ctl *ctl)
 			     "run doctor on the node's machine to check its key file");
 		findings_skip(&f, "mount", "run doctor on the node's machine to check its files");
 	}
-	if (answers)
+	if (answers) {
 		check_covered(&f, ctl, &config);
+		check_copy_files(&f, ctl, &config);
+	}
 	check_copies(&f);
 	check_inotify(&f, &config, ctl->options->timeout_ns);
 	/* A node behind NAT may be unable to connect to its own address. So doctor tries that only

@@ -120,6 +120,22 @@ publish_and_undo_on_a_node_with_a_variant_change_only_the_variant() {
 	expect_words 'new-common own' cat $m1/conf $m1/$variant
 }
 
+doctor_names_links_into_the_mount_and_outdated_variants() {
+	adopt_app_on_both_machines
+	for file in 'conf##n2' conf 'app/stale##n1' app/stale app/fresh 'app/fresh##n2'; do
+		echo text >$m1/$file
+	done
+	ln -s $m2/app/fresh $m1/app/absolute
+	ln -s fresh $m1/app/relative
+	adopt_on 2 conf
+	on2 pull etc2/app 2>said
+	on2 doctor >said || : # No service runs, which is a fault.
+	expect_said 'conf##n2 is older'
+	expect_said 'stale##n1 is older'
+	expect_said 'etc2/app/absolute is a link into the mount'
+	expect_words 3 grep -c -e 'is older' -e 'is a link' said
+}
+
 log_show_and_blame_accept_adopted_paths_but_undo_refuses_them() {
 	adopt_app_on_both_machines
 	TALLYCTL_STATE=$PWD/state1

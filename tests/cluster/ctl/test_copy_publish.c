@@ -79,6 +79,12 @@ static void service_publishes_no_edit_from_before_a_restore(void **state)
 	script_says(c, "cat $m1/app/a", "1\n");
 }
 
+static void doctor_names_links_into_the_mount_and_outdated_variants(void **state)
+{
+	(void)state;
+	SCRIPT_OF_THIS_TEST(cluster_up(2, OPTIONS));
+}
+
 int main(void)
 {
 #define TEST(name) cmocka_unit_test_teardown(name, cluster_teardown)
@@ -88,6 +94,7 @@ int main(void)
 		TEST(refused_publish_makes_no_revision),
 		TEST(publish_overwrites_a_change_of_another_machine_only_with_force),
 		TEST(publish_and_undo_on_a_node_with_a_variant_change_only_the_variant),
+		TEST(doctor_names_links_into_the_mount_and_outdated_variants),
 		TEST(log_show_and_blame_accept_adopted_paths_but_undo_refuses_them),
 		TEST(concurrent_publishes_of_different_files_both_succeed),
 		TEST(publish_sends_nothing_if_the_cluster_is_restored_during_its_test),
