@@ -52,6 +52,31 @@ static bool get_unit_property(const char *unit, const char *name, char out[SERVI
 	       error_fail(why, false, "cannot ask systemd about %s: %s", unit, out);
 }
 
+/* Somebody else decides where such a unit runs, for example Pacemaker. */
+static bool unit_is_disabled(const char *unit)
+{
+	char state[SERVICE_VALUE_BYTES];
+
+	return service_property(unit, "UnitFileState", state) &&
+	       (strcmp(state, "disabled") == 0 || strstr(state, "masked"));
+}
+
+void copy_drop_standby_units(struct writer *units)
+{
+	char state[SERVICE_VALUE_BYTES];
+	struct writer kept = {0};
+
+	for (size_t at = 0; at < units->size;) {
+		const char *unit = (const char *)units->data + at;
+		if (!service_property(unit, "ActiveState", state) ||
+		    strcmp(state, "inactive") != 0 || !unit_is_disabled(unit))
+			writer_raw(&kept, unit, strlen(unit) + 1);
+		at += strlen(unit) + 1;
+	}
+	writer_free(units);
+	*units = kept;
+}
+
 bool copy_select_units(const struct copy_options *o, struct writer *units, struct error *why)
 {
 	char state[SERVICE_VALUE_BYTES];
@@ -59,6 +84,8 @@ bool copy_select_units(const struct copy_options *o, struct writer *units, struc
 	for (const char *const *unit = o->reloads; *unit; unit++) {
 		if (!get_unit_property(*unit, "ActiveState", state, why))
 			return false;
+		if (strcmp(state, "failed") == 0 && unit_is_disabled(*unit))
+			continue;
 		if (strcmp(state, "inactive") != 0 && strcmp(state, "deactivating") != 0)
 			writer_raw(units, *unit, strlen(*unit) + 1);
 	}

@@ -18,8 +18,11 @@ struct copy_runner {
 bool copy_run_script(const struct copy_runner *r, const char *what, const char *script,
 		     struct error *why);
 /* Appends the units of --reload that are to be loaded. An inactive unit is left alone, because on a
- * standby machine it must stay stopped. */
+ * standby machine it must stay stopped. So is a disabled unit that has failed. */
 bool copy_select_units(const struct copy_options *o, struct writer *units, struct error *why);
+/* Removes the disabled, inactive units from a list that was made before a crash, because the
+ * machine may have come back as the standby. */
+void copy_drop_standby_units(struct writer *units);
 /* Runs COMMAND, and reloads or restarts `units`. Three seconds later, the same invocation of each
  * must be active, because a daemon such as sshd accepts a reload and only then exits. */
 bool copy_load(const struct copy_runner *r, const struct writer *units, struct error *why);

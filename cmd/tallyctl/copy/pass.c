@@ -121,14 +121,18 @@ static int restore_old(const struct copy *c, bool *ran, bool *restored, struct w
 }
 
 /* Undoes an unfinished install, if any. If it had begun the reload (*ran), reloads the old files,
- * and sets *loaded on success. The journal stays after an error or a signal, for a retry. */
-static int roll_back(const struct ctl_options *o, struct copy *c, bool *ran, bool *loaded)
+ * and sets *loaded on success. The journal stays after an error or a signal, for a retry.
+ * `recovers` is true if the install is that of an earlier pass. */
+static int roll_back(const struct ctl_options *o, struct copy *c, bool recovers, bool *ran,
+		     bool *loaded)
 {
 	struct writer units = {0};
 	struct error why;
 	bool restored;
 	const int error = restore_old(c, ran, &restored, &units);
 
+	if (recovers)
+		copy_drop_standby_units(&units);
 	/* Reload even if syncing the old files has failed, so that no bad change stays loaded. */
 	if (restored && *ran)
 		*loaded = load_old(o, c, &units, &why);
@@ -151,7 +155,7 @@ static int roll_back(const struct ctl_options *o, struct copy *c, bool *ran, boo
 
 int copy_recover(const struct ctl_options *o, struct copy *c)
 {
-	return roll_back(o, c, &(bool){false}, &(bool){false});
+	return roll_back(o, c, true, &(bool){false}, &(bool){false});
 }
 
 int copy_repair(const struct copy *c)
@@ -519,7 +523,7 @@ static bool pass_fail(struct pass *p)
 {
 	struct copy_pass *r = p->result;
 	const bool interrupted = ctl_interrupted();
-	const int status = roll_back(p->ctl->options, p->copy, &p->ran, &p->reloaded);
+	const int status = roll_back(p->ctl->options, p->copy, false, &p->ran, &p->reloaded);
 
 	/* If the commands fail with the old files too, the new ones may not be at fault. */
 	if (!interrupted && r->has_changes && !r->only_revert &&

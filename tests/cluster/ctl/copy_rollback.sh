@@ -127,6 +127,49 @@ harmful_edit_is_removed_despite_large_files_and_signals() {
 	expect_bad_edit_is_removed -- sh -c 'grep -q bad loaded && kill $PPID; sleep 0.3; sh load'
 }
 
+# Installs a systemctl whose unit has the properties in the files of their names.
+fake_unit() {
+	mkdir -p bin
+	cat >bin/systemctl <<-'END'
+		#!/bin/sh
+		case $* in
+		*ActiveState*) cat ActiveState ;;
+		*UnitFileState*) cat UnitFileState ;;
+		show*) echo 0 ;;
+		*restart*) echo active >ActiveState ;;
+		esac
+	END
+	chmod +x bin/systemctl
+	PATH=$PWD/bin:$PATH
+	echo $1 >UnitFileState
+	echo $2 >ActiveState
+}
+
+failed_unit_is_started_unless_it_is_disabled() {
+	for row in 'disabled failed' 'masked failed' 'enabled active'; do
+		set -- $row
+		fake_unit $1 failed
+		echo $1 >$m1/app
+		pull --reload app
+		expect_file ActiveState $2
+	done
+}
+
+# A unit is inactive after a reboot. If it has failed, the interrupted reload has broken it.
+recovery_starts_no_disabled_unit() {
+	install_old_abc_and_publish_new
+	for row in 'disabled inactive inactive' 'disabled failed active' 'enabled inactive active'
+	do
+		set -- $row
+		fake_unit $1 active
+		pull --reload app -- sh -c "if grep new $copy/a; then kill -9 \$PPID; fi" || :
+		fake_unit $1 $2
+		recover_without_node
+		expect_said 'previous files are back'
+		expect_file ActiveState $3
+	done
+}
+
 # The daemon exits with 0 on a bad file, so its unit then looks like that of a standby.
 unit_that_a_local_edit_has_stopped_is_restarted() {
 	install_good_conf_and_other

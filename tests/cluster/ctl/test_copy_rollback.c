@@ -50,6 +50,18 @@ static void unit_that_a_local_edit_has_stopped_is_restarted(void **state)
 	SCRIPT_OF_THIS_TEST(cluster_up(1, NULL));
 }
 
+static void recovery_starts_no_disabled_unit(void **state)
+{
+	(void)state;
+	SCRIPT_OF_THIS_TEST(cluster_up(1, NULL));
+}
+
+static void failed_unit_is_started_unless_it_is_disabled(void **state)
+{
+	(void)state;
+	SCRIPT_OF_THIS_TEST(cluster_up(1, NULL));
+}
+
 int main(void)
 {
 #define TEST(name) cmocka_unit_test_teardown(name, cluster_teardown)
@@ -60,6 +72,8 @@ int main(void)
 		TEST(publish_before_the_first_pull_is_loaded_and_verified),
 		TEST(bad_file_is_rolled_back_even_if_it_was_already_here),
 		TEST(local_edit_that_breaks_the_reload_is_moved_aside),
+		TEST(failed_unit_is_started_unless_it_is_disabled),
+		TEST(recovery_starts_no_disabled_unit),
 		TEST(harmful_edit_is_removed_despite_large_files_and_signals),
 		TEST(unit_that_a_local_edit_has_stopped_is_restarted),
 	};
