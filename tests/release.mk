@@ -6,6 +6,7 @@
 #   make check-dist       tries the archive, the RPM and the image, on fresh systems
 #   make check-etcd       runs Patroni, two Python libraries and etcd's tests; compares with etcd
 #   make check-examples   runs the examples for podman, compose, Kubernetes and Ansible
+#   make check-recipes    tries the recipes on real daemons: SUITES=trixie RECIPES="nginx ssh"
 
 # Real clients of etcd's API. The namespaces give fixed ports, and end every server with the test.
 # The shell stays as their first process, because Patroni waits until a stopped PostgreSQL is
@@ -55,6 +56,11 @@ check-deb: deb
 	@$(DEPS) systems
 	@tests/system/check-deb.sh $(BUILD)/tallyfs_*.deb
 
+check-recipes:
+	@$(DEPS) systems
+	@$(MAKE) --no-print-directory -j$$(nproc) all
+	@tests/system/check-recipes.sh $(BUILD) $(RECIPES) $T
+
 check-platforms:
 	@$(DEPS) systems
 	@tests/platforms/run.sh $(PLATFORMS)
@@ -68,4 +74,4 @@ check-kernels: $(if $(filter boot,$(KERNELS)),deb)
 	@BUILD="$(BUILD)" T="$T" tests/vm/run.sh $(KERNELS)
 
 .PHONY: check-etcd check-examples check-static check-static-programs check-dist \
-	check-deb check-platforms check-kernels
+	check-deb check-recipes check-platforms check-kernels

@@ -1,0 +1,41 @@
+#!/bin/sh
+# check-recipes.sh BUILD [WORD...]: makes Debian systems with the daemons that have a recipe, and
+# runs the scenarios that have one of the words in their name, or all. The script needs root.
+# SUITES        the Debian releases; by default, "bookworm trixie"
+# DEBIAN_CACHE  a directory that keeps the bootstrapped systems for later runs; by default, none
+# MACHINES      how many scenarios run at a time; by default, 6
+set -eu
+build=$1 here=$(dirname "$0")
+shift
+packages="systemd-sysv dbus mount procps iproute2 fuse3 curl bind9-dnsutils
+	apache2 bind9 chrony dnsmasq haproxy keepalived nftables nginx openssh-server postfix
+	prometheus promtool rsyslog sudo ufw unbound"
+
+# This fails for a missing scenario or an unknown word, before minutes are spent on a bootstrap.
+python3 -B "$here/recipes.py" "$@" >/dev/null
+hierarchy=$(findmnt -fn -t cgroup2 -o TARGET) ||
+	{ echo "systemd needs a mounted cgroup2 file system"; exit 1; }
+cgroup=$hierarchy$(sed -n 's/^0:://p' /proc/self/cgroup)/tallyfs-check-$$
+mkdir "$cgroup"
+work=$(mktemp -d)
+trap 'rm -rf --one-file-system "$work"; find "$cgroup" -depth -type d -exec rmdir {} +' EXIT
+trap 'exit 130' INT TERM
+mkdir -p "$work/machines" "${DEBIAN_CACHE:=$work}"
+
+status=0
+for suite in ${SUITES:-bookworm trixie}; do
+	echo "$suite:"
+	tree=$(realpath "$DEBIAN_CACHE")/recipes-$suite
+	if [ "$(cat "$tree/packages" 2>/dev/null)" != "$packages" ]; then
+		rm -rf --one-file-system "$tree"
+		# shellcheck disable=SC2086
+		"$here/bootstrap.sh" "$suite" "$tree" $packages
+		# The daemons would compete for ports, so each scenario starts its own.
+		rm -f "$tree"/etc/systemd/system/multi-user.target.wants/* \
+			"$tree"/etc/systemd/system/timers.target.wants/*
+		echo "$packages" >"$tree/packages"
+	fi
+	python3 -B "$here/recipes.py" --run "$work/machines" "$build" "$tree" "$cgroup" "$@" ||
+		status=1
+done
+exit $status
