@@ -150,7 +150,7 @@ sim: $(BUILD)/tests/sim/sim
 	@$(BUILD)/tests/sim/sim
 
 # The commands are those of a dry run. Editors also need the generated headers.
-compile_commands.json: $(ETCD_PB).h $(BUILD)/topics.inc
+compile_commands.json: $(ETCD_PB).h $(BUILD)/topics.inc $(RECIPE_INC)
 	@echo "  GEN  $@"
 	@$(MAKE) -nB LTO= $(call objects,$(LIB_SRC) $(sort $(shell find cmd tests -name '*.c'))) | \
 		sed 's/[\\"]/\\&/g' | awk -v top='$(CURDIR)' 'BEGIN { printf "[" } / -MP -c / { \

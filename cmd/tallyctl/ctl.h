@@ -19,6 +19,7 @@ enum ctl_exit { CTL_DONE = 0, CTL_REFUSED = 1, CTL_USAGE = 2, CTL_NO_ANSWER = 3 
 
 #define CTL_EXCLUDES_MAX 64
 #define CTL_RELOADS_MAX 16
+#define CTL_RECIPES_MAX 16
 #define CTL_ONLY_MAX 128
 #define CTL_SETTLE_DEFAULT_NS INT64_C(1000000000)
 
@@ -70,6 +71,9 @@ struct ctl_options {
 	/* The units of all --reload options. The array ends with NULL. */
 	const char *reloads[CTL_RELOADS_MAX + 1];
 	unsigned reloads_count;
+	/* The names of all --recipe options. The array ends with NULL. */
+	const char *recipes[CTL_RECIPES_MAX + 1];
+	unsigned recipes_count;
 	bool rolling;
 	bool initial;
 	int64_t max_time_ns; /* The value of --max-time, or 0. */

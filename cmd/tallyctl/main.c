@@ -76,6 +76,10 @@ static int print_requested_help(const struct ctl_options *o)
 		ctl_full_help();
 	else if (strcmp(word, "topics") == 0)
 		topics_list();
+	else if (strcmp(word, "recipes") == 0)
+		topics_list_recipes();
+	else if (topic_recipe_text(word))
+		fputs(topic_recipe_text(word), stdout);
 	else if (o->args_count == 1 && topic_find(word))
 		page_show(topic_find(word));
 	else

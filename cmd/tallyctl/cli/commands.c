@@ -145,6 +145,8 @@ static const struct ctl_command leave_command = {
 
 static const struct ctl_option adopt_options[] = {
 	{"name", "NAME", "the name in the mount (default: PATH without /etc/)", FIELD(name)},
+	{"recipe", "RECIPE", "use this recipe, or none (default: by PATH); may be repeated",
+	 .set = option_set_recipe},
 	{"test", "CMD", "install a change only if this shell command succeeds", FIELD(test)},
 	{"reload", "UNIT", "reload this systemd unit after a change; may be repeated",
 	 .set = option_set_reload},
@@ -176,11 +178,13 @@ static const struct ctl_command adopt_command = {
 	.help = "Turns the files or directories PATH into a local copy of shared files, and\n"
 		"imports the files that the cluster does not have yet. From then on, a service\n"
 		"tests and installs each change, runs COMMAND, and reloads the units. If any\n"
-		"step fails, it restores the previous files.\n"
+		"step fails, it restores the previous files. Common services need no options,\n"
+		"because a recipe supplies them: see tallyctl help recipes.\n"
 		"Several PATHs form a single copy, which needs --name. To change the options,\n"
 		"run adopt again. Without PATH, adopt lists the copies on this machine.\n"
 		"See also diff, publish, pull and unadopt.\n",
-	.example = "  tallyctl adopt /etc/nginx --test 'nginx -t' --reload nginx\n"
+	.example = "  tallyctl adopt /etc/nginx\n"
+		   "  tallyctl adopt /etc/app --test 'app --check' --reload app\n"
 		   "  tallyctl adopt /etc/nginx /etc/letsencrypt --name web --private\n",
 };
 

@@ -192,6 +192,15 @@ bool option_set_reload(struct ctl_options *o, const char *text)
 	return *text != '\0';
 }
 
+bool option_set_recipe(struct ctl_options *o, const char *text)
+{
+	if (o->recipes_count == CTL_RECIPES_MAX)
+		option_error(o, "too many recipes: give each only once", "--recipe");
+	else
+		o->recipes[o->recipes_count++] = text;
+	return *text != '\0';
+}
+
 bool option_set_mirror(struct ctl_options *o, const char *text)
 {
 	o->mirror = text;

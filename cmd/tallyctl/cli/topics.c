@@ -3,6 +3,7 @@
 
 #include "cmd/tallyctl/cli/commands.h"
 #include "cmd/tallyctl/cli/paragraph.h"
+#include "cmd/tallyctl/setup/recipe.h"
 
 #include <string.h>
 
@@ -56,4 +57,24 @@ void topics_list(void)
 		paragraph_add_words(&p, topic_title(t));
 		putchar('\n');
 	}
+	printf("  %-20s %s\n", "recipes", "The services that adopt can test and load by itself");
+}
+
+void topics_list_recipes(void)
+{
+	printf("usage: tallyctl help recipes/NAME\n\n"
+	       "adopt takes its default options from a recipe, at or below these paths:\n");
+	for (const struct recipe *r = recipe_list(); r->name; r++) {
+		printf("  recipes/%-12s", r->name);
+		for (const char *const *path = r->options->paths; *path; path++)
+			printf(" %s", *path);
+		putchar('\n');
+	}
+}
+
+const char *topic_recipe_text(const char *name)
+{
+	const struct recipe *r = strncmp(name, "recipes/", 8) == 0 ? recipe_find(name + 8) : NULL;
+
+	return r ? r->text : NULL;
 }

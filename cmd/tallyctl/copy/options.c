@@ -57,6 +57,18 @@ static const struct option_key keys[] = {
 	{0},
 };
 
+/* What is shared, and what happens to edits, is for the user to decide, and not for a recipe. */
+static const struct option_key recipe_keys[] = {
+	{"path", AT(paths), KIND_LIST, COPY_PATHS_MAX},
+	{"needs", AT(needs), KIND_LIST, COPY_NEEDS_MAX},
+	{"test", AT(test), KIND_TEXT, 1},
+	{"command", AT(command), KIND_TEXT, 1},
+	{"reload", AT(reloads), KIND_LIST, 1},
+	{"verify", AT(verify), KIND_TEXT, 1},
+	{"exclude", AT(excludes), KIND_LIST, CTL_EXCLUDES_MAX},
+	{0},
+};
+
 static const char *state_root_or_default(const char *otherwise)
 {
 	const char *given = getenv("TALLYCTL_STATE");
@@ -204,7 +216,7 @@ static const char *store_value(struct copy_options *o, const struct option_key *
 }
 
 /* Parses and stores one "key = value" line. Returns what is wrong with it, or NULL. */
-static const char *parse_line(struct copy_options *o, char *line)
+static const char *parse_line(struct copy_options *o, const struct option_key *allowed, char *line)
 {
 	const size_t size = strcspn(line, " =");
 	char *equals = line + size + strspn(line + size, " ");
@@ -213,7 +225,7 @@ static const char *parse_line(struct copy_options *o, char *line)
 		return NULL;
 	if (*equals != '=')
 		return "expected KEY = VALUE";
-	for (const struct option_key *k = keys; k->name; k++)
+	for (const struct option_key *k = allowed; k->name; k++)
 		if (strlen(k->name) == size && memcmp(k->name, line, size) == 0)
 			return store_value(o, k, equals + 1 + strspn(equals + 1, " "));
 	return "unknown key";
@@ -237,12 +249,12 @@ static char *split_line(char *at, unsigned *number)
 }
 
 /* Parses all lines, even after an error, so that the copy can still be found by its paths. */
-static void parse_text(struct copy_options *o, char *text)
+static void parse_text(struct copy_options *o, const struct option_key *allowed, char *text)
 {
 	for (unsigned number = 1; *text; number++) {
 		const unsigned first = number;
 		char *next = split_line(text, &number);
-		const char *wrong = *text == '#' ? NULL : parse_line(o, text);
+		const char *wrong = *text == '#' ? NULL : parse_line(o, allowed, text);
 		if (wrong)
 			copy_options_fail(o, "line %u: %s", first, wrong);
 		text = next;
@@ -279,7 +291,7 @@ bool copy_options_read(const char *id, struct copy_options *out)
 	} else {
 		if (strlen((char *)out->text.data) + 1 != out->text.size)
 			copy_options_fail(out, "it is not a text file");
-		parse_text(out, (char *)out->text.data);
+		parse_text(out, keys, (char *)out->text.data);
 		if (path_trust_content(file, &why) < 0)
 			copy_options_fail(out, "%s", why.text);
 	}
@@ -290,6 +302,13 @@ bool copy_options_read(const char *id, struct copy_options *out)
 				  wrong);
 	}
 	return error != -ENOENT;
+}
+
+void copy_options_parse_recipe(const char *text, struct copy_options *out)
+{
+	*out = (struct copy_options){0};
+	writer_raw(&out->text, text, strlen(text) + 1);
+	parse_text(out, recipe_keys, (char *)out->text.data);
 }
 
 void copy_options_free(struct copy_options *o)

@@ -10,6 +10,7 @@
 #include <limits.h>
 
 #define COPY_PATHS_MAX 64
+#define COPY_NEEDS_MAX 8
 #define COPY_ID_BYTES 128
 #define COPY_FILE_BYTES (PATH_MAX + COPY_ID_BYTES + 32)
 #define COPY_OPTIONS_SUFFIX ".conf"
@@ -34,6 +35,7 @@ struct copy_options {
 	bool rolling;
 	const char *max_time_text;
 	const char *warning; /* What 0.7.0 could not keep when it converted an older copy. */
+	const char *needs[COPY_NEEDS_MAX + 1]; /* Only in a recipe: the files that must exist. */
 
 	/* copy_options_check sets these three fields. */
 	enum copy_edits edits;
@@ -55,6 +57,9 @@ const char *copy_id_of_path(const char *path, char out[COPY_ID_BYTES]);
 /* Reads and checks the options file of a copy. It prints nothing, but sets out->problem. Returns
  * false if the file does not exist. After true, call copy_options_free. */
 bool copy_options_read(const char *id, struct copy_options *out);
+/* Parses a recipe, which has the same format but fewer keys. Sets out->problem if it is malformed.
+ * Call copy_options_free. */
+void copy_options_parse_recipe(const char *text, struct copy_options *out);
 void copy_options_free(struct copy_options *o);
 /* Returns false unless `text` is "keep", "publish" or "revert". */
 bool copy_edits_parse(const char *text, enum copy_edits *out);

@@ -3,6 +3,9 @@
 #include "cmd/tallyctl/copy/copies.h"
 #include "cmd/tallyctl/doctor/checks.h"
 #include "cmd/tallyctl/mirror/outcome.h"
+#include "cmd/tallyctl/setup/adopt_recipes.h"
+
+#include <stdio.h>
 
 /* Reports two copies that sync with overlapping shared directories. adopt refuses that, but version
  * 0.6.0 gave the same name to any two directories called conf.d. */
@@ -15,6 +18,33 @@ static void check_names(struct findings *f, const struct copy_options *a,
 		     a->paths[0], b->paths[0], a->name);
 	findings_remedy(f, "run `tallyctl unadopt PATH` on one, remove the other's files from it, "
 			   "and adopt it again");
+}
+
+/* Suggests the recipes to a copy that lacks one. It names all that match, because --recipe replaces
+ * the scripts. A COMMAND or --verify shows a deliberate choice, which deserves no warning. */
+static void check_recipes(struct findings *f, const struct copy_options *o)
+{
+	char options[512] = "";
+	size_t used = 0;
+	bool lacks = false;
+
+	for (const struct recipe *r = recipe_list(); r->name && used < sizeof(options); r++) {
+		if (!adopt_would_use(r, o))
+			continue;
+		lacks |= !recipe_is_in(r, o);
+		used += (size_t)snprintf(options + used, sizeof(options) - used, " --recipe %s",
+					 r->name);
+	}
+	if (lacks && (o->command || o->verify)) {
+		findings_add(f, FINDING_OK, "copies",
+			     "%s has its own commands, not those of adopt%s", o->paths[0], options);
+	} else if (lacks) {
+		findings_add(f, FINDING_WARNING, "copies",
+			     "%s does not use its recipe, so a bad change may go unnoticed",
+			     o->paths[0]);
+		findings_remedy(f, "to replace its test and reload, run `tallyctl adopt %s%s`",
+				o->paths[0], options);
+	}
 }
 
 static void check_copy(struct findings *f, const struct copy_options *o)
@@ -31,6 +61,7 @@ static void check_copy(struct findings *f, const struct copy_options *o)
 		findings_remedy(f, "check the copy, and then delete the line \"warning\" in %s",
 				copy_options_file(o->id, file));
 	}
+	check_recipes(f, o);
 	/* If there is a report, check_watchers judges it. A restore removes the reports. */
 	if (o->node[0] == '/' && !outcome_of_copy(o->node, o->id, &(struct watcher){0})) {
 		findings_add(f, FINDING_FAULT, "copies", "the service of %s is not running",

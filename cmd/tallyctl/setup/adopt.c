@@ -3,6 +3,7 @@
  * options, syncs once (a "pass"), and starts the copy's service. After a crash, a second run
  * finishes the work. */
 #include "base/escape.h"
+#include "cmd/tallyctl/child.h"
 #include "cmd/tallyctl/copy/copies.h"
 #include "cmd/tallyctl/copy/pull.h"
 #include "cmd/tallyctl/copy/send.h"
@@ -13,6 +14,7 @@
 #include "cmd/tallyctl/service/service.h"
 #include "cmd/tallyctl/service/node_config.h"
 #include "cmd/tallyctl/setup/adopt_check.h"
+#include "cmd/tallyctl/setup/adopt_recipes.h"
 #include "cmd/tallyctl/setup/copy_service.h"
 #include "cmd/tallyctl/setup/setup.h"
 #include "cmd/tallyctl/locate/outside.h"
@@ -21,6 +23,8 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+
+#define SCRIPT_SHOWN_BYTES 96
 
 /* The options of the copy point into this struct. */
 struct adoption {
@@ -33,6 +37,7 @@ struct adoption {
 	char mountpoint[PATH_MAX]; /* It is empty without a local mount. */
 	char max_time[32];
 	struct writer command;
+	struct recipe_set recipes;
 	bool changed; /* True if an option or a file has changed. */
 };
 
@@ -54,6 +59,26 @@ static void print_options(const struct copy_options *o)
 	copy_options_encode(o, &text);
 	print_escaped(writer_span(&text, 0, text.size));
 	writer_free(&text);
+}
+
+/* Returns `script`, or only its beginning in `out` if it has several lines. */
+static const char *abbreviate(const char *script, char out[SCRIPT_SHOWN_BYTES])
+{
+	if (!script || !strchr(script, '\n'))
+		return script;
+	snprintf(out, SCRIPT_SHOWN_BYTES - strlen(" ..."), "%s", script);
+	memcpy(out + strcspn(out, "\n"), " ...", sizeof(" ..."));
+	return out;
+}
+
+static void print_options_briefly(struct copy_options o)
+{
+	char shown[3][SCRIPT_SHOWN_BYTES];
+
+	o.test = abbreviate(o.test, shown[0]);
+	o.command = abbreviate(o.command, shown[1]);
+	o.verify = abbreviate(o.verify, shown[2]);
+	print_options(&o);
 }
 
 /* Prints the options and the state of a copy, and returns NULL. With `json`, returns them. */
@@ -121,6 +146,13 @@ int ctl_adopt_begin(struct ctl *ctl)
 	}
 	if (o->edits && !copy_edits_parse(o->edits, &(enum copy_edits){0})) {
 		ctl_message("--edits %s: give keep, publish or revert", o->edits);
+		return CTL_USAGE;
+	}
+	for (const char *const *name = o->recipes; *name; name++) {
+		if (recipe_find(*name) || (strcmp(*name, "none") == 0 && !o->recipes[1]))
+			continue;
+		ctl_message("--recipe %s: give names from `tallyctl help recipes`, or only none",
+			    *name);
 		return CTL_USAGE;
 	}
 	if (ctl->args_count == 1 || o->name)
@@ -245,6 +277,33 @@ static int add_exclude(struct copy_options *o, const char *pattern)
 	return CTL_DONE;
 }
 
+/* Merges the options that a recipe can supply. Those of a recipe count as if they were typed. */
+static int merge_commands(struct adoption *a)
+{
+	const struct ctl_options *given = a->ctl->options;
+	struct copy_options *o = &a->copy.options;
+	struct copy_options typed = {.test = given->test, .verify = given->verify};
+
+	memcpy(typed.reloads, given->reloads, sizeof(typed.reloads));
+	if (given->command) {
+		copy_quote_words((const char *const *)given->command, &a->command);
+		typed.command = (const char *)a->command.data;
+	}
+	if (adopt_recipes(given->recipes, &a->copy, &typed, &a->recipes) != CTL_DONE)
+		return CTL_REFUSED;
+	o->test = typed.test ? typed.test : o->test;
+	o->command = typed.command ? typed.command : o->command;
+	o->verify = typed.verify ? typed.verify : o->verify;
+	if (typed.reloads[0])
+		memcpy(o->reloads, typed.reloads, sizeof(o->reloads));
+	for (size_t i = 0; i < a->recipes.count; i++)
+		for (const char **name = a->recipes.uses[i].recipe->options->excludes; *name;
+		     name++)
+			if (add_exclude(o, *name) != CTL_DONE)
+				return CTL_REFUSED;
+	return CTL_DONE;
+}
+
 /* Merges the command line into the recorded options. Omitted ones keep their values. Exclude
  * patterns are never dropped, because that could publish a file that was meant to stay secret. */
 static int merge_options(struct adoption *a)
@@ -256,17 +315,11 @@ static int merge_options(struct adoption *a)
 
 	o->node = a->node;
 	o->mountpoint = a->mountpoint[0] ? a->mountpoint : o->mountpoint;
-	o->test = given->test ? given->test : o->test;
-	o->verify = given->verify ? given->verify : o->verify;
 	o->edits_text = given->edits ? given->edits : o->edits_text;
 	o->private |= given->private;
 	o->rolling |= given->rolling;
-	if (given->reloads[0])
-		memcpy(o->reloads, given->reloads, sizeof(o->reloads));
-	if (given->command) {
-		copy_quote_words((const char *const *)given->command, &a->command);
-		o->command = (const char *)a->command.data;
-	}
+	if (merge_commands(a) != CTL_DONE)
+		return CTL_REFUSED;
 	snprintf(a->max_time, sizeof(a->max_time), "%" PRId64 "%s",
 		 whole_seconds ? max_time_ms / 1000 : max_time_ms, whole_seconds ? "s" : "ms");
 	o->max_time_text = max_time_ms ? a->max_time : o->max_time_text;
@@ -294,6 +347,7 @@ static int check_options(const struct adoption *a)
 			    *unit, known ? "systemd has no such unit" : state);
 		return CTL_REFUSED;
 	}
+	adopt_describe_units(o);
 	return a->copy.recorded ? CTL_DONE : adopt_check_new(a->ctl, o);
 }
 
@@ -351,7 +405,7 @@ static void print_result(const struct adoption *a, const struct copy_options *o,
 	}
 	if (!o->test)
 		puts("This copy has no test, so any change is installed. To add one: --test CMD");
-	if (!o->command && !o->reloads[0])
+	if (!o->command && !o->reloads[0] && a->recipes.count == 0)
 		puts("This copy has no reload, so no service is notified of changes. To add one: "
 		     "--reload UNIT");
 	if (mirror_owns_data(o->node) || o->edits == EDITS_REVERT)
@@ -374,13 +428,17 @@ static int start_copy(const struct adoption *a)
 	copy_options_read(a->id, &o);
 	if (!o.problem[0]) {
 		if (!a->ctl->options->json)
-			print_options(&o);
+			print_options_briefly(o);
 		const int started = copy_service_start(a->ctl, &o);
 		print_result(a, &o, &pass);
 		fflush(stdout);
 		if (status != CTL_DONE)
 			ctl_message(
 				"the copy is recorded, but not in sync; see the messages above");
+		if (pass.outcome == COPY_FAILED && a->recipes.count > 0)
+			ctl_message("if the recipe does not suit this machine, run `tallyctl "
+				    "unadopt %s`, and adopt it with --recipe none",
+				    o.paths[0]);
 		status = status == CTL_DONE ? started : status;
 	}
 	copy_options_free(&o);
@@ -400,5 +458,6 @@ int ctl_adopt(struct ctl *ctl)
 		status = record_copy(&a);
 	copy_close(&a.copy);
 	writer_free(&a.command);
+	recipe_set_free(&a.recipes);
 	return status == CTL_DONE ? start_copy(&a) : status;
 }

@@ -1,5 +1,5 @@
 /* Rejects paths that `tallyctl adopt` must not turn into a copy (local files that are kept in sync
- * with shared ones), such as a node's own data or key. */
+ * with shared ones), such as a node's own data or key. Also warns of surprising units. */
 #include "cmd/tallyctl/setup/adopt_check.h"
 
 #include "cmd/tallyctl/copy/copies.h"
@@ -8,10 +8,11 @@
 #include "cmd/tallyctl/locate/mount_table.h"
 #include "cmd/tallyctl/locate/outside.h"
 #include "cmd/tallyctl/service/node_config.h"
-#include "cmd/tallyctl/service/service_conf.h"
+#include "cmd/tallyctl/service/service.h"
 
 #include <errno.h>
 #include <fcntl.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
@@ -142,4 +143,38 @@ int adopt_check_new(const struct ctl *ctl, const struct copy_options *o)
 			status = CTL_REFUSED;
 	copy_list_free(&all);
 	return status;
+}
+
+static bool property_contains(const char *unit, const char *name, const char *text)
+{
+	char value[SERVICE_VALUE_BYTES];
+
+	return service_property(unit, name, value) && strstr(value, text);
+}
+
+static void describe_unit(const struct copy_options *o, const char *unit)
+{
+	char value[SERVICE_VALUE_BYTES], restart[SERVICE_VALUE_BYTES];
+
+	if (service_property(unit, "ActiveState", value) &&
+	    (strcmp(value, "inactive") == 0 || strcmp(value, "failed") == 0))
+		ctl_message("the unit %s is not running (%s); changes are still installed", unit,
+			    value);
+	/* ConsistsOf alone is no sign of a group: fail2ban is a part of nftables. */
+	if ((strstr(unit, ".target") || property_contains(unit, "ExecStart", "/bin/true ;")) &&
+	    service_property(unit, "ConsistsOf", value))
+		ctl_message("the unit %s only groups others (%s)%s", unit,
+			    *value ? value : "none at present",
+			    o->verify ? "" : ", and hides their failure; name them in --reload");
+	snprintf(restart, sizeof(restart), "restart %s", unit);
+	if (service_property(unit, "CanReload", value) && strcmp(value, "no") == 0)
+		ctl_message("the unit %s can't reload, so it is restarted at each change", unit);
+	else if (o->command && strstr(o->command, restart))
+		ctl_message("the unit %s may be restarted by the command, not only reloaded", unit);
+}
+
+void adopt_describe_units(const struct copy_options *o)
+{
+	for (const char *const *unit = o->reloads; *unit; unit++)
+		describe_unit(o, *unit);
 }

@@ -1,0 +1,140 @@
+/* Chooses the recipes for `tallyctl adopt`. A new copy gets those that match its PATHs, and an
+ * existing one only those that --recipe names, so that an upgrade changes no copy. */
+#include "cmd/tallyctl/setup/adopt_recipes.h"
+
+#include "cmd/tallyctl/service/service.h"
+
+#include <string.h>
+#include <unistd.h>
+
+static const char foreign_tables_script[] =
+#include <foreign_tables.inc> /* The Makefile generates this string from foreign_tables.sh. */
+	;
+
+static bool has_requirements(const struct recipe *r, struct error *why)
+{
+	const char *unit = r->options->reloads[0];
+	char state[SERVICE_VALUE_BYTES];
+
+	for (const char *const *file = r->options->needs; *file; file++)
+		if (access(*file, F_OK) < 0)
+			return error_fail(why, false, "this machine lacks %s", *file);
+	if (unit &&
+	    (!service_property(unit, "LoadState", state) || strcmp(state, "not-found") == 0))
+		return error_fail(why, false, "this machine lacks the systemd unit %s", unit);
+	return true;
+}
+
+/* Debian's nftables.conf begins with `flush ruleset`, which also hits Docker and fail2ban. */
+static bool is_harmless(const struct recipe *r, struct error *why)
+{
+	const char *const argv[] = {"sh", "-c", foreign_tables_script, "sh", r->options->paths[0],
+				    NULL};
+
+	return strcmp(r->name, "nftables") != 0 || program_succeeds(argv) ||
+	       error_fail(why, false,
+			  "a reload could flush the tables of other programs "
+			  "(--recipe nftables accepts that)");
+}
+
+bool adopt_would_use(const struct recipe *r, const struct copy_options *copy)
+{
+	return recipe_matches(r, copy) && has_requirements(r, NULL) && is_harmless(r, NULL);
+}
+
+/* Returns true if the copy gets the recipe without --recipe. If only the path matches, says so. */
+static bool is_default(const struct recipe *r, const struct copy *c)
+{
+	struct error why;
+
+	if (!recipe_matches(r, &c->options))
+		return false;
+	if (c->recorded && recipe_is_in(r, &c->options))
+		ctl_message("this copy was set up as in the recipe %s", r->name);
+	else if (!has_requirements(r, &why) || !is_harmless(r, &why))
+		ctl_message("skipping the recipe %s, as with --recipe none, because %s", r->name,
+			    why.text);
+	else if (c->recorded)
+		ctl_message(
+			"this copy keeps its commands; for those of the recipe, add --recipe %s",
+			r->name);
+	else
+		return true;
+	return false;
+}
+
+static bool is_listed(const char *const *names, const char *name)
+{
+	while (*names && strcmp(*names, name) != 0)
+		names++;
+	return *names;
+}
+
+/* Units are compared by their Id, because ssh, sshd and ssh.service can all be the same. */
+static unsigned replaced_parts(const struct recipe *r, const struct copy_options *typed)
+{
+	const char *own = r->options->reloads[0] ? r->options->reloads[0] : r->name;
+	char own_id[SERVICE_VALUE_BYTES], id[SERVICE_VALUE_BYTES];
+	bool names_unit = false;
+
+	if (typed->reloads[0] && service_property(own, "Id", own_id))
+		for (const char *const *unit = typed->reloads; *unit && !names_unit; unit++)
+			names_unit = service_property(*unit, "Id", id) && strcmp(id, own_id) == 0;
+	return recipe_replaced_parts(typed, names_unit);
+}
+
+static void announce(const struct recipe_use *use, const struct copy_options *typed)
+{
+	const struct copy_options *o = use->recipe->options;
+	const char *name = use->recipe->name;
+
+	ctl_message("using the recipe %s; see tallyctl help recipes/%s, or add --recipe none", name,
+		    name);
+	if (use->replaced & RECIPE_TEST && o->test && strcmp(o->test, typed->test) != 0)
+		ctl_message("your --test replaces that of the recipe %s", name);
+	if (use->replaced & RECIPE_VERIFY && o->verify)
+		ctl_message("your --verify replaces that of the recipe %s", name);
+	if (use->replaced & RECIPE_LOADING && (o->command || o->reloads[0]))
+		ctl_message("your %s replaces the reload and the verification of the recipe %s",
+			    typed->command ? "COMMAND" : "--reload", name);
+}
+
+/* A recipe's `verify` looks for the effect of its own reload, so it can't judge another one. */
+static void drop_stale_verify(struct copy_options *recorded, const struct copy_options *typed)
+{
+	for (const struct recipe *r = recipe_list(); r->name && !typed->verify; r++) {
+		if (!recipe_mark_is_in(r, recorded->verify) ||
+		    recipe_mark_is_in(r, typed->command) ||
+		    !(replaced_parts(r, typed) & RECIPE_LOADING))
+			continue;
+		ctl_message("dropping the verification, which needs the reload of the recipe %s",
+			    r->name);
+		recorded->verify = NULL;
+	}
+}
+
+int adopt_recipes(const char *const *names, struct copy *c, struct copy_options *typed,
+		  struct recipe_set *set)
+{
+	struct error why;
+
+	for (const struct recipe *r = recipe_list(); r->name; r++) {
+		if (names[0] ? !is_listed(names, r->name) : !is_default(r, c))
+			continue;
+		if (names[0] && !has_requirements(r, &why)) {
+			ctl_message("--recipe %s: %s; install it, or use --recipe none", r->name,
+				    why.text);
+			return CTL_REFUSED;
+		}
+		set->uses[set->count++] = (struct recipe_use){r, replaced_parts(r, typed)};
+	}
+	for (size_t i = 0; i < set->count; i++)
+		announce(&set->uses[i], typed);
+	if (c->recorded && is_listed(names, "none"))
+		ctl_message("this copy keeps its commands; to drop them, first run: tallyctl "
+			    "unadopt %s",
+			    c->options.paths[0]);
+	recipe_set_apply(set, typed);
+	drop_stale_verify(&c->options, typed);
+	return CTL_DONE;
+}
